@@ -8,3 +8,6 @@ enum {
 	/* Status of 10,000 peers with all blocks is about 3 MiB. */
 	WEFT_ANSWER_MAX = 16 << 20,
 };
+
+/* Bytes of a key file: text, one key a line. */
+#define WEFT_SECRET_FILE_MAX 4096

@@ -107,6 +107,7 @@ static enum log_source source_of(enum event_type type)
 	case EVENT_SAVED:
 	case EVENT_START:
 	case EVENT_PEERS:
+	case EVENT_KEYS:
 	case EVENT_RUNTIME:
 	case EVENT_UNDERLAY:
 	case EVENT_KERNEL:
@@ -276,6 +277,7 @@ static int open_parts(struct agent *agent, struct err *err)
 	if (result < 0)
 		return result;
 	agent_cni_open(agent);
+	agent_secret_watch(agent);
 	agent_peers_open(agent);
 	result = tcp_init(&agent->tcp, &agent->loop, agent->options->port, &agent_tcp_owner, agent,
 			  err);
@@ -284,7 +286,7 @@ static int open_parts(struct agent *agent, struct err *err)
 	agent->has_tcp = true;
 	result = agent_kernel_watch(agent, err);
 	agent->core = core_new();
-	agent->frame = xmalloc(WIRE_FRAME_MAX + 4);
+	agent->frame = xmalloc(WIRE_ENCODED_MAX);
 	return result;
 }
 
@@ -295,7 +297,9 @@ int agent_start(struct agent *agent, const struct options *options, struct log *
 	int result;
 
 	*agent = (struct agent){ .options = options, .log = log, .claim = CLAIM_NONE };
-	result = agent_claim(agent, err);
+	result = agent_secret_read(agent, err);
+	if (result == 0)
+		result = agent_claim(agent, err);
 	if (result == 0)
 		result = agent_kernel_open(agent, err);
 	if (result == 0)
@@ -337,6 +341,7 @@ void agent_done(struct agent *agent)
 	if (agent->has_loop) {
 		loop_timer_close(&agent->stop_timer);
 		loop_timer_close(&agent->cni_timer);
+		loop_timer_close(&agent->secret.timer);
 		loop_timer_close(&agent->names_timer);
 		loop_done(&agent->loop); /* nothing is called back from here on */
 	}

@@ -10,6 +10,7 @@
  *   agent_start.c   the world as found: directories, peers, underlay, identity, settings
  *   agent_peers.c   the addresses of --peer, and the names among them
  *   agent_store.c   the logs: read back at start, written to from then on
+ *   agent_secret.c  the cluster's secret: from its file, or from weft-kube
  *   agent_links.c   connections with other agents: io/tcp's bytes <-> wire/conn's messages
  *   agent_local.c   local clients: their questions and answers
  *   agent_cni.c     the CNI program and the network's configuration, for a container runtime
@@ -39,6 +40,7 @@ struct agent_link {
 	struct tcp_conn *conn; /* io/tcp's */
 	struct wire_conn wire;
 	struct endpoint remote;
+	bool displaced;
 };
 
 /* The sockets for local clients. */
@@ -111,6 +113,14 @@ struct agent {
 	struct store store;
 	uint8_t *record; /* owned; what is being stored */
 
+	/* agent_secret.c */
+	struct agent_secret {
+		struct keyring keyring; /* empty until weft-kube brings one */
+		/* Hashes of the secret, or of the error: seen last, and acted on last. */
+		uint8_t seen[32], handled[32];
+		struct loop_timer timer;
+	} secret;
+
 	/* agent_links.c */
 	struct tcp tcp;
 	size_t n_links, cap_links;
@@ -180,6 +190,10 @@ void agent_peers_open(struct agent *agent);
 void agent_peers_start(struct agent *agent);
 size_t agent_peers_missing(struct agent *agent); /* the names without address -> agent->missing */
 void agent_peers_free(struct agent *agent);
+
+/* agent_secret.c */
+int agent_secret_read(struct agent *agent, struct err *err);
+void agent_secret_watch(struct agent *agent);
 
 /* agent_links.c */
 extern const struct tcp_owner agent_tcp_owner;

@@ -22,14 +22,18 @@ static struct agent_link *find_link(const struct agent *agent, uint32_t id)
 static struct agent_link *add_link(struct agent *agent, uint32_t id, const struct endpoint *remote)
 {
 	struct agent_link *link = xcalloc(1, sizeof(*link));
-	struct wire_conn_settings settings = { 0 };
+	struct handshake_settings settings = {
+		.dialled = !(id & LINK_ACCEPTED_BIT),
+		.keyring = &agent->secret.keyring,
+		.identity = &agent->identity,
+	};
 
 	assert(!find_link(agent, id));
 	link->id = id;
 	link->remote = *remote;
-	strcpy(settings.cluster_name, agent->options->cluster);
-	agent_random(settings.random, sizeof(settings.random));
+	agent_random(&settings.random, sizeof(settings.random));
 	wire_conn_init(&link->wire, &settings);
+	sodium_memzero(&settings, sizeof(settings));
 	agent->links = vec_reserve(agent->links, &agent->cap_links, agent->n_links + 1,
 				   sizeof(struct agent_link *));
 	agent->links[agent->n_links++] = link;
@@ -68,6 +72,7 @@ static void link_event(struct agent *agent, const struct agent_link *link, enum 
 
 	event.link.link = link->id;
 	event.link.from = link->remote;
+	event.link.key_id = link->wire.key_id;
 	agent_event(agent, &event);
 }
 
@@ -75,11 +80,16 @@ static void on_accepted(void *arg, struct tcp_conn *conn, const struct endpoint 
 {
 	struct agent *agent = arg;
 	uint32_t id = LINK_ACCEPTED_BIT | ++agent->next_link;
-	struct agent_link *link = add_link(agent, id, from);
+	struct agent_link *link;
 
+	if (agent->secret.keyring.ids.n == 0) {
+		tcp_hangup(conn, 0, "this node has no secret yet");
+		return;
+	}
+	link = add_link(agent, id, from);
 	link->conn = conn;
 	tcp_set_user(conn, link);
-	tcp_send(conn, wire_conn_preamble(&link->wire));
+	tcp_send(conn, wire_conn_output(&link->wire));
 	link_event(agent, link, EVENT_LINK_ACCEPTED);
 }
 
@@ -88,7 +98,7 @@ static void on_connected(void *arg, struct tcp_conn *conn)
 	struct agent *agent = arg;
 	struct agent_link *link = tcp_user(conn);
 
-	tcp_send(conn, wire_conn_preamble(&link->wire));
+	tcp_send(conn, wire_conn_output(&link->wire));
 	link_event(agent, link, EVENT_LINK_CONNECTED);
 }
 
@@ -96,7 +106,6 @@ static void on_message(struct agent *agent, struct agent_link *link, const struc
 {
 	struct event event = { .type = EVENT_LINK_MESSAGE };
 
-	/* Before HELLO the sender has only shown that it knows the preamble. */
 	if (message->type == MESSAGE_HELLO)
 		tcp_greeted(link->conn);
 	event.link.link = link->id;
@@ -104,14 +113,12 @@ static void on_message(struct agent *agent, struct agent_link *link, const struc
 	agent_event(agent, &event);
 }
 
-static void on_broken(struct agent *agent, struct agent_link *link)
+static void log_closing(struct agent *agent, const struct agent_link *link, const char *why)
 {
 	char from[TEXT_ENDPOINT_MAX];
 
 	text_endpoint(from, link->remote.ip, link->remote.ip_len, link->remote.port);
-	log_limited(agent->log, LOG_OUTSIDER, LOG_PEER, "%s: %s -> link closed", from,
-		    link->wire.err.text);
-	tcp_hangup(link->conn, 0, link->wire.err.text);
+	log_limited(agent->log, LOG_OUTSIDER, LOG_PEER, "%s: %s -> link closed", from, why);
 }
 
 /* Handles all complete messages, until the link is closed. */
@@ -120,7 +127,12 @@ static void take_messages(struct agent *agent, struct agent_link *link)
 	struct message message;
 
 	while (tcp_is_open(link->conn)) {
-		switch (wire_conn_next(&link->wire, &message)) {
+		enum wire_conn_result result = wire_conn_next(&link->wire, &message);
+
+		tcp_send(link->conn, wire_conn_output(&link->wire));
+		if (link->wire.handshake.trusted)
+			tcp_trust(link->conn);
+		switch (result) {
 		case WIRE_CONN_MORE:
 			return;
 		case WIRE_CONN_SECURED:
@@ -130,7 +142,8 @@ static void take_messages(struct agent *agent, struct agent_link *link)
 			on_message(agent, link, &message);
 			break;
 		case WIRE_CONN_BROKEN:
-			on_broken(agent, link);
+			log_closing(agent, link, link->wire.err.text);
+			tcp_hangup(link->conn, 0, link->wire.err.text);
 			break;
 		}
 	}
@@ -161,20 +174,22 @@ static void on_closed(void *arg, struct tcp_conn *conn, const char *reason)
 	struct agent_link *link = tcp_user(conn);
 	struct event event = { .type = EVENT_LINK_CLOSED };
 
+	if (!link)
+		return;
 	event.link.link = link->id;
 	event.link.reason = reason;
+	event.link.fault = link->displaced ? LINK_FAULT_DISPLACED : wire_conn_fault(&link->wire);
+	event.link.curve_operations = link->wire.handshake.noise.curve_operations;
 	drop_link(agent, link);
 	agent_event(agent, &event);
 }
 
-static void on_refused(void *arg, const struct endpoint *from, const char *why)
+static void on_displaced(void *arg, struct tcp_conn *conn)
 {
-	struct agent *agent = arg;
-	char name[TEXT_ENDPOINT_MAX];
+	struct agent_link *link = tcp_user(conn);
 
-	text_endpoint(name, from->ip, from->ip_len, from->port);
-	log_limited(agent->log, LOG_OUTSIDER, LOG_PEER, "connection from %s: %s -> rejected", name,
-		    why);
+	link->displaced = true;
+	log_closing(arg, link, "too many unidentified connections");
 }
 
 const struct tcp_owner agent_tcp_owner = {
@@ -183,7 +198,7 @@ const struct tcp_owner agent_tcp_owner = {
 	.received = on_received,
 	.writable = on_writable,
 	.closed = on_closed,
-	.refused = on_refused,
+	.displaced = on_displaced,
 };
 
 /* ---- what the core asks for */
@@ -202,7 +217,7 @@ void agent_send(struct agent *agent, uint32_t id, const struct message *message)
 
 	if (!link || !tcp_is_open(link->conn))
 		return; /* it is closed; the core gets that event next */
-	len = wire_conn_encode(message, agent->frame, WIRE_FRAME_MAX + 4);
+	len = wire_conn_encode(&link->wire, message, agent->frame, WIRE_ENCODED_MAX);
 	tcp_send(link->conn, (struct bytes){ .data = agent->frame, .len = len });
 }
 

@@ -108,11 +108,6 @@ int agent_look(struct agent *agent, struct err *err)
 
 /* ---- identity */
 
-static struct bytes text_bytes(const char *text)
-{
-	return (struct bytes){ .data = (const uint8_t *)text, .len = strlen(text) };
-}
-
 /* -ENOENT: no agent ever ran on this node. */
 static int read_identity(struct agent *agent, struct err *err)
 {
@@ -207,7 +202,7 @@ static void fill_settings(struct agent *agent)
 	const struct options *options = agent->options;
 	struct settings *settings = &agent->settings;
 
-	settings->uid = identity_uid(&agent->identity);
+	settings->uid = identity_uid(agent->identity.public_key);
 	memcpy(settings->static_pk, agent->identity.public_key, sizeof(settings->static_pk));
 	settings->incarnation = agent->identity.incarnation;
 	settings->binding = agent->identity.binding;
@@ -223,7 +218,7 @@ static void fill_settings(struct agent *agent)
 	settings->vxlan_port = options->vxlan_port;
 	settings->vni = options->vni;
 	settings->first_blocks = options->blocks;
-	settings->auth_none = options->auth_none;
+	settings->keys = agent->secret.keyring.ids;
 	settings->init = options->init;
 	settings->init_alone = options->init_alone;
 	settings->platform = options->kube;
@@ -246,7 +241,7 @@ int agent_identify(struct agent *agent, struct err *err)
 
 	host_facts(kernel_route_socket(agent->kernel.kernel), agent->underlay.ifindex, &facts);
 	binding =
-		identity_binding(text_bytes(facts.machine_id), text_bytes(facts.product_uuid),
+		identity_binding(bytes_of(facts.machine_id), bytes_of(facts.product_uuid),
 				 (struct bytes){ .data = facts.mac.b,
 						 .len = facts.have_mac ? sizeof(facts.mac.b) : 0 });
 	result = take_identity(agent, &binding, err);
@@ -256,6 +251,6 @@ int agent_identify(struct agent *agent, struct err *err)
 		return result;
 	fill_settings(agent);
 	agent->settings.boot =
-		identity_boot(text_bytes(facts.boot_id), facts.netns_cookie, run_random);
+		identity_boot(bytes_of(facts.boot_id), facts.netns_cookie, run_random);
 	return 0;
 }

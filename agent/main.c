@@ -24,9 +24,9 @@ static void print_help(void)
 	puts("weftd: the agent of Weft, one on every node. Its pods, routes and interfaces\n"
 	     "outlive it: stop, kill or replace it at any time.\n"
 	     "\n"
-	     "  weftd --auth=none --peer ADDR [--peer ADDR ...]          on every node\n"
-	     "  weftd --auth=none --peer ADDR [--peer ADDR ...] --init   on one of them\n"
-	     "  weftd --reset                                            removes Weft\n"
+	     "  weftd --peer ADDR [--peer ADDR ...]          on every node\n"
+	     "  weftd --peer ADDR [--peer ADDR ...] --init   on one of them\n"
+	     "  weftd --reset                                removes Weft\n"
 	     "\n"
 	     "Each flag is an environment variable too (--node-ip, WEFT_NODE_IP); the flag\n"
 	     "wins. Defaults are in parentheses.\n");
@@ -37,6 +37,9 @@ static void print_help(void)
 /* Must run before the first thread starts. */
 static void prepare_process(void)
 {
+	/* Chooses the fastest code for this processor. */
+	if (sodium_init() < 0)
+		abort();
 	/* Our files are for root only. */
 	umask(077);
 	/* Workers allocate little, and heaps of their own would keep pages for nothing. */

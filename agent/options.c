@@ -11,6 +11,7 @@
 
 enum { RANGE_LEN_MIN = 12, RANGE_LEN_MAX = 24 };
 
+#define SECRET_FILE  "/etc/weft/secret"
 #define NAME_LETTERS TEXT_ALNUM "-_."
 
 /* Continues a help text in the second column of --help. */
@@ -63,10 +64,18 @@ static int set_init(struct options *o, const char *text, struct err *err)
 
 static int set_auth(struct options *o, const char *text, struct err *err)
 {
-	if (strcmp(text, "none") != 0)
-		return text_refuse(err, "'none', the only method yet", text);
-	o->auth_none = true;
-	return 0;
+	o->auth_none = strcmp(text, "none") == 0;
+	if (o->auth_none || strcmp(text, "secret") == 0)
+		return 0;
+	return text_refuse(err, "'secret' or 'none'", text);
+}
+
+/* The error does not quote the value: it may be the secret itself. */
+static int set_secret_file(struct options *o, const char *text, struct err *err)
+{
+	if (text_parse_path(text, o->secret_file, OPTIONS_PATH_MAX, NULL) == 0)
+		return 0;
+	return err_refuse(err, EINVAL, "expected an absolute path, like " SECRET_FILE);
 }
 
 /* NAME or NAME:PORT; the caller has ruled out an address. */
@@ -306,7 +315,10 @@ static const struct flag all_flags[] = {
 	{ "init", "[alone]", set_init,
 	  "found a new cluster, on one node only, as soon as" NEXT_LINE
 	  "every --peer says there is none; 'alone': ask nobody" },
-	{ "auth", "none", set_auth, "required: every host that reaches --port can join" },
+	{ "secret-file", "FILE", set_secret_file,
+	  "the cluster's secret, see 'weftctl help secret'" NEXT_LINE "(" SECRET_FILE
+	  "; with --kube the Secret weft)" },
+	{ "auth", "secret|none", set_auth, "'none', for labs: any host can join (secret)" },
 	{ "range", "PREFIX", set_range, "addresses of all pods (10.32.0.0/12)" },
 	{ "blocks", "N", set_blocks, "blocks of 64 addresses that this node starts with (1)" },
 	{ "port", "PORT", set_port, "TCP port of peers (6785)" },
@@ -359,12 +371,14 @@ static int check_whole(struct options *o, const char *hostname, struct err *err)
 			err, EINVAL,
 			"--init and --kube: with --kube a ConfigMap names the founder; remove "
 			"--init");
-	if (!o->auth_none)
+	if (o->auth_none && o->secret_file[0])
 		return err_refuse(
 			err, EINVAL,
-			"agents cannot authenticate each other yet, so every host that reaches TCP "
-			"port %u can join: if that is acceptable here, add --auth=none",
-			o->port);
+			"--auth=none and --secret-file: remove one; to accept both kinds of "
+			"links, add "
+			"the line 'none' to the file");
+	if (!o->auth_none && !o->kube && !o->secret_file[0])
+		strcpy(o->secret_file, SECRET_FILE);
 	if (!o->name[0] && set_name(o, hostname, NULL) < 0)
 		return err_refuse(
 			err, EINVAL,

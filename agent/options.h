@@ -33,6 +33,7 @@ struct options {
 	char cluster[OPTIONS_CLUSTER_MAX + 1];
 	bool init, init_alone;
 	bool auth_none;
+	char secret_file[OPTIONS_PATH_MAX + 1]; /* empty: --auth=none, or weft-kube brings it */
 	size_t n_peers, cap_peers;
 	struct peer_name *peers; /* owned */
 	struct prefix range;

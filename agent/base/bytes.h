@@ -23,9 +23,14 @@ static inline bool bytes_equal(struct bytes a, struct bytes b)
 	return a.len == b.len && (a.len == 0 || memcmp(a.data, b.data, a.len) == 0);
 }
 
+static inline struct bytes bytes_of(const char *text)
+{
+	return (struct bytes){ (const uint8_t *)text, strlen(text) };
+}
+
 static inline bool bytes_are(struct bytes bytes, const char *text)
 {
-	return bytes_equal(bytes, (struct bytes){ (const uint8_t *)text, strlen(text) });
+	return bytes_equal(bytes, bytes_of(text));
 }
 
 /* For bytes that are ours after all: whoever hands them over says so. */

@@ -6,6 +6,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <stdbool.h>
+#include <stdio.h>
 #include <string.h>
 
 static const char hex_digits[16] = "0123456789abcdef";
@@ -144,6 +145,14 @@ const char *text_mac(char buf[static TEXT_MAC_MAX], const uint8_t mac[static 6])
 		at = put_hex(at, &mac[i], 1);
 		*at++ = i < 5 ? ':' : '\0';
 	}
+	return buf;
+}
+
+const char *text_key_id(char buf[static TEXT_KEY_ID_MAX], uint64_t id)
+{
+	if (id == 0)
+		return strcpy(buf, "none");
+	snprintf(buf, TEXT_KEY_ID_MAX, "%08x", (unsigned)(id >> 32));
 	return buf;
 }
 

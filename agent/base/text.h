@@ -19,6 +19,7 @@ enum { /* with the final 0 */
        TEXT_ENDPOINT_MAX = TEXT_IP6_MAX + 8, /* [ip]:65535 */
        TEXT_MAC_MAX = 18,
        TEXT_UUID_MAX = 37,
+       TEXT_KEY_ID_MAX = 9,
 };
 
 /* For a buffer that lives as long as the expression's block:
@@ -34,6 +35,8 @@ const char *text_endpoint(char buf[static TEXT_ENDPOINT_MAX], const uint8_t *ip,
 const char *text_mac(char buf[static TEXT_MAC_MAX], const uint8_t mac[static 6]);
 /* 8-4-4-4-12 hex digits. */
 const char *text_uuid(char buf[static TEXT_UUID_MAX], const uint8_t uuid[static 16]);
+/* The first 8 hex digits; 0 is "none". */
+const char *text_key_id(char buf[static TEXT_KEY_ID_MAX], uint64_t id);
 /* Two digits per byte; buf has room for 2 * len + 1. */
 const char *text_hex(char *buf, const void *data, size_t len);
 

@@ -105,6 +105,23 @@ static void print_keepers(const Weft__Local__Status *status)
 			       (uintmax_t)status->ledger_version, names);
 }
 
+static void print_keys(const Weft__Local__Status *status)
+{
+	for (size_t i = 0; i < status->n_keys; i++) {
+		const Weft__Local__Key *key = status->keys[i];
+		const char *label = i ? "" : "secret";
+		uint32_t differing = key->here ? key->nodes_without : key->nodes_with;
+
+		if (differing == 0)
+			show_paragraph(label, "key %s is on all nodes", key->id);
+		else
+			show_paragraph(label, "key %s is on %u of %u nodes: %s on %s%s", key->id,
+				       key->nodes_with, key->nodes_with + key->nodes_without,
+				       key->here ? "not" : "not here, but", key->differs_on,
+				       differing > 1 ? " and others" : "");
+	}
+}
+
 static void print_cluster(const Weft__Local__Status *status)
 {
 	char uuid[UUID_TEXT_SIZE], blocks[64];
@@ -115,6 +132,7 @@ static void print_cluster(const Weft__Local__Status *status)
 			       *status->cluster_name ? " " : "", uuid, status->epoch);
 	else
 		show_paragraph("cluster", "none yet");
+	print_keys(status);
 	print_keepers(status);
 	show_paragraph("members", "%u, linked to %u of them", status->members, status->links_up);
 	show_paragraph("pods", "%u", status->pods_up);
@@ -257,12 +275,30 @@ static void add_targets(cJSON *json, const Weft__Local__Status *status)
 	}
 }
 
+static void add_keys(cJSON *json, const Weft__Local__Status *status)
+{
+	cJSON *keys = cJSON_AddArrayToObject(json, "keys");
+
+	for (size_t i = 0; i < status->n_keys; i++) {
+		const Weft__Local__Key *key = status->keys[i];
+		cJSON *item = cJSON_CreateObject();
+
+		json_text(item, "id", key->id);
+		cJSON_AddBoolToObject(item, "here", key->here);
+		json_u64(item, "nodes_with", key->nodes_with);
+		json_u64(item, "nodes_without", key->nodes_without);
+		json_text(item, "differs_on", key->differs_on);
+		cJSON_AddItemToArray(keys, item);
+	}
+}
+
 static void print_status_json(const Weft__Local__Status *status)
 {
 	cJSON *json = cJSON_CreateObject(), *counters;
 
 	add_node(json, status);
 	add_cluster(json, status);
+	add_keys(json, status);
 	add_targets(json, status);
 	add_kernel(json, status->kernel);
 	counters = cJSON_AddObjectToObject(json, "counters");

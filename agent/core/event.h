@@ -16,6 +16,7 @@
  *   boot         the life of one kernel (with network namespace and /run); no pod outlives it
  *   member       an agent as gossip knows it: one record, made by the agent itself
  *   link         one TCP connection between two agents, from dial to close
+ *   secret       the file that lets an agent link with the cluster's agents; holds up to four keys
  *   host end     the veth's end outside the pod
  *   range        all pod addresses of the cluster (10.32.0.0/12)
  *   block        an aligned part of it (/26), owned by one node
@@ -45,8 +46,7 @@ enum event_type {
 	EVENT_TIME,           /* the deadline has come, or nothing but time passed */
 	EVENT_LINK_ACCEPTED,  /* a peer dialled us */
 	EVENT_LINK_CONNECTED, /* our dial succeeded at TCP */
-	EVENT_LINK_SECURED,   /* preambles (later: the Noise handshake) are exchanged; messages may
-				 flow */
+	EVENT_LINK_SECURED,   /* the handshake is done; messages may flow */
 	EVENT_LINK_MESSAGE,
 	EVENT_LINK_WRITABLE, /* after a SEND: less than 64 KiB are queued */
 	EVENT_LINK_CLOSED,   /* gone, for whatever reason; the id is never used again */
@@ -56,6 +56,7 @@ enum event_type {
 	EVENT_POD_WIRED,     /* a WIRE finished */
 	EVENT_POD_UNWIRED,   /* an UNWIRE finished: the name is free again */
 	EVENT_PEERS,         /* addresses of --peer became known */
+	EVENT_KEYS,          /* the secret has other keys, or cannot be read */
 	EVENT_RUNTIME,       /* what may keep a container runtime from calling us */
 	EVENT_UNDERLAY,      /* the underlay's address, device or MTU changed */
 	EVENT_KERNEL,        /* a pass of want against have finished */
@@ -88,7 +89,7 @@ struct settings {
 	uint16_t vxlan_port;
 	uint32_t vni;
 	uint32_t first_blocks; /* blocks of the first grant */
-	bool auth_none;
+	struct key_ids keys;   /* at start; none: weft-kube has not brought the secret yet */
 	bool init, init_alone;
 	bool platform; /* Kubernetes says who founds and where nodes are, through weft-kube */
 	bool masquerade, masquerade_nodes;
@@ -210,8 +211,15 @@ struct event {
 			uint32_t link;
 			struct endpoint from; /* ACCEPTED: the other side's address */
 			const struct message *message;
-			const char *reason; /* CLOSED: one clause, never NULL */
+			const char *reason;        /* CLOSED: one clause, never NULL */
+			enum link_fault fault;     /* CLOSED */
+			uint32_t curve_operations; /* CLOSED: of an unfinished handshake */
+			uint64_t key_id;           /* SECURED */
 		} link;
+		struct {
+			const struct key_ids *ids; /* in use now */
+			const char *trouble;       /* why they are not those of the secret; or "" */
+		} keys;
 		struct {
 			uint64_t tag;
 			int error;        /* 0 or errno */

@@ -48,7 +48,7 @@ struct link *links_add(struct links *links, uint32_t id, bool dialled,
 	link->state = dialled ? LINK_CONNECT : LINK_HANDSHAKE;
 	link->since = link->heard = now;
 	link->deadline = instant_add_ms(now, dialled ? LINK_CONNECT_MS : LINK_GREET_MS);
-	link->ping_at = link->flush_at = link->blocked_since = instant_never();
+	link->retire_at = link->ping_at = link->flush_at = link->blocked_since = instant_never();
 	link->members_differ_since = link->ledger_behind_since = instant_never();
 	bitmap_init(&link->dirty);
 	intake_init(&link->intake);
@@ -224,11 +224,16 @@ void links_expire(struct links *links, struct out *out)
 				link->deadline = instant_add_ms(out->now, 2 * LINK_DRAIN_MS);
 			}
 		} else if (instant_reached(out->now, link->deadline)) {
+			link->fault = link->state == LINK_CONNECT ? LINK_FAULT_NONE
+								  : LINK_FAULT_SLOW;
 			drop(link,
 			     link->state == LINK_CONNECT ? "no answer" : "no greeting within 5 s",
 			     out);
 		} else if (link->state != LINK_UP) {
 			continue;
+		} else if (instant_reached(out->now, link->retire_at)) {
+			link_bye(links, link, BYE_SUPERSEDED,
+				 "the link's key was removed from the secret", out);
 		} else if (instant_reached(out->now, instant_add_ms(link->heard, LINK_DEAD_MS))) {
 			drop(link, "12 s of silence", out);
 		} else if (instant_reached(out->now,
@@ -250,6 +255,7 @@ struct instant links_deadline(const struct links *links)
 			continue;
 		at = instant_min(at, instant_add_ms(link->heard, LINK_DEAD_MS));
 		at = instant_min(at, instant_add_ms(link->blocked_since, LINK_SLOW_MS));
+		at = instant_min(at, link->retire_at);
 		at = instant_min(at, link->ping_at);
 		if (instant_is_never(link->blocked_since))
 			at = instant_min(at, link->flush_at);

@@ -93,6 +93,7 @@ struct member_body {
 	uint8_t static_pk[32];
 	struct boot_id boot;
 	uint64_t keeper_id;
+	struct key_ids keys; /* of its secret */
 };
 
 /* One origin's statement about itself. (incarnation, version) orders statements of one origin. */

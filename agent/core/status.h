@@ -26,6 +26,13 @@ struct status_target {
 	uint64_t since_ms;
 };
 
+struct status_key {
+	uint64_t id;
+	bool here;
+	uint32_t nodes_with, nodes_without;
+	const char *differs_on; /* one node where it is not as here; NULL: there is none */
+};
+
 struct status_block { /* a run of blocks alike */
 	struct prefix prefix;
 	const char *state, *owner;
@@ -54,9 +61,10 @@ struct status_report {
 	uint8_t block_len;
 	uint32_t epoch, node_ip, underlay_ip, mtu;
 	uint64_t ledger_version;
-	size_t n_keepers, n_warnings, n_counters, n_targets, n_peers, n_blocks, n_pods;
+	size_t n_keepers, n_warnings, n_counters, n_keys, n_targets, n_peers, n_blocks, n_pods;
 	const char **keepers, **warnings;
 	const struct status_counter *counters;
+	const struct status_key *keys;
 	const struct status_target *targets;
 	const struct status_peer *peers;
 	const struct status_block *blocks;

@@ -76,6 +76,29 @@ struct prefix {
 	uint8_t len;
 };
 
+/* The public names of the keys in a secret file, the preferred one first. */
+struct key_ids {
+	size_t n;
+	uint64_t id[KEY_IDS_MAX];
+};
+
+#define KEY_ID_NONE UINT64_C(0) /* links without authentication */
+
+/* Why a connection was refused or cut; status counts each. */
+enum link_fault {
+	LINK_FAULT_NONE,
+	LINK_FAULT_FOREIGN, /* another protocol, version or cluster name */
+	LINK_FAULT_WRONG_KEY,
+	LINK_FAULT_HANDSHAKE, /* replayed, downgraded or changed on its way */
+	LINK_FAULT_FORGED,    /* the same of a frame; or HELLO in another's name */
+	LINK_FAULT_LENGTH,
+	LINK_FAULT_MALFORMED,
+	LINK_FAULT_TRUNCATED,
+	LINK_FAULT_SLOW,
+	LINK_FAULT_DISPLACED,
+	LINK_FAULT_COUNT,
+};
+
 struct ballot {
 	uint64_t n;
 	uint64_t keeper; /* keeper id: breaks ties, makes ballots unique per proposer */
@@ -127,6 +150,21 @@ static inline int endpoint_cmp(const struct endpoint *a, const struct endpoint *
 static inline bool endpoint_eq(const struct endpoint *a, const struct endpoint *b)
 {
 	return a->ip_len == b->ip_len && a->port == b->port && memcmp(a->ip, b->ip, a->ip_len) == 0;
+}
+
+/* ids->n if the id is not among them. */
+static inline size_t key_ids_find(const struct key_ids *ids, uint64_t id)
+{
+	size_t i = 0;
+
+	while (i < ids->n && ids->id[i] != id)
+		i++;
+	return i;
+}
+
+static inline bool key_ids_have(const struct key_ids *ids, uint64_t id)
+{
+	return key_ids_find(ids, id) < ids->n;
 }
 
 static inline int ballot_cmp(const struct ballot *a, const struct ballot *b)

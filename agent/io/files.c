@@ -234,6 +234,24 @@ int file_read(const struct directory *dir, const char *name, size_t max, struct 
 	return result < 0 ? err_set(err, -result, "read '%s/%s'", dir->path, name) : 0;
 }
 
+int file_read_private(const char *path, size_t max, struct bytes *ret, struct err *err)
+{
+	int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY | O_NONBLOCK), result;
+	struct stat stat;
+
+	if (fd < 0)
+		return err_set(err, errno, "open '%s'", path);
+	if (fstat(fd, &stat) < 0 || !S_ISREG(stat.st_mode))
+		result = err_refuse(err, EINVAL, "%s is not a regular file", path);
+	else if (stat.st_mode & (S_IROTH | S_IWOTH))
+		result = err_refuse(err, EPERM, "%s is open to every user: run 'chmod 600 %s'",
+				    path, path);
+	else if ((result = read_open(fd, max, ret)) < 0)
+		err_set(err, -result, "read '%s'", path);
+	close(fd);
+	return result;
+}
+
 /* Returns the descriptor, or -errno. */
 static int write_new(const struct directory *dir, const char *name, struct bytes content,
 		     unsigned mode, bool sync)

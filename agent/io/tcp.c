@@ -11,11 +11,11 @@
 #include <unistd.h>
 
 #include "base/moves.h"
+#include "base/vec.h"
 #include "base/xalloc.h"
 #include "io/address.h"
 
-enum { READ_MAX = 32 << 10, BACKLOG = 256, REASON_MAX = 160, ACCEPTS_PER_TURN = 32 };
-enum { CONNECTION = 1000 /* one, in the thousandths of the accept bucket */ };
+enum { BACKLOG = 1024, REASON_MAX = 160 };
 
 enum conn_state { CONN_DIALLING, CONN_OPEN, CONN_DRAINING, CONN_CLOSING, CONN_STATE_COUNT };
 
@@ -26,19 +26,25 @@ static const unsigned may_become[CONN_STATE_COUNT] = {
 	[CONN_CLOSING] = 0,
 };
 
+struct queue {
+	uint8_t *data; /* owned */
+	size_t len, cap;
+};
+
 struct tcp_conn {
 	struct tcp *tcp;
 	struct tcp_conn *next, **link; /* in tcp->conns */
 	void *user;
 	enum conn_state state;
-	bool accepted, half_open;
+	bool accepted;
 	bool reported;      /* the owner knows it, and must get closed() */
 	bool owes_writable; /* a send is not yet answered by owner->writable() */
 	bool paused;        /* it used up its share of this turn */
 	bool flagged;       /* either of the two may be settled by tcp_turn() */
-	uint32_t turn;      /* of `taken` */
-	size_t taken;       /* bytes read in that turn */
-	uint8_t handles;    /* not closed yet */
+	struct tcp_share reading;
+	struct queue waiting; /* until libuv has written what it has */
+	size_t queued;        /* bytes there and with libuv */
+	uint8_t handles;      /* not closed yet */
 	uv_tcp_t tcp_handle;
 	uv_timer_t drain;
 	uv_connect_t connect;
@@ -48,7 +54,7 @@ struct tcp_conn {
 
 struct sending {
 	uv_write_t request;
-	uint8_t data[];
+	struct queue bytes;
 };
 
 static struct endpoint remote_of(const uv_tcp_t *handle)
@@ -59,6 +65,16 @@ static struct endpoint remote_of(const uv_tcp_t *handle)
 	if (uv_tcp_getpeername(handle, (struct sockaddr *)&address, &len) < 0)
 		return (struct endpoint){ 0 };
 	return endpoint_of_sockaddr((struct sockaddr *)&address);
+}
+
+/* The first call in a turn begins the share. */
+static bool share_is_spent(struct tcp_share *share, const struct loop *loop, int64_t length_ms)
+{
+	struct instant now = loop_now();
+
+	if (share->turn != loop->turns || share->until.ms == 0)
+		*share = (struct tcp_share){ loop->turns, instant_add_ms(now, length_ms) };
+	return instant_reached(now, share->until);
 }
 
 /* ---- the life of a conn */
@@ -122,6 +138,10 @@ static void conn_close(struct tcp_conn *conn, const char *reason)
 	conn_become(conn, CONN_CLOSING);
 	clear_flag(conn);
 	tcp_greeted(conn);
+	conn->tcp->queued -= conn->queued;
+	conn->queued = 0;
+	free(conn->waiting.data);
+	conn->waiting = (struct queue){ 0 };
 	if (conn->accepted)
 		conn->tcp->n_accepted--;
 	uv_close((uv_handle_t *)&conn->tcp_handle, on_closed);
@@ -148,15 +168,17 @@ static struct tcp_conn *conn_new(struct tcp *tcp, enum conn_state state)
 
 static void set_options(struct tcp_conn *conn)
 {
-	unsigned timeout_ms = TCP_USER_TIMEOUT_MS;
+	unsigned timeout_ms = TCP_USER_TIMEOUT_MS, unsent = TCP_UNSENT_MAX;
 	uv_os_fd_t fd;
 
 	uv_tcp_nodelay(&conn->tcp_handle, 1);
+	if (uv_fileno((uv_handle_t *)&conn->tcp_handle, &fd) != 0)
+		return;
 	/* The core judges silence; this timeout is for data of ours that is never acknowledged. A
 	 * kernel without the option only notices later. */
-	if (uv_fileno((uv_handle_t *)&conn->tcp_handle, &fd) == 0)
-		(void)setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &timeout_ms,
-				 sizeof(timeout_ms));
+	(void)setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &timeout_ms, sizeof(timeout_ms));
+	/* Else the kernel keeps megabytes for a peer that does not read, on our account. */
+	(void)setsockopt(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &unsent, sizeof(unsent));
 }
 
 /* ---- reading */
@@ -167,7 +189,7 @@ static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *ret)
 
 	/* One buffer for all: libuv reads into it and calls on_read() before anything else. */
 	(void)suggested;
-	*ret = uv_buf_init((char *)conn->tcp->buffer, READ_MAX);
+	*ret = uv_buf_init((char *)conn->tcp->buffer, TCP_READ_MAX);
 }
 
 static void on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *buf)
@@ -181,19 +203,15 @@ static void on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *buf)
 	}
 	if (conn->state != CONN_OPEN || n == 0)
 		return;
-	if (conn->turn != tcp->loop->turns) {
-		conn->turn = tcp->loop->turns;
-		conn->taken = 0;
-	}
-	conn->taken += (size_t)n;
-	if (conn->taken >= TCP_TURN_MAX) {
+	(void)share_is_spent(&conn->reading, tcp->loop, TCP_TURN_MS);
+	tcp->owner->received(tcp->arg, conn,
+			     (struct bytes){ .data = (const uint8_t *)buf->base,
+					     .len = (size_t)n });
+	if (conn->state == CONN_OPEN && share_is_spent(&conn->reading, tcp->loop, TCP_TURN_MS)) {
 		uv_read_stop(stream);
 		conn->paused = true;
 		set_flag(conn);
 	}
-	tcp->owner->received(tcp->arg, conn,
-			     (struct bytes){ .data = (const uint8_t *)buf->base,
-					     .len = (size_t)n });
 }
 
 static void conn_read(struct tcp_conn *conn)
@@ -206,37 +224,70 @@ static void conn_read(struct tcp_conn *conn)
 
 /* ---- writing */
 
-static size_t queued_bytes(const struct tcp_conn *conn)
-{
-	return uv_stream_get_write_queue_size((const uv_stream_t *)&conn->tcp_handle);
-}
+static void write_waiting(struct tcp_conn *conn);
 
 static void on_written(uv_write_t *request, int status)
 {
 	struct sending *sending = request->data;
 	struct tcp_conn *conn = request->handle->data;
+	size_t len = sending->bytes.len;
 
+	free(sending->bytes.data);
 	free(sending);
-	if (status < 0 && status != UV_ECANCELED)
+	if (status < 0)
 		conn_close(conn, uv_strerror(status));
-	else if (conn->state == CONN_OPEN && conn->owes_writable &&
-		 queued_bytes(conn) < TCP_WRITABLE_MAX)
+	if (conn->state == CONN_CLOSING)
+		return;
+	conn->queued -= len;
+	conn->tcp->queued -= len;
+	if (conn->queued == 0)
 		set_flag(conn);
+	write_waiting(conn);
 }
 
-static void queue_bytes(struct tcp_conn *conn, struct bytes rest)
+/* One request for all that waits: a request takes more memory than a small message. */
+static void write_waiting(struct tcp_conn *conn)
 {
-	struct sending *sending = xmalloc(sizeof(*sending) + rest.len);
-	uv_buf_t buf = uv_buf_init((char *)sending->data, (unsigned)rest.len);
+	uv_buf_t buf = uv_buf_init((char *)conn->waiting.data, (unsigned)conn->waiting.len);
+	struct sending *sending;
 	int result;
 
-	memcpy(sending->data, rest.data, rest.len);
+	if (buf.len == 0)
+		return;
+	sending = xmalloc(sizeof(*sending));
+	sending->bytes = conn->waiting;
 	sending->request.data = sending;
 	result = uv_write(&sending->request, (uv_stream_t *)&conn->tcp_handle, &buf, 1, on_written);
 	if (result < 0) {
 		free(sending);
 		conn_close(conn, uv_strerror(result));
 	}
+	conn->waiting = (struct queue){ 0 };
+}
+
+static void close_slowest(struct tcp *tcp)
+{
+	struct tcp_conn *slowest = tcp->conns;
+
+	for (struct tcp_conn *conn = slowest->next; conn; conn = conn->next)
+		if (conn->queued > slowest->queued)
+			slowest = conn;
+	conn_close(slowest, "it does not read what we send");
+}
+
+static void queue_bytes(struct tcp_conn *conn, struct bytes rest)
+{
+	struct queue *waiting = &conn->waiting;
+
+	waiting->data = vec_reserve(waiting->data, &waiting->cap, waiting->len + rest.len, 1);
+	memcpy(waiting->data + waiting->len, rest.data, rest.len);
+	waiting->len += rest.len;
+	conn->queued += rest.len;
+	conn->tcp->queued += rest.len;
+	if (conn->queued == rest.len)
+		write_waiting(conn);
+	while (conn->tcp->queued > TCP_QUEUES_MAX)
+		close_slowest(conn->tcp);
 }
 
 void tcp_send(struct tcp_conn *conn, struct bytes bytes)
@@ -246,11 +297,7 @@ void tcp_send(struct tcp_conn *conn, struct bytes bytes)
 
 	if (conn->state != CONN_OPEN || bytes.len == 0)
 		return;
-	if (queued_bytes(conn) + bytes.len > TCP_QUEUE_MAX) {
-		conn_close(conn, "it does not read what we send");
-		return;
-	}
-	sent = uv_try_write((uv_stream_t *)&conn->tcp_handle, &buf, 1);
+	sent = conn->queued ? 0 : uv_try_write((uv_stream_t *)&conn->tcp_handle, &buf, 1);
 	if (sent < 0 && sent != UV_EAGAIN) {
 		conn_close(conn, uv_strerror(sent));
 		return;
@@ -263,7 +310,7 @@ void tcp_send(struct tcp_conn *conn, struct bytes bytes)
 	if (conn->state != CONN_OPEN)
 		return;
 	conn->owes_writable = true;
-	if (queued_bytes(conn) < TCP_WRITABLE_MAX)
+	if (conn->queued == 0)
 		set_flag(conn);
 }
 
@@ -298,6 +345,7 @@ void tcp_hangup(struct tcp_conn *conn, uint32_t drain_ms, const char *reason)
 	if (conn->paused)
 		conn_read(conn);
 	conn->paused = conn->owes_writable = false;
+	write_waiting(conn);
 	if (conn->state == CONN_DRAINING &&
 	    uv_shutdown(&conn->shutdown, (uv_stream_t *)&conn->tcp_handle, on_shut) < 0)
 		conn_close(conn, reason);
@@ -340,55 +388,30 @@ struct tcp_conn *tcp_dial(struct tcp *tcp, const struct endpoint *to, void *user
 
 /* ---- accepting */
 
-static bool take_token(struct tcp *tcp)
-{
-	int64_t at_ms = loop_now().ms;
-
-	tcp->accept_tokens += (at_ms - tcp->accept_at_ms) * TCP_ACCEPT_PER_S;
-	if (tcp->accept_tokens > TCP_ACCEPT_BURST * CONNECTION)
-		tcp->accept_tokens = TCP_ACCEPT_BURST * CONNECTION;
-	tcp->accept_at_ms = at_ms;
-	if (tcp->accept_tokens < CONNECTION)
-		return false;
-	tcp->accept_tokens -= CONNECTION;
-	return true;
-}
-
-/* The reason to reject a new connection, or NULL. */
-static const char *why_full(struct tcp *tcp)
-{
-	if (tcp->n_half_open >= TCP_HALF_OPEN_MAX)
-		return "too many unidentified connections";
-	if (tcp->n_accepted >= TCP_ACCEPTED_MAX)
-		return "too many connections";
-	if (!take_token(tcp))
-		return "too many new connections per second";
-	return NULL;
-}
-
 static void take_newcomer(struct tcp *tcp)
 {
-	const char *why = why_full(tcp);
-	struct tcp_conn *conn = conn_new(tcp, CONN_OPEN);
-	struct endpoint from;
+	struct tcp_conn *conn = conn_new(tcp, CONN_OPEN), *displaced;
+	struct endpoint from = { 0 };
 
-	conn->accepted = conn->half_open = true;
+	conn->accepted = true;
 	tcp->n_accepted++;
-	tcp->n_half_open++;
-	if (uv_accept((uv_stream_t *)&tcp->listener, (uv_stream_t *)&conn->tcp_handle) < 0) {
+	if (uv_accept((uv_stream_t *)&tcp->listener, (uv_stream_t *)&conn->tcp_handle) == 0)
+		from = remote_of(&conn->tcp_handle);
+	if (from.ip_len == 0) {
 		conn_close(conn, "");
-		return;
-	}
-	from = remote_of(&conn->tcp_handle);
-	if (why || from.ip_len == 0) {
-		conn_close(conn, "");
-		if (why)
-			tcp->owner->refused(tcp->arg, &from, why);
 		return;
 	}
 	set_options(conn);
 	conn->reported = true;
 	tcp->owner->accepted(tcp->arg, conn, &from);
+	if (conn->state != CONN_OPEN)
+		return;
+	displaced = tcp->n_accepted > TCP_ACCEPTED_MAX ? conn
+						       : lobby_enter(&tcp->lobby, conn, &from);
+	if (displaced) {
+		tcp->owner->displaced(tcp->arg, displaced);
+		conn_close(displaced, "too many connections");
+	}
 	if (conn->state == CONN_OPEN)
 		conn_read(conn);
 }
@@ -399,13 +422,9 @@ static void on_connection(uv_stream_t *stream, int status)
 
 	if (status < 0)
 		return; /* closed before we accepted it */
-	if (tcp->accepts_turn != tcp->loop->turns) {
-		tcp->accepts_turn = tcp->loop->turns;
-		tcp->accepts = 0;
-	}
 	/* libuv accepts as long as connections arrive, and would do nothing else. It stops when we
 	 * leave one with it. */
-	if (++tcp->accepts > ACCEPTS_PER_TURN) {
+	if (share_is_spent(&tcp->accepting, tcp->loop, TCP_ACCEPT_MS)) {
 		tcp->newcomer_waits = true;
 		loop_soon(tcp->loop);
 		return;
@@ -452,9 +471,7 @@ int tcp_init(struct tcp *tcp, struct loop *loop, uint16_t port, const struct tcp
 	if (fd < 0)
 		return err_set(err, -fd, "bind TCP port %u for peers", port);
 	*tcp = (struct tcp){ .loop = loop, .owner = owner, .arg = arg };
-	tcp->accept_tokens = TCP_ACCEPT_BURST * CONNECTION;
-	tcp->accept_at_ms = loop_now().ms;
-	tcp->buffer = xmalloc(READ_MAX);
+	tcp->buffer = xmalloc(TCP_READ_MAX);
 	uv_tcp_init(&loop->uv, &tcp->listener);
 	tcp->listener.data = tcp;
 	tcp->listening = true;
@@ -514,8 +531,7 @@ static void settle_conn(struct tcp_conn *conn)
 		conn->paused = false;
 		conn_read(conn);
 	}
-	if (conn->state == CONN_OPEN && conn->owes_writable &&
-	    queued_bytes(conn) < TCP_WRITABLE_MAX) {
+	if (conn->state == CONN_OPEN && conn->owes_writable && conn->queued == 0) {
 		conn->owes_writable = false;
 		tcp->owner->writable(tcp->arg, conn);
 	}
@@ -546,11 +562,14 @@ void *tcp_user(const struct tcp_conn *conn)
 	return conn->user;
 }
 
+void tcp_trust(struct tcp_conn *conn)
+{
+	lobby_trust(&conn->tcp->lobby, conn);
+}
+
 void tcp_greeted(struct tcp_conn *conn)
 {
-	if (conn->half_open)
-		conn->tcp->n_half_open--;
-	conn->half_open = false;
+	lobby_leave(&conn->tcp->lobby, conn);
 }
 
 bool tcp_is_open(const struct tcp_conn *conn)

@@ -17,17 +17,18 @@
 #include "base/bytes.h"
 #include "base/err.h"
 #include "core/types.h"
+#include "io/lobby.h"
 #include "io/loop.h"
 
 enum {
-	TCP_HALF_OPEN_MAX = 64, /* accepted and not tcp_greeted() yet */
-	TCP_ACCEPTED_MAX = 160, /* the core's places and the half-open ones */
-	TCP_ACCEPT_PER_S = 50,
-	TCP_ACCEPT_BURST = 200,
+	TCP_ACCEPTED_MAX = LOBBY_PLACES + 320, /* the core's places, and some that drain */
 	TCP_USER_TIMEOUT_MS = 10000,
-	TCP_WRITABLE_MAX = 64 << 10, /* queued bytes below which a conn is writable */
-	TCP_QUEUE_MAX = 4 << 20,     /* with more the connection is closed */
-	TCP_TURN_MAX = 256 << 10,    /* bytes read from one conn before the others' turn */
+	TCP_UNSENT_MAX = 64 << 10, /* in the kernel, for one conn; the rest is queued here */
+	TCP_QUEUES_MAX = 1 << 20,  /* of all conns; with more, the longest queue's conn is closed */
+	TCP_TURN_MS = 5,           /* of work for one conn before the others' turn */
+	TCP_ACCEPT_MS = 2,         /* of accepting in one turn */
+	/* The clock is asked after each read: 64 of the shortest sealed frames. */
+	TCP_READ_MAX = 64 * 23,
 };
 
 struct tcp_conn;
@@ -37,12 +38,18 @@ struct tcp_owner {
 	void (*connected)(void *arg, struct tcp_conn *conn);
 	/* Valid during the call. */
 	void (*received)(void *arg, struct tcp_conn *conn, struct bytes bytes);
-	/* Once after one or more tcp_send(), when less than TCP_WRITABLE_MAX is queued. */
+	/* Once after one or more tcp_send(), when the kernel has taken all bytes. */
 	void (*writable)(void *arg, struct tcp_conn *conn);
 	/* reason: one clause, never NULL. */
 	void (*closed)(void *arg, struct tcp_conn *conn, const char *reason);
-	/* A new connection was rejected at once. */
-	void (*refused)(void *arg, const struct endpoint *from, const char *why);
+	/* An accepted conn loses its place; closed() follows. */
+	void (*displaced)(void *arg, struct tcp_conn *conn);
+};
+
+/* A part of one turn of the loop. */
+struct tcp_share {
+	uint32_t turn;
+	struct instant until;
 };
 
 struct tcp {
@@ -53,11 +60,12 @@ struct tcp {
 	struct tcp_conn *conns; /* owned, each until it is closed */
 	uint8_t *buffer;        /* owned; the bytes just read, of any conn */
 	uint32_t n_flagged;     /* conns for which tcp_turn() has something to do */
-	uint32_t n_accepted, n_half_open;
-	int64_t accept_tokens, accept_at_ms; /* in thousandths of a connection */
-	uint32_t accepts_turn, accepts;      /* connections accepted in that turn of the loop */
-	bool newcomer_waits;                 /* libuv holds one that tcp_turn() will take */
-	bool listening;                      /* the listener's handle is not closed */
+	uint32_t n_accepted;
+	size_t queued; /* bytes, of all conns */
+	struct lobby lobby;
+	struct tcp_share accepting;
+	bool newcomer_waits; /* libuv holds one that tcp_turn() will take */
+	bool listening;      /* the listener's handle is not closed */
 	bool done;
 };
 
@@ -84,7 +92,9 @@ struct tcp_conn *tcp_dial(struct tcp *tcp, const struct endpoint *to, void *user
 /* The owner's, untouched. */
 void tcp_set_user(struct tcp_conn *conn, void *user);
 void *tcp_user(const struct tcp_conn *conn);
-/* The peer is identified: the conn no longer counts as half-open. */
+/* The peer has shown the secret: strangers lose their places in the lobby first. */
+void tcp_trust(struct tcp_conn *conn);
+/* The peer is identified: the conn leaves the lobby. */
 void tcp_greeted(struct tcp_conn *conn);
 /* Neither draining nor closing. */
 bool tcp_is_open(const struct tcp_conn *conn);

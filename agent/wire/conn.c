@@ -1,70 +1,58 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Preamble, 48 bytes, numbers big-endian (protocol.md 2.3):
- *
- *	magic 8 | lowest version 4 | highest version 4 | key id 8 | cluster tag 8 | random 16
- *
- * Then frames (2.4), one message each: u32 length of the rest, at most WIRE_FRAME_MAX | u8 type |
- * u8 flags | protobuf. Flag 1 is "critical"; the others are sent as 0 and ignored. */
+/* A frame carries one message (protocol.md 2.4): u32 length of the rest, big-endian | u8 type | u8
+ * flags | protobuf. Flag 1 is "critical"; the others are sent as 0 and ignored. With a key the rest
+ * is one message of a secretstream, and the length is its associated data. */
 #include "wire/conn.h"
 
 #include <assert.h>
 #include <errno.h>
-#include <sodium.h>
 #include <stdlib.h>
 
-#include "base/text.h"
 #include "base/vec.h"
 #include "wire/peer_codec.h"
 
 enum {
-	MAGIC_LEN = 8,
-	TAG_LEN = 8,
 	LENGTH_LEN = 4,
 	FRAME_HEAD_LEN = 2, /* type and flags */
 	FLAG_CRITICAL = 1,
 	IN_KEPT = 8192, /* memory worth keeping from one frame to the next */
 };
 
-/* No text protocol and no TLS begins with this first byte. The line ends reveal a link that
- * "translates" them. */
-static const uint8_t magic[MAGIC_LEN] = { 0x8b, 'w', 'e', 'f', 't', '\r', '\n', '\0' };
+static_assert((int)NOISE_OVERHEAD_MAX <= (int)WIRE_PREAMBLE_LEN, "`out` holds one step");
 
-/* To be keyed with the cluster's secret; there is none yet. */
-static void cluster_tag(const char *name, uint8_t tag[static TAG_LEN])
+void wire_conn_init(struct wire_conn *conn, const struct handshake_settings *settings)
 {
-	int failed = crypto_generichash(tag, TAG_LEN, (const uint8_t *)name, strlen(name), NULL, 0);
+	struct writer w = writer_to(conn->out, sizeof(conn->out));
 
-	assert(!failed);
-}
-
-void wire_conn_init(struct wire_conn *conn, const struct wire_conn_settings *settings)
-{
-	struct writer w = writer_to(conn->preamble, sizeof(conn->preamble));
-	uint8_t tag[TAG_LEN];
-
-	*conn = (struct wire_conn){ .state = WIRE_PREAMBLE };
+	*conn = (struct wire_conn){ .state = WIRE_HANDSHAKE };
 	arena_init(&conn->arena, WIRE_FRAME_ARENA_MAX);
-	cluster_tag(settings->cluster_name, tag);
-	writer_put(&w, magic, sizeof(magic));
-	writer_be32(&w, WIRE_PROTOCOL_MIN);
-	writer_be32(&w, WIRE_PROTOCOL_MAX);
-	writer_be64(&w, 0);
-	writer_put(&w, tag, sizeof(tag));
-	writer_put(&w, settings->random, sizeof(settings->random));
-	assert(!w.broken && w.len == WIRE_PREAMBLE_LEN);
+	handshake_begin(&conn->handshake, settings, &w);
+	conn->out_len = w.len;
 }
 
 void wire_conn_done(struct wire_conn *conn)
 {
 	free(conn->in);
-	conn->in = NULL;
-	conn->in_len = conn->in_cap = 0;
 	arena_done(&conn->arena);
+	sodium_memzero(conn, sizeof(*conn));
 }
 
-struct bytes wire_conn_preamble(const struct wire_conn *conn)
+struct bytes wire_conn_output(struct wire_conn *conn)
 {
-	return (struct bytes){ conn->preamble, sizeof(conn->preamble) };
+	struct bytes output = { conn->out, conn->out_len };
+
+	conn->out_len = 0;
+	return output;
+}
+
+enum link_fault wire_conn_fault(const struct wire_conn *conn)
+{
+	return conn->in_len > 0 ? LINK_FAULT_TRUNCATED : conn->fault;
+}
+
+static size_t seal_len(const struct wire_conn *conn)
+{
+	return conn->key_id == KEY_ID_NONE ? 0 : WIRE_SEAL_LEN;
 }
 
 /* ---- bytes in */
@@ -76,17 +64,18 @@ static size_t frame_len(const struct wire_conn *conn)
 	return reader_be32(&r);
 }
 
-static bool frame_len_is_good(size_t len)
+static bool frame_len_is_good(const struct wire_conn *conn)
 {
-	return len >= FRAME_HEAD_LEN && len <= WIRE_FRAME_MAX;
+	return frame_len(conn) >= FRAME_HEAD_LEN + seal_len(conn) &&
+	       frame_len(conn) <= WIRE_FRAME_MAX + seal_len(conn);
 }
 
-/* Up to which length `in` may fill: the preamble or one frame, as far as its length is known. */
+/* Up to which length `in` may fill: a step of the handshake, or a frame as far as it is known. */
 static size_t in_wanted(const struct wire_conn *conn)
 {
-	if (conn->state == WIRE_PREAMBLE)
-		return WIRE_PREAMBLE_LEN;
-	if (conn->in_len < LENGTH_LEN || !frame_len_is_good(frame_len(conn)))
+	if (conn->state == WIRE_HANDSHAKE)
+		return handshake_wanted(&conn->handshake);
+	if (conn->in_len < LENGTH_LEN || !frame_len_is_good(conn))
 		return LENGTH_LEN;
 	return LENGTH_LEN + frame_len(conn);
 }
@@ -122,72 +111,53 @@ static void drop_in(struct wire_conn *conn)
 	conn->in_cap = 0;
 }
 
-static enum wire_conn_result fail_conn(struct wire_conn *conn)
+static enum wire_conn_result fail_conn(struct wire_conn *conn, enum link_fault fault)
 {
 	assert(conn->err.code);
 	conn->state = WIRE_FAILED;
+	conn->fault = fault;
 	drop_in(conn);
 	arena_reset(&conn->arena);
 	return WIRE_CONN_BROKEN;
 }
 
-/* ---- preamble */
+/* ---- the handshake */
 
-/* Check as soon as the first byte comes: a client of another protocol may never send all 48. */
-static bool magic_is_good(struct wire_conn *conn)
+/* Each key serves one stream, so its header need not be random or sent: the handshake's hash is the
+ * header. libsodium has one state for both ends of a stream, and only `pull` accepts a header. */
+static void begin_streams(struct wire_conn *conn)
 {
-	size_t n = conn->in_len < MAGIC_LEN ? conn->in_len : MAGIC_LEN;
-	char hex[2 * MAGIC_LEN + 1];
+	const struct noise *noise = &conn->handshake.noise;
+	uint8_t keys[2][NOISE_KEY_LEN];
 
-	if (n == 0 || memcmp(conn->in, magic, n) == 0)
-		return true;
-	err_refuse(&conn->err, EPROTO, "not a Weft peer: it begins with 0x%s",
-		   text_hex(hex, conn->in, n));
-	return false;
+	noise_split(noise, keys[0], keys[1]);
+	(void)crypto_secretstream_xchacha20poly1305_init_pull(&conn->send, noise->hash, keys[0]);
+	(void)crypto_secretstream_xchacha20poly1305_init_pull(&conn->receive, noise->hash, keys[1]);
+	sodium_memzero(keys, sizeof(keys));
+	conn->proven = identity_uid(noise->their_static);
 }
 
-static bool versions_meet(struct wire_conn *conn, uint32_t lowest, uint32_t highest)
+static enum wire_conn_result next_handshake(struct wire_conn *conn)
 {
-	if (lowest <= highest && lowest <= WIRE_PROTOCOL_MAX && highest >= WIRE_PROTOCOL_MIN)
-		return true;
-	err_refuse(&conn->err, EPROTO,
-		   "the other side speaks protocol %u to %u, this one %d to %d: upgrade the older",
-		   lowest, highest, WIRE_PROTOCOL_MIN, WIRE_PROTOCOL_MAX);
-	return false;
-}
+	struct writer w = writer_to(conn->out, sizeof(conn->out));
+	bool whole = conn->in_len == in_wanted(conn);
+	enum link_fault fault;
 
-static bool preamble_is_good(struct wire_conn *conn)
-{
-	struct reader r = reader_of((struct bytes){ conn->in, WIRE_PREAMBLE_LEN });
-	size_t tag_at = MAGIC_LEN + 4 + 4 + 8;
-	uint32_t lowest, highest;
-
-	reader_bytes(&r, MAGIC_LEN);
-	lowest = reader_be32(&r);
-	highest = reader_be32(&r);
-	if (!versions_meet(conn, lowest, highest))
-		return false;
-	if (reader_be64(&r) != 0) {
-		err_refuse(&conn->err, EPROTO,
-			   "the other side requires a secret, this one runs auth=none");
-		return false;
-	}
-	if (memcmp(conn->in + tag_at, conn->preamble + tag_at, TAG_LEN) == 0)
-		return true;
-	err_refuse(&conn->err, EPROTO, "its --cluster differs from this node's");
-	return false;
-}
-
-static enum wire_conn_result next_preamble(struct wire_conn *conn)
-{
-	if (!magic_is_good(conn))
-		return fail_conn(conn);
-	if (conn->in_len < WIRE_PREAMBLE_LEN)
+	assert(conn->out_len == 0);
+	fault = handshake_read(&conn->handshake, (struct bytes){ conn->in, conn->in_len }, &w,
+			       &conn->err);
+	if (fault)
+		return fail_conn(conn, fault);
+	conn->out_len = w.len;
+	if (whole)
+		drop_in(conn);
+	if (!conn->handshake.done)
 		return WIRE_CONN_MORE;
-	if (!preamble_is_good(conn))
-		return fail_conn(conn);
+	conn->key_id = conn->handshake.key_id;
+	if (seal_len(conn))
+		begin_streams(conn);
+	sodium_memzero(&conn->handshake, sizeof(conn->handshake));
 	conn->state = WIRE_OPEN;
-	drop_in(conn);
 	return WIRE_CONN_SECURED;
 }
 
@@ -199,44 +169,73 @@ static enum wire_conn_result skip_message(struct wire_conn *conn, uint8_t type, 
 	if (flags & FLAG_CRITICAL) {
 		err_refuse(&conn->err, EPROTO,
 			   "a critical message of type %u, which this agent does not know", type);
-		return fail_conn(conn);
+		return fail_conn(conn, LINK_FAULT_MALFORMED);
 	}
 	drop_in(conn);
 	return WIRE_CONN_MORE;
 }
 
+static bool open_frame(struct wire_conn *conn, struct bytes *frame)
+{
+	struct bytes sealed = *frame;
+	uint8_t *plain = arena_alloc(&conn->arena, sealed.len - WIRE_SEAL_LEN);
+
+	assert(plain);
+	*frame = (struct bytes){ plain, sealed.len - WIRE_SEAL_LEN };
+	return crypto_secretstream_xchacha20poly1305_pull(&conn->receive, plain, NULL, NULL,
+							  sealed.data, sealed.len, conn->in,
+							  LENGTH_LEN) == 0;
+}
+
+static enum wire_conn_result decode_frame(struct wire_conn *conn, struct bytes frame,
+					  struct message *ret)
+{
+	struct reader r = reader_of(frame);
+	uint8_t type = reader_u8(&r), flags = reader_u8(&r);
+
+	if (!peer_knows(type))
+		return skip_message(conn, type, flags);
+	if (!peer_decode((enum message_type)type, reader_bytes(&r, r.left), &conn->arena, ret,
+			 &conn->err))
+		return fail_conn(conn, LINK_FAULT_MALFORMED);
+	if (type == MESSAGE_HELLO && seal_len(conn) && !uid_eq(&ret->hello.uid, &conn->proven)) {
+		err_refuse(&conn->err, EACCES,
+			   "it greets with an identity whose key it does not have");
+		return fail_conn(conn, LINK_FAULT_FORGED);
+	}
+	drop_in(conn);
+	return WIRE_CONN_MESSAGE;
+}
+
 static enum wire_conn_result next_frame(struct wire_conn *conn, struct message *ret)
 {
-	struct bytes body;
-	uint8_t type;
+	struct bytes frame;
 
 	if (conn->in_len < LENGTH_LEN)
 		return WIRE_CONN_MORE;
-	if (!frame_len_is_good(frame_len(conn))) {
-		err_refuse(&conn->err, EMSGSIZE, "a frame of %zu bytes, expected %d to %d",
-			   frame_len(conn), FRAME_HEAD_LEN, WIRE_FRAME_MAX);
-		return fail_conn(conn);
+	if (!frame_len_is_good(conn)) {
+		err_refuse(&conn->err, EMSGSIZE, "a frame of %zu bytes, expected %zu to %zu",
+			   frame_len(conn), FRAME_HEAD_LEN + seal_len(conn),
+			   WIRE_FRAME_MAX + seal_len(conn));
+		return fail_conn(conn, LINK_FAULT_LENGTH);
 	}
 	if (conn->in_len < LENGTH_LEN + frame_len(conn))
 		return WIRE_CONN_MORE;
-
-	type = conn->in[LENGTH_LEN];
-	if (!peer_knows(type))
-		return skip_message(conn, type, conn->in[LENGTH_LEN + 1]);
-	body.data = conn->in + LENGTH_LEN + FRAME_HEAD_LEN;
-	body.len = frame_len(conn) - FRAME_HEAD_LEN;
-	if (!peer_decode((enum message_type)type, body, &conn->arena, ret, &conn->err))
-		return fail_conn(conn);
-	drop_in(conn);
-	return WIRE_CONN_MESSAGE;
+	frame = (struct bytes){ conn->in + LENGTH_LEN, frame_len(conn) };
+	if (seal_len(conn) && !open_frame(conn, &frame)) {
+		err_refuse(&conn->err, EBADMSG,
+			   "a frame is not authentic: replayed, or changed on its way");
+		return fail_conn(conn, LINK_FAULT_FORGED);
+	}
+	return decode_frame(conn, frame, ret);
 }
 
 enum wire_conn_result wire_conn_next(struct wire_conn *conn, struct message *ret)
 {
 	arena_reset(&conn->arena);
 	switch (conn->state) {
-	case WIRE_PREAMBLE:
-		return next_preamble(conn);
+	case WIRE_HANDSHAKE:
+		return next_handshake(conn);
 	case WIRE_OPEN:
 		return next_frame(conn, ret);
 	case WIRE_FAILED:
@@ -247,19 +246,40 @@ enum wire_conn_result wire_conn_next(struct wire_conn *conn, struct message *ret
 
 /* ---- bytes out */
 
-size_t wire_conn_encode(const struct message *message, uint8_t *buf, size_t cap)
+/* `w` holds the frame's length. */
+static void seal_frame(struct wire_conn *conn, struct bytes frame, struct writer *w)
 {
-	struct writer w = writer_to(buf, cap);
+	uint8_t *sealed = writer_reserve(w, frame.len + WIRE_SEAL_LEN);
+	uint8_t tag = ++conn->n_sent % WIRE_REKEY_FRAMES
+			      ? crypto_secretstream_xchacha20poly1305_TAG_MESSAGE
+			      : crypto_secretstream_xchacha20poly1305_TAG_REKEY;
+
+	assert(sealed);
+	(void)crypto_secretstream_xchacha20poly1305_push(&conn->send, sealed, NULL, frame.data,
+							 frame.len, w->data, LENGTH_LEN, tag);
+}
+
+size_t wire_conn_encode(struct wire_conn *conn, const struct message *message, uint8_t *buf,
+			size_t cap)
+{
+	struct writer w = writer_to(buf, cap), frame;
 	struct arena arena;
 	struct bytes body;
 
+	assert(conn->state == WIRE_OPEN);
 	arena_init(&arena, ARENA_UNLIMITED);
 	body = peer_encode(message, &arena);
 	assert(body.len <= WIRE_FRAME_MAX - FRAME_HEAD_LEN);
-	writer_be32(&w, (uint32_t)(FRAME_HEAD_LEN + body.len));
-	writer_u8(&w, (uint8_t)message->type);
-	writer_u8(&w, peer_is_critical(message->type) ? FLAG_CRITICAL : 0);
-	writer_put(&w, body.data, body.len);
+	frame = writer_to(arena_alloc(&arena, FRAME_HEAD_LEN + body.len),
+			  FRAME_HEAD_LEN + body.len);
+	writer_u8(&frame, (uint8_t)message->type);
+	writer_u8(&frame, peer_is_critical(message->type) ? FLAG_CRITICAL : 0);
+	writer_put(&frame, body.data, body.len);
+	writer_be32(&w, (uint32_t)(frame.len + seal_len(conn)));
+	if (seal_len(conn))
+		seal_frame(conn, writer_bytes(&frame), &w);
+	else
+		writer_put(&w, frame.data, frame.len);
 	assert(!w.broken);
 	arena_done(&arena);
 	return w.len;

@@ -58,11 +58,11 @@ void identity_make(struct identity *ret, const uint8_t random[32], const struct 
 	derive_public_key(ret->secret_key, ret->public_key);
 }
 
-struct uid identity_uid(const struct identity *identity)
+struct uid identity_uid(const uint8_t public_key[32])
 {
 	struct uid uid;
-	int failed = crypto_generichash(uid.b, sizeof(uid.b), identity->public_key,
-					sizeof(identity->public_key), NULL, 0);
+	int failed = crypto_generichash(uid.b, sizeof(uid.b), public_key, crypto_scalarmult_BYTES,
+					NULL, 0);
 
 	assert(!failed);
 	return uid;

@@ -17,7 +17,7 @@ struct identity {
 /* A new identity from 32 random bytes; incarnation 0, to be raised and synced before the first
  * packet. */
 void identity_make(struct identity *ret, const uint8_t random[32], const struct binding *binding);
-struct uid identity_uid(const struct identity *identity);
+struct uid identity_uid(const uint8_t public_key[32]);
 /* Locally administered unicast MAC derived from the uid; `attempt` > 0 takes another when two are
  * equal. */
 struct mac identity_vtep_mac(const struct uid *uid, uint8_t attempt);

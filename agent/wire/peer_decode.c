@@ -123,6 +123,9 @@ static void take_member_numbers(const Weft__Peer__MemberBody *from, struct membe
 	ret->features = from->features;
 	ret->keeper_ok = from->keeper_ok;
 	ret->keeper_id = from->keeper_id;
+	ret->keys.n = from->n_key_ids;
+	for (size_t i = 0; i < from->n_key_ids; i++)
+		ret->keys.id[i] = from->key_ids[i];
 }
 
 static bool take_mtu(uint32_t mtu, struct err *err)

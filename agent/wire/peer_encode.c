@@ -74,6 +74,7 @@ struct bytes peer_encode_member_body(const struct member_body *body, struct aren
 {
 	Weft__Peer__MemberBody to = WEFT__PEER__MEMBER_BODY__INIT;
 	Weft__Peer__Endpoint control;
+	struct key_ids keys = body->keys;
 	uint8_t vtep_ip[4], node_ip[4];
 
 	for (size_t i = 0; i < sizeof(vtep_ip); i++) {
@@ -97,6 +98,8 @@ struct bytes peer_encode_member_body(const struct member_body *body, struct aren
 	to.static_pk = give_bytes_or_none(body->static_pk, sizeof(body->static_pk));
 	to.boot = give_bytes_or_none(body->boot.b, sizeof(body->boot.b));
 	to.keeper_id = body->keeper_id;
+	to.n_key_ids = keys.n;
+	to.key_ids = keys.id;
 	to.node_ip4 = give_bytes_or_none(node_ip, sizeof(node_ip));
 	return pack(&to, arena);
 }

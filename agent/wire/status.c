@@ -159,6 +159,24 @@ static void give_pods(const struct status_report *report, Weft__Local__Status *t
 	}
 }
 
+static void give_keys(const struct status_report *report, Weft__Local__Status *to,
+		      struct arena *arena)
+{
+	to->n_keys = report->n_keys;
+	to->keys = give_room(arena, report->n_keys, sizeof(Weft__Local__Key *));
+	for (size_t i = 0; i < report->n_keys; i++) {
+		const struct status_key *from = &report->keys[i];
+		Weft__Local__Key *key = to->keys[i] = give_room(arena, 1, sizeof(*key));
+
+		weft__local__key__init(key);
+		key->id = give(text_key_id(room_for(arena, TEXT_KEY_ID_MAX), from->id));
+		key->here = from->here;
+		key->nodes_with = from->nodes_with;
+		key->nodes_without = from->nodes_without;
+		key->differs_on = give(from->differs_on);
+	}
+}
+
 static void give_counters(const struct status_report *report, Weft__Local__Status *to,
 			  struct arena *arena)
 {
@@ -246,6 +264,7 @@ Weft__Local__Status *status_give(const struct status_report *report,
 	to->n_warnings = report->n_warnings;
 	to->warnings = give_strings(report->warnings, report->n_warnings, arena);
 	give_counters(report, to, arena);
+	give_keys(report, to, arena);
 	give_targets(report, to, arena);
 	if (asked->peers)
 		give_peers(report, to, arena);

@@ -167,7 +167,7 @@ POD_KEYS = {"container_id": "", "ifname": "", "ip": "", "mac": "", "mtu": 0, "ho
 STATUS_JSON = {
     **{k: v for k, v in NODE.items() if k not in ("uid", "auth_none", "cluster_uuid", "counters")},
     "uid": UID_TEXT, "auth": "none", "cluster_uuid": "10111213-1415-1617-1819-1a1b1c1d1e1f",
-    "detail": "", "cluster_name": "", "warnings": [], "targets": TARGETS,
+    "detail": "", "cluster_name": "", "warnings": [], "keys": [], "targets": TARGETS,
     "counters": {"pods_attached": 3, "pods_detached": 0, "links_opened": 2},
     "kernel": {"passes": 12, "repaired": 1, "wanted": 31, "failed": 0, "last_error": "",
                "spoofed_packets": 4, "forged_packets": 0, "not_node_packets": 1,

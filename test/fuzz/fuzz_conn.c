@@ -7,6 +7,7 @@
 
 #include <stdlib.h>
 
+#include "conns.h"
 #include "wire_messages.h"
 
 struct course { /* what the stream led to */
@@ -71,13 +72,12 @@ static void feed(struct wire_conn *conn, struct bytes stream, size_t piece_max,
 
 static struct course run(struct bytes stream, bool open, size_t piece_max)
 {
-	struct wire_conn_settings settings = { .cluster_name = "weft" };
 	struct wire_conn conn;
 	struct course course = { 0 };
 
-	wire_conn_init(&conn, &settings);
+	conn_begin_clear(&conn, "weft");
 	if (open)
-		feed(&conn, wire_conn_preamble(&conn), SIZE_MAX, &course);
+		feed(&conn, conn_preamble(&conn), SIZE_MAX, &course);
 	feed(&conn, stream, piece_max, &course);
 	wire_conn_done(&conn);
 	return course;

@@ -13,6 +13,7 @@
 #include "wire/records.h"
 
 #include "cni_configs.h"
+#include "conns.h"
 #include "wire_messages.h"
 
 enum { SEED = 3, SEED_MAX = 1 << 16 };
@@ -76,14 +77,13 @@ static struct bytes small_message(struct prng *prng, struct arena *arena, enum m
 static void peers(struct prng *prng)
 {
 	uint8_t body[SEED_MAX], stream[SEED_MAX];
-	struct wire_conn_settings settings = { .cluster_name = "weft" };
 	struct writer w = writer_to(stream, sizeof(stream));
 	struct wire_conn conn;
 	struct arena arena;
 
-	wire_conn_init(&conn, &settings);
+	conn_begin_clear(&conn, "weft");
 	writer_be16(&w, 7); /* preamble and all, in pieces of eight */
-	writer_put(&w, wire_conn_preamble(&conn).data, WIRE_PREAMBLE_LEN);
+	writer_put(&w, conn_preamble(&conn).data, WIRE_PREAMBLE_LEN);
 	wire_conn_done(&conn);
 	arena_init(&arena, ARENA_UNLIMITED);
 	for (size_t i = 0; i < N_TYPES; i++) {
@@ -103,6 +103,8 @@ static void peers(struct prng *prng)
 	memmove(stream + 2, stream + 2 + WIRE_PREAMBLE_LEN, w.len - 2 - WIRE_PREAMBLE_LEN);
 	stream[0] = 1;
 	save("conn", "after-it", stream, w.len - WIRE_PREAMBLE_LEN);
+	save("handshake", "noise", "\x60\0" KEY_A, 2 + sizeof(KEY_A));
+	save("keyring", "keys", "# old\n" KEY_A "none\npassword:short", 24 + sizeof(KEY_A));
 	save("conn", "http", "\0\xffGET / HTTP/1.1\r\nHost: a\r\n\r\n", 29);
 	arena_done(&arena);
 }

@@ -11,7 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 import components
 import containerd
 from cluster import PLUGINS
-from node import CONFINE, TOOLS
+from node import CONFINE, SECRET, TOOLS
 from space import NotYet, wait_until
 
 CONFLISTS = "/etc/cni/net.d"
@@ -78,8 +78,8 @@ def static(cluster):
 def start_weftd(machine, peers, *options):
     """weftd as on a plain Linux host: the programs by hand, the same flags."""
     peer_options = [word for peer in peers for word in ("--peer", peer.address)]
-    machine.start("weftd", *CONFINE, f"{TOOLS}/weftd", "--name", machine.name, "--auth=none",
-                  "--node-ip", machine.address, *peer_options, *options)
+    machine.start("weftd", *CONFINE, f"{TOOLS}/weftd", "--name", machine.name,
+                  "--secret-file", SECRET, "--node-ip", machine.address, *peer_options, *options)
 
 
 def status(machine):

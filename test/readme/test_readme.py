@@ -24,11 +24,13 @@ from space import NotYet, wait_until  # noqa: E402
 READY_S = 60
 NOT_READY = 3  # what weftctl status ends with until the cluster is there
 REAL = "On real machines"
+SECRET = "/etc/weft/secret"
 CLONE = "/root/weft"
 NOT_TYPED = {  # how the block begins, and why not
     "  node 1": "a picture",
     "deploy/try\n": "the test 'try' does, with Ctrl-C at the end",
     "test/run\n": "it runs this test",
+    "scp -p": "these machines have no sshd: copy_secret() does the same",
     "ufw allow": "which firewall there is, and whether, is the reader's affair",
 }
 # Of the Kubernetes section: without a cluster only the files can be looked at that they name.
@@ -113,15 +115,34 @@ def must_lose_nothing(machine, address, what, act):
     step(f"{what}: {said.splitlines()[0]}")
 
 
+def copy_secret(machines):
+    """In the place of README's scp."""
+    secret = machines[0].run("cat", SECRET)
+    for machine in machines[1:]:
+        machine.type(f"umask 077; echo '{secret}' >{SECRET}")
+
+
+def rotate(machines, readme):
+    def all_have(n_keys):
+        keys = [machine.json("weftctl", "status", "-o", "json")["keys"] for machine in machines]
+        return all([key["nodes_with"] for key in one] == [3] * n_keys for one in keys) or \
+            NotYet(str(keys))
+    for words, n_keys in (("weftctl secret", 2), ("sed", 1)):
+        machines[0].type(readme.take("Replacing the secret", words))
+        copy_secret(machines)
+        wait_until(lambda: all_have(n_keys), READY_S, f"{n_keys} keys on all nodes")
+
+
 def start(machines, readme):
     settings, founder = readme.take(REAL, "cat >>/etc/weft"), readme.take(REAL, "echo WEFT_INIT")
     for machine in machines:
         machine.type(settings)
     machines[0].type(founder)
+    copy_secret(machines)
     begin = readme.take(REAL, "systemctl enable")
     for machine in machines:
         done = machine.type(begin, check=False)
-        must(done.returncode in (0, NOT_READY) and "auth=NONE" in done.stdout, f"{begin}: {done}")
+        must(done.returncode in (0, NOT_READY) and "auth=secret" in done.stdout, f"{begin}: {done}")
     must_be_ready(machines)
     for path in ("/usr/lib/cni/weft", "/etc/cni/net.d/10-weft.conflist"):
         machines[1].run("test", "-s", path)
@@ -185,6 +206,7 @@ def test():
         upgrade = readme.take(REAL, "git pull")
         must_lose_nothing(machines[1], address, "an upgrade", lambda: machines[1].type(upgrade))
         must_lose_nothing(machines[1], address, "kill -9", lambda: kill_agent(machines[1]))
+        must_lose_nothing(machines[1], address, "a new key", lambda: rotate(machines, readme))
         reboot(machines)
         addresses = [attach(machine) for machine in machines]
         machines[2].type(f"ip netns exec pod ping -c 1 {addresses[0]}")

@@ -45,14 +45,15 @@ def build_directory():
 class Cluster(Rig):
     """A Rig whose agents run, and whose logs are shown when the test fails."""
 
-    def __init__(self, nodes=3, **options):
+    def __init__(self, nodes=3, flags=(), **options):
+        self.flags = flags
         super().__init__(nodes, build_directory(), **options)
 
     def __enter__(self):
         super().__enter__()
         try:
             step(f"{len(self.nodes)} nodes, run {self.id}")
-            self.start_agents()
+            self.start_agents(self.flags)
             step("agents ready")
         except BaseException:
             self.show_logs()

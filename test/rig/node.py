@@ -22,6 +22,7 @@ NAT_ROUTER = "10.0.2.2"
 BEYOND = "198.51.100"        # what lies behind the router
 OUTSIDE = f"{BEYOND}.10"     # the outside host
 TOOLS = "/usr/local/sbin"    # where a node finds our programs: first in everybody's PATH
+SECRET = f"{TOOLS}/secret"   # made for each run
 SOCKET = "/run/weft/weft.sock"
 CONFIG = {"cniVersion": "1.0.0", "name": "weft", "type": "weft"}
 READY_S = 30
@@ -276,7 +277,8 @@ class Node(Space):
             os.unlink(os.path.join(path, entry))
 
     def start_agent(self, peers, init=False, extra=()):
-        options = ["--name", self.name, "--auth=none", "--node-ip", self.address]
+        options = ["--name", self.name, "--node-ip", self.address]
+        options += [] if "--auth=none" in extra else ["--secret-file", SECRET]
         options += [word for peer in peers for word in ("--peer", peer.address)]
         self.agent.start(*options, *(["--init"] if init else []), *extra)
 

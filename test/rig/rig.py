@@ -91,6 +91,9 @@ def fill_tools(directory, build):
         target = os.path.join(directory, os.path.basename(source))
         shutil.copyfile(source, target)
         os.chmod(target, 0o755)
+    with open(os.open(os.path.join(directory, "secret"), os.O_WRONLY | os.O_CREAT, 0o600),
+              "w") as f:
+        print(secrets.token_hex(32), file=f)
 
 
 class Underlay(Space):

@@ -34,7 +34,7 @@ GROWTH_KIB = 1024
 LINES_A_SECOND = 10     # in any second, and over longer times
 WINDOWS_S = (1, 10)
 PORT = 6785
-PREAMBLE = 48
+PREAMBLE = 96
 
 
 class Lines:
@@ -89,7 +89,7 @@ def record_peers(cluster):
     process = cluster.underlay.popen(*probe.python("frames"), "capture", node.name, PORT,
                                      stdin=subprocess.PIPE, stdout=subprocess.PIPE)
     probe.wait_line(process, 30, "capture")
-    cluster.start_agent(node)
+    cluster.start_agent(node, cluster.flags)
     node.agent.wait_ready()
     node.pod("recorded").attach()
     wait_until(lambda: node.agent.count("links_up") > 1, 30, "links of n3")
@@ -168,13 +168,13 @@ def bombard(cluster, place, order, how, sizes, what):
 
 
 def check_flood(cluster, peers, connections):
-    """More connections than an agent takes: it goes on taking the others' words."""
+    """Connections as fast as they can be made: the agent goes on taking the others' words."""
     agent = cluster.nodes[0].agent
     with Lines(agent) as lines:
         tally = throw(cluster.outside, {**peers, "count": 0, "connections": connections,
                                         "connects_a_second": connections})
     must(agent.alive, f"the agent ended with {agent.process.returncode}")
-    must(tally["turned_away"] > connections // 2 > tally["refused"], f"no flood: {tally}")
+    must(tally["connections"] >= connections > 2 * tally["refused"], f"no flood: {tally}")
     step(f"flood: {tally}, {lines.check()}")
     wait_until(lambda: agent.count("links_up") > 0, 60, "n1's link to n2 after the flood")
 
@@ -182,7 +182,8 @@ def check_flood(cluster, peers, connections):
 def test(sizes):
     seed = int(sys.argv[1]) if len(sys.argv) > 1 else int.from_bytes(os.urandom(3), "big")
     step(f"seed {seed} (run it again: {sys.argv[0]} {seed})")
-    with Cluster(3, default_via="eth0") as cluster:
+    # With a secret no damaged frame would get as far as the decoder.
+    with Cluster(3, ["--auth=none"], default_via="eth0") as cluster:
         pods = [node.pod(f"{node.name}-a").attach() for node in cluster.nodes[:2]]
         cluster.wait_connected()
         peers = {**record_peers(cluster), "seed": seed}

@@ -31,11 +31,11 @@ def check_agents(cluster):
                    ["0000000000001000"] * 3 + ["1"], f"what the agent on {node.name} may do")
         status = node.agent.status()
         must_equal((status["auth"], status["cluster_name"], status["underlay"],
-                    status["underlay_dev"]), ("none", "weft", node.address, "eth0"),
+                    status["underlay_dev"]), ("secret", "weft", node.address, "eth0"),
                    f"status of {node.name}")
         must(status["kernel"]["failed"] == 0, f"{node.name}: {status['kernel']}")
     first_line = cluster.nodes[0].run("weftctl", "status").splitlines()[0]
-    must("auth=NONE" in first_line, f"the first line hides auth=none: {first_line}")
+    must("auth=secret" in first_line, f"the first line hides who may join: {first_line}")
 
 
 def check_addresses(cluster, pods):

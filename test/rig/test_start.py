@@ -102,7 +102,7 @@ def start_alone(rig):
     node = rig.nodes[0]
     node.start_agent([], init=True)
     status = node.agent.wait_ready()
-    must_equal(status["auth"], "none", "auth")
+    must_equal(status["auth"], "secret", "auth")
     return status["uid"]
 
 

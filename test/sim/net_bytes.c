@@ -90,6 +90,17 @@ void flow_write(struct net_flow *flow, const uint8_t *bytes, size_t len)
 	flow->tail += len;
 }
 
+void flow_handshake(struct world *world, struct net_conn *conn, int side)
+{
+	struct bytes output = wire_conn_output(&conn->end[side].wire);
+
+	if (output.len == 0)
+		return;
+	world->counters.bytes += output.len;
+	flow_write(&conn->end[side].out, output.data, output.len);
+	flow_launch(world, conn, side);
+}
+
 void flow_maybe_writable(struct world *world, struct net_end *end)
 {
 	struct net_flow *flow = &end->out;
@@ -107,12 +118,13 @@ void flow_maybe_writable(struct world *world, struct net_end *end)
 
 /* ---- arriving */
 
-static void feed_link(struct world *world, struct node *node, enum event_type type, uint32_t link,
-		      const struct message *message)
+static void feed_link(struct world *world, struct node *node, enum event_type type,
+		      const struct net_end *end, const struct message *message)
 {
 	struct event event = { .type = type };
 
-	event.link.link = link;
+	event.link.link = end->link;
+	event.link.key_id = end->wire.key_id;
 	event.link.message = message;
 	node_feed(world, node, &event);
 }
@@ -129,7 +141,7 @@ static void read_all(struct world *world, struct net_conn *conn, int side, struc
 {
 	struct net_end *end = &conn->end[side];
 	struct node *node = &world->nodes[end->node];
-	uint32_t slot = conn->slot, link = end->link;
+	uint32_t slot = conn->slot;
 	uint64_t serial = conn->serial;
 	struct message message;
 
@@ -146,13 +158,15 @@ static void read_all(struct world *world, struct net_conn *conn, int side, struc
 						node->index + 1, end->wire.err.text);
 				return;
 			}
+			flow_handshake(world, conn, side);
 			feed_link(world, node,
 				  result == WIRE_CONN_SECURED ? EVENT_LINK_SECURED
 							      : EVENT_LINK_MESSAGE,
-				  link, result == WIRE_CONN_SECURED ? NULL : &message);
+				  end, result == WIRE_CONN_SECURED ? NULL : &message);
 			if (world->failed || !still(world, slot, serial, side))
 				return;
 		}
+		flow_handshake(world, conn, side);
 		assert(took > 0);
 	}
 }

@@ -73,6 +73,8 @@ void flow_write(struct net_flow *flow, const uint8_t *bytes, size_t len);
 void flow_chunk_add(struct world *world, struct net_conn *conn, int side, struct net_chunk chunk);
 /* As much as the window takes; the rest stays queued with the sender. */
 void flow_launch(struct world *world, struct net_conn *conn, int side);
+/* Sends what the handshake has to say. */
+void flow_handshake(struct world *world, struct net_conn *conn, int side);
 void flow_maybe_writable(struct world *world, struct net_end *end);
 void flow_chunk_arrives(struct world *world, struct net_conn *conn, int from);
 void flow_unacked(struct world *world, struct net_conn *conn, int side);

@@ -8,8 +8,12 @@
 #include "core/core.h"
 #include "disk.h"
 #include "kernel.h"
+#include "wire/identity.h"
+#include "wire/keyring.h"
 #include "work.h"
 #include "world.h"
+
+#define NODE_KEY_FIRST "1111111111111111111111111111111111111111111111111111111111111111\n"
 
 struct node {
 	uint32_t index;
@@ -31,7 +35,8 @@ struct node {
 
 	/* the disk */
 	struct uid uid;
-	uint8_t static_pk[32];
+	struct identity identity; /* its keys */
+	struct keyring keyring;
 	uint64_t incarnation;
 	struct disk disk;
 
@@ -73,6 +78,8 @@ void node_boot(struct world *world, struct node *node);
 void node_underlay_changed(struct world *world, struct node *node);
 /* Another address, or the first one again; what was connected is not any more. */
 void node_move(struct world *world, struct node *node, uint32_t ip);
+/* The operator writes this secret file; a running agent reads it at once. */
+void node_set_secret(struct world *world, struct node *node, const char *file);
 /* /run is emptied under living pods, and the agent starts anew. */
 void node_lose_run(struct world *world, struct node *node);
 

@@ -182,6 +182,25 @@ static void tell_no_disk(struct world *world)
 				bytes);
 }
 
+/* ---- the secret */
+
+#define KEY_NEXT "2222222222222222222222222222222222222222222222222222222222222222\n"
+
+/* The last node reboots between any two steps, and needs the keeper each time. */
+static void tell_new_key(struct world *world)
+{
+	static const char *const steps[] = { NODE_KEY_FIRST KEY_NEXT, KEY_NEXT };
+
+	start_all(world);
+	for (size_t step = 0; step < 2; step++)
+		for (uint32_t n = 1; n <= world->n_nodes; n++) {
+			node_set_secret(world, nth(world, n), steps[step]);
+			power_off(world, world->n_nodes);
+			power_on(world, world->n_nodes);
+			expect_joined(world, world->n_nodes);
+		}
+}
+
 /* ---- leaving */
 
 static void tell_leave_and_switch_off(struct world *world)
@@ -222,6 +241,7 @@ const struct story troubles[] = {
 	  tell_no_disk, "quiet", "bytes a minute" },
 	{ "a-copied-node", "its original keeps its traffic", 3, tell_copied_node, "routes",
 	  "to its copy" },
+	{ "a-new-key", "nodes join at every stage of a rotation", 4, tell_new_key, NULL, NULL },
 	{ "leave-and-switch-off",
 	  "the blocks of a node that has left are free, however soon it "
 	  "is off",

@@ -175,7 +175,7 @@ static void wrong_values(void)
 		"--range: expected addresses that pods can have, got '127.16.0.0/16'");
 	refused("--node-ip n1", "", "--node-ip: expected an IPv4 address like 192.0.2.7, got 'n1'");
 	refused("--masquerade maybe", "", "--masquerade: expected on or off, got 'maybe'");
-	refused("--auth=psk", "", "--auth: expected 'none', the only method yet, got 'psk'");
+	refused("--auth=psk", "", "--auth: expected 'secret' or 'none', got 'psk'");
 	refused("--init=two", "", "--init: expected nothing, or 'alone', got 'two'");
 	refused("--state var", "",
 		"--state: expected an absolute path of at most 200 bytes, got 'var'");
@@ -222,9 +222,17 @@ static void wrong_flags(void)
 
 static void no_authentication_must_be_asked_for(void)
 {
-	refused("--port 7", "",
-		"agents cannot authenticate each other yet, so every host that reaches TCP port 7 "
-		"can join: if that is acceptable here, add --auth=none");
+	struct options o = accepted("", "");
+
+	CHECK(!o.auth_none);
+	CHECK_STR(o.secret_file, "/etc/weft/secret");
+	o = accepted("--kube", "");
+	CHECK(!o.auth_none && !o.secret_file[0]);
+	refused("--secret-file=hunter2", "",
+		"--secret-file: expected an absolute path, like /etc/weft/secret");
+	refused("--secret-file=/s", "WEFT_AUTH=none",
+		"--auth=none and --secret-file: remove one; to accept both kinds of links, add "
+		"the line 'none' to the file");
 }
 
 static void too_many_peers(void)
@@ -276,7 +284,7 @@ static void help_names_every_flag(void)
 		CHECK(line[HELP_COLUMN - 1] == ' ' && line[HELP_COLUMN] != ' ');
 		fits_a_terminal(line);
 	}
-	CHECK_UINT(n, 29);
+	CHECK_UINT(n, 30);
 	CHECK(accepted("--version", "").version);
 }
 

@@ -227,7 +227,7 @@ static inline void door_init(struct door *door)
 		.vxlan_port = 6785,
 		.vni = 6785,
 		.first_blocks = 1,
-		.auth_none = true,
+		.keys = { 1, { KEY_ID_NONE } },
 	};
 }
 

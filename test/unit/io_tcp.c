@@ -14,13 +14,14 @@ struct world {
 	struct tcp tcp;
 	struct tcp_conn *server, *client; /* the last accepted, the last connected */
 	struct endpoint from;             /* of the last accepted */
-	unsigned accepted, connected, closed, refused, writable;
+	unsigned accepted, connected, closed, displaced, writable;
 	size_t received; /* bytes on the server's side */
 	uint64_t sum;    /* of them, so that order and content count */
 	size_t most;     /* in one turn */
 	uint32_t turn;
 	size_t in_turn;
 	size_t wanted;
+	bool costly; /* each read takes its whole share of the turn */
 	char reason[200];
 	bool (*enough)(const struct world *w);
 };
@@ -56,6 +57,9 @@ static void on_received(void *arg, struct tcp_conn *conn, struct bytes bytes)
 	struct world *w = arg;
 
 	(void)conn;
+	for (struct instant until = instant_add_ms(loop_now(), TCP_TURN_MS);
+	     w->costly && !instant_reached(loop_now(), until);)
+		continue;
 	if (w->turn != w->fixture.loop.turns)
 		w->in_turn = 0;
 	w->turn = w->fixture.loop.turns;
@@ -89,14 +93,12 @@ static void on_closed(void *arg, struct tcp_conn *conn, const char *reason)
 	look(w);
 }
 
-static void on_refused(void *arg, const struct endpoint *from, const char *why)
+static void on_displaced(void *arg, struct tcp_conn *conn)
 {
 	struct world *w = arg;
 
-	(void)from;
-	w->refused++;
-	snprintf(w->reason, sizeof(w->reason), "%s", why);
-	look(w);
+	(void)conn;
+	w->displaced++;
 }
 
 static void on_turn(void *arg)
@@ -114,7 +116,7 @@ static void world_init(struct world *w)
 		.received = on_received,
 		.writable = on_writable,
 		.closed = on_closed,
-		.refused = on_refused,
+		.displaced = on_displaced,
 	};
 	struct err err = { 0 };
 
@@ -236,7 +238,7 @@ static void draining_ends(void)
 	struct sockaddr_in address = { .sin_family = AF_INET };
 	int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
 	socklen_t len = sizeof(address);
-	static uint8_t much[TCP_QUEUE_MAX];
+	static uint8_t much[TCP_QUEUES_MAX];
 	struct endpoint to;
 	struct world w;
 
@@ -288,11 +290,10 @@ static void nobody_there(void)
 	world_done(&w);
 }
 
-/* 3 MiB at once: more than sockets hold. In order, never more in one turn than is allowed plus one
- * read, and writable again once it is through. */
+/* More than sockets hold, in small pieces, then a hang-up: all arrives, in order. */
 static void much_at_once(void)
 {
-	size_t len = 3 << 20;
+	size_t len = TCP_QUEUES_MAX;
 	uint8_t *data = xmalloc(len);
 	uint64_t sum = 0;
 	struct world w;
@@ -304,14 +305,52 @@ static void much_at_once(void)
 	world_init(&w);
 	meet(&w);
 	w.wanted = len;
-	tcp_send(w.client, (struct bytes){ .data = data, .len = len });
+	for (size_t at = 0; at < len; at += 256)
+		tcp_send(w.client, (struct bytes){ .data = data + at, .len = 256 });
+	CHECK(w.tcp.queued > 0);
+	tcp_hangup(w.client, PATIENCE_MS, "done");
 	CHECK_UINT(w.writable, 0);
 	wait_until(&w, all_received);
 	CHECK_UINT(w.received, len);
 	CHECK_UINT(w.sum, sum);
-	CHECK(w.most < TCP_TURN_MAX + (64 << 10));
-	CHECK(w.most >= TCP_TURN_MAX / 4);
 	free(data);
+	world_done(&w);
+}
+
+static bool both_are_through(const struct world *w)
+{
+	return all_received(w) && w->writable == 2;
+}
+
+/* If a conn with a long queue were not read, each side would wait for the other. */
+static void both_send_much(void)
+{
+	static const uint8_t much[TCP_QUEUES_MAX / 2];
+	struct world w;
+
+	world_init(&w);
+	meet(&w);
+	w.wanted = 2 * sizeof(much);
+	tcp_send(w.client, (struct bytes){ much, sizeof(much) });
+	tcp_send(w.server, (struct bytes){ much, sizeof(much) });
+	CHECK(w.tcp.queued > 2 * TCP_UNSENT_MAX);
+	wait_until(&w, both_are_through);
+	CHECK_UINT(w.tcp.queued, 0);
+	world_done(&w);
+}
+
+static void costly_bytes_end_the_turn(void)
+{
+	static const uint8_t some[8 * TCP_READ_MAX];
+	struct world w;
+
+	world_init(&w);
+	meet(&w);
+	w.costly = true;
+	w.wanted = sizeof(some);
+	tcp_send(w.client, (struct bytes){ some, sizeof(some) });
+	wait_until(&w, all_received);
+	CHECK_UINT(w.most, TCP_READ_MAX);
 	world_done(&w);
 }
 
@@ -347,7 +386,8 @@ static void slow_reader_is_given_up(void)
 	meet(&w);
 	for (int i = 0; i < 64 && tcp_is_open(w.client); i++)
 		tcp_send(w.client, (struct bytes){ .data = data, .len = sizeof(data) });
-	CHECK(!tcp_is_open(w.client));
+	CHECK(!tcp_is_open(w.client) && tcp_is_open(w.server));
+	CHECK_UINT(w.tcp.queued, 0);
 	wait_until(&w, one_closed);
 	world_done(&w);
 }
@@ -363,11 +403,11 @@ static int connect_to(const struct world *w)
 	return fd;
 }
 
-enum { CROWD = TCP_HALF_OPEN_MAX + 10 };
+enum { CROWD = LOBBY_PLACES + 10 };
 
 static bool crowd_is_seen(const struct world *w)
 {
-	return w->accepted + w->refused == w->wanted;
+	return w->accepted == w->wanted;
 }
 
 static void half_open_are_limited(void)
@@ -381,45 +421,19 @@ static void half_open_are_limited(void)
 		fds[i] = connect_to(&w);
 	w.wanted = CROWD;
 	wait_until(&w, crowd_is_seen);
-	CHECK_UINT(w.accepted, TCP_HALF_OPEN_MAX);
-	CHECK_UINT(w.refused, 10);
-	CHECK_STR(w.reason, "too many unidentified connections");
+	CHECK_UINT(w.displaced, 10);
 	tcp_greeted(w.server);
 	tcp_greeted(w.server); /* counts once */
 	w.wanted += 2;
 	int more[2] = { connect_to(&w), connect_to(&w) };
 	wait_until(&w, crowd_is_seen);
-	CHECK_UINT(w.accepted, TCP_HALF_OPEN_MAX + 1);
+	CHECK_UINT(w.displaced, 11);
 	for (int i = 0; i < CROWD; i++)
 		close(fds[i]);
 	close(more[0]);
 	close(more[1]);
 	world_done(&w);
 	CHECK_UINT(fixture_open_fds(), before);
-}
-
-static bool all_gone(const struct world *w)
-{
-	return w->accepted == w->closed && w->accepted + w->refused == w->wanted;
-}
-
-/* Each comes and leaves at once: only how many come in so short a time is too much. */
-static void rate_is_limited(void)
-{
-	struct world w;
-
-	world_init(&w);
-	for (size_t i = 1; i <= TCP_ACCEPT_BURST + 40; i++) {
-		int fd = connect_to(&w);
-
-		close(fd);
-		w.wanted = i;
-		wait_until(&w, all_gone);
-	}
-	CHECK(w.accepted >= TCP_ACCEPT_BURST);
-	CHECK(w.refused > 0);
-	CHECK_STR(w.reason, "too many new connections per second");
-	world_done(&w);
 }
 
 static void port_is_taken(void)
@@ -444,10 +458,11 @@ int main(void)
 	RUN(hangup_at_once);
 	RUN(nobody_there);
 	RUN(much_at_once);
+	RUN(both_send_much);
+	RUN(costly_bytes_end_the_turn);
 	RUN(writable_once_per_turn);
 	RUN(slow_reader_is_given_up);
 	RUN(half_open_are_limited);
-	RUN(rate_is_limited);
 	RUN(port_is_taken);
 	return check_report();
 }

@@ -3,24 +3,15 @@
 #include "wire/conn.h"
 
 #include "check.h"
+#include "conns.h"
 #include "wire/peer_codec.h"
 #include "wire_messages.h"
 
 static const uint64_t seed = 424242;
 
-static struct wire_conn_settings settings_of(const char *cluster)
-{
-	struct wire_conn_settings settings = { .random = { 1, 2, 3 } };
-
-	strcpy(settings.cluster_name, cluster);
-	return settings;
-}
-
 static void begin(struct wire_conn *conn)
 {
-	struct wire_conn_settings settings = settings_of("weft");
-
-	wire_conn_init(conn, &settings);
+	conn_begin_clear(conn, "weft");
 }
 
 static enum wire_conn_result feed_all(struct wire_conn *conn, const void *data, size_t len)
@@ -39,8 +30,7 @@ static void begin_open(struct wire_conn *conn)
 
 	begin(conn);
 	begin(&other);
-	CHECK_INT(feed_all(conn, wire_conn_preamble(&other).data, WIRE_PREAMBLE_LEN),
-		  WIRE_CONN_SECURED);
+	CHECK_INT(feed_all(conn, conn_preamble(&other).data, WIRE_PREAMBLE_LEN), WIRE_CONN_SECURED);
 	wire_conn_done(&other);
 }
 
@@ -53,8 +43,7 @@ static void broken(struct wire_conn *conn, const void *data, size_t len, const c
 	CHECK_STR(conn->err.text, why);
 	/* and it stays so, though all that comes is in order */
 	begin(&good);
-	CHECK_INT(feed_all(conn, wire_conn_preamble(&good).data, WIRE_PREAMBLE_LEN),
-		  WIRE_CONN_BROKEN);
+	CHECK_INT(feed_all(conn, conn_preamble(&good).data, WIRE_PREAMBLE_LEN), WIRE_CONN_BROKEN);
 	wire_conn_done(&good);
 	CHECK_INT(feed_all(conn, "\0\0\0\2\3\0", 6), WIRE_CONN_BROKEN);
 	CHECK_INT(wire_conn_next(conn, &message), WIRE_CONN_BROKEN);
@@ -65,20 +54,22 @@ static void broken(struct wire_conn *conn, const void *data, size_t len, const c
 
 static void preamble_is_the_protocol(void)
 {
-	static const uint8_t head[] = { 0x8b, 'w', 'e', 'f', 't', 13, 10, 0, 0, 0, 0, 1,
-					0,    0,   0,   1,   0,   0,  0,  0, 0, 0, 0, 0 };
-	/* BLAKE2b-64 of "weft", by another implementation (Python's hashlib) */
-	static const uint8_t tag[8] = { 0x94, 0x35, 0x35, 0x4a, 0x6d, 0x7e, 0xbd, 0xbd };
+	static const uint8_t head[] = {
+		0x8b, 'w', 'e', 'f', 't', 13, 10, 0, 0, 0, 0, 2, 0, 0, 0, 2
+	};
+	/* id 0, and BLAKE2b-64 of "weft" under a key of zeroes, by Python's hashlib */
+	static const uint8_t key[16] = { [8] = 0x1a, 0x16, 0xf9, 0x33, 0xc8, 0xa3, 0x24, 0x6a };
 	static const uint8_t random[16] = { 1, 2, 3 };
 	struct wire_conn conn;
 	struct bytes preamble;
 
 	begin(&conn);
-	preamble = wire_conn_preamble(&conn);
-	CHECK_UINT(preamble.len, 48);
-	CHECK_MEM(preamble.data, head, 24);
-	CHECK_MEM(preamble.data + 24, tag, 8);
-	CHECK_MEM(preamble.data + 32, random, 16);
+	preamble = conn_preamble(&conn);
+	CHECK_UINT(preamble.len, 96);
+	CHECK_MEM(preamble.data, head, 16);
+	for (size_t i = 1; i <= 4; i++)
+		CHECK_MEM(preamble.data + 16 * i, key, 16);
+	CHECK_MEM(preamble.data + 80, random, 16);
 	wire_conn_done(&conn);
 }
 
@@ -90,7 +81,7 @@ static void preamble_byte_by_byte(void)
 	begin(&conn);
 	begin(&other);
 	for (size_t i = 0; i < WIRE_PREAMBLE_LEN; i++)
-		CHECK_INT(feed_all(&conn, wire_conn_preamble(&other).data + i, 1),
+		CHECK_INT(feed_all(&conn, conn_preamble(&other).data + i, 1),
 			  i < WIRE_PREAMBLE_LEN - 1 ? WIRE_CONN_MORE : WIRE_CONN_SECURED);
 	CHECK_INT(wire_conn_next(&conn, &message), WIRE_CONN_MORE);
 	wire_conn_done(&conn);
@@ -124,19 +115,8 @@ static void good_preamble(uint8_t ret[static WIRE_PREAMBLE_LEN])
 	struct wire_conn other;
 
 	begin(&other);
-	memcpy(ret, wire_conn_preamble(&other).data, WIRE_PREAMBLE_LEN);
+	memcpy(ret, conn_preamble(&other).data, WIRE_PREAMBLE_LEN);
 	wire_conn_done(&other);
-}
-
-static void refuse_preamble(size_t at, uint8_t value, const char *why)
-{
-	uint8_t preamble[WIRE_PREAMBLE_LEN];
-	struct wire_conn conn;
-
-	begin(&conn);
-	good_preamble(preamble);
-	preamble[at] = value;
-	broken(&conn, preamble, sizeof(preamble), why);
 }
 
 static void refuse_versions(uint8_t lowest, uint8_t highest)
@@ -150,30 +130,26 @@ static void refuse_versions(uint8_t lowest, uint8_t highest)
 	preamble[11] = lowest;
 	preamble[15] = highest;
 	snprintf(why, sizeof(why),
-		 "the other side speaks protocol %u to %u, this one 1 to 1: upgrade the older",
+		 "the other side speaks protocol %u to %u, this one 2 to 2: upgrade the older",
 		 lowest, highest);
-	broken(&conn, preamble, sizeof(preamble), why);
+	broken(&conn, preamble, 16, why);
 }
 
 static void versions_must_meet(void)
 {
-	refuse_versions(2, 3);
-	refuse_versions(0, 0);
+	refuse_versions(3, 4);
+	refuse_versions(1, 1);
 	refuse_versions(2, 1);
-	refuse_versions(1, 0);
+	refuse_versions(3, 2);
 }
 
 static void other_settings_are_told(void)
 {
-	struct wire_conn_settings settings = settings_of("other");
 	struct wire_conn conn, other;
 
-	refuse_preamble(23, 1, "the other side requires a secret, this one runs auth=none");
-	refuse_preamble(16, 1, "the other side requires a secret, this one runs auth=none");
-
 	begin(&conn);
-	wire_conn_init(&other, &settings);
-	broken(&conn, wire_conn_preamble(&other).data, WIRE_PREAMBLE_LEN,
+	conn_begin_clear(&other, "other");
+	broken(&conn, conn_preamble(&other).data, WIRE_PREAMBLE_LEN,
 	       "its --cluster differs from this node's");
 	wire_conn_done(&other);
 }
@@ -265,14 +241,14 @@ static void any_segmentation(void)
 
 	prng_seed(&prng, seed);
 	arena_init(&arena, ARENA_UNLIMITED);
-	begin(&other);
-	memcpy(stream, wire_conn_preamble(&other).data, WIRE_PREAMBLE_LEN);
-	wire_conn_done(&other);
+	good_preamble(stream);
+	begin_open(&other);
 	for (size_t i = 0; i < N; i++) {
 		random_message(&prng, &arena, all_types[prng_below(&prng, N_TYPES)], &sent[i]);
 		REQUIRE(len + WIRE_FRAME_MAX + 4 < STREAM);
-		len += wire_conn_encode(&sent[i], stream + len, WIRE_FRAME_MAX + 4);
+		len += wire_conn_encode(&other, &sent[i], stream + len, WIRE_FRAME_MAX + 4);
 	}
+	wire_conn_done(&other);
 	printf("seed %" PRIu64 ", %zu bytes\n", seed, len);
 	for (int run = 0; run < 40; run++) {
 		size_t at = 0, got = 0, piece_max = (size_t)1 << prng_below(&prng, 18);
@@ -321,8 +297,8 @@ static void member_bodies_are_what_a_delta_carries(void)
 	arena_init(&arena, ARENA_UNLIMITED);
 	update.raw = peer_encode_member_body(&update.body, &arena);
 	message.delta = (struct delta){ 1, &update };
-	len = wire_conn_encode(&message, frame, sizeof(frame));
 	begin_open(&conn);
+	len = wire_conn_encode(&conn, &message, frame, sizeof(frame));
 	CHECK_UINT(wire_conn_feed(&conn, (struct bytes){ frame, len }), len);
 	REQUIRE(wire_conn_next(&conn, &back) == WIRE_CONN_MESSAGE);
 	CHECK(same_message(&message, &back));

@@ -34,7 +34,7 @@ static void keys_and_uid(void)
 {
 	struct identity identity = alice();
 	uint8_t public_key[32], uid_bytes[16];
-	struct uid uid = identity_uid(&identity);
+	struct uid uid = identity_uid(identity.public_key);
 
 	from_hex(alice_public, public_key, 32);
 	CHECK_MEM(identity.public_key, public_key, 32);

@@ -130,6 +130,9 @@ static inline void random_member_body(struct prng *prng, struct member_body *bod
 	random_bytes(prng, body->static_pk, sizeof(body->static_pk));
 	random_bytes(prng, body->boot.b, sizeof(body->boot.b));
 	body->keeper_id = random_u64(prng);
+	body->keys = (struct key_ids){ prng_below(prng, KEY_IDS_MAX + 1) };
+	for (size_t i = 0; i < body->keys.n; i++)
+		body->keys.id[i] = random_u64(prng);
 }
 
 static inline void random_delta(struct prng *prng, struct arena *arena, struct delta *delta)
@@ -373,7 +376,7 @@ static inline bool same_member_body(const struct member_body *a, const struct me
 	       SAME_BYTES(vtep_mac) && SAME(mtu) && SAME(proto_min) && SAME(proto_max) &&
 	       SAME(features) && SAME_STRING(zone) && SAME(keeper_ok) &&
 	       SAME_STRING(agent_version) && SAME_BYTES(static_pk) && SAME_BYTES(boot) &&
-	       SAME(keeper_id);
+	       SAME(keeper_id) && SAME_BYTES(keys);
 }
 
 /* A received message has its raw bytes; one made here need not. */

@@ -89,13 +89,14 @@ static void bounds_counts(void)
 
 	probe_begin(&p);
 	for (int i = 0; i < KEY_IDS_MAX; i++)
-		pb_fixed64(&p.w, 14, 7);
-	accepted(&p, &weft__peer__hello__descriptor);
+		pb_fixed64(&p.w, 20, 7);
+	accepted(&p, &weft__peer__member_body__descriptor);
 
 	probe_begin(&p);
 	for (int i = 0; i <= KEY_IDS_MAX; i++)
-		pb_fixed64(&p.w, 14, 7);
-	refused(&p, &weft__peer__hello__descriptor, "Hello.key_ids occurs more often than 4");
+		pb_fixed64(&p.w, 20, 7);
+	refused(&p, &weft__peer__member_body__descriptor,
+		"MemberBody.key_ids occurs more often than 4");
 }
 
 static void bounds_packed_counts(void)

@@ -26,6 +26,7 @@ from node import UNDERLAY
 from space import NotYet, Place, wait_until
 
 REAL = "On real machines"  # a section of README
+SECRET = "/etc/weft/secret"
 README_ADDRESSES = "192.0.2."
 SLOW_S = 600  # whatever a machine does that has two cores with others, and no instruction itself
 MEMORY_MB = 512
@@ -145,7 +146,7 @@ class Emulated(Machine):
         self.run("systemctl", "--no-block", "poweroff")
         self.agent.process.wait(SLOW_S)
 
-    def start_agent(self, _peers, init=False, _extra=()):
+    def start_agent(self, peers, init=False, _extra=()):
         """Installed, set and started as README says, with the addresses that there are here."""
         self.wait_booted()
         self.type(f"cat >/etc/network/interfaces.d/eth1 <<END\n{CARD} {self.address}/24\nEND\n"
@@ -154,6 +155,8 @@ class Emulated(Machine):
         typed = readme.take(REAL, "cat >>/etc/weft")
         if init:
             typed += readme.take(REAL, "echo WEFT_INIT")
+        else:  # in the place of README's scp; the founder is the first
+            typed += f"(umask 077; echo '{peers[0].run('cat', SECRET)}' >{SECRET})\n"
         # README looks at the status then. We do, too, until it is "ready".
         start, look = readme.take(REAL, "systemctl enable").splitlines()
         must_equal(look, "weftctl status", "what README says after the start")

@@ -31,7 +31,7 @@ import time
 LENGTH = struct.Struct("!I")
 FRAME_MAX = 65536
 AT_ONCE = 20            # connections
-CONNECTS_A_SECOND = 60  # more than an agent takes
+CONNECTS_A_SECOND = 200
 SPEAKERS = 500          # who greets; a second connection of one ends its first
 PING = b"\x03"
 NAMING = (b"\x09", b"\x0a")   # FEED names the cluster, COMMAND its speaker: both are looked at
@@ -309,9 +309,9 @@ class Talk:
 
 
 class PeerThrower(Thrower):
-    """An agent takes 50 connections a second, and one frame that cannot be read ends a
-    connection. So most connections go on with frames that can be read and mean something else
-    (bent), and end in one that cannot; the others are broken from the start."""
+    """One frame that cannot be read ends a connection. So most connections go on with frames that
+    can be read and mean something else (bent), and end in one that cannot; the others are broken
+    from the start."""
 
     def throw(self):
         order = self.order

@@ -1,0 +1,113 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "agent.h"
+
+#include <errno.h>
+#include <stdio.h>
+
+#include "weft/limits.h"
+
+/* Polling sees every way to replace a file: an editor, a rename, a new link, a mount. */
+enum { LOOK_MS = 1000 };
+
+static void wipe_file(struct bytes file)
+{
+	if (file.data)
+		sodium_memzero((void *)(uintptr_t)file.data, file.len);
+	bytes_free(file);
+}
+
+/* Returns true if the last look saw the same. */
+static bool see_secret(struct agent_secret *secret, struct bytes content)
+{
+	uint8_t before[sizeof(secret->seen)];
+
+	memcpy(before, secret->seen, sizeof(before));
+	(void)crypto_generichash(secret->seen, sizeof(before), content.data, content.len, NULL, 0);
+	return memcmp(before, secret->seen, sizeof(before)) == 0;
+}
+
+/* Returns true once for what was seen last: a password is costly, and an error is logged once. */
+static bool is_news(struct agent_secret *secret)
+{
+	bool news = memcmp(secret->handled, secret->seen, sizeof(secret->seen)) != 0;
+
+	memcpy(secret->handled, secret->seen, sizeof(secret->seen));
+	return news;
+}
+
+static int use_secret(struct agent *agent, struct bytes file, const char *name, struct err *err)
+{
+	if (keyring_decode(file, agent->options->cluster, &agent->secret.keyring, err) < 0)
+		return err_wrap(err, "%s", name);
+	return 0;
+}
+
+static void report_keys(struct agent *agent, const struct err *err, const char *decision)
+{
+	char words[LOG_WORDS_MAX], trouble[2 * LOG_WORDS_MAX] = "";
+
+	if (err->code)
+		snprintf(trouble, sizeof(trouble), "%s -> %s", log_words(words, err), decision);
+	agent_event(agent, &(struct event){ .type = EVENT_KEYS,
+					    .keys = { &agent->secret.keyring.ids, trouble } });
+}
+
+static int load_secret(struct agent *agent, const char *path, struct err *err)
+{
+	struct bytes file;
+	int result = file_read_private(path, WEFT_SECRET_FILE_MAX, &file, err);
+
+	if (result < 0)
+		return result;
+	result = use_secret(agent, file, path, err);
+	(void)see_secret(&agent->secret, file);
+	(void)is_news(&agent->secret);
+	wipe_file(file);
+	return result;
+}
+
+int agent_secret_read(struct agent *agent, struct err *err)
+{
+	const struct options *options = agent->options;
+	int result;
+
+	if (options->auth_none)
+		return use_secret(agent, bytes_of(KEYRING_NONE), "--auth", err);
+	if (!options->secret_file[0])
+		return 0;
+	result = load_secret(agent, options->secret_file, err);
+	if (result != -ENOENT)
+		return result;
+	return err_refuse(
+		err, ENOENT,
+		"the cluster's secret %s does not exist: copy it from another node, or for "
+		"a new cluster run '(umask 077; weftctl secret >>%s)'",
+		options->secret_file, options->secret_file);
+}
+
+static void look_at_file(void *arg)
+{
+	struct agent *agent = arg;
+	const char *path = agent->options->secret_file;
+	struct bytes file = { 0 };
+	struct err err = { 0 };
+	int result = file_read_private(path, WEFT_SECRET_FILE_MAX, &file, &err);
+
+	/* Two equal looks: a file that is half written would lose a key. */
+	if (see_secret(&agent->secret, result < 0 ? bytes_of(err.text) : file) &&
+	    is_news(&agent->secret)) {
+		if (result == 0)
+			(void)use_secret(agent, file, path, &err);
+		report_keys(agent, &err,
+			    "the old keys stay in use, but weftd would not start again");
+	}
+	wipe_file(file);
+	loop_timer_start(&agent->secret.timer, LOOK_MS);
+}
+
+void agent_secret_watch(struct agent *agent)
+{
+	loop_timer_init(&agent->loop, &agent->secret.timer, look_at_file, agent);
+	if (agent->options->secret_file[0])
+		loop_timer_start(&agent->secret.timer, LOOK_MS);
+}

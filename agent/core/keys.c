@@ -1,0 +1,111 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "core/keys.h"
+
+#include "base/text.h"
+#include "core/gossip.h"
+#include "core/state.h"
+
+enum { KEYS_SHOWN_MAX = 2 * KEY_IDS_MAX };
+
+/* Logs each key of `these` that `those` lack. Returns true if there is one. */
+static bool log_difference(struct core *core, const struct key_ids *these,
+			   const struct key_ids *those, const char *what)
+{
+	bool any = false;
+
+	for (size_t i = 0; i < these->n; i++) {
+		if (key_ids_have(those, these->id[i]))
+			continue;
+		out_trace(&core->out, TRACE_INFO, "key %s %s",
+			  text_key_id(TEXT_BUF(KEY_ID), these->id[i]), what);
+		any = true;
+	}
+	return any;
+}
+
+static void retire_links(struct core *core)
+{
+	for (size_t i = 0; i < core->links.n; i++) {
+		struct link *link = core->links.items[i];
+
+		if (link->state != LINK_HELLO && link->state != LINK_UP)
+			continue;
+		if (key_ids_have(&core->keys.ids, link->key_id))
+			link->retire_at = instant_never();
+		else if (instant_is_never(link->retire_at))
+			link->retire_at = instant_add_ms(
+				core->out.now, (int64_t)prng_below(&core->prng, KEYS_RETIRE_MS));
+	}
+}
+
+void keys_changed(struct core *core, const struct key_ids *ids, const char *trouble)
+{
+	struct keys *keys = &core->keys;
+	bool added = log_difference(core, ids, &keys->ids, "is new in the secret -> accepted");
+	bool removed = log_difference(core, &keys->ids, ids,
+				      "was removed from the secret -> its links end within 10 s");
+
+	keys->ids = *ids;
+	text_line(keys->trouble, "%s", trouble);
+	if (trouble[0])
+		out_trace(&core->out, TRACE_ERR, "%s", trouble);
+	if (added)
+		dial_at_once(core);
+	if (added || removed)
+		gossip_self_changed(core);
+	retire_links(core);
+}
+
+bool keys_admit(struct core *core, struct link *link, uint64_t key_id)
+{
+	link->key_id = key_id;
+	if (key_ids_have(&core->keys.ids, key_id))
+		return true;
+	link_close(link, "its key was removed from the secret", &core->out);
+	return false;
+}
+
+/* ---- status */
+
+static size_t add_keys_shown(struct status_key *shown, size_t n, const struct key_ids *ids)
+{
+	for (size_t i = 0; i < ids->n && n < KEYS_SHOWN_MAX; i++) {
+		size_t at = 0;
+
+		while (at < n && shown[at].id != ids->id[i])
+			at++;
+		if (at == n)
+			shown[n++].id = ids->id[i];
+	}
+	return n;
+}
+
+static void count_holders(const struct core *core, struct status_key *key)
+{
+	key->here = key_ids_have(&core->keys.ids, key->id);
+	for (size_t i = 0; i < core->members.n; i++) {
+		const struct member_body *body = &core->members.slots[i]->body;
+		bool has = key_ids_have(&body->keys, key->id);
+
+		if (body->state == MEMBER_STATE_LEAVING)
+			continue;
+		key->nodes_with += has;
+		key->nodes_without += !has;
+		if (has != key->here)
+			key->differs_on = body->name;
+	}
+}
+
+size_t keys_report(struct core *core, const struct status_key **ret)
+{
+	struct status_key *shown = out_alloc(&core->out, KEYS_SHOWN_MAX * sizeof(*shown));
+	size_t n = add_keys_shown(shown, 0, &core->keys.ids);
+
+	for (size_t i = 0; i < core->members.n; i++)
+		if (core->members.slots[i]->body.state != MEMBER_STATE_LEAVING)
+			n = add_keys_shown(shown, n, &core->members.slots[i]->body.keys);
+	for (size_t i = 0; i < n; i++)
+		count_holders(core, &shown[i]);
+	*ret = shown;
+	return n;
+}

@@ -1,0 +1,117 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Two ends of a connection between agents, and a cable between them that can flip one bit. */
+#pragma once
+
+#include "wire/conn.h"
+
+#define KEY_OF(digits) digits digits digits digits "\n"
+#define KEY_A          KEY_OF("aaaaaaaaaaaaaaaa")
+#define KEY_B          KEY_OF("bbbbbbbbbbbbbbbb")
+#define KEY_C          KEY_OF("cccccccccccccccc")
+
+struct end {
+	struct wire_conn conn;
+	struct uid uid;
+	uint8_t sent[2048];
+	size_t n_sent, n_carried;
+	size_t flip_at; /* in what it sends */
+	uint8_t flip;
+	bool secured;
+	size_t n_messages;
+};
+
+static inline void end_keep_output(struct end *end)
+{
+	struct bytes output = wire_conn_output(&end->conn);
+
+	memcpy(end->sent + end->n_sent, output.data, output.len);
+	end->n_sent += output.len;
+}
+
+/* `number` stands for all that is random. Odd ones dial. */
+static inline void end_begin(struct end *end, uint8_t number, const char *secret,
+			     const char *cluster)
+{
+	struct identity identity;
+	struct keyring keyring;
+	struct handshake_settings settings = { number % 2, &keyring, &identity };
+
+	if (keyring_decode(bytes_of(secret), cluster, &keyring, NULL) < 0)
+		abort();
+	identity_make(&identity, (uint8_t[32]){ 0, number }, &(struct binding){ 0 });
+	memset(&settings.random, number, sizeof(settings.random));
+	*end = (struct end){ .uid = identity_uid(identity.public_key) };
+	wire_conn_init(&end->conn, &settings);
+	end_keep_output(end);
+}
+
+static inline void end_hear(struct end *end, const uint8_t *data, size_t len)
+{
+	for (size_t at = 0; at < len;) {
+		enum wire_conn_result result;
+		struct message message;
+
+		at += wire_conn_feed(&end->conn, (struct bytes){ data + at, len - at });
+		result = wire_conn_next(&end->conn, &message);
+		end_keep_output(end);
+		end->secured |= result == WIRE_CONN_SECURED;
+		end->n_messages += result == WIRE_CONN_MESSAGE;
+	}
+}
+
+static inline void end_say(struct end *end, const struct message *message)
+{
+	if (end->conn.state == WIRE_OPEN)
+		end->n_sent += wire_conn_encode(&end->conn, message, end->sent + end->n_sent,
+						sizeof(end->sent) - end->n_sent);
+}
+
+static inline void end_carry(struct end *from, struct end *to)
+{
+	for (; from->n_carried < from->n_sent; from->n_carried++) {
+		uint8_t byte = from->sent[from->n_carried];
+
+		if (from->n_carried == from->flip_at)
+			byte ^= from->flip;
+		end_hear(to, &byte, 1);
+	}
+}
+
+static inline void ends_begin(struct end ends[2], const char *diallers, const char *listeners)
+{
+	end_begin(&ends[0], 1, diallers, "weft");
+	end_begin(&ends[1], 2, listeners, "weft");
+}
+
+/* Until both have nothing more to send. */
+static inline void ends_talk(struct end ends[2])
+{
+	do {
+		end_carry(&ends[0], &ends[1]);
+		end_carry(&ends[1], &ends[0]);
+	} while (ends[0].n_carried < ends[0].n_sent);
+}
+
+static inline void ends_done(struct end ends[2])
+{
+	wire_conn_done(&ends[0].conn);
+	wire_conn_done(&ends[1].conn);
+}
+
+/* With --auth=none. Its own preamble, which is sent already, serves as the other side's. */
+static inline void conn_begin_clear(struct wire_conn *conn, const char *cluster)
+{
+	static const struct identity nobody;
+	struct keyring keyring;
+
+	if (keyring_decode(bytes_of(KEYRING_NONE), cluster, &keyring, NULL) < 0)
+		abort();
+	wire_conn_init(conn, &(struct handshake_settings){ true, &keyring, &nobody,
+							   .random.preamble = { 1, 2, 3 } });
+	(void)wire_conn_output(conn);
+}
+
+static inline struct bytes conn_preamble(const struct wire_conn *conn)
+{
+	return (struct bytes){ conn->out, WIRE_PREAMBLE_LEN };
+}

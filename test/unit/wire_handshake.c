@@ -1,0 +1,213 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Connections with a secret, and what a host between two agents can do to them. */
+#include "check.h"
+#include "conns.h"
+
+enum { KEYS_AT = 16, KEY_LEN = 16 }; /* in the preamble */
+
+static const struct message ping = { .type = MESSAGE_PING, .ping.seq = 7 };
+
+static void meet(struct end ends[2])
+{
+	ends_begin(ends, KEY_A, KEY_A);
+	ends_talk(ends);
+	REQUIRE(ends[0].secured && ends[1].secured);
+}
+
+static void check_choice(const char *diallers, const char *listeners, const char *chosen)
+{
+	struct end ends[2];
+	struct keyring ring;
+
+	REQUIRE(keyring_decode(bytes_of(chosen), "weft", &ring, NULL) == 0);
+	ends_begin(ends, diallers, listeners);
+	for (int i = 0; i < 2; i++) {
+		ends_talk(ends);
+		CHECK_UINT(ends[i].conn.key_id, ring.ids.id[0]);
+		end_say(&ends[i], &ping);
+		ends_talk(ends);
+		CHECK_UINT(ends[!i].n_messages, 1);
+	}
+	ends_done(ends);
+}
+
+static void any_shared_key_serves(void)
+{
+	check_choice(KEY_A, KEY_A, KEY_A);
+	check_choice(KEY_A KEY_B, KEY_B KEY_A, KEY_A);
+	check_choice(KEY_A KEY_B, KEY_C KEY_B, KEY_B);
+	check_choice("none\n" KEY_A, "none\n" KEY_A, KEY_A);
+	check_choice(KEY_A "none", "none", "none");
+}
+
+static void another_key_gets_the_preamble_alone(void)
+{
+	static const char *const pairs[][2] = {
+		{ KEY_A, KEY_B },
+		{ "none", KEY_A },
+		{ KEY_A, KEY_B "none" },
+	};
+
+	for (size_t p = 0; p < sizeof(pairs) / sizeof(pairs[0]); p++) {
+		struct end ends[2];
+
+		ends_begin(ends, pairs[p][0], pairs[p][1]);
+		ends_talk(ends);
+		for (int i = 0; i < 2; i++) {
+			CHECK_INT(wire_conn_fault(&ends[i].conn), LINK_FAULT_WRONG_KEY);
+			CHECK_UINT(ends[i].n_sent, WIRE_PREAMBLE_LEN);
+			CHECK_UINT(ends[i].conn.handshake.noise.curve_operations, 0);
+		}
+		ends_done(ends);
+	}
+}
+
+static void check_refused_for_free(const struct end *listener)
+{
+	CHECK_INT(wire_conn_fault(&listener->conn), LINK_FAULT_HANDSHAKE);
+	CHECK_UINT(listener->conn.handshake.noise.curve_operations, 0);
+	CHECK_UINT(listener->n_sent, WIRE_PREAMBLE_LEN);
+	CHECK(!listener->conn.handshake.trusted);
+}
+
+static void a_copied_key_id_is_not_the_key(void)
+{
+	struct end ends[2];
+
+	ends_begin(ends, KEY_A, KEY_A);
+	ends[0].conn.handshake.keyring.keys[0].psk[0] ^= 1;
+	ends_talk(ends);
+	check_refused_for_free(&ends[1]);
+	ends_done(ends);
+}
+
+static void a_recording_is_refused(void)
+{
+	struct end ends[2], later;
+
+	meet(ends);
+	end_begin(&later, 4, KEY_A, "weft");
+	end_hear(&later, ends[0].sent, ends[0].n_sent);
+	check_refused_for_free(&later);
+	wire_conn_done(&later.conn);
+	ends_done(ends);
+}
+
+/* The host between them strikes key A out of both preambles, so that both choose B. */
+static void a_downgrade_is_refused(void)
+{
+	struct end ends[2];
+
+	ends_begin(ends, KEY_A KEY_B, KEY_A KEY_B);
+	for (int i = 0; i < 2; i++) {
+		uint8_t *keys = ends[i].sent + KEYS_AT;
+
+		memcpy(keys, keys + KEY_LEN, KEY_LEN);
+		memcpy(keys + 2 * KEY_LEN, keys + KEY_LEN, KEY_LEN);
+	}
+	ends_talk(ends);
+	check_refused_for_free(&ends[1]);
+	ends_done(ends);
+}
+
+/* Returns how many bytes that side sent. */
+static size_t check_flip(int side, size_t at, uint8_t flip)
+{
+	struct end ends[2];
+
+	ends_begin(ends, KEY_A, KEY_A);
+	ends[side].flip_at = at;
+	ends[side].flip = flip;
+	ends_talk(ends);
+	end_say(&ends[side], &ping);
+	ends_talk(ends);
+	CHECK_UINT(ends[!side].n_messages, !flip);
+	CHECK((wire_conn_fault(&ends[0].conn) || wire_conn_fault(&ends[1].conn)) == (flip != 0));
+	ends_done(ends);
+	return ends[side].n_sent;
+}
+
+static void every_byte_is_protected(void)
+{
+	for (int side = 0; side < 2; side++)
+		for (size_t at = check_flip(side, 0, 0); at-- > 0;)
+			(void)check_flip(side, at, (uint8_t)(1 << at % 8));
+}
+
+static void frames_count_once_in_order_and_whole(void)
+{
+	enum { TWICE, SKIPPED, REFLECTED, CUT, HUGE, N_WAYS };
+	static const enum link_fault faults[N_WAYS] = {
+		LINK_FAULT_FORGED,    LINK_FAULT_FORGED, LINK_FAULT_FORGED,
+		LINK_FAULT_TRUNCATED, LINK_FAULT_LENGTH,
+	};
+
+	for (int way = 0; way < N_WAYS; way++) {
+		struct end ends[2], *victim = &ends[way != REFLECTED];
+		uint8_t frame[64];
+		size_t len;
+
+		meet(ends);
+		if (way == SKIPPED)
+			end_say(&ends[0], &ping);
+		len = wire_conn_encode(&ends[0].conn, &ping, frame, sizeof(frame));
+		frame[1] |= way == HUGE;
+		for (int i = 0; i <= (way == TWICE); i++)
+			end_hear(victim, frame, len - (way == CUT));
+		CHECK_UINT(victim->n_messages, way == TWICE);
+		CHECK_INT(wire_conn_fault(&victim->conn), faults[way]);
+		ends_done(ends);
+	}
+}
+
+static void hello_names_the_proven_uid(void)
+{
+	struct message hello = {
+		.type = MESSAGE_HELLO,
+		.hello = { .name = "planted", .range = { 0x0a200000, 12 }, .block_len = BLOCK_LEN },
+	};
+
+	for (int lies = 0; lies < 2; lies++) {
+		struct end ends[2];
+
+		meet(ends);
+		hello.hello.uid = ends[lies].uid;
+		end_say(&ends[0], &hello);
+		ends_talk(ends);
+		CHECK_UINT(ends[1].n_messages, !lies);
+		CHECK_INT(wire_conn_fault(&ends[1].conn),
+			  lies ? LINK_FAULT_FORGED : LINK_FAULT_NONE);
+		CHECK(!memmem(ends[0].sent, ends[0].n_sent, "planted", 7));
+		ends_done(ends);
+	}
+}
+
+static void old_keys_are_forgotten(void)
+{
+	struct end ends[2];
+	uint8_t key[32], frame[64];
+
+	meet(ends);
+	CHECK(sodium_is_zero((const uint8_t *)&ends[0].conn.handshake, sizeof(struct handshake)));
+	memcpy(key, ends[0].conn.send.k, sizeof(key));
+	for (int i = 0; i <= WIRE_REKEY_FRAMES; i++)
+		end_hear(&ends[1], frame,
+			 wire_conn_encode(&ends[0].conn, &ping, frame, sizeof(frame)));
+	CHECK_UINT(ends[1].n_messages, WIRE_REKEY_FRAMES + 1);
+	CHECK(memcmp(key, ends[0].conn.send.k, sizeof(key)) != 0);
+	ends_done(ends);
+}
+
+int main(void)
+{
+	RUN(any_shared_key_serves);
+	RUN(another_key_gets_the_preamble_alone);
+	RUN(a_copied_key_id_is_not_the_key);
+	RUN(a_recording_is_refused);
+	RUN(a_downgrade_is_refused);
+	RUN(every_byte_is_protected);
+	RUN(frames_count_once_in_order_and_whole);
+	RUN(hello_names_the_proven_uid);
+	RUN(old_keys_are_forgotten);
+	return check_report();
+}

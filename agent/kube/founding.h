@@ -1,23 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * The ConfigMap `weft` names the node that founds the cluster. The first node to create it wins:
- * the API server accepts only one create of a name. This module decides when to read it and when to
- * create it.
- *
- *   UNKNOWN --404--> ABSENT --201 or 409--> UNKNOWN --200--> KNOWN or UNREADABLE
- *
- * and every minute from the beginning. The agent gets only what we read: even the winner reads the
- * ConfigMap after creating it.
+ * The ConfigMap `weft` names the node that founds the cluster: the first node to create it
+ * (object.h). This module decides whether this node may create it, and holds its content for
+ * kube.h.
  */
-#include "base/prng.h"
-#include "kube/backoff.h"
-#include "kube/reply.h"
-#include "log/log.h"
-
-#define FOUNDING_NAME "weft"
-
-enum { FOUNDING_AGAIN_MS = 60 * 1000 };
+#include "kube/object.h"
 
 /* The agent's last answer, as far as it matters here. */
 struct founding_agent {
@@ -29,22 +17,9 @@ struct founding_agent {
 };
 
 struct founding {
-	enum founding_state {
-		FOUNDING_UNKNOWN,
-		FOUNDING_ABSENT,
-		FOUNDING_KNOWN,
-		FOUNDING_UNREADABLE
-	} state;
-	struct kube_founding told; /* KNOWN: its content */
-	enum { FOUNDING_IDLE, FOUNDING_READING, FOUNDING_CREATING } asking;
-	bool fruitless;       /* it was created, by any node, but never read since */
-	struct instant again; /* when to read it again */
-	struct backoff backoff;
-	struct trouble trouble;
-	const char *namespace, *node;
-	const struct place *place;
-	struct prng *prng;
-	struct log *log;
+	struct object object;
+	struct kube_founding told; /* OBJECT_KNOWN: its content */
+	const char *node;
 };
 
 /* All are borrowed for good; the node is this one. */

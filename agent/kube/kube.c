@@ -94,7 +94,8 @@ static struct ailing ailing_of(struct kube *kube, enum kube_task task)
 	case KUBE_FOLLOW:
 		return (struct ailing){ &kube->follow.trouble, &kube->follow.away };
 	case KUBE_FOUNDING:
-		return (struct ailing){ &kube->founding.trouble, &kube->founding.backoff };
+		return (struct ailing){ &kube->founding.object.trouble,
+					&kube->founding.object.backoff };
 	case KUBE_RESET:
 		return (struct ailing){ &kube->reset.trouble, &kube->reset.backoff };
 	case KUBE_CONDITION:
@@ -161,7 +162,8 @@ static struct tell_news news_of(struct kube *kube)
 	return (struct tell_news){
 		.nodes = &kube->follow.held,
 		.list = kube->follow.list,
-		.founding = kube->founding.state == FOUNDING_KNOWN ? &kube->founding.told : NULL,
+		.founding = kube->founding.object.state == OBJECT_KNOWN ? &kube->founding.told
+									: NULL,
 		.trouble = first_trouble(kube),
 	};
 }

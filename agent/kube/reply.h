@@ -45,7 +45,7 @@ enum trouble_kind {
 	TROUBLE_TOKEN,    /* ours: none, or 401 */
 	TROUBLE_RIGHTS,   /* 403 */
 	TROUBLE_STRANGE,  /* no API server would answer this */
-	TROUBLE_CONTENT,  /* the content of the ConfigMap cannot be read */
+	TROUBLE_CONTENT,  /* the content of an object (object.h) cannot be read */
 };
 
 struct trouble {

@@ -58,8 +58,8 @@ static void is_absent(void)
 	begin();
 	asks_to_read();
 	answer(404, "{}");
-	CHECK_INT(founding.state, FOUNDING_ABSENT);
-	CHECK_INT(founding.trouble.kind, TROUBLE_NONE);
+	CHECK_INT(founding.object.state, OBJECT_ABSENT);
+	CHECK_INT(founding.object.trouble.kind, TROUBLE_NONE);
 }
 
 static void tells_what_it_reads(void)
@@ -67,7 +67,7 @@ static void tells_what_it_reads(void)
 	begin();
 	asks_to_read();
 	answer(200, CONFIGMAP);
-	CHECK_INT(founding.state, FOUNDING_KNOWN);
+	CHECK_INT(founding.object.state, OBJECT_KNOWN);
 	CHECK_STR(founding.told.node, "n9");
 	CHECK_UINT(founding.told.founder[15], 15);
 	agent.wants_founding = agent.has_cluster = true;
@@ -80,14 +80,14 @@ static void reads_again_each_minute(void)
 	begin();
 	asks_to_read();
 	answer(200, CONFIGMAP);
-	world_wait(&world, FOUNDING_AGAIN_MS * 9 / 10 - 1);
+	world_wait(&world, OBJECT_AGAIN_MS * 9 / 10 - 1);
 	CHECK(!asks());
-	world_wait(&world, FOUNDING_AGAIN_MS * 2 / 10 + 1);
+	world_wait(&world, OBJECT_AGAIN_MS * 2 / 10 + 1);
 	asks_to_read();
 	/* what was read stays told meanwhile */
-	CHECK_INT(founding.state, FOUNDING_KNOWN);
+	CHECK_INT(founding.object.state, OBJECT_KNOWN);
 	answer(200, CONFIGMAP);
-	CHECK_INT(founding.state, FOUNDING_KNOWN);
+	CHECK_INT(founding.object.state, OBJECT_KNOWN);
 	world_done(&world);
 }
 
@@ -102,7 +102,7 @@ static void creates_when_asked_for(void)
 	CHECK(strstr(world.request.body, "\"founder\":\"07000000000000000000000000000000\""));
 	CHECK(strstr(world.request.body, "\"node\":\"n1\""));
 	answer(201, "{}");
-	CHECK_INT(founding.state, FOUNDING_UNKNOWN);
+	CHECK_INT(founding.object.state, OBJECT_UNKNOWN);
 	asks_to_read();
 	answer(200, CONFIGMAP);
 	CHECK_STR(founding.told.node, "n9");
@@ -119,10 +119,10 @@ static void does_not_create_without_a_pause(void)
 	asks_to_create();
 	answer(409, "{\"kind\":\"Status\",\"code\":409,\"reason\":\"Conflict\",\"message\":"
 		    "\"quota\"}");
-	CHECK(strstr(founding.trouble.text, "quota"));
+	CHECK(strstr(founding.object.trouble.text, "quota"));
 	CHECK(!asks());
 	for (unsigned i = 0; i < 20; i++) {
-		struct instant due = founding.backoff.due;
+		struct instant due = founding.object.backoff.due;
 
 		if (instant_after(due, world.now)) {
 			paused_ms += instant_diff_ms(due, world.now);
@@ -144,10 +144,10 @@ static void reads_what_another_created(void)
 	agent.wants_founding = true;
 	asks_to_create();
 	answer(409, EXISTS);
-	CHECK_INT(founding.trouble.kind, TROUBLE_NONE);
+	CHECK_INT(founding.object.trouble.kind, TROUBLE_NONE);
 	asks_to_read();
 	answer(200, CONFIGMAP);
-	CHECK_INT(founding.state, FOUNDING_KNOWN);
+	CHECK_INT(founding.object.state, OBJECT_KNOWN);
 	world_done(&world);
 }
 
@@ -167,7 +167,7 @@ static void gives_a_deleted_one_back(void)
 	agent.cluster[0] = 0xab;
 	asks_to_read();
 	answer(200, CONFIGMAP);
-	world_wait(&world, 2 * FOUNDING_AGAIN_MS);
+	world_wait(&world, 2 * OBJECT_AGAIN_MS);
 	asks_to_read();
 	answer(404, "{}");
 	asks_to_create();
@@ -185,12 +185,12 @@ static void a_lost_answer_creates_nothing_twice(void)
 	agent.wants_founding = true;
 	asks_to_create();
 	founding_ended(&founding, world.now, &lost);
-	CHECK_INT(founding.trouble.kind, TROUBLE_AWAY);
+	CHECK_INT(founding.object.trouble.kind, TROUBLE_AWAY);
 	CHECK(!asks());
 	world_wait(&world, 500);
 	asks_to_create(); /* one atomic create of this name: harmless */
 	answer(409, EXISTS);
-	CHECK_INT(founding.trouble.kind, TROUBLE_NONE);
+	CHECK_INT(founding.object.trouble.kind, TROUBLE_NONE);
 	asks_to_read();
 	world_done(&world);
 }
@@ -201,17 +201,17 @@ static void says_what_it_cannot_read(void)
 	agent.wants_founding = true;
 	asks_to_read();
 	answer(200, "{\"kind\":\"ConfigMap\",\"data\":{\"cluster\":\"mine\"}}");
-	CHECK_INT(founding.state, FOUNDING_UNREADABLE);
-	CHECK_INT(founding.trouble.kind, TROUBLE_CONTENT);
-	CHECK_STR(founding.trouble.text,
+	CHECK_INT(founding.object.state, OBJECT_UNREADABLE);
+	CHECK_INT(founding.object.trouble.kind, TROUBLE_CONTENT);
+	CHECK_STR(founding.object.trouble.text,
 		  "ConfigMap weft/weft at https://10.96.0.1:443: data.cluster: expected a UUID "
 		  "like 6ba7b810-9dad-41d1-80b4-00c04fd430c8 -> delete it; a node of the "
 		  "cluster will create it again");
 	CHECK(!asks()); /* it is there: nothing is created */
-	world_wait(&world, 2 * FOUNDING_AGAIN_MS);
+	world_wait(&world, 2 * OBJECT_AGAIN_MS);
 	asks_to_read();
 	answer(200, CONFIGMAP);
-	CHECK_INT(founding.trouble.kind, TROUBLE_NONE);
+	CHECK_INT(founding.object.trouble.kind, TROUBLE_NONE);
 	world_done(&world);
 }
 
@@ -220,13 +220,13 @@ static void fails(unsigned code, enum trouble_kind kind)
 	begin();
 	asks_to_read();
 	answer(code, "{}");
-	CHECK_INT(founding.trouble.kind, kind);
-	CHECK_INT(founding.state, FOUNDING_UNKNOWN);
+	CHECK_INT(founding.object.trouble.kind, kind);
+	CHECK_INT(founding.object.state, OBJECT_UNKNOWN);
 	CHECK(!asks());
 	world_wait(&world, 500);
 	asks_to_read();
 	answer(404, "{}");
-	CHECK_INT(founding.trouble.kind, TROUBLE_NONE);
+	CHECK_INT(founding.object.trouble.kind, TROUBLE_NONE);
 	world_done(&world);
 }
 
@@ -247,11 +247,11 @@ static void keeps_what_it_knows(void)
 	begin();
 	asks_to_read();
 	answer(200, CONFIGMAP);
-	world_wait(&world, 2 * FOUNDING_AGAIN_MS);
+	world_wait(&world, 2 * OBJECT_AGAIN_MS);
 	asks_to_read();
 	founding_ended(&founding, world.now, &away);
-	CHECK_INT(founding.state, FOUNDING_KNOWN);
-	CHECK_INT(founding.trouble.kind, TROUBLE_AWAY);
+	CHECK_INT(founding.object.state, OBJECT_KNOWN);
+	CHECK_INT(founding.object.trouble.kind, TROUBLE_AWAY);
 	world_done(&world);
 }
 

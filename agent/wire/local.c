@@ -329,6 +329,20 @@ static bool take_news(struct decoding *d, const Weft__Local__Kube *from, struct 
 	       take_name(from->founding->node, "Founding.node", founding->node, err);
 }
 
+static bool take_secret(struct decoding *d, const ProtobufCBinaryData *from, struct err *err)
+{
+	uint8_t *copy;
+
+	if (from->len > WEFT_SECRET_FILE_MAX)
+		return err_refuse(err, EINVAL, "Kube.secret is too long"), false;
+	if (from->len == 0)
+		return true;
+	copy = give_room(d->arena, from->len, 1);
+	memcpy(copy, from->data, from->len);
+	d->ret->secret = (struct bytes){ copy, from->len };
+	return true;
+}
+
 static int decode_kube(struct decoding *d, const Weft__Local__Request *from)
 {
 	struct platform_news *news = give_room(d->arena, 1, sizeof(*news));
@@ -339,7 +353,7 @@ static int decode_kube(struct decoding *d, const Weft__Local__Request *from)
 					     "use weft.sock as root");
 	d->ret->request.type = REQUEST_PLATFORM;
 	d->ret->request.platform = news;
-	if (take_news(d, from->kube, news, &why))
+	if (take_news(d, from->kube, news, &why) && take_secret(d, &from->kube->secret, &why))
 		return 0;
 	return reject_unknown_client(d, "the update from weft-kube cannot be read", why.text);
 }

@@ -27,6 +27,9 @@ struct local_request {
 	bool wants_fds;         /* ADD: a netns and a route socket must have come along */
 	struct status_asked asked;
 	char cni_version[CNI_VERSION_MAX + 1]; /* of the configuration, for the result */
+	/* From weft-kube: the cluster's key file, unchecked and without a final 0; empty: not read
+	 * yet. It is in the arena, and not in `request`: the core never sees secrets. */
+	struct bytes secret;
 };
 
 /* The socket on which a request came. Updates from weft-kube are accepted only on its own. */

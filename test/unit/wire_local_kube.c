@@ -117,6 +117,26 @@ static void what_is_wrong_is_named(void)
 	refused(&talk, tell_kube(&talk, &kube), "nodes");
 }
 
+static void the_secret_is_copied_and_bounded(void)
+{
+	Weft__Local__Kube kube = WEFT__LOCAL__KUBE__INIT;
+	uint8_t file[WEFT_SECRET_FILE_MAX + 1];
+	struct talk talk;
+
+	REQUIRE(tell_kube(&talk, &kube) == 0);
+	CHECK_UINT(talk.request.secret.len, 0);
+	arena_done(&talk.arena);
+	memset(file, 'k', sizeof(file));
+	kube.secret = (ProtobufCBinaryData){ WEFT_SECRET_FILE_MAX, file };
+	REQUIRE(tell_kube(&talk, &kube) == 0);
+	memset(talk.room, 0, sizeof(talk.room));
+	CHECK(bytes_equal(talk.request.secret, (struct bytes){ file, WEFT_SECRET_FILE_MAX }));
+	arena_done(&talk.arena);
+	kube.secret.len++;
+	refused(&talk, tell_kube(&talk, &kube), "Kube.secret is too long");
+	CHECK_UINT(talk.request.secret.len, 0);
+}
+
 /* Updates from weft-kube are accepted only on its own socket, which accepts nothing else. */
 static void doors_are_kept_apart(void)
 {
@@ -168,6 +188,7 @@ int main(void)
 {
 	RUN(news_are_decoded);
 	RUN(what_is_wrong_is_named);
+	RUN(the_secret_is_copied_and_bounded);
 	RUN(doors_are_kept_apart);
 	RUN(state_is_answered);
 	return check_report();

@@ -50,7 +50,7 @@ subjects:
 # Each node's token may write only the condition NetworkUnavailable, and only of its own node.
 # Kubernetes before 1.30 does not know this kind: kubectl reports an error, applies everything else,
 # and Weft works. But a stolen token of one node can then patch the status of all nodes and create
-# any ConfigMap in this namespace.
+# any ConfigMap or Secret in this namespace.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -129,20 +129,55 @@ spec:
   policyName: weft-founding
   validationActions: [Deny]
 ---
+# It may create only one Secret, the cluster's. The type matters: Kubernetes writes a token that
+# never expires into a Secret of the type kubernetes.io/service-account-token.
+# Before 1.30 a stolen token can create Secrets of any name and type in this namespace, but can read
+# only `weft`. While that Secret is absent, the thief can thus get a token of any service account of
+# this namespace. Keep no other service account with rights here.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: weft-secret
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - apiGroups: [""]
+      apiVersions: [v1]
+      operations: [CREATE]
+      resources: [secrets]
+      scope: "*"
+  matchConditions:
+  - name: weft-kube
+    expression: request.userInfo.username == 'system:serviceaccount:weft:weft'
+  validations:
+  - expression: object.metadata.name == 'weft' && object.type == 'Opaque'
+    message: weft-kube may create only the Secret weft of the type Opaque
+    reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: weft-secret
+spec:
+  policyName: weft-secret
+  validationActions: [Deny]
+---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: weft
   namespace: weft
 rules:
-# The first node to create the ConfigMap `weft` founds the cluster. RBAC does not see the name of an
-# object that is being created; the ValidatingAdmissionPolicy above does.
+# The first node to create the ConfigMap `weft` founds the cluster. The first to create the Secret
+# `weft` chooses the cluster's secret. RBAC does not see the name of an object that is being
+# created; the two policies above do.
 - apiGroups: [""]
-  resources: [configmaps]
+  resources: [configmaps, secrets]
   verbs: [create]
-# All nodes read which one was first.
+# All nodes read what the first one wrote.
 - apiGroups: [""]
-  resources: [configmaps]
+  resources: [configmaps, secrets]
   resourceNames: [weft]
   verbs: [get]
 ---

@@ -45,12 +45,25 @@ def check_rights(cluster):
         must_equal(done.stdout.strip(), "no", f"may it update {what}?")
 
 
+def token_of(node):
+    _, root = process(node, "weft-kube")
+    return node.run("cat", root + TOKEN)
+
+
+def dry_run(cluster, token, method, path, body=None, kind="json"):
+    """The API server's answer; nothing is written."""
+    data = ("-d", json.dumps(body), "-H", f"Content-Type: application/{kind}") if body else ()
+    return json.loads(cluster.control.run(
+        "curl", "-sS", "-m", "10", "--cacert", "/mnt/pki/ca.crt", "-X", method, *data,
+        "-H", f"Authorization: Bearer {token}",
+        f"https://{API_ADDRESS}:{API_PORT}/api/v1/{path}?dryRun=All"))
+
+
 def check_narrowed(cluster):
     """A token that was taken from one node writes NetworkUnavailable of that Node, nothing else of
     it and no other Node, and creates no ConfigMap but Weft's."""
     here, elsewhere = cluster.nodes
-    _, root = process(here, "weft-kube")
-    token = here.run("cat", root + TOKEN)
+    token = token_of(here)
     condition = {"status": {"conditions": [{"type": "NetworkUnavailable", "status": "True"}]}}
     others = ({"status": {"conditions": [{"type": "Ready", "status": "False"}]}},
               {"status": {"conditions": [{"type": "Tried", "status": "True"}]}},
@@ -60,20 +73,13 @@ def check_narrowed(cluster):
               {"status": {"addresses": [{"type": "InternalIP", "address": "192.0.2.1"}]}},
               {"status": {"capacity": {"weft.test/tried": "1"}}})
 
-    def asked(method, path, body, kind):
-        """The API server's answer to a dry run: nothing is written."""
-        return json.loads(cluster.control.run(
-            "curl", "-sS", "-m", "10", "--cacert", "/mnt/pki/ca.crt", "-X", method,
-            "-d", json.dumps(body), "-H", f"Content-Type: application/{kind}",
-            "-H", f"Authorization: Bearer {token}",
-            f"https://{API_ADDRESS}:{API_PORT}/api/v1/{path}?dryRun=All"))
-
     def tried(node, patch):
-        return asked("PATCH", f"nodes/{node.name}/status", patch, "strategic-merge-patch+json")
+        return dry_run(cluster, token, "PATCH", f"nodes/{node.name}/status", patch,
+                       "strategic-merge-patch+json")
 
     def created(**metadata):
-        return asked("POST", f"namespaces/{weft.NAMESPACE}/configmaps", {"metadata": metadata},
-                     "json")
+        return dry_run(cluster, token, "POST", f"namespaces/{weft.NAMESPACE}/configmaps",
+                       {"metadata": metadata})
 
     def refused():
         """A policy counts from a moment after it was made."""
@@ -89,6 +95,28 @@ def check_narrowed(cluster):
         wait_until(lambda: "may create only the ConfigMap weft" in created(**metadata).get(
             "message", "") or NotYet("created"), 30, f"a ConfigMap {metadata} is refused")
     must_equal(created(name="weft").get("reason"), "AlreadyExists", "the answer for its own one")
+
+
+def check_secrets_narrowed(cluster):
+    """A node's token creates and reads no Secret but Weft's, changes none, and gets no token."""
+    token = token_of(cluster.nodes[0])
+    secrets = f"namespaces/{weft.NAMESPACE}/secrets"
+    ours = {"metadata": {"name": "weft"}, "type": "Opaque"}
+    minting = {"type": "kubernetes.io/service-account-token", "metadata": {
+        "name": "weft", "annotations": {"kubernetes.io/service-account.name": "weft"}}}
+
+    def refused(secret):
+        said = dry_run(cluster, token, "POST", secrets, secret).get("message", "created")
+        return "may create only the Secret weft of the type Opaque" in said or NotYet(said)
+    for secret in ({"metadata": {"name": "other"}}, {"metadata": {"generateName": "weft"}},
+                   minting):
+        wait_until(lambda: refused(secret), 30, f"a Secret {secret} is refused")
+    answer = dry_run(cluster, token, "POST", secrets, ours)
+    must(answer.get("reason") in (None, "AlreadyExists"), f"its own Secret is refused: {answer}")
+    for request in (("GET", secrets), ("GET", f"{secrets}/other"), ("DELETE", f"{secrets}/weft"),
+                    ("PUT", f"{secrets}/weft", ours), ("POST", "namespaces/default/secrets", ours)):
+        must_equal(dry_run(cluster, token, *request).get("reason"), "Forbidden",
+                   f"the answer to {request}")
 
 
 def process(node, program):
@@ -249,6 +277,7 @@ def test():
         for node in cluster.nodes:
             check_confinement(node)
         check_narrowed(cluster)
+        check_secrets_narrowed(cluster)
         step("it may do what the file says, and no more, and that to its own node alone")
         faults.start_load(cluster, PODS)
         load = pods.places(cluster, NAMESPACE)

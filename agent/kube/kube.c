@@ -51,6 +51,14 @@ static void follow_call_ended(void *arg, const struct reply *reply)
 	kube->news = true;
 }
 
+static void secret_call_ended(void *arg, const struct reply *reply)
+{
+	struct kube *kube = arg;
+
+	secret_ended(&kube->secret, now(), reply);
+	kube->news = true;
+}
+
 static void founding_call_ended(void *arg, const struct reply *reply)
 {
 	struct kube *kube = arg;
@@ -75,6 +83,7 @@ static void reset_call_ended(void *arg, const struct reply *reply)
 
 static const struct api_owner owners[KUBE_TASK_COUNT] = {
 	[KUBE_FOLLOW] = { follow_call_began, follow_call_piece, follow_call_ended },
+	[KUBE_SECRET] = { .ended = secret_call_ended },
 	[KUBE_FOUNDING] = { .ended = founding_call_ended },
 	[KUBE_CONDITION] = { .ended = condition_call_ended },
 	[KUBE_RESET] = { .ended = reset_call_ended },
@@ -93,6 +102,9 @@ static struct ailing ailing_of(struct kube *kube, enum kube_task task)
 	switch (task) {
 	case KUBE_FOLLOW:
 		return (struct ailing){ &kube->follow.trouble, &kube->follow.away };
+	case KUBE_SECRET:
+		return (struct ailing){ &kube->secret.object.trouble,
+					&kube->secret.object.backoff };
 	case KUBE_FOUNDING:
 		return (struct ailing){ &kube->founding.object.trouble,
 					&kube->founding.object.backoff };
@@ -164,6 +176,7 @@ static struct tell_news news_of(struct kube *kube)
 		.list = kube->follow.list,
 		.founding = kube->founding.object.state == OBJECT_KNOWN ? &kube->founding.told
 									: NULL,
+		.secret = secret_file(&kube->secret),
 		.trouble = first_trouble(kube),
 	};
 }
@@ -203,12 +216,15 @@ static void start_due(struct kube *kube, struct arena *arena)
 {
 	struct founding_agent agent = founding_agent_of(kube);
 	struct request request;
-	uint8_t fresh[16];
+	uint8_t fresh[16], key[SECRET_RANDOM_BYTES];
 
 	if (follow_is_silent(&kube->follow, now()))
 		api_stop(&kube->calls[KUBE_FOLLOW]);
 	if (follow_request(&kube->follow, now(), arena, &request))
 		api_start(&kube->calls[KUBE_FOLLOW], &request);
+	randomize(key, sizeof(key));
+	if (secret_request(&kube->secret, now(), key, arena, &request))
+		api_start(&kube->calls[KUBE_SECRET], &request);
 	randomize(fresh, sizeof(fresh));
 	if (founding_request(&kube->founding, now(), &agent, fresh, arena, &request))
 		api_start(&kube->calls[KUBE_FOUNDING], &request);
@@ -311,6 +327,7 @@ int kube_init(struct kube *kube, const struct options *options, struct log *log,
 	for (size_t i = 0; i < KUBE_TASK_COUNT; i++)
 		api_call_init(&kube->calls[i], &kube->api, &owners[i], kube);
 	follow_init(&kube->follow, &kube->place, &kube->prng, log);
+	secret_init(&kube->secret, options->namespace, &kube->place, &kube->prng, log);
 	founding_init(&kube->founding, options->namespace, options->node, &kube->place, &kube->prng,
 		      log);
 	condition_init(&kube->condition, options->node, &kube->place, &kube->prng, log);

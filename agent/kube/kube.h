@@ -2,10 +2,10 @@
 #pragma once
 /*
  * The main loop of weft-kube: one thread that connects the modules' decisions with sockets. Sends
- * at most three requests to the API server at a time (follow.h, founding.h, condition.h). Updates
- * the agent (tell.h) after each change and once a second, and more often until the agent is ready,
- * because a starting node waits for this. Nothing that the API server or the agent does can end the
- * loop. With --reset only reset.h runs, without the agent, until it is done.
+ * at most four requests to the API server at a time (follow.h, secret.h, founding.h, condition.h).
+ * Updates the agent (tell.h) after each change and once a second, and more often until the agent is
+ * ready, because a starting node waits for this. Nothing that the API server or the agent does can
+ * end the loop. With --reset only reset.h runs, without the agent, until it is done.
  */
 #include "kube/api.h"
 #include "kube/condition.h"
@@ -13,11 +13,19 @@
 #include "kube/founding.h"
 #include "kube/options.h"
 #include "kube/reset.h"
+#include "kube/secret.h"
 #include "kube/tell.h"
 
 enum { KUBE_TICK_MS = 1000, KUBE_TICK_SOON_MS = 200 };
 
-enum kube_task { KUBE_FOLLOW, KUBE_FOUNDING, KUBE_CONDITION, KUBE_RESET, KUBE_TASK_COUNT };
+enum kube_task {
+	KUBE_FOLLOW,
+	KUBE_SECRET,
+	KUBE_FOUNDING,
+	KUBE_CONDITION,
+	KUBE_RESET,
+	KUBE_TASK_COUNT
+};
 
 struct kube {
 	const struct options *options;
@@ -27,6 +35,7 @@ struct kube {
 	struct api api;
 	struct api_call calls[KUBE_TASK_COUNT];
 	struct follow follow;
+	struct secret secret;
 	struct founding founding;
 	struct condition condition;
 	struct reset reset;

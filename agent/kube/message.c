@@ -70,6 +70,7 @@ Weft__Local__Request *message_encode(const struct message *message, struct arena
 		kube->nodes[i] = give_node(message->nodes[i], arena);
 	if (message->founding)
 		kube->founding = give_founding(message->founding, arena);
+	kube->secret = give_bytes(message->secret.data, message->secret.len);
 	kube->trouble = give_string(message->trouble);
 	return request;
 }

@@ -15,6 +15,7 @@ struct message {
 	size_t n;
 	const struct node *const *nodes;
 	const struct kube_founding *founding; /* NULL: not known */
+	struct bytes secret;                  /* the key file; empty: not known */
 	const char *trouble;
 };
 

@@ -75,7 +75,10 @@ static void object_failed(struct object *object, struct instant now, const struc
 
 	snprintf(purpose, sizeof(purpose), "%s the %s " OBJECT_NAME,
 		 object->asking == OBJECT_CREATING ? "create" : "read", object->kind->name);
-	reply_explain(reply, object->place, purpose, &object->trouble);
+	if (object->kind->confidential)
+		reply_explain_unquoted(reply, object->place, purpose, &object->trouble);
+	else
+		reply_explain(reply, object->place, purpose, &object->trouble);
 	backoff_fail(&object->backoff, object->prng, now, reply->retry_after_ms);
 }
 

@@ -3,7 +3,7 @@
 /*
  * An object named `weft` that all nodes share and any node may create. The first node wins: the API
  * server accepts only one create of a name. This module decides when to read the object and when to
- * create it. Its owner (founding.h) encodes and decodes the content.
+ * create it. Its owner (founding.h, secret.h) encodes and decodes the content.
  *
  *   UNKNOWN --404--> ABSENT --201 or 409--> UNKNOWN --200--> KNOWN --bad content--> UNREADABLE
  *
@@ -23,6 +23,7 @@ struct object_kind {
 	const char *name;       /* "ConfigMap" */
 	const char *resource;   /* in a URL: "configmaps" */
 	const char *if_deleted; /* for the log: what happens next */
+	bool confidential; /* an error of the API server may quote the content: hide its text */
 };
 
 enum object_state { OBJECT_UNKNOWN, OBJECT_ABSENT, OBJECT_KNOWN, OBJECT_UNREADABLE };

@@ -86,7 +86,7 @@ static const struct flag all_flags[] = {
 	{ "token-file", "FILE", set_token_file, "read for each request (the service account's)" },
 	{ "ca-file", "FILE", set_ca_file, "the CA of the API server (the service account's)" },
 	{ "namespace", "NAME", options_set_namespace,
-	  "where the ConfigMap weft is (the service account's)" },
+	  "where the ConfigMap and Secret are (the service account's)" },
 	/* Not WEFT_SOCKET: weft and weftctl use that for the agent's other socket. */
 	{ "socket", "FILE", set_socket, "where the agent listens (" WEFT_KUBE_SOCKET_PATH ")",
 	  "WEFT_KUBE_SOCKET" },

@@ -127,6 +127,18 @@ void reply_explain(const struct reply *reply, const struct place *place, const c
 	}
 }
 
+void reply_explain_unquoted(const struct reply *reply, const struct place *place, const char *what,
+			    struct trouble *ret)
+{
+	struct kube_status status = { .code = reply->code,
+				      .message = "text hidden, it may quote the secret" };
+
+	if (reply->end == REPLY_ANSWERED)
+		reply_explain_status(&status, place, what, ret);
+	else
+		reply_explain(reply, place, what, ret);
+}
+
 void reply_explain_content(const struct err *err, const struct place *place, const char *what,
 			   struct trouble *ret)
 {

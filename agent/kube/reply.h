@@ -60,6 +60,9 @@ struct place {
 /* For every failed request. `what` it was for, as in "list nodes". */
 void reply_explain(const struct reply *reply, const struct place *place, const char *what,
 		   struct trouble *ret);
+/* The same without a byte of the body: a webhook's refusal may quote the secret that we sent. */
+void reply_explain_unquoted(const struct reply *reply, const struct place *place, const char *what,
+			    struct trouble *ret);
 /* For a complete answer with 200 whose content is invalid. */
 void reply_explain_content(const struct err *err, const struct place *place, const char *what,
 			   struct trouble *ret);

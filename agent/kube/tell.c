@@ -91,7 +91,9 @@ static bool send_message(struct tell *tell, const struct message *message)
 
 static struct message message_of(const struct tell_news *news)
 {
-	return (struct message){ .founding = news->founding, .trouble = news->trouble };
+	return (struct message){ .founding = news->founding,
+				 .secret = news->secret,
+				 .trouble = news->trouble };
 }
 
 static bool any_left(const struct nodes *nodes, size_t at)

@@ -28,6 +28,7 @@ struct tell_news {
 	struct nodes *nodes;                  /* marks which the agent knows */
 	uint64_t list;                        /* of which they are; 0: there is none */
 	const struct kube_founding *founding; /* NULL: not known */
+	struct bytes secret;                  /* the key file; empty: not known */
 	const char *trouble;                  /* or "" */
 };
 

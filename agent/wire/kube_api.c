@@ -3,6 +3,7 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <sodium.h>
 
 #include "base/text.h"
 #include "wire/json.h"
@@ -349,6 +350,41 @@ int kube_founding_decode(struct bytes json, struct kube_founding *ret, struct er
 	return take_word(data[2].value, "data.node", ret->node, KUBE_NAME_MAX, err);
 }
 
+/* ---- the Secret */
+
+enum {
+	BASE64 = sodium_base64_VARIANT_ORIGINAL,
+	SECRET_BASE64_MAX = (WEFT_SECRET_FILE_MAX + 2) / 3 * 4,
+};
+
+static bool take_key_file(struct bytes value, struct kube_secret *ret)
+{
+	char text[SECRET_BASE64_MAX + 1];
+
+	return take_word(value, "data.secret", text, SECRET_BASE64_MAX, NULL) == 0 &&
+	       sodium_base642bin(ret->data, sizeof(ret->data), text, strlen(text), NULL, &ret->len,
+				 NULL, BASE64) == 0;
+}
+
+int kube_secret_decode(struct bytes json, struct kube_secret *ret, struct err *err)
+{
+	struct json_field secret[] = { { .name = "kind" }, { .name = "data" } };
+	struct json_field file = { .name = "secret" };
+	int result = cut_object(json, "the Secret", secret, 2, err);
+
+	if (result < 0)
+		return result;
+	if (!bytes_are(secret[0].value, "\"Secret\""))
+		return refuse_field(err, "kind", "Secret");
+	(void)json_cut_fields(secret[1].value, &file, 1);
+	if (file.value.len == 0 || bytes_are(file.value, "\"\"") || bytes_are(file.value, "null"))
+		return err_refuse(err, EBADMSG, "data.secret is missing or empty");
+	if (!take_key_file(file.value, ret))
+		return err_refuse(err, EBADMSG, "data.secret: expected base64 of at most %d bytes",
+				  WEFT_SECRET_FILE_MAX);
+	return 0;
+}
+
 /* ---- what is written */
 
 static cJSON *add_object(cJSON *to, const char *name)
@@ -366,25 +402,44 @@ static void add_string(cJSON *to, const char *name, const char *text)
 	assert(added);
 }
 
-const char *kube_founding_encode(const char *namespace, const char *name,
-				 const struct kube_founding *founding, struct arena *arena)
+static cJSON *begin_object(const char *kind, const char *namespace, const char *name)
 {
-	cJSON *json = cJSON_CreateObject(), *metadata, *labels, *data, *immutable;
-	char hex[2 * 16 + 1];
+	cJSON *json = cJSON_CreateObject(), *metadata, *labels;
 
 	add_string(json, "apiVersion", "v1");
-	add_string(json, "kind", "ConfigMap");
+	add_string(json, "kind", kind);
 	metadata = add_object(json, "metadata");
 	add_string(metadata, "name", name);
 	add_string(metadata, "namespace", namespace);
 	labels = add_object(metadata, "labels");
 	add_string(labels, "app.kubernetes.io/name", "weft");
+	return json;
+}
+
+const char *kube_founding_encode(const char *namespace, const char *name,
+				 const struct kube_founding *founding, struct arena *arena)
+{
+	cJSON *json = begin_object("ConfigMap", namespace, name), *data, *immutable;
+	char hex[2 * 16 + 1];
+
 	immutable = cJSON_AddTrueToObject(json, "immutable");
 	assert(immutable);
 	data = add_object(json, "data");
 	add_string(data, "cluster", text_uuid(TEXT_BUF(UUID), founding->cluster));
 	add_string(data, "founder", text_hex(hex, founding->founder, 16));
 	add_string(data, "node", founding->node);
+	return json_print(json, arena);
+}
+
+const char *kube_secret_encode(const char *namespace, const char *name,
+			       const struct kube_secret *secret, struct arena *arena)
+{
+	cJSON *json = begin_object("Secret", namespace, name);
+	char text[SECRET_BASE64_MAX + 1];
+
+	sodium_bin2base64(text, sizeof(text), secret->data, secret->len, BASE64);
+	add_string(json, "type", "Opaque");
+	add_string(add_object(json, "data"), "secret", text);
 	return json_print(json, arena);
 }
 

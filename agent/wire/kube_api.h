@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * Decodes the API server's answers into plain structs, and encodes the two objects that weft-kube
+ * Decodes the API server's answers into plain structs, and encodes the objects that weft-kube
  * writes. Bounded in bytes and number.
  *
  * Reads only the fields that Weft needs, and skips all others unread. Otherwise anybody who may
@@ -14,6 +14,7 @@
 #include "base/arena.h"
 #include "base/bytes.h"
 #include "base/err.h"
+#include "weft/limits.h"
 
 enum {
 	KUBE_NAME_MAX = 253,   /* a DNS subdomain */
@@ -70,6 +71,12 @@ struct kube_founding {
 	char node[KUBE_NAME_MAX + 1];
 };
 
+/* The cluster's key file: the content of the Secret. */
+struct kube_secret {
+	size_t len;
+	uint8_t data[WEFT_SECRET_FILE_MAX];
+};
+
 /* Each returns 0, or -EBADMSG with err saying what was expected where; then *ret is undefined. */
 int kube_page_decode(struct bytes json, struct arena *arena, struct kube_page *ret,
 		     struct err *err);
@@ -77,11 +84,16 @@ int kube_node_decode(struct bytes json, struct kube_node *ret, struct err *err);
 /* One line of a watch on nodes, with or without its end. */
 int kube_event_decode(struct bytes line, struct kube_event *ret, struct err *err);
 int kube_founding_decode(struct bytes json, struct kube_founding *ret, struct err *err);
+/* An empty file is refused. err quotes nothing of the input. */
+int kube_secret_decode(struct bytes json, struct kube_secret *ret, struct err *err);
 int kube_status_decode(struct bytes json, struct kube_status *ret, struct err *err);
 
 /* The ConfigMap. It is immutable, because editing it would split the cluster. */
 const char *kube_founding_encode(const char *namespace, const char *name,
 				 const struct kube_founding *founding, struct arena *arena);
+/* The Secret. It is not immutable, because operators edit it to rotate keys. */
+const char *kube_secret_encode(const char *namespace, const char *name,
+			       const struct kube_secret *secret, struct arena *arena);
 
 /* Patches of a Node's status. The first sets NetworkUnavailable to False since `now` (RFC 3339).
  * The second removes that condition, if the Node still has this version. */

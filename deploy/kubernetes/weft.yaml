@@ -277,7 +277,6 @@ spec:
         - {name: state, mountPath: /var/lib/weft}
         - {name: cni-conf, mountPath: /etc/cni/net.d}
         - {name: cni-bin, mountPath: /opt/cni/bin}
-        - {name: secret, mountPath: /etc/weft, readOnly: true}
       - name: weft-kube
         image: localhost/weft:0.1.0
         imagePullPolicy: IfNotPresent
@@ -316,10 +315,6 @@ spec:
       # On k3s: /var/lib/rancher/k3s/data/cni; on microk8s: /var/snap/microk8s/current/opt/cni/bin.
       - name: cni-bin
         hostPath: {path: /opt/cni/bin, type: DirectoryOrCreate}
-      # For the cluster's secret, which will replace auth=none: generated at the first install, one
-      # for each cluster, never a default. Until then nothing uses this Secret; it may be absent.
-      - name: secret
-        secret: {secretName: weft, optional: true, defaultMode: 0400}
       # For weft-kube only. Kubernetes itself would mount it into both containers.
       - name: token
         projected:

@@ -74,6 +74,26 @@ static void try_founding(struct bytes json)
 	arena_done(&arena);
 }
 
+static void try_secret(struct bytes json)
+{
+	struct kube_secret secret, again;
+	struct err err = { 0 };
+	struct arena arena;
+	const char *text;
+
+	if (kube_secret_decode(json, &secret, &err) < 0) {
+		must(*err.text);
+		return;
+	}
+	must(secret.len > 0 && secret.len <= WEFT_SECRET_FILE_MAX);
+	arena_init(&arena, ARENA_UNLIMITED);
+	text = kube_secret_encode("weft", "weft", &secret, &arena);
+	must(kube_secret_decode((struct bytes){ (const uint8_t *)text, strlen(text) }, &again,
+				&err) == 0);
+	must(again.len == secret.len && memcmp(again.data, secret.data, secret.len) == 0);
+	arena_done(&arena);
+}
+
 static void try_status(struct bytes json)
 {
 	struct kube_status status;
@@ -92,6 +112,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	try_page(text);
 	try_event(text);
 	try_founding(text);
+	try_secret(text);
 	try_status(text);
 	return 0;
 }

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """A FAKE API server, for what a real one cannot be made to do: it speaks HTTPS and knows Nodes, one
-ConfigMap, pages, watches and bookmarks well enough for weft-kube, and before that it does whatever
-a test has put into its plans. What a real one does is for other tests."""
+ConfigMap, one Secret, pages, watches and bookmarks well enough for weft-kube, and before that it
+does whatever a test has put into its plans. What a real one does is for other tests."""
 
 import collections
 import copy
@@ -19,6 +19,8 @@ LISTED = "list"
 WATCHED = "watch"
 READ = "read"
 CREATED = "create"
+SECRET_READ = "read_secret"
+SECRET_CREATED = "create_secret"
 PATCHED = "patch"
 LOOKED = "look"
 TOKEN = "first-token"
@@ -220,6 +222,10 @@ def kind_of(method, path, query):
         return READ
     if path == "/api/v1/namespaces/weft/configmaps" and method == "POST":
         return CREATED
+    if path == "/api/v1/namespaces/weft/secrets/weft" and method == "GET":
+        return SECRET_READ
+    if path == "/api/v1/namespaces/weft/secrets" and method == "POST":
+        return SECRET_CREATED
     return f"{method} {path}"
 
 
@@ -235,7 +241,7 @@ class FakeApi:
         self.nodes = {n["metadata"]["name"]: n for n in nodes}
         self.events = []  # (version, type, object)
         self.oldest = 0   # versions before it were forgotten
-        self.configmap = None
+        self.configmap = self.secret = None
         self.page = page  # nodes, instead of what is asked for
         self.tokens = {TOKEN}
         self.requests, self.streams = [], 0
@@ -359,20 +365,26 @@ class FakeApi:
         finally:
             conn.hang_up()
 
-    def do_read(self, conn, request):
-        if self.configmap:
-            conn.reply(200, self.configmap)
+    def do_read(self, conn, request, what="configmap"):
+        if found := getattr(self, what):
+            conn.reply(200, found)
         else:
-            conn.reply(404, status(404, 'configmaps "weft" not found', reason="NotFound"))
+            conn.reply(404, status(404, f'{what}s "weft" not found', reason="NotFound"))
 
-    def do_create(self, conn, request):
+    def do_create(self, conn, request, what="configmap"):
         with self.changed:
-            if self.configmap:
+            if getattr(self, what):
                 conn.reply(409, status(409, "already exists", reason="AlreadyExists"))
                 return
-            self.configmap = json.loads(request.body)
+            setattr(self, what, json.loads(request.body))
             self.changed.notify_all()
-        conn.reply(201, self.configmap)
+        conn.reply(201, getattr(self, what))
+
+    def do_read_secret(self, conn, request):
+        self.do_read(conn, request, "secret")
+
+    def do_create_secret(self, conn, request):
+        self.do_create(conn, request, "secret")
 
     def do_look(self, conn, request):
         found = self.nodes.get(request.path.split("/")[4])

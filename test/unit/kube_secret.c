@@ -1,0 +1,93 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The cluster's Secret as the minutes pass: changed, deleted, damaged. */
+#include "kube/secret.h"
+
+#include "kube_world.h"
+
+#define SECRET(base64) "{\"kind\":\"Secret\",\"data\":{\"secret\":\"" base64 "\"}}"
+#define ONE            SECRET("b25lCg==")
+#define TWO            SECRET("dHdvCg==")
+
+static const uint8_t fresh[SECRET_RANDOM_BYTES] = { 0xab, [31] = 0xcd };
+
+static struct world world;
+static struct secret secret;
+
+static bool asks(void)
+{
+	return secret_request(&secret, world.now, fresh, &world.arena, &world.request);
+}
+
+static void exchange(const char *method, unsigned code, const char *body)
+{
+	struct reply reply = world_answer(code, body);
+
+	REQUIRE(asks());
+	CHECK_STR(world.request.method, method);
+	secret_ended(&secret, world.now, &reply);
+}
+
+static bool holds(const char *file)
+{
+	return bytes_are(secret_file(&secret), file);
+}
+
+static void begin(void)
+{
+	world_init(&world, 3);
+	secret_init(&secret, "weft", &world_place, &world.prng, &world.log);
+	CHECK(holds(""));
+	exchange("GET", 200, ONE);
+	CHECK(holds("one\n"));
+}
+
+static void next_minute(unsigned code, const char *body)
+{
+	CHECK(!asks());
+	world_wait(&world, OBJECT_AGAIN_MS * 11 / 10);
+	exchange("GET", code, body);
+}
+
+static void follows_a_change(void)
+{
+	begin();
+	next_minute(200, TWO);
+	CHECK(holds("two\n"));
+	world_done(&world);
+}
+
+static void replaces_a_deleted_one(void)
+{
+	begin();
+	next_minute(404, "{}");
+	exchange("POST", 201, TWO);
+	CHECK(holds("one\n"));
+	exchange("GET", 200, world.request.body);
+	CHECK(holds("ab000000000000000000000000000000000000000000000000000000000000cd\n"));
+	world_done(&world);
+}
+
+static void keeps_the_last_good_file(void)
+{
+	begin();
+	next_minute(200, SECRET("dHdv!"));
+	CHECK_STR(secret.object.trouble.text,
+		  "Secret weft/weft at https://10.96.0.1:443: data.secret: expected base64 of at "
+		  "most 4096 bytes -> repair it with 'kubectl -n weft edit secret weft', or "
+		  "delete it to get a new key");
+	CHECK(holds("one\n"));
+	next_minute(403, "{}");
+	CHECK_INT(secret.object.trouble.kind, TROUBLE_RIGHTS);
+	CHECK(holds("one\n"));
+	next_minute(200, ONE);
+	CHECK_INT(secret.object.trouble.kind, TROUBLE_NONE);
+	world_done(&world);
+}
+
+int main(void)
+{
+	RUN(follows_a_change);
+	RUN(replaces_a_deleted_one);
+	RUN(keeps_the_last_good_file);
+	return check_report();
+}

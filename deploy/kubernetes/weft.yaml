@@ -238,13 +238,11 @@ spec:
           valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
         - name: WEFT_NODE_IP
           valueFrom: {fieldRef: {fieldPath: status.hostIP}}
-        # auth=none: EVERY HOST THAT REACHES TCP PORT 6785 OF A NODE CAN JOIN THE CLUSTER, and a
-        # host that forges a node's address and sends to UDP port 6785 reaches pods. There is no
-        # other mode yet. Weft keeps pods out; for all other hosts use a firewall that opens 6785,
-        # TCP and UDP, to the nodes only. README.md shows how ("Who can join").
-        - {name: WEFT_AUTH, value: none}
         # A node requests this many blocks of 64 addresses when it joins: room for 110 pods.
         - {name: WEFT_BLOCKS, value: "2"}
+        # The agent gets the cluster's secret from weft-kube; only a host that has it can join. The
+        # tunnel is not authenticated: a host that forges a node's address and sends to UDP port
+        # 6785 reaches pods. Use a firewall that opens that port to the nodes only.
         - {name: WEFT_KUBE, value: "on"}
         - {name: WEFT_KUBE_GROUP, value: "6786"}
         - {name: WEFT_CNI_BIN_DIR, value: /opt/cni/bin}

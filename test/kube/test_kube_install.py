@@ -4,8 +4,10 @@
 """Weft's life on a cluster: what it may do, what it says, delete and apply again under a stream,
 and removal for good, after which every node is as before."""
 
+import base64
 import json
 import os
+import re
 
 import faults
 import kubetest
@@ -158,6 +160,20 @@ def check_words(cluster, load):
              f"no line of {pod.address} and {name}")
 
 
+def check_secret(cluster):
+    """Every agent demands a secret, and no container prints it."""
+    encoded = cluster.get("secret", "weft", "-n", weft.NAMESPACE)["data"]["secret"]
+    file = base64.b64decode(encoded).decode()
+    must(re.fullmatch(r"[0-9a-f]{64}\n", file), "the Secret is not one line of 64 hex digits")
+    for node in cluster.nodes:
+        must_equal(weft.ask(node, "status")["auth"], "secret", f"auth of {node.name}")
+    for container in ("weftd", "weft-kube"):
+        logs = weft.logs(cluster, container)
+        for node in cluster.nodes:
+            must(file[:16] not in logs[node.name] and encoded[:20] not in logs[node.name],
+                 f"{container} on {node.name} logs the secret")
+
+
 # ---- delete and apply
 
 def founding(cluster):
@@ -283,6 +299,8 @@ def test():
         load = pods.places(cluster, NAMESPACE)
         check_words(cluster, load)
         step("its log tells the range, the blocks and each address")
+        check_secret(cluster)
+        step("every agent demands the secret, and no log shows it")
         check_apply_again(cluster, load)
         faults.end_load(cluster)
         check_reset(cluster, before)

@@ -118,6 +118,7 @@ struct agent {
 		struct keyring keyring; /* empty until weft-kube brings one */
 		/* Hashes of the secret, or of the error: seen last, and acted on last. */
 		uint8_t seen[32], handled[32];
+		bool unsaved; /* weft-kube's is in use, but not on our disk */
 		struct loop_timer timer;
 	} secret;
 
@@ -194,6 +195,8 @@ void agent_peers_free(struct agent *agent);
 /* agent_secret.c */
 int agent_secret_read(struct agent *agent, struct err *err);
 void agent_secret_watch(struct agent *agent);
+/* The value of the Secret, from weft-kube. */
+void agent_secret_told(struct agent *agent, struct bytes file);
 
 /* agent_links.c */
 extern const struct tcp_owner agent_tcp_owner;

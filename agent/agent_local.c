@@ -141,6 +141,7 @@ static void on_asked(void *arg, uint32_t id, struct bytes question)
 	arena_init(&arena, LOCAL_REQUEST_MAX * (size_t)4);
 	if (local_request_decode(door->type == DOOR_KUBE ? LOCAL_DOOR_KUBE : LOCAL_DOOR_ROOT,
 				 question, &arena, &client->request, &answer, &err) == 0) {
+		agent_secret_told(agent, client->request.secret);
 		ask_core(agent, client);
 	} else {
 		if (err.code) /* 0: the answer is known without the core */

@@ -9,6 +9,9 @@
 /* Polling sees every way to replace a file: an editor, a rename, a new link, a mount. */
 enum { LOOK_MS = 1000 };
 
+/* In the state directory: what weft-kube brought last, for a start without the API server. */
+#define SAVED "secret"
+
 static void wipe_file(struct bytes file)
 {
 	if (file.data)
@@ -66,6 +69,17 @@ static int load_secret(struct agent *agent, const char *path, struct err *err)
 	return result;
 }
 
+static void load_saved_secret(struct agent *agent)
+{
+	char path[OPTIONS_PATH_MAX + sizeof("/" SAVED)], words[LOG_WORDS_MAX];
+	struct err err = { 0 };
+
+	snprintf(path, sizeof(path), "%s/" SAVED, agent->options->state);
+	if (load_secret(agent, path, &err) < 0 && err.code != ENOENT)
+		log_line(agent->log, LOG_WARN, "%s -> waiting for weft-kube",
+			 log_words(words, &err));
+}
+
 int agent_secret_read(struct agent *agent, struct err *err)
 {
 	const struct options *options = agent->options;
@@ -73,8 +87,10 @@ int agent_secret_read(struct agent *agent, struct err *err)
 
 	if (options->auth_none)
 		return use_secret(agent, bytes_of(KEYRING_NONE), "--auth", err);
-	if (!options->secret_file[0])
+	if (!options->secret_file[0]) {
+		load_saved_secret(agent);
 		return 0;
+	}
 	result = load_secret(agent, options->secret_file, err);
 	if (result != -ENOENT)
 		return result;
@@ -83,6 +99,27 @@ int agent_secret_read(struct agent *agent, struct err *err)
 		"the cluster's secret %s does not exist: copy it from another node, or for "
 		"a new cluster run '(umask 077; weftctl secret >>%s)'",
 		options->secret_file, options->secret_file);
+}
+
+void agent_secret_told(struct agent *agent, struct bytes file)
+{
+	struct agent_secret *secret = &agent->secret;
+	struct err err = { 0 };
+	bool news;
+
+	if (file.len == 0 || agent->options->auth_none || agent->options->secret_file[0])
+		return;
+	(void)see_secret(secret, file);
+	news = is_news(secret);
+	if (news && use_secret(agent, file, "the Secret weft", &err) < 0) {
+		secret->unsaved = false;
+		report_keys(agent, &err, "ignored; repair it with 'kubectl edit secret'");
+	} else if (news || secret->unsaved) {
+		secret->unsaved = file_replace(&agent->claim.state, SAVED, file, &err) < 0;
+		if (news || !secret->unsaved)
+			report_keys(agent, &err,
+				    "retrying; until then a restart needs the API server");
+	}
 }
 
 static void look_at_file(void *arg)

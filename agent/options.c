@@ -375,8 +375,7 @@ static int check_whole(struct options *o, const char *hostname, struct err *err)
 		return err_refuse(
 			err, EINVAL,
 			"--auth=none and --secret-file: remove one; to accept both kinds of "
-			"links, add "
-			"the line 'none' to the file");
+			"links, add the line 'none' to the file");
 	if (!o->auth_none && !o->kube && !o->secret_file[0])
 		strcpy(o->secret_file, SECRET_FILE);
 	if (!o->name[0] && set_name(o, hostname, NULL) < 0)

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Weft on a cluster as a user has it: the image, the manifest, and what its agents say."""
 
+import base64
 import json
 import os
 import re
@@ -49,7 +50,9 @@ def install(cluster):
 def join_control_plane(cluster):
     """The control plane's machine has no kubelet: there weftd runs as on any Linux host, so that
     the API server reaches pods."""
-    networks.start_weftd(cluster.control, cluster.nodes)
+    secret = base64.b64decode(cluster.get("secret", "weft", "-n", NAMESPACE)["data"]["secret"])
+    cluster.control.run("sh", "-c", "umask 077; cat >/run/secret", stdin=secret.decode())
+    networks.start_weftd(cluster.control, cluster.nodes, "--secret-file", "/run/secret")
     networks.wait_weftd(cluster.control)
 
 

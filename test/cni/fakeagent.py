@@ -57,11 +57,8 @@ class Conn:
 
 
 def answers(**fields):
-    """A behaviour: read the request, answer it."""
-    def behave(conn, agent):
-        agent.note(conn)
-        conn.sock.sendall(frame({"version": 1, **fields}))
-    return behave
+    """A behaviour: read the request, answer it. Encoding may take longer than a program waits."""
+    return answers_bytes(frame({"version": 1, **fields}))
 
 
 def answers_bytes(data):

@@ -68,6 +68,8 @@ void dial_mismatched(struct core *core, const struct endpoint *endpoint, bool of
 void dial_ended(struct core *core, const struct link *link, const char *reason);
 /* An agent that we are linked to is known to answer there. */
 bool dial_is_reached(const struct core *core, const struct dial_target *target);
+/* Another agent that may be dialled at the address in its record. */
+bool dial_is_candidate(const struct core *core, const struct member *member);
 /* Enough of the platform's nodes were asked, and the dials that began are over. */
 bool dial_platform_asked(const struct core *core);
 void dial_is_self(struct core *core, const struct endpoint *endpoint);

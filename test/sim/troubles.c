@@ -45,7 +45,8 @@ static void tell_44th_node(struct world *world)
 		start(world, n);
 		pass(world, 100);
 	}
-	expect_joined(world, world->n_nodes);
+	for (uint32_t n = 1; n <= world->n_nodes; n++)
+		expect_joined(world, n);
 }
 
 static void tell_power_cut(struct world *world)
@@ -220,7 +221,7 @@ static void tell_leave_and_switch_off(struct world *world)
 
 const struct story troubles[] = {
 	{ "the-44th-node", "with the same three --peer everywhere it joins like the others", 44,
-	  tell_44th_node, "L1", "has no session" },
+	  tell_44th_node, NULL, NULL },
 	{ "after-a-power-cut", "90 machines start at once and are back within ten seconds", 90,
 	  tell_power_cut, "L1", "ten seconds after" },
 	{ "a-quiet-cluster", "24 nodes that have their links do not dial", 24, tell_quiet_cluster,

@@ -250,8 +250,8 @@ static void the_table_is_full_for_some_before_others(void)
 	bye = door_sent(&door, link, MESSAGE_BYE);
 	REQUIRE(bye != NULL);
 	CHECK_INT(bye->message.bye.reason, BYE_FULL);
-	/* Whom it may ask instead: members whose address is known, here us and number 10. */
-	CHECK_UINT(bye->message.bye.n_try_instead, 2);
+	/* Whom it may ask instead: other members whose address is known, here number 10. */
+	CHECK_UINT(bye->message.bye.n_try_instead, 1);
 	/* Who has nowhere else to go is taken in, and beyond that in the place of another. */
 	door_forget(&door);
 	for (; number < 11 + LINK_ACCEPTED_HARD; number++) {
@@ -373,6 +373,50 @@ static void a_peer_that_dials_us_is_asked_as_well(void)
 	door_done(&door);
 }
 
+/* Afterwards the door remembers only the answers to this peer. */
+static uint32_t accept_wanting(struct door *door, unsigned number, enum link_want want)
+{
+	struct hello hello = door_hello_of(door, number);
+
+	hello.want = want;
+	door_forget(door);
+	return door_accept(door, hello);
+}
+
+/* Peers from number 1000 on. Returns the first link; the others follow it. */
+static uint32_t fill_places(struct door *door, unsigned n, enum link_want want)
+{
+	uint32_t first = LINK_ACCEPTED_BIT | (door->accepted + 1);
+
+	for (unsigned i = 0; i < n; i++)
+		CHECK(is_up(door, accept_wanting(door, 1000 + i, want)));
+	return first;
+}
+
+static void every_member_is_an_alternative_some_time(void)
+{
+	bool named[256] = { false };
+	struct door door;
+	uint32_t first;
+
+	start(&door);
+	first = fill_places(&door, LINK_ACCEPTED_SOFT, LINK_WANT_LOW);
+	for (unsigned number = 10; number <= 30; number++)
+		door_tell(&door, first, door_member_of(number, 1, 1));
+	for (int i = 0; i < 50; i++) {
+		uint32_t link = accept_wanting(&door, 30, LINK_WANT_LOW);
+		const struct door_sent *bye = door_sent(&door, link, MESSAGE_BYE);
+
+		REQUIRE(bye && bye->message.bye.n_try_instead == TRY_INSTEAD_MAX);
+		for (size_t k = 0; k < TRY_INSTEAD_MAX; k++)
+			named[bye->message.bye.try_instead[k].ip[3]] = true;
+		door_close(&door, link);
+	}
+	for (unsigned number = 0; number < 256; number++)
+		CHECK(named[number] == (number >= 10 && number < 30));
+	door_done(&door);
+}
+
 int main(void)
 {
 	RUN(only_who_answers_at_a_peer_speaks_for_it);
@@ -386,5 +430,6 @@ int main(void)
 	RUN(nothing_is_said_before_the_greeting);
 	RUN(the_table_is_full_for_some_before_others);
 	RUN(a_link_goes_when_the_next_has_its_place);
+	RUN(every_member_is_an_alternative_some_time);
 	return check_report();
 }

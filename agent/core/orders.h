@@ -27,6 +27,7 @@ struct orders {
 };
 
 struct core;
+struct link;
 
 void orders_init(struct orders *orders);
 /* Begin a new command if one is due, or send the one in hand again. */
@@ -40,3 +41,5 @@ void orders_settle(struct core *core);
 /* Drop it, if there is one. */
 void orders_end(struct core *core);
 void orders_reply(struct core *core, const struct uid *from, const struct reply *reply);
+/* A link that was dialled for a command carries it at once: the keeper reclaims idle places. */
+void orders_link_up(struct core *core, const struct link *link);

@@ -223,7 +223,7 @@ const struct story troubles[] = {
 	{ "the-44th-node", "with the same three --peer everywhere it joins like the others", 44,
 	  tell_44th_node, NULL, NULL },
 	{ "after-a-power-cut", "90 machines start at once and are back within ten seconds", 90,
-	  tell_power_cut, "L1", "ten seconds after" },
+	  tell_power_cut, NULL, NULL },
 	{ "a-quiet-cluster", "24 nodes that have their links do not dial", 24, tell_quiet_cluster,
 	  "quiet", "dial" },
 	{ "a-reboot-with-another-address", "a machine that comes back elsewhere joins again", 3,

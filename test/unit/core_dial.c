@@ -288,6 +288,30 @@ static void only_links_that_were_opened_are_closed(void)
 	door_done(&door);
 }
 
+static uint32_t last_dial_to(const struct door *door, unsigned number)
+{
+	for (size_t i = door->n_dials; i-- > 0;)
+		if (door->dials[i].to.ip[3] == number)
+			return door->dials[i].link;
+	REQUIRE(false);
+	return 0;
+}
+
+static void a_command_link_is_used_at_once(void)
+{
+	struct door door;
+	uint32_t link;
+
+	door_init(&door);
+	door_start(&door);
+	know_members(&door, 1, 1);
+	may_dial_all(&door);
+	link = last_dial_to(&door, 1);
+	door_reach(&door, link, door_hello_of(&door, 1));
+	CHECK(door_sent(&door, link, MESSAGE_COMMAND) != NULL);
+	door_done(&door);
+}
+
 int main(void)
 {
 	RUN(only_links_that_were_opened_are_closed);
@@ -298,5 +322,6 @@ int main(void)
 	RUN(the_successor_comes_first);
 	RUN(strangers_are_not_dialled);
 	RUN(few_at_a_time_while_nobody_answers);
+	RUN(a_command_link_is_used_at_once);
 	return check_report();
 }

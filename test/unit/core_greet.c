@@ -417,6 +417,35 @@ static void every_member_is_an_alternative_some_time(void)
 	door_done(&door);
 }
 
+static void the_command_place_idle_longest_is_reclaimed(void)
+{
+	struct message command = { .type = MESSAGE_COMMAND };
+	struct event event = { .type = EVENT_LINK_MESSAGE, .link.message = &command };
+	struct door door;
+	uint32_t first;
+
+	door_init_alone(&door);
+	door_start(&door);
+	first = fill_places(&door, 256, LINK_WANT_COMMAND);
+	CHECK_INT(bye_on(&door, accept_wanting(&door, 10, LINK_WANT_COMMAND)), BYE_FULL);
+	door_wait(&door, 1);
+	command.command = attach_of(1000, "answered", 0, 1, 1);
+	door_hear(&door, first, &command);
+	/* Past the door, so that the keeper's disk never finishes. */
+	command.command = attach_of(1001, "unanswered", 0, 2, 2);
+	event.now = door.now;
+	event.link.link = first + 1;
+	(void)core_step(door.core, &event);
+	door_wait(&door, LINK_COMMAND_GRACE_MS);
+	for (unsigned i = 2; i <= 256; i++) {
+		CHECK(is_up(&door, accept_wanting(&door, 2000 + i, LINK_WANT_COMMAND)));
+		REQUIRE(bye_on(&door, first + i % 256) == BYE_REBALANCE);
+		door_close(&door, first + i % 256);
+	}
+	CHECK_INT(bye_on(&door, accept_wanting(&door, 11, LINK_WANT_COMMAND)), BYE_FULL);
+	door_done(&door);
+}
+
 int main(void)
 {
 	RUN(only_who_answers_at_a_peer_speaks_for_it);
@@ -431,5 +460,6 @@ int main(void)
 	RUN(the_table_is_full_for_some_before_others);
 	RUN(a_link_goes_when_the_next_has_its_place);
 	RUN(every_member_is_an_alternative_some_time);
+	RUN(the_command_place_idle_longest_is_reclaimed);
 	return check_report();
 }

@@ -20,6 +20,8 @@ static const unsigned may_become[LINK_STATE_COUNT] = {
 void links_init(struct links *links)
 {
 	*links = (struct links){ .next_id = 1 };
+	for (size_t i = 0; i < LINK_DISPLACERS_MAX; i++)
+		links->displacers[i].until.ms = INT64_MIN;
 }
 
 static void link_free(struct link *link)
@@ -117,6 +119,23 @@ size_t links_count(const struct links *links, enum link_state state, bool dialle
 	for (size_t i = 0; i < links->n; i++)
 		n += links->items[i]->state == state && links->items[i]->dialled == dialled;
 	return n;
+}
+
+/* No entry is overwritten before its time: invented uids would clear the table. */
+bool links_add_displacer(struct links *links, const struct uid *uid, struct instant now)
+{
+	struct displacer *unused = NULL;
+
+	for (size_t i = 0; i < LINK_DISPLACERS_MAX; i++) {
+		if (instant_reached(now, links->displacers[i].until))
+			unused = &links->displacers[i];
+		else if (uid_eq(&links->displacers[i].uid, uid))
+			return false;
+	}
+	if (!unused)
+		return false;
+	*unused = (struct displacer){ .uid = *uid, .until = instant_add_ms(now, LINK_DISPLACE_MS) };
+	return true;
 }
 
 void link_move(struct link *link, enum link_state next, struct instant now)

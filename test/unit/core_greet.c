@@ -446,6 +446,41 @@ static void the_command_place_idle_longest_is_reclaimed(void)
 	door_done(&door);
 }
 
+static void a_peer_displaces_one_link_only(void)
+{
+	struct door door;
+	uint32_t link = 0;
+
+	start(&door);
+	(void)fill_places(&door, LINK_ACCEPTED_SOFT, LINK_WANT_LOW);
+	for (unsigned number = LINK_ACCEPTED_SOFT; number <= LINK_ACCEPTED_HARD; number++)
+		link = accept_wanting(&door, number, LINK_WANT_HIGH);
+	CHECK(is_up(&door, link) && door.n_hung_up == 1);
+	door_close(&door, link);
+	CHECK(is_up(&door, accept_wanting(&door, 30, LINK_WANT_HIGH)));
+	link = accept_wanting(&door, LINK_ACCEPTED_HARD, LINK_WANT_HIGH);
+	CHECK_INT(bye_on(&door, link), BYE_FULL);
+	CHECK(is_up(&door, accept_wanting(&door, 31, LINK_WANT_HIGH)));
+	door_done(&door);
+}
+
+static void displacers_are_bounded_and_kept_ten_minutes(void)
+{
+	struct uid first = uid_of(0);
+	struct links links;
+
+	links_init(&links);
+	for (unsigned i = 0; i < 2 * LINK_DISPLACERS_MAX; i++) {
+		struct uid uid = uid_of(i);
+
+		CHECK(links_add_displacer(&links, &uid, (struct instant){ 0 }) ==
+		      (i < LINK_DISPLACERS_MAX));
+	}
+	CHECK(!links_add_displacer(&links, &first, (struct instant){ 599999 }));
+	CHECK(links_add_displacer(&links, &first, (struct instant){ 600000 }));
+	links_done(&links);
+}
+
 int main(void)
 {
 	RUN(only_who_answers_at_a_peer_speaks_for_it);
@@ -461,5 +496,7 @@ int main(void)
 	RUN(a_link_goes_when_the_next_has_its_place);
 	RUN(every_member_is_an_alternative_some_time);
 	RUN(the_command_place_idle_longest_is_reclaimed);
+	RUN(a_peer_displaces_one_link_only);
+	RUN(displacers_are_bounded_and_kept_ten_minutes);
 	return check_report();
 }

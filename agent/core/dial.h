@@ -4,7 +4,7 @@
  * Whom to dial, and when: the next alive peer in ring order and two at random, the acting keeper
  * while a command waits, every --peer address that no known member answers at; while links are
  * wanted also, once, whom a full peer names, and who has next to no link, some of the platform's
- * nodes. Back-off is per address.
+ * nodes. Back-off is per address. An agent with enough links spares members that are full.
  */
 #include "core/links.h"
 #include "core/members.h"
@@ -16,6 +16,7 @@ enum {
 	 * tries again this often, so that halves of a small cluster find each other within seconds
 	 * of healing. */
 	DIAL_BACKOFF_MAX_MS = 10000,
+	DIAL_SKIP_MS = 60000,
 	DIAL_MISMATCH_MS = 300000,
 	DIAL_FORGET_MS = 300000, /* an address that nobody configured, after it became due */
 	DIAL_LEARNT_MAX = 512,   /* such addresses; the one longest due makes room */
@@ -34,6 +35,8 @@ struct dial_target {
 	bool known;      /* somebody says that this is its address: uid */
 	struct uid uid;
 	struct instant next_at;
+	bool full; /* it had no place for our last link */
+	struct instant full_at;
 	int64_t backoff_ms;
 	char *why;            /* owned; why no link came of it the last time; NULL: one did */
 	struct instant since; /* none came since */
@@ -73,6 +76,8 @@ bool dial_is_candidate(const struct core *core, const struct member *member);
 /* Enough of the platform's nodes were asked, and the dials that began are over. */
 bool dial_platform_asked(const struct core *core);
 void dial_is_self(struct core *core, const struct endpoint *endpoint);
+/* The agent there has refused or displaced our link for lack of room. */
+void dial_full(struct core *core, const struct endpoint *endpoint);
 /* A peer without room for us names another that may have some. */
 void dial_offered(struct core *core, const struct endpoint *endpoint);
 /* The world changed: every back-off begins anew. */

@@ -121,6 +121,18 @@ size_t links_count(const struct links *links, enum link_state state, bool dialle
 	return n;
 }
 
+size_t links_count_lasting(const struct links *links)
+{
+	size_t n = 0;
+
+	for (size_t i = 0; i < links->n; i++) {
+		const struct link *link = links->items[i];
+
+		n += link->state == LINK_UP && link->placed && link->want != LINK_WANT_COMMAND;
+	}
+	return n;
+}
+
 /* No entry is overwritten before its time: invented uids would clear the table. */
 bool links_add_displacer(struct links *links, const struct uid *uid, struct instant now)
 {

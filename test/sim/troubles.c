@@ -225,7 +225,7 @@ const struct story troubles[] = {
 	{ "after-a-power-cut", "90 machines start at once and are back within ten seconds", 90,
 	  tell_power_cut, NULL, NULL },
 	{ "a-quiet-cluster", "24 nodes that have their links do not dial", 24, tell_quiet_cluster,
-	  "quiet", "dial" },
+	  NULL, NULL },
 	{ "a-reboot-with-another-address", "a machine that comes back elsewhere joins again", 3,
 	  tell_reboot_elsewhere, "L1", "n3 has no session" },
 	{ "a-founder-that-reboots-with-another-address", "the same for the only keeper", 3,

@@ -312,6 +312,87 @@ static void a_command_link_is_used_at_once(void)
 	door_done(&door);
 }
 
+static void hear_ping(struct door *door, uint32_t link)
+{
+	door_hear(door, link, &(struct message){ .type = MESSAGE_PING });
+}
+
+/* All links that peers dialled stay alive meanwhile. */
+static void wait_linked(struct door *door, int seconds)
+{
+	for (int i = 0; i < seconds; i++) {
+		for (uint32_t link = 1; link <= door->accepted; link++)
+			hear_ping(door, LINK_ACCEPTED_BIT | link);
+		door_wait(door, 1000);
+	}
+}
+
+/* We have three links, and our --peer, number 1, closes a fourth. Returns one of the three. */
+static uint32_t start_refused(struct door *door, enum bye_reason reason, bool is_member)
+{
+	uint32_t link = 0, dialled;
+
+	start_with_peer(door, 1);
+	dialled = last_dial_to(door, 1);
+	for (unsigned number = 100; number < 103; number++)
+		link = door_accept(door, door_hello_of(door, number));
+	if (is_member)
+		door_tell(door, link, door_member_of(1, 1, 1));
+	door_reach(door, dialled, door_hello_of(door, 1));
+	door_hear(door, dialled, &(struct message){ .type = MESSAGE_BYE, .bye.reason = reason });
+	door_close(door, dialled);
+	door_forget(door);
+	return link;
+}
+
+static void a_full_member_is_skipped_for_a_minute(void)
+{
+	for (int displaced = 0; displaced < 2; displaced++) {
+		struct door door;
+
+		(void)start_refused(&door, displaced ? BYE_REBALANCE : BYE_FULL, true);
+		wait_linked(&door, 59);
+		CHECK_UINT(dials_to(&door, 1), 0);
+		CHECK_UINT(door_ask(&door, REQUEST_STATUS, "").status->n_targets, 0);
+		wait_linked(&door, 2);
+		CHECK_UINT(dials_to(&door, 1), 1);
+		door_done(&door);
+	}
+}
+
+static void an_agent_with_two_links_skips_no_address(void)
+{
+	struct door door;
+	uint32_t link = start_refused(&door, BYE_FULL, true);
+
+	wait_linked(&door, 2);
+	door_close(&door, link);
+	CHECK_UINT(dials_to(&door, 1), 1);
+	door_done(&door);
+}
+
+static void an_island_keeps_dialling_its_full_peer(void)
+{
+	struct door door;
+
+	(void)start_refused(&door, BYE_FULL, false);
+	wait_linked(&door, 2);
+	CHECK_UINT(dials_to(&door, 1), 1);
+	door_done(&door);
+}
+
+static void a_full_keeper_is_dialled_for_a_command(void)
+{
+	struct door door;
+	uint32_t link = start_refused(&door, BYE_FULL, true);
+
+	wait_linked(&door, 2);
+	must(&door.ledger, attach_of(1, "node-1", 0, 1, 1));
+	door_show(&door, link, 0);
+	CHECK_UINT(dials_to(&door, 1), 1);
+	door_done(&door);
+}
+
 int main(void)
 {
 	RUN(only_links_that_were_opened_are_closed);
@@ -323,5 +404,9 @@ int main(void)
 	RUN(strangers_are_not_dialled);
 	RUN(few_at_a_time_while_nobody_answers);
 	RUN(a_command_link_is_used_at_once);
+	RUN(a_full_member_is_skipped_for_a_minute);
+	RUN(an_agent_with_two_links_skips_no_address);
+	RUN(an_island_keeps_dialling_its_full_peer);
+	RUN(a_full_keeper_is_dialled_for_a_command);
 	return check_report();
 }

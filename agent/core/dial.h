@@ -73,6 +73,8 @@ void dial_ended(struct core *core, const struct link *link, const char *reason);
 bool dial_is_reached(const struct core *core, const struct dial_target *target);
 /* Another agent that may be dialled at the address in its record. */
 bool dial_is_candidate(const struct core *core, const struct member *member);
+/* We dialled this link as HIGH, and no longer depend on it. */
+bool dial_wants_low(const struct core *core, const struct link *link);
 /* Enough of the platform's nodes were asked, and the dials that began are over. */
 bool dial_platform_asked(const struct core *core);
 void dial_is_self(struct core *core, const struct endpoint *endpoint);

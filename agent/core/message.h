@@ -69,6 +69,7 @@ struct ping {
 	uint64_t members_digest;
 	uint64_t ledger_version;
 	uint64_t ledger_digest;
+	bool want_low; /* from the dialler: this link may be displaced */
 };
 
 /* ---- members */

@@ -79,6 +79,7 @@ static bool decode_ping(const void *message, struct arena *arena, struct message
 		.members_digest = from->members,
 		.ledger_version = from->ledger_version,
 		.ledger_digest = from->ledger_digest,
+		.want_low = from->want_low,
 	};
 	return true;
 }

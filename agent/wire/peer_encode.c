@@ -65,6 +65,7 @@ static struct bytes encode_ping(const struct ping *ping, struct arena *arena)
 	to.members = ping->members_digest;
 	to.ledger_version = ping->ledger_version;
 	to.ledger_digest = ping->ledger_digest;
+	to.want_low = ping->want_low;
 	return pack(&to, arena);
 }
 

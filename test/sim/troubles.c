@@ -70,7 +70,7 @@ static void tell_quiet_cluster(struct world *world)
 	start_all(world);
 	pass(world, 120000);
 	dials = in_a_minute(world, &world->counters.dials);
-	if (dials > world->n_nodes)
+	if (dials > 0)
 		world_violation(world, "quiet", "idle nodes dial %" PRIu64 " times a minute",
 				dials);
 }

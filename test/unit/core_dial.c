@@ -393,6 +393,34 @@ static void a_full_keeper_is_dialled_for_a_command(void)
 	door_done(&door);
 }
 
+static bool says_low(const struct door *door, size_t dial)
+{
+	const struct door_sent *ping = door_sent(door, door->dials[dial].link, MESSAGE_PING);
+
+	REQUIRE(ping != NULL);
+	return ping->message.ping.want_low;
+}
+
+static void with_three_links_only_the_successor_stays_high(void)
+{
+	struct door door;
+
+	door_init(&door);
+	door_start(&door);
+	know_members(&door, 10, 12);
+	may_dial_all(&door);
+	REQUIRE(door.n_dials == 3);
+	for (size_t i = 0; i < 3; i++)
+		door_reach(&door, door.dials[i].link, door_hello_of(&door, door.dials[i].to.ip[3]));
+	for (size_t i = 0; i < 3; i++) {
+		CHECK(!says_low(&door, 1) && !says_low(&door, 2));
+		hear_ping(&door, door.dials[i].link);
+		door_wait(&door, LINK_PING_MS + 400);
+	}
+	CHECK(!says_low(&door, 0) && says_low(&door, 1) && says_low(&door, 2));
+	door_done(&door);
+}
+
 int main(void)
 {
 	RUN(only_links_that_were_opened_are_closed);
@@ -408,5 +436,6 @@ int main(void)
 	RUN(an_agent_with_two_links_skips_no_address);
 	RUN(an_island_keeps_dialling_its_full_peer);
 	RUN(a_full_keeper_is_dialled_for_a_command);
+	RUN(with_three_links_only_the_successor_stays_high);
 	return check_report();
 }

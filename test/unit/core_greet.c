@@ -481,6 +481,23 @@ static void displacers_are_bounded_and_kept_ten_minutes(void)
 	links_done(&links);
 }
 
+static void a_link_that_says_low_may_be_displaced(void)
+{
+	struct message ping = { .type = MESSAGE_PING, .ping.want_low = true };
+	struct door door;
+	uint32_t first;
+
+	start(&door);
+	first = fill_places(&door, LINK_ACCEPTED_HARD, LINK_WANT_HIGH);
+	/* A command link gets no lasting place in this way. */
+	door_hear(&door, accept_wanting(&door, 11, LINK_WANT_COMMAND), &ping);
+	CHECK_INT(bye_on(&door, accept_wanting(&door, 10, LINK_WANT_HIGH)), BYE_FULL);
+	door_hear(&door, first + 3, &ping);
+	CHECK(is_up(&door, accept_wanting(&door, 10, LINK_WANT_HIGH)));
+	CHECK_INT(bye_on(&door, first + 3), BYE_REBALANCE);
+	door_done(&door);
+}
+
 int main(void)
 {
 	RUN(only_who_answers_at_a_peer_speaks_for_it);
@@ -498,5 +515,6 @@ int main(void)
 	RUN(the_command_place_idle_longest_is_reclaimed);
 	RUN(a_peer_displaces_one_link_only);
 	RUN(displacers_are_bounded_and_kept_ten_minutes);
+	RUN(a_link_that_says_low_may_be_displaced);
 	return check_report();
 }

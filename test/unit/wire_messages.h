@@ -105,6 +105,7 @@ static inline void random_ping(struct prng *prng, struct ping *ping)
 	ping->members_digest = random_u64(prng);
 	ping->ledger_version = random_u64(prng);
 	ping->ledger_digest = random_u64(prng);
+	ping->want_low = random_bool(prng);
 }
 
 static inline void random_member_body(struct prng *prng, struct member_body *body)
@@ -366,7 +367,8 @@ static inline bool same_bye(const struct bye *a, const struct bye *b)
 
 static inline bool same_ping(const struct ping *a, const struct ping *b)
 {
-	return SAME(seq) && SAME(members_digest) && SAME(ledger_version) && SAME(ledger_digest);
+	return SAME(seq) && SAME(members_digest) && SAME(ledger_version) && SAME(ledger_digest) &&
+	       SAME(want_low);
 }
 
 static inline bool same_member_body(const struct member_body *a, const struct member_body *b)

@@ -37,6 +37,8 @@ struct dial_target {
 	struct instant next_at;
 	bool full; /* it had no place for our last link */
 	struct instant full_at;
+	bool taken_over; /* another agent answered than the member that we dialled */
+	struct instant taken_over_until;
 	int64_t backoff_ms;
 	char *why;            /* owned; why no link came of it the last time; NULL: one did */
 	struct instant since; /* none came since */
@@ -80,6 +82,8 @@ bool dial_platform_asked(const struct core *core);
 void dial_is_self(struct core *core, const struct endpoint *endpoint);
 /* The agent there has refused or displaced our link for lack of room. */
 void dial_full(struct core *core, const struct endpoint *endpoint);
+/* After dial_greeted(): the agent there is not the member that we dialled. */
+void dial_taken_over(struct core *core, const struct endpoint *endpoint);
 /* A peer without room for us names another that may have some. */
 void dial_offered(struct core *core, const struct endpoint *endpoint);
 /* The world changed: every back-off begins anew. */

@@ -421,6 +421,56 @@ static void with_three_links_only_the_successor_stays_high(void)
 	door_done(&door);
 }
 
+/* Number 10 is a member, and number 77 answers at its address. Returns the greeting of 77. */
+static struct hello meet_reinstalled(struct door *door)
+{
+	struct hello hello = door_hello_of(door, 77);
+	uint32_t link;
+
+	hello.listen = endpoint_of(10);
+	know_members(door, 10, 10);
+	may_dial_all(door);
+	link = last_dial_to(door, 10);
+	door_reach(door, link, hello);
+	CHECK_STR(door_bye_text(door, link), "the dial was meant for another agent");
+	CHECK(door_sent(door, link, MESSAGE_PING) == NULL);
+	door_close(door, link);
+	door_forget(door);
+	return hello;
+}
+
+static void a_member_is_not_sought_where_another_answers(void)
+{
+	for (unsigned linked = 0; linked < 2; linked++) {
+		struct door door;
+		struct hello hello;
+
+		door_init(&door);
+		door_start(&door);
+		hello = meet_reinstalled(&door);
+		if (linked)
+			CHECK(door_sent(&door, door_accept(&door, hello), MESSAGE_PING) != NULL);
+		wait_linked(&door, 59);
+		CHECK_UINT(dials_to(&door, 10), 0);
+		wait_linked(&door, 2);
+		CHECK_UINT(dials_to(&door, 10), 1 - linked);
+		door_done(&door);
+	}
+}
+
+static void a_reinstalled_peer_is_linked(void)
+{
+	struct door door;
+	struct hello hello;
+
+	start_with_peer(&door, 10);
+	hello = meet_reinstalled(&door);
+	door_wait(&door, 2000);
+	door_reach(&door, last_dial_to(&door, 10), hello);
+	CHECK(door_said(&door, "link to node-77 up"));
+	door_done(&door);
+}
+
 int main(void)
 {
 	RUN(only_links_that_were_opened_are_closed);
@@ -437,5 +487,7 @@ int main(void)
 	RUN(an_island_keeps_dialling_its_full_peer);
 	RUN(a_full_keeper_is_dialled_for_a_command);
 	RUN(with_three_links_only_the_successor_stays_high);
+	RUN(a_member_is_not_sought_where_another_answers);
+	RUN(a_reinstalled_peer_is_linked);
 	return check_report();
 }

@@ -203,11 +203,13 @@ static bool is_as_known(const struct story *story, const struct world *world)
 }
 
 /* directory NULL: there is no trace to compare. */
-static bool run_story(const struct story *story, const char *directory, bool bless, bool verbose)
+static bool run_story(const struct story *story, const char *directory, bool bless,
+		      const struct world_options *given)
 {
-	struct world_options options = {
-		.seed = 1, .nodes = story->nodes, .story = true, .verbose = verbose
-	};
+	struct world_options options = { .seed = directory ? 1 : given->seed,
+					 .nodes = story->nodes,
+					 .story = true,
+					 .verbose = given->verbose };
 	struct world *world = world_new(&options);
 	bool good;
 
@@ -232,7 +234,8 @@ static bool is_meant(const struct story *story, const char *name)
 	       (strcmp(name, "small") == 0 && story->nodes <= SMALL);
 }
 
-bool stories_run(const char *name, const char *directory, bool bless, bool verbose)
+bool stories_run(const char *name, const char *directory, bool bless,
+		 const struct world_options *given)
 {
 	bool found = false, good = true;
 
@@ -243,7 +246,7 @@ bool stories_run(const char *name, const char *directory, bool bless, bool verbo
 		if (!is_meant(story, name))
 			continue;
 		found = true;
-		good = run_story(story, traced ? directory : NULL, bless, verbose) && good;
+		good = run_story(story, traced ? directory : NULL, bless, given) && good;
 	}
 	if (!found)
 		printf("no story is called '%s' (see --list-stories)\n", name);

@@ -4,10 +4,11 @@
  * Scripted worlds. Those of stories.c must take the decisions that a checked-in file tells, line by
  * line; those of troubles.c are judged by what they expect, and some are known to fail.
  */
-#include <stdbool.h>
+#include "world.h"
 
 void stories_list(void);
 /* Tell one story, or all, or the small ones. True if each went as it should: its trace is that of
  * stories/NAME.trace (or was written there: bless), or it fails as its mark says. Prints any
- * difference. */
-bool stories_run(const char *name, const char *directory, bool bless, bool verbose);
+ * difference. Of `given` only verbose counts, and the seed for stories without a trace. */
+bool stories_run(const char *name, const char *directory, bool bless,
+		 const struct world_options *given);

@@ -103,7 +103,7 @@ static const struct story stories[] = {
 	{ "leave", "a node leaves: its block cools, thaws, and it comes back", 3, tell_leave },
 };
 
-enum { N_STORIES = sizeof(stories) / sizeof(stories[0]), SMALL = 4 };
+enum { N_STORIES = sizeof(stories) / sizeof(stories[0]), SMALL = 4, LARGE = 100 };
 
 /* ---- telling and comparing */
 
@@ -230,7 +230,8 @@ static bool run_story(const struct story *story, const char *directory, bool ble
 
 static bool is_meant(const struct story *story, const char *name)
 {
-	return strcmp(name, "all") == 0 || strcmp(name, story->name) == 0 ||
+	return strcmp(name, story->nodes < LARGE ? "all" : "large") == 0 ||
+	       strcmp(name, story->name) == 0 ||
 	       (strcmp(name, "small") == 0 && story->nodes <= SMALL);
 }
 

@@ -7,7 +7,7 @@
 #include "world.h"
 
 void stories_list(void);
-/* Tell one story, or all, or the small ones. True if each went as it should: its trace is that of
+/* Tell one story, the small ones, the large ones, or all but the large. True if each went as it should: its trace is that of
  * stories/NAME.trace (or was written there: bless), or it fails as its mark says. Prints any
  * difference. Of `given` only verbose counts, and the seed for stories without a trace. */
 bool stories_run(const char *name, const char *directory, bool bless,

@@ -49,17 +49,38 @@ static void tell_44th_node(struct world *world)
 		expect_joined(world, n);
 }
 
+static void start_at_once(struct world *world)
+{
+	uint32_t n_late = world->n_nodes;
+	int ms = 0;
+
+	for (uint32_t n = 1; n <= world->n_nodes; n++)
+		start(world, n);
+	for (; n_late > 0 && ms < 10000; ms += 100) {
+		pass(world, 100);
+		n_late = 0;
+		for (uint32_t n = 1; n <= world->n_nodes; n++)
+			n_late += !core_ready(nth(world, n)->core);
+	}
+	if (n_late > 0)
+		world_violation(world, "L1", "%u nodes are not ready ten seconds after all started",
+				n_late);
+	else
+		world_say(world, 0, "all nodes are ready after %d ms", ms);
+}
+
 static void tell_power_cut(struct world *world)
 {
-	uint32_t n_late = 0;
-
-	start_all(world);
-	pass(world, 6000);
+	world->same_peers = true;
+	start_at_once(world);
+	if (world->failed)
+		return;
 	for (uint32_t n = 1; n <= world->n_nodes; n++)
-		n_late += core_inspect_epoch(nth(world, n)->core) == 0;
-	if (n_late > 0)
-		world_violation(world, "L1",
-				"%u nodes have no session ten seconds after all started", n_late);
+		node_crash(world, nth(world, n), false);
+	pass(world, 20000);
+	for (uint32_t n = 1; n <= world->n_nodes; n++)
+		node_boot(world, nth(world, n));
+	start_at_once(world);
 }
 
 static void tell_quiet_cluster(struct world *world)
@@ -224,8 +245,10 @@ const struct story troubles[] = {
 	  tell_44th_node, NULL, NULL },
 	{ "after-a-power-cut", "90 machines start at once and are back within ten seconds", 90,
 	  tell_power_cut, NULL, NULL },
+	{ "after-a-large-power-cut", "the same for 200", 200, tell_power_cut, NULL, NULL },
 	{ "a-quiet-cluster", "24 nodes that have their links do not dial", 24, tell_quiet_cluster,
 	  NULL, NULL },
+	{ "a-large-quiet-cluster", "the same for 100", 100, tell_quiet_cluster, NULL, NULL },
 	{ "a-reboot-with-another-address", "a machine that comes back elsewhere joins again", 3,
 	  tell_reboot_elsewhere, "L1", "n3 has no session" },
 	{ "a-founder-that-reboots-with-another-address", "the same for the only keeper", 3,

@@ -21,8 +21,13 @@ struct forwarding {
 };
 
 struct core;
+struct uid;
 
 void forward_changed(struct core *core, enum forward_change what);
+/* After the record of this member came, changed or went. */
+void forward_member_changed(struct core *core, const struct uid *uid);
+/* After the view got a new version or was replaced. */
+void forward_view_changed(struct core *core);
 /* Emit ACTION_FORWARD if anything changed since the last one. Before WIRE and UNWIRE, and at the
  * end of a step. */
 void forward_emit(struct core *core);

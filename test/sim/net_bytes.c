@@ -78,7 +78,7 @@ void flow_launch(struct world *world, struct net_conn *conn, int side)
 	}
 }
 
-void flow_write(struct net_flow *flow, const uint8_t *bytes, size_t len)
+static void flow_write(struct net_flow *flow, const uint8_t *bytes, size_t len)
 {
 	if (flow->head > flow->tail / 2) {
 		memmove(flow->data, flow->data + flow->head, flow->tail - flow->head);
@@ -99,6 +99,21 @@ void flow_handshake(struct world *world, struct net_conn *conn, int side)
 	world->counters.bytes += output.len;
 	flow_write(&conn->end[side].out, output.data, output.len);
 	flow_launch(world, conn, side);
+}
+
+void flow_send(struct world *world, struct net_conn *conn, int side, const struct message *message)
+{
+	size_t len;
+
+	conn->end[side].greeted |= message->type == MESSAGE_HELLO;
+	world->scratch = vec_reserve(world->scratch, &world->scratch_cap, WIRE_ENCODED_MAX, 1);
+	len = wire_conn_encode(&conn->end[side].wire, message, world->scratch, world->scratch_cap);
+	world->counters.bytes += len;
+	world_hash_bytes(world, world->scratch, len);
+	flow_write(&conn->end[side].out, world->scratch, len);
+	conn->end[side].out.want_writable = true;
+	flow_launch(world, conn, side);
+	flow_maybe_writable(world, &conn->end[side]);
 }
 
 void flow_maybe_writable(struct world *world, struct net_end *end)
@@ -152,6 +167,13 @@ static void read_all(struct world *world, struct net_conn *conn, int side, struc
 		bytes.data += took;
 		bytes.len -= took;
 		while ((result = wire_conn_next(&end->wire, &message)) != WIRE_CONN_MORE) {
+			if (result == WIRE_CONN_BROKEN &&
+			    world->nodes[conn->end[!side].node].liar.lies) {
+				world_say(world, node->index, "refuses a frame: %s",
+					  end->wire.err.text);
+				net_hangup(world, node, end->link, 0, "a broken frame");
+				return;
+			}
 			if (result == WIRE_CONN_BROKEN) {
 				world_violation(world, "wire",
 						"n%u refuses what an honest peer said: %s",

@@ -28,6 +28,7 @@ struct net_flow {      /* what one end sent and the other has not got */
 struct net_end {
 	enum end_state state;
 	uint32_t node, life, link;
+	bool greeted; /* it has sent HELLO */
 	struct wire_conn wire;
 	struct net_flow out;
 };
@@ -69,7 +70,7 @@ void conn_reap(struct world *world, struct net_conn *conn);
 
 /* net_bytes.c */
 void flow_drop(struct net_flow *flow);
-void flow_write(struct net_flow *flow, const uint8_t *bytes, size_t len);
+void flow_send(struct world *world, struct net_conn *conn, int side, const struct message *message);
 void flow_chunk_add(struct world *world, struct net_conn *conn, int side, struct net_chunk chunk);
 /* As much as the window takes; the rest stays queued with the sender. */
 void flow_launch(struct world *world, struct net_conn *conn, int side);

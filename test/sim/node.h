@@ -8,6 +8,7 @@
 #include "core/core.h"
 #include "disk.h"
 #include "kernel.h"
+#include "liar.h"
 #include "wire/identity.h"
 #include "wire/keyring.h"
 #include "work.h"
@@ -32,6 +33,7 @@ struct node {
 	uint32_t ip; /* of the underlay */
 	bool no_underlay;
 	uint32_t mtu;
+	struct liar liar;
 
 	/* the disk */
 	struct uid uid;

@@ -15,9 +15,9 @@ struct story {
 	const char *known_rule, *known_words;
 };
 
-/* troubles.c: stories without a trace to compare, judged by what they expect alone. */
+/* Stories without a trace to compare, judged by what they expect alone. Each table is in the file
+ * of its name, ends with an empty row and is listed in stories.c. */
 extern const struct story troubles[];
-extern const size_t n_troubles;
 
 struct node *nth(struct world *world, uint32_t n);
 void pass(struct world *world, int64_t ms);

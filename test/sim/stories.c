@@ -101,15 +101,21 @@ static const struct story stories[] = {
 	{ "keeper-away", "the keeper's agent dies: owned blocks serve, new ones wait", 3,
 	  tell_keeper_away },
 	{ "leave", "a node leaves: its block cools, thaws, and it comes back", 3, tell_leave },
+	{ 0 },
 };
 
-enum { N_STORIES = sizeof(stories) / sizeof(stories[0]), SMALL = 4, LARGE = 100 };
+static const struct story *const tables[] = {
+	stories,
+	troubles,
+};
+
+enum { N_TABLES = sizeof(tables) / sizeof(tables[0]), SMALL = 4, LARGE = 100 };
 
 /* ---- telling and comparing */
 
-static void list_stories(const struct story *all, size_t n)
+static void list_stories(const struct story *all)
 {
-	for (size_t i = 0; i < n; i++)
+	for (size_t i = 0; all[i].name; i++)
 		printf("%s: %s%s%s\n", all[i].name, all[i].what,
 		       all[i].known_rule ? " -- known to break " : "",
 		       all[i].known_rule ? all[i].known_rule : "");
@@ -117,8 +123,8 @@ static void list_stories(const struct story *all, size_t n)
 
 void stories_list(void)
 {
-	list_stories(stories, N_STORIES);
-	list_stories(troubles, n_troubles);
+	for (size_t i = 0; i < N_TABLES; i++)
+		list_stories(tables[i]);
 }
 
 static char *read_file(const char *path)
@@ -240,15 +246,15 @@ bool stories_run(const char *name, const char *directory, bool bless,
 {
 	bool found = false, good = true;
 
-	for (size_t i = 0; i < N_STORIES + n_troubles; i++) {
-		bool traced = i < N_STORIES;
-		const struct story *story = traced ? &stories[i] : &troubles[i - N_STORIES];
-
-		if (!is_meant(story, name))
-			continue;
-		found = true;
-		good = run_story(story, traced ? directory : NULL, bless, given) && good;
-	}
+	for (size_t i = 0; i < N_TABLES; i++)
+		for (const struct story *story = tables[i]; story->name; story++) {
+			if (!is_meant(story, name))
+				continue;
+			found = true;
+			good = run_story(story, tables[i] == stories ? directory : NULL, bless,
+					 given) &&
+			       good;
+		}
 	if (!found)
 		printf("no story is called '%s' (see --list-stories)\n", name);
 	return found && good;

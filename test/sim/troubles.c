@@ -270,6 +270,5 @@ const struct story troubles[] = {
 	  "the blocks of a node that has left are free, however soon it "
 	  "is off",
 	  3, tell_leave_and_switch_off, "L2", "its block is not free" },
+	{ 0 },
 };
-
-const size_t n_troubles = sizeof(troubles) / sizeof(troubles[0]);

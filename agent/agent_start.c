@@ -206,7 +206,7 @@ static void fill_settings(struct agent *agent)
 	memcpy(settings->static_pk, agent->identity.public_key, sizeof(settings->static_pk));
 	settings->incarnation = agent->identity.incarnation;
 	settings->binding = agent->identity.binding;
-	settings->vtep_mac = identity_vtep_mac(&settings->uid, 0);
+	settings->vtep_mac = uid_mac(&settings->uid);
 	strcpy(settings->name, options->name);
 	strcpy(settings->cluster_name, options->cluster);
 	strcpy(settings->node_ref, options->node_ref);

@@ -121,6 +121,16 @@ static inline bool uid_is_zero(const struct uid *a)
 	return uid_eq(a, &zero);
 }
 
+/* The tunnel's MAC address: unicast, locally administered, and the first 46 bits of the uid. So
+ * uids with one MAC are neighbours in the order of uids. */
+static inline struct mac uid_mac(const struct uid *uid)
+{
+	struct mac mac = { { (uint8_t)((uid->b[5] & 0xfc) | 2) } };
+
+	memcpy(mac.b + 1, uid->b, 5);
+	return mac;
+}
+
 static inline bool uuid_eq(const struct uuid *a, const struct uuid *b)
 {
 	return memcmp(a->b, b->b, sizeof(a->b)) == 0;

@@ -68,19 +68,6 @@ struct uid identity_uid(const uint8_t public_key[32])
 	return uid;
 }
 
-struct mac identity_vtep_mac(const struct uid *uid, uint8_t attempt)
-{
-	struct hasher hasher;
-	struct mac mac;
-
-	hash_begin(&hasher, "weft vtep mac", sizeof(mac.b));
-	hash_part(&hasher, uid->b, sizeof(uid->b));
-	hash_part(&hasher, &attempt, 1);
-	hash_end(&hasher, mac.b);
-	mac.b[0] = (uint8_t)((mac.b[0] & ~1) | 2); /* one host's; locally administered */
-	return mac;
-}
-
 static void bind_part(struct binding *binding, size_t i, const char *label, struct bytes fact)
 {
 	struct hasher hasher;

@@ -18,9 +18,6 @@ struct identity {
  * packet. */
 void identity_make(struct identity *ret, const uint8_t random[32], const struct binding *binding);
 struct uid identity_uid(const uint8_t public_key[32]);
-/* Locally administered unicast MAC derived from the uid; `attempt` > 0 takes another when two are
- * equal. */
-struct mac identity_vtep_mac(const struct uid *uid, uint8_t attempt);
 /* Hashes the machine's own ids, without line ends. An empty one stays zero, and never counts as
  * different. */
 struct binding identity_binding(struct bytes machine_id, struct bytes product_uuid,

@@ -10,7 +10,7 @@
 static const struct peer_row *attached_with(const struct ledger *view, const struct mac *mac)
 {
 	for (size_t i = 0; i < view->n_peers; i++) {
-		struct mac theirs = node_vtep_mac(&view->peers[i].uid);
+		struct mac theirs = uid_mac(&view->peers[i].uid);
 
 		if (view->peers[i].status == PEER_ATTACHED &&
 		    memcmp(theirs.b, mac->b, sizeof(mac->b)) == 0)

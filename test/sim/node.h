@@ -91,5 +91,4 @@ void node_put_back(struct world *world, struct node *node);
 void node_install_anew(struct world *world, struct node *node);
 void node_copy_disk(struct world *world, struct node *node, const struct node *from);
 struct instant node_now(const struct world *world, const struct node *node);
-struct mac node_vtep_mac(const struct uid *uid);
 struct node *node_by_uid(struct world *world, const struct uid *uid);

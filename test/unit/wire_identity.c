@@ -46,19 +46,17 @@ static void keys_and_uid(void)
 
 static void macs_are_local_and_differ(void)
 {
-	struct mac seen[512];
-	struct uid uid = { 0 };
-	size_t n = 0;
+	struct mac of_zero = uid_mac(&(struct uid){ 0 });
 
-	for (int i = 0; i < 256; i++)
-		for (uint8_t attempt = 0; attempt < 2; attempt++) {
-			uid.b[7] = (uint8_t)i;
-			seen[n] = identity_vtep_mac(&uid, attempt);
-			CHECK_UINT(seen[n].b[0] & 3u, 2);
-			for (size_t k = 0; k < n; k++)
-				CHECK(memcmp(seen[k].b, seen[n].b, 6) != 0);
-			n++;
-		}
+	for (unsigned bit = 0; bit < 128; bit++) {
+		struct uid uid = { 0 };
+		struct mac mac;
+
+		uid.b[bit / 8] = (uint8_t)(0x80 >> bit % 8);
+		mac = uid_mac(&uid);
+		CHECK_UINT(mac.b[0] & 3u, 2);
+		CHECK((memcmp(&mac, &of_zero, sizeof(mac)) != 0) == (bit < 46));
+	}
 }
 
 static struct bytes text(const char *t)

@@ -293,3 +293,21 @@ struct instant links_deadline(const struct links *links)
 	}
 	return at;
 }
+
+void link_touch(struct link *link, struct instant now)
+{
+	struct instant idle = instant_add_ms(link->flushed_at, LINK_FLUSH_MS);
+
+	/* At once when the link was idle for 20 ms, else at the next 20 ms tick: bursts travel
+	 * together. */
+	link->flush_at = instant_min(link->flush_at, instant_after(idle, now) ? idle : now);
+}
+
+bool link_differed(struct instant *since, bool differ, struct instant now)
+{
+	if (!differ)
+		*since = instant_never();
+	else if (instant_is_never(*since))
+		*since = now;
+	return differ && instant_reached(now, instant_add_ms(*since, LINK_DIFFER_MS));
+}

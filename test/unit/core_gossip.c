@@ -206,7 +206,7 @@ static void digests_that_differ_for_long_are_asked_about(void)
 	between_two(&door, &a, &b);
 	door_hear(&door, a, &ping);
 	CHECK(door_sent(&door, a, MESSAGE_WANT_MEMBERS) == NULL); /* news may be on their way */
-	door_wait(&door, GOSSIP_DIFFER_MS);
+	door_wait(&door, LINK_DIFFER_MS);
 	door_hear(&door, a, &ping);
 	CHECK(door_sent(&door, a, MESSAGE_WANT_MEMBERS) != NULL);
 	CHECK(door_sent(&door, b, MESSAGE_WANT_MEMBERS) == NULL);

@@ -204,6 +204,7 @@ static void fill_settings(struct agent *agent)
 
 	settings->uid = identity_uid(agent->identity.public_key);
 	memcpy(settings->static_pk, agent->identity.public_key, sizeof(settings->static_pk));
+	settings->sign_key = identity_sign_key(&agent->identity);
 	settings->incarnation = agent->identity.incarnation;
 	settings->binding = agent->identity.binding;
 	settings->vtep_mac = uid_mac(&settings->uid);

@@ -69,6 +69,7 @@ enum event_type {
 struct settings {
 	struct uid uid;
 	uint8_t static_pk[32];
+	struct sign_key sign_key;
 	uint64_t incarnation;
 	uint64_t nonce;     /* random per start */
 	uint64_t seed;      /* for choices that may be predicted */

@@ -160,6 +160,7 @@ struct peer_row {
 	enum peer_status status;
 	struct boot_id boot;
 	struct binding binding;
+	struct sign_pk sign_pk;
 	char node_ref[NODE_REF_MAX + 1];
 	uint64_t last_seq;
 	struct stored_reply last_reply;
@@ -218,6 +219,7 @@ struct attach {
 	uint32_t epoch_read;
 	uint64_t nonce;
 	struct binding binding;
+	struct sign_pk sign_pk;
 	struct boot_id boot;
 	char node_ref[NODE_REF_MAX + 1];
 };

@@ -46,6 +46,20 @@ struct uid {
 	uint8_t b[16]; /* BLAKE2b-128 of the static public key */
 };
 
+/* Ed25519 (sign.h) */
+struct sign_pk {
+	uint8_t b[32];
+};
+
+struct sign_key {
+	uint8_t seed[32]; /* secret */
+	struct sign_pk pk;
+};
+
+struct signature {
+	uint8_t b[64];
+};
+
 struct mac {
 	uint8_t b[6];
 };

@@ -6,6 +6,7 @@
 #include <sodium.h>
 
 #include "base/crc32c.h"
+#include "core/sign.h"
 
 enum { FORMAT = 1, FILE_LEN = 8 + 32 + 32 + 24 + 8 + 4 };
 
@@ -56,6 +57,17 @@ void identity_make(struct identity *ret, const uint8_t random[32], const struct 
 	*ret = (struct identity){ .binding = *binding };
 	memcpy(ret->secret_key, random, sizeof(ret->secret_key));
 	derive_public_key(ret->secret_key, ret->public_key);
+}
+
+struct sign_key identity_sign_key(const struct identity *identity)
+{
+	struct hasher hasher;
+	uint8_t seed[32];
+
+	hash_begin(&hasher, "weft signing key", sizeof(seed));
+	hash_part(&hasher, identity->secret_key, sizeof(identity->secret_key));
+	hash_end(&hasher, seed);
+	return sign_key_from_seed(seed);
 }
 
 struct uid identity_uid(const uint8_t public_key[32])

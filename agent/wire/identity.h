@@ -17,6 +17,7 @@ struct identity {
 /* A new identity from 32 random bytes; incarnation 0, to be raised and synced before the first
  * packet. */
 void identity_make(struct identity *ret, const uint8_t random[32], const struct binding *binding);
+struct sign_key identity_sign_key(const struct identity *identity);
 struct uid identity_uid(const uint8_t public_key[32]);
 /* Hashes the machine's own ids, without line ends. An empty one stays zero, and never counts as
  * different. */

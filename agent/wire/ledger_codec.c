@@ -136,6 +136,8 @@ static bool take_peer(const Weft__Peer__PeerRow *from, struct arena *arena, stru
 	       take_name(from->name, "PeerRow.name", ret->name, err) &&
 	       take_bytes_or_none(&from->boot, "PeerRow.boot", ret->boot.b, sizeof(ret->boot.b),
 				  err) &&
+	       take_bytes_or_none(&from->sign_pk, "PeerRow.sign_pk", ret->sign_pk.b,
+				  sizeof(ret->sign_pk.b), err) &&
 	       take_bytes_or_none(&from->binding, "PeerRow.binding", ret->binding.part,
 				  sizeof(ret->binding.part), err) &&
 	       take_reference(&from->node_ref, "PeerRow.node_ref", ret->node_ref, err) &&
@@ -159,6 +161,7 @@ static Weft__Peer__PeerRow *give_peer(const struct peer_row *row, struct given_p
 	to->epoch = row->epoch;
 	to->status = (Weft__Peer__PeerStatus)row->status;
 	to->boot = give_bytes_or_none(row->boot.b, sizeof(row->boot.b));
+	to->sign_pk = give_bytes_or_none(row->sign_pk.b, sizeof(row->sign_pk.b));
 	to->binding = give_bytes_or_none(row->binding.part, sizeof(row->binding.part));
 	to->node_ref = give_bytes(row->node_ref, strlen(row->node_ref));
 	to->last_seq = row->last_seq;

@@ -224,6 +224,8 @@ static bool take_attach(const Weft__Peer__Attach *from, struct attach *ret, stru
 	ret->epoch_read = from->epoch_read;
 	ret->nonce = from->nonce;
 	return take_name(from->name, "Attach.name", ret->name, err) &&
+	       take_bytes_or_none(&from->sign_pk, "Attach.sign_pk", ret->sign_pk.b,
+				  sizeof(ret->sign_pk.b), err) &&
 	       take_bytes_or_none(&from->binding, "Attach.binding", ret->binding.part,
 				  sizeof(ret->binding.part), err) &&
 	       take_bytes_or_none(&from->boot, "Attach.boot", ret->boot.b, sizeof(ret->boot.b),

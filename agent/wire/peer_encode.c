@@ -171,6 +171,7 @@ static Weft__Peer__Attach *give_attach(const struct attach *attach, Weft__Peer__
 	room->name = give_string(attach->name);
 	room->epoch_read = attach->epoch_read;
 	room->nonce = attach->nonce;
+	room->sign_pk = give_bytes_or_none(attach->sign_pk.b, sizeof(attach->sign_pk.b));
 	room->binding = give_bytes_or_none(attach->binding.part, sizeof(attach->binding.part));
 	room->boot = give_bytes_or_none(attach->boot.b, sizeof(attach->boot.b));
 	room->node_ref = give_bytes(attach->node_ref, strlen(attach->node_ref));

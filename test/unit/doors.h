@@ -214,6 +214,7 @@ static inline void door_init(struct door *door)
 	door->ledger.proposer = uid_of(1);
 	door->settings = (struct settings){
 		.uid = uid_of(DOOR_SELF),
+		.sign_key = sign_key_of(DOOR_SELF),
 		.incarnation = 3,
 		.nonce = 7,
 		.seed = 1,

@@ -27,6 +27,9 @@ struct ledger {
 	/* Sum of the hashes of all rows ever changed, modulo 2^64: the order of changes does not
 	 * matter, and one row's change costs two hashes. */
 	uint64_t digest;
+	/* Rises when a walk cannot tell what changed: the whole value was replaced, or a uid lost its
+	 * row to another. A reader then starts anew. Not part of the value. */
+	uint64_t generation;
 	struct ledger_config config;
 	/* Of the newest version: the acting keeper. Told by the feed, not part of the value. */
 	struct uid proposer;
@@ -61,6 +64,17 @@ struct prefix ledger_block_prefix(const struct ledger *ledger, uint32_t block);
 uint32_t ledger_block_count(const struct ledger_config *config);
 /* The digest from scratch. Differs from ledger->digest only if this program is broken. */
 uint64_t ledger_digest_recompute(const struct ledger *ledger);
+
+/* The rows changed since a version, each once, in their newest form. */
+struct ledger_walk {
+	const struct peer_row *peer; /* NULL: the row is a block's */
+	uint32_t block;
+	size_t next;
+	uint64_t after;
+};
+
+struct ledger_walk ledger_walk_after(const struct ledger *ledger, uint64_t version);
+bool ledger_walk_next(const struct ledger *ledger, struct ledger_walk *walk); /* false: the end */
 
 /* ---- the change feed */
 

@@ -33,7 +33,7 @@ struct ledger {
 	struct ledger_config config;
 	/* Of the newest version: the acting keeper. Told by the feed, not part of the value. */
 	struct uid proposer;
-	size_t n_peers, cap_peers;
+	size_t n_peers, cap_peers, n_attached;
 	struct peer_row *peers; /* owned; in order of name */
 	size_t cap_by_uid;
 	uint32_t *by_uid; /* owned; n_peers positions in `peers`, in order of uid */

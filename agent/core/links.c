@@ -311,3 +311,22 @@ bool link_differed(struct instant *since, bool differ, struct instant now)
 		*since = now;
 	return differ && instant_reached(now, instant_add_ms(*since, LINK_DIFFER_MS));
 }
+
+void link_shun(struct links *links, struct link *link, const char *what, struct out *out)
+{
+	size_t at = links->n_shunned++ % LINK_SHUNNED_MAX;
+
+	links->shunned[at].uid = link->uid;
+	links->shunned[at].until = instant_add_ms(out->now, LINK_SHUN_MS);
+	out_trace(out, TRACE_PEER, "%s sent %s -> no link with it for 10 min", link->name, what);
+	link_bye(links, link, BYE_PROTOCOL, what, out);
+}
+
+bool links_shuns(const struct links *links, const struct uid *uid, struct instant now)
+{
+	for (size_t i = 0; i < links->n_shunned && i < LINK_SHUNNED_MAX; i++)
+		if (uid_eq(&links->shunned[i].uid, uid) &&
+		    instant_after(links->shunned[i].until, now))
+			return true;
+	return false;
+}

@@ -16,6 +16,7 @@ enum {
 	 * tries again this often, so that halves of a small cluster find each other within seconds
 	 * of healing. */
 	DIAL_BACKOFF_MAX_MS = 10000,
+	DIAL_REVIEW_MS = 1000, /* a step after so long chooses anew, whatever has changed */
 	DIAL_SKIP_MS = 60000,
 	DIAL_MISMATCH_MS = 300000,
 	DIAL_FORGET_MS = 300000, /* an address that nobody configured, after it became due */
@@ -44,7 +45,16 @@ struct dial_target {
 	struct instant since; /* none came since */
 };
 
+/* Numbers of other modules that the choice depends on. */
+struct dial_inputs {
+	size_t up, lasting, in_flight, members, rows;
+};
+
 struct dial {
+	bool changed;              /* a target or the platform's list, since the last choice */
+	struct dial_inputs inputs; /* of the last choice */
+	struct instant chosen_at;
+	struct instant due_at; /* the next back-off ends */
 	size_t n, cap, cap_by_endpoint;
 	struct dial_target *targets; /* owned; in order of coming */
 	uint32_t *by_endpoint;       /* owned; their positions, in order of endpoint */

@@ -90,6 +90,7 @@ struct dial_target *dial_target(struct dial *dial, const struct endpoint *endpoi
 		.backoff_ms = DIAL_BACKOFF_FIRST_MS,
 	};
 
+	dial->changed = true;
 	if (known)
 		return known;
 	make_room(dial);
@@ -139,6 +140,7 @@ void dial_greeted(struct core *core, const struct link *link, const struct hello
 {
 	bool of_cluster = !uuid_is_zero(&hello->cluster);
 
+	core->dial.changed = true;
 	/* Nobody founds a second cluster because the one who knows of the first was not asked. */
 	if (of_cluster && !core_in_cluster(core))
 		(void)dial_target(&core->dial, &link->listens);
@@ -221,6 +223,7 @@ void dial_offered(struct core *core, const struct endpoint *endpoint)
 
 void dial_at_once(struct core *core)
 {
+	core->dial.changed = true;
 	for (size_t i = 0; i < core->dial.n; i++) {
 		struct dial_target *target = &core->dial.targets[i];
 

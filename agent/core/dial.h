@@ -27,7 +27,7 @@ struct dial_target {
 	struct endpoint endpoint;
 	bool configured; /* from --peer */
 	bool offered;    /* by a peer that was full; to be dialled once */
-	bool is_self;    /* our own address: never again */
+	bool is_self;    /* our last dial there came back to us */
 	bool answered;   /* it greeted over a dial of ours */
 	bool says_none;  /* ... and said: "no cluster here" */
 	bool of_cluster; /* who listens there is of one, it says; heard before this node was */

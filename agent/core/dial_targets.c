@@ -132,7 +132,7 @@ static void note(struct core *core, struct dial_target *target, bool refused, co
 	free(target->why);
 	target->why = xstrdup(why);
 	target->refused = refused;
-	target->full = false;
+	target->full = target->is_self = false;
 }
 
 void dial_greeted(struct core *core, const struct link *link, const struct hello *hello,
@@ -155,6 +155,7 @@ void dial_greeted(struct core *core, const struct link *link, const struct hello
 		target->uid = hello->uid;
 		target->answered |= answers;
 		target->ended |= answers;
+		target->is_self &= !answers;
 		if (is_there) {
 			target->of_cluster = of_cluster;
 			free(target->why);
@@ -238,7 +239,8 @@ void dial_is_self(struct core *core, const struct endpoint *endpoint)
 	struct dial_target *target = dial_target(&core->dial, endpoint);
 
 	target->is_self = true;
-	target->next_at = instant_never();
+	/* Not for ever: a relay can lead any dial back to our own listener. */
+	target->next_at = instant_add_ms(core->out.now, DIAL_MISMATCH_MS);
 }
 
 static bool is_forgotten(const struct core *core, const struct dial_target *target)

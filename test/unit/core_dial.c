@@ -471,6 +471,26 @@ static void a_reinstalled_peer_is_linked(void)
 	door_done(&door);
 }
 
+static void a_peer_that_led_back_to_us_is_retried(void)
+{
+	struct door door;
+	struct hello own;
+
+	start_with_peer(&door, 1);
+	own = door_hello_of(&door, DOOR_SELF);
+	own.nonce = door.settings.nonce;
+	door_reach(&door, last_dial_to(&door, 1), own);
+	refuse_all(&door);
+	door_wait(&door, DIAL_MISMATCH_MS - 1);
+	CHECK_UINT(dials_to(&door, 1), 1);
+	CHECK_UINT(door_ask(&door, REQUEST_STATUS, "").status->n_targets, 0);
+	door_wait(&door, 1);
+	CHECK_UINT(dials_to(&door, 1), 2);
+	refuse_all(&door);
+	CHECK_UINT(door_ask(&door, REQUEST_STATUS, "").status->n_targets, 1);
+	door_done(&door);
+}
+
 int main(void)
 {
 	RUN(only_links_that_were_opened_are_closed);
@@ -489,5 +509,6 @@ int main(void)
 	RUN(with_three_links_only_the_successor_stays_high);
 	RUN(a_member_is_not_sought_where_another_answers);
 	RUN(a_reinstalled_peer_is_linked);
+	RUN(a_peer_that_led_back_to_us_is_retried);
 	return check_report();
 }

@@ -30,8 +30,7 @@ static void print_peers(const Weft__Local__Status *status)
 		table_cell(&table, "%u", peer->blocks);
 		if (*peer->why)
 			table_note(&table, "%s", peer->why);
-		else if (*peer->agent_version &&
-			 strcmp(peer->agent_version, status->agent_version) != 0)
+		if (*peer->agent_version && strcmp(peer->agent_version, status->agent_version) != 0)
 			table_note(&table, "runs weftd %s, this node %s", peer->agent_version,
 				   status->agent_version);
 	}

@@ -159,12 +159,17 @@ void table_cell(struct table *table, const char *format, ...)
 
 void table_note(struct table *table, const char *format, ...)
 {
+	_cleanup_(freep) char *before = NULL, *text = NULL;
 	va_list args;
 
-	assert(table->n_notes > 0 && !table->notes[table->n_notes - 1]);
+	assert(table->n_notes > 0);
+	before = table->notes[table->n_notes - 1];
 	va_start(args, format);
-	table->notes[table->n_notes - 1] = clean_text(format, args);
+	text = clean_text(format, args);
 	va_end(args);
+	if (asprintf(&table->notes[table->n_notes - 1], "%s    %s\n", before ? before : "", text) <
+	    0)
+		abort();
 }
 
 static size_t column_width(const struct table *table, size_t column)
@@ -209,7 +214,7 @@ void table_end(struct table *table)
 		print_cell(table, widths, column, table->cells[i]);
 		free(table->cells[i]);
 		if (column == table->n_columns - 1 && table->notes[row])
-			printf("    %s\n", table->notes[row]);
+			fputs(table->notes[row], stdout);
 	}
 	for (size_t row = 0; row < table->n_notes; row++)
 		free(table->notes[row]);

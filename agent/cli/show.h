@@ -40,7 +40,7 @@ struct table {
 	size_t n_columns;
 	char **cells; /* owned */
 	size_t n_cells, cap_cells;
-	char **notes; /* owned, one for each row that has begun, NULL: none */
+	char **notes; /* owned, the lines of each row that has begun, NULL: none */
 	size_t n_notes, cap_notes;
 };
 
@@ -48,7 +48,7 @@ struct table {
 void table_column(struct table *table, const char *heading, size_t width_max,
 		  enum table_align align);
 void table_cell(struct table *table, const char *format, ...) __attribute__((format(printf, 2, 3)));
-/* A line of its own under the last row. */
+/* One more line under the last row. */
 void table_note(struct table *table, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* Prints the table and frees it. Every row must be complete. */
 void table_end(struct table *table);

@@ -55,7 +55,7 @@ PEERS = [
     {"name": "n2.eu-central-1.compute.internal", "state": "linked", "link": "dialled",
      "endpoint": "192.168.50.2:6785", "since_ms": 7_500_000, "blocks": 4,
      "agent_version": "0.2.0", "node_ip": "10.32.1.1"},
-    {"name": "n3", "state": "known", "link": "none", "since_ms": 9_000,
+    {"name": "n3", "state": "known", "link": "none", "since_ms": 9_000, "agent_version": "0.3.0",
      "why": "no link\x1b[2J: dialled again\u009bK soon\udcc2"},
 ]
 BLOCKS = [
@@ -103,6 +103,7 @@ n2.eu-central-1.compute.in..  linked     dialled  2 h 5 min  192.168.50.2:6785  
     runs weftd 0.2.0, this node 0.1.0
 n3                            known      none     9 s        -                  -                  0
     no link?[2J: dialled again??K soon\udcc2
+    runs weftd 0.3.0, this node 0.1.0
 """
 IPAM_TEXT = """\
 10.32.0.0/12 in blocks of /26: 16381 of 16384 blocks are free, this node owns 1

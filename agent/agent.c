@@ -343,6 +343,7 @@ void agent_done(struct agent *agent)
 		loop_timer_close(&agent->cni_timer);
 		loop_timer_close(&agent->secret.timer);
 		loop_timer_close(&agent->names_timer);
+		loop_timer_close(&agent->peers_file.timer);
 		loop_done(&agent->loop); /* nothing is called back from here on */
 	}
 	if (agent->has_tcp)

@@ -8,7 +8,7 @@
  *   agent.c         the door: events in, actions out; the life of the whole
  *   agent_claim.c   what only one agent may have; a reset claims it too
  *   agent_start.c   the world as found: directories, peers, underlay, identity, settings
- *   agent_peers.c   the addresses of --peer, and the names among them
+ *   agent_peers.c   the addresses of --peer and --peers-file, and the names among them
  *   agent_store.c   the logs: read back at start, written to from then on
  *   agent_secret.c  the cluster's secret: from its file, or from weft-kube
  *   agent_links.c   connections with other agents: io/tcp's bytes <-> wire/conn's messages
@@ -86,11 +86,19 @@ struct agent {
 	struct identity identity;
 	struct settings settings;
 	size_t n_peers;
-	struct endpoint *peers; /* owned; of --peer, as far as known */
+	struct endpoint *peers; /* owned; of --peer as far as known, then of --peers-file */
+	size_t n_given;         /* of them from --peer */
+	struct agent_peers_file {
+		size_t n;
+		struct endpoint peers[OPTIONS_PEERS_MAX];
+		uint32_t seen, handled; /* checksums of the content or the error */
+		struct loop_timer timer;
+	} peers_file;
 	size_t n_names;
 	struct agent_name *names;   /* owned; those of --peer that are names */
 	struct names_asked **asked; /* owned; the same, for a worker */
 	const char **missing;       /* owned; room for all of them */
+	size_t n_missing;
 	struct loop_timer names_timer;
 	struct underlay underlay;
 
@@ -186,7 +194,7 @@ int agent_look(struct agent *agent, struct err *err);     /* peers, underlay, ov
 int agent_identify(struct agent *agent, struct err *err); /* identity, boot, settings */
 
 /* agent_peers.c: addresses of --peer at once, names whenever the resolver knows them */
-void agent_peers_read(struct agent *agent);
+int agent_peers_read(struct agent *agent, struct err *err);
 void agent_peers_open(struct agent *agent);
 void agent_peers_start(struct agent *agent);
 size_t agent_peers_missing(struct agent *agent); /* the names without address -> agent->missing */

@@ -4,11 +4,13 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/crc32c.h"
 #include "base/text.h"
 #include "base/xalloc.h"
 #include "io/names.h"
+#include "wire/endpoints.h"
 
-enum { MISSING_AGAIN_MS = 5000, NAMES_AGAIN_MS = 30000 };
+enum { MISSING_AGAIN_MS = 5000, NAMES_AGAIN_MS = 30000, FILE_AGAIN_MS = 1000 };
 
 static struct endpoint endpoint_of(const struct agent *agent, uint32_t ip, uint16_t port)
 {
@@ -66,28 +68,95 @@ size_t agent_peers_missing(struct agent *agent)
 	for (size_t i = 0; i < agent->n_names; i++)
 		if (agent->names[i].asked.n == 0)
 			agent->missing[n++] = agent->names[i].asked.host;
+	agent->n_missing = n;
 	return n;
+}
+
+static void append_file_peers(struct agent *agent)
+{
+	agent->n_peers = agent->n_given;
+	for (size_t i = 0; i < agent->peers_file.n; i++)
+		(void)add_address(agent, &agent->peers_file.peers[i]);
+}
+
+static void report_peers(struct agent *agent, bool news)
+{
+	struct event event = { .type = EVENT_PEERS };
+
+	event.peers.n = agent->n_peers;
+	event.peers.peers = agent->peers;
+	event.peers.n_missing = agent->n_missing;
+	event.peers.missing = agent->missing;
+	agent_event(agent, &event);
+	if (news)
+		agent_kernel_look_at_underlay(agent);
+}
+
+static int use_file(struct agent *agent, struct bytes content, struct err *err)
+{
+	struct endpoint peers[OPTIONS_PEERS_MAX];
+	int n = endpoints_decode(content, agent->options->port, peers, OPTIONS_PEERS_MAX, err);
+
+	if (n < 0)
+		return err_wrap(err, "%s", agent->options->peers_file);
+	agent->peers_file.n = (size_t)n;
+	memcpy(agent->peers_file.peers, peers, (size_t)n * sizeof(*peers));
+	append_file_peers(agent);
+	return 0;
+}
+
+/* Returns 1 for a new list, 0 for no news. A change counts after two equal looks: with a file that
+ * is half written, --init would ask too few agents. */
+static int read_file(struct agent *agent, bool at_start, struct err *err)
+{
+	struct agent_peers_file *file = &agent->peers_file;
+	struct bytes content = { 0 };
+	int result =
+		file_read_public(agent->options->peers_file, ENDPOINTS_FILE_MAX, &content, err);
+	uint32_t sum = result < 0 ? (uint32_t)result : crc32c(0, content.data, content.len);
+	bool news = at_start || (sum == file->seen && sum != file->handled);
+
+	file->seen = sum;
+	if (news && result == 0)
+		result = use_file(agent, content, err);
+	bytes_free(content);
+	if (!news)
+		return 0;
+	file->handled = sum;
+	return result < 0 ? err_wrap(err, "--peers-file") : 1;
+}
+
+static void look_at_file(void *arg)
+{
+	struct agent *agent = arg;
+	char words[LOG_WORDS_MAX];
+	struct err err = { 0 };
+	int result = read_file(agent, false, &err);
+
+	if (result < 0)
+		log_line(agent->log, LOG_WARN,
+			 "%s -> the old list stays in use, but weftd would not start again",
+			 log_words(words, &err));
+	else if (result > 0)
+		report_peers(agent, true);
+	loop_timer_start(&agent->peers_file.timer, FILE_AGAIN_MS);
 }
 
 static void on_told(void *arg)
 {
 	struct agent *agent = arg;
-	struct event event = { .type = EVENT_PEERS };
 	bool news = false;
 
 	if (agent->end != AGENT_GOES_ON)
 		return;
+	agent->n_peers = agent->n_given;
 	for (size_t i = 0; i < agent->n_names; i++)
 		news = take_addresses(agent, &agent->names[i]) || news;
-	event.peers.n = agent->n_peers;
-	event.peers.peers = agent->peers;
-	event.peers.n_missing = agent_peers_missing(agent);
-	event.peers.missing = agent->missing;
-	agent_event(agent, &event);
-	if (news)
-		agent_kernel_look_at_underlay(agent);
+	agent->n_given = agent->n_peers;
+	append_file_peers(agent);
 	loop_timer_start(&agent->names_timer,
-			 event.peers.n_missing ? MISSING_AGAIN_MS : NAMES_AGAIN_MS);
+			 agent_peers_missing(agent) ? MISSING_AGAIN_MS : NAMES_AGAIN_MS);
+	report_peers(agent, news);
 }
 
 static void resolve_names(struct agent *agent)
@@ -102,7 +171,7 @@ static void on_timer(void *arg)
 	resolve_names(arg);
 }
 
-void agent_peers_read(struct agent *agent)
+int agent_peers_read(struct agent *agent, struct err *err)
 {
 	const struct options *options = agent->options;
 
@@ -125,15 +194,20 @@ void agent_peers_read(struct agent *agent)
 			.port = given->port,
 		};
 	}
+	agent->n_given = agent->n_peers;
+	return options->peers_file[0] && read_file(agent, true, err) < 0 ? -err->code : 0;
 }
 
 void agent_peers_open(struct agent *agent)
 {
 	loop_timer_init(&agent->loop, &agent->names_timer, on_timer, agent);
+	loop_timer_init(&agent->loop, &agent->peers_file.timer, look_at_file, agent);
 }
 
 void agent_peers_start(struct agent *agent)
 {
+	if (agent->options->peers_file[0])
+		loop_timer_start(&agent->peers_file.timer, FILE_AGAIN_MS);
 	if (agent->n_names)
 		resolve_names(agent);
 }

@@ -92,8 +92,9 @@ int agent_look(struct agent *agent, struct err *err)
 	struct host_wish wish;
 	int result;
 
-	agent_peers_read(agent);
-	result = check_overlap(agent, err);
+	result = agent_peers_read(agent, err);
+	if (result == 0)
+		result = check_overlap(agent, err);
 	if (result < 0)
 		return result;
 	/* An interface without an address is worth waiting for; a name that does not exist is a

@@ -141,6 +141,11 @@ static int set_peer(struct options *o, const char *text, struct err *err)
 	return result;
 }
 
+static int set_peers_file(struct options *o, const char *text, struct err *err)
+{
+	return text_parse_path(text, o->peers_file, OPTIONS_PATH_MAX, err);
+}
+
 static int set_range(struct options *o, const char *text, struct err *err)
 {
 	struct prefix range;
@@ -312,6 +317,7 @@ static const struct flag all_flags[] = {
 	{ "name", "NAME", set_name, "this node's name in the cluster (the host name)" },
 	{ "cluster", "NAME", set_cluster, "agents of other clusters are rejected (weft)" },
 	{ "peer", "ADDR[:PORT]", set_peer, "another agent; repeat it or use commas for more" },
+	{ "peers-file", "FILE", set_peers_file, "more of them, one address a line; may change" },
 	{ "init", "[alone]", set_init,
 	  "found a new cluster, on one node only, as soon as" NEXT_LINE
 	  "every --peer says there is none; 'alone': ask nobody" },

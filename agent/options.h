@@ -35,7 +35,8 @@ struct options {
 	bool auth_none;
 	char secret_file[OPTIONS_PATH_MAX + 1]; /* empty: --auth=none, or weft-kube brings it */
 	size_t n_peers, cap_peers;
-	struct peer_name *peers; /* owned */
+	struct peer_name *peers;               /* owned */
+	char peers_file[OPTIONS_PATH_MAX + 1]; /* empty: none */
 	struct prefix range;
 	uint32_t blocks; /* of the first grant */
 	uint16_t port, vxlan_port;

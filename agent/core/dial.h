@@ -71,7 +71,8 @@ struct dial_target *dial_target(struct dial *dial,
 struct dial_target *dial_find(const struct dial *dial, const struct endpoint *endpoint);
 /* Removes learnt addresses that were not used for DIAL_FORGET_MS. */
 void dial_forget(struct core *core);
-void dial_configured(struct dial *dial, const struct endpoint *endpoint);
+/* Replaces the list of configured addresses. */
+void dial_configured(struct dial *dial, size_t n, const struct endpoint *peers);
 void dial_missing(struct dial *dial, size_t n, const char *const *names);
 /* Bookkeeping: the dial to this address failed, succeeded, or met somebody who cannot be of one
  * cluster with us. */

@@ -97,9 +97,16 @@ struct dial_target *dial_target(struct dial *dial, const struct endpoint *endpoi
 	return insert(dial, &target);
 }
 
-void dial_configured(struct dial *dial, const struct endpoint *endpoint)
+void dial_configured(struct dial *dial, size_t n, const struct endpoint *peers)
 {
-	dial_target(dial, endpoint)->configured = true;
+	for (size_t i = 0; i < dial->n; i++)
+		dial->targets[i].configured = false;
+	/* Known ones first: a new one may displace any target that is not configured. */
+	for (size_t i = 0; i < n; i++)
+		if (dial_find(dial, &peers[i]))
+			dial_target(dial, &peers[i])->configured = true;
+	for (size_t i = 0; i < n; i++)
+		dial_target(dial, &peers[i])->configured = true;
 }
 
 void dial_missing(struct dial *dial, size_t n, const char *const *names)

@@ -234,7 +234,8 @@ int file_read(const struct directory *dir, const char *name, size_t max, struct 
 	return result < 0 ? err_set(err, -result, "read '%s/%s'", dir->path, name) : 0;
 }
 
-int file_read_private(const char *path, size_t max, struct bytes *ret, struct err *err)
+static int read_path(const char *path, mode_t forbidden, size_t max, struct bytes *ret,
+		     struct err *err)
 {
 	int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY | O_NONBLOCK), result;
 	struct stat stat;
@@ -243,13 +244,23 @@ int file_read_private(const char *path, size_t max, struct bytes *ret, struct er
 		return err_set(err, errno, "open '%s'", path);
 	if (fstat(fd, &stat) < 0 || !S_ISREG(stat.st_mode))
 		result = err_refuse(err, EINVAL, "%s is not a regular file", path);
-	else if (stat.st_mode & (S_IROTH | S_IWOTH))
+	else if (stat.st_mode & forbidden)
 		result = err_refuse(err, EPERM, "%s is open to every user: run 'chmod 600 %s'",
 				    path, path);
 	else if ((result = read_open(fd, max, ret)) < 0)
 		err_set(err, -result, "read '%s'", path);
 	close(fd);
 	return result;
+}
+
+int file_read_private(const char *path, size_t max, struct bytes *ret, struct err *err)
+{
+	return read_path(path, S_IROTH | S_IWOTH, max, ret, err);
+}
+
+int file_read_public(const char *path, size_t max, struct bytes *ret, struct err *err)
+{
+	return read_path(path, 0, max, ret, err);
 }
 
 /* Returns the descriptor, or -errno. */

@@ -43,6 +43,8 @@ int file_read(const struct directory *dir, const char *name, size_t max, struct 
 /* The same for a file that the operator keeps, maybe behind a symbolic link. -EPERM: every user may
  * read or write it. */
 int file_read_private(const char *path, size_t max, struct bytes *ret, struct err *err);
+/* The same for one that holds no secret. */
+int file_read_public(const char *path, size_t max, struct bytes *ret, struct err *err);
 /* Writes a new file (0600) and renames it, so that a reader sees the old content or the new.
  * `sync`: the content is on disk before the rename; the rename itself is durable after
  * directory_sync(). */

@@ -229,6 +229,7 @@ static int start_core(struct agent *agent, struct start *start, struct err *err)
 
 	start->settings = &agent->settings;
 	start->underlay = agent->underlay;
+	agent_cache_start(agent, &start->cache);
 	/* Listen before our first dial, because the peer may dial back. Connections are accepted
 	 * only when the loop runs. */
 	result = tcp_listen(&agent->tcp, err);
@@ -279,6 +280,7 @@ static int open_parts(struct agent *agent, struct err *err)
 	agent_cni_open(agent);
 	agent_secret_watch(agent);
 	agent_peers_open(agent);
+	agent_cache_open(agent);
 	result = tcp_init(&agent->tcp, &agent->loop, agent->options->port, &agent_tcp_owner, agent,
 			  err);
 	if (result < 0)
@@ -343,6 +345,7 @@ void agent_done(struct agent *agent)
 		loop_timer_close(&agent->cni_timer);
 		loop_timer_close(&agent->secret.timer);
 		loop_timer_close(&agent->names_timer);
+		loop_timer_close(&agent->cache_timer);
 		loop_timer_close(&agent->peers_file.timer);
 		loop_done(&agent->loop); /* nothing is called back from here on */
 	}

@@ -9,6 +9,7 @@
  *   agent_claim.c   what only one agent may have; a reset claims it too
  *   agent_start.c   the world as found: directories, peers, underlay, identity, settings
  *   agent_peers.c   the addresses of --peer and --peers-file, and the names among them
+ *   agent_cache.c   the addresses of the last links, for the next start
  *   agent_store.c   the logs: read back at start, written to from then on
  *   agent_secret.c  the cluster's secret: from its file, or from weft-kube
  *   agent_links.c   connections with other agents: io/tcp's bytes <-> wire/conn's messages
@@ -117,6 +118,10 @@ struct agent {
 	struct loop loop;
 	struct loop_timer stop_timer;
 
+	/* agent_cache.c */
+	struct loop_timer cache_timer;
+	uint32_t cache_sum; /* of the content written last */
+
 	/* agent_store.c */
 	struct store store;
 	uint8_t *record; /* owned; what is being stored */
@@ -199,6 +204,11 @@ void agent_peers_open(struct agent *agent);
 void agent_peers_start(struct agent *agent);
 size_t agent_peers_missing(struct agent *agent); /* the names without address -> agent->missing */
 void agent_peers_free(struct agent *agent);
+
+/* agent_cache.c */
+void agent_cache_open(struct agent *agent);
+/* Reads the file, and keeps it up to date from now on. */
+void agent_cache_start(struct agent *agent, struct peer_cache *ret);
 
 /* agent_secret.c */
 int agent_secret_read(struct agent *agent, struct err *err);

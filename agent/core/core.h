@@ -21,3 +21,6 @@ struct instant core_deadline(const struct core *core);
 
 /* Would an ADD of a new pod succeed now? */
 bool core_ready(const struct core *core);
+
+/* For the next EVENT_START. The caller saves it when convenient, or never. */
+const struct peer_cache *core_peer_cache(const struct core *core);

@@ -58,6 +58,8 @@ struct dial {
 	size_t n, cap, cap_by_endpoint;
 	struct dial_target *targets; /* owned; in order of coming */
 	uint32_t *by_endpoint;       /* owned; their positions, in order of endpoint */
+	struct peer_cache cache;
+	size_t cache_next; /* they are dialled in turn */
 	size_t n_missing;
 	char **missing; /* owned, like each: names among --peer that have no address now */
 };

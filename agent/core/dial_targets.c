@@ -142,12 +142,25 @@ static void note(struct core *core, struct dial_target *target, bool refused, co
 	target->full = target->is_self = false;
 }
 
+static void cache_endpoint(struct peer_cache *cache, const struct endpoint *endpoint)
+{
+	size_t at = 0;
+
+	while (at < cache->n && at < PEER_CACHE_MAX - 1 && !endpoint_eq(&cache->at[at], endpoint))
+		at++;
+	cache->n += at == cache->n;
+	memmove(&cache->at[1], &cache->at[0], at * sizeof(*cache->at));
+	cache->at[0] = *endpoint;
+}
+
 void dial_greeted(struct core *core, const struct link *link, const struct hello *hello,
 		  bool says_none)
 {
 	bool of_cluster = !uuid_is_zero(&hello->cluster);
 
 	core->dial.changed = true;
+	if (link->listens.ip_len == 4)
+		cache_endpoint(&core->dial.cache, &link->listens);
 	/* Nobody founds a second cluster because the one who knows of the first was not asked. */
 	if (of_cluster && !core_in_cluster(core))
 		(void)dial_target(&core->dial, &link->listens);

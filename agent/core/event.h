@@ -129,6 +129,7 @@ struct underlay {
 
 struct start {
 	const struct settings *settings;
+	struct peer_cache cache;
 	struct host_ends host_ends;
 	struct underlay underlay;
 	bool store_lost[STORE_FILE_COUNT]; /* unusable, not merely absent: treated as lost, and

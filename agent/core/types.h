@@ -38,6 +38,7 @@ enum {
 	OWN_BLOCKS_MAX = 256,       /* the law's bound for one node, and every array's */
 	KEEPERS_MAX = 5,
 	PODS_MAX = 16384,
+	PEER_CACHE_MAX = 64,
 	TRY_INSTEAD_MAX = 8,
 	KEY_IDS_MAX = 4,
 };
@@ -82,6 +83,12 @@ struct endpoint {
 	uint8_t ip[16];
 	uint8_t ip_len; /* 0: none; 4 or 16 */
 	uint16_t port;
+};
+
+/* Where the agents of our last links listen, the newest first. A hint only (protocol.md 2.8). */
+struct peer_cache {
+	size_t n;
+	struct endpoint at[PEER_CACHE_MAX];
 };
 
 /* IPv4 in host order, so that ranges are arithmetic; only wire/ and io/ know network order. */

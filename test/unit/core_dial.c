@@ -491,6 +491,24 @@ static void a_peer_that_led_back_to_us_is_retried(void)
 	door_done(&door);
 }
 
+static void the_cache_has_the_last_64_once_each(void)
+{
+	const struct peer_cache *cache;
+	struct door door;
+
+	door_init(&door);
+	door_start(&door);
+	for (unsigned number = 10; number <= 100; number++)
+		door_close(&door, door_accept(&door, door_hello_of(&door, number)));
+	(void)door_accept(&door, door_hello_of(&door, 90));
+	cache = core_peer_cache(door.core);
+	CHECK_UINT(cache->n, 64);
+	CHECK_UINT(cache->at[0].ip[3], 90);
+	CHECK_UINT(cache->at[1].ip[3], 100);
+	CHECK_UINT(cache->at[63].ip[3], 37);
+	door_done(&door);
+}
+
 int main(void)
 {
 	RUN(only_links_that_were_opened_are_closed);
@@ -510,5 +528,6 @@ int main(void)
 	RUN(a_member_is_not_sought_where_another_answers);
 	RUN(a_reinstalled_peer_is_linked);
 	RUN(a_peer_that_led_back_to_us_is_retried);
+	RUN(the_cache_has_the_last_64_once_each);
 	return check_report();
 }

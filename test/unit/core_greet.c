@@ -90,7 +90,7 @@ static void who_cannot_be_one_of_us_is_told_why(void)
 	door_done(&door);
 }
 
-static void a_dial_that_meets_itself_is_the_last_of_its_kind(void)
+static void a_dial_that_meets_itself_rests(void)
 {
 	struct endpoint own = endpoint_of(DOOR_SELF);
 	struct door door;
@@ -107,7 +107,7 @@ static void a_dial_that_meets_itself_is_the_last_of_its_kind(void)
 	CHECK_INT(bye_on(&door, door.dials[0].link), BYE_SELF);
 	door_close(&door, door.dials[0].link);
 	door_forget(&door);
-	door_wait(&door, 600000);
+	door_wait(&door, 299000);
 	CHECK_UINT(door.n_dials, 0);
 	door_done(&door);
 }
@@ -504,7 +504,7 @@ int main(void)
 	RUN(a_peer_that_dials_us_is_asked_as_well);
 	RUN(a_peer_is_welcome);
 	RUN(who_cannot_be_one_of_us_is_told_why);
-	RUN(a_dial_that_meets_itself_is_the_last_of_its_kind);
+	RUN(a_dial_that_meets_itself_rests);
 	RUN(a_clone_is_believed_at_its_second_greeting);
 	RUN(two_links_with_one_peer);
 	RUN(a_later_life_takes_the_place);

@@ -1,0 +1,66 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+# weft-test: name=finding time=150 needs=root tier=normal build=gcc
+"""Agents find each other without --peer: by a file that changes, and after a power cut by their
+caches. A damaged cache stops no agent."""
+
+from pathlib import Path
+
+import check
+from check import build_directory, must, step
+from rig import Rig
+from space import NotYet, wait_until
+
+NOBODY = "192.168.56.1"
+
+
+def disk(node, name):
+    return Path(node.directory, "var-lib", name)
+
+
+def wait(node, what, condition):
+    wait_until(lambda: condition() or NotYet(node.agent.log_text()[-400:]), 40,
+               f"{node.name}: {what}", [node.agent.process])
+
+
+def missed(node):
+    return [target["target"] for target in node.agent.wait_listening()["targets"]]
+
+
+def check_file(founder, node):
+    disk(node, "peers").write_text(f"{NOBODY}\n")
+    node.start_agent([], extra=("--peers-file", "/var/lib/peers"))
+    wait(node, "the first list", lambda: missed(node) == [NOBODY])
+    disk(node, "peers").write_text("\nnonsense\n")
+    wait(node, "a warning", lambda: "/var/lib/peers: line 2" in node.agent.log_text())
+    disk(node, "peers").write_text(f"# rack 1\n\n {founder.address} # n1\r\n")
+    node.agent.wait_ready()
+    must(not missed(node), "an address that left the file is still missed")
+    step("a node joins when its file names the founder")
+
+
+def check_cache(rig, founder, node):
+    for one, other in ((founder, node), (node, founder)):
+        cache = disk(one, "weft/cache")
+        wait(one, "a cache", lambda: cache.exists() and other.address in cache.read_text())
+    for one in rig.nodes:
+        rig.power_off(one)
+    disk(founder, "weft/cache").write_bytes(bytes(100))
+    for one in rig.nodes:
+        rig.power_on(one)
+        one.start_agent([])
+        one.agent.wait_ready()
+    must("the cache of peers: line 1" in founder.agent.log_text(), "the damage is not logged")
+    step("after a power cut one good cache is enough")
+
+
+def test():
+    with Rig(2, build_directory()) as rig:
+        founder, node = rig.nodes
+        founder.start_agent([], init=True)
+        check_file(founder, node)
+        check_cache(rig, founder, node)
+
+
+if __name__ == "__main__":
+    check.main(test)

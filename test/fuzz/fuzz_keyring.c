@@ -2,6 +2,20 @@
 /* Any file gives one to four different keys, or a sentence. */
 #include "wire/keyring.h"
 
+#include <sodium.h>
+
+/* Stands in for libsodium's: Argon2 would leave time for ten inputs a second. */
+int crypto_pwhash(unsigned char *out, unsigned long long out_len, const char *password,
+		  unsigned long long len, const unsigned char *salt, unsigned long long passes,
+		  size_t bytes, int algorithm)
+{
+	(void)passes;
+	(void)bytes;
+	(void)algorithm;
+	return crypto_generichash(out, out_len, (const uint8_t *)password, len, salt,
+				  crypto_pwhash_SALTBYTES);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	struct keyring ring = { 0 };

@@ -3,6 +3,7 @@
 
 import json
 import os
+import re
 import subprocess
 
 import cache
@@ -27,7 +28,12 @@ def command(cluster):
 
 
 def run(cluster, argv, check=True, stdin=None, seconds=60, user="admin"):
-    """The output; with check=False the CompletedProcess."""
+    """The output; with check=False the CompletedProcess. kubectl counts its --timeout on the wall
+    clock, so that number becomes a budget of ours (patience.py)."""
+    argv = list(map(str, argv))
+    for i, word in enumerate(argv):
+        if found := re.fullmatch(r"--timeout=(\d+)s", word):
+            seconds, argv[i] = int(found[1]), "--timeout=1h"
     return place(cluster, user).run(*argv, check=check, stdin=stdin, timeout_s=seconds + 10)
 
 

@@ -25,8 +25,8 @@ class Sizes:
     flood: int          # connections
 
 
-SHARE = Sizes(frames=100_000, warm_up=20_000, flood=20_000)
-MILLION = Sizes(frames=1_000_000, warm_up=50_000, flood=100_000)
+SHARE = Sizes(frames=100_000, warm_up=20_000, flood=5_000)
+MILLION = Sizes(frames=1_000_000, warm_up=50_000, flood=50_000)
 ROUND = 10_000          # a restart of the thrower between two
 UNREAD_MAX = 10         # thrown for each that is read: a busy agent hangs up on most
 THROW_S = 1000

@@ -71,6 +71,7 @@ class Agent:
         self.node, self.log = node, log
         self.process = None
         self.options = []
+        self.env = {}
 
     def start(self, *options):
         """Start with these options, or with those of the last start."""
@@ -78,7 +79,7 @@ class Agent:
         self.last_start = os.path.getsize(self.log) if os.path.exists(self.log) else 0
         with open(self.log, "ab") as log:
             self.process = self.node.popen(*CONFINE, f"{TOOLS}/weftd", *self.options,
-                                           stdout=log, stderr=log)
+                                           env=self.env, stdout=log, stderr=log)
 
     @property
     def pid(self):

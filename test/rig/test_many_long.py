@@ -1,0 +1,10 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+# weft-test: name=many-long time=1200 needs=root tier=long build=gcc
+"""60 agents and ten minutes of faults: test_many.py at full size."""
+
+import check
+from test_many import test
+
+if __name__ == "__main__":
+    check.main(lambda: test(nodes=60, seconds=600))

@@ -371,13 +371,24 @@ static void an_agent_with_two_links_skips_no_address(void)
 	door_done(&door);
 }
 
+static enum link_want want_of_dial(struct door *door, unsigned number)
+{
+	uint32_t link = last_dial_to(door, number);
+	const struct door_sent *hello;
+
+	door_reach(door, link, door_hello_of(door, number));
+	hello = door_sent(door, link, MESSAGE_HELLO);
+	REQUIRE(hello != NULL);
+	return hello->message.hello.want;
+}
+
 static void an_island_keeps_dialling_its_full_peer(void)
 {
 	struct door door;
 
 	(void)start_refused(&door, BYE_FULL, false);
 	wait_linked(&door, 2);
-	CHECK_UINT(dials_to(&door, 1), 1);
+	CHECK_INT(want_of_dial(&door, 1), LINK_WANT_HIGH);
 	door_done(&door);
 }
 

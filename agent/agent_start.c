@@ -16,6 +16,7 @@
 #include "io/address.h"
 #include "io/host.h"
 #include "weft/version.h"
+#include "wire/member_codec.h"
 
 void agent_random(void *ret, size_t len)
 {
@@ -204,7 +205,7 @@ static void fill_settings(struct agent *agent)
 	struct settings *settings = &agent->settings;
 
 	settings->uid = identity_uid(agent->identity.public_key);
-	memcpy(settings->static_pk, agent->identity.public_key, sizeof(settings->static_pk));
+	settings->member_codec = &member_codec;
 	settings->sign_key = identity_sign_key(&agent->identity);
 	settings->incarnation = agent->identity.incarnation;
 	settings->binding = agent->identity.binding;

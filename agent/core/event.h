@@ -68,7 +68,7 @@ enum event_type {
 /* Fixed at start, from flags, environment and identity file. Strings are borrowed for the step. */
 struct settings {
 	struct uid uid;
-	uint8_t static_pk[32];
+	const struct member_codec *member_codec; /* static */
 	struct sign_key sign_key;
 	uint64_t incarnation;
 	uint64_t nonce;     /* random per start */

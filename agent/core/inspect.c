@@ -52,9 +52,10 @@ static bool unsound(char text[256], const char *what)
 
 bool core_inspect_sound(const struct core *core, char text[256])
 {
-	uint64_t used[OWN_BLOCKS_MAX] = { 0 };
+	uint64_t used[OWN_BLOCKS_MAX] = { 0 }, buckets[MEMBER_BUCKETS];
 
-	if (members_digest_recompute(&core->members) != core->members.digest)
+	if (members_recompute(&core->members, buckets) != core->members.digest ||
+	    memcmp(buckets, core->members.buckets, sizeof(buckets)) != 0)
 		return unsound(text, "the digest of the members is not the sum of their hashes");
 	for (size_t i = 0; i < core->pods.n; i++) {
 		const struct own_block *own = blocks_of_ip(&core->blocks, core->pods.items[i]->ip);

@@ -80,32 +80,41 @@ static size_t add_keys_shown(struct status_key *shown, size_t n, const struct ke
 	return n;
 }
 
-static void count_holders(const struct core *core, struct status_key *key)
+static void count_holder(struct status_key *key, const struct key_ids *ids, const char *name)
 {
-	key->here = key_ids_have(&core->keys.ids, key->id);
-	for (size_t i = 0; i < core->members.n; i++) {
-		const struct member_body *body = &core->members.slots[i]->body;
-		bool has = key_ids_have(&body->keys, key->id);
+	bool has = key_ids_have(ids, key->id);
 
-		if (body->state == MEMBER_STATE_LEAVING)
-			continue;
-		key->nodes_with += has;
-		key->nodes_without += !has;
-		if (has != key->here)
-			key->differs_on = body->name;
-	}
+	key->nodes_with += has;
+	key->nodes_without += !has;
+	if (has != key->here)
+		key->differs_on = name;
 }
 
 size_t keys_report(struct core *core, const struct status_key **ret)
 {
 	struct status_key *shown = out_alloc(&core->out, KEYS_SHOWN_MAX * sizeof(*shown));
 	size_t n = add_keys_shown(shown, 0, &core->keys.ids);
+	struct member_body body;
 
-	for (size_t i = 0; i < core->members.n; i++)
-		if (core->members.slots[i]->body.state != MEMBER_STATE_LEAVING)
-			n = add_keys_shown(shown, n, &core->members.slots[i]->body.keys);
-	for (size_t i = 0; i < n; i++)
-		count_holders(core, &shown[i]);
+	for (size_t i = 0; i < core->members.n; i++) {
+		if (uid_eq(&core->members.slots[i]->uid, &core->settings.uid))
+			continue;
+		gossip_body(core, core->members.slots[i], &body);
+		n = add_keys_shown(shown, n, &body.keys);
+	}
+	for (size_t k = 0; k < n; k++) {
+		shown[k].here = key_ids_have(&core->keys.ids, shown[k].id);
+		count_holder(&shown[k], &core->keys.ids, core->settings.name);
+	}
+	for (size_t i = 0; i < core->members.n; i++) {
+		const struct member *member = core->members.slots[i];
+
+		if (uid_eq(&member->uid, &core->settings.uid))
+			continue;
+		gossip_body(core, member, &body);
+		for (size_t k = 0; k < n; k++)
+			count_holder(&shown[k], &body.keys, gossip_row(core, &member->uid)->name);
+	}
 	*ret = shown;
 	return n;
 }

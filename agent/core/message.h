@@ -5,6 +5,8 @@
  * from untrusted bytes (arrays then live in the frame's arena) and encodes them again; nothing here
  * is trusted beyond its bounds. The ledger's rows are here too, because they are sent unchanged.
  */
+#include "base/arena.h"
+#include "base/err.h"
 #include "core/types.h"
 
 /* The u8 stream type of the frame. Numbers are the protocol: never reused. */
@@ -74,27 +76,23 @@ struct ping {
 
 /* ---- members */
 
-enum member_state { MEMBER_STATE_UNKNOWN, MEMBER_STATE_ALIVE, MEMBER_STATE_LEAVING };
-
+/* Name, boot and signing key stand in the ledger's row. The tunnel's MAC is uid_mac(). */
 struct member_body {
-	char name[NAME_LEN_MAX + 1];
-	enum member_state state;
-	uint32_t epoch;
+	uint64_t epoch; /* of the row: the record ends with this session */
 	uint64_t nonce;
 	struct endpoint control; /* TCP, where it listens */
 	uint32_t vtep_ip;        /* 0: none yet */
 	uint32_t node_ip;        /* its node address in the range; 0: none yet */
-	struct mac vtep_mac;
 	uint32_t mtu;
-	uint32_t proto_min, proto_max;
-	uint64_t features;
-	char zone[ZONE_LEN_MAX + 1];
-	bool keeper_ok;
-	char agent_version[AGENT_VERSION_MAX + 1];
-	uint8_t static_pk[32];
-	struct boot_id boot;
-	uint64_t keeper_id;
 	struct key_ids keys; /* of its secret */
+	char agent_version[AGENT_VERSION_MAX + 1];
+};
+
+/* Pure functions of wire/: the core signs and keeps a body as bytes. */
+struct member_codec {
+	struct bytes (*encode)(const struct member_body *body, struct arena *arena);
+	bool (*decode)(struct bytes raw, struct arena *arena, struct member_body *ret,
+		       struct err *err);
 };
 
 /* One origin's statement about itself. (incarnation, version) orders statements of one origin. */
@@ -102,9 +100,9 @@ struct member_update {
 	struct uid uid;
 	uint64_t incarnation;
 	uint64_t version;
-	struct bytes raw; /* the body as received: relays pass it on unread, so unknown fields
-			     survive; empty: encode `body` */
-	struct member_body body;
+	struct bytes raw; /* the body as signed: relays pass it on, so unknown fields survive */
+	struct signature signature;
+	struct member_body body; /* of a received update: `raw`, decoded */
 };
 
 struct delta {

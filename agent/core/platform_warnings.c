@@ -46,8 +46,7 @@ static const char **member_names(struct core *core, size_t *ret_n)
 	size_t n = 0;
 
 	for (size_t i = 0; i < members->n; i++)
-		if (members->slots[i]->version)
-			names[n++] = members->slots[i]->body.name;
+		names[n++] = gossip_row(core, &members->slots[i]->uid)->name;
 	qsort(names, n, sizeof(*names), name_cmp);
 	*ret_n = n;
 	return names;

@@ -21,10 +21,9 @@ enum {
 	NETNS_PATH_MAX = 255,   /* echoed in the result, never opened by the agent */
 	NODE_REF_MAX = 64,      /* a Kubernetes Node UID is 36 bytes */
 	AGENT_VERSION_MAX = 31,
-	ZONE_LEN_MAX = 63,
 	TEXT_LEN_MAX = 255,      /* a sentence for a person */
 	MEMBERS_MAX = 10240,     /* design point 10,000 peers */
-	STRANGERS_MAX = 256,     /* members kept that no ledger row vouches for */
+	MEMBER_BUCKETS = 256,    /* by the first byte of the uid */
 	MEMBER_BODY_MAX = 1024,  /* bytes of one gossiped body */
 	DELTA_MEMBERS_MAX = 256, /* member records in one frame */
 	FEED_PEERS_MAX = 128,    /* ledger rows of peers in one frame */

@@ -21,7 +21,3 @@ bool peer_decode(enum message_type type, struct bytes body, struct arena *arena,
 		 struct message *ret, struct err *err);
 /* The packed body in the arena. */
 struct bytes peer_encode(const struct message *message, struct arena *arena);
-
-bool peer_decode_member_body(struct bytes raw, struct arena *arena, struct member_body *ret,
-			     struct err *err);
-struct bytes peer_encode_member_body(const struct member_body *body, struct arena *arena);

@@ -5,6 +5,7 @@
 #include <errno.h>
 
 #include "wire/ledger_codec.h"
+#include "wire/member_codec.h"
 
 SAME_NUMBER(LINK_WANT_LOW, WEFT__PEER__WANT__WANT_LOW);
 SAME_NUMBER(LINK_WANT_HIGH, WEFT__PEER__WANT__WANT_HIGH);
@@ -19,8 +20,6 @@ SAME_NUMBER(BYE_SELF, WEFT__PEER__BYE_REASON__BYE_SELF);
 SAME_NUMBER(BYE_PROTOCOL, WEFT__PEER__BYE_REASON__BYE_PROTOCOL);
 SAME_NUMBER(BYE_SLOW, WEFT__PEER__BYE_REASON__BYE_SLOW);
 SAME_NUMBER(BYE_SUPERSEDED, WEFT__PEER__BYE_REASON__BYE_SUPERSEDED);
-SAME_NUMBER(MEMBER_STATE_ALIVE, WEFT__PEER__MEMBER_STATE__MS_ALIVE);
-SAME_NUMBER(MEMBER_STATE_LEAVING, WEFT__PEER__MEMBER_STATE__MS_LEAVING);
 
 /* ---- link */
 
@@ -86,80 +85,6 @@ static bool decode_ping(const void *message, struct arena *arena, struct message
 
 /* ---- members */
 
-/* The tunnel sends to this address. A multicast address would make it flood, a loopback address
- * would return its own packets. */
-static bool take_host_ip(const ProtobufCBinaryData *from, const char *field, uint32_t *ret,
-			 struct err *err)
-{
-	uint8_t b[4];
-
-	if (!take_bytes_or_none(from, field, b, sizeof(b), err))
-		return false;
-	*ret = (uint32_t)b[0] << 24 | (uint32_t)b[1] << 16 | (uint32_t)b[2] << 8 | b[3];
-	if (from->len == 0 || (b[0] != 0 && b[0] != 127 && b[0] < 224))
-		return true;
-	err_refuse(err, EBADMSG, "%s is not a host's address", field);
-	return false;
-}
-
-static bool take_vtep_mac(const ProtobufCBinaryData *from, struct mac *ret, struct err *err)
-{
-	if (!take_bytes_or_none(from, "MemberBody.vtep_mac", ret->b, sizeof(ret->b), err))
-		return false;
-	if (!(ret->b[0] & 1))
-		return true;
-	err_refuse(err, EBADMSG, "MemberBody.vtep_mac is a group's address");
-	return false;
-}
-
-static void take_member_numbers(const Weft__Peer__MemberBody *from, struct member_body *ret)
-{
-	ret->state = (unsigned)from->state <= MEMBER_STATE_LEAVING ? (enum member_state)from->state
-								   : MEMBER_STATE_UNKNOWN;
-	ret->epoch = from->epoch;
-	ret->nonce = from->nonce;
-	ret->mtu = from->mtu;
-	ret->proto_min = from->proto_min;
-	ret->proto_max = from->proto_max;
-	ret->features = from->features;
-	ret->keeper_ok = from->keeper_ok;
-	ret->keeper_id = from->keeper_id;
-	ret->keys.n = from->n_key_ids;
-	for (size_t i = 0; i < from->n_key_ids; i++)
-		ret->keys.id[i] = from->key_ids[i];
-}
-
-static bool take_mtu(uint32_t mtu, struct err *err)
-{
-	if (mtu <= UINT16_MAX)
-		return true;
-	err_refuse(err, EBADMSG, "MemberBody.mtu is %u, at most 65535 is allowed", mtu);
-	return false;
-}
-
-bool peer_decode_member_body(struct bytes raw, struct arena *arena, struct member_body *ret,
-			     struct err *err)
-{
-	const Weft__Peer__MemberBody *from =
-		unpack(&weft__peer__member_body__descriptor, &peer_limits, raw, arena, err);
-
-	if (!from)
-		return false;
-	take_member_numbers(from, ret);
-	return take_name(from->name, "MemberBody.name", ret->name, err) &&
-	       take_endpoint(from->control, "MemberBody.control", &ret->control, err) &&
-	       take_host_ip(&from->vtep_ip4, "MemberBody.vtep_ip4", &ret->vtep_ip, err) &&
-	       take_host_ip(&from->node_ip4, "MemberBody.node_ip4", &ret->node_ip, err) &&
-	       take_vtep_mac(&from->vtep_mac, &ret->vtep_mac, err) && take_mtu(from->mtu, err) &&
-	       take_text(from->zone, "MemberBody.zone", ret->zone, ZONE_LEN_MAX, err) &&
-	       take_text(from->agent_version, "MemberBody.agent_version", ret->agent_version,
-			 AGENT_VERSION_MAX, err) &&
-	       take_bytes_or_none(&from->static_pk, "MemberBody.static_pk", ret->static_pk,
-				  sizeof(ret->static_pk), err) &&
-	       take_bytes_or_none(&from->boot, "MemberBody.boot", ret->boot.b, sizeof(ret->boot.b),
-				  err);
-}
-
 static bool take_member(const Weft__Peer__Member *from, struct arena *arena,
 			struct member_update *ret, struct err *err)
 {
@@ -172,7 +97,9 @@ static bool take_member(const Weft__Peer__Member *from, struct arena *arena,
 	ret->version = from->version;
 	ret->raw = (struct bytes){ from->body.data, from->body.len };
 	return take_uid(&from->uid, "Member.uid", &ret->uid, err) &&
-	       peer_decode_member_body(ret->raw, arena, &ret->body, err);
+	       member_codec.decode(ret->raw, arena, &ret->body, err) &&
+	       take_bytes_or_none(&from->signature, "Member.signature", ret->signature.b,
+				  sizeof(ret->signature.b), err);
 }
 
 static bool decode_delta(const void *message, struct arena *arena, struct message *ret,

@@ -71,52 +71,14 @@ static struct bytes encode_ping(const struct ping *ping, struct arena *arena)
 
 /* ---- members */
 
-struct bytes peer_encode_member_body(const struct member_body *body, struct arena *arena)
+static Weft__Peer__Member *give_member(const struct member_update *update, Weft__Peer__Member *room)
 {
-	Weft__Peer__MemberBody to = WEFT__PEER__MEMBER_BODY__INIT;
-	Weft__Peer__Endpoint control;
-	struct key_ids keys = body->keys;
-	uint8_t vtep_ip[4], node_ip[4];
-
-	for (size_t i = 0; i < sizeof(vtep_ip); i++) {
-		vtep_ip[i] = (uint8_t)(body->vtep_ip >> (24 - 8 * i));
-		node_ip[i] = (uint8_t)(body->node_ip >> (24 - 8 * i));
-	}
-	to.name = give_string(body->name);
-	to.state = (Weft__Peer__MemberState)body->state;
-	to.epoch = body->epoch;
-	to.nonce = body->nonce;
-	to.control = give_endpoint(&body->control, &control);
-	to.vtep_ip4 = give_bytes_or_none(vtep_ip, sizeof(vtep_ip));
-	to.vtep_mac = give_bytes_or_none(body->vtep_mac.b, sizeof(body->vtep_mac.b));
-	to.mtu = body->mtu;
-	to.proto_min = body->proto_min;
-	to.proto_max = body->proto_max;
-	to.features = body->features;
-	to.zone = give_text(body->zone, arena);
-	to.keeper_ok = body->keeper_ok;
-	to.agent_version = give_text(body->agent_version, arena);
-	to.static_pk = give_bytes_or_none(body->static_pk, sizeof(body->static_pk));
-	to.boot = give_bytes_or_none(body->boot.b, sizeof(body->boot.b));
-	to.keeper_id = body->keeper_id;
-	to.n_key_ids = keys.n;
-	to.key_ids = keys.id;
-	to.node_ip4 = give_bytes_or_none(node_ip, sizeof(node_ip));
-	return pack(&to, arena);
-}
-
-static Weft__Peer__Member *give_member(const struct member_update *update, Weft__Peer__Member *room,
-				       struct arena *arena)
-{
-	struct bytes body = update->raw;
-
-	if (body.len == 0)
-		body = peer_encode_member_body(&update->body, arena);
 	weft__peer__member__init(room);
 	room->uid = give_bytes(update->uid.b, sizeof(update->uid.b));
 	room->incarnation = update->incarnation;
 	room->version = update->version;
-	room->body = give_bytes(body.data, body.len);
+	room->body = give_bytes(update->raw.data, update->raw.len);
+	room->signature = give_bytes(update->signature.b, sizeof(update->signature.b));
 	return room;
 }
 
@@ -129,7 +91,7 @@ static struct bytes encode_delta(const struct delta *delta, struct arena *arena)
 	to.n_members = delta->n_members;
 	to.members = give_room(arena, delta->n_members, sizeof(Weft__Peer__Member *));
 	for (size_t i = 0; i < delta->n_members; i++)
-		to.members[i] = give_member(&delta->members[i], &rooms[i], arena);
+		to.members[i] = give_member(&delta->members[i], &rooms[i]);
 	return pack(&to, arena);
 }
 

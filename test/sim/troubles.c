@@ -262,9 +262,8 @@ const struct story troubles[] = {
 	{ "a-machine-installed-anew", "it joins again under its name", 3, tell_installed_anew, "L1",
 	  "n3 has no session" },
 	{ "an-agent-without-a-disk", "its many identities do not keep the others busy", 4,
-	  tell_no_disk, "quiet", "bytes a minute" },
-	{ "a-copied-node", "its original keeps its traffic", 3, tell_copied_node, "routes",
-	  "to its copy" },
+	  tell_no_disk, NULL, NULL },
+	{ "a-copied-node", "its original keeps its traffic", 3, tell_copied_node, NULL, NULL },
 	{ "a-new-key", "nodes join at every stage of a rotation", 4, tell_new_key, NULL, NULL },
 	{ "leave-and-switch-off",
 	  "the blocks of a node that has left are free, however soon it "

@@ -327,6 +327,14 @@ static void wait_linked(struct door *door, int seconds)
 	}
 }
 
+/* Without an address a node sends no ATTACH. */
+static void set_address(struct door *door, bool have)
+{
+	struct underlay underlay = { .have = have, .ip = 0xc0000200 + DOOR_SELF, .mtu = 1500 };
+
+	door_step(door, (struct event){ .type = EVENT_UNDERLAY, .underlay = &underlay });
+}
+
 /* We have three links, and our --peer, number 1, closes a fourth. Returns one of the three. */
 static uint32_t start_refused(struct door *door, enum bye_reason reason, bool is_member)
 {
@@ -334,10 +342,15 @@ static uint32_t start_refused(struct door *door, enum bye_reason reason, bool is
 
 	start_with_peer(door, 1);
 	dialled = last_dial_to(door, 1);
-	for (unsigned number = 100; number < 103; number++)
+	for (unsigned number = 100; number < 103; number++) {
 		link = door_accept(door, door_hello_of(door, number));
-	if (is_member)
+		hear_ping(door, link);
+	}
+	if (is_member) {
+		set_address(door, false);
+		door_attach(door, link, 1, 1);
 		door_tell(door, link, door_member_of(1, 1, 1));
+	}
 	door_reach(door, dialled, door_hello_of(door, 1));
 	door_hear(door, dialled, &(struct message){ .type = MESSAGE_BYE, .bye.reason = reason });
 	door_close(door, dialled);
@@ -395,11 +408,10 @@ static void an_island_keeps_dialling_its_full_peer(void)
 static void a_full_keeper_is_dialled_for_a_command(void)
 {
 	struct door door;
-	uint32_t link = start_refused(&door, BYE_FULL, true);
 
+	(void)start_refused(&door, BYE_FULL, true);
 	wait_linked(&door, 2);
-	must(&door.ledger, attach_of(1, "node-1", 0, 1, 1));
-	door_show(&door, link, 0);
+	set_address(&door, true);
 	CHECK_UINT(dials_to(&door, 1), 1);
 	door_done(&door);
 }

@@ -233,31 +233,6 @@ static void who_left_unheard_keeps_nothing(void)
 	door_done(&door);
 }
 
-/* Two claim one VTEP MAC: the kernel has one entry for it, that of the smaller uid, and nothing of
- * the other's is routed there, nor kept. */
-static void one_mac_leads_to_one_node(void)
-{
-	struct uid a = uid_of(PEER_A), b = uid_of(PEER_B);
-	unsigned first = uid_cmp(&a, &b) < 0 ? PEER_A : PEER_B, second = PEER_A + PEER_B - first;
-	struct door door;
-	uint32_t link = start_among(&door);
-	struct member_update twin = door_member_of(PEER_B, 1, 2);
-
-	twin.body.vtep_mac = door_member_of(PEER_A, 1, 1).body.vtep_mac;
-	door_tell(&door, link, twin);
-	check_way_to(&door, first);
-	CHECK(fdb_of(&door, second) == NULL);
-	CHECK(!tunnel_takes_from(&door, second));
-	CHECK(route_to(&door, first_block_of(&door, second))->via == 0);
-	CHECK_UINT(door.forward.n_fdb, 2);
-	CHECK_UINT(door.forward.n_neigh, 2);
-	CHECK_UINT(door.forward.n_keep, 0);
-	door_tell(&door, link, door_member_of(PEER_B, 1, 3));
-	check_way_to(&door, PEER_A);
-	check_way_to(&door, PEER_B);
-	door_done(&door);
-}
-
 static void a_peer_that_moves_is_followed(void)
 {
 	struct door door;
@@ -331,7 +306,6 @@ int main(void)
 	RUN(strangers_have_no_way);
 	RUN(who_is_not_heard_of_yet_keeps_its_way);
 	RUN(who_left_unheard_keeps_nothing);
-	RUN(one_mac_leads_to_one_node);
 	RUN(a_peer_that_moves_is_followed);
 	RUN(a_pod_changes_the_pods_alone);
 	RUN(masquerades_as_it_is_told);

@@ -245,6 +245,7 @@ static void the_table_is_full_for_some_before_others(void)
 	start(&door);
 	for (; number < 10 + LINK_ACCEPTED_SOFT; number++)
 		CHECK(is_up(&door, door_accept(&door, door_hello_of(&door, number))));
+	door_attach(&door, LINK_ACCEPTED_BIT | 1, 10, 40);
 	door_tell(&door, LINK_ACCEPTED_BIT | 1, door_member_of(10, 1, 1));
 	link = door_accept(&door, door_hello_of(&door, number++));
 	bye = door_sent(&door, link, MESSAGE_BYE);
@@ -401,6 +402,7 @@ static void every_member_is_an_alternative_some_time(void)
 
 	start(&door);
 	first = fill_places(&door, LINK_ACCEPTED_SOFT, LINK_WANT_LOW);
+	door_attach(&door, first, 10, 30);
 	for (unsigned number = 10; number <= 30; number++)
 		door_tell(&door, first, door_member_of(number, 1, 1));
 	for (int i = 0; i < 50; i++) {

@@ -11,28 +11,37 @@ static struct member_update said(uint8_t who, uint64_t incarnation, uint64_t ver
 	struct member_update update = { .incarnation = incarnation, .version = version };
 
 	memset(update.uid.b, who, sizeof(update.uid.b));
-	update.body.name[0] = (char)('a' + who % 26);
 	update.raw = (struct bytes){ .data = (const uint8_t *)"body", .len = 4 };
 	return update;
+}
+
+/* Keeps the update if it wins, as gossip does. Returns 1, 0 or -1: newer, equal or older. */
+static int merge(struct members *members, const struct member_update *update)
+{
+	const struct member *held = members_by_uid(members, &update->uid);
+	int order = held ? members_compare(update, held) : 1;
+
+	if (order > 0)
+		members_put(members, update, now);
+	return (order > 0) - (order < 0);
 }
 
 static void order_of_statements(void)
 {
 	struct members members;
 	struct member_update update = said(7, 2, 5);
-	uint32_t slot;
 
 	members_init(&members);
-	CHECK_INT(members_merge(&members, &update, now, &slot), MERGE_NEWER);
-	CHECK_INT(members_merge(&members, &update, now, &slot), MERGE_EQUAL);
+	CHECK_INT(merge(&members, &update), 1);
+	CHECK_INT(merge(&members, &update), 0);
 	update = said(7, 2, 4);
-	CHECK_INT(members_merge(&members, &update, now, &slot), MERGE_OLDER);
+	CHECK_INT(merge(&members, &update), -1);
 	update = said(7, 1, 99);
-	CHECK_INT(members_merge(&members, &update, now, &slot), MERGE_OLDER);
+	CHECK_INT(merge(&members, &update), -1);
 	update = said(7, 3, 1);
-	CHECK_INT(members_merge(&members, &update, now, &slot), MERGE_NEWER);
-	CHECK_UINT(members.slots[slot]->incarnation, 3);
-	CHECK_MEM(members.slots[slot]->raw, "body", 4);
+	CHECK_INT(merge(&members, &update), 1);
+	CHECK_UINT(members.slots[0]->incarnation, 3);
+	CHECK_MEM(members.slots[0]->raw, "body", 4);
 	members_done(&members);
 }
 
@@ -49,7 +58,6 @@ static void numbers_go_round(void)
 					    UINT64_MAX - 1,
 					    UINT64_MAX };
 	size_t n = sizeof(numbers) / sizeof(numbers[0]);
-	uint32_t slot;
 
 	for (size_t i = 0; i < 2 * n * n; i++) {
 		uint64_t a = numbers[i % n], b = numbers[i / n % n];
@@ -61,33 +69,35 @@ static void numbers_go_round(void)
 
 		members_init(&forth);
 		members_init(&back);
-		CHECK_INT(members_merge(&forth, &one, now, &slot), MERGE_NEWER);
-		CHECK_INT(members_merge(&back, &two, now, &slot), MERGE_NEWER);
-		members_merge(&forth, &two, now, &slot);
-		members_merge(&back, &one, now, &slot);
+		CHECK_INT(merge(&forth, &one), 1);
+		CHECK_INT(merge(&back, &two), 1);
+		merge(&forth, &two);
+		merge(&back, &one);
 		CHECK_UINT(forth.digest, back.digest);
 		members_done(&back);
 		members_init(&back);
 		two = said(7, b, b);
-		CHECK_INT(members_merge(&back, &two, now, &slot), MERGE_NEWER);
-		CHECK_INT(members_merge(&back, &next, now, &slot), MERGE_NEWER);
-		CHECK_INT(members_merge(&back, &two, now, &slot), MERGE_OLDER);
+		CHECK_INT(merge(&back, &two), 1);
+		CHECK_INT(merge(&back, &next), 1);
+		CHECK_INT(merge(&back, &two), -1);
 		members_done(&forth);
 		members_done(&back);
 	}
 }
 
-static void nobody_speaks_for_us(void)
+static void the_greater_signature_wins(void)
 {
+	struct member_update less = said(7, 2, 6), greater = less;
 	struct members members;
-	struct member_update update = said(7, 2, 6);
-	struct uid self = update.uid;
-	uint32_t slot;
+	uint64_t digest;
 
+	greater.signature.b[63] = 1;
 	members_init(&members);
-	members_say(&members, &self, 2, 5, &update.body, now);
-	CHECK_INT(members_merge(&members, &update, now, &slot), MERGE_OURS);
-	CHECK_UINT(members.slots[slot]->version, 5);
+	merge(&members, &less);
+	digest = members.digest;
+	CHECK_INT(merge(&members, &greater), 1);
+	CHECK(members.digest != digest);
+	CHECK_INT(merge(&members, &less), -1);
 	members_done(&members);
 }
 
@@ -95,8 +105,8 @@ static void nobody_speaks_for_us(void)
 static void order_does_not_matter(void)
 {
 	struct members one, two;
+	uint64_t buckets[MEMBER_BUCKETS];
 	struct prng prng;
-	uint32_t slot;
 
 	prng_seed(&prng, 11);
 	members_init(&one);
@@ -105,17 +115,20 @@ static void order_does_not_matter(void)
 		struct member_update update = said((uint8_t)prng_below(&prng, 200),
 						   prng_below(&prng, 3), prng_below(&prng, 9));
 
-		members_merge(&one, &update, now, &slot);
+		merge(&one, &update);
+		if (i % 3 == 0)
+			members_remove(&one, (uint32_t)prng_below(&prng, one.n));
 	}
 	for (size_t i = one.n; i-- > 0;) {
 		struct member_update update;
 
 		members_update_of(one.slots[i], &update);
-		members_merge(&two, &update, now, &slot);
+		merge(&two, &update);
 	}
 	REQUIRE(one.n == two.n);
 	CHECK_UINT(one.digest, two.digest);
-	CHECK_UINT(one.digest, members_digest_recompute(&one));
+	CHECK_UINT(one.digest, members_recompute(&one, buckets));
+	CHECK_MEM(one.buckets, buckets, sizeof(buckets));
 	for (size_t i = 0; i < one.n; i++)
 		CHECK(uid_eq(&one.slots[one.ring[i]]->uid, &two.slots[two.ring[i]]->uid));
 	members_done(&one);
@@ -127,12 +140,11 @@ static void ring_wraps(void)
 	struct members members;
 	struct member_update low = said(1, 1, 1), high = said(9, 1, 1);
 	struct uid absent = said(5, 0, 0).uid;
-	uint32_t slot;
 
 	members_init(&members);
 	CHECK_UINT(members_ring_after(&members, &absent), MEMBER_NONE);
-	members_merge(&members, &high, now, &slot);
-	members_merge(&members, &low, now, &slot);
+	merge(&members, &high);
+	merge(&members, &low);
 	CHECK_UINT(members_ring_after(&members, &low.uid), 1);
 	CHECK_UINT(members_ring_after(&members, &high.uid), 0);
 	CHECK_UINT(members_ring_after(&members, &absent), 1);
@@ -144,7 +156,7 @@ int main(void)
 {
 	RUN(order_of_statements);
 	RUN(numbers_go_round);
-	RUN(nobody_speaks_for_us);
+	RUN(the_greater_signature_wins);
 	RUN(order_does_not_matter);
 	RUN(ring_wraps);
 	return check_report();

@@ -194,7 +194,7 @@ static void a_peer_with_our_own_address_is_named(void)
 
 	door_init_alone(&door);
 	door_start(&door);
-	link = door_accept(&door, door_hello_of(&door, 9));
+	link = door_join(&door, 9);
 	door_tell(&door, link, peer);
 	CHECK_UINT(ask(&door)->n_warnings, 0);
 	peer.version++;

@@ -7,7 +7,9 @@
 #include "base/xalloc.h"
 #include "core/core.h"
 #include "core/inspect.h"
+#include "core/members.h"
 #include "ledgers.h"
+#include "wire/member_codec.h"
 
 enum { DOOR_SELF = 5, DOOR_MEMBERS_MAX = 16, DOOR_ALL_STORES = (1 << STORE_FILE_COUNT) - 1 };
 
@@ -65,6 +67,16 @@ static inline void door_forget(struct door *door)
 	door->said[0] = '\0';
 }
 
+static inline struct member_update door_decoded(struct member_update update)
+{
+	struct arena arena;
+
+	arena_init(&arena, ARENA_UNLIMITED);
+	CHECK(member_codec.decode(update.raw, &arena, &update.body, NULL));
+	arena_done(&arena);
+	return update;
+}
+
 static inline void door_keep_sent(struct door *door, const struct action *action)
 {
 	const struct message *message = action->send.message;
@@ -78,7 +90,7 @@ static inline void door_keep_sent(struct door *door, const struct action *action
 	sent->n_members = 0;
 	if (message->type == MESSAGE_DELTA)
 		for (size_t i = 0; i < message->delta.n_members && i < DOOR_MEMBERS_MAX; i++)
-			sent->members[sent->n_members++] = message->delta.members[i];
+			sent->members[sent->n_members++] = door_decoded(message->delta.members[i]);
 }
 
 static inline const void *door_copy(const void *old, const void *items, size_t size)
@@ -215,6 +227,7 @@ static inline void door_init(struct door *door)
 	door->settings = (struct settings){
 		.uid = uid_of(DOOR_SELF),
 		.sign_key = sign_key_of(DOOR_SELF),
+		.member_codec = &member_codec,
 		.incarnation = 3,
 		.nonce = 7,
 		.seed = 1,
@@ -380,32 +393,44 @@ static inline void door_close(struct door *door, uint32_t link)
 static inline struct member_update door_member_of(unsigned number, uint64_t incarnation,
 						  uint64_t version)
 {
-	struct member_update update = {
+	return (struct member_update){
 		.uid = uid_of(number),
 		.incarnation = incarnation,
 		.version = version,
-		.body = {
-			.state = MEMBER_STATE_ALIVE,
-			.nonce = 100 * number,
-			.control = endpoint_of(number),
-			.vtep_ip = 0xc0000200 + number,
-			.vtep_mac = { { 2, 0, 0, 0, 0, (uint8_t)number } },
-			.mtu = 1500,
-			.proto_min = 1,
-			.proto_max = 1,
-		},
+		.body = { .nonce = 100 * number,
+			  .control = endpoint_of(number),
+			  .vtep_ip = 0xc0000200 + number,
+			  .mtu = 1500 },
 	};
+}
 
-	snprintf(update.body.name, sizeof(update.body.name), "node-%u", number);
-	return update;
+/* As its origin would. Without an epoch the body gets that of the row which the core shows. */
+static inline void door_sign(const struct door *door, struct member_update *update,
+			     struct arena *arena)
+{
+	const struct ledger *view = core_inspect_view(door->core);
+	const struct peer_row *row = ledger_peer_by_uid(view, &update->uid);
+	struct sign_key key = sign_key_of((unsigned)update->uid.b[2] << 8 | update->uid.b[3]);
+	struct statement statement;
+
+	if (row && !update->body.epoch)
+		update->body.epoch = row->epoch;
+	if (!update->raw.len)
+		update->raw = member_codec.encode(&update->body, arena);
+	members_statement(update, &view->config.cluster, &statement);
+	update->signature = sign_statement(&key, &statement);
 }
 
 static inline void door_tell(struct door *door, uint32_t link, struct member_update update)
 {
 	struct message message = { .type = MESSAGE_DELTA,
 				   .delta = { .n_members = 1, .members = &update } };
+	struct arena arena;
 
+	arena_init(&arena, ARENA_UNLIMITED);
+	door_sign(door, &update, &arena);
 	door_hear(door, link, &message);
+	arena_done(&arena);
 }
 
 /* All that the ledger has, or what is newer than `after`. */
@@ -421,6 +446,28 @@ static inline void door_show(struct door *door, uint32_t link, uint64_t after)
 		door_hear(door, link, &message);
 	} while (!message.feed.complete);
 	arena_done(&arena);
+}
+
+/* These numbers get a row if they have none, and the core is shown the ledger. */
+static inline void door_attach(struct door *door, uint32_t link, unsigned first, unsigned last)
+{
+	for (unsigned number = first; number <= last; number++)
+		if (!row_by_number(&door->ledger, number))
+			must(&door->ledger,
+			     attach_of(number, door_hello_of(door, number).name, 0, 1, number));
+	door_show(door, link, core_inspect_view(door->core)->version);
+}
+
+/* A peer dials a core that is the keeper, and attaches there; returns the link. */
+static inline uint32_t door_join(struct door *door, unsigned number)
+{
+	struct hello hello = door_hello_of(door, number);
+	struct message message = { .type = MESSAGE_COMMAND,
+				   .command = attach_of(number, hello.name, 0, 1, number) };
+	uint32_t link = door_accept(door, hello);
+
+	door_hear(door, link, &message);
+	return link;
 }
 
 /* The last message of this type over this link; NULL: none since door_forget(). */

@@ -295,7 +295,7 @@ static void member_bodies_are_what_a_delta_carries(void)
 	prng_seed(&prng, seed);
 	random_member_body(&prng, &update.body);
 	arena_init(&arena, ARENA_UNLIMITED);
-	update.raw = peer_encode_member_body(&update.body, &arena);
+	update.raw = member_codec.encode(&update.body, &arena);
 	message.delta = (struct delta){ 1, &update };
 	begin_open(&conn);
 	len = wire_conn_encode(&conn, &message, frame, sizeof(frame));

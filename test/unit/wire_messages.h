@@ -7,6 +7,7 @@
 #include "base/arena.h"
 #include "base/prng.h"
 #include "core/message.h"
+#include "wire/member_codec.h"
 
 static inline void random_bytes(struct prng *prng, void *to, size_t len)
 {
@@ -110,8 +111,6 @@ static inline void random_ping(struct prng *prng, struct ping *ping)
 
 static inline void random_member_body(struct prng *prng, struct member_body *body)
 {
-	random_name(prng, body->name);
-	body->state = (enum member_state)prng_below(prng, 3);
 	body->epoch = random_u32(prng);
 	body->nonce = random_u64(prng);
 	random_endpoint(prng, &body->control);
@@ -119,18 +118,8 @@ static inline void random_member_body(struct prng *prng, struct member_body *bod
 		body->vtep_ip = UINT32_C(0x0a000000) | (random_u32(prng) & 0xffffff);
 	if (random_bool(prng))
 		body->node_ip = UINT32_C(0x0a200000) | (random_u32(prng) & 0xfffff);
-	random_bytes(prng, body->vtep_mac.b, sizeof(body->vtep_mac.b));
-	body->vtep_mac.b[0] &= 0xfe;
 	body->mtu = random_u32(prng) & 0xffff;
-	body->proto_min = random_u32(prng);
-	body->proto_max = random_u32(prng);
-	body->features = random_u64(prng);
-	random_string(prng, body->zone, 0, ZONE_LEN_MAX, ' ');
-	body->keeper_ok = random_bool(prng);
 	random_string(prng, body->agent_version, 0, AGENT_VERSION_MAX, ' ');
-	random_bytes(prng, body->static_pk, sizeof(body->static_pk));
-	random_bytes(prng, body->boot.b, sizeof(body->boot.b));
-	body->keeper_id = random_u64(prng);
 	body->keys = (struct key_ids){ prng_below(prng, KEY_IDS_MAX + 1) };
 	for (size_t i = 0; i < body->keys.n; i++)
 		body->keys.id[i] = random_u64(prng);
@@ -146,6 +135,8 @@ static inline void random_delta(struct prng *prng, struct arena *arena, struct d
 		members[i].incarnation = random_u64(prng);
 		members[i].version = random_u64(prng);
 		random_member_body(prng, &members[i].body);
+		members[i].raw = member_codec.encode(&members[i].body, arena);
+		random_bytes(prng, members[i].signature.b, sizeof(members[i].signature.b));
 	}
 	*delta = (struct delta){ .n_members = n, .members = members };
 }
@@ -375,19 +366,15 @@ static inline bool same_ping(const struct ping *a, const struct ping *b)
 
 static inline bool same_member_body(const struct member_body *a, const struct member_body *b)
 {
-	return SAME_STRING(name) && SAME(state) && SAME(epoch) && SAME(nonce) &&
-	       same_endpoint(&a->control, &b->control) && SAME(vtep_ip) && SAME(node_ip) &&
-	       SAME_BYTES(vtep_mac) && SAME(mtu) && SAME(proto_min) && SAME(proto_max) &&
-	       SAME(features) && SAME_STRING(zone) && SAME(keeper_ok) &&
-	       SAME_STRING(agent_version) && SAME_BYTES(static_pk) && SAME_BYTES(boot) &&
-	       SAME(keeper_id) && SAME_BYTES(keys);
+	return SAME(epoch) && SAME(nonce) && same_endpoint(&a->control, &b->control) &&
+	       SAME(vtep_ip) && SAME(node_ip) && SAME(mtu) && SAME_BYTES(keys) &&
+	       SAME_STRING(agent_version);
 }
 
-/* A received message has its raw bytes; one made here need not. */
 static inline bool same_update(const struct member_update *a, const struct member_update *b)
 {
 	return SAME_BYTES(uid) && SAME(incarnation) && SAME(version) &&
-	       (a->raw.len == 0 || b->raw.len == 0 || bytes_equal(a->raw, b->raw)) &&
+	       bytes_equal(a->raw, b->raw) && SAME_BYTES(signature) &&
 	       same_member_body(&a->body, &b->body);
 }
 

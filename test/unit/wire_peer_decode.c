@@ -211,29 +211,12 @@ static void unknown_fields_survive_a_relay(void)
 	delta_of(&p, &body);
 	accepted(&p, MESSAGE_DELTA);
 	REQUIRE(p.message.delta.n_members == 1);
-	CHECK_STR(p.message.delta.members[0].body.name, "node-2");
 	CHECK_UINT(p.message.delta.members[0].body.vtep_ip, 0x0a000002);
-	CHECK_INT(p.message.delta.members[0].body.state, MEMBER_STATE_ALIVE);
 
 	out = peer_encode(&p.message, &p.arena);
 	REQUIRE(peer_decode(MESSAGE_DELTA, out, &p.arena, &relayed, &err));
 	CHECK_UINT(relayed.delta.members[0].raw.len, body.len);
 	CHECK_MEM(relayed.delta.members[0].raw.data, room, body.len);
-	arena_done(&p.arena);
-}
-
-static void a_state_from_the_future_stays_opaque(void)
-{
-	uint8_t room[512];
-	struct writer body = writer_to(room, sizeof(room));
-	struct probe p;
-
-	pb_string(&body, 1, "node-2");
-	pb_number(&body, 2, 9);
-	delta_of(&p, &body);
-	accepted(&p, MESSAGE_DELTA);
-	CHECK_INT(p.message.delta.members[0].body.state, MEMBER_STATE_UNKNOWN);
-	CHECK_MEM(p.message.delta.members[0].raw.data, room, body.len);
 	arena_done(&p.arena);
 }
 
@@ -261,10 +244,6 @@ static void member_bodies_are_bounded(void)
 	refuse_body(6, "\xff\xff\xff\xff", 4, "MemberBody.vtep_ip4 is not a host's address");
 	refuse_body(19, "\xe0\x00\x00\x01", 4, "MemberBody.node_ip4 is not a host's address");
 	refuse_body(6, "\x0a\x00\x00", 3, "MemberBody.vtep_ip4 has 3 bytes, expected 4");
-	refuse_body(8, "\x01\x00\x5e\x00\x00\x01", 6, "MemberBody.vtep_mac is a group's address");
-	refuse_body(8, "\x02", 1, "MemberBody.vtep_mac has 1 bytes, expected 6");
-	refuse_body(16, filler, 31, "MemberBody.static_pk has 31 bytes, expected 32");
-	refuse_body(17, filler, 17, "MemberBody.boot has 17 bytes, expected 16");
 	refuse_body(1000, filler, 1100, "Member.body has 1112 bytes, at most 1024 are allowed");
 
 	put_body(&body);
@@ -279,11 +258,6 @@ static void member_bodies_are_bounded(void)
 	pb_number(&body, 9, 65536);
 	delta_of(&p, &body);
 	refused(&p, MESSAGE_DELTA, "MemberBody.mtu is 65536, at most 65535 is allowed");
-
-	body = writer_to(room, sizeof(room));
-	delta_of(&p, &body);
-	refused(&p, MESSAGE_DELTA,
-		"MemberBody.name is not 1 to 253 printable characters without a blank");
 }
 
 static void delta_counts_are_bounded(void)
@@ -348,7 +322,6 @@ int main(void)
 	RUN(unknown_enums_are_unknown);
 	RUN(unknown_commands_are_unknown);
 	RUN(unknown_fields_survive_a_relay);
-	RUN(a_state_from_the_future_stays_opaque);
 	RUN(member_bodies_are_bounded);
 	RUN(delta_counts_are_bounded);
 	RUN(blocks_are_bounded);

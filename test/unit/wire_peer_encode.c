@@ -78,8 +78,7 @@ static void the_largest_fit(void)
 	for (size_t i = 0; i < DELTA_MEMBERS_MAX; i++) {
 		random_uid(&prng, &members[i].uid);
 		random_member_body(&prng, &members[i].body);
-		strcpy(members[i].body.name, "node");
-		strcpy(members[i].body.zone, "");
+		members[i].raw = member_codec.encode(&members[i].body, &arena);
 	}
 	message.delta = (struct delta){ DELTA_MEMBERS_MAX, members };
 	packed = peer_encode(&message, &arena);

@@ -1,0 +1,79 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "wire/member_codec.h"
+
+#include <errno.h>
+
+#include "wire/fields.h"
+
+/* The tunnel sends to this address. A multicast address would make it flood, a loopback address
+ * would return its own packets. */
+static bool take_host_ip(const ProtobufCBinaryData *from, const char *field, uint32_t *ret,
+			 struct err *err)
+{
+	uint8_t b[4];
+
+	if (!take_bytes_or_none(from, field, b, sizeof(b), err))
+		return false;
+	*ret = (uint32_t)b[0] << 24 | (uint32_t)b[1] << 16 | (uint32_t)b[2] << 8 | b[3];
+	if (from->len == 0 || (b[0] != 0 && b[0] != 127 && b[0] < 224))
+		return true;
+	err_refuse(err, EBADMSG, "%s is not a host's address", field);
+	return false;
+}
+
+static bool take_mtu(uint32_t mtu, struct err *err)
+{
+	if (mtu <= UINT16_MAX)
+		return true;
+	err_refuse(err, EBADMSG, "MemberBody.mtu is %u, at most 65535 is allowed", mtu);
+	return false;
+}
+
+static bool decode_body(struct bytes raw, struct arena *arena, struct member_body *ret,
+			struct err *err)
+{
+	const Weft__Peer__MemberBody *from =
+		unpack(&weft__peer__member_body__descriptor, &peer_limits, raw, arena, err);
+
+	if (!from)
+		return false;
+	memset(ret, 0, sizeof(*ret));
+	ret->epoch = from->epoch;
+	ret->nonce = from->nonce;
+	ret->mtu = from->mtu;
+	ret->keys.n = from->n_key_ids;
+	for (size_t i = 0; i < from->n_key_ids; i++)
+		ret->keys.id[i] = from->key_ids[i];
+	return take_endpoint(from->control, "MemberBody.control", &ret->control, err) &&
+	       take_host_ip(&from->vtep_ip4, "MemberBody.vtep_ip4", &ret->vtep_ip, err) &&
+	       take_host_ip(&from->node_ip4, "MemberBody.node_ip4", &ret->node_ip, err) &&
+	       take_mtu(from->mtu, err) &&
+	       take_text(from->agent_version, "MemberBody.agent_version", ret->agent_version,
+			 AGENT_VERSION_MAX, err);
+}
+
+static struct bytes encode_body(const struct member_body *body, struct arena *arena)
+{
+	Weft__Peer__MemberBody to = WEFT__PEER__MEMBER_BODY__INIT;
+	Weft__Peer__Endpoint control;
+	struct key_ids keys = body->keys;
+	uint8_t vtep_ip[4], node_ip[4], *packed;
+
+	for (size_t i = 0; i < sizeof(vtep_ip); i++) {
+		vtep_ip[i] = (uint8_t)(body->vtep_ip >> (24 - 8 * i));
+		node_ip[i] = (uint8_t)(body->node_ip >> (24 - 8 * i));
+	}
+	to.epoch = body->epoch;
+	to.nonce = body->nonce;
+	to.control = give_endpoint(&body->control, &control);
+	to.vtep_ip4 = give_bytes_or_none(vtep_ip, sizeof(vtep_ip));
+	to.node_ip4 = give_bytes_or_none(node_ip, sizeof(node_ip));
+	to.mtu = body->mtu;
+	to.n_key_ids = keys.n;
+	to.key_ids = keys.id;
+	to.agent_version = give_text(body->agent_version, arena);
+	packed = give_room(arena, protobuf_c_message_get_packed_size(&to.base), 1);
+	return (struct bytes){ packed, protobuf_c_message_pack(&to.base, packed) };
+}
+
+const struct member_codec member_codec = { encode_body, decode_body };

@@ -1,0 +1,60 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A core between two neighbours, in a cluster where the numbers 2 to 9 have rows. */
+#pragma once
+
+#include "core/status.h"
+#include "doors.h"
+
+static inline uint32_t linked(struct door *door, unsigned number)
+{
+	return door_accept(door, door_hello_of(door, number));
+}
+
+/* Two neighbours, and nothing left to say to either. */
+static inline void between_two(struct door *door, uint32_t *ret_a, uint32_t *ret_b)
+{
+	door_init(door);
+	door_start(door);
+	*ret_a = linked(door, 2);
+	*ret_b = linked(door, 3);
+	door_attach(door, *ret_a, 2, 9);
+	door_wait(door, 100);
+	door_forget(door);
+}
+
+/* What was said of this member over this link since door_forget(). */
+static inline const struct member_update *said_of(const struct door *door, uint32_t link,
+						  unsigned number)
+{
+	const struct member_update *last = NULL;
+	struct uid uid = uid_of(number);
+
+	for (size_t i = 0; i < door->n_sent; i++)
+		for (size_t m = 0; m < door->sent[i].n_members; m++)
+			if (door->sent[i].link == link &&
+			    uid_eq(&door->sent[i].members[m].uid, &uid))
+				last = &door->sent[i].members[m];
+	return last;
+}
+
+static inline uint64_t counter(struct door *door, const char *name)
+{
+	const struct status_report *status = door_ask(door, REQUEST_STATUS, "").status;
+
+	for (size_t i = 0; i < status->n_counters; i++)
+		if (strcmp(status->counters[i].name, name) == 0)
+			return status->counters[i].value;
+	abort();
+}
+
+/* Its line in `weftctl peers`; valid until the next step. */
+static inline const struct status_peer *shown(struct door *door, unsigned number)
+{
+	const struct status_report *status = door_ask(door, REQUEST_STATUS, "").status;
+	struct uid uid = uid_of(number);
+
+	for (size_t i = 0; i < status->n_peers; i++)
+		if (uid_eq(&status->peers[i].uid, &uid))
+			return &status->peers[i];
+	abort();
+}

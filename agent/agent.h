@@ -155,6 +155,7 @@ struct agent {
 		struct kernel_news news; /* since the last look */
 		bool pass_due;           /* in this turn */
 		struct instant passed_at;
+		int64_t rest_ms; /* after it, changes of peers cause no pass for so long */
 		struct unwiring *unwirings;     /* owned until their worker is done */
 		uint64_t retry_ms;              /* after a pass that failed */
 		char failure[TEXT_LEN_MAX + 1]; /* the last one that was logged */

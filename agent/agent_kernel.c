@@ -14,6 +14,8 @@ enum {
 	PASS_MS = 60000,
 	RETRY_FIRST_MS = 1000,
 	FRESH_MS = 1000, /* a loop of status requests costs one pass a second */
+	/* A pass reads all objects. Changes of peers wait 1 ms after it for each so many of them. */
+	OBJECTS_PER_REST_MS = 32,
 };
 
 int agent_kernel_open(struct agent *agent, struct err *err)
@@ -29,9 +31,12 @@ static void run_pass(struct agent *agent)
 	struct kernel_report report = { 0 };
 	uint64_t next_ms = PASS_MS;
 
+	if (agent->end >= AGENT_STOPPED)
+		return; /* the last want was not delivered: its arrays may have moved */
 	k->pass_due = false;
-	k->passed_at = loop_now();
 	kernel_pass(k->kernel, &report);
+	k->passed_at = loop_now();
+	k->rest_ms = report.wanted / OBJECTS_PER_REST_MS;
 	if (report.failed > 0) {
 		next_ms = k->retry_ms;
 		k->retry_ms = k->retry_ms * 2 < PASS_MS ? k->retry_ms * 2 : PASS_MS;
@@ -62,9 +67,14 @@ void agent_kernel_refresh(struct agent *agent)
 
 void agent_forward(struct agent *agent, const struct forward *forward)
 {
-	kernel_want(agent->kernel.kernel, forward);
-	if (!forward->pods_only) {
-		agent->kernel.pass_due = true;
+	struct agent_kernel *k = &agent->kernel;
+	int64_t wait_ms = k->rest_ms - instant_diff_ms(loop_now(), k->passed_at);
+
+	kernel_want(k->kernel, forward);
+	if (forward->peers_only && wait_ms > 0) {
+		loop_timer_start(&k->pass_timer, (uint64_t)wait_ms);
+	} else if (!forward->pods_only) {
+		k->pass_due = true;
 		loop_soon(&agent->loop);
 	}
 }

@@ -3,31 +3,34 @@
 /*
  * The kernel state we want, from what the core knows: one FDB entry and one neighbour per peer, one
  * route per aligned run of its blocks, unreachable routes under the range and our own blocks, the
- * node address, and what each pod needs. Sorted arrays in the step's arena; io/kernel compares them
- * with what the kernel has. A module that changes any of it calls forward_changed(), and nothing
- * more.
+ * node address, and what each pod needs. io/kernel compares it with what the kernel has. A module that
+ * changes any of it says so here. A change that makes no difference for peers' entries causes no action.
  */
-#include <stdbool.h>
+#include "core/ways.h"
 
 enum forward_change {
-	FORWARD_NOTHING,
-	FORWARD_PODS, /* a pod is wanted now, or no more: their rows alone are built anew */
-	FORWARD_ALL,
+	FORWARD_PODS, /* a pod is wanted now, or no more */
+	FORWARD_NODE, /* our blocks or our underlay */
+	FORWARD_CHANGES,
 };
 
 struct forwarding {
-	enum forward_change changed; /* since the last ACTION_FORWARD */
-	bool begun;                  /* there was one: it had everything */
+	struct ways ways;
+	uint64_t version, generation;  /* of the view that the ways follow */
+	bool changed[FORWARD_CHANGES]; /* since the last ACTION_FORWARD */
+	bool begun;                    /* there was one: it had everything */
 };
 
 struct core;
-struct uid;
 
 void forward_changed(struct core *core, enum forward_change what);
 /* After the record of this member came, changed or went. */
 void forward_member_changed(struct core *core, const struct uid *uid);
 /* After the view got a new version or was replaced. */
 void forward_view_changed(struct core *core);
-/* Emit ACTION_FORWARD if anything changed since the last one. Before WIRE and UNWIRE, and at the
- * end of a step. */
+/* The ways equal those built from scratch. False only if this program is broken. */
+bool forward_is_sound(const struct core *core);
+/* Before WIRE and UNWIRE. */
+void forward_emit_pods(struct core *core);
+/* At the end of a step and never earlier: the action lends arrays that the next change moves. */
 void forward_emit(struct core *core);

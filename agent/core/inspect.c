@@ -57,6 +57,8 @@ bool core_inspect_sound(const struct core *core, char text[256])
 	if (members_recompute(&core->members, buckets) != core->members.digest ||
 	    memcmp(buckets, core->members.buckets, sizeof(buckets)) != 0)
 		return unsound(text, "the digest of the members is not the sum of their hashes");
+	if (!forward_is_sound(core))
+		return unsound(text, "the ways to peers missed a change of the view or a member");
 	for (size_t i = 0; i < core->pods.n; i++) {
 		const struct own_block *own = blocks_of_ip(&core->blocks, core->pods.items[i]->ip);
 

@@ -80,8 +80,7 @@ void kernel_free(struct kernel *kernel)
 	netlink_close(&kernel->route_monitor);
 	netlink_close(&kernel->filter_monitor);
 	nft_free(kernel->nft);
-	for (int i = 0; i < KERNEL_WANTS; i++)
-		free(kernel->want_items[i].items);
+	free(kernel->want_pods.items);
 	kernel_have_done(&kernel->have);
 	kernel_state_done(&kernel->wanted);
 	kernel_state_done(&kernel->settled);
@@ -96,42 +95,22 @@ void kernel_free(struct kernel *kernel)
 
 /* ---- the want */
 
-/* Keeps the arrays' memory: on a large cluster they take half a megabyte, and each new pod changes
- * them. */
-static const void *keep_array(struct kernel *kernel, enum kernel_want which, const void *items,
-			      size_t n, size_t size)
-{
-	struct kernel_array *array = &kernel->want_items[which];
-
-	array->items = vec_reserve(array->items, &array->cap, n, size);
-	if (n > 0)
-		memcpy(array->items, items, n * size);
-	return array->items;
-}
-
 void kernel_want(struct kernel *kernel, const struct forward *forward)
 {
-	struct forward *want = &kernel->want;
+	struct kernel_array *pods = &kernel->want_pods;
 
-	if (forward->pods_only) {
-		want->pods = keep_array(kernel, WANT_PODS, forward->pods, forward->n_pods,
-					sizeof(*want->pods));
-		want->n_pods = forward->n_pods;
-		return;
+	if (!forward->peers_only) {
+		pods->n = forward->n_pods;
+		pods->items = vec_reserve(pods->items, &pods->cap, pods->n, sizeof(*forward->pods));
+		if (pods->n > 0)
+			memcpy(pods->items, forward->pods, pods->n * sizeof(*forward->pods));
 	}
-	*want = *forward;
-	want->fdb = keep_array(kernel, WANT_FDB, forward->fdb, forward->n_fdb, sizeof(*want->fdb));
-	want->neigh = keep_array(kernel, WANT_NEIGH, forward->neigh, forward->n_neigh,
-				 sizeof(*want->neigh));
-	want->routes = keep_array(kernel, WANT_ROUTES, forward->routes, forward->n_routes,
-				  sizeof(*want->routes));
-	want->pods =
-		keep_array(kernel, WANT_PODS, forward->pods, forward->n_pods, sizeof(*want->pods));
-	want->members = keep_array(kernel, WANT_MEMBERS, forward->members, forward->n_members,
-				   sizeof(*want->members));
-	want->keep =
-		keep_array(kernel, WANT_KEEP, forward->keep, forward->n_keep, sizeof(*want->keep));
-	kernel->wanting = true;
+	if (!forward->pods_only) {
+		kernel->want = *forward;
+		kernel->wanting = true;
+	}
+	kernel->want.pods = pods->items;
+	kernel->want.n_pods = pods->n;
 }
 
 /* ---- a pass */

@@ -78,17 +78,6 @@ bool kernel_is_ours(const struct kernel_have *have, uint32_t ifindex);
 
 /* ---- the pass */
 
-/* The arrays of struct forward. */
-enum kernel_want {
-	WANT_FDB,
-	WANT_NEIGH,
-	WANT_ROUTES,
-	WANT_PODS,
-	WANT_MEMBERS,
-	WANT_KEEP,
-	KERNEL_WANTS
-};
-
 struct kernel {
 	struct log *log;
 	struct netlink route, filter; /* requests: NETLINK_ROUTE, NETLINK_NETFILTER */
@@ -97,8 +86,8 @@ struct kernel {
 	struct nft *nft;
 
 	bool wanting;        /* kernel_want() was called */
-	struct forward want; /* its arrays are those behind it */
-	struct kernel_array want_items[KERNEL_WANTS];
+	struct forward want; /* its arrays are borrowed, but for the pods */
+	struct kernel_array want_pods;
 
 	/* As of the last pass. */
 	struct kernel_have have;

@@ -180,12 +180,16 @@ static void op_task(struct world *world, struct node *node, uint32_t id)
 
 /* ---- want against have */
 
+static void install_want(struct world *world, struct node *node);
+
 static void pass_task(struct world *world, struct node *node, bool own_accord)
 {
 	struct kernel_report report = { .wanted = (uint32_t)node->kernel.n_routes };
 	struct event event = { .type = EVENT_KERNEL };
 	uint32_t life = node->life;
 
+	if (node->kernel.want_waits)
+		install_want(world, node);
 	node->kernel.pass_wanted = false;
 	event.kernel = &report;
 	node_feed(world, node, &event);
@@ -220,140 +224,138 @@ void kernel_pass_later(struct world *world, struct node *node, int64_t delay_ms)
 				  .a = 1 });
 }
 
-/* ---- entries, told apart as the kernel does */
+/* ---- entries, told apart as the kernel does, and sorted like the want */
 
-static bool same_fdb(const void *a, const void *b)
+static int fdb_cmp(const void *a, const void *b)
 {
-	return memcmp(&((const struct want_fdb *)a)->mac, &((const struct want_fdb *)b)->mac,
-		      sizeof(struct mac)) == 0;
+	return memcmp(a, b, sizeof(struct mac));
 }
 
-static bool same_neigh(const void *a, const void *b)
+/* For entries that begin with an address. */
+static int address_cmp(const void *a, const void *b)
 {
-	return ((const struct want_neigh *)a)->ip == ((const struct want_neigh *)b)->ip;
+	uint32_t left = *(const uint32_t *)a, right = *(const uint32_t *)b;
+
+	return left < right ? -1 : left > right;
 }
 
-static bool same_route(const void *a, const void *b)
+static int route_cmp(const void *a, const void *b)
 {
 	const struct want_route *left = a, *right = b;
 
-	return left->dst.ip == right->dst.ip && left->dst.len == right->dst.len &&
-	       left->metric == right->metric;
+	if (left->dst.ip != right->dst.ip)
+		return address_cmp(a, b);
+	if (left->dst.len != right->dst.len)
+		return left->dst.len - right->dst.len;
+	return address_cmp(&left->metric, &right->metric);
 }
 
-static bool same_member(const void *a, const void *b)
-{
-	return *(const uint32_t *)a == *(const uint32_t *)b;
-}
+struct table {
+	const void *have, *want;
+	size_t n_have, n_want, size;
+	int (*cmp)(const void *a, const void *b);
+	bool *spared; /* owned; for each that we have */
+};
 
-/* ---- what belongs to peers not heard of yet: the rest goes before a want is merged in */
-
-static bool route_is_kept(const struct want_route *route, const struct forward *forward)
-{
-	for (size_t i = 0; i < forward->n_keep; i++)
-		if (route->via && route->via == forward->keep[i].via &&
-		    route->dst.len >= forward->keep[i].dst.len &&
-		    prefix_has(forward->keep[i].dst, route->dst.ip))
-			return true;
-	return false;
-}
-
-static bool hop_is_used(const struct kernel *kernel, uint32_t ip)
-{
-	for (size_t i = 0; i < kernel->n_routes; i++)
-		if (kernel->routes[i].via == ip)
-			return true;
-	return false;
-}
-
-static bool mac_is_used(const struct kernel *kernel, const struct mac *mac)
-{
-	for (size_t i = 0; i < kernel->n_neigh; i++)
-		if (memcmp(kernel->neigh[i].mac.b, mac->b, sizeof(mac->b)) == 0)
-			return true;
-	return false;
-}
-
-static bool address_is_used(const struct kernel *kernel, uint32_t ip)
-{
-	for (size_t i = 0; i < kernel->n_fdb; i++)
-		if (kernel->fdb[i].dst == ip)
-			return true;
-	return false;
-}
-
-static void keep_only(struct kernel *kernel, const struct forward *forward)
-{
-	size_t n = kernel->n_routes;
-
-	kernel->n_routes = 0;
-	for (size_t i = 0; i < n; i++)
-		if (route_is_kept(&kernel->routes[i], forward))
-			kernel->routes[kernel->n_routes++] = kernel->routes[i];
-	n = kernel->n_neigh;
-	kernel->n_neigh = 0;
-	for (size_t i = 0; i < n; i++)
-		if (hop_is_used(kernel, kernel->neigh[i].ip))
-			kernel->neigh[kernel->n_neigh++] = kernel->neigh[i];
-	n = kernel->n_fdb;
-	kernel->n_fdb = 0;
-	for (size_t i = 0; i < n; i++)
-		if (mac_is_used(kernel, &kernel->fdb[i].mac))
-			kernel->fdb[kernel->n_fdb++] = kernel->fdb[i];
-	n = kernel->n_members;
-	kernel->n_members = 0;
-	for (size_t i = 0; i < n; i++)
-		if (address_is_used(kernel, kernel->members[i]))
-			kernel->members[kernel->n_members++] = kernel->members[i];
-}
-
-/* What the kernel holds after a pass: what is wanted, and what was left there. */
-static void *merge_rows(void *have, size_t *cap, size_t *n, const void *want, size_t n_want,
-			size_t item_size, bool (*same)(const void *a, const void *b))
-{
-	uint8_t *items = vec_reserve(have, cap, *n + n_want + 1, item_size);
-	const uint8_t *from = want;
-
-	for (size_t i = 0; i < n_want; i++) {
-		size_t at = 0;
-
-		while (at < *n && !same(items + at * item_size, from + i * item_size))
-			at++;
-		memcpy(items + at * item_size, from + i * item_size, item_size);
-		*n += at == *n;
+#define TABLE(kernel, name, compare)                                                               \
+	{                                                                                          \
+		.have = (kernel)->name, .n_have = (kernel)->n_##name, .want = (kernel)->want.name, \
+		.n_want = (kernel)->want.n_##name, .size = sizeof(*(kernel)->name),                \
+		.cmp = (compare), .spared = xcalloc((kernel)->n_##name + 1, sizeof(bool))          \
 	}
+
+static const void *spare_entry(struct table *table, const void *key)
+{
+	const char *found =
+		table->n_have ? bsearch(key, table->have, table->n_have, table->size, table->cmp)
+			      : NULL;
+
+	if (found)
+		table->spared[(size_t)(found - (const char *)table->have) / table->size] = true;
+	return found;
+}
+
+static bool route_is_kept(const struct want_route *route, const struct forward *want)
+{
+	size_t after = VEC_LOWER_BOUND(want->n_keep, i, want->keep[i].dst.ip <= route->dst.ip);
+	const struct keep_way *keep = after ? &want->keep[after - 1] : NULL;
+
+	return keep && route->via == keep->via && route->dst.len >= keep->dst.len &&
+	       prefix_has(keep->dst, route->dst.ip);
+}
+
+/* What the kernel holds after a pass: what is wanted, and what was spared. Ends the table. */
+static void *merge_table(struct table *table, bool spare_all, size_t *ret_n)
+{
+	size_t size = table->size, h = 0, w = 0, n = 0;
+	char *items = xcalloc(table->n_have + table->n_want + 1, size);
+	const char *have = table->have, *want = table->want;
+
+	while (h < table->n_have || w < table->n_want) {
+		int order = h == table->n_have   ? 1
+			    : w == table->n_want ? -1
+						 : table->cmp(have + h * size, want + w * size);
+
+		if (order >= 0)
+			memcpy(items + n++ * size, want + w++ * size, size);
+		else if (spare_all || table->spared[h])
+			memcpy(items + n++ * size, have + h * size, size);
+		h += order <= 0;
+	}
+	free((void *)(uintptr_t)have);
+	free(table->spared);
+	*ret_n = n;
 	return items;
 }
 
+static void install_want(struct world *world, struct node *node)
+{
+	struct kernel *kernel = &node->kernel;
+	struct table routes = TABLE(kernel, routes, route_cmp);
+	struct table neighs = TABLE(kernel, neigh, address_cmp);
+	struct table fdbs = TABLE(kernel, fdb, fdb_cmp);
+	struct table members = TABLE(kernel, members, address_cmp);
+	bool whole = kernel->want.peers_known;
+
+	for (size_t i = 0; i < kernel->n_routes; i++) {
+		bool kept = routes.spared[i] = route_is_kept(&kernel->routes[i], &kernel->want);
+		const struct want_neigh *neigh = kept ? spare_entry(&neighs, &kernel->routes[i].via)
+						      : NULL;
+		const struct want_fdb *fdb = neigh ? spare_entry(&fdbs, &neigh->mac) : NULL;
+
+		if (fdb)
+			(void)spare_entry(&members, &fdb->dst);
+	}
+	kernel->routes = merge_table(&routes, !whole, &kernel->n_routes);
+	kernel->neigh = merge_table(&neighs, !whole, &kernel->n_neigh);
+	kernel->fdb = merge_table(&fdbs, !whole, &kernel->n_fdb);
+	kernel->members = merge_table(&members, !whole, &kernel->n_members);
+	if (kernel->want.node_ip)
+		kernel->node_ip = kernel->want.node_ip;
+	kernel->want_waits = false;
+	kernel->want_moved = true;
+	kernel->want_whole = whole;
+	checker_use_changed(world, node);
+}
+
+/* In a small world each want is installed and judged. A large one paces its passes, as the agent does. */
 void kernel_forward(struct world *world, struct node *node, const struct forward *forward)
 {
 	struct kernel *kernel = &node->kernel;
+	int64_t delay_ms;
 
 	if (forward->pods_only) /* pods' own rows are not kept here */
 		return;
-	if (forward->node_ip)
-		kernel->node_ip = forward->node_ip;
-	if (forward->peers_known)
-		keep_only(kernel, forward);
-	kernel->fdb = merge_rows(kernel->fdb, &kernel->cap_fdb, &kernel->n_fdb, forward->fdb,
-				 forward->n_fdb, sizeof(*kernel->fdb), same_fdb);
-	kernel->neigh = merge_rows(kernel->neigh, &kernel->cap_neigh, &kernel->n_neigh,
-				   forward->neigh, forward->n_neigh, sizeof(*kernel->neigh),
-				   same_neigh);
-	kernel->routes = merge_rows(kernel->routes, &kernel->cap_routes, &kernel->n_routes,
-				    forward->routes, forward->n_routes, sizeof(*kernel->routes),
-				    same_route);
-	kernel->members = merge_rows(kernel->members, &kernel->cap_members, &kernel->n_members,
-				     forward->members, forward->n_members, sizeof(*kernel->members),
-				     same_member);
-	kernel->want_moved = true;
-	kernel->want_whole = forward->peers_known;
-	checker_use_changed(world, node);
+	kernel->want = *forward;
+	kernel->want_waits = forward->peers_only && world->n_nodes > 50;
+	if (!kernel->want_waits)
+		install_want(world, node);
 	if (kernel->pass_wanted)
 		return;
 	kernel->pass_wanted = true;
+	delay_ms = world->options.story ? 1 : (int64_t)world_choose(world, RNG_KERNEL, 20);
 	world_push(
-		world, world->options.story ? 1 : (int64_t)world_choose(world, RNG_KERNEL, 20),
+		world, kernel->want_waits ? world->n_nodes : delay_ms,
 		(struct task){ .kind = TASK_KERNEL_PASS, .node = node->index, .life = node->life });
 }
 
@@ -401,7 +403,7 @@ void kernel_process_died(struct world *world, struct node *node)
 		end->seen.ip = 0;
 	}
 	kernel->n_ops = 0;
-	kernel->pass_wanted = kernel->want_moved = false;
+	kernel->pass_wanted = kernel->want_waits = kernel->want_moved = false;
 }
 
 void kernel_host_died(struct node *node)

@@ -28,11 +28,12 @@ struct kernel {
 	size_t n_ops, cap_ops;
 	struct kernel_op *ops; /* owned */
 	uint32_t next_op;
-	bool pass_wanted;
+	bool pass_wanted, want_waits;
+	struct forward want; /* the last; its arrays are the core's */
 
 	/* as the passes so far have made it */
 	uint32_t node_ip;
-	size_t n_fdb, n_neigh, n_routes, n_members, cap_fdb, cap_neigh, cap_routes, cap_members;
+	size_t n_fdb, n_neigh, n_routes, n_members;
 	struct want_fdb *fdb;        /* owned */
 	struct want_neigh *neigh;    /* owned */
 	struct want_route *routes;   /* owned */

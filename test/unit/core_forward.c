@@ -233,6 +233,38 @@ static void who_left_unheard_keeps_nothing(void)
 	door_done(&door);
 }
 
+static void news_that_is_none_for_the_kernel_causes_no_pass(void)
+{
+	struct door door;
+	uint32_t link = start_among(&door);
+
+	door_forget(&door);
+	door_tell(&door, link, door_member_of(PEER_A, 2, 1));
+	must(&door.ledger, attach_of(20, "node-20", 0, 1, 20));
+	door_show(&door, link, door.ledger.version - 1);
+	CHECK_UINT(core_inspect_view(door.core)->version, door.ledger.version);
+	CHECK_UINT(door.n_forwards, 0);
+	must(&door.ledger, acquire_of(PEER_B, 1, 2, 1));
+	door_show(&door, link, door.ledger.version - 1);
+	CHECK_UINT(door.n_forwards, 1);
+	CHECK(door.forward.peers_only);
+	door_done(&door);
+}
+
+/* The feed brings the new row alone: this node never sees the old one leave. */
+static void a_name_that_changes_its_uid_leaves_no_way(void)
+{
+	struct door door;
+	uint32_t link = start_among(&door);
+
+	must(&door.ledger, command_of(PEER_GONE, 1, 2, COMMAND_LEAVE));
+	must(&door.ledger, attach_of(13, "node-12", 1, 13, 13));
+	door_show(&door, link, door.ledger.version - 2);
+	CHECK(!fdb_of(&door, PEER_GONE) && !tunnel_takes_from(&door, PEER_GONE));
+	check_way_to(&door, PEER_A);
+	door_done(&door);
+}
+
 static void a_peer_that_moves_is_followed(void)
 {
 	struct door door;
@@ -306,6 +338,8 @@ int main(void)
 	RUN(strangers_have_no_way);
 	RUN(who_is_not_heard_of_yet_keeps_its_way);
 	RUN(who_left_unheard_keeps_nothing);
+	RUN(news_that_is_none_for_the_kernel_causes_no_pass);
+	RUN(a_name_that_changes_its_uid_leaves_no_way);
 	RUN(a_peer_that_moves_is_followed);
 	RUN(a_pod_changes_the_pods_alone);
 	RUN(masquerades_as_it_is_told);

@@ -106,9 +106,11 @@ static inline void door_keep_forward(struct door *door, const struct forward *fo
 	door->n_forwards++;
 	door->n_pods_only += forward->pods_only;
 	door->want_came_late |= door->n_unwires > 0;
-	door->pods.n_pods = forward->n_pods;
-	door->pods.pods =
-		door_copy(door->pods.pods, forward->pods, forward->n_pods * sizeof(*forward->pods));
+	if (!forward->peers_only) {
+		door->pods.n_pods = forward->n_pods;
+		door->pods.pods = door_copy(door->pods.pods, forward->pods,
+					    forward->n_pods * sizeof(*forward->pods));
+	}
 	if (forward->pods_only)
 		return;
 	*keep = *forward;

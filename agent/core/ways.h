@@ -1,0 +1,56 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * The ways to all peers (protocol.md 3.10), kept as the sorted arrays of struct forward. forward.c
+ * sets one peer or one block at a time, and only the entries of that one are computed. The arrays
+ * depend on what was set, never on the order: a restarted agent wants what the kernel has.
+ */
+#include "core/action.h"
+
+enum { WAYS_NO_BLOCK = UINT16_MAX };
+
+enum ways_kind { WAYS_FDB, WAYS_NEIGH, WAYS_MEMBERS, WAYS_ROUTES, WAYS_KEEP, WAYS_KINDS };
+
+struct way {
+	struct uid uid;
+	uint32_t dst;   /* its underlay address; 0: not known, the kernel may know more */
+	uint16_t hop;   /* the last 16 bits of its next hop, never 0 */
+	uint16_t first; /* of its blocks, the lowest */
+};
+
+struct ways {
+	struct uid self;
+	struct prefix range;
+	uint32_t node_ip;
+	size_t n, cap;
+	struct way *peers; /* owned; in order of hop */
+	uint32_t n_blocks;
+	struct ways_block {
+		uint16_t hop;  /* of its owner; 0: none */
+		uint16_t next; /* block of that owner */
+	} * blocks;            /* owned */
+	struct ways_array {
+		size_t n, cap;
+		void *items; /* owned */
+	} arrays[WAYS_KINDS];
+	bool changed; /* an array, since ways_lend() */
+};
+
+void ways_init(struct ways *ways, const struct uid *self, struct prefix range);
+void ways_done(struct ways *ways);
+
+/* Adds the peer if it is new. */
+void ways_set_peer(struct ways *ways, const struct uid *uid, uint32_t dst);
+/* Reads all peers: one of them may have wanted the next hop that becomes free. */
+void ways_remove_peer(struct ways *ways, const struct uid *uid);
+/* An owner that is NULL, or no peer, is none. */
+void ways_set_block(struct ways *ways, uint32_t block, const struct uid *owner);
+/* Sets the preferred source of all routes, and replaces the unreachable routes. */
+void ways_set_node(struct ways *ways, uint32_t node_ip, size_t n, const struct prefix *unreachable);
+
+/* This node's lowest block, or WAYS_NO_BLOCK; blocks[].next leads to the others. */
+uint32_t ways_first_own(const struct ways *ways);
+/* Of one range: the same peers, with the same addresses, next hops and blocks. */
+bool ways_equal(const struct ways *a, const struct ways *b);
+/* Fills in the arrays of peers. They are valid while `changed` is false. */
+void ways_lend(struct ways *ways, struct forward *ret);

@@ -1,0 +1,147 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Random changes, held against a plain model and against ways that are built from scratch. */
+#include "core/ways.h"
+
+#include "base/vec.h"
+#include "ledgers.h"
+
+/* So many peers that dozens of next hops collide. Number 0 is none, number 1 this node. */
+enum { PEERS = 3000, BLOCKS = 1024, RANGE = 0x0a200000 };
+
+struct model {
+	struct uid uid[PEERS]; /* ascending */
+	bool present[PEERS];
+	uint32_t dst[PEERS], owner[BLOCKS], node_ip;
+};
+
+static const struct prefix range = { RANGE, 16 };
+
+static void change_something(struct model *model, struct ways *ways, struct prng *prng)
+{
+	uint32_t peer = 1 + (uint32_t)prng_below(prng, prng_below(prng, 4) ? PEERS - 1 : 3);
+	uint64_t what = prng_below(prng, 100);
+
+	if (what < 60) {
+		model->present[peer] = true;
+		model->dst[peer] = peer == 1 ? 0 : (uint32_t)prng_below(prng, 4);
+		ways_set_peer(ways, &model->uid[peer], model->dst[peer]);
+	} else if (what < 94) {
+		uint32_t first = (uint32_t)prng_below(prng, BLOCKS);
+
+		for (uint32_t i = (uint32_t)prng_below(prng, 12); i-- > 0;) {
+			model->owner[first ^ i] = model->present[peer] ? peer : 0;
+			ways_set_block(ways, first ^ i, &model->uid[peer]);
+		}
+	} else if (what == 94) {
+		ways_set_node(ways, ++model->node_ip, 1, &range);
+	} else if (model->present[peer]) {
+		model->present[peer] = false;
+		model->dst[peer] = 0;
+		for (uint32_t i = 0; i < BLOCKS; i++)
+			if (model->owner[i] == peer)
+				model->owner[i] = 0;
+		ways_remove_peer(ways, &model->uid[peer]);
+	}
+}
+
+/* In order of uid no peer displaces another. */
+static void check_against_scratch(const struct model *model, const struct ways *ways)
+{
+	struct ways fresh;
+
+	ways_init(&fresh, &model->uid[1], range);
+	for (uint32_t peer = 1; peer < PEERS; peer++)
+		if (model->present[peer])
+			ways_set_peer(&fresh, &model->uid[peer], model->dst[peer]);
+	for (uint32_t i = 0; i < BLOCKS; i++)
+		ways_set_block(&fresh, i, &model->uid[model->owner[i]]);
+	REQUIRE(ways_equal(ways, &fresh));
+	ways_done(&fresh);
+}
+
+static void check_entries(const struct model *model, const struct ways *ways,
+			  const struct forward *want, uint32_t via[static PEERS])
+{
+	size_t n = 0, at[4] = { 0 };
+
+	for (size_t i = 0; i < ways->n; i++) {
+		const struct way *way = &ways->peers[i];
+		size_t peer = VEC_LOWER_BOUND(PEERS, p, uid_cmp(&model->uid[p], &way->uid) < 0);
+		struct mac mac = uid_mac(&way->uid);
+		size_t f = VEC_LOWER_BOUND(want->n_fdb, k, memcmp(&want->fdb[k].mac, &mac, 6) < 0);
+
+		REQUIRE(i == 0 || way[-1].hop < way->hop);
+		via[peer] = 0xa9fe0000 | way->hop;
+		if (!model->dst[peer])
+			continue;
+		REQUIRE(n < want->n_neigh && f < want->n_fdb);
+		CHECK_UINT(want->neigh[n].ip, via[peer]);
+		CHECK_MEM(want->neigh[n].mac.b, mac.b, 6);
+		CHECK_MEM(want->fdb[f].mac.b, mac.b, 6);
+		CHECK_UINT(want->fdb[f].dst, model->dst[peer]);
+		at[model->dst[peer]]++;
+		n++;
+	}
+	REQUIRE(want->n_neigh == n && want->n_fdb == n && want->n_members == n);
+	for (size_t i = 0; i < n; i++)
+		CHECK_UINT(want->members[i], i < at[1] ? 1 : i < at[1] + at[2] ? 2 : 3);
+}
+
+static void check_routes(const struct model *model, const struct forward *want,
+			 const uint32_t via[static PEERS])
+{
+	size_t r = 1, k = 0;
+
+	CHECK(want->routes[0].via == 0 && want->routes[0].dst.len == range.len);
+	for (uint32_t block = 0, run; block < BLOCKS; block += run) {
+		uint32_t owner = model->owner[block], end = block, len = BLOCK_LEN;
+		struct prefix dst;
+
+		while (end < BLOCKS && model->owner[end] == owner)
+			end++;
+		for (run = 1; block % (run * 2) == 0 && block + run * 2 <= end; run *= 2)
+			len--;
+		if (owner <= 1)
+			continue;
+		if (model->dst[owner]) {
+			REQUIRE(r < want->n_routes && want->routes[r].via == via[owner]);
+			CHECK_UINT(want->routes[r].src, model->node_ip);
+			dst = want->routes[r++].dst;
+		} else {
+			REQUIRE(k < want->n_keep && want->keep[k].via == via[owner]);
+			dst = want->keep[k++].dst;
+		}
+		REQUIRE(dst.ip == RANGE + block * BLOCK_SIZE && dst.len == len);
+	}
+	REQUIRE(r == want->n_routes && k == want->n_keep);
+}
+
+static void the_order_of_changes_leaves_no_trace(void)
+{
+	static struct model model;
+	struct forward want;
+	uint32_t via[PEERS] = { 0 };
+	struct ways ways;
+	struct prng prng;
+
+	prng_seed(&prng, 21);
+	for (unsigned i = 0; i < PEERS; i++)
+		model.uid[i] = (struct uid){ { 1, (uint8_t)(i >> 8), (uint8_t)i } };
+	ways_init(&ways, &model.uid[1], range);
+	ways_set_node(&ways, 0, 1, &range);
+	for (int round = 0; round < 50; round++) {
+		for (int i = 0; i < 400; i++)
+			change_something(&model, &ways, &prng);
+		ways_lend(&ways, &want);
+		check_against_scratch(&model, &ways);
+		check_entries(&model, &ways, &want, via);
+		check_routes(&model, &want, via);
+	}
+	ways_done(&ways);
+}
+
+int main(void)
+{
+	RUN(the_order_of_changes_leaves_no_trace);
+	return check_report();
+}

@@ -239,7 +239,8 @@ static int start_core(struct agent *agent, struct start *start, struct err *err)
 		result = agent_local_open(agent, err);
 	if (result < 0)
 		return result;
-	result = kernel_pods(agent->kernel.kernel, &start->host_ends, err);
+	if (!agent->options->gossip_only)
+		result = kernel_pods(agent->kernel.kernel, &start->host_ends, err);
 	if (result < 0)
 		return err_wrap(err, "find the pods that run here");
 	agent_event(agent, &(struct event){ .type = EVENT_START, .start = start });
@@ -268,6 +269,7 @@ static int watch_claim(struct agent *agent, struct err *err)
 
 static int open_parts(struct agent *agent, struct err *err)
 {
+	uint32_t only_ip = agent->options->gossip_only ? agent->options->node_ip : 0;
 	int result = loop_init(&agent->loop, &loop_owner, agent, err);
 
 	if (result < 0)
@@ -281,8 +283,8 @@ static int open_parts(struct agent *agent, struct err *err)
 	agent_secret_watch(agent);
 	agent_peers_open(agent);
 	agent_cache_open(agent);
-	result = tcp_init(&agent->tcp, &agent->loop, agent->options->port, &agent_tcp_owner, agent,
-			  err);
+	result = tcp_init(&agent->tcp, &agent->loop, only_ip, agent->options->port,
+			  &agent_tcp_owner, agent, err);
 	if (result < 0)
 		return result;
 	agent->has_tcp = true;

@@ -42,7 +42,7 @@ static int claim_directory(struct directory *dir, const char *path, struct err *
 /* Claim the network first: a refused start must leave no directories. */
 int claim_take(struct claim *claim, const struct options *options, struct log *log, struct err *err)
 {
-	int result = claim_network(claim, log, err);
+	int result = options->gossip_only && !options->reset ? 0 : claim_network(claim, log, err);
 
 	if (result == 0)
 		result = claim_directory(&claim->state, options->state, err);

@@ -61,7 +61,8 @@ void agent_kernel_turn(struct agent *agent)
 
 void agent_kernel_refresh(struct agent *agent)
 {
-	if (instant_diff_ms(loop_now(), agent->kernel.passed_at) >= FRESH_MS)
+	if (!agent->options->gossip_only &&
+	    instant_diff_ms(loop_now(), agent->kernel.passed_at) >= FRESH_MS)
 		run_pass(agent);
 }
 
@@ -70,6 +71,8 @@ void agent_forward(struct agent *agent, const struct forward *forward)
 	struct agent_kernel *k = &agent->kernel;
 	int64_t wait_ms = k->rest_ms - instant_diff_ms(loop_now(), k->passed_at);
 
+	if (agent->options->gossip_only)
+		return; /* without a want, a pass does nothing */
 	kernel_want(k->kernel, forward);
 	if (forward->peers_only && wait_ms > 0) {
 		loop_timer_start(&k->pass_timer, (uint64_t)wait_ms);
@@ -122,7 +125,7 @@ static void on_news_timer(void *arg)
 		return;
 	if (news.underlay)
 		agent_kernel_look_at_underlay(agent);
-	if (news.pods)
+	if (news.pods && !agent->options->gossip_only)
 		look_at_pods(agent);
 	if (news.drift)
 		run_pass(agent);

@@ -228,6 +228,7 @@ static void fill_settings(struct agent *agent)
 	settings->masquerade = options->masquerade;
 	settings->masquerade_nodes = options->masquerade_nodes;
 	settings->allow_overlap = options->allow_overlap;
+	settings->gossip_only = options->gossip_only;
 	settings->n_peers = agent->n_peers;
 	settings->peers = agent->peers;
 	settings->n_missing = agent_peers_missing(agent);

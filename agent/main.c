@@ -35,7 +35,7 @@ static void print_help(void)
 }
 
 /* Must run before the first thread starts. */
-static void prepare_process(void)
+static void prepare_process(const struct options *options)
 {
 	/* Chooses the fastest code for this processor. */
 	if (sodium_init() < 0)
@@ -48,8 +48,8 @@ static void prepare_process(void)
 	mallopt(M_MMAP_THRESHOLD, 128 << 10);
 	mallopt(M_TRIM_THRESHOLD, 512 << 10);
 	/* Removing a pod's interface waits 15 to 30 ms for the kernel. These waits overlap, so
-	 * libuv's four workers would slow down a node that drains. */
-	setenv("UV_THREADPOOL_SIZE", "32", 0);
+	 * libuv's four workers would slow down a node that drains. Without pods, one for the disk and one for DNS are enough: 1,000 agents must fit into pid_max. */
+	setenv("UV_THREADPOOL_SIZE", options->gossip_only ? "2" : "32", 0);
 }
 
 static enum log_style style_of(const struct options *options)
@@ -107,12 +107,12 @@ int main(int argc, char **argv)
 	int code = EXIT_SUCCESS;
 
 	(void)argc; /* argv ends with NULL */
-	prepare_process();
 	(void)gethostname(hostname, sizeof(hostname) - 1);
 	if (options_parse(&options, argv, environ, hostname, &err) < 0) {
 		fprintf(stderr, "weftd: %s\n", err.text);
 		return EXIT_USAGE;
 	}
+	prepare_process(&options);
 	if (options.help)
 		print_help();
 	else if (options.version)

@@ -216,6 +216,15 @@ static int set_allow_overlap(struct options *o, const char *text, struct err *er
 	return text_parse_switch(text, &o->allow_overlap, err);
 }
 
+static int set_data_plane(struct options *o, const char *text, struct err *err)
+{
+	bool on = true;
+	int result = text_parse_switch(text, &on, err);
+
+	o->gossip_only = !on;
+	return result;
+}
+
 static int set_node_ref(struct options *o, const char *text, struct err *err)
 {
 	return text_parse_word(text, o->node_ref, NODE_REF_MAX, NAME_LETTERS ":/",
@@ -338,6 +347,9 @@ static const struct flag all_flags[] = {
 	  "but reach other nodes with their own address" },
 	{ "allow-overlap", "[]", set_allow_overlap,
 	  "start even if the host has routes in the range" },
+	{ "data-plane", "on|off", set_data_plane,
+	  "'off', for tests: gossip and ledger only, no pods;" NEXT_LINE
+	  "one host can run an agent for each --node-ip (on)" },
 	{ "node-ref", "TEXT", set_node_ref, "the platform's name for this node" },
 	{ "kube", "[]", set_kube, "in Kubernetes: weft-kube reports nodes and founder" },
 	{ "kube-group", "GID", set_kube_group,

@@ -45,6 +45,7 @@ struct options {
 	char iface[IFNAME_LEN_MAX + 1];
 	bool masquerade, masquerade_nodes;
 	bool allow_overlap;
+	bool gossip_only; /* --data-plane=off */
 	char node_ref[NODE_REF_MAX + 1];
 	bool kube;               /* weft-kube reports founder and nodes */
 	uint32_t kube_group;     /* weft-kube's group; 0: root's */

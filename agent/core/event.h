@@ -92,7 +92,8 @@ struct settings {
 	uint32_t first_blocks; /* blocks of the first grant */
 	struct key_ids keys;   /* at start; none: weft-kube has not brought the secret yet */
 	bool init, init_alone;
-	bool platform; /* Kubernetes says who founds and where nodes are, through weft-kube */
+	bool platform;    /* Kubernetes says who founds and where nodes are, through weft-kube */
+	bool gossip_only; /* --data-plane=off: no pods; the agent ignores ACTION_FORWARD */
 	bool masquerade, masquerade_nodes;
 	bool allow_overlap; /* the host has routes inside the range: unreachable routes per own
 			       block only */

@@ -26,7 +26,7 @@ const char *health_word(const struct core *core)
 	if (pod_requests_ready(core, &why))
 		return "ready";
 	if (core->session.state == SESSION_ATTACHED && blocks_count(&core->blocks).confirmed)
-		return "waiting";
+		return core->settings.gossip_only ? "gossiping" : "waiting";
 	return words[core->session.state];
 }
 

@@ -374,13 +374,17 @@ struct tcp_conn *tcp_dial(struct tcp *tcp, const struct endpoint *to, void *user
 {
 	struct tcp_conn *conn = conn_new(tcp, CONN_DIALLING);
 	struct sockaddr_storage address;
-	int result;
+	struct sockaddr_in from = { .sin_family = AF_INET, .sin_addr = { htonl(tcp->only_ip) } };
+	int result = 0;
 
 	conn->user = user;
 	conn->reported = true;
 	sockaddr_of_endpoint(to, &address);
-	result = uv_tcp_connect(&conn->connect, &conn->tcp_handle,
-				(const struct sockaddr *)&address, on_connected);
+	if (tcp->only_ip)
+		result = uv_tcp_bind(&conn->tcp_handle, (const struct sockaddr *)&from, 0);
+	if (result == 0)
+		result = uv_tcp_connect(&conn->connect, &conn->tcp_handle,
+					(const struct sockaddr *)&address, on_connected);
 	if (result < 0)
 		conn_close(conn, uv_strerror(result));
 	return conn;
@@ -451,26 +455,28 @@ static int bind_to(int family, const struct sockaddr *address, socklen_t len)
 	return result;
 }
 
-/* On all addresses, of both families where there is IPv6. */
-static int bind_port(uint16_t port)
+/* All addresses are those of both families where there is IPv6. */
+static int bind_port(uint32_t only_ip, uint16_t port)
 {
 	struct sockaddr_in6 six = { .sin6_family = AF_INET6, .sin6_port = htons(port) };
 	struct sockaddr_in four = { .sin_family = AF_INET, .sin_port = htons(port) };
-	int fd = bind_to(AF_INET6, (const struct sockaddr *)&six, sizeof(six));
+	int fd = only_ip ? -EAFNOSUPPORT
+			 : bind_to(AF_INET6, (const struct sockaddr *)&six, sizeof(six));
 
+	four.sin_addr.s_addr = htonl(only_ip);
 	if (fd == -EAFNOSUPPORT || fd == -EADDRNOTAVAIL)
 		fd = bind_to(AF_INET, (const struct sockaddr *)&four, sizeof(four));
 	return fd;
 }
 
-int tcp_init(struct tcp *tcp, struct loop *loop, uint16_t port, const struct tcp_owner *owner,
-	     void *arg, struct err *err)
+int tcp_init(struct tcp *tcp, struct loop *loop, uint32_t only_ip, uint16_t port,
+	     const struct tcp_owner *owner, void *arg, struct err *err)
 {
-	int fd = bind_port(port);
+	int fd = bind_port(only_ip, port);
 
 	if (fd < 0)
 		return err_set(err, -fd, "bind TCP port %u for peers", port);
-	*tcp = (struct tcp){ .loop = loop, .owner = owner, .arg = arg };
+	*tcp = (struct tcp){ .loop = loop, .owner = owner, .arg = arg, .only_ip = only_ip };
 	tcp->buffer = xmalloc(TCP_READ_MAX);
 	uv_tcp_init(&loop->uv, &tcp->listener);
 	tcp->listener.data = tcp;

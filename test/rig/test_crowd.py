@@ -1,0 +1,107 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+# weft-test: name=crowd time=240 needs=root tier=normal build=gcc
+"""Many agents with --data-plane=off, a secret and the same three --peer agree on members and
+ledger. Such an agent refuses ADD and leaves the kernel alone, even beside another agent's pods.
+
+All run in one network namespace, each at a local address of its own: a namespace for each would
+overflow the ARP table, which the whole host shares."""
+
+import json
+import os
+import time
+
+import check
+import probe
+from check import build_directory, must, must_equal, step
+from node import SECRET, SOCKET, Agent
+from rig import Rig
+from space import NotYet, wait_until
+
+AGREE_S = 120
+OFF = "--data-plane=off"
+
+
+def address_of(number):
+    return f"198.18.{number // 250}.{number % 250 + 1}"
+
+
+class Gossiper(Agent):
+    def __init__(self, rig, number):
+        super().__init__(rig.nodes[0], os.path.join(rig.logs, f"g{number}.log"))
+        self.name, self.address = f"g{number}", address_of(number)
+        self.start(OFF, "--name", self.name, "--node-ip", self.address, "--port", 7000,
+                   "--peer", ",".join(map(address_of, range(3))), "--secret-file", SECRET,
+                   "--state", f"/var/lib/{self.name}", "--run", f"/run/{self.name}",
+                   "--metrics-address=off", *([] if number else ["--init"]))
+
+    def status(self, verb="status"):
+        return super().status(verb, "--socket", f"/run/{self.name}/{os.path.basename(SOCKET)}")
+
+
+def wait_agreed(agents):
+    """An agent that shows the keeper's version is asked again only if that version changes."""
+    shown = {}
+
+    def agreed():
+        version = agents[0].count("ledger_version")
+        for agent in (a for a in agents if shown.get(a) != version):
+            must(agent.alive, f"{agent.name} ended:\n{agent.log_text()[-1000:]}")
+            status = agent.status() or {}
+            have = [status.get(key) for key in ("state", "members", "ledger_version")]
+            if have != ["gossiping", len(agents), version]:
+                return NotYet(f"{agent.name} has {have}, the keeper version {version}:\n"
+                              f"{agent.log_text()[-1000:]}")
+            shown[agent] = version
+        return True
+    wait_until(agreed, AGREE_S, f"{len(agents)} agents agree")
+
+
+def check_crowd(rig, size):
+    node = rig.nodes[0]
+    node.ip("\n".join(f"addr add {address_of(i)}/32 dev eth0" for i in range(size)))
+    before, begun = node.state(), time.monotonic()
+    agents = [Gossiper(rig, number) for number in range(size)]
+    wait_agreed(agents)
+    step(f"{size} agents agree {time.monotonic() - begun:.1f} s after the first start, at a load "
+         f"of {os.getloadavg()[0]:.0f}; the largest has {max(a.rss_kib() for a in agents)} KiB")
+    status = agents[-1].status()
+    must_equal(status["blocks_total"] - status["blocks_free"], size, "owned blocks")
+    for line in node.run("ss", "-Htn", "state", "established", "dport", "7000").splitlines():
+        source, target = (end.split(":")[0] for end in line.split()[2:4])
+        must(source != target or source in map(address_of, range(3)),
+             f"an agent dials from the address of its peer: {line}")
+    must(len(os.listdir(f"/proc/{agents[0].pid}/task")) < 8, "too many threads for 1,000 agents")
+    check.fail_on_difference(before, node.state(), "the kernel under agents without a data plane")
+    for agent in agents:
+        agent.process.kill()
+    for agent in agents:
+        agent.process.wait()
+
+
+def test(size=100):
+    with Rig(1, build_directory()) as rig:
+        node = rig.nodes[0]
+        node.start_agent([], init=True, extra=[OFF])
+        wait_until(lambda: node.agent.count("state") == "gossiping", 30, "state 'gossiping'")
+        must(OFF in node.agent.status()["detail"], "status does not name the flag")
+        pod = node.pod("a")
+        code, error = pod.cni("ADD")
+        must(code and OFF in error["msg"], f"ADD is answered with {json.dumps(error)}")
+        must_equal((node.weft_links(), node.weft_table()), ([], []), "links and table")
+        node.agent.stop()
+
+        node.start_agent([])
+        node.agent.wait_ready()
+        pod.attach()
+        node.agent.stop()
+        node.start_agent([], extra=[OFF])
+        wait_until(lambda: not node.agent.alive, 30, "an agent with pods refuses the flag")
+        must(f"{OFF} on a node with pods" in node.agent.log_text(), node.agent.log_text())
+
+        check_crowd(rig, size)
+        must_equal(probe.ping(node, pod.address, 1), None, "ping of the other agent's pod")
+
+
+if __name__ == "__main__":
+    check.main(test)

@@ -28,6 +28,13 @@ size_t core_inspect_pods(const struct core *core, struct inspect_pod *out, size_
 	return n;
 }
 
+size_t core_inspect_blocks(const struct core *core, uint32_t out[OWN_BLOCKS_MAX])
+{
+	for (size_t i = 0; i < core->blocks.n; i++)
+		out[i] = core->blocks.own[i]->index;
+	return core->blocks.n;
+}
+
 bool core_inspect_block(const struct core *core, uint32_t block, struct inspect_block *out)
 {
 	const struct own_block *own = blocks_find(&core->blocks, block);

@@ -163,12 +163,18 @@ static void set_rows(struct chosen_value *value, const struct rows *rows)
 
 /* ---- what may follow what */
 
+static int name_against_row(const void *name, const void *row)
+{
+	return strcmp(name, ((const struct peer_row *)row)->name);
+}
+
 const struct peer_row *chosen_peer(const struct chosen *chosen, const char *name)
 {
-	for (size_t i = 0; i < chosen->value.n_peers; i++)
-		if (strcmp(chosen->value.peers[i].name, name) == 0)
-			return &chosen->value.peers[i];
-	return NULL;
+	const struct chosen_value *value = &chosen->value;
+
+	if (value->n_peers == 0)
+		return NULL;
+	return bsearch(name, value->peers, value->n_peers, sizeof(*value->peers), name_against_row);
 }
 
 uint32_t chosen_count(const struct chosen *chosen, enum block_state state)

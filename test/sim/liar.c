@@ -15,10 +15,10 @@ uint32_t liar_send(struct world *world, struct node *liar, const struct node *to
 	uint32_t n = 0;
 
 	liar->liar.lies = true;
-	for (size_t i = 0; i < world->net->n; i++) {
-		struct net_conn *conn = world->net->conns[i];
+	for (size_t i = 0; i < world->net->hosts[liar->index].n; i++) {
+		struct net_conn *conn = world->net->hosts[liar->index].conns[i];
 
-		for (int side = 0; conn && side < 2; side++) {
+		for (int side = 0; side < 2; side++) {
 			const struct net_end *end = &conn->end[side];
 
 			if (end->node != liar->index || end->state != END_OPEN || !end->greeted ||

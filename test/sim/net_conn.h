@@ -42,9 +42,16 @@ struct net_conn {
 	struct net_end end[2]; /* the dialler, the accepting one */
 };
 
+struct net_host {
+	struct net_conn **conns; /* those with an end here, oldest first; the array is owned */
+	size_t n, cap;
+};
+
 struct net {
+	struct net_host hosts[WORLD_NODES_MAX];
 	struct net_conn **conns; /* owned; NULL: a free slot */
 	size_t n, cap;
+	size_t first_free; /* no slot below it is free */
 	uint64_t next_serial;
 	uint32_t *latency_ms; /* n_nodes squared, symmetric */
 	bool *cut;            /* n_nodes squared, from * n + to */

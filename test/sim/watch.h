@@ -14,13 +14,19 @@ struct pod_key { /* a record in /run */
 	uint32_t ip;
 };
 
-struct watch {             /* what is known of one node from outside */
-	uint64_t *use;     /* owned; addresses in use, 64 a block */
-	uint64_t *resting; /* owned; those that rest in the core's memory, as it was last seen */
-	uint64_t *taken;   /* owned; those that its memory has given */
-	int64_t *freed_ms; /* owned; per address: when this host last freed it; 0: never */
-	bool *proven;      /* owned; per block: confirmed by the rule V4, in this process
-			 life */
+struct watch_block { /* a block that one node has had to do with; bit i is its address i */
+	uint32_t index;
+	bool proven; /* confirmed by the rule V4, in this process life */
+	uint64_t use;
+	uint64_t ends;                     /* on host ends */
+	uint64_t resting;                  /* in the core's memory, as it was last seen */
+	uint64_t taken;                    /* given by that memory */
+	int64_t freed_ms[BLOCK_ADDRESSES]; /* when this host last freed it; 0: never */
+};
+
+struct watch { /* what is known of one node from outside */
+	size_t n_blocks, cap_blocks;
+	struct watch_block *blocks; /* owned */
 	size_t n_records, cap_records;
 	struct pod_key *records;   /* owned; pods.log as a reader would find it now */
 	struct record_token token; /* likewise */
@@ -36,9 +42,9 @@ struct watch {             /* what is known of one node from outside */
 
 struct checker {
 	struct chosen chosen;
-	uint32_t n_blocks;
+	uint32_t n_blocks, n_nodes;
 	int16_t *user;       /* owned; per address: the node that uses it, or NOBODY */
-	struct watch *watch; /* owned; per node, and an empty one */
+	struct watch *watch; /* owned; per node */
 	uint64_t steps;
 };
 
@@ -47,6 +53,8 @@ static inline struct watch *watch_of(const struct world *world, const struct nod
 	return &world->checker->watch[node->index];
 }
 
+/* Adds the block if it is new to this node, which moves the others. */
+struct watch_block *watch_block(struct watch *watch, uint32_t index);
 bool watch_owns(const struct world *world, const struct node *node, uint32_t block);
 /* Two in one sentence need two buffers. */
 const char *watch_dotted(uint32_t ip, char buf[static 16]);

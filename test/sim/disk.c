@@ -131,7 +131,7 @@ static int64_t sync_delay_ms(struct world *world)
 {
 	if (world->options.story)
 		return 2;
-	if (!world->quiet && world_chance(world, RNG_DISK, world->faults.disk_slow_percent))
+	if (!world->quiet && world_chance(world, RNG_DISK, world->climate.disk_slow_percent))
 		return (int64_t)world_choose(world, RNG_DISK, 5000);
 	return (int64_t)world_choose(world, RNG_DISK, 50);
 }

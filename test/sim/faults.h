@@ -1,35 +1,33 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
-/* Faults: what breaks, when, and for how long. Each seed first draws which faults exist in its
- * world and how often. */
-#include "world.h"
+/* The verbs of a plan: what each fault does to the world, and how it ends. */
+#include "plan.h"
 
-enum fault {
-	FAULT_KILL,          /* kill -9 between two events */
-	FAULT_KILL_MID_STEP, /* ... between two actions of one step */
-	FAULT_STOP,          /* SIGTERM, as in an upgrade */
-	FAULT_CRASH,         /* power off, later on */
-	FAULT_REBORN,        /* the network namespace is made anew, /run stays */
-	FAULT_FREEZE,        /* SIGSTOP for a while */
-	FAULT_PARTITION,     /* two sides */
-	FAULT_ISOLATE,       /* one node */
-	FAULT_ONE_WAY,       /* one direction between two nodes */
-	FAULT_RESET,         /* all connections between two nodes */
-	FAULT_DISK_FULL,
-	FAULT_RUN_FULL,
-	FAULT_DISK_STALL,
-	FAULT_SYNC_FAILS,
-	FAULT_UNDERLAY, /* its address is gone for a while, or its MTU is another */
-	FAULT_LEAVE,
-	FAULT_RUN_LOST,   /* /run is emptied under living pods */
-	FAULT_STALE_DISK, /* a snapshot of its disk; from then on: power off, and back to it */
-	FAULT_MOVE,       /* another underlay address for a while */
-	FAULT_COUNT,
+enum fault_value {
+	VALUE_NONE,
+	VALUE_MS,
+	VALUE_SHORT_MS,
+	VALUE_LONG_MS,
+	VALUE_ACTIONS,
+	VALUE_MTU,
+	VALUE_PODS
+};
+enum fault_class { FAULT_PLAIN, FAULT_BOOTS, FAULT_MOVES };
+
+struct fault {
+	const char *name;
+	uint32_t percent; /* of the seeds have it */
+	uint32_t n_nodes; /* that its step names: 1 or 2 */
+	enum fault_value value;
+	enum fault_class class;
+	void (*strike)(struct world *world, struct node *node, const struct step *step);
+	/* After `value` ms, and for all nodes at faults_end. NULL: it ends by itself. */
+	void (*heal)(struct world *world, struct node *node);
 };
 
-/* Also draws the size of the range: sometimes there is hardly enough. */
-void faults_draw(struct world *world);
-void faults_begin(struct world *world);
+extern const struct fault faults[]; /* ends with an empty row */
+
+void faults_strike(struct world *world, const struct step *step);
 void faults_task(struct world *world, const struct task *task);
-/* Repair everything and bring all nodes back; nothing breaks until faults_begin. */
+/* Repair everything and bring all nodes back; nothing breaks while world->quiet stays. */
 void faults_end(struct world *world);

@@ -108,7 +108,7 @@ static int wire_error(struct world *world, struct node *node, const struct kerne
 		*ret_text = "the interface exists";
 		return EEXIST;
 	}
-	if (!world->quiet && world_chance(world, RNG_KERNEL, world->faults.kernel_percent)) {
+	if (!world->quiet && world_chance(world, RNG_KERNEL, world->climate.kernel_percent)) {
 		*ret_text = "no buffer space";
 		return ENOBUFS;
 	}

@@ -8,6 +8,8 @@
 #include "node.h"
 
 enum {
+	NET_WINDOW = 1 << 20,
+	NET_SEGMENT = 1460,
 	NET_WRITABLE_BELOW = 64 << 10,
 	NET_USER_TIMEOUT_MS = 10000,
 	NET_RETRY_MS = 200,
@@ -32,11 +34,27 @@ static void arm_chunk(struct world *world, struct net_conn *conn, int side)
 	conn_push(world, flow->chunks[0].at_ms - world->now_ms, TASK_NET_CHUNK, conn, side, NULL);
 }
 
+/* All connections of a node share its uplink. */
+static int64_t departure_ms(struct world *world, uint32_t node, size_t len)
+{
+	int64_t *busy_ms = &world->net->hosts[node].busy_until_ms;
+	int64_t slow_ms = world->nodes[node].slow_until_ms;
+
+	if (slow_ms <= world->now_ms)
+		return world->now_ms;
+	if (*busy_ms < world->now_ms)
+		*busy_ms = world->now_ms;
+	*busy_ms += (int64_t)(len / world->climate.slow_bytes_per_ms);
+	if (*busy_ms > slow_ms)
+		*busy_ms = slow_ms;
+	return *busy_ms;
+}
+
 void flow_chunk_add(struct world *world, struct net_conn *conn, int side, struct net_chunk chunk)
 {
 	struct net_flow *flow = &conn->end[side].out;
 
-	chunk.at_ms = world->now_ms + conn->latency_ms;
+	chunk.at_ms = departure_ms(world, conn->end[side].node, chunk.len) + conn->latency_ms;
 	if (!world->options.story)
 		chunk.at_ms += (int64_t)world_choose(world, RNG_NET, 2 + conn->latency_ms / 4);
 	if (flow->n_chunks && flow->chunks[flow->n_chunks - 1].at_ms > chunk.at_ms)
@@ -49,7 +67,7 @@ void flow_chunk_add(struct world *world, struct net_conn *conn, int side, struct
 
 static size_t piece(struct world *world, const struct net_conn *conn, size_t left)
 {
-	size_t most = 1460;
+	size_t most = NET_SEGMENT;
 
 	if (!conn->split)
 		return left;
@@ -65,10 +83,14 @@ void flow_launch(struct world *world, struct net_conn *conn, int side)
 {
 	struct net_flow *flow = &conn->end[side].out;
 
-	while (flow->launched < flow->tail - flow->head && flow->launched < world->faults.window) {
+	while (flow->launched < flow->tail - flow->head &&
+	       flow->launched < (size_t)NET_WINDOW >> world->climate.window_halved) {
 		size_t left = flow->tail - flow->head - flow->launched;
 		size_t len = piece(world, conn, left);
 
+		if (len > NET_SEGMENT &&
+		    world->nodes[conn->end[side].node].slow_until_ms > world->now_ms)
+			len = NET_SEGMENT;
 		flow->launched += len;
 		flow_chunk_add(world, conn, side, (struct net_chunk){ .len = len });
 	}
@@ -239,7 +261,7 @@ static bool blocked(struct world *world, struct net_conn *conn, int from)
 
 static bool injected_reset(struct world *world)
 {
-	uint32_t per_million = world->quiet ? 0 : world->faults.reset_per_million;
+	uint32_t per_million = world->quiet ? 0 : world->climate.reset_per_million;
 
 	return per_million && world_choose(world, RNG_NET, 1000000) < per_million;
 }

@@ -45,6 +45,7 @@ struct net_conn {
 struct net_host {
 	struct net_conn **conns; /* those with an end here, oldest first; the array is owned */
 	size_t n, cap;
+	int64_t busy_until_ms; /* of a slow uplink */
 };
 
 struct net {

@@ -30,7 +30,10 @@ struct node {
 	struct kernel kernel;
 	struct runtime runtime;
 	struct binding binding;
-	uint32_t ip; /* of the underlay */
+	uint32_t ip;            /* of the underlay */
+	uint32_t source_ip;     /* its dials seem to come from here; 0: from `ip` */
+	uint32_t false_peer_ip; /* see node_resolve */
+	int64_t slow_until_ms;  /* its uplink */
 	bool no_underlay;
 	uint32_t mtu;
 	struct liar liar;
@@ -39,6 +42,7 @@ struct node {
 	struct uid uid;
 	struct identity identity; /* its keys */
 	struct keyring keyring;
+	uint32_t key_stage; /* of rotations (faults.c) */
 	uint64_t incarnation;
 	struct disk disk;
 
@@ -80,6 +84,8 @@ void node_boot(struct world *world, struct node *node);
 void node_underlay_changed(struct world *world, struct node *node);
 /* Another address, or the first one again; what was connected is not any more. */
 void node_move(struct world *world, struct node *node, uint32_t ip);
+/* The names of --peer lead to this address and to one without a host; 0: to the true ones. */
+void node_resolve(struct world *world, struct node *node, uint32_t false_ip);
 /* The operator writes this secret file; a running agent reads it at once. */
 void node_set_secret(struct world *world, struct node *node, const char *file);
 /* /run is emptied under living pods, and the agent starts anew. */

@@ -79,7 +79,7 @@ static void start_add(struct world *world, struct node *node, struct sandbox *sa
 {
 	sandbox->state = SANDBOX_ADDING;
 	sandbox->since_ms = world->now_ms;
-	sandbox->number = prng_u64(&world->rng[RNG_WORK]);
+	sandbox->number = world_choose(world, RNG_WORK, UINT64_MAX);
 	sandbox->ip = 0;
 	sandbox->deleted = sandbox->vanished = false;
 	shim_start(world, node, REQUEST_ADD, sandbox, sandbox->number);
@@ -90,7 +90,7 @@ static void start_del(struct world *world, struct node *node, struct sandbox *sa
 	sandbox->state = SANDBOX_DELETING;
 	sandbox->since_ms = world->now_ms;
 	shims_overtake(node, sandbox->id);
-	shim_start(world, node, REQUEST_DEL, sandbox, prng_u64(&world->rng[RNG_WORK]));
+	shim_start(world, node, REQUEST_DEL, sandbox, world_choose(world, RNG_WORK, UINT64_MAX));
 }
 
 bool work_settled(const struct node *node)
@@ -174,7 +174,7 @@ static void undo(struct world *world, struct node *node, const struct shim *shim
 
 	memcpy(unwanted.container_id, shim->container_id, sizeof(unwanted.container_id));
 	memcpy(unwanted.ifname, shim->ifname, sizeof(unwanted.ifname));
-	shim_start(world, node, REQUEST_DEL, &unwanted, prng_u64(&world->rng[RNG_WORK]));
+	shim_start(world, node, REQUEST_DEL, &unwanted, world_choose(world, RNG_WORK, UINT64_MAX));
 }
 
 void work_shim_ended(struct world *world, struct node *node, const struct shim *shim)
@@ -258,14 +258,15 @@ static void oddity(struct world *world, struct node *node)
 		sandbox = any(world, node, SANDBOX_UP);
 		if (sandbox)
 			shim_start(world, node, REQUEST_ADD, sandbox,
-				   prng_u64(&world->rng[RNG_WORK]));
+				   world_choose(world, RNG_WORK, UINT64_MAX));
 		return;
 	case 2:
 		del_early(world, node);
 		return;
 	case 3:
 		container_id_make(world, unknown.container_id);
-		shim_start(world, node, REQUEST_DEL, &unknown, prng_u64(&world->rng[RNG_WORK]));
+		shim_start(world, node, REQUEST_DEL, &unknown,
+			   world_choose(world, RNG_WORK, UINT64_MAX));
 		return;
 	case 4:
 		vanish(world, node);
@@ -276,24 +277,12 @@ static void oddity(struct world *world, struct node *node)
 	}
 }
 
-static void new_target(struct world *world, struct node *node)
-{
-	uint64_t shape = world_choose(world, RNG_WORK, 10);
-	uint64_t most = shape < 5 ? 12 : shape < 8 ? 70 : 180;
-
-	node->runtime.target = (uint32_t)world_choose(world, RNG_WORK, most);
-	node->runtime.target_until_ms =
-		world->now_ms + 30000 + (int64_t)world_choose(world, RNG_WORK, 600000);
-}
-
 static void toward_target(struct world *world, struct node *node)
 {
 	uint64_t burst =
 		1 + world_choose(world, RNG_WORK, world_chance(world, RNG_WORK, 10) ? 24 : 4);
 	uint32_t n = (uint32_t)node->runtime.n_sandboxes;
 
-	if (world->now_ms >= node->runtime.target_until_ms)
-		new_target(world, node);
 	for (; burst > 0; burst--) {
 		struct sandbox *sandbox = any(world, node, SANDBOX_UP);
 		bool grow = n < node->runtime.target ||
@@ -341,6 +330,8 @@ static void idea(struct world *world, struct node *node)
 		leave_cluster(world, node);
 		return;
 	}
+	if (!node->runtime.busy)
+		return;
 	if (world_chance(world, RNG_WORK, 20))
 		oddity(world, node);
 	else
@@ -401,7 +392,7 @@ void work_del(struct world *world, struct node *node, const char *container_id)
 
 void work_ask(struct world *world, struct node *node, enum request_type type)
 {
-	shim_start(world, node, type, NULL, prng_u64(&world->rng[RNG_WORK]));
+	shim_start(world, node, type, NULL, world_choose(world, RNG_WORK, UINT64_MAX));
 }
 
 void work_host_died(struct node *node)

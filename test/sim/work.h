@@ -55,7 +55,7 @@ struct runtime {
 	uint32_t *gone; /* owned; clients that have hung up, and the agent has not noticed */
 	uint32_t next_sandbox, next_shim, next_client;
 	uint32_t target; /* so many pods are wanted here, about */
-	int64_t target_until_ms;
+	bool busy;       /* pods come and go by themselves */
 };
 
 struct node;

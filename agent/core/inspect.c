@@ -51,6 +51,14 @@ bool core_inspect_block(const struct core *core, uint32_t block, struct inspect_
 	return true;
 }
 
+bool core_inspect_agree(const struct core *core, const struct core *other, const struct uid *uid)
+{
+	const struct member *a = members_by_uid(&core->members, uid);
+	const struct member *b = members_by_uid(&other->members, uid);
+
+	return a && b && a->incarnation == b->incarnation && a->version == b->version;
+}
+
 static bool unsound(char text[256], const char *what)
 {
 	text_line(text, "%s", what);

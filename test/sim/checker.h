@@ -18,7 +18,7 @@
  *   V10  a pod's record, its block's map, its host end and what its ADD was told agree; no two host
  *        ends of a node have one address
  *   V11  a block cools before somebody else owns it, an address rests before another pod has it
- *   L1   once faults stop, all show the newest version, and what was asked for is done
+ *   L1   once faults stop, all agree on ledger and members in 15 s; what was asked for is done
  *   L2   a block of who has left becomes free (told in a story)
  *   L3   below low water, with something free, a block comes within seconds
  *   ways what a node wants of its kernel leads to whom its view shows attached, and a route to the

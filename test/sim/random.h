@@ -7,3 +7,5 @@
 
 /* Ends early when a rule is broken (world->failed). */
 void random_run(struct world *world, const struct plan *plan);
+/* L1: within 15 s all nodes show the newest ledger and each other's newest records. */
+void expect_agreement(struct world *world);

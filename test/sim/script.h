@@ -17,6 +17,7 @@ struct story {
 
 /* Stories without a trace to compare, judged by what they expect alone. Each table is in the file
  * of its name, ends with an empty row and is listed in stories.c. */
+extern const struct story promises[];
 extern const struct story troubles[];
 
 struct node *nth(struct world *world, uint32_t n);

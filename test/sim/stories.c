@@ -106,6 +106,7 @@ static const struct story stories[] = {
 
 static const struct story *const tables[] = {
 	stories,
+	promises,
 	troubles,
 };
 

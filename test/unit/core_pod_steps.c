@@ -171,6 +171,75 @@ static void what_is_found_again_changes_nothing(void)
 	door_done(&door);
 }
 
+static uint32_t start_alone_with_a_pod(struct door *door)
+{
+	door_init_alone(door);
+	door_start(door);
+	door_wait(door, 1000);
+	REQUIRE(door_ask(door, REQUEST_ADD, "first").code == ANSWER_OK && door->n_answers == 1);
+	door_forget(door);
+	return door->answer.ip;
+}
+
+static void an_adopted_address_is_not_given(void)
+{
+	struct door door;
+	struct host_end end = end_of(1, start_alone_with_a_pod(&door) + 1);
+
+	found(&door, 1, &end);
+	CHECK_UINT(door_ask(&door, REQUEST_ADD, "next").ip, end.ip + 1);
+	door_done(&door);
+}
+
+/* Client 9999 asks for the pod "slow". Returns the event that ends the store of its record. */
+static struct event add_slowly(struct door *door)
+{
+	struct request request = {
+		.type = REQUEST_ADD,
+		.client = 9999,
+		.pod = { .container_id = "slow", .ifname = "eth0", .number = 1 }
+	};
+	struct event event = { .type = EVENT_REQUEST, .now = door->now, .request = &request };
+	const struct actions *actions = core_step(door->core, &event);
+
+	REQUIRE(actions->n == 1 && actions->items[0].type == ACTION_STORE);
+	return door_answer(door, &actions->items[0]);
+}
+
+static void an_add_whose_client_left_is_undone(void)
+{
+	struct inspect_pod pods[2];
+	struct event stored;
+	struct door door;
+
+	start_alone_with_a_pod(&door);
+	stored = add_slowly(&door);
+	door_step(&door, (struct event){ .type = EVENT_REQUEST_GONE, .client = 9999 });
+	door_step(&door, stored);
+	CHECK_UINT(door.n_unwires, door.n_wires);
+	CHECK_UINT(core_inspect_pods(door.core, pods, 2), 1);
+	door_done(&door);
+}
+
+static void a_rewritten_log_keeps_a_pod_that_is_being_recorded(void)
+{
+	struct door door;
+	size_t n = 0;
+
+	start_alone_with_a_pod(&door);
+	door.refused_stores = DOOR_ALL_STORES; /* after a failed store the log is rewritten */
+	CHECK_INT(door_ask(&door, REQUEST_ADD, "refused").code, ANSWER_IO);
+	door.refused_stores = 0;
+	(void)add_slowly(&door);
+	door.n_saved = 0;
+	door_wait(&door, POD_REWRITE_MS);
+	for (size_t i = 0; i < door.n_saved; i++)
+		n += door.saved[i].type == RECORD_ALLOC &&
+		     strcmp(door.saved[i].pod.container_id, "slow") == 0;
+	CHECK_UINT(n, 1);
+	door_done(&door);
+}
+
 int main(void)
 {
 	RUN(a_thousand_pods_vanish_at_once);
@@ -179,5 +248,8 @@ int main(void)
 	RUN(host_ends_are_held_against_records);
 	RUN(who_is_another_agents_is_left);
 	RUN(what_is_found_again_changes_nothing);
+	RUN(an_adopted_address_is_not_given);
+	RUN(an_add_whose_client_left_is_undone);
+	RUN(a_rewritten_log_keeps_a_pod_that_is_being_recorded);
 	return check_report();
 }

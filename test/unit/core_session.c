@@ -525,6 +525,37 @@ static void pods_in_foreign_blocks_are_told_of(void)
 	door_done(door);
 }
 
+static void the_token_of_another_uid_continues_nothing(void)
+{
+	struct cluster cluster;
+
+	ready(&cluster);
+	cluster.door.settings.uid = uid_of(6);
+	door_again(&cluster.door);
+	CHECK_UINT(core_inspect_epoch(cluster.door.core), 0);
+	door_done(&cluster.door);
+}
+
+/* The keeper's disk went back, and a clone has got our epoch and made our command. */
+static void a_row_with_another_nonce_confirms_no_block(void)
+{
+	struct cluster cluster;
+	struct door *door = &cluster.door;
+	struct ledger before;
+
+	cluster_init(&cluster);
+	ledger_init(&before);
+	ledger_copy(&before, &door->ledger);
+	carry_out(&cluster);
+	ledger_done(&door->ledger);
+	door->ledger = before;
+	must(&door->ledger, attach_of(DOOR_SELF, "node-5", 0, 4711, DOOR_SELF));
+	carry_out(&cluster);
+	REQUIRE(owned_by(core_inspect_view(door->core), DOOR_SELF) == 1);
+	CHECK_UINT(own_block(door), UINT32_MAX);
+	door_done(door);
+}
+
 int main(void)
 {
 	RUN(blocks_come_by_what_the_view_shows);
@@ -543,5 +574,7 @@ int main(void)
 	RUN(who_leaves_has_no_pods_and_no_blocks);
 	RUN(who_is_down_is_listed);
 	RUN(pods_in_foreign_blocks_are_told_of);
+	RUN(the_token_of_another_uid_continues_nothing);
+	RUN(a_row_with_another_nonce_confirms_no_block);
 	return check_report();
 }

@@ -1,0 +1,103 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Rules whose absence a random run does not show, because another rule or time makes up for it. */
+#include <stdio.h>
+
+#include "checker.h"
+#include "core/inspect.h"
+#include "random.h"
+#include "script.h"
+
+static void expect_heard(struct world *world, uint32_t origin, bool heard)
+{
+	const struct node *node = nth(world, origin);
+
+	for (uint32_t n = 1; n <= world->n_nodes; n++)
+		if (n != origin &&
+		    core_inspect_agree(nth(world, n)->core, node->core, &node->uid) != heard)
+			world_violation(world, "story", "n%u %s the newest record of n%u", n,
+					heard ? "lacks" : "has", origin);
+}
+
+static void change_record(struct world *world, uint32_t n)
+{
+	nth(world, n)->mtu++;
+	node_underlay_changed(world, nth(world, n));
+	pass(world, 1);
+	expect_heard(world, n, false);
+}
+
+/* A repair would take seconds. */
+static void tell_flood(struct world *world)
+{
+	start_all(world);
+	pass(world, 20000);
+	for (uint32_t n = 1; n <= world->n_nodes; n++) {
+		change_record(world, n);
+		pass(world, 300);
+		expect_heard(world, n, true);
+	}
+}
+
+static bool drop_deltas(struct world *world, struct node *liar, const struct node *to,
+			struct message *message, void *context)
+{
+	(void)world, (void)liar, (void)to, (void)context;
+	return message->type != MESSAGE_DELTA;
+}
+
+static void tell_repair(struct world *world)
+{
+	start_all(world);
+	for (int round = 0; round < 5; round++) { /* a forced comparison may repair one */
+		pass(world, 20000);
+		liar_rewrite(nth(world, 2), drop_deltas, NULL);
+		change_record(world, 2);
+		pass(world, 500);
+		expect_heard(world, 2, false);
+		liar_rewrite(nth(world, 2), NULL, NULL);
+		expect_agreement(world);
+	}
+}
+
+/* The kernel of a frozen agent acknowledges all bytes, so TCP sees no fault. */
+static void tell_silence(struct world *world)
+{
+	start_all(world);
+	nth(world, 2)->frozen_until_ms = world->now_ms + 60000;
+	pass(world, 12500);
+	if (!strstr(world->story, "n1 > link to n2: 12 s of silence"))
+		world_violation(world, "story", "n1 keeps its link with the silent n2");
+}
+
+static void expect_owned(struct world *world, uint32_t n)
+{
+	uint32_t owned = chosen_count(checker_chosen(world->checker), BLOCK_OWNED);
+
+	if (owned != n)
+		world_violation(world, "story", "%u blocks are owned, not %u", owned, n);
+}
+
+static void tell_surplus(struct world *world)
+{
+	char pod[16];
+
+	start_all(world);
+	for (int i = 0; i < 140 && !world->failed; i++) {
+		snprintf(pod, sizeof(pod), "pod-%d", i % 70);
+		(i < 70 ? add : del)(world, 2, pod);
+		pass(world, 50);
+	}
+	pass(world, 650000); /* the addresses rest for the first minute */
+	expect_owned(world, 3);
+	pass(world, 20000);
+	expect_owned(world, 2);
+}
+
+const struct story promises[] = {
+	{ "news-is-flooded", "a changed record reaches all in 0.3 s", 12, tell_flood, NULL, NULL },
+	{ "lost-news-is-repaired", "a record that the flood missed comes by the digests", 2,
+	  tell_repair, NULL, NULL },
+	{ "a-silent-link", "it is closed after 12 s", 2, tell_silence, NULL, NULL },
+	{ "a-surplus-block", "it is kept for ten minutes", 2, tell_surplus, NULL, NULL },
+	{ 0 },
+};

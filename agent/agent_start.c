@@ -192,6 +192,7 @@ static void draw_secrets(struct settings *settings)
 	agent_random(&settings->seed, sizeof(settings->seed));
 	agent_random(&settings->keeper_id, sizeof(settings->keeper_id));
 	agent_random(settings->new_cluster.b, sizeof(settings->new_cluster.b));
+	agent_random(settings->term_seed, sizeof(settings->term_seed));
 	/* 0 means none in all three; a random uuid says so itself (RFC 9562 section 5.4). */
 	settings->nonce |= settings->nonce == 0;
 	settings->keeper_id |= settings->keeper_id == 0;

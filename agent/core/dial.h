@@ -35,6 +35,8 @@ struct dial_target {
 	bool refused;    /* somebody answered there all the same: `why` is not the network's */
 	bool known;      /* somebody says that this is its address: uid */
 	struct uid uid;
+	struct uid witness;   /* the agent that answered our dial there */
+	struct sign_pk shows; /* ... and the term key that it follows (trust.h) */
 	struct instant next_at;
 	bool full; /* it had no place for our last link */
 	struct instant full_at;
@@ -93,6 +95,8 @@ bool dial_is_reached(const struct core *core, const struct dial_target *target);
 bool dial_is_candidate(const struct core *core, const struct member *member);
 /* We dialled this link as HIGH, and no longer depend on it. */
 bool dial_wants_low(const struct core *core, const struct link *link);
+/* Of the platform's node i; NULL: it was not dialled. */
+const struct dial_target *dial_platform_target(const struct core *core, size_t i);
 /* Enough of the platform's nodes were asked, and the dials that began are over. */
 bool dial_platform_asked(const struct core *core);
 void dial_is_self(struct core *core, const struct endpoint *endpoint);

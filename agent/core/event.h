@@ -76,6 +76,7 @@ struct settings {
 	uint64_t keeper_id; /* random; used if this agent becomes a keeper without an id of its own
 			       on disk */
 	struct uuid new_cluster; /* random; used if this agent founds a cluster */
+	uint8_t term_seed[32];   /* likewise; secret */
 	struct binding binding;
 	struct boot_id boot;
 	struct mac vtep_mac;

@@ -4,87 +4,226 @@
 #include "base/text.h"
 #include "core/state.h"
 
-enum { FEED_TURN_BYTES = 16384 };
+enum {
+	FRAME_BYTES = 16384,
+	DOUBLINGS_MAX = 3,     /* of a turn */
+	HEAD_START_MS = 60000, /* of the links that we dialled: a liar can fill all other places */
+};
+
+/* ---- sending */
 
 void feeds_link_up(struct core *core, struct link *link)
 {
-	link->feed_after = link->feed_cursor = link->has_version;
-	intake_restart(&link->intake, core->view.version);
+	link->feed.cursor = link->has_version;
+	link->feed.ask_at = instant_never();
+	link->feed.copy_at = core->out.now;
+	intake_restart(&link->feed.intake, core->view.version);
 }
 
-/* Ask for rows from `after` on; 0 for a full copy, which replaces what is held of this transfer. */
-static void want_feed(struct core *core, struct link *link, uint64_t after)
+bool feeds_pending(const struct core *core, const struct link *link)
+{
+	return !link->feed.paused && link->feed.cursor < core->view.version;
+}
+
+void feeds_send(struct core *core, struct link *link)
+{
+	struct message *message;
+
+	if (!feeds_pending(core, link))
+		return;
+	message = out_alloc(&core->out, sizeof(*message));
+	message->type = MESSAGE_FEED;
+	ledger_feed_next(&core->view, link->feed.cursor, 0, FRAME_BYTES, &core->out.arena,
+			 &message->feed);
+	link->feed.cursor = message->feed.cursor;
+	link->feed.paused = !message->feed.complete && !link->feed.asked;
+	if (message->feed.complete) {
+		link->has_version = core->view.version;
+		link->feed.asked = false;
+	}
+	link_send(link, message, &core->out);
+}
+
+/* The neighbour's own word: a false one withholds rows from that neighbour alone. */
+static void learn_version(struct core *core, struct link *link, uint64_t version)
+{
+	if (version <= link->has_version)
+		return;
+	link->has_version = link->feed.cursor = version;
+	link->feed.paused = false;
+	link_touch(link, core->out.now);
+}
+
+static void grant_request(struct core *core, struct link *link, const struct feed *feed)
+{
+	link->has_version = feed->upto;
+	link->feed.cursor = feed->after;
+	link->feed.paused = false;
+	link->feed.asked = feeds_pending(core, link);
+	link_touch(link, core->out.now);
+}
+
+/* ---- asking */
+
+static void send_request(struct core *core, struct link *link)
 {
 	struct message *message = out_alloc(&core->out, sizeof(*message));
 
 	message->type = MESSAGE_FEED;
-	message->feed = (struct feed){ .after = after, .want = true };
+	message->feed = (struct feed){ .after = intake_wants(&link->feed.intake, &core->view),
+				       .upto = core->view.version,
+				       .want = true };
+	link->feed.ask_at = instant_never();
 	link_send(link, message, &core->out);
-	if (after == 0)
-		intake_restart(&link->intake, 0);
 }
 
-/* We are the only voter: nobody can have a newer value unless our log lost one. Never vote on that
- * (protocol.md 3.2). */
-static void doubt_keeper(struct core *core, const struct link *link, uint64_t version)
+static void need_rows(struct core *core, struct link *link)
 {
-	if (core->keeper_doubted)
+	if (instant_is_never(link->feed.ask_at))
+		link->feed.ask_at = core->out.now;
+}
+
+/* From the same neighbour, so that a liar pays for it. False: one is requested already. */
+static bool need_copy(struct core *core, struct link *link)
+{
+	struct link_feed *state = &link->feed;
+	int64_t wait_ms = (int64_t)FEEDS_COPY_FIRST_MS << state->n_copies;
+
+	if (core->feeds.source == link->id ||
+	    (state->intake.full && !instant_is_never(state->ask_at)))
+		return false;
+	intake_restart(&state->intake, 0);
+	state->ask_at = instant_after(state->copy_at, core->out.now) ? state->copy_at
+								     : core->out.now;
+	if (wait_ms < FEEDS_COPY_MAX_MS)
+		state->n_copies++;
+	else
+		wait_ms = FEEDS_COPY_MAX_MS;
+	state->copy_at = instant_add_ms(state->ask_at, wait_ms);
+	return true;
+}
+
+static void give_turn(struct core *core, struct link *link)
+{
+	core->feeds.source = link->id;
+	core->feeds.turn_until =
+		instant_add_ms(core->out.now, (int64_t)FEEDS_TURN_MS << link->feed.n_turns_lost);
+	send_request(core, link);
+}
+
+static void end_turn(struct core *core, struct link *link)
+{
+	intake_restart(&link->feed.intake, core->view.version);
+	if (core->feeds.source == link->id)
+		core->feeds.source = 0;
+}
+
+static struct instant place_in_line(const struct link *link)
+{
+	return instant_add_ms(link->feed.ask_at, link->dialled ? 0 : HEAD_START_MS);
+}
+
+void feeds_run(struct core *core)
+{
+	struct link *source = NULL, *next = NULL;
+
+	for (size_t i = 0; i < core->links.n; i++) {
+		struct link *link = core->links.items[i];
+
+		if (link->id == core->feeds.source && link->state != LINK_UP)
+			end_turn(core, link);
+		if (link->id == core->feeds.source)
+			source = link;
+		if (link->state != LINK_UP || !instant_reached(core->out.now, link->feed.ask_at))
+			continue;
+		/* A neighbour that has nothing newer only learns our version: that needs no turn. */
+		if (link->has_version <= core->view.version && !link->feed.intake.full)
+			send_request(core, link);
+		else if ((!next || instant_after(place_in_line(next), place_in_line(link))) &&
+			 trust_admits(core, link))
+			next = link;
+	}
+	if (!source)
+		core->feeds.source = 0;
+	if (!next || (source && !instant_reached(core->out.now, core->feeds.turn_until)))
 		return;
-	core->keeper_doubted = true;
-	keeper_distrust(core->keeper, &core->out);
-	out_trace(&core->out, TRACE_ERR,
-		  "%s has ledger version %llu, this keeper's own log ends at %llu: the log was "
-		  "rolled back -> this node no longer votes, owned blocks keep serving; put the "
-		  "newer keeper.log back and restart the agent; if nobody restored this disk, "
-		  "stop that node and restart the agent",
-		  link->name, (unsigned long long)version,
-		  (unsigned long long)keeper_value(core->keeper)->version);
+	if (source && source != next) {
+		if (source->feed.n_turns_lost < DOUBLINGS_MAX)
+			source->feed.n_turns_lost++;
+		end_turn(core, source);
+		need_rows(core, source);
+	}
+	give_turn(core, next);
+}
+
+static struct instant if_ahead(const struct core *core, struct instant at)
+{
+	return instant_after(at, core->out.now) ? at : instant_never();
+}
+
+struct instant feeds_deadline(const struct core *core)
+{
+	struct instant at = if_ahead(core, core->trust.alone_at);
+
+	if (core->feeds.source)
+		at = instant_min(at, if_ahead(core, core->feeds.turn_until));
+	for (size_t i = 0; i < core->links.n; i++)
+		at = instant_min(at, if_ahead(core, core->links.items[i]->feed.ask_at));
+	return at;
 }
 
 void feeds_ping(struct core *core, struct link *link, const struct ping *ping)
 {
-	struct instant now = core->out.now;
-
-	if (ping->ledger_version > link->has_version)
-		link->has_version = ping->ledger_version;
-	if (ping->ledger_version == core->view.version &&
-	    ping->ledger_digest != core->view.digest) {
-		out_trace(&core->out, TRACE_ERR,
-			  "%s has a different ledger with the same version %llu -> full copy "
-			  "requested",
-			  link->name, (unsigned long long)ping->ledger_version);
-		core->feeds_false++;
-		if (!keeper_votes(core->keeper))
-			want_feed(core, link, 0);
-	} else if (link_differed(&link->ledger_behind_since,
-				 ping->ledger_version > core->view.version, now)) {
-		link->ledger_behind_since = now;
-		want_feed(core, link, intake_wants(&link->intake, &core->view));
+	learn_version(core, link, ping->ledger_version);
+	if (core->view.version > 0 && ping->ledger_version == core->view.version &&
+	    ping->ledger_digest != core->view.digest && need_copy(core, link))
+		out_trace(
+			&core->out, TRACE_PEER,
+			"%s has a different ledger with the same version %llu -> full copy requested",
+			link->name, (unsigned long long)ping->ledger_version);
+	if (link_differed(&link->ledger_behind_since, ping->ledger_version > core->view.version,
+			  core->out.now)) {
+		link->ledger_behind_since = core->out.now;
+		need_rows(core, link);
 	}
-	if (core->view.version > link->has_version)
-		link_touch(link, core->out.now);
+}
+
+/* ---- receiving */
+
+static void shun_forger(struct core *core, struct link *link)
+{
+	core->feeds_refused++;
+	link_shun(&core->links, link, "a forged ledger", &core->out);
 }
 
 /* True: the view is a newer one now. */
 static bool take_feed(struct core *core, struct link *link, const struct feed *feed)
 {
-	switch (intake_feed(&link->intake, &core->view, feed)) {
+	enum intake_result result = intake_feed(&link->feed.intake, &core->view, feed);
+
+	if (result != INTAKE_MORE && result != INTAKE_GAP)
+		end_turn(core, link);
+	switch (result) {
 	case INTAKE_MORE:
-		break;
-	case INTAKE_OLD:
+		if (!core->feeds.source)
+			give_turn(core, link);
+		link->feed.ask_at = instant_never();
 		break;
 	case INTAKE_SHOWN:
 		return true;
+	case INTAKE_OLD:
+		if (!feed->complete)
+			need_rows(core, link);
+		break;
 	case INTAKE_GAP:
-		want_feed(core, link, intake_wants(&link->intake, &core->view));
+		need_rows(core, link);
 		break;
 	case INTAKE_FALSE:
 		core->feeds_false++;
 		out_trace(&core->out, TRACE_PEER,
-			  "%s sent ledger rows that do not match their digest -> full copy "
-			  "requested",
+			  "%s sent ledger rows that do not match their root -> full copy requested",
 			  link->name);
-		want_feed(core, link, 0);
+		(void)need_copy(core, link);
 		break;
 	case INTAKE_REFUSED:
 		core->feeds_refused++;
@@ -92,83 +231,53 @@ static bool take_feed(struct core *core, struct link *link, const struct feed *f
 			  link->name);
 		link_bye(&core->links, link, BYE_PROTOCOL, "invalid ledger rows", &core->out);
 		break;
+	case INTAKE_FORGED:
+		shun_forger(core, link);
+		break;
 	}
 	return false;
 }
 
-/* The digest is no secret, so anybody can make whole rows that fit it: only who is attached in our
- * own log may speak against it. Of a log that lost all its members nobody can tell. */
-static bool may_contradict(const struct core *core, const struct link *link)
-{
-	const struct peer_row *row = ledger_peer_by_uid(&core->view, &link->uid);
-
-	return row && row->status == PEER_ATTACHED;
-}
-
-/* Chosen by us, as this ledger tells: under the keeper id of our log, not one of another life. */
-static bool names_our_log(const struct core *core, const struct ledger *ledger)
-{
-	const struct ledger_config *config = &ledger->config;
-
-	for (size_t i = 0; i < config->n_keepers; i++)
-		if (uid_eq(&config->keeper_uid[i], &core->settings.uid) &&
-		    config->keeper_id[i] == keeper_id(core->keeper))
-			return true;
-	return false;
-}
-
-/* A voter learns nothing from gossip: it is the source. But whole, digested rows beyond its own
- * value, from a member, are evidence that its log lost something. A mere number in a PING is not:
- * any peer could silence the keeper with one. */
+/* The keeper learns nothing from gossip. But its own signature under a version that its log lacks
+ * proves that the log went back (protocol.md 3.2). The rows do not matter for that. */
 static void hold_against_own(struct core *core, struct link *link, const struct feed *feed)
 {
-	struct ledger scratch;
-	enum intake_result result;
+	const struct ledger *view = &core->view;
 
-	if (feed->upto <= core->view.version)
+	end_turn(core, link);
+	if (feed->upto < view->version ||
+	    (feed->upto == view->version && hash_eq(&feed->root, &view->root)))
 		return;
-	if (!may_contradict(core, link)) {
-		out_trace(&core->out, TRACE_PEER,
-			  "%s is not attached and sent a newer ledger than this keeper's own -> "
-			  "ignored",
-			  link->name);
+	if (!ledger_verify(&view->config, feed)) {
+		shun_forger(core, link);
 		return;
 	}
-	ledger_init(&scratch);
-	ledger_copy(&scratch, &core->view);
-	result = intake_feed(&link->intake, &scratch, feed);
-	if (result != INTAKE_MORE)
-		intake_restart(&link->intake, core->view.version);
-	if (result == INTAKE_SHOWN && names_our_log(core, &scratch)) {
-		doubt_keeper(core, link, scratch.version);
-		want_feed(core, link, core->view.version); /* now as everybody else: to show it */
-	} else if (result == INTAKE_GAP) {
-		want_feed(core, link, core->view.version);
-	}
-	ledger_done(&scratch);
-}
-
-static struct ledger_only only_ours(const struct core *core)
-{
-	return (struct ledger_only){ .cluster = core->cluster,
-				     .range = core->settings.range,
-				     .block_len = core->settings.block_len };
+	core->keeper_doubted = true;
+	keeper_distrust(core->keeper, &core->out);
+	out_trace(&core->out, TRACE_ERR,
+		  "%s has ledger version %llu, this keeper's own log ends at %llu: the log was "
+		  "rolled back -> this node no longer votes, owned blocks keep serving; put the "
+		  "newer keeper.log back and restart the agent",
+		  link->name, (unsigned long long)feed->upto, (unsigned long long)view->version);
+	need_rows(core, link);
 }
 
 /* NULL, or why this config can never be ours. */
 static const char *why_foreign(struct core *core, const struct ledger_config *config)
 {
-	struct ledger_only only = only_ours(core);
+	const struct uuid *cluster = core_in_cluster(core) ? &core->cluster
+							   : platform_cluster(core);
 	char ours[TEXT_PREFIX_MAX], theirs[TEXT_PREFIX_MAX];
 
-	if (ledger_config_agrees(config, &only))
-		return NULL;
-	if (!uuid_is_zero(&core->cluster) && !uuid_eq(&config->cluster, &core->cluster))
+	if (cluster && !uuid_eq(&config->cluster, cluster))
 		return "its ledger belongs to another cluster";
 	if (config->block_len != BLOCK_LEN)
 		return out_text(&core->out,
 				"its ledger has /%u blocks, this agent supports only /%u",
 				config->block_len, BLOCK_LEN);
+	if (config->range.ip == core->settings.range.ip &&
+	    config->range.len == core->settings.range.len)
+		return NULL;
 	text_prefix(ours, core->settings.range.ip, core->settings.range.len);
 	text_prefix(theirs, config->range.ip, config->range.len);
 	return out_text(&core->out,
@@ -176,56 +285,58 @@ static const char *why_foreign(struct core *core, const struct ledger_config *co
 			theirs, ours);
 }
 
+/* False: the link was closed. */
+static bool check_config(struct core *core, struct link *link, const struct ledger_config *config)
+{
+	const char *foreign = why_foreign(core, config);
+	/* A neighbour may not change keys under the rows that we hold. */
+	const struct sign_pk *key = core_in_cluster(core) ? &core->trust.term_pk
+							  : &link->feed.shows;
+
+	if (foreign)
+		link_bye(&core->links, link, BYE_CLUSTER_MISMATCH, foreign, &core->out);
+	else if (!sign_pk_is_zero(key) && !sign_pk_eq(key, &config->term_pk))
+		shun_forger(core, link);
+	else
+		trust_shown(core, link, &config->term_pk);
+	return link->state == LINK_UP;
+}
+
+static bool backs_off(const struct core *core, const struct link *link)
+{
+	return !instant_is_never(if_ahead(core, link->feed.ask_at));
+}
+
 bool feeds_receive(struct core *core, struct link *link, const struct feed *feed)
 {
-	const char *foreign;
+	bool may_hold = core->feeds.source == 0 || core->feeds.source == link->id;
 
 	if (feed->want) {
-		link->has_version = link->feed_after = link->feed_cursor = feed->after;
-		link_touch(link, core->out.now);
+		grant_request(core, link, feed);
 		return false;
 	}
-	foreign = feed->rows.config ? why_foreign(core, feed->rows.config) : NULL;
-	if (foreign) {
-		link_bye(&core->links, link, BYE_CLUSTER_MISMATCH, foreign, &core->out);
+	if (feed->rows.config && !check_config(core, link, feed->rows.config))
 		return false;
-	}
-	link->intake.only = only_ours(core);
-	if (feed->upto > link->has_version)
-		link->has_version = feed->upto;
-	if (!keeper_votes(core->keeper))
+	learn_version(core, link, feed->upto);
+	if (keeper_votes(core->keeper))
+		hold_against_own(core, link, feed);
+	else if ((feed->complete || may_hold) && !backs_off(core, link) && trust_admits(core, link))
 		return take_feed(core, link, feed);
-	hold_against_own(core, link, feed);
+	else
+		need_rows(core, link);
 	return false;
 }
 
 void feeds_view_changed(struct core *core)
 {
-	for (size_t i = 0; i < core->links.n; i++)
-		if (core->links.items[i]->state == LINK_UP &&
-		    core->links.items[i]->has_version < core->view.version)
-			link_touch(core->links.items[i], core->out.now);
-}
+	for (size_t i = 0; i < core->links.n; i++) {
+		struct link *link = core->links.items[i];
 
-void feeds_send(struct core *core, struct link *link)
-{
-	struct message *message;
-
-	if (link->has_version >= core->view.version || core->view.version == 0)
-		return;
-	if (link->feed_cursor < link->feed_after || link->has_version > link->feed_after)
-		link->feed_after = link->feed_cursor = link->has_version;
-	message = out_alloc(&core->out, sizeof(*message));
-	message->type = MESSAGE_FEED;
-	ledger_feed_next(&core->view, link->feed_after, link->feed_cursor, FEED_TURN_BYTES,
-			 &core->out.arena, &message->feed);
-	link->feed_cursor = message->feed.cursor;
-	if (message->feed.complete)
-		link->has_version = link->feed_after = link->feed_cursor = core->view.version;
-	link_send(link, message, &core->out);
-}
-
-bool feeds_pending(const struct core *core, const struct link *link)
-{
-	return link->has_version < core->view.version;
+		if (link->state != LINK_UP)
+			continue;
+		if (link->feed.intake.full || link->feed.intake.upto <= core->view.version)
+			end_turn(core, link);
+		if (feeds_pending(core, link))
+			link_touch(link, core->out.now);
+	}
 }

@@ -27,7 +27,7 @@ void links_init(struct links *links)
 static void link_free(struct link *link)
 {
 	bitmap_done(&link->dirty);
-	intake_done(&link->intake);
+	intake_done(&link->feed.intake);
 	free(link);
 }
 
@@ -53,7 +53,7 @@ struct link *links_add(struct links *links, uint32_t id, bool dialled,
 	link->retire_at = link->ping_at = link->flush_at = link->blocked_since = instant_never();
 	link->members_differ_since = link->ledger_behind_since = instant_never();
 	bitmap_init(&link->dirty);
-	intake_init(&link->intake);
+	intake_init(&link->feed.intake);
 	links->items = vec_reserve(links->items, &links->cap, links->n + 1, sizeof(struct link *));
 	links->items[links->n++] = link;
 	return link;

@@ -26,7 +26,8 @@ enum message_type {
 enum link_want { LINK_WANT_UNKNOWN, LINK_WANT_LOW, LINK_WANT_HIGH, LINK_WANT_COMMAND };
 
 struct hello {
-	struct uuid cluster; /* zero: belongs to none yet */
+	struct uuid cluster;    /* zero: belongs to none yet */
+	struct sign_pk term_pk; /* of that cluster's keeper */
 	struct uid uid;
 	char name[NAME_LEN_MAX + 1];
 	uint64_t incarnation;
@@ -112,7 +113,7 @@ struct delta {
 
 /* ---- the ledger's rows */
 
-/* Whole, also what nothing acts on yet (feature_level, ula48, reclaim_mode): the digest covers all
+/* Whole, also what nothing acts on yet (feature_level, ula48, reclaim_mode): the root covers all
  * of it, so an agent that drops a field cannot hold the ledger. */
 struct ledger_config {
 	uint32_t number; /* for people */
@@ -120,6 +121,8 @@ struct ledger_config {
 	size_t n_keepers, n_next;
 	struct uid keeper_uid[KEEPERS_MAX], next_uid[KEEPERS_MAX];
 	uint64_t keeper_id[KEEPERS_MAX], next_id[KEEPERS_MAX];
+	uint64_t term;
+	struct sign_pk term_pk; /* signs every version of this term */
 	uint32_t feature_level;
 	struct prefix range;
 	uint8_t block_len;
@@ -148,18 +151,19 @@ enum outcome {
 struct stored_reply {
 	enum outcome outcome;
 	uint8_t n_blocks;
-	uint32_t blocks[GRANT_BLOCKS_MAX];
+	uint16_t blocks[GRANT_BLOCKS_MAX];
 };
 
+/* The texts belong to the ledger or arena that holds the row: see ledger_row_copy(). */
 struct peer_row {
 	struct uid uid;
-	char name[NAME_LEN_MAX + 1]; /* the key: one row per name */
+	const char *name; /* the key: one row per name */
 	uint32_t epoch;
 	enum peer_status status;
 	struct boot_id boot;
 	struct binding binding;
 	struct sign_pk sign_pk;
-	char node_ref[NODE_REF_MAX + 1];
+	const char *node_ref;
 	uint64_t last_seq;
 	struct stored_reply last_reply;
 	uint64_t nonce;
@@ -192,13 +196,13 @@ struct rows {
  */
 struct feed {
 	uint64_t after;
-	uint64_t upto;   /* the version these rows lead to */
+	uint64_t upto;   /* the version that the sender shows */
 	uint64_t cursor; /* every row with changed <= cursor has now been sent in this transfer */
 	struct rows rows;
 	bool complete;
-	uint64_t digest; /* of the ledger at `upto`, when complete */
 	bool want;
-	struct uid proposer;
+	struct hash root; /* of the ledger at `upto` */
+	struct signature signature;
 };
 
 /* ---- commands to a keeper */

@@ -22,7 +22,7 @@ struct orders {
 	struct instant send_at;    /* OUT: the next time */
 	struct instant not_before; /* no new command before this */
 	struct uid asked;          /* the keeper that the command went to last */
-	struct uid redirect;       /* somebody other than the view's proposer was named */
+	struct uid redirect;       /* somebody other than the view's keeper was named */
 	bool has_redirect;
 };
 

@@ -27,6 +27,7 @@ enum record_type {
 
 struct record_node {
 	struct uuid cluster;
+	struct sign_pk term_pk; /* a restarted agent is no newcomer (trust.h) */
 	struct prefix range;
 	uint8_t block_len;
 	uint32_t epoch; /* of my session; 0: none */
@@ -38,6 +39,7 @@ struct record_node {
 
 struct record_keeper {
 	uint64_t keeper_id;
+	uint8_t term_seed[32]; /* secret; with a whole value only */
 	struct ballot promised;
 	struct ballot accepted; /* zero: this record is a promise only */
 	bool whole;             /* rows are the whole value, not a change to the one before */

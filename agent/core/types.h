@@ -60,6 +60,10 @@ struct signature {
 	uint8_t b[64];
 };
 
+struct hash {
+	uint8_t b[32]; /* BLAKE2b-256 */
+};
+
 struct mac {
 	uint8_t b[6];
 };
@@ -161,6 +165,21 @@ static inline bool uuid_is_zero(const struct uuid *a)
 	static const struct uuid zero;
 
 	return uuid_eq(a, &zero);
+}
+
+static inline bool hash_eq(const struct hash *a, const struct hash *b)
+{
+	return memcmp(a->b, b->b, sizeof(a->b)) == 0;
+}
+
+static inline bool sign_pk_eq(const struct sign_pk *a, const struct sign_pk *b)
+{
+	return memcmp(a->b, b->b, sizeof(a->b)) == 0;
+}
+
+static inline bool sign_pk_is_zero(const struct sign_pk *a)
+{
+	return sign_pk_eq(a, &(struct sign_pk){ 0 });
 }
 
 static inline bool boot_eq(const struct boot_id *a, const struct boot_id *b)

@@ -37,6 +37,7 @@ static bool take_keepers(size_t n_uids, const ProtobufCBinaryData *uids, size_t 
 
 static bool take_config(const Weft__Peer__Config *from, struct ledger_config *ret, struct err *err)
 {
+	ret->term = from->term;
 	ret->number = from->number;
 	ret->feature_level = from->feature_level;
 	ret->reclaim_mode = from->reclaim_mode;
@@ -50,6 +51,8 @@ static bool take_config(const Weft__Peer__Config *from, struct ledger_config *re
 			    err) &&
 	       take_keepers(from->n_next_uid, from->next_uid, from->n_next_id, from->next_id,
 			    ret->next_uid, ret->next_id, &ret->n_next, err) &&
+	       take_bytes_or_none(&from->term_pk, "Config.term_pk", ret->term_pk.b,
+				  sizeof(ret->term_pk.b), err) &&
 	       take_prefix(from->range_v4, from->range_len, "Config.range", &ret->range, err) &&
 	       take_block_len(from->block_len, "Config.block_len", &ret->block_len, err) &&
 	       take_bytes_or_none(&from->ula48, "Config.ula48", ret->ula48, sizeof(ret->ula48),
@@ -70,6 +73,8 @@ static Weft__Peer__Config *give_config(const struct ledger_config *config, struc
 	Weft__Peer__Config *to = give_room(arena, 1, sizeof(*to));
 
 	weft__peer__config__init(to);
+	to->term = config->term;
+	to->term_pk = give_bytes_or_none(config->term_pk.b, sizeof(config->term_pk.b));
 	to->number = config->number;
 	to->cluster_uuid = give_bytes(config->cluster.b, sizeof(config->cluster.b));
 	to->n_keeper_uid = to->n_keeper_id = config->n_keepers;
@@ -101,22 +106,28 @@ static bool take_last_reply(const ProtobufCBinaryData *from, struct arena *arena
 	const Weft__Peer__Reply *reply = unpack(&weft__peer__reply__descriptor, &peer_limits,
 						(struct bytes){ from->data, from->len }, arena,
 						err);
+	uint32_t blocks[GRANT_BLOCKS_MAX];
 
-	if (!reply)
+	if (!reply || !take_blocks(reply->block, reply->n_block, "PeerRow.last_reply", blocks, err))
 		return false;
 	ret->outcome = peer_outcome(reply->outcome);
 	ret->n_blocks = (uint8_t)reply->n_block;
-	return take_blocks(reply->block, reply->n_block, "PeerRow.last_reply", ret->blocks, err);
+	for (size_t i = 0; i < reply->n_block; i++)
+		ret->blocks[i] = (uint16_t)blocks[i];
+	return true;
 }
 
 static ProtobufCBinaryData give_last_reply(const struct stored_reply *stored, struct arena *arena)
 {
 	Weft__Peer__Reply reply = WEFT__PEER__REPLY__INIT;
+	uint32_t blocks[GRANT_BLOCKS_MAX];
 	uint8_t *packed;
 
 	reply.outcome = (Weft__Peer__Outcome)stored->outcome;
 	reply.n_block = stored->n_blocks;
-	reply.block = (uint32_t *)(uintptr_t)stored->blocks;
+	reply.block = blocks;
+	for (size_t i = 0; i < stored->n_blocks; i++)
+		blocks[i] = stored->blocks[i];
 	packed = give_room(arena, 1, weft__peer__reply__get_packed_size(&reply));
 	return give_bytes(packed, weft__peer__reply__pack(&reply, packed));
 }
@@ -124,6 +135,13 @@ static ProtobufCBinaryData give_last_reply(const struct stored_reply *stored, st
 static bool take_peer(const Weft__Peer__PeerRow *from, struct arena *arena, struct peer_row *ret,
 		      struct err *err)
 {
+	char *name, *node_ref;
+
+	if (!take_room(arena, NAME_LEN_MAX + 1, 1, &name, err) ||
+	    !take_room(arena, NODE_REF_MAX + 1, 1, &node_ref, err))
+		return false;
+	ret->name = name;
+	ret->node_ref = node_ref;
 	ret->epoch = from->epoch;
 	ret->last_seq = from->last_seq;
 	ret->nonce = from->nonce;
@@ -133,14 +151,14 @@ static bool take_peer(const Weft__Peer__PeerRow *from, struct arena *arena, stru
 		return refuse_rows(err, "PeerRow.status is one that this agent does not know");
 	ret->status = (enum peer_status)from->status;
 	return take_uid(&from->uid, "PeerRow.uid", &ret->uid, err) &&
-	       take_name(from->name, "PeerRow.name", ret->name, err) &&
+	       take_name(from->name, "PeerRow.name", name, err) &&
 	       take_bytes_or_none(&from->boot, "PeerRow.boot", ret->boot.b, sizeof(ret->boot.b),
 				  err) &&
 	       take_bytes_or_none(&from->sign_pk, "PeerRow.sign_pk", ret->sign_pk.b,
 				  sizeof(ret->sign_pk.b), err) &&
 	       take_bytes_or_none(&from->binding, "PeerRow.binding", ret->binding.part,
 				  sizeof(ret->binding.part), err) &&
-	       take_reference(&from->node_ref, "PeerRow.node_ref", ret->node_ref, err) &&
+	       take_reference(&from->node_ref, "PeerRow.node_ref", node_ref, err) &&
 	       take_last_reply(&from->last_reply, arena, &ret->last_reply, err) &&
 	       take_endpoint(from->endpoint, "PeerRow.endpoint", &ret->endpoint, err);
 }

@@ -39,6 +39,8 @@ static bool decode_hello(const void *message, struct arena *arena, struct messag
 								: LINK_WANT_UNKNOWN;
 	return take_bytes_or_none(&from->cluster_uuid, "Hello.cluster_uuid", hello->cluster.b,
 				  sizeof(hello->cluster.b), err) &&
+	       take_bytes_or_none(&from->term_pk, "Hello.term_pk", hello->term_pk.b,
+				  sizeof(hello->term_pk.b), err) &&
 	       take_uid(&from->uid, "Hello.uid", &hello->uid, err) &&
 	       take_name(from->name, "Hello.name", hello->name, err) &&
 	       take_endpoint(from->listen, "Hello.listen", &hello->listen, err) &&
@@ -139,10 +141,11 @@ static bool decode_feed(const void *message, struct arena *arena, struct message
 	feed->upto = from->upto;
 	feed->cursor = from->cursor;
 	feed->complete = from->complete;
-	feed->digest = from->digest;
 	feed->want = from->want;
-	return take_bytes_or_none(&from->proposer, "Feed.proposer", feed->proposer.b,
-				  sizeof(feed->proposer.b), err) &&
+	return take_bytes_or_none(&from->root, "Feed.root", feed->root.b, sizeof(feed->root.b),
+				  err) &&
+	       take_bytes_or_none(&from->signature, "Feed.signature", feed->signature.b,
+				  sizeof(feed->signature.b), err) &&
 	       rows_take(from->rows, arena, &feed->rows, err);
 }
 

@@ -37,6 +37,7 @@ static struct bytes encode_hello(const struct hello *hello, struct arena *arena)
 	to.want = (Weft__Peer__Want)hello->want;
 	to.agent_version = give_text(hello->agent_version, arena);
 	to.ledger_version = hello->ledger_version;
+	to.term_pk = give_bytes_or_none(hello->term_pk.b, sizeof(hello->term_pk.b));
 	to.tunnel_port = hello->tunnel_port;
 	return pack(&to, arena);
 }
@@ -113,9 +114,9 @@ static struct bytes encode_feed(const struct feed *feed, struct arena *arena)
 	to.upto = feed->upto;
 	to.cursor = feed->cursor;
 	to.complete = feed->complete;
-	to.digest = feed->digest;
 	to.want = feed->want;
-	to.proposer = give_bytes_or_none(feed->proposer.b, sizeof(feed->proposer.b));
+	to.root = give_bytes_or_none(feed->root.b, sizeof(feed->root.b));
+	to.signature = give_bytes_or_none(feed->signature.b, sizeof(feed->signature.b));
 	if (rows->config || rows->n_peers > 0 || rows->n_blocks > 0)
 		to.rows = rows_give(rows, arena);
 	return pack(&to, arena);

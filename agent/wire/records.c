@@ -9,7 +9,7 @@
 #include "wire/peer_codec.h"
 
 enum {
-	FORMAT = 1,
+	FORMAT = 2,
 	HEAD_LEN = 5, /* length and type */
 	CRC_LEN = 4,
 	FRAME_LEN = HEAD_LEN + CRC_LEN,
@@ -78,6 +78,7 @@ static void put_node(struct writer *w, const struct record_node *node)
 {
 	assert(node->n_blocks <= OWN_BLOCKS_MAX);
 	writer_put(w, node->cluster.b, sizeof(node->cluster.b));
+	writer_put(w, node->term_pk.b, sizeof(node->term_pk.b));
 	writer_be32(w, node->range.ip);
 	writer_u8(w, node->range.len);
 	writer_u8(w, node->block_len);
@@ -91,6 +92,7 @@ static void put_node(struct writer *w, const struct record_node *node)
 static bool get_node(struct reader *r, struct record_node *ret)
 {
 	reader_copy(r, ret->cluster.b, sizeof(ret->cluster.b));
+	reader_copy(r, ret->term_pk.b, sizeof(ret->term_pk.b));
 	ret->range.ip = reader_be32(r);
 	ret->range.len = reader_u8(r);
 	ret->block_len = reader_u8(r);
@@ -134,6 +136,7 @@ static void put_keeper(struct writer *w, const struct record_keeper *keeper)
 		  (uint8_t)((keeper->whole ? KEEPER_WHOLE : 0) | (keeper->last ? KEEPER_LAST : 0)));
 	writer_be64(w, keeper->base_version);
 	writer_be64(w, keeper->version);
+	writer_put(w, keeper->term_seed, sizeof(keeper->term_seed));
 	arena_init(&arena, ARENA_UNLIMITED);
 	rows = rows_give(&keeper->rows, &arena);
 	at = writer_reserve(w, weft__peer__rows__get_packed_size(rows));
@@ -156,6 +159,7 @@ static bool get_keeper(struct reader *r, struct arena *arena, struct record_keep
 	ret->last = flags & KEEPER_LAST;
 	ret->base_version = reader_be64(r);
 	ret->version = reader_be64(r);
+	reader_copy(r, ret->term_seed, sizeof(ret->term_seed));
 	if (r->broken || flags > (KEEPER_WHOLE | KEEPER_LAST))
 		return false;
 	rows = unpack(&weft__peer__rows__descriptor, &peer_limits, reader_bytes(r, r->left), arena,

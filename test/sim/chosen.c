@@ -29,6 +29,7 @@ static void value_copy(struct chosen_value *to, const struct chosen_value *from)
 void chosen_init(struct chosen *chosen)
 {
 	*chosen = (struct chosen){ 0 };
+	arena_init(&chosen->texts, ARENA_UNLIMITED);
 }
 
 void chosen_done(struct chosen *chosen)
@@ -41,6 +42,7 @@ void chosen_done(struct chosen *chosen)
 			ledger_done(chosen->old[i]);
 		free(chosen->old[i]);
 	}
+	arena_done(&chosen->texts);
 	free(chosen->history);
 	free(chosen->cooling_since_ms);
 }
@@ -86,6 +88,7 @@ static void hash_peer(struct siphash *hash, const struct peer_row *row)
 	siphash_u64(hash, (uint64_t)row->last_reply.outcome << 8 | row->last_reply.n_blocks);
 	for (size_t i = 0; i < row->last_reply.n_blocks; i++)
 		siphash_u64(hash, row->last_reply.blocks[i]);
+	siphash_update(hash, &row->sign_pk, sizeof(row->sign_pk));
 	siphash_u64(hash, row->nonce);
 	siphash_u64(hash, row->changed);
 	siphash_u64(hash, (uint64_t)row->endpoint.ip_len << 16 | row->endpoint.port);
@@ -98,13 +101,19 @@ static uint64_t fingerprint(uint64_t version, const struct ledger_config *config
 {
 	static const uint8_t key[16] = "chosen values  ";
 	struct siphash hash;
+	uint64_t sum = 0; /* a view has its rows in order of arrival */
 
 	siphash_init(&hash, key);
 	siphash_u64(&hash, version);
 	hash_config(&hash, config);
 	siphash_u64(&hash, n_peers);
-	for (size_t i = 0; i < n_peers; i++)
-		hash_peer(&hash, &peers[i]);
+	for (size_t i = 0; i < n_peers; i++) {
+		struct siphash row = hash;
+
+		hash_peer(&row, &peers[i]);
+		sum += siphash_final(&row);
+	}
+	siphash_u64(&hash, sum);
 	siphash_u64(&hash, n_blocks);
 	for (uint32_t i = 0; i < n_blocks; i++) {
 		siphash_update(&hash, &blocks[i].owner, sizeof(struct uid));
@@ -128,7 +137,7 @@ static uint64_t ledger_hash(const struct ledger *ledger)
 
 /* ---- rows */
 
-static void set_peer(struct chosen_value *value, const struct peer_row *row)
+static void set_peer(struct chosen_value *value, struct arena *texts, const struct peer_row *row)
 {
 	size_t at = 0;
 
@@ -139,10 +148,10 @@ static void set_peer(struct chosen_value *value, const struct peer_row *row)
 					    sizeof(*row));
 		value->n_peers++;
 	}
-	value->peers[at] = *row;
+	value->peers[at] = ledger_row_copy(row, texts);
 }
 
-static void set_rows(struct chosen_value *value, const struct rows *rows)
+static void set_rows(struct chosen_value *value, struct arena *texts, const struct rows *rows)
 {
 	if (rows->config) {
 		uint32_t n = ledger_block_count(rows->config);
@@ -155,7 +164,7 @@ static void set_rows(struct chosen_value *value, const struct rows *rows)
 		value->config = *rows->config;
 	}
 	for (size_t i = 0; i < rows->n_peers; i++)
-		set_peer(value, &rows->peers[i]);
+		set_peer(value, texts, &rows->peers[i]);
 	for (size_t i = 0; i < rows->n_blocks; i++)
 		if (rows->blocks[i].block < value->n_blocks)
 			value->blocks[rows->blocks[i].block] = rows->blocks[i].row;
@@ -346,7 +355,7 @@ bool chosen_durable(struct world *world, struct chosen *chosen, const struct rec
 		chosen->ballot = record->accepted;
 	}
 	parts->version = record->version;
-	set_rows(parts, &record->rows);
+	set_rows(parts, &chosen->texts, &record->rows);
 	if (!record->last)
 		return false;
 	value_copy(&chosen->reading, parts);

@@ -33,6 +33,7 @@ static void start_with_peer(struct door *door, unsigned number)
 	door_init(door);
 	door->settings.peers = &peer;
 	door->settings.n_peers = 1;
+	door_was_member(door);
 	door_start(door);
 }
 

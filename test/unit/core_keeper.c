@@ -131,7 +131,7 @@ static void answers_wait_for_the_disk(void)
 	CHECK_INT(desk->done.replies[0].reply.outcome, OUTCOME_OK);
 	CHECK_UINT(desk->done.replies[0].reply.seq, 21);
 	CHECK_UINT(keeper_value(desk->keeper)->version, 2);
-	CHECK(uid_eq(&keeper_value(desk->keeper)->proposer, &keeper));
+	CHECK(uid_eq(ledger_keeper(keeper_value(desk->keeper)), &keeper));
 	CHECK(desk_said(desk, "node-b at 192.0.2.2:6785 wants to join -> attached, session 1"));
 	end(desk);
 }

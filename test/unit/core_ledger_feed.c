@@ -158,7 +158,7 @@ static void receive(struct net *net, unsigned link, const struct feed *feed,
 		CHECK(net->view.version > before);
 		CHECK_UINT(net->view.version, feed->upto);
 		CHECK_UINT(net->view.digest, digests[net->view.version]);
-		CHECK_UINT(ledger_digest_recompute(&net->view), net->view.digest);
+		CHECK_UINT(digest_from_scratch(&net->view), net->view.digest);
 		return;
 	case INTAKE_GAP:
 		net->gaps++;
@@ -166,9 +166,10 @@ static void receive(struct net *net, unsigned link, const struct feed *feed,
 	case INTAKE_MORE:
 	case INTAKE_OLD:
 		break;
+	case INTAKE_FORGED:
 	case INTAKE_FALSE:
 	case INTAKE_REFUSED:
-		CHECK(result != INTAKE_FALSE);
+		CHECK(result != INTAKE_FALSE && result != INTAKE_FORGED);
 		CHECK(result != INTAKE_REFUSED);
 		break;
 	}

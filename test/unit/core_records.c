@@ -198,6 +198,8 @@ static void the_ledger_goes_first(void)
 	door_tell(&door, a, door_member_of(10, 1, 1));
 	door_forget(&door);
 	door_wait(&door, 100);
+	CHECK(said_of(&door, b, 10) == NULL);
+	door_hear(&door, b, &(struct message){ .type = MESSAGE_FEED, .feed.want = true });
 	REQUIRE(said_of(&door, b, 10) != NULL);
 	CHECK(door_count_sent(&door, MESSAGE_FEED) > 1);
 	CHECK(door_sent(&door, b, MESSAGE_FEED) < door_sent(&door, b, MESSAGE_DELTA));

@@ -225,7 +225,6 @@ static inline void door_init(struct door *door)
 	*door = (struct door){ .now = { .ms = 5000 }, .ledger = ledger_of(20) };
 	door->sent = xcalloc(256, sizeof(*door->sent));
 	door->core = core_new();
-	door->ledger.proposer = uid_of(1);
 	door->settings = (struct settings){
 		.uid = uid_of(DOOR_SELF),
 		.sign_key = sign_key_of(DOOR_SELF),
@@ -252,6 +251,7 @@ static inline void door_init_alone(struct door *door)
 {
 	door_init(door);
 	door->settings.init = door->settings.init_alone = true;
+	memcpy(door->settings.term_seed, sign_key_of(TERM_KEY).seed, 32);
 	door->settings.keeper_id = 1001;
 	door->settings.new_cluster.b[0] = 0xc1;
 }
@@ -276,6 +276,18 @@ static inline void door_done(struct door *door)
 	free((void *)(uintptr_t)door->forward.keep);
 	free((void *)(uintptr_t)door->forward.members);
 	free((void *)(uintptr_t)door->pods.pods);
+}
+
+/* Before its start: it was in this cluster before, so it accepts the ledger from any peer. */
+static inline void door_was_member(struct door *door)
+{
+	struct record record = { .type = RECORD_NODE };
+
+	record.node.cluster = door->ledger.config.cluster;
+	record.node.term_pk = door->ledger.config.term_pk;
+	record.node.range = door->settings.range;
+	record.node.block_len = BLOCK_LEN;
+	door_step(door, (struct event){ .type = EVENT_SAVED, .saved = &record });
 }
 
 static inline void door_start(struct door *door)
@@ -442,6 +454,7 @@ static inline void door_show(struct door *door, uint32_t link, uint64_t after)
 	struct arena arena;
 
 	arena_init(&arena, ARENA_UNLIMITED);
+	sign_as_keeper(&door->ledger);
 	do {
 		ledger_feed_next(&door->ledger, after, after, 16384, &arena, &message.feed);
 		after = message.feed.cursor;

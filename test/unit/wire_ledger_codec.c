@@ -123,7 +123,9 @@ static void each_owner_is_named_once(void)
 
 static void peers_are_bounded(void)
 {
-	struct peer_row row = { .status = PEER_ATTACHED, .name = "n", .uid.b = { 1 } };
+	struct peer_row row = {
+		.status = PEER_ATTACHED, .name = "n", .node_ref = "", .uid.b = { 1 }
+	};
 	struct rows rows = { .n_peers = 1, .peers = &row }, back;
 	Weft__Peer__Rows *given;
 	struct arena arena;

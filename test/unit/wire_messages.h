@@ -76,6 +76,7 @@ static inline void random_hello(struct prng *prng, struct hello *hello)
 		random_bytes(prng, hello->cluster.b, sizeof(hello->cluster.b));
 	random_uid(prng, &hello->uid);
 	random_name(prng, hello->name);
+	random_bytes(prng, hello->term_pk.b, sizeof(hello->term_pk.b));
 	hello->incarnation = random_u64(prng);
 	hello->nonce = random_u64(prng);
 	hello->epoch = random_u32(prng);
@@ -155,6 +156,8 @@ static inline void random_config(struct prng *prng, struct ledger_config *config
 		random_uid(prng, &config->next_uid[i]);
 		config->next_id[i] = random_u64(prng);
 	}
+	config->term = random_u64(prng);
+	random_bytes(prng, config->term_pk.b, sizeof(config->term_pk.b));
 	config->feature_level = random_u32(prng);
 	config->range = random_prefix(prng);
 	config->block_len = (uint8_t)prng_below(prng, 33);
@@ -164,21 +167,26 @@ static inline void random_config(struct prng *prng, struct ledger_config *config
 	config->set_by = (struct ballot){ random_u64(prng), random_u64(prng) };
 }
 
-static inline void random_peer_row(struct prng *prng, struct peer_row *row)
+static inline void random_peer_row(struct prng *prng, struct arena *arena, struct peer_row *row)
 {
+	char *name = arena_alloc(arena, NAME_LEN_MAX + 1);
+	char *node_ref = arena_alloc(arena, NODE_REF_MAX + 1);
+
+	row->name = name;
+	row->node_ref = node_ref;
 	random_uid(prng, &row->uid);
-	random_name(prng, row->name);
+	random_name(prng, name);
 	row->epoch = random_u32(prng);
 	row->status = (enum peer_status)(1 + prng_below(prng, 3));
 	random_bytes(prng, row->boot.b, sizeof(row->boot.b));
 	random_bytes(prng, row->binding.part, sizeof(row->binding.part));
 	random_bytes(prng, row->sign_pk.b, sizeof(row->sign_pk.b));
-	random_string(prng, row->node_ref, 0, NODE_REF_MAX, ' ');
+	random_string(prng, node_ref, 0, NODE_REF_MAX, ' ');
 	row->last_seq = random_u64(prng);
 	row->last_reply.outcome = (enum outcome)prng_below(prng, OUTCOME_COUNT);
 	row->last_reply.n_blocks = (uint8_t)prng_below(prng, GRANT_BLOCKS_MAX + 1);
 	for (size_t i = 0; i < row->last_reply.n_blocks; i++)
-		row->last_reply.blocks[i] = (uint32_t)prng_below(prng, BLOCKS_MAX);
+		row->last_reply.blocks[i] = (uint16_t)prng_below(prng, BLOCKS_MAX);
 	row->nonce = random_u64(prng);
 	row->changed = random_u64(prng);
 	random_endpoint(prng, &row->endpoint);
@@ -206,7 +214,7 @@ static inline void random_rows(struct prng *prng, struct arena *arena, struct ro
 	struct ledger_config *config = arena_alloc(arena, sizeof(*config));
 
 	for (size_t i = 0; i < n_peers; i++)
-		random_peer_row(prng, &peers[i]);
+		random_peer_row(prng, arena, &peers[i]);
 	for (size_t i = 0; i < n_blocks; i++)
 		random_block_change(prng, &blocks[i]);
 	*rows = (struct rows){
@@ -225,10 +233,10 @@ static inline void random_feed(struct prng *prng, struct arena *arena, struct fe
 	feed->cursor = random_u64(prng);
 	random_rows(prng, arena, &feed->rows);
 	feed->complete = random_bool(prng);
-	feed->digest = random_u64(prng);
+	random_bytes(prng, feed->root.b, sizeof(feed->root.b));
 	feed->want = random_bool(prng);
 	if (random_bool(prng))
-		random_uid(prng, &feed->proposer);
+		random_bytes(prng, feed->signature.b, sizeof(feed->signature.b));
 }
 
 static inline void random_attach(struct prng *prng, struct attach *attach)
@@ -345,7 +353,7 @@ static inline bool same_hello(const struct hello *a, const struct hello *b)
 	       SAME(nonce) && SAME(epoch) && SAME(features) &&
 	       same_endpoint(&a->listen, &b->listen) && same_prefix(a->range, b->range) &&
 	       SAME(block_len) && SAME(want) && SAME_STRING(agent_version) &&
-	       SAME(ledger_version) && SAME(tunnel_port);
+	       SAME(ledger_version) && SAME(tunnel_port) && SAME_BYTES(term_pk);
 }
 
 static inline bool same_bye(const struct bye *a, const struct bye *b)
@@ -397,9 +405,9 @@ static inline bool same_config(const struct ledger_config *a, const struct ledge
 {
 	return SAME(number) && SAME_BYTES(cluster) && SAME(n_keepers) && SAME(n_next) &&
 	       SAME_BYTES(keeper_uid) && SAME_BYTES(next_uid) && SAME_BYTES(keeper_id) &&
-	       SAME_BYTES(next_id) && SAME(feature_level) && same_prefix(a->range, b->range) &&
-	       SAME(block_len) && SAME_BYTES(ula48) && SAME(reclaim_mode) && SAME(changed) &&
-	       same_ballot(&a->set_by, &b->set_by);
+	       SAME_BYTES(next_id) && SAME(term) && SAME_BYTES(term_pk) && SAME(feature_level) &&
+	       same_prefix(a->range, b->range) && SAME(block_len) && SAME_BYTES(ula48) &&
+	       SAME(reclaim_mode) && SAME(changed) && same_ballot(&a->set_by, &b->set_by);
 }
 
 static inline bool same_peer_row(const struct peer_row *a, const struct peer_row *b)
@@ -407,8 +415,9 @@ static inline bool same_peer_row(const struct peer_row *a, const struct peer_row
 	return SAME_BYTES(uid) && SAME_STRING(name) && SAME(epoch) && SAME(status) &&
 	       SAME_BYTES(boot) && SAME_BYTES(binding) && SAME_BYTES(sign_pk) &&
 	       SAME_STRING(node_ref) && SAME(last_seq) && SAME(last_reply.outcome) &&
-	       same_blocks(a->last_reply.blocks, a->last_reply.n_blocks, b->last_reply.blocks,
-			   b->last_reply.n_blocks) &&
+	       SAME(last_reply.n_blocks) &&
+	       memcmp(a->last_reply.blocks, b->last_reply.blocks,
+		      a->last_reply.n_blocks * sizeof(uint16_t)) == 0 &&
 	       SAME(nonce) && SAME(changed) && same_endpoint(&a->endpoint, &b->endpoint);
 }
 
@@ -436,7 +445,7 @@ static inline bool same_rows(const struct rows *a, const struct rows *b)
 static inline bool same_feed(const struct feed *a, const struct feed *b)
 {
 	return SAME(after) && SAME(upto) && SAME(cursor) && same_rows(&a->rows, &b->rows) &&
-	       SAME(complete) && SAME(digest) && SAME(want) && SAME_BYTES(proposer);
+	       SAME(complete) && SAME_BYTES(root) && SAME(want) && SAME_BYTES(signature);
 }
 
 static inline bool same_attach(const struct attach *a, const struct attach *b)

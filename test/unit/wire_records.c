@@ -14,6 +14,7 @@ static const uint64_t seed = 7172;
 
 static void random_node(struct prng *prng, struct record_node *node)
 {
+	random_bytes(prng, node->term_pk.b, sizeof(node->term_pk.b));
 	random_bytes(prng, node->cluster.b, sizeof(node->cluster.b));
 	node->range = random_prefix(prng);
 	node->block_len = (uint8_t)prng_below(prng, 33);
@@ -26,6 +27,7 @@ static void random_node(struct prng *prng, struct record_node *node)
 
 static void random_keeper(struct prng *prng, struct arena *arena, struct record_keeper *keeper)
 {
+	random_bytes(prng, keeper->term_seed, sizeof(keeper->term_seed));
 	keeper->keeper_id = random_u64(prng);
 	keeper->promised = (struct ballot){ random_u64(prng), random_u64(prng) };
 	keeper->accepted = (struct ballot){ random_u64(prng), random_u64(prng) };
@@ -95,16 +97,17 @@ static void random_record(struct prng *prng, struct arena *arena, enum store_fil
 
 static bool same_node(const struct record_node *a, const struct record_node *b)
 {
-	return SAME_BYTES(cluster) && same_prefix(a->range, b->range) && SAME(block_len) &&
-	       SAME(epoch) && SAME(seq) &&
+	return SAME_BYTES(cluster) && SAME_BYTES(term_pk) && same_prefix(a->range, b->range) &&
+	       SAME(block_len) && SAME(epoch) && SAME(seq) &&
 	       same_blocks(a->blocks, a->n_blocks, b->blocks, b->n_blocks);
 }
 
 static bool same_keeper(const struct record_keeper *a, const struct record_keeper *b)
 {
-	return SAME(keeper_id) && same_ballot(&a->promised, &b->promised) &&
-	       same_ballot(&a->accepted, &b->accepted) && SAME(whole) && SAME(last) &&
-	       SAME(base_version) && SAME(version) && same_rows(&a->rows, &b->rows);
+	return SAME(keeper_id) && SAME_BYTES(term_seed) &&
+	       same_ballot(&a->promised, &b->promised) && same_ballot(&a->accepted, &b->accepted) &&
+	       SAME(whole) && SAME(last) && SAME(base_version) && SAME(version) &&
+	       same_rows(&a->rows, &b->rows);
 }
 
 static bool same_pod(const struct record_pod *a, const struct record_pod *b)
@@ -314,8 +317,8 @@ static void other_files_are_lost(void)
 	expect_lost(STORE_NODE, buf, len, "node.log does not begin with its header");
 	expect_lost(STORE_NODE, "#!/bin/sh\n", 10, "node.log does not begin with its header");
 	expect_lost(STORE_NODE, "x", 1, "node.log does not begin with its header");
-	buf[7] = 2;
-	expect_lost(STORE_PODS, buf, len, "pods.log has format 2, this agent reads 1");
+	buf[7] = 1;
+	expect_lost(STORE_PODS, buf, len, "pods.log has format 1, this agent reads 2");
 
 	/* a good record of another file, alone: too odd to be cut off */
 	len = wire_records_header(STORE_NODE, buf, sizeof(buf));
@@ -376,20 +379,20 @@ static void nonsense_is_lost(void)
 		    "a",
 		    3, pods);
 	memset(zeroes, 0, sizeof(zeroes));
-	zeroes[35] = 1; /* one block promised, none there */
-	refuse_body(STORE_NODE, RECORD_NODE, zeroes, 36, node);
-	zeroes[35] = 0;
-	zeroes[20] = 33; /* length of the range */
-	refuse_body(STORE_NODE, RECORD_NODE, zeroes, 36, node);
-	zeroes[20] = 0;
+	zeroes[67] = 1; /* one block promised, none there */
+	refuse_body(STORE_NODE, RECORD_NODE, zeroes, 68, node);
+	zeroes[67] = 0;
+	zeroes[52] = 33; /* length of the range */
+	refuse_body(STORE_NODE, RECORD_NODE, zeroes, 68, node);
+	zeroes[52] = 0;
 	zeroes[40] = 4; /* unknown flag */
-	refuse_body(STORE_KEEPER, RECORD_KEEPER, zeroes, 57,
+	refuse_body(STORE_KEEPER, RECORD_KEEPER, zeroes, 89,
 		    "keeper.log has an invalid record at byte 8");
 	zeroes[40] = 0;
-	zeroes[57] = 0x0a; /* rows: a config that reaches beyond the end */
-	zeroes[58] = 1;
+	zeroes[89] = 0x0a; /* rows: a config that reaches beyond the end */
+	zeroes[90] = 1;
 	refuse_body(
-		STORE_KEEPER, RECORD_KEEPER, zeroes, 59,
+		STORE_KEEPER, RECORD_KEEPER, zeroes, 91,
 		"keeper.log has an invalid record at byte 8: Rows.config reaches beyond the end");
 }
 

@@ -3,10 +3,11 @@
 /*
  * The ledger: one value that says who is in the cluster and who owns which block.
  * Pure value: every change is ledger_apply(), every copy is brought up to date by the change feed,
- * and both give the same rows and the same digest on every agent. Who may change it is the keeper's
+ * and both give the same rows and the same root on every agent. Who may change it is the keeper's
  * business (keeper.h); what we do about it is blocks.h's.
  *
- *   ledger.c         the value: rows, their index and their digest
+ *   ledger.c         the value: rows and their indexes
+ *   ledger_root.c    its hash tree and its signature
  *   ledger_apply.c   the law: what each command does
  *   ledger_choose.c  which blocks an ACQUIRE gets
  *   ledger_feed.c    rows in order of change, out of one copy
@@ -24,27 +25,34 @@ enum {
 
 struct ledger {
 	uint64_t version; /* 0: nothing known, everything below is empty */
-	/* Sum of the hashes of all rows ever changed, modulo 2^64: the order of changes does not
-	 * matter, and one row's change costs two hashes. */
-	uint64_t digest;
+	struct hash root;
+	uint64_t digest;            /* the start of the root, for PINGs */
+	struct signature signature; /* valid once the keeper has stored this version */
 	/* Rises when a walk cannot tell what changed: the whole value was replaced, or a uid lost its
 	 * row to another. A reader then starts anew. Not part of the value. */
 	uint64_t generation;
 	struct ledger_config config;
-	/* Of the newest version: the acting keeper. Told by the feed, not part of the value. */
-	struct uid proposer;
 	size_t n_peers, cap_peers, n_attached;
-	struct peer_row *peers; /* owned; in order of name */
-	size_t cap_by_uid;
-	uint32_t *by_uid; /* owned; n_peers positions in `peers`, in order of uid */
+	struct peer_row *peers;     /* owned, with their texts; in order of arrival */
+	uint16_t *by_name, *by_uid; /* owned; n_peers positions in `peers` each */
+	size_t n_changes, cap_changes;
+	uint16_t *by_change; /* owned; blocks, and BLOCKS_MAX + positions, in order of `changed` */
+	struct ledger_tree *tree; /* owned; NULL until there is a config */
 	uint32_t n_blocks;
 	struct block_row *blocks; /* owned; n_blocks of them, dense; NULL until there is a config */
 };
 
 void ledger_init(struct ledger *ledger);
 void ledger_done(struct ledger *ledger);
-/* `to` is initialised; its content is replaced, its memory used again where it is large enough. */
+/* `to` is initialised; its content is replaced. */
 void ledger_copy(struct ledger *to, const struct ledger *from);
+/* The same if `to` is empty or an earlier version of `from`, at the cost of the difference. */
+void ledger_catch_up(struct ledger *to, const struct ledger *from);
+struct peer_row ledger_row_copy(const struct peer_row *row, struct arena *arena);
+
+void ledger_sign(struct ledger *ledger, const struct sign_key *term_key);
+/* The keeper of this config has signed the version and root that the frame names. */
+bool ledger_verify(const struct ledger_config *config, const struct feed *feed);
 
 /* The first value: version 1, one keeper, everything FREE. The ledger is empty before. */
 void ledger_found(struct ledger *ledger, const struct ledger_config *config);
@@ -59,18 +67,17 @@ bool ledger_apply(struct ledger *ledger, const struct command *command, struct r
 
 const struct peer_row *ledger_peer(const struct ledger *ledger, const char *name);
 const struct peer_row *ledger_peer_by_uid(const struct ledger *ledger, const struct uid *uid);
+const struct uid *ledger_keeper(const struct ledger *ledger); /* zero in an empty ledger */
 bool ledger_is_keeper(const struct ledger *ledger, const struct uid *uid);
 struct prefix ledger_block_prefix(const struct ledger *ledger, uint32_t block);
 uint32_t ledger_block_count(const struct ledger_config *config);
-/* The digest from scratch. Differs from ledger->digest only if this program is broken. */
-uint64_t ledger_digest_recompute(const struct ledger *ledger);
 
-/* The rows changed since a version, each once, in their newest form. */
+/* The rows changed since a version, each once, in their newest form, oldest change first. */
 struct ledger_walk {
 	const struct peer_row *peer; /* NULL: the row is a block's */
 	uint32_t block;
+	uint64_t changed;
 	size_t next;
-	uint64_t after;
 };
 
 struct ledger_walk ledger_walk_after(const struct ledger *ledger, uint64_t version);
@@ -86,28 +93,12 @@ bool ledger_walk_next(const struct ledger *ledger, struct ledger_walk *walk); /*
 void ledger_feed_next(const struct ledger *ledger, uint64_t after, uint64_t cursor,
 		      size_t max_bytes, struct arena *arena, struct feed *ret);
 
-/* What a config must agree with before it is shown. */
-struct ledger_only {
-	struct uuid cluster; /* zero: any */
-	struct prefix range;
-	uint8_t block_len; /* 0: any range and length */
-};
-
-bool ledger_config_agrees(const struct ledger_config *config, const struct ledger_only *only);
-
 /* Rows arriving over one link, held back until complete: a view never shows half a version. */
 struct ledger_intake {
-	struct ledger_only only; /* set by the owner; forgotten by intake_done() alone */
-	bool full;               /* a copy from 0: replaces the view instead of adding to it */
-	uint64_t cursor;         /* every row with changed <= cursor is in the view or held here */
-	uint64_t upto;           /* the newest version that rows held here come from */
-	bool have_config;
-	struct ledger_config config;
-	size_t n_peers, cap_peers, cap_by_name, n_blocks, cap_blocks, cap_by_index;
-	struct peer_row *peers;      /* owned; in order of arrival */
-	uint32_t *by_name;           /* owned; positions in `peers`, in order of name */
-	struct block_change *blocks; /* owned; in order of arrival */
-	uint32_t *by_index;          /* owned; positions in `blocks`, in order of block */
+	bool full;       /* a copy from 0: replaces the view instead of adding to it */
+	uint64_t cursor; /* every row with changed <= cursor is in the view or held here */
+	uint64_t upto;   /* the newest version that rows held here come from */
+	struct ledger held;
 };
 
 enum intake_result {
@@ -115,10 +106,9 @@ enum intake_result {
 	INTAKE_SHOWN,   /* the ledger is now at feed->upto */
 	INTAKE_OLD,     /* nothing newer than what we show */
 	INTAKE_GAP,     /* does not continue what we have: ask again from intake_wants() */
-	INTAKE_FALSE,   /* complete, but the digest is not what the rows give: nothing was taken;
-			   ask for a full copy from 0 */
-	INTAKE_REFUSED, /* breaks a rule (order, version jump over 2^20, another cluster or range):
-			   blame the peer */
+	INTAKE_FALSE,   /* the view and these rows do not give the root: ask for a full copy */
+	INTAKE_REFUSED, /* breaks a rule (order, another cluster or range): blame the peer */
+	INTAKE_FORGED,  /* a wrong signature, or a full copy that does not give its root */
 };
 
 void intake_init(struct ledger_intake *intake);
@@ -128,12 +118,13 @@ void intake_done(struct ledger_intake *intake);
 void intake_restart(struct ledger_intake *intake, uint64_t after);
 /* From where to ask for rows: what is held already need not come again. */
 uint64_t intake_wants(const struct ledger_intake *intake, const struct ledger *ledger);
-/* Take a frame, in whatever order, however often, from whomever. The ledger never goes back. */
+/* Take a frame, in whatever order, however often, from whomever. The ledger never goes back.
+ * An empty ledger accepts any term key: the caller checks the first config. */
 enum intake_result intake_feed(struct ledger_intake *intake, struct ledger *ledger,
 			       const struct feed *feed);
 
 /* Rows of a trusted log (keeper.log) with after < changed <= version, where everything up to
- * `after` is there already: the feed's law of order, no digest; the ledger is then at `version`.
+ * `after` is there already: the feed's law of order, no root; the ledger is then at `version`.
  * False: they break the law, and nothing was taken. */
 bool ledger_overlay(struct ledger *ledger, uint64_t after, uint64_t version,
 		    const struct rows *rows);

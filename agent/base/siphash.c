@@ -8,16 +8,15 @@ static uint64_t rotate_left(uint64_t value, unsigned bits)
 	return value << bits | value >> (64 - bits);
 }
 
-static uint64_t word_from(const uint8_t *bytes)
+/* Spelt out, so that the compiler makes one load of it. */
+static inline uint64_t word_from(const uint8_t *b)
 {
-	uint64_t word = 0;
-
-	for (int i = 7; i >= 0; i--)
-		word = word << 8 | bytes[i];
-	return word;
+	return b[0] | (uint64_t)b[1] << 8 | (uint64_t)b[2] << 16 | (uint64_t)b[3] << 24 |
+	       (uint64_t)b[4] << 32 | (uint64_t)b[5] << 40 | (uint64_t)b[6] << 48 |
+	       (uint64_t)b[7] << 56;
 }
 
-static void round_once(uint64_t v[4])
+static inline void round_once(uint64_t v[4])
 {
 	v[0] += v[1];
 	v[2] += v[3];

@@ -1,46 +1,52 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include <inttypes.h>
+#include <stdlib.h>
 
+#include "base/vec.h"
+#include "base/xalloc.h"
 #include "core/inspect.h"
 #include "watch.h"
 
 /* The rule "ways" is held against the node's own view: it must act on what it knows. A want
  * without a ledger removes nothing, so it is not judged. */
 
+/* A MAC ends with the first five bytes of its uid. */
 static const struct peer_row *attached_with(const struct ledger *view, const struct mac *mac)
 {
-	for (size_t i = 0; i < view->n_peers; i++) {
-		struct mac theirs = uid_mac(&view->peers[i].uid);
+	size_t at = VEC_LOWER_BOUND(view->n_peers, i,
+				    memcmp(view->peers[view->by_uid[i]].uid.b, mac->b + 1, 5) < 0);
 
-		if (view->peers[i].status == PEER_ATTACHED &&
-		    memcmp(theirs.b, mac->b, sizeof(mac->b)) == 0)
-			return &view->peers[i];
+	for (; at < view->n_peers; at++) {
+		const struct peer_row *row = &view->peers[view->by_uid[at]];
+		struct mac theirs = uid_mac(&row->uid);
+
+		if (row->status == PEER_ATTACHED && memcmp(theirs.b, mac->b, sizeof(mac->b)) == 0)
+			return row;
 	}
 	return NULL;
 }
 
-static bool is_tunnel_end(const struct kernel *kernel, uint32_t underlay_ip)
+/* For each address in the filter: an FDB entry leads there. The caller frees it. */
+static bool *tunnel_ends(const struct kernel *kernel)
 {
-	for (size_t i = 0; i < kernel->n_fdb; i++)
-		if (kernel->fdb[i].dst == underlay_ip)
-			return true;
-	return false;
-}
+	bool *ends = xcalloc(kernel->n_members + 1, sizeof(bool));
 
-static const struct peer_row *behind(const struct kernel *kernel, const struct ledger *view,
-				     uint32_t via)
-{
-	for (size_t i = 0; i < kernel->n_neigh; i++)
-		if (kernel->neigh[i].ip == via)
-			return attached_with(view, &kernel->neigh[i].mac);
-	return NULL;
+	for (size_t f = 0; f < kernel->n_fdb; f++) {
+		uint32_t dst = kernel->fdb[f].dst;
+		size_t at = VEC_LOWER_BOUND(kernel->n_members, i, kernel->members[i] < dst);
+
+		while (at < kernel->n_members && kernel->members[at] == dst)
+			ends[at++] = true;
+	}
+	return ends;
 }
 
 static void check_route(struct world *world, const struct node *node,
 			const struct want_route *route)
 {
 	const struct ledger *view = core_inspect_view(node->core);
-	const struct peer_row *peer = behind(&node->kernel, view, route->via);
+	const struct mac *mac = kernel_neighbour(&node->kernel, route->via);
+	const struct peer_row *peer = mac ? attached_with(view, mac) : NULL;
 	uint32_t first = (route->dst.ip - world->range.ip) / BLOCK_ADDRESSES;
 	uint32_t n = UINT32_C(1) << (26 - route->dst.len);
 	char ip[16];
@@ -59,11 +65,13 @@ void ways_check(struct world *world, struct node *node)
 {
 	const struct ledger *view = core_inspect_view(node->core);
 	struct kernel *kernel = &node->kernel;
+	bool *ends;
 	char ip[16];
 
 	if (!kernel->want_moved)
 		return;
 	kernel->want_moved = false;
+	ends = tunnel_ends(kernel);
 	for (size_t i = 0; kernel->want_whole && i < kernel->n_fdb; i++)
 		if (!attached_with(view, &kernel->fdb[i].mac))
 			world_violation(world, "ways",
@@ -72,7 +80,7 @@ void ways_check(struct world *world, struct node *node)
 					node->index + 1, watch_dotted(kernel->fdb[i].dst, ip),
 					view->version);
 	for (size_t i = 0; kernel->want_whole && i < kernel->n_members; i++)
-		if (!is_tunnel_end(kernel, kernel->members[i]))
+		if (!ends[i])
 			world_violation(world, "ways",
 					"n%u accepts tunnel packets from %s, where no node is "
 					"attached in version %" PRIu64,
@@ -81,4 +89,5 @@ void ways_check(struct world *world, struct node *node)
 	for (size_t i = 0; kernel->want_whole && i < kernel->n_routes; i++)
 		if (kernel->routes[i].via)
 			check_route(world, node, &kernel->routes[i]);
+	free(ends);
 }

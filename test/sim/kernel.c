@@ -347,7 +347,7 @@ void kernel_forward(struct world *world, struct node *node, const struct forward
 	if (forward->pods_only) /* pods' own rows are not kept here */
 		return;
 	kernel->want = *forward;
-	kernel->want_waits = forward->peers_only && world->n_nodes > 50;
+	kernel->want_waits = forward->peers_only && world->n_nodes > WORLD_SMALL;
 	if (!kernel->want_waits)
 		install_want(world, node);
 	if (kernel->pass_wanted)
@@ -366,21 +366,27 @@ static bool better(const struct want_route *a, const struct want_route *b)
 	return !b || a->dst.len > b->dst.len || (a->dst.len == b->dst.len && a->metric < b->metric);
 }
 
+const struct mac *kernel_neighbour(const struct kernel *kernel, uint32_t via)
+{
+	size_t at = VEC_LOWER_BOUND(kernel->n_neigh, i, kernel->neigh[i].ip < via);
+
+	return at < kernel->n_neigh && kernel->neigh[at].ip == via ? &kernel->neigh[at].mac : NULL;
+}
+
 bool kernel_leads_to(const struct kernel *kernel, uint32_t ip, uint32_t underlay)
 {
-	const struct want_route *best = NULL;
+	const struct want_route *routes = kernel->routes, *best = NULL;
+	size_t at = VEC_LOWER_BOUND(kernel->n_routes, i, routes[i].dst.ip <= ip);
+	const struct want_fdb *fdb = NULL;
+	const struct mac *mac;
 
-	for (size_t i = 0; i < kernel->n_routes; i++)
-		if (prefix_has(kernel->routes[i].dst, ip) && better(&kernel->routes[i], best))
-			best = &kernel->routes[i];
-	if (!best || !best->via)
-		return false;
-	for (size_t n = 0; n < kernel->n_neigh; n++)
-		for (size_t f = 0; kernel->neigh[n].ip == best->via && f < kernel->n_fdb; f++)
-			if (memcmp(&kernel->neigh[n].mac, &kernel->fdb[f].mac,
-				   sizeof(struct mac)) == 0)
-				return kernel->fdb[f].dst == underlay;
-	return false;
+	while (at-- > 0 && (!best || routes[at].dst.ip == best->dst.ip))
+		if (prefix_has(routes[at].dst, ip) && better(&routes[at], best))
+			best = &routes[at];
+	mac = best && best->via ? kernel_neighbour(kernel, best->via) : NULL;
+	if (mac)
+		fdb = bsearch(mac, kernel->fdb, kernel->n_fdb, sizeof(*fdb), fdb_cmp);
+	return fdb && fdb->dst == underlay;
 }
 
 /* ---- deaths */

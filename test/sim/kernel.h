@@ -60,3 +60,4 @@ void kernel_end_goes(struct world *world, struct node *node, const char *contain
 struct host_ends kernel_dump(const struct node *node);
 /* A packet to this pod address goes through the tunnel to that underlay address. */
 bool kernel_leads_to(const struct kernel *kernel, uint32_t ip, uint32_t underlay);
+const struct mac *kernel_neighbour(const struct kernel *kernel, uint32_t via); /* NULL: none */

@@ -15,6 +15,7 @@ enum message_type {
 	MESSAGE_BYE = 2,
 	MESSAGE_PING = 3,
 	MESSAGE_DELTA = 5,
+	MESSAGE_DIGEST = 6,
 	MESSAGE_WANT_MEMBERS = 8,
 	MESSAGE_FEED = 9,
 	MESSAGE_COMMAND = 10,
@@ -109,6 +110,25 @@ struct member_update {
 struct delta {
 	size_t n_members;
 	const struct member_update *members;
+	bool page;         /* the answer to WANT_MEMBERS */
+	struct uid cursor; /* of a page: ask again after this uid; zero: it is the last */
+};
+
+struct digest {
+	size_t n; /* the buckets beyond are empty */
+	const uint64_t *sums;
+};
+
+struct bucket_set {
+	uint8_t b[MEMBER_BUCKETS / 8];
+};
+
+/* Asks for the records of these buckets with after < uid <= upto whose leaves are not listed. */
+struct want_members {
+	struct bucket_set buckets;
+	struct uid after, upto; /* zero: no limit */
+	size_t n_leaves;
+	const uint64_t *leaves;
 };
 
 /* ---- the ledger's rows */
@@ -276,7 +296,9 @@ struct message {
 		struct hello hello;
 		struct bye bye;
 		struct ping ping;
-		struct delta delta; /* WANT_MEMBERS has no content: "tell me all" */
+		struct delta delta;
+		struct digest digest;
+		struct want_members want_members;
 		struct feed feed;
 		struct command command;
 		struct reply reply;

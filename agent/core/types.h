@@ -26,6 +26,7 @@ enum {
 	MEMBER_BUCKETS = 256,    /* by the first byte of the uid */
 	MEMBER_BODY_MAX = 1024,  /* bytes of one gossiped body */
 	DELTA_MEMBERS_MAX = 256, /* member records in one frame */
+	WANT_LEAVES_MAX = 256,   /* leaves in one request for a page */
 	FEED_PEERS_MAX = 128,    /* ledger rows of peers in one frame */
 	FEED_BLOCKS_MAX = 1024,  /* ledger rows of blocks in one frame */
 	GRANT_BLOCKS_MAX = 16,   /* blocks that one ACQUIRE may give */

@@ -115,18 +115,39 @@ static bool decode_delta(const void *message, struct arena *arena, struct messag
 	for (size_t i = 0; i < from->n_members; i++)
 		if (!take_member(from->members[i], arena, &members[i], err))
 			return false;
-	ret->delta = (struct delta){ .n_members = from->n_members, .members = members };
+	ret->delta = (struct delta){ .n_members = from->n_members,
+				     .members = members,
+				     .page = from->page };
+	return take_bytes_or_none(&from->cursor, "Delta.cursor", ret->delta.cursor.b,
+				  sizeof(struct uid), err);
+}
+
+static bool decode_digest(const void *message, struct arena *arena, struct message *ret,
+			  struct err *err)
+{
+	const Weft__Peer__Digest *from = message;
+
+	(void)arena;
+	(void)err;
+	ret->digest = (struct digest){ from->n_sums, from->sums };
 	return true;
 }
 
 static bool decode_want_members(const void *message, struct arena *arena, struct message *ret,
 				struct err *err)
 {
-	(void)message;
+	const Weft__Peer__WantMembers *from = message;
+	struct want_members *want = &ret->want_members;
+
 	(void)arena;
-	(void)ret;
-	(void)err;
-	return true;
+	want->n_leaves = from->n_leaves;
+	want->leaves = from->leaves;
+	return take_bytes_or_none(&from->buckets, "WantMembers.buckets", want->buckets.b,
+				  sizeof(want->buckets.b), err) &&
+	       take_bytes_or_none(&from->after, "WantMembers.after", want->after.b,
+				  sizeof(want->after.b), err) &&
+	       take_bytes_or_none(&from->upto, "WantMembers.upto", want->upto.b,
+				  sizeof(want->upto.b), err);
 }
 
 /* ---- ledger */
@@ -254,6 +275,7 @@ static const struct peer_type types[] = {
 	[MESSAGE_BYE] = { &weft__peer__bye__descriptor, decode_bye, false },
 	[MESSAGE_PING] = { &weft__peer__ping__descriptor, decode_ping, false },
 	[MESSAGE_DELTA] = { &weft__peer__delta__descriptor, decode_delta, false },
+	[MESSAGE_DIGEST] = { &weft__peer__digest__descriptor, decode_digest, false },
 	[MESSAGE_WANT_MEMBERS] = { &weft__peer__want_members__descriptor, decode_want_members,
 				   false },
 	[MESSAGE_FEED] = { &weft__peer__feed__descriptor, decode_feed, true },

@@ -89,6 +89,8 @@ static struct bytes encode_delta(const struct delta *delta, struct arena *arena)
 	Weft__Peer__Member *rooms = give_room(arena, delta->n_members, sizeof(*rooms));
 
 	assert(delta->n_members <= DELTA_MEMBERS_MAX);
+	to.page = delta->page;
+	to.cursor = give_bytes_or_none(delta->cursor.b, sizeof(delta->cursor.b));
 	to.n_members = delta->n_members;
 	to.members = give_room(arena, delta->n_members, sizeof(Weft__Peer__Member *));
 	for (size_t i = 0; i < delta->n_members; i++)
@@ -96,10 +98,24 @@ static struct bytes encode_delta(const struct delta *delta, struct arena *arena)
 	return pack(&to, arena);
 }
 
-static struct bytes encode_want_members(struct arena *arena)
+static struct bytes encode_digest(const struct digest *digest, struct arena *arena)
+{
+	Weft__Peer__Digest to = WEFT__PEER__DIGEST__INIT;
+
+	to.n_sums = digest->n;
+	to.sums = (uint64_t *)(uintptr_t)digest->sums;
+	return pack(&to, arena);
+}
+
+static struct bytes encode_want_members(const struct want_members *want, struct arena *arena)
 {
 	Weft__Peer__WantMembers to = WEFT__PEER__WANT_MEMBERS__INIT;
 
+	to.n_leaves = want->n_leaves;
+	to.leaves = (uint64_t *)(uintptr_t)want->leaves;
+	to.buckets = give_bytes_or_none(want->buckets.b, sizeof(want->buckets.b));
+	to.after = give_bytes_or_none(want->after.b, sizeof(want->after.b));
+	to.upto = give_bytes_or_none(want->upto.b, sizeof(want->upto.b));
 	return pack(&to, arena);
 }
 
@@ -236,7 +252,9 @@ struct bytes peer_encode(const struct message *message, struct arena *arena)
 	case MESSAGE_DELTA:
 		return encode_delta(&message->delta, arena);
 	case MESSAGE_WANT_MEMBERS:
-		return encode_want_members(arena);
+		return encode_want_members(&message->want_members, arena);
+	case MESSAGE_DIGEST:
+		return encode_digest(&message->digest, arena);
 	case MESSAGE_FEED:
 		return encode_feed(&message->feed, arena);
 	case MESSAGE_COMMAND:

@@ -45,6 +45,8 @@ static const char *type_name(enum message_type type)
 		return "ping";
 	case MESSAGE_DELTA:
 		return "delta";
+	case MESSAGE_DIGEST:
+		return "digest";
 	case MESSAGE_WANT_MEMBERS:
 		return "want-members";
 	case MESSAGE_FEED:

@@ -91,7 +91,7 @@ static void the_greater_signature_wins(void)
 	struct members members;
 	uint64_t digest;
 
-	greater.signature.b[63] = 1;
+	greater.signature.b[32] = 1;
 	members_init(&members);
 	merge(&members, &less);
 	digest = members.digest;

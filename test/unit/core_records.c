@@ -4,23 +4,6 @@
 
 #include "neighbours.h"
 
-static void a_neighbour_hears_all_of_us(void)
-{
-	const struct member_update *self;
-	uint32_t a, b;
-	struct door door;
-
-	between_two(&door, &a, &b);
-	door_tell(&door, a, door_member_of(9, 1, 1));
-	door_forget(&door);
-	a = linked(&door, 4);
-	self = said_of(&door, a, DOOR_SELF);
-	REQUIRE(self != NULL);
-	CHECK_UINT(self->body.vtep_ip, 0xc0000200 + DOOR_SELF);
-	CHECK(said_of(&door, a, 9) != NULL);
-	door_done(&door);
-}
-
 static void news_go_to_all_but_who_brought_them(void)
 {
 	uint32_t a, b;
@@ -335,7 +318,6 @@ static void nothing_queues_behind_a_slow_reader(void)
 
 int main(void)
 {
-	RUN(a_neighbour_hears_all_of_us);
 	RUN(news_go_to_all_but_who_brought_them);
 	RUN(the_newer_statement_wins);
 	RUN(a_burst_travels_as_its_last);

@@ -139,7 +139,26 @@ static inline void random_delta(struct prng *prng, struct arena *arena, struct d
 		members[i].raw = member_codec.encode(&members[i].body, arena);
 		random_bytes(prng, members[i].signature.b, sizeof(members[i].signature.b));
 	}
-	*delta = (struct delta){ .n_members = n, .members = members };
+	*delta = (struct delta){ .n_members = n, .members = members, .page = random_bool(prng) };
+	random_uid(prng, &delta->cursor);
+}
+
+static inline size_t random_hashes(struct prng *prng, struct arena *arena, size_t max,
+				   const uint64_t **ret)
+{
+	uint64_t *hashes = arena_array(arena, max, sizeof(*hashes));
+
+	random_bytes(prng, hashes, max * sizeof(*hashes));
+	*ret = hashes;
+	return random_bool(prng) ? max : prng_below(prng, max);
+}
+
+static inline void random_want(struct prng *prng, struct arena *arena, struct want_members *want)
+{
+	random_bytes(prng, want->buckets.b, sizeof(want->buckets.b));
+	random_uid(prng, &want->after);
+	random_uid(prng, &want->upto);
+	want->n_leaves = random_hashes(prng, arena, WANT_LEAVES_MAX, &want->leaves);
 }
 
 static inline void random_config(struct prng *prng, struct ledger_config *config)
@@ -288,8 +307,8 @@ static inline void random_reply(struct prng *prng, struct reply *reply)
 }
 
 static const enum message_type all_types[] = {
-	MESSAGE_HELLO,        MESSAGE_BYE,  MESSAGE_PING,    MESSAGE_DELTA,
-	MESSAGE_WANT_MEMBERS, MESSAGE_FEED, MESSAGE_COMMAND, MESSAGE_REPLY,
+	MESSAGE_HELLO, MESSAGE_BYE,     MESSAGE_PING,  MESSAGE_DELTA,  MESSAGE_WANT_MEMBERS,
+	MESSAGE_FEED,  MESSAGE_COMMAND, MESSAGE_REPLY, MESSAGE_DIGEST,
 };
 
 enum { N_TYPES = sizeof(all_types) / sizeof(all_types[0]) };
@@ -313,6 +332,11 @@ static inline void random_message(struct prng *prng, struct arena *arena, enum m
 		random_delta(prng, arena, &message->delta);
 		break;
 	case MESSAGE_WANT_MEMBERS:
+		random_want(prng, arena, &message->want_members);
+		break;
+	case MESSAGE_DIGEST:
+		message->digest.n =
+			random_hashes(prng, arena, MEMBER_BUCKETS, &message->digest.sums);
 		break;
 	case MESSAGE_FEED:
 		random_feed(prng, arena, &message->feed);
@@ -386,9 +410,20 @@ static inline bool same_update(const struct member_update *a, const struct membe
 	       same_member_body(&a->body, &b->body);
 }
 
+static inline bool same_hashes(const uint64_t *a, const uint64_t *b, size_t n)
+{
+	return n == 0 || memcmp(a, b, n * sizeof(*a)) == 0;
+}
+
+static inline bool same_want(const struct want_members *a, const struct want_members *b)
+{
+	return SAME_BYTES(buckets) && SAME_BYTES(after) && SAME_BYTES(upto) && SAME(n_leaves) &&
+	       same_hashes(a->leaves, b->leaves, a->n_leaves);
+}
+
 static inline bool same_delta(const struct delta *a, const struct delta *b)
 {
-	if (!SAME(n_members))
+	if (!SAME(n_members) || !SAME(page) || !SAME_BYTES(cursor))
 		return false;
 	for (size_t i = 0; i < a->n_members; i++)
 		if (!same_update(&a->members[i], &b->members[i]))
@@ -501,7 +536,9 @@ static inline bool same_message(const struct message *a, const struct message *b
 	case MESSAGE_DELTA:
 		return same_delta(&a->delta, &b->delta);
 	case MESSAGE_WANT_MEMBERS:
-		return true;
+		return same_want(&a->want_members, &b->want_members);
+	case MESSAGE_DIGEST:
+		return SAME(digest.n) && same_hashes(a->digest.sums, b->digest.sums, a->digest.n);
 	case MESSAGE_FEED:
 		return same_feed(&a->feed, &b->feed);
 	case MESSAGE_COMMAND:

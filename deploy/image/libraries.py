@@ -88,7 +88,8 @@ def must_be_unchanged(path, owner):
     with open(path, "rb") as f:
         have = hashlib.md5(f.read(), usedforsecurity=False).hexdigest()
     if have not in [checksums(owner).get(s.lstrip("/")) for s in spellings(path)]:
-        raise ImageError(f"{path} differs from the file in the package {owner}")
+        raise ImageError(f"{path} differs from the file in the package {owner}: run "
+                         f"'apt-get install --reinstall {owner}'")
 
 
 def installed(names):

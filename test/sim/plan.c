@@ -8,7 +8,7 @@
 #include "base/vec.h"
 #include "faults.h"
 
-enum { ROUND_MS = 150000, HEALING_MS = 30000 /* about */ };
+enum { HEALING_MS = 30000 /* about */ };
 
 static const struct setting {
 	const char *name;
@@ -114,7 +114,7 @@ static void draw_settings(struct plan *plan, struct choices *choices, uint32_t n
 static const struct fault **draw_lots(struct choices *choices, uint32_t *ret_n)
 {
 	/* A node that boots with another address is locked out today (troubles.c): never both. */
-	enum fault_class never = below(choices, 5) ? FAULT_MOVES : FAULT_BOOTS;
+	enum fault_class never = below(choices, 4) ? FAULT_MOVES : FAULT_BOOTS;
 	const struct fault **lots = NULL;
 	size_t cap = 0;
 
@@ -128,9 +128,10 @@ static const struct fault **draw_lots(struct choices *choices, uint32_t *ret_n)
 	return lots;
 }
 
-static void draw_faults(struct plan *plan, struct choices *choices, uint64_t end_ms)
+static void draw_faults(struct plan *plan, struct choices *choices, uint64_t end_ms, bool stormy)
 {
-	uint32_t n_lots, pause_ms = 2000 + below(choices, 80000);
+	uint32_t n_lots,
+		pause_ms = stormy ? 500 + below(choices, 4000) : 2000 + below(choices, 80000);
 	const struct fault **lots = draw_lots(choices, &n_lots);
 	struct step step = { .at_ms = below(choices, pause_ms) };
 
@@ -147,18 +148,21 @@ static void draw_faults(struct plan *plan, struct choices *choices, uint64_t end
 void plan_draw(struct plan *ret, const struct world_options *options)
 {
 	uint64_t end_ms = (uint64_t)options->minutes * 60000, at_ms = 0;
+	/* Faults that overlap, few pods and many healings: hard on links and gossip. */
+	bool stormy = options->seed % 3 == 0;
+	uint32_t round_ms = stormy ? 10000 : 150000;
 	struct choices choices;
 
 	*ret = (struct plan){ 0 };
 	choices_init(&choices, options->seed, 0, options->log_choices);
 	draw_settings(ret, &choices, options->nodes);
-	while ((at_ms += ROUND_MS + below(&choices, 3 * ROUND_MS)) + HEALING_MS < end_ms) {
+	while ((at_ms += round_ms + below(&choices, 3 * round_ms)) + HEALING_MS < end_ms) {
 		step_add(ret, (struct step){ .at_ms = at_ms });
 		end_ms -= HEALING_MS;
 	}
 	step_add(ret, (struct step){ .at_ms = end_ms });
-	draw_faults(ret, &choices, end_ms);
-	for (uint32_t node = 0; node < ret->nodes; node++)
+	draw_faults(ret, &choices, end_ms, stormy);
+	for (uint32_t node = stormy ? ret->nodes - 1 : 0; node < ret->nodes; node++)
 		for (at_ms = 0; at_ms < end_ms; at_ms += 30000 + below(&choices, 600000))
 			step_add(ret, (struct step){ at_ms, fault_named("pods"), node, 0,
 						     draw_value(&choices, VALUE_PODS) });

@@ -128,6 +128,15 @@ static void tell_new_lease_then_reboot(struct world *world)
 	expect_joined(world, 3);
 }
 
+static void tell_reboot_behind_nat(struct world *world)
+{
+	start_all(world);
+	power_off(world, 2);
+	nth(world, 2)->source_ip = other_ip(nth(world, 2));
+	power_on(world, 2);
+	expect_joined(world, 2);
+}
+
 static void tell_founder_without_address(struct world *world)
 {
 	nth(world, 1)->no_underlay = true;
@@ -255,6 +264,8 @@ const struct story troubles[] = {
 	  tell_founder_reboots_elsewhere, NULL, NULL },
 	{ "a-new-lease-and-a-reboot", "an address that changed long ago locks nobody out", 3,
 	  tell_new_lease_then_reboot, "L1", "n3 has no session" },
+	{ "a-reboot-behind-nat", "nor does another source address", 2, tell_reboot_behind_nat, "L1",
+	  "n2 has no session" },
 	{ "a-founder-without-an-address-yet", "its interface comes up later, and the others join",
 	  3, tell_founder_without_address, NULL, NULL },
 	{ "a-founder-put-back-to-a-snapshot", "no address is given twice", 3, tell_founder_put_back,

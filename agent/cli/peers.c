@@ -78,11 +78,15 @@ static enum exit_status run_peers(const struct call *call)
 const struct verb verb_peers = {
 	.name = "peers",
 	.summary = "the nodes that this one knows, and its links to them",
-	.help = "Every member of the cluster, this node included. LINK is \"dialled\" if this\n"
-		"node opened the link, \"accepted\" if the peer did, and \"none\" if there is no\n"
-		"link, which is normal in clusters above eight nodes. FOR is how long it has\n"
-		"been so, BLOCKS how many address blocks the peer owns. A line below a peer\n"
-		"says what is wrong or different with it. \"not heard of\" is a node that is in\n"
-		"the ledger, but that no agent has reported since this one started.\n",
+	.help = "Every node of the cluster. STATE is \"alive\" until some node cannot reach the\n"
+		"peer's agent, then \"suspect\", and \"down\" if the peer does not object. Routes\n"
+		"to its pods stay. \"left\" follows 'weftctl leave'. \"not heard of\" is in the\n"
+		"ledger, but no agent has reported it since this one started. FOR is how long\n"
+		"this node has known the state; \"down\" counts from \"suspect\".\n"
+		"\n"
+		"LINK is \"dialled\" if this node opened the link, \"accepted\" if the peer did,\n"
+		"and \"none\" if there is no link, which is normal above eight nodes. BLOCKS is\n"
+		"how many address blocks the peer owns. Lines below a peer say what is wrong\n"
+		"or different with it.\n",
 	.run = run_peers,
 };

@@ -12,9 +12,7 @@
 enum {
 	DIAL_IN_FLIGHT_MAX = 4,
 	DIAL_BACKOFF_FIRST_MS = 1000,
-	/* protocol.md 2.2 has 60 s. As long as nobody dials on another's behalf (2.6), every agent
-	 * tries again this often, so that halves of a small cluster find each other within seconds
-	 * of healing. */
+	/* Halves of a cluster find each other within seconds of healing. */
 	DIAL_BACKOFF_MAX_MS = 10000,
 	DIAL_REVIEW_MS = 1000, /* a step after so long chooses anew, whatever has changed */
 	DIAL_SKIP_MS = 60000,
@@ -93,6 +91,10 @@ void dial_ended(struct core *core, const struct link *link, const char *reason);
 bool dial_is_reached(const struct core *core, const struct dial_target *target);
 /* Another agent that may be dialled at the address in its record. */
 bool dial_is_candidate(const struct core *core, const struct member *member);
+/* For a neighbour's question, whatever the back-off. False: no new dial is needed or possible. */
+bool dial_probe(struct core *core, const struct member *member);
+/* The agent that we expected behind this closed link and have no link with; or NULL. */
+const struct uid *dial_missed(const struct core *core, const struct link *link);
 /* We dialled this link as HIGH, and no longer depend on it. */
 bool dial_wants_low(const struct core *core, const struct link *link);
 /* Of the platform's node i; NULL: it was not dialled. */

@@ -59,6 +59,19 @@ bool core_inspect_agree(const struct core *core, const struct core *other, const
 	return a && b && a->incarnation == b->incarnation && a->version == b->version;
 }
 
+const struct member *core_inspect_record(const struct core *core, const struct uid *uid)
+{
+	return members_by_uid(&core->members, uid);
+}
+
+enum liveness core_inspect_liveness(const struct core *core, const struct uid *uid,
+				    struct instant now)
+{
+	const struct member *member = core_inspect_record(core, uid);
+
+	return member ? accusations_liveness(core, member, now) : LIVENESS_ALIVE;
+}
+
 static bool unsound(char text[256], const char *what)
 {
 	text_line(text, "%s", what);

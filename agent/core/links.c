@@ -239,7 +239,8 @@ void link_close(struct link *link, const char *reason, struct out *out)
 
 static void drop(struct link *link, const char *reason, struct out *out)
 {
-	if (link->state == LINK_UP)
+	link->lost = link->state == LINK_UP;
+	if (link->lost)
 		out_trace(out, TRACE_WARN, "link to %s: %s -> closed, dialling again",
 			  link_label(link, out), reason);
 	link_close(link, reason, out);

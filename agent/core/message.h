@@ -14,6 +14,7 @@ enum message_type {
 	MESSAGE_HELLO = 1,
 	MESSAGE_BYE = 2,
 	MESSAGE_PING = 3,
+	MESSAGE_HELPER = 4,
 	MESSAGE_DELTA = 5,
 	MESSAGE_DIGEST = 6,
 	MESSAGE_WANT_MEMBERS = 8,
@@ -76,7 +77,20 @@ struct ping {
 	bool want_low; /* from the dialler: this link may be displaced */
 };
 
+/* "Can you reach the target?", and its answer. */
+struct helper {
+	struct uid target;
+	bool answer, reachable;
+};
+
 /* ---- members */
+
+/* Of the very record that it travels with. */
+struct accusation {
+	struct uid accuser;
+	struct sign_pk key; /* counts only if the accuser's row has it */
+	struct signature signature;
+};
 
 /* Name, boot and signing key stand in the ledger's row. The tunnel's MAC is uid_mac(). */
 struct member_body {
@@ -104,7 +118,8 @@ struct member_update {
 	uint64_t version;
 	struct bytes raw; /* the body as signed: relays pass it on, so unknown fields survive */
 	struct signature signature;
-	struct member_body body; /* of a received update: `raw`, decoded */
+	struct member_body body;             /* of a received update: `raw`, decoded */
+	const struct accusation *accusation; /* NULL: none */
 };
 
 struct delta {
@@ -296,6 +311,7 @@ struct message {
 		struct hello hello;
 		struct bye bye;
 		struct ping ping;
+		struct helper helper;
 		struct delta delta;
 		struct digest digest;
 		struct want_members want_members;

@@ -68,6 +68,17 @@ static bool decode_bye(const void *message, struct arena *arena, struct message 
 	return take_text(from->text, "Bye.text", bye->text, TEXT_LEN_MAX, err);
 }
 
+static bool decode_helper(const void *message, struct arena *arena, struct message *ret,
+			  struct err *err)
+{
+	const Weft__Peer__Helper *from = message;
+
+	(void)arena;
+	ret->helper.answer = from->answer;
+	ret->helper.reachable = from->reachable;
+	return take_uid(&from->target, "Helper.target", &ret->helper.target, err);
+}
+
 static bool decode_ping(const void *message, struct arena *arena, struct message *ret,
 			struct err *err)
 {
@@ -87,6 +98,23 @@ static bool decode_ping(const void *message, struct arena *arena, struct message
 
 /* ---- members */
 
+static bool take_accusation(const Weft__Peer__Accusation *from, struct arena *arena,
+			    const struct accusation **ret, struct err *err)
+{
+	struct accusation *to;
+
+	*ret = NULL;
+	if (!from)
+		return true;
+	if (!take_room(arena, 1, sizeof(*to), &to, err))
+		return false;
+	*ret = to;
+	return take_uid(&from->accuser, "Accusation.accuser", &to->accuser, err) &&
+	       take_bytes(&from->key, "Accusation.key", &to->key, sizeof(to->key), err) &&
+	       take_bytes(&from->signature, "Accusation.signature", &to->signature,
+			  sizeof(to->signature), err);
+}
+
 static bool take_member(const Weft__Peer__Member *from, struct arena *arena,
 			struct member_update *ret, struct err *err)
 {
@@ -99,6 +127,7 @@ static bool take_member(const Weft__Peer__Member *from, struct arena *arena,
 	ret->version = from->version;
 	ret->raw = (struct bytes){ from->body.data, from->body.len };
 	return take_uid(&from->uid, "Member.uid", &ret->uid, err) &&
+	       take_accusation(from->accusation, arena, &ret->accusation, err) &&
 	       member_codec.decode(ret->raw, arena, &ret->body, err) &&
 	       take_bytes_or_none(&from->signature, "Member.signature", ret->signature.b,
 				  sizeof(ret->signature.b), err);
@@ -274,6 +303,7 @@ static const struct peer_type types[] = {
 	[MESSAGE_HELLO] = { &weft__peer__hello__descriptor, decode_hello, true },
 	[MESSAGE_BYE] = { &weft__peer__bye__descriptor, decode_bye, false },
 	[MESSAGE_PING] = { &weft__peer__ping__descriptor, decode_ping, false },
+	[MESSAGE_HELPER] = { &weft__peer__helper__descriptor, decode_helper, false },
 	[MESSAGE_DELTA] = { &weft__peer__delta__descriptor, decode_delta, false },
 	[MESSAGE_DIGEST] = { &weft__peer__digest__descriptor, decode_digest, false },
 	[MESSAGE_WANT_MEMBERS] = { &weft__peer__want_members__descriptor, decode_want_members,

@@ -58,6 +58,16 @@ static struct bytes encode_bye(const struct bye *bye, struct arena *arena)
 	return pack(&to, arena);
 }
 
+static struct bytes encode_helper(const struct helper *helper, struct arena *arena)
+{
+	Weft__Peer__Helper to = WEFT__PEER__HELPER__INIT;
+
+	to.target = give_bytes(&helper->target, sizeof(helper->target));
+	to.answer = helper->answer;
+	to.reachable = helper->reachable;
+	return pack(&to, arena);
+}
+
 static struct bytes encode_ping(const struct ping *ping, struct arena *arena)
 {
 	Weft__Peer__Ping to = WEFT__PEER__PING__INIT;
@@ -83,6 +93,20 @@ static Weft__Peer__Member *give_member(const struct member_update *update, Weft_
 	return room;
 }
 
+static Weft__Peer__Accusation *give_accusation(const struct accusation *from, struct arena *arena)
+{
+	Weft__Peer__Accusation *to;
+
+	if (!from)
+		return NULL;
+	to = give_room(arena, 1, sizeof(*to));
+	*to = (Weft__Peer__Accusation)WEFT__PEER__ACCUSATION__INIT;
+	to->accuser = give_bytes(&from->accuser, sizeof(from->accuser));
+	to->key = give_bytes(&from->key, sizeof(from->key));
+	to->signature = give_bytes(&from->signature, sizeof(from->signature));
+	return to;
+}
+
 static struct bytes encode_delta(const struct delta *delta, struct arena *arena)
 {
 	Weft__Peer__Delta to = WEFT__PEER__DELTA__INIT;
@@ -93,8 +117,10 @@ static struct bytes encode_delta(const struct delta *delta, struct arena *arena)
 	to.cursor = give_bytes_or_none(delta->cursor.b, sizeof(delta->cursor.b));
 	to.n_members = delta->n_members;
 	to.members = give_room(arena, delta->n_members, sizeof(Weft__Peer__Member *));
-	for (size_t i = 0; i < delta->n_members; i++)
+	for (size_t i = 0; i < delta->n_members; i++) {
 		to.members[i] = give_member(&delta->members[i], &rooms[i]);
+		rooms[i].accusation = give_accusation(delta->members[i].accusation, arena);
+	}
 	return pack(&to, arena);
 }
 
@@ -247,6 +273,8 @@ struct bytes peer_encode(const struct message *message, struct arena *arena)
 		return encode_hello(&message->hello, arena);
 	case MESSAGE_BYE:
 		return encode_bye(&message->bye, arena);
+	case MESSAGE_HELPER:
+		return encode_helper(&message->helper, arena);
 	case MESSAGE_PING:
 		return encode_ping(&message->ping, arena);
 	case MESSAGE_DELTA:

@@ -52,10 +52,10 @@ PEERS = [
      "underlay": "192.168.50.1", "vtep_mac": "02:00:00:00:00:01", "mtu": 1450, "link": "self",
      "since_ms": 185_000, "epoch": 3, "blocks": 1, "incarnation": (1 << 63) + 1,
      "agent_version": "0.1.0", "node_ip": "10.32.0.1"},
-    {"name": "n2.eu-central-1.compute.internal", "state": "linked", "link": "dialled",
+    {"name": "n2.eu-central-1.compute.internal", "state": "alive", "link": "dialled",
      "endpoint": "192.168.50.2:6785", "since_ms": 7_500_000, "blocks": 4,
      "agent_version": "0.2.0", "node_ip": "10.32.1.1"},
-    {"name": "n3", "state": "known", "link": "none", "since_ms": 9_000, "agent_version": "0.3.0",
+    {"name": "n3", "state": "down", "link": "none", "since_ms": 9_000, "agent_version": "0.3.0",
      "why": "no link\x1b[2J: dialled again\u009bK soon\udcc2"},
 ]
 BLOCKS = [
@@ -99,9 +99,9 @@ weft n1: ready   auth=NONE (any host that reaches TCP 6785 can join: for labs on
 PEERS_TEXT = """\
 PEER                          STATE      LINK     FOR        ENDPOINT           NODE ADDRESS  BLOCKS
 n1                            this node  -        3 min      192.168.50.1:6785  10.32.0.1          1
-n2.eu-central-1.compute.in..  linked     dialled  2 h 5 min  192.168.50.2:6785  10.32.1.1          4
+n2.eu-central-1.compute.in..  alive      dialled  2 h 5 min  192.168.50.2:6785  10.32.1.1          4
     runs weftd 0.2.0, this node 0.1.0
-n3                            known      none     9 s        -                  -                  0
+n3                            down       none     9 s        -                  -                  0
     no link?[2J: dialled again??K soon\udcc2
     runs weftd 0.3.0, this node 0.1.0
 """

@@ -41,6 +41,8 @@ static const char *type_name(enum message_type type)
 		return "hello";
 	case MESSAGE_BYE:
 		return "bye";
+	case MESSAGE_HELPER:
+		return "helper";
 	case MESSAGE_PING:
 		return "ping";
 	case MESSAGE_DELTA:

@@ -481,7 +481,7 @@ static void who_is_down_is_listed(void)
 	door_tell(door, cluster.keeper, door_member_of(9, 1, 1));
 	peer = peer_named(door, "node-9");
 	REQUIRE(peer != NULL);
-	CHECK_STR(peer->state, "known");
+	CHECK_STR(peer->state, "alive");
 	CHECK_UINT(peer->n_blocks, 1);
 	door_done(door);
 }

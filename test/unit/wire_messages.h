@@ -101,6 +101,14 @@ static inline void random_bye(struct prng *prng, struct bye *bye)
 		while (bye->try_instead[i].ip_len == 0);
 }
 
+static inline struct accusation *random_accusation(struct prng *prng, struct arena *arena)
+{
+	struct accusation *accusation = arena_alloc(arena, sizeof(*accusation));
+
+	random_bytes(prng, (uint8_t *)accusation, sizeof(*accusation));
+	return accusation;
+}
+
 static inline void random_ping(struct prng *prng, struct ping *ping)
 {
 	ping->seq = random_u32(prng);
@@ -138,6 +146,7 @@ static inline void random_delta(struct prng *prng, struct arena *arena, struct d
 		random_member_body(prng, &members[i].body);
 		members[i].raw = member_codec.encode(&members[i].body, arena);
 		random_bytes(prng, members[i].signature.b, sizeof(members[i].signature.b));
+		members[i].accusation = random_bool(prng) ? random_accusation(prng, arena) : NULL;
 	}
 	*delta = (struct delta){ .n_members = n, .members = members, .page = random_bool(prng) };
 	random_uid(prng, &delta->cursor);
@@ -308,7 +317,7 @@ static inline void random_reply(struct prng *prng, struct reply *reply)
 
 static const enum message_type all_types[] = {
 	MESSAGE_HELLO, MESSAGE_BYE,     MESSAGE_PING,  MESSAGE_DELTA,  MESSAGE_WANT_MEMBERS,
-	MESSAGE_FEED,  MESSAGE_COMMAND, MESSAGE_REPLY, MESSAGE_DIGEST,
+	MESSAGE_FEED,  MESSAGE_COMMAND, MESSAGE_REPLY, MESSAGE_DIGEST, MESSAGE_HELPER,
 };
 
 enum { N_TYPES = sizeof(all_types) / sizeof(all_types[0]) };
@@ -324,6 +333,11 @@ static inline void random_message(struct prng *prng, struct arena *arena, enum m
 		break;
 	case MESSAGE_BYE:
 		random_bye(prng, &message->bye);
+		break;
+	case MESSAGE_HELPER:
+		random_bytes(prng, message->helper.target.b, sizeof(struct uid));
+		message->helper.answer = random_bool(prng);
+		message->helper.reachable = random_bool(prng);
 		break;
 	case MESSAGE_PING:
 		random_ping(prng, &message->ping);
@@ -406,8 +420,9 @@ static inline bool same_member_body(const struct member_body *a, const struct me
 static inline bool same_update(const struct member_update *a, const struct member_update *b)
 {
 	return SAME_BYTES(uid) && SAME(incarnation) && SAME(version) &&
-	       bytes_equal(a->raw, b->raw) && SAME_BYTES(signature) &&
-	       same_member_body(&a->body, &b->body);
+	       bytes_equal(a->raw, b->raw) &&
+	       (a->accusation && b->accusation ? SAME_BYTES(accusation[0]) : SAME(accusation)) &&
+	       SAME_BYTES(signature) && same_member_body(&a->body, &b->body);
 }
 
 static inline bool same_hashes(const uint64_t *a, const uint64_t *b, size_t n)
@@ -531,6 +546,8 @@ static inline bool same_message(const struct message *a, const struct message *b
 		return same_hello(&a->hello, &b->hello);
 	case MESSAGE_BYE:
 		return same_bye(&a->bye, &b->bye);
+	case MESSAGE_HELPER:
+		return SAME_BYTES(helper);
 	case MESSAGE_PING:
 		return same_ping(&a->ping, &b->ping);
 	case MESSAGE_DELTA:

@@ -1,0 +1,134 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "core/accusations.h"
+
+#include "base/vec.h"
+#include "core/pace.h"
+#include "core/state.h"
+
+void accusations_statement(const struct member_update *accused, const struct uuid *cluster,
+			   struct statement *ret)
+{
+	statement_begin(ret, "weft accusation 1", cluster);
+	statement_add_bytes(ret, accused->uid.b, sizeof(accused->uid.b));
+	statement_add_u64(ret, accused->incarnation);
+	statement_add_u64(ret, accused->version);
+	statement_add_bytes(ret, accused->accusation->accuser.b, sizeof(accused->uid.b));
+}
+
+/* NULL: the accusation is void. A relay with another ledger may know another key, and is no forger. */
+static const struct peer_row *accuser_row(const struct core *core,
+					  const struct accusation *accusation)
+{
+	const struct peer_row *row = gossip_row(core, &accusation->accuser);
+
+	return row && memcmp(&row->sign_pk, &accusation->key, sizeof(row->sign_pk)) == 0 ? row
+											 : NULL;
+}
+
+static size_t accuser_position(const struct accusations *all, const struct uid *uid)
+{
+	return VEC_LOWER_BOUND(all->n, i, uid_cmp(&all->accusers[i].uid, uid) < 0);
+}
+
+static bool admit_accuser(struct core *core, const struct peer_row *row)
+{
+	struct accusations *all = &core->accusations;
+	size_t at = accuser_position(all, &row->uid);
+
+	if (at == all->n || !uid_eq(&all->accusers[at].uid, &row->uid)) {
+		all->accusers = vec_open_gap(all->accusers, &all->cap, all->n++, at,
+					     sizeof(*all->accusers));
+		all->accusers[at] = (struct accuser){ row->uid, row->epoch, core->out.now };
+	}
+	return pace_admit(&all->accusers[at].paced, ACCUSATIONS_BURST, core->out.now);
+}
+
+void accusations_make(struct core *core, uint32_t slot)
+{
+	const struct peer_row *row = gossip_row(core, &core->settings.uid);
+	struct accusation accusation = { .accuser = core->settings.uid };
+	struct member_update accused;
+	struct statement statement;
+
+	if (!row || !admit_accuser(core, row))
+		return;
+	members_update_of(core->members.slots[slot], &accused);
+	accused.accusation = &accusation;
+	accusations_statement(&accused, &core->cluster, &statement);
+	accusation.key = row->sign_pk;
+	accusation.signature = sign_statement(&core->settings.sign_key, &statement);
+	members_accuse(&core->members, slot, &accusation, core->out.now);
+	gossip_spread(core, slot, NULL);
+	core->accusations.made++;
+	out_trace(&core->out, TRACE_WARN,
+		  "%s cannot be reached -> reported as suspect; its routes stay",
+		  gossip_row(core, &accused.uid)->name);
+}
+
+void accusations_receive(struct core *core, struct link *link, uint32_t slot,
+			 const struct member_update *update)
+{
+	const struct accusation *accusation = update->accusation;
+	const struct peer_row *row = accusation ? accuser_row(core, accusation) : NULL;
+	struct statement statement;
+
+	if (!row || core->members.slots[slot]->accusation)
+		return;
+	/* Before the rate: a forger must not use up the turns of an honest accuser. */
+	accusations_statement(update, &core->cluster, &statement);
+	if (!sign_verify(&row->sign_pk, &statement, &accusation->signature)) {
+		link_shun(&core->links, link, "a forged accusation", &core->out);
+	} else if (uid_eq(&update->uid, &core->settings.uid) &&
+		   update->body.nonce == core->settings.nonce) {
+		core->accusations.answered++;
+		gossip_self_changed(core);
+		out_trace(&core->out, TRACE_WARN,
+			  "%s reports this node as suspect -> answered with a newer record",
+			  row->name);
+	} else if (admit_accuser(core, row)) {
+		members_accuse(&core->members, slot, accusation, core->out.now);
+		gossip_spread(core, slot, link);
+	} else {
+		core->accusations.ignored++; /* the digests differ, so repair brings it again */
+	}
+}
+
+/* True: its session has ended. */
+static bool review_accuser(struct core *core, size_t at)
+{
+	struct accusations *all = &core->accusations;
+	const struct peer_row *row = gossip_row(core, &all->accusers[at].uid);
+
+	if (row && row->epoch == all->accusers[at].epoch)
+		return false;
+	if (row)
+		all->accusers[at].epoch = row->epoch;
+	else
+		vec_close_gap(all->accusers, all->n--, at, sizeof(*all->accusers));
+	return true;
+}
+
+void accusations_row_changed(struct core *core, const struct uid *uid)
+{
+	size_t n = core->accusations.n, from = uid ? accuser_position(&core->accusations, uid) : 0;
+	const struct bitmap *accused = &core->members.accused;
+	bool ended = false;
+
+	for (size_t at = uid && from < n ? from + 1 : n; at-- > from;)
+		ended |= review_accuser(core, at);
+	for (size_t slot = 0; ended && (slot = bitmap_next(accused, slot)) != BITMAP_NONE; slot++)
+		if (!accuser_row(core, core->members.slots[slot]->accusation))
+			members_accuse(&core->members, (uint32_t)slot, NULL, core->out.now);
+}
+
+enum liveness accusations_liveness(const struct core *core, const struct member *member,
+				   struct instant now)
+{
+	int64_t stands_ms = ACCUSATIONS_DIGIT_MS;
+
+	if (!member->accusation)
+		return LIVENESS_ALIVE;
+	for (size_t others = core->view.n_attached - 1; others >= 10; others /= 10)
+		stands_ms += ACCUSATIONS_DIGIT_MS;
+	return instant_diff_ms(now, member->since) < stands_ms ? LIVENESS_SUSPECT : LIVENESS_DOWN;
+}

@@ -21,6 +21,7 @@
  *   L1   once faults stop, all agree on ledger and members in 15 s; what was asked for is done
  *   L2   a block of who has left becomes free (told in a story)
  *   L3   below low water, with something free, a block comes within seconds
+ *   L4   every accusation of a live, connected peer is withdrawn
  *   ways what a node wants of its kernel leads to whom its view shows attached, and a route to the
  *        owner of each block in it: who has left has no FDB entry, no route, no place in the filter
  *   quiet who has nothing to say hardly dials or sends (told in stories)

@@ -9,3 +9,5 @@
 void random_run(struct world *world, const struct plan *plan);
 /* L1: within 15 s all nodes show the newest ledger and each other's newest records. */
 void expect_agreement(struct world *world);
+/* L4: within this time no running node holds an accusation of a running node. */
+void expect_no_accusation(struct world *world, int64_t within_ms);

@@ -19,6 +19,7 @@ struct story {
  * of its name, ends with an empty row and is listed in stories.c. */
 extern const struct story promises[];
 extern const struct story troubles[];
+extern const struct story failures[];
 
 struct node *nth(struct world *world, uint32_t n);
 void pass(struct world *world, int64_t ms);

@@ -108,6 +108,7 @@ static const struct story *const tables[] = {
 	stories,
 	promises,
 	troubles,
+	failures,
 };
 
 enum { N_TABLES = sizeof(tables) / sizeof(tables[0]), SMALL = 4, LARGE = 100 };

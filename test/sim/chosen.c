@@ -414,14 +414,15 @@ static void feed_from(struct world *world, const struct chosen *chosen, struct l
 	intake_restart(&intake, copy->version);
 	for (int turns = 0; copy->version < newest->version && turns < 10000; turns++) {
 		uint64_t times = world_chance(world, RNG_CHECK, 10) ? 2 : 1;
+		bool rough = turns < 200; /* a long transfer must end too */
 
 		arena_reset(&arena);
-		ledger_feed_next(feed_source(world, chosen, copy, newest), copy->version,
-				 intake_wants(&intake, copy),
+		ledger_feed_next(rough ? feed_source(world, chosen, copy, newest) : newest,
+				 copy->version, intake_wants(&intake, copy),
 				 200 + world_choose(world, RNG_CHECK, 2000), &arena, &feed);
 		for (; times > 0; times--)
 			(void)intake_feed(&intake, copy, &feed);
-		if (world_chance(world, RNG_CHECK, 5))
+		if (rough && world_chance(world, RNG_CHECK, 5))
 			intake_restart(&intake, copy->version);
 	}
 	intake_done(&intake);

@@ -1,0 +1,244 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * For test/bench/gossip: `played N` builds a cluster of N (stage.h) and prints what events cost a
+ * real core, as lines of "name value". It fails if the real cores disagree. With `played N serve`
+ * it then prints "serving", and lets one real weftd at a time dial the keeper.
+ */
+#include <arpa/inet.h>
+#include <assert.h>
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "core/inspect.h"
+#include "io/address.h"
+#include "io/loop.h"
+#include "stage.h"
+
+#define SECRET "1111111111111111111111111111111111111111111111111111111111111111"
+
+enum { EVENTS = 100, OBSERVERS = STAGE_CORES - 1 };
+
+static void print_figure(const char *event, const char *name, double value)
+{
+	printf("%s_%s %f\n", event, name, value);
+}
+
+static void wait_agreed(struct stage *stage)
+{
+	const struct core *keeper = stage->cores[0];
+	struct instant limit = instant_add_ms(stage->now, 60000);
+
+	for (int i = 0; i < STAGE_CORES && stage->cores[i];) {
+		const struct core *core = stage->cores[i++];
+
+		if (core_ready(core) && core->view.digest == keeper->view.digest &&
+		    core->members.digest == keeper->members.digest &&
+		    core->members.n == core->view.n_peers)
+			continue;
+		assert(instant_after(limit, stage->now) && "the real cores disagree");
+		stage_pass(stage, 10);
+		i = 0;
+	}
+}
+
+static void measure_start(struct stage *stage)
+{
+	const struct cost *cost = &stage->costs[1];
+
+	stage_start(stage, 1);
+	wait_agreed(stage);
+	print_figure("all_rows", "cpu_ms", cost->feeds_ms);
+	print_figure("all_rows", "bytes", cost->feed_bytes_in);
+	print_figure("all_members", "cpu_ms", cost->all_ms - cost->feeds_ms);
+	print_figure("all_members", "signatures_ms", cost->signatures_ms);
+}
+
+/* Means over the cores that are not the keeper. cpu_ms is the step that learns the news;
+ * all_steps_cpu_ms also has the copies, the relaying and the PINGs of that time. */
+static void measure_event(struct stage *stage, const char *name, unsigned what, uint32_t first,
+			  uint32_t n)
+{
+	struct cost sum = { 0 };
+
+	stage_pass(stage, 10000);
+	memset(stage->costs, 0, sizeof(stage->costs));
+	for (uint32_t i = 0; i < n; i++) {
+		stage_play(stage, first + i, what);
+		stage_pass(stage, 50);
+		wait_agreed(stage);
+	}
+	for (int i = 1; i < STAGE_CORES; i++) {
+		sum.news_ms += stage->costs[i].news_ms;
+		sum.all_ms += stage->costs[i].all_ms;
+		sum.signatures_ms += stage->costs[i].signatures_ms;
+		sum.forwards += stage->costs[i].forwards;
+		sum.bytes_out += stage->costs[i].bytes_out / (double)stage->cores[i]->links.n;
+	}
+	print_figure(name, "cpu_ms", sum.news_ms / n / OBSERVERS);
+	print_figure(name, "all_steps_cpu_ms", sum.all_ms / n / OBSERVERS);
+	print_figure(name, "signatures_ms", sum.signatures_ms / n / OBSERVERS);
+	print_figure(name, "kernel_wants", sum.forwards / n / OBSERVERS);
+	print_figure(name, "bytes_per_link", sum.bytes_out / n / OBSERVERS);
+	print_figure(name, "keeper_with_signatures_ms",
+		     (stage->costs[0].all_ms + stage->costs[0].signatures_ms) / n);
+}
+
+static void measure_idle(struct stage *stage)
+{
+	stage->costs[1] = (struct cost){ 0 };
+	stage_pass(stage, 300000);
+	wait_agreed(stage);
+	print_figure("idle", "bytes_per_link_s",
+		     stage->costs[1].bytes_out / 300 / (double)stage->cores[1]->links.n);
+	print_figure("idle", "cpu_ms_per_s", stage->costs[1].all_ms / 300);
+}
+
+/* ---- a real weftd */
+
+struct guest {
+	int fd;
+	uint32_t link;
+	struct endpoint from;
+	struct wire_conn wire;
+};
+
+static void open_wire(const struct stage *stage, struct wire_conn *wire, bool dialled)
+{
+	struct handshake_settings settings = { .dialled = dialled,
+					       .keyring = &stage->keyring,
+					       .identity = &stage->keeper };
+
+	randombytes_buf(&settings.random, sizeof(settings.random));
+	wire_conn_init(wire, &settings);
+}
+
+static void measure_handshake(const struct stage *stage)
+{
+	double began_ms = stage_cpu_ms();
+	struct wire_conn ends[2];
+	struct message message;
+
+	for (int i = 0; i < EVENTS; i++) {
+		uint8_t preamble[WIRE_PREAMBLE_LEN];
+		struct bytes bytes = { preamble, sizeof(preamble) };
+
+		open_wire(stage, &ends[0], true);
+		open_wire(stage, &ends[1], false);
+		memcpy(preamble, wire_conn_output(&ends[1]).data, sizeof(preamble));
+		(void)wire_conn_feed(&ends[1], wire_conn_output(&ends[0]));
+		(void)wire_conn_next(&ends[1], &message);
+		for (int side = 0; bytes.len > 0; side = !side) {
+			(void)wire_conn_feed(&ends[side], bytes);
+			(void)wire_conn_next(&ends[side], &message);
+			bytes = wire_conn_output(&ends[side]);
+		}
+		assert(ends[0].state == WIRE_OPEN && ends[1].state == WIRE_OPEN);
+		wire_conn_done(&ends[0]);
+		wire_conn_done(&ends[1]);
+	}
+	print_figure("handshake", "cpu_ms", (stage_cpu_ms() - began_ms) / EVENTS / 2);
+}
+
+/* A failure shows at the next read. */
+static void send_bytes(const struct guest *guest, struct bytes bytes)
+{
+	(void)send(guest->fd, bytes.data, bytes.len, MSG_NOSIGNAL);
+}
+
+static void send_to_guest(void *arg, const struct message *message)
+{
+	static uint8_t frame[WIRE_ENCODED_MAX];
+	struct guest *guest = arg;
+
+	send_bytes(guest, (struct bytes){ frame, wire_conn_encode(&guest->wire, message, frame,
+								  sizeof(frame)) });
+}
+
+static bool read_guest(struct stage *stage, struct guest *guest)
+{
+	uint8_t buffer[4096];
+	ssize_t len = read(guest->fd, buffer, sizeof(buffer));
+	enum wire_conn_result result = WIRE_CONN_MORE;
+	struct message message;
+
+	for (size_t at = 0; (ssize_t)at < len || result != WIRE_CONN_MORE;) {
+		if (result == WIRE_CONN_MORE)
+			at += wire_conn_feed(&guest->wire,
+					     (struct bytes){ buffer + at, (size_t)len - at });
+		result = wire_conn_next(&guest->wire, &message);
+		send_bytes(guest, wire_conn_output(&guest->wire));
+		assert(result != WIRE_CONN_BROKEN);
+		if (result == WIRE_CONN_SECURED)
+			guest->link = stage_connect(stage, STAGE_OUTSIDE, guest->from);
+		if (result == WIRE_CONN_MESSAGE)
+			stage_send(stage, guest->link, &message);
+	}
+	return len > 0;
+}
+
+static void serve_guests(struct stage *stage)
+{
+	struct sockaddr_in at = { .sin_family = AF_INET, .sin_port = htons(STAGE_PORT) };
+	int listener = socket(AF_INET, SOCK_STREAM, 0);
+	socklen_t len = sizeof(at);
+	static struct guest guest;
+
+	if (listener < 0 || bind(listener, (struct sockaddr *)&at, len) < 0 ||
+	    listen(listener, 1) < 0)
+		abort();
+	puts("serving");
+	fflush(stdout);
+	stage->outside = send_to_guest;
+	stage->arg = &guest;
+	while ((guest.fd = accept(listener, (struct sockaddr *)&at, &len)) >= 0) {
+		int64_t ahead_ms = instant_diff_ms(stage->now, loop_now());
+
+		guest.from = endpoint_of_sockaddr((struct sockaddr *)&at);
+		open_wire(stage, &guest.wire, false);
+		send_bytes(&guest, wire_conn_output(&guest.wire));
+		while (poll(&(struct pollfd){ guest.fd, POLLIN }, 1, 20) == 0 ||
+		       read_guest(stage, &guest))
+			stage_pass(stage, instant_diff_ms(loop_now(), stage->now) + ahead_ms);
+		stage_close(stage, guest.link);
+		wire_conn_done(&guest.wire);
+		close(guest.fd);
+	}
+}
+
+int main(int argc, char **argv)
+{
+	uint32_t n = argc > 1 ? (uint32_t)strtoul(argv[1], NULL, 10) : 0;
+	uint32_t events = n / 5 < EVENTS ? n / 5 : EVENTS, first = n - events;
+	struct stage stage;
+	char text[256];
+
+	if (n < 2 * STAGE_CORES || n >= MEMBERS_MAX || sodium_init() < 0) {
+		fprintf(stderr, "usage: played 10..%d [serve]\n", MEMBERS_MAX - 1);
+		return 2;
+	}
+	stage_init(&stage, SECRET);
+	for (uint32_t number = STAGE_CORES; number < first; number++) {
+		stage_play(&stage, number, PLAY_JOIN);
+		stage_pass(&stage, 10);
+	}
+	measure_start(&stage);
+	for (uint32_t number = 2; number < STAGE_CORES; number++)
+		stage_start(&stage, number);
+	wait_agreed(&stage);
+	measure_event(&stage, "join", PLAY_JOIN, first, events);
+	measure_event(&stage, "statement", PLAY_SAY, first, events);
+	measure_event(&stage, "move", PLAY_SAY | PLAY_MOVED, STAGE_CORES, events);
+	measure_event(&stage, "version", PLAY_ACQUIRE, STAGE_CORES, events);
+	measure_event(&stage, "reboot", PLAY_ATTACH | PLAY_SAY, first, events);
+	measure_idle(&stage);
+	measure_handshake(&stage);
+	for (int i = 0; i < STAGE_CORES; i++)
+		if (stage.cores[i]->members.n != n || !core_inspect_sound(stage.cores[i], text))
+			abort();
+	if (argc > 2)
+		serve_guests(&stage);
+	stage_done(&stage);
+	return 0;
+}

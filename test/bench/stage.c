@@ -1,0 +1,402 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "stage.h"
+
+#include <assert.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <time.h>
+
+#include "base/vec.h"
+#include "wire/member_codec.h"
+#include "wire/peer_codec.h"
+
+#define FIRST_IP UINT32_C(0xc6120001) /* 198.18.0.1: for benchmarks (RFC 2544) */
+
+struct rope {
+	struct end {
+		uint32_t number, link;
+	} ends[2];
+};
+
+struct due {
+	uint32_t number;
+	struct event event;
+};
+
+/* ---- the linker (--wrap) leads signatures here, to be timed apart */
+
+static double signatures_ms;
+static uint64_t n_verified;
+
+int verify_really(const uint8_t *, const uint8_t *, unsigned long long,
+		  const uint8_t *) __asm__("__real_crypto_sign_verify_detached");
+int verify_timed(const uint8_t *signature, const uint8_t *text, unsigned long long len,
+		 const uint8_t *key) __asm__("__wrap_crypto_sign_verify_detached");
+
+double stage_cpu_ms(void)
+{
+	struct timespec at;
+
+	clock_gettime(CLOCK_THREAD_CPUTIME_ID, &at);
+	return (double)at.tv_sec * 1e3 + (double)at.tv_nsec / 1e6;
+}
+
+int verify_timed(const uint8_t *signature, const uint8_t *text, unsigned long long len,
+		 const uint8_t *key)
+{
+	double began_ms = stage_cpu_ms();
+	int result = verify_really(signature, text, len, key);
+
+	signatures_ms += stage_cpu_ms() - began_ms;
+	n_verified++;
+	return result;
+}
+
+/* ---- numbers */
+
+struct endpoint stage_endpoint(uint32_t number)
+{
+	uint32_t ip = FIRST_IP + number;
+
+	return (struct endpoint){ { 198, 18, (uint8_t)(ip >> 8), (uint8_t)ip }, 4, STAGE_PORT };
+}
+
+static struct uid uid_of(const struct stage *stage, uint32_t number)
+{
+	uint32_t key[8] = { number };
+
+	return identity_uid(number ? (const uint8_t *)key : stage->keeper.public_key);
+}
+
+static struct sign_key key_of(uint32_t number)
+{
+	uint32_t seed[8] = { number };
+
+	return sign_key_from_seed((const uint8_t *)seed);
+}
+
+static void write_name(char name[static NAME_LEN_MAX + 1], uint32_t number)
+{
+	snprintf(name, NAME_LEN_MAX + 1, "worker-%05u.example", number);
+}
+
+static struct message hello_of(const struct stage *stage, uint32_t number, enum link_want want)
+{
+	const struct ledger *view = &stage->cores[0]->view;
+	struct message message = { .type = MESSAGE_HELLO };
+
+	message.hello = (struct hello){ .cluster = view->config.cluster,
+					.term_pk = view->config.term_pk,
+					.uid = uid_of(stage, number),
+					.incarnation = 1,
+					.nonce = number,
+					.listen = stage_endpoint(number),
+					.range = view->config.range,
+					.block_len = BLOCK_LEN,
+					.want = want,
+					.ledger_version = view->version };
+	write_name(message.hello.name, number);
+	return message;
+}
+
+/* ---- links */
+
+static struct event *queue_event(struct stage *stage, struct end to, enum event_type type)
+{
+	struct event event = {
+		.type = type,
+		.link = { .link = to.link, .key_id = stage->keyring.ids.id[0], .reason = "closed" }
+	};
+
+	stage->due =
+		vec_reserve(stage->due, &stage->cap_due, stage->n_due + 1, sizeof(*stage->due));
+	stage->due[stage->n_due] = (struct due){ to.number, event };
+	return &stage->due[stage->n_due++].event;
+}
+
+/* Returns the bytes of its frame. */
+static double queue_message(struct stage *stage, struct end to, const struct message *message)
+{
+	struct message *copy = arena_alloc(&stage->arena, sizeof(*copy));
+	struct bytes body = peer_encode(message, &stage->arena);
+
+	if (!peer_decode(message->type, body, &stage->arena, copy, NULL))
+		abort();
+	queue_event(stage, to, EVENT_LINK_MESSAGE)->link.message = copy;
+	if (message->type == MESSAGE_FEED && to.number < STAGE_CORES)
+		stage->costs[to.number].feed_bytes_in += (double)body.len;
+	return (double)(4 + 2 + body.len + WIRE_SEAL_LEN);
+}
+
+static struct rope *find_rope(const struct stage *stage, struct end near, struct end *ret_far)
+{
+	for (size_t i = 0; i < stage->n_ropes; i++)
+		for (int side = 0; side < 2; side++) {
+			*ret_far = stage->ropes[i].ends[!side];
+			if (memcmp(&stage->ropes[i].ends[side], &near, sizeof(near)) == 0)
+				return &stage->ropes[i];
+		}
+	return NULL;
+}
+
+static uint32_t tie_rope(struct stage *stage, struct end dialler, struct endpoint from, uint32_t to)
+{
+	struct end listener = { to, LINK_ACCEPTED_BIT | (uint32_t)++stage->serial };
+
+	stage->ropes = vec_reserve(stage->ropes, &stage->cap_ropes, stage->n_ropes + 1,
+				   sizeof(*stage->ropes));
+	stage->ropes[stage->n_ropes++] = (struct rope){ { dialler, listener } };
+	queue_event(stage, listener, EVENT_LINK_ACCEPTED)->link.from = from;
+	queue_event(stage, dialler, EVENT_LINK_CONNECTED);
+	queue_event(stage, dialler, EVENT_LINK_SECURED);
+	queue_event(stage, listener, EVENT_LINK_SECURED);
+	return listener.link;
+}
+
+static void cut_rope(struct stage *stage, struct end near)
+{
+	struct end far;
+	struct rope *rope = find_rope(stage, near, &far);
+
+	queue_event(stage, near, EVENT_LINK_CLOSED);
+	if (!rope)
+		return;
+	queue_event(stage, far, EVENT_LINK_CLOSED);
+	*rope = stage->ropes[--stage->n_ropes];
+}
+
+static void send_message(struct stage *stage, struct end near, const struct message *message)
+{
+	struct end far;
+
+	if (!find_rope(stage, near, &far))
+		return;
+	stage->costs[near.number].bytes_out += queue_message(stage, far, message);
+	queue_event(stage, near, EVENT_LINK_WRITABLE);
+	if (far.number == STAGE_OUTSIDE)
+		stage->outside(stage->arg, message);
+	if (far.number < STAGE_CORES || !(far.link & LINK_ACCEPTED_BIT))
+		return;
+	if (message->type == MESSAGE_HELLO) {
+		struct message hello = hello_of(stage, far.number, LINK_WANT_UNKNOWN);
+
+		hello.hello.ledger_version = message->hello.ledger_version;
+		(void)queue_message(stage, near, &hello);
+	} else if (message->type == MESSAGE_PING) {
+		(void)queue_message(stage, near, message);
+	}
+}
+
+/* ---- real cores */
+
+static void carry_out(struct stage *stage, uint32_t number, const struct action *action)
+{
+	assert(action->type != ACTION_DIE);
+	if (action->type == ACTION_DIAL) {
+		struct end near = { number, action->dial.link };
+		const uint8_t *ip = action->dial.to.ip;
+
+		if (ip[0] == 198)
+			(void)tie_rope(stage, near, stage_endpoint(number),
+				       ip[2] * 256U + ip[3] - 1);
+		else
+			cut_rope(stage, near);
+	} else if (action->type == ACTION_SEND) {
+		send_message(stage, (struct end){ number, action->send.link },
+			     action->send.message);
+	} else if (action->type == ACTION_HANGUP) {
+		cut_rope(stage, (struct end){ number, action->hangup.link });
+	} else if (action->type == ACTION_STORE) {
+		*queue_event(stage, (struct end){ number }, EVENT_STORED) =
+			(struct event){ .type = EVENT_STORED, .stored.tag = action->store.tag };
+	}
+	stage->costs[number].forwards += action->type == ACTION_FORWARD;
+}
+
+/* The agent asks for the deadline after each step, so that counts too. */
+static void step_core(struct stage *stage, uint32_t number, struct event event)
+{
+	struct cost *cost = &stage->costs[number];
+	const struct actions *actions;
+	double ms = stage_cpu_ms();
+
+	signatures_ms = 0;
+	n_verified = 0;
+	event.now = stage->now;
+	actions = core_step(stage->cores[number], &event);
+	(void)core_deadline(stage->cores[number]);
+	ms = stage_cpu_ms() - ms - signatures_ms;
+	cost->all_ms += ms;
+	cost->signatures_ms += signatures_ms;
+	cost->news_ms += n_verified ? ms : 0;
+	if (event.type == EVENT_LINK_MESSAGE && event.link.message->type == MESSAGE_FEED)
+		cost->feeds_ms += ms;
+	for (size_t i = 0; i < actions->n; i++)
+		carry_out(stage, number, &actions->items[i]);
+}
+
+static void deliver_all(struct stage *stage)
+{
+	for (size_t i = 0; i < stage->n_due; i++)
+		if (stage->due[i].number < STAGE_CORES)
+			step_core(stage, stage->due[i].number, stage->due[i].event);
+	stage->n_due = 0;
+	arena_reset(&stage->arena);
+}
+
+void stage_pass(struct stage *stage, int64_t ms)
+{
+	for (; ms > 0; ms -= 5) {
+		stage->now = instant_add_ms(stage->now, ms < 5 ? ms : 5);
+		for (uint32_t i = 0; i < STAGE_CORES && stage->cores[i]; i++)
+			if (instant_reached(stage->now, core_deadline(stage->cores[i])))
+				step_core(stage, i, (struct event){ .type = EVENT_TIME });
+		deliver_all(stage);
+	}
+}
+
+void stage_start(struct stage *stage, uint32_t number)
+{
+	struct endpoint keeper = stage_endpoint(0);
+	struct settings settings = {
+		.uid = uid_of(stage, number),
+		.sign_key = key_of(number),
+		.member_codec = &member_codec,
+		.incarnation = 1,
+		.nonce = number + 1,
+		.seed = number,
+		.keeper_id = 1,
+		.agent_version = "0.2.0",
+		.new_cluster = { { 1 } },
+		.boot = { { 1 } },
+		.range = { 0x0a200000, 12 },
+		.block_len = BLOCK_LEN,
+		.port = STAGE_PORT,
+		.vxlan_port = STAGE_PORT,
+		.first_blocks = 1,
+		.keys = stage->keyring.ids,
+		.init = number == 0,
+		.n_peers = number > 0,
+		.peers = &keeper,
+	};
+	struct start start = { .settings = &settings,
+			       .underlay = { .have = true, .ip = FIRST_IP + number, .mtu = 1500 } };
+
+	write_name(settings.name, number);
+	stage->cores[number] = core_new();
+	step_core(stage, number, (struct event){ .type = EVENT_START, .start = &start });
+	deliver_all(stage);
+}
+
+void stage_init(struct stage *stage, const char *secret)
+{
+	*stage = (struct stage){ .now = { .ms = 1000000 } };
+	arena_init(&stage->arena, ARENA_UNLIMITED);
+	identity_make(&stage->keeper, (const uint8_t[32]){ 1 }, &(struct binding){ 0 });
+	if (keyring_decode(bytes_of(secret), "weft", &stage->keyring, NULL) < 0)
+		abort();
+	stage_start(stage, 0);
+}
+
+void stage_done(struct stage *stage)
+{
+	for (int i = 0; i < STAGE_CORES; i++)
+		core_free(stage->cores[i]);
+	free(stage->ropes);
+	free(stage->due);
+	arena_done(&stage->arena);
+}
+
+/* ---- played members */
+
+uint32_t stage_connect(struct stage *stage, uint32_t number, struct endpoint from)
+{
+	uint32_t link = tie_rope(stage, (struct end){ number }, from, 0);
+
+	deliver_all(stage);
+	return link;
+}
+
+void stage_send(struct stage *stage, uint32_t link, const struct message *message)
+{
+	(void)queue_message(stage, (struct end){ 0, link }, message);
+	deliver_all(stage);
+}
+
+void stage_close(struct stage *stage, uint32_t link)
+{
+	cut_rope(stage, (struct end){ 0, link });
+	deliver_all(stage);
+}
+
+/* With a row, ATTACH is that of a reboot. */
+static void send_command(struct stage *stage, uint32_t link, uint32_t number, enum command_op op)
+{
+	const struct ledger *view = &stage->cores[0]->view;
+	struct message message = { .type = MESSAGE_COMMAND,
+				   .command = { .uid = uid_of(stage, number), .op = op } };
+	struct command *command = &message.command;
+	const struct peer_row *row = ledger_peer_by_uid(view, &command->uid);
+	uint64_t version = view->version;
+
+	if (op == COMMAND_ATTACH) {
+		command->attach = (struct attach){ .epoch_read = row ? row->epoch : 0,
+						   .nonce = ~version,
+						   .sign_pk = key_of(number).pk };
+		memcpy(&command->attach.boot, &version, sizeof(version));
+		memcpy(&command->attach.binding, &command->attach.sign_pk, sizeof(struct binding));
+		write_name(command->attach.name, number);
+	} else {
+		assert(row);
+		command->epoch = row->epoch;
+		command->seq = row->last_seq + 1;
+		command->acquire.count = 1;
+	}
+	stage_send(stage, link, &message);
+	assert(view->version > version);
+}
+
+static void send_record(struct stage *stage, uint32_t link, uint32_t number, bool moved)
+{
+	const struct core *keeper = stage->cores[0];
+	struct member_update update = { .uid = uid_of(stage, number),
+					.incarnation = 1,
+					.version = ++stage->serial };
+	const struct peer_row *row = ledger_peer_by_uid(&keeper->view, &update.uid);
+	uint64_t digest = keeper->members.digest;
+	struct sign_key key = key_of(number);
+	struct statement statement;
+
+	assert(row);
+	gossip_own_body(keeper, &update.body);
+	update.body.epoch = row->epoch;
+	update.body.nonce = row->nonce;
+	update.body.control = stage_endpoint(number);
+	update.body.vtep_ip = FIRST_IP + number + (moved ? 1 << 16 : 0);
+	update.raw = member_codec.encode(&update.body, &stage->arena);
+	members_statement(&update, &keeper->cluster, &statement);
+	update.signature = sign_statement(&key, &statement);
+	stage_send(stage, link,
+		   &(struct message){ .type = MESSAGE_DELTA,
+				      .delta = { .n_members = 1, .members = &update } });
+	assert(keeper->members.digest != digest);
+}
+
+void stage_play(struct stage *stage, uint32_t number, unsigned what)
+{
+	struct message hello = hello_of(stage, number, LINK_WANT_COMMAND);
+	const struct link *held = links_up_with(&stage->cores[0]->links, &hello.hello.uid);
+	bool dials = !held;
+	uint32_t link = dials ? stage_connect(stage, number, hello.hello.listen) : held->id;
+
+	if (dials)
+		stage_send(stage, link, &hello);
+	if (what & PLAY_ATTACH)
+		send_command(stage, link, number, COMMAND_ATTACH);
+	if (what & PLAY_ACQUIRE)
+		send_command(stage, link, number, COMMAND_ACQUIRE);
+	if (what & PLAY_SAY)
+		send_record(stage, link, number, what & PLAY_MOVED);
+	if (dials)
+		stage_close(stage, link);
+}

@@ -1,0 +1,54 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * A large cluster for played.c. Numbers below STAGE_CORES are real cores, and 0 is the keeper. All
+ * others are played: they attach at the keeper and sign their records, answer when they are
+ * dialled, and agree with every PING. Messages take no time, and stores never fail.
+ */
+#include "core/state.h"
+#include "wire/conn.h"
+#include "wire/identity.h"
+#include "wire/keyring.h"
+
+enum { STAGE_CORES = 5, STAGE_PORT = 6785, STAGE_OUTSIDE = MEMBERS_MAX };
+
+/* Times are of the CPU, and without signatures unless they say so. */
+struct cost {
+	double all_ms, signatures_ms;
+	double feeds_ms; /* steps that received rows */
+	double news_ms;  /* steps that verified a signature */
+	double bytes_out, feed_bytes_in, forwards;
+};
+
+struct stage {
+	struct instant now;
+	struct core *cores[STAGE_CORES]; /* owned; NULL: not started */
+	struct cost costs[STAGE_CORES];
+	struct identity keeper;
+	struct keyring keyring;
+	size_t n_ropes, cap_ropes, n_due, cap_due;
+	struct rope *ropes; /* owned; links */
+	struct due *due;    /* owned; events on their way */
+	struct arena arena; /* of their messages */
+	uint64_t serial;    /* of links and records */
+	/* Gets what the keeper sends to STAGE_OUTSIDE. */
+	void (*outside)(void *arg, const struct message *message);
+	void *arg;
+};
+
+double stage_cpu_ms(void);
+void stage_init(struct stage *stage, const char *secret);
+void stage_done(struct stage *stage);
+void stage_start(struct stage *stage, uint32_t number);
+void stage_pass(struct stage *stage, int64_t ms);
+struct endpoint stage_endpoint(uint32_t number);
+
+/* A link to the keeper, with its handshake done. */
+uint32_t stage_connect(struct stage *stage, uint32_t number, struct endpoint from);
+void stage_send(struct stage *stage, uint32_t link, const struct message *message);
+void stage_close(struct stage *stage, uint32_t link);
+
+enum { PLAY_ATTACH = 1, PLAY_ACQUIRE = 2, PLAY_SAY = 4, PLAY_MOVED = 8, PLAY_JOIN = 7 };
+
+/* A played member dials the keeper, does these things and hangs up. */
+void stage_play(struct stage *stage, uint32_t number, unsigned what);

@@ -1,0 +1,27 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+# weft-test: name=bench-gossip time=240 needs=root tier=normal build=gcc
+"""test/bench/gossip runs, and the figures that no load can change meet their goals."""
+
+import json
+import subprocess
+
+import bench
+import check
+
+GOALS = {"idle_bytes_per_s": 700, "change_reaches_all_s": 0.3, "crash_shows_s": 35,
+         "statement_kernel_wants": 0, "move_kernel_wants": 1, "version_kernel_wants": 1}
+
+
+def test():
+    text = subprocess.check_output([f"{bench.ROOT}/test/bench/gossip", "30", "1200"], text=True)
+    print(text)
+    lines = [json.loads(line) for line in text.splitlines()]
+    figures = {(line["n"], line["figure"]): line["value"] for line in lines}
+    for name, goal in GOALS.items():
+        check.must(figures[30, name] <= goal, f"{name} is {figures[30, name]}, the goal {goal}")
+    check.must((1200, "power_cut_s") in figures, "no power cut is reckoned")
+
+
+if __name__ == "__main__":
+    check.main(test)

@@ -175,7 +175,8 @@ static void settle_pass(struct kernel_pass *pass)
 
 	if (pass->failed > 0)
 		return;
-	kernel_state_copy(&kernel->settled, &kernel->wanted);
+	kernel_state_done(&kernel->settled);
+	kernel->wanted_is_settled = true;
 	kernel_state_append(&kernel->settled, &pass->kept);
 	if (!kernel->is_settled)
 		log_line(kernel->log, LOG_INFO,
@@ -249,6 +250,7 @@ void kernel_pass(struct kernel *kernel, struct kernel_report *ret)
 	ret->no_tunnel = pass.failed > 0 && kernel->want.have_tunnel && kernel->have.tunnel == 0;
 	memcpy(ret->dropped, nft.dropped, sizeof(ret->dropped));
 	settle_pass(&pass);
+	kernel_state_done(&kernel->have.state);
 	kernel_state_done(&pass.spared);
 	kernel_state_done(&pass.kept);
 	say_trouble(&pass, ret);
@@ -326,6 +328,7 @@ int kernel_pods(struct kernel *kernel, struct host_ends *ret, struct err *err)
 	if (result < 0)
 		return err_wrap(err, "read the pods' interfaces");
 	behind = list_behind(have, &n_behind);
+	kernel_state_done(&have->state);
 	kernel->pods =
 		vec_reserve(kernel->pods, &kernel->cap_pods, have->n + 1, sizeof(*kernel->pods));
 	for (size_t i = 0; i < have->n; i++)

@@ -9,6 +9,8 @@
 #include "io/pods.h"
 #include "weft/net.h"
 
+enum { BATCH_MAX = 1024 }; /* messages; those for 10,000 peers would take 3 MB */
+
 /* ---- the want, with link numbers */
 
 static void add_tunnel(struct kernel_state *state, const struct forward *want,
@@ -109,6 +111,9 @@ void kernel_flatten(struct kernel *kernel)
 {
 	struct kernel_state *state = &kernel->wanted;
 
+	if (kernel->wanted_is_settled)
+		kernel_state_append(&kernel->settled, state);
+	kernel->wanted_is_settled = false;
 	for (int kind = 0; kind < KERNEL_KINDS; kind++)
 		state->arrays[kind].n = 0;
 	if (kernel->have.tunnel != 0)
@@ -301,6 +306,8 @@ static void repair_kind(struct kernel_pass *pass, enum kernel_kind kind, bool ad
 			remove_item(pass, kind, kernel_state_at(have, kind, h));
 		w += order <= 0;
 		h += order >= 0;
+		if (pass->batch.n >= BATCH_MAX)
+			kernel_send(pass);
 	}
 }
 

@@ -233,13 +233,6 @@ void kernel_state_append(struct kernel_state *to, const struct kernel_state *fro
 		kernel_state_sort(to);
 }
 
-void kernel_state_copy(struct kernel_state *to, const struct kernel_state *from)
-{
-	for (int kind = 0; kind < KERNEL_KINDS; kind++)
-		to->arrays[kind].n = 0;
-	kernel_state_append(to, from);
-}
-
 void kernel_state_done(struct kernel_state *state)
 {
 	for (int kind = 0; kind < KERNEL_KINDS; kind++)

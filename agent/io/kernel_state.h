@@ -45,7 +45,6 @@ const void *kernel_state_at(const struct kernel_state *state, enum kernel_kind k
 void kernel_state_add(struct kernel_state *state, enum kernel_kind kind, const void *item);
 /* Keeps only one of several items with the same key. */
 void kernel_state_sort(struct kernel_state *state);
-void kernel_state_copy(struct kernel_state *to, const struct kernel_state *from);
 void kernel_state_append(struct kernel_state *to, const struct kernel_state *from);
 void kernel_state_done(struct kernel_state *state);
 /* The item with the same key (whatever else it says), or NULL. */
@@ -65,7 +64,7 @@ struct kernel_have {
 	uint32_t tunnel;           /* index of the tunnel; 0: there is none */
 	uint32_t way_out;          /* index of the device of the default route; 0: there is none */
 	bool leads_to_gateway;     /* a route of the host does, not the default one */
-	struct kernel_state state; /* of ours only */
+	struct kernel_state state; /* of ours only; empty between passes */
 };
 
 int kernel_dump_links(struct netlink *nl, const char *tunnel, struct kernel_have *have,
@@ -93,6 +92,7 @@ struct kernel {
 	struct kernel_have have;
 	struct kernel_state wanted;  /* the want with link numbers, complete or not */
 	struct kernel_state settled; /* as the last complete pass left it */
+	bool wanted_is_settled; /* `settled` lacks what `wanted` has, until the next pass needs it */
 	bool is_settled;
 	struct want_tunnel settled_tunnel; /* likewise; no name: none */
 	size_t n_opened, cap_opened;

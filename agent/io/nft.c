@@ -453,6 +453,8 @@ static int pass_once(struct nft *nft, struct netlink *nl, struct wish *wish,
 		result = netlink_batch_run(&batch, err);
 	}
 	netlink_batch_done(&batch);
+	free(nft->have.sets[MEMBERS].key); /* large, and read anew each time */
+	nft->have.sets[MEMBERS] = (struct nft_keys){ 0 };
 	if (result == 0)
 		nft->settled = nft->have.generation + (report->sent > 0);
 	return result;

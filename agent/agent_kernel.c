@@ -15,7 +15,7 @@ enum {
 	RETRY_FIRST_MS = 1000,
 	FRESH_MS = 1000, /* a loop of status requests costs one pass a second */
 	/* A pass reads all objects. Changes of peers wait 1 ms after it for each so many of them. */
-	OBJECTS_PER_REST_MS = 32,
+	OBJECTS_PER_REST_MS = 128,
 };
 
 int agent_kernel_open(struct agent *agent, struct err *err)

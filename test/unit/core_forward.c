@@ -251,6 +251,18 @@ static void news_that_is_none_for_the_kernel_causes_no_pass(void)
 	door_done(&door);
 }
 
+/* No entry changes, but the kernel may have those of peers that left while no agent ran. */
+static void the_first_ledger_allows_removals(void)
+{
+	struct door door;
+
+	door_init(&door);
+	door_start(&door);
+	door_show(&door, door_accept(&door, door_hello_of(&door, 1)), 0);
+	CHECK(door.forward.peers_known);
+	door_done(&door);
+}
+
 /* The feed brings the new row alone: this node never sees the old one leave. */
 static void a_name_that_changes_its_uid_leaves_no_way(void)
 {
@@ -339,6 +351,7 @@ int main(void)
 	RUN(who_is_not_heard_of_yet_keeps_its_way);
 	RUN(who_left_unheard_keeps_nothing);
 	RUN(news_that_is_none_for_the_kernel_causes_no_pass);
+	RUN(the_first_ledger_allows_removals);
 	RUN(a_name_that_changes_its_uid_leaves_no_way);
 	RUN(a_peer_that_moves_is_followed);
 	RUN(a_pod_changes_the_pods_alone);

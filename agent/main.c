@@ -48,7 +48,8 @@ static void prepare_process(const struct options *options)
 	mallopt(M_MMAP_THRESHOLD, 128 << 10);
 	mallopt(M_TRIM_THRESHOLD, 512 << 10);
 	/* Removing a pod's interface waits 15 to 30 ms for the kernel. These waits overlap, so
-	 * libuv's four workers would slow down a node that drains. Without pods, one for the disk and one for DNS are enough: 1,000 agents must fit into pid_max. */
+	 * libuv's four workers would slow down a node that drains. Without pods, one for the
+	 * disk and one for DNS are enough: 1,000 agents must fit into pid_max. */
 	setenv("UV_THREADPOOL_SIZE", options->gossip_only ? "2" : "32", 0);
 }
 

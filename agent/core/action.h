@@ -122,10 +122,11 @@ struct want_tunnel {
 };
 
 /* All arrays but `pods` are the core's own. They outlive the step, and stay as they are until the
- * step that brings the next want without `pods_only`. */
+ * step that brings the next want without `pods_only`. With neither `pods_only` nor `peers_only`,
+ * compare with the kernel now. */
 struct forward {
-	bool pods_only;  /* only `pods` has changed and is set; the next pass is early enough */
-	bool peers_only; /* `pods` is not set, and the pass may wait for more changes. With neither of the two: compare with the kernel now */
+	bool pods_only;   /* only `pods` has changed and is set; the next pass is early enough */
+	bool peers_only;  /* `pods` is not set, and the pass may wait for more changes */
 	bool peers_known; /* false (no ledger yet): remove nothing of what peers need */
 	bool have_tunnel; /* false: no underlay yet, leave the tunnel as it is */
 	struct want_tunnel tunnel;

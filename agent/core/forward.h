@@ -3,8 +3,9 @@
 /*
  * The kernel state we want, from what the core knows: one FDB entry and one neighbour per peer, one
  * route per aligned run of its blocks, unreachable routes under the range and our own blocks, the
- * node address, and what each pod needs. io/kernel compares it with what the kernel has. A module that
- * changes any of it says so here. A change that makes no difference for peers' entries causes no action.
+ * node address, and what each pod needs. io/kernel compares it with what the kernel has. A module
+ * that changes any of it says so here. A change that makes no difference for peers' entries
+ * causes no action.
  */
 #include "core/ways.h"
 

@@ -194,7 +194,7 @@ static struct way *holder_of(const struct ways *ways, uint16_t hop)
 }
 
 /* The first choice that no smaller uid holds. All rows of the ledger count, heard of or not: after
- * a restart, the first node heard of must not get the hop that the kernel still uses for another. */
+ * a restart, the first node heard of must not get the hop that the kernel uses for another. */
 static uint16_t hop_due_to(const struct ways *ways, const struct uid *uid)
 {
 	for (uint32_t attempt = 0;; attempt++) {

@@ -92,7 +92,7 @@ struct kernel {
 	struct kernel_have have;
 	struct kernel_state wanted;  /* the want with link numbers, complete or not */
 	struct kernel_state settled; /* as the last complete pass left it */
-	bool wanted_is_settled; /* `settled` lacks what `wanted` has, until the next pass needs it */
+	bool wanted_is_settled;      /* `settled` lacks what `wanted` has, until a pass needs it */
 	bool is_settled;
 	struct want_tunnel settled_tunnel; /* likewise; no name: none */
 	size_t n_opened, cap_opened;

@@ -338,7 +338,7 @@ static void install_want(struct world *world, struct node *node)
 	checker_use_changed(world, node);
 }
 
-/* In a small world each want is installed and judged. A large one paces its passes, as the agent does. */
+/* In a small world each want is installed and judged. A large one paces its passes. */
 void kernel_forward(struct world *world, struct node *node, const struct forward *forward)
 {
 	struct kernel *kernel = &node->kernel;

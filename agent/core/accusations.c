@@ -30,7 +30,7 @@ static size_t accuser_position(const struct accusations *all, const struct uid *
 	return VEC_LOWER_BOUND(all->n, i, uid_cmp(&all->accusers[i].uid, uid) < 0);
 }
 
-static bool admit_accuser(struct core *core, const struct peer_row *row)
+static struct instant *accuser_pace(struct core *core, const struct peer_row *row)
 {
 	struct accusations *all = &core->accusations;
 	size_t at = accuser_position(all, &row->uid);
@@ -40,7 +40,7 @@ static bool admit_accuser(struct core *core, const struct peer_row *row)
 					     sizeof(*all->accusers));
 		all->accusers[at] = (struct accuser){ row->uid, row->epoch, core->out.now };
 	}
-	return pace_admit(&all->accusers[at].paced, ACCUSATIONS_BURST, core->out.now);
+	return &all->accusers[at].paced;
 }
 
 void accusations_make(struct core *core, uint32_t slot)
@@ -50,7 +50,7 @@ void accusations_make(struct core *core, uint32_t slot)
 	struct member_update accused;
 	struct statement statement;
 
-	if (!row || !admit_accuser(core, row))
+	if (!row || !pace_admit(accuser_pace(core, row), ACCUSATIONS_BURST, core->out.now))
 		return;
 	members_update_of(core->members.slots[slot], &accused);
 	accused.accusation = &accusation;
@@ -70,26 +70,31 @@ void accusations_receive(struct core *core, struct link *link, uint32_t slot,
 {
 	const struct accusation *accusation = update->accusation;
 	const struct peer_row *row = accusation ? accuser_row(core, accusation) : NULL;
+	bool of_us = uid_eq(&update->uid, &core->settings.uid) &&
+		     update->body.nonce == core->settings.nonce;
 	struct statement statement;
+	struct instant paced;
 
 	if (!row || core->members.slots[slot]->accusation)
 		return;
-	/* Before the rate: a forger must not use up the turns of an honest accuser. */
+	paced = *accuser_pace(core, row);
+	if (!of_us && !pace_admit(&paced, ACCUSATIONS_BURST, core->out.now)) {
+		core->accusations.ignored++; /* the digests differ, so repair brings it again */
+		return;
+	}
 	accusations_statement(update, &core->cluster, &statement);
 	if (!sign_verify(&row->sign_pk, &statement, &accusation->signature)) {
 		link_shun(&core->links, link, "a forged accusation", &core->out);
-	} else if (uid_eq(&update->uid, &core->settings.uid) &&
-		   update->body.nonce == core->settings.nonce) {
+	} else if (of_us) {
 		core->accusations.answered++;
 		gossip_self_changed(core);
 		out_trace(&core->out, TRACE_WARN,
 			  "%s reports this node as suspect -> answered with a newer record",
 			  row->name);
-	} else if (admit_accuser(core, row)) {
+	} else {
+		*accuser_pace(core, row) = paced; /* a forger must not use up its turns */
 		members_accuse(&core->members, slot, accusation, core->out.now);
 		gossip_spread(core, slot, link);
-	} else {
-		core->accusations.ignored++; /* the digests differ, so repair brings it again */
 	}
 }
 

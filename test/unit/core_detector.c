@@ -272,6 +272,8 @@ static void one_accusation_a_second(void)
 	for (unsigned last = 27; last < 30; last++) {
 		for (unsigned number = 20; number <= 40; number++)
 			hear_accusation(X, number, 1, A, A);
+		hear_accusation(X, 40, 1, A, X); /* not even verified */
+		CHECK(!door_sent(&door, link_of(X), MESSAGE_BYE));
 		CHECK_STR(shown(last).state, "suspect");
 		CHECK_STR(shown(last + 1).state, "alive");
 		wait_s(1);

@@ -306,6 +306,43 @@ static void an_accusation_ends_with_its_accusers_row(void)
 	door_done(&door);
 }
 
+static void doubts_are_paced(void)
+{
+	start_among(12, X + 11, 60);
+	n_silent = 6;
+	wait_s(9);
+	CHECK_UINT(n_helper_messages(), 4 * 3);
+	wait_s(1);
+	CHECK_UINT(n_helper_messages(), 5 * 3);
+	door_done(&door);
+}
+
+static void a_relay_that_knows_another_key_is_no_forger(void)
+{
+	struct accusation accusation = { .accuser = uid_of(A) };
+	struct member_update update = door_member_of(X, 1, 1);
+
+	start_among(3, B, 1);
+	update.accusation = &accusation;
+	door_tell(&door, link_of(B), update);
+	CHECK_STR(shown(X).state, "alive");
+	CHECK(!door_sent(&door, link_of(B), MESSAGE_BYE));
+	door_done(&door);
+}
+
+static void the_digest_covers_accusations(void)
+{
+	uint64_t before;
+
+	start_among(2, A, 1);
+	wait_s(4);
+	before = door_sent(&door, link_of(A), MESSAGE_PING)->message.ping.members_digest;
+	hear_accusation(A, X, 1, A, A);
+	wait_s(4);
+	CHECK(door_sent(&door, link_of(A), MESSAGE_PING)->message.ping.members_digest != before);
+	door_done(&door);
+}
+
 int main(void)
 {
 	RUN(silence_becomes_suspect_then_down);
@@ -321,5 +358,8 @@ int main(void)
 	RUN(only_the_target_withdraws);
 	RUN(one_accusation_a_second);
 	RUN(an_accusation_ends_with_its_accusers_row);
+	RUN(doubts_are_paced);
+	RUN(a_relay_that_knows_another_key_is_no_forger);
+	RUN(the_digest_covers_accusations);
 	return check_report();
 }

@@ -533,6 +533,24 @@ static void the_cache_has_the_last_64_once_each(void)
 	door_done(&door);
 }
 
+static void a_stale_cache_goes_first_and_delays_no_peer(void)
+{
+	struct door door;
+	struct start start = { .settings = &door.settings };
+	struct endpoint peer = endpoint_of(1);
+
+	door_init(&door);
+	door_was_member(&door);
+	door.settings.peers = &peer;
+	door.settings.n_peers = 1;
+	for (unsigned i = 0; i < PEER_CACHE_MAX; i++)
+		start.cache.at[start.cache.n++] = endpoint_of(100 + i);
+	door_step(&door, (struct event){ .type = EVENT_START, .start = &start });
+	CHECK_UINT(door.dials[0].to.ip[3], 100);
+	CHECK_UINT(door.dials[2].to.ip[3], 1);
+	door_done(&door);
+}
+
 int main(void)
 {
 	RUN(only_links_that_were_opened_are_closed);
@@ -553,5 +571,6 @@ int main(void)
 	RUN(a_reinstalled_peer_is_linked);
 	RUN(a_peer_that_led_back_to_us_is_retried);
 	RUN(the_cache_has_the_last_64_once_each);
+	RUN(a_stale_cache_goes_first_and_delays_no_peer);
 	return check_report();
 }

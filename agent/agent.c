@@ -75,6 +75,9 @@ static void carry_out(struct agent *agent, const struct action *action)
 	case ACTION_TRACE:
 		agent_trace(agent, action->trace.level, action->trace.text);
 		break;
+	case ACTION_NEW_IDENTITY:
+		agent_renew_identity(agent);
+		break;
 	case ACTION_DIE:
 		end_by_error(agent, action->die);
 		break;

@@ -198,6 +198,7 @@ void agent_random(void *ret, size_t len); /* from the system's generator; at mos
 int agent_claim(struct agent *agent, struct err *err);    /* for this one alone */
 int agent_look(struct agent *agent, struct err *err);     /* peers, underlay, overlap */
 int agent_identify(struct agent *agent, struct err *err); /* identity, boot, settings */
+void agent_renew_identity(struct agent *agent);           /* for the next start */
 
 /* agent_peers.c: addresses of --peer at once, names whenever the resolver knows them */
 int agent_peers_read(struct agent *agent, struct err *err);

@@ -138,11 +138,28 @@ static void new_identity(struct agent *agent, const struct binding *binding)
 	identity_make(&agent->identity, random, binding);
 }
 
+static int write_identity(struct agent *agent, struct err *err)
+{
+	uint8_t buf[IDENTITY_FILE_MAX];
+
+	return file_replace(
+		&agent->claim.state, "identity",
+		(struct bytes){ .data = buf, .len = identity_encode(&agent->identity, buf) }, err);
+}
+
+void agent_renew_identity(struct agent *agent)
+{
+	struct err err = { 0 };
+
+	new_identity(agent, &agent->settings.binding);
+	if (write_identity(agent, &err) < 0)
+		log_line(agent->log, LOG_ERR, "%s -> the old identity stays", err.text);
+}
+
 /* Reads or creates our identity and saves it with a higher start count, by which peers tell our
  * restarts apart. */
 static int take_identity(struct agent *agent, const struct binding *binding, struct err *err)
 {
-	uint8_t buf[IDENTITY_FILE_MAX];
 	struct err absent = { 0 };
 	int result = read_identity(agent, &absent);
 
@@ -160,9 +177,7 @@ static int take_identity(struct agent *agent, const struct binding *binding, str
 	}
 	agent->identity.binding = *binding;
 	agent->identity.incarnation++;
-	return file_replace(
-		&agent->claim.state, "identity",
-		(struct bytes){ .data = buf, .len = identity_encode(&agent->identity, buf) }, err);
+	return write_identity(agent, err);
 }
 
 enum { BOOT_RANDOM = 16 };

@@ -17,7 +17,8 @@ enum action_type {
 	ACTION_ANSWER,
 	ACTION_FORWARD,
 	ACTION_TRACE,
-	ACTION_DIE, /* cannot go on: print, exit non-zero; the data plane stays */
+	ACTION_DIE,          /* cannot go on: print, exit non-zero; the data plane stays */
+	ACTION_NEW_IDENTITY, /* replace the identity on disk; ACTION_DIE follows */
 	ACTION_TYPE_COUNT,
 };
 

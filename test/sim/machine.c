@@ -19,7 +19,7 @@ static void new_kernel(struct world *world, struct node *node)
 	world_random_bytes(world, RNG_IDS, &node->boot_id, sizeof(node->boot_id));
 }
 
-static void new_identity(struct world *world, struct node *node)
+void node_new_identity(struct world *world, struct node *node)
 {
 	uint8_t random[32];
 
@@ -44,7 +44,7 @@ void nodes_init(struct world *world)
 
 		node->index = i;
 		snprintf(node->name, sizeof(node->name), "n%" PRIu32, i + 1);
-		new_identity(world, node);
+		node_new_identity(world, node);
 		node_set_secret(world, node, NODE_KEY_FIRST);
 		new_kernel(world, node);
 		node->host_up = true;
@@ -187,7 +187,7 @@ void node_install_anew(struct world *world, struct node *node)
 
 	assert(!node->host_up);
 	world_say(world, node->index, "it is reinstalled, with an empty disk");
-	new_identity(world, node);
+	node_new_identity(world, node);
 	world_random_bytes(world, RNG_IDS, node->binding.part[0], sizeof(node->binding.part[0]));
 	node->incarnation = 0;
 	disk_copy(&node->disk, &empty);

@@ -94,6 +94,7 @@ void node_lose_run(struct world *world, struct node *node);
 /* Disks of hosts that are down, but for the first: they go on. */
 void node_snapshot(struct world *world, struct node *node);
 void node_put_back(struct world *world, struct node *node);
+void node_new_identity(struct world *world, struct node *node);
 void node_install_anew(struct world *world, struct node *node);
 void node_copy_disk(struct world *world, struct node *node, const struct node *from);
 struct instant node_now(const struct world *world, const struct node *node);

@@ -135,8 +135,24 @@ static void a_transfer_under_way_does_not_change_the_cluster(void)
 	door_done(&door);
 }
 
+static void a_node_whose_mac_is_taken_gets_a_new_identity(void)
+{
+	struct command rival = attach_of(DOOR_SELF, "rival", 0, 1, 1);
+	uint32_t a, b;
+	struct door door;
+
+	between_two(&door, &a, &b);
+	rival.uid.b[15]++;
+	must(&door.ledger, rival);
+	door_show(&door, a, 0);
+	CHECK_UINT(door.n_new_identities, 1);
+	CHECK(door_said(&door, "dies: rival has the same tunnel MAC"));
+	door_done(&door);
+}
+
 int main(void)
 {
+	RUN(a_node_whose_mac_is_taken_gets_a_new_identity);
 	RUN(a_ledger_is_passed_on_and_only_forward);
 	RUN(a_ledger_that_cannot_be_ours_ends_the_link);
 	RUN(a_ledger_of_another_range_leads_nowhere);

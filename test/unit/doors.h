@@ -38,6 +38,7 @@ struct door {
 	uint32_t slow;   /* the link whose peer reads nothing; all others read at once */
 
 	size_t n_sent, n_dials, n_stores, n_forwards, n_pods_only, n_wires, n_unwires, n_answers;
+	size_t n_new_identities;
 	bool want_came_late;    /* a FORWARD after an UNWIRE that it should have come before */
 	struct door_sent *sent; /* owned; the first 256 */
 	struct door_dial dials[64];
@@ -168,6 +169,7 @@ static inline void door_keep(struct door *door, const struct action *action)
 		door->n_answers++;
 	} else if (action->type == ACTION_WIRE)
 		door->wire = *action->wire;
+	door->n_new_identities += action->type == ACTION_NEW_IDENTITY;
 	door->n_wires += action->type == ACTION_WIRE;
 	door->n_unwires += action->type == ACTION_UNWIRE;
 }

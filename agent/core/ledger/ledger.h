@@ -67,6 +67,8 @@ bool ledger_apply(struct ledger *ledger, const struct command *command, struct r
 
 const struct peer_row *ledger_peer(const struct ledger *ledger, const char *name);
 const struct peer_row *ledger_peer_by_uid(const struct ledger *ledger, const struct uid *uid);
+/* The row of another uid with the same tunnel MAC; or NULL. */
+const struct peer_row *ledger_mac_rival(const struct ledger *ledger, const struct uid *uid);
 const struct uid *ledger_keeper(const struct ledger *ledger); /* zero in an empty ledger */
 bool ledger_is_keeper(const struct ledger *ledger, const struct uid *uid);
 struct prefix ledger_block_prefix(const struct ledger *ledger, uint32_t block);

@@ -1,0 +1,66 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "core/quota.h"
+
+#include <stdlib.h>
+
+#include "base/vec.h"
+
+void quota_done(struct quota *quota)
+{
+	free(quota->entries);
+	*quota = (struct quota){ 0 };
+}
+
+static size_t find_sender(const struct quota *quota, const struct uid *sender)
+{
+	return VEC_LOWER_BOUND(quota->n, i, uid_cmp(&quota->entries[i].sender, sender) < 0);
+}
+
+static void forget_paid(struct quota *quota, struct instant now)
+{
+	size_t n = 0;
+
+	for (size_t i = 0; i < quota->n; i++)
+		if (instant_after(quota->entries[i].paid_at, now))
+			quota->entries[n++] = quota->entries[i];
+	quota->n = n;
+}
+
+/* NULL: the table is full. */
+static struct quota_entry *entry_of(struct quota *quota, const struct uid *sender,
+				    struct instant now)
+{
+	size_t at = find_sender(quota, sender);
+
+	if (at < quota->n && uid_eq(&quota->entries[at].sender, sender))
+		return &quota->entries[at];
+	if (quota->n == quota->cap || quota->n == QUOTA_SENDERS_MAX)
+		forget_paid(quota, now);
+	if (quota->n == QUOTA_SENDERS_MAX)
+		return NULL;
+	at = find_sender(quota, sender);
+	quota->entries =
+		vec_open_gap(quota->entries, &quota->cap, quota->n++, at, sizeof(*quota->entries));
+	quota->entries[at] = (struct quota_entry){ .sender = *sender, .paid_at = now };
+	return &quota->entries[at];
+}
+
+int64_t quota_spend(struct quota *quota, const struct uid *sender, uint64_t deed,
+		    int64_t interval_ms, struct instant now)
+{
+	struct quota_entry *entry = entry_of(quota, sender, now);
+	int64_t owed_ms;
+
+	if (!entry)
+		return interval_ms;
+	if (deed != 0 && deed == entry->deed)
+		return 0;
+	owed_ms = interval_ms;
+	if (instant_after(entry->paid_at, now))
+		owed_ms += instant_diff_ms(entry->paid_at, now);
+	if (owed_ms > QUOTA_BURST * interval_ms)
+		return owed_ms - QUOTA_BURST * interval_ms;
+	entry->paid_at = instant_add_ms(now, owed_ms);
+	entry->deed = deed;
+	return 0;
+}

@@ -1,0 +1,92 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Which commands a keeper accepts, and how many. */
+#include "core/commands.h"
+
+#include "doors.h"
+
+static void found(struct door *door)
+{
+	door_init_alone(door);
+	door_start(door);
+	door_wait(door, 100);
+}
+
+/* Over a new link each time, from the address of number `from`. */
+static enum outcome send_from(struct door *door, unsigned from, struct command command)
+{
+	struct hello hello = door_hello_of(door, from);
+	const struct door_sent *reply;
+	uint32_t link;
+
+	hello.uid = command.uid;
+	link = door_accept(door, hello);
+	door_forget(door);
+	door_hear(door, link, &(struct message){ .type = MESSAGE_COMMAND, .command = command });
+	door_close(door, link);
+	reply = door_sent(door, link, MESSAGE_REPLY);
+	REQUIRE(reply != NULL);
+	return reply->message.reply.outcome;
+}
+
+static enum outcome join_from(struct door *door, unsigned from, unsigned number)
+{
+	return send_from(door, from, attach_of(number, door_hello_of(door, number).name, 0, 1, 1));
+}
+
+static void eight_commands_then_one_a_second(void)
+{
+	struct door door;
+
+	found(&door);
+	CHECK_INT(join_from(&door, 2, 2), OUTCOME_OK);
+	CHECK_INT(join_from(&door, 3, 3), OUTCOME_OK);
+	for (unsigned seq = 1; seq <= 9; seq++)
+		CHECK_INT(send_from(&door, 10 + seq, acquire_of(2, 1, seq, 1)),
+			  seq <= 8 ? OUTCOME_OK : OUTCOME_BUSY);
+	CHECK_INT(send_from(&door, 3, acquire_of(3, 1, 1, 1)), OUTCOME_OK);
+	door_wait(&door, 1000);
+	CHECK_INT(send_from(&door, 2, acquire_of(2, 1, 9, 1)), OUTCOME_OK);
+	CHECK_INT(send_from(&door, 2, acquire_of(2, 1, 10, 1)), OUTCOME_BUSY);
+	door_done(&door);
+}
+
+static void guests_of_one_address_share_a_quota_and_only_attach(void)
+{
+	struct door door;
+
+	found(&door);
+	for (unsigned i = 0; i < 9; i++)
+		CHECK_INT(send_from(&door, 2, acquire_of(10 + i, 1, 1, 1)),
+			  i < 8 ? OUTCOME_DENIED : OUTCOME_BUSY);
+	door_done(&door);
+}
+
+static void an_address_gets_eight_names_then_one_an_hour(void)
+{
+	struct door door;
+
+	found(&door);
+	/* A name that is in use costs nothing. */
+	CHECK_INT(send_from(&door, 2, attach_of(9, "node-5", 1, 1, 1)), OUTCOME_DENIED);
+	for (unsigned number = 10; number < 18; number++) {
+		CHECK_INT(join_from(&door, 2, number), OUTCOME_OK);
+		CHECK_INT(send_from(&door, 2, command_of(number, 1, 1, COMMAND_LEAVE)), OUTCOME_OK);
+		door_wait(&door, 1000);
+	}
+	CHECK_INT(join_from(&door, 2, 20), OUTCOME_DENIED);
+	CHECK_INT(send_from(&door, 2, attach_of(20, "node-10", 1, 2, 1)), OUTCOME_DENIED);
+	CHECK_INT(send_from(&door, 2, attach_of(10, "node-10", 1, 2, 1)), OUTCOME_OK);
+	CHECK_INT(join_from(&door, 3, 3), OUTCOME_OK);
+	door.now = instant_add_ms(door.now, COMMANDS_NAME_INTERVAL_MS);
+	CHECK_INT(join_from(&door, 2, 20), OUTCOME_OK);
+	CHECK_INT(join_from(&door, 2, 21), OUTCOME_DENIED);
+	door_done(&door);
+}
+
+int main(void)
+{
+	RUN(eight_commands_then_one_a_second);
+	RUN(guests_of_one_address_share_a_quota_and_only_attach);
+	RUN(an_address_gets_eight_names_then_one_an_hour);
+	return check_report();
+}

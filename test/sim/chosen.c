@@ -6,6 +6,7 @@
 
 #include "base/vec.h"
 #include "base/xalloc.h"
+#include "core/sign.h"
 
 enum { COOL_LEAST_MS = 27000 /* 30 s after RELEASE, less the jitter */ };
 
@@ -364,6 +365,18 @@ bool chosen_durable(struct world *world, struct chosen *chosen, const struct rec
 
 /* ---- views and feeds */
 
+/* By the key that the keeper's disk names, whatever the view's own config says. */
+static bool is_signed(const struct ledger_config *config, const struct ledger *view)
+{
+	struct statement statement;
+
+	statement_begin(&statement, "weft ledger 1", &config->cluster);
+	statement_add_u64(&statement, config->term);
+	statement_add_u64(&statement, view->version);
+	statement_add_bytes(&statement, view->root.b, sizeof(view->root.b));
+	return sign_verify(&config->term_pk, &statement, &view->signature);
+}
+
 void chosen_check_view(struct world *world, const struct chosen *chosen, const struct ledger *view,
 		       const char *who)
 {
@@ -379,6 +392,10 @@ void chosen_check_view(struct world *world, const struct chosen *chosen, const s
 		world_violation(world, "V6",
 				"%s shows version %" PRIu64 " with other content than was chosen",
 				who, view->version);
+	else if (!is_signed(&chosen->value.config, view))
+		world_violation(world, "V13",
+				"%s shows version %" PRIu64 " without the keeper's signature", who,
+				view->version);
 }
 
 static struct ledger *keep_value(const struct ledger *ledger)

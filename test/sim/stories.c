@@ -107,6 +107,7 @@ static const struct story stories[] = {
 static const struct story *const tables[] = {
 	stories,
 	promises,
+	ledger_liars,
 	troubles,
 	failures,
 };

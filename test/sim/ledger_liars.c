@@ -1,0 +1,249 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Insiders that lie about the ledger (protocol.md 2.11). The checker holds V6 and V13 against every
+ * view; each story adds that the lie was told, and that the cluster works afterwards.
+ */
+#include <stdio.h>
+
+#include "network.h"
+#include "core/inspect.h"
+#include "core/ledger/ledger_rows.h"
+#include "script.h"
+
+struct forgery {
+	struct ledger ledger;
+	struct arena arena;
+	struct message message; /* all of the ledger */
+	unsigned n_told;
+};
+
+static void expect(struct world *world, bool holds, const char *otherwise)
+{
+	if (!holds)
+		world_violation(world, "story", "%s", otherwise);
+}
+
+static const struct ledger *view_of(struct world *world, uint32_t n)
+{
+	return core_inspect_view(nth(world, n)->core);
+}
+
+/* All but the last node. */
+static void start_members(struct world *world)
+{
+	for (uint32_t n = 1; n < world->n_nodes; n++)
+		start(world, n);
+}
+
+static void reboot(struct world *world, uint32_t n)
+{
+	node_crash(world, nth(world, n), false);
+	node_boot(world, nth(world, n));
+	start(world, n);
+}
+
+/* A far newer version in which the liar owns block 0, signed with the liar's key. */
+static void forge(struct world *world, uint32_t n, bool as_keeper, struct forgery *ret)
+{
+	struct sign_key key = identity_sign_key(&nth(world, n)->identity);
+	struct ledger_config config = view_of(world, n)->config;
+	struct block_row row = { .state = BLOCK_OWNED, .owner = nth(world, n)->uid };
+
+	*ret = (struct forgery){ .message.type = MESSAGE_FEED };
+	arena_init(&ret->arena, ARENA_UNLIMITED);
+	ledger_copy(&ret->ledger, view_of(world, n));
+	row.changed = ret->ledger.version += 500000;
+	ledger_put_block(&ret->ledger, 0, &row);
+	if (as_keeper)
+		config.term_pk = key.pk;
+	ledger_put_config(&ret->ledger, &config);
+	ledger_rehash(&ret->ledger);
+	ledger_sign(&ret->ledger, &key);
+	ledger_feed_next(&ret->ledger, 0, 0, 16384, &ret->arena, &ret->message.feed);
+}
+
+static void forgery_done(struct forgery *forgery)
+{
+	ledger_done(&forgery->ledger);
+	arena_done(&forgery->arena);
+}
+
+static void tell_forged_version(struct world *world)
+{
+	struct forgery forgery;
+
+	start_all(world);
+	forge(world, 3, false, &forgery);
+	expect(world, liar_send(world, nth(world, 3), NULL, &forgery.message) == 3,
+	       "the lie did not reach all others");
+	forgery_done(&forgery);
+	pass(world, 30000);
+	reboot(world, 4);
+	expect_joined(world, 4);
+}
+
+static bool pose_as_keeper(struct world *world, struct node *liar, const struct node *to,
+			   struct message *message, void *context)
+{
+	struct forgery *forgery = context;
+
+	(void)liar;
+	if (to != nth(world, 4))
+		return true;
+	if (message->type == MESSAGE_HELLO)
+		message->hello.term_pk = forgery->ledger.config.term_pk;
+	if (message->type == MESSAGE_FEED) {
+		*message = forgery->message;
+		forgery->n_told++;
+	}
+	return true;
+}
+
+/* n3 is one of n4's three --peer, and answers a second before the others. */
+static void greet_first(struct world *world)
+{
+	struct forgery forgery;
+
+	forge(world, 3, true, &forgery);
+	liar_rewrite(nth(world, 3), pose_as_keeper, &forgery);
+	nth(world, 1)->frozen_until_ms = nth(world, 2)->frozen_until_ms = world->now_ms + 1000;
+	start(world, 4);
+	pass(world, 900);
+	expect(world, forgery.n_told > 0 && view_of(world, 4)->version == 0,
+	       "the liar was not first");
+	expect_joined(world, 4);
+	liar_rewrite(nth(world, 3), NULL, NULL);
+	forgery_done(&forgery);
+}
+
+static void tell_newcomer_greeted(struct world *world)
+{
+	world->same_peers = true;
+	start_members(world);
+	pass(world, 5000);
+	greet_first(world);
+}
+
+static void tell_member_greeted(struct world *world)
+{
+	world->same_peers = true;
+	start_all(world);
+	node_crash(world, nth(world, 4), false);
+	node_boot(world, nth(world, 4));
+	greet_first(world);
+}
+
+static bool drop_a_row(struct world *world, struct node *liar, const struct node *to,
+		       struct message *message, void *context)
+{
+	unsigned *n_told = context;
+
+	(void)liar;
+	if (to == nth(world, 4) && message->type == MESSAGE_FEED && message->feed.rows.n_peers) {
+		message->feed.rows.n_peers--;
+		++*n_told;
+	}
+	return true;
+}
+
+static void cut_off(struct world *world, bool cut)
+{
+	net_cut(world, 0, 3, cut);
+	net_cut(world, 1, 3, cut);
+}
+
+/* For a while n4 hears the liar alone. */
+static void tell_spoilt_rows(struct world *world)
+{
+	unsigned n_told = 0;
+
+	start_all(world);
+	liar_rewrite(nth(world, 3), drop_a_row, &n_told);
+	cut_off(world, true);
+	reboot(world, 2);
+	pass(world, 5000);
+	expect(world, n_told >= 2, "the liar has spoilt no rows");
+	expect(world, view_of(world, 4)->version < view_of(world, 1)->version,
+	       "n4 has taken the spoilt rows");
+	liar_rewrite(nth(world, 3), NULL, NULL);
+	cut_off(world, false);
+	pass(world, 15000);
+	expect(world, view_of(world, 4)->version == view_of(world, 1)->version, "n4 stays behind");
+}
+
+static bool boast(struct world *world, struct node *liar, const struct node *to,
+		  struct message *message, void *context)
+{
+	(void)world, (void)liar, (void)to, (void)context;
+	if (message->type == MESSAGE_HELLO)
+		message->hello.ledger_version = UINT64_MAX;
+	if (message->type == MESSAGE_PING)
+		message->ping.ledger_version = UINT64_MAX;
+	return message->type != MESSAGE_FEED;
+}
+
+static void tell_boast(struct world *world)
+{
+	start_all(world);
+	liar_rewrite(nth(world, 3), boast, NULL);
+	pass(world, 20000);
+	reboot(world, 4);
+	expect_joined(world, 4);
+}
+
+static void tell_command_flood(struct world *world)
+{
+	struct message message = { .type = MESSAGE_COMMAND };
+	uint64_t before;
+
+	start_all(world);
+	before = view_of(world, 1)->version;
+	message.command = (struct command){ .uid = nth(world, 3)->uid,
+					    .epoch = core_inspect_epoch(nth(world, 3)->core),
+					    .seq = 10,
+					    .op = COMMAND_RELEASE };
+	for (int i = 0; i < 1050; i++, message.command.seq++) {
+		(void)liar_send(world, nth(world, 3), nth(world, 1), &message);
+		pass(world, 10);
+	}
+	expect(world, view_of(world, 1)->version == before + 8 + 10,
+	       "the flood did not make 8 versions and one a second");
+	message.command.uid = nth(world, 2)->uid;
+	message.command.op = COMMAND_LEAVE;
+	(void)liar_send(world, nth(world, 3), nth(world, 1), &message);
+	pass(world, 3000);
+	expect(world, view_of(world, 1)->version == before + 18, "the liar has left in n2's name");
+}
+
+static void tell_invented_names(struct world *world)
+{
+	struct node *liar = nth(world, 3);
+
+	start_all(world);
+	for (int i = 0; i < 20; i++) {
+		node_crash(world, liar, false);
+		node_install_anew(world, liar);
+		snprintf(liar->name, sizeof(liar->name), "invented-%d", i);
+		node_boot(world, liar);
+		start(world, 3);
+		pass(world, 15000);
+	}
+	expect(world, view_of(world, 1)->n_peers == 2 + 8, "one address has not exactly 8 rows");
+}
+
+const struct story ledger_liars[] = {
+	{ "a-forged-ledger", "no node shows it, and the keeper goes on", 4, tell_forged_version,
+	  NULL, NULL },
+	{ "a-liar-greets-a-newcomer", "its other sources decide", 4, tell_newcomer_greeted, NULL,
+	  NULL },
+	{ "a-liar-greets-after-a-reboot", "the key in node.log decides", 4, tell_member_greeted,
+	  NULL, NULL },
+	{ "a-relay-that-drops-rows", "its neighbour waits for an honest one", 4, tell_spoilt_rows,
+	  NULL, NULL },
+	{ "a-boasted-version", "it delays no other neighbour's ledger", 4, tell_boast, NULL, NULL },
+	{ "a-flood-of-commands", "one a second acts, and none for another node", 3,
+	  tell_command_flood, NULL, NULL },
+	{ "invented-names", "one address does not fill the ledger", 3, tell_invented_names, NULL,
+	  NULL },
+	{ 0 },
+};

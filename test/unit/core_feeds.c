@@ -1,0 +1,181 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Neighbours that forge, spoil or delay the ledger. */
+#include "core/feeds.h"
+
+#include "doors.h"
+
+static struct door door;
+static struct arena arena;
+
+static uint32_t linked(unsigned number)
+{
+	return door_accept(&door, door_hello_of(&door, number));
+}
+
+static uint64_t version_shown(void)
+{
+	return core_inspect_view(door.core)->version;
+}
+
+static void add_rows(unsigned first, unsigned n)
+{
+	for (unsigned i = first; i < first + n; i++)
+		must(&door.ledger, attach_of(i, door_hello_of(&door, i).name, 0, 1, 1));
+}
+
+static void begin(void (*init)(struct door *door))
+{
+	arena_init(&arena, ARENA_UNLIMITED);
+	init(&door);
+	door_start(&door);
+	door_wait(&door, 100);
+}
+
+static void end(void)
+{
+	door_done(&door);
+	arena_done(&arena);
+}
+
+static struct feed frame_after(uint64_t after)
+{
+	struct feed feed;
+
+	ledger_feed_next(&door.ledger, after, 0, 16384, &arena, &feed);
+	return feed;
+}
+
+static void hear(uint32_t link, struct feed feed)
+{
+	door_hear(&door, link, &(struct message){ .type = MESSAGE_FEED, .feed = feed });
+}
+
+static bool is_asked(uint32_t link, uint64_t after)
+{
+	const struct door_sent *sent = door_sent(&door, link, MESSAGE_FEED);
+
+	return sent && sent->message.feed.want && sent->message.feed.after == after;
+}
+
+static void a_forger_is_shunned_for_ten_minutes(void)
+{
+	struct feed feed;
+	uint32_t link;
+
+	begin(door_init);
+	link = linked(2);
+	feed = frame_after(0);
+	feed.signature.b[0]++;
+	hear(link, feed);
+	CHECK_UINT(version_shown(), 0);
+	CHECK_STR(door_bye_text(&door, link), "a forged ledger");
+	door_close(&door, link);
+	door_wait(&door, LINK_SHUN_MS - 1);
+	CHECK(door_sent(&door, linked(2), MESSAGE_BYE));
+	CHECK(!door_sent(&door, linked(3), MESSAGE_BYE));
+	door_wait(&door, 1);
+	CHECK(!door_sent(&door, linked(2), MESSAGE_BYE));
+	end();
+}
+
+static void false_rows_cost_their_sender_a_full_copy(void)
+{
+	uint32_t liar, other;
+	struct feed feed;
+
+	begin(door_init);
+	liar = linked(2);
+	other = linked(3);
+	hear(other, frame_after(0));
+	add_rows(10, 2);
+	feed = frame_after(1);
+	feed.rows.n_peers--;
+	hear(liar, feed);
+	CHECK(is_asked(liar, 0) && !is_asked(other, 0));
+	feed = frame_after(0);
+	feed.rows.n_peers--;
+	hear(liar, feed);
+	CHECK_STR(door_bye_text(&door, liar), "a forged ledger");
+	CHECK_UINT(version_shown(), 1);
+	end();
+}
+
+static void copies_are_requested_ever_more_rarely(void)
+{
+	struct message ping = { .type = MESSAGE_PING, .ping.ledger_version = 1 };
+	unsigned n = 0;
+	uint32_t link;
+
+	begin(door_init);
+	link = linked(2);
+	hear(link, frame_after(0));
+	for (int second = 0; second < 1200; second++) {
+		door_forget(&door);
+		door_hear(&door, link, &ping);
+		door_wait(&door, 1000);
+		n += is_asked(link, 0);
+		hear(link, frame_after(0));
+	}
+	CHECK_UINT(n, 12); /* at 0, 1, 3 ... 511, 811 and 1111 s */
+	end();
+}
+
+static void a_joiner_asks_one_neighbour_at_a_time(void)
+{
+	uint32_t slow, second, third;
+	struct feed first;
+
+	begin(door_init);
+	slow = linked(2);
+	second = linked(3);
+	third = linked(4);
+	add_rows(10, 200);
+	first = frame_after(0);
+	hear(slow, first);
+	hear(second, first);
+	door_wait(&door, FEEDS_TURN_MS - 1);
+	hear(third, first);
+	CHECK(is_asked(slow, first.cursor));
+	CHECK_UINT(door_count_sent(&door, MESSAGE_FEED), 1);
+	door_wait(&door, 1);
+	CHECK(is_asked(second, 0) && !is_asked(third, 0));
+	door_show(&door, slow, first.cursor);
+	CHECK_UINT(version_shown(), 0);
+	door_close(&door, second);
+	CHECK(is_asked(third, 0));
+	door_show(&door, third, 0);
+	CHECK(same_ledger(core_inspect_view(door.core), &door.ledger));
+	CHECK(is_asked(slow, door.ledger.version));
+	end();
+}
+
+static void only_its_own_signature_stops_the_keeper(void)
+{
+	for (uint64_t ahead = 0; ahead < 2; ahead++) {
+		struct sign_key key = sign_key_of(2);
+
+		begin(door_init_alone);
+		ledger_copy(&door.ledger, core_inspect_view(door.core));
+		hear(linked(2), frame_after(0));
+		door.ledger.version += ahead;
+		door.ledger.root.b[0]++;
+		ledger_sign(&door.ledger, &key);
+		hear(linked(3), frame_after(1));
+		CHECK(door_said(&door, "node-3 sent a forged ledger"));
+		CHECK(!door_said(&door, "no longer votes"));
+		sign_as_keeper(&door.ledger);
+		hear(linked(4), frame_after(1));
+		CHECK(door_said(&door, "no longer votes"));
+		end();
+	}
+}
+
+int main(void)
+{
+	RUN(a_forger_is_shunned_for_ten_minutes);
+	RUN(false_rows_cost_their_sender_a_full_copy);
+	RUN(copies_are_requested_ever_more_rarely);
+	RUN(a_joiner_asks_one_neighbour_at_a_time);
+	RUN(only_its_own_signature_stops_the_keeper);
+	return check_report();
+}

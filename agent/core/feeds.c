@@ -136,7 +136,7 @@ void feeds_run(struct core *core)
 			source = link;
 		if (link->state != LINK_UP || !instant_reached(core->out.now, link->feed.ask_at))
 			continue;
-		/* A neighbour that has nothing newer only learns our version: that needs no turn. */
+		/* A neighbour with nothing newer only learns our version, without a turn. */
 		if (link->has_version <= core->view.version && !link->feed.intake.full)
 			send_request(core, link);
 		else if ((!next || instant_after(place_in_line(next), place_in_line(link))) &&
@@ -177,10 +177,10 @@ void feeds_ping(struct core *core, struct link *link, const struct ping *ping)
 	learn_version(core, link, ping->ledger_version);
 	if (core->view.version > 0 && ping->ledger_version == core->view.version &&
 	    ping->ledger_digest != core->view.digest && need_copy(core, link))
-		out_trace(
-			&core->out, TRACE_PEER,
-			"%s has a different ledger with the same version %llu -> full copy requested",
-			link->name, (unsigned long long)ping->ledger_version);
+		out_trace(&core->out, TRACE_PEER,
+			  "%s has a different ledger with the same version %llu -> "
+			  "full copy requested",
+			  link->name, (unsigned long long)ping->ledger_version);
 	if (link_differed(&link->ledger_behind_since, ping->ledger_version > core->view.version,
 			  core->out.now)) {
 		link->ledger_behind_since = core->out.now;

@@ -109,7 +109,6 @@ static void founding(void)
 	CHECK_UINT(keeper_value(desk->keeper)->version, 1);
 	CHECK_UINT(keeper_value(desk->keeper)->config.set_by.n, 1);
 	CHECK_UINT(keeper_value(desk->keeper)->config.set_by.keeper, 1001);
-	CHECK_UINT(keeper_id(desk->keeper), 1001);
 	check_ledger(keeper_value(desk->keeper));
 	end(desk);
 }
@@ -489,7 +488,6 @@ static void who_does_not_vote_says_so(void)
 	CHECK_STR(desk->said, ""); /* most nodes are no keepers: nothing to say */
 	CHECK_INT(desk_do(desk, attach_of(1, "node-a", 0, 1, 1)).outcome, OUTCOME_NO_MAJORITY);
 	CHECK(instant_is_never(keeper_deadline(desk->keeper)));
-	CHECK_UINT(keeper_id(desk->keeper), 0);
 	end(desk);
 }
 

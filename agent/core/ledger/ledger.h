@@ -28,8 +28,8 @@ struct ledger {
 	struct hash root;
 	uint64_t digest;            /* the start of the root, for PINGs */
 	struct signature signature; /* valid once the keeper has stored this version */
-	/* Rises when a walk cannot tell what changed: the whole value was replaced, or a uid lost its
-	 * row to another. A reader then starts anew. Not part of the value. */
+	/* Rises when a walk cannot tell what changed: the whole value was replaced, or a uid lost
+	 * its row to another. A reader then starts anew. Not part of the value. */
 	uint64_t generation;
 	struct ledger_config config;
 	size_t n_peers, cap_peers, n_attached;

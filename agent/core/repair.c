@@ -31,7 +31,7 @@ static size_t next_in_buckets(const struct members *members, const struct bucket
 static bool is_idle(const struct core *core, const struct link *link)
 {
 	return link->state == LINK_UP && instant_is_never(link->blocked_since) &&
-	       !feeds_pending(core, link);
+	       !feeds_pending(core, link) && !link->feed.paused;
 }
 
 /* ---- digests */
@@ -115,6 +115,11 @@ void repair_page(struct core *core, struct link *link, const struct delta *delta
 {
 	struct link_repair *repair = &link->repair;
 
+	/* A newcomer ignores records until it trusts a ledger, and must fetch them then. */
+	if (core->view.version == 0) {
+		memset(&repair->later, 0xff, sizeof(repair->later));
+		begin_fetch(repair);
+	}
 	if (!delta->page || !repair->awaits_page)
 		return;
 	repair->awaits_page = false;

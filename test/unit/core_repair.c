@@ -214,6 +214,22 @@ static void all_records_come_once_and_are_not_flooded(void)
 	CHECK_UINT(pair.n_third_digests, 1);
 }
 
+static void records_that_came_before_the_ledger_are_fetched(void)
+{
+	struct door door;
+	uint32_t link;
+
+	door_init(&door);
+	door_start(&door);
+	link = linked(&door, 2);
+	door_tell(&door, link, door_member_of(2, 1, 1));
+	CHECK_UINT(door_count_sent(&door, MESSAGE_WANT_MEMBERS), 0);
+	door_attach(&door, link, 2, 2);
+	door_wait(&door, 100);
+	CHECK_UINT(door_count_sent(&door, MESSAGE_WANT_MEMBERS), 1);
+	door_done(&door);
+}
+
 int main(void)
 {
 	RUN(a_new_link_gets_a_digest_and_no_records);
@@ -223,5 +239,6 @@ int main(void)
 	RUN(pages_are_paced_and_wait_for_the_reader);
 	RUN(only_the_missing_records_travel);
 	RUN(all_records_come_once_and_are_not_flooded);
+	RUN(records_that_came_before_the_ledger_are_fetched);
 	return check_report();
 }

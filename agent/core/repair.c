@@ -5,6 +5,7 @@
 
 #include "base/xalloc.h"
 #include "core/feeds.h"
+#include "core/guests.h"
 #include "core/state.h"
 
 static struct instant later_of(struct instant a, struct instant b)
@@ -146,7 +147,7 @@ static struct link *next_to_ask(const struct core *core, struct instant *ret_at)
 		if (repair->awaits_page)
 			patience = later_of(patience,
 					    instant_add_ms(repair->asked_at, REPAIR_PATIENCE_MS));
-		else if (repair->fetching && is_idle(core, link) &&
+		else if (repair->fetching && is_idle(core, link) && !guests_include(core, link) &&
 			 (!next || instant_after(next->repair.asked_at, repair->asked_at)))
 			next = link;
 	}

@@ -350,6 +350,8 @@ static uint32_t start_refused(struct door *door, enum bye_reason reason, bool is
 	if (is_member) {
 		set_address(door, false);
 		door_attach(door, link, 1, 1);
+		door_attach(door, link, 100, 102);
+		door_tell(door, link, door_member_of(102, 1, 1));
 		door_tell(door, link, door_member_of(1, 1, 1));
 	}
 	door_reach(door, dialled, door_hello_of(door, 1));

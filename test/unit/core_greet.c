@@ -379,6 +379,7 @@ static uint32_t accept_wanting(struct door *door, unsigned number, enum link_wan
 {
 	struct hello hello = door_hello_of(door, number);
 
+	hello.listen.ip[1] = (uint8_t)(number >> 8);
 	hello.want = want;
 	door_forget(door);
 	return door_accept(door, hello);
@@ -403,6 +404,7 @@ static void every_member_is_an_alternative_some_time(void)
 	start(&door);
 	first = fill_places(&door, LINK_ACCEPTED_SOFT, LINK_WANT_LOW);
 	door_attach(&door, first, 10, 30);
+	door_attach(&door, first, 1000, 1000 + LINK_ACCEPTED_SOFT);
 	for (unsigned number = 10; number <= 30; number++)
 		door_tell(&door, first, door_member_of(number, 1, 1));
 	for (int i = 0; i < 50; i++) {

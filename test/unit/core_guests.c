@@ -1,0 +1,102 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Agents without a row, seen through the door of a core that is number 5. */
+#include "core/guests.h"
+
+#include "neighbours.h"
+
+static bool gets_in(struct door *door, unsigned number, unsigned address, enum link_want want)
+{
+	struct hello hello = door_hello_of(door, number);
+
+	hello.listen = endpoint_of(address);
+	hello.listen.ip[2] += (uint8_t)(address >> 8);
+	hello.want = want;
+	door_forget(door);
+	return door_sent(door, door_accept(door, hello), MESSAGE_BYE) == NULL;
+}
+
+static void an_address_has_one_guest(void)
+{
+	struct door door;
+	uint32_t a, b;
+
+	between_two(&door, &a, &b);
+	CHECK(gets_in(&door, 100, 2, LINK_WANT_HIGH));
+	CHECK(!gets_in(&door, 101, 2, LINK_WANT_HIGH));
+	CHECK(!gets_in(&door, 102, 2, LINK_WANT_COMMAND));
+	CHECK(gets_in(&door, 9, 2, LINK_WANT_LOW));
+	door_wait(&door, GUEST_STAY_MS);
+	CHECK(gets_in(&door, 103, 2, LINK_WANT_HIGH));
+	CHECK(door.n_hung_up == 1 && door.hung_up[0] == b + 1);
+	door_done(&door);
+}
+
+static void guests_displace_nobody_and_go_first(void)
+{
+	for (enum link_want want = LINK_WANT_LOW; want <= LINK_WANT_COMMAND; want++) {
+		unsigned places = want == LINK_WANT_COMMAND ? 256
+				  : want == LINK_WANT_HIGH  ? 14
+							    : 10;
+		struct door door;
+		uint32_t a, b;
+
+		between_two(&door, &a, &b);
+		for (unsigned number = 100; number < 100 + places; number++)
+			CHECK(gets_in(&door, number, number, want));
+		CHECK(!gets_in(&door, 99, 99, want));
+		CHECK_UINT(door.n_hung_up, 1);
+		CHECK(gets_in(&door, 9, 9, want));
+		CHECK(door.n_hung_up == 1 && door.hung_up[0] == b + 1);
+		door_done(&door);
+	}
+}
+
+static void a_guest_listens_until_it_has_a_row(void)
+{
+	struct message digest = { .type = MESSAGE_DIGEST, .digest = { 1, (uint64_t[]){ 1 } } };
+	struct door door;
+	uint32_t a, b, guest;
+
+	between_two(&door, &a, &b);
+	guest = linked(&door, 100);
+	door_hear(&door, guest, &digest);
+	door_tell(&door, guest, door_member_of(9, 1, 1));
+	door_tell(&door, a, door_member_of(8, 1, 1));
+	door_wait(&door, 100);
+	CHECK(said_of(&door, guest, 8) != NULL);
+	CHECK(said_of(&door, a, 9) == NULL);
+	CHECK_UINT(door_count_sent(&door, MESSAGE_WANT_MEMBERS), 0);
+	door_attach(&door, a, 100, 100);
+	door_wait(&door, 100);
+	CHECK(door_sent(&door, guest, MESSAGE_WANT_MEMBERS) != NULL);
+	door_done(&door);
+}
+
+static void a_million_invented_identities_leave_nothing(void)
+{
+	static struct member_update updates[250];
+	struct message message = { .type = MESSAGE_DELTA, .delta = { 250, updates } };
+	struct door door;
+	uint32_t a, b;
+
+	between_two(&door, &a, &b);
+	for (uint32_t i = 0; i < 1000000; i++) {
+		memcpy(updates[i % 250].uid.b + 8, &i, sizeof(i));
+		if (i % 250 == 249)
+			door_hear(&door, a, &message);
+	}
+	door_wait(&door, 100);
+	CHECK_UINT(door.n_sent, 0);
+	CHECK_UINT(counter(&door, "records_verified"), 0);
+	CHECK_UINT(door_ask(&door, REQUEST_STATUS, "").status->members, 1);
+	door_done(&door);
+}
+
+int main(void)
+{
+	RUN(an_address_has_one_guest);
+	RUN(guests_displace_nobody_and_go_first);
+	RUN(a_guest_listens_until_it_has_a_row);
+	RUN(a_million_invented_identities_leave_nothing);
+	return check_report();
+}

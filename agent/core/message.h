@@ -34,6 +34,7 @@ struct hello {
 	char name[NAME_LEN_MAX + 1];
 	uint64_t incarnation;
 	uint64_t nonce;
+	struct boot_id boot;
 	uint32_t epoch;
 	uint64_t features;
 	struct endpoint listen; /* where others can dial the sender */

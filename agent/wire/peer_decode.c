@@ -42,6 +42,8 @@ static bool decode_hello(const void *message, struct arena *arena, struct messag
 	       take_bytes_or_none(&from->term_pk, "Hello.term_pk", hello->term_pk.b,
 				  sizeof(hello->term_pk.b), err) &&
 	       take_uid(&from->uid, "Hello.uid", &hello->uid, err) &&
+	       take_bytes_or_none(&from->boot, "Hello.boot", hello->boot.b, sizeof(hello->boot.b),
+				  err) &&
 	       take_name(from->name, "Hello.name", hello->name, err) &&
 	       take_endpoint(from->listen, "Hello.listen", &hello->listen, err) &&
 	       take_port(from->tunnel_port, "Hello.tunnel_port", &hello->tunnel_port, err) &&

@@ -26,6 +26,7 @@ static struct bytes encode_hello(const struct hello *hello, struct arena *arena)
 	to.cluster_uuid = give_bytes_or_none(hello->cluster.b, sizeof(hello->cluster.b));
 	to.uid = give_bytes(hello->uid.b, sizeof(hello->uid.b));
 	to.name = give_string(hello->name);
+	to.boot = give_bytes_or_none(hello->boot.b, sizeof(hello->boot.b));
 	to.incarnation = hello->incarnation;
 	to.nonce = hello->nonce;
 	to.epoch = hello->epoch;

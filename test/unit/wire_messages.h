@@ -77,6 +77,7 @@ static inline void random_hello(struct prng *prng, struct hello *hello)
 	random_uid(prng, &hello->uid);
 	random_name(prng, hello->name);
 	random_bytes(prng, hello->term_pk.b, sizeof(hello->term_pk.b));
+	random_bytes(prng, hello->boot.b, sizeof(hello->boot.b));
 	hello->incarnation = random_u64(prng);
 	hello->nonce = random_u64(prng);
 	hello->epoch = random_u32(prng);
@@ -391,7 +392,7 @@ static inline bool same_hello(const struct hello *a, const struct hello *b)
 	       SAME(nonce) && SAME(epoch) && SAME(features) &&
 	       same_endpoint(&a->listen, &b->listen) && same_prefix(a->range, b->range) &&
 	       SAME(block_len) && SAME(want) && SAME_STRING(agent_version) &&
-	       SAME(ledger_version) && SAME(tunnel_port) && SAME_BYTES(term_pk);
+	       SAME(ledger_version) && SAME(tunnel_port) && SAME_BYTES(boot) && SAME_BYTES(term_pk);
 }
 
 static inline bool same_bye(const struct bye *a, const struct bye *b)

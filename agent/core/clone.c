@@ -4,8 +4,8 @@
 /*
  * Another agent with our uid: a disk that was copied. One meeting proves nothing (an earlier
  * process of ours, a recorded greeting played again); the same foreign nonce twice within a minute
- * is a live agent. This node then warns and requests no new blocks. It keeps serving the blocks
- * that it has: the ledger gave them to one of the two and sees only one session (protocol.md 2.7).
+ * is a live agent. This node then warns, keeps its pods, and gives no new address: the other
+ * agent may give the same one (protocol.md 2.7).
  */
 enum { CLONE_TWICE_MS = 60000, CLONE_ALARM_MS = 300000 };
 
@@ -29,7 +29,7 @@ void clone_met(struct core *core, uint64_t nonce)
 		return;
 	if (!clone_alarm(core))
 		out_trace(&core->out, TRACE_ERR,
-			  "another agent runs with this node's identity -> no new blocks "
-			  "requested; give each node its own disk and machine-id");
+			  "another agent runs with this node's identity -> no new addresses "
+			  "given; give each node its own disk and machine-id");
 	core->clone.until = instant_add_ms(now, CLONE_ALARM_MS);
 }

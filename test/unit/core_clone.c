@@ -26,8 +26,36 @@ static void a_copy_does_not_replace_the_link_of_its_original(void)
 	door_done(&door);
 }
 
+/* A machine cloned with its memory has our nonce, too. */
+static void a_living_clone_stops_new_addresses(void)
+{
+	struct member_update clone = door_member_of(DOOR_SELF, 3, 100);
+	struct door door;
+	uint32_t link;
+
+	door_init_alone(&door);
+	door_start(&door);
+	link = door_join(&door, 2);
+	clone.body.nonce = door.settings.nonce;
+	door_tell(&door, link, clone);
+	door_wait(&door, 100);
+	CHECK_INT(door_ask(&door, REQUEST_ADD, "first").code, ANSWER_OK);
+	clone.version = 200;
+	door_tell(&door, link, clone);
+	CHECK(strstr(door_ask(&door, REQUEST_ADD, "second").text, "this node's identity") != NULL);
+	door_wait(&door, 4800);
+	CHECK_UINT(said_of(&door, link, DOOR_SELF)->version, 101);
+	door_wait(&door, 200);
+	CHECK_UINT(said_of(&door, link, DOOR_SELF)->version, 201);
+	CHECK_UINT(door.n_unwires, 0);
+	door_wait(&door, 300000);
+	CHECK_INT(door_ask(&door, REQUEST_ADD, "second").code, ANSWER_OK);
+	door_done(&door);
+}
+
 int main(void)
 {
 	RUN(a_copy_does_not_replace_the_link_of_its_original);
+	RUN(a_living_clone_stops_new_addresses);
 	return check_report();
 }

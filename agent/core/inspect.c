@@ -8,6 +8,11 @@ const struct ledger *core_inspect_view(const struct core *core)
 	return &core->view;
 }
 
+const struct members *core_inspect_members(const struct core *core)
+{
+	return &core->members;
+}
+
 uint32_t core_inspect_epoch(const struct core *core)
 {
 	return core->session.state == SESSION_ATTACHED ? core->session.epoch : 0;

@@ -18,6 +18,7 @@
  *   V10  a pod's record, its block's map, its host end and what its ADD was told agree; no two host
  *        ends of a node have one address
  *   V11  a block cools before somebody else owns it, an address rests before another pod has it
+ *   V13  a record that a node keeps was signed by that member, in the session of its row
  *   L1   once faults stop, all agree on ledger and members in 15 s; what was asked for is done
  *   L2   a block of who has left becomes free (told in a story)
  *   L3   below low water, with something free, a block comes within seconds
@@ -40,6 +41,7 @@ const struct chosen *checker_chosen(const struct checker *checker);
 
 /* After each step of a core. */
 void checker_step(struct world *world, struct node *node);
+void checker_received(struct world *world, struct node *node, const struct message *message);
 /* A host end came or went, or the node's address. */
 void checker_use_changed(struct world *world, struct node *node);
 

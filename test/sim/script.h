@@ -19,6 +19,7 @@ struct story {
  * of its name, ends with an empty row and is listed in stories.c. */
 extern const struct story promises[];
 extern const struct story ledger_liars[];
+extern const struct story member_lies[];
 extern const struct story troubles[];
 extern const struct story failures[];
 

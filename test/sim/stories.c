@@ -108,6 +108,7 @@ static const struct story *const tables[] = {
 	stories,
 	promises,
 	ledger_liars,
+	member_lies,
 	troubles,
 	failures,
 };

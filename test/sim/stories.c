@@ -105,12 +105,7 @@ static const struct story stories[] = {
 };
 
 static const struct story *const tables[] = {
-	stories,
-	promises,
-	ledger_liars,
-	member_lies,
-	troubles,
-	failures,
+	stories, promises, ledger_liars, member_lies, troubles, failures,
 };
 
 enum { N_TABLES = sizeof(tables) / sizeof(tables[0]), SMALL = 4, LARGE = 100 };

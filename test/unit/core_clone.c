@@ -53,9 +53,28 @@ static void a_living_clone_stops_new_addresses(void)
 	door_done(&door);
 }
 
+static void two_nodes_with_one_address_are_both_flagged(void)
+{
+	struct member_update copy = door_member_of(9, 1, 1);
+	struct door door;
+	uint32_t a, b;
+
+	between_two(&door, &a, &b);
+	copy.body.vtep_ip = door_member_of(2, 1, 1).body.vtep_ip;
+	door_tell(&door, a, door_member_of(2, 1, 1));
+	door_tell(&door, a, door_member_of(3, 1, 1));
+	door_tell(&door, a, copy);
+	CHECK_STR(shown(&door, 2)->why, "node-9 names the same address");
+	CHECK(strstr(shown(&door, 9)->why, "node-2 names the same address") != NULL);
+	CHECK_STR(shown(&door, 3)->why, "");
+	CHECK(strstr(shown(&door, 8)->why, "same address") == NULL);
+	door_done(&door);
+}
+
 int main(void)
 {
 	RUN(a_copy_does_not_replace_the_link_of_its_original);
 	RUN(a_living_clone_stops_new_addresses);
+	RUN(two_nodes_with_one_address_are_both_flagged);
 	return check_report();
 }

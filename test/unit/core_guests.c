@@ -92,11 +92,24 @@ static void a_million_invented_identities_leave_nothing(void)
 	door_done(&door);
 }
 
+static void a_newcomer_finds_the_keeper_by_its_row(void)
+{
+	struct door door;
+
+	door_init(&door);
+	door_start(&door);
+	door_attach(&door, linked(&door, 2), 1, 2);
+	REQUIRE(door.n_dials == 1);
+	CHECK_UINT(door.dials[0].to.ip[3], 1);
+	door_done(&door);
+}
+
 int main(void)
 {
 	RUN(an_address_has_one_guest);
 	RUN(guests_displace_nobody_and_go_first);
 	RUN(a_guest_listens_until_it_has_a_row);
 	RUN(a_million_invented_identities_leave_nothing);
+	RUN(a_newcomer_finds_the_keeper_by_its_row);
 	return check_report();
 }

@@ -229,7 +229,7 @@ static void fill_settings(struct agent *agent)
 	strcpy(settings->name, options->name);
 	strcpy(settings->cluster_name, options->cluster);
 	strcpy(settings->node_ref, options->node_ref);
-	strcpy(settings->agent_version, WEFT_VERSION);
+	strcpy(settings->facts.agent_version, WEFT_VERSION);
 	settings->range = options->range;
 	settings->block_len = BLOCK_LEN;
 	settings->pid = (uint32_t)getpid();

@@ -6,8 +6,35 @@
 #include "cli/json.h"
 #include "cli/show.h"
 
+static const Weft__Local__Peer *find_self(const Weft__Local__Status *status)
+{
+	for (size_t i = 0; i < status->n_peers; i++)
+		if (strcmp(status->peers[i]->link, "self") == 0)
+			return status->peers[i];
+	return NULL;
+}
+
+/* All facts of this node, and of a peer those that differ. */
+static void note_facts(struct table *table, const Weft__Local__Peer *peer,
+		       const Weft__Local__Peer *self)
+{
+	for (size_t i = 0; self && i < peer->n_facts && i < self->n_facts; i++) {
+		const char *value = peer->facts[i]->value, *own = self->facts[i]->value;
+		char name[64];
+
+		snprintf(name, sizeof(name), "%s", peer->facts[i]->name);
+		for (char *at = name; (at = strchr(at, '_'));)
+			*at = ' ';
+		if (*value && peer == self)
+			table_note(table, "%s %s", name, value);
+		else if (*value && strcmp(value, own) != 0)
+			table_note(table, "%s %s, this node %s", name, value, own);
+	}
+}
+
 static void print_peers(const Weft__Local__Status *status)
 {
+	const Weft__Local__Peer *self = find_self(status);
 	struct table table = { 0 };
 	char age[SHOW_AGE_SIZE];
 
@@ -30,9 +57,7 @@ static void print_peers(const Weft__Local__Status *status)
 		table_cell(&table, "%u", peer->blocks);
 		if (*peer->why)
 			table_note(&table, "%s", peer->why);
-		if (*peer->agent_version && strcmp(peer->agent_version, status->agent_version) != 0)
-			table_note(&table, "runs weftd %s, this node %s", peer->agent_version,
-				   status->agent_version);
+		note_facts(&table, peer, self);
 	}
 	table_end(&table);
 }
@@ -60,7 +85,8 @@ static void print_peers_json(const Weft__Local__Status *status)
 		json_u64(item, "epoch", peer->epoch);
 		json_u64(item, "incarnation", peer->incarnation);
 		json_u64(item, "blocks", peer->blocks);
-		json_text(item, "agent_version", peer->agent_version);
+		for (size_t f = 0; f < peer->n_facts; f++)
+			json_text(item, peer->facts[f]->name, peer->facts[f]->value);
 		json_text(item, "why", peer->why);
 		cJSON_AddItemToArray(peers, item);
 	}

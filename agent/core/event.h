@@ -83,7 +83,7 @@ struct settings {
 	char name[NAME_LEN_MAX + 1];
 	char cluster_name[64]; /* for people; links are greeted by it (wire/conn.h) */
 	char node_ref[NODE_REF_MAX + 1];
-	char agent_version[AGENT_VERSION_MAX + 1];
+	struct facts facts;
 	struct prefix range;
 	uint8_t block_len;
 	uint32_t pid;  /* for people */

@@ -93,6 +93,12 @@ struct accusation {
 	struct signature signature;
 };
 
+/* Texts about a node for people. The core carries them from its settings to every `weftctl peers`.
+ * A new one: docs/house.md, "What an ordinary change touches". */
+struct facts {
+	char agent_version[AGENT_VERSION_MAX + 1];
+};
+
 /* Name, boot and signing key stand in the ledger's row. The tunnel's MAC is uid_mac(). */
 struct member_body {
 	uint64_t epoch; /* of the row: the record ends with this session */
@@ -102,7 +108,7 @@ struct member_body {
 	uint32_t node_ip;        /* its node address in the range; 0: none yet */
 	uint32_t mtu;
 	struct key_ids keys; /* of its secret */
-	char agent_version[AGENT_VERSION_MAX + 1];
+	struct facts facts;
 };
 
 /* Pure functions of wire/: the core signs and keeps a body as bytes. */

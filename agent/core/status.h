@@ -13,7 +13,8 @@ struct status_counter {
 
 struct status_peer {
 	struct uid uid;
-	const char *name, *state, *link, *agent_version, *why;
+	const char *name, *state, *link, *why;
+	struct facts facts;
 	struct endpoint endpoint;
 	uint32_t vtep_ip, node_ip, mtu, epoch, n_blocks;
 	struct mac vtep_mac;

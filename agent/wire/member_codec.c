@@ -5,6 +5,37 @@
 
 #include "wire/fields.h"
 
+#define FACT(name)                                                                 \
+#name, offsetof(struct facts, name), sizeof(((struct facts *)NULL)->name), \
+		offsetof(Weft__Peer__MemberBody, name)
+
+const struct fact_field fact_fields[] = {
+	{ FACT(agent_version) },
+};
+const size_t n_fact_fields = sizeof(fact_fields) / sizeof(fact_fields[0]);
+
+/* A fact that is too long stays empty. A later version may allow more. */
+static void take_facts(const Weft__Peer__MemberBody *from, struct facts *ret)
+{
+	for (size_t i = 0; i < n_fact_fields; i++) {
+		const struct fact_field *field = &fact_fields[i];
+		const char *text;
+
+		memcpy(&text, (const char *)from + field->wire_offset, sizeof(text));
+		(void)take_text(text, field->name, (char *)ret + field->offset, field->size - 1,
+				NULL);
+	}
+}
+
+static void give_facts(const struct facts *facts, Weft__Peer__MemberBody *to, struct arena *arena)
+{
+	for (size_t i = 0; i < n_fact_fields; i++) {
+		char *text = give_text((const char *)facts + fact_fields[i].offset, arena);
+
+		memcpy((char *)to + fact_fields[i].wire_offset, &text, sizeof(text));
+	}
+}
+
 /* The tunnel sends to this address. A multicast address would make it flood, a loopback address
  * would return its own packets. */
 static bool take_host_ip(const ProtobufCBinaryData *from, const char *field, uint32_t *ret,
@@ -44,12 +75,11 @@ static bool decode_body(struct bytes raw, struct arena *arena, struct member_bod
 	ret->keys.n = from->n_key_ids;
 	for (size_t i = 0; i < from->n_key_ids; i++)
 		ret->keys.id[i] = from->key_ids[i];
+	take_facts(from, &ret->facts);
 	return take_endpoint(from->control, "MemberBody.control", &ret->control, err) &&
 	       take_host_ip(&from->vtep_ip4, "MemberBody.vtep_ip4", &ret->vtep_ip, err) &&
 	       take_host_ip(&from->node_ip4, "MemberBody.node_ip4", &ret->node_ip, err) &&
-	       take_mtu(from->mtu, err) &&
-	       take_text(from->agent_version, "MemberBody.agent_version", ret->agent_version,
-			 AGENT_VERSION_MAX, err);
+	       take_mtu(from->mtu, err);
 }
 
 static struct bytes encode_body(const struct member_body *body, struct arena *arena)
@@ -71,7 +101,7 @@ static struct bytes encode_body(const struct member_body *body, struct arena *ar
 	to.mtu = body->mtu;
 	to.n_key_ids = keys.n;
 	to.key_ids = keys.id;
-	to.agent_version = give_text(body->agent_version, arena);
+	give_facts(&body->facts, &to, arena);
 	packed = give_room(arena, protobuf_c_message_get_packed_size(&to.base), 1);
 	return (struct bytes){ packed, protobuf_c_message_pack(&to.base, packed) };
 }

@@ -6,4 +6,13 @@
  */
 #include "core/message.h"
 
+/* One field of struct facts. It has the same name in MemberBody and in weftctl's JSON. */
+struct fact_field {
+	const char *name;
+	size_t offset, size, wire_offset;
+};
+
+extern const struct fact_field fact_fields[];
+extern const size_t n_fact_fields;
+
 extern const struct member_codec member_codec;

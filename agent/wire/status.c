@@ -3,6 +3,7 @@
 
 #include "base/text.h"
 #include "wire/fields.h"
+#include "wire/member_codec.h"
 
 /* Addresses as people write them; "" for what is not known. Every text is in the arena. */
 
@@ -53,6 +54,18 @@ static char **give_strings(const char *const *texts, size_t n, struct arena *are
 	return given;
 }
 
+static void give_facts(const struct facts *facts, Weft__Local__Peer *to, struct arena *arena)
+{
+	to->n_facts = n_fact_fields;
+	to->facts = give_room(arena, n_fact_fields, sizeof(Weft__Local__Fact *));
+	for (size_t i = 0; i < n_fact_fields; i++) {
+		to->facts[i] = give_room(arena, 1, sizeof(Weft__Local__Fact));
+		weft__local__fact__init(to->facts[i]);
+		to->facts[i]->name = give(fact_fields[i].name);
+		to->facts[i]->value = give((const char *)facts + fact_fields[i].offset);
+	}
+}
+
 static void give_peer(const struct status_peer *peer, Weft__Local__Peer *to, struct arena *arena)
 {
 	weft__local__peer__init(to);
@@ -68,7 +81,7 @@ static void give_peer(const struct status_peer *peer, Weft__Local__Peer *to, str
 	to->epoch = peer->epoch;
 	to->blocks = peer->n_blocks;
 	to->incarnation = peer->incarnation;
-	to->agent_version = give(peer->agent_version);
+	give_facts(&peer->facts, to, arena);
 	to->node_ip = give_ip(peer->node_ip, arena);
 	to->why = give(peer->why);
 }

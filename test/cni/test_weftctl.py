@@ -51,11 +51,12 @@ PEERS = [
     {"name": "n1", "uid": UID, "state": "this node", "endpoint": "192.168.50.1:6785",
      "underlay": "192.168.50.1", "vtep_mac": "02:00:00:00:00:01", "mtu": 1450, "link": "self",
      "since_ms": 185_000, "epoch": 3, "blocks": 1, "incarnation": (1 << 63) + 1,
-     "agent_version": "0.1.0", "node_ip": "10.32.0.1"},
+     "facts": [{"name": "agent_version", "value": "0.1.0"}], "node_ip": "10.32.0.1"},
     {"name": "n2.eu-central-1.compute.internal", "state": "alive", "link": "dialled",
      "endpoint": "192.168.50.2:6785", "since_ms": 7_500_000, "blocks": 4,
-     "agent_version": "0.2.0", "node_ip": "10.32.1.1"},
-    {"name": "n3", "state": "down", "link": "none", "since_ms": 9_000, "agent_version": "0.3.0",
+     "facts": [{"name": "agent_version", "value": "0.2.0"}], "node_ip": "10.32.1.1"},
+    {"name": "n3", "state": "down", "link": "none", "since_ms": 9_000,
+     "facts": [{"name": "agent_version", "value": "0.3.0"}],
      "why": "no link\x1b[2J: dialled again\u009bK soon\udcc2"},
 ]
 BLOCKS = [
@@ -99,11 +100,12 @@ weft n1: ready   auth=NONE (any host that reaches TCP 6785 can join: for labs on
 PEERS_TEXT = """\
 PEER                          STATE      LINK     FOR        ENDPOINT           NODE ADDRESS  BLOCKS
 n1                            this node  -        3 min      192.168.50.1:6785  10.32.0.1          1
+    agent version 0.1.0
 n2.eu-central-1.compute.in..  alive      dialled  2 h 5 min  192.168.50.2:6785  10.32.1.1          4
-    runs weftd 0.2.0, this node 0.1.0
+    agent version 0.2.0, this node 0.1.0
 n3                            down       none     9 s        -                  -                  0
     no link?[2J: dialled again??K soon\udcc2
-    runs weftd 0.3.0, this node 0.1.0
+    agent version 0.3.0, this node 0.1.0
 """
 IPAM_TEXT = """\
 10.32.0.0/12 in blocks of /26: 16381 of 16384 blocks are free, this node owns 1
@@ -155,6 +157,7 @@ def text_of(program, verb, part, text):
 
 def filled(kinds, values):
     """The JSON for a message: every key is there, with its default if the field is absent."""
+    values = {**values, **{fact["name"]: fact["value"] for fact in values.get("facts", [])}}
     return {key: values.get(key, default) for key, default in kinds.items()}
 
 

@@ -237,7 +237,7 @@ static inline void door_init(struct door *door)
 		.boot = boot_of(DOOR_SELF),
 		.vtep_mac = { { 2, 0, 0, 0, 0, DOOR_SELF } },
 		.name = "node-5",
-		.agent_version = "test",
+		.facts.agent_version = "test",
 		.range = { .ip = 0x0a200000, .len = 20 },
 		.block_len = 26,
 		.port = 6785,

@@ -129,7 +129,7 @@ static inline void random_member_body(struct prng *prng, struct member_body *bod
 	if (random_bool(prng))
 		body->node_ip = UINT32_C(0x0a200000) | (random_u32(prng) & 0xfffff);
 	body->mtu = random_u32(prng) & 0xffff;
-	random_string(prng, body->agent_version, 0, AGENT_VERSION_MAX, ' ');
+	random_string(prng, body->facts.agent_version, 0, AGENT_VERSION_MAX, ' ');
 	body->keys = (struct key_ids){ prng_below(prng, KEY_IDS_MAX + 1) };
 	for (size_t i = 0; i < body->keys.n; i++)
 		body->keys.id[i] = random_u64(prng);
@@ -414,8 +414,7 @@ static inline bool same_ping(const struct ping *a, const struct ping *b)
 static inline bool same_member_body(const struct member_body *a, const struct member_body *b)
 {
 	return SAME(epoch) && SAME(nonce) && same_endpoint(&a->control, &b->control) &&
-	       SAME(vtep_ip) && SAME(node_ip) && SAME(mtu) && SAME_BYTES(keys) &&
-	       SAME_STRING(agent_version);
+	       SAME(vtep_ip) && SAME(node_ip) && SAME(mtu) && SAME_BYTES(keys) && SAME_BYTES(facts);
 }
 
 static inline bool same_update(const struct member_update *a, const struct member_update *b)

@@ -13,7 +13,7 @@ static const struct status_peer peers[] = {
 	  .name = "node-2",
 	  .state = "linked",
 	  .link = "dialled",
-	  .agent_version = "0.1.0",
+	  .facts.agent_version = "0.1.0",
 	  .why = "because",
 	  .endpoint = { .ip = { 192, 0, 2, 2 }, .ip_len = 4, .port = 6785 },
 	  .vtep_ip = 0xc0000202,
@@ -212,7 +212,8 @@ static void lists_are_told_when_asked(void)
 	CHECK_UINT(peer->epoch, 3);
 	CHECK_UINT(peer->blocks, 2);
 	CHECK_UINT(peer->incarnation, 4);
-	CHECK_STR(peer->agent_version, "0.1.0");
+	CHECK_STR(peer->facts[0]->name, "agent_version");
+	CHECK_STR(peer->facts[0]->value, "0.1.0");
 	CHECK_STR(peer->node_ip, "10.32.0.65");
 	CHECK_STR(peer->why, "because");
 	block = status->blocks[0];

@@ -1,0 +1,60 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* These tests name no fact: they fail when peer.proto or struct facts has one that the codec lacks. */
+#include "wire/member_codec.h"
+
+#include "check.h"
+#include "proto/peer.pb-c.h"
+#include "protobuf.h"
+
+static void the_table_covers_struct_facts(void)
+{
+	size_t offset = 0;
+
+	for (size_t i = 0; i < n_fact_fields; i++) {
+		CHECK_UINT(fact_fields[i].offset, offset);
+		offset += fact_fields[i].size;
+	}
+	CHECK_UINT(offset, sizeof(struct facts));
+}
+
+static void put_some_value(struct writer *writer, const ProtobufCFieldDescriptor *field)
+{
+	if (field->label == PROTOBUF_C_LABEL_REPEATED)
+		pb_string(writer, field->id, "12345678");
+	else if (field->descriptor == &weft__peer__endpoint__descriptor)
+		pb_string(writer, field->id, "\x0a\x04wxyz\x10\x07");
+	else if (field->type == PROTOBUF_C_TYPE_STRING || field->type == PROTOBUF_C_TYPE_BYTES)
+		pb_string(writer, field->id, "wxyz");
+	else if (field->type == PROTOBUF_C_TYPE_FIXED64)
+		pb_fixed64(writer, field->id, 1);
+	else
+		pb_number(writer, field->id, 1);
+}
+
+static void each_field_of_the_proto_comes_back(void)
+{
+	const ProtobufCMessageDescriptor *message = &weft__peer__member_body__descriptor;
+	struct arena arena;
+
+	arena_init(&arena, ARENA_UNLIMITED);
+	for (unsigned i = 0; i < message->n_fields; i++) {
+		uint8_t room[64];
+		struct writer writer = writer_to(room, sizeof(room));
+		struct member_body body;
+		struct bytes raw;
+
+		put_some_value(&writer, &message->fields[i]);
+		raw = (struct bytes){ room, writer.len };
+		if (!CHECK(member_codec.decode(raw, &arena, &body, NULL) &&
+			   bytes_equal(raw, member_codec.encode(&body, &arena))))
+			printf("  MemberBody.%s\n", message->fields[i].name);
+	}
+	arena_done(&arena);
+}
+
+int main(void)
+{
+	RUN(the_table_covers_struct_facts);
+	RUN(each_field_of_the_proto_comes_back);
+	return check_report();
+}

@@ -9,6 +9,7 @@
 #include <string.h>
 #include <sys/random.h>
 #include <sys/socket.h>
+#include <sys/utsname.h>
 #include <unistd.h>
 
 #include "base/text.h"
@@ -219,6 +220,7 @@ static void fill_settings(struct agent *agent)
 {
 	const struct options *options = agent->options;
 	struct settings *settings = &agent->settings;
+	struct utsname host;
 
 	settings->uid = identity_uid(agent->identity.public_key);
 	settings->member_codec = &member_codec;
@@ -230,6 +232,8 @@ static void fill_settings(struct agent *agent)
 	strcpy(settings->cluster_name, options->cluster);
 	strcpy(settings->node_ref, options->node_ref);
 	strcpy(settings->facts.agent_version, WEFT_VERSION);
+	if (uname(&host) == 0)
+		strcpy(settings->facts.kernel_version, host.release);
 	settings->range = options->range;
 	settings->block_len = BLOCK_LEN;
 	settings->pid = (uint32_t)getpid();

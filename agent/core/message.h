@@ -97,6 +97,7 @@ struct accusation {
  * A new one: docs/house.md, "What an ordinary change touches". */
 struct facts {
 	char agent_version[AGENT_VERSION_MAX + 1];
+	char kernel_version[65]; /* uname -r */
 };
 
 /* Name, boot and signing key stand in the ledger's row. The tunnel's MAC is uid_mac(). */

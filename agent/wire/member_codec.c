@@ -11,6 +11,7 @@
 
 const struct fact_field fact_fields[] = {
 	{ FACT(agent_version) },
+	{ FACT(kernel_version) },
 };
 const size_t n_fact_fields = sizeof(fact_fields) / sizeof(fact_fields[0]);
 

@@ -149,6 +149,41 @@ static void a_joiner_asks_one_neighbour_at_a_time(void)
 	end();
 }
 
+static void init_with_peer(struct door *ret)
+{
+	static struct endpoint peer;
+
+	peer = endpoint_of(4);
+	door_init(ret);
+	ret->settings.n_peers = 1;
+	ret->settings.peers = &peer;
+	door_was_member(ret);
+}
+
+static void a_dialled_link_goes_first_and_gets_more_time(void)
+{
+	uint32_t first, second, dialled;
+
+	begin(init_with_peer);
+	add_rows(10, 200);
+	hear(first = linked(2), frame_after(0));
+	hear(second = linked(3), frame_after(0));
+	door_wait(&door, 100);
+	door_reach(&door, dialled = door.dials[0].link, door_hello_of(&door, 4));
+	hear(dialled, frame_after(0));
+	door_close(&door, first);
+	CHECK(is_asked(dialled, 0) && !is_asked(second, 0));
+	door_wait(&door, 2 * FEEDS_TURN_MS); /* each has lost a turn */
+	door_forget(&door);
+	hear(dialled, frame_after(0));
+	hear(second, frame_after(0));
+	door_wait(&door, 2 * FEEDS_TURN_MS - 1);
+	CHECK(!is_asked(second, 0));
+	door_wait(&door, 1);
+	CHECK(is_asked(second, 0));
+	end();
+}
+
 static void only_its_own_signature_stops_the_keeper(void)
 {
 	for (uint64_t ahead = 0; ahead < 2; ahead++) {
@@ -176,6 +211,7 @@ int main(void)
 	RUN(false_rows_cost_their_sender_a_full_copy);
 	RUN(copies_are_requested_ever_more_rarely);
 	RUN(a_joiner_asks_one_neighbour_at_a_time);
+	RUN(a_dialled_link_goes_first_and_gets_more_time);
 	RUN(only_its_own_signature_stops_the_keeper);
 	return check_report();
 }

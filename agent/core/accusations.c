@@ -15,11 +15,18 @@ void accusations_statement(const struct member_update *accused, const struct uui
 	statement_add_bytes(ret, accused->accusation->accuser.b, sizeof(accused->uid.b));
 }
 
-/* NULL: the accusation is void. A relay with another ledger may know another key, and is no forger. */
+static const struct peer_row *attached_row(const struct core *core, const struct uid *uid)
+{
+	const struct peer_row *row = ledger_peer_by_uid(&core->view, uid);
+
+	return row && row->status == PEER_ATTACHED ? row : NULL;
+}
+
+/* NULL: the accusation is void. An honest relay with another ledger may know another key. */
 static const struct peer_row *accuser_row(const struct core *core,
 					  const struct accusation *accusation)
 {
-	const struct peer_row *row = gossip_row(core, &accusation->accuser);
+	const struct peer_row *row = attached_row(core, &accusation->accuser);
 
 	return row && memcmp(&row->sign_pk, &accusation->key, sizeof(row->sign_pk)) == 0 ? row
 											 : NULL;
@@ -43,30 +50,30 @@ static struct instant *accuser_pace(struct core *core, const struct peer_row *ro
 	return &all->accusers[at].paced;
 }
 
-void accusations_make(struct core *core, uint32_t slot)
+bool accusations_make(struct core *core, uint32_t slot)
 {
-	const struct peer_row *row = gossip_row(core, &core->settings.uid);
+	const struct peer_row *row = attached_row(core, &core->settings.uid);
 	struct accusation accusation = { .accuser = core->settings.uid };
 	struct member_update accused;
 	struct statement statement;
 
 	if (!row || !pace_admit(accuser_pace(core, row), ACCUSATIONS_BURST, core->out.now))
-		return;
+		return false;
 	members_update_of(core->members.slots[slot], &accused);
 	accused.accusation = &accusation;
 	accusations_statement(&accused, &core->cluster, &statement);
 	accusation.key = row->sign_pk;
 	accusation.signature = sign_statement(&core->settings.sign_key, &statement);
 	members_accuse(&core->members, slot, &accusation, core->out.now);
-	gossip_spread(core, slot, NULL);
 	core->accusations.made++;
 	out_trace(&core->out, TRACE_WARN,
 		  "%s cannot be reached -> reported as suspect; its routes stay",
-		  gossip_row(core, &accused.uid)->name);
+		  attached_row(core, &accused.uid)->name);
+	return true;
 }
 
-void accusations_receive(struct core *core, struct link *link, uint32_t slot,
-			 const struct member_update *update)
+enum accusation_result accusations_receive(struct core *core, struct link *link, uint32_t slot,
+					   const struct member_update *update)
 {
 	const struct accusation *accusation = update->accusation;
 	const struct peer_row *row = accusation ? accuser_row(core, accusation) : NULL;
@@ -76,33 +83,34 @@ void accusations_receive(struct core *core, struct link *link, uint32_t slot,
 	struct instant paced;
 
 	if (!row || core->members.slots[slot]->accusation)
-		return;
+		return ACCUSATION_IGNORED;
 	paced = *accuser_pace(core, row);
 	if (!of_us && !pace_admit(&paced, ACCUSATIONS_BURST, core->out.now)) {
 		core->accusations.ignored++; /* the digests differ, so repair brings it again */
-		return;
+		return ACCUSATION_IGNORED;
 	}
 	accusations_statement(update, &core->cluster, &statement);
 	if (!sign_verify(&row->sign_pk, &statement, &accusation->signature)) {
 		link_shun(&core->links, link, "a forged accusation", &core->out);
-	} else if (of_us) {
+		return ACCUSATION_IGNORED;
+	}
+	if (of_us) {
 		core->accusations.answered++;
-		gossip_self_changed(core);
 		out_trace(&core->out, TRACE_WARN,
 			  "%s reports this node as suspect -> answered with a newer record",
 			  row->name);
-	} else {
-		*accuser_pace(core, row) = paced; /* a forger must not use up its turns */
-		members_accuse(&core->members, slot, accusation, core->out.now);
-		gossip_spread(core, slot, link);
+		return ACCUSATION_OF_US;
 	}
+	*accuser_pace(core, row) = paced; /* a forger must not use up its turns */
+	members_accuse(&core->members, slot, accusation, core->out.now);
+	return ACCUSATION_KEPT;
 }
 
 /* True: its session has ended. */
 static bool review_accuser(struct core *core, size_t at)
 {
 	struct accusations *all = &core->accusations;
-	const struct peer_row *row = gossip_row(core, &all->accusers[at].uid);
+	const struct peer_row *row = attached_row(core, &all->accusers[at].uid);
 
 	if (row && row->epoch == all->accusers[at].epoch)
 		return false;

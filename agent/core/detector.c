@@ -185,6 +185,14 @@ static void count_answer(struct core *core, const struct link *link, const struc
 	}
 }
 
+static void accuse_member(struct core *core, const struct uid *uid)
+{
+	uint32_t slot = members_find(&core->members, uid);
+
+	if (accusations_make(core, slot))
+		gossip_spread(core, slot, NULL);
+}
+
 /* Its time has come. False: the doubt is over. */
 static bool advance_doubt(struct core *core, struct doubt *doubt)
 {
@@ -203,7 +211,7 @@ static bool advance_doubt(struct core *core, struct doubt *doubt)
 	if (doubt->n_asked > 0 && doubt->n_no == 0)
 		worsen_health(core);
 	else if (doubt->n_asked > 0 || core->view.n_attached <= DETECTOR_ALONE_MAX)
-		accusations_make(core, members_find(&core->members, &doubt->uid));
+		accuse_member(core, &doubt->uid);
 	return false;
 }
 

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * Which peers seem gone (protocol.md 2.6). A silent link, a lost link or a failed dial opens a doubt,
- * and neighbours are asked (probes.c is their side). A message or a newer record of the peer ends the
- * doubt. A doubt without a result is dropped: the next failed dial opens it again.
+ * Which peers seem gone (protocol.md 2.6). A silent link, a lost link or a failed dial opens a
+ * doubt, and neighbours are asked (probes.c is their side). A message or a newer record of the peer
+ * ends the doubt. A doubt without a result is dropped: the next failed dial opens it again.
  *
  *   WAITING --due--> ASKING --no--> (an accusation: accusations.c)
  *      ^               | yes

@@ -10,7 +10,7 @@
 #include "core/links.h"
 #include "core/members.h"
 
-enum { ACCUSATIONS_BURST = 8, ACCUSATIONS_DIGIT_MS = 6000 };
+enum { ACCUSATIONS_BURST = 8, ACCUSATIONS_DIGIT_MS = 5000 };
 
 enum liveness { LIVENESS_ALIVE, LIVENESS_SUSPECT, LIVENESS_DOWN };
 

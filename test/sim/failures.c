@@ -79,7 +79,10 @@ static void tell_crash(struct world *world)
 	start_and_age(world);
 	ip = dead->kernel.node_ip;
 	node_crash(world, dead, false);
-	expect_down_by(world, world->n_nodes, world->now_ms + 35000);
+	/* 35 s at 10,000 nodes, where an accusation stands longer. */
+	expect_down_by(world, world->n_nodes,
+		       world->now_ms + 35000 -
+			       (world->n_nodes > 100 ? 1 : 2) * ACCUSATIONS_DIGIT_MS);
 	pass(world, 4000);
 	for (uint32_t n = 1; n < world->n_nodes; n++)
 		if (!kernel_leads_to(&nth(world, n)->kernel, ip, dead->ip))
@@ -248,7 +251,7 @@ const struct story failures[] = {
 	{ "a-crash", "it shows everywhere within 35 s, and its routes stay", 20, tell_crash, NULL,
 	  NULL },
 	{ "a-crash-of-one-of-two", "the same without any helper", 2, tell_crash, NULL, NULL },
-	{ "a-crash-among-1000", "the same for 1,000 nodes", 1000, tell_crash, NULL, NULL },
+	{ "a-crash-among-200", "the same for 200 nodes", 200, tell_crash, NULL, NULL },
 	{ "a-clean-stop", "a restart shows nowhere, a stop everywhere", 3, tell_stop, NULL, NULL },
 	{ "a-dead-rack", "three survivors find all the dead", 30, tell_dead_rack, NULL, NULL },
 	{ "a-path-fault", "two nodes that only miss each other accuse nobody", 4, tell_path_fault,

@@ -103,11 +103,11 @@ static void silence_becomes_suspect_then_down(void)
 			hear_helper(link_of(number), X, true, true);
 	for (unsigned number = A; number <= D; number++)
 		hear_helper(link_of(number), X, true, false);
-	wait_s(5);
+	wait_s(4);
 	CHECK_STR(shown(X).state, "suspect");
 	wait_s(1);
 	CHECK_STR(shown(X).state, "down");
-	CHECK_UINT(shown(X).since_ms, 6000);
+	CHECK_UINT(shown(X).since_ms, 5000);
 	CHECK_UINT(door.n_forwards, 0);
 	door_done(&door);
 }
@@ -278,8 +278,8 @@ static void one_accusation_a_second(void)
 		CHECK_STR(shown(last + 1).state, "alive");
 		wait_s(1);
 	}
-	wait_s(8);
-	CHECK_STR(shown(20).state, "suspect"); /* two digits: 12 s */
+	wait_s(6);
+	CHECK_STR(shown(20).state, "suspect"); /* two digits: 10 s */
 	wait_s(1);
 	CHECK_STR(shown(20).state, "down");
 	door_done(&door);

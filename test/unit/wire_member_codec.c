@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* These tests name no fact: they fail when peer.proto or struct facts has one that the codec lacks. */
+/* These tests fail when peer.proto or struct facts has a field that the codec lacks. */
 #include "wire/member_codec.h"
 
 #include "check.h"

@@ -16,7 +16,7 @@ enum {
 	REPAIR_FORCED_MS = 60000,
 	REPAIR_PATIENCE_MS = 200, /* for a page; then another neighbour is asked, too */
 	REPAIR_PAGES_PER_TICK = 8,
-	REPAIR_FLOOD_MAX = 16, /* the records of a larger page are announced by a DIGEST */
+	REPAIR_FLOOD_MAX = 16, /* new members in a larger page are announced by a DIGEST */
 };
 
 struct link_repair {

@@ -230,6 +230,28 @@ static void records_that_came_before_the_ledger_are_fetched(void)
 	door_done(&door);
 }
 
+static void a_large_page_is_no_way_around_the_pace(void)
+{
+	struct member_update updates[REPAIR_FLOOD_MAX + 1] = { door_member_of(9, 1, 2) };
+	struct message page = { .type = MESSAGE_DELTA,
+				.delta = { REPAIR_FLOOD_MAX + 1, updates, .page = true } };
+	struct arena arena;
+	struct door door;
+	uint32_t a, b;
+
+	between_two(&door, &a, &b);
+	arena_init(&arena, ARENA_UNLIMITED);
+	door_tell(&door, a, door_member_of(9, 1, 1));
+	show_sum(&door, a, 1);
+	door_sign(&door, &updates[0], &arena);
+	door_hear(&door, a, &page);
+	door_wait(&door, 100);
+	CHECK_UINT(said_of(&door, b, 9)->version, 2);
+	CHECK_UINT(door_count_sent(&door, MESSAGE_DIGEST), 0);
+	arena_done(&arena);
+	door_done(&door);
+}
+
 int main(void)
 {
 	RUN(a_new_link_gets_a_digest_and_no_records);
@@ -240,5 +262,6 @@ int main(void)
 	RUN(only_the_missing_records_travel);
 	RUN(all_records_come_once_and_are_not_flooded);
 	RUN(records_that_came_before_the_ledger_are_fetched);
+	RUN(a_large_page_is_no_way_around_the_pace);
 	return check_report();
 }

@@ -316,6 +316,20 @@ static void nothing_queues_behind_a_slow_reader(void)
 	door_done(&door);
 }
 
+static void a_new_session_begins_with_any_number(void)
+{
+	uint32_t a, b;
+	struct door door;
+
+	between_two(&door, &a, &b);
+	door_tell(&door, a, door_member_of(9, 7, 1));
+	must(&door.ledger, attach_of(9, "node-9", row_by_number(&door.ledger, 9)->epoch, 2, 10));
+	door_show(&door, a, door.ledger.version - 1);
+	door_tell(&door, a, door_member_of(9, 2, 1));
+	CHECK_UINT(shown(&door, 9)->incarnation, 2);
+	door_done(&door);
+}
+
 int main(void)
 {
 	RUN(news_go_to_all_but_who_brought_them);
@@ -333,5 +347,6 @@ int main(void)
 	RUN(a_node_address_counts_in_an_own_block);
 	RUN(a_copy_with_another_boot_only_relays);
 	RUN(nothing_queues_behind_a_slow_reader);
+	RUN(a_new_session_begins_with_any_number);
 	return check_report();
 }

@@ -252,6 +252,36 @@ static void a_large_page_is_no_way_around_the_pace(void)
 	door_done(&door);
 }
 
+static void a_page_has_only_the_wanted_buckets(void)
+{
+	struct message want = { .type = MESSAGE_WANT_MEMBERS };
+	struct door door;
+	uint32_t a, b;
+
+	between_two(&door, &a, &b);
+	memset(&want.want_members.buckets, 0xff, sizeof(struct bucket_set));
+	door_hear(&door, a, &want);
+	want.want_members.buckets.b[0xee / 8] ^= 1 << 0xee % 8;
+	door_hear(&door, b, &want);
+	CHECK_UINT(door_count_sent(&door, MESSAGE_DELTA), 2);
+	CHECK(said_of(&door, a, DOOR_SELF) && !said_of(&door, b, DOOR_SELF));
+	door_done(&door);
+}
+
+static void a_page_waits_for_a_paused_feed(void)
+{
+	struct door door;
+	uint32_t a, b, link;
+
+	between_two(&door, &a, &b);
+	door_attach(&door, a, 10, 10 + 2 * FEED_PEERS_MAX);
+	link = linked(&door, 4);
+	door_hear(&door, link, &(struct message){ .type = MESSAGE_WANT_MEMBERS });
+	door_wait(&door, 100);
+	CHECK(door_sent(&door, link, MESSAGE_FEED) && !door_sent(&door, link, MESSAGE_DELTA));
+	door_done(&door);
+}
+
 int main(void)
 {
 	RUN(a_new_link_gets_a_digest_and_no_records);
@@ -263,5 +293,7 @@ int main(void)
 	RUN(all_records_come_once_and_are_not_flooded);
 	RUN(records_that_came_before_the_ledger_are_fetched);
 	RUN(a_large_page_is_no_way_around_the_pace);
+	RUN(a_page_has_only_the_wanted_buckets);
+	RUN(a_page_waits_for_a_paused_feed);
 	return check_report();
 }

@@ -151,6 +151,18 @@ static void tell_halves(struct world *world)
 	expect_no_accusation(world, 15000);
 }
 
+/* With a back-off of up to 60 s the two would miss the 15 s of L1 and L4. */
+static void tell_long_cuts(struct world *world)
+{
+	start_and_age(world);
+	for (int i = 0; i < 8; i++) {
+		cut_both_ways(world, 1, 2);
+		pass(world, 300000);
+		net_mend_all(world);
+		expect_no_accusation(world, 15000);
+	}
+}
+
 /* ---- liars */
 
 /* Of the record that the liar holds, to all its neighbours. */
@@ -257,6 +269,8 @@ const struct story failures[] = {
 	{ "a-path-fault", "two nodes that only miss each other accuse nobody", 4, tell_path_fault,
 	  NULL, NULL },
 	{ "two-halves", "each shows the other as down, until the cut heals", 15, tell_halves, NULL,
+	  NULL },
+	{ "long-cuts", "two nodes meet again within 15 s each time", 2, tell_long_cuts, NULL,
 	  NULL },
 	{ "false-accusations", "accuse, withdraw, accuse: all agree each time", 12,
 	  tell_false_accusations, NULL, NULL },

@@ -14,7 +14,7 @@ enum {
 	PASS_MS = 60000,
 	RETRY_FIRST_MS = 1000,
 	FRESH_MS = 1000, /* a loop of status requests costs one pass a second */
-	/* A pass reads all objects. Changes of peers wait 1 ms after it for each so many of them. */
+	/* A pass reads all objects. Changes of peers wait 1 ms after it for so many of them. */
 	OBJECTS_PER_REST_MS = 128,
 };
 

@@ -103,6 +103,7 @@ bool figures_run(struct world_options options)
 		fputs("--figures needs four nodes or more\n", stderr);
 		return false;
 	}
+	setlinebuf(stdout);
 	options.story = true;
 	world = world_new(&options);
 	world->same_peers = true;

@@ -14,7 +14,9 @@ enum {
 	DIAL_BACKOFF_FIRST_MS = 1000,
 	/* Halves of a cluster find each other within seconds of healing. */
 	DIAL_BACKOFF_MAX_MS = 10000,
-	DIAL_REVIEW_MS = 1000, /* a step after so long chooses anew, whatever has changed */
+	DIAL_REVIEW_MS = 1000,   /* a step after so long chooses anew, whatever has changed */
+	DIAL_MESH_BELOW = 8,     /* members: they keep all their links */
+	DIAL_SETTLED_MS = 20000, /* a link of this age may replace another */
 	DIAL_SKIP_MS = 60000,
 	DIAL_MISMATCH_MS = 300000,
 	DIAL_FORGET_MS = 300000, /* an address that nobody configured, after it became due */
@@ -102,7 +104,7 @@ const struct dial_target *dial_platform_target(const struct core *core, size_t i
 /* Enough of the platform's nodes were asked, and the dials that began are over. */
 bool dial_platform_asked(const struct core *core);
 void dial_is_self(struct core *core, const struct endpoint *endpoint);
-/* The agent there has refused or displaced our link for lack of room. */
+/* The agent there has refused or displaced our link for lack of room, or we gave its place back. */
 void dial_full(struct core *core, const struct endpoint *endpoint);
 /* After dial_greeted(): the agent there is not the member that we dialled. */
 void dial_taken_over(struct core *core, const struct endpoint *endpoint);

@@ -8,6 +8,7 @@
 
 #include "checker.h"
 #include "core/inspect.h"
+#include "core/state.h"
 #include "network.h"
 #include "script.h"
 
@@ -94,6 +95,9 @@ static void tell_quiet_cluster(struct world *world)
 	if (dials > 0)
 		world_violation(world, "quiet", "idle nodes dial %" PRIu64 " times a minute",
 				dials);
+	for (uint32_t n = 1; n <= world->n_nodes; n++)
+		if (links_count(&nth(world, n)->core->links, LINK_UP, true) != LINK_DIALLED_WANTED)
+			world_violation(world, "quiet", "n%u has not three dialled links", n);
 }
 
 /* ---- another address */

@@ -6,7 +6,6 @@
 #include <assert.h>
 #include <errno.h>
 #include <stdbool.h>
-#include <stdio.h>
 #include <string.h>
 
 static const char hex_digits[16] = "0123456789abcdef";
@@ -150,10 +149,10 @@ const char *text_mac(char buf[static TEXT_MAC_MAX], const uint8_t mac[static 6])
 
 const char *text_key_id(char buf[static TEXT_KEY_ID_MAX], uint64_t id)
 {
-	if (id == 0)
-		return strcpy(buf, "none");
-	snprintf(buf, TEXT_KEY_ID_MAX, "%08x", (unsigned)(id >> 32));
-	return buf;
+	const uint8_t first[] = { (uint8_t)(id >> 56), (uint8_t)(id >> 48), (uint8_t)(id >> 40),
+				  (uint8_t)(id >> 32) };
+
+	return id ? text_hex(buf, first, sizeof(first)) : memcpy(buf, "none", sizeof("none"));
 }
 
 const char *text_uuid(char buf[static TEXT_UUID_MAX], const uint8_t uuid[static 16])

@@ -148,9 +148,9 @@ class Agent:
         return {k: lines[k] for k in ("CapInh", "CapPrm", "CapEff", "CapBnd", "CapAmb",
                                       "NoNewPrivs")}
 
-    def rss_kib(self):
+    def rss_kib(self, which="VmRSS"):
         with open(f"/proc/{self.pid}/status") as f:
-            return next(int(line.split()[1]) for line in f if line.startswith("VmRSS:"))
+            return next(int(line.split()[1]) for line in f if line.startswith(which))
 
 
 class Pod(Netns):

@@ -15,7 +15,7 @@ from dataclasses import dataclass
 import check
 import probe
 from check import Cluster, must, must_equal, step
-from node import SOCKET
+from node import BEYOND, SOCKET
 from space import RigError, wait_until
 
 @dataclass
@@ -31,6 +31,8 @@ ROUND = 10_000          # a restart of the thrower between two
 UNREAD_MAX = 10         # thrown for each that is read: a busy agent hangs up on most
 THROW_S = 1000
 GROWTH_KIB = 1024
+DEAF_KIB = 4096
+SOURCES = [f"{BEYOND}.{number}" for number in range(50, 250)]
 LINES_A_SECOND = 10     # in any second, and over longer times
 WINDOWS_S = (1, 10)
 PORT = 6785
@@ -167,6 +169,17 @@ def bombard(cluster, place, order, how, sizes, what):
                "descriptors of closed connections")
 
 
+def check_deaf(cluster, peers):
+    """Links that ask without end, and never read an answer."""
+    agent = cluster.nodes[0].agent
+    before, opened = agent.rss_kib(), agent.count("counters", "links_opened")
+    tally = throw(cluster.outside, {**peers, "deaf": True, "sources": SOURCES[:100]})
+    grown = agent.rss_kib("VmHWM") - before
+    step(f"deaf links: {tally}, at the peak {grown:+} KiB")
+    must(agent.count("counters", "links_opened") >= opened + 100, "not all of them were links")
+    must(grown <= DEAF_KIB, f"RSS grew by {grown} KiB")
+
+
 def check_flood(cluster, peers, connections):
     """Connections as fast as they can be made: the agent goes on taking the others' words."""
     agent = cluster.nodes[0].agent
@@ -190,7 +203,10 @@ def test(sizes):
         target = cluster.nodes[0]
         local = {"unix": SOCKET, "seeds": record_local(target), "seed": seed}
         peers["tcp"] = [target.address, PORT]
+        peers["sources"] = SOURCES
+        cluster.outside.ip("\n".join(f"addr add {source}/24 dev eth0" for source in SOURCES))
         with probe.Stream(pods[0], pods[1]) as stream:
+            check_deaf(cluster, peers)
             check_flood(cluster, peers, sizes.flood)
             bombard(cluster, target, local, throw_all, sizes, "local socket")
             bombard(cluster, cluster.outside, peers, throw_until_read, sizes, "peers' port")

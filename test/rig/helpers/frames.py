@@ -9,11 +9,12 @@ frames.py sink PATH          accept on a unix socket, read what comes, hang up, 
 frames.py throw              reads a JSON order from stdin:
     {"unix": PATH, "seeds": [HEX...], "count": N, "seed": N}
     {"tcp": [ADDRESS, PORT], "seeds": [HEX...], "preamble": BYTES, "speaks": [HEX...],
-     "speaker": HEX, "count": N, "seed": N}
+     "speaker": HEX, "sources": [ADDRESS...], "count": N, "seed": N}
   and prints {"frames", "connections", "hung_up", "refused", "seconds"}. `seeds` are recordings: a
   preamble of that many bytes, then frames of u32 length | bytes. Connections greet as in
   `speaks`, with other uids in place of `speaker`. "connections" and "connects_a_second" make it a
-  flood, whose connections say a word or two each.
+  flood, whose connections say a word or two each. With "deaf" they say the recorded frames again
+  and again, and read nothing.
 """
 
 import array
@@ -21,6 +22,7 @@ import functools
 import json
 import os
 import random
+import re
 import select
 import selectors
 import socket
@@ -34,6 +36,7 @@ AT_ONCE = 20            # connections
 CONNECTS_A_SECOND = 200
 SPEAKERS = 500          # who greets; a second connection of one ends its first
 PING = b"\x03"
+COMMAND = b"\x0a"
 NAMING = (b"\x09", b"\x0a")   # FEED names the cluster, COMMAND its speaker: both are looked at
 CLOSING = (b"\x01", b"\x02")  # types that end a connection when they come again: HELLO, BYE
 HARSH = 0.003           # frames that most likely end the connection, among those that do not
@@ -242,6 +245,9 @@ class Thrower:
         sock = socket.socket(family, socket.SOCK_STREAM)
         sock.settimeout(5)
         try:
+            if family == socket.AF_INET:  # an agent takes one unknown uid from each address
+                sources = self.order["sources"]
+                sock.bind((sources[self.tally["connections"] % len(sources)], 0))
             sock.connect(target)
         except OSError:
             sock.close()
@@ -408,6 +414,31 @@ class PeerThrower(Thrower):
         talk.due = talk.due[talk.sock.send(talk.due):]
 
 
+class DeafThrower(Thrower):
+    """One link from each address; each asks until the agent hangs up on it."""
+
+    def throw(self):
+        order, due = self.order, {}
+        recorded = max(map(bytes.fromhex, order["speaks"]), key=lambda text: any(
+            frame[:1] == COMMAND for frame in split(text, order["preamble"])))
+        for _ in order["sources"]:
+            own = recorded.replace(bytes.fromhex(order["speaker"]), self.dice.randbytes(16))
+            hello, *rest = split(own, order["preamble"])
+            command = next(frame for frame in rest if frame[:1] == COMMAND)
+            hello = re.sub(b"\x60[\x01\x02]\x6a", b"\x60\x03\x6a", hello)  # WANT_COMMAND
+            if sock := self.connect(socket.AF_INET, tuple(order["tcp"])):
+                sock.sendall(own[:order["preamble"]] + LENGTH.pack(len(hello)) + hello)
+                due[sock] = (LENGTH.pack(len(command)) + command) * 100
+        while due:
+            for sock in select.select([], list(due), [])[1]:
+                try:
+                    sock.sendall(due[sock])
+                    self.tally["frames"] += 100
+                except OSError:
+                    self.tally["hung_up"] += 1
+                    del due[sock]
+
+
 def asks_to_leave(body):
     """Whether a local request could be Leave (field 12): damage must not hit on the one order
     that ends the node's membership, which root may give."""
@@ -445,7 +476,8 @@ def main(argv):
         sink(argv[1])
     else:
         order = json.load(sys.stdin)
-        print(json.dumps((PeerThrower if "tcp" in order else LocalThrower)(order).run()))
+        kind = DeafThrower if "deaf" in order else PeerThrower if "tcp" in order else LocalThrower
+        print(json.dumps(kind(order).run()))
 
 
 if __name__ == "__main__":

@@ -23,10 +23,10 @@
 enum {
 	TCP_ACCEPTED_MAX = LOBBY_PLACES + 320, /* the core's places, and some that drain */
 	TCP_USER_TIMEOUT_MS = 10000,
-	TCP_UNSENT_MAX = 64 << 10, /* in the kernel, for one conn; the rest is queued here */
-	TCP_QUEUES_MAX = 1 << 20,  /* of all conns; with more, the longest queue's conn is closed */
-	TCP_TURN_MS = 5,           /* of work for one conn before the others' turn */
-	TCP_ACCEPT_MS = 2,         /* of accepting in one turn */
+	TCP_UNSENT_MAX = 64 << 10,  /* in the kernel, for one conn; the rest is queued here */
+	TCP_QUEUES_MAX = 640 << 10, /* of all conns; then the one with most is closed */
+	TCP_TURN_MS = 5,            /* of work for one conn before the others' turn */
+	TCP_ACCEPT_MS = 2,          /* of accepting in one turn */
 	/* The clock is asked after each read: 64 of the shortest sealed frames. */
 	TCP_READ_MAX = 64 * 23,
 };

@@ -343,6 +343,40 @@ static void the_digest_covers_accusations(void)
 	door_done(&door);
 }
 
+/* The liar repeats the numbers and the signature of our record, with another nonce in the body. */
+static void a_false_body_does_not_make_us_keep_our_own_accusation(void)
+{
+	struct member_update own;
+	struct message message = { .type = MESSAGE_DELTA, .delta = { 1, &own } };
+	struct sign_key key = sign_key_of(A);
+	struct accusation accusation = { .accuser = uid_of(A), .key = key.pk };
+	const struct door_sent *answer;
+	struct statement statement;
+	struct arena arena;
+
+	arena_init(&arena, ARENA_UNLIMITED);
+	start_among(3, B, 1);
+	door_tell(&door, link_of(A), door_member_of(DOOR_SELF, 1, 1));
+	own = door_sent(&door, link_of(A), MESSAGE_DELTA)->members[0];
+	own.accusation = &accusation;
+	accusations_statement(&own, &door.ledger.config.cluster, &statement);
+	accusation.signature = sign_statement(&key, &statement);
+	own.body.nonce++;
+	own.raw = member_codec.encode(&own.body, &arena);
+	door_hear(&door, link_of(A), &message);
+	CHECK(door_said(&door, "node-11 sent a forged record"));
+	own.body.nonce--; /* as an honest relay brings it */
+	own.raw = member_codec.encode(&own.body, &arena);
+	door_hear(&door, link_of(B), &message);
+	wait_s(30);
+	answer = door_sent(&door, link_of(X), MESSAGE_DELTA);
+	REQUIRE(answer != NULL);
+	CHECK_UINT(answer->members[0].version, own.version + 1);
+	CHECK(answer->members[0].accusation == NULL);
+	arena_done(&arena);
+	door_done(&door);
+}
+
 int main(void)
 {
 	RUN(silence_becomes_suspect_then_down);
@@ -361,5 +395,6 @@ int main(void)
 	RUN(doubts_are_paced);
 	RUN(a_relay_that_knows_another_key_is_no_forger);
 	RUN(the_digest_covers_accusations);
+	RUN(a_false_body_does_not_make_us_keep_our_own_accusation);
 	return check_report();
 }

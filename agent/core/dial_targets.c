@@ -171,12 +171,13 @@ void dial_greeted(struct core *core, const struct link *link, const struct hello
 
 		if (!is_there && !endpoint_eq(&target->endpoint, &hello->listen))
 			continue;
-		target->known = true;
-		target->uid = hello->uid;
 		target->answered |= answers;
 		target->ended |= answers;
 		target->is_self &= !answers;
+		/* HELLO may name any address: a liar would end our dials of the agent there. */
 		if (is_there) {
+			target->known = true;
+			target->uid = hello->uid;
 			target->of_cluster = of_cluster;
 			free(target->why);
 			target->why = NULL;

@@ -104,6 +104,56 @@ static void a_newcomer_finds_the_keeper_by_its_row(void)
 	door_done(&door);
 }
 
+static void claim_address(struct door *door, unsigned liar, unsigned address)
+{
+	struct hello hello = door_hello_of(door, liar);
+	uint32_t link = LINK_ACCEPTED_BIT | ++door->accepted;
+
+	door_step(door, (struct event){ .type = EVENT_LINK_ACCEPTED,
+					.link = { .link = link, .from = hello.listen } });
+	hello.listen = endpoint_of(address);
+	door_greet(door, link, hello);
+}
+
+static void a_claimed_address_does_not_hide_a_peer(void)
+{
+	struct endpoint peer = endpoint_of(1);
+	struct door door;
+
+	door_init(&door);
+	door.settings.peers = &peer;
+	door.settings.n_peers = 1;
+	door_was_member(&door);
+	door_start(&door);
+	door_close(&door, door.dials[0].link);
+	claim_address(&door, 100, 1);
+	door_forget(&door);
+	door_wait(&door, 10000);
+	CHECK(door.n_dials > 0 && endpoint_eq(&door.dials[0].to, &peer));
+	door_done(&door);
+}
+
+/* The liar's record leads our dial to the keeper, so that the address counts as taken over. */
+static void a_claimed_address_does_not_hide_the_keeper(void)
+{
+	struct member_update lie = door_member_of(9, 1, 1);
+	struct door door;
+	uint32_t a, b;
+
+	between_two(&door, &a, &b);
+	lie.body.control = endpoint_of(1);
+	door_tell(&door, a, lie);
+	REQUIRE(door.n_dials == 1);
+	door_reach(&door, door.dials[0].link, door_hello_of(&door, 1));
+	door_close(&door, door.dials[0].link);
+	claim_address(&door, 9, 1);
+	door_forget(&door);
+	door_attach(&door, a, 1, 1);
+	door_wait(&door, 10000);
+	CHECK(door.n_dials > 0 && endpoint_eq(&door.dials[0].to, &lie.body.control));
+	door_done(&door);
+}
+
 int main(void)
 {
 	RUN(an_address_has_one_guest);
@@ -111,5 +161,7 @@ int main(void)
 	RUN(a_guest_listens_until_it_has_a_row);
 	RUN(a_million_invented_identities_leave_nothing);
 	RUN(a_newcomer_finds_the_keeper_by_its_row);
+	RUN(a_claimed_address_does_not_hide_a_peer);
+	RUN(a_claimed_address_does_not_hide_the_keeper);
 	return check_report();
 }

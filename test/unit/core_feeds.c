@@ -205,6 +205,29 @@ static void only_its_own_signature_stops_the_keeper(void)
 	}
 }
 
+static void an_old_version_does_not_end_a_continued_session(void)
+{
+	struct feed old;
+	uint32_t keeper;
+
+	begin(door_init);
+	add_rows(1, 1);
+	must(&door.ledger, attach_of(9, "node-5", 0, 1, 1));
+	must(&door.ledger, command_of(9, 1, 1, COMMAND_LEAVE));
+	hear(keeper = linked(1), old = frame_after(0));
+	for (int i = 0; i < 2; i++) { /* ATTACH and ACQUIRE */
+		must(&door.ledger, door_sent(&door, keeper, MESSAGE_COMMAND)->message.command);
+		hear(keeper, frame_after(0));
+	}
+	door_again(&door);
+	CHECK(core_ready(door.core));
+	hear(linked(100), old);
+	hear(linked(2), frame_after(0));
+	CHECK(!door_said(&door, "attaching again"));
+	CHECK(core_ready(door.core));
+	end();
+}
+
 int main(void)
 {
 	RUN(a_forger_is_shunned_for_ten_minutes);
@@ -213,5 +236,6 @@ int main(void)
 	RUN(a_joiner_asks_one_neighbour_at_a_time);
 	RUN(a_dialled_link_goes_first_and_gets_more_time);
 	RUN(only_its_own_signature_stops_the_keeper);
+	RUN(an_old_version_does_not_end_a_continued_session);
 	return check_report();
 }

@@ -377,6 +377,20 @@ static void a_false_body_does_not_make_us_keep_our_own_accusation(void)
 	door_done(&door);
 }
 
+static void dials_for_others_leave_us_our_own(void)
+{
+	start_among(5, FAR + 3, 1);
+	for (unsigned number = FAR; number <= FAR + 3; number++) {
+		hear_accusation(A, number, 1, A, A);
+		hear_helper(link_of(A), number, false, false);
+	}
+	CHECK_UINT(door.n_dials, 4);
+	door_forget(&door);
+	door_attach(&door, link_of(A), 1, 1); /* the keeper, for which a command waits */
+	CHECK(door.n_dials == 1 && door.dials[0].to.ip[3] == 1);
+	door_done(&door);
+}
+
 int main(void)
 {
 	RUN(silence_becomes_suspect_then_down);
@@ -396,5 +410,6 @@ int main(void)
 	RUN(a_relay_that_knows_another_key_is_no_forger);
 	RUN(the_digest_covers_accusations);
 	RUN(a_false_body_does_not_make_us_keep_our_own_accusation);
+	RUN(dials_for_others_leave_us_our_own);
 	return check_report();
 }

@@ -118,8 +118,11 @@ static void end_turn(struct core *core, struct link *link)
 		core->feeds.source = 0;
 }
 
-static struct instant place_in_line(const struct link *link)
+/* The source comes last: else it could renew its own turn. */
+static struct instant place_in_line(const struct core *core, const struct link *link)
 {
+	if (link->id == core->feeds.source)
+		return instant_never();
 	return instant_add_ms(link->feed.ask_at, link->dialled ? 0 : HEAD_START_MS);
 }
 
@@ -139,7 +142,8 @@ void feeds_run(struct core *core)
 		/* A neighbour with nothing newer only learns our version, without a turn. */
 		if (link->has_version <= core->view.version && !link->feed.intake.full)
 			send_request(core, link);
-		else if ((!next || instant_after(place_in_line(next), place_in_line(link))) &&
+		else if ((!next ||
+			  instant_after(place_in_line(core, next), place_in_line(core, link))) &&
 			 trust_admits(core, link))
 			next = link;
 	}

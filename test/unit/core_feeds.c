@@ -228,6 +228,26 @@ static void an_old_version_does_not_end_a_continued_session(void)
 	end();
 }
 
+static void a_dialled_liar_costs_one_turn(void)
+{
+	uint32_t liar, honest;
+	int seconds = 0;
+
+	begin(init_with_peer);
+	add_rows(10, 200);
+	door_reach(&door, liar = door.dials[0].link, door_hello_of(&door, 4));
+	hear(liar, frame_after(0));
+	honest = linked(2);
+	for (; seconds < 200 && !is_asked(honest, 0); seconds++) {
+		door_forget(&door);
+		hear(honest, frame_after(0));
+		hear(liar, frame_after(190));
+		door_wait(&door, 1000);
+	}
+	CHECK_INT(seconds, 5);
+	end();
+}
+
 int main(void)
 {
 	RUN(a_forger_is_shunned_for_ten_minutes);
@@ -237,5 +257,6 @@ int main(void)
 	RUN(a_dialled_link_goes_first_and_gets_more_time);
 	RUN(only_its_own_signature_stops_the_keeper);
 	RUN(an_old_version_does_not_end_a_continued_session);
+	RUN(a_dialled_liar_costs_one_turn);
 	return check_report();
 }

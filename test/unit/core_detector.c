@@ -391,6 +391,17 @@ static void dials_for_others_leave_us_our_own(void)
 	door_done(&door);
 }
 
+static void a_beaten_record_does_not_return(void)
+{
+	start_among(2, A, 1);
+	for (uint64_t i = 1; i <= 3; i++) {
+		door_tell(&door, link_of(X), door_member_of(X, 1, 1 + i % 3 * (UINT64_MAX / 3)));
+		wait_s(1);
+	}
+	CHECK(door_sent(&door, link_of(A), MESSAGE_DELTA)->members[0].version != 1);
+	door_done(&door);
+}
+
 int main(void)
 {
 	RUN(silence_becomes_suspect_then_down);
@@ -411,5 +422,6 @@ int main(void)
 	RUN(the_digest_covers_accusations);
 	RUN(a_false_body_does_not_make_us_keep_our_own_accusation);
 	RUN(dials_for_others_leave_us_our_own);
+	RUN(a_beaten_record_does_not_return);
 	return check_report();
 }

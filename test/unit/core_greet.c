@@ -199,7 +199,6 @@ static void takes_the_place(uint64_t earlier, uint64_t later)
 static void a_later_life_takes_the_place(void)
 {
 	takes_the_place(1, 2);
-	takes_the_place(UINT64_MAX, 3); /* numbers go round */
 }
 
 static void nothing_is_said_before_the_greeting(void)

@@ -45,46 +45,6 @@ static void order_of_statements(void)
 	members_done(&members);
 }
 
-/* Whatever is said of a node, of the two orders of two statements one is newer, the next number is
- * newer than any, and a node that was not heard of is taken with any numbers. */
-static void numbers_go_round(void)
-{
-	static const uint64_t numbers[] = { 0,
-					    1,
-					    5,
-					    (UINT64_C(1) << 63) - 1,
-					    UINT64_C(1) << 63,
-					    (UINT64_C(1) << 63) + 5,
-					    UINT64_MAX - 1,
-					    UINT64_MAX };
-	size_t n = sizeof(numbers) / sizeof(numbers[0]);
-
-	for (size_t i = 0; i < 2 * n * n; i++) {
-		uint64_t a = numbers[i % n], b = numbers[i / n % n];
-		bool lives = i / n / n;
-		struct member_update one = lives ? said(7, a, 3) : said(7, 3, a);
-		struct member_update two = lives ? said(7, b, 3) : said(7, 3, b);
-		struct member_update next = said(7, b + lives, b + !lives);
-		struct members forth, back;
-
-		members_init(&forth);
-		members_init(&back);
-		CHECK_INT(merge(&forth, &one), 1);
-		CHECK_INT(merge(&back, &two), 1);
-		merge(&forth, &two);
-		merge(&back, &one);
-		CHECK_UINT(forth.digest, back.digest);
-		members_done(&back);
-		members_init(&back);
-		two = said(7, b, b);
-		CHECK_INT(merge(&back, &two), 1);
-		CHECK_INT(merge(&back, &next), 1);
-		CHECK_INT(merge(&back, &two), -1);
-		members_done(&forth);
-		members_done(&back);
-	}
-}
-
 static void the_greater_signature_wins(void)
 {
 	struct member_update less = said(7, 2, 6), greater = less;
@@ -155,7 +115,6 @@ static void ring_wraps(void)
 int main(void)
 {
 	RUN(order_of_statements);
-	RUN(numbers_go_round);
 	RUN(the_greater_signature_wins);
 	RUN(order_does_not_matter);
 	RUN(ring_wraps);

@@ -59,15 +59,34 @@ static bool is_member_link(const struct core *core, const struct link *link)
 	       gossip_row(core, &link->uid);
 }
 
+static bool is_lasting_member_link(const struct core *core, const struct link *link)
+{
+	return is_member_link(core, link) && link->want != LINK_WANT_COMMAND;
+}
+
+/* An address counts once: a liar with many names would mute us by dropping their links. */
+static size_t count_neighbours(const struct core *core)
+{
+	struct link *const *links = core->links.items;
+	size_t n = 0;
+
+	for (size_t i = 0; i < core->links.n; i++) {
+		bool counts = is_lasting_member_link(core, links[i]);
+
+		for (size_t j = 0; counts && j < i; j++)
+			counts = !endpoint_eq(&links[j]->listens, &links[i]->listens) ||
+				 !is_lasting_member_link(core, links[j]);
+		n += counts;
+	}
+	return n;
+}
+
 /* The loss of an only link says nothing about us: in a cluster of two it is the normal sign. */
 static void count_loss(struct core *core)
 {
 	struct detector *detector = &core->detector;
-	size_t left = 0;
+	size_t left = count_neighbours(core);
 
-	for (size_t i = 0; i < core->links.n; i++)
-		left += is_member_link(core, core->links.items[i]) &&
-			core->links.items[i]->want != LINK_WANT_COMMAND;
 	if (instant_reached(core->out.now, detector->losses_until)) {
 		detector->losses_until = instant_add_ms(core->out.now, DETECTOR_HEALTH_MS);
 		detector->links_before = left + 1;
@@ -133,7 +152,7 @@ static void open_doubt(struct core *core, const struct uid *uid, int64_t wait_ms
 
 static void doubt_link(struct core *core, struct link *link, int64_t wait_ms)
 {
-	bool counts = is_member_link(core, link) && link->want != LINK_WANT_COMMAND;
+	bool counts = is_lasting_member_link(core, link);
 
 	link->doubted = true;
 	if (counts)

@@ -402,6 +402,26 @@ static void a_beaten_record_does_not_return(void)
 	door_done(&door);
 }
 
+static void links_of_one_address_do_not_mute_us(void)
+{
+	uint32_t links[5];
+
+	start_among(4, 30, 60);
+	for (unsigned i = 0; i < 5; i++) {
+		struct hello hello = door_hello_of(&door, 20 + i);
+
+		hello.listen = endpoint_of(20);
+		links[i] = door_accept(&door, hello);
+	}
+	for (unsigned i = 0; i < 5; i++)
+		door_close(&door, links[i]);
+	wait_s(20);
+	lose_x();
+	wait_s(20);
+	CHECK(n_helper_messages() > 0);
+	door_done(&door);
+}
+
 int main(void)
 {
 	RUN(silence_becomes_suspect_then_down);
@@ -423,5 +443,6 @@ int main(void)
 	RUN(a_false_body_does_not_make_us_keep_our_own_accusation);
 	RUN(dials_for_others_leave_us_our_own);
 	RUN(a_beaten_record_does_not_return);
+	RUN(links_of_one_address_do_not_mute_us);
 	return check_report();
 }

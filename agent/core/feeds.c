@@ -2,10 +2,12 @@
 #include "core/feeds.h"
 
 #include "base/text.h"
+#include "core/pace.h"
 #include "core/state.h"
 
 enum {
 	FRAME_BYTES = 16384,
+	REWINDS_BURST = 4,
 	DOUBLINGS_MAX = 3,     /* of a turn */
 	HEAD_START_MS = 60000, /* of the links that we dialled: a liar can fill all other places */
 };
@@ -56,6 +58,10 @@ static void learn_version(struct core *core, struct link *link, uint64_t version
 
 static void grant_request(struct core *core, struct link *link, const struct feed *feed)
 {
+	/* An honest neighbour asks again when our PINGs still show more than it has. */
+	if (feed->after < link->feed.cursor &&
+	    !pace_admit(&link->feed.rewinds_paced, REWINDS_BURST, core->out.now))
+		return;
 	link->has_version = feed->upto;
 	link->feed.cursor = feed->after;
 	link->feed.paused = false;

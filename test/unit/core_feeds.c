@@ -248,6 +248,23 @@ static void a_dialled_liar_costs_one_turn(void)
 	end();
 }
 
+static void a_guest_gets_few_full_copies(void)
+{
+	uint32_t guest;
+
+	begin(door_init);
+	add_rows(10, 40);
+	hear(linked(10), frame_after(0));
+	guest = linked(100);
+	door_forget(&door);
+	for (int i = 0; i < 50; i++) {
+		hear(guest, (struct feed){ .want = true });
+		door_wait(&door, 20);
+	}
+	CHECK_UINT(door_count_sent(&door, MESSAGE_FEED), 4);
+	end();
+}
+
 int main(void)
 {
 	RUN(a_forger_is_shunned_for_ten_minutes);
@@ -258,5 +275,6 @@ int main(void)
 	RUN(only_its_own_signature_stops_the_keeper);
 	RUN(an_old_version_does_not_end_a_continued_session);
 	RUN(a_dialled_liar_costs_one_turn);
+	RUN(a_guest_gets_few_full_copies);
 	return check_report();
 }

@@ -317,6 +317,13 @@ static bool backs_off(const struct core *core, const struct link *link)
 	return !instant_is_never(if_ahead(core, link->feed.ask_at));
 }
 
+/* A signature never expires: an old version would take a restarted agent's routes back. */
+static bool is_before_restart(const struct core *core, uint64_t version)
+{
+	return core_in_cluster(core) && core->view.version == 0 &&
+	       version < core->trust.least_version;
+}
+
 bool feeds_receive(struct core *core, struct link *link, const struct feed *feed)
 {
 	bool may_hold = core->feeds.source == 0 || core->feeds.source == link->id;
@@ -330,6 +337,8 @@ bool feeds_receive(struct core *core, struct link *link, const struct feed *feed
 	learn_version(core, link, feed->upto);
 	if (keeper_votes(core->keeper))
 		hold_against_own(core, link, feed);
+	else if (is_before_restart(core, feed->upto))
+		end_turn(core, link);
 	else if ((feed->complete || may_hold) && !backs_off(core, link) && trust_admits(core, link))
 		return take_feed(core, link, feed);
 	else

@@ -121,7 +121,8 @@ void pods_rest_address(struct pods *pods, struct blocks *blocks, uint32_t ip, st
 /* The log. Each returns or takes the tag under which EVENT_STORED will come. */
 uint64_t pods_log(struct core *core, enum record_type type, const struct pod *pod);
 void pods_log_token(struct core *core, const struct record_token *token, uint64_t tag);
-void pods_run(struct core *core); /* write the log anew when it is time */
+void pods_log_view(struct core *core); /* nothing waits for this one */
+void pods_run(struct core *core);      /* write the log anew when it is time */
 struct instant pods_deadline(const struct core *core);
 
 #define PODS_TAG       (UINT64_C(3) << 56)

@@ -23,6 +23,7 @@ enum record_type {
 	RECORD_ALLOC = 3,
 	RECORD_FREE = 4,
 	RECORD_TOKEN = 5, /* the last one counts; epoch 0: none */
+	RECORD_VIEW = 6,  /* the last one counts */
 };
 
 struct record_node {
@@ -75,5 +76,6 @@ struct record {
 		struct record_pod pod; /* ALLOC; FREE uses container_id, ifname, ip and
 					  freed_at */
 		struct record_token token;
+		uint64_t view_version; /* the ledger version that the kernel's routes follow */
 	};
 };

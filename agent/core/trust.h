@@ -11,6 +11,7 @@ enum { TRUST_SILENCE_MS = 5000 };
 
 struct trust {
 	struct sign_pk term_pk;  /* zero: this node is a newcomer */
+	uint64_t least_version;  /* shown last, by this process or the one before */
 	bool witnessed;          /* a source has shown a key */
 	struct instant alone_at; /* from then on one source is enough */
 };

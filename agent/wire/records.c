@@ -42,6 +42,7 @@ static bool belongs(enum store_file file, uint8_t type)
 		return file == STORE_KEEPER;
 	case RECORD_ALLOC:
 	case RECORD_FREE:
+	case RECORD_VIEW:
 	case RECORD_TOKEN:
 		return file == STORE_PODS;
 	default: /* a byte of a file, not yet our enum */
@@ -231,6 +232,9 @@ static void put_body(struct writer *w, const struct record *record)
 	case RECORD_FREE:
 		put_pod(w, &record->pod, false);
 		break;
+	case RECORD_VIEW:
+		writer_be64(w, record->view_version);
+		break;
 	case RECORD_TOKEN:
 		put_token(w, &record->token);
 		break;
@@ -250,6 +254,9 @@ static bool get_body(struct reader *r, struct arena *arena, struct record *ret, 
 		return true;
 	case RECORD_FREE:
 		get_pod(r, &ret->pod, false);
+		return true;
+	case RECORD_VIEW:
+		ret->view_version = reader_be64(r);
 		return true;
 	case RECORD_TOKEN:
 		get_token(r, &ret->token);

@@ -265,6 +265,37 @@ static void a_guest_gets_few_full_copies(void)
 	end();
 }
 
+static void a_restart_does_not_go_back_to_an_old_ledger(void)
+{
+	for (int empty = 0; empty < 2; empty++) {
+		struct feed first, old;
+		uint32_t keeper, liar, block;
+
+		begin(door_init);
+		first = frame_after(0);
+		add_rows(1, 3);
+		block = must(&door.ledger, acquire_of(2, 1, 1, 1)).blocks[0];
+		old = frame_after(0);
+		must(&door.ledger, release_of(2, 1, 2, block));
+		must(&door.ledger, acquire_of(3, 1, 1, 1));
+		hear(keeper = linked(1), frame_after(0));
+		for (int i = 0; i < 2; i++) {
+			must(&door.ledger,
+			     door_sent(&door, keeper, MESSAGE_COMMAND)->message.command);
+			hear(keeper, frame_after(0));
+		}
+		door_again(&door);
+		hear(liar = linked(empty ? 100 : 2), empty ? first : old);
+		door_tell(&door, liar, door_member_of(2, 1, 1));
+		CHECK(!door.forward.peers_known || door.forward.n_keep > 0); /* the route to 3 */
+		for (size_t i = 0; i < door.forward.n_routes; i++)
+			CHECK_UINT(door.forward.routes[i].via, 0); /* 2 owns nothing */
+		hear(liar, frame_after(0));
+		CHECK(door.forward.peers_known);
+		end();
+	}
+}
+
 int main(void)
 {
 	RUN(a_forger_is_shunned_for_ten_minutes);
@@ -276,5 +307,6 @@ int main(void)
 	RUN(an_old_version_does_not_end_a_continued_session);
 	RUN(a_dialled_liar_costs_one_turn);
 	RUN(a_guest_gets_few_full_copies);
+	RUN(a_restart_does_not_go_back_to_an_old_ledger);
 	return check_report();
 }

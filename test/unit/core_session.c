@@ -123,8 +123,8 @@ static void blocks_come_by_what_the_view_shows(void)
 	CHECK_STR(command.attach.name, "node-5");
 	CHECK_UINT(command.attach.epoch_read, 0);
 	/* The end of the old session is durable before the new one is asked for. */
-	CHECK_UINT(door->n_stores, 2);
-	CHECK(door->stores[0] == STORE_PODS && door->stores[1] == STORE_NODE);
+	CHECK_UINT(door->n_stores, 3); /* the first is the version of the view */
+	CHECK(door->stores[1] == STORE_PODS && door->stores[2] == STORE_NODE);
 	CHECK_UINT(core_inspect_epoch(door->core), 0);
 	carry_out(&cluster);
 	CHECK_UINT(core_inspect_epoch(door->core), 1);

@@ -63,7 +63,7 @@ static enum record_type random_type(struct prng *prng, enum store_file file)
 	case STORE_KEEPER:
 		return RECORD_KEEPER;
 	case STORE_PODS:
-		return (enum record_type)(RECORD_ALLOC + prng_below(prng, 3));
+		return (enum record_type)(RECORD_ALLOC + prng_below(prng, 4));
 	case STORE_FILE_COUNT:
 		break;
 	}
@@ -85,6 +85,9 @@ static void random_record(struct prng *prng, struct arena *arena, enum store_fil
 	case RECORD_ALLOC:
 	case RECORD_FREE:
 		random_pod(prng, &record->pod, record->type == RECORD_ALLOC);
+		break;
+	case RECORD_VIEW:
+		record->view_version = random_u64(prng);
 		break;
 	case RECORD_TOKEN:
 		random_bytes(prng, record->token.boot.b, 16);
@@ -129,6 +132,8 @@ static bool same_record(const struct record *a, const struct record *b)
 	case RECORD_ALLOC:
 	case RECORD_FREE:
 		return same_pod(&a->pod, &b->pod);
+	case RECORD_VIEW:
+		return SAME(view_version);
 	case RECORD_TOKEN:
 		return SAME_BYTES(token.boot) && SAME_BYTES(token.uid) && SAME(token.epoch) &&
 		       SAME(token.seq);

@@ -87,6 +87,11 @@ static int recall_file(struct agent *agent, enum store_file file, bool *ret_lost
 			 "%s ends with %llu bytes of an incomplete record -> removed",
 			 store_name(file), (unsigned long long)(content.len - good_len));
 	bytes_free(content);
+	if (why.code == EPROTONOSUPPORT)
+		return err_refuse(err, why.code,
+				  "%s: run the version that wrote it, or begin a new cluster with "
+				  "'weftd --reset' on all nodes",
+				  why.text);
 	result = *ret_lost ? lose_file(agent, file, &why, err) : 0;
 	return result < 0 ? result
 			  : store_begin(&agent->store, file, *ret_lost ? 0 : good_len, err);

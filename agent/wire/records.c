@@ -337,7 +337,7 @@ static bool read_header(struct wire_records *reader)
 		return true;
 	}
 	if (same == len && memcmp(reader->rest.data, header, len - 1) == 0)
-		err_refuse(&reader->err, EBADMSG, "%s has format %u, this agent reads %d",
+		err_refuse(&reader->err, EPROTONOSUPPORT, "%s has format %u, this agent reads %d",
 			   file_names[reader->file], reader->rest.data[len - 1], FORMAT);
 	else
 		err_refuse(&reader->err, EBADMSG, "%s does not begin with its header",

@@ -37,5 +37,5 @@ void wire_records_done(struct wire_records *reader);
 
 /* The next record, valid until the next call. LOST: the file cannot be trusted, and neither can the
  * records returned so far; err says where. An empty file is END. Calls after END or LOST return the
- * same. */
+ * same. The code EPROTONOSUPPORT means another version's file, which may be whole. */
 enum wire_records_result wire_records_next(struct wire_records *reader, struct record *ret);

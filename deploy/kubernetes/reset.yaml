@@ -89,7 +89,7 @@ spec:
       # that it stays clean.
       initContainers:
       - name: condition
-        image: localhost/weft:0.1.0
+        image: localhost/weft:0.2.0
         imagePullPolicy: IfNotPresent
         command: [/usr/sbin/weft-kube]
         args: [--reset]
@@ -110,7 +110,7 @@ spec:
           mountPath: /var/run/secrets/kubernetes.io/serviceaccount
           readOnly: true
       - name: node
-        image: localhost/weft:0.1.0
+        image: localhost/weft:0.2.0
         imagePullPolicy: IfNotPresent
         # By force, because the whole cluster goes, including its last ledger.
         args: [--reset=force]
@@ -134,7 +134,7 @@ spec:
         - {name: cni-bin, mountPath: /host/bin}
       containers:
       - name: done
-        image: localhost/weft:0.1.0
+        image: localhost/weft:0.2.0
         imagePullPolicy: IfNotPresent
         args: [--reset=watch]
         env:

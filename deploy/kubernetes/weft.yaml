@@ -231,7 +231,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
       - name: weftd
-        image: localhost/weft:0.1.0
+        image: localhost/weft:0.2.0
         imagePullPolicy: IfNotPresent
         env:
         - name: WEFT_NAME
@@ -276,7 +276,7 @@ spec:
         - {name: cni-conf, mountPath: /etc/cni/net.d}
         - {name: cni-bin, mountPath: /opt/cni/bin}
       - name: weft-kube
-        image: localhost/weft:0.1.0
+        image: localhost/weft:0.2.0
         imagePullPolicy: IfNotPresent
         command: [/usr/sbin/weft-kube]
         env:

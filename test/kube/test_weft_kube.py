@@ -33,7 +33,7 @@ def nodes_come_and_change(program):
         equal(agent.messages[-1]["trouble"], "", "trouble")
         api.wait(lambda a: a.streams == 1, "for a watch")
         equal(api.last(WATCHED).query["resourceVersion"], "100", "where the watch begins")
-        equal(api.last(LISTED).headers["user-agent"], "weft-kube/0.1.0", "who asks")
+        equal(api.last(LISTED).headers["user-agent"], "weft-kube/0.2.0", "who asks")
         api.happens("ADDED", node("n4", address="192.0.2.4"))
         agent.wait_nodes({**TOLD_THREE, "n4": ("uid-of-n4", "192.0.2.4")})
         api.happens("MODIFIED", node("n4", address="192.0.2.44"))

@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # weft-test: name=finding time=150 needs=root tier=normal build=gcc
 """Agents find each other without --peer: by a file that changes, and after a power cut by their
-caches. A damaged cache stops no agent."""
+caches. A damaged cache stops no agent; another version's log does."""
 
 from pathlib import Path
 
@@ -54,12 +54,27 @@ def check_cache(rig, founder, node):
     step("after a power cut one good cache is enough")
 
 
+def check_other_format(founder):
+    founder.agent.stop()
+    log = disk(founder, "weft/node.log")
+    ours, before = log.read_bytes(), founder.state()
+    older = ours[:7] + b"\1" + ours[8:]
+    log.write_bytes(older)
+    founder.agent.start()
+    wait_until(lambda: not founder.agent.alive, 40, "a refused start")
+    must("run the version that wrote it" in founder.agent.log_text(), founder.agent.log_text())
+    must(log.read_bytes() == older, "the other version's log was changed")
+    check.fail_on_difference(before, founder.state(), "a refused start")
+
+
 def test():
     with Rig(2, build_directory()) as rig:
         founder, node = rig.nodes
         founder.start_agent([], init=True)
         check_file(founder, node)
         check_cache(rig, founder, node)
+        node.agent.stop()
+        check_other_format(founder)
 
 
 if __name__ == "__main__":

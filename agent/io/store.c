@@ -4,6 +4,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <glob.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -119,6 +120,19 @@ int store_lose(struct store *store, enum store_file file, uint64_t number, struc
 
 	snprintf(lost, sizeof(lost), "%s.lost-%llu", log->name, (unsigned long long)number);
 	return file_rename(log->dir, log->name, lost, err);
+}
+
+bool store_was_lost(const struct store *store, enum store_file file)
+{
+	const struct store_log *log = &store->logs[file];
+	char pattern[FILES_PATH_MAX + FILES_NAME_MAX];
+	glob_t found = { 0 };
+	bool any;
+
+	snprintf(pattern, sizeof(pattern), "%s/%s.lost-*", log->dir->path, log->name);
+	any = glob(pattern, GLOB_NOSORT, NULL, &found) == 0;
+	globfree(&found);
+	return any;
 }
 
 /* ---- writing; on a worker, or at once for the log in /run */

@@ -71,6 +71,8 @@ void store_done(struct store *store); /* nothing may be under way */
 int store_read(struct store *store, enum store_file file, struct bytes *ret, struct err *err);
 /* Prepares appending after the first good_len bytes and removes the rest; 0: starts a new file. */
 int store_begin(struct store *store, enum store_file file, uint64_t good_len, struct err *err);
+/* An earlier process called store_lose(), and that file is still there. */
+bool store_was_lost(const struct store *store, enum store_file file);
 /* Renames the file to NAME.lost-NUMBER; store_begin() creates a new one. */
 int store_lose(struct store *store, enum store_file file, uint64_t number, struct err *err);
 const char *store_name(enum store_file file);

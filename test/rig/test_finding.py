@@ -67,6 +67,16 @@ def check_other_format(founder):
     check.fail_on_difference(before, founder.state(), "a refused start")
 
 
+def check_lost_logs(founder):
+    for name in ("node.log", "keeper.log"):
+        disk(founder, f"weft/{name}").write_text("damaged beyond repair")
+    for _ in range(2):
+        founder.start_agent([], init=True)
+        detail = founder.agent.wait_listening()["detail"]
+        must("founds no new one" in detail, f"a founder without its logs says '{detail}'")
+        founder.agent.stop()
+
+
 def test():
     with Rig(2, build_directory()) as rig:
         founder, node = rig.nodes
@@ -75,6 +85,7 @@ def test():
         check_cache(rig, founder, node)
         node.agent.stop()
         check_other_format(founder)
+        check_lost_logs(founder)
 
 
 if __name__ == "__main__":

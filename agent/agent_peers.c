@@ -61,7 +61,7 @@ static bool take_addresses(struct agent *agent, struct agent_name *name)
 	return any;
 }
 
-size_t agent_peers_missing(struct agent *agent)
+static size_t list_missing_names(struct agent *agent)
 {
 	size_t n = 0;
 
@@ -70,6 +70,15 @@ size_t agent_peers_missing(struct agent *agent)
 			agent->missing[n++] = agent->names[i].asked.host;
 	agent->n_missing = n;
 	return n;
+}
+
+/* An empty file counts like a name without address: --init must not think that it is alone. */
+size_t agent_peers_missing(struct agent *agent)
+{
+	const char *file = agent->options->peers_file;
+
+	agent->missing[agent->n_missing] = file;
+	return agent->n_missing + (file[0] && agent->peers_file.n == 0);
 }
 
 static void append_file_peers(struct agent *agent)
@@ -85,7 +94,7 @@ static void report_peers(struct agent *agent, bool news)
 
 	event.peers.n = agent->n_peers;
 	event.peers.peers = agent->peers;
-	event.peers.n_missing = agent->n_missing;
+	event.peers.n_missing = agent_peers_missing(agent);
 	event.peers.missing = agent->missing;
 	agent_event(agent, &event);
 	if (news)
@@ -94,11 +103,17 @@ static void report_peers(struct agent *agent, bool news)
 
 static int use_file(struct agent *agent, struct bytes content, struct err *err)
 {
-	struct endpoint peers[OPTIONS_PEERS_MAX];
-	int n = endpoints_decode(content, agent->options->port, peers, OPTIONS_PEERS_MAX, err);
+	struct endpoint peers[OPTIONS_PEERS_MAX + 1];
+	int n = endpoints_decode(content, agent->options->port, peers, OPTIONS_PEERS_MAX + 1, err);
 
 	if (n < 0)
 		return err_wrap(err, "%s", agent->options->peers_file);
+	if (n > OPTIONS_PEERS_MAX) {
+		n = OPTIONS_PEERS_MAX;
+		log_line(agent->log, LOG_WARN,
+			 "%s has more than %d addresses -> the rest is ignored",
+			 agent->options->peers_file, n);
+	}
 	agent->peers_file.n = (size_t)n;
 	memcpy(agent->peers_file.peers, peers, (size_t)n * sizeof(*peers));
 	append_file_peers(agent);
@@ -155,7 +170,7 @@ static void on_told(void *arg)
 	agent->n_given = agent->n_peers;
 	append_file_peers(agent);
 	loop_timer_start(&agent->names_timer,
-			 agent_peers_missing(agent) ? MISSING_AGAIN_MS : NAMES_AGAIN_MS);
+			 list_missing_names(agent) ? MISSING_AGAIN_MS : NAMES_AGAIN_MS);
 	report_peers(agent, news);
 }
 
@@ -195,6 +210,7 @@ int agent_peers_read(struct agent *agent, struct err *err)
 		};
 	}
 	agent->n_given = agent->n_peers;
+	(void)list_missing_names(agent);
 	return options->peers_file[0] && read_file(agent, true, err) < 0 ? -err->code : 0;
 }
 

@@ -28,8 +28,11 @@ def missed(node):
 
 
 def check_file(founder, node):
-    disk(node, "peers").write_text(f"{NOBODY}\n")
-    node.start_agent([], extra=("--peers-file", "/var/lib/peers"))
+    disk(node, "peers").write_text("")
+    node.start_agent([], init=True, extra=("--peers-file", "/var/lib/peers"))
+    must(missed(node) == ["/var/lib/peers"], "--init does not wait for an empty file")
+    disk(node, "peers").write_text(f"{NOBODY}\n" * 257)
+    wait(node, "a long list", lambda: "more than 256 addresses" in node.agent.log_text())
     wait(node, "the first list", lambda: missed(node) == [NOBODY])
     disk(node, "peers").write_text("\nnonsense\n")
     wait(node, "a warning", lambda: "/var/lib/peers: line 2" in node.agent.log_text())

@@ -5,8 +5,7 @@
 #include <sodium.h>
 
 enum {
-	RANDOM_MIN = 32,
-	RANDOM_MAX = 128,
+	RANDOM_LEN = 32, /* exactly: two keys without a line end between them are no third */
 	PASSWORD_MIN = 12,
 	ARGON_PASSES = 2,
 	ARGON_BYTES = 64 << 20,
@@ -55,7 +54,7 @@ static int psk_of_line(struct bytes line, const char *cluster_name, struct keyri
 		       struct err *err)
 {
 	struct reader r = reader_of(line);
-	uint8_t random[RANDOM_MAX];
+	uint8_t random[RANDOM_LEN];
 	size_t len = 0;
 	bool good;
 
@@ -63,7 +62,7 @@ static int psk_of_line(struct bytes line, const char *cluster_name, struct keyri
 		return psk_of_password(reader_bytes(&r, r.left), cluster_name, key, err);
 	good = sodium_hex2bin(random, sizeof(random), (const char *)line.data, line.len, NULL, &len,
 			      NULL) == 0 &&
-	       len >= RANDOM_MIN;
+	       len == RANDOM_LEN;
 	if (good)
 		(void)crypto_generichash(key->psk, sizeof(key->psk), random, len, NULL, 0);
 	sodium_memzero(random, sizeof(random));

@@ -4,7 +4,7 @@
  * The cluster's secret file -> the keys of the handshake (protocol.md 2.3). The file has one key a
  * line, the preferred one first:
  *
- *   64 to 256 hex digits    random bytes, as `weftctl secret` prints them
+ *   64 hex digits           random bytes, as `weftctl secret` prints them
  *   password:TEXT           12 characters or more; costs 64 MiB and a tenth of a second
  *   none                    links without authentication
  *

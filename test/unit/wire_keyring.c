@@ -37,6 +37,7 @@ static void errors_name_the_line_and_quote_nothing(void)
 	refused("#" KEY_A, "it has no key: 'weftctl secret' prints one");
 	refused(&KEY_A[2], "line 1: " EXPECTED);
 	refused(KEY_A "\na" KEY_B, "line 3: " EXPECTED);
+	refused(KEY_OF("aaaaaaaaaaaaaaaabbbbbbbbbbbbbbbb"), "line 1: " EXPECTED);
 	refused("a long and very secret sentence", "line 1: " EXPECTED);
 	refused("password:elev\xc3\xa9n char", "line 1: a password needs 12 characters or more");
 	refused(KEY_A KEY_B KEY_C "none\n" KEY_A, "it has more than 4 keys: remove old ones");

@@ -112,12 +112,15 @@ static void print_keys(const Weft__Local__Status *status)
 		const char *label = i ? "" : "secret";
 		uint32_t differing = key->here ? key->nodes_without : key->nodes_with;
 
-		if (differing == 0)
+		if (status->ledger_version == 0)
+			show_paragraph(label, "key %s is on this node; others are not known",
+				       key->id);
+		else if (differing == 0)
 			show_paragraph(label, "key %s is on all nodes", key->id);
 		else
 			show_paragraph(label, "key %s is on %u of %u nodes: %s on %s%s", key->id,
 				       key->nodes_with, key->nodes_with + key->nodes_without,
-				       key->here ? "not" : "not here, but", key->differs_on,
+				       key->here ? "not seen" : "not here, but", key->differs_on,
 				       differing > 1 ? " and others" : "");
 	}
 }

@@ -90,6 +90,20 @@ static void count_holder(struct status_key *key, const struct key_ids *ids, cons
 		key->differs_on = name;
 }
 
+/* Status must not call a rotation complete while a node may lack the new key. */
+static void count_unheard(const struct core *core, struct status_key *shown, size_t n)
+{
+	for (size_t i = 0; i < core->view.n_peers; i++) {
+		const struct peer_row *row = &core->view.peers[i];
+
+		if (row->status != PEER_ATTACHED || uid_eq(&row->uid, &core->settings.uid) ||
+		    members_by_uid(&core->members, &row->uid))
+			continue;
+		for (size_t k = 0; k < n; k++)
+			count_holder(&shown[k], &(struct key_ids){ 0 }, row->name);
+	}
+}
+
 size_t keys_report(struct core *core, const struct status_key **ret)
 {
 	struct status_key *shown = out_alloc(&core->out, KEYS_SHOWN_MAX * sizeof(*shown));
@@ -115,6 +129,7 @@ size_t keys_report(struct core *core, const struct status_key **ret)
 		for (size_t k = 0; k < n; k++)
 			count_holder(&shown[k], &body.keys, gossip_row(core, &member->uid)->name);
 	}
+	count_unheard(core, shown, n);
 	*ret = shown;
 	return n;
 }

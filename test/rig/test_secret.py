@@ -133,6 +133,7 @@ def check_newcomer(cluster):
     founder, node = cluster.nodes[0], cluster.nodes[-1]
     cluster.start(node, "password:not the right one", extra=["--init"])
     wait_status(node, "its secret differs")
+    wait_status(node, "is on this node; others are not known")
     status = node.agent.status()
     must_equal((status["cluster_uuid"], status["members"]), ("", 1), "with another key")
     node.agent.kill()
@@ -164,7 +165,7 @@ def check_rotation(cluster):
     new = stolen.run("weftctl", "secret").strip()
     for node in staying:
         write_secret(node, cluster.key, new)
-    wait_status(staying[0], f"is on 5 of 6 nodes: not on planted-{stolen.name}")
+    wait_status(staying[0], f"is on 5 of 6 nodes: not seen on planted-{stolen.name}")
     for node in staying:
         write_secret(node, new)
     wait_status(staying[0], f"is on 1 of 6 nodes: not here, but on planted-{stolen.name}")

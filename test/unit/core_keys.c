@@ -60,10 +60,26 @@ static void without_a_key_nothing_is_dialled_or_founded(void)
 	door_done(&door);
 }
 
+static void a_node_that_is_not_heard_of_has_no_key(void)
+{
+	const struct status_report *status;
+	struct door door;
+
+	door_init(&door);
+	door_start(&door);
+	door_attach(&door, door_accept(&door, door_hello_of(&door, 1)), 1, 1);
+	status = door_ask(&door, REQUEST_STATUS, "").status;
+	REQUIRE(status && status->n_keys == 1);
+	CHECK_UINT(status->keys[0].nodes_without, 1);
+	CHECK_STR(status->keys[0].differs_on, "node-1");
+	door_done(&door);
+}
+
 int main(void)
 {
 	RUN(links_end_with_their_key);
 	RUN(a_handshake_that_outlives_its_key_gets_no_hello);
 	RUN(without_a_key_nothing_is_dialled_or_founded);
+	RUN(a_node_that_is_not_heard_of_has_no_key);
 	return check_report();
 }

@@ -10,7 +10,7 @@
 enum { LOOK_MS = 1000 };
 
 /* In the state directory: what weft-kube brought last, for a start without the API server. */
-#define SAVED "secret"
+#define SAVED "kube-secret"
 
 static void wipe_file(struct bytes file)
 {

@@ -240,12 +240,15 @@ static int read_path(const char *path, mode_t forbidden, size_t max, struct byte
 	int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY | O_NONBLOCK), result;
 	struct stat stat;
 
+	if (fd < 0 && errno == EACCES)
+		return err_refuse(err, EACCES, "%s may not be read: run 'chown root %s'", path,
+				  path);
 	if (fd < 0)
 		return err_set(err, errno, "open '%s'", path);
 	if (fstat(fd, &stat) < 0 || !S_ISREG(stat.st_mode))
 		result = err_refuse(err, EINVAL, "%s is not a regular file", path);
 	else if (stat.st_mode & forbidden)
-		result = err_refuse(err, EPERM, "%s is open to every user: run 'chmod 600 %s'",
+		result = err_refuse(err, EPERM, "%s is open to other users: run 'chmod 600 %s'",
 				    path, path);
 	else if ((result = read_open(fd, max, ret)) < 0)
 		err_set(err, -result, "read '%s'", path);
@@ -255,7 +258,7 @@ static int read_path(const char *path, mode_t forbidden, size_t max, struct byte
 
 int file_read_private(const char *path, size_t max, struct bytes *ret, struct err *err)
 {
-	return read_path(path, S_IROTH | S_IWOTH, max, ret, err);
+	return read_path(path, S_IROTH | S_IWOTH | S_IWGRP, max, ret, err);
 }
 
 int file_read_public(const char *path, size_t max, struct bytes *ret, struct err *err)

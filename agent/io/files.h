@@ -41,7 +41,7 @@ int directory_sync(const struct directory *dir, struct err *err);
 int file_read(const struct directory *dir, const char *name, size_t max, struct bytes *ret,
 	      struct err *err);
 /* The same for a file that the operator keeps, maybe behind a symbolic link. -EPERM: every user may
- * read or write it. */
+ * read it, or others may write it. */
 int file_read_private(const char *path, size_t max, struct bytes *ret, struct err *err);
 /* The same for one that holds no secret. */
 int file_read_public(const char *path, size_t max, struct bytes *ret, struct err *err);

@@ -150,7 +150,9 @@ def check_newcomer(cluster):
 
 def check_mistakes(cluster):
     node = cluster.nodes[1]
-    for command, words in ((f"chmod 644 {FILE}", f"run 'chmod 600 {FILE}'"),
+    for command, words in ((f"chmod 660 {FILE}", f"run 'chmod 600 {FILE}'"),
+                           (f"chmod 600 {FILE}; chown 9 {FILE}", "run 'chown root"),
+                           (f"chown 0 {FILE}; chmod 604 {FILE}", "is open to other users"),
                            (f"chmod 600 {FILE}; echo x >>{FILE}", "line 1: expected 64 hex"),
                            (f"rm {FILE}", "No such file")):
         node.run("sh", "-c", command)

@@ -37,7 +37,7 @@ const char *health_detail(struct core *core)
 
 	if (clone_alarm(core))
 		return "another agent runs with this node's identity: give each node its own "
-		       "disk and machine-id";
+		       "disk and machine-id; this ends 5 min after the copy, or with a restart";
 	if (core->trouble[0])
 		return core->trouble;
 	if (!core_in_cluster(core)) {
@@ -45,7 +45,8 @@ const char *health_detail(struct core *core)
 		return out_text(&core->out, "%s", waiting);
 	}
 	if (core->view.version == 0 && core->session.state != SESSION_ATTACHED)
-		return "the cluster's ledger has not arrived yet: no linked peer has it";
+		return "the cluster's ledger has not arrived yet: no linked peer has it; "
+		       "is the founder's agent running?";
 	if (core->session.state == SESSION_ATTACHED && !pod_requests_ready(core, &why))
 		return out_text(&core->out, "%s", why.text);
 	if (!core->session.why[0] && targets_all_missed(core))

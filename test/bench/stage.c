@@ -165,6 +165,16 @@ static void cut_rope(struct stage *stage, struct end near)
 	*rope = stage->ropes[--stage->n_ropes];
 }
 
+/* Played members relay nothing, so a core must not close its link to the keeper as surplus. */
+static void keep_keepers_link(struct stage *stage, uint32_t number)
+{
+	struct link *link =
+		links_up_with(&stage->cores[number]->links, &stage->cores[0]->settings.uid);
+
+	if (link)
+		link->since = stage->now;
+}
+
 static void send_message(struct stage *stage, struct end near, const struct message *message)
 {
 	struct end far;
@@ -184,6 +194,7 @@ static void send_message(struct stage *stage, struct end near, const struct mess
 		(void)queue_message(stage, near, &hello);
 	} else if (message->type == MESSAGE_PING) {
 		(void)queue_message(stage, near, message);
+		keep_keepers_link(stage, near.number);
 	}
 }
 

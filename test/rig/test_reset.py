@@ -98,6 +98,7 @@ def check_refused(cluster, pods):
     """With a running agent nothing is touched, not even in passing."""
     node = cluster.nodes[1]
     before = node.state()
+    wait_until(lambda: "/var/lib/weft/cache" in world(node)["files"], WAIT_S, "its last file")
     files = world(node)["files"]
     with probe.Stream(pods[0], pods[-1]) as stream:
         done = reset(node)

@@ -191,6 +191,14 @@ def what_pods_leave(node):
                         if block["own"])}
 
 
+def without_ended_pods(node):
+    """An allowed source outlives its pod's DEL until the next kernel pass."""
+    state = what_pods_leave(node)
+    if state["allowed sources"].count('"wf') != len(state["pods"]):
+        return NotYet(state["allowed sources"])
+    return state
+
+
 def rename(node, link):
     """Kernels before 6.2 give no name to a link that is up."""
     node.ip(f"link set {link} down\nlink set {link} name other\nlink set other up")
@@ -202,7 +210,8 @@ def check_pods_end_without_agent(cluster, dice):
     node = cluster.nodes[1]
     stays = next(iter(node.pods.values()))
     renamed = stays.host_end
-    before = what_pods_leave(node)
+    node.pod("just-ended").attach().remove()
+    before = wait_until(lambda: without_ended_pods(node), 30, "sources of living pods only")
     pods = [node.pod(f"ending-{i}").attach() for i in range(ENDING)]
     moments = [dice.uniform(0, 0.03) for _ in pods]
     node.agent.kill()

@@ -10,7 +10,7 @@ import subprocess
 import kubectl
 import networks
 from check import build_directory, must_equal, source_directory, step
-from node import TOOLS
+from node import ask_weftctl
 from space import RigError
 
 NAMESPACE = "weft"
@@ -75,7 +75,9 @@ def logs(cluster, container="weftd"):
 
 
 def ask(machine, *argv):
-    return json.loads(machine.run(f"{TOOLS}/weftctl", *argv, "-o", "json"))
+    done = ask_weftctl(machine, *argv)
+    must_equal(done.returncode, 0, f"exit code of weftctl on {machine.name} ({done.stderr})")
+    return json.loads(done.stdout)
 
 
 def show(cluster):

@@ -26,6 +26,7 @@ SECRET = f"{TOOLS}/secret"   # made for each run
 SOCKET = "/run/weft/weft.sock"
 CONFIG = {"cniVersion": "1.0.0", "name": "weft", "type": "weft"}
 READY_S = 30
+ANSWER_S = 5
 
 # $1 name, $2 disk, $3 tools, $4 machine id, $0 tag. A new network inherits the host's IPv4
 # settings, hence ip_forward=0 by hand: forwarding is the agent's job. The root is read-only so
@@ -62,6 +63,15 @@ CONFINE = ("setpriv", "--no-new-privs", "--inh-caps=-all", "--bounding-set=-all,
 
 class CniRefused(RigError):
     """ADD answered with an error; nothing else is wrong."""
+
+
+def ask_weftctl(place, *argv):
+    """weftctl waits by the wall clock. Here the agent gets the same seconds as a budget."""
+    patience = space.Patience(ANSWER_S)
+    while True:
+        done = place.run(f"{TOOLS}/weftctl", *argv, "-o", "json", check=False)
+        if "did not answer within" not in done.stderr or patience.is_over():
+            return done
 
 
 class Agent:
@@ -108,7 +118,7 @@ class Agent:
     def status(self, *sections):
         """`weftctl status -o json`, or NotYet with its sentence when nobody answers. That the agent
         is not ready is an answer."""
-        done = self.node.run("weftctl", *(sections or ("status",)), "-o", "json", check=False)
+        done = ask_weftctl(self.node, *(sections or ("status",)))
         if done.returncode not in (0, 3):
             return NotYet((done.stderr or done.stdout).strip() or "weftctl says nothing")
         return json.loads(done.stdout)

@@ -131,8 +131,9 @@ static void print_cluster(const Weft__Local__Status *status)
 
 	show_paragraph("range", "%s in blocks of /%u", status->range, status->block_len);
 	if (*uuid_text(uuid, &status->cluster_uuid))
-		show_paragraph("cluster", "%s%s%s, epoch %u of this node", status->cluster_name,
-			       *status->cluster_name ? " " : "", uuid, status->epoch);
+		show_paragraph("cluster", "%s%s%s, epoch %llu of this node", status->cluster_name,
+			       *status->cluster_name ? " " : "", uuid,
+			       (unsigned long long)status->epoch);
 	else
 		show_paragraph("cluster", "none yet");
 	print_keys(status);

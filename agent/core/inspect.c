@@ -13,7 +13,7 @@ const struct members *core_inspect_members(const struct core *core)
 	return &core->members;
 }
 
-uint32_t core_inspect_epoch(const struct core *core)
+uint64_t core_inspect_epoch(const struct core *core)
 {
 	return core->session.state == SESSION_ATTACHED ? core->session.epoch : 0;
 }

@@ -35,7 +35,7 @@ struct hello {
 	uint64_t incarnation;
 	uint64_t nonce;
 	struct boot_id boot;
-	uint32_t epoch;
+	uint64_t epoch;
 	uint64_t features;
 	struct endpoint listen; /* where others can dial the sender */
 	uint16_t tunnel_port;   /* 0: it does not say */
@@ -201,7 +201,7 @@ struct stored_reply {
 struct peer_row {
 	struct uid uid;
 	const char *name; /* the key: one row per name */
-	uint32_t epoch;
+	uint64_t epoch;   /* the version that its ATTACH made */
 	enum peer_status status;
 	struct boot_id boot;
 	struct binding binding;
@@ -261,7 +261,7 @@ enum command_op {
 
 struct attach {
 	char name[NAME_LEN_MAX + 1];
-	uint32_t epoch_read;
+	uint64_t seen; /* the version in which the sender read its row */
 	uint64_t nonce;
 	struct binding binding;
 	struct sign_pk sign_pk;
@@ -289,7 +289,7 @@ struct observed {
 
 struct command {
 	struct uid uid;
-	uint32_t epoch;
+	uint64_t epoch;
 	uint64_t seq;
 	enum command_op op;
 	union {
@@ -303,7 +303,7 @@ struct command {
 struct reply {
 	uint64_t seq; /* of the command; for ATTACH the nonce */
 	enum outcome outcome;
-	uint32_t epoch;
+	uint64_t epoch;
 	uint64_t ledger_version;
 	size_t n_blocks;
 	uint32_t blocks[GRANT_BLOCKS_MAX];

@@ -31,7 +31,7 @@ struct record_node {
 	struct sign_pk term_pk; /* a restarted agent is no newcomer (trust.h) */
 	struct prefix range;
 	uint8_t block_len;
-	uint32_t epoch; /* of my session; 0: none */
+	uint64_t epoch; /* of my session; 0: none */
 	uint64_t seq;   /* the last I sent, durable before it is sent */
 	size_t n_blocks;
 	uint32_t blocks[OWN_BLOCKS_MAX]; /* in the order they were granted: the first holds the node
@@ -64,7 +64,7 @@ struct record_pod {
 struct record_token {
 	struct boot_id boot;
 	struct uid uid;
-	uint32_t epoch;
+	uint64_t epoch;
 	uint64_t seq;
 };
 

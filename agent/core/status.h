@@ -16,7 +16,8 @@ struct status_peer {
 	const char *name, *state, *link, *why;
 	struct facts facts;
 	struct endpoint endpoint;
-	uint32_t vtep_ip, node_ip, mtu, epoch, n_blocks;
+	uint32_t vtep_ip, node_ip, mtu, n_blocks;
+	uint64_t epoch;
 	struct mac vtep_mac;
 	uint64_t since_ms, incarnation;
 };
@@ -60,7 +61,8 @@ struct status_report {
 	uint64_t uptime_ms;
 	struct prefix range;
 	uint8_t block_len;
-	uint32_t epoch, node_ip, underlay_ip, mtu;
+	uint64_t epoch;
+	uint32_t node_ip, underlay_ip, mtu;
 	uint64_t ledger_version;
 	size_t n_keepers, n_warnings, n_counters, n_keys, n_targets, n_peers, n_blocks, n_pods;
 	const char **keepers, **warnings;

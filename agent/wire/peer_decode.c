@@ -203,7 +203,7 @@ static bool decode_feed(const void *message, struct arena *arena, struct message
 
 static bool take_attach(const Weft__Peer__Attach *from, struct attach *ret, struct err *err)
 {
-	ret->epoch_read = from->epoch_read;
+	ret->seen = from->seen;
 	ret->nonce = from->nonce;
 	return take_name(from->name, "Attach.name", ret->name, err) &&
 	       take_bytes_or_none(&from->sign_pk, "Attach.sign_pk", ret->sign_pk.b,

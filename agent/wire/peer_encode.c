@@ -175,7 +175,7 @@ static Weft__Peer__Attach *give_attach(const struct attach *attach, Weft__Peer__
 {
 	weft__peer__attach__init(room);
 	room->name = give_string(attach->name);
-	room->epoch_read = attach->epoch_read;
+	room->seen = attach->seen;
 	room->nonce = attach->nonce;
 	room->sign_pk = give_bytes_or_none(attach->sign_pk.b, sizeof(attach->sign_pk.b));
 	room->binding = give_bytes_or_none(attach->binding.part, sizeof(attach->binding.part));

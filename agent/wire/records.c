@@ -9,7 +9,7 @@
 #include "wire/peer_codec.h"
 
 enum {
-	FORMAT = 2,
+	FORMAT = 3,
 	HEAD_LEN = 5, /* length and type */
 	CRC_LEN = 4,
 	FRAME_LEN = HEAD_LEN + CRC_LEN,
@@ -83,7 +83,7 @@ static void put_node(struct writer *w, const struct record_node *node)
 	writer_be32(w, node->range.ip);
 	writer_u8(w, node->range.len);
 	writer_u8(w, node->block_len);
-	writer_be32(w, node->epoch);
+	writer_be64(w, node->epoch);
 	writer_be64(w, node->seq);
 	writer_be16(w, (uint16_t)node->n_blocks);
 	for (size_t i = 0; i < node->n_blocks; i++)
@@ -97,7 +97,7 @@ static bool get_node(struct reader *r, struct record_node *ret)
 	ret->range.ip = reader_be32(r);
 	ret->range.len = reader_u8(r);
 	ret->block_len = reader_u8(r);
-	ret->epoch = reader_be32(r);
+	ret->epoch = reader_be64(r);
 	ret->seq = reader_be64(r);
 	ret->n_blocks = reader_be16(r);
 	if (ret->n_blocks > OWN_BLOCKS_MAX || ret->range.len > 32 || ret->block_len > 32 ||
@@ -205,7 +205,7 @@ static void put_token(struct writer *w, const struct record_token *token)
 {
 	writer_put(w, token->boot.b, sizeof(token->boot.b));
 	writer_put(w, token->uid.b, sizeof(token->uid.b));
-	writer_be32(w, token->epoch);
+	writer_be64(w, token->epoch);
 	writer_be64(w, token->seq);
 }
 
@@ -213,7 +213,7 @@ static void get_token(struct reader *r, struct record_token *ret)
 {
 	reader_copy(r, ret->boot.b, sizeof(ret->boot.b));
 	reader_copy(r, ret->uid.b, sizeof(ret->uid.b));
-	ret->epoch = reader_be32(r);
+	ret->epoch = reader_be64(r);
 	ret->seq = reader_be64(r);
 }
 

@@ -351,7 +351,7 @@ static void send_command(struct stage *stage, uint32_t link, uint32_t number, en
 	uint64_t version = view->version;
 
 	if (op == COMMAND_ATTACH) {
-		command->attach = (struct attach){ .epoch_read = row ? row->epoch : 0,
+		command->attach = (struct attach){ .seen = version,
 						   .nonce = ~version,
 						   .sign_pk = key_of(number).pk };
 		memcpy(&command->attach.boot, &version, sizeof(version));

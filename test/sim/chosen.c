@@ -81,7 +81,8 @@ static void hash_peer(struct siphash *hash, const struct peer_row *row)
 {
 	siphash_update(hash, &row->uid, sizeof(row->uid));
 	hash_text(hash, row->name);
-	siphash_u64(hash, (uint64_t)row->epoch << 8 | (uint64_t)row->status);
+	siphash_u64(hash, row->epoch);
+	siphash_u64(hash, row->status);
 	siphash_update(hash, &row->boot, sizeof(row->boot));
 	siphash_update(hash, &row->binding, sizeof(row->binding));
 	hash_text(hash, row->node_ref);
@@ -204,15 +205,16 @@ static void check_peers(struct world *world, const struct chosen *chosen,
 
 		if (was && now->epoch < was->epoch)
 			world_violation(world, "V8",
-					"the epoch of %s falls from %u to %u in version %" PRIu64,
+					"the epoch of %s falls from %" PRIu64 " to %" PRIu64
+					" in version %" PRIu64,
 					now->name, was->epoch, now->epoch, next->version);
 		if (was && now->epoch == was->epoch &&
 		    (now->nonce != was->nonce || !uid_eq(&now->uid, &was->uid) ||
 		     !boot_eq(&now->boot, &was->boot)))
-			world_violation(
-				world, "V8",
-				"%s has another session with the same epoch %u in version %" PRIu64,
-				now->name, now->epoch, next->version);
+			world_violation(world, "V8",
+					"%s has another session with the same epoch %" PRIu64
+					" in version %" PRIu64,
+					now->name, now->epoch, next->version);
 		for (size_t j = 0; j < i; j++)
 			if (now->status == PEER_ATTACHED &&
 			    next->peers[j].status == PEER_ATTACHED &&

@@ -31,13 +31,13 @@ struct watch { /* what is known of one node from outside */
 	struct pod_key *records;   /* owned; pods.log as a reader would find it now */
 	struct record_token token; /* likewise */
 	struct record_node node;   /* node.log, as durable */
-	uint32_t sent_epoch;
+	uint64_t sent_epoch;
 	uint64_t sent_seq;     /* the last command that left, under that epoch */
 	uint64_t attach_nonce; /* of the last ATTACH that left in this life */
 	bool continuity;
 	bool reading;   /* the process reads its logs back: what they say counts at their end */
 	uint64_t shown; /* the view's version after the last step */
-	uint32_t epoch;
+	uint64_t epoch;
 };
 
 struct checker {

@@ -4,6 +4,11 @@
 
 #include "doors.h"
 
+static uint64_t session_of(const struct door *door, unsigned number)
+{
+	return epoch_of(core_inspect_view(door->core), number);
+}
+
 static void found(struct door *door)
 {
 	door_init_alone(door);
@@ -41,12 +46,12 @@ static void eight_commands_then_one_a_second(void)
 	CHECK_INT(join_from(&door, 2, 2), OUTCOME_OK);
 	CHECK_INT(join_from(&door, 3, 3), OUTCOME_OK);
 	for (unsigned seq = 1; seq <= 9; seq++)
-		CHECK_INT(send_from(&door, 10 + seq, acquire_of(2, 1, seq, 1)),
+		CHECK_INT(send_from(&door, 10 + seq, acquire_of(2, session_of(&door, 2), seq, 1)),
 			  seq <= 8 ? OUTCOME_OK : OUTCOME_BUSY);
-	CHECK_INT(send_from(&door, 3, acquire_of(3, 1, 1, 1)), OUTCOME_OK);
+	CHECK_INT(send_from(&door, 3, acquire_of(3, session_of(&door, 3), 1, 1)), OUTCOME_OK);
 	door_wait(&door, 1000);
-	CHECK_INT(send_from(&door, 2, acquire_of(2, 1, 9, 1)), OUTCOME_OK);
-	CHECK_INT(send_from(&door, 2, acquire_of(2, 1, 10, 1)), OUTCOME_BUSY);
+	CHECK_INT(send_from(&door, 2, acquire_of(2, session_of(&door, 2), 9, 1)), OUTCOME_OK);
+	CHECK_INT(send_from(&door, 2, acquire_of(2, session_of(&door, 2), 10, 1)), OUTCOME_BUSY);
 	door_done(&door);
 }
 
@@ -67,15 +72,21 @@ static void an_address_gets_eight_names_then_one_an_hour(void)
 
 	found(&door);
 	/* A name that is in use costs nothing. */
-	CHECK_INT(send_from(&door, 2, attach_of(9, "node-5", 1, 1, 1)), OUTCOME_DENIED);
+	CHECK_INT(send_from(&door, 2, attach_of(9, "node-5", session_of(&door, 5), 1, 1)),
+		  OUTCOME_DENIED);
 	for (unsigned number = 10; number < 18; number++) {
 		CHECK_INT(join_from(&door, 2, number), OUTCOME_OK);
-		CHECK_INT(send_from(&door, 2, command_of(number, 1, 1, COMMAND_LEAVE)), OUTCOME_OK);
+		CHECK_INT(
+			send_from(&door, 2,
+				  command_of(number, session_of(&door, number), 1, COMMAND_LEAVE)),
+			OUTCOME_OK);
 		door_wait(&door, 1000);
 	}
 	CHECK_INT(join_from(&door, 2, 20), OUTCOME_DENIED);
-	CHECK_INT(send_from(&door, 2, attach_of(20, "node-10", 1, 2, 1)), OUTCOME_DENIED);
-	CHECK_INT(send_from(&door, 2, attach_of(10, "node-10", 1, 2, 1)), OUTCOME_OK);
+	CHECK_INT(send_from(&door, 2, attach_of(20, "node-10", session_of(&door, 10), 2, 1)),
+		  OUTCOME_DENIED);
+	CHECK_INT(send_from(&door, 2, attach_of(10, "node-10", session_of(&door, 10), 2, 1)),
+		  OUTCOME_OK);
 	CHECK_INT(join_from(&door, 3, 3), OUTCOME_OK);
 	door.now = instant_add_ms(door.now, COMMANDS_NAME_INTERVAL_MS);
 	CHECK_INT(join_from(&door, 2, 20), OUTCOME_OK);

@@ -12,7 +12,7 @@ static void founded(struct door *door)
 {
 	door_init_alone(door);
 	door_start(door);
-	REQUIRE(core_inspect_epoch(door->core) == 1);
+	REQUIRE(core_inspect_epoch(door->core) == 2);
 	REQUIRE(core_inspect_view(door->core)->version > 0);
 }
 
@@ -133,7 +133,7 @@ static void goes_on_after_a_crash(void)
 	founded(&door);
 	added = door_ask_numbered(&door, REQUEST_ADD, "pod-a", 1);
 	crash(&door);
-	CHECK_UINT(core_inspect_epoch(door.core), 1);
+	CHECK_UINT(core_inspect_epoch(door.core), 2);
 	again = door_ask_numbered(&door, REQUEST_ADD, "pod-a", 1);
 	CHECK_INT(again.code, ANSWER_OK);
 	CHECK_UINT(again.ip, added.ip);
@@ -199,7 +199,7 @@ static void a_founder_waits_for_an_address(void)
 	CHECK_UINT(core_inspect_epoch(door.core), 0);
 	underlay(&door, true);
 	door_wait(&door, 1000);
-	CHECK_UINT(core_inspect_epoch(door.core), 1);
+	CHECK_UINT(core_inspect_epoch(door.core), 2);
 	door_done(&door);
 }
 

@@ -78,7 +78,7 @@ static void join(struct door *door, unsigned number, uint32_t blocks)
 
 	snprintf(name, sizeof(name), "node-%u", number);
 	must(&door->ledger, attach_of(number, name, 0, number, number));
-	must(&door->ledger, acquire_of(number, 1, 1, blocks));
+	must(&door->ledger, acquire_of(number, epoch_of(&door->ledger, number), 1, blocks));
 }
 
 /* Number 1 keeps the ledger; A and B own blocks; all have been heard of. Returns the link. */
@@ -134,12 +134,12 @@ static void sorted_whatever_came_first(void)
 
 static void who_left_has_no_way(void)
 {
-	struct command leave = command_of(PEER_GONE, 1, 2, COMMAND_LEAVE);
 	struct door door;
 	uint32_t link = start_among(&door), block = first_block_of(&door, PEER_GONE);
 
 	door_forget(&door);
-	must(&door.ledger, leave);
+	must(&door.ledger,
+	     command_of(PEER_GONE, epoch_of(&door.ledger, PEER_GONE), 2, COMMAND_LEAVE));
 	door_show(&door, link, 0);
 	CHECK(door.n_forwards > 0);
 	CHECK(fdb_of(&door, PEER_GONE) == NULL);
@@ -225,7 +225,8 @@ static void who_left_unheard_keeps_nothing(void)
 	door_show(&door, link, 0);
 	CHECK(keeps_way_to(&door, PEER_A));
 	CHECK(keeps_way_to(&door, PEER_GONE));
-	must(&door.ledger, command_of(PEER_GONE, 1, 2, COMMAND_LEAVE));
+	must(&door.ledger,
+	     command_of(PEER_GONE, epoch_of(&door.ledger, PEER_GONE), 2, COMMAND_LEAVE));
 	door_show(&door, link, 0);
 	CHECK_UINT(door.forward.n_keep, 1);
 	CHECK(keeps_way_to(&door, PEER_A));
@@ -244,7 +245,7 @@ static void news_that_is_none_for_the_kernel_causes_no_pass(void)
 	door_show(&door, link, door.ledger.version - 1);
 	CHECK_UINT(core_inspect_view(door.core)->version, door.ledger.version);
 	CHECK_UINT(door.n_forwards, 0);
-	must(&door.ledger, acquire_of(PEER_B, 1, 2, 1));
+	must(&door.ledger, acquire_of(PEER_B, epoch_of(&door.ledger, PEER_B), 2, 1));
 	door_show(&door, link, door.ledger.version - 1);
 	CHECK_UINT(door.n_forwards, 1);
 	CHECK(door.forward.peers_only);
@@ -269,8 +270,9 @@ static void a_name_that_changes_its_uid_leaves_no_way(void)
 	struct door door;
 	uint32_t link = start_among(&door);
 
-	must(&door.ledger, command_of(PEER_GONE, 1, 2, COMMAND_LEAVE));
-	must(&door.ledger, attach_of(13, "node-12", 1, 13, 13));
+	must(&door.ledger,
+	     command_of(PEER_GONE, epoch_of(&door.ledger, PEER_GONE), 2, COMMAND_LEAVE));
+	must(&door.ledger, attach_of(13, "node-12", door.ledger.version, 13, 13));
 	door_show(&door, link, door.ledger.version - 2);
 	CHECK(!fdb_of(&door, PEER_GONE) && !tunnel_takes_from(&door, PEER_GONE));
 	check_way_to(&door, PEER_A);
@@ -298,7 +300,7 @@ static void start_alone(struct door *door)
 {
 	door_init_alone(door);
 	door_start(door);
-	REQUIRE(core_inspect_epoch(door->core) == 1);
+	REQUIRE(core_inspect_epoch(door->core) == 2);
 	door_forget(door);
 }
 

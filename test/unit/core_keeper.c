@@ -131,7 +131,7 @@ static void answers_wait_for_the_disk(void)
 	CHECK_UINT(desk->done.replies[0].reply.seq, 21);
 	CHECK_UINT(keeper_value(desk->keeper)->version, 2);
 	CHECK(uid_eq(ledger_keeper(keeper_value(desk->keeper)), &keeper));
-	CHECK(desk_said(desk, "node-b at 192.0.2.2:6785 wants to join -> attached, session 1"));
+	CHECK(desk_said(desk, "node-b at 192.0.2.2:6785 wants to join -> attached, session 2"));
 	end(desk);
 }
 
@@ -168,7 +168,7 @@ static void what_changes_nothing_needs_no_disk(void)
 {
 	static struct disk disk;
 	struct desk *desk = founded(&disk, 20);
-	struct command acquire = acquire_of(1, 1, 1, 2);
+	struct command acquire = acquire_of(1, 2, 1, 2);
 	struct reply first, again;
 	unsigned stores;
 
@@ -177,13 +177,13 @@ static void what_changes_nothing_needs_no_disk(void)
 	stores = desk->stores;
 	again = desk_do(desk, acquire);
 	CHECK_MEM(again.blocks, first.blocks, sizeof(first.blocks));
-	CHECK_INT(desk_do(desk, attach_of(2, "node-a", 1, 2, 1)).outcome, OUTCOME_DENIED);
+	CHECK_INT(desk_do(desk, attach_of(2, "node-a", 2, 2, 1)).outcome, OUTCOME_DENIED);
 	CHECK(desk_said(desk, "node-a at 192.0.2.2:6785 wants to join -> denied: the name"));
 	CHECK_INT(desk_do(desk, acquire_of(2, 1, 1, 1)).outcome, OUTCOME_DENIED);
 	CHECK_UINT(desk->stores, stores);
 	/* Behind a store under way it waits for its turn, not for another store. */
-	desk_submit(desk, 3, acquire_of(1, 1, 2, 1));
-	desk_submit(desk, 4, acquire_of(1, 1, 2, 1));
+	desk_submit(desk, 3, acquire_of(1, 2, 2, 1));
+	desk_submit(desk, 4, acquire_of(1, 2, 2, 1));
 	desk_stored(desk, 0);
 	CHECK_UINT(desk->done.n_replies, 2);
 	CHECK_UINT(desk->done.replies[0].reply.blocks[0], desk->done.replies[1].reply.blocks[0]);
@@ -198,10 +198,10 @@ static void the_queue_is_bounded(void)
 
 	desk_submit(desk, 1, attach_of(1, "node-a", 0, 1, 1));
 	for (unsigned i = 0; i < KEEPER_WAITING_MAX; i++)
-		CHECK(desk_submit(desk, 2, acquire_of(1, 1, i + 1, 1)));
-	CHECK(!desk_submit(desk, 2, acquire_of(1, 1, 999, 1)));
+		CHECK(desk_submit(desk, 2, acquire_of(1, 2, i + 1, 1)));
+	CHECK(!desk_submit(desk, 2, acquire_of(1, 2, 999, 1)));
 	desk_stored(desk, 0);
-	CHECK(desk_submit(desk, 2, acquire_of(1, 1, 999, 1)));
+	CHECK(desk_submit(desk, 2, acquire_of(1, 2, 999, 1)));
 	desk_stored(desk, 0);
 	CHECK_UINT(desk->done.n_replies, KEEPER_WAITING_MAX);
 	CHECK_UINT(keeper_value(desk->keeper)->version, 2 + KEEPER_WAITING_MAX);
@@ -247,7 +247,7 @@ static void a_full_disk_refuses(int error)
 	struct ballot before;
 
 	desk_do(desk, attach_of(1, "node-a", 0, 1, 1));
-	desk_submit(desk, 3, acquire_of(1, 1, 1, 2));
+	desk_submit(desk, 3, acquire_of(1, 2, 1, 2));
 	before = desk->records[0].accepted;
 	desk_submit(desk, 4, attach_of(2, "node-b", 0, 77, 1));
 	desk_stored(desk, error);
@@ -264,13 +264,13 @@ static void a_full_disk_refuses(int error)
 	CHECK(keeper_votes(desk->keeper));
 	/* The same command again: it has not acted. The whole file is written anew, as its end is
 	 * in doubt, under a ballot of its own. */
-	desk_submit(desk, 3, acquire_of(1, 1, 1, 2));
+	desk_submit(desk, 3, acquire_of(1, 2, 1, 2));
 	CHECK(desk->replace && desk->records[0].whole);
 	CHECK(ballot_cmp(&desk->records[0].accepted, &before) > 0);
 	desk_stored(desk, 0);
 	CHECK_INT(desk->done.replies[0].reply.outcome, OUTCOME_OK);
 	CHECK_UINT(owned_by(keeper_value(desk->keeper), 1), 2);
-	desk_do(desk, acquire_of(1, 1, 2, 1));
+	desk_do(desk, acquire_of(1, 2, 2, 1));
 	CHECK(!desk->replace);
 	end(desk);
 }
@@ -338,9 +338,9 @@ static void blocks_cool_for_thirty_seconds(void)
 
 	desk->now.ms = 1000;
 	desk_do(desk, attach_of(1, "node-a", 0, 1, 1));
-	block = desk_do(desk, acquire_of(1, 1, 1, 1)).blocks[0];
+	block = desk_do(desk, acquire_of(1, 2, 1, 1)).blocks[0];
 	CHECK(instant_is_never(keeper_deadline(desk->keeper)));
-	desk_do(desk, release_of(1, 1, 2, block));
+	desk_do(desk, release_of(1, 2, 2, block));
 	CHECK_INT(keeper_deadline(desk->keeper).ms, 31000);
 	desk->now.ms = 30999;
 	desk_thaw(desk);
@@ -364,8 +364,8 @@ static uint32_t cooling(struct desk *desk)
 	uint32_t block;
 
 	desk_do(desk, attach_of(1, "node-a", 0, 1, 1));
-	block = desk_do(desk, acquire_of(1, 1, 1, 1)).blocks[0];
-	desk_do(desk, release_of(1, 1, 2, block));
+	block = desk_do(desk, acquire_of(1, 2, 1, 1)).blocks[0];
+	desk_do(desk, release_of(1, 2, 2, block));
 	return block;
 }
 
@@ -391,8 +391,8 @@ static void leaving_cools_all_and_thaws_all(void)
 
 	desk_do(desk, attach_of(1, "node-a", 0, 1, 1));
 	for (uint64_t seq = 1; seq <= 10; seq++)
-		desk_do(desk, acquire_of(1, 1, seq, 16));
-	desk_do(desk, command_of(1, 1, 11, COMMAND_LEAVE));
+		desk_do(desk, acquire_of(1, 2, seq, 16));
+	desk_do(desk, command_of(1, 2, 11, COMMAND_LEAVE));
 	desk->now.ms = KEEPER_COOL_MS;
 	desk_thaw(desk);
 	desk_stored(desk, 0);
@@ -410,13 +410,13 @@ static void a_command_may_have_what_cooled_at_that_moment(void)
 
 	(void)cooling(desk);
 	desk_do(desk, attach_of(2, "node-b", 0, 2, 1));
-	CHECK_INT(desk_do(desk, acquire_of(2, 1, 1, 1)).outcome, OUTCOME_NO_SPACE);
+	CHECK_INT(desk_do(desk, acquire_of(2, 5, 1, 1)).outcome, OUTCOME_NO_SPACE);
 	desk->now.ms = KEEPER_COOL_MS;
-	CHECK_INT(desk_do(desk, acquire_of(2, 1, 2, 1)).outcome, OUTCOME_OK);
+	CHECK_INT(desk_do(desk, acquire_of(2, 5, 2, 1)).outcome, OUTCOME_OK);
 	CHECK_UINT(owned_by(keeper_value(desk->keeper), 2), 1);
 	/* Released again: it cools again, in full. */
 	desk->now.ms += 10;
-	desk_do(desk, release_of(2, 1, 3, 0));
+	desk_do(desk, release_of(2, 5, 3, 0));
 	CHECK_INT(keeper_deadline(desk->keeper).ms, 2 * KEEPER_COOL_MS + 10);
 	desk->now.ms += KEEPER_COOL_MS - 1;
 	desk_thaw(desk);
@@ -432,8 +432,8 @@ static void one_cooling_is_not_another(void)
 
 	(void)cooling(desk);
 	desk_submit(desk, 3, attach_of(2, "node-b", 0, 2, 1));
-	desk_submit(desk, 3, acquire_of(1, 1, 3, 1));
-	desk_submit(desk, 3, release_of(1, 1, 4, 0));
+	desk_submit(desk, 3, acquire_of(1, 2, 3, 1));
+	desk_submit(desk, 3, release_of(1, 2, 4, 0));
 	desk->now.ms = KEEPER_COOL_MS;
 	desk_stored(desk, 0);
 	desk_stored(desk, 0);

@@ -106,8 +106,8 @@ static void one_version_is_never_split(void)
 	intake_init(&intake);
 	must(&ledger, attach_of(1, "node-a", 0, 1, 1));
 	for (uint64_t seq = 1; seq <= 16; seq++)
-		must(&ledger, acquire_of(1, 1, seq, 16));
-	must(&ledger, command_of(1, 1, 17, COMMAND_LEAVE));
+		must(&ledger, acquire_of(1, 2, seq, 16));
+	must(&ledger, command_of(1, 2, 17, COMMAND_LEAVE));
 	feed = next(&ledger, 1, 1, &arena);
 	CHECK(feed.complete);
 	CHECK_UINT(feed.rows.n_blocks, 256);

@@ -18,7 +18,7 @@ struct watch { /* what was seen of a history so far */
 	size_t n_sessions;
 	struct {
 		struct uid uid;
-		uint32_t epoch;
+		uint64_t epoch;
 	} sessions[COMMANDS];
 	unsigned acted, repeated, refused;
 };
@@ -58,6 +58,7 @@ static void check_sessions(struct watch *watch, const struct ledger *before,
 		return;
 	}
 	CHECK(!was || now->epoch > was->epoch);
+	CHECK_UINT(now->epoch, after->version);
 	CHECK_UINT(now->last_seq, 0);
 	for (size_t i = 0; i < watch->n_sessions; i++)
 		CHECK(!uid_eq(&watch->sessions[i].uid, &now->uid) ||

@@ -138,7 +138,7 @@ static void a_record_needs_the_session_of_its_row(void)
 	struct door door;
 
 	between_two(&door, &a, &b);
-	stale.body.epoch = row_by_number(&door.ledger, 9)->epoch + 1;
+	stale.body.epoch = epoch_of(&door.ledger, 9) + 1;
 	door_tell(&door, a, stale);
 	door_tell(&door, a, door_member_of(100, 1, 1));
 	door_wait(&door, 100);
@@ -158,7 +158,7 @@ static void a_record_goes_with_its_row(void)
 	door.slow = b;
 	door_tell(&door, a, door_member_of(8, 1, 1));
 	door_tell(&door, a, door_member_of(9, 1, 1));
-	must(&door.ledger, command_of(8, row_by_number(&door.ledger, 8)->epoch, 1, COMMAND_LEAVE));
+	must(&door.ledger, command_of(8, epoch_of(&door.ledger, 8), 1, COMMAND_LEAVE));
 	door_show(&door, a, door.ledger.version - 1);
 	door_forget(&door);
 	door_tell(&door, a, door_member_of(8, 1, 2));
@@ -225,7 +225,7 @@ static void a_record_is_checked_once_and_relayed_as_it_came(void)
 	struct door door;
 
 	between_two(&door, &a, &b);
-	raw[4] = (uint8_t)row_by_number(&door.ledger, 9)->epoch;
+	raw[4] = (uint8_t)epoch_of(&door.ledger, 9);
 	update.raw = (struct bytes){ raw, sizeof(raw) };
 	door_tell(&door, a, update);
 	REQUIRE(said_of(&door, b, 9) != NULL);
@@ -263,8 +263,7 @@ static void a_node_address_counts_in_an_own_block(void)
 	struct door door;
 
 	between_two(&door, &a, &b);
-	grant = apply(&door.ledger, acquire_of(8, row_by_number(&door.ledger, 8)->epoch, 1, 1),
-		      true);
+	grant = apply(&door.ledger, acquire_of(8, epoch_of(&door.ledger, 8), 1, 1), true);
 	door_show(&door, a, door.ledger.version - 1);
 	owner.body.node_ip = liar.body.node_ip = 0x0a200001 + grant.blocks[0] * BLOCK_SIZE;
 	door_tell(&door, a, owner);
@@ -323,7 +322,7 @@ static void a_new_session_begins_with_any_number(void)
 
 	between_two(&door, &a, &b);
 	door_tell(&door, a, door_member_of(9, 7, 1));
-	must(&door.ledger, attach_of(9, "node-9", row_by_number(&door.ledger, 9)->epoch, 2, 10));
+	must(&door.ledger, attach_of(9, "node-9", epoch_of(&door.ledger, 9), 2, 10));
 	door_show(&door, a, door.ledger.version - 1);
 	door_tell(&door, a, door_member_of(9, 2, 1));
 	CHECK_UINT(shown(&door, 9)->incarnation, 2);

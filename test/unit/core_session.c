@@ -9,6 +9,7 @@
 #include "weft/host_end.h"
 
 enum {
+	FIRST_EPOCH = 3, /* after the founding and the ATTACH of the keeper */
 	RETRY_MS = 5000,
 	HUNGRY_PODS = 58, /* of a block: so few are left then that one more is asked for */
 };
@@ -103,10 +104,12 @@ static uint32_t ready(struct cluster *cluster)
 }
 
 /* It asks for the session after the last one, and gets it. */
-static void attaches_anew(struct cluster *cluster, uint32_t last)
+static void attaches_anew(struct cluster *cluster)
 {
+	uint64_t last = cluster->door.ledger.version;
+
 	CHECK_INT(commanded(cluster).op, COMMAND_ATTACH);
-	CHECK_UINT(commanded(cluster).attach.epoch_read, last);
+	CHECK_UINT(commanded(cluster).attach.seen, last);
 	carry_out(cluster);
 	CHECK_UINT(core_inspect_epoch(cluster->door.core), last + 1);
 }
@@ -121,16 +124,16 @@ static void blocks_come_by_what_the_view_shows(void)
 	command = commanded(&cluster);
 	CHECK_INT(command.op, COMMAND_ATTACH);
 	CHECK_STR(command.attach.name, "node-5");
-	CHECK_UINT(command.attach.epoch_read, 0);
+	CHECK_UINT(command.attach.seen, door->ledger.version);
 	/* The end of the old session is durable before the new one is asked for. */
 	CHECK_UINT(door->n_stores, 3); /* the first is the version of the view */
 	CHECK(door->stores[1] == STORE_PODS && door->stores[2] == STORE_NODE);
 	CHECK_UINT(core_inspect_epoch(door->core), 0);
 	carry_out(&cluster);
-	CHECK_UINT(core_inspect_epoch(door->core), 1);
+	CHECK_UINT(core_inspect_epoch(door->core), FIRST_EPOCH);
 	command = commanded(&cluster);
 	CHECK_INT(command.op, COMMAND_ACQUIRE);
-	CHECK_UINT(command.epoch, 1);
+	CHECK_UINT(command.epoch, FIRST_EPOCH);
 	CHECK_UINT(command.seq, 1);
 	/* A reply confirms nothing: an ADD still waits. */
 	reply(&cluster, command, OUTCOME_OK, "");
@@ -187,7 +190,7 @@ static void nothing_leaves_before_it_is_durable(void)
 	CHECK_INT(commanded(&cluster).op, COMMAND_ATTACH);
 	door->refused_stores = DOOR_ALL_STORES;
 	carry_out(&cluster);
-	CHECK_UINT(core_inspect_epoch(door->core), 1);
+	CHECK_UINT(core_inspect_epoch(door->core), FIRST_EPOCH);
 	CHECK_UINT(door_count_sent(door, MESSAGE_COMMAND), 0);
 	door->refused_stores = 0;
 	door_wait(door, 6000);
@@ -236,7 +239,7 @@ static void a_command_that_never_left_leaves_no_trace(void)
 	door->refused_stores = 0;
 	door_wait(door, 2 * POD_REWRITE_MS);
 	door_again(door);
-	CHECK_UINT(core_inspect_epoch(door->core), 1);
+	CHECK_UINT(core_inspect_epoch(door->core), FIRST_EPOCH);
 	CHECK_UINT(own_block(door), block);
 	door_done(door);
 }
@@ -292,7 +295,7 @@ static void the_same_boot_goes_on_and_asks_nobody(void)
 
 	block = ready(&cluster);
 	door_again(door);
-	CHECK_UINT(core_inspect_epoch(door->core), 1);
+	CHECK_UINT(core_inspect_epoch(door->core), FIRST_EPOCH);
 	CHECK_UINT(own_block(door), block);
 	CHECK_INT(door_ask(door, REQUEST_ADD, "pod-a").code, ANSWER_OK);
 	meet_keeper(&cluster);
@@ -313,7 +316,7 @@ static void another_boot_attaches_anew_to_its_blocks(void)
 	CHECK_UINT(core_inspect_epoch(door->core), 0);
 	CHECK_UINT(own_block(door), UINT32_MAX);
 	meet_keeper(&cluster);
-	attaches_anew(&cluster, 1);
+	attaches_anew(&cluster);
 	CHECK_UINT(own_block(door), block);
 	CHECK_UINT(door_count_sent(door, MESSAGE_COMMAND), 0);
 	door_done(door);
@@ -330,7 +333,7 @@ static void a_command_of_the_last_life_is_not_said_again(void)
 	carry_out(&cluster);
 	CHECK_UINT(commanded(&cluster).seq, 1);
 	door_again(door);
-	CHECK_UINT(core_inspect_epoch(door->core), 1);
+	CHECK_UINT(core_inspect_epoch(door->core), FIRST_EPOCH);
 	meet_keeper(&cluster);
 	CHECK_UINT(own_block(door), UINT32_MAX);
 	CHECK_INT(commanded(&cluster).op, COMMAND_ACQUIRE);
@@ -354,7 +357,7 @@ static void a_token_that_does_not_match_ends_the_session(void)
 	door_again(door);
 	CHECK_UINT(core_inspect_epoch(door->core), 0);
 	meet_keeper(&cluster);
-	attaches_anew(&cluster, 1);
+	attaches_anew(&cluster);
 	door_done(door);
 }
 
@@ -399,7 +402,7 @@ static void an_address_rests_on_in_a_new_session(void)
 	door_again(door);
 	CHECK_INT(door_ask(door, REQUEST_DEL, "pod-b").code, ANSWER_OK);
 	meet_keeper(&cluster);
-	attaches_anew(&cluster, 1);
+	attaches_anew(&cluster);
 	CHECK_UINT(addresses_resting(door), 2);
 	next = door_ask(door, REQUEST_ADD, "pod-c").ip;
 	CHECK(next != 0 && next != a && next != b);
@@ -410,17 +413,17 @@ static void a_session_that_another_life_took_is_lost(void)
 {
 	struct cluster cluster;
 	struct door *door = &cluster.door;
-	struct command clone = attach_of(DOOR_SELF, "node-5", 1, 4711, DOOR_SELF);
+	struct command clone = attach_of(DOOR_SELF, "node-5", FIRST_EPOCH, 4711, DOOR_SELF);
 
 	ready(&cluster);
 	must(&door->ledger, clone);
 	show(&cluster);
 	CHECK(door_said(
 		door,
-		"the ledger lists node-5 as attached in session 2, this agent has session 1 -> "
+		"the ledger lists node-5 as attached in session 5, this agent has session 3 -> "
 		"attaching again"));
 	CHECK_UINT(own_block(door), UINT32_MAX);
-	attaches_anew(&cluster, 2);
+	attaches_anew(&cluster);
 	CHECK(own_block(door) != UINT32_MAX);
 	door_done(door);
 }
@@ -472,7 +475,7 @@ static void who_is_down_is_listed(void)
 	door_done(door);
 	cluster_init(&cluster);
 	must(&door->ledger, attach_of(9, "node-9", 0, 1, 1));
-	must(&door->ledger, acquire_of(9, 1, 1, 1));
+	must(&door->ledger, acquire_of(9, epoch_of(&door->ledger, 9), 1, 1));
 	show(&cluster);
 	peer = peer_named(door, "node-9");
 	REQUIRE(peer != NULL);

@@ -80,7 +80,7 @@ static inline void random_hello(struct prng *prng, struct hello *hello)
 	random_bytes(prng, hello->boot.b, sizeof(hello->boot.b));
 	hello->incarnation = random_u64(prng);
 	hello->nonce = random_u64(prng);
-	hello->epoch = random_u32(prng);
+	hello->epoch = random_u64(prng);
 	hello->features = random_u64(prng);
 	random_endpoint(prng, &hello->listen);
 	hello->tunnel_port = (uint16_t)random_u32(prng);
@@ -121,7 +121,7 @@ static inline void random_ping(struct prng *prng, struct ping *ping)
 
 static inline void random_member_body(struct prng *prng, struct member_body *body)
 {
-	body->epoch = random_u32(prng);
+	body->epoch = random_u64(prng);
 	body->nonce = random_u64(prng);
 	random_endpoint(prng, &body->control);
 	if (random_bool(prng))
@@ -205,7 +205,7 @@ static inline void random_peer_row(struct prng *prng, struct arena *arena, struc
 	row->node_ref = node_ref;
 	random_uid(prng, &row->uid);
 	random_name(prng, name);
-	row->epoch = random_u32(prng);
+	row->epoch = random_u64(prng);
 	row->status = (enum peer_status)(1 + prng_below(prng, 3));
 	random_bytes(prng, row->boot.b, sizeof(row->boot.b));
 	random_bytes(prng, row->binding.part, sizeof(row->binding.part));
@@ -271,7 +271,7 @@ static inline void random_feed(struct prng *prng, struct arena *arena, struct fe
 static inline void random_attach(struct prng *prng, struct attach *attach)
 {
 	random_name(prng, attach->name);
-	attach->epoch_read = random_u32(prng);
+	attach->seen = random_u64(prng);
 	attach->nonce = random_u64(prng);
 	random_bytes(prng, attach->binding.part, sizeof(attach->binding.part));
 	random_bytes(prng, attach->sign_pk.b, sizeof(attach->sign_pk.b));
@@ -282,7 +282,7 @@ static inline void random_attach(struct prng *prng, struct attach *attach)
 static inline void random_command(struct prng *prng, struct command *command)
 {
 	random_uid(prng, &command->uid);
-	command->epoch = random_u32(prng);
+	command->epoch = random_u64(prng);
 	command->seq = random_u64(prng);
 	command->op = (enum command_op)prng_below(prng, COMMAND_THAW + 1);
 	if (command->op == COMMAND_ATTACH)
@@ -304,7 +304,7 @@ static inline void random_reply(struct prng *prng, struct reply *reply)
 {
 	reply->seq = random_u64(prng);
 	reply->outcome = (enum outcome)prng_below(prng, OUTCOME_COUNT);
-	reply->epoch = random_u32(prng);
+	reply->epoch = random_u64(prng);
 	reply->ledger_version = random_u64(prng);
 	reply->n_blocks = prng_below(prng, GRANT_BLOCKS_MAX + 1);
 	for (size_t i = 0; i < reply->n_blocks; i++)
@@ -500,7 +500,7 @@ static inline bool same_feed(const struct feed *a, const struct feed *b)
 
 static inline bool same_attach(const struct attach *a, const struct attach *b)
 {
-	return SAME_STRING(name) && SAME(epoch_read) && SAME(nonce) && SAME_BYTES(binding) &&
+	return SAME_STRING(name) && SAME(seen) && SAME(nonce) && SAME_BYTES(binding) &&
 	       SAME_BYTES(sign_pk) && SAME_BYTES(boot) && SAME_STRING(node_ref);
 }
 

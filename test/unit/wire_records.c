@@ -18,7 +18,7 @@ static void random_node(struct prng *prng, struct record_node *node)
 	random_bytes(prng, node->cluster.b, sizeof(node->cluster.b));
 	node->range = random_prefix(prng);
 	node->block_len = (uint8_t)prng_below(prng, 33);
-	node->epoch = random_u32(prng);
+	node->epoch = random_u64(prng);
 	node->seq = random_u64(prng);
 	node->n_blocks = prng_below(prng, prng_below(prng, 4) ? 4 : OWN_BLOCKS_MAX + 1);
 	for (size_t i = 0; i < node->n_blocks; i++)
@@ -92,7 +92,7 @@ static void random_record(struct prng *prng, struct arena *arena, enum store_fil
 	case RECORD_TOKEN:
 		random_bytes(prng, record->token.boot.b, 16);
 		random_bytes(prng, record->token.uid.b, 16);
-		record->token.epoch = random_u32(prng);
+		record->token.epoch = random_u64(prng);
 		record->token.seq = random_u64(prng);
 		break;
 	}
@@ -315,7 +315,7 @@ static void expect_lost(enum store_file file, const void *data, size_t len, cons
 
 static void other_files_are_lost(void)
 {
-	uint8_t buf[64];
+	uint8_t buf[128];
 	struct record record = { .type = RECORD_TOKEN };
 	size_t len = wire_records_header(STORE_PODS, buf, sizeof(buf));
 
@@ -323,7 +323,7 @@ static void other_files_are_lost(void)
 	expect_lost(STORE_NODE, "#!/bin/sh\n", 10, "node.log does not begin with its header");
 	expect_lost(STORE_NODE, "x", 1, "node.log does not begin with its header");
 	buf[7] = 1;
-	expect_lost(STORE_PODS, buf, len, "pods.log has format 1, this agent reads 2");
+	expect_lost(STORE_PODS, buf, len, "pods.log has format 1, this agent reads 3");
 
 	/* a good record of another file, alone: too odd to be cut off */
 	len = wire_records_header(STORE_NODE, buf, sizeof(buf));
@@ -384,11 +384,11 @@ static void nonsense_is_lost(void)
 		    "a",
 		    3, pods);
 	memset(zeroes, 0, sizeof(zeroes));
-	zeroes[67] = 1; /* one block promised, none there */
-	refuse_body(STORE_NODE, RECORD_NODE, zeroes, 68, node);
-	zeroes[67] = 0;
+	zeroes[71] = 1; /* one block promised, none there */
+	refuse_body(STORE_NODE, RECORD_NODE, zeroes, 72, node);
+	zeroes[71] = 0;
 	zeroes[52] = 33; /* length of the range */
-	refuse_body(STORE_NODE, RECORD_NODE, zeroes, 68, node);
+	refuse_body(STORE_NODE, RECORD_NODE, zeroes, 72, node);
 	zeroes[52] = 0;
 	zeroes[40] = 4; /* unknown flag */
 	refuse_body(STORE_KEEPER, RECORD_KEEPER, zeroes, 89,

@@ -150,9 +150,10 @@ static int write_identity(struct agent *agent, struct err *err)
 
 void agent_renew_identity(struct agent *agent)
 {
+	struct binding binding = agent->identity.binding;
 	struct err err = { 0 };
 
-	new_identity(agent, &agent->settings.binding);
+	new_identity(agent, &binding);
 	if (write_identity(agent, &err) < 0)
 		log_line(agent->log, LOG_ERR, "%s -> the old identity stays", err.text);
 }
@@ -226,7 +227,6 @@ static void fill_settings(struct agent *agent)
 	settings->member_codec = &member_codec;
 	settings->sign_key = identity_sign_key(&agent->identity);
 	settings->incarnation = agent->identity.incarnation;
-	settings->binding = agent->identity.binding;
 	settings->vtep_mac = uid_mac(&settings->uid);
 	strcpy(settings->name, options->name);
 	strcpy(settings->cluster_name, options->cluster);
@@ -274,6 +274,10 @@ int agent_identify(struct agent *agent, struct err *err)
 	if (result < 0)
 		return result;
 	fill_settings(agent);
+	/* A container's machine id is not its node's. */
+	if (!agent->options->kube)
+		agent->settings.machine_proof =
+			identity_machine_proof(facts.machine_id, facts.product_uuid);
 	agent->settings.boot =
 		identity_boot(bytes_of(facts.boot_id), facts.netns_cookie, run_random);
 	return 0;

@@ -77,7 +77,7 @@ struct settings {
 			       on disk */
 	struct uuid new_cluster; /* random; used if this agent founds a cluster */
 	uint8_t term_seed[32];   /* likewise; secret */
-	struct binding binding;
+	struct machine_proof machine_proof;
 	struct boot_id boot;
 	struct mac vtep_mac;
 	char name[NAME_LEN_MAX + 1];

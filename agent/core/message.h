@@ -204,7 +204,7 @@ struct peer_row {
 	uint64_t epoch;   /* the version that its ATTACH made */
 	enum peer_status status;
 	struct boot_id boot;
-	struct binding binding;
+	struct machine machine;
 	struct sign_pk sign_pk;
 	const char *node_ref;
 	uint64_t last_seq;
@@ -263,7 +263,7 @@ struct attach {
 	char name[NAME_LEN_MAX + 1];
 	uint64_t seen; /* the version in which the sender read its row */
 	uint64_t nonce;
-	struct binding binding;
+	struct machine_proof proof;
 	struct sign_pk sign_pk;
 	struct boot_id boot;
 	char node_ref[NODE_REF_MAX + 1];

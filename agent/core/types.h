@@ -74,9 +74,14 @@ struct boot_id {
 	uint8_t b[16];
 };
 
-/* Three 8-byte hashes (machine id, product uuid, primary MAC), compared one by one. */
-struct binding {
-	uint8_t part[3][8];
+/* Secret: only the keeper is shown it (protocol.md 2.1). All zero: none. */
+struct machine_proof {
+	uint8_t b[32];
+};
+
+/* What the public ledger keeps of a proof. All zero: none. */
+struct machine {
+	uint8_t b[16];
 };
 
 struct uuid {

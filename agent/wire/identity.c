@@ -117,6 +117,21 @@ bool identity_is_clone(const struct binding *was, const struct binding *is)
 	return n_different >= 2;
 }
 
+struct machine_proof identity_machine_proof(const char *machine_id, const char *product_uuid)
+{
+	struct machine_proof proof = { 0 };
+	struct hasher hasher;
+
+	/* machine-id(5): 32 hex digits, not all zero. An image may say "uninitialized". */
+	if (strlen(machine_id) != 32 || strspn(machine_id, "0") == 32)
+		return proof;
+	hash_begin(&hasher, "weft machine", sizeof(proof.b));
+	hash_part(&hasher, machine_id, strlen(machine_id));
+	hash_part(&hasher, product_uuid, strlen(product_uuid));
+	hash_end(&hasher, proof.b);
+	return proof;
+}
+
 struct boot_id identity_boot(struct bytes kernel_boot_id, uint64_t netns_cookie,
 			     const uint8_t run_random[16])
 {

@@ -8,6 +8,11 @@
 #include "base/err.h"
 #include "core/types.h"
 
+/* Three 8-byte hashes (machine id, product uuid, primary MAC), compared one by one. Never sent. */
+struct binding {
+	uint8_t part[3][8];
+};
+
 struct identity {
 	uint8_t secret_key[32], public_key[32];
 	struct binding binding;
@@ -26,6 +31,8 @@ struct binding identity_binding(struct bytes machine_id, struct bytes product_uu
 /* True if two of the three parts differ: the disk was cloned. If only one differs, the machine was
  * repaired: a new card, a new board, a new machine id (protocol.md 2.1). */
 bool identity_is_clone(const struct binding *was, const struct binding *is);
+/* None without a valid machine id. Many boards have no product uuid, or all have the same. */
+struct machine_proof identity_machine_proof(const char *machine_id, const char *product_uuid);
 /* The same kernel life: hash of (kernel boot id, cookie of the network namespace, 16 bytes kept in
  * /run). */
 struct boot_id identity_boot(struct bytes kernel_boot_id, uint64_t netns_cookie,

@@ -156,8 +156,8 @@ static bool take_peer(const Weft__Peer__PeerRow *from, struct arena *arena, stru
 				  err) &&
 	       take_bytes_or_none(&from->sign_pk, "PeerRow.sign_pk", ret->sign_pk.b,
 				  sizeof(ret->sign_pk.b), err) &&
-	       take_bytes_or_none(&from->binding, "PeerRow.binding", ret->binding.part,
-				  sizeof(ret->binding.part), err) &&
+	       take_bytes_or_none(&from->machine, "PeerRow.machine", ret->machine.b,
+				  sizeof(ret->machine.b), err) &&
 	       take_reference(&from->node_ref, "PeerRow.node_ref", node_ref, err) &&
 	       take_last_reply(&from->last_reply, arena, &ret->last_reply, err) &&
 	       take_endpoint(from->endpoint, "PeerRow.endpoint", &ret->endpoint, err);
@@ -180,7 +180,7 @@ static Weft__Peer__PeerRow *give_peer(const struct peer_row *row, struct given_p
 	to->status = (Weft__Peer__PeerStatus)row->status;
 	to->boot = give_bytes_or_none(row->boot.b, sizeof(row->boot.b));
 	to->sign_pk = give_bytes_or_none(row->sign_pk.b, sizeof(row->sign_pk.b));
-	to->binding = give_bytes_or_none(row->binding.part, sizeof(row->binding.part));
+	to->machine = give_bytes_or_none(row->machine.b, sizeof(row->machine.b));
 	to->node_ref = give_bytes(row->node_ref, strlen(row->node_ref));
 	to->last_seq = row->last_seq;
 	to->last_reply = give_last_reply(&row->last_reply, arena);

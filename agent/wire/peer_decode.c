@@ -208,8 +208,8 @@ static bool take_attach(const Weft__Peer__Attach *from, struct attach *ret, stru
 	return take_name(from->name, "Attach.name", ret->name, err) &&
 	       take_bytes_or_none(&from->sign_pk, "Attach.sign_pk", ret->sign_pk.b,
 				  sizeof(ret->sign_pk.b), err) &&
-	       take_bytes_or_none(&from->binding, "Attach.binding", ret->binding.part,
-				  sizeof(ret->binding.part), err) &&
+	       take_bytes_or_none(&from->proof, "Attach.proof", ret->proof.b, sizeof(ret->proof.b),
+				  err) &&
 	       take_bytes_or_none(&from->boot, "Attach.boot", ret->boot.b, sizeof(ret->boot.b),
 				  err) &&
 	       take_reference(&from->node_ref, "Attach.node_ref", ret->node_ref, err);

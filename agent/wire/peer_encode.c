@@ -178,7 +178,7 @@ static Weft__Peer__Attach *give_attach(const struct attach *attach, Weft__Peer__
 	room->seen = attach->seen;
 	room->nonce = attach->nonce;
 	room->sign_pk = give_bytes_or_none(attach->sign_pk.b, sizeof(attach->sign_pk.b));
-	room->binding = give_bytes_or_none(attach->binding.part, sizeof(attach->binding.part));
+	room->proof = give_bytes_or_none(attach->proof.b, sizeof(attach->proof.b));
 	room->boot = give_bytes_or_none(attach->boot.b, sizeof(attach->boot.b));
 	room->node_ref = give_bytes(attach->node_ref, strlen(attach->node_ref));
 	return room;

@@ -355,7 +355,8 @@ static void send_command(struct stage *stage, uint32_t link, uint32_t number, en
 						   .nonce = ~version,
 						   .sign_pk = key_of(number).pk };
 		memcpy(&command->attach.boot, &version, sizeof(version));
-		memcpy(&command->attach.binding, &command->attach.sign_pk, sizeof(struct binding));
+		memcpy(&command->attach.proof, &command->attach.sign_pk,
+		       sizeof(struct machine_proof));
 		write_name(command->attach.name, number);
 	} else {
 		assert(row);

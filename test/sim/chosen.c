@@ -84,7 +84,7 @@ static void hash_peer(struct siphash *hash, const struct peer_row *row)
 	siphash_u64(hash, row->epoch);
 	siphash_u64(hash, row->status);
 	siphash_update(hash, &row->boot, sizeof(row->boot));
-	siphash_update(hash, &row->binding, sizeof(row->binding));
+	siphash_update(hash, &row->machine, sizeof(row->machine));
 	hash_text(hash, row->node_ref);
 	siphash_u64(hash, row->last_seq);
 	siphash_u64(hash, (uint64_t)row->last_reply.outcome << 8 | row->last_reply.n_blocks);

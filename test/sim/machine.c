@@ -24,7 +24,7 @@ void node_new_identity(struct world *world, struct node *node)
 	uint8_t random[32];
 
 	world_random_bytes(world, RNG_IDS, random, sizeof(random));
-	identity_make(&node->identity, random, &node->binding);
+	identity_make(&node->identity, random, &(struct binding){ 0 });
 	node->uid = identity_uid(node->identity.public_key);
 }
 
@@ -48,7 +48,7 @@ void nodes_init(struct world *world)
 		node_set_secret(world, node, NODE_KEY_FIRST);
 		new_kernel(world, node);
 		node->host_up = true;
-		memcpy(node->binding.part, node->identity.public_key, sizeof(node->binding.part));
+		memcpy(node->proof.b, node->identity.public_key, sizeof(node->proof.b));
 		node->ip = net_first_ip(i);
 		node->mtu = 1500;
 		node->armed = instant_never();
@@ -188,7 +188,7 @@ void node_install_anew(struct world *world, struct node *node)
 	assert(!node->host_up);
 	world_say(world, node->index, "it is reinstalled, with an empty disk");
 	node_new_identity(world, node);
-	world_random_bytes(world, RNG_IDS, node->binding.part[0], sizeof(node->binding.part[0]));
+	world_random_bytes(world, RNG_IDS, node->proof.b, sizeof(node->proof.b));
 	node->incarnation = 0;
 	disk_copy(&node->disk, &empty);
 }

@@ -29,7 +29,7 @@ struct node {
 	int64_t frozen_until_ms; /* SIGSTOP */
 	struct kernel kernel;
 	struct runtime runtime;
-	struct binding binding;
+	struct machine_proof proof;
 	uint32_t ip;            /* of the underlay */
 	uint32_t source_ip;     /* its dials seem to come from here; 0: from `ip` */
 	uint32_t false_peer_ip; /* see node_resolve */

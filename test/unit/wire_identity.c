@@ -86,6 +86,23 @@ static void two_of_three_are_a_clone(void)
 	CHECK(memcmp(a.part[0], a.part[1], 8) != 0 && memcmp(a.part[1], a.part[2], 8) != 0);
 }
 
+static void a_proof_needs_a_machine_id(void)
+{
+	static const char *const missing[] = { "", "uninitialized",
+					       "00000000000000000000000000000000" };
+	static const struct machine_proof none;
+	struct machine_proof proof =
+		identity_machine_proof("0123456789abcdef0123456789abcdef", "p1");
+	uint8_t by_python[32];
+
+	from_hex("e2acd9ce0ddf8e3fbbef9d21f5fa8cc7996c02d37089069841a30cc59ad83fdb", by_python, 32);
+	CHECK_MEM(proof.b, by_python, 32);
+	for (size_t i = 0; i < 3; i++) {
+		proof = identity_machine_proof(missing[i], "p1");
+		CHECK_MEM(proof.b, none.b, 32);
+	}
+}
+
 static void boots_differ_in_each_part(void)
 {
 	uint8_t random[16] = { 1 }, other[16] = { 2 };
@@ -161,6 +178,7 @@ int main(void)
 	RUN(keys_and_uid);
 	RUN(macs_are_local_and_differ);
 	RUN(two_of_three_are_a_clone);
+	RUN(a_proof_needs_a_machine_id);
 	RUN(boots_differ_in_each_part);
 	RUN(the_file_comes_back);
 	RUN(damage_is_seen);

@@ -208,7 +208,7 @@ static inline void random_peer_row(struct prng *prng, struct arena *arena, struc
 	row->epoch = random_u64(prng);
 	row->status = (enum peer_status)(1 + prng_below(prng, 3));
 	random_bytes(prng, row->boot.b, sizeof(row->boot.b));
-	random_bytes(prng, row->binding.part, sizeof(row->binding.part));
+	random_bytes(prng, row->machine.b, sizeof(row->machine.b));
 	random_bytes(prng, row->sign_pk.b, sizeof(row->sign_pk.b));
 	random_string(prng, node_ref, 0, NODE_REF_MAX, ' ');
 	row->last_seq = random_u64(prng);
@@ -273,7 +273,7 @@ static inline void random_attach(struct prng *prng, struct attach *attach)
 	random_name(prng, attach->name);
 	attach->seen = random_u64(prng);
 	attach->nonce = random_u64(prng);
-	random_bytes(prng, attach->binding.part, sizeof(attach->binding.part));
+	random_bytes(prng, attach->proof.b, sizeof(attach->proof.b));
 	random_bytes(prng, attach->sign_pk.b, sizeof(attach->sign_pk.b));
 	random_bytes(prng, attach->boot.b, sizeof(attach->boot.b));
 	random_string(prng, attach->node_ref, 0, NODE_REF_MAX, ' ');
@@ -463,7 +463,7 @@ static inline bool same_config(const struct ledger_config *a, const struct ledge
 static inline bool same_peer_row(const struct peer_row *a, const struct peer_row *b)
 {
 	return SAME_BYTES(uid) && SAME_STRING(name) && SAME(epoch) && SAME(status) &&
-	       SAME_BYTES(boot) && SAME_BYTES(binding) && SAME_BYTES(sign_pk) &&
+	       SAME_BYTES(boot) && SAME_BYTES(machine) && SAME_BYTES(sign_pk) &&
 	       SAME_STRING(node_ref) && SAME(last_seq) && SAME(last_reply.outcome) &&
 	       SAME(last_reply.n_blocks) &&
 	       memcmp(a->last_reply.blocks, b->last_reply.blocks,
@@ -500,7 +500,7 @@ static inline bool same_feed(const struct feed *a, const struct feed *b)
 
 static inline bool same_attach(const struct attach *a, const struct attach *b)
 {
-	return SAME_STRING(name) && SAME(seen) && SAME(nonce) && SAME_BYTES(binding) &&
+	return SAME_STRING(name) && SAME(seen) && SAME(nonce) && SAME_BYTES(proof) &&
 	       SAME_BYTES(sign_pk) && SAME_BYTES(boot) && SAME_STRING(node_ref);
 }
 

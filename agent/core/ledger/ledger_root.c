@@ -171,7 +171,7 @@ static void hash_peer(struct hasher *hash, const struct peer_row *row)
 	hash_u64(hash, row->epoch);
 	hash_u64(hash, row->status);
 	hash_bytes(hash, row->boot.b, sizeof(row->boot.b));
-	hash_bytes(hash, row->binding.part, sizeof(row->binding.part));
+	hash_bytes(hash, row->machine.b, sizeof(row->machine.b));
 	hash_bytes(hash, row->sign_pk.b, sizeof(row->sign_pk.b));
 	hash_text(hash, row->node_ref);
 	hash_u64(hash, row->last_seq);

@@ -163,7 +163,7 @@ static int set_range(struct options *o, const char *text, struct err *err)
 
 static int set_blocks(struct options *o, const char *text, struct err *err)
 {
-	return parse_u32(text, 1, GRANT_BLOCKS_MAX, &o->blocks, err);
+	return parse_u32(text, 1, OWN_BLOCKS_MAX, &o->blocks, err);
 }
 
 static int set_port(struct options *o, const char *text, struct err *err)

@@ -29,13 +29,12 @@ enum {
 	WANT_LEAVES_MAX = 256,   /* leaves in one request for a page */
 	FEED_PEERS_MAX = 128,    /* ledger rows of peers in one frame */
 	FEED_BLOCKS_MAX = 1024,  /* ledger rows of blocks in one frame */
-	GRANT_BLOCKS_MAX = 16,   /* blocks that one ACQUIRE may give */
 	COMMAND_BLOCKS_MAX = 64, /* blocks that one RELEASE or THAW may name */
 	BLOCKS_MAX = 16384,      /* a /12 in /26 */
 	BLOCK_LEN = 26, /* every cluster's; carried by messages and logs, refused if other */
 	BLOCK_SIZE = 64,
-	OWN_BLOCKS_WANTED_MAX = 16, /* a node asks for so many by itself: 1,000 pods */
-	OWN_BLOCKS_MAX = 256,       /* the law's bound for one node, and every array's */
+	OWN_BLOCKS_MAX = 16,               /* of one name: 1,000 pods. The keeper enforces it */
+	GRANT_BLOCKS_MAX = OWN_BLOCKS_MAX, /* in one reply */
 	KEEPERS_MAX = 5,
 	PODS_MAX = 16384,
 	PEER_CACHE_MAX = 64,

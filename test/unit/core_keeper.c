@@ -389,10 +389,11 @@ static void leaving_cools_all_and_thaws_all(void)
 	static struct disk disk;
 	struct desk *desk = founded(&disk, 14);
 
-	desk_do(desk, attach_of(1, "node-a", 0, 1, 1));
-	for (uint64_t seq = 1; seq <= 10; seq++)
-		desk_do(desk, acquire_of(1, 2, seq, 16));
-	desk_do(desk, command_of(1, 2, 11, COMMAND_LEAVE));
+	for (uint64_t life = 1, epoch = 0; life <= 10; life++) {
+		epoch = desk_do(desk, attach_of(1, "node-a", epoch, life, 1)).epoch;
+		desk_do(desk, acquire_of(1, epoch, 1, 16));
+		desk_do(desk, command_of(1, epoch, 2, COMMAND_LEAVE));
+	}
 	desk->now.ms = KEEPER_COOL_MS;
 	desk_thaw(desk);
 	desk_stored(desk, 0);

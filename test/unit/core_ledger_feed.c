@@ -105,12 +105,11 @@ static void one_version_is_never_split(void)
 	ledger_init(&view);
 	intake_init(&intake);
 	must(&ledger, attach_of(1, "node-a", 0, 1, 1));
-	for (uint64_t seq = 1; seq <= 16; seq++)
-		must(&ledger, acquire_of(1, 2, seq, 16));
-	must(&ledger, command_of(1, 2, 17, COMMAND_LEAVE));
+	must(&ledger, acquire_of(1, 2, 1, 16));
+	must(&ledger, command_of(1, 2, 2, COMMAND_LEAVE));
 	feed = next(&ledger, 1, 1, &arena);
 	CHECK(feed.complete);
-	CHECK_UINT(feed.rows.n_blocks, 256);
+	CHECK_UINT(feed.rows.n_blocks, 16);
 	feed = next(&ledger, 0, 1 << 20, &arena);
 	CHECK_INT(intake_feed(&intake, &view, &feed), INTAKE_SHOWN);
 	CHECK(same_ledger(&view, &ledger));

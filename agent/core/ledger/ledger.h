@@ -59,7 +59,7 @@ void ledger_found(struct ledger *ledger, const struct ledger_config *config);
 
 /* The law. Reads the ledger and the command with its stamp, nothing else. True: a new version
  * exists. *reply is always filled; reply->text says in a sentence why not. A reply to ATTACH names
- * the first GRANT_BLOCKS_MAX own blocks; all of them are in the view, which alone confirms.
+ * the sender's blocks, but only the view confirms them.
  * observed.endpoint is where the sender *listens* (its address as seen, the port of its HELLO):
  * "same endpoint, other boot" counts as a reboot only because two agents cannot listen there at
  * once, and a port that TCP chose would make every reboot look like a clone. */

@@ -234,6 +234,7 @@ static void fill_settings(struct agent *agent)
 	strcpy(settings->facts.agent_version, WEFT_VERSION);
 	if (uname(&host) == 0)
 		strcpy(settings->facts.kernel_version, host.release);
+	settings->feature_level = FEATURE_LEVEL;
 	settings->range = options->range;
 	settings->block_len = BLOCK_LEN;
 	settings->pid = (uint32_t)getpid();

@@ -84,6 +84,7 @@ struct settings {
 	char cluster_name[64]; /* for people; links are greeted by it (wire/conn.h) */
 	char node_ref[NODE_REF_MAX + 1];
 	struct facts facts;
+	uint32_t feature_level; /* the highest that this agent can follow */
 	struct prefix range;
 	uint8_t block_len;
 	uint32_t pid;  /* for people */

@@ -281,6 +281,9 @@ static const char *why_foreign(struct core *core, const struct ledger_config *co
 
 	if (cluster && !uuid_eq(&config->cluster, cluster))
 		return "its ledger belongs to another cluster";
+	if (config->feature_level > core->settings.feature_level)
+		return out_text(&core->out, "its ledger has feature level %u, this agent only %u",
+				config->feature_level, core->settings.feature_level);
 	if (config->block_len != BLOCK_LEN)
 		return out_text(&core->out,
 				"its ledger has /%u blocks, this agent supports only /%u",

@@ -36,9 +36,10 @@ struct hello {
 	uint64_t nonce;
 	struct boot_id boot;
 	uint64_t epoch;
-	uint64_t features;
-	struct endpoint listen; /* where others can dial the sender */
-	uint16_t tunnel_port;   /* 0: it does not say */
+	uint32_t feature_level, ledger_level; /* of the agent, and of the ledger that it shows */
+	bool will_found;                      /* it has --init, and no cluster yet */
+	struct endpoint listen;               /* where others can dial the sender */
+	uint16_t tunnel_port;                 /* 0: it does not say */
 	struct prefix range;
 	uint8_t block_len;
 	enum link_want want;
@@ -46,8 +47,7 @@ struct hello {
 	uint64_t ledger_version;
 };
 
-/* The numbers are the protocol's. TOO_OLD and SLOW are only received: this agent does not send them
- * yet. */
+/* The numbers are the protocol's. SLOW is only received: this agent does not send it yet. */
 enum bye_reason {
 	BYE_UNKNOWN,
 	BYE_LEAVING,
@@ -108,6 +108,7 @@ struct member_body {
 	uint32_t vtep_ip;        /* 0: none yet */
 	uint32_t node_ip;        /* its node address in the range; 0: none yet */
 	uint32_t mtu;
+	uint32_t feature_level;
 	struct key_ids keys; /* of its secret */
 	struct facts facts;
 };
@@ -156,7 +157,7 @@ struct want_members {
 
 /* ---- the ledger's rows */
 
-/* Whole, also what nothing acts on yet (feature_level, ula48, reclaim_mode): the root covers all
+/* Whole, also what nothing acts on yet (ula48, reclaim_mode): the root covers all
  * of it, so an agent that drops a field cannot hold the ledger. */
 struct ledger_config {
 	uint32_t number; /* for people */
@@ -257,6 +258,7 @@ enum command_op {
 	COMMAND_RELEASE,
 	COMMAND_LEAVE,
 	COMMAND_THAW,
+	COMMAND_RAISE, /* never on the wire */
 };
 
 struct attach {
@@ -273,6 +275,11 @@ struct acquire {
 	uint32_t count;
 };
 
+struct raise {
+	uint32_t feature_level;
+	uint64_t seen; /* the keeper has judged the members of this version */
+};
+
 struct block_list {
 	size_t n;
 	uint32_t block[COMMAND_BLOCKS_MAX];
@@ -284,6 +291,7 @@ struct observed {
 	uint32_t not_alive_s;
 	struct endpoint endpoint;
 	uint32_t members;
+	uint32_t feature_level; /* of the sender's link */
 	bool cooled;
 };
 
@@ -295,6 +303,7 @@ struct command {
 	union {
 		struct attach attach;
 		struct acquire acquire;
+		struct raise raise;
 		struct block_list blocks; /* RELEASE, THAW */
 	};
 	struct observed observed;

@@ -40,6 +40,7 @@ enum {
 	PEER_CACHE_MAX = 64,
 	TRY_INSTEAD_MAX = 8,
 	KEY_IDS_MAX = 4,
+	FEATURE_LEVEL = 1, /* of this version (protocol.md 2.9) */
 };
 
 struct uid {

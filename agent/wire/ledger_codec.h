@@ -4,8 +4,8 @@
  * The ledger's rows <-> peer.proto's Rows: in feeds and in records of keeper.log. This module
  * checks bounds; core/ledger decides whether rows fit together. It refuses rows with an unknown
  * status or state instead of passing them on: the ledger is one value, and an agent that does not
- * understand a part of it cannot hold it. The ledger's feature_level will prevent
- * this in a mixed cluster; nothing raises it yet (protocol.md 2.9).
+ * understand a part of it cannot hold it. The ledger's feature_level prevents this in a mixed
+ * cluster (protocol.md 2.9).
  */
 #include "core/message.h"
 #include "wire/fields.h"

@@ -33,7 +33,9 @@ static bool decode_hello(const void *message, struct arena *arena, struct messag
 	hello->incarnation = from->incarnation;
 	hello->nonce = from->nonce;
 	hello->epoch = from->epoch;
-	hello->features = from->features;
+	hello->feature_level = from->feature_level;
+	hello->ledger_level = from->ledger_level;
+	hello->will_found = from->will_found;
 	hello->ledger_version = from->ledger_version;
 	hello->want = (unsigned)from->want <= LINK_WANT_COMMAND ? (enum link_want)from->want
 								: LINK_WANT_UNKNOWN;

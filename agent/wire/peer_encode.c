@@ -30,7 +30,9 @@ static struct bytes encode_hello(const struct hello *hello, struct arena *arena)
 	to.incarnation = hello->incarnation;
 	to.nonce = hello->nonce;
 	to.epoch = hello->epoch;
-	to.features = hello->features;
+	to.feature_level = hello->feature_level;
+	to.ledger_level = hello->ledger_level;
+	to.will_found = hello->will_found;
 	to.listen = give_endpoint(&hello->listen, &listen);
 	to.range_v4 = hello->range.ip;
 	to.range_len = hello->range.len;
@@ -204,6 +206,7 @@ static void give_op(const struct command *command, Weft__Peer__Command *to, stru
 {
 	switch (command->op) {
 	case COMMAND_UNKNOWN:
+	case COMMAND_RAISE:
 		return;
 	case COMMAND_ATTACH:
 		to->op_case = WEFT__PEER__COMMAND__OP_ATTACH;

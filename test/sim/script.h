@@ -22,6 +22,7 @@ extern const struct story ledger_liars[];
 extern const struct story member_lies[];
 extern const struct story troubles[];
 extern const struct story failures[];
+extern const struct story upgrades[];
 
 struct node *nth(struct world *world, uint32_t n);
 void pass(struct world *world, int64_t ms);

@@ -105,7 +105,7 @@ static const struct story stories[] = {
 };
 
 static const struct story *const tables[] = {
-	stories, promises, ledger_liars, member_lies, troubles, failures,
+	stories, promises, ledger_liars, member_lies, troubles, failures, upgrades,
 };
 
 enum { N_TABLES = sizeof(tables) / sizeof(tables[0]), SMALL = 4, LARGE = 100 };

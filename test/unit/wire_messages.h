@@ -81,7 +81,9 @@ static inline void random_hello(struct prng *prng, struct hello *hello)
 	hello->incarnation = random_u64(prng);
 	hello->nonce = random_u64(prng);
 	hello->epoch = random_u64(prng);
-	hello->features = random_u64(prng);
+	hello->feature_level = random_u32(prng);
+	hello->ledger_level = random_u32(prng);
+	hello->will_found = prng_below(prng, 2);
 	random_endpoint(prng, &hello->listen);
 	hello->tunnel_port = (uint16_t)random_u32(prng);
 	hello->range = random_prefix(prng);
@@ -121,6 +123,7 @@ static inline void random_ping(struct prng *prng, struct ping *ping)
 
 static inline void random_member_body(struct prng *prng, struct member_body *body)
 {
+	body->feature_level = random_u32(prng);
 	body->epoch = random_u64(prng);
 	body->nonce = random_u64(prng);
 	random_endpoint(prng, &body->control);
@@ -389,10 +392,11 @@ static inline bool same_blocks(const uint32_t *a, size_t n_a, const uint32_t *b,
 static inline bool same_hello(const struct hello *a, const struct hello *b)
 {
 	return SAME_BYTES(cluster) && SAME_BYTES(uid) && SAME_STRING(name) && SAME(incarnation) &&
-	       SAME(nonce) && SAME(epoch) && SAME(features) &&
-	       same_endpoint(&a->listen, &b->listen) && same_prefix(a->range, b->range) &&
-	       SAME(block_len) && SAME(want) && SAME_STRING(agent_version) &&
-	       SAME(ledger_version) && SAME(tunnel_port) && SAME_BYTES(boot) && SAME_BYTES(term_pk);
+	       SAME(nonce) && SAME(epoch) && SAME(feature_level) && SAME(ledger_level) &&
+	       SAME(will_found) && same_endpoint(&a->listen, &b->listen) &&
+	       same_prefix(a->range, b->range) && SAME(block_len) && SAME(want) &&
+	       SAME_STRING(agent_version) && SAME(ledger_version) && SAME(tunnel_port) &&
+	       SAME_BYTES(boot) && SAME_BYTES(term_pk);
 }
 
 static inline bool same_bye(const struct bye *a, const struct bye *b)
@@ -413,8 +417,9 @@ static inline bool same_ping(const struct ping *a, const struct ping *b)
 
 static inline bool same_member_body(const struct member_body *a, const struct member_body *b)
 {
-	return SAME(epoch) && SAME(nonce) && same_endpoint(&a->control, &b->control) &&
-	       SAME(vtep_ip) && SAME(node_ip) && SAME(mtu) && SAME_BYTES(keys) && SAME_BYTES(facts);
+	return SAME(epoch) && SAME(feature_level) && SAME(nonce) &&
+	       same_endpoint(&a->control, &b->control) && SAME(vtep_ip) && SAME(node_ip) &&
+	       SAME(mtu) && SAME_BYTES(keys) && SAME_BYTES(facts);
 }
 
 static inline bool same_update(const struct member_update *a, const struct member_update *b)
@@ -517,6 +522,7 @@ static inline bool same_op(const struct command *a, const struct command *b)
 	case COMMAND_THAW:
 		return same_blocks(a->blocks.block, a->blocks.n, b->blocks.block, b->blocks.n);
 	case COMMAND_UNKNOWN:
+	case COMMAND_RAISE:
 	case COMMAND_LEAVE:
 		break;
 	}

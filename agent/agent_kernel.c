@@ -32,7 +32,7 @@ static void run_pass(struct agent *agent)
 	uint64_t next_ms = PASS_MS;
 
 	if (agent->end >= AGENT_STOPPED)
-		return; /* the last want was not delivered: its arrays may have moved */
+		return; /* the last want was not delivered: the ways may be ahead of it */
 	k->pass_due = false;
 	kernel_pass(k->kernel, &report);
 	k->passed_at = loop_now();

@@ -4,6 +4,8 @@
  * Everything the core can ask for. Actions are carried out in order, after the step, never while
  * the core is on the stack; whatever they point to lives in the step's arena until the next step.
  */
+#include <stdlib.h>
+
 #include "core/message.h"
 #include "core/record.h"
 
@@ -122,9 +124,26 @@ struct want_tunnel {
 	uint32_t dev_ifindex; /* underlay device */
 };
 
-/* All arrays but `pods` are the core's own. They outlive the step, and stay as they are until the
- * step that brings the next want without `pods_only`. With neither `pods_only` nor `peers_only`,
- * compare with the kernel now. */
+struct want_peers { /* owns its arrays */
+	size_t n_fdb, n_neigh, n_routes, n_keep, n_members;
+	struct want_fdb *fdb;
+	struct want_neigh *neigh;
+	struct want_route *routes; /* peers' runs and unreachable ones, not pods' */
+	struct keep_way *keep;     /* do not overlap */
+	uint32_t *members;         /* underlay addresses VXLAN is accepted from */
+};
+
+static inline void want_peers_done(struct want_peers *peers)
+{
+	free(peers->fdb);
+	free(peers->neigh);
+	free(peers->routes);
+	free(peers->keep);
+	free(peers->members);
+	*peers = (struct want_peers){ 0 };
+}
+
+/* With neither `pods_only` nor `peers_only`, compare with the kernel now. */
 struct forward {
 	bool pods_only;   /* only `pods` has changed and is set; the next pass is early enough */
 	bool peers_only;  /* `pods` is not set, and the pass may wait for more changes */
@@ -135,14 +154,13 @@ struct forward {
 	struct prefix range;
 	bool masquerade, masquerade_nodes;
 	uint16_t port; /* TCP of peers; the tunnel's is its own */
-	size_t n_fdb, n_neigh, n_routes, n_keep, n_pods, n_members;
-	const struct want_fdb *fdb;
-	const struct want_neigh *neigh;
-	const struct want_route *routes; /* peers' runs and unreachable ones, not pods' */
-	const struct keep_way *keep;     /* do not overlap */
+	size_t n_pods;
 	const struct want_pod
 		*pods; /* each: route, neighbour, sysctls, source rule, if its host end exists */
-	const uint32_t *members; /* underlay addresses VXLAN is accepted from */
+	/* Many steps change peers between two passes, so the pass asks for the list. `ways` is the
+	 * core's, and gives the same list until the next want without `pods_only`. */
+	struct want_peers (*list_peers)(const void *ways);
+	const void *ways;
 };
 
 enum trace_level { TRACE_DEBUG, TRACE_INFO, TRACE_WARN, TRACE_ERR, TRACE_PEER };

@@ -33,5 +33,5 @@ void forward_view_changed(struct core *core);
 bool forward_is_sound(const struct core *core);
 /* Before WIRE and UNWIRE. */
 void forward_emit_pods(struct core *core);
-/* At the end of a step and never earlier: the action lends arrays that the next change moves. */
+/* At the end of a step and never earlier: the action lends the ways as they are then. */
 void forward_emit(struct core *core);

@@ -22,13 +22,12 @@ void ways_init(struct ways *ways, const struct uid *self, struct prefix range)
 
 void ways_done(struct ways *ways)
 {
-	for (int kind = 0; kind < WAYS_KINDS; kind++)
-		free(ways->arrays[kind].items);
+	free(ways->unreachable);
 	free(ways->peers);
 	free(ways->blocks);
 }
 
-/* ---- the sorted arrays */
+/* ---- the list */
 
 static int order_of(uint32_t a, uint32_t b)
 {
@@ -60,49 +59,6 @@ static int route_cmp(const void *a, const void *b)
 	return order ? order : order_of(left->metric, right->metric);
 }
 
-/* Here and below: adds what is `wanted`, else removes it. */
-static void want_entry(struct ways *ways, enum ways_kind kind, const void *entry, bool wanted)
-{
-	static const size_t sizes[WAYS_KINDS] = {
-		[WAYS_FDB] = sizeof(struct want_fdb),  [WAYS_NEIGH] = sizeof(struct want_neigh),
-		[WAYS_MEMBERS] = sizeof(uint32_t),     [WAYS_ROUTES] = sizeof(struct want_route),
-		[WAYS_KEEP] = sizeof(struct keep_way),
-	};
-	int (*cmp)(const void *, const void *) = kind == WAYS_FDB      ? fdb_cmp
-						 : kind == WAYS_ROUTES ? route_cmp
-								       : address_cmp;
-	struct ways_array *array = &ways->arrays[kind];
-	char *items = array->items;
-	size_t size = sizes[kind];
-	size_t at = VEC_LOWER_BOUND(array->n, i, cmp(items + i * size, entry) < 0);
-
-	if (wanted) {
-		array->items = items = vec_open_gap(items, &array->cap, array->n++, at, size);
-		memcpy(items + at * size, entry, size);
-	} else {
-		assert(at < array->n && cmp(items + at * size, entry) == 0);
-		vec_close_gap(items, array->n--, at, size);
-	}
-	ways->changed = true;
-}
-
-void ways_lend(struct ways *ways, struct forward *ret)
-{
-	ret->fdb = ways->arrays[WAYS_FDB].items;
-	ret->n_fdb = ways->arrays[WAYS_FDB].n;
-	ret->neigh = ways->arrays[WAYS_NEIGH].items;
-	ret->n_neigh = ways->arrays[WAYS_NEIGH].n;
-	ret->members = ways->arrays[WAYS_MEMBERS].items;
-	ret->n_members = ways->arrays[WAYS_MEMBERS].n;
-	ret->routes = ways->arrays[WAYS_ROUTES].items;
-	ret->n_routes = ways->arrays[WAYS_ROUTES].n;
-	ret->keep = ways->arrays[WAYS_KEEP].items;
-	ret->n_keep = ways->arrays[WAYS_KEEP].n;
-	ways->changed = false;
-}
-
-/* ---- the entries of one peer */
-
 /* The size of the largest aligned run of one owner's blocks that contains this block. */
 static uint32_t run_around(const struct ways *ways, uint32_t block)
 {
@@ -117,46 +73,86 @@ static uint32_t run_around(const struct ways *ways, uint32_t block)
 
 /* The metric is fixed per prefix, since REPLACE matches (prefix, metric); different metrics keep
  * the kernel's hash chains short. */
-static void want_run(struct ways *ways, const struct way *way, uint32_t block, uint32_t run,
-		     bool wanted)
+static void list_run(const struct ways *ways, const struct way *way, uint32_t first, uint32_t run,
+		     struct want_peers *list)
 {
-	uint32_t first = block - block % run;
 	struct prefix dst = { .ip = ways->range.ip + first * BLOCK_SIZE,
 			      .len = (uint8_t)(BLOCK_LEN - __builtin_ctz(run)) };
-	struct keep_way keep = { .dst = dst, .via = HOPS | way->hop };
 	struct want_route route = { .dst = dst,
 				    .metric = (first + 1) * 32 + dst.len,
-				    .via = keep.via,
+				    .via = HOPS | way->hop,
 				    .src = ways->node_ip };
 
 	if (way->dst)
-		want_entry(ways, WAYS_ROUTES, &route, wanted);
+		list->routes[list->n_routes++] = route;
 	else if (!uid_eq(&way->uid, &ways->self))
-		want_entry(ways, WAYS_KEEP, &keep, wanted);
+		list->keep[list->n_keep++] = (struct keep_way){ .dst = dst, .via = route.via };
 }
 
-static void want_address(struct ways *ways, const struct way *way, bool wanted)
+static size_t count_blocks(const struct ways *ways, bool with_address)
 {
-	struct want_fdb fdb = { .mac = uid_mac(&way->uid), .dst = way->dst };
+	size_t n = 0;
 
-	want_entry(ways, WAYS_FDB, &fdb, wanted);
-	want_entry(ways, WAYS_MEMBERS, &way->dst, wanted);
+	for (size_t i = 0; i < ways->n; i++)
+		for (uint32_t block = ways->peers[i].first; block != WAYS_NO_BLOCK;
+		     block = ways->blocks[block].next)
+			n += (ways->peers[i].dst != 0) == with_address;
+	return n;
 }
 
-static void want_peer(struct ways *ways, const struct way *way, bool wanted)
+static void list_routes(const struct ways *ways, struct want_peers *list)
 {
-	if (way->dst) {
-		struct want_neigh neigh = { .ip = HOPS | way->hop, .mac = uid_mac(&way->uid) };
+	list->routes =
+		xcalloc(count_blocks(ways, true) + ways->n_unreachable, sizeof(*list->routes));
+	list->keep = xcalloc(count_blocks(ways, false), sizeof(*list->keep));
+	for (size_t i = 0; i < ways->n_unreachable; i++)
+		list->routes[list->n_routes++] =
+			(struct want_route){ .dst = ways->unreachable[i], .metric = METRIC_LAST };
+	for (size_t i = 0; i < ways->n; i++)
+		for (uint32_t block = ways->peers[i].first; block != WAYS_NO_BLOCK;) {
+			uint32_t run = run_around(ways, block);
 
-		want_entry(ways, WAYS_NEIGH, &neigh, wanted);
-		want_address(ways, way, wanted);
-	}
-	for (uint32_t block = way->first; block != WAYS_NO_BLOCK;) {
-		uint32_t run = run_around(ways, block);
+			list_run(ways, &ways->peers[i], block, run, list);
+			block = ways->blocks[block + run - 1].next;
+		}
+	qsort(list->routes, list->n_routes, sizeof(*list->routes), route_cmp);
+	qsort(list->keep, list->n_keep, sizeof(*list->keep), address_cmp);
+}
 
-		want_run(ways, way, block, run, wanted);
-		block = ways->blocks[block + run - 1].next;
+static struct want_peers list_peers(const void *arg)
+{
+	const struct ways *ways = arg;
+	struct want_peers list = { 0 };
+
+	list_routes(ways, &list);
+	list.fdb = xcalloc(ways->n, sizeof(*list.fdb));
+	list.neigh = xcalloc(ways->n, sizeof(*list.neigh));
+	list.members = xcalloc(ways->n, sizeof(*list.members));
+	for (size_t i = 0; i < ways->n; i++) {
+		const struct way *way = &ways->peers[i];
+		struct mac mac = uid_mac(&way->uid);
+
+		if (!way->dst)
+			continue;
+		list.fdb[list.n_fdb++] = (struct want_fdb){ mac, way->dst };
+		list.neigh[list.n_neigh++] = (struct want_neigh){ HOPS | way->hop, mac };
+		list.members[list.n_members++] = way->dst;
 	}
+	qsort(list.fdb, list.n_fdb, sizeof(*list.fdb), fdb_cmp);
+	qsort(list.members, list.n_members, sizeof(*list.members), address_cmp);
+	return list;
+}
+
+void ways_lend(struct ways *ways, struct forward *ret)
+{
+	ret->ways = ways;
+	ret->list_peers = list_peers;
+	ways->changed = false;
+}
+
+static bool is_listed(const struct ways *ways, const struct way *way)
+{
+	return way->dst || (way->first != WAYS_NO_BLOCK && !uid_eq(&way->uid, &ways->self));
 }
 
 /* ---- next hops */
@@ -224,7 +220,7 @@ static struct way extract_way(struct ways *ways, const struct way *way)
 {
 	struct way copy = *way;
 
-	want_peer(ways, way, false);
+	ways->changed |= is_listed(ways, way);
 	label_blocks(ways, way, 0);
 	vec_close_gap(ways->peers, ways->n--, (size_t)(way - ways->peers), sizeof(*way));
 	return copy;
@@ -244,7 +240,7 @@ static void insert_way(struct ways *ways, struct way way)
 		ways->peers = vec_open_gap(ways->peers, &ways->cap, ways->n++, at, sizeof(way));
 		ways->peers[at] = way;
 		label_blocks(ways, &way, hop);
-		want_peer(ways, &way, true);
+		ways->changed |= is_listed(ways, &way);
 		way = displaced;
 	} while (displaced.hop);
 }
@@ -270,12 +266,8 @@ void ways_set_peer(struct ways *ways, const struct uid *uid, uint32_t dst)
 	if (!way) {
 		insert_way(ways, (struct way){ .uid = *uid, .dst = dst, .first = WAYS_NO_BLOCK });
 	} else if (way->dst != dst) {
-		void (*want)(struct ways *, const struct way *, bool) =
-			way->dst && dst ? want_address : want_peer;
-
-		want(ways, way, false);
 		way->dst = dst;
-		want(ways, way, true);
+		ways->changed = true;
 	}
 }
 
@@ -289,25 +281,14 @@ void ways_remove_peer(struct ways *ways, const struct uid *uid)
 		insert_way(ways, extract_way(ways, way));
 }
 
-/* Without this block, its run falls into one run of each smaller size. */
-static void want_block(struct ways *ways, struct way *way, uint32_t block, bool wanted)
+/* Where the block is, or belongs, in the chain of this peer's blocks. */
+static uint16_t *link_to_block(struct ways *ways, struct way *way, uint32_t block)
 {
 	uint16_t *link = &way->first;
-	uint32_t run = run_around(ways, block);
 
 	while (*link < block)
 		link = &ways->blocks[*link].next;
-	if (!wanted) {
-		*link = ways->blocks[block].next;
-		want_run(ways, way, block, run, false);
-	}
-	for (uint32_t part = 1; part < run; part *= 2)
-		want_run(ways, way, block ^ part, part, !wanted);
-	if (wanted) {
-		ways->blocks[block].next = *link;
-		*link = (uint16_t)block;
-		want_run(ways, way, block, run, true);
-	}
+	return link;
 }
 
 void ways_set_block(struct ways *ways, uint32_t block, const struct uid *owner)
@@ -318,31 +299,27 @@ void ways_set_block(struct ways *ways, uint32_t block, const struct uid *owner)
 	was = holder_of(ways, ways->blocks[block].hop);
 	if (was == is)
 		return;
-	if (was)
-		want_block(ways, was, block, false);
+	if (was) {
+		ways->changed |= is_listed(ways, was);
+		*link_to_block(ways, was, block) = ways->blocks[block].next;
+	}
 	ways->blocks[block].hop = is ? is->hop : 0;
-	if (is)
-		want_block(ways, is, block, true);
+	if (is) {
+		uint16_t *link = link_to_block(ways, is, block);
+
+		ways->blocks[block].next = *link;
+		*link = (uint16_t)block;
+		ways->changed |= is_listed(ways, is);
+	}
 }
 
 void ways_set_node(struct ways *ways, uint32_t node_ip, size_t n, const struct prefix *unreachable)
 {
-	struct ways_array *array = &ways->arrays[WAYS_ROUTES];
-	struct want_route *routes = array->items;
-	size_t kept = 0;
-
-	for (size_t i = 0; i < array->n; i++) {
-		routes[i].src = node_ip;
-		if (routes[i].via)
-			routes[kept++] = routes[i];
-	}
-	array->n = kept;
+	free(ways->unreachable);
+	ways->unreachable = xmemdup(unreachable, n * sizeof(*unreachable));
+	ways->n_unreachable = n;
 	ways->node_ip = node_ip;
 	ways->changed = true;
-	for (size_t i = 0; i < n; i++)
-		want_entry(ways, WAYS_ROUTES,
-			   &(struct want_route){ .dst = unreachable[i], .metric = METRIC_LAST },
-			   true);
 }
 
 uint32_t ways_first_own(const struct ways *ways)

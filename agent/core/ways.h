@@ -1,15 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * The ways to all peers (protocol.md 3.10), kept as the sorted arrays of struct forward. forward.c
- * sets one peer or one block at a time, and only the entries of that one are computed. The arrays
- * depend on what was set, never on the order: a restarted agent wants what the kernel has.
+ * The ways to all peers (protocol.md 3.10): next hop, address and blocks of each. forward.c sets
+ * one peer or one block at a time, and a kernel pass asks for the list of all entries. The list
+ * depends on what was set, never on the order: a restarted agent wants what the kernel has.
  */
 #include "core/action.h"
 
 enum { WAYS_NO_BLOCK = UINT16_MAX };
-
-enum ways_kind { WAYS_FDB, WAYS_NEIGH, WAYS_MEMBERS, WAYS_ROUTES, WAYS_KEEP, WAYS_KINDS };
 
 struct way {
 	struct uid uid;
@@ -29,11 +27,9 @@ struct ways {
 		uint16_t hop;  /* of its owner; 0: none */
 		uint16_t next; /* block of that owner */
 	} * blocks;            /* owned */
-	struct ways_array {
-		size_t n, cap;
-		void *items; /* owned */
-	} arrays[WAYS_KINDS];
-	bool changed; /* an array, since ways_lend() */
+	size_t n_unreachable;
+	struct prefix *unreachable; /* owned */
+	bool changed;               /* the list, since ways_lend() */
 };
 
 void ways_init(struct ways *ways, const struct uid *self, struct prefix range);
@@ -52,5 +48,5 @@ void ways_set_node(struct ways *ways, uint32_t node_ip, size_t n, const struct p
 uint32_t ways_first_own(const struct ways *ways);
 /* Of one range: the same peers, with the same addresses, next hops and blocks. */
 bool ways_equal(const struct ways *a, const struct ways *b);
-/* Fills in the arrays of peers. They are valid while `changed` is false. */
+/* Sets ret->ways and ret->list_peers. */
 void ways_lend(struct ways *ways, struct forward *ret);

@@ -51,6 +51,7 @@ int kernel_new(struct log *log, struct kernel **ret, struct err *err)
 
 	kernel->log = log;
 	kernel->epoll = -1;
+	kernel->have.expected = &kernel->wanted.peers;
 	kernel->route = kernel->filter = NETLINK_CLOSED;
 	kernel->route_monitor = kernel->filter_monitor = NETLINK_CLOSED;
 	kernel->nft = nft_new(log);
@@ -82,8 +83,8 @@ void kernel_free(struct kernel *kernel)
 	nft_free(kernel->nft);
 	free(kernel->want_pods.items);
 	kernel_have_done(&kernel->have);
-	kernel_state_done(&kernel->wanted);
-	kernel_state_done(&kernel->settled);
+	kernel_wanted_done(&kernel->wanted);
+	kernel_wanted_done(&kernel->settled);
 	free(kernel->opened);
 	free(kernel->mute);
 	free(kernel->pods);
@@ -115,10 +116,30 @@ void kernel_want(struct kernel *kernel, const struct forward *forward)
 
 /* ---- a pass */
 
+static void renew_peers(struct kernel *kernel)
+{
+	struct kernel_wanted *wanted = &kernel->wanted;
+
+	if (kernel->wanted_is_settled) {
+		kernel_state_append(&kernel->settled.others, &wanted->others);
+		kernel->settled.peers = wanted->peers;
+	} else {
+		want_peers_done(&wanted->peers.list);
+	}
+	kernel->wanted_is_settled = false;
+	wanted->peers.list = kernel->want.list_peers(kernel->want.ways);
+}
+
+static int dump_state(struct kernel *kernel, struct err *err)
+{
+	kernel->wanted.peers.tunnel = kernel->have.tunnel;
+	return kernel_dump_state(&kernel->route, &kernel->have, err);
+}
+
 /* Wanted members, and the addresses of peers whose routes we keep. The caller frees the array. */
 static uint32_t *list_members(const struct kernel_pass *pass, size_t *ret_n)
 {
-	const struct forward *want = &pass->kernel->want;
+	const struct want_peers *want = &pass->kernel->wanted.peers.list;
 	const struct kernel_array *spared = &pass->spared.arrays[KERNEL_FDB];
 	uint32_t *members = xcalloc(want->n_members + spared->n + 1, sizeof(*members));
 
@@ -133,11 +154,11 @@ static uint32_t *list_members(const struct kernel_pass *pass, size_t *ret_n)
 static void pass_nft(struct kernel_pass *pass, struct nft_report *nft)
 {
 	struct kernel *kernel = pass->kernel;
-	struct forward want = kernel->want;
-	uint32_t *members = list_members(pass, &want.n_members);
+	size_t n;
+	uint32_t *members = list_members(pass, &n);
 
-	want.members = members;
-	if (nft_pass(kernel->nft, &kernel->filter, &want, nft, &pass->table) < 0)
+	if (nft_pass(kernel->nft, &kernel->filter, &kernel->want, members, n, nft, &pass->table) <
+	    0)
 		kernel_fail(pass, &pass->table);
 	free(members);
 	kernel->sent += nft->sent;
@@ -155,8 +176,8 @@ static int pass_links(struct kernel_pass *pass, struct nft_report *nft, struct e
 	bool another;
 	int result = kernel_dump_links(&kernel->route, tunnel, &kernel->have, err);
 
-	if (result == 0 && kernel->want.n_keep > 0)
-		result = kernel_dump_state(&kernel->route, &kernel->have, err);
+	if (result == 0 && kernel->wanted.peers.list.n_keep > 0)
+		result = dump_state(kernel, err);
 	if (result < 0)
 		return result;
 	kernel_spare(pass);
@@ -175,9 +196,9 @@ static void settle_pass(struct kernel_pass *pass)
 
 	if (pass->failed > 0)
 		return;
-	kernel_state_done(&kernel->settled);
+	kernel_wanted_done(&kernel->settled);
 	kernel->wanted_is_settled = true;
-	kernel_state_append(&kernel->settled, &pass->kept);
+	kernel_state_append(&kernel->settled.others, &pass->kept);
 	if (!kernel->is_settled)
 		log_line(kernel->log, LOG_INFO,
 			 "%u kernel objects managed -> %u added, %u changed, %u old ones removed",
@@ -228,10 +249,11 @@ void kernel_pass(struct kernel *kernel, struct kernel_report *ret)
 	kernel->sent = 0;
 	if (!kernel->wanting)
 		return;
+	renew_peers(kernel);
 	netlink_batch_init(&pass.batch, &kernel->route);
 	result = pass_links(&pass, &nft, &err);
 	if (result == 0)
-		result = kernel_dump_state(&kernel->route, &kernel->have, &err);
+		result = dump_state(kernel, &err);
 	if (result == 0) {
 		kernel_flatten(kernel);
 		kernel_repair_state(&pass);

@@ -25,7 +25,7 @@ struct log;
 int kernel_new(struct log *log, struct kernel **ret, struct err *err);
 void kernel_free(struct kernel *kernel);
 
-/* Sets the wanted state for the next passes. Copies the pods and borrows the other arrays, which
+/* Sets the wanted state for the next passes. Copies the pods and borrows the ways, which
  * only kernel_pass() reads. Add a pod before the first pass after its wiring, or that pass removes
  * the pod's route. */
 void kernel_want(struct kernel *kernel, const struct forward *forward);

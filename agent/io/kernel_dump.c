@@ -90,13 +90,32 @@ int kernel_dump_links(struct netlink *nl, const char *tunnel, struct kernel_have
 	return 0;
 }
 
+/* Of several objects with one key the first counts, as in kernel_state_sort(). */
+static void note_item(struct kernel_have *have, enum kernel_kind kind, const void *item)
+{
+	union kernel_item expected;
+	size_t at = have->expected ? kernel_peers_find(have->expected, kind, item, &expected)
+				   : KERNEL_PEERS_NONE;
+
+	if (at != KERNEL_PEERS_NONE && kernel_item_same(kind, &expected, item))
+		bitmap_set(&have->as_expected[kind], at);
+	else if (at == KERNEL_PEERS_NONE || !bitmap_test(&have->as_expected[kind], at))
+		kernel_state_add(&have->state, kind, item);
+}
+
+static void forget_kind(struct kernel_have *have, enum kernel_kind kind)
+{
+	have->state.arrays[kind].n = 0;
+	bitmap_done(&have->as_expected[kind]);
+}
+
 static void take_address(void *arg, const struct nlmsghdr *message)
 {
 	struct kernel_have *have = arg;
 	struct rtnl_address address;
 
 	if (rtnl_read_address(message, &address) && kernel_is_ours(have, address.ifindex))
-		kernel_state_add(&have->state, KERNEL_ADDRESSES, &address);
+		note_item(have, KERNEL_ADDRESSES, &address);
 }
 
 static void take_route(void *arg, const struct nlmsghdr *message)
@@ -106,7 +125,7 @@ static void take_route(void *arg, const struct nlmsghdr *message)
 
 	if (rtnl_read_route(message, &route) && route.protocol == RTNL_PROTOCOL_WEFT &&
 	    route.table == RT_TABLE_MAIN)
-		kernel_state_add(&have->state, KERNEL_ROUTES, &route);
+		note_item(have, KERNEL_ROUTES, &route);
 }
 
 /* Skip entries that the kernel creates by itself: a wanted entry simply replaces them. */
@@ -117,7 +136,7 @@ static void take_neigh(void *arg, const struct nlmsghdr *message)
 
 	if (rtnl_read_neigh(message, &neigh) && neigh.family == AF_INET &&
 	    (neigh.state & NUD_PERMANENT) && kernel_is_ours(have, neigh.ifindex))
-		kernel_state_add(&have->state, KERNEL_NEIGHS, &neigh);
+		note_item(have, KERNEL_NEIGHS, &neigh);
 }
 
 static void take_fdb(void *arg, const struct nlmsghdr *message)
@@ -127,27 +146,27 @@ static void take_fdb(void *arg, const struct nlmsghdr *message)
 
 	if (rtnl_read_neigh(message, &neigh) && neigh.family == AF_BRIDGE &&
 	    neigh.ifindex == have->tunnel)
-		kernel_state_add(&have->state, KERNEL_FDB, &neigh);
+		note_item(have, KERNEL_FDB, &neigh);
 }
 
 static void forget_addresses(void *arg)
 {
-	((struct kernel_have *)arg)->state.arrays[KERNEL_ADDRESSES].n = 0;
+	forget_kind(arg, KERNEL_ADDRESSES);
 }
 
 static void forget_routes(void *arg)
 {
-	((struct kernel_have *)arg)->state.arrays[KERNEL_ROUTES].n = 0;
+	forget_kind(arg, KERNEL_ROUTES);
 }
 
 static void forget_neighs(void *arg)
 {
-	((struct kernel_have *)arg)->state.arrays[KERNEL_NEIGHS].n = 0;
+	forget_kind(arg, KERNEL_NEIGHS);
 }
 
 static void forget_fdb(void *arg)
 {
-	((struct kernel_have *)arg)->state.arrays[KERNEL_FDB].n = 0;
+	forget_kind(arg, KERNEL_FDB);
 }
 
 int kernel_dump_state(struct netlink *nl, struct kernel_have *have, struct err *err)
@@ -155,7 +174,7 @@ int kernel_dump_state(struct netlink *nl, struct kernel_have *have, struct err *
 	int result;
 
 	for (int kind = 0; kind < KERNEL_KINDS; kind++)
-		have->state.arrays[kind].n = 0;
+		forget_kind(have, (enum kernel_kind)kind);
 	result = rtnl_dump_addresses(nl, take_address, forget_addresses, have, err);
 	if (result == 0)
 		result = rtnl_dump_routes(nl, RTNL_PROTOCOL_WEFT, take_route, forget_routes, have,
@@ -171,6 +190,8 @@ int kernel_dump_state(struct netlink *nl, struct kernel_have *have, struct err *
 
 void kernel_have_done(struct kernel_have *have)
 {
+	for (int kind = 0; kind < KERNEL_KINDS; kind++)
+		bitmap_done(&have->as_expected[kind]);
 	free(have->links);
 	free(have->ours);
 	kernel_state_done(&have->state);

@@ -101,7 +101,8 @@ static void heard_link(struct kernel *kernel, const struct nlmsghdr *message,
 static bool is_drift(const struct kernel *kernel, enum kernel_kind kind, const void *item,
 		     bool gone)
 {
-	const void *wanted = kernel_state_find(&kernel->wanted, kind, item);
+	union kernel_item room;
+	const void *wanted = kernel_wanted_find(&kernel->wanted, kind, item, &room);
 
 	if (gone)
 		return wanted && !kernel_item_returns(kind, wanted);
@@ -135,7 +136,7 @@ static void heard_route(struct kernel *kernel, const struct nlmsghdr *message,
 	}
 	/* A route of another program with the same key has replaced ours. */
 	if ((route.protocol == RTNL_PROTOCOL_WEFT ||
-	     kernel_state_find(&kernel->wanted, KERNEL_ROUTES, &route)) &&
+	     kernel_wanted_has(&kernel->wanted, KERNEL_ROUTES, &route)) &&
 	    is_drift(kernel, KERNEL_ROUTES, &route, gone))
 		suspect(kernel, route.oif)->other = true;
 }
@@ -164,7 +165,7 @@ static void heard_neigh(struct kernel *kernel, const struct nlmsghdr *message)
 	 * matter. */
 	if (!kernel_is_ours(&kernel->have, neigh.ifindex) ||
 	    (!gone && !(neigh.state & NUD_PERMANENT) &&
-	     !kernel_state_find(&kernel->wanted, kind, &neigh)))
+	     !kernel_wanted_has(&kernel->wanted, kind, &neigh)))
 		return;
 	if (!gone && (neigh.state & NUD_FAILED) && neigh.ifindex != kernel->have.tunnel)
 		note_mute(kernel, neigh.ifindex);

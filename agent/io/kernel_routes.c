@@ -3,13 +3,10 @@
 
 #include <errno.h>
 #include <string.h>
-#include <sys/socket.h>
 
 #include "base/vec.h"
 #include "io/pods.h"
 #include "weft/net.h"
-
-enum { BATCH_MAX = 1024 }; /* messages; those for 10,000 peers would take 3 MB */
 
 /* ---- the want, with link numbers */
 
@@ -28,25 +25,6 @@ static void add_tunnel(struct kernel_state *state, const struct forward *want,
 					    .table = RT_TABLE_MAIN,
 					    .oif = tunnel };
 
-	for (size_t i = 0; i < want->n_fdb; i++) {
-		struct rtnl_neigh neigh = { .family = AF_BRIDGE,
-					    .state = NUD_PERMANENT,
-					    .flags = NTF_SELF,
-					    .ifindex = tunnel,
-					    .dst = want->fdb[i].dst,
-					    .mac = want->fdb[i].mac };
-
-		kernel_state_add(state, KERNEL_FDB, &neigh);
-	}
-	for (size_t i = 0; i < want->n_neigh; i++) {
-		struct rtnl_neigh neigh = { .family = AF_INET,
-					    .state = NUD_PERMANENT,
-					    .ifindex = tunnel,
-					    .ip = want->neigh[i].ip,
-					    .mac = want->neigh[i].mac };
-
-		kernel_state_add(state, KERNEL_NEIGHS, &neigh);
-	}
 	if (!have->leads_to_gateway)
 		kernel_state_add(state, KERNEL_ROUTES, &gateway);
 	if (want->node_ip != 0) {
@@ -56,30 +34,6 @@ static void add_tunnel(struct kernel_state *state, const struct forward *want,
 						.scope = RT_SCOPE_UNIVERSE };
 
 		kernel_state_add(state, KERNEL_ADDRESSES, &address);
-	}
-}
-
-static void add_routes(struct kernel_state *state, const struct forward *want, uint32_t tunnel)
-{
-	for (size_t i = 0; i < want->n_routes; i++) {
-		const struct want_route *wish = &want->routes[i];
-		struct rtnl_route route = { .dst = wish->dst,
-					    .metric = wish->metric,
-					    .type = RTN_UNREACHABLE,
-					    .scope = RT_SCOPE_UNIVERSE,
-					    .protocol = RTNL_PROTOCOL_WEFT,
-					    .table = RT_TABLE_MAIN };
-
-		if (wish->via != 0) {
-			if (tunnel == 0)
-				continue;
-			route.type = RTN_UNICAST;
-			route.oif = tunnel;
-			route.via = wish->via;
-			route.src = wish->src;
-			route.onlink = true;
-		}
-		kernel_state_add(state, KERNEL_ROUTES, &route);
 	}
 }
 
@@ -109,16 +63,12 @@ static void add_pods(struct kernel_state *state, const struct forward *want,
 
 void kernel_flatten(struct kernel *kernel)
 {
-	struct kernel_state *state = &kernel->wanted;
+	struct kernel_state *state = &kernel->wanted.others;
 
-	if (kernel->wanted_is_settled)
-		kernel_state_append(&kernel->settled, state);
-	kernel->wanted_is_settled = false;
 	for (int kind = 0; kind < KERNEL_KINDS; kind++)
 		state->arrays[kind].n = 0;
 	if (kernel->have.tunnel != 0)
 		add_tunnel(state, &kernel->want, &kernel->have);
-	add_routes(state, &kernel->want, kernel->have.tunnel);
 	add_pods(state, &kernel->want, &kernel->have);
 	kernel_state_sort(state);
 }
@@ -127,7 +77,8 @@ void kernel_flatten(struct kernel *kernel)
 
 static bool was_settled(const struct kernel_pass *pass, enum kernel_kind kind, const void *item)
 {
-	const void *settled = kernel_state_find(&pass->kernel->settled, kind, item);
+	union kernel_item room;
+	const void *settled = kernel_wanted_find(&pass->kernel->settled, kind, item, &room);
 
 	return pass->judging && settled && kernel_traits[kind].same(settled, item);
 }
@@ -182,7 +133,7 @@ static void repair_item(struct kernel_pass *pass, enum kernel_kind kind, const v
 }
 
 /* The kept route that may contain this address, or NULL. */
-static const struct keep_way *way_at(const struct forward *want, uint32_t ip)
+static const struct keep_way *way_at(const struct want_peers *want, uint32_t ip)
 {
 	size_t after = VEC_LOWER_BOUND(want->n_keep, i, want->keep[i].dst.ip <= ip);
 
@@ -191,7 +142,7 @@ static const struct keep_way *way_at(const struct forward *want, uint32_t ip)
 
 static bool is_kept(const struct kernel *kernel, const struct rtnl_route *route)
 {
-	const struct keep_way *way = way_at(&kernel->want, route->dst.ip);
+	const struct keep_way *way = way_at(&kernel->wanted.peers.list, route->dst.ip);
 
 	return way && route->oif == kernel->have.tunnel && route->via == way->via &&
 	       route->dst.len >= way->dst.len && prefix_has(way->dst, route->dst.ip);
@@ -204,7 +155,7 @@ void kernel_spare(struct kernel_pass *pass)
 	const struct kernel_state *have = &pass->kernel->have.state;
 	const struct kernel_array *routes = &have->arrays[KERNEL_ROUTES];
 
-	if (pass->kernel->have.tunnel == 0 || pass->kernel->want.n_keep == 0)
+	if (pass->kernel->have.tunnel == 0 || pass->kernel->wanted.peers.list.n_keep == 0)
 		return;
 	for (size_t i = 0; i < routes->n; i++) {
 		const struct rtnl_route *route = kernel_state_at(have, KERNEL_ROUTES, i);
@@ -244,7 +195,7 @@ static bool may_remove(const struct kernel_pass *pass, enum kernel_kind kind, co
 static void put_again(struct kernel_pass *pass, uint32_t ifindex)
 {
 	static const enum kernel_kind lost[] = { KERNEL_NEIGHS, KERNEL_ROUTES };
-	const struct kernel_state *want = &pass->kernel->wanted;
+	const struct kernel_state *want = &pass->kernel->wanted.others;
 
 	for (size_t k = 0; k < sizeof(lost) / sizeof(lost[0]); k++)
 		for (size_t i = 0; i < want->arrays[lost[k]].n; i++)
@@ -272,7 +223,7 @@ static void remove_item(struct kernel_pass *pass, enum kernel_kind kind, const v
 	/* Another program must have added an address to a host end, which never has one. All else
 	 * there comes and goes with the pod. */
 	if ((on_pod && kind != KERNEL_ADDRESSES) || !pass->judging ||
-	    kernel_state_find(&kernel->settled, kind, item)) {
+	    kernel_wanted_has(&kernel->settled, kind, item)) {
 		pass->removed++;
 		return;
 	}
@@ -280,34 +231,57 @@ static void remove_item(struct kernel_pass *pass, enum kernel_kind kind, const v
 	kernel_note_repair(pass, "%s added by another program -> removed", name);
 }
 
-/* Walks both arrays together. add: handle missing and different objects; else: handle unwanted
- * ones. */
-static void repair_kind(struct kernel_pass *pass, enum kernel_kind kind, bool add)
+static void send_if_full(struct kernel_pass *pass)
 {
-	const struct kernel_state *want = &pass->kernel->wanted, *have = &pass->kernel->have.state;
-	size_t n_want = want->arrays[kind].n, n_have = have->arrays[kind].n;
-	size_t w = 0, h = 0;
+	if (pass->batch.n >= KERNEL_BATCH_MAX)
+		kernel_send(pass);
+}
 
-	while (w < n_want || h < n_have) {
-		int order = w == n_want ? 1
-			    : h == n_have
-				    ? -1
-				    : kernel_traits[kind].compare(kernel_state_at(want, kind, w),
-								  kernel_state_at(have, kind, h));
+static void repair_peers(struct kernel_pass *pass, enum kernel_kind kind)
+{
+	const struct kernel_peers *peers = &pass->kernel->wanted.peers;
+	const struct kernel_have *have = &pass->kernel->have;
 
-		if (add && order < 0)
-			repair_item(pass, kind, kernel_state_at(want, kind, w), NULL);
-		else if (add && order == 0 &&
-			 !kernel_traits[kind].same(kernel_state_at(want, kind, w),
-						   kernel_state_at(have, kind, h)))
-			repair_item(pass, kind, kernel_state_at(want, kind, w),
-				    kernel_state_at(have, kind, h));
-		else if (!add && order > 0)
-			remove_item(pass, kind, kernel_state_at(have, kind, h));
-		w += order <= 0;
-		h += order >= 0;
-		if (pass->batch.n >= BATCH_MAX)
-			kernel_send(pass);
+	for (size_t i = 0; i < kernel_peers_count(peers, kind); i++) {
+		union kernel_item *want;
+		const void *other;
+
+		send_if_full(pass);
+		want = &pass->items[pass->batch.n];
+		if (!kernel_peers_at(peers, kind, i, want))
+			continue;
+		pass->wanted++;
+		other = kernel_state_find(&have->state, kind, want);
+		if (other || !bitmap_test(&have->as_expected[kind], i))
+			repair_item(pass, kind, want, other);
+	}
+}
+
+static void repair_others(struct kernel_pass *pass, enum kernel_kind kind)
+{
+	const struct kernel_state *others = &pass->kernel->wanted.others;
+
+	for (size_t i = 0; i < others->arrays[kind].n; i++) {
+		const void *want = kernel_state_at(others, kind, i);
+		const void *have = kernel_state_find(&pass->kernel->have.state, kind, want);
+
+		send_if_full(pass);
+		pass->wanted++;
+		if (!have || !kernel_item_same(kind, want, have))
+			repair_item(pass, kind, want, have);
+	}
+}
+
+static void remove_unwanted(struct kernel_pass *pass, enum kernel_kind kind)
+{
+	const struct kernel_state *have = &pass->kernel->have.state;
+
+	for (size_t i = 0; i < have->arrays[kind].n; i++) {
+		const void *item = kernel_state_at(have, kind, i);
+
+		send_if_full(pass);
+		if (!kernel_wanted_has(&pass->kernel->wanted, kind, item))
+			remove_item(pass, kind, item);
 	}
 }
 
@@ -320,9 +294,9 @@ void kernel_repair_state(struct kernel_pass *pass)
 						      KERNEL_ROUTES };
 
 	for (int i = 0; i < KERNEL_KINDS; i++) {
-		repair_kind(pass, additions[i], true);
-		pass->wanted += (uint32_t)pass->kernel->wanted.arrays[i].n;
+		repair_others(pass, additions[i]);
+		repair_peers(pass, additions[i]);
 	}
 	for (int i = KERNEL_KINDS - 1; i >= 0; i--)
-		repair_kind(pass, additions[i], false);
+		remove_unwanted(pass, additions[i]);
 }

@@ -8,8 +8,9 @@
  * into a kernel_have. kernel_links.c repairs links, which gives them numbers. kernel_routes.c
  * converts the want into a kernel_state with these numbers and sends the differences.
  * kernel_events.c reads notifications, and kernel.c runs a pass. kernel_reset.c uses the dump
- * alone.
+ * alone. kernel_peers.c converts the many objects of peers one at a time.
  */
+#include "base/bitmap.h"
 #include "core/action.h"
 #include "io/kernel.h"
 #include "io/nft.h"
@@ -54,6 +55,40 @@ const void *kernel_state_find(const struct kernel_state *state, enum kernel_kind
 bool kernel_item_returns(enum kernel_kind kind, const void *item);
 bool kernel_item_same(enum kernel_kind kind, const void *a, const void *b);
 
+/* ---- the objects of peers */
+
+struct kernel_peers {
+	struct want_peers list;
+	uint32_t tunnel; /* its index; 0: only the unreachable routes count */
+};
+
+union kernel_item {
+	struct rtnl_neigh neigh;
+	struct rtnl_route route;
+};
+
+#define KERNEL_PEERS_NONE SIZE_MAX
+
+size_t kernel_peers_count(const struct kernel_peers *peers, enum kernel_kind kind);
+/* False: this entry does not count. It needs the tunnel, or repeats the key of the one before. */
+bool kernel_peers_at(const struct kernel_peers *peers, enum kernel_kind kind, size_t i,
+		     union kernel_item *ret);
+/* The index of the entry with the item's key, or KERNEL_PEERS_NONE. */
+size_t kernel_peers_find(const struct kernel_peers *peers, enum kernel_kind kind, const void *item,
+			 union kernel_item *ret);
+
+/* All objects of one want. */
+struct kernel_wanted {
+	struct kernel_peers peers;
+	struct kernel_state others;
+};
+
+/* Like kernel_state_find(). The result may point to `room`. */
+const void *kernel_wanted_find(const struct kernel_wanted *wanted, enum kernel_kind kind,
+			       const void *item, union kernel_item *room);
+bool kernel_wanted_has(const struct kernel_wanted *wanted, enum kernel_kind kind, const void *item);
+void kernel_wanted_done(struct kernel_wanted *wanted);
+
 /* ---- what is there */
 
 struct kernel_have {
@@ -65,6 +100,9 @@ struct kernel_have {
 	uint32_t way_out;          /* index of the device of the default route; 0: there is none */
 	bool leads_to_gateway;     /* a route of the host does, not the default one */
 	struct kernel_state state; /* of ours only; empty between passes */
+	/* An object that is as expected is not in `state`: it costs one bit, by its index. */
+	const struct kernel_peers *expected; /* borrowed; NULL: none */
+	struct bitmap as_expected[KERNEL_KINDS];
 };
 
 int kernel_dump_links(struct netlink *nl, const char *tunnel, struct kernel_have *have,
@@ -85,14 +123,14 @@ struct kernel {
 	struct nft *nft;
 
 	bool wanting;        /* kernel_want() was called */
-	struct forward want; /* its arrays are borrowed, but for the pods */
+	struct forward want; /* its ways are borrowed */
 	struct kernel_array want_pods;
 
 	/* As of the last pass. */
 	struct kernel_have have;
-	struct kernel_state wanted;  /* the want with link numbers, complete or not */
-	struct kernel_state settled; /* as the last complete pass left it */
-	bool wanted_is_settled;      /* `settled` lacks what `wanted` has, until a pass needs it */
+	struct kernel_wanted wanted;  /* the want with link numbers, complete or not */
+	struct kernel_wanted settled; /* as the last complete pass left it */
+	bool wanted_is_settled;       /* `settled` lacks what `wanted` has, until a pass needs it */
 	bool is_settled;
 	struct want_tunnel settled_tunnel; /* likewise; no name: none */
 	size_t n_opened, cap_opened;
@@ -121,10 +159,14 @@ struct kernel {
 
 bool kernel_is_mute(const struct kernel *kernel, uint32_t ifindex);
 
+enum { KERNEL_BATCH_MAX = 256 }; /* messages; those for 10,000 peers would take 3 MB */
+
 /* The state of a running pass. */
 struct kernel_pass {
 	struct kernel *kernel;
 	struct netlink_batch batch;
+	/* Peers' objects by their place in the batch, which points here to name a failed one. */
+	union kernel_item items[KERNEL_BATCH_MAX];
 	uint32_t wanted, repaired, failed;
 	uint32_t told;                    /* repairs, logged or not */
 	uint32_t added, changed, removed; /* that were no repairs */

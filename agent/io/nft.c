@@ -104,7 +104,8 @@ static void add_port(struct nft_keys *ports, uint8_t protocol, uint16_t port)
 	nft_keys_add(ports, key, sizeof(key));
 }
 
-static void make_wish(const struct nft *nft, const struct forward *forward, struct wish *wish)
+static void make_wish(const struct nft *nft, const struct forward *forward, const uint32_t *members,
+		      size_t n_members, struct wish *wish)
 {
 	*wish = (struct wish){
 		.settings = {
@@ -118,8 +119,8 @@ static void make_wish(const struct nft *nft, const struct forward *forward, stru
 	};
 	memcpy(wish->settings.tunnel, forward->tunnel.name, sizeof(wish->settings.tunnel));
 	nft_lines_want(&wish->lines, &wish->settings);
-	for (size_t i = 0; i < forward->n_members; i++) {
-		uint32_t be = htonl(forward->members[i]);
+	for (size_t i = 0; i < n_members; i++) {
+		uint32_t be = htonl(members[i]);
 
 		nft_keys_add(&wish->sets[MEMBERS], &be, sizeof(be));
 	}
@@ -461,7 +462,7 @@ static int pass_once(struct nft *nft, struct netlink *nl, struct wish *wish,
 }
 
 int nft_pass(struct nft *nft, struct netlink *nl, const struct forward *forward,
-	     struct nft_report *ret, struct err *err)
+	     const uint32_t *members, size_t n_members, struct nft_report *ret, struct err *err)
 {
 	struct err refused = { 0 };
 	struct wish wish;
@@ -469,7 +470,7 @@ int nft_pass(struct nft *nft, struct netlink *nl, const struct forward *forward,
 	int result;
 
 	*ret = (struct nft_report){ 0 };
-	make_wish(nft, forward, &wish);
+	make_wish(nft, forward, members, n_members, &wish);
 	result = nft_read_generation(nl, &generation, &refused);
 	if (result == 0 && !is_settled(nft, &wish, generation)) {
 		result = -ERESTART;

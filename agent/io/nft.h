@@ -35,9 +35,9 @@ void nft_free(struct nft *nft);
  * finds it. Call this before the pass. */
 void nft_remember_opened(struct nft *nft, const char *dev);
 
-/* `forward` is borrowed. On failure the table is as it was. */
+/* `members`: the addresses that may use the tunnel. On failure the table is as it was. */
 int nft_pass(struct nft *nft, struct netlink *nl, const struct forward *forward,
-	     struct nft_report *ret, struct err *err);
+	     const uint32_t *members, size_t n_members, struct nft_report *ret, struct err *err);
 
 /* Adds a pod's host end and address to the allowed sources. Succeeds without a table, too: then
  * nothing is blocked, and the next pass restores everything. */

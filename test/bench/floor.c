@@ -180,7 +180,7 @@ static void make_table(struct netlink *nl)
 
 	log_init(&log, STDERR_FILENO, LOG_WARN, LOG_PLAIN);
 	nft = nft_new(&log);
-	must_do(nft_pass(nft, nl, &forward, &report, &err), &err);
+	must_do(nft_pass(nft, nl, &forward, NULL, 0, &report, &err), &err);
 	nft_free(nft);
 }
 

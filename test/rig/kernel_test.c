@@ -42,12 +42,8 @@ struct order {
 struct want {
 	struct forward forward;
 	size_t cap_fdb, cap_neigh, cap_routes, cap_pods, cap_members, cap_keep;
-	struct want_fdb *fdb;
-	struct want_neigh *neigh;
-	struct want_route *routes;
+	struct want_peers peers;
 	struct want_pod *pods;
-	uint32_t *members;
-	struct keep_way *keep;
 };
 
 struct test {
@@ -130,7 +126,9 @@ static void run_clear(struct test *test, struct order *order)
 	struct want *want = &test->want;
 
 	(void)order;
-	want->forward = (struct forward){ .peers_known = true };
+	want_peers_done(&want->peers);
+	free(want->pods);
+	*want = (struct want){ .forward.peers_known = true };
 }
 
 static void run_tunnel(struct test *test, struct order *order)
@@ -160,29 +158,30 @@ static void run_range(struct test *test, struct order *order)
 
 static void add_fdb(struct want *want, struct want_fdb fdb)
 {
-	want->fdb = vec_reserve(want->fdb, &want->cap_fdb, want->forward.n_fdb + 1, sizeof(fdb));
-	want->fdb[want->forward.n_fdb++] = fdb;
+	want->peers.fdb =
+		vec_reserve(want->peers.fdb, &want->cap_fdb, want->peers.n_fdb + 1, sizeof(fdb));
+	want->peers.fdb[want->peers.n_fdb++] = fdb;
 }
 
 static void add_neigh(struct want *want, struct want_neigh neigh)
 {
-	want->neigh = vec_reserve(want->neigh, &want->cap_neigh, want->forward.n_neigh + 1,
-				  sizeof(neigh));
-	want->neigh[want->forward.n_neigh++] = neigh;
+	want->peers.neigh = vec_reserve(want->peers.neigh, &want->cap_neigh,
+					want->peers.n_neigh + 1, sizeof(neigh));
+	want->peers.neigh[want->peers.n_neigh++] = neigh;
 }
 
 static void add_route(struct want *want, struct want_route route)
 {
-	want->routes = vec_reserve(want->routes, &want->cap_routes, want->forward.n_routes + 1,
-				   sizeof(route));
-	want->routes[want->forward.n_routes++] = route;
+	want->peers.routes = vec_reserve(want->peers.routes, &want->cap_routes,
+					 want->peers.n_routes + 1, sizeof(route));
+	want->peers.routes[want->peers.n_routes++] = route;
 }
 
 static void add_member(struct want *want, uint32_t member)
 {
-	want->members = vec_reserve(want->members, &want->cap_members, want->forward.n_members + 1,
-				    sizeof(member));
-	want->members[want->forward.n_members++] = member;
+	want->peers.members = vec_reserve(want->peers.members, &want->cap_members,
+					  want->peers.n_members + 1, sizeof(member));
+	want->peers.members[want->peers.n_members++] = member;
 }
 
 /* peer MAC UNDERLAY NEXTHOP */
@@ -208,9 +207,9 @@ static void run_keep(struct test *test, struct order *order)
 	struct want *want = &test->want;
 	struct keep_way way = { .dst = prefix(order, 1), .via = ip(order, 2) };
 
-	want->keep =
-		vec_reserve(want->keep, &want->cap_keep, want->forward.n_keep + 1, sizeof(way));
-	want->keep[want->forward.n_keep++] = way;
+	want->peers.keep =
+		vec_reserve(want->peers.keep, &want->cap_keep, want->peers.n_keep + 1, sizeof(way));
+	want->peers.keep[want->peers.n_keep++] = way;
 }
 
 /* peers N: that many with one /26 each, from the second block of the range on. */
@@ -245,16 +244,59 @@ static void run_pod(struct test *test, struct order *order)
 	want->pods[want->forward.n_pods++] = pod;
 }
 
+static int fdb_cmp(const void *a, const void *b)
+{
+	return memcmp(a, b, sizeof(struct mac));
+}
+
+/* For entries that begin with an address. */
+static int address_cmp(const void *a, const void *b)
+{
+	uint32_t left = *(const uint32_t *)a, right = *(const uint32_t *)b;
+
+	return left < right ? -1 : left > right;
+}
+
+static int route_cmp(const void *a, const void *b)
+{
+	const struct want_route *left = a, *right = b;
+
+	if (left->dst.ip != right->dst.ip)
+		return address_cmp(a, b);
+	if (left->dst.len != right->dst.len)
+		return left->dst.len - right->dst.len;
+	return address_cmp(&left->metric, &right->metric);
+}
+
+static void *sorted_copy(const void *items, size_t n, size_t size,
+			 int (*cmp)(const void *, const void *))
+{
+	void *copy = xmemdup(items, n * size);
+
+	qsort(copy, n, size, cmp);
+	return copy;
+}
+
+static struct want_peers list_peers(const void *arg)
+{
+	struct want_peers list = *(const struct want_peers *)arg;
+
+	list.fdb = sorted_copy(list.fdb, list.n_fdb, sizeof(*list.fdb), fdb_cmp);
+	list.neigh = sorted_copy(list.neigh, list.n_neigh, sizeof(*list.neigh), address_cmp);
+	list.routes = sorted_copy(list.routes, list.n_routes, sizeof(*list.routes), route_cmp);
+	list.keep = sorted_copy(list.keep, list.n_keep, sizeof(*list.keep), address_cmp);
+	list.members =
+		sorted_copy(list.members, list.n_members, sizeof(*list.members), address_cmp);
+	return list;
+}
+
 static void run_want(struct test *test, struct order *order)
 {
 	struct want *want = &test->want;
 
-	want->forward.fdb = want->fdb;
-	want->forward.neigh = want->neigh;
-	want->forward.routes = want->routes;
 	want->forward.pods = want->pods;
-	want->forward.members = want->members;
-	want->forward.keep = want->keep;
+	want->forward.list_peers = list_peers;
+	want->forward.ways = &want->peers;
 	kernel_want(test->kernel, &want->forward);
 	answer(order, "ok");
 }
@@ -528,12 +570,8 @@ int main(void)
 		send(CHANNEL, order->answer, strlen(order->answer), MSG_NOSIGNAL);
 	}
 	kernel_free(test.kernel);
-	free(want->fdb);
-	free(want->neigh);
-	free(want->routes);
+	want_peers_done(&want->peers);
 	free(want->pods);
-	free(want->members);
-	free(want->keep);
 	free(order);
 	return EXIT_SUCCESS;
 }

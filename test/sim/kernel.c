@@ -257,11 +257,11 @@ struct table {
 	bool *spared; /* owned; for each that we have */
 };
 
-#define TABLE(kernel, name, compare)                                                               \
-	{                                                                                          \
-		.have = (kernel)->name, .n_have = (kernel)->n_##name, .want = (kernel)->want.name, \
-		.n_want = (kernel)->want.n_##name, .size = sizeof(*(kernel)->name),                \
-		.cmp = (compare), .spared = xcalloc((kernel)->n_##name + 1, sizeof(bool))          \
+#define TABLE(kernel, list, name, compare)                                                    \
+	{                                                                                     \
+		.have = (kernel)->name, .n_have = (kernel)->n_##name, .want = (list).name,    \
+		.n_want = (list).n_##name, .size = sizeof(*(kernel)->name), .cmp = (compare), \
+		.spared = xcalloc((kernel)->n_##name + 1, sizeof(bool))                       \
 	}
 
 static const void *spare_entry(struct table *table, const void *key)
@@ -275,7 +275,7 @@ static const void *spare_entry(struct table *table, const void *key)
 	return found;
 }
 
-static bool route_is_kept(const struct want_route *route, const struct forward *want)
+static bool route_is_kept(const struct want_route *route, const struct want_peers *want)
 {
 	size_t after = VEC_LOWER_BOUND(want->n_keep, i, want->keep[i].dst.ip <= route->dst.ip);
 	const struct keep_way *keep = after ? &want->keep[after - 1] : NULL;
@@ -311,14 +311,15 @@ static void *merge_table(struct table *table, bool spare_all, size_t *ret_n)
 static void install_want(struct world *world, struct node *node)
 {
 	struct kernel *kernel = &node->kernel;
-	struct table routes = TABLE(kernel, routes, route_cmp);
-	struct table neighs = TABLE(kernel, neigh, address_cmp);
-	struct table fdbs = TABLE(kernel, fdb, fdb_cmp);
-	struct table members = TABLE(kernel, members, address_cmp);
+	struct want_peers list = kernel->want.list_peers(kernel->want.ways);
+	struct table routes = TABLE(kernel, list, routes, route_cmp);
+	struct table neighs = TABLE(kernel, list, neigh, address_cmp);
+	struct table fdbs = TABLE(kernel, list, fdb, fdb_cmp);
+	struct table members = TABLE(kernel, list, members, address_cmp);
 	bool whole = kernel->want.peers_known;
 
 	for (size_t i = 0; i < kernel->n_routes; i++) {
-		bool kept = routes.spared[i] = route_is_kept(&kernel->routes[i], &kernel->want);
+		bool kept = routes.spared[i] = route_is_kept(&kernel->routes[i], &list);
 		const struct want_neigh *neigh = kept ? spare_entry(&neighs, &kernel->routes[i].via)
 						      : NULL;
 		const struct want_fdb *fdb = neigh ? spare_entry(&fdbs, &neigh->mac) : NULL;
@@ -330,6 +331,7 @@ static void install_want(struct world *world, struct node *node)
 	kernel->neigh = merge_table(&neighs, !whole, &kernel->n_neigh);
 	kernel->fdb = merge_table(&fdbs, !whole, &kernel->n_fdb);
 	kernel->members = merge_table(&members, !whole, &kernel->n_members);
+	want_peers_done(&list);
 	if (kernel->want.node_ip)
 		kernel->node_ip = kernel->want.node_ip;
 	kernel->want_waits = false;

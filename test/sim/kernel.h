@@ -29,7 +29,7 @@ struct kernel {
 	struct kernel_op *ops; /* owned */
 	uint32_t next_op;
 	bool pass_wanted, want_waits;
-	struct forward want; /* the last; its arrays are the core's */
+	struct forward want; /* the last; its ways are the core's */
 
 	/* as the passes so far have made it */
 	uint32_t node_ip;

@@ -288,9 +288,9 @@ static void a_restart_does_not_go_back_to_an_old_ledger(void)
 		door_again(&door);
 		hear(liar = linked(empty ? 100 : 2), empty ? first : old);
 		door_tell(&door, liar, door_member_of(2, 1, 1));
-		CHECK(!door.forward.peers_known || door.forward.n_keep > 0); /* the route to 3 */
-		for (size_t i = 0; i < door.forward.n_routes; i++)
-			CHECK_UINT(door.forward.routes[i].via, 0); /* 2 owns nothing */
+		CHECK(!door.forward.peers_known || door.listed.n_keep > 0); /* the route to 3 */
+		for (size_t i = 0; i < door.listed.n_routes; i++)
+			CHECK_UINT(door.listed.routes[i].via, 0); /* 2 owns nothing */
 		hear(liar, frame_after(0));
 		CHECK(door.forward.peers_known);
 		end();

@@ -8,16 +8,16 @@ enum { PEER_A = 10, PEER_B = 11, PEER_GONE = 12 };
 
 static const struct want_fdb *fdb_of(const struct door *door, unsigned number)
 {
-	for (size_t i = 0; i < door->forward.n_fdb; i++)
-		if (door->forward.fdb[i].dst == 0xc0000200 + number)
-			return &door->forward.fdb[i];
+	for (size_t i = 0; i < door->listed.n_fdb; i++)
+		if (door->listed.fdb[i].dst == 0xc0000200 + number)
+			return &door->listed.fdb[i];
 	return NULL;
 }
 
 static bool tunnel_takes_from(const struct door *door, unsigned number)
 {
-	for (size_t i = 0; i < door->forward.n_members; i++)
-		if (door->forward.members[i] == 0xc0000200 + number)
+	for (size_t i = 0; i < door->listed.n_members; i++)
+		if (door->listed.members[i] == 0xc0000200 + number)
 			return true;
 	return false;
 }
@@ -40,8 +40,8 @@ static const struct want_route *route_to(const struct door *door, uint32_t block
 	const struct want_route *best = NULL;
 	uint32_t ip = 0x0a200000 + 64 * block + 9;
 
-	for (size_t i = 0; i < door->forward.n_routes; i++) {
-		const struct want_route *route = &door->forward.routes[i];
+	for (size_t i = 0; i < door->listed.n_routes; i++) {
+		const struct want_route *route = &door->listed.routes[i];
 
 		if (prefix_has(route->dst, ip) &&
 		    (!best || route->dst.len > best->dst.len ||
@@ -53,9 +53,9 @@ static const struct want_route *route_to(const struct door *door, uint32_t block
 
 static const struct want_neigh *neigh_of(const struct door *door, uint32_t ip)
 {
-	for (size_t i = 0; i < door->forward.n_neigh; i++)
-		if (door->forward.neigh[i].ip == ip)
-			return &door->forward.neigh[i];
+	for (size_t i = 0; i < door->listed.n_neigh; i++)
+		if (door->listed.neigh[i].ip == ip)
+			return &door->listed.neigh[i];
 	return NULL;
 }
 
@@ -106,7 +106,7 @@ static void each_peer_has_its_way(void)
 	(void)start_among(&door);
 	for (unsigned number = PEER_A; number <= PEER_GONE; number++)
 		check_way_to(&door, number);
-	CHECK_UINT(door.forward.n_fdb, 3);
+	CHECK_UINT(door.listed.n_fdb, 3);
 	CHECK(door.forward.peers_known);
 	CHECK(fdb_of(&door, DOOR_SELF) == NULL);
 	/* A block without an owner leads nowhere, and not out of the node. */
@@ -121,14 +121,14 @@ static void sorted_whatever_came_first(void)
 	struct door door;
 
 	(void)start_among(&door);
-	for (size_t i = 1; i < door.forward.n_fdb; i++)
-		CHECK(memcmp(&door.forward.fdb[i - 1], &door.forward.fdb[i], 6) < 0);
-	for (size_t i = 1; i < door.forward.n_neigh; i++)
-		CHECK(door.forward.neigh[i - 1].ip < door.forward.neigh[i].ip);
-	for (size_t i = 1; i < door.forward.n_members; i++)
-		CHECK(door.forward.members[i - 1] < door.forward.members[i]);
-	for (size_t i = 1; i < door.forward.n_routes; i++)
-		CHECK(door.forward.routes[i - 1].dst.ip <= door.forward.routes[i].dst.ip);
+	for (size_t i = 1; i < door.listed.n_fdb; i++)
+		CHECK(memcmp(&door.listed.fdb[i - 1], &door.listed.fdb[i], 6) < 0);
+	for (size_t i = 1; i < door.listed.n_neigh; i++)
+		CHECK(door.listed.neigh[i - 1].ip < door.listed.neigh[i].ip);
+	for (size_t i = 1; i < door.listed.n_members; i++)
+		CHECK(door.listed.members[i - 1] < door.listed.members[i]);
+	for (size_t i = 1; i < door.listed.n_routes; i++)
+		CHECK(door.listed.routes[i - 1].dst.ip <= door.listed.routes[i].dst.ip);
 	door_done(&door);
 }
 
@@ -145,8 +145,8 @@ static void who_left_has_no_way(void)
 	CHECK(fdb_of(&door, PEER_GONE) == NULL);
 	CHECK(!tunnel_takes_from(&door, PEER_GONE));
 	CHECK(route_to(&door, block) && route_to(&door, block)->via == 0);
-	CHECK_UINT(door.forward.n_fdb, 2);
-	CHECK_UINT(door.forward.n_neigh, 2);
+	CHECK_UINT(door.listed.n_fdb, 2);
+	CHECK_UINT(door.listed.n_neigh, 2);
 	check_way_to(&door, PEER_A);
 	check_way_to(&door, PEER_B);
 	/* It may say that it lives as often as it likes. */
@@ -164,7 +164,7 @@ static void strangers_have_no_way(void)
 	door_tell(&door, link, door_member_of(77, 1, 1));
 	CHECK(fdb_of(&door, 77) == NULL);
 	CHECK(!tunnel_takes_from(&door, 77));
-	CHECK_UINT(door.forward.n_fdb, 3);
+	CHECK_UINT(door.listed.n_fdb, 3);
 	door_done(&door);
 }
 
@@ -172,8 +172,8 @@ static bool keeps_way_to(const struct door *door, unsigned number)
 {
 	uint32_t ip = 0x0a200000 + 64 * first_block_of(door, number);
 
-	for (size_t i = 0; i < door->forward.n_keep; i++)
-		if (prefix_has(door->forward.keep[i].dst, ip))
+	for (size_t i = 0; i < door->listed.n_keep; i++)
+		if (prefix_has(door->listed.keep[i].dst, ip))
 			return true;
 	return false;
 }
@@ -199,12 +199,12 @@ static void who_is_not_heard_of_yet_keeps_its_way(void)
 	CHECK(!keeps_way_to(&door, PEER_A));
 	CHECK(keeps_way_to(&door, PEER_B));
 	CHECK(route_to(&door, first_block_of(&door, PEER_B))->via == 0);
-	CHECK_UINT(door.forward.n_fdb, 1);
-	for (size_t i = 1; i < door.forward.n_keep; i++)
-		CHECK(door.forward.keep[i - 1].dst.ip < door.forward.keep[i].dst.ip);
-	via = door.forward.keep[0].via;
+	CHECK_UINT(door.listed.n_fdb, 1);
+	for (size_t i = 1; i < door.listed.n_keep; i++)
+		CHECK(door.listed.keep[i - 1].dst.ip < door.listed.keep[i].dst.ip);
+	via = door.listed.keep[0].via;
 	door_tell(&door, link, door_member_of(PEER_B, 1, 1));
-	CHECK_UINT(door.forward.n_keep, 0);
+	CHECK_UINT(door.listed.n_keep, 0);
 	check_way_to(&door, PEER_B);
 	CHECK_UINT(route_to(&door, first_block_of(&door, PEER_B))->via, via);
 	door_done(&door);
@@ -228,7 +228,7 @@ static void who_left_unheard_keeps_nothing(void)
 	must(&door.ledger,
 	     command_of(PEER_GONE, epoch_of(&door.ledger, PEER_GONE), 2, COMMAND_LEAVE));
 	door_show(&door, link, 0);
-	CHECK_UINT(door.forward.n_keep, 1);
+	CHECK_UINT(door.listed.n_keep, 1);
 	CHECK(keeps_way_to(&door, PEER_A));
 	CHECK(door.forward.peers_known);
 	door_done(&door);
@@ -289,7 +289,7 @@ static void a_peer_that_moves_is_followed(void)
 	moved.body.vtep_ip = 0xc6336401;
 	door_tell(&door, link, moved);
 	CHECK(fdb_of(&door, PEER_A) == NULL);
-	CHECK_UINT(door.forward.n_fdb, 3);
+	CHECK_UINT(door.listed.n_fdb, 3);
 	/* The next hop stands for the peer, not for where it is. */
 	CHECK_UINT(route_to(&door, first_block_of(&door, PEER_A))->via, via);
 	door_done(&door);

@@ -94,7 +94,7 @@ static void a_ledger_of_another_range_leads_nowhere(void)
 		  "its ledger has --range 10.32.0.0/12, ours has 10.32.0.0/20: start both with "
 		  "the same --range");
 	CHECK_UINT(core_inspect_view(door.core)->version, 0);
-	CHECK_UINT(door.forward.n_routes, 1); /* our own range */
+	CHECK_UINT(door.listed.n_routes, 1); /* our own range */
 	door_done(&door);
 }
 

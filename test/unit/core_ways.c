@@ -60,7 +60,7 @@ static void check_against_scratch(const struct model *model, const struct ways *
 }
 
 static void check_entries(const struct model *model, const struct ways *ways,
-			  const struct forward *want, uint32_t via[static PEERS])
+			  const struct want_peers *want, uint32_t via[static PEERS])
 {
 	size_t n = 0, at[4] = { 0 };
 
@@ -87,7 +87,7 @@ static void check_entries(const struct model *model, const struct ways *ways,
 		CHECK_UINT(want->members[i], i < at[1] ? 1 : i < at[1] + at[2] ? 2 : 3);
 }
 
-static void check_routes(const struct model *model, const struct forward *want,
+static void check_routes(const struct model *model, const struct want_peers *want,
 			 const uint32_t via[static PEERS])
 {
 	size_t r = 1, k = 0;
@@ -119,7 +119,8 @@ static void check_routes(const struct model *model, const struct forward *want,
 static void the_order_of_changes_leaves_no_trace(void)
 {
 	static struct model model;
-	struct forward want;
+	struct forward forward;
+	struct want_peers want;
 	uint32_t via[PEERS] = { 0 };
 	struct ways ways;
 	struct prng prng;
@@ -132,10 +133,12 @@ static void the_order_of_changes_leaves_no_trace(void)
 	for (int round = 0; round < 50; round++) {
 		for (int i = 0; i < 400; i++)
 			change_something(&model, &ways, &prng);
-		ways_lend(&ways, &want);
+		ways_lend(&ways, &forward);
+		want = forward.list_peers(forward.ways);
 		check_against_scratch(&model, &ways);
 		check_entries(&model, &ways, &want, via);
 		check_routes(&model, &want, via);
+		want_peers_done(&want);
 	}
 	ways_done(&ways);
 }

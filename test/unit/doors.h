@@ -43,7 +43,8 @@ struct door {
 	struct door_sent *sent; /* owned; the first 256 */
 	struct door_dial dials[64];
 	enum store_file stores[64]; /* which file, in order */
-	struct forward forward;     /* the last one; its arrays are owned */
+	struct forward forward;     /* the last one */
+	struct want_peers listed;   /* its peers */
 	struct forward pods;        /* the last that had pods: their array is owned */
 	struct answer answer;       /* the last one; what it points to lives until the next step */
 	struct platform_answer platform; /* the last that there was */
@@ -102,8 +103,6 @@ static inline const void *door_copy(const void *old, const void *items, size_t s
 
 static inline void door_keep_forward(struct door *door, const struct forward *forward)
 {
-	struct forward *keep = &door->forward, old = *keep;
-
 	door->n_forwards++;
 	door->n_pods_only += forward->pods_only;
 	door->want_came_late |= door->n_unwires > 0;
@@ -114,16 +113,10 @@ static inline void door_keep_forward(struct door *door, const struct forward *fo
 	}
 	if (forward->pods_only)
 		return;
-	*keep = *forward;
-	keep->fdb = door_copy(old.fdb, forward->fdb, forward->n_fdb * sizeof(*forward->fdb));
-	keep->neigh =
-		door_copy(old.neigh, forward->neigh, forward->n_neigh * sizeof(*forward->neigh));
-	keep->routes = door_copy(old.routes, forward->routes,
-				 forward->n_routes * sizeof(*forward->routes));
-	keep->keep = door_copy(old.keep, forward->keep, forward->n_keep * sizeof(*forward->keep));
-	keep->members = door_copy(old.members, forward->members,
-				  forward->n_members * sizeof(*forward->members));
-	keep->pods = NULL;
+	door->forward = *forward;
+	door->forward.pods = NULL;
+	want_peers_done(&door->listed);
+	door->listed = forward->list_peers(forward->ways);
 }
 
 static inline bool door_refuses(const struct door *door, enum store_file file)
@@ -272,11 +265,7 @@ static inline void door_done(struct door *door)
 	door_end_life(door);
 	ledger_done(&door->ledger);
 	free(door->sent);
-	free((void *)(uintptr_t)door->forward.fdb);
-	free((void *)(uintptr_t)door->forward.neigh);
-	free((void *)(uintptr_t)door->forward.routes);
-	free((void *)(uintptr_t)door->forward.keep);
-	free((void *)(uintptr_t)door->forward.members);
+	want_peers_done(&door->listed);
 	free((void *)(uintptr_t)door->pods.pods);
 }
 

@@ -287,7 +287,7 @@ static void take_opened(const struct reset *reset, struct netlink_batch *batch,
 	list[0] = '\0';
 	for (size_t i = 0; i < keys->n; i++) {
 		const struct rtnl_link *link =
-			kernel_link_named(&reset->have, (const char *)keys->key[i]);
+			kernel_link_named(&reset->have, (const char *)nft_keys_at(keys, i));
 
 		if (!link || !link->inet[IPV4_DEVCONF_FORWARDING])
 			continue;

@@ -133,7 +133,8 @@ static void make_wish(const struct nft *nft, const struct forward *forward, cons
 	add_port(&wish->sets[PORTS], IPPROTO_TCP, forward->port);
 	add_port(&wish->sets[PORTS], IPPROTO_UDP, forward->tunnel.port);
 	for (size_t i = 0; i < nft->opened.n; i++)
-		nft_keys_add(&wish->sets[OPENED], nft->opened.key[i], NFT_KEY_MAX);
+		nft_keys_add(&wish->sets[OPENED], nft_keys_at(&nft->opened, i),
+			     nft_sets[OPENED].key_len);
 	for (size_t i = 0; i < NFT_SETS; i++)
 		nft_keys_sort(&wish->sets[i]);
 }
@@ -264,7 +265,7 @@ static size_t put_elements(struct netlink_batch *batch, uint16_t what, size_t se
 	for (size_t i = 0; i < keys->n; i++) {
 		struct nlattr *element, *key;
 
-		if (except && nft_keys_has(except, keys->key[i]))
+		if (except && nft_keys_has(except, nft_keys_at(keys, i)))
 			continue;
 		if (n++ % ELEMENTS_MAX == 0) {
 			if (list)
@@ -278,7 +279,7 @@ static size_t put_elements(struct netlink_batch *batch, uint16_t what, size_t se
 		}
 		element = mnl_attr_nest_start(message, NFTA_LIST_ELEM);
 		key = mnl_attr_nest_start(message, NFTA_SET_ELEM_KEY);
-		mnl_attr_put(message, NFTA_DATA_VALUE, kind->key_len, keys->key[i]);
+		mnl_attr_put(message, NFTA_DATA_VALUE, kind->key_len, nft_keys_at(keys, i));
 		mnl_attr_nest_end(message, key);
 		mnl_attr_nest_end(message, element);
 	}
@@ -364,10 +365,10 @@ static void log_elements(const struct nft *nft, const struct wish *wish, size_t 
 	for (size_t i = 0; i < done->n; i++) {
 		char text[64];
 
-		if (nft_keys_has(&nft->have.sets[set], done->key[i]) ||
-		    !nft_keys_has(&wish->sets[set], done->key[i]))
+		if (nft_keys_has(&nft->have.sets[set], nft_keys_at(done, i)) ||
+		    !nft_keys_has(&wish->sets[set], nft_keys_at(done, i)))
 			continue;
-		name_element(text, sizeof(text), set, done->key[i]);
+		name_element(text, sizeof(text), set, nft_keys_at(done, i));
 		if (n++ < REPAIRS_LOGGED)
 			log_line(nft->log, LOG_WARN,
 				 "table inet weft: %s deleted from set %s by another program -> "
@@ -403,12 +404,13 @@ static void merge_wish(struct nft *nft, struct wish *wish)
 		const struct nft_keys *have = &nft->have.sets[kept[k]];
 
 		for (size_t i = 0; i < have->n; i++)
-			nft_keys_add(&wish->sets[kept[k]], have->key[i], NFT_KEY_MAX);
+			nft_keys_add(&wish->sets[kept[k]], nft_keys_at(have, i), have->key_len);
 		nft_keys_sort(&wish->sets[kept[k]]);
 	}
 	nft->opened.n = 0;
 	for (size_t i = 0; i < wish->sets[OPENED].n; i++)
-		nft_keys_add(&nft->opened, wish->sets[OPENED].key[i], NFT_KEY_MAX);
+		nft_keys_add(&nft->opened, nft_keys_at(&wish->sets[OPENED], i),
+			     nft_sets[OPENED].key_len);
 }
 
 static void put_difference(struct netlink_batch *batch, const struct nft_have *have,

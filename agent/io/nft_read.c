@@ -3,6 +3,7 @@
 
 #include "io/nft_read.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <linux/netfilter.h>
 #include <stdarg.h>
@@ -97,17 +98,22 @@ void nft_lines_want(struct nft_lines *lines, const struct nft_settings *settings
 
 /* ---- keys */
 
-void nft_keys_add(struct nft_keys *keys, const void *key, size_t len)
+uint8_t *nft_keys_at(const struct nft_keys *keys, size_t i)
 {
-	keys->key = vec_reserve(keys->key, &keys->cap, keys->n + 1, sizeof(*keys->key));
-	memset(keys->key[keys->n], 0, NFT_KEY_MAX);
-	memcpy(keys->key[keys->n], key, len < NFT_KEY_MAX ? len : NFT_KEY_MAX);
-	keys->n++;
+	return keys->key + i * keys->key_len;
 }
 
-static int compare_keys(const void *a, const void *b)
+void nft_keys_add(struct nft_keys *keys, const void *key, size_t len)
 {
-	return memcmp(a, b, NFT_KEY_MAX);
+	assert(keys->cap == 0 || keys->key_len == len);
+	keys->key_len = len;
+	keys->key = vec_reserve(keys->key, &keys->cap, keys->n + 1, len);
+	memcpy(nft_keys_at(keys, keys->n++), key, len);
+}
+
+static int compare_keys(const void *a, const void *b, void *len)
+{
+	return memcmp(a, b, *(const size_t *)len);
 }
 
 void nft_keys_sort(struct nft_keys *keys)
@@ -116,21 +122,24 @@ void nft_keys_sort(struct nft_keys *keys)
 
 	if (keys->n == 0)
 		return;
-	qsort(keys->key, keys->n, sizeof(*keys->key), compare_keys);
+	qsort_r(keys->key, keys->n, keys->key_len, compare_keys, &keys->key_len);
 	for (size_t i = 1; i < keys->n; i++)
-		if (compare_keys(keys->key[kept], keys->key[i]) != 0)
-			memmove(keys->key[++kept], keys->key[i], NFT_KEY_MAX);
+		if (memcmp(nft_keys_at(keys, kept), nft_keys_at(keys, i), keys->key_len) != 0)
+			memmove(nft_keys_at(keys, ++kept), nft_keys_at(keys, i), keys->key_len);
 	keys->n = kept + 1;
 }
 
 bool nft_keys_equal(const struct nft_keys *a, const struct nft_keys *b)
 {
-	return a->n == b->n && (a->n == 0 || memcmp(a->key, b->key, a->n * NFT_KEY_MAX) == 0);
+	return a->n == b->n && (a->n == 0 || memcmp(a->key, b->key, a->n * a->key_len) == 0);
 }
 
-bool nft_keys_has(const struct nft_keys *keys, const uint8_t key[NFT_KEY_MAX])
+bool nft_keys_has(const struct nft_keys *keys, const uint8_t *key)
 {
-	return keys->n > 0 && bsearch(key, keys->key, keys->n, NFT_KEY_MAX, compare_keys);
+	size_t len = keys->key_len;
+	size_t at = VEC_LOWER_BOUND(keys->n, i, memcmp(nft_keys_at(keys, i), key, len) < 0);
+
+	return at < keys->n && memcmp(nft_keys_at(keys, at), key, len) == 0;
 }
 
 /* ---- reading */

@@ -17,10 +17,10 @@ struct nft_lines {
 	char (*text)[NFT_COMMENT_MAX + 64];
 };
 
-/* Elements of a set: keys, padded with zeroes, in order of memcmp. */
+/* Elements of a set: keys of one length, in order of memcmp. */
 struct nft_keys {
-	size_t n, cap;
-	uint8_t (*key)[NFT_KEY_MAX];
+	size_t n, cap, key_len;
+	uint8_t *key;
 };
 
 struct nft_have {
@@ -45,10 +45,11 @@ void nft_lines_want(struct nft_lines *lines, const struct nft_settings *settings
 bool nft_lines_equal(const struct nft_lines *a, const struct nft_lines *b);
 bool nft_lines_has(const struct nft_lines *lines, const char *text);
 
+uint8_t *nft_keys_at(const struct nft_keys *keys, size_t i);
 void nft_keys_add(struct nft_keys *keys, const void *key, size_t len);
 void nft_keys_sort(struct nft_keys *keys); /* each key stays once */
 bool nft_keys_equal(const struct nft_keys *a, const struct nft_keys *b);
-bool nft_keys_has(const struct nft_keys *keys, const uint8_t key[NFT_KEY_MAX]);
+bool nft_keys_has(const struct nft_keys *keys, const uint8_t *key);
 
 /* nfnetlink's family header, for any request about the table. */
 void nft_put_header(struct nlmsghdr *message, uint8_t family, uint16_t resource);

@@ -195,15 +195,14 @@ enum outcome {
 struct stored_reply {
 	enum outcome outcome;
 	uint8_t n_blocks;
-	uint16_t blocks[GRANT_BLOCKS_MAX];
+	const uint16_t *blocks;
 };
 
-/* The texts belong to the ledger or arena that holds the row: see ledger_row_copy(). */
+/* Texts and blocks belong to the ledger or arena that holds the row: see ledger_row_copy(). */
 struct peer_row {
 	struct uid uid;
 	const char *name; /* the key: one row per name */
 	uint64_t epoch;   /* the version that its ATTACH made */
-	enum peer_status status;
 	struct boot_id boot;
 	struct machine machine;
 	struct sign_pk sign_pk;
@@ -213,6 +212,7 @@ struct peer_row {
 	uint64_t nonce;
 	uint64_t changed;
 	struct endpoint endpoint;
+	enum peer_status status;
 };
 
 enum block_state { BLOCK_FREE, BLOCK_OWNED, BLOCK_COOLING, BLOCK_HELD };

@@ -107,13 +107,17 @@ static bool take_last_reply(const ProtobufCBinaryData *from, struct arena *arena
 						(struct bytes){ from->data, from->len }, arena,
 						err);
 	uint32_t blocks[GRANT_BLOCKS_MAX];
+	uint16_t *kept;
 
-	if (!reply || !take_blocks(reply->block, reply->n_block, "PeerRow.last_reply", blocks, err))
+	if (!reply ||
+	    !take_blocks(reply->block, reply->n_block, "PeerRow.last_reply", blocks, err) ||
+	    !take_room(arena, GRANT_BLOCKS_MAX, sizeof(*kept), &kept, err))
 		return false;
 	ret->outcome = peer_outcome(reply->outcome);
 	ret->n_blocks = (uint8_t)reply->n_block;
 	for (size_t i = 0; i < reply->n_block; i++)
-		ret->blocks[i] = (uint16_t)blocks[i];
+		kept[i] = (uint16_t)blocks[i];
+	ret->blocks = kept;
 	return true;
 }
 

@@ -202,10 +202,12 @@ static inline void random_config(struct prng *prng, struct ledger_config *config
 static inline void random_peer_row(struct prng *prng, struct arena *arena, struct peer_row *row)
 {
 	char *name = arena_alloc(arena, NAME_LEN_MAX + 1);
+	uint16_t *blocks = arena_array(arena, GRANT_BLOCKS_MAX, sizeof(*blocks));
 	char *node_ref = arena_alloc(arena, NODE_REF_MAX + 1);
 
 	row->name = name;
 	row->node_ref = node_ref;
+	row->last_reply.blocks = blocks;
 	random_uid(prng, &row->uid);
 	random_name(prng, name);
 	row->epoch = random_u64(prng);
@@ -218,7 +220,7 @@ static inline void random_peer_row(struct prng *prng, struct arena *arena, struc
 	row->last_reply.outcome = (enum outcome)prng_below(prng, OUTCOME_COUNT);
 	row->last_reply.n_blocks = (uint8_t)prng_below(prng, GRANT_BLOCKS_MAX + 1);
 	for (size_t i = 0; i < row->last_reply.n_blocks; i++)
-		row->last_reply.blocks[i] = (uint16_t)prng_below(prng, BLOCKS_MAX);
+		blocks[i] = (uint16_t)prng_below(prng, BLOCKS_MAX);
 	row->nonce = random_u64(prng);
 	row->changed = random_u64(prng);
 	random_endpoint(prng, &row->endpoint);

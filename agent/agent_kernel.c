@@ -2,6 +2,7 @@
 #include "agent.h"
 
 #include <errno.h>
+#include <malloc.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -35,6 +36,7 @@ static void run_pass(struct agent *agent)
 		return; /* the last want was not delivered: the ways may be ahead of it */
 	k->pass_due = false;
 	kernel_pass(k->kernel, &report);
+	malloc_trim(0); /* the arrays of a pass leave holes between the members' records */
 	k->passed_at = loop_now();
 	k->rest_ms = report.wanted / OBJECTS_PER_REST_MS;
 	if (report.failed > 0) {

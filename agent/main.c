@@ -44,8 +44,8 @@ static void prepare_process(const struct options *options)
 	umask(077);
 	/* Workers allocate little, and heaps of their own would keep pages for nothing. */
 	mallopt(M_ARENA_MAX, 1);
-	/* Return copies of the ledger to the system, instead of keeping them in the heap. */
-	mallopt(M_MMAP_THRESHOLD, 128 << 10);
+	/* Return large arrays to the system. A pod's netlink batch, 96 KiB, stays in the heap. */
+	mallopt(M_MMAP_THRESHOLD, 100 << 10);
 	mallopt(M_TRIM_THRESHOLD, 512 << 10);
 	/* Removing a pod's interface waits 15 to 30 ms for the kernel. These waits overlap, so
 	 * libuv's four workers would slow down a node that drains. Without pods, one for the

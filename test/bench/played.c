@@ -6,9 +6,11 @@
  */
 #include <arpa/inet.h>
 #include <assert.h>
+#include <malloc.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include "core/inspect.h"
@@ -93,6 +95,28 @@ static void measure_idle(struct stage *stage)
 	print_figure("idle", "bytes_per_link_s",
 		     stage->costs[1].bytes_out / 300 / (double)stage->cores[1]->links.n);
 	print_figure("idle", "cpu_ms_per_s", stage->costs[1].all_ms / 300);
+}
+
+static double heap_mib(void)
+{
+	struct mallinfo2 info = mallinfo2();
+
+	return (double)(info.uordblks + info.hblkhd) / (1 << 20);
+}
+
+/* All that a core has allocated, resident or not. A child process frees the core to count it. */
+static void measure_heap(const char *name, struct core *core)
+{
+	fflush(stdout);
+	if (fork() == 0) {
+		double before_mib = heap_mib();
+
+		core_free(core);
+		print_figure(name, "heap_mib", before_mib - heap_mib());
+		fflush(stdout);
+		_exit(0);
+	}
+	wait(NULL);
 }
 
 /* ---- a real weftd */
@@ -234,6 +258,8 @@ int main(int argc, char **argv)
 	measure_event(&stage, "reboot", PLAY_ATTACH | PLAY_SAY, first, events);
 	measure_idle(&stage);
 	measure_handshake(&stage);
+	measure_heap("keeper", stage.cores[0]);
+	measure_heap("core", stage.cores[1]);
 	for (int i = 0; i < STAGE_CORES; i++)
 		if (stage.cores[i]->members.n != n || !core_inspect_sound(stage.cores[i], text))
 			abort();

@@ -21,6 +21,8 @@ def test():
     for name, goal in GOALS.items():
         check.must(figures[30, name] <= goal, f"{name} is {figures[30, name]}, the goal {goal}")
     check.must((1200, "power_cut_s") in figures, "no power cut is reckoned")
+    extra = figures[1200, "keeper_heap_mib"] - figures[1200, "core_heap_mib"]
+    check.must(extra < 1.5, f"the keeper holds {extra} MiB more; a copy of the ledger takes 1")
 
 
 if __name__ == "__main__":

@@ -2,6 +2,7 @@
 /* An insider lies about members (protocol.md 2.11). Its victim must keep its pod's traffic. */
 #include <inttypes.h>
 
+#include "core/gossip.h"
 #include "core/inspect.h"
 #include "network.h"
 #include "script.h"
@@ -58,7 +59,9 @@ static struct member_update next_record(struct world *world, uint32_t origin, ui
 		.uid = member->uid,
 		.incarnation = member->incarnation,
 		.version = member->version + 1,
-		.body = { .epoch = member->body.epoch, .control = net_endpoint(ip), .vtep_ip = ip },
+		.body = { .epoch = gossip_epoch(nth(world, RELAY)->core, member),
+			  .control = net_endpoint(ip),
+			  .vtep_ip = ip },
 	};
 }
 
@@ -130,7 +133,7 @@ static void tell_copied_identity(struct world *world)
 	lie_to(world, RELAY, same_mac);
 	lie_to(world, RELAY, next_record(world, LIAR, VICTIM));
 	pass_unharmed(world, 5000);
-	expect_that(world, record_at(world, WITNESS, LIAR)->body.vtep_ip == nth(world, VICTIM)->ip,
+	expect_that(world, record_at(world, WITNESS, LIAR)->vtep_ip == nth(world, VICTIM)->ip,
 		    "the copied address has not arrived");
 	lie_to(world, RELAY, next_record(world, LIAR, LIAR));
 	pass_unharmed(world, 5000);
@@ -145,8 +148,8 @@ static void tell_many_truths(struct world *world)
 	pass_unharmed(world, 1000);
 	for (uint32_t n = VICTIM; n <= RELAY; n++)
 		expect_that(world,
-			    record_at(world, n, LIAR)->body.vtep_ip ==
-				    record_at(world, WITNESS, LIAR)->body.vtep_ip,
+			    record_at(world, n, LIAR)->vtep_ip ==
+				    record_at(world, WITNESS, LIAR)->vtep_ip,
 			    "two nodes keep two bodies of one version");
 }
 

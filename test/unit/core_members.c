@@ -112,11 +112,31 @@ static void ring_wraps(void)
 	members_done(&members);
 }
 
+static void the_control_address_is_kept(void)
+{
+	struct member_update update = said(7, 1, 1);
+	struct members members;
+
+	members_init(&members);
+	for (uint8_t len = 4; len <= 16; len += 12) {
+		struct endpoint control = { .ip_len = len, .port = 6785 };
+
+		memset(control.ip, len, len);
+		update.body.control = control;
+		members_put(&members, &update, now);
+		control = members_control(members.slots[0]);
+		CHECK(endpoint_eq(&control, &update.body.control));
+		CHECK_INT(members_compare(&update, members.slots[0]), 0);
+	}
+	members_done(&members);
+}
+
 int main(void)
 {
 	RUN(order_of_statements);
 	RUN(the_greater_signature_wins);
 	RUN(order_does_not_matter);
 	RUN(ring_wraps);
+	RUN(the_control_address_is_kept);
 	return check_report();
 }

@@ -215,9 +215,10 @@ struct peer_row {
 	enum peer_status status;
 };
 
-enum block_state { BLOCK_FREE, BLOCK_OWNED, BLOCK_COOLING, BLOCK_HELD };
+enum __attribute__((packed)) block_state { BLOCK_FREE, BLOCK_OWNED, BLOCK_COOLING, BLOCK_HELD };
 
-struct block_row {
+/* Packed: each agent holds one for every block of the range. */
+struct __attribute__((packed)) block_row {
 	struct uid owner; /* zero unless OWNED or HELD */
 	enum block_state state;
 	bool weak;        /* reclaimed on weak evidence: granted last */

@@ -23,7 +23,7 @@ static void save_cache(void *arg)
 
 	if (changed && file_swap(&agent->claim.state, CACHE, content, false, &err) == 0)
 		agent->cache_sum = sum;
-	loop_timer_start(&agent->cache_timer, changed ? REST_MS : LOOK_MS);
+	loop_timer_start(&agent->cache_timer, cache->n > 0 ? REST_MS : LOOK_MS);
 }
 
 void agent_cache_open(struct agent *agent)

@@ -42,7 +42,7 @@ class NotYet(str):
         raise RigError(f"no '{key}': {self}")
 
 
-def wait_until(condition, seconds, what, processes=()):
+def wait_until(condition, seconds, what, processes=(), poll_s=POLL_S):
     """Poll until condition() is truthy and return its value.
 
     A process among `processes` that ends meanwhile ends the wait at once: what we wait for
@@ -62,7 +62,7 @@ def wait_until(condition, seconds, what, processes=()):
             if patience.is_over():
                 reason = f" ({value})" if isinstance(value, str) and len(value) else ""
                 raise RigError(f"{what}: not within {seconds} s{reason}")
-            select.select(fds, [], [], POLL_S)
+            select.select(fds, [], [], poll_s)
     finally:
         for fd in fds:
             os.close(fd)

@@ -7,6 +7,7 @@ ledger. Such an agent refuses ADD and leaves the kernel alone, even beside anoth
 All run in one network namespace, each at a local address of its own: a namespace for each would
 overflow the ARP table, which the whole host shares."""
 
+import concurrent.futures
 import json
 import os
 import time
@@ -30,13 +31,24 @@ class Gossiper(Agent):
     def __init__(self, rig, number):
         super().__init__(rig.nodes[0], os.path.join(rig.logs, f"g{number}.log"))
         self.name, self.address = f"g{number}", address_of(number)
+        self.socket = f"/run/{self.name}/{os.path.basename(SOCKET)}"
         self.start(OFF, "--name", self.name, "--node-ip", self.address, "--port", 7000,
                    "--peer", ",".join(map(address_of, range(3))), "--secret-file", SECRET,
                    "--state", f"/var/lib/{self.name}", "--run", f"/run/{self.name}",
                    "--metrics-address=off", *([] if number else ["--init"]))
 
     def status(self, verb="status"):
-        return super().status(verb, "--socket", f"/run/{self.name}/{os.path.basename(SOCKET)}")
+        return super().status(verb, "--socket", self.socket)
+
+
+def ask_all(agents):
+    """Each shell asks many: entering the node costs more than a question. {}: no answer."""
+    script = 'for s; do weftctl status -o json --socket $s; printf "\\0"; done'
+    parts = [[agent.socket for agent in agents[i:i + 50]] for i in range(0, len(agents), 50)]
+    with concurrent.futures.ThreadPoolExecutor(4) as shells:
+        answers = "".join(shells.map(
+            lambda part: agents[0].node.run("sh", "-c", script, "sh", *part), parts))
+    return [json.loads(answer or "{}") for answer in answers.split("\0")[:-1]]
 
 
 def wait_agreed(agents):
@@ -44,17 +56,23 @@ def wait_agreed(agents):
     shown = {}
 
     def agreed():
-        version = agents[0].count("ledger_version")
-        for agent in (a for a in agents if shown.get(a) != version):
+        keeper = agents[0].status() or {}
+        version = keeper.get("ledger_version")
+        behind = [agent for agent in agents if shown.get(agent, -1) != version]
+        for agent in behind:
             must(agent.alive, f"{agent.name} ended:\n{agent.log_text()[-1000:]}")
-            status = agent.status() or {}
+        if keeper.get("members") != len(agents):
+            return NotYet(f"the keeper has {keeper.get('members')} members")
+        result = True
+        for agent, status in zip(behind, ask_all(behind), strict=True):
             have = [status.get(key) for key in ("state", "members", "ledger_version")]
-            if have != ["gossiping", len(agents), version]:
-                return NotYet(f"{agent.name} has {have}, the keeper version {version}:\n"
-                              f"{agent.log_text()[-1000:]}")
-            shown[agent] = version
-        return True
-    wait_until(agreed, AGREE_S, f"{len(agents)} agents agree")
+            if have == ["gossiping", len(agents), version]:
+                shown[agent] = version
+            else:
+                result = NotYet(f"{agent.name} has {have}, the keeper version {version}:\n"
+                                f"{agent.log_text()[-1000:]}")
+        return result
+    wait_until(agreed, AGREE_S, f"{len(agents)} agents agree", poll_s=len(agents) / 1000)
 
 
 def check_crowd(rig, size):

@@ -184,7 +184,8 @@ void dial_greeted(struct core *core, const struct link *link, const struct hello
 		}
 		/* Over another link it may take its word back, never give it. */
 		target->says_none = says_none && (answers || target->says_none);
-		target->backoff_ms = DIAL_BACKOFF_FIRST_MS;
+		if (!answers)
+			target->backoff_ms = DIAL_BACKOFF_FIRST_MS;
 		/* It has just come up: whoever waits for its word asks now. */
 		if (!target->answered && !core_in_cluster(core) &&
 		    endpoint_eq(&target->endpoint, &link->listens))
@@ -197,6 +198,9 @@ void dial_ended(struct core *core, const struct link *link, const char *reason)
 	struct dial_target *target = dial_target(&core->dial, &link->remote);
 
 	target->ended = true;
+	/* A greeting is not enough: BYE(FULL) comes after it. */
+	if (link->placed)
+		target->backoff_ms = DIAL_BACKOFF_FIRST_MS;
 	/* Who was greeted has said more: that it is welcome, or why not. */
 	if (!link->greeted && !link->refused)
 		note(core, target, link->state == LINK_HANDSHAKE || link->state == LINK_HELLO,

@@ -66,7 +66,7 @@ static void grant_request(struct core *core, struct link *link, const struct fee
 	link->feed.cursor = feed->after;
 	link->feed.paused = false;
 	link->feed.asked = feeds_pending(core, link);
-	link_touch(link, core->out.now);
+	link->flush_at = core->out.now;
 }
 
 /* ---- asking */
@@ -192,7 +192,7 @@ void feeds_ping(struct core *core, struct link *link, const struct ping *ping)
 			  "full copy requested",
 			  link->name, (unsigned long long)ping->ledger_version);
 	if (link_differed(&link->ledger_behind_since, ping->ledger_version > core->view.version,
-			  core->out.now)) {
+			  core->out.now, core->crowd.slack_ms)) {
 		link->ledger_behind_since = core->out.now;
 		need_rows(core, link);
 	}
@@ -358,7 +358,7 @@ void feeds_view_changed(struct core *core)
 			continue;
 		if (link->feed.intake.full || link->feed.intake.upto <= core->view.version)
 			end_turn(core, link);
-		if (feeds_pending(core, link))
+		if (feeds_pending(core, link) && !crowd_is_quiet(core, link))
 			link_touch(link, core->out.now);
 	}
 }

@@ -122,15 +122,17 @@ size_t links_count(const struct links *links, enum link_state state, bool dialle
 	return n;
 }
 
+bool link_is_lasting(const struct link *link)
+{
+	return link->state == LINK_UP && link->placed && link->want != LINK_WANT_COMMAND;
+}
+
 size_t links_count_lasting(const struct links *links)
 {
 	size_t n = 0;
 
-	for (size_t i = 0; i < links->n; i++) {
-		const struct link *link = links->items[i];
-
-		n += link->state == LINK_UP && link->placed && link->want != LINK_WANT_COMMAND;
-	}
+	for (size_t i = 0; i < links->n; i++)
+		n += link_is_lasting(links->items[i]);
 	return n;
 }
 
@@ -298,20 +300,20 @@ struct instant links_deadline(const struct links *links)
 
 void link_touch(struct link *link, struct instant now)
 {
-	struct instant idle = instant_add_ms(link->flushed_at, LINK_FLUSH_MS);
+	struct instant idle = link->rests_until;
 
-	/* At once when the link was idle for 20 ms, else at the next 20 ms tick: bursts travel
-	 * together. */
+	/* At once when the link was idle for a tick, else at the next: bursts travel together. */
 	link->flush_at = instant_min(link->flush_at, instant_after(idle, now) ? idle : now);
 }
 
-bool link_differed(struct instant *since, bool differ, struct instant now)
+bool link_differed(struct instant *since, bool differ, struct instant now, int64_t slack_ms)
 {
 	if (!differ)
 		*since = instant_never();
 	else if (instant_is_never(*since))
 		*since = now;
-	return differ && instant_reached(now, instant_add_ms(*since, LINK_DIFFER_MS));
+	return differ &&
+	       instant_reached(now, instant_add_ms(*since, LINK_DIFFER_MS + 2 * slack_ms));
 }
 
 void link_shun(struct links *links, struct link *link, const char *what, struct out *out)

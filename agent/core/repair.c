@@ -46,7 +46,8 @@ void repair_ping(struct core *core, struct link *link, const struct ping *ping)
 		repair->compared = true;
 		repair->digest_due = differ && core->members.n > 0;
 	} else if (ping->ledger_version == core->view.version &&
-		   link_differed(&repair->differ_since, differ, core->out.now)) {
+		   link_differed(&repair->differ_since, differ, core->out.now,
+				 core->crowd.slack_ms)) {
 		repair->differ_since = core->out.now;
 		repair->digest_due = true;
 	}
@@ -148,6 +149,7 @@ static struct link *next_to_ask(const struct core *core, struct instant *ret_at)
 			patience = later_of(patience,
 					    instant_add_ms(repair->asked_at, REPAIR_PATIENCE_MS));
 		else if (repair->fetching && is_idle(core, link) && !guests_include(core, link) &&
+			 !crowd_is_quiet(core, link) &&
 			 (!next || instant_after(next->repair.asked_at, repair->asked_at)))
 			next = link;
 	}

@@ -3,6 +3,7 @@
 #include "core/repair.h"
 
 #include "core/links.h"
+#include "core/crowd.h"
 #include "neighbours.h"
 #include "wire/peer_codec.h"
 
@@ -176,6 +177,8 @@ static void repair_between(struct pair *pair, unsigned gap)
 		door_start(door);
 		pair->third[side] = linked(door, 2);
 		door_attach(door, pair->third[side], 2, LAST);
+		door_wait(door, CROWD_BLOCK_WAIT_MS);
+		door_hear(door, pair->third[side], &(struct message){ .type = MESSAGE_DELTA });
 		for (unsigned number = FIRST; number <= LAST; number++)
 			if (side == 0 || number % gap != 0)
 				door_tell(door, pair->third[side], door_member_of(number, 1, 1));

@@ -143,8 +143,40 @@ static void the_order_of_changes_leaves_no_trace(void)
 	ways_done(&ways);
 }
 
+static bool has_changed(struct ways *ways)
+{
+	bool changed = ways->changed;
+
+	ways_lend(ways, &(struct forward){ 0 });
+	return changed;
+}
+
+static void only_a_new_list_counts_as_a_change(void)
+{
+	struct uid self = uid_of(1), peer = uid_of(2);
+	struct ways ways;
+
+	ways_init(&ways, &self, range);
+	ways_set_peer(&ways, &self, 0);
+	ways_set_block(&ways, 0, &self);
+	ways_set_peer(&ways, &peer, 0);
+	CHECK(!has_changed(&ways));
+	ways_set_block(&ways, 1, &peer);
+	CHECK(has_changed(&ways));
+	ways_set_block(&ways, 1, NULL);
+	CHECK(has_changed(&ways));
+	ways_set_peer(&ways, &peer, 7);
+	CHECK(has_changed(&ways));
+	ways_set_peer(&ways, &peer, 7);
+	CHECK(!has_changed(&ways));
+	ways_remove_peer(&ways, &peer);
+	CHECK(has_changed(&ways));
+	ways_done(&ways);
+}
+
 int main(void)
 {
+	RUN(only_a_new_list_counts_as_a_change);
 	RUN(the_order_of_changes_leaves_no_trace);
 	return check_report();
 }

@@ -4,6 +4,7 @@
 """test/bench/gossip runs, and the figures that no load can change meet their goals."""
 
 import json
+import os
 import subprocess
 
 import bench
@@ -14,13 +15,16 @@ GOALS = {"idle_bytes_per_s": 700, "change_reaches_all_s": 0.3, "crash_shows_s": 
 
 
 def test():
-    text = subprocess.check_output([f"{bench.ROOT}/test/bench/gossip", "30", "1200"], text=True)
+    sizes = ["30", "1200"] + ["10000"] * (os.environ.get("WEFT_TIER") == "long")
+    text = subprocess.check_output([f"{bench.ROOT}/test/bench/gossip", *sizes], text=True)
     print(text)
     lines = [json.loads(line) for line in text.splitlines()]
     figures = {(line["n"], line["figure"]): line["value"] for line in lines}
     for name, goal in GOALS.items():
         check.must(figures[30, name] <= goal, f"{name} is {figures[30, name]}, the goal {goal}")
     check.must((1200, "power_cut_s") in figures, "no power cut is reckoned")
+    rss = figures[int(sizes[-1]), "rss_mib"]
+    check.must(rss < 10, f"an agent with {sizes[-1]} peers has {rss} MiB, the goal is 10")
     extra = figures[1200, "keeper_heap_mib"] - figures[1200, "core_heap_mib"]
     check.must(extra < 1.5, f"the keeper holds {extra} MiB more; a copy of the ledger takes 1")
 

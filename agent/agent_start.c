@@ -121,8 +121,8 @@ static int read_identity(struct agent *agent, struct err *err)
 		return result;
 	result = identity_decode(file, &agent->identity, err);
 	bytes_free(file);
-	/* Never replace a damaged identity automatically: under a new one this node could not vote
-	 * any more, and if it is the only keeper, no node could. */
+	/* Never replace a damaged identity automatically: under a new one a keeper could not write
+	 * the ledger any more. */
 	return result < 0
 		       ? err_wrap(err,
 				  "%s/identity is damaged (restore it, or move it away to start as "
@@ -207,12 +207,10 @@ static void draw_secrets(struct settings *settings)
 {
 	agent_random(&settings->nonce, sizeof(settings->nonce));
 	agent_random(&settings->seed, sizeof(settings->seed));
-	agent_random(&settings->keeper_id, sizeof(settings->keeper_id));
 	agent_random(settings->new_cluster.b, sizeof(settings->new_cluster.b));
 	agent_random(settings->term_seed, sizeof(settings->term_seed));
-	/* 0 means none in all three; a random uuid says so itself (RFC 9562 section 5.4). */
+	/* 0 means none in both; a random uuid says so itself (RFC 9562 section 5.4). */
 	settings->nonce |= settings->nonce == 0;
-	settings->keeper_id |= settings->keeper_id == 0;
 	settings->new_cluster.b[6] = (settings->new_cluster.b[6] & 0x0f) | 0x40;
 	settings->new_cluster.b[8] = (settings->new_cluster.b[8] & 0x3f) | 0x80;
 }

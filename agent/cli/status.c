@@ -86,23 +86,17 @@ static void print_node(const Weft__Local__Status *status)
 			       status->underlay_reason);
 }
 
-static void print_keepers(const Weft__Local__Status *status)
+static void print_keeper(const Weft__Local__Status *status)
 {
-	_cleanup_(freep) char *names = NULL;
-
-	for (size_t i = 0; i < status->n_keepers; i++)
-		names = show_list_add(names, "%s", status->keepers[i]);
-	if (!status->n_keepers)
+	if (!status->keeper[0])
 		show_paragraph("ledger", "not known yet");
 	else if (!status->is_keeper)
 		show_paragraph("ledger", "version %ju, kept by %s (%s)",
-			       (uintmax_t)status->ledger_version, names, status->keeper_path);
-	else if (status->n_keepers == 1)
+			       (uintmax_t)status->ledger_version, status->keeper,
+			       status->keeper_path);
+	else
 		show_paragraph("ledger", "version %ju, kept by this node alone",
 			       (uintmax_t)status->ledger_version);
-	else
-		show_paragraph("ledger", "version %ju, kept by %s, this node among them",
-			       (uintmax_t)status->ledger_version, names);
 }
 
 static void print_keys(const Weft__Local__Status *status)
@@ -137,7 +131,7 @@ static void print_cluster(const Weft__Local__Status *status)
 	else
 		show_paragraph("cluster", "none yet");
 	print_keys(status);
-	print_keepers(status);
+	print_keeper(status);
 	show_paragraph("members", "%u, linked to %u of them", status->members, status->links_up);
 	show_paragraph("pods", "%u", status->pods_up);
 	snprintf(blocks, sizeof(blocks), "; %u of %u blocks are free", status->blocks_free,
@@ -231,7 +225,7 @@ static void add_node(cJSON *json, const Weft__Local__Status *status)
 static void add_cluster(cJSON *json, const Weft__Local__Status *status)
 {
 	json_u64(json, "ledger_version", status->ledger_version);
-	json_texts(json, "keepers", status->keepers, status->n_keepers);
+	json_text(json, "keeper", status->keeper);
 	cJSON_AddBoolToObject(json, "is_keeper", status->is_keeper);
 	json_text(json, "keeper_path", status->keeper_path);
 	json_u64(json, "members", status->members);

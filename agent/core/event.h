@@ -71,10 +71,8 @@ struct settings {
 	const struct member_codec *member_codec; /* static */
 	struct sign_key sign_key;
 	uint64_t incarnation;
-	uint64_t nonce;     /* random per start */
-	uint64_t seed;      /* for choices that may be predicted */
-	uint64_t keeper_id; /* random; used if this agent becomes a keeper without an id of its own
-			       on disk */
+	uint64_t nonce;          /* random per start */
+	uint64_t seed;           /* for choices that may be predicted */
 	struct uuid new_cluster; /* random; used if this agent founds a cluster */
 	uint8_t term_seed[32];   /* likewise; secret */
 	struct machine_proof machine_proof;

@@ -266,8 +266,8 @@ static void hold_against_own(struct core *core, struct link *link, const struct 
 	keeper_distrust(core->keeper, &core->out);
 	out_trace(&core->out, TRACE_ERR,
 		  "%s has ledger version %llu, this keeper's own log ends at %llu: the log was "
-		  "rolled back -> this node no longer votes, owned blocks keep serving; put the "
-		  "newer keeper.log back and restart the agent",
+		  "rolled back -> this node no longer keeps the ledger, owned blocks keep "
+		  "serving; put the newer keeper.log back and restart the agent",
 		  link->name, (unsigned long long)feed->upto, (unsigned long long)view->version);
 	need_rows(core, link);
 }
@@ -338,7 +338,7 @@ bool feeds_receive(struct core *core, struct link *link, const struct feed *feed
 	if (feed->rows.config && !check_config(core, link, feed->rows.config))
 		return false;
 	learn_version(core, link, feed->upto);
-	if (keeper_votes(core->keeper))
+	if (keeper_is_active(core->keeper))
 		hold_against_own(core, link, feed);
 	else if (is_before_restart(core, feed->upto))
 		end_turn(core, link);

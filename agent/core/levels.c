@@ -75,7 +75,7 @@ static struct lowest find_lowest(const struct core *core)
 
 static bool could_raise(const struct core *core)
 {
-	return keeper_votes(core->keeper) &&
+	return keeper_is_active(core->keeper) &&
 	       core->view.config.feature_level < core->settings.feature_level;
 }
 

@@ -162,9 +162,7 @@ struct want_members {
 struct ledger_config {
 	uint32_t number; /* for people */
 	struct uuid cluster;
-	size_t n_keepers, n_next;
-	struct uid keeper_uid[KEEPERS_MAX], next_uid[KEEPERS_MAX];
-	uint64_t keeper_id[KEEPERS_MAX], next_id[KEEPERS_MAX];
+	struct uid keeper;
 	uint64_t term;
 	struct sign_pk term_pk; /* signs every version of this term */
 	uint32_t feature_level;
@@ -173,7 +171,6 @@ struct ledger_config {
 	uint8_t ula48[6];
 	uint32_t reclaim_mode;
 	uint64_t changed;
-	struct ballot set_by; /* names the config: the ballot of the value that first set it */
 };
 
 enum peer_status { PEER_STATUS_UNKNOWN, PEER_ATTACHED, PEER_LEFT, PEER_FENCED };
@@ -186,7 +183,7 @@ enum outcome {
 	OUTCOME_FENCED,
 	OUTCOME_OLD,
 	OUTCOME_REDIRECT,
-	OUTCOME_NO_MAJORITY,
+	OUTCOME_NO_KEEPER,
 	OUTCOME_BUSY,
 	OUTCOME_COUNT,
 };
@@ -286,7 +283,7 @@ struct block_list {
 	uint32_t block[COMMAND_BLOCKS_MAX];
 };
 
-/* Stamped by the proposing keeper; what a sender put here is discarded. apply reads the ledger and
+/* Stamped by the keeper; what a sender put here is discarded. apply reads the ledger and
  * this, nothing else. */
 struct observed {
 	uint32_t not_alive_s;

@@ -12,14 +12,14 @@
 enum store_file {
 	STORE_NODE,   /* disk, synced before the command or its use: own blocks, epoch, seq, "not
 			 mine" */
-	STORE_KEEPER, /* disk, synced before the answer: promises and the ledger */
+	STORE_KEEPER, /* disk, synced before the answer: the ledger */
 	STORE_PODS,   /* /run, never synced: pod records and the continuity token */
 	STORE_FILE_COUNT,
 };
 
 enum record_type {
 	RECORD_NODE = 1,   /* whole state: the last one counts */
-	RECORD_KEEPER = 2, /* a promise, or an accepted value as rows on its base */
+	RECORD_KEEPER = 2, /* the ledger, as rows on its base */
 	RECORD_ALLOC = 3,
 	RECORD_FREE = 4,
 	RECORD_TOKEN = 5, /* the last one counts; epoch 0: none */
@@ -39,12 +39,10 @@ struct record_node {
 };
 
 struct record_keeper {
-	uint64_t keeper_id;
+	uint64_t write; /* rises with each value; tells the parts of a torn one from the next */
 	uint8_t term_seed[32]; /* secret; with a whole value only */
-	struct ballot promised;
-	struct ballot accepted; /* zero: this record is a promise only */
-	bool whole;             /* rows are the whole value, not a change to the one before */
-	bool last;              /* a value may span records; nothing counts before its last */
+	bool whole;            /* rows are the whole value, not a change to the one before */
+	bool last;             /* a value may span records; nothing counts before its last */
 	uint64_t base_version, version;
 	struct rows rows;
 };

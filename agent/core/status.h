@@ -64,8 +64,9 @@ struct status_report {
 	uint64_t epoch;
 	uint32_t node_ip, underlay_ip, mtu;
 	uint64_t ledger_version;
-	size_t n_keepers, n_warnings, n_counters, n_keys, n_targets, n_peers, n_blocks, n_pods;
-	const char **keepers, **warnings;
+	size_t n_warnings, n_counters, n_keys, n_targets, n_peers, n_blocks, n_pods;
+	const char *keeper; /* its name; NULL: not known yet */
+	const char **warnings;
 	const struct status_counter *counters;
 	const struct status_key *keys;
 	const struct status_target *targets;

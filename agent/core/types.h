@@ -35,7 +35,6 @@ enum {
 	BLOCK_SIZE = 64,
 	OWN_BLOCKS_MAX = 16,               /* of one name: 1,000 pods. The keeper enforces it */
 	GRANT_BLOCKS_MAX = OWN_BLOCKS_MAX, /* in one reply */
-	KEEPERS_MAX = 5,
 	PODS_MAX = 16384,
 	PEER_CACHE_MAX = 64,
 	TRY_INSTEAD_MAX = 8,
@@ -129,11 +128,6 @@ enum link_fault {
 	LINK_FAULT_COUNT,
 };
 
-struct ballot {
-	uint64_t n;
-	uint64_t keeper; /* keeper id: breaks ties, makes ballots unique per proposer */
-};
-
 static inline int uid_cmp(const struct uid *a, const struct uid *b)
 {
 	return memcmp(a->b, b->b, sizeof(a->b));
@@ -220,15 +214,6 @@ static inline size_t key_ids_find(const struct key_ids *ids, uint64_t id)
 static inline bool key_ids_have(const struct key_ids *ids, uint64_t id)
 {
 	return key_ids_find(ids, id) < ids->n;
-}
-
-static inline int ballot_cmp(const struct ballot *a, const struct ballot *b)
-{
-	if (a->n != b->n)
-		return a->n < b->n ? -1 : 1;
-	if (a->keeper != b->keeper)
-		return a->keeper < b->keeper ? -1 : 1;
-	return 0;
 }
 
 static inline uint32_t prefix_mask(uint8_t len)

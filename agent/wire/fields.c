@@ -13,7 +13,7 @@ SAME_NUMBER(OUTCOME_NO_SPACE, WEFT__PEER__OUTCOME__OC_NO_SPACE);
 SAME_NUMBER(OUTCOME_FENCED, WEFT__PEER__OUTCOME__OC_FENCED);
 SAME_NUMBER(OUTCOME_OLD, WEFT__PEER__OUTCOME__OC_OLD);
 SAME_NUMBER(OUTCOME_REDIRECT, WEFT__PEER__OUTCOME__OC_REDIRECT);
-SAME_NUMBER(OUTCOME_NO_MAJORITY, WEFT__PEER__OUTCOME__OC_NO_MAJORITY);
+SAME_NUMBER(OUTCOME_NO_KEEPER, WEFT__PEER__OUTCOME__OC_NO_KEEPER);
 SAME_NUMBER(OUTCOME_BUSY, WEFT__PEER__OUTCOME__OC_BUSY);
 
 /* Fields that this agent does not use yet are bounded all the same. */
@@ -30,10 +30,6 @@ static const struct unpack_count counts[] = {
 	{ &weft__peer__block_rows__descriptor, 4, FEED_BLOCKS_MAX },
 	{ &weft__peer__block_rows__descriptor, 5, FEED_BLOCKS_MAX },
 	{ &weft__peer__block_rows__descriptor, 6, FEED_BLOCKS_MAX },
-	{ &weft__peer__config__descriptor, 3, KEEPERS_MAX },
-	{ &weft__peer__config__descriptor, 4, KEEPERS_MAX },
-	{ &weft__peer__config__descriptor, 5, KEEPERS_MAX },
-	{ &weft__peer__config__descriptor, 6, KEEPERS_MAX },
 	{ &weft__peer__acquire__descriptor, 4, COMMAND_BLOCKS_MAX },
 	{ &weft__peer__blocks__descriptor, 1, COMMAND_BLOCKS_MAX },
 	{ &weft__peer__reply__descriptor, 5, GRANT_BLOCKS_MAX },

@@ -20,21 +20,6 @@ static bool refuse_rows(struct err *err, const char *why)
 
 /* ---- config */
 
-static bool take_keepers(size_t n_uids, const ProtobufCBinaryData *uids, size_t n_ids,
-			 const uint64_t *ids, struct uid *ret_uids, uint64_t *ret_ids,
-			 size_t *ret_n, struct err *err)
-{
-	if (n_uids != n_ids)
-		return refuse_rows(err, "Config has not as many keeper ids as keepers");
-	for (size_t i = 0; i < n_uids; i++) {
-		if (!take_uid(&uids[i], "Config.keeper_uid", &ret_uids[i], err))
-			return false;
-		ret_ids[i] = ids[i];
-	}
-	*ret_n = n_uids;
-	return true;
-}
-
 static bool take_config(const Weft__Peer__Config *from, struct ledger_config *ret, struct err *err)
 {
 	ret->term = from->term;
@@ -42,30 +27,15 @@ static bool take_config(const Weft__Peer__Config *from, struct ledger_config *re
 	ret->feature_level = from->feature_level;
 	ret->reclaim_mode = from->reclaim_mode;
 	ret->changed = from->changed;
-	if (from->set_by)
-		ret->set_by = (struct ballot){ from->set_by->n, from->set_by->keeper };
 	return take_bytes(&from->cluster_uuid, "Config.cluster_uuid", ret->cluster.b,
 			  sizeof(ret->cluster.b), err) &&
-	       take_keepers(from->n_keeper_uid, from->keeper_uid, from->n_keeper_id,
-			    from->keeper_id, ret->keeper_uid, ret->keeper_id, &ret->n_keepers,
-			    err) &&
-	       take_keepers(from->n_next_uid, from->next_uid, from->n_next_id, from->next_id,
-			    ret->next_uid, ret->next_id, &ret->n_next, err) &&
+	       take_uid(&from->keeper, "Config.keeper", &ret->keeper, err) &&
 	       take_bytes_or_none(&from->term_pk, "Config.term_pk", ret->term_pk.b,
 				  sizeof(ret->term_pk.b), err) &&
 	       take_prefix(from->range_v4, from->range_len, "Config.range", &ret->range, err) &&
 	       take_block_len(from->block_len, "Config.block_len", &ret->block_len, err) &&
 	       take_bytes_or_none(&from->ula48, "Config.ula48", ret->ula48, sizeof(ret->ula48),
 				  err);
-}
-
-static ProtobufCBinaryData *give_uids(const struct uid *uids, size_t n, struct arena *arena)
-{
-	ProtobufCBinaryData *given = give_room(arena, n, sizeof(*given));
-
-	for (size_t i = 0; i < n; i++)
-		given[i] = give_bytes(uids[i].b, sizeof(uids[i].b));
-	return given;
 }
 
 static Weft__Peer__Config *give_config(const struct ledger_config *config, struct arena *arena)
@@ -77,12 +47,7 @@ static Weft__Peer__Config *give_config(const struct ledger_config *config, struc
 	to->term_pk = give_bytes_or_none(config->term_pk.b, sizeof(config->term_pk.b));
 	to->number = config->number;
 	to->cluster_uuid = give_bytes(config->cluster.b, sizeof(config->cluster.b));
-	to->n_keeper_uid = to->n_keeper_id = config->n_keepers;
-	to->keeper_uid = give_uids(config->keeper_uid, config->n_keepers, arena);
-	to->keeper_id = (uint64_t *)(uintptr_t)config->keeper_id;
-	to->n_next_uid = to->n_next_id = config->n_next;
-	to->next_uid = give_uids(config->next_uid, config->n_next, arena);
-	to->next_id = (uint64_t *)(uintptr_t)config->next_id;
+	to->keeper = give_bytes(config->keeper.b, sizeof(config->keeper.b));
 	to->feature_level = config->feature_level;
 	to->range_v4 = config->range.ip;
 	to->range_len = config->range.len;
@@ -90,10 +55,6 @@ static Weft__Peer__Config *give_config(const struct ledger_config *config, struc
 	to->ula48 = give_bytes_or_none(config->ula48, sizeof(config->ula48));
 	to->reclaim_mode = config->reclaim_mode;
 	to->changed = config->changed;
-	to->set_by = give_room(arena, 1, sizeof(*to->set_by));
-	weft__peer__ballot__init(to->set_by);
-	to->set_by->n = config->set_by.n;
-	to->set_by->keeper = config->set_by.keeper;
 	return to;
 }
 

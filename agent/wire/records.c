@@ -111,28 +111,13 @@ static bool get_node(struct reader *r, struct record_node *ret)
 	return true;
 }
 
-static void put_ballot(struct writer *w, const struct ballot *ballot)
-{
-	writer_be64(w, ballot->n);
-	writer_be64(w, ballot->keeper);
-}
-
-static struct ballot get_ballot(struct reader *r)
-{
-	uint64_t n = reader_be64(r);
-
-	return (struct ballot){ .n = n, .keeper = reader_be64(r) };
-}
-
 static void put_keeper(struct writer *w, const struct record_keeper *keeper)
 {
 	struct arena arena;
 	const Weft__Peer__Rows *rows;
 	uint8_t *at;
 
-	writer_be64(w, keeper->keeper_id);
-	put_ballot(w, &keeper->promised);
-	put_ballot(w, &keeper->accepted);
+	writer_be64(w, keeper->write);
 	writer_u8(w,
 		  (uint8_t)((keeper->whole ? KEEPER_WHOLE : 0) | (keeper->last ? KEEPER_LAST : 0)));
 	writer_be64(w, keeper->base_version);
@@ -152,9 +137,7 @@ static bool get_keeper(struct reader *r, struct arena *arena, struct record_keep
 	const Weft__Peer__Rows *rows;
 	uint8_t flags;
 
-	ret->keeper_id = reader_be64(r);
-	ret->promised = get_ballot(r);
-	ret->accepted = get_ballot(r);
+	ret->write = reader_be64(r);
 	flags = reader_u8(r);
 	ret->whole = flags & KEEPER_WHOLE;
 	ret->last = flags & KEEPER_LAST;

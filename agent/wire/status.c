@@ -252,8 +252,7 @@ static void give_cluster(const struct status_report *report, Weft__Local__Status
 	to->block_len = report->block_len;
 	to->epoch = report->epoch;
 	to->ledger_version = report->ledger_version;
-	to->n_keepers = report->n_keepers;
-	to->keepers = give_strings(report->keepers, report->n_keepers, arena);
+	to->keeper = give(report->keeper);
 	to->is_keeper = report->is_keeper;
 	to->keeper_path = give(report->keeper_path);
 	to->members = report->members;

@@ -276,7 +276,6 @@ void stage_start(struct stage *stage, uint32_t number)
 		.incarnation = 1,
 		.nonce = number + 1,
 		.seed = number,
-		.keeper_id = 1,
 		.facts = { .agent_version = "0.2.0", .kernel_version = "6.8.0-51-generic" },
 		.new_cluster = { { 1 } },
 		.boot = { { 1 } },

@@ -35,7 +35,7 @@ MESSAGES = {
                12: ("block_len", "uint"), 13: ("epoch", "uint"), 14: ("node_ip", "string"),
                15: ("underlay", "string"), 16: ("underlay_dev", "string"),
                17: ("underlay_reason", "string"), 18: ("mtu", "uint"),
-               20: ("ledger_version", "uint"), 21: ("keepers", "string*"),
+               20: ("ledger_version", "uint"), 21: ("keeper", "string"),
                22: ("is_keeper", "bool"), 23: ("keeper_path", "string"), 24: ("members", "uint"),
                25: ("links_up", "uint"), 26: ("pods_up", "uint"), 27: ("blocks_own", "uint"),
                28: ("addresses_free", "uint"), 29: ("addresses_resting", "uint"),

@@ -39,7 +39,7 @@ NODE = {
     "range": "10.32.0.0/12", "block_len": 26, "epoch": 3, "node_ip": "10.32.0.1",
     "underlay": "192.168.50.1", "underlay_dev": "eth0",
     "underlay_reason": "192.168.50.1 on eth0: given as --node-ip",
-    "mtu": 1450, "ledger_version": 7, "keepers": ["n1"], "is_keeper": True,
+    "mtu": 1450, "ledger_version": 7, "keeper": "n1", "is_keeper": True,
     "keeper_path": "this node", "members": 3, "links_up": 2, "pods_up": 2, "blocks_own": 1,
     "addresses_free": 60, "addresses_resting": 1, "blocks_free": 16381, "blocks_total": 16384,
     "counters": [{"name": "pods_attached", "value": 3}, {"name": "pods_detached", "value": 0},
@@ -268,10 +268,9 @@ def paragraphs_fit_the_terminal(program):
             equal(" ".join(paragraph).split()[1:], words.split(), "words")
 
 
-@table([("another's", dict(is_keeper=False, keepers=["n1", "n2"], keeper_path="linked"),
-         "version 7, kept by n1, n2 (linked)"),
-        ("shared", dict(is_keeper=True, keepers=["n1", "n2", "n3"]),
-         "version 7, kept by n1, n2, n3, this node among them")])
+@table([("another's", dict(is_keeper=False, keeper="n2", keeper_path="linked"),
+         "version 7, kept by n2 (linked)"),
+        ("unknown", dict(is_keeper=False, keeper=""), "not known yet")])
 @each_program
 def status_says_who_keeps_the_ledger(program, changes, words):
     with FakeAgent(new_path(), answers(status={**NODE, **changes})) as agent:

@@ -59,22 +59,12 @@ static void hash_config(struct siphash *hash, const struct ledger_config *config
 {
 	siphash_u64(hash, config->number);
 	siphash_update(hash, &config->cluster, sizeof(config->cluster));
-	siphash_u64(hash, config->n_keepers << 8 | config->n_next);
-	for (size_t i = 0; i < config->n_keepers; i++) {
-		siphash_update(hash, &config->keeper_uid[i], sizeof(struct uid));
-		siphash_u64(hash, config->keeper_id[i]);
-	}
-	for (size_t i = 0; i < config->n_next; i++) {
-		siphash_update(hash, &config->next_uid[i], sizeof(struct uid));
-		siphash_u64(hash, config->next_id[i]);
-	}
+	siphash_update(hash, &config->keeper, sizeof(config->keeper));
 	siphash_u64(hash, (uint64_t)config->feature_level << 32 | config->reclaim_mode);
 	siphash_u64(hash, (uint64_t)config->range.ip << 32 | (uint64_t)config->range.len << 8 |
 				  config->block_len);
 	siphash_update(hash, config->ula48, sizeof(config->ula48));
 	siphash_u64(hash, config->changed);
-	siphash_u64(hash, config->set_by.n);
-	siphash_u64(hash, config->set_by.keeper);
 }
 
 static void hash_peer(struct siphash *hash, const struct peer_row *row)
@@ -340,22 +330,20 @@ static bool complete_value(struct world *world, struct chosen *chosen, uint64_t 
 void chosen_reread(struct chosen *chosen)
 {
 	value_done(&chosen->reading);
-	chosen->ballot = (struct ballot){ 0 };
+	chosen->write = 0;
 }
 
 /* A value in several records counts with its last; one that was torn off is followed by another
- * ballot's. */
+ * write's. */
 bool chosen_durable(struct world *world, struct chosen *chosen, const struct record_keeper *record)
 {
 	struct chosen_value *parts = &chosen->parts;
 
-	if (!record->accepted.n)
-		return false;
-	if (ballot_cmp(&record->accepted, &chosen->ballot) != 0) {
+	if (record->write != chosen->write) {
 		value_copy(parts, &chosen->reading);
 		if (record->whole)
 			value_done(parts);
-		chosen->ballot = record->accepted;
+		chosen->write = record->write;
 	}
 	parts->version = record->version;
 	set_rows(parts, &chosen->texts, &record->rows);

@@ -308,7 +308,6 @@ static void start_to_found(struct door *door, size_t n, const struct endpoint *p
 	door_init(door);
 	door->settings.init = true;
 	door->settings.new_cluster.b[0] = 0xc1;
-	door->settings.keeper_id = 77;
 	door->settings.peers = peers;
 	door->settings.n_peers = n;
 	door_start(door);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Rounds, answers, thawing and refusals. Logs are in core_acceptor.c. */
+/* Rounds, answers, thawing and refusals. Logs are in core_keeper_log.c. */
 #include "keepers.h"
 
 static struct desk *founded(struct disk *disk, uint8_t range_len)
@@ -20,77 +20,6 @@ static void end(struct desk *desk)
 	desk_free(desk);
 }
 
-/* ---- need() */
-
-static struct keeper_votes votes_of(unsigned n, const unsigned *numbers, uint64_t first_id)
-{
-	struct keeper_votes votes = { .n = n };
-
-	for (unsigned i = 0; i < n; i++)
-		votes.by[i] = (struct keeper_vote){ uid_of(numbers[i]), first_id + numbers[i] };
-	return votes;
-}
-
-static bool need(const struct ledger_config *config, unsigned n, const unsigned *numbers)
-{
-	struct keeper_votes votes = votes_of(n, numbers, 1000);
-
-	return keeper_need(config, &votes);
-}
-
-static struct ledger_config kept_by(unsigned n, unsigned first_next, unsigned n_next)
-{
-	struct ledger_config config = { .n_keepers = n, .n_next = n_next };
-
-	for (unsigned i = 0; i < n; i++) {
-		config.keeper_uid[i] = uid_of(i + 1);
-		config.keeper_id[i] = 1001 + i;
-	}
-	for (unsigned i = 0; i < n_next; i++) {
-		config.next_uid[i] = uid_of(first_next + i);
-		config.next_id[i] = 1000 + first_next + i;
-	}
-	return config;
-}
-
-static void a_majority_is_needed(void)
-{
-	const unsigned who[] = { 1, 2, 3, 4, 5 };
-	struct ledger_config config;
-	struct keeper_votes twice = { .n = 2 };
-
-	for (unsigned n = 1; n <= 5; n++) {
-		config = kept_by(n, 1, n);
-		for (unsigned votes = 0; votes <= n; votes++)
-			CHECK(need(&config, votes, who) == (votes > n / 2));
-	}
-	config = kept_by(3, 0, 0); /* no next ones written: stable */
-	CHECK(need(&config, 2, who) && !need(&config, 1, who));
-	twice.by[0] = twice.by[1] = (struct keeper_vote){ uid_of(1), 1001 };
-	CHECK(!keeper_need(&config, &twice));
-	config = (struct ledger_config){ 0 };
-	CHECK(!need(&config, 5, who));
-}
-
-static void while_keepers_change_both_sets_are_needed(void)
-{
-	struct ledger_config config = kept_by(3, 3, 3); /* 1 2 3 -> 3 4 5 */
-
-	CHECK(!need(&config, 3, (const unsigned[]){ 1, 2, 3 }));
-	CHECK(!need(&config, 3, (const unsigned[]){ 3, 4, 5 }));
-	CHECK(!need(&config, 2, (const unsigned[]){ 1, 4 }));
-	CHECK(need(&config, 3, (const unsigned[]){ 1, 3, 4 }));
-	CHECK(need(&config, 4, (const unsigned[]){ 1, 2, 4, 5 }));
-}
-
-static void a_vote_counts_under_its_keeper_id(void)
-{
-	struct ledger_config config = kept_by(1, 1, 1);
-	struct keeper_votes votes = votes_of(1, (const unsigned[]){ 1 }, 2000);
-
-	CHECK(!keeper_need(&config, &votes));
-}
-
 /* ---- rounds */
 
 static void founding(void)
@@ -102,13 +31,11 @@ static void founding(void)
 	desk = desk_new(&disk);
 	desk_found(desk, 20);
 	CHECK(desk->storing && desk->replace);
-	CHECK(!keeper_votes(desk->keeper));
+	CHECK(!keeper_is_active(desk->keeper));
 	CHECK_UINT(keeper_value(desk->keeper)->version, 0);
 	desk_stored(desk, 0);
-	CHECK(desk->done.chosen && keeper_votes(desk->keeper));
+	CHECK(desk->done.chosen && keeper_is_active(desk->keeper));
 	CHECK_UINT(keeper_value(desk->keeper)->version, 1);
-	CHECK_UINT(keeper_value(desk->keeper)->config.set_by.n, 1);
-	CHECK_UINT(keeper_value(desk->keeper)->config.set_by.keeper, 1001);
 	check_ledger(keeper_value(desk->keeper));
 	end(desk);
 }
@@ -244,11 +171,11 @@ static void a_full_disk_refuses(int error)
 {
 	static struct disk disk;
 	struct desk *desk = founded(&disk, 20);
-	struct ballot before;
+	uint64_t before;
 
 	desk_do(desk, attach_of(1, "node-a", 0, 1, 1));
 	desk_submit(desk, 3, acquire_of(1, 2, 1, 2));
-	before = desk->records[0].accepted;
+	before = desk->records[0].write;
 	desk_submit(desk, 4, attach_of(2, "node-b", 0, 77, 1));
 	desk_stored(desk, error);
 	CHECK(!desk->done.chosen && !desk->died && !desk->storing);
@@ -261,12 +188,12 @@ static void a_full_disk_refuses(int error)
 	CHECK_UINT(desk->done.replies[1].reply.seq, 77);
 	CHECK_UINT(keeper_value(desk->keeper)->version, 2);
 	CHECK(desk_said(desk, "the ledger cannot be changed: keeper.log: something"));
-	CHECK(keeper_votes(desk->keeper));
+	CHECK(keeper_is_active(desk->keeper));
 	/* The same command again: it has not acted. The whole file is written anew, as its end is
-	 * in doubt, under a ballot of its own. */
+	 * in doubt, under a number of its own. */
 	desk_submit(desk, 3, acquire_of(1, 2, 1, 2));
 	CHECK(desk->replace && desk->records[0].whole);
-	CHECK(ballot_cmp(&desk->records[0].accepted, &before) > 0);
+	CHECK(desk->records[0].write > before);
 	desk_stored(desk, 0);
 	CHECK_INT(desk->done.replies[0].reply.outcome, OUTCOME_OK);
 	CHECK_UINT(owned_by(keeper_value(desk->keeper), 1), 2);
@@ -291,7 +218,7 @@ static void any_other_failure_ends_the_process(void)
 
 		desk_submit(desk, 3, attach_of(1, "node-a", 0, 1, 1));
 		desk_stored(desk, errors[i]);
-		CHECK(desk->died && !keeper_votes(desk->keeper));
+		CHECK(desk->died && !keeper_is_active(desk->keeper));
 		CHECK_UINT(desk->done.n_replies, 0);
 		CHECK_UINT(keeper_value(desk->keeper)->version, 1);
 		desk_submit(desk, 3, attach_of(1, "node-a", 0, 1, 1));
@@ -309,7 +236,7 @@ static void founding_on_a_full_disk_is_tried_again(void)
 	desk = desk_new(&disk);
 	desk_found(desk, 20);
 	desk_stored(desk, ENOSPC);
-	CHECK(!desk->done.chosen && !desk->died && !keeper_votes(desk->keeper));
+	CHECK(!desk->done.chosen && !desk->died && !keeper_is_active(desk->keeper));
 	CHECK(desk_said(desk, "the cluster cannot be founded"));
 	CHECK_INT(keeper_deadline(desk->keeper).ms, KEEPER_RETRY_MS);
 	desk_thaw(desk);
@@ -319,7 +246,7 @@ static void founding_on_a_full_disk_is_tried_again(void)
 	CHECK(desk->storing && desk->replace);
 	CHECK(instant_is_never(keeper_deadline(desk->keeper)));
 	desk_stored(desk, 0);
-	CHECK(desk->done.chosen && keeper_votes(desk->keeper));
+	CHECK(desk->done.chosen && keeper_is_active(desk->keeper));
 	end(desk);
 }
 
@@ -476,9 +403,9 @@ static void nobody_else_thaws(void)
 	end(desk);
 }
 
-/* ---- not voting */
+/* ---- not the keeper */
 
-static void who_does_not_vote_says_so(void)
+static void a_node_that_is_no_keeper_says_so(void)
 {
 	static struct disk disk;
 	struct desk *desk;
@@ -487,7 +414,7 @@ static void who_does_not_vote_says_so(void)
 	desk = desk_new(&disk);
 	CHECK(!desk_start(desk, 1));
 	CHECK_STR(desk->said, ""); /* most nodes are no keepers: nothing to say */
-	CHECK_INT(desk_do(desk, attach_of(1, "node-a", 0, 1, 1)).outcome, OUTCOME_NO_MAJORITY);
+	CHECK_INT(desk_do(desk, attach_of(1, "node-a", 0, 1, 1)).outcome, OUTCOME_NO_KEEPER);
 	CHECK(instant_is_never(keeper_deadline(desk->keeper)));
 	end(desk);
 }
@@ -503,19 +430,16 @@ static void a_distrusted_keeper_is_silent(void)
 	keeper_distrust(desk->keeper, &desk->out);
 	keeper_answered(desk->keeper, &desk->out, &desk->done);
 	CHECK_UINT(desk->done.n_replies, 2);
-	CHECK_INT(desk->done.replies[0].reply.outcome, OUTCOME_NO_MAJORITY);
+	CHECK_INT(desk->done.replies[0].reply.outcome, OUTCOME_NO_KEEPER);
 	desk_stored(desk, 0); /* too late: nobody shows it */
-	CHECK(!desk->done.chosen && !keeper_votes(desk->keeper));
+	CHECK(!desk->done.chosen && !keeper_is_active(desk->keeper));
 	CHECK_UINT(keeper_value(desk->keeper)->version, 1);
-	CHECK_INT(desk_do(desk, attach_of(3, "node-c", 0, 3, 1)).outcome, OUTCOME_NO_MAJORITY);
+	CHECK_INT(desk_do(desk, attach_of(3, "node-c", 0, 3, 1)).outcome, OUTCOME_NO_KEEPER);
 	end(desk);
 }
 
 int main(void)
 {
-	RUN(a_majority_is_needed);
-	RUN(while_keepers_change_both_sets_are_needed);
-	RUN(a_vote_counts_under_its_keeper_id);
 	RUN(founding);
 	RUN(answers_wait_for_the_disk);
 	RUN(what_waits_is_one_round);
@@ -533,7 +457,7 @@ int main(void)
 	RUN(one_cooling_is_not_another);
 	RUN(a_full_disk_delays_thawing);
 	RUN(nobody_else_thaws);
-	RUN(who_does_not_vote_says_so);
+	RUN(a_node_that_is_no_keeper_says_so);
 	RUN(a_distrusted_keeper_is_silent);
 	return check_report();
 }

@@ -12,14 +12,14 @@ enum { HOUR_MS = 3600000 };
 static void start_keeper(struct door *door, unsigned last, uint32_t level_of_log)
 {
 	struct record record = { .type = RECORD_KEEPER,
-				 .keeper = { .keeper_id = 1001, .whole = true, .last = true } };
+				 .keeper = { .write = 1, .whole = true, .last = true } };
 	struct ledger_config config = config_of(20);
 	struct arena arena;
 	struct feed feed;
 
 	door_init(door);
 	door->settings.feature_level = 3;
-	config.keeper_uid[0] = config.next_uid[0] = uid_of(DOOR_SELF);
+	config.keeper = uid_of(DOOR_SELF);
 	config.feature_level = level_of_log;
 	ledger_done(&door->ledger);
 	ledger_found(&door->ledger, &config);
@@ -27,7 +27,6 @@ static void start_keeper(struct door *door, unsigned last, uint32_t level_of_log
 		must(&door->ledger, attach_of(i, door_hello_of(door, i).name, 0, 1, i));
 	arena_init(&arena, ARENA_UNLIMITED);
 	ledger_feed_next(&door->ledger, 0, 0, 16384, &arena, &feed);
-	record.keeper.promised = record.keeper.accepted = (struct ballot){ 1, 1001 };
 	record.keeper.version = feed.upto;
 	record.keeper.rows = feed.rows;
 	memcpy(record.keeper.term_seed, sign_key_of(TERM_KEY).seed, 32);

@@ -15,7 +15,6 @@ static void start(struct door *door, size_t n, const struct endpoint *peers, boo
 {
 	door_init(door);
 	door->settings.init = init;
-	door->settings.keeper_id = 1001;
 	door->settings.new_cluster.b[0] = 0xc1;
 	door->settings.peers = peers;
 	door->settings.n_peers = n;

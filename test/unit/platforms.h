@@ -78,7 +78,6 @@ static inline void start(struct door *door, unsigned lost_stores)
 {
 	door_init(door);
 	door->settings.platform = true;
-	door->settings.keeper_id = 99;
 	door->lost_stores = lost_stores;
 	door_start(door);
 }

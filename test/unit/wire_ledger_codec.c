@@ -158,19 +158,18 @@ static void peers_are_bounded(void)
 
 static void config_is_bounded(void)
 {
-	struct ledger_config config = { .cluster.b = { 1 }, .n_keepers = 1, .n_next = 1 };
+	struct ledger_config config = { .cluster.b = { 1 }, .keeper.b = { 1 } };
 	struct rows rows = { .config = &config }, back;
 	Weft__Peer__Rows *given;
 	struct arena arena;
 	struct err err = { 0 };
 
-	config.keeper_uid[0].b[0] = config.next_uid[0].b[0] = 1;
 	arena_init(&arena, ARENA_UNLIMITED);
 	given = rows_give(&rows, &arena);
 	CHECK(rows_take(given, &arena, &back, &err));
-	given->config->n_keeper_id = 0;
+	given->config->keeper.len = 0;
 	CHECK(!rows_take(given, &arena, &back, &err));
-	CHECK_STR(err.text, "Config has not as many keeper ids as keepers");
+	CHECK_STR(err.text, "Config.keeper has 0 bytes, expected 16");
 	given = rows_give(&rows, &arena);
 	given->config->cluster_uuid.len = 0;
 	CHECK(!rows_take(given, &arena, &back, &err));

@@ -178,16 +178,7 @@ static inline void random_config(struct prng *prng, struct ledger_config *config
 {
 	config->number = random_u32(prng);
 	random_bytes(prng, config->cluster.b, sizeof(config->cluster.b));
-	config->n_keepers = prng_below(prng, KEEPERS_MAX + 1);
-	config->n_next = prng_below(prng, KEEPERS_MAX + 1);
-	for (size_t i = 0; i < config->n_keepers; i++) {
-		random_uid(prng, &config->keeper_uid[i]);
-		config->keeper_id[i] = random_u64(prng);
-	}
-	for (size_t i = 0; i < config->n_next; i++) {
-		random_uid(prng, &config->next_uid[i]);
-		config->next_id[i] = random_u64(prng);
-	}
+	random_uid(prng, &config->keeper);
 	config->term = random_u64(prng);
 	random_bytes(prng, config->term_pk.b, sizeof(config->term_pk.b));
 	config->feature_level = random_u32(prng);
@@ -196,7 +187,6 @@ static inline void random_config(struct prng *prng, struct ledger_config *config
 	random_bytes(prng, config->ula48, sizeof(config->ula48));
 	config->reclaim_mode = random_u32(prng);
 	config->changed = random_u64(prng);
-	config->set_by = (struct ballot){ random_u64(prng), random_u64(prng) };
 }
 
 static inline void random_peer_row(struct prng *prng, struct arena *arena, struct peer_row *row)
@@ -453,18 +443,11 @@ static inline bool same_delta(const struct delta *a, const struct delta *b)
 	return true;
 }
 
-static inline bool same_ballot(const struct ballot *a, const struct ballot *b)
-{
-	return ballot_cmp(a, b) == 0;
-}
-
 static inline bool same_config(const struct ledger_config *a, const struct ledger_config *b)
 {
-	return SAME(number) && SAME_BYTES(cluster) && SAME(n_keepers) && SAME(n_next) &&
-	       SAME_BYTES(keeper_uid) && SAME_BYTES(next_uid) && SAME_BYTES(keeper_id) &&
-	       SAME_BYTES(next_id) && SAME(term) && SAME_BYTES(term_pk) && SAME(feature_level) &&
-	       same_prefix(a->range, b->range) && SAME(block_len) && SAME_BYTES(ula48) &&
-	       SAME(reclaim_mode) && SAME(changed) && same_ballot(&a->set_by, &b->set_by);
+	return SAME(number) && SAME_BYTES(cluster) && SAME_BYTES(keeper) && SAME(term) &&
+	       SAME_BYTES(term_pk) && SAME(feature_level) && same_prefix(a->range, b->range) &&
+	       SAME(block_len) && SAME_BYTES(ula48) && SAME(reclaim_mode) && SAME(changed);
 }
 
 static inline bool same_peer_row(const struct peer_row *a, const struct peer_row *b)

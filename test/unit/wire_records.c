@@ -28,9 +28,7 @@ static void random_node(struct prng *prng, struct record_node *node)
 static void random_keeper(struct prng *prng, struct arena *arena, struct record_keeper *keeper)
 {
 	random_bytes(prng, keeper->term_seed, sizeof(keeper->term_seed));
-	keeper->keeper_id = random_u64(prng);
-	keeper->promised = (struct ballot){ random_u64(prng), random_u64(prng) };
-	keeper->accepted = (struct ballot){ random_u64(prng), random_u64(prng) };
+	keeper->write = random_u64(prng);
 	keeper->whole = random_bool(prng);
 	keeper->last = random_bool(prng);
 	keeper->base_version = random_u64(prng);
@@ -107,10 +105,8 @@ static bool same_node(const struct record_node *a, const struct record_node *b)
 
 static bool same_keeper(const struct record_keeper *a, const struct record_keeper *b)
 {
-	return SAME(keeper_id) && SAME_BYTES(term_seed) &&
-	       same_ballot(&a->promised, &b->promised) && same_ballot(&a->accepted, &b->accepted) &&
-	       SAME(whole) && SAME(last) && SAME(base_version) && SAME(version) &&
-	       same_rows(&a->rows, &b->rows);
+	return SAME(write) && SAME_BYTES(term_seed) && SAME(whole) && SAME(last) &&
+	       SAME(base_version) && SAME(version) && same_rows(&a->rows, &b->rows);
 }
 
 static bool same_pod(const struct record_pod *a, const struct record_pod *b)
@@ -390,14 +386,14 @@ static void nonsense_is_lost(void)
 	zeroes[52] = 33; /* length of the range */
 	refuse_body(STORE_NODE, RECORD_NODE, zeroes, 72, node);
 	zeroes[52] = 0;
-	zeroes[40] = 4; /* unknown flag */
-	refuse_body(STORE_KEEPER, RECORD_KEEPER, zeroes, 89,
+	zeroes[8] = 4; /* unknown flag */
+	refuse_body(STORE_KEEPER, RECORD_KEEPER, zeroes, 57,
 		    "keeper.log has an invalid record at byte 8");
-	zeroes[40] = 0;
-	zeroes[89] = 0x0a; /* rows: a config that reaches beyond the end */
-	zeroes[90] = 1;
+	zeroes[8] = 0;
+	zeroes[57] = 0x0a; /* rows: a config that reaches beyond the end */
+	zeroes[58] = 1;
 	refuse_body(
-		STORE_KEEPER, RECORD_KEEPER, zeroes, 91,
+		STORE_KEEPER, RECORD_KEEPER, zeroes, 59,
 		"keeper.log has an invalid record at byte 8: Rows.config reaches beyond the end");
 }
 

@@ -5,7 +5,6 @@
 
 #include "check.h"
 
-static const char *const keepers[] = { "node-1", "node-2" };
 static const char *const warnings[] = { "a warning" };
 static const struct status_counter counters[] = { { "frames", 7 } };
 static const struct status_peer peers[] = {
@@ -71,8 +70,7 @@ static struct status_report full_report(void)
 		.underlay_ip = 0xc0000201,
 		.mtu = 1450,
 		.ledger_version = 12,
-		.n_keepers = 2,
-		.keepers = (const char **)(uintptr_t)keepers,
+		.keeper = "node-2",
 		.n_warnings = 1,
 		.warnings = (const char **)(uintptr_t)warnings,
 		.n_counters = 1,
@@ -150,8 +148,7 @@ static void the_node_is_told(void)
 	CHECK_STR(status->underlay_reason, "default route");
 	CHECK_UINT(status->mtu, 1450);
 	CHECK_UINT(status->ledger_version, 12);
-	CHECK_UINT(status->n_keepers, 2);
-	CHECK_STR(status->keepers[1], "node-2");
+	CHECK_STR(status->keeper, "node-2");
 	CHECK(status->is_keeper);
 	CHECK_STR(status->keeper_path, "linked");
 	CHECK_UINT(status->n_warnings, 1);

@@ -133,23 +133,13 @@ static void hash_text(struct hasher *hash, const char *text)
 	hash_bytes(hash, text, len);
 }
 
-static void hash_keepers(struct hasher *hash, size_t n, const struct uid *uids, const uint64_t *ids)
-{
-	hash_u64(hash, n);
-	for (size_t i = 0; i < n; i++) {
-		hash_bytes(hash, uids[i].b, sizeof(uids[i].b));
-		hash_u64(hash, ids[i]);
-	}
-}
-
 static void hash_config(struct hasher *hash, const struct ledger_config *config)
 {
 	hash_u64(hash, ROW_CONFIG);
 	hash_u64(hash, config->changed);
 	hash_u64(hash, config->number);
 	hash_bytes(hash, config->cluster.b, sizeof(config->cluster.b));
-	hash_keepers(hash, config->n_keepers, config->keeper_uid, config->keeper_id);
-	hash_keepers(hash, config->n_next, config->next_uid, config->next_id);
+	hash_bytes(hash, config->keeper.b, sizeof(config->keeper.b));
 	hash_u64(hash, config->term);
 	hash_bytes(hash, config->term_pk.b, sizeof(config->term_pk.b));
 	hash_u64(hash, config->feature_level);
@@ -158,8 +148,6 @@ static void hash_config(struct hasher *hash, const struct ledger_config *config)
 	hash_u64(hash, config->block_len);
 	hash_bytes(hash, config->ula48, sizeof(config->ula48));
 	hash_u64(hash, config->reclaim_mode);
-	hash_u64(hash, config->set_by.n);
-	hash_u64(hash, config->set_by.keeper);
 }
 
 static void hash_peer(struct hasher *hash, const struct peer_row *row)

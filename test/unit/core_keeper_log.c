@@ -1,26 +1,26 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* keeper.log: what is read back is what was chosen, wherever the log ends, and a log that this
  * agent cannot have written is not believed. */
-#include "core/ledger/acceptor.h"
+#include "core/ledger/keeper_log.h"
 #include "core/ledger/ledger_rows.h"
 #include "keepers.h"
 
-/* What every complete value in the log is, by its ballot. */
+/* What every complete value in the log is, by its write. */
 struct chosen {
 	size_t n;
 	struct {
-		struct ballot ballot;
+		uint64_t write;
 		uint64_t version, digest;
 	} items[DISK_MAX];
 };
 
-static void note(struct chosen *chosen, const struct desk *desk, struct ballot ballot)
+static void note(struct chosen *chosen, const struct desk *desk, uint64_t write)
 {
 	const struct ledger *value = keeper_value(desk->keeper);
 
 	REQUIRE(chosen->n < DISK_MAX);
-	CHECK(chosen->n == 0 || ballot_cmp(&ballot, &chosen->items[chosen->n - 1].ballot) > 0);
-	chosen->items[chosen->n].ballot = ballot;
+	CHECK(chosen->n == 0 || write > chosen->items[chosen->n - 1].write);
+	chosen->items[chosen->n].write = write;
 	chosen->items[chosen->n].version = value->version;
 	chosen->items[chosen->n++].digest = value->digest;
 }
@@ -36,21 +36,21 @@ static void live(struct desk *desk, struct history *history, unsigned rounds, un
 		for (unsigned j = 0; j < n; j++)
 			(void)desk_submit(desk, 3, history_next(history));
 		while (desk->storing) {
-			struct ballot ballot = desk->records[0].accepted;
+			uint64_t write = desk->records[0].write;
 			bool full = history_below(history, 80) == 0;
 
 			desk_stored(desk, full ? ENOSPC : 0);
 			CHECK(desk->done.chosen == !full);
 			if (!full)
-				note(chosen, desk, ballot);
+				note(chosen, desk, write);
 		}
 		desk->now.ms += history_below(history, 20000);
 		desk_thaw(desk);
 		if (desk->storing) {
-			struct ballot ballot = desk->records[0].accepted;
+			uint64_t write = desk->records[0].write;
 
 			desk_stored(desk, 0);
-			note(chosen, desk, ballot);
+			note(chosen, desk, write);
 		}
 	}
 }
@@ -64,7 +64,7 @@ static struct desk *founded(struct disk *disk, uint8_t range_len, struct chosen 
 	desk_found(desk, range_len);
 	desk_stored(desk, 0);
 	chosen->n = 0;
-	note(chosen, desk, desk->records[0].accepted);
+	note(chosen, desk, desk->records[0].write);
 	return desk;
 }
 
@@ -72,17 +72,17 @@ static struct desk *founded(struct disk *disk, uint8_t range_len, struct chosen 
 static void expect_prefix(const struct disk *disk, size_t n, const struct chosen *chosen,
 			  const struct ledger *found)
 {
-	struct ballot newest = { 0 };
+	uint64_t newest = 0;
 
 	for (size_t i = 0; i < n; i++)
 		if (disk->records[i].last)
-			newest = disk->records[i].accepted;
-	if (newest.n == 0) {
+			newest = disk->records[i].write;
+	if (newest == 0) {
 		CHECK_UINT(found->version, 0);
 		return;
 	}
 	for (size_t i = 0; i < chosen->n; i++) {
-		if (ballot_cmp(&chosen->items[i].ballot, &newest) != 0)
+		if (chosen->items[i].write != newest)
 			continue;
 		CHECK_UINT(found->version, chosen->items[i].version);
 		CHECK_UINT(found->digest, chosen->items[i].digest);
@@ -148,11 +148,11 @@ static void values_in_parts(void)
 	for (unsigned first = 1; first < 1000; first += 250) {
 		attach_many(desk, first, 250, 0);
 		while (desk->storing) {
-			struct ballot ballot = desk->records[0].accepted;
+			uint64_t write = desk->records[0].write;
 
 			parts += desk->n_records > 1;
 			desk_stored(desk, 0);
-			note(&chosen, desk, ballot);
+			note(&chosen, desk, write);
 		}
 	}
 	CHECK(parts >= 3);
@@ -163,20 +163,20 @@ static void values_in_parts(void)
 }
 
 /* A crash between the parts of a value; the next process goes on from the value before, under a
- * ballot that the torn one never had, and its log is whole again. */
+ * number that the torn one never had, and its log is whole again. */
 static void life_after_a_torn_value(void)
 {
 	static struct disk disk;
 	static struct chosen chosen;
 	struct desk *desk = founded(&disk, 12, &chosen);
 	struct ledger value;
-	struct ballot torn;
+	uint64_t torn;
 
 	attach_many(desk, 1, 1, 0);
 	attach_many(desk, 2, 200, 0);
 	desk_stored(desk, 0);
 	CHECK(desk->storing && desk->n_records > 1);
-	torn = desk->records[0].accepted;
+	torn = desk->records[0].write;
 	disk.records[disk.n++] = desk->records[0];
 	desk_free(desk);
 
@@ -184,7 +184,7 @@ static void life_after_a_torn_value(void)
 	CHECK(desk_start(desk, 1));
 	CHECK_UINT(keeper_value(desk->keeper)->n_peers, 1);
 	attach_many(desk, 500, 1, 0);
-	CHECK(!desk->replace && ballot_cmp(&desk->records[0].accepted, &torn) > 0);
+	CHECK(!desk->replace && desk->records[0].write > torn);
 	desk_stored(desk, 0);
 	ledger_init(&value);
 	ledger_copy(&value, keeper_value(desk->keeper));
@@ -204,7 +204,7 @@ static void a_whole_begins_with_its_config(void)
 {
 	struct ledger ledger = ledger_of(20);
 	struct ledger_config config = ledger.config;
-	struct acceptor from, to;
+	struct keeper_log from, to;
 	struct out out;
 	const struct action *action;
 
@@ -218,21 +218,20 @@ static void a_whole_begins_with_its_config(void)
 	config.changed = ++ledger.version;
 	ledger_put_config(&ledger, &config);
 	ledger_rehash(&ledger);
-	acceptor_init(&from);
-	acceptor_init(&to);
+	keeper_log_init(&from);
+	keeper_log_init(&to);
 	out_init(&out);
-	from.id = 1001;
-	acceptor_write(&from, acceptor_next_ballot(&from), &ledger, 1, &out);
+	keeper_log_write(&from, &ledger, 1, &out);
 	REQUIRE(out.actions.n == 1);
 	action = &out.actions.items[0];
 	CHECK(action->store.replace && action->store.n > 2);
 	for (size_t i = 0; i < action->store.n; i++)
-		CHECK(acceptor_read(&to, &action->store.records[i].keeper));
+		CHECK(keeper_log_read(&to, &action->store.records[i].keeper));
 	CHECK(same_ledger(to.value, &ledger));
 	check_ledger(to.value);
 	out_done(&out);
-	acceptor_done(&from);
-	acceptor_done(&to);
+	keeper_log_done(&from);
+	keeper_log_done(&to);
 	ledger_done(&ledger);
 }
 
@@ -273,7 +272,7 @@ static void the_log_does_not_grow_for_ever(void)
 	arena_done(&disk.arena);
 }
 
-static void ballots_are_never_used_again(void)
+static void write_numbers_are_never_used_again(void)
 {
 	static struct disk disk;
 	static struct chosen chosen;
@@ -288,8 +287,6 @@ static void ballots_are_never_used_again(void)
 		desk->now.ms = 1000000 * (int64_t)(life + 1);
 		CHECK(desk_start(desk, 1));
 	}
-	for (size_t i = 0; i < disk.n; i++)
-		CHECK_UINT(disk.records[i].accepted.keeper, 1001);
 	ledger_done(&history.ledger);
 	desk_free(desk);
 	arena_done(&disk.arena);
@@ -320,8 +317,8 @@ static void not_believed(const char *what)
 
 	if (desk_start(desk, 1))
 		printf("believed: %s\n", what);
-	CHECK(!keeper_votes(desk->keeper));
-	CHECK(desk_said(desk, "-> this node does not vote"));
+	CHECK(!keeper_is_active(desk->keeper));
+	CHECK(desk_said(desk, "-> this node does not keep the ledger"));
 	/* And no cluster is founded over it. */
 	desk_step(desk);
 	keeper_found(desk->keeper, &config, &uid, sign_key_of(TERM_KEY).seed, &desk->out);
@@ -351,12 +348,10 @@ static void logs_that_contradict_themselves(void)
 {
 	struct record_keeper *r = a_log.records;
 
-	NOT_BELIEVED(r[2].keeper_id = 5);
-	NOT_BELIEVED(r[0].keeper_id = 0);
-	NOT_BELIEVED(r[3].promised.n = 1);
-	NOT_BELIEVED(r[2].promised.n = 50); /* the next one promises less */
-	NOT_BELIEVED(r[3].accepted.n++);
-	NOT_BELIEVED((r[3].accepted.n = 1, r[3].promised.n = 5));
+	NOT_BELIEVED(r[0].write = 0);
+	NOT_BELIEVED(r[3].write++);
+	NOT_BELIEVED(r[3].write = 1);
+	NOT_BELIEVED((r[0].last = false, a_log.n = 1)); /* no value is complete */
 	NOT_BELIEVED(r[3].base_version++);
 	NOT_BELIEVED(r[3].base_version--);
 	NOT_BELIEVED(r[3].version = r[3].base_version);
@@ -367,7 +362,8 @@ static void logs_that_contradict_themselves(void)
 	NOT_BELIEVED((r[4] = r[3]));                                      /* one twice */
 	NOT_BELIEVED(r[4].rows.n_peers = 0; r[4].rows.n_blocks = 0; r[4].whole = true);
 	NOT_BELIEVED((r[a_log.n] = r[0], a_log.n++)); /* an older whole after it */
-	NOT_BELIEVED(((struct ledger_config *)(uintptr_t)r[0].rows.config)->n_keepers = 0);
+	NOT_BELIEVED(((struct ledger_config *)(uintptr_t)r[0].rows.config)->keeper =
+			     (struct uid){ 0 });
 }
 
 static void a_whole_of_another_cluster(void)
@@ -376,7 +372,7 @@ static void a_whole_of_another_cluster(void)
 
 	write_a_log();
 	r[5] = r[0];
-	r[5].promised.n = r[5].accepted.n = 6;
+	r[5].write = 6;
 	r[5].version = 100;
 	r[5].rows.config = arena_memdup(&a_log.arena, r[0].rows.config, sizeof(*r[0].rows.config));
 	((struct ledger_config *)(uintptr_t)r[5].rows.config)->cluster.b[5] ^= 1;
@@ -384,29 +380,7 @@ static void a_whole_of_another_cluster(void)
 	not_believed("another cluster");
 }
 
-static void a_promise_alone_is_kept(void)
-{
-	struct record_keeper *r = a_log.records;
-	struct desk *desk;
-
-	write_a_log();
-	r[5] = (struct record_keeper){ .keeper_id = 1001, .promised = { 40, 9999 } };
-	a_log.n = 6;
-	desk = desk_new(&a_log);
-	CHECK(desk_start(desk, 1));
-	CHECK_UINT(keeper_value(desk->keeper)->version, 5);
-	desk_submit(desk, 3, acquire_of(2, 4, 2, 1));
-	CHECK_UINT(desk->records[0].accepted.n, 41); /* V12 */
-	desk_free(desk);
-	arena_done(&a_log.arena);
-
-	write_a_log();
-	r[0] = (struct record_keeper){ .keeper_id = 1001, .promised = { 1, 1001 } };
-	a_log.n = 1;
-	not_believed("a promise and no value");
-}
-
-static void a_lost_log_does_not_vote(void)
+static void a_lost_log_makes_no_keeper(void)
 {
 	static struct disk disk;
 	struct uid uid = uid_of(1);
@@ -416,30 +390,20 @@ static void a_lost_log_does_not_vote(void)
 	desk = desk_new(&disk);
 	CHECK(!keeper_start(desk->keeper, &uid, true, &desk->out));
 	desk_look(desk);
-	CHECK(desk_said(desk, "keeper.log is lost -> this node does not vote"));
-	CHECK(!keeper_votes(desk->keeper));
+	CHECK(desk_said(desk, "keeper.log is lost -> this node does not keep the ledger"));
+	CHECK(!keeper_is_active(desk->keeper));
 	desk_free(desk);
 	arena_done(&disk.arena);
 }
 
-static void a_log_of_somebody_else_does_not_vote(void)
+static void a_log_of_somebody_else_makes_no_keeper(void)
 {
-	struct ledger_config *config;
 	struct desk *desk;
 
 	write_a_log();
 	desk = desk_new(&a_log);
 	CHECK(!desk_start(desk, 2));
 	CHECK(desk_said(desk, "belongs to another node"));
-	desk_free(desk);
-	config = (struct ledger_config *)(uintptr_t)a_log.records[0].rows.config;
-	config->n_next = 0;
-	config->n_keepers = 3;
-	config->keeper_uid[1] = uid_of(2);
-	config->keeper_uid[2] = uid_of(3);
-	desk = desk_new(&a_log);
-	CHECK(!desk_start(desk, 1));
-	CHECK(desk_said(desk, "belongs to several keepers"));
 	desk_free(desk);
 	arena_done(&a_log.arena);
 }
@@ -451,11 +415,10 @@ int main(void)
 	RUN(life_after_a_torn_value);
 	RUN(a_whole_begins_with_its_config);
 	RUN(the_log_does_not_grow_for_ever);
-	RUN(ballots_are_never_used_again);
+	RUN(write_numbers_are_never_used_again);
 	RUN(logs_that_contradict_themselves);
 	RUN(a_whole_of_another_cluster);
-	RUN(a_promise_alone_is_kept);
-	RUN(a_lost_log_does_not_vote);
-	RUN(a_log_of_somebody_else_does_not_vote);
+	RUN(a_lost_log_makes_no_keeper);
+	RUN(a_log_of_somebody_else_makes_no_keeper);
 	return check_report();
 }

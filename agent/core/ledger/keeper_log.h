@@ -1,0 +1,44 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * The ledger in keeper.log: values as changes to the one before, and now and then a whole one.
+ * Private to keeper.c.
+ */
+#include "core/ledger/ledger.h"
+#include "core/out.h"
+
+struct keeper_log {
+	uint8_t term_seed[32];
+	uint64_t last_write;  /* complete or not: its number is never used again; 0: an empty log */
+	struct ledger *value; /* the newest durable one; version 0: none */
+	struct ledger own;    /* holds it until keeper_log_move_value() */
+	bool contradictory;   /* the log cannot be what this agent wrote */
+
+	struct keeper_log_parts { /* of a value that spans records, until its last one */
+		bool open, whole;
+		uint64_t base_version, version;
+		uint64_t after; /* where the next part's rows begin */
+		size_t bytes;
+		struct ledger value;
+	} parts;
+
+	size_t whole_bytes, change_bytes; /* what the log holds, estimated */
+	size_t written_bytes;             /* by the store under way */
+	bool written_whole;
+	bool rewrite; /* a store failed half-way, perhaps: the next one replaces the file */
+};
+
+void keeper_log_init(struct keeper_log *log);
+void keeper_log_done(struct keeper_log *log);
+void keeper_log_move_value(struct keeper_log *log, struct ledger *to);
+
+/* One record, oldest first. False: it contradicts what came before. */
+bool keeper_log_read(struct keeper_log *log, const struct record_keeper *record);
+
+/* Ask io/ to make `next` durable. */
+void keeper_log_write(struct keeper_log *log, const struct ledger *next, uint64_t tag,
+		      struct out *out);
+/* It is durable: the value catches up with `next`. */
+void keeper_log_written(struct keeper_log *log, const struct ledger *next);
+/* It is not, and the file may have a torn tail. */
+void keeper_log_not_written(struct keeper_log *log);

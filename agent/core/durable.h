@@ -37,6 +37,7 @@ struct durable {
 	enum durable_step step; /* whose store is under way */
 	uint64_t tag;           /* of that store */
 	uint64_t n_stores;
+	size_t n_records;        /* in node.log */
 	bool rewrite;            /* node.log met an error: the next store replaces it */
 	struct instant after;    /* a store failed: none before this */
 	struct record_node node; /* the newest content of node.log */

@@ -39,6 +39,7 @@ struct door {
 
 	size_t n_sent, n_dials, n_stores, n_forwards, n_pods_only, n_wires, n_unwires, n_answers;
 	size_t n_new_identities;
+	size_t n_records[STORE_FILE_COUNT]; /* in each file now */
 	bool want_came_late;    /* a FORWARD after an UNWIRE that it should have come before */
 	struct door_sent *sent; /* owned; the first 256 */
 	struct door_dial dials[64];
@@ -130,6 +131,9 @@ static inline void door_keep_store(struct door *door, const struct action *actio
 		door->stores[door->n_stores++] = action->store.file;
 	if (door_refuses(door, action->store.file))
 		return;
+	if (action->store.replace)
+		door->n_records[action->store.file] = 0;
+	door->n_records[action->store.file] += action->store.n;
 	for (size_t i = 0; i < action->store.n && door->n_saved < 256; i++)
 		if (action->store.records[i].type != RECORD_KEEPER)
 			door->saved[door->n_saved++] = action->store.records[i];

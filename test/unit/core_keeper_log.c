@@ -4,6 +4,7 @@
 #include "core/ledger/keeper_log.h"
 #include "core/ledger/ledger_rows.h"
 #include "keepers.h"
+#include "wire/records.h"
 
 /* What every complete value in the log is, by its write. */
 struct chosen {
@@ -125,6 +126,62 @@ static void every_prefix_is_a_value_that_was_chosen(void)
 		desk_free(desk);
 		arena_done(&disk.arena);
 	}
+}
+
+/* The version of the ledger in these bytes; -1: the log is lost. */
+static int64_t version_in(const uint8_t *data, size_t len, const struct chosen *chosen)
+{
+	enum wire_records_result result;
+	struct wire_records reader;
+	struct keeper_log log;
+	struct record record;
+	uint64_t version;
+
+	keeper_log_init(&log);
+	wire_records_init(&reader, STORE_KEEPER, (struct bytes){ data, len });
+	while ((result = wire_records_next(&reader, &record)) == WIRE_RECORDS_ONE)
+		CHECK(keeper_log_read(&log, &record.keeper));
+	version = log.value->version;
+	REQUIRE(version <= chosen->n);
+	if (version > 0)
+		CHECK_UINT(log.value->digest, chosen->items[version - 1].digest);
+	wire_records_done(&reader);
+	keeper_log_done(&log);
+	return result == WIRE_RECORDS_LOST ? -1 : (int64_t)version;
+}
+
+/* Each record of this log makes one version. Damage in the last one looks like a torn tail. */
+static void a_recorded_log_is_cut_and_corrupted_at_every_byte(void)
+{
+	static struct disk disk;
+	static struct chosen chosen;
+	static uint8_t file[2 * WIRE_RECORD_MAX];
+	const struct command commands[] = { attach_of(1, "node-a", 0, 1, 1), acquire_of(1, 2, 1, 2),
+					    release_of(1, 2, 2, 1) };
+	struct desk *desk = founded(&disk, 20, &chosen);
+	size_t len = wire_records_header(STORE_KEEPER, file, sizeof(file)), ends[4];
+	int64_t whole = 0;
+
+	for (size_t i = 0; i < 3; i++) {
+		CHECK_INT(desk_do(desk, commands[i]).outcome, OUTCOME_OK);
+		note(&chosen, desk, desk->records[0].write);
+	}
+	for (size_t i = 0; i < 4; i++) {
+		struct record record = { .type = RECORD_KEEPER, .keeper = disk.records[i] };
+
+		len += wire_record_encode(&record, file + len, sizeof(file) - len);
+		ends[i] = len;
+	}
+	CHECK_INT(version_in(file, len, &chosen), 4);
+	for (size_t at = 0; at < len; at++) {
+		whole += at == ends[whole];
+		CHECK_INT(version_in(file, at, &chosen), whole);
+		file[at] ^= 0xff;
+		CHECK_INT(version_in(file, len, &chosen), whole == 3 ? whole : -1);
+		file[at] ^= 0xff;
+	}
+	desk_free(desk);
+	arena_done(&disk.arena);
 }
 
 static void attach_many(struct desk *desk, unsigned first, unsigned n, uint64_t seen)
@@ -411,6 +468,7 @@ static void a_log_of_somebody_else_makes_no_keeper(void)
 int main(void)
 {
 	RUN(every_prefix_is_a_value_that_was_chosen);
+	RUN(a_recorded_log_is_cut_and_corrupted_at_every_byte);
 	RUN(values_in_parts);
 	RUN(life_after_a_torn_value);
 	RUN(a_whole_begins_with_its_config);

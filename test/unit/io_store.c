@@ -5,6 +5,7 @@
 #include <fcntl.h>
 #include <linux/capability.h>
 #include <signal.h>
+#include <stdatomic.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
@@ -260,6 +261,114 @@ static void full_memory(void)
 	failed_write_leaves_no_trace(STORE_PODS, false);
 }
 
+/* A disk that fails at the next call: the linker prefers the three functions below to libc's. */
+static atomic_int sync_error, directory_error, truncate_error;
+
+static bool fails_once(atomic_int *planned)
+{
+	int error = atomic_exchange(planned, 0);
+
+	if (error)
+		errno = error;
+	return error != 0;
+}
+
+int fdatasync(int fildes)
+{
+	return fails_once(&sync_error) ? -1 : (int)syscall(SYS_fdatasync, fildes);
+}
+
+int fsync(int fd)
+{
+	return fails_once(&directory_error) ? -1 : (int)syscall(SYS_fsync, fd);
+}
+
+int ftruncate(int fd, off_t length)
+{
+	return fails_once(&truncate_error) ? -1 : (int)syscall(SYS_ftruncate, fd, length);
+}
+
+/* Returns the error of the store. */
+static int write_log(struct world *w, bool replace, const char *text)
+{
+	size_t n = w->n;
+
+	(replace ? store_replace : store_append)(&w->store, STORE_KEEPER, n, bytes(text));
+	wait_for(w, n + 1);
+	return w->errors[n];
+}
+
+static void world_with_a_record(struct world *w)
+{
+	world_init(w);
+	begin(w, STORE_KEEPER, 0);
+	CHECK_INT(write_log(w, false, "first"), 0);
+}
+
+static void failed_sync_leaves_no_trace(void)
+{
+	static const int errors[] = { EIO, ENOSPC };
+	struct world w;
+
+	world_with_a_record(&w);
+	for (size_t i = 0; i < sizeof(errors) / sizeof(errors[0]); i++) {
+		sync_error = errors[i];
+		CHECK_INT(write_log(&w, false, "appended"), errors[i]);
+		sync_error = errors[i];
+		CHECK_INT(write_log(&w, true, "compacted"), errors[i]);
+		check_content(&w.disk, "keeper.log", "HEADfirst");
+		CHECK(faccessat(w.disk.fd, "keeper.log.new", F_OK, 0) < 0);
+	}
+	world_done(&w);
+}
+
+static void nothing_is_appended_before_a_bad_end_is_cut(void)
+{
+	struct world w;
+
+	world_with_a_record(&w);
+	sync_error = truncate_error = EIO;
+	CHECK_INT(write_log(&w, false, "a long record"), EIO);
+	truncate_error = EIO;
+	CHECK_INT(write_log(&w, false, "2"), EIO);
+	CHECK_INT(write_log(&w, false, "3"), 0);
+	check_content(&w.disk, "keeper.log", "HEADfirst3");
+	world_done(&w);
+}
+
+static void compaction_is_not_stored_before_its_name(void)
+{
+	struct world w;
+
+	world_with_a_record(&w);
+	directory_error = EIO;
+	CHECK_INT(write_log(&w, true, "compacted"), EIO);
+	world_done(&w);
+}
+
+static void compaction_overwrites_what_a_crash_left(void)
+{
+	struct world w;
+
+	world_with_a_record(&w);
+	REQUIRE(file_replace(&w.disk, "keeper.log.new", bytes("HEADhalf of a"), NULL) == 0);
+	CHECK_INT(write_log(&w, true, "all"), 0);
+	check_content(&w.disk, "keeper.log", "HEADall");
+	world_done(&w);
+}
+
+static void a_log_that_cannot_be_synced_does_not_begin(void)
+{
+	struct world w;
+
+	world_init(&w);
+	sync_error = EIO;
+	CHECK_INT(store_begin(&w.store, STORE_KEEPER, 0, NULL), -EIO);
+	directory_error = EIO;
+	CHECK_INT(store_begin(&w.store, STORE_NODE, 0, NULL), -EIO);
+	world_done(&w);
+}
+
 /* May this thread write to files that are read-only to it? Root may. */
 static void may_override(bool may)
 {
@@ -389,6 +498,11 @@ int main(void)
 	RUN(too_large_is_not_read);
 	RUN(full_disk);
 	RUN(full_memory);
+	RUN(failed_sync_leaves_no_trace);
+	RUN(nothing_is_appended_before_a_bad_end_is_cut);
+	RUN(compaction_is_not_stored_before_its_name);
+	RUN(compaction_overwrites_what_a_crash_left);
+	RUN(a_log_that_cannot_be_synced_does_not_begin);
 	RUN(replacement_is_not_opened_again);
 	RUN(files_are_private);
 	RUN(one_owner_per_directory);

@@ -320,6 +320,8 @@ static void other_files_are_lost(void)
 	expect_lost(STORE_NODE, "x", 1, "node.log does not begin with its header");
 	buf[7] = 1;
 	expect_lost(STORE_PODS, buf, len, "pods.log has format 1, this agent reads 3");
+	buf[7] = 4;
+	expect_lost(STORE_PODS, buf, len, "pods.log has format 4, this agent reads 3");
 
 	/* a good record of another file, alone: too odd to be cut off */
 	len = wire_records_header(STORE_NODE, buf, sizeof(buf));

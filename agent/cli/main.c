@@ -16,7 +16,7 @@
 #include "weft/version.h"
 
 static const struct verb *const verbs[] = {
-	&verb_status, &verb_peers,  &verb_ipam,  &verb_pods,
+	&verb_status, &verb_peers,  &verb_ipam,  &verb_who,    &verb_pods,
 	&verb_attach, &verb_detach, &verb_leave, &verb_secret,
 };
 

@@ -183,6 +183,7 @@ struct request {
 	uint32_t
 		client; /* names the connection; every request gets exactly one ANSWER or is GONE */
 	struct pod_request pod;               /* ADD, DEL */
+	uint32_t address;                     /* STATUS: the one to explain */
 	const struct platform_news *platform; /* borrowed for the step */
 };
 

@@ -42,6 +42,12 @@ struct status_block { /* a run of blocks alike */
 	uint32_t used, resting, free, count;
 };
 
+struct status_address {
+	const char *state, *owner; /* state: a word that programs can compare (local.proto) */
+	struct prefix block;
+	uint64_t since_version;
+};
+
 struct status_pod {
 	const char *container_id, *ifname, *pod, *netns, *state;
 	char host_if[IFNAME_LEN_MAX + 1];
@@ -73,6 +79,7 @@ struct status_report {
 	const struct status_peer *peers;
 	const struct status_block *blocks;
 	const struct status_pod *pods;
+	struct status_address address;
 	uint32_t members, links_up, pods_up, blocks_own, addresses_free, addresses_resting,
 		blocks_free, blocks_total;
 	uint64_t kernel_passes, kernel_repaired;

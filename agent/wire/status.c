@@ -265,6 +265,19 @@ static void give_cluster(const struct status_report *report, Weft__Local__Status
 	to->blocks_total = report->blocks_total;
 }
 
+static Weft__Local__Address *give_address(const struct status_address *address, struct arena *arena)
+{
+	Weft__Local__Address *to = give_room(arena, 1, sizeof(*to));
+
+	weft__local__address__init(to);
+	to->state = give(address->state);
+	if (address->block.len)
+		to->block = give_prefix(address->block, arena);
+	to->owner = give(address->owner);
+	to->since_version = address->since_version;
+	return to;
+}
+
 Weft__Local__Status *status_give(const struct status_report *report,
 				 const struct status_asked *asked, struct arena *arena)
 {
@@ -278,6 +291,7 @@ Weft__Local__Status *status_give(const struct status_report *report,
 	give_counters(report, to, arena);
 	give_keys(report, to, arena);
 	give_targets(report, to, arena);
+	to->address = give_address(&report->address, arena);
 	if (asked->peers)
 		give_peers(report, to, arena);
 	if (asked->blocks)

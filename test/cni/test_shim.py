@@ -519,7 +519,7 @@ def STATUS_ready():
         done = run("STATUS", agent.path, CNI_CONTAINERID=None, CNI_NETNS=None, CNI_IFNAME=None)
         equal((done.code, done.stdout, done.stderr), (0, b"", b""), "end")
         equal(agent.only_request()["status"], {"peers": False, "blocks": False, "pods": False,
-                                               "config": CONFIG}, "question")
+                                               "config": CONFIG, "address": 0}, "question")
 
 
 @case

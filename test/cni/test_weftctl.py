@@ -18,6 +18,8 @@ import threading
 
 import cases
 import fakeagent
+from canned import (BLOCKS, IPAM_TEXT, KUBE, NODE, PEERS, PEERS_TEXT, PLAIN, PODS_TEXT, SECOND,
+                    STATUS_TEXT, TARGETS, UID_TEXT)
 from cases import case, contains, equal, table
 from fakeagent import FakeAgent, answers
 
@@ -25,102 +27,12 @@ PROGRAMS = cases.programs("agent", "cli", "weftctl")
 each_program = cases.with_each(PROGRAMS)
 WAIT_S = 20
 OK, FAILED, USAGE, NOT_READY = 0, 1, 2, 3
-UID = bytes(range(1, 17))
-UID_TEXT = "0102030405060708090a0b0c0d0e0f10"
 
 tmp = tempfile.mkdtemp(prefix="weft-s-")
 atexit.register(shutil.rmtree, tmp)
 sockets = 0
 netns = None
 
-NODE = {
-    "agent_version": "0.1.0", "name": "n1", "uid": UID, "auth_none": True, "port": 6785,
-    "cluster_uuid": bytes(range(16, 32)), "state": "ready", "uptime_ms": 185_000, "pid": 4711,
-    "range": "10.32.0.0/12", "block_len": 26, "epoch": 3, "node_ip": "10.32.0.1",
-    "underlay": "192.168.50.1", "underlay_dev": "eth0",
-    "underlay_reason": "192.168.50.1 on eth0: given as --node-ip",
-    "mtu": 1450, "ledger_version": 7, "keeper": "n1", "is_keeper": True,
-    "keeper_path": "this node", "members": 3, "links_up": 2, "pods_up": 2, "blocks_own": 1,
-    "addresses_free": 60, "addresses_resting": 1, "blocks_free": 16381, "blocks_total": 16384,
-    "counters": [{"name": "pods_attached", "value": 3}, {"name": "pods_detached", "value": 0},
-                 {"name": "links_opened", "value": 2}],
-    "kernel": {"passes": 12, "repaired": 1, "wanted": 31, "spoofed_packets": 4,
-               "not_node_packets": 1},
-}
-PEERS = [
-    {"name": "n1", "uid": UID, "state": "this node", "endpoint": "192.168.50.1:6785",
-     "underlay": "192.168.50.1", "vtep_mac": "02:00:00:00:00:01", "mtu": 1450, "link": "self",
-     "since_ms": 185_000, "epoch": 3, "blocks": 1, "incarnation": (1 << 63) + 1,
-     "facts": [{"name": "agent_version", "value": "0.1.0"}], "node_ip": "10.32.0.1"},
-    {"name": "n2.eu-central-1.compute.internal", "state": "alive", "link": "dialled",
-     "endpoint": "192.168.50.2:6785", "since_ms": 7_500_000, "blocks": 4,
-     "facts": [{"name": "agent_version", "value": "0.2.0"}], "node_ip": "10.32.1.1"},
-    {"name": "n3", "state": "down", "link": "none", "since_ms": 9_000,
-     "facts": [{"name": "agent_version", "value": "0.3.0"}],
-     "why": "no link\x1b[2J: dialled again\u009bK soon\udcc2"},
-]
-BLOCKS = [
-    {"prefix": "10.32.0.0/26", "state": "owned", "owner": "n1", "own": True, "confirmed": True,
-     "used": 2, "resting": 1, "free": 60, "count": 1},
-    {"prefix": "10.32.0.64/26", "state": "owned", "owner": "n1", "own": True, "free": 63,
-     "count": 1},
-    {"prefix": "10.32.1.0/24", "state": "owned", "owner": "n2", "count": 4},
-    {"prefix": "10.40.0.0/13", "state": "free", "count": 8192},
-]
-PLAIN = {"container_id": "plain-a", "ifname": "eth0", "ip": "10.32.0.2",
-         "host_if": "wf0123456789ab", "state": "up", "since_ms": 61_000,
-         "mac": "0a:00:0a:20:00:02", "mtu": 1450, "netns": "/run/netns/a"}
-KUBE = {"container_id": "f" * 64, "ifname": "eth0", "ip": "10.32.0.3", "host_if": "wfba98765432",
-        "pod": "default/web-1", "state": "up", "since_ms": 183_600_000, "netns": "/run/netns/cni-1"}
-SECOND = {**PLAIN, "ifname": "net1", "ip": "10.32.0.4"}
-
-TARGETS = [
-    {"target": "192.0.2.11", "state": "refuses", "why": "refuses: its --range is another",
-     "since_ms": 185_000},
-    {"target": "n3.example", "state": "no address", "why": "has no address now", "since_ms": 0},
-]
-
-STATUS_TEXT = """\
-weft n1: ready   auth=NONE (any host that reaches TCP 6785 can join: for labs only)
-
-  agent      weftd 0.1.0, pid 4711, up 3 min
-  node       10.32.0.1 is this node's own address in the range
-  underlay   192.168.50.1 on eth0: given as --node-ip; MTU of pods 1450
-  range      10.32.0.0/12 in blocks of /26
-  cluster    10111213-1415-1617-1819-1a1b1c1d1e1f, epoch 3 of this node
-  ledger     version 7, kept by this node alone
-  members    3, linked to 2 of them
-  pods       2
-  addresses  60 free, 1 resting, in 1 block of this node; 16381 of 16384 blocks are free
-  kernel     31 kernel objects managed, 1 repaired in 12 checks
-  dropped    4 packets from pods, with a source address not their own
-  dropped    1 packet to Weft's ports from pods, other containers or by a Service
-  counters   pods attached 3, links opened 2
-"""
-PEERS_TEXT = """\
-PEER                          STATE      LINK     FOR        ENDPOINT           NODE ADDRESS  BLOCKS
-n1                            this node  -        3 min      192.168.50.1:6785  10.32.0.1          1
-    agent version 0.1.0
-n2.eu-central-1.compute.in..  alive      dialled  2 h 5 min  192.168.50.2:6785  10.32.1.1          4
-    agent version 0.2.0, this node 0.1.0
-n3                            down       none     9 s        -                  -                  0
-    no link?[2J: dialled again??K soon\udcc2
-    agent version 0.3.0, this node 0.1.0
-"""
-IPAM_TEXT = """\
-10.32.0.0/12 in blocks of /26: 16381 of 16384 blocks are free, this node owns 1
-
-ADDRESSES      BLOCKS  STATE               OWNER  USED  RESTING  FREE
-10.32.0.0/26        1  owned               n1        2        1    60
-10.32.0.64/26       1  owned, unconfirmed  n1        0        0    63
-10.32.1.0/24        4  owned               n2        -        -     -
-10.40.0.0/13     8192  free                -         -        -     -
-"""
-PODS_TEXT = """\
-ADDRESS    INTERFACE  HOST END        STATE  FOR      POD
-10.32.0.2  eth0       wf0123456789ab  up     61 s     plain-a
-10.32.0.3  eth0       wfba98765432    up     2 d 3 h  default/web-1
-"""
 LISTS = {"peers": PEERS, "blocks": BLOCKS, "pods": [PLAIN, KUBE]}
 
 
@@ -143,15 +55,15 @@ def told(done, code, stdout, stderr):
 
 # ---- showing
 
-@table([("status", "status", None, STATUS_TEXT), ("peers", "peers", "peers", PEERS_TEXT),
-        ("ipam", "ipam", "blocks", IPAM_TEXT), ("pods", "pods", "pods", PODS_TEXT)])
+@table([("status", "status", [], STATUS_TEXT), ("peers", "peers", ["peers"], PEERS_TEXT),
+        ("ipam", "ipam", ["blocks", "peers"], IPAM_TEXT), ("pods", "pods", ["pods"], PODS_TEXT)])
 @each_program
-def text_of(program, verb, part, text):
-    status = {**NODE, part: LISTS[part]} if part else NODE
+def text_of(program, verb, parts, text):
+    status = {**NODE, **{part: LISTS[part] for part in parts}}
     with FakeAgent(new_path(), answers(status=status)) as agent:
         told(weftctl(program, agent.path, verb), OK, text, "")
         asked = {"peers": False, "blocks": False, "pods": False, "config": b"",
-                 **({part: True} if part else {})}
+                 "address": 0, **dict.fromkeys(parts, True)}
         equal(agent.only_request()["status"], asked, "what is asked for")
 
 
@@ -183,6 +95,9 @@ EXPECTED_JSON = {
                                        "uid": UID_TEXT if "uid" in peer else ""}
                                       for peer in PEERS]},
     "ipam": {"node": "n1", "blocks": [filled(BLOCK_KEYS, block) for block in BLOCKS],
+             "blocks_cooling": 2, "blocks_down": 0, "addresses_used": 2,
+             "owners": [{key: peer[key] for key in ("name", "state", "blocks")}
+                        for peer in PEERS[:2]],
              **{key: NODE[key] for key in ("range", "block_len", "blocks_own", "blocks_free",
                                            "blocks_total", "addresses_free",
                                            "addresses_resting")}},
@@ -291,6 +206,76 @@ def ten_thousand_peers(program):
     with FakeAgent(new_path(), answers(status={**NODE, "peers": peers})) as agent:
         done = weftctl(program, agent.path, "peers")
         equal((done.returncode, done.stdout.count("\n")), (OK, 20_001), "end and lines")
+
+
+def shown(program, changes, *words):
+    with FakeAgent(new_path(), answers(status={**NODE, **changes})) as agent:
+        done = weftctl(program, agent.path, *words)
+    equal((done.returncode, done.stderr), (OK, ""), "end")
+    return done.stdout
+
+
+@case
+@each_program
+def ipam_of_five_thousand_nodes_fits_a_terminal(program):
+    peers = [{"name": f"n{i}." + "x" * 200, "state": "not heard of", "blocks": 2}
+             for i in range(4_997)]
+    peers += [{"name": "wide", "blocks": 16}, {"name": "off", "state": "down", "blocks": 1},
+              PEERS[0]]
+    text = shown(program, {"peers": peers, "blocks": BLOCKS}, "ipam")
+    lines = text.splitlines()
+    equal((len(lines) < 24, max(map(len, lines)) <= 80), (True, True), "height and width")
+    equal([line.split()[0] for line in lines[-11:-8]], ["n1", "off", "wide"], "the first owners")
+    contains(text, "1 at nodes that are down", "text")
+    contains(lines[-1], "and 4990 more with 9980 blocks", "the last line")
+
+
+@table([("small", [1, 1, 2], "=" * 16 + "~" * 16 + "." * 32),
+        ("large", [257, 1, 16126], "=~" + "." * 62)])
+@each_program
+def bar_of_the_range(program, counts, bar):
+    blocks = [{"state": s, "count": n} for s, n in zip(("owned", "cooling", "free"), counts)]
+    contains(shown(program, {"blocks": blocks, "blocks_total": sum(counts)}, "ipam"), bar, "text")
+
+
+@case
+@each_program
+def ipam_without_a_ledger(program):
+    contains(shown(program, {"blocks": BLOCKS[:1], "blocks_total": 0}, "ipam"),
+             "no ledger yet; run 'weftctl status'\n  # here     1 block;", "text")
+
+
+@table([("here", "10.32.0.3", ("used", "10.32.0.0/26", "n1", 3), filled(POD_KEYS, KUBE), """\
+10.32.0.3 is in use on this node
+  block      10.32.0.0/26
+  owner      n1
+  since      ledger version 3 (now 7)
+  pod here   default/web-1 on eth0, up for 2 d 3 h (host end wfba98765432)
+"""), ("elsewhere", "10.32.1.9", ("elsewhere", "10.32.1.0/26", "n2", 5), None, """\
+10.32.1.9 is in a block of another node
+  block      10.32.1.0/26
+  owner      n2
+  since      ledger version 5 (now 7)
+  next       to see the pod, run 'weftctl who 10.32.1.9' on n2
+"""), ("outside", "192.0.2.1", ("outside", "", "", 0), None, """\
+192.0.2.1 is outside Weft's range
+  range      10.32.0.0/12
+""")])
+@each_program
+def who(program, ip, facts, pod, text):
+    address = dict(zip(("state", "block", "owner", "since_version"), facts))
+    status = {"address": address, "pods": [PLAIN, KUBE]}
+    equal(shown(program, status, "who", ip), text, "text")
+    equal(json.loads(shown(program, status, "who", ip, "-o", "json")),
+          {"node": "n1", "address": ip, "ledger_version": 7, "pod": pod, **address}, "JSON")
+
+
+@case
+@each_program
+def who_at_an_older_agent(program):
+    with FakeAgent(new_path(), answers(status=NODE)) as agent:
+        told(weftctl(program, agent.path, "who", "10.32.0.3"), FAILED, "",
+             "weftctl: the agent is too old for 'who'; run 'weftctl ipam -o json'\n")
 
 
 @case
@@ -434,6 +419,7 @@ def detach_finds_not_one(program, words, code, text):
         ("option of another verb", ["status", "--id", "x"], "'status' has no --id"),
         ("another option of another verb", ["pods", "--ifname", "x"], "'pods' has no --ifname"),
         ("a form that is none", ["status", "-o", "yaml"], "-o yaml: expected json or text"),
+        ("no address", ["who", "web-1"], "got 'web-1'"),
         ("an argument too few", ["attach"], "usage: weftctl attach NETNS"),
         ("an argument too many", ["attach", "a", "b"], "'b' is one word too many"),
         ("an argument for nothing", ["pods", "b"], "'b' is one word too many")])
@@ -465,7 +451,7 @@ def wrong_option(program, words, text):
 @table([("--version", ["--version"], "weftctl 0."), ("help", ["help"], "usage: weftctl VERB"),
         ("--help", ["--help"], "usage: weftctl VERB"),
         *[(f"help {verb}", ["help", verb], f"usage: weftctl {verb}")
-          for verb in ("status", "peers", "ipam", "pods", "attach", "detach")],
+          for verb in ("status", "peers", "ipam", "who", "pods", "attach", "detach")],
         ("pods --help", ["pods", "--help"], "usage: weftctl pods")])
 @each_program
 def help_needs_no_agent(program, words, text):

@@ -57,6 +57,24 @@ def check_cache(rig, founder, node):
     step("after a power cut one good cache is enough")
 
 
+def check_who(founder, node):
+    pod = node.pod("sought").attach()
+    here = node.agent.status("who", pod.address)
+    must((here["state"], here["pod"]["ip"]) == ("used", pod.address), here)
+    there = founder.agent.status("who", pod.address)
+    must((there["state"], there["owner"]) == ("elsewhere", here["node"]), there)
+    must(there["since_version"] > 0, there)
+    node_ip = node.agent.status()["node_ip"]
+    wait_until(lambda: founder.agent.status("who", node_ip)["state"] == "node", 40,
+               "the other node's own address")
+    outside = node.agent.status("who", node.address)
+    must((outside["state"], outside["block"]) == ("outside", ""), outside)
+    ipam = node.run("weftctl", "ipam")
+    must("1 in use" in ipam and there["node"] in ipam, ipam)
+    pod.detach()
+    step("each node finds the owner of an address")
+
+
 def check_other_format(founder):
     founder.agent.stop()
     log = disk(founder, "weft/node.log")
@@ -86,6 +104,7 @@ def test():
         founder.start_agent([], init=True)
         check_file(founder, node)
         check_cache(rig, founder, node)
+        check_who(founder, node)
         node.agent.stop()
         check_other_format(founder)
         check_lost_logs(founder)

@@ -1,0 +1,121 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include <stdio.h>
+#include <string.h>
+
+#include "base/err.h"
+#include "base/text.h"
+#include "cli/client.h"
+#include "cli/json.h"
+#include "cli/pods.h"
+#include "cli/show.h"
+
+static const struct {
+	const char *state, *words;
+} meanings[] = {
+	{ "used", "in use on this node" },
+	{ "resting", "resting: this node waits a moment before it gives the address again" },
+	{ "unused", "unused, in a block of this node" },
+	{ "reserved", "reserved: no pod gets it" },
+	{ "unconfirmed", "in a block that this node cannot use now; run 'weftctl status'" },
+	{ "node", "a node's own address" },
+	{ "elsewhere", "in a block of another node" },
+	{ "cooling", "cooling: its block was released and will be free soon" },
+	{ "free", "free: no node owns its block" },
+	{ "unknown", "not known: this node has no ledger yet; run 'weftctl status'" },
+	{ "outside", "outside Weft's range" },
+};
+
+static const char *meaning_of(const char *state)
+{
+	for (size_t i = 0; i < sizeof(meanings) / sizeof(meanings[0]); i++)
+		if (strcmp(meanings[i].state, state) == 0)
+			return meanings[i].words;
+	return state;
+}
+
+static const Weft__Local__Pod *pod_with(const Weft__Local__Status *status, const char *ip)
+{
+	for (size_t i = 0; i < status->n_pods; i++)
+		if (strcmp(status->pods[i]->ip, ip) == 0)
+			return status->pods[i];
+	return NULL;
+}
+
+static void print_address(const Weft__Local__Status *status, const char *ip)
+{
+	const Weft__Local__Address *address = status->address;
+	const Weft__Local__Pod *pod = pod_with(status, ip);
+	char age[SHOW_AGE_SIZE];
+
+	show_line("%s is %s", ip, meaning_of(address->state));
+	if (*address->block)
+		show_paragraph("block", "%s", address->block);
+	else
+		show_paragraph("range", "%s", status->range);
+	if (*address->owner)
+		show_paragraph("owner", "%s", address->owner);
+	if (address->since_version)
+		show_paragraph("since", "ledger version %ju (now %ju)",
+			       (uintmax_t)address->since_version,
+			       (uintmax_t)status->ledger_version);
+	if (pod)
+		show_paragraph("pod here", "%s on %s, %s for %s (host end %s)",
+			       *pod->pod ? pod->pod : pod->container_id, pod->ifname, pod->state,
+			       show_age(age, pod->since_ms), pod->host_if);
+	if (strcmp(address->state, "elsewhere") == 0)
+		show_paragraph("next", "to see the pod, run 'weftctl who %s' on %s", ip,
+			       address->owner);
+}
+
+static void print_address_json(const Weft__Local__Status *status, const char *ip)
+{
+	const Weft__Local__Pod *pod = pod_with(status, ip);
+	cJSON *json = cJSON_CreateObject();
+
+	json_text(json, "node", status->name);
+	json_text(json, "address", ip);
+	json_text(json, "state", status->address->state);
+	json_text(json, "block", status->address->block);
+	json_text(json, "owner", status->address->owner);
+	json_u64(json, "since_version", status->address->since_version);
+	json_u64(json, "ledger_version", status->ledger_version);
+	cJSON_AddItemToObject(json, "pod", pod ? pods_json(pod) : cJSON_CreateNull());
+	json_end(json);
+}
+
+static enum exit_status run_who(const struct call *call)
+{
+	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = NULL;
+	Weft__Local__StatusAsk ask = WEFT__LOCAL__STATUS_ASK__INIT;
+	struct err err = { 0 };
+
+	if (text_parse_ip4(call->arg, &ask.address, &err) < 0) {
+		fprintf(stderr, "weftctl: %s\n", err.text);
+		return EXIT_USAGE;
+	}
+	ask.pods = true;
+	answer = client_ask_status(call, &ask);
+	if (!answer)
+		return EXIT_FAILED;
+	if (!answer->status->address) {
+		fprintf(stderr,
+			"weftctl: the agent is too old for 'who'; run 'weftctl ipam -o json'\n");
+		return EXIT_FAILED;
+	}
+	if (call->json)
+		print_address_json(answer->status, call->arg);
+	else
+		print_address(answer->status, call->arg);
+	return EXIT_OK;
+}
+
+const struct verb verb_who = {
+	.name = "who",
+	.arg = "ADDRESS",
+	.summary = "which node owns an address, and which pod has it",
+	.help = "Every node knows which node owns the address's block, and since which version\n"
+		"of the ledger. Only the owner knows the pod. In -o json, \"state\" is used,\n"
+		"resting, unused, reserved or unconfirmed in a block of this node; node for a\n"
+		"node's own address; otherwise elsewhere, cooling, free, outside or unknown.\n",
+	.run = run_who,
+};

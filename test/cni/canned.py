@@ -1,0 +1,104 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The fake agent's answers in test_weftctl.py, and the text that weftctl makes of them."""
+
+import ipaddress
+
+UID = bytes(range(1, 17))
+UID_TEXT = "0102030405060708090a0b0c0d0e0f10"
+
+NODE = {
+    "agent_version": "0.1.0", "name": "n1", "uid": UID, "auth_none": True, "port": 6785,
+    "cluster_uuid": bytes(range(16, 32)), "state": "ready", "uptime_ms": 185_000, "pid": 4711,
+    "range": "10.32.0.0/12", "block_len": 26, "epoch": 3, "node_ip": "10.32.0.1",
+    "underlay": "192.168.50.1", "underlay_dev": "eth0",
+    "underlay_reason": "192.168.50.1 on eth0: given as --node-ip",
+    "mtu": 1450, "ledger_version": 7, "keeper": "n1", "is_keeper": True,
+    "keeper_path": "this node", "members": 3, "links_up": 2, "pods_up": 2, "blocks_own": 1,
+    "addresses_free": 60, "addresses_resting": 1, "blocks_free": 16381, "blocks_total": 16384,
+    "counters": [{"name": "pods_attached", "value": 3}, {"name": "pods_detached", "value": 0},
+                 {"name": "links_opened", "value": 2}],
+    "kernel": {"passes": 12, "repaired": 1, "wanted": 31, "spoofed_packets": 4,
+               "not_node_packets": 1},
+}
+PEERS = [
+    {"name": "n1", "uid": UID, "state": "this node", "endpoint": "192.168.50.1:6785",
+     "underlay": "192.168.50.1", "vtep_mac": "02:00:00:00:00:01", "mtu": 1450, "link": "self",
+     "since_ms": 185_000, "epoch": 3, "blocks": 2, "incarnation": (1 << 63) + 1,
+     "facts": [{"name": "agent_version", "value": "0.1.0"}], "node_ip": "10.32.0.1"},
+    {"name": "n2.eu-central-1.compute.internal", "state": "alive", "link": "dialled",
+     "endpoint": "192.168.50.2:6785", "since_ms": 7_500_000, "blocks": 4,
+     "facts": [{"name": "agent_version", "value": "0.2.0"}], "node_ip": "10.32.1.1"},
+    {"name": "n3", "state": "down", "link": "none", "since_ms": 9_000,
+     "facts": [{"name": "agent_version", "value": "0.3.0"}],
+     "why": "no link\x1b[2J: dialled again\u009bK soon\udcc2"},
+]
+RANGE = ipaddress.ip_network(NODE["range"])
+BLOCKS = [
+    {"prefix": "10.32.0.0/26", "state": "owned", "owner": "n1", "own": True, "confirmed": True,
+     "used": 2, "resting": 1, "free": 60, "count": 1},
+    {"prefix": "10.32.0.64/26", "state": "owned", "owner": "n1", "own": True, "free": 63,
+     "count": 1},
+    {"prefix": "10.32.0.128/25", "state": "cooling", "count": 2},
+    {"prefix": "10.32.1.0/24", "state": "owned", "owner": "n2", "count": 4},
+    *({"prefix": f"{RANGE[64 << i]}/{26 - i}", "state": "free", "count": 1 << i}
+      for i in range(3, 14)),
+]
+PLAIN = {"container_id": "plain-a", "ifname": "eth0", "ip": "10.32.0.2",
+         "host_if": "wf0123456789ab", "state": "up", "since_ms": 61_000,
+         "mac": "0a:00:0a:20:00:02", "mtu": 1450, "netns": "/run/netns/a"}
+KUBE = {"container_id": "f" * 64, "ifname": "eth0", "ip": "10.32.0.3", "host_if": "wfba98765432",
+        "pod": "default/web-1", "state": "up", "since_ms": 183_600_000, "netns": "/run/netns/cni-1"}
+SECOND = {**PLAIN, "ifname": "net1", "ip": "10.32.0.4"}
+
+TARGETS = [
+    {"target": "192.0.2.11", "state": "refuses", "why": "refuses: its --range is another",
+     "since_ms": 185_000},
+    {"target": "n3.example", "state": "no address", "why": "has no address now", "since_ms": 0},
+]
+
+STATUS_TEXT = """\
+weft n1: ready   auth=NONE (any host that reaches TCP 6785 can join: for labs only)
+
+  agent      weftd 0.1.0, pid 4711, up 3 min
+  node       10.32.0.1 is this node's own address in the range
+  underlay   192.168.50.1 on eth0: given as --node-ip; MTU of pods 1450
+  range      10.32.0.0/12 in blocks of /26
+  cluster    10111213-1415-1617-1819-1a1b1c1d1e1f, epoch 3 of this node
+  ledger     version 7, kept by this node alone
+  members    3, linked to 2 of them
+  pods       2
+  addresses  60 free, 1 resting, in 1 block of this node; 16381 of 16384 blocks are free
+  kernel     31 kernel objects managed, 1 repaired in 12 checks
+  dropped    4 packets from pods, with a source address not their own
+  dropped    1 packet to Weft's ports from pods, other containers or by a Service
+  counters   pods attached 3, links opened 2
+"""
+PEERS_TEXT = """\
+PEER                          STATE      LINK     FOR        ENDPOINT           NODE ADDRESS  BLOCKS
+n1                            this node  -        3 min      192.168.50.1:6785  10.32.0.1          2
+    agent version 0.1.0
+n2.eu-central-1.compute.in..  alive      dialled  2 h 5 min  192.168.50.2:6785  10.32.1.1          4
+    agent version 0.2.0, this node 0.1.0
+n3                            down       none     9 s        -                  -                  0
+    no link?[2J: dialled again??K soon\udcc2
+    agent version 0.3.0, this node 0.1.0
+"""
+IPAM_TEXT = """\
+10.32.0.0/12 in 16384 blocks of /26, at ledger version 7
+
+  [#...............................................................]
+  # here     2 blocks; addresses: 2 in use, 1 resting, 60 free
+             1 block unconfirmed: no new addresses from there
+  = others   4 blocks, 0 at nodes that are down
+  ~ cooling  2 blocks
+  . free     16376 blocks, 99.95% of the range
+
+OWNER                             STATE      BLOCKS  SHARE
+n1                                this node       2  0.01%
+n2.eu-central-1.compute.internal  alive           4  0.02%
+"""
+PODS_TEXT = """\
+ADDRESS    INTERFACE  HOST END        STATE  FOR      POD
+10.32.0.2  eth0       wf0123456789ab  up     61 s     plain-a
+10.32.0.3  eth0       wfba98765432    up     2 d 3 h  default/web-1
+"""

@@ -73,6 +73,29 @@ static inline struct bytes reader_bytes(struct reader *r, size_t len)
 	return taken;
 }
 
+/* Up to the next `end`, which is skipped; without one, all that is left. */
+static inline struct bytes reader_until(struct reader *r, char end)
+{
+	const uint8_t *found = r->left ? memchr(r->at, end, r->left) : NULL;
+	struct bytes taken = reader_bytes(r, found ? (size_t)(found - r->at) : r->left);
+
+	(void)reader_bytes(r, found != NULL);
+	return taken;
+}
+
+/* The same without the blanks at both ends: a line of a file that people edit, or a part of it. */
+static inline struct bytes reader_trimmed(struct reader *r, char end)
+{
+	static const char blanks[] = { ' ', '\t', '\r' };
+	struct bytes text = reader_until(r, end);
+
+	while (text.len > 0 && memchr(blanks, text.data[text.len - 1], sizeof(blanks)))
+		text.len--;
+	while (text.len > 0 && memchr(blanks, text.data[0], sizeof(blanks)))
+		text = (struct bytes){ text.data + 1, text.len - 1 };
+	return text;
+}
+
 static inline uint64_t reader_be(struct reader *r, size_t width)
 {
 	struct bytes raw = reader_bytes(r, width);

@@ -3,27 +3,6 @@
 
 #include <errno.h>
 
-static bool is_blank(uint8_t c)
-{
-	return c == ' ' || c == '\t' || c == '\r' || c == '\n';
-}
-
-/* The next line, without its comment and the blanks around it. */
-static struct bytes read_line(struct reader *file)
-{
-	const uint8_t *end = memchr(file->at, '\n', file->left);
-	struct bytes line = reader_bytes(file, end ? (size_t)(end - file->at) + 1 : file->left);
-	size_t from = 0, to = 0;
-
-	while (to < line.len && line.data[to] != '#')
-		to++;
-	while (to > 0 && is_blank(line.data[to - 1]))
-		to--;
-	while (from < to && is_blank(line.data[from]))
-		from++;
-	return (struct bytes){ line.data + from, to - from };
-}
-
 static bool parse_line(struct bytes line, uint16_t default_port, struct endpoint *ret)
 {
 	char text[TEXT_ENDPOINT_MAX] = "";
@@ -44,7 +23,8 @@ int endpoints_decode(struct bytes file, uint16_t default_port, struct endpoint *
 	size_t n = 0;
 
 	for (unsigned number = 1; reader.left > 0; number++) {
-		struct bytes line = read_line(&reader);
+		struct reader with_comment = reader_of(reader_until(&reader, '\n'));
+		struct bytes line = reader_trimmed(&with_comment, '#');
 		struct endpoint endpoint = { 0 };
 
 		if (line.len == 0)

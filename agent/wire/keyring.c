@@ -13,24 +13,6 @@ enum {
 
 static const char password_mark[] = "password:";
 
-static bool is_blank(uint8_t c)
-{
-	return c == ' ' || c == '\t' || c == '\r' || c == '\n';
-}
-
-/* Without the blanks at both ends. */
-static struct bytes next_line(struct reader *r)
-{
-	const uint8_t *end = memchr(r->at, '\n', r->left);
-	struct bytes line = reader_bytes(r, end ? (size_t)(end - r->at) + 1 : r->left);
-
-	while (line.len > 0 && is_blank(line.data[line.len - 1]))
-		line.len--;
-	while (line.len > 0 && is_blank(line.data[0]))
-		line = (struct bytes){ line.data + 1, line.len - 1 };
-	return line;
-}
-
 static int psk_of_password(struct bytes password, const char *cluster_name, struct keyring_key *key,
 			   struct err *err)
 {
@@ -112,7 +94,7 @@ static int add_keys(struct keyring *ring, struct bytes file, const char *cluster
 	unsigned n_keys = 0;
 
 	for (unsigned number = 1; r.left > 0; number++) {
-		struct bytes line = next_line(&r);
+		struct bytes line = reader_trimmed(&r, '\n');
 
 		if (line.len == 0 || line.data[0] == '#')
 			continue;

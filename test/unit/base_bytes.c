@@ -127,6 +127,16 @@ static void equality(void)
 			   (struct bytes){ (const uint8_t *)"ac", 2 }));
 }
 
+static void reads_lines(void)
+{
+	static const char *const lines[] = { "a # b", "", "", "last", "" };
+	struct reader r = reader_of(bytes_of(" \ta # b \r\n\n \nlast"));
+
+	for (size_t i = 0; i < sizeof(lines) / sizeof(lines[0]); i++)
+		CHECK(bytes_are(reader_trimmed(&r, '\n'), lines[i]));
+	CHECK(reader_done(&r));
+}
+
 int main(void)
 {
 	RUN(reads_both_orders);
@@ -136,5 +146,6 @@ int main(void)
 	RUN(writes_what_is_read);
 	RUN(a_full_writer_writes_nothing_more);
 	RUN(equality);
+	RUN(reads_lines);
 	return check_report();
 }

@@ -19,6 +19,17 @@ static struct agent_link *find_link(const struct agent *agent, uint32_t id)
 	return NULL;
 }
 
+/* Strangers can make the counter wrap while an old link lives. */
+static uint32_t unused_accepted_id(struct agent *agent)
+{
+	uint32_t id;
+
+	do
+		id = LINK_ACCEPTED_BIT | ++agent->next_link;
+	while (find_link(agent, id));
+	return id;
+}
+
 static struct agent_link *add_link(struct agent *agent, uint32_t id, const struct endpoint *remote)
 {
 	struct agent_link *link = xcalloc(1, sizeof(*link));
@@ -79,14 +90,13 @@ static void link_event(struct agent *agent, const struct agent_link *link, enum 
 static void on_accepted(void *arg, struct tcp_conn *conn, const struct endpoint *from)
 {
 	struct agent *agent = arg;
-	uint32_t id = LINK_ACCEPTED_BIT | ++agent->next_link;
 	struct agent_link *link;
 
 	if (agent->secret.keyring.ids.n == 0) {
 		tcp_hangup(conn, 0, "this node has no secret yet");
 		return;
 	}
-	link = add_link(agent, id, from);
+	link = add_link(agent, unused_accepted_id(agent), from);
 	link->conn = conn;
 	tcp_set_user(conn, link);
 	tcp_send(conn, wire_conn_output(&link->wire));

@@ -131,12 +131,12 @@ static void log_closing(struct agent *agent, const struct agent_link *link, cons
 	log_limited(agent->log, LOG_OUTSIDER, LOG_PEER, "%s: %s -> link closed", from, why);
 }
 
-/* Handles all complete messages, until the link is closed. */
+/* Also on a link that a message has closed: the next call frees that message. */
 static void take_messages(struct agent *agent, struct agent_link *link)
 {
 	struct message message;
 
-	while (tcp_is_open(link->conn)) {
+	for (;;) {
 		enum wire_conn_result result = wire_conn_next(&link->wire, &message);
 
 		tcp_send(link->conn, wire_conn_output(&link->wire));
@@ -154,7 +154,7 @@ static void take_messages(struct agent *agent, struct agent_link *link)
 		case WIRE_CONN_BROKEN:
 			log_closing(agent, link, link->wire.err.text);
 			tcp_hangup(link->conn, 0, link->wire.err.text);
-			break;
+			return;
 		}
 	}
 }
@@ -235,6 +235,8 @@ void agent_hangup(struct agent *agent, uint32_t id, uint32_t drain_ms, const cha
 {
 	struct agent_link *link = find_link(agent, id);
 
-	if (link)
-		tcp_hangup(link->conn, drain_ms, reason);
+	if (!link)
+		return;
+	wire_conn_drop_input(&link->wire);
+	tcp_hangup(link->conn, drain_ms, reason);
 }

@@ -64,10 +64,15 @@ static size_t frame_len(const struct wire_conn *conn)
 	return reader_be32(&r);
 }
 
+static size_t frame_len_max(const struct wire_conn *conn)
+{
+	return (size_t)(conn->greeted ? WIRE_FRAME_MAX : WIRE_GREETING_MAX) + seal_len(conn);
+}
+
 static bool frame_len_is_good(const struct wire_conn *conn)
 {
 	return frame_len(conn) >= FRAME_HEAD_LEN + seal_len(conn) &&
-	       frame_len(conn) <= WIRE_FRAME_MAX + seal_len(conn);
+	       frame_len(conn) <= frame_len_max(conn);
 }
 
 /* Up to which length `in` may fill: a step of the handshake, or a frame as far as it is known. */
@@ -101,7 +106,7 @@ size_t wire_conn_feed(struct wire_conn *conn, struct bytes bytes)
 	return taken;
 }
 
-static void drop_in(struct wire_conn *conn)
+void wire_conn_drop_input(struct wire_conn *conn)
 {
 	conn->in_len = 0;
 	if (conn->in_cap <= IN_KEPT)
@@ -116,7 +121,7 @@ static enum wire_conn_result fail_conn(struct wire_conn *conn, enum link_fault f
 	assert(conn->err.code);
 	conn->state = WIRE_FAILED;
 	conn->fault = fault;
-	drop_in(conn);
+	wire_conn_drop_input(conn);
 	arena_reset(&conn->arena);
 	return WIRE_CONN_BROKEN;
 }
@@ -150,7 +155,7 @@ static enum wire_conn_result next_handshake(struct wire_conn *conn)
 		return fail_conn(conn, fault);
 	conn->out_len = w.len;
 	if (whole)
-		drop_in(conn);
+		wire_conn_drop_input(conn);
 	if (!conn->handshake.done)
 		return WIRE_CONN_MORE;
 	conn->key_id = conn->handshake.key_id;
@@ -171,7 +176,7 @@ static enum wire_conn_result skip_message(struct wire_conn *conn, uint8_t type, 
 			   "a critical message of type %u, which this agent does not know", type);
 		return fail_conn(conn, LINK_FAULT_MALFORMED);
 	}
-	drop_in(conn);
+	wire_conn_drop_input(conn);
 	return WIRE_CONN_MORE;
 }
 
@@ -203,7 +208,8 @@ static enum wire_conn_result decode_frame(struct wire_conn *conn, struct bytes f
 			   "it greets with an identity whose key it does not have");
 		return fail_conn(conn, LINK_FAULT_FORGED);
 	}
-	drop_in(conn);
+	conn->greeted |= type == MESSAGE_HELLO;
+	wire_conn_drop_input(conn);
 	return WIRE_CONN_MESSAGE;
 }
 
@@ -215,8 +221,7 @@ static enum wire_conn_result next_frame(struct wire_conn *conn, struct message *
 		return WIRE_CONN_MORE;
 	if (!frame_len_is_good(conn)) {
 		err_refuse(&conn->err, EMSGSIZE, "a frame of %zu bytes, expected %zu to %zu",
-			   frame_len(conn), FRAME_HEAD_LEN + seal_len(conn),
-			   WIRE_FRAME_MAX + seal_len(conn));
+			   frame_len(conn), FRAME_HEAD_LEN + seal_len(conn), frame_len_max(conn));
 		return fail_conn(conn, LINK_FAULT_LENGTH);
 	}
 	if (conn->in_len < LENGTH_LEN + frame_len(conn))

@@ -17,6 +17,7 @@
 
 enum {
 	WIRE_FRAME_MAX = 65536,
+	WIRE_GREETING_MAX = 4096, /* of a frame until HELLO: one address may fill the lobby */
 	WIRE_SEAL_LEN = crypto_secretstream_xchacha20poly1305_ABYTES,
 	WIRE_ENCODED_MAX = 4 + WIRE_FRAME_MAX + WIRE_SEAL_LEN,
 	WIRE_FRAME_ARENA_MAX = 1 << 20, /* a frame's decoded form never takes more */
@@ -38,6 +39,7 @@ struct wire_conn {
 	size_t out_len;
 	uint64_t key_id;   /* from SECURED on */
 	struct uid proven; /* the other side's, if there is a key */
+	bool greeted;      /* its HELLO has come */
 	crypto_secretstream_xchacha20poly1305_state send, receive;
 	uint32_t n_sent;
 	uint8_t *in; /* owned: a frame on its way at most; grows as its bytes arrive */
@@ -60,6 +62,9 @@ enum link_fault wire_conn_fault(const struct wire_conn *conn);
 /* Takes as many of these bytes as fit, at most one frame, and returns how many. Call next() until
  * MORE, then feed again. A broken connection discards all bytes. */
 size_t wire_conn_feed(struct wire_conn *conn, struct bytes bytes);
+
+/* Forgets an unfinished frame, for a caller that hangs up. The last message stays valid. */
+void wire_conn_drop_input(struct wire_conn *conn);
 
 /* On MESSAGE *ret is valid until the next call of next(). On BROKEN conn->err says why, in one
  * clause for a log line. */

@@ -11,7 +11,6 @@ static struct world {
 	struct log log;
 	uint8_t frame[WIRE_ENCODED_MAX];
 	enum event_type awaited; /* on an accepted link */
-	struct event event;      /* the last of these */
 } world;
 
 void agent_random(void *ret, size_t len)
@@ -25,7 +24,6 @@ void agent_event(struct agent *agent, const struct event *event)
 		agent_hangup(agent, event->link.link, PATIENCE_MS, "refused");
 	if (event->type != world.awaited || !(event->link.link & LINK_ACCEPTED_BIT))
 		return;
-	world.event = *event;
 	fixture_satisfy(&world.fixture);
 }
 
@@ -110,10 +108,29 @@ static void the_lobby_learns_of_secret_and_greeting(void)
 	world_done();
 }
 
+static void a_link_that_we_close_holds_no_input(void)
+{
+	struct agent *agent = world_init();
+	struct agent_link *link = dial_self(agent, 1);
+	size_t len = wire_conn_encode(&agent->links[0]->wire,
+				      &(struct message){ .type = MESSAGE_BYE }, world.frame,
+				      sizeof(world.frame));
+
+	agent_tcp_owner.received(agent, link->conn, (struct bytes){ world.frame, len });
+	CHECK(!tcp_is_open(link->conn));
+	CHECK_UINT(link->wire.arena.used, 0);
+	link = dial_self(agent, 2);
+	agent_tcp_owner.received(agent, link->conn, (struct bytes){ world.frame, len - 1 });
+	agent_hangup(agent, link->id, PATIENCE_MS, "replaced");
+	CHECK_INT(wire_conn_fault(&link->wire), LINK_FAULT_NONE);
+	world_done();
+}
+
 int main(void)
 {
 	RUN(the_number_of_a_living_link_is_not_used_again);
 	RUN(each_connection_has_keys_of_its_own);
 	RUN(the_lobby_learns_of_secret_and_greeting);
+	RUN(a_link_that_we_close_holds_no_input);
 	return check_report();
 }

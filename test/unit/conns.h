@@ -109,6 +109,7 @@ static inline void conn_begin_clear(struct wire_conn *conn, const char *cluster)
 	wire_conn_init(conn, &(struct handshake_settings){ true, &keyring, &nobody,
 							   .random.preamble = { 1, 2, 3 } });
 	(void)wire_conn_output(conn);
+	conn->greeted = true; /* frames of any size may follow */
 }
 
 static inline struct bytes conn_preamble(const struct wire_conn *conn)

@@ -198,6 +198,26 @@ static void old_keys_are_forgotten(void)
 	ends_done(ends);
 }
 
+static void frames_are_small_until_hello(void)
+{
+	struct message hello = {
+		.type = MESSAGE_HELLO,
+		.hello = { .name = "n1", .range = { 0x0a200000, 12 }, .block_len = BLOCK_LEN },
+	};
+
+	for (int greets = 0; greets < 2; greets++) {
+		struct end ends[2];
+
+		meet(ends);
+		hello.hello.uid = ends[0].uid;
+		end_say(&ends[0], greets ? &hello : &ping);
+		ends_talk(ends);
+		end_hear(&ends[1], (uint8_t[]){ 0, 0, 4096 >> 8, WIRE_SEAL_LEN + 1 }, 4);
+		CHECK_INT(ends[1].conn.fault, greets ? LINK_FAULT_NONE : LINK_FAULT_LENGTH);
+		ends_done(ends);
+	}
+}
+
 int main(void)
 {
 	RUN(any_shared_key_serves);
@@ -209,5 +229,6 @@ int main(void)
 	RUN(frames_count_once_in_order_and_whole);
 	RUN(hello_names_the_proven_uid);
 	RUN(old_keys_are_forgotten);
+	RUN(frames_are_small_until_hello);
 	return check_report();
 }

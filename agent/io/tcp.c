@@ -392,6 +392,18 @@ struct tcp_conn *tcp_dial(struct tcp *tcp, const struct endpoint *to, void *user
 
 /* ---- accepting */
 
+/* A conn that was refused after HELLO is outside the lobby, and its peer may never close it. */
+static void close_oldest_draining(struct tcp *tcp)
+{
+	struct tcp_conn *oldest = NULL;
+
+	for (struct tcp_conn *conn = tcp->conns; conn; conn = conn->next)
+		if (conn->accepted && conn->state == CONN_DRAINING)
+			oldest = conn;
+	if (oldest)
+		conn_close(oldest, "");
+}
+
 static void take_newcomer(struct tcp *tcp)
 {
 	struct tcp_conn *conn = conn_new(tcp, CONN_OPEN), *displaced;
@@ -410,6 +422,8 @@ static void take_newcomer(struct tcp *tcp)
 	tcp->owner->accepted(tcp->arg, conn, &from);
 	if (conn->state != CONN_OPEN)
 		return;
+	if (tcp->n_accepted > TCP_ACCEPTED_MAX)
+		close_oldest_draining(tcp);
 	displaced = tcp->n_accepted > TCP_ACCEPTED_MAX ? conn
 						       : lobby_enter(&tcp->lobby, conn, &from);
 	if (displaced) {

@@ -450,6 +450,40 @@ static void port_is_taken(void)
 	world_done(&w);
 }
 
+static int accept_one(struct world *w)
+{
+	int fd = connect_to(w);
+
+	w->wanted++;
+	wait_until(w, crowd_is_seen);
+	return fd;
+}
+
+static void draining_conns_keep_no_newcomer_out(void)
+{
+	enum { N = 4 };
+	int fds[N + 1];
+	struct world w;
+
+	world_init(&w);
+	w.tcp.n_accepted =
+		TCP_ACCEPTED_MAX - N / 2; /* both ends of all would need 1,152 descriptors */
+	for (int i = 0; i < N; i++) {
+		fds[i] = accept_one(&w);
+		REQUIRE(w.displaced == 0);
+		tcp_greeted(w.server);
+		if (i < N / 2)
+			tcp_hangup(w.server, PATIENCE_MS, i ? "younger" : "older");
+	}
+	wait_until(&w, both_closed);
+	CHECK_STR(w.reason, "younger");
+	fds[N] = accept_one(&w);
+	CHECK_UINT(w.displaced, 1);
+	for (int i = 0; i <= N; i++)
+		close(fds[i]);
+	world_done(&w);
+}
+
 int main(void)
 {
 	RUN(bytes_arrive);
@@ -464,5 +498,6 @@ int main(void)
 	RUN(slow_reader_is_given_up);
 	RUN(half_open_are_limited);
 	RUN(port_is_taken);
+	RUN(draining_conns_keep_no_newcomer_out);
 	return check_report();
 }

@@ -93,6 +93,7 @@ struct agent {
 		size_t n;
 		struct endpoint peers[OPTIONS_PEERS_MAX];
 		uint32_t seen, handled; /* checksums of the content or the error */
+		char trouble[2 * LOG_WORDS_MAX];
 		struct loop_timer timer;
 	} peers_file;
 	size_t n_names;

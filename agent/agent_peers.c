@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "agent.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -96,6 +97,7 @@ static void report_peers(struct agent *agent, bool news)
 	event.peers.peers = agent->peers;
 	event.peers.n_missing = agent_peers_missing(agent);
 	event.peers.missing = agent->missing;
+	event.peers.trouble = agent->peers_file.trouble;
 	agent_event(agent, &event);
 	if (news)
 		agent_kernel_look_at_underlay(agent);
@@ -148,12 +150,16 @@ static void look_at_file(void *arg)
 	struct err err = { 0 };
 	int result = read_file(agent, false, &err);
 
-	if (result < 0)
-		log_line(agent->log, LOG_WARN,
+	if (result < 0) {
+		snprintf(agent->peers_file.trouble, sizeof(agent->peers_file.trouble),
 			 "%s -> the old list stays in use, but weftd would not start again",
 			 log_words(words, &err));
-	else if (result > 0)
-		report_peers(agent, true);
+		log_line(agent->log, LOG_WARN, "%s", agent->peers_file.trouble);
+	} else if (result > 0) {
+		agent->peers_file.trouble[0] = '\0';
+	}
+	if (result != 0)
+		report_peers(agent, result > 0);
 	loop_timer_start(&agent->peers_file.timer, FILE_AGAIN_MS);
 }
 

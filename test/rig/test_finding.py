@@ -27,6 +27,10 @@ def missed(node):
     return [target["target"] for target in node.agent.wait_listening()["targets"]]
 
 
+def warnings(node):
+    return " ".join(node.agent.wait_listening()["warnings"])
+
+
 def check_file(founder, node):
     disk(node, "peers").write_text("")
     node.start_agent([], init=True, extra=("--peers-file", "/var/lib/peers"))
@@ -36,9 +40,12 @@ def check_file(founder, node):
     wait(node, "the first list", lambda: missed(node) == [NOBODY])
     disk(node, "peers").write_text("\nnonsense\n")
     wait(node, "a warning", lambda: "/var/lib/peers: line 2" in node.agent.log_text())
+    must("/var/lib/peers: line 2" in warnings(node), "status hides the bad file")
+    must(missed(node) == [NOBODY], "a bad file has changed the list")
     disk(node, "peers").write_text(f"# rack 1\n\n {founder.address} # n1\r\n")
     node.agent.wait_ready()
     must(not missed(node), "an address that left the file is still missed")
+    must("/var/lib/peers" not in warnings(node), "status warns of a repaired file")
     step("a node joins when its file names the founder")
 
 

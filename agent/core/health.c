@@ -30,6 +30,33 @@ const char *health_word(const struct core *core)
 	return words[core->session.state];
 }
 
+/* A second machine may have the name of a keeper that is only away, so the advice has an "if". */
+const char *health_lost_keeper(struct core *core)
+{
+	const struct peer_row *row = gossip_row(core, ledger_keeper(&core->view));
+	struct endpoint own = core_listen(core), theirs;
+	const struct member *member;
+	bool same_name;
+
+	if (!row || uid_eq(&row->uid, &core->settings.uid))
+		return NULL;
+	member = members_by_uid(&core->members, &row->uid);
+	if ((member && !member->accusation) || links_up_with(&core->links, &row->uid))
+		return NULL;
+	theirs = member ? members_control(member) : row->endpoint;
+	same_name = strcmp(row->name, core->settings.name) == 0;
+	if (!same_name && !(own.ip_len && endpoint_eq(&theirs, &own)))
+		return NULL;
+	return out_text(&core->out,
+			"this node has the keeper's %s, not its disk. If that disk is gone, the "
+			"ledger's keeper is lost and no node can join -> "
+			"start a new cluster: %s, then recreate all pods",
+			same_name ? "name" : "address",
+			core->settings.platform
+				? "follow the steps in reset.yaml, apply weft.yaml again"
+				: "stop all agents, run 'weftd --reset' on each node, start them");
+}
+
 const char *health_detail(struct core *core)
 {
 	char waiting[TEXT_LEN_MAX + 1];

@@ -27,3 +27,5 @@ const char *health_detail(struct core *core);
 /* At the end of a step. */
 void health_say(struct core *core);
 struct instant health_deadline(const struct core *core);
+/* NULL, or a warning: this node seems to be the keeper's machine, installed anew. */
+const char *health_lost_keeper(struct core *core);

@@ -5,11 +5,14 @@
 behind. It runs in a network and a file system of its own."""
 
 import os
+import socket
 import subprocess
 import sys
 
 import cases
+import localproto
 from cases import case, contains, equal, table
+from fakeagent import LENGTH, frame
 
 PROGRAMS = cases.programs("agent", "weftd")
 each_program = cases.with_each(PROGRAMS)
@@ -59,8 +62,8 @@ class Place:
         self.holder.stdout.close()
 
 
-def weftd(program, *options, state="/run/state", run="/run/weft"):
-    return [program, "--auth=none", "--name=n1", "--log-time=off", f"--state={state}",
+def weftd(program, *options, state="/run/state", run="/run/weft", auth="--auth=none"):
+    return [program, auth, "--name=n1", "--log-time=off", f"--state={state}",
             f"--run={run}", *options]
 
 
@@ -114,6 +117,40 @@ def a_peer_whose_name_is_not_known(program):
             f.write("192.0.2.7 six\n")
         wait_for_line(process, "--peer six is at 192.0.2.7")
         wait_for_line(process, "founding a cluster here")
+    finally:
+        end(process)
+
+
+def ask(door, **request):
+    with socket.socket(socket.AF_UNIX) as sock, sock.makefile("rb") as answer:
+        sock.settimeout(WAIT_S)
+        sock.connect(f"/proc/{place.holder.pid}/root/run/weft/{door}.sock")
+        sock.sendall(frame(localproto.encode("Request", {"version": 1, **request})))
+        return answer.read(*LENGTH.unpack(answer.read(LENGTH.size))).decode(errors="replace")
+
+
+@case
+@each_program
+def a_full_disk_while_the_secret_is_saved(program):
+    """The new key serves at once, the saved one stays whole, and the next message retries."""
+    old, new, warning = "a" * 64, "b" * 64, "until then a restart needs the API server"
+    disk = f"/run/small-{PROGRAMS.index(program)}"
+
+    def tell(secret):
+        ask("kube", kube={"list": 1, "secret": secret.encode()})
+        return (place.run("cat", f"{disk}/state/kube-secret").stdout,
+                warning in ask("weft", status={}))
+    place.run("mount", "--mkdir", "-t", "tmpfs", "-o", "size=1m", "weft-d", disk).check_returncode()
+    process = start(program, "--metrics-address=off", auth="--kube", state=f"{disk}/state")
+    try:
+        wait_for_line(process, "ipalloc: ")
+        equal(tell(old), (old, False), "file and warning at first")
+        place.run("cp", "/dev/zero", f"{disk}/filler")
+        for _ in range(2):
+            equal(tell(new), (old, True), "file and warning on a full disk")
+        wait_for_line(process, "was removed from the secret")
+        place.run("rm", f"{disk}/filler")
+        equal(tell(new), (new, False), "file and warning with room again")
     finally:
         end(process)
 

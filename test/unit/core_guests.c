@@ -2,6 +2,8 @@
 /* Agents without a row, seen through the door of a core that is number 5. */
 #include "core/guests.h"
 
+#include <malloc.h>
+
 #include "neighbours.h"
 
 static bool gets_in(struct door *door, unsigned number, unsigned address, enum link_want want)
@@ -154,6 +156,82 @@ static void a_claimed_address_does_not_hide_the_keeper(void)
 	door_done(&door);
 }
 
+/* Linked in the sanitized build, whose heap glibc does not see. */
+size_t sanitizer_heap_bytes(void) __asm__("__sanitizer_get_current_allocated_bytes")
+	__attribute__((weak));
+
+static size_t heap_bytes(void)
+{
+	return sanitizer_heap_bytes ? sanitizer_heap_bytes()
+				    : mallinfo2().uordblks + mallinfo2().hblkhd;
+}
+
+struct cost {
+	size_t heap, to_member, to_guests, stores;
+};
+
+enum { ROUND_GUESTS = 5000, GUEST_ADDRESSES = 4 };
+
+/* Each has a new uid and name; it links, greets, sends ATTACH and hangs up. 1,000 a second. */
+static struct cost receive_guests(struct door *door, uint32_t member)
+{
+	struct message attach = { .type = MESSAGE_COMMAND, .command = attach_of(100, "", 0, 1, 1) };
+	struct cost cost = { 0 };
+
+	door_hear(door, member, &(struct message){ .type = MESSAGE_PING });
+	attach.command.attach.seen = core_inspect_view(door->core)->version;
+	for (unsigned i = 0; i < ROUND_GUESTS; i++) {
+		struct hello hello = door_hello_of(door, 100 + i % GUEST_ADDRESSES);
+		uint32_t link;
+
+		memcpy(hello.uid.b + 1, &door->accepted, sizeof(door->accepted));
+		hello.uid.b[0] = 1;
+		snprintf(hello.name, sizeof(hello.name), "guest-%u", door->accepted);
+		attach.command.uid = hello.uid;
+		memcpy(attach.command.attach.name, hello.name, sizeof(hello.name));
+		attach.command.attach.nonce = door->accepted;
+		door_forget(door);
+		door->now = instant_add_ms(door->now, 1);
+		link = door_accept(door, hello);
+		door_hear(door, link, &attach);
+		REQUIRE(door_sent(door, link, MESSAGE_REPLY) != NULL);
+		door_close(door, link);
+		for (size_t d = 0; d < door->n_dials; d++)
+			door_close(door, door->dials[d].link);
+		for (size_t m = 0; m < door->n_sent; m++)
+			++*(door->sent[m].link == member ? &cost.to_member : &cost.to_guests);
+		cost.stores += door->n_stores;
+	}
+	cost.heap = heap_bytes();
+	return cost;
+}
+
+/* At the keeper; all of them in test_million.sh. One round gives each address its eight names. */
+static void a_million_guests_that_attach_leave_nothing(void)
+{
+	unsigned n = getenv("WEFT_MILLION") ? 1000000 : 3 * ROUND_GUESTS;
+	struct cost first, later = { 0 };
+	struct door door;
+	uint32_t member;
+
+	door_init_alone(&door);
+	door_start(&door);
+	door_wait(&door, 100);
+	member = door_join(&door, 2);
+	first = receive_guests(&door, member);
+	for (unsigned i = ROUND_GUESTS; i < n; i += ROUND_GUESTS) {
+		later = receive_guests(&door, member);
+		CHECK(later.heap <= first.heap + 4096);
+		CHECK(later.to_member >= 1 && later.to_member <= 4); /* PINGs and digests */
+		CHECK(later.to_guests <= 4 * ROUND_GUESTS + 1);      /* HELLO, PING, FEED, REPLY */
+		CHECK_UINT(later.stores, 0);
+	}
+	printf("%u guests: the heap has %zu bytes after the first round, %zu after the last\n", n,
+	       first.heap, later.heap);
+	CHECK_UINT(core_inspect_view(door.core)->n_peers, 2 + 8 * GUEST_ADDRESSES);
+	door_done(&door);
+}
+
 int main(void)
 {
 	RUN(an_address_has_one_guest);
@@ -163,5 +241,6 @@ int main(void)
 	RUN(a_newcomer_finds_the_keeper_by_its_row);
 	RUN(a_claimed_address_does_not_hide_a_peer);
 	RUN(a_claimed_address_does_not_hide_the_keeper);
+	RUN(a_million_guests_that_attach_leave_nothing);
 	return check_report();
 }

@@ -168,21 +168,7 @@ static void tell_long_cuts(struct world *world)
 /* Of the record that the liar holds, to all its neighbours. */
 static void accuse(struct world *world, uint32_t target)
 {
-	struct node *liar = nth(world, LIAR);
-	const struct ledger *view = core_inspect_view(liar->core);
-	struct accusation accusation = { .accuser = liar->uid,
-					 .key = ledger_peer_by_uid(view, &liar->uid)->sign_pk };
-	struct sign_key key = identity_sign_key(&liar->identity);
-	struct member_update update;
-	struct statement statement;
-
-	members_update_of(core_inspect_record(liar->core, &nth(world, target)->uid), &update);
-	update.accusation = &accusation;
-	accusations_statement(&update, &view->config.cluster, &statement);
-	accusation.signature = sign_statement(&key, &statement);
-	liar_send(world, liar, NULL,
-		  &(struct message){ .type = MESSAGE_DELTA,
-				     .delta = { .n_members = 1, .members = &update } });
+	liar_accuse(world, nth(world, LIAR), nth(world, target));
 }
 
 static void tell_false_accusations(struct world *world)

@@ -68,15 +68,22 @@ static void forgery_done(struct forgery *forgery)
 	arena_done(&forgery->arena);
 }
 
-static void tell_forged_version(struct world *world)
+uint32_t liar_send_ledger(struct world *world, struct node *liar, const struct node *to)
 {
 	struct forgery forgery;
+	uint32_t n;
 
-	start_all(world);
-	forge(world, 3, false, &forgery);
-	expect(world, liar_send(world, nth(world, 3), NULL, &forgery.message) == 3,
-	       "the lie did not reach all others");
+	forge(world, liar->index + 1, false, &forgery);
+	n = liar_send(world, liar, to, &forgery.message);
 	forgery_done(&forgery);
+	return n;
+}
+
+static void tell_forged_version(struct world *world)
+{
+	start_all(world);
+	expect(world, liar_send_ledger(world, nth(world, 3), NULL) == 3,
+	       "the lie did not reach all others");
 	pass(world, 30000);
 	reboot(world, 4);
 	expect_joined(world, 4);

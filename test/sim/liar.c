@@ -1,12 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "liar.h"
 
+#include "core/inspect.h"
 #include "net_conn.h"
 #include "node.h"
+#include "wire/member_codec.h"
 
 void liar_rewrite(struct node *liar, liar_rewrite_fn *rewrite, void *context)
 {
-	liar->liar = (struct liar){ .lies = true, .rewrite = rewrite, .context = context };
+	liar->liar.lies = true;
+	liar->liar.rewrite = rewrite;
+	liar->liar.context = context;
 }
 
 uint32_t liar_send(struct world *world, struct node *liar, const struct node *to,
@@ -29,4 +33,40 @@ uint32_t liar_send(struct world *world, struct node *liar, const struct node *to
 		}
 	}
 	return n;
+}
+
+uint32_t liar_send_record(struct world *world, struct node *liar, const struct node *to,
+			  struct member_update update)
+{
+	struct message message = { .type = MESSAGE_DELTA, .delta = { 1, &update } };
+	struct sign_key key = identity_sign_key(&liar->identity);
+	struct statement statement;
+	struct arena arena;
+	uint32_t n;
+
+	arena_init(&arena, ARENA_UNLIMITED);
+	update.raw = member_codec.encode(&update.body, &arena);
+	members_statement(&update, &core_inspect_view(liar->core)->config.cluster, &statement);
+	update.signature = sign_statement(&key, &statement);
+	n = liar_send(world, liar, to, &message);
+	arena_done(&arena);
+	return n;
+}
+
+void liar_accuse(struct world *world, struct node *liar, const struct node *target)
+{
+	const struct member *record = core_inspect_record(liar->core, &target->uid);
+	struct sign_key key = identity_sign_key(&liar->identity);
+	struct accusation accusation = { .accuser = liar->uid, .key = key.pk };
+	struct member_update update;
+	struct statement statement;
+
+	if (!record)
+		return;
+	members_update_of(record, &update);
+	update.accusation = &accusation;
+	accusations_statement(&update, &core_inspect_view(liar->core)->config.cluster, &statement);
+	accusation.signature = sign_statement(&key, &statement);
+	liar_send(world, liar, NULL,
+		  &(struct message){ .type = MESSAGE_DELTA, .delta = { 1, &update } });
 }

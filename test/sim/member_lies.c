@@ -6,7 +6,6 @@
 #include "core/inspect.h"
 #include "network.h"
 #include "script.h"
-#include "wire/member_codec.h"
 
 enum { WITNESS = 1, VICTIM = 2, RELAY = 3, LIAR = 4 };
 
@@ -68,20 +67,7 @@ static struct member_update next_record(struct world *world, uint32_t origin, ui
 /* Signed with the liar's key. Returns the number of links that carried it. */
 static uint32_t send_record(struct world *world, uint32_t to, struct member_update update)
 {
-	struct message message = { .type = MESSAGE_DELTA, .delta = { 1, &update } };
-	struct node *liar = nth(world, LIAR);
-	struct sign_key key = identity_sign_key(&liar->identity);
-	struct statement statement;
-	struct arena arena;
-	uint32_t n;
-
-	arena_init(&arena, ARENA_UNLIMITED);
-	update.raw = member_codec.encode(&update.body, &arena);
-	members_statement(&update, &core_inspect_view(liar->core)->config.cluster, &statement);
-	update.signature = sign_statement(&key, &statement);
-	n = liar_send(world, liar, nth(world, to), &message);
-	arena_done(&arena);
-	return n;
+	return liar_send_record(world, nth(world, LIAR), nth(world, to), update);
 }
 
 static void lie_to(struct world *world, uint32_t to, struct member_update update)

@@ -50,9 +50,24 @@ static void a_crowd_displaces_nobody_who_has_shown_the_secret(void)
 			  i < LOBBY_PLACES ? -1 : (long)i - LOBBY_PLACES + 1);
 }
 
+/* The addresses differ in the last byte of their /64, and all have shown the secret. */
+static void among_equals_the_oldest_goes(void)
+{
+	struct endpoint from = { .ip = { 0x20 }, .ip_len = 16 };
+	struct lobby lobby = { 0 };
+
+	for (size_t i = 0; i < LOBBY_PLACES; i++) {
+		from.ip[7] = i > 0;
+		CHECK(!lobby_enter(&lobby, &conns[i], &from));
+		lobby_trust(&lobby, &conns[i]);
+	}
+	CHECK_INT(enter(&lobby, LOBBY_PLACES, 1, 4), 1);
+}
+
 int main(void)
 {
 	RUN(a_flood_displaces_its_own_oldest);
 	RUN(a_crowd_displaces_nobody_who_has_shown_the_secret);
+	RUN(among_equals_the_oldest_goes);
 	return check_report();
 }

@@ -3,6 +3,7 @@
 
 #include <arpa/inet.h>
 #include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <sys/socket.h>
 
 #include "base/xalloc.h"
@@ -21,7 +22,7 @@ struct world {
 	uint32_t turn;
 	size_t in_turn;
 	size_t wanted;
-	bool costly; /* each read takes its whole share of the turn */
+	bool costly; /* each read or accept takes its whole share of the turn */
 	char reason[200];
 	bool (*enough)(const struct world *w);
 };
@@ -32,11 +33,25 @@ static void look(struct world *w)
 		fixture_satisfy(&w->fixture);
 }
 
+static void count_work(struct world *w, size_t amount)
+{
+	for (struct instant until = instant_add_ms(loop_now(), TCP_TURN_MS);
+	     w->costly && !instant_reached(loop_now(), until);)
+		continue;
+	if (w->turn != w->fixture.loop.turns)
+		w->in_turn = 0;
+	w->turn = w->fixture.loop.turns;
+	w->in_turn += amount;
+	w->most = w->in_turn > w->most ? w->in_turn : w->most;
+}
+
 static void on_accepted(void *arg, struct tcp_conn *conn, const struct endpoint *from)
 {
 	struct world *w = arg;
 
 	w->accepted++;
+	if (w->costly)
+		count_work(w, 1);
 	w->server = conn;
 	w->from = *from;
 	tcp_set_user(conn, w);
@@ -57,14 +72,7 @@ static void on_received(void *arg, struct tcp_conn *conn, struct bytes bytes)
 	struct world *w = arg;
 
 	(void)conn;
-	for (struct instant until = instant_add_ms(loop_now(), TCP_TURN_MS);
-	     w->costly && !instant_reached(loop_now(), until);)
-		continue;
-	if (w->turn != w->fixture.loop.turns)
-		w->in_turn = 0;
-	w->turn = w->fixture.loop.turns;
-	w->in_turn += bytes.len;
-	w->most = w->in_turn > w->most ? w->in_turn : w->most;
+	count_work(w, bytes.len);
 	for (size_t i = 0; i < bytes.len; i++)
 		w->sum = w->sum * 31 + bytes.data[i];
 	w->received += bytes.len;
@@ -428,6 +436,9 @@ static void half_open_are_limited(void)
 	int more[2] = { connect_to(&w), connect_to(&w) };
 	wait_until(&w, crowd_is_seen);
 	CHECK_UINT(w.displaced, 11);
+	CHECK_UINT(w.tcp.n_accepted, LOBBY_PLACES + 1);
+	tcp_hangup(w.server, 0, "too slow");
+	CHECK_UINT(w.tcp.lobby.n, LOBBY_PLACES - 1);
 	for (int i = 0; i < CROWD; i++)
 		close(fds[i]);
 	close(more[0]);
@@ -484,6 +495,72 @@ static void draining_conns_keep_no_newcomer_out(void)
 	world_done(&w);
 }
 
+static void costly_newcomers_end_the_turn(void)
+{
+	struct world w;
+	int fds[8];
+
+	world_init(&w);
+	w.costly = true;
+	for (; w.wanted < 8; w.wanted++)
+		fds[w.wanted] = connect_to(&w);
+	wait_until(&w, crowd_is_seen);
+	CHECK(w.most <= 2); /* one in its share, and the one that libuv held */
+	for (int i = 0; i < 8; i++)
+		close(fds[i]);
+	world_done(&w);
+}
+
+static void the_longest_queue_pays_for_all(void)
+{
+	static const uint8_t some[1024];
+	static const size_t tenths[] = { 2, 7, 10 }; /* queued in all, after each conn */
+	struct tcp_conn *conns[3];
+	struct world w;
+	int fds[3];
+
+	world_init(&w);
+	for (int i = 0; i < 3; i++) {
+		fds[i] = accept_one(&w);
+		conns[i] = w.server;
+	}
+	for (int i = 0; i < 3; i++)
+		while (w.tcp.queued <= TCP_QUEUES_MAX * tenths[i] / 10 && w.tcp.n_accepted == 3)
+			tcp_send(conns[i], (struct bytes){ some, sizeof(some) });
+	for (int i = 0; i < 3; i++) {
+		CHECK(tcp_is_open(conns[i]) == (i != 1));
+		close(fds[i]);
+	}
+	world_done(&w);
+}
+
+static int tcp_option(const uv_handle_t *handle, int name)
+{
+	int fd, value = 0;
+
+	if (uv_fileno(handle, &fd) == 0)
+		(void)getsockopt(fd, IPPROTO_TCP, name, &value, &(socklen_t){ sizeof(value) });
+	return value;
+}
+
+static void count_if_tuned(uv_handle_t *handle, void *n)
+{
+	*(int *)n += tcp_option(handle, TCP_NODELAY) &&
+		     tcp_option(handle, TCP_USER_TIMEOUT) == 10000;
+}
+
+static void both_ends_have_their_options(void)
+{
+	struct world w;
+	int n = 0;
+
+	world_init(&w);
+	meet(&w);
+	uv_walk(&w.fixture.loop.uv, count_if_tuned, &n);
+	CHECK_INT(n, 2);
+	world_done(&w);
+}
+
 int main(void)
 {
 	RUN(bytes_arrive);
@@ -499,5 +576,8 @@ int main(void)
 	RUN(half_open_are_limited);
 	RUN(port_is_taken);
 	RUN(draining_conns_keep_no_newcomer_out);
+	RUN(costly_newcomers_end_the_turn);
+	RUN(the_longest_queue_pays_for_all);
+	RUN(both_ends_have_their_options);
 	return check_report();
 }

@@ -218,6 +218,95 @@ static void frames_are_small_until_hello(void)
 	}
 }
 
+/* After both preambles; the dialler has written its first message. */
+static void exchange_preambles(struct end ends[2])
+{
+	ends_begin(ends, KEY_A, KEY_A);
+	end_carry(&ends[0], &ends[1]);
+	end_carry(&ends[1], &ends[0]);
+}
+
+static void the_ephemeral_key_is_the_random_one(void)
+{
+	uint8_t random[NOISE_KEY_LEN], public[NOISE_KEY_LEN];
+	struct end ends[2];
+
+	exchange_preambles(ends);
+	memset(random, 1, sizeof(random));
+	REQUIRE(crypto_scalarmult_base(public, random) == 0);
+	CHECK_MEM(ends[0].sent + WIRE_PREAMBLE_LEN, public, sizeof(public));
+	end_carry(&ends[0], &ends[1]);
+	CHECK(ends[1].conn.handshake.trusted);
+	ends_done(ends);
+	CHECK(sodium_is_zero((const uint8_t *)&ends[0].conn, sizeof(ends[0].conn)));
+}
+
+/* A holder of the psk sends the point 0. A copy of the listener's state seals that message. */
+static void a_point_of_low_order_gets_no_answer(void)
+{
+	uint8_t message[NOISE_KEY_LEN + 16] = { 0 }, nonce[12] = { 0 };
+	struct end ends[2];
+	struct noise copy;
+
+	exchange_preambles(ends);
+	copy = ends[1].conn.handshake.noise;
+	CHECK(!noise_read(&copy, (struct bytes){ message, sizeof(message) },
+			  &(struct writer){ 0 }));
+	(void)crypto_aead_chacha20poly1305_ietf_encrypt(message + NOISE_KEY_LEN, NULL, nonce, 0,
+							copy.hash, NOISE_HASH_LEN, NULL, nonce,
+							copy.key);
+	end_hear(&ends[1], message, sizeof(message));
+	CHECK(ends[1].conn.handshake.trusted);
+	CHECK_INT(ends[1].conn.fault, LINK_FAULT_HANDSHAKE);
+	CHECK_UINT(ends[1].n_sent, WIRE_PREAMBLE_LEN);
+	ends_done(ends);
+}
+
+/* Two ends that err alike would agree, so the test opens a frame by itself. */
+static void frames_are_sealed_as_the_protocol_says(void)
+{
+	crypto_secretstream_xchacha20poly1305_state stream;
+	uint8_t keys[2][NOISE_KEY_LEN], frame[128], plain[128];
+	struct end ends[2];
+	struct noise listener;
+	size_t len;
+
+	exchange_preambles(ends);
+	end_carry(&ends[0], &ends[1]);
+	end_carry(&ends[1], &ends[0]);
+	listener = ends[1].conn.handshake.noise;
+	REQUIRE(noise_read(&listener, (struct bytes){ ends[0].sent + ends[0].n_carried, 64 },
+			   &(struct writer){ 0 }));
+	noise_split(&listener, keys[0], keys[1]);
+	(void)crypto_secretstream_xchacha20poly1305_init_pull(&stream, listener.hash, keys[1]);
+	len = wire_conn_encode(&ends[0].conn, &(struct message){ .type = MESSAGE_HELLO }, frame,
+			       sizeof(frame));
+	REQUIRE(crypto_secretstream_xchacha20poly1305_pull(&stream, plain, NULL, NULL, frame + 4,
+							   len - 4, frame, 4) == 0);
+	CHECK_UINT(plain[0], MESSAGE_HELLO);
+	CHECK_UINT(plain[1], 1); /* critical */
+	ends_done(ends);
+}
+
+static void sealed_frames_are_bounded(void)
+{
+	static const uint32_t lengths[] = { 18, 19, 65536 + 17, 65536 + 18 };
+
+	for (size_t i = 0; i < 4; i++) {
+		struct writer w = writer_to((uint8_t[4]){ 0 }, 4);
+		struct end ends[2];
+
+		meet(ends);
+		ends[1].conn.greeted = true;
+		writer_be32(&w, lengths[i]);
+		end_hear(&ends[1], w.data, w.len);
+		CHECK_INT(ends[1].conn.fault,
+			  i == 1 || i == 2 ? LINK_FAULT_NONE : LINK_FAULT_LENGTH);
+		CHECK(!arena_alloc(&ends[1].conn.arena, (1 << 20) + 1));
+		ends_done(ends);
+	}
+}
+
 int main(void)
 {
 	RUN(any_shared_key_serves);
@@ -230,5 +319,9 @@ int main(void)
 	RUN(hello_names_the_proven_uid);
 	RUN(old_keys_are_forgotten);
 	RUN(frames_are_small_until_hello);
+	RUN(the_ephemeral_key_is_the_random_one);
+	RUN(a_point_of_low_order_gets_no_answer);
+	RUN(frames_are_sealed_as_the_protocol_says);
+	RUN(sealed_frames_are_bounded);
 	return check_report();
 }

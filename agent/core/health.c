@@ -36,16 +36,15 @@ const char *health_lost_keeper(struct core *core)
 	const struct peer_row *row = gossip_row(core, ledger_keeper(&core->view));
 	struct endpoint own = core_listen(core), theirs;
 	const struct member *member;
-	bool same_name;
+	bool same_name, same_address;
 
-	if (!row || uid_eq(&row->uid, &core->settings.uid))
+	if (!row || gossip_row(core, &core->settings.uid) || links_up_with(&core->links, &row->uid))
 		return NULL;
 	member = members_by_uid(&core->members, &row->uid);
-	if ((member && !member->accusation) || links_up_with(&core->links, &row->uid))
-		return NULL;
 	theirs = member ? members_control(member) : row->endpoint;
 	same_name = strcmp(row->name, core->settings.name) == 0;
-	if (!same_name && !(own.ip_len && endpoint_eq(&theirs, &own)))
+	same_address = own.ip_len && endpoint_eq(&theirs, &own);
+	if (!same_address && (!same_name || (member && !member->accusation)))
 		return NULL;
 	return out_text(&core->out,
 			"this node has the keeper's %s, not its disk. If that disk is gone, the "

@@ -4,6 +4,7 @@
 """Agents find each other without --peer: by a file that changes, and after a power cut by their
 caches. A damaged cache stops no agent; another version's log does."""
 
+import shutil
 from pathlib import Path
 
 import check
@@ -105,7 +106,21 @@ def check_lost_logs(founder):
         founder.agent.stop()
 
 
+def check_reinstalled(founder, node):
+    founder.start_agent([], init=True)
+    node.start_agent([founder])
+    node.agent.wait_ready()
+    founder.agent.kill()
+    shutil.rmtree(disk(founder, "weft"))
+    founder.start_agent([node], init=True)
+    wait(founder, "a warning", lambda: founder.agent.wait_listening()["members"] == 3 and
+         "keeper is lost" in warnings(founder))
+    step("a founder without its disk says that the keeper is lost")
+
+
 def test():
+    with Rig(2, build_directory()) as rig:
+        check_reinstalled(*rig.nodes)
     with Rig(2, build_directory()) as rig:
         founder, node = rig.nodes
         founder.start_agent([], init=True)

@@ -286,6 +286,9 @@ void detector_run(struct core *core)
 	struct detector *detector = &core->detector;
 
 	review_health(core);
+	if (!uid_is_zero(&core->dial.supplanted))
+		open_doubt(core, &core->dial.supplanted, 0);
+	core->dial.supplanted = (struct uid){ 0 };
 	for (size_t i = 0; i < core->links.n; i++)
 		if (instant_reached(core->out.now, silent_at(core, core->links.items[i])))
 			doubt_link(core, core->links.items[i], 0);

@@ -60,6 +60,7 @@ struct dial {
 	size_t n, cap, cap_by_endpoint;
 	struct dial_target *targets; /* owned; in order of coming */
 	uint32_t *by_endpoint;       /* owned; their positions, in order of endpoint */
+	struct uid supplanted;       /* a successor for the detector to doubt; or zero */
 	struct peer_cache cache;
 	size_t cache_next; /* they are dialled in turn */
 	size_t n_missing;

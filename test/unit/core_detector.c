@@ -90,6 +90,31 @@ static void lose_x(void)
 	wait_s(2);
 }
 
+/* In the first minute, when the lost link raises no doubt. No dial can fail afterwards. */
+static void a_member_whose_address_is_taken_goes_down(void)
+{
+	struct endpoint peer = endpoint_of(X);
+	uint32_t link;
+
+	start_among(1, X, 5);
+	door_step(&door, (struct event){ .type = EVENT_PEERS,
+					 .peers = { .n = 1, .peers = &peer, .trouble = "" } });
+	door_close(&door, link_of(X));
+	REQUIRE(door.n_dials == 1);
+	door_reach(&door, door.dials[0].link, door_hello_of(&door, FAR));
+	door_close(&door, door.dials[0].link);
+	while (door.n_dials == 1)
+		door_wait(&door, 100);
+	link = door.dials[1].link;
+	door_reach(&door, link, door_hello_of(&door, FAR));
+	for (int i = 0; i < 75; i++) {
+		door_hear(&door, link, &(struct message){ .type = MESSAGE_PING });
+		door_wait(&door, 1000);
+	}
+	CHECK_STR(shown(X).state, "down");
+	door_done(&door);
+}
+
 static void silence_becomes_suspect_then_down(void)
 {
 	start_among(5, D, 60);
@@ -424,6 +449,7 @@ static void links_of_one_address_do_not_mute_us(void)
 
 int main(void)
 {
+	RUN(a_member_whose_address_is_taken_goes_down);
 	RUN(silence_becomes_suspect_then_down);
 	RUN(one_yes_is_a_path_fault);
 	RUN(silent_helpers_prove_nothing);

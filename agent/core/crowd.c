@@ -60,6 +60,22 @@ void crowd_queue_at_keeper(const struct core *core, struct link *link)
 	link->deadline = instant_add_ms(link->since, CROWD_QUEUE_MS);
 }
 
+/* The ledger has risen by more than two versions a second for a while. */
+static bool is_rush(struct core *core)
+{
+	struct crowd *crowd = &core->crowd;
+	uint64_t versions = core->view.version - crowd->version;
+	int64_t rush_ms = instant_diff_ms(crowd->calm_at, core->out.now);
+
+	if (rush_ms < 0)
+		rush_ms = 0;
+	for (; versions > 0 && rush_ms < CROWD_RUSH_MAX_MS; versions--)
+		rush_ms += CROWD_VERSION_MS;
+	crowd->version = core->view.version;
+	crowd->calm_at = instant_add_ms(core->out.now, rush_ms);
+	return crowd_is_here(core) && rush_ms > CROWD_RUSH_MS;
+}
+
 /* A frame costs more CPU than a record in it. So an agent that is short of CPU sends fewer and
  * fuller frames, and its neighbours' other links carry the news meanwhile. */
 void crowd_adapt_tick(struct core *core)
@@ -68,7 +84,11 @@ void crowd_adapt_tick(struct core *core)
 	int64_t *slack_ms = &core->crowd.slack_ms;
 	struct instant now = core->out.now, due = instant_never();
 
-	for (size_t i = 0; crowd_is_here(core) && i < core->links.n; i++) {
+	if (!is_rush(core)) {
+		*slack_ms = 0;
+		return;
+	}
+	for (size_t i = 0; i < core->links.n; i++) {
 		const struct link *link = core->links.items[i];
 
 		due = instant_min(due, link->ping_at);

@@ -13,12 +13,17 @@ enum {
 	CROWD_QUEUE_MS = 30000,      /* for the keeper's greeting */
 	CROWD_BLOCK_WAIT_MS = 10000, /* of a first record, for the node address */
 	CROWD_LATE_MS = 10,          /* a frame that leaves later shows a lack of CPU */
+	CROWD_VERSION_MS = 500,      /* each ledger version puts calm_at off by so much */
+	CROWD_RUSH_MS = 8000,        /* a rush: calm_at is further away */
+	CROWD_RUSH_MAX_MS = 30000,
 	CROWD_SLACK_PER_ROW_MS = 20,
 	CROWD_SLACK_MAX_MS = 5000,
 };
 
 struct crowd {
-	int64_t slack_ms;           /* is added to the flush tick */
+	int64_t slack_ms; /* is added to the flush tick */
+	struct instant calm_at;
+	uint64_t version;           /* the last that calm_at counts */
 	struct instant block_until; /* our first record waits until then; 0: it has not waited */
 };
 

@@ -218,18 +218,24 @@ static void a_late_agent_sends_fuller_frames_and_recovers(void)
 	size_t frames;
 
 	CHECK(relay(&door, from, to, true) >= 70);
+	door_attach(&door, from, 50, 99);
 	(void)relay(&door, from, to, false);
 	frames = relay(&door, from, to, false);
-	CHECK(frames >= 4 && frames <= 6);
+	CHECK(frames >= 2 && frames <= 3); /* 91 rows: a tick of 1.84 s */
 	/* News that is on its way is no reason for repair. */
 	door_forget(&door);
 	door_hear(&door, to, &differs);
 	door_wait(&door, LINK_DIFFER_MS);
 	door_hear(&door, to, &differs);
 	CHECK(!door_sent(&door, to, MESSAGE_DIGEST));
-	for (int i = 0; i < 8; i++)
+	for (unsigned i = 0; i < 8; i++) { /* the rush goes on */
+		door_attach(&door, from, 100 + 10 * i, 109 + 10 * i);
 		frames = relay(&door, from, to, true);
+	}
 	CHECK(frames >= 70);
+	for (int i = 0; i < 8; i++) /* it ends */
+		frames = relay(&door, from, to, false);
+	CHECK(frames >= 39);
 	door_done(&door);
 }
 

@@ -256,6 +256,7 @@ int main(int argc, char **argv)
 	measure_event(&stage, "move", PLAY_SAY | PLAY_MOVED, STAGE_CORES, events);
 	measure_event(&stage, "version", PLAY_ACQUIRE, STAGE_CORES, events);
 	measure_event(&stage, "reboot", PLAY_ATTACH | PLAY_SAY, first, events);
+	measure_heap("busy_keeper", stage.cores[0]);
 	measure_idle(&stage);
 	measure_handshake(&stage);
 	measure_heap("keeper", stage.cores[0]);

@@ -25,8 +25,9 @@ def test():
     check.must((1200, "power_cut_s") in figures, "no power cut is reckoned")
     rss = figures[int(sizes[-1]), "rss_mib"]
     check.must(rss < 10, f"an agent with {sizes[-1]} peers has {rss} MiB, the goal is 10")
-    extra = figures[1200, "keeper_heap_mib"] - figures[1200, "core_heap_mib"]
-    check.must(extra < 1.5, f"the keeper holds {extra} MiB more; a copy of the ledger takes 1")
+    for name, most in (("busy_keeper", 1.5), ("keeper", 0.5)):  # a copy of the ledger takes 1
+        extra = figures[1200, f"{name}_heap_mib"] - figures[1200, "core_heap_mib"]
+        check.must(extra < most, f"{name} holds {extra} MiB more than another core")
 
 
 if __name__ == "__main__":

@@ -150,6 +150,7 @@ def churn(cluster, replicas):
     tell_memory(cluster)
     with kubectl.Watch(cluster, "pods", "-l", f"app={LOAD}") as watch:
         cluster.kubectl("delete", "pods", "-l", f"app={LOAD}", "--wait=false")
+        watch.process.kill()  # as the API server does on a loaded machine
         watch.until(all_running(replicas, uids), CHANGE_S, "as many others run")
     step(f"{replicas} pods deleted and made again")
     compare_addresses(cluster)

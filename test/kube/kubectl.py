@@ -46,8 +46,11 @@ class Watch:
     """The objects of `kubectl get ... --watch` by name, to wait for what `kubectl wait` cannot."""
 
     def __init__(self, cluster, *argv):
-        self.what = " ".join(argv)
-        self.process = popen(cluster, "get", *argv, "-o", "json", "--watch",
+        self.cluster, self.argv, self.restarts = cluster, argv, 0
+        self.begin()
+
+    def begin(self):
+        self.process = popen(self.cluster, "get", *self.argv, "-o", "json", "--watch",
                              "--output-watch-events")
         self.buffer, self.objects = "", {}
 
@@ -80,15 +83,21 @@ class Watch:
     def until(self, condition, seconds, what):
         """condition(objects) is asked after every event; what is not falsy is returned."""
         patience = Patience(seconds)
-        fd = self.process.stdout.fileno()
         while True:
+            fd = self.process.stdout.fileno()
             value = condition(list(self.objects.values()))
+            if value and (self.restarts or not self.objects):  # the watch may still be listing
+                value = condition(self.cluster.get(*self.argv)["items"])
             if value:
                 return value
             if not patience.wait_readable(fd):
                 raise RigError(f"{what}: not within {seconds} s ({value})")
             data = os.read(fd, 1 << 20)
-            if not data:
-                raise RigError(f"{what}: watching {self.what} ended")
+            if not data:  # the API server ends a watch that reads too slowly
+                self.restarts += 1
+                self.__exit__()
+                if patience.is_over():
+                    raise RigError(f"{what}: watching {' '.join(self.argv)} ended")
+                self.begin()
             self.buffer += data.decode()
             self.take()

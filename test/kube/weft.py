@@ -10,7 +10,7 @@ import subprocess
 import kubectl
 import networks
 from check import build_directory, must_equal, source_directory, step
-from node import ask_weftctl
+from node import TOOLS, ask_weftctl
 from space import RigError
 
 NAMESPACE = "weft"
@@ -75,7 +75,7 @@ def logs(cluster, container="weftd"):
 
 
 def ask(machine, *argv):
-    done = ask_weftctl(machine, *argv)
+    done = ask_weftctl(machine, *argv, program=f"{TOOLS}/weftctl")
     must_equal(done.returncode, 0, f"exit code of weftctl on {machine.name} ({done.stderr})")
     return json.loads(done.stdout)
 

@@ -65,11 +65,11 @@ class CniRefused(RigError):
     """ADD answered with an error; nothing else is wrong."""
 
 
-def ask_weftctl(place, *argv):
+def ask_weftctl(place, *argv, program="weftctl"):
     """weftctl waits by the wall clock. Here the agent gets the same seconds as a budget."""
     patience = space.Patience(ANSWER_S)
     while True:
-        done = place.run(f"{TOOLS}/weftctl", *argv, "-o", "json", check=False)
+        done = place.run(program, *argv, "-o", "json", check=False)
         if "did not answer within" not in done.stderr or patience.is_over():
             return done
 

@@ -18,10 +18,10 @@ static enum exit_status run_leave(const struct call *call)
 	if (call->json) {
 		cJSON *object = cJSON_CreateObject();
 
-		cJSON_AddBoolToObject(object, "leaving", true);
+		cJSON_AddBoolToObject(object, "left", true);
 		json_end(object);
 	} else {
-		show_line("this node leaves the cluster; "
+		show_line("this node has left the cluster; "
 			  "other nodes can get its blocks in half a minute");
 	}
 	return EXIT_OK;
@@ -32,7 +32,7 @@ const struct verb verb_leave = {
 	.summary = "leave the cluster and free this node's blocks",
 	.help = "For a node that you remove for good. Its blocks become free for other\n"
 		"nodes. The agent refuses while pods are attached here: they would lose\n"
-		"their addresses. 'weftctl status' says \"left\" when it is done; weftd\n"
-		"joins again when it is restarted.\n",
+		"their addresses. The command succeeds once the ledger shows that the node\n"
+		"has left; then you can switch it off. weftd joins again when it is restarted.\n",
 	.run = run_leave,
 };

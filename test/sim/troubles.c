@@ -283,6 +283,6 @@ const struct story troubles[] = {
 	{ "leave-and-switch-off",
 	  "the blocks of a node that has left are free, however soon it "
 	  "is off",
-	  3, tell_leave_and_switch_off, "L2", "its block is not free" },
+	  3, tell_leave_and_switch_off, NULL, NULL },
 	{ 0 },
 };

@@ -181,7 +181,9 @@ void work_shim_ended(struct world *world, struct node *node, const struct shim *
 {
 	struct sandbox *sandbox = shim->sandbox ? sandbox_by_id(node, shim->sandbox) : NULL;
 
-	if (shim->type == REQUEST_LEAVE && shim->code == ANSWER_OK) {
+	/* After "not yet" the agent may still leave, and only a restart brings it back. */
+	if (shim->type == REQUEST_LEAVE &&
+	    (shim->code == ANSWER_OK || shim->code == ANSWER_TRY_LATER)) {
 		node->left = true;
 		world->counters.leaves++;
 		if (world->quiet) /* all were told to come back while it waited for the agent */

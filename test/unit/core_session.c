@@ -440,11 +440,17 @@ static void who_leaves_has_no_pods_and_no_blocks(void)
 	CHECK_INT(answer.code, ANSWER_FAILED);
 	CHECK(strstr(answer.text, "1 pod is still attached here") != NULL);
 	CHECK_INT(door_ask(door, REQUEST_DEL, "pod-a").code, ANSWER_OK);
-	CHECK_INT(door_ask(door, REQUEST_LEAVE, "").code, ANSWER_OK);
+	(void)door_ask(door, REQUEST_LEAVE, "");
+	CHECK_UINT(door->n_answers, 0);
 	CHECK_INT(commanded(&cluster).op, COMMAND_LEAVE);
 	/* On its way out already. */
 	CHECK_UINT(own_block(door), UINT32_MAX);
+	door_wait(door, 10000);
+	CHECK(door->n_answers == 1 && strstr(door->answer.text, "has not left yet"));
+	(void)door_ask(door, REQUEST_LEAVE, "");
 	carry_out(&cluster);
+	CHECK(door->n_answers == 1 && door->answer.code == ANSWER_OK);
+	CHECK_INT(door_ask(door, REQUEST_LEAVE, "").code, ANSWER_OK);
 	CHECK(door_said(door, "left the cluster -> its blocks cool and become free"));
 	CHECK_UINT(core_inspect_epoch(door->core), 0);
 	CHECK_INT(door_ask(door, REQUEST_ADD, "pod-b").code, ANSWER_TRY_LATER);

@@ -19,7 +19,7 @@ static const struct {
 	{ "unconfirmed", "in a block that this node cannot use now; run 'weftctl status'" },
 	{ "node", "a node's own address" },
 	{ "elsewhere", "in a block of another node" },
-	{ "cooling", "cooling: its block was released and will be free soon" },
+	{ "cooling", "cooling: its block will be free within ten minutes" },
 	{ "free", "free: no node owns its block" },
 	{ "unknown", "not known: this node has no ledger yet; run 'weftctl status'" },
 	{ "outside", "outside Weft's range" },

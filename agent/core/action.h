@@ -110,6 +110,7 @@ struct keep_way {
 struct want_pod {
 	char host_if[IFNAME_LEN_MAX + 1];
 	uint32_t ip;
+	bool isolated; /* no route: nothing reaches it, and the source check drops what it sends */
 	struct mac pod_mac;
 	char alias[256];
 };

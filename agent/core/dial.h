@@ -96,6 +96,8 @@ bool dial_is_reached(const struct core *core, const struct dial_target *target);
 bool dial_is_candidate(const struct core *core, const struct member *member);
 /* For a neighbour's question, whatever the back-off. False: no new dial is needed or possible. */
 bool dial_probe(struct core *core, const struct member *member);
+/* The same for any agent at this endpoint. NULL: no new dial. */
+struct link *dial_probe_at(struct core *core, const struct endpoint *endpoint);
 /* The agent that we expected behind this closed link and have no link with; or NULL. */
 const struct uid *dial_missed(const struct core *core, const struct link *link);
 /* We dialled this link as HIGH, and no longer depend on it. */

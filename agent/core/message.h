@@ -216,9 +216,9 @@ enum __attribute__((packed)) block_state { BLOCK_FREE, BLOCK_OWNED, BLOCK_COOLIN
 
 /* Packed: each agent holds one for every block of the range. */
 struct __attribute__((packed)) block_row {
-	struct uid owner; /* zero unless OWNED or HELD */
+	struct uid owner; /* zero unless OWNED, or COOLING and weak */
 	enum block_state state;
-	bool weak;        /* reclaimed on weak evidence: granted last */
+	bool weak;        /* reclaimed on weak evidence: cools long, granted last */
 	uint64_t changed; /* ledger version that last changed it; 0: never touched */
 };
 
@@ -267,6 +267,8 @@ struct attach {
 	struct sign_pk sign_pk;
 	struct boot_id boot;
 	char node_ref[NODE_REF_MAX + 1];
+	size_t n_holds;
+	uint32_t holds[OWN_BLOCKS_MAX]; /* blocks in which pods of the sender live */
 };
 
 struct acquire {
@@ -283,11 +285,15 @@ struct block_list {
 	uint32_t block[COMMAND_BLOCKS_MAX];
 };
 
+/* The result of the keeper's search for the session that an ATTACH would end (protocol.md 3.3). */
+enum found { FOUND_NOTHING, FOUND_ITSELF, FOUND_ALIVE, FOUND_AWAY };
+
 /* Stamped by the keeper; what a sender put here is discarded. apply reads the ledger and
  * this, nothing else. */
 struct observed {
-	uint32_t not_alive_s;
-	struct endpoint endpoint;
+	enum found found;
+	uint32_t mutants;         /* the keeper's (mutants.h) */
+	struct endpoint endpoint; /* the sender's address as seen, the port of its HELLO */
 	uint32_t members;
 	uint32_t feature_level; /* of the sender's link */
 	bool cooled;

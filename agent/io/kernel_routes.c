@@ -52,7 +52,7 @@ static void add_pods(struct kernel_state *state, const struct forward *want,
 					    /* the kernel rejects an unknown address */
 					    .src = have->tunnel != 0 ? want->node_ip : 0 };
 
-		if (!end)
+		if (!end || pod->isolated)
 			continue;
 		route.oif = end->ifindex;
 		kernel_state_add(state, KERNEL_ROUTES, &route);

@@ -207,7 +207,9 @@ static bool take_attach(const Weft__Peer__Attach *from, struct attach *ret, stru
 {
 	ret->seen = from->seen;
 	ret->nonce = from->nonce;
+	ret->n_holds = from->n_holds;
 	return take_name(from->name, "Attach.name", ret->name, err) &&
+	       take_blocks(from->holds, from->n_holds, "Attach.holds", ret->holds, err) &&
 	       take_bytes_or_none(&from->sign_pk, "Attach.sign_pk", ret->sign_pk.b,
 				  sizeof(ret->sign_pk.b), err) &&
 	       take_bytes_or_none(&from->proof, "Attach.proof", ret->proof.b, sizeof(ret->proof.b),
@@ -254,7 +256,6 @@ static bool take_observed(const Weft__Peer__Observed *from, struct observed *ret
 {
 	if (!from)
 		return true;
-	ret->not_alive_s = from->not_alive_s;
 	ret->members = from->members;
 	ret->cooled = from->cooled;
 	return take_endpoint(from->endpoint, "Observed.endpoint", &ret->endpoint, err);

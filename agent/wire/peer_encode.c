@@ -178,6 +178,8 @@ static Weft__Peer__Attach *give_attach(const struct attach *attach, Weft__Peer__
 	weft__peer__attach__init(room);
 	room->name = give_string(attach->name);
 	room->seen = attach->seen;
+	room->n_holds = attach->n_holds;
+	room->holds = (uint32_t *)(uintptr_t)attach->holds;
 	room->nonce = attach->nonce;
 	room->sign_pk = give_bytes_or_none(attach->sign_pk.b, sizeof(attach->sign_pk.b));
 	room->proof = give_bytes_or_none(attach->proof.b, sizeof(attach->proof.b));
@@ -243,11 +245,10 @@ static struct bytes encode_command(const struct command *command, struct arena *
 	to.epoch = command->epoch;
 	to.seq = command->seq;
 	give_op(command, &to, &op);
-	observed.not_alive_s = seen->not_alive_s;
 	observed.endpoint = give_endpoint(&seen->endpoint, &endpoint);
 	observed.members = seen->members;
 	observed.cooled = seen->cooled;
-	if (seen->not_alive_s || observed.endpoint || seen->members || seen->cooled)
+	if (observed.endpoint || seen->members || seen->cooled)
 		to.observed = &observed;
 	return pack(&to, arena);
 }

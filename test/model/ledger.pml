@@ -17,6 +17,8 @@
  * What is left out, and why nothing is lost by it:
  *   - A machine has one row for its name; epochs live in the row and survive a new uid, so a uid
  *     adds nothing. Epochs are counted here: only their order matters.
+ *   - *away* and `holds` (ledger_attach.c) are RECLAIM, ATTACH and ACQUIRE in one step. An *away*
+ *     of a living machine is BADEVID, which only the long cooling softens.
  *   - kill -9 and a restart with continuity change nothing. A host that stays down is a rebooted
  *     one that does nothing. The disk is not read after a reboot, so it may as well be old or lost.
  *   - While a block is confirmed pods may live in it or not; `pods` has the blocks that lost

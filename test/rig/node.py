@@ -287,6 +287,11 @@ class Node(Space):
         for entry in os.listdir(path) if os.path.isdir(path) else []:
             os.unlink(os.path.join(path, entry))
 
+    def change_machine_id(self):
+        """As a new installation does: the keeper no longer recognises the machine."""
+        with open(self.machine_id, "w") as f:
+            f.write(secrets.token_hex(16) + "\n")
+
     def start_agent(self, peers, init=False, extra=()):
         options = ["--name", self.name, "--node-ip", self.address]
         options += [] if "--auth=none" in extra else ["--secret-file", SECRET]

@@ -164,12 +164,13 @@ def wait_state(node, state):
 
 
 def check_without_leave(cluster):
-    """The ledger knows the old identity: its name is refused to the new one, another is not."""
+    """The ledger knows the old identity: its name is refused to a new machine, another is not."""
     node = cluster.nodes[1]
     forget_pods(node)
+    node.change_machine_id()
     node.agent.start()
     wait_state(node, "denied")
-    must_say(node.agent.status()["detail"], "earlier identity", "--name")
+    must_say(node.agent.status()["detail"], "is in use", "--name")
     node.agent.stop()
     must_not_say(must_reset(node), "had not left")  # it never was a member
     check_gone(cluster, node, "after a reset of a node that was denied")

@@ -83,7 +83,7 @@ def serves_again(cluster, node):
 
 
 def check_lost_disk(cluster, pods):
-    """The identity is gone with the disk, and its name and blocks are not given to another: the
+    """Identity and machine id are gone, and name and blocks are not given to another: the
     agent is told so, and serves under the name that it is advised to take."""
     node = cluster.nodes[1]
     others = [pod for pod in pods if pod.node is not node]
@@ -95,13 +95,14 @@ def check_lost_disk(cluster, pods):
     with probe.Stream(others[0], others[-1]) as stream:
         cluster.power_off(node)
         node.forget_disk()
+        node.change_machine_id()
         cluster.power_on(node)
         cluster.start_agent(node)
         wait_until(denied, 30, "the agent that lost its disk is denied its old name")
         said = node.agent.status()["detail"]
-        must("earlier identity" in said and "--name" in said, f"why it is denied: {said}")
+        must("is in use" in said and "--name" in said, f"why it is denied: {said}")
         code, answer = node.pod("early").cni("ADD")
-        must(code and answer["code"] == 11 and "earlier identity" in answer["msg"],
+        must(code and answer["code"] == 11 and "is in use" in answer["msg"],
              f"ADD on a node that is denied: {code}, {answer}")
         node.pods["early"].remove_netns()
         node.agent.stop()

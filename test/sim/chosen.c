@@ -227,6 +227,27 @@ static bool has_attached_owner(const struct chosen_value *value, const struct ui
 	return false;
 }
 
+/* One machine under one name, with a new uid. */
+static bool is_take_over(const struct chosen *chosen, const struct chosen_value *next, uint32_t at)
+{
+	for (size_t i = 0; i < next->n_peers; i++) {
+		const struct peer_row *now = &next->peers[i], *was = chosen_peer(chosen, now->name);
+
+		if (was && uid_eq(&now->uid, &next->blocks[at].owner))
+			return uid_eq(&was->uid, &chosen->value.blocks[at].owner) &&
+			       memcmp(&was->machine, &now->machine, sizeof(now->machine)) == 0;
+	}
+	return false;
+}
+
+/* A reclaimed block may return to its last owner at once. */
+static int64_t least_cooling_ms(const struct block_row *was, const struct block_row *now)
+{
+	if (!was->weak)
+		return COOL_LEAST_MS;
+	return now->state == BLOCK_OWNED && uid_eq(&was->owner, &now->owner) ? 0 : 600000;
+}
+
 static void check_block(struct world *world, const struct chosen *chosen,
 			const struct chosen_value *next, uint32_t at)
 {
@@ -238,12 +259,14 @@ static void check_block(struct world *world, const struct chosen *chosen,
 		world_violation(world, "V9",
 				"block %u belongs to no attached node in version %" PRIu64, at,
 				next->version);
-	if (now->state != BLOCK_OWNED && now->state != BLOCK_HELD && !uid_is_zero(&now->owner))
+	if (now->state != BLOCK_OWNED && now->state != BLOCK_HELD && !uid_is_zero(&now->owner) &&
+	    !(now->state == BLOCK_COOLING && now->weak))
 		world_violation(world, "V9",
 				"block %u is not owned and has an owner in version %" PRIu64, at,
 				next->version);
 	if (was == BLOCK_OWNED && now->state == BLOCK_OWNED &&
-	    !uid_eq(&now->owner, &chosen->value.blocks[at].owner))
+	    !uid_eq(&now->owner, &chosen->value.blocks[at].owner) &&
+	    !is_take_over(chosen, next, at))
 		world_violation(world, "V11",
 				"block %u goes from owner to owner in version %" PRIu64, at,
 				next->version);
@@ -252,7 +275,8 @@ static void check_block(struct world *world, const struct chosen *chosen,
 				"block %u is free without cooling in version %" PRIu64, at,
 				next->version);
 	if (was == BLOCK_COOLING && now->state != BLOCK_COOLING &&
-	    world->now_ms - chosen->cooling_since_ms[at] < COOL_LEAST_MS)
+	    world->now_ms - chosen->cooling_since_ms[at] <
+		    least_cooling_ms(&chosen->value.blocks[at], now))
 		world_violation(world, "V11", "block %u cools for %" PRId64 " ms only", at,
 				world->now_ms - chosen->cooling_since_ms[at]);
 }

@@ -12,14 +12,12 @@ enum fault_value {
 	VALUE_MTU,
 	VALUE_PODS
 };
-enum fault_class { FAULT_PLAIN, FAULT_BOOTS, FAULT_MOVES };
 
 struct fault {
 	const char *name;
 	uint32_t percent; /* of the seeds have it */
 	uint32_t n_nodes; /* that its step names: 1 or 2 */
 	enum fault_value value;
-	enum fault_class class;
 	void (*strike)(struct world *world, struct node *node, const struct step *step);
 	/* After `value` ms, and for all nodes at faults_end. NULL: it ends by itself. */
 	void (*heal)(struct world *world, struct node *node);

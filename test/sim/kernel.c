@@ -346,6 +346,13 @@ void kernel_forward(struct world *world, struct node *node, const struct forward
 	struct kernel *kernel = &node->kernel;
 	int64_t delay_ms;
 
+	if (!forward->peers_only)
+		kernel->n_isolated = 0;
+	for (size_t i = 0; i < forward->n_pods; i++)
+		kernel->n_isolated += forward->pods[i].isolated;
+	if (kernel->n_isolated && !node->presumed_dead && !world->options.mutants)
+		world_violation(world, "routes", "n%u isolates a pod, and has lost no block",
+				node->index + 1);
 	if (forward->pods_only) /* pods' own rows are not kept here */
 		return;
 	kernel->want = *forward;

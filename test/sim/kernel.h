@@ -28,6 +28,7 @@ struct kernel {
 	size_t n_ops, cap_ops;
 	struct kernel_op *ops; /* owned */
 	uint32_t next_op;
+	size_t n_isolated; /* pods */
 	bool pass_wanted, want_waits;
 	struct forward want; /* the last; its ways are the core's */
 

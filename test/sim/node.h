@@ -36,6 +36,7 @@ struct node {
 	int64_t slow_until_ms;  /* its uplink */
 	bool no_underlay;
 	uint32_t mtu;
+	bool presumed_dead; /* by a story: it may lose blocks that it uses. V3 still holds */
 	struct liar liar;
 
 	/* the disk */

@@ -113,15 +113,12 @@ static void draw_settings(struct plan *plan, struct choices *choices, uint32_t n
 /* Each fault of this world, once for each point of its weight. */
 static const struct fault **draw_lots(struct choices *choices, uint32_t *ret_n)
 {
-	/* A node that boots with another address is locked out today (troubles.c): never both. */
-	enum fault_class never = below(choices, 4) ? FAULT_MOVES : FAULT_BOOTS;
 	const struct fault **lots = NULL;
 	size_t cap = 0;
 
 	*ret_n = 0;
 	for (const struct fault *fault = faults; fault->name; fault++)
-		for (uint32_t n = sometimes(choices, fault->percent, 10);
-		     n > 0 && fault->class != never; n--) {
+		for (uint32_t n = sometimes(choices, fault->percent, 10); n > 0; n--) {
 			lots = vec_reserve(lots, &cap, *ret_n + 1, sizeof(struct fault *));
 			lots[(*ret_n)++] = fault;
 		}

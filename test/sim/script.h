@@ -21,6 +21,7 @@ extern const struct story promises[];
 extern const struct story ledger_liars[];
 extern const struct story member_lies[];
 extern const struct story troubles[];
+extern const struct story lives[];
 extern const struct story failures[];
 extern const struct story upgrades[];
 

@@ -105,7 +105,7 @@ static const struct story stories[] = {
 };
 
 static const struct story *const tables[] = {
-	stories, promises, ledger_liars, member_lies, troubles, failures, upgrades,
+	stories, promises, ledger_liars, member_lies, troubles, lives, failures, upgrades,
 };
 
 enum { N_TABLES = sizeof(tables) / sizeof(tables[0]), SMALL = 4, LARGE = 100 };
@@ -214,6 +214,7 @@ static bool run_story(const struct story *story, const char *directory, bool ble
 	struct world_options options = { .seed = directory ? 1 : given->seed,
 					 .nodes = story->nodes,
 					 .story = true,
+					 .mutants = given->mutants,
 					 .log_choices = given->log_choices,
 					 .verbose = given->verbose };
 	struct world *world = world_new(&options);

@@ -2,7 +2,7 @@
 /* Which commands a keeper accepts, and how many. */
 #include "core/commands.h"
 
-#include "doors.h"
+#include "platforms.h"
 
 static uint64_t session_of(const struct door *door, unsigned number)
 {
@@ -94,10 +94,82 @@ static void an_address_gets_eight_names_then_one_an_hour(void)
 	door_done(&door);
 }
 
+/* ---- the search for the session that an ATTACH would end; test/sim/lives.c has the table */
+
+static struct command reboot_of_2(struct door *door, unsigned number)
+{
+	struct command command = attach_of(number, "node-2", session_of(door, 2), 7 + number, 7);
+
+	command.attach.proof = proof_of(2);
+	return command;
+}
+
+/* How often the agent asks from address 9 until the keeper decides. Its own stamp is a lie. */
+static unsigned count_attaches(int64_t pause_ms, bool original_greets, enum outcome expected)
+{
+	enum outcome outcome = OUTCOME_BUSY;
+	struct hello hello;
+	struct door door;
+	unsigned n = 0;
+
+	found(&door);
+	CHECK_INT(join_from(&door, 2, 2), OUTCOME_OK);
+	hello = door_hello_of(&door, 2);
+	hello.boot = boot_of(1);
+	for (; outcome == OUTCOME_BUSY && n < 30; n++) {
+		outcome = send_from(&door, 9, reboot_of_2(&door, 2));
+		if (original_greets)
+			door_close(&door, door_accept(&door, hello));
+		door_wait(&door, pause_ms);
+	}
+	CHECK_INT(outcome, expected);
+	door_done(&door);
+	return n;
+}
+
+static void silence_counts_only_while_the_keeper_listens(void)
+{
+	CHECK_UINT(count_attaches(1000, false, OUTCOME_OK), 16);
+	CHECK_UINT(count_attaches(9000, false, OUTCOME_OK), 9);
+	CHECK_UINT(count_attaches(20000, false, OUTCOME_BUSY), 30);
+	CHECK_UINT(count_attaches(1000, true, OUTCOME_DENIED), 2);
+}
+
+static void the_keeper_dials_the_old_address(void)
+{
+	struct hello hello;
+	struct door door;
+
+	found(&door);
+	hello = door_hello_of(&door, 2);
+	CHECK_INT(join_from(&door, 2, 2), OUTCOME_OK);
+	REQUIRE(door.n_dials == 1); /* from the cache; its back-off keeps ordinary dials away */
+	door_close(&door, door.dials[0].link);
+	CHECK_INT(send_from(&door, 9, reboot_of_2(&door, 2)), OUTCOME_BUSY);
+	CHECK(door.n_dials > 0 && endpoint_eq(&door.dials[0].to, &hello.listen));
+	door_done(&door);
+}
+
+static void in_kubernetes_only_a_reboot_in_place_counts(void)
+{
+	struct door door;
+
+	start_alone(&door);
+	door_wait(&door, 100);
+	CHECK_INT(join_from(&door, 2, 2), OUTCOME_OK);
+	CHECK_INT(send_from(&door, 9, reboot_of_2(&door, 2)), OUTCOME_DENIED);
+	CHECK_INT(send_from(&door, 2, reboot_of_2(&door, 3)), OUTCOME_DENIED);
+	CHECK_INT(send_from(&door, 2, reboot_of_2(&door, 2)), OUTCOME_OK);
+	door_done(&door);
+}
+
 int main(void)
 {
 	RUN(eight_commands_then_one_a_second);
 	RUN(guests_of_one_address_share_a_quota_and_only_attach);
 	RUN(an_address_gets_eight_names_then_one_an_hour);
+	RUN(silence_counts_only_while_the_keeper_listens);
+	RUN(the_keeper_dials_the_old_address);
+	RUN(in_kubernetes_only_a_reboot_in_place_counts);
 	return check_report();
 }

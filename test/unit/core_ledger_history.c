@@ -67,10 +67,24 @@ static void check_sessions(struct watch *watch, const struct ledger *before,
 	watch->sessions[watch->n_sessions++].epoch = now->epoch;
 }
 
+/* Only free blocks and the sender's own move, and they still name the sender. */
+static bool lawful_attach(const struct block_row *was, const struct block_row *now,
+			  const struct command *command)
+{
+	if (!uid_eq(&now->owner, &command->uid) ||
+	    (was->state != BLOCK_FREE && !uid_eq(&was->owner, &command->uid)))
+		return false;
+	if (now->state == BLOCK_COOLING)
+		return now->weak && command->observed.found == FOUND_AWAY;
+	return now->state == BLOCK_OWNED && command->attach.n_holds > 0;
+}
+
 /* FREE -> OWNED by the sender -> COOLING by its owner -> FREE by THAW, and no other way. */
 static bool lawful_move(const struct block_row *was, const struct block_row *now,
 			const struct command *command)
 {
+	if (command->op == COMMAND_ATTACH)
+		return lawful_attach(was, now, command);
 	switch (was->state) {
 	case BLOCK_FREE:
 		return now->state == BLOCK_OWNED && command->op == COMMAND_ACQUIRE &&
@@ -139,7 +153,7 @@ static void send_again(struct watch *watch)
 
 	if (command.op == COMMAND_THAW)
 		return;
-	command.observed.not_alive_s = history_below(&watch->history, 30);
+	command.observed.found = (enum found)history_below(&watch->history, FOUND_AWAY + 1);
 	watch->repeated++;
 	send(watch, &command);
 }

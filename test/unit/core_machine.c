@@ -17,12 +17,14 @@ static bool is_recognised(struct ledger *ledger, struct machine_proof proof, uns
 {
 	struct command command = attach_of(9, "node-a", ledger->version, 2, 1);
 	struct reply reply;
+	struct ledger copy = { 0 };
 
 	command.attach.proof = proof;
-	command.observed.endpoint = endpoint_of(at);
-	reply = apply(ledger, command, false);
-	CHECK_INT(reply.outcome, OUTCOME_DENIED);
-	return strstr(reply.text, "is this machine with an earlier identity") != NULL;
+	command.observed.found = at == 1 ? FOUND_ITSELF : FOUND_AWAY;
+	ledger_copy(&copy, ledger);
+	(void)ledger_apply(&copy, &command, &reply);
+	ledger_done(&copy);
+	return reply.outcome == OUTCOME_OK;
 }
 
 static void the_row_keeps_a_hash_which_is_no_proof(void)

@@ -53,7 +53,9 @@ static struct command commanded(const struct cluster *cluster)
 
 	if (sent)
 		command = sent->message.command;
-	command.observed = (struct observed){ .endpoint = endpoint_of(DOOR_SELF), .members = 2 };
+	command.observed = (struct observed){ .found = FOUND_ITSELF,
+					      .endpoint = endpoint_of(DOOR_SELF),
+					      .members = 2 };
 	return command;
 }
 
@@ -511,9 +513,12 @@ static void pods_in_foreign_blocks_are_told_of(void)
 		.host_ends = { .n = 1, .ends = &end },
 	};
 	const struct status_report *status;
+	struct command rival = attach_of(8, "node-8", 0, 1, 1);
 
 	host_end_name("old", "eth0", end.host_if);
 	cluster_found(&cluster);
+	rival.attach.holds[rival.attach.n_holds++] = 0x342 / BLOCK_SIZE;
+	must(&door->ledger, rival);
 	door_step(door, (struct event){ .type = EVENT_SAVED, .saved = &record });
 	door_step(door, (struct event){ .type = EVENT_START, .start = &start });
 	status = door_ask(door, REQUEST_STATUS, "").status;

@@ -267,6 +267,9 @@ static inline void random_attach(struct prng *prng, struct attach *attach)
 {
 	random_name(prng, attach->name);
 	attach->seen = random_u64(prng);
+	attach->n_holds = prng_below(prng, OWN_BLOCKS_MAX + 1);
+	for (size_t i = 0; i < attach->n_holds; i++)
+		attach->holds[i] = (uint32_t)prng_below(prng, BLOCKS_MAX);
 	attach->nonce = random_u64(prng);
 	random_bytes(prng, attach->proof.b, sizeof(attach->proof.b));
 	random_bytes(prng, attach->sign_pk.b, sizeof(attach->sign_pk.b));
@@ -289,7 +292,6 @@ static inline void random_command(struct prng *prng, struct command *command)
 		for (size_t i = 0; i < command->blocks.n; i++)
 			command->blocks.block[i] = (uint32_t)prng_below(prng, BLOCKS_MAX);
 	}
-	command->observed.not_alive_s = random_u32(prng);
 	random_endpoint(prng, &command->observed.endpoint);
 	command->observed.members = random_u32(prng);
 	command->observed.cooled = random_bool(prng);
@@ -490,8 +492,10 @@ static inline bool same_feed(const struct feed *a, const struct feed *b)
 
 static inline bool same_attach(const struct attach *a, const struct attach *b)
 {
-	return SAME_STRING(name) && SAME(seen) && SAME(nonce) && SAME_BYTES(proof) &&
-	       SAME_BYTES(sign_pk) && SAME_BYTES(boot) && SAME_STRING(node_ref);
+	return SAME_STRING(name) && SAME(seen) &&
+	       same_blocks(a->holds, a->n_holds, b->holds, b->n_holds) && SAME(nonce) &&
+	       SAME_BYTES(proof) && SAME_BYTES(sign_pk) && SAME_BYTES(boot) &&
+	       SAME_STRING(node_ref);
 }
 
 static inline bool same_op(const struct command *a, const struct command *b)
@@ -517,7 +521,7 @@ static inline bool same_op(const struct command *a, const struct command *b)
 static inline bool same_command(const struct command *a, const struct command *b)
 {
 	return SAME_BYTES(uid) && SAME(epoch) && SAME(seq) && same_op(a, b) &&
-	       SAME(observed.not_alive_s) && SAME(observed.members) && SAME(observed.cooled) &&
+	       SAME(observed.members) && SAME(observed.cooled) &&
 	       same_endpoint(&a->observed.endpoint, &b->observed.endpoint);
 }
 

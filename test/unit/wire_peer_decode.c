@@ -302,6 +302,13 @@ static void blocks_are_bounded(void)
 	pb_bytes(&p.w, 1, some_uid, 16);
 	pb_message(&p.w, 12, &list);
 	refused(&p, MESSAGE_COMMAND, "Blocks.block occurs more often than 64");
+
+	list.len = 0;
+	for (int i = 0; i <= OWN_BLOCKS_MAX; i++)
+		pb_number(&list, 10, 1);
+	probe_begin(&p);
+	pb_message(&p.w, 10, &list);
+	refused(&p, MESSAGE_COMMAND, "Attach.holds occurs more often than 16");
 }
 
 static void knows_its_types(void)

@@ -9,6 +9,7 @@
  *   ledger.c         the value: rows and their indexes
  *   ledger_root.c    its hash tree and its signature
  *   ledger_apply.c   the law: what each command does
+ *   ledger_attach.c  ... and ATTACH
  *   ledger_choose.c  which blocks an ACQUIRE gets
  *   ledger_feed.c    rows in order of change, out of one copy
  *   ledger_intake.c  ... and into another
@@ -19,8 +20,6 @@
 enum {
 	LEDGER_DENIED_RETRY_MS = 30000,
 	LEDGER_NO_SPACE_RETRY_MS = 5000,
-	LEDGER_REPLACE_AFTER_S =
-		15, /* a session not ALIVE for so long may be continued elsewhere */
 };
 
 struct ledger {
@@ -59,11 +58,12 @@ void ledger_found(struct ledger *ledger, const struct ledger_config *config);
 
 /* The law. Reads the ledger and the command with its stamp, nothing else. True: a new version
  * exists. *reply is always filled; reply->text says in a sentence why not. A reply to ATTACH names
- * the sender's blocks, but only the view confirms them.
- * observed.endpoint is where the sender *listens* (its address as seen, the port of its HELLO):
- * "same endpoint, other boot" counts as a reboot only because two agents cannot listen there at
- * once, and a port that TCP chose would make every reboot look like a clone. */
+ * the sender's blocks, but only the view confirms them. */
 bool ledger_apply(struct ledger *ledger, const struct command *command, struct reply *reply);
+/* The row whose session the keeper must look for before it stamps this ATTACH; or NULL. If another
+ * session begins before the ATTACH is applied, the ATTACH is OLD. */
+const struct peer_row *ledger_contested_row(const struct ledger *ledger,
+					    const struct command *command);
 
 const struct peer_row *ledger_peer(const struct ledger *ledger, const char *name);
 const struct peer_row *ledger_peer_by_uid(const struct ledger *ledger, const struct uid *uid);

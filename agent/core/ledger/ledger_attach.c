@@ -1,0 +1,274 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * ATTACH, for ledger_apply(): the second table of protocol.md 3.3. A new session gets the blocks of
+ * the old one only on the same machine. Silence moves a name, but never a block.
+ */
+#include <sodium/crypto_generichash.h>
+
+#include "base/text.h"
+#include "core/ledger/ledger_law.h"
+#include "core/ledger/ledger_rows.h"
+#include "core/mutants.h"
+
+enum { UID_SHOWN = 4 };
+
+enum attach_verdict {
+	ATTACH_NEW,      /* no session has this name */
+	ATTACH_INHERIT,  /* takes row and blocks */
+	ATTACH_DISPLACE, /* takes the row; its blocks cool */
+	ATTACH_DENY,
+};
+
+static bool machine_eq(const struct machine *a, const struct machine *b)
+{
+	return memcmp(a->b, b->b, sizeof(a->b)) == 0;
+}
+
+static struct machine machine_of(const struct ledger *ledger, const struct machine_proof *proof)
+{
+	static const struct machine_proof none;
+	struct machine machine = { 0 };
+	uint8_t input[sizeof(struct uuid) + sizeof(*proof)];
+
+	if (memcmp(proof->b, none.b, sizeof(none.b)) == 0)
+		return machine;
+	memcpy(input, ledger->config.cluster.b, sizeof(struct uuid));
+	memcpy(input + sizeof(struct uuid), proof->b, sizeof(*proof));
+	(void)crypto_generichash(machine.b, sizeof(machine.b), input, sizeof(input), NULL, 0);
+	return machine;
+}
+
+/* A value that two rows share comes from an image, not from a machine (protocol.md 2.1). */
+static bool proves_machine(const struct ledger *ledger, const struct peer_row *row,
+			   const struct machine_proof *proof)
+{
+	struct machine machine = machine_of(ledger, proof);
+	size_t n_rows = 0;
+
+	if (machine_eq(&machine, &(struct machine){ 0 }) || !machine_eq(&machine, &row->machine))
+		return false;
+	for (size_t i = 0; i < ledger->n_peers; i++)
+		n_rows += machine_eq(&machine, &ledger->peers[i].machine);
+	return n_rows == 1;
+}
+
+static bool is_same_kernel(const struct peer_row *row, const struct command *command)
+{
+	return uid_eq(&row->uid, &command->uid) && boot_eq(&row->boot, &command->attach.boot);
+}
+
+static bool has_claim(const struct ledger *ledger, const struct peer_row *row,
+		      const struct command *command)
+{
+	return uid_eq(&row->uid, &command->uid) ||
+	       proves_machine(ledger, row, &command->attach.proof) ||
+	       MUTANT(&command->observed, MUTANT_NO_PROOF);
+}
+
+const struct peer_row *ledger_contested_row(const struct ledger *ledger,
+					    const struct command *command)
+{
+	const struct peer_row *row = ledger_peer(ledger, command->attach.name);
+	uint64_t seen = command->attach.seen;
+
+	if (!row || row->status != PEER_ATTACHED || row->epoch > seen || seen > ledger->version)
+		return NULL;
+	return !is_same_kernel(row, command) && has_claim(ledger, row, command) ? row : NULL;
+}
+
+static enum attach_verdict judge_attach(const struct ledger *ledger, const struct peer_row *row,
+					const struct command *command)
+{
+	const struct observed *observed = &command->observed;
+
+	if (!row || row->status != PEER_ATTACHED)
+		return ATTACH_NEW;
+	if (is_same_kernel(row, command))
+		return ATTACH_INHERIT;
+	if (!has_claim(ledger, row, command))
+		return ATTACH_DENY;
+	if (observed->found == FOUND_ITSELF)
+		return ATTACH_INHERIT;
+	if (observed->found != FOUND_AWAY && !MUTANT(observed, MUTANT_ALIVE_LOSES))
+		return ATTACH_DENY;
+	/* Two machines of one image have one proof. */
+	if (!uid_eq(&row->uid, &command->uid) && !MUTANT(observed, MUTANT_PROOF_ANYWHERE))
+		return ATTACH_DENY;
+	return MUTANT(observed, MUTANT_AWAY_INHERITS) ? ATTACH_INHERIT : ATTACH_DISPLACE;
+}
+
+static void deny_attach(const struct peer_row *row, const struct command *command,
+			struct reply *reply)
+{
+	char at[TEXT_ENDPOINT_MAX], uid[2 * UID_SHOWN + 1];
+
+	text_endpoint(at, row->endpoint.ip, row->endpoint.ip_len, row->endpoint.port);
+	text_hex(uid, row->uid.b, UID_SHOWN);
+	if (command->observed.found == FOUND_ALIVE)
+		ledger_say(reply, OUTCOME_DENIED,
+			   "the name %.*s is in use by a running agent that joined from %s -> "
+			   "on a copied "
+			   "machine run 'weftd --reset' and start with another --name",
+			   NAME_SHOWN, row->name, at);
+	else if (uid_eq(&row->uid, &command->uid))
+		ledger_say(reply, OUTCOME_DENIED,
+			   "%.*s is known at %s with this identity -> if this machine had that"
+			   " address, "
+			   "give it back; else run 'weftd --reset' and start with another --name",
+			   NAME_SHOWN, row->name, at);
+	else if (row->node_ref[0] && strcmp(row->node_ref, command->attach.node_ref) == 0)
+		ledger_say(reply, OUTCOME_DENIED,
+			   "%.*s at %s is this machine with an earlier identity (%s) -> start with "
+			   "another --name",
+			   NAME_SHOWN, row->name, at, uid);
+	else
+		ledger_say(reply, OUTCOME_DENIED,
+			   "the name %.*s is in use by the node at %s (identity %s) -> start "
+			   "with another "
+			   "--name, or let that node leave",
+			   NAME_SHOWN, row->name, at, uid);
+	reply->retry_ms = LEDGER_DENIED_RETRY_MS;
+}
+
+static void pass_blocks(struct ledger *ledger, const struct uid *from, const struct uid *to,
+			enum attach_verdict verdict)
+{
+	for (uint32_t i = 0; i < ledger->n_blocks; i++) {
+		if (!ledger_block_is_of(&ledger->blocks[i], from))
+			continue;
+		if (verdict == ATTACH_DISPLACE)
+			ledger_reclaim_block(ledger, i);
+		else if (!uid_eq(from, to))
+			ledger_set_block(ledger, i, BLOCK_OWNED, to);
+	}
+}
+
+static bool may_hold(const struct block_row *row, const struct command *command)
+{
+	return row->state == BLOCK_FREE ||
+	       (row->state == BLOCK_COOLING && uid_eq(&row->owner, &command->uid));
+}
+
+/* The reply names all blocks of the sender, before and after. */
+static void return_holds(struct ledger *ledger, const struct command *command, struct reply *reply)
+{
+	const struct attach *attach = &command->attach;
+
+	for (size_t i = 0; i < attach->n_holds && reply->n_blocks < OWN_BLOCKS_MAX; i++) {
+		uint32_t block = attach->holds[i];
+
+		if (block >= ledger->n_blocks || !may_hold(&ledger->blocks[block], command) ||
+		    MUTANT(&command->observed, MUTANT_NO_HOLDS))
+			continue;
+		ledger_set_block(ledger, block, BLOCK_OWNED, &command->uid);
+		reply->blocks[reply->n_blocks++] = block;
+	}
+}
+
+static void name_own_blocks(const struct ledger *ledger, const struct uid *uid, struct reply *reply)
+{
+	for (uint32_t i = 0; i < ledger->n_blocks && reply->n_blocks < GRANT_BLOCKS_MAX; i++)
+		if (ledger_block_is_of(&ledger->blocks[i], uid))
+			reply->blocks[reply->n_blocks++] = i;
+}
+
+static void begin_session(struct ledger *ledger, const struct command *command,
+			  enum attach_verdict verdict, struct reply *reply)
+{
+	const struct attach *attach = &command->attach;
+	uint64_t version = ++ledger->version;
+	struct peer_row next = {
+		.uid = command->uid,
+		.name = attach->name,
+		.node_ref = attach->node_ref,
+		.epoch = version,
+		.status = PEER_ATTACHED,
+		.boot = attach->boot,
+		.machine = machine_of(ledger, &attach->proof),
+		.sign_pk = attach->sign_pk,
+		.last_reply.outcome = OUTCOME_OK,
+		.nonce = attach->nonce,
+		.changed = version,
+		.endpoint = command->observed.endpoint,
+	};
+
+	if (verdict != ATTACH_NEW)
+		pass_blocks(ledger, &ledger_peer(ledger, attach->name)->uid, &command->uid,
+			    verdict);
+	ledger_put_peer(ledger, &next);
+	reply->outcome = OUTCOME_OK;
+	reply->epoch = next.epoch;
+	name_own_blocks(ledger, &command->uid, reply);
+	return_holds(ledger, command, reply);
+}
+
+/* The reply was lost and the ATTACH came again: its session is the current one. */
+static bool is_attached_already(const struct peer_row *row, const struct command *command)
+{
+	return row && uid_eq(&row->uid, &command->uid) && row->status == PEER_ATTACHED &&
+	       row->nonce == command->attach.nonce && row->epoch > command->attach.seen;
+}
+
+/* What refuses an ATTACH whatever the table says. */
+static bool may_not_attach(const struct ledger *ledger, const struct peer_row *row,
+			   const struct command *command, struct reply *reply)
+{
+	const struct peer_row *other = ledger_peer_by_uid(ledger, &command->uid);
+
+	if (command->attach.name[0] == '\0' || uid_is_zero(&command->uid))
+		ledger_say(reply, OUTCOME_DENIED,
+			   "a node without a name or an identity -> not attached");
+	else if (command->observed.feature_level < ledger->config.feature_level)
+		ledger_say(reply, OUTCOME_DENIED,
+			   "the cluster needs feature level %u, not %u -> upgrade weftd",
+			   ledger->config.feature_level, command->observed.feature_level);
+	else if (other && other != row)
+		ledger_say(reply, OUTCOME_DENIED,
+			   "this node's identity belongs to the name %.*s -> start with that "
+			   "--name, or "
+			   "remove its identity file to join as a new node",
+			   2 * NAME_SHOWN, other->name);
+	else if (other && !sign_pk_eq(&other->sign_pk, &command->attach.sign_pk))
+		ledger_say(reply, OUTCOME_DENIED,
+			   "the ledger has another signing key for this identity -> not attached");
+	else if (ledger_mac_rival(ledger, &command->uid))
+		ledger_say(
+			reply, OUTCOME_DENIED,
+			"another node has the same tunnel MAC -> this node needs a new identity");
+	else if (!row && ledger->n_peers >= MEMBERS_MAX)
+		ledger_say(reply, OUTCOME_DENIED,
+			   "the cluster has %d names, which is the limit -> not attached",
+			   MEMBERS_MAX);
+	else
+		return false;
+	reply->retry_ms = LEDGER_DENIED_RETRY_MS;
+	return true;
+}
+
+bool ledger_attach(struct ledger *ledger, const struct command *command, struct reply *reply)
+{
+	const struct peer_row *row = ledger_peer(ledger, command->attach.name);
+	uint64_t seen = command->attach.seen;
+	enum attach_verdict verdict;
+
+	reply->epoch = row ? row->epoch : 0;
+	if (is_attached_already(row, command)) {
+		reply->outcome = OUTCOME_OK;
+		name_own_blocks(ledger, &command->uid, reply);
+		return false;
+	}
+	if (reply->epoch > seen || seen > ledger->version) {
+		ledger_say(reply, OUTCOME_OLD,
+			   "ledger version %llu does not show the current session -> read again",
+			   (unsigned long long)seen);
+		return false;
+	}
+	if (may_not_attach(ledger, row, command, reply))
+		return false;
+	verdict = judge_attach(ledger, row, command);
+	if (verdict == ATTACH_DENY)
+		deny_attach(row, command, reply);
+	else
+		begin_session(ledger, command, verdict, reply);
+	return verdict != ATTACH_DENY;
+}

@@ -1,0 +1,192 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The ATTACH table of protocol.md 3.3, a story for each row. n1 is the keeper and n3 has a pod.
+ * Then an agent asks for the name of n3: on the same machine, or on its copy n4.
+ */
+#include "checker.h"
+#include "core/inspect.h"
+#include "network.h"
+#include "script.h"
+
+/* Of n3. From RUNS on the copy asks. HIDDEN: from the keeper, but not from n2. */
+enum fate { REBOOTS, RESTARTS, LOSES_RUN, RUNS, HIDDEN, SILENT };
+enum change { MOVED = 1, NAT = 2, NEW_UID = 4, NEW_MACHINE = 8, NEW_NAME = 16 };
+enum result { DENIED, KEEPS_BLOCK, FRESH_BLOCK };
+
+static void expect(struct world *world, bool holds, const char *otherwise)
+{
+	if (!holds)
+		world_violation(world, "story", "%s", otherwise);
+}
+
+static const struct block_row *block_at(const struct world *world, uint32_t block)
+{
+	return &checker_chosen(world->checker)->value.blocks[block];
+}
+
+static void cut_from_n3(struct world *world, uint32_t n)
+{
+	net_cut(world, 2, n - 1, true);
+	net_cut(world, n - 1, 2, true);
+}
+
+/* Returns the block of n3. */
+static uint32_t start_three(struct world *world)
+{
+	world->same_peers = true;
+	for (uint32_t n = 1; n <= 3; n++) {
+		start(world, n);
+		pass(world, 2000);
+	}
+	add(world, 3, "old");
+	pass(world, 1000);
+	expect_up(world, 3, "old", true);
+	return (work_find(nth(world, 3), "old")->ip - world->range.ip) / BLOCK_SIZE;
+}
+
+/* Returns the machine that will ask. */
+static struct node *strike_n3(struct world *world, enum fate fate)
+{
+	struct node *original = nth(world, 3), *copy = nth(world, 4);
+
+	if (fate == REBOOTS)
+		node_crash(world, original, false);
+	else if (fate == RESTARTS)
+		node_kill(world, original, "killed with -9");
+	else if (fate == LOSES_RUN)
+		node_lose_run(world, original);
+	if (fate < RUNS)
+		return original;
+	cut_from_n3(world, 4);
+	if (fate != RUNS)
+		cut_from_n3(world, 1);
+	if (fate == SILENT)
+		cut_from_n3(world, 2);
+	original->presumed_dead = fate == SILENT;
+	node_crash(world, copy, false);
+	node_copy_disk(world, copy, original);
+	copy->proof = original->proof;
+	return copy;
+}
+
+static void change_machine(struct world *world, struct node *node, unsigned changes)
+{
+	static const struct disk empty;
+
+	if (changes & MOVED)
+		node_move(world, node, node->ip + 256);
+	if (changes & NAT)
+		node->source_ip = node->ip + 256;
+	if (changes & NEW_UID) {
+		node_new_identity(world, node);
+		disk_copy(&node->disk, &empty);
+	}
+	if (changes & NEW_MACHINE)
+		node->proof.b[0] ^= 1;
+	if (!(changes & NEW_NAME))
+		memcpy(node->name, "n3", 3);
+}
+
+static uint32_t play_row(struct world *world, enum fate fate, unsigned changes, enum result result)
+{
+	uint32_t block = start_three(world);
+	struct node *asker = strike_n3(world, fate);
+	const struct block_row *row;
+
+	change_machine(world, asker, changes);
+	node_boot(world, asker);
+	node_start(world, asker);
+	if (result == DENIED) {
+		pass(world, 120000);
+		expect(world, !core_inspect_epoch(asker->core), "the agent has got a session");
+		return block;
+	}
+	expect_joined(world, asker->index + 1);
+	row = block_at(world, block);
+	expect(world, uid_eq(&row->owner, &asker->uid), "the old block names another node");
+	expect(world, row->state == (result == KEEPS_BLOCK ? BLOCK_OWNED : BLOCK_COOLING),
+	       "the old block is in the wrong state");
+	return block;
+}
+
+#define ROW(name, ...)                              \
+	static void name(struct world *world)       \
+	{                                           \
+		(void)play_row(world, __VA_ARGS__); \
+	}
+
+ROW(a_reboot_in_place, REBOOTS, 0, KEEPS_BLOCK)
+ROW(a_reboot_with_another_source, REBOOTS, NAT, KEEPS_BLOCK)
+ROW(a_reboot_elsewhere, REBOOTS, MOVED, FRESH_BLOCK)
+ROW(run_lost_elsewhere, LOSES_RUN, MOVED, KEEPS_BLOCK)
+ROW(a_lost_disk, REBOOTS, NEW_UID, KEEPS_BLOCK)
+ROW(a_lost_disk_under_pods, RESTARTS, NEW_UID, KEEPS_BLOCK)
+ROW(another_machine_at_its_address, REBOOTS, NEW_UID | NEW_MACHINE, DENIED)
+ROW(one_image_elsewhere, SILENT, NEW_UID, DENIED)
+ROW(one_image_twice, RUNS, NEW_UID, DENIED)
+ROW(a_copy_of_a_hidden_node, HIDDEN, 0, DENIED)
+ROW(a_copy_of_a_silent_node, SILENT, 0, FRESH_BLOCK)
+ROW(a_copy_under_another_name, SILENT, NEW_NAME, DENIED)
+
+/* V11 judges how long each block cools. */
+static void tell_two_coolings(struct world *world)
+{
+	const struct chosen *chosen = checker_chosen(world->checker);
+	uint32_t block = play_row(world, REBOOTS, MOVED, FRESH_BLOCK);
+
+	work_ask(world, nth(world, 2), REQUEST_LEAVE);
+	pass(world, 35000);
+	expect(world, chosen_count(chosen, BLOCK_COOLING) == 1,
+	       "a short cooling waits for a long one");
+	pass(world, 570000);
+	expect(world, block_at(world, block)->state == BLOCK_FREE, "the old block is not free");
+}
+
+static void tell_displaced_returns(struct world *world)
+{
+	struct node *original = nth(world, 3);
+
+	(void)play_row(world, SILENT, 0, FRESH_BLOCK);
+	net_mend_all(world);
+	cut_from_n3(world, 4);
+	for (int life = 0; life < 2; life++) {
+		pass(world, 60000);
+		expect(world, original->kernel.n_isolated == 1, "the old pod is not isolated");
+		expect(world, !core_ready(original->core) && !original->kernel.want.node_ip,
+		       "n3 uses its lost block");
+		net_cut(world, 3, 1, true); /* n2 links with only one of the two */
+		node_stop(world, original);
+		node_start(world, original);
+	}
+	node_crash(world, nth(world, 4), false);
+	expect_joined(world, 3);
+	expect(world, original->kernel.n_isolated == 0, "the old pod stays isolated");
+}
+
+const struct story lives[] = {
+	{ "a-reboot-in-place", "itself: the link shows it", 4, a_reboot_in_place, NULL, NULL },
+	{ "a-reboot-with-another-source", "itself: the dial shows it", 4,
+	  a_reboot_with_another_source, NULL, NULL },
+	{ "a-reboot-elsewhere", "away: the old block cools", 4, a_reboot_elsewhere, NULL, NULL },
+	{ "run-lost-elsewhere", "away: its pod holds the block", 4, run_lost_elsewhere, NULL,
+	  NULL },
+	{ "a-lost-disk", "itself, and the machine is proven", 4, a_lost_disk, NULL, NULL },
+	{ "a-lost-disk-under-pods", "the same, and its pod is adopted", 4, a_lost_disk_under_pods,
+	  NULL, NULL },
+	{ "another-machine-at-its-address", "itself, without a proof", 4,
+	  another_machine_at_its_address, NULL, NULL },
+	{ "one-image-elsewhere", "away: a proof is not enough", 4, one_image_elsewhere, NULL,
+	  NULL },
+	{ "one-image-twice", "alive: the running agent wins", 4, one_image_twice, NULL, NULL },
+	{ "a-copy-of-a-hidden-node", "alive: it answers the accusation", 4, a_copy_of_a_hidden_node,
+	  NULL, NULL },
+	{ "a-copy-of-a-silent-node", "away: pods may live in the old block", 4,
+	  a_copy_of_a_silent_node, NULL, NULL },
+	{ "a-copy-under-another-name", "one uid has one name", 4, a_copy_under_another_name, NULL,
+	  NULL },
+	{ "two-coolings", "ten minutes after silence, half a minute after a leave", 4,
+	  tell_two_coolings, NULL, NULL },
+	{ "a-displaced-node-returns", "its pod is isolated until the copy is gone", 4,
+	  tell_displaced_returns, NULL, NULL },
+	{ 0 },
+};

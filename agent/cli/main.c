@@ -17,7 +17,7 @@
 
 static const struct verb *const verbs[] = {
 	&verb_status, &verb_peers,  &verb_ipam,  &verb_who,    &verb_pods,
-	&verb_attach, &verb_detach, &verb_leave, &verb_secret,
+	&verb_attach, &verb_detach, &verb_leave, &verb_forget, &verb_secret,
 };
 
 enum {
@@ -25,12 +25,14 @@ enum {
 	OPTION_SOCKET = 256,
 	OPTION_ID,
 	OPTION_IFNAME,
+	OPTION_YES,
 };
 
 static const struct option options[] = {
 	{ "socket", required_argument, NULL, OPTION_SOCKET },
 	{ "id", required_argument, NULL, OPTION_ID },
 	{ "ifname", required_argument, NULL, OPTION_IFNAME },
+	{ "yes", no_argument, NULL, OPTION_YES },
 	{ "output", required_argument, NULL, 'o' },
 	{ "help", no_argument, NULL, 'h' },
 	{ "version", no_argument, NULL, 'V' },
@@ -65,10 +67,11 @@ static void print_usage(FILE *to)
 
 static void print_help(const struct verb *verb)
 {
-	printf("usage: weftctl %s%s%s%s%s [-o json] [--socket PATH]\n\n%s", verb->name,
+	printf("usage: weftctl %s%s%s%s%s%s [-o json] [--socket PATH]\n\n%s", verb->name,
 	       verb->arg ? " " : "", verb->arg ? verb->arg : "",
 	       verb->options & VERB_ID ? " [--id ID]" : "",
-	       verb->options & VERB_IFNAME ? " [--ifname NAME]" : "", verb->help);
+	       verb->options & VERB_IFNAME ? " [--ifname NAME]" : "",
+	       verb->options & VERB_YES ? " [--yes]" : "", verb->help);
 }
 
 static const char *verb_name(const void *table, size_t i)
@@ -88,7 +91,7 @@ static const struct {
 	{ "reset", "'weftd --reset', while no agent runs" },
 	{ "connect", "'weftd --peer ADDR', when the agent is started" },
 	{ "expose", "nothing, as each node has an address in the range ('weftctl status')" },
-	{ "rmpeer", "'weftctl leave', on the node itself, before you remove it" },
+	{ "rmpeer", "'weftctl leave' on the node, or 'weftctl forget NODE'" },
 };
 
 /* NULL: there is none, and that has been printed. */
@@ -182,6 +185,9 @@ static enum exit_status read_option(int option, const char *word, struct command
 		return read_text("id", &line->call.id);
 	case OPTION_IFNAME:
 		return read_text("ifname", &line->call.ifname);
+	case OPTION_YES:
+		line->call.yes = true;
+		return EXIT_OK;
 	case 'o':
 		return read_output(optarg, &line->call.json);
 	case 'h':
@@ -228,6 +234,10 @@ static enum exit_status check_call(const struct verb *verb, struct command_line 
 	}
 	if (line->call.ifname && !(verb->options & VERB_IFNAME)) {
 		fprintf(stderr, "weftctl: '%s' has no --ifname\n", verb->name);
+		return EXIT_USAGE;
+	}
+	if (line->call.yes && !(verb->options & VERB_YES)) {
+		fprintf(stderr, "weftctl: '%s' has no --yes\n", verb->name);
 		return EXIT_USAGE;
 	}
 	if (verb->arg && n_args == 0) {

@@ -6,7 +6,7 @@
 
 enum exit_status { EXIT_OK = 0, EXIT_FAILED = 1, EXIT_USAGE = 2, EXIT_NOT_READY = 3 };
 
-enum verb_option { VERB_ID = 1 << 0, VERB_IFNAME = 1 << 1 };
+enum verb_option { VERB_ID = 1 << 0, VERB_IFNAME = 1 << 1, VERB_YES = 1 << 2 };
 
 /* The command line, read. Borrowed from argv and the environment. */
 struct call {
@@ -14,7 +14,7 @@ struct call {
 	const char *arg;    /* NULL: the verb takes none */
 	const char *id;     /* NULL: not given */
 	const char *ifname; /* NULL: not given */
-	bool json;
+	bool json, yes;
 };
 
 struct verb {
@@ -35,4 +35,5 @@ extern const struct verb verb_pods;
 extern const struct verb verb_attach;
 extern const struct verb verb_detach;
 extern const struct verb verb_leave;
+extern const struct verb verb_forget;
 extern const struct verb verb_secret;

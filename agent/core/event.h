@@ -142,6 +142,7 @@ enum request_type {
 	REQUEST_DEL,
 	REQUEST_STATUS,
 	REQUEST_LEAVE,
+	REQUEST_FORGET,
 	REQUEST_READY,    /* would an ADD succeed? Answered with its refusal if not */
 	REQUEST_PLATFORM, /* news from weft-kube; the answer says how this node is */
 };
@@ -184,6 +185,7 @@ struct request {
 		client; /* names the connection; every request gets exactly one ANSWER or is GONE */
 	struct pod_request pod;               /* ADD, DEL */
 	uint32_t address;                     /* STATUS: the one to explain */
+	const struct reclaim *forget;         /* borrowed for the step */
 	const struct platform_news *platform; /* borrowed for the step */
 };
 

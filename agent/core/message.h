@@ -256,7 +256,8 @@ enum command_op {
 	COMMAND_RELEASE,
 	COMMAND_LEAVE,
 	COMMAND_THAW,
-	COMMAND_RAISE, /* never on the wire */
+	COMMAND_RAISE,   /* never on the wire */
+	COMMAND_RECLAIM, /* the same */
 };
 
 struct attach {
@@ -278,6 +279,11 @@ struct acquire {
 struct raise {
 	uint32_t feature_level;
 	uint64_t seen; /* the keeper has judged the members of this version */
+};
+
+struct reclaim {
+	char name[NAME_LEN_MAX + 1];
+	uint64_t epoch; /* this session is dead, and so are all earlier ones */
 };
 
 struct block_list {
@@ -308,6 +314,7 @@ struct command {
 		struct attach attach;
 		struct acquire acquire;
 		struct raise raise;
+		struct reclaim reclaim;
 		struct block_list blocks; /* RELEASE, THAW */
 	};
 	struct observed observed;

@@ -203,6 +203,7 @@ struct bytes local_answer_encode(const struct local_request *request, const stru
 		return answer_kube(answer->platform, arena);
 	case REQUEST_DEL:
 	case REQUEST_LEAVE:
+	case REQUEST_FORGET:
 	case REQUEST_READY:
 		break;
 	}
@@ -359,6 +360,19 @@ static int decode_kube(struct decoding *d, const Weft__Local__Request *from)
 	return reject_unknown_client(d, "the update from weft-kube cannot be read", why.text);
 }
 
+static int decode_forget(struct decoding *d, const Weft__Local__Forget *from)
+{
+	struct reclaim *reclaim = give_room(d->arena, 1, sizeof(*reclaim));
+	struct err why = { 0 };
+
+	d->ret->request.type = REQUEST_FORGET;
+	d->ret->request.forget = reclaim;
+	reclaim->epoch = from->epoch;
+	if (take_name(from->name, "Forget.name", reclaim->name, &why))
+		return 0;
+	return reject_unknown_client(d, "this is not the name of a node", why.text);
+}
+
 static int decode_what(struct decoding *d, const Weft__Local__Request *from)
 {
 	if (d->door == LOCAL_DOOR_KUBE)
@@ -368,6 +382,8 @@ static int decode_what(struct decoding *d, const Weft__Local__Request *from)
 		return decode_cni(d, from->cni);
 	case WEFT__LOCAL__REQUEST__WHAT_STATUS:
 		return decode_status(d, from->status);
+	case WEFT__LOCAL__REQUEST__WHAT_FORGET:
+		return decode_forget(d, from->forget);
 	case WEFT__LOCAL__REQUEST__WHAT_LEAVE:
 		d->ret->request.type = REQUEST_LEAVE;
 		if (from->leave->confirmed)

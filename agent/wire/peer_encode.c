@@ -209,6 +209,7 @@ static void give_op(const struct command *command, Weft__Peer__Command *to, stru
 	switch (command->op) {
 	case COMMAND_UNKNOWN:
 	case COMMAND_RAISE:
+	case COMMAND_RECLAIM:
 		return;
 	case COMMAND_ATTACH:
 		to->op_case = WEFT__PEER__COMMAND__OP_ATTACH;

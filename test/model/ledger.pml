@@ -7,7 +7,7 @@
  * confirmed it, or where pods of an earlier life live in it.
  *
  * What stands for what, by the same names:
- *   ledger()              ledger_apply.c, a branch for each command; RECLAIM: protocol.md 3.5, no C
+ *   ledger()              ledger_apply.c, a branch for each command
  *   session_is_current()  the same in ledger_apply.c; ATTACH compares the epoch that it read
  *   session_is_shown()    the same in session.c, and confirm(), which alone confirms a block
  *   attach(), begin()     orders.c, with durable.c: the last seq and "not mine" are on disk, or the

@@ -163,6 +163,29 @@ static void tell_displaced_returns(struct world *world)
 	expect(world, original->kernel.n_isolated == 0, "the old pod stays isolated");
 }
 
+/* Twice: while its block cools, and after the block has become free. */
+static void tell_forgotten_by_mistake(struct world *world)
+{
+	uint32_t block = start_three(world);
+
+	nth(world, 3)->presumed_dead = true;
+	for (int late = 0; late < 2; late++) {
+		cut_from_n3(world, 1);
+		cut_from_n3(world, 2);
+		forget(world, 3);
+		pass(world, late ? 610000 : 500000);
+		expect(world, block_at(world, block)->state == (late ? BLOCK_FREE : BLOCK_COOLING),
+		       "the block does not cool for ten minutes");
+		net_mend_all(world);
+		pass(world, 20000);
+		expect_joined(world, 3);
+		expect(world,
+		       block_at(world, block)->state == BLOCK_OWNED &&
+			       nth(world, 3)->kernel.n_isolated == 0,
+		       "the old pod has not got its block back");
+	}
+}
+
 const struct story lives[] = {
 	{ "a-reboot-in-place", "itself: the link shows it", 4, a_reboot_in_place, NULL, NULL },
 	{ "a-reboot-with-another-source", "itself: the dial shows it", 4,
@@ -188,5 +211,7 @@ const struct story lives[] = {
 	  tell_two_coolings, NULL, NULL },
 	{ "a-displaced-node-returns", "its pod is isolated until the copy is gone", 4,
 	  tell_displaced_returns, NULL, NULL },
+	{ "forgotten-by-mistake", "the node returns, and holds its block", 3,
+	  tell_forgotten_by_mistake, NULL, NULL },
 	{ 0 },
 };

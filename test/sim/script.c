@@ -41,6 +41,16 @@ void del(struct world *world, uint32_t n, const char *pod)
 	work_del(world, nth(world, n), pod);
 }
 
+void forget(struct world *world, uint32_t n)
+{
+	struct reclaim reclaim = { .epoch = core_inspect_view(nth(world, 1)->core)->version };
+	struct request request = { .type = REQUEST_FORGET, .forget = &reclaim };
+
+	snprintf(reclaim.name, sizeof(reclaim.name), "%s", nth(world, n)->name);
+	node_feed(world, nth(world, 1),
+		  &(struct event){ .type = EVENT_REQUEST, .request = &request });
+}
+
 void expect_up(struct world *world, uint32_t n, const char *pod, bool up)
 {
 	const struct sandbox *sandbox = work_find(nth(world, n), pod);

@@ -32,6 +32,8 @@ void start(struct world *world, uint32_t n);
 void start_all(struct world *world);
 void add(struct world *world, uint32_t n, const char *pod);
 void del(struct world *world, uint32_t n, const char *pod);
+/* `weftctl forget` on n1. */
+void forget(struct world *world, uint32_t n);
 
 void expect_up(struct world *world, uint32_t n, const char *pod, bool up);
 /* It has a session within a minute, and a pod that it is given now gets an address. */

@@ -112,21 +112,20 @@ static void deny_attach(const struct peer_row *row, const struct command *comman
 			   NAME_SHOWN, row->name, at);
 	else if (uid_eq(&row->uid, &command->uid))
 		ledger_say(reply, OUTCOME_DENIED,
-			   "%.*s is known at %s with this identity -> if this machine had that"
-			   " address, "
-			   "give it back; else run 'weftd --reset' and start with another --name",
-			   NAME_SHOWN, row->name, at);
+			   "%.*s is known at %s with this identity -> if no machine runs "
+			   "there, run 'weftctl forget %.*s' on the keeper",
+			   NAME_SHOWN, row->name, at, NAME_SHOWN, row->name);
 	else if (row->node_ref[0] && strcmp(row->node_ref, command->attach.node_ref) == 0)
 		ledger_say(reply, OUTCOME_DENIED,
-			   "%.*s at %s is this machine with an earlier identity (%s) -> start with "
-			   "another --name",
-			   NAME_SHOWN, row->name, at, uid);
+			   "%.*s at %s is this machine with an earlier identity (%s) -> run "
+			   "'weftctl forget %.*s' on the keeper",
+			   NAME_SHOWN, row->name, at, uid, NAME_SHOWN, row->name);
 	else
 		ledger_say(reply, OUTCOME_DENIED,
-			   "the name %.*s is in use by the node at %s (identity %s) -> start "
-			   "with another "
-			   "--name, or let that node leave",
-			   NAME_SHOWN, row->name, at, uid);
+			   "the name %.*s is in use by the node at %s (identity %s) -> use "
+			   "another --name; if it is gone, run 'weftctl forget %.*s' on the "
+			   "keeper",
+			   NAME_SHOWN, row->name, at, uid, NAME_SHOWN, row->name);
 	reply->retry_ms = LEDGER_DENIED_RETRY_MS;
 }
 

@@ -1,0 +1,91 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "cli/client.h"
+#include "cli/json.h"
+#include "cli/show.h"
+
+/* NULL: this node cannot be forgotten here, and the reason has been printed. */
+static const Weft__Local__Peer *find_peer(const char *name, const Weft__Local__Status *status)
+{
+	if (!status->is_keeper) {
+		fprintf(stderr,
+			"weftctl: only the keeper can forget a node\n  next: run 'weftctl "
+			"forget %s' on %s\n",
+			name, *status->keeper ? status->keeper : "the founder");
+		return NULL;
+	}
+	for (size_t i = 0; i < status->n_peers; i++)
+		if (strcmp(status->peers[i]->name, name) == 0)
+			return status->peers[i];
+	fprintf(stderr, "weftctl: there is no node '%s'\n  next: weftctl peers\n", name);
+	return NULL;
+}
+
+static bool operator_agrees(const Weft__Local__Peer *peer)
+{
+	char line[8];
+
+	fprintf(stderr,
+		"%s (%s) owns %u block%s of addresses.\n"
+		"Its name becomes free at once, its blocks after 10 minutes. If pods still run\n"
+		"there, they lose their network, and other pods may get their addresses.\n",
+		peer->name, peer->state, peer->blocks, peer->blocks == 1 ? "" : "s");
+	if (!isatty(STDIN_FILENO)) {
+		fprintf(stderr, "weftctl: no terminal to ask on\n  next: weftctl forget %s --yes\n",
+			peer->name);
+		return false;
+	}
+	fprintf(stderr, "Forget %s? [y/N] ", peer->name);
+	return fgets(line, sizeof(line), stdin) &&
+	       (strcmp(line, "y\n") == 0 || strcmp(line, "yes\n") == 0);
+}
+
+static enum exit_status run_forget(const struct call *call)
+{
+	Weft__Local__StatusAsk what = WEFT__LOCAL__STATUS_ASK__INIT;
+	Weft__Local__Request request = WEFT__LOCAL__REQUEST__INIT;
+	Weft__Local__Forget forget = WEFT__LOCAL__FORGET__INIT;
+	_cleanup_(client_answer_freep) Weft__Local__Answer *peers = NULL;
+	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = NULL;
+	const Weft__Local__Peer *peer;
+
+	what.peers = true;
+	peers = client_ask_status(call, &what);
+	peer = peers ? find_peer(call->arg, peers->status) : NULL;
+	if (!peer || !(call->yes || operator_agrees(peer)))
+		return EXIT_FAILED;
+	forget.name = peer->name;
+	forget.epoch = peer->epoch;
+	request.what_case = WEFT__LOCAL__REQUEST__WHAT_FORGET;
+	request.forget = &forget;
+	answer = client_ask(call, &request, NULL, 0, CLIENT_CHANGE_MS);
+	if (!answer)
+		return EXIT_FAILED;
+	if (call->json) {
+		cJSON *object = cJSON_CreateObject();
+
+		json_text(object, "forgotten", peer->name);
+		json_end(object);
+	} else {
+		show_line("the name %s is free; other nodes can get its blocks in 10 minutes",
+			  peer->name);
+	}
+	return EXIT_OK;
+}
+
+const struct verb verb_forget = {
+	.name = "forget",
+	.arg = "NODE",
+	.options = VERB_YES,
+	.summary = "free the name and the blocks of a node that is gone",
+	.help = "For a machine that is off for good, or was reinstalled. Run it on the keeper.\n"
+		"The name becomes free at once, the blocks after 10 minutes; 'weftctl peers'\n"
+		"shows the node as \"left\". Make sure that no pod runs there: a node that is\n"
+		"only cut off goes on using its addresses. If its agent comes back, it joins\n"
+		"again, and isolates the pods whose blocks another node has got.\n\n"
+		"  --yes  do not ask\n",
+	.run = run_forget,
+};

@@ -1,0 +1,99 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+# weft-test: name=lives time=400 needs=root tier=long build=gcc
+"""One name through the lives of its machine (protocol.md 3.3, 3.5): the disk is lost under a pod,
+the address changes at a reboot, and the operator gives the name to another machine."""
+
+import check
+from check import build_directory, must, must_equal, step
+from node import UNDERLAY
+from rig import Rig
+from space import NotYet, wait_until
+
+
+def wait_log(node, words):
+    wait_until(lambda: words in node.agent.log_text(True) or NotYet("not logged"), 60,
+               f"{node.name} to say '{words}'", [node.agent.process])
+
+
+def reach(pod, other):
+    def answered():
+        done = pod.run("ping", "-c", "1", "-w", "1", other.address, check=False)
+        return done.returncode == 0 or NotYet(done.stdout)
+    wait_until(answered, 30, f"{pod.name} to reach {other.name}", [])
+
+
+def lose_disk(node, witness):
+    pod, before = node.pod("old").attach(), node.overlay_address()
+    node.agent.kill()
+    node.forget_disk()
+    node.agent.start()
+    node.agent.wait_ready()
+    must_equal(node.overlay_address(), before, "the node address")
+    must(node.pod("new").attach().address != pod.address, "an address was given twice")
+    reach(witness, pod)
+    step("a new identity on the same machine keeps block and pod")
+
+
+def reboot_elsewhere(rig, node, witness):
+    before = node.overlay_address()
+    rig.power_off(node)
+    node.address = f"{UNDERLAY}.99"
+    rig.power_on(node)
+    rig.start_agent(node)
+    node.agent.wait_ready(90)
+    reach(witness, node.pod("moved").attach())
+    must(node.overlay_address() != before, "the old block serves without cooling")
+    step("after a reboot with another address the node serves from a fresh block")
+
+
+def replace(rig, keeper, node, witness):
+    done = node.run("weftctl", "forget", "n2", "--yes", check=False)
+    must(done.returncode == 1 and "'weftctl forget n2' on n1" in done.stderr, done.stderr)
+    node.agent.kill()
+    done = keeper.run("weftctl", "forget", "n2", stdin="y\n", check=False)
+    must(done.returncode == 1 and "owns 1 block" in done.stderr, done.stderr)
+    heir = rig.add_node(3)
+    heir.agent.start(*[heir.address if word == node.address else word
+                       for word in node.agent.options])
+    wait_log(heir, "weftctl forget n2")
+    said = keeper.run("weftctl", "forget", "n2", "--yes")
+    heir.agent.wait_ready(90)
+    reach(witness, heir.pod("heir").attach())
+    step(f"another machine has the name:\n{done.stderr}{said}")
+
+
+def echoes_received(node):
+    names, values = [line.split() for line in node.run("cat", "/proc/net/snmp").splitlines()
+                     if line.startswith("Icmp:")]
+    return values[names.index("InEchos")]
+
+
+def come_back(node):
+    pod = node.pods["moved"]
+    reach(pod, node)
+    node.agent.start()
+    wait_log(node, "isolated")
+    wait_until(lambda: not node.run("ip", "route", "show", pod.address).strip()
+               or NotYet("it is there"), 30, "the pod's route to go", [node.agent.process])
+    before = echoes_received(node)
+    pod.run("ping", "-c", "1", "-w", "1", node.address, check=False)
+    must_equal(echoes_received(node), before, "packets from the isolated pod")
+    pod.remove()
+    step("the forgotten machine returns and isolates its pod")
+
+
+def test():
+    with Rig(2, build_directory()) as rig:
+        keeper, node = rig.nodes
+        rig.start_agents()
+        rig.wait_connected()
+        witness = keeper.pod("witness").attach()
+        lose_disk(node, witness)
+        reboot_elsewhere(rig, node, witness)
+        replace(rig, keeper, node, witness)
+        come_back(node)
+
+
+if __name__ == "__main__":
+    check.main(test)

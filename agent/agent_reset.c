@@ -88,7 +88,8 @@ static bool is_needed(struct reset *reset)
 	log_line(reset->log, LOG_ERR,
 		 "this node alone keeps its cluster's ledger: without it the %zu other node%s can "
 		 "get no new blocks, and no node can join -> nothing was removed; run 'weftctl "
-		 "leave' on the others first, or give up the cluster with 'weftd --reset=force'",
+		 "leave' on the others first ('weftctl forget NODE' here for one that is gone), or "
+		 "give up the cluster with 'weftd --reset=force'",
 		 reset->n_orphans, reset->n_orphans == 1 ? "" : "s");
 	return true;
 }
@@ -102,7 +103,8 @@ static void say_membership(const struct reset *reset)
 	else if (reset->n_blocks > 0 && !reset->kept_ledger)
 		log_line(reset->log, LOG_WARN,
 			 "this node had not left its cluster -> %zu block%s of addresses and its "
-			 "name stay reserved there ('weftctl leave' before a reset frees them)",
+			 "name stay reserved there until you run 'weftctl forget NODE' on "
+			 "the keeper",
 			 reset->n_blocks, reset->n_blocks == 1 ? "" : "s");
 }
 

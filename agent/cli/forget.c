@@ -31,7 +31,8 @@ static bool operator_agrees(const Weft__Local__Peer *peer)
 	fprintf(stderr,
 		"%s (%s) owns %u block%s of addresses.\n"
 		"Its name becomes free at once, its blocks after 10 minutes. If pods still run\n"
-		"there, they lose their network, and other pods may get their addresses.\n",
+		"there, they lose their network at once: drain the node, or recreate them.\n"
+		"Other pods may get their addresses after those 10 minutes.\n",
 		peer->name, peer->state, peer->blocks, peer->blocks == 1 ? "" : "s");
 	if (!isatty(STDIN_FILENO)) {
 		fprintf(stderr, "weftctl: no terminal to ask on\n  next: weftctl forget %s --yes\n",

@@ -33,6 +33,11 @@ enum durable_step {
 	DURABLE_STEP_COUNT,
 };
 
+enum {
+	DURABLE_MARK_MS = 60000,
+	DURABLE_MARK_VALID_MS = 480000, /* less than a reclaimed block cools */
+};
+
 struct durable {
 	enum durable_step step; /* whose store is under way */
 	uint64_t tag;           /* of that store */
@@ -52,5 +57,9 @@ bool durable_may_begin(const struct core *core);
 void durable_begin(struct core *core, enum durable_step first);
 /* A store has finished, perhaps not one of ours. */
 void durable_stored(struct core *core, uint64_t tag, int error, const char *text);
+/* These two write the token outside a chain, and nothing waits for them. */
+void durable_note_displaced(struct core *core);
+void durable_run(struct core *core); /* renews its mark */
+struct instant durable_deadline(const struct core *core);
 
 #define DURABLE_TAG (UINT64_C(2) << 56)

@@ -122,6 +122,7 @@ void pods_rest_address(struct pods *pods, struct blocks *blocks, uint32_t ip, st
 uint64_t pods_log(struct core *core, enum record_type type, const struct pod *pod);
 void pods_log_token(struct core *core, const struct record_token *token, uint64_t tag);
 void pods_log_view(struct core *core); /* nothing waits for this one */
+void pods_log_mark(struct core *core); /* nor for this: the token as it is now */
 void pods_run(struct core *core);      /* write the log anew when it is time */
 struct instant pods_deadline(const struct core *core);
 

@@ -31,8 +31,9 @@ struct record_node {
 	struct sign_pk term_pk; /* a restarted agent is no newcomer (trust.h) */
 	struct prefix range;
 	uint8_t block_len;
-	uint64_t epoch; /* of my session; 0: none */
-	uint64_t seq;   /* the last I sent, durable before it is sent */
+	uint64_t epoch;        /* of my session; 0: none */
+	uint64_t seq;          /* the last I sent, durable before it is sent */
+	uint64_t confirmed_in; /* the ledger version that showed the blocks; 0: none */
 	size_t n_blocks;
 	uint32_t blocks[OWN_BLOCKS_MAX]; /* in the order they were granted: the first holds the node
 					    address */
@@ -64,6 +65,8 @@ struct record_token {
 	struct uid uid;
 	uint64_t epoch;
 	uint64_t seq;
+	struct instant marked_at; /* an agent ran then */
+	bool displaced;           /* as in struct session */
 };
 
 struct record {

@@ -73,7 +73,7 @@ struct boot_id {
 	uint8_t b[16];
 };
 
-/* Secret: only the keeper is shown it (protocol.md 2.1). All zero: none. */
+/* Secret: the keeper is shown one that is derived for it (protocol.md 2.1). All zero: none. */
 struct machine_proof {
 	uint8_t b[32];
 };

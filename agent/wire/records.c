@@ -85,6 +85,7 @@ static void put_node(struct writer *w, const struct record_node *node)
 	writer_u8(w, node->block_len);
 	writer_be64(w, node->epoch);
 	writer_be64(w, node->seq);
+	writer_be64(w, node->confirmed_in);
 	writer_be16(w, (uint16_t)node->n_blocks);
 	for (size_t i = 0; i < node->n_blocks; i++)
 		writer_be32(w, node->blocks[i]);
@@ -99,6 +100,7 @@ static bool get_node(struct reader *r, struct record_node *ret)
 	ret->block_len = reader_u8(r);
 	ret->epoch = reader_be64(r);
 	ret->seq = reader_be64(r);
+	ret->confirmed_in = reader_be64(r);
 	ret->n_blocks = reader_be16(r);
 	if (ret->n_blocks > OWN_BLOCKS_MAX || ret->range.len > 32 || ret->block_len > 32 ||
 	    (ret->range.ip & ~prefix_mask(ret->range.len)) != 0)
@@ -190,6 +192,8 @@ static void put_token(struct writer *w, const struct record_token *token)
 	writer_put(w, token->uid.b, sizeof(token->uid.b));
 	writer_be64(w, token->epoch);
 	writer_be64(w, token->seq);
+	writer_be64(w, (uint64_t)token->marked_at.ms);
+	writer_u8(w, token->displaced);
 }
 
 static void get_token(struct reader *r, struct record_token *ret)
@@ -198,6 +202,8 @@ static void get_token(struct reader *r, struct record_token *ret)
 	reader_copy(r, ret->uid.b, sizeof(ret->uid.b));
 	ret->epoch = reader_be64(r);
 	ret->seq = reader_be64(r);
+	ret->marked_at.ms = (int64_t)reader_be64(r);
+	ret->displaced = reader_u8(r) != 0;
 }
 
 static void put_body(struct writer *w, const struct record *record)

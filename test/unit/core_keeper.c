@@ -105,7 +105,7 @@ static void what_changes_nothing_needs_no_disk(void)
 	again = desk_do(desk, acquire);
 	CHECK_MEM(again.blocks, first.blocks, sizeof(first.blocks));
 	CHECK_INT(desk_do(desk, attach_of(2, "node-a", 2, 2, 1)).outcome, OUTCOME_DENIED);
-	CHECK(desk_said(desk, "node-a at 192.0.2.2:6785 wants to join -> denied: the name"));
+	CHECK(desk_said(desk, "node-a at 192.0.2.2:6785 wants to join -> denied: this name"));
 	CHECK_INT(desk_do(desk, acquire_of(2, 1, 1, 1)).outcome, OUTCOME_DENIED);
 	CHECK_UINT(desk->stores, stores);
 	/* Behind a store under way it waits for its turn, not for another store. */

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The same machine is proven, never claimed (protocol.md 2.1). */
+#include <sodium/crypto_generichash.h>
+
 #include "base/text.h"
 #include "doors.h"
 
@@ -64,8 +66,34 @@ static void two_missing_proofs_do_not_match(void)
 	ledger_done(&ledger);
 }
 
-static void expect_sent(uint64_t key_id, struct machine_proof expected)
+static void an_attach_without_a_proof_keeps_the_machine(void)
 {
+	struct ledger ledger = ledger_of(20);
+	struct command command;
+
+	attach_with(&ledger, 1, "node-a", proof_of(1));
+	command = attach_of(1, "node-a", ledger.version, 2, 1);
+	command.attach.proof = (struct machine_proof){ 0 };
+	must(&ledger, command);
+	CHECK(is_recognised(&ledger, proof_of(1), 1));
+	ledger_done(&ledger);
+}
+
+static struct machine_proof bound_to(const struct ledger_config *config,
+				     struct machine_proof secret)
+{
+	struct machine_proof proof;
+	uint8_t text[14 + 16 + 32] = "weft machine 1";
+
+	memcpy(text + 14, config->cluster.b, 16);
+	memcpy(text + 30, config->term_pk.b, 32);
+	(void)crypto_generichash(proof.b, 32, text, sizeof(text), secret.b, 32);
+	return proof;
+}
+
+static void expect_sent(uint64_t key_id, struct machine_proof secret, bool has_proof)
+{
+	struct machine_proof expected = { 0 };
 	struct message hello = { .type = MESSAGE_HELLO };
 	struct event event = {
 		.type = EVENT_LINK_ACCEPTED,
@@ -75,7 +103,9 @@ static void expect_sent(uint64_t key_id, struct machine_proof expected)
 	struct door door;
 
 	door_init(&door);
-	door.settings.machine_proof = proof_of(DOOR_SELF);
+	door.settings.machine_proof = secret;
+	if (has_proof)
+		expected = bound_to(&door.ledger.config, secret);
 	door.settings.keys = (struct key_ids){ 2, { 77, KEY_ID_NONE } };
 	door_start(&door);
 	door_step(&door, event);
@@ -92,8 +122,13 @@ static void expect_sent(uint64_t key_id, struct machine_proof expected)
 
 static void only_an_encrypted_link_carries_the_proof(void)
 {
-	expect_sent(77, proof_of(DOOR_SELF));
-	expect_sent(KEY_ID_NONE, (struct machine_proof){ 0 });
+	expect_sent(KEY_ID_NONE, proof_of(DOOR_SELF), false);
+}
+
+static void the_proof_is_bound_to_cluster_and_term_key(void)
+{
+	expect_sent(77, proof_of(DOOR_SELF), true);
+	expect_sent(77, (struct machine_proof){ 0 }, false);
 }
 
 int main(void)
@@ -102,5 +137,7 @@ int main(void)
 	RUN(a_proof_counts_until_two_rows_share_it);
 	RUN(two_missing_proofs_do_not_match);
 	RUN(only_an_encrypted_link_carries_the_proof);
+	RUN(the_proof_is_bound_to_cluster_and_term_key);
+	RUN(an_attach_without_a_proof_keeps_the_machine);
 	return check_report();
 }

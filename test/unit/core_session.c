@@ -5,7 +5,7 @@
 
 #include "core/pods.h"
 #include "core/status.h"
-#include "doors.h"
+#include "sessions.h"
 #include "weft/host_end.h"
 
 enum {
@@ -13,62 +13,6 @@ enum {
 	RETRY_MS = 5000,
 	HUNGRY_PODS = 58, /* of a block: so few are left then that one more is asked for */
 };
-
-struct cluster {
-	struct door door;
-	uint32_t keeper; /* the link */
-};
-
-static void show(struct cluster *cluster)
-{
-	door_show(&cluster->door, cluster->keeper, 0);
-}
-
-/* The keeper dials, and shows its ledger. */
-static void meet_keeper(struct cluster *cluster)
-{
-	cluster->keeper = door_accept(&cluster->door, door_hello_of(&cluster->door, 1));
-	show(cluster);
-}
-
-/* There is a keeper, and this core has not started. */
-static void cluster_found(struct cluster *cluster)
-{
-	door_init(&cluster->door);
-	must(&cluster->door.ledger, attach_of(1, "node-1", 0, 1, 1));
-}
-
-static void cluster_init(struct cluster *cluster)
-{
-	cluster_found(cluster);
-	door_start(&cluster->door);
-	meet_keeper(cluster);
-}
-
-/* The last command since door_forget(), stamped; op COMMAND_UNKNOWN: none. */
-static struct command commanded(const struct cluster *cluster)
-{
-	const struct door_sent *sent = door_sent(&cluster->door, cluster->keeper, MESSAGE_COMMAND);
-	struct command command = { .op = COMMAND_UNKNOWN };
-
-	if (sent)
-		command = sent->message.command;
-	command.observed = (struct observed){ .found = FOUND_ITSELF,
-					      .endpoint = endpoint_of(DOOR_SELF),
-					      .members = 2 };
-	return command;
-}
-
-/* The keeper carries out what was asked last, and shows it. */
-static void carry_out(struct cluster *cluster)
-{
-	struct command command = commanded(cluster);
-
-	REQUIRE(command.op != COMMAND_UNKNOWN);
-	door_forget(&cluster->door);
-	must(&cluster->door.ledger, command);
-	show(cluster);
-}
 
 static void reply(struct cluster *cluster, struct command command, enum outcome outcome,
 		  const char *text)
@@ -83,26 +27,6 @@ static void reply(struct cluster *cluster, struct command command, enum outcome 
 		message.reply.redirect = uid_of(3);
 	}
 	door_hear(&cluster->door, cluster->keeper, &message);
-}
-
-static uint32_t own_block(const struct door *door)
-{
-	struct inspect_block block;
-
-	for (uint32_t i = 0; i < door->ledger.n_blocks; i++)
-		if (core_inspect_block(door->core, i, &block) && block.confirmed)
-			return i;
-	return UINT32_MAX;
-}
-
-/* Attached, with a block: this one. */
-static uint32_t ready(struct cluster *cluster)
-{
-	cluster_init(cluster);
-	carry_out(cluster);
-	carry_out(cluster);
-	REQUIRE(owned_by(&cluster->door.ledger, DOOR_SELF) == 1);
-	return own_block(&cluster->door);
 }
 
 /* It asks for the session after the last one, and gets it. */

@@ -19,6 +19,7 @@ static void random_node(struct prng *prng, struct record_node *node)
 	node->range = random_prefix(prng);
 	node->block_len = (uint8_t)prng_below(prng, 33);
 	node->epoch = random_u64(prng);
+	node->confirmed_in = random_u64(prng);
 	node->seq = random_u64(prng);
 	node->n_blocks = prng_below(prng, prng_below(prng, 4) ? 4 : OWN_BLOCKS_MAX + 1);
 	for (size_t i = 0; i < node->n_blocks; i++)
@@ -92,6 +93,8 @@ static void random_record(struct prng *prng, struct arena *arena, enum store_fil
 		random_bytes(prng, record->token.uid.b, 16);
 		record->token.epoch = random_u64(prng);
 		record->token.seq = random_u64(prng);
+		record->token.marked_at.ms = (int64_t)random_u64(prng);
+		record->token.displaced = prng_below(prng, 2);
 		break;
 	}
 }
@@ -99,7 +102,7 @@ static void random_record(struct prng *prng, struct arena *arena, enum store_fil
 static bool same_node(const struct record_node *a, const struct record_node *b)
 {
 	return SAME_BYTES(cluster) && SAME_BYTES(term_pk) && same_prefix(a->range, b->range) &&
-	       SAME(block_len) && SAME(epoch) && SAME(seq) &&
+	       SAME(block_len) && SAME(epoch) && SAME(seq) && SAME(confirmed_in) &&
 	       same_blocks(a->blocks, a->n_blocks, b->blocks, b->n_blocks);
 }
 
@@ -132,7 +135,7 @@ static bool same_record(const struct record *a, const struct record *b)
 		return SAME(view_version);
 	case RECORD_TOKEN:
 		return SAME_BYTES(token.boot) && SAME_BYTES(token.uid) && SAME(token.epoch) &&
-		       SAME(token.seq);
+		       SAME(token.seq) && SAME(token.marked_at.ms) && SAME(token.displaced);
 	}
 	return false;
 }
@@ -382,11 +385,11 @@ static void nonsense_is_lost(void)
 		    "a",
 		    3, pods);
 	memset(zeroes, 0, sizeof(zeroes));
-	zeroes[71] = 1; /* one block promised, none there */
-	refuse_body(STORE_NODE, RECORD_NODE, zeroes, 72, node);
-	zeroes[71] = 0;
+	zeroes[79] = 1; /* one block promised, none there */
+	refuse_body(STORE_NODE, RECORD_NODE, zeroes, 80, node);
+	zeroes[79] = 0;
 	zeroes[52] = 33; /* length of the range */
-	refuse_body(STORE_NODE, RECORD_NODE, zeroes, 72, node);
+	refuse_body(STORE_NODE, RECORD_NODE, zeroes, 80, node);
 	zeroes[52] = 0;
 	zeroes[8] = 4; /* unknown flag */
 	refuse_body(STORE_KEEPER, RECORD_KEEPER, zeroes, 57,

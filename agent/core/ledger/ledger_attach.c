@@ -12,6 +12,8 @@
 
 enum { UID_SHOWN = 4 };
 
+#define ADVISE_FORGET "drain or recreate its pods, and run 'weftctl forget %.*s' on the keeper"
+
 enum attach_verdict {
 	ATTACH_NEW,      /* no session has this name */
 	ATTACH_INHERIT,  /* takes row and blocks */
@@ -111,21 +113,20 @@ static void deny_attach(const struct peer_row *row, const struct command *comman
 			   "machine run 'weftd --reset' and start with another --name",
 			   NAME_SHOWN, row->name, at);
 	else if (uid_eq(&row->uid, &command->uid))
-		ledger_say(reply, OUTCOME_DENIED,
-			   "%.*s is known at %s with this identity -> if no machine runs "
-			   "there, run 'weftctl forget %.*s' on the keeper",
-			   NAME_SHOWN, row->name, at, NAME_SHOWN, row->name);
+		ledger_say(
+			reply, OUTCOME_DENIED,
+			"this identity is known at %s -> if no machine runs there, " ADVISE_FORGET,
+			at, NAME_SHOWN, row->name);
 	else if (row->node_ref[0] && strcmp(row->node_ref, command->attach.node_ref) == 0)
 		ledger_say(reply, OUTCOME_DENIED,
-			   "%.*s at %s is this machine with an earlier identity (%s) -> run "
-			   "'weftctl forget %.*s' on the keeper",
-			   NAME_SHOWN, row->name, at, uid, NAME_SHOWN, row->name);
+			   "the node at %s is this machine with an earlier "
+			   "identity (%s) -> " ADVISE_FORGET,
+			   at, uid, NAME_SHOWN, row->name);
 	else
 		ledger_say(reply, OUTCOME_DENIED,
-			   "the name %.*s is in use by the node at %s (identity %s) -> use "
-			   "another --name; if it is gone, run 'weftctl forget %.*s' on the "
-			   "keeper",
-			   NAME_SHOWN, row->name, at, uid, NAME_SHOWN, row->name);
+			   "this name is in use by the node at %s (identity %s) -> use another "
+			   "--name; if it is gone, " ADVISE_FORGET,
+			   at, uid, NAME_SHOWN, row->name);
 	reply->retry_ms = LEDGER_DENIED_RETRY_MS;
 }
 
@@ -148,6 +149,21 @@ static bool may_hold(const struct block_row *row, const struct command *command)
 	       (row->state == BLOCK_COOLING && uid_eq(&row->owner, &command->uid));
 }
 
+/* The session that ends may have got a block after the sender looked, and have pods there. */
+static void drop_stale_holds(const struct ledger *ledger, struct attach *attach)
+{
+	size_t n = 0;
+
+	for (size_t i = 0; i < attach->n_holds; i++) {
+		uint32_t block = attach->holds[i];
+
+		if (block < ledger->n_blocks && (ledger->blocks[block].state != BLOCK_OWNED ||
+						 ledger->blocks[block].changed <= attach->seen))
+			attach->holds[n++] = block;
+	}
+	attach->n_holds = n;
+}
+
 /* The reply names all blocks of the sender, before and after. */
 static void return_holds(struct ledger *ledger, const struct command *command, struct reply *reply)
 {
@@ -156,7 +172,7 @@ static void return_holds(struct ledger *ledger, const struct command *command, s
 	for (size_t i = 0; i < attach->n_holds && reply->n_blocks < OWN_BLOCKS_MAX; i++) {
 		uint32_t block = attach->holds[i];
 
-		if (block >= ledger->n_blocks || !may_hold(&ledger->blocks[block], command) ||
+		if (!may_hold(&ledger->blocks[block], command) ||
 		    MUTANT(&command->observed, MUTANT_NO_HOLDS))
 			continue;
 		ledger_set_block(ledger, block, BLOCK_OWNED, &command->uid);
@@ -175,6 +191,8 @@ static void begin_session(struct ledger *ledger, const struct command *command,
 			  enum attach_verdict verdict, struct reply *reply)
 {
 	const struct attach *attach = &command->attach;
+	const struct peer_row *own = ledger_peer_by_uid(ledger, &command->uid);
+	struct command checked = *command;
 	uint64_t version = ++ledger->version;
 	struct peer_row next = {
 		.uid = command->uid,
@@ -191,6 +209,9 @@ static void begin_session(struct ledger *ledger, const struct command *command,
 		.endpoint = command->observed.endpoint,
 	};
 
+	if (own && machine_eq(&next.machine, &(struct machine){ 0 }))
+		next.machine = own->machine;
+	drop_stale_holds(ledger, &checked.attach);
 	if (verdict != ATTACH_NEW)
 		pass_blocks(ledger, &ledger_peer(ledger, attach->name)->uid, &command->uid,
 			    verdict);
@@ -198,7 +219,7 @@ static void begin_session(struct ledger *ledger, const struct command *command,
 	reply->outcome = OUTCOME_OK;
 	reply->epoch = next.epoch;
 	name_own_blocks(ledger, &command->uid, reply);
-	return_holds(ledger, command, reply);
+	return_holds(ledger, &checked, reply);
 }
 
 /* The reply was lost and the ATTACH came again: its session is the current one. */

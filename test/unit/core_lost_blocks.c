@@ -1,0 +1,168 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* When an agent stops trusting its blocks, and what becomes of their pods (protocol.md 3.5). */
+#include "core/session.h"
+#include "sessions.h"
+
+static uint32_t ready_with_pod(struct cluster *cluster)
+{
+	uint32_t block = ready(cluster);
+
+	CHECK_INT(door_ask(&cluster->door, REQUEST_ADD, "pod-a").code, ANSWER_OK);
+	return block;
+}
+
+static bool is_isolated(const struct door *door)
+{
+	REQUIRE(door->pods.n_pods == 1);
+	return door->pods.pods[0].isolated;
+}
+
+static void take_row(struct door *door, unsigned number, struct boot_id boot, enum found found)
+{
+	struct command command = attach_of(number, "node-5", door->ledger.version, 4711, 1);
+
+	command.attach.boot = boot;
+	command.attach.proof = proof_of(DOOR_SELF);
+	command.observed.found = found;
+	must(&door->ledger, command);
+}
+
+static void restart_after(struct door *door, int64_t ms)
+{
+	door->now = instant_add_ms(door->now, ms);
+	door_again(door);
+}
+
+static void continuity_needs_a_mark_younger_than_eight_minutes(void)
+{
+	struct cluster cluster;
+	struct door *door = &cluster.door;
+	uint32_t block = ready(&cluster);
+
+	door_wait(door, 600000);
+	restart_after(door, 479000);
+	CHECK_UINT(own_block(door), block);
+	for (int life = 0; life < 2; life++) {
+		restart_after(door, life ? 0 : 480000);
+		CHECK_UINT(own_block(door), UINT32_MAX);
+	}
+	door_done(door);
+}
+
+static void a_restart_does_not_lift_the_isolation(void)
+{
+	for (int stopped = 0; stopped < 2; stopped++) {
+		struct cluster cluster;
+		struct door *door = &cluster.door;
+
+		ready_with_pod(&cluster);
+		take_row(door, DOOR_SELF, boot_of(77), FOUND_AWAY);
+		restart_after(door, stopped ? 480000 : 0);
+		meet_keeper(&cluster);
+		CHECK(is_isolated(door));
+		door_again(door);
+		CHECK(is_isolated(door));
+		door_done(door);
+	}
+}
+
+static void another_uid_displaces_even_with_our_boot(void)
+{
+	struct cluster cluster;
+	struct door *door = &cluster.door;
+
+	ready_with_pod(&cluster);
+	take_row(door, DOOR_SELF, door->settings.boot, FOUND_ITSELF); /* the row gets a machine */
+	take_row(door, 9, door->settings.boot, FOUND_ITSELF);
+	show(&cluster);
+	CHECK_UINT(door->forward.node_ip, 0);
+	door_again(door);
+	CHECK(is_isolated(door));
+	door_done(door);
+}
+
+static void a_view_from_before_the_grant_isolates_nothing(void)
+{
+	struct cluster cluster;
+	struct door *door = &cluster.door;
+	struct ledger before;
+
+	cluster_init(&cluster);
+	carry_out(&cluster);
+	ledger_init(&before);
+	ledger_copy(&before, &door->ledger);
+	carry_out(&cluster);
+	CHECK_INT(door_ask(door, REQUEST_ADD, "pod-a").code, ANSWER_OK);
+	for (size_t i = 0; i < door->n_saved; i++) /* as if /run were lost */
+		if (door->saved[i].type == RECORD_VIEW)
+			door->saved[i].view_version = 0;
+	door->settings.boot = boot_of(77);
+	door_again(door);
+	ledger_done(&door->ledger);
+	door->ledger = before;
+	meet_keeper(&cluster);
+	REQUIRE(core_inspect_view(door->core)->version == before.version);
+	CHECK(!is_isolated(door));
+	CHECK_INT(commanded(&cluster).op, COMMAND_UNKNOWN);
+	door_done(door);
+}
+
+static void a_block_granted_after_the_sender_looked_is_not_held(void)
+{
+	struct cluster cluster;
+	struct ledger *ledger = &cluster.door.ledger;
+	uint32_t block = ready(&cluster);
+	struct command command = attach_of(DOOR_SELF, "node-5", ledger->version - 1, 4711, 77);
+
+	command.attach.holds[command.attach.n_holds++] = block;
+	command.observed.found = FOUND_AWAY;
+	must(ledger, command);
+	CHECK_INT(ledger->blocks[block].state, BLOCK_COOLING);
+	door_done(&cluster.door);
+}
+
+static void an_interface_that_was_left_alone_is_isolated_and_held(void)
+{
+	struct host_end end = { .host_if = "other", .container_id = "old", .ifname = "eth0" };
+	struct cluster cluster;
+	struct door *door = &cluster.door;
+	uint32_t block = ready(&cluster);
+
+	end.ip = door->settings.range.ip + block * BLOCK_SIZE + 9;
+	door_step(door,
+		  (struct event){ .type = EVENT_HOST_ENDS, .host_ends = { .n = 1, .ends = &end } });
+	CHECK(!is_isolated(door));
+	take_row(door, DOOR_SELF, boot_of(77), FOUND_AWAY);
+	show(&cluster);
+	CHECK(is_isolated(door));
+	carry_out(&cluster);
+	CHECK(!is_isolated(door));
+	door_done(door);
+}
+
+static void a_waiting_leave_does_not_wake_a_stopping_agent(void)
+{
+	struct request request = { .type = REQUEST_LEAVE, .client = 1 };
+	struct cluster cluster;
+	struct door *door = &cluster.door;
+
+	ready(&cluster);
+	door_step(door, (struct event){ .type = EVENT_REQUEST, .request = &request });
+	REQUIRE(commanded(&cluster).op == COMMAND_LEAVE);
+	door->now = instant_add_ms(door->now, SESSION_LEAVE_WAIT_MS);
+	door_step(door, (struct event){ .type = EVENT_STOP });
+	CHECK(instant_after(core_deadline(door->core), door->now));
+	door_done(door);
+}
+
+int main(void)
+{
+	RUN(continuity_needs_a_mark_younger_than_eight_minutes);
+	RUN(a_restart_does_not_lift_the_isolation);
+	RUN(another_uid_displaces_even_with_our_boot);
+	RUN(a_view_from_before_the_grant_isolates_nothing);
+	RUN(a_block_granted_after_the_sender_looked_is_not_held);
+	RUN(an_interface_that_was_left_alone_is_isolated_and_held);
+	RUN(a_waiting_leave_does_not_wake_a_stopping_agent);
+	return check_report();
+}

@@ -1,0 +1,80 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/* A core that is number 5, and its keeper, number 1, which the test plays. */
+#include "doors.h"
+
+struct cluster {
+	struct door door;
+	uint32_t keeper; /* the link */
+};
+
+static inline void show(struct cluster *cluster)
+{
+	door_show(&cluster->door, cluster->keeper, 0);
+}
+
+/* The keeper dials, and shows its ledger. */
+static inline void meet_keeper(struct cluster *cluster)
+{
+	cluster->keeper = door_accept(&cluster->door, door_hello_of(&cluster->door, 1));
+	show(cluster);
+}
+
+/* There is a keeper, and this core has not started. */
+static inline void cluster_found(struct cluster *cluster)
+{
+	door_init(&cluster->door);
+	must(&cluster->door.ledger, attach_of(1, "node-1", 0, 1, 1));
+}
+
+static inline void cluster_init(struct cluster *cluster)
+{
+	cluster_found(cluster);
+	door_start(&cluster->door);
+	meet_keeper(cluster);
+}
+
+/* The last command since door_forget(), stamped; op COMMAND_UNKNOWN: none. */
+static inline struct command commanded(const struct cluster *cluster)
+{
+	const struct door_sent *sent = door_sent(&cluster->door, cluster->keeper, MESSAGE_COMMAND);
+	struct command command = { .op = COMMAND_UNKNOWN };
+
+	if (sent)
+		command = sent->message.command;
+	command.observed = (struct observed){ .found = FOUND_ITSELF,
+					      .endpoint = endpoint_of(DOOR_SELF),
+					      .members = 2 };
+	return command;
+}
+
+/* The keeper carries out what was asked last, and shows it. */
+static inline void carry_out(struct cluster *cluster)
+{
+	struct command command = commanded(cluster);
+
+	REQUIRE(command.op != COMMAND_UNKNOWN);
+	door_forget(&cluster->door);
+	must(&cluster->door.ledger, command);
+	show(cluster);
+}
+
+static inline uint32_t own_block(const struct door *door)
+{
+	struct inspect_block block;
+
+	for (uint32_t i = 0; i < door->ledger.n_blocks; i++)
+		if (core_inspect_block(door->core, i, &block) && block.confirmed)
+			return i;
+	return UINT32_MAX;
+}
+
+/* Attached, with a block: this one. */
+static inline uint32_t ready(struct cluster *cluster)
+{
+	cluster_init(cluster);
+	carry_out(cluster);
+	carry_out(cluster);
+	REQUIRE(owned_by(&cluster->door.ledger, DOOR_SELF) == 1);
+	return own_block(&cluster->door);
+}

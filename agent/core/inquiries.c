@@ -16,13 +16,41 @@ static void end_idle_inquiries(struct inquiries *all, struct instant now)
 			all->items[i] = all->items[--all->n];
 }
 
+static bool had_rival(const struct inquiries *all, uint64_t epoch)
+{
+	for (size_t i = 0; i < all->n_rivalries; i++)
+		if (all->rivalries[i].epoch == epoch)
+			return true;
+	return false;
+}
+
+static void note_alive(struct core *core, struct inquiry *inquiry)
+{
+	struct inquiries *all = &core->inquiries;
+
+	inquiry->alive = true;
+	if (had_rival(all, inquiry->epoch))
+		return;
+	for (size_t i = all->n_rivalries; i-- > 0;) {
+		const struct peer_row *row = gossip_row(core, &all->rivalries[i].uid);
+
+		if (!row || row->epoch != all->rivalries[i].epoch)
+			all->rivalries[i] = all->rivalries[--all->n_rivalries];
+	}
+	all->rivalries = vec_reserve(all->rivalries, &all->cap_rivalries, all->n_rivalries + 1,
+				     sizeof(*all->rivalries));
+	all->rivalries[all->n_rivalries++] =
+		(struct rivalry){ inquiry->sought.uid, inquiry->epoch };
+}
+
 void inquiries_heard(struct core *core, const struct link *link)
 {
 	end_idle_inquiries(&core->inquiries, core->out.now);
 	for (size_t i = 0; i < core->inquiries.n; i++) {
 		struct inquiry *inquiry = &core->inquiries.items[i];
 
-		inquiry->alive |= is_behind(&inquiry->sought, link);
+		if (is_behind(&inquiry->sought, link))
+			note_alive(core, inquiry);
 		if (link->dialled && endpoint_eq(&link->remote, &inquiry->place))
 			inquiry->answers = (struct inquiry_agent){ link->uid, link->boot };
 	}
@@ -49,19 +77,49 @@ static struct inquiry *inquiry_of(struct core *core, const struct peer_row *row)
 	return &all->items[all->n++];
 }
 
-/* The first record may be old, and may name another place: the search begins again. */
-static void read_record(struct inquiry *inquiry, const struct member *member)
+void inquiries_twin_refused(struct core *core, const struct link *link)
 {
-	if (inquiry->has_record) {
-		inquiry->alive |= member->incarnation != inquiry->incarnation ||
-				  member->version != inquiry->version;
+	const struct peer_row *row = gossip_row(core, &link->uid);
+
+	if (keeper_is_active(core->keeper) && row && !boot_eq(&row->boot, &link->boot))
+		(void)inquiry_of(core, row);
+}
+
+/* A record may be late, and may name another place: the search begins again. */
+static void read_record(struct core *core, struct inquiry *inquiry, const struct member *member)
+{
+	if (inquiry->n_records > 0 && member->incarnation == inquiry->incarnation &&
+	    member->version == inquiry->version)
 		return;
-	}
-	inquiry->has_record = true;
+	if (++inquiry->n_records == INQUIRY_RECORDS_ALIVE)
+		note_alive(core, inquiry);
 	inquiry->incarnation = member->incarnation;
 	inquiry->version = member->version;
 	inquiry->answers = (struct inquiry_agent){ 0 };
 	inquiry->silent_ms = 0;
+}
+
+static bool is_third(const struct core *core, const struct peer_row *row, const struct uid *sought)
+{
+	return row && row->status == PEER_ATTACHED && !uid_eq(&row->uid, sought) &&
+	       !uid_eq(&row->uid, &core->settings.uid);
+}
+
+/* A member counts with any boot: all nodes may have come back with new addresses. */
+static bool may_be_cut_off(const struct core *core, const struct uid *sought)
+{
+	for (size_t i = 0; i < core->links.n; i++) {
+		const struct link *link = core->links.items[i];
+
+		if (link->state == LINK_UP &&
+		    is_third(core, gossip_row(core, &link->uid), sought) &&
+		    instant_diff_ms(core->out.now, link->heard) <= INQUIRY_WITNESS_MS)
+			return false;
+	}
+	for (size_t i = 0; i < core->view.n_peers; i++)
+		if (is_third(core, &core->view.peers[i], sought))
+			return true;
+	return false;
 }
 
 /* Silence counts only while the accusation stands. The dial has one turn before that. */
@@ -73,8 +131,10 @@ static void search_session(struct core *core, struct inquiry *inquiry, int64_t p
 		inquiry->dial_at = instant_add_ms(core->out.now, INQUIRY_DIAL_MS);
 		(void)dial_probe_at(core, &inquiry->place);
 	}
-	if (slot == MEMBER_NONE || core->members.slots[slot]->accusation ||
-	    MUTANT(&core->settings, MUTANT_NO_ACCUSATION))
+	if (may_be_cut_off(core, &inquiry->sought.uid))
+		inquiry->silent_ms = 0;
+	else if (slot == MEMBER_NONE || core->members.slots[slot]->accusation ||
+		 MUTANT(&core->settings, MUTANT_NO_ACCUSATION))
 		inquiry->silent_ms += passed_ms < INQUIRY_STEP_MS ? passed_ms : INQUIRY_STEP_MS;
 	else if (passed_ms > 0 && accusations_make(core, slot))
 		gossip_spread(core, slot, NULL);
@@ -86,13 +146,15 @@ static enum found find_session(struct core *core, const struct link *link,
 	const struct member *member = members_by_uid(&core->members, &row->uid);
 	struct endpoint place = member && member->control_ip_len ? members_control(member)
 								 : row->endpoint;
+	bool same_uid = uid_eq(&row->uid, &link->uid);
 	struct inquiry *inquiry;
 	int64_t passed_ms;
 
 	if (uid_eq(&row->uid, &core->settings.uid))
 		return FOUND_ALIVE;
 	/* The link is as good as a dial, so a power cut costs the keeper none. */
-	if (endpoint_eq(&link->listens, &place) && (link->dialled || link->from_listener))
+	if (same_uid && endpoint_eq(&link->listens, &place) &&
+	    (link->dialled || link->from_listener))
 		return FOUND_ITSELF;
 	inquiry = inquiry_of(core, row);
 	if (!inquiry)
@@ -101,13 +163,18 @@ static enum found find_session(struct core *core, const struct link *link,
 	inquiry->asked_at = core->out.now;
 	inquiry->place = place;
 	if (member)
-		read_record(inquiry, member);
+		read_record(core, inquiry, member);
 	if (inquiry->alive)
 		return FOUND_ALIVE;
-	if (is_behind(&inquiry->answers, link))
+	/* Another uid also waits for silence: two machines of one image may share an address. */
+	if (same_uid && is_behind(&inquiry->answers, link))
 		return FOUND_ITSELF;
 	search_session(core, inquiry, passed_ms);
-	return inquiry->silent_ms < INQUIRY_SILENCE_MS ? FOUND_NOTHING : FOUND_AWAY;
+	if (inquiry->silent_ms < INQUIRY_SILENCE_MS)
+		return FOUND_NOTHING;
+	if (had_rival(&core->inquiries, row->epoch))
+		return FOUND_RIVALLED;
+	return is_behind(&inquiry->answers, link) ? FOUND_ITSELF : FOUND_AWAY;
 }
 
 bool inquiries_stamp(struct core *core, const struct link *link, struct command *command)

@@ -292,7 +292,13 @@ struct block_list {
 };
 
 /* The result of the keeper's search for the session that an ATTACH would end (protocol.md 3.3). */
-enum found { FOUND_NOTHING, FOUND_ITSELF, FOUND_ALIVE, FOUND_AWAY };
+enum found {
+	FOUND_NOTHING,
+	FOUND_ITSELF,
+	FOUND_ALIVE,
+	FOUND_AWAY,
+	FOUND_RIVALLED, /* silent, but it once ran beside an agent that claimed its row */
+};
 
 /* Stamped by the keeper; what a sender put here is discarded. apply reads the ledger and
  * this, nothing else. */

@@ -28,7 +28,7 @@ def lose_disk(node, witness):
     node.agent.kill()
     node.forget_disk()
     node.agent.start()
-    node.agent.wait_ready()
+    node.agent.wait_ready(90)
     must_equal(node.overlay_address(), before, "the node address")
     must(node.pod("new").attach().address != pod.address, "an address was given twice")
     reach(witness, pod)

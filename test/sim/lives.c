@@ -3,6 +3,8 @@
  * The ATTACH table of protocol.md 3.3, a story for each row. n1 is the keeper and n3 has a pod.
  * Then an agent asks for the name of n3: on the same machine, or on its copy n4.
  */
+#include <stdio.h>
+
 #include "checker.h"
 #include "core/inspect.h"
 #include "network.h"
@@ -87,15 +89,20 @@ static void change_machine(struct world *world, struct node *node, unsigned chan
 		memcpy(node->name, "n3", 3);
 }
 
+static void start_changed(struct world *world, struct node *node, unsigned changes)
+{
+	change_machine(world, node, changes);
+	node_boot(world, node);
+	node_start(world, node);
+}
+
 static uint32_t play_row(struct world *world, enum fate fate, unsigned changes, enum result result)
 {
 	uint32_t block = start_three(world);
 	struct node *asker = strike_n3(world, fate);
 	const struct block_row *row;
 
-	change_machine(world, asker, changes);
-	node_boot(world, asker);
-	node_start(world, asker);
+	start_changed(world, asker, changes);
 	if (result == DENIED) {
 		pass(world, 120000);
 		expect(world, !core_inspect_epoch(asker->core), "the agent has got a session");
@@ -159,6 +166,7 @@ static void tell_displaced_returns(struct world *world)
 		node_start(world, original);
 	}
 	node_crash(world, nth(world, 4), false);
+	forget(world, 3);
 	expect_joined(world, 3);
 	expect(world, original->kernel.n_isolated == 0, "the old pod stays isolated");
 }
@@ -186,6 +194,135 @@ static void tell_forgotten_by_mistake(struct world *world)
 	}
 }
 
+static void switch_off_agent(struct world *world, uint32_t n)
+{
+	nth(world, n)->away = true;
+	node_stop(world, nth(world, n));
+}
+
+static void expect_copy_refused(struct world *world)
+{
+	pass(world, 90000);
+	expect(world, !core_inspect_epoch(nth(world, 4)->core), "the copy has got a session");
+}
+
+static void tell_image_at_its_address(struct world *world)
+{
+	struct node *copy;
+
+	(void)start_three(world);
+	copy = strike_n3(world, RUNS);
+	copy->ip = copy->source_ip = nth(world, 3)->ip;
+	start_changed(world, copy, NEW_UID);
+	expect_copy_refused(world);
+}
+
+static void outwait_original(struct world *world, enum fate fate)
+{
+	(void)play_row(world, fate, 0, DENIED);
+	switch_off_agent(world, 3);
+	expect_copy_refused(world);
+}
+
+static void tell_copy_waits(struct world *world)
+{
+	outwait_original(world, RUNS);
+}
+
+static void tell_copy_of_hidden_waits(struct world *world)
+{
+	outwait_original(world, HIDDEN);
+}
+
+static void tell_keeper_alone_with_copy(struct world *world)
+{
+	(void)start_three(world);
+	for (uint32_t keeper_or_copy = 0; keeper_or_copy <= 3; keeper_or_copy += 3) {
+		net_cut(world, keeper_or_copy, 1, true);
+		net_cut(world, 1, keeper_or_copy, true);
+	}
+	start_changed(world, strike_n3(world, HIDDEN), 0);
+	expect_copy_refused(world);
+	net_mend_all(world);
+	cut_from_n3(world, 4);
+	expect_copy_refused(world);
+}
+
+/* The keeper gets the address of n2, which all have in --peer. */
+static void tell_all_move(struct world *world)
+{
+	(void)start_three(world);
+	for (uint32_t n = 1; n <= 3; n++)
+		node_crash(world, nth(world, n), false);
+	for (uint32_t n = 3; n >= 1; n--) {
+		node_move(world, nth(world, n), n == 1 ? net_first_ip(1) : nth(world, n)->ip + 256);
+		node_boot(world, nth(world, n));
+		start(world, n);
+	}
+	for (uint32_t n = 1; n <= 3; n++)
+		expect_joined(world, n);
+}
+
+static void add_block_of_pods(struct world *world, uint32_t n)
+{
+	for (int i = 0; i < BLOCK_SIZE + 2; i++) {
+		char pod[32];
+
+		snprintf(pod, sizeof(pod), "p%d", i);
+		add(world, n, pod);
+		pass(world, 100);
+	}
+}
+
+/* The two agents never run together, so each displaces the other. */
+static void tell_copy_has_old_block(struct world *world)
+{
+	struct node *original = nth(world, 3);
+	uint32_t block;
+
+	world->range.len = 24;
+	block = play_row(world, SILENT, 0, FRESH_BLOCK);
+	switch_off_agent(world, 3);
+	pass(world, 620000);
+	add_block_of_pods(world, 4);
+	expect(world, block_at(world, block)->state == BLOCK_OWNED, "the copy lacks the old block");
+	nth(world, 4)->presumed_dead = true;
+	switch_off_agent(world, 4);
+	net_mend_all(world);
+	start(world, 3);
+	pass(world, 60000);
+	expect(world, core_inspect_epoch(original->core), "n3 has no session");
+	expect(world,
+	       block_at(world, block)->state == BLOCK_COOLING && original->kernel.n_isolated == 1,
+	       "n3 holds a block in which its copy has pods");
+}
+
+static void tell_forgotten_under_pods(struct world *world)
+{
+	(void)play_row(world, RESTARTS, NEW_UID | NEW_MACHINE, DENIED);
+	nth(world, 3)->presumed_dead = true;
+	forget(world, 3);
+	expect_joined(world, 3);
+	expect(world, nth(world, 3)->kernel.n_isolated == 1, "the old pod is not isolated");
+}
+
+static void tell_forgotten_while_stopped(struct world *world)
+{
+	(void)start_three(world);
+	nth(world, 3)->presumed_dead = true;
+	switch_off_agent(world, 3);
+	cut_from_n3(world, 1);
+	cut_from_n3(world, 2);
+	forget(world, 3);
+	pass(world, 610000);
+	start(world, 3);
+	add(world, 3, "new");
+	pass(world, 2000);
+	expect_up(world, 3, "new", false);
+	net_mend_all(world);
+	expect_joined(world, 3);
+}
+
 const struct story lives[] = {
 	{ "a-reboot-in-place", "itself: the link shows it", 4, a_reboot_in_place, NULL, NULL },
 	{ "a-reboot-with-another-source", "itself: the dial shows it", 4,
@@ -209,9 +346,25 @@ const struct story lives[] = {
 	  NULL },
 	{ "two-coolings", "ten minutes after silence, half a minute after a leave", 4,
 	  tell_two_coolings, NULL, NULL },
-	{ "a-displaced-node-returns", "its pod is isolated until the copy is gone", 4,
+	{ "a-displaced-node-returns", "its pod is isolated until the copy is forgotten", 4,
 	  tell_displaced_returns, NULL, NULL },
 	{ "forgotten-by-mistake", "the node returns, and holds its block", 3,
 	  tell_forgotten_by_mistake, NULL, NULL },
+	{ "one-image-at-one-address", "alive: address and proof are not enough", 4,
+	  tell_image_at_its_address, NULL, NULL },
+	{ "a-copy-outwaits-its-original", "refused once, it gains nothing by silence", 4,
+	  tell_copy_waits, NULL, NULL },
+	{ "a-copy-outwaits-a-hidden-node", "the same, after an answered accusation", 4,
+	  tell_copy_of_hidden_waits, NULL, NULL },
+	{ "the-keeper-alone-with-a-copy", "a cut-off keeper counts no silence", 4,
+	  tell_keeper_alone_with_copy, NULL, NULL },
+	{ "all-reboot-elsewhere", "each is the third member for the other", 3, tell_all_move, NULL,
+	  NULL },
+	{ "a-copy-has-the-old-block", "the original does not hold it", 4, tell_copy_has_old_block,
+	  NULL, NULL },
+	{ "forgotten-under-pods", "a new identity joins, its old pod is isolated", 3,
+	  tell_forgotten_under_pods, NULL, NULL },
+	{ "forgotten-while-stopped", "its old block gives no address at the restart", 3,
+	  tell_forgotten_while_stopped, NULL, NULL },
 	{ 0 },
 };

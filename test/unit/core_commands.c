@@ -150,6 +150,58 @@ static void the_keeper_dials_the_old_address(void)
 	door_done(&door);
 }
 
+/* A new uid on the machine of node-2 asks until the keeper decides, and answers its dials. */
+static enum outcome take_over(struct door *door, unsigned number, uint32_t living_link)
+{
+	uint64_t seen = core_inspect_view(door->core)->version;
+	struct command command = attach_of(number, "node-2", seen, number, 7);
+	struct hello hello = door_hello_of(door, 2);
+	enum outcome outcome = OUTCOME_BUSY;
+
+	hello.uid = uid_of(number);
+	command.attach.proof = proof_of(2);
+	for (int second = 0; outcome == OUTCOME_BUSY && second < 30; second++) {
+		outcome = send_from(door, 2, command);
+		door_wait(door, 1000);
+		for (size_t i = 0; i < door->n_dials; i++) {
+			door_reach(door, door->dials[i].link, hello);
+			door_close(door, door->dials[i].link);
+		}
+		if (living_link && second == 8)
+			door_hear(door, living_link, &(struct message){ .type = MESSAGE_PING });
+	}
+	return outcome;
+}
+
+static void found_with_2(struct door *door)
+{
+	found(door);
+	CHECK_INT(join_from(door, 2, 2), OUTCOME_OK);
+	door_close(door, door->dials[0].link);
+}
+
+static void a_living_link_wins_against_the_dial(void)
+{
+	struct hello hello;
+	struct door door;
+
+	found_with_2(&door);
+	hello = door_hello_of(&door, 2);
+	hello.boot = boot_of(1);
+	CHECK_INT(take_over(&door, 10, door_accept(&door, hello)), OUTCOME_DENIED);
+	door_done(&door);
+}
+
+static void a_new_uid_costs_a_name(void)
+{
+	struct door door;
+
+	found_with_2(&door);
+	for (unsigned n = 2; n <= 9; n++)
+		CHECK_INT(take_over(&door, 10 + n, 0), n <= 8 ? OUTCOME_OK : OUTCOME_DENIED);
+	door_done(&door);
+}
+
 static void in_kubernetes_only_a_reboot_in_place_counts(void)
 {
 	struct door door;
@@ -170,6 +222,8 @@ int main(void)
 	RUN(an_address_gets_eight_names_then_one_an_hour);
 	RUN(silence_counts_only_while_the_keeper_listens);
 	RUN(the_keeper_dials_the_old_address);
+	RUN(a_living_link_wins_against_the_dial);
+	RUN(a_new_uid_costs_a_name);
 	RUN(in_kubernetes_only_a_reboot_in_place_counts);
 	return check_report();
 }

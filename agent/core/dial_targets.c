@@ -202,9 +202,12 @@ void dial_ended(struct core *core, const struct link *link, const char *reason)
 	if (link->placed)
 		target->backoff_ms = DIAL_BACKOFF_FIRST_MS;
 	/* Who was greeted has said more: that it is welcome, or why not. */
-	if (!link->greeted && !link->refused)
-		note(core, target, link->state == LINK_HANDSHAKE || link->state == LINK_HELLO,
-		     reason);
+	if (link->greeted || link->refused)
+		return;
+	/* An older dial may end late. The long pause must end with the belief that it is for. */
+	if (target->is_self)
+		dial_failed(core, &link->remote);
+	note(core, target, link->state == LINK_HANDSHAKE || link->state == LINK_HELLO, reason);
 }
 
 void dial_mismatched(struct core *core, const struct endpoint *endpoint, bool of_cluster,

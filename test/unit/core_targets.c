@@ -206,8 +206,31 @@ static void a_peer_with_our_own_address_is_named(void)
 	door_done(&door);
 }
 
+static void a_late_failure_does_not_hide_our_own_address(void)
+{
+	struct endpoint peer = endpoint_of(DOOR_SELF);
+	struct hello own;
+	struct door door;
+
+	door_init(&door);
+	door.settings.peers = &peer;
+	door.settings.n_peers = 1;
+	door_start(&door);
+	own = door_hello_of(&door, DOOR_SELF);
+	own.nonce = door.settings.nonce;
+	while (door.n_dials < 2) /* the first dial times out, and is not closed yet */
+		door_wait(&door, 100);
+	door_reach(&door, door.dials[1].link, own);
+	door_close(&door, door.dials[1].link);
+	door_close(&door, door.dials[0].link);
+	door_wait(&door, 5000);
+	CHECK(door.n_dials > 2);
+	door_done(&door);
+}
+
 int main(void)
 {
+	RUN(a_late_failure_does_not_hide_our_own_address);
 	RUN(each_is_listed_with_its_reason);
 	RUN(another_founder_is_asked_for_when_all_say_none);
 	RUN(nobody_founds_beside_a_cluster);

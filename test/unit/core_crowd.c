@@ -213,8 +213,7 @@ static void a_late_agent_sends_fuller_frames_and_recovers(void)
 {
 	struct door door;
 	uint32_t to_keeper, from = arrive(&door, &to_keeper), to = linked(&door, LAST);
-	struct message differs = { .type = MESSAGE_PING,
-				   .ping.ledger_version = door.ledger.version };
+	struct message differs = { .type = MESSAGE_PING };
 	size_t frames;
 
 	CHECK(relay(&door, from, to, true) >= 70);
@@ -223,6 +222,7 @@ static void a_late_agent_sends_fuller_frames_and_recovers(void)
 	frames = relay(&door, from, to, false);
 	CHECK(frames >= 2 && frames <= 3); /* 91 rows: a tick of 1.84 s */
 	/* News that is on its way is no reason for repair. */
+	differs.ping.ledger_version = door.ledger.version;
 	door_forget(&door);
 	door_hear(&door, to, &differs);
 	door_wait(&door, LINK_DIFFER_MS);

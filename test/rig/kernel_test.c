@@ -19,6 +19,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "sim/want_order.h"
 #include "base/text.h"
 #include "base/vec.h"
 #include "base/xalloc.h"
@@ -242,30 +243,6 @@ static void run_pod(struct test *test, struct order *order)
 	want->pods =
 		vec_reserve(want->pods, &want->cap_pods, want->forward.n_pods + 1, sizeof(pod));
 	want->pods[want->forward.n_pods++] = pod;
-}
-
-static int fdb_cmp(const void *a, const void *b)
-{
-	return memcmp(a, b, sizeof(struct mac));
-}
-
-/* For entries that begin with an address. */
-static int address_cmp(const void *a, const void *b)
-{
-	uint32_t left = *(const uint32_t *)a, right = *(const uint32_t *)b;
-
-	return left < right ? -1 : left > right;
-}
-
-static int route_cmp(const void *a, const void *b)
-{
-	const struct want_route *left = a, *right = b;
-
-	if (left->dst.ip != right->dst.ip)
-		return address_cmp(a, b);
-	if (left->dst.len != right->dst.len)
-		return left->dst.len - right->dst.len;
-	return address_cmp(&left->metric, &right->metric);
 }
 
 static void *sorted_copy(const void *items, size_t n, size_t size,

@@ -10,6 +10,7 @@
 #include "base/xalloc.h"
 #include "checker.h"
 #include "node.h"
+#include "want_order.h"
 #include "work.h"
 
 enum { KERNEL_PASS_MS = 60000 };
@@ -225,30 +226,6 @@ void kernel_pass_later(struct world *world, struct node *node, int64_t delay_ms)
 }
 
 /* ---- entries, told apart as the kernel does, and sorted like the want */
-
-static int fdb_cmp(const void *a, const void *b)
-{
-	return memcmp(a, b, sizeof(struct mac));
-}
-
-/* For entries that begin with an address. */
-static int address_cmp(const void *a, const void *b)
-{
-	uint32_t left = *(const uint32_t *)a, right = *(const uint32_t *)b;
-
-	return left < right ? -1 : left > right;
-}
-
-static int route_cmp(const void *a, const void *b)
-{
-	const struct want_route *left = a, *right = b;
-
-	if (left->dst.ip != right->dst.ip)
-		return address_cmp(a, b);
-	if (left->dst.len != right->dst.len)
-		return left->dst.len - right->dst.len;
-	return address_cmp(&left->metric, &right->metric);
-}
 
 struct table {
 	const void *have, *want;

@@ -3,16 +3,6 @@
 
 #include "neighbours.h"
 
-static bool warns(struct door *door, const char *words)
-{
-	const struct status_report *status = door_ask(door, REQUEST_STATUS, "").status;
-
-	for (size_t i = 0; i < status->n_warnings; i++)
-		if (strstr(status->warnings[i], words))
-			return true;
-	return false;
-}
-
 /* Number 2 shows a ledger whose keeper, number 1, has this name and address. Returns its link. */
 static uint32_t meet_cluster(struct door *door, const char *name, unsigned address)
 {

@@ -4,7 +4,7 @@
 
 #include "core/accusations.h"
 #include "core/status.h"
-#include "doors.h"
+#include "neighbours.h"
 
 enum { HOUR_MS = 3600000 };
 
@@ -66,16 +66,6 @@ static uint32_t level_after(struct door *door, int64_t ms)
 	door->now = instant_add_ms(door->now, ms);
 	door_step(door, (struct event){ .type = EVENT_TIME });
 	return core_inspect_view(door->core)->config.feature_level;
-}
-
-static bool warns(struct door *door, const char *words)
-{
-	const struct status_report *status = door_ask(door, REQUEST_STATUS, "").status;
-
-	for (size_t i = 0; i < status->n_warnings; i++)
-		if (strstr(status->warnings[i], words))
-			return true;
-	return false;
 }
 
 static void the_level_follows_the_lowest_member(void)

@@ -47,6 +47,16 @@ static inline uint64_t counter(struct door *door, const char *name)
 	abort();
 }
 
+static inline bool warns(struct door *door, const char *words)
+{
+	const struct status_report *status = door_ask(door, REQUEST_STATUS, "").status;
+
+	for (size_t i = 0; i < status->n_warnings; i++)
+		if (strstr(status->warnings[i], words))
+			return true;
+	return false;
+}
+
 /* Its line in `weftctl peers`; valid until the next step. */
 static inline const struct status_peer *shown(struct door *door, unsigned number)
 {

@@ -55,6 +55,13 @@ enum answer_code {
 	ANSWER_DUPLICATE = 101,
 };
 
+/* For the API server. It is given out once; without a finding (event.h) the core asks anew. */
+struct platform_question {
+	uint64_t id;
+	struct bytes token; /* secret. Not empty: on which node does this token's pod run? */
+	const char *node;   /* else: does this Node exist, in a consistent read that begins now? */
+};
+
 /* The answer to weft-kube. */
 struct platform_answer {
 	struct uid uid;
@@ -64,6 +71,8 @@ struct platform_answer {
 	bool wants_founding; /* no cluster here, and none was met: somebody must found one */
 	bool ready;
 	char detail[TEXT_LEN_MAX + 1]; /* why not ready */
+	size_t n_questions;            /* at most QUESTIONS_MAX */
+	const struct platform_question *questions;
 };
 
 struct answer {

@@ -170,6 +170,19 @@ struct platform_founding {
 	char node[NAME_LEN_MAX + 1]; /* the founder's */
 };
 
+enum finding_result {
+	FINDING_FAILED, /* the API server gave no clear answer */
+	FINDING_YES,    /* the token is that of an agent's pod; the Node exists */
+	FINDING_NO,
+};
+
+struct platform_finding {
+	uint64_t id; /* of the question */
+	enum finding_result result;
+	char node[NAME_LEN_MAX + 1]; /* YES to a token: where its pod runs */
+	char ref[NODE_REF_MAX + 1];  /* ... and that Node's UID, or empty */
+};
+
 struct platform_news {
 	uint64_t list;    /* the nodes are of this list; 0: nothing about nodes */
 	bool first, last; /* it begins with them, it is whole with them; else they changed */
@@ -177,6 +190,9 @@ struct platform_news {
 	const struct platform_node *nodes;
 	const struct platform_founding *founding; /* NULL: not known */
 	char trouble[TEXT_LEN_MAX + 1];           /* what keeps the news away; or empty */
+	struct bytes token;                       /* secret: this pod's; empty: not read yet */
+	size_t n_findings;                        /* at most QUESTIONS_MAX */
+	const struct platform_finding *findings;
 };
 
 struct request {

@@ -100,9 +100,6 @@ struct settings {
 	size_t n_peers, n_missing;
 	const struct endpoint *peers; /* --peer, as far as known at start */
 	const char *const *missing;   /* names among them without address yet */
-#ifdef WEFT_MUTANTS
-	uint32_t mutants; /* mutants.h: rules taken out, in the simulator's own build only */
-#endif
 };
 
 /* A host end found in the kernel. */

@@ -134,7 +134,7 @@ static void search_session(struct core *core, struct inquiry *inquiry, int64_t p
 	if (may_be_cut_off(core, &inquiry->sought.uid))
 		inquiry->silent_ms = 0;
 	else if (slot == MEMBER_NONE || core->members.slots[slot]->accusation ||
-		 MUTANT(&core->settings, MUTANT_NO_ACCUSATION))
+		 MUTANT(no_accusation))
 		inquiry->silent_ms += passed_ms < INQUIRY_STEP_MS ? passed_ms : INQUIRY_STEP_MS;
 	else if (passed_ms > 0 && accusations_make(core, slot))
 		gossip_spread(core, slot, NULL);

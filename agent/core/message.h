@@ -304,7 +304,6 @@ enum found {
  * this, nothing else. */
 struct observed {
 	enum found found;
-	uint32_t mutants;         /* the keeper's (mutants.h) */
 	struct endpoint endpoint; /* the sender's address as seen, the port of its HELLO */
 	uint32_t members;
 	uint32_t feature_level; /* of the sender's link */

@@ -171,8 +171,7 @@ def sim_tests(root, builds):
     fast = os.path.join(builds["gcc"].directory, "test", "sim", "sim")
     careful = os.path.join(builds["sanitized"].directory, "test", "sim", "sim")
     helper = ["python3", "-B", os.path.join(here, "sim.py")]
-    tests = [Test("sim/mutants", [*helper, "mutants", fast], "sim", 600, "quick", (), ("gcc",),
-                  "every rule that is taken out must be missed")]
+    tests = []
     for tier, seed, nodes, minutes in SIM_RUNS:
         tests.append(Test(f"sim/seed-{seed}", [*helper, "seed", fast, careful, str(seed),
                                                str(nodes), str(minutes)], "sim", 600, tier, (),

@@ -1,11 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The simulator as tests: a seed twice, and the mutants.
+"""The simulator as tests: a seed twice.
 
   sim.py seed SIM OTHER_SIM SEED NODES MINUTES
       Once with each of two builds (release and sanitized): no violation, and the same trace. A
-      trace that depends on addresses, on uninitialised memory or on the compiler differs.
-  sim.py mutants SIM
-      Without a mutant the simulator must be content; with each it must not."""
+      trace that depends on addresses, on uninitialised memory or on the compiler differs."""
 
 import json
 import shlex
@@ -58,36 +56,9 @@ def seed(fast, careful, number, nodes, minutes):
     return 0
 
 
-def mutants(sim):
-    listed = subprocess.run([sim, "--list-mutants"], stdout=subprocess.PIPE, text=True,
-                            check=True).stdout.split("\n")
-    names = [line.split()[0] for line in listed if line.strip()]
-    if len(names) < 2:
-        print(f"{len(names)} mutants: at least two are promised")
-        return 1
-    if not content([sim, "--seed", "1", "--nodes", "3", "--minutes", "10"]):
-        print("it complains without a mutant too, so it proves nothing about them")
-        return 1
-    survived = []
-    for name in names:
-        code, result, output = run([sim, "--mutant", name])
-        # A crash says nothing about the rule: it must have been missed, and be told by line.
-        if code == 1 and result.get("violations", 0) > 0:
-            print(f"caught {name}")
-            continue
-        survived.append(name)
-        print(output)
-        print(f"NOT caught: {name} (exit code {code}, violations {result.get('violations')}: "
-              "expected 1 and at least 1)")
-    print(f"{len(names) - len(survived)} of {len(names)} mutants caught")
-    return 1 if survived else 0
-
-
 def main(argv):
     if len(argv) == 6 and argv[0] == "seed":
         return seed(*argv[1:])
-    if len(argv) == 2 and argv[0] == "mutants":
-        return mutants(argv[1])
     print(__doc__)
     return 2
 

@@ -9,6 +9,7 @@
 #include "base/vec.h"
 #include "base/xalloc.h"
 #include "checker.h"
+#include "mutant.h"
 #include "node.h"
 #include "want_order.h"
 #include "work.h"
@@ -327,7 +328,7 @@ void kernel_forward(struct world *world, struct node *node, const struct forward
 		kernel->n_isolated = 0;
 	for (size_t i = 0; i < forward->n_pods; i++)
 		kernel->n_isolated += forward->pods[i].isolated;
-	if (kernel->n_isolated && !node->presumed_dead && !world->options.mutants)
+	if (kernel->n_isolated && !node->presumed_dead && !mutant_chosen())
 		world_violation(world, "routes", "n%u isolates a pod, and has lost no block",
 				node->index + 1);
 	if (forward->pods_only) /* pods' own rows are not kept here */

@@ -214,7 +214,6 @@ static bool run_story(const struct story *story, const char *directory, bool ble
 	struct world_options options = { .seed = directory ? 1 : given->seed,
 					 .nodes = story->nodes,
 					 .story = true,
-					 .mutants = given->mutants,
 					 .log_choices = given->log_choices,
 					 .verbose = given->verbose };
 	struct world *world = world_new(&options);

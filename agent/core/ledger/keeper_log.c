@@ -14,6 +14,7 @@
 #include "base/xalloc.h"
 #include "core/ledger/keeper.h"
 #include "core/ledger/ledger_rows.h"
+#include "core/mutants.h"
 
 enum { RECORD_BYTES = 64 << 10 };
 
@@ -61,11 +62,13 @@ static bool begin_value(struct keeper_log *log, const struct record_keeper *reco
 {
 	const struct ledger *value = log->value;
 
-	if (record->write <= log->last_write)
+	if (!GUARD(log_write_order, record->write > log->last_write))
 		return false;
-	if (record->whole ? record->version < value->version
-			  : value->version == 0 || record->base_version != value->version ||
-				    record->version <= value->version)
+	if (record->whole && !GUARD(log_whole_newer, record->version >= value->version))
+		return false;
+	if (!record->whole && (!GUARD(log_begins_whole, value->version > 0) ||
+			       !GUARD(log_change_base, record->base_version == value->version) ||
+			       !GUARD(log_change_newer, record->version > value->version)))
 		return false;
 	log->last_write = record->write;
 	if (record->whole)
@@ -114,7 +117,7 @@ static bool end_value(struct keeper_log *log, const struct ledger *complete)
 
 	parts->open = false;
 	if (complete == &parts->value) {
-		if (!same_cluster(log->value, complete))
+		if (!GUARD(log_one_cluster, same_cluster(log->value, complete)))
 			return false;
 		swap_ledgers(log->value, &parts->value);
 		ledger_done(&parts->value);
@@ -220,5 +223,5 @@ void keeper_log_written(struct keeper_log *log, const struct ledger *next)
 
 void keeper_log_not_written(struct keeper_log *log)
 {
-	log->rewrite = true;
+	log->rewrite = !MUTANT(append_after_refusal);
 }

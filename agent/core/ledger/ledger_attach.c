@@ -47,24 +47,25 @@ static bool proves_machine(const struct ledger *ledger, const struct peer_row *r
 	struct machine machine = machine_of(ledger, proof);
 	size_t n_rows = 0;
 
-	if (machine_eq(&machine, &(struct machine){ 0 }) || !machine_eq(&machine, &row->machine))
+	if (!GUARD(proof_given, !machine_eq(&machine, &(struct machine){ 0 })) ||
+	    !GUARD(proof_matches, machine_eq(&machine, &row->machine)))
 		return false;
 	for (size_t i = 0; i < ledger->n_peers; i++)
 		n_rows += machine_eq(&machine, &ledger->peers[i].machine);
-	return n_rows == 1;
+	return GUARD(proof_unique, n_rows == 1);
 }
 
 static bool is_same_kernel(const struct peer_row *row, const struct command *command)
 {
-	return uid_eq(&row->uid, &command->uid) && boot_eq(&row->boot, &command->attach.boot);
+	return GUARD(kernel_uid, uid_eq(&row->uid, &command->uid)) &&
+	       GUARD(kernel_boot, boot_eq(&row->boot, &command->attach.boot));
 }
 
 static bool has_claim(const struct ledger *ledger, const struct peer_row *row,
 		      const struct command *command)
 {
 	return uid_eq(&row->uid, &command->uid) ||
-	       proves_machine(ledger, row, &command->attach.proof) ||
-	       MUTANT(&command->observed, MUTANT_NO_PROOF);
+	       GUARD(attach_claim, proves_machine(ledger, row, &command->attach.proof));
 }
 
 const struct peer_row *ledger_contested_row(const struct ledger *ledger,
@@ -91,12 +92,12 @@ static enum attach_verdict judge_attach(const struct ledger *ledger, const struc
 		return ATTACH_DENY;
 	if (observed->found == FOUND_ITSELF)
 		return ATTACH_INHERIT;
-	if (observed->found != FOUND_AWAY && !MUTANT(observed, MUTANT_ALIVE_LOSES))
+	if (!GUARD(displace_away, observed->found == FOUND_AWAY))
 		return ATTACH_DENY;
 	/* Two machines of one image have one proof. */
-	if (!uid_eq(&row->uid, &command->uid) && !MUTANT(observed, MUTANT_PROOF_ANYWHERE))
+	if (!GUARD(displace_uid, uid_eq(&row->uid, &command->uid)))
 		return ATTACH_DENY;
-	return MUTANT(observed, MUTANT_AWAY_INHERITS) ? ATTACH_INHERIT : ATTACH_DISPLACE;
+	return MUTANT(away_inherits) ? ATTACH_INHERIT : ATTACH_DISPLACE;
 }
 
 static void deny_attach(const struct peer_row *row, const struct command *command,
@@ -134,7 +135,7 @@ static void pass_blocks(struct ledger *ledger, const struct uid *from, const str
 			enum attach_verdict verdict)
 {
 	for (uint32_t i = 0; i < ledger->n_blocks; i++) {
-		if (!ledger_block_is_of(&ledger->blocks[i], from))
+		if (!GUARD(inherit_own, ledger_block_is_of(&ledger->blocks[i], from)))
 			continue;
 		if (verdict == ATTACH_DISPLACE)
 			ledger_reclaim_block(ledger, i);
@@ -145,8 +146,8 @@ static void pass_blocks(struct ledger *ledger, const struct uid *from, const str
 
 static bool may_hold(const struct block_row *row, const struct command *command)
 {
-	return row->state == BLOCK_FREE ||
-	       (row->state == BLOCK_COOLING && uid_eq(&row->owner, &command->uid));
+	return row->state == BLOCK_FREE || (GUARD(hold_cooling, row->state == BLOCK_COOLING) &&
+					    GUARD(hold_own, uid_eq(&row->owner, &command->uid)));
 }
 
 /* The session that ends may have got a block after the sender looked, and have pods there. */
@@ -157,8 +158,9 @@ static void drop_stale_holds(const struct ledger *ledger, struct attach *attach)
 	for (size_t i = 0; i < attach->n_holds; i++) {
 		uint32_t block = attach->holds[i];
 
-		if (block < ledger->n_blocks && (ledger->blocks[block].state != BLOCK_OWNED ||
-						 ledger->blocks[block].changed <= attach->seen))
+		if (block < ledger->n_blocks &&
+		    (ledger->blocks[block].state != BLOCK_OWNED ||
+		     GUARD(hold_seen, ledger->blocks[block].changed <= attach->seen)))
 			attach->holds[n++] = block;
 	}
 	attach->n_holds = n;
@@ -169,11 +171,11 @@ static void return_holds(struct ledger *ledger, const struct command *command, s
 {
 	const struct attach *attach = &command->attach;
 
-	for (size_t i = 0; i < attach->n_holds && reply->n_blocks < OWN_BLOCKS_MAX; i++) {
+	for (size_t i = 0;
+	     i < attach->n_holds && GUARD(hold_room, reply->n_blocks < OWN_BLOCKS_MAX); i++) {
 		uint32_t block = attach->holds[i];
 
-		if (!may_hold(&ledger->blocks[block], command) ||
-		    MUTANT(&command->observed, MUTANT_NO_HOLDS))
+		if (!may_hold(&ledger->blocks[block], command) || MUTANT(no_holds))
 			continue;
 		ledger_set_block(ledger, block, BLOCK_OWNED, &command->uid);
 		reply->blocks[reply->n_blocks++] = block;
@@ -225,8 +227,10 @@ static void begin_session(struct ledger *ledger, const struct command *command,
 /* The reply was lost and the ATTACH came again: its session is the current one. */
 static bool is_attached_already(const struct peer_row *row, const struct command *command)
 {
-	return row && uid_eq(&row->uid, &command->uid) && row->status == PEER_ATTACHED &&
-	       row->nonce == command->attach.nonce && row->epoch > command->attach.seen;
+	return row && GUARD(repeat_uid, uid_eq(&row->uid, &command->uid)) &&
+	       GUARD(repeat_attached, row->status == PEER_ATTACHED) &&
+	       GUARD(repeat_nonce, row->nonce == command->attach.nonce) &&
+	       GUARD(repeat_unseen, row->epoch > command->attach.seen);
 }
 
 /* What refuses an ATTACH whatever the table says. */
@@ -235,27 +239,30 @@ static bool may_not_attach(const struct ledger *ledger, const struct peer_row *r
 {
 	const struct peer_row *other = ledger_peer_by_uid(ledger, &command->uid);
 
-	if (command->attach.name[0] == '\0' || uid_is_zero(&command->uid))
+	if (!GUARD(attach_name, command->attach.name[0] != '\0') ||
+	    !GUARD(attach_uid, !uid_is_zero(&command->uid)))
 		ledger_say(reply, OUTCOME_DENIED,
 			   "a node without a name or an identity -> not attached");
-	else if (command->observed.feature_level < ledger->config.feature_level)
+	else if (!GUARD(attach_level,
+			command->observed.feature_level >= ledger->config.feature_level))
 		ledger_say(reply, OUTCOME_DENIED,
 			   "the cluster needs feature level %u, not %u -> upgrade weftd",
 			   ledger->config.feature_level, command->observed.feature_level);
-	else if (other && other != row)
+	else if (other && !GUARD(attach_one_name, other == row))
 		ledger_say(reply, OUTCOME_DENIED,
 			   "this node's identity belongs to the name %.*s -> start with that "
 			   "--name, or "
 			   "remove its identity file to join as a new node",
 			   2 * NAME_SHOWN, other->name);
-	else if (other && !sign_pk_eq(&other->sign_pk, &command->attach.sign_pk))
+	else if (other &&
+		 !GUARD(attach_sign_key, sign_pk_eq(&other->sign_pk, &command->attach.sign_pk)))
 		ledger_say(reply, OUTCOME_DENIED,
 			   "the ledger has another signing key for this identity -> not attached");
-	else if (ledger_mac_rival(ledger, &command->uid))
+	else if (!GUARD(attach_mac, !ledger_mac_rival(ledger, &command->uid)))
 		ledger_say(
 			reply, OUTCOME_DENIED,
 			"another node has the same tunnel MAC -> this node needs a new identity");
-	else if (!row && ledger->n_peers >= MEMBERS_MAX)
+	else if (!row && !GUARD(attach_room, ledger->n_peers < MEMBERS_MAX))
 		ledger_say(reply, OUTCOME_DENIED,
 			   "the cluster has %d names, which is the limit -> not attached",
 			   MEMBERS_MAX);
@@ -272,12 +279,13 @@ bool ledger_attach(struct ledger *ledger, const struct command *command, struct 
 	enum attach_verdict verdict;
 
 	reply->epoch = row ? row->epoch : 0;
-	if (is_attached_already(row, command)) {
+	if (!GUARD(attach_once, !is_attached_already(row, command))) {
 		reply->outcome = OUTCOME_OK;
 		name_own_blocks(ledger, &command->uid, reply);
 		return false;
 	}
-	if (reply->epoch > seen || seen > ledger->version) {
+	if (!GUARD(attach_seen, reply->epoch <= seen) ||
+	    !GUARD(attach_not_ahead, seen <= ledger->version)) {
 		ledger_say(reply, OUTCOME_OLD,
 			   "ledger version %llu does not show the current session -> read again",
 			   (unsigned long long)seen);

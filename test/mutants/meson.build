@@ -1,0 +1,13 @@
+# SPDX-License-Identifier: Apache-2.0
+# The core a second time, with its mutants. Whole archives are linked before all others, so a test
+# gets this core and not the one that wire/ depends on.
+core_mutants = static_library('core_mutants', core_sources, ledger_sources, 'mutant.c',
+	include_directories: include_directories('../../rooms/core'),
+	dependencies: [base_dep, sodium],
+	c_args: '-DWEFT_MUTANTS',
+	build_by_default: false,
+	implicit_include_directories: false)
+mutants_dep = declare_dependency(
+	link_whole: core_mutants,
+	include_directories: include_directories('.'),
+	dependencies: [wire_dep, core_dep])

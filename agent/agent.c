@@ -60,6 +60,8 @@ static void carry_out(struct agent *agent, const struct action *action)
 	case ACTION_STORE:
 		agent_store(agent, action);
 		break;
+	case ACTION_CALL: /* none comes without `takes_calls` */
+		break;
 	case ACTION_WIRE:
 		agent_wire(agent, action->wire);
 		break;
@@ -101,6 +103,7 @@ static enum log_source source_of(enum event_type type)
 		return LOG_OUTSIDER;
 	case EVENT_TIME:
 	case EVENT_STORED:
+	case EVENT_CALLED:
 	case EVENT_REQUEST:
 	case EVENT_REQUEST_GONE:
 	case EVENT_POD_WIRED:

@@ -14,6 +14,7 @@ enum action_type {
 	ACTION_SEND,
 	ACTION_HANGUP, /* flush what is queued for at most `drain_ms`, then close */
 	ACTION_STORE,
+	ACTION_CALL, /* of the shared store or its Lease */
 	ACTION_WIRE,
 	ACTION_UNWIRE,
 	ACTION_ANSWER,
@@ -22,6 +23,48 @@ enum action_type {
 	ACTION_DIE,          /* cannot go on: print, exit non-zero; the data plane stays */
 	ACTION_NEW_IDENTITY, /* replace the identity on disk; ACTION_DIE follows */
 	ACTION_TYPE_COUNT,
+};
+
+/* ---- the shared store and its Lease (protocol.md 3.2) */
+
+enum {
+	CALL_PATIENCE_MS = 5000, /* then the core takes a call as unanswered */
+	LEASE_RENEW_MS = 5000,
+	LEASE_DURATION_MS = 15000,
+	SHARED_BYTES_MAX = 1 << 20, /* of the value, as the store counts them */
+};
+
+/* The store's own name for one state of an object. Only equality means anything. */
+struct revision {
+	char text[64]; /* empty: the object does not exist */
+};
+
+/* Stands beside the value, so that a member need not read the rows. */
+struct ledger_head {
+	struct uuid cluster;
+	struct uid keeper;
+	char node[NAME_LEN_MAX + 1]; /* the keeper's */
+	uint64_t term, version;
+	struct sign_pk term_pk;
+	struct hash root;
+};
+
+enum call_type {
+	CALL_READ_HEAD, /* a cache may answer; the other reads are consistent */
+	CALL_READ_LEDGER,
+	CALL_WRITE_LEDGER,
+	CALL_READ_LEASE,
+	CALL_WRITE_LEASE, /* takes or renews it for this node; always makes a new revision */
+};
+
+/* One request, never retried. One call for the ledger and one for the Lease are open at most: the
+ * next one replaces it. */
+struct store_call {
+	uint64_t id; /* differs between processes, too */
+	enum call_type type;
+	struct revision replaces; /* writes */
+	struct ledger_head head;  /* WRITE_LEDGER */
+	struct rows rows;         /* WRITE_LEDGER: all, in order of `changed` */
 };
 
 /* ---- wiring of pods */
@@ -198,6 +241,7 @@ struct action {
 			size_t n;
 			const struct record *records;
 		} store;
+		const struct store_call *call;
 		const struct wire_pod *wire;
 		struct {
 			uint32_t job;

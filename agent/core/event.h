@@ -51,6 +51,7 @@ enum event_type {
 	EVENT_LINK_WRITABLE, /* after a SEND: less than 64 KiB are queued */
 	EVENT_LINK_CLOSED,   /* gone, for whatever reason; the id is never used again */
 	EVENT_STORED,        /* a STORE finished */
+	EVENT_CALLED,        /* a CALL was answered: perhaps late, twice or never */
 	EVENT_REQUEST,       /* a local client asks */
 	EVENT_REQUEST_GONE,  /* ... and left before it was answered */
 	EVENT_POD_WIRED,     /* a WIRE finished */
@@ -180,7 +181,26 @@ struct platform_finding {
 	char ref[NODE_REF_MAX + 1];  /* ... and that Node's UID, or empty */
 };
 
+enum call_result {
+	CALL_FAILED,     /* nothing is known: a write may have arrived, or may still */
+	CALL_DONE,       /* read, also if the object does not exist; or stored */
+	CALL_CHANGED,    /* a write: the object is not at `replaces` */
+	CALL_UNREADABLE, /* a read: the object exists at `revision`, but cannot be decoded */
+};
+
+struct call_answer {
+	uint64_t id;
+	enum call_result result;
+	struct revision revision;      /* as read, or as written */
+	struct ledger_head head;       /* READ_HEAD, READ_LEDGER */
+	struct rows rows;              /* READ_LEDGER */
+	uint32_t bytes;                /* WRITE_LEDGER: the size of the value */
+	char holder[NAME_LEN_MAX + 1]; /* READ_LEASE: a node; or empty */
+	char text[TEXT_LEN_MAX + 1];   /* FAILED, UNREADABLE: one clause */
+};
+
 struct platform_news {
+	bool takes_calls; /* weft-kube carries out ACTION_CALL */
 	uint64_t list;    /* the nodes are of this list; 0: nothing about nodes */
 	bool first, last; /* it begins with them, it is whole with them; else they changed */
 	size_t n;
@@ -244,6 +264,7 @@ struct event {
 			int error;        /* 0 or errno */
 			const char *text; /* on error: one clause naming the file */
 		} stored;
+		const struct call_answer *called;
 		const struct request *request;
 		uint32_t client; /* REQUEST_GONE */
 		struct {

@@ -63,10 +63,14 @@ static void carry_out(struct agent *agent, const struct action *action)
 	case ACTION_CALL: /* none comes without `takes_calls` */
 		break;
 	case ACTION_WIRE:
+		agent_purge_cancel(agent, action->wire->ip);
 		agent_wire(agent, action->wire);
 		break;
 	case ACTION_UNWIRE:
 		agent_unwire(agent, action->unwire.job, action->unwire.host_if);
+		break;
+	case ACTION_PURGE:
+		agent_purge(agent, action->purge_ip);
 		break;
 	case ACTION_ANSWER:
 		agent_answer(agent, action->answer);
@@ -286,6 +290,7 @@ static int open_parts(struct agent *agent, struct err *err)
 	if (result < 0)
 		return result;
 	agent_cni_open(agent);
+	agent_purge_open(agent);
 	agent_secret_watch(agent);
 	agent_peers_open(agent);
 	agent_cache_open(agent);
@@ -351,6 +356,7 @@ void agent_done(struct agent *agent)
 	if (agent->has_loop) {
 		loop_timer_close(&agent->stop_timer);
 		loop_timer_close(&agent->cni_timer);
+		loop_timer_close(&agent->purge.timer);
 		loop_timer_close(&agent->secret.timer);
 		loop_timer_close(&agent->names_timer);
 		loop_timer_close(&agent->cache_timer);
@@ -370,6 +376,7 @@ void agent_done(struct agent *agent)
 	kernel_free(agent->kernel.kernel);
 	free(agent->frame);
 	free(agent->record);
+	free(agent->purge.waiting.items);
 	agent_peers_free(agent);
 	claim_release(&agent->claim);
 }

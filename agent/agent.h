@@ -16,12 +16,14 @@
  *   agent_local.c   local clients: their questions and answers
  *   agent_cni.c     the CNI program and the network's configuration, for a container runtime
  *   agent_kernel.c  passes of want against have, wiring, what the kernel reports
+ *   agent_purge.c   conntrack entries of freed addresses
  *
  * main.c makes one, runs it and takes it apart.
  */
 #include "agent_claim.h"
 #include "core/core.h"
 #include "io/cni_host.h"
+#include "io/conntrack.h"
 #include "io/kernel.h"
 #include "io/local_server.h"
 #include "io/loop.h"
@@ -162,6 +164,17 @@ struct agent {
 		char failure[TEXT_LEN_MAX + 1]; /* the last one that was logged */
 	} kernel;
 
+	/* agent_purge.c */
+	struct agent_purge {
+		struct agent_freed {
+			size_t n, cap;
+			struct conntrack_address *items; /* owned */
+		} waiting, running;
+		struct loop_timer timer;
+		struct err err; /* the worker's */
+		bool failing;   /* and this was logged */
+	} purge;
+
 	/* The parts that were opened, for agent_done(). */
 	bool has_loop, has_store, has_tcp, has_kernel_watch, has_claim_watch;
 
@@ -239,6 +252,12 @@ void agent_clients_free(struct agent *agent);
 void agent_cni_open(struct agent *agent);
 /* Writes the network's configuration as soon as an ADD would succeed. */
 void agent_cni_turn(struct agent *agent);
+
+/* agent_purge.c */
+void agent_purge_open(struct agent *agent);
+void agent_purge(struct agent *agent, uint32_t ip);
+/* A new pod has the address: a late purge would cut its connections. */
+void agent_purge_cancel(struct agent *agent, uint32_t ip);
 
 /* agent_kernel.c */
 int agent_kernel_open(struct agent *agent, struct err *err);

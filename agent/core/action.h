@@ -17,6 +17,7 @@ enum action_type {
 	ACTION_CALL, /* of the shared store or its Lease */
 	ACTION_WIRE,
 	ACTION_UNWIRE,
+	ACTION_PURGE, /* the conntrack entries of a freed address; no event follows */
 	ACTION_ANSWER,
 	ACTION_FORWARD,
 	ACTION_TRACE,
@@ -247,6 +248,7 @@ struct action {
 			uint32_t job;
 			char host_if[IFNAME_LEN_MAX + 1];
 		} unwire;
+		uint32_t purge_ip;
 		const struct answer *answer;
 		const struct forward *forward;
 		struct {

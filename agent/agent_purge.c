@@ -1,0 +1,88 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "agent.h"
+
+#include <stdlib.h>
+
+#include "base/vec.h"
+
+/* One reading of conntrack's table serves all addresses of this time. Each rests much longer. */
+enum { GATHER_MS = 1000 };
+
+static size_t place_of_address(const struct agent_freed *freed, uint32_t ip)
+{
+	return VEC_LOWER_BOUND(freed->n, i, freed->items[i].ip < ip);
+}
+
+/* False: the address is not listed. */
+static bool set_reused(struct agent_freed *freed, uint32_t ip, bool reused)
+{
+	size_t at = place_of_address(freed, ip);
+
+	if (at == freed->n || freed->items[at].ip != ip)
+		return false;
+	freed->items[at].reused = reused;
+	return true;
+}
+
+static void purge_run(void *arg)
+{
+	struct agent_purge *purge = &((struct agent *)arg)->purge;
+
+	(void)conntrack_purge(purge->running.n, purge->running.items, &purge->err);
+}
+
+static void purge_done(void *arg)
+{
+	struct agent *agent = arg;
+	struct agent_purge *purge = &agent->purge;
+	char words[LOG_WORDS_MAX];
+
+	if (purge->err.code && !purge->failing)
+		log_line(agent->log, LOG_WARN,
+			 "conntrack entries of deleted pods cannot be removed: %s -> they stay "
+			 "until they expire; try 'modprobe nf_conntrack_netlink'",
+			 log_words(words, &purge->err));
+	purge->failing = purge->err.code != 0;
+	free(purge->running.items);
+	purge->running = (struct agent_freed){ 0 };
+}
+
+static void on_purge_timer(void *arg)
+{
+	struct agent *agent = arg;
+	struct agent_purge *purge = &agent->purge;
+
+	if (purge->running.n > 0) {
+		loop_timer_start(&purge->timer, GATHER_MS);
+		return;
+	}
+	purge->running = purge->waiting;
+	purge->waiting = (struct agent_freed){ 0 };
+	loop_work(&agent->loop, purge_run, purge_done, agent);
+}
+
+void agent_purge_open(struct agent *agent)
+{
+	loop_timer_init(&agent->loop, &agent->purge.timer, on_purge_timer, agent);
+}
+
+void agent_purge(struct agent *agent, uint32_t ip)
+{
+	struct agent_freed *waiting = &agent->purge.waiting;
+	size_t at = place_of_address(waiting, ip);
+
+	if (set_reused(waiting, ip, false))
+		return;
+	if (waiting->n == 0)
+		loop_timer_start(&agent->purge.timer, GATHER_MS);
+	waiting->items = vec_open_gap(waiting->items, &waiting->cap, waiting->n++, at,
+				      sizeof(*waiting->items));
+	waiting->items[at].ip = ip;
+	waiting->items[at].reused = false;
+}
+
+void agent_purge_cancel(struct agent *agent, uint32_t ip)
+{
+	(void)set_reused(&agent->purge.waiting, ip, true);
+	(void)set_reused(&agent->purge.running, ip, true);
+}

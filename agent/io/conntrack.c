@@ -1,0 +1,94 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "io/conntrack.h"
+
+#include <errno.h>
+#include <linux/netfilter/nfnetlink.h>
+#include <linux/netfilter/nfnetlink_conntrack.h>
+#include <sys/socket.h>
+
+#include "base/vec.h"
+#include "io/attr.h"
+#include "io/netlink.h"
+
+enum { CTNETLINK = NFNL_SUBSYS_CTNETLINK << 8, DELETIONS_MAX = 64 /* in one batch */ };
+
+struct purge {
+	size_t n;
+	const struct conntrack_address *addresses;
+	struct netlink_batch deletions;
+	struct err failure;
+};
+
+static bool is_freed(const struct purge *purge, uint32_t ip)
+{
+	size_t at = VEC_LOWER_BOUND(purge->n, i, purge->addresses[i].ip < ip);
+
+	return at < purge->n && purge->addresses[at].ip == ip && !purge->addresses[at].reused;
+}
+
+static bool tuple_has_freed(const struct purge *purge, const struct nlattr *tuple)
+{
+	const struct nlattr *parts[CTA_TUPLE_MAX + 1], *ips[CTA_IP_MAX + 1];
+
+	attr_nested(tuple, parts, CTA_TUPLE_MAX + 1);
+	attr_nested(parts[CTA_TUPLE_IP], ips, CTA_IP_MAX + 1);
+	return is_freed(purge, attr_be32(ips[CTA_IP_V4_SRC], 0)) ||
+	       is_freed(purge, attr_be32(ips[CTA_IP_V4_DST], 0));
+}
+
+static struct nlmsghdr *set_ipv4(struct nlmsghdr *message)
+{
+	((struct nfgenmsg *)mnl_nlmsg_get_payload(message))->nfgen_family = AF_INET;
+	return message;
+}
+
+static void copy_attr(struct nlmsghdr *message, const struct nlattr *attr)
+{
+	if (attr)
+		mnl_attr_put(message, attr->nla_type, mnl_attr_get_payload_len(attr),
+			     mnl_attr_get_payload(attr));
+}
+
+static void visit_entry(void *arg, const struct nlmsghdr *entry)
+{
+	struct purge *purge = arg;
+	const struct nlattr *attrs[CTA_MAX + 1];
+	struct nlmsghdr *message;
+
+	attr_table(entry, sizeof(struct nfgenmsg), attrs, CTA_MAX + 1);
+	if (!attrs[CTA_TUPLE_ORIG]) /* a deletion without it empties the table */
+		return;
+	if (!tuple_has_freed(purge, attrs[CTA_TUPLE_ORIG]) &&
+	    !tuple_has_freed(purge, attrs[CTA_TUPLE_REPLY]))
+		return;
+	message = set_ipv4(netlink_batch_add(&purge->deletions, CTNETLINK | IPCTNL_MSG_CT_DELETE, 0,
+					     sizeof(struct nfgenmsg), netlink_name_text,
+					     "a connection"));
+	copy_attr(message, attrs[CTA_TUPLE_ORIG]);
+	copy_attr(message, attrs[CTA_ZONE]);
+	copy_attr(message, attrs[CTA_ID]);
+	netlink_batch_forgive(&purge->deletions, ENOENT);
+	if (purge->deletions.n == DELETIONS_MAX)
+		(void)netlink_batch_run(&purge->deletions, &purge->failure);
+}
+
+int conntrack_purge(size_t n, const struct conntrack_address *addresses, struct err *err)
+{
+	struct netlink reader = NETLINK_CLOSED, writer = NETLINK_CLOSED;
+	struct purge purge = { .n = n, .addresses = addresses };
+	uint32_t buffer[16];
+	struct nlmsghdr *request =
+		netlink_request(buffer, CTNETLINK | IPCTNL_MSG_CT_GET, sizeof(struct nfgenmsg));
+
+	netlink_batch_init(&purge.deletions, &writer);
+	if (netlink_open(&reader, NETLINK_NETFILTER, &purge.failure) == 0 &&
+	    netlink_open(&writer, NETLINK_NETFILTER, &purge.failure) == 0 &&
+	    netlink_dump(&reader, set_ipv4(request), visit_entry, NULL, &purge, &purge.failure) ==
+		    0)
+		(void)netlink_batch_run(&purge.deletions, &purge.failure);
+	netlink_batch_done(&purge.deletions);
+	netlink_close(&writer);
+	netlink_close(&reader);
+	*err = purge.failure;
+	return -err->code;
+}

@@ -1,0 +1,20 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * Deletes the connections that conntrack remembers of freed addresses. Else the next pod with such
+ * an address gets the packets of the last one's NAT mappings, and passes firewalls as
+ * "established". agent_purge.c calls this on a worker: the kernel's whole table must be read.
+ */
+#include <stdatomic.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "base/err.h"
+
+struct conntrack_address {
+	uint32_t ip;
+	atomic_bool reused; /* by a new pod, whose connections stay; another thread may set it */
+};
+
+/* The addresses are in ascending order. Returns 0 or a negative errno. */
+int conntrack_purge(size_t n, const struct conntrack_address *addresses, struct err *err);

@@ -1,0 +1,59 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+# weft-test: name=blocks time=200 needs=root build=gcc
+"""Blocks and addresses on the real kernel (protocol.md 3.4)."""
+
+import check
+import probe
+from check import build_directory, must, must_equal, step
+from node import OUTSIDE
+from rig import Rig
+from space import NotYet, wait_until
+
+SERVICE = "172.30.0.1"
+SEND = """import socket, sys
+for port in range(7000, 7100):
+    socket.socket(type=socket.SOCK_DGRAM).sendto(b"x", (sys.argv[1], port))"""
+
+
+def wait_for(node, what, condition):
+    wait_until(lambda: condition() or NotYet("not yet"), 30, what, [node.agent.process])
+
+
+def count_connections(node, address):
+    lines = node.run("cat", "/proc/net/nf_conntrack").splitlines()
+    return sum(f"={address} " in line and " udp " in line for line in lines)
+
+
+def purge_connections(node, witness):
+    node.sysctl("net/netfilter/nf_conntrack_udp_timeout", 3600)
+    witness.run("python3", "-c", SEND, OUTSIDE)
+    for killed in (False, True):
+        pod = node.pod("short").attach()
+        address = pod.address
+        node.nft(f"""table ip service {{ chain pre {{
+            type nat hook prerouting priority -100; ip daddr {SERVICE} dnat to {address}; }}; }}""")
+        pod.run("python3", "-c", SEND, OUTSIDE)
+        witness.run("python3", "-c", SEND, SERVICE)
+        node.nft("delete table ip service")
+        must_equal(count_connections(node, address), 200, "connections of the living pod")
+        pod.remove()
+        if killed:
+            node.agent.kill()
+            node.agent.start()
+        wait_for(node, "the connections to go", lambda: count_connections(node, address) == 0)
+        must_equal(count_connections(node, witness.address), 100, "connections of another pod")
+    step("conntrack forgets a freed address, behind a Service too, and after kill -9")
+
+
+def test():
+    with Rig(2, build_directory()) as rig:
+        keeper, node = rig.nodes
+        rig.start_agents(("--range", "10.32.0.0/24"))
+        rig.wait_connected()
+        witness = keeper.pod("witness").attach()
+        purge_connections(keeper, witness)
+
+
+if __name__ == "__main__":
+    check.main(test)

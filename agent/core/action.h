@@ -204,7 +204,8 @@ struct forward {
 	bool peers_known; /* false (no ledger yet): remove nothing of what peers need */
 	bool have_tunnel; /* false: no underlay yet, leave the tunnel as it is */
 	struct want_tunnel tunnel;
-	uint32_t node_ip; /* /32 on the tunnel; 0: not known yet, leave what is there */
+	uint32_t node_ip;  /* /32 on the tunnel; 0: not known yet, leave what is there */
+	bool node_ip_lost; /* there is none: remove what is there */
 	struct prefix range;
 	bool masquerade, masquerade_nodes;
 	uint16_t port; /* TCP of peers; the tunnel's is its own */

@@ -20,6 +20,7 @@ struct forwarding {
 	uint64_t version, generation;  /* of the view that the ways follow */
 	bool changed[FORWARD_CHANGES]; /* since the last ACTION_FORWARD */
 	bool begun;                    /* there was one: it had everything */
+	bool node_ip_lost;             /* as it said */
 };
 
 struct core;

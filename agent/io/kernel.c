@@ -190,6 +190,28 @@ static int pass_links(struct kernel_pass *pass, struct nft_report *nft, struct e
 	return another ? kernel_dump_links(&kernel->route, tunnel, &kernel->have, err) : 0;
 }
 
+/* With its last address the tunnel loses all routes and neighbours. So the address goes first, and
+ * the rest of the pass installs them again. */
+static int remove_node_address(struct kernel_pass *pass, struct err *err)
+{
+	const struct kernel_have *have = &pass->kernel->have;
+
+	for (size_t i = 0; i < have->state.arrays[KERNEL_ADDRESSES].n; i++) {
+		const struct rtnl_address *address =
+			kernel_state_at(&have->state, KERNEL_ADDRESSES, i);
+
+		if (address->ifindex == have->tunnel)
+			kernel_traits[KERNEL_ADDRESSES].put(&pass->batch, KERNEL_REMOVE, address);
+	}
+	if (pass->batch.n == 0)
+		return 0;
+	log_line(pass->kernel->log, LOG_INFO,
+		 "this node owns no block -> its node address is removed");
+	pass->judging = false;
+	kernel_send(pass);
+	return dump_state(pass->kernel, err);
+}
+
 static void settle_pass(struct kernel_pass *pass)
 {
 	struct kernel *kernel = pass->kernel;
@@ -254,6 +276,8 @@ void kernel_pass(struct kernel *kernel, struct kernel_report *ret)
 	result = pass_links(&pass, &nft, &err);
 	if (result == 0)
 		result = dump_state(kernel, &err);
+	if (result == 0 && kernel->want.node_ip_lost)
+		result = remove_node_address(&pass, &err);
 	if (result == 0) {
 		kernel_flatten(kernel);
 		kernel_repair_state(&pass);

@@ -46,6 +46,14 @@ def purge_connections(node, witness):
     step("conntrack forgets a freed address, behind a Service too, and after kill -9")
 
 
+def leave(node, witness):
+    node.run("weftctl", "leave")
+    wait_for(node, "the node address to go", lambda: node.overlay_address() is None)
+    wait_for(node, "its routes", lambda: node.route_to(witness.address))
+    must("another program" not in node.agent.log_text(), "the agent blames another program")
+    step("a node without a block has no node address")
+
+
 def test():
     with Rig(2, build_directory()) as rig:
         keeper, node = rig.nodes
@@ -53,6 +61,7 @@ def test():
         rig.wait_connected()
         witness = keeper.pod("witness").attach()
         purge_connections(keeper, witness)
+        leave(node, witness)
 
 
 if __name__ == "__main__":

@@ -310,7 +310,7 @@ static void install_want(struct world *world, struct node *node)
 	kernel->fdb = merge_table(&fdbs, !whole, &kernel->n_fdb);
 	kernel->members = merge_table(&members, !whole, &kernel->n_members);
 	want_peers_done(&list);
-	if (kernel->want.node_ip)
+	if (kernel->want.node_ip || kernel->want.node_ip_lost)
 		kernel->node_ip = kernel->want.node_ip;
 	kernel->want_waits = false;
 	kernel->want_moved = true;

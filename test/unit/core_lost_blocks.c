@@ -81,6 +81,45 @@ static void another_uid_displaces_even_with_our_boot(void)
 	door_done(door);
 }
 
+static void the_node_address_goes_with_its_block(void)
+{
+	for (int stopped = 0; stopped < 2; stopped++) {
+		struct cluster cluster;
+		struct door *door = &cluster.door;
+
+		ready(&cluster);
+		take_row(door, DOOR_SELF, boot_of(77), FOUND_AWAY);
+		restart_after(door, stopped ? 480000 : 0);
+		CHECK(!door->forward.node_ip_lost);
+		meet_keeper(&cluster);
+		CHECK(door->forward.node_ip_lost);
+		carry_out(&cluster);
+		CHECK(door->forward.node_ip_lost);
+		carry_out(&cluster);
+		CHECK(door->forward.node_ip && !door->forward.node_ip_lost);
+		door_done(door);
+	}
+}
+
+static void without_a_disk_the_node_address_follows_the_boot_in_the_row(void)
+{
+	struct message denial = { .type = MESSAGE_REPLY, .reply.outcome = OUTCOME_DENIED };
+	struct cluster cluster;
+	struct door *door = &cluster.door;
+
+	cluster_found(&cluster);
+	take_row(door, 9, door->settings.boot, FOUND_ITSELF);
+	door_start(door);
+	meet_keeper(&cluster);
+	denial.reply.seq = commanded(&cluster).attach.nonce;
+	door_hear(door, cluster.keeper, &denial);
+	CHECK(!door->forward.node_ip_lost);
+	take_row(door, 9, boot_of(77), FOUND_AWAY);
+	show(&cluster);
+	CHECK(door->forward.node_ip_lost);
+	door_done(door);
+}
+
 static void a_view_from_before_the_grant_isolates_nothing(void)
 {
 	struct cluster cluster;
@@ -160,6 +199,8 @@ int main(void)
 	RUN(continuity_needs_a_mark_younger_than_eight_minutes);
 	RUN(a_restart_does_not_lift_the_isolation);
 	RUN(another_uid_displaces_even_with_our_boot);
+	RUN(the_node_address_goes_with_its_block);
+	RUN(without_a_disk_the_node_address_follows_the_boot_in_the_row);
 	RUN(a_view_from_before_the_grant_isolates_nothing);
 	RUN(a_block_granted_after_the_sender_looked_is_not_held);
 	RUN(an_interface_that_was_left_alone_is_isolated_and_held);

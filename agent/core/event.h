@@ -24,6 +24,7 @@
  *   keeper       the one agent that writes the ledger; no other changes it
  *   store        of the ledger: what the keeper writes it to, today its keeper.log. io/store is
  *                another thing: it keeps the agent's three logs
+ *   term         the versions that one keeper signs with one key; a new keeper begins a new term
  *   view         the version of the ledger that an agent shows and acts on
  *   session      (uid, epoch): the right of one process to send commands; issued at ATTACH
  *   confirmed    a block that this process knows to be ours; only these give new addresses
@@ -75,7 +76,7 @@ struct settings {
 	uint64_t nonce;          /* random per start */
 	uint64_t seed;           /* for choices that may be predicted */
 	struct uuid new_cluster; /* random; used if this agent founds a cluster */
-	uint8_t term_seed[32];   /* likewise; secret */
+	uint8_t term_seed[32];   /* random, secret: the source of term keys */
 	struct machine_proof machine_proof;
 	struct boot_id boot;
 	struct mac vtep_mac;

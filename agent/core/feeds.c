@@ -12,6 +12,11 @@ enum {
 	HEAD_START_MS = 60000, /* of the links that we dialled: a liar can fill all other places */
 };
 
+static void restart_intake(const struct core *core, struct link *link)
+{
+	intake_restart(&link->feed.intake, trust_differs(core, link) ? 0 : core->view.version);
+}
+
 /* ---- sending */
 
 void feeds_link_up(struct core *core, struct link *link)
@@ -19,31 +24,38 @@ void feeds_link_up(struct core *core, struct link *link)
 	link->feed.cursor = link->has_version;
 	link->feed.ask_at = instant_never();
 	link->feed.copy_at = core->out.now;
-	intake_restart(&link->feed.intake, core->view.version);
+	link->feed.offer |= trust_differs(core, link);
+	restart_intake(core, link);
 }
 
 bool feeds_pending(const struct core *core, const struct link *link)
 {
+	if (link->feed.offer)
+		return core->view.version > 0;
 	return !link->feed.paused && link->feed.cursor < core->view.version;
 }
 
 void feeds_send(struct core *core, struct link *link)
 {
 	struct message *message;
+	bool offer = link->feed.offer;
 
 	if (!feeds_pending(core, link))
 		return;
 	message = out_alloc(&core->out, sizeof(*message));
 	message->type = MESSAGE_FEED;
-	ledger_feed_next(&core->view, link->feed.cursor, 0, FRAME_BYTES, &core->out.arena,
-			 &message->feed);
+	ledger_feed_next(&core->view, offer ? 0 : link->feed.cursor, 0, FRAME_BYTES,
+			 &core->out.arena, &message->feed);
+	link_send(link, message, &core->out);
+	link->feed.offer = false;
+	if (offer && link->feed.cursor >= core->view.version)
+		return;
 	link->feed.cursor = message->feed.cursor;
 	link->feed.paused = !message->feed.complete && !link->feed.asked;
 	if (message->feed.complete) {
 		link->has_version = core->view.version;
 		link->feed.asked = false;
 	}
-	link_send(link, message, &core->out);
 }
 
 /* The neighbour's own word: a false one withholds rows from that neighbour alone. */
@@ -119,7 +131,7 @@ static void give_turn(struct core *core, struct link *link)
 
 static void end_turn(struct core *core, struct link *link)
 {
-	intake_restart(&link->feed.intake, core->view.version);
+	restart_intake(core, link);
 	if (core->feeds.source == link->id)
 		core->feeds.source = 0;
 }
@@ -185,8 +197,11 @@ struct instant feeds_deadline(const struct core *core)
 void feeds_ping(struct core *core, struct link *link, const struct ping *ping)
 {
 	learn_version(core, link, ping->ledger_version);
+	link->has_ledger = ping->ledger_version > 0;
+	witness_ping(core, link, ping);
 	if (core->view.version > 0 && ping->ledger_version == core->view.version &&
-	    ping->ledger_digest != core->view.digest && need_copy(core, link))
+	    ping->ledger_digest != core->view.digest && !trust_differs(core, link) &&
+	    need_copy(core, link))
 		out_trace(&core->out, TRACE_PEER,
 			  "%s has a different ledger with the same version %llu -> "
 			  "full copy requested",
@@ -220,6 +235,8 @@ static bool take_feed(struct core *core, struct link *link, const struct feed *f
 		link->feed.ask_at = instant_never();
 		break;
 	case INTAKE_SHOWN:
+		if (!MUTANT(keeper_outlives_term))
+			keeper_stop(core->keeper, &core->out);
 		return true;
 	case INTAKE_OLD:
 		if (!feed->complete)
@@ -262,13 +279,9 @@ static void hold_against_own(struct core *core, struct link *link, const struct 
 		shun_forger(core, link);
 		return;
 	}
-	core->keeper_doubted = true;
-	keeper_distrust(core->keeper, &core->out);
-	out_trace(&core->out, TRACE_ERR,
-		  "%s has ledger version %llu, this keeper's own log ends at %llu: the log was "
-		  "rolled back -> this node no longer keeps the ledger, owned blocks keep "
-		  "serving; put the newer keeper.log back and restart the agent",
-		  link->name, (unsigned long long)feed->upto, (unsigned long long)view->version);
+	terms_went_back(core, link->name, feed->upto);
+	if (feed->upto == view->version)
+		(void)need_copy(core, link);
 	need_rows(core, link);
 }
 
@@ -302,17 +315,18 @@ static const char *why_foreign(struct core *core, const struct ledger_config *co
 static bool check_config(struct core *core, struct link *link, const struct ledger_config *config)
 {
 	const char *foreign = why_foreign(core, config);
-	/* A neighbour may not change keys under the rows that we hold. */
-	const struct sign_pk *key = core_in_cluster(core) ? &core->trust.term_pk
-							  : &link->feed.shows;
+	bool same_key = sign_pk_eq(&link->feed.shows, &config->term_pk);
 
 	if (foreign)
 		link_bye(&core->links, link, BYE_CLUSTER_MISMATCH, foreign, &core->out);
-	else if (!sign_pk_is_zero(key) && !sign_pk_eq(key, &config->term_pk))
+	else if (!trust_offered(core, link, config))
 		shun_forger(core, link);
-	else
-		trust_shown(core, link, &config->term_pk);
-	return link->state == LINK_UP;
+	if (link->state != LINK_UP)
+		return false;
+	trust_shown(core, link, &config->term_pk);
+	if (!GUARD(one_key_a_transfer, same_key || config->term == 1))
+		end_turn(core, link);
+	return true;
 }
 
 static bool backs_off(const struct core *core, const struct link *link)
@@ -338,7 +352,7 @@ bool feeds_receive(struct core *core, struct link *link, const struct feed *feed
 	if (feed->rows.config && !check_config(core, link, feed->rows.config))
 		return false;
 	learn_version(core, link, feed->upto);
-	if (keeper_is_active(core->keeper))
+	if (keeper_is_active(core->keeper) && !trust_differs(core, link))
 		hold_against_own(core, link, feed);
 	else if (is_before_restart(core, feed->upto))
 		end_turn(core, link);

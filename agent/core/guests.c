@@ -5,7 +5,7 @@
 
 bool guests_include(const struct core *core, const struct link *link)
 {
-	return !link->dialled && core->view.version > 0 && !gossip_row(core, &link->uid);
+	return !link->dialled && core->view.version > 0 && !ledger_member(&core->view, &link->uid);
 }
 
 bool guests_claim_address(struct core *core, const struct link *link)

@@ -157,6 +157,14 @@ struct want_members {
 
 /* ---- the ledger's rows */
 
+/* Ties a term to the one before, so that a member needs no version in between (protocol.md
+ * 2.11). */
+struct term_proof {
+	struct sign_pk node_pk;   /* of the node that began the term */
+	struct signature claim;   /* by that node, of the term and its key */
+	struct signature mandate; /* by a term key that handed over, of its heir; or zero */
+};
+
 /* Whole, also what nothing acts on yet (ula48, reclaim_mode): the root covers all
  * of it, so an agent that drops a field cannot hold the ledger. */
 struct ledger_config {
@@ -165,6 +173,8 @@ struct ledger_config {
 	struct uid keeper;
 	uint64_t term;
 	struct sign_pk term_pk; /* signs every version of this term */
+	struct term_proof proof;
+	bool ended; /* the last version of its term: `keeper` begins the next */
 	uint32_t feature_level;
 	struct prefix range;
 	uint8_t block_len;
@@ -256,6 +266,7 @@ enum command_op {
 	COMMAND_RELEASE,
 	COMMAND_LEAVE,
 	COMMAND_THAW,
+	COMMAND_KEEPER,  /* on the wire only a question: would you keep the ledger? */
 	COMMAND_RAISE,   /* never on the wire */
 	COMMAND_RECLAIM, /* the same */
 };
@@ -264,7 +275,8 @@ struct attach {
 	char name[NAME_LEN_MAX + 1];
 	uint64_t seen; /* the version in which the sender read its row */
 	uint64_t nonce;
-	struct machine_proof proof;
+	struct machine_proof proof;       /* the machine's public key */
+	struct signature proof_signature; /* of the sender's uid */
 	struct sign_pk sign_pk;
 	struct boot_id boot;
 	char node_ref[NODE_REF_MAX + 1];
@@ -284,6 +296,14 @@ struct raise {
 struct reclaim {
 	char name[NAME_LEN_MAX + 1];
 	uint64_t epoch; /* this session is dead, and so are all earlier ones */
+};
+
+/* KEEPER ends a term in favour of `keeper`, or begins the sender's. */
+struct term_change {
+	struct uid keeper;
+	uint64_t term; /* that begins; 0: the ledger's ends */
+	struct sign_pk term_pk;
+	struct term_proof proof;
 };
 
 struct block_list {
@@ -319,6 +339,7 @@ struct command {
 		struct attach attach;
 		struct acquire acquire;
 		struct raise raise;
+		struct term_change term;
 		struct reclaim reclaim;
 		struct block_list blocks; /* RELEASE, THAW */
 	};

@@ -43,3 +43,4 @@ void orders_end(struct core *core);
 void orders_reply(struct core *core, const struct uid *from, const struct reply *reply);
 /* A link that was dialled for a command carries it at once: the keeper reclaims idle places. */
 void orders_link_up(struct core *core, const struct link *link);
+void orders_keeper_changed(struct core *core);

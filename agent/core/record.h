@@ -29,6 +29,8 @@ enum record_type {
 struct record_node {
 	struct uuid cluster;
 	struct sign_pk term_pk; /* a restarted agent is no newcomer (trust.h) */
+	uint64_t term;
+	struct sign_pk keeper_pk;
 	struct prefix range;
 	uint8_t block_len;
 	uint64_t epoch;        /* of my session; 0: none */

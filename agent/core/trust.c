@@ -65,9 +65,11 @@ bool trust_admits(struct core *core, const struct link *link)
 	struct poll poll;
 
 	if (core_in_cluster(core))
-		return true;
+		return !trust_differs(core, link) || trust_follows_term(core, link);
 	if (core->founding || sign_pk_is_zero(&link->feed.shows))
 		return false;
+	if (sign_pk_eq(&trust->store_pk, &link->feed.shows))
+		return true;
 	if (core->platform.founding_told && uid_eq(&core->platform.founding.founder, &link->uid))
 		return true;
 	poll = poll_sources(core, &link->feed.shows);

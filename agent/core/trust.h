@@ -4,16 +4,30 @@
  * Which keeper's signature counts (protocol.md 2.11). A member has the term key in node.log. A
  * newcomer asks its own sources, the addresses of --peer and of the platform's nodes: any insider
  * can greet it first with a ledger of its own, but cannot answer at these addresses.
+ *
+ * trust_terms.c judges a later term. The key changes only with a complete ledger of that term, so
+ * a term that nobody delivers stops nothing.
  */
 #include "core/links.h"
 
-enum { TRUST_SILENCE_MS = 5000 };
+enum {
+	TRUST_SILENCE_MS = 5000,
+	TRUST_SETTLE_MS = 3000, /* honest neighbours have spoken by then */
+	TRUST_PROBE_MS = 2000,
+	TRUST_LOST_MS = 600000, /* longer than a reboot */
+};
 
 struct trust {
-	struct sign_pk term_pk;  /* zero: this node is a newcomer */
-	uint64_t least_version;  /* shown last, by this process or the one before */
-	bool witnessed;          /* a source has shown a key */
-	struct instant alone_at; /* from then on one source is enough */
+	struct sign_pk term_pk; /* zero: this node is a newcomer */
+	uint64_t term;
+	struct sign_pk keeper_pk;     /* of the node that began it */
+	struct sign_pk store_pk;      /* the term key that the shared store names; or zero */
+	uint64_t least_version;       /* shown last, by this process or the one before */
+	bool witnessed;               /* a source has shown a key */
+	struct instant alone_at;      /* from then on one source is enough */
+	struct uid keeper;            /* as the view named it last */
+	struct instant missing_since; /* that keeper; never: it is alive */
+	struct instant probe_at;
 };
 
 struct core;
@@ -23,3 +37,20 @@ void trust_greeted(struct core *core, struct link *link, const struct hello *hel
 void trust_shown(struct core *core, struct link *link, const struct sign_pk *term_pk);
 /* A ledger may come over this link. */
 bool trust_admits(struct core *core, const struct link *link);
+
+/* trust_terms.c */
+void trust_start(struct core *core);
+void trust_view_changed(struct core *core);
+void trust_run(struct core *core);
+struct instant trust_deadline(const struct core *core);
+/* The neighbour has sent this config. False: no honest relay sends it. */
+bool trust_offered(struct core *core, struct link *link, const struct ledger_config *config);
+/* This node is a member, and the neighbour follows another key. */
+bool trust_differs(const struct core *core, const struct link *link);
+bool trust_follows_term(const struct core *core, const struct link *link);
+/* Of the neighbours with another key the one that claims the highest term, ours at least; or
+ * NULL. */
+const struct link *trust_rival(const struct core *core);
+/* At least as many neighbours follow our term as this one's. */
+bool trust_outnumbers(const struct core *core, const struct link *link);
+bool trust_keeper_is_lost(const struct core *core);

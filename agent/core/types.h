@@ -75,7 +75,7 @@ struct boot_id {
 	uint8_t b[16];
 };
 
-/* Secret: the keeper is shown one that is derived for it (protocol.md 2.1). All zero: none. */
+/* A machine's secret, or the public key derived from it (protocol.md 2.1). All zero: none. */
 struct machine_proof {
 	uint8_t b[32];
 };

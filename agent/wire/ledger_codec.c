@@ -23,6 +23,7 @@ static bool refuse_rows(struct err *err, const char *why)
 static bool take_config(const Weft__Peer__Config *from, struct ledger_config *ret, struct err *err)
 {
 	ret->term = from->term;
+	ret->ended = from->ended;
 	ret->number = from->number;
 	ret->feature_level = from->feature_level;
 	ret->reclaim_mode = from->reclaim_mode;
@@ -32,6 +33,12 @@ static bool take_config(const Weft__Peer__Config *from, struct ledger_config *re
 	       take_uid(&from->keeper, "Config.keeper", &ret->keeper, err) &&
 	       take_bytes_or_none(&from->term_pk, "Config.term_pk", ret->term_pk.b,
 				  sizeof(ret->term_pk.b), err) &&
+	       take_bytes_or_none(&from->node_pk, "Config.node_pk", ret->proof.node_pk.b,
+				  sizeof(ret->proof.node_pk.b), err) &&
+	       take_bytes_or_none(&from->claim, "Config.claim", ret->proof.claim.b,
+				  sizeof(ret->proof.claim.b), err) &&
+	       take_bytes_or_none(&from->mandate, "Config.mandate", ret->proof.mandate.b,
+				  sizeof(ret->proof.mandate.b), err) &&
 	       take_prefix(from->range_v4, from->range_len, "Config.range", &ret->range, err) &&
 	       take_block_len(from->block_len, "Config.block_len", &ret->block_len, err) &&
 	       take_bytes_or_none(&from->ula48, "Config.ula48", ret->ula48, sizeof(ret->ula48),
@@ -45,6 +52,10 @@ static Weft__Peer__Config *give_config(const struct ledger_config *config, struc
 	weft__peer__config__init(to);
 	to->term = config->term;
 	to->term_pk = give_bytes_or_none(config->term_pk.b, sizeof(config->term_pk.b));
+	to->node_pk = give_bytes_or_none(config->proof.node_pk.b, sizeof(config->proof.node_pk.b));
+	to->claim = give_bytes_or_none(config->proof.claim.b, sizeof(config->proof.claim.b));
+	to->mandate = give_bytes_or_none(config->proof.mandate.b, sizeof(config->proof.mandate.b));
+	to->ended = config->ended;
 	to->number = config->number;
 	to->cluster_uuid = give_bytes(config->cluster.b, sizeof(config->cluster.b));
 	to->keeper = give_bytes(config->keeper.b, sizeof(config->keeper.b));

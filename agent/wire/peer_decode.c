@@ -214,6 +214,8 @@ static bool take_attach(const Weft__Peer__Attach *from, struct attach *ret, stru
 				  sizeof(ret->sign_pk.b), err) &&
 	       take_bytes_or_none(&from->proof, "Attach.proof", ret->proof.b, sizeof(ret->proof.b),
 				  err) &&
+	       take_bytes_or_none(&from->proof_signature, "Attach.proof_signature",
+				  ret->proof_signature.b, sizeof(ret->proof_signature.b), err) &&
 	       take_bytes_or_none(&from->boot, "Attach.boot", ret->boot.b, sizeof(ret->boot.b),
 				  err) &&
 	       take_reference(&from->node_ref, "Attach.node_ref", ret->node_ref, err);
@@ -243,6 +245,9 @@ static bool take_op(const Weft__Peer__Command *from, struct command *ret, struct
 	case WEFT__PEER__COMMAND__OP_THAW:
 		ret->op = COMMAND_THAW;
 		return take_block_list(from->thaw, &ret->blocks, err);
+	case WEFT__PEER__COMMAND__OP_KEEPER:
+		ret->op = from->keeper ? COMMAND_KEEPER : COMMAND_UNKNOWN;
+		return true;
 	case WEFT__PEER__COMMAND__OP_LEAVE:
 		ret->op = from->leave ? COMMAND_LEAVE : COMMAND_UNKNOWN;
 		return true;

@@ -183,6 +183,8 @@ static Weft__Peer__Attach *give_attach(const struct attach *attach, Weft__Peer__
 	room->nonce = attach->nonce;
 	room->sign_pk = give_bytes_or_none(attach->sign_pk.b, sizeof(attach->sign_pk.b));
 	room->proof = give_bytes_or_none(attach->proof.b, sizeof(attach->proof.b));
+	room->proof_signature =
+		give_bytes_or_none(attach->proof_signature.b, sizeof(attach->proof_signature.b));
 	room->boot = give_bytes_or_none(attach->boot.b, sizeof(attach->boot.b));
 	room->node_ref = give_bytes(attach->node_ref, strlen(attach->node_ref));
 	return room;
@@ -214,6 +216,10 @@ static void give_op(const struct command *command, Weft__Peer__Command *to, stru
 	case COMMAND_ATTACH:
 		to->op_case = WEFT__PEER__COMMAND__OP_ATTACH;
 		to->attach = give_attach(&command->attach, &room->attach);
+		return;
+	case COMMAND_KEEPER:
+		to->op_case = WEFT__PEER__COMMAND__OP_KEEPER;
+		to->keeper = true;
 		return;
 	case COMMAND_ACQUIRE:
 		to->op_case = WEFT__PEER__COMMAND__OP_ACQUIRE;

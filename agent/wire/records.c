@@ -80,6 +80,8 @@ static void put_node(struct writer *w, const struct record_node *node)
 	assert(node->n_blocks <= OWN_BLOCKS_MAX);
 	writer_put(w, node->cluster.b, sizeof(node->cluster.b));
 	writer_put(w, node->term_pk.b, sizeof(node->term_pk.b));
+	writer_be64(w, node->term);
+	writer_put(w, node->keeper_pk.b, sizeof(node->keeper_pk.b));
 	writer_be32(w, node->range.ip);
 	writer_u8(w, node->range.len);
 	writer_u8(w, node->block_len);
@@ -95,6 +97,8 @@ static bool get_node(struct reader *r, struct record_node *ret)
 {
 	reader_copy(r, ret->cluster.b, sizeof(ret->cluster.b));
 	reader_copy(r, ret->term_pk.b, sizeof(ret->term_pk.b));
+	ret->term = reader_be64(r);
+	reader_copy(r, ret->keeper_pk.b, sizeof(ret->keeper_pk.b));
 	ret->range.ip = reader_be32(r);
 	ret->range.len = reader_u8(r);
 	ret->block_len = reader_u8(r);

@@ -36,8 +36,6 @@ void chosen_init(struct chosen *chosen)
 void chosen_done(struct chosen *chosen)
 {
 	value_done(&chosen->value);
-	value_done(&chosen->reading);
-	value_done(&chosen->parts);
 	for (size_t i = 0; i < 4; i++) {
 		if (chosen->old[i])
 			ledger_done(chosen->old[i]);
@@ -65,6 +63,7 @@ static void hash_config(struct siphash *hash, const struct ledger_config *config
 				  config->block_len);
 	siphash_update(hash, config->ula48, sizeof(config->ula48));
 	siphash_u64(hash, config->changed);
+	siphash_u64(hash, config->term << 1 | config->ended);
 }
 
 static void hash_peer(struct siphash *hash, const struct peer_row *row)
@@ -297,98 +296,125 @@ static void check_blocks(struct world *world, struct chosen *chosen,
 
 /* ---- history */
 
-static const struct chosen_version *known_version(const struct chosen *chosen, uint64_t version)
+/* Two keepers may choose one number for their terms, so the key names a term. 0: its last
+ * version. */
+static const struct chosen_version *
+known_version(const struct chosen *chosen, const struct ledger_config *config, uint64_t version)
 {
-	size_t low = 0, high = chosen->n_history;
-
-	while (low < high) {
-		size_t middle = low + (high - low) / 2;
-
-		if (chosen->history[middle].version < version)
-			low = middle + 1;
-		else
-			high = middle;
-	}
-	return low < chosen->n_history && chosen->history[low].version == version
-		       ? &chosen->history[low]
-		       : NULL;
+	for (size_t i = chosen->n_history; i-- > 0;)
+		if ((!version || chosen->history[i].version == version) &&
+		    sign_pk_eq(&chosen->history[i].term_pk, &config->term_pk))
+			return &chosen->history[i];
+	return NULL;
 }
 
-static void history_add(struct chosen *chosen, uint64_t version, uint64_t hash)
+static uint64_t owners_hash(const struct chosen_value *value)
 {
-	chosen->history = vec_reserve(chosen->history, &chosen->cap_history, chosen->n_history + 1,
-				      sizeof(*chosen->history));
-	chosen->history[chosen->n_history++] = (struct chosen_version){ version, hash };
+	static const struct ledger_config none;
+	uint64_t sum = fingerprint(0, &none, NULL, 0, value->blocks, value->n_blocks);
+
+	for (size_t i = 0; i < value->n_peers; i++)
+		if (value->peers[i].status == PEER_ATTACHED)
+			sum += fingerprint(0, &none, &value->peers[i], 1, NULL, 0);
+	return sum;
 }
 
-/* A whole value is there: is it one that we know, or the next one? */
-static bool complete_value(struct world *world, struct chosen *chosen, uint64_t base_version,
-			   bool whole)
+/* A term begins on a value that was chosen, and loses none that was shown. */
+static void check_base(struct world *world, const struct chosen *chosen,
+		       const struct chosen_version *first)
 {
-	const struct chosen_value *next = &chosen->reading;
-	const struct chosen_version *old = known_version(chosen, next->version);
-	uint64_t hash = value_hash(next);
+	uint64_t base = 0;
 
-	if (old) {
-		if (old->hash != hash)
-			world_violation(world, "V1", "version %" PRIu64 " has two values",
-					next->version);
-		return false;
-	}
-	if (next->version < chosen->value.version) {
-		world_violation(world, "V1", "version %" PRIu64 " appears after version %" PRIu64,
-				next->version, chosen->value.version);
-		return false;
-	}
-	if (!whole && base_version != chosen->value.version)
+	for (size_t i = 0; i < chosen->n_history; i++)
+		if (chosen->history[i].owners == first->owners && chosen->history[i].version > base)
+			base = chosen->history[i].version;
+	if (base == 0 || (base < chosen->shown && !chosen->may_lose))
 		world_violation(world, "V1",
-				"version %" PRIu64 " is built on %" PRIu64 ", not on %" PRIu64,
-				next->version, base_version, chosen->value.version);
-	check_peers(world, chosen, next);
-	check_blocks(world, chosen, next);
-	history_add(chosen, next->version, hash);
+				"term %" PRIu64 " is built on version %" PRIu64 ", not on %" PRIu64,
+				first->term, base, chosen->shown);
+}
+
+/* A whole value is there: is it one that we know, or the next one of its term? */
+static bool complete_value(struct world *world, struct chosen *chosen,
+			   const struct chosen_value *next, const struct record_keeper *record)
+{
+	const struct chosen_version *old = known_version(chosen, &next->config, next->version);
+	const struct chosen_version *last = known_version(chosen, &next->config, 0);
+	struct chosen_version entry = { next->version, value_hash(next), 0, next->config.term,
+					next->config.term_pk };
+	bool continues = sign_pk_eq(&next->config.term_pk, &chosen->value.config.term_pk);
+
+	if (old && old->hash != entry.hash)
+		world_violation(world, "V1", "version %" PRIu64 " has two values", next->version);
+	else if (!old && last && next->version < last->version)
+		world_violation(world, "V1", "version %" PRIu64 " appears after version %" PRIu64,
+				next->version, last->version);
+	else if (!old && !record->whole && (!last || record->base_version != last->version))
+		world_violation(world, "V1",
+				"version %" PRIu64 " is built on %" PRIu64
+				", not on the one before",
+				next->version, record->base_version);
+	else if (!old && continues && chosen->value.config.ended)
+		world_violation(world, "V1", "version %" PRIu64 " follows the end of its term",
+				next->version);
+	if (old || world->failed)
+		return false;
+	entry.owners = owners_hash(next);
+	if (!last && chosen->n_history > 0)
+		check_base(world, chosen, &entry);
+	chosen->history = vec_reserve(chosen->history, &chosen->cap_history, chosen->n_history + 1,
+				      sizeof(entry));
+	chosen->history[chosen->n_history++] = entry;
+	if (!continues && next->config.term <= chosen->value.config.term)
+		return false; /* a keeper that has not heard of its successor */
+	if (continues || chosen->n_history == 1) {
+		check_peers(world, chosen, next);
+		check_blocks(world, chosen, next);
+	}
 	value_copy(&chosen->value, next);
 	return true;
 }
 
-void chosen_reread(struct chosen *chosen)
+void chosen_reread(struct chosen_log *log)
 {
-	value_done(&chosen->reading);
-	chosen->write = 0;
+	value_done(&log->reading);
+	value_done(&log->parts);
+	log->write = 0;
 }
 
 /* A value in several records counts with its last; one that was torn off is followed by another
  * write's. */
-bool chosen_durable(struct world *world, struct chosen *chosen, const struct record_keeper *record)
+bool chosen_durable(struct world *world, struct chosen *chosen, struct chosen_log *log,
+		    const struct record_keeper *record)
 {
-	struct chosen_value *parts = &chosen->parts;
+	struct chosen_value *parts = &log->parts;
 
-	if (record->write != chosen->write) {
-		value_copy(parts, &chosen->reading);
+	if (record->write != log->write) {
+		value_copy(parts, &log->reading);
 		if (record->whole)
 			value_done(parts);
-		chosen->write = record->write;
+		log->write = record->write;
 	}
 	parts->version = record->version;
 	set_rows(parts, &chosen->texts, &record->rows);
 	if (!record->last)
 		return false;
-	value_copy(&chosen->reading, parts);
-	return complete_value(world, chosen, record->base_version, record->whole);
+	value_copy(&log->reading, parts);
+	return complete_value(world, chosen, parts, record);
 }
 
 /* ---- views and feeds */
 
 /* By the key that the keeper's disk names, whatever the view's own config says. */
-static bool is_signed(const struct ledger_config *config, const struct ledger *view)
+static bool is_signed(const struct chosen_version *version, const struct ledger *view)
 {
 	struct statement statement;
 
-	statement_begin(&statement, "weft ledger 1", &config->cluster);
-	statement_add_u64(&statement, config->term);
+	statement_begin(&statement, "weft ledger 1", &view->config.cluster);
+	statement_add_u64(&statement, version->term);
 	statement_add_u64(&statement, view->version);
 	statement_add_bytes(&statement, view->root.b, sizeof(view->root.b));
-	return sign_verify(&config->term_pk, &statement, &view->signature);
+	return sign_verify(&version->term_pk, &statement, &view->signature);
 }
 
 void chosen_check_view(struct world *world, const struct chosen *chosen, const struct ledger *view,
@@ -398,7 +424,7 @@ void chosen_check_view(struct world *world, const struct chosen *chosen, const s
 
 	if (view->version == 0)
 		return;
-	version = known_version(chosen, view->version);
+	version = known_version(chosen, &view->config, view->version);
 	if (!version)
 		world_violation(world, "V6", "%s shows version %" PRIu64 ", which was never chosen",
 				who, view->version);
@@ -406,7 +432,7 @@ void chosen_check_view(struct world *world, const struct chosen *chosen, const s
 		world_violation(world, "V6",
 				"%s shows version %" PRIu64 " with other content than was chosen",
 				who, view->version);
-	else if (!is_signed(&chosen->value.config, view))
+	else if (!is_signed(version, view))
 		world_violation(world, "V13",
 				"%s shows version %" PRIu64 " without the keeper's signature", who,
 				view->version);
@@ -427,8 +453,10 @@ static const struct ledger *feed_source(struct world *world, const struct chosen
 {
 	const struct ledger *old = chosen->old[world_choose(world, RNG_CHECK, 4)];
 
-	return old && old->version > copy->version && world_chance(world, RNG_CHECK, 30) ? old
-											 : newest;
+	return old && old->version > copy->version && old->config.term == newest->config.term &&
+			       world_chance(world, RNG_CHECK, 30)
+		       ? old
+		       : newest;
 }
 
 /* Frames of any size from several sources; some come twice, and now and then the transfer breaks:
@@ -447,9 +475,11 @@ static void feed_from(struct world *world, const struct chosen *chosen, struct l
 		uint64_t times = world_chance(world, RNG_CHECK, 10) ? 2 : 1;
 		bool rough = turns < 200; /* a long transfer must end too */
 
+		if (copy->config.term < newest->config.term && !intake.full)
+			intake_restart(&intake, 0);
 		arena_reset(&arena);
-		ledger_feed_next(rough ? feed_source(world, chosen, copy, newest) : newest,
-				 copy->version, intake_wants(&intake, copy),
+		ledger_feed_next(rough ? feed_source(world, chosen, copy, newest) : newest, 0,
+				 intake_wants(&intake, copy),
 				 200 + world_choose(world, RNG_CHECK, 2000), &arena, &feed);
 		for (; times > 0; times--)
 			(void)intake_feed(&intake, copy, &feed);

@@ -165,6 +165,7 @@ static void tell_founder_put_back(struct world *world)
 	node_put_back(world, nth(world, 1));
 	power_on(world, 1);
 	pass(world, 60000);
+	expect_joined(world, 1);
 	expect_joined(world, 2);
 	expect_joined(world, 3);
 }
@@ -275,7 +276,7 @@ const struct story troubles[] = {
 	{ "a-founder-without-an-address-yet", "its interface comes up later, and the others join",
 	  3, tell_founder_without_address, NULL, NULL },
 	{ "a-founder-put-back-to-a-snapshot", "no address is given twice", 3, tell_founder_put_back,
-	  "V1", "has two values" },
+	  NULL, NULL },
 	{ "a-machine-installed-anew", "it joins under its name once that is forgotten", 3,
 	  tell_installed_anew, NULL, NULL },
 	{ "an-agent-without-a-disk", "its many identities do not keep the others busy", 4,

@@ -31,6 +31,7 @@ struct watch { /* what is known of one node from outside */
 	struct pod_key *records;   /* owned; pods.log as a reader would find it now */
 	struct record_token token; /* likewise */
 	struct record_node node;   /* node.log, as durable */
+	struct chosen_log keeper_log;
 	uint64_t sent_epoch;
 	uint64_t sent_seq;     /* the last command that left, under that epoch */
 	uint64_t attach_nonce; /* of the last ATTACH that left in this life */

@@ -2,6 +2,7 @@
 /* Which commands a keeper accepts, and how many. */
 #include "core/commands.h"
 
+#include "core/machine.h"
 #include "platforms.h"
 
 static uint64_t session_of(const struct door *door, unsigned number)
@@ -23,6 +24,11 @@ static enum outcome send_from(struct door *door, unsigned from, struct command c
 	const struct door_sent *reply;
 	uint32_t link;
 
+	if (command.op == COMMAND_ATTACH && !command.attach.proof_signature.b[0]) {
+		struct machine_proof secret = command.attach.proof;
+
+		machine_prove(&secret, &door->settings.new_cluster, &command);
+	}
 	hello.uid = command.uid;
 	link = door_accept(door, hello);
 	door_forget(door);
@@ -202,6 +208,24 @@ static void a_new_uid_costs_a_name(void)
 	door_done(&door);
 }
 
+/* Each keeper has seen the proof. */
+static void a_proof_counts_for_its_own_uid_alone(void)
+{
+	struct command seen = attach_of(2, "node-2", 0, 1, 1), thief;
+	struct machine_proof secret = seen.attach.proof;
+	struct door door;
+
+	found_with_2(&door);
+	machine_prove(&secret, &door.settings.new_cluster, &seen);
+	thief = attach_of(10, "node-2", session_of(&door, 2), 1, 2);
+	thief.attach.proof = seen.attach.proof;
+	thief.attach.proof_signature = seen.attach.proof_signature;
+	CHECK_INT(send_from(&door, 2, thief), OUTCOME_DENIED);
+	machine_prove(&secret, &door.settings.new_cluster, &thief);
+	CHECK_INT(send_from(&door, 2, thief), OUTCOME_BUSY);
+	door_done(&door);
+}
+
 static void in_kubernetes_only_a_reboot_in_place_counts(void)
 {
 	struct door door;
@@ -224,6 +248,7 @@ int main(void)
 	RUN(the_keeper_dials_the_old_address);
 	RUN(a_living_link_wins_against_the_dial);
 	RUN(a_new_uid_costs_a_name);
+	RUN(a_proof_counts_for_its_own_uid_alone);
 	RUN(in_kubernetes_only_a_reboot_in_place_counts);
 	return check_report();
 }

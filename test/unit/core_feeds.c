@@ -197,10 +197,10 @@ static void only_its_own_signature_stops_the_keeper(void)
 		ledger_sign(&door.ledger, &key);
 		hear(linked(3), frame_after(1));
 		CHECK(door_said(&door, "node-3 sent a forged ledger"));
-		CHECK(!door_said(&door, "no longer keeps the ledger"));
+		CHECK(!door_said(&door, "it was rolled back"));
 		sign_as_keeper(&door.ledger);
 		hear(linked(4), frame_after(1));
-		CHECK(door_said(&door, "no longer keeps the ledger"));
+		CHECK(door_said(&door, "it was rolled back"));
 		end();
 	}
 }

@@ -427,7 +427,7 @@ static void a_distrusted_keeper_is_silent(void)
 	desk_submit(desk, 3, attach_of(1, "node-a", 0, 1, 1));
 	desk_submit(desk, 4, attach_of(2, "node-b", 0, 2, 1));
 	desk_step(desk);
-	keeper_distrust(desk->keeper, &desk->out);
+	keeper_stop(desk->keeper, &desk->out);
 	keeper_answered(desk->keeper, &desk->out, &desk->done);
 	CHECK_UINT(desk->done.n_replies, 2);
 	CHECK_INT(desk->done.replies[0].reply.outcome, OUTCOME_NO_KEEPER);

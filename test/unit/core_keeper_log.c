@@ -375,7 +375,7 @@ static void not_believed(const char *what)
 	if (desk_start(desk, 1))
 		printf("believed: %s\n", what);
 	CHECK(!keeper_is_active(desk->keeper));
-	CHECK(desk_said(desk, "-> this node does not keep the ledger"));
+	CHECK(desk_said(desk, "-> not used"));
 	/* And no cluster is founded over it. */
 	desk_step(desk);
 	keeper_found(desk->keeper, &config, &uid, sign_key_of(TERM_KEY).seed, &desk->out);
@@ -447,7 +447,7 @@ static void a_lost_log_makes_no_keeper(void)
 	desk = desk_new(&disk);
 	CHECK(!keeper_start(desk->keeper, &uid, true, &desk->out));
 	desk_look(desk);
-	CHECK(desk_said(desk, "keeper.log is lost -> this node does not keep the ledger"));
+	CHECK(desk_said(desk, "keeper.log is lost -> not used"));
 	CHECK(!keeper_is_active(desk->keeper));
 	desk_free(desk);
 	arena_done(&disk.arena);

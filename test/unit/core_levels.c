@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Feature levels (protocol.md 2.9). test/sim/upgrades.c has clusters of real cores. */
+#include "core/witness.h"
 #include "core/levels.h"
 
 #include "core/accusations.h"
@@ -92,6 +93,7 @@ static void a_member_that_left_is_not_waited_for(void)
 	struct door door;
 
 	start_keeper(&door, 6, 0);
+	door_wait(&door, WITNESS_ALONE_MS);
 	leave.command = command_of(6, epoch_of(&door.ledger, 6), 1, COMMAND_LEAVE);
 	door_hear(&door, link_with(&door, 6, 0), &leave);
 	CHECK_UINT(level_after(&door, LEVELS_LOOK_MS), 3);
@@ -135,6 +137,7 @@ static void a_keeper_that_is_cut_off_waits(void)
 	struct door door;
 
 	start_keeper(&door, 7, 0);
+	door_wait(&door, WITNESS_ALONE_MS);
 	CHECK_UINT(level_after(&door, 25 * HOUR_MS), 0);
 	hear_of(&door, 6, 3, false);
 	CHECK_UINT(level_after(&door, LEVELS_LOOK_MS), 3);

@@ -83,11 +83,10 @@ static struct machine_proof bound_to(const struct ledger_config *config,
 				     struct machine_proof secret)
 {
 	struct machine_proof proof;
-	uint8_t text[14 + 16 + 32] = "weft machine 1";
+	uint8_t seed[32];
 
-	memcpy(text + 14, config->cluster.b, 16);
-	memcpy(text + 30, config->term_pk.b, 32);
-	(void)crypto_generichash(proof.b, 32, text, sizeof(text), secret.b, 32);
+	(void)crypto_generichash(seed, 32, config->cluster.b, 16, secret.b, 32);
+	memcpy(proof.b, sign_key_from_seed(seed).pk.b, 32);
 	return proof;
 }
 

@@ -278,6 +278,7 @@ static inline void door_was_member(struct door *door)
 	struct record record = { .type = RECORD_NODE };
 
 	record.node.cluster = door->ledger.config.cluster;
+	record.node.term = door->ledger.config.term;
 	record.node.term_pk = door->ledger.config.term_pk;
 	record.node.range = door->settings.range;
 	record.node.block_len = BLOCK_LEN;

@@ -181,6 +181,8 @@ static inline void random_config(struct prng *prng, struct ledger_config *config
 	random_uid(prng, &config->keeper);
 	config->term = random_u64(prng);
 	random_bytes(prng, config->term_pk.b, sizeof(config->term_pk.b));
+	random_bytes(prng, &config->proof, sizeof(config->proof));
+	config->ended = prng_below(prng, 2);
 	config->feature_level = random_u32(prng);
 	config->range = random_prefix(prng);
 	config->block_len = (uint8_t)prng_below(prng, 33);
@@ -448,8 +450,9 @@ static inline bool same_delta(const struct delta *a, const struct delta *b)
 static inline bool same_config(const struct ledger_config *a, const struct ledger_config *b)
 {
 	return SAME(number) && SAME_BYTES(cluster) && SAME_BYTES(keeper) && SAME(term) &&
-	       SAME_BYTES(term_pk) && SAME(feature_level) && same_prefix(a->range, b->range) &&
-	       SAME(block_len) && SAME_BYTES(ula48) && SAME(reclaim_mode) && SAME(changed);
+	       SAME_BYTES(proof) && SAME(ended) && SAME_BYTES(term_pk) && SAME(feature_level) &&
+	       same_prefix(a->range, b->range) && SAME(block_len) && SAME_BYTES(ula48) &&
+	       SAME(reclaim_mode) && SAME(changed);
 }
 
 static inline bool same_peer_row(const struct peer_row *a, const struct peer_row *b)
@@ -511,6 +514,7 @@ static inline bool same_op(const struct command *a, const struct command *b)
 	case COMMAND_THAW:
 		return same_blocks(a->blocks.block, a->blocks.n, b->blocks.block, b->blocks.n);
 	case COMMAND_UNKNOWN:
+	case COMMAND_KEEPER:
 	case COMMAND_RAISE:
 	case COMMAND_RECLAIM:
 	case COMMAND_LEAVE:

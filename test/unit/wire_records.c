@@ -15,6 +15,8 @@ static const uint64_t seed = 7172;
 static void random_node(struct prng *prng, struct record_node *node)
 {
 	random_bytes(prng, node->term_pk.b, sizeof(node->term_pk.b));
+	random_bytes(prng, node->keeper_pk.b, sizeof(node->keeper_pk.b));
+	node->term = prng_u64(prng);
 	random_bytes(prng, node->cluster.b, sizeof(node->cluster.b));
 	node->range = random_prefix(prng);
 	node->block_len = (uint8_t)prng_below(prng, 33);
@@ -101,9 +103,9 @@ static void random_record(struct prng *prng, struct arena *arena, enum store_fil
 
 static bool same_node(const struct record_node *a, const struct record_node *b)
 {
-	return SAME_BYTES(cluster) && SAME_BYTES(term_pk) && same_prefix(a->range, b->range) &&
-	       SAME(block_len) && SAME(epoch) && SAME(seq) && SAME(confirmed_in) &&
-	       same_blocks(a->blocks, a->n_blocks, b->blocks, b->n_blocks);
+	return SAME_BYTES(cluster) && SAME_BYTES(term_pk) && SAME(term) && SAME_BYTES(keeper_pk) &&
+	       same_prefix(a->range, b->range) && SAME(block_len) && SAME(epoch) && SAME(seq) &&
+	       SAME(confirmed_in) && same_blocks(a->blocks, a->n_blocks, b->blocks, b->n_blocks);
 }
 
 static bool same_keeper(const struct record_keeper *a, const struct record_keeper *b)

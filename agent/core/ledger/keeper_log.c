@@ -16,7 +16,7 @@
 #include "core/ledger/ledger_rows.h"
 #include "core/mutants.h"
 
-enum { RECORD_BYTES = 64 << 10 };
+enum { RECORD_BYTES = 64 << 10, ERASE_RETRY_MS = 60000 };
 
 void keeper_log_init(struct keeper_log *log)
 {
@@ -42,7 +42,7 @@ void keeper_log_move_value(struct keeper_log *log, struct ledger *to)
 {
 	if (log->value == to)
 		return;
-	ledger_catch_up(to, log->value);
+	ledger_copy(to, log->value);
 	ledger_done(&log->own);
 	log->value = to;
 }
@@ -123,6 +123,7 @@ static bool end_value(struct keeper_log *log, const struct ledger *complete)
 		ledger_done(&parts->value);
 	}
 	count_bytes(log, parts->whole, parts->bytes);
+	log->term_pk = log->value->config.term_pk;
 	return true;
 }
 
@@ -153,11 +154,15 @@ bool keeper_log_read(struct keeper_log *log, const struct record_keeper *record)
 
 /* ---- writing */
 
+static bool begins_term(const struct keeper_log *log, const struct ledger *next)
+{
+	return next->config.term != log->value->config.term;
+}
+
 static bool wants_whole(const struct keeper_log *log)
 {
-	return log->rewrite || log->value->version == 0 ||
-	       (log->change_bytes > KEEPER_LOG_MIN &&
-		log->change_bytes > KEEPER_LOG_FACTOR * log->whole_bytes);
+	return log->rewrite || (log->change_bytes > KEEPER_LOG_MIN &&
+				log->change_bytes > KEEPER_LOG_FACTOR * log->whole_bytes);
 }
 
 /* The value as records, in an array that grows; rows are in the arena. */
@@ -188,7 +193,7 @@ void keeper_log_write(struct keeper_log *log, const struct ledger *next, uint64_
 {
 	struct record_keeper shape = {
 		.write = ++log->last_write,
-		.whole = wants_whole(log),
+		.whole = wants_whole(log) || begins_term(log, next),
 		.version = next->version,
 	};
 	_cleanup_(freep) struct record *records = NULL;
@@ -202,6 +207,8 @@ void keeper_log_write(struct keeper_log *log, const struct ledger *next, uint64_
 	else
 		shape.base_version = log->value->version;
 	log->written_whole = shape.whole;
+	log->term_pk = next->config.term_pk;
+	log->erase_at = out->now;
 	records = value_records(log, &shape, next, out, &n);
 	kept = out_alloc(out, n * sizeof(*kept));
 	memcpy(kept, records, n * sizeof(*kept));
@@ -215,7 +222,10 @@ void keeper_log_write(struct keeper_log *log, const struct ledger *next, uint64_
 
 void keeper_log_written(struct keeper_log *log, const struct ledger *next)
 {
-	ledger_catch_up(log->value, next);
+	if (begins_term(log, next))
+		ledger_copy(log->value, next);
+	else
+		ledger_catch_up(log->value, next);
 	count_bytes(log, log->written_whole, log->written_bytes);
 	if (log->written_whole)
 		log->rewrite = false;
@@ -224,4 +234,27 @@ void keeper_log_written(struct keeper_log *log, const struct ledger *next)
 void keeper_log_not_written(struct keeper_log *log)
 {
 	log->rewrite = !MUTANT(append_after_refusal);
+}
+
+void keeper_log_erase(struct keeper_log *log, uint64_t tag, struct out *out)
+{
+	struct action *action;
+
+	if (sign_pk_is_zero(&log->term_pk) || !instant_reached(out->now, log->erase_at))
+		return;
+	log->erase_at = instant_never();
+	ledger_done(&log->own);
+	action = out_add(out, ACTION_STORE);
+	action->store.file = STORE_KEEPER;
+	action->store.tag = tag;
+	action->store.replace = true;
+}
+
+void keeper_log_erased(struct keeper_log *log, int error, const char *text, struct out *out)
+{
+	if (!error)
+		return;
+	log->erase_at = instant_add_ms(out->now, ERASE_RETRY_MS);
+	out_trace(out, TRACE_WARN, "the key of an ended term is still on disk: %s -> retrying",
+		  text);
 }

@@ -9,6 +9,8 @@
 
 struct keeper_log {
 	uint8_t term_seed[32];
+	struct sign_pk term_pk;  /* whose seed may be on the disk; zero: none */
+	struct instant erase_at; /* not before; never: it is under way, or done */
 	uint64_t last_write;  /* complete or not: its number is never used again; 0: an empty log */
 	struct ledger *value; /* the newest durable one; version 0: none */
 	struct ledger own;    /* holds it until keeper_log_move_value() */
@@ -42,3 +44,6 @@ void keeper_log_write(struct keeper_log *log, const struct ledger *next, uint64_
 void keeper_log_written(struct keeper_log *log, const struct ledger *next);
 /* It is not, and the file may have a torn tail. */
 void keeper_log_not_written(struct keeper_log *log);
+/* Ask io/ to empty the file, if it may hold a term key. */
+void keeper_log_erase(struct keeper_log *log, uint64_t tag, struct out *out);
+void keeper_log_erased(struct keeper_log *log, int error, const char *text, struct out *out);

@@ -10,6 +10,7 @@
  *   ledger_root.c    its hash tree and its signature
  *   ledger_apply.c   the law: what each command does
  *   ledger_attach.c  ... and ATTACH
+ *   ledger_term.c    ... and KEEPER, with the signatures that tie terms together
  *   ledger_choose.c  which blocks an ACQUIRE gets
  *   ledger_feed.c    rows in order of change, out of one copy
  *   ledger_intake.c  ... and into another
@@ -53,6 +54,17 @@ void ledger_sign(struct ledger *ledger, const struct sign_key *term_key);
 /* The keeper of this config has signed the version and root that the frame names. */
 bool ledger_verify(const struct ledger_config *config, const struct feed *feed);
 
+/* The versions of term t begin at ((t - 1) << 32) + 1, above all that an earlier keeper can
+ * make. */
+#define LEDGER_TERM_MAX (UINT64_C(1) << 24)
+
+struct signature ledger_sign_claim(const struct uuid *cluster, uint64_t term,
+				   const struct sign_pk *term_pk, const struct sign_key *node_key);
+bool ledger_verify_claim(const struct ledger_config *config);
+/* This term key has handed over to the node that made the proof. */
+bool ledger_verify_mandate(const struct uuid *cluster, const struct term_proof *proof,
+			   const struct sign_pk *term_pk);
+
 /* The first value: version 1, one keeper, everything FREE. The ledger is empty before. */
 void ledger_found(struct ledger *ledger, const struct ledger_config *config);
 
@@ -67,6 +79,8 @@ const struct peer_row *ledger_contested_row(const struct ledger *ledger,
 
 const struct peer_row *ledger_peer(const struct ledger *ledger, const char *name);
 const struct peer_row *ledger_peer_by_uid(const struct ledger *ledger, const struct uid *uid);
+/* The same if the row is ATTACHED; else NULL. */
+const struct peer_row *ledger_member(const struct ledger *ledger, const struct uid *uid);
 /* The row of another uid with the same tunnel MAC; or NULL. */
 const struct peer_row *ledger_mac_rival(const struct ledger *ledger, const struct uid *uid);
 const struct uid *ledger_keeper(const struct ledger *ledger); /* zero in an empty ledger */
@@ -121,7 +135,7 @@ void intake_restart(struct ledger_intake *intake, uint64_t after);
 /* From where to ask for rows: what is held already need not come again. */
 uint64_t intake_wants(const struct ledger_intake *intake, const struct ledger *ledger);
 /* Take a frame, in whatever order, however often, from whomever. The ledger never goes back.
- * An empty ledger accepts any term key: the caller checks the first config. */
+ * A full copy into an empty ledger, or of a later term, may have any key: the caller checks it. */
 enum intake_result intake_feed(struct ledger_intake *intake, struct ledger *ledger,
 			       const struct feed *feed);
 

@@ -14,3 +14,9 @@ void ledger_reclaim_block(struct ledger *ledger, uint32_t block);
 
 /* ledger_attach.c */
 bool ledger_attach(struct ledger *ledger, const struct command *command, struct reply *reply);
+
+/* ledger_term.c */
+bool ledger_change_term(struct ledger *ledger, const struct command *command, struct reply *reply);
+/* False: the command must wait for the next keeper. It has used no seq. */
+bool ledger_term_admits(const struct ledger *ledger, const struct command *command,
+			struct reply *reply);

@@ -1,0 +1,101 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "core/witness.h"
+
+#include "core/state.h"
+
+static void forget_answers(struct core *core)
+{
+	bitmap_done(&core->witness.shown);
+	core->witness.n_done = 0;
+	core->witness.generation = core->view.generation;
+}
+
+void witness_ask(struct core *core)
+{
+	core->witness.asking = true;
+	core->witness.linked = false;
+	core->witness.until = instant_add_ms(core->out.now, WITNESS_ALONE_MS);
+	forget_answers(core);
+	keeper_hold(core->keeper, true);
+}
+
+bool witness_heard(const struct core *core)
+{
+	return !core->witness.asking;
+}
+
+void witness_ping(struct core *core, const struct link *link, const struct ping *ping)
+{
+	const struct peer_row *row = core->witness.asking ? ledger_member(&core->view, &link->uid)
+							  : NULL;
+	const struct ledger *view = &core->view;
+
+	if (row && GUARD(witness_knows_no_more, ping->ledger_version < view->version ||
+							(ping->ledger_version == view->version &&
+							 ping->ledger_digest == view->digest)))
+		bitmap_set(&core->witness.shown, (size_t)(row - view->peers));
+}
+
+static bool is_awaited(const struct core *core, size_t position)
+{
+	const struct peer_row *row = &core->view.peers[position];
+
+	return row->status == PEER_ATTACHED && !uid_eq(&row->uid, &core->settings.uid) &&
+	       !bitmap_test(&core->witness.shown, position) &&
+	       (!platform_list_held(core) || platform_lists(core, row->name));
+}
+
+/* An old value has no rows for the nodes that know most, so any neighbour may object. */
+static bool all_have_shown(struct core *core)
+{
+	struct witness *witness = &core->witness;
+
+	if (witness->generation != core->view.generation)
+		forget_answers(core);
+	for (; witness->n_done < core->view.n_peers; witness->n_done++)
+		if (is_awaited(core, witness->n_done))
+			return false;
+	for (size_t i = 0; i < core->links.n; i++)
+		if (core->links.items[i]->state == LINK_UP &&
+		    !GUARD(witness_without_row,
+			   core->links.items[i]->has_version <= core->view.version))
+			return false;
+	return core->view.version > 0;
+}
+
+static bool is_linked(const struct core *core)
+{
+	for (size_t i = 0; i < core->links.n; i++) {
+		const struct link *link = core->links.items[i];
+
+		if (link->state == LINK_UP && link->placed &&
+		    (!sign_pk_is_zero(&link->feed.shows) || ledger_member(&core->view, &link->uid)))
+			return true;
+	}
+	return false;
+}
+
+void witness_run(struct core *core)
+{
+	struct witness *witness = &core->witness;
+	bool linked = (witness->asking || keeper_is_active(core->keeper)) && is_linked(core);
+
+	if (!witness->asking && keeper_is_active(core->keeper) &&
+	    !GUARD(ask_after_last_link, linked || !witness->linked))
+		witness_ask(core);
+	if (witness->asking && linked && !witness->linked) {
+		witness->linked = true;
+		witness->until = instant_add_ms(core->out.now, WITNESS_LINKED_MS);
+	}
+	if (witness->asking && !instant_reached(core->out.now, witness->until) &&
+	    !all_have_shown(core))
+		return;
+	witness->asking = false;
+	witness->linked = linked;
+	keeper_hold(core->keeper, false);
+}
+
+struct instant witness_deadline(const struct core *core)
+{
+	return core->witness.asking ? core->witness.until : instant_never();
+}

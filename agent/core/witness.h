@@ -1,0 +1,28 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * A store can go back, and the keeper cannot see that in the store (protocol.md 3.2). So it writes
+ * only after the members have shown what they know. Any agent may ask, also before it is the
+ * keeper: gossip brings the newest version into its view meanwhile.
+ */
+#include "core/links.h"
+
+enum { WITNESS_LINKED_MS = 10000, WITNESS_ALONE_MS = 30000 };
+
+struct witness {
+	bool asking;
+	bool linked; /* with an agent of the cluster: since the question, or else now */
+	struct instant until;
+	uint64_t generation; /* of the view, whose positions of rows follow */
+	struct bitmap shown; /* these know no more than we do */
+	size_t n_done;       /* no row before this is waited for */
+};
+
+struct core;
+
+/* Earlier answers no longer count. An active keeper is held until witness_heard(). */
+void witness_ask(struct core *core);
+bool witness_heard(const struct core *core);
+void witness_ping(struct core *core, const struct link *link, const struct ping *ping);
+void witness_run(struct core *core);
+struct instant witness_deadline(const struct core *core);

@@ -239,18 +239,13 @@ static void tell_invented_names(struct world *world)
 }
 
 const struct story ledger_liars[] = {
-	{ "a-forged-ledger", "no node shows it, and the keeper goes on", 4, tell_forged_version,
-	  NULL, NULL },
-	{ "a-liar-greets-a-newcomer", "its other sources decide", 4, tell_newcomer_greeted, NULL,
-	  NULL },
-	{ "a-liar-greets-after-a-reboot", "the key in node.log decides", 4, tell_member_greeted,
-	  NULL, NULL },
-	{ "a-relay-that-drops-rows", "its neighbour waits for an honest one", 4, tell_spoilt_rows,
-	  NULL, NULL },
-	{ "a-boasted-version", "it delays no other neighbour's ledger", 4, tell_boast, NULL, NULL },
+	{ "a-forged-ledger", "no node shows it, and the keeper goes on", 4, tell_forged_version },
+	{ "a-liar-greets-a-newcomer", "its other sources decide", 4, tell_newcomer_greeted },
+	{ "a-liar-greets-after-a-reboot", "the key in node.log decides", 4, tell_member_greeted },
+	{ "a-relay-that-drops-rows", "its neighbour waits for an honest one", 4, tell_spoilt_rows },
+	{ "a-boasted-version", "it delays no other neighbour's ledger", 4, tell_boast },
 	{ "a-flood-of-commands", "one a second acts, and none for another node", 3,
-	  tell_command_flood, NULL, NULL },
-	{ "invented-names", "one address does not fill the ledger", 3, tell_invented_names, NULL,
-	  NULL },
+	  tell_command_flood },
+	{ "invented-names", "one address does not fill the ledger", 3, tell_invented_names },
 	{ 0 },
 };

@@ -94,10 +94,10 @@ static void tell_surplus(struct world *world)
 }
 
 const struct story promises[] = {
-	{ "news-is-flooded", "a changed record reaches all in 0.3 s", 12, tell_flood, NULL, NULL },
+	{ "news-is-flooded", "a changed record reaches all in 0.3 s", 12, tell_flood },
 	{ "lost-news-is-repaired", "a record that the flood missed comes by the digests", 2,
-	  tell_repair, NULL, NULL },
-	{ "a-silent-link", "it is closed after 12 s", 2, tell_silence, NULL, NULL },
-	{ "a-surplus-block", "it is kept for ten minutes", 2, tell_surplus, NULL, NULL },
+	  tell_repair },
+	{ "a-silent-link", "it is closed after 12 s", 2, tell_silence },
+	{ "a-surplus-block", "it is kept for ten minutes", 2, tell_surplus },
 	{ 0 },
 };

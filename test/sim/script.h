@@ -10,9 +10,6 @@ struct story {
 	const char *name, *what;
 	uint32_t nodes;
 	void (*tell)(struct world *world);
-	/* A story that is known to fail: the rule that it breaks today, and words of the sentence.
-	 * It must go on breaking that one and no other; when it holds, the mark has to go. */
-	const char *known_rule, *known_words;
 };
 
 /* Stories without a trace to compare, judged by what they expect alone. Each table is in the file

@@ -115,9 +115,7 @@ enum { N_TABLES = sizeof(tables) / sizeof(tables[0]), SMALL = 4, LARGE = 100 };
 static void list_stories(const struct story *all)
 {
 	for (size_t i = 0; all[i].name; i++)
-		printf("%s: %s%s%s\n", all[i].name, all[i].what,
-		       all[i].known_rule ? " -- known to break " : "",
-		       all[i].known_rule ? all[i].known_rule : "");
+		printf("%s: %s\n", all[i].name, all[i].what);
 }
 
 void stories_list(void)
@@ -191,22 +189,6 @@ static bool judge_trace(const struct story *story, const char *directory, bool b
 	return good;
 }
 
-static bool is_as_known(const struct story *story, const struct world *world)
-{
-	if (!world->failed) {
-		printf("%s holds now: remove its mark %s in troubles.c\n", story->name,
-		       story->known_rule);
-		return false;
-	}
-	printf("known to break: %s\n", world->violation);
-	if (strcmp(world->broken_rule, story->known_rule) == 0 &&
-	    strstr(world->violation, story->known_words))
-		return true;
-	printf("%s is known to break %s (%s), and nothing else\n", story->name, story->known_rule,
-	       story->known_words);
-	return false;
-}
-
 /* directory NULL: there is no trace to compare. */
 static bool run_story(const struct story *story, const char *directory, bool bless,
 		      const struct world_options *given)
@@ -220,12 +202,8 @@ static bool run_story(const struct story *story, const char *directory, bool ble
 	bool good;
 
 	story->tell(world);
-	if (story->known_rule)
-		good = is_as_known(story, world);
-	else
-		good = !world->failed &&
-		       (!directory || judge_trace(story, directory, bless, world->story));
-	if (world->failed && !good) {
+	good = !world->failed && (!directory || judge_trace(story, directory, bless, world->story));
+	if (world->failed) {
 		world_print_ring(world);
 		fprintf(stderr, "%s\n", world->violation);
 	}

@@ -2,14 +2,14 @@
 #pragma once
 /*
  * Scripted worlds. Those of stories.c must take the decisions that a checked-in file tells, line by
- * line; those of troubles.c are judged by what they expect, and some are known to fail.
+ * line; the others are judged by what they expect.
  */
 #include "world.h"
 
 void stories_list(void);
 /* Tell one story, the small ones, the large ones, or all but the large. True if each went as it
- * should: its trace is that of stories/NAME.trace (or was written there: bless), or it fails as its
- * mark says. Prints any difference. Of `given` only the logging counts, and the
+ * should: its trace is that of stories/NAME.trace (or was written there: bless).
+ * Prints any difference. Of `given` only the logging counts, and the
  * seed for stories without a trace. */
 bool stories_run(const char *name, const char *directory, bool bless,
 		 const struct world_options *given);

@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # weft-test: name=sim/stories time=120 tier=quick build=gcc,sanitized
 # Each scripted world must take the decisions that stories/NAME.trace tells, line by line, or find
-# what it expects; one that is known to fail must fail as its mark says. The small ones also in the
+# what it expects. The small ones also in the
 # sanitized build. A new trace that is right: sim --story NAME --bless
 set -eu
 : "${WEFT_BUILD:=$(dirname "$0")/../../build}"

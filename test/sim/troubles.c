@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Troubles that people meet: each story is a world, an event, and what should hold after it. The
- * mark at the end of its line in the table below says what it breaks today: a rule, and words of
- * the sentence. The commit that repairs it removes the mark.
+ * Troubles that people meet: each story is a world, an event, and what should hold after it.
  */
 #include <inttypes.h>
 
@@ -258,34 +256,32 @@ static void tell_leave_and_switch_off(struct world *world)
 
 const struct story troubles[] = {
 	{ "the-44th-node", "with the same three --peer everywhere it joins like the others", 44,
-	  tell_44th_node, NULL, NULL },
+	  tell_44th_node },
 	{ "after-a-power-cut", "90 machines start at once and are back within ten seconds", 90,
-	  tell_power_cut, NULL, NULL },
-	{ "after-a-large-power-cut", "the same for 200", 200, tell_power_cut, NULL, NULL },
-	{ "a-quiet-cluster", "24 nodes that have their links do not dial", 24, tell_quiet_cluster,
-	  NULL, NULL },
-	{ "a-large-quiet-cluster", "the same for 100", 100, tell_quiet_cluster, NULL, NULL },
+	  tell_power_cut },
+	{ "after-a-large-power-cut", "the same for 200", 200, tell_power_cut },
+	{ "a-quiet-cluster", "24 nodes that have their links do not dial", 24, tell_quiet_cluster },
+	{ "a-large-quiet-cluster", "the same for 100", 100, tell_quiet_cluster },
 	{ "a-reboot-with-another-address", "a machine that comes back elsewhere joins again", 3,
-	  tell_reboot_elsewhere, NULL, NULL },
+	  tell_reboot_elsewhere },
 	{ "a-founder-that-reboots-with-another-address", "the same for the only keeper", 3,
-	  tell_founder_reboots_elsewhere, NULL, NULL },
+	  tell_founder_reboots_elsewhere },
 	{ "a-new-lease-and-a-reboot", "an address that changed long ago locks nobody out", 3,
-	  tell_new_lease_then_reboot, NULL, NULL },
-	{ "a-reboot-behind-nat", "nor does another source address", 2, tell_reboot_behind_nat, NULL,
-	  NULL },
+	  tell_new_lease_then_reboot },
+	{ "a-reboot-behind-nat", "nor does another source address", 2, tell_reboot_behind_nat },
 	{ "a-founder-without-an-address-yet", "its interface comes up later, and the others join",
-	  3, tell_founder_without_address, NULL, NULL },
-	{ "a-founder-put-back-to-a-snapshot", "no address is given twice", 3, tell_founder_put_back,
-	  NULL, NULL },
+	  3, tell_founder_without_address },
+	{ "a-founder-put-back-to-a-snapshot", "no address is given twice", 3,
+	  tell_founder_put_back },
 	{ "a-machine-installed-anew", "it joins under its name once that is forgotten", 3,
-	  tell_installed_anew, NULL, NULL },
+	  tell_installed_anew },
 	{ "an-agent-without-a-disk", "its many identities do not keep the others busy", 4,
-	  tell_no_disk, NULL, NULL },
-	{ "a-copied-node", "its original keeps its traffic", 3, tell_copied_node, NULL, NULL },
-	{ "a-new-key", "nodes join at every stage of a rotation", 4, tell_new_key, NULL, NULL },
+	  tell_no_disk },
+	{ "a-copied-node", "its original keeps its traffic", 3, tell_copied_node },
+	{ "a-new-key", "nodes join at every stage of a rotation", 4, tell_new_key },
 	{ "leave-and-switch-off",
 	  "the blocks of a node that has left are free, however soon it "
 	  "is off",
-	  3, tell_leave_and_switch_off, NULL, NULL },
+	  3, tell_leave_and_switch_off },
 	{ 0 },
 };

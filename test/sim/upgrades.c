@@ -66,8 +66,7 @@ static void tell_old_newcomer(struct world *world)
 }
 
 const struct story upgrades[] = {
-	{ "an-upgrade", "the level rises with the last node; none can go back", 3, tell_upgrade,
-	  NULL, NULL },
-	{ "an-old-newcomer", "it is told why it cannot join", 3, tell_old_newcomer, NULL, NULL },
+	{ "an-upgrade", "the level rises with the last node; none can go back", 3, tell_upgrade },
+	{ "an-old-newcomer", "it is told why it cannot join", 3, tell_old_newcomer },
 	{ 0 },
 };

@@ -134,6 +134,7 @@ static void step_core(struct agent *agent, const struct event *event)
 	const struct actions *actions;
 
 	timed.now = loop_now();
+	timed.wall_offset_ms = loop_wall_offset_ms();
 	agent->source = source_of(event->type);
 	agent->stepping = true;
 	actions = core_step(agent->core, &timed);

@@ -57,8 +57,9 @@ bool durable_may_begin(const struct core *core);
 void durable_begin(struct core *core, enum durable_step first);
 /* A store has finished, perhaps not one of ours. */
 void durable_stored(struct core *core, uint64_t tag, int error, const char *text);
-/* These two write the token outside a chain, and nothing waits for them. */
-void durable_note_displaced(struct core *core);
+/* These three write the token outside a chain, and nothing waits for them. */
+void durable_note_ended(struct core *core);
+void durable_note_clock(struct core *core);
 void durable_run(struct core *core); /* renews its mark */
 struct instant durable_deadline(const struct core *core);
 

@@ -243,7 +243,8 @@ struct kernel_report {
 
 struct event {
 	enum event_type type;
-	struct instant now; /* CLOCK_BOOTTIME */
+	struct instant now;     /* CLOCK_BOOTTIME */
+	int64_t wall_offset_ms; /* CLOCK_REALTIME minus that */
 	union {
 		const struct record *saved;
 		const struct start *start;

@@ -68,6 +68,7 @@ struct record_token {
 	uint64_t epoch;
 	uint64_t seq;
 	struct instant marked_at; /* an agent ran then */
+	int64_t wall_offset_ms;   /* as in struct event */
 	bool displaced;           /* as in struct session */
 };
 

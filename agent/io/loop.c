@@ -8,12 +8,30 @@
 
 #include "base/xalloc.h"
 
-struct instant loop_now(void)
+static int64_t read_clock_ms(clockid_t clock)
 {
 	struct timespec now;
 
-	clock_gettime(CLOCK_BOOTTIME, &now);
-	return (struct instant){ .ms = (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000 };
+	clock_gettime(clock, &now);
+	return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
+}
+
+struct instant loop_now(void)
+{
+	return (struct instant){ .ms = read_clock_ms(CLOCK_BOOTTIME) };
+}
+
+/* A pause between the two readings must not look like a jump. */
+int64_t loop_wall_offset_ms(void)
+{
+	enum { PAUSE_MS = 100 };
+	int64_t boot_ms, wall_ms;
+
+	do {
+		boot_ms = loop_now().ms;
+		wall_ms = read_clock_ms(CLOCK_REALTIME);
+	} while (loop_now().ms - boot_ms > PAUSE_MS);
+	return wall_ms - boot_ms;
 }
 
 /* libuv asks how long it may wait after these callbacks, so a timer set here counts. */

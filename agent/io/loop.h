@@ -38,6 +38,8 @@ struct loop {
 /* CLOCK_BOOTTIME also counts while the machine sleeps, so that leases and silences are as long here
  * as for other nodes. */
 struct instant loop_now(void);
+/* CLOCK_REALTIME minus that. It changes only when the wall clock is set: NTP slews both alike. */
+int64_t loop_wall_offset_ms(void);
 
 /* Also ignores SIGPIPE, for the whole process. */
 int loop_init(struct loop *loop, const struct loop_owner *owner, void *arg, struct err *err);

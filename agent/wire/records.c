@@ -9,7 +9,7 @@
 #include "wire/peer_codec.h"
 
 enum {
-	FORMAT = 3,
+	FORMAT = 4,
 	HEAD_LEN = 5, /* length and type */
 	CRC_LEN = 4,
 	FRAME_LEN = HEAD_LEN + CRC_LEN,
@@ -197,6 +197,7 @@ static void put_token(struct writer *w, const struct record_token *token)
 	writer_be64(w, token->epoch);
 	writer_be64(w, token->seq);
 	writer_be64(w, (uint64_t)token->marked_at.ms);
+	writer_be64(w, (uint64_t)token->wall_offset_ms);
 	writer_u8(w, token->displaced);
 }
 
@@ -207,6 +208,7 @@ static void get_token(struct reader *r, struct record_token *ret)
 	ret->epoch = reader_be64(r);
 	ret->seq = reader_be64(r);
 	ret->marked_at.ms = (int64_t)reader_be64(r);
+	ret->wall_offset_ms = (int64_t)reader_be64(r);
 	ret->displaced = reader_u8(r) != 0;
 }
 

@@ -209,6 +209,8 @@ static void tell_command_flood(struct world *world)
 					    .epoch = core_inspect_epoch(nth(world, 3)->core),
 					    .seq = 10,
 					    .op = COMMAND_RELEASE };
+	/* Its honest core would see these commands in the ledger, and attach again. */
+	nth(world, 3)->frozen_until_ms = world->now_ms + 14000;
 	for (int i = 0; i < 1050; i++, message.command.seq++) {
 		(void)liar_send(world, nth(world, 3), nth(world, 1), &message);
 		pass(world, 10);

@@ -153,6 +153,12 @@ void node_lose_run(struct world *world, struct node *node)
 	checker_run_lost(world, node);
 }
 
+void node_step_clock(struct world *world, struct node *node, int64_t by_ms)
+{
+	world_say(world, node->index, "its wall clock is set by %+" PRId64 " ms", by_ms);
+	node->wall_offset_ms += by_ms;
+}
+
 void node_move(struct world *world, struct node *node, uint32_t ip)
 {
 	if (node->ip == ip)

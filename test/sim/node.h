@@ -26,6 +26,7 @@ struct node {
 	uint32_t boot; /* counts lives of the kernel */
 	struct boot_id boot_id;
 	int64_t booted_ms;       /* the agent's clock counts from here */
+	int64_t wall_offset_ms;  /* as in struct event */
 	int64_t frozen_until_ms; /* SIGSTOP */
 	struct kernel kernel;
 	struct runtime runtime;
@@ -90,6 +91,8 @@ void node_move(struct world *world, struct node *node, uint32_t ip);
 void node_resolve(struct world *world, struct node *node, uint32_t false_ip);
 /* The operator writes this secret file; a running agent reads it at once. */
 void node_set_secret(struct world *world, struct node *node, const char *file);
+/* The wall clock is set. The agent notices at its next event. */
+void node_step_clock(struct world *world, struct node *node, int64_t by_ms);
 /* /run is emptied under living pods, and the agent starts anew. */
 void node_lose_run(struct world *world, struct node *node);
 

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* When an agent stops trusting its blocks, and what becomes of their pods (protocol.md 3.5). */
+#include "core/ledger/ledger_law.h"
+#include "core/ledger/ledger_rows.h"
 #include "core/session.h"
 #include "sessions.h"
 
@@ -194,6 +196,98 @@ static void a_waiting_leave_does_not_wake_a_stopping_agent(void)
 	door_done(door);
 }
 
+/* The store has lost our last `n_lost` commands, and has gone on. */
+static void lose_commands(size_t n_lost)
+{
+	struct cluster cluster;
+	struct door *door = &cluster.door;
+	struct ledger before;
+	uint32_t block;
+
+	cluster_init(&cluster);
+	ledger_init(&before);
+	for (size_t left = 2; left > 0; left--) {
+		if (left == n_lost)
+			ledger_copy(&before, &door->ledger);
+		carry_out(&cluster);
+	}
+	block = own_block(door);
+	CHECK_INT(door_ask(door, REQUEST_ADD, "pod-a").code, ANSWER_OK);
+	ledger_done(&door->ledger);
+	door->ledger = before;
+	for (unsigned number = 6; number <= 8; number++)
+		must(&door->ledger,
+		     attach_of(number, door_hello_of(door, number).name, 0, 1, number));
+	door_again(door);
+	meet_keeper(&cluster);
+	CHECK_UINT(own_block(door), UINT32_MAX);
+	REQUIRE(commanded(&cluster).op == COMMAND_ATTACH);
+	carry_out(&cluster);
+	CHECK_UINT(own_block(door), block);
+	CHECK(!is_isolated(door));
+	door_done(door);
+}
+
+static void a_lost_grant_or_row_comes_back_with_holds(void)
+{
+	lose_commands(1);
+	lose_commands(2);
+}
+
+static void a_command_that_we_never_sent_ends_the_session(void)
+{
+	struct cluster cluster;
+	struct command command;
+
+	cluster_init(&cluster);
+	carry_out(&cluster);
+	command = commanded(&cluster);
+	carry_out(&cluster);
+	command.seq++;
+	must(&cluster.door.ledger, command);
+	show(&cluster);
+	CHECK_INT(commanded(&cluster).op, COMMAND_ATTACH);
+	door_done(&cluster.door);
+}
+
+static void a_lost_command_or_block_alone_ends_the_session(void)
+{
+	for (int lose_block = 0; lose_block < 2; lose_block++) {
+		struct cluster cluster;
+		struct ledger *ledger = &cluster.door.ledger;
+		uint32_t block = ready(&cluster);
+		struct peer_row row = *row_by_number(ledger, DOOR_SELF);
+
+		row.changed = ++ledger->version;
+		if (lose_block)
+			ledger_set_block(ledger, block, BLOCK_FREE, NULL);
+		else
+			row.last_seq--;
+		ledger_put_peer(ledger, &row);
+		ledger_rehash(ledger);
+		show(&cluster);
+		CHECK_INT(commanded(&cluster).op, COMMAND_ATTACH);
+		door_done(&cluster.door);
+	}
+}
+
+static void a_full_disk_does_not_keep_a_lost_block_serving(void)
+{
+	struct cluster cluster;
+	struct door *door = &cluster.door;
+	uint32_t block = ready(&cluster);
+
+	door->refused_stores = 1 << STORE_NODE;
+	door->settings.first_blocks = 2;
+	door_again(door);
+	meet_keeper(&cluster);
+	REQUIRE(door_said(door, "no space left") && own_block(door) == block);
+	take_row(door, DOOR_SELF, boot_of(77), FOUND_AWAY);
+	show(&cluster);
+	CHECK_UINT(own_block(door), UINT32_MAX);
+	door_done(door);
+}
+
 int main(void)
 {
 	RUN(continuity_needs_a_mark_younger_than_eight_minutes);
@@ -205,5 +299,9 @@ int main(void)
 	RUN(a_block_granted_after_the_sender_looked_is_not_held);
 	RUN(an_interface_that_was_left_alone_is_isolated_and_held);
 	RUN(a_waiting_leave_does_not_wake_a_stopping_agent);
+	RUN(a_lost_grant_or_row_comes_back_with_holds);
+	RUN(a_command_that_we_never_sent_ends_the_session);
+	RUN(a_lost_command_or_block_alone_ends_the_session);
+	RUN(a_full_disk_does_not_keep_a_lost_block_serving);
 	return check_report();
 }

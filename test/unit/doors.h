@@ -28,6 +28,7 @@ struct door_dial {
 struct door {
 	struct core *core;
 	struct instant now;
+	int64_t wall_offset_ms;
 	struct settings settings;
 	struct ledger ledger;    /* what the peers show */
 	uint32_t accepted;       /* the last link that a peer dialled */
@@ -205,6 +206,7 @@ static inline void door_step(struct door *door, struct event event)
 	size_t n = 0;
 
 	event.now = door->now;
+	event.wall_offset_ms = door->wall_offset_ms;
 	actions = core_step(door->core, &event);
 	answers = xcalloc(actions->n + 1, sizeof(*answers));
 	for (size_t i = 0; i < actions->n; i++) {

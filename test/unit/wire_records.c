@@ -96,6 +96,7 @@ static void random_record(struct prng *prng, struct arena *arena, enum store_fil
 		record->token.epoch = random_u64(prng);
 		record->token.seq = random_u64(prng);
 		record->token.marked_at.ms = (int64_t)random_u64(prng);
+		record->token.wall_offset_ms = (int64_t)random_u64(prng);
 		record->token.displaced = prng_below(prng, 2);
 		break;
 	}
@@ -137,7 +138,8 @@ static bool same_record(const struct record *a, const struct record *b)
 		return SAME(view_version);
 	case RECORD_TOKEN:
 		return SAME_BYTES(token.boot) && SAME_BYTES(token.uid) && SAME(token.epoch) &&
-		       SAME(token.seq) && SAME(token.marked_at.ms) && SAME(token.displaced);
+		       SAME(token.seq) && SAME(token.marked_at.ms) && SAME(token.displaced) &&
+		       SAME(token.wall_offset_ms);
 	}
 	return false;
 }
@@ -324,9 +326,9 @@ static void other_files_are_lost(void)
 	expect_lost(STORE_NODE, "#!/bin/sh\n", 10, "node.log does not begin with its header");
 	expect_lost(STORE_NODE, "x", 1, "node.log does not begin with its header");
 	buf[7] = 1;
-	expect_lost(STORE_PODS, buf, len, "pods.log has format 1, this agent reads 3");
-	buf[7] = 4;
-	expect_lost(STORE_PODS, buf, len, "pods.log has format 4, this agent reads 3");
+	expect_lost(STORE_PODS, buf, len, "pods.log has format 1, this agent reads 4");
+	buf[7] = 5;
+	expect_lost(STORE_PODS, buf, len, "pods.log has format 5, this agent reads 4");
 
 	/* a good record of another file, alone: too odd to be cut off */
 	len = wire_records_header(STORE_NODE, buf, sizeof(buf));

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "cni-shim/talk.h"
 #include "weft/limits.h"
@@ -165,4 +166,18 @@ enum exit_status client_show_status(const struct call *call, Weft__Local__Status
 	else
 		print_text(answer->status);
 	return EXIT_OK;
+}
+
+bool client_agrees(const char *question)
+{
+	char line[8];
+
+	if (!isatty(STDIN_FILENO)) {
+		fprintf(stderr,
+			"weftctl: no terminal to ask on\n  next: run it again with --yes\n");
+		return false;
+	}
+	fprintf(stderr, "%s [y/N] ", question);
+	return fgets(line, sizeof(line), stdin) &&
+	       (strcmp(line, "y\n") == 0 || strcmp(line, "yes\n") == 0);
 }

@@ -28,4 +28,7 @@ enum exit_status client_show_status(const struct call *call, Weft__Local__Status
 				    void (*print_text)(const Weft__Local__Status *status),
 				    void (*print_json)(const Weft__Local__Status *status));
 
+/* Asks the operator, after the verb has said what will happen. Without a terminal: no. */
+bool client_agrees(const char *question);
+
 void client_answer_freep(Weft__Local__Answer **answer);

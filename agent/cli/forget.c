@@ -1,20 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "cli/client.h"
 #include "cli/json.h"
 #include "cli/show.h"
 
 /* NULL: this node cannot be forgotten here, and the reason has been printed. */
-static const Weft__Local__Peer *find_peer(const char *name, const Weft__Local__Status *status)
+static const Weft__Local__Peer *find_peer(const char *name, bool stolen,
+					  const Weft__Local__Status *status)
 {
 	if (!status->is_keeper) {
 		fprintf(stderr,
 			"weftctl: only the keeper can forget a node\n  next: run 'weftctl "
-			"forget %s' on %s\n",
-			name, *status->keeper ? status->keeper : "the founder");
+			"forget %s%s' on %s\n",
+			name, stolen ? " --stolen" : "",
+			*status->keeper ? status->keeper : "the founder");
 		return NULL;
 	}
 	for (size_t i = 0; i < status->n_peers; i++)
@@ -24,24 +25,17 @@ static const Weft__Local__Peer *find_peer(const char *name, const Weft__Local__S
 	return NULL;
 }
 
-static bool operator_agrees(const Weft__Local__Peer *peer)
+static bool operator_agrees(const Weft__Local__Peer *peer, bool stolen)
 {
-	char line[8];
-
 	fprintf(stderr,
 		"%s (%s) owns %u block%s of addresses.\n"
 		"Its name becomes free at once, its blocks after 10 minutes. If pods still run\n"
 		"there, they lose their network at once: drain the node, or recreate them.\n"
 		"Other pods may get their addresses after those 10 minutes.\n",
 		peer->name, peer->state, peer->blocks, peer->blocks == 1 ? "" : "s");
-	if (!isatty(STDIN_FILENO)) {
-		fprintf(stderr, "weftctl: no terminal to ask on\n  next: weftctl forget %s --yes\n",
-			peer->name);
-		return false;
-	}
-	fprintf(stderr, "Forget %s? [y/N] ", peer->name);
-	return fgets(line, sizeof(line), stdin) &&
-	       (strcmp(line, "y\n") == 0 || strcmp(line, "yes\n") == 0);
+	if (stolen)
+		fprintf(stderr, "Its present identity is banned for ever.\n");
+	return client_agrees("Forget this node?");
 }
 
 static enum exit_status run_forget(const struct call *call)
@@ -55,11 +49,12 @@ static enum exit_status run_forget(const struct call *call)
 
 	what.peers = true;
 	peers = client_ask_status(call, &what);
-	peer = peers ? find_peer(call->arg, peers->status) : NULL;
-	if (!peer || !(call->yes || operator_agrees(peer)))
+	peer = peers ? find_peer(call->arg, call->stolen, peers->status) : NULL;
+	if (!peer || !(call->yes || operator_agrees(peer, call->stolen)))
 		return EXIT_FAILED;
 	forget.name = peer->name;
 	forget.epoch = peer->epoch;
+	forget.stolen = call->stolen;
 	request.what_case = WEFT__LOCAL__REQUEST__WHAT_FORGET;
 	request.forget = &forget;
 	answer = client_ask(call, &request, NULL, 0, CLIENT_CHANGE_MS);
@@ -74,19 +69,25 @@ static enum exit_status run_forget(const struct call *call)
 		show_line("the name %s is free; other nodes can get its blocks in 10 minutes",
 			  peer->name);
 	}
+	if (call->stolen)
+		fprintf(stderr,
+			"Its identity is banned, but the thief still has the cluster's secret.\n"
+			"  next: change it ('weftctl secret --help'); 'weftctl status' counts the\n"
+			"        nodes that still accept the old key\n");
 	return EXIT_OK;
 }
 
 const struct verb verb_forget = {
 	.name = "forget",
 	.arg = "NODE",
-	.options = VERB_YES,
+	.options = VERB_YES | VERB_STOLEN,
 	.summary = "free the name and the blocks of a node that is gone",
 	.help = "For a machine that is off for good, or was reinstalled. Run it on the keeper.\n"
 		"The name becomes free at once, the blocks after 10 minutes; 'weftctl peers'\n"
 		"shows the node as \"left\". Make sure that no pod runs there: a node that is\n"
 		"only cut off goes on using its addresses. If its agent comes back, it joins\n"
 		"again, and isolates the pods whose blocks another node has got.\n\n"
-		"  --yes  do not ask\n",
+		"  --stolen  also ban its identity: no node links with it again\n"
+		"  --yes     do not ask\n",
 	.run = run_forget,
 };

@@ -1,7 +1,27 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+#include <stdio.h>
+
 #include "cli/client.h"
 #include "cli/json.h"
 #include "cli/show.h"
+
+static bool operator_agrees(const struct call *call)
+{
+	Weft__Local__StatusAsk what = WEFT__LOCAL__STATUS_ASK__INIT;
+	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = client_ask_status(call, &what);
+	const Weft__Local__Status *status = answer ? answer->status : NULL;
+
+	if (!status)
+		return false;
+	fprintf(stderr,
+		"%s owns %u block%s of addresses.\n"
+		"Its name becomes free at once, its blocks after half a minute.\n"
+		"No pod can start here until weftd is restarted and joins again.\n",
+		status->name, status->blocks_own, status->blocks_own == 1 ? "" : "s");
+	if (status->is_keeper)
+		fprintf(stderr, "It is the keeper: another node must take over the ledger.\n");
+	return client_agrees("Leave the cluster?");
+}
 
 static enum exit_status run_leave(const struct call *call)
 {
@@ -9,6 +29,8 @@ static enum exit_status run_leave(const struct call *call)
 	Weft__Local__Leave leave = WEFT__LOCAL__LEAVE__INIT;
 	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = NULL;
 
+	if (!call->yes && !operator_agrees(call))
+		return EXIT_FAILED;
 	leave.confirmed = true;
 	request.what_case = WEFT__LOCAL__REQUEST__WHAT_LEAVE;
 	request.leave = &leave;
@@ -29,10 +51,12 @@ static enum exit_status run_leave(const struct call *call)
 
 const struct verb verb_leave = {
 	.name = "leave",
+	.options = VERB_YES,
 	.summary = "leave the cluster and free this node's blocks",
 	.help = "For a node that you remove for good. Its blocks become free for other\n"
 		"nodes. The agent refuses while pods are attached here: they would lose\n"
 		"their addresses. The command succeeds once the ledger shows that the node\n"
-		"has left; then you can switch it off. weftd joins again when it is restarted.\n",
+		"has left; then you can switch it off. weftd joins again when it is restarted.\n\n"
+		"  --yes  do not ask\n",
 	.run = run_leave,
 };

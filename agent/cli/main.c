@@ -26,6 +26,7 @@ enum {
 	OPTION_ID,
 	OPTION_IFNAME,
 	OPTION_YES,
+	OPTION_STOLEN,
 };
 
 static const struct option options[] = {
@@ -33,6 +34,7 @@ static const struct option options[] = {
 	{ "id", required_argument, NULL, OPTION_ID },
 	{ "ifname", required_argument, NULL, OPTION_IFNAME },
 	{ "yes", no_argument, NULL, OPTION_YES },
+	{ "stolen", no_argument, NULL, OPTION_STOLEN },
 	{ "output", required_argument, NULL, 'o' },
 	{ "help", no_argument, NULL, 'h' },
 	{ "version", no_argument, NULL, 'V' },
@@ -67,10 +69,11 @@ static void print_usage(FILE *to)
 
 static void print_help(const struct verb *verb)
 {
-	printf("usage: weftctl %s%s%s%s%s%s [-o json] [--socket PATH]\n\n%s", verb->name,
+	printf("usage: weftctl %s%s%s%s%s%s%s [-o json] [--socket PATH]\n\n%s", verb->name,
 	       verb->arg ? " " : "", verb->arg ? verb->arg : "",
 	       verb->options & VERB_ID ? " [--id ID]" : "",
 	       verb->options & VERB_IFNAME ? " [--ifname NAME]" : "",
+	       verb->options & VERB_STOLEN ? " [--stolen]" : "",
 	       verb->options & VERB_YES ? " [--yes]" : "", verb->help);
 }
 
@@ -188,6 +191,9 @@ static enum exit_status read_option(int option, const char *word, struct command
 	case OPTION_YES:
 		line->call.yes = true;
 		return EXIT_OK;
+	case OPTION_STOLEN:
+		line->call.stolen = true;
+		return EXIT_OK;
 	case 'o':
 		return read_output(optarg, &line->call.json);
 	case 'h':
@@ -238,6 +244,10 @@ static enum exit_status check_call(const struct verb *verb, struct command_line 
 	}
 	if (line->call.yes && !(verb->options & VERB_YES)) {
 		fprintf(stderr, "weftctl: '%s' has no --yes\n", verb->name);
+		return EXIT_USAGE;
+	}
+	if (line->call.stolen && !(verb->options & VERB_STOLEN)) {
+		fprintf(stderr, "weftctl: '%s' has no --stolen\n", verb->name);
 		return EXIT_USAGE;
 	}
 	if (verb->arg && n_args == 0) {

@@ -6,7 +6,12 @@
 
 enum exit_status { EXIT_OK = 0, EXIT_FAILED = 1, EXIT_USAGE = 2, EXIT_NOT_READY = 3 };
 
-enum verb_option { VERB_ID = 1 << 0, VERB_IFNAME = 1 << 1, VERB_YES = 1 << 2 };
+enum verb_option {
+	VERB_ID = 1 << 0,
+	VERB_IFNAME = 1 << 1,
+	VERB_YES = 1 << 2,
+	VERB_STOLEN = 1 << 3
+};
 
 /* The command line, read. Borrowed from argv and the environment. */
 struct call {
@@ -14,7 +19,7 @@ struct call {
 	const char *arg;    /* NULL: the verb takes none */
 	const char *id;     /* NULL: not given */
 	const char *ifname; /* NULL: not given */
-	bool json, yes;
+	bool json, yes, stolen;
 };
 
 struct verb {

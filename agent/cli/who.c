@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include <stdio.h>
 #include <string.h>
+#include <time.h>
 
 #include "base/err.h"
 #include "base/text.h"
@@ -23,6 +24,15 @@ static const struct {
 	{ "free", "free: no node owns its block" },
 	{ "unknown", "not known: this node has no ledger yet; run 'weftctl status'" },
 	{ "outside", "outside Weft's range" },
+	/* evidence */
+	{ "granted", "its owner asked the keeper for a block" },
+	{ "inherited", "the same node came back with a new identity" },
+	{ "held", "its owner came back with pods that live in this block" },
+	{ "released", "its last owner released it" },
+	{ "left", "its last owner left the cluster" },
+	{ "forgotten", "an operator ran 'weftctl forget' for its last owner" },
+	{ "displaced", "its last owner came back at another address" },
+	{ "node-deleted", "the Node of its last owner was deleted, and silent for 5 min" },
 };
 
 static const char *meaning_of(const char *state)
@@ -45,8 +55,12 @@ static void print_address(const Weft__Local__Status *status, const char *ip)
 {
 	const Weft__Local__Address *address = status->address;
 	const Weft__Local__Pod *pod = pod_with(status, ip);
-	char age[SHOW_AGE_SIZE];
+	time_t since = (time_t)address->since_s;
+	char age[SHOW_AGE_SIZE], date[64] = "";
+	struct tm parts;
 
+	if (since && gmtime_r(&since, &parts))
+		(void)strftime(date, sizeof(date), "%Y-%m-%d %H:%M UTC, ", &parts);
 	show_line("%s is %s", ip, meaning_of(address->state));
 	if (*address->block)
 		show_paragraph("block", "%s", address->block);
@@ -55,9 +69,11 @@ static void print_address(const Weft__Local__Status *status, const char *ip)
 	if (*address->owner)
 		show_paragraph("owner", "%s", address->owner);
 	if (address->since_version)
-		show_paragraph("since", "ledger version %ju (now %ju)",
+		show_paragraph("since", "%sledger version %ju (now %ju)", date,
 			       (uintmax_t)address->since_version,
 			       (uintmax_t)status->ledger_version);
+	if (*address->evidence)
+		show_paragraph("evidence", "%s", meaning_of(address->evidence));
 	if (pod)
 		show_paragraph("pod here", "%s on %s, %s for %s (host end %s)",
 			       *pod->pod ? pod->pod : pod->container_id, pod->ifname, pod->state,
@@ -78,6 +94,8 @@ static void print_address_json(const Weft__Local__Status *status, const char *ip
 	json_text(json, "block", status->address->block);
 	json_text(json, "owner", status->address->owner);
 	json_u64(json, "since_version", status->address->since_version);
+	json_u64(json, "since_s", status->address->since_s);
+	json_text(json, "evidence", status->address->evidence);
 	json_u64(json, "ledger_version", status->ledger_version);
 	cJSON_AddItemToObject(json, "pod", pod ? pods_json(pod) : cJSON_CreateNull());
 	json_end(json);
@@ -113,8 +131,8 @@ const struct verb verb_who = {
 	.name = "who",
 	.arg = "ADDRESS",
 	.summary = "which node owns an address, and which pod has it",
-	.help = "Every node knows which node owns the address's block, and since which version\n"
-		"of the ledger. Only the owner knows the pod. In -o json, \"state\" is used,\n"
+	.help = "Every node knows which node owns the address's block, since when, and by which\n"
+		"evidence. Only the owner knows the pod. In -o json, \"state\" is used,\n"
 		"resting, unused, reserved or unconfirmed in a block of this node; node for a\n"
 		"node's own address; otherwise elsewhere, cooling, free, outside or unknown.\n",
 	.run = run_who,

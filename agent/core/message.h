@@ -165,7 +165,7 @@ struct term_proof {
 	struct signature mandate; /* by a term key that handed over, of its heir; or zero */
 };
 
-/* Whole, also what nothing acts on yet (ula48, reclaim_mode): the root covers all
+/* Whole, also what nothing acts on yet (ula48): the root covers all
  * of it, so an agent that drops a field cannot hold the ledger. */
 struct ledger_config {
 	uint32_t number; /* for people */
@@ -179,7 +179,8 @@ struct ledger_config {
 	struct prefix range;
 	uint8_t block_len;
 	uint8_t ula48[6];
-	uint32_t reclaim_mode;
+	uint32_t n_banned;
+	const struct uid *banned; /* belongs to the ledger or arena that holds the config */
 	uint64_t changed;
 };
 
@@ -224,11 +225,27 @@ struct peer_row {
 
 enum __attribute__((packed)) block_state { BLOCK_FREE, BLOCK_OWNED, BLOCK_COOLING, BLOCK_HELD };
 
+/* Why a block has its owner, or has lost it (protocol.md 3.5). Numbers are the protocol. */
+enum evidence {
+	EVIDENCE_NONE,
+	EVIDENCE_GRANTED,
+	EVIDENCE_INHERITED,
+	EVIDENCE_HELD,
+	EVIDENCE_RELEASED,
+	EVIDENCE_LEFT,
+	EVIDENCE_FORGOTTEN,
+	EVIDENCE_DISPLACED,
+	EVIDENCE_NODE_GONE,
+	EVIDENCE_COUNT,
+};
+
 /* Packed: each agent holds one for every block of the range. */
 struct __attribute__((packed)) block_row {
 	struct uid owner; /* zero unless OWNED, or COOLING and weak */
 	enum block_state state;
-	bool weak;        /* reclaimed on weak evidence: cools long, granted last */
+	bool weak : 1; /* reclaimed without its owner's word: cools long, granted last */
+	enum evidence evidence : 7;
+	uint32_t minute;  /* of the change, since 1970 by the keeper's clock; for people only */
 	uint64_t changed; /* ledger version that last changed it; 0: never touched */
 };
 
@@ -296,6 +313,8 @@ struct raise {
 struct reclaim {
 	char name[NAME_LEN_MAX + 1];
 	uint64_t epoch; /* this session is dead, and so are all earlier ones */
+	bool node_gone; /* the evidence; else the operator's word */
+	bool stolen;    /* ban its uid */
 };
 
 /* KEEPER ends a term in favour of `keeper`, or begins the sender's. */
@@ -327,7 +346,8 @@ struct observed {
 	struct endpoint endpoint; /* the sender's address as seen, the port of its HELLO */
 	uint32_t members;
 	uint32_t feature_level; /* of the sender's link */
-	bool cooled;
+	uint64_t cooled;        /* THAW: the version in which the keeper saw these blocks cooled */
+	uint32_t minute;
 };
 
 struct command {

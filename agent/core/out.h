@@ -12,6 +12,7 @@ struct out {
 	struct arena arena; /* reset at the next step */
 	struct actions actions;
 	struct instant now;
+	uint32_t minute; /* of the wall clock, since 1970; for people only */
 };
 
 void out_init(struct out *out);

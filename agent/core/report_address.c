@@ -5,6 +5,18 @@
 #include "core/state.h"
 #include "core/status.h"
 
+static const char *const evidence_words[EVIDENCE_COUNT] = {
+	[EVIDENCE_NONE] = "",
+	[EVIDENCE_GRANTED] = "granted",
+	[EVIDENCE_INHERITED] = "inherited",
+	[EVIDENCE_HELD] = "held",
+	[EVIDENCE_RELEASED] = "released",
+	[EVIDENCE_LEFT] = "left",
+	[EVIDENCE_FORGOTTEN] = "forgotten",
+	[EVIDENCE_DISPLACED] = "displaced",
+	[EVIDENCE_NODE_GONE] = "node-deleted",
+};
+
 static const char *state_in_own_block(const struct core *core, const struct own_block *own,
 				      uint32_t ip)
 {
@@ -41,7 +53,7 @@ struct status_address report_address(struct core *core, const struct status_repo
 	const struct status_block *piece = piece_with(report, ip);
 	uint32_t block = (ip - report->range.ip) / BLOCK_SIZE;
 	const struct own_block *own = blocks_find(&core->blocks, block);
-	struct status_address address = { .owner = "" };
+	struct status_address address = { .owner = "", .evidence = "" };
 
 	if (!piece) {
 		address.state = prefix_has(report->range, ip) ? "unknown" : "outside";
@@ -49,8 +61,11 @@ struct status_address report_address(struct core *core, const struct status_repo
 	}
 	address.block = (struct prefix){ ip & prefix_mask(BLOCK_LEN), BLOCK_LEN };
 	address.owner = piece->owner;
-	if (block < core->view.n_blocks)
+	if (block < core->view.n_blocks) {
 		address.since_version = core->view.blocks[block].changed;
+		address.since_s = UINT64_C(60) * core->view.blocks[block].minute;
+		address.evidence = evidence_words[core->view.blocks[block].evidence];
+	}
 	if (own)
 		address.state = state_in_own_block(core, own, ip);
 	else if (strcmp(piece->owner, report->name) == 0)

@@ -45,7 +45,8 @@ struct status_block { /* a run of blocks alike */
 struct status_address {
 	const char *state, *owner; /* state: a word that programs can compare (local.proto) */
 	struct prefix block;
-	uint64_t since_version;
+	uint64_t since_version, since_s;
+	const char *evidence;
 };
 
 struct status_pod {

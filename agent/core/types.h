@@ -39,6 +39,7 @@ enum {
 	PEER_CACHE_MAX = 64,
 	TRY_INSTEAD_MAX = 8,
 	KEY_IDS_MAX = 4,
+	BANNED_MAX = 256,
 	POD_TOKEN_MAX = 4096,
 	QUESTIONS_MAX = 32, /* that weft-kube works on at once */
 	FEATURE_LEVEL = 1,  /* of this version (protocol.md 2.9) */

@@ -26,7 +26,11 @@ static bool take_config(const Weft__Peer__Config *from, struct ledger_config *re
 	ret->ended = from->ended;
 	ret->number = from->number;
 	ret->feature_level = from->feature_level;
-	ret->reclaim_mode = from->reclaim_mode;
+	if (from->banned.len % sizeof(struct uid) ||
+	    from->banned.len > BANNED_MAX * sizeof(struct uid))
+		return refuse_rows(err, "Config.banned is too long, or no list of uids");
+	ret->n_banned = (uint32_t)(from->banned.len / sizeof(struct uid));
+	ret->banned = (const struct uid *)from->banned.data;
 	ret->changed = from->changed;
 	return take_bytes(&from->cluster_uuid, "Config.cluster_uuid", ret->cluster.b,
 			  sizeof(ret->cluster.b), err) &&
@@ -64,7 +68,7 @@ static Weft__Peer__Config *give_config(const struct ledger_config *config, struc
 	to->range_len = config->range.len;
 	to->block_len = config->block_len;
 	to->ula48 = give_bytes_or_none(config->ula48, sizeof(config->ula48));
-	to->reclaim_mode = config->reclaim_mode;
+	to->banned = give_bytes(config->banned, config->n_banned * sizeof(struct uid));
 	to->changed = config->changed;
 	return to;
 }
@@ -171,7 +175,8 @@ static Weft__Peer__PeerRow *give_peer(const struct peer_row *row, struct given_p
 static bool columns_agree(const Weft__Peer__BlockRows *from)
 {
 	return from->n_owner_ref == from->n_block && from->n_state == from->n_block &&
-	       from->n_weak == from->n_block && from->n_changed == from->n_block;
+	       from->n_weak == from->n_block && from->n_changed == from->n_block &&
+	       from->n_evidence == from->n_block && from->n_minute == from->n_block;
 }
 
 static bool take_owners(const Weft__Peer__BlockRows *from, struct arena *arena,
@@ -194,10 +199,14 @@ static bool take_block(const Weft__Peer__BlockRows *from, size_t i, const struct
 		return refuse_rows(err, "BlockRows.owner_ref leads beyond the owners");
 	if (from->state[i] > BLOCK_HELD)
 		return refuse_rows(err, "BlockRows.state is one that this agent does not know");
+	if (from->evidence[i] >= EVIDENCE_COUNT)
+		return refuse_rows(err, "BlockRows.evidence is one that this agent does not know");
 	if (ref > 0)
 		ret->row.owner = owners[ref - 1];
 	ret->row.state = (enum block_state)from->state[i];
 	ret->row.weak = from->weak[i];
+	ret->row.evidence = (enum evidence)from->evidence[i];
+	ret->row.minute = from->minute[i];
 	ret->row.changed = from->changed[i];
 	return take_blocks(&from->block[i], 1, "BlockRows.block", &ret->block, err);
 }
@@ -252,10 +261,13 @@ static Weft__Peer__BlockRows *give_block_rows(const struct rows *rows, struct ar
 	weft__peer__block_rows__init(to);
 	owners->list = give_room(arena, n, sizeof(*owners->list));
 	to->n_block = to->n_owner_ref = to->n_state = to->n_weak = to->n_changed = n;
+	to->n_evidence = to->n_minute = n;
 	to->block = give_room(arena, n, sizeof(*to->block));
 	to->owner_ref = give_room(arena, n, sizeof(*to->owner_ref));
 	to->state = give_room(arena, n, sizeof(*to->state));
 	to->weak = give_room(arena, n, sizeof(*to->weak));
+	to->evidence = give_room(arena, n, sizeof(*to->evidence));
+	to->minute = give_room(arena, n, sizeof(*to->minute));
 	to->changed = give_room(arena, n, sizeof(*to->changed));
 	for (size_t i = 0; i < n; i++) {
 		const struct block_change *change = &rows->blocks[i];
@@ -264,6 +276,8 @@ static Weft__Peer__BlockRows *give_block_rows(const struct rows *rows, struct ar
 		to->owner_ref[i] = owner_ref(owners, &change->row.owner);
 		to->state[i] = change->row.state;
 		to->weak[i] = change->row.weak;
+		to->evidence[i] = change->row.evidence;
+		to->minute[i] = change->row.minute;
 		to->changed[i] = change->row.changed;
 	}
 	to->n_owner = owners->n;

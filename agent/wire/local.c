@@ -368,6 +368,7 @@ static int decode_forget(struct decoding *d, const Weft__Local__Forget *from)
 	d->ret->request.type = REQUEST_FORGET;
 	d->ret->request.forget = reclaim;
 	reclaim->epoch = from->epoch;
+	reclaim->stolen = from->stolen;
 	if (take_name(from->name, "Forget.name", reclaim->name, &why))
 		return 0;
 	return reject_unknown_client(d, "this is not the name of a node", why.text);

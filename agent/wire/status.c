@@ -275,6 +275,8 @@ static Weft__Local__Address *give_address(const struct status_address *address, 
 		to->block = give_prefix(address->block, arena);
 	to->owner = give(address->owner);
 	to->since_version = address->since_version;
+	to->since_s = address->since_s;
+	to->evidence = give_string(address->evidence);
 	return to;
 }
 

@@ -45,7 +45,7 @@ MESSAGES = {
                44: ("port", "uint"), 45: ("targets", "Target*"), 47: ("address", "Address"),
                99: ("not_yet_invented", "string")},
     "Address": {1: ("state", "string"), 2: ("block", "string"), 3: ("owner", "string"),
-                4: ("since_version", "uint")},
+                4: ("since_version", "uint"), 5: ("since_s", "uint"), 6: ("evidence", "string")},
     "Counter": {1: ("name", "string"), 2: ("value", "uint")},
     "Target": {1: ("target", "string"), 2: ("state", "string"), 3: ("why", "string"),
                4: ("since_ms", "uint")},

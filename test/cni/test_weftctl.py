@@ -257,13 +257,20 @@ def ipam_without_a_ledger(program):
   owner      n2
   since      ledger version 5 (now 7)
   next       to see the pod, run 'weftctl who 10.32.1.9' on n2
+"""), ("reclaimed", "10.32.1.9", ("free", "10.32.1.0/26", "", 6, 1800000000, "node-deleted"),
+       None, """\
+10.32.1.9 is free: no node owns its block
+  block      10.32.1.0/26
+  since      2027-01-15 08:00 UTC, ledger version 6 (now 7)
+  evidence   the Node of its last owner was deleted, and silent for 5 min
 """), ("outside", "192.0.2.1", ("outside", "", "", 0), None, """\
 192.0.2.1 is outside Weft's range
   range      10.32.0.0/12
 """)])
 @each_program
 def who(program, ip, facts, pod, text):
-    address = dict(zip(("state", "block", "owner", "since_version"), facts))
+    fields = ("state", "block", "owner", "since_version", "since_s", "evidence")
+    address = dict(zip(fields, facts + (0, "")))
     status = {"address": address, "pods": [PLAIN, KUBE]}
     equal(shown(program, status, "who", ip), text, "text")
     equal(json.loads(shown(program, status, "who", ip, "-o", "json")),

@@ -41,7 +41,9 @@ def test():
         target.agent.start()
         wait_state(others, target, "alive")
         pods[2].remove()
-        target.run("weftctl", "leave")
+        done = target.run("weftctl", "leave", stdin="y\n", check=False)
+        must_equal((done.returncode, "owns 1 block" in done.stderr), (1, True), done.stderr)
+        target.run("weftctl", "leave", "--yes")
         wait_state(others, target, "left")
 
 

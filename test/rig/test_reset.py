@@ -183,7 +183,7 @@ def check_after_leave(cluster):
     node = cluster.nodes[1]
     uid = node.agent.status()["uid"]
     node.pods["n2-new"].remove()
-    node.run("weftctl", "leave")
+    node.run("weftctl", "leave", "--yes")
     wait_state(node, "left")
     node.agent.stop()
     must_not_say(must_reset(node), "had not left")

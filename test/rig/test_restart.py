@@ -178,7 +178,7 @@ def check_left_beside_dead(cluster):
     must(last.address in entries and last.address in members, f"{entries}, {members}")
     for pod in list(last.pods.values()):
         pod.remove()
-    last.run("weftctl", "leave")
+    last.run("weftctl", "leave", "--yes")
 
     def gone():
         now = ways(first)

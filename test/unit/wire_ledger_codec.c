@@ -40,6 +40,8 @@ static bool take(const struct columns *columns, struct rows *ret, struct arena *
 	put_column(&blocks, 4, columns->n_state, columns->state);
 	put_column(&blocks, 5, columns->n_weak, 1);
 	put_column(&blocks, 6, columns->n_changed, 5);
+	put_column(&blocks, 7, columns->n_block, EVIDENCE_GRANTED);
+	put_column(&blocks, 8, columns->n_block, 9);
 	pb_message(&rows, 3, &blocks);
 	unpacked = unpack(&weft__peer__rows__descriptor, &peer_limits, writer_bytes(&rows), arena,
 			  err);
@@ -174,6 +176,9 @@ static void config_is_bounded(void)
 	given->config->cluster_uuid.len = 0;
 	CHECK(!rows_take(given, &arena, &back, &err));
 	CHECK_STR(err.text, "Config.cluster_uuid has 0 bytes, expected 16");
+	given->config->banned.len = (BANNED_MAX + 1) * sizeof(struct uid);
+	CHECK(!rows_take(given, &arena, &back, &err));
+	CHECK_STR(err.text, "Config.banned is too long, or no list of uids");
 	CHECK(rows_take(NULL, &arena, &back, &err));
 	CHECK(!back.config && back.n_peers == 0 && back.n_blocks == 0);
 	arena_done(&arena);

@@ -187,7 +187,8 @@ static inline void random_config(struct prng *prng, struct ledger_config *config
 	config->range = random_prefix(prng);
 	config->block_len = (uint8_t)prng_below(prng, 33);
 	random_bytes(prng, config->ula48, sizeof(config->ula48));
-	config->reclaim_mode = random_u32(prng);
+	config->n_banned = random_bool(prng);
+	config->banned = &config->keeper;
 	config->changed = random_u64(prng);
 }
 
@@ -228,6 +229,8 @@ static inline void random_block_change(struct prng *prng, struct block_change *c
 	else if (prng_below(prng, 4) == 0)
 		random_uid(prng, &change->row.owner);
 	change->row.weak = random_bool(prng);
+	change->row.evidence = (enum evidence)(random_u32(prng) % EVIDENCE_COUNT);
+	change->row.minute = random_u32(prng);
 	change->row.changed = random_u64(prng);
 }
 
@@ -452,7 +455,7 @@ static inline bool same_config(const struct ledger_config *a, const struct ledge
 	return SAME(number) && SAME_BYTES(cluster) && SAME_BYTES(keeper) && SAME(term) &&
 	       SAME_BYTES(proof) && SAME(ended) && SAME_BYTES(term_pk) && SAME(feature_level) &&
 	       same_prefix(a->range, b->range) && SAME(block_len) && SAME_BYTES(ula48) &&
-	       SAME(reclaim_mode) && SAME(changed);
+	       SAME(n_banned) && (!a->n_banned || SAME_BYTES(banned[0])) && SAME(changed);
 }
 
 static inline bool same_peer_row(const struct peer_row *a, const struct peer_row *b)
@@ -469,7 +472,7 @@ static inline bool same_peer_row(const struct peer_row *a, const struct peer_row
 static inline bool same_block_change(const struct block_change *a, const struct block_change *b)
 {
 	return SAME(block) && SAME_BYTES(row.owner) && SAME(row.state) && SAME(row.weak) &&
-	       SAME(row.changed);
+	       SAME(row.evidence) && SAME(row.minute) && SAME(row.changed);
 }
 
 static inline bool same_rows(const struct rows *a, const struct rows *b)

@@ -21,6 +21,7 @@
 enum {
 	LEDGER_DENIED_RETRY_MS = 30000,
 	LEDGER_NO_SPACE_RETRY_MS = 5000,
+	LEDGER_RECLAIMS_MAX = 100, /* of deleted Nodes, in 10 min */
 };
 
 struct ledger {
@@ -32,6 +33,7 @@ struct ledger {
 	 * its row to another. A reader then starts anew. Not part of the value. */
 	uint64_t generation;
 	struct ledger_config config;
+	struct uid *banned; /* owned; BANNED_MAX from the first ban on, so it never moves */
 	size_t n_peers, cap_peers, n_attached;
 	struct peer_row *peers;     /* owned, with their texts; in order of arrival */
 	uint16_t *by_name, *by_uid; /* owned; n_peers positions in `peers` each */
@@ -48,6 +50,8 @@ void ledger_done(struct ledger *ledger);
 void ledger_copy(struct ledger *to, const struct ledger *from);
 /* The same if `to` is empty or an earlier version of `from`, at the cost of the difference. */
 void ledger_catch_up(struct ledger *to, const struct ledger *from);
+const struct ledger_config *ledger_config_copy(const struct ledger_config *config,
+					       struct arena *arena);
 struct peer_row ledger_row_copy(const struct peer_row *row, struct arena *arena);
 
 void ledger_sign(struct ledger *ledger, const struct sign_key *term_key);
@@ -76,7 +80,10 @@ bool ledger_apply(struct ledger *ledger, const struct command *command, struct r
  * session begins before the ATTACH is applied, the ATTACH is OLD. */
 const struct peer_row *ledger_contested_row(const struct ledger *ledger,
 					    const struct command *command);
+/* How many rows may be reclaimed now because their Nodes are gone (protocol.md 3.5). */
+size_t ledger_reclaim_room(const struct ledger *ledger);
 
+bool ledger_bans(const struct ledger *ledger, const struct uid *uid);
 const struct peer_row *ledger_peer(const struct ledger *ledger, const char *name);
 const struct peer_row *ledger_peer_by_uid(const struct ledger *ledger, const struct uid *uid);
 /* The same if the row is ATTACHED; else NULL. */

@@ -138,9 +138,9 @@ static void pass_blocks(struct ledger *ledger, const struct uid *from, const str
 		if (!GUARD(inherit_own, ledger_block_is_of(&ledger->blocks[i], from)))
 			continue;
 		if (verdict == ATTACH_DISPLACE)
-			ledger_reclaim_block(ledger, i);
+			ledger_reclaim_block(ledger, i, EVIDENCE_DISPLACED);
 		else if (!uid_eq(from, to))
-			ledger_set_block(ledger, i, BLOCK_OWNED, to);
+			ledger_set_block(ledger, i, BLOCK_OWNED, to, EVIDENCE_INHERITED);
 	}
 }
 
@@ -177,7 +177,7 @@ static void return_holds(struct ledger *ledger, const struct command *command, s
 
 		if (!may_hold(&ledger->blocks[block], command) || MUTANT(no_holds))
 			continue;
-		ledger_set_block(ledger, block, BLOCK_OWNED, &command->uid);
+		ledger_set_block(ledger, block, BLOCK_OWNED, &command->uid, EVIDENCE_HELD);
 		reply->blocks[reply->n_blocks++] = block;
 	}
 }
@@ -258,6 +258,9 @@ static bool may_not_attach(const struct ledger *ledger, const struct peer_row *r
 		 !GUARD(attach_sign_key, sign_pk_eq(&other->sign_pk, &command->attach.sign_pk)))
 		ledger_say(reply, OUTCOME_DENIED,
 			   "the ledger has another signing key for this identity -> not attached");
+	else if (!GUARD(attach_not_banned, !ledger_bans(ledger, &command->uid)))
+		ledger_say(reply, OUTCOME_DENIED,
+			   "this identity was reported stolen -> run 'weftd --reset'");
 	else if (!GUARD(attach_mac, !ledger_mac_rival(ledger, &command->uid)))
 		ledger_say(
 			reply, OUTCOME_DENIED,

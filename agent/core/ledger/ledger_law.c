@@ -17,9 +17,9 @@ void ledger_say(struct reply *reply, enum outcome outcome, const char *format, .
 }
 
 void ledger_set_block(struct ledger *ledger, uint32_t block, enum block_state state,
-		      const struct uid *owner)
+		      const struct uid *owner, enum evidence evidence)
 {
-	struct block_row row = { .state = state, .changed = ledger->version };
+	struct block_row row = { .state = state, .evidence = evidence, .changed = ledger->version };
 
 	if (owner)
 		row.owner = *owner;
@@ -28,11 +28,12 @@ void ledger_set_block(struct ledger *ledger, uint32_t block, enum block_state st
 	ledger_put_block(ledger, block, &row);
 }
 
-void ledger_reclaim_block(struct ledger *ledger, uint32_t block)
+void ledger_reclaim_block(struct ledger *ledger, uint32_t block, enum evidence evidence)
 {
 	struct block_row row = { .owner = ledger->blocks[block].owner,
 				 .state = BLOCK_COOLING,
 				 .weak = true,
+				 .evidence = evidence,
 				 .changed = ledger->version };
 
 	ledger_put_block(ledger, block, &row);

@@ -151,7 +151,9 @@ static void hash_config(struct hasher *hash, const struct ledger_config *config)
 	hash_u64(hash, config->range.len);
 	hash_u64(hash, config->block_len);
 	hash_bytes(hash, config->ula48, sizeof(config->ula48));
-	hash_u64(hash, config->reclaim_mode);
+	hash_u64(hash, config->n_banned);
+	for (size_t i = 0; i < config->n_banned; i++)
+		hash_bytes(hash, config->banned[i].b, sizeof(config->banned[i].b));
 }
 
 static void hash_peer(struct hasher *hash, const struct peer_row *row)
@@ -185,6 +187,8 @@ static void hash_block(struct hasher *hash, uint32_t block, const struct block_r
 	hash_u64(hash, row->state);
 	hash_bytes(hash, row->owner.b, sizeof(row->owner.b));
 	hash_u64(hash, row->weak);
+	hash_u64(hash, row->evidence);
+	hash_u64(hash, row->minute);
 }
 
 /* ---- the tree */

@@ -87,8 +87,9 @@ static bool is_needed(struct reset *reset)
 		return false;
 	log_line(reset->log, LOG_ERR,
 		 "this node alone keeps its cluster's ledger: without it the %zu other node%s can "
-		 "get no new blocks, and no node can join -> nothing was removed; run 'weftctl "
-		 "leave' on the others first ('weftctl forget NODE' here for one that is gone), or "
+		 "get no new blocks, and no node can join -> nothing was removed; start "
+		 "weftd and run 'weftctl leave', "
+		 "which hands the ledger over, or "
 		 "give up the cluster with 'weftd --reset=force'",
 		 reset->n_orphans, reset->n_orphans == 1 ? "" : "s");
 	return true;

@@ -15,7 +15,7 @@ static const Weft__Local__Peer *find_peer(const char *name, bool stolen,
 			"weftctl: only the keeper can forget a node\n  next: run 'weftctl "
 			"forget %s%s' on %s\n",
 			name, stolen ? " --stolen" : "",
-			*status->keeper ? status->keeper : "the founder");
+			*status->keeper ? status->keeper : "the keeper");
 		return NULL;
 	}
 	for (size_t i = 0; i < status->n_peers; i++)

@@ -16,14 +16,16 @@
 #include "weft/version.h"
 
 static const struct verb *const verbs[] = {
-	&verb_status, &verb_peers,  &verb_ipam,  &verb_who,    &verb_pods,
-	&verb_attach, &verb_detach, &verb_leave, &verb_forget, &verb_secret,
+	&verb_status,      &verb_peers,       &verb_ipam,   &verb_who,    &verb_pods,
+	&verb_attach,      &verb_detach,      &verb_leave,  &verb_forget, &verb_keeper,
+	&verb_keeper_move, &verb_keeper_take, &verb_secret,
 };
 
 enum {
 	N_VERBS = sizeof(verbs) / sizeof(verbs[0]),
 	OPTION_SOCKET = 256,
 	OPTION_ID,
+	OPTION_WITHOUT,
 	OPTION_IFNAME,
 	OPTION_YES,
 	OPTION_STOLEN,
@@ -31,6 +33,7 @@ enum {
 
 static const struct option options[] = {
 	{ "socket", required_argument, NULL, OPTION_SOCKET },
+	{ "without", required_argument, NULL, OPTION_WITHOUT },
 	{ "id", required_argument, NULL, OPTION_ID },
 	{ "ifname", required_argument, NULL, OPTION_IFNAME },
 	{ "yes", no_argument, NULL, OPTION_YES },
@@ -55,9 +58,9 @@ static void print_usage(FILE *to)
 	fprintf(to, "weftctl shows and controls weftd, the agent of this node.\n\n"
 		    "usage: weftctl VERB [-o json] [--socket PATH]\n\n");
 	for (size_t i = 0; i < N_VERBS; i++)
-		fprintf(to, "  %-8s %-10s %s\n", verbs[i]->name, verbs[i]->arg ? verbs[i]->arg : "",
+		fprintf(to, "  %-11s %-8s %s\n", verbs[i]->name, verbs[i]->arg ? verbs[i]->arg : "",
 			verbs[i]->summary);
-	fprintf(to, "  %-8s %-10s %s\n", "help", "VERB", "explain one of these");
+	fprintf(to, "  %-11s %-8s %s\n", "help", "VERB", "explain one of these");
 	fprintf(to,
 		"\n  -o json        print JSON, for programs; its keys are stable\n"
 		"  --socket PATH  the agent's socket (%s, or $%s)\n"
@@ -69,8 +72,9 @@ static void print_usage(FILE *to)
 
 static void print_help(const struct verb *verb)
 {
-	printf("usage: weftctl %s%s%s%s%s%s%s [-o json] [--socket PATH]\n\n%s", verb->name,
+	printf("usage: weftctl %s%s%s%s%s%s%s%s [-o json] [--socket PATH]\n\n%s", verb->name,
 	       verb->arg ? " " : "", verb->arg ? verb->arg : "",
+	       verb->options & VERB_WITHOUT ? " [--without NODE]" : "",
 	       verb->options & VERB_ID ? " [--id ID]" : "",
 	       verb->options & VERB_IFNAME ? " [--ifname NAME]" : "",
 	       verb->options & VERB_STOLEN ? " [--stolen]" : "",
@@ -178,12 +182,22 @@ static enum exit_status read_text(const char *name, const char **ret)
 	return EXIT_USAGE;
 }
 
+static enum exit_status read_without(struct call *call)
+{
+	if (call->n_without < sizeof(call->without) / sizeof(call->without[0]))
+		return read_text("without", &call->without[call->n_without++]);
+	fprintf(stderr, "weftctl: --without: at most %zu nodes\n", call->n_without);
+	return EXIT_USAGE;
+}
+
 static enum exit_status read_option(int option, const char *word, struct command_line *line)
 {
 	switch (option) {
 	case OPTION_SOCKET:
 		line->call.socket = optarg;
 		return EXIT_OK;
+	case OPTION_WITHOUT:
+		return read_without(&line->call);
 	case OPTION_ID:
 		return read_text("id", &line->call.id);
 	case OPTION_IFNAME:
@@ -234,6 +248,10 @@ static enum exit_status check_call(const struct verb *verb, struct command_line 
 {
 	int n_args = line->n_words - 1;
 
+	if (line->call.n_without && !(verb->options & VERB_WITHOUT)) {
+		fprintf(stderr, "weftctl: '%s' has no --without\n", verb->name);
+		return EXIT_USAGE;
+	}
 	if (line->call.id && !(verb->options & VERB_ID)) {
 		fprintf(stderr, "weftctl: '%s' has no --id\n", verb->name);
 		return EXIT_USAGE;
@@ -264,6 +282,23 @@ static enum exit_status check_call(const struct verb *verb, struct command_line 
 	return EXIT_OK;
 }
 
+/* A verb of two words counts as one. */
+static const struct verb *read_verb(struct command_line *line)
+{
+	char both[32] = "";
+
+	if (line->n_words > 1)
+		snprintf(both, sizeof(both), "%.15s %.15s", line->words[0], line->words[1]);
+	for (size_t i = 0; i < N_VERBS; i++) {
+		if (strcmp(verbs[i]->name, both) != 0)
+			continue;
+		line->n_words--;
+		line->words++;
+		return verbs[i];
+	}
+	return verb_find(line->words[0]);
+}
+
 static enum exit_status run_command_line(struct command_line *line)
 {
 	const struct verb *verb;
@@ -277,7 +312,7 @@ static enum exit_status run_command_line(struct command_line *line)
 		print_usage(line->help ? stdout : stderr);
 		return line->help ? EXIT_OK : EXIT_USAGE;
 	}
-	verb = verb_find(line->words[0]);
+	verb = read_verb(line);
 	if (!verb)
 		return EXIT_USAGE;
 	if (line->help) {

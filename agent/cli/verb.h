@@ -3,6 +3,7 @@
 #pragma once
 
 #include <stdbool.h>
+#include <stddef.h>
 
 enum exit_status { EXIT_OK = 0, EXIT_FAILED = 1, EXIT_USAGE = 2, EXIT_NOT_READY = 3 };
 
@@ -10,7 +11,8 @@ enum verb_option {
 	VERB_ID = 1 << 0,
 	VERB_IFNAME = 1 << 1,
 	VERB_YES = 1 << 2,
-	VERB_STOLEN = 1 << 3
+	VERB_STOLEN = 1 << 3,
+	VERB_WITHOUT = 1 << 4
 };
 
 /* The command line, read. Borrowed from argv and the environment. */
@@ -20,6 +22,8 @@ struct call {
 	const char *id;     /* NULL: not given */
 	const char *ifname; /* NULL: not given */
 	bool json, yes, stolen;
+	size_t n_without;
+	const char *without[128];
 };
 
 struct verb {
@@ -41,4 +45,5 @@ extern const struct verb verb_attach;
 extern const struct verb verb_detach;
 extern const struct verb verb_leave;
 extern const struct verb verb_forget;
+extern const struct verb verb_keeper, verb_keeper_move, verb_keeper_take;
 extern const struct verb verb_secret;

@@ -141,6 +141,7 @@ enum request_type {
 	REQUEST_DEL,
 	REQUEST_STATUS,
 	REQUEST_LEAVE,
+	REQUEST_KEEPER,
 	REQUEST_FORGET,
 	REQUEST_READY,    /* would an ADD succeed? Answered with its refusal if not */
 	REQUEST_PLATFORM, /* news from weft-kube; the answer says how this node is */
@@ -213,6 +214,16 @@ struct platform_news {
 	const struct platform_finding *findings;
 };
 
+enum { KEEPER_WITHOUT_MAX = 128 };
+
+struct keeper_request { /* `weftctl keeper move` or `take` */
+	bool take;
+	bool dry_run;     /* take: only say whether it would be refused */
+	const char *heir; /* move: a name; empty: any node */
+	size_t n_without;
+	const char *const *without; /* take: names that do not count */
+};
+
 struct request {
 	enum request_type type;
 	uint32_t
@@ -220,6 +231,7 @@ struct request {
 	struct pod_request pod;               /* ADD, DEL */
 	uint32_t address;                     /* STATUS: the one to explain */
 	const struct reclaim *forget;         /* borrowed for the step */
+	const struct keeper_request *keeper;  /* borrowed for the step */
 	const struct platform_news *platform; /* borrowed for the step */
 };
 

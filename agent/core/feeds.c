@@ -197,10 +197,11 @@ struct instant feeds_deadline(const struct core *core)
 void feeds_ping(struct core *core, struct link *link, const struct ping *ping)
 {
 	learn_version(core, link, ping->ledger_version);
-	link->has_ledger = ping->ledger_version > 0;
+	trust_ping(core, link, ping);
 	witness_ping(core, link, ping);
 	if (core->view.version > 0 && ping->ledger_version == core->view.version &&
 	    ping->ledger_digest != core->view.digest && !trust_differs(core, link) &&
+	    GUARD(keeper_yields_at_fork, !ledger_is_keeper(&core->view, &link->uid)) &&
 	    need_copy(core, link))
 		out_trace(&core->out, TRACE_PEER,
 			  "%s has a different ledger with the same version %llu -> "

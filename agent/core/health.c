@@ -46,14 +46,12 @@ const char *health_lost_keeper(struct core *core)
 	same_address = own.ip_len && endpoint_eq(&theirs, &own);
 	if (!same_address && (!same_name || (member && !member->accusation)))
 		return NULL;
-	return out_text(&core->out,
-			"this node has the keeper's %s, not its disk. If that disk is gone, the "
-			"ledger's keeper is lost and no node can join -> "
-			"start a new cluster: %s, then recreate all pods",
-			same_name ? "name" : "address",
-			core->settings.platform
-				? "follow the steps in reset.yaml, apply weft.yaml again"
-				: "stop all agents, run 'weftd --reset' on each node, start them");
+	return out_text(
+		&core->out,
+		"this node has the keeper's %s, not its disk. If that disk is gone, the "
+		"ledger's keeper is lost and no node can join -> "
+		"run 'weftctl keeper take' on another node, then 'weftctl forget %.64s' there",
+		same_name ? "name" : "address", row->name);
 }
 
 const char *health_detail(struct core *core)
@@ -72,7 +70,7 @@ const char *health_detail(struct core *core)
 	}
 	if (core->view.version == 0 && core->session.state != SESSION_ATTACHED)
 		return "the cluster's ledger has not arrived yet: no linked peer has it; "
-		       "is the founder's agent running?";
+		       "is the keeper's agent running?";
 	if (core->session.state == SESSION_ATTACHED && !pod_requests_ready(core, &why))
 		return out_text(&core->out, "%s", why.text);
 	if (!core->session.why[0] && targets_all_missed(core))

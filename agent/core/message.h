@@ -110,6 +110,7 @@ struct member_body {
 	uint32_t mtu;
 	uint32_t feature_level;
 	struct key_ids keys; /* of its secret */
+	bool takes;          /* the ledger of a lost keeper (protocol.md 3.8) */
 	struct facts facts;
 };
 

@@ -57,6 +57,15 @@ struct status_pod {
 	uint64_t since_ms;
 };
 
+struct status_keeper {
+	const char *state; /* a word that programs can compare (local.proto) */
+	const char *store;
+	uint64_t term, missing_ms;
+	uint64_t refused_term; /* 0: none */
+	const char *refused_keeper, *refused_shown_by;
+	const char *advice; /* NULL: nothing is to be done */
+};
+
 struct status_report {
 	const char *agent_version, *name, *cluster_name, *state, *detail, *underlay_dev,
 		*underlay_reason, *keeper_path;
@@ -81,6 +90,7 @@ struct status_report {
 	const struct status_block *blocks;
 	const struct status_pod *pods;
 	struct status_address address;
+	struct status_keeper keeping;
 	uint32_t members, links_up, pods_up, blocks_own, addresses_free, addresses_resting,
 		blocks_free, blocks_total;
 	uint64_t kernel_passes, kernel_repaired;

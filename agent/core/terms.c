@@ -95,19 +95,22 @@ static bool is_original(const struct core *core)
 static void resume_keeping(struct core *core)
 {
 	struct terms *terms = &core->terms;
+	bool heir = core->view.config.ended && terms->begun <= core->view.config.term;
 
 	if (!GUARD(resume_on_proven, core->view.version >= terms->proven))
 		return;
-	/* Nothing follows the last version of a term, so its heir needs no witness. */
-	if (core->view.config.ended && terms->begun <= core->view.config.term) {
+	/* Nothing follows the last version of a term. But a late heir may have been replaced. */
+	if (!terms->named &&
+	    !(heir && GUARD(heir_in_time, instant_after(terms->heir_until, core->out.now))))
+		witness_ask(core);
+	terms->named = true;
+	if (!GUARD(resume_witnessed, witness_heard(core)))
+		return;
+	if (heir) {
 		terms_begin(core, &core->view, 0);
 		return;
 	}
-	if (!terms->named)
-		witness_ask(core);
-	terms->named = true;
-	if (!GUARD(resume_witnessed, witness_heard(core)) ||
-	    !GUARD(resume_original, is_original(core)) ||
+	if (!GUARD(resume_original, is_original(core)) ||
 	    !GUARD(resume_paced, instant_reached(core->out.now, terms->again_at)))
 		return;
 	terms->again_at = instant_add_ms(core->out.now, TERMS_AGAIN_MS);
@@ -151,22 +154,4 @@ void terms_run(struct core *core)
 		outbid_rival(core);
 	else if (!named && core->view.version > 0)
 		keeper_erase(core->keeper, &core->trust.term_pk, &core->out);
-}
-
-const char *terms_warning(struct core *core)
-{
-	const struct link *rival = trust_rival(core);
-
-	if (rival && !trust_follows_term(core, rival))
-		return out_text(&core->out,
-				"%.50s shows term %llu with %.50s as keeper, which this node "
-				"refuses: 'weftctl keeper' on both nodes shows more",
-				rival->name, (unsigned long long)rival->term.number,
-				name_of(core, &rival->term.keeper));
-	if (keeper_is_silent(core->keeper) &&
-	    ledger_is_keeper(core->view.version ? &core->view : keeper_value(core->keeper),
-			     &core->settings.uid))
-		return "this keeper's log was lost or rolled back: no node gets a new block "
-		       "until another node has shown the newest ledger";
-	return NULL;
 }

@@ -9,8 +9,9 @@
 
 enum {
 	TERMS_AGAIN_MS = 600000, /* a liar or a clone can cause one new term in this time */
-	TERMS_RIVAL_MS = 30000,  /* a rival that is not ahead has given way by then */
-	TERMS_RIVAL_AHEAD = 64,  /* terms; a liar must not use up the numbers */
+	TERMS_HEIR_MS = 10000,
+	TERMS_RIVAL_MS = 30000, /* a rival that is not ahead has given way by then */
+	TERMS_RIVAL_AHEAD = 64, /* terms; a liar must not use up the numbers */
 };
 
 struct terms {
@@ -19,6 +20,7 @@ struct terms {
 	uint64_t shown;  /* the view's term */
 	bool named;      /* the view names this node, and the witnesses were asked */
 	struct instant again_at;
+	struct instant heir_until; /* this process has just agreed to a hand-over */
 };
 
 struct core;
@@ -31,5 +33,3 @@ void terms_begin(struct core *core, const struct ledger *base, uint64_t above);
 void terms_went_back(struct core *core, const char *who, uint64_t version);
 bool terms_view_changed(struct core *core); /* true: to another term */
 void terms_run(struct core *core);
-/* For status, in the step's arena; or NULL. */
-const char *terms_warning(struct core *core);

@@ -27,6 +27,7 @@ struct trust {
 	struct instant alone_at;      /* from then on one source is enough */
 	struct uid keeper;            /* as the view named it last */
 	struct instant missing_since; /* that keeper; never: it is alive */
+	struct instant agreed_at;     /* a neighbour has last shown a ledger of our term */
 	struct instant probe_at;
 };
 
@@ -41,6 +42,7 @@ bool trust_admits(struct core *core, const struct link *link);
 /* trust_terms.c */
 void trust_start(struct core *core);
 void trust_view_changed(struct core *core);
+void trust_ping(struct core *core, struct link *link, const struct ping *ping);
 void trust_run(struct core *core);
 struct instant trust_deadline(const struct core *core);
 /* The neighbour has sent this config. False: no honest relay sends it. */
@@ -53,4 +55,7 @@ bool trust_follows_term(const struct core *core, const struct link *link);
 const struct link *trust_rival(const struct core *core);
 /* At least as many neighbours follow our term as this one's. */
 bool trust_outnumbers(const struct core *core, const struct link *link);
+bool trust_is_outvoted(const struct core *core); /* more of them follow trust_rival() */
 bool trust_keeper_is_lost(const struct core *core);
+/* A link counts, too: a node that has rebooted has no record until a keeper attaches it. */
+bool trust_is_alive(const struct core *core, const struct uid *uid);

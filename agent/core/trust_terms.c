@@ -8,6 +8,7 @@ void trust_start(struct core *core)
 
 	core->trust.term_pk = node->term_pk;
 	core->trust.term = node->term;
+	core->trust.agreed_at = core->out.now;
 	core->trust.keeper_pk = node->keeper_pk;
 	core->trust.missing_since = instant_never();
 }
@@ -62,6 +63,7 @@ void trust_view_changed(struct core *core)
 		return;
 	trust->term_pk = config->term_pk;
 	trust->term = config->term;
+	trust->agreed_at = core->out.now;
 	trust->keeper_pk = config->proof.node_pk;
 	for (size_t i = 0; i < core->links.n; i++) {
 		struct link *link = core->links.items[i];
@@ -81,6 +83,13 @@ static bool has_vote(const struct core *core, const struct link *link)
 {
 	return link->state == LINK_UP && link->has_ledger &&
 	       GUARD(guests_do_not_vote, !guests_include(core, link));
+}
+
+void trust_ping(struct core *core, struct link *link, const struct ping *ping)
+{
+	link->has_ledger = ping->ledger_version > 0;
+	if (link->has_ledger && !trust_differs(core, link))
+		core->trust.agreed_at = core->out.now;
 }
 
 static bool has_voted(const struct core *core, size_t at)
@@ -116,6 +125,16 @@ bool trust_outnumbers(const struct core *core, const struct link *link)
 	return tally.n_against > 0 && tally.n_against >= tally.n_for;
 }
 
+bool trust_is_outvoted(const struct core *core)
+{
+	const struct link *rival = trust_rival(core);
+	struct tally tally = { 0 };
+
+	if (rival)
+		tally = count_votes(core, &rival->feed.shows);
+	return tally.n_for > tally.n_against;
+}
+
 bool trust_keeper_is_lost(const struct core *core)
 {
 	return instant_reached(core->out.now,
@@ -145,7 +164,9 @@ bool trust_follows_term(const struct core *core, const struct link *link)
 	tally = count_votes(core, &link->feed.shows);
 	return GUARD(term_majority, tally.n_for > tally.n_against) &&
 	       GUARD(term_two_votes,
-		     tally.n_for >= 2 || is_only_other(core, link) || age_ms >= TRUST_LOST_MS);
+		     tally.n_for >= 2 || is_only_other(core, link) ||
+			     instant_diff_ms(core->out.now, core->trust.agreed_at) >=
+				     TRUST_LOST_MS);
 }
 
 static bool is_rival(const struct core *core, const struct link *link)
@@ -169,9 +190,8 @@ const struct link *trust_rival(const struct core *core)
 
 /* ---- over time */
 
-static bool keeper_is_alive(const struct core *core)
+bool trust_is_alive(const struct core *core, const struct uid *uid)
 {
-	const struct uid *uid = ledger_keeper(&core->view);
 	const struct member *member = members_by_uid(&core->members, uid);
 
 	return (member && !member->accusation) || uid_eq(uid, &core->settings.uid) ||
@@ -197,7 +217,7 @@ void trust_run(struct core *core)
 	struct trust *trust = &core->trust;
 	const struct link *rival;
 
-	if (keeper_is_alive(core))
+	if (trust_is_alive(core, ledger_keeper(&core->view)))
 		trust->missing_since = instant_never();
 	else
 		trust->missing_since = instant_min(trust->missing_since, core->out.now);

@@ -30,6 +30,10 @@ void witness_ping(struct core *core, const struct link *link, const struct ping 
 							  : NULL;
 	const struct ledger *view = &core->view;
 
+	if (!GUARD(rival_is_no_witness,
+		   !trust_differs(core, link) || ping->ledger_version == 0 ||
+			   ledger_term_of(ping->ledger_version) < core->trust.term))
+		return;
 	if (row && GUARD(witness_knows_no_more, ping->ledger_version < view->version ||
 							(ping->ledger_version == view->version &&
 							 ping->ledger_digest == view->digest)))
@@ -90,6 +94,8 @@ void witness_run(struct core *core)
 	if (witness->asking && !instant_reached(core->out.now, witness->until) &&
 	    !all_have_shown(core))
 		return;
+	if (witness->asking && !GUARD(outvoted_keeper_waits, !trust_is_outvoted(core)))
+		return;
 	witness->asking = false;
 	witness->linked = linked;
 	keeper_hold(core->keeper, false);
@@ -97,5 +103,7 @@ void witness_run(struct core *core)
 
 struct instant witness_deadline(const struct core *core)
 {
-	return core->witness.asking ? core->witness.until : instant_never();
+	return core->witness.asking && instant_after(core->witness.until, core->out.now)
+		       ? core->witness.until
+		       : instant_never();
 }

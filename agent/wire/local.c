@@ -18,12 +18,13 @@ enum {
 };
 
 static const struct unpack_count counts[] = {
+	{ &weft__local__keeper_change__descriptor, 4, KEEPER_WITHOUT_MAX },
 	{ &weft__local__kube__descriptor, 4, KUBE_NODES_MAX },
 };
 
 /* Only root's programs connect, but the shim passes on text that users of the runtime wrote. */
 static const struct unpack_limits limits = {
-	.n_counts = 1,
+	.n_counts = sizeof(counts) / sizeof(counts[0]),
 	.counts = counts,
 	.nesting = 3,
 	.string_len = LOCAL_STRING_MAX,
@@ -203,6 +204,7 @@ struct bytes local_answer_encode(const struct local_request *request, const stru
 		return answer_kube(answer->platform, arena);
 	case REQUEST_DEL:
 	case REQUEST_LEAVE:
+	case REQUEST_KEEPER:
 	case REQUEST_FORGET:
 	case REQUEST_READY:
 		break;
@@ -374,6 +376,33 @@ static int decode_forget(struct decoding *d, const Weft__Local__Forget *from)
 	return reject_unknown_client(d, "this is not the name of a node", why.text);
 }
 
+/* One that is too long stays too long, so no node has it. */
+static const char *copy_name(const char *name, struct arena *arena)
+{
+	size_t len = strnlen(name, NAME_LEN_MAX + 1);
+
+	return memcpy(give_room(arena, len + 1, 1), name, len);
+}
+
+static int decode_keeper(struct decoding *d, const Weft__Local__KeeperChange *from)
+{
+	struct keeper_request *request = give_room(d->arena, 1, sizeof(*request));
+	const char **without = give_room(d->arena, KEEPER_WITHOUT_MAX, sizeof(*without));
+
+	for (size_t i = 0; i < from->n_without; i++)
+		without[i] = copy_name(from->without[i], d->arena);
+	*request = (struct keeper_request){
+		.take = from->take,
+		.dry_run = from->dry_run,
+		.heir = copy_name(from->heir, d->arena),
+		.n_without = from->n_without,
+		.without = without,
+	};
+	d->ret->request.type = REQUEST_KEEPER;
+	d->ret->request.keeper = request;
+	return 0;
+}
+
 static int decode_what(struct decoding *d, const Weft__Local__Request *from)
 {
 	if (d->door == LOCAL_DOOR_KUBE)
@@ -385,6 +414,8 @@ static int decode_what(struct decoding *d, const Weft__Local__Request *from)
 		return decode_status(d, from->status);
 	case WEFT__LOCAL__REQUEST__WHAT_FORGET:
 		return decode_forget(d, from->forget);
+	case WEFT__LOCAL__REQUEST__WHAT_KEEPER:
+		return decode_keeper(d, from->keeper);
 	case WEFT__LOCAL__REQUEST__WHAT_LEAVE:
 		d->ret->request.type = REQUEST_LEAVE;
 		if (from->leave->confirmed)

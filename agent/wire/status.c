@@ -243,6 +243,22 @@ static void give_node(const struct status_report *report, Weft__Local__Status *t
 	to->kernel = give_kernel(report, arena);
 }
 
+static Weft__Local__Keeping *give_keeping(const struct status_keeper *from, struct arena *arena)
+{
+	Weft__Local__Keeping *to = give_room(arena, 1, sizeof(*to));
+
+	weft__local__keeping__init(to);
+	to->state = give(from->state);
+	to->store = give(from->store);
+	to->refused_keeper = give(from->refused_keeper);
+	to->refused_shown_by = give(from->refused_shown_by);
+	to->advice = give(from->advice);
+	to->term = from->term;
+	to->missing_ms = from->missing_ms;
+	to->refused_term = from->refused_term;
+	return to;
+}
+
 static void give_cluster(const struct status_report *report, Weft__Local__Status *to,
 			 struct arena *arena)
 {
@@ -253,6 +269,7 @@ static void give_cluster(const struct status_report *report, Weft__Local__Status
 	to->epoch = report->epoch;
 	to->ledger_version = report->ledger_version;
 	to->keeper = give(report->keeper);
+	to->keeping = give_keeping(&report->keeping, arena);
 	to->is_keeper = report->is_keeper;
 	to->keeper_path = give(report->keeper_path);
 	to->members = report->members;

@@ -172,13 +172,13 @@ def reboot(machines):
 
 
 def uninstall(machines, readme):
-    """The founder last, as README says."""
+    """The last node cannot leave, as README says."""
     leave, remove = readme.take("Uninstall", "weftctl leave"), readme.take("Uninstall", "systemctl")
     for machine in reversed(machines):
         machine.type("weftctl detach /run/netns/pod")
         if machine is machines[0]:
             refused = machine.type(leave, check=False)
-            must("only keeper" in refused.stderr, f"the founder leaves: {refused}")
+            must("last node" in refused.stderr, f"the founder leaves: {refused}")
         else:
             machine.type(leave)
         machine.type(remove)

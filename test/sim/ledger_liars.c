@@ -79,6 +79,52 @@ uint32_t liar_send_ledger(struct world *world, struct node *liar, const struct n
 	return n;
 }
 
+static void forge_term(struct world *world, uint32_t n, struct forgery *ret)
+{
+	struct sign_key key = sign_key_from_seed(nth(world, n)->identity.public_key);
+	struct command command = { .uid = nth(world, n)->uid, .op = COMMAND_KEEPER };
+	const struct ledger_config *config = &view_of(world, n)->config;
+	struct reply reply;
+
+	forge(world, n, false, ret);
+	command.term.term = config->term + 1;
+	command.term.term_pk = command.term.proof.node_pk = key.pk;
+	command.term.proof.claim =
+		ledger_sign_claim(&config->cluster, config->term + 1, &key.pk, &key);
+	(void)ledger_apply(&ret->ledger, &command, &reply);
+	ledger_sign(&ret->ledger, &key);
+	ledger_feed_next(&ret->ledger, 0, 0, 16384, &ret->arena, &ret->message.feed);
+}
+
+uint32_t liar_send_term(struct world *world, struct node *liar, const struct node *to)
+{
+	struct forgery forgery;
+	uint32_t n;
+
+	forge_term(world, liar->index + 1, &forgery);
+	n = liar_send(world, liar, to, &forgery.message);
+	forgery_done(&forgery);
+	return n;
+}
+
+/* Also while the keeper reboots, and to a node without a view. */
+static void tell_invented_term(struct world *world)
+{
+	start_all(world);
+	for (int second = 0; second < 700 && !world->failed; second += 5) {
+		expect(world, liar_send_term(world, nth(world, 3), NULL) > 0, "no lie was told");
+		if (second == 100)
+			node_crash(world, nth(world, 1), false);
+		if (second == 200 || second == 400)
+			reboot(world, second == 200 ? 4 : 1);
+		pass(world, 5000);
+	}
+	expect(world, view_of(world, 1)->config.term <= 5,
+	       "the liar drives the keeper from term to term");
+	reboot(world, 2);
+	expect_joined(world, 2);
+}
+
 static void tell_forged_version(struct world *world)
 {
 	start_all(world);
@@ -242,6 +288,7 @@ static void tell_invented_names(struct world *world)
 
 const struct story ledger_liars[] = {
 	{ "a-forged-ledger", "no node shows it, and the keeper goes on", 4, tell_forged_version },
+	{ "an-invented-term", "no node follows it, and the keeper goes on", 4, tell_invented_term },
 	{ "a-liar-greets-a-newcomer", "its other sources decide", 4, tell_newcomer_greeted },
 	{ "a-liar-greets-after-a-reboot", "the key in node.log decides", 4, tell_member_greeted },
 	{ "a-relay-that-drops-rows", "its neighbour waits for an honest one", 4, tell_spoilt_rows },

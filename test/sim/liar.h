@@ -32,5 +32,7 @@ uint32_t liar_send_record(struct world *world, struct node *liar, const struct n
 			  struct member_update update);
 /* The same with a far newer ledger in which the liar owns block 0 (ledger_liars.c). */
 uint32_t liar_send_ledger(struct world *world, struct node *liar, const struct node *to);
+/* The same, as the next term. */
+uint32_t liar_send_term(struct world *world, struct node *liar, const struct node *to);
 /* To all neighbours, if the liar holds a record of the target. */
 void liar_accuse(struct world *world, struct node *liar, const struct node *target);

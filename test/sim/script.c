@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "core/inspect.h"
+#include "keeper_faults.h"
 
 struct node *nth(struct world *world, uint32_t n)
 {
@@ -43,11 +44,11 @@ void del(struct world *world, uint32_t n, const char *pod)
 
 void forget(struct world *world, uint32_t n)
 {
-	struct reclaim reclaim = { .epoch = core_inspect_view(nth(world, 1)->core)->version };
+	struct reclaim reclaim = { .epoch = core_inspect_view(keeper_of(world)->core)->version };
 	struct request request = { .type = REQUEST_FORGET, .forget = &reclaim };
 
 	snprintf(reclaim.name, sizeof(reclaim.name), "%s", nth(world, n)->name);
-	node_feed(world, nth(world, 1),
+	node_feed(world, keeper_of(world),
 		  &(struct event){ .type = EVENT_REQUEST, .request = &request });
 }
 

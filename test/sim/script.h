@@ -17,6 +17,7 @@ struct story {
 extern const struct story promises[];
 extern const struct story ledger_liars[];
 extern const struct story member_lies[];
+extern const struct story keepers[];
 extern const struct story troubles[];
 extern const struct story lives[];
 extern const struct story failures[];
@@ -29,7 +30,7 @@ void start(struct world *world, uint32_t n);
 void start_all(struct world *world);
 void add(struct world *world, uint32_t n, const char *pod);
 void del(struct world *world, uint32_t n, const char *pod);
-/* `weftctl forget` on n1. */
+/* `weftctl forget` on the keeper. */
 void forget(struct world *world, uint32_t n);
 
 void expect_up(struct world *world, uint32_t n, const char *pod, bool up);

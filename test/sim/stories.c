@@ -105,7 +105,7 @@ static const struct story stories[] = {
 };
 
 static const struct story *const tables[] = {
-	stories, promises, ledger_liars, member_lies, troubles, lives, failures, upgrades,
+	stories, keepers, promises, ledger_liars, member_lies, troubles, lives, failures, upgrades,
 };
 
 enum { N_TABLES = sizeof(tables) / sizeof(tables[0]), SMALL = 4, LARGE = 100 };

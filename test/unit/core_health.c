@@ -23,10 +23,10 @@ static void a_reinstalled_keeper_says_that_it_is_lost(void)
 	struct door door;
 
 	(void)meet_cluster(&door, "node-5", 1);
-	CHECK(warns(&door, "the keeper's name") && warns(&door, "'weftd --reset'"));
+	CHECK(warns(&door, "the keeper's name") && warns(&door, "keeper take"));
 	door_done(&door);
 	(void)meet_cluster(&door, "node-1", DOOR_SELF);
-	CHECK(warns(&door, "the keeper's address") && warns(&door, "recreate all pods"));
+	CHECK(warns(&door, "the keeper's address") && warns(&door, "weftctl forget"));
 	door_done(&door);
 }
 

@@ -260,7 +260,7 @@ static void a_lost_command_or_block_alone_ends_the_session(void)
 
 		row.changed = ++ledger->version;
 		if (lose_block)
-			ledger_set_block(ledger, block, BLOCK_FREE, NULL);
+			ledger_set_block(ledger, block, BLOCK_FREE, NULL, EVIDENCE_NONE);
 		else
 			row.last_seq--;
 		ledger_put_peer(ledger, &row);

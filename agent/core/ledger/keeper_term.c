@@ -108,6 +108,17 @@ void keeper_begin(struct keeper *keeper, const struct keeper_term *term, struct 
 	keeper_store_next(keeper, out);
 }
 
+bool keeper_hand_over(struct keeper *keeper, const struct peer_row *heir, struct out *out)
+{
+	struct command command = { .uid = keeper->uid,
+				   .op = COMMAND_KEEPER,
+				   .term.keeper = heir->uid };
+
+	command.term.proof.mandate = ledger_sign_mandate(&keeper_value(keeper)->config.cluster,
+							 &heir->sign_pk, &keeper->term_key);
+	return keeper_submit(keeper, 0, &command, out);
+}
+
 void keeper_erase(struct keeper *keeper, const struct sign_pk *current, struct out *out)
 {
 	if (keeper->state == KEEPER_SILENT &&

@@ -62,9 +62,16 @@ bool ledger_verify(const struct ledger_config *config, const struct feed *feed);
  * make. */
 #define LEDGER_TERM_MAX (UINT64_C(1) << 24)
 
+static inline uint64_t ledger_term_of(uint64_t version)
+{
+	return (version >> 32) + 1;
+}
+
 struct signature ledger_sign_claim(const struct uuid *cluster, uint64_t term,
 				   const struct sign_pk *term_pk, const struct sign_key *node_key);
 bool ledger_verify_claim(const struct ledger_config *config);
+struct signature ledger_sign_mandate(const struct uuid *cluster, const struct sign_pk *heir,
+				     const struct sign_key *term_key);
 /* This term key has handed over to the node that made the proof. */
 bool ledger_verify_mandate(const struct uuid *cluster, const struct term_proof *proof,
 			   const struct sign_pk *term_pk);

@@ -40,6 +40,15 @@ static void state_mandate(const struct uuid *cluster, const struct sign_pk *heir
 	statement_add_bytes(ret, heir->b, sizeof(heir->b));
 }
 
+struct signature ledger_sign_mandate(const struct uuid *cluster, const struct sign_pk *heir,
+				     const struct sign_key *term_key)
+{
+	struct statement statement;
+
+	state_mandate(cluster, heir, &statement);
+	return sign_statement(term_key, &statement);
+}
+
 bool ledger_verify_mandate(const struct uuid *cluster, const struct term_proof *proof,
 			   const struct sign_pk *term_pk)
 {

@@ -1,0 +1,74 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The facts of `weftctl keeper`. Its advice is also a warning in `weftctl status`. */
+#include "core/report.h"
+#include "core/state.h"
+#include "core/status.h"
+
+enum { MISSING_SHOWN_MS = 5000, MINUTE_MS = 60000 };
+
+static const char *name_of_keeper(const struct core *core, const struct uid *uid)
+{
+	const struct peer_row *row = ledger_peer_by_uid(&core->view, uid);
+
+	return row ? row->name : "an unknown node";
+}
+
+static void report_missing(struct core *core, struct status_keeper *ret)
+{
+	int64_t missing_ms = instant_diff_ms(core->out.now, core->trust.missing_since);
+	bool lost = trust_keeper_is_lost(core);
+	const char *when = lost ? "now"
+				: out_text(&core->out, "in %lld min",
+					   (long long)(TRUST_LOST_MS - missing_ms + MINUTE_MS - 1) /
+						   MINUTE_MS);
+
+	ret->state = lost ? "lost" : "missing";
+	ret->missing_ms = (uint64_t)missing_ms;
+	if (missing_ms >= MISSING_SHOWN_MS)
+		ret->advice =
+			out_text(&core->out,
+				 "the keeper %.64s has been missing for %lld min: no node gets a "
+				 "new block. If it is gone for good, run 'weftctl keeper take' on "
+				 "one node %s",
+				 name_of_keeper(core, ledger_keeper(&core->view)),
+				 (long long)missing_ms / MINUTE_MS, when);
+}
+
+static void report_refused(struct core *core, const struct link *rival, struct status_keeper *ret)
+{
+	ret->refused_term = rival->term.number;
+	ret->refused_keeper = name_of_keeper(core, &rival->term.keeper);
+	ret->refused_shown_by = rival->name;
+	ret->advice = out_text(
+		&core->out, "%.40s shows term %llu with %.40s as keeper: refused%s", rival->name,
+		(unsigned long long)rival->term.number, ret->refused_keeper,
+		trust_outnumbers(core, rival) && instant_is_never(core->trust.missing_since)
+			? ". If this lasts, remove that node ('weftd --reset=force' there): "
+			  "it may give addresses twice"
+			: " until a second node confirms it, or 10 min have passed");
+}
+
+void report_keeper(struct core *core, struct status_keeper *ret)
+{
+	const struct ledger *value = core->view.version ? &core->view : keeper_value(core->keeper);
+	const struct link *rival = trust_rival(core);
+
+	*ret = (struct status_keeper){ .store = "file", .term = core->trust.term };
+	if (keeper_is_active(core->keeper)) {
+		ret->state = witness_heard(core) ? "alive" : "asking";
+	} else if (ledger_is_keeper(value, &core->settings.uid)) {
+		ret->state = "restoring";
+		ret->advice = "this node is the keeper, but its keeper.log lacks the newest "
+			      "ledger: no node "
+			      "gets a new block. If this lasts although the disk has room and the "
+			      "other nodes run, run 'weftctl keeper take' here";
+	} else if (core->view.version == 0) {
+		ret->state = "unknown";
+	} else if (!instant_is_never(core->trust.missing_since)) {
+		report_missing(core, ret);
+	} else {
+		ret->state = value->config.ended ? "moving" : "alive";
+	}
+	if (rival && !trust_follows_term(core, rival))
+		report_refused(core, rival, ret);
+}

@@ -1,0 +1,83 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+# weft-test: name=keeper time=200 needs=root build=gcc
+"""The keeper changes under a stream (protocol.md 3.2): it is moved, its log is put back, and it
+leaves. test_keeper_lost.py adds the ten minutes after which it can be taken."""
+
+from pathlib import Path
+
+import check
+import probe
+from check import build_directory, must, must_equal, step
+from rig import Rig
+from space import NotYet, wait_until
+
+
+def log_of(node):
+    return Path(node.directory, "var-lib", "weft", "keeper.log")
+
+
+def wait_all(nodes, seconds=60, **wanted):
+    def shown():
+        seen = [node.agent.status("keeper") or {} for node in nodes]
+        return all(wanted.items() <= one.items() for one in seen) or NotYet(str(seen))
+    wait_until(shown, seconds, f"all to show {wanted}", [node.agent.process for node in nodes])
+
+
+def must_refuse(node, words, *args):
+    done = node.run("weftctl", "keeper", *args, check=False)
+    must(done.returncode == 1 and words in done.stderr, f"keeper {args}: {done}")
+
+
+def reboot(rig, node):
+    """It gives no address before a keeper has attached it."""
+    rig.power_off(node)
+    rig.power_on(node)
+    rig.start_agent(node)
+    node.agent.wait_ready(60)
+
+
+def move(rig, old, new):
+    must_refuse(new, "only the keeper", "move", new.name)
+    must_refuse(old, "no node 'n9'", "move", "n9")
+    must_refuse(new, "not been missing", "take", "--yes")
+    said = old.run("weftctl", "keeper", "move", new.name)
+    wait_all(rig.nodes, keeper=new.name, term=2, state="alive")
+    wait_until(lambda: log_of(old).stat().st_size < 32 or NotYet("it is there"), 30,
+               "the old term key to be erased", [old.agent.process])
+    step(f"the ledger is moved:\n{said}")
+
+
+def put_back(rig, keeper, other):
+    old = log_of(keeper).read_bytes()
+    reboot(rig, other)
+    epoch = other.agent.status()["epoch"]
+    keeper.agent.kill()
+    log_of(keeper).write_bytes(old)
+    keeper.agent.start()
+    keeper.agent.wait_listening()
+    wait_all(rig.nodes, keeper=keeper.name, term=3)
+    must("rolled back" in keeper.agent.log_text(True), "no alarm")
+    must_equal(other.agent.status()["epoch"], epoch, "the session that the old log lacks")
+    step("an old keeper.log is replaced by the members' ledger")
+
+
+def test():
+    with Rig(4, build_directory()) as rig:
+        first, second, *others = rig.nodes
+        rig.start_agents()
+        rig.wait_connected()
+        pods = [node.pod("web").attach() for node in others]
+        with probe.Stream(*pods) as stream:
+            move(rig, first, second)
+            put_back(rig, second, first)
+            second.run("weftctl", "leave", "--yes")
+            rig.power_off(second)
+            wait_all([first, *others], term=4)
+            reboot(rig, first)
+            must_equal(stream.end()["lost"], 0, "packets lost")
+        step("the keeper has left, and its heir attaches a node")
+
+
+if __name__ == "__main__":
+    check.main(test)

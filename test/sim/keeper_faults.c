@@ -1,0 +1,118 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "keeper_faults.h"
+
+#include "checker.h"
+#include "faults.h"
+#include "script.h"
+#include "wire/records.h"
+
+enum { NODES_MAX = 20 }; /* for the faults that take minutes */
+
+struct node *keeper_of(struct world *world)
+{
+	struct node *node =
+		node_by_uid(world, &checker_chosen(world->checker)->value.config.keeper);
+
+	return node ? node : &world->nodes[0];
+}
+
+bool has_kept_ledger(struct world *world, const struct node *node)
+{
+	return node->index == 0 || node == keeper_of(world) ||
+	       node->disk.file[STORE_KEEPER].len > WIRE_RECORDS_HEADER_LEN;
+}
+
+static void type_request(struct world *world, struct node *node, struct keeper_request typed)
+{
+	struct request request = { .type = REQUEST_KEEPER, .keeper = &typed };
+
+	world_say(world, node->index, "weftctl keeper %s%s", typed.take ? "take" : "move ",
+		  typed.take ? "" : typed.heir);
+	if (node->frozen_until_ms <= world->now_ms)
+		node_feed(world, node,
+			  &(struct event){ .type = EVENT_REQUEST, .request = &request });
+}
+
+void keeper_move(struct world *world, const struct node *heir)
+{
+	type_request(world, keeper_of(world), (struct keeper_request){ .heir = heir->name });
+}
+
+void keeper_take(struct world *world, struct node *node, const char *without)
+{
+	type_request(world, node,
+		     (struct keeper_request){
+			     .take = true, .n_without = without != NULL, .without = &without });
+}
+
+/* Two times in three, one of the two is killed on the way. */
+void fault_move_keeper(struct world *world, struct node *node, const struct step *step)
+{
+	struct node *victim = step->at_ms % 3 == 1 ? node : keeper_of(world);
+
+	if (step->at_ms % 3 && victim->core)
+		victim->kill_after = step->value;
+	keeper_move(world, node);
+}
+
+/* Under other faults these two may lose a version for good (protocol.md 3.2). So those end first;
+ * the climate and the pods' coming and going stay. NULL: not in this world. */
+static struct node *calm_down(struct world *world, bool *done)
+{
+	if (*done || world->n_nodes < 2 || world->n_nodes > NODES_MAX)
+		return NULL;
+	*done = true;
+	faults_end(world);
+	pass(world, 60000);
+	world->quiet = false;
+	return world->failed ? NULL : keeper_of(world);
+}
+
+/* A quiet second first: the last version must have left the keeper. */
+static void switch_off(struct world *world, struct node *keeper)
+{
+	const struct chosen *chosen = checker_chosen(world->checker);
+
+	for (uint64_t before = 0; before != chosen->shown && !world->failed; pass(world, 1000))
+		before = chosen->shown;
+	node_crash(world, keeper, false);
+}
+
+static void switch_on(struct world *world, struct node *keeper)
+{
+	node_boot(world, keeper);
+	pass(world, 40000);
+}
+
+void fault_lose_keeper(struct world *world, struct node *node, const struct step *step)
+{
+	struct node *keeper = calm_down(world, &world->lost_keeper);
+
+	if (!keeper)
+		return;
+	switch_off(world, keeper);
+	pass(world, 680000);
+	keeper_take(world, node, NULL);
+	pass(world, 3 * (int64_t)step->value);
+	keeper_take(world, &world->nodes[step->other], NULL);
+	pass(world, 30000);
+	switch_on(world, keeper);
+}
+
+void fault_put_keeper_back(struct world *world, struct node *node, const struct step *step)
+{
+	struct node *keeper = calm_down(world, &world->put_keeper_back);
+
+	if (!keeper)
+		return;
+	node_snapshot(world, keeper);
+	if (step->at_ms % 2)
+		keeper_move(world, node);
+	else
+		node_lose_run(world, node);
+	pass(world, 60000);
+	switch_off(world, keeper);
+	node_put_back(world, keeper);
+	keeper->snapshot.incarnation = 0;
+	switch_on(world, keeper);
+}

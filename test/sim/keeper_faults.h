@@ -1,0 +1,15 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/* What happens to the keeper, for the stories of keepers.c and the verbs of faults.c. */
+#include "node.h"
+#include "plan.h"
+
+struct node *keeper_of(struct world *world); /* by the newest value; else the first node */
+/* Its disk may have a term that it would continue. */
+bool has_kept_ledger(struct world *world, const struct node *node);
+void keeper_move(struct world *world, const struct node *heir);
+void keeper_take(struct world *world, struct node *node, const char *without); /* or NULL */
+
+void fault_move_keeper(struct world *world, struct node *node, const struct step *step);
+void fault_lose_keeper(struct world *world, struct node *node, const struct step *step);
+void fault_put_keeper_back(struct world *world, struct node *node, const struct step *step);

@@ -1,0 +1,383 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A keeper with a file changes (protocol.md 2.11, 3.2, 3.8). n1 is the first keeper. */
+#include "core/state.h"
+#include "keeper_faults.h"
+#include "network.h"
+#include "random.h"
+#include "script.h"
+#include "watch.h"
+#include "wire/records.h"
+
+enum { LOST_MS = 680000 }; /* nobody accuses in its first minute */
+
+/* All that run follow n, no other has a term key on disk, and none has blamed a relay. */
+static void expect_keeper(struct world *world, uint32_t n, uint64_t term)
+{
+	for (uint32_t i = 1; i <= world->n_nodes; i++) {
+		const struct core *core = nth(world, i)->core;
+		bool has_log = nth(world, i)->disk.file[STORE_KEEPER].len > WIRE_RECORDS_HEADER_LEN;
+
+		if (!core)
+			continue;
+		if (!ledger_is_keeper(&core->view, &nth(world, n)->uid) ||
+		    core->view.config.term != term || keeper_is_active(core->keeper) != (i == n))
+			world_violation(world, "story", "n%u does not follow n%u in term %u", i, n,
+					(unsigned)term);
+		if (has_log != (i == n))
+			world_violation(world, "story", "n%u keeps the key of an ended term", i);
+		if (core->links.n_shunned || core->feeds_false || core->feeds_refused)
+			world_violation(world, "story", "n%u blames an honest relay", i);
+	}
+}
+
+static void host_off(struct world *world, uint32_t n)
+{
+	node_crash(world, nth(world, n), false);
+}
+
+static void host_on(struct world *world, uint32_t n)
+{
+	node_boot(world, nth(world, n));
+	start(world, n);
+}
+
+static void expect_new_session(struct world *world, uint32_t n)
+{
+	host_off(world, n);
+	host_on(world, n);
+	expect_joined(world, n);
+}
+
+static void start_cluster(struct world *world)
+{
+	world->same_peers = true;
+	start_all(world);
+}
+
+static void move_to(struct world *world, uint32_t n)
+{
+	keeper_move(world, nth(world, n));
+	pass(world, 2000);
+}
+
+static void cut_after(struct world *world, uint32_t n)
+{
+	for (uint32_t i = 0; i < world->n_nodes; i++)
+		for (uint32_t j = 0; j < world->n_nodes; j++)
+			net_cut(world, i, j, (i < n) != (j < n));
+}
+
+/* ---- handing over */
+
+static void tell_keeper_leaves(struct world *world)
+{
+	start_cluster(world);
+	nth(world, 2)->disk.stalled_until_ms = world->now_ms + 8000;
+	work_ask(world, nth(world, 2), REQUEST_LEAVE);
+	pass(world, 100);
+	keeper_move(world, nth(world, 2));
+	work_ask(world, nth(world, 1), REQUEST_LEAVE);
+	pass(world, 27000);
+	expect_keeper(world, 3, 2);
+	host_off(world, 1);
+	pass(world, 31000);
+	if (chosen_count(checker_chosen(world->checker), BLOCK_FREE) + 1 !=
+	    checker_chosen(world->checker)->value.n_blocks)
+		world_violation(world, "L2", "the blocks of n1 and n2 are not free");
+	expect_new_session(world, 3);
+}
+
+static void tell_killed_handover(struct world *world)
+{
+	start_cluster(world);
+	for (uint32_t round = 0; round < 64 && !world->failed; round++) {
+		struct node *from = keeper_of(world), *to = nth(world, (from->index + 1) % 3 + 1);
+		struct node *victim = round % 2 ? from : to;
+
+		victim->kill_after = 1 + round / 4;
+		move_to(world, to->index + 1);
+		if (round % 4 >= 2)
+			host_off(world, victim->index + 1);
+		node_kill(world, victim, "killed with -9");
+		host_on(world, victim->index + 1);
+		pass(world, 12000);
+		move_to(world, to->index + 1);
+		expect_keeper(world, to->index + 1, round + 2);
+	}
+}
+
+static void tell_last_entry_alone(struct world *world)
+{
+	start_cluster(world);
+	keeper_move(world, nth(world, 2));
+	for (int i = 0; i < 2000 && keeper_of(world)->index == 0; i++)
+		pass(world, 1);
+	for (uint32_t n = 1; n <= 3; n++)
+		host_off(world, n);
+	host_on(world, 1);
+	pass(world, 60000);
+	host_off(world, 1);
+	for (uint32_t n = 1; n <= 3; n++)
+		host_on(world, n);
+	expect_joined(world, 1);
+	expect_keeper(world, 2, 2);
+}
+
+static void tell_full_disks(struct world *world)
+{
+	start_cluster(world);
+	nth(world, 1)->disk.full_until_ms = world->now_ms + 4000;
+	nth(world, 2)->disk.full_until_ms = world->now_ms + 20000;
+	move_to(world, 2);
+	expect_keeper(world, 1, 1);
+	pass(world, 8000);
+	nth(world, 1)->disk.full_until_ms = world->now_ms + 30000;
+	pass(world, 90000);
+	expect_keeper(world, 2, 2);
+}
+
+/* n4 is off, n5 is cut off. Then n4 loses its disk: its machine was proven in term 1. */
+static void tell_missed_terms(struct world *world)
+{
+	static const struct disk empty;
+
+	start_cluster(world);
+	node_kill(world, nth(world, 4), "killed with -9");
+	cut_after(world, 4);
+	move_to(world, 2);
+	move_to(world, 3);
+	host_off(world, 1);
+	pass(world, 20000);
+	net_mend_all(world);
+	start(world, 4);
+	pass(world, 20000);
+	expect_keeper(world, 3, 3);
+	host_off(world, 4);
+	node_new_identity(world, nth(world, 4));
+	disk_copy(&nth(world, 4)->disk, &empty);
+	expect_new_session(world, 4);
+}
+
+static void tell_large_move(struct world *world)
+{
+	start_cluster(world);
+	pass(world, 20000);
+	for (uint32_t term = 2; term <= 3; term++) {
+		move_to(world, 20 * term);
+		expect_keeper(world, 20 * term, term);
+	}
+	expect_agreement(world);
+}
+
+/* ---- taking */
+
+static void take_on(struct world *world, uint32_t n, const char *without)
+{
+	keeper_take(world, nth(world, n), without);
+	pass(world, 15000);
+}
+
+static void lose_keeper(struct world *world)
+{
+	start_cluster(world);
+	host_off(world, 1);
+	pass(world, LOST_MS);
+}
+
+static void tell_keeper_lost(struct world *world)
+{
+	start_cluster(world);
+	host_off(world, 1);
+	pass(world, 580000);
+	take_on(world, 2, NULL);
+	expect_keeper(world, 1, 1);
+	host_off(world, 3);
+	pass(world, 100000);
+	take_on(world, 2, NULL);
+	expect_keeper(world, 1, 1);
+	take_on(world, 2, "n3");
+	expect_keeper(world, 2, 2);
+	host_on(world, 3);
+	pass(world, 600000);
+	expect_joined(world, 3);
+	host_on(world, 1);
+	expect_joined(world, 1);
+	expect_keeper(world, 2, 2);
+}
+
+static void take_twice(struct world *world, bool smaller_first)
+{
+	uint32_t smaller = uid_cmp(&nth(world, 2)->uid, &nth(world, 3)->uid) < 0 ? 2 : 3;
+
+	lose_keeper(world);
+	keeper_take(world, nth(world, smaller_first ? smaller : 5 - smaller), NULL);
+	pass(world, smaller_first ? 0 : 5000);
+	take_on(world, smaller_first ? 5 - smaller : smaller, NULL);
+	expect_keeper(world, smaller, 2);
+}
+
+static void tell_taken_at_once(struct world *world)
+{
+	take_twice(world, true);
+}
+
+static void tell_taken_in_turn(struct world *world)
+{
+	take_twice(world, false);
+}
+
+static void tell_two_takers_meet(struct world *world)
+{
+	lose_keeper(world);
+	cut_after(world, 2);
+	keeper_take(world, nth(world, 2), NULL);
+	take_on(world, 3, NULL);
+	pass(world, 30000);
+	world->checker->chosen.may_lose = true;
+	net_mend_all(world);
+	pass(world, 60000);
+	expect_keeper(world, 3, 3);
+	expect_new_session(world, 2);
+}
+
+/* The old keeper runs on, and gives n2 a session that the taken ledger lacks. */
+static void tell_cut_off_keeper(struct world *world)
+{
+	uint32_t taker = world->n_nodes;
+
+	start_cluster(world);
+	cut_after(world, (world->n_nodes - 1) / 2);
+	pass(world, LOST_MS + 60000);
+	expect_new_session(world, 2);
+	world->checker->chosen.may_lose = true;
+	take_on(world, taker, NULL);
+	pass(world, 15000);
+	net_mend_all(world);
+	pass(world, 60000);
+	expect_keeper(world, taker, 2);
+	expect_agreement(world);
+	expect_joined(world, 2);
+}
+
+static void tell_heir_dies(struct world *world)
+{
+	start_cluster(world);
+	nth(world, 2)->disk.full_until_ms = nth(world, 3)->disk.full_until_ms =
+		world->now_ms + LOST_MS + 80000;
+	move_to(world, 2);
+	host_off(world, 2);
+	pass(world, LOST_MS);
+	take_on(world, 3, NULL);
+	pass(world, 90000);
+	take_on(world, 1, NULL);
+	host_on(world, 2);
+	expect_joined(world, 2);
+	expect_keeper(world, 1, 2);
+}
+
+/* ---- a store that goes back */
+
+static void move_on_from_snapshot(struct world *world)
+{
+	start_cluster(world);
+	node_snapshot(world, nth(world, 1));
+	expect_new_session(world, 3);
+}
+
+static void put_n1_back(struct world *world)
+{
+	host_off(world, 1);
+	node_put_back(world, nth(world, 1));
+	host_on(world, 1);
+}
+
+/* n2 has missed the last version, and answers first. The second time the snapshot lacks a term. */
+static void tell_late_witness(struct world *world)
+{
+	move_on_from_snapshot(world);
+	for (uint64_t term = 2; term <= 3; term++) {
+		for (uint32_t i = 0; i < 3; i += 2)
+			net_cut(world, i, 1, true);
+		expect_new_session(world, 3);
+		pass(world, 15000);
+		nth(world, 3)->frozen_until_ms = world->now_ms + 4000;
+		put_n1_back(world);
+		net_mend_all(world);
+		expect_joined(world, 1);
+		expect_keeper(world, 1, term);
+	}
+}
+
+static void tell_former_keeper_put_back(struct world *world)
+{
+	move_on_from_snapshot(world);
+	move_to(world, 2);
+	put_n1_back(world);
+	expect_joined(world, 1);
+	expect_keeper(world, 2, 2);
+}
+
+/* /run knows better than the disk, so no time-out lets the keeper write. */
+static void tell_files_put_back(struct world *world)
+{
+	move_on_from_snapshot(world);
+	node_kill(world, nth(world, 1), "killed with -9");
+	disk_copy(&nth(world, 1)->disk, &nth(world, 1)->snapshot.disk);
+	cut_after(world, 1);
+	start(world, 1);
+	pass(world, 60000);
+	forget(world, 2);
+	net_mend_all(world);
+	pass(world, 25000);
+	expect_keeper(world, 1, 2);
+}
+
+static void tell_log_lost(struct world *world)
+{
+	start_cluster(world);
+	host_off(world, 1);
+	nth(world, 1)->disk.file[STORE_KEEPER].data[WIRE_RECORDS_HEADER_LEN + 20] ^= 1;
+	expect_new_session(world, 1);
+	expect_keeper(world, 1, 2);
+}
+
+static void tell_copied_keeper(struct world *world)
+{
+	start_cluster(world);
+	host_off(world, 4);
+	node_copy_disk(world, nth(world, 4), nth(world, 1));
+	memcpy(nth(world, 4)->name, "n1", 3);
+	expect_new_session(world, 3);
+	node_kill(world, nth(world, 1), "killed with -9");
+	host_on(world, 4);
+	pass(world, 60000);
+	host_off(world, 4);
+	start(world, 1);
+	expect_new_session(world, 2);
+	expect_keeper(world, 1, 1);
+}
+
+const struct story keepers[] = {
+	{ "the-keeper-leaves", "it hands over first, and not to a node that leaves", 3,
+	  tell_keeper_leaves },
+	{ "killed-in-a-hand-over", "either side, after each action", 3, tell_killed_handover },
+	{ "a-power-cut-in-a-hand-over", "the last entry is on one disk", 3, tell_last_entry_alone },
+	{ "a-hand-over-with-full-disks", "each step waits for room", 3, tell_full_disks },
+	{ "missed-terms", "two neighbours bring a node into the newest", 5, tell_missed_terms },
+	{ "a-move-among-many", "all follow in two seconds", 100, tell_large_move },
+	{ "a-lost-keeper", "taken after ten minutes, by a majority; it gives way", 3,
+	  tell_keeper_lost },
+	{ "taken-twice-at-once", "the smaller uid goes on", 4, tell_taken_at_once },
+	{ "taken-twice-in-turn", "the same if it comes second", 4, tell_taken_in_turn },
+	{ "two-takers-meet", "the larger side moves a term ahead", 4, tell_two_takers_meet },
+	{ "a-cut-off-keeper", "its side gives way after a take", 5, tell_cut_off_keeper },
+	{ "a-cut-off-keeper-among-many", "the same for 7 of 16", 16, tell_cut_off_keeper },
+	{ "the-heir-dies", "an ended term can be taken", 3, tell_heir_dies },
+	{ "a-late-witness", "a keeper that went back waits for it", 3, tell_late_witness },
+	{ "a-former-keeper-put-back", "it follows its heir", 3, tell_former_keeper_put_back },
+	{ "the-keepers-files-put-back", "it waits however long it is alone", 3,
+	  tell_files_put_back },
+	{ "a-damaged-keeper-log", "the members' copy restores it", 3, tell_log_lost },
+	{ "a-copied-keeper", "the copy begins no term", 4, tell_copied_keeper },
+	{ 0 },
+};

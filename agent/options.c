@@ -351,7 +351,7 @@ static const struct flag all_flags[] = {
 	  "'off', for tests: gossip and ledger only, no pods;" NEXT_LINE
 	  "one host can run an agent for each --node-ip (on)" },
 	{ "node-ref", "TEXT", set_node_ref, "the platform's name for this node" },
-	{ "kube", "[]", set_kube, "in Kubernetes: weft-kube reports nodes and founder" },
+	{ "kube", "[]", set_kube, "in Kubernetes: weft-kube brings nodes and ledger" },
 	{ "kube-group", "GID", set_kube_group,
 	  "weft-kube's group, which may report them (root's)" },
 	{ "metrics-address", "ADDR", set_metrics_address,
@@ -387,7 +387,7 @@ static int check_whole(struct options *o, const char *hostname, struct err *err)
 	if (o->kube && o->init)
 		return err_refuse(
 			err, EINVAL,
-			"--init and --kube: with --kube a ConfigMap names the founder; remove "
+			"--init and --kube: with --kube a Lease chooses the founder; remove "
 			"--init");
 	if (o->auth_none && o->secret_file[0])
 		return err_refuse(

@@ -286,8 +286,7 @@ static void hold_against_own(struct core *core, struct link *link, const struct 
 	need_rows(core, link);
 }
 
-/* NULL, or why this config can never be ours. */
-static const char *why_foreign(struct core *core, const struct ledger_config *config)
+const char *feeds_why_foreign(struct core *core, const struct ledger_config *config)
 {
 	const struct uuid *cluster = core_in_cluster(core) ? &core->cluster
 							   : platform_cluster(core);
@@ -315,7 +314,7 @@ static const char *why_foreign(struct core *core, const struct ledger_config *co
 /* False: the link was closed. */
 static bool check_config(struct core *core, struct link *link, const struct ledger_config *config)
 {
-	const char *foreign = why_foreign(core, config);
+	const char *foreign = feeds_why_foreign(core, config);
 	bool same_key = sign_pk_eq(&link->feed.shows, &config->term_pk);
 
 	if (foreign)

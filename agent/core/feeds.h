@@ -22,6 +22,8 @@ struct feeds {
 
 struct core;
 
+/* NULL, or why this config can never be ours. */
+const char *feeds_why_foreign(struct core *core, const struct ledger_config *config);
 void feeds_link_up(struct core *core, struct link *link);
 void feeds_ping(struct core *core, struct link *link, const struct ping *ping);
 /* True: the view is a newer one now. */

@@ -137,7 +137,8 @@ void handover_run(struct core *core)
 		     !ledger_is_keeper(&core->view, &core->settings.uid);
 
 	if (handover->state == HANDOVER_NONE) {
-		if (core->session.leave_wanted && keeper_is_active(core->keeper))
+		if (core->session.leave_wanted && keeper_is_active(core->keeper) &&
+		    !core->view.config.shared)
 			begin_handover(core, 0, NULL);
 	} else if (moved) {
 		answer_done(core, handover->client);

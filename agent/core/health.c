@@ -38,7 +38,8 @@ const char *health_lost_keeper(struct core *core)
 	const struct member *member;
 	bool same_name, same_address;
 
-	if (!row || gossip_row(core, &core->settings.uid) || links_up_with(&core->links, &row->uid))
+	if (!row || core->view.config.shared || gossip_row(core, &core->settings.uid) ||
+	    links_up_with(&core->links, &row->uid))
 		return NULL;
 	member = members_by_uid(&core->members, &row->uid);
 	theirs = member ? members_control(member) : row->endpoint;
@@ -64,6 +65,8 @@ const char *health_detail(struct core *core)
 		       "disk and machine-id; this ends 5 min after the copy, or with a restart";
 	if (core->trouble[0])
 		return core->trouble;
+	if (core->view.version == 0 && !core->platform.trouble[0] && shared_warning(core))
+		return shared_warning(core);
 	if (!core_in_cluster(core)) {
 		founding_waiting_for(core, waiting);
 		return out_text(&core->out, "%s", waiting);

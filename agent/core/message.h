@@ -175,7 +175,8 @@ struct ledger_config {
 	uint64_t term;
 	struct sign_pk term_pk; /* signs every version of this term */
 	struct term_proof proof;
-	bool ended; /* the last version of its term: `keeper` begins the next */
+	bool shared; /* the store is the API server, not a file */
+	bool ended;  /* the last version of its term: `keeper` begins the next */
 	uint32_t feature_level;
 	struct prefix range;
 	uint8_t block_len;

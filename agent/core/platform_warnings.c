@@ -101,6 +101,8 @@ size_t platform_warnings(struct core *core, const char *ret[static PLATFORM_WARN
 	if (!ret[n]) /* what it said last may be over since */
 		ret[n] = warn_of_trouble(core);
 	n += ret[n] != NULL;
+	ret[n] = shared_warning(core);
+	n += ret[n] != NULL;
 	ret[n] = warn_of_nodes(core);
 	n += ret[n] != NULL;
 	ret[n] = warn_of_length(core);

@@ -30,7 +30,8 @@ bool terms_start(struct core *core, bool log_lost)
 	core->terms.shown = core->trust.term;
 	if (logged->version > 0 && core_in_cluster(core) &&
 	    !GUARD(log_not_behind, logged->version >= seen)) {
-		if (logged->config.term >= core->trust.term && !logged->config.ended)
+		if (logged->config.term >= core->trust.term && !logged->config.ended &&
+		    !logged->config.shared)
 			terms_went_back(core, "this node", seen);
 		return false;
 	}
@@ -145,7 +146,7 @@ void terms_run(struct core *core)
 
 	trust_run(core);
 	witness_run(core);
-	if (named && keeper_is_silent(core->keeper)) {
+	if (named && keeper_is_silent(core->keeper) && !core->view.config.shared) {
 		resume_keeping(core);
 		return;
 	}

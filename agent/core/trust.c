@@ -70,8 +70,6 @@ bool trust_admits(struct core *core, const struct link *link)
 		return false;
 	if (sign_pk_eq(&trust->store_pk, &link->feed.shows))
 		return true;
-	if (core->platform.founding_told && uid_eq(&core->platform.founding.founder, &link->uid))
-		return true;
 	poll = poll_sources(core, &link->feed.shows);
 	/* A node without any source can only wait to be dialled. */
 	if (poll.n_sources == 0)

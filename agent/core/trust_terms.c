@@ -137,7 +137,8 @@ bool trust_is_outvoted(const struct core *core)
 
 bool trust_keeper_is_lost(const struct core *core)
 {
-	return instant_reached(core->out.now,
+	return !core->view.config.shared &&
+	       instant_reached(core->out.now,
 			       instant_add_ms(core->trust.missing_since, TRUST_LOST_MS));
 }
 

@@ -24,6 +24,11 @@ bool witness_heard(const struct core *core)
 	return !core->witness.asking;
 }
 
+void witness_end(struct core *core)
+{
+	core->witness.until = core->out.now;
+}
+
 void witness_ping(struct core *core, const struct link *link, const struct ping *ping)
 {
 	const struct peer_row *row = core->witness.asking ? ledger_member(&core->view, &link->uid)

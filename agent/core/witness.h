@@ -23,6 +23,8 @@ struct core;
 /* Earlier answers no longer count. An active keeper is held until witness_heard(). */
 void witness_ask(struct core *core);
 bool witness_heard(const struct core *core);
+/* The asker knows by other means that no node has more. */
+void witness_end(struct core *core);
 void witness_ping(struct core *core, const struct link *link, const struct ping *ping);
 void witness_run(struct core *core);
 struct instant witness_deadline(const struct core *core);

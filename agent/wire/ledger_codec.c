@@ -24,6 +24,7 @@ static bool take_config(const Weft__Peer__Config *from, struct ledger_config *re
 {
 	ret->term = from->term;
 	ret->ended = from->ended;
+	ret->shared = from->shared;
 	ret->number = from->number;
 	ret->feature_level = from->feature_level;
 	if (from->banned.len % sizeof(struct uid) ||
@@ -60,6 +61,7 @@ static Weft__Peer__Config *give_config(const struct ledger_config *config, struc
 	to->claim = give_bytes_or_none(config->proof.claim.b, sizeof(config->proof.claim.b));
 	to->mandate = give_bytes_or_none(config->proof.mandate.b, sizeof(config->proof.mandate.b));
 	to->ended = config->ended;
+	to->shared = config->shared;
 	to->number = config->number;
 	to->cluster_uuid = give_bytes(config->cluster.b, sizeof(config->cluster.b));
 	to->keeper = give_bytes(config->keeper.b, sizeof(config->keeper.b));

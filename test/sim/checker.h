@@ -57,6 +57,11 @@ void checker_written(struct world *world, struct node *node, enum store_file fil
 void checker_durable(struct world *world, struct node *node, enum store_file file,
 		     struct bytes bytes, bool replace);
 
+/* The API server has accepted this value. */
+void checker_shared(struct world *world, const struct ledger *value);
+/* It has gone back, and no node will show the versions in between. */
+void checker_shared_loses(struct world *world);
+
 /* A process begins; what it reads back, record by record (durable by then); all is read. */
 void checker_process_begins(struct world *world, struct node *node);
 void checker_saved(struct world *world, struct node *node, enum store_file file,

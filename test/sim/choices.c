@@ -26,7 +26,7 @@ uint64_t choose(struct choices *choices, enum rng rng, uint64_t n)
 {
 	static const char *const names[RNG_COUNT] = { "ids",   "net",  "disk",  "kernel",
 						      "host",  "work", "check", "handshake",
-						      "timer", "plan" };
+						      "timer", "plan", "api" };
 	uint64_t value = n ? prng_below(&choices->generators[choices->actor][rng], n) : 0;
 
 	if (choices->log)

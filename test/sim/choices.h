@@ -20,6 +20,7 @@ enum rng {
 	RNG_HANDSHAKE,
 	RNG_TIMER,
 	RNG_PLAN,
+	RNG_API,
 	RNG_COUNT
 };
 

@@ -15,6 +15,7 @@ struct story {
 /* Stories without a trace to compare, judged by what they expect alone. Each table is in the file
  * of its name, ends with an empty row and is listed in stories.c. */
 extern const struct story promises[];
+extern const struct story stores[];
 extern const struct story ledger_liars[];
 extern const struct story member_lies[];
 extern const struct story keepers[];

@@ -186,7 +186,7 @@ static void wrong_values(void)
 		"--kube-group: expected a number from 0 to 2147483647, got 'none'");
 	refused("--reset=now", "", "--reset: expected nothing, 'force' or 'watch', got 'now'");
 	refused("--auth=none --kube --init", "",
-		"--init and --kube: with --kube a ConfigMap names the founder; remove --init");
+		"--init and --kube: with --kube a Lease chooses the founder; remove --init");
 	refused("--name a/b", "",
 		"--name: expected a node name of letters, digits, '-', '_' and '.', got 'a/b'");
 	refused("--iface a/b", "", "--iface: expected a network interface like eth0, got 'a/b'");

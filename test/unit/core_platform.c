@@ -29,7 +29,7 @@ static void says_none(struct door *door, unsigned number)
 	door_close(door, door->dials[at].link);
 }
 
-static void alone_it_founds_what_it_is_told(void)
+static void alone_it_founds_at_once(void)
 {
 	struct uid self = uid_of(DOOR_SELF);
 	struct door door;
@@ -37,20 +37,19 @@ static void alone_it_founds_what_it_is_told(void)
 	start(&door, 0);
 	tell(&door, &(struct platform_news){ .trouble = "the API server is away" });
 	CHECK_UINT(door.platform.list, 0);
-	CHECK(!door.platform.wants_founding);
 	CHECK_STR(detail(&door), "the API server is away");
 	tell_nodes(&door, 5, 11, 0);
 	CHECK_UINT(door.platform.list, 5);
-	CHECK(door.platform.wants_founding && !door.platform.ready && door.platform.detail[0]);
+	CHECK(!door.platform.ready && door.platform.detail[0]);
 	CHECK_MEM(&door.platform.uid, &self, sizeof(self));
 	CHECK(!founded(&door));
-	tell_founder(&door, cluster, DOOR_SELF, "node-5");
+	offer_store(&door);
 	CHECK(founded(&door));
 	REQUIRE(core_inspect_view(door.core)->n_peers == 1);
 	CHECK_STR(core_inspect_view(door.core)->peers[0].node_ref, "ref-of-5");
 	wait(&door, 0);
 	CHECK(uuid_eq(&door.platform.cluster, &cluster));
-	CHECK(door.platform.ready && !door.platform.wants_founding);
+	CHECK(door.platform.ready);
 	door_done(&door);
 }
 
@@ -60,14 +59,13 @@ static void others_are_asked_first(void)
 
 	start_among(&door, 2);
 	CHECK_UINT(door.n_dials, 2);
-	CHECK(!door.platform.wants_founding);
-	/* An answer to an earlier life of ours. */
-	tell_founder(&door, cluster, DOOR_SELF, "node-5");
+	CHECK(!dial_platform_asked(door.core));
+	offer_store(&door);
 	CHECK(!founded(&door));
 	/* Nobody is there yet: agents that start may have a cluster on their disks. */
 	dials_fail(&door, SIZE_MAX);
 	wait(&door, PLATFORM_WAIT_MS - 1000);
-	CHECK(!founded(&door) && !door.platform.wants_founding);
+	CHECK(!founded(&door));
 	wait(&door, 1000);
 	CHECK(founded(&door));
 	door_done(&door);
@@ -82,13 +80,20 @@ static void another_cluster_stops_new_pods(void)
 	start_alone(&door);
 	wait(&door, 0);
 	CHECK(door.platform.ready);
-	tell_founder(&door, (struct uuid){ { 0x77 } }, 13, "node-13");
+	api.ledger.head.cluster.b[0]++;
+	door_wait(&door, LEASE_RENEW_MS);
+	api.n_calls[CALL_WRITE_LEASE] = 0;
+	door_wait(&door, LEASE_DURATION_MS);
+	CHECK_UINT(api.n_calls[CALL_WRITE_LEASE], 0);
+	wait(&door, 0);
 	CHECK(!door.platform.ready);
 	CHECK(strstr(door.platform.detail, "another cluster") != NULL);
 	refused = door_ask(&door, REQUEST_ADD, "a");
 	CHECK_INT(refused.code, ANSWER_TRY_LATER);
 	CHECK(strstr(refused.text, "another cluster") != NULL);
-	tell_founder(&door, cluster, 13, "node-13");
+	api.ledger.head.cluster = cluster;
+	door_wait(&door, LEASE_RENEW_MS);
+	wait(&door, 0);
 	CHECK(door.platform.ready);
 	door_done(&door);
 }
@@ -101,7 +106,7 @@ static void joins_the_cluster_that_is_named(void)
 	uint32_t link;
 
 	start_among(&door, 2);
-	tell_founder(&door, cluster, 12, "node-12");
+	offer_kept_store(&door, cluster);
 	old = door_hello_of(&door, 11);
 	old.cluster = (struct uuid){ { 0x77 } };
 	link = door_accept(&door, old);
@@ -132,23 +137,19 @@ static void an_unfit_host_is_not_ready(void)
 	door_done(&door);
 }
 
-static void expect_no_founding(struct door *door, unsigned founder, const char *node,
-			       const char *why)
-{
-	tell_founder(door, cluster, founder, node);
-	CHECK(!founded(door));
-	CHECK(strstr(detail(door), why) != NULL);
-}
-
-static void who_is_not_named_waits(void)
+static void without_the_lease_it_waits(void)
 {
 	struct door door;
 
 	start_among(&door, 1);
-	dials_fail(&door, SIZE_MAX);
-	expect_no_founding(&door, 11, "node-11", "node-11 founds the cluster");
-	expect_no_founding(&door, 12, "node-12", "Kubernetes lists no such node");
-	expect_no_founding(&door, 11, "node-5", "its disk is gone");
+	says_none(&door, 11);
+	snprintf(api.lease.holder, sizeof(api.lease.holder), "node-11");
+	api_touch(&api.lease);
+	offer_store(&door);
+	door_wait(&door, LEASE_DURATION_MS - 1);
+	CHECK(strstr(detail(&door), "node-11 founds the cluster") != NULL);
+	door_wait(&door, 2000);
+	CHECK(founded(&door));
 	door_done(&door);
 }
 
@@ -160,7 +161,8 @@ static void lost_logs_found_nothing(void)
 	for (size_t i = 0; i < 2; i++) {
 		start(&door, 1u << logs[i]);
 		tell_nodes(&door, 5, 11, 0);
-		expect_no_founding(&door, DOOR_SELF, "node-5", "cannot be read");
+		offer_store(&door);
+		CHECK(!founded(&door) && strstr(detail(&door), "cannot be read"));
 		door_done(&door);
 	}
 }
@@ -178,7 +180,7 @@ static void lists_are_kept_apart(void)
 	CHECK_UINT(door.platform.list, 5);
 	tell_gone(&door, 5, "node-11");
 	CHECK_UINT(door.platform.list, 5);
-	CHECK(door.platform.wants_founding); /* nobody is left to be asked */
+	CHECK(dial_platform_asked(door.core)); /* nobody is left to be asked */
 	dials_fail(&door, SIZE_MAX);
 	tell(&door, &part);
 	CHECK_UINT(door.platform.list, 5);
@@ -201,24 +203,29 @@ static void a_list_that_was_cut_off_is_forgotten(void)
 	tell(&door, &part);
 	tell_nodes(&door, 7, 11, 0);
 	CHECK_UINT(door.platform.list, 7);
-	CHECK(door.platform.wants_founding); /* nobody is there to be asked */
+	CHECK(dial_platform_asked(door.core)); /* nobody is there to be asked */
 	CHECK_UINT(door.n_dials, 0);
 	door_done(&door);
 }
 
-/* Of many nodes a few are asked, not all: gossip tells of the rest. */
-static void few_of_many_are_asked(void)
+/* Without the Lease two links are enough: gossip tells of the rest. */
+static void only_the_founder_asks_all(void)
 {
 	struct door door;
+	size_t n = 0;
 
-	start_among(&door, 39);
-	dials_fail(&door, PLATFORM_ASK - 1);
-	wait(&door, PLATFORM_WAIT_MS);
-	CHECK(!door.platform.wants_founding);
-	dials_fail(&door, PLATFORM_ASK);
-	wait(&door, 0);
-	CHECK(door.platform.wants_founding);
-	CHECK(door.n_dials < 2 * PLATFORM_ASK);
+	start_among(&door, 20);
+	for (int holds = 0; holds < 2; holds++) {
+		for (int i = 0; i < 40; i++, wait(&door, 1))
+			for (; n < door.n_dials; n++) {
+				CHECK(!founded(&door));
+				door_reach(&door, door.dials[n].link,
+					   door_hello_of(&door, door.dials[n].to.ip[3]));
+			}
+		CHECK(holds ? n == 20 : n <= DIAL_IN_FLIGHT_MAX + 1);
+		offer_store(&door);
+	}
+	CHECK(founded(&door));
 	door_done(&door);
 }
 
@@ -230,7 +237,7 @@ static void who_dialled_us_is_not_dialled_for_ever(void)
 	size_t dials;
 
 	start(&door, 0);
-	tell_founder(&door, cluster, DOOR_SELF, "node-5");
+	offer_store(&door);
 	tell_nodes(&door, 5, 11, 1);
 	dials_fail(&door, SIZE_MAX);
 	wait(&door, PLATFORM_WAIT_MS);
@@ -257,8 +264,8 @@ static void who_is_listed_no_more_does_not_count(void)
 	start_among(&door, 2);
 	says_none(&door, 11);
 	tell_nodes(&door, 6, 12, 1);
-	CHECK(!door.platform.wants_founding);
-	tell_founder(&door, cluster, DOOR_SELF, "node-5");
+	CHECK(!dial_platform_asked(door.core));
+	offer_store(&door);
 	CHECK(!founded(&door));
 	says_none(&door, 12);
 	CHECK(founded(&door));
@@ -277,10 +284,10 @@ static void who_failed_and_is_listed_no_more_does_not_count(void)
 	door_forget(&door);
 	tell_nodes(&door, 6, 12, 1);
 	wait(&door, 1);
-	CHECK(!door.platform.wants_founding);
+	CHECK(!dial_platform_asked(door.core));
 	dials_fail(&door, SIZE_MAX);
 	wait(&door, 0);
-	CHECK(door.platform.wants_founding);
+	CHECK(dial_platform_asked(door.core));
 	door_done(&door);
 }
 
@@ -296,33 +303,10 @@ static void who_comes_back_late_is_asked_anew(void)
 		wait(&door, DIAL_FORGET_MS);
 	door_forget(&door);
 	tell_nodes(&door, 6, 11, 1);
-	CHECK(!door.platform.wants_founding);
+	CHECK(!dial_platform_asked(door.core));
 	says_none(&door, 11);
 	wait(&door, 0);
-	CHECK(door.platform.wants_founding);
-	door_done(&door);
-}
-
-static void founding_is_said_once(void)
-{
-	struct door door;
-
-	start_among(&door, 1);
-	door.said[0] = '\0';
-	expect_no_founding(&door, DOOR_SELF, "node-5", "asking the other nodes");
-	CHECK_STR(door.said, "");
-	says_none(&door, 11);
-	CHECK(founded(&door));
-	CHECK(door_said(&door, "the ConfigMap names this node as founder -> founding a cluster "
-			       "here\n"));
-	door_done(&door);
-
-	start_among(&door, 0);
-	door_forget(&door);
-	for (int i = 0; i < 2; i++)
-		tell_founder(&door, cluster, 11, "node-11");
-	CHECK_STR(door.said,
-		  "the ConfigMap names node-11 as founder -> waiting to reach its cluster\n");
+	CHECK(dial_platform_asked(door.core));
 	door_done(&door);
 }
 
@@ -331,17 +315,16 @@ int main(void)
 	RUN(who_is_listed_no_more_does_not_count);
 	RUN(who_failed_and_is_listed_no_more_does_not_count);
 	RUN(who_comes_back_late_is_asked_anew);
-	RUN(founding_is_said_once);
 	RUN(who_dialled_us_is_not_dialled_for_ever);
-	RUN(alone_it_founds_what_it_is_told);
+	RUN(alone_it_founds_at_once);
 	RUN(others_are_asked_first);
 	RUN(another_cluster_stops_new_pods);
 	RUN(joins_the_cluster_that_is_named);
 	RUN(an_unfit_host_is_not_ready);
-	RUN(who_is_not_named_waits);
+	RUN(without_the_lease_it_waits);
 	RUN(lost_logs_found_nothing);
 	RUN(lists_are_kept_apart);
 	RUN(a_list_that_was_cut_off_is_forgotten);
-	RUN(few_of_many_are_asked);
+	RUN(only_the_founder_asks_all);
 	return check_report();
 }

@@ -121,20 +121,21 @@ static void sources_that_disagree_decide_nothing(void)
 	door_done(&door);
 }
 
-static void the_platform_names_sources_and_founder(void)
+static void the_platform_names_sources_and_key(void)
 {
-	for (int by_founder = 0; by_founder < 2; by_founder++) {
+	for (int by_store = 0; by_store < 2; by_store++) {
 		struct door door;
 
 		start(&door, 0);
 		CHECK(!accepts_from(&door, 20));
 		tell_nodes(&door, 5, 11, 3);
-		tell_founder(&door, door.ledger.config.cluster, 1, "node-1");
 		answer(&door, 11, 11, TERM_KEY);
 		CHECK(!accepts_from(&door, 21));
-		if (!by_founder)
+		if (by_store)
+			offer_kept_store(&door, door.ledger.config.cluster);
+		else
 			answer(&door, 12, 12, TERM_KEY);
-		CHECK(accepts_from(&door, by_founder ? 1 : 22));
+		CHECK(accepts_from(&door, 22));
 		door_done(&door);
 	}
 }
@@ -145,7 +146,7 @@ static void no_cluster_is_founded_beside_an_unconfirmed_one(void)
 
 	start_among(&door, 0);
 	CHECK(!accepts_from(&door, 20));
-	tell_founder(&door, cluster, DOOR_SELF, "node-5");
+	offer_store(&door);
 	CHECK(!founded(&door));
 	door_done(&door);
 }
@@ -157,7 +158,7 @@ int main(void)
 	RUN(one_source_is_enough_when_the_others_know_nothing);
 	RUN(one_agent_at_two_addresses_waits_for_a_silent_source);
 	RUN(sources_that_disagree_decide_nothing);
-	RUN(the_platform_names_sources_and_founder);
+	RUN(the_platform_names_sources_and_key);
 	RUN(no_cluster_is_founded_beside_an_unconfirmed_one);
 	return check_report();
 }

@@ -37,6 +37,7 @@ struct door {
 	bool refuse_wires, refuse_unwires;
 	bool no_address; /* yet, at the next start */
 	uint32_t slow;   /* the link whose peer reads nothing; all others read at once */
+	const struct call_answer *(*serve)(const struct store_call *call); /* NULL: no answer */
 
 	size_t n_sent, n_dials, n_stores, n_forwards, n_pods_only, n_wires, n_unwires, n_answers;
 	size_t n_new_identities;
@@ -185,6 +186,8 @@ static inline struct event door_answer(const struct door *door, const struct act
 				    .error = door_refuses(door, action->store.file) ? 28 : 0,
 				    .text = "no space left" }
 		};
+	if (action->type == ACTION_CALL)
+		return (struct event){ .type = EVENT_CALLED, .called = door->serve(action->call) };
 	if (action->type == ACTION_WIRE)
 		return (struct event){ .type = EVENT_POD_WIRED,
 				       .pod = { .job = action->wire->job,

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The test plays weft-kube and tells a core (doors.h) about Kubernetes: its nodes, which are this
- * one and others from number 11 on, and which one founds the cluster. */
+ * one and others from number 11 on, and its shared store. */
 #pragma once
 
 #include "core/platform.h"
@@ -55,28 +55,84 @@ static inline void tell_gone(struct door *door, uint64_t list, const char *name)
 	tell(door, &news);
 }
 
-static inline void tell_founder(struct door *door, struct uuid founds, unsigned number,
-				const char *node)
-{
-	struct platform_founding founding = { .cluster = founds, .founder = uid_of(number) };
-	struct platform_news news = { .founding = &founding };
+/* The API server, which answers at once. */
+static struct fake_api {
+	struct call_answer ledger, lease; /* as a read finds them; no revision: absent */
+	struct call_answer answers[2];
+	struct ledger value;
+	struct arena arena;
+	unsigned n_writes, n_calls[CALL_WRITE_LEASE + 1];
+	unsigned failing, silent; /* a bit for each call_type; a silent call still acts */
+} api;
 
-	snprintf(founding.node, sizeof(founding.node), "%s", node);
-	tell(door, &news);
+static inline void api_touch(struct call_answer *object)
+{
+	snprintf(object->revision.text, sizeof(object->revision.text), "%u", ++api.n_writes);
+}
+
+static inline enum call_result api_write(struct call_answer *object, const struct store_call *call)
+{
+	if (strcmp(object->revision.text, call->replaces.text) != 0)
+		return CALL_CHANGED;
+	api_touch(object);
+	snprintf(object->holder, sizeof(object->holder), "node-5");
+	if (object == &api.lease)
+		return CALL_DONE;
+	object->head = call->head;
+	ledger_done(&api.value);
+	REQUIRE(ledger_overlay(&api.value, 0, call->head.version, &call->rows));
+	arena_reset(&api.arena);
+	ledger_all_rows(&api.value, &api.arena, &object->rows);
+	return CALL_DONE;
+}
+
+static inline const struct call_answer *api_serve(const struct store_call *call)
+{
+	bool of_lease = call->type >= CALL_READ_LEASE;
+	struct call_answer *object = of_lease ? &api.lease : &api.ledger;
+	struct call_answer *answer = &api.answers[of_lease];
+	enum call_result result = api.failing >> call->type & 1 ? CALL_FAILED : CALL_DONE;
+
+	api.n_calls[call->type]++;
+	if (result && (call->type == CALL_WRITE_LEDGER || call->type == CALL_WRITE_LEASE))
+		result = api_write(object, call);
+	*answer = *object;
+	answer->id = call->id;
+	answer->result = result;
+	snprintf(answer->text, sizeof(answer->text), "connection refused");
+	return api.silent >> call->type & 1 ? NULL : answer;
+}
+
+static inline void offer_store(struct door *door)
+{
+	tell(door, &(struct platform_news){ .takes_calls = true });
+}
+
+/* Number 11 has the Lease, and keeps a ledger of this cluster there. */
+static inline void offer_kept_store(struct door *door, struct uuid of)
+{
+	api.ledger.head = (struct ledger_head){ of, uid_of(11), "node-11",
+						1,  1,          door->ledger.config.term_pk };
+	snprintf(api.lease.holder, sizeof(api.lease.holder), "node-11");
+	api_touch(&api.ledger);
+	api_touch(&api.lease);
+	offer_store(door);
 }
 
 static inline bool founded(const struct door *door)
 {
-	size_t at = 0;
-
-	while (at < door->n_stores && door->stores[at] != STORE_KEEPER)
-		at++;
-	return at < door->n_stores;
+	return ledger_is_keeper(core_inspect_view(door->core), &door->settings.uid);
 }
 
 static inline void start(struct door *door, unsigned lost_stores)
 {
+	ledger_done(&api.value);
+	arena_done(&api.arena);
+	api = (struct fake_api){ 0 };
+	arena_init(&api.arena, ARENA_UNLIMITED);
 	door_init(door);
+	door->serve = api_serve;
+	door->settings.new_cluster = cluster;
 	door->settings.platform = true;
 	door->lost_stores = lost_stores;
 	door_start(door);
@@ -91,6 +147,6 @@ static inline void start_among(struct door *door, unsigned others)
 static inline void start_alone(struct door *door)
 {
 	start_among(door, 0);
-	tell_founder(door, cluster, DOOR_SELF, "node-5");
+	offer_store(door);
 	CHECK(founded(door));
 }

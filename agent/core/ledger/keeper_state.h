@@ -50,6 +50,8 @@ struct keeper {
 	struct sign_key term_key;
 	uint64_t n_stores;
 	bool held;
+	bool unshared;  /* the shared store must have `next` before keeper.log */
+	bool suspended; /* that store is in doubt */
 
 	struct jobs waiting;
 	/* The round: one copy of the value with everything applied. */
@@ -68,6 +70,7 @@ struct keeper {
 };
 
 void keeper_become(struct keeper *keeper, enum keeper_state next);
+void keeper_refuse_suspended(struct keeper *keeper, struct jobs *jobs);
 void keeper_store_next(struct keeper *keeper, struct out *out);
 /* The value has been replaced: a cooling that this keeper has not seen before begins now. */
 void keeper_review_cooling(struct keeper *keeper, struct instant now);

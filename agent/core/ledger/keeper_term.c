@@ -44,7 +44,7 @@ bool keeper_start(struct keeper *keeper, const struct uid *uid, bool log_lost, s
 	if (!GUARD(start_term_key, sign_pk_eq(&keeper->term_key.pk, &value->config.term_pk)))
 		return distrust_log(keeper, out, "keeper.log lacks the key of its term");
 	ledger_sign(keeper->log.value, &keeper->term_key);
-	if (value->config.ended)
+	if (value->config.ended || value->config.shared)
 		return true;
 	keeper_review_cooling(keeper, out->now);
 	keeper_become(keeper, KEEPER_IDLE);
@@ -72,7 +72,7 @@ void keeper_found(struct keeper *keeper, const struct ledger_config *config, con
 		return;
 	}
 	assert(uid_eq(&config->keeper, uid));
-	assert(keeper->log.last_write == 0 && keeper_value(keeper)->version == 0);
+	assert(keeper_value(keeper)->version == 0);
 	keeper->uid = *uid;
 	use_seed(keeper, term_seed);
 	first.term = 1;

@@ -123,6 +123,9 @@ bool ledger_walk_next(const struct ledger *ledger, struct ledger_walk *walk); /*
 void ledger_feed_next(const struct ledger *ledger, uint64_t after, uint64_t cursor,
 		      size_t max_bytes, struct arena *arena, struct feed *ret);
 
+/* The whole value, for a store that is replaced whole; ledger_overlay() reads it back. */
+void ledger_all_rows(const struct ledger *ledger, struct arena *arena, struct rows *ret);
+
 /* Rows arriving over one link, held back until complete: a view never shows half a version. */
 struct ledger_intake {
 	bool full;       /* a copy from 0: replaces the view instead of adding to it */

@@ -145,7 +145,7 @@ static void hash_config(struct hasher *hash, const struct ledger_config *config)
 	hash_bytes(hash, config->proof.node_pk.b, sizeof(config->proof.node_pk.b));
 	hash_bytes(hash, config->proof.claim.b, sizeof(config->proof.claim.b));
 	hash_bytes(hash, config->proof.mandate.b, sizeof(config->proof.mandate.b));
-	hash_u64(hash, config->ended);
+	hash_u64(hash, (uint64_t)config->shared << 1 | config->ended);
 	hash_u64(hash, config->feature_level);
 	hash_u64(hash, config->range.ip);
 	hash_u64(hash, config->range.len);

@@ -1,0 +1,44 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A round's way through the shared store, for core/shared.c. The value then goes into keeper.log
+ * like any other. That copy decides nothing: it survives the loss of the object and of all agents.
+ */
+#include <assert.h>
+
+#include "core/ledger/keeper_state.h"
+
+bool keeper_is_writing(const struct keeper *keeper)
+{
+	return keeper->state == KEEPER_FOUNDING || keeper->state == KEEPER_STORING;
+}
+
+const struct ledger *keeper_unshared(const struct keeper *keeper)
+{
+	return keeper_is_writing(keeper) && keeper->unshared ? &keeper->next : NULL;
+}
+
+void keeper_shared(struct keeper *keeper, struct out *out)
+{
+	assert(keeper_unshared(keeper));
+	keeper->unshared = false;
+	keeper_log_write(&keeper->log, &keeper->next, KEEPER_TAG | keeper->n_stores, out);
+}
+
+void keeper_suspend(struct keeper *keeper, struct out *out)
+{
+	keeper->suspended = true;
+	keeper_refuse_suspended(keeper, &keeper->waiting);
+	if (!keeper_unshared(keeper))
+		return;
+	keeper_refuse_suspended(keeper, &keeper->round);
+	ledger_done(&keeper->next);
+	if (keeper->state == KEEPER_FOUNDING)
+		keeper_stop(keeper, out);
+	else
+		keeper_become(keeper, KEEPER_IDLE);
+}
+
+void keeper_resume(struct keeper *keeper)
+{
+	keeper->suspended = false;
+}

@@ -1,0 +1,61 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * Kubernetes, in a world whose climate is `shared`: the API server with its Nodes, the ledger
+ * object and the Lease, and the twin of each node's weft-kube. A call acts when it arrives, also if
+ * its sender has died since. No admission policy helps: safety must not need one.
+ */
+#include "core/event.h"
+#include "core/ledger/ledger.h"
+#include "world.h"
+
+#define API_CLIENT UINT32_MAX /* weft-kube at the local socket */
+
+struct api_ledger {
+	uint64_t revision; /* 0: it does not exist */
+	struct ledger_head head;
+	struct ledger value;
+};
+
+struct api_lease {
+	uint64_t revision; /* 0: it does not exist */
+	char holder[NAME_LEN_MAX + 1];
+};
+
+struct api_node {
+	bool deleted;                /* its Node */
+	bool cut;                    /* from the API server */
+	bool flaky;                  /* calls and answers come late, never or twice */
+	bool fooled;                 /* every answer says that it has the Lease */
+	char name[NAME_LEN_MAX + 1]; /* as listed; empty: it is not */
+	uint32_t ip, n_replaced;
+	uint64_t list; /* that its agent holds */
+	size_t n_findings;
+	struct platform_finding findings[QUESTIONS_MAX];
+};
+
+struct api {
+	bool away;
+	int64_t write_ms; /* of the ledger */
+	uint64_t revision, list;
+	struct api_ledger ledger, ledger_backup;
+	struct api_lease lease, lease_backup;
+	uint64_t n_calls[CALL_WRITE_LEASE + 1];
+	struct api_node *nodes; /* owned */
+	size_t n_flights, cap_flights;
+	struct api_flight **flights; /* owned; NULL: a free place */
+};
+
+struct api *api_new(const struct world *world);
+void api_free(struct api *api);
+
+void api_agent_started(struct world *world, const struct node *node);
+void api_call(struct world *world, const struct node *node, const struct store_call *call);
+void api_answered(struct world *world, const struct node *node,
+		  const struct platform_answer *answer);
+void api_task(struct world *world, const struct task *task);
+
+void api_backup(struct world *world);
+/* Ledger and Lease go back. Without a backup both are deleted. */
+void api_restore(struct world *world);
+void api_delete_ledger(struct world *world);

@@ -1,0 +1,135 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "api_faults.h"
+
+#include <stdio.h>
+
+#include "api.h"
+#include "core/state.h"
+#include "node.h"
+
+enum { POLL_MS = 250, SERVES_MS = 30000 };
+
+void api_goes_away(struct world *world, struct node *node, const struct step *step)
+{
+	(void)node, (void)step;
+	world->api->away = true;
+}
+
+void api_is_cut(struct world *world, struct node *node, const struct step *step)
+{
+	(void)step;
+	world->api->nodes[node->index].cut = true;
+}
+
+void api_flakes(struct world *world, struct node *node, const struct step *step)
+{
+	(void)node, (void)step;
+	for (uint32_t i = 0; i < world->n_nodes; i++)
+		world->api->nodes[i].flaky = true;
+}
+
+void api_fools(struct world *world, struct node *node, const struct step *step)
+{
+	(void)step;
+	world->api->nodes[node->index].fooled = true;
+}
+
+void api_heals(struct world *world, struct node *node)
+{
+	world->api->away = false;
+	world->api->nodes[node->index].cut = world->api->nodes[node->index].fooled = false;
+	for (uint32_t i = 0; i < world->n_nodes; i++)
+		world->api->nodes[i].flaky = false;
+}
+
+/* One node has the Lease, and would write the next command at once. */
+static bool a_keeper_serves(const struct world *world)
+{
+	const struct api *api = world->api;
+	uint32_t n = 0;
+
+	for (uint32_t i = 0; i < world->n_nodes; i++) {
+		const struct core *core = world->nodes[i].core;
+
+		if (!core || !core->lease.held)
+			continue;
+		if (core->shared.state != SHARED_KEEPING || !witness_heard(core) ||
+		    !keeper_is_active(core->keeper) ||
+		    core->view.version != api->ledger.value.version ||
+		    strcmp(api->lease.holder, world->nodes[i].name) != 0)
+			return false;
+		n++;
+	}
+	return n == 1;
+}
+
+void api_expect_keeper(struct world *world)
+{
+	for (int64_t ms = 0; world->climate.shared && !world->failed && !a_keeper_serves(world);
+	     ms += POLL_MS) {
+		if (ms > SERVES_MS + CALL_PATIENCE_MS + WITNESS_LINKED_MS)
+			world_violation(world, "L1", "no keeper serves %d s after the last fault",
+					(int)(ms / 1000));
+		world_run_until(world, world->now_ms + POLL_MS);
+	}
+}
+
+/* A version that no reachable member has is lost by the protocol's own word. So the store goes back
+ * only in a cluster that agrees, and other faults wait until it is restored. */
+static void go_back(struct world *world, void (*lose)(struct world *world))
+{
+	for (uint32_t i = 0; i < world->n_nodes; i++) {
+		const struct api_node *way = &world->api->nodes[i];
+		const struct node *other = &world->nodes[i];
+
+		if (!other->core || way->cut || way->flaky || way->fooled || other->kill_after ||
+		    other->core->view.version != world->api->ledger.value.version)
+			return;
+	}
+	if (!a_keeper_serves(world))
+		return;
+	lose(world);
+	for (int i = 0; i < 2400 && !a_keeper_serves(world); i++)
+		world_run_until(world, world->now_ms + POLL_MS);
+}
+
+void api_is_saved(struct world *world, struct node *node, const struct step *step)
+{
+	(void)node, (void)step;
+	api_backup(world);
+}
+
+void api_is_restored(struct world *world, struct node *node, const struct step *step)
+{
+	(void)node, (void)step;
+	go_back(world, api_restore);
+}
+
+void api_loses_ledger(struct world *world, struct node *node, const struct step *step)
+{
+	(void)node, (void)step;
+	go_back(world, api_delete_ledger);
+}
+
+/* A new machine with a new name gets its address. The keeper accepts eight names from there. */
+void api_replaces_node(struct world *world, struct node *node, const struct step *step)
+{
+	uint32_t *n = &world->api->nodes[node->index].n_replaced;
+
+	(void)step;
+	if (!world->climate.shared || !node->host_up || *n == 3)
+		return;
+	node_crash(world, node, false);
+	node_install_anew(world, node);
+	node->snapshot.incarnation = 0;
+	snprintf(node->name, sizeof(node->name), "n%u-%u", node->index + 1, ++*n);
+}
+
+void api_replaces_all(struct world *world, struct node *node, const struct step *step)
+{
+	for (node = world->nodes; world->climate.shared && node < world->nodes + world->n_nodes;
+	     node++) {
+		api_replaces_node(world, node, step);
+		node_boot(world, node);
+	}
+}

@@ -1,0 +1,346 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The ledger in the API server: the rows of protocol.md 3.11 that name it, and its first start. */
+#include <stdio.h>
+
+#include "api.h"
+#include "checker.h"
+#include "core/inspect.h"
+#include "core/state.h"
+#include "network.h"
+#include "random.h"
+#include "script.h"
+
+enum { NEXT_KEEPER_MS = 30000, POLL_MS = 100 };
+
+static void expect_that(struct world *world, bool holds, const char *otherwise)
+{
+	if (!holds)
+		world_violation(world, "story", "%s", otherwise);
+}
+
+static void expect_line(struct world *world, const char *words)
+{
+	if (!strstr(world->story, words))
+		world_violation(world, "story", "no node has said '%s'", words);
+}
+
+static const struct ledger *stored(const struct world *world)
+{
+	return &world->api->ledger.value;
+}
+
+static void await_ready(struct world *world, uint32_t first, uint32_t last, int64_t ms)
+{
+	for (uint32_t n = first; n <= last; n++)
+		for (; !world->failed && !core_ready(nth(world, n)->core); ms -= POLL_MS) {
+			if (ms <= 0)
+				world_violation(world, "story", "n%u is not ready in time", n);
+			pass(world, POLL_MS);
+		}
+}
+
+static void create_nodes(struct world *world, uint32_t first, uint32_t last)
+{
+	for (uint32_t n = first; n <= last; n++) {
+		world->api->nodes[n - 1].deleted = false;
+		start(world, n);
+	}
+}
+
+static void join_node(struct world *world, uint32_t n, int64_t within_ms)
+{
+	create_nodes(world, n, n);
+	await_ready(world, n, n, within_ms);
+	expect_joined(world, n);
+}
+
+static void remove_node(struct world *world, uint32_t n)
+{
+	node_crash(world, nth(world, n), false);
+	world->api->nodes[n - 1].deleted = true;
+}
+
+/* n1 is the keeper. Each has a pod; the other nodes do not exist yet. */
+static void begin_with(struct world *world, uint32_t nodes)
+{
+	world->climate.shared = true;
+	for (uint32_t i = 0; i < world->n_nodes; i++)
+		world->api->nodes[i].deleted = true;
+	for (uint32_t n = 1; n <= nodes; n++)
+		join_node(world, n, 3000);
+}
+
+static void cut_off(struct world *world, uint32_t n, bool cut)
+{
+	for (uint32_t i = 0; i < world->n_nodes; i++) {
+		net_cut(world, n - 1, i, cut);
+		net_cut(world, i, n - 1, cut);
+	}
+}
+
+static void kill_agents(struct world *world)
+{
+	for (uint32_t n = 1; n <= world->n_nodes; n++)
+		node_kill(world, nth(world, n), "killed with -9");
+}
+
+/* ---- the first start, and the next keeper */
+
+static void tell_first_start(struct world *world)
+{
+	const uint64_t *calls = world->api->n_calls;
+
+	world->climate.shared = true;
+	world->api->write_ms = 74;
+	create_nodes(world, 1, world->n_nodes);
+	await_ready(world, 1, world->n_nodes, 10000);
+	pass(world, 30000);
+	expect_agreement(world);
+	memset(world->api->n_calls, 0, sizeof(world->api->n_calls));
+	pass(world, 60000);
+	world_say(world, 0, "reads in a minute: %u of the Lease, %u of the head",
+		  (unsigned)calls[CALL_READ_LEASE], (unsigned)calls[CALL_READ_HEAD]);
+	expect_that(world,
+		    calls[CALL_READ_LEASE] + calls[CALL_READ_HEAD] < 60 * 8 &&
+			    calls[CALL_READ_LEDGER] + calls[CALL_WRITE_LEDGER] == 0,
+		    "an idle cluster loads the API server");
+	expect_that(world, stored(world)->config.term == 1, "the keeper has changed");
+}
+
+static void tell_keeper_dies(struct world *world)
+{
+	begin_with(world, world->n_nodes - 1);
+	node_crash(world, nth(world, 1), false);
+	pass(world, 10000);
+	expect_that(world, stored(world)->config.term == 1, "the Lease was taken early");
+	join_node(world, world->n_nodes, NEXT_KEEPER_MS - 10000);
+	node_boot(world, nth(world, 1));
+	join_node(world, 1, 5000);
+	expect_agreement(world);
+}
+
+static void tell_keeper_restarts(struct world *world)
+{
+	begin_with(world, 3);
+	node_stop(world, nth(world, 1));
+	start(world, 1);
+	join_node(world, 4, 6000);
+}
+
+static void tell_keeper_leaves(struct world *world)
+{
+	begin_with(world, 0);
+	for (uint32_t n = 1; n <= 3; n++) {
+		create_nodes(world, n, n);
+		pass(world, 2000);
+	}
+	work_ask(world, nth(world, 1), REQUEST_LEAVE);
+	pass(world, NEXT_KEEPER_MS);
+	expect_that(world, nth(world, 1)->left && stored(world)->config.term == 2, "n1 has stayed");
+	join_node(world, 4, 3000);
+}
+
+static void tell_keeper_cut_off(struct world *world)
+{
+	begin_with(world, 3);
+	cut_off(world, 1, true);
+	join_node(world, 4, LINK_DEAD_MS + LEASE_HIDDEN_MS + NEXT_KEEPER_MS);
+	pass(world, 120000);
+	cut_off(world, 1, false);
+	expect_agreement(world);
+	expect_that(world, stored(world)->config.term == 2, "the Lease went back and forth");
+}
+
+static void tell_disk_fails(struct world *world)
+{
+	begin_with(world, 2);
+	nth(world, 1)->disk.full_until_ms = world->now_ms + 4000;
+	join_node(world, 3, 3000);
+	nth(world, 1)->disk.stalled_until_ms = world->now_ms + 600000;
+	pass(world, 4000);
+	join_node(world, 4, LEASE_DURATION_MS + NEXT_KEEPER_MS);
+}
+
+/* Only the store stands between them. */
+static void tell_two_keepers(struct world *world)
+{
+	begin_with(world, 2);
+	for (uint32_t i = 0; i < 4; i++)
+		for (uint32_t j = 0; j < 4; j++)
+			net_cut(world, i, j, i % 2 != j % 2);
+	world->api->nodes[1].fooled = true;
+	pass(world, 20000);
+	create_nodes(world, 3, 4);
+	await_ready(world, 3, 4, 180000);
+	expect_joined(world, 3);
+	expect_joined(world, 4);
+	world->api->nodes[1].fooled = false;
+	net_mend_all(world);
+	pass(world, NEXT_KEEPER_MS);
+	expect_agreement(world);
+}
+
+static void tell_one_by_one(struct world *world)
+{
+	begin_with(world, 3);
+	for (uint32_t n = 1; n <= 3; n++) {
+		remove_node(world, n);
+		join_node(world, n + 3, 10000);
+	}
+}
+
+static void tell_all_at_once(struct world *world)
+{
+	begin_with(world, 2);
+	remove_node(world, 1);
+	remove_node(world, 2);
+	pass(world, 3600000);
+	create_nodes(world, 3, 4);
+	await_ready(world, 3, 4, 4000);
+	expect_that(world, stored(world)->n_attached == 4, "the old rows are lost");
+}
+
+/* ---- a store that fails */
+
+static void tell_api_away(struct world *world)
+{
+	begin_with(world, 3);
+	world->api->away = true;
+	node_crash(world, nth(world, 3), false);
+	node_boot(world, nth(world, 3));
+	start(world, 3);
+	pass(world, 600000);
+	expect_joined(world, 1);
+	expect_joined(world, 2);
+	expect_that(world, !core_ready(nth(world, 3)->core), "n3 has attached without the store");
+	world->api->away = false;
+	world->api->nodes[0].cut = true; /* the keeper is the last to get through */
+	pass(world, 5000);
+	world->api->nodes[0].cut = false;
+	await_ready(world, 3, 3, 15000);
+	expect_that(world, stored(world)->config.term == 1, "the outage has ended the term");
+}
+
+static void tell_restored(struct world *world)
+{
+	begin_with(world, 2);
+	api_backup(world);
+	join_node(world, 3, 3000);
+	api_restore(world);
+	join_node(world, 4, 15000);
+	expect_line(world, "weft-ledger was rolled back");
+}
+
+/* The next keeper knows no more than the backup. */
+static void tell_restored_under_newcomer(struct world *world)
+{
+	begin_with(world, 1);
+	api_backup(world);
+	join_node(world, 2, 3000);
+	join_node(world, 3, 3000);
+	remove_node(world, 1);
+	world->api->nodes[1].cut = world->api->nodes[2].cut = true;
+	api_restore(world);
+	cut_off(world, 4, true);
+	create_nodes(world, 4, 4);
+	pass(world, 3000);
+	cut_off(world, 4, false);
+	await_ready(world, 4, 4, NEXT_KEEPER_MS);
+	expect_that(world, stored(world)->n_attached == 4, "rows are lost");
+}
+
+static void tell_deleted(struct world *world)
+{
+	begin_with(world, 3);
+	api_delete_ledger(world);
+	pass(world, 10000);
+	expect_that(world, stored(world)->n_attached == 3, "the object is not back");
+	expect_line(world, "weft-ledger was deleted");
+	join_node(world, 4, 3000);
+}
+
+/* As `kubectl delete -f` and `apply -f` do. Only the disk of n1 has the newest version. */
+static void lose_store_and_agents(struct world *world)
+{
+	join_node(world, 3, 3000);
+	kill_agents(world);
+	api_restore(world);
+	create_nodes(world, 2, 3);
+	pass(world, 55000);
+	start(world, 1);
+	join_node(world, 4, NEXT_KEEPER_MS);
+	expect_agreement(world);
+}
+
+static void tell_deleted_with_agents(struct world *world)
+{
+	begin_with(world, 2);
+	lose_store_and_agents(world);
+}
+
+static void tell_restored_with_agents(struct world *world)
+{
+	begin_with(world, 2);
+	api_backup(world);
+	lose_store_and_agents(world);
+}
+
+/* n2 sleeps with term 3 on its disk. The store goes back to term 1, and n3 continues with 2. */
+static void tell_lost_terms(struct world *world)
+{
+	begin_with(world, 2);
+	api_backup(world);
+	for (int i = 0; i < 2; i++) {
+		node_stop(world, nth(world, 1));
+		start(world, 1);
+		pass(world, 15000);
+	}
+	remove_node(world, 1);
+	node_kill(world, nth(world, 2), "killed with -9");
+	api_restore(world);
+	checker_shared_loses(world);
+	join_node(world, 3, 2 * NEXT_KEEPER_MS);
+	start(world, 2);
+	pass(world, TERMS_RIVAL_MS + SHARED_MISSING_MS + 10000);
+	expect_that(world,
+		    stored(world)->n_attached == 3 &&
+			    core_inspect_view(nth(world, 2)->core)->version ==
+				    stored(world)->version,
+		    "n2 stays behind, or n3 is lost");
+}
+
+static void tell_damaged(struct world *world)
+{
+	begin_with(world, 2);
+	world->api->ledger.head.root.b[0]++;
+	world->api->ledger.revision = ++world->api->revision;
+	pass(world, 60000);
+	expect_line(world, "its rows are damaged");
+	expect_that(world, stored(world)->config.term == 1, "the object was overwritten");
+	api_delete_ledger(world);
+	join_node(world, 3, SHARED_UNFIT_MS);
+}
+
+const struct story stores[] = {
+	{ "shared-first-start", "all start at once: one founds, and few read", 30,
+	  tell_first_start },
+	{ "shared-crowd", "the same with many", 200, tell_first_start },
+	{ "shared-keeper-dies", "the next one serves within 30 s", 4, tell_keeper_dies },
+	{ "shared-keeper-of-many-dies", "the same when few watch", 24, tell_keeper_dies },
+	{ "shared-keeper-restarts", "it takes its own Lease at once", 4, tell_keeper_restarts },
+	{ "shared-keeper-leaves", "it lets the Lease run out", 4, tell_keeper_leaves },
+	{ "shared-keeper-cut-off", "it reaches only the API server", 4, tell_keeper_cut_off },
+	{ "shared-disk-fails", "the keeper's disk is full, then hangs", 4, tell_disk_fails },
+	{ "shared-two-keepers", "each serves one half of a partition", 4, tell_two_keepers },
+	{ "shared-one-by-one", "all nodes are replaced, the founder first", 6, tell_one_by_one },
+	{ "shared-all-at-once", "all nodes go, new ones come an hour later", 4, tell_all_at_once },
+	{ "shared-api-away", "owned blocks serve, and the term goes on", 3, tell_api_away },
+	{ "shared-restored", "etcd goes back under the keeper", 4, tell_restored },
+	{ "shared-restored-newcomer", "... under a new node", 4, tell_restored_under_newcomer },
+	{ "shared-restored-no-agent", "... while no agent runs", 4, tell_restored_with_agents },
+	{ "shared-lost-terms", "... and a node sleeps through it", 3, tell_lost_terms },
+	{ "shared-deleted", "an idle keeper restores the object", 4, tell_deleted },
+	{ "shared-deleted-no-agent", "the last keeper's disk has it", 4, tell_deleted_with_agents },
+	{ "shared-damaged", "it stays until the operator deletes it", 3, tell_damaged },
+	{ 0 },
+};

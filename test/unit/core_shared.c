@@ -1,0 +1,141 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* One keeper over a shared store that fails at a chosen moment. test/sim/stores.c has clusters. */
+#include "core/shared.h"
+
+#include "core/state.h"
+#include "platforms.h"
+
+static bool status_warns(struct door *door, const char *words)
+{
+	const struct status_report *status = door_ask(door, REQUEST_STATUS, "").status;
+
+	for (size_t i = 0; i < status->n_warnings; i++)
+		if (strstr(status->warnings[i], words))
+			return true;
+	return false;
+}
+
+static struct command attach_command(const struct door *door, unsigned number)
+{
+	return attach_of(number, door_hello_of(door, number).name, door->core->view.version, 1,
+			 number);
+}
+
+static void submit_attach(struct door *door, unsigned number)
+{
+	struct command command = attach_command(door, number);
+
+	CHECK(keeper_submit(door->core->keeper, 99, &command, &door->core->out));
+	door_wait(door, 0);
+}
+
+static bool shows_row(const struct door *door, unsigned number)
+{
+	return ledger_peer(&door->core->view, door_hello_of(door, number).name) != NULL;
+}
+
+static void deliver(struct door *door, struct call_answer answer)
+{
+	door_step(door, (struct event){ .type = EVENT_CALLED, .called = &answer });
+}
+
+static void a_failed_write_shows_nothing_and_keeps_the_term(void)
+{
+	struct door door;
+
+	start_alone(&door);
+	api.failing = ~0u;
+	submit_attach(&door, 20);
+	door_wait(&door, 60000);
+	CHECK(!shows_row(&door, 20) && core_ready(door.core));
+	CHECK(status_warns(&door, "owned blocks keep serving: connection refused"));
+	api.failing = 0;
+	door_wait(&door, 10000);
+	submit_attach(&door, 21);
+	CHECK(!shows_row(&door, 20) && shows_row(&door, 21));
+	CHECK_UINT(api.value.config.term, 1);
+	CHECK(!status_warns(&door, "connection refused"));
+	door_done(&door);
+}
+
+static void an_answer_counts_once_and_in_time(void)
+{
+	struct call_answer earlier;
+	struct door door;
+
+	start_alone(&door);
+	earlier = api.answers[0];
+	api.silent = ~0u;
+	submit_attach(&door, 20);
+	deliver(&door, earlier);
+	CHECK(!shows_row(&door, 20));
+	door.now.ms += CALL_PATIENCE_MS;
+	deliver(&door, api.answers[0]);
+	CHECK(!shows_row(&door, 20));
+	api.silent = 0;
+	door_wait(&door, 20000);
+	CHECK(shows_row(&door, 20)); /* the write had arrived */
+	door_done(&door);
+}
+
+static void a_holder_that_cannot_write_lets_the_lease_run_out(void)
+{
+	struct door door;
+
+	start_among(&door, 0);
+	api.failing = 1 << CALL_WRITE_LEDGER;
+	offer_store(&door);
+	door_wait(&door, 30000);
+	api.n_calls[CALL_WRITE_LEASE] = 0;
+	door_wait(&door, 2 * LEASE_POOR_RENEW_MS);
+	CHECK_UINT(api.n_calls[CALL_WRITE_LEASE], 2);
+	api.failing = 0;
+	door_wait(&door, SHARED_RETRY_MAX_MS);
+	CHECK(founded(&door));
+	door_done(&door);
+}
+
+static void a_full_object_warns_and_takes_no_new_name(void)
+{
+	struct command fresh, known;
+	struct door door;
+
+	start_alone(&door);
+	fresh = attach_command(&door, 20);
+	known = attach_command(&door, DOOR_SELF);
+	for (unsigned percent = 89; percent < 100; percent++) {
+		api.ledger.bytes = SHARED_BYTES_MAX / 100 * percent;
+		submit_attach(&door, percent);
+		CHECK(status_warns(&door, "the ledger fills") == (percent >= 90));
+		CHECK(shared_reserve_room(door.core, &fresh) == (percent < 95));
+		CHECK(shared_reserve_room(door.core, &(struct command){ .op = COMMAND_ACQUIRE }) ==
+		      (percent < 99));
+		CHECK(shared_reserve_room(door.core, &known));
+	}
+	door_done(&door);
+}
+
+static void commands_that_wait_share_one_write(void)
+{
+	struct door door;
+
+	start_alone(&door);
+	api.silent = 1 << CALL_WRITE_LEDGER;
+	for (unsigned i = 0; i <= KEEPER_WAITING_MAX; i++)
+		submit_attach(&door, 20 + i);
+	api.silent = api.n_calls[CALL_WRITE_LEDGER] = 0;
+	deliver(&door, api.answers[0]);
+	CHECK_UINT(api.n_calls[CALL_WRITE_LEDGER], 1);
+	CHECK_UINT(door.core->view.n_attached, KEEPER_WAITING_MAX + 2);
+	door_done(&door);
+}
+
+int main(void)
+{
+	RUN(a_failed_write_shows_nothing_and_keeps_the_term);
+	RUN(an_answer_counts_once_and_in_time);
+	RUN(a_holder_that_cannot_write_lets_the_lease_run_out);
+	RUN(a_full_object_warns_and_takes_no_new_name);
+	RUN(commands_that_wait_share_one_write);
+	return check_report();
+}

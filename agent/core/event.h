@@ -22,8 +22,10 @@
  *   block        an aligned part of it (/26), owned by one node
  *   ledger       the one value that says who owns which block; has a version
  *   keeper       the one agent that writes the ledger; no other changes it
- *   store        of the ledger: what the keeper writes it to, today its keeper.log. io/store is
+ *   store        of the ledger: keeper.log, or an object of the API server (shared). io/store is
  *                another thing: it keeps the agent's three logs
+ *   head         the shared store's note on its value: cluster, keeper, term, version
+ *   Lease        the object of the API server that says which node should be the keeper
  *   term         the versions that one keeper signs with one key; a new keeper begins a new term
  *   view         the version of the ledger that an agent shows and acts on
  *   session      (uid, epoch): the right of one process to send commands; issued at ATTACH

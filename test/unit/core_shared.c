@@ -127,6 +127,22 @@ static void commands_that_wait_share_one_write(void)
 	deliver(&door, api.answers[0]);
 	CHECK_UINT(api.n_calls[CALL_WRITE_LEDGER], 1);
 	CHECK_UINT(door.core->view.n_attached, KEEPER_WAITING_MAX + 2);
+	CHECK(hash_eq(&api.value.root, &door.core->view.root)); /* more rows than a frame has */
+	door_done(&door);
+}
+
+static void one_of_many_rests_between_watches(void)
+{
+	struct door door;
+
+	start_among(&door, 39);
+	offer_kept_store(&door, cluster);
+	for (int i = 0; i < 60; i++) {
+		door_wait(&door, LEASE_RENEW_MS);
+		api_touch(&api.lease);
+	}
+	CHECK(api.n_calls[CALL_READ_LEASE] < 60);
+	CHECK_UINT(api.n_calls[CALL_WRITE_LEASE] + api.n_calls[CALL_READ_LEDGER], 0);
 	door_done(&door);
 }
 
@@ -137,5 +153,6 @@ int main(void)
 	RUN(a_holder_that_cannot_write_lets_the_lease_run_out);
 	RUN(a_full_object_warns_and_takes_no_new_name);
 	RUN(commands_that_wait_share_one_write);
+	RUN(one_of_many_rests_between_watches);
 	return check_report();
 }

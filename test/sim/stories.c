@@ -116,7 +116,7 @@ enum { N_TABLES = sizeof(tables) / sizeof(tables[0]), SMALL = 4, LARGE = 100 };
 static void list_stories(const struct story *all)
 {
 	for (size_t i = 0; all[i].name; i++)
-		printf("%s: %s\n", all[i].name, all[i].what);
+		printf("%s (%u nodes): %s\n", all[i].name, all[i].nodes, all[i].what);
 }
 
 void stories_list(void)

@@ -1,0 +1,116 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+# weft-test: name=mutants time=900 tier=normal build=gcc
+"""Each refusal of the ledger and its stores has a named guard (core/mutants.h), and some test fails
+without that guard. With arguments: only the rules of these names.
+
+A test first runs with all rules and prints those that it reaches. Then it runs without each of
+these that no earlier test has missed."""
+
+import collections
+import os
+import pathlib
+import re
+import resource
+import subprocess
+import sys
+
+SOURCE = pathlib.Path(__file__).resolve().parents[2]
+BUILD = pathlib.Path(os.environ.get("WEFT_BUILD", SOURCE / "build"))
+SIM = BUILD / "test/sim/sim"
+sys.path.append(str(SOURCE / "test/checks"))
+
+import checklib  # noqa: E402
+import guards  # noqa: E402
+
+CPU_LIMIT_S = 60
+# The simulator itself must miss these rules: in this story, or in a random world.
+SIMULATED = {
+    **dict.fromkeys(("contboot", "trustdisk", "answer_first", "reuse", "no_rest", "rest_pressed")),
+    "attach_claim": "another-machine-at-its-address",
+    "displace_away": "a-copy-of-a-hidden-node",
+    "displace_uid": "one-image-elsewhere",
+    "away_inherits": "a-copy-of-a-silent-node",
+    "no_holds": "run-lost-elsewhere",
+    "no_accusation": "a-copy-of-a-hidden-node",
+    "no_isolation": "a-displaced-node-returns",
+}
+
+
+def limit_child():
+    resource.setrlimit(resource.RLIMIT_CPU, (CPU_LIMIT_S, CPU_LIMIT_S))
+    resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
+
+
+def run(test, mutant):
+    done = subprocess.run(test, env={**os.environ, "WEFT_MUTANT": mutant}, text=True,
+                          errors="replace", stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+                          preexec_fn=limit_child, check=False)
+    return done.returncode, done.stdout
+
+
+def objection(test, mutant):
+    """A failed check, invariant or assertion. A mere crash or another trace proves nothing."""
+    code, output = run(test, mutant)
+    found = re.search(r"^[\w ]+ broken(?= at)|(?<=\d: )in \w+|\w+: Assertion", output, re.M)
+    return found[0] if code and found else None
+
+
+def hunt(names, tests, say=print):
+    """Returns complaints."""
+    alive, reached = set(names), collections.Counter()
+    for test in tests:
+        if not alive:
+            break
+        title = " ".join([os.path.basename(test[0]), *test[1:]])
+        code, output = run(test, "?")
+        if code:
+            return [f"{title} fails with all rules, too:\n{output[-2000:]}"]
+        for name in sorted(alive.intersection(re.findall(r"^reached (\w+)$", output, re.M))):
+            reached[name] += 1
+            if said := objection(test, name):
+                say(f"{name:26} {title}: {said}")
+                alive.remove(name)
+    return [f"{name} survives; {reached[name]} tests reach it" for name in sorted(alive)]
+
+
+def units():
+    names = sorted(path.stem for path in SOURCE.glob("test/unit/core_*.c"))
+    names.sort(key=lambda name: ("apply" not in name, not re.search("ledger|keeper", name)))
+    return [[BUILD / f"test/unit/unit_{name}"] for name in names]
+
+
+def stories():
+    """The smallest first."""
+    listed = re.findall(r"^(\S+) \((\d\d?) nodes\)", checklib.must(SIM, "--list-stories"), re.M)
+    return [[SIM, "--story", name] for name, _ in sorted(listed, key=lambda row: int(row[1]))]
+
+
+def hunt_all():
+    names = set(sys.argv[1:] or [*guards.names(), *SIMULATED])
+    seeds = [[SIM, "--seed", str(seed)] for seed in range(1, 21)]
+    complaints = guards.complaints() + hunt(names - set(SIMULATED), units() + stories())
+    for story in dict.fromkeys(SIMULATED.values()):
+        complaints += hunt([name for name in names & set(SIMULATED) if SIMULATED[name] == story],
+                           [[SIM, "--story", story]] if story else seeds)
+    print(f"{len(names)} mutants")
+    return complaints
+
+
+def self_test():
+    objects = "echo V3 broken at 1; exit 1"
+    broken = guards.self_test()
+    for whole, mutated, is_caught in (("echo reached a", objects, True),
+                                      ("echo reached a", "exit 0", False),
+                                      ("echo reached a", "kill -9 $$", False),
+                                      ("echo reached b", objects, False),
+                                      ("echo reached a; exit 1", objects, False)):
+        script = f'if [ "$WEFT_MUTANT" = a ]; then {mutated}; else {whole}; fi'
+        if bool(hunt(["a"], [["sh", "-c", script]], say=str)) == is_caught:
+            broken.append(f"misjudged: {script}")
+    return broken
+
+
+if __name__ == "__main__":
+    sys.exit(checklib.main(hunt_all, self_test, "Name the guard, and write a unit test or a story "
+                           "that fails with WEFT_MUTANT=NAME."))

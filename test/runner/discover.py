@@ -4,7 +4,7 @@
   build   the four builds, as tests: warnings are errors (builds.py)
   unit    test/unit/ROOM_MODULE.c, one program each
   fuzz    test/fuzz/fuzz_MODULE.c, one target each
-  sim     fixed seeds and the mutants, as soon as test/sim has a program
+  sim     fixed seeds, as soon as test/sim has a program
   script  any file in test/*/ that says so in its first ten lines:
 
     # weft-test: name=service time=60 needs=root tier=normal build=gcc
@@ -197,6 +197,11 @@ def discover(root, builds, tier):
     if twice:
         raise RegistrationError(f"two tests have the name {twice[0]}")
     return sorted(tests, key=lambda test: order.index(test.kind))
+
+
+def only_computes(test):
+    return (test.kind in ("unit", "sim", "fuzz") or
+            test.what.startswith(("test/sim/", "test/model/", "test/mutants/")))
 
 
 def select(tests, tier, only):

@@ -15,6 +15,7 @@ import builds
 import discover
 import leftovers
 import processes
+from lane import Lane
 from patience import Patience
 from report import Report
 
@@ -48,11 +49,11 @@ def parse_arguments(argv):
 
 
 class Runner:
-    def __init__(self, options, all_builds, report):
+    def __init__(self, options, all_builds, built, report):
         self.options = options
         self.builds = all_builds
         self.report = report
-        self.built = {}  # name -> success
+        self.built = built  # name -> success
         self.run_id = secrets.token_hex(4)
         self.logs = options.build_dir + "-logs"
         os.makedirs(self.logs, exist_ok=True)
@@ -183,17 +184,31 @@ def heed_interrupts():
 
 
 def run_tests(options, all_builds, tests, left_out):
-    report = Report(len(tests))
-    processes.adopt_orphans()
-    runner = Runner(options, all_builds, report)
-    interrupted = False
+    def run_all(some, report_to, after_each=lambda: None):
+        processes.adopt_orphans()
+        runner = Runner(options, all_builds, built, report_to)
+        try:
+            for test in some:
+                runner.run(test)
+                after_each()
+        finally:
+            runner.done()
+
+    report, built, interrupted = Report(len(tests)), {}, False
+    first = [test for test in tests if test.kind == "build"]
+    # The benchmarks of --long need the machine for themselves.
+    beside = [test for test in tests if options.tier != "long" and discover.only_computes(test)]
     try:
-        for test in tests:
-            runner.run(test)
+        run_all(first, report)
+        lane = Lane(beside, run_all, report)
+        try:
+            run_all([test for test in tests if test not in first + beside], report,
+                    lambda: lane.collect(wait=False))
+            lane.collect(wait=True)
+        finally:
+            lane.done()
     except KeyboardInterrupt:
         interrupted = True
-    finally:
-        runner.done()
     return report.end(left_out, interrupted)
 
 

@@ -16,6 +16,7 @@ PR_SET_CHILD_SUBREAPER = 36
 LIBC = ctypes.CDLL(None, use_errno=True)
 TERM_GRACE_S = 10  # for a test to clean up after itself before it is killed
 KILL_WAIT_S = 10
+SPARED = set()  # pids of children that no test has started
 
 
 def adopt_orphans():
@@ -28,6 +29,10 @@ def begin_test():
     nohup ignores signals, a test that sends them to its own children must not inherit that."""
     for number in (signal.SIGINT, signal.SIGHUP, signal.SIGTERM):
         signal.signal(number, signal.SIG_DFL)
+    end_with_parent()
+
+
+def end_with_parent():
     LIBC.prctl(PR_SET_PDEATHSIG, signal.SIGTERM, 0, 0, 0)
 
 
@@ -44,7 +49,7 @@ def children():
             continue  # it has ended meanwhile
         name = stat[stat.index("(") + 1:stat.rindex(")")]
         state, parent = stat[stat.rindex(")") + 2:].split()[:2]
-        if int(parent) != os.getpid():
+        if int(parent) != os.getpid() or int(entry) in SPARED:
             continue
         if state == "Z":
             reap(int(entry))

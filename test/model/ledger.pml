@@ -27,16 +27,14 @@
  *   - Evidence against (machine, epoch) stays true and is of use only while the row has that epoch,
  *     so a late RECLAIM is one made now.
  *
- * Rules to take out, each of which must give a duplicate:
- *   NODEDUP     the same command acts again            NOEPOCH    a command of an old session acts
- *   NOEPRECL    RECLAIM names no epoch                 BADEVID    evidence against a living machine
- *   TRUSTDISK   after a reboot node.log confirms       CONTBOOT   continuity across a reboot
- *   RELFIRST    RELEASE leaves before the use ends     NOCAS      ATTACH compares no epoch
- *   NONONCE     an earlier life's ATTACH counts        NOLAST     confirmed before the last one acts
- *   SEQVOL      the last seq is not durable            KEEPTOK    the token outlives an ATTACH
+ * Beside the named rules, each of these must give a duplicate:
+ *   BADEVID  evidence against a living machine (holds.pml has what softens it)
+ *   SEQVOL   the last seq is not durable
+ *   KEEPTOK  the token outlives an ATTACH
  * NOFENCE (RECLAIM frees the blocks and leaves the session) must give none. REACH must fail: the
  * second machine does get to use a block.
  */
+#include "rules.inc"
 #ifndef K /* commands in all, RECLAIM apart; P machines, NB blocks */
 #define K 4
 #endif
@@ -50,7 +48,7 @@
 #define ACQUIRE 2
 #define RELEASE 3
 #define LEAVE 4
-#define RECLAIM 5 /* travels with NOEPRECL alone */
+#define RECLAIM 5 /* travels only without reclaim_epoch */
 
 byte owner[NB]; /* 0: FREE */
 /* a machine's row; dead: the boot it names is over; awaited: its nonce is that of an ATTACH that
@@ -63,7 +61,7 @@ byte pods[P+1], confirmed[P+1], epoch[P+1], seq[P+1]; bool attaching[P+1];
 /* commands under way; of an ATTACH `epoch` is the one it read, `block` 1: its boot is over */
 byte op[K+1], from[K+1], with_epoch[K+1], with_seq[K+1], block[K+1]; bool awaited[K+1];
 byte n_sent, n_way;
-#if defined(TRUSTDISK) || defined(KEEPTOK)
+#if MUTANT(trustdisk) || defined(KEEPTOK)
 byte on_disk[P+1], in_token[P+1];
 #endif
 
@@ -75,29 +73,16 @@ byte on_disk[P+1], in_token[P+1];
 
 /* ---- the ledger */
 
-#ifdef NOEPOCH
-#define epoch_is_current(i, m) true
-#else
-#define epoch_is_current(i, m) (with_epoch[i] == row_epoch[m])
-#endif
-#ifdef NODEDUP
-#define seq_is_new(i, m) true
-#else
-#define seq_is_new(i, m) (with_seq[i] > row_seq[m]) /* equal: the stored reply, no change */
-#endif
-#define session_is_current(i, m) (epoch_is_current(i, m) && seq_is_new(i, m) && !row_out[m])
-#ifdef NOCAS
-#define read_current_epoch(i, m) true
-#else
-#define read_current_epoch(i, m) (with_epoch[i] == row_epoch[m])
-#endif
+#define session_is_current(i, m) (GUARD(session_epoch, with_epoch[i] == row_epoch[m]) && \
+	GUARD(seq_order, with_seq[i] >= row_seq[m]) && with_seq[i] != row_seq[m] && !row_out[m])
+#define read_current_epoch(i, m) GUARD(attach_seen, with_epoch[i] == row_epoch[m])
 
 /* No guard can take it any more: forgotten, so that there are fewer states. */
 #define outdated(i) (with_epoch[i] < row_epoch[from[i]] || \
 	(op[i] != ATTACH && (with_seq[i] <= row_seq[from[i]] || row_out[from[i]])))
-#if defined(NODEDUP) || defined(NOEPOCH) || defined(NOEPRECL)
+#if MUTANT(seq_order) || MUTANT(session_epoch) || MUTANT(reclaim_epoch)
 #define over(i) false
-#elif defined(NOCAS) /* each ATTACH once, or epochs would rise without end */
+#elif MUTANT(attach_seen) /* each ATTACH once, or epochs would rise without end */
 #define over(i) (op[i] == 0 || (op[i] != ATTACH && outdated(i)))
 #else
 #define over(i) outdated(i)
@@ -135,7 +120,7 @@ active proctype ledger() {
 		:: (op[i] == ATTACH && read_current_epoch(i, m)) -> /* the row keeps its blocks */
 			row_epoch[m]++; row_seq[m] = 0; row_out[m] = false;
 			row_awaited[m] = awaited[i]; row_dead[m] = block[i];
-#ifdef NOCAS
+#if MUTANT(attach_seen)
 			op[i] = 0;
 #endif
 			skip
@@ -175,22 +160,14 @@ inline attach() {
 }
 inline begin(o, b) { seq[m]++; send(o, b); with_epoch[n_way] = epoch[m]; with_seq[n_way] = seq[m] }
 #define may_begin (epoch[m] != 0 && n_sent < K)
-#ifdef RELFIRST
+#if MUTANT(reuse)
 #define stop_use(b) skip
 #else
 #define stop_use(b) confirmed[m] = confirmed[m] & (255 - BIT(b)) /* durable, with no pod left */
 #endif
 
-#ifdef NONONCE
-#define is_answer(is_awaited) attaching[m]
-#else
-#define is_answer(is_awaited) (attaching[m] && is_awaited)
-#endif
-#ifdef NOLAST
-#define session_is_shown(e, s) (e == epoch[m])
-#else
-#define session_is_shown(e, s) (e == epoch[m] && s == seq[m]) /* nothing of ours is under way */
-#endif
+#define is_answer(is_awaited) (attaching[m] && GUARD(confirm_nonce, is_awaited))
+#define session_is_shown(e, s) (e == epoch[m] && GUARD(confirm_last_seq, s == seq[m]))
 #define is_news(e, s, a, own) (is_answer(a) || \
 	(epoch[m] != 0 && session_is_shown(e, s) && ((own) & (255 - confirmed[m])) != 0))
 inline confirm(e, s, a, own) {
@@ -243,8 +220,8 @@ proctype machine(byte m) {
 			if :: (op[j] == ATTACH && from[j] == m) -> block[j] = 1 :: else fi; j++
 		:: else -> break
 		od; j = 0;
-#ifndef CONTBOOT
-#ifdef TRUSTDISK
+#if !MUTANT(contboot)
+#if MUTANT(trustdisk)
 		if :: true :: confirmed[m] = on_disk[m] fi;
 #else
 		confirmed[m] = 0;
@@ -252,12 +229,12 @@ proctype machine(byte m) {
 		epoch[m] = 0; seq[m] = 0;
 #endif
 		CHECK }
-#ifdef TRUSTDISK
+#if MUTANT(trustdisk)
 	:: d_step { on_disk[m] = confirmed[m] }
 #endif
 #if defined(BADEVID)
 	:: d_step { (owned(m) != 0) -> free_all(m); row_out[m] = true }
-#elif defined(NOEPRECL)
+#elif MUTANT(reclaim_epoch)
 	:: d_step { (row_dead[m] && n_sent < K) -> send(RECLAIM, 0);
 		with_epoch[n_way] = row_epoch[m] }
 #else

@@ -11,19 +11,15 @@
  *
  * PROPERTY: no two agents use the block.
  *
- * Today's agent/core/ledger/keeper.c is alone with its own disk: this store without another writer.
- * store_next() and accepted() are the same there. Its HASTY is a ledger shown before keeper.log is
- * synced, its TRUST a log that was put back (gossip.c: doubt_keeper).
+ * This is agent/core/shared.c without its Lease, which only saves writes. A keeper that does not
+ * read its own last version begins a term. terms.pml has the other store.
  *
- * Rules to take out, each of which must give a duplicate:
+ * Beside the named rules, each of these must give a duplicate:
  *   BLIND    a write does not name what it replaces
- *   HASTY    a value is shown before the store has answered
- *   GUESS    no answer is taken for "stored"
- *   TRUST    (with RESTORE) a keeper goes on from what the store says, though more was shown
- *   DEAF     (with RESTORE) it does not ask the others anew after it lost the store
  *   LATE     (with RESTORE) an answer from before the restore still counts after it
  * REACH must fail: the third agent does get to use the block.
  */
+#include "rules.inc"
 #ifndef V /* writes in all */
 #define V 6
 #endif
@@ -39,6 +35,7 @@ value store, shown, backup;
 value base[2], next[2], late[2]; /* what a keeper read; its write; one that nobody waits for */
 bool has_base[2], has_late[2], must_ask[2];
 byte write[2], seen_version[2], seen_owner[2]; /* seen: the newest that it read, wrote or heard */
+byte kept[2]; /* the last version of its own term; a term has 16 */
 bool told[AGENTS+1]; /* some shown value names this agent */
 byte n_writes, number, uses[AGENTS+1]; /* 0: waits, 1: uses the block, 2: has stopped for good */
 
@@ -60,12 +57,12 @@ byte n_writes, number, uses[AGENTS+1]; /* 0: waits, 1: uses the block, 2: has st
 #define is_unchanged(x) (x.since == store.since)
 #endif
 #define put(x) store.owner = x.owner; store.version = x.version; number++; store.since = number
-#if defined(RESTORE) && !defined(TRUST)
+#if defined(RESTORE) && !MUTANT(shared_newest_base)
 #define went_back (base[w].version < seen_version[w])
 #else
 #define went_back false /* a store that keeps what it has needs no witness */
 #endif
-#ifdef HASTY
+#if MUTANT(answer_before_store)
 #define AT_ONCE ; show(next[w])
 #else
 #define AT_ONCE
@@ -74,8 +71,10 @@ byte n_writes, number, uses[AGENTS+1]; /* 0: waits, 1: uses the block, 2: has st
 	next[w].owner = o; next[w].version = v + 1; next[w].since = base[w].since; \
 	has_base[w] = false; CLEAR(base[w]) AT_ONCE
 #define written() CLEAR(next[w]); write[w] = NOTHING
+#define in_term (!went_back && base[w].version == kept[w])
+#define begin_term(o, v) store_next(o, (v | 15))
 #define may_write (has_base[w] && !must_ask[w] && n_writes < V)
-#define GRANT(c) :: d_step { (may_write && !went_back && base[w].owner == 0 && uses[c] == 0) -> \
+#define GRANT(c) :: d_step { (may_write && in_term && base[w].owner == 0 && uses[c] == 0) -> \
 	store_next(c, base[w].version) }
 
 proctype keeper(byte w) {
@@ -83,9 +82,11 @@ proctype keeper(byte w) {
 	:: d_step { (!has_base[w] && write[w] == NOTHING) -> /* a consistent read */
 		COPY(base[w], store); has_base[w] = true; show(store); note(store) }
 	GRANT(1) GRANT(2) GRANT(3)
-	:: d_step { (may_write && !went_back && base[w].owner != 0 && uses[base[w].owner] == 2) ->
+	:: d_step { (may_write && in_term && base[w].owner != 0 && uses[base[w].owner] == 2) ->
 		store_next(0, base[w].version) } /* released */
-	:: d_step { (may_write && went_back) -> store_next(seen_owner[w], seen_version[w]) }
+	:: d_step { (may_write && went_back) -> begin_term(seen_owner[w], seen_version[w]) }
+	:: d_step { (may_write && !went_back && !in_term) ->
+		begin_term(base[w].owner, base[w].version) }
 	:: d_step { (write[w] == UNDER_WAY) -> /* it arrives */
 		if
 		:: is_unchanged(next[w]) -> put(next[w]); write[w] = STORED
@@ -93,11 +94,12 @@ proctype keeper(byte w) {
 		fi }
 	:: d_step { has_late[w] -> if :: is_unchanged(late[w]) -> put(late[w]) :: else fi;
 		CLEAR(late[w]); has_late[w] = false }
-	:: d_step { (write[w] == STORED) -> /* accepted() */
+	:: d_step { (write[w] >= STORED && GUARD(changed_is_not_stored, write[w] != CHANGED)) ->
+		kept[w] = next[w].version;
 		show(next[w]); note(next[w]); written() }
 	:: d_step { (write[w] == CHANGED) -> written() }
 	:: d_step { (write[w] != NOTHING) -> /* no answer in time; or it dies */
-#ifdef GUESS
+#if MUTANT(silence_is_not_stored)
 		show(next[w]);
 #endif
 		if
@@ -118,7 +120,7 @@ proctype keeper(byte w) {
 proctype disaster() {
 	d_step { backup.owner = store.owner; backup.version = store.version }
 	d_step { put(backup); CLEAR(backup);
-#ifndef DEAF
+#if !MUTANT(shared_witnessed)
 		lose_store(0); lose_store(1);
 #endif
 #ifndef LATE

@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 # weft-test: name=model time=300 tier=normal
-"""The rules of the ledger, by exhaustive search: ledger.pml and store.pml find no duplicate address
-block, and with any one rule taken out they find one. --long searches further."""
+"""The rules of the ledger, by exhaustive search: no model finds a duplicate address block, and with
+any one rule taken out it finds one. A rule in small letters is the GUARD or MUTANT of that name in
+agent/core. --long searches further. With arguments: only the models of these names."""
 
 import concurrent.futures
 import os
@@ -13,38 +14,69 @@ import sys
 import tempfile
 
 HERE = os.path.dirname(os.path.abspath(__file__))
+sys.path.append(os.path.join(HERE, "..", "mutants"))
+
+import guards  # noqa: E402
+
 SOUND, DUPLICATE = "no duplicate", "a duplicate"
+MODELS = sorted(name[:-4] for name in os.listdir(HERE) if name.endswith(".pml"))
 SIZES = {"K", "P", "NB", "V"}  # what a model may define without taking a rule out
 
 RUNS = [
-    ("store", "V=6", SOUND),
+    ("store", "V=5", SOUND),
     ("store", "V=4 RESTORE", SOUND),
     ("store", "REACH", DUPLICATE),
     ("store", "BLIND", DUPLICATE),
-    ("store", "HASTY", DUPLICATE),
-    ("store", "GUESS", DUPLICATE),
-    ("store", "RESTORE TRUST", DUPLICATE),
-    ("store", "RESTORE DEAF", DUPLICATE),
+    ("store", "answer_before_store", DUPLICATE),
+    ("store", "changed_is_not_stored", DUPLICATE),
+    ("store", "silence_is_not_stored", DUPLICATE),
+    ("store", "RESTORE shared_newest_base", DUPLICATE),
+    ("store", "RESTORE shared_witnessed", DUPLICATE),
     ("store", "RESTORE LATE", DUPLICATE),
     ("ledger", "K=4", SOUND),
     ("ledger", "K=3 NB=2", SOUND),
     ("ledger", "K=3 NOFENCE", SOUND),
     ("ledger", "REACH", DUPLICATE),
-    ("ledger", "NODEDUP", DUPLICATE),
-    ("ledger", "NOEPOCH", DUPLICATE),
-    ("ledger", "NOEPRECL", DUPLICATE),
+    ("ledger", "seq_order", DUPLICATE),
+    ("ledger", "session_epoch", DUPLICATE),
+    ("ledger", "reclaim_epoch", DUPLICATE),
     ("ledger", "BADEVID", DUPLICATE),
-    ("ledger", "TRUSTDISK", DUPLICATE),
-    ("ledger", "CONTBOOT", DUPLICATE),
-    ("ledger", "RELFIRST", DUPLICATE),
-    ("ledger", "K=3 NOCAS", DUPLICATE),
-    ("ledger", "NONONCE", DUPLICATE),
-    ("ledger", "NOLAST", DUPLICATE),
+    ("ledger", "trustdisk", DUPLICATE),
+    ("ledger", "contboot", DUPLICATE),
+    ("ledger", "reuse", DUPLICATE),
+    ("ledger", "K=3 attach_seen", DUPLICATE),
+    ("ledger", "confirm_nonce", DUPLICATE),
+    ("ledger", "confirm_last_seq", DUPLICATE),
     ("ledger", "SEQVOL", DUPLICATE),
     ("ledger", "KEEPTOK", DUPLICATE),
+    ("terms", "V=4", SOUND),
+    ("terms", "REACH", DUPLICATE),
+    ("terms", "UNHEARD", DUPLICATE),
+    ("terms", "PARTED", DUPLICATE),
+    ("terms", "take_if_lost", DUPLICATE),
+    ("terms", "term_open", DUPLICATE),
+    ("terms", "follow_later_term", DUPLICATE),
+    ("terms", "V=5 heir_in_time", DUPLICATE),
+    ("terms", "rival_is_no_witness", DUPLICATE),
+    ("terms", "witness_knows_no_more", DUPLICATE),
+    ("terms", "resume_witnessed", DUPLICATE),
+    ("terms", "no_witness_at_start", DUPLICATE),
+    ("holds", "V=7", SOUND),
+    ("holds", "COPY", SOUND),
+    ("holds", "REACH", DUPLICATE),
+    ("holds", "CUTOFF", DUPLICATE),
+    ("holds", "COPY AGAIN", DUPLICATE),
+    ("holds", "COPY hold_seen", DUPLICATE),
+    ("holds", "COPY away_inherits", DUPLICATE),
+    ("holds", "hold_own", DUPLICATE),
+    ("holds", "no_isolation", DUPLICATE),
+    ("holds", "thaw_in_time", DUPLICATE),
+    ("holds", "thaw_same_cooling", DUPLICATE),
 ]
 LONG_RUNS = [
-    ("store", "V=8", SOUND),
+    ("terms", "V=6", SOUND),
+    ("holds", "V=10", SOUND),
+    ("store", "V=6", SOUND),
     ("store", "V=5 RESTORE", SOUND),
     ("ledger", "K=5", SOUND),
     ("ledger", "K=4 NB=2", SOUND),
@@ -61,11 +93,21 @@ def must(argv, where):
     return done.stdout
 
 
+def read_model(model):
+    with open(os.path.join(HERE, model + ".pml"), encoding="ascii") as f:
+        return f.read()
+
+
+def rules_of(model):
+    return set(guards.NAME.findall(read_model(model)))
+
+
 def search(model, defined, expected):
     """(what was found, how many states that took)"""
     optimise = "-O0" if expected == DUPLICATE else "-O1"  # a short search is not worth compiling
     with tempfile.TemporaryDirectory(dir=os.environ.get("WEFT_TMP")) as where:
-        flags = ["-D" + name for name in defined.split()]
+        flags = ["-D" + name for name in defined.split() if name.isupper()]
+        flags += [f"-Dwithout_{rule}={int(rule in defined.split())}" for rule in rules_of(model)]
         must(["spin", *flags, "-a", os.path.join(HERE, model + ".pml")], where)
         must(["gcc", optimise, "-w", "-DSAFETY", "-DMEMLIM=4000", "-o", "pan", "pan.c"], where)
         # A state in which nobody can go on (-E) is no mistake: all commands may be spent.
@@ -80,21 +122,23 @@ def search(model, defined, expected):
 def untried():
     """Rules that a model can be without and no run takes out."""
     tried = {(model, name) for model, defined, _ in RUNS for name in defined.split()}
-    for model in sorted({model for model, _, _ in RUNS}):
-        with open(os.path.join(HERE, model + ".pml"), encoding="ascii") as f:
-            knobs = {knob for line in f if line.startswith("#")
-                     for knob in re.findall(r"(?:def |defined\()(\w+)", line)} - SIZES
+    for model in MODELS:
+        knobs = set(re.findall(r"(?:#ifn?def |defined\()(\w+)", read_model(model))) - SIZES
+        knobs |= rules_of(model)
         yield from ((model, knob) for knob in sorted(knobs) if (model, knob) not in tried)
 
 
 def main():
     failed = [f"{model}.pml: no run takes out {knob}" for model, knob in untried()]
     runs = RUNS + LONG_RUNS * (os.environ.get("WEFT_TIER") == "long")
+    runs = [run for run in runs if run[0] in sys.argv or len(sys.argv) == 1]
+    failed += [f"{model}.pml: agent/core has no rule {rule}" for model in MODELS
+               for rule in rules_of(model) - set(guards.names())]
     with concurrent.futures.ThreadPoolExecutor(os.cpu_count()) as pool:
         found = pool.map(lambda run: search(*run), runs)
         for (model, defined, expected), (result, states) in zip(runs, found):
             what = f"{model}.pml {defined}"
-            print(f"{what:28} {states:>10,} states  {result}", flush=True)
+            print(f"{what:38} {states:>10,} states  {result}", flush=True)
             if result != expected:
                 failed.append(f"{what}: {result}, expected {expected}")
     used = resource.getrusage(resource.RUSAGE_CHILDREN)

@@ -23,6 +23,7 @@ extern const struct story troubles[];
 extern const struct story lives[];
 extern const struct story failures[];
 extern const struct story upgrades[];
+extern const struct story commands[];
 
 struct node *nth(struct world *world, uint32_t n);
 void pass(struct world *world, int64_t ms);

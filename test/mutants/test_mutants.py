@@ -27,6 +27,7 @@ CPU_LIMIT_S = 60
 # The simulator itself must miss these rules: in this story, or in a random world.
 SIMULATED = {
     **dict.fromkeys(("contboot", "trustdisk", "answer_first", "reuse", "no_rest", "rest_pressed")),
+    "answer_before_store": "first-pod",
     "attach_claim": "another-machine-at-its-address",
     "displace_away": "a-copy-of-a-hidden-node",
     "displace_uid": "one-image-elsewhere",

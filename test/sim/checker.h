@@ -18,6 +18,7 @@
  *   V10  a pod's record, its block's map, its host end and what its ADD was told agree; no two host
  *        ends of a node have one address
  *   V11  a block cools before somebody else owns it, an address rests before another pod has it
+ *   V12  a reply, feed, greeting or PING names no version that the store lacks
  *   V13  a record that a node keeps was signed by that member, in the session of its row
  *   L1   once faults stop, all agree on ledger and members in 15 s; what was asked for is done
  *   L2   a block of who has left becomes free (told in a story)

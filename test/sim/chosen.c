@@ -438,6 +438,29 @@ void chosen_check_view(struct world *world, const struct chosen *chosen, const s
 				view->version);
 }
 
+void chosen_check_sent(struct world *world, const struct chosen *chosen,
+		       const struct message *message, const char *who)
+{
+	uint64_t version = 0;
+
+	if (message->type == MESSAGE_REPLY)
+		version = message->reply.ledger_version;
+	else if (message->type == MESSAGE_FEED && !message->feed.want)
+		version = message->feed.upto;
+	else if (message->type == MESSAGE_HELLO)
+		version = message->hello.ledger_version;
+	else if (message->type == MESSAGE_PING)
+		version = message->ping.ledger_version;
+	/* A write holds the earlier versions of its term, too. */
+	for (size_t i = chosen->n_history; version && i-- > 0;)
+		if (chosen->history[i].version >= version &&
+		    chosen->history[i].version >> 32 == version >> 32)
+			return;
+	if (version)
+		world_violation(world, "V12", "%s names version %" PRIu64 ", which no store has",
+				who, version);
+}
+
 static struct ledger *keep_value(const struct ledger *ledger)
 {
 	struct ledger *copy = xcalloc(1, sizeof(*copy));

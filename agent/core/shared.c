@@ -85,7 +85,8 @@ static int64_t head_pause_ms(const struct core *core)
 	if (claim > shared->head.term && claim != shared->claimed)
 		return SHARED_RETRY_MS;
 	if (claim > shared->head.term || core->view.version == 0 || platform_is_another(core) ||
-	    strcmp(shared->head.node, core->lease.holder) != 0)
+	    (strcmp(shared->head.node, core->lease.holder) != 0 &&
+	     instant_after(core->lease.answered_at, shared->answered_at)))
 		return retry_ms(shared) * factor;
 	return SHARED_HEAD_MS * factor;
 }

@@ -52,14 +52,15 @@ void fault_move_keeper(struct world *world, struct node *node, const struct step
 
 	if (step->at_ms % 3 && victim->core)
 		victim->kill_after = step->value;
-	keeper_move(world, node);
+	if (!world->climate.shared)
+		keeper_move(world, node);
 }
 
 /* Under other faults these two may lose a version for good (protocol.md 3.2). So those end first;
  * the climate and the pods' coming and going stay. NULL: not in this world. */
 static struct node *calm_down(struct world *world, bool *done)
 {
-	if (*done || world->n_nodes < 2 || world->n_nodes > NODES_MAX)
+	if (*done || world->climate.shared || world->n_nodes < 2 || world->n_nodes > NODES_MAX)
 		return NULL;
 	*done = true;
 	faults_end(world);

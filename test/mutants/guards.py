@@ -8,7 +8,7 @@ CORE = pathlib.Path(__file__).resolve().parents[2] / "agent/core"
 NAME = re.compile(r"\b(?:GUARD|MUTANT)\(\s*(\w+)")
 # An `if` and the first statement under it; the formatter ends only the condition's last line so.
 BRANCH = re.compile(r"\bif \(([^;]*?)\)(?: \{)?\n(?=([^;]*);)")
-REFUSAL = re.compile(r"OUTCOME_(DENIED|OLD|FENCED)|return (ATTACH_DENY|dead_at_start)")
+REFUSAL = re.compile(r"OUTCOME_(DENIED|OLD|FENCED)|return (ATTACH_DENY|distrust_log)")
 # In a function of such a name each `return false` is a refusal.
 JUDGE = re.compile(r"(may_\w+|apply_\w+|begin_value|end_value)\(")
 WORDING = re.compile(r"void (deny|say)_")  # its caller has decided

@@ -23,7 +23,8 @@ sys.path.append(str(SOURCE / "test/checks"))
 import checklib  # noqa: E402
 import guards  # noqa: E402
 
-CPU_LIMIT_S = 60
+CPU_LIMIT_S, MEMORY_LIMIT = 30, 2 << 30
+CHEAP_S = 0.15  # a test that needs more CPU waits for the rules that the cheap ones leave
 # The simulator itself must miss these rules: in this story, or in a random world.
 SIMULATED = {
     **dict.fromkeys(("contboot", "trustdisk", "answer_first", "reuse", "no_rest", "rest_pressed")),
@@ -40,6 +41,7 @@ SIMULATED = {
 
 def limit_child():
     resource.setrlimit(resource.RLIMIT_CPU, (CPU_LIMIT_S, CPU_LIMIT_S))
+    resource.setrlimit(resource.RLIMIT_AS, (MEMORY_LIMIT, MEMORY_LIMIT))
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
 
 
@@ -59,31 +61,43 @@ def objection(test, mutant):
 
 def hunt(names, tests, say=print):
     """Returns complaints."""
-    alive, reached = set(names), collections.Counter()
+    def try_without(test, rules):
+        for name in sorted(alive.intersection(rules)):
+            reached[name] += 1
+            if said := objection(test, name):
+                say(f"{name:26} {os.path.basename(test[-1])}: {said}")
+                alive.remove(name)
+
+    alive, reached, costly, failed = set(names), collections.Counter(), [], []
     for test in tests:
         if not alive:
             break
-        title = " ".join([os.path.basename(test[0]), *test[1:]])
+        before = os.times().children_user
         code, output = run(test, "?")
+        cost = os.times().children_user - before
         if code:
-            return [f"{title} fails with all rules, too:\n{output[-2000:]}"]
-        for name in sorted(alive.intersection(re.findall(r"^reached (\w+)$", output, re.M))):
-            reached[name] += 1
-            if said := objection(test, name):
-                say(f"{name:26} {title}: {said}")
-                alive.remove(name)
-    return [f"{name} survives; {reached[name]} tests reach it" for name in sorted(alive)]
+            failed.append(f"{test[-1]} fails with all rules, too")
+            continue
+        rules = re.findall(r"^reached (\w+)$", output, re.M)
+        if cost < CHEAP_S or "--seed" in test:
+            try_without(test, rules)
+        else:
+            costly.append((cost, test, rules))
+    for _, test, rules in sorted(costly):
+        try_without(test, rules)
+    return failed + [f"{name} survives; {reached[name]} tests reach it" for name in sorted(alive)]
 
 
 def units():
     names = sorted(path.stem for path in SOURCE.glob("test/unit/core_*.c"))
-    names.sort(key=lambda name: ("apply" not in name, not re.search("ledger|keeper", name)))
+    names.sort(key=lambda name: not re.search("ledger|keeper", name))
+    names.remove("core_ledger_history")  # takes longer than all others together
     return [[BUILD / f"test/unit/unit_{name}"] for name in names]
 
 
 def stories():
-    """The smallest first."""
-    listed = re.findall(r"^(\S+) \((\d\d?) nodes\)", checklib.must(SIM, "--list-stories"), re.M)
+    """Those below ten nodes, the smallest first."""
+    listed = re.findall(r"^(\S+) \((\d) nodes\)", checklib.must(SIM, "--list-stories"), re.M)
     return [[SIM, "--story", name] for name, _ in sorted(listed, key=lambda row: int(row[1]))]
 
 

@@ -170,6 +170,16 @@ static void a_claim_must_be_signed_by_the_node_that_it_names(void)
 	end();
 }
 
+static void a_second_first_term_is_a_forgery(void)
+{
+	start_member(LAST);
+	later.config.term = 1;
+	meet(2, &later);
+	CHECK_UINT(term_after(0), 1);
+	CHECK(door_said(&door, "node-2 sent a forged ledger"));
+	end();
+}
+
 static void no_restart_leads_back_or_sideways(void)
 {
 	start_member(LAST);
@@ -347,6 +357,27 @@ static void only_the_node_that_was_asked_can_agree(void)
 	end();
 }
 
+static void a_keeper_leaves_only_to_a_willing_heir(void)
+{
+	struct message no = { .type = MESSAGE_REPLY, .reply.outcome = OUTCOME_DENIED };
+	struct message question = { .type = MESSAGE_COMMAND,
+				    .command = { .uid = uid_of(2), .op = COMMAND_KEEPER } };
+
+	start_keeper(2);
+	(void)door_ask(&door, REQUEST_LEAVE, "");
+	REQUIRE(door_sent(&door, links[2], MESSAGE_COMMAND));
+	no.reply.seq = door_sent(&door, links[2], MESSAGE_COMMAND)->message.command.seq;
+	door_hear(&door, links[2], &no);
+	door_hear(&door, links[2], &question);
+	CHECK_STR(door_sent(&door, links[2], MESSAGE_REPLY)->message.reply.text,
+		  "it leaves the cluster");
+	CHECK_UINT(term_after(12), 1);
+	CHECK(keeper_is_active(door.core->keeper));
+	CHECK_STR(door.answer.text,
+		  "this node has not left yet: no other node has taken over the ledger yet");
+	end();
+}
+
 static void a_keeper_that_returns_in_time_stays(void)
 {
 	start_member(DOOR_SELF);
@@ -383,5 +414,7 @@ int main(void)
 	RUN(a_keeper_that_returns_in_time_stays);
 	RUN(a_returning_keeper_waits_among_rivals);
 	RUN(a_late_heir_asks_first);
+	RUN(a_second_first_term_is_a_forgery);
+	RUN(a_keeper_leaves_only_to_a_willing_heir);
 	return check_report();
 }

@@ -117,7 +117,9 @@ const struct verb verb_keeper_move = {
 	.arg = "NODE",
 	.summary = "hand the ledger over to another node",
 	.help = "Run it on the keeper. NODE is asked first. No pod notices the move.\n"
-		"'weftctl leave' on the keeper does this by itself.\n",
+		"'weftctl leave' on the keeper does this by itself.\n"
+		"With 'store:kubernetes' for NODE, on a keeper that is a Kubernetes node, the\n"
+		"ledger moves into the API server for good; its keeper then changes by itself.\n",
 	.run = run_move,
 };
 

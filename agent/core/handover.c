@@ -30,20 +30,45 @@ static void begin_handover(struct core *core, uint32_t client, const struct peer
 	handover_become(&core->handover, HANDOVER_ASKING);
 }
 
+/* Whichever node gets the Lease finds no object, and begins its term on our last entry. */
+static void move_to_shared_store(struct core *core, uint32_t client)
+{
+	const struct peer_row *own = ledger_member(&core->view, &core->settings.uid);
+
+	if (!GUARD(share_with_api, core->shared.offered && core->platform.whole.has_self) ||
+	    core->platform.trouble[0] || platform_is_another(core)) {
+		answer_refuse(core, client, ANSWER_FAILED,
+			      "move the ledger to a Kubernetes node without warnings first",
+			      "this node cannot write the ConfigMap weft-ledger");
+	} else if (!own || !keeper_hand_over(core->keeper, own, &core->out)) {
+		answer_refuse(core, client, ANSWER_TRY_LATER, "try again", "the keeper is busy");
+	} else {
+		begin_handover(core, client, own);
+		text_line(core->handover.why, "no node has written the ConfigMap weft-ledger yet");
+		handover_become(&core->handover, HANDOVER_ENDING);
+	}
+}
+
 void handover_requested(struct core *core, uint32_t client, const char *heir)
 {
 	const struct peer_row *row = ledger_peer(&core->view, heir);
+	bool to_store = strcmp(heir, "store:kubernetes") == 0;
 
-	if (!keeper_is_active(core->keeper))
+	if (!GUARD(move_a_file, !core->view.config.shared))
+		answer_refuse(core, client, ANSWER_FAILED, "its keeper changes by itself",
+			      "the ledger is in Kubernetes");
+	else if (!keeper_is_active(core->keeper))
 		answer_refuse(core, client, ANSWER_FAILED,
 			      "run it on the node that 'weftctl keeper' names",
 			      "only the keeper can move the ledger");
-	else if (heir[0] && (!row || row->status != PEER_ATTACHED))
+	else if (heir[0] && !to_store && (!row || row->status != PEER_ATTACHED))
 		answer_refuse(core, client, ANSWER_FAILED, "run 'weftctl peers'",
 			      "the cluster has no node '%s'", heir);
 	else if (core->handover.state != HANDOVER_NONE)
 		answer_refuse(core, client, ANSWER_TRY_LATER, "run 'weftctl keeper'",
 			      "the ledger is being moved already");
+	else if (to_store)
+		move_to_shared_store(core, client);
 	else if (row && ledger_is_keeper(&core->view, &row->uid))
 		answer_done(core, client);
 	else
@@ -121,6 +146,9 @@ void handover_stored(struct core *core, const struct reply *reply)
 		return;
 	text_line(handover->why, "%s", reply->text);
 	handover->ask_at = instant_add_ms(core->out.now, KEEPER_RETRY_MS);
+	if (uid_eq(&handover->wanted, &core->settings.uid))
+		handover->until =
+			core->out.now; /* the shared store: there is no heir to ask again */
 	handover_become(handover, HANDOVER_ASKING);
 }
 
@@ -133,8 +161,9 @@ void handover_client_gone(struct handover *handover, uint32_t client)
 void handover_run(struct core *core)
 {
 	struct handover *handover = &core->handover;
-	bool moved = core->view.config.term > handover->term &&
-		     !ledger_is_keeper(&core->view, &core->settings.uid);
+	bool moved =
+		core->view.config.term > handover->term &&
+		(core->view.config.shared || !ledger_is_keeper(&core->view, &core->settings.uid));
 
 	if (handover->state == HANDOVER_NONE) {
 		if (core->session.leave_wanted && keeper_is_active(core->keeper) &&

@@ -323,6 +323,7 @@ struct reclaim {
 struct term_change {
 	struct uid keeper;
 	uint64_t term; /* that begins; 0: the ledger's ends */
+	bool shared;   /* at the end: the next term is in the shared store */
 	struct sign_pk term_pk;
 	struct term_proof proof;
 };

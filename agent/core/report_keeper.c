@@ -52,8 +52,10 @@ void report_keeper(struct core *core, struct status_keeper *ret)
 {
 	const struct ledger *value = core->view.version ? &core->view : keeper_value(core->keeper);
 	const struct link *rival = trust_rival(core);
+	bool shared = value->version ? value->config.shared : core->settings.platform;
 
-	*ret = (struct status_keeper){ .store = "file", .term = core->trust.term };
+	*ret = (struct status_keeper){ .store = shared ? "kubernetes" : "file",
+				       .term = core->trust.term };
 	if (keeper_is_active(core->keeper)) {
 		ret->state = witness_heard(core) ? "alive" : "asking";
 	} else if (ledger_is_keeper(value, &core->settings.uid)) {
@@ -69,6 +71,8 @@ void report_keeper(struct core *core, struct status_keeper *ret)
 	} else {
 		ret->state = value->config.ended ? "moving" : "alive";
 	}
+	if (shared)
+		ret->advice = NULL; /* the Lease finds the next keeper */
 	if (rival && !trust_follows_term(core, rival))
 		report_refused(core, rival, ret);
 }

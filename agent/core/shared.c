@@ -191,7 +191,7 @@ static void begin_term_on(struct core *core, const struct ledger *base)
 			  "have pods there",
 			  (unsigned long long)core->terms.proven,
 			  (unsigned long long)base->version);
-	else if (base != stored)
+	else if (base != stored && !base->config.ended)
 		out_trace(&core->out, TRACE_ERR,
 			  "the ConfigMap weft-ledger was %s -> restoring version %llu, the "
 			  "newest that the nodes show",

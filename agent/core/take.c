@@ -73,7 +73,10 @@ static bool may_take(struct core *core, uint32_t client)
 	bool named = ledger_is_keeper(value, &core->settings.uid);
 	struct census census = count_nodes(core, value);
 
-	if (!named && !ledger_member(value, &core->settings.uid))
+	if (!GUARD(take_a_file, !value->config.shared))
+		answer_refuse(core, client, ANSWER_FAILED, "its keeper changes by itself",
+			      "the ledger is in Kubernetes");
+	else if (!named && !ledger_member(value, &core->settings.uid))
 		answer_refuse(core, client, ANSWER_FAILED,
 			      "run it on a node that has joined and still runs",
 			      "this node has no ledger in which it is a member");

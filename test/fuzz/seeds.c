@@ -204,6 +204,7 @@ static void questions(void)
 	Weft__Local__Request request = WEFT__LOCAL__REQUEST__INIT;
 	Weft__Local__StatusAsk status = WEFT__LOCAL__STATUS_ASK__INIT;
 	Weft__Local__Leave leave = WEFT__LOCAL__LEAVE__INIT;
+	Weft__Local__KeeperChange keeper = WEFT__LOCAL__KEEPER_CHANGE__INIT;
 
 	call("add", "ADD", containerd_add);
 	call("del", "DEL", containerd_del);
@@ -217,6 +218,13 @@ static void questions(void)
 	request.what_case = WEFT__LOCAL__REQUEST__WHAT_LEAVE;
 	request.leave = &leave;
 	ask("leave", &request);
+	keeper.take = true;
+	keeper.heir = (char *)(uintptr_t) "n2";
+	keeper.n_without = 1;
+	keeper.without = &keeper.heir;
+	request.what_case = WEFT__LOCAL__REQUEST__WHAT_KEEPER;
+	request.keeper = &keeper;
+	ask("keeper", &request);
 }
 
 static void texts(void)

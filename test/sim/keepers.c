@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A keeper with a file changes (protocol.md 2.11, 3.2, 3.8). n1 is the first keeper. */
+#include "api.h"
 #include "core/state.h"
 #include "keeper_faults.h"
 #include "network.h"
@@ -58,6 +59,12 @@ static void move_to(struct world *world, uint32_t n)
 {
 	keeper_move(world, nth(world, n));
 	pass(world, 2000);
+}
+
+static void take_on(struct world *world, uint32_t n, const char *without)
+{
+	keeper_take(world, nth(world, n), without);
+	pass(world, 15000);
 }
 
 static void cut_after(struct world *world, uint32_t n)
@@ -169,13 +176,33 @@ static void tell_large_move(struct world *world)
 	expect_agreement(world);
 }
 
-/* ---- taking */
-
-static void take_on(struct world *world, uint32_t n, const char *without)
+/* Three plain hosts become Kubernetes nodes. */
+static void tell_move_to_store(struct world *world)
 {
-	keeper_take(world, nth(world, n), without);
-	pass(world, 15000);
+	static const struct node store = { .name = "store:kubernetes" };
+
+	start_cluster(world);
+	keeper_move(world, &store);
+	pass(world, 2000);
+	world->climate.shared = true;
+	for (uint32_t n = 1; n <= 3; n++) {
+		node_stop(world, nth(world, n));
+		start(world, n);
+		pass(world, 5000);
+	}
+	expect_keeper(world, 1, 1);
+	keeper_move(world, &store);
+	pass(world, 20000);
+	take_on(world, keeper_of(world)->index + 1, NULL);
+	move_to(world, (keeper_of(world)->index + 1) % 3 + 1);
+	if (world->api->ledger.value.config.term != 2 ||
+	    checker_chosen(world->checker)->value.config.term != 2)
+		world_violation(world, "story", "the API server does not have term 2");
+	host_off(world, 1);
+	expect_new_session(world, 2);
 }
+
+/* ---- taking */
 
 static void lose_keeper(struct world *world)
 {
@@ -363,6 +390,8 @@ const struct story keepers[] = {
 	{ "killed-in-a-hand-over", "either side, after each action", 3, tell_killed_handover },
 	{ "a-power-cut-in-a-hand-over", "the last entry is on one disk", 3, tell_last_entry_alone },
 	{ "a-hand-over-with-full-disks", "each step waits for room", 3, tell_full_disks },
+	{ "a-file-moves-into-the-api-server", "then the keeper changes by itself", 3,
+	  tell_move_to_store },
 	{ "missed-terms", "two neighbours bring a node into the newest", 5, tell_missed_terms },
 	{ "a-move-among-many", "all follow in two seconds", 100, tell_large_move },
 	{ "a-lost-keeper", "taken after ten minutes, by a majority; it gives way", 3,

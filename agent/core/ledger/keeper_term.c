@@ -114,6 +114,7 @@ bool keeper_hand_over(struct keeper *keeper, const struct peer_row *heir, struct
 				   .op = COMMAND_KEEPER,
 				   .term.keeper = heir->uid };
 
+	command.term.shared = uid_eq(&heir->uid, &keeper->uid);
 	command.term.proof.mandate = ledger_sign_mandate(&keeper_value(keeper)->config.cluster,
 							 &heir->sign_pk, &keeper->term_key);
 	return keeper_submit(keeper, 0, &command, out);

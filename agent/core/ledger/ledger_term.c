@@ -86,6 +86,7 @@ static bool end_term(struct ledger *ledger, const struct command *command, struc
 	config.keeper = heir->uid;
 	config.proof.mandate = command->term.proof.mandate;
 	config.ended = true;
+	config.shared = command->term.shared;
 	config.changed = ++ledger->version;
 	ledger_put_config(ledger, &config);
 	return true;

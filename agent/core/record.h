@@ -67,6 +67,7 @@ struct record_token {
 	struct uid uid;
 	uint64_t epoch;
 	uint64_t seq;
+	uint64_t confirmed_in;    /* of node.log */
 	struct instant marked_at; /* an agent ran then */
 	int64_t wall_offset_ms;   /* as in struct event */
 	bool displaced;           /* as in struct session */

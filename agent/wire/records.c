@@ -196,6 +196,7 @@ static void put_token(struct writer *w, const struct record_token *token)
 	writer_put(w, token->uid.b, sizeof(token->uid.b));
 	writer_be64(w, token->epoch);
 	writer_be64(w, token->seq);
+	writer_be64(w, token->confirmed_in);
 	writer_be64(w, (uint64_t)token->marked_at.ms);
 	writer_be64(w, (uint64_t)token->wall_offset_ms);
 	writer_u8(w, token->displaced);
@@ -207,6 +208,7 @@ static void get_token(struct reader *r, struct record_token *ret)
 	reader_copy(r, ret->uid.b, sizeof(ret->uid.b));
 	ret->epoch = reader_be64(r);
 	ret->seq = reader_be64(r);
+	ret->confirmed_in = reader_be64(r);
 	ret->marked_at.ms = (int64_t)reader_be64(r);
 	ret->wall_offset_ms = (int64_t)reader_be64(r);
 	ret->displaced = reader_u8(r) != 0;

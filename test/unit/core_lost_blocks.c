@@ -288,6 +288,32 @@ static void a_full_disk_does_not_keep_a_lost_block_serving(void)
 	door_done(door);
 }
 
+static struct record_node *last_node_record(struct door *door)
+{
+	size_t at = door->n_saved;
+
+	while (door->saved[--at].type != RECORD_NODE)
+		REQUIRE(at > 0);
+	return &door->saved[at].node;
+}
+
+static void an_older_node_log_isolates_no_pod_of_ours(void)
+{
+	struct cluster cluster;
+	struct door *door = &cluster.door;
+	uint32_t block = ready_with_pod(&cluster);
+
+	last_node_record(door)->confirmed_in--;
+	last_node_record(door)->blocks[0] ^= 1;
+	door_again(door);
+	CHECK_UINT(own_block(door), UINT32_MAX);
+	meet_keeper(&cluster);
+	CHECK(!is_isolated(door));
+	carry_out(&cluster);
+	CHECK_UINT(own_block(door), block);
+	door_done(door);
+}
+
 int main(void)
 {
 	RUN(continuity_needs_a_mark_younger_than_eight_minutes);
@@ -303,5 +329,6 @@ int main(void)
 	RUN(a_command_that_we_never_sent_ends_the_session);
 	RUN(a_lost_command_or_block_alone_ends_the_session);
 	RUN(a_full_disk_does_not_keep_a_lost_block_serving);
+	RUN(an_older_node_log_isolates_no_pod_of_ours);
 	return check_report();
 }

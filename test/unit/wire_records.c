@@ -97,6 +97,7 @@ static void random_record(struct prng *prng, struct arena *arena, enum store_fil
 		record->token.seq = random_u64(prng);
 		record->token.marked_at.ms = (int64_t)random_u64(prng);
 		record->token.wall_offset_ms = (int64_t)random_u64(prng);
+		record->token.confirmed_in = random_u64(prng);
 		record->token.displaced = prng_below(prng, 2);
 		break;
 	}
@@ -139,7 +140,7 @@ static bool same_record(const struct record *a, const struct record *b)
 	case RECORD_TOKEN:
 		return SAME_BYTES(token.boot) && SAME_BYTES(token.uid) && SAME(token.epoch) &&
 		       SAME(token.seq) && SAME(token.marked_at.ms) && SAME(token.displaced) &&
-		       SAME(token.wall_offset_ms);
+		       SAME(token.confirmed_in) && SAME(token.wall_offset_ms);
 	}
 	return false;
 }

@@ -347,16 +347,19 @@ void disk_run_lost(struct node *node)
 	file_clear(&node->disk.file[STORE_PODS]);
 }
 
+void disk_copy_file(struct disk *to, const struct disk *from, enum store_file at)
+{
+	file_clear(&to->file[at]);
+	if (from->file[at].synced_len > 0)
+		file_append(&to->file[at], from->file[at].data, from->file[at].synced_len);
+	file_sync(&to->file[at]);
+}
+
 void disk_copy(struct disk *to, const struct disk *from)
 {
-	for (size_t at = 0; at < STORE_FILE_COUNT; at++) {
-		if (in_run((enum store_file)at))
-			continue;
-		file_clear(&to->file[at]);
-		if (from->file[at].synced_len > 0)
-			file_append(&to->file[at], from->file[at].data, from->file[at].synced_len);
-		file_sync(&to->file[at]);
-	}
+	for (enum store_file at = 0; at < STORE_FILE_COUNT; at++)
+		if (!in_run(at))
+			disk_copy_file(to, from, at);
 }
 
 /* ---- start */

@@ -54,6 +54,7 @@ void disk_host_died(struct world *world, struct node *node);
 void disk_run_lost(struct node *node);
 /* Copy all that is synced on one disk to the other, except /run. */
 void disk_copy(struct disk *to, const struct disk *from);
+void disk_copy_file(struct disk *to, const struct disk *from, enum store_file at);
 /* Read the logs as a starting agent does: cut torn tails like io/store, and sync what it is going
  * to believe. Calls back for each record in order; returns a mask of files that are unusable (and
  * are now empty). */

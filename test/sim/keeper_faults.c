@@ -50,6 +50,8 @@ void fault_move_keeper(struct world *world, struct node *node, const struct step
 {
 	struct node *victim = step->at_ms % 3 == 1 ? node : keeper_of(world);
 
+	if (!fates_admit_hand_over(world))
+		return;
 	if (step->at_ms % 3 && victim->core)
 		victim->kill_after = step->value;
 	if (!world->climate.shared)
@@ -64,6 +66,7 @@ static struct node *calm_down(struct world *world, bool *done)
 		return NULL;
 	*done = true;
 	faults_end(world);
+	fates_settle(world);
 	pass(world, 60000);
 	world->quiet = false;
 	return world->failed ? NULL : keeper_of(world);

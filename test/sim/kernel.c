@@ -327,7 +327,8 @@ void kernel_forward(struct world *world, struct node *node, const struct forward
 	if (!forward->peers_only)
 		kernel->n_isolated = 0;
 	for (size_t i = 0; i < forward->n_pods; i++)
-		kernel->n_isolated += forward->pods[i].isolated;
+		kernel->n_isolated += forward->pods[i].isolated &&
+				      by_name(kernel, forward->pods[i].host_if);
 	if (kernel->n_isolated && !node->presumed_dead && !mutant_chosen())
 		world_violation(world, "routes", "n%u isolates a pod, and has lost no block",
 				node->index + 1);

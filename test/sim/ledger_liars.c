@@ -17,12 +17,6 @@ struct forgery {
 	unsigned n_told;
 };
 
-static void expect(struct world *world, bool holds, const char *otherwise)
-{
-	if (!holds)
-		world_violation(world, "story", "%s", otherwise);
-}
-
 static const struct ledger *view_of(struct world *world, uint32_t n)
 {
 	return core_inspect_view(nth(world, n)->core);

@@ -3,8 +3,6 @@
  * The ATTACH table of protocol.md 3.3, a story for each row. n1 is the keeper and n3 has a pod.
  * Then an agent asks for the name of n3: on the same machine, or on its copy n4.
  */
-#include <stdio.h>
-
 #include "checker.h"
 #include "core/inspect.h"
 #include "network.h"
@@ -14,12 +12,6 @@
 enum fate { REBOOTS, RESTARTS, LOSES_RUN, RUNS, HIDDEN, SILENT };
 enum change { MOVED = 1, NAT = 2, NEW_UID = 4, NEW_MACHINE = 8, NEW_NAME = 16 };
 enum result { DENIED, KEEPS_BLOCK, FRESH_BLOCK };
-
-static void expect(struct world *world, bool holds, const char *otherwise)
-{
-	if (!holds)
-		world_violation(world, "story", "%s", otherwise);
-}
 
 static const struct block_row *block_at(const struct world *world, uint32_t block)
 {
@@ -263,15 +255,15 @@ static void tell_all_move(struct world *world)
 		expect_joined(world, n);
 }
 
-static void add_block_of_pods(struct world *world, uint32_t n)
+static void tell_all_lose_disks(struct world *world)
 {
-	for (int i = 0; i < BLOCK_SIZE + 2; i++) {
-		char pod[32];
-
-		snprintf(pod, sizeof(pod), "p%d", i);
-		add(world, n, pod);
-		pass(world, 100);
+	(void)start_three(world);
+	for (uint32_t n = 2; n <= 3; n++) {
+		node_crash(world, nth(world, n), false);
+		start_changed(world, nth(world, n), NEW_UID | NEW_NAME);
 	}
+	expect_joined(world, 2);
+	expect_joined(world, 3);
 }
 
 /* The two agents never run together, so each displaces the other. */
@@ -284,7 +276,7 @@ static void tell_copy_has_old_block(struct world *world)
 	block = play_row(world, SILENT, 0, FRESH_BLOCK);
 	switch_off_agent(world, 3);
 	pass(world, 620000);
-	add_block_of_pods(world, 4);
+	add_many(world, 4, BLOCK_SIZE + 2);
 	expect(world, block_at(world, block)->state == BLOCK_OWNED, "the copy lacks the old block");
 	nth(world, 4)->presumed_dead = true;
 	switch_off_agent(world, 4);
@@ -355,6 +347,7 @@ const struct story lives[] = {
 	{ "the-keeper-alone-with-a-copy", "a cut-off keeper counts no silence", 4,
 	  tell_keeper_alone_with_copy },
 	{ "all-reboot-elsewhere", "each is the third member for the other", 3, tell_all_move },
+	{ "all-lose-their-disks", "the same with new uids", 3, tell_all_lose_disks },
 	{ "a-copy-has-the-old-block", "the original does not hold it", 4, tell_copy_has_old_block },
 	{ "forgotten-under-pods", "a new identity joins, its old pod is isolated", 3,
 	  tell_forgotten_under_pods },

@@ -64,6 +64,7 @@ void nodes_done(struct world *world)
 		core_free(node->core);
 		disk_done(&node->disk);
 		disk_done(&node->snapshot.disk);
+		disk_done(&node->fate.disk);
 		kernel_done(&node->kernel);
 		work_done(&node->runtime);
 	}

@@ -7,6 +7,7 @@
  */
 #include "core/core.h"
 #include "disk.h"
+#include "fates.h"
 #include "kernel.h"
 #include "liar.h"
 #include "wire/identity.h"
@@ -39,6 +40,7 @@ struct node {
 	uint32_t mtu;
 	bool presumed_dead; /* by a story: it may lose blocks that it uses. V3 still holds */
 	struct liar liar;
+	struct node_fate fate;
 
 	/* the disk */
 	struct uid uid;

@@ -36,6 +36,17 @@ void add(struct world *world, uint32_t n, const char *pod)
 	work_add(world, nth(world, n), pod);
 }
 
+void add_many(struct world *world, uint32_t n, int count)
+{
+	for (int i = 0; i < count; i++) {
+		char pod[32];
+
+		snprintf(pod, sizeof(pod), "p%d", i);
+		add(world, n, pod);
+		pass(world, 100);
+	}
+}
+
 void del(struct world *world, uint32_t n, const char *pod)
 {
 	world_say(world, n - 1, "DEL of %s", pod);
@@ -50,6 +61,12 @@ void forget(struct world *world, uint32_t n)
 	snprintf(reclaim.name, sizeof(reclaim.name), "%s", nth(world, n)->name);
 	node_feed(world, keeper_of(world),
 		  &(struct event){ .type = EVENT_REQUEST, .request = &request });
+}
+
+void expect(struct world *world, bool holds, const char *otherwise)
+{
+	if (!holds)
+		world_violation(world, "story", "%s", otherwise);
 }
 
 void expect_up(struct world *world, uint32_t n, const char *pod, bool up)

@@ -21,6 +21,7 @@ extern const struct story member_lies[];
 extern const struct story keepers[];
 extern const struct story troubles[];
 extern const struct story lives[];
+extern const struct story snapshots[];
 extern const struct story failures[];
 extern const struct story upgrades[];
 extern const struct story commands[];
@@ -31,10 +32,13 @@ void start(struct world *world, uint32_t n);
 /* The first alone, a second before the others; then four seconds pass. */
 void start_all(struct world *world);
 void add(struct world *world, uint32_t n, const char *pod);
+/* The pods p0, p1 and so on, ten a second. */
+void add_many(struct world *world, uint32_t n, int count);
 void del(struct world *world, uint32_t n, const char *pod);
 /* `weftctl forget` on the keeper. */
 void forget(struct world *world, uint32_t n);
 
+void expect(struct world *world, bool holds, const char *otherwise);
 void expect_up(struct world *world, uint32_t n, const char *pod, bool up);
 /* It has a session within a minute, and a pod that it is given now gets an address. */
 void expect_joined(struct world *world, uint32_t n);

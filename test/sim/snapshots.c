@@ -1,0 +1,247 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Machines that go back in time or exist twice (protocol.md 3.6, 3.11). A core cannot be copied. So
+ * the snapshot of a machine is that machine, frozen, while the spare n4 lives on in its place.
+ */
+#include "checker.h"
+#include "core/state.h"
+#include "network.h"
+#include "script.h"
+
+enum { SPARE = 4, AGE_MS = 120000 };
+
+static void start_three(struct world *world)
+{
+	world->same_peers = true;
+	world->range.len = 24;
+	for (uint32_t n = 1; n <= 3; n++)
+		start(world, n);
+	pass(world, 5000);
+}
+
+static void cut_off(struct world *world, uint32_t n)
+{
+	for (uint32_t i = 0; i < world->n_nodes; i++) {
+		net_cut(world, n - 1, i, true);
+		net_cut(world, i, n - 1, true);
+	}
+}
+
+static void copy_with_memory(struct world *world, const struct node *from)
+{
+	struct node *copy = nth(world, SPARE);
+
+	node_crash(world, copy, false);
+	node_copy_disk(world, copy, from);
+	node_boot(world, copy);
+	disk_copy_file(&copy->disk, &from->disk, STORE_PODS);
+	memcpy(copy->name, from->name, sizeof(copy->name));
+	copy->boot_id = from->boot_id;
+	copy->booted_ms = from->booted_ms;
+	copy->incarnation--;
+	node_start(world, copy);
+	copy->nonce = copy->core->settings.nonce = from->nonce;
+	copy->core->gossip.version = from->core->gossip.version;
+}
+
+static void swap_addresses(struct world *world, uint32_t n)
+{
+	uint32_t ip = nth(world, n)->ip;
+
+	nth(world, n)->ip = nth(world, SPARE)->ip;
+	nth(world, SPARE)->ip = ip;
+}
+
+static void take_snapshot(struct world *world, uint32_t n)
+{
+	nth(world, n)->frozen_until_ms = world->now_ms + AGE_MS;
+	nth(world, n)->presumed_dead = true;
+	cut_off(world, n);
+	swap_addresses(world, n);
+	copy_with_memory(world, nth(world, n));
+	pass(world, 30000);
+}
+
+static void restore_snapshot(struct world *world, uint32_t n, bool set_clock)
+{
+	world_run_until(world, nth(world, n)->frozen_until_ms - 1);
+	node_crash(world, nth(world, SPARE), false);
+	swap_addresses(world, n);
+	nth(world, n)->booted_ms += AGE_MS;
+	if (set_clock)
+		node_step_clock(world, nth(world, n), AGE_MS);
+	pass(world, 1);
+}
+
+static void expect_held_until_linked(struct world *world, uint32_t n)
+{
+	add(world, n, "held");
+	pass(world, 3000);
+	expect_up(world, n, "held", false);
+	net_mend_all(world);
+	pass(world, 25000);
+	expect_up(world, n, "held", true);
+}
+
+/* n2 gets the block that n3 had, and the last free one. */
+static void give_block_away(struct world *world, uint32_t leaver)
+{
+	work_ask(world, nth(world, leaver), REQUEST_LEAVE);
+	pass(world, 35000);
+	add_many(world, 2, 2 * BLOCK_SIZE + 10);
+	expect(world, chosen_count(checker_chosen(world->checker), BLOCK_OWNED) == 4,
+	       "n2 has not got the block of n3");
+}
+
+static void expect_attached_without_block(struct world *world)
+{
+	add(world, 3, "new");
+	pass(world, 3000);
+	net_mend_all(world);
+	pass(world, 25000);
+	expect_up(world, 3, "new", false);
+	expect(world, session_is_shown(nth(world, 3)->core) && !nth(world, 3)->kernel.node_ip,
+	       "n3 has no session, or keeps its node address");
+}
+
+static void tell_memory_restored(struct world *world)
+{
+	start_three(world);
+	take_snapshot(world, 3);
+	give_block_away(world, SPARE);
+	restore_snapshot(world, 3, true);
+	expect_attached_without_block(world);
+}
+
+static void tell_disk_restored(struct world *world)
+{
+	start_three(world);
+	node_snapshot(world, nth(world, 3));
+	node_stop(world, nth(world, 3));
+	start(world, 3);
+	pass(world, 2000);
+	give_block_away(world, 3);
+	node_crash(world, nth(world, 3), false);
+	node_put_back(world, nth(world, 3));
+	node_boot(world, nth(world, 3));
+	start(world, 3);
+	expect_attached_without_block(world);
+}
+
+static void tell_clock_not_set(struct world *world)
+{
+	start_three(world);
+	take_snapshot(world, 3);
+	add_many(world, SPARE, BLOCK_SIZE);
+	restore_snapshot(world, 3, false);
+	net_mend_all(world);
+	pass(world, 25000);
+	expect(world, blocks_count(&nth(world, 3)->core->blocks).confirmed == 2,
+	       "n3 does not use the block that it got after the snapshot");
+	expect_joined(world, 3);
+}
+
+static void tell_keeper_restored(struct world *world)
+{
+	start_three(world);
+	take_snapshot(world, 1);
+	add_many(world, 2, BLOCK_SIZE + 10);
+	restore_snapshot(world, 1, true);
+	expect_held_until_linked(world, 1);
+	add_many(world, 3, BLOCK_SIZE + 10);
+	expect(world, keeper_is_active(nth(world, 1)->core->keeper), "n1 keeps no ledger");
+	expect(world, nth(world, 3)->core->blocks.n == 1, "n3 has got a block of n2");
+}
+
+/* The last record of keeper.log was synced and shown, and reads as a torn tail. */
+static void tell_last_grant_damaged(struct world *world)
+{
+	struct disk_file *log = &nth(world, 1)->disk.file[STORE_KEEPER];
+
+	start_three(world);
+	add_many(world, 2, BLOCK_SIZE + 10);
+	node_crash(world, nth(world, 1), false);
+	log->data[log->len - 1] ^= 1;
+	add_many(world, 3, BLOCK_SIZE + 10);
+	node_boot(world, nth(world, 1));
+	start(world, 1);
+	expect_joined(world, 1);
+	pass(world, 10000);
+	expect(world, nth(world, 3)->core->blocks.n == 1, "n3 has got a block of n2");
+}
+
+/* The copy asks for a block, which ends the session of the original. */
+static void tell_memory_cloned(struct world *world)
+{
+	const struct chosen *chosen = checker_chosen(world->checker);
+	uint64_t before;
+
+	start_three(world);
+	before = chosen->value.version;
+	world->first_blocks = 2;
+	copy_with_memory(world, nth(world, 3));
+	pass(world, 30000);
+	for (int s = 0; s < 400; s++) {
+		expect(world,
+		       clone_alarm(nth(world, 3)->core) && clone_alarm(nth(world, SPARE)->core),
+		       "one of the two gives addresses");
+		pass(world, 1000);
+	}
+	expect(world, chosen->value.version < before + 20, "the two attach in turn without end");
+	node_crash(world, nth(world, SPARE), false);
+	pass(world, 310000);
+	expect_joined(world, 3);
+}
+
+static void tell_clocks_jump(struct world *world)
+{
+	const struct chosen *chosen = checker_chosen(world->checker);
+	uint64_t before;
+
+	start_three(world);
+	before = chosen->value.version;
+	for (uint32_t n = 1; n <= 3; n++) {
+		node_step_clock(world, nth(world, n), n == 2 ? -3600000 : 3600000);
+		add(world, n, "at-once");
+	}
+	pass(world, 2000);
+	for (uint32_t n = 1; n <= 3; n++)
+		expect_up(world, n, "at-once", true);
+	cut_off(world, 3);
+	node_step_clock(world, nth(world, 3), 2001);
+	expect_held_until_linked(world, 3);
+	expect(world, chosen->value.version == before, "a jump has changed the ledger");
+}
+
+static void tell_two_operators(struct world *world)
+{
+	const struct chosen *chosen = checker_chosen(world->checker);
+	uint64_t before;
+
+	start_three(world);
+	before = chosen->value.version;
+	node_crash(world, nth(world, 3), false);
+	work_ask(world, nth(world, 2), REQUEST_LEAVE);
+	forget(world, 3);
+	forget(world, 3);
+	pass(world, 5000);
+	expect(world,
+	       chosen->value.version == before + 2 && chosen_count(chosen, BLOCK_COOLING) == 2,
+	       "one leave and one forget have not acted once each");
+}
+
+const struct story snapshots[] = {
+	{ "an-old-disk", "its block is another node's by now", 4, tell_disk_restored },
+	{ "a-snapshot-with-memory", "the same: the clock's jump holds ADD", 4,
+	  tell_memory_restored },
+	{ "a-snapshot-with-its-old-clock", "the ledger shows its later commands", 4,
+	  tell_clock_not_set },
+	{ "a-keeper-restored-with-memory", "it grants no block twice", 4, tell_keeper_restored },
+	{ "a-damaged-last-grant", "the members have what keeper.log lost", 4,
+	  tell_last_grant_damaged },
+	{ "a-clone-with-memory", "both hold ADD until one is gone", 4, tell_memory_cloned },
+	{ "clocks-jump", "pods wait only while no other node answers", 4, tell_clocks_jump },
+	{ "two-operators", "their commands are ordered, and each acts once", 4,
+	  tell_two_operators },
+	{ 0 },
+};

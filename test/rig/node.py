@@ -82,14 +82,15 @@ class Agent:
         self.process = None
         self.options = []
         self.env = {}
+        self.prefix, self.program = (), "weftd"
 
     def start(self, *options):
         """Start with these options, or with those of the last start."""
         self.options = list(map(str, options)) or self.options
         self.last_start = os.path.getsize(self.log) if os.path.exists(self.log) else 0
         with open(self.log, "ab") as log:
-            self.process = self.node.popen(*CONFINE, f"{TOOLS}/weftd", *self.options,
-                                           env=self.env, stdout=log, stderr=log)
+            self.process = self.node.popen(*CONFINE, *self.prefix, f"{TOOLS}/{self.program}",
+                                           *self.options, env=self.env, stdout=log, stderr=log)
 
     @property
     def pid(self):
@@ -150,6 +151,10 @@ class Agent:
                 return f.read()
         except OSError:
             return ""
+
+    def wait_log(self, words):
+        wait_until(lambda: words in self.log_text(True) or NotYet("not logged"), 60,
+                   f"{self.node.name} to say '{words}'", [self.process])
 
     def confinement(self):
         """The lines of /proc/PID/status that tell what the process may do."""

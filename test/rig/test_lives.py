@@ -5,22 +5,11 @@
 the address changes at a reboot, and the operator gives the name to another machine."""
 
 import check
+from addresses import must_be_unique, reach
 from check import build_directory, must, must_equal, step
 from node import UNDERLAY
 from rig import Rig
 from space import NotYet, wait_until
-
-
-def wait_log(node, words):
-    wait_until(lambda: words in node.agent.log_text(True) or NotYet("not logged"), 60,
-               f"{node.name} to say '{words}'", [node.agent.process])
-
-
-def reach(pod, other):
-    def answered():
-        done = pod.run("ping", "-c", "1", "-w", "1", other.address, check=False)
-        return done.returncode == 0 or NotYet(done.stdout)
-    wait_until(answered, 30, f"{pod.name} to reach {other.name}", [])
 
 
 def lose_disk(node, witness):
@@ -56,7 +45,7 @@ def replace(rig, keeper, node, witness):
     heir = rig.add_node(3)
     heir.agent.start(*[heir.address if word == node.address else word
                        for word in node.agent.options])
-    wait_log(heir, "weftctl forget n2")
+    heir.agent.wait_log("weftctl forget n2")
     said = keeper.run("weftctl", "forget", "n2", "--yes")
     heir.agent.wait_ready(90)
     reach(witness, heir.pod("heir").attach())
@@ -73,7 +62,7 @@ def come_back(node):
     pod = node.pods["moved"]
     reach(pod, node)
     node.agent.start()
-    wait_log(node, "isolated")
+    node.agent.wait_log("isolated")
     wait_until(lambda: not node.run("ip", "route", "show", pod.address).strip()
                or NotYet("it is there"), 30, "the pod's route to go", [node.agent.process])
     before = echoes_received(node)
@@ -93,6 +82,7 @@ def test():
         reboot_elsewhere(rig, node, witness)
         replace(rig, keeper, node, witness)
         come_back(node)
+        must_be_unique(rig.nodes)
 
 
 if __name__ == "__main__":

@@ -1,0 +1,82 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+# weft-test: name=previous time=900 needs=root tier=long build=gcc
+"""Versions N and N-1 work together (protocol.md 2.9). Each founds a cluster that the other joins,
+and hands the ledger over. Then the old agents are upgraded under a stream, and read their files."""
+
+import os
+import shutil
+import subprocess
+
+import addresses
+import check
+import probe
+from check import Cluster, must, must_equal, step
+
+MARKER = "test/rig/previous-version"
+OLD = "weftd-previous"
+
+
+def git(*argv):
+    done = subprocess.run(["git", "-C", check.source_directory(), *argv], capture_output=True)
+    return done.stdout if done.returncode == 0 else b""
+
+
+def build_previous():
+    # The first commit of a shallow clone seems to change every file, and has no parent.
+    found = shutil.which("git") and git("log", "-1", "--format=%H %P", "--", MARKER).split()
+    if not found or len(found) < 2:
+        raise check.Skip(f"no git history back to the last change of {MARKER}")
+    commit, source = found[0].decode(), os.path.join(os.environ["WEFT_TMP"], "previous")
+    os.mkdir(source)
+    subprocess.run(["tar", "-x"], input=git("archive", commit), cwd=source, check=True)
+    for argv in ("meson setup build -Doptimization=0 -Ddebug=false", "ninja -C build agent/weftd"):
+        done = subprocess.run(argv.split(), cwd=source, capture_output=True, text=True)
+        must(done.returncode == 0, f"{argv}: {done.stdout[-2000:]}{done.stderr}")
+    step(f"built the agent of {commit}")
+    return os.path.join(source, "build/agent/weftd")
+
+
+class Mixed(Cluster):
+    def __init__(self, previous, programs):
+        super().__init__(len(programs))
+        self.previous, self.programs = previous, programs
+
+    def start_agents(self, extra=()):
+        shutil.copy(self.previous, os.path.join(self.tools, OLD))
+        for node, program in zip(self.nodes, self.programs):
+            node.agent.program = program
+        super().start_agents(extra)
+
+
+def upgrade(node):
+    node.agent.stop()
+    node.agent.program = "weftd"
+    node.agent.start(*node.agent.options, "--blocks", 2)
+    node.agent.wait_log("is ours in ledger version")
+    log = node.agent.log_text(True)
+    must("same session" in log, "the session does not continue")
+    for words in ("cannot be read", "adopted", "rolled back"):
+        must(words not in log, f"the upgraded agent says '{words}'")
+    node.pod("upgraded").attach()
+
+
+def test():
+    previous = build_previous()
+    for programs in ((OLD, "weftd", OLD), ("weftd", OLD, OLD)):
+        with Mixed(previous, programs) as cluster:
+            founder, heir, _ = cluster.nodes
+            pods = cluster.attach_pods(1)
+            addresses.must_work(cluster.nodes)
+            with probe.Stream(pods[0], pods[1]) as stream:
+                founder.run("weftctl", "keeper", "move", heir.name)
+                heir.agent.wait_log("this node keeps the ledger")
+                for node in reversed(cluster.nodes):
+                    upgrade(node)
+                must_equal(stream.end()["lost"], 0, "lost packets")
+            addresses.must_work(cluster.nodes)
+            step(f"{programs[0]} founded, {programs[1]} took over, all are upgraded")
+
+
+if __name__ == "__main__":
+    check.main(test)

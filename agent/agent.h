@@ -105,6 +105,7 @@ struct agent {
 	size_t n_missing;
 	struct loop_timer names_timer;
 	struct underlay underlay;
+	struct prefix range; /* --range, then the core's */
 
 	/* agent.c */
 	struct core *core;

@@ -68,6 +68,21 @@ void agent_kernel_refresh(struct agent *agent)
 		run_pass(agent);
 }
 
+/* The cluster has decided, so an overlap no longer stops this agent. */
+static void follow_range(struct agent *agent, struct prefix range)
+{
+	struct err overlap = { 0 };
+
+	agent->range = range;
+	if (host_range_overlap(kernel_route_socket(agent->kernel.kernel), range, &overlap) ==
+	    -EEXIST)
+		log_line(agent->log, LOG_WARN,
+			 "%s -> pods and hosts with such addresses may be unreachable from here",
+			 overlap.text);
+	agent->kernel.news.underlay = true;
+	loop_timer_start(&agent->kernel.news_timer, NEWS_MS);
+}
+
 void agent_forward(struct agent *agent, const struct forward *forward)
 {
 	struct agent_kernel *k = &agent->kernel;
@@ -75,6 +90,8 @@ void agent_forward(struct agent *agent, const struct forward *forward)
 
 	if (agent->options->gossip_only)
 		return; /* without a want, a pass does nothing */
+	if (!forward->pods_only && forward->range.len != agent->range.len)
+		follow_range(agent, forward->range);
 	kernel_want(k->kernel, forward);
 	if (forward->peers_only && wait_ms > 0) {
 		loop_timer_start(&k->pass_timer, (uint64_t)wait_ms);
@@ -192,7 +209,7 @@ void agent_wire(struct agent *agent, const struct wire_pod *pod)
 	struct pods_sockets sockets = {
 		.route = kernel_route_socket(agent->kernel.kernel),
 		.nft = kernel_nft_socket(agent->kernel.kernel),
-		.range = agent->settings.range,
+		.range = agent->range,
 	};
 	struct err err = { 0 };
 	int fds[LOCAL_FDS_MAX];

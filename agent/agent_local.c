@@ -9,6 +9,7 @@
 #include "base/arena.h"
 #include "base/vec.h"
 #include "base/xalloc.h"
+#include "io/host.h"
 #include "io/netlink.h"
 
 /* ---- the table */
@@ -86,6 +87,20 @@ static void answer_client(struct agent *agent, const struct agent_client *client
 	arena_done(&arena);
 }
 
+static bool range_fits_host(struct agent *agent, const struct agent_client *client)
+{
+	struct answer no = { .code = ANSWER_FAILED, .details = "choose a smaller range" };
+	struct err overlap = { 0 };
+
+	if (agent->options->allow_overlap ||
+	    host_range_overlap(kernel_route_socket(agent->kernel.kernel),
+			       client->request.request.range, &overlap) == 0)
+		return true;
+	snprintf(no.text, sizeof(no.text), "%.*s", TEXT_LEN_MAX, overlap.text);
+	answer_client(agent, client, &no);
+	return false;
+}
+
 /* Checks what the core cannot see: is the client still there, and did it send the descriptors that
  * wiring needs?
  */
@@ -103,6 +118,8 @@ static bool may_be_served(struct agent *agent, const struct agent_client *client
 		send_reply(agent, client->id, (struct bytes){ 0 });
 		return false;
 	}
+	if (client->request.request.type == REQUEST_RANGE)
+		return range_fits_host(agent, client);
 	/* Answer before the core allocates an address for a pod that cannot be wired. */
 	if (!client->request.wants_fds || (n == LOCAL_FDS_MAX && netlink_is_route(fds[1])))
 		return true;

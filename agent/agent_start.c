@@ -61,7 +61,7 @@ void agent_wish(const struct agent *agent, struct host_wish *ret, uint32_t *peer
 		.iface = agent->options->iface,
 		.n_peers = agent->n_peers,
 		.peers = peers,
-		.range = agent->options->range,
+		.range = agent->range,
 	};
 	for (size_t i = 0; i < agent->n_peers; i++) {
 		const uint8_t *ip = agent->peers[i].ip;
@@ -80,7 +80,12 @@ static int check_overlap(struct agent *agent, struct err *err)
 
 	if (result == 0)
 		return 0;
-	if (result != -EEXIST || !agent->options->allow_overlap) {
+	if (result == -EEXIST && !agent->options->allow_overlap)
+		return err_refuse(err, EEXIST,
+				  "%s: choose another --range, the same on all nodes, or share it "
+				  "with --allow-overlap",
+				  overlap.text);
+	if (result != -EEXIST) {
 		*err = overlap;
 		return result;
 	}
@@ -94,6 +99,7 @@ int agent_look(struct agent *agent, struct err *err)
 	struct host_wish wish;
 	int result;
 
+	agent->range = agent->options->range;
 	result = agent_peers_read(agent, err);
 	if (result == 0)
 		result = check_overlap(agent, err);

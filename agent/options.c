@@ -9,7 +9,7 @@
 #include "base/text.h"
 #include "base/vec.h"
 
-enum { RANGE_LEN_MIN = 12, RANGE_LEN_MAX = 24 };
+enum { RANGE_LEN_MAX = 24 };
 
 #define SECRET_FILE  "/etc/weft/secret"
 #define NAME_LETTERS TEXT_ALNUM "-_."

@@ -16,9 +16,9 @@
 #include "weft/version.h"
 
 static const struct verb *const verbs[] = {
-	&verb_status,      &verb_peers,       &verb_ipam,   &verb_who,    &verb_pods,
-	&verb_attach,      &verb_detach,      &verb_leave,  &verb_forget, &verb_keeper,
-	&verb_keeper_move, &verb_keeper_take, &verb_secret,
+	&verb_status,      &verb_peers,       &verb_ipam,  &verb_who,    &verb_pods,
+	&verb_attach,      &verb_detach,      &verb_leave, &verb_forget, &verb_keeper,
+	&verb_keeper_move, &verb_keeper_take, &verb_range, &verb_secret,
 };
 
 enum {

@@ -39,6 +39,7 @@ struct verb {
 extern const struct verb verb_status;
 extern const struct verb verb_peers;
 extern const struct verb verb_ipam;
+extern const struct verb verb_range;
 extern const struct verb verb_who;
 extern const struct verb verb_pods;
 extern const struct verb verb_attach;

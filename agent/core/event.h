@@ -142,6 +142,7 @@ enum request_type {
 	REQUEST_ADD,
 	REQUEST_DEL,
 	REQUEST_STATUS,
+	REQUEST_RANGE,
 	REQUEST_LEAVE,
 	REQUEST_KEEPER,
 	REQUEST_FORGET,
@@ -230,8 +231,9 @@ struct request {
 	enum request_type type;
 	uint32_t
 		client; /* names the connection; every request gets exactly one ANSWER or is GONE */
-	struct pod_request pod;               /* ADD, DEL */
-	uint32_t address;                     /* STATUS: the one to explain */
+	struct pod_request pod; /* ADD, DEL */
+	uint32_t address;       /* STATUS: the one to explain */
+	struct prefix range;
 	const struct reclaim *forget;         /* borrowed for the step */
 	const struct keeper_request *keeper;  /* borrowed for the step */
 	const struct platform_news *platform; /* borrowed for the step */

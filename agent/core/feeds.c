@@ -301,8 +301,7 @@ const char *feeds_why_foreign(struct core *core, const struct ledger_config *con
 		return out_text(&core->out,
 				"its ledger has /%u blocks, this agent supports only /%u",
 				config->block_len, BLOCK_LEN);
-	if (config->range.ip == core->settings.range.ip &&
-	    config->range.len == core->settings.range.len)
+	if (config->range.ip == core->settings.range.ip)
 		return NULL;
 	text_prefix(ours, core->settings.range.ip, core->settings.range.len);
 	text_prefix(theirs, config->range.ip, config->range.len);

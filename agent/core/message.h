@@ -286,6 +286,7 @@ enum command_op {
 	COMMAND_LEAVE,
 	COMMAND_THAW,
 	COMMAND_KEEPER,  /* on the wire only a question: would you keep the ledger? */
+	COMMAND_RANGE,   /* never on the wire */
 	COMMAND_RAISE,   /* never on the wire */
 	COMMAND_RECLAIM, /* the same */
 };
@@ -361,6 +362,7 @@ struct command {
 	union {
 		struct attach attach;
 		struct acquire acquire;
+		struct prefix range;
 		struct raise raise;
 		struct term_change term;
 		struct reclaim reclaim;

@@ -33,6 +33,7 @@ enum {
 	BLOCKS_MAX = 16384,      /* a /12 in /26 */
 	BLOCK_LEN = 26, /* every cluster's; carried by messages and logs, refused if other */
 	BLOCK_SIZE = 64,
+	RANGE_LEN_MIN = 12,
 	OWN_BLOCKS_MAX = 16,               /* of one name: 1,000 pods. The keeper enforces it */
 	GRANT_BLOCKS_MAX = OWN_BLOCKS_MAX, /* in one reply */
 	PODS_MAX = 16384,

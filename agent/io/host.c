@@ -314,14 +314,11 @@ int host_range_overlap(struct netlink *nl, struct prefix range, struct err *err)
 		result = rtnl_dump_routes(nl, 0, look_for_overlap, forget_overlap, &overlap, err);
 	if (result == 0 && overlap.found) {
 		link = link_indexed(&host, overlap.route.oif);
-		result = err_refuse(err, EEXIST,
-				    "the range %s overlaps the route %s%s%s of this host: choose "
-				    "another --range, the same on all nodes, or share it with "
-				    "--allow-overlap",
-				    text_prefix(TEXT_BUF(PREFIX), range.ip, range.len),
-				    text_prefix(TEXT_BUF(PREFIX), overlap.route.dst.ip,
-						overlap.route.dst.len),
-				    link ? " on " : "", link ? link->name : "");
+		result = err_refuse(
+			err, EEXIST, "the range %s overlaps the route %s%s%s of this host",
+			text_prefix(TEXT_BUF(PREFIX), range.ip, range.len),
+			text_prefix(TEXT_BUF(PREFIX), overlap.route.dst.ip, overlap.route.dst.len),
+			link ? " on " : "", link ? link->name : "");
 	}
 	host_done(&host);
 	return result;

@@ -203,6 +203,7 @@ struct bytes local_answer_encode(const struct local_request *request, const stru
 	case REQUEST_PLATFORM:
 		return answer_kube(answer->platform, arena);
 	case REQUEST_DEL:
+	case REQUEST_RANGE:
 	case REQUEST_LEAVE:
 	case REQUEST_KEEPER:
 	case REQUEST_FORGET:
@@ -294,6 +295,17 @@ static int decode_status(struct decoding *d, const Weft__Local__StatusAsk *from)
 	strcpy(d->ret->cni_version, config.version);
 	*d->ret_answer = refuse_cni(d->ret, problem.code, problem.text, problem.details, d->arena);
 	return err_refuse(d->err, EINVAL, "%s", problem.text);
+}
+
+static int decode_range(struct decoding *d, const char *text)
+{
+	struct prefix *range = &d->ret->request.range;
+	struct err why = { 0 };
+
+	d->ret->request.type = REQUEST_RANGE;
+	if (text_parse_prefix(text, &range->ip, &range->len, &why) == 0)
+		return 0;
+	return reject_unknown_client(d, "this is not a range", why.text);
 }
 
 static bool take_node(const Weft__Local__KubeNode *from, struct platform_node *ret, struct err *err)
@@ -410,6 +422,8 @@ static int decode_what(struct decoding *d, const Weft__Local__Request *from)
 	switch (from->what_case) {
 	case WEFT__LOCAL__REQUEST__WHAT_CNI:
 		return decode_cni(d, from->cni);
+	case WEFT__LOCAL__REQUEST__WHAT_RANGE:
+		return decode_range(d, from->range);
 	case WEFT__LOCAL__REQUEST__WHAT_STATUS:
 		return decode_status(d, from->status);
 	case WEFT__LOCAL__REQUEST__WHAT_FORGET:

@@ -210,6 +210,7 @@ static void give_op(const struct command *command, Weft__Peer__Command *to, stru
 {
 	switch (command->op) {
 	case COMMAND_UNKNOWN:
+	case COMMAND_RANGE:
 	case COMMAND_RAISE:
 	case COMMAND_RECLAIM:
 		return;

@@ -10,6 +10,7 @@ from node import OUTSIDE
 from rig import Rig
 from space import NotYet, wait_until
 
+LARGER = "10.32.0.0/20"
 SERVICE = "172.30.0.1"
 SEND = """import socket, sys
 for port in range(7000, 7100):
@@ -46,8 +47,41 @@ def purge_connections(node, witness):
     step("conntrack forgets a freed address, behind a Service too, and after kill -9")
 
 
+def must_refuse(node, words, *argv):
+    done = node.run("weftctl", *argv, check=False)
+    must(done.returncode == 1 and words in done.stderr, f"{argv}: {done.stderr}")
+
+
+def has_range(node, prefix):
+    return (f"unreachable {prefix}" in node.run("ip", "route")
+            and prefix in node.run("nft", "list", "table", "inet", "weft"))
+
+
+def grow_range(keeper, node, witness):
+    keeper.ip("route add 10.32.64.0/24 dev eth1")
+    node.ip("route add 10.32.15.0/24 dev eth1")
+    must_refuse(node, f"'weftctl range {LARGER}' on n1", "range", LARGER, "--yes")
+    must_refuse(keeper, "--yes", "range", LARGER)
+    must_refuse(keeper, "overlaps the route 10.32.64.0/24", "range", "10.32.0.0/16", "--yes")
+    must_refuse(keeper, "same address", "range", "10.33.0.0/20", "--yes")
+    must_refuse(keeper, "not a range", "range", "10.32.0.0/40", "--yes")
+    old = node.pod("old").attach()
+    with probe.Stream(witness, old) as stream:
+        keeper.run("weftctl", "range", LARGER, "--yes")
+        wait_for(node, "the new range", lambda: all(has_range(n, LARGER) for n in (keeper, node)))
+        for restarted in (keeper, node):
+            restarted.agent.stop()
+            restarted.agent.start()
+            must_equal(restarted.agent.wait_ready(90)["range"], LARGER, "the range")
+        stream.wait_more(100)
+        must_equal(stream.end()["lost"], 0, "lost packets")
+    must("overlaps the route 10.32.15.0/24" in node.agent.log_text(), "n2 hides its overlap")
+    old.remove()
+    step("the range grows under a stream, and stays after restarts with the old --range")
+
+
 def leave(node, witness):
-    node.run("weftctl", "leave")
+    node.run("weftctl", "leave", "--yes")
     wait_for(node, "the node address to go", lambda: node.overlay_address() is None)
     wait_for(node, "its routes", lambda: node.route_to(witness.address))
     must("another program" not in node.agent.log_text(), "the agent blames another program")
@@ -61,6 +95,7 @@ def test():
         rig.wait_connected()
         witness = keeper.pod("witness").attach()
         purge_connections(keeper, witness)
+        grow_range(keeper, node, witness)
         leave(node, witness)
 
 

@@ -87,11 +87,12 @@ static void a_ledger_of_another_range_leads_nowhere(void)
 	between_two(&door, &a, &b);
 	ledger_done(&door.ledger);
 	door.ledger = ledger_of(12);
+	door.ledger.config.range.ip = 0x0a400000;
 	must(&door.ledger, attach_of(2, "node-2", 0, 1, 1));
 	door_tell(&door, a, door_member_of(2, 1, 1));
 	door_show(&door, a, 0);
 	CHECK_STR(door_bye_text(&door, a),
-		  "its ledger has --range 10.32.0.0/12, ours has 10.32.0.0/20: start both with "
+		  "its ledger has --range 10.64.0.0/12, ours has 10.32.0.0/20: start both with "
 		  "the same --range");
 	CHECK_UINT(core_inspect_view(door.core)->version, 0);
 	CHECK_UINT(door.listed.n_routes, 1); /* our own range */

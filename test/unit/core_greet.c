@@ -50,11 +50,11 @@ static void who_cannot_be_one_of_us_is_told_why(void)
 
 	start(&door);
 	other = door_hello_of(&door, 2);
-	other.range.len = 12;
+	other.range = (struct prefix){ 0x0a400000, 12 };
 	link = door_accept(&door, other);
 	CHECK_INT(bye_on(&door, link), BYE_CLUSTER_MISMATCH);
 	CHECK_STR(door_bye_text(&door, link),
-		  "its --range is 10.32.0.0/12 in /26 blocks, ours is 10.32.0.0/20 in /26: start "
+		  "its --range is 10.64.0.0/12 in /26 blocks, ours is 10.32.0.0/20 in /26: start "
 		  "both with the same --range");
 	CHECK(!is_up(&door, link));
 	other = door_hello_of(&door, 3);

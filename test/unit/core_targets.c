@@ -62,7 +62,7 @@ static void each_is_listed_with_its_reason(void)
 	report = ask(&door);
 	CHECK_UINT(report->n_targets, 1); /* the others are being asked */
 	hello = door_hello_of(&door, 9);
-	hello.range.len = 12;
+	hello.range = (struct prefix){ 0x0a400000, 12 };
 	answer(&door, 9, hello);
 	door_close(&door, door.dials[0].link);
 	door_wait(&door, LINK_CONNECT_MS);
@@ -78,7 +78,7 @@ static void each_is_listed_with_its_reason(void)
 	CHECK_STR(report->targets[0].target, "192.0.2.9");
 	CHECK_STR(report->targets[0].state, "refuses");
 	CHECK_STR(report->targets[0].why,
-		  "refuses: its --range is 10.32.0.0/12 in /26 blocks, ours is 10.32.0.0/20 in "
+		  "refuses: its --range is 10.64.0.0/12 in /26 blocks, ours is 10.32.0.0/20 in "
 		  "/26: start both with the same --range");
 	CHECK_UINT(report->targets[0].since_ms, LINK_CONNECT_MS + 12);
 	CHECK_STR(report->targets[1].target, "n3.example");
@@ -118,7 +118,7 @@ static void founds_none_beside_another(bool fits)
 	start(&door, 1, &peer, true);
 	hello = door_hello_of(&door, 9);
 	hello.cluster.b[0] = 0xc9;
-	hello.range.len = fits ? hello.range.len : 12;
+	hello.range.ip = fits ? hello.range.ip : 0x0a400000;
 	link = door_accept(&door, hello);
 	answer(&door, 7, door_hello_of(&door, 7));
 	CHECK(!door_said(&door, "founding a cluster here"));

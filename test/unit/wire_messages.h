@@ -518,6 +518,7 @@ static inline bool same_op(const struct command *a, const struct command *b)
 		return same_blocks(a->blocks.block, a->blocks.n, b->blocks.block, b->blocks.n);
 	case COMMAND_UNKNOWN:
 	case COMMAND_KEEPER:
+	case COMMAND_RANGE:
 	case COMMAND_RAISE:
 	case COMMAND_RECLAIM:
 	case COMMAND_LEAVE:

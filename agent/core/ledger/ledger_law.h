@@ -20,3 +20,6 @@ bool ledger_change_term(struct ledger *ledger, const struct command *command, st
 /* False: the command must wait for the next keeper. It has used no seq. */
 bool ledger_term_admits(const struct ledger *ledger, const struct command *command,
 			struct reply *reply);
+
+/* ledger_settings.c */
+bool ledger_grow_range(struct ledger *ledger, const struct command *command, struct reply *reply);

@@ -1,0 +1,62 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include <stdio.h>
+
+#include "cli/client.h"
+#include "cli/json.h"
+#include "cli/show.h"
+
+static bool may_grow(const struct call *call, const Weft__Local__Status *status)
+{
+	if (!status->is_keeper) {
+		fprintf(stderr,
+			"weftctl: only the keeper can change the range\n  next: run 'weftctl "
+			"range %s' on %s\n",
+			call->arg, *status->keeper ? status->keeper : "the keeper");
+		return false;
+	}
+	if (!call->yes)
+		fprintf(stderr,
+			"The range grows from %s to %s. It can never shrink.\n"
+			"No Service, and no host that nodes or pods talk to, may be in it.\n",
+			status->range, call->arg);
+	return call->yes || client_agrees("Enlarge the range?");
+}
+
+static enum exit_status run_range(const struct call *call)
+{
+	Weft__Local__StatusAsk what = WEFT__LOCAL__STATUS_ASK__INIT;
+	Weft__Local__Request request = WEFT__LOCAL__REQUEST__INIT;
+	_cleanup_(client_answer_freep) Weft__Local__Answer *before = client_ask_status(call, &what);
+	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = NULL;
+
+	if (!before || !may_grow(call, before->status))
+		return EXIT_FAILED;
+	request.what_case = WEFT__LOCAL__REQUEST__WHAT_RANGE;
+	request.range = (char *)(uintptr_t)call->arg;
+	answer = client_ask(call, &request, NULL, 0, CLIENT_CHANGE_MS);
+	if (!answer)
+		return EXIT_FAILED;
+	if (call->json) {
+		cJSON *object = cJSON_CreateObject();
+
+		json_text(object, "range", call->arg);
+		json_end(object);
+	} else {
+		show_line("the range is %s; all agents follow without a restart", call->arg);
+	}
+	return EXIT_OK;
+}
+
+const struct verb verb_range = {
+	.name = "range",
+	.arg = "PREFIX",
+	.options = VERB_YES,
+	.summary = "enlarge the range of the pods' addresses",
+	.help = "Run it on the keeper; pods keep their addresses and their traffic. PREFIX begins\n"
+		"at the same address as the old range, and is a /12 at most. Weft checks it\n"
+		"against all nodes' addresses and the keeper's routes. Widen firewall rules and\n"
+		"kube-proxy's clusterCIDR first. A pod whose default route belongs to another\n"
+		"network keeps its route to the old range: recreate it.\n\n"
+		"  --yes  do not ask\n",
+	.run = run_range,
+};

@@ -1,0 +1,37 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The keeper's commands that change the range and its limits (protocol.md 3.4). */
+#include "base/text.h"
+#include "core/ledger/ledger_law.h"
+#include "core/ledger/ledger_rows.h"
+#include "core/mutants.h"
+
+_Static_assert(1 << (BLOCK_LEN - RANGE_LEN_MIN) == BLOCKS_MAX, "the largest range");
+
+static bool change_config(struct ledger *ledger, struct ledger_config *config)
+{
+	config->changed = ++ledger->version;
+	ledger_put_config(ledger, config);
+	return true;
+}
+
+bool ledger_grow_range(struct ledger *ledger, const struct command *command, struct reply *reply)
+{
+	struct ledger_config config = ledger->config;
+	struct prefix old = config.range, range = command->range;
+
+	if (!GUARD(range_keeper, ledger_is_keeper(ledger, &command->uid)))
+		ledger_say(reply, OUTCOME_DENIED, "only the keeper may change the range");
+	else if (!GUARD(range_start, range.ip == old.ip) ||
+		 !GUARD(range_grows, range.len <= old.len) ||
+		 !GUARD(range_aligned, prefix_has(range, old.ip)))
+		ledger_say(reply, OUTCOME_DENIED,
+			   "the new range must be larger than %s and begin at the same address",
+			   text_prefix(TEXT_BUF(PREFIX), old.ip, old.len));
+	else if (!GUARD(range_size, range.len >= RANGE_LEN_MIN))
+		ledger_say(reply, OUTCOME_DENIED, "the largest range is a /%d", RANGE_LEN_MIN);
+	else
+		reply->outcome = OUTCOME_OK;
+	config.range = range;
+	return reply->outcome == OUTCOME_OK && range.len != old.len &&
+	       change_config(ledger, &config);
+}

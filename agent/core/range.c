@@ -1,0 +1,111 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "core/range.h"
+
+#include "base/text.h"
+#include "core/answers.h"
+#include "core/pod_steps.h"
+#include "core/state.h"
+
+static const char *range_text(struct core *core, struct prefix range)
+{
+	return out_text(&core->out, "%s", text_prefix(TEXT_BUF(PREFIX), range.ip, range.len));
+}
+
+const char *range_start(struct core *core)
+{
+	const struct record_node *node = &core->durable.node;
+	bool was_member = !uuid_is_zero(&node->cluster);
+	struct prefix flag = core->settings.range, range = was_member ? node->range : flag;
+	const char *text = range_text(core, range);
+
+	if (was_member && node->block_len != BLOCK_LEN)
+		return out_text(&core->out,
+				"this node's disk belongs to a cluster with /%u blocks, this "
+				"agent supports only /%u: run the version that wrote it, or "
+				"remove Weft from this node first (weftd --reset; its pods "
+				"lose their network)",
+				node->block_len, BLOCK_LEN);
+	if (range.ip != flag.ip || range.len < RANGE_LEN_MIN || range.len > BLOCK_LEN)
+		return out_text(&core->out,
+				"this node's disk belongs to a cluster with --range %s, but weftd "
+				"was started with %s: use %s, or remove Weft from this node first "
+				"(weftd --reset; its pods lose their network)",
+				text, range_text(core, flag), text);
+	if (range.len != flag.len)
+		out_trace(&core->out, TRACE_WARN,
+			  "--range is %s, but the cluster has %s -> flag ignored; only "
+			  "'weftctl range' changes the range",
+			  range_text(core, flag), text);
+	core->settings.range = range;
+	out_trace(&core->out, TRACE_INFO, "ipalloc: pods on all nodes get addresses from %s", text);
+	return NULL;
+}
+
+void range_view_changed(struct core *core)
+{
+	struct prefix range = core->view.config.range;
+
+	if (range.len == core->settings.range.len)
+		return;
+	/* The view is old, or its store went back. Pods beyond its end must count as lost. */
+	if (range.len > core->settings.range.len &&
+	    !GUARD(range_stays, core->durable.node.confirmed_in == 0))
+		return;
+	out_trace(&core->out, TRACE_INFO, "ipalloc: the ledger has the range %s -> it replaces %s",
+		  range_text(core, range), range_text(core, core->settings.range));
+	core->settings.range = range;
+	blocks_set_range(&core->blocks, range);
+	forward_range_changed(core);
+	if (!MUTANT(range_adopts_none))
+		pod_steps_adopt_left(core);
+}
+
+/* Each node drops the links and tunnel packets of an address in the range. */
+static const char *find_covered_node(const struct core *core, struct prefix range)
+{
+	for (size_t i = 0; i < core->view.n_peers; i++) {
+		const struct peer_row *row = &core->view.peers[i];
+		struct reader endpoint = reader_of((struct bytes){ row->endpoint.ip, 4 });
+		uint32_t ip = members_underlay_ip(&core->members, &row->uid);
+
+		if (ip == 0 && row->endpoint.ip_len == 4)
+			ip = reader_be32(&endpoint);
+		if (row->status == PEER_ATTACHED && prefix_has(range, ip))
+			return row->name;
+	}
+	return NULL;
+}
+
+void range_request(struct core *core, uint32_t client, struct prefix range)
+{
+	struct command command = {
+		.uid = core->settings.uid, .seq = client, .op = COMMAND_RANGE, .range = range
+	};
+	const char *covered = find_covered_node(core, range);
+
+	if (!GUARD(range_covers_no_node, !covered))
+		answer_refuse(core, client, ANSWER_FAILED, "choose a smaller range",
+			      "%s contains the underlay address of %s", range_text(core, range),
+			      covered);
+	else if (core->range_client || !keeper_submit(core->keeper, 0, &command, &core->out))
+		answer_refuse(core, client, ANSWER_TRY_LATER, "try again", "the keeper is busy");
+	else
+		core->range_client = client;
+}
+
+void range_reply(struct core *core, const struct reply *reply)
+{
+	if (reply->seq != core->range_client)
+		return;
+	if (reply->outcome == OUTCOME_OK)
+		answer_done(core, core->range_client);
+	else
+		answer_refuse(core, core->range_client, ANSWER_FAILED, "", "%s", reply->text);
+	core->range_client = 0;
+}
+
+void range_client_gone(struct core *core, uint32_t client)
+{
+	if (core->range_client == client)
+		core->range_client = 0;
+}

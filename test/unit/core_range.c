@@ -1,0 +1,183 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The range grows (protocol.md 3.4): the law, the feed, and agents that knew another length. */
+#include "sessions.h"
+#include "weft/host_end.h"
+
+enum { FIRST_IP = 0x0a200000 };
+
+static struct command range_of(unsigned number, uint32_t ip, uint8_t len)
+{
+	struct command command = command_of(number, 0, 0, COMMAND_RANGE);
+
+	command.range = (struct prefix){ ip, len };
+	return command;
+}
+
+static void attach_holding(struct ledger *ledger, unsigned number, uint32_t block)
+{
+	struct command command = attach_of(number, "", ledger->version, 1, number);
+
+	snprintf(command.attach.name, sizeof(command.attach.name), "node-%u", number);
+	command.attach.holds[command.attach.n_holds++] = block;
+	must(ledger, command);
+}
+
+static void only_the_keeper_and_only_larger(void)
+{
+	const struct command denied[] = { range_of(2, FIRST_IP, 19), range_of(1, FIRST_IP, 21),
+					  range_of(1, FIRST_IP, 11) };
+	struct ledger ledger = ledger_of(20);
+
+	for (size_t i = 0; i < sizeof(denied) / sizeof(denied[0]); i++)
+		CHECK_INT(apply(&ledger, denied[i], false).outcome, OUTCOME_DENIED);
+	must(&ledger, range_of(1, FIRST_IP, 16));
+	CHECK_INT(apply(&ledger, range_of(1, FIRST_IP, 16), false).outcome, OUTCOME_OK);
+	check_ledger(&ledger);
+	ledger.config.range.ip += 65536;
+	apply(&ledger, range_of(1, FIRST_IP, 15), false);
+	apply(&ledger, range_of(1, FIRST_IP + 65536, 15), false);
+	ledger_done(&ledger);
+}
+
+/* The lie, if any, replaces the config in each frame. */
+static enum intake_result transfer(struct ledger *to, const struct ledger *from, size_t max_bytes,
+				   const struct ledger_config *lie)
+{
+	struct feed feed = { .cursor = to->version };
+	enum intake_result result = INTAKE_MORE;
+	struct ledger_intake intake;
+	struct arena arena;
+
+	arena_init(&arena, ARENA_UNLIMITED);
+	intake_init(&intake);
+	while (result == INTAKE_MORE) {
+		ledger_feed_next(from, 0, feed.cursor, max_bytes, &arena, &feed);
+		if (lie)
+			feed.rows.config = lie;
+		result = intake_feed(&intake, to, &feed);
+	}
+	intake_done(&intake);
+	arena_done(&arena);
+	return result;
+}
+
+static void a_feed_carries_the_range_and_a_liar_changes_nothing(void)
+{
+	struct ledger ledger = ledger_of(20), view = { 0 }, before = { 0 };
+	struct ledger_config lie = config_of(24);
+
+	attach_holding(&ledger, 2, 63);
+	ledger_copy(&view, &ledger);
+	ledger_copy(&before, &ledger);
+	must(&ledger, range_of(1, FIRST_IP, 18));
+	lie.changed = ledger.version;
+	CHECK_INT(transfer(&view, &ledger, 9999, &lie), INTAKE_FALSE);
+	for (unsigned number = 3; number < 8; number++)
+		attach_holding(&ledger, number, 200 + number);
+	lie.range.len = 12;
+	CHECK_INT(transfer(&view, &ledger, 9999, &lie), INTAKE_FALSE);
+	CHECK(same_ledger(&view, &before));
+	CHECK_INT(transfer(&view, &ledger, 1, NULL), INTAKE_SHOWN);
+	CHECK(same_ledger(&view, &ledger));
+	check_ledger(&view);
+	ledger_done(&before);
+	ledger_done(&view);
+	ledger_done(&ledger);
+}
+
+static void the_ledger_and_then_the_disk_beat_the_flag(void)
+{
+	struct cluster cluster;
+	struct door *door = &cluster.door;
+
+	cluster_found(&cluster);
+	door->settings.range.len = 12;
+	door_start(door);
+	meet_keeper(&cluster);
+	CHECK_UINT(door->forward.range.len, 20);
+	carry_out(&cluster);
+	carry_out(&cluster);
+	must(&door->ledger, range_of(1, FIRST_IP, 18));
+	show(&cluster);
+	CHECK_UINT(door->forward.range.len, 18);
+	door_again(door);
+	CHECK_UINT(door->forward.range.len, 18);
+	door_done(door);
+}
+
+/* The agent has the old --range and no files, and a pod lives in the new part. */
+static uint32_t start_under_a_far_pod(struct cluster *cluster)
+{
+	struct host_end end = { .container_id = "old",
+				.ifname = "eth0",
+				.ip = FIRST_IP + 200 * BLOCK_SIZE + 2 };
+	struct door *door = &cluster->door;
+
+	cluster_found(cluster);
+	must(&door->ledger, range_of(1, FIRST_IP, 18));
+	door_start(door);
+	host_end_name(end.container_id, end.ifname, end.host_if);
+	door_step(door, (struct event){ .type = EVENT_HOST_ENDS, .host_ends = { 1, &end } });
+	meet_keeper(cluster);
+	carry_out(cluster);
+	return end.ip;
+}
+
+static void a_pod_beyond_the_flag_keeps_its_address(void)
+{
+	struct cluster cluster;
+	uint32_t ip = start_under_a_far_pod(&cluster);
+
+	CHECK_UINT(door_ask(&cluster.door, REQUEST_ADD, "new").ip, ip + 1);
+	door_done(&cluster.door);
+}
+
+static void a_pod_beyond_a_range_that_went_back_is_isolated(void)
+{
+	struct cluster cluster;
+	struct door *door = &cluster.door;
+
+	start_under_a_far_pod(&cluster);
+	ledger_done(&door->ledger);
+	door->ledger = ledger_of(20);
+	door->ledger.version = 100;
+	attach_holding(&door->ledger, 1, 0);
+	attach_holding(&door->ledger, DOOR_SELF, 1);
+	door_again(door);
+	meet_keeper(&cluster);
+	carry_out(&cluster);
+	REQUIRE(door->pods.n_pods == 1);
+	CHECK(door->pods.pods[0].isolated);
+	CHECK_INT(door_ask(door, REQUEST_STATUS, "").code, ANSWER_OK);
+	door_done(door);
+}
+
+static void a_range_must_not_cover_a_node(void)
+{
+	struct request request = { .type = REQUEST_RANGE, .client = 1, .range = { FIRST_IP, 16 } };
+	struct underlay underlay = { .have = true, .ip = FIRST_IP + 40000, .mtu = 1500 };
+	struct door door;
+
+	door_init_alone(&door);
+	door_start(&door);
+	door_step(&door, (struct event){ .type = EVENT_UNDERLAY, .underlay = &underlay });
+	door_wait(&door, 2000);
+	door_step(&door, (struct event){ .type = EVENT_REQUEST, .request = &request });
+	CHECK_STR(door.answer.text, "10.32.0.0/16 contains the underlay address of node-5");
+	request.range.len = 17;
+	door_step(&door, (struct event){ .type = EVENT_REQUEST, .request = &request });
+	CHECK_INT(door.answer.code, ANSWER_OK);
+	CHECK_UINT(door.forward.range.len, 17);
+	door_done(&door);
+}
+
+int main(void)
+{
+	RUN(only_the_keeper_and_only_larger);
+	RUN(a_feed_carries_the_range_and_a_liar_changes_nothing);
+	RUN(the_ledger_and_then_the_disk_beat_the_flag);
+	RUN(a_pod_beyond_the_flag_keeps_its_address);
+	RUN(a_pod_beyond_a_range_that_went_back_is_isolated);
+	RUN(a_range_must_not_cover_a_node);
+	return check_report();
+}

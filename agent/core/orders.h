@@ -32,6 +32,7 @@ struct link;
 void orders_init(struct orders *orders);
 /* Begin a new command if one is due, or send the one in hand again. */
 void orders_run(struct core *core);
+struct instant orders_surplus_at(const struct core *core); /* when the next RELEASE is due */
 /* The command in hand is durable: it may leave. */
 void orders_saved(struct core *core);
 /* The command in hand could not be stored and was never sent: the next one gets its number. */

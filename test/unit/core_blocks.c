@@ -105,16 +105,22 @@ static void surplus_is_never_the_first(void)
 	prng_seed(&prng, 1);
 	with_block(&blocks, 1, false);
 	blocks_add(&blocks, 2, &prng, start)->confirmed = true;
-	CHECK(blocks_surplus(&blocks, 1, instant_add_ms(late, -1)) == NULL);
-	CHECK(blocks_surplus(&blocks, 2, late) == NULL);
-	REQUIRE(blocks_surplus(&blocks, 1, late) != NULL);
-	CHECK_UINT(blocks_surplus(&blocks, 1, late)->index, 2);
+	CHECK_INT(blocks_surplus(&blocks, 1, false).at.ms, late.ms);
+	CHECK_INT(blocks_surplus(&blocks, 1, true).at.ms, start.ms);
+	CHECK(blocks_surplus(&blocks, 1, false).block == blocks.own[1]);
+	CHECK(!blocks_surplus(&blocks, 2, true).block);
+	while (blocks_count(&blocks).used < 55)
+		REQUIRE(blocks_take(&blocks, start, &ip));
+	CHECK(blocks_surplus(&blocks, 1, true).block && !blocks_surplus(&blocks, 1, false).block);
+	REQUIRE(blocks_take(&blocks, start, &ip));
+	CHECK(!blocks_surplus(&blocks, 1, true).block);
+	blocks_untake(&blocks, ip);
 	ip = blocks.own[1]->base + 5;
 	blocks_use(&blocks, ip);
-	CHECK(blocks_surplus(&blocks, 1, late) == NULL);
+	CHECK(!blocks_surplus(&blocks, 1, true).block);
 	blocks_free(&blocks, ip, late);
 	blocks_rested(&blocks, late);
-	CHECK(blocks_surplus(&blocks, 1, instant_add_ms(late, SURPLUS_MS)) == NULL);
+	CHECK(!blocks_surplus(&blocks, 1, true).block);
 	blocks_done(&blocks);
 }
 

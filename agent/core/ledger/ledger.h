@@ -41,6 +41,7 @@ struct ledger {
 	uint16_t *by_change; /* owned; blocks, and BLOCKS_MAX + positions, in order of `changed` */
 	struct ledger_tree *tree; /* owned; NULL until there is a config */
 	uint32_t n_blocks;
+	uint32_t n_taken;         /* of them are not FREE */
 	struct block_row *blocks; /* owned; n_blocks of them, dense; NULL until there is a config */
 };
 
@@ -100,6 +101,7 @@ const struct peer_row *ledger_mac_rival(const struct ledger *ledger, const struc
 const struct uid *ledger_keeper(const struct ledger *ledger); /* zero in an empty ledger */
 bool ledger_is_keeper(const struct ledger *ledger, const struct uid *uid);
 struct prefix ledger_block_prefix(const struct ledger *ledger, uint32_t block);
+bool ledger_is_full(const struct ledger *ledger); /* no block is FREE: pressure */
 uint32_t ledger_block_count(const struct ledger_config *config);
 
 /* The rows changed since a version, each once, in their newest form, oldest change first. */

@@ -246,6 +246,7 @@ static void fill_settings(struct agent *agent)
 	settings->vxlan_port = options->vxlan_port;
 	settings->vni = options->vni;
 	settings->first_blocks = options->blocks;
+	settings->max_blocks = options->max_blocks;
 	settings->keys = agent->secret.keyring.ids;
 	settings->init = options->init;
 	settings->init_alone = options->init_alone;

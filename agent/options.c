@@ -166,6 +166,11 @@ static int set_blocks(struct options *o, const char *text, struct err *err)
 	return parse_u32(text, 1, OWN_BLOCKS_MAX, &o->blocks, err);
 }
 
+static int set_max_blocks(struct options *o, const char *text, struct err *err)
+{
+	return parse_u32(text, 1, OWN_BLOCKS_MAX, &o->max_blocks, err);
+}
+
 static int set_port(struct options *o, const char *text, struct err *err)
 {
 	return parse_port(text, &o->port, err);
@@ -336,6 +341,7 @@ static const struct flag all_flags[] = {
 	{ "auth", "secret|none", set_auth, "'none', for labs: any host can join (secret)" },
 	{ "range", "PREFIX", set_range, "addresses of all pods (10.32.0.0/12)" },
 	{ "blocks", "N", set_blocks, "blocks of 64 addresses that this node starts with (1)" },
+	{ "max-blocks", "N", set_max_blocks, "as the keeper, grant no node more blocks (16)" },
 	{ "port", "PORT", set_port, "TCP port of peers (6785)" },
 	{ "vxlan-port", "PORT", set_vxlan_port, "UDP port of the tunnel (6785)" },
 	{ "vni", "N", set_vni, "the tunnel's network identifier (6785)" },

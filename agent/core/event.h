@@ -94,6 +94,7 @@ struct settings {
 	uint16_t vxlan_port;
 	uint32_t vni;
 	uint32_t first_blocks; /* blocks of the first grant */
+	uint32_t max_blocks;   /* for the ledger's config, if this agent is the keeper */
 	struct key_ids keys;   /* at start; none: weft-kube has not brought the secret yet */
 	bool init, init_alone;
 	bool platform;    /* Kubernetes says who founds and where nodes are, through weft-kube */

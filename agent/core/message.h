@@ -181,6 +181,7 @@ struct ledger_config {
 	struct prefix range;
 	uint8_t block_len;
 	uint8_t ula48[6];
+	uint32_t max_blocks; /* that ACQUIRE gives one node; 0: OWN_BLOCKS_MAX */
 	uint32_t n_banned;
 	const struct uid *banned; /* belongs to the ledger or arena that holds the config */
 	uint64_t changed;
@@ -287,6 +288,7 @@ enum command_op {
 	COMMAND_THAW,
 	COMMAND_KEEPER,  /* on the wire only a question: would you keep the ledger? */
 	COMMAND_RANGE,   /* never on the wire */
+	COMMAND_LIMIT,   /* the same */
 	COMMAND_RAISE,   /* never on the wire */
 	COMMAND_RECLAIM, /* the same */
 };
@@ -363,6 +365,7 @@ struct command {
 		struct attach attach;
 		struct acquire acquire;
 		struct prefix range;
+		uint32_t max_blocks;
 		struct raise raise;
 		struct term_change term;
 		struct reclaim reclaim;

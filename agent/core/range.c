@@ -109,3 +109,18 @@ void range_client_gone(struct core *core, uint32_t client)
 	if (core->range_client == client)
 		core->range_client = 0;
 }
+
+void range_publish_limit(struct core *core)
+{
+	struct command command;
+
+	if (core->view.config.max_blocks == core->settings.max_blocks ||
+	    !keeper_is_active(core->keeper) ||
+	    !instant_reached(core->out.now, core->limit_not_before))
+		return;
+	core->limit_not_before = instant_add_ms(core->out.now, KEEPER_RETRY_MS);
+	command = (struct command){ .uid = core->settings.uid,
+				    .op = COMMAND_LIMIT,
+				    .max_blocks = core->settings.max_blocks };
+	(void)keeper_submit(core->keeper, 0, &command, &core->out);
+}

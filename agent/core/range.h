@@ -16,3 +16,5 @@ void range_view_changed(struct core *core);
 void range_request(struct core *core, uint32_t client, struct prefix range);
 void range_reply(struct core *core, const struct reply *reply);
 void range_client_gone(struct core *core, uint32_t client);
+/* The keeper writes its --max-blocks into the ledger, so that no agent asks in vain. */
+void range_publish_limit(struct core *core);

@@ -26,6 +26,7 @@ static bool take_config(const Weft__Peer__Config *from, struct ledger_config *re
 	ret->ended = from->ended;
 	ret->shared = from->shared;
 	ret->number = from->number;
+	ret->max_blocks = from->max_blocks;
 	ret->feature_level = from->feature_level;
 	if (from->banned.len % sizeof(struct uid) ||
 	    from->banned.len > BANNED_MAX * sizeof(struct uid))
@@ -69,6 +70,7 @@ static Weft__Peer__Config *give_config(const struct ledger_config *config, struc
 	to->range_v4 = config->range.ip;
 	to->range_len = config->range.len;
 	to->block_len = config->block_len;
+	to->max_blocks = config->max_blocks;
 	to->ula48 = give_bytes_or_none(config->ula48, sizeof(config->ula48));
 	to->banned = give_bytes(config->banned, config->n_banned * sizeof(struct uid));
 	to->changed = config->changed;

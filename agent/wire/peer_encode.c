@@ -211,6 +211,7 @@ static void give_op(const struct command *command, Weft__Peer__Command *to, stru
 	switch (command->op) {
 	case COMMAND_UNKNOWN:
 	case COMMAND_RANGE:
+	case COMMAND_LIMIT:
 	case COMMAND_RAISE:
 	case COMMAND_RECLAIM:
 		return;

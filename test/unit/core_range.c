@@ -171,6 +171,24 @@ static void a_range_must_not_cover_a_node(void)
 	door_done(&door);
 }
 
+static void the_limit_binds_a_liar_and_takes_no_block(void)
+{
+	struct command limit = command_of(2, 0, 0, COMMAND_LIMIT);
+	struct ledger ledger = ledger_of(20);
+
+	attach_holding(&ledger, 2, 0);
+	limit.max_blocks = 3;
+	CHECK_INT(apply(&ledger, limit, false).outcome, OUTCOME_DENIED);
+	limit.uid = uid_of(1);
+	for (uint64_t seq = 1; seq <= 2; seq++, limit.max_blocks--) {
+		must(&ledger, limit);
+		apply(&ledger, limit, false);
+		must(&ledger, acquire_of(2, epoch_of(&ledger, 2), seq, 9));
+		CHECK_UINT(owned_by(&ledger, 2), 3);
+	}
+	ledger_done(&ledger);
+}
+
 int main(void)
 {
 	RUN(only_the_keeper_and_only_larger);
@@ -179,5 +197,6 @@ int main(void)
 	RUN(a_pod_beyond_the_flag_keeps_its_address);
 	RUN(a_pod_beyond_a_range_that_went_back_is_isolated);
 	RUN(a_range_must_not_cover_a_node);
+	RUN(the_limit_binds_a_liar_and_takes_no_block);
 	return check_report();
 }

@@ -187,6 +187,7 @@ static inline void random_config(struct prng *prng, struct ledger_config *config
 	config->range = random_prefix(prng);
 	config->block_len = (uint8_t)prng_below(prng, 33);
 	random_bytes(prng, config->ula48, sizeof(config->ula48));
+	config->max_blocks = config->number / 2;
 	config->n_banned = random_bool(prng);
 	config->banned = &config->keeper;
 	config->changed = random_u64(prng);
@@ -455,7 +456,8 @@ static inline bool same_config(const struct ledger_config *a, const struct ledge
 	return SAME(number) && SAME_BYTES(cluster) && SAME_BYTES(keeper) && SAME(term) &&
 	       SAME_BYTES(proof) && SAME(ended) && SAME_BYTES(term_pk) && SAME(feature_level) &&
 	       same_prefix(a->range, b->range) && SAME(block_len) && SAME_BYTES(ula48) &&
-	       SAME(n_banned) && (!a->n_banned || SAME_BYTES(banned[0])) && SAME(changed);
+	       SAME(max_blocks) && SAME(n_banned) && (!a->n_banned || SAME_BYTES(banned[0])) &&
+	       SAME(changed);
 }
 
 static inline bool same_peer_row(const struct peer_row *a, const struct peer_row *b)
@@ -519,6 +521,7 @@ static inline bool same_op(const struct command *a, const struct command *b)
 	case COMMAND_UNKNOWN:
 	case COMMAND_KEEPER:
 	case COMMAND_RANGE:
+	case COMMAND_LIMIT:
 	case COMMAND_RAISE:
 	case COMMAND_RECLAIM:
 	case COMMAND_LEAVE:

@@ -149,7 +149,7 @@ static void hash_config(struct hasher *hash, const struct ledger_config *config)
 	hash_u64(hash, config->feature_level);
 	hash_u64(hash, config->range.ip);
 	hash_u64(hash, config->range.len);
-	hash_u64(hash, config->block_len);
+	hash_u64(hash, (uint64_t)config->max_blocks << 32 | config->block_len);
 	hash_bytes(hash, config->ula48, sizeof(config->ula48));
 	hash_u64(hash, config->n_banned);
 	for (size_t i = 0; i < config->n_banned; i++)

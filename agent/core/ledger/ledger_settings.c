@@ -35,3 +35,23 @@ bool ledger_grow_range(struct ledger *ledger, const struct command *command, str
 	return reply->outcome == OUTCOME_OK && range.len != old.len &&
 	       change_config(ledger, &config);
 }
+
+uint32_t ledger_max_blocks(const struct ledger *ledger)
+{
+	uint32_t limit = ledger->config.max_blocks;
+
+	return limit > 0 && limit < OWN_BLOCKS_MAX ? limit : OWN_BLOCKS_MAX;
+}
+
+bool ledger_set_limit(struct ledger *ledger, const struct command *command, struct reply *reply)
+{
+	struct ledger_config config = ledger->config;
+
+	if (!GUARD(limit_keeper, ledger_is_keeper(ledger, &command->uid))) {
+		ledger_say(reply, OUTCOME_DENIED, "only the keeper may limit the blocks of a node");
+		return false;
+	}
+	reply->outcome = OUTCOME_OK;
+	config.max_blocks = command->max_blocks;
+	return config.max_blocks != ledger->config.max_blocks && change_config(ledger, &config);
+}

@@ -44,7 +44,11 @@ static Weft__Local__Answer *request_attach(const struct call *call, const char *
 {
 	Weft__Local__Request request = WEFT__LOCAL__REQUEST__INIT;
 	Weft__Local__Cni cni = WEFT__LOCAL__CNI__INIT;
+	char args[64] = "";
 
+	if (call->ip)
+		snprintf(args, sizeof(args), "IP=%s", call->ip);
+	cni.args = args;
 	/* protobuf-c's generated structs are not const, but packing does not write. */
 	cni.command = (char *)(uintptr_t) "ADD";
 	cni.container_id = (char *)(uintptr_t)id;
@@ -91,12 +95,13 @@ static enum exit_status run_attach(const struct call *call)
 const struct verb verb_attach = {
 	.name = "attach",
 	.arg = "NETNS",
-	.options = VERB_ID | VERB_IFNAME,
+	.options = VERB_ID | VERB_IP | VERB_IFNAME,
 	.summary = "connect a network namespace to the pods' network",
 	.help = "Does for any network namespace what a container runtime does for a pod. NETNS\n"
 		"is a name that 'ip netns' lists, or a path (/proc/4711/ns/net). The namespace\n"
 		"gets an interface with an address, and routes to all pods and to the outside.\n\n"
 		"  --id ID        its id in 'weftctl pods' (\"plain-\" and its name)\n"
+		"  --ip ADDR      this address; its block must be free or this node's\n"
 		"  --ifname NAME  the interface inside the namespace (eth0)\n\n"
 		"A namespace may have several interfaces of Weft, each with its own --ifname,\n"
 		"and interfaces of other networks. An existing default route stays in use; the\n"

@@ -26,6 +26,7 @@ enum {
 	OPTION_SOCKET = 256,
 	OPTION_ID,
 	OPTION_WITHOUT,
+	OPTION_IP,
 	OPTION_IFNAME,
 	OPTION_YES,
 	OPTION_STOLEN,
@@ -35,6 +36,7 @@ static const struct option options[] = {
 	{ "socket", required_argument, NULL, OPTION_SOCKET },
 	{ "without", required_argument, NULL, OPTION_WITHOUT },
 	{ "id", required_argument, NULL, OPTION_ID },
+	{ "ip", required_argument, NULL, OPTION_IP },
 	{ "ifname", required_argument, NULL, OPTION_IFNAME },
 	{ "yes", no_argument, NULL, OPTION_YES },
 	{ "stolen", no_argument, NULL, OPTION_STOLEN },
@@ -72,10 +74,11 @@ static void print_usage(FILE *to)
 
 static void print_help(const struct verb *verb)
 {
-	printf("usage: weftctl %s%s%s%s%s%s%s%s [-o json] [--socket PATH]\n\n%s", verb->name,
+	printf("usage: weftctl %s%s%s%s%s%s%s%s%s [-o json] [--socket PATH]\n\n%s", verb->name,
 	       verb->arg ? " " : "", verb->arg ? verb->arg : "",
 	       verb->options & VERB_WITHOUT ? " [--without NODE]" : "",
 	       verb->options & VERB_ID ? " [--id ID]" : "",
+	       verb->options & VERB_IP ? " [--ip ADDR]" : "",
 	       verb->options & VERB_IFNAME ? " [--ifname NAME]" : "",
 	       verb->options & VERB_STOLEN ? " [--stolen]" : "",
 	       verb->options & VERB_YES ? " [--yes]" : "", verb->help);
@@ -200,6 +203,8 @@ static enum exit_status read_option(int option, const char *word, struct command
 		return read_without(&line->call);
 	case OPTION_ID:
 		return read_text("id", &line->call.id);
+	case OPTION_IP:
+		return read_text("ip", &line->call.ip);
 	case OPTION_IFNAME:
 		return read_text("ifname", &line->call.ifname);
 	case OPTION_YES:
@@ -254,6 +259,10 @@ static enum exit_status check_call(const struct verb *verb, struct command_line 
 	}
 	if (line->call.id && !(verb->options & VERB_ID)) {
 		fprintf(stderr, "weftctl: '%s' has no --id\n", verb->name);
+		return EXIT_USAGE;
+	}
+	if (line->call.ip && !(verb->options & VERB_IP)) {
+		fprintf(stderr, "weftctl: '%s' has no --ip\n", verb->name);
 		return EXIT_USAGE;
 	}
 	if (line->call.ifname && !(verb->options & VERB_IFNAME)) {

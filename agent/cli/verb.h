@@ -12,13 +12,15 @@ enum verb_option {
 	VERB_IFNAME = 1 << 1,
 	VERB_YES = 1 << 2,
 	VERB_STOLEN = 1 << 3,
-	VERB_WITHOUT = 1 << 4
+	VERB_WITHOUT = 1 << 4,
+	VERB_IP = 1 << 5,
 };
 
 /* The command line, read. Borrowed from argv and the environment. */
 struct call {
 	const char *socket;
 	const char *arg;    /* NULL: the verb takes none */
+	const char *ip;     /* NULL: not given */
 	const char *id;     /* NULL: not given */
 	const char *ifname; /* NULL: not given */
 	bool json, yes, stolen;

@@ -157,6 +157,7 @@ struct pod_request {
 	char netns[NETNS_PATH_MAX + 1];
 	char pod[POD_NAME_MAX + 1]; /* "namespace/name", or empty */
 	uint64_t number;            /* the same number again is the same request again */
+	uint32_t ip;                /* of an ADD: this address or none; 0: any */
 	uint64_t wall_s;            /* for people */
 };
 

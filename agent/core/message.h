@@ -308,6 +308,8 @@ struct attach {
 
 struct acquire {
 	uint32_t count;
+	bool exact; /* this block or none */
+	uint32_t block;
 };
 
 struct raise {

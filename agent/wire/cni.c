@@ -162,19 +162,29 @@ static bool check_add(const cJSON *config, struct cni_problem *problem)
 		    cJSON_IsString(ipam) ? ipam->valuestring : "ipam.type");
 }
 
-static void note_wish(const cJSON *object, const char *where, struct cni_config *ret)
+/* 'podman network reload' names one address twice. */
+static void note_wish(const cJSON *asked, char ret[static CNI_WISH_MAX + 1])
 {
-	static const char *const keys[] = { "ips", "mac" };
+	bool is_list = cJSON_IsArray(asked);
+	const char *first = NULL;
 
-	for (size_t i = 0; i < sizeof(keys) / sizeof(keys[0]); i++) {
-		const cJSON *asked = json_member_in_any_case(object, keys[i]);
-		const cJSON *value = cJSON_IsArray(asked) ? asked->child : asked;
+	for (const cJSON *value = is_list ? asked->child : asked; value;
+	     value = is_list ? value->next : NULL) {
 		const char *text = cJSON_IsString(value) ? value->valuestring : "(not a string)";
 
-		if (value && *text)
-			(void)snprintf(ret->wish, sizeof(ret->wish), "%s.%s %.50s", where, keys[i],
-				       text);
+		if (!first && *text) {
+			first = text;
+			(void)snprintf(ret, CNI_WISH_MAX + 1, "%s", text);
+		} else if (first && strcmp(first, text) != 0) {
+			(void)snprintf(ret, CNI_WISH_MAX + 1, "%.30s,%.30s", first, text);
+		}
 	}
+}
+
+static void note_wishes(const cJSON *object, struct cni_config *ret)
+{
+	note_wish(json_member_in_any_case(object, "ips"), ret->ip);
+	note_wish(json_member_in_any_case(object, "mac"), ret->mac);
 }
 
 bool cni_config_decode(struct bytes json, bool add, struct cni_config *ret,
@@ -201,8 +211,8 @@ bool cni_config_decode(struct bytes json, bool add, struct cni_config *ret,
 	else
 		good = fail(ret_problem, CNI_BAD_JSON, "",
 			    "the configuration on stdin is not a JSON object");
-	note_wish(json_member(json_member(config, "args"), "cni"), "args.cni", ret);
-	note_wish(json_member(config, "runtimeConfig"), "runtimeConfig", ret);
+	note_wishes(json_member(json_member(config, "args"), "cni"), ret);
+	note_wishes(json_member(config, "runtimeConfig"), ret);
 	cJSON_Delete(config);
 	return good;
 }
@@ -249,42 +259,44 @@ void cni_args_pod(const char *args, char *ret, size_t cap)
 	(void)snprintf(ret, cap, "%s%s%s", namespace, *namespace && *name ? "/" : "", name);
 }
 
-/* 'podman network reload' detaches a container and attaches it again, and requests the address and
- * the MAC that Weft had given it. Such a request is no wish of the user's. Weft makes
- * the MAC from the address. */
-static bool is_earlier_pair(const char *ip, const char *wish, const char *mac)
+/* "ADDRESS[/LENGTH]". The length means nothing: each pod has a /32. */
+static bool parse_wished_ip(const char *wish, uint32_t *ret)
 {
-	const char *asked = *ip ? ip : strrchr(wish, ' ');
-	char ours[TEXT_MAC_MAX];
-	uint32_t address;
+	size_t len = strcspn(wish, "/");
+	const char *length = wish + len + (wish[len] == '/');
+	char address[CNI_WISH_MAX + 1];
 
-	if (!asked || text_parse_ip4(asked + (*asked == ' '), &address, NULL) < 0)
-		return false;
-	text_mac(ours,
-		 (uint8_t[]){ WEFT_MAC_BEGIN, (uint8_t)(address >> 24), (uint8_t)(address >> 16),
-			      (uint8_t)(address >> 8), (uint8_t)address });
-	return strcasecmp(mac, ours) == 0;
+	copy_printable(address, sizeof(address), wish, len);
+	return length[strspn(length, "0123456789")] == '\0' &&
+	       text_parse_ip4(address, ret, NULL) == 0 && *ret != 0;
 }
 
-bool cni_check_wishes(const struct cni_config *config, const char *args,
-		      struct cni_problem *ret_problem)
+/* 'podman network reload' requests the address and the MAC that Weft had given. */
+static bool is_mac_of(const char *mac, uint32_t ip)
 {
-	static const char advice[] = "weft chooses a pod's address and MAC itself: remove them "
-				     "from the request (podman: --ip and --mac-address)";
-	char ip[64], mac[64];
+	const uint8_t ours[] = { WEFT_MAC_BEGIN, (uint8_t)(ip >> 24), (uint8_t)(ip >> 16),
+				 (uint8_t)(ip >> 8), (uint8_t)ip };
 
-	find_arg(args, "IP", ip, sizeof(ip));
-	find_arg(args, "MAC", mac, sizeof(mac));
-	if (is_earlier_pair(ip, config->wish, mac))
-		return true;
-	if (*config->wish)
-		return fail(ret_problem, CNI_UNSUPPORTED_FIELD, advice, "%s cannot be served",
-			    config->wish);
-	if (*ip)
-		return fail(ret_problem, CNI_UNSUPPORTED_FIELD, advice,
-			    "IP=%s in CNI_ARGS cannot be served", ip);
-	return !*mac || fail(ret_problem, CNI_UNSUPPORTED_FIELD, advice,
-			     "MAC=%s in CNI_ARGS cannot be served", mac);
+	return ip && strcasecmp(mac, text_mac(TEXT_BUF(MAC), ours)) == 0;
+}
+
+bool cni_read_wishes(const struct cni_config *config, const char *args, uint32_t *ret_ip,
+		     struct cni_problem *ret_problem)
+{
+	struct cni_config wish = *config;
+
+	*ret_ip = 0;
+	if (!*wish.ip)
+		find_arg(args, "IP", wish.ip, sizeof(wish.ip));
+	if (!*wish.mac)
+		find_arg(args, "MAC", wish.mac, sizeof(wish.mac));
+	if (*wish.ip && !parse_wished_ip(wish.ip, ret_ip))
+		return fail(ret_problem, CNI_UNSUPPORTED_FIELD, "request one IPv4 address, or none",
+			    "the address %s cannot be served", wish.ip);
+	return !*wish.mac || is_mac_of(wish.mac, *ret_ip) ||
+	       fail(ret_problem, CNI_UNSUPPORTED_FIELD,
+		    "weft chooses the MAC itself: request none (podman: --mac-address)",
+		    "the MAC %s cannot be served", wish.mac);
 }
 
 /* ---- result and error */

@@ -16,12 +16,13 @@ struct cni_problem {
 	char details[TEXT_LEN_MAX + 1];
 };
 
-enum { CNI_VERSION_MAX = 15 };
+enum { CNI_VERSION_MAX = 15, CNI_WISH_MAX = 63 };
 
 struct cni_config {
 	char version[CNI_VERSION_MAX + 1]; /* one of ours */
 	char name[NAME_LEN_MAX + 1];
-	char wish[TEXT_LEN_MAX / 2]; /* the address or MAC that it requests, with its key; or "" */
+	/* As requested for the pod; "": nothing. Commas separate different values. */
+	char ip[CNI_WISH_MAX + 1], mac[CNI_WISH_MAX + 1];
 };
 
 /* The runtime's environment; "" is unset. */
@@ -44,10 +45,10 @@ bool cni_config_decode(struct bytes json, bool add, struct cni_config *ret,
 		       struct cni_problem *ret_problem);
 /* STATUS came with CNI 1.1.0. */
 bool cni_check_status(const struct cni_config *config, struct cni_problem *ret_problem);
-/* False if the caller of ADD requests an address or a MAC for the pod, in its configuration or in
- * CNI_ARGS. Weft does not support that yet, and must not ignore it: the caller relies on it. */
-bool cni_check_wishes(const struct cni_config *config, const char *args,
-		      struct cni_problem *ret_problem);
+/* The address that an ADD requests, in its configuration or else in CNI_ARGS; 0: none. False: it
+ * requests what Weft cannot give, and must not ignore: the caller relies on it. */
+bool cni_read_wishes(const struct cni_config *config, const char *args, uint32_t *ret_ip,
+		     struct cni_problem *ret_problem);
 /* "K8S_POD_NAMESPACE=..;K8S_POD_NAME=.." -> "namespace/name", or what there is of it; cut to fit,
  * unknown keys are ignored, of equal ones the last counts. */
 void cni_args_pod(const char *args, char *ret, size_t cap);

@@ -254,7 +254,7 @@ static int decode_cni(struct decoding *d, const Weft__Local__Cni *cni)
 {
 	struct local_request *ret = d->ret;
 	struct cni_problem problem = { 0 };
-	struct cni_config config;
+	struct cni_config config = { 0 };
 	struct cni_env env = { cni->command, cni->container_id, cni->netns, cni->ifname,
 			       cni->plain };
 	struct bytes json = { cni->config.data, cni->config.len };
@@ -265,12 +265,13 @@ static int decode_cni(struct decoding *d, const Weft__Local__Cni *cni)
 	if (!cni_check_env(&env, &problem))
 		return reject_request(d, &problem);
 	if (!cni->plain) {
-		good = cni_config_decode(json, add, &config, &problem) &&
-		       (!add || cni_check_wishes(&config, cni->args, &problem));
+		good = cni_config_decode(json, add, &config, &problem);
 		strcpy(ret->cni_version, config.version);
 		if (!good)
 			return reject_request(d, &problem);
 	}
+	if (add && !cni_read_wishes(&config, cni->args, &ret->request.pod.ip, &problem))
+		return reject_request(d, &problem);
 	if (strlen(cni->container_id) > CONTAINER_ID_MAX) {
 		*d->ret_answer = answer_done(d->arena);
 		return -EALREADY;

@@ -238,6 +238,8 @@ static bool take_op(const Weft__Peer__Command *from, struct command *ret, struct
 	case WEFT__PEER__COMMAND__OP_ACQUIRE:
 		ret->op = COMMAND_ACQUIRE;
 		ret->acquire.count = from->acquire->count;
+		ret->acquire.exact = from->acquire->use_exact;
+		ret->acquire.block = from->acquire->exact;
 		return true;
 	case WEFT__PEER__COMMAND__OP_RELEASE:
 		ret->op = COMMAND_RELEASE;

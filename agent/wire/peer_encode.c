@@ -194,6 +194,8 @@ static Weft__Peer__Acquire *give_acquire(const struct acquire *acquire, Weft__Pe
 {
 	weft__peer__acquire__init(room);
 	room->count = acquire->count;
+	room->use_exact = acquire->exact;
+	room->exact = acquire->block;
 	return room;
 }
 

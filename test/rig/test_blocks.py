@@ -6,7 +6,7 @@
 import check
 import probe
 from check import build_directory, must, must_equal, step
-from node import OUTSIDE
+from node import CONFIG, OUTSIDE
 from rig import Rig
 from space import NotYet, wait_until
 
@@ -80,6 +80,18 @@ def grow_range(keeper, node, witness):
     step("the range grows under a stream, and stays after restarts with the old --range")
 
 
+def request_addresses(keeper, node, witness):
+    far = node.pod("far").attach({**CONFIG, "runtimeConfig": {"ips": ["10.32.9.9/20"]}})
+    must_equal(far.address, "10.32.9.9", "the requested address")
+    for source, address in ((witness, far.address), (far, witness.address), (far, OUTSIDE)):
+        wait_for(node, f"an answer of {address}", lambda: not probe.ping(source, address))
+    code, result = keeper.pod("rival").cni("ADD", CNI_ARGS="IP=10.32.9.10")
+    must(code and result["code"] == 11 and "of the node n2" in result["msg"], str(result))
+    must("10.32.8.8" in keeper.run("weftctl", "attach", "rival", "--ip", "10.32.8.8"), "--ip")
+    far.remove()
+    step("a pod gets the address that it requests, in the new part; an old pod reaches it")
+
+
 def leave(node, witness):
     node.run("weftctl", "leave", "--yes")
     wait_for(node, "the node address to go", lambda: node.overlay_address() is None)
@@ -96,6 +108,7 @@ def test():
         witness = keeper.pod("witness").attach()
         purge_connections(keeper, witness)
         grow_range(keeper, node, witness)
+        request_addresses(keeper, node, witness)
         leave(node, witness)
 
 

@@ -314,19 +314,21 @@ static void pods_from_args(void)
 }
 
 /* ENV11, ENV13, CFG9: `more` is within the configuration. */
-static void wish(const char *more, const char *given, const char *refusal)
+static uint32_t wish(const char *more, const char *given, const char *refusal)
 {
 	struct cni_problem problem = { 0 };
 	struct cni_config config;
 	char json[256];
+	uint32_t ip;
 
 	snprintf(json, sizeof(json), "{\"cniVersion\":\"0.3.1\",\"name\":\"a\",%s}", more);
 	REQUIRE(cni_config_decode((struct bytes){ (const uint8_t *)json, strlen(json) }, true,
 				  &config, &problem));
-	CHECK(cni_check_wishes(&config, given, &problem) == !*refusal);
+	CHECK(cni_read_wishes(&config, given, &ip, &problem) == !*refusal);
 	CHECK_INT(problem.code, *refusal ? 2 : 0);
 	CHECK_STR(problem.text, refusal);
-	CHECK(!*refusal || strstr(problem.details, "remove them"));
+	CHECK(!*refusal || strstr(problem.details, "request"));
+	return ip;
 }
 
 static void addresses_of_the_callers_choice(void)
@@ -334,17 +336,19 @@ static void addresses_of_the_callers_choice(void)
 	static const char none[] = "\"type\":\"weft\"";
 	static const char reloaded[] = "\"runtimeConfig\":{\"ips\":[\"10.32.0.2\",\"10.32.0.2\"]}";
 
-	wish(none, "IP=10.36.88.49", "IP=10.36.88.49 in CNI_ARGS cannot be served");
-	wish(none, "IgnoreUnknown=1;MAC=02:11:22:33:44:55;K8S_POD_NAME=a",
-	     "MAC=02:11:22:33:44:55 in CNI_ARGS cannot be served");
-	wish("\"runtimeConfig\":{\"ips\":[\"10.1.2.3/24\"]}", "",
-	     "runtimeConfig.ips 10.1.2.3/24 cannot be served");
-	wish("\"runtimeConfig\":{\"IPs\":[7]}", "",
-	     "runtimeConfig.ips (not a string) cannot be served");
+	CHECK_UINT(wish(none, "IP=10.32.0.9/12", ""), 0x0a200009);
+	CHECK_UINT(wish("\"args\":{\"cni\":{\"ips\":[\"10.32.0.3\"]}}", "IP=10.32.0.9", ""),
+		   0x0a200003);
+	CHECK_UINT(wish("\"runtimeConfig\":{\"ips\":[\"10.32.0.4\"]},"
+			"\"args\":{\"cni\":{\"ips\":[\"10.32.0.3\"]}}",
+			"", ""),
+		   0x0a200004);
+	wish(none, "IP=0.0.0.0", "the address 0.0.0.0 cannot be served");
+	wish("\"runtimeConfig\":{\"ips\":[\"10.1.2.3/24\",\"fd00::1\"]}", "",
+	     "the address 10.1.2.3/24,fd00::1 cannot be served");
+	wish("\"runtimeConfig\":{\"IPs\":[7]}", "", "the address (not a string) cannot be served");
 	wish("\"runtimeConfig\":{\"Mac\":\"02:11:22:33:44:55\"}", "",
-	     "runtimeConfig.mac 02:11:22:33:44:55 cannot be served");
-	wish("\"args\":{\"cni\":{\"ips\":[\"10.1.2.3\"]}}", "",
-	     "args.cni.ips 10.1.2.3 cannot be served");
+	     "the MAC 02:11:22:33:44:55 cannot be served");
 	/* nothing is asked for */
 	wish("\"runtimeConfig\":{\"ips\":[],\"mac\":\"\"},\"args\":{\"cni\":{\"ips\":null}}",
 	     "IP=;MAC=", "");
@@ -353,9 +357,9 @@ static void addresses_of_the_callers_choice(void)
 	/* as 'podman network reload' says what it was told itself, once and again */
 	wish(none, "IP=10.32.0.2;MAC=0e:77:0a:20:00:02", "");
 	wish(none, "IP=10.32.0.9;MAC=0e:77:0a:20:00:02",
-	     "IP=10.32.0.9 in CNI_ARGS cannot be served");
+	     "the MAC 0e:77:0a:20:00:02 cannot be served");
 	wish(reloaded, "MAC=0E:77:0a:20:00:02", "");
-	wish(reloaded, "", "runtimeConfig.ips 10.32.0.2 cannot be served");
+	CHECK_UINT(wish(reloaded, "", ""), 0x0a200002);
 }
 
 /* ---- results and errors */

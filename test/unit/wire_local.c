@@ -298,13 +298,11 @@ static void bad_calls_are_refused(void)
 		"stdin: expected a string at byte 1\"}\n",
 		"error parsing the configuration on stdin: expected a string at byte 1");
 	call = add_call;
-	call.args = "IP=10.32.0.9";
+	call.args = "IP=fd00::9";
 	refused(&call,
-		"{\"cniVersion\":\"1.0.0\",\"code\":2,\"msg\":\"IP=10.32.0.9 in CNI_ARGS cannot be "
-		"served\",\"details\":\"weft chooses a pod's address and MAC itself: remove them "
-		"from the request (podman: --ip and --mac-address)\"}\n",
-		"IP=10.32.0.9 in CNI_ARGS cannot be served; weft chooses a pod's address and MAC "
-		"itself: remove them from the request (podman: --ip and --mac-address)");
+		"{\"cniVersion\":\"1.0.0\",\"code\":2,\"msg\":\"the address fd00::9 cannot be "
+		"served\",\"details\":\"request one IPv4 address, or none\"}\n",
+		"the address fd00::9 cannot be served; request one IPv4 address, or none");
 }
 
 /* It is told the same as at its ADD, and must be carried out. */
@@ -314,7 +312,7 @@ static void del_may_name_an_address(void)
 	struct talk talk;
 
 	call.command = "DEL";
-	call.args = "IP=10.32.0.9";
+	call.args = "IP=fd00::9";
 	CHECK_INT(talk_call(&talk, &call), 0);
 	talk_end(&talk);
 }

@@ -291,8 +291,11 @@ static inline void random_command(struct prng *prng, struct command *command)
 	command->op = (enum command_op)prng_below(prng, COMMAND_THAW + 1);
 	if (command->op == COMMAND_ATTACH)
 		random_attach(prng, &command->attach);
-	if (command->op == COMMAND_ACQUIRE)
+	if (command->op == COMMAND_ACQUIRE) {
 		command->acquire.count = random_u32(prng);
+		command->acquire.exact = command->acquire.count % 2;
+		command->acquire.block = command->acquire.count / 2;
+	}
 	if (command->op == COMMAND_RELEASE || command->op == COMMAND_THAW) {
 		command->blocks.n = prng_below(prng, COMMAND_BLOCKS_MAX + 1);
 		for (size_t i = 0; i < command->blocks.n; i++)
@@ -514,7 +517,7 @@ static inline bool same_op(const struct command *a, const struct command *b)
 	case COMMAND_ATTACH:
 		return same_attach(&a->attach, &b->attach);
 	case COMMAND_ACQUIRE:
-		return SAME(acquire.count);
+		return SAME(acquire.count) && SAME(acquire.exact) && SAME(acquire.block);
 	case COMMAND_RELEASE:
 	case COMMAND_THAW:
 		return same_blocks(a->blocks.block, a->blocks.n, b->blocks.block, b->blocks.n);

@@ -1,0 +1,14 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * An ADD may name its address (protocol.md 3.4). Routes lead to whole blocks, so this node must own
+ * the block, or get it. pod_requests.c asks whether waiting can help, orders.c for the block.
+ */
+#include "core/action.h"
+
+struct core;
+
+/* False: *ret_why has the refusal. */
+bool exact_may_come(const struct core *core, uint32_t ip, struct answer *ret_why);
+/* A FREE block for which an ADD waits. */
+bool exact_wanted_block(const struct core *core, uint32_t *ret);

@@ -148,8 +148,9 @@ static void set_rows(struct chosen_value *value, struct arena *texts, const stru
 		uint32_t n = ledger_block_count(rows->config);
 
 		if (n != value->n_blocks) {
-			free(value->blocks);
-			value->blocks = xcalloc(n, sizeof(*value->blocks));
+			value->blocks = xrealloc(value->blocks, n, sizeof(*value->blocks));
+			for (uint32_t i = value->n_blocks; i < n; i++)
+				value->blocks[i] = (struct block_row){ 0 };
 			value->n_blocks = n;
 		}
 		value->config = *rows->config;
@@ -284,7 +285,7 @@ static void check_blocks(struct world *world, struct chosen *chosen,
 			 const struct chosen_value *next)
 {
 	if (!chosen->cooling_since_ms)
-		chosen->cooling_since_ms = xcalloc(next->n_blocks + 1, sizeof(int64_t));
+		chosen->cooling_since_ms = xcalloc(BLOCKS_MAX, sizeof(int64_t));
 	for (uint32_t at = 0; at < next->n_blocks; at++) {
 		check_block(world, chosen, next, at);
 		if (next->blocks[at].state == BLOCK_COOLING &&

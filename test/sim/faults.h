@@ -23,6 +23,10 @@ struct fault {
 	void (*heal)(struct world *world, struct node *node);
 };
 
+/* addresses.c */
+void request_one_address(struct world *world, struct node *node, const struct step *step);
+void double_range(struct world *world, struct node *node, const struct step *step);
+
 extern const struct fault faults[]; /* ends with an empty row */
 
 void faults_strike(struct world *world, const struct step *step);

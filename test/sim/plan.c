@@ -18,6 +18,7 @@ static const struct setting {
 } settings[] = {
 	{ "nodes", offsetof(struct plan, nodes), 1, WORLD_NODES_MAX, 0 },
 	{ "blocks", offsetof(struct plan, climate.blocks), 4, 4096, 0 },
+	{ "doublings", offsetof(struct plan, climate.doublings), 0, 2, 50 },
 	{ "first-blocks", offsetof(struct plan, climate.first_blocks), 1, 2, 50 },
 	{ "same-peers", offsetof(struct plan, climate.same_peers), 0, 1, 50 },
 	{ "shared", offsetof(struct plan, climate.shared), 0, 1, 0 },

@@ -48,6 +48,7 @@ void shim_start(struct world *world, struct node *node, enum request_type type,
 	shim.since_ms = world->now_ms;
 	if (sandbox) {
 		shim.sandbox = sandbox->id;
+		shim.wish = sandbox->wish;
 		snprintf(shim.container_id, sizeof(shim.container_id), "%s", sandbox->container_id);
 		snprintf(shim.ifname, sizeof(shim.ifname), "%s", sandbox->ifname);
 	}
@@ -105,6 +106,7 @@ static void ask_agent(struct world *world, struct node *node, struct shim *shim)
 		snprintf(request.pod.pod, sizeof(request.pod.pod), "default/%.8s",
 			 shim->container_id);
 		request.pod.number = shim->number;
+		request.pod.ip = shim->wish;
 		request.pod.wall_s = 1700000000 + (uint64_t)(world->now_ms / 1000);
 	}
 	wake_shim(world, node, shim, SHIM_WAIT_MS, TASK_SHIM);

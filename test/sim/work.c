@@ -156,6 +156,7 @@ static void del_ended(struct world *world, struct node *node, struct sandbox *sa
 	/* A kubelet makes a new sandbox; a person tries the same name again. */
 	if (!world->options.story && world_chance(world, RNG_WORK, 60))
 		container_id_make(world, sandbox->container_id);
+	sandbox->wish = 0;
 	sandbox->failures++;
 	retry_later(world, node, sandbox,
 		    sandbox->failures < 5 ? INT64_C(1000) << sandbox->failures : 30000);
@@ -380,7 +381,15 @@ void work_task(struct world *world, const struct task *task)
 
 void work_add(struct world *world, struct node *node, const char *container_id)
 {
-	start_add(world, node, sandbox_new(world, node, container_id));
+	work_add_exact(world, node, container_id, 0);
+}
+
+void work_add_exact(struct world *world, struct node *node, const char *container_id, uint32_t ip)
+{
+	struct sandbox *sandbox = sandbox_new(world, node, container_id);
+
+	sandbox->wish = ip;
+	start_add(world, node, sandbox);
 }
 
 void work_del(struct world *world, struct node *node, const char *container_id)

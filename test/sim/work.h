@@ -22,6 +22,7 @@ struct sandbox {
 	char ifname[IFNAME_LEN_MAX + 1];
 	uint64_t number; /* of its ADD */
 	uint32_t ip;     /* answered; 0: not yet */
+	uint32_t wish;   /* the address that its first ADD requests; 0: any */
 	bool again;      /* after DEL: still wanted, as a new sandbox */
 	bool deleted;    /* the agent said that it is gone (before its ADD was answered, perhaps) */
 	bool vanished;   /* its namespace went before DEL */
@@ -37,6 +38,7 @@ struct shim {
 	char container_id[CONTAINER_ID_MAX + 1];
 	char ifname[IFNAME_LEN_MAX + 1];
 	uint64_t number;
+	uint32_t wish;
 	bool first;   /* the one that the sandbox's fate follows */
 	bool patient; /* asks again when the agent died */
 	int64_t since_ms;
@@ -65,6 +67,7 @@ void work_begin(struct world *world, struct node *node); /* ideas, from now on *
 void work_task(struct world *world, const struct task *task);
 
 void work_add(struct world *world, struct node *node, const char *container_id);
+void work_add_exact(struct world *world, struct node *node, const char *container_id, uint32_t ip);
 void work_del(struct world *world, struct node *node, const char *container_id);
 void work_ask(struct world *world, struct node *node, enum request_type type); /* STATUS, LEAVE */
 const struct sandbox *work_find(const struct node *node, const char *container_id);

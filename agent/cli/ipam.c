@@ -19,6 +19,7 @@ struct survey {
 	enum kind cells[BAR_CELLS];
 	uint32_t used, unconfirmed; /* addresses and blocks of this node */
 	uint32_t down;              /* blocks */
+	uint32_t lost;              /* addresses of pods here, in blocks that this node has lost */
 };
 
 static enum kind kind_of(const Weft__Local__Block *block)
@@ -57,6 +58,8 @@ static struct survey survey_range(const Weft__Local__Status *status)
 	for (size_t i = 0; i < status->n_peers; i++)
 		if (is_down(status->peers[i]))
 			survey.down += status->peers[i]->blocks;
+	for (size_t i = 0; i < status->n_pods; i++)
+		survey.lost += strcmp(status->pods[i]->state, "foreign block") == 0;
 	return survey;
 }
 
@@ -119,6 +122,10 @@ static void print_own(const Weft__Local__Status *status, const struct survey *su
 	if (survey->unconfirmed)
 		show_paragraph("", "%u block%s unconfirmed: no new addresses from there",
 			       survey->unconfirmed, plural(survey->unconfirmed));
+	if (survey->lost)
+		show_paragraph("  lost",
+			       "%u pod%s in blocks that this node no longer owns: weftctl pods",
+			       survey->lost, plural(survey->lost));
 }
 
 static void print_blocks(const Weft__Local__Status *status)
@@ -143,6 +150,9 @@ static void print_blocks(const Weft__Local__Status *status)
 	show_paragraph("~ cooling", "%u block%s", n[KIND_COOLING], plural(n[KIND_COOLING]));
 	show_paragraph(". free", "%u block%s, %.2f%% of the range", n[KIND_FREE],
 		       plural(n[KIND_FREE]), 100.0 * n[KIND_FREE] / status->blocks_total);
+	if (n[KIND_FREE] == 0)
+		show_paragraph("",
+			       "nodes return unused blocks at once; see 'weftctl range --help'");
 	puts("");
 	print_owners(status);
 }
@@ -181,6 +191,7 @@ static void print_blocks_json(const Weft__Local__Status *status)
 	json_u64(json, "addresses_used", survey.used);
 	json_u64(json, "addresses_free", status->addresses_free);
 	json_u64(json, "addresses_resting", status->addresses_resting);
+	json_u64(json, "addresses_lost", survey.lost);
 	add_owners(json, status);
 	blocks = cJSON_AddArrayToObject(json, "blocks");
 	for (size_t i = 0; i < status->n_blocks; i++) {
@@ -205,7 +216,7 @@ static enum exit_status run_ipam(const struct call *call)
 {
 	Weft__Local__StatusAsk ask = WEFT__LOCAL__STATUS_ASK__INIT;
 
-	ask.blocks = ask.peers = true;
+	ask.blocks = ask.peers = ask.pods = true;
 	return client_show_status(call, &ask, print_blocks, print_blocks_json);
 }
 

@@ -56,7 +56,8 @@ def told(done, code, stdout, stderr):
 # ---- showing
 
 @table([("status", "status", [], STATUS_TEXT), ("peers", "peers", ["peers"], PEERS_TEXT),
-        ("ipam", "ipam", ["blocks", "peers"], IPAM_TEXT), ("pods", "pods", ["pods"], PODS_TEXT)])
+        ("ipam", "ipam", ["blocks", "peers", "pods"], IPAM_TEXT),
+        ("pods", "pods", ["pods"], PODS_TEXT)])
 @each_program
 def text_of(program, verb, parts, text):
     status = {**NODE, **{part: LISTS[part] for part in parts}}
@@ -95,7 +96,7 @@ EXPECTED_JSON = {
                                        "uid": UID_TEXT if "uid" in peer else ""}
                                       for peer in PEERS]},
     "ipam": {"node": "n1", "blocks": [filled(BLOCK_KEYS, block) for block in BLOCKS],
-             "blocks_cooling": 2, "blocks_down": 0, "addresses_used": 2,
+             "blocks_cooling": 2, "blocks_down": 0, "addresses_used": 2, "addresses_lost": 0,
              "owners": [{key: peer[key] for key in ("name", "state", "blocks")}
                         for peer in PEERS[:2]],
              **{key: NODE[key] for key in ("range", "block_len", "blocks_own", "blocks_free",
@@ -239,6 +240,12 @@ def bar_of_the_range(program, counts, bar):
 
 
 @case
+@each_program
+def ipam_with_a_lost_pod(program):
+    text = shown(program, {"pods": [PLAIN, {**KUBE, "state": "foreign block"}]}, "ipam")
+    contains(text, "lost     1 pod in blocks", "text")
+
+
 @each_program
 def ipam_without_a_ledger(program):
     contains(shown(program, {"blocks": BLOCKS[:1], "blocks_total": 0}, "ipam"),

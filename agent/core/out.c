@@ -24,8 +24,19 @@ void out_done(struct out *out)
 	*out = (struct out){ 0 };
 }
 
+static void count_action(struct out *out, const struct action *action)
+{
+	if (action->type == ACTION_SEND)
+		out->news_sent += action->send.message->type != MESSAGE_PING &&
+				  action->send.message->type != MESSAGE_DIGEST;
+	else if (action->type == ACTION_STORE)
+		out->disk_syncs += action->store.file != STORE_PODS;
+}
+
 void out_begin(struct out *out, struct instant now)
 {
+	for (size_t i = 0; i < out->actions.n; i++)
+		count_action(out, &out->actions.items[i]);
 	arena_reset(&out->arena);
 	out->actions.n = 0;
 	out->now = now;

@@ -12,6 +12,8 @@ struct out {
 	struct arena arena; /* reset at the next step */
 	struct actions actions;
 	struct instant now;
+	/* Of all earlier steps. A timer sends PINGs and digests, so they are no news. */
+	uint64_t news_sent, disk_syncs;
 	uint32_t minute; /* of the wall clock, since 1970; for people only */
 };
 

@@ -41,6 +41,7 @@ static void meet_at(unsigned number, unsigned address, const struct ledger *ledg
 	struct hello hello = door_hello_of(&door, number);
 
 	hello.listen = endpoint_of(address);
+	hello.ledger_version = ledger->version;
 	if (!links[number])
 		links[number] = door_accept(&door, hello);
 	shows[number] = ledger;
@@ -287,6 +288,7 @@ static void a_returning_keeper_waits_among_rivals(void)
 	meet(7, view());
 	hello = door_hello_of(&door, 2);
 	hello.term_pk = later.config.term_pk;
+	hello.ledger_version = later.version;
 	links[2] = door_accept(&door, hello);
 	meet(2, &later);
 	CHECK(!witness_heard(door.core));

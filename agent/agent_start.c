@@ -254,6 +254,7 @@ static void fill_settings(struct agent *agent)
 	settings->masquerade = options->masquerade;
 	settings->masquerade_nodes = options->masquerade_nodes;
 	settings->allow_overlap = options->allow_overlap;
+	settings->keep_lost = options->keep_lost;
 	settings->gossip_only = options->gossip_only;
 	settings->n_peers = agent->n_peers;
 	settings->peers = agent->peers;

@@ -221,6 +221,14 @@ static int set_allow_overlap(struct options *o, const char *text, struct err *er
 	return text_parse_switch(text, &o->allow_overlap, err);
 }
 
+static int set_on_lost(struct options *o, const char *text, struct err *err)
+{
+	o->keep_lost = strcmp(text, "keep") == 0;
+	if (o->keep_lost || strcmp(text, "isolate") == 0)
+		return 0;
+	return err_refuse(err, EINVAL, "'%.40s' is neither 'isolate' nor 'keep'", text);
+}
+
 static int set_data_plane(struct options *o, const char *text, struct err *err)
 {
 	bool on = true;
@@ -353,6 +361,7 @@ static const struct flag all_flags[] = {
 	  "but reach other nodes with their own address" },
 	{ "allow-overlap", "[]", set_allow_overlap,
 	  "start even if the host has routes in the range" },
+	{ "on-lost", "WHAT", set_on_lost, "'isolate' or 'keep' pods of a lost block (isolate)" },
 	{ "data-plane", "on|off", set_data_plane,
 	  "'off', for tests: gossip and ledger only, no pods;" NEXT_LINE
 	  "one host can run an agent for each --node-ip (on)" },

@@ -46,6 +46,7 @@ struct options {
 	char iface[IFNAME_LEN_MAX + 1];
 	bool masquerade, masquerade_nodes;
 	bool allow_overlap;
+	bool keep_lost;
 	bool gossip_only; /* --data-plane=off */
 	char node_ref[NODE_REF_MAX + 1];
 	bool kube;               /* weft-kube reports founder and nodes */

@@ -293,12 +293,24 @@ static int run_status(const struct env *env, struct problem *problem)
 	return EXIT_FAILURE;
 }
 
-/* A success without a check would hide the faults that the runtime looks for. */
+static int run_check(const struct env *env, struct problem *problem)
+{
+	struct call call = { .talk = { .socket = talk_socket(),
+				       .reach_ms = REACH_MS,
+				       .queue_ms = QUEUE_MS,
+				       .total_ms = TOTAL_MS } };
+
+	if (!read_config(&call.config, problem))
+		return EXIT_FAILURE;
+	ask_agent(&call, env, NULL, 0);
+	return finish_call(&call, env, problem);
+}
+
 static int run_not_yet(const struct env *env, struct problem *problem)
 {
 	problem_set(problem, CNI_UNSUPPORTED, "%s is not implemented yet", env->command);
-	problem_advise(problem, "until then set \"%s\": true in the network configuration list",
-		       strcmp(env->command, "GC") == 0 ? "disableGC" : "disableCheck");
+	problem_advise(problem,
+		       "until then set \"disableGC\": true in the network configuration list");
 	return EXIT_FAILURE;
 }
 
@@ -310,7 +322,7 @@ static const struct command {
 } commands[] = {
 	{ "ADD", ENV_CONTAINER_ID | ENV_NETNS | ENV_IFNAME, run_add },
 	{ "DEL", ENV_CONTAINER_ID | ENV_IFNAME, run_del },
-	{ "CHECK", ENV_CONTAINER_ID | ENV_NETNS | ENV_IFNAME, run_not_yet },
+	{ "CHECK", ENV_CONTAINER_ID | ENV_NETNS | ENV_IFNAME, run_check },
 	{ "GC", 0, run_not_yet },
 	{ "STATUS", 0, run_status },
 	{ "VERSION", 0, run_version },

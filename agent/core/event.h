@@ -99,6 +99,7 @@ struct settings {
 	bool init, init_alone;
 	bool platform;    /* Kubernetes says who founds and where nodes are, through weft-kube */
 	bool gossip_only; /* --data-plane=off: no pods; the agent ignores ACTION_FORWARD */
+	bool keep_lost;   /* --on-lost=keep: pods in a lost block keep their routes */
 	bool masquerade, masquerade_nodes;
 	bool allow_overlap; /* the host has routes inside the range: unreachable routes per own
 			       block only */
@@ -142,6 +143,7 @@ struct start {
 enum request_type {
 	REQUEST_ADD,
 	REQUEST_DEL,
+	REQUEST_CHECK,
 	REQUEST_STATUS,
 	REQUEST_RANGE,
 	REQUEST_LEAVE,
@@ -233,7 +235,7 @@ struct request {
 	enum request_type type;
 	uint32_t
 		client; /* names the connection; every request gets exactly one ANSWER or is GONE */
-	struct pod_request pod; /* ADD, DEL */
+	struct pod_request pod; /* ADD, DEL, CHECK */
 	uint32_t address;       /* STATUS: the one to explain */
 	struct prefix range;
 	const struct reclaim *forget;         /* borrowed for the step */

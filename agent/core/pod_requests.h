@@ -34,6 +34,7 @@ bool pod_requests_ready(const struct core *core, struct answer *ret_why);
 
 void pod_requests_done(struct pod_requests *requests);
 void pod_requests_add(struct core *core, const struct request *request);
+void pod_requests_check(struct core *core, const struct request *request);
 void pod_requests_del(struct core *core, const struct request *request);
 void pod_requests_client_gone(struct core *core, uint32_t client);
 /* Nothing is under way for this pod any more; `gone`: it is removed here. Requests that waited for

@@ -72,11 +72,11 @@ static bool check_present(const struct cni_env *env, bool add, struct cni_proble
 bool cni_check_env(const struct cni_env *env, struct cni_problem *ret_problem)
 {
 	const struct labels *labels = labels_of(env);
-	bool add = strcmp(env->command, "ADD") == 0;
+	bool add = strcmp(env->command, "ADD") == 0 || strcmp(env->command, "CHECK") == 0;
 	const char *fault;
 
 	if (!add && strcmp(env->command, "DEL") != 0)
-		return fail(ret_problem, CNI_BAD_ENVIRONMENT, "this agent does ADD and DEL",
+		return fail(ret_problem, CNI_BAD_ENVIRONMENT, "this agent does ADD, DEL and CHECK",
 			    "unknown CNI_COMMAND: %.40s", env->command);
 	if (!check_present(env, add, ret_problem))
 		return false;
@@ -416,7 +416,7 @@ void cni_avoid_swallowed_words(char *text)
 const char *cni_conflist(bool portmap)
 {
 	/* 1.0.0 is what every runtime that is still maintained speaks. CRI-O asks CHECK after each
-	 * ADD, which this plugin cannot answer yet. */
+	 * ADD, and ours does not look into the pod yet. */
 	if (portmap)
 		return "{\n"
 		       "  \"cniVersion\": \"1.0.0\",\n"

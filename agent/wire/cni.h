@@ -37,7 +37,7 @@ struct cni_result {
 	uint32_t ip, gateway, mtu;
 };
 
-/* True: this is an ADD or a DEL, and all that it needs is there and valid. */
+/* True: this is a DEL, or an ADD or CHECK, which need the same; and all of that is valid. */
 bool cni_check_env(const struct cni_env *env, struct cni_problem *ret_problem);
 /* Reads the network's configuration. `add`: also refuse what only ADD cannot accept. On failure
  * ret->version is the version for the error. */

@@ -86,7 +86,8 @@ static struct bytes refuse_cni(const struct local_request *request, unsigned cod
 static bool is_cni(const struct local_request *request)
 {
 	return !request->plain &&
-	       (request->request.type == REQUEST_ADD || request->request.type == REQUEST_DEL);
+	       (request->request.type == REQUEST_ADD || request->request.type == REQUEST_DEL ||
+		request->request.type == REQUEST_CHECK);
 }
 
 static struct bytes refuse_request(const struct local_request *request, unsigned code,
@@ -204,6 +205,7 @@ struct bytes local_answer_encode(const struct local_request *request, const stru
 		return answer_kube(answer->platform, arena);
 	case REQUEST_DEL:
 	case REQUEST_RANGE:
+	case REQUEST_CHECK:
 	case REQUEST_LEAVE:
 	case REQUEST_KEEPER:
 	case REQUEST_FORGET:
@@ -259,9 +261,10 @@ static int decode_cni(struct decoding *d, const Weft__Local__Cni *cni)
 			       cni->plain };
 	struct bytes json = { cni->config.data, cni->config.len };
 	bool add = strcmp(cni->command, "ADD") == 0, good;
+	bool check = strcmp(cni->command, "CHECK") == 0;
 
 	ret->plain = cni->plain;
-	ret->request.type = add ? REQUEST_ADD : REQUEST_DEL;
+	ret->request.type = add ? REQUEST_ADD : check ? REQUEST_CHECK : REQUEST_DEL;
 	if (!cni_check_env(&env, &problem))
 		return reject_request(d, &problem);
 	if (!cni->plain) {

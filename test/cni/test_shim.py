@@ -556,7 +556,7 @@ def VERSION_does_not_wait_for_stdin():
     finish(process)
 
 
-@table([("CHECK", "CHECK", "disableCheck"), ("GC", "GC", "disableGC")])
+@table([("GC", "GC", "disableGC")])
 def not_yet_implemented(command, setting):
     text = asks_nobody(110, command)
     contains(text, f"{command} is not implemented yet", "message")

@@ -68,9 +68,8 @@ void shim_start(struct world *world, struct node *node, enum request_type type,
 static const char *request_name(enum request_type type)
 {
 	static const char *const names[] = {
-		[REQUEST_ADD] = "ADD of ",
-		[REQUEST_DEL] = "DEL of ",
-		[REQUEST_STATUS] = "STATUS",
+		[REQUEST_ADD] = "ADD of ",     [REQUEST_DEL] = "DEL of ",
+		[REQUEST_CHECK] = "CHECK of ", [REQUEST_STATUS] = "STATUS",
 		[REQUEST_LEAVE] = "LEAVE",
 	};
 
@@ -97,7 +96,7 @@ static void ask_agent(struct world *world, struct node *node, struct shim *shim)
 
 	shim->client = ++node->runtime.next_client;
 	request.client = shim->client;
-	if (shim->type == REQUEST_ADD || shim->type == REQUEST_DEL) {
+	if (shim->container_id[0]) {
 		snprintf(request.pod.container_id, sizeof(request.pod.container_id), "%s",
 			 shim->container_id);
 		snprintf(request.pod.ifname, sizeof(request.pod.ifname), "%s", shim->ifname);

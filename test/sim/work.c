@@ -276,6 +276,9 @@ static void oddity(struct world *world, struct node *node)
 		return;
 	default:
 		work_ask(world, node, REQUEST_STATUS);
+		sandbox = any(world, node, SANDBOX_UP);
+		if (sandbox)
+			shim_start(world, node, REQUEST_CHECK, sandbox, 0);
 		return;
 	}
 }

@@ -314,6 +314,23 @@ static void an_older_node_log_isolates_no_pod_of_ours(void)
 	door_done(door);
 }
 
+static void a_pod_in_a_lost_block_fails_check_and_may_be_kept(void)
+{
+	struct cluster cluster;
+	struct door *door = &cluster.door;
+
+	ready_with_pod(&cluster);
+	CHECK_INT(door_ask(door, REQUEST_CHECK, "pod-a").code, ANSWER_OK);
+	CHECK_INT(door_ask(door, REQUEST_CHECK, "pod-b").code, ANSWER_FAILED);
+	take_row(door, DOOR_SELF, boot_of(77), FOUND_AWAY);
+	show(&cluster);
+	CHECK(strstr(door_ask(door, REQUEST_CHECK, "pod-a").text, "lost the block") != NULL);
+	door->settings.keep_lost = true;
+	door_again(door);
+	CHECK(!is_isolated(door));
+	door_done(door);
+}
+
 int main(void)
 {
 	RUN(continuity_needs_a_mark_younger_than_eight_minutes);
@@ -330,5 +347,6 @@ int main(void)
 	RUN(a_lost_command_or_block_alone_ends_the_session);
 	RUN(a_full_disk_does_not_keep_a_lost_block_serving);
 	RUN(an_older_node_log_isolates_no_pod_of_ours);
+	RUN(a_pod_in_a_lost_block_fails_check_and_may_be_kept);
 	return check_report();
 }

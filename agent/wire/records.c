@@ -9,7 +9,7 @@
 #include "wire/peer_codec.h"
 
 enum {
-	FORMAT = 4,
+	FORMAT = 4,   /* the next one must still read this one (protocol.md 2.9) */
 	HEAD_LEN = 5, /* length and type */
 	CRC_LEN = 4,
 	FRAME_LEN = HEAD_LEN + CRC_LEN,

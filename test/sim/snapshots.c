@@ -136,8 +136,8 @@ static void tell_clock_not_set(struct world *world)
 	restore_snapshot(world, 3, false);
 	net_mend_all(world);
 	pass(world, 25000);
-	expect(world, blocks_count(&nth(world, 3)->core->blocks).confirmed == 2,
-	       "n3 does not use the block that it got after the snapshot");
+	expect(world, session_is_shown(nth(world, 3)->core),
+	       "n3 goes on with a session that the ledger has overtaken");
 	expect_joined(world, 3);
 }
 

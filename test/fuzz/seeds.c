@@ -215,6 +215,9 @@ static void questions(void)
 	request.status = &status;
 	ask("status", &request);
 	leave.confirmed = true;
+	request.what_case = WEFT__LOCAL__REQUEST__WHAT_RANGE;
+	request.range = (char[]){ "10.32.0.0/14" };
+	ask("range", &request);
 	request.what_case = WEFT__LOCAL__REQUEST__WHAT_LEAVE;
 	request.leave = &leave;
 	ask("leave", &request);

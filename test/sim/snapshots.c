@@ -176,7 +176,10 @@ static void tell_memory_cloned(struct world *world)
 	const struct chosen *chosen = checker_chosen(world->checker);
 	uint64_t before;
 
-	start_three(world);
+	world->same_peers = true;
+	for (uint32_t n = 1; n <= 3; n++)
+		start(world, n);
+	pass(world, 5000);
 	before = chosen->value.version;
 	world->first_blocks = 2;
 	copy_with_memory(world, nth(world, 3));

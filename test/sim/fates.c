@@ -133,7 +133,7 @@ void fate_begin_copy(struct world *world, struct node *node, const struct step *
 	disk_copy(&own->disk, &node->disk);
 	node_copy_disk(world, node, original);
 	memcpy(node->name, original->name, sizeof(node->name));
-	original->fate.copied = original->fate.needs_forget = true;
+	original->fate.copied = original->fate.had_rival = true;
 	original->presumed_dead = node->presumed_dead = true; /* each may displace the other */
 	node_boot(world, node);
 }
@@ -165,8 +165,8 @@ static bool tend_node(struct world *world, struct node *node, int waited_s)
 		node_stop(world, node);
 		return false;
 	}
-	if (node->fate.needs_forget && core->session.state != SESSION_ATTACHED &&
-	    waited_s >= PATIENCE_S)
+	if ((node->fate.needs_forget || node->fate.had_rival) &&
+	    core->session.state != SESSION_ATTACHED && waited_s >= PATIENCE_S)
 		forget_node(world, node);
 	return core->session.state == SESSION_ATTACHED && node->kernel.n_isolated == 0 &&
 	       core->view.version == checker_chosen(world->checker)->value.version;
@@ -177,7 +177,8 @@ static const struct node *tend_nodes(struct world *world, int waited_s)
 	const struct node *unwell = NULL;
 
 	for (uint32_t n = 1; n <= world->n_nodes; n++)
-		if (nth(world, n)->fate.struck && !tend_node(world, nth(world, n), waited_s))
+		if ((nth(world, n)->fate.struck || nth(world, n)->fate.had_rival) &&
+		    !tend_node(world, nth(world, n), waited_s))
 			unwell = nth(world, n);
 	return unwell;
 }

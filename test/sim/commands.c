@@ -122,6 +122,26 @@ static void move_ledger(struct world *world)
 	type_at_n1(world, (struct request){ .type = REQUEST_KEEPER, .keeper = &move });
 }
 
+static void grow_range(struct world *world)
+{
+	type_at_n1(world, (struct request){ .type = REQUEST_RANGE, .range = world->range });
+}
+
+static void limit_blocks(struct world *world)
+{
+	world->max_blocks = 3;
+	restart_agent(world, nth(world, 1));
+}
+
+static void add_exact(struct world *world)
+{
+	uint32_t block = 0;
+
+	while (stored(world)->value.blocks[block].state != BLOCK_FREE)
+		block++;
+	work_add_exact(world, nth(world, 3), "exact", world->range.ip + block * BLOCK_SIZE + 9);
+}
+
 static void lose_n3(struct world *world)
 {
 	power_off_n3(world);
@@ -197,6 +217,9 @@ static void lose_run_elsewhere(struct world *world)
 static const struct row command_rows[] = {
 	{ "ACQUIRE", add_pods, "owned+1 " },
 	{ "ACQUIRE, shared store", add_pods, "owned+1 ", .shared = true },
+	{ "ACQUIRE of one block", add_exact, "owned+1 " },
+	{ "RANGE", grow_range, "blocks+8 ", true },
+	{ "LIMIT", limit_blocks, "limit+3 " },
 	{ "RELEASE, THAW", del_pods, "owned-1 ", .prepare = add_pods, .extra_ms = 720000 },
 	{ "LEAVE, THAW", ask_leave, "attached-1 owned-1 " },
 	{ "RAISE", upgrade_all, "level+1 ", .extra_ms = 90000 },
@@ -295,8 +318,8 @@ static void watch_keeper(struct world *world, const struct row *row, struct tap 
 
 /* ---- judging */
 
-static const char *const figure_names[] = { "sessions", "attached", "owned",  "cooling",
-					    "level",    "banned",   "keeper", "blocks" };
+static const char *const figure_names[] = { "sessions", "attached", "owned",  "cooling", "level",
+					    "banned",   "keeper",   "blocks", "limit" };
 
 struct figures {
 	int64_t of[sizeof(figure_names) / sizeof(figure_names[0])];
@@ -309,12 +332,12 @@ static struct figures take_figures(struct world *world, const struct tap *tap)
 
 	for (size_t i = 0; i < value->n_peers; i++)
 		n_attached += value->peers[i].status == PEER_ATTACHED;
-	return (struct figures){
-		{ tap->n_sessions, n_attached, chosen_count(stored(world), BLOCK_OWNED),
-		  chosen_count(stored(world), BLOCK_COOLING), value->config.feature_level,
-		  (int64_t)value->config.n_banned,
-		  world->climate.shared ? 0 : keeper_of(world)->index, value->n_blocks }
-	};
+	return (struct figures){ { tap->n_sessions, n_attached,
+				   chosen_count(stored(world), BLOCK_OWNED),
+				   chosen_count(stored(world), BLOCK_COOLING),
+				   value->config.feature_level, (int64_t)value->config.n_banned,
+				   world->climate.shared ? 0 : keeper_of(world)->index,
+				   value->n_blocks, value->config.max_blocks } };
 }
 
 static void expect_effect(struct world *world, struct figures before, struct figures after,
@@ -336,6 +359,7 @@ static void play_command(struct world *world, const struct row *row, enum manner
 	struct figures before;
 
 	world->same_peers = true;
+	world->climate.doublings = 1;
 	world->climate.shared = row->shared;
 	for (uint32_t n = 1; n <= world->n_nodes; n++)
 		nth(world, n)->liar = (struct liar){ .rewrite = tap_message, .context = &tap };

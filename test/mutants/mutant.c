@@ -22,6 +22,8 @@ void mutant_choose(const char *name)
 __attribute__((constructor)) static void choose_by_environment(void)
 {
 	mutant_choose(getenv("WEFT_MUTANT"));
+	if (chosen) /* a crash must not lose the failed check before it */
+		setlinebuf(stdout);
 }
 
 const char *mutant_chosen(void)

@@ -25,10 +25,13 @@ import guards  # noqa: E402
 
 CPU_LIMIT_S, MEMORY_LIMIT = 30, 2 << 30
 CHEAP_S = 0.15  # a test that needs more CPU waits for the rules that the cheap ones leave
+# A failed check, invariant or assertion. A mere crash or another trace proves nothing.
+OBJECTION = re.compile(r"\w+ broken(?= at \d)|(?<=\d: )in \w+(?=: )|\w+: Assertion")
 # The simulator itself must miss these rules: in this story, or in a random world.
 SIMULATED = {
     **dict.fromkeys(("contboot", "trustdisk", "answer_first", "reuse", "no_rest", "rest_pressed")),
     "answer_before_store": "first-pod",
+    "no_thaw": "the-keeper-leaves",
     "attach_claim": "another-machine-at-its-address",
     "displace_away": "a-copy-of-a-hidden-node",
     "displace_uid": "one-image-elsewhere",
@@ -45,18 +48,28 @@ def limit_child():
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
 
 
-def run(test, mutant):
-    done = subprocess.run(test, env={**os.environ, "WEFT_MUTANT": mutant}, text=True,
-                          errors="replace", stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-                          preexec_fn=limit_child, check=False)
-    return done.returncode, done.stdout
+def start(test, mutant):
+    return subprocess.Popen(test, env={**os.environ, "WEFT_MUTANT": mutant}, text=True,
+                            errors="replace", stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+                            preexec_fn=limit_child)
+
+
+def survey(test):
+    """The rules that it reaches; None if it fails or objects."""
+    with start(test, "?") as process:
+        output = process.stdout.read()
+    if process.returncode or OBJECTION.search(output):
+        return None
+    return re.findall(r"^reached (\w+)$", output, re.M)
 
 
 def objection(test, mutant):
-    """A failed check, invariant or assertion. A mere crash or another trace proves nothing."""
-    code, output = run(test, mutant)
-    found = re.search(r"^[\w ]+ broken(?= at)|(?<=\d: )in \w+|\w+: Assertion", output, re.M)
-    return found[0] if code and found else None
+    with start(test, mutant) as process:
+        for line in process.stdout:
+            if found := OBJECTION.search(line):
+                process.kill()
+                return found[0].strip()
+    return None
 
 
 def hunt(names, tests, say=print):
@@ -73,12 +86,11 @@ def hunt(names, tests, say=print):
         if not alive:
             break
         before = os.times().children_user
-        code, output = run(test, "?")
+        rules = survey(test)
         cost = os.times().children_user - before
-        if code:
+        if rules is None:
             failed.append(f"{test[-1]} fails with all rules, too")
             continue
-        rules = re.findall(r"^reached (\w+)$", output, re.M)
         if cost < CHEAP_S or "--seed" in test:
             try_without(test, rules)
         else:

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Guards that another guard usually hides: in each case here, one of them decides alone. */
 #include "core/ledger/keeper_log.h"
+#include "core/state.h"
 #include "keepers.h"
 
 /* Number 2 is node-b, epoch 2, nonce 12. Returns its block; the version is 3. */
@@ -125,6 +126,26 @@ static void an_unfit_log_is_named(void)
 	}
 }
 
+static void a_late_answer_of_the_store_is_none(void)
+{
+	static const struct core core = { .out.now.ms = 5000 };
+	struct open_call open = { .id = 7, .until.ms = 5000 };
+	struct call_answer answer = { .id = 7, .result = CALL_DONE };
+
+	CHECK_INT(calls_close(&core, &open, &answer)->result, CALL_FAILED);
+}
+
+static void the_first_term_has_one_key(void)
+{
+	static struct core core;
+	struct link link = { .feed.shows = sign_key_of(7).pk };
+	struct ledger_config config = config_of(20);
+
+	CHECK(!trust_offered(&core, &link, &config));
+	config.term_pk = link.feed.shows;
+	CHECK(trust_offered(&core, &link, &config));
+}
+
 int main(void)
 {
 	RUN(a_nonce_alone_is_no_repetition);
@@ -133,5 +154,7 @@ int main(void)
 	RUN(a_proof_names_one_row);
 	RUN(a_log_only_goes_forward);
 	RUN(an_unfit_log_is_named);
+	RUN(a_late_answer_of_the_store_is_none);
+	RUN(the_first_term_has_one_key);
 	return check_report();
 }

@@ -29,7 +29,9 @@ CHEAP_S = 0.15  # a test that needs more CPU waits for the rules that the cheap 
 OBJECTION = re.compile(r"\w+ broken(?= at \d)|(?<=\d: )in \w+(?=: )|\w+: Assertion")
 # The simulator itself must miss these rules: in this story, or in a random world.
 SIMULATED = {
-    **dict.fromkeys(("contboot", "trustdisk", "answer_first", "reuse", "no_rest", "rest_pressed")),
+    **dict.fromkeys(("trustdisk", "answer_first", "reuse", "no_rest")),
+    "contboot": "run-outlives-its-kernel",
+    "rest_pressed": "the-last-address-rests",
     "answer_before_store": "first-pod",
     "no_thaw": "the-keeper-leaves",
     "attach_claim": "another-machine-at-its-address",

@@ -93,7 +93,39 @@ static void tell_surplus(struct world *world)
 	expect_owned(world, 2);
 }
 
+static void tell_run_outlives_kernel(struct world *world)
+{
+	start_all(world);
+	node_crash(world, nth(world, 2), true);
+	node_boot(world, nth(world, 2));
+	start(world, 2);
+	expect_joined(world, 2);
+}
+
+static void tell_last_address_rests(struct world *world)
+{
+	start_all(world);
+	node_crash(world, nth(world, 1), false);
+	add(world, 2, "first");
+	pass(world, 1000);
+	for (int i = 0; i < BLOCK_SIZE; i++) {
+		char pod[16];
+
+		snprintf(pod, sizeof(pod), "p%d", i);
+		add(world, 2, pod);
+	}
+	pass(world, 1000);
+	del(world, 2, "first");
+	pass(world, 500);
+	add(world, 2, "next");
+	pass(world, 10000);
+}
+
 const struct story promises[] = {
+	{ "run-outlives-its-kernel", "its token gives no continuity (V4)", 2,
+	  tell_run_outlives_kernel },
+	{ "the-last-address-rests", "also while pods wait for it (V11)", 2,
+	  tell_last_address_rests },
 	{ "news-is-flooded", "a changed record reaches all in 0.3 s", 12, tell_flood },
 	{ "lost-news-is-repaired", "a record that the flood missed comes by the digests", 2,
 	  tell_repair },

@@ -60,7 +60,8 @@ static void carry_out(struct agent *agent, const struct action *action)
 	case ACTION_STORE:
 		agent_store(agent, action);
 		break;
-	case ACTION_CALL: /* none comes without `takes_calls` */
+	case ACTION_CALL:
+		agent_call(agent, action->call);
 		break;
 	case ACTION_WIRE:
 		agent_purge_cancel(agent, action->wire->ip);

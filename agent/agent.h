@@ -150,6 +150,11 @@ struct agent {
 	struct agent_door doors[DOOR_COUNT];
 	size_t n_clients, cap_clients;
 	struct agent_client **clients; /* owned */
+	uint32_t kube_waiter;          /* the client that waits for a call; 0: none */
+	struct agent_call {
+		struct bytes framed; /* owned; empty: none */
+		struct instant until;
+	} calls[2]; /* not fetched yet: of the Lease, of the ledger */
 
 	/* agent_kernel.c */
 	struct agent_kernel {
@@ -245,6 +250,8 @@ int agent_local_open(struct agent *agent, struct err *err);
 void agent_local_close_listeners(struct agent *agent);
 void agent_local_done(struct agent *agent);
 void agent_answer(struct agent *agent, const struct answer *answer);
+/* For weft-kube, as soon as it waits. */
+void agent_call(struct agent *agent, const struct store_call *call);
 /* The descriptors that came with a question; they stay the client's. */
 bool agent_client_fds(struct agent *agent, uint32_t client, int fds[LOCAL_FDS_MAX], size_t *ret_n);
 void agent_clients_free(struct agent *agent);

@@ -44,6 +44,8 @@ void agent_clients_free(struct agent *agent)
 		free(agent->clients[i]);
 	free(agent->clients);
 	agent->n_clients = 0;
+	bytes_free(agent->calls[0].framed);
+	bytes_free(agent->calls[1].framed);
 }
 
 /* ---- doors */
@@ -62,6 +64,47 @@ static struct agent_door *door_of(struct agent *agent, uint32_t number)
 static void send_reply(struct agent *agent, uint32_t number, struct bytes answer)
 {
 	local_server_answer(&door_of(agent, number)->server, number / DOOR_COUNT, answer);
+}
+
+/* ---- calls of the shared store */
+
+/* A call that the core has given up is dropped: a late write of the Lease would name a node that
+ * no longer wants it. */
+static void hand_out_call(struct agent *agent)
+{
+	for (size_t i = 0; i < 2 && agent->kube_waiter; i++) {
+		struct agent_call *call = &agent->calls[i];
+
+		if (call->framed.len > 0 && !instant_reached(loop_now(), call->until)) {
+			send_reply(agent, agent->kube_waiter, call->framed);
+			agent->kube_waiter = 0;
+		}
+		bytes_free(call->framed);
+		*call = (struct agent_call){ 0 };
+	}
+}
+
+void agent_call(struct agent *agent, const struct store_call *call)
+{
+	bool of_lease = call->type == CALL_READ_LEASE || call->type == CALL_WRITE_LEASE;
+	struct agent_call *kept = &agent->calls[!of_lease];
+	struct arena arena;
+
+	bytes_free(kept->framed);
+	arena_init(&arena, ARENA_UNLIMITED);
+	kept->framed = local_call_encode(call, &arena);
+	kept->framed.data = xmemdup(kept->framed.data, kept->framed.len);
+	kept->until = instant_add_ms(loop_now(), CALL_PATIENCE_MS);
+	arena_done(&arena);
+	hand_out_call(agent);
+}
+
+static void keep_waiter(struct agent *agent, uint32_t number)
+{
+	if (agent->kube_waiter)
+		send_reply(agent, agent->kube_waiter, (struct bytes){ 0 });
+	agent->kube_waiter = number;
+	hand_out_call(agent);
 }
 
 /* ---- questions */
@@ -155,16 +198,22 @@ static void on_asked(void *arg, uint32_t id, struct bytes question)
 	struct arena arena;
 
 	client->id = number_of(door, id);
-	arena_init(&arena, LOCAL_REQUEST_MAX * (size_t)4);
+	arena_init(&arena, door->server.question_max * LOCAL_DECODED_FACTOR);
 	if (local_request_decode(door->type == DOOR_KUBE ? LOCAL_DOOR_KUBE : LOCAL_DOOR_ROOT,
-				 question, &arena, &client->request, &answer, &err) == 0) {
-		agent_secret_told(agent, client->request.secret);
-		ask_core(agent, client);
-	} else {
+				 question, &arena, &client->request, &answer, &err) < 0) {
 		if (err.code) /* 0: the answer is known without the core */
 			log_limited(agent->log, LOG_OUTSIDER, LOG_PEER,
 				    "local client: %s -> rejected", err.text);
 		send_reply(agent, client->id, answer);
+	} else if (client->request.waits) {
+		keep_waiter(agent, client->id);
+	} else if (client->request.called) {
+		send_reply(agent, client->id, answer);
+		agent_event(agent, &(struct event){ .type = EVENT_CALLED,
+						    .called = client->request.called });
+	} else {
+		agent_secret_told(agent, client->request.secret);
+		ask_core(agent, client);
 	}
 	arena_done(&arena);
 	free(client);
@@ -189,6 +238,8 @@ static void on_gone(void *arg, uint32_t id)
 	uint32_t number = number_of(door, id);
 	size_t i = client_index(door->agent, number);
 
+	if (number == door->agent->kube_waiter)
+		door->agent->kube_waiter = 0;
 	if (i == door->agent->n_clients)
 		return;
 	drop_client(door->agent, i);
@@ -236,13 +287,17 @@ bool agent_client_fds(struct agent *agent, uint32_t client, int fds[LOCAL_FDS_MA
 static int open_door(struct agent *agent, enum agent_door_type type,
 		     const struct local_place *place, struct err *err)
 {
+	static const size_t question_max[DOOR_COUNT] = {
+		[DOOR_ROOT] = LOCAL_REQUEST_MAX,
+		[DOOR_KUBE] = LOCAL_KUBE_MAX,
+		[DOOR_HTTP] = HTTP_HEAD_MAX,
+	};
 	struct agent_door *door = &agent->doors[type];
 	bool http = type == DOOR_HTTP;
 	int result;
 
 	*door = (struct agent_door){ .agent = agent, .type = type };
-	result = local_server_open(&door->server, &agent->loop, place,
-				   http ? HTTP_HEAD_MAX : LOCAL_REQUEST_MAX,
+	result = local_server_open(&door->server, &agent->loop, place, question_max[type],
 				   http ? &asked_over_http : &asked_framed, door, err);
 	door->open = result == 0;
 	return result;

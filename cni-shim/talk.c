@@ -273,21 +273,49 @@ static enum talk_end converse(int fd, const struct frame *frame, const int *fds,
 	return end == TALK_ANSWERED ? receive_answer(fd, patience, ret) : end;
 }
 
-enum talk_end talk_ask(const struct talk *talk, const Weft__Local__Request *request, const int *fds,
-		       size_t n_fds, Weft__Local__Answer **ret, int *ret_error)
+static struct patience patience_of(const struct talk *talk)
 {
 	int64_t begun_ms = now_ms(), deadline_ms = begun_ms + talk->total_ms;
-	struct patience patience = {
+
+	return (struct patience){
 		.talk = talk,
 		.slow_at_ms = talk->slow ? begun_ms + talk->slow_ms : deadline_ms,
 		.deadline_ms = deadline_ms,
 	};
+}
+
+int talk_begin(const struct talk *talk, const Weft__Local__Request *request)
+{
+	struct patience patience = patience_of(talk);
+	struct frame frame = pack_frame(request);
+	int fd = reach_agent(talk, patience.deadline_ms);
+
+	/* The agent hangs up on half a request, and talk_finish reports that. */
+	if (fd >= 0)
+		(void)send_frame(fd, &frame, NULL, 0, &patience);
+	free(frame.data);
+	return fd;
+}
+
+enum talk_end talk_finish(const struct talk *talk, int fd, Weft__Local__Answer **ret)
+{
+	struct patience patience = patience_of(talk);
+	enum talk_end end = receive_answer(fd, &patience, ret);
+
+	close(fd);
+	return end;
+}
+
+enum talk_end talk_ask(const struct talk *talk, const Weft__Local__Request *request, const int *fds,
+		       size_t n_fds, Weft__Local__Answer **ret, int *ret_error)
+{
+	struct patience patience = patience_of(talk);
 	struct frame frame = pack_frame(request);
 	enum talk_end end;
 
 	assert(n_fds <= TALK_FDS_MAX);
 	for (int tries = 1;; tries++) {
-		int fd = reach_agent(talk, deadline_ms);
+		int fd = reach_agent(talk, patience.deadline_ms);
 
 		if (fd < 0) {
 			*ret_error = -fd;

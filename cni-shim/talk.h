@@ -46,6 +46,11 @@ const char *talk_socket(void);
 enum talk_end talk_ask(const struct talk *talk, const Weft__Local__Request *request, const int *fds,
 		       size_t n_fds, Weft__Local__Answer **ret, int *ret_error);
 
+/* The same in two halves, for an answer that may take for ever; each has total_ms. talk_begin
+ * returns a socket or -errno. When that can be read, talk_finish gets the answer and closes it. */
+int talk_begin(const struct talk *talk, const Weft__Local__Request *request);
+enum talk_end talk_finish(const struct talk *talk, int fd, Weft__Local__Answer **ret);
+
 /* Random, for Request's number. */
 uint64_t talk_number(void);
 

@@ -112,7 +112,6 @@ struct platform_answer {
 	char name[NAME_LEN_MAX + 1];
 	struct uuid cluster; /* zero: none yet */
 	uint64_t list;       /* held whole; 0: none */
-	bool wants_founding; /* no cluster here, and none was met: somebody must found one */
 	bool ready;
 	char detail[TEXT_LEN_MAX + 1]; /* why not ready */
 	size_t n_questions;            /* at most QUESTIONS_MAX */

@@ -171,12 +171,6 @@ struct platform_node {
 	bool gone;
 };
 
-struct platform_founding {
-	struct uuid cluster;
-	struct uid founder;
-	char node[NAME_LEN_MAX + 1]; /* the founder's */
-};
-
 enum finding_result {
 	FINDING_FAILED, /* the API server gave no clear answer */
 	FINDING_YES,    /* the token is that of an agent's pod; the Node exists */
@@ -214,10 +208,9 @@ struct platform_news {
 	bool first, last; /* it begins with them, it is whole with them; else they changed */
 	size_t n;
 	const struct platform_node *nodes;
-	const struct platform_founding *founding; /* NULL: not known */
-	char trouble[TEXT_LEN_MAX + 1];           /* what keeps the news away; or empty */
-	struct bytes token;                       /* secret: this pod's; empty: not read yet */
-	size_t n_findings;                        /* at most QUESTIONS_MAX */
+	char trouble[TEXT_LEN_MAX + 1]; /* what keeps the news away; or empty */
+	struct bytes token;             /* secret: this pod's; empty: not read yet */
+	size_t n_findings;              /* at most QUESTIONS_MAX */
 	const struct platform_finding *findings;
 };
 

@@ -27,7 +27,7 @@ enum {
 	CONNECTION_LIFE_S = 600, /* then verify again: the CA may have changed */
 };
 
-static const char bearer[] = "Authorization: Bearer ";
+#define AS_METADATA ";as=PartialObjectMetadata;g=meta.k8s.io;v=v1"
 
 /* ---- all calls */
 
@@ -44,13 +44,14 @@ void api_done(struct api *api)
 	api->multi = NULL;
 }
 
-void api_wait(struct api *api, int fd, int64_t timeout_ms)
+void api_wait(struct api *api, int fd, int other_fd, int64_t timeout_ms)
 {
-	struct curl_waitfd extra = { .fd = fd, .events = CURL_WAIT_POLLIN };
+	struct curl_waitfd extra[] = { { .fd = fd, .events = CURL_WAIT_POLLIN },
+				       { .fd = other_fd, .events = CURL_WAIT_POLLIN } };
 	int ms = timeout_ms <= 0 ? 0 : timeout_ms > INT32_MAX ? INT32_MAX : (int)timeout_ms;
 
 	/* Out of memory is all that can go wrong. */
-	if (curl_multi_poll(api->multi, &extra, 1, ms, NULL) != CURLM_OK)
+	if (curl_multi_poll(api->multi, extra, other_fd < 0 ? 1 : 2, ms, NULL) != CURLM_OK)
 		abort();
 }
 
@@ -143,6 +144,8 @@ static void explain_failure(struct api_call *call, CURLcode result, char *ret, s
 
 static void forget_request(struct api_call *call)
 {
+	curl_easy_cleanup(call->easy); /* the connection stays */
+	call->easy = NULL;
 	curl_slist_free_all(call->headers);
 	call->headers = NULL;
 	free(call->body);
@@ -188,18 +191,13 @@ void api_run(struct api *api)
 
 void api_call_init(struct api_call *call, struct api *api, const struct api_owner *owner, void *arg)
 {
-	*call = (struct api_call){
-		.api = api, .owner = owner, .arg = arg, .easy = curl_easy_init()
-	};
-	if (!call->easy)
-		abort();
+	*call = (struct api_call){ .api = api, .owner = owner, .arg = arg };
 }
 
 void api_call_done(struct api_call *call)
 {
 	if (call->running)
 		curl_multi_remove_handle(call->api->multi, call->easy);
-	curl_easy_cleanup(call->easy);
 	forget_request(call);
 	*call = (struct api_call){ 0 };
 }
@@ -215,24 +213,20 @@ static ssize_t read_file(const char *path, char *buf, size_t size)
 	return n < 0 ? -error : n;
 }
 
-/* The Authorization header. The token must be printable, so that it cannot add a second header. */
-static int read_token(const char *path, char header[static TOKEN_MAX], struct err *err)
+/* The token must be printable, so that it cannot add a second header. */
+int api_read_token(const char *path, char *ret, size_t size, struct err *err)
 {
-	const size_t skip = sizeof(bearer) - 1;
-	ssize_t n = read_file(path, header + skip, TOKEN_MAX - skip);
-	size_t len;
+	ssize_t n = read_file(path, ret, size);
 
 	if (n < 0)
 		return err_refuse(err, (int)-n, "%s: %s", path, strerror((int)-n));
-	len = skip + (size_t)n;
-	if (len == TOKEN_MAX)
+	if ((size_t)n == size)
 		return err_refuse(err, EBADMSG, "%s is too long for a token", path);
-	while (len > skip && strchr(" \t\r\n", header[len - 1]))
-		len--;
-	header[len] = '\0';
-	if (!text_is_name(header + skip, TOKEN_MAX))
+	while (n > 0 && strchr(" \t\r\n", ret[n - 1]))
+		n--;
+	ret[n] = '\0';
+	if (!text_is_name(ret, size))
 		return err_refuse(err, EBADMSG, "%s does not hold a token", path);
-	memcpy(header, bearer, skip);
 	return 0;
 }
 
@@ -304,10 +298,12 @@ static void set_request(struct api_call *call, const struct request *request)
 
 		snprintf(type, sizeof(type), "Content-Type: %s", request->type);
 		add_header(call, type);
+		add_header(call, "Expect:"); /* no round trip before a long body */
 		SET(call, CURLOPT_COPYPOSTFIELDS, request->body);
 	}
 	SET(call, CURLOPT_CUSTOMREQUEST, request->method);
-	add_header(call, "Accept: application/json");
+	add_header(call, request->metadata_only ? "Accept: application/json" AS_METADATA
+						: "Accept: application/json");
 	SET(call, CURLOPT_HTTPHEADER, call->headers);
 }
 
@@ -331,11 +327,13 @@ static void end_unasked(struct api_call *call, const struct err *err)
 
 void api_start(struct api_call *call, const struct request *request)
 {
-	char header[TOKEN_MAX];
+	char header[TOKEN_MAX] = "Authorization: Bearer ";
+	size_t skip = strlen(header);
 	struct err err = { 0 };
 
 	assert(!call->running);
-	if (read_token(call->api->place->token_file, header, &err) < 0) {
+	if (api_read_token(call->api->place->token_file, header + skip, TOKEN_MAX - skip, &err) <
+	    0) {
 		end_unasked(call, &err);
 		return;
 	}
@@ -345,7 +343,9 @@ void api_start(struct api_call *call, const struct request *request)
 	call->max = request->answer_max;
 	call->too_long = call->stopped = false;
 	call->error[0] = '\0';
-	curl_easy_reset(call->easy); /* keeps connections */
+	call->easy = curl_easy_init();
+	if (!call->easy)
+		abort();
 	set_connection(call, request);
 	set_request(call, request);
 	set_answer(call);

@@ -42,8 +42,8 @@ struct api_call {
 void api_init(struct api *api, const struct place *place);
 /* All calls must be done. */
 void api_done(struct api *api);
-/* Returns when data came, after timeout_ms, or when `fd` can be read. */
-void api_wait(struct api *api, int fd, int64_t timeout_ms);
+/* Returns when data came, after timeout_ms, or when a descriptor (if >= 0) can be read. */
+void api_wait(struct api *api, int fd, int other_fd, int64_t timeout_ms);
 /* Moves bytes, and calls ended() for finished requests. */
 void api_run(struct api *api);
 
@@ -54,3 +54,6 @@ void api_call_done(struct api_call *call);
 void api_start(struct api_call *call, const struct request *request);
 /* It ends within, with REPLY_STOPPED. */
 void api_stop(struct api_call *call);
+
+/* A token of at most size - 1 printable characters, from its file. */
+int api_read_token(const char *path, char *ret, size_t size, struct err *err);

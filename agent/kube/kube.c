@@ -59,14 +59,6 @@ static void secret_call_ended(void *arg, const struct reply *reply)
 	kube->news = true;
 }
 
-static void founding_call_ended(void *arg, const struct reply *reply)
-{
-	struct kube *kube = arg;
-
-	founding_ended(&kube->founding, now(), reply);
-	kube->news = true;
-}
-
 static void condition_call_ended(void *arg, const struct reply *reply)
 {
 	struct kube *kube = arg;
@@ -84,7 +76,6 @@ static void reset_call_ended(void *arg, const struct reply *reply)
 static const struct api_owner owners[KUBE_TASK_COUNT] = {
 	[KUBE_FOLLOW] = { follow_call_began, follow_call_piece, follow_call_ended },
 	[KUBE_SECRET] = { .ended = secret_call_ended },
-	[KUBE_FOUNDING] = { .ended = founding_call_ended },
 	[KUBE_CONDITION] = { .ended = condition_call_ended },
 	[KUBE_RESET] = { .ended = reset_call_ended },
 };
@@ -103,11 +94,7 @@ static struct ailing ailing_of(struct kube *kube, enum kube_task task)
 	case KUBE_FOLLOW:
 		return (struct ailing){ &kube->follow.trouble, &kube->follow.away };
 	case KUBE_SECRET:
-		return (struct ailing){ &kube->secret.object.trouble,
-					&kube->secret.object.backoff };
-	case KUBE_FOUNDING:
-		return (struct ailing){ &kube->founding.object.trouble,
-					&kube->founding.object.backoff };
+		return (struct ailing){ &kube->secret.trouble, &kube->secret.backoff };
 	case KUBE_RESET:
 		return (struct ailing){ &kube->reset.trouble, &kube->reset.backoff };
 	case KUBE_CONDITION:
@@ -167,18 +154,102 @@ static void show_trouble(struct kube *kube, enum kube_task task)
 			 kube->place.url);
 }
 
-/* ---- the agent */
+/* ---- the agent's calls and questions */
 
-static struct tell_news news_of(struct kube *kube)
+static void start_calling(void *arg, const Weft__Local__Call *call)
 {
-	return (struct tell_news){
-		.nodes = &kube->follow.held,
-		.list = kube->follow.list,
-		.founding = kube->founding.object.state == OBJECT_KNOWN ? &kube->founding.told
-									: NULL,
-		.secret = secret_file(&kube->secret),
-		.trouble = first_trouble(kube),
-	};
+	struct kube *kube = arg;
+	struct kube_calling *calling = &kube->callings[call_is_of_lease(call->type)];
+	struct request request;
+	struct timespec wall;
+	struct arena arena;
+
+	if (calling->http.running)
+		api_stop(&calling->http);
+	clock_gettime(CLOCK_REALTIME, &wall);
+	arena_init(&arena, ARENA_UNLIMITED);
+	if (call_request(&calling->call, call, &kube->place, wall, &arena, &request))
+		api_start(&calling->http, &request);
+	arena_done(&arena);
+}
+
+static void calling_ended(void *arg, const struct reply *reply)
+{
+	struct kube_calling *calling = arg;
+	struct kube *kube = calling->kube;
+	struct arena arena;
+
+	arena_init(&arena, ARENA_UNLIMITED);
+	tell_called(&kube->tell, call_ended(&calling->call, reply, &kube->place, &arena));
+	arena_done(&arena);
+}
+
+/* Without a free place the question is dropped, and the agent asks again. */
+static void start_asking(void *arg, const Weft__Local__Question *question)
+{
+	struct kube *kube = arg;
+	struct kube_asking *asking = kube->askings;
+	struct request request;
+	struct arena arena;
+
+	while (asking->question.state != QUESTION_NONE)
+		if (++asking == kube->askings + WEFT_QUESTIONS_MAX)
+			return;
+	arena_init(&arena, ARENA_UNLIMITED);
+	if (question_request(&asking->question, question, &arena, &request))
+		api_start(&asking->http, &request);
+	arena_done(&arena);
+}
+
+/* A failure waits for the tick: the agent may ask again at once. */
+static void asking_ended(void *arg, const struct reply *reply)
+{
+	struct kube_asking *asking = arg;
+	struct kube *kube = asking->kube;
+	struct trouble trouble;
+
+	question_ended(&asking->question, reply, &kube->place, &trouble);
+	if (trouble.kind == TROUBLE_NONE)
+		kube->news = true;
+	else if (trouble.kind != kube->asking_trouble)
+		log_line(kube->log, LOG_WARN, "%s", trouble.text);
+	kube->asking_trouble = trouble.kind;
+}
+
+static const struct tell_owner tell_owner = { .question = start_asking, .call = start_calling };
+static const struct api_owner calling_owner = { .ended = calling_ended };
+static const struct api_owner asking_owner = { .ended = asking_ended };
+
+/* ---- updates of the agent */
+
+/* Frees their places; the findings are valid until the next question. */
+static size_t collect_findings(struct kube *kube, Weft__Local__Finding **ret)
+{
+	size_t n = 0;
+
+	for (size_t i = 0; i < WEFT_QUESTIONS_MAX; i++) {
+		struct question *question = &kube->askings[i].question;
+
+		if (question->state != QUESTION_ANSWERED)
+			continue;
+		question->state = QUESTION_NONE;
+		ret[n++] = &question->finding;
+	}
+	return n;
+}
+
+/* Read each time, because kubelet replaces it every few minutes. */
+static const char *read_proof(struct kube *kube, char buf[static WEFT_TOKEN_MAX + 1])
+{
+	struct err err = { 0 };
+	bool lacks = api_read_token(kube->options->proof_file, buf, WEFT_TOKEN_MAX + 1, &err) < 0;
+
+	if (lacks && !kube->lacks_proof)
+		log_line(kube->log, LOG_ERR,
+			 "%s -> the agent cannot prove its node; apply Weft's manifest again",
+			 err.text);
+	kube->lacks_proof = lacks;
+	return lacks ? "" : buf;
 }
 
 static bool agent_is_ready(const struct kube *kube)
@@ -188,35 +259,29 @@ static bool agent_is_ready(const struct kube *kube)
 
 static void update_agent(struct kube *kube)
 {
-	struct tell_news news = news_of(kube);
+	Weft__Local__Finding *findings[WEFT_QUESTIONS_MAX];
+	char token[WEFT_TOKEN_MAX + 1];
+	struct tell_news news = {
+		.nodes = &kube->follow.held,
+		.list = kube->follow.list,
+		.rest = { .secret = secret_file(&kube->secret),
+			  .trouble = first_trouble(kube),
+			  .token = read_proof(kube, token),
+			  .n_findings = collect_findings(kube, findings),
+			  .findings = findings },
+	};
 
 	tell_agent(&kube->tell, &news);
 	kube->news = false;
 	kube->tick = instant_add_ms(now(), agent_is_ready(kube) ? KUBE_TICK_MS : KUBE_TICK_SOON_MS);
 }
 
-static struct founding_agent founding_agent_of(struct kube *kube)
-{
-	const struct agent_view *view = &kube->tell.agent;
-	struct tell_news news = news_of(kube);
-	struct founding_agent agent = {
-		.answers = kube->tell.state == TELL_ANSWERS,
-		.has_cluster = view->has_cluster,
-		.wants_founding = view->wants_founding && tell_is_up_to_date(&kube->tell, &news),
-	};
-
-	memcpy(agent.uid, view->uid, sizeof(agent.uid));
-	memcpy(agent.cluster, view->cluster, sizeof(agent.cluster));
-	return agent;
-}
-
 /* ---- the loop */
 
 static void start_due(struct kube *kube, struct arena *arena)
 {
-	struct founding_agent agent = founding_agent_of(kube);
 	struct request request;
-	uint8_t fresh[16], key[SECRET_RANDOM_BYTES];
+	uint8_t key[SECRET_RANDOM_BYTES];
 
 	if (follow_is_silent(&kube->follow, now()))
 		api_stop(&kube->calls[KUBE_FOLLOW]);
@@ -225,9 +290,6 @@ static void start_due(struct kube *kube, struct arena *arena)
 	randomize(key, sizeof(key));
 	if (secret_request(&kube->secret, now(), key, arena, &request))
 		api_start(&kube->calls[KUBE_SECRET], &request);
-	randomize(fresh, sizeof(fresh));
-	if (founding_request(&kube->founding, now(), &agent, fresh, arena, &request))
-		api_start(&kube->calls[KUBE_FOUNDING], &request);
 	if (condition_request(&kube->condition, now(), time(NULL), agent_is_ready(kube),
 			      &kube->follow.held, arena, &request))
 		api_start(&kube->calls[KUBE_CONDITION], &request);
@@ -265,6 +327,7 @@ static void run_due_tasks(struct kube *kube, struct arena *arena)
 		start_due_reset(kube, arena);
 		return;
 	}
+	tell_fetch_call(&kube->tell);
 	if (kube->news || instant_reached(now(), kube->tick))
 		update_agent(kube);
 	start_due(kube, arena);
@@ -284,7 +347,7 @@ bool kube_run(struct kube *kube)
 		arena_reset(&arena);
 		over = kube->reset.state == RESET_OVER;
 		if (!over)
-			api_wait(&kube->api, kube->signal_fd, wait_ms(kube));
+			api_wait(&kube->api, kube->signal_fd, kube->tell.wait_fd, wait_ms(kube));
 	} while (!over && !told_to_end(kube));
 	arena_done(&arena);
 	return over;
@@ -312,7 +375,8 @@ int kube_init(struct kube *kube, const struct options *options, struct log *log,
 	*kube = (struct kube){
 		.options = options,
 		.log = log,
-		.place = { options->url, options->token_file, options->ca_file },
+		.place = { options->url, options->token_file, options->ca_file, options->namespace,
+			   options->node },
 	};
 	result = watch_signals(kube, err);
 	if (result < 0)
@@ -326,13 +390,20 @@ int kube_init(struct kube *kube, const struct options *options, struct log *log,
 	api_init(&kube->api, &kube->place);
 	for (size_t i = 0; i < KUBE_TASK_COUNT; i++)
 		api_call_init(&kube->calls[i], &kube->api, &owners[i], kube);
+	for (size_t i = 0; i < 2; i++) {
+		kube->callings[i].kube = kube;
+		api_call_init(&kube->callings[i].http, &kube->api, &calling_owner,
+			      &kube->callings[i]);
+	}
+	for (size_t i = 0; i < WEFT_QUESTIONS_MAX; i++) {
+		kube->askings[i].kube = kube;
+		api_call_init(&kube->askings[i].http, &kube->api, &asking_owner, &kube->askings[i]);
+	}
 	follow_init(&kube->follow, &kube->place, &kube->prng, log);
-	secret_init(&kube->secret, options->namespace, &kube->place, &kube->prng, log);
-	founding_init(&kube->founding, options->namespace, options->node, &kube->place, &kube->prng,
-		      log);
+	secret_init(&kube->secret, &kube->place, &kube->prng, log);
 	condition_init(&kube->condition, options->node, &kube->place, &kube->prng, log);
 	reset_init(&kube->reset, options->namespace, options->node, &kube->place, &kube->prng, log);
-	tell_init(&kube->tell, options->socket, log);
+	tell_init(&kube->tell, options->socket, &tell_owner, kube, log);
 	return 0;
 }
 
@@ -340,6 +411,11 @@ void kube_done(struct kube *kube)
 {
 	for (size_t i = 0; i < KUBE_TASK_COUNT; i++)
 		api_call_done(&kube->calls[i]);
+	for (size_t i = 0; i < 2; i++)
+		api_call_done(&kube->callings[i].http);
+	for (size_t i = 0; i < WEFT_QUESTIONS_MAX; i++)
+		api_call_done(&kube->askings[i].http);
+	tell_done(&kube->tell);
 	api_done(&kube->api);
 	follow_done(&kube->follow);
 	curl_global_cleanup();

@@ -2,30 +2,25 @@
 #pragma once
 /*
  * The main loop of weft-kube: one thread that connects the modules' decisions with sockets. Sends
- * at most four requests to the API server at a time (follow.h, secret.h, founding.h, condition.h).
+ * its own requests to the API server (follow.h, secret.h, condition.h) and those of the agent
+ * (call.h, question.h). Each has its own place, so that no request waits for another.
  * Updates the agent (tell.h) after each change and once a second, and more often until the agent is
  * ready, because a starting node waits for this. Nothing that the API server or the agent does can
  * end the loop. With --reset only reset.h runs, without the agent, until it is done.
  */
 #include "kube/api.h"
+#include "kube/call.h"
 #include "kube/condition.h"
 #include "kube/follow.h"
-#include "kube/founding.h"
 #include "kube/options.h"
+#include "kube/question.h"
 #include "kube/reset.h"
 #include "kube/secret.h"
 #include "kube/tell.h"
 
 enum { KUBE_TICK_MS = 1000, KUBE_TICK_SOON_MS = 200 };
 
-enum kube_task {
-	KUBE_FOLLOW,
-	KUBE_SECRET,
-	KUBE_FOUNDING,
-	KUBE_CONDITION,
-	KUBE_RESET,
-	KUBE_TASK_COUNT
-};
+enum kube_task { KUBE_FOLLOW, KUBE_SECRET, KUBE_CONDITION, KUBE_RESET, KUBE_TASK_COUNT };
 
 struct kube {
 	const struct options *options;
@@ -36,7 +31,18 @@ struct kube {
 	struct api_call calls[KUBE_TASK_COUNT];
 	struct follow follow;
 	struct secret secret;
-	struct founding founding;
+	struct kube_calling {
+		struct kube *kube;
+		struct kube_call call;
+		struct api_call http;
+	} callings[2]; /* of the ledger, of the Lease */
+	struct kube_asking {
+		struct kube *kube;
+		struct question question;
+		struct api_call http;
+	} askings[WEFT_QUESTIONS_MAX];
+	enum trouble_kind asking_trouble; /* of the last question */
+	bool lacks_proof;                 /* and this was logged */
 	struct condition condition;
 	struct reset reset;
 	struct tell tell;

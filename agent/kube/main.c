@@ -19,8 +19,8 @@ static void print_help(void)
 	char line[320];
 
 	puts("weft-kube runs beside weftd in its pod. It tells the agent which nodes the API\n"
-	     "server lists, who founds the cluster, and the cluster's secret. The agent\n"
-	     "keeps working without it.\n"
+	     "server lists, and the cluster's secret. It reads and writes the ledger of\n"
+	     "addresses for the agent. Without it, a node keeps the addresses that it has.\n"
 	     "\n"
 	     "Each flag is an environment variable too; the flag wins. Defaults are in\n"
 	     "parentheses.\n");

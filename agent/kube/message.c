@@ -38,18 +38,6 @@ static Weft__Local__KubeNode *give_node(const struct node *node, struct arena *a
 	return to;
 }
 
-static Weft__Local__Founding *give_founding(const struct kube_founding *founding,
-					    struct arena *arena)
-{
-	Weft__Local__Founding *to = room(arena, 1, sizeof(*to));
-
-	weft__local__founding__init(to);
-	to->cluster = give_bytes(founding->cluster, sizeof(founding->cluster));
-	to->founder = give_bytes(founding->founder, sizeof(founding->founder));
-	to->node = give_string(founding->node);
-	return to;
-}
-
 Weft__Local__Request *message_encode(const struct message *message, struct arena *arena)
 {
 	Weft__Local__Request *request = room(arena, 1, sizeof(*request));
@@ -68,8 +56,9 @@ Weft__Local__Request *message_encode(const struct message *message, struct arena
 	kube->nodes = room(arena, message->n, sizeof(struct Weft__Local__KubeNode *));
 	for (size_t i = 0; i < message->n; i++)
 		kube->nodes[i] = give_node(message->nodes[i], arena);
-	if (message->founding)
-		kube->founding = give_founding(message->founding, arena);
+	kube->token = give_string(message->token);
+	kube->n_findings = message->n_findings;
+	kube->findings = message->findings;
 	kube->secret = give_bytes(message->secret.data, message->secret.len);
 	kube->trouble = give_string(message->trouble);
 	return request;
@@ -89,7 +78,6 @@ bool message_decode(const Weft__Local__Answer *answer, struct agent_view *ret)
 	if (view.has_cluster)
 		memcpy(view.cluster, kube->cluster.data, sizeof(view.cluster));
 	view.list = kube->list;
-	view.wants_founding = kube->wants_founding;
 	view.ready = kube->ready;
 	*ret = view;
 	return true;

@@ -14,9 +14,10 @@ struct message {
 	bool first, last;
 	size_t n;
 	const struct node *const *nodes;
-	const struct kube_founding *founding; /* NULL: not known */
-	struct bytes secret;                  /* the key file; empty: not known */
-	const char *trouble;
+	struct bytes secret; /* the key file; empty: not known */
+	const char *trouble, *token;
+	size_t n_findings;
+	Weft__Local__Finding **findings;
 };
 
 /* The agent's last answer. */
@@ -26,7 +27,6 @@ struct agent_view {
 	bool has_cluster;
 	uint8_t cluster[16];
 	uint64_t list; /* the list that it has completely; 0: none */
-	bool wants_founding;
 	bool ready;
 };
 

@@ -32,6 +32,11 @@ static int set_token_file(struct options *o, const char *text, struct err *err)
 	return text_parse_path(text, o->token_file, OPTIONS_PATH_MAX, err);
 }
 
+static int set_proof_file(struct options *o, const char *text, struct err *err)
+{
+	return text_parse_path(text, o->proof_file, OPTIONS_PATH_MAX, err);
+}
+
 static int set_ca_file(struct options *o, const char *text, struct err *err)
 {
 	return text_parse_path(text, o->ca_file, OPTIONS_PATH_MAX, err);
@@ -84,9 +89,11 @@ static const struct flag all_flags[] = {
 	{ "api-server", "URL", set_url,
 	  "(https://$KUBERNETES_SERVICE_HOST:$KUBERNETES_SERVICE_PORT)" },
 	{ "token-file", "FILE", set_token_file, "read for each request (the service account's)" },
+	{ "proof-file", "FILE", set_proof_file,
+	  "the agent's token, for the audience weft (the account's)" },
 	{ "ca-file", "FILE", set_ca_file, "the CA of the API server (the service account's)" },
 	{ "namespace", "NAME", options_set_namespace,
-	  "where the ConfigMap and Secret are (the service account's)" },
+	  "where Weft's objects are (the service account's)" },
 	/* Not WEFT_SOCKET: weft and weftctl use that for the agent's other socket. */
 	{ "socket", "FILE", set_socket, "where the agent listens (" WEFT_KUBE_SOCKET_PATH ")",
 	  "WEFT_KUBE_SOCKET" },
@@ -150,6 +157,7 @@ int options_parse(struct options *ret, char *const *argv, char *const *environme
 {
 	struct options o = {
 		.token_file = OPTIONS_ACCOUNT "/token",
+		.proof_file = OPTIONS_ACCOUNT "/proof",
 		.ca_file = OPTIONS_ACCOUNT "/ca.crt",
 		.socket = WEFT_KUBE_SOCKET_PATH,
 		.log_level = LOG_INFO,

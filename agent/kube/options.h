@@ -27,6 +27,7 @@ enum {
 struct options {
 	char url[OPTIONS_URL_MAX + 1]; /* https://HOST[:PORT], nothing behind it */
 	char token_file[OPTIONS_PATH_MAX + 1], ca_file[OPTIONS_PATH_MAX + 1];
+	char proof_file[OPTIONS_PATH_MAX + 1];
 	char namespace[OPTIONS_NAMESPACE_MAX + 1]; /* empty: OPTIONS_ACCOUNT/namespace has it */
 	char node[KUBE_NAME_MAX + 1];
 	char socket[OPTIONS_SOCKET_MAX + 1];

@@ -20,6 +20,29 @@ static void set_trouble(struct trouble *ret, enum trouble_kind kind, const char 
 	va_end(args);
 }
 
+bool reply_refuses(const struct reply *reply, const char *reason, const char *name)
+{
+	struct kube_status status;
+
+	return reply->end == REPLY_ANSWERED && reply->code >= 400 &&
+	       kube_status_decode(reply->body, &status, NULL) == 0 &&
+	       strcmp(status.reason, reason) == 0 && strcmp(status.name, name) == 0;
+}
+
+bool reply_succeeded(const struct reply *reply)
+{
+	return reply->end == REPLY_ANSWERED && (reply->code == 200 || reply->code == 201);
+}
+
+/* An admission policy's own words come after a long introduction. */
+static const char *gist_of(const char *message)
+{
+	static const char mark[] = "denied request: ";
+	const char *at = strstr(message, mark);
+
+	return at ? at + strlen(mark) : message;
+}
+
 static void name_place(const struct place *place, char ret[static URL_MAX])
 {
 	snprintf(ret, URL_MAX, "the API server at %.80s", place->url);
@@ -28,13 +51,13 @@ static void name_place(const struct place *place, char ret[static URL_MAX])
 void reply_explain_status(const struct kube_status *status, const struct place *place,
 			  const char *what, struct trouble *ret)
 {
-	const char *sep = *status->message ? ": " : "";
+	const char *gist = gist_of(status->message), *sep = *gist ? ": " : "";
 	char url[URL_MAX], words[WORDS_MAX];
 
 	name_place(place, url);
 	/* Leave room for the advice at the end. */
-	snprintf(words, sizeof(words), "%u%s%.80s%s", status->code, sep, status->message,
-		 strlen(status->message) > 80 ? ".." : "");
+	snprintf(words, sizeof(words), "%u%s%.80s%s", status->code, sep, gist,
+		 strlen(gist) > 80 ? ".." : "");
 	if (status->code == 401)
 		set_trouble(ret, TROUBLE_TOKEN,
 			    "%s does not accept the token in %.70s (401) -> "

@@ -14,6 +14,7 @@ struct request {
 	const char *body, *type; /* NULL: none */
 	size_t answer_max;       /* bytes; for a stream, only if it is refused */
 	int64_t limit_ms;        /* for the whole request */
+	bool metadata_only;      /* of the object in the answer */
 	bool stream;             /* pieces are handed on as they come */
 };
 
@@ -45,7 +46,7 @@ enum trouble_kind {
 	TROUBLE_TOKEN,    /* ours: none, or 401 */
 	TROUBLE_RIGHTS,   /* 403 */
 	TROUBLE_STRANGE,  /* no API server would answer this */
-	TROUBLE_CONTENT,  /* the content of an object (object.h) cannot be read */
+	TROUBLE_CONTENT,  /* the content of the Secret cannot be read */
 };
 
 struct trouble {
@@ -55,7 +56,14 @@ struct trouble {
 
 struct place {
 	const char *url, *token_file, *ca_file;
+	const char *namespace, *node; /* Weft's, and this one */
 };
+
+/* The API server itself has refused, for this reason and about the object of this name. A code
+ * alone proves nothing: a proxy answers 404, too, and a full quota is a 409. */
+bool reply_refuses(const struct reply *reply, const char *reason, const char *name);
+/* 200 or 201. */
+bool reply_succeeded(const struct reply *reply);
 
 /* For every failed request. `what` it was for, as in "list nodes". */
 void reply_explain(const struct reply *reply, const struct place *place, const char *what,

@@ -3,20 +3,23 @@
 
 #include <stdio.h>
 
+#include "base/moves.h"
 #include "base/text.h"
 
-static const struct object_kind secret_kind = {
-	.name = "Secret",
-	.resource = "secrets",
-	.if_deleted = "created again with a new key; hosts outside Kubernetes need that key, too",
-	.confidential = true,
+#define NAME "weft"
+
+enum { REQUEST_MS = 15 * 1000 };
+
+static const unsigned may_become[] = {
+	[SECRET_UNKNOWN] = MAY(SECRET_ABSENT) | MAY(SECRET_KNOWN),
+	[SECRET_ABSENT] = MAY(SECRET_ABSENT) | MAY(SECRET_KNOWN) | MAY(SECRET_UNKNOWN),
+	[SECRET_KNOWN] = MAY(SECRET_ABSENT) | MAY(SECRET_KNOWN),
 };
 
-void secret_init(struct secret *secret, const char *namespace, const struct place *place,
-		 struct prng *prng, struct log *log)
+void secret_init(struct secret *secret, const struct place *place, struct prng *prng,
+		 struct log *log)
 {
-	*secret = (struct secret){ 0 };
-	object_init(&secret->object, &secret_kind, namespace, place, prng, log);
+	*secret = (struct secret){ .place = place, .prng = prng, .log = log };
 }
 
 struct bytes secret_file(const struct secret *secret)
@@ -31,46 +34,102 @@ static const char *encode_secret(const char *namespace,
 
 	file.len = strlen(text_hex((char *)file.data, key, SECRET_RANDOM_BYTES));
 	file.data[file.len++] = '\n';
-	return kube_secret_encode(namespace, OBJECT_NAME, &file, arena);
+	return kube_secret_encode(namespace, NAME, &file, arena);
 }
 
 bool secret_request(struct secret *secret, struct instant now,
 		    const uint8_t fresh[static SECRET_RANDOM_BYTES], struct arena *arena,
 		    struct request *ret)
 {
-	if (!object_request(&secret->object, now, true, arena, ret))
+	bool reads = secret->state == SECRET_UNKNOWN || instant_reached(now, secret->again);
+
+	if (secret->asking || !backoff_over(&secret->backoff, now) ||
+	    (!reads && secret->state != SECRET_ABSENT))
 		return false;
-	if (secret->object.asking == OBJECT_CREATING)
-		ret->body = encode_secret(secret->object.namespace, fresh, arena);
+	secret->asking = true;
+	secret->creating = !reads;
+	*ret = (struct request){
+		.method = reads ? "GET" : "POST",
+		.path = arena_printf(arena, "/api/v1/namespaces/%s/secrets%s",
+				     secret->place->namespace, reads ? "/" NAME : ""),
+		.body = reads ? NULL : encode_secret(secret->place->namespace, fresh, arena),
+		.type = "application/json",
+		.answer_max = KUBE_ANSWER_MAX,
+		.limit_ms = REQUEST_MS,
+	};
 	return true;
 }
 
-static void reject_secret(struct object *object, const struct err *why)
+static void secret_move(struct secret *secret, struct instant now, enum secret_state state)
 {
-	char advice[KUBE_TEXT_MAX + 1];
-
-	snprintf(advice, sizeof(advice),
-		 "repair it with 'kubectl -n %s edit secret " OBJECT_NAME
-		 "', or delete it to get a new key",
-		 object->namespace);
-	object_reject_content(object, why, advice);
+	STATE_MOVE(may_become, secret->state, state);
+	secret->trouble = (struct trouble){ 0 };
+	if (!secret->fruitless)
+		backoff_reset(&secret->backoff);
+	secret->again = instant_add_ms(now, prng_jitter_ms(secret->prng, SECRET_AGAIN_MS, 10));
 }
 
-void secret_ended(struct secret *secret, struct instant now, const struct reply *reply)
+static void secret_read(struct secret *secret, struct instant now, struct bytes body)
 {
-	struct object *object = &secret->object;
+	const struct place *place = secret->place;
 	struct kube_secret file;
 	struct err err = { 0 };
 
-	if (!object_ended(object, now, reply))
-		return;
-	if (kube_secret_decode(reply->body, &file, &err) < 0) {
-		reject_secret(object, &err);
+	secret->fruitless = false;
+	secret_move(secret, now, SECRET_KNOWN);
+	if (kube_secret_decode(body, &file, &err) < 0) {
+		secret->trouble.kind = TROUBLE_CONTENT;
+		snprintf(secret->trouble.text, sizeof(secret->trouble.text),
+			 "Secret %s/" NAME " at %.60s: %.80s -> repair it with 'kubectl -n %s edit "
+			 "secret " NAME "', or delete it to get a new key",
+			 place->namespace, place->url, err.text, place->namespace);
 		return;
 	}
 	if (bytes_equal((struct bytes){ file.data, file.len }, secret_file(secret)))
 		return;
-	log_line(object->log, LOG_INFO, "Secret %s/" OBJECT_NAME " %s -> sent to the agent",
-		 object->namespace, secret->file.len > 0 ? "has changed" : "was read");
+	log_line(secret->log, LOG_INFO, "Secret %s/" NAME " %s -> sent to the agent",
+		 place->namespace, secret->file.len > 0 ? "has changed" : "was read");
 	secret->file = file;
+}
+
+static void secret_missed(struct secret *secret, struct instant now)
+{
+	if (secret->state == SECRET_KNOWN)
+		log_line(secret->log, LOG_WARN,
+			 "Secret %s/" NAME " was deleted -> created again with a new key; hosts "
+			 "outside Kubernetes need that key, too",
+			 secret->place->namespace);
+	secret_move(secret, now, SECRET_ABSENT);
+	/* Somebody deletes it at once: pause before we create it again. */
+	if (secret->fruitless)
+		backoff_fail(&secret->backoff, secret->prng, now, 0);
+}
+
+static void secret_created(struct secret *secret, struct instant now, bool by_us)
+{
+	log_line(secret->log, LOG_INFO, "Secret %s/" NAME " %s", secret->place->namespace,
+		 by_us ? "created -> read back" : "was created by another node first -> read");
+	secret_move(secret, now, SECRET_UNKNOWN);
+	secret->fruitless = true;
+}
+
+void secret_ended(struct secret *secret, struct instant now, const struct reply *reply)
+{
+	bool succeeded = reply_succeeded(reply);
+
+	assert(secret->asking);
+	secret->asking = false;
+	if (secret->creating && (succeeded || reply_refuses(reply, "AlreadyExists", NAME))) {
+		secret_created(secret, now, succeeded);
+	} else if (succeeded) {
+		secret_read(secret, now, reply->body);
+	} else if (!secret->creating && reply->end == REPLY_ANSWERED && reply->code == 404) {
+		secret_missed(secret, now);
+	} else {
+		reply_explain_unquoted(reply, secret->place,
+				       secret->creating ? "create the Secret " NAME
+							: "read the Secret " NAME,
+				       &secret->trouble);
+		backoff_fail(&secret->backoff, secret->prng, now, reply->retry_after_ms);
+	}
 }

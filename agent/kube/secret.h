@@ -2,23 +2,39 @@
 #pragma once
 /*
  * The Secret `weft` holds the cluster's key file (protocol.md 2.3). Any node that finds none
- * creates it with one random key (object.h). This module holds the file for kube.h, and does not
- * interpret it. The file never appears in a log line or a trouble.
+ * creates it with one random key, and the first one wins. This module holds the file for kube.h,
+ * and does not interpret it. The file never appears in a log line or a trouble.
  *
- * The last good file stays while the Secret is absent or cannot be read.
+ *   UNKNOWN --404--> ABSENT --201 or 409--> UNKNOWN --200--> KNOWN
+ *
+ * and every minute from the beginning. Even the winner reads the Secret after creating it. A failed
+ * request changes no state, and is retried after a pause. The last good file stays while the Secret
+ * is absent or cannot be read.
  */
-#include "kube/object.h"
+#include "base/prng.h"
+#include "kube/backoff.h"
+#include "kube/reply.h"
+#include "log/log.h"
 
-enum { SECRET_RANDOM_BYTES = 32 };
+enum { SECRET_RANDOM_BYTES = 32, SECRET_AGAIN_MS = 60 * 1000 };
 
 struct secret {
-	struct object object;
+	enum secret_state { SECRET_UNKNOWN, SECRET_ABSENT, SECRET_KNOWN } state;
+	bool asking;
+	bool fruitless;          /* it was created, by any node, but never read since */
+	struct instant again;    /* when to read it again */
+	bool creating;           /* the last request */
 	struct kube_secret file; /* empty: not read yet */
+	struct backoff backoff;
+	struct trouble trouble;
+	const struct place *place;
+	struct prng *prng;
+	struct log *log;
 };
 
 /* All are borrowed for good. */
-void secret_init(struct secret *secret, const char *namespace, const struct place *place,
-		 struct prng *prng, struct log *log);
+void secret_init(struct secret *secret, const struct place *place, struct prng *prng,
+		 struct log *log);
 
 /* `fresh`: from getrandom and used for nothing else; the key, if this request creates the Secret.
  * True: send *ret now; it is in the arena. */

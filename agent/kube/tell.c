@@ -2,18 +2,70 @@
 #include "kube/tell.h"
 
 #include <errno.h>
+#include <poll.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/text.h"
 
-void tell_init(struct tell *tell, const char *socket, struct log *log)
+void tell_init(struct tell *tell, const char *socket, const struct tell_owner *owner, void *arg,
+	       struct log *log)
 {
-	*tell = (struct tell){ .socket = socket, .log = log };
+	*tell = (struct tell){
+		.socket = socket, .log = log, .owner = owner, .arg = arg, .wait_fd = -1
+	};
 }
 
-bool tell_is_up_to_date(const struct tell *tell, const struct tell_news *news)
+void tell_done(struct tell *tell)
 {
-	return tell->state == TELL_ANSWERS && news->list != 0 && tell->agent.list == news->list;
+	if (tell->wait_fd >= 0)
+		close(tell->wait_fd);
+}
+
+/* ---- calls */
+
+static void wait_for_call(struct tell *tell)
+{
+	struct talk talk = { .socket = tell->socket, .total_ms = TELL_PATIENCE_MS };
+	Weft__Local__Request request = WEFT__LOCAL__REQUEST__INIT;
+
+	request.version = WEFT_LOCAL_VERSION;
+	request.what_case = WEFT__LOCAL__REQUEST__WHAT_WAIT;
+	request.wait = true;
+	tell->wait_fd = talk_begin(&talk, &request);
+}
+
+/* After anything but a call we wait again with the next update, so this never spins. */
+void tell_fetch_call(struct tell *tell)
+{
+	struct talk talk = { .total_ms = TELL_CALL_PATIENCE_MS };
+	struct pollfd ready = { .fd = tell->wait_fd, .events = POLLIN };
+	Weft__Local__Answer *answer;
+
+	if (poll(&ready, 1, 0) != 1)
+		return;
+	tell->wait_fd = -1;
+	if (talk_finish(&talk, ready.fd, &answer) != TALK_ANSWERED)
+		return;
+	if (answer->call) {
+		wait_for_call(tell);
+		tell->owner->call(tell->arg, answer->call);
+	}
+	weft__local__answer__free_unpacked(answer, NULL);
+}
+
+void tell_called(struct tell *tell, Weft__Local__Called *called)
+{
+	struct talk talk = { .socket = tell->socket, .total_ms = TELL_CALL_PATIENCE_MS };
+	Weft__Local__Request request = WEFT__LOCAL__REQUEST__INIT;
+	Weft__Local__Answer *answer;
+	int error;
+
+	request.version = WEFT_LOCAL_VERSION;
+	request.what_case = WEFT__LOCAL__REQUEST__WHAT_CALLED;
+	request.called = called;
+	if (talk_ask(&talk, &request, NULL, 0, &answer, &error) == TALK_ANSWERED)
+		weft__local__answer__free_unpacked(answer, NULL);
 }
 
 /* ---- one question */
@@ -63,10 +115,14 @@ static void answer_came(struct tell *tell, const Weft__Local__Answer *answer)
 			 tell->agent.has_cluster ? text_uuid(TEXT_BUF(UUID), tell->agent.cluster)
 						 : "",
 			 tell->agent.ready ? "" : ", not ready yet");
+	for (size_t i = 0; i < answer->kube->n_questions; i++)
+		tell->owner->question(tell->arg, answer->kube->questions[i]);
+	if (tell->wait_fd < 0)
+		wait_for_call(tell);
 }
 
 /* False: stop for now. */
-static bool send_message(struct tell *tell, const struct message *message)
+static bool send_message(struct tell *tell, struct message *message)
 {
 	struct talk talk = { .socket = tell->socket, .total_ms = TELL_PATIENCE_MS };
 	Weft__Local__Answer *answer = NULL;
@@ -77,6 +133,7 @@ static bool send_message(struct tell *tell, const struct message *message)
 	arena_init(&arena, ARENA_UNLIMITED);
 	end = talk_ask(&talk, message_encode(message, &arena), NULL, 0, &answer, &error);
 	arena_done(&arena);
+	message->n_findings = 0;
 	if (end == TALK_ANSWERED) {
 		answer_came(tell, answer);
 		weft__local__answer__free_unpacked(answer, NULL);
@@ -89,13 +146,6 @@ static bool send_message(struct tell *tell, const struct message *message)
 
 /* ---- all there is to tell */
 
-static struct message message_of(const struct tell_news *news)
-{
-	return (struct message){ .founding = news->founding,
-				 .secret = news->secret,
-				 .trouble = news->trouble };
-}
-
 static bool any_left(const struct nodes *nodes, size_t at)
 {
 	const struct node *node;
@@ -106,7 +156,7 @@ static bool any_left(const struct nodes *nodes, size_t at)
 static void tell_whole(struct tell *tell, const struct tell_news *news)
 {
 	const struct node *page[MESSAGE_NODES_MAX];
-	struct message message = message_of(news);
+	struct message message = news->rest;
 	size_t at = 0;
 
 	message.list = news->list;
@@ -126,7 +176,7 @@ static void tell_whole(struct tell *tell, const struct tell_news *news)
 static void tell_changes(struct tell *tell, const struct tell_news *news)
 {
 	const struct node *page[MESSAGE_NODES_MAX];
-	struct message message = message_of(news);
+	struct message message = news->rest;
 
 	message.list = news->list;
 	message.nodes = page;
@@ -143,7 +193,7 @@ static void tell_changes(struct tell *tell, const struct tell_news *news)
 
 void tell_agent(struct tell *tell, const struct tell_news *news)
 {
-	struct message nothing = message_of(news);
+	struct message nothing = news->rest;
 
 	if (news->list == 0)
 		send_message(tell, &nothing);

@@ -5,16 +5,27 @@
  * another one, as after its restart. The agent may be down at any time. Nothing is lost then,
  * because its next answer says which list it has. Waits for each answer, which takes about a
  * millisecond.
+ *
+ * The agent cannot dial us. So one more request stays open, which it answers when it has a call.
  */
 #include "cni-shim/talk.h"
 #include "kube/message.h"
 #include "log/log.h"
 
-enum { TELL_PATIENCE_MS = 1000 };
+enum { TELL_PATIENCE_MS = 1000, TELL_CALL_PATIENCE_MS = 4000 /* megabytes, to a busy keeper */ };
+
+/* Gets what the agent wants from the API server; borrowed for the call. */
+struct tell_owner {
+	void (*question)(void *arg, const Weft__Local__Question *question);
+	void (*call)(void *arg, const Weft__Local__Call *call);
+};
 
 struct tell {
 	const char *socket;
 	struct log *log;
+	const struct tell_owner *owner;
+	void *arg;
+	int wait_fd; /* readable: call tell_fetch_call; negative: none */
 	enum tell_state {
 		TELL_UNTRIED,
 		TELL_ANSWERS,
@@ -25,16 +36,18 @@ struct tell {
 };
 
 struct tell_news {
-	struct nodes *nodes;                  /* marks which the agent knows */
-	uint64_t list;                        /* of which they are; 0: there is none */
-	const struct kube_founding *founding; /* NULL: not known */
-	struct bytes secret;                  /* the key file; empty: not known */
-	const char *trouble;                  /* or "" */
+	struct nodes *nodes; /* marks which the agent knows */
+	uint64_t list;       /* of which they are; 0: there is none */
+	struct message rest; /* for each request; its findings only for the first */
 };
 
-/* Both are borrowed for good. */
-void tell_init(struct tell *tell, const char *socket, struct log *log);
+/* All are borrowed for good. */
+void tell_init(struct tell *tell, const char *socket, const struct tell_owner *owner, void *arg,
+	       struct log *log);
+void tell_done(struct tell *tell);
 /* Sends at least one request. */
 void tell_agent(struct tell *tell, const struct tell_news *news);
-/* The agent answers, and has our latest list. */
-bool tell_is_up_to_date(const struct tell *tell, const struct tell_news *news);
+/* Passes the agent's call to the owner, if there is one. */
+void tell_fetch_call(struct tell *tell);
+/* The answer is lost if the agent is away. */
+void tell_called(struct tell *tell, Weft__Local__Called *called);

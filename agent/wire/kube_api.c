@@ -6,12 +6,18 @@
 #include <sodium.h>
 
 #include "base/text.h"
+#include "core/action.h"
 #include "wire/json.h"
 #include "wire/json_cut.h"
 
 /* The condition that says of a Node whether its pods have a network, and our reason for it. */
-#define NETWORK_TYPE   "NetworkUnavailable"
-#define NETWORK_REASON "WeftIsUp"
+#define NETWORK_TYPE    "NetworkUnavailable"
+#define NETWORK_REASON  "WeftIsUp"
+
+#define HEAD_ANNOTATION "weft/head"
+#define AUDIENCE        "weft"
+
+enum { BASE64 = sodium_base64_VARIANT_ORIGINAL };
 
 /* ---- single fields */
 
@@ -48,11 +54,11 @@ static int take_word(struct bytes value, const char *field, char *ret, size_t ma
 }
 
 /* For people to read; what is too long is cut. */
-static void take_text(struct bytes value, char ret[static KUBE_TEXT_MAX + 1])
+static void take_text(struct bytes value, char *ret, size_t max)
 {
 	cJSON *json = parse(value);
 	const char *text = string_of(json);
-	size_t len = strnlen(text, KUBE_TEXT_MAX);
+	size_t len = strnlen(text, max);
 
 	for (size_t i = 0; i < len; i++)
 		ret[i] = text[i] >= ' ' && text[i] <= '~' ? text[i] : '?';
@@ -69,6 +75,25 @@ static int cut_object(struct bytes json, const char *what, struct json_field *fi
 				  what, json.len, KUBE_ANSWER_MAX);
 	return json_cut_fields(json, fields, n) ? 0
 						: refuse_field(err, what, "a whole JSON object");
+}
+
+/* Both are empty if there is none. */
+static struct bytes field_of(struct bytes object, const char *name)
+{
+	struct json_field field = { .name = name };
+
+	(void)json_cut_fields(object, &field, 1);
+	return field.value;
+}
+
+static struct bytes first_of(struct bytes array)
+{
+	struct json_cut cut;
+	struct bytes first;
+
+	if (json_cut_begin(&cut, array, '[') && json_cut_element(&cut, &first))
+		return first;
+	return (struct bytes){ 0 };
 }
 
 /* ---- a Node */
@@ -243,8 +268,9 @@ int kube_status_decode(struct bytes json, struct kube_status *ret, struct err *e
 	if (cJSON_IsNumber(code) && code->valueint >= 100 && code->valueint < 600)
 		ret->code = (unsigned)code->valueint;
 	cJSON_Delete(code);
-	take_text(status[2].value, ret->reason);
-	take_text(status[3].value, ret->message);
+	take_text(status[2].value, ret->reason, KUBE_TEXT_MAX);
+	take_text(status[3].value, ret->message, KUBE_TEXT_MAX);
+	take_text(field_of(field_of(json, "details"), "name"), ret->name, KUBE_TEXT_MAX);
 	return 0;
 }
 
@@ -289,73 +315,63 @@ int kube_event_decode(struct bytes line, struct kube_event *ret, struct err *err
 	return result < 0 ? result : take_event(event[0].value, event[1].value, ret, err);
 }
 
-/* ---- the ConfigMap */
+/* ---- the ledger and its Lease */
 
-/* 8-4-4-4-12 digits, of either case. */
-static bool parse_uuid(const char *text, uint8_t ret[static 16])
-{
-	char digits[2 * 16 + 1];
-	size_t n = 0;
-
-	if (strlen(text) != TEXT_UUID_MAX - 1)
-		return false;
-	for (size_t i = 0; i < TEXT_UUID_MAX - 1; i++) {
-		bool dash = i == 8 || i == 13 || i == 18 || i == 23;
-
-		if (dash != (text[i] == '-'))
-			return false;
-		if (!dash)
-			digits[n++] = text[i];
-	}
-	digits[n] = '\0';
-	return text_parse_hex(digits, ret, 16, NULL) == 0;
-}
-
-static bool take_uuid(struct bytes value, uint8_t ret[static 16])
+static struct bytes take_base64(struct bytes value, struct arena *arena)
 {
 	cJSON *json = parse(value);
-	bool good = parse_uuid(string_of(json), ret);
+	const char *text = string_of(json);
+	size_t max = strlen(text), len;
+	uint8_t *data = arena_alloc(arena, max);
 
+	if (sodium_base642bin(data, max, text, max, NULL, &len, NULL, BASE64) < 0)
+		len = 0;
 	cJSON_Delete(json);
-	return good;
+	return (struct bytes){ data, len };
 }
 
-static bool take_uid(struct bytes value, uint8_t ret[static 16])
+int kube_stored_decode(struct bytes json, struct arena *arena, struct kube_stored *ret,
+		       struct err *err)
 {
-	cJSON *json = parse(value);
-	bool good = text_parse_hex(string_of(json), ret, 16, NULL) == 0;
-
-	cJSON_Delete(json);
-	return good;
-}
-
-int kube_founding_decode(struct bytes json, struct kube_founding *ret, struct err *err)
-{
-	struct json_field map[] = { { .name = "kind" }, { .name = "data" } };
-	struct json_field data[] = { { .name = "cluster" },
-				     { .name = "founder" },
-				     { .name = "node" } };
-	int result = cut_object(json, "the ConfigMap", map, 2, err);
+	struct json_field object[] = { { .name = "metadata" },
+				       { .name = "binaryData" },
+				       { .name = "spec" } };
+	int result = cut_object(json, "the answer", object, 3, err);
 
 	if (result < 0)
 		return result;
-	if (!bytes_are(map[0].value, "\"ConfigMap\""))
-		return refuse_field(err, "kind", "ConfigMap");
-	(void)json_cut_fields(map[1].value, data, 3);
-	if (!take_uuid(data[0].value, ret->cluster))
-		return refuse_field(err, "data.cluster",
-				    "a UUID like 6ba7b810-9dad-41d1-80b4-00c04fd430c8");
-	if (!take_uid(data[1].value, ret->founder))
-		return refuse_field(err, "data.founder", "32 hex digits, the uid of an agent");
-	return take_word(data[2].value, "data.node", ret->node, KUBE_NAME_MAX, err);
+	take_text(field_of(field_of(object[0].value, "annotations"), HEAD_ANNOTATION), ret->head,
+		  KUBE_HEAD_MAX);
+	ret->value = take_base64(field_of(object[1].value, "ledger"), arena);
+	take_text(field_of(object[2].value, "holderIdentity"), ret->holder, KUBE_NAME_MAX);
+	return take_word(field_of(object[0].value, "resourceVersion"), "metadata.resourceVersion",
+			 ret->version, KUBE_VERSION_MAX, err);
+}
+
+/* ---- a TokenReview */
+
+int kube_review_decode(struct bytes json, struct kube_review *ret, struct err *err)
+{
+	struct bytes status = field_of(json, "status"), user = field_of(status, "user");
+	struct bytes extra = field_of(user, "extra");
+
+	*ret = (struct kube_review){ 0 };
+	if (!bytes_are(field_of(json, "kind"), "\"TokenReview\""))
+		return refuse_field(err, "kind", "TokenReview");
+	if (!bytes_are(field_of(status, "authenticated"), "true") ||
+	    !bytes_are(first_of(field_of(status, "audiences")), "\"" AUDIENCE "\""))
+		return 0;
+	(void)take_word(field_of(user, "username"), "", ret->user, KUBE_TEXT_MAX, NULL);
+	(void)take_word(first_of(field_of(extra, "authentication.kubernetes.io/node-name")), "",
+			ret->node, KUBE_NAME_MAX, NULL);
+	(void)take_word(first_of(field_of(extra, "authentication.kubernetes.io/node-uid")), "",
+			ret->node_uid, KUBE_UID_MAX, NULL);
+	return 0;
 }
 
 /* ---- the Secret */
 
-enum {
-	BASE64 = sodium_base64_VARIANT_ORIGINAL,
-	SECRET_BASE64_MAX = (WEFT_SECRET_FILE_MAX + 2) / 3 * 4,
-};
+enum { SECRET_BASE64_MAX = (WEFT_SECRET_FILE_MAX + 2) / 3 * 4 };
 
 static bool take_key_file(struct bytes value, struct kube_secret *ret)
 {
@@ -402,42 +418,75 @@ static void add_string(cJSON *to, const char *name, const char *text)
 	assert(added);
 }
 
-static cJSON *begin_object(const char *kind, const char *namespace, const char *name)
+static cJSON *begin_object(const char *api, const char *kind)
 {
-	cJSON *json = cJSON_CreateObject(), *metadata, *labels;
+	cJSON *json = cJSON_CreateObject();
 
-	add_string(json, "apiVersion", "v1");
+	add_string(json, "apiVersion", api);
 	add_string(json, "kind", kind);
-	metadata = add_object(json, "metadata");
-	add_string(metadata, "name", name);
-	add_string(metadata, "namespace", namespace);
-	labels = add_object(metadata, "labels");
-	add_string(labels, "app.kubernetes.io/name", "weft");
 	return json;
 }
 
-const char *kube_founding_encode(const char *namespace, const char *name,
-				 const struct kube_founding *founding, struct arena *arena)
+static cJSON *add_metadata(cJSON *to, const char *namespace, const char *name, const char *replaces)
 {
-	cJSON *json = begin_object("ConfigMap", namespace, name), *data, *immutable;
-	char hex[2 * 16 + 1];
+	cJSON *metadata = add_object(to, "metadata");
 
-	immutable = cJSON_AddTrueToObject(json, "immutable");
-	assert(immutable);
-	data = add_object(json, "data");
-	add_string(data, "cluster", text_uuid(TEXT_BUF(UUID), founding->cluster));
-	add_string(data, "founder", text_hex(hex, founding->founder, 16));
-	add_string(data, "node", founding->node);
+	add_string(metadata, "name", name);
+	add_string(metadata, "namespace", namespace);
+	if (*replaces)
+		add_string(metadata, "resourceVersion", replaces);
+	add_string(add_object(metadata, "labels"), "app.kubernetes.io/name", "weft");
+	return metadata;
+}
+
+const char *kube_ledger_encode(const char *namespace, const char *replaces, const char *head,
+			       struct bytes value, struct arena *arena)
+{
+	cJSON *json = begin_object("v1", "ConfigMap");
+	cJSON *metadata = add_metadata(json, namespace, KUBE_LEDGER, replaces);
+	size_t size = sodium_base64_encoded_len(value.len, BASE64);
+	char *text = arena_alloc(arena, size);
+
+	add_string(add_object(metadata, "annotations"), HEAD_ANNOTATION, head);
+	sodium_bin2base64(text, size, value.data, value.len, BASE64);
+	add_string(add_object(json, "binaryData"), "ledger", text);
+	return json_print(json, arena);
+}
+
+const char *kube_lease_encode(const char *namespace, const char *replaces, const char *holder,
+			      const char *now, struct arena *arena)
+{
+	cJSON *json = begin_object("coordination.k8s.io/v1", "Lease");
+	cJSON *spec = add_object(json, "spec");
+	cJSON *added =
+		cJSON_AddNumberToObject(spec, "leaseDurationSeconds", LEASE_DURATION_MS / 1e3);
+
+	assert(added);
+	add_metadata(json, namespace, KUBE_LEASE, replaces);
+	add_string(spec, "holderIdentity", holder);
+	add_string(spec, "renewTime", now);
+	return json_print(json, arena);
+}
+
+const char *kube_review_encode(const char *token, struct arena *arena)
+{
+	cJSON *json = begin_object("authentication.k8s.io/v1", "TokenReview");
+	cJSON *spec = add_object(json, "spec");
+	cJSON *added = cJSON_AddRawToObject(spec, "audiences", "[\"" AUDIENCE "\"]");
+
+	assert(added);
+	add_string(spec, "token", token);
 	return json_print(json, arena);
 }
 
 const char *kube_secret_encode(const char *namespace, const char *name,
 			       const struct kube_secret *secret, struct arena *arena)
 {
-	cJSON *json = begin_object("Secret", namespace, name);
+	cJSON *json = begin_object("v1", "Secret");
 	char text[SECRET_BASE64_MAX + 1];
 
 	sodium_bin2base64(text, sizeof(text), secret->data, secret->len, BASE64);
+	add_metadata(json, namespace, name, "");
 	add_string(json, "type", "Opaque");
 	add_string(add_object(json, "data"), "secret", text);
 	return json_print(json, arena);

@@ -25,6 +25,7 @@ enum {
 	/* Bytes of an answer, and of a watch's line. etcd takes objects of 1.5 MiB, and a control
 	 * character is one byte there and six here. */
 	KUBE_ANSWER_MAX = 16 << 20,
+	KUBE_HEAD_MAX = 1023,  /* the annotation of the ledger's ConfigMap */
 	KUBE_LIST_MAX = 16384, /* nodes of a cluster */
 };
 
@@ -50,6 +51,7 @@ struct kube_page {
 struct kube_status {
 	unsigned code; /* as in HTTP; 0: it did not say */
 	char reason[KUBE_TEXT_MAX + 1], message[KUBE_TEXT_MAX + 1]; /* printable */
+	char name[KUBE_TEXT_MAX + 1]; /* of the object that it is about; or empty */
 };
 
 enum kube_event_type {
@@ -65,10 +67,22 @@ struct kube_event {
 	struct kube_status status;
 };
 
-/* The founder of the cluster: the content of the ConfigMap. */
-struct kube_founding {
-	uint8_t cluster[16], founder[16];
-	char node[KUBE_NAME_MAX + 1];
+#define KUBE_LEDGER "weft-ledger" /* the ConfigMap */
+#define KUBE_LEASE  "weft-keeper"
+
+/* Either of them, or its metadata. All but `version` is empty if it is missing or damaged: the
+ * agent judges the content. */
+struct kube_stored {
+	char version[KUBE_VERSION_MAX + 1];
+	char head[KUBE_HEAD_MAX + 1];
+	struct bytes value;
+	char holder[KUBE_NAME_MAX + 1];
+};
+
+/* The verdict on a pod's token. All is empty unless it is valid for the audience weft. */
+struct kube_review {
+	char user[KUBE_TEXT_MAX + 1];
+	char node[KUBE_NAME_MAX + 1], node_uid[KUBE_UID_MAX + 1];
 };
 
 /* The cluster's key file: the content of the Secret. */
@@ -83,14 +97,20 @@ int kube_page_decode(struct bytes json, struct arena *arena, struct kube_page *r
 int kube_node_decode(struct bytes json, struct kube_node *ret, struct err *err);
 /* One line of a watch on nodes, with or without its end. */
 int kube_event_decode(struct bytes line, struct kube_event *ret, struct err *err);
-int kube_founding_decode(struct bytes json, struct kube_founding *ret, struct err *err);
+/* The value is in the arena, which has no limit. */
+int kube_stored_decode(struct bytes json, struct arena *arena, struct kube_stored *ret,
+		       struct err *err);
+int kube_review_decode(struct bytes json, struct kube_review *ret, struct err *err);
 /* An empty file is refused. err quotes nothing of the input. */
 int kube_secret_decode(struct bytes json, struct kube_secret *ret, struct err *err);
 int kube_status_decode(struct bytes json, struct kube_status *ret, struct err *err);
 
-/* The ConfigMap. It is immutable, because editing it would split the cluster. */
-const char *kube_founding_encode(const char *namespace, const char *name,
-				 const struct kube_founding *founding, struct arena *arena);
+/* `replaces` is a resourceVersion, or empty for a create. `now`: RFC 3339 with microseconds. */
+const char *kube_ledger_encode(const char *namespace, const char *replaces, const char *head,
+			       struct bytes value, struct arena *arena);
+const char *kube_lease_encode(const char *namespace, const char *replaces, const char *holder,
+			      const char *now, struct arena *arena);
+const char *kube_review_encode(const char *token, struct arena *arena);
 /* The Secret. It is not immutable, because operators edit it to rotate keys. */
 const char *kube_secret_encode(const char *namespace, const char *name,
 			       const struct kube_secret *secret, struct arena *arena);

@@ -9,17 +9,18 @@
 #include "proto/local.pb-c.h"
 #include "weft/net.h"
 #include "wire/fields.h"
+#include "wire/local_kube.h"
 #include "wire/unpack.h"
 
 enum {
 	LENGTH_LEN = 4,
-	ARENA_MAX = 2 * LOCAL_REQUEST_MAX, /* a request unpacked */
-	KUBE_NODES_MAX = 256,              /* in one message */
+	KUBE_NODES_MAX = 256, /* in one message */
 };
 
 static const struct unpack_count counts[] = {
 	{ &weft__local__keeper_change__descriptor, 4, KEEPER_WITHOUT_MAX },
 	{ &weft__local__kube__descriptor, 4, KUBE_NODES_MAX },
+	{ &weft__local__kube__descriptor, 9, QUESTIONS_MAX },
 };
 
 /* Only root's programs connect, but the shim passes on text that users of the runtime wrote. */
@@ -160,18 +161,19 @@ static struct bytes answer_status(const struct local_request *request, const str
 static struct bytes answer_kube(const struct platform_answer *from, struct arena *arena)
 {
 	Weft__Local__Answer to = WEFT__LOCAL__ANSWER__INIT;
-	Weft__Local__KubeAnswer kube = WEFT__LOCAL__KUBE_ANSWER__INIT;
 
 	assert(from);
 	to.version = LOCAL_VERSION;
-	to.kube = &kube;
-	kube.uid = give_bytes(&from->uid, sizeof(from->uid));
-	kube.name = give_string(from->name);
-	kube.cluster = give_bytes_or_none(&from->cluster, sizeof(from->cluster));
-	kube.list = from->list;
-	kube.wants_founding = from->wants_founding;
-	kube.ready = from->ready;
-	kube.detail = give_text(from->detail, arena);
+	to.kube = local_kube_give_answer(from, arena);
+	return frame_answer(&to, arena);
+}
+
+struct bytes local_call_encode(const struct store_call *call, struct arena *arena)
+{
+	Weft__Local__Answer to = WEFT__LOCAL__ANSWER__INIT;
+
+	to.version = LOCAL_VERSION;
+	to.call = local_kube_give_call(call, arena);
 	return frame_answer(&to, arena);
 }
 
@@ -312,43 +314,6 @@ static int decode_range(struct decoding *d, const char *text)
 	return reject_unknown_client(d, "this is not a range", why.text);
 }
 
-static bool take_node(const Weft__Local__KubeNode *from, struct platform_node *ret, struct err *err)
-{
-	*ret = (struct platform_node){ .gone = from->gone };
-	if (!take_name(from->name, "KubeNode.name", ret->name, err))
-		return false;
-	if (strlen(from->uid) > NODE_REF_MAX)
-		return err_refuse(err, EINVAL, "KubeNode.uid is too long"), false;
-	strcpy(ret->ref, from->uid);
-	return !from->address[0] || text_parse_ip4(from->address, &ret->ip, err) == 0;
-}
-
-static bool take_news(struct decoding *d, const Weft__Local__Kube *from, struct platform_news *ret,
-		      struct err *err)
-{
-	struct platform_founding *founding = give_room(d->arena, 1, sizeof(*founding));
-	struct platform_node *nodes =
-		give_room(d->arena, from->n_nodes + 1, sizeof(struct platform_node));
-
-	*ret = (struct platform_news){ .list = from->list,
-				       .first = from->first,
-				       .last = from->last,
-				       .n = from->n_nodes,
-				       .nodes = nodes };
-	for (size_t i = 0; i < from->n_nodes; i++)
-		if (!take_node(from->nodes[i], &nodes[i], err))
-			return false;
-	if (!take_text(from->trouble, "Kube.trouble", ret->trouble, TEXT_LEN_MAX, err))
-		return false;
-	if (!from->founding)
-		return true;
-	ret->founding = founding;
-	return take_bytes(&from->founding->cluster, "Founding.cluster", &founding->cluster,
-			  sizeof(founding->cluster), err) &&
-	       take_uid(&from->founding->founder, "Founding.founder", &founding->founder, err) &&
-	       take_name(from->founding->node, "Founding.node", founding->node, err);
-}
-
 static bool take_secret(struct decoding *d, const ProtobufCBinaryData *from, struct err *err)
 {
 	uint8_t *copy;
@@ -367,13 +332,24 @@ static int decode_kube(struct decoding *d, const Weft__Local__Request *from)
 {
 	struct platform_news *news = give_room(d->arena, 1, sizeof(*news));
 	struct err why = { 0 };
+	bool good = true;
 
-	if (from->what_case != WEFT__LOCAL__REQUEST__WHAT_KUBE)
+	if (from->what_case == WEFT__LOCAL__REQUEST__WHAT_WAIT) {
+		d->ret->waits = true;
+	} else if (from->what_case == WEFT__LOCAL__REQUEST__WHAT_CALLED) {
+		*d->ret_answer = answer_done(d->arena);
+		d->ret->called = give_room(d->arena, 1, sizeof(*d->ret->called));
+		good = local_kube_take_called(from->called, d->arena, d->ret->called, &why);
+	} else if (from->what_case == WEFT__LOCAL__REQUEST__WHAT_KUBE) {
+		d->ret->request.type = REQUEST_PLATFORM;
+		d->ret->request.platform = news;
+		good = local_kube_take_news(from->kube, d->arena, news, &why) &&
+		       take_secret(d, &from->kube->secret, &why);
+	} else {
 		return reject_unknown_client(d, "this socket serves weft-kube only",
 					     "use weft.sock as root");
-	d->ret->request.type = REQUEST_PLATFORM;
-	d->ret->request.platform = news;
-	if (take_news(d, from->kube, news, &why) && take_secret(d, &from->kube->secret, &why))
+	}
+	if (good)
 		return 0;
 	return reject_unknown_client(d, "the update from weft-kube cannot be read", why.text);
 }
@@ -451,16 +427,17 @@ int local_request_decode(enum local_door door, struct bytes frame, struct arena 
 {
 	struct decoding d = { door, ret, arena, ret_answer, err };
 	const Weft__Local__Request *from = NULL;
+	size_t max = door == LOCAL_DOOR_KUBE ? LOCAL_KUBE_MAX : LOCAL_REQUEST_MAX;
 	struct arena unpacked;
 	struct err why = { 0 };
 	int result;
 
 	memset(ret, 0, sizeof(*ret));
 	*err = (struct err){ 0 };
-	arena_init(&unpacked, ARENA_MAX);
-	if (frame.len > LOCAL_REQUEST_MAX)
-		err_refuse(&why, EMSGSIZE, "it has %zu bytes, at most %d are allowed", frame.len,
-			   LOCAL_REQUEST_MAX);
+	arena_init(&unpacked, 2 * max);
+	if (frame.len > max)
+		err_refuse(&why, EMSGSIZE, "it has %zu bytes, at most %zu are allowed", frame.len,
+			   max);
 	else
 		from = unpack(&weft__local__request__descriptor, &limits, frame, &unpacked, &why);
 	if (from)

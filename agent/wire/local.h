@@ -15,7 +15,9 @@
 
 enum {
 	LOCAL_REQUEST_MAX = WEFT_CONFIG_MAX + 65536, /* stdin and the rest */
-	LOCAL_STRING_MAX = 16384,                    /* of the rest: CNI_ARGS may be long */
+	LOCAL_KUBE_MAX = WEFT_LEDGER_MAX + 65536,
+	LOCAL_DECODED_FACTOR = 8, /* of the longest request: the limit of the caller's arena */
+	LOCAL_STRING_MAX = 16384, /* of the rest: CNI_ARGS may be long */
 	LOCAL_VERSION = WEFT_LOCAL_VERSION,
 };
 
@@ -30,6 +32,9 @@ struct local_request {
 	/* From weft-kube: the cluster's key file, unchecked and without a final 0; empty: not read
 	 * yet. It is in the arena, and not in `request`: the core never sees secrets. */
 	struct bytes secret;
+	/* From weft-kube, instead of `request`: it waits for a call; it has carried one out. */
+	bool waits;
+	struct call_answer *called; /* in the arena; *ret_answer is the receipt */
 };
 
 /* The socket on which a request came. Updates from weft-kube are accepted only on its own. */
@@ -46,3 +51,5 @@ int local_request_decode(enum local_door door, struct bytes frame, struct arena 
 /* The framed answer (length included), allocated in the arena. */
 struct bytes local_answer_encode(const struct local_request *request, const struct answer *answer,
 				 struct arena *arena);
+/* The same for a request that `waits`. */
+struct bytes local_call_encode(const struct store_call *call, struct arena *arena);

@@ -1,4 +1,4 @@
-# Weft for Kubernetes: kubectl apply -f weft.yaml. Nothing to edit on a cluster whose nodes have
+# Weft for Kubernetes 1.30 or later: kubectl apply -f weft.yaml. Nothing to edit if the nodes have
 # their CNI directories at /etc/cni/net.d and /opt/cni/bin (volumes cni-conf and cni-bin below).
 # Removal: kubectl delete -f weft.yaml, then follow the steps at the top of reset.yaml.
 apiVersion: v1
@@ -18,16 +18,21 @@ metadata:
   namespace: weft
 automountServiceAccountToken: false
 ---
-# Everything that weft-kube may do; the agent has no token. test/kube compares this with its rights.
+# Everything that weft-kube may do; the agent may do nothing. test/kube checks these rights.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: weft
 rules:
-# Find the other agents: addresses and UIDs of nodes, one list and then a watch.
+# Find the other agents: addresses and UIDs of nodes, one list and then a watch. The keeper reads
+# one Node before it frees the addresses of a node that seems deleted.
 - apiGroups: [""]
   resources: [nodes]
-  verbs: [list, watch]
+  verbs: [get, list, watch]
+# The keeper asks on which node a new agent runs.
+- apiGroups: [authentication.k8s.io]
+  resources: [tokenreviews]
+  verbs: [create]
 # Set NetworkUnavailable=False on its own node, so that the scheduler counts on the pod network.
 # RBAC cannot restrict this to one node; the ValidatingAdmissionPolicy below does. You may delete
 # this rule if no cloud provider sets NetworkUnavailable; weft-kube then logs the refusal and
@@ -48,9 +53,6 @@ subjects:
 - {kind: ServiceAccount, name: weft, namespace: weft}
 ---
 # Each node's token may write only the condition NetworkUnavailable, and only of its own node.
-# Kubernetes before 1.30 does not know this kind: kubectl reports an error, applies everything else,
-# and Weft works. But a stolen token of one node can then patch the status of all nodes and create
-# any ConfigMap or Secret in this namespace.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -99,41 +101,102 @@ spec:
   policyName: weft
   validationActions: [Deny]
 ---
-# It may create only one ConfigMap, the one that says who founds the cluster.
+# It may write only one ConfigMap and one Lease, and may take that Lease only for its own node. It
+# cannot make them immutable or undeletable. A node can take the Lease before it has run out;
+# keepers.yaml names the nodes that may take it at all.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
-  name: weft-founding
+  name: weft-store
 spec:
   failurePolicy: Fail
   matchConstraints:
     resourceRules:
-    - apiGroups: [""]
+    - apiGroups: ["", coordination.k8s.io]
       apiVersions: [v1]
-      operations: [CREATE]
-      resources: [configmaps]
+      operations: [CREATE, UPDATE]
+      resources: [configmaps, leases]
       scope: "*"
+    namespaceSelector:
+      matchLabels: {kubernetes.io/metadata.name: weft}
   matchConditions:
   - name: weft-kube
     expression: request.userInfo.username == 'system:serviceaccount:weft:weft'
   validations:
-  - expression: object.metadata.name == 'weft'
-    message: weft-kube may create only the ConfigMap weft
+  - expression: "object.metadata.name == (object.kind == 'Lease' ? 'weft-keeper' : 'weft-ledger')"
+    message: weft-kube may write only the ConfigMap weft-ledger and the Lease weft-keeper
+    reason: Forbidden
+  - expression: >-
+      object.kind != 'Lease' || dyn(object).spec.?holderIdentity.orValue('') in
+      request.userInfo.extra[?'authentication.kubernetes.io/node-name'].orValue([])
+    message: a node may take the Lease only for itself
+    reason: Forbidden
+  - expression: >-
+      !has(dyn(object).immutable) && !has(object.metadata.finalizers) &&
+      !has(object.metadata.ownerReferences)
+    message: weft-kube may not set immutable, finalizers or ownerReferences
     reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
 metadata:
-  name: weft-founding
+  name: weft-store
 spec:
-  policyName: weft-founding
+  policyName: weft-store
+  validationActions: [Deny]
+---
+# While the Lease is renewed, only its holder may write the ledger. An old Lease must not count:
+# after this policy was deleted and applied again, an API server shows it the same Lease until that
+# server restarts (github.com/kubernetes/kubernetes/issues/130887), and no other node could ever
+# be the keeper. The clock is the time that the API server notes for a changed value.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: weft-ledger
+spec:
+  failurePolicy: Fail
+  paramKind: {apiVersion: coordination.k8s.io/v1, kind: Lease}
+  matchConstraints:
+    resourceRules:
+    - apiGroups: [""]
+      apiVersions: [v1]
+      operations: [CREATE, UPDATE]
+      resources: [configmaps]
+      resourceNames: [weft-ledger]
+      scope: "*"
+    namespaceSelector:
+      matchLabels: {kubernetes.io/metadata.name: weft}
+  matchConditions:
+  - name: weft-kube
+    expression: request.userInfo.username == 'system:serviceaccount:weft:weft'
+  variables:
+  - name: changed
+    expression: oldObject == null || object.?binaryData.?ledger != oldObject.?binaryData.?ledger
+  - name: times
+    expression: >-
+      dyn(object.metadata).?managedFields.orValue([])
+      .filter(f, f.?fieldsV1[?'f:binaryData'][?'f:ledger'].hasValue()).map(f, timestamp(f.time))
+  validations:
+  - expression: >-
+      params.spec.?holderIdentity.orValue('') in
+      request.userInfo.extra[?'authentication.kubernetes.io/node-name'].orValue([]) ||
+      variables.changed && size(variables.times) == 1 &&
+      variables.times[0] > timestamp(params.spec.renewTime) + duration('15s')
+    message: only the holder of the Lease weft-keeper may write the ledger
+    reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: weft-ledger
+spec:
+  policyName: weft-ledger
+  # Without a Lease any node could create one. Deny would only stop the restore of a backup.
+  paramRef: {name: weft-keeper, namespace: weft, parameterNotFoundAction: Allow}
   validationActions: [Deny]
 ---
 # It may create only one Secret, the cluster's. The type matters: Kubernetes writes a token that
 # never expires into a Secret of the type kubernetes.io/service-account-token.
-# Before 1.30 a stolen token can create Secrets of any name and type in this namespace, but can read
-# only `weft`. While that Secret is absent, the thief can thus get a token of any service account of
-# this namespace. Keep no other service account with rights here.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -169,17 +232,28 @@ metadata:
   name: weft
   namespace: weft
 rules:
-# The first node to create the ConfigMap `weft` founds the cluster. The first to create the Secret
-# `weft` chooses the cluster's secret. RBAC does not see the name of an object that is being
-# created; the two policies above do.
+# RBAC does not see the name of an object that is being created; the policies above do.
 - apiGroups: [""]
   resources: [configmaps, secrets]
   verbs: [create]
-# All nodes read what the first one wrote.
+- apiGroups: [coordination.k8s.io]
+  resources: [leases]
+  verbs: [create]
+# The cluster's secret: the first node creates it, and all read it.
 - apiGroups: [""]
-  resources: [configmaps, secrets]
+  resources: [secrets]
   resourceNames: [weft]
   verbs: [get]
+# The ledger says which node owns which addresses.
+- apiGroups: [""]
+  resources: [configmaps]
+  resourceNames: [weft-ledger]
+  verbs: [get, update]
+# The Lease says which node writes the ledger.
+- apiGroups: [coordination.k8s.io]
+  resources: [leases]
+  resourceNames: [weft-keeper]
+  verbs: [get, update]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -245,6 +319,8 @@ spec:
         # 6785 reaches pods. Use a firewall that opens that port to the nodes only.
         - {name: WEFT_KUBE, value: "on"}
         - {name: WEFT_KUBE_GROUP, value: "6786"}
+        # "on": a host outside Kubernetes may join with the secret alone, without a pod's token.
+        - {name: WEFT_PLAIN_NODES, value: "off"}
         - {name: WEFT_CNI_BIN_DIR, value: /opt/cni/bin}
         - {name: WEFT_CNI_CONF_DIR, value: /etc/cni/net.d}
         securityContext:
@@ -319,6 +395,8 @@ spec:
           defaultMode: 0444
           sources:
           - serviceAccountToken: {path: token, expirationSeconds: 3607}
+          # Proves to the keeper on which node this pod runs. The API server grants it nothing.
+          - serviceAccountToken: {path: proof, audience: weft, expirationSeconds: 600}
           - configMap:
               name: kube-root-ca.crt
               items: [{key: ca.crt, path: ca.crt}]

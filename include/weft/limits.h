@@ -7,6 +7,9 @@ enum {
 	WEFT_CONFIG_MAX = 1 << 20, /* the network configuration on a CNI call's stdin */
 	/* Status of 10,000 peers with all blocks is about 3 MiB. */
 	WEFT_ANSWER_MAX = 16 << 20,
+	WEFT_LEDGER_MAX = 4 << 20, /* bytes of the shared store's value, before compression */
+	WEFT_QUESTIONS_MAX = 32,   /* that weft-kube works on at once */
+	WEFT_TOKEN_MAX = 4096,     /* bytes of a pod's token */
 };
 
 /* Bytes of a key file: text, one key a line. */

@@ -53,25 +53,35 @@ static void try_event(struct bytes line)
 }
 
 /* What was read can be written, and is then the same. */
-static void try_founding(struct bytes json)
+static void try_stored(struct bytes json)
 {
-	struct kube_founding founding, again;
+	struct kube_stored stored, again;
 	struct err err = { 0 };
 	struct arena arena;
-	const char *text;
 
-	if (kube_founding_decode(json, &founding, &err) < 0) {
-		must(*err.text);
-		return;
-	}
 	arena_init(&arena, ARENA_UNLIMITED);
-	text = kube_founding_encode("weft", "weft", &founding, &arena);
-	must(kube_founding_decode((struct bytes){ (const uint8_t *)text, strlen(text) }, &again,
-				  &err) == 0);
-	must(memcmp(founding.cluster, again.cluster, 16) == 0);
-	must(memcmp(founding.founder, again.founder, 16) == 0);
-	must(strcmp(founding.node, again.node) == 0);
+	if (kube_stored_decode(json, &arena, &stored, &err) < 0) {
+		must(*err.text);
+	} else {
+		json = bytes_of(kube_ledger_encode("weft", stored.version, stored.head,
+						   stored.value, &arena));
+		must(kube_stored_decode(json, &arena, &again, &err) == 0);
+		must(strcmp(stored.version, again.version) == 0);
+		must(strcmp(stored.head, again.head) == 0 &&
+		     bytes_equal(stored.value, again.value));
+	}
 	arena_done(&arena);
+}
+
+static void try_review(struct bytes json)
+{
+	struct kube_review review;
+	struct err err = { 0 };
+
+	if (kube_review_decode(json, &review, &err) < 0)
+		must(*err.text);
+	else
+		must(!*review.node || text_is_name(review.node, KUBE_NAME_MAX));
 }
 
 static void try_secret(struct bytes json)
@@ -111,7 +121,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
 	try_page(text);
 	try_event(text);
-	try_founding(text);
+	try_stored(text);
+	try_review(text);
 	try_secret(text);
 	try_status(text);
 	return 0;

@@ -11,6 +11,7 @@
 #include "wire/identity.h"
 #include "wire/peer_codec.h"
 #include "wire/records.h"
+#include "wire/shared_codec.h"
 
 #include "cni_configs.h"
 #include "conns.h"
@@ -230,6 +231,31 @@ static void questions(void)
 	ask("keeper", &request);
 }
 
+static void stored_ledger(struct prng *prng)
+{
+	Weft__Local__Request request = WEFT__LOCAL__REQUEST__INIT;
+	Weft__Local__Called called = WEFT__LOCAL__CALLED__INIT;
+	uint8_t packed[SEED_MAX];
+	struct arena arena;
+	struct bytes value;
+	struct rows rows;
+
+	arena_init(&arena, ARENA_UNLIMITED);
+	do
+		random_rows(prng, &arena, &rows);
+	while (!rows.config || rows.n_peers != 2 || rows.n_blocks != 2);
+	value = shared_value_encode(&rows, &arena);
+	called.type = WEFT__LOCAL__CALL__TYPE__READ_LEDGER;
+	called.result = WEFT__LOCAL__CALLED__RESULT__DONE;
+	called.revision = arena_strdup(&arena, "7");
+	called.head = shared_head_encode(&(struct ledger_head){ .node = "n1" }, &arena);
+	called.value = (ProtobufCBinaryData){ value.len, (uint8_t *)(uintptr_t)value.data };
+	request.what_case = WEFT__LOCAL__REQUEST__WHAT_CALLED;
+	request.called = &called;
+	save("local_kube", "ledger", packed, weft__local__request__pack(&request, packed));
+	arena_done(&arena);
+}
+
 static void texts(void)
 {
 	static const char environment[] = "\1"
@@ -255,6 +281,7 @@ int main(int argc, char **argv)
 	records(&prng);
 	identities();
 	questions();
+	stored_ledger(&prng);
 	texts();
 	return 0;
 }

@@ -41,6 +41,8 @@ UP_S = 120                # with ten others at work; 10 s on a machine of its ow
 
 
 class Cluster(rig.Owned):
+    url = f"https://{API_ADDRESS}:{components.API_PORT}"
+
     def __init__(self, nodes=3, proxy="iptables", build=None):
         """`build`: directory of Weft's programs for the machines' PATH."""
         self.size, self.proxy_mode, self.build = nodes, proxy, build
@@ -60,7 +62,7 @@ class Cluster(rig.Owned):
             self.make_files()
             self.make_machines()
             self.start_control_plane()
-            self.start_nodes()
+            self.start_nodes(self.nodes)
         except BaseException:
             self.show_logs()
             self.close()
@@ -117,12 +119,10 @@ class Cluster(rig.Owned):
             ("controller-manager", "/CN=system:kube-controller-manager"),
             ("scheduler", "/CN=system:kube-scheduler"),
             ("kube-proxy", "/CN=system:kube-proxy")]
-        wanted += [(f"n{i}", f"/O=system:nodes/CN=system:node:n{i}", "clientAuth,serverAuth",
-                    f"DNS:n{i},IP:{UNDERLAY}.{i}") for i in range(1, self.size + 1)]
         with ThreadPoolExecutor(4) as pool:
             list(pool.map(lambda certificate: pki.certificate(*certificate), wanted))
         for name in [w[0] for w in wanted if w[0] not in ("apiserver", "front-proxy-client")]:
-            pki.kubeconfig(name, f"https://{API_ADDRESS}:{components.API_PORT}")
+            pki.kubeconfig(name, self.url)
 
     def make_machines(self):
         self.underlay = self.outside = rig.Underlay("outside", self.tag, self.tools)
@@ -131,7 +131,16 @@ class Cluster(rig.Owned):
                              link set lan up""")
         self.control = self.make_machine("cp", 100)
         for number in range(1, self.size + 1):
-            self.nodes.append(self.make_machine(f"n{number}", number))
+            self.make_node(f"n{number}", number)
+
+    def make_node(self, name, number):
+        """A machine with a new disk; `number` ends its address."""
+        self.pki.certificate(name, f"/O=system:nodes/CN=system:node:{name}",
+                             "clientAuth,serverAuth", f"DNS:{name},IP:{UNDERLAY}.{number}")
+        self.pki.kubeconfig(name, self.url)
+        shutil.rmtree(self.path(name), ignore_errors=True)
+        self.nodes.append(self.make_machine(name, number))
+        return self.nodes[-1]
 
     def make_machine(self, name, number):
         disk = self.path(name)
@@ -170,26 +179,39 @@ class Cluster(rig.Owned):
             said = self.control.run(
                 "curl", "-s", "-m", "5", "--cacert", "/mnt/pki/ca.crt", "--cert",
                 "/mnt/pki/admin.crt", "--key", "/mnt/pki/admin.key",
-                f"https://{API_ADDRESS}:{components.API_PORT}/readyz", check=False).stdout
+                f"{self.url}/readyz", check=False).stdout
             return said == "ok" or NotYet(said[-200:] or "no answer")
         wait_until(ready, seconds, "API server ready")
 
-    def start_nodes(self):
-        for node in self.nodes:
+    def start_nodes(self, nodes, before_kubelet=lambda: None):
+        for node in nodes:
             node.write(containerd.CONFIG, containerd.config())
             node.run("cp", *(f"{PLUGINS}/{name}" for name in STANDARD_PLUGINS), "/opt/cni/bin")
             node.start("containerd", "containerd", "-c", containerd.CONFIG)
             node.write("/etc/kubelet.json", components.kubelet_config(node.name))
-        for node in self.nodes:
+        for node in nodes:
             wait_until(lambda: node.run("test", "-S", containerd.SOCKET,
                                         check=False).returncode == 0,
                        30, f"containerd on {node.name}", [node.daemons["containerd"].process])
+            before_kubelet()
             node.start("kubelet", cache.program("kubelet"), "--config=/etc/kubelet.json",
                        f"--kubeconfig={components.PKI}/{node.name}.conf",
                        f"--hostname-override={node.name}", f"--node-ip={node.address}")
             self.start_proxy(node, self.proxy_mode)
-        for node in self.nodes:  # of several, kubectl waits for the first alone
+        for node in nodes:  # of several, kubectl waits for the first alone
             self.kubectl("wait", "--for=create", f"--timeout={UP_S}s", f"node/{node.name}")
+
+    def power_off(self, node):
+        """Without a word to anybody. Its disk and its Node stay."""
+        self.underlay.ip(f"link del {node.name}")
+        node.destroy()
+        self.nodes.remove(node)
+
+    def power_on(self, node):
+        node.boot()
+        self.nodes.append(node)
+        self.plug(node)
+        self.start_nodes([node])
 
     def start_proxy(self, node, mode, pod_range=""):
         node.write("/etc/kube-proxy.json", components.proxy_config(node.name, mode, pod_range))

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """A FAKE API server, for what a real one cannot be made to do: it speaks HTTPS and knows Nodes, one
-ConfigMap, one Secret, pages, watches and bookmarks well enough for weft-kube, and before that it
+Secret, pages, watches and bookmarks well enough for weft-kube, and before that it
 does whatever a test has put into its plans. What a real one does is for other tests."""
 
 import collections
@@ -17,8 +17,6 @@ import urllib.parse
 WAIT_S = 30
 LISTED = "list"
 WATCHED = "watch"
-READ = "read"
-CREATED = "create"
 SECRET_READ = "read_secret"
 SECRET_CREATED = "create_secret"
 PATCHED = "patch"
@@ -218,10 +216,6 @@ def kind_of(method, path, query):
         return PATCHED
     if method == "GET" and re.fullmatch(r"/api/v1/nodes/[^/]+", path):
         return LOOKED
-    if path == "/api/v1/namespaces/weft/configmaps/weft" and method == "GET":
-        return READ
-    if path == "/api/v1/namespaces/weft/configmaps" and method == "POST":
-        return CREATED
     if path == "/api/v1/namespaces/weft/secrets/weft" and method == "GET":
         return SECRET_READ
     if path == "/api/v1/namespaces/weft/secrets" and method == "POST":
@@ -241,7 +235,7 @@ class FakeApi:
         self.nodes = {n["metadata"]["name"]: n for n in nodes}
         self.events = []  # (version, type, object)
         self.oldest = 0   # versions before it were forgotten
-        self.configmap = self.secret = None
+        self.secret, self.stored = None, {}
         self.page = page  # nodes, instead of what is asked for
         self.tokens = {TOKEN}
         self.requests, self.streams = [], 0
@@ -325,12 +319,22 @@ class FakeApi:
         elif request.headers.get("authorization", "").removeprefix("Bearer ") not in self.tokens:
             conn.reply(401, status(401, "Unauthorized"))
         else:
-            getattr(self, "do_" + request.kind, self.do_not_found)(conn, request)
+            getattr(self, "do_" + request.kind, self.do_other)(conn, request)
 
     # ---- what an API server does
 
-    def do_not_found(self, conn, request):
-        conn.reply(404, status(404, f"{request.kind} is not here"))
+    def do_other(self, conn, request):
+        """The ledger and its Lease, for one writer: no write conflicts."""
+        name = request.path.split("/")[-1]
+        if request.body:
+            new = json.loads(request.body)
+            name = new["metadata"]["name"]
+            new["metadata"]["resourceVersion"] = str(len(self.requests))
+            self.stored[name] = new
+        if name in self.stored:
+            conn.reply(200, self.stored[name])
+        else:
+            conn.reply(404, status(404, reason="NotFound", details={"name": name}))
 
     def do_list(self, conn, request):
         with self.changed:
@@ -365,26 +369,17 @@ class FakeApi:
         finally:
             conn.hang_up()
 
-    def do_read(self, conn, request, what="configmap"):
-        if found := getattr(self, what):
-            conn.reply(200, found)
-        else:
-            conn.reply(404, status(404, f'{what}s "weft" not found', reason="NotFound"))
-
-    def do_create(self, conn, request, what="configmap"):
-        with self.changed:
-            if getattr(self, what):
-                conn.reply(409, status(409, "already exists", reason="AlreadyExists"))
-                return
-            setattr(self, what, json.loads(request.body))
-            self.changed.notify_all()
-        conn.reply(201, getattr(self, what))
-
     def do_read_secret(self, conn, request):
-        self.do_read(conn, request, "secret")
+        conn.reply(200 if self.secret else 404, self.secret or status(404, reason="NotFound"))
 
     def do_create_secret(self, conn, request):
-        self.do_create(conn, request, "secret")
+        with self.changed:
+            if self.secret:
+                conn.reply(409, status(409, reason="AlreadyExists", details={"name": "weft"}))
+                return
+            self.secret = json.loads(request.body)
+            self.changed.notify_all()
+        conn.reply(201, self.secret)
 
     def do_look(self, conn, request):
         found = self.nodes.get(request.path.split("/")[4])

@@ -37,6 +37,14 @@ def run(cluster, argv, check=True, stdin=None, seconds=60, user="admin"):
     return place(cluster, user).run(*argv, check=check, stdin=stdin, timeout_s=seconds + 10)
 
 
+def dry_run(cluster, token, method, path, body=None, kind="json", api="api/v1"):
+    """The API server's answer to the holder of a token; nothing is written."""
+    data = ("-d", json.dumps(body), "-H", f"Content-Type: application/{kind}") if body else ()
+    return json.loads(cluster.control.run(
+        "curl", "-sS", "-m", "10", "--cacert", "/mnt/pki/ca.crt", "-X", method, *data,
+        "-H", f"Authorization: Bearer {token}", f"{cluster.url}/{api}/{path}?dryRun=All"))
+
+
 def popen(cluster, *argv):
     return place(cluster, "admin").popen(*argv, stdout=subprocess.PIPE,
                                          stderr=subprocess.DEVNULL)

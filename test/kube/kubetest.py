@@ -41,6 +41,6 @@ def weft_cluster(nodes=3, proxy="iptables"):
     the same network."""
     with told(Cluster(nodes, proxy, build_directory())) as cluster:
         weft.load_image(cluster)
-        weft.install(cluster)
+        weft.install(cluster, weft.manifest_for_plain_nodes(cluster))
         weft.join_control_plane(cluster)
         yield cluster

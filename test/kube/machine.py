@@ -47,7 +47,7 @@ if [ ! -e /mnt/installed ]; then
 	mkdir -p /etc/cni/net.d /opt/cni/bin /etc/containerd /var/lib/containerd /var/lib/kubelet
 	printf '127.0.0.1 localhost\\n%s %s\\n' "$5" "$1" >/etc/hosts
 	echo "$1" >/etc/hostname
-	echo "$1" | md5sum | cut -c1-32 >/etc/machine-id
+	tr -d - </proc/sys/kernel/random/uuid >/etc/machine-id
 	: >/etc/resolv.conf
 	touch /mnt/installed
 fi

@@ -33,13 +33,13 @@ def wait_ranges(cluster):
     cluster.kubectl("wait", "--for=jsonpath={.spec.podCIDR}", "node", "--all", "--timeout=60s")
 
 
-def load(cluster, archive):
-    """An image into every node."""
+def load(cluster, archive, nodes=None):
+    """An image into these nodes, or into all."""
     def load_one(node):
         shutil.copy(archive, node.disk)
         containerd.import_image(node, f"/mnt/{os.path.basename(archive)}")
     with ThreadPoolExecutor(len(cluster.nodes)) as pool:
-        list(pool.map(load_one, cluster.nodes))
+        list(pool.map(load_one, nodes or cluster.nodes))
 
 
 def apply(cluster, manifest, seconds=120):

@@ -5,7 +5,6 @@
 and removal for good, after which every node is as before."""
 
 import base64
-import json
 import os
 import re
 
@@ -15,8 +14,8 @@ import pods
 import probe
 import weft
 from check import must, must_equal, step
-from cluster import API_ADDRESS, Cluster
-from components import API_PORT
+from cluster import Cluster
+from kubectl import dry_run
 from node import RANGE, kernel_state
 from rigpath import HERE
 from space import NotYet, wait_until
@@ -52,15 +51,6 @@ def token_of(node):
     return node.run("cat", root + TOKEN)
 
 
-def dry_run(cluster, token, method, path, body=None, kind="json"):
-    """The API server's answer; nothing is written."""
-    data = ("-d", json.dumps(body), "-H", f"Content-Type: application/{kind}") if body else ()
-    return json.loads(cluster.control.run(
-        "curl", "-sS", "-m", "10", "--cacert", "/mnt/pki/ca.crt", "-X", method, *data,
-        "-H", f"Authorization: Bearer {token}",
-        f"https://{API_ADDRESS}:{API_PORT}/api/v1/{path}?dryRun=All"))
-
-
 def check_narrowed(cluster):
     """A token that was taken from one node writes NetworkUnavailable of that Node, nothing else of
     it and no other Node, and creates no ConfigMap but Weft's."""
@@ -94,9 +84,8 @@ def check_narrowed(cluster):
         must("may write only the condition NetworkUnavailable" in tried(here, patch).get(
             "message", ""), f"its own Node took {patch}")
     for metadata in ({"name": "other"}, {"generateName": "weft"}):
-        wait_until(lambda: "may create only the ConfigMap weft" in created(**metadata).get(
+        wait_until(lambda: "may write only the ConfigMap weft-ledger" in created(**metadata).get(
             "message", "") or NotYet("created"), 30, f"a ConfigMap {metadata} is refused")
-    must_equal(created(name="weft").get("reason"), "AlreadyExists", "the answer for its own one")
 
 
 def check_secrets_narrowed(cluster):
@@ -176,10 +165,6 @@ def check_secret(cluster):
 
 # ---- delete and apply
 
-def founding(cluster):
-    return cluster.get("configmap", "weft", "-n", weft.NAMESPACE)["data"]
-
-
 def delete(cluster):
     cluster.kubectl("delete", "-f", weft.MANIFEST, "--timeout=60s")
 
@@ -189,18 +174,16 @@ def check_apply_again(cluster, load):
     said = cluster.kubectl("apply", "-f", weft.MANIFEST)
     must(all(line.endswith("unchanged") for line in said.splitlines()),
          f"applied twice, something changed:\n{said}")
-    before = founding(cluster)
+    before = weft.head(cluster)
     blocks = [weft.ask(node, "ipam")["blocks"] for node in cluster.nodes]
     with probe.Stream(load[0], load[-1]) as stream:
         delete(cluster)
         step("Weft deleted")
         weft.install(cluster)
         weft.wait_rolled_out(cluster)
-        wait_until(lambda: cluster.kubectl("get", "configmap", "weft", "-n", weft.NAMESPACE,
-                                           check=False).returncode == 0 or NotYet("none"),
-                   30, "the ConfigMap is there again")
+        after = wait_until(lambda: weft.head(cluster), 60, "the ledger is stored again", poll_s=1)
         faults.must_lose_nothing(stream, "Weft was deleted and applied again")
-    must_equal(founding(cluster)["cluster"], before["cluster"], "the cluster")
+    must_equal(after["cluster"], before["cluster"], "the cluster")
     must_equal([weft.ask(node, "ipam")["blocks"] for node in cluster.nodes], blocks, "the blocks")
 
 

@@ -19,8 +19,8 @@ from weftkube import (CA, CERTIFICATE, CLUSTER, CLUSTER_TEXT, ELSEWHERE, OTHER_C
 import cases
 from cases import case, contains, equal, table
 from fakeagent import FakeAgent, frame
-from fakeapi import (LISTED, PATCHED, READ, TOKEN, WAIT_S, WATCHED, FakeApi, breaks_off, dribbles,
-                     hangs, node, refuses, says, sends, status, streams)
+from fakeapi import (LISTED, PATCHED, SECRET_READ, TOKEN, WAIT_S, WATCHED, FakeApi, breaks_off,
+                     dribbles, hangs, node, refuses, says, sends, status, streams)
 
 
 # ---- as it should be
@@ -284,7 +284,7 @@ def it_waits_as_long_as_it_is_asked_to(program):
 def what_was_answered_to_one_question_lets_others_ask(program):
     """A 403 is what an API server that has just started says to all."""
     with World(program, plans={LISTED: [refuses(403)],
-                               READ: [refuses(403, "Retry-After: 100\r\n")]}
+                               SECRET_READ: [refuses(403, "Retry-After: 100\r\n")]}
                ) as (api, agent, kube):
         agent.wait_trouble("403")
         agent.wait_nodes(TOLD_THREE)
@@ -307,7 +307,8 @@ def it_waits_longer_each_time(program):
 def too_slow(program):
     """At once, because each takes its 15 s: byte by byte, and not at all."""
     with World(program, plans={LISTED: [dribbles("{")]}) as (api, agent, kube), \
-            World(program, plans={LISTED: [hangs], READ: [hangs]}) as (api2, agent2, kube2):
+            World(program, plans={LISTED: [hangs], SECRET_READ: [hangs]}
+                  ) as (api2, agent2, kube2):
         began = time.monotonic()
         agent.wait_trouble("does not answer in time when asked to list nodes")
         equal(time.monotonic() - began > 14, True, "it waits 15 s")
@@ -401,7 +402,8 @@ def the_ca_is_replaced(program):
 def redirects_are_not_followed(program):
     with FakeApi(CERTIFICATE, THREE) as other:
         there = f"Location: {other.url}/api/v1/nodes?limit=100\r\n"
-        with World(program, plans={LISTED: [refuses(302, there)], READ: [refuses(307, there)]}
+        with World(program, plans={LISTED: [refuses(302, there)],
+                                   SECRET_READ: [refuses(307, there)]}
                    ) as (api, agent, kube):
             agent.wait_trouble("answers with a redirect")
             agent.wait_nodes(TOLD_THREE)

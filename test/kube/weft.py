@@ -11,7 +11,7 @@ import kubectl
 import networks
 from check import build_directory, must_equal, source_directory, step
 from node import TOOLS, ask_weftctl
-from space import RigError
+from space import NotYet, RigError
 
 NAMESPACE = "weft"
 MANIFESTS = os.path.join(source_directory(), "deploy", "kubernetes")
@@ -41,9 +41,17 @@ def load_image(cluster):
     step("Weft's image is on every node")
 
 
-def install(cluster):
+def manifest_for_plain_nodes(cluster):
+    """A copy with the one change that README names for hosts outside Kubernetes."""
+    with open(MANIFEST, encoding="ascii") as f, open(cluster.path("weft.yaml"), "w",
+                                                     encoding="ascii") as copy:
+        copy.write(f.read().replace('PLAIN_NODES, value: "off"', 'PLAIN_NODES, value: "on"'))
+    return copy.name
+
+
+def install(cluster, manifest=MANIFEST):
     """kubectl apply, and nothing else."""
-    seconds = networks.apply(cluster, MANIFEST, READY_S)
+    seconds = networks.apply(cluster, manifest, READY_S)
     step(f"nodes Ready {seconds:.1f} s after kubectl apply of Weft")
 
 
@@ -78,6 +86,23 @@ def ask(machine, *argv):
     done = ask_weftctl(machine, *argv, program=f"{TOOLS}/weftctl")
     must_equal(done.returncode, 0, f"exit code of weftctl on {machine.name} ({done.stderr})")
     return json.loads(done.stdout)
+
+
+def head(cluster):
+    """The words of the stored ledger's head."""
+    said = cluster.kubectl("-n", NAMESPACE, "get", "configmap", "weft-ledger", "--ignore-not-found",
+                           "-o", "jsonpath={.metadata.annotations.weft/head}")
+    return dict(word.split("=") for word in said.split()) or NotYet("no ledger is stored")
+
+
+def keeper(cluster):
+    return cluster.node(head(cluster)["node"])
+
+
+def name_keepers(cluster, *names):
+    with open(os.path.join(MANIFESTS, "keepers.yaml"), encoding="ascii") as f:
+        cluster.kubectl("apply", "-f", "-",
+                        stdin=f.read().replace("['first-node', 'second-node']", str(list(names))))
 
 
 def show(cluster):

@@ -26,6 +26,9 @@ CLUSTER = bytes(range(64, 80))
 CLUSTER_TEXT = "40414243-4445-4647-4849-4a4b4c4d4e4f"
 THREE = [node(f"n{i}", address=f"192.0.2.{i}") for i in (1, 2, 3)]
 TOLD_THREE = {f"n{i}": (f"uid-of-n{i}", f"192.0.2.{i}") for i in (1, 2, 3)}
+READ_HEAD, READ_LEDGER, WRITE_LEDGER, READ_LEASE, WRITE_LEASE = range(1, 6)
+FAILED, DONE, CHANGED = range(3)
+YES, NO = 1, 2
 
 tmp = tempfile.mkdtemp(prefix="weft-k-")
 atexit.register(shutil.rmtree, tmp)
@@ -63,6 +66,7 @@ class Agent(FakeAgent):
         self.forget()
         self.messages = []
         self.told = None  # the last message
+        self.waiter, self.calls, self.called, self.findings = None, 0, {}, {}
         super().__init__(path, self.behave)
 
     def forget(self):
@@ -84,7 +88,44 @@ class Agent(FakeAgent):
             self.list, self.nodes, self.arriving = self.arriving, self.coming, 0
 
     def behave(self, conn, agent):
-        kube = conn.request()["kube"]
+        request = conn.request()
+        if request["kube"]:
+            self.update(conn, request["kube"])
+            return
+        with self.changed:
+            if request["wait"]:
+                self.waiter = conn.sock.dup()
+            else:
+                self.called[request["called"]["id"]] = request["called"]
+                conn.sock.sendall(frame({"version": 1}))
+            self.changed.notify_all()
+
+    def stop(self):
+        super().stop()
+        if self.waiter:
+            self.waiter.close()
+
+    def begin_call(self, kind, **fields):
+        self.wait(lambda agent: agent.waiter, "for weft-kube to wait")
+        waiter, self.waiter = self.waiter, None
+        self.calls += 1
+        with waiter:
+            waiter.sendall(frame({"call": {"id": self.calls, "type": kind, **fields}}))
+        return self.calls
+
+    def call(self, kind, **fields):
+        number = self.begin_call(kind, **fields)
+        self.wait(lambda agent: number in agent.called, f"for the answer to call {number}")
+        return self.called.pop(number)
+
+    def ask(self, *questions):
+        """Their findings, in order."""
+        self.findings = {}
+        self.now(questions=[{"id": i, **question} for i, question in enumerate(questions)])
+        self.wait(lambda agent: len(agent.findings) == len(questions), "for findings")
+        return [self.findings[i] for i in range(len(questions))]
+
+    def update(self, conn, kube):
         with self.changed:
             if len(kube["nodes"]) > 256:
                 raise ValueError("more than 256 nodes in a message")
@@ -92,6 +133,8 @@ class Agent(FakeAgent):
             self.told = kube
             self.messages.append(kube)
             answer = frame({"version": 1, "kube": {**self.view, "list": self.list}})
+            self.view.pop("questions", None)
+            self.findings.update({finding["id"]: finding for finding in kube["findings"]})
             self.changed.notify_all()
         conn.sock.sendall(answer)
 
@@ -119,12 +162,14 @@ class Agent(FakeAgent):
 class Kube:
     """The program, its token, and what it prints."""
 
-    def __init__(self, program, api, agent, *flags, **files):
+    def __init__(self, program, api, agent, *flags, name="n1", enter=(), **files):
         self.token = files.get("token", write(new_path("token"), TOKEN + "\n"))
         self.ca = files.get("ca", CA)
+        self.proof = write(new_path("proof"), "first-proof")
         self.lines, self.heard = [], threading.Condition()
         self.process = subprocess.Popen(
-            [program, "--node", "n1", "--api-server", api if isinstance(api, str) else api.url,
+            [*enter, program, "--node", name, "--proof-file", self.proof,
+             "--api-server", api if isinstance(api, str) else api.url,
              "--token-file", self.token, "--ca-file", self.ca, "--namespace", "weft", "--socket",
              agent if isinstance(agent, str) else agent.path, *flags],
             env={"PATH": "/nowhere", "https_proxy": "http://127.0.0.1:1"}, cwd="/",

@@ -32,13 +32,9 @@ static void tells_nodes(void)
 		{ .name = second, .uid = "u2", .gone = true },
 	};
 	const struct node *page[2] = { &nodes[0], &nodes[1] };
-	struct kube_founding founding = { { 1 }, { 2 }, "n3" };
-	struct message message = { .list = 7,
-				   .first = true,
-				   .n = 2,
-				   .nodes = page,
-				   .founding = &founding,
-				   .trouble = "a" };
+	struct message message = {
+		.list = 7, .first = true, .n = 2, .nodes = page, .trouble = "a"
+	};
 	Weft__Local__Request *request = through_the_wire(&message);
 	const Weft__Local__Kube *kube = request->kube;
 
@@ -51,10 +47,6 @@ static void tells_nodes(void)
 	CHECK(!kube->nodes[0]->gone);
 	CHECK_STR(kube->nodes[1]->address, "");
 	CHECK(kube->nodes[1]->gone);
-	CHECK_UINT(kube->founding->cluster.len, 16);
-	CHECK_MEM(kube->founding->cluster.data, founding.cluster, 16);
-	CHECK_MEM(kube->founding->founder.data, founding.founder, 16);
-	CHECK_STR(kube->founding->node, "n3");
 	CHECK_STR(kube->trouble, "a");
 	weft__local__request__free_unpacked(request, NULL);
 }
@@ -65,7 +57,6 @@ static void tells_nothing(void)
 
 	CHECK_UINT(request->kube->list, 0);
 	CHECK_UINT(request->kube->n_nodes, 0);
-	CHECK(!request->kube->founding);
 	weft__local__request__free_unpacked(request, NULL);
 }
 
@@ -107,13 +98,12 @@ static void understands_answers(void)
 	REQUIRE(message_decode(&answer, &view));
 	CHECK_MEM(view.uid, uid, 16);
 	CHECK_MEM(view.cluster, cluster, 16);
-	CHECK(view.has_cluster && view.ready && !view.wants_founding);
+	CHECK(view.has_cluster && view.ready);
 	CHECK_STR(view.name, "n1");
 	CHECK_UINT(view.list, 9);
 	kube.cluster.len = 0;
-	kube.wants_founding = true;
 	REQUIRE(message_decode(&answer, &view));
-	CHECK(!view.has_cluster && view.wants_founding);
+	CHECK(!view.has_cluster);
 }
 
 static void refuses_answers(void)

@@ -159,7 +159,7 @@ static void help_needs_nothing_else(void)
 	CHECK(o.version);
 	while (flags_help(&options_flags, n, line, sizeof(line)))
 		n++;
-	CHECK_UINT(n, 10);
+	CHECK_UINT(n, 11);
 }
 
 int main(void)

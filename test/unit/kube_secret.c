@@ -35,7 +35,7 @@ static bool holds(const char *file)
 static void begin(void)
 {
 	world_init(&world, 3);
-	secret_init(&secret, "weft", &world_place, &world.prng, &world.log);
+	secret_init(&secret, &world_place, &world.prng, &world.log);
 	CHECK(holds(""));
 	exchange("GET", 200, ONE);
 	CHECK(holds("one\n"));
@@ -44,7 +44,7 @@ static void begin(void)
 static void next_minute(unsigned code, const char *body)
 {
 	CHECK(!asks());
-	world_wait(&world, OBJECT_AGAIN_MS * 11 / 10);
+	world_wait(&world, SECRET_AGAIN_MS * 11 / 10);
 	exchange("GET", code, body);
 }
 
@@ -71,21 +71,43 @@ static void keeps_the_last_good_file(void)
 {
 	begin();
 	next_minute(200, SECRET("dHdv!"));
-	CHECK_STR(secret.object.trouble.text,
+	CHECK_STR(secret.trouble.text,
 		  "Secret weft/weft at https://10.96.0.1:443: data.secret: expected base64 of at "
 		  "most 4096 bytes -> repair it with 'kubectl -n weft edit secret weft', or "
 		  "delete it to get a new key");
 	CHECK(holds("one\n"));
 	next_minute(403, "{}");
-	CHECK_INT(secret.object.trouble.kind, TROUBLE_RIGHTS);
+	CHECK_INT(secret.trouble.kind, TROUBLE_RIGHTS);
 	CHECK(holds("one\n"));
 	next_minute(200, ONE);
-	CHECK_INT(secret.object.trouble.kind, TROUBLE_NONE);
+	CHECK_INT(secret.trouble.kind, TROUBLE_NONE);
+	world_done(&world);
+}
+
+/* A quota; or somebody deletes it again and again. */
+static void does_not_create_without_a_pause(void)
+{
+	struct instant began;
+
+	begin();
+	next_minute(404, "{}");
+	exchange("POST", 409, REFUSAL("Conflict", "quota"));
+	CHECK(secret.trouble.kind != TROUBLE_NONE);
+	began = world.now;
+	for (unsigned i = 0; i < 20; i++) {
+		CHECK(!asks());
+		world.now = secret.backoff.due;
+		exchange("POST", i % 2 ? 201 : 409, REFUSAL("AlreadyExists", "weft"));
+		CHECK_INT(secret.trouble.kind, TROUBLE_NONE);
+		exchange("GET", 404, "{}");
+	}
+	CHECK(instant_diff_ms(world.now, began) > 15 * 10000);
 	world_done(&world);
 }
 
 int main(void)
 {
+	RUN(does_not_create_without_a_pause);
 	RUN(follows_a_change);
 	RUN(replaces_a_deleted_one);
 	RUN(keeps_the_last_good_file);

@@ -2,10 +2,15 @@
 /* The surroundings of a module that sends requests to the API server, and answers for it. */
 #pragma once
 
+#include "base/instant.h"
+#include "base/prng.h"
 #include "kube/reply.h"
 #include "log/log.h"
 
 #include "check.h"
+
+#define REFUSAL(reason, name) \
+	"{\"kind\":\"Status\",\"reason\":\"" reason "\",\"details\":{\"name\":\"" name "\"}}"
 
 enum { BODY_MAX = 1 << 16 };
 
@@ -19,7 +24,9 @@ struct world {
 
 static const struct place world_place = { .url = "https://10.96.0.1:443",
 					  .token_file = "/token",
-					  .ca_file = "/ca.crt" };
+					  .ca_file = "/ca.crt",
+					  .namespace = "weft",
+					  .node = "n1" };
 
 static inline void world_init(struct world *world, uint64_t seed)
 {

@@ -438,70 +438,6 @@ static void reads_a_status(void)
 	free(longer);
 }
 
-/* ---- the ConfigMap */
-
-static const struct kube_founding founding = {
-	.cluster = { 0x6b, 0xa7, 0xb8, 0x10, 0x9d, 0xad, 0x41, 0xd1, 0x80, 0xb4, 0, 0xc0, 0x4f,
-		     0xd4, 0x30, 0xc8 },
-	.founder = { 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 255 },
-	.node = "n1.example.test",
-};
-
-static void writes_what_it_reads(void)
-{
-	struct kube_founding ret;
-	struct err err = { 0 };
-	struct arena arena;
-	const char *json;
-
-	arena_init(&arena, ARENA_UNLIMITED);
-	json = kube_founding_encode("weft", "weft", &founding, &arena);
-	CHECK_STR(json, "{\"apiVersion\":\"v1\",\"kind\":\"ConfigMap\",\"metadata\":{\"name\":"
-			"\"weft\",\"namespace\":\"weft\",\"labels\":{\"app.kubernetes.io/name\":"
-			"\"weft\"}},\"immutable\":true,\"data\":{\"cluster\":"
-			"\"6ba7b810-9dad-41d1-80b4-00c04fd430c8\",\"founder\":"
-			"\"0102030405060708090a0b0c0d0e0fff\",\"node\":\"n1.example.test\"}}");
-	CHECK_INT(kube_founding_decode(text("%s", json), &ret, &err), 0);
-	CHECK_MEM(ret.cluster, founding.cluster, 16);
-	CHECK_MEM(ret.founder, founding.founder, 16);
-	CHECK_STR(ret.node, founding.node);
-	arena_done(&arena);
-}
-
-static void no_founding(const char *cluster, const char *founder, const char *node, const char *why)
-{
-	struct kube_founding ret;
-	struct err err = { 0 };
-
-	CHECK_INT(kube_founding_decode(text("{\"kind\":\"ConfigMap\",\"data\":{\"cluster\":%s,"
-					    "\"founder\":%s,\"node\":%s}}",
-					    cluster, founder, node),
-				       &ret, &err),
-		  -EBADMSG);
-	CHECK_STR(err.text, why);
-}
-
-static void refuses_foundings(void)
-{
-	static const char cluster[] = "\"6ba7b810-9dad-41d1-80b4-00c04fd430c8\"";
-	static const char founder[] = "\"0102030405060708090A0B0C0D0E0FFF\"";
-	static const char no_uuid[] =
-		"data.cluster: expected a UUID like 6ba7b810-9dad-41d1-80b4-00c04fd430c8";
-	static const char no_uid[] = "data.founder: expected 32 hex digits, the uid of an agent";
-	struct kube_founding ret;
-	struct err err = { 0 };
-
-	no_founding("null", founder, "\"n\"", no_uuid);
-	no_founding("\"6ba7b8109dad41d180b400c04fd430c8\"", founder, "\"n\"", no_uuid);
-	no_founding("\"6ba7b810-9dad-41d1-80b4-00c04fd430c\"", founder, "\"n\"", no_uuid);
-	no_founding("\"6ba7b810-9dad-41d1-80b4000c04fd430c8\"", founder, "\"n\"", no_uuid);
-	no_founding("\"6ba7b810-9dad-41d1-80b4-00c04fd430cg\"", founder, "\"n\"", no_uuid);
-	no_founding(cluster, "\"01\"", "\"n\"", no_uid);
-	no_founding(cluster, "7", "\"n\"", no_uid);
-	no_founding(cluster, founder, "\"\"", "data.node: expected 1 to 253 printable characters");
-	CHECK_INT(kube_founding_decode(text("{\"kind\":\"Secret\"}"), &ret, &err), -EBADMSG);
-}
-
 static void writes_the_condition(void)
 {
 	struct arena arena;
@@ -531,8 +467,6 @@ int main(void)
 	RUN(finds_the_system);
 	RUN(passes_over_what_it_does_not_need);
 	RUN(reads_a_status);
-	RUN(writes_what_it_reads);
-	RUN(refuses_foundings);
 	RUN(writes_the_condition);
 	return check_report();
 }

@@ -42,8 +42,6 @@ static void news_are_decoded(void)
 	Weft__Local__Kube kube = WEFT__LOCAL__KUBE__INIT;
 	Weft__Local__KubeNode one = WEFT__LOCAL__KUBE_NODE__INIT,
 			      two = WEFT__LOCAL__KUBE_NODE__INIT, *nodes[] = { &one, &two };
-	Weft__Local__Founding founding = WEFT__LOCAL__FOUNDING__INIT;
-	uint8_t cluster[16] = { 7 }, founder[16] = { 8 };
 	const struct platform_news *news;
 	struct talk talk;
 
@@ -52,14 +50,10 @@ static void news_are_decoded(void)
 	one.address = (char *)"192.0.2.1";
 	two.name = (char *)"n2";
 	two.gone = true;
-	founding.cluster = (ProtobufCBinaryData){ 16, cluster };
-	founding.founder = (ProtobufCBinaryData){ 16, founder };
-	founding.node = (char *)"n1";
 	kube.list = 5;
 	kube.first = kube.last = true;
 	kube.n_nodes = 2;
 	kube.nodes = nodes;
-	kube.founding = &founding;
 	kube.trouble = (char *)"the API server is away";
 	REQUIRE(tell_kube(&talk, &kube) == 0);
 	CHECK_INT(talk.request.request.type, REQUEST_PLATFORM);
@@ -70,10 +64,6 @@ static void news_are_decoded(void)
 	CHECK_STR(news->nodes[0].ref, one.uid);
 	CHECK_UINT(news->nodes[0].ip, 0xc0000201);
 	CHECK(!news->nodes[0].gone && news->nodes[1].gone && news->nodes[1].ip == 0);
-	REQUIRE(news->founding);
-	CHECK_MEM(&news->founding->cluster, cluster, 16);
-	CHECK_MEM(&news->founding->founder, founder, 16);
-	CHECK_STR(news->founding->node, "n1");
 	CHECK_STR(news->trouble, "the API server is away");
 	arena_done(&talk.arena);
 }
@@ -91,7 +81,6 @@ static void what_is_wrong_is_named(void)
 	static Weft__Local__KubeNode *many[300];
 	Weft__Local__Kube kube = WEFT__LOCAL__KUBE__INIT;
 	Weft__Local__KubeNode node = WEFT__LOCAL__KUBE_NODE__INIT, *nodes[] = { &node };
-	Weft__Local__Founding founding = WEFT__LOCAL__FOUNDING__INIT;
 	char uid[100];
 	struct talk talk;
 
@@ -107,9 +96,6 @@ static void what_is_wrong_is_named(void)
 	node.uid = uid;
 	refused(&talk, tell_kube(&talk, &kube), "KubeNode.uid");
 	node.uid = (char *)"";
-	kube.founding = &founding;
-	refused(&talk, tell_kube(&talk, &kube), "Founding.cluster");
-	kube.founding = NULL;
 	for (size_t i = 0; i < 300; i++)
 		many[i] = &node;
 	kube.n_nodes = 300;
@@ -160,11 +146,9 @@ static void doors_are_kept_apart(void)
 
 static void state_is_answered(void)
 {
-	struct platform_answer platform = { .uid = { { 1 } },
-					    .name = "n1",
-					    .list = 5,
-					    .wants_founding = true,
-					    .detail = "no block yet" };
+	struct platform_answer platform = {
+		.uid = { { 1 } }, .name = "n1", .list = 5, .detail = "no block yet"
+	};
 	struct answer answer = { .platform = &platform };
 	Weft__Local__Answer *read;
 	struct bytes bytes;
@@ -178,14 +162,45 @@ static void state_is_answered(void)
 	REQUIRE(read && read->kube);
 	CHECK_MEM(read->kube->uid.data, &platform.uid, 16);
 	CHECK_UINT(read->kube->cluster.len, 0);
-	CHECK(read->kube->list == 5 && read->kube->wants_founding && !read->kube->ready);
+	CHECK(read->kube->list == 5 && !read->kube->ready);
 	CHECK_STR(read->kube->detail, "no block yet");
 	weft__local__answer__free_unpacked(read, NULL);
 	arena_done(&talk.arena);
 }
 
+static void a_bad_value_is_never_absent(void)
+{
+	static const struct {
+		const char *revision, *head;
+		enum call_result result;
+	} rows[] = {
+		{ "", "", CALL_DONE },
+		{ "7", "", CALL_UNREADABLE },
+		{ "7", "format=1 node=n1", CALL_UNREADABLE },
+		{ "7", "format=2", CALL_UNREADABLE },
+	};
+	Weft__Local__Request request = WEFT__LOCAL__REQUEST__INIT;
+	Weft__Local__Called called = WEFT__LOCAL__CALLED__INIT;
+	struct talk talk;
+
+	request.what_case = WEFT__LOCAL__REQUEST__WHAT_CALLED;
+	request.called = &called;
+	called.type = WEFT__LOCAL__CALL__TYPE__READ_LEDGER;
+	called.result = WEFT__LOCAL__CALLED__RESULT__DONE;
+	for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+		called.revision = (char *)rows[i].revision;
+		called.head = (char *)rows[i].head;
+		REQUIRE(tell(&talk, LOCAL_DOOR_KUBE, &request) == 0);
+		CHECK_INT(talk.request.called->result, rows[i].result);
+		CHECK_STR(talk.request.called->revision.text, rows[i].revision);
+		arena_done(&talk.arena);
+	}
+	refused(&talk, tell(&talk, LOCAL_DOOR_ROOT, &request), "does not know the request");
+}
+
 int main(void)
 {
+	RUN(a_bad_value_is_never_absent);
 	RUN(news_are_decoded);
 	RUN(what_is_wrong_is_named);
 	RUN(the_secret_is_copied_and_bounded);

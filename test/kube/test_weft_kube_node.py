@@ -1,139 +1,80 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=weft-kube-founding time=200 tier=normal build=gcc,sanitized
-"""The real weft-kube between a FAKE API server and a FAKE agent (weftkube.py): the ConfigMap that
-says who founds the cluster, this node's condition, --reset, and the program itself. Every case
+# weft-test: name=weft-kube-node time=200 tier=normal build=gcc,sanitized
+"""The real weft-kube between a FAKE API server and a FAKE agent (weftkube.py): the agent's calls
+and questions, this node's condition, --reset, and the program itself. Every case
 runs with the release build and with the sanitized one."""
 
 import json
 import subprocess
 import time
 
-from weftkube import (CERTIFICATE, CLUSTER, CLUSTER_TEXT, THREE, TOLD_THREE, UID, Kube, World,
-                      each_program, new_path)
+from weftkube import (CERTIFICATE, DONE, FAILED, READ_LEASE, READ_LEDGER, THREE, TOLD_THREE, YES,
+                      Kube, World, each_program, new_path, write)
 import cases
 from cases import case, contains, equal, table
 from fakeagent import FakeAgent
-from fakeapi import (CREATED, LISTED, LOOKED, NETWORK_UP, PATCHED, READ, WAIT_S, FakeApi, hangs,
-                     node, refuses, says)
+from fakeapi import (LISTED, LOOKED, NETWORK_UP, PATCHED, SECRET_READ, WAIT_S, FakeApi, hangs, node,
+                     refuses, says)
 
-OTHER_UID = bytes(range(17, 33))
-
-
-# ---- founding
-
-def configmap(**data):
-    return {"kind": "ConfigMap", "apiVersion": "v1", "metadata": {"name": "weft"}, "data": {
-        "cluster": CLUSTER_TEXT, "founder": OTHER_UID.hex(), "node": "n2", **data}}
+LEDGER = "GET /api/v1/namespaces/weft/configmaps/weft-ledger"
+LEASE = "GET /apis/coordination.k8s.io/v1/namespaces/weft/leases/weft-keeper"
+THERE = says({"metadata": {"resourceVersion": "7"}})
 
 
-def founding(cluster=CLUSTER, founder=OTHER_UID, name="n2"):
-    return {"cluster": cluster, "founder": founder, "node": name}
+# ---- calls and questions
 
-
-def wait_founding(agent, want):
-    agent.wait(lambda a: a.told and a.told["founding"] == want, f"for founding {want}")
+@case
+@each_program
+def a_call_waits_for_no_tick(program):
+    with World(program, ready=True, plans={LEASE: [THERE] * 20}) as (api, agent, kube):
+        equal({agent.call(READ_LEASE)["revision"] for _ in range(20)}, {"7"}, "revisions")
+        equal(len(agent.messages) < 20, True, f"{len(agent.messages)} updates are few")
 
 
 @case
 @each_program
-def nothing_is_created_unasked(program):
+def a_call_waits_for_no_other_request(program):
+    plans = {LEDGER: [hangs, THERE], LEASE: [THERE], LOOKED: [hangs] * 40}
+    with World(program, plans=plans) as (api, agent, kube):
+        agent.now(questions=[{"id": i, "node": "n2"} for i in range(40)])
+        api.wait(lambda a: a.count(LOOKED) == 32, "for all places of questions to be taken")
+        hanging = agent.begin_call(READ_LEDGER)
+        api.wait(lambda a: a.count(LEDGER) == 1, "for the request")
+        equal(agent.call(READ_LEASE)["result"], DONE, "the Lease")
+        equal(agent.called, {}, "other answers")
+        equal(agent.call(READ_LEDGER)["result"], DONE, "the call that replaces the first")
+        equal(agent.called[hanging]["result"], FAILED, "the first")
+
+
+@case
+@each_program
+def a_restarted_agent_can_call(program):
+    with World(program, plans={LEASE: [THERE]}) as (api, agent, kube):
+        agent.wait(lambda a: a.waiter, "for weft-kube to wait")
+        waiter, agent.waiter = agent.waiter, None
+        waiter.close()
+        equal(agent.call(READ_LEASE)["result"], DONE, "the call")
+
+
+@case
+@each_program
+def places_of_questions_are_used_again(program):
     with World(program) as (api, agent, kube):
-        agent.wait_nodes(TOLD_THREE)
-        seen = len(agent.messages)
-        agent.wait(lambda a: len(a.messages) > seen + 2, "for more messages")
-        equal((api.count(READ), api.count(CREATED)), (1, 0), "reads and creates")
-        equal(agent.told["founding"], None, "founding")
+        for _ in range(2):
+            found = agent.ask(*[{"node": "n2"}] * 20)
+            equal({finding["result"] for finding in found}, {YES}, "findings")
 
 
 @case
 @each_program
-def the_first_founds(program):
-    with World(program, wants_founding=True) as (api, agent, kube):
-        agent.wait(lambda a: a.told and a.told["founding"], "for a founding")
-        told = agent.told["founding"]
-        equal((told["founder"], told["node"]), (UID, "n1"), "founder")
-        equal((told["cluster"][6] >> 4, told["cluster"][8] >> 6), (4, 2), "version and variant")
-        made = json.loads(api.last(CREATED).body)
-        equal((made["metadata"]["name"], made["metadata"]["namespace"], made["immutable"]),
-              ("weft", "weft", True), "the ConfigMap")
-        equal(made["data"]["cluster"].replace("-", ""), told["cluster"].hex(), "cluster")
-        equal((api.count(CREATED), api.count(READ)), (1, 2), "creates and reads")
-
-
-@case
-@each_program
-def the_second_reads_what_the_first_wrote(program):
-    def another_was_first(conn, request):
-        with conn.api.changed:
-            conn.api.configmap = configmap()
-        conn.api.do_create(conn, request)
-    with World(program, plans={CREATED: [another_was_first]}) as (api, agent, kube):
-        agent.wait_nodes(TOLD_THREE)
-        agent.now(wants_founding=True)
-        wait_founding(agent, founding())
-        kube.wait_line("was created by another node first")
-        equal(api.count(CREATED), 1, "creates")
-
-
-@case
-@each_program
-def nothing_is_founded_without_the_list(program):
-    """An agent that has met nobody has asked nobody as long as it does not know the nodes."""
-    with World(program, wants_founding=True, plans={LISTED: [refuses(500)] * 3}
-               ) as (api, agent, kube):
-        api.wait(lambda a: a.count(LISTED) == 3, "for three lists")
-        equal(api.count(CREATED), 0, "creates")
-        agent.wait(lambda a: a.told and a.told["founding"], "for a founding")
-
-
-@case
-@each_program
-def it_comes_back_with_the_agents_cluster(program):
-    with World(program, cluster=CLUSTER, ready=True) as (api, agent, kube):
-        wait_founding(agent, founding(founder=UID, name="n1"))
-        equal(json.loads(api.last(CREATED).body)["data"]["cluster"], CLUSTER_TEXT, "cluster")
-
-
-@table([("cluster", configmap(cluster="mine"), "data.cluster: expected a UUID"),
-        ("founder", configmap(founder="n2"), "data.founder: expected 32 hex digits"),
-        ("node", configmap(node="a b"), "data.node: expected"),
-        ("nothing", {"kind": "ConfigMap", "metadata": {}}, "data.cluster")])
-@each_program
-def a_configmap_that_cannot_be_read(program, wrong, words):
-    with World(program, nodes=THREE, wants_founding=True,
-               plans={READ: [says(json.dumps(wrong))] * 2}) as (api, agent, kube):
-        agent.wait_trouble(words)
-        contains(agent.told["trouble"], "ConfigMap weft/weft", "trouble")
-        contains(agent.told["trouble"], "-> delete it", "trouble")
-        agent.wait_nodes(TOLD_THREE)
-        equal((agent.told["founding"], api.count(CREATED)), (None, 0), "founding")
-
-
-@case
-@each_program
-def a_create_whose_answer_is_lost(program):
-    def lose(conn, request):
-        conn.api.do_create(Nowhere(), request)
-        conn.hang_up()
-    with World(program, wants_founding=True, plans={CREATED: [lose]}) as (api, agent, kube):
-        agent.wait(lambda a: a.told and a.told["founding"], "for a founding")
-        equal(agent.told["founding"]["cluster"].hex(),
-              api.configmap["data"]["cluster"].replace("-", ""), "cluster")
-
-
-class Nowhere:
-    def reply(self, *_):
-        pass
-
-
-@case
-@each_program
-def a_create_that_is_forbidden(program):
-    with World(program, wants_founding=True, plans={CREATED: [refuses(403, message="never")]}
-               ) as (api, agent, kube):
-        agent.wait_trouble("forbids us to create the ConfigMap weft (403: never)")
-        agent.wait(lambda a: a.told["founding"], "for a founding")
+def the_agent_gets_each_new_proof(program):
+    with World(program) as (api, agent, kube):
+        agent.wait(lambda a: a.told and a.told["token"] == "first-proof", "for the first")
+        write(kube.proof, "x" * 4097)
+        kube.wait_line("is too long for a token -> the agent cannot prove its node")
+        write(kube.proof, "second-proof")
+        agent.wait(lambda a: a.told["token"] == "second-proof", "for the second")
 
 
 # ---- the node's condition
@@ -263,7 +204,7 @@ def reset_removes_the_condition(program):
         left = api.nodes["n1"]["status"]["conditions"]
         equal([c["type"] for c in left], ["Ready"], "what is left")
         reset(program, api, "has no condition that Weft set -> nothing to remove")
-        equal((api.count(LISTED), api.count(READ)), (0, 0), "other requests")
+        equal((api.count(LISTED), api.count(SECRET_READ)), (0, 0), "other requests")
 
 
 @case

@@ -1,0 +1,167 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "kube/call.h"
+
+#define ZLIB_CONST
+#include <zlib.h>
+
+#define TYPE(name) WEFT__LOCAL__CALL__TYPE__##name
+
+enum {
+	REQUEST_MS = 4500, /* the agent waits 5 s, and should learn the reason */
+	GZIP = MAX_WBITS + 16,
+};
+
+static const char *const purposes[] = {
+	[TYPE(READ_HEAD)] = "read the ConfigMap " KUBE_LEDGER,
+	[TYPE(READ_LEDGER)] = "read the ConfigMap " KUBE_LEDGER,
+	[TYPE(WRITE_LEDGER)] = "write the ConfigMap " KUBE_LEDGER,
+	[TYPE(READ_LEASE)] = "read the Lease " KUBE_LEASE,
+	[TYPE(WRITE_LEASE)] = "write the Lease " KUBE_LEASE,
+};
+
+bool call_is_of_lease(Weft__Local__Call__Type type)
+{
+	return type == TYPE(READ_LEASE) || type == TYPE(WRITE_LEASE);
+}
+
+static bool call_writes(const struct kube_call *call)
+{
+	return call->type == TYPE(WRITE_LEDGER) || call->type == TYPE(WRITE_LEASE);
+}
+
+static const char *object_name(const struct kube_call *call)
+{
+	return call_is_of_lease(call->type) ? KUBE_LEASE : KUBE_LEDGER;
+}
+
+/* ---- gzip; zlib fails only without memory */
+
+static struct bytes compress_value(ProtobufCBinaryData value, struct arena *arena)
+{
+	z_stream z = { .next_in = value.data, .avail_in = (uInt)value.len };
+	uint8_t *data;
+
+	if (deflateInit2(&z, Z_BEST_SPEED, Z_DEFLATED, GZIP, MAX_MEM_LEVEL, Z_DEFAULT_STRATEGY))
+		abort();
+	z.avail_out = (uInt)deflateBound(&z, value.len);
+	z.next_out = data = arena_alloc(arena, z.avail_out);
+	if (deflate(&z, Z_FINISH) != Z_STREAM_END)
+		abort();
+	deflateEnd(&z);
+	return (struct bytes){ data, z.total_out };
+}
+
+/* Empty: damaged, or too long. */
+static ProtobufCBinaryData expand_value(struct bytes stored, struct arena *arena)
+{
+	ProtobufCBinaryData value = { .data = arena_alloc(arena, WEFT_LEDGER_MAX) };
+	z_stream z = { .next_in = stored.data,
+		       .avail_in = (uInt)stored.len,
+		       .next_out = value.data,
+		       .avail_out = WEFT_LEDGER_MAX };
+
+	if (inflateInit2(&z, GZIP) != Z_OK)
+		abort();
+	if (inflate(&z, Z_FINISH) == Z_STREAM_END)
+		value.len = z.total_out;
+	inflateEnd(&z);
+	return value;
+}
+
+/* ---- the request */
+
+static const char *encode_object(struct kube_call *call, const Weft__Local__Call *from,
+				 const struct place *place, struct timespec wall,
+				 struct arena *arena)
+{
+	char second[32];
+	struct tm utc;
+
+	if (call->type == TYPE(WRITE_LEDGER)) {
+		struct bytes value = compress_value(from->value, arena);
+
+		call->stored_bytes = (uint32_t)value.len;
+		return kube_ledger_encode(place->namespace, from->replaces, from->head, value,
+					  arena);
+	}
+	strftime(second, sizeof(second), "%Y-%m-%dT%H:%M:%S", gmtime_r(&wall.tv_sec, &utc));
+	return kube_lease_encode(place->namespace, from->replaces, place->node,
+				 arena_printf(arena, "%s.%06ldZ", second, wall.tv_nsec / 1000),
+				 arena);
+}
+
+bool call_request(struct kube_call *call, const Weft__Local__Call *from, const struct place *place,
+		  struct timespec wall, struct arena *arena, struct request *ret)
+{
+	/* A value that could not be read back is not written. */
+	if (from->type < TYPE(READ_HEAD) || from->type > TYPE(WRITE_LEASE) ||
+	    from->value.len > WEFT_LEDGER_MAX)
+		return false;
+	*call = (struct kube_call){ .id = from->id, .type = from->type };
+	*ret = (struct request){
+		.method = "GET",
+		.path = arena_printf(arena,
+				     call_is_of_lease(call->type)
+					     ? "/apis/coordination.k8s.io/v1/namespaces/%s/leases"
+					     : "/api/v1/namespaces/%s/configmaps",
+				     place->namespace),
+		.metadata_only = call_writes(call) || call->type == TYPE(READ_HEAD),
+		.answer_max = KUBE_ANSWER_MAX,
+		.limit_ms = REQUEST_MS,
+	};
+	if (call_writes(call)) {
+		/* A PUT without a resourceVersion would replace any value. */
+		ret->method = *from->replaces ? "PUT" : "POST";
+		ret->type = "application/json";
+		ret->body = encode_object(call, from, place, wall, arena);
+	}
+	if (!call_writes(call) || *from->replaces)
+		ret->path = arena_printf(arena, "%s/%s%s", ret->path, object_name(call),
+					 call->type == TYPE(READ_HEAD) ? "?resourceVersion=0" : "");
+	return true;
+}
+
+/* ---- the answer */
+
+static bool has_changed(const struct kube_call *call, const struct reply *reply)
+{
+	return reply_refuses(reply, "Conflict", object_name(call)) ||
+	       reply_refuses(reply, "AlreadyExists", object_name(call)) ||
+	       reply_refuses(reply, "NotFound", object_name(call));
+}
+
+Weft__Local__Called *call_ended(const struct kube_call *call, const struct reply *reply,
+				const struct place *place, struct arena *arena)
+{
+	struct kube_stored *stored = arena_alloc(arena, sizeof(*stored));
+	struct trouble *trouble = arena_alloc(arena, sizeof(*trouble));
+	Weft__Local__Called *to = arena_alloc(arena, sizeof(*to));
+	struct err err = { 0 };
+	char *advice;
+
+	weft__local__called__init(to);
+	to->id = call->id;
+	to->type = call->type;
+	to->stored_bytes = call->stored_bytes;
+	to->text = trouble->text;
+	if (call_writes(call) && has_changed(call, reply)) {
+		to->result = WEFT__LOCAL__CALLED__RESULT__CHANGED;
+	} else if (reply_refuses(reply, "NotFound", object_name(call))) {
+		to->result = WEFT__LOCAL__CALLED__RESULT__DONE;
+	} else if (!reply_succeeded(reply)) {
+		reply_explain(reply, place, purposes[call->type], trouble);
+	} else if (kube_stored_decode(reply->body, arena, stored, &err) < 0) {
+		reply_explain_content(&err, place, purposes[call->type], trouble);
+	} else {
+		to->result = WEFT__LOCAL__CALLED__RESULT__DONE;
+		to->revision = stored->version;
+		to->head = stored->head;
+		to->holder = stored->holder;
+		if (call->type == TYPE(READ_LEDGER))
+			to->value = expand_value(stored->value, arena);
+	}
+	advice = strstr(to->text, " -> "); /* the agent adds its own decision */
+	if (advice)
+		*advice = '\0';
+	return to;
+}

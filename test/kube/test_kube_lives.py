@@ -1,0 +1,109 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+# weft-test: name=kube-lives time=1500 needs=root tier=long build=gcc
+"""What operators do to the nodes of a real cluster, and how each step must end."""
+
+import faults
+import fleet
+import kubetest
+import networks
+import weft
+from check import must, must_equal, step
+from node import TOOLS
+from space import NotYet, wait_until
+
+
+def installed_anew(cluster, node, witness):
+    """Same name and address, another disk and machine id."""
+    blocks = fleet.blocks_of(node.name, node)
+    must(blocks, f"{node.name} owns nothing")
+    fleet.remove_node(cluster, node)
+    pod = fleet.join(cluster, node.name, node.address.split(".")[-1])
+    must_equal(fleet.blocks_of(node.name, witness.machine), blocks, f"blocks of {node.name}")
+    fleet.check_network(cluster, pod, witness)
+    step("a node that was installed anew has its name and its blocks")
+    return pod
+
+
+def state_lost(cluster, pod, witness):
+    node = pod.machine
+    uid = weft.ask(node, "status")["uid"]
+    node.run("sh", "-c", "rm -r /var/lib/weft/*")
+    faults.kill_in(node, "weftd")
+    fleet.timed(lambda: (status := networks.status(node)) and status["uid"] != uid, 90,
+                f"{node.name} is ready with a new identity")
+    must(pod.address in (p["ip"] for p in weft.ask(node, "pods")["pods"]), "its pod is not adopted")
+    fleet.check_network(cluster, pod, witness, fleet.start_pod(cluster, node))
+    step("a node that lost /var/lib/weft has adopted its pods")
+
+
+def deleted_without_agents(cluster, pod):
+    node = pod.machine
+    host_end, = (p["host_if"] for p in weft.ask(node, "pods")["pods"] if p["ip"] == pod.address)
+    cluster.kubectl("-n", weft.NAMESPACE, "delete", "ds/weft", "--cascade=foreground")
+    must_equal(node.run("pidof", "weftd", check=False).stdout, "", "agents")
+    cluster.kubectl("delete", "pod", pod.name, "--timeout=60s")
+    must(host_end not in node.run("ip", "link"), f"{host_end} is left")
+    weft.install(cluster)
+    weft.wait_rolled_out(cluster)
+    wait_until(lambda: pod.name not in node.run(f"{TOOLS}/weftctl", "pods"), 30, "its record goes")
+    step("a pod that was deleted without an agent has left nothing")
+
+
+def keeper_gone(cluster):
+    keeper = weft.keeper(cluster)
+    cluster.power_off(keeper)
+    rebooted, other = cluster.nodes
+    cluster.power_off(rebooted)
+    cluster.power_on(rebooted)
+    fleet.timed(lambda: weft.head(cluster)["node"] != keeper.name, 60, "another node is the keeper")
+    fleet.wait_agent(rebooted)
+    both = [fleet.start_pod(cluster, node) for node in (rebooted, other)]
+    fleet.check_network(cluster, *both)
+    step("a node that rebooted while the keeper was off starts pods")
+    fleet.delete_node(cluster, keeper)
+    fleet.check_network(cluster, fleet.join(cluster, "n4", 4), *both)
+    step("a node joins after the keeper was removed for good")
+
+
+def only_named_keepers(cluster):
+    weft.name_keepers(cluster, "n4")
+    fleet.timed(lambda: (head := fleet.all_show_the_store(cluster)) and head["node"] == "n4"
+                or NotYet(str(head)), 90, "the one node of keepers.yaml is the keeper")
+    cluster.kubectl("delete", "validatingadmissionpolicy", "weft-keepers")
+
+
+def all_gone(cluster):
+    """Shortened: the new nodes come at once. No program of Weft runs in between, and a Lease that
+    is an hour old looks the same to them."""
+    before = weft.head(cluster)
+    old = list(cluster.nodes)
+    owned = {node.name: fleet.blocks_of(node.name, node) for node in old}
+    for node in old:
+        cluster.power_off(node)
+    for node in old:
+        fleet.delete_node(cluster, node)
+    new = [fleet.add_node(cluster, f"n{number}", number) for number in (5, 6)]
+    for node in new:
+        fleet.wait_agent(node)
+    fleet.check_network(cluster, *(fleet.start_pod(cluster, node) for node in new))
+    must_equal(weft.head(cluster)["cluster"], before["cluster"], "the cluster")
+    must_equal({name: fleet.blocks_of(name, new[0]) for name in owned}, owned, "the old blocks")
+    step("after all nodes were gone, new ones go on with the same ledger")
+
+
+def test():
+    with fleet.installed(3) as cluster:
+        keeper = weft.keeper(cluster)
+        at_keeper = fleet.start_pod(cluster, keeper)
+        pod = installed_anew(cluster, next(n for n in cluster.nodes if n is not keeper), at_keeper)
+        state_lost(cluster, pod, at_keeper)
+        state_lost(cluster, at_keeper, pod)
+        deleted_without_agents(cluster, pod)
+        keeper_gone(cluster)
+        only_named_keepers(cluster)
+        all_gone(cluster)
+
+
+if __name__ == "__main__":
+    kubetest.main(test)

@@ -1,0 +1,133 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+# weft-test: name=kube-store time=300 needs=root tier=long build=gcc
+"""weft-kube and the manifests against a real API server (bare.py): compare-and-set, the admission
+policies, the reviews of tokens, and the read of a Node."""
+
+import os
+
+import bare
+import kubetest
+import weft
+from check import must, must_equal, step
+from kubectl import dry_run
+from space import NotYet, wait_until
+from weftkube import (CHANGED, DONE, FAILED, NO, READ_HEAD, READ_LEASE, READ_LEDGER, WRITE_LEASE,
+                      WRITE_LEDGER, YES)
+
+NOT_HOLDER = "only the holder of the Lease"
+
+
+def take(agent):
+    return agent.call(WRITE_LEASE, replaces=agent.call(READ_LEASE)["revision"])
+
+
+def write(agent, size=100):
+    return agent.call(WRITE_LEDGER, replaces=agent.call(READ_LEDGER)["revision"], head="a=b",
+                      value=os.urandom(size))
+
+
+def wait_answer(call, refusal=None):
+    """A policy sees itself and the Lease a moment late."""
+    def came():
+        said = call()
+        good = refusal in said["text"] if refusal else said["result"] == DONE
+        return said if good else NotYet(str(said))
+    return wait_until(came, 30, refusal or "a write is stored", poll_s=0.3)
+
+
+def check_compare_and_set(cluster, n1):
+    for read, put, fields in ((READ_LEASE, WRITE_LEASE, lambda: {}),
+                              (READ_LEDGER, WRITE_LEDGER, lambda: {"value": os.urandom(9)})):
+        must_equal(wait_answer(lambda: n1.call(read))["revision"], "", "an absent object")
+        first = wait_answer(lambda: n1.call(put, **fields()))["revision"]
+        must_equal([n1.call(put, replaces=old, **fields())["result"] for old in (first, first, "")],
+                   [DONE, CHANGED, CHANGED], "a write, a stale one, a second create")
+    must_equal(write(n1, 1 << 20)["result"], FAILED, "a write of more than 1 MiB")
+    last = write(n1, 1_000_000)["revision"]
+    must_equal(len(n1.call(READ_LEDGER)["value"]), 1_000_000, "bytes read")
+    wait_until(lambda: n1.call(READ_HEAD)["head"] == "a=b", 10, "the head")
+    cluster.kubectl("-n", weft.NAMESPACE, "delete", "configmap", "weft-ledger")
+    must_equal(n1.call(WRITE_LEDGER, replaces=last)["result"], CHANGED, "a write after a delete")
+
+
+def check_holder(holder, other):
+    wait_answer(lambda: take(holder) and write(other), NOT_HOLDER)
+    wait_answer(lambda: write(holder))
+
+
+def check_thief(cluster, holder):
+    """Requests that weft-kube never makes, with the tokens of n1 (the holder) and n2."""
+    tokens = {node: bare.token(cluster, node) for node in ("n1", "n2")}
+    ledger = cluster.get("-n", weft.NAMESPACE, "configmap", "weft-ledger")
+    other = {"binaryData": {"ledger": "YQ=="}}
+    late = {"manager": "thief", "operation": "Update", "apiVersion": "v1", "fieldsType": "FieldsV1",
+            "time": "2999-01-01T00:00:00Z", "fieldsV1": {"f:binaryData": {"f:ledger": {}}}}
+
+    def refused(node, words, *request, **more):
+        take(holder)
+        said = dry_run(cluster, tokens[node], *request, **more)
+        must(words in said.get("message", ""), f"{node}: {request} is answered with {said}")
+
+    def put(node, words, change, **metadata):
+        refused(node, words, "PUT", "namespaces/weft/configmaps/weft-ledger",
+                {**ledger, **change, "metadata": {**ledger["metadata"], **metadata}})
+    for change in (other, {}, {"binaryData": {}}):
+        for fields in ([late], [{}], [{**late, "manager": "curl"}], [{**late, "apiVersion": "v2"}],
+                       [{**late, "operation": "Apply"}]):
+            put("n2", NOT_HOLDER, change, managedFields=fields)
+    put("n2", NOT_HOLDER, {**other, "unknown": 1}, managedFields=[late])
+    put("n1", "may not set", {"immutable": True})
+    put("n1", "may not set", {}, finalizers=["weft.test/stay"])
+    refused("n1", "cannot delete", "DELETE", "namespaces/weft/configmaps/weft-ledger")
+    for name, spec, words in (("weft-keeper", {"holderIdentity": "n1"}, "only for itself"),
+                              ("weft-keeper", {}, "only for itself"),
+                              ("other", {"holderIdentity": "n2"}, "may write only")):
+        refused("n2", words, "POST", "namespaces/weft/leases",
+                {"metadata": {"name": name}, "spec": spec}, api="apis/coordination.k8s.io/v1")
+
+
+def check_policy_applied_again(cluster, n1, n2):
+    """The API server may go on showing the policy n1's Lease (see weft.yaml)."""
+    cluster.kubectl("delete", "validatingadmissionpolicy", "weft-ledger")
+    wait_answer(lambda: take(n1) and write(n2))
+    cluster.kubectl("apply", "-f", weft.MANIFEST)
+    weft.name_keepers(cluster, "n2")  # when this policy counts, so does the earlier one
+    wait_answer(lambda: take(n1), "not among the keepers")
+    wait_answer(lambda: take(n2) and write(n2))
+    must_equal(write(n1)["result"], FAILED, "a write of a node that is not among the keepers")
+
+
+def check_questions(cluster, n1):
+    bare.create(cluster, "ServiceAccount", "weft", "default")
+    bare.create_pod(cluster, "n2", "default")
+    proof = bare.token(cluster, "n2", "--audience=weft")
+    bad = (bare.token(cluster, "n2"), proof[:-9],
+           bare.token(cluster, "n2", "--audience=weft", namespace="default"),
+           cluster.kubectl("-n", "weft", "create", "token", "weft", "--audience=weft").strip())
+    good, *found = n1.ask(*({"token": token} for token in (proof, *bad)))
+    must_equal((good["result"], good["node"], good["node_uid"]),
+               (YES, "n2", cluster.get("node", "n2")["metadata"]["uid"]), "an agent's token")
+    must_equal([f["result"] for f in found], [NO] * len(bad), "other tokens")
+    must_equal(dry_run(cluster, proof, "GET", "nodes").get("code"), 401, "the proof as a login")
+    cluster.kubectl("delete", "node", "n2")
+    must_equal([f["result"] for f in n1.ask({"node": "n1"}, {"node": "n2"})], [YES, NO], "Nodes")
+
+
+def test():
+    with bare.control_plane("n1", "n2") as cluster, bare.agent(cluster, "n1") as n1, \
+            bare.agent(cluster, "n2") as n2:
+        check_compare_and_set(cluster, n1)
+        step("a write replaces only what was read")
+        check_holder(n2, n1)
+        check_holder(n1, n2)
+        check_thief(cluster, n1)
+        step("only the holder of the Lease writes the ledger")
+        check_policy_applied_again(cluster, n1, n2)
+        step("a policy that was applied again stops no keeper; keepers.yaml stops other nodes")
+        check_questions(cluster, n1)
+        step("only an agent's token proves a node")
+
+
+if __name__ == "__main__":
+    kubetest.main(test)

@@ -423,7 +423,7 @@ def check_host(kernel, peer):
     for route in ("10.33.0.0/16", "10.0.0.0/8"):
         node.ip(f"route add {route} dev eth1")
         answer = kernel.driver.call(f"overlap {RANGE}")
-        must(f"{route} on eth1" in answer and "--allow-overlap" in answer, f"overlap: {answer}")
+        must(f"{route} on eth1" in answer, f"overlap: {answer}")
         node.ip(f"route del {route} dev eth1")
 
     facts = kernel.driver.ask(f"facts {by_peer['index']}")

@@ -21,7 +21,7 @@ static const struct setting {
 	{ "doublings", offsetof(struct plan, climate.doublings), 0, 2, 50 },
 	{ "first-blocks", offsetof(struct plan, climate.first_blocks), 1, 2, 50 },
 	{ "same-peers", offsetof(struct plan, climate.same_peers), 0, 1, 50 },
-	{ "shared", offsetof(struct plan, climate.shared), 0, 1, 0 },
+	{ "shared", offsetof(struct plan, climate.shared), 0, 1, 40 },
 	{ "latency-ms", offsetof(struct plan, climate.latency_max_ms), 1, 300, 0 },
 	{ "reset-per-million", offsetof(struct plan, climate.reset_per_million), 0, 3000, 50 },
 	{ "refuse-percent", offsetof(struct plan, climate.refuse_percent), 0, 20, 40 },

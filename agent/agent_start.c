@@ -255,6 +255,8 @@ static void fill_settings(struct agent *agent)
 	settings->masquerade_nodes = options->masquerade_nodes;
 	settings->allow_overlap = options->allow_overlap;
 	settings->keep_lost = options->keep_lost;
+	settings->plain_nodes = options->plain_nodes;
+	settings->reclaim_manual = options->reclaim_manual;
 	settings->gossip_only = options->gossip_only;
 	settings->n_peers = agent->n_peers;
 	settings->peers = agent->peers;

@@ -249,6 +249,19 @@ static int set_kube(struct options *o, const char *text, struct err *err)
 	return text_parse_switch(text, &o->kube, err);
 }
 
+static int set_plain_nodes(struct options *o, const char *text, struct err *err)
+{
+	return text_parse_switch(text, &o->plain_nodes, err);
+}
+
+static int set_reclaim(struct options *o, const char *text, struct err *err)
+{
+	o->reclaim_manual = strcmp(text, "manual") == 0;
+	if (o->reclaim_manual || strcmp(text, "orchestrator") == 0)
+		return 0;
+	return err_refuse(err, EINVAL, "expected 'orchestrator' or 'manual'");
+}
+
 static int set_kube_group(struct options *o, const char *text, struct err *err)
 {
 	return parse_u32(text, 0, INT32_MAX, &o->kube_group, err);
@@ -369,6 +382,10 @@ static const struct flag all_flags[] = {
 	{ "kube", "[]", set_kube, "in Kubernetes: weft-kube brings nodes and ledger" },
 	{ "kube-group", "GID", set_kube_group,
 	  "weft-kube's group, which may report them (root's)" },
+	{ "plain-nodes", "[]", set_plain_nodes, "with --kube: hosts that are no Nodes may join" },
+	{ "reclaim", "MODE", set_reclaim,
+	  "with --kube: 'manual' leaves a deleted Node its" NEXT_LINE
+	  "blocks until 'weftctl forget' (orchestrator)" },
 	{ "metrics-address", "ADDR", set_metrics_address,
 	  "HTTP /healthz and /readyz, or 'off' (127.0.0.1:6786)" },
 	{ "cni-bin-dir", "DIR", set_cni_bin_dir, "install the CNI program there, as 'weft'" },

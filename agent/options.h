@@ -47,6 +47,7 @@ struct options {
 	bool masquerade, masquerade_nodes;
 	bool allow_overlap;
 	bool keep_lost;
+	bool plain_nodes, reclaim_manual;
 	bool gossip_only; /* --data-plane=off */
 	char node_ref[NODE_REF_MAX + 1];
 	bool kube;               /* weft-kube reports founder and nodes */

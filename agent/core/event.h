@@ -97,9 +97,11 @@ struct settings {
 	uint32_t max_blocks;   /* for the ledger's config, if this agent is the keeper */
 	struct key_ids keys;   /* at start; none: weft-kube has not brought the secret yet */
 	bool init, init_alone;
-	bool platform;    /* Kubernetes says who founds and where nodes are, through weft-kube */
-	bool gossip_only; /* --data-plane=off: no pods; the agent ignores ACTION_FORWARD */
-	bool keep_lost;   /* --on-lost=keep: pods in a lost block keep their routes */
+	bool platform;       /* Kubernetes says who founds and where nodes are, through weft-kube */
+	bool gossip_only;    /* --data-plane=off: no pods; the agent ignores ACTION_FORWARD */
+	bool keep_lost;      /* --on-lost=keep: pods in a lost block keep their routes */
+	bool plain_nodes;    /* hosts that Kubernetes does not list may join */
+	bool reclaim_manual; /* a deleted Node keeps its blocks */
 	bool masquerade, masquerade_nodes;
 	bool allow_overlap; /* the host has routes inside the range: unreachable routes per own
 			       block only */

@@ -132,7 +132,8 @@ static bool may_be_cut_off(const struct core *core, const struct uid *sought)
 }
 
 /* Silence counts only while the accusation stands. The dial has one turn before that. */
-static void search_session(struct core *core, struct inquiry *inquiry, int64_t passed_ms)
+static void search_session(struct core *core, struct inquiry *inquiry, bool proven,
+			   int64_t passed_ms)
 {
 	uint32_t slot = members_find(&core->members, &inquiry->sought.uid);
 
@@ -140,7 +141,8 @@ static void search_session(struct core *core, struct inquiry *inquiry, int64_t p
 		inquiry->dial_at = instant_add_ms(core->out.now, INQUIRY_DIAL_MS);
 		(void)dial_probe_at(core, &inquiry->place);
 	}
-	if (may_be_cut_off(core, &inquiry->sought.uid))
+	/* When all nodes are replaced there is no third member; the API server stands for one. */
+	if (!proven && may_be_cut_off(core, &inquiry->sought.uid))
 		inquiry->silent_ms = 0;
 	else if (slot == MEMBER_NONE || core->members.slots[slot]->accusation ||
 		 MUTANT(no_accusation))
@@ -149,20 +151,34 @@ static void search_session(struct core *core, struct inquiry *inquiry, int64_t p
 		gossip_spread(core, slot, NULL);
 }
 
-static enum found find_session(struct core *core, const struct link *link,
-			       const struct peer_row *row)
+static struct endpoint place_of(const struct core *core, const struct peer_row *row)
 {
 	const struct member *member = members_by_uid(&core->members, &row->uid);
-	struct endpoint place = member && member->control_ip_len ? members_control(member)
-								 : row->endpoint;
-	bool same_uid = uid_eq(&row->uid, &link->uid);
+
+	return member && member->control_ip_len ? members_control(member) : row->endpoint;
+}
+
+/* A machine may run on for a while after its Node was replaced. A replayed token has the old Node. */
+static bool has_new_node(const struct peer_row *row, const struct command *command)
+{
+	return command->observed.name_proven &&
+	       GUARD(rival_has_new_node, strcmp(row->node_ref, command->attach.node_ref) != 0);
+}
+
+static enum found find_session(struct core *core, const struct link *link,
+			       const struct peer_row *row, const struct command *command)
+{
+	const struct member *member = members_by_uid(&core->members, &row->uid);
+	struct endpoint place = place_of(core, row);
+	bool proven = command->observed.name_proven;
+	bool same_node = proven || uid_eq(&row->uid, &link->uid);
 	struct inquiry *inquiry;
 	int64_t passed_ms;
 
 	if (uid_eq(&row->uid, &core->settings.uid))
 		return FOUND_ALIVE;
 	/* The link is as good as a dial, so a power cut costs the keeper none. */
-	if (same_uid && endpoint_eq(&link->listens, &place) &&
+	if (same_node && endpoint_eq(&link->listens, &place) &&
 	    (link->dialled || link->from_listener))
 		return FOUND_ITSELF;
 	inquiry = inquiry_of(core, row);
@@ -176,12 +192,12 @@ static enum found find_session(struct core *core, const struct link *link,
 	if (inquiry->alive)
 		return FOUND_ALIVE;
 	/* Another uid also waits for silence: two machines of one image may share an address. */
-	if (same_uid && is_behind(&inquiry->answers, link))
+	if (same_node && is_behind(&inquiry->answers, link))
 		return FOUND_ITSELF;
-	search_session(core, inquiry, passed_ms);
+	search_session(core, inquiry, proven, passed_ms);
 	if (inquiry->silent_ms < INQUIRY_SILENCE_MS)
 		return FOUND_NOTHING;
-	if (had_rival(&core->inquiries, row->epoch))
+	if (had_rival(&core->inquiries, row->epoch) && !has_new_node(row, command))
 		return FOUND_RIVALLED;
 	return is_behind(&inquiry->answers, link) ? FOUND_ITSELF : FOUND_AWAY;
 }
@@ -192,12 +208,19 @@ bool inquiries_stamp(struct core *core, const struct link *link, struct command 
 
 	if (!row)
 		return true;
-	/* Kubernetes has no proof yet (protocol.md 2.1): only a reboot in place counts there. */
-	if (core->settings.platform) {
-		if (uid_eq(&row->uid, &link->uid) && endpoint_eq(&row->endpoint, &link->listens))
-			command->observed.found = FOUND_ITSELF;
-		return true;
-	}
-	command->observed.found = find_session(core, link, row);
+	command->observed.found = find_session(core, link, row, command);
 	return command->observed.found != FOUND_NOTHING;
+}
+
+/* A file's keeper runs here and nowhere else, whatever address its row names. */
+void inquiries_stamp_own(const struct core *core, struct command *command)
+{
+	const struct peer_row *row = ledger_contested_row(&core->view, command);
+	struct endpoint place = row ? place_of(core, row) : command->observed.endpoint;
+
+	if (!core->settings.platform ||
+	    GUARD(keeper_in_place, endpoint_eq(&place, &command->observed.endpoint)))
+		command->observed.found = FOUND_ITSELF;
+	else
+		command->observed.found = FOUND_AWAY;
 }

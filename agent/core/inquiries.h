@@ -51,6 +51,7 @@ struct core;
 
 /* Stamps observed.found of an ATTACH that came over this link. False: not known yet. */
 bool inquiries_stamp(struct core *core, const struct link *link, struct command *command);
+void inquiries_stamp_own(const struct core *core, struct command *command);
 /* This link gives way to an older one with the same uid, so no ATTACH can come over it. */
 void inquiries_twin_refused(struct core *core, const struct link *link);
 /* A message came over this greeted link. */

@@ -302,6 +302,7 @@ struct attach {
 	struct sign_pk sign_pk;
 	struct boot_id boot;
 	char node_ref[NODE_REF_MAX + 1];
+	struct bytes token; /* secret, borrowed; the keeper removes it when it stamps */
 	size_t n_holds;
 	uint32_t holds[OWN_BLOCKS_MAX]; /* blocks in which pods of the sender live */
 };
@@ -351,6 +352,7 @@ enum found {
  * this, nothing else. */
 struct observed {
 	enum found found;
+	bool name_proven; /* the platform says that the sender runs on the node of this name */
 	struct endpoint endpoint; /* the sender's address as seen, the port of its HELLO */
 	uint32_t members;
 	uint32_t feature_level; /* of the sender's link */

@@ -105,6 +105,8 @@ size_t platform_warnings(struct core *core, const char *ret[static PLATFORM_WARN
 	n += ret[n] != NULL;
 	ret[n] = warn_of_nodes(core);
 	n += ret[n] != NULL;
+	ret[n] = reclaims_warning(core);
+	n += ret[n] != NULL;
 	ret[n] = warn_of_length(core);
 	return n + (ret[n] != NULL);
 }

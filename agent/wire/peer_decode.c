@@ -205,6 +205,11 @@ static bool decode_feed(const void *message, struct arena *arena, struct message
 
 static bool take_attach(const Weft__Peer__Attach *from, struct attach *ret, struct err *err)
 {
+	if (from->token.len > POD_TOKEN_MAX) {
+		err_refuse(err, EBADMSG, "Attach.token has more than %d bytes", POD_TOKEN_MAX);
+		return false;
+	}
+	ret->token = (struct bytes){ from->token.data, from->token.len };
 	ret->seen = from->seen;
 	ret->nonce = from->nonce;
 	ret->n_holds = from->n_holds;

@@ -178,6 +178,7 @@ static Weft__Peer__Attach *give_attach(const struct attach *attach, Weft__Peer__
 	weft__peer__attach__init(room);
 	room->name = give_string(attach->name);
 	room->seen = attach->seen;
+	room->token = give_bytes(attach->token.data, attach->token.len);
 	room->n_holds = attach->n_holds;
 	room->holds = (uint32_t *)(uintptr_t)attach->holds;
 	room->nonce = attach->nonce;

@@ -3,7 +3,7 @@
 #include "core/commands.h"
 
 #include "core/machine.h"
-#include "platforms.h"
+#include "doors.h"
 
 static uint64_t session_of(const struct door *door, unsigned number)
 {
@@ -226,19 +226,6 @@ static void a_proof_counts_for_its_own_uid_alone(void)
 	door_done(&door);
 }
 
-static void in_kubernetes_only_a_reboot_in_place_counts(void)
-{
-	struct door door;
-
-	start_alone(&door);
-	door_wait(&door, 100);
-	CHECK_INT(join_from(&door, 2, 2), OUTCOME_OK);
-	CHECK_INT(send_from(&door, 9, reboot_of_2(&door, 2)), OUTCOME_DENIED);
-	CHECK_INT(send_from(&door, 2, reboot_of_2(&door, 3)), OUTCOME_DENIED);
-	CHECK_INT(send_from(&door, 2, reboot_of_2(&door, 2)), OUTCOME_OK);
-	door_done(&door);
-}
-
 int main(void)
 {
 	RUN(eight_commands_then_one_a_second);
@@ -249,6 +236,5 @@ int main(void)
 	RUN(a_living_link_wins_against_the_dial);
 	RUN(a_new_uid_costs_a_name);
 	RUN(a_proof_counts_for_its_own_uid_alone);
-	RUN(in_kubernetes_only_a_reboot_in_place_counts);
 	return check_report();
 }

@@ -2,7 +2,7 @@
 /* Warnings as status shows them: each comes when it should, and goes. */
 #include "core/platform.h"
 
-#include "platforms.h"
+#include "tokens.h"
 
 /* Until the next step. */
 static const struct status_report *status(struct door *door)
@@ -89,7 +89,8 @@ static void nodes_without_agent_are_shown(void)
 		  "6785 can be reached");
 	CHECK_STR(status(&door)->state, "ready");
 	/* The agent of number 11 comes and tells of itself. */
-	door_tell(&door, door_join(&door, 11), door_member_of(11, 1, 1));
+	join_proven(&door, 11);
+	door_tell(&door, linked(&door, 11), door_member_of(11, 1, 1));
 	CHECK(strstr(warning(&door), "lists 3 nodes; no agent is known on: node-12;") != NULL);
 	tell_gone(&door, 7, "node-12");
 	CHECK_UINT(status(&door)->n_warnings, 0);

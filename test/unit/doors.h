@@ -52,6 +52,7 @@ struct door {
 	struct answer answer;       /* the last one; what it points to lives until the next step */
 	struct platform_answer platform; /* the last that there was */
 	struct wire_pod wire;            /* likewise */
+	uint64_t question;               /* the first in the last answer; 0: none */
 	uint32_t hung_up[64];
 	size_t n_hung_up, n_saved;
 	struct record saved[256]; /* of node.log and pods.log, for the next life */
@@ -165,6 +166,9 @@ static inline void door_keep(struct door *door, const struct action *action)
 		door->answer = *action->answer;
 		if (action->answer->platform)
 			door->platform = *action->answer->platform;
+		door->question = action->answer->platform && door->platform.n_questions
+					 ? door->platform.questions[0].id
+					 : 0;
 		door->n_answers++;
 	} else if (action->type == ACTION_WIRE)
 		door->wire = *action->wire;

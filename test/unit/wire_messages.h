@@ -273,6 +273,7 @@ static inline void random_attach(struct prng *prng, struct attach *attach)
 {
 	random_name(prng, attach->name);
 	attach->seen = random_u64(prng);
+	attach->token = bytes_of(random_bool(prng) ? "eyJ.e30.c2ln" : "");
 	attach->n_holds = prng_below(prng, OWN_BLOCKS_MAX + 1);
 	for (size_t i = 0; i < attach->n_holds; i++)
 		attach->holds[i] = (uint32_t)prng_below(prng, BLOCKS_MAX);
@@ -503,7 +504,7 @@ static inline bool same_feed(const struct feed *a, const struct feed *b)
 
 static inline bool same_attach(const struct attach *a, const struct attach *b)
 {
-	return SAME_STRING(name) && SAME(seen) &&
+	return SAME_STRING(name) && SAME(seen) && bytes_equal(a->token, b->token) &&
 	       same_blocks(a->holds, a->n_holds, b->holds, b->n_holds) && SAME(nonce) &&
 	       SAME_BYTES(proof) && SAME_BYTES(sign_pk) && SAME_BYTES(boot) &&
 	       SAME_STRING(node_ref);

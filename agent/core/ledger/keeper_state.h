@@ -28,6 +28,7 @@ struct job { /* a command from submit to answer */
 	uint32_t link;
 	bool gone;  /* nobody waits for the answer */
 	bool acted; /* it made a new version */
+	struct instant since;
 	struct command command;
 	struct reply reply;
 };

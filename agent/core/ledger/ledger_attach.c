@@ -64,7 +64,7 @@ static bool is_same_kernel(const struct peer_row *row, const struct command *com
 static bool has_claim(const struct ledger *ledger, const struct peer_row *row,
 		      const struct command *command)
 {
-	return uid_eq(&row->uid, &command->uid) ||
+	return uid_eq(&row->uid, &command->uid) || command->observed.name_proven ||
 	       GUARD(attach_claim, proves_machine(ledger, row, &command->attach.proof));
 }
 
@@ -95,7 +95,7 @@ static enum attach_verdict judge_attach(const struct ledger *ledger, const struc
 	if (!GUARD(displace_away, observed->found == FOUND_AWAY))
 		return ATTACH_DENY;
 	/* Two machines of one image have one proof. */
-	if (!GUARD(displace_uid, uid_eq(&row->uid, &command->uid)))
+	if (!observed->name_proven && !GUARD(displace_uid, uid_eq(&row->uid, &command->uid)))
 		return ATTACH_DENY;
 	return MUTANT(away_inherits) ? ATTACH_INHERIT : ATTACH_DISPLACE;
 }

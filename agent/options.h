@@ -50,7 +50,7 @@ struct options {
 	bool plain_nodes, reclaim_manual;
 	bool gossip_only; /* --data-plane=off */
 	char node_ref[NODE_REF_MAX + 1];
-	bool kube;               /* weft-kube reports founder and nodes */
+	bool kube;               /* weft-kube reports nodes and stores the ledger */
 	uint32_t kube_group;     /* weft-kube's group; 0: root's */
 	struct endpoint metrics; /* ip_len 0: no HTTP */
 	/* The directories of the container runtime; empty: write nothing there. */

@@ -2,6 +2,7 @@
 """Nodes that come and go, with pods on them, for the long tests of the ledger."""
 
 import contextlib
+import ipaddress
 import itertools
 import json
 import time
@@ -76,8 +77,10 @@ def join(cluster, name, number):
 
 
 def blocks_of(name, seen_by):
-    return [(b["prefix"], b["count"]) for b in weft.ask(seen_by, "ipam")["blocks"]
-            if b["owner"] == name and b["state"] == "owned"]
+    """Merged, because a node lists only its own blocks one by one."""
+    return list(ipaddress.collapse_addresses(
+        ipaddress.ip_network(b["prefix"]) for b in weft.ask(seen_by, "ipam")["blocks"]
+        if b["owner"] == name and b["state"] == "owned"))
 
 
 def check_network(cluster, *places):

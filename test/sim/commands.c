@@ -201,6 +201,12 @@ static void lose_disk(struct world *world)
 	power_on_n3(world);
 }
 
+static void replace_n3(struct world *world)
+{
+	node_move(world, nth(world, 3), nth(world, 3)->ip + 256);
+	lose_disk(world);
+}
+
 static void boot_elsewhere(struct world *world)
 {
 	node_move(world, nth(world, 3), nth(world, 3)->ip + 256);
@@ -242,6 +248,9 @@ static const struct row attach_rows[] = {
 	{ "same machine, itself", lose_disk, "sessions+1 ", .prepare = power_off_n3 },
 	{ "same uid, away", boot_elsewhere, "sessions+1 cooling+1 ", .prepare = power_off_n3 },
 	{ "away, holds", lose_run_elsewhere, "sessions+1 ", .prepare = add_pod },
+	{ "token, itself", lose_disk, "sessions+1 ", .shared = true, .prepare = power_off_n3 },
+	{ "token, away", replace_n3, "sessions+1 cooling+1 ", .shared = true,
+	  .prepare = power_off_n3 },
 	{ "other uid", claim_name, "", .prepare = power_off_n3 },
 	{ 0 },
 };

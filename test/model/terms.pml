@@ -66,7 +66,7 @@ proctype node(bit w) {
 	do
 	:: d_step { (may_apply && !mine.owner) -> grant(1) }
 	:: d_step { (may_apply && !mine.owner) -> grant(2) }
-	:: d_step { may_apply -> agreed[1 - w] = up[1 - w]; /* end_term */
+	:: d_step { may_apply -> agreed[1 - w] = view[1 - w].key == mine.key; /* end_term */
 		mine.keeper = 1 - w; mine.ended = true; store_next() }
 	:: d_step { (mine.version && is_followed) -> publish() }
 	:: d_step { (up[w] && is_newer(shown)) -> receive(shown) }

@@ -2,6 +2,7 @@
 /* When the keeper frees the blocks of a deleted Node, and when it must not (protocol.md 3.5). */
 #include "core/reclaims.h"
 
+#include "core/state.h"
 #include "tokens.h"
 
 /* Waits for a question, at most so many seconds. The peer behind `link` stays alive. */
@@ -85,6 +86,34 @@ static void the_count_begins_anew(void)
 	}
 }
 
+static void a_node_with_a_record_must_be_down(void)
+{
+	struct uid uid = uid_of(11);
+	struct door door;
+	uint32_t link;
+
+	delete_eleven(&door, false);
+	link = linked(&door, 12);
+	door_tell(&door, link, door_member_of(11, 1, 1));
+	CHECK(question_within(&door, 700, link));
+	CHECK_INT(core_inspect_liveness(door.core, &uid, door.core->out.now), LIVENESS_DOWN);
+	door_done(&door);
+}
+
+static void a_keeper_at_another_address_does_not_inherit(void)
+{
+	struct command command = { .op = COMMAND_ATTACH, .observed.endpoint = endpoint_of(99) };
+	struct door door;
+
+	start_keeper(&door, false, false);
+	command.uid = door.settings.uid;
+	command.attach.seen = door.core->view.version;
+	memcpy(command.attach.name, door.settings.name, sizeof(command.attach.name));
+	inquiries_stamp_own(door.core, &command);
+	CHECK_INT(command.observed.found, FOUND_AWAY);
+	door_done(&door);
+}
+
 static void never_in_manual_mode_and_never_a_plain_host(void)
 {
 	struct command command;
@@ -120,6 +149,8 @@ int main(void)
 {
 	RUN(only_a_fresh_no_frees_blocks);
 	RUN(the_count_begins_anew);
+	RUN(a_node_with_a_record_must_be_down);
+	RUN(a_keeper_at_another_address_does_not_inherit);
 	RUN(never_in_manual_mode_and_never_a_plain_host);
 	RUN(status_names_a_node_that_waits);
 	return check_report();

@@ -253,6 +253,9 @@ static bool take_feed(struct core *core, struct link *link, const struct feed *f
 			  link->name);
 		(void)need_copy(core, link);
 		break;
+	case INTAKE_BEHIND:
+		(void)need_copy(core, link);
+		break;
 	case INTAKE_REFUSED:
 		core->feeds_refused++;
 		out_trace(&core->out, TRACE_PEER, "%s sent invalid ledger rows -> link closed",

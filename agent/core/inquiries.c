@@ -158,7 +158,7 @@ static struct endpoint place_of(const struct core *core, const struct peer_row *
 	return member && member->control_ip_len ? members_control(member) : row->endpoint;
 }
 
-/* A machine may run on for a while after its Node was replaced. A replayed token has the old Node. */
+/* A machine may run on after its Node was replaced. A replayed token has the old Node. */
 static bool has_new_node(const struct peer_row *row, const struct command *command)
 {
 	return command->observed.name_proven &&

@@ -2,7 +2,7 @@
 #pragma once
 /*
  * In Kubernetes the token of an agent's pod proves its node's name (protocol.md 2.1). The keeper's
- * weft-kube has the API server review it; commands.c answers BUSY meanwhile, and the repeated ATTACH
+ * weft-kube has the API server review it; commands.c answers BUSY meanwhile, and the next ATTACH
  * finds the result here. A token is kept only until weft-kube has it, and is never printed.
  *
  *   WAITING --given to weft-kube--> ASKED --its finding--> PROVEN, REJECTED or FAILED

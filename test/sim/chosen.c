@@ -142,6 +142,11 @@ static void set_peer(struct chosen_value *value, struct arena *texts, const stru
 	value->peers[at] = ledger_row_copy(row, texts);
 }
 
+static bool has_expired(const struct peer_row *row, uint64_t version)
+{
+	return row->status != PEER_ATTACHED && row->changed + 8192 < version / 256 * 256;
+}
+
 static void set_rows(struct chosen_value *value, struct arena *texts, const struct rows *rows)
 {
 	if (rows->config) {
@@ -157,6 +162,9 @@ static void set_rows(struct chosen_value *value, struct arena *texts, const stru
 	}
 	for (size_t i = 0; i < rows->n_peers; i++)
 		set_peer(value, texts, &rows->peers[i]);
+	for (size_t i = value->n_peers; i-- > 0;)
+		if (has_expired(&value->peers[i], value->version))
+			vec_close_gap(value->peers, value->n_peers--, i, sizeof(*value->peers));
 	for (size_t i = 0; i < rows->n_blocks; i++)
 		if (rows->blocks[i].block < value->n_blocks)
 			value->blocks[rows->blocks[i].block] = rows->blocks[i].row;
@@ -190,6 +198,8 @@ uint32_t chosen_count(const struct chosen *chosen, enum block_state state)
 static void check_peers(struct world *world, const struct chosen *chosen,
 			const struct chosen_value *next)
 {
+	size_t n_staying = 0;
+
 	for (size_t i = 0; i < next->n_peers; i++) {
 		const struct peer_row *now = &next->peers[i], *was = chosen_peer(chosen, now->name);
 
@@ -214,7 +224,9 @@ static void check_peers(struct world *world, const struct chosen *chosen,
 					"%s and %s are one uid, both attached, in version %" PRIu64,
 					now->name, next->peers[j].name, next->version);
 	}
-	if (next->n_peers < chosen->value.n_peers)
+	for (size_t i = 0; i < chosen->value.n_peers; i++)
+		n_staying += !has_expired(&chosen->value.peers[i], next->version);
+	if (next->n_peers < n_staying)
 		world_violation(world, "V8", "a row of a peer is gone in version %" PRIu64,
 				next->version);
 }

@@ -166,9 +166,10 @@ static void receive(struct net *net, unsigned link, const struct feed *feed,
 	case INTAKE_OLD:
 		break;
 	case INTAKE_FORGED:
+	case INTAKE_BEHIND:
 	case INTAKE_FALSE:
 	case INTAKE_REFUSED:
-		CHECK(result != INTAKE_FALSE && result != INTAKE_FORGED);
+		CHECK(result != INTAKE_BEHIND && result != INTAKE_FALSE && result != INTAKE_FORGED);
 		CHECK(result != INTAKE_REFUSED);
 		break;
 	}

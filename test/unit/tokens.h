@@ -21,7 +21,7 @@ static inline struct command attach_with(const struct door *door, unsigned numbe
 	return command;
 }
 
-/* Over a new link, from the address of number `from`. A keeper that holds commands is waited for. */
+/* Over a new link, from the address of number `from`. Waits for a held keeper. */
 static inline enum outcome command_from(struct door *door, unsigned from, struct command command)
 {
 	struct hello hello = door_hello_of(door, from);

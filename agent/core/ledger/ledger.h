@@ -21,6 +21,8 @@
 enum {
 	LEDGER_DENIED_RETRY_MS = 30000,
 	LEDGER_NO_SPACE_RETRY_MS = 5000,
+	LEDGER_ROW_AGE = 8192,     /* versions, for which a row outlives its session */
+	LEDGER_ROW_BATCH = 256,    /* ... and up to so many more: readers start anew when rows go */
 	LEDGER_RECLAIMS_MAX = 100, /* of deleted Nodes, in 10 min */
 };
 
@@ -30,12 +32,12 @@ struct ledger {
 	uint64_t digest;            /* the start of the root, for PINGs */
 	struct signature signature; /* valid once the keeper has stored this version */
 	/* Rises when a walk cannot tell what changed: the whole value was replaced, or a uid lost
-	 * its row to another. A reader then starts anew. Not part of the value. */
+	 * its row. A reader then starts anew. Not part of the value. */
 	uint64_t generation;
 	struct ledger_config config;
 	struct uid *banned; /* owned; BANNED_MAX from the first ban on, so it never moves */
 	size_t n_peers, cap_peers, n_attached;
-	struct peer_row *peers;     /* owned, with their texts; in order of arrival */
+	struct peer_row *peers;     /* owned, with their texts; in no order */
 	uint16_t *by_name, *by_uid; /* owned; n_peers positions in `peers` each */
 	size_t n_changes, cap_changes;
 	uint16_t *by_change; /* owned; blocks, and BLOCKS_MAX + positions, in order of `changed` */
@@ -88,6 +90,10 @@ bool ledger_apply(struct ledger *ledger, const struct command *command, struct r
  * session begins before the ATTACH is applied, the ATTACH is OLD. */
 const struct peer_row *ledger_contested_row(const struct ledger *ledger,
 					    const struct command *command);
+/* This ATTACH can never begin a session: its sender must read the ledger again. */
+bool ledger_attach_is_old(const struct ledger *ledger, const struct command *command);
+/* This version lacks the rows whose sessions ended before the returned one (protocol.md 3.1). */
+uint64_t ledger_horizon(uint64_t version);
 /* How many rows may be reclaimed now because their Nodes are gone (protocol.md 3.5). */
 size_t ledger_reclaim_room(const struct ledger *ledger);
 
@@ -134,6 +140,7 @@ struct ledger_intake {
 	bool full;       /* a copy from 0: replaces the view instead of adding to it */
 	uint64_t cursor; /* every row with changed <= cursor is in the view or held here */
 	uint64_t upto;   /* the newest version that rows held here come from */
+	uint64_t oldest; /* ... and the oldest; 0: none is held */
 	struct ledger held;
 };
 
@@ -143,6 +150,7 @@ enum intake_result {
 	INTAKE_OLD,     /* nothing newer than what we show */
 	INTAKE_GAP,     /* does not continue what we have: ask again from intake_wants() */
 	INTAKE_FALSE,   /* the view and these rows do not give the root: ask for a full copy */
+	INTAKE_BEHIND,  /* rows may have gone unseen: ask for a full copy, and blame nobody */
 	INTAKE_REFUSED, /* breaks a rule (order, another cluster or range): blame the peer */
 	INTAKE_FORGED,  /* a wrong signature, or a full copy that does not give its root */
 };

@@ -68,13 +68,26 @@ static bool has_claim(const struct ledger *ledger, const struct peer_row *row,
 	       GUARD(attach_claim, proves_machine(ledger, row, &command->attach.proof));
 }
 
+/* The row of a younger session may have gone, if `seen` is behind the horizon. */
+bool ledger_attach_is_old(const struct ledger *ledger, const struct command *command)
+{
+	const struct peer_row *row = ledger_peer(ledger, command->attach.name);
+	const struct peer_row *own = ledger_peer_by_uid(ledger, &command->uid);
+	uint64_t seen = command->attach.seen;
+
+	return (row && !GUARD(attach_seen, row->epoch <= seen)) ||
+	       (own && own != row && !GUARD(attach_seen_uid, own->epoch <= seen)) ||
+	       !GUARD(attach_seen_lately, seen >= ledger_horizon(ledger->version));
+}
+
 const struct peer_row *ledger_contested_row(const struct ledger *ledger,
 					    const struct command *command)
 {
 	const struct peer_row *row = ledger_peer(ledger, command->attach.name);
 	uint64_t seen = command->attach.seen;
 
-	if (!row || row->status != PEER_ATTACHED || row->epoch > seen || seen > ledger->version)
+	if (!row || row->status != PEER_ATTACHED || ledger_attach_is_old(ledger, command) ||
+	    seen > ledger->version)
 		return NULL;
 	return !is_same_kernel(row, command) && has_claim(ledger, row, command) ? row : NULL;
 }
@@ -287,7 +300,7 @@ bool ledger_attach(struct ledger *ledger, const struct command *command, struct 
 		name_own_blocks(ledger, &command->uid, reply);
 		return false;
 	}
-	if (!GUARD(attach_seen, reply->epoch <= seen) ||
+	if (ledger_attach_is_old(ledger, command) ||
 	    !GUARD(attach_not_ahead, seen <= ledger->version)) {
 		ledger_say(reply, OUTCOME_OLD,
 			   "ledger version %llu does not show the current session -> read again",

@@ -84,7 +84,7 @@ void ledger_tree_mark_peer(struct ledger *ledger, uint16_t position)
 	uint16_t leaf = leaf_of(name);
 
 	mark_leaf(tree, leaf);
-	if (position == tree->n) {
+	if (tree->n < ledger->n_peers) {
 		size_t at = find_entry(ledger, leaf, name);
 
 		tree->peers =

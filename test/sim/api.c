@@ -106,7 +106,7 @@ static void tell_agent(struct world *world, struct node *node)
 	review_nodes(world);
 	if (!reaches_api(world, node))
 		snprintf(news.trouble, sizeof(news.trouble), "the API server is away");
-	else if (own->list != world->api->list)
+	else if (own->list != world->api->list && !own->list_is_stuck)
 		nodes = list_nodes(world, &news);
 	own->n_findings = 0;
 	node_feed(world, node, &(struct event){ .type = EVENT_REQUEST, .request = &request });

@@ -25,6 +25,7 @@ struct api_lease {
 struct api_node {
 	bool deleted;                /* its Node */
 	bool cut;                    /* from the API server */
+	bool list_is_stuck;          /* its watch brings nothing */
 	bool flaky;                  /* calls and answers come late, never or twice */
 	bool fooled;                 /* every answer says that it has the Lease */
 	char name[NAME_LEN_MAX + 1]; /* as listed; empty: it is not */

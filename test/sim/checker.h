@@ -21,7 +21,7 @@
  *   V12  a reply, feed, greeting or PING names no version that the store lacks
  *   V13  a record that a node keeps was signed by that member, in the session of its row
  *   L1   once faults stop, all agree on ledger and members in 15 s; what was asked for is done
- *   L2   a block of who has left becomes free (told in a story)
+ *   L2   the blocks of a node that has left, is forgotten or is deleted become free
  *   L3   below low water, with something free, a block comes within seconds
  *   L4   every accusation of a live, connected peer is withdrawn
  *   ways what a node wants of its kernel leads to whom its view shows attached, and a route to the

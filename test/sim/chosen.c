@@ -239,15 +239,17 @@ static bool has_attached_owner(const struct chosen_value *value, const struct ui
 	return false;
 }
 
-/* One machine under one name, with a new uid. */
-static bool is_take_over(const struct chosen *chosen, const struct chosen_value *next, uint32_t at)
+/* One machine under one name, with a new uid. In Kubernetes it may have a new machine id. */
+static bool is_take_over(const struct world *world, const struct chosen *chosen,
+			 const struct chosen_value *next, uint32_t at)
 {
 	for (size_t i = 0; i < next->n_peers; i++) {
 		const struct peer_row *now = &next->peers[i], *was = chosen_peer(chosen, now->name);
 
 		if (was && uid_eq(&now->uid, &next->blocks[at].owner))
 			return uid_eq(&was->uid, &chosen->value.blocks[at].owner) &&
-			       memcmp(&was->machine, &now->machine, sizeof(now->machine)) == 0;
+			       (world->climate.shared ||
+				memcmp(&was->machine, &now->machine, sizeof(now->machine)) == 0);
 	}
 	return false;
 }
@@ -278,7 +280,7 @@ static void check_block(struct world *world, const struct chosen *chosen,
 				next->version);
 	if (was == BLOCK_OWNED && now->state == BLOCK_OWNED &&
 	    !uid_eq(&now->owner, &chosen->value.blocks[at].owner) &&
-	    !is_take_over(chosen, next, at))
+	    !is_take_over(world, chosen, next, at))
 		world_violation(world, "V11",
 				"block %u goes from owner to owner in version %" PRIu64, at,
 				next->version);

@@ -18,8 +18,8 @@ static bool strike_node(struct world *world, struct node *node)
 {
 	const struct peer_row *row = chosen_peer(checker_chosen(world->checker), node->name);
 
-	if (world->climate.shared || world->hands_over || has_kept_ledger(world, node) ||
-	    !node->host_up || !row || !uid_eq(&row->uid, &node->uid) || node->fate.copied)
+	if (world->hands_over || has_kept_ledger(world, node) || !node->host_up || !row ||
+	    !uid_eq(&row->uid, &node->uid) || node->fate.copied)
 		return false;
 	node->fate.struck = true;
 	return true;
@@ -67,7 +67,7 @@ static bool empty_disk(struct world *world, struct node *node)
 	if (node->fate.n_identities == IDENTITIES_MAX || !strike_node(world, node))
 		return false;
 	node->fate.n_identities++;
-	node->fate.needs_forget = true; /* a proof counts only at the last known address */
+	node->fate.needs_forget = !world->climate.shared; /* a machine proof needs its address */
 	node->snapshot.incarnation = 0;
 	node_crash(world, node, false);
 	node_install_anew(world, node);
@@ -111,7 +111,7 @@ void fate_forget_living(struct world *world, struct node *node, const struct ste
 	struct node *both[] = { node, &world->nodes[step->other] };
 
 	for (size_t i = 0; i < 2; i++) {
-		if (!strike_node(world, both[i]))
+		if (world->climate.shared || !strike_node(world, both[i]))
 			continue;
 		both[i]->presumed_dead = true;
 		forget_node(world, both[i]);
@@ -123,7 +123,8 @@ void fate_begin_copy(struct world *world, struct node *node, const struct step *
 	struct node *original = &world->nodes[step->other];
 	struct node_fate *own = &node->fate;
 
-	if (original == node || !strike_node(world, node) || !strike_node(world, original))
+	if (world->climate.shared || original == node || !strike_node(world, node) ||
+	    !strike_node(world, original))
 		return;
 	node_crash(world, node, false);
 	own->is_copy = true;

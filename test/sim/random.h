@@ -9,6 +9,8 @@
 void random_run(struct world *world, const struct plan *plan);
 /* L1: within 15 s all nodes show the newest ledger and each other's newest records. */
 void expect_agreement(struct world *world);
+/* L2: in the end no block cools, and each owner exists. */
+void expect_no_leak(struct world *world);
 /* L3: a node below low water gets a free block. */
 void expect_no_thirst(struct world *world, int64_t healed_ms);
 /* L4: within this time no running node holds an accusation of a running node. */

@@ -16,6 +16,7 @@ struct story {
  * of its name, ends with an empty row and is listed in stories.c. */
 extern const struct story promises[];
 extern const struct story stores[];
+extern const struct story deletions[];
 extern const struct story addresses[];
 extern const struct story ledger_liars[];
 extern const struct story member_lies[];

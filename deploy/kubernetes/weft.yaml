@@ -114,8 +114,14 @@ spec:
     resourceRules:
     - apiGroups: ["", coordination.k8s.io]
       apiVersions: [v1]
-      operations: [CREATE, UPDATE]
+      operations: [CREATE]
       resources: [configmaps, leases]
+      scope: "*"
+    # Only the next policy sees updates of the ledger: each policy adds 100 ms for 1 MB.
+    - apiGroups: [coordination.k8s.io]
+      apiVersions: [v1]
+      operations: [UPDATE]
+      resources: [leases]
       scope: "*"
     namespaceSelector:
       matchLabels: {kubernetes.io/metadata.name: weft}
@@ -183,6 +189,11 @@ spec:
       variables.changed && size(variables.times) == 1 &&
       variables.times[0] > timestamp(params.spec.renewTime) + duration('15s')
     message: only the holder of the Lease weft-keeper may write the ledger
+    reason: Forbidden
+  - expression: >-
+      !has(object.immutable) && !has(object.metadata.finalizers) &&
+      !has(object.metadata.ownerReferences)
+    message: weft-kube may not set immutable, finalizers or ownerReferences
     reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1

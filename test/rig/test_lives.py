@@ -79,6 +79,15 @@ def come_back(node):
     step("the forgotten machine returns and isolates its pod")
 
 
+def steal(keeper, node):
+    address = node.overlay_address()
+    keeper.run("weftctl", "forget", "n2", "--stolen", "--yes")
+    node.agent.wait_log("reported stolen")
+    said = keeper.run("weftctl", "who", address)
+    must("UTC" in said and "weftctl forget" in said, said)
+    step(f"a stolen machine loses its links:\n{said}")
+
+
 def test():
     with Rig(2, build_directory()) as rig:
         keeper, node = rig.nodes
@@ -89,6 +98,7 @@ def test():
         reboot_elsewhere(rig, node, witness)
         replace(rig, keeper, node, witness)
         come_back(node)
+        steal(keeper, rig.nodes[-1])
         must_be_unique(rig.nodes)
 
 

@@ -26,7 +26,7 @@ import os
 import re
 
 TIERS = ("quick", "normal", "long")
-MAX_TIME_S = 1500
+MAX_TIME_S = {"quick": 1500, "normal": 1500, "long": 3000}
 HEADER = re.compile(r"^(?:#|//|/\*) weft-test:(.*?)(?:\*/)?$", re.M)
 
 # (tier, seed, nodes, simulated minutes). A few shapes, so that three nodes, thirty, and a long
@@ -92,8 +92,8 @@ def script(root, path, builds):
     where = os.path.relpath(path, root)
     if tier not in TIERS:
         raise RegistrationError(f"{where}: tier={tier} is none of {', '.join(TIERS)}")
-    if not time_s.isdigit() or not 0 < int(time_s) <= MAX_TIME_S:
-        raise RegistrationError(f"{where}: time={time_s} is not 1 to {MAX_TIME_S} seconds")
+    if not time_s.isdigit() or not 0 < int(time_s) <= MAX_TIME_S[tier]:
+        raise RegistrationError(f"{where}: time={time_s} is not 1 to {MAX_TIME_S[tier]} seconds")
     if set(needs) - {"root"}:
         raise RegistrationError(f"{where}: needs={','.join(needs)}: only root is known")
     if set(uses) - set(builds):

@@ -167,7 +167,7 @@ static size_t heap_bytes(void)
 }
 
 struct cost {
-	size_t heap, to_member, to_guests, stores;
+	size_t heap, to_member, to_guests, syncs, marks;
 };
 
 enum { ROUND_GUESTS = 5000, GUEST_ADDRESSES = 4 };
@@ -200,7 +200,8 @@ static struct cost receive_guests(struct door *door, uint32_t member)
 			door_close(door, door->dials[d].link);
 		for (size_t m = 0; m < door->n_sent; m++)
 			++*(door->sent[m].link == member ? &cost.to_member : &cost.to_guests);
-		cost.stores += door->n_stores;
+		for (size_t s = 0; s < door->n_stores; s++)
+			++*(door->stores[s] == STORE_PODS ? &cost.marks : &cost.syncs);
 	}
 	cost.heap = heap_bytes();
 	return cost;
@@ -211,6 +212,7 @@ static void a_million_guests_that_attach_leave_nothing(void)
 {
 	unsigned n = getenv("WEFT_MILLION") ? 1000000 : 3 * ROUND_GUESTS;
 	struct cost first, later = { 0 };
+	size_t marks = 0;
 	struct door door;
 	uint32_t member;
 
@@ -224,8 +226,10 @@ static void a_million_guests_that_attach_leave_nothing(void)
 		CHECK(later.heap <= first.heap + 4096);
 		CHECK(later.to_member >= 1 && later.to_member <= 4); /* PINGs and digests */
 		CHECK(later.to_guests <= 4 * ROUND_GUESTS + 1);      /* HELLO, PING, FEED, REPLY */
-		CHECK_UINT(later.stores, 0);
+		CHECK_UINT(later.syncs, 0);
+		marks += later.marks;
 	}
+	CHECK(marks <= n / 60000); /* the token in /run, once a minute (protocol.md 3.6) */
 	printf("%u guests: the heap has %zu bytes after the first round, %zu after the last\n", n,
 	       first.heap, later.heap);
 	CHECK_UINT(core_inspect_view(door.core)->n_peers, 2 + 8 * GUEST_ADDRESSES);

@@ -220,8 +220,16 @@ enum outcome reviews_stamp(struct core *core, const struct uid *source, struct c
 	if (!core->settings.platform)
 		return OUTCOME_OK;
 	stamp_ref(command, own ? own->node_ref : "");
-	if (own)
+	if (own && GUARD(row_proves_its_name, strcmp(own->name, command->attach.name) == 0))
 		return OUTCOME_OK;
+	/* The ledger may not refuse this: a command that waits can take the row away first. */
+	if (own) {
+		*ret_why = out_text(&core->out,
+				    "this node's identity belongs to the name %.64s -> remove its "
+				    "identity file to join as a new node",
+				    own->name);
+		return OUTCOME_DENIED;
+	}
 	/* Not DENIED: a fenced agent shows its token as soon as it has the ledger. */
 	*ret_why =
 		"in Kubernetes a node joins with the token of Weft's pod; a host that is no Node "

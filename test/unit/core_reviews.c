@@ -125,6 +125,37 @@ static void a_replayed_token_beats_no_running_agent(void)
 	door_done(&door);
 }
 
+static void send_unanswered(struct door *door, struct command command)
+{
+	struct hello hello = door_hello_of(door, 11);
+
+	hello.uid = command.uid;
+	hello.boot = command.attach.boot;
+	door_hear(door, door_accept(door, hello),
+		  &(struct message){ .type = MESSAGE_COMMAND, .command = command });
+}
+
+/* An insider gives its row to a second uid. During that write the view still shows the first. */
+static void a_row_replaces_the_token_for_its_own_name_only(void)
+{
+	struct door door;
+
+	start_keeper(&door, false, false);
+	join_proven(&door, 11);
+	command_from(&door, 11, attach_with(&door, 21, "node-11", "eyJ"));
+	tell_finding(&door,
+		     (struct platform_finding){ next_question(&door), FINDING_YES, "node-11" });
+	api.silent = 1 << CALL_WRITE_LEDGER;
+	send_unanswered(&door, attach_with(&door, 21, "node-11", "eyJ"));
+	send_unanswered(&door, attach_with(&door, 11, "node-12", ""));
+	api.silent = 0;
+	door_step(&door, (struct event){ .type = EVENT_CALLED, .called = &api.answers[0] });
+	door_wait(&door, 11000);
+	CHECK_UINT(owned_by(core_inspect_view(door.core), 21), 1);
+	CHECK(!row_at(&door, "node-12"));
+	door_done(&door);
+}
+
 static size_t token_sent(struct door *door, uint32_t link)
 {
 	const struct door_sent *sent;
@@ -169,6 +200,7 @@ int main(void)
 	RUN(bad_tokens_cost_few_reviews);
 	RUN(many_addresses_fill_no_table);
 	RUN(a_replayed_token_beats_no_running_agent);
+	RUN(a_row_replaces_the_token_for_its_own_name_only);
 	RUN(the_token_goes_to_the_keeper_alone_and_only_for_a_row);
 	return check_report();
 }

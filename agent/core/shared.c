@@ -128,6 +128,8 @@ static const char *load_value(struct core *core, const struct call_answer *answe
 	if (!ledger_overlay(value, 0, answer->head.version, &answer->rows) ||
 	    !GUARD(stored_root, head_describes(&answer->head, value)) || !value->config.shared)
 		return "its rows are damaged";
+	if (!GUARD(keeper_not_banned, !ledger_bans(value, &core->settings.uid)))
+		return "this node was reported stolen, and needs 'weftd --reset'";
 	return feeds_why_foreign(core, &value->config);
 }
 

@@ -131,6 +131,28 @@ static void commands_that_wait_share_one_write(void)
 	door_done(&door);
 }
 
+/* No member would link with this keeper. */
+static void a_banned_node_begins_no_term(void)
+{
+	struct command ban = { .op = COMMAND_RECLAIM, .reclaim = { "node-5", .stolen = true } };
+	struct command take = { .uid = uid_of(20), .op = COMMAND_KEEPER, .term.term = 2 };
+	struct door door;
+
+	start_alone(&door);
+	ban.uid = take.uid;
+	ban.reclaim.epoch = api.value.version;
+	REQUIRE(ledger_apply(&api.value, &take, &(struct reply){ 0 }));
+	must(&api.value, ban);
+	ledger_all_rows(&api.value, &api.arena, &api.ledger.rows);
+	api.ledger.head.version = api.value.version;
+	api.ledger.head.root = api.value.root;
+	api_touch(&api.ledger);
+	door_wait(&door, 50000);
+	CHECK_UINT(api.value.config.term, 2);
+	CHECK(status_warns(&door, "reported stolen"));
+	door_done(&door);
+}
+
 static void one_of_many_rests_between_watches(void)
 {
 	struct door door;
@@ -153,6 +175,7 @@ int main(void)
 	RUN(a_holder_that_cannot_write_lets_the_lease_run_out);
 	RUN(a_full_object_warns_and_takes_no_new_name);
 	RUN(commands_that_wait_share_one_write);
+	RUN(a_banned_node_begins_no_term);
 	RUN(one_of_many_rests_between_watches);
 	return check_report();
 }

@@ -1,9 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include <stdio.h>
 
+#include "base/text.h"
 #include "cli/client.h"
 #include "cli/json.h"
 #include "cli/show.h"
+
+static bool is_larger(const char *range, const char *old)
+{
+	uint32_t ip, old_ip;
+	uint8_t len, old_len;
+
+	return text_parse_prefix(range, &ip, &len, NULL) == 0 &&
+	       text_parse_prefix(old, &old_ip, &old_len, NULL) == 0 && ip == old_ip &&
+	       len < old_len;
+}
 
 static bool may_grow(const struct call *call, const Weft__Local__Status *status)
 {
@@ -14,12 +25,13 @@ static bool may_grow(const struct call *call, const Weft__Local__Status *status)
 			call->arg, *status->keeper ? status->keeper : "the keeper");
 		return false;
 	}
-	if (!call->yes)
-		fprintf(stderr,
-			"The range grows from %s to %s. It can never shrink.\n"
-			"No Service, and no host that nodes or pods talk to, may be in it.\n",
-			status->range, call->arg);
-	return call->yes || client_agrees("Enlarge the range?");
+	if (call->yes || !is_larger(call->arg, status->range))
+		return true; /* the agent explains what is wrong with it */
+	fprintf(stderr,
+		"The range grows from %s to %s. It can never shrink.\n"
+		"No Service, and no host that nodes or pods talk to, may be in it.\n",
+		status->range, call->arg);
+	return client_agrees("Enlarge the range?");
 }
 
 static enum exit_status run_range(const struct call *call)

@@ -63,8 +63,9 @@ def grow_range(keeper, node, witness):
     must_refuse(node, f"'weftctl range {LARGER}' on n1", "range", LARGER, "--yes")
     must_refuse(keeper, "--yes", "range", LARGER)
     must_refuse(keeper, "overlaps the route 10.32.64.0/24", "range", "10.32.0.0/16", "--yes")
-    must_refuse(keeper, "same address", "range", "10.33.0.0/20", "--yes")
-    must_refuse(keeper, "not a range", "range", "10.32.0.0/40", "--yes")
+    must_refuse(keeper, "same address", "range", "10.33.0.0/20")
+    must_refuse(keeper, "must be larger", "range", "10.32.0.0/25")
+    must_refuse(keeper, "not a range", "range", "10.32.0.0/40")
     old = node.pod("old").attach()
     with probe.Stream(witness, old) as stream:
         keeper.run("weftctl", "range", LARGER, "--yes")

@@ -38,7 +38,8 @@ struct dial_target {
 	struct uid witness;   /* the agent that answered our dial there */
 	struct sign_pk shows; /* ... and the term key that it follows (trust.h) */
 	struct instant next_at;
-	bool full; /* it had no place for our last link */
+	bool full;          /* it had no place for our last link */
+	bool dialled_since; /* ... and we have dialled it again */
 	struct instant full_at;
 	bool taken_over; /* another agent answered than the member that we dialled */
 	struct instant taken_over_until;

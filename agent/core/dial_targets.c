@@ -226,6 +226,7 @@ void dial_full(struct core *core, const struct endpoint *endpoint)
 	struct dial_target *target = dial_target(&core->dial, endpoint);
 
 	target->full = true;
+	target->dialled_since = false;
 	target->full_at = core->out.now;
 }
 

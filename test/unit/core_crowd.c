@@ -2,6 +2,7 @@
 /* What a core does differently among many (protocol.md 2.12). */
 #include "core/crowd.h"
 
+#include "core/dial.h"
 #include "neighbours.h"
 
 enum { KEEPER = 1, FIRST = 10, LAST = 49 };
@@ -279,6 +280,42 @@ static void a_full_peer_is_asked_less_and_less(void)
 	door_done(&door);
 }
 
+static void refuse(struct door *door, uint32_t to_keeper)
+{
+	door_forget(door);
+	door_reach(door, to_keeper, door_hello_of(door, KEEPER));
+	door_hear(door, to_keeper,
+		  &(struct message){ .type = MESSAGE_BYE, .bye.reason = BYE_FULL });
+	door_close(door, to_keeper);
+}
+
+static void a_full_keeper_is_asked_for_a_command_place_at_once(void)
+{
+	struct endpoint peers[] = { endpoint_of(FIRST), endpoint_of(KEEPER) };
+	struct door door;
+	uint32_t link;
+
+	door_init(&door);
+	door.settings.peers = peers;
+	door.settings.n_peers = 2;
+	door_was_member(&door);
+	door_start(&door);
+	link = door.dials[0].link;
+	refuse(&door, door.dials[1].link);
+	door_reach(&door, link, door_hello_of(&door, FIRST));
+	ping(&door, link);
+	door_attach(&door, link, KEEPER, KEEPER);
+	door_tell(&door, link, door_member_of(KEEPER, 1, 1));
+	REQUIRE(door.n_dials == 1 && dials_to(&door, KEEPER) == 1);
+	link = door.dials[0].link;
+	refuse(&door, link);
+	CHECK_INT(door_sent(&door, link, MESSAGE_HELLO)->message.hello.want, LINK_WANT_COMMAND);
+	/* This refusal counts. */
+	door_wait(&door, DIAL_BACKOFF_FIRST_MS / 2);
+	CHECK_UINT(door.n_dials, 0);
+	door_done(&door);
+}
+
 int main(void)
 {
 	RUN(a_newcomer_relies_on_one_link_for_a_minute);
@@ -291,5 +328,6 @@ int main(void)
 	RUN(a_late_agent_sends_fuller_frames_and_recovers);
 	RUN(all_links_get_their_ping_in_one_step);
 	RUN(a_full_peer_is_asked_less_and_less);
+	RUN(a_full_keeper_is_asked_for_a_command_place_at_once);
 	return check_report();
 }

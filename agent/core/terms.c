@@ -122,15 +122,32 @@ static void resume_keeping(struct core *core)
 	terms_begin(core, &core->view, 0);
 }
 
+static const struct link *rival_to_outbid(const struct core *core)
+{
+	const struct link *rival = NULL;
+
+	for (size_t i = 0; i < core->links.n; i++) {
+		const struct link *link = core->links.items[i];
+
+		if (trust_is_rival(core, link) &&
+		    instant_diff_ms(core->out.now, link->term.since) >= TERMS_RIVAL_MS &&
+		    GUARD(outbid_bounded,
+			  link->term.number - core->trust.term <= TERMS_RIVAL_AHEAD) &&
+		    (!rival || link->term.number > rival->term.number))
+			rival = link;
+	}
+	return rival;
+}
+
 /* No agent goes back to an earlier term, so the larger side must move ahead of the smaller. */
 static void outbid_rival(struct core *core)
 {
-	const struct link *rival = trust_rival(core);
+	const struct link *rival = rival_to_outbid(core);
 
-	if (!rival || instant_diff_ms(core->out.now, rival->term.since) < TERMS_RIVAL_MS ||
-	    !GUARD(outbid_paced, instant_reached(core->out.now, core->terms.again_at)) ||
-	    !GUARD(outbid_bounded, rival->term.number - core->trust.term <= TERMS_RIVAL_AHEAD) ||
-	    !witness_heard(core) || !GUARD(outbid_by_larger_side, trust_outnumbers(core, rival)))
+	if (!rival || !GUARD(outbid_paced, instant_reached(core->out.now, core->terms.again_at)) ||
+	    !witness_heard(core) ||
+	    !GUARD(outbid_by_larger_side,
+		   trust_outnumbers(core, rival) && !trust_is_outvoted(core)))
 		return;
 	core->terms.again_at = instant_add_ms(core->out.now, TERMS_AGAIN_MS);
 	out_trace(&core->out, TRACE_WARN,

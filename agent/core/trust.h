@@ -50,12 +50,13 @@ bool trust_offered(struct core *core, struct link *link, const struct ledger_con
 /* This node is a member, and the neighbour follows another key. */
 bool trust_differs(const struct core *core, const struct link *link);
 bool trust_follows_term(const struct core *core, const struct link *link);
-/* Of the neighbours with another key the one that claims the highest term, ours at least; or
- * NULL. */
+/* The neighbour has another key, and claims our term at least. */
+bool trust_is_rival(const struct core *core, const struct link *link);
+/* The rival with the highest claim, or NULL. Any guest can be that one. */
 const struct link *trust_rival(const struct core *core);
 /* At least as many neighbours follow our term as this one's. */
 bool trust_outnumbers(const struct core *core, const struct link *link);
-bool trust_is_outvoted(const struct core *core); /* more of them follow trust_rival() */
+bool trust_is_outvoted(const struct core *core); /* more of them follow some rival */
 bool trust_keeper_is_lost(const struct core *core);
 /* A link counts, too: a node that has rebooted has no record until a keeper attaches it. */
 bool trust_is_alive(const struct core *core, const struct uid *uid);

@@ -127,12 +127,14 @@ bool trust_outnumbers(const struct core *core, const struct link *link)
 
 bool trust_is_outvoted(const struct core *core)
 {
-	const struct link *rival = trust_rival(core);
-	struct tally tally = { 0 };
+	for (size_t i = 0; i < core->links.n; i++) {
+		const struct link *link = core->links.items[i];
 
-	if (rival)
-		tally = count_votes(core, &rival->feed.shows);
-	return tally.n_for > tally.n_against;
+		if (trust_is_rival(core, link) && has_vote(core, link) &&
+		    !trust_outnumbers(core, link))
+			return true;
+	}
+	return false;
 }
 
 bool trust_keeper_is_lost(const struct core *core)
@@ -170,7 +172,7 @@ bool trust_follows_term(const struct core *core, const struct link *link)
 				     TRUST_LOST_MS);
 }
 
-static bool is_rival(const struct core *core, const struct link *link)
+bool trust_is_rival(const struct core *core, const struct link *link)
 {
 	return link->term.number >= core->trust.term && link->state == LINK_UP &&
 	       trust_differs(core, link);
@@ -183,7 +185,8 @@ const struct link *trust_rival(const struct core *core)
 	for (size_t i = 0; i < core->links.n; i++) {
 		const struct link *link = core->links.items[i];
 
-		if (is_rival(core, link) && (!rival || link->term.number > rival->term.number))
+		if (trust_is_rival(core, link) &&
+		    (!rival || link->term.number > rival->term.number))
 			rival = link;
 	}
 	return rival;
@@ -243,7 +246,7 @@ struct instant trust_deadline(const struct core *core)
 		const struct link *link = core->links.items[i];
 		struct instant settled = instant_add_ms(link->term.since, TRUST_SETTLE_MS);
 
-		if (instant_after(settled, core->out.now) && is_rival(core, link))
+		if (instant_after(settled, core->out.now) && trust_is_rival(core, link))
 			at = instant_min(at, settled);
 	}
 	return at;

@@ -7,7 +7,7 @@
 enum { LAST = 9, NEW_KEY = 77 };
 
 static struct door door;
-static struct ledger later;
+static struct ledger later, boast;
 static uint32_t links[32]; /* by number; 0: none */
 static const struct ledger *shows[32];
 
@@ -119,6 +119,7 @@ static void end(void)
 {
 	memset(links, 0, sizeof(links));
 	ledger_done(&later);
+	ledger_done(&boast);
 	door_done(&door);
 }
 
@@ -234,6 +235,35 @@ static void a_liar_costs_one_term_in_ten_minutes(void)
 	make_term(2, 7);
 	CHECK_UINT(term_after(560), 6);
 	CHECK(keeper_is_active(door.core->keeper));
+	end();
+}
+
+static void meet_boasting_guest(void)
+{
+	make_term(20, 1000);
+	ledger_copy(&boast, &later);
+	meet(20, &boast);
+	make_term(2, 2);
+}
+
+static void a_higher_claim_does_not_prevent_outbidding(void)
+{
+	start_keeper(4);
+	meet_boasting_guest();
+	meet(2, &later);
+	CHECK_UINT(term_after(40), 3);
+	end();
+}
+
+static void a_higher_claim_does_not_free_an_outvoted_keeper(void)
+{
+	start_keeper(3);
+	part(2);
+	part(3);
+	meet_boasting_guest();
+	meet(2, &later);
+	CHECK_UINT(term_after(40), 1);
+	CHECK(!witness_heard(door.core));
 	end();
 }
 
@@ -408,6 +438,8 @@ int main(void)
 	RUN(a_relay_may_change_its_term_in_a_transfer);
 	RUN(the_keeper_gives_way_at_a_fork);
 	RUN(a_liar_costs_one_term_in_ten_minutes);
+	RUN(a_higher_claim_does_not_prevent_outbidding);
+	RUN(a_higher_claim_does_not_free_an_outvoted_keeper);
 	RUN(a_keeper_alone_does_not_outbid);
 	RUN(without_its_last_link_the_keeper_asks_again);
 	RUN(a_witness_of_another_value_is_waited_for);

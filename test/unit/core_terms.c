@@ -182,6 +182,18 @@ static void a_second_first_term_is_a_forgery(void)
 	end();
 }
 
+static void a_version_must_be_of_its_term(void)
+{
+	struct sign_key key = sign_key_of(NEW_KEY + 2);
+
+	start_member(LAST);
+	later.version = UINT64_C(1) << 50;
+	ledger_sign(&later, &key);
+	meet(1, &later);
+	CHECK_UINT(term_after(0), 1);
+	end();
+}
+
 static void no_restart_leads_back_or_sideways(void)
 {
 	start_member(LAST);
@@ -434,6 +446,7 @@ int main(void)
 	RUN(the_first_two_voices_do_not_decide);
 	RUN(a_patient_liar_gains_nothing_by_a_restart_of_the_keeper);
 	RUN(a_claim_must_be_signed_by_the_node_that_it_names);
+	RUN(a_version_must_be_of_its_term);
 	RUN(no_restart_leads_back_or_sideways);
 	RUN(a_relay_may_change_its_term_in_a_transfer);
 	RUN(the_keeper_gives_way_at_a_fork);

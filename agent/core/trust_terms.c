@@ -105,7 +105,9 @@ static bool has_voted(const struct core *core, size_t at)
 
 static struct tally count_votes(const struct core *core, const struct sign_pk *key)
 {
-	struct tally tally = { 0 };
+	/* The store is a voice for the keeper that has just read or written it. */
+	struct tally tally = { .n_against = core->shared.state == SHARED_KEEPING &&
+					    !MUTANT(store_has_no_vote) };
 
 	for (size_t i = 0; i < core->links.n; i++) {
 		const struct link *link = core->links.items[i];

@@ -309,6 +309,37 @@ static void tell_lost_terms(struct world *world)
 		    "n2 stays behind, or n3 is lost");
 }
 
+/* n1 sleeps with a ledger of term 3. The store goes back to term 1, and n2 continues with 2. */
+static void sleep_through_restore(struct world *world)
+{
+	begin_with(world, 1);
+	api_backup(world);
+	for (int i = 0; i < 2; i++) {
+		node_stop(world, nth(world, 1));
+		start(world, 1);
+		pass(world, 15000);
+	}
+	node_kill(world, nth(world, 1), "killed with -9");
+	api_restore(world);
+	checker_shared_loses(world);
+	join_node(world, 2, 2 * NEXT_KEEPER_MS);
+}
+
+static void expect_store_prevails(struct world *world)
+{
+	start(world, 1);
+	pass(world, NEXT_KEEPER_MS + SHARED_MISSING_MS + 10000);
+	expect_that(world, !strstr(world->story, "restoring version"), "the lost ledger is back");
+	expect_that(world, stored(world)->config.term == 4, "n1 has no term to follow");
+	expect_joined(world, 1);
+}
+
+static void tell_sleeper_votes(struct world *world)
+{
+	sleep_through_restore(world);
+	expect_store_prevails(world);
+}
+
 static void tell_damaged(struct world *world)
 {
 	begin_with(world, 2);
@@ -339,6 +370,7 @@ const struct story stores[] = {
 	{ "shared-restored-newcomer", "... under a new node", 4, tell_restored_under_newcomer },
 	{ "shared-restored-no-agent", "... while no agent runs", 4, tell_restored_with_agents },
 	{ "shared-lost-terms", "... and a node sleeps through it", 3, tell_lost_terms },
+	{ "shared-sleeper-votes", "... and shows its ledger to the keeper", 2, tell_sleeper_votes },
 	{ "shared-deleted", "an idle keeper restores the object", 4, tell_deleted },
 	{ "shared-deleted-no-agent", "the last keeper's disk has it", 4, tell_deleted_with_agents },
 	{ "shared-damaged", "it stays until the operator deletes it", 3, tell_damaged },

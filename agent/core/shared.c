@@ -178,6 +178,7 @@ static bool may_build_on(const struct core *core, const struct ledger *base)
 	return GUARD(shared_witnessed,
 		     witness_heard(core) || (shared_searches(core) && nobody_knows_more(core))) &&
 	       GUARD(shared_on_proven, base->version >= core->terms.proven ||
+					       core->view.version >= core->terms.proven ||
 					       instant_diff_ms(core->out.now, core->shared.since) >=
 						       SHARED_MISSING_MS);
 }
@@ -186,7 +187,12 @@ static void begin_term_on(struct core *core, const struct ledger *base)
 {
 	const struct ledger *stored = &core->shared.value;
 
-	if (base->version < core->terms.proven)
+	if (base->version < core->view.version)
+		out_trace(&core->out, TRACE_ERR,
+			  "the cluster has continued without this node's ledger version %llu -> "
+			  "using the ConfigMap weft-ledger",
+			  (unsigned long long)core->view.version);
+	else if (base->version < core->terms.proven)
 		out_trace(&core->out, TRACE_ERR,
 			  "no node has ledger version %llu any more -> continuing from "
 			  "version %llu; blocks granted since then return to the nodes that "
@@ -202,13 +208,40 @@ static void begin_term_on(struct core *core, const struct ledger *base)
 	terms_begin(core, base, 0);
 }
 
+/* A block's row never goes, and its version only rises: the view does not descend from a value
+ * that has a later one. */
+static bool view_lacks_stored_change(const struct core *core)
+{
+	const struct ledger *stored = &core->shared.value, *view = &core->view;
+
+	for (uint32_t i = 0; i < stored->n_blocks; i++)
+		if (i >= view->n_blocks || stored->blocks[i].changed > view->blocks[i].changed)
+			return true;
+	return false;
+}
+
+/* NULL: not known yet. After a restore the higher number may be that of a lost term. */
+static const struct ledger *choose_base(const struct core *core)
+{
+	const struct shared *shared = &core->shared;
+
+	if (GUARD(shared_newest_base, shared->value.version >= core->view.version))
+		return &shared->value;
+	if (GUARD(restore_a_descendant, !view_lacks_stored_change(core)))
+		return &core->view;
+	if (shared_term_is_shown(core))
+		return &shared->value;
+	return instant_diff_ms(core->out.now, shared->since) >= WITNESS_ALONE_MS ? &core->view
+										 : NULL;
+}
+
 /* False: not yet. */
 static bool start_keeping(struct core *core)
 {
-	const struct ledger *base = &core->shared.value;
+	const struct ledger *base = choose_base(core);
 
-	if (!GUARD(shared_newest_base, base->version >= core->view.version))
-		base = &core->view;
+	if (!base)
+		return false;
 	/* If there was an object, nodes may have joined since they said that they know none. */
 	if (base->version == 0)
 		return (core->shared.head_since.ms == 0 || witness_heard(core)) &&

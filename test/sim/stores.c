@@ -340,6 +340,14 @@ static void tell_sleeper_votes(struct world *world)
 	expect_store_prevails(world);
 }
 
+static void tell_sleeper_keeps(struct world *world)
+{
+	sleep_through_restore(world);
+	join_node(world, 3, 15000);
+	world->api->nodes[1].cut = world->api->nodes[2].cut = true;
+	expect_store_prevails(world);
+}
+
 static void tell_damaged(struct world *world)
 {
 	begin_with(world, 2);
@@ -371,6 +379,7 @@ const struct story stores[] = {
 	{ "shared-restored-no-agent", "... while no agent runs", 4, tell_restored_with_agents },
 	{ "shared-lost-terms", "... and a node sleeps through it", 3, tell_lost_terms },
 	{ "shared-sleeper-votes", "... and shows its ledger to the keeper", 2, tell_sleeper_votes },
+	{ "shared-sleeper-keeps", "... and wins the Lease", 3, tell_sleeper_keeps },
 	{ "shared-deleted", "an idle keeper restores the object", 4, tell_deleted },
 	{ "shared-deleted-no-agent", "the last keeper's disk has it", 4, tell_deleted_with_agents },
 	{ "shared-damaged", "it stays until the operator deletes it", 3, tell_damaged },

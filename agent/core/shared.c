@@ -459,7 +459,7 @@ const char *shared_warning(struct core *core)
 		return out_text(&core->out,
 				"the ledger fills %u %% of the ConfigMap weft-ledger; from %d %% "
 				"on no new node can join: run 'weftctl forget NODE' for nodes "
-				"that are gone",
+				"that are gone, then restart weftd here",
 				shared->bytes / (SHARED_BYTES_MAX / 100), SHARED_NAMES_PERCENT);
 	return NULL;
 }

@@ -210,6 +210,19 @@ static void no_restart_leads_back_or_sideways(void)
 	end();
 }
 
+/* A limit of protocol.md 2.11. */
+static void without_a_ledger_guests_count(void)
+{
+	start_member(LAST);
+	part(1);
+	door_again(&door);
+	meet(20, &later);
+	CHECK_UINT(term_after(10), 0);
+	meet(21, &later);
+	CHECK_UINT(term_after(4), 2);
+	end();
+}
+
 static void a_relay_may_change_its_term_in_a_transfer(void)
 {
 	start_member(LAST);
@@ -448,6 +461,7 @@ int main(void)
 	RUN(a_claim_must_be_signed_by_the_node_that_it_names);
 	RUN(a_version_must_be_of_its_term);
 	RUN(no_restart_leads_back_or_sideways);
+	RUN(without_a_ledger_guests_count);
 	RUN(a_relay_may_change_its_term_in_a_transfer);
 	RUN(the_keeper_gives_way_at_a_fork);
 	RUN(a_liar_costs_one_term_in_ten_minutes);

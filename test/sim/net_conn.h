@@ -56,6 +56,7 @@ struct net {
 	uint64_t next_serial;
 	uint32_t *latency_ms; /* n_nodes squared, symmetric */
 	bool *cut;            /* n_nodes squared, from * n + to */
+	struct arena reasons; /* of hang-ups: the core reads them in a later step */
 };
 
 /* net_table.c */

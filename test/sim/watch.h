@@ -37,6 +37,7 @@ struct watch { /* what is known of one node from outside */
 	uint64_t attach_nonce; /* of the last ATTACH that left in this life */
 	bool continuity;
 	bool reading;   /* the process reads its logs back: what they say counts at their end */
+	bool left;      /* its row is LEFT, or was when it expired */
 	uint64_t shown; /* the view's version after the last step */
 	uint64_t epoch;
 };

@@ -485,6 +485,7 @@ static inline uint32_t door_join(struct door *door, unsigned number)
 				   .command = attach_of(number, hello.name, 0, 1, number) };
 	uint32_t link = door_accept(door, hello);
 
+	message.command.attach.seen = core_inspect_view(door->core)->version;
 	door_hear(door, link, &message);
 	return link;
 }

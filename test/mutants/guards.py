@@ -13,7 +13,8 @@ REFUSAL = re.compile(r"OUTCOME_(DENIED|OLD|FENCED)|return (ATTACH_DENY|distrust_
 JUDGE = re.compile(r"(may_\w+|apply_\w+|begin_value|end_value)\(")
 WORDING = re.compile(r"void (deny|say)_")  # its caller has decided
 # The mutant of a missing row could only crash; a call of a judge has its guards inside.
-NAMELESS = re.compile(r"!\w+$|!?(may_\w+|has_claim|session_is_current)\([^()]*\)$")
+NAMELESS = re.compile(
+    r"!\w+$|!?(may_\w+|has_claim|session_is_current|ledger_attach_is_old)\([^()]*\)$")
 
 
 def named_in(text):

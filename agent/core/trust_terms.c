@@ -152,6 +152,20 @@ static bool is_only_other(const struct core *core, const struct link *link)
 	       ledger_member(&core->view, &core->settings.uid);
 }
 
+/* A restarted neighbour counts here without a ledger: we may be its only way to one. */
+static bool is_seconded(const struct core *core, const struct link *link)
+{
+	for (size_t i = 0; i < core->links.n; i++) {
+		const struct link *other = core->links.items[i];
+
+		if (other->state == LINK_UP && !guests_include(core, other) &&
+		    !endpoint_eq(&other->listens, &link->listens) &&
+		    sign_pk_eq(&other->feed.shows, &link->feed.shows))
+			return true;
+	}
+	return false;
+}
+
 bool trust_follows_term(const struct core *core, const struct link *link)
 {
 	int64_t age_ms = instant_diff_ms(core->out.now, link->term.since);
@@ -169,7 +183,7 @@ bool trust_follows_term(const struct core *core, const struct link *link)
 	tally = count_votes(core, &link->feed.shows);
 	return GUARD(term_majority, tally.n_for > tally.n_against) &&
 	       GUARD(term_two_votes,
-		     tally.n_for >= 2 || is_only_other(core, link) ||
+		     is_seconded(core, link) || is_only_other(core, link) ||
 			     instant_diff_ms(core->out.now, core->trust.agreed_at) >=
 				     TRUST_LOST_MS);
 }

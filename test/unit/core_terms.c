@@ -339,6 +339,7 @@ static void a_returning_keeper_waits_among_rivals(void)
 	door_step(&door,
 		  door_answer(&door, &door.core->out.actions.items[door.core->out.actions.n - 1]));
 	door_close(&door, door_join(&door, 7));
+	CHECK(view()->version > later.version);
 	part(2);
 	meet(7, view());
 	hello = door_hello_of(&door, 2);
@@ -350,6 +351,22 @@ static void a_returning_keeper_waits_among_rivals(void)
 	part(7);
 	CHECK_UINT(term_after(60), 2);
 	CHECK(!witness_heard(door.core));
+	end();
+}
+
+static void a_restarted_neighbour_seconds_a_term(void)
+{
+	struct hello hello;
+
+	start_member(LAST);
+	part(1);
+	meet(2, &later);
+	CHECK_UINT(term_after(6), 1);
+	hello = door_hello_of(&door, 3);
+	hello.term_pk = later.config.term_pk;
+	hello.ledger_version = 0;
+	(void)door_accept(&door, hello);
+	CHECK_UINT(term_after(4), 2);
 	end();
 }
 
@@ -474,6 +491,7 @@ int main(void)
 	RUN(only_the_node_that_was_asked_can_agree);
 	RUN(a_keeper_that_returns_in_time_stays);
 	RUN(a_returning_keeper_waits_among_rivals);
+	RUN(a_restarted_neighbour_seconds_a_term);
 	RUN(a_late_heir_asks_first);
 	RUN(a_second_first_term_is_a_forgery);
 	RUN(a_keeper_leaves_only_to_a_willing_heir);

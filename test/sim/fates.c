@@ -187,9 +187,12 @@ static const struct node *tend_nodes(struct world *world, int waited_s)
 void fates_settle(struct world *world)
 {
 	const struct node *unwell;
+	int most_s = SETTLE_S;
 
 	for (int s = 0; !world->failed && (unwell = tend_nodes(world, s)); s++) {
-		if (s == SETTLE_S)
+		if (s == SETTLE_S && a_node_lacks_a_second_voice(world))
+			most_s += TRUST_LOST_MS / 1000;
+		if (s == most_s)
 			world_violation(world, "L1", "%s has no session, or isolates a pod",
 					unwell->name);
 		pass(world, 1000);

@@ -2,6 +2,7 @@
 #include "keeper_faults.h"
 
 #include "checker.h"
+#include "core/state.h"
 #include "faults.h"
 #include "script.h"
 #include "wire/records.h"
@@ -119,4 +120,21 @@ void fault_put_keeper_back(struct world *world, struct node *node, const struct 
 	node_put_back(world, keeper);
 	keeper->snapshot.incarnation = 0;
 	switch_on(world, keeper);
+}
+
+bool a_node_lacks_a_second_voice(const struct world *world)
+{
+	for (uint32_t i = 0; i < world->n_nodes && !world->climate.shared; i++) {
+		const struct core *core = world->nodes[i].core;
+		const struct link *rival = core ? trust_rival(core) : NULL;
+		size_t n = 0;
+
+		if (!rival || rival->term.vouched || core->view.version > 0)
+			continue;
+		for (size_t at = 0; at < core->links.n; at++)
+			n += sign_pk_eq(&core->links.items[at]->feed.shows, &rival->feed.shows);
+		if (n == 1)
+			return true;
+	}
+	return false;
 }

@@ -13,3 +13,7 @@ void keeper_take(struct world *world, struct node *node, const char *without); /
 void fault_move_keeper(struct world *world, struct node *node, const struct step *step);
 void fault_lose_keeper(struct world *world, struct node *node, const struct step *step);
 void fault_put_keeper_back(struct world *world, struct node *node, const struct step *step);
+
+/* A restarted node has missed a term, and hears of the newest from one neighbour alone. It waits
+ * for TRUST_LOST_MS (protocol.md 2.11). */
+bool a_node_lacks_a_second_voice(const struct world *world);

@@ -49,6 +49,7 @@ void fate_rot_log(struct world *world, struct node *node, const struct step *ste
 	if (node->presumed_dead || !strike_node(world, node))
 		return;
 	node_kill(world, node, "killed with -9, and the end of its node.log is damaged");
+	node->fate.log_rotted = true;
 	if (file->synced_len > 0 && file->synced_len == file->len)
 		file->data[file->len - 1] ^= 1;
 }
@@ -207,5 +208,6 @@ void fates_end(struct world *world)
 
 		node->presumed_dead &= !node->fate.struck;
 		node->fate.struck = node->fate.needs_forget = node->fate.copied = false;
+		node->fate.log_rotted = node->fate.run_lost = false;
 	}
 }

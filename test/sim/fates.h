@@ -9,10 +9,11 @@
 #include "wire/identity.h"
 
 struct node_fate {
-	bool struck;       /* in this round: a denied ATTACH waits 30 s, longer than L1 */
-	bool needs_forget; /* the keeper may deny it for good */
-	bool copied;       /* in this round */
-	bool had_rival;    /* ever: the keeper remembers a copy for the whole session */
+	bool log_rotted, run_lost; /* with both, a node cannot know its newest block */
+	bool struck;               /* in this round: a denied ATTACH waits 30 s, longer than L1 */
+	bool needs_forget;         /* the keeper may deny it for good */
+	bool copied;               /* in this round */
+	bool had_rival;            /* ever: the keeper remembers a copy for the whole session */
 	uint32_t n_identities;
 	bool is_copy; /* the machine runs another's disk; the rest is its own */
 	char name[32];

@@ -93,17 +93,6 @@ void range_request(struct core *core, uint32_t client, struct prefix range)
 		core->range_client = client;
 }
 
-void range_reply(struct core *core, const struct reply *reply)
-{
-	if (reply->seq != core->range_client)
-		return;
-	if (reply->outcome == OUTCOME_OK)
-		answer_done(core, core->range_client);
-	else
-		answer_refuse(core, core->range_client, ANSWER_FAILED, "", "%s", reply->text);
-	core->range_client = 0;
-}
-
 void range_client_gone(struct core *core, uint32_t client)
 {
 	if (core->range_client == client)

@@ -12,9 +12,8 @@ struct core;
 /* NULL, or why this agent cannot run on its disk. */
 const char *range_start(struct core *core);
 void range_view_changed(struct core *core);
-/* `weftctl range`, and the keeper's reply to its command. */
+/* `weftctl range`; commands.c brings the keeper's reply to the client. */
 void range_request(struct core *core, uint32_t client, struct prefix range);
-void range_reply(struct core *core, const struct reply *reply);
 void range_client_gone(struct core *core, uint32_t client);
 /* The keeper writes its --max-blocks into the ledger, so that no agent asks in vain. */
 void range_publish_limit(struct core *core);

@@ -60,6 +60,7 @@ def check_cache(rig, founder, node):
     for one in rig.nodes:
         rig.power_on(one)
         one.start_agent([])
+    for one in rig.nodes:
         one.agent.wait_ready()
     must("the cache of peers: line 1" in founder.agent.log_text(), "the damage is not logged")
     step("after a power cut one good cache is enough")

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=keeper-lost time=1000 needs=root tier=long build=gcc
+# weft-test: name=keeper-lost time=1000 needs=root tier=long build=gcc lane=waits
 """`weftctl keeper take` in real time (protocol.md 3.8), and the return of the old keeper."""
 
 import check

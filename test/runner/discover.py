@@ -14,6 +14,8 @@
   needs  root: skipped for other users (nothing)
   tier   quick, normal or long: the shortest run that includes it (normal)
   build  the builds that it uses, by comma (none)
+  lane   waits: it is mostly idle, and runs beside others; alone: it measures, and runs last, with
+         the machine for itself (main, or computes in test/sim, test/model and test/mutants)
 
 A script passes with 0 and skips with 77 and the reason in its last line. It finds what it needs
 in the environment: WEFT_SOURCE, WEFT_BUILD and WEFT_BUILD_SANITIZED (directories), WEFT_TIER,
@@ -27,6 +29,8 @@ import re
 
 TIERS = ("quick", "normal", "long")
 MAX_TIME_S = {"quick": 1500, "normal": 1500, "long": 3000}
+LANES = ("main", "computes", "waits", "alone")
+COMPUTING = ("test/sim/", "test/model/", "test/mutants/")
 HEADER = re.compile(r"^(?:#|//|/\*) weft-test:(.*?)(?:\*/)?$", re.M)
 
 # (tier, seed, nodes, simulated minutes). A few shapes, so that three nodes, thirty, and a long
@@ -58,6 +62,7 @@ class Test:
     needs: tuple = ()
     builds: tuple = ()
     what: str = ""  # one line for --list
+    lane: str = "computes"
 
 
 def read_head(path):
@@ -73,9 +78,9 @@ def parse_header(path):
     fields = {}
     for word in found.group(1).split():
         key, equals, value = word.partition("=")
-        if not equals or key not in ("name", "time", "needs", "tier", "build"):
+        if not equals or key not in ("name", "time", "needs", "tier", "build", "lane"):
             raise RegistrationError(f"{path}: '{word}' in its weft-test header is not known "
-                                    "(name= time= needs= tier= build=)")
+                                    "(name= time= needs= tier= build= lane=)")
         fields[key] = value
     return fields
 
@@ -90,6 +95,9 @@ def script(root, path, builds):
     needs = tuple(filter(None, fields.get("needs", "").split(",")))
     uses = tuple(filter(None, fields.get("build", "").split(",")))
     where = os.path.relpath(path, root)
+    lane = fields.get("lane", "computes" if where.startswith(COMPUTING) else "main")
+    if lane not in LANES:
+        raise RegistrationError(f"{where}: lane={lane} is none of {', '.join(LANES)}")
     if tier not in TIERS:
         raise RegistrationError(f"{where}: tier={tier} is none of {', '.join(TIERS)}")
     if not time_s.isdigit() or not 0 < int(time_s) <= MAX_TIME_S[tier]:
@@ -101,7 +109,7 @@ def script(root, path, builds):
                                 f"{', '.join(builds)}")
     if not os.access(path, os.X_OK):
         raise RegistrationError(f"{where}: is not executable: chmod +x {where}")
-    return Test(name, [path], "script", int(time_s), tier, needs, uses, where)
+    return Test(name, [path], "script", int(time_s), tier, needs, uses, where, lane)
 
 
 def must_be_test(directory, name):
@@ -180,7 +188,7 @@ def sim_tests(root, builds):
 
 
 def build_tests(root, builds):
-    return [Test(f"build/{name}", [], "build", 1500, "quick", (), (name,), build.what)
+    return [Test(f"build/{name}", [], "build", 1500, "quick", (), (name,), build.what, "builds")
             for name, build in builds.items()
             if name != "fuzz" or c_files(root, "fuzz", "fuzz_")]
 
@@ -197,11 +205,6 @@ def discover(root, builds, tier):
     if twice:
         raise RegistrationError(f"two tests have the name {twice[0]}")
     return sorted(tests, key=lambda test: order.index(test.kind))
-
-
-def only_computes(test):
-    return (test.kind in ("unit", "sim", "fuzz") or
-            test.what.startswith(("test/sim/", "test/model/", "test/mutants/")))
 
 
 def select(tests, tier, only):

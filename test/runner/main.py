@@ -2,6 +2,7 @@
 """test/run, once its packages are there: finds, builds, runs, reports."""
 
 import argparse
+import contextlib
 import os
 import pwd
 import secrets
@@ -15,7 +16,7 @@ import builds
 import discover
 import leftovers
 import processes
-from lane import Lane
+from lane import Lanes, halves
 from patience import Patience
 from report import Report
 
@@ -194,19 +195,18 @@ def run_tests(options, all_builds, tests, left_out):
         finally:
             runner.done()
 
+    def of(lane):
+        return [test for test in tests if test.lane == lane]
+
     report, built, interrupted = Report(len(tests)), {}, False
-    first = [test for test in tests if test.kind == "build"]
-    # The benchmarks of --long need the machine for themselves.
-    beside = [test for test in tests if options.tier != "long" and discover.only_computes(test)]
     try:
-        run_all(first, report)
-        lane = Lane(beside, run_all, report)
-        try:
-            run_all([test for test in tests if test not in first + beside], report,
-                    lambda: lane.collect(wait=False))
-            lane.collect(wait=True)
-        finally:
-            lane.done()
+        run_all(of("builds"), report)
+        with contextlib.closing(Lanes(run_all, report)) as lanes:
+            for some in (of("computes"), *halves(of("waits"))):
+                lanes.start(some)
+            run_all(of("main"), report, lanes.collect)
+            lanes.wait()
+        run_all(of("alone"), report)
     except KeyboardInterrupt:
         interrupted = True
     return report.end(left_out, interrupted)

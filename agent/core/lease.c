@@ -79,7 +79,9 @@ static void lease_written(struct core *core, const struct call_answer *answer)
 {
 	struct lease *lease = &core->lease;
 
-	if (!lease->held && lease->holder[0] && !names_us(core))
+	lease->taken = !lease->held && lease->holder[0] && !names_us(core);
+	lease->quiet_since = lease->since;
+	if (lease->taken)
 		out_trace(&core->out, TRACE_INFO, "the keeper %s %s -> Lease taken", lease->holder,
 			  platform_lists(core, lease->holder) ? "does not renew its Lease"
 							      : "has no Node any more");
@@ -94,6 +96,10 @@ void lease_answered(struct core *core, const struct call_answer *answer)
 	struct lease *lease = &core->lease;
 	bool watched = lease->rest_ms == LEASE_READ_MS;
 
+	/* A frozen process has heard no member either. */
+	lease->current &= GUARD(lease_sleep_is_no_silence,
+				instant_diff_ms(core->out.now, lease->answered_at) <=
+					lease->rest_ms + CALL_PATIENCE_MS);
 	lease->answered_at = core->out.now;
 	lease->rest_ms = LEASE_READ_MS;
 	if (answer->result == CALL_DONE && lease->call.type == CALL_READ_LEASE)

@@ -23,7 +23,9 @@ struct lease {
 	bool current; /* the last call gave `revision` and `holder` */
 	struct revision revision;
 	char holder[NAME_LEN_MAX + 1];
-	struct instant since; /* that revision was first seen */
+	struct instant since;       /* that revision was first seen */
+	bool taken;                 /* from another node, by the last write */
+	struct instant quiet_since; /* ... whose last revision was first seen then */
 	struct instant answered_at;
 	int64_t rest_ms;           /* from then until the next read */
 	struct instant not_before; /* no attempt to take it */

@@ -98,6 +98,7 @@ static void doubt_store(struct core *core, const char *why)
 	if (core->shared.state == SHARED_KEEPING && keeper_is_active(core->keeper))
 		out_trace(&core->out, TRACE_WARN,
 			  "%s -> reading the ledger again; owned blocks keep serving", why);
+	core->lease.taken = false;
 	keeper_suspend(core->keeper, &core->out);
 	move_shared(core, SHARED_READING);
 }
@@ -146,6 +147,9 @@ static void value_read(struct core *core, const struct call_answer *answer)
 	move_shared(core, SHARED_ASKING);
 	core->dial.changed = true;
 	witness_ask(core);
+	/* A restore would have changed the Lease, or failed a call. */
+	if (core->lease.taken && !MUTANT(taker_asks_late))
+		witness_backdate(core, core->lease.quiet_since, core->shared.value.version);
 }
 
 static bool lists_another_member(const struct core *core, const struct ledger *value)

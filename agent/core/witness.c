@@ -14,9 +14,16 @@ void witness_ask(struct core *core)
 {
 	core->witness.asking = true;
 	core->witness.linked = false;
+	core->witness.stored = 0;
 	core->witness.until = instant_add_ms(core->out.now, WITNESS_ALONE_MS);
 	forget_answers(core);
 	keeper_hold(core->keeper, true);
+}
+
+void witness_backdate(struct core *core, struct instant since, uint64_t stored)
+{
+	core->witness.early = since;
+	core->witness.stored = stored;
 }
 
 bool witness_heard(const struct core *core)
@@ -54,6 +61,15 @@ static bool is_awaited(const struct core *core, size_t position)
 	       (!platform_list_held(core) || platform_lists(core, row->name));
 }
 
+static bool neighbour_is_ahead(const struct core *core, uint64_t version)
+{
+	for (size_t i = 0; i < core->links.n; i++)
+		if (core->links.items[i]->state == LINK_UP &&
+		    core->links.items[i]->has_version > version)
+			return true;
+	return false;
+}
+
 /* An old value has no rows for the nodes that know most, so any neighbour may object. */
 static bool all_have_shown(struct core *core)
 {
@@ -64,30 +80,41 @@ static bool all_have_shown(struct core *core)
 	for (; witness->n_done < core->view.n_peers; witness->n_done++)
 		if (is_awaited(core, witness->n_done))
 			return false;
-	for (size_t i = 0; i < core->links.n; i++)
-		if (core->links.items[i]->state == LINK_UP &&
-		    !GUARD(witness_without_row,
-			   core->links.items[i]->has_version <= core->view.version))
-			return false;
-	return core->view.version > 0;
+	return core->view.version > 0 &&
+	       GUARD(witness_without_row, !neighbour_is_ahead(core, core->view.version));
 }
 
-static bool is_linked(const struct core *core)
+static bool is_linked_for(const struct core *core, int64_t ms)
 {
 	for (size_t i = 0; i < core->links.n; i++) {
 		const struct link *link = core->links.items[i];
 
 		if (link->state == LINK_UP && link->placed &&
+		    instant_diff_ms(core->out.now, link->since) >= ms &&
 		    (!sign_pk_is_zero(&link->feed.shows) || ledger_member(&core->view, &link->uid)))
 			return true;
 	}
 	return false;
 }
 
+/* These waits need no deadline: weft-kube speaks once a second. */
+static bool has_heard_early(const struct core *core)
+{
+	const struct witness *witness = &core->witness;
+	int64_t wait_ms = is_linked_for(core, WITNESS_LINKED_MS) ? WITNESS_LINKED_MS
+								 : WITNESS_TAKER_MS;
+
+	return witness->stored > 0 &&
+	       GUARD(taker_has_listened,
+		     instant_diff_ms(core->out.now, witness->early) >= wait_ms) &&
+	       GUARD(taker_knows_no_more, core->view.version <= witness->stored &&
+						  !neighbour_is_ahead(core, witness->stored));
+}
+
 void witness_run(struct core *core)
 {
 	struct witness *witness = &core->witness;
-	bool linked = (witness->asking || keeper_is_active(core->keeper)) && is_linked(core);
+	bool linked = (witness->asking || keeper_is_active(core->keeper)) && is_linked_for(core, 0);
 
 	if (!witness->asking && keeper_is_active(core->keeper) &&
 	    !GUARD(ask_after_last_link, linked || !witness->linked))
@@ -97,7 +124,7 @@ void witness_run(struct core *core)
 		witness->until = instant_add_ms(core->out.now, WITNESS_LINKED_MS);
 	}
 	if (witness->asking && !instant_reached(core->out.now, witness->until) &&
-	    !all_have_shown(core))
+	    !all_have_shown(core) && !has_heard_early(core))
 		return;
 	if (witness->asking && !GUARD(outvoted_keeper_waits, !trust_is_outvoted(core)))
 		return;

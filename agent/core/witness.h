@@ -7,21 +7,26 @@
  */
 #include "core/links.h"
 
-enum { WITNESS_LINKED_MS = 10000, WITNESS_ALONE_MS = 30000 };
+enum { WITNESS_LINKED_MS = 10000, WITNESS_ALONE_MS = 30000, WITNESS_TAKER_MS = 25000 };
 
 struct witness {
 	bool asking;
 	bool linked; /* with an agent of the cluster: since the question, or else now */
 	struct instant until;
-	uint64_t generation; /* of the view, whose positions of rows follow */
-	struct bitmap shown; /* these know no more than we do */
-	size_t n_done;       /* no row before this is waited for */
+	uint64_t generation;  /* of the view, whose positions of rows follow */
+	struct bitmap shown;  /* these know no more than we do */
+	size_t n_done;        /* no row before this is waited for */
+	struct instant early; /* see witness_backdate() */
+	uint64_t stored;      /* 0: not backdated */
 };
 
 struct core;
 
 /* Earlier answers no longer count. An active keeper is held until witness_heard(). */
 void witness_ask(struct core *core);
+/* After witness_ask(), for a node that takes another's Lease: the store has this version, and was
+ * not restored since then. That time counts, too, unless this node or a neighbour knows more. */
+void witness_backdate(struct core *core, struct instant since, uint64_t stored);
 bool witness_heard(const struct core *core);
 /* The asker knows by other means that no node has more. */
 void witness_end(struct core *core);

@@ -119,6 +119,67 @@ static void tell_keeper_dies(struct world *world)
 	expect_agreement(world);
 }
 
+/* The worst moment: the Lease has just been renewed. */
+static void crash_keeper(struct world *world)
+{
+	uint64_t revision = world->api->lease.revision;
+
+	while (!world->failed && world->api->lease.revision == revision)
+		pass(world, POLL_MS);
+	node_crash(world, nth(world, 1), false);
+}
+
+static void expect_term_between(struct world *world, int64_t least_ms, int64_t most_ms)
+{
+	pass(world, least_ms);
+	expect_that(world, stored(world)->config.term == 1, "the members were not heard");
+	pass(world, most_ms - least_ms);
+	expect_that(world, stored(world)->config.term == 2, "the next keeper is late");
+}
+
+static void tell_survivors(struct world *world)
+{
+	begin_with(world, 3);
+	crash_keeper(world);
+	expect_term_between(world, LEASE_DURATION_MS, 20000);
+}
+
+static void tell_lone_survivor(struct world *world)
+{
+	begin_with(world, 2);
+	crash_keeper(world);
+	expect_term_between(world, WITNESS_TAKER_MS - POLL_MS, NEXT_KEEPER_MS - 1000);
+}
+
+static void tell_survivor_reboots(struct world *world)
+{
+	begin_with(world, 3);
+	crash_keeper(world);
+	node_crash(world, nth(world, 3), false);
+	pass(world, 23000);
+	node_boot(world, nth(world, 3));
+	start(world, 3);
+	expect_term_between(world, 0, NEXT_KEEPER_MS - 24000);
+	await_ready(world, 3, 3, 5000);
+}
+
+/* n2 sees that the store went back, so it waits in full for n3, which knows still more. */
+static void tell_survivor_of_restore(struct world *world)
+{
+	begin_with(world, 1);
+	api_backup(world);
+	join_node(world, 2, 3000);
+	cut_off(world, 2, true);
+	join_node(world, 3, 5000);
+	crash_keeper(world);
+	api_restore(world);
+	world->api->nodes[2].cut = true;
+	pass(world, NEXT_KEEPER_MS);
+	cut_off(world, 2, false);
+	expect_term_between(world, 0, NEXT_KEEPER_MS);
+	expect_that(world, stored(world)->n_attached == 3, "rows are lost");
+}
+
 static void tell_keeper_restarts(struct world *world)
 {
 	begin_with(world, 3);
@@ -366,6 +427,10 @@ const struct story stores[] = {
 	{ "shared-crowd", "the same with many", 200, tell_first_start },
 	{ "shared-keeper-dies", "the next one serves within 30 s", 4, tell_keeper_dies },
 	{ "shared-keeper-of-many-dies", "the same when few watch", 24, tell_keeper_dies },
+	{ "shared-survivors", "they hear each other while the Lease runs out", 3, tell_survivors },
+	{ "shared-survivor-alone", "it serves within 30 s", 2, tell_lone_survivor },
+	{ "shared-survivor-reboots", "a late link prolongs no wait", 3, tell_survivor_reboots },
+	{ "shared-survivor-restore", "an old store does", 3, tell_survivor_of_restore },
 	{ "shared-keeper-restarts", "it takes its own Lease at once", 4, tell_keeper_restarts },
 	{ "shared-keeper-leaves", "it lets the Lease run out", 4, tell_keeper_leaves },
 	{ "shared-keeper-cut-off", "it reaches only the API server", 4, tell_keeper_cut_off },

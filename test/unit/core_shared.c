@@ -168,6 +168,19 @@ static void one_of_many_rests_between_watches(void)
 	door_done(&door);
 }
 
+static void a_frozen_node_watches_the_lease_anew(void)
+{
+	struct door door;
+
+	start_among(&door, 2);
+	offer_kept_store(&door, cluster);
+	door_wait(&door, LEASE_READ_MS);
+	door.now.ms += LEASE_DURATION_MS;
+	door_wait(&door, LEASE_RENEW_MS);
+	CHECK_UINT(api.n_calls[CALL_WRITE_LEASE], 0);
+	door_done(&door);
+}
+
 int main(void)
 {
 	RUN(a_failed_write_shows_nothing_and_keeps_the_term);
@@ -177,5 +190,6 @@ int main(void)
 	RUN(commands_that_wait_share_one_write);
 	RUN(a_banned_node_begins_no_term);
 	RUN(one_of_many_rests_between_watches);
+	RUN(a_frozen_node_watches_the_lease_anew);
 	return check_report();
 }

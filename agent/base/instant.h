@@ -45,6 +45,11 @@ static inline bool instant_reached(struct instant now, struct instant deadline)
 	return now.ms >= deadline.ms && !instant_is_never(deadline);
 }
 
+static inline struct instant instant_max(struct instant a, struct instant b)
+{
+	return a.ms > b.ms ? a : b;
+}
+
 static inline struct instant instant_min(struct instant a, struct instant b)
 {
 	return a.ms < b.ms ? a : b;

@@ -44,13 +44,21 @@ void lease_give_up(struct core *core, int64_t ms)
 	core->lease.not_before = instant_add_ms(core->out.now, ms);
 }
 
+static int64_t rest_span_ms(const struct core *core)
+{
+	return (int64_t)(platform_nodes(core) / LEASE_WATCHERS) * 2 * LEASE_RENEW_MS;
+}
+
+int64_t lease_longest_rest_ms(const struct core *core)
+{
+	return rest_span_ms(core) < LEASE_MISSED_MS ? rest_span_ms(core) : LEASE_MISSED_MS;
+}
+
 /* A watch lasts until one renewal is seen. The rest after it grows with the cluster, so the load
  * on the API server does not. */
 static int64_t draw_rest_ms(struct core *core)
 {
-	uint64_t shifts = platform_nodes(core) / LEASE_WATCHERS;
-
-	return LEASE_READ_MS + (int64_t)prng_below(&core->prng, 1 + shifts * 2 * LEASE_RENEW_MS);
+	return LEASE_READ_MS + (int64_t)prng_below(&core->prng, 1 + (uint64_t)rest_span_ms(core));
 }
 
 static void lease_read(struct core *core, const struct call_answer *answer, bool watched)
@@ -64,6 +72,8 @@ static void lease_read(struct core *core, const struct call_answer *answer, bool
 	if (!same && watched && lease->current && !MUTANT(lease_no_rest))
 		lease->rest_ms = draw_rest_ms(core);
 	lease->revision = answer->revision;
+	if (strcmp(lease->holder, answer->holder) != 0)
+		lease->holder_since = core->out.now;
 	memcpy(lease->holder, answer->holder, sizeof(lease->holder));
 	if (lease->held && lease->holder[0] && !names_us(core)) {
 		out_trace(&core->out, TRACE_WARN, "%s has taken the Lease -> giving way",
@@ -83,8 +93,9 @@ static void lease_written(struct core *core, const struct call_answer *answer)
 	lease->quiet_since = lease->since;
 	if (lease->taken)
 		out_trace(&core->out, TRACE_INFO, "the keeper %s %s -> Lease taken", lease->holder,
-			  platform_lists(core, lease->holder) ? "does not renew its Lease"
-							      : "has no Node any more");
+			  shared_is_stranded(core)              ? "lacks the term of this node"
+			  : platform_lists(core, lease->holder) ? "does not renew its Lease"
+								: "has no Node any more");
 	lease->held = instant_reached(core->out.now, lease->not_before);
 	lease->revision = answer->revision;
 	lease->since = core->out.now;
@@ -116,7 +127,7 @@ static bool misses_keeper(const struct core *core)
 {
 	const struct member *keeper = members_by_uid(&core->members, ledger_keeper(&core->view));
 
-	return !keeper || keeper->accusation;
+	return !keeper || keeper->accusation || shared_is_behind(core);
 }
 
 struct instant lease_deadline(const struct core *core)

@@ -26,6 +26,7 @@ struct lease {
 	struct instant since;       /* that revision was first seen */
 	bool taken;                 /* from another node, by the last write */
 	struct instant quiet_since; /* ... whose last revision was first seen then */
+	struct instant holder_since;
 	struct instant answered_at;
 	int64_t rest_ms;           /* from then until the next read */
 	struct instant not_before; /* no attempt to take it */
@@ -36,4 +37,6 @@ void lease_run(struct core *core);
 void lease_answered(struct core *core, const struct call_answer *answer);
 /* Let it run out, and leave it to others for so long. */
 void lease_give_up(struct core *core, int64_t ms);
+/* Of a node that misses the keeper, between two reads. */
+int64_t lease_longest_rest_ms(const struct core *core);
 struct instant lease_deadline(const struct core *core);

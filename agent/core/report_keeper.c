@@ -42,7 +42,8 @@ static void report_refused(struct core *core, const struct link *rival, struct s
 	ret->advice = out_text(
 		&core->out, "%.40s shows term %llu with %.40s as keeper: refused%s", rival->name,
 		(unsigned long long)rival->term.number, ret->refused_keeper,
-		trust_outnumbers(core, rival) && instant_is_never(core->trust.missing_since)
+		trust_obeys_store(core) ? " until this node reads it in the ConfigMap weft-ledger"
+		: trust_outnumbers(core, rival) && instant_is_never(core->trust.missing_since)
 			? ". If this lasts, remove that node ('weftd --reset=force' there): "
 			  "it may give addresses twice"
 			: " until a second node confirms it, or 10 min have passed");

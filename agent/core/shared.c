@@ -31,7 +31,7 @@ static void move_shared(struct core *core, enum shared_state next)
 static bool is_in_use(const struct core *core)
 {
 	return core->shared.offered && core->platform.whole.number &&
-	       (core->view.version == 0 || core->view.config.shared);
+	       (core->view.version == 0 || core->view.config.shared || trust_obeys_store(core));
 }
 
 /* ---- the head */
@@ -46,6 +46,8 @@ static void learn_head(struct core *core, const struct ledger_head *head)
 		shared->unfit[0] = '\0';
 		core->dial.changed = true;
 	}
+	if (!shared_is_behind(core))
+		shared->behind_since = core->out.now;
 	shared->head = *head;
 	shared->head_read = true;
 	if (!MUTANT(store_names_nobody))
@@ -181,6 +183,7 @@ static bool may_build_on(const struct core *core, const struct ledger *base)
 {
 	return GUARD(shared_witnessed,
 		     witness_heard(core) || (shared_searches(core) && nobody_knows_more(core))) &&
+	       GUARD(shared_awaits_claim, !shared_awaits_stranded(core, base->config.term)) &&
 	       GUARD(shared_on_proven, base->version >= core->terms.proven ||
 					       core->view.version >= core->terms.proven ||
 					       instant_diff_ms(core->out.now, core->shared.since) >=
@@ -212,31 +215,14 @@ static void begin_term_on(struct core *core, const struct ledger *base)
 	terms_begin(core, base, 0);
 }
 
-/* A block's row never goes, and its version only rises: the view does not descend from a value
- * that has a later one. */
-static bool view_lacks_stored_change(const struct core *core)
-{
-	const struct ledger *stored = &core->shared.value, *view = &core->view;
-
-	for (uint32_t i = 0; i < stored->n_blocks; i++)
-		if (i >= view->n_blocks || stored->blocks[i].changed > view->blocks[i].changed)
-			return true;
-	return false;
-}
-
-/* NULL: not known yet. After a restore the higher number may be that of a lost term. */
+/* After a restore the higher number may be that of a lost term. */
 static const struct ledger *choose_base(const struct core *core)
 {
 	const struct shared *shared = &core->shared;
 
 	if (GUARD(shared_newest_base, shared->value.version >= core->view.version))
 		return &shared->value;
-	if (GUARD(restore_a_descendant, !view_lacks_stored_change(core)))
-		return &core->view;
-	if (shared_term_is_shown(core))
-		return &shared->value;
-	return instant_diff_ms(core->out.now, shared->since) >= WITNESS_ALONE_MS ? &core->view
-										 : NULL;
+	return GUARD(restore_a_descendant, !shared_has_forked(core)) ? &core->view : &shared->value;
 }
 
 /* False: not yet. */
@@ -244,14 +230,19 @@ static bool start_keeping(struct core *core)
 {
 	const struct ledger *base = choose_base(core);
 
-	if (!base)
-		return false;
 	/* If there was an object, nodes may have joined since they said that they know none. */
 	if (base->version == 0)
 		return (core->shared.head_since.ms == 0 || witness_heard(core)) &&
 		       founding_try_shared(core);
 	if (keeper_is_writing(core->keeper) || !may_build_on(core, base))
 		return false;
+	if (shared_hears_of_term_after(core, base->config.term)) {
+		out_trace(&core->out, TRACE_ERR,
+			  "a neighbour claims a term that the ConfigMap weft-ledger lacks, and no "
+			  "node has restored it -> continuing without it; new blocks in %d s",
+			  SHARED_HOLDS_MS / 1000);
+		core->shared.grants_at = instant_add_ms(core->out.now, SHARED_HOLDS_MS);
+	}
 	/* A new term costs each node a full copy. */
 	if (keeper_is_active(core->keeper) &&
 	    GUARD(resume_unchanged, head_describes(&core->shared.head, &core->view)))

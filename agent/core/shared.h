@@ -15,10 +15,12 @@
 enum {
 	SHARED_RETRY_MS = 250, /* doubles with each call that leads nowhere, up to ... */
 	SHARED_RETRY_MAX_MS = 2000,
-	SHARED_HEAD_MS = 60000,    /* between two reads of a head that agrees with the view */
-	SHARED_HEAD_NODES = 100,   /* each so many nodes add one such pause */
-	SHARED_GOSSIP_MS = 5000,   /* a term has arrived by then, unless we are on an island */
-	SHARED_MISSING_MS = 60000, /* the search for a version that this node has once shown */
+	SHARED_HEAD_MS = 60000,     /* between two reads of a head that agrees with the view */
+	SHARED_HEAD_NODES = 100,    /* each so many nodes add one such pause */
+	SHARED_GOSSIP_MS = 5000,    /* a term has arrived by then, unless we are on an island */
+	SHARED_MISSING_MS = 60000,  /* the search for a version that this node has once shown */
+	SHARED_STRANDED_MS = 20000, /* a holder that knows our term has restored it by then */
+	SHARED_HOLDS_MS = 30000,    /* nodes with blocks of a lost term have attached by then */
 	SHARED_UNFIT_MS = 60000,
 	SHARED_FAILURES_MAX = 8,
 	SHARED_WARN_PERCENT = 90,
@@ -45,6 +47,8 @@ struct shared {
 	bool head_read;
 	struct ledger_head head;      /* term 0: there is no object */
 	struct instant head_since;    /* it has named this key; 0: there never was one */
+	struct instant behind_since;  /* shared_is_behind() */
+	struct instant grants_at;     /* no new block before */
 	uint64_t claimed;             /* the neighbours' highest term, at the last read */
 	struct revision revision;     /* that the next write replaces */
 	struct ledger value;          /* as read; only while ASKING */
@@ -68,11 +72,20 @@ const char *shared_warning(struct core *core);
 bool shared_may_keep(const struct core *core);
 /* This holder's reads, writes or disk fail, and another node's may work. */
 bool shared_is_failing(const struct core *core);
-/* The keeper has continued a store that went back, in a term that this node cannot follow. */
+/* The store named this node's term once, and now names none that the node can follow. */
+bool shared_is_behind(const struct core *core);
+/* ... and the holder of the Lease does not repair that, so this node must. */
 bool shared_is_stranded(const struct core *core);
 /* This node holds the Lease, and asks the listed nodes whether they have a ledger. */
 bool shared_searches(const struct core *core);
 /* The keeper's node, if gossip does not bring its term; or NULL. */
 const char *shared_node_to_dial(const struct core *core);
+bool shared_hears_of_term_after(const struct core *core, uint64_t term);
+/* A neighbour claims a later term than this one. If that is true, it soon takes the Lease. */
+bool shared_awaits_stranded(const struct core *core, uint64_t term);
+/* This keeper has gone on without such a term, so blocks that seem FREE may have pods. */
+bool shared_defers(const struct core *core, const struct command *command);
+/* The value that was read has a change which this node's later ledger cannot descend from. */
+bool shared_has_forked(const struct core *core);
 /* A neighbour has a ledger of the term that the shared store names. */
 bool shared_term_is_shown(const struct core *core);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The questions that lease.c and dial.c ask about the shared store. Nothing changes here. */
+/* The questions that other modules ask about the shared store. Nothing changes here. */
 #include "core/state.h"
 
 bool shared_may_keep(const struct core *core)
@@ -27,14 +27,55 @@ static bool head_has_stood(const struct core *core, int64_t ms)
 	       instant_diff_ms(core->out.now, core->shared.head_since) >= ms;
 }
 
-/* A node with a view shows its term to the keeper, which then begins a later one (terms.c). */
+bool shared_is_behind(const struct core *core)
+{
+	const struct shared *shared = &core->shared;
+
+	return shared->head_read && shared->head.term <= core->trust.term &&
+	       !sign_pk_eq(&shared->head.term_pk, &core->trust.term_pk);
+}
+
+/* A node without a ledger can restore nothing. It only needs a later term than its own. */
 bool shared_is_stranded(const struct core *core)
 {
-	const struct ledger_head *head = &core->shared.head;
+	struct instant since = instant_max(core->shared.behind_since, core->lease.holder_since);
 
-	return core->view.version == 0 && head->term <= core->trust.term &&
-	       !sign_pk_eq(&head->term_pk, &core->trust.term_pk) &&
-	       strcmp(head->node, core->lease.holder) == 0 && head_has_stood(core, TERMS_RIVAL_MS);
+	if (!shared_is_behind(core))
+		return false;
+	if (core->view.version == 0)
+		return strcmp(core->shared.head.node, core->lease.holder) == 0 &&
+		       head_has_stood(core, TERMS_RIVAL_MS);
+	return links_count(&core->links, LINK_UP, true) +
+			       links_count(&core->links, LINK_UP, false) >
+		       0 &&
+	       GUARD(stranded_waits, instant_diff_ms(core->out.now, since) >= SHARED_STRANDED_MS);
+}
+
+bool shared_hears_of_term_after(const struct core *core, uint64_t term)
+{
+	for (size_t i = 0; i < core->links.n; i++)
+		if (ledger_term_of(core->links.items[i]->has_version) > term)
+			return true;
+	return false;
+}
+
+/* Stranded nodes take the Lease from each other, so their wait must not begin with it. */
+bool shared_awaits_stranded(const struct core *core, uint64_t term)
+{
+	const struct shared *shared = &core->shared;
+	struct instant since = shared_is_behind(core) && !MUTANT(stranded_wait_anew)
+				       ? shared->behind_since
+				       : shared->since;
+	int64_t wait_ms = SHARED_MISSING_MS + 2 * lease_longest_rest_ms(core);
+
+	return GUARD(claim_wait_ends, instant_diff_ms(core->out.now, since) < wait_ms) &&
+	       shared_hears_of_term_after(core, term);
+}
+
+bool shared_defers(const struct core *core, const struct command *command)
+{
+	return command->op == COMMAND_ACQUIRE &&
+	       !GUARD(holds_come_first, instant_reached(core->out.now, core->shared.grants_at));
 }
 
 const char *shared_node_to_dial(const struct core *core)
@@ -45,6 +86,35 @@ const char *shared_node_to_dial(const struct core *core)
 	    !head_has_stood(core, core->view.version ? SHARED_GOSSIP_MS : SHARED_RETRY_MS))
 		return NULL;
 	return head->node;
+}
+
+/* A descendant has each row as it is stored, or has changed it after the stored version. */
+static bool block_has_forked(const struct ledger *stored, const struct ledger *view, uint32_t at)
+{
+	const struct block_row *theirs = &stored->blocks[at], *ours = &view->blocks[at];
+	const struct peer_row *owner, *known;
+
+	if (ours->changed <= stored->version)
+		return ours->changed != theirs->changed || !uid_eq(&ours->owner, &theirs->owner);
+	owner = ledger_member(stored, &theirs->owner);
+	if (!owner)
+		return false;
+	known = ledger_peer_by_uid(view, &owner->uid);
+	if (known)
+		return !MUTANT(fork_by_owner) && known->changed <= stored->version &&
+		       known->changed != owner->changed;
+	/* That owner has come since the restore, or had gone before it. Only the time can tell. */
+	return !MUTANT(fork_by_time) && theirs->minute > ours->minute;
+}
+
+bool shared_has_forked(const struct core *core)
+{
+	const struct ledger *stored = &core->shared.value;
+
+	for (uint32_t i = 0; i < stored->n_blocks; i++)
+		if (i >= core->view.n_blocks || block_has_forked(stored, &core->view, i))
+			return true;
+	return false;
 }
 
 bool shared_term_is_shown(const struct core *core)

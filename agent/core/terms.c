@@ -146,12 +146,13 @@ static void outbid_rival(struct core *core)
 
 	if (!rival || !GUARD(outbid_paced, instant_reached(core->out.now, core->terms.again_at)) ||
 	    !witness_heard(core) ||
+	    (core->view.config.shared && core->shared.state != SHARED_KEEPING) ||
 	    !GUARD(outbid_by_larger_side,
 		   trust_outnumbers(core, rival) && !trust_is_outvoted(core)))
 		return;
 	core->terms.again_at = instant_add_ms(core->out.now, TERMS_AGAIN_MS);
 	out_trace(&core->out, TRACE_WARN,
-		  "%s follows a second keeper, and most neighbours do not -> beginning a "
+		  "%s follows a second keeper, which this node refuses -> beginning a "
 		  "later term, which it can follow",
 		  rival->name);
 	terms_begin(core, &core->view, rival->term.number);

@@ -15,12 +15,14 @@ enum {
 	TRUST_SETTLE_MS = 3000, /* honest neighbours have spoken by then */
 	TRUST_PROBE_MS = 2000,
 	TRUST_LOST_MS = 600000, /* longer than a reboot */
+	TRUST_TERM_MS = 5000,   /* at this pace the term numbers last for 2.6 years */
+	TRUST_TERMS_BURST = 1024,
 };
 
 struct trust {
 	struct sign_pk term_pk; /* zero: this node is a newcomer */
 	uint64_t term;
-	struct sign_pk keeper_pk;     /* of the node that began it */
+	struct sign_pk keeper_pk;     /* of the node that began it; zero: only the store vouches */
 	struct sign_pk store_pk;      /* the term key that the shared store names; or zero */
 	uint64_t least_version;       /* shown last, by this process or the one before */
 	bool witnessed;               /* a source has shown a key */
@@ -29,6 +31,7 @@ struct trust {
 	struct instant missing_since; /* that keeper; never: it is alive */
 	struct instant agreed_at;     /* a neighbour has last shown a ledger of our term */
 	struct instant probe_at;
+	struct instant paid_at; /* the term numbers used so far, at TRUST_TERM_MS each */
 };
 
 struct core;
@@ -49,12 +52,14 @@ struct instant trust_deadline(const struct core *core);
 bool trust_offered(struct core *core, struct link *link, const struct ledger_config *config);
 /* This node is a member, and the neighbour follows another key. */
 bool trust_differs(const struct core *core, const struct link *link);
+/* This member has weft-kube and a shared ledger: votes and vouchers count for nothing. */
+bool trust_obeys_store(const struct core *core);
 bool trust_follows_term(const struct core *core, const struct link *link);
 /* The neighbour has another key, and claims our term at least. */
 bool trust_is_rival(const struct core *core, const struct link *link);
 /* The rival with the highest claim, or NULL. Any guest can be that one. */
 const struct link *trust_rival(const struct core *core);
-/* At least as many neighbours follow our term as this one's. */
+/* At least as many neighbours follow our term as this one's, or their number is irrelevant. */
 bool trust_outnumbers(const struct core *core, const struct link *link);
 bool trust_is_outvoted(const struct core *core); /* more of them follow some rival */
 bool trust_keeper_is_lost(const struct core *core);

@@ -1,5 +1,4 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/guests.h"
 #include "core/state.h"
 
 void trust_start(struct core *core)
@@ -19,6 +18,21 @@ bool trust_differs(const struct core *core, const struct link *link)
 	       !sign_pk_eq(&link->feed.shows, &core->trust.term_pk);
 }
 
+bool trust_obeys_store(const struct core *core)
+{
+	return core->settings.platform && core->trust.term > 0 &&
+	       sign_pk_is_zero(&core->trust.keeper_pk);
+}
+
+/* Else a former keeper could sign a later term with the key that we still follow. */
+static bool key_fits_term(const struct core *core, const struct ledger_config *config)
+{
+	if (sign_pk_eq(&config->term_pk, &core->trust.term_pk))
+		return config->term == core->trust.term;
+	return !sign_pk_eq(&config->term_pk, &core->trust.store_pk) ||
+	       config->term == core->shared.head.term;
+}
+
 static void check_voucher(const struct core *core, struct link_term *term)
 {
 	term->vouched = term->number > core->trust.term &&
@@ -33,6 +47,8 @@ bool trust_offered(struct core *core, struct link *link, const struct ledger_con
 							  : &link->feed.shows;
 	bool expected = sign_pk_is_zero(key) || sign_pk_eq(key, &config->term_pk);
 
+	if (!GUARD(one_term_a_key, key_fits_term(core, config)))
+		return false;
 	if (link->term.number > 0 && config->term == link->term.number &&
 	    sign_pk_eq(&link->feed.shows, &config->term_pk))
 		return true;
@@ -48,6 +64,22 @@ bool trust_offered(struct core *core, struct link *link, const struct ledger_con
 	return true;
 }
 
+/* A liar that is followed once vouches for each next term, so a bound on one jump is too little. */
+static bool can_afford_term(const struct core *core, const struct link_term *term)
+{
+	struct instant from = instant_max(core->trust.paid_at, term->since);
+	int64_t credit = TRUST_TERMS_BURST + instant_diff_ms(core->out.now, from) / TRUST_TERM_MS;
+
+	return credit > 0 && term->number - core->trust.term <= (uint64_t)credit;
+}
+
+static void pay_for_terms(struct core *core, uint64_t n)
+{
+	core->trust.paid_at = instant_add_ms(
+		instant_max(core->trust.paid_at, core->out.now),
+		TRUST_TERM_MS * (n < TRUST_TERMS_BURST ? (int64_t)n : TRUST_TERMS_BURST));
+}
+
 void trust_view_changed(struct core *core)
 {
 	const struct ledger_config *config = &core->view.config;
@@ -59,12 +91,18 @@ void trust_view_changed(struct core *core)
 		trust->keeper = config->keeper;
 		trust->missing_since = instant_never();
 	}
+	/* For good: no ledger moves out of the shared store, whatever a former keeper signs. */
+	if (trust_obeys_store(core) || (core->settings.platform && config->shared))
+		trust->keeper_pk = (struct sign_pk){ 0 };
+	else
+		trust->keeper_pk = config->proof.node_pk;
 	if (sign_pk_eq(&trust->term_pk, &config->term_pk))
 		return;
+	if (!newcomer)
+		pay_for_terms(core, config->term - trust->term);
 	trust->term_pk = config->term_pk;
 	trust->term = config->term;
 	trust->agreed_at = core->out.now;
-	trust->keeper_pk = config->proof.node_pk;
 	for (size_t i = 0; i < core->links.n; i++) {
 		struct link *link = core->links.items[i];
 
@@ -79,10 +117,23 @@ struct tally {
 	size_t n_for, n_against; /* addresses: one insider has many names */
 };
 
+static bool is_left_alone(const struct core *core)
+{
+	return instant_diff_ms(core->out.now, core->trust.agreed_at) >= TRUST_LOST_MS;
+}
+
+/* Our rows may be so old that they name no living node. Then the agents that we dial count. */
+static bool may_vote(const struct core *core, const struct link *link)
+{
+	if (core->view.version == 0 || ledger_member(&core->view, &link->uid))
+		return true;
+	return link->dialled && GUARD(dialled_guests_wait, is_left_alone(core));
+}
+
 static bool has_vote(const struct core *core, const struct link *link)
 {
 	return link->state == LINK_UP && link->has_ledger &&
-	       GUARD(guests_do_not_vote, !guests_include(core, link));
+	       GUARD(guests_do_not_vote, may_vote(core, link));
 }
 
 void trust_ping(struct core *core, struct link *link, const struct ping *ping)
@@ -105,9 +156,7 @@ static bool has_voted(const struct core *core, size_t at)
 
 static struct tally count_votes(const struct core *core, const struct sign_pk *key)
 {
-	/* The store is a voice for the keeper that has just read or written it. */
-	struct tally tally = { .n_against = core->shared.state == SHARED_KEEPING &&
-					    !MUTANT(store_has_no_vote) };
+	struct tally tally = { 0 };
 
 	for (size_t i = 0; i < core->links.n; i++) {
 		const struct link *link = core->links.items[i];
@@ -124,6 +173,8 @@ bool trust_outnumbers(const struct core *core, const struct link *link)
 {
 	struct tally tally = count_votes(core, &link->feed.shows);
 
+	if (trust_obeys_store(core) && !MUTANT(store_has_no_vote))
+		return true;
 	return tally.n_against > 0 && tally.n_against >= tally.n_for;
 }
 
@@ -158,7 +209,7 @@ static bool is_seconded(const struct core *core, const struct link *link)
 	for (size_t i = 0; i < core->links.n; i++) {
 		const struct link *other = core->links.items[i];
 
-		if (other->state == LINK_UP && !guests_include(core, other) &&
+		if (other->state == LINK_UP && may_vote(core, other) &&
 		    !endpoint_eq(&other->listens, &link->listens) &&
 		    sign_pk_eq(&other->feed.shows, &link->feed.shows))
 			return true;
@@ -173,8 +224,12 @@ bool trust_follows_term(const struct core *core, const struct link *link)
 
 	if (!GUARD(follow_later_term, link->term.number > core->trust.term))
 		return false;
-	if (link->term.vouched || sign_pk_eq(&core->trust.store_pk, &link->feed.shows) ||
-	    ledger_is_keeper(&core->view, &link->uid))
+	if (sign_pk_eq(&core->trust.store_pk, &link->feed.shows))
+		return true;
+	if (!GUARD(member_obeys_store, !trust_obeys_store(core)) ||
+	    !GUARD(terms_paced, can_afford_term(core, &link->term)))
+		return false;
+	if (link->term.vouched || ledger_is_keeper(&core->view, &link->uid))
 		return true;
 	if (!GUARD(term_settles, age_ms >= TRUST_SETTLE_MS) || !has_vote(core, link))
 		return false;
@@ -183,9 +238,7 @@ bool trust_follows_term(const struct core *core, const struct link *link)
 	tally = count_votes(core, &link->feed.shows);
 	return GUARD(term_majority, tally.n_for > tally.n_against) &&
 	       GUARD(term_two_votes,
-		     is_seconded(core, link) || is_only_other(core, link) ||
-			     instant_diff_ms(core->out.now, core->trust.agreed_at) >=
-				     TRUST_LOST_MS);
+		     is_seconded(core, link) || is_only_other(core, link) || is_left_alone(core));
 }
 
 bool trust_is_rival(const struct core *core, const struct link *link)
@@ -244,7 +297,7 @@ void trust_run(struct core *core)
 	if (core->view.n_peers == 0 || !instant_reached(core->out.now, trust->probe_at))
 		return;
 	rival = trust_rival(core);
-	if (!rival || trust_follows_term(core, rival))
+	if (!rival || trust_obeys_store(core) || trust_follows_term(core, rival))
 		return;
 	/* After a partition all our neighbours may be of the smaller side. */
 	trust->probe_at = instant_add_ms(core->out.now, TRUST_PROBE_MS);

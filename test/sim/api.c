@@ -279,8 +279,10 @@ void api_call(struct world *world, const struct node *node, const struct store_c
 static void call_arrives(struct world *world, const struct node *node, struct task task)
 {
 	struct api_flight *flight = world->api->flights[task.a];
+	bool forbidden = world->api->nodes[node->index].barred &&
+			 flight->call.type == CALL_WRITE_LEASE;
 
-	if (!reaches_api(world, node) || !flight->call.id) {
+	if (!reaches_api(world, node) || !flight->call.id || forbidden) {
 		flight->answer.result = CALL_FAILED;
 		snprintf(flight->answer.text, sizeof(flight->answer.text), "connection refused");
 	} else if (flight->call.type >= CALL_READ_LEASE) {

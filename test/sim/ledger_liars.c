@@ -101,6 +101,22 @@ uint32_t liar_send_term(struct world *world, struct node *liar, const struct nod
 	return n;
 }
 
+uint32_t liar_spread_term(struct world *world, struct node *liar, const struct node *to)
+{
+	struct forgery forgery;
+	uint32_t n = 0;
+
+	forge_term(world, liar->index + 1, &forgery);
+	for (struct node *node = world->nodes; node < world->nodes + world->n_nodes; node++) {
+		bool lied = node->liar.lies;
+
+		n += liar_send(world, node, to, &forgery.message);
+		node->liar.lies = lied;
+	}
+	forgery_done(&forgery);
+	return n;
+}
+
 /* Also while the keeper reboots, and to a node without a view. */
 static void tell_invented_term(struct world *world)
 {

@@ -34,5 +34,7 @@ uint32_t liar_send_record(struct world *world, struct node *liar, const struct n
 uint32_t liar_send_ledger(struct world *world, struct node *liar, const struct node *to);
 /* The same, as the next term. */
 uint32_t liar_send_term(struct world *world, struct node *liar, const struct node *to);
+/* The same from all neighbours of `to`. The checker goes on judging their cores. */
+uint32_t liar_spread_term(struct world *world, struct node *liar, const struct node *to);
 /* To all neighbours, if the liar holds a record of the target. */
 void liar_accuse(struct world *world, struct node *liar, const struct node *target);

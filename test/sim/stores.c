@@ -84,6 +84,16 @@ static void kill_agents(struct world *world)
 		node_kill(world, nth(world, n), "killed with -9");
 }
 
+/* n1 is the keeper. */
+static void pass_two_terms(struct world *world)
+{
+	for (int i = 0; i < 2; i++) {
+		node_stop(world, nth(world, 1));
+		start(world, 1);
+		pass(world, 15000);
+	}
+}
+
 /* ---- the first start, and the next keeper */
 
 static void tell_first_start(struct world *world)
@@ -351,11 +361,7 @@ static void tell_lost_terms(struct world *world)
 {
 	begin_with(world, 2);
 	api_backup(world);
-	for (int i = 0; i < 2; i++) {
-		node_stop(world, nth(world, 1));
-		start(world, 1);
-		pass(world, 15000);
-	}
+	pass_two_terms(world);
 	remove_node(world, 1);
 	node_kill(world, nth(world, 2), "killed with -9");
 	api_restore(world);
@@ -375,11 +381,7 @@ static void sleep_through_restore(struct world *world)
 {
 	begin_with(world, 1);
 	api_backup(world);
-	for (int i = 0; i < 2; i++) {
-		node_stop(world, nth(world, 1));
-		start(world, 1);
-		pass(world, 15000);
-	}
+	pass_two_terms(world);
 	node_kill(world, nth(world, 1), "killed with -9");
 	api_restore(world);
 	checker_shared_loses(world);
@@ -407,6 +409,130 @@ static void tell_sleeper_keeps(struct world *world)
 	join_node(world, 3, 15000);
 	world->api->nodes[1].cut = world->api->nodes[2].cut = true;
 	expect_store_prevails(world);
+}
+
+static void isolate(struct world *world, uint32_t first, uint32_t last, bool cut)
+{
+	for (uint32_t n = first; n <= last; n++) {
+		cut_off(world, n, cut);
+		world->api->nodes[n - 1].cut = cut;
+	}
+}
+
+/* n1 and n2 have term 3, and n3 continues the restored store alone. */
+static void sleep_in_pairs(struct world *world, bool barred)
+{
+	begin_with(world, 2);
+	api_backup(world);
+	pass_two_terms(world);
+	isolate(world, 1, 2, true);
+	api_restore(world);
+	checker_shared_loses(world);
+	join_node(world, 3, 2 * NEXT_KEEPER_MS);
+	world->api->nodes[0].barred = world->api->nodes[1].barred = barred;
+	isolate(world, 1, 2, false);
+	cut_off(world, 3, !barred);
+	pass(world, 120000);
+	cut_off(world, 3, false);
+	expect_that(world, !strstr(world->story, "restoring version"), "the lost ledger is back");
+	expect_that(world, stored(world)->config.term > 3, "the sleepers have no term to follow");
+	pass(world, NEXT_KEEPER_MS);
+	expect_agreement(world);
+}
+
+static void tell_sleepers_vote(struct world *world)
+{
+	sleep_in_pairs(world, true);
+}
+
+static void tell_sleepers_keep(struct world *world)
+{
+	sleep_in_pairs(world, false);
+}
+
+/* n2 and n3 have term 3. The store goes back to term 1, and the new n4 gets the Lease. */
+static void restore_under_stranger(struct world *world)
+{
+	begin_with(world, 2);
+	api_backup(world);
+	pass_two_terms(world);
+	join_node(world, 3, 3000);
+	remove_node(world, 1);
+	world->api->nodes[1].barred = world->api->nodes[2].barred = true;
+	api_restore(world);
+	create_nodes(world, 4, 4);
+	pass(world, 15000);
+	expect_that(world, nth(world, 4)->core->lease.held, "n4 does not have the Lease");
+}
+
+static void tell_stranger_waits(struct world *world)
+{
+	restore_under_stranger(world);
+	world->api->nodes[1].barred = false;
+	await_ready(world, 4, 4, NEXT_KEEPER_MS);
+	expect_joined(world, 4);
+	expect_line(world, "weft-ledger was rolled back");
+}
+
+static void tell_only_strangers(struct world *world)
+{
+	restore_under_stranger(world);
+	add(world, 3, "old");
+	checker_shared_loses(world);
+	nth(world, 3)->presumed_dead = true; /* V2: its block is FREE for a moment */
+	pass(world, SHARED_MISSING_MS);
+	expect_that(world, !core_ready(nth(world, 4)->core), "n4 has a block too early");
+	expect_that(world, stored(world)->n_attached == 4, "n3 has not attached again");
+	nth(world, 3)->presumed_dead = false;
+	await_ready(world, 2, 4, SHARED_HOLDS_MS);
+	expect_up(world, 3, "old", true);
+	expect_joined(world, 4);
+	expect_line(world, "continuing without it");
+}
+
+/* ---- liars; the checker objects to any view of an invented term */
+
+static void lie_to(struct world *world, uint32_t n, int64_t ms)
+{
+	uint32_t n_told = 0;
+
+	for (; ms > 0; ms -= 1000) {
+		n_told += liar_spread_term(world, nth(world, 4), nth(world, n));
+		pass(world, 1000);
+	}
+	expect_that(world, n_told > 0, "no lie was told");
+}
+
+static void tell_invented_term(struct world *world)
+{
+	begin_with(world, 4);
+	lie_to(world, 1, 10000);
+	lie_to(world, 2, 10000);
+	world->api->away = true;
+	node_crash(world, nth(world, 2), false);
+	node_boot(world, nth(world, 2));
+	start(world, 2);
+	lie_to(world, 2, 10000);
+}
+
+static bool boast_of_term(struct world *world, struct node *liar, const struct node *to,
+			  struct message *message, void *context)
+{
+	(void)world, (void)liar, (void)to, (void)context;
+	if (message->type == MESSAGE_PING)
+		message->ping.ledger_version = UINT64_MAX;
+	return true;
+}
+
+static void tell_liar_at_restore(struct world *world)
+{
+	begin_with(world, 4);
+	world->api->nodes[3].barred = true;
+	liar_rewrite(nth(world, 4), boast_of_term, NULL);
+	pass(world, 10000);
+	api_delete_ledger(world);
+	pass(world, SHARED_MISSING_MS + NEXT_KEEPER_MS);
+	expect_that(world, stored(world)->n_attached == 4, "the object is not back");
 }
 
 static void tell_damaged(struct world *world)
@@ -445,6 +571,12 @@ const struct story stores[] = {
 	{ "shared-lost-terms", "... and a node sleeps through it", 3, tell_lost_terms },
 	{ "shared-sleeper-votes", "... and shows its ledger to the keeper", 2, tell_sleeper_votes },
 	{ "shared-sleeper-keeps", "... and wins the Lease", 3, tell_sleeper_keeps },
+	{ "shared-sleepers-vote", "two of them do not outvote the store", 3, tell_sleepers_vote },
+	{ "shared-sleepers-keep", "... nor overwrite it", 3, tell_sleepers_keep },
+	{ "shared-stranger-waits", "a node with the lost term takes over", 4, tell_stranger_waits },
+	{ "shared-only-strangers", "... or none may, and the store wins", 4, tell_only_strangers },
+	{ "shared-invented-term", "all neighbours show it in vain", 4, tell_invented_term },
+	{ "shared-liar-at-restore", "it costs a minute", 4, tell_liar_at_restore },
 	{ "shared-deleted", "an idle keeper restores the object", 4, tell_deleted },
 	{ "shared-deleted-no-agent", "the last keeper's disk has it", 4, tell_deleted_with_agents },
 	{ "shared-damaged", "it stays until the operator deletes it", 3, tell_damaged },

@@ -181,6 +181,35 @@ static void a_frozen_node_watches_the_lease_anew(void)
 	door_done(&door);
 }
 
+/* In term 3, where the store has term 2. Each has given block 0 away. */
+static void a_fork_shows_under_a_later_change_of_the_block(void)
+{
+	const uint64_t second = UINT64_C(1) << 32, third = 2 * second;
+	struct ledger *stored, *view;
+	struct door door;
+
+	start_alone(&door);
+	stored = &door.core->shared.value;
+	view = &door.core->view;
+	ledger_copy(stored, view);
+	stored->version = second + 9;
+	view->version = third + 9;
+	stored->blocks[0] = (struct block_row){ .owner = uid_of(DOOR_SELF), .changed = second + 2 };
+	view->blocks[0] = (struct block_row){ .changed = third + 2, .minute = 50 };
+	CHECK(!shared_has_forked(door.core));
+	stored->peers[0].changed = second + 2;
+	CHECK(shared_has_forked(door.core));
+	must(stored, attach_of(20, "node-20", stored->version, 1, 20));
+	for (uint32_t i = 1; i < stored->n_blocks; i++)
+		stored->blocks[i] = view->blocks[i];
+	stored->blocks[0].owner = uid_of(20);
+	stored->blocks[0].minute = 50;
+	CHECK(!shared_has_forked(door.core));
+	stored->blocks[0].minute = 51;
+	CHECK(shared_has_forked(door.core));
+	door_done(&door);
+}
+
 int main(void)
 {
 	RUN(a_failed_write_shows_nothing_and_keeps_the_term);
@@ -191,5 +220,6 @@ int main(void)
 	RUN(a_banned_node_begins_no_term);
 	RUN(one_of_many_rests_between_watches);
 	RUN(a_frozen_node_watches_the_lease_anew);
+	RUN(a_fork_shows_under_a_later_change_of_the_block);
 	return check_report();
 }

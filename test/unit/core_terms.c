@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Which later term a core follows, and when it begins one. test/sim/keepers.c has whole
  * clusters. */
+#include "core/ledger/ledger_rows.h"
 #include "core/state.h"
 #include "neighbours.h"
 
@@ -220,6 +221,51 @@ static void without_a_ledger_guests_count(void)
 	CHECK_UINT(term_after(10), 0);
 	meet(21, &later);
 	CHECK_UINT(term_after(4), 2);
+	end();
+}
+
+static void a_dialled_guest_counts_only_for_a_node_that_is_left_alone(void)
+{
+	start_member(LAST);
+	part(1);
+	meet(20, &later);
+	meet(21, &later);
+	for (size_t i = 0; i < door.core->links.n; i++)
+		door.core->links.items[i]->dialled = true;
+	CHECK_UINT(term_after(590), 1);
+	CHECK_UINT(term_after(12), 2);
+	end();
+}
+
+static void a_keeper_cannot_use_up_the_terms(void)
+{
+	start_member(LAST);
+	make_term(1, LEDGER_TERM_MAX);
+	meet(1, &later);
+	CHECK_UINT(term_after(10), 1);
+	make_term(1, 1 + TRUST_TERMS_BURST);
+	CHECK_UINT(term_after(0), 1 + TRUST_TERMS_BURST);
+	make_term(1, 11 + TRUST_TERMS_BURST);
+	CHECK_UINT(term_after(40), 1 + TRUST_TERMS_BURST);
+	CHECK_UINT(term_after(12), 11 + TRUST_TERMS_BURST);
+	end();
+}
+
+static void a_term_key_signs_no_other_term(void)
+{
+	struct sign_key node = sign_key_of(2);
+	struct ledger_config config;
+
+	start_member(LAST);
+	config = later.config;
+	config.term_pk = view()->config.term_pk;
+	config.proof.claim = ledger_sign_claim(&config.cluster, 2, &config.term_pk, &node);
+	ledger_put_config(&later, &config);
+	ledger_rehash(&later);
+	sign_as_keeper(&later);
+	meet(2, &later);
+	CHECK_UINT(term_after(0), 1);
+	CHECK(door_said(&door, "node-2 sent a forged ledger"));
 	end();
 }
 
@@ -479,6 +525,9 @@ int main(void)
 	RUN(a_version_must_be_of_its_term);
 	RUN(no_restart_leads_back_or_sideways);
 	RUN(without_a_ledger_guests_count);
+	RUN(a_dialled_guest_counts_only_for_a_node_that_is_left_alone);
+	RUN(a_keeper_cannot_use_up_the_terms);
+	RUN(a_term_key_signs_no_other_term);
 	RUN(a_relay_may_change_its_term_in_a_transfer);
 	RUN(the_keeper_gives_way_at_a_fork);
 	RUN(a_liar_costs_one_term_in_ten_minutes);

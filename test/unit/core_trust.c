@@ -140,6 +140,23 @@ static void the_platform_names_sources_and_key(void)
 	}
 }
 
+static void no_sources_overrule_the_store(void)
+{
+	for (int away = 0; away < 2; away++) {
+		struct door door;
+
+		start_among(&door, 3);
+		answer(&door, 11, 11, TERM_KEY);
+		answer(&door, 12, 12, TERM_KEY);
+		api.failing = away ? ~0u : 0;
+		door.ledger.config.term_pk = sign_key_of(OTHER_KEY).pk;
+		offer_kept_store(&door, door.ledger.config.cluster);
+		door.ledger.config.term_pk = sign_key_of(TERM_KEY).pk;
+		CHECK(!accepts_from(&door, 20));
+		door_done(&door);
+	}
+}
+
 static void no_cluster_is_founded_beside_an_unconfirmed_one(void)
 {
 	struct door door;
@@ -159,6 +176,7 @@ int main(void)
 	RUN(one_agent_at_two_addresses_waits_for_a_silent_source);
 	RUN(sources_that_disagree_decide_nothing);
 	RUN(the_platform_names_sources_and_key);
+	RUN(no_sources_overrule_the_store);
 	RUN(no_cluster_is_founded_beside_an_unconfirmed_one);
 	return check_report();
 }

@@ -289,6 +289,7 @@ static inline void door_was_member(struct door *door)
 	record.node.cluster = door->ledger.config.cluster;
 	record.node.term = door->ledger.config.term;
 	record.node.term_pk = door->ledger.config.term_pk;
+	record.node.keeper_pk = door->ledger.config.proof.node_pk;
 	record.node.range = door->settings.range;
 	record.node.block_len = BLOCK_LEN;
 	door_step(door, (struct event){ .type = EVENT_SAVED, .saved = &record });

@@ -267,6 +267,15 @@ static void texts(void)
 	save("cni", "environment", environment, sizeof(environment));
 }
 
+static void lies(struct prng *prng)
+{
+	uint8_t bytes[200];
+
+	for (size_t i = 0; i < sizeof(bytes); i++)
+		bytes[i] = (uint8_t)(i % 10 < 7 ? prng_u64(prng) : 0); /* one change in each */
+	save("live", "twenty-lies.bin", bytes, sizeof(bytes));
+}
+
 int main(int argc, char **argv)
 {
 	struct prng prng;
@@ -283,5 +292,6 @@ int main(int argc, char **argv)
 	questions();
 	stored_ledger(&prng);
 	texts();
+	lies(&prng);
 	return 0;
 }

@@ -156,9 +156,11 @@ def fuzz_tests(root, builds, tier):
         module = name.removeprefix("fuzz_")
         program = os.path.join(builds["fuzz"].directory, "test", "fuzz", name)
         seeds = os.path.join(root, "test", "fuzz", "corpus", module)
-        seconds = FUZZ_SECONDS[tier]
+        slow = module == "live"  # a cluster for each input: about 30 a second
+        seconds = max(FUZZ_SECONDS[tier], 12 if slow else 0)
         command = ["python3", "-B", os.path.join(here, "fuzz.py"), program, seeds, str(seconds)]
-        tests.append(Test(f"fuzz/{module}", command, "fuzz", seconds + 60, "quick", (), ("fuzz",),
+        tests.append(Test(f"fuzz/{module}", command, "fuzz", seconds + 60,
+                          "normal" if slow else "quick", (), ("fuzz",),
                           f"{seconds} s of test/fuzz/{name}.c"))
     return tests
 

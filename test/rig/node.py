@@ -25,7 +25,7 @@ TOOLS = "/usr/local/sbin"    # where a node finds our programs: first in everybo
 SECRET = f"{TOOLS}/secret"   # made for each run
 SOCKET = "/run/weft/weft.sock"
 CONFIG = {"cniVersion": "1.0.0", "name": "weft", "type": "weft"}
-READY_S = 30
+READY_S = 90  # a keeper may wait 30 s for witnesses, and a denied node 30 s to ask again
 ANSWER_S = 5
 
 # $1 name, $2 disk, $3 tools, $4 machine id, $0 tag. A new network inherits the host's IPv4

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=reset time=180 needs=root tier=normal build=gcc lane=waits
+# weft-test: name=reset time=300 needs=root tier=normal build=gcc lane=waits
 """weftd --reset: refused while an agent runs; otherwise it removes everything of Weft's and nothing
 else, and restores forwarding. It works with CAP_NET_ADMIN alone, and completes a reset that was
 killed. A node that left first gets its name back; one that did not is told. The only keeper of a
@@ -12,7 +12,7 @@ import subprocess
 import check
 import probe
 from check import Cluster, fail_on_difference, must, must_equal, step
-from node import CONFINE, TOOLS
+from node import CONFINE, READY_S, TOOLS
 from space import NotYet, wait_until
 
 CONF_DIR, BIN_DIR = "/var/lib/cni/net.d", "/var/lib/cni/bin"
@@ -21,7 +21,6 @@ PLATFORM = {"WEFT_CNI_CONF_DIR": CONF_DIR, "WEFT_CNI_BIN_DIR": BIN_DIR}
 WITHOUT_CAPABILITY = ("setpriv", "--no-new-privs", "--inh-caps=-all", "--bounding-set=-all")
 STRANGER = "wf00000000beef"  # called like a host end, and of nobody known
 KILLS = 40
-WAIT_S = 30
 
 
 def world(node):
@@ -98,7 +97,7 @@ def check_refused(cluster, pods):
     """With a running agent nothing is touched, not even in passing."""
     node = cluster.nodes[1]
     before = node.state()
-    wait_until(lambda: "/var/lib/weft/cache" in world(node)["files"], WAIT_S, "its last file")
+    wait_until(lambda: "/var/lib/weft/cache" in world(node)["files"], READY_S, "its last file")
     files = world(node)["files"]
     with probe.Stream(pods[0], pods[-1]) as stream:
         done = reset(node)
@@ -149,7 +148,7 @@ def forget_pods(node):
 
 def serves(cluster, node, name):
     """Its agent takes in a pod, and every pair of pods reaches the other."""
-    node.agent.wait_ready(60)
+    node.agent.wait_ready()
     node.pod(name).attach()
     cluster.wait_connected()
     probe.must_all_answer(probe.matrix(cluster, [p for n in cluster.nodes
@@ -160,7 +159,7 @@ def wait_state(node, state):
     def reached():
         status = node.agent.status()
         return bool(status and status["state"] == state) or NotYet(str(status))
-    wait_until(reached, WAIT_S, f"state '{state}' of {node.name}")
+    wait_until(reached, READY_S, f"state '{state}' of {node.name}")
 
 
 def check_without_leave(cluster):
@@ -254,19 +253,19 @@ def check_watch(node):
     watcher = watch(node)
     must_say(watcher.stderr.readline(), "-> watching for it to appear")
     node.agent.start()
-    said = watcher.communicate(timeout=WAIT_S)[1]
+    said = watcher.communicate(timeout=READY_S)[1]
     must_equal(watcher.returncode, 1, "exit code of --reset=watch when Weft is back")
     must_say(said, "/var/lib/weft/identity exists: Weft was started here after the reset")
     node.agent.wait_listening()
     node.agent.stop()
-    must_say(watch(node).communicate(timeout=WAIT_S)[1], "nothing is removed")
+    must_say(watch(node).communicate(timeout=READY_S)[1], "nothing is removed")
     must_equal(node.run("test", "-e", "/var/lib/weft/identity", check=False).returncode, 0,
                "is the identity still there?")
     must_reset(node)
     last = watch(node)
     must_say(last.stderr.readline(), "-> watching for it to appear")
     last.send_signal(signal.SIGTERM)
-    last.communicate(timeout=WAIT_S)
+    last.communicate(timeout=READY_S)
     must_equal(last.returncode, 0, "exit code of --reset=watch after SIGTERM")
 
 

@@ -18,12 +18,14 @@ import signal
 import subprocess
 import sys
 import tempfile
+import time
 
 sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "runner"))
 
 from patience import Patience, communicate  # noqa: E402
 
 POLL_S = 0.02
+CLOSE_CALL = 0.7  # a wait that needs more of its limit is logged: it may race with a timer
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 PASSED_ON = ("ASAN_OPTIONS", "UBSAN_OPTIONS", "LSAN_OPTIONS", "LLVM_PROFILE_FILE")
 
@@ -48,12 +50,14 @@ def wait_until(condition, seconds, what, processes=(), poll_s=POLL_S):
     A process among `processes` that ends meanwhile ends the wait at once: what we wait for
     will not come any more. The reason of the last NotYet is told on time-out.
     """
-    patience = Patience(seconds)
+    patience, begun = Patience(seconds), time.monotonic()
     fds = [os.pidfd_open(p.pid) for p in processes if p.poll() is None]
     try:
         while True:
             value = condition()
             if value:
+                if (took := time.monotonic() - begun) > CLOSE_CALL * seconds:
+                    print(f"close call: {what}: {took:.1f} of {seconds} s", file=sys.stderr)
                 return value
             for process in processes:
                 if process.poll() is not None:

@@ -116,6 +116,7 @@ static enum log_source source_of(enum event_type type)
 	case EVENT_HOST_ENDS:
 		return LOG_PODS;
 	case EVENT_SAVED:
+	case EVENT_BACKUP:
 	case EVENT_START:
 	case EVENT_PEERS:
 	case EVENT_KEYS:
@@ -296,6 +297,7 @@ static int open_parts(struct agent *agent, struct err *err)
 	agent_secret_watch(agent);
 	agent_peers_open(agent);
 	agent_cache_open(agent);
+	agent_backup_open(agent);
 	result = tcp_init(&agent->tcp, &agent->loop, only_ip, agent->options->port,
 			  &agent_tcp_owner, agent, err);
 	if (result < 0)
@@ -362,6 +364,7 @@ void agent_done(struct agent *agent)
 		loop_timer_close(&agent->secret.timer);
 		loop_timer_close(&agent->names_timer);
 		loop_timer_close(&agent->cache_timer);
+		loop_timer_close(&agent->backup.timer);
 		loop_timer_close(&agent->peers_file.timer);
 		loop_done(&agent->loop); /* nothing is called back from here on */
 	}

@@ -10,6 +10,7 @@
  *   agent_start.c   the world as found: directories, peers, underlay, identity, settings
  *   agent_peers.c   the addresses of --peer and --peers-file, and the names among them
  *   agent_cache.c   the addresses of the last links, for the next start
+ *   agent_backup.c  a member's copy of the ledger on disk
  *   agent_store.c   the logs: read back at start, written to from then on
  *   agent_secret.c  the cluster's secret: from its file, or from weft-kube
  *   agent_links.c   connections with other agents: io/tcp's bytes <-> wire/conn's messages
@@ -126,6 +127,18 @@ struct agent {
 	struct loop_timer cache_timer;
 	uint32_t cache_sum; /* of the content written last */
 
+	/* agent_backup.c */
+	struct agent_backup {
+		struct loop_timer timer;
+		uint64_t version, generation; /* of the view when the file was begun */
+		uint64_t cursor;
+		struct arena arena; /* holds the frame while a worker writes it */
+		struct bytes frame;
+		bool first, last;
+		struct err err; /* the worker's */
+		bool failing;   /* and this was logged */
+	} backup;
+
 	/* agent_store.c */
 	struct store store;
 	uint8_t *record; /* owned; what is being stored */
@@ -231,6 +244,9 @@ void agent_peers_free(struct agent *agent);
 void agent_cache_open(struct agent *agent);
 /* Reads the file, and keeps it up to date from now on. */
 void agent_cache_start(struct agent *agent, struct peer_cache *ret);
+
+/* agent_backup.c */
+void agent_backup_open(struct agent *agent);
 
 /* agent_secret.c */
 int agent_secret_read(struct agent *agent, struct err *err);

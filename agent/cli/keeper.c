@@ -129,7 +129,7 @@ const struct verb verb_keeper_take = {
 	.summary = "replace a keeper that is gone for good",
 	.help = "Run it on one node, which becomes the keeper. It is refused unless the keeper\n"
 		"has been missing for 10 minutes, and more than half of the remaining nodes are\n"
-		"alive. Do not restart all agents before: they hold the ledger in memory.\n"
+		"alive. After a power cut the ledger comes from their backups: start all first.\n"
 		"Afterwards 'weftctl forget NODE' frees the old keeper's blocks.\n"
 		"On the keeper itself it continues with the newest ledger that can be found.\n\n"
 		"  --without NODE  this node is off and does not count; may be repeated\n"

@@ -8,6 +8,7 @@
 #include "core/event.h"
 
 struct core;
+struct ledger;
 
 struct core *core_new(void);
 void core_free(struct core *core);
@@ -24,3 +25,9 @@ bool core_ready(const struct core *core);
 
 /* For the next EVENT_START. The caller saves it when convenient, or never. */
 const struct peer_cache *core_peer_cache(const struct core *core);
+
+/* The backup of the ledger (backup.h). After each rest the caller passes the file's frames as
+ * EVENT_BACKUP while they are wanted. Then it saves core_backup(), unless that is NULL. */
+int64_t core_backup_rest_ms(const struct core *core);
+bool core_wants_backup(const struct core *core, struct instant now);
+const struct ledger *core_backup(const struct core *core);

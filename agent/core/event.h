@@ -28,6 +28,7 @@
  *   Lease        the object of the API server that says which node should be the keeper
  *   term         the versions that one keeper signs with one key; a new keeper begins a new term
  *   view         the version of the ledger that an agent shows and acts on
+ *   backup       a member's copy of an earlier view, on its disk
  *   session      (uid, epoch): the right of one process to send commands; issued at ATTACH
  *   confirmed    a block that this process knows to be ours; only these give new addresses
  *   rest         how long a freed address waits before it is given again
@@ -54,6 +55,7 @@ enum event_type {
 	EVENT_LINK_WRITABLE, /* after a SEND: less than 64 KiB are queued */
 	EVENT_LINK_CLOSED,   /* gone, for whatever reason; the id is never used again */
 	EVENT_STORED,        /* a STORE finished */
+	EVENT_BACKUP,        /* the next frame of the backup, while core_wants_backup() */
 	EVENT_CALLED,        /* a CALL was answered: perhaps late, twice or never */
 	EVENT_REQUEST,       /* a local client asks */
 	EVENT_REQUEST_GONE,  /* ... and left before it was answered */
@@ -262,6 +264,7 @@ struct event {
 	int64_t wall_offset_ms; /* CLOCK_REALTIME minus that */
 	union {
 		const struct record *saved;
+		const struct feed *backup; /* NULL: there is no more */
 		const struct start *start;
 		struct {
 			uint32_t link;

@@ -112,6 +112,7 @@ static void resume_keeping(struct core *core)
 		return;
 	}
 	if (!GUARD(resume_original, is_original(core)) ||
+	    !GUARD(resume_after_backups, !backup_may_follow(core)) ||
 	    !GUARD(resume_paced, instant_reached(core->out.now, terms->again_at)))
 		return;
 	terms->again_at = instant_add_ms(core->out.now, TERMS_AGAIN_MS);

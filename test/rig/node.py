@@ -152,8 +152,8 @@ class Agent:
         except OSError:
             return ""
 
-    def wait_log(self, words):
-        wait_until(lambda: words in self.log_text(True) or NotYet("not logged"), 60,
+    def wait_log(self, words, seconds=60):
+        wait_until(lambda: words in self.log_text(True) or NotYet("not logged"), seconds,
                    f"{self.node.name} to say '{words}'", [self.process])
 
     def confinement(self):

@@ -1,7 +1,9 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 # weft-test: name=keeper-lost time=1000 needs=root tier=long build=gcc lane=waits
-"""`weftctl keeper take` in real time (protocol.md 3.8), and the return of the old keeper."""
+"""`weftctl keeper take` after a power cut (protocol.md 3.8), and the return of the old keeper."""
+
+from pathlib import Path
 
 import check
 from check import build_directory, must_equal, step
@@ -10,14 +12,28 @@ from space import NotYet, wait_until
 from test_keeper import must_refuse, wait_all
 
 
+def backup_of(node):
+    return Path(node.directory, "var-lib", "weft", "ledger-backup")
+
+
 def test():
     with Rig(5, build_directory()) as rig:
         living, off = rig.nodes[1:3], [*rig.nodes[3:], rig.nodes[0]]
         taker = living[0]
         rig.start_agents()
         rig.wait_connected()
-        for node in off:
+        wait_until(lambda: all(backup_of(node).exists() for node in living) or NotYet("none"), 120,
+                   "the backups")
+        for node in rig.nodes:
             rig.power_off(node)
+        whole = backup_of(taker).read_bytes()
+        backup_of(taker).write_bytes(whole[:len(whole) // 2])
+        for node in living:
+            rig.power_on(node)
+            rig.start_agent(node)
+        living[1].agent.wait_log("using this node's backup", 120)
+        taker.agent.wait_log("backup of the ledger cannot be read", 120)
+        step("after a power cut one whole backup is enough")
         wait_until(lambda: "keeper take" in taker.agent.log_text() or NotYet("not logged"), 800,
                    "the keeper to be lost", [taker.agent.process])
         wait_all(living, state="lost")

@@ -293,6 +293,10 @@ static void replay_commands(struct world *world, struct tap *tap)
 	for (size_t i = 0; i < tap->n; i++) {
 		struct node *from = node_by_uid(world, &tap->sent[i].command.uid);
 
+		/* A copy has its original's uid, but not its link. */
+		if (tap->sent[i].command.op == COMMAND_ATTACH &&
+		    boot_eq(&tap->sent[i].command.attach.boot, &nth(world, 4)->boot_id))
+			from = nth(world, 4);
 		if (from && from != keeper_of(world))
 			liar_send(world, from, keeper_of(world), &tap->sent[i]);
 		pass(world, 1100); /* the keeper's rate */

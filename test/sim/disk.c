@@ -39,6 +39,7 @@ static void queue_clear(struct disk_queue *queue)
 
 void disk_done(struct disk *disk)
 {
+	ledger_done(&disk->backup);
 	for (size_t i = 0; i < STORE_FILE_COUNT; i++) {
 		file_clear(&disk->file[i]);
 		queue_clear(&disk->queue[i]);
@@ -289,6 +290,42 @@ void disk_submit(struct world *world, struct node *node, const struct action *st
 		schedule_stage(world, node, at, write_delay_ms(world, node, at));
 }
 
+/* ---- the backup of the ledger */
+
+enum { BACKUP_NODES_MAX = 50, BACKUP_FRAME_BYTES = 1024 };
+
+static void read_backup(struct world *world, struct node *node)
+{
+	const struct ledger *backup = &node->disk.backup;
+	struct feed feed = { 0 };
+	struct event event = { .type = EVENT_BACKUP, .backup = backup->version ? &feed : NULL };
+	struct arena arena;
+
+	arena_init(&arena, ARENA_UNLIMITED);
+	while (node->core && !world->failed &&
+	       core_wants_backup(node->core, node_now(world, node))) {
+		if (event.backup)
+			ledger_feed_next(backup, feed.cursor, 0, BACKUP_FRAME_BYTES, &arena, &feed);
+		node_feed(world, node, &event);
+	}
+	arena_done(&arena);
+}
+
+void disk_tend_backup(struct world *world, struct node *node)
+{
+	struct disk *disk = &node->disk;
+	const struct ledger *view;
+
+	if (!node->core || world->now_ms < disk->backup_at_ms)
+		return;
+	disk->backup_at_ms = world->now_ms + core_backup_rest_ms(node->core);
+	view = core_backup(node->core);
+	if (view && view->digest != disk->backup.digest && world->n_nodes <= BACKUP_NODES_MAX &&
+	    !disk_is_full(world, node, STORE_NODE))
+		ledger_copy(&disk->backup, view);
+	read_backup(world, node);
+}
+
 /* ---- deaths */
 
 static void interrupt(struct world *world, struct node *node, enum store_file at)
@@ -311,6 +348,7 @@ static void interrupt(struct world *world, struct node *node, enum store_file at
 
 void disk_process_died(struct world *world, struct node *node)
 {
+	node->disk.backup_at_ms = 0;
 	for (size_t at = 0; at < STORE_FILE_COUNT; at++) {
 		if (node->disk.queue[at].n > 0)
 			interrupt(world, node, (enum store_file)at);
@@ -357,6 +395,7 @@ void disk_copy_file(struct disk *to, const struct disk *from, enum store_file at
 
 void disk_copy(struct disk *to, const struct disk *from)
 {
+	ledger_copy(&to->backup, &from->backup);
 	for (enum store_file at = 0; at < STORE_FILE_COUNT; at++)
 		if (!in_run(at))
 			disk_copy_file(to, from, at);

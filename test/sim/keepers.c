@@ -384,6 +384,96 @@ static void tell_copied_keeper(struct world *world)
 	expect_keeper(world, 1, 1);
 }
 
+/* ---- the members' backups */
+
+enum { SAVED_MS = 40000 };
+
+/* n2's backup lacks the last version, and n2 is the first to show one. */
+static void cut_power_and_lose_log(struct world *world)
+{
+	static const struct disk empty;
+
+	world->same_peers = true;
+	for (uint32_t n = 1; n <= 3; n++) {
+		start(world, n);
+		pass(world, 1000);
+	}
+	pass(world, 2 * SAVED_MS);
+	host_off(world, 2);
+	host_on(world, 4);
+	expect_joined(world, 4);
+	pass(world, SAVED_MS);
+	for (uint32_t n = 1; n <= 4; n++)
+		host_off(world, n);
+	disk_copy_file(&nth(world, 1)->disk, &empty, STORE_KEEPER);
+	host_on(world, 2);
+}
+
+static void tell_backup_taken(struct world *world)
+{
+	cut_power_and_lose_log(world);
+	pass(world, 60000);
+	host_on(world, 3);
+	pass(world, LOST_MS);
+	expect(world, !core_ready(nth(world, 3)->core), "a backup has confirmed a block");
+	take_on(world, 2, NULL);
+	host_on(world, 4);
+	for (uint32_t n = 2; n <= 4; n++)
+		expect_joined(world, n);
+	expect_keeper(world, 2, 2);
+}
+
+static void tell_backup_restores_log(struct world *world)
+{
+	cut_power_and_lose_log(world);
+	host_on(world, 1);
+	pass(world, BACKUP_ALONE_MS - 1000);
+	host_on(world, 3);
+	host_on(world, 4);
+	expect_joined(world, 1);
+	expect_keeper(world, 1, 2);
+}
+
+static void tell_backup_restores_object(struct world *world)
+{
+	world->climate.shared = true;
+	cut_power_and_lose_log(world);
+	world->api->away = true;
+	pass(world, BACKUP_SHARED_MS + 20000);
+	expect(world, nth(world, 2)->core->view.version == 0, "the object may still exist");
+	host_off(world, 2);
+	world->api->away = false;
+	api_delete_ledger(world);
+	host_on(world, 2);
+	pass(world, BACKUP_SHARED_MS - 1000);
+	host_on(world, 3);
+	expect_joined(world, 2);
+	expect(world, world->api->ledger.value.n_attached == 4, "rows are lost");
+}
+
+/* n2's is older than its routes, n3's has a false row, n4's is of an earlier term. */
+static void tell_unfit_backups(struct world *world)
+{
+	start_cluster(world);
+	pass(world, SAVED_MS);
+	node_snapshot(world, nth(world, 4));
+	move_to(world, 5);
+	pass(world, SAVED_MS);
+	nth(world, 2)->disk.full_until_ms = world->now_ms + 60000;
+	expect_new_session(world, 1);
+	node_kill(world, nth(world, 2), "killed with -9");
+	for (uint32_t n = 1; n <= 5; n++)
+		if (n != 2)
+			host_off(world, n);
+	nth(world, 3)->disk.backup.peers[0].last_seq++;
+	ledger_copy(&nth(world, 4)->disk.backup, &nth(world, 4)->snapshot.disk.backup);
+	for (uint32_t n = 2; n <= 4; n++) {
+		host_on(world, n);
+		pass(world, 2 * BACKUP_ALONE_MS);
+		expect(world, nth(world, n)->core->view.version == 0, "an unfit backup is shown");
+	}
+}
+
 const struct story keepers[] = {
 	{ "the-keeper-leaves", "it hands over first, and not to a node that leaves", 3,
 	  tell_keeper_leaves },
@@ -408,5 +498,11 @@ const struct story keepers[] = {
 	  tell_files_put_back },
 	{ "a-damaged-keeper-log", "the members' copy restores it", 3, tell_log_lost },
 	{ "a-copied-keeper", "the copy begins no term", 4, tell_copied_keeper },
+	{ "backups-taken", "a power cut destroys the keeper: the newest counts", 4,
+	  tell_backup_taken },
+	{ "backups-restore-the-log", "... or only its keeper.log", 4, tell_backup_restores_log },
+	{ "backups-restore-the-object", "... or the ConfigMap too", 4,
+	  tell_backup_restores_object },
+	{ "backups-unfit", "old or false ones are ignored", 5, tell_unfit_backups },
 	{ 0 },
 };

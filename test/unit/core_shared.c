@@ -131,6 +131,26 @@ static void commands_that_wait_share_one_write(void)
 	door_done(&door);
 }
 
+static void a_crowd_is_gathered_for_a_moment(void)
+{
+	struct door door;
+
+	start_alone(&door);
+	api.silent = 1 << CALL_WRITE_LEDGER;
+	for (unsigned i = 0; i < KEEPER_GATHER_MIN; i++)
+		submit_attach(&door, 20 + i);
+	api.silent = 0;
+	deliver(&door, api.answers[0]);
+	CHECK(shows_row(&door, 20) && !shows_row(&door, 21));
+	submit_attach(&door, 100);
+	CHECK(shows_row(&door, 21) && shows_row(&door, 100));
+	submit_attach(&door, 101);
+	CHECK(!shows_row(&door, 101));
+	door_wait(&door, KEEPER_GATHER_MS);
+	CHECK(shows_row(&door, 101));
+	door_done(&door);
+}
+
 /* No member would link with this keeper. */
 static void a_banned_node_begins_no_term(void)
 {
@@ -217,6 +237,7 @@ int main(void)
 	RUN(a_holder_that_cannot_write_lets_the_lease_run_out);
 	RUN(a_full_object_warns_and_takes_no_new_name);
 	RUN(commands_that_wait_share_one_write);
+	RUN(a_crowd_is_gathered_for_a_moment);
 	RUN(a_banned_node_begins_no_term);
 	RUN(one_of_many_rests_between_watches);
 	RUN(a_frozen_node_watches_the_lease_anew);

@@ -17,10 +17,23 @@ const struct ledger *keeper_unshared(const struct keeper *keeper)
 	return keeper_is_writing(keeper) && keeper->unshared ? &keeper->next : NULL;
 }
 
+/* A write costs the same for one command as for all. In a crowd each answer brings another
+ * command, which would just miss a write that began at once. */
+static void expect_commands(struct keeper *keeper, struct instant now)
+{
+	size_t n = keeper->round.n + keeper->waiting.n;
+
+	if (n < KEEPER_GATHER_MIN)
+		return;
+	keeper->n_expected = n < KEEPER_WAITING_MAX ? n : KEEPER_WAITING_MAX;
+	keeper->gather_until = instant_add_ms(now, KEEPER_GATHER_MS);
+}
+
 void keeper_shared(struct keeper *keeper, struct out *out)
 {
 	assert(keeper_unshared(keeper));
 	keeper->unshared = false;
+	expect_commands(keeper, out->now);
 	keeper_log_write(&keeper->log, &keeper->next, KEEPER_TAG | keeper->n_stores, out);
 }
 

@@ -55,6 +55,8 @@ struct keeper {
 	bool suspended; /* that store is in doubt */
 
 	struct jobs waiting;
+	size_t n_expected; /* the next round waits for so many, until `gather_until` */
+	struct instant gather_until;
 	/* The round: one copy of the value with everything applied. */
 	struct jobs round;
 	struct ledger next;

@@ -213,6 +213,7 @@ struct platform_news {
 	size_t n;
 	const struct platform_node *nodes;
 	char trouble[TEXT_LEN_MAX + 1]; /* what keeps the news away; or empty */
+	bool unguarded;                 /* nodes without the Lease may write the ledger */
 	struct bytes token;             /* secret: this pod's; empty: not read yet */
 	size_t n_findings;              /* at most QUESTIONS_MAX */
 	const struct platform_finding *findings;

@@ -103,6 +103,11 @@ size_t platform_warnings(struct core *core, const char *ret[static PLATFORM_WARN
 	n += ret[n] != NULL;
 	ret[n] = shared_warning(core);
 	n += ret[n] != NULL;
+	if (core->platform.unguarded)
+		ret[n++] = "the API server lets nodes without the Lease write the ledger, as it "
+			   "does after Weft was deleted and applied again (Kubernetes bug "
+			   "130887): restart the API server, or apply keepers.yaml; else check "
+			   "the policy weft-ledger and this node's clock";
 	ret[n] = warn_of_nodes(core);
 	n += ret[n] != NULL;
 	ret[n] = reclaims_warning(core);

@@ -73,6 +73,12 @@ static void reset_call_ended(void *arg, const struct reply *reply)
 	reset_ended(&kube->reset, now(), reply);
 }
 
+static void audit_call_ended(void *arg, const struct reply *reply)
+{
+	audit_ended(arg, reply);
+}
+
+static const struct api_owner audit_owner = { .ended = audit_call_ended };
 static const struct api_owner owners[KUBE_TASK_COUNT] = {
 	[KUBE_FOLLOW] = { follow_call_began, follow_call_piece, follow_call_ended },
 	[KUBE_SECRET] = { .ended = secret_call_ended },
@@ -179,6 +185,8 @@ static void calling_ended(void *arg, const struct reply *reply)
 	struct kube *kube = calling->kube;
 	struct arena arena;
 
+	if (calling->call.type == WEFT__LOCAL__CALL__TYPE__WRITE_LEASE && reply_succeeded(reply))
+		kube->audit.renewed_at = now();
 	arena_init(&arena, ARENA_UNLIMITED);
 	tell_called(&kube->tell, call_ended(&calling->call, reply, &kube->place, &arena));
 	arena_done(&arena);
@@ -266,6 +274,7 @@ static void update_agent(struct kube *kube)
 		.list = kube->follow.list,
 		.rest = { .secret = secret_file(&kube->secret),
 			  .trouble = first_trouble(kube),
+			  .unguarded = audit_warns(&kube->audit, now()),
 			  .token = read_proof(kube, token),
 			  .n_findings = collect_findings(kube, findings),
 			  .findings = findings },
@@ -293,6 +302,9 @@ static void start_due(struct kube *kube, struct arena *arena)
 	if (condition_request(&kube->condition, now(), time(NULL), agent_is_ready(kube),
 			      &kube->follow.held, arena, &request))
 		api_start(&kube->calls[KUBE_CONDITION], &request);
+	if (!kube->audit_call.running &&
+	    audit_request(&kube->audit, now(), &kube->place, arena, &request))
+		api_start(&kube->audit_call, &request);
 }
 
 static void start_due_reset(struct kube *kube, struct arena *arena)
@@ -399,6 +411,7 @@ int kube_init(struct kube *kube, const struct options *options, struct log *log,
 		kube->askings[i].kube = kube;
 		api_call_init(&kube->askings[i].http, &kube->api, &asking_owner, &kube->askings[i]);
 	}
+	api_call_init(&kube->audit_call, &kube->api, &audit_owner, &kube->audit);
 	follow_init(&kube->follow, &kube->place, &kube->prng, log);
 	secret_init(&kube->secret, &kube->place, &kube->prng, log);
 	condition_init(&kube->condition, options->node, &kube->place, &kube->prng, log);
@@ -415,6 +428,7 @@ void kube_done(struct kube *kube)
 		api_call_done(&kube->callings[i].http);
 	for (size_t i = 0; i < WEFT_QUESTIONS_MAX; i++)
 		api_call_done(&kube->askings[i].http);
+	api_call_done(&kube->audit_call);
 	tell_done(&kube->tell);
 	api_done(&kube->api);
 	follow_done(&kube->follow);

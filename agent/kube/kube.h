@@ -2,13 +2,14 @@
 #pragma once
 /*
  * The main loop of weft-kube: one thread that connects the modules' decisions with sockets. Sends
- * its own requests to the API server (follow.h, secret.h, condition.h) and those of the agent
- * (call.h, question.h). Each has its own place, so that no request waits for another.
+ * its own requests to the API server (follow.h, secret.h, condition.h, audit.h) and those of the
+ * agent (call.h, question.h). Each has its own place, so that no request waits for another.
  * Updates the agent (tell.h) after each change and once a second, and more often until the agent is
  * ready, because a starting node waits for this. Nothing that the API server or the agent does can
  * end the loop. With --reset only reset.h runs, without the agent, until it is done.
  */
 #include "kube/api.h"
+#include "kube/audit.h"
 #include "kube/call.h"
 #include "kube/condition.h"
 #include "kube/follow.h"
@@ -44,6 +45,8 @@ struct kube {
 	enum trouble_kind asking_trouble; /* of the last question */
 	bool lacks_proof;                 /* and this was logged */
 	struct condition condition;
+	struct audit audit;
+	struct api_call audit_call;
 	struct reset reset;
 	struct tell tell;
 	struct instant tick;                      /* when to update the agent */

@@ -61,6 +61,7 @@ Weft__Local__Request *message_encode(const struct message *message, struct arena
 	kube->findings = message->findings;
 	kube->secret = give_bytes(message->secret.data, message->secret.len);
 	kube->trouble = give_string(message->trouble);
+	kube->unguarded = message->unguarded;
 	return request;
 }
 

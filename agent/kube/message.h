@@ -16,6 +16,7 @@ struct message {
 	const struct node *const *nodes;
 	struct bytes secret; /* the key file; empty: not known */
 	const char *trouble, *token;
+	bool unguarded; /* audit.h */
 	size_t n_findings;
 	Weft__Local__Finding **findings;
 };

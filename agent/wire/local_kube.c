@@ -46,6 +46,7 @@ bool local_kube_take_news(const Weft__Local__Kube *from, struct arena *arena,
 	struct platform_finding *findings = give_room(arena, from->n_findings, sizeof(*findings));
 
 	*ret = (struct platform_news){ .takes_calls = true,
+				       .unguarded = from->unguarded,
 				       .list = from->list,
 				       .first = from->first,
 				       .last = from->last,

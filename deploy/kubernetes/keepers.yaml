@@ -25,7 +25,9 @@ spec:
   - name: weft-kube
     expression: request.userInfo.username == 'system:serviceaccount:weft:weft'
   validations:
+  # A refused dry run shows the keeper that the ledger is guarded (see weft.yaml).
   - expression: >-
+      !request.dryRun &&
       request.userInfo.extra[?'authentication.kubernetes.io/node-name'].orValue([])
       .exists(node, node in variables.keepers)
     message: this node is not among the keepers

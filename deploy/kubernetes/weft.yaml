@@ -155,6 +155,7 @@ spec:
 # after this policy was deleted and applied again, an API server shows it the same Lease until that
 # server restarts (github.com/kubernetes/kubernetes/issues/130887), and no other node could ever
 # be the keeper. The clock is the time that the API server notes for a changed value.
+# The holder's dry run counts as another node's. If it passes, the keeper's status warns.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -184,16 +185,16 @@ spec:
       .filter(f, f.?fieldsV1[?'f:binaryData'][?'f:ledger'].hasValue()).map(f, timestamp(f.time))
   validations:
   - expression: >-
-      params.spec.?holderIdentity.orValue('') in
+      !has(object.immutable) && !has(object.metadata.finalizers) &&
+      !has(object.metadata.ownerReferences)
+    message: weft-kube may not set immutable, finalizers or ownerReferences
+    reason: Forbidden
+  - expression: >-
+      !request.dryRun && params.spec.?holderIdentity.orValue('') in
       request.userInfo.extra[?'authentication.kubernetes.io/node-name'].orValue([]) ||
       variables.changed && size(variables.times) == 1 &&
       variables.times[0] > timestamp(params.spec.renewTime) + duration('15s')
     message: only the holder of the Lease weft-keeper may write the ledger
-    reason: Forbidden
-  - expression: >-
-      !has(object.immutable) && !has(object.metadata.finalizers) &&
-      !has(object.metadata.ownerReferences)
-    message: weft-kube may not set immutable, finalizers or ownerReferences
     reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1

@@ -114,6 +114,7 @@ struct platform_answer {
 	uint64_t list;       /* held whole; 0: none */
 	bool ready;
 	char detail[TEXT_LEN_MAX + 1]; /* why not ready */
+	char lost[TEXT_LEN_MAX + 1];   /* names the pods in lost blocks; or empty */
 	size_t n_questions;            /* at most QUESTIONS_MAX */
 	const struct platform_question *questions;
 };

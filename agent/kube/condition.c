@@ -3,7 +3,6 @@
 
 #include <assert.h>
 #include <string.h>
-#include <time.h>
 
 enum { REQUEST_MS = 15 * 1000 };
 
@@ -31,16 +30,6 @@ static bool is_missing(struct condition *condition, const struct nodes *nodes)
 	return !node->network_up;
 }
 
-static const char *rfc3339(int64_t wall_s, char buf[static 32])
-{
-	time_t at = (time_t)wall_s;
-	struct tm utc;
-
-	gmtime_r(&at, &utc);
-	strftime(buf, 32, "%Y-%m-%dT%H:%M:%SZ", &utc);
-	return buf;
-}
-
 bool condition_request(struct condition *condition, struct instant now, int64_t wall_s,
 		       bool agent_ready, const struct nodes *nodes, struct arena *arena,
 		       struct request *ret)
@@ -57,7 +46,7 @@ bool condition_request(struct condition *condition, struct instant now, int64_t 
 	*ret = (struct request){
 		.method = "PATCH",
 		.path = arena_printf(arena, "/api/v1/nodes/%s/status", condition->node),
-		.body = kube_network_up_encode(rfc3339(wall_s, at), arena),
+		.body = kube_network_up_encode(kube_time_encode(wall_s, at), arena),
 		.type = KUBE_PATCH_TYPE,
 		.answer_max = KUBE_ANSWER_MAX, /* the Node */
 		.limit_ms = REQUEST_MS,

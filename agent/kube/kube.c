@@ -78,6 +78,12 @@ static void audit_call_ended(void *arg, const struct reply *reply)
 	audit_ended(arg, reply);
 }
 
+static void notice_call_ended(void *arg, const struct reply *reply)
+{
+	notice_ended(arg, reply);
+}
+
+static const struct api_owner notice_owner = { .ended = notice_call_ended };
 static const struct api_owner audit_owner = { .ended = audit_call_ended };
 static const struct api_owner owners[KUBE_TASK_COUNT] = {
 	[KUBE_FOLLOW] = { follow_call_began, follow_call_piece, follow_call_ended },
@@ -305,6 +311,10 @@ static void start_due(struct kube *kube, struct arena *arena)
 	if (!kube->audit_call.running &&
 	    audit_request(&kube->audit, now(), &kube->place, arena, &request))
 		api_start(&kube->audit_call, &request);
+	if (!kube->notice_call.running && kube->tell.state == TELL_ANSWERS &&
+	    notice_request(&kube->notice, now(), time(NULL), kube->tell.agent.lost,
+			   nodes_find(&kube->follow.held, kube->place.node), arena, &request))
+		api_start(&kube->notice_call, &request);
 }
 
 static void start_due_reset(struct kube *kube, struct arena *arena)
@@ -387,6 +397,7 @@ int kube_init(struct kube *kube, const struct options *options, struct log *log,
 	*kube = (struct kube){
 		.options = options,
 		.log = log,
+		.notice = { .place = &kube->place, .log = log },
 		.place = { options->url, options->token_file, options->ca_file, options->namespace,
 			   options->node },
 	};
@@ -412,6 +423,7 @@ int kube_init(struct kube *kube, const struct options *options, struct log *log,
 		api_call_init(&kube->askings[i].http, &kube->api, &asking_owner, &kube->askings[i]);
 	}
 	api_call_init(&kube->audit_call, &kube->api, &audit_owner, &kube->audit);
+	api_call_init(&kube->notice_call, &kube->api, &notice_owner, &kube->notice);
 	follow_init(&kube->follow, &kube->place, &kube->prng, log);
 	secret_init(&kube->secret, &kube->place, &kube->prng, log);
 	condition_init(&kube->condition, options->node, &kube->place, &kube->prng, log);
@@ -429,6 +441,7 @@ void kube_done(struct kube *kube)
 	for (size_t i = 0; i < WEFT_QUESTIONS_MAX; i++)
 		api_call_done(&kube->askings[i].http);
 	api_call_done(&kube->audit_call);
+	api_call_done(&kube->notice_call);
 	tell_done(&kube->tell);
 	api_done(&kube->api);
 	follow_done(&kube->follow);

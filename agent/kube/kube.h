@@ -3,7 +3,7 @@
 /*
  * The main loop of weft-kube: one thread that connects the modules' decisions with sockets. Sends
  * its own requests to the API server (follow.h, secret.h, condition.h, audit.h) and those of the
- * agent (call.h, question.h). Each has its own place, so that no request waits for another.
+ * agent (call.h, question.h, notice.h). Each has its own place, so none waits for another.
  * Updates the agent (tell.h) after each change and once a second, and more often until the agent is
  * ready, because a starting node waits for this. Nothing that the API server or the agent does can
  * end the loop. With --reset only reset.h runs, without the agent, until it is done.
@@ -13,6 +13,7 @@
 #include "kube/call.h"
 #include "kube/condition.h"
 #include "kube/follow.h"
+#include "kube/notice.h"
 #include "kube/options.h"
 #include "kube/question.h"
 #include "kube/reset.h"
@@ -46,7 +47,8 @@ struct kube {
 	bool lacks_proof;                 /* and this was logged */
 	struct condition condition;
 	struct audit audit;
-	struct api_call audit_call;
+	struct notice notice;
+	struct api_call audit_call, notice_call; /* their failures are no trouble */
 	struct reset reset;
 	struct tell tell;
 	struct instant tick;                      /* when to update the agent */

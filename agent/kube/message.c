@@ -2,6 +2,7 @@
 #include "kube/message.h"
 
 #include <assert.h>
+#include <stdio.h>
 
 #include "base/text.h"
 #include "weft/limits.h"
@@ -80,6 +81,7 @@ bool message_decode(const Weft__Local__Answer *answer, struct agent_view *ret)
 		memcpy(view.cluster, kube->cluster.data, sizeof(view.cluster));
 	view.list = kube->list;
 	view.ready = kube->ready;
+	snprintf(view.lost, sizeof(view.lost), "%s", kube->lost);
 	*ret = view;
 	return true;
 }

@@ -29,6 +29,7 @@ struct agent_view {
 	uint8_t cluster[16];
 	uint64_t list; /* the list that it has completely; 0: none */
 	bool ready;
+	char lost[KUBE_TEXT_MAX + 1]; /* names its pods in lost blocks; or empty */
 };
 
 /* Borrows from the message and the arena. */

@@ -4,6 +4,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <sodium.h>
+#include <time.h>
 
 #include "base/text.h"
 #include "core/action.h"
@@ -489,6 +490,35 @@ const char *kube_secret_encode(const char *namespace, const char *name,
 	add_metadata(json, namespace, name, "");
 	add_string(json, "type", "Opaque");
 	add_string(add_object(json, "data"), "secret", text);
+	return json_print(json, arena);
+}
+
+const char *kube_time_encode(int64_t wall_s, char buf[static 32])
+{
+	time_t at = (time_t)wall_s;
+	struct tm utc;
+
+	gmtime_r(&at, &utc);
+	strftime(buf, 32, "%Y-%m-%dT%H:%M:%SZ", &utc);
+	return buf;
+}
+
+const char *kube_notice_encode(const char *name, const char *node, const char *uid,
+			       const char *text, const char *now, struct arena *arena)
+{
+	cJSON *json = begin_object("v1", "Event"), *about = add_object(json, "involvedObject");
+
+	add_metadata(json, "default", name, "");
+	add_string(about, "apiVersion", "v1");
+	add_string(about, "kind", "Node");
+	add_string(about, "name", node);
+	add_string(about, "uid", uid);
+	add_string(add_object(json, "source"), "component", "weft");
+	add_string(json, "type", "Warning");
+	add_string(json, "reason", "PodAddressLost");
+	add_string(json, "message", text);
+	add_string(json, "firstTimestamp", now);
+	add_string(json, "lastTimestamp", now);
 	return json_print(json, arena);
 }
 

@@ -115,6 +115,12 @@ const char *kube_review_encode(const char *token, struct arena *arena);
 const char *kube_secret_encode(const char *namespace, const char *name,
 			       const struct kube_secret *secret, struct arena *arena);
 
+/* Seconds since 1970 as RFC 3339. Returns buf. */
+const char *kube_time_encode(int64_t wall_s, char buf[static 32]);
+/* The Event `name` about the Node with this name and uid. */
+const char *kube_notice_encode(const char *name, const char *node, const char *uid,
+			       const char *text, const char *now, struct arena *arena);
+
 /* Patches of a Node's status. The first sets NetworkUnavailable to False since `now` (RFC 3339).
  * The second removes that condition, if the Node still has this version. */
 #define KUBE_PATCH_TYPE "application/strategic-merge-patch+json"

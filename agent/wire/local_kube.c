@@ -91,6 +91,7 @@ Weft__Local__KubeAnswer *local_kube_give_answer(const struct platform_answer *fr
 	to->list = from->list;
 	to->ready = from->ready;
 	to->detail = give_text(from->detail, arena);
+	to->lost = give_text(from->lost, arena);
 	to->n_questions = from->n_questions;
 	to->questions = give_room(arena, from->n_questions, sizeof(Weft__Local__Question *));
 	for (size_t i = 0; i < from->n_questions; i++)

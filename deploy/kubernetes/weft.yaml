@@ -279,6 +279,65 @@ roleRef:
 subjects:
 - {kind: ServiceAccount, name: weft, namespace: weft}
 ---
+# Each node may write one Event about itself, which names pods that have lost their addresses.
+# Kubernetes keeps the Events of Nodes in the namespace default.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: weft-event
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - apiGroups: [""]
+      apiVersions: [v1]
+      operations: [CREATE, UPDATE]
+      resources: [events]
+      scope: "*"
+    namespaceSelector:
+      matchLabels: {kubernetes.io/metadata.name: default}
+  matchConditions:
+  - name: weft-kube
+    expression: request.userInfo.username == 'system:serviceaccount:weft:weft'
+  validations:
+  - expression: >-
+      object.involvedObject.kind == 'Node' && object.involvedObject.name in
+      request.userInfo.extra[?'authentication.kubernetes.io/node-name'].orValue([]) &&
+      object.metadata.name == object.involvedObject.name + '.weft' &&
+      object.reason == 'PodAddressLost'
+    message: weft-kube may write only one Event, about its own node
+    reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: weft-event
+spec:
+  policyName: weft-event
+  validationActions: [Deny]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: weft-event
+  namespace: default
+rules:
+- apiGroups: [""]
+  resources: [events]
+  verbs: [create, update]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: weft-event
+  namespace: default
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: weft-event
+subjects:
+- {kind: ServiceAccount, name: weft, namespace: weft}
+---
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:

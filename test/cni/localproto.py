@@ -36,7 +36,7 @@ MESSAGES = {
                99: ("not_yet_invented", "string")},
     "KubeAnswer": {1: ("uid", "bytes"), 2: ("name", "string"), 3: ("cluster", "bytes"),
                    4: ("list", "fixed64"), 6: ("ready", "bool"),
-                   7: ("detail", "string"), 8: ("questions", "Question*")},
+                   7: ("detail", "string"), 8: ("questions", "Question*"), 9: ("lost", "string")},
     "Status": {1: ("agent_version", "string"), 2: ("name", "string"), 3: ("uid", "bytes"),
                4: ("auth_none", "bool"), 5: ("cluster_uuid", "bytes"),
                6: ("cluster_name", "string"), 7: ("state", "string"), 8: ("detail", "string"),

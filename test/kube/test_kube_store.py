@@ -1,16 +1,21 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=kube-store time=300 needs=root tier=long build=gcc
+# weft-test: name=kube-store time=600 needs=root tier=long build=gcc
 """weft-kube and the manifests against a real API server (bare.py): compare-and-set, the admission
-policies, the reviews of tokens, and the read of a Node."""
+policies, the reviews of tokens, the read of a Node, the Event. Then a real weftd moves its file
+there."""
 
+import base64
 import os
 
 import bare
+import fleet
 import kubetest
+import networks
 import weft
 from check import must, must_equal, step
 from kubectl import dry_run
+from node import TOOLS
 from space import NotYet, wait_until
 from weftkube import (CHANGED, DONE, FAILED, NO, READ_HEAD, READ_LEASE, READ_LEDGER, WRITE_LEASE,
                       WRITE_LEDGER, YES)
@@ -77,6 +82,8 @@ def check_thief(cluster, holder):
                        [{**late, "operation": "Apply"}]):
             put("n2", NOT_HOLDER, change, managedFields=fields)
     put("n2", NOT_HOLDER, {**other, "unknown": 1}, managedFields=[late])
+    refused("n1", NOT_HOLDER, "POST", "namespaces/weft/configmaps",  # as agent/kube/audit.c does
+            {"metadata": {"name": "weft-ledger"}, **other})
     put("n1", "may not set", {"immutable": True})
     put("n1", "may not set", {}, finalizers=["weft.test/stay"])
     refused("n1", "cannot delete", "DELETE", "namespaces/weft/configmaps/weft-ledger")
@@ -114,9 +121,61 @@ def check_questions(cluster, n1):
     must_equal([f["result"] for f in n1.ask({"node": "n1"}, {"node": "n2"})], [YES, NO], "Nodes")
 
 
-def test():
-    with bare.control_plane("n1", "n2") as cluster, bare.agent(cluster, "n1") as n1, \
-            bare.agent(cluster, "n2") as n2:
+def check_event(cluster, n1):
+    def wait_shown(text):
+        wait_until(lambda: text in cluster.kubectl("describe", "node", "n1"), 30, text, poll_s=1)
+    n1.now(lost="recreate default/first")
+    wait_shown("default/first")
+    with bare.agent(cluster, "n1") as restarted:
+        restarted.now(lost="recreate default/second")
+        wait_shown("default/second")
+    event, token = cluster.get("event", "n1.weft"), bare.token(cluster, "n1")
+    for name, kind, about, reason in (("more", "Node", "n1", "PodAddressLost"),
+                                      ("n2.weft", "Node", "n2", "PodAddressLost"),
+                                      ("n1.weft", "Pod", "n1", "PodAddressLost"),
+                                      ("n1.weft", "Node", "n1", "Rebooted")):
+        said = dry_run(cluster, token, "PUT", f"namespaces/default/events/{name}",
+                       {**event, "metadata": {"name": name}, "reason": reason,
+                        "involvedObject": {"kind": kind, "name": about}})
+        must("only one Event" in said["message"], f"a foreign Event is answered with {said}")
+
+
+def check_move(cluster):
+    """A plain host with the ledger in its file becomes the Node n1."""
+    host = cluster.control
+    cluster.kubectl("delete", "validatingadmissionpolicy", "weft-keepers")
+    cluster.kubectl("-n", weft.NAMESPACE, "delete", "configmap/weft-ledger", "lease/weft-keeper")
+    secret = base64.b64decode(cluster.get("secret", "weft", "-n", weft.NAMESPACE)["data"]["secret"])
+    host.run("sh", "-c", "umask 077; cat >/run/secret", stdin=secret.decode())
+    argv = ("weftd", f"{TOOLS}/weftd", "--name=n1", "--node-ip", host.address)
+    weftd = host.start(*argv, "--init", "--secret-file=/run/secret")
+    networks.wait_weftd(host)
+    blocks = fleet.blocks_of("n1", host)
+    weftd.kill()
+    weftd = host.start(*argv, "--kube")
+    wait_until(lambda: "the API server lists" in weftd.log_text(), 60, "weft-kube reports")
+    networks.wait_weftd(host)
+    must(not weft.head(cluster), "the ledger has moved by itself")
+    host.run(f"{TOOLS}/weftctl", "keeper", "move", "store:kubernetes")
+    must_equal(weft.head(cluster)["term"], "2", "the stored term")
+    weftd.kill()
+    host.run("rm", "/var/lib/weft/keeper.log")
+    weftd.start()
+    wait_until(lambda: weft.head(cluster)["term"] == "3" and fleet.blocks_of("n1", host) == blocks,
+               90, "the next term has the blocks of the file", poll_s=1)
+
+
+def check_warning(cluster):
+    """Once Kubernetes has repaired its bug, this needs a deleted policy."""
+    def warns():
+        return "without the Lease" in str(weft.ask(cluster.control, "status")["warnings"])
+    wait_until(warns, 150, "the keeper warns of the policy that was applied again", poll_s=1)
+    weft.name_keepers(cluster, "n1")
+    wait_until(lambda: not warns(), 200, "the warning ends", poll_s=2)
+
+
+def check_weft_kube(cluster):
+    with bare.agent(cluster, "n1") as n1, bare.agent(cluster, "n2") as n2:
         check_compare_and_set(cluster, n1)
         step("a write replaces only what was read")
         check_holder(n2, n1)
@@ -127,6 +186,18 @@ def test():
         step("a policy that was applied again stops no keeper; keepers.yaml stops other nodes")
         check_questions(cluster, n1)
         step("only an agent's token proves a node")
+        check_event(cluster, n1)
+        step("a node writes one Event, about itself")
+
+
+def test():
+    with bare.control_plane("n1", "n2") as cluster:
+        check_weft_kube(cluster)
+        with bare.weft_kube(cluster, "n1", cluster.control.root("/run/weft/kube.sock")):
+            check_move(cluster)
+            step("weftctl keeper move has put a file into the API server")
+            check_warning(cluster)
+            step("the keeper's status warns while any node may write")
 
 
 if __name__ == "__main__":

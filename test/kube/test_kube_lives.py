@@ -3,6 +3,10 @@
 # weft-test: name=kube-lives time=1500 needs=root tier=long build=gcc
 """What operators do to the nodes of a real cluster, and how each step must end."""
 
+import contextlib
+import datetime
+import json
+
 import faults
 import fleet
 import kubetest
@@ -25,11 +29,27 @@ def installed_anew(cluster, node, witness):
     return pod
 
 
+@contextlib.contextmanager
+def weft_kube_stopped(node):
+    """A new agent cannot attach meanwhile."""
+    node.run("sh", "-c", "kill -STOP $(pidof weft-kube)")
+    yield
+    node.run("sh", "-c", "kill -CONT $(pidof weft-kube)")
+
+
+def readiness(node):
+    return node.run("curl", "-s", "-w", "%{http_code}", "127.0.0.1:6786/readyz", check=False).stdout
+
+
 def state_lost(cluster, pod, witness):
     node = pod.machine
     uid = weft.ask(node, "status")["uid"]
     node.run("sh", "-c", "rm -r /var/lib/weft/*")
-    faults.kill_in(node, "weftd")
+    with weft_kube_stopped(node):
+        faults.kill_in(node, "weftd")
+        wait_until(lambda: "waiting for weft-kube" in node.run(
+            f"{TOOLS}/weftctl", "status", check=False).stdout, 90, "a reason", poll_s=0.5)
+        wait_until(lambda: readiness(node).endswith("503"), 30, "Weft's pod is not ready")
     fleet.timed(lambda: (status := networks.status(node)) and status["uid"] != uid, 90,
                 f"{node.name} is ready with a new identity")
     must(pod.address in (p["ip"] for p in weft.ask(node, "pods")["pods"]), "its pod is not adopted")
@@ -73,9 +93,20 @@ def only_named_keepers(cluster):
     cluster.kubectl("delete", "validatingadmissionpolicy", "weft-keepers")
 
 
+def age_store(cluster):
+    """The last renewal of the Lease and the last write of the ledger become an hour older."""
+    def aged(fields):
+        for key in fields.keys() & {"time", "renewTime"}:
+            then = datetime.datetime.fromisoformat(fields[key][:19]) - datetime.timedelta(hours=1)
+            fields[key] = then.isoformat() + fields[key][19:]
+        return fields
+    cluster.kubectl("replace", "-f", "-", stdin=json.dumps(json.loads(cluster.kubectl(
+        "-n", weft.NAMESPACE, "get", "lease/weft-keeper", "configmap/weft-ledger", "-o", "json",
+        "--show-managed-fields"), object_hook=aged)))
+
+
 def all_gone(cluster):
-    """Shortened: the new nodes come at once. No program of Weft runs in between, and a Lease that
-    is an hour old looks the same to them."""
+    """No program of Weft runs in the hour between, so only the store must age."""
     before = weft.head(cluster)
     old = list(cluster.nodes)
     owned = {node.name: fleet.blocks_of(node.name, node) for node in old}
@@ -83,13 +114,14 @@ def all_gone(cluster):
         cluster.power_off(node)
     for node in old:
         fleet.delete_node(cluster, node)
+    age_store(cluster)
     new = [fleet.add_node(cluster, f"n{number}", number) for number in (5, 6)]
     for node in new:
         fleet.wait_agent(node)
     fleet.check_network(cluster, *(fleet.start_pod(cluster, node) for node in new))
     must_equal(weft.head(cluster)["cluster"], before["cluster"], "the cluster")
     must_equal({name: fleet.blocks_of(name, new[0]) for name in owned}, owned, "the old blocks")
-    step("after all nodes were gone, new ones go on with the same ledger")
+    step("an hour after all nodes were gone, new ones go on with the same ledger")
 
 
 def test():
@@ -99,6 +131,7 @@ def test():
         pod = installed_anew(cluster, next(n for n in cluster.nodes if n is not keeper), at_keeper)
         state_lost(cluster, pod, at_keeper)
         state_lost(cluster, at_keeper, pod)
+        must("without the Lease" not in str(weft.ask(keeper, "status")), "a false warning")
         deleted_without_agents(cluster, pod)
         keeper_gone(cluster)
         only_named_keepers(cluster)

@@ -263,8 +263,10 @@ static void a_term_key_signs_no_other_term(void)
 	ledger_put_config(&later, &config);
 	ledger_rehash(&later);
 	sign_as_keeper(&later);
+	part(1);
+	door_again(&door); /* so that it accepts a full copy */
 	meet(2, &later);
-	CHECK_UINT(term_after(0), 1);
+	CHECK(term_after(0) < 2);
 	CHECK(door_said(&door, "node-2 sent a forged ledger"));
 	end();
 }

@@ -8,6 +8,9 @@
  * again, while its write may still be on its way. Agents may see any value that was ever shown.
  * Agent c uses the block when a shown value names it, stops for good, and only then releases it.
  * With RESTORE the store goes back once to an earlier state, as a database restored from a backup.
+ * A keeper believes the members only about a term that it has read in the store; a liar shows it a
+ * later one. The model assumes that a keeper which knows a lost term comes before the other's wait
+ * ends. With SLEEPER one keeper begins with a ledger of a later term that an earlier restore lost.
  *
  * PROPERTY: no two agents use the block.
  *
@@ -24,6 +27,8 @@
 #define V 6
 #endif
 #define AGENTS 3
+#define LOST 48 /* the version of the sleeper, in which the block is free */
+#define term(v) (v / 16)
 #define NOTHING 0 /* no write */
 #define UNDER_WAY 1
 #define STORED 2
@@ -57,11 +62,17 @@ byte n_writes, number, uses[AGENTS+1]; /* 0: waits, 1: uses the block, 2: has st
 #define is_unchanged(x) (x.since == store.since)
 #endif
 #define put(x) store.owner = x.owner; store.version = x.version; number++; store.since = number
-#if defined(RESTORE) && !MUTANT(shared_newest_base)
+#if (defined(RESTORE) || defined(SLEEPER)) && !MUTANT(shared_newest_base)
 #define went_back (base[w].version < seen_version[w])
 #else
 #define went_back false /* a store that keeps what it has needs no witness */
 #endif
+#ifdef SLEEPER
+#define has_forked (seen_version[w] == LOST && base[w].owner != 0)
+#else
+#define has_forked false
+#endif
+#define knows_term (term(shown.version) <= term(seen_version[w]))
 #if MUTANT(answer_before_store)
 #define AT_ONCE ; show(next[w])
 #else
@@ -84,7 +95,9 @@ proctype keeper(byte w) {
 	GRANT(1) GRANT(2) GRANT(3)
 	:: d_step { (may_write && in_term && base[w].owner != 0 && uses[base[w].owner] == 2) ->
 		store_next(0, base[w].version) } /* released */
-	:: d_step { (may_write && went_back) -> begin_term(seen_owner[w], seen_version[w]) }
+	:: d_step { (may_write && went_back) ->
+		begin_term((GUARD(restore_a_descendant, !has_forked) -> seen_owner[w] :
+			base[w].owner), seen_version[w]) }
 	:: d_step { (may_write && !went_back && !in_term) ->
 		begin_term(base[w].owner, base[w].version) }
 	:: d_step { (write[w] == UNDER_WAY) -> /* it arrives */
@@ -108,8 +121,11 @@ proctype keeper(byte w) {
 		:: else
 		fi; written() }
 	:: d_step { has_base[w] -> has_base[w] = false; CLEAR(base[w]) }
-	:: d_step { must_ask[w] -> must_ask[w] = false; /* the others show what they know */
-		seen_version[w] = shown.version; seen_owner[w] = shown.owner }
+	:: d_step { (must_ask[w] && GUARD(shared_awaits_claim, knows_term)) ->
+		must_ask[w] = false; /* the others show what they know */
+		if :: knows_term -> note(shown) :: else fi }
+	:: d_step { (GUARD(member_obeys_store, false) && term(seen_version[w]) == 0) ->
+		seen_version[w] = 16; seen_owner[w] = 0 } /* an invented term */
 	od
 }
 
@@ -144,6 +160,9 @@ init {
 	atomic {
 #ifdef RESTORE
 		run disaster();
+#endif
+#ifdef SLEEPER
+		seen_version[1] = LOST;
 #endif
 		run keeper(0); run keeper(1); run agent(1); run agent(2); run agent(3)
 	}

@@ -11,6 +11,7 @@
  * take reaches all members before the old keeper is back. Each assumption is needed:
  *   UNHEARD  the wait for witnesses ends by its timer
  *   PARTED   the lost keeper runs, and some members still follow it
+ * How single members count votes is left to test/unit/core_terms.c and the simulator.
  * REACH must fail: the block is granted in a third term.
  */
 #include "rules.inc"
@@ -42,6 +43,7 @@ byte n_writes;
 #define may_write (up[w] && n_writes < V)
 #define may_apply (may_write && keeps[w] && heard[w] && GUARD(term_open, !mine.ended))
 #define is_newer(x) (term(x) > term(mine) || x.key == mine.key && x.version > mine.version)
+#define has_rival (shown.key != mine.key && term(shown) >= term(mine))
 #define knows_no_more (term(shown) < term(mine) || \
 	GUARD(rival_is_no_witness, shown.key == mine.key) && !is_newer(shown))
 
@@ -72,6 +74,8 @@ proctype node(bit w) {
 	:: d_step { (up[w] && is_newer(shown)) -> receive(shown) }
 	:: d_step { (up[w] && is_newer(stale)) -> receive(stale) }
 	:: d_step { (up[w] && GUARD(witness_knows_no_more, knows_no_more)) -> heard[w] = true }
+	:: d_step { (up[w] && has_rival && GUARD(outvoted_keeper_waits, false)) ->
+		heard[w] = true } /* the timer does not end the wait among a rival's members */
 #ifdef UNHEARD
 	:: d_step { up[w] -> heard[w] = true }
 #endif

@@ -30,9 +30,12 @@ RUNS = [
     ("store", "answer_before_store", DUPLICATE),
     ("store", "changed_is_not_stored", DUPLICATE),
     ("store", "silence_is_not_stored", DUPLICATE),
-    ("store", "RESTORE shared_newest_base", DUPLICATE),
-    ("store", "RESTORE shared_witnessed", DUPLICATE),
-    ("store", "RESTORE LATE", DUPLICATE),
+    ("store", "V=3 RESTORE shared_newest_base", DUPLICATE),
+    ("store", "V=3 RESTORE shared_witnessed", DUPLICATE),
+    ("store", "V=4 RESTORE shared_awaits_claim", DUPLICATE),
+    ("store", "V=3 RESTORE member_obeys_store", DUPLICATE),
+    ("store", "V=3 SLEEPER restore_a_descendant", DUPLICATE),
+    ("store", "V=4 RESTORE LATE", DUPLICATE),
     ("ledger", "K=4", SOUND),
     ("ledger", "K=3 NB=2", SOUND),
     ("ledger", "K=3 NOFENCE", SOUND),
@@ -59,6 +62,7 @@ RUNS = [
     ("terms", "V=5 heir_in_time", DUPLICATE),
     ("terms", "rival_is_no_witness", DUPLICATE),
     ("terms", "witness_knows_no_more", DUPLICATE),
+    ("terms", "outvoted_keeper_waits", DUPLICATE),
     ("terms", "resume_witnessed", DUPLICATE),
     ("terms", "no_witness_at_start", DUPLICATE),
     ("holds", "V=7", SOUND),
@@ -76,6 +80,7 @@ RUNS = [
 LONG_RUNS = [
     ("terms", "V=6", SOUND),
     ("holds", "V=10", SOUND),
+    ("store", "V=5 SLEEPER", SOUND),
     ("store", "V=6", SOUND),
     ("store", "V=5 RESTORE", SOUND),
     ("ledger", "K=5", SOUND),
@@ -105,13 +110,14 @@ def rules_of(model):
 def search(model, defined, expected):
     """(what was found, how many states that took)"""
     optimise = "-O0" if expected == DUPLICATE else "-O1"  # a short search is not worth compiling
+    table = "-w20" if expected == DUPLICATE else "-w24"  # nor 128 MB of hash table
     with tempfile.TemporaryDirectory(dir=os.environ.get("WEFT_TMP")) as where:
         flags = ["-D" + name for name in defined.split() if name.isupper()]
         flags += [f"-Dwithout_{rule}={int(rule in defined.split())}" for rule in rules_of(model)]
         must(["spin", *flags, "-a", os.path.join(HERE, model + ".pml")], where)
         must(["gcc", optimise, "-w", "-DSAFETY", "-DMEMLIM=4000", "-o", "pan", "pan.c"], where)
         # A state in which nobody can go on (-E) is no mistake: all commands may be spent.
-        said = must(["./pan", "-E", "-m100000"], where)
+        said = must(["./pan", "-E", "-m100000", table], where)
     states = int(re.search(r"^ *(\d+) states, stored", said, re.M)[1])
     if re.search(r"assertion violated", said):
         return DUPLICATE, states

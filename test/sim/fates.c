@@ -28,7 +28,7 @@ static bool strike_node(struct world *world, struct node *node)
 bool fates_admit_hand_over(struct world *world)
 {
 	for (uint32_t n = 1; n <= world->n_nodes; n++)
-		if (nth(world, n)->fate.struck)
+		if (nth(world, n)->fate.struck || nth(world, n)->liar.was_shown_term)
 			return false;
 	world->hands_over = true;
 	return true;

@@ -17,8 +17,9 @@ typedef bool liar_rewrite_fn(struct world *world, struct node *liar, const struc
 struct liar {
 	bool lies;
 	liar_rewrite_fn *rewrite;
-	void *context;    /* the story's */
-	bool was_lied_to; /* with a forgery, so this node may shun another (faults.c) */
+	void *context;       /* the story's */
+	bool was_lied_to;    /* with a forgery, so this node may shun another (faults.c) */
+	bool was_shown_term; /* an invented one, whose inventor must not become the heir */
 };
 
 /* From now on, also after a restart. NULL ends the rewriting. */

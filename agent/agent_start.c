@@ -149,7 +149,7 @@ static int write_identity(struct agent *agent, struct err *err)
 {
 	uint8_t buf[IDENTITY_FILE_MAX];
 
-	return file_replace(
+	return file_replace_sector(
 		&agent->claim.state, "identity",
 		(struct bytes){ .data = buf, .len = identity_encode(&agent->identity, buf) }, err);
 }

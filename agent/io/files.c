@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "io/files.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -336,6 +337,35 @@ int file_replace(const struct directory *dir, const char *name, struct bytes con
 	int result = file_swap(dir, name, content, true, err);
 
 	return result < 0 ? result : directory_sync(dir, err);
+}
+
+static bool overwrite_sector(const struct directory *dir, const char *name, struct bytes content)
+{
+	int fd = openat(dir->fd, name, O_WRONLY | O_CLOEXEC | O_NOFOLLOW);
+	struct stat stat;
+	bool done;
+
+	if (fd < 0)
+		return false;
+	done = fstat(fd, &stat) == 0 && (uint64_t)stat.st_size == content.len &&
+	       fd_write_all(fd, content) == 0 && fdatasync(fd) == 0;
+	close(fd);
+	return done;
+}
+
+int file_replace_sector(const struct directory *dir, const char *name, struct bytes content,
+			struct err *err)
+{
+	struct err refused = { 0 };
+	int result;
+
+	assert(content.len <= FILES_SECTOR);
+	result = file_swap(dir, name, content, true, &refused);
+	if ((result == -ENOSPC || result == -EDQUOT) && overwrite_sector(dir, name, content))
+		result = 0;
+	/* Also in place: the last process may have died between its rename and its sync. */
+	return result < 0 ? err_set(err, refused.code, "%s", refused.text)
+			  : directory_sync(dir, err);
 }
 
 static bool is_there(const struct directory *dir, const char *name, struct bytes content,

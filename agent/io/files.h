@@ -11,7 +11,7 @@
 #include "base/bytes.h"
 #include "base/err.h"
 
-enum { FILES_PATH_MAX = 240, FILES_NAME_MAX = 64 };
+enum { FILES_PATH_MAX = 240, FILES_NAME_MAX = 64, FILES_SECTOR = 512 };
 
 struct directory {
 	int fd;      /* -1: closed */
@@ -57,6 +57,10 @@ int file_swap_open(const struct directory *dir, const char *name, struct bytes c
 /* Like file_swap(), but everything is on disk when this returns. */
 int file_replace(const struct directory *dir, const char *name, struct bytes content,
 		 struct err *err);
+/* The same, but on a full disk a file of equal length, FILES_SECTOR at most, is overwritten in
+ * place. A disk writes one sector whole or not at all; PostgreSQL's pg_control relies on that. */
+int file_replace_sector(const struct directory *dir, const char *name, struct bytes content,
+			struct err *err);
 /* A file for other users, with that mode. Returns 1 if it was written and is on disk, 0 if it was
  * the same already. */
 int file_publish(const struct directory *dir, const char *name, struct bytes content, unsigned mode,

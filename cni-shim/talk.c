@@ -322,6 +322,8 @@ enum talk_end talk_ask(const struct talk *talk, const Weft__Local__Request *requ
 			end = TALK_UNREACHABLE;
 			break;
 		}
+		if (talk->reached)
+			*talk->reached = true;
 		end = converse(fd, &frame, fds, n_fds, &patience, ret);
 		close(fd);
 		if (end != TALK_HUNG_UP || tries == TALK_TRIES)

@@ -8,6 +8,7 @@
  * aborts. */
 #pragma once
 
+#include <stdbool.h>
 #include <stddef.h>
 
 #include "proto/local.pb-c.h"
@@ -34,6 +35,7 @@ struct talk {
 	 * start; the wait goes on. May be NULL. */
 	void (*slow)(const struct talk *talk);
 	int slow_ms;
+	bool *reached; /* talk_ask sets it once an agent may have the request. May be NULL. */
 };
 
 /* The socket's path: $WEFT_SOCKET, else the built-in one. Not for free(). */

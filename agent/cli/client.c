@@ -78,6 +78,18 @@ static void explain_no_answer(enum talk_end end, const struct talk *talk, int er
 	}
 }
 
+static void say_outcome_unknown(const Weft__Local__Request *request)
+{
+	const char *verb = request->what_case == WEFT__LOCAL__REQUEST__WHAT_KEEPER   ? "keeper"
+			   : request->what_case == WEFT__LOCAL__REQUEST__WHAT_FORGET ? "peers"
+										     : "status";
+
+	fprintf(stderr,
+		"weftctl: the request was sent, and its outcome is unknown\n"
+		"  next: when the agent answers again, check with 'weftctl %s'\n",
+		verb);
+}
+
 void client_answer_freep(Weft__Local__Answer **answer)
 {
 	weft__local__answer__free_unpacked(*answer, NULL);
@@ -86,12 +98,14 @@ void client_answer_freep(Weft__Local__Answer **answer)
 Weft__Local__Answer *client_ask(const struct call *call, Weft__Local__Request *request,
 				const int *fds, size_t n_fds, int total_ms)
 {
+	bool reached = false;
 	/* People can see that the agent is away, and decide how long to wait. */
 	struct talk talk = {
 		.socket = call->socket,
 		.total_ms = total_ms,
 		.slow = total_ms == CLIENT_CHANGE_MS ? say_busy : say_slow,
 		.slow_ms = CLIENT_SLOW_MS,
+		.reached = &reached,
 	};
 	Weft__Local__Answer *answer = NULL;
 	enum talk_end end;
@@ -101,6 +115,8 @@ Weft__Local__Answer *client_ask(const struct call *call, Weft__Local__Request *r
 	end = talk_ask(&talk, request, fds, n_fds, &answer, &error);
 	if (end != TALK_ANSWERED) {
 		explain_no_answer(end, &talk, error);
+		if (reached && total_ms == CLIENT_CHANGE_MS)
+			say_outcome_unknown(request);
 		return NULL;
 	}
 	if (answer->exit_code == 0)

@@ -57,6 +57,8 @@ bool durable_may_begin(const struct core *core);
 void durable_begin(struct core *core, enum durable_step first);
 /* A store has finished, perhaps not one of ours. */
 void durable_stored(struct core *core, uint64_t tag, int error, const char *text);
+/* Replaces node.log outside the chains; a failure leaves it as it was. False: not now. */
+bool durable_rewrite(struct core *core, uint64_t tag);
 /* These three write the token outside a chain, and nothing waits for them. */
 void durable_note_ended(struct core *core);
 void durable_note_clock(struct core *core);

@@ -57,11 +57,14 @@ void handover_requested(struct core *core, uint32_t client, const char *heir)
 	if (!GUARD(move_a_file, !core->view.config.shared))
 		answer_refuse(core, client, ANSWER_FAILED, "its keeper changes by itself",
 			      "the ledger is in Kubernetes");
+	else if (core->view.config.ended)
+		answer_refuse(core, client, ANSWER_TRY_LATER, "'weftctl keeper' says what to do",
+			      "the ledger is handed over, but not yet stored");
 	else if (!keeper_is_active(core->keeper))
 		answer_refuse(core, client, ANSWER_FAILED,
 			      "run it on the node that 'weftctl keeper' names",
 			      "only the keeper can move the ledger");
-	else if (heir[0] && !to_store && (!row || row->status != PEER_ATTACHED))
+	else if (!to_store && (!row || row->status != PEER_ATTACHED))
 		answer_refuse(core, client, ANSWER_FAILED, "run 'weftctl peers'",
 			      "the cluster has no node '%s'", heir);
 	else if (core->handover.state != HANDOVER_NONE)
@@ -69,7 +72,7 @@ void handover_requested(struct core *core, uint32_t client, const char *heir)
 			      "the ledger is being moved already");
 	else if (to_store)
 		move_to_shared_store(core, client);
-	else if (row && ledger_is_keeper(&core->view, &row->uid))
+	else if (ledger_is_keeper(&core->view, &row->uid))
 		answer_done(core, client);
 	else
 		begin_handover(core, client, row);
@@ -84,6 +87,14 @@ const char *handover_objection(const struct core *core)
 	return NULL;
 }
 
+static bool may_inherit(const struct core *core, const struct link *link)
+{
+	const struct uid *wanted = &core->handover.wanted;
+
+	return ledger_member(&core->view, &link->uid) && !trust_differs(core, link) &&
+	       (uid_is_zero(wanted) || uid_eq(wanted, &link->uid));
+}
+
 static struct link *link_to_heir(struct core *core)
 {
 	const struct uid *wanted = &core->handover.wanted;
@@ -93,9 +104,7 @@ static struct link *link_to_heir(struct core *core)
 	for (size_t i = 0; i < n; i++) {
 		struct link *link = core->links.items[(start + i) % n];
 
-		if (link->state == LINK_UP && ledger_member(&core->view, &link->uid) &&
-		    !trust_differs(core, link) &&
-		    (uid_is_zero(wanted) || uid_eq(wanted, &link->uid)))
+		if (link->state == LINK_UP && may_inherit(core, link))
 			return link;
 	}
 	if (member && !links_with(&core->links, wanted))
@@ -112,7 +121,6 @@ static void ask_heir(struct core *core)
 	handover->ask_at = instant_add_ms(core->out.now, HANDOVER_ASK_MS);
 	if (!link || !witness_heard(core))
 		return;
-	handover->asked = link->uid;
 	message = out_alloc(&core->out, sizeof(*message));
 	message->type = MESSAGE_COMMAND;
 	message->command = (struct command){ .uid = core->settings.uid,
@@ -127,7 +135,7 @@ void handover_reply(struct core *core, const struct link *link, const struct rep
 	const struct peer_row *heir = ledger_member(&core->view, &link->uid);
 
 	if (handover->state != HANDOVER_ASKING || reply->seq != handover->seq || !heir ||
-	    !GUARD(heir_was_asked, uid_eq(&link->uid, &handover->asked)))
+	    !GUARD(heir_was_asked, may_inherit(core, link)))
 		return;
 	if (!GUARD(heir_agrees, reply->outcome == OUTCOME_OK)) {
 		text_line(handover->why, "%s refuses: %s", heir->name, reply->text);
@@ -174,7 +182,11 @@ void handover_run(struct core *core)
 		handover_become(handover, HANDOVER_NONE);
 	} else if (instant_reached(core->out.now, handover->until)) {
 		answer_refuse(core, handover->client, ANSWER_TRY_LATER, "run 'weftctl keeper'",
-			      "the ledger has not moved: %s", handover->why);
+			      "the ledger %s: %s",
+			      handover->state == HANDOVER_ENDING
+				      ? "is handed over, but not yet stored"
+				      : "has not moved",
+			      handover->why);
 		handover_become(handover, HANDOVER_NONE);
 	} else if (instant_reached(core->out.now, handover_deadline(handover))) {
 		ask_heir(core);

@@ -21,8 +21,7 @@ struct handover {
 	uint32_t client;
 	uint64_t term;     /* that shall end */
 	struct uid wanted; /* zero: any member */
-	struct uid asked;
-	uint64_t seq; /* of the question */
+	uint64_t seq;      /* of the question; random, so only those that were asked know it */
 	struct instant ask_at, until;
 	char why[TEXT_LEN_MAX + 1]; /* it has not happened yet */
 };

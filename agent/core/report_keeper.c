@@ -4,7 +4,7 @@
 #include "core/state.h"
 #include "core/status.h"
 
-enum { MISSING_SHOWN_MS = 5000, MINUTE_MS = 60000 };
+enum { MISSING_SHOWN_MS = 5000, MOVING_SHOWN_MS = 15000, MINUTE_MS = 60000 };
 
 static const char *name_of_keeper(const struct core *core, const struct uid *uid)
 {
@@ -32,6 +32,17 @@ static void report_missing(struct core *core, struct status_keeper *ret)
 				 "one node %s",
 				 name_of_keeper(core, ledger_keeper(&core->view)),
 				 (long long)missing_ms / MINUTE_MS, when);
+}
+
+static void report_moving(struct core *core, struct status_keeper *ret)
+{
+	ret->state = "moving";
+	if (instant_diff_ms(core->out.now, core->terms.changed_at) >= MOVING_SHOWN_MS)
+		ret->advice = out_text(
+			&core->out,
+			"the new keeper %.40s has not stored the ledger: no node gets a new block. "
+			"Check its disk, or stop it and run 'weftctl keeper take' 10 min later",
+			name_of_keeper(core, ledger_keeper(&core->view)));
 }
 
 static void report_refused(struct core *core, const struct link *rival, struct status_keeper *ret)
@@ -69,9 +80,15 @@ void report_keeper(struct core *core, struct status_keeper *ret)
 		ret->state = "unknown";
 	} else if (!instant_is_never(core->trust.missing_since)) {
 		report_missing(core, ret);
+	} else if (value->config.ended) {
+		report_moving(core, ret);
 	} else {
-		ret->state = value->config.ended ? "moving" : "alive";
+		ret->state = "alive";
 	}
+	if (keeper_disk_is_full(core->keeper))
+		ret->advice = "this node is the keeper, and its disk is full: no node gets a new "
+			      "block. Make room for keeper.log; this warning ends with the next "
+			      "change of the ledger";
 	if (shared)
 		ret->advice = NULL; /* the Lease finds the next keeper */
 	if (rival && !trust_follows_term(core, rival))

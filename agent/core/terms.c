@@ -75,6 +75,7 @@ bool terms_view_changed(struct core *core)
 	uint64_t before = core->terms.shown;
 
 	core->terms.shown = config->term;
+	core->terms.changed_at = core->out.now;
 	if (before == 0 || before == config->term)
 		return false;
 	out_trace(&core->out, TRACE_INFO, "term %llu has begun -> %s keeps the ledger",

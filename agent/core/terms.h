@@ -21,6 +21,9 @@ struct terms {
 	bool named;      /* the view names this node, and the witnesses were asked */
 	struct instant again_at;
 	struct instant heir_until; /* this process has just agreed to a hand-over */
+	uint32_t asked_on;         /* the link that waits for this consent; 0: none */
+	uint64_t asked_seq;
+	struct instant changed_at; /* the view */
 };
 
 struct core;

@@ -61,6 +61,16 @@ static void move_to(struct world *world, uint32_t n)
 	pass(world, 2000);
 }
 
+/* The heir's disk fills up just after the write that tests it. */
+static void move_to_filling_disk(struct world *world, uint32_t n, int64_t full_ms)
+{
+	keeper_move(world, nth(world, n));
+	for (int i = 0; i < 2000 && !nth(world, n)->core->terms.asked_on; i++)
+		pass(world, 1);
+	nth(world, n)->disk.full_until_ms = world->now_ms + full_ms;
+	pass(world, 2000);
+}
+
 static void take_on(struct world *world, uint32_t n, const char *without)
 {
 	keeper_take(world, nth(world, n), without);
@@ -134,10 +144,10 @@ static void tell_full_disks(struct world *world)
 {
 	start_cluster(world);
 	nth(world, 1)->disk.full_until_ms = world->now_ms + 4000;
-	nth(world, 2)->disk.full_until_ms = world->now_ms + 20000;
 	move_to(world, 2);
 	expect_keeper(world, 1, 1);
-	pass(world, 8000);
+	pass(world, 2000);
+	move_to_filling_disk(world, 2, 10000);
 	nth(world, 1)->disk.full_until_ms = world->now_ms + 30000;
 	pass(world, 90000);
 	expect_keeper(world, 2, 2);
@@ -289,9 +299,8 @@ static void tell_cut_off_keeper(struct world *world)
 static void tell_heir_dies(struct world *world)
 {
 	start_cluster(world);
-	nth(world, 2)->disk.full_until_ms = nth(world, 3)->disk.full_until_ms =
-		world->now_ms + LOST_MS + 80000;
-	move_to(world, 2);
+	nth(world, 3)->disk.full_until_ms = world->now_ms + LOST_MS + 80000;
+	move_to_filling_disk(world, 2, LOST_MS + 80000);
 	host_off(world, 2);
 	pass(world, LOST_MS);
 	take_on(world, 3, NULL);

@@ -4,6 +4,7 @@
 """The keeper changes under a stream (protocol.md 3.2): it is moved, its log is put back, and it
 leaves. test_keeper_lost.py adds the ten minutes after which it can be taken."""
 
+import subprocess
 from pathlib import Path
 
 import check
@@ -37,9 +38,34 @@ def reboot(rig, node):
     node.agent.wait_ready(60)
 
 
+def restart_on_a_full_disk(node):
+    identity = "/var/lib/weft/identity"
+    for name in "ab":
+        node.run("sh", "-c", "cat /dev/zero >>/var/lib/weft/filler", check=False)
+        before = node.run("cksum", identity)
+        node.agent.kill()
+        node.agent.start()
+        node.agent.wait_ready()
+        must(node.run("cksum", identity) != before, "the start is not counted")
+        node.pod(name).attach()
+    step("an agent restarts on a full disk, and gives addresses")
+
+
+def kill_under_a_move(keeper, full):
+    with keeper.popen("weftctl", "keeper", "move", full.name, text=True,
+                      stderr=subprocess.PIPE) as asking:
+        must("not done yet" in asking.stderr.readline(), "the move does not wait for room")
+        keeper.agent.kill()
+        must("outcome is unknown" in asking.stderr.read(), "weftctl does not warn")
+    keeper.agent.start()
+    wait_all([keeper], keeper=keeper.name, state="alive")
+    step("the ledger does not move to a full disk")
+
+
 def move(rig, old, new):
     must_refuse(new, "only the keeper", "move", new.name)
     must_refuse(old, "no node 'n9'", "move", "n9")
+    must_refuse(old, "no node ''", "move", "")
     must_refuse(new, "not been missing", "take", "--yes")
     said = old.run("weftctl", "keeper", "move", new.name)
     wait_all(rig.nodes, keeper=new.name, term=2, state="alive")
@@ -65,10 +91,15 @@ def put_back(rig, keeper, other):
 def test():
     with Rig(4, build_directory()) as rig:
         first, second, *others = rig.nodes
+        full = others[0]
+        full.run("mount", "--mkdir", "-t", "tmpfs", "-o", "size=256k,mode=700", "weft-small",
+                 "/var/lib/weft")
         rig.start_agents()
         rig.wait_connected()
         pods = [node.pod("web").attach() for node in others]
         with probe.Stream(*pods) as stream:
+            restart_on_a_full_disk(full)
+            kill_under_a_move(first, full)
             move(rig, first, second)
             put_back(rig, second, first)
             second.run("weftctl", "leave", "--yes")

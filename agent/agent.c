@@ -85,6 +85,9 @@ static void carry_out(struct agent *agent, const struct action *action)
 	case ACTION_NEW_IDENTITY:
 		agent_renew_identity(agent);
 		break;
+	case ACTION_ADOPT:
+		agent_adopt(agent, action->adopt.client, &action->adopt.cluster);
+		break;
 	case ACTION_DIE:
 		end_by_error(agent, action->die);
 		break;
@@ -187,10 +190,24 @@ static bool all_said(const struct agent *agent)
 	return agent->n_links == 0 && loop_working(&agent->loop) == 0;
 }
 
+static void begin_stop(struct agent *agent)
+{
+	agent->end = AGENT_STOPS;
+	tcp_close_listener(&agent->tcp);
+	agent_local_close_listeners(agent);
+	agent_event(agent, &(struct event){ .type = EVENT_STOP });
+	loop_timer_start(&agent->stop_timer, STOP_MS);
+	loop_soon(&agent->loop);
+}
+
 static void on_turn(void *arg)
 {
 	struct agent *agent = arg;
 
+	if (agent->starts_again && agent->end == AGENT_GOES_ON) {
+		log_line(agent->log, LOG_WARN, "another cluster was adopted -> starting anew");
+		begin_stop(agent);
+	}
 	tcp_turn(&agent->tcp);
 	agent_kernel_turn(agent);
 	agent_cni_turn(agent);
@@ -214,17 +231,13 @@ static void on_stop(void *arg, const char *signal)
 {
 	struct agent *agent = arg;
 
+	agent->starts_again = false;
 	if (agent->end != AGENT_GOES_ON) {
 		end_run(agent, AGENT_STOPPED); /* asked twice: at once */
 		return;
 	}
 	log_line(agent->log, LOG_INFO, "%s -> the agent stops, pods keep their network", signal);
-	agent->end = AGENT_STOPS;
-	tcp_close_listener(&agent->tcp);
-	agent_local_close_listeners(agent);
-	agent_event(agent, &(struct event){ .type = EVENT_STOP });
-	loop_timer_start(&agent->stop_timer, STOP_MS);
-	loop_soon(&agent->loop);
+	begin_stop(agent);
 }
 
 static const struct loop_owner loop_owner = {
@@ -328,6 +341,8 @@ int agent_start(struct agent *agent, const struct options *options, struct log *
 	if (result == 0)
 		result = agent_identify(agent, err);
 	if (result == 0)
+		result = agent_adopt_start(agent, err);
+	if (result == 0)
 		result = agent_recall(agent, &start, err);
 	if (result == 0)
 		result = start_core(agent, &start, err);
@@ -343,7 +358,7 @@ int agent_run(struct agent *agent)
 			log_line(agent->log, LOG_WARN,
 				 "work on the disk, in the kernel or in DNS does not finish -> "
 				 "stopping without it");
-		_exit(agent->end == AGENT_DIED);
+		_exit(agent->end == AGENT_DIED || agent->starts_again);
 	}
 	return agent->end == AGENT_DIED;
 }

@@ -11,6 +11,7 @@
  *   agent_peers.c   the addresses of --peer and --peers-file, and the names among them
  *   agent_cache.c   the addresses of the last links, for the next start
  *   agent_backup.c  a member's copy of the ledger on disk
+ *   agent_adopt.c   the move to another cluster
  *   agent_store.c   the logs: read back at start, written to from then on
  *   agent_secret.c  the cluster's secret: from its file, or from weft-kube
  *   agent_links.c   connections with other agents: io/tcp's bytes <-> wire/conn's messages
@@ -120,6 +121,7 @@ struct agent {
 		AGENT_STOPPED, /* the loop ends, and no action is carried out any more */
 		AGENT_DIED,    /* the same, because the core cannot go on */
 	} end;
+	bool starts_again; /* after this end, in the same process */
 	struct loop loop;
 	struct loop_timer stop_timer;
 
@@ -244,6 +246,10 @@ void agent_peers_free(struct agent *agent);
 void agent_cache_open(struct agent *agent);
 /* Reads the file, and keeps it up to date from now on. */
 void agent_cache_start(struct agent *agent, struct peer_cache *ret);
+
+/* agent_adopt.c */
+void agent_adopt(struct agent *agent, uint32_t client, const struct uuid *cluster);
+int agent_adopt_start(struct agent *agent, struct err *err); /* before the logs are read */
 
 /* agent_backup.c */
 void agent_backup_open(struct agent *agent);

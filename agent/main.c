@@ -83,20 +83,23 @@ static int run_agent(const struct options *options)
 	struct agent agent;
 	struct err err = { 0 };
 	struct log log;
-	int code = EXIT_FAILURE;
+	int code;
 
 	log_init(&log, STDERR_FILENO, options->log_level, style_of(options));
 	if (options->reset)
 		return agent_reset(options, &log);
 	log_line(&log, LOG_INFO, "weftd " WEFT_VERSION " on %s", options->name);
-	if (agent_start(&agent, options, &log, &err) == 0) {
-		tell_ready(&log);
-		code = agent_run(&agent);
-	} else {
-		log_line(&log, LOG_ERR, "%s -> %snot started", log_words(words, &err),
-			 err.code == EWOULDBLOCK ? "stop it first; " : "");
-	}
-	agent_done(&agent);
+	do {
+		code = EXIT_FAILURE;
+		if (agent_start(&agent, options, &log, &err) == 0) {
+			tell_ready(&log);
+			code = agent_run(&agent);
+		} else {
+			log_line(&log, LOG_ERR, "%s -> %snot started", log_words(words, &err),
+				 err.code == EWOULDBLOCK ? "stop it first; " : "");
+		}
+		agent_done(&agent);
+	} while (agent.starts_again);
 	return code;
 }
 

@@ -102,6 +102,7 @@ Weft__Local__Answer *client_ask(const struct call *call, Weft__Local__Request *r
 	/* People can see that the agent is away, and decide how long to wait. */
 	struct talk talk = {
 		.socket = call->socket,
+		.reach_ms = call->reach_ms,
 		.total_ms = total_ms,
 		.slow = total_ms == CLIENT_CHANGE_MS ? say_busy : say_slow,
 		.slow_ms = CLIENT_SLOW_MS,

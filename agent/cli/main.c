@@ -18,7 +18,7 @@
 static const struct verb *const verbs[] = {
 	&verb_status,      &verb_peers,       &verb_ipam,  &verb_who,    &verb_pods,
 	&verb_attach,      &verb_detach,      &verb_leave, &verb_forget, &verb_keeper,
-	&verb_keeper_move, &verb_keeper_take, &verb_range, &verb_secret,
+	&verb_keeper_move, &verb_keeper_take, &verb_range, &verb_secret, &verb_cluster_adopt,
 };
 
 enum {
@@ -60,9 +60,9 @@ static void print_usage(FILE *to)
 	fprintf(to, "weftctl shows and controls weftd, the agent of this node.\n\n"
 		    "usage: weftctl VERB [-o json] [--socket PATH]\n\n");
 	for (size_t i = 0; i < N_VERBS; i++)
-		fprintf(to, "  %-11s %-8s %s\n", verbs[i]->name, verbs[i]->arg ? verbs[i]->arg : "",
+		fprintf(to, "  %-13s %-8s %s\n", verbs[i]->name, verbs[i]->arg ? verbs[i]->arg : "",
 			verbs[i]->summary);
-	fprintf(to, "  %-11s %-8s %s\n", "help", "VERB", "explain one of these");
+	fprintf(to, "  %-13s %-8s %s\n", "help", "VERB", "explain one of these");
 	fprintf(to,
 		"\n  -o json        print JSON, for programs; its keys are stable\n"
 		"  --socket PATH  the agent's socket (%s, or $%s)\n"

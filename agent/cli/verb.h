@@ -24,6 +24,7 @@ struct call {
 	const char *id;     /* NULL: not given */
 	const char *ifname; /* NULL: not given */
 	bool json, yes, stolen;
+	int reach_ms; /* how long to wait for an agent that restarts */
 	size_t n_without;
 	const char *without[128];
 };
@@ -50,3 +51,4 @@ extern const struct verb verb_leave;
 extern const struct verb verb_forget;
 extern const struct verb verb_keeper, verb_keeper_move, verb_keeper_take;
 extern const struct verb verb_secret;
+extern const struct verb verb_cluster_adopt;

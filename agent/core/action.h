@@ -23,6 +23,7 @@ enum action_type {
 	ACTION_TRACE,
 	ACTION_DIE,          /* cannot go on: print, exit non-zero; the data plane stays */
 	ACTION_NEW_IDENTITY, /* replace the identity on disk; ACTION_DIE follows */
+	ACTION_ADOPT,        /* answer the client, and start anew as a newcomer to that cluster */
 	ACTION_TYPE_COUNT,
 };
 
@@ -249,6 +250,10 @@ struct action {
 			uint32_t job;
 			char host_if[IFNAME_LEN_MAX + 1];
 		} unwire;
+		struct {
+			uint32_t client;
+			struct uuid cluster;
+		} adopt;
 		uint32_t purge_ip;
 		const struct answer *answer;
 		const struct forward *forward;

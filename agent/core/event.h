@@ -80,6 +80,7 @@ struct settings {
 	uint64_t nonce;          /* random per start */
 	uint64_t seed;           /* for choices that may be predicted */
 	struct uuid new_cluster; /* random; used if this agent founds a cluster */
+	struct uuid adopted;     /* the only cluster that this node may join; zero: any */
 	uint8_t term_seed[32];   /* random, secret: the source of term keys */
 	struct machine_proof machine_proof;
 	struct boot_id boot;
@@ -153,6 +154,7 @@ enum request_type {
 	REQUEST_LEAVE,
 	REQUEST_KEEPER,
 	REQUEST_FORGET,
+	REQUEST_ADOPT,
 	REQUEST_READY,    /* would an ADD succeed? Answered with its refusal if not */
 	REQUEST_PLATFORM, /* news from weft-kube; the answer says how this node is */
 };
@@ -236,6 +238,7 @@ struct request {
 	struct pod_request pod; /* ADD, DEL, CHECK */
 	uint32_t address;       /* STATUS: the one to explain */
 	struct prefix range;
+	struct uuid cluster;                  /* ADOPT; not zero */
 	const struct reclaim *forget;         /* borrowed for the step */
 	const struct keeper_request *keeper;  /* borrowed for the step */
 	const struct platform_news *platform; /* borrowed for the step */

@@ -295,6 +295,8 @@ const char *feeds_why_foreign(struct core *core, const struct ledger_config *con
 							   : platform_cluster(core);
 	char ours[TEXT_PREFIX_MAX], theirs[TEXT_PREFIX_MAX];
 
+	if (adopt_is_pending(core))
+		cluster = &core->settings.adopted;
 	if (cluster && !uuid_eq(&config->cluster, cluster))
 		return "its ledger belongs to another cluster";
 	if (config->feature_level > core->settings.feature_level)

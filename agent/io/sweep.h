@@ -2,7 +2,7 @@
 #pragma once
 /*
  * Removes our files from a directory, and no others: the caller knows their names. Only a reset
- * uses this; an agent never removes its files.
+ * and a move to another cluster use this.
  */
 #include <stdint.h>
 

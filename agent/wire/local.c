@@ -211,6 +211,7 @@ struct bytes local_answer_encode(const struct local_request *request, const stru
 	case REQUEST_LEAVE:
 	case REQUEST_KEEPER:
 	case REQUEST_FORGET:
+	case REQUEST_ADOPT:
 	case REQUEST_READY:
 		break;
 	}
@@ -314,6 +315,21 @@ static int decode_range(struct decoding *d, const char *text)
 	return reject_unknown_client(d, "this is not a range", why.text);
 }
 
+static int decode_adopt(struct decoding *d, const char *text)
+{
+	struct uuid *cluster = &d->ret->request.cluster;
+	char digits[TEXT_UUID_MAX] = "";
+
+	d->ret->request.type = REQUEST_ADOPT;
+	for (size_t n = 0; *text && n < sizeof(digits) - 1; text++)
+		if (*text != '-')
+			digits[n++] = *text;
+	if (text_parse_hex(digits, cluster->b, sizeof(cluster->b), NULL) == 0 &&
+	    !uuid_is_zero(cluster))
+		return 0;
+	return reject_unknown_client(d, "this is not a cluster's uuid", "run 'weftctl status'");
+}
+
 static bool take_secret(struct decoding *d, const ProtobufCBinaryData *from, struct err *err)
 {
 	uint8_t *copy;
@@ -406,6 +422,8 @@ static int decode_what(struct decoding *d, const Weft__Local__Request *from)
 		return decode_range(d, from->range);
 	case WEFT__LOCAL__REQUEST__WHAT_STATUS:
 		return decode_status(d, from->status);
+	case WEFT__LOCAL__REQUEST__WHAT_ADOPT:
+		return decode_adopt(d, from->adopt);
 	case WEFT__LOCAL__REQUEST__WHAT_FORGET:
 		return decode_forget(d, from->forget);
 	case WEFT__LOCAL__REQUEST__WHAT_KEEPER:

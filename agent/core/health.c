@@ -8,6 +8,15 @@
 
 static const uint8_t sentence_key[16] = "weft health said";
 
+/* A banned agent gets no ledger, so this is only a peer's word. It changes nothing but status. */
+static bool seems_banned(const struct core *core)
+{
+	for (size_t i = 0; i < core->links.n && core->health.called_stolen; i++)
+		if (core->links.items[i]->state == LINK_UP && core->links.items[i]->placed)
+			return false;
+	return core->health.called_stolen;
+}
+
 const char *health_word(const struct core *core)
 {
 	struct answer why;
@@ -19,6 +28,8 @@ const char *health_word(const struct core *core)
 
 	if (core->stopping)
 		return "stopping";
+	if (seems_banned(core))
+		return "banned";
 	if (core->session.leave_wanted && core->session.state == SESSION_ATTACHED)
 		return "leaving";
 	if (!core_in_cluster(core))
@@ -63,6 +74,9 @@ const char *health_detail(struct core *core)
 	if (clone_alarm(core))
 		return "another agent runs with this node's identity: give each node its own "
 		       "disk and machine-id; this ends 5 min after the copy, or with a restart";
+	if (seems_banned(core))
+		return "a peer says that this node was reported stolen, and no node links with it: "
+		       "if so, its pods reach no other node; stop weftd and run 'weftd --reset'";
 	if (core->trouble[0])
 		return core->trouble;
 	if (core->view.version == 0 && !core->platform.trouble[0] && shared_warning(core))

@@ -83,6 +83,7 @@ def steal(keeper, node):
     address = node.overlay_address()
     keeper.run("weftctl", "forget", "n2", "--stolen", "--yes")
     node.agent.wait_log("reported stolen")
+    wait_until(lambda: node.agent.count("state") == "banned", 60, "status to say so")
     said = keeper.run("weftctl", "who", address)
     must("UTC" in said and "weftctl forget" in said, said)
     step(f"a stolen machine loses its links:\n{said}")

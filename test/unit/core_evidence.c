@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The ledger's part of protocol.md 3.5: evidence, the rate of reclaims, and bans. */
+#include "core/health.h"
 #include "neighbours.h"
 
 static struct command reclaim_of(const struct ledger *ledger, unsigned number, struct reclaim how)
@@ -119,6 +120,30 @@ static void no_link_with_a_banned_agent(void)
 	door_done(&door);
 }
 
+static void a_ban_by_hearsay_changes_only_the_status(void)
+{
+	struct message bye = { .type = MESSAGE_BYE, .bye.reason = BYE_CLUSTER_MISMATCH };
+	struct message ping = { .type = MESSAGE_PING };
+	struct door door;
+	uint32_t link;
+
+	strcpy(bye.bye.text, "its identity was reported stolen: run 'weftd --reset' there");
+	door_init_alone(&door);
+	door_start(&door);
+	link = linked(&door, 2);
+	door_hear(&door, link, &ping);
+	door_hear(&door, linked(&door, 3), &bye);
+	CHECK(strcmp(health_word(door.core), "ready") == 0);
+	door_hear(&door, link, &bye);
+	CHECK(strcmp(health_word(door.core), "banned") == 0);
+	CHECK(core_ready(door.core));
+	link = linked(&door, 4);
+	door_hear(&door, link, &ping);
+	door_close(&door, link);
+	CHECK(strcmp(health_word(door.core), "ready") == 0);
+	door_done(&door);
+}
+
 int main(void)
 {
 	RUN(a_block_says_since_when_and_why);
@@ -126,5 +151,6 @@ int main(void)
 	RUN(a_fifth_of_the_rows_cools_at_once);
 	RUN(a_ban_is_for_ever);
 	RUN(no_link_with_a_banned_agent);
+	RUN(a_ban_by_hearsay_changes_only_the_status);
 	return check_report();
 }

@@ -221,8 +221,7 @@ def shown(program, changes, *words):
 def ipam_of_five_thousand_nodes_fits_a_terminal(program):
     peers = [{"name": f"n{i}." + "x" * 200, "state": "not heard of", "blocks": 2}
              for i in range(4_997)]
-    peers += [{"name": "wide", "blocks": 16}, {"name": "off", "state": "down", "blocks": 1},
-              PEERS[0]]
+    peers += [dict(name="wide", blocks=16), dict(name="off", state="down", blocks=1), PEERS[0]]
     text = shown(program, {"peers": peers, "blocks": BLOCKS}, "ipam")
     lines = text.splitlines()
     equal((len(lines) < 24, max(map(len, lines)) <= 80), (True, True), "height and width")
@@ -232,11 +231,12 @@ def ipam_of_five_thousand_nodes_fits_a_terminal(program):
 
 
 @table([("small", [1, 1, 2], "=" * 16 + "~" * 16 + "." * 32),
-        ("large", [257, 1, 16126], "=~" + "." * 62)])
+        ("large", [257, 1, 16126], "=~" + "." * 62), ("full", [3, 1], "=" * 48 + "~" * 16)])
 @each_program
 def bar_of_the_range(program, counts, bar):
     blocks = [{"state": s, "count": n} for s, n in zip(("owned", "cooling", "free"), counts)]
-    contains(shown(program, {"blocks": blocks, "blocks_total": sum(counts)}, "ipam"), bar, "text")
+    text = shown(program, {"blocks": blocks, "blocks_total": sum(counts)}, "ipam")
+    equal((bar in text, "return unused blocks" in text), (True, "." not in bar), text)
 
 
 @case
@@ -246,6 +246,7 @@ def ipam_with_a_lost_pod(program):
     contains(text, "lost     1 pod in blocks", "text")
 
 
+@case
 @each_program
 def ipam_without_a_ledger(program):
     contains(shown(program, {"blocks": BLOCKS[:1], "blocks_total": 0}, "ipam"),

@@ -3,6 +3,8 @@
 # weft-test: name=blocks time=200 needs=root build=gcc
 """Blocks and addresses on the real kernel (protocol.md 3.4)."""
 
+import shutil
+
 import check
 import probe
 from check import build_directory, must, must_equal, step
@@ -45,6 +47,18 @@ def purge_connections(node, witness):
         wait_for(node, "the connections to go", lambda: count_connections(node, address) == 0)
         must_equal(count_connections(node, witness.address), 100, "connections of another pod")
     step("conntrack forgets a freed address, behind a Service too, and after kill -9")
+
+
+def cancel_purges(node):
+    pods = [node.pod(name).attach() for name in ("early", "late", "again")]
+    for pod in pods:
+        pod.run("python3", "-c", SEND, OUTSIDE)
+    shutil.copy(f"{build_directory()}/test/rig/purge_test", node.tools)
+    node.run("purge_test", *(pod.address for pod in pods))
+    must_equal([count_connections(node, pod.address) for pod in pods], [100, 100, 0], "connections")
+    for pod in pods:
+        pod.remove()
+    step("a purge spares an address that a new pod has got")
 
 
 def must_refuse(node, words, *argv):
@@ -108,6 +122,7 @@ def test():
         rig.wait_connected()
         witness = keeper.pod("witness").attach()
         purge_connections(keeper, witness)
+        cancel_purges(keeper)
         grow_range(keeper, node, witness)
         request_addresses(keeper, node, witness)
         leave(node, witness)

@@ -220,6 +220,23 @@ static void lose_run_elsewhere(struct world *world)
 	start(world, 3);
 }
 
+/* Without a secret a uid needs no key; two keys with one MAC take minutes to find. */
+static void lose_n3_and_secret(struct world *world)
+{
+	lose_n3(world);
+	for (uint32_t n = 1; n <= 4; n++)
+		node_set_secret(world, nth(world, n), "none\n");
+}
+
+/* Both ask at once: an agent that sees its rival in the ledger sends no ATTACH. */
+static void start_with_one_mac(struct world *world)
+{
+	lose_disk(world);
+	nth(world, 4)->uid = nth(world, 3)->uid;
+	nth(world, 4)->uid.b[15]++;
+	start(world, 4);
+}
+
 static const struct row command_rows[] = {
 	{ "ACQUIRE", add_pods, "owned+1 " },
 	{ "ACQUIRE, shared store", add_pods, "owned+1 ", .shared = true },
@@ -238,6 +255,8 @@ static const struct row command_rows[] = {
 static const struct row attach_rows[] = {
 	{ "uid has another name", copy_n3, "", .prepare = power_off_n3 },
 	{ "uid is banned", power_on_n3, "", .prepare = steal_n3 },
+	{ "MAC is another row's", start_with_one_mac, "sessions+1 attached+1 owned+1 ",
+	  .prepare = lose_n3_and_secret },
 	{ "no row", start_n4, "sessions+1 attached+1 owned+1 " },
 	{ "no row, token", start_n4, "sessions+1 attached+1 owned+1 ", .shared = true },
 	{ "LEFT", restart_n3, "sessions+1 attached+1 owned+1 cooling-1 ", .prepare = ask_leave },

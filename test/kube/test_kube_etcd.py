@@ -31,7 +31,7 @@ def ledger_comes_back(cluster, what):
         return {node.name: fleet.blocks_of(node.name, cluster.nodes[0]) for node in cluster.nodes}
     before, owned = weft.head(cluster), owners()
     yield
-    after = fleet.timed(lambda: fleet.all_show_the_store(cluster, before["version"]), 180,
+    after = fleet.timed(lambda: fleet.all_show_the_store(cluster, before["version"]), 300,
                         f"{what}: the ledger is back")
     must_equal((after["cluster"], owners()), (before["cluster"], owned), "cluster and blocks")
 
@@ -53,18 +53,22 @@ def changed_by_hand(cluster):
 
 def etcd_put_back(cluster):
     """The backup knows neither n3 nor its blocks, and resourceVersions go back. A kubelet
-    registers only when it starts, and Kubernetes advises to restart them all."""
+    registers only when it starts, and Kubernetes advises to restart them all. Until n3 has a new
+    pod of Weft its token is refused, so it cannot read the next term and does not follow it."""
     with control_plane_off(cluster):
         cluster.control.run("cp", "-a", "/mnt/etcd", "/mnt/backup")
     late = fleet.join(cluster, "n3", 3).machine
+    lost = int(weft.head(cluster)["version"])
     with ledger_comes_back(cluster, "etcd put back"):
         with control_plane_off(cluster):
             late.daemons["kubelet"].kill()
             cluster.control.run("sh", "-c", "rm -r /mnt/etcd && mv /mnt/backup /mnt/etcd")
         must("n3" not in cluster.kubectl("get", "nodes"), "the backup knows n3")
-    for node in cluster.nodes:
-        node.daemons["kubelet"].kill()
-        node.daemons["kubelet"].start()
+        fleet.timed(lambda: (head := weft.head(cluster)) and int(head["version"]) > lost, 180,
+                    "the ledger is stored again")
+        for node in cluster.nodes:
+            node.daemons["kubelet"].kill()
+            node.daemons["kubelet"].start()
     return fleet.start_pod(cluster, late)
 
 

@@ -95,8 +95,10 @@ void range_request(struct core *core, uint32_t client, struct prefix range)
 
 void range_client_gone(struct core *core, uint32_t client)
 {
-	if (core->range_client == client)
-		core->range_client = 0;
+	if (core->range_client != client)
+		return;
+	keeper_withdraw(core->keeper, COMMAND_RANGE, client);
+	core->range_client = 0;
 }
 
 void range_publish_limit(struct core *core)

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Which commands a keeper accepts, and how many. */
+#include "core/state.h"
 #include "core/commands.h"
 
 #include "core/machine.h"
@@ -226,6 +227,34 @@ static void a_proof_counts_for_its_own_uid_alone(void)
 	door_done(&door);
 }
 
+static void an_interrupted_command_is_dropped(void)
+{
+	struct reclaim forget = { .name = "node-2", .epoch = 99 };
+	struct request requests[] = {
+		{ .type = REQUEST_FORGET, .client = 1, .forget = &forget },
+		{ .type = REQUEST_RANGE, .client = 2, .range = { 0x0a200000, 16 } },
+	};
+
+	for (uint32_t gone = 1; gone <= 2; gone++) {
+		const struct ledger *view;
+		struct door door;
+
+		door_init_alone(&door);
+		door_start(&door);
+		(void)door_join(&door, 2);
+		witness_ask(door.core); /* the keeper waits for node-2 */
+		for (size_t i = 0; i < 2; i++)
+			door_step(&door,
+				  (struct event){ .type = EVENT_REQUEST, .request = &requests[i] });
+		door_step(&door, (struct event){ .type = EVENT_REQUEST_GONE, .client = gone });
+		door_wait(&door, 60000);
+		view = core_inspect_view(door.core);
+		CHECK((ledger_peer(view, "node-2")->status == PEER_ATTACHED) == (gone == 1));
+		CHECK((view->config.range.len == 16) == (gone == 1));
+		door_done(&door);
+	}
+}
+
 int main(void)
 {
 	RUN(eight_commands_then_one_a_second);
@@ -236,5 +265,6 @@ int main(void)
 	RUN(a_living_link_wins_against_the_dial);
 	RUN(a_new_uid_costs_a_name);
 	RUN(a_proof_counts_for_its_own_uid_alone);
+	RUN(an_interrupted_command_is_dropped);
 	return check_report();
 }

@@ -246,6 +246,22 @@ static bool is_attached_already(const struct peer_row *row, const struct command
 	       GUARD(repeat_unseen, row->epoch > command->attach.seen);
 }
 
+/* A ledger in a file has no keeper any more if that node removes its identity. */
+static void refuse_second_name(const struct ledger *ledger, const struct peer_row *own,
+			       struct reply *reply)
+{
+	if (ledger_is_keeper(ledger, &own->uid) && !ledger->config.shared)
+		ledger_say(reply, OUTCOME_DENIED,
+			   "this node's identity belongs to the name %.*s, the keeper -> start "
+			   "with that --name, and run 'weftctl keeper move' before you rename it",
+			   NAME_SHOWN, own->name);
+	else
+		ledger_say(reply, OUTCOME_DENIED,
+			   "this node's identity belongs to the name %.*s -> start with that "
+			   "--name, or remove its identity file and run 'weftctl forget %.*s'",
+			   NAME_SHOWN, own->name, NAME_SHOWN, own->name);
+}
+
 /* What refuses an ATTACH whatever the table says. */
 static bool may_not_attach(const struct ledger *ledger, const struct peer_row *row,
 			   const struct command *command, struct reply *reply)
@@ -262,11 +278,7 @@ static bool may_not_attach(const struct ledger *ledger, const struct peer_row *r
 			   "the cluster needs feature level %u, not %u -> upgrade weftd",
 			   ledger->config.feature_level, command->observed.feature_level);
 	else if (other && !GUARD(attach_one_name, other == row))
-		ledger_say(reply, OUTCOME_DENIED,
-			   "this node's identity belongs to the name %.*s -> start with that "
-			   "--name, or "
-			   "remove its identity file to join as a new node",
-			   2 * NAME_SHOWN, other->name);
+		refuse_second_name(ledger, other, reply);
 	else if (other &&
 		 !GUARD(attach_sign_key, sign_pk_eq(&other->sign_pk, &command->attach.sign_pk)))
 		ledger_say(reply, OUTCOME_DENIED,

@@ -27,14 +27,18 @@ static void only_the_keeper_and_only_larger(void)
 	const struct command denied[] = { range_of(2, FIRST_IP, 19), range_of(1, FIRST_IP, 21),
 					  range_of(1, FIRST_IP, 11) };
 	struct ledger ledger = ledger_of(20);
+	struct reply reply;
 
 	for (size_t i = 0; i < sizeof(denied) / sizeof(denied[0]); i++)
 		CHECK_INT(apply(&ledger, denied[i], false).outcome, OUTCOME_DENIED);
 	must(&ledger, range_of(1, FIRST_IP, 16));
 	CHECK_INT(apply(&ledger, range_of(1, FIRST_IP, 16), false).outcome, OUTCOME_OK);
 	check_ledger(&ledger);
+	reply = apply(&ledger, range_of(1, FIRST_IP, 17), false);
+	CHECK(strstr(reply.text, "the largest possible is 10.32.0.0/12"));
 	ledger.config.range.ip += 65536;
-	apply(&ledger, range_of(1, FIRST_IP, 15), false);
+	reply = apply(&ledger, range_of(1, FIRST_IP, 15), false);
+	CHECK(strstr(reply.text, "this range cannot grow"));
 	apply(&ledger, range_of(1, FIRST_IP + 65536, 15), false);
 	ledger_done(&ledger);
 }

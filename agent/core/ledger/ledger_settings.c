@@ -14,6 +14,20 @@ static bool change_config(struct ledger *ledger, struct ledger_config *config)
 	return true;
 }
 
+static void refuse_range(struct prefix old, struct reply *reply)
+{
+	uint8_t len = old.len;
+
+	while (len > RANGE_LEN_MIN && (old.ip & ~prefix_mask((uint8_t)(len - 1))) == 0)
+		len--;
+	ledger_say(reply, OUTCOME_DENIED,
+		   "the new range must be larger than %s and begin at the same address; "
+		   "the largest possible is %s",
+		   text_prefix(TEXT_BUF(PREFIX), old.ip, old.len),
+		   len < old.len ? text_prefix(TEXT_BUF(PREFIX), old.ip, len)
+				 : "the present one: this range cannot grow");
+}
+
 bool ledger_grow_range(struct ledger *ledger, const struct command *command, struct reply *reply)
 {
 	struct ledger_config config = ledger->config;
@@ -24,9 +38,7 @@ bool ledger_grow_range(struct ledger *ledger, const struct command *command, str
 	else if (!GUARD(range_start, range.ip == old.ip) ||
 		 !GUARD(range_grows, range.len <= old.len) ||
 		 !GUARD(range_aligned, prefix_has(range, old.ip)))
-		ledger_say(reply, OUTCOME_DENIED,
-			   "the new range must be larger than %s and begin at the same address",
-			   text_prefix(TEXT_BUF(PREFIX), old.ip, old.len));
+		refuse_range(old, reply);
 	else if (!GUARD(range_size, range.len >= RANGE_LEN_MIN))
 		ledger_say(reply, OUTCOME_DENIED, "the largest range is a /%d", RANGE_LEN_MIN);
 	else

@@ -41,6 +41,10 @@ void orders_not_saved(struct core *core);
 void orders_settle(struct core *core);
 /* Drop it, if there is one. */
 void orders_end(struct core *core);
+/* NULL, or why no keeper could receive a LEAVE now. */
+const char *orders_leave_obstacle(struct core *core);
+/* Replaces a LEAVE in hand with a later command without effect. Needs durable_may_begin(). */
+void orders_overtake_leave(struct core *core);
 void orders_reply(struct core *core, const struct uid *from, const struct reply *reply);
 /* A link that was dialled for a command carries it at once: the keeper reclaims idle places. */
 void orders_link_up(struct core *core, const struct link *link);

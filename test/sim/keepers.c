@@ -104,6 +104,23 @@ static void tell_keeper_leaves(struct world *world)
 	expect_new_session(world, 3);
 }
 
+/* n2 agrees to be the heir, and sends its LEAVE before it becomes the keeper. */
+static void tell_all_leave(struct world *world)
+{
+	start_cluster(world);
+	nth(world, 1)->disk.stalled_until_ms = world->now_ms + 3000;
+	work_ask(world, nth(world, 1), REQUEST_LEAVE);
+	pass(world, 2000);
+	work_ask(world, nth(world, 2), REQUEST_LEAVE);
+	pass(world, 15000);
+	host_off(world, 1);
+	expect_keeper(world, 2, 2);
+	expect_joined(world, 2);
+	expect(world, !nth(world, 2)->core->session.leave_wanted, "n2 is still leaving");
+	expect(world, nth(world, 2)->core->durable.node.n_blocks == 1,
+	       "n2 has not stored its block");
+}
+
 static void tell_killed_handover(struct world *world)
 {
 	start_cluster(world);
@@ -486,6 +503,7 @@ static void tell_unfit_backups(struct world *world)
 const struct story keepers[] = {
 	{ "the-keeper-leaves", "it hands over first, and not to a node that leaves", 3,
 	  tell_keeper_leaves },
+	{ "all-leave-at-once", "the last node stays, and serves", 2, tell_all_leave },
 	{ "killed-in-a-hand-over", "either side, after each action", 3, tell_killed_handover },
 	{ "a-power-cut-in-a-hand-over", "the last entry is on one disk", 3, tell_last_entry_alone },
 	{ "a-hand-over-with-full-disks", "each step waits for room", 3, tell_full_disks },

@@ -500,6 +500,24 @@ static void a_row_with_another_nonce_confirms_no_block(void)
 	door_done(door);
 }
 
+static void without_the_keeper_a_node_stays(void)
+{
+	struct cluster cluster;
+	struct door *door = &cluster.door;
+
+	ready(&cluster);
+	door_close(door, cluster.keeper);
+	(void)door_ask(door, REQUEST_LEAVE, "");
+	CHECK_STR(door_ask(door, REQUEST_ADD, "pod-a").text,
+		  "this node is leaving the cluster, and accepts no new pods");
+	door_wait(door, 11000);
+	CHECK(strstr(door->answer.text, "stays in the cluster: no link to the keeper"));
+	CHECK_INT(door_ask(door, REQUEST_ADD, "pod-a").code, ANSWER_OK);
+	door_again(door);
+	CHECK(own_block(door) != UINT32_MAX);
+	door_done(door);
+}
+
 int main(void)
 {
 	RUN(blocks_come_by_what_the_view_shows);
@@ -520,5 +538,6 @@ int main(void)
 	RUN(pods_in_foreign_blocks_are_told_of);
 	RUN(the_token_of_another_uid_continues_nothing);
 	RUN(a_row_with_another_nonce_confirms_no_block);
+	RUN(without_the_keeper_a_node_stays);
 	return check_report();
 }

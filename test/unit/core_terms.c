@@ -487,6 +487,7 @@ static void a_keeper_leaves_only_to_a_willing_heir(void)
 
 	start_keeper(2);
 	(void)door_ask(&door, REQUEST_LEAVE, "");
+	door_wait(&door, 1);
 	REQUIRE(door_sent(&door, links[2], MESSAGE_COMMAND));
 	no.reply.seq = door_sent(&door, links[2], MESSAGE_COMMAND)->message.command.seq;
 	door_hear(&door, links[2], &no);
@@ -496,7 +497,7 @@ static void a_keeper_leaves_only_to_a_willing_heir(void)
 	CHECK_UINT(term_after(12), 1);
 	CHECK(keeper_is_active(door.core->keeper));
 	CHECK_STR(door.answer.text,
-		  "this node has not left yet: no other node has taken over the ledger yet");
+		  "this node stays in the cluster: no other node has taken over the ledger yet");
 	end();
 }
 

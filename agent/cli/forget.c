@@ -10,6 +10,16 @@
 static const Weft__Local__Peer *find_peer(const char *name, bool stolen,
 					  const Weft__Local__Status *status)
 {
+	if (strcmp(name, status->keeper) == 0) {
+		bool shared = status->keeping && strcmp(status->keeping->store, "kubernetes") == 0;
+
+		fprintf(stderr,
+			"weftctl: %s is the keeper, which cannot be forgotten\n  next: %s\n", name,
+			shared ? "stop its agent, and wait until 'weftctl keeper' names another"
+			       : "run 'weftctl keeper move' there; if it is gone for good, run\n"
+				 "        'weftctl keeper take' on another node");
+		return NULL;
+	}
 	if (!status->is_keeper) {
 		fprintf(stderr,
 			"weftctl: only the keeper can forget a node\n  next: run 'weftctl "

@@ -13,6 +13,11 @@ static bool operator_agrees(const struct call *call)
 
 	if (!status)
 		return false;
+	if (status->pods_up) {
+		fprintf(stderr, "weftctl: a node with pods cannot leave\n"
+				"  next: detach them first ('weftctl pods' lists them)\n");
+		return false;
+	}
 	fprintf(stderr,
 		"%s owns %u block%s of addresses.\n"
 		"Its name becomes free at once, its blocks after half a minute.\n"

@@ -58,12 +58,12 @@ const char *health_lost_keeper(struct core *core)
 	same_address = own.ip_len && endpoint_eq(&theirs, &own);
 	if (!same_address && (!same_name || (member && !member->accusation)))
 		return NULL;
-	return out_text(
-		&core->out,
-		"this node has the keeper's %s, not its disk. If that disk is gone, the "
-		"ledger's keeper is lost and no node can join -> "
-		"run 'weftctl keeper take' on another node, then 'weftctl forget %.64s' there",
-		same_name ? "name" : "address", row->name);
+	return out_text(&core->out,
+			"this node has the keeper's %s, not its disk. If that disk is gone, the "
+			"ledger's keeper is lost and no node can join -> "
+			"run 'weftctl keeper take' on another node; if this one is still refused, "
+			"'weftctl forget %.64s' there",
+			same_name ? "name" : "address", row->name);
 }
 
 const char *health_detail(struct core *core)

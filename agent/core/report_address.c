@@ -36,7 +36,7 @@ static const char *state_elsewhere(const struct status_report *report, uint32_t 
 	for (size_t i = 0; i < report->n_peers; i++)
 		if (report->peers[i].node_ip == ip)
 			return "node";
-	return "elsewhere";
+	return blocks_is_reserved(report->range, ip) ? "reserved" : "elsewhere";
 }
 
 static const struct status_block *piece_with(const struct status_report *report, uint32_t ip)

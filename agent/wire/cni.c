@@ -263,11 +263,11 @@ void cni_args_pod(const char *args, char *ret, size_t cap)
 static bool parse_wished_ip(const char *wish, uint32_t *ret)
 {
 	size_t len = strcspn(wish, "/");
-	const char *length = wish + len + (wish[len] == '/');
 	char address[CNI_WISH_MAX + 1];
+	uint64_t length;
 
 	copy_printable(address, sizeof(address), wish, len);
-	return length[strspn(length, "0123456789")] == '\0' &&
+	return (!wish[len] || text_parse_number(wish + len + 1, 0, 32, &length, NULL) == 0) &&
 	       text_parse_ip4(address, ret, NULL) == 0 && *ret != 0;
 }
 

@@ -102,3 +102,27 @@ ADDRESS    INTERFACE  HOST END        STATE  FOR      POD
 10.32.0.2  eth0       wf0123456789ab  up     61 s     plain-a
 10.32.0.3  eth0       wfba98765432    up     2 d 3 h  default/web-1
 """
+
+
+def filled(kinds, values):
+    """The JSON for a message: every key is there, with its default if the field is absent."""
+    values = {**values, **{fact["name"]: fact["value"] for fact in values.get("facts", [])}}
+    return {key: values.get(key, default) for key, default in kinds.items()}
+
+
+PEER_KEYS = {"name": "", "state": "", "link": "", "since_ms": 0, "endpoint": "", "underlay": "",
+             "vtep_mac": "", "mtu": 0, "node_ip": "", "epoch": 0, "incarnation": 0, "blocks": 0,
+             "agent_version": "", "why": ""}
+BLOCK_KEYS = {"prefix": "", "count": 0, "state": "", "owner": "", "own": False,
+              "confirmed": False, "used": 0, "resting": 0, "free": 0}
+POD_KEYS = {"container_id": "", "ifname": "", "ip": "", "mac": "", "mtu": 0, "host_if": "",
+            "netns": "", "pod": "", "state": "", "since_ms": 0}
+STATUS_JSON = {
+    **{k: v for k, v in NODE.items() if k not in ("uid", "auth_none", "cluster_uuid", "counters")},
+    "uid": UID_TEXT, "auth": "none", "cluster_uuid": "10111213-1415-1617-1819-1a1b1c1d1e1f",
+    "detail": "", "cluster_name": "", "warnings": [], "keys": [], "targets": TARGETS,
+    "counters": {"pods_attached": 3, "pods_detached": 0, "links_opened": 2},
+    "kernel": {"passes": 12, "repaired": 1, "wanted": 31, "failed": 0, "last_error": "",
+               "spoofed_packets": 4, "forged_packets": 0, "not_node_packets": 1,
+               "stranger_packets": 0, "loopback_packets": 0},
+}

@@ -18,8 +18,9 @@ import threading
 
 import cases
 import fakeagent
-from canned import (BLOCKS, IPAM_TEXT, KUBE, NODE, PEERS, PEERS_TEXT, PLAIN, PODS_TEXT, SECOND,
-                    STATUS_TEXT, TARGETS, UID_TEXT)
+from canned import (BLOCKS, BLOCK_KEYS, IPAM_TEXT, KUBE, NODE, PEERS, PEERS_TEXT, PEER_KEYS, PLAIN,
+                    PODS_TEXT, POD_KEYS, SECOND, STATUS_JSON, STATUS_TEXT, TARGETS, UID_TEXT,
+                    filled)
 from cases import case, contains, equal, table
 from fakeagent import FakeAgent, answers
 
@@ -68,28 +69,6 @@ def text_of(program, verb, parts, text):
         equal(agent.only_request()["status"], asked, "what is asked for")
 
 
-def filled(kinds, values):
-    """The JSON for a message: every key is there, with its default if the field is absent."""
-    values = {**values, **{fact["name"]: fact["value"] for fact in values.get("facts", [])}}
-    return {key: values.get(key, default) for key, default in kinds.items()}
-
-
-PEER_KEYS = {"name": "", "state": "", "link": "", "since_ms": 0, "endpoint": "", "underlay": "",
-             "vtep_mac": "", "mtu": 0, "node_ip": "", "epoch": 0, "incarnation": 0, "blocks": 0,
-             "agent_version": "", "why": ""}
-BLOCK_KEYS = {"prefix": "", "count": 0, "state": "", "owner": "", "own": False,
-              "confirmed": False, "used": 0, "resting": 0, "free": 0}
-POD_KEYS = {"container_id": "", "ifname": "", "ip": "", "mac": "", "mtu": 0, "host_if": "",
-            "netns": "", "pod": "", "state": "", "since_ms": 0}
-STATUS_JSON = {
-    **{k: v for k, v in NODE.items() if k not in ("uid", "auth_none", "cluster_uuid", "counters")},
-    "uid": UID_TEXT, "auth": "none", "cluster_uuid": "10111213-1415-1617-1819-1a1b1c1d1e1f",
-    "detail": "", "cluster_name": "", "warnings": [], "keys": [], "targets": TARGETS,
-    "counters": {"pods_attached": 3, "pods_detached": 0, "links_opened": 2},
-    "kernel": {"passes": 12, "repaired": 1, "wanted": 31, "failed": 0, "last_error": "",
-               "spoofed_packets": 4, "forged_packets": 0, "not_node_packets": 1,
-               "stranger_packets": 0, "loopback_packets": 0},
-}
 EXPECTED_JSON = {
     "status": STATUS_JSON,
     "peers": {"node": "n1", "peers": [{**filled(PEER_KEYS, peer),
@@ -530,6 +509,16 @@ def no_use_of_the_answer(program, behaviour, words):
         done = weftctl(program, agent.path, "status")
         equal((done.returncode, done.stdout), (FAILED, ""), "end")
         contains(done.stderr, words, "stderr")
+
+
+@table([("forget", ["forget", "n1"], "'weftctl keeper take' on another node\n"),
+        ("leave", ["leave"], "a node with pods cannot leave")])
+@each_program
+def no_question_before_a_refusal(program, words, advice):
+    with FakeAgent(new_path(), answers(status=NODE)) as agent:
+        done = weftctl(program, agent.path, *words)
+    equal((done.returncode, "--yes" in done.stderr), (FAILED, False), "end")
+    contains(done.stderr, advice, "stderr")
 
 
 def ask_in_vain(program, agent, *words, said=None):

@@ -26,7 +26,8 @@ static void a_reinstalled_keeper_says_that_it_is_lost(void)
 	CHECK(warns(&door, "the keeper's name") && warns(&door, "keeper take"));
 	door_done(&door);
 	(void)meet_cluster(&door, "node-1", DOOR_SELF);
-	CHECK(warns(&door, "the keeper's address") && warns(&door, "weftctl forget"));
+	CHECK(warns(&door, "the keeper's address") &&
+	      warns(&door, "still refused, 'weftctl forget node-1' there"));
 	door_done(&door);
 }
 

@@ -60,6 +60,7 @@ static void each_block_of_another_node_has_its_own_version(void)
 	link = door_accept(&door, door_hello_of(&door, 1));
 	door_show(&door, link, 0);
 	CHECK_STR(who(&door, second + 6).state, "elsewhere");
+	CHECK_STR(who(&door, second + 1).state, "reserved");
 	CHECK_STR(who(&door, second + 6).owner, "node-1");
 	CHECK_UINT(who(&door, second + 6).block.ip, second);
 	CHECK_UINT(who(&door, first + 63).since_version, 3);

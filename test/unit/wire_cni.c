@@ -337,6 +337,7 @@ static void addresses_of_the_callers_choice(void)
 	static const char reloaded[] = "\"runtimeConfig\":{\"ips\":[\"10.32.0.2\",\"10.32.0.2\"]}";
 
 	CHECK_UINT(wish(none, "IP=10.32.0.9/12", ""), 0x0a200009);
+	wish(none, "IP=10.32.0.9/33", "the address 10.32.0.9/33 cannot be served");
 	CHECK_UINT(wish("\"args\":{\"cni\":{\"ips\":[\"10.32.0.3\"]}}", "IP=10.32.0.9", ""),
 		   0x0a200003);
 	CHECK_UINT(wish("\"runtimeConfig\":{\"ips\":[\"10.32.0.4\"]},"

@@ -97,6 +97,9 @@ static void print_keeper(const Weft__Local__Status *status)
 	else
 		show_paragraph("ledger", "version %ju, kept by this node alone",
 			       (uintmax_t)status->ledger_version);
+	if (status->keeping && strcmp(status->keeping->state, "asking") == 0)
+		show_paragraph("",
+			       "changes wait up to 30 s for the other nodes to show their ledger");
 }
 
 static void print_keys(const Weft__Local__Status *status)

@@ -227,6 +227,12 @@ def ipam_with_a_lost_pod(program):
 
 @case
 @each_program
+def status_of_a_held_keeper(program):
+    contains(shown(program, {"keeping": {"state": "asking"}}, "status"), "changes wait", "text")
+
+
+@case
+@each_program
 def ipam_without_a_ledger(program):
     contains(shown(program, {"blocks": BLOCKS[:1], "blocks_total": 0}, "ipam"),
              "no ledger yet; run 'weftctl status'\n  # here     1 block;", "text")

@@ -89,8 +89,9 @@ const char *shared_node_to_dial(const struct core *core)
 }
 
 /* A descendant has each row as it is stored, or has changed it after the stored version. */
-static bool block_has_forked(const struct ledger *stored, const struct ledger *view, uint32_t at)
+static bool block_has_forked(const struct core *core, uint32_t at)
 {
+	const struct ledger *stored = &core->shared.value, *view = &core->view;
 	const struct block_row *theirs = &stored->blocks[at], *ours = &view->blocks[at];
 	const struct peer_row *owner, *known;
 
@@ -103,8 +104,9 @@ static bool block_has_forked(const struct ledger *stored, const struct ledger *v
 	if (known)
 		return !MUTANT(fork_by_owner) && known->changed <= stored->version &&
 		       known->changed != owner->changed;
-	/* That owner has come since the restore, or had gone before it. Only the time can tell. */
-	return !MUTANT(fork_by_time) && theirs->minute > ours->minute;
+	/* That owner has come since the restore, or had gone before it. Clocks alone can be wrong. */
+	return !MUTANT(fork_by_time) && theirs->minute > ours->minute &&
+	       GUARD(fork_owner_lives, links_up_with(&core->links, &owner->uid));
 }
 
 bool shared_has_forked(const struct core *core)
@@ -112,7 +114,7 @@ bool shared_has_forked(const struct core *core)
 	const struct ledger *stored = &core->shared.value;
 
 	for (uint32_t i = 0; i < stored->n_blocks; i++)
-		if (i >= core->view.n_blocks || block_has_forked(stored, &core->view, i))
+		if (i >= core->view.n_blocks || block_has_forked(core, i))
 			return true;
 	return false;
 }

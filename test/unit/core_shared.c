@@ -209,6 +209,7 @@ static void a_fork_shows_under_a_later_change_of_the_block(void)
 	struct door door;
 
 	start_alone(&door);
+	(void)door_accept(&door, door_hello_of(&door, 20));
 	stored = &door.core->shared.value;
 	view = &door.core->view;
 	ledger_copy(stored, view);
@@ -227,6 +228,8 @@ static void a_fork_shows_under_a_later_change_of_the_block(void)
 	CHECK(!shared_has_forked(door.core));
 	stored->blocks[0].minute = 51;
 	CHECK(shared_has_forked(door.core));
+	door.core->links.items[0]->uid = uid_of(21);
+	CHECK(!shared_has_forked(door.core));
 	door_done(&door);
 }
 

@@ -43,7 +43,7 @@ static void move_to_shared_store(struct core *core, uint32_t client)
 	} else if (!own || !keeper_hand_over(core->keeper, own, &core->out)) {
 		answer_refuse(core, client, ANSWER_TRY_LATER, "try again", "the keeper is busy");
 	} else {
-		begin_handover(core, client, own);
+		begin_handover(core, client, ledger_member(&core->view, &core->settings.uid));
 		text_line(core->handover.why, "no node has written the ConfigMap weft-ledger yet");
 		handover_become(&core->handover, HANDOVER_ENDING);
 	}
@@ -141,7 +141,7 @@ void handover_reply(struct core *core, const struct link *link, const struct rep
 		text_line(handover->why, "%s refuses: %s", heir->name, reply->text);
 	} else if (keeper_hand_over(core->keeper, heir, &core->out)) {
 		text_line(handover->why, "%s has agreed, but has not begun its term yet",
-			  heir->name);
+			  ledger_member(&core->view, &link->uid)->name);
 		handover_become(handover, HANDOVER_ENDING);
 	}
 }

@@ -270,7 +270,7 @@ static void write_value(struct core *core, const struct ledger *value)
 					   .term_pk = value->config.term_pk,
 					   .root = value->root };
 	memcpy(call->head.node, core->settings.name, sizeof(call->head.node));
-	ledger_all_rows(value, &core->out.arena, &call->rows);
+	keeper_unshared_rows(core->keeper, &core->out.arena, &call->rows);
 	core->shared.written = call->head;
 }
 

@@ -62,6 +62,34 @@ static void answers_wait_for_the_disk(void)
 	end(desk);
 }
 
+/* V12. After a refusal the whole value is written, which puts the changes in a second time. */
+static void a_round_leaves_no_trace_until_it_is_stored(void)
+{
+	static struct disk disk;
+	static struct history history;
+	struct desk *desk = founded(&disk, 20);
+	const struct ledger *value = keeper_value(desk->keeper);
+
+	history_init(&history, 1, 20);
+	for (int i = 0; i < 200; i++) {
+		const char *name = value->n_peers ? value->peers[0].name : NULL;
+		uint64_t generation = value->generation;
+
+		ledger_copy(&history.ledger, value);
+		desk_submit(desk, 1, history_next(&history));
+		CHECK(same_ledger(value, &history.ledger));
+		CHECK_MEM(&value->signature, &history.ledger.signature, sizeof(value->signature));
+		CHECK_UINT(value->generation, generation);
+		CHECK(!name || name == value->peers[0].name);
+		check_ledger(value);
+		if (desk->storing)
+			desk_stored(desk, i % 3 ? 0 : ENOSPC);
+	}
+	CHECK(value->version > 30);
+	ledger_done(&history.ledger);
+	end(desk);
+}
+
 static void what_waits_is_one_round(void)
 {
 	static struct disk disk;
@@ -442,6 +470,7 @@ int main(void)
 {
 	RUN(founding);
 	RUN(answers_wait_for_the_disk);
+	RUN(a_round_leaves_no_trace_until_it_is_stored);
 	RUN(what_waits_is_one_round);
 	RUN(what_changes_nothing_needs_no_disk);
 	RUN(the_queue_is_bounded);

@@ -30,20 +30,11 @@ void keeper_log_done(struct keeper_log *log)
 	*log = (struct keeper_log){ 0 };
 }
 
-static void swap_ledgers(struct ledger *a, struct ledger *b)
-{
-	struct ledger was = *a;
-
-	*a = *b;
-	*b = was;
-}
-
 void keeper_log_move_value(struct keeper_log *log, struct ledger *to)
 {
 	if (log->value == to)
 		return;
-	ledger_copy(to, log->value);
-	ledger_done(&log->own);
+	ledger_move(to, log->value);
 	log->value = to;
 }
 
@@ -119,8 +110,7 @@ static bool end_value(struct keeper_log *log, const struct ledger *complete)
 	if (complete == &parts->value) {
 		if (!GUARD(log_one_cluster, same_cluster(log->value, complete)))
 			return false;
-		swap_ledgers(log->value, &parts->value);
-		ledger_done(&parts->value);
+		ledger_move(log->value, &parts->value);
 	}
 	count_bytes(log, parts->whole, parts->bytes);
 	log->term_pk = log->value->config.term_pk;
@@ -157,6 +147,21 @@ bool keeper_log_read(struct keeper_log *log, const struct record_keeper *record)
 static bool begins_term(const struct keeper_log *log, const struct ledger *next)
 {
 	return next->config.term != log->value->config.term;
+}
+
+const struct ledger *keeper_log_preview(struct keeper_log *log, const struct ledger *next)
+{
+	if (begins_term(log, next))
+		return next;
+	ledger_begin(log->value);
+	ledger_catch_up(log->value, next);
+	return log->value;
+}
+
+void keeper_log_end_preview(struct keeper_log *log)
+{
+	if (log->value->undo)
+		ledger_roll_back(log->value);
 }
 
 static bool wants_whole(const struct keeper_log *log)
@@ -209,7 +214,10 @@ void keeper_log_write(struct keeper_log *log, const struct ledger *next, uint64_
 	log->written_whole = shape.whole;
 	log->term_pk = next->config.term_pk;
 	log->erase_at = out->now;
+	if (shape.whole)
+		next = keeper_log_preview(log, next);
 	records = value_records(log, &shape, next, out, &n);
+	keeper_log_end_preview(log);
 	kept = out_alloc(out, n * sizeof(*kept));
 	memcpy(kept, records, n * sizeof(*kept));
 	action = out_add(out, ACTION_STORE);
@@ -220,12 +228,13 @@ void keeper_log_write(struct keeper_log *log, const struct ledger *next, uint64_
 	action->store.records = kept;
 }
 
-void keeper_log_written(struct keeper_log *log, const struct ledger *next)
+void keeper_log_written(struct keeper_log *log, struct ledger *next)
 {
 	if (begins_term(log, next))
-		ledger_copy(log->value, next);
+		ledger_move(log->value, next);
 	else
 		ledger_catch_up(log->value, next);
+	ledger_done(next);
 	count_bytes(log, log->written_whole, log->written_bytes);
 	if (log->written_whole)
 		log->rewrite = false;

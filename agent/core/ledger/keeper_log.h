@@ -37,11 +37,16 @@ void keeper_log_move_value(struct keeper_log *log, struct ledger *to);
 /* One record, oldest first. False: it contradicts what came before. */
 bool keeper_log_read(struct keeper_log *log, const struct record_keeper *record);
 
+/* `next` is the first value of a term, or the changes to the log's value. A preview has all its
+ * rows. It may use the log's value for that, so it must end before anything else reads that. */
+const struct ledger *keeper_log_preview(struct keeper_log *log, const struct ledger *next);
+void keeper_log_end_preview(struct keeper_log *log);
+
 /* Ask io/ to make `next` durable. */
 void keeper_log_write(struct keeper_log *log, const struct ledger *next, uint64_t tag,
 		      struct out *out);
-/* It is durable: the value catches up with `next`. */
-void keeper_log_written(struct keeper_log *log, const struct ledger *next);
+/* It is durable: the value catches up with `next`, which is left empty. */
+void keeper_log_written(struct keeper_log *log, struct ledger *next);
 /* It is not, and the file may have a torn tail. */
 void keeper_log_not_written(struct keeper_log *log);
 /* Ask io/ to empty the file, if it may hold a term key. */

@@ -29,6 +29,12 @@ static void expect_commands(struct keeper *keeper, struct instant now)
 	keeper->gather_until = instant_add_ms(now, KEEPER_GATHER_MS);
 }
 
+void keeper_unshared_rows(struct keeper *keeper, struct arena *arena, struct rows *ret)
+{
+	ledger_all_rows(keeper_log_preview(&keeper->log, &keeper->next), arena, ret);
+	keeper_log_end_preview(&keeper->log);
+}
+
 void keeper_shared(struct keeper *keeper, struct out *out)
 {
 	assert(keeper_unshared(keeper));

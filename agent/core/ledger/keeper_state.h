@@ -57,11 +57,9 @@ struct keeper {
 	struct jobs waiting;
 	size_t n_expected; /* the next round waits for so many, until `gather_until` */
 	struct instant gather_until;
-	/* The round: one copy of the value with everything applied. */
 	struct jobs round;
-	struct ledger next;
-	struct instant next_used_at;
-	size_t n_thawed; /* blocks that this round makes FREE */
+	struct ledger next; /* STORING: only what the round changes; FOUNDING: the whole value */
+	size_t n_thawed;    /* blocks that this round makes FREE */
 	uint32_t first_thawed;
 
 	size_t n_answers, cap_answers;

@@ -45,6 +45,7 @@ struct ledger {
 	uint32_t n_blocks;
 	uint32_t n_taken;         /* of them are not FREE */
 	struct block_row *blocks; /* owned; n_blocks of them, dense; NULL until there is a config */
+	struct ledger_undo *undo; /* owned; NULL between the core's steps (ledger_rows.h) */
 };
 
 void ledger_init(struct ledger *ledger);

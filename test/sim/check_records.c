@@ -10,8 +10,10 @@ static void check_record(struct world *world, const struct node *node, const str
 	const struct peer_row *row = ledger_peer_by_uid(view, &member->uid);
 	struct member_update update;
 	struct statement statement;
+	uint8_t room[MEMBER_BODY_MAX];
 
 	members_update_of(member, &update);
+	update.raw = members_raw(core_inspect_members(node->core), member, room);
 	members_statement(&update, &view->config.cluster, &statement);
 	if (!row || row->status != PEER_ATTACHED || row->epoch != gossip_epoch(node->core, member))
 		world_violation(world, "V13", "%s keeps a record without a session", node->name);

@@ -60,10 +60,12 @@ void liar_accuse(struct world *world, struct node *liar, const struct node *targ
 	struct accusation accusation = { .accuser = liar->uid, .key = key.pk };
 	struct member_update update;
 	struct statement statement;
+	uint8_t room[MEMBER_BODY_MAX];
 
 	if (!record)
 		return;
 	members_update_of(record, &update);
+	update.raw = members_raw(core_inspect_members(liar->core), record, room);
 	update.accusation = &accusation;
 	accusations_statement(&update, &core_inspect_view(liar->core)->config.cluster, &statement);
 	accusation.signature = sign_statement(&key, &statement);

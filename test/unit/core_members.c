@@ -5,6 +5,7 @@
 #include "check.h"
 
 static const struct instant now = { .ms = 1 };
+static uint8_t room[MEMBER_BODY_MAX];
 
 static struct member_update said(uint8_t who, uint64_t incarnation, uint64_t version)
 {
@@ -19,7 +20,7 @@ static struct member_update said(uint8_t who, uint64_t incarnation, uint64_t ver
 static int merge(struct members *members, const struct member_update *update)
 {
 	const struct member *held = members_by_uid(members, &update->uid);
-	int order = held ? members_compare(update, held) : 1;
+	int order = held ? members_compare(members, update, held) : 1;
 
 	if (order > 0)
 		members_put(members, update, now);
@@ -41,7 +42,7 @@ static void order_of_statements(void)
 	update = said(7, 3, 1);
 	CHECK_INT(merge(&members, &update), 1);
 	CHECK_UINT(members.slots[0]->incarnation, 3);
-	CHECK_MEM(members.slots[0]->raw, "body", 4);
+	CHECK_MEM(members_raw(&members, members.slots[0], room).data, "body", 4);
 	members_done(&members);
 }
 
@@ -83,6 +84,7 @@ static void order_does_not_matter(void)
 		struct member_update update;
 
 		members_update_of(one.slots[i], &update);
+		update.raw = members_raw(&one, one.slots[i], room);
 		merge(&two, &update);
 	}
 	REQUIRE(one.n == two.n);
@@ -93,6 +95,25 @@ static void order_does_not_matter(void)
 		CHECK(uid_eq(&one.slots[one.ring[i]]->uid, &two.slots[two.ring[i]]->uid));
 	members_done(&one);
 	members_done(&two);
+}
+
+static void any_body_comes_back_byte_for_byte(void)
+{
+	struct member_update update = said(7, 1, 1);
+	uint8_t body[MEMBER_BODY_MAX];
+	struct members members;
+	struct prng prng;
+
+	prng_seed(&prng, 11);
+	members_init(&members);
+	for (size_t round = 0; round < 2 * sizeof(body); round++) {
+		update.raw = (struct bytes){ body, round / 2 + 1 };
+		for (size_t i = 0; i < update.raw.len; i++) /* half or all of them differ */
+			body[i] = (uint8_t)(prng_below(&prng, 2) + round % 2 * 2);
+		members_put(&members, &update, now);
+		CHECK(bytes_equal(members_raw(&members, members.slots[0], room), update.raw));
+	}
+	members_done(&members);
 }
 
 static void ring_wraps(void)
@@ -126,7 +147,7 @@ static void the_control_address_is_kept(void)
 		members_put(&members, &update, now);
 		control = members_control(members.slots[0]);
 		CHECK(endpoint_eq(&control, &update.body.control));
-		CHECK_INT(members_compare(&update, members.slots[0]), 0);
+		CHECK_INT(members_compare(&members, &update, members.slots[0]), 0);
 	}
 	members_done(&members);
 }
@@ -136,6 +157,7 @@ int main(void)
 	RUN(order_of_statements);
 	RUN(the_greater_signature_wins);
 	RUN(order_does_not_matter);
+	RUN(any_body_comes_back_byte_for_byte);
 	RUN(ring_wraps);
 	RUN(the_control_address_is_kept);
 	return check_report();

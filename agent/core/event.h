@@ -237,6 +237,7 @@ struct request {
 		client; /* names the connection; every request gets exactly one ANSWER or is GONE */
 	struct pod_request pod; /* ADD, DEL, CHECK */
 	uint32_t address;       /* STATUS: the one to explain */
+	bool brief;             /* STATUS: without the lists of peers and blocks */
 	struct prefix range;
 	struct uuid cluster;                  /* ADOPT; not zero */
 	const struct reclaim *forget;         /* borrowed for the step */

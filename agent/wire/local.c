@@ -295,6 +295,7 @@ static int decode_status(struct decoding *d, const Weft__Local__StatusAsk *from)
 
 	d->ret->request.type = REQUEST_STATUS;
 	d->ret->request.address = from->address;
+	d->ret->request.brief = !from->peers && !from->blocks && !from->address;
 	d->ret->asked = (struct status_asked){ from->peers, from->blocks, from->pods };
 	if (json.len == 0 || (cni_config_decode(json, false, &config, &problem) &&
 			      cni_check_status(&config, &problem)))

@@ -122,6 +122,9 @@ static void renew_peers(struct kernel *kernel)
 
 	if (kernel->wanted_is_settled) {
 		kernel_state_append(&kernel->settled.others, &wanted->others);
+		free(wanted->peers.list.members); /* nft.c has its own */
+		wanted->peers.list.members = NULL;
+		wanted->peers.list.n_members = 0;
 		kernel->settled.peers = wanted->peers;
 	} else {
 		want_peers_done(&wanted->peers.list);

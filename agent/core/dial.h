@@ -57,7 +57,8 @@ struct dial {
 	bool changed;              /* a target or the platform's list, since the last choice */
 	struct dial_inputs inputs; /* of the last choice */
 	struct instant chosen_at;
-	struct instant due_at; /* the next back-off ends */
+	struct instant due_at;        /* the next back-off ends */
+	struct instant evicted_until; /* ... and that of the last address that made room */
 	size_t n, cap, cap_by_endpoint;
 	struct dial_target *targets; /* owned; in order of coming */
 	uint32_t *by_endpoint;       /* owned; their positions, in order of endpoint */

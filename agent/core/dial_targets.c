@@ -70,6 +70,7 @@ static void make_room(struct dial *dial)
 	}
 	if (n_learnt < DIAL_LEARNT_MAX)
 		return;
+	dial->evicted_until = dial->targets[longest].next_at;
 	dial->n = 0;
 	for (size_t i = 0; i < n; i++) {
 		struct dial_target target = dial->targets[i];

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * For test/bench/store: `joiners N SECRET` plays N new nodes against the real keeper at 198.18.0.1.
- * Each dials from an address of its own, attaches, acquires two blocks and hangs up. They make no
+ * `joiners N SECRET BLOCKS` plays N new nodes against the real keeper at 198.19.128.1.
+ * Each dials from an address of its own, attaches, acquires its blocks and hangs up. They make no
  * records and fetch no ledger. The program fails if a node is refused, or a block is given twice.
  */
 #include <arpa/inet.h>
@@ -12,9 +12,9 @@
 #include "io/loop.h"
 #include "wire/conn.h"
 
-#define KEEPER_IP UINT32_C(0xc6120001) /* for benchmarks (RFC 2544) */
+#define KEEPER_IP UINT32_C(0xc6138001) /* for benchmarks (RFC 2544) */
 
-enum { AT_ONCE = 250 /* the keeper has 256 places */, PORT = 6785, AGAIN_MS = 1000, BLOCKS = 2 };
+enum { AT_ONCE = 250 /* the keeper has 256 places */, PORT = 6785, AGAIN_MS = 1000 };
 
 struct joiner {
 	uint32_t number; /* from 1; 0: the place is free */
@@ -26,6 +26,7 @@ struct joiner {
 };
 
 static struct keyring keyring;
+static uint32_t n_blocks;
 static bool given[BLOCKS_MAX];
 
 static void must(bool held, const char *otherwise)
@@ -116,11 +117,11 @@ static void take_reply(struct joiner *joiner, const struct reply *reply)
 					     .epoch = reply->epoch,
 					     .seq = 1,
 					     .op = COMMAND_ACQUIRE,
-					     .acquire.count = BLOCKS };
+					     .acquire.count = n_blocks };
 		send_command(joiner);
 		return;
 	}
-	must(reply->n_blocks == BLOCKS, "too few blocks");
+	must(reply->n_blocks == n_blocks, "too few blocks");
 	for (size_t i = 0; i < reply->n_blocks; i++) {
 		must(!given[reply->blocks[i]], "a block was given twice");
 		given[reply->blocks[i]] = true;
@@ -173,10 +174,11 @@ int main(int argc, char **argv)
 	struct pollfd fds[AT_ONCE];
 	uint32_t n, begun = 0, done = 0;
 
-	must(argc == 3 && sodium_init() >= 0 &&
+	must(argc == 4 && sodium_init() >= 0 &&
 		     keyring_decode(bytes_of(argv[2]), "weft", &keyring, NULL) == 0,
-	     "expected N and SECRET");
+	     "expected N, SECRET and BLOCKS");
 	n = (uint32_t)strtoul(argv[1], NULL, 10);
+	n_blocks = (uint32_t)strtoul(argv[3], NULL, 10);
 	while (done < n) {
 		for (size_t i = 0; i < AT_ONCE; i++) {
 			if (!joiners[i].number && begun < n)

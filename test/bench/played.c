@@ -2,12 +2,14 @@
 /*
  * For test/bench/gossip: `played N` builds a cluster of N (stage.h) and prints what events cost a
  * real core, as lines of "name value". It fails if the real cores disagree. With `played N serve`
- * it then prints "serving", and lets one real weftd at a time dial the keeper.
+ * it then prints "serving", and lets one real weftd at a time dial the keeper. On SIGUSR1 the
+ * keeper hands the ledger over to the node "guest".
  */
 #include <arpa/inet.h>
 #include <assert.h>
 #include <malloc.h>
 #include <poll.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/wait.h>
@@ -18,8 +20,6 @@
 #include "io/loop.h"
 #include "stage.h"
 
-#define SECRET "1111111111111111111111111111111111111111111111111111111111111111"
-
 enum { EVENTS = 100, OBSERVERS = STAGE_CORES - 1 };
 
 static void print_figure(const char *event, const char *name, double value)
@@ -27,30 +27,12 @@ static void print_figure(const char *event, const char *name, double value)
 	printf("%s_%s %f\n", event, name, value);
 }
 
-static void wait_agreed(struct stage *stage)
-{
-	const struct core *keeper = stage->cores[0];
-	struct instant limit = instant_add_ms(stage->now, 60000);
-
-	for (int i = 0; i < STAGE_CORES && stage->cores[i];) {
-		const struct core *core = stage->cores[i++];
-
-		if (core_ready(core) && core->view.digest == keeper->view.digest &&
-		    core->members.digest == keeper->members.digest &&
-		    core->members.n == core->view.n_peers)
-			continue;
-		assert(instant_after(limit, stage->now) && "the real cores disagree");
-		stage_pass(stage, 10);
-		i = 0;
-	}
-}
-
 static void measure_start(struct stage *stage)
 {
 	const struct cost *cost = &stage->costs[1];
 
 	stage_start(stage, 1);
-	wait_agreed(stage);
+	stage_agree(stage);
 	print_figure("all_rows", "cpu_ms", cost->feeds_ms);
 	print_figure("all_rows", "bytes", cost->feed_bytes_in);
 	print_figure("all_members", "cpu_ms", cost->all_ms - cost->feeds_ms);
@@ -69,7 +51,7 @@ static void measure_event(struct stage *stage, const char *name, unsigned what, 
 	for (uint32_t i = 0; i < n; i++) {
 		stage_play(stage, first + i, what);
 		stage_pass(stage, 50);
-		wait_agreed(stage);
+		stage_agree(stage);
 	}
 	for (int i = 1; i < STAGE_CORES; i++) {
 		sum.news_ms += stage->costs[i].news_ms;
@@ -91,7 +73,7 @@ static void measure_idle(struct stage *stage)
 {
 	stage->costs[1] = (struct cost){ 0 };
 	stage_pass(stage, 300000);
-	wait_agreed(stage);
+	stage_agree(stage);
 	print_figure("idle", "bytes_per_link_s",
 		     stage->costs[1].bytes_out / 300 / (double)stage->cores[1]->links.n);
 	print_figure("idle", "cpu_ms_per_s", stage->costs[1].all_ms / 300);
@@ -202,6 +184,13 @@ static bool read_guest(struct stage *stage, struct guest *guest)
 	return len > 0;
 }
 
+static volatile sig_atomic_t move_asked;
+
+static void ask_move(int number)
+{
+	move_asked = number;
+}
+
 static void serve_guests(struct stage *stage)
 {
 	struct sockaddr_in at = { .sin_family = AF_INET, .sin_port = htons(STAGE_PORT) };
@@ -212,6 +201,7 @@ static void serve_guests(struct stage *stage)
 	if (listener < 0 || bind(listener, (struct sockaddr *)&at, len) < 0 ||
 	    listen(listener, 1) < 0)
 		abort();
+	signal(SIGUSR1, ask_move);
 	puts("serving");
 	fflush(stdout);
 	stage->outside = send_to_guest;
@@ -222,9 +212,14 @@ static void serve_guests(struct stage *stage)
 		guest.from = endpoint_of_sockaddr((struct sockaddr *)&at);
 		open_wire(stage, &guest.wire, false);
 		send_bytes(&guest, wire_conn_output(&guest.wire));
-		while (poll(&(struct pollfd){ guest.fd, POLLIN }, 1, 20) == 0 ||
-		       read_guest(stage, &guest))
+		while (poll(&(struct pollfd){ guest.fd, POLLIN }, 1, 20) <= 0 ||
+		       read_guest(stage, &guest)) {
+			if (move_asked) {
+				move_asked = 0;
+				stage_move_keeper(stage, "guest");
+			}
 			stage_pass(stage, instant_diff_ms(loop_now(), stage->now) + ahead_ms);
+		}
 		stage_close(stage, guest.link);
 		wire_conn_done(&guest.wire);
 		close(guest.fd);
@@ -242,15 +237,12 @@ int main(int argc, char **argv)
 		fprintf(stderr, "usage: played 10..%d [serve]\n", MEMBERS_MAX - 1);
 		return 2;
 	}
-	stage_init(&stage, SECRET);
-	for (uint32_t number = STAGE_CORES; number < first; number++) {
-		stage_play(&stage, number, PLAY_JOIN);
-		stage_pass(&stage, 10);
-	}
+	stage_init(&stage);
+	stage_join(&stage, STAGE_CORES, first);
 	measure_start(&stage);
 	for (uint32_t number = 2; number < STAGE_CORES; number++)
 		stage_start(&stage, number);
-	wait_agreed(&stage);
+	stage_agree(&stage);
 	measure_event(&stage, "join", PLAY_JOIN, first, events);
 	measure_event(&stage, "statement", PLAY_SAY, first, events);
 	measure_event(&stage, "move", PLAY_SAY | PLAY_MOVED, STAGE_CORES, events);

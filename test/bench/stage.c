@@ -9,7 +9,9 @@
 #include "base/vec.h"
 #include "wire/member_codec.h"
 #include "wire/peer_codec.h"
+#include "wire/records.h"
 
+#define SECRET   "1111111111111111111111111111111111111111111111111111111111111111"
 #define FIRST_IP UINT32_C(0xc6120001) /* 198.18.0.1: for benchmarks (RFC 2544) */
 
 struct rope {
@@ -80,9 +82,10 @@ static void write_name(char name[static NAME_LEN_MAX + 1], uint32_t number)
 	snprintf(name, NAME_LEN_MAX + 1, "worker-%05u.example", number);
 }
 
-static struct message hello_of(const struct stage *stage, uint32_t number, enum link_want want)
+static struct message hello_of(const struct stage *stage, uint32_t number, uint32_t to,
+			       enum link_want want)
 {
-	const struct ledger *view = &stage->cores[0]->view;
+	const struct ledger *view = &stage->cores[stage->cores[0] ? 0 : to]->view;
 	struct message message = { .type = MESSAGE_HELLO };
 
 	message.hello = (struct hello){ .cluster = view->config.cluster,
@@ -108,6 +111,7 @@ static struct event *queue_event(struct stage *stage, struct end to, enum event_
 		.link = { .link = to.link, .key_id = stage->keyring.ids.id[0], .reason = "closed" }
 	};
 
+	assert(stage->n_due < 100000 && "a core acts without end, and no time passes");
 	stage->due =
 		vec_reserve(stage->due, &stage->cap_due, stage->n_due + 1, sizeof(*stage->due));
 	stage->due[stage->n_due] = (struct due){ to.number, event };
@@ -165,14 +169,18 @@ static void cut_rope(struct stage *stage, struct end near)
 	*rope = stage->ropes[--stage->n_ropes];
 }
 
-/* Played members relay nothing, so a core must not close its link to the keeper as surplus. */
+/* Played members relay nothing, so a core must not close its link to the keeper as surplus,
+ * and must dial its --peer again if that link is lost. */
 static void keep_keepers_link(struct stage *stage, uint32_t number)
 {
-	struct link *link =
-		links_up_with(&stage->cores[number]->links, &stage->cores[0]->settings.uid);
+	struct uid keeper = uid_of(stage, 0);
+	struct link *link = links_up_with(&stage->cores[number]->links, &keeper);
+	struct endpoint peer = stage_endpoint(0);
 
 	if (link)
 		link->since = stage->now;
+	else if (number > 0)
+		dial_target(&stage->cores[number]->dial, &peer)->known = false;
 }
 
 static void send_message(struct stage *stage, struct end near, const struct message *message)
@@ -188,7 +196,7 @@ static void send_message(struct stage *stage, struct end near, const struct mess
 	if (far.number < STAGE_CORES || !(far.link & LINK_ACCEPTED_BIT))
 		return;
 	if (message->type == MESSAGE_HELLO) {
-		struct message hello = hello_of(stage, far.number, LINK_WANT_UNKNOWN);
+		struct message hello = hello_of(stage, far.number, near.number, LINK_WANT_UNKNOWN);
 
 		hello.hello.ledger_version = message->hello.ledger_version;
 		(void)queue_message(stage, near, &hello);
@@ -200,16 +208,35 @@ static void send_message(struct stage *stage, struct end near, const struct mess
 
 /* ---- real cores */
 
+static bool is_reachable(const struct stage *stage, uint32_t number)
+{
+	return number >= STAGE_CORES || (stage->cores[number] && !stage->hosts[number].cut_off);
+}
+
+static void store_records(struct stage_host *host, const struct action *action)
+{
+	struct stage_file *file = &host->files[action->store.file];
+
+	file->data = vec_reserve(file->data, &file->cap, WIRE_RECORDS_HEADER_LEN, 1);
+	if (action->store.replace || file->len == 0)
+		file->len = wire_records_header(action->store.file, file->data, file->cap);
+	for (size_t i = 0; i < action->store.n; i++) {
+		file->data = vec_reserve(file->data, &file->cap, file->len + WIRE_RECORD_MAX, 1);
+		file->len += wire_record_encode(&action->store.records[i], file->data + file->len,
+						WIRE_RECORD_MAX);
+	}
+}
+
 static void carry_out(struct stage *stage, uint32_t number, const struct action *action)
 {
 	assert(action->type != ACTION_DIE);
 	if (action->type == ACTION_DIAL) {
 		struct end near = { number, action->dial.link };
 		const uint8_t *ip = action->dial.to.ip;
+		uint32_t to = ip[2] * 256U + ip[3] - 1;
 
-		if (ip[0] == 198)
-			(void)tie_rope(stage, near, stage_endpoint(number),
-				       ip[2] * 256U + ip[3] - 1);
+		if (ip[0] == 198 && is_reachable(stage, number) && is_reachable(stage, to))
+			(void)tie_rope(stage, near, stage_endpoint(number), to);
 		else
 			cut_rope(stage, near);
 	} else if (action->type == ACTION_SEND) {
@@ -218,6 +245,7 @@ static void carry_out(struct stage *stage, uint32_t number, const struct action 
 	} else if (action->type == ACTION_HANGUP) {
 		cut_rope(stage, (struct end){ number, action->hangup.link });
 	} else if (action->type == ACTION_STORE) {
+		store_records(&stage->hosts[number], action);
 		*queue_event(stage, (struct end){ number }, EVENT_STORED) =
 			(struct event){ .type = EVENT_STORED, .stored.tag = action->store.tag };
 	}
@@ -249,7 +277,7 @@ static void step_core(struct stage *stage, uint32_t number, struct event event)
 static void deliver_all(struct stage *stage)
 {
 	for (size_t i = 0; i < stage->n_due; i++)
-		if (stage->due[i].number < STAGE_CORES)
+		if (stage->due[i].number < STAGE_CORES && stage->cores[stage->due[i].number])
 			step_core(stage, stage->due[i].number, stage->due[i].event);
 	stage->n_due = 0;
 	arena_reset(&stage->arena);
@@ -259,22 +287,102 @@ void stage_pass(struct stage *stage, int64_t ms)
 {
 	for (; ms > 0; ms -= 5) {
 		stage->now = instant_add_ms(stage->now, ms < 5 ? ms : 5);
-		for (uint32_t i = 0; i < STAGE_CORES && stage->cores[i]; i++)
-			if (instant_reached(stage->now, core_deadline(stage->cores[i])))
+		for (uint32_t i = 0; i < STAGE_CORES; i++)
+			if (stage->cores[i] &&
+			    instant_reached(stage->now, core_deadline(stage->cores[i])))
 				step_core(stage, i, (struct event){ .type = EVENT_TIME });
 		deliver_all(stage);
 	}
 }
 
+static bool agrees(const struct core *core, const struct core *keeper)
+{
+	return core_ready(core) && !keeper->witness.asking &&
+	       hash_eq(&core->view.root, &keeper->view.root) &&
+	       core->members.digest == keeper->members.digest &&
+	       core->members.n == core->view.n_peers;
+}
+
+void stage_agree(struct stage *stage)
+{
+	struct instant limit = instant_add_ms(stage->now, 60000);
+
+	for (uint32_t i = 0; i < STAGE_CORES;) {
+		const struct core *core = stage->cores[i];
+
+		if (!is_reachable(stage, i++) || agrees(core, stage->cores[0]))
+			continue;
+		if (instant_reached(stage->now, limit)) {
+			fprintf(stderr,
+				"%s disagrees: ready %d, version %llu, %zu rows, %zu records\n",
+				core->settings.name, core_ready(core),
+				(unsigned long long)core->view.version, core->view.n_peers,
+				core->members.n);
+			abort();
+		}
+		stage_pass(stage, 10);
+		i = 0;
+	}
+}
+
+static void cut_ropes(struct stage *stage, uint32_t number)
+{
+	for (size_t i = stage->n_ropes; i-- > 0;) {
+		const struct end *ends = stage->ropes[i].ends;
+
+		if (ends[0].number == number || ends[1].number == number)
+			cut_rope(stage, ends[ends[1].number == number]);
+	}
+	deliver_all(stage);
+}
+
+void stage_kill(struct stage *stage, uint32_t number)
+{
+	core_free(stage->cores[number]);
+	stage->cores[number] = NULL;
+	cut_ropes(stage, number);
+}
+
+void stage_cut_off(struct stage *stage, uint32_t number, bool cut_off)
+{
+	stage->hosts[number].cut_off = cut_off;
+	if (cut_off)
+		cut_ropes(stage, number);
+}
+
+void stage_move_keeper(struct stage *stage, const char *heir)
+{
+	struct request request = { .type = REQUEST_KEEPER,
+				   .keeper = &(struct keeper_request){ .heir = heir } };
+
+	step_core(stage, 0, (struct event){ .type = EVENT_REQUEST, .request = &request });
+}
+
+static void recall_file(struct stage *stage, uint32_t number, enum store_file which)
+{
+	const struct stage_file *file = &stage->hosts[number].files[which];
+	struct wire_records reader;
+	struct record record;
+
+	wire_records_init(&reader, which, (struct bytes){ file->data, file->len });
+	while (wire_records_next(&reader, &record) == WIRE_RECORDS_ONE)
+		(void)core_step(stage->cores[number], &(struct event){ .type = EVENT_SAVED,
+								       .now = stage->now,
+								       .saved = &record });
+	assert(reader.good_len == file->len);
+	wire_records_done(&reader);
+}
+
 void stage_start(struct stage *stage, uint32_t number)
 {
+	uint32_t starts = stage->hosts[number].starts++;
 	struct endpoint keeper = stage_endpoint(0);
 	struct settings settings = {
 		.uid = uid_of(stage, number),
 		.sign_key = key_of(number),
 		.member_codec = &member_codec,
-		.incarnation = 1,
-		.nonce = number + 1,
+		.incarnation = starts + 1,
+		.nonce = starts * STAGE_CORES + number + 1,
 		.seed = number,
 		.facts = { .agent_version = "0.2.0", .kernel_version = "6.8.0-51-generic" },
 		.new_cluster = { { 1 } },
@@ -294,24 +402,29 @@ void stage_start(struct stage *stage, uint32_t number)
 
 	write_name(settings.name, number);
 	stage->cores[number] = core_new();
+	for (int file = 0; file < STORE_FILE_COUNT; file++)
+		recall_file(stage, number, (enum store_file)file);
 	step_core(stage, number, (struct event){ .type = EVENT_START, .start = &start });
 	deliver_all(stage);
 }
 
-void stage_init(struct stage *stage, const char *secret)
+void stage_init(struct stage *stage)
 {
 	*stage = (struct stage){ .now = { .ms = 1000000 } };
 	arena_init(&stage->arena, ARENA_UNLIMITED);
 	identity_make(&stage->keeper, (const uint8_t[32]){ 1 }, &(struct binding){ 0 });
-	if (keyring_decode(bytes_of(secret), "weft", &stage->keyring, NULL) < 0)
+	if (keyring_decode(bytes_of(SECRET), "weft", &stage->keyring, NULL) < 0)
 		abort();
 	stage_start(stage, 0);
 }
 
 void stage_done(struct stage *stage)
 {
-	for (int i = 0; i < STAGE_CORES; i++)
+	for (int i = 0; i < STAGE_CORES; i++) {
 		core_free(stage->cores[i]);
+		for (int file = 0; file < STORE_FILE_COUNT; file++)
+			free(stage->hosts[i].files[file].data);
+	}
 	free(stage->ropes);
 	free(stage->due);
 	arena_done(&stage->arena);
@@ -395,7 +508,7 @@ static void send_record(struct stage *stage, uint32_t link, uint32_t number, boo
 
 void stage_play(struct stage *stage, uint32_t number, unsigned what)
 {
-	struct message hello = hello_of(stage, number, LINK_WANT_COMMAND);
+	struct message hello = hello_of(stage, number, 0, LINK_WANT_COMMAND);
 	const struct link *held = links_up_with(&stage->cores[0]->links, &hello.hello.uid);
 	bool dials = !held;
 	uint32_t link = dials ? stage_connect(stage, number, hello.hello.listen) : held->id;
@@ -410,4 +523,12 @@ void stage_play(struct stage *stage, uint32_t number, unsigned what)
 		send_record(stage, link, number, what & PLAY_MOVED);
 	if (dials)
 		stage_close(stage, link);
+}
+
+void stage_join(struct stage *stage, uint32_t first, uint32_t end)
+{
+	for (uint32_t number = first; number < end; number++) {
+		stage_play(stage, number, PLAY_JOIN);
+		stage_pass(stage, 10);
+	}
 }

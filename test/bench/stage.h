@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * A large cluster for played.c. Numbers below STAGE_CORES are real cores, and 0 is the keeper. All
+ * A large cluster for played.c and shaken.c.
+ *
+ * Numbers below STAGE_CORES are real cores, and 0 is the keeper. All
  * others are played: they attach at the keeper and sign their records, answer when they are
  * dialled, and agree with every PING. Messages take no time, and stores never fail.
  */
@@ -24,6 +26,14 @@ struct stage {
 	struct instant now;
 	struct core *cores[STAGE_CORES]; /* owned; NULL: not started */
 	struct cost costs[STAGE_CORES];
+	struct stage_host {
+		uint32_t starts;
+		bool cut_off;
+		struct stage_file {
+			size_t len, cap;
+			uint8_t *data; /* owned */
+		} files[STORE_FILE_COUNT];
+	} hosts[STAGE_CORES];
 	struct identity keeper;
 	struct keyring keyring;
 	size_t n_ropes, cap_ropes, n_due, cap_due;
@@ -37,10 +47,15 @@ struct stage {
 };
 
 double stage_cpu_ms(void);
-void stage_init(struct stage *stage, const char *secret);
+void stage_init(struct stage *stage);
 void stage_done(struct stage *stage);
 void stage_start(struct stage *stage, uint32_t number);
 void stage_pass(struct stage *stage, int64_t ms);
+/* Aborts unless the running cores soon are ready, and have one ledger and all its records. */
+void stage_agree(struct stage *stage);
+void stage_kill(struct stage *stage, uint32_t number); /* its files stay */
+void stage_cut_off(struct stage *stage, uint32_t number, bool cut_off);
+void stage_move_keeper(struct stage *stage, const char *heir);
 struct endpoint stage_endpoint(uint32_t number);
 
 /* A link to the keeper, with its handshake done. */
@@ -52,3 +67,4 @@ enum { PLAY_ATTACH = 1, PLAY_ACQUIRE = 2, PLAY_SAY = 4, PLAY_MOVED = 8, PLAY_JOI
 
 /* A played member dials the keeper, does these things and hangs up. */
 void stage_play(struct stage *stage, uint32_t number, unsigned what);
+void stage_join(struct stage *stage, uint32_t first, uint32_t end);

@@ -23,11 +23,12 @@ def test():
     for name, goal in GOALS.items():
         check.must(figures[30, name] <= goal, f"{name} is {figures[30, name]}, the goal {goal}")
     check.must((1200, "power_cut_s") in figures, "no power cut is reckoned")
-    rss = figures[int(sizes[-1]), "rss_mib"]
-    check.must(rss < 10, f"an agent with {sizes[-1]} peers has {rss} MiB, the goal is 10")
-    for name, most in (("busy_keeper", 1.5), ("keeper", 0.5)):  # a copy of the ledger takes 1
+    for name in ("rss_peak_mib", "writing_keeper_peak_mib", "status_peak_mib"):
+        mib = figures[int(sizes[-1]), name]
+        check.must(mib < 10, f"{name} with {sizes[-1]} peers is {mib}, the goal is 10")
+    for name in ("busy_keeper", "keeper"):  # a copy of the ledger takes 1
         extra = figures[1200, f"{name}_heap_mib"] - figures[1200, "core_heap_mib"]
-        check.must(extra < most, f"{name} holds {extra} MiB more than another core")
+        check.must(extra < 0.5, f"{name} holds {extra} MiB more than another core")
 
 
 if __name__ == "__main__":

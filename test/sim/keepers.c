@@ -510,7 +510,7 @@ const struct story keepers[] = {
 	{ "a-file-moves-into-the-api-server", "then the keeper changes by itself", 3,
 	  tell_move_to_store },
 	{ "missed-terms", "two neighbours bring a node into the newest", 5, tell_missed_terms },
-	{ "a-move-among-many", "all follow in two seconds", 100, tell_large_move },
+	{ "a-move-among-many", "all follow in two seconds", 300, tell_large_move },
 	{ "a-lost-keeper", "taken after ten minutes, by a majority; it gives way", 3,
 	  tell_keeper_lost },
 	{ "taken-twice-at-once", "the smaller uid goes on", 4, tell_taken_at_once },

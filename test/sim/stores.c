@@ -60,14 +60,16 @@ static void remove_node(struct world *world, uint32_t n)
 	world->api->nodes[n - 1].deleted = true;
 }
 
-/* n1 is the keeper. Each has a pod; the other nodes do not exist yet. */
+/* n1 is the keeper. The first 50 have a pod; the other nodes do not exist yet. */
 static void begin_with(struct world *world, uint32_t nodes)
 {
 	world->climate.shared = true;
 	for (uint32_t i = 0; i < world->n_nodes; i++)
 		world->api->nodes[i].deleted = true;
-	for (uint32_t n = 1; n <= nodes; n++)
+	for (uint32_t n = 1; n <= nodes && n <= WORLD_SMALL; n++)
 		join_node(world, n, 3000);
+	create_nodes(world, WORLD_SMALL + 1, nodes);
+	await_ready(world, WORLD_SMALL + 1, nodes, 30000);
 }
 
 static void cut_off(struct world *world, uint32_t n, bool cut)
@@ -553,6 +555,7 @@ const struct story stores[] = {
 	{ "shared-crowd", "the same with many", 200, tell_first_start },
 	{ "shared-keeper-dies", "the next one serves within 30 s", 4, tell_keeper_dies },
 	{ "shared-keeper-of-many-dies", "the same when few watch", 24, tell_keeper_dies },
+	{ "shared-keeper-of-hundreds-dies", "the same", 200, tell_keeper_dies },
 	{ "shared-survivors", "they hear each other while the Lease runs out", 3, tell_survivors },
 	{ "shared-survivor-alone", "it serves within 30 s", 2, tell_lone_survivor },
 	{ "shared-survivor-reboots", "a late link prolongs no wait", 3, tell_survivor_reboots },

@@ -94,6 +94,9 @@ static bool is_needed(struct reset *reset)
 		 "which hands the ledger over, or "
 		 "give up the cluster with 'weftd --reset=force'",
 		 reset->n_orphans, reset->n_orphans == 1 ? "" : "s");
+	log_line(reset->log, LOG_ERR,
+		 "if this machine is a copy of the keeper -> do not leave; run 'weftd "
+		 "--reset=force', which does not affect the original");
 	return true;
 }
 

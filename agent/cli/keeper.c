@@ -80,6 +80,18 @@ static enum exit_status run_move(const struct call *call)
 
 static bool operator_agrees(const struct call *call)
 {
+	Weft__Local__StatusAsk what = WEFT__LOCAL__STATUS_ASK__INIT;
+	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = client_ask_status(call, &what);
+
+	if (!answer)
+		return false;
+	if (answer->status->is_keeper) {
+		fputs("This node is the keeper already. Go on only if 'weftctl status' says so.\n"
+		      "In 10 s it begins a new term, and gives up versions that no node shows.\n"
+		      "If it is a copy of a machine that runs, addresses can be given twice.\n",
+		      stderr);
+		return client_agrees("Begin a new term?");
+	}
 	fprintf(stderr,
 		"In 10 s this node becomes the keeper, with the newest ledger that it can get.\n"
 		"Make sure that the old keeper%s is off.\n"

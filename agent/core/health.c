@@ -69,8 +69,11 @@ const char *health_lost_keeper(struct core *core)
 const char *health_detail(struct core *core)
 {
 	char waiting[TEXT_LEN_MAX + 1];
+	const char *moved = moved_advice(core);
 	struct answer why;
 
+	if (moved)
+		return moved;
 	if (clone_alarm(core))
 		return "another agent runs with this node's identity: give each node its own "
 		       "disk and machine-id; this ends 5 min after the copy, or with a restart";
@@ -85,6 +88,8 @@ const char *health_detail(struct core *core)
 		founding_waiting_for(core, waiting);
 		return out_text(&core->out, "%s", waiting);
 	}
+	if (take_lacks_log(core))
+		return "this node is the keeper, but has no usable keeper.log: " TAKE_ADVISE_LOG;
 	if (core->view.version == 0 && core->session.state != SESSION_ATTACHED)
 		return "the cluster's ledger has not arrived yet: no linked peer has it; "
 		       "is the keeper's agent running?";

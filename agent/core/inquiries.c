@@ -116,7 +116,7 @@ static const struct peer_row *row_behind(const struct core *core, const struct l
 }
 
 /* A member counts with any boot: all nodes may have come back with new addresses. */
-static bool may_be_cut_off(const struct core *core, const struct uid *sought)
+bool inquiries_may_be_cut_off(const struct core *core, const struct uid *sought)
 {
 	for (size_t i = 0; i < core->links.n; i++) {
 		const struct link *link = core->links.items[i];
@@ -142,7 +142,7 @@ static void search_session(struct core *core, struct inquiry *inquiry, bool prov
 		(void)dial_probe_at(core, &inquiry->place);
 	}
 	/* When all nodes are replaced there is no third member; the API server stands for one. */
-	if (!proven && may_be_cut_off(core, &inquiry->sought.uid))
+	if (!proven && inquiries_may_be_cut_off(core, &inquiry->sought.uid))
 		inquiry->silent_ms = 0;
 	else if (slot == MEMBER_NONE || core->members.slots[slot]->accusation ||
 		 MUTANT(no_accusation))
@@ -212,14 +212,13 @@ bool inquiries_stamp(struct core *core, const struct link *link, struct command 
 	return command->observed.found != FOUND_NOTHING;
 }
 
-/* A file's keeper runs here and nowhere else, whatever address its row names. */
+/* moved.c has searched for a file's keeper. */
 void inquiries_stamp_own(const struct core *core, struct command *command)
 {
 	const struct peer_row *row = ledger_contested_row(&core->view, command);
 	struct endpoint place = row ? place_of(core, row) : command->observed.endpoint;
 
-	if (!core->settings.platform ||
-	    GUARD(keeper_in_place, endpoint_eq(&place, &command->observed.endpoint)))
+	if (GUARD(keeper_in_place, endpoint_eq(&place, &command->observed.endpoint)))
 		command->observed.found = FOUND_ITSELF;
 	else
 		command->observed.found = FOUND_AWAY;

@@ -60,6 +60,7 @@ enum bye_reason {
 	BYE_PROTOCOL,
 	BYE_SLOW,
 	BYE_SUPERSEDED,
+	BYE_TWIN, /* another machine with the receiver's uid has the link */
 	BYE_REASON_COUNT,
 };
 

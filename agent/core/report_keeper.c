@@ -69,13 +69,17 @@ void report_keeper(struct core *core, struct status_keeper *ret)
 	*ret = (struct status_keeper){ .store = shared ? "kubernetes" : "file",
 				       .term = core->trust.term };
 	if (keeper_is_active(core->keeper)) {
-		ret->state = witness_heard(core) ? "alive" : "asking";
+		ret->state = witness_heard(core) && !take_holds(&core->take) ? "alive" : "asking";
+		if (take_holds(&core->take))
+			ret->advice = "this node has taken the ledger, and writes nothing until "
+				      "most nodes follow it; a restarted node may need 10 min";
 	} else if (ledger_is_keeper(value, &core->settings.uid)) {
 		ret->state = "restoring";
 		ret->advice = "this node is the keeper, but its keeper.log lacks the newest "
 			      "ledger: no node "
 			      "gets a new block. If this lasts although the disk has room and the "
-			      "other nodes run, run 'weftctl keeper take' here";
+			      "other nodes run, run 'weftctl keeper take' here, unless this "
+			      "machine is a copy";
 	} else if (core->view.version == 0) {
 		ret->state = "unknown";
 	} else if (!instant_is_never(core->trust.missing_since)) {

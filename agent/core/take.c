@@ -66,6 +66,12 @@ static struct census count_nodes(const struct core *core, const struct ledger *v
 	return census;
 }
 
+bool take_lacks_log(const struct core *core)
+{
+	return newest_value(core)->version == 0 &&
+	       sign_pk_eq(&core->trust.keeper_pk, &core->settings.sign_key.pk);
+}
+
 /* False: the client is told why not. */
 static bool may_take(struct core *core, uint32_t client)
 {
@@ -76,6 +82,9 @@ static bool may_take(struct core *core, uint32_t client)
 	if (!GUARD(take_a_file, !value->config.shared))
 		answer_refuse(core, client, ANSWER_FAILED, "its keeper changes by itself",
 			      "the ledger is in Kubernetes");
+	else if (take_lacks_log(core))
+		answer_refuse(core, client, ANSWER_FAILED, TAKE_ADVISE_LOG,
+			      "this node has no ledger to continue from");
 	else if (!named && !ledger_member(value, &core->settings.uid))
 		answer_refuse(core, client, ANSWER_FAILED,
 			      "run it on a node that has joined and still runs",
@@ -133,10 +142,40 @@ void take_requested(struct core *core, uint32_t client, const struct keeper_requ
 	take_become(core, TAKE_ANNOUNCED);
 }
 
-void take_client_gone(struct take *take, uint32_t client)
+void take_client_gone(struct core *core, uint32_t client)
 {
-	if (take->client == client)
-		take->client = 0;
+	if (core->take.client != client)
+		return;
+	core->take.client = 0;
+	if (core->take.state != TAKE_ANNOUNCED || MUTANT(take_outlives_client))
+		return;
+	out_trace(&core->out, TRACE_INFO, "'weftctl keeper take' was interrupted -> cancelled");
+	take_become(core, TAKE_NONE);
+}
+
+bool take_holds(const struct take *take)
+{
+	return !GUARD(take_is_followed, take->n_awaited == 0);
+}
+
+void take_count_followers(struct core *core)
+{
+	size_t n_linked = 0, n = 0;
+
+	if (keeper_is_silent(core->keeper))
+		core->take.n_awaited = 0;
+	if (core->take.n_awaited == 0 || !keeper_is_active(core->keeper))
+		return;
+	for (size_t i = 0; i < core->links.n; i++) {
+		const struct link *link = core->links.items[i];
+
+		if (link->state != LINK_UP || !ledger_member(&core->view, &link->uid))
+			continue;
+		n_linked++;
+		n += sign_pk_eq(&link->feed.shows, &core->view.config.term_pk);
+	}
+	if (n >= core->take.n_awaited || (n >= TAKE_FOLLOWERS_MIN && 2 * n > n_linked))
+		core->take.n_awaited = 0;
 }
 
 static void begin_taken_term(struct core *core)
@@ -151,6 +190,8 @@ static void begin_taken_term(struct core *core)
 		&core->out, TRACE_WARN,
 		"the operator says that this node takes the ledger -> continuing from version %llu",
 		(unsigned long long)value->version);
+	core->take.n_awaited = count_nodes(core, value).n / 2;
+	core->moved.cleared = true;
 	terms_begin(core, value, ledger_term_of(core->terms.proven));
 	take_become(core, TAKE_BEGUN);
 }
@@ -165,7 +206,7 @@ void take_run(struct core *core)
 			  "the keeper has been missing for 10 min -> if it is gone for good, "
 			  "run 'weftctl keeper take' on one node");
 	take->advised = lost;
-	if (take->state == TAKE_BEGUN && keeper_is_active(core->keeper)) {
+	if (take->state == TAKE_BEGUN && keeper_is_active(core->keeper) && !take_holds(take)) {
 		answer_done(core, take->client);
 		take->client = 0;
 	}
@@ -178,8 +219,13 @@ void take_run(struct core *core)
 	/* A disk that has room again tomorrow must not begin a term by itself. */
 	if (!keeper_is_active(core->keeper) && !MUTANT(take_waits_for_ever))
 		keeper_stop(core->keeper, &core->out);
-	answer_refuse(core, take->client, ANSWER_FAILED, "weftd's log says why",
-		      "this node could not store the ledger");
+	if (keeper_is_active(core->keeper))
+		answer_refuse(core, take->client, ANSWER_FAILED,
+			      "it writes nothing until they do: watch 'weftctl keeper'",
+			      "this node has begun a term, but too few nodes follow it yet");
+	else
+		answer_refuse(core, take->client, ANSWER_FAILED, "weftd's log says why",
+			      "this node could not store the ledger");
 	take_become(core, TAKE_NONE);
 }
 

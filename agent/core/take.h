@@ -6,10 +6,16 @@
  *   NONE --typed--> ANNOUNCED --10 s, and still allowed--> BEGUN --the others know--> NONE
  *
  * Our record says so in both states: of two nodes that take at once, the smaller uid goes on.
+ * The new keeper writes nothing until others follow it: till then the old one would win.
  */
 #include "core/event.h"
 
 enum { TAKE_ANNOUNCE_MS = 10000, TAKE_STORE_MS = 15000, TAKE_SPREAD_MS = 60000 };
+enum { TAKE_FOLLOWERS_MIN = 3 }; /* where the neighbours stand for a large cluster */
+
+#define TAKE_ADVISE_LOG                                                                       \
+	"start another node, which may have the ledger, or restore the file, or give up the " \
+	"cluster with 'weftd --reset'"
 
 enum take_state { TAKE_NONE, TAKE_ANNOUNCED, TAKE_BEGUN, TAKE_STATE_COUNT };
 
@@ -18,6 +24,7 @@ struct take {
 	uint32_t client;
 	bool advised;         /* the log has said that the keeper is lost */
 	struct instant since; /* of the state */
+	size_t n_awaited;     /* followers that make a majority; 0: the keeper may write */
 	size_t n_without;
 	struct uid without[KEEPER_WITHOUT_MAX];
 };
@@ -25,6 +32,10 @@ struct take {
 struct core;
 
 void take_requested(struct core *core, uint32_t client, const struct keeper_request *request);
-void take_client_gone(struct take *take, uint32_t client);
+void take_client_gone(struct core *core, uint32_t client);
+/* This node began its term, and has no ledger now. */
+bool take_lacks_log(const struct core *core);
+void take_count_followers(struct core *core);
+bool take_holds(const struct take *take);
 void take_run(struct core *core);
 struct instant take_deadline(const struct take *take);

@@ -165,6 +165,8 @@ void terms_run(struct core *core)
 	bool named = ledger_is_keeper(&core->view, &core->settings.uid);
 
 	trust_run(core);
+	moved_run(core);
+	take_count_followers(core);
 	witness_run(core);
 	if (named && keeper_is_silent(core->keeper) && !core->view.config.shared) {
 		resume_keeping(core);

@@ -263,12 +263,22 @@ const struct link *trust_rival(const struct core *core)
 
 /* ---- over time */
 
+/* In a large cluster such a node accuses nobody (detector.c), so its records prove no life. */
+static bool is_isolated(const struct core *core)
+{
+	for (size_t i = 0; i < core->links.n; i++)
+		if (core->links.items[i]->state == LINK_UP &&
+		    ledger_member(&core->view, &core->links.items[i]->uid))
+			return false;
+	return core->view.n_attached > DETECTOR_ALONE_MAX;
+}
+
 bool trust_is_alive(const struct core *core, const struct uid *uid)
 {
 	const struct member *member = members_by_uid(&core->members, uid);
 
-	return (member && !member->accusation) || uid_eq(uid, &core->settings.uid) ||
-	       links_up_with(&core->links, uid);
+	return (member && !member->accusation && GUARD(alive_by_hearsay, !is_isolated(core))) ||
+	       uid_eq(uid, &core->settings.uid) || links_up_with(&core->links, uid);
 }
 
 static void probe_row(struct core *core, const struct peer_row *row)

@@ -28,7 +28,7 @@ void witness_backdate(struct core *core, struct instant since, uint64_t stored)
 
 bool witness_heard(const struct core *core)
 {
-	return !core->witness.asking;
+	return !core->witness.asking && !moved_holds(core);
 }
 
 void witness_end(struct core *core)
@@ -130,7 +130,7 @@ void witness_run(struct core *core)
 		return;
 	witness->asking = false;
 	witness->linked = linked;
-	keeper_hold(core->keeper, false);
+	keeper_hold(core->keeper, moved_holds(core) || take_holds(&core->take));
 }
 
 struct instant witness_deadline(const struct core *core)

@@ -5,6 +5,7 @@
 address exists twice in any namespace, and all pods are reached."""
 
 import pathlib
+import shutil
 import subprocess
 
 import addresses
@@ -110,11 +111,23 @@ def disk_is_cloned(cluster, node):
     serve(node, "original")
 
 
+def keeper_is_cloned(cluster, _):
+    keeper, copy = cluster.nodes[0], cluster.add_node(5)
+    copy.run("mkdir", "-m", "700", "/var/lib/weft")
+    restore(copy, save(keeper, *DISK, "/var/lib/weft/keeper.log"))
+    shutil.copyfile(keeper.machine_id, copy.machine_id)
+    copy.agent.start(*[copy.address if word == keeper.address else word
+                       for word in keeper.agent.options])
+    copy.agent.wait_log("this keeper also runs elsewhere")
+    must_refuse(copy, "no block")
+    serve(keeper, "original")
+
+
 def test():
     with Cluster(3) as cluster:
         cluster.attach_pods(1)
         for event in (clock_jumps, disk_and_run_go_back, disk_goes_back, last_records_are_damaged,
-                      all_are_power_cycled, disk_is_cloned):
+                      all_are_power_cycled, disk_is_cloned, keeper_is_cloned):
             event(cluster, cluster.nodes[2])
             addresses.must_work(cluster.nodes)
             step(event.__name__.replace("_", " "))

@@ -328,6 +328,48 @@ static void tell_heir_dies(struct world *world)
 	expect_keeper(world, 1, 2);
 }
 
+/* The cut heals before n3 follows. n1 wins, so n2 must not have written. */
+static void tell_unfollowed_take(struct world *world)
+{
+	start_cluster(world);
+	cut_after(world, 1);
+	pass(world, LOST_MS);
+	world->checker->chosen.may_lose = true;
+	keeper_take(world, nth(world, 2), NULL);
+	pass(world, TAKE_ANNOUNCE_MS + 500);
+	forget(world, 1);
+	pass(world, 500);
+	expect(world, ledger_member(&nth(world, 2)->core->view, &nth(world, 1)->uid),
+	       "n2 writes before any node follows it");
+	cut_after(world, 2);
+	net_cut(world, 0, 1, true);
+	net_cut(world, 0, 2, false);
+	net_cut(world, 2, 0, false);
+	pass(world, 60000);
+	net_mend_all(world);
+	pass(world, 90000);
+	expect_keeper(world, 1, 3);
+}
+
+static void tell_last_survivor(struct world *world)
+{
+	const char *off[] = { "n2", "n3", "n4", "n5", "n6", "n7", "n8" };
+	struct keeper_request typed = { .take = true, .n_without = 7, .without = off };
+	struct request request = { .type = REQUEST_KEEPER, .keeper = &typed };
+
+	start_cluster(world);
+	for (uint32_t n = 1; n <= 8; n++)
+		host_off(world, n);
+	pass(world, LOST_MS);
+	take_on(world, 9, NULL);
+	expect_keeper(world, 1, 1);
+	node_feed(world, nth(world, 9),
+		  &(struct event){ .type = EVENT_REQUEST, .request = &request });
+	pass(world, 15000);
+	expect_keeper(world, 9, 2);
+	expect_new_session(world, 9);
+}
+
 /* ---- a store that goes back */
 
 static void move_on_from_snapshot(struct world *world)
@@ -392,6 +434,17 @@ static void tell_log_lost(struct world *world)
 	nth(world, 1)->disk.file[STORE_KEEPER].data[WIRE_RECORDS_HEADER_LEN + 20] ^= 1;
 	expect_new_session(world, 1);
 	expect_keeper(world, 1, 2);
+}
+
+static void tell_only_log_lost(struct world *world)
+{
+	start_cluster(world);
+	host_off(world, 1);
+	nth(world, 1)->disk.file[STORE_KEEPER].data[WIRE_RECORDS_HEADER_LEN + 20] ^= 1;
+	host_on(world, 1);
+	pass(world, 1000);
+	expect(world, strstr(health_detail(nth(world, 1)->core), "weftd --reset"),
+	       "the status names no way out");
 }
 
 static void tell_copied_keeper(struct world *world)
@@ -524,6 +577,7 @@ const struct story keepers[] = {
 	{ "the-keepers-files-put-back", "it waits however long it is alone", 3,
 	  tell_files_put_back },
 	{ "a-damaged-keeper-log", "the members' copy restores it", 3, tell_log_lost },
+	{ "the-only-ledger-is-lost", "the status says what to do", 1, tell_only_log_lost },
 	{ "a-copied-keeper", "the copy begins no term", 4, tell_copied_keeper },
 	{ "backups-taken", "a power cut destroys the keeper: the newest counts", 4,
 	  tell_backup_taken },
@@ -531,5 +585,7 @@ const struct story keepers[] = {
 	{ "backups-restore-the-object", "... or the ConfigMap too", 4,
 	  tell_backup_restores_object },
 	{ "backups-unfit", "old or false ones are ignored", 5, tell_unfit_backups },
+	{ "a-take-that-nobody-follows", "it writes nothing", 3, tell_unfollowed_take },
+	{ "the-last-of-nine", "it accuses nobody, and can take", 9, tell_last_survivor },
 	{ 0 },
 };

@@ -5,6 +5,7 @@
  */
 #include "checker.h"
 #include "core/state.h"
+#include "keeper_faults.h"
 #include "network.h"
 #include "script.h"
 
@@ -233,6 +234,74 @@ static void tell_two_operators(struct world *world)
 	       "one leave and one forget have not acted once each");
 }
 
+/* ---- a keeper at another address */
+
+/* n4 has the newest keeper.log, and cannot reach the first nodes. */
+static void fork_keeper(struct world *world, uint32_t n_hidden)
+{
+	start_three(world);
+	node_crash(world, nth(world, 4), false);
+	node_copy_disk(world, nth(world, 4), nth(world, 1));
+	memcpy(nth(world, 4)->name, "n1", 3);
+	for (uint32_t i = 0; i < n_hidden; i++) {
+		net_cut(world, i, 3, true);
+		net_cut(world, 3, i, true);
+	}
+	node_boot(world, nth(world, 4));
+	start(world, 4);
+	pass(world, n_hidden ? 120000 : 5000);
+	node_stop(world, nth(world, 1));
+	pass(world, 90000);
+	expect(world, nth(world, 4)->core->session.epoch == 0, "the copy has attached itself");
+	start(world, 1);
+	pass(world, 10000);
+	node_crash(world, nth(world, 4), false);
+	node_lose_run(world, nth(world, 2));
+	start(world, 2);
+	expect_joined(world, 2);
+}
+
+static void tell_fork_meets_original(struct world *world)
+{
+	fork_keeper(world, 0);
+}
+
+static void tell_fork_meets_members(struct world *world)
+{
+	fork_keeper(world, 1);
+}
+
+static void tell_fork_alone(struct world *world)
+{
+	fork_keeper(world, 3);
+}
+
+static void reboot_n1_elsewhere(struct world *world)
+{
+	node_crash(world, nth(world, 1), false);
+	node_move(world, nth(world, 1), nth(world, 1)->ip + 256);
+	node_boot(world, nth(world, 1));
+	start(world, 1);
+}
+
+static void tell_keeper_moves(struct world *world)
+{
+	start_all(world);
+	reboot_n1_elsewhere(world);
+	expect_joined(world, 1);
+	expect(world, chosen_count(checker_chosen(world->checker), BLOCK_COOLING) == 1,
+	       "the old block does not cool");
+}
+
+static void tell_last_keeper_moves(struct world *world)
+{
+	start_all(world);
+	node_crash(world, nth(world, 2), false);
+	reboot_n1_elsewhere(world);
+	keeper_take(world, nth(world, 1), "n2");
+	expect_joined(world, 1);
+}
+
 const struct story snapshots[] = {
 	{ "an-old-disk", "its block is another node's by now", 4, tell_disk_restored },
 	{ "a-snapshot-with-memory", "the same: the clock's jump holds ADD", 4,
@@ -246,5 +315,11 @@ const struct story snapshots[] = {
 	{ "clocks-jump", "pods wait only while no other node answers", 4, tell_clocks_jump },
 	{ "two-operators", "their commands are ordered, and each acts once", 4,
 	  tell_two_operators },
+	{ "a-keeper-meets-its-original", "the copy never writes", 4, tell_fork_meets_original },
+	{ "a-keeper-hears-of-its-original", "the same", 4, tell_fork_meets_members },
+	{ "a-copied-keeper-alone", "the same", 4, tell_fork_alone },
+	{ "the-keeper-reboots-elsewhere", "its old block cools", 3, tell_keeper_moves },
+	{ "a-lone-keeper-reboots-elsewhere", "it waits for no member", 1, tell_keeper_moves },
+	{ "the-last-node-reboots-elsewhere", "a take ends its wait", 2, tell_last_keeper_moves },
 	{ 0 },
 };

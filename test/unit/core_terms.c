@@ -519,6 +519,29 @@ static void a_keeper_that_returns_in_time_stays(void)
 	end();
 }
 
+static void an_interrupted_take_is_cancelled(void)
+{
+	start_keeper(3);
+	type((struct keeper_request){ .take = true });
+	CHECK_INT(door.core->take.state, TAKE_ANNOUNCED);
+	door_step(&door,
+		  (struct event){ .type = EVENT_REQUEST_GONE, .client = door.core->take.client });
+	CHECK_UINT(term_after(20), 1);
+	end();
+}
+
+static void a_take_without_followers_is_no_success(void)
+{
+	start_keeper(3);
+	type((struct keeper_request){ .take = true });
+	CHECK_UINT(term_after(30), 2);
+	CHECK_STR(door.answer.text, "this node has begun a term, but too few nodes follow it yet");
+	CHECK(warns(&door, "writes nothing"));
+	send_rows(2, 0, 16384);
+	CHECK(!warns(&door, "writes nothing"));
+	end();
+}
+
 int main(void)
 {
 	RUN(votes_count_by_address_and_row);
@@ -542,6 +565,8 @@ int main(void)
 	RUN(a_keeper_that_went_back_begins_on_the_newest);
 	RUN(only_the_node_that_was_asked_can_agree);
 	RUN(a_keeper_that_returns_in_time_stays);
+	RUN(an_interrupted_take_is_cancelled);
+	RUN(a_take_without_followers_is_no_success);
 	RUN(a_returning_keeper_waits_among_rivals);
 	RUN(a_restarted_neighbour_seconds_a_term);
 	RUN(a_late_heir_asks_first);

@@ -104,6 +104,22 @@ void fault_lose_keeper(struct world *world, struct node *node, const struct step
 	switch_on(world, keeper);
 }
 
+/* At another address than its row's it may be a copy, and waits for the operator (3.2). */
+static void confirm_original(struct world *world, struct node *keeper)
+{
+	const struct core *core = keeper->core;
+	const struct peer_row *row = core ? ledger_member(&core->view, &keeper->uid) : NULL;
+	struct endpoint here;
+
+	if (!row || keeper != keeper_of(world) || keeper_is_active(core->keeper))
+		return;
+	here = core_listen(core);
+	if (endpoint_eq(&row->endpoint, &here))
+		return;
+	keeper_take(world, keeper, NULL);
+	pass(world, 30000);
+}
+
 void fault_put_keeper_back(struct world *world, struct node *node, const struct step *step)
 {
 	struct node *keeper = calm_down(world, &world->put_keeper_back);
@@ -120,6 +136,7 @@ void fault_put_keeper_back(struct world *world, struct node *node, const struct 
 	node_put_back(world, keeper);
 	keeper->snapshot.incarnation = 0;
 	switch_on(world, keeper);
+	confirm_original(world, keeper);
 }
 
 bool a_node_lacks_a_second_voice(const struct world *world)

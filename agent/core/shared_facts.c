@@ -104,7 +104,7 @@ static bool block_has_forked(const struct core *core, uint32_t at)
 	if (known)
 		return !MUTANT(fork_by_owner) && known->changed <= stored->version &&
 		       known->changed != owner->changed;
-	/* That owner has come since the restore, or had gone before it. Clocks alone can be wrong. */
+	/* That owner has come since the restore, or had gone before it. Clocks can be wrong. */
 	return !MUTANT(fork_by_time) && theirs->minute > ours->minute &&
 	       GUARD(fork_owner_lives, links_up_with(&core->links, &owner->uid));
 }

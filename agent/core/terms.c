@@ -147,7 +147,7 @@ static void outbid_rival(struct core *core)
 	const struct link *rival = rival_to_outbid(core);
 
 	if (!rival || !GUARD(outbid_paced, instant_reached(core->out.now, core->terms.again_at)) ||
-	    !witness_heard(core) ||
+	    !witness_heard(core) || !GUARD(outbid_between_writes, !keeper_unshared(core->keeper)) ||
 	    (core->view.config.shared && core->shared.state != SHARED_KEEPING) ||
 	    !GUARD(outbid_by_larger_side,
 		   trust_outnumbers(core, rival) && !trust_is_outvoted(core)))

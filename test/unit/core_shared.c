@@ -233,6 +233,29 @@ static void a_fork_shows_under_a_later_change_of_the_block(void)
 	door_done(&door);
 }
 
+/* Else the write's answer makes the keeper read the value, and wait for the rival's term. */
+static void a_rival_interrupts_no_write(void)
+{
+	struct link *rival;
+	struct door door;
+
+	start_alone(&door);
+	rival = links_find(&door.core->links, door_accept(&door, door_hello_of(&door, 20)));
+	api.silent = 1 << CALL_WRITE_LEDGER;
+	submit_attach(&door, 21);
+	rival->feed.shows = (struct sign_pk){ { 1 } };
+	rival->term = (struct link_term){ .number = 2,
+					  .since = instant_add_ms(door.now, -TERMS_RIVAL_MS) };
+	rival->has_version = UINT64_MAX;
+	wait(&door, 0);
+	api.silent = 0;
+	deliver(&door, api.answers[0]);
+	door_wait(&door, 1000);
+	CHECK(door.core->shared.state == SHARED_KEEPING);
+	CHECK_UINT(api.value.config.term, 3);
+	door_done(&door);
+}
+
 int main(void)
 {
 	RUN(a_failed_write_shows_nothing_and_keeps_the_term);
@@ -245,5 +268,6 @@ int main(void)
 	RUN(one_of_many_rests_between_watches);
 	RUN(a_frozen_node_watches_the_lease_anew);
 	RUN(a_fork_shows_under_a_later_change_of_the_block);
+	RUN(a_rival_interrupts_no_write);
 	return check_report();
 }

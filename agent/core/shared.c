@@ -189,8 +189,7 @@ static bool may_build_on(const struct core *core, const struct ledger *base)
 	       GUARD(shared_awaits_claim, !shared_awaits_stranded(core, base->config.term)) &&
 	       GUARD(shared_on_proven, base->version >= core->terms.proven ||
 					       core->view.version >= core->terms.proven ||
-					       instant_diff_ms(core->out.now, core->shared.since) >=
-						       SHARED_MISSING_MS);
+					       shared_search_is_over(core));
 }
 
 static void begin_term_on(struct core *core, const struct ledger *base)

@@ -81,6 +81,8 @@ bool shared_searches(const struct core *core);
 /* The keeper's node, if gossip does not bring its term; or NULL. */
 const char *shared_node_to_dial(const struct core *core);
 bool shared_hears_of_term_after(const struct core *core, uint64_t term);
+/* This holder has waited long enough for a version that it has once shown. */
+bool shared_search_is_over(const struct core *core);
 /* A neighbour claims a later term than this one. If that is true, it soon takes the Lease. */
 bool shared_awaits_stranded(const struct core *core, uint64_t term);
 /* This keeper has gone on without such a term, so blocks that seem FREE may have pods. */

@@ -60,15 +60,28 @@ bool shared_hears_of_term_after(const struct core *core, uint64_t term)
 }
 
 /* Stranded nodes take the Lease from each other, so their wait must not begin with it. */
-bool shared_awaits_stranded(const struct core *core, uint64_t term)
+static int64_t waited_ms(const struct core *core)
 {
 	const struct shared *shared = &core->shared;
 	struct instant since = shared_is_behind(core) && !MUTANT(stranded_wait_anew)
 				       ? shared->behind_since
 				       : shared->since;
+
+	return instant_diff_ms(core->out.now, since);
+}
+
+/* A node without a ledger searches only while it holds the Lease. */
+bool shared_search_is_over(const struct core *core)
+{
+	return instant_diff_ms(core->out.now, core->shared.since) >= SHARED_MISSING_MS ||
+	       (core->view.version > 0 && waited_ms(core) >= SHARED_MISSING_MS);
+}
+
+bool shared_awaits_stranded(const struct core *core, uint64_t term)
+{
 	int64_t wait_ms = SHARED_MISSING_MS + 2 * lease_longest_rest_ms(core);
 
-	return GUARD(claim_wait_ends, instant_diff_ms(core->out.now, since) < wait_ms) &&
+	return GUARD(claim_wait_ends, waited_ms(core) < wait_ms) &&
 	       shared_hears_of_term_after(core, term);
 }
 

@@ -146,6 +146,30 @@ static void tell_late_list(struct world *world)
 	expect_evidence(world, block, EVIDENCE_INHERITED);
 }
 
+/* n2 and n3 each miss a version that they have shown, and take the Lease from each other. */
+static void tell_old_backups(struct world *world)
+{
+	world->climate.shared = true;
+	start_all(world);
+	pass(world, MINUTE_MS);
+	for (uint32_t n = 2; n <= 3; n++) {
+		nth(world, n)->disk.backup_at_ms = INT64_MAX;
+		add_many(world, n, BLOCK_SIZE);
+	}
+	for (uint32_t n = 1; n <= 3; n++)
+		node_crash(world, nth(world, n), false);
+	world->api->nodes[0].deleted = true;
+	api_delete_ledger(world);
+	checker_shared_loses(world);
+	for (uint32_t n = 2; n <= 3; n++) {
+		node_boot(world, nth(world, n));
+		start(world, n);
+	}
+	pass(world, 2 * MINUTE_MS);
+	expect_joined(world, 2);
+	expect(world, strstr(world->story, "no node has ledger version"), "no version was lost");
+}
+
 const struct story deletions[] = {
 	{ "token-reinstalled", "in place it has its block in 5 s", 3, tell_reinstalled },
 	{ "token-files-lost", "its pod is adopted after the review", 3, tell_files_lost },
@@ -153,5 +177,6 @@ const struct story deletions[] = {
 	{ "nodes-deleted", "the last node frees all blocks, slowly", 9, tell_scaled_down },
 	{ "node-deleted-alive", "reclaimed only when silent; it returns", 3, tell_deleted_alive },
 	{ "node-name-used-again", "the keeper's list is late", 3, tell_late_list },
+	{ "node-deleted-with-ledger", "the others have only old backups", 3, tell_old_backups },
 	{ 0 },
 };

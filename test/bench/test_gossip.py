@@ -23,7 +23,7 @@ def test():
     for name, goal in GOALS.items():
         check.must(figures[30, name] <= goal, f"{name} is {figures[30, name]}, the goal {goal}")
     check.must((1200, "power_cut_s") in figures, "no power cut is reckoned")
-    for name in ("rss_peak_mib", "writing_keeper_peak_mib", "status_peak_mib"):
+    for name in ("rss_peak_mib", "keeper_rss_mib"):
         mib = figures[int(sizes[-1]), name]
         check.must(mib < 10, f"{name} with {sizes[-1]} peers is {mib}, the goal is 10")
     for name in ("busy_keeper", "keeper"):  # a copy of the ledger takes 1

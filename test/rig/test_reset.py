@@ -96,9 +96,13 @@ def routes_of(node):
 def check_refused(cluster, pods):
     """With a running agent nothing is touched, not even in passing."""
     node = cluster.nodes[1]
+
+    def lasting_files():
+        """Without those that the agent writes by its own timers."""
+        return [f for f in world(node)["files"] if not f.endswith((".new", "/ledger-backup"))]
     before = node.state()
-    wait_until(lambda: "/var/lib/weft/cache" in world(node)["files"], READY_S, "its last file")
-    files = world(node)["files"]
+    wait_until(lambda: "/var/lib/weft/cache" in lasting_files(), READY_S, "its last file")
+    files = lasting_files()
     with probe.Stream(pods[0], pods[-1]) as stream:
         done = reset(node)
         must_equal(done.returncode, 1, "exit code of a reset with a running agent")
@@ -107,7 +111,7 @@ def check_refused(cluster, pods):
         stream.wait_more(200)
         must_equal(stream.end()["lost"], 0, "lost while a reset was refused")
     fail_on_difference(before, node.state(), "after a reset that was refused")
-    must_equal(world(node)["files"], files, "files after a reset that was refused")
+    must_equal(lasting_files(), files, "files after a reset that was refused")
 
 
 # ---- the whole

@@ -34,6 +34,59 @@ static bool is_left_out(const struct take *take, const struct uid *uid)
 	return false;
 }
 
+static bool roll_call_counts(const struct core *core)
+{
+	const struct roll_call *call = &core->take.call;
+
+	return call->version > 0 && call->version == newest_value(core)->version &&
+	       instant_diff_ms(core->out.now, call->at) < TAKE_ANSWER_VALID_MS;
+}
+
+static void begin_roll_call(struct core *core)
+{
+	struct roll_call *call = &core->take.call;
+
+	if (call->n_left > 0)
+		return;
+	bitmap_done(&call->answered);
+	*call = (struct roll_call){ .n_left = core->view.n_peers,
+				    .at = core->out.now,
+				    .version = core->view.version };
+}
+
+static struct instant next_call_at(const struct roll_call *call)
+{
+	return call->n_left > 0 ? instant_add_ms(call->at, TAKE_CALL_MS) : instant_never();
+}
+
+static void run_roll_call(struct core *core)
+{
+	struct roll_call *call = &core->take.call;
+
+	if (!roll_call_counts(core) || call->n_left > core->view.n_peers)
+		call->n_left = 0;
+	while (instant_reached(core->out.now, next_call_at(call))) {
+		const struct peer_row *row = &core->view.peers[--call->n_left];
+
+		if (row->status == PEER_ATTACHED && !members_by_uid(&core->members, &row->uid) &&
+		    !trust_is_alive(core, &row->uid) && dial_probe_at(core, &row->endpoint))
+			call->at = core->out.now;
+	}
+}
+
+void take_greeted(struct core *core, const struct hello *hello)
+{
+	const struct peer_row *row = ledger_member(&core->view, &hello->uid);
+
+	if (row && roll_call_counts(core) && sign_pk_eq(&hello->term_pk, &core->trust.term_pk))
+		bitmap_set(&core->take.call.answered, (size_t)(row - core->view.peers));
+}
+
+static bool answered_roll_call(const struct core *core, size_t position)
+{
+	return roll_call_counts(core) && bitmap_test(&core->take.call.answered, position);
+}
+
 struct census { /* of this node and all others but the lost keeper */
 	size_t n, n_alive;
 	const char *absent, *first; /* one that is not alive; one that takes, and goes before us */
@@ -53,7 +106,7 @@ static struct census count_nodes(const struct core *core, const struct ledger *v
 		    ledger_is_keeper(value, &row->uid) || is_left_out(&core->take, &row->uid))
 			continue;
 		census.n++;
-		if (!trust_is_alive(core, &row->uid)) {
+		if (!trust_is_alive(core, &row->uid) && (member || !answered_roll_call(core, i))) {
 			census.absent = row->name;
 			continue;
 		}
@@ -70,6 +123,20 @@ bool take_lacks_log(const struct core *core)
 {
 	return newest_value(core)->version == 0 &&
 	       sign_pk_eq(&core->trust.keeper_pk, &core->settings.sign_key.pk);
+}
+
+static void refuse_minority(struct core *core, uint32_t client, const struct census *census)
+{
+	const char *next = out_text(&core->out,
+				    "start the others and repeat this in %zu s, or name those "
+				    "that are really off: --without %s",
+				    5 + census->n * TAKE_CALL_MS / 1000, census->absent);
+
+	answer_refuse(core, client, ANSWER_FAILED, next,
+		      "only %zu of %zu nodes are alive, so this node may be the one that "
+		      "is cut off",
+		      census->n_alive, census->n);
+	begin_roll_call(core);
 }
 
 /* False: the client is told why not. */
@@ -95,15 +162,7 @@ static bool may_take(struct core *core, uint32_t client)
 			      "keeper move'",
 			      "the keeper has not been missing for 10 min");
 	else if (!GUARD(take_by_majority, 2 * census.n_alive > census.n))
-		answer_refuse(
-			core, client, ANSWER_FAILED,
-			out_text(
-				&core->out,
-				"start the others, or name those that are really off: --without %s",
-				census.absent),
-			"only %zu of %zu nodes are alive, so this node may be the one that "
-			"is cut off",
-			census.n_alive, census.n);
+		refuse_minority(core, client, &census);
 	else if (!GUARD(take_by_smaller_uid, !census.first))
 		answer_refuse(core, client, ANSWER_FAILED, "run 'weftctl keeper' in half a minute",
 			      "%s takes the ledger, too, and goes first", census.first);
@@ -196,6 +255,15 @@ static void begin_taken_term(struct core *core)
 	take_become(core, TAKE_BEGUN);
 }
 
+static struct instant take_state_ends(const struct take *take)
+{
+	if (take->state == TAKE_NONE)
+		return instant_never();
+	if (take->state == TAKE_ANNOUNCED)
+		return instant_add_ms(take->since, TAKE_ANNOUNCE_MS);
+	return instant_add_ms(take->since, take->client ? TAKE_STORE_MS : TAKE_SPREAD_MS);
+}
+
 void take_run(struct core *core)
 {
 	struct take *take = &core->take;
@@ -206,11 +274,12 @@ void take_run(struct core *core)
 			  "the keeper has been missing for 10 min -> if it is gone for good, "
 			  "run 'weftctl keeper take' on one node");
 	take->advised = lost;
+	run_roll_call(core);
 	if (take->state == TAKE_BEGUN && keeper_is_active(core->keeper) && !take_holds(take)) {
 		answer_done(core, take->client);
 		take->client = 0;
 	}
-	if (!instant_reached(core->out.now, take_deadline(take)))
+	if (!instant_reached(core->out.now, take_state_ends(take)))
 		return;
 	if (take->state == TAKE_ANNOUNCED) {
 		begin_taken_term(core);
@@ -231,9 +300,5 @@ void take_run(struct core *core)
 
 struct instant take_deadline(const struct take *take)
 {
-	if (take->state == TAKE_NONE)
-		return instant_never();
-	if (take->state == TAKE_ANNOUNCED)
-		return instant_add_ms(take->since, TAKE_ANNOUNCE_MS);
-	return instant_add_ms(take->since, take->client ? TAKE_STORE_MS : TAKE_SPREAD_MS);
+	return instant_min(take_state_ends(take), next_call_at(&take->call));
 }

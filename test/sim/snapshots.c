@@ -302,6 +302,28 @@ static void tell_last_keeper_moves(struct world *world)
 	expect_joined(world, 1);
 }
 
+static void tell_backup_taken_among_many(struct world *world)
+{
+	struct node *taker = nth(world, 20);
+
+	world->same_peers = true;
+	start_all(world);
+	pass(world, 80000);
+	for (uint32_t n = 1; n <= world->n_nodes; n++)
+		node_crash(world, nth(world, n), false);
+	for (uint32_t n = 2; n <= world->n_nodes; n++) {
+		node_boot(world, nth(world, n));
+		start(world, n);
+	}
+	pass(world, 2 * BACKUP_ALONE_MS + TRUST_LOST_MS);
+	keeper_take(world, taker, NULL);
+	pass(world, 15000);
+	expect(world, keeper_is_silent(taker->core->keeper), "a few neighbours were enough");
+	keeper_take(world, taker, NULL);
+	for (uint32_t n = 2; n <= world->n_nodes; n++)
+		expect_joined(world, n);
+}
+
 const struct story snapshots[] = {
 	{ "an-old-disk", "its block is another node's by now", 4, tell_disk_restored },
 	{ "a-snapshot-with-memory", "the same: the clock's jump holds ADD", 4,
@@ -321,5 +343,7 @@ const struct story snapshots[] = {
 	{ "the-keeper-reboots-elsewhere", "its old block cools", 3, tell_keeper_moves },
 	{ "a-lone-keeper-reboots-elsewhere", "it waits for no member", 1, tell_keeper_moves },
 	{ "the-last-node-reboots-elsewhere", "a take ends its wait", 2, tell_last_keeper_moves },
+	{ "backups-taken-among-many", "after a power cut few nodes have a link to the taker", 30,
+	  tell_backup_taken_among_many },
 	{ 0 },
 };

@@ -61,7 +61,7 @@ static enum exit_status await_session(struct call call)
 	for (int waited_ms = 0;; waited_ms += POLL_MS) {
 		_cleanup_(client_answer_freep) Weft__Local__Answer *now = NULL;
 
-		usleep(POLL_MS * 1000);
+		usleep(POLL_MS * 1000); /* weft-tidy: the restarting agent sends no event */
 		now = ask_pods(&call);
 		if (!now)
 			return EXIT_FAILED;

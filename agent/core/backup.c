@@ -89,11 +89,3 @@ void backup_run(struct core *core)
 	backup->done = backup->done || !core_in_cluster(core) || !keeper_is_silent(core->keeper) ||
 		       session_is_shown(core);
 }
-
-bool backup_may_follow(const struct core *core)
-{
-	struct instant at = core->backup.starved_at;
-
-	return instant_diff_ms(at, core->started_at) >= BACKUP_BEHIND_MS &&
-	       instant_diff_ms(core->out.now, at) < BACKUP_SPREAD_MS;
-}

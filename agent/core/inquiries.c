@@ -99,38 +99,6 @@ static void read_record(struct core *core, struct inquiry *inquiry, const struct
 	inquiry->silent_ms = 0;
 }
 
-static bool is_third(const struct core *core, const struct peer_row *row, const struct uid *sought)
-{
-	return row && row->status == PEER_ATTACHED && !uid_eq(&row->uid, sought) &&
-	       !uid_eq(&row->uid, &core->settings.uid);
-}
-
-/* All nodes may have lost their disks: a new uid with a member's name and address counts for it. */
-static const struct peer_row *row_behind(const struct core *core, const struct link *link)
-{
-	const struct peer_row *row = ledger_peer(&core->view, link->name);
-
-	return row && endpoint_eq(&row->endpoint, &link->listens)
-		       ? row
-		       : ledger_member(&core->view, &link->uid);
-}
-
-/* A member counts with any boot: all nodes may have come back with new addresses. */
-bool inquiries_may_be_cut_off(const struct core *core, const struct uid *sought)
-{
-	for (size_t i = 0; i < core->links.n; i++) {
-		const struct link *link = core->links.items[i];
-
-		if (link->state == LINK_UP && is_third(core, row_behind(core, link), sought) &&
-		    instant_diff_ms(core->out.now, link->heard) <= INQUIRY_WITNESS_MS)
-			return false;
-	}
-	for (size_t i = 0; i < core->view.n_peers; i++)
-		if (is_third(core, &core->view.peers[i], sought))
-			return true;
-	return false;
-}
-
 /* Silence counts only while the accusation stands. The dial has one turn before that. */
 static void search_session(struct core *core, struct inquiry *inquiry, bool proven,
 			   int64_t passed_ms)
@@ -142,7 +110,7 @@ static void search_session(struct core *core, struct inquiry *inquiry, bool prov
 		(void)dial_probe_at(core, &inquiry->place);
 	}
 	/* When all nodes are replaced there is no third member; the API server stands for one. */
-	if (!proven && inquiries_may_be_cut_off(core, &inquiry->sought.uid))
+	if (!proven && core_may_be_cut_off(core, &inquiry->sought.uid))
 		inquiry->silent_ms = 0;
 	else if (slot == MEMBER_NONE || core->members.slots[slot]->accusation ||
 		 MUTANT(no_accusation))

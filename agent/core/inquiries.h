@@ -52,8 +52,6 @@ struct core;
 /* Stamps observed.found of an ATTACH that came over this link. False: not known yet. */
 bool inquiries_stamp(struct core *core, const struct link *link, struct command *command);
 void inquiries_stamp_own(const struct core *core, struct command *command);
-/* The ledger has a third member, and this node hears none. */
-bool inquiries_may_be_cut_off(const struct core *core, const struct uid *sought);
 /* This link gives way to an older one with the same uid, so no ATTACH can come over it. */
 void inquiries_twin_refused(struct core *core, const struct link *link);
 /* A message came over this greeted link. */

@@ -44,21 +44,12 @@ void lease_give_up(struct core *core, int64_t ms)
 	core->lease.not_before = instant_add_ms(core->out.now, ms);
 }
 
-static int64_t rest_span_ms(const struct core *core)
-{
-	return (int64_t)(platform_nodes(core) / LEASE_WATCHERS) * 2 * LEASE_RENEW_MS;
-}
-
-int64_t lease_longest_rest_ms(const struct core *core)
-{
-	return rest_span_ms(core) < LEASE_MISSED_MS ? rest_span_ms(core) : LEASE_MISSED_MS;
-}
-
 /* A watch lasts until one renewal is seen. The rest after it grows with the cluster, so the load
  * on the API server does not. */
 static int64_t draw_rest_ms(struct core *core)
 {
-	return LEASE_READ_MS + (int64_t)prng_below(&core->prng, 1 + (uint64_t)rest_span_ms(core));
+	return LEASE_READ_MS +
+	       (int64_t)prng_below(&core->prng, 1 + (uint64_t)shared_rest_span_ms(core));
 }
 
 static void lease_read(struct core *core, const struct call_answer *answer, bool watched)

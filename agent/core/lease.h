@@ -37,6 +37,4 @@ void lease_run(struct core *core);
 void lease_answered(struct core *core, const struct call_answer *answer);
 /* Let it run out, and leave it to others for so long. */
 void lease_give_up(struct core *core, int64_t ms);
-/* Of a node that misses the keeper, between two reads. */
-int64_t lease_longest_rest_ms(const struct core *core);
 struct instant lease_deadline(const struct core *core);

@@ -80,7 +80,7 @@ void moved_run(struct core *core)
 		moved->dial_at = instant_add_ms(core->out.now, INQUIRY_DIAL_MS);
 		(void)dial_probe_at(core, &row->endpoint);
 	}
-	if (GUARD(moved_keeper_is_linked, !inquiries_may_be_cut_off(core, &row->uid)))
+	if (GUARD(moved_keeper_is_linked, !core_may_be_cut_off(core, &row->uid)))
 		moved->silent_ms += LOOK_MS;
 	else
 		moved->silent_ms = 0;

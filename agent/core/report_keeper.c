@@ -69,8 +69,9 @@ void report_keeper(struct core *core, struct status_keeper *ret)
 	*ret = (struct status_keeper){ .store = shared ? "kubernetes" : "file",
 				       .term = core->trust.term };
 	if (keeper_is_active(core->keeper)) {
-		ret->state = witness_heard(core) && !take_holds(&core->take) ? "alive" : "asking";
-		if (take_holds(&core->take))
+		ret->state = witness_heard(core) && !witness_lacks_followers(core) ? "alive"
+										   : "asking";
+		if (witness_lacks_followers(core))
 			ret->advice = "this node has taken the ledger, and writes nothing until "
 				      "most nodes follow it; a restarted node may need 10 min";
 	} else if (ledger_is_keeper(value, &core->settings.uid)) {

@@ -182,7 +182,7 @@ static bool nobody_knows_more(const struct core *core)
 static bool may_build_on(const struct core *core, const struct ledger *base)
 {
 	if (core->shared.value.version == 0 &&
-	    !GUARD(restore_after_backups, !backup_may_follow(core)))
+	    !GUARD(restore_after_backups, !core_backups_may_follow(core)))
 		return false;
 	return GUARD(shared_witnessed,
 		     witness_heard(core) || (shared_searches(core) && nobody_knows_more(core))) &&

@@ -91,3 +91,5 @@ bool shared_defers(const struct core *core, const struct command *command);
 bool shared_has_forked(const struct core *core);
 /* A neighbour has a ledger of the term that the shared store names. */
 bool shared_term_is_shown(const struct core *core);
+/* A node rests up to so long between two watches of the Lease. */
+int64_t shared_rest_span_ms(const struct core *core);

@@ -51,6 +51,13 @@ bool shared_is_stranded(const struct core *core)
 	       GUARD(stranded_waits, instant_diff_ms(core->out.now, since) >= SHARED_STRANDED_MS);
 }
 
+/* Of a node that misses the keeper, between two reads of the Lease. */
+static int64_t longest_rest_ms(const struct core *core)
+{
+	return shared_rest_span_ms(core) < LEASE_MISSED_MS ? shared_rest_span_ms(core)
+							   : LEASE_MISSED_MS;
+}
+
 bool shared_hears_of_term_after(const struct core *core, uint64_t term)
 {
 	for (size_t i = 0; i < core->links.n; i++)
@@ -79,7 +86,7 @@ bool shared_search_is_over(const struct core *core)
 
 bool shared_awaits_stranded(const struct core *core, uint64_t term)
 {
-	int64_t wait_ms = SHARED_MISSING_MS + 2 * lease_longest_rest_ms(core);
+	int64_t wait_ms = SHARED_MISSING_MS + 2 * longest_rest_ms(core);
 
 	return GUARD(claim_wait_ends, waited_ms(core) < wait_ms) &&
 	       shared_hears_of_term_after(core, term);
@@ -139,4 +146,9 @@ bool shared_term_is_shown(const struct core *core)
 		    sign_pk_eq(&core->links.items[i]->feed.shows, &core->trust.store_pk))
 			return true;
 	return false;
+}
+
+int64_t shared_rest_span_ms(const struct core *core)
+{
+	return (int64_t)(platform_nodes(core) / LEASE_WATCHERS) * 2 * LEASE_RENEW_MS;
 }

@@ -212,31 +212,6 @@ void take_client_gone(struct core *core, uint32_t client)
 	take_become(core, TAKE_NONE);
 }
 
-bool take_holds(const struct take *take)
-{
-	return !GUARD(take_is_followed, take->n_awaited == 0);
-}
-
-void take_count_followers(struct core *core)
-{
-	size_t n_linked = 0, n = 0;
-
-	if (keeper_is_silent(core->keeper))
-		core->take.n_awaited = 0;
-	if (core->take.n_awaited == 0 || !keeper_is_active(core->keeper))
-		return;
-	for (size_t i = 0; i < core->links.n; i++) {
-		const struct link *link = core->links.items[i];
-
-		if (link->state != LINK_UP || !ledger_member(&core->view, &link->uid))
-			continue;
-		n_linked++;
-		n += sign_pk_eq(&link->feed.shows, &core->view.config.term_pk);
-	}
-	if (n >= core->take.n_awaited || (n >= TAKE_FOLLOWERS_MIN && 2 * n > n_linked))
-		core->take.n_awaited = 0;
-}
-
 static void begin_taken_term(struct core *core)
 {
 	const struct ledger *value = newest_value(core);
@@ -249,7 +224,7 @@ static void begin_taken_term(struct core *core)
 		&core->out, TRACE_WARN,
 		"the operator says that this node takes the ledger -> continuing from version %llu",
 		(unsigned long long)value->version);
-	core->take.n_awaited = count_nodes(core, value).n / 2;
+	witness_await_followers(core, count_nodes(core, value).n / 2);
 	core->moved.cleared = true;
 	terms_begin(core, value, ledger_term_of(core->terms.proven));
 	take_become(core, TAKE_BEGUN);
@@ -275,7 +250,8 @@ void take_run(struct core *core)
 			  "run 'weftctl keeper take' on one node");
 	take->advised = lost;
 	run_roll_call(core);
-	if (take->state == TAKE_BEGUN && keeper_is_active(core->keeper) && !take_holds(take)) {
+	if (take->state == TAKE_BEGUN && keeper_is_active(core->keeper) &&
+	    !witness_lacks_followers(core)) {
 		answer_done(core, take->client);
 		take->client = 0;
 	}

@@ -12,7 +12,6 @@
 #include "core/event.h"
 
 enum { TAKE_ANNOUNCE_MS = 10000, TAKE_STORE_MS = 15000, TAKE_SPREAD_MS = 60000 };
-enum { TAKE_FOLLOWERS_MIN = 3 }; /* where the neighbours stand for a large cluster */
 enum { TAKE_CALL_MS = 100, TAKE_ANSWER_VALID_MS = 120000 };
 
 #define TAKE_ADVISE_LOG                                                                       \
@@ -34,7 +33,6 @@ struct take {
 	uint32_t client;
 	bool advised;         /* the log has said that the keeper is lost */
 	struct instant since; /* of the state */
-	size_t n_awaited;     /* followers that make a majority; 0: the keeper may write */
 	size_t n_without;
 	struct uid without[KEEPER_WITHOUT_MAX];
 	struct roll_call call;
@@ -47,7 +45,5 @@ void take_client_gone(struct core *core, uint32_t client);
 /* This node began its term, and has no ledger now. */
 bool take_lacks_log(const struct core *core);
 void take_greeted(struct core *core, const struct hello *hello);
-void take_count_followers(struct core *core);
-bool take_holds(const struct take *take);
 void take_run(struct core *core);
 struct instant take_deadline(const struct take *take);

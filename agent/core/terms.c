@@ -113,7 +113,7 @@ static void resume_keeping(struct core *core)
 		return;
 	}
 	if (!GUARD(resume_original, is_original(core)) ||
-	    !GUARD(resume_after_backups, !backup_may_follow(core)) ||
+	    !GUARD(resume_after_backups, !core_backups_may_follow(core)) ||
 	    !GUARD(resume_paced, instant_reached(core->out.now, terms->again_at)))
 		return;
 	terms->again_at = instant_add_ms(core->out.now, TERMS_AGAIN_MS);
@@ -166,7 +166,6 @@ void terms_run(struct core *core)
 
 	trust_run(core);
 	moved_run(core);
-	take_count_followers(core);
 	witness_run(core);
 	if (named && keeper_is_silent(core->keeper) && !core->view.config.shared) {
 		resume_keeping(core);

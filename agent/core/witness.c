@@ -111,11 +111,43 @@ static bool has_heard_early(const struct core *core)
 						  !neighbour_is_ahead(core, witness->stored));
 }
 
+void witness_await_followers(struct core *core, size_t n)
+{
+	core->witness.n_followers_awaited = n;
+}
+
+bool witness_lacks_followers(const struct core *core)
+{
+	return !GUARD(take_is_followed, core->witness.n_followers_awaited == 0);
+}
+
+static void count_followers(struct core *core)
+{
+	size_t n_linked = 0, n = 0;
+
+	if (keeper_is_silent(core->keeper))
+		core->witness.n_followers_awaited = 0;
+	if (core->witness.n_followers_awaited == 0 || !keeper_is_active(core->keeper))
+		return;
+	for (size_t i = 0; i < core->links.n; i++) {
+		const struct link *link = core->links.items[i];
+
+		if (link->state != LINK_UP || !ledger_member(&core->view, &link->uid))
+			continue;
+		n_linked++;
+		n += sign_pk_eq(&link->feed.shows, &core->view.config.term_pk);
+	}
+	if (n >= core->witness.n_followers_awaited ||
+	    (n >= WITNESS_FOLLOWERS_MIN && 2 * n > n_linked))
+		core->witness.n_followers_awaited = 0;
+}
+
 void witness_run(struct core *core)
 {
 	struct witness *witness = &core->witness;
 	bool linked = (witness->asking || keeper_is_active(core->keeper)) && is_linked_for(core, 0);
 
+	count_followers(core);
 	if (!witness->asking && keeper_is_active(core->keeper) &&
 	    !GUARD(ask_after_last_link, linked || !witness->linked))
 		witness_ask(core);
@@ -130,7 +162,7 @@ void witness_run(struct core *core)
 		return;
 	witness->asking = false;
 	witness->linked = linked;
-	keeper_hold(core->keeper, moved_holds(core) || take_holds(&core->take));
+	keeper_hold(core->keeper, moved_holds(core) || witness_lacks_followers(core));
 }
 
 struct instant witness_deadline(const struct core *core)

@@ -8,6 +8,7 @@
 #include "core/links.h"
 
 enum { WITNESS_LINKED_MS = 10000, WITNESS_ALONE_MS = 30000, WITNESS_TAKER_MS = 25000 };
+enum { WITNESS_FOLLOWERS_MIN = 3 }; /* where the neighbours stand for a large cluster */
 
 struct witness {
 	bool asking;
@@ -18,6 +19,7 @@ struct witness {
 	size_t n_done;        /* no row before this is waited for */
 	struct instant early; /* see witness_backdate() */
 	uint64_t stored;      /* 0: not backdated */
+	size_t n_followers_awaited;
 };
 
 struct core;
@@ -30,6 +32,9 @@ void witness_backdate(struct core *core, struct instant since, uint64_t stored);
 bool witness_heard(const struct core *core);
 /* The asker knows by other means that no node has more. */
 void witness_end(struct core *core);
+/* A keeper that has taken the ledger is held until so many members show its term (3.8). */
+void witness_await_followers(struct core *core, size_t n);
+bool witness_lacks_followers(const struct core *core);
 void witness_ping(struct core *core, const struct link *link, const struct ping *ping);
 void witness_run(struct core *core);
 struct instant witness_deadline(const struct core *core);

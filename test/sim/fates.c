@@ -46,7 +46,7 @@ void fate_rot_log(struct world *world, struct node *node, const struct step *ste
 	struct disk_file *file = &node->disk.file[STORE_NODE];
 
 	(void)step;
-	if (node->presumed_dead || !strike_node(world, node))
+	if (node->presumed_dead || node->fate.run_lost || !strike_node(world, node))
 		return;
 	node_kill(world, node, "killed with -9, and the end of its node.log is damaged");
 	node->fate.log_rotted = true;

@@ -329,8 +329,7 @@ void kernel_forward(struct world *world, struct node *node, const struct forward
 	for (size_t i = 0; i < forward->n_pods; i++)
 		kernel->n_isolated += forward->pods[i].isolated &&
 				      by_name(kernel, forward->pods[i].host_if);
-	if (kernel->n_isolated && !node->presumed_dead && !mutant_chosen() &&
-	    !(node->fate.log_rotted && node->fate.run_lost))
+	if (kernel->n_isolated && !node->presumed_dead && !mutant_chosen())
 		world_violation(world, "routes", "n%u isolates a pod, and has lost no block",
 				node->index + 1);
 	if (forward->pods_only) /* pods' own rows are not kept here */

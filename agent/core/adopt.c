@@ -31,13 +31,16 @@ static const struct uuid *own_cluster(const struct core *core)
 	return core_in_cluster(core) ? &core->cluster : &core->settings.adopted;
 }
 
-const char *adopt_mismatch(struct core *core, const struct uuid *cluster)
+const char *adopt_mismatch(struct core *core, const struct uuid *cluster, bool dialled)
 {
 	struct adopt *adopt = &core->adopt;
 
 	if (uuid_is_zero(cluster) || uuid_is_zero(own_cluster(core)) ||
 	    uuid_eq(cluster, own_cluster(core)))
 		return NULL;
+	/* Anybody with the secret can call, and this node may know no way back to it. */
+	if (!dialled)
+		return "it belongs to another cluster: two clusters never merge";
 	memmove(adopt->met + 1, adopt->met, place_of_cluster(adopt, cluster) * sizeof(*cluster));
 	adopt->met[0] = *cluster;
 	adopt->met_at = core->out.now;
@@ -73,7 +76,7 @@ void adopt_requested(struct core *core, uint32_t client, const struct uuid *clus
 		answer_refuse(core, client, ANSWER_FAILED,
 			      "check the uuid, or restart weftd with a --peer of that cluster, and "
 			      "with its range and ports",
-			      "this agent has met no such cluster");
+			      "this agent has dialled no such cluster");
 	} else {
 		action = out_add(&core->out, ACTION_ADOPT);
 		action->adopt.client = client;

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * `weftctl cluster adopt` (protocol.md 3.7). The core remembers the other clusters that it has met,
- * so that a mistyped uuid costs no membership. agent_adopt.c does the move.
+ * `weftctl cluster adopt` (protocol.md 3.7). The core remembers the other clusters that it has
+ * dialled, so that a mistyped uuid costs no membership. agent_adopt.c does the move.
  */
 #include "core/event.h"
 
@@ -16,7 +16,7 @@ struct adopt {
 struct core;
 
 /* NULL, or why a peer in this cluster is refused. */
-const char *adopt_mismatch(struct core *core, const struct uuid *cluster);
+const char *adopt_mismatch(struct core *core, const struct uuid *cluster, bool dialled);
 const char *adopt_warning(struct core *core); /* or NULL */
 void adopt_requested(struct core *core, uint32_t client, const struct uuid *cluster);
 /* This node has left its cluster, and has not found the adopted one yet. */

@@ -138,6 +138,10 @@ def check_adopt(older, younger, member):
     younger.start_agent([older, member], init=True)
     younger.agent.wait_log(f"'weftctl cluster adopt {uuid}'")
     must(f"cluster adopt {uuid}" in warnings(younger), warnings(younger))
+    older.agent.wait_log("another cluster")
+    must("cluster adopt" not in warnings(older), "a caller makes a cluster advise its own end")
+    must_refuse(older, "no such cluster", "cluster", "adopt",
+                younger.agent.status()["cluster_uuid"], "--yes")
     must_refuse(younger, "not a cluster's uuid", "cluster", "adopt", uuid + "00", "--yes")
     must_refuse(younger, "ledger is deleted", "cluster", "adopt", uuid)
     said = younger.run("weftctl", "cluster", "adopt", uuid, "--yes")

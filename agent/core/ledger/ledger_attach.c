@@ -250,7 +250,8 @@ static bool is_attached_already(const struct peer_row *row, const struct command
 static void refuse_second_name(const struct ledger *ledger, const struct peer_row *own,
 			       struct reply *reply)
 {
-	if (ledger_is_keeper(ledger, &own->uid) && !ledger->config.shared)
+	if (GUARD(advice_fits_keeper,
+		  ledger_is_keeper(ledger, &own->uid) && !ledger->config.shared))
 		ledger_say(reply, OUTCOME_DENIED,
 			   "this node's identity belongs to the name %.*s, the keeper -> start "
 			   "with that --name, and run 'weftctl keeper move' before you rename it",

@@ -41,6 +41,8 @@ void orders_not_saved(struct core *core);
 void orders_settle(struct core *core);
 /* Drop it, if there is one. */
 void orders_end(struct core *core);
+/* The same, and the next ATTACH does not wait out a refusal of that session. */
+void orders_session_ended(struct core *core);
 /* NULL, or why no keeper could receive a LEAVE now. */
 const char *orders_leave_obstacle(struct core *core);
 /* Replaces a LEAVE in hand with a later command without effect. Needs durable_may_begin(). */

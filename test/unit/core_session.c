@@ -335,6 +335,21 @@ static void an_address_rests_on_in_a_new_session(void)
 	door_done(door);
 }
 
+static void a_refusal_in_an_ended_session_delays_no_attach(void)
+{
+	struct cluster cluster;
+	struct door *door = &cluster.door;
+
+	cluster_init(&cluster);
+	carry_out(&cluster);
+	reply(&cluster, commanded(&cluster), OUTCOME_DENIED, "the ledger does not know this node");
+	door_forget(door);
+	must(&door->ledger, attach_of(DOOR_SELF, "node-5", FIRST_EPOCH, 4711, DOOR_SELF));
+	show(&cluster);
+	attaches_anew(&cluster);
+	door_done(door);
+}
+
 static void a_session_that_another_life_took_is_lost(void)
 {
 	struct cluster cluster;
@@ -532,6 +547,7 @@ int main(void)
 	RUN(a_token_that_does_not_match_ends_the_session);
 	RUN(an_address_rests_once_however_often_the_agent_starts);
 	RUN(an_address_rests_on_in_a_new_session);
+	RUN(a_refusal_in_an_ended_session_delays_no_attach);
 	RUN(a_session_that_another_life_took_is_lost);
 	RUN(who_leaves_has_no_pods_and_no_blocks);
 	RUN(who_is_down_is_listed);

@@ -63,9 +63,22 @@ static bool a_keeper_serves(const struct world *world)
 	return n == 1;
 }
 
+/* A call that was lost before the healing fails seconds after it. */
+static bool a_call_may_be_lost(const struct world *world, int64_t healed_ms)
+{
+	for (uint32_t i = 0; i < world->n_nodes && healed_ms <= CALL_PATIENCE_MS; i++) {
+		const struct core *core = world->nodes[i].core;
+
+		if (core && core->lease.held && (core->lease.call.id || core->shared.call.id))
+			return true;
+	}
+	return false;
+}
+
 void api_expect_keeper(struct world *world)
 {
-	for (int64_t ms = 0; world->climate.shared && !world->failed && !a_keeper_serves(world);
+	for (int64_t ms = 0; world->climate.shared && !world->failed &&
+			     (!a_keeper_serves(world) || a_call_may_be_lost(world, ms));
 	     ms += POLL_MS) {
 		if (ms > SERVES_MS + CALL_PATIENCE_MS + WITNESS_LINKED_MS)
 			world_violation(world, "L1", "no keeper serves %d s after the last fault",

@@ -117,6 +117,14 @@ static uint32_t ip4_of(const uint8_t *ip)
 	return (uint32_t)ip[0] << 24 | (uint32_t)ip[1] << 16 | (uint32_t)ip[2] << 8 | ip[3];
 }
 
+const char *text_ip(char buf[static TEXT_IP_MAX], const uint8_t *ip, size_t ip_len)
+{
+	if (ip_len != 4 && ip_len != 16)
+		return memcpy(buf, "-", 2);
+	*(ip_len == 4 ? put_ip4(buf, ip4_of(ip)) : put_ip6(buf, ip)) = '\0';
+	return buf;
+}
+
 const char *text_endpoint(char buf[static TEXT_ENDPOINT_MAX], const uint8_t *ip, size_t ip_len,
 			  uint16_t port)
 {

@@ -16,6 +16,7 @@ enum { /* with the final 0 */
        TEXT_IP4_MAX = 16,
        TEXT_PREFIX_MAX = 19,
        TEXT_IP6_MAX = 40,
+       TEXT_IP_MAX = TEXT_IP6_MAX,
        TEXT_ENDPOINT_MAX = TEXT_IP6_MAX + 8, /* [ip]:65535 */
        TEXT_MAC_MAX = 18,
        TEXT_UUID_MAX = 37,
@@ -27,6 +28,8 @@ enum { /* with the final 0 */
 #define TEXT_BUF(what) ((char[TEXT_##what##_MAX]){ 0 })
 
 const char *text_ip4(char buf[static TEXT_IP4_MAX], uint32_t ip);
+/* ip_len: 4 or 16 bytes; else "-". */
+const char *text_ip(char buf[static TEXT_IP_MAX], const uint8_t *ip, size_t ip_len);
 const char *text_prefix(char buf[static TEXT_PREFIX_MAX], uint32_t ip, unsigned len);
 /* ip_len 4 or 16 (RFC 5952: lower case, the longest run of zero groups left out); anything else is
  * "-", an endpoint that is not known. */

@@ -91,6 +91,17 @@ struct uuid {
 	uint8_t b[16]; /* all zero: none */
 };
 
+/* An address of either family, in network order. The bytes behind `len` are zero. */
+struct ip {
+	uint8_t b[16];
+	uint8_t len; /* 0: none; 4 or 16 */
+};
+
+struct ip_prefix {
+	struct ip ip;
+	uint8_t len; /* bits */
+};
+
 struct endpoint {
 	uint8_t ip[16];
 	uint8_t ip_len; /* 0: none; 4 or 16 */
@@ -189,6 +200,50 @@ static inline bool sign_pk_is_zero(const struct sign_pk *a)
 static inline bool boot_eq(const struct boot_id *a, const struct boot_id *b)
 {
 	return memcmp(a->b, b->b, sizeof(a->b)) == 0;
+}
+
+static inline struct ip ip_from4(uint32_t ip)
+{
+	return (struct ip){
+		{ (uint8_t)(ip >> 24), (uint8_t)(ip >> 16), (uint8_t)(ip >> 8), (uint8_t)ip }, 4
+	};
+}
+
+/* For addresses where 0 means none. */
+static inline struct ip ip_from4_or_none(uint32_t ip)
+{
+	return ip != 0 ? ip_from4(ip) : (struct ip){ 0 };
+}
+
+/* 0 unless it is IPv4. */
+static inline uint32_t ip_to4(const struct ip *ip)
+{
+	const uint8_t *b = ip->b;
+
+	return ip->len != 4
+		       ? 0
+		       : (uint32_t)b[0] << 24 | (uint32_t)b[1] << 16 | (uint32_t)b[2] << 8 | b[3];
+}
+
+/* None, then IPv4, then IPv6; each by number. */
+static inline int ip_cmp(const struct ip *a, const struct ip *b)
+{
+	return a->len != b->len ? a->len - b->len : memcmp(a->b, b->b, sizeof(a->b));
+}
+
+static inline bool ip_eq(const struct ip *a, const struct ip *b)
+{
+	return ip_cmp(a, b) == 0;
+}
+
+static inline struct ip_prefix ip_prefix_from4(struct prefix prefix)
+{
+	return (struct ip_prefix){ ip_from4(prefix.ip), prefix.len };
+}
+
+static inline struct ip_prefix ip_prefix_of_host(struct ip ip)
+{
+	return (struct ip_prefix){ ip, (uint8_t)(ip.len * 8) };
 }
 
 static inline int endpoint_cmp(const struct endpoint *a, const struct endpoint *b)

@@ -10,6 +10,8 @@
 #include <stdint.h>
 #include <string.h>
 
+#include "core/types.h"
+
 /* Attributes by their type in table[0..n), absent ones NULL; the last of a type wins. */
 static inline void attr_table_of(const void *data, size_t len, const struct nlattr *table[],
 				 size_t n)
@@ -106,6 +108,24 @@ static inline bool attr_copy(const struct nlattr *attr, void *out, size_t size)
 	}
 	memcpy(out, mnl_attr_get_payload(attr), size);
 	return true;
+}
+
+/* Its length gives the family; none if absent. */
+static inline struct ip attr_ip(const struct nlattr *attr)
+{
+	struct ip ip = { 0 };
+	size_t len = attr ? mnl_attr_get_payload_len(attr) : 0;
+
+	if ((len == 4 || len == 16) && attr_copy(attr, ip.b, len))
+		ip.len = (uint8_t)len;
+	return ip;
+}
+
+/* Puts nothing for none. */
+static inline void attr_put_ip(struct nlmsghdr *message, uint16_t type, const struct ip *ip)
+{
+	if (ip->len > 0)
+		mnl_attr_put(message, type, ip->len, ip->b);
 }
 
 /* A string, ended and cut to fit; "" if absent. */

@@ -66,7 +66,8 @@ static int host_read(struct netlink *nl, struct host *host, struct err *err)
 	int result = rtnl_dump_links(nl, take_link, forget_links, host, err);
 
 	if (result == 0)
-		result = rtnl_dump_addresses(nl, take_address, forget_addresses, host, err);
+		result =
+			rtnl_dump_addresses(nl, AF_INET, take_address, forget_addresses, host, err);
 	return result;
 }
 
@@ -95,7 +96,7 @@ static const struct rtnl_link *link_named(const struct host *host, const char *n
 static const struct rtnl_address *address_of(const struct host *host, uint32_t ip)
 {
 	for (size_t i = 0; i < host->n_addresses; i++)
-		if (host->addresses[i].ip == ip)
+		if (ip_to4(&host->addresses[i].ip) == ip)
 			return &host->addresses[i];
 	return NULL;
 }
@@ -139,7 +140,7 @@ static bool is_usable(const struct choice *choice, const struct rtnl_address *ad
 
 	return link && !(link->flags & IFF_LOOPBACK) && (link->flags & IFF_UP) &&
 	       address->scope == RT_SCOPE_UNIVERSE && !is_tunnel(link) &&
-	       !in_range(choice, address->ip);
+	       !in_range(choice, ip_to4(&address->ip));
 }
 
 static bool choose_address(struct choice *choice, const struct rtnl_address *address,
@@ -150,9 +151,9 @@ static bool choose_address(struct choice *choice, const struct rtnl_address *add
 
 	if (!link)
 		return refuse_underlay(choice, "the device of %s vanished",
-				       text_ip4(TEXT_BUF(IP4), address->ip));
+				       text_ip4(TEXT_BUF(IP4), ip_to4(&address->ip)));
 	*ret = (struct underlay){
-		.have = true, .ip = address->ip, .ifindex = link->ifindex, .mtu = link->mtu
+		.have = true, .ip = ip_to4(&address->ip), .ifindex = link->ifindex, .mtu = link->mtu
 	};
 	memcpy(ret->dev, link->name, sizeof(ret->dev));
 	snprintf(ret->text, sizeof(ret->text), "%s on %s: %s", text_ip4(TEXT_BUF(IP4), ret->ip),
@@ -203,9 +204,10 @@ static const struct rtnl_address *way_to(struct choice *choice, struct netlink *
 	struct err err = { 0 };
 	const struct rtnl_address *address;
 
-	if (rtnl_find_route(nl, to, &route, &err) < 0 || route.src == 0 || route.type == RTN_LOCAL)
+	if (rtnl_find_route(nl, ip_from4(to), &route, &err) < 0 || route.src.len == 0 ||
+	    route.type == RTN_LOCAL)
 		return NULL;
-	address = address_of(&choice->host, route.src);
+	address = address_of(&choice->host, ip_to4(&route.src));
 	return address && is_usable(choice, address) ? address : NULL;
 }
 
@@ -217,10 +219,10 @@ static void say_passed_over(struct choice *choice, const struct rtnl_address *ou
 	size_t len = strlen(ret->text);
 	const struct rtnl_link *link = out ? link_indexed(&choice->host, out->ifindex) : NULL;
 
-	if (link && out->ip != ret->ip)
+	if (link && ip_to4(&out->ip) != ret->ip)
 		snprintf(ret->text + len, sizeof(ret->text) - len,
 			 "; %s on %s has the default route and is not used",
-			 text_ip4(TEXT_BUF(IP4), out->ip), link->name);
+			 text_ip4(TEXT_BUF(IP4), ip_to4(&out->ip)), link->name);
 }
 
 static bool choose_by_routes(struct choice *choice, struct netlink *nl)
@@ -284,12 +286,14 @@ static void look_for_overlap(void *arg, const struct nlmsghdr *message)
 	struct overlap *overlap = arg;
 	const struct rtnl_link *link;
 	struct rtnl_route route;
+	struct prefix dst;
 
 	if (overlap->found || !rtnl_read_route(message, &route) || route.dst.len == 0 ||
 	    route.protocol == RTNL_PROTOCOL_WEFT || route.type == RTN_BROADCAST ||
 	    route.type == RTN_MULTICAST || route.type == RTN_ANYCAST)
 		return;
-	if (!prefix_has(overlap->range, route.dst.ip) && !prefix_has(route.dst, overlap->range.ip))
+	dst = (struct prefix){ ip_to4(&route.dst.ip), route.dst.len };
+	if (!prefix_has(overlap->range, dst.ip) && !prefix_has(dst, overlap->range.ip))
 		return;
 	link = link_indexed(overlap->host, route.oif);
 	if (link && (is_tunnel(link) || rtnl_is_host_end(link->name)))
@@ -311,14 +315,16 @@ int host_range_overlap(struct netlink *nl, struct prefix range, struct err *err)
 	int result = host_read(nl, &host, err);
 
 	if (result == 0)
-		result = rtnl_dump_routes(nl, 0, look_for_overlap, forget_overlap, &overlap, err);
+		result = rtnl_dump_routes(nl, AF_INET, 0, look_for_overlap, forget_overlap,
+					  &overlap, err);
 	if (result == 0 && overlap.found) {
 		link = link_indexed(&host, overlap.route.oif);
-		result = err_refuse(
-			err, EEXIST, "the range %s overlaps the route %s%s%s of this host",
-			text_prefix(TEXT_BUF(PREFIX), range.ip, range.len),
-			text_prefix(TEXT_BUF(PREFIX), overlap.route.dst.ip, overlap.route.dst.len),
-			link ? " on " : "", link ? link->name : "");
+		result = err_refuse(err, EEXIST,
+				    "the range %s overlaps the route %s%s%s of this host",
+				    text_prefix(TEXT_BUF(PREFIX), range.ip, range.len),
+				    text_prefix(TEXT_BUF(PREFIX), ip_to4(&overlap.route.dst.ip),
+						overlap.route.dst.len),
+				    link ? " on " : "", link ? link->name : "");
 	}
 	host_done(&host);
 	return result;

@@ -150,7 +150,8 @@ static uint32_t *list_members(const struct kernel_pass *pass, size_t *ret_n)
 	if (want->n_members > 0)
 		memcpy(members, want->members, want->n_members * sizeof(*members));
 	for (size_t i = 0; i < spared->n; i++)
-		members[want->n_members + i] = ((const struct rtnl_neigh *)spared->items)[i].dst;
+		members[want->n_members + i] =
+			ip_to4(&((const struct rtnl_neigh *)spared->items)[i].dst);
 	return members;
 }
 
@@ -347,7 +348,7 @@ static struct behind *list_behind(const struct kernel_have *have, size_t *ret_n)
 
 	for (size_t i = 0; i < array->n; i++)
 		if (routes[i].oif != 0 && routes[i].dst.len == 32)
-			list[n++] = (struct behind){ routes[i].oif, routes[i].dst.ip };
+			list[n++] = (struct behind){ routes[i].oif, ip_to4(&routes[i].dst.ip) };
 	qsort(list, n, sizeof(*list), compare_behind);
 	*ret_n = n;
 	return list;

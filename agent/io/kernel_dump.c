@@ -82,10 +82,12 @@ int kernel_dump_links(struct netlink *nl, const char *tunnel, struct kernel_have
 	if (have->n_ours > 0)
 		qsort(have->ours, have->n_ours, sizeof(*have->ours), compare_indices);
 	/* Asking for one route is cheaper than reading a table of unknown size. */
-	have->way_out = rtnl_find_route(nl, RTNL_SOMEWHERE_OUTSIDE, &out, &no_route) == 0 ? out.oif
-											  : 0;
+	have->way_out = rtnl_find_route(nl, ip_from4(RTNL_SOMEWHERE_OUTSIDE), &out, &no_route) == 0
+				? out.oif
+				: 0;
 	/* Asked for the address beside it: to the very one there may be a route of ours. */
-	have->leads_to_gateway = rtnl_match_route(nl, WEFT_POD_GATEWAY ^ 1, &out, NULL) == 0 &&
+	have->leads_to_gateway = rtnl_match_route(nl, ip_from4(WEFT_POD_GATEWAY ^ 1), &out, NULL) ==
+					 0 &&
 				 out.dst.len > 0;
 	return 0;
 }
@@ -175,10 +177,10 @@ int kernel_dump_state(struct netlink *nl, struct kernel_have *have, struct err *
 
 	for (int kind = 0; kind < KERNEL_KINDS; kind++)
 		forget_kind(have, (enum kernel_kind)kind);
-	result = rtnl_dump_addresses(nl, take_address, forget_addresses, have, err);
+	result = rtnl_dump_addresses(nl, AF_INET, take_address, forget_addresses, have, err);
 	if (result == 0)
-		result = rtnl_dump_routes(nl, RTNL_PROTOCOL_WEFT, take_route, forget_routes, have,
-					  err);
+		result = rtnl_dump_routes(nl, AF_INET, RTNL_PROTOCOL_WEFT, take_route,
+					  forget_routes, have, err);
 	if (result == 0)
 		result = rtnl_dump_neighs(nl, AF_INET, 0, take_neigh, forget_neighs, have, err);
 	if (result == 0 && have->tunnel != 0)

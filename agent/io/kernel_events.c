@@ -158,7 +158,7 @@ static void heard_neigh(struct kernel *kernel, const struct nlmsghdr *message)
 	struct rtnl_neigh neigh;
 	enum kernel_kind kind;
 
-	if (!rtnl_read_neigh(message, &neigh))
+	if (!rtnl_read_neigh(message, &neigh) || neigh.family == AF_INET6)
 		return;
 	kind = neigh.family == AF_BRIDGE ? KERNEL_FDB : KERNEL_NEIGHS;
 	/* The kernel adds and removes such entries by itself; only those in place of ours

@@ -22,7 +22,7 @@ size_t kernel_peers_count(const struct kernel_peers *peers, enum kernel_kind kin
 
 static struct rtnl_route convert_route(const struct want_route *wish, uint32_t tunnel)
 {
-	struct rtnl_route route = { .dst = wish->dst,
+	struct rtnl_route route = { .dst = ip_prefix_from4(wish->dst),
 				    .metric = wish->metric,
 				    .type = RTN_UNREACHABLE,
 				    .scope = RT_SCOPE_UNIVERSE,
@@ -32,8 +32,8 @@ static struct rtnl_route convert_route(const struct want_route *wish, uint32_t t
 	if (wish->via != 0) {
 		route.type = RTN_UNICAST;
 		route.oif = tunnel;
-		route.via = wish->via;
-		route.src = wish->src;
+		route.via = ip_from4(wish->via);
+		route.src = ip_from4_or_none(wish->src);
 		route.onlink = true;
 	}
 	return route;
@@ -49,13 +49,13 @@ static void convert_entry(const struct kernel_peers *peers, enum kernel_kind kin
 						  .state = NUD_PERMANENT,
 						  .flags = NTF_SELF,
 						  .ifindex = peers->tunnel,
-						  .dst = list->fdb[i].dst,
+						  .dst = ip_from4(list->fdb[i].dst),
 						  .mac = list->fdb[i].mac };
 	else if (kind == KERNEL_NEIGHS)
 		ret->neigh = (struct rtnl_neigh){ .family = AF_INET,
 						  .state = NUD_PERMANENT,
 						  .ifindex = peers->tunnel,
-						  .ip = list->neigh[i].ip,
+						  .ip = ip_from4(list->neigh[i].ip),
 						  .mac = list->neigh[i].mac };
 	else
 		ret->route = convert_route(&list->routes[i], peers->tunnel);
@@ -74,7 +74,7 @@ bool kernel_peers_at(const struct kernel_peers *peers, enum kernel_kind kind, si
 		     union kernel_item *ret)
 {
 	convert_entry(peers, kind, i, ret);
-	if (peers->tunnel == 0 && (kind != KERNEL_ROUTES || ret->route.via != 0))
+	if (peers->tunnel == 0 && (kind != KERNEL_ROUTES || ret->route.via.len > 0))
 		return false;
 	return i == 0 || compare_entry(peers, kind, i - 1, ret) != 0;
 }

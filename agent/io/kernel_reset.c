@@ -90,8 +90,8 @@ static void name_route(const void *object, char *text, size_t size)
 {
 	const struct rtnl_route *route = object;
 
-	snprintf(text, size, "route to %s",
-		 text_prefix(TEXT_BUF(PREFIX), route->dst.ip, route->dst.len));
+	snprintf(text, size, "route to %s/%u",
+		 text_ip(TEXT_BUF(IP), route->dst.ip.b, route->dst.ip.len), route->dst.len);
 }
 
 /* ---- links and routes */

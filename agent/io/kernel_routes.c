@@ -17,7 +17,7 @@ static void add_tunnel(struct kernel_state *state, const struct forward *want,
 	/* A host end answers ARP only for addresses whose route leads elsewhere. The pods' gateway
 	 * address exists nowhere, and the host may have no other route to it. If it has one, to a
 	 * device with that address, that route wins. */
-	const struct rtnl_route gateway = { .dst = { .ip = WEFT_POD_GATEWAY, .len = 32 },
+	const struct rtnl_route gateway = { .dst = { ip_from4(WEFT_POD_GATEWAY), 32 },
 					    .metric = UINT32_MAX,
 					    .type = RTN_UNICAST,
 					    .scope = RT_SCOPE_LINK,
@@ -29,7 +29,7 @@ static void add_tunnel(struct kernel_state *state, const struct forward *want,
 		kernel_state_add(state, KERNEL_ROUTES, &gateway);
 	if (want->node_ip != 0) {
 		struct rtnl_address address = { .ifindex = tunnel,
-						.ip = want->node_ip,
+						.ip = ip_from4(want->node_ip),
 						.len = 32,
 						.scope = RT_SCOPE_UNIVERSE };
 
@@ -44,13 +44,14 @@ static void add_pods(struct kernel_state *state, const struct forward *want,
 		const struct want_pod *pod = &want->pods[i];
 		const struct rtnl_link *end = kernel_link_named(have, pod->host_if);
 		struct rtnl_neigh neigh;
-		struct rtnl_route route = { .dst = { .ip = pod->ip, .len = 32 },
+		struct rtnl_route route = { .dst = { ip_from4(pod->ip), 32 },
 					    .type = RTN_UNICAST,
 					    .scope = RT_SCOPE_LINK,
 					    .protocol = RTNL_PROTOCOL_WEFT,
 					    .table = RT_TABLE_MAIN,
 					    /* the kernel rejects an unknown address */
-					    .src = have->tunnel != 0 ? want->node_ip : 0 };
+					    .src = ip_from4_or_none(
+						    have->tunnel != 0 ? want->node_ip : 0) };
 
 		if (!end || pod->isolated)
 			continue;
@@ -142,10 +143,10 @@ static const struct keep_way *way_at(const struct want_peers *want, uint32_t ip)
 
 static bool is_kept(const struct kernel *kernel, const struct rtnl_route *route)
 {
-	const struct keep_way *way = way_at(&kernel->wanted.peers.list, route->dst.ip);
+	const struct keep_way *way = way_at(&kernel->wanted.peers.list, ip_to4(&route->dst.ip));
 
-	return way && route->oif == kernel->have.tunnel && route->via == way->via &&
-	       route->dst.len >= way->dst.len && prefix_has(way->dst, route->dst.ip);
+	return way && route->oif == kernel->have.tunnel && ip_to4(&route->via) == way->via &&
+	       route->dst.len >= way->dst.len && prefix_has(way->dst, ip_to4(&route->dst.ip));
 }
 
 /* Spare the routes of peers that we have not heard of yet, with their neighbours and forwarding

@@ -25,7 +25,7 @@ static int compare_addresses(const void *a, const void *b)
 	int result = order(x->ifindex, y->ifindex);
 
 	if (result == 0)
-		result = order(x->ip, y->ip);
+		result = ip_cmp(&x->ip, &y->ip);
 	return result ? result : order(x->len, y->len);
 }
 
@@ -45,7 +45,7 @@ static bool same_fdb(const void *a, const void *b)
 {
 	const struct rtnl_neigh *x = a, *y = b;
 
-	return compare_fdb(a, b) == 0 && x->dst == y->dst && x->ifindex == y->ifindex &&
+	return compare_fdb(a, b) == 0 && ip_eq(&x->dst, &y->dst) && x->ifindex == y->ifindex &&
 	       (x->state & NUD_PERMANENT) == (y->state & NUD_PERMANENT);
 }
 
@@ -54,7 +54,7 @@ static int compare_neighs(const void *a, const void *b)
 	const struct rtnl_neigh *x = a, *y = b;
 	int result = order(x->ifindex, y->ifindex);
 
-	return result ? result : order(x->ip, y->ip);
+	return result ? result : ip_cmp(&x->ip, &y->ip);
 }
 
 /* Neighbours on the tunnel are permanent and must match exactly. ARP may correct a pod's neighbour,
@@ -71,7 +71,7 @@ static bool same_neigh(const void *a, const void *b)
 static int compare_routes(const void *a, const void *b)
 {
 	const struct rtnl_route *x = a, *y = b;
-	int result = order(x->dst.ip, y->dst.ip);
+	int result = ip_cmp(&x->dst.ip, &y->dst.ip);
 
 	if (result == 0)
 		result = order(x->dst.len, y->dst.len);
@@ -83,15 +83,16 @@ static bool same_route(const void *a, const void *b)
 	const struct rtnl_route *x = a, *y = b;
 
 	return compare_routes(a, b) == 0 && x->type == y->type && x->oif == y->oif &&
-	       x->via == y->via && x->src == y->src && x->onlink == y->onlink && x->more == y->more;
+	       ip_eq(&x->via, &y->via) && ip_eq(&x->src, &y->src) && x->onlink == y->onlink &&
+	       x->more == y->more;
 }
 
 static void name_address(const void *item, char *text, size_t size)
 {
 	const struct rtnl_address *address = item;
 
-	snprintf(text, size, "address %s",
-		 text_prefix(TEXT_BUF(PREFIX), address->ip, address->len));
+	snprintf(text, size, "address %s/%u", text_ip(TEXT_BUF(IP), address->ip.b, address->ip.len),
+		 address->len);
 }
 
 static void name_fdb(const void *item, char *text, size_t size)
@@ -99,14 +100,16 @@ static void name_fdb(const void *item, char *text, size_t size)
 	const struct rtnl_neigh *neigh = item;
 
 	snprintf(text, size, "forwarding entry %s to node %s",
-		 text_mac(TEXT_BUF(MAC), neigh->mac.b), text_ip4(TEXT_BUF(IP4), neigh->dst));
+		 text_mac(TEXT_BUF(MAC), neigh->mac.b),
+		 text_ip(TEXT_BUF(IP), neigh->dst.b, neigh->dst.len));
 }
 
 static void name_neigh(const void *item, char *text, size_t size)
 {
 	const struct rtnl_neigh *neigh = item;
 
-	snprintf(text, size, "neighbour %s at %s", text_ip4(TEXT_BUF(IP4), neigh->ip),
+	snprintf(text, size, "neighbour %s at %s",
+		 text_ip(TEXT_BUF(IP), neigh->ip.b, neigh->ip.len),
 		 text_mac(TEXT_BUF(MAC), neigh->mac.b));
 }
 
@@ -114,9 +117,9 @@ static void name_route(const void *item, char *text, size_t size)
 {
 	const struct rtnl_route *route = item;
 
-	snprintf(text, size, "%s %s",
+	snprintf(text, size, "%s %s/%u",
 		 route->type == RTN_UNREACHABLE ? "unreachable route" : "route to",
-		 text_prefix(TEXT_BUF(PREFIX), route->dst.ip, route->dst.len));
+		 text_ip(TEXT_BUF(IP), route->dst.ip.b, route->dst.ip.len), route->dst.len);
 }
 
 static void put_address(struct netlink_batch *batch, enum kernel_put how, const void *item)

@@ -42,7 +42,7 @@ static void forget_routes(void *arg)
 int pod_routes_read(struct netlink *inside, struct pod_routes *ret, struct err *err)
 {
 	*ret = (struct pod_routes){ 0 };
-	return rtnl_dump_routes(inside, 0, take_route, forget_routes, ret, err);
+	return rtnl_dump_routes(inside, AF_INET, 0, take_route, forget_routes, ret, err);
 }
 
 static void put_route(struct netlink_batch *batch, const struct rtnl_route *route, const char *name)
@@ -84,7 +84,7 @@ void pod_routes_put(struct netlink_batch *batch, const struct pod_routes *there,
 		    uint32_t ip, struct prefix range)
 {
 	struct rtnl_route gateway = {
-		.dst = { .ip = WEFT_POD_GATEWAY, .len = 32 },
+		.dst = ip_prefix_of_host(ip_from4(WEFT_POD_GATEWAY)),
 		/* Each metric is one interface's. The last there is leads to a refusal. */
 		.metric = there->any ? there->worst + (there->worst < UINT32_MAX) : 0,
 		.type = RTN_UNICAST,
@@ -93,17 +93,18 @@ void pod_routes_put(struct netlink_batch *batch, const struct pod_routes *there,
 		.oif = ifindex,
 	};
 	struct rtnl_route all = {
+		.dst.ip = ip_from4(0),
 		.metric = gateway.metric,
 		.type = RTN_UNICAST,
 		.scope = RT_SCOPE_UNIVERSE,
 		.protocol = RTNL_PROTOCOL_WEFT,
 		.oif = ifindex,
-		.via = WEFT_POD_GATEWAY,
+		.via = gateway.dst.ip,
 		.onlink = true,
 	};
 	struct rtnl_route pods = all;
 
-	pods.dst = range;
+	pods.dst = ip_prefix_from4(range);
 	put_route(batch, &gateway, "the route to the gateway");
 	put_route(batch, &all, "the default route");
 	if (!there->any)

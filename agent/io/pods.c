@@ -161,11 +161,13 @@ static int make_pair(struct wiring *wiring, struct err *err)
 static int set_up_inside(struct wiring *wiring, struct err *err)
 {
 	const struct wire_pod *pod = wiring->pod;
-	struct rtnl_address address = { .ip = pod->ip, .len = 32, .scope = RT_SCOPE_UNIVERSE };
+	struct rtnl_address address = { .ip = ip_from4(pod->ip),
+					.len = 32,
+					.scope = RT_SCOPE_UNIVERSE };
 	struct rtnl_neigh gateway = {
 		.family = AF_INET,
 		.state = NUD_PERMANENT,
-		.ip = WEFT_POD_GATEWAY,
+		.ip = ip_from4(WEFT_POD_GATEWAY),
 		.mac = pod->host_mac,
 	};
 	/* The pod announces a new MAC to the node. */
@@ -205,7 +207,7 @@ struct rtnl_neigh pods_neigh(uint32_t host_ifindex, uint32_t ip, const struct ma
 				    .state = NUD_REACHABLE,
 				    .flags = NTF_EXT_LEARNED,
 				    .ifindex = host_ifindex,
-				    .ip = ip,
+				    .ip = ip_from4(ip),
 				    .mac = *pod_mac };
 }
 
@@ -252,11 +254,11 @@ static int set_up_host(struct wiring *wiring, struct err *err)
 {
 	const struct wire_pod *pod = wiring->pod;
 	struct rtnl_route route = {
-		.dst = { .ip = pod->ip, .len = 32 },
+		.dst = ip_prefix_of_host(ip_from4(pod->ip)),
 		.type = RTN_UNICAST,
 		.scope = RT_SCOPE_LINK,
 		.protocol = RTNL_PROTOCOL_WEFT,
-		.src = pod->node_ip,
+		.src = ip_from4_or_none(pod->node_ip),
 	};
 	struct err refused = { 0 };
 	int result;
@@ -266,9 +268,9 @@ static int set_up_host(struct wiring *wiring, struct err *err)
 		return err_set(err, ENODEV, "%s vanished from the node", pod->host_if);
 	route.oif = wiring->host_ifindex;
 	result = put_host(wiring, &route, &refused);
-	if (result == -EINVAL && route.src != 0) {
+	if (result == -EINVAL && route.src.len > 0) {
 		/* The node's address is about to change: the next pass sets it. */
-		route.src = 0;
+		route.src = (struct ip){ 0 };
 		result = put_host(wiring, &route, &refused);
 	}
 	if (result < 0)

@@ -194,19 +194,29 @@ int rtnl_dump_links(struct netlink *nl, netlink_visit visit, void (*restart)(voi
 
 /* ---- addresses */
 
+static bool is_ip(uint8_t family)
+{
+	return family == AF_INET || family == AF_INET6;
+}
+
+static uint8_t family_of(const struct ip *ip)
+{
+	return ip->len == 16 ? AF_INET6 : AF_INET;
+}
+
 bool rtnl_read_address(const struct nlmsghdr *message, struct rtnl_address *ret)
 {
 	const struct ifaddrmsg *header = mnl_nlmsg_get_payload(message);
 	const struct nlattr *at[IFA_LABEL + 1];
 
 	if ((message->nlmsg_type != RTM_NEWADDR && message->nlmsg_type != RTM_DELADDR) ||
-	    mnl_nlmsg_get_payload_len(message) < sizeof(*header) || header->ifa_family != AF_INET)
+	    mnl_nlmsg_get_payload_len(message) < sizeof(*header) || !is_ip(header->ifa_family))
 		return false;
 	attr_table(message, sizeof(*header), at, IFA_LABEL + 1);
 	*ret = (struct rtnl_address){
 		.ifindex = header->ifa_index,
 		/* IFA_ADDRESS is the other side's address on a point-to-point link. */
-		.ip = attr_be32(at[IFA_LOCAL], attr_be32(at[IFA_ADDRESS], 0)),
+		.ip = attr_ip(at[IFA_LOCAL] ? at[IFA_LOCAL] : at[IFA_ADDRESS]),
 		.len = header->ifa_prefixlen,
 		.scope = header->ifa_scope,
 	};
@@ -223,24 +233,24 @@ void rtnl_put_address(struct netlink_batch *batch, uint16_t type,
 	struct ifaddrmsg *header = mnl_nlmsg_get_payload(message);
 
 	*header = (struct ifaddrmsg){
-		.ifa_family = AF_INET,
+		.ifa_family = family_of(&address->ip),
 		.ifa_prefixlen = address->len,
 		.ifa_scope = address->scope,
 		.ifa_index = address->ifindex,
 	};
-	attr_put_be32(message, IFA_LOCAL, address->ip);
-	attr_put_be32(message, IFA_ADDRESS, address->ip);
+	attr_put_ip(message, IFA_LOCAL, &address->ip);
+	attr_put_ip(message, IFA_ADDRESS, &address->ip);
 }
 
-int rtnl_dump_addresses(struct netlink *nl, netlink_visit visit, void (*restart)(void *), void *arg,
-			struct err *err)
+int rtnl_dump_addresses(struct netlink *nl, uint8_t family, netlink_visit visit,
+			void (*restart)(void *), void *arg, struct err *err)
 {
 	char buffer[64];
 	struct nlmsghdr *request = netlink_request(buffer, RTM_GETADDR, sizeof(struct ifaddrmsg));
 	struct ifaddrmsg *header = mnl_nlmsg_get_payload(request);
 	int result;
 
-	header->ifa_family = AF_INET;
+	header->ifa_family = family;
 	result = netlink_dump(nl, request, visit, restart, arg, err);
 	if (result < 0)
 		err_wrap(err, "read addresses");
@@ -255,23 +265,24 @@ bool rtnl_read_route(const struct nlmsghdr *message, struct rtnl_route *ret)
 	const struct nlattr *at[RTA_ENCAP + 1];
 
 	if ((message->nlmsg_type != RTM_NEWROUTE && message->nlmsg_type != RTM_DELROUTE) ||
-	    mnl_nlmsg_get_payload_len(message) < sizeof(*header) || header->rtm_family != AF_INET)
+	    mnl_nlmsg_get_payload_len(message) < sizeof(*header) || !is_ip(header->rtm_family))
 		return false;
 	attr_table(message, sizeof(*header), at, RTA_ENCAP + 1);
 	*ret = (struct rtnl_route){
-		.dst = { .ip = attr_be32(at[RTA_DST], 0), .len = header->rtm_dst_len },
+		.dst = { .ip = attr_ip(at[RTA_DST]), .len = header->rtm_dst_len },
 		.metric = attr_u32(at[RTA_PRIORITY], 0),
 		.type = header->rtm_type,
 		.scope = header->rtm_scope,
 		.protocol = header->rtm_protocol,
 		.table = attr_u32(at[RTA_TABLE], header->rtm_table),
 		.oif = attr_u32(at[RTA_OIF], 0),
-		.via = attr_be32(at[RTA_GATEWAY], 0),
-		.src = attr_be32(at[RTA_PREFSRC], 0),
+		.via = attr_ip(at[RTA_GATEWAY]),
+		.src = attr_ip(at[RTA_PREFSRC]),
 		.onlink = header->rtm_flags & RTNH_F_ONLINK,
 		.more = header->rtm_tos != 0 || at[RTA_METRICS] || at[RTA_MULTIPATH] ||
 			at[RTA_ENCAP] || at[RTA_VIA],
 	};
+	ret->dst.ip.len = header->rtm_family == AF_INET ? 4 : 16; /* also without RTA_DST */
 	return true;
 }
 
@@ -283,7 +294,7 @@ void rtnl_put_route(struct netlink_batch *batch, uint16_t type, uint16_t flags,
 	struct rtmsg *header = mnl_nlmsg_get_payload(message);
 
 	*header = (struct rtmsg){
-		.rtm_family = AF_INET,
+		.rtm_family = family_of(&route->dst.ip),
 		.rtm_dst_len = route->dst.len,
 		.rtm_table = RT_TABLE_MAIN,
 		.rtm_protocol = route->protocol,
@@ -292,17 +303,15 @@ void rtnl_put_route(struct netlink_batch *batch, uint16_t type, uint16_t flags,
 		.rtm_flags = route->onlink ? RTNH_F_ONLINK : 0,
 	};
 	if (route->dst.len > 0)
-		attr_put_be32(message, RTA_DST, route->dst.ip);
+		attr_put_ip(message, RTA_DST, &route->dst.ip);
 	if (route->table != 0 && route->table != RT_TABLE_MAIN)
 		mnl_attr_put_u32(message, RTA_TABLE, route->table);
 	if (route->metric != 0)
 		mnl_attr_put_u32(message, RTA_PRIORITY, route->metric);
 	if (route->oif != 0)
 		mnl_attr_put_u32(message, RTA_OIF, route->oif);
-	if (route->via != 0)
-		attr_put_be32(message, RTA_GATEWAY, route->via);
-	if (route->src != 0)
-		attr_put_be32(message, RTA_PREFSRC, route->src);
+	attr_put_ip(message, RTA_GATEWAY, &route->via);
+	attr_put_ip(message, RTA_PREFSRC, &route->src);
 }
 
 static void take_route(void *arg, const struct nlmsghdr *message)
@@ -310,32 +319,32 @@ static void take_route(void *arg, const struct nlmsghdr *message)
 	(void)rtnl_read_route(message, arg);
 }
 
-static int ask_route(struct netlink *nl, uint32_t ip, uint32_t flags, struct rtnl_route *ret,
+static int ask_route(struct netlink *nl, struct ip ip, uint32_t flags, struct rtnl_route *ret,
 		     struct err *err)
 {
 	char buffer[64];
 	struct nlmsghdr *request = netlink_request(buffer, RTM_GETROUTE, sizeof(struct rtmsg));
 	struct rtmsg *header = mnl_nlmsg_get_payload(request);
 
-	header->rtm_family = AF_INET;
-	header->rtm_dst_len = 32;
+	header->rtm_family = family_of(&ip);
+	header->rtm_dst_len = ip_prefix_of_host(ip).len;
 	header->rtm_flags = flags;
-	attr_put_be32(request, RTA_DST, ip);
+	attr_put_ip(request, RTA_DST, &ip);
 	*ret = (struct rtnl_route){ 0 };
 	return netlink_ask(nl, request, take_route, ret, err);
 }
 
-int rtnl_find_route(struct netlink *nl, uint32_t ip, struct rtnl_route *ret, struct err *err)
+int rtnl_find_route(struct netlink *nl, struct ip ip, struct rtnl_route *ret, struct err *err)
 {
 	return ask_route(nl, ip, 0, ret, err);
 }
 
-int rtnl_match_route(struct netlink *nl, uint32_t ip, struct rtnl_route *ret, struct err *err)
+int rtnl_match_route(struct netlink *nl, struct ip ip, struct rtnl_route *ret, struct err *err)
 {
 	return ask_route(nl, ip, RTM_F_FIB_MATCH, ret, err);
 }
 
-int rtnl_dump_routes(struct netlink *nl, uint8_t protocol, netlink_visit visit,
+int rtnl_dump_routes(struct netlink *nl, uint8_t family, uint8_t protocol, netlink_visit visit,
 		     void (*restart)(void *), void *arg, struct err *err)
 {
 	char buffer[64];
@@ -343,7 +352,7 @@ int rtnl_dump_routes(struct netlink *nl, uint8_t protocol, netlink_visit visit,
 	struct rtmsg *header = mnl_nlmsg_get_payload(request);
 	int result;
 
-	header->rtm_family = AF_INET;
+	header->rtm_family = family;
 	header->rtm_protocol = protocol;
 	result = netlink_dump(nl, request, visit, restart, arg, err);
 	if (result < 0)
@@ -357,22 +366,19 @@ bool rtnl_read_neigh(const struct nlmsghdr *message, struct rtnl_neigh *ret)
 {
 	const struct ndmsg *header = mnl_nlmsg_get_payload(message);
 	const struct nlattr *at[NDA_LLADDR + 1];
-	uint32_t dst;
 
 	if ((message->nlmsg_type != RTM_NEWNEIGH && message->nlmsg_type != RTM_DELNEIGH) ||
 	    mnl_nlmsg_get_payload_len(message) < sizeof(*header) ||
-	    (header->ndm_family != AF_INET && header->ndm_family != AF_BRIDGE))
+	    (!is_ip(header->ndm_family) && header->ndm_family != AF_BRIDGE))
 		return false;
 	attr_table(message, sizeof(*header), at, NDA_LLADDR + 1);
-	dst = attr_be32(at[NDA_DST], 0);
 	*ret = (struct rtnl_neigh){
 		.family = header->ndm_family,
 		.flags = header->ndm_flags,
 		.state = header->ndm_state,
 		.ifindex = (uint32_t)header->ndm_ifindex,
-		.ip = header->ndm_family == AF_INET ? dst : 0,
-		.dst = header->ndm_family == AF_BRIDGE ? dst : 0,
 	};
+	*(header->ndm_family == AF_BRIDGE ? &ret->dst : &ret->ip) = attr_ip(at[NDA_DST]);
 	attr_copy(at[NDA_LLADDR], ret->mac.b, sizeof(ret->mac.b));
 	return true;
 }
@@ -392,8 +398,7 @@ void rtnl_put_neigh(struct netlink_batch *batch, uint16_t type, const struct rtn
 		.ndm_state = neigh->state,
 		.ndm_flags = neigh->flags,
 	};
-	if (neigh->ip != 0 || neigh->dst != 0)
-		attr_put_be32(message, NDA_DST, bridge ? neigh->dst : neigh->ip);
+	attr_put_ip(message, NDA_DST, bridge ? &neigh->dst : &neigh->ip);
 	if (bridge || type == RTM_NEWNEIGH)
 		mnl_attr_put(message, NDA_LLADDR, sizeof(neigh->mac.b), neigh->mac.b);
 }

@@ -2,7 +2,7 @@
 #pragma once
 /*
  * Converts rtnetlink messages to plain structs and back: links, addresses, routes, neighbours and
- * forwarding entries, as far as Weft uses them. Addresses are in host order. All code that reads or
+ * forwarding entries, as far as Weft uses them. All code that reads or
  * changes these in the kernel uses this module, so that each format has one place.
  */
 #include <linux/ip.h>
@@ -41,32 +41,33 @@ struct rtnl_link {
 };
 
 struct rtnl_address {
-	uint32_t ifindex, ip;
+	uint32_t ifindex;
+	struct ip ip;
 	uint8_t len, scope;
 	char label[IFNAME_LEN_MAX + 1];
 };
 
 struct rtnl_route {
-	struct prefix dst;
+	struct ip_prefix dst; /* its address has a family, also in a default route */
 	uint32_t metric;
 	uint8_t type, scope, protocol;
 	uint32_t table; /* written: 0 is the main one */
 	uint32_t oif;
-	uint32_t via, src; /* 0: none */
+	struct ip via, src; /* or none */
 	bool onlink;
 	bool more; /* when read: it has attributes that we never set */
 };
 
-/* A neighbour (family AF_INET: ip) or a forwarding entry (AF_BRIDGE: dst). */
+/* A neighbour (family AF_INET or AF_INET6: ip) or a forwarding entry (AF_BRIDGE: dst). */
 struct rtnl_neigh {
 	uint8_t family, flags;
 	uint16_t state;
 	uint32_t ifindex;
-	uint32_t ip, dst;
+	struct ip ip, dst;
 	struct mac mac;
 };
 
-/* Each reads one message; false: not of this kind, or not IPv4. */
+/* Each reads one message; false: not of this kind, or of another family than IP. */
 bool rtnl_read_link(const struct nlmsghdr *message, struct rtnl_link *ret);
 bool rtnl_read_address(const struct nlmsghdr *message, struct rtnl_address *ret);
 bool rtnl_read_route(const struct nlmsghdr *message, struct rtnl_route *ret);
@@ -110,17 +111,18 @@ int rtnl_find_link(struct netlink *nl, uint32_t ifindex, const char *name, struc
 		   struct err *err);
 
 /* The host's route to ip. -ENETUNREACH, -EHOSTUNREACH: there is none. */
-int rtnl_find_route(struct netlink *nl, uint32_t ip, struct rtnl_route *ret, struct err *err);
+int rtnl_find_route(struct netlink *nl, struct ip ip, struct rtnl_route *ret, struct err *err);
 /* The route that this is by, as it is in its table. */
-int rtnl_match_route(struct netlink *nl, uint32_t ip, struct rtnl_route *ret, struct err *err);
+int rtnl_match_route(struct netlink *nl, struct ip ip, struct rtnl_route *ret, struct err *err);
 
 int rtnl_dump_links(struct netlink *nl, netlink_visit visit, void (*restart)(void *), void *arg,
 		    struct err *err);
-int rtnl_dump_addresses(struct netlink *nl, netlink_visit visit, void (*restart)(void *), void *arg,
-			struct err *err);
+/* family: AF_INET or AF_INET6. */
+int rtnl_dump_addresses(struct netlink *nl, uint8_t family, netlink_visit visit,
+			void (*restart)(void *), void *arg, struct err *err);
 /* protocol 0: of all. */
-int rtnl_dump_routes(struct netlink *nl, uint8_t protocol, netlink_visit visit,
+int rtnl_dump_routes(struct netlink *nl, uint8_t family, uint8_t protocol, netlink_visit visit,
 		     void (*restart)(void *), void *arg, struct err *err);
-/* family AF_INET: all neighbours; AF_BRIDGE: the forwarding entries of ifindex. */
+/* family AF_INET, AF_INET6: all neighbours; AF_BRIDGE: the forwarding entries of ifindex. */
 int rtnl_dump_neighs(struct netlink *nl, uint8_t family, uint32_t ifindex, netlink_visit visit,
 		     void (*restart)(void *), void *arg, struct err *err);

@@ -16,13 +16,12 @@
 
 #include "base/siphash.h"
 #include "io/nft.h"
+#include "io/nft_expr.h"
 
 /* nft's numbers of types and of byte orders (its include/datatype.h); a concatenation has six bits
  * for the type of each part. */
 enum { TYPE_IPADDR = 7, TYPE_PROTO = 12, TYPE_PORT = 13, TYPE_IFNAME = 41, TYPE_BITS = 6 };
 enum { ORDER_MIXED, ORDER_HOST, ORDER_NETWORK };
-
-enum { IP_SADDR = 12, IP_DADDR = 16, DPORT = 2, TCP_FLAGS = 13 }; /* DPORT: TCP's and UDP's */
 
 /* kube-proxy sets this bit, in all its modes, on packets that it will masquerade. */
 #define KUBE_PROXY_MARK 0x4000u
@@ -63,188 +62,22 @@ const struct nft_chain_kind nft_chains[NFT_CHAINS] = {
 	{ "leaving", "filter", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC + 20 },
 };
 
-/* ---- expressions. libnftnl owns what was added to a rule; running out of memory aborts. */
-
-static struct nftnl_expr *add_expr(struct nftnl_rule *rule, const char *name)
-{
-	struct nftnl_expr *expr = nftnl_expr_alloc(name);
-
-	if (!expr)
-		abort();
-	nftnl_rule_add_expr(rule, expr);
-	return expr;
-}
-
-static void load_meta(struct nftnl_rule *rule, uint32_t key, uint32_t reg)
-{
-	struct nftnl_expr *expr = add_expr(rule, "meta");
-
-	nftnl_expr_set_u32(expr, NFTNL_EXPR_META_KEY, key);
-	nftnl_expr_set_u32(expr, NFTNL_EXPR_META_DREG, reg);
-}
-
-static void load_payload(struct nftnl_rule *rule, uint32_t base, uint32_t offset, uint32_t len,
-			 uint32_t reg)
-{
-	struct nftnl_expr *expr = add_expr(rule, "payload");
-
-	nftnl_expr_set_u32(expr, NFTNL_EXPR_PAYLOAD_BASE, base);
-	nftnl_expr_set_u32(expr, NFTNL_EXPR_PAYLOAD_OFFSET, offset);
-	nftnl_expr_set_u32(expr, NFTNL_EXPR_PAYLOAD_LEN, len);
-	nftnl_expr_set_u32(expr, NFTNL_EXPR_PAYLOAD_DREG, reg);
-}
-
-static void compare(struct nftnl_rule *rule, uint32_t op, const void *data, uint32_t len)
-{
-	struct nftnl_expr *expr = add_expr(rule, "cmp");
-
-	nftnl_expr_set_u32(expr, NFTNL_EXPR_CMP_SREG, NFT_REG_1);
-	nftnl_expr_set_u32(expr, NFTNL_EXPR_CMP_OP, op);
-	nftnl_expr_set(expr, NFTNL_EXPR_CMP_DATA, data, len);
-}
-
-static void mask(struct nftnl_rule *rule, const void *bits, uint32_t len)
-{
-	static const uint8_t zero[4];
-	struct nftnl_expr *expr = add_expr(rule, "bitwise");
-
-	nftnl_expr_set_u32(expr, NFTNL_EXPR_BITWISE_SREG, NFT_REG_1);
-	nftnl_expr_set_u32(expr, NFTNL_EXPR_BITWISE_DREG, NFT_REG_1);
-	nftnl_expr_set_u32(expr, NFTNL_EXPR_BITWISE_LEN, len);
-	nftnl_expr_set(expr, NFTNL_EXPR_BITWISE_MASK, bits, len);
-	nftnl_expr_set(expr, NFTNL_EXPR_BITWISE_XOR, zero, len);
-}
-
-static void look_up(struct nftnl_rule *rule, const char *set, bool inverted)
-{
-	struct nftnl_expr *expr = add_expr(rule, "lookup");
-
-	nftnl_expr_set_u32(expr, NFTNL_EXPR_LOOKUP_SREG, NFT_REG_1);
-	nftnl_expr_set_str(expr, NFTNL_EXPR_LOOKUP_SET, set);
-	if (inverted)
-		nftnl_expr_set_u32(expr, NFTNL_EXPR_LOOKUP_FLAGS, NFT_LOOKUP_F_INV);
-}
-
-static void verdict(struct nftnl_rule *rule, int code, const char *chain)
-{
-	struct nftnl_expr *expr = add_expr(rule, "immediate");
-
-	nftnl_expr_set_u32(expr, NFTNL_EXPR_IMM_DREG, NFT_REG_VERDICT);
-	nftnl_expr_set_u32(expr, NFTNL_EXPR_IMM_VERDICT, (uint32_t)code);
-	if (chain)
-		nftnl_expr_set_str(expr, NFTNL_EXPR_IMM_CHAIN, chain);
-}
+/* ---- parts of rules that name our own objects */
 
 static void drop_counted(struct nftnl_rule *rule, enum drop_reason reason)
 {
-	struct nftnl_expr *expr = add_expr(rule, "objref");
+	struct nftnl_expr *expr = nft_add_expr(rule, "objref");
 
 	nftnl_expr_set_u32(expr, NFTNL_EXPR_OBJREF_IMM_TYPE, NFT_OBJECT_COUNTER);
 	nftnl_expr_set_str(expr, NFTNL_EXPR_OBJREF_IMM_NAME, nft_counters[reason]);
-	verdict(rule, NF_DROP, NULL);
-}
-
-/* ---- matches */
-
-static void match_meta_u8(struct nftnl_rule *rule, uint32_t key, uint32_t op, uint8_t value)
-{
-	load_meta(rule, key, NFT_REG_1);
-	compare(rule, op, &value, sizeof(value));
-}
-
-static void match_ipv4(struct nftnl_rule *rule)
-{
-	match_meta_u8(rule, NFT_META_NFPROTO, NFT_CMP_EQ, NFPROTO_IPV4);
-}
-
-static void match_link(struct nftnl_rule *rule, uint32_t key, uint32_t op, const char *name)
-{
-	char whole[IFNAME_LEN_MAX + 1] = { 0 };
-
-	snprintf(whole, sizeof(whole), "%s", name);
-	load_meta(rule, key, NFT_REG_1);
-	compare(rule, op, whole, sizeof(whole));
-}
-
-/* wf* */
-static void match_host_end(struct nftnl_rule *rule, uint32_t key, uint32_t op)
-{
-	load_meta(rule, key, NFT_REG_1);
-	compare(rule, op, "wf", 2);
-}
-
-/* A link that is neither a pod's nor the tunnel. */
-static void match_beside(struct nftnl_rule *rule, uint32_t key, const char *tunnel)
-{
-	match_link(rule, key, NFT_CMP_NEQ, tunnel);
-	match_host_end(rule, key, NFT_CMP_NEQ);
-}
-
-/* The route back to the packet's source does not use the device where it arrived. Only for
- * prerouting: kernels before 5.19 reject it in other hooks, and with it the whole table (their
- * commit be8be04e5ddb). */
-static void match_off_way(struct nftnl_rule *rule)
-{
-	struct nftnl_expr *expr = add_expr(rule, "fib");
-	uint32_t none = 0;
-
-	nftnl_expr_set_u32(expr, NFTNL_EXPR_FIB_DREG, NFT_REG_1);
-	nftnl_expr_set_u32(expr, NFTNL_EXPR_FIB_RESULT, NFT_FIB_RESULT_OIF);
-	nftnl_expr_set_u32(expr, NFTNL_EXPR_FIB_FLAGS, NFTA_FIB_F_SADDR | NFTA_FIB_F_IIF);
-	compare(rule, NFT_CMP_EQ, &none, sizeof(none));
-}
-
-/* Were addresses of the connection translated? NEQ: one of these; EQ: none of them. */
-static void match_translated(struct nftnl_rule *rule, uint32_t op, uint32_t bits)
-{
-	struct nftnl_expr *expr = add_expr(rule, "ct");
-	uint32_t none = 0;
-
-	nftnl_expr_set_u32(expr, NFTNL_EXPR_CT_KEY, NFT_CT_STATUS);
-	nftnl_expr_set_u32(expr, NFTNL_EXPR_CT_DREG, NFT_REG_1);
-	mask(rule, &bits, sizeof(bits));
-	compare(rule, op, &none, sizeof(none));
-}
-
-static void match_direction(struct nftnl_rule *rule, uint8_t direction)
-{
-	struct nftnl_expr *expr = add_expr(rule, "ct");
-
-	nftnl_expr_set_u32(expr, NFTNL_EXPR_CT_KEY, NFT_CT_DIRECTION);
-	nftnl_expr_set_u32(expr, NFTNL_EXPR_CT_DREG, NFT_REG_1);
-	compare(rule, NFT_CMP_EQ, &direction, sizeof(direction));
-}
-
-static void match_udp_dport(struct nftnl_rule *rule, uint16_t port)
-{
-	uint16_t be = htons(port);
-
-	match_meta_u8(rule, NFT_META_L4PROTO, NFT_CMP_EQ, IPPROTO_UDP);
-	load_payload(rule, NFT_PAYLOAD_TRANSPORT_HEADER, DPORT, sizeof(be), NFT_REG_1);
-	compare(rule, NFT_CMP_EQ, &be, sizeof(be));
-}
-
-static void match_prefix(struct nftnl_rule *rule, uint32_t field, uint32_t op, struct prefix prefix)
-{
-	uint32_t ip = htonl(prefix.ip), bits = htonl(prefix_mask(prefix.len));
-
-	match_ipv4(rule);
-	load_payload(rule, NFT_PAYLOAD_NETWORK_HEADER, field, sizeof(ip), NFT_REG_1);
-	if (prefix.len < 32)
-		mask(rule, &bits, sizeof(bits));
-	compare(rule, op, &ip, sizeof(ip));
-}
-
-static void match_ip(struct nftnl_rule *rule, uint32_t field, uint32_t ip)
-{
-	match_prefix(rule, field, NFT_CMP_EQ, (struct prefix){ .ip = ip, .len = 32 });
+	nft_verdict(rule, NF_DROP, NULL);
 }
 
 static void match_member(struct nftnl_rule *rule, uint32_t field, bool inverted)
 {
-	match_ipv4(rule);
-	load_payload(rule, NFT_PAYLOAD_NETWORK_HEADER, field, 4, NFT_REG_1);
-	look_up(rule, NFT_SET_MEMBERS, inverted);
+	nft_match_ipv4(rule);
+	nft_load_payload(rule, NFT_PAYLOAD_NETWORK_HEADER, field, 4, NFT_REG_1);
+	nft_look_up(rule, NFT_SET_MEMBERS, inverted);
 }
 
 /* ---- rules. Each returns false if it has no place with these settings. */
@@ -252,18 +85,19 @@ static void match_member(struct nftnl_rule *rule, uint32_t field, bool inverted)
 static bool accept_own(struct nftnl_rule *rule, const struct nft_settings *settings)
 {
 	(void)settings;
-	match_ipv4(rule);
-	load_meta(rule, NFT_META_IIFNAME, NFT_REG_1); /* 16 bytes: the address comes behind them */
-	load_payload(rule, NFT_PAYLOAD_NETWORK_HEADER, IP_SADDR, 4, NFT_REG_2);
-	look_up(rule, NFT_SET_PODS, false);
-	verdict(rule, NF_ACCEPT, NULL);
+	nft_match_ipv4(rule);
+	nft_load_meta(rule, NFT_META_IIFNAME,
+		      NFT_REG_1); /* 16 bytes: the address comes behind them */
+	nft_load_payload(rule, NFT_PAYLOAD_NETWORK_HEADER, IP_SADDR, 4, NFT_REG_2);
+	nft_look_up(rule, NFT_SET_PODS, false);
+	nft_verdict(rule, NF_ACCEPT, NULL);
 	return true;
 }
 
 static bool drop_spoofed(struct nftnl_rule *rule, const struct nft_settings *settings)
 {
 	(void)settings;
-	match_ipv4(rule);
+	nft_match_ipv4(rule);
 	drop_counted(rule, DROP_SPOOFED);
 	return true;
 }
@@ -272,7 +106,7 @@ static bool drop_spoofed(struct nftnl_rule *rule, const struct nft_settings *set
 static bool drop_rest(struct nftnl_rule *rule, const struct nft_settings *settings)
 {
 	(void)settings;
-	verdict(rule, NF_DROP, NULL);
+	nft_verdict(rule, NF_DROP, NULL);
 	return true;
 }
 
@@ -281,8 +115,8 @@ static bool drop_loopback(struct nftnl_rule *rule, const struct nft_settings *se
 	struct prefix loopback = { .ip = 0x7f000000, .len = 8 };
 
 	(void)settings;
-	match_prefix(rule, IP_DADDR, NFT_CMP_EQ, loopback);
-	match_link(rule, NFT_META_IIFNAME, NFT_CMP_NEQ, "lo");
+	nft_match_prefix(rule, IP_DADDR, NFT_CMP_EQ, loopback);
+	nft_match_link(rule, NFT_META_IIFNAME, NFT_CMP_NEQ, "lo");
 	drop_counted(rule, DROP_LOOPBACK);
 	return true;
 }
@@ -290,8 +124,8 @@ static bool drop_loopback(struct nftnl_rule *rule, const struct nft_settings *se
 static bool jump_from_pods(struct nftnl_rule *rule, const struct nft_settings *settings)
 {
 	(void)settings;
-	match_host_end(rule, NFT_META_IIFNAME, NFT_CMP_EQ);
-	verdict(rule, NFT_GOTO, "from_pods");
+	nft_match_host_end(rule, NFT_META_IIFNAME, NFT_CMP_EQ);
+	nft_verdict(rule, NFT_GOTO, "from_pods");
 	return true;
 }
 
@@ -299,16 +133,16 @@ static bool jump_from_pods(struct nftnl_rule *rule, const struct nft_settings *s
  * packets to our port untracked, which must apply to encapsulated packets only. */
 static bool accept_inner(struct nftnl_rule *rule, const struct nft_settings *settings)
 {
-	match_link(rule, NFT_META_IIFNAME, NFT_CMP_EQ, settings->tunnel);
-	verdict(rule, NF_ACCEPT, NULL);
+	nft_match_link(rule, NFT_META_IIFNAME, NFT_CMP_EQ, settings->tunnel);
+	nft_verdict(rule, NF_ACCEPT, NULL);
 	return true;
 }
 
 static bool untrack(struct nftnl_rule *rule, const struct nft_settings *settings, uint32_t field)
 {
-	match_ip(rule, field, settings->local_ip);
-	match_udp_dport(rule, settings->port);
-	add_expr(rule, "notrack");
+	nft_match_ip(rule, field, settings->local_ip);
+	nft_match_udp_dport(rule, settings->port);
+	nft_add_expr(rule, "notrack");
 	return settings->port != 0 && settings->local_ip != 0;
 }
 
@@ -325,9 +159,10 @@ static bool untrack_out(struct nftnl_rule *rule, const struct nft_settings *sett
 /* Drops packets to Weft's own ports, TCP or UDP. This match comes last, because it is slow. */
 static bool drop_at_ports(struct nftnl_rule *rule)
 {
-	load_meta(rule, NFT_META_L4PROTO, NFT_REG32_00); /* 4 bytes: the port comes behind them */
-	load_payload(rule, NFT_PAYLOAD_TRANSPORT_HEADER, DPORT, 2, NFT_REG32_01);
-	look_up(rule, NFT_SET_PORTS, false);
+	nft_load_meta(rule, NFT_META_L4PROTO,
+		      NFT_REG32_00); /* 4 bytes: the port comes behind them */
+	nft_load_payload(rule, NFT_PAYLOAD_TRANSPORT_HEADER, DPORT, 2, NFT_REG32_01);
+	nft_look_up(rule, NFT_SET_PORTS, false);
 	drop_counted(rule, DROP_NOT_NODE);
 	return true;
 }
@@ -336,13 +171,13 @@ static bool drop_at_ports(struct nftnl_rule *rule)
  * not from an agent. */
 static bool drop_from_range(struct nftnl_rule *rule, const struct nft_settings *settings)
 {
-	match_prefix(rule, IP_SADDR, NFT_CMP_EQ, settings->range);
+	nft_match_prefix(rule, IP_SADDR, NFT_CMP_EQ, settings->range);
 	return drop_at_ports(rule);
 }
 
 static bool drop_from_tunnel(struct nftnl_rule *rule, const struct nft_settings *settings)
 {
-	match_link(rule, NFT_META_IIFNAME, NFT_CMP_EQ, settings->tunnel);
+	nft_match_link(rule, NFT_META_IIFNAME, NFT_CMP_EQ, settings->tunnel);
 	return drop_at_ports(rule);
 }
 
@@ -350,7 +185,7 @@ static bool drop_from_tunnel(struct nftnl_rule *rule, const struct nft_settings 
 static bool drop_led_here(struct nftnl_rule *rule, const struct nft_settings *settings)
 {
 	(void)settings;
-	match_translated(rule, NFT_CMP_NEQ, IPS_DST_NAT);
+	nft_match_translated(rule, NFT_CMP_NEQ, IPS_DST_NAT);
 	return drop_at_ports(rule);
 }
 
@@ -359,9 +194,9 @@ static bool drop_led_here(struct nftnl_rule *rule, const struct nft_settings *se
 static bool accept_answers(struct nftnl_rule *rule, const struct nft_settings *settings)
 {
 	(void)settings;
-	match_meta_u8(rule, NFT_META_L4PROTO, NFT_CMP_EQ, IPPROTO_TCP);
-	match_direction(rule, IP_CT_DIR_REPLY);
-	verdict(rule, NF_ACCEPT, NULL);
+	nft_match_meta_u8(rule, NFT_META_L4PROTO, NFT_CMP_EQ, IPPROTO_TCP);
+	nft_match_direction(rule, IP_CT_DIR_REPLY);
+	nft_verdict(rule, NF_ACCEPT, NULL);
 	return true;
 }
 
@@ -377,11 +212,11 @@ static bool drop_in_our_name(struct nftnl_rule *rule, const struct nft_settings 
 {
 	uint32_t none = 0;
 
-	load_meta(rule, NFT_META_IIF, NFT_REG_1);
-	compare(rule, NFT_CMP_NEQ, &none, sizeof(none));
-	match_beside(rule, NFT_META_OIFNAME, settings->tunnel);
-	match_direction(rule, direction);
-	match_translated(rule, NFT_CMP_NEQ, translated);
+	nft_load_meta(rule, NFT_META_IIF, NFT_REG_1);
+	nft_compare(rule, NFT_CMP_NEQ, &none, sizeof(none));
+	nft_match_beside(rule, NFT_META_OIFNAME, settings->tunnel);
+	nft_match_direction(rule, direction);
+	nft_match_translated(rule, NFT_CMP_NEQ, translated);
 	return drop_at_ports(rule);
 }
 
@@ -398,7 +233,7 @@ static bool drop_answered_in_our_name(struct nftnl_rule *rule, const struct nft_
 
 static bool drop_not_member(struct nftnl_rule *rule, const struct nft_settings *settings)
 {
-	match_udp_dport(rule, settings->port);
+	nft_match_udp_dport(rule, settings->port);
 	match_member(rule, IP_SADDR, true);
 	drop_counted(rule, DROP_STRANGER);
 	return settings->port != 0;
@@ -409,12 +244,12 @@ static bool drop_not_member(struct nftnl_rule *rule, const struct nft_settings *
  * this way, and there nothing tells the two apart. */
 static bool drop_forged(struct nftnl_rule *rule, const struct nft_settings *settings)
 {
-	match_beside(rule, NFT_META_IIFNAME, settings->tunnel);
-	match_prefix(rule, IP_SADDR, NFT_CMP_EQ, settings->range);
-	match_prefix(rule, IP_DADDR, NFT_CMP_EQ, settings->range);
-	match_off_way(rule);
+	nft_match_beside(rule, NFT_META_IIFNAME, settings->tunnel);
+	nft_match_prefix(rule, IP_SADDR, NFT_CMP_EQ, settings->range);
+	nft_match_prefix(rule, IP_DADDR, NFT_CMP_EQ, settings->range);
+	nft_match_off_way(rule);
 	if (!settings->masquerade || !settings->masquerade_nodes)
-		match_translated(rule, NFT_CMP_EQ, IPS_DST_NAT);
+		nft_match_translated(rule, NFT_CMP_EQ, IPS_DST_NAT);
 	drop_counted(rule, DROP_FORGED);
 	return true;
 }
@@ -425,21 +260,21 @@ static bool clamp(struct nftnl_rule *rule, const struct nft_settings *settings)
 	uint8_t syn = 2, syn_rst = 2 | 4;
 	struct nftnl_expr *expr;
 
-	match_link(rule, NFT_META_OIFNAME, NFT_CMP_EQ, settings->tunnel);
-	match_meta_u8(rule, NFT_META_L4PROTO, NFT_CMP_EQ, IPPROTO_TCP);
-	load_payload(rule, NFT_PAYLOAD_TRANSPORT_HEADER, TCP_FLAGS, 1, NFT_REG_1);
-	mask(rule, &syn_rst, 1);
-	compare(rule, NFT_CMP_EQ, &syn, 1);
-	expr = add_expr(rule, "rt");
+	nft_match_link(rule, NFT_META_OIFNAME, NFT_CMP_EQ, settings->tunnel);
+	nft_match_meta_u8(rule, NFT_META_L4PROTO, NFT_CMP_EQ, IPPROTO_TCP);
+	nft_load_payload(rule, NFT_PAYLOAD_TRANSPORT_HEADER, TCP_FLAGS, 1, NFT_REG_1);
+	nft_mask(rule, &syn_rst, 1);
+	nft_compare(rule, NFT_CMP_EQ, &syn, 1);
+	expr = nft_add_expr(rule, "rt");
 	nftnl_expr_set_u32(expr, NFTNL_EXPR_RT_KEY, NFT_RT_TCPMSS);
 	nftnl_expr_set_u32(expr, NFTNL_EXPR_RT_DREG, NFT_REG_1);
-	expr = add_expr(rule, "byteorder");
+	expr = nft_add_expr(rule, "byteorder");
 	nftnl_expr_set_u32(expr, NFTNL_EXPR_BYTEORDER_SREG, NFT_REG_1);
 	nftnl_expr_set_u32(expr, NFTNL_EXPR_BYTEORDER_DREG, NFT_REG_1);
 	nftnl_expr_set_u32(expr, NFTNL_EXPR_BYTEORDER_OP, NFT_BYTEORDER_HTON);
 	nftnl_expr_set_u32(expr, NFTNL_EXPR_BYTEORDER_LEN, 2);
 	nftnl_expr_set_u32(expr, NFTNL_EXPR_BYTEORDER_SIZE, 2);
-	expr = add_expr(rule, "exthdr");
+	expr = nft_add_expr(rule, "exthdr");
 	nftnl_expr_set_u32(expr, NFTNL_EXPR_EXTHDR_SREG, NFT_REG_1);
 	nftnl_expr_set_u8(expr, NFTNL_EXPR_EXTHDR_TYPE, 2); /* maximum segment size, RFC 9293 3.2 */
 	nftnl_expr_set_u32(expr, NFTNL_EXPR_EXTHDR_OFFSET, 2);
@@ -450,22 +285,22 @@ static bool clamp(struct nftnl_rule *rule, const struct nft_settings *settings)
 
 static bool leave_inside(struct nftnl_rule *rule, const struct nft_settings *settings)
 {
-	match_prefix(rule, IP_DADDR, NFT_CMP_EQ, settings->range);
-	verdict(rule, NF_ACCEPT, NULL);
+	nft_match_prefix(rule, IP_DADDR, NFT_CMP_EQ, settings->range);
+	nft_verdict(rule, NF_ACCEPT, NULL);
 	return settings->masquerade;
 }
 
 static bool leave_tunnel(struct nftnl_rule *rule, const struct nft_settings *settings)
 {
-	match_link(rule, NFT_META_OIFNAME, NFT_CMP_EQ, settings->tunnel);
-	verdict(rule, NF_ACCEPT, NULL);
+	nft_match_link(rule, NFT_META_OIFNAME, NFT_CMP_EQ, settings->tunnel);
+	nft_verdict(rule, NF_ACCEPT, NULL);
 	return settings->masquerade;
 }
 
 static bool leave_pods(struct nftnl_rule *rule, const struct nft_settings *settings)
 {
-	match_host_end(rule, NFT_META_OIFNAME, NFT_CMP_EQ);
-	verdict(rule, NF_ACCEPT, NULL);
+	nft_match_host_end(rule, NFT_META_OIFNAME, NFT_CMP_EQ);
+	nft_verdict(rule, NF_ACCEPT, NULL);
 	return settings->masquerade;
 }
 
@@ -473,17 +308,17 @@ static bool leave_marked(struct nftnl_rule *rule, const struct nft_settings *set
 {
 	uint32_t bit = KUBE_PROXY_MARK;
 
-	load_meta(rule, NFT_META_MARK, NFT_REG_1);
-	mask(rule, &bit, sizeof(bit));
-	compare(rule, NFT_CMP_EQ, &bit, sizeof(bit));
-	verdict(rule, NF_ACCEPT, NULL);
+	nft_load_meta(rule, NFT_META_MARK, NFT_REG_1);
+	nft_mask(rule, &bit, sizeof(bit));
+	nft_compare(rule, NFT_CMP_EQ, &bit, sizeof(bit));
+	nft_verdict(rule, NF_ACCEPT, NULL);
 	return settings->masquerade;
 }
 
 static bool leave_nodes(struct nftnl_rule *rule, const struct nft_settings *settings)
 {
 	match_member(rule, IP_DADDR, false);
-	verdict(rule, NF_ACCEPT, NULL);
+	nft_verdict(rule, NF_ACCEPT, NULL);
 	return settings->masquerade && !settings->masquerade_nodes;
 }
 
@@ -491,8 +326,8 @@ static bool masquerade(struct nftnl_rule *rule, const struct nft_settings *setti
 {
 	/* Match the range explicitly: the chain also sees the host's own traffic, including
 	 * IPv6. */
-	match_prefix(rule, IP_SADDR, NFT_CMP_EQ, settings->range);
-	nftnl_expr_set_u32(add_expr(rule, "masq"), NFTNL_EXPR_MASQ_FLAGS,
+	nft_match_prefix(rule, IP_SADDR, NFT_CMP_EQ, settings->range);
+	nftnl_expr_set_u32(nft_add_expr(rule, "masq"), NFTNL_EXPR_MASQ_FLAGS,
 			   NF_NAT_RANGE_PROTO_RANDOM_FULLY);
 	return settings->masquerade;
 }

@@ -1,0 +1,169 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "io/nft_expr.h"
+
+#include <netinet/in.h> /* before the kernel's own */
+#include <linux/netfilter.h>
+#include <linux/netfilter/nf_tables.h>
+#include <stdlib.h>
+
+/* ---- expressions */
+
+struct nftnl_expr *nft_add_expr(struct nftnl_rule *rule, const char *name)
+{
+	struct nftnl_expr *expr = nftnl_expr_alloc(name);
+
+	if (!expr)
+		abort();
+	nftnl_rule_add_expr(rule, expr);
+	return expr;
+}
+
+void nft_load_meta(struct nftnl_rule *rule, uint32_t key, uint32_t reg)
+{
+	struct nftnl_expr *expr = nft_add_expr(rule, "meta");
+
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_META_KEY, key);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_META_DREG, reg);
+}
+
+void nft_load_payload(struct nftnl_rule *rule, uint32_t base, uint32_t offset, uint32_t len,
+		      uint32_t reg)
+{
+	struct nftnl_expr *expr = nft_add_expr(rule, "payload");
+
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_PAYLOAD_BASE, base);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_PAYLOAD_OFFSET, offset);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_PAYLOAD_LEN, len);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_PAYLOAD_DREG, reg);
+}
+
+void nft_compare(struct nftnl_rule *rule, uint32_t op, const void *data, uint32_t len)
+{
+	struct nftnl_expr *expr = nft_add_expr(rule, "cmp");
+
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_CMP_SREG, NFT_REG_1);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_CMP_OP, op);
+	nftnl_expr_set(expr, NFTNL_EXPR_CMP_DATA, data, len);
+}
+
+void nft_mask(struct nftnl_rule *rule, const void *bits, uint32_t len)
+{
+	static const uint8_t zero[4];
+	struct nftnl_expr *expr = nft_add_expr(rule, "bitwise");
+
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_BITWISE_SREG, NFT_REG_1);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_BITWISE_DREG, NFT_REG_1);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_BITWISE_LEN, len);
+	nftnl_expr_set(expr, NFTNL_EXPR_BITWISE_MASK, bits, len);
+	nftnl_expr_set(expr, NFTNL_EXPR_BITWISE_XOR, zero, len);
+}
+
+void nft_look_up(struct nftnl_rule *rule, const char *set, bool inverted)
+{
+	struct nftnl_expr *expr = nft_add_expr(rule, "lookup");
+
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_LOOKUP_SREG, NFT_REG_1);
+	nftnl_expr_set_str(expr, NFTNL_EXPR_LOOKUP_SET, set);
+	if (inverted)
+		nftnl_expr_set_u32(expr, NFTNL_EXPR_LOOKUP_FLAGS, NFT_LOOKUP_F_INV);
+}
+
+void nft_verdict(struct nftnl_rule *rule, int code, const char *chain)
+{
+	struct nftnl_expr *expr = nft_add_expr(rule, "immediate");
+
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_IMM_DREG, NFT_REG_VERDICT);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_IMM_VERDICT, (uint32_t)code);
+	if (chain)
+		nftnl_expr_set_str(expr, NFTNL_EXPR_IMM_CHAIN, chain);
+}
+
+/* ---- matches */
+
+void nft_match_meta_u8(struct nftnl_rule *rule, uint32_t key, uint32_t op, uint8_t value)
+{
+	nft_load_meta(rule, key, NFT_REG_1);
+	nft_compare(rule, op, &value, sizeof(value));
+}
+
+void nft_match_ipv4(struct nftnl_rule *rule)
+{
+	nft_match_meta_u8(rule, NFT_META_NFPROTO, NFT_CMP_EQ, NFPROTO_IPV4);
+}
+
+void nft_match_link(struct nftnl_rule *rule, uint32_t key, uint32_t op, const char *name)
+{
+	char whole[IFNAME_LEN_MAX + 1] = { 0 };
+
+	snprintf(whole, sizeof(whole), "%s", name);
+	nft_load_meta(rule, key, NFT_REG_1);
+	nft_compare(rule, op, whole, sizeof(whole));
+}
+
+void nft_match_host_end(struct nftnl_rule *rule, uint32_t key, uint32_t op)
+{
+	nft_load_meta(rule, key, NFT_REG_1);
+	nft_compare(rule, op, "wf", 2);
+}
+
+void nft_match_beside(struct nftnl_rule *rule, uint32_t key, const char *tunnel)
+{
+	nft_match_link(rule, key, NFT_CMP_NEQ, tunnel);
+	nft_match_host_end(rule, key, NFT_CMP_NEQ);
+}
+
+void nft_match_off_way(struct nftnl_rule *rule)
+{
+	struct nftnl_expr *expr = nft_add_expr(rule, "fib");
+	uint32_t none = 0;
+
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_FIB_DREG, NFT_REG_1);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_FIB_RESULT, NFT_FIB_RESULT_OIF);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_FIB_FLAGS, NFTA_FIB_F_SADDR | NFTA_FIB_F_IIF);
+	nft_compare(rule, NFT_CMP_EQ, &none, sizeof(none));
+}
+
+void nft_match_translated(struct nftnl_rule *rule, uint32_t op, uint32_t bits)
+{
+	struct nftnl_expr *expr = nft_add_expr(rule, "ct");
+	uint32_t none = 0;
+
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_CT_KEY, NFT_CT_STATUS);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_CT_DREG, NFT_REG_1);
+	nft_mask(rule, &bits, sizeof(bits));
+	nft_compare(rule, op, &none, sizeof(none));
+}
+
+void nft_match_direction(struct nftnl_rule *rule, uint8_t direction)
+{
+	struct nftnl_expr *expr = nft_add_expr(rule, "ct");
+
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_CT_KEY, NFT_CT_DIRECTION);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_CT_DREG, NFT_REG_1);
+	nft_compare(rule, NFT_CMP_EQ, &direction, sizeof(direction));
+}
+
+void nft_match_udp_dport(struct nftnl_rule *rule, uint16_t port)
+{
+	uint16_t be = htons(port);
+
+	nft_match_meta_u8(rule, NFT_META_L4PROTO, NFT_CMP_EQ, IPPROTO_UDP);
+	nft_load_payload(rule, NFT_PAYLOAD_TRANSPORT_HEADER, DPORT, sizeof(be), NFT_REG_1);
+	nft_compare(rule, NFT_CMP_EQ, &be, sizeof(be));
+}
+
+void nft_match_prefix(struct nftnl_rule *rule, uint32_t field, uint32_t op, struct prefix prefix)
+{
+	uint32_t ip = htonl(prefix.ip), bits = htonl(prefix_mask(prefix.len));
+
+	nft_match_ipv4(rule);
+	nft_load_payload(rule, NFT_PAYLOAD_NETWORK_HEADER, field, sizeof(ip), NFT_REG_1);
+	if (prefix.len < 32)
+		nft_mask(rule, &bits, sizeof(bits));
+	nft_compare(rule, op, &ip, sizeof(ip));
+}
+
+void nft_match_ip(struct nftnl_rule *rule, uint32_t field, uint32_t ip)
+{
+	nft_match_prefix(rule, field, NFT_CMP_EQ, (struct prefix){ .ip = ip, .len = 32 });
+}

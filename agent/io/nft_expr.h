@@ -1,0 +1,44 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * The words that nftables rules are made of. Each function appends to a rule, which then owns the
+ * expressions; running out of memory aborts. Comparisons and lookups read register 1.
+ */
+#include <stdio.h> /* libnftnl needs it */
+#include <libnftnl/expr.h>
+#include <libnftnl/rule.h>
+
+#include "core/types.h"
+
+enum { IP_SADDR = 12, IP_DADDR = 16, DPORT = 2, TCP_FLAGS = 13 }; /* DPORT: TCP's and UDP's */
+
+/* ---- expressions */
+
+struct nftnl_expr *nft_add_expr(struct nftnl_rule *rule, const char *name);
+void nft_load_meta(struct nftnl_rule *rule, uint32_t key, uint32_t reg);
+void nft_load_payload(struct nftnl_rule *rule, uint32_t base, uint32_t offset, uint32_t len,
+		      uint32_t reg);
+void nft_compare(struct nftnl_rule *rule, uint32_t op, const void *data, uint32_t len);
+void nft_mask(struct nftnl_rule *rule, const void *bits, uint32_t len);
+void nft_look_up(struct nftnl_rule *rule, const char *set, bool inverted);
+void nft_verdict(struct nftnl_rule *rule, int code, const char *chain);
+
+/* ---- matches */
+
+void nft_match_meta_u8(struct nftnl_rule *rule, uint32_t key, uint32_t op, uint8_t value);
+void nft_match_ipv4(struct nftnl_rule *rule);
+void nft_match_link(struct nftnl_rule *rule, uint32_t key, uint32_t op, const char *name);
+/* wf* */
+void nft_match_host_end(struct nftnl_rule *rule, uint32_t key, uint32_t op);
+/* A link that is neither a pod's nor the tunnel. */
+void nft_match_beside(struct nftnl_rule *rule, uint32_t key, const char *tunnel);
+/* The route back to the packet's source does not use the device where it arrived. Only for
+ * prerouting: kernels before 5.19 reject it in other hooks, and with it the whole table (their
+ * commit be8be04e5ddb). */
+void nft_match_off_way(struct nftnl_rule *rule);
+/* Were addresses of the connection translated? NEQ: one of these; EQ: none of them. */
+void nft_match_translated(struct nftnl_rule *rule, uint32_t op, uint32_t bits);
+void nft_match_direction(struct nftnl_rule *rule, uint8_t direction);
+void nft_match_udp_dport(struct nftnl_rule *rule, uint16_t port);
+void nft_match_prefix(struct nftnl_rule *rule, uint32_t field, uint32_t op, struct prefix prefix);
+void nft_match_ip(struct nftnl_rule *rule, uint32_t field, uint32_t ip);

@@ -208,7 +208,7 @@ void agent_wire(struct agent *agent, const struct wire_pod *pod)
 {
 	struct pods_sockets sockets = {
 		.route = kernel_route_socket(agent->kernel.kernel),
-		.nft = kernel_nft_socket(agent->kernel.kernel),
+		.nft = kernel_nft(agent->kernel.kernel),
 		.range = agent->range,
 	};
 	struct err err = { 0 };

@@ -54,7 +54,7 @@ int kernel_new(struct log *log, struct kernel **ret, struct err *err)
 	kernel->have.expected = &kernel->wanted.peers;
 	kernel->route = kernel->filter = NETLINK_CLOSED;
 	kernel->route_monitor = kernel->filter_monitor = NETLINK_CLOSED;
-	kernel->nft = nft_new(log);
+	kernel->nft = nft_new(log, &kernel->filter, &kernel->filter_monitor);
 	result = netlink_open(&kernel->route, NETLINK_ROUTE, err);
 	if (result == 0)
 		result = netlink_open(&kernel->filter, NETLINK_NETFILTER, err);
@@ -139,32 +139,34 @@ static int dump_state(struct kernel *kernel, struct err *err)
 	return kernel_dump_state(&kernel->route, &kernel->have, err);
 }
 
-/* Wanted members, and the addresses of peers whose routes we keep. The caller frees the array. */
-static uint32_t *list_members(const struct kernel_pass *pass, size_t *ret_n)
+/* Pods, members, and the addresses of peers whose routes we keep. */
+static void want_elements(const struct kernel_pass *pass)
 {
-	const struct want_peers *want = &pass->kernel->wanted.peers.list;
+	struct kernel *kernel = pass->kernel;
+	const struct want_peers *peers = &kernel->wanted.peers.list;
 	const struct kernel_array *spared = &pass->spared.arrays[KERNEL_FDB];
-	uint32_t *members = xcalloc(want->n_members + spared->n + 1, sizeof(*members));
 
-	*ret_n = want->n_members + spared->n;
-	if (want->n_members > 0)
-		memcpy(members, want->members, want->n_members * sizeof(*members));
+	nft_forget_members(kernel->nft);
+	for (size_t i = 0; i < peers->n_members; i++)
+		nft_want_member(kernel->nft, ip_from4(peers->members[i]), true);
 	for (size_t i = 0; i < spared->n; i++)
-		members[want->n_members + i] =
-			ip_to4(&((const struct rtnl_neigh *)spared->items)[i].dst);
-	return members;
+		nft_want_member(kernel->nft, ((const struct rtnl_neigh *)spared->items)[i].dst,
+				true);
+	nft_forget_pods(kernel->nft);
+	for (size_t i = 0; i < kernel->want.n_pods; i++)
+		nft_want_pod(kernel->nft, kernel->want.pods[i].host_if, kernel->want.pods[i].ip,
+			     true);
 }
 
 static void pass_nft(struct kernel_pass *pass, struct nft_report *nft)
 {
 	struct kernel *kernel = pass->kernel;
-	size_t n;
-	uint32_t *members = list_members(pass, &n);
 
-	if (nft_pass(kernel->nft, &kernel->filter, &kernel->want, members, n, nft, &pass->table) <
-	    0)
+	nft_want(kernel->nft, &kernel->want);
+	want_elements(pass);
+	nft_audit(kernel->nft);
+	if (nft_pass(kernel->nft, nft, &pass->table) < 0)
 		kernel_fail(pass, &pass->table);
-	free(members);
 	kernel->sent += nft->sent;
 	pass->wanted += nft->wanted;
 	pass->repaired += nft->repaired;
@@ -394,7 +396,7 @@ struct netlink *kernel_route_socket(struct kernel *kernel)
 	return &kernel->route;
 }
 
-struct netlink *kernel_nft_socket(struct kernel *kernel)
+struct nft *kernel_nft(struct kernel *kernel)
 {
-	return &kernel->filter;
+	return kernel->nft;
 }

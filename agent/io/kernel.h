@@ -20,6 +20,7 @@
 
 struct kernel;
 struct log;
+struct nft;
 
 /* Opens its sockets in the current network namespace. The log stays the caller's. */
 int kernel_new(struct log *log, struct kernel **ret, struct err *err);
@@ -63,4 +64,4 @@ int kernel_pods(struct kernel *kernel, struct host_ends *ret, struct err *err);
 
 /* The socket for requests by host.h and pods.h on the loop's thread. */
 struct netlink *kernel_route_socket(struct kernel *kernel);
-struct netlink *kernel_nft_socket(struct kernel *kernel);
+struct nft *kernel_nft(struct kernel *kernel);

@@ -4,8 +4,6 @@
 #include <errno.h>
 #include <linux/if.h>
 #include <linux/netconf.h>
-#include <linux/netfilter/nf_tables.h>
-#include <linux/netfilter/nfnetlink.h>
 #include <string.h>
 #include <sys/socket.h>
 
@@ -196,7 +194,7 @@ static void heard_setting(struct kernel *kernel, const struct nlmsghdr *message,
 		news->drift = true;
 }
 
-/* ---- both monitors */
+/* ---- the monitor */
 
 static void heard_rtnetlink(struct listening *listening, const struct nlmsghdr *message)
 {
@@ -229,27 +227,7 @@ static void heard_rtnetlink(struct listening *listening, const struct nlmsghdr *
 	}
 }
 
-/* Each message about a table has the table's name as its first attribute, except the one that
- * announces a new generation. */
-static void heard_nftables(struct listening *listening, const struct nlmsghdr *message)
-{
-	const struct nlattr *at[NFTA_TABLE_NAME + 1];
-	const struct nfgenmsg *header = mnl_nlmsg_get_payload(message);
-	char name[16];
-
-	if (message->nlmsg_pid == listening->kernel->filter.portid ||
-	    mnl_nlmsg_get_payload_len(message) < sizeof(*header) ||
-	    NFNL_SUBSYS_ID(message->nlmsg_type) != NFNL_SUBSYS_NFTABLES ||
-	    NFNL_MSG_TYPE(message->nlmsg_type) == NFT_MSG_NEWGEN)
-		return;
-	attr_table(message, sizeof(*header), at, NFTA_TABLE_NAME + 1);
-	attr_text(at[NFTA_TABLE_NAME], name, sizeof(name));
-	if (strcmp(name, NFT_TABLE) == 0)
-		listening->news->drift = true;
-}
-
-static void listen_to(struct listening *listening, struct netlink *nl,
-		      void (*heard)(struct listening *listening, const struct nlmsghdr *message))
+static void listen_to(struct listening *listening, struct netlink *nl)
 {
 	for (int i = 0; i < DATAGRAMS_MAX; i++) {
 		const struct nlmsghdr *message = (const void *)nl->buffer;
@@ -260,14 +238,13 @@ static void listen_to(struct listening *listening, struct netlink *nl,
 			return;
 		if (got < 0) { /* notifications were lost: anything may have changed */
 			listening->news->drift = true;
-			if (nl == &listening->kernel->route_monitor)
-				listening->news->underlay = listening->news->pods = true;
+			listening->news->underlay = listening->news->pods = true;
 			if (got != -ENOBUFS)
 				return;
 			continue;
 		}
 		for (; mnl_nlmsg_ok(message, left); message = mnl_nlmsg_next(message, &left))
-			heard(listening, message);
+			heard_rtnetlink(listening, message);
 	}
 }
 
@@ -277,9 +254,8 @@ void kernel_events(struct kernel *kernel, struct kernel_news *ret)
 
 	*ret = (struct kernel_news){ 0 };
 	kernel->n_gone = kernel->n_suspects = 0;
-	listen_to(&listening, &kernel->route_monitor, heard_rtnetlink);
-	listen_to(&listening, &kernel->filter_monitor, heard_nftables);
-	ret->drift = ret->drift || any_suspect(kernel);
+	listen_to(&listening, &kernel->route_monitor);
+	ret->drift = nft_listen(kernel->nft) || ret->drift || any_suspect(kernel);
 	ret->n_gone = kernel->n_gone;
 	ret->gone = (const char(*)[IFNAME_LEN_MAX + 1]) kernel->gone;
 	ret->gone_ifindex = kernel->gone_ifindex;

@@ -13,6 +13,8 @@
 #include "base/text.h"
 #include "io/attr.h"
 #include "io/kernel_state.h"
+#include "io/nft_keys.h"
+#include "io/nft_put.h"
 #include "io/nft_read.h"
 #include "log/log.h"
 
@@ -33,7 +35,6 @@ struct reset {
 	struct kernel_reset *ret;
 	struct netlink route, filter;
 	struct kernel_have have;
-	struct nft_have nft;
 };
 
 /* ---- words */
@@ -267,29 +268,28 @@ static int host_forwards(struct reset *reset, bool *ret, struct err *err)
 	return netlink_ask(&reset->route, request, take_forwarding, ret, err);
 }
 
-static const struct nft_keys *opened_devices(const struct reset *reset)
+static void note_opened(void *arg, const uint8_t *key)
 {
-	size_t i = 0;
-
-	while (strcmp(nft_sets[i].name, NFT_SET_OPENED) != 0)
-		i++;
-	return &reset->nft.sets[i];
+	if (key)
+		nft_keys_set(arg, key, NFT_KEY_PRESENT);
 }
 
 /* Adds to the batch the devices on which forwarding is still on since Weft switched it on; their
  * names go to `list`. */
-static void take_opened(const struct reset *reset, struct netlink_batch *batch,
-			char list[static PARTS_MAX])
+static int take_opened(struct reset *reset, struct netlink_batch *batch,
+		       char list[static PARTS_MAX], struct err *err)
 {
 	static const struct rtnl_setting off = { IPV4_DEVCONF_FORWARDING, 0 };
-	const struct nft_keys *keys = opened_devices(reset);
+	struct nft_keys names;
+	int result;
 
 	list[0] = '\0';
-	for (size_t i = 0; i < keys->n; i++) {
-		const struct rtnl_link *link =
-			kernel_link_named(&reset->have, (const char *)nft_keys_at(keys, i));
+	nft_keys_init(&names, nft_sets[NFT_OPENED].key_len);
+	result = nft_read_elements(&reset->filter, NFT_OPENED, note_opened, &names, err);
+	for (size_t i = 0; i < reset->have.n; i++) {
+		const struct rtnl_link *link = &reset->have.links[i];
 
-		if (!link || !link->inet[IPV4_DEVCONF_FORWARDING])
+		if (!nft_keys_get(&names, link->name) || !link->inet[IPV4_DEVCONF_FORWARDING])
 			continue;
 		rtnl_put_settings(rtnl_put_link(batch, RTM_SETLINK, link->ifindex, NULL, 0, 0,
 						name_link, link),
@@ -297,6 +297,8 @@ static void take_opened(const struct reset *reset, struct netlink_batch *batch,
 		netlink_batch_forgive(batch, ENODEV);
 		add_part(list, "%s", link->name);
 	}
+	nft_keys_done(&names);
+	return result;
 }
 
 /* Returns false if devices remain that only the table lists. */
@@ -306,11 +308,11 @@ static bool switch_forwarding_off(struct reset *reset)
 	char list[PARTS_MAX];
 	struct err err = { 0 };
 	bool wanted = false;
-	int result = 0;
+	int result;
 
 	netlink_batch_init(&batch, &reset->route);
-	take_opened(reset, &batch, list);
-	if (list[0])
+	result = take_opened(reset, &batch, list, &err);
+	if (result == 0 && list[0])
 		result = host_forwards(reset, &wanted, &err);
 	if (result == 0 && !wanted)
 		result = run_changes(&batch, &err);
@@ -330,39 +332,27 @@ static bool switch_forwarding_off(struct reset *reset)
 
 /* ---- the table */
 
-static struct nlmsghdr *put_nft(struct netlink_batch *batch, uint16_t type, uint8_t family,
-				uint16_t resource)
-{
-	struct nlmsghdr *message = netlink_batch_add(batch, type, 0, sizeof(struct nfgenmsg),
-						     netlink_name_text, "its removal");
-
-	nft_put_header(message, family, resource);
-	return message;
-}
-
 static int delete_table(struct reset *reset, struct err *err)
 {
 	struct netlink_batch batch;
 
-	netlink_batch_init(&batch, &reset->filter);
-	batch.whole = true;
-	put_nft(&batch, NFNL_MSG_BATCH_BEGIN, NFPROTO_UNSPEC, NFNL_SUBSYS_NFTABLES);
-	mnl_attr_put_strz(put_nft(&batch, NFT_TYPE(NFT_MSG_DELTABLE), NFPROTO_INET, 0),
-			  NFTA_TABLE_NAME, NFT_TABLE);
+	nft_begin(&batch, &reset->filter);
+	nft_put_table(&batch, NFT_MSG_DELTABLE, 0);
 	netlink_batch_forgive(&batch, ENOENT);
-	put_nft(&batch, NFNL_MSG_BATCH_END, NFPROTO_UNSPEC, NFNL_SUBSYS_NFTABLES);
-	return run_changes(&batch, err);
+	return nft_commit(&batch, err);
 }
 
 static void remove_table(struct reset *reset, struct census *removed)
 {
+	struct nft_items items = { 0 };
 	struct err err = { 0 };
+	int result = nft_read_items(&reset->filter, &items, &err);
+	bool exists = nft_items_find(&items, NFT_ITEM_TABLE, NFT_TABLE) != NULL;
 
-	if (nft_read(&reset->filter, &reset->nft, &err) < 0) {
+	nft_items_done(&items);
+	if (result < 0)
 		log_failure(reset, "nftables", &err);
-		return;
-	}
-	if (!reset->nft.exists)
+	if (result < 0 || !exists)
 		return;
 	reset->ret->found = true;
 	if (!switch_forwarding_off(reset))
@@ -404,7 +394,6 @@ void kernel_reset(struct log *log, struct kernel_reset *ret)
 	if (describe_census(list, &removed)[0])
 		log_line(log, LOG_INFO, "%s -> removed", list);
 	kernel_have_done(&reset.have);
-	nft_have_done(&reset.nft);
 	netlink_close(&reset.route);
 	netlink_close(&reset.filter);
 }

@@ -1,21 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * Maintains the nftables table `inet weft` over netlink. kernel.c calls it in each pass, and pods.c
- * to allow a new pod's address.
+ * Maintains the nftables table `inet weft` over netlink. kernel.c states what it wants and runs the
+ * passes; pods.c allows a new pod's address.
  *
- * Each rule's comment ends with a hash of its expressions. So a pass that reads chains, sets,
- * counters and comments notices each rule that another program changed, added or removed, without
- * understanding rules. Sets are compared and changed element by element. Any other difference
- * replaces the whole table, except for its counters. All changes of a pass are one transaction,
- * bound to the state that was read: no packet meets half of it, and no other program's change is
- * lost in between.
+ * This module remembers what it wants and what it wrote. A pass sends the difference as one
+ * transaction, so no packet meets half of it, and costs what changed. The table is read only at the
+ * start, after a notification about it, after lost notifications or a rejected transaction, and for
+ * an audit. Other programs' commits to their own tables cost no reading.
+ *
+ * nft_rules.c defines the table. nft_items.c compares its chains, sets and counters, nft_elements.c
+ * the elements. nft_read.c and nft_put.c speak netlink, and nft_parts.c finds missing modules.
  */
+#include "core/action.h"
 #include "core/event.h"
 #include "base/err.h"
 #include "io/netlink.h"
-
-#define NFT_TABLE "weft"
 
 struct log;
 struct nft;
@@ -25,20 +25,44 @@ struct nft_report {
 	uint32_t added;                 /* of them, when the table is new */
 	uint32_t sent;                  /* messages that changed something */
 	uint32_t repaired;              /* changes by other programs, all logged */
+	bool read;                      /* the pass has read the table */
+	bool flowtable;                 /* NFT_FLOWTABLE exists; it may be new if `sent` > 0 */
 	uint64_t dropped[DROP_REASONS]; /* packets, since the table was first made */
+	char lacks[TEXT_LEN_MAX + 1];   /* what the kernel lacks and what to do, or empty */
 };
 
-struct nft *nft_new(struct log *log);
+/* Borrows all three. `monitor` listens to NFNLGRP_NFTABLES; NULL: only audits notice changes. */
+struct nft *nft_new(struct log *log, struct netlink *nl, struct netlink *monitor);
 void nft_free(struct nft *nft);
 
+/* ---- the want, for the next pass */
+
+/* Takes the settings; neither pods nor peers. Cheap if they are as before. */
+void nft_want(struct nft *nft, const struct forward *forward);
+
+/* An address that may use the tunnel. While the peers are not known, no address is removed. */
+void nft_want_member(struct nft *nft, struct ip ip, bool wanted);
+void nft_forget_members(struct nft *nft);
+
+/* A host end and the address that it may send from. */
+void nft_want_pod(struct nft *nft, const char *host_if, uint32_t ip, bool wanted);
+void nft_forget_pods(struct nft *nft);
+
 /* Notes a device whose forwarding we switch on, in the table's set `opened`, where a later reset
- * finds it. Call this before the pass. */
+ * finds it. */
 void nft_remember_opened(struct nft *nft, const char *dev);
 
-/* `members`: the addresses that may use the tunnel. On failure the table is as it was. */
-int nft_pass(struct nft *nft, struct netlink *nl, const struct forward *forward,
-	     const uint32_t *members, size_t n_members, struct nft_report *ret, struct err *err);
+/* ---- the kernel */
 
-/* Adds a pod's host end and address to the allowed sources. Succeeds without a table, too: then
- * nothing is blocked, and the next pass restores everything. */
-int nft_allow_pod(struct netlink *nl, const char *host_if, uint32_t ip, struct err *err);
+/* Reads pending notifications without waiting. True: a pass is needed. */
+bool nft_listen(struct nft *nft);
+
+/* Makes the next pass read the table, if any program has committed since the last reading. */
+void nft_audit(struct nft *nft);
+
+/* On failure the table is as it was. */
+int nft_pass(struct nft *nft, struct nft_report *ret, struct err *err);
+
+/* Allows a pod's address at once; the next pass removes it unless it is wanted by then. Succeeds
+ * without a table, too: then nothing is blocked, and the next pass restores everything. */
+int nft_allow_pod(struct nft *nft, const char *host_if, uint32_t ip, struct err *err);

@@ -1,56 +1,36 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * Reads the kernel's table into a form that can be compared with nft_rules.h. Only nft.c and
- * kernel_reset.c use this.
+ * Reads nftables. A reading is not bound to one generation of the ruleset: beside a busy kube-proxy
+ * it would never end. If another program changes our table meanwhile, a notification says so, and
+ * nft.c reads again.
  */
-#include <linux/netfilter/nfnetlink.h>
-#include <linux/netfilter/nf_tables.h>
-
 #include "io/netlink.h"
-#include "io/nft_rules.h"
+#include "io/nft_items.h"
 
-/* Chains, rules, sets and counters, one line each, in the kernel's order, which is the order in
- * which they were made. */
-struct nft_lines {
-	size_t n, cap;
-	char (*text)[NFT_COMMENT_MAX + 64];
-};
+/* netlink_dump() that accepts the last try, even if another program committed during it. */
+int nft_dump(struct netlink *nl, struct nlmsghdr *request, netlink_visit visit,
+	     void (*restart)(void *arg), void *arg, struct err *err);
 
-/* Elements of a set: keys of one length, in order of memcmp. */
-struct nft_keys {
-	size_t n, cap, key_len;
-	uint8_t *key;
-};
-
-struct nft_have {
-	uint32_t generation; /* changes with every transaction of any program */
-	bool exists;
-	struct nft_lines lines;
-	struct nft_keys sets[NFT_SETS];
-	uint64_t packets[DROP_REASONS], bytes[DROP_REASONS];
-};
-
-void nft_have_done(struct nft_have *have);
-
+/* The number changes with every transaction of any program. */
 int nft_read_generation(struct netlink *nl, uint32_t *ret, struct err *err);
-/* Reads the whole table, as of one generation. */
-int nft_read(struct netlink *nl, struct nft_have *have, struct err *err);
-/* Reads the counters alone. */
-int nft_read_counters(struct netlink *nl, struct nft_have *have, struct err *err);
 
-/* The lines that the table should have. */
-void nft_lines_want(struct nft_lines *lines, const struct nft_settings *settings);
+/* Adds table inet weft to an empty list, and sorts it. The caller frees it after a failure, too. */
+int nft_read_items(struct netlink *nl, struct nft_items *items, struct err *err);
 
-bool nft_lines_equal(const struct nft_lines *a, const struct nft_lines *b);
-bool nft_lines_has(const struct nft_lines *lines, const char *text);
+/* May visit an element twice. key is NULL for one that has none of the set's length, such as `*`.
+ * A missing set is empty. */
+typedef void (*nft_key_visit)(void *arg, const uint8_t *key);
+int nft_read_elements(struct netlink *nl, enum nft_set set, nft_key_visit visit, void *arg,
+		      struct err *err);
 
-uint8_t *nft_keys_at(const struct nft_keys *keys, size_t i);
-void nft_keys_add(struct nft_keys *keys, const void *key, size_t len);
-void nft_keys_sort(struct nft_keys *keys); /* each key stays once */
-bool nft_keys_equal(const struct nft_keys *a, const struct nft_keys *b);
-bool nft_keys_has(const struct nft_keys *keys, const uint8_t *key);
+/* Leaves the values of missing counters as they are. */
+int nft_read_counters(struct netlink *nl, struct nft_counts *counts, struct err *err);
 
-/* nfnetlink's family header, for any request about the table. */
-void nft_put_header(struct nlmsghdr *message, uint8_t family, uint16_t resource);
-#define NFT_TYPE(what) ((uint16_t)(NFNL_SUBSYS_NFTABLES << 8 | (what)))
+/* A rule's comment as nft stores it, or "". */
+void nft_read_comment(const struct nlattr *userdata, char *out, size_t size);
+
+/* Is the message about table inet weft or an object in it? */
+bool nft_is_ours(const struct nlmsghdr *message);
+/* NFPROTO_UNSPEC if the message is too short. */
+uint8_t nft_family(const struct nlmsghdr *message);

@@ -13,24 +13,34 @@
 #include <linux/netfilter_ipv4.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/siphash.h"
-#include "io/nft.h"
 #include "io/nft_expr.h"
-
-/* nft's numbers of types and of byte orders (its include/datatype.h); a concatenation has six bits
- * for the type of each part. */
-enum { TYPE_IPADDR = 7, TYPE_PROTO = 12, TYPE_PORT = 13, TYPE_IFNAME = 41, TYPE_BITS = 6 };
-enum { ORDER_MIXED, ORDER_HOST, ORDER_NETWORK };
+#include "io/nft_parts.h"
 
 /* kube-proxy sets this bit, in all its modes, on packets that it will masquerade. */
 #define KUBE_PROXY_MARK 0x4000u
 
+void nft_settings_fill(struct nft_settings *settings, const struct forward *forward)
+{
+	memcpy(settings->tunnel, forward->tunnel.name, sizeof(settings->tunnel));
+	settings->port = forward->tunnel.port;
+	settings->peer_port = forward->port;
+	settings->local_ip = forward->tunnel.local_ip;
+	settings->range = forward->range;
+	settings->masquerade = forward->masquerade;
+	settings->masquerade_nodes = forward->masquerade_nodes;
+	settings->peers_known = forward->peers_known;
+}
+
 const struct nft_set_kind nft_sets[NFT_SETS] = {
-	{ NFT_SET_MEMBERS, TYPE_IPADDR, 4, ORDER_NETWORK },
-	{ NFT_SET_PODS, TYPE_IFNAME << TYPE_BITS | TYPE_IPADDR, 20, ORDER_MIXED },
-	{ NFT_SET_OPENED, TYPE_IFNAME, 16, ORDER_HOST },
-	{ NFT_SET_PORTS, TYPE_PROTO << TYPE_BITS | TYPE_PORT, 8, ORDER_NETWORK },
+	[NFT_MEMBERS] = { "members", TYPE_IPADDR, 4, ORDER_NETWORK, NFT_EXTRA_WAITS, NULL },
+	[NFT_PODS] = { "pods", TYPE_IFNAME << TYPE_BITS | TYPE_IPADDR, 20, ORDER_MIXED,
+		       NFT_EXTRA_REMOVED, NULL },
+	[NFT_OPENED] = { "opened", TYPE_IFNAME, 16, ORDER_HOST, NFT_EXTRA_ADOPTED, NULL },
+	[NFT_PORTS] = { "ports", TYPE_PROTO << TYPE_BITS | TYPE_PORT, 8, ORDER_NETWORK,
+			NFT_EXTRA_REMOVED, NULL },
 };
 
 const char *const nft_counters[DROP_REASONS] = {
@@ -40,6 +50,11 @@ const char *const nft_counters[DROP_REASONS] = {
 	[DROP_STRANGER] = "vxlan_not_member",
 	[DROP_LOOPBACK] = "loopback_from_outside",
 };
+
+static bool has_nat(const struct nft_settings *settings)
+{
+	return !settings->lacks[NFT_PART_NAT];
+}
 
 /*
  * Priorities:
@@ -51,15 +66,16 @@ const char *const nft_counters[DROP_REASONS] = {
  *                  decide about a connection's source wins
  *   srcnat + 20    when the source is decided
  */
-const struct nft_chain_kind nft_chains[NFT_CHAINS] = {
-	{ "from_pods", NULL, 0, 0 }, /* first: others jump to it */
-	{ "prerouting", "filter", NF_INET_PRE_ROUTING, NF_IP_PRI_RAW },
-	{ "arriving", "filter", NF_INET_PRE_ROUTING, NF_IP_PRI_FILTER },
-	{ "output", "filter", NF_INET_LOCAL_OUT, NF_IP_PRI_RAW },
-	{ "input", "filter", NF_INET_LOCAL_IN, NF_IP_PRI_FILTER },
-	{ "forward", "filter", NF_INET_FORWARD, NF_IP_PRI_MANGLE },
-	{ "postrouting", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC + 10 },
-	{ "leaving", "filter", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC + 20 },
+const struct nft_chain_kind nft_chains[] = {
+	{ "from_pods", NULL, 0, 0, NULL },
+	{ "prerouting", "filter", NF_INET_PRE_ROUTING, NF_IP_PRI_RAW, NULL },
+	{ "arriving", "filter", NF_INET_PRE_ROUTING, NF_IP_PRI_FILTER, NULL },
+	{ "output", "filter", NF_INET_LOCAL_OUT, NF_IP_PRI_RAW, NULL },
+	{ "input", "filter", NF_INET_LOCAL_IN, NF_IP_PRI_FILTER, NULL },
+	{ "forward", "filter", NF_INET_FORWARD, NF_IP_PRI_MANGLE, NULL },
+	{ "postrouting", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC + 10, has_nat },
+	{ "leaving", "filter", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC + 20, NULL },
+	{ 0 },
 };
 
 /* ---- parts of rules that name our own objects */
@@ -77,7 +93,7 @@ static void match_member(struct nftnl_rule *rule, uint32_t field, bool inverted)
 {
 	nft_match_ipv4(rule);
 	nft_load_payload(rule, NFT_PAYLOAD_NETWORK_HEADER, field, 4, NFT_REG_1);
-	nft_look_up(rule, NFT_SET_MEMBERS, inverted);
+	nft_look_up(rule, nft_sets[NFT_MEMBERS].name, inverted);
 }
 
 /* ---- rules. Each returns false if it has no place with these settings. */
@@ -89,7 +105,7 @@ static bool accept_own(struct nftnl_rule *rule, const struct nft_settings *setti
 	nft_load_meta(rule, NFT_META_IIFNAME,
 		      NFT_REG_1); /* 16 bytes: the address comes behind them */
 	nft_load_payload(rule, NFT_PAYLOAD_NETWORK_HEADER, IP_SADDR, 4, NFT_REG_2);
-	nft_look_up(rule, NFT_SET_PODS, false);
+	nft_look_up(rule, nft_sets[NFT_PODS].name, false);
 	nft_verdict(rule, NF_ACCEPT, NULL);
 	return true;
 }
@@ -162,7 +178,7 @@ static bool drop_at_ports(struct nftnl_rule *rule)
 	nft_load_meta(rule, NFT_META_L4PROTO,
 		      NFT_REG32_00); /* 4 bytes: the port comes behind them */
 	nft_load_payload(rule, NFT_PAYLOAD_TRANSPORT_HEADER, DPORT, 2, NFT_REG32_01);
-	nft_look_up(rule, NFT_SET_PORTS, false);
+	nft_look_up(rule, nft_sets[NFT_PORTS].name, false);
 	drop_counted(rule, DROP_NOT_NODE);
 	return true;
 }
@@ -408,7 +424,7 @@ void nft_rules_each(const struct nft_settings *settings, nft_rule_visit visit, v
 		nftnl_rule_set_u32(rule, NFTNL_RULE_FAMILY, NFPROTO_INET);
 		nftnl_rule_set_str(rule, NFTNL_RULE_TABLE, NFT_TABLE);
 		nftnl_rule_set_str(rule, NFTNL_RULE_CHAIN, rules[i].chain);
-		if (rules[i].build(rule, settings)) {
+		if (rules[i].build(rule, settings) && nft_parts_suffice(rule, settings->lacks)) {
 			snprintf(comment, sizeof(comment), "%s [%08x]", rules[i].comment,
 				 hash_rule(rule));
 			set_comment(rule, comment);

@@ -1,38 +1,72 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * Defines the table except for the elements of its sets: chains, rules, sets and counters. Only
- * nft.c and nft_read.c use this.
+ * Defines the table except for the elements of its sets: chains, rules, sets and counters. Each
+ * is a row of a table, and may depend on the settings. nft.c makes the kernel's table the same.
  */
 #include <libnftnl/rule.h>
 
+#include "core/action.h"
 #include "core/event.h"
 
-#define NFT_SET_MEMBERS "members" /* underlay addresses that may send VXLAN */
-#define NFT_SET_PODS    "pods"    /* host end . address that it may send from */
-#define NFT_SET_OPENED  "opened"  /* devices whose forwarding we switched on */
-#define NFT_SET_PORTS   "ports"   /* protocol . port where agents and tunnels listen */
+#define NFT_TABLE     "weft"
+#define NFT_FLOWTABLE "fast"
+
+enum nft_set {
+	NFT_MEMBERS, /* underlay addresses that may send VXLAN */
+	NFT_PODS,    /* host end . address that it may send from */
+	NFT_OPENED,  /* devices whose forwarding we switched on */
+	NFT_PORTS,   /* protocol . port where agents and tunnels listen */
+	NFT_SETS
+};
 
 enum {
-	NFT_SETS = 4,
-	NFT_CHAINS = 8,
-	NFT_KEY_MAX = 20,
+	NFT_KEY_MAX = 32,
 	NFT_COMMENT_MAX = 127, /* as nft itself has it */
 };
 
-/* The settings that rules depend on. */
+/* nft's numbers of types and of byte orders (its include/datatype.h); a concatenation has six bits
+ * for the type of each part. */
+enum {
+	TYPE_IPADDR = 7,
+	TYPE_IP6ADDR = 8,
+	TYPE_ETHER = 9,
+	TYPE_PROTO = 12,
+	TYPE_PORT = 13,
+	TYPE_IFNAME = 41,
+	TYPE_BITS = 6,
+};
+enum { ORDER_MIXED, ORDER_HOST, ORDER_NETWORK };
+
+/* Parts that a kernel may lack. A rule that uses a missing part is left out. */
+enum nft_part { NFT_PART_FLOWTABLE, NFT_PART_CONNTRACK, NFT_PART_NAT, NFT_PART_FIB, NFT_PARTS };
+
+/* The settings that rows depend on. */
 struct nft_settings {
 	char tunnel[IFNAME_LEN_MAX + 1];
-	uint16_t port;     /* VXLAN's; 0: not known yet */
-	uint32_t local_ip; /* the underlay's; 0: not known yet */
+	uint16_t port;      /* VXLAN's; 0: not known yet */
+	uint16_t peer_port; /* TCP */
+	uint32_t local_ip;  /* the underlay's; 0: not known yet */
 	struct prefix range;
 	bool masquerade, masquerade_nodes;
+	bool peers_known;
+	bool flowtable;        /* make NFT_FLOWTABLE, without devices */
+	bool lacks[NFT_PARTS]; /* nft.c finds this out */
+};
+
+/* What happens to an element that the kernel has and nobody wants. */
+enum nft_extra {
+	NFT_EXTRA_REMOVED,
+	NFT_EXTRA_WAITS,   /* it stays until the peers are known */
+	NFT_EXTRA_ADOPTED, /* it is wanted from then on: the set is our memory across restarts */
 };
 
 struct nft_set_kind {
 	const char *name;
 	/* nft's own numbers, so that `nft list` can print it */
 	uint32_t key_type, key_len, key_order;
+	enum nft_extra extra;
+	bool (*wanted)(const struct nft_settings *settings); /* NULL: always */
 };
 
 struct nft_chain_kind {
@@ -40,11 +74,16 @@ struct nft_chain_kind {
 	const char *type; /* NULL: only jumped to */
 	uint32_t hook;
 	int32_t priority;
+	/* NULL: always. The rules of an unwanted chain are left out. */
+	bool (*wanted)(const struct nft_settings *settings);
 };
 
 extern const struct nft_set_kind nft_sets[NFT_SETS];
-extern const struct nft_chain_kind nft_chains[NFT_CHAINS];
+extern const struct nft_chain_kind nft_chains[]; /* ends with a row without a name */
 extern const char *const nft_counters[DROP_REASONS];
+
+/* Sets all but `lacks`. */
+void nft_settings_fill(struct nft_settings *settings, const struct forward *forward);
 
 /* Each rule in the order of its chain, complete with its comment. The visitor borrows it. */
 typedef void (*nft_rule_visit)(void *arg, const char *chain, const char *comment,

@@ -23,9 +23,11 @@ struct rtnl_neigh pods_neigh(uint32_t host_ifindex, uint32_t ip, const struct ma
 void pods_put_neigh(struct netlink_batch *batch, const struct rtnl_neigh *neigh, netlink_name name,
 		    const void *object);
 
+struct nft;
+
 struct pods_sockets {
 	struct netlink *route; /* of the host */
-	struct netlink *nft;   /* of the host */
+	struct nft *nft;       /* of the host */
 	struct prefix range;   /* of all pods; length 0: not known */
 };
 

@@ -170,33 +170,34 @@ static void unwire_all(const struct pods *pods)
 }
 
 /* With the table there, a pod's address goes into its set as on a node. */
-static void make_table(struct netlink *nl)
+static struct nft *make_table(struct log *log, struct netlink *nl)
 {
 	struct forward forward = { .range = { RANGE, RANGE_LEN }, .masquerade = true };
+	struct nft *nft = nft_new(log, nl, NULL);
 	struct nft_report report;
 	struct err err = { 0 };
-	struct log log;
-	struct nft *nft;
 
-	log_init(&log, STDERR_FILENO, LOG_WARN, LOG_PLAIN);
-	nft = nft_new(&log);
-	must_do(nft_pass(nft, nl, &forward, NULL, 0, &report, &err), &err);
-	nft_free(nft);
+	nft_want(nft, &forward);
+	must_do(nft_pass(nft, &report, &err), &err);
+	return nft;
 }
 
 int main(void)
 {
 	struct pods pods = { 0 };
 	struct netlink route, nft;
-	struct pods_sockets sockets = { .route = &route, .nft = &nft };
+	struct pods_sockets sockets = { .route = &route };
+	struct log log;
 	struct err err = { 0 };
 
 	read_list(&pods);
 	must_do(netlink_open(&route, NETLINK_ROUTE, &err), &err);
 	must_do(netlink_open(&nft, NETLINK_NETFILTER, &err), &err);
-	make_table(&nft);
+	log_init(&log, STDERR_FILENO, LOG_WARN, LOG_PLAIN);
+	sockets.nft = make_table(&log, &nft);
 	wire_all(&pods, &sockets);
 	unwire_all(&pods);
+	nft_free(sockets.nft);
 	netlink_close(&nft);
 	netlink_close(&route);
 	free(pods.items);

@@ -322,7 +322,7 @@ static void run_events(struct test *test, struct order *order)
 static void run_wire(struct test *test, struct order *order)
 {
 	struct pods_sockets sockets = { kernel_route_socket(test->kernel),
-					kernel_nft_socket(test->kernel) };
+					kernel_nft(test->kernel) };
 	struct wire_pod pod = { .ip = ip(order, 4),
 				.node_ip = ip(order, 5),
 				.mtu = number(order, 6),

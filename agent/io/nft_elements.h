@@ -1,0 +1,41 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * The elements of one set of table inet weft: which are wanted, which the kernel has, and which
+ * have changed since the last transaction. Only nft.c uses this.
+ */
+#include "io/netlink.h"
+#include "io/nft_keys.h"
+#include "io/nft_rules.h"
+
+struct nft_elements {
+	enum nft_set set;
+	struct nft_keys keys;
+	/* The keys that may need a message. `all`: too many to list. */
+	size_t n_changed, cap_changed;
+	uint8_t *changed;
+	bool all;
+};
+
+void nft_elements_init(struct nft_elements *elements, enum nft_set set);
+void nft_elements_done(struct nft_elements *elements);
+
+void nft_elements_want(struct nft_elements *elements, const void *key, bool wanted);
+void nft_elements_want_none(struct nft_elements *elements);
+/* Makes the next transaction look at each key, also at those that were kept. */
+void nft_elements_review(struct nft_elements *elements);
+
+/* The caller has added the key to the kernel's set. */
+void nft_elements_note_added(struct nft_elements *elements, const void *key);
+/* The kernel's set is gone, or will be made anew. */
+void nft_elements_note_empty(struct nft_elements *elements);
+
+/* Reads the kernel's set, and reports what another program did to it: "10.1.2.3 deleted from set
+ * members", "restored". Returns 1 if the set must be made anew, for an element without a key. */
+typedef void (*nft_elements_report)(void *arg, const char *fact, const char *decision);
+int nft_elements_read(struct nft_elements *elements, struct netlink *nl, nft_elements_report report,
+		      void *arg, struct err *err);
+
+/* Adds the changes to a transaction; with `keep`, no removals. Settle after its end. */
+void nft_elements_put(struct nft_elements *elements, struct netlink_batch *batch, bool keep);
+void nft_elements_settle(struct nft_elements *elements, bool committed);

@@ -1,0 +1,105 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include <netinet/in.h> /* before the kernel's own */
+
+#include "io/nft_parts.h"
+
+#include <errno.h>
+#include <linux/netfilter.h>
+#include <linux/netfilter_ipv4.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "io/nft_expr.h"
+#include "io/nft_put.h"
+
+static const struct {
+	const char *expression;
+	enum nft_part part;
+} uses[] = {
+	{ "flow_offload", NFT_PART_FLOWTABLE },
+	{ "ct", NFT_PART_CONNTRACK },
+	{ "notrack", NFT_PART_CONNTRACK },
+	{ "masq", NFT_PART_NAT },
+	{ "nat", NFT_PART_NAT },
+	{ "fib", NFT_PART_FIB },
+};
+
+static int check_expression(struct nftnl_expr *expr, void *arg)
+{
+	const char *name = nftnl_expr_get_str(expr, NFTNL_EXPR_NAME);
+	const bool *lacks = *(const bool **)arg;
+
+	for (size_t i = 0; i < sizeof(uses) / sizeof(uses[0]); i++)
+		if (lacks[uses[i].part] && strcmp(name, uses[i].expression) == 0)
+			return -1;
+	return 0;
+}
+
+bool nft_parts_suffice(struct nftnl_rule *rule, const bool lacks[NFT_PARTS])
+{
+	return nftnl_expr_foreach(rule, check_expression, &lacks) == 0;
+}
+
+static void put_sample(struct netlink_batch *batch, enum nft_part part)
+{
+	static const struct nft_chain_kind chains[NFT_PARTS] = {
+		[NFT_PART_FLOWTABLE] = { "sample", "filter", NF_INET_FORWARD, 0, NULL },
+		[NFT_PART_CONNTRACK] = { "sample", "filter", NF_INET_FORWARD, 0, NULL },
+		[NFT_PART_NAT] = { "sample", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC, NULL },
+		[NFT_PART_FIB] = { "sample", "filter", NF_INET_PRE_ROUTING, 0, NULL },
+	};
+	struct nftnl_rule *rule = nftnl_rule_alloc();
+
+	if (!rule)
+		abort();
+	nftnl_rule_set_u32(rule, NFTNL_RULE_FAMILY, NFPROTO_INET);
+	nftnl_rule_set_str(rule, NFTNL_RULE_TABLE, NFT_TABLE);
+	nftnl_rule_set_str(rule, NFTNL_RULE_CHAIN, chains[part].name);
+	if (part == NFT_PART_FLOWTABLE) {
+		nft_put_flowtable(batch);
+		netlink_batch_forgive(batch, EEXIST);
+		nftnl_expr_set_str(nft_add_expr(rule, "flow_offload"), NFTNL_EXPR_FLOW_TABLE_NAME,
+				   NFT_FLOWTABLE);
+	} else if (part == NFT_PART_CONNTRACK) {
+		nft_match_direction(rule, 0);
+	} else if (part == NFT_PART_NAT) {
+		nft_add_expr(rule, "masq");
+	} else {
+		nft_match_off_way(rule);
+	}
+	nft_put_chain(batch, &chains[part]);
+	nft_put_rule(batch, rule, "a sample");
+	nftnl_rule_free(rule);
+}
+
+bool nft_part_is_missing(struct netlink *nl, enum nft_part part)
+{
+	struct netlink_batch batch;
+	struct err err = { 0 };
+	int result;
+
+	nft_begin(&batch, nl);
+	nft_put_table(&batch, NFT_MSG_NEWTABLE, NLM_F_CREATE);
+	netlink_batch_forgive(&batch, EOPNOTSUPP); /* another program gave it flags */
+	put_sample(&batch, part);
+	result = nft_rehearse(&batch, &err);
+	return result == -ENOENT || result == -EOPNOTSUPP;
+}
+
+void nft_parts_describe(const bool lacks[NFT_PARTS], char *text, size_t size)
+{
+	bool nat = lacks[NFT_PART_NAT], fib = lacks[NFT_PART_FIB];
+	bool conntrack = lacks[NFT_PART_CONNTRACK];
+
+	text[0] = '\0';
+	if (nat || fib)
+		snprintf(text, size, "the kernel lacks %s%s%s, so %s%s%s: run 'modprobe -a%s%s%s'",
+			 conntrack ? "nf_conntrack"
+			 : nat     ? "NAT"
+				   : "",
+			 nat && fib ? " and " : "", fib ? "nft_fib" : "",
+			 nat ? "pods are not masqueraded" : "", nat && fib ? " and " : "",
+			 fib ? "outsiders can forge pods' addresses" : "",
+			 conntrack ? " nf_conntrack nft_ct" : "",
+			 nat ? " nft_chain_nat nft_masq" : "", fib ? " nft_fib_inet" : "");
+}

@@ -190,6 +190,7 @@ struct agent {
 		struct agent_freed {
 			size_t n, cap;
 			struct conntrack_address *items; /* owned */
+			struct prefix48 prefix6;         /* of the last one that had any */
 		} waiting, running;
 		struct loop_timer timer;
 		struct err err; /* the worker's */
@@ -285,7 +286,7 @@ void agent_cni_turn(struct agent *agent);
 
 /* agent_purge.c */
 void agent_purge_open(struct agent *agent);
-void agent_purge(struct agent *agent, uint32_t ip);
+void agent_purge(struct agent *agent, uint32_t ip, struct prefix48 prefix6);
 /* A new pod has the address: a late purge would cut its connections. */
 void agent_purge_cancel(struct agent *agent, uint32_t ip);
 

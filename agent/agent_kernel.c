@@ -192,12 +192,13 @@ void agent_kernel_close(struct agent *agent)
 
 /* ---- pods */
 
-static void wired(struct agent *agent, uint32_t job, const struct err *err)
+static void wired(struct agent *agent, uint32_t job, bool ipv4_only, const struct err *err)
 {
 	struct event event = { .type = EVENT_POD_WIRED };
 	char words[LOG_WORDS_MAX];
 
 	event.pod.job = job;
+	event.pod.ipv4_only = ipv4_only;
 	event.pod.error = err->code;
 	event.pod.text = log_words(words, err);
 	agent_event(agent, &event);
@@ -213,15 +214,16 @@ void agent_wire(struct agent *agent, const struct wire_pod *pod)
 	};
 	struct err err = { 0 };
 	int fds[LOCAL_FDS_MAX];
+	int result = 0;
 	size_t n;
 
 	if (!agent_client_fds(agent, pod->client, fds, &n) || n != LOCAL_FDS_MAX)
 		err_set(&err, ECANCELED, "the runtime closed the connection");
-	else if (pods_wire(&sockets, pod, fds[0], fds[1], &err) == 0 &&
+	else if ((result = pods_wire(&sockets, pod, fds[0], fds[1], &err)) >= 0 &&
 		 !agent_client_fds(agent, pod->client, fds, &n))
 		err_set(&err, ECANCELED,
 			"the runtime closed the connection too early"); /* nobody would use it */
-	wired(agent, pod->job, &err);
+	wired(agent, pod->job, result == PODS_IPV4_ONLY, &err);
 }
 
 struct unwiring {

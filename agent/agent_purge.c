@@ -28,7 +28,8 @@ static void purge_run(void *arg)
 {
 	struct agent_purge *purge = &((struct agent *)arg)->purge;
 
-	(void)conntrack_purge(purge->running.n, purge->running.items, &purge->err);
+	(void)conntrack_purge(purge->running.n, purge->running.items, purge->running.prefix6,
+			      &purge->err);
 }
 
 static void purge_done(void *arg)
@@ -66,11 +67,13 @@ void agent_purge_open(struct agent *agent)
 	loop_timer_init(&agent->loop, &agent->purge.timer, on_purge_timer, agent);
 }
 
-void agent_purge(struct agent *agent, uint32_t ip)
+void agent_purge(struct agent *agent, uint32_t ip, struct prefix48 prefix6)
 {
 	struct agent_freed *waiting = &agent->purge.waiting;
 	size_t at = place_of_address(waiting, ip);
 
+	if (!prefix48_is_none(prefix6))
+		waiting->prefix6 = prefix6;
 	if (set_reused(waiting, ip, false))
 		return;
 	if (waiting->n == 0)

@@ -241,6 +241,8 @@ static void fill_settings(struct agent *agent)
 	settings->feature_level = FEATURE_LEVEL;
 	settings->range = options->range;
 	settings->block_len = BLOCK_LEN;
+	settings->ipv6 = options->ipv6;
+	settings->v6_prefix = options->v6_prefix;
 	settings->pid = (uint32_t)getpid();
 	settings->port = options->port;
 	settings->vxlan_port = options->vxlan_port;

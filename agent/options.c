@@ -161,6 +161,33 @@ static int set_range(struct options *o, const char *text, struct err *err)
 	return 0;
 }
 
+static int set_families(struct options *o, const char *text, struct err *err)
+{
+	o->ipv6 = strcmp(text, "v4,v6") == 0;
+	if (o->ipv6 || strcmp(text, "v4") == 0)
+		return 0;
+	return text_refuse(err, "'v4' or 'v4,v6' (pods always have IPv4, and have it first)", text);
+}
+
+static int set_v6_prefix(struct options *o, const char *text, struct err *err)
+{
+	size_t len = strcspn(text, "/");
+	struct ip ip = { .len = 16 };
+	struct ip_prefix whole;
+	char address[64];
+
+	snprintf(address, sizeof(address), "%.*s", (int)len, text);
+	if (strcmp(text + len, "/48") != 0 || text_parse_ip6(address, ip.b, NULL) < 0)
+		return text_refuse(err, "an IPv6 /48 like fd12:3456:789a::/48", text);
+	memcpy(o->v6_prefix.b, ip.b, sizeof(o->v6_prefix.b));
+	whole = prefix48_whole(o->v6_prefix);
+	if (!ip_eq(&whole.ip, &ip))
+		return text_refuse(err, "a prefix with no bits set behind the first 48", text);
+	if (ip.b[0] >> 5 != 1 && ip.b[0] >> 1 != 0xfc >> 1)
+		return text_refuse(err, "addresses that pods can have: 2000::/3 or fc00::/7", text);
+	return 0;
+}
+
 static int set_blocks(struct options *o, const char *text, struct err *err)
 {
 	return parse_u32(text, 1, OWN_BLOCKS_MAX, &o->blocks, err);
@@ -361,6 +388,9 @@ static const struct flag all_flags[] = {
 	  "; with --kube the Secret weft)" },
 	{ "auth", "secret|none", set_auth, "'none', for labs: any host can join (secret)" },
 	{ "range", "PREFIX", set_range, "addresses of all pods (10.32.0.0/12)" },
+	{ "families", "v4|v4,v6", set_families, "the addresses that each pod gets (v4)" },
+	{ "v6-prefix", "PREFIX", set_v6_prefix,
+	  "the /48 of pods' IPv6 (the cluster's, a random ULA)" },
 	{ "blocks", "N", set_blocks, "blocks of 64 addresses that this node starts with (1)" },
 	{ "max-blocks", "N", set_max_blocks, "as the keeper, grant no node more blocks (16)" },
 	{ "port", "PORT", set_port, "TCP port of peers (6785)" },
@@ -416,6 +446,10 @@ static int check_whole(struct options *o, const char *hostname, struct err *err)
 {
 	if (o->reset)
 		return 0;
+	if (!o->ipv6 && !prefix48_is_none(o->v6_prefix))
+		return err_refuse(
+			err, EINVAL,
+			"--v6-prefix without IPv6: add --families v4,v6, or remove the prefix");
 	if (o->kube && o->init)
 		return err_refuse(
 			err, EINVAL,

@@ -38,8 +38,10 @@ struct options {
 	struct peer_name *peers;               /* owned */
 	char peers_file[OPTIONS_PATH_MAX + 1]; /* empty: none */
 	struct prefix range;
-	uint32_t blocks;     /* of the first grant */
-	uint32_t max_blocks; /* 0: not given */
+	bool ipv6;                 /* --families has it */
+	struct prefix48 v6_prefix; /* none: not given */
+	uint32_t blocks;           /* of the first grant */
+	uint32_t max_blocks;       /* 0: not given */
 	uint16_t port, vxlan_port;
 	uint32_t vni;
 	uint32_t node_ip; /* 0: not given */

@@ -87,8 +87,9 @@ static enum exit_status run_attach(const struct call *call)
 	if (call->json)
 		json_end(pods_json(answer->pod));
 	else
-		show_line("%s has %s on %s (host end %s)", path, answer->pod->ip,
-			  answer->pod->ifname, answer->pod->host_if);
+		show_line("%s has %s%s%s on %s (host end %s)", path, answer->pod->ip,
+			  *answer->pod->ip6 ? " and " : "", answer->pod->ip6, answer->pod->ifname,
+			  answer->pod->host_if);
 	return EXIT_OK;
 }
 

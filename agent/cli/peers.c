@@ -85,6 +85,7 @@ static void print_peers_json(const Weft__Local__Status *status)
 		json_u64(item, "epoch", peer->epoch);
 		json_u64(item, "incarnation", peer->incarnation);
 		json_u64(item, "blocks", peer->blocks);
+		cJSON_AddBoolToObject(item, "ipv6", peer->ipv6);
 		for (size_t f = 0; f < peer->n_facts; f++)
 			json_text(item, peer->facts[f]->name, peer->facts[f]->value);
 		json_text(item, "why", peer->why);

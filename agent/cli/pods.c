@@ -8,9 +8,18 @@
 #include "cli/json.h"
 #include "cli/show.h"
 
+static bool any_has_ipv6(const Weft__Local__Status *status)
+{
+	for (size_t i = 0; i < status->n_pods; i++)
+		if (*status->pods[i]->ip6)
+			return true;
+	return *status->range6;
+}
+
 static void print_pods(const Weft__Local__Status *status)
 {
 	struct table table = { 0 };
+	bool ipv6 = any_has_ipv6(status);
 	char age[SHOW_AGE_SIZE];
 
 	if (status->n_pods == 0) {
@@ -18,6 +27,8 @@ static void print_pods(const Weft__Local__Status *status)
 		return;
 	}
 	table_column(&table, "ADDRESS", 0, TABLE_LEFT);
+	if (ipv6)
+		table_column(&table, "IPV6", 0, TABLE_LEFT);
 	table_column(&table, "INTERFACE", 0, TABLE_LEFT);
 	table_column(&table, "HOST END", 0, TABLE_LEFT);
 	table_column(&table, "STATE", 0, TABLE_LEFT);
@@ -27,6 +38,9 @@ static void print_pods(const Weft__Local__Status *status)
 		const Weft__Local__Pod *pod = status->pods[i];
 
 		table_cell(&table, "%s", pod->ip);
+		if (ipv6)
+			table_cell(&table, "%s%s", *pod->ip6 ? pod->ip6 : "none",
+				   pod->ip6_dead ? " (not routed)" : "");
 		table_cell(&table, "%s", pod->ifname);
 		table_cell(&table, "%s", pod->host_if);
 		table_cell(&table, "%s", pod->state);
@@ -43,6 +57,8 @@ cJSON *pods_json(const Weft__Local__Pod *pod)
 	json_text(json, "container_id", pod->container_id);
 	json_text(json, "ifname", pod->ifname);
 	json_text(json, "ip", pod->ip);
+	json_text(json, "ip6", pod->ip6);
+	cJSON_AddBoolToObject(json, "ip6_routed", *pod->ip6 && !pod->ip6_dead);
 	json_text(json, "mac", pod->mac);
 	json_u64(json, "mtu", pod->mtu);
 	json_text(json, "host_if", pod->host_if);

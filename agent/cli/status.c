@@ -127,6 +127,9 @@ static void print_cluster(const Weft__Local__Status *status)
 	char uuid[UUID_TEXT_SIZE], blocks[64];
 
 	show_paragraph("range", "%s in blocks of /%u", status->range, status->block_len);
+	if (*status->range6)
+		show_paragraph("IPv6", "%s in blocks of /64%s%s", status->range6,
+			       *status->node_ip6 ? "; this node has " : "", status->node_ip6);
 	if (*uuid_text(uuid, &status->cluster_uuid))
 		show_paragraph("cluster", "%s%s%s, epoch %llu of this node", status->cluster_name,
 			       *status->cluster_name ? " " : "", uuid,
@@ -218,6 +221,10 @@ static void add_node(cJSON *json, const Weft__Local__Status *status)
 	json_text(json, "range", status->range);
 	json_u64(json, "block_len", status->block_len);
 	json_text(json, "node_ip", status->node_ip);
+	json_text(json, "families", status->families);
+	json_text(json, "range6", status->range6);
+	json_text(json, "node_ip6", status->node_ip6);
+	json_text(json, "ipv6_trouble", status->ipv6_trouble);
 	json_text(json, "underlay", status->underlay);
 	cJSON_AddNumberToObject(json, "port", status->port);
 	json_text(json, "underlay_dev", status->underlay_dev);

@@ -45,8 +45,13 @@ static const char *meaning_of(const char *state)
 
 static const Weft__Local__Pod *pod_with(const Weft__Local__Status *status, const char *ip)
 {
+	uint8_t ip6[16];
+	char usual[TEXT_IP_MAX];
+
+	if (text_parse_ip6(ip, ip6, NULL) == 0)
+		ip = text_ip(usual, ip6, sizeof(ip6));
 	for (size_t i = 0; i < status->n_pods; i++)
-		if (strcmp(status->pods[i]->ip, ip) == 0)
+		if (strcmp(status->pods[i]->ip, ip) == 0 || strcmp(status->pods[i]->ip6, ip) == 0)
 			return status->pods[i];
 	return NULL;
 }
@@ -65,7 +70,8 @@ static void print_address(const Weft__Local__Status *status, const char *ip)
 	if (*address->block)
 		show_paragraph("block", "%s", address->block);
 	else
-		show_paragraph("range", "%s", status->range);
+		show_paragraph("range", "%s%s%s", status->range, *status->range6 ? " and " : "",
+			       status->range6);
 	if (*address->owner)
 		show_paragraph("owner", "%s", address->owner);
 	if (address->since_version)
@@ -101,13 +107,29 @@ static void print_address_json(const Weft__Local__Status *status, const char *ip
 	json_end(json);
 }
 
+/* A pod's IPv6 address ends in its IPv4 address. The agent checks the rest. */
+static int parse_address(const char *text, uint8_t ip6[static 16], Weft__Local__StatusAsk *ask,
+			 struct err *err)
+{
+	int result;
+
+	if (!strchr(text, ':'))
+		return text_parse_ip4(text, &ask->address, err);
+	result = text_parse_ip6(text, ip6, err);
+	ask->address6 = (ProtobufCBinaryData){ 16, ip6 };
+	for (size_t i = 12; i < 16; i++)
+		ask->address = ask->address << 8 | ip6[i];
+	return result;
+}
+
 static enum exit_status run_who(const struct call *call)
 {
 	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = NULL;
 	Weft__Local__StatusAsk ask = WEFT__LOCAL__STATUS_ASK__INIT;
 	struct err err = { 0 };
+	uint8_t ip6[16] = { 0 };
 
-	if (text_parse_ip4(call->arg, &ask.address, &err) < 0) {
+	if (parse_address(call->arg, ip6, &ask, &err) < 0) {
 		fprintf(stderr, "weftctl: %s\n", err.text);
 		return EXIT_USAGE;
 	}

@@ -81,6 +81,8 @@ struct wire_pod {
 	uint32_t node_ip; /* preferred source of the host's route to the pod; 0: none */
 	uint32_t mtu;
 	struct mac host_mac, pod_mac;
+	struct ip ip6, node_ip6; /* or none */
+	struct ip_prefix range6; /* with ip6: of all pods */
 	bool replace; /* the same request may have left a half-made one: remove it first */
 };
 
@@ -127,6 +129,7 @@ struct answer {
 	char details[TEXT_LEN_MAX + 1]; /* what to do */
 	/* ADD that went well */
 	char host_if[IFNAME_LEN_MAX + 1];
+	struct ip ip6; /* or none */
 	uint32_t ip;
 	uint32_t mtu;
 	struct mac host_mac, pod_mac;
@@ -165,6 +168,7 @@ struct want_pod {
 	char host_if[IFNAME_LEN_MAX + 1];
 	uint32_t ip;
 	bool isolated; /* no route: nothing reaches it, and the source check drops what it sends */
+	bool ipv6;     /* it has an address under forward.prefix6 */
 	struct mac pod_mac;
 	char alias[256];
 };
@@ -208,6 +212,7 @@ struct forward {
 	uint32_t node_ip;  /* /32 on the tunnel; 0: not known yet, leave what is there */
 	bool node_ip_lost; /* there is none: remove what is there */
 	struct prefix range;
+	struct prefix48 prefix6; /* every address and route has an IPv6 twin; or none */
 	bool masquerade, masquerade_nodes;
 	uint16_t port; /* TCP of peers; the tunnel's is its own */
 	size_t n_pods;
@@ -254,7 +259,10 @@ struct action {
 			uint32_t client;
 			struct uuid cluster;
 		} adopt;
-		uint32_t purge_ip;
+		struct {
+			uint32_t purge_ip;
+			struct prefix48 purge_prefix6; /* of its twin, or none */
+		};
 		const struct answer *answer;
 		const struct forward *forward;
 		struct {

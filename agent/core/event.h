@@ -91,6 +91,8 @@ struct settings {
 	struct facts facts;
 	uint32_t feature_level; /* the highest that this agent can follow */
 	struct prefix range;
+	bool ipv6;                 /* --families v4,v6 */
+	struct prefix48 v6_prefix; /* none: whichever the cluster has */
 	uint8_t block_len;
 	uint32_t pid;  /* for people */
 	uint16_t port; /* TCP of peers */
@@ -118,7 +120,8 @@ struct host_end {
 	char host_if[IFNAME_LEN_MAX + 1];
 	char container_id[CONTAINER_ID_MAX + 1]; /* from its alias; empty: it has none */
 	char ifname[IFNAME_LEN_MAX + 1];
-	uint32_t ip; /* of its host route; 0: none */
+	uint32_t ip;             /* of its host route; 0: none */
+	struct prefix48 prefix6; /* of its IPv6 route, or none */
 	uint32_t mtu;
 };
 
@@ -166,6 +169,7 @@ struct pod_request {
 	char pod[POD_NAME_MAX + 1]; /* "namespace/name", or empty */
 	uint64_t number;            /* the same number again is the same request again */
 	uint32_t ip;                /* of an ADD: this address or none; 0: any */
+	struct ip ip6;              /* of an ADD: ends in `ip`; or none */
 	uint64_t wall_s;            /* for people */
 };
 
@@ -237,6 +241,7 @@ struct request {
 		client; /* names the connection; every request gets exactly one ANSWER or is GONE */
 	struct pod_request pod; /* ADD, DEL, CHECK */
 	uint32_t address;       /* STATUS: the one to explain */
+	struct ip address6;     /* STATUS: it was named so; or none */
 	bool brief;             /* STATUS: without the lists of peers and blocks */
 	struct prefix range;
 	struct uuid cluster;                  /* ADOPT; not zero */
@@ -260,6 +265,7 @@ struct kernel_report {
 	uint64_t dropped[DROP_REASONS];  /* packets */
 	char text[TEXT_LEN_MAX + 1];     /* the first failure, or empty */
 	char no_table[TEXT_LEN_MAX + 1]; /* why the nftables table is not as wanted, or empty */
+	char no_ipv6[TEXT_LEN_MAX + 1];  /* it is wanted: why it cannot work, and the cure */
 	bool no_tunnel;                  /* it is wanted, and `text` says why there is none */
 };
 
@@ -294,6 +300,7 @@ struct event {
 		uint32_t client; /* REQUEST_GONE */
 		struct {
 			uint32_t job;     /* of the WIRE or UNWIRE */
+			bool ipv4_only;   /* WIRED: IPv6 is disabled at one end */
 			int error;        /* 0 or errno */
 			const char *text; /* on error: what the kernel refused, for the person who
 					     reads the pod's event */

@@ -54,6 +54,27 @@ bool exact_may_come(const struct core *core, uint32_t ip, struct answer *ret_why
 	return false;
 }
 
+bool exact_ip6_fits(const struct core *core, const struct pod_request *asked,
+		    struct answer *ret_why)
+{
+	struct prefix48 prefix = ipv6_for_new_pod(core);
+	struct ip given = ip6_of(prefix, core->settings.range, asked->ip);
+	char text[TEXT_IP_MAX];
+
+	if (asked->ip6.len == 0 || ip_eq(&asked->ip6, &given))
+		return true;
+	text_ip(text, asked->ip6.b, asked->ip6.len);
+	if (prefix48_is_none(prefix))
+		answer_say(ret_why, core->settings.ipv6 ? ANSWER_TRY_LATER : ANSWER_BAD_CONFIG,
+			   "request an IPv4 address, or run 'weftctl status' on this node",
+			   "%s cannot be served: this node gives no IPv6 addresses", text);
+	else
+		answer_say(ret_why, ANSWER_BAD_CONFIG,
+			   "request an IPv4 address alone: the IPv6 address follows from it",
+			   "%s is not an address that Weft gives", text);
+	return false;
+}
+
 bool exact_wanted_block(const struct core *core, uint32_t *ret)
 {
 	for (size_t i = 0; i < core->pod_requests.n_hungry; i++) {

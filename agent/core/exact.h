@@ -5,6 +5,7 @@
  * the block, or get it. pod_requests.c asks whether waiting can help, orders.c for the block.
  */
 #include "core/action.h"
+#include "core/event.h"
 
 struct core;
 
@@ -12,3 +13,6 @@ struct core;
 bool exact_may_come(const struct core *core, uint32_t ip, struct answer *ret_why);
 /* A FREE block for which an ADD waits. */
 bool exact_wanted_block(const struct core *core, uint32_t *ret);
+/* False: the ADD names an IPv6 address that does not follow from its IPv4 address. */
+bool exact_ip6_fits(const struct core *core, const struct pod_request *asked,
+		    struct answer *ret_why);

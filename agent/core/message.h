@@ -112,6 +112,7 @@ struct member_body {
 	uint32_t feature_level;
 	struct key_ids keys; /* of its secret */
 	bool takes;          /* the ledger of a lost keeper (protocol.md 3.8) */
+	bool ipv6;           /* it serves the ledger's IPv6 prefix */
 	struct facts facts;
 };
 
@@ -167,8 +168,7 @@ struct term_proof {
 	struct signature mandate; /* by a term key that handed over, of its heir; or zero */
 };
 
-/* Whole, also what nothing acts on yet (ula48): the root covers all
- * of it, so an agent that drops a field cannot hold the ledger. */
+/* The root covers all of it, so an agent that drops a field cannot hold the ledger. */
 struct ledger_config {
 	uint32_t number; /* for people */
 	struct uuid cluster;
@@ -181,7 +181,7 @@ struct ledger_config {
 	uint32_t feature_level;
 	struct prefix range;
 	uint8_t block_len;
-	uint8_t ula48[6];
+	uint8_t ula48[6];    /* see ledger_prefix6() */
 	uint32_t max_blocks; /* that ACQUIRE gives one node; 0: OWN_BLOCKS_MAX */
 	uint32_t n_banned;
 	const struct uid *banned; /* belongs to the ledger or arena that holds the config */
@@ -292,6 +292,7 @@ enum command_op {
 	COMMAND_LIMIT,   /* the same */
 	COMMAND_RAISE,   /* never on the wire */
 	COMMAND_RECLAIM, /* the same */
+	COMMAND_PREFIX,  /* the same */
 };
 
 struct attach {
@@ -370,6 +371,7 @@ struct command {
 		struct attach attach;
 		struct acquire acquire;
 		struct prefix range;
+		struct prefix48 prefix6;
 		uint32_t max_blocks;
 		struct raise raise;
 		struct term_change term;

@@ -46,6 +46,7 @@ struct pod {
 	uint64_t number;    /* of the request that made it */
 	uint64_t made_at_s; /* wall clock, for people only */
 	uint32_t ip, mtu;
+	struct prefix48 prefix6; /* of its IPv6 address, or none */
 	enum pod_state state;
 	bool has_end;    /* its host end exists, as far as we know */
 	bool earlier;    /* the record is from an earlier life of the agent: that ADD may never have

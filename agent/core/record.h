@@ -54,7 +54,8 @@ struct record_pod {
 	char container_id[CONTAINER_ID_MAX + 1];
 	char ifname[IFNAME_LEN_MAX + 1];
 	uint32_t ip;
-	uint64_t number; /* of the request that made it */
+	struct prefix48 prefix6; /* of its IPv6 address, or none */
+	uint64_t number;         /* of the request that made it */
 	char pod[POD_NAME_MAX + 1];
 	char netns[NETNS_PATH_MAX + 1];
 	uint32_t mtu;
@@ -81,6 +82,9 @@ struct record {
 		struct record_pod pod; /* ALLOC; FREE uses container_id, ifname, ip and
 					  freed_at */
 		struct record_token token;
-		uint64_t view_version; /* the ledger version that the kernel's routes follow */
+		struct {
+			uint64_t view_version;        /* that the kernel's routes follow */
+			struct prefix48 view_prefix6; /* that this node serves, or none */
+		};
 	};
 };

@@ -47,6 +47,17 @@ static const struct status_block *piece_with(const struct status_report *report,
 	return NULL;
 }
 
+uint32_t report_address_asked(const struct core *core, const struct request *request)
+{
+	struct ip twin =
+		ip6_of(ledger_prefix6(&core->view), core->settings.range, request->address);
+
+	return request->address6.len == 0 || core->view.version == 0 ||
+			       ip_eq(&request->address6, &twin)
+		       ? request->address
+		       : 0;
+}
+
 struct status_address report_address(struct core *core, const struct status_report *report,
 				     uint32_t ip)
 {

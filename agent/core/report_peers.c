@@ -22,6 +22,7 @@ static void show_body(const struct member_body *body, struct status_peer *peer)
 	peer->node_ip = body->node_ip;
 	peer->vtep_mac = uid_mac(&peer->uid);
 	peer->mtu = body->mtu;
+	peer->ipv6 = body->ipv6;
 	peer->facts = body->facts;
 }
 

@@ -17,6 +17,7 @@ struct status_peer {
 	struct facts facts;
 	struct endpoint endpoint;
 	uint32_t vtep_ip, node_ip, mtu, n_blocks;
+	bool ipv6;
 	uint64_t epoch;
 	struct mac vtep_mac;
 	uint64_t since_ms, incarnation;
@@ -52,6 +53,8 @@ struct status_address {
 struct status_pod {
 	const char *container_id, *ifname, *pod, *netns, *state;
 	char host_if[IFNAME_LEN_MAX + 1];
+	struct ip ip6; /* or none */
+	bool ip6_dead; /* it is not routed any more */
 	uint32_t ip, mtu;
 	struct mac mac;
 	uint64_t since_ms;
@@ -76,6 +79,9 @@ struct status_report {
 	struct uuid cluster;
 	uint64_t uptime_ms;
 	struct prefix range;
+	bool ipv6;                /* --families has it */
+	struct prefix48 prefix6;  /* that this node serves, or none */
+	const char *ipv6_trouble; /* or NULL */
 	uint8_t block_len;
 	uint64_t epoch;
 	uint32_t node_ip, underlay_ip, mtu;

@@ -34,7 +34,8 @@ enum {
 	BLOCK_LEN = 26, /* every cluster's; carried by messages and logs, refused if other */
 	BLOCK_SIZE = 64,
 	RANGE_LEN_MIN = 12,
-	OWN_BLOCKS_MAX = 16,               /* of one name: 1,000 pods. The keeper enforces it */
+	IP6_MTU_MIN = 1280,  /* RFC 8200 section 5; below it a link has no IPv6 at all */
+	OWN_BLOCKS_MAX = 16, /* of one name: 1,000 pods. The keeper enforces it */
 	GRANT_BLOCKS_MAX = OWN_BLOCKS_MAX, /* in one reply */
 	PODS_MAX = 16384,
 	PEER_CACHE_MAX = 64,
@@ -118,6 +119,11 @@ struct peer_cache {
 struct prefix {
 	uint32_t ip;
 	uint8_t len;
+};
+
+/* The IPv6 prefix of all pods. Its first byte is zero if there is none. */
+struct prefix48 {
+	uint8_t b[6];
 };
 
 /* The public names of the keys in a secret file, the preferred one first. */
@@ -288,4 +294,68 @@ static inline uint32_t prefix_last(struct prefix p)
 static inline bool prefix_has(struct prefix p, uint32_t ip)
 {
 	return (ip & prefix_mask(p.len)) == p.ip;
+}
+
+/* ---- pods' IPv6 follows from their IPv4 (protocol.md 3.9) */
+
+static inline bool prefix48_is_none(struct prefix48 prefix)
+{
+	return prefix.b[0] == 0;
+}
+
+static inline bool prefix48_eq(struct prefix48 a, struct prefix48 b)
+{
+	return memcmp(a.b, b.b, sizeof(a.b)) == 0;
+}
+
+static inline struct ip_prefix prefix48_whole(struct prefix48 prefix)
+{
+	struct ip_prefix whole = { .ip.len = 16, .len = 48 };
+
+	memcpy(whole.ip.b, prefix.b, sizeof(prefix.b));
+	return whole;
+}
+
+/* Whole blocks of the range. Block i is the /64 number i. */
+static inline struct ip_prefix ip6_of_blocks(struct prefix48 prefix, struct prefix range,
+					     struct prefix blocks)
+{
+	struct ip_prefix ret = prefix48_whole(prefix);
+	uint32_t block = (blocks.ip - range.ip) / BLOCK_SIZE;
+
+	ret.ip.b[6] = (uint8_t)(block >> 8);
+	ret.ip.b[7] = (uint8_t)block;
+	ret.len = (uint8_t)(blocks.len + 64 - BLOCK_LEN);
+	return ret;
+}
+
+static inline struct ip ip6_ending_in(struct ip ip6, uint32_t ip)
+{
+	struct ip end = ip_from4(ip);
+
+	memcpy(ip6.b + 12, end.b, 4);
+	return ip6;
+}
+
+/* None without a prefix, and for an address outside the range. */
+static inline struct ip ip6_of(struct prefix48 prefix, struct prefix range, uint32_t ip)
+{
+	if (prefix48_is_none(prefix) || !prefix_has(range, ip))
+		return (struct ip){ 0 };
+	return ip6_ending_in(ip6_of_blocks(prefix, range, (struct prefix){ ip, BLOCK_LEN }).ip, ip);
+}
+
+/* Of a pod, of its gateway, or of a next hop on the tunnel. */
+static inline struct ip ip6_link_local(uint32_t ip)
+{
+	return ip6_ending_in((struct ip){ { 0xfe, 0x80 }, 16 }, ip);
+}
+
+/* The IPv4 address that an address of either family ends in. */
+static inline uint32_t ip_last4(const struct ip *ip)
+{
+	struct ip end = { .len = 4 };
+
+	memcpy(end.b, ip->b + (ip->len == 16 ? 12 : 0), 4);
+	return ip_to4(&end);
 }

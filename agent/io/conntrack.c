@@ -15,6 +15,8 @@ enum { CTNETLINK = NFNL_SUBSYS_CTNETLINK << 8, DELETIONS_MAX = 64 /* in one batc
 struct purge {
 	size_t n;
 	const struct conntrack_address *addresses;
+	struct prefix48 prefix6;
+	uint8_t family; /* of the running dump */
 	struct netlink_batch deletions;
 	struct err failure;
 };
@@ -26,19 +28,29 @@ static bool is_freed(const struct purge *purge, uint32_t ip)
 	return at < purge->n && purge->addresses[at].ip == ip && !purge->addresses[at].reused;
 }
 
+static bool is_freed6(const struct purge *purge, const struct nlattr *attr)
+{
+	struct ip ip = attr_ip(attr);
+
+	return ip.len == 16 && memcmp(ip.b, purge->prefix6.b, sizeof(purge->prefix6.b)) == 0 &&
+	       is_freed(purge, ip_last4(&ip));
+}
+
 static bool tuple_has_freed(const struct purge *purge, const struct nlattr *tuple)
 {
 	const struct nlattr *parts[CTA_TUPLE_MAX + 1], *ips[CTA_IP_MAX + 1];
 
 	attr_nested(tuple, parts, CTA_TUPLE_MAX + 1);
 	attr_nested(parts[CTA_TUPLE_IP], ips, CTA_IP_MAX + 1);
+	if (purge->family == AF_INET6)
+		return is_freed6(purge, ips[CTA_IP_V6_SRC]) || is_freed6(purge, ips[CTA_IP_V6_DST]);
 	return is_freed(purge, attr_be32(ips[CTA_IP_V4_SRC], 0)) ||
 	       is_freed(purge, attr_be32(ips[CTA_IP_V4_DST], 0));
 }
 
-static struct nlmsghdr *set_ipv4(struct nlmsghdr *message)
+static struct nlmsghdr *set_family(uint8_t family, struct nlmsghdr *message)
 {
-	((struct nfgenmsg *)mnl_nlmsg_get_payload(message))->nfgen_family = AF_INET;
+	((struct nfgenmsg *)mnl_nlmsg_get_payload(message))->nfgen_family = family;
 	return message;
 }
 
@@ -61,9 +73,10 @@ static void visit_entry(void *arg, const struct nlmsghdr *entry)
 	if (!tuple_has_freed(purge, attrs[CTA_TUPLE_ORIG]) &&
 	    !tuple_has_freed(purge, attrs[CTA_TUPLE_REPLY]))
 		return;
-	message = set_ipv4(netlink_batch_add(&purge->deletions, CTNETLINK | IPCTNL_MSG_CT_DELETE, 0,
-					     sizeof(struct nfgenmsg), netlink_name_text,
-					     "a connection"));
+	message = set_family(purge->family,
+			     netlink_batch_add(&purge->deletions, CTNETLINK | IPCTNL_MSG_CT_DELETE,
+					       0, sizeof(struct nfgenmsg), netlink_name_text,
+					       "a connection"));
 	copy_attr(message, attrs[CTA_TUPLE_ORIG]);
 	copy_attr(message, attrs[CTA_ZONE]);
 	copy_attr(message, attrs[CTA_ID]);
@@ -72,20 +85,30 @@ static void visit_entry(void *arg, const struct nlmsghdr *entry)
 		(void)netlink_batch_run(&purge->deletions, &purge->failure);
 }
 
-int conntrack_purge(size_t n, const struct conntrack_address *addresses, struct err *err)
+static int purge_family(struct purge *purge, struct netlink *reader, uint8_t family)
 {
-	struct netlink reader = NETLINK_CLOSED, writer = NETLINK_CLOSED;
-	struct purge purge = { .n = n, .addresses = addresses };
 	uint32_t buffer[16];
 	struct nlmsghdr *request =
 		netlink_request(buffer, CTNETLINK | IPCTNL_MSG_CT_GET, sizeof(struct nfgenmsg));
+	int result;
+
+	purge->family = family;
+	result = netlink_dump(reader, set_family(family, request), visit_entry, NULL, purge,
+			      &purge->failure);
+	return result < 0 ? result : netlink_batch_run(&purge->deletions, &purge->failure);
+}
+
+int conntrack_purge(size_t n, const struct conntrack_address *addresses, struct prefix48 prefix6,
+		    struct err *err)
+{
+	struct netlink reader = NETLINK_CLOSED, writer = NETLINK_CLOSED;
+	struct purge purge = { .n = n, .addresses = addresses, .prefix6 = prefix6 };
 
 	netlink_batch_init(&purge.deletions, &writer);
 	if (netlink_open(&reader, NETLINK_NETFILTER, &purge.failure) == 0 &&
 	    netlink_open(&writer, NETLINK_NETFILTER, &purge.failure) == 0 &&
-	    netlink_dump(&reader, set_ipv4(request), visit_entry, NULL, &purge, &purge.failure) ==
-		    0)
-		(void)netlink_batch_run(&purge.deletions, &purge.failure);
+	    purge_family(&purge, &reader, AF_INET) == 0 && !prefix48_is_none(prefix6))
+		(void)purge_family(&purge, &reader, AF_INET6);
 	netlink_batch_done(&purge.deletions);
 	netlink_close(&writer);
 	netlink_close(&reader);

@@ -10,11 +10,14 @@
 #include <stdint.h>
 
 #include "base/err.h"
+#include "core/types.h"
 
 struct conntrack_address {
 	uint32_t ip;
 	atomic_bool reused; /* by a new pod, whose connections stay; another thread may set it */
 };
 
-/* The addresses are in ascending order. Returns 0 or a negative errno. */
-int conntrack_purge(size_t n, const struct conntrack_address *addresses, struct err *err);
+/* The addresses are in ascending order. With a prefix, their IPv6 twins go too. Returns 0 or a
+ * negative errno. */
+int conntrack_purge(size_t n, const struct conntrack_address *addresses, struct prefix48 prefix6,
+		    struct err *err);

@@ -57,7 +57,7 @@ static void add_pods(struct kernel_state *state, const struct forward *want,
 			continue;
 		route.oif = end->ifindex;
 		kernel_state_add(state, KERNEL_ROUTES, &route);
-		neigh = pods_neigh(end->ifindex, pod->ip, &pod->pod_mac);
+		neigh = pods_neigh(end->ifindex, route.dst.ip, &pod->pod_mac);
 		kernel_state_add(state, KERNEL_NEIGHS, &neigh);
 	}
 }

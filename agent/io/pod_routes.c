@@ -39,10 +39,10 @@ static void forget_routes(void *arg)
 	*(struct pod_routes *)arg = (struct pod_routes){ 0 };
 }
 
-int pod_routes_read(struct netlink *inside, struct pod_routes *ret, struct err *err)
+int pod_routes_read(struct netlink *inside, uint8_t family, struct pod_routes *ret, struct err *err)
 {
 	*ret = (struct pod_routes){ 0 };
-	return rtnl_dump_routes(inside, AF_INET, 0, take_route, forget_routes, ret, err);
+	return rtnl_dump_routes(inside, family, 0, take_route, forget_routes, ret, err);
 }
 
 static void put_route(struct netlink_batch *batch, const struct rtnl_route *route, const char *name)
@@ -51,40 +51,42 @@ static void put_route(struct netlink_batch *batch, const struct rtnl_route *rout
 		       name);
 }
 
-/* ip 0: of whatever address. */
-static void put_rule(struct netlink_batch *batch, uint16_t type, uint32_t ip, uint32_t table)
+/* A deletion takes the table's rule of whatever address. */
+static void put_rule(struct netlink_batch *batch, uint16_t type, struct ip ip, uint32_t table)
 {
 	struct nlmsghdr *message = netlink_batch_add(
 		batch, type, type == RTM_NEWRULE ? NLM_F_CREATE | NLM_F_EXCL : 0,
 		sizeof(struct fib_rule_hdr), netlink_name_text, "the rule for its address");
 	struct fib_rule_hdr *header = mnl_nlmsg_get_payload(message);
 
-	header->family = AF_INET;
+	header->family = ip.len == 4 ? AF_INET : AF_INET6;
 	header->action = FR_ACT_TO_TBL;
 	mnl_attr_put_u32(message, FRA_TABLE, table);
 	mnl_attr_put_u32(message, FRA_PRIORITY, RULE_PRIORITY);
 	mnl_attr_put_u8(message, FRA_PROTOCOL, RTNL_PROTOCOL_WEFT);
-	if (ip == 0)
+	if (type == RTM_DELRULE)
 		return;
-	header->src_len = 32;
-	attr_put_be32(message, FRA_SRC, ip);
+	header->src_len = ip_prefix_of_host(ip).len;
+	attr_put_ip(message, FRA_SRC, &ip);
 }
 
 /* Packets from ip use the route `all`, in a table of its own. */
-static void put_way_back(struct netlink_batch *batch, uint32_t ip, struct rtnl_route all)
+static void put_way_back(struct netlink_batch *batch, struct ip ip, struct rtnl_route all)
 {
 	all.table = TABLES + all.metric % N_TABLES;
 	put_route(batch, &all, "the default route of its address");
-	put_rule(batch, RTM_DELRULE, 0, all.table);
+	put_rule(batch, RTM_DELRULE, ip, all.table);
 	netlink_batch_forgive(batch, ENOENT);
 	put_rule(batch, RTM_NEWRULE, ip, all.table);
 }
 
 void pod_routes_put(struct netlink_batch *batch, const struct pod_routes *there, uint32_t ifindex,
-		    uint32_t ip, struct prefix range)
+		    struct ip ip, struct ip_prefix range)
 {
+	bool is_4 = ip.len == 4;
 	struct rtnl_route gateway = {
-		.dst = ip_prefix_of_host(ip_from4(WEFT_POD_GATEWAY)),
+		.dst = ip_prefix_of_host(is_4 ? ip_from4(WEFT_POD_GATEWAY)
+					      : ip6_link_local(WEFT_POD_GATEWAY)),
 		/* Each metric is one interface's. The last there is leads to a refusal. */
 		.metric = there->any ? there->worst + (there->worst < UINT32_MAX) : 0,
 		.type = RTN_UNICAST,
@@ -93,19 +95,20 @@ void pod_routes_put(struct netlink_batch *batch, const struct pod_routes *there,
 		.oif = ifindex,
 	};
 	struct rtnl_route all = {
-		.dst.ip = ip_from4(0),
+		.dst.ip.len = ip.len,
 		.metric = gateway.metric,
 		.type = RTN_UNICAST,
 		.scope = RT_SCOPE_UNIVERSE,
 		.protocol = RTNL_PROTOCOL_WEFT,
 		.oif = ifindex,
 		.via = gateway.dst.ip,
-		.onlink = true,
+		.onlink = is_4,
 	};
 	struct rtnl_route pods = all;
 
-	pods.dst = ip_prefix_from4(range);
-	put_route(batch, &gateway, "the route to the gateway");
+	pods.dst = range;
+	if (is_4)
+		put_route(batch, &gateway, "the route to the gateway");
 	put_route(batch, &all, "the default route");
 	if (!there->any)
 		return;

@@ -21,15 +21,16 @@
 #include "core/types.h"
 #include "io/netlink.h"
 
-/* The default routes that exist already. */
+/* The default routes of one family that exist already. */
 struct pod_routes {
 	bool any;
 	bool ours;            /* the one that counts is Weft's */
 	uint32_t best, worst; /* metrics */
 };
 
-int pod_routes_read(struct netlink *inside, struct pod_routes *ret, struct err *err);
+int pod_routes_read(struct netlink *inside, uint8_t family, struct pod_routes *ret,
+		    struct err *err);
 /* range: of all pods; length 0: not known. The interface must be up and have its address when the
  * batch reaches these messages. */
 void pod_routes_put(struct netlink_batch *batch, const struct pod_routes *there, uint32_t ifindex,
-		    uint32_t ip, struct prefix range);
+		    struct ip ip, struct ip_prefix range);

@@ -125,7 +125,7 @@ static void put_host_settings(struct netlink_batch *batch, const struct wiring *
 	if (pod->alias[0])
 		mnl_attr_put_strz(message, IFLA_IFALIAS, pod->alias);
 	rtnl_put_settings(message, PODS_SETTINGS, pods_settings,
-			  pod->mtu >= RTNL_MTU_OF_IPV6 && host_has_ipv6());
+			  pod->mtu >= IP6_MTU_MIN && host_has_ipv6());
 }
 
 static int make_pair(struct wiring *wiring, struct err *err)
@@ -180,18 +180,23 @@ static int set_up_inside(struct wiring *wiring, struct err *err)
 	if (wiring->pod_ifindex == 0)
 		return err_set(err, ENODEV, "%s vanished from the pod's network namespace",
 			       pod->pod_if);
-	result = pod_routes_read(&wiring->inside, &there, err);
+	result = pod_routes_read(&wiring->inside, AF_INET, &there, err);
 	if (result < 0)
 		return result;
 	address.ifindex = gateway.ifindex = wiring->pod_ifindex;
 	netlink_batch_init(&batch, &wiring->inside);
+	if (pod->ip6.len > 0) /* before it is up: the kernel's own address would wait for DAD */
+		rtnl_put_settings(rtnl_put_link(&batch, RTM_SETLINK, wiring->pod_ifindex, NULL, 0,
+						0, netlink_name_text, "the link"),
+				  1, &tells, true);
 	rtnl_put_settings(rtnl_put_link(&batch, RTM_SETLINK, wiring->pod_ifindex, pod->pod_if,
 					IFF_UP, IFF_UP, netlink_name_text, "the link"),
 			  1, &tells, false);
 	rtnl_put_address(&batch, RTM_NEWADDR, &address, netlink_name_text, wiring->ip);
 	rtnl_put_neigh(&batch, RTM_NEWNEIGH, &gateway, netlink_name_text,
 		       "the gateway's neighbour");
-	pod_routes_put(&batch, &there, wiring->pod_ifindex, pod->ip, wiring->host->range);
+	pod_routes_put(&batch, &there, wiring->pod_ifindex, address.ip,
+		       ip_prefix_from4(wiring->host->range));
 	result = netlink_batch_run(&batch, err);
 	netlink_batch_done(&batch);
 	if (result < 0)
@@ -201,22 +206,33 @@ static int set_up_inside(struct wiring *wiring, struct err *err)
 
 /* EXT_LEARNED protects the entry from garbage collection, like a permanent one, but lets ARP
  * correct it. */
-struct rtnl_neigh pods_neigh(uint32_t host_ifindex, uint32_t ip, const struct mac *pod_mac)
+struct rtnl_neigh pods_neigh(uint32_t host_ifindex, struct ip ip, const struct mac *pod_mac)
 {
-	return (struct rtnl_neigh){ .family = AF_INET,
+	return (struct rtnl_neigh){ .family = ip.len == 4 ? AF_INET : AF_INET6,
 				    .state = NUD_REACHABLE,
 				    .flags = NTF_EXT_LEARNED,
 				    .ifindex = host_ifindex,
-				    .ip = ip_from4(ip),
+				    .ip = ip,
 				    .mac = *pod_mac };
 }
 
 void pods_put_neigh(struct netlink_batch *batch, const struct rtnl_neigh *neigh, netlink_name name,
 		    const void *object)
 {
-	rtnl_put_arp(batch, neigh->ifindex, TRUST_MS, name, object);
+	if (neigh->family == AF_INET)
+		rtnl_put_arp(batch, neigh->ifindex, TRUST_MS, name, object);
+	else
+		rtnl_put_ndisc(batch, neigh->ifindex, name, object);
 	netlink_batch_forgive(batch, ENOENT); /* the next message reports the missing link */
 	rtnl_put_neigh(batch, RTM_NEWNEIGH, neigh, name, object);
+}
+
+struct rtnl_address pods_gateway6(uint32_t host_ifindex)
+{
+	return (struct rtnl_address){ .ifindex = host_ifindex,
+				      .ip = ip6_link_local(WEFT_POD_GATEWAY),
+				      .len = 64,
+				      .scope = RT_SCOPE_LINK };
 }
 
 /* Lets the host end send at once. It came up before its peer, so the kernel silently drops what it
@@ -233,12 +249,16 @@ static void put_host_start(struct netlink_batch *batch, const struct wiring *wir
 static int put_host(const struct wiring *wiring, const struct rtnl_route *route, struct err *err)
 {
 	const struct wire_pod *pod = wiring->pod;
-	struct rtnl_neigh neigh = pods_neigh(wiring->host_ifindex, pod->ip, &pod->pod_mac);
+	struct rtnl_neigh neigh = pods_neigh(wiring->host_ifindex, route->dst.ip, &pod->pod_mac);
+	struct rtnl_address gateway = pods_gateway6(wiring->host_ifindex);
 	struct netlink_batch batch;
 	int result;
 
 	netlink_batch_init(&batch, wiring->host->route);
-	put_host_start(&batch, wiring);
+	if (neigh.family == AF_INET)
+		put_host_start(&batch, wiring);
+	else
+		rtnl_put_address(&batch, RTM_NEWADDR, &gateway, netlink_name_text, "the gateway");
 	pods_put_neigh(&batch, &neigh, netlink_name_text, "the pod's neighbour");
 	rtnl_put_route(&batch, RTM_NEWROUTE, NLM_F_CREATE | NLM_F_EXCL, route, netlink_name_text,
 		       "the pod's route");
@@ -248,17 +268,17 @@ static int put_host(const struct wiring *wiring, const struct rtnl_route *route,
 	return result;
 }
 
-/* The host end must never have an address. Without one, both strict and loose source checks drop
- * packets that have no route back through this very link. */
-static int set_up_host(struct wiring *wiring, struct err *err)
+/* The host end must never have an IPv4 address. Without one, both strict and loose source checks
+ * drop packets that have no route back through this very link. */
+static int set_up_host(struct wiring *wiring, struct ip ip, struct ip node_ip, struct err *err)
 {
 	const struct wire_pod *pod = wiring->pod;
 	struct rtnl_route route = {
-		.dst = ip_prefix_of_host(ip_from4(pod->ip)),
+		.dst = ip_prefix_of_host(ip),
 		.type = RTN_UNICAST,
 		.scope = RT_SCOPE_LINK,
 		.protocol = RTNL_PROTOCOL_WEFT,
-		.src = ip_from4_or_none(pod->node_ip),
+		.src = node_ip,
 	};
 	struct err refused = { 0 };
 	int result;
@@ -276,7 +296,64 @@ static int set_up_host(struct wiring *wiring, struct err *err)
 	if (result < 0)
 		err_set(err, -result, "%s", refused.text);
 	if (result < 0)
-		err_wrap(err, "route the node's traffic for %s to %s", wiring->ip, pod->host_if);
+		err_wrap(err, "route the node's traffic for %s to %s",
+			 text_ip(TEXT_BUF(IP), ip.b, ip.len), pod->host_if);
+	return result;
+}
+
+static int set_up_inside6(struct wiring *wiring, struct err *err)
+{
+	const struct wire_pod *pod = wiring->pod;
+	uint32_t ifindex = wiring->pod_ifindex;
+	struct rtnl_address own = { .ifindex = ifindex, .ip = pod->ip6, .len = 128 };
+	struct rtnl_address local = { .ifindex = ifindex,
+				      .ip = ip6_link_local(pod->ip),
+				      .len = 64 };
+	struct rtnl_neigh gateway = { .family = AF_INET6,
+				      .state = NUD_PERMANENT,
+				      .ifindex = ifindex,
+				      .ip = ip6_link_local(WEFT_POD_GATEWAY),
+				      .mac = pod->host_mac };
+	/* The kernel leaves its own such route to a worker (addrconf_dad_work), even without DAD.
+	 * Until then the pod would receive nothing. */
+	struct rtnl_route to_itself = { .dst = ip_prefix_of_host(pod->ip6),
+					.type = RTN_LOCAL,
+					.protocol = RTNL_PROTOCOL_WEFT,
+					.table = RT_TABLE_LOCAL,
+					.oif = ifindex };
+	struct netlink_batch batch;
+	struct pod_routes there;
+	int result = pod_routes_read(&wiring->inside, AF_INET6, &there, err);
+
+	if (result < 0)
+		return result;
+	netlink_batch_init(&batch, &wiring->inside);
+	rtnl_put_address(&batch, RTM_NEWADDR, &own, netlink_name_text, "the address");
+	rtnl_put_address(&batch, RTM_NEWADDR, &local, netlink_name_text, "the link-local address");
+	rtnl_put_route(&batch, RTM_NEWROUTE, NLM_F_CREATE, &to_itself, netlink_name_text,
+		       "the local route");
+	pod_routes_put(&batch, &there, ifindex, pod->ip6, pod->range6);
+	rtnl_put_neigh(&batch, RTM_NEWNEIGH, &gateway, netlink_name_text,
+		       "the gateway's neighbour");
+	result = netlink_batch_run(&batch, err);
+	netlink_batch_done(&batch);
+	if (result < 0)
+		err_wrap(err, "set up IPv6 on %s in the pod's network namespace", pod->pod_if);
+	return result;
+}
+
+/* The host comes first: the next pass removes what is left there, and cannot reach the pod. */
+static int add_ipv6(struct wiring *wiring, struct err *err)
+{
+	struct err refused = { 0 };
+	int result = set_up_host(wiring, wiring->pod->ip6, wiring->pod->node_ip6, &refused);
+
+	if (result == 0)
+		result = set_up_inside6(wiring, &refused);
+	if (result == -EACCES)
+		return PODS_IPV4_ONLY;
+	if (result < 0)
+		err_set(err, -result, "%s", refused.text);
 	return result;
 }
 
@@ -291,9 +368,12 @@ static int wire_ends(struct wiring *wiring, struct err *err)
 	if (result == 0)
 		result = set_up_inside(wiring, err);
 	if (result == 0)
-		result = set_up_host(wiring, err);
+		result =
+			set_up_host(wiring, ip_from4(pod->ip), ip_from4_or_none(pod->node_ip), err);
 	if (result == 0)
 		result = nft_allow_pod(wiring->host->nft, pod->host_if, pod->ip, err);
+	if (result == 0 && pod->ip6.len > 0)
+		result = add_ipv6(wiring, err);
 	if (result < 0 && wiring->free_name && pods_unwire(pod->host_if, &ignored) < 0)
 		err_wrap(err, "%s could not be removed (%s)", pod->host_if, ignored.text);
 	return result;

@@ -18,10 +18,16 @@ extern const struct rtnl_setting pods_settings[PODS_SETTINGS];
 /* The node's neighbour entry of a pod. The kernel updates it by ARP, so that a pod may change its
  * MAC, with or without an agent. The flags reduce ARP requests from one every 30 s to one a day: a
  * thousand pods would cause a hundred requests a second, and each leaves an entry in the pod, while
- * all namespaces together may have 1,024 (gc_thresh3). */
-struct rtnl_neigh pods_neigh(uint32_t host_ifindex, uint32_t ip, const struct mac *pod_mac);
+ * all namespaces together may have 1,024 (gc_thresh3). IPv6 asks from the gateway's address, which
+ * leaves no entry, so it keeps the 30 s. */
+struct rtnl_neigh pods_neigh(uint32_t host_ifindex, struct ip ip, const struct mac *pod_mac);
 void pods_put_neigh(struct netlink_batch *batch, const struct rtnl_neigh *neigh, netlink_name name,
 		    const void *object);
+/* Of a host end whose pod has IPv6. Without it the node could neither ask for the pod's MAC nor
+ * answer for the gateway: proxy_ndp cannot be set by netlink. */
+struct rtnl_address pods_gateway6(uint32_t host_ifindex);
+
+enum { PODS_IPV4_ONLY = 1 };
 
 struct nft;
 
@@ -33,7 +39,8 @@ struct pods_sockets {
 
 /* Creates the pair, sets up both ends, and allows the pod's source address. Blocks for about 0.4
  * ms. netns_fd and route_fd stay the caller's. On failure nothing is left, err is a sentence for
- * the pod's event, and the result is a negative errno. */
+ * the pod's event, and the result is a negative errno. PODS_IPV4_ONLY is success without pod->ip6:
+ * the sysctl disable_ipv6 is set at one end. */
 int pods_wire(const struct pods_sockets *sockets, const struct wire_pod *pod, int netns_fd,
 	      int route_fd, struct err *err);
 

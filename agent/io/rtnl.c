@@ -240,6 +240,9 @@ void rtnl_put_address(struct netlink_batch *batch, uint16_t type,
 	};
 	attr_put_ip(message, IFA_LOCAL, &address->ip);
 	attr_put_ip(message, IFA_ADDRESS, &address->ip);
+	/* No duplicate can exist, so it is usable at once. Routes are made one by one. */
+	if (address->ip.len == 16)
+		mnl_attr_put_u32(message, IFA_FLAGS, IFA_F_NODAD | IFA_F_NOPREFIXROUTE);
 }
 
 int rtnl_dump_addresses(struct netlink *nl, uint8_t family, netlink_visit visit,
@@ -403,22 +406,44 @@ void rtnl_put_neigh(struct netlink_batch *batch, uint16_t type, const struct rtn
 		mnl_attr_put(message, NDA_LLADDR, sizeof(neigh->mac.b), neigh->mac.b);
 }
 
-void rtnl_put_arp(struct netlink_batch *batch, uint32_t ifindex, uint64_t trust_ms,
-		  netlink_name name, const void *object)
+static struct nlmsghdr *put_table(struct netlink_batch *batch, uint8_t family, netlink_name name,
+				  const void *object)
 {
 	struct nlmsghdr *message =
 		netlink_batch_add(batch, RTM_SETNEIGHTBL, 0, sizeof(struct ndtmsg), name, object);
 	struct ndtmsg *header = mnl_nlmsg_get_payload(message);
-	struct nlattr *parms;
 
-	header->ndtm_family = AF_INET;
-	mnl_attr_put_strz(message, NDTA_NAME, "arp_cache");
-	parms = mnl_attr_nest_start(message, NDTA_PARMS);
+	header->ndtm_family = family;
+	mnl_attr_put_strz(message, NDTA_NAME, family == AF_INET ? "arp_cache" : "ndisc_cache");
+	return message;
+}
+
+static struct nlattr *start_parameters(struct nlmsghdr *message, uint32_t ifindex)
+{
+	struct nlattr *parms = mnl_attr_nest_start(message, NDTA_PARMS);
+
 	mnl_attr_put_u32(message, NDTPA_IFINDEX, ifindex);
-	mnl_attr_put_u64(message, NDTPA_BASE_REACHABLE_TIME, trust_ms);
 	mnl_attr_put_u32(message, NDTPA_MCAST_REPROBES, 3); /* as often as for an unknown one */
+	return parms;
+}
+
+void rtnl_put_arp(struct netlink_batch *batch, uint32_t ifindex, uint64_t trust_ms,
+		  netlink_name name, const void *object)
+{
+	struct nlmsghdr *message = put_table(batch, AF_INET, name, object);
+	struct nlattr *parms = start_parameters(message, ifindex);
+
+	mnl_attr_put_u64(message, NDTPA_BASE_REACHABLE_TIME, trust_ms);
 	mnl_attr_put_u64(message, NDTPA_PROXY_DELAY, 0);
 	mnl_attr_nest_end(message, parms);
+}
+
+void rtnl_put_ndisc(struct netlink_batch *batch, uint32_t ifindex, netlink_name name,
+		    const void *object)
+{
+	struct nlmsghdr *message = put_table(batch, AF_INET6, name, object);
+
+	mnl_attr_nest_end(message, start_parameters(message, ifindex));
 }
 
 int rtnl_dump_neighs(struct netlink *nl, uint8_t family, uint32_t ifindex, netlink_visit visit,

@@ -16,7 +16,6 @@
 #define RTNL_ROUTE_IN_THE_WAY "another program's route to the same destination is in the way"
 /* An address for documentation (RFC 5737): its route is the default route. */
 #define RTNL_SOMEWHERE_OUTSIDE 0xc6336401u /* 198.51.100.1 */
-#define RTNL_MTU_OF_IPV6       1280 /* RFC 8200 section 5; below it a link has no IPv6 at all */
 
 struct rtnl_vxlan {
 	uint32_t vni, local, link;
@@ -88,6 +87,9 @@ void rtnl_put_neigh(struct netlink_batch *batch, uint16_t type, const struct rtn
  * giving it up, and answer for other addresses at once. */
 void rtnl_put_arp(struct netlink_batch *batch, uint32_t ifindex, uint64_t trust_ms,
 		  netlink_name name, const void *object);
+/* For IPv6 on this link: ask all hosts before giving a neighbour up. */
+void rtnl_put_ndisc(struct netlink_batch *batch, uint32_t ifindex, netlink_name name,
+		    const void *object);
 
 /* Changes an existing link; the caller adds attributes. By name if ifindex is 0. change: the flags
  * (IFF_UP) to set as in `flags`. */

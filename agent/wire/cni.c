@@ -162,22 +162,32 @@ static bool check_add(const cJSON *config, struct cni_problem *problem)
 		    cJSON_IsString(ipam) ? ipam->valuestring : "ipam.type");
 }
 
+static bool lists_wish(const char *list, const char *text)
+{
+	size_t len = strlen(text);
+
+	for (const char *at = list; at; at = strchr(at, ',')) {
+		at += *at == ',';
+		if (strncmp(at, text, len) == 0 && (!at[len] || at[len] == ','))
+			return true;
+	}
+	return false;
+}
+
 /* 'podman network reload' names one address twice. */
 static void note_wish(const cJSON *asked, char ret[static CNI_WISH_MAX + 1])
 {
 	bool is_list = cJSON_IsArray(asked);
-	const char *first = NULL;
+	size_t len = 0;
 
 	for (const cJSON *value = is_list ? asked->child : asked; value;
 	     value = is_list ? value->next : NULL) {
 		const char *text = cJSON_IsString(value) ? value->valuestring : "(not a string)";
 
-		if (!first && *text) {
-			first = text;
-			(void)snprintf(ret, CNI_WISH_MAX + 1, "%s", text);
-		} else if (first && strcmp(first, text) != 0) {
-			(void)snprintf(ret, CNI_WISH_MAX + 1, "%.30s,%.30s", first, text);
-		}
+		if (!*text || (len > 0 && lists_wish(ret, text)))
+			continue;
+		(void)snprintf(ret + len, CNI_WISH_MAX + 1 - len, "%s%s", len > 0 ? "," : "", text);
+		len = strlen(ret);
 	}
 }
 
@@ -259,16 +269,41 @@ void cni_args_pod(const char *args, char *ret, size_t cap)
 	(void)snprintf(ret, cap, "%s%s%s", namespace, *namespace && *name ? "/" : "", name);
 }
 
-/* "ADDRESS[/LENGTH]". The length means nothing: each pod has a /32. */
-static bool parse_wished_ip(const char *wish, uint32_t *ret)
+/* "ADDRESS[/LENGTH]", which it changes. The length means nothing: a pod has one address. */
+static bool parse_wished_ip(char *wish, uint32_t *ret, struct ip *ret_ip6)
 {
-	size_t len = strcspn(wish, "/");
-	char address[CNI_WISH_MAX + 1];
+	char *slash = strchr(wish, '/');
+	bool is_6 = strchr(wish, ':');
 	uint64_t length;
 
-	copy_printable(address, sizeof(address), wish, len);
-	return (!wish[len] || text_parse_number(wish + len + 1, 0, 32, &length, NULL) == 0) &&
-	       text_parse_ip4(address, ret, NULL) == 0 && *ret != 0;
+	if (slash) {
+		*slash = '\0';
+		if (text_parse_number(slash + 1, 0, is_6 ? 128 : 32, &length, NULL) < 0)
+			return false;
+	}
+	if (!is_6)
+		return text_parse_ip4(wish, ret, NULL) == 0;
+	if (ret_ip6->len > 0 || text_parse_ip6(wish, ret_ip6->b, NULL) < 0)
+		return false;
+	ret_ip6->len = 16;
+	*ret = ip_last4(ret_ip6);
+	return *ret >> 24 != 0; /* no range has such addresses */
+}
+
+/* All of them must name one IPv4 address. */
+static bool parse_wished_ips(const char *list, uint32_t *ret, struct ip *ret_ip6)
+{
+	for (const char *at = list; at; at = strchr(at, ',')) {
+		char wish[CNI_WISH_MAX + 1];
+		uint32_t ip = 0;
+
+		at += *at == ',';
+		copy_printable(wish, sizeof(wish), at, strcspn(at, ","));
+		if (!parse_wished_ip(wish, &ip, ret_ip6) || ip == 0 || (*ret && ip != *ret))
+			return false;
+		*ret = ip;
+	}
+	return true;
 }
 
 /* 'podman network reload' requests the address and the MAC that Weft had given. */
@@ -281,16 +316,17 @@ static bool is_mac_of(const char *mac, uint32_t ip)
 }
 
 bool cni_read_wishes(const struct cni_config *config, const char *args, uint32_t *ret_ip,
-		     struct cni_problem *ret_problem)
+		     struct ip *ret_ip6, struct cni_problem *ret_problem)
 {
 	struct cni_config wish = *config;
 
 	*ret_ip = 0;
+	*ret_ip6 = (struct ip){ 0 };
 	if (!*wish.ip)
 		find_arg(args, "IP", wish.ip, sizeof(wish.ip));
 	if (!*wish.mac)
 		find_arg(args, "MAC", wish.mac, sizeof(wish.mac));
-	if (*wish.ip && !parse_wished_ip(wish.ip, ret_ip))
+	if (*wish.ip && !parse_wished_ips(wish.ip, ret_ip, ret_ip6))
 		return fail(ret_problem, CNI_UNSUPPORTED_FIELD, "request one IPv4 address, or none",
 			    "the address %s cannot be served", wish.ip);
 	return !*wish.mac || is_mac_of(wish.mac, *ret_ip) ||
@@ -345,26 +381,48 @@ static cJSON *interfaces(const struct cni_result *result)
 	return list;
 }
 
+static void add_ip(cJSON *list, const struct cni_result *result, struct ip ip, struct ip gateway)
+{
+	cJSON *json = cJSON_CreateObject();
+	char address[TEXT_IP_MAX + sizeof("/128")];
+
+	(void)snprintf(address, sizeof(address), "%s/%s", text_ip(TEXT_BUF(IP), ip.b, ip.len),
+		       ip.len == 4 ? "32" : "128");
+	if (*result->version == '0') /* from 1.0.0 on the address itself says so */
+		add_string(json, "version", ip.len == 4 ? "4" : "6");
+	add_string(json, "address", address);
+	add_string(json, "gateway", text_ip(TEXT_BUF(IP), gateway.b, gateway.len));
+	add_member(json, "interface", cJSON_CreateNumber(POD_INTERFACE));
+	append(list, json);
+}
+
+/* IPv4 comes first: runtimes take the first address as the pod's primary one. */
 static cJSON *ips(const struct cni_result *result)
 {
-	cJSON *list = cJSON_CreateArray(), *ip = cJSON_CreateObject();
+	cJSON *list = cJSON_CreateArray();
 
-	if (*result->version == '0') /* from 1.0.0 on the address itself says so */
-		add_string(ip, "version", "4");
-	add_string(ip, "address", text_prefix(TEXT_BUF(PREFIX), result->ip, 32));
-	add_string(ip, "gateway", text_ip4(TEXT_BUF(IP4), result->gateway));
-	add_member(ip, "interface", cJSON_CreateNumber(POD_INTERFACE));
-	append(list, ip);
+	add_ip(list, result, ip_from4(result->ip), ip_from4(result->gateway));
+	if (result->ip6.len)
+		add_ip(list, result, result->ip6, ip6_link_local(result->gateway));
 	return list;
+}
+
+static void add_default_route(cJSON *list, struct ip gateway)
+{
+	cJSON *route = cJSON_CreateObject();
+
+	add_string(route, "dst", gateway.len == 4 ? "0.0.0.0/0" : "::/0");
+	add_string(route, "gw", text_ip(TEXT_BUF(IP), gateway.b, gateway.len));
+	append(list, route);
 }
 
 static cJSON *routes(const struct cni_result *result)
 {
-	cJSON *list = cJSON_CreateArray(), *route = cJSON_CreateObject();
+	cJSON *list = cJSON_CreateArray();
 
-	add_string(route, "dst", "0.0.0.0/0");
-	add_string(route, "gw", text_ip4(TEXT_BUF(IP4), result->gateway));
-	append(list, route);
+	add_default_route(list, ip_from4(result->gateway));
+	if (result->ip6.len)
+		add_default_route(list, ip6_link_local(result->gateway));
 	return list;
 }
 

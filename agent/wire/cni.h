@@ -16,7 +16,7 @@ struct cni_problem {
 	char details[TEXT_LEN_MAX + 1];
 };
 
-enum { CNI_VERSION_MAX = 15, CNI_WISH_MAX = 63 };
+enum { CNI_VERSION_MAX = 15, CNI_WISH_MAX = 127 };
 
 struct cni_config {
 	char version[CNI_VERSION_MAX + 1]; /* one of ours */
@@ -35,6 +35,7 @@ struct cni_result {
 	const char *version, *host_if, *pod_if, *netns;
 	struct mac host_mac, pod_mac;
 	uint32_t ip, gateway, mtu;
+	struct ip ip6; /* or none */
 };
 
 /* True: this is a DEL, or an ADD or CHECK, which need the same; and all of that is valid. */
@@ -45,10 +46,11 @@ bool cni_config_decode(struct bytes json, bool add, struct cni_config *ret,
 		       struct cni_problem *ret_problem);
 /* STATUS came with CNI 1.1.0. */
 bool cni_check_status(const struct cni_config *config, struct cni_problem *ret_problem);
-/* The address that an ADD requests, in its configuration or else in CNI_ARGS; 0: none. False: it
- * requests what Weft cannot give, and must not ignore: the caller relies on it. */
+/* The address that an ADD requests, in its configuration or else in CNI_ARGS; 0: none. An IPv6
+ * address also names the IPv4 address that it ends in. False: it requests what Weft cannot give,
+ * and must not ignore: the caller relies on it. */
 bool cni_read_wishes(const struct cni_config *config, const char *args, uint32_t *ret_ip,
-		     struct cni_problem *ret_problem);
+		     struct ip *ret_ip6, struct cni_problem *ret_problem);
 /* "K8S_POD_NAMESPACE=..;K8S_POD_NAME=.." -> "namespace/name", or what there is of it; cut to fit,
  * unknown keys are ignored, of equal ones the last counts. */
 void cni_args_pod(const char *args, char *ret, size_t cap);

@@ -119,6 +119,7 @@ static struct bytes answer_result(const struct local_request *request, const str
 		.host_mac = answer->host_mac,
 		.pod_mac = answer->pod_mac,
 		.ip = answer->ip,
+		.ip6 = answer->ip6,
 		.gateway = WEFT_POD_GATEWAY,
 		.mtu = answer->mtu,
 	};
@@ -131,6 +132,7 @@ static struct bytes answer_pod(const struct local_request *request, const struct
 {
 	Weft__Local__Answer to = WEFT__LOCAL__ANSWER__INIT;
 	Weft__Local__Pod pod = WEFT__LOCAL__POD__INIT;
+	char ip6[TEXT_IP_MAX];
 	const struct pod_request *asked = &request->request.pod;
 
 	to.version = LOCAL_VERSION;
@@ -140,6 +142,8 @@ static struct bytes answer_pod(const struct local_request *request, const struct
 	pod.netns = give_string(asked->netns);
 	pod.pod = give_string(asked->pod);
 	pod.ip = give_string(text_ip4(TEXT_BUF(IP4), answer->ip));
+	if (answer->ip6.len)
+		pod.ip6 = give_string(text_ip(ip6, answer->ip6.b, answer->ip6.len));
 	pod.host_if = give_string(answer->host_if);
 	pod.mac = give_string(text_mac(TEXT_BUF(MAC), answer->pod_mac.b));
 	pod.mtu = answer->mtu;
@@ -276,7 +280,8 @@ static int decode_cni(struct decoding *d, const Weft__Local__Cni *cni)
 		if (!good)
 			return reject_request(d, &problem);
 	}
-	if (add && !cni_read_wishes(&config, cni->args, &ret->request.pod.ip, &problem))
+	if (add && !cni_read_wishes(&config, cni->args, &ret->request.pod.ip, &ret->request.pod.ip6,
+				    &problem))
 		return reject_request(d, &problem);
 	if (strlen(cni->container_id) > CONTAINER_ID_MAX) {
 		*d->ret_answer = answer_done(d->arena);
@@ -295,6 +300,10 @@ static int decode_status(struct decoding *d, const Weft__Local__StatusAsk *from)
 
 	d->ret->request.type = REQUEST_STATUS;
 	d->ret->request.address = from->address;
+	if (from->address6.len == 16) {
+		memcpy(d->ret->request.address6.b, from->address6.data, 16);
+		d->ret->request.address6.len = 16;
+	}
 	d->ret->request.brief = !from->peers && !from->blocks && !from->address;
 	d->ret->asked = (struct status_asked){ from->peers, from->blocks, from->pods };
 	if (json.len == 0 || (cni_config_decode(json, false, &config, &problem) &&

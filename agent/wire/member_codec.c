@@ -74,6 +74,7 @@ static bool decode_body(struct bytes raw, struct arena *arena, struct member_bod
 	ret->nonce = from->nonce;
 	ret->mtu = from->mtu;
 	ret->takes = from->takes;
+	ret->ipv6 = from->ipv6;
 	ret->feature_level = from->feature_level;
 	ret->keys.n = from->n_key_ids;
 	for (size_t i = 0; i < from->n_key_ids; i++)
@@ -103,6 +104,7 @@ static struct bytes encode_body(const struct member_body *body, struct arena *ar
 	to.node_ip4 = give_bytes_or_none(node_ip, sizeof(node_ip));
 	to.mtu = body->mtu;
 	to.takes = body->takes;
+	to.ipv6 = body->ipv6;
 	to.feature_level = body->feature_level;
 	to.n_key_ids = keys.n;
 	to.key_ids = keys.id;

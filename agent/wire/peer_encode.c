@@ -215,6 +215,7 @@ static void give_op(const struct command *command, Weft__Peer__Command *to, stru
 	case COMMAND_UNKNOWN:
 	case COMMAND_RANGE:
 	case COMMAND_LIMIT:
+	case COMMAND_PREFIX:
 	case COMMAND_RAISE:
 	case COMMAND_RECLAIM:
 		return;

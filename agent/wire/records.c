@@ -75,6 +75,21 @@ static void get_string(struct reader *r, char *ret, size_t room)
 	ret[text.len] = '\0';
 }
 
+/* It ends a record, and only on a node with IPv6: an older agent refuses a longer record. */
+static void put_prefix6(struct writer *w, struct prefix48 prefix)
+{
+	if (!prefix48_is_none(prefix))
+		writer_put(w, prefix.b, sizeof(prefix.b));
+}
+
+static void get_prefix6(struct reader *r, struct prefix48 *ret)
+{
+	if (r->left == 0)
+		return;
+	reader_copy(r, ret->b, sizeof(ret->b));
+	r->broken |= prefix48_is_none(*ret);
+}
+
 static void put_node(struct writer *w, const struct record_node *node)
 {
 	assert(node->n_blocks <= OWN_BLOCKS_MAX);
@@ -171,6 +186,7 @@ static void put_pod(struct writer *w, const struct record_pod *pod, bool whole)
 	put_string(w, pod->netns);
 	writer_be32(w, pod->mtu);
 	writer_be64(w, pod->made_at_s);
+	put_prefix6(w, pod->prefix6);
 }
 
 static void get_pod(struct reader *r, struct record_pod *ret, bool whole)
@@ -188,6 +204,7 @@ static void get_pod(struct reader *r, struct record_pod *ret, bool whole)
 	get_string(r, ret->netns, sizeof(ret->netns));
 	ret->mtu = reader_be32(r);
 	ret->made_at_s = reader_be64(r);
+	get_prefix6(r, &ret->prefix6);
 }
 
 static void put_token(struct writer *w, const struct record_token *token)
@@ -231,6 +248,7 @@ static void put_body(struct writer *w, const struct record *record)
 		break;
 	case RECORD_VIEW:
 		writer_be64(w, record->view_version);
+		put_prefix6(w, record->view_prefix6);
 		break;
 	case RECORD_TOKEN:
 		put_token(w, &record->token);
@@ -254,6 +272,7 @@ static bool get_body(struct reader *r, struct arena *arena, struct record *ret, 
 		return true;
 	case RECORD_VIEW:
 		ret->view_version = reader_be64(r);
+		get_prefix6(r, &ret->view_prefix6);
 		return true;
 	case RECORD_TOKEN:
 		get_token(r, &ret->token);

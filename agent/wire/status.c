@@ -22,6 +22,11 @@ static char *give_ip(uint32_t ip, struct arena *arena)
 	return ip ? give(text_ip4(room_for(arena, TEXT_IP4_MAX), ip)) : give("");
 }
 
+static char *give_ip6(struct ip ip, struct arena *arena)
+{
+	return ip.len ? give(text_ip(room_for(arena, TEXT_IP_MAX), ip.b, ip.len)) : give("");
+}
+
 static char *give_prefix(struct prefix prefix, struct arena *arena)
 {
 	return give(text_prefix(room_for(arena, TEXT_PREFIX_MAX), prefix.ip, prefix.len));
@@ -83,6 +88,7 @@ static void give_peer(const struct status_peer *peer, Weft__Local__Peer *to, str
 	to->incarnation = peer->incarnation;
 	give_facts(&peer->facts, to, arena);
 	to->node_ip = give_ip(peer->node_ip, arena);
+	to->ipv6 = peer->ipv6;
 	to->why = give(peer->why);
 }
 
@@ -107,6 +113,8 @@ static void give_pod(const struct status_pod *pod, Weft__Local__Pod *to, struct 
 	to->container_id = give(pod->container_id);
 	to->ifname = give(pod->ifname);
 	to->ip = give_ip(pod->ip, arena);
+	to->ip6 = give_ip6(pod->ip6, arena);
+	to->ip6_dead = pod->ip6_dead;
 	to->host_if = give_string(pod->host_if);
 	to->pod = give(pod->pod);
 	to->state = give(pod->state);
@@ -243,6 +251,19 @@ static void give_node(const struct status_report *report, Weft__Local__Status *t
 	to->kernel = give_kernel(report, arena);
 }
 
+static void give_ipv6(const struct status_report *report, Weft__Local__Status *to,
+		      struct arena *arena)
+{
+	struct ip_prefix range = ip6_of_blocks(report->prefix6, report->range, report->range);
+
+	to->families = give(report->ipv6 ? "v4,v6" : "v4");
+	to->ipv6_trouble = give(report->ipv6_trouble);
+	to->node_ip6 = give_ip6(ip6_of(report->prefix6, report->range, report->node_ip), arena);
+	if (!prefix48_is_none(report->prefix6))
+		to->range6 =
+			give(arena_printf(arena, "%s/%u", give_ip6(range.ip, arena), range.len));
+}
+
 static Weft__Local__Keeping *give_keeping(const struct status_keeper *from, struct arena *arena)
 {
 	Weft__Local__Keeping *to = give_room(arena, 1, sizeof(*to));
@@ -305,6 +326,7 @@ Weft__Local__Status *status_give(const struct status_report *report,
 	weft__local__status__init(to);
 	give_node(report, to, arena);
 	give_cluster(report, to, arena);
+	give_ipv6(report, to, arena);
 	to->n_warnings = report->n_warnings;
 	to->warnings = give_strings(report->warnings, report->n_warnings, arena);
 	give_counters(report, to, arena);

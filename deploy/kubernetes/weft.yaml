@@ -388,6 +388,8 @@ spec:
         # The agent gets the cluster's secret from weft-kube; only a host that has it can join. The
         # tunnel is not authenticated: a host that forges a node's address and sends to UDP port
         # 6785 reaches pods. Use a firewall that opens that port to the nodes only.
+        # "v4,v6" in a dual-stack cluster: see "IPv6" in README.
+        - {name: WEFT_FAMILIES, value: "v4"}
         - {name: WEFT_KUBE, value: "on"}
         - {name: WEFT_KUBE_GROUP, value: "6786"}
         # "on": a host outside Kubernetes may join with the secret alone, without a pod's token.

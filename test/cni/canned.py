@@ -112,15 +112,16 @@ def filled(kinds, values):
 
 PEER_KEYS = {"name": "", "state": "", "link": "", "since_ms": 0, "endpoint": "", "underlay": "",
              "vtep_mac": "", "mtu": 0, "node_ip": "", "epoch": 0, "incarnation": 0, "blocks": 0,
-             "agent_version": "", "why": ""}
+             "agent_version": "", "why": "", "ipv6": False}
 BLOCK_KEYS = {"prefix": "", "count": 0, "state": "", "owner": "", "own": False,
               "confirmed": False, "used": 0, "resting": 0, "free": 0}
 POD_KEYS = {"container_id": "", "ifname": "", "ip": "", "mac": "", "mtu": 0, "host_if": "",
-            "netns": "", "pod": "", "state": "", "since_ms": 0}
+            "netns": "", "pod": "", "state": "", "since_ms": 0, "ip6": "", "ip6_routed": False}
 STATUS_JSON = {
     **{k: v for k, v in NODE.items() if k not in ("uid", "auth_none", "cluster_uuid", "counters")},
     "uid": UID_TEXT, "auth": "none", "cluster_uuid": "10111213-1415-1617-1819-1a1b1c1d1e1f",
     "detail": "", "cluster_name": "", "warnings": [], "keys": [], "targets": TARGETS,
+    "families": "", "range6": "", "node_ip6": "", "ipv6_trouble": "",
     "counters": {"pods_attached": 3, "pods_detached": 0, "links_opened": 2},
     "kernel": {"passes": 12, "repaired": 1, "wanted": 31, "failed": 0, "last_error": "",
                "spoofed_packets": 4, "forged_packets": 0, "not_node_packets": 1,

@@ -43,7 +43,7 @@ static void try_config(struct bytes config, bool add)
 	}
 	must(strstr(CNI_VERSIONS(" "), decoded.version) && strlen(decoded.version) == 5);
 	must(*decoded.name);
-	if (!cni_read_wishes(&decoded, "", &(uint32_t){ 0 }, &problem))
+	if (!cni_read_wishes(&decoded, "", &(uint32_t){ 0 }, &(struct ip){ 0 }, &problem))
 		tell(decoded.version, &problem);
 }
 
@@ -84,7 +84,8 @@ static void try_environment(struct bytes strings)
 	env.container_id = take_string(&r);
 	env.ifname = take_string(&r);
 	env.netns = take_string(&r);
-	if (!cni_read_wishes(&(struct cni_config){ 0 }, env.netns, &(uint32_t){ 0 }, &problem))
+	if (!cni_read_wishes(&(struct cni_config){ 0 }, env.netns, &(uint32_t){ 0 },
+			     &(struct ip){ 0 }, &problem))
 		tell("", &problem);
 	cni_args_pod(env.netns, pod, sizeof(pod));
 	for (const char *at = pod; *at; at++)

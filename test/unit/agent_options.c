@@ -175,6 +175,19 @@ static void wrong_values(void)
 		"--range: expected addresses that pods can have, got '127.16.0.0/16'");
 	refused("--node-ip n1", "", "--node-ip: expected an IPv4 address like 192.0.2.7, got 'n1'");
 	refused("--masquerade maybe", "", "--masquerade: expected on or off, got 'maybe'");
+	refused("--families v6", "",
+		"--families: expected 'v4' or 'v4,v6' (pods always have IPv4, and have it first), "
+		"got 'v6'");
+	refused("--v6-prefix fd12::/64", "",
+		"--v6-prefix: expected an IPv6 /48 like fd12:3456:789a::/48, got 'fd12::/64'");
+	refused("--v6-prefix fd12::1/48", "",
+		"--v6-prefix: expected a prefix with no bits set behind the first 48, got "
+		"'fd12::1/48'");
+	refused("--v6-prefix fe80::/48", "",
+		"--v6-prefix: expected addresses that pods can have: 2000::/3 or fc00::/7, got "
+		"'fe80::/48'");
+	refused("--v6-prefix fd12::/48", "",
+		"--v6-prefix without IPv6: add --families v4,v6, or remove the prefix");
 	refused("--auth=psk", "", "--auth: expected 'secret' or 'none', got 'psk'");
 	refused("--init=two", "", "--init: expected nothing, or 'alone', got 'two'");
 	refused("--state var", "",
@@ -284,7 +297,7 @@ static void help_names_every_flag(void)
 		CHECK(line[HELP_COLUMN - 1] == ' ' && line[HELP_COLUMN] != ' ');
 		fits_a_terminal(line);
 	}
-	CHECK_UINT(n, 36);
+	CHECK_UINT(n, 38);
 	CHECK(accepted("--version", "").version);
 }
 

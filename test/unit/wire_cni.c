@@ -324,7 +324,7 @@ static uint32_t wish(const char *more, const char *given, const char *refusal)
 	snprintf(json, sizeof(json), "{\"cniVersion\":\"0.3.1\",\"name\":\"a\",%s}", more);
 	REQUIRE(cni_config_decode((struct bytes){ (const uint8_t *)json, strlen(json) }, true,
 				  &config, &problem));
-	CHECK(cni_read_wishes(&config, given, &ip, &problem) == !*refusal);
+	CHECK(cni_read_wishes(&config, given, &ip, &(struct ip){ 0 }, &problem) == !*refusal);
 	CHECK_INT(problem.code, *refusal ? 2 : 0);
 	CHECK_STR(problem.text, refusal);
 	CHECK(!*refusal || strstr(problem.details, "request"));
@@ -344,6 +344,14 @@ static void addresses_of_the_callers_choice(void)
 			"\"args\":{\"cni\":{\"ips\":[\"10.32.0.3\"]}}",
 			"", ""),
 		   0x0a200004);
+	CHECK_UINT(wish(none, "IP=fd12::a20:9/128", ""), 0x0a200009);
+	CHECK_UINT(wish("\"runtimeConfig\":{\"ips\":[\"10.32.0.2\",\"fd12::a20:2\",\"10.32.0.2\"]}",
+			"", ""),
+		   0x0a200002);
+	wish(none, "IP=10.32.0.2,fd12::a20:3",
+	     "the address 10.32.0.2,fd12::a20:3 cannot be served");
+	wish(none, "IP=fd12::a20:3,fd13::a20:3",
+	     "the address fd12::a20:3,fd13::a20:3 cannot be served");
 	wish(none, "IP=0.0.0.0", "the address 0.0.0.0 cannot be served");
 	wish("\"runtimeConfig\":{\"ips\":[\"10.1.2.3/24\",\"fd00::1\"]}", "",
 	     "the address 10.1.2.3/24,fd00::1 cannot be served");
@@ -420,6 +428,34 @@ static void results(void)
 	arena_done(&arena);
 }
 
+static void results_with_ipv6(void)
+{
+	static const char *const versions[] = { "0.3.0", "0.3.1", "0.4.0", "1.0.0", "1.1.0" };
+	struct arena arena;
+
+	arena_init(&arena, ARENA_UNLIMITED);
+	for (size_t i = 0; i < sizeof(versions) / sizeof(versions[0]); i++) {
+		struct cni_result result = some_result(versions[i]);
+		const char *json;
+
+		result.ip6 = ip6_ending_in((struct ip){ { 0xfd, 0x12 }, 16 }, result.ip);
+		json = strstr(cni_result_encode(&result, &arena), "\"10.32.0.2/32\"");
+		REQUIRE(json);
+		CHECK_STR(
+			json,
+			arena_printf(
+				&arena,
+				"\"10.32.0.2/32\",\"gateway\":\"169.254.1.1\",\"interface\":1},{%s"
+				"\"address\":\"fd12::a20:2/128\",\"gateway\":\"fe80::a9fe:101\","
+				"\"interface\":1}],\"routes\":[{\"dst\":\"0.0.0.0/0\","
+				"\"gw\":\"169.254.1.1\"},{\"dst\":\"::/"
+				"0\",\"gw\":\"fe80::a9fe:101\"}],"
+				"\"dns\":{}}",
+				*versions[i] == '0' ? "\"version\":\"6\"," : ""));
+	}
+	arena_done(&arena);
+}
+
 /* ERR1 */
 static void errors(void)
 {
@@ -462,6 +498,7 @@ int main(void)
 	RUN(pods_from_args);
 	RUN(addresses_of_the_callers_choice);
 	RUN(results);
+	RUN(results_with_ipv6);
 	RUN(errors);
 	RUN(swallowed_words);
 	return check_report();

@@ -526,6 +526,7 @@ static inline bool same_op(const struct command *a, const struct command *b)
 	case COMMAND_KEEPER:
 	case COMMAND_RANGE:
 	case COMMAND_LIMIT:
+	case COMMAND_PREFIX:
 	case COMMAND_RAISE:
 	case COMMAND_RECLAIM:
 	case COMMAND_LEAVE:

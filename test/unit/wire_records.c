@@ -54,6 +54,8 @@ static void random_pod(struct prng *prng, struct record_pod *pod, bool whole)
 	random_string(prng, pod->netns, 0, NETNS_PATH_MAX, ' ');
 	pod->mtu = random_u32(prng);
 	pod->made_at_s = random_u64(prng);
+	if (pod->made_at_s % 2)
+		pod->prefix6 = (struct prefix48){ { 0xfd, 1, 2, 3, 4, (uint8_t)pod->mtu } };
 }
 
 static enum record_type random_type(struct prng *prng, enum store_file file)
@@ -89,6 +91,8 @@ static void random_record(struct prng *prng, struct arena *arena, enum store_fil
 		break;
 	case RECORD_VIEW:
 		record->view_version = random_u64(prng);
+		if (record->view_version % 2)
+			record->view_prefix6 = (struct prefix48){ { 0x20, 1, 2, 3, 4, 5 } };
 		break;
 	case RECORD_TOKEN:
 		random_bytes(prng, record->token.boot.b, 16);
@@ -120,7 +124,7 @@ static bool same_pod(const struct record_pod *a, const struct record_pod *b)
 {
 	return SAME_STRING(container_id) && SAME_STRING(ifname) && SAME(ip) && SAME(number) &&
 	       SAME_STRING(pod) && SAME_STRING(netns) && SAME(mtu) && SAME(made_at_s) &&
-	       SAME(freed_at.ms);
+	       SAME_BYTES(prefix6) && SAME(freed_at.ms);
 }
 
 static bool same_record(const struct record *a, const struct record *b)
@@ -136,7 +140,7 @@ static bool same_record(const struct record *a, const struct record *b)
 	case RECORD_FREE:
 		return same_pod(&a->pod, &b->pod);
 	case RECORD_VIEW:
-		return SAME(view_version);
+		return SAME(view_version) && SAME_BYTES(view_prefix6);
 	case RECORD_TOKEN:
 		return SAME_BYTES(token.boot) && SAME_BYTES(token.uid) && SAME(token.epoch) &&
 		       SAME(token.seq) && SAME(token.marked_at.ms) && SAME(token.displaced) &&

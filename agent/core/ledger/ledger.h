@@ -110,6 +110,8 @@ bool ledger_is_keeper(const struct ledger *ledger, const struct uid *uid);
 struct prefix ledger_block_prefix(const struct ledger *ledger, uint32_t block);
 bool ledger_is_full(const struct ledger *ledger); /* no block is FREE: pressure */
 uint32_t ledger_max_blocks(const struct ledger *ledger);
+/* The IPv6 prefix of pods: the one that was set, else a ULA made of the cluster's uuid. */
+struct prefix48 ledger_prefix6(const struct ledger *ledger);
 uint32_t ledger_block_count(const struct ledger_config *config);
 
 /* The rows changed since a version, each once, in their newest form, oldest change first. */

@@ -24,3 +24,4 @@ bool ledger_term_admits(const struct ledger *ledger, const struct command *comma
 /* ledger_settings.c */
 bool ledger_grow_range(struct ledger *ledger, const struct command *command, struct reply *reply);
 bool ledger_set_limit(struct ledger *ledger, const struct command *command, struct reply *reply);
+bool ledger_set_prefix6(struct ledger *ledger, const struct command *command, struct reply *reply);

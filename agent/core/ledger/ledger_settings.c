@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The keeper's commands that change the range and its limits (protocol.md 3.4). */
+/* The keeper's commands about the range, its limits and the IPv6 prefix (protocol.md 3.4, 3.9). */
 #include "base/text.h"
 #include "core/ledger/ledger_law.h"
 #include "core/ledger/ledger_rows.h"
@@ -66,4 +66,31 @@ bool ledger_set_limit(struct ledger *ledger, const struct command *command, stru
 	reply->outcome = OUTCOME_OK;
 	config.max_blocks = command->max_blocks;
 	return config.max_blocks != ledger->config.max_blocks && change_config(ledger, &config);
+}
+
+struct prefix48 ledger_prefix6(const struct ledger *ledger)
+{
+	struct prefix48 prefix;
+
+	memcpy(prefix.b, ledger->config.ula48, sizeof(prefix.b));
+	if (!prefix48_is_none(prefix))
+		return prefix;
+	/* RFC 4193 section 3.1: fd and 40 random bits. */
+	prefix.b[0] = 0xfd;
+	memcpy(prefix.b + 1, ledger->config.cluster.b, sizeof(prefix.b) - 1);
+	return prefix;
+}
+
+bool ledger_set_prefix6(struct ledger *ledger, const struct command *command, struct reply *reply)
+{
+	struct ledger_config config = ledger->config;
+
+	if (!GUARD(prefix_keeper, ledger_is_keeper(ledger, &command->uid))) {
+		ledger_say(reply, OUTCOME_DENIED, "only the keeper may change the IPv6 prefix");
+		return false;
+	}
+	reply->outcome = OUTCOME_OK;
+	memcpy(config.ula48, command->prefix6.b, sizeof(config.ula48));
+	return !prefix48_eq(command->prefix6, ledger_prefix6(ledger)) &&
+	       change_config(ledger, &config);
 }

@@ -1,0 +1,73 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "io/ipv6.h"
+
+#include <fcntl.h>
+#include <net/if.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#include "io/host.h"
+#include "io/rtnl.h"
+
+/* Its first digit; -1: there is no such setting. */
+static int read_setting(const char *link, const char *name)
+{
+	char path[96], digit;
+	ssize_t got;
+	int fd;
+
+	snprintf(path, sizeof(path), "/proc/sys/net/ipv6/conf/%s/%s", link, name);
+	fd = open(path, O_RDONLY | O_CLOEXEC);
+	if (fd < 0)
+		return -1;
+	got = read(fd, &digit, 1);
+	close(fd);
+	return got == 1 ? digit - '0' : -1;
+}
+
+bool ipv6_is_on(const char *link)
+{
+	return read_setting(link, "disable_ipv6") == 0;
+}
+
+/* A route that forwarding would remove (the kernel's rt6_purge_dflt_routers). */
+static void note_learnt_route(void *arg, const struct nlmsghdr *message)
+{
+	char name[IF_NAMESIZE];
+	struct rtnl_route route;
+
+	if (rtnl_read_route(message, &route) && route.protocol == RTPROT_RA &&
+	    if_indextoname(route.oif, name) && read_setting(name, "accept_ra") == 1)
+		memcpy(arg, name, sizeof(name));
+}
+
+static void say_no_forwarding(struct netlink *route, char ret[static TEXT_LEN_MAX + 1])
+{
+	char card[IF_NAMESIZE] = "";
+
+	(void)rtnl_dump_routes(route, AF_INET6, RTPROT_RA, note_learnt_route, NULL, card, NULL);
+	if (card[0])
+		snprintf(ret, TEXT_LEN_MAX + 1,
+			 "forwarding is off, and would cost %s the routes that it learnt from its "
+			 "router: run 'sysctl -w net/ipv6/conf/%s/accept_ra=2 "
+			 "net.ipv6.conf.all.forwarding=1'",
+			 card, card);
+	else
+		snprintf(ret, TEXT_LEN_MAX + 1,
+			 "forwarding is off: run 'sysctl -w net.ipv6.conf.all.forwarding=1'");
+}
+
+void ipv6_find_trouble(struct netlink *route, const char *tunnel, char ret[static TEXT_LEN_MAX + 1])
+{
+	ret[0] = '\0';
+	if (!host_has_ipv6())
+		snprintf(ret, TEXT_LEN_MAX + 1,
+			 "the kernel has none: boot without ipv6.disable=1, or use --families v4");
+	else if (!ipv6_is_on("default") || read_setting(tunnel, "disable_ipv6") == 1)
+		snprintf(ret, TEXT_LEN_MAX + 1,
+			 "it is disabled: run 'sysctl -w net.ipv6.conf.default.disable_ipv6=0 "
+			 "net.ipv6.conf.%s.disable_ipv6=0'",
+			 tunnel);
+	else if (read_setting("all", "forwarding") == 0)
+		say_no_forwarding(route, ret);
+}

@@ -255,7 +255,7 @@ static int start_core(struct agent *agent, struct start *start, struct err *err)
 
 	start->settings = &agent->settings;
 	start->underlay = agent->underlay;
-	agent_cache_start(agent, &start->cache);
+	agent_cache_start(agent);
 	/* Listen before our first dial, because the peer may dial back. Connections are accepted
 	 * only when the loop runs. */
 	result = tcp_listen(&agent->tcp, err);
@@ -295,7 +295,8 @@ static int watch_claim(struct agent *agent, struct err *err)
 
 static int open_parts(struct agent *agent, struct err *err)
 {
-	uint32_t only_ip = agent->options->gossip_only ? agent->options->node_ip : 0;
+	struct ip only_ip = agent->options->gossip_only ? agent->options->node_ip
+							: (struct ip){ 0 };
 	int result = loop_init(&agent->loop, &loop_owner, agent, err);
 
 	if (result < 0)
@@ -334,8 +335,10 @@ int agent_start(struct agent *agent, const struct options *options, struct log *
 		result = agent_claim(agent, err);
 	if (result == 0)
 		result = agent_kernel_open(agent, err);
-	if (result == 0)
+	if (result == 0) {
+		agent_cache_read(agent, &start.cache);
 		result = agent_look(agent, err);
+	}
 	if (result == 0)
 		result = open_parts(agent, err);
 	if (result == 0)

@@ -127,7 +127,8 @@ struct agent {
 
 	/* agent_cache.c */
 	struct loop_timer cache_timer;
-	uint32_t cache_sum; /* of the content written last */
+	uint32_t cache_sum;   /* of the content written last */
+	uint8_t cache_ip_len; /* of its newest address, the cluster's family; 0: it is empty */
 
 	/* agent_backup.c */
 	struct agent_backup {
@@ -245,8 +246,9 @@ void agent_peers_free(struct agent *agent);
 
 /* agent_cache.c */
 void agent_cache_open(struct agent *agent);
-/* Reads the file, and keeps it up to date from now on. */
-void agent_cache_start(struct agent *agent, struct peer_cache *ret);
+void agent_cache_read(struct agent *agent, struct peer_cache *ret);
+/* Keeps the file up to date from now on. */
+void agent_cache_start(struct agent *agent);
 
 /* agent_adopt.c */
 void agent_adopt(struct agent *agent, uint32_t client, const struct uuid *cluster);
@@ -303,4 +305,4 @@ void agent_forward(struct agent *agent, const struct forward *forward);
 void agent_wire(struct agent *agent, const struct wire_pod *pod);
 void agent_unwire(struct agent *agent, uint32_t job, const char *host_if);
 struct host_wish;
-void agent_wish(const struct agent *agent, struct host_wish *ret, uint32_t *peers);
+struct host_wish agent_wish(const struct agent *agent);

@@ -23,6 +23,7 @@ static void save_cache(void *arg)
 
 	if (changed && file_swap(&agent->claim.state, CACHE, content, false, &err) == 0)
 		agent->cache_sum = sum;
+	agent->cache_ip_len = cache->n > 0 ? cache->at[0].ip_len : 0;
 	loop_timer_start(&agent->cache_timer, cache->n > 0 ? REST_MS : LOOK_MS);
 }
 
@@ -31,7 +32,12 @@ void agent_cache_open(struct agent *agent)
 	loop_timer_init(&agent->loop, &agent->cache_timer, save_cache, agent);
 }
 
-void agent_cache_start(struct agent *agent, struct peer_cache *ret)
+void agent_cache_start(struct agent *agent)
+{
+	loop_timer_start(&agent->cache_timer, LOOK_MS);
+}
+
+void agent_cache_read(struct agent *agent, struct peer_cache *ret)
 {
 	char words[LOG_WORDS_MAX];
 	struct bytes content = { 0 };
@@ -44,6 +50,6 @@ void agent_cache_start(struct agent *agent, struct peer_cache *ret)
 		log_line(agent->log, LOG_INFO, "the cache of peers: %s -> ignored",
 			 log_words(words, &err));
 	ret->n = n < 0 ? 0 : (size_t)n;
+	agent->cache_ip_len = ret->n > 0 ? ret->at[0].ip_len : 0;
 	bytes_free(content);
-	loop_timer_start(&agent->cache_timer, LOOK_MS);
 }

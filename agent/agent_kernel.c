@@ -107,13 +107,11 @@ static void tell_gone(struct agent *agent, const struct kernel_news *news);
 
 void agent_kernel_look_at_underlay(struct agent *agent)
 {
-	uint32_t peers[AGENT_PEERS_MAX];
 	struct underlay *was = &agent->underlay, is;
-	struct host_wish wish;
+	struct host_wish wish = agent_wish(agent);
 
-	agent_wish(agent, &wish, peers);
 	host_underlay(kernel_route_socket(agent->kernel.kernel), &wish, &is);
-	if (is.have == was->have && is.ip == was->ip && is.ifindex == was->ifindex &&
+	if (is.have == was->have && ip_eq(&is.ip, &was->ip) && is.ifindex == was->ifindex &&
 	    is.mtu == was->mtu && strcmp(is.dev, was->dev) == 0)
 		return;
 	*was = is;

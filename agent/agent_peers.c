@@ -8,23 +8,25 @@
 #include "base/crc32c.h"
 #include "base/text.h"
 #include "base/xalloc.h"
+#include "io/host.h"
 #include "io/names.h"
 #include "wire/endpoints.h"
 
 enum { MISSING_AGAIN_MS = 5000, NAMES_AGAIN_MS = 30000, FILE_AGAIN_MS = 1000 };
 
-static struct endpoint endpoint_of(const struct agent *agent, uint32_t ip, uint16_t port)
+static struct endpoint endpoint_of(const struct agent *agent, struct ip ip, uint16_t port)
 {
-	return (struct endpoint){
-		.ip = { (uint8_t)(ip >> 24), (uint8_t)(ip >> 16), (uint8_t)(ip >> 8), (uint8_t)ip },
-		.ip_len = 4,
-		.port = port ? port : agent->options->port,
-	};
+	return endpoint_at(ip, port ? port : agent->options->port);
 }
 
 /* Returns true if the address is new. */
 static bool add_address(struct agent *agent, const struct endpoint *peer)
 {
+	struct endpoint outer = endpoint_of(agent, agent->options->advertise, 0);
+
+	/* Many NATs send nothing back inside, and --init would wait for this node's own answer. */
+	if (endpoint_eq(peer, &outer))
+		return false;
 	for (size_t i = 0; i < agent->n_peers; i++)
 		if (endpoint_eq(&agent->peers[i], peer))
 			return false;
@@ -45,7 +47,8 @@ static void log_name(struct agent *agent, struct agent_name *name, bool is_new)
 			 asked->why, MISSING_AGAIN_MS / 1000);
 	else if (asked->n > 0 && (name->missing || is_new))
 		log_line(agent->log, LOG_INFO, "--peer %s is at %s%s", asked->host,
-			 text_ip4(TEXT_BUF(IP4), asked->ip[0]), asked->n > 1 ? " and others" : "");
+			 text_ip(TEXT_BUF(IP), asked->ip[0].b, asked->ip[0].len),
+			 asked->n > 1 ? " and others" : "");
 	name->missing = asked->n == 0;
 }
 
@@ -182,8 +185,13 @@ static void on_told(void *arg)
 
 static void resolve_names(struct agent *agent)
 {
-	for (size_t i = 0; i < agent->n_names; i++)
+	struct host_wish wish = agent_wish(agent);
+
+	wish.n_peers = 0; /* the names' own addresses are among them */
+	for (size_t i = 0; i < agent->n_names; i++) {
 		agent->asked[i] = &agent->names[i].asked;
+		agent->asked[i]->prefer_ipv6 = host_family(&wish) == 16;
+	}
 	names_resolve(&agent->loop, agent->asked, agent->n_names, on_told, agent);
 }
 
@@ -203,7 +211,7 @@ int agent_peers_read(struct agent *agent, struct err *err)
 	for (size_t i = 0; i < options->n_peers; i++) {
 		const struct peer_name *given = &options->peers[i];
 		struct endpoint peer;
-		uint32_t ip;
+		struct ip ip;
 
 		if (names_is_address(given->host, &ip)) {
 			peer = endpoint_of(agent, ip, given->port);

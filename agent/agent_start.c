@@ -54,22 +54,18 @@ int agent_claim(struct agent *agent, struct err *err)
 
 /* ---- the underlay, the range */
 
-void agent_wish(const struct agent *agent, struct host_wish *ret, uint32_t *peers)
+struct host_wish agent_wish(const struct agent *agent)
 {
-	*ret = (struct host_wish){
+	return (struct host_wish){
 		.node_ip = agent->options->node_ip,
+		.advertise = agent->options->advertise,
 		.iface = agent->options->iface,
 		.n_peers = agent->n_peers,
-		.peers = peers,
+		.peers = agent->peers,
+		.last_ip_len = agent->cache_ip_len,
+		.present = agent->underlay.ip,
 		.range = agent->range,
 	};
-	for (size_t i = 0; i < agent->n_peers; i++) {
-		const uint8_t *ip = agent->peers[i].ip;
-
-		assert(agent->peers[i].ip_len == 4);
-		peers[i] = (uint32_t)ip[0] << 24 | (uint32_t)ip[1] << 16 | (uint32_t)ip[2] << 8 |
-			   ip[3];
-	}
 }
 
 static int check_overlap(struct agent *agent, struct err *err)
@@ -95,7 +91,6 @@ static int check_overlap(struct agent *agent, struct err *err)
 
 int agent_look(struct agent *agent, struct err *err)
 {
-	uint32_t peers[AGENT_PEERS_MAX];
 	struct host_wish wish;
 	int result;
 
@@ -110,7 +105,7 @@ int agent_look(struct agent *agent, struct err *err)
 	if (agent->options->iface[0] && if_nametoindex(agent->options->iface) == 0)
 		return err_refuse(err, EINVAL, "--iface: there is no network interface '%s'",
 				  agent->options->iface);
-	agent_wish(agent, &wish, peers);
+	wish = agent_wish(agent);
 	host_underlay(kernel_route_socket(agent->kernel.kernel), &wish, &agent->underlay);
 	return 0;
 }

@@ -91,15 +91,14 @@ static bool split_name(char *text, struct peer_name *ret)
 	return text_parse_word(text, ret->host, NAME_LEN_MAX, NAME_LETTERS, "", NULL) == 0;
 }
 
-/* Returns false if the text is no address. ret->host stays empty for an IPv6 address. */
+/* Returns false if the text is no address. */
 static bool split_address(const char *text, struct peer_name *ret)
 {
 	uint8_t ip[16], ip_len;
 
 	if (text_parse_endpoint(text, 0, ip, &ip_len, &ret->port, NULL) < 0)
 		return false;
-	if (ip_len == 4)
-		snprintf(ret->host, sizeof(ret->host), "%u.%u.%u.%u", ip[0], ip[1], ip[2], ip[3]);
+	text_ip(ret->host, ip, ip_len);
 	return true;
 }
 
@@ -120,8 +119,6 @@ static int add_peer(struct options *o, const char *text, size_t len, struct err 
 			"an address or a name, with or without a port, like 192.0.2.7 or "
 			"node1:6785",
 			shown);
-	if (!peer.host[0])
-		return text_refuse(err, "an IPv4 address (IPv6 is not supported yet)", shown);
 	o->peers = vec_reserve(o->peers, &o->cap_peers, o->n_peers + 1, sizeof(*o->peers));
 	o->peers[o->n_peers++] = peer;
 	return 0;
@@ -213,9 +210,29 @@ static int set_vni(struct options *o, const char *text, struct err *err)
 	return parse_u32(text, 1, (1U << 24) - 1, &o->vni, err);
 }
 
+static int parse_host_ip(const char *text, struct ip *ret, struct err *err)
+{
+	struct ip ip = { .len = 16 };
+	uint32_t four;
+
+	if (text_parse_ip4(text, &four, NULL) == 0)
+		ip = ip_from4(four);
+	else if (text_parse_ip6(text, ip.b, NULL) < 0)
+		return text_refuse(err, "an address like 192.0.2.7 or 2001:db8::7", text);
+	if (!ip_is_host(&ip))
+		return text_refuse(err, "an address that other hosts can send to", text);
+	*ret = ip;
+	return 0;
+}
+
 static int set_node_ip(struct options *o, const char *text, struct err *err)
 {
-	return text_parse_ip4(text, &o->node_ip, err);
+	return parse_host_ip(text, &o->node_ip, err);
+}
+
+static int set_advertise(struct options *o, const char *text, struct err *err)
+{
+	return parse_host_ip(text, &o->advertise, err);
 }
 
 static int set_iface(struct options *o, const char *text, struct err *err)
@@ -398,6 +415,7 @@ static const struct flag all_flags[] = {
 	{ "vni", "N", set_vni, "the tunnel's network identifier (6785)" },
 	{ "node-ip", "ADDR", set_node_ip, "this node's address, as other nodes reach it" },
 	{ "iface", "NAME", set_iface, "use the address of this interface instead" },
+	{ "advertise", "ADDR", set_advertise, "behind one-to-one NAT: this node's outer address" },
 	{ "masquerade", "on|off", set_masquerade,
 	  "pods reach the outside with the node's address (on)" },
 	{ "no-masquerade-nodes", "[]", set_no_masquerade_nodes,
@@ -441,6 +459,21 @@ const struct flags options_flags = {
 	.usage_width = 24,
 };
 
+static int check_advertise(const struct options *o, struct err *err)
+{
+	if (o->advertise.len && o->node_ip.len && o->advertise.len != o->node_ip.len)
+		return err_refuse(
+			err, EINVAL,
+			"--advertise is an %s address and --node-ip is %s: give both of one family",
+			ip_family_name(o->advertise.len), ip_family_name(o->node_ip.len));
+	if (prefix_has(o->range, ip_to4(&o->advertise)))
+		return err_refuse(err, EINVAL,
+				  "--advertise is inside the pods' range %s: give the NAT's outer "
+				  "address, or choose another --range",
+				  text_prefix(TEXT_BUF(PREFIX), o->range.ip, o->range.len));
+	return 0;
+}
+
 /* Checks that involve several flags. */
 static int check_whole(struct options *o, const char *hostname, struct err *err)
 {
@@ -467,7 +500,7 @@ static int check_whole(struct options *o, const char *hostname, struct err *err)
 			err, EINVAL,
 			"--name: the host name '%.80s' is not a valid node name: choose one",
 			hostname);
-	return 0;
+	return check_advertise(o, err);
 }
 
 int options_parse(struct options *ret, char *const *argv, char *const *environment,

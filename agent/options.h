@@ -44,7 +44,7 @@ struct options {
 	uint32_t max_blocks;       /* 0: not given */
 	uint16_t port, vxlan_port;
 	uint32_t vni;
-	uint32_t node_ip; /* 0: not given */
+	struct ip node_ip, advertise; /* none: not given */
 	char iface[IFNAME_LEN_MAX + 1];
 	bool masquerade, masquerade_nodes;
 	bool allow_overlap;

@@ -179,7 +179,7 @@ struct want_tunnel {
 	uint16_t port;
 	struct mac mac;
 	uint32_t mtu;
-	uint32_t local_ip;    /* underlay address */
+	struct ip local_ip;   /* underlay address */
 	uint32_t dev_ifindex; /* underlay device */
 };
 

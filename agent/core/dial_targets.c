@@ -160,7 +160,7 @@ void dial_greeted(struct core *core, const struct link *link, const struct hello
 	bool of_cluster = !uuid_is_zero(&hello->cluster);
 
 	core->dial.changed = true;
-	if (link->listens.ip_len == 4)
+	if (link->listens.ip_len == core->underlay_len)
 		cache_endpoint(&core->dial.cache, &link->listens);
 	/* Nobody founds a second cluster because the one who knows of the first was not asked. */
 	if (of_cluster && !core_in_cluster(core))

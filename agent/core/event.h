@@ -132,7 +132,8 @@ struct host_ends {
 
 struct underlay {
 	bool have; /* false: no usable address now; `text` says why */
-	uint32_t ip;
+	struct ip ip;
+	struct ip advertised; /* --advertise, of the same family; none: other nodes use `ip` */
 	uint32_t ifindex;
 	char dev[IFNAME_LEN_MAX + 1];
 	uint32_t mtu;
@@ -178,6 +179,7 @@ struct platform_node {
 	char name[NAME_LEN_MAX + 1];
 	char ref[NODE_REF_MAX + 1]; /* tells machines of one name apart */
 	uint32_t ip;                /* 0: none yet */
+	uint8_t ip6[16];            /* all zero: none */
 	bool gone;
 };
 

@@ -31,6 +31,8 @@ void forward_member_changed(struct core *core, const struct uid *uid);
 /* After the view got a new version or was replaced. */
 void forward_view_changed(struct core *core);
 void forward_range_changed(struct core *core);
+/* After the underlay went from IPv4 to IPv6, or back. */
+void forward_family_changed(struct core *core);
 /* The ways equal those built from scratch. False only if this program is broken. */
 bool forward_is_sound(const struct core *core);
 /* Before WIRE and UNWIRE. */

@@ -106,9 +106,9 @@ struct member_body {
 	uint64_t epoch; /* of the row: the record ends with this session */
 	uint64_t nonce;
 	struct endpoint control; /* TCP, where it listens */
-	uint32_t vtep_ip;        /* 0: none yet */
+	struct ip vtep_ip;       /* where its tunnel is reached; or none yet */
 	uint32_t node_ip;        /* its node address in the range; 0: none yet */
-	uint32_t mtu;
+	uint32_t mtu;            /* of its underlay; 0: none yet */
 	uint32_t feature_level;
 	struct key_ids keys; /* of its secret */
 	bool takes;          /* the ledger of a lost keeper (protocol.md 3.8) */

@@ -65,12 +65,11 @@ static const char *find_covered_node(const struct core *core, struct prefix rang
 {
 	for (size_t i = 0; i < core->view.n_peers; i++) {
 		const struct peer_row *row = &core->view.peers[i];
-		struct reader endpoint = reader_of((struct bytes){ row->endpoint.ip, 4 });
-		uint32_t ip = members_underlay_ip(&core->members, &row->uid);
+		struct ip ip = members_underlay_ip(&core->members, &row->uid);
 
-		if (ip == 0 && row->endpoint.ip_len == 4)
-			ip = reader_be32(&endpoint);
-		if (row->status == PEER_ATTACHED && prefix_has(range, ip))
+		if (ip.len == 0)
+			ip = endpoint_ip(&row->endpoint);
+		if (row->status == PEER_ATTACHED && prefix_has(range, ip_to4(&ip)))
 			return row->name;
 	}
 	return NULL;

@@ -49,6 +49,10 @@ static void show_liveness(struct core *core, const struct member *member, struct
 	if (member->accusation)
 		peer->why = out_text(&core->out, "%s could not reach its agent; its routes stay",
 				     gossip_row(core, &member->accusation->accuser)->name);
+	else if (core->underlay.have && member->vtep_len && member->vtep_len != core->underlay_len)
+		peer->why = out_text(&core->out, "other family: its underlay is %s, this node's %s",
+				     ip_family_name(member->vtep_len),
+				     ip_family_name(core->underlay_len));
 	else if (helper)
 		peer->why = out_text(&core->out,
 				     "path fault: this node cannot reach its agent, but %s can; "
@@ -122,10 +126,9 @@ static int underlay_cmp(const void *a, const void *b)
 {
 	const struct status_peer *left = *(struct status_peer *const *)a;
 	const struct status_peer *right = *(struct status_peer *const *)b;
+	int order = ip_cmp(&left->vtep_ip, &right->vtep_ip);
 
-	if (left->vtep_ip != right->vtep_ip)
-		return left->vtep_ip < right->vtep_ip ? -1 : 1;
-	return uid_cmp(&left->uid, &right->uid);
+	return order ? order : uid_cmp(&left->uid, &right->uid);
 }
 
 /* No node can tell which of them is right, so all keep their entries (protocol.md 2.7). */
@@ -138,9 +141,11 @@ static void flag_shared_addresses(struct core *core, struct status_peer *peers, 
 	qsort(sorted, n, sizeof(struct status_peer *), underlay_cmp);
 	for (size_t i = 0; i < n; i++) {
 		struct status_peer *peer = sorted[i];
-		size_t other = i > 0 && sorted[i - 1]->vtep_ip == peer->vtep_ip ? i - 1 : i + 1;
+		size_t other = i > 0 && ip_eq(&sorted[i - 1]->vtep_ip, &peer->vtep_ip) ? i - 1
+										       : i + 1;
 
-		if (peer->vtep_ip && other < n && sorted[other]->vtep_ip == peer->vtep_ip)
+		if (peer->vtep_ip.len && other < n &&
+		    ip_eq(&sorted[other]->vtep_ip, &peer->vtep_ip))
 			peer->why = out_text(&core->out, "%s names the same address%s%s",
 					     sorted[other]->name, *peer->why ? "; " : "",
 					     peer->why);

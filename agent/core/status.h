@@ -16,7 +16,8 @@ struct status_peer {
 	const char *name, *state, *link, *why;
 	struct facts facts;
 	struct endpoint endpoint;
-	uint32_t vtep_ip, node_ip, mtu, n_blocks;
+	struct ip vtep_ip;
+	uint32_t node_ip, mtu, n_blocks;
 	bool ipv6;
 	uint64_t epoch;
 	struct mac vtep_mac;
@@ -84,7 +85,8 @@ struct status_report {
 	const char *ipv6_trouble; /* or NULL */
 	uint8_t block_len;
 	uint64_t epoch;
-	uint32_t node_ip, underlay_ip, mtu;
+	struct ip underlay_ip;
+	uint32_t node_ip, mtu;
 	uint64_t ledger_version;
 	size_t n_warnings, n_counters, n_keys, n_targets, n_peers, n_blocks, n_pods;
 	const char *keeper; /* its name; NULL: not known yet */

@@ -24,9 +24,8 @@ static const char *target_name(struct core *core, const struct endpoint *endpoin
 {
 	char text[TEXT_ENDPOINT_MAX];
 
-	if (endpoint->ip_len == 4 && endpoint->port == core->settings.port)
-		text_ip4(text, (uint32_t)endpoint->ip[0] << 24 | (uint32_t)endpoint->ip[1] << 16 |
-				       (uint32_t)endpoint->ip[2] << 8 | endpoint->ip[3]);
+	if (endpoint->port == core->settings.port)
+		text_ip(text, endpoint->ip, endpoint->ip_len);
 	else
 		text_endpoint(text, endpoint->ip, endpoint->ip_len, endpoint->port);
 	return out_text(&core->out, "%s", text);

@@ -54,7 +54,7 @@ static struct poll poll_sources(const struct core *core, const struct sign_pk *k
 		if (core->dial.targets[i].configured)
 			poll_source(&poll, &core->dial.targets[i]);
 	for (size_t i = 0; i < platform_nodes(core); i++)
-		if (platform_node_ip(core, i))
+		if (platform_node_ip(core, i).len > 0)
 			poll_source(&poll, dial_platform_target(core, i));
 	return poll;
 }

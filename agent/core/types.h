@@ -252,6 +252,39 @@ static inline struct ip_prefix ip_prefix_of_host(struct ip ip)
 	return (struct ip_prefix){ ip, (uint8_t)(ip.len * 8) };
 }
 
+/* Other hosts can send to it: no loopback, multicast or IPv6 link-local address, no IPv4 in
+ * IPv6. */
+static inline bool ip_is_host(const struct ip *ip)
+{
+	const uint8_t *b = ip->b;
+
+	if (ip->len == 4)
+		return b[0] != 0 && b[0] != 127 && b[0] < 224;
+	return (b[0] != 0 || b[1] != 0) && b[0] != 0xff && (b[0] != 0xfe || (b[1] & 0xc0) != 0x80);
+}
+
+/* len: that of an address. */
+static inline const char *ip_family_name(uint8_t len)
+{
+	return len == 16 ? "IPv6" : "IPv4";
+}
+
+static inline struct ip endpoint_ip(const struct endpoint *endpoint)
+{
+	struct ip ip = { .len = endpoint->ip_len };
+
+	memcpy(ip.b, endpoint->ip, ip.len);
+	return ip;
+}
+
+static inline struct endpoint endpoint_at(struct ip ip, uint16_t port)
+{
+	struct endpoint endpoint = { .ip_len = ip.len, .port = port };
+
+	memcpy(endpoint.ip, ip.b, sizeof(ip.b));
+	return endpoint;
+}
+
 static inline int endpoint_cmp(const struct endpoint *a, const struct endpoint *b)
 {
 	if (a->ip_len != b->ip_len)

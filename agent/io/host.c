@@ -5,6 +5,7 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <linux/if.h>
+#include <linux/if_addr.h>
 #include <linux/if_arp.h>
 #include <linux/magic.h>
 #include <stdarg.h>
@@ -66,8 +67,8 @@ static int host_read(struct netlink *nl, struct host *host, struct err *err)
 	int result = rtnl_dump_links(nl, take_link, forget_links, host, err);
 
 	if (result == 0)
-		result =
-			rtnl_dump_addresses(nl, AF_INET, take_address, forget_addresses, host, err);
+		result = rtnl_dump_addresses(nl, AF_UNSPEC, take_address, forget_addresses, host,
+					     err);
 	return result;
 }
 
@@ -93,10 +94,10 @@ static const struct rtnl_link *link_named(const struct host *host, const char *n
 	return NULL;
 }
 
-static const struct rtnl_address *address_of(const struct host *host, uint32_t ip)
+static const struct rtnl_address *address_of(const struct host *host, const struct ip *ip)
 {
 	for (size_t i = 0; i < host->n_addresses; i++)
-		if (ip_to4(&host->addresses[i].ip) == ip)
+		if (ip_eq(&host->addresses[i].ip, ip))
 			return &host->addresses[i];
 	return NULL;
 }
@@ -111,6 +112,7 @@ static bool is_tunnel(const struct rtnl_link *link)
 struct choice {
 	const struct host_wish *wish;
 	struct host host;
+	uint8_t ip_len; /* of the family that is tried */
 	struct underlay *ret;
 };
 
@@ -128,19 +130,56 @@ static bool refuse_underlay(struct choice *choice, const char *format, ...)
 	return false;
 }
 
-static bool in_range(const struct choice *choice, uint32_t ip)
+#define IP_TEXT(ip) text_ip(TEXT_BUF(IP), (ip).b, (ip).len)
+
+uint8_t host_family(const struct host_wish *wish)
 {
-	return choice->wish->range.len > 0 && prefix_has(choice->wish->range, ip);
+	if (wish->node_ip.len > 0 || wish->advertise.len > 0)
+		return wish->node_ip.len > 0 ? wish->node_ip.len : wish->advertise.len;
+	for (size_t i = 0; i < wish->n_peers; i++)
+		if (wish->peers[i].ip_len == 4)
+			return 4;
+	return wish->n_peers > 0 ? 16 : wish->last_ip_len;
 }
 
-/* Excludes addresses of the loopback, of pods and of the tunnel, and link-local ones. */
+static bool in_range(const struct choice *choice, const struct ip *ip)
+{
+	return choice->wish->range.len > 0 && prefix_has(choice->wish->range, ip_to4(ip));
+}
+
+/* Excludes addresses of the loopback, of pods and of the tunnel, link-local ones, and those of IPv6
+ * that will not last or do not work yet. */
 static bool is_usable(const struct choice *choice, const struct rtnl_address *address)
 {
 	const struct rtnl_link *link = link_indexed(&choice->host, address->ifindex);
 
+	if (address->ip.len == 16 &&
+	    (address->flags & (IFA_F_TEMPORARY | IFA_F_DEPRECATED | IFA_F_TENTATIVE)))
+		return false;
 	return link && !(link->flags & IFF_LOOPBACK) && (link->flags & IFF_UP) &&
-	       address->scope == RT_SCOPE_UNIVERSE && !is_tunnel(link) &&
-	       !in_range(choice, ip_to4(&address->ip));
+	       address->ip.len == choice->ip_len && address->scope == RT_SCOPE_UNIVERSE &&
+	       !is_tunnel(link) && !in_range(choice, &address->ip);
+}
+
+/* ifindex 0: of any device. The kernel lists a new IPv6 address first, so the present one stays. */
+static const struct rtnl_address *first_usable(const struct choice *choice, uint32_t ifindex)
+{
+	const struct rtnl_address *first = NULL;
+
+	for (size_t i = 0; i < choice->host.n_addresses; i++) {
+		const struct rtnl_address *address = &choice->host.addresses[i];
+
+		if ((ifindex == 0 || address->ifindex == ifindex) && is_usable(choice, address) &&
+		    (!first ||
+		     (address->ip.len == 16 && ip_eq(&address->ip, &choice->wish->present))))
+			first = address;
+	}
+	return first;
+}
+
+static const char *family_sought(const struct choice *choice)
+{
+	return host_family(choice->wish) ? ip_family_name(choice->ip_len) : "IPv4 or IPv6";
 }
 
 static bool choose_address(struct choice *choice, const struct rtnl_address *address,
@@ -148,33 +187,44 @@ static bool choose_address(struct choice *choice, const struct rtnl_address *add
 {
 	struct underlay *ret = choice->ret;
 	const struct rtnl_link *link = link_indexed(&choice->host, address->ifindex);
+	char outer[sizeof(", advertised as ") + TEXT_IP_MAX] = "";
 
 	if (!link)
-		return refuse_underlay(choice, "the device of %s vanished",
-				       text_ip4(TEXT_BUF(IP4), ip_to4(&address->ip)));
-	*ret = (struct underlay){
-		.have = true, .ip = ip_to4(&address->ip), .ifindex = link->ifindex, .mtu = link->mtu
-	};
+		return refuse_underlay(choice, "the device of %s vanished", IP_TEXT(address->ip));
+	*ret = (struct underlay){ .have = true,
+				  .ip = address->ip,
+				  .advertised = choice->wish->advertise,
+				  .ifindex = link->ifindex,
+				  .mtu = link->mtu };
+	if (ret->ip.len == 16 && link->mtu6 > 0 && link->mtu6 < link->mtu)
+		ret->mtu = link->mtu6;
 	memcpy(ret->dev, link->name, sizeof(ret->dev));
-	snprintf(ret->text, sizeof(ret->text), "%s on %s: %s", text_ip4(TEXT_BUF(IP4), ret->ip),
-		 ret->dev, reason);
+	if (ret->advertised.len > 0)
+		snprintf(outer, sizeof(outer), ", advertised as %s", IP_TEXT(ret->advertised));
+	snprintf(ret->text, sizeof(ret->text), "%s on %s%s: %s", IP_TEXT(ret->ip), ret->dev, outer,
+		 reason);
 	return true;
 }
 
 static bool choose_node_ip(struct choice *choice)
 {
-	uint32_t ip = choice->wish->node_ip;
-	const struct rtnl_address *address = address_of(&choice->host, ip);
+	struct ip ip = choice->wish->node_ip;
+	const struct rtnl_address *address = address_of(&choice->host, &ip);
 
 	if (!address)
 		return refuse_underlay(choice,
 				       "no device of this host has the address %s (--node-ip)",
-				       text_ip4(TEXT_BUF(IP4), ip));
-	if (in_range(choice, ip))
+				       IP_TEXT(ip));
+	if (in_range(choice, &ip))
 		return refuse_underlay(choice, "--node-ip %s is inside the pods' range %s",
-				       text_ip4(TEXT_BUF(IP4), ip),
+				       IP_TEXT(ip),
 				       text_prefix(TEXT_BUF(PREFIX), choice->wish->range.ip,
 						   choice->wish->range.len));
+	if (address->flags & IFA_F_TENTATIVE)
+		return refuse_underlay(choice, "--node-ip %s %s", IP_TEXT(ip),
+				       address->flags & IFA_F_DADFAILED
+					       ? "is in use by another host"
+					       : "is still checked for duplicates");
 	return choose_address(choice, address, "given with --node-ip");
 }
 
@@ -182,33 +232,37 @@ static bool choose_iface(struct choice *choice)
 {
 	const char *name = choice->wish->iface;
 	const struct rtnl_link *link = link_named(&choice->host, name);
+	const struct rtnl_address *address = link ? first_usable(choice, link->ifindex) : NULL;
 
 	if (!link)
 		return refuse_underlay(choice, "device %s does not exist (--iface)", name);
-	for (size_t i = 0; i < choice->host.n_addresses; i++) {
-		const struct rtnl_address *address = &choice->host.addresses[i];
-
-		if (address->ifindex == link->ifindex && is_usable(choice, address))
-			return choose_address(choice, address,
-					      "the first address of the device given with "
-					      "--iface");
-	}
-	return refuse_underlay(choice, "%s (--iface) is %s", name,
-			       link->flags & IFF_UP ? "without a usable IPv4 address" : "down");
+	if (address)
+		return choose_address(choice, address,
+				      "the first address of the device given with --iface");
+	if (!(link->flags & IFF_UP))
+		return refuse_underlay(choice, "%s (--iface) is down", name);
+	return refuse_underlay(choice, "%s (--iface) is without a usable %s address", name,
+			       family_sought(choice));
 }
 
-/* Our address from which the kernel would send to `to`, or NULL. */
-static const struct rtnl_address *way_to(struct choice *choice, struct netlink *nl, uint32_t to)
+/* Our address from which the kernel would send to `to`, or NULL. With IPv6 it may prefer a
+ * temporary or new one (RFC 6724 section 5), and then another of that device counts. */
+static const struct rtnl_address *way_to(struct choice *choice, struct netlink *nl, struct ip to)
 {
 	struct rtnl_route route;
 	struct err err = { 0 };
-	const struct rtnl_address *address;
+	const struct rtnl_address *address, *other;
 
-	if (rtnl_find_route(nl, ip_from4(to), &route, &err) < 0 || route.src.len == 0 ||
+	if (to.len != choice->ip_len || rtnl_find_route(nl, to, &route, &err) < 0 ||
 	    route.type == RTN_LOCAL)
 		return NULL;
-	address = address_of(&choice->host, ip_to4(&route.src));
-	return address && is_usable(choice, address) ? address : NULL;
+	address = address_of(&choice->host, &route.src);
+	if (!address || to.len == 4)
+		return address && is_usable(choice, address) ? address : NULL;
+	other = first_usable(choice, address->ifindex);
+	if (!other || ip_eq(&other->ip, &choice->wish->present) || !is_usable(choice, address))
+		return other;
+	return address;
 }
 
 /* All nodes may share one address, as Vagrant's machines do on their first device. If the peers are
@@ -219,25 +273,28 @@ static void say_passed_over(struct choice *choice, const struct rtnl_address *ou
 	size_t len = strlen(ret->text);
 	const struct rtnl_link *link = out ? link_indexed(&choice->host, out->ifindex) : NULL;
 
-	if (link && ip_to4(&out->ip) != ret->ip)
+	if (link && !ip_eq(&out->ip, &ret->ip))
 		snprintf(ret->text + len, sizeof(ret->text) - len,
-			 "; %s on %s has the default route and is not used",
-			 text_ip4(TEXT_BUF(IP4), ip_to4(&out->ip)), link->name);
+			 "; %s on %s has the default route and is not used", IP_TEXT(out->ip),
+			 link->name);
 }
 
 static bool choose_by_routes(struct choice *choice, struct netlink *nl)
 {
-	const struct rtnl_address *out = way_to(choice, nl, RTNL_SOMEWHERE_OUTSIDE);
+	/* For documentation, like RTNL_SOMEWHERE_OUTSIDE (RFC 9637). */
+	static const struct ip outside6 = { { 0x3f, 0xff, [15] = 1 }, 16 };
+	const struct rtnl_address *out = way_to(
+		choice, nl, choice->ip_len == 16 ? outside6 : ip_from4(RTNL_SOMEWHERE_OUTSIDE));
+	const struct rtnl_address *first = first_usable(choice, 0);
 
 	for (size_t i = 0; i < choice->wish->n_peers; i++) {
-		uint32_t peer = choice->wish->peers[i];
+		struct ip peer = endpoint_ip(&choice->wish->peers[i]);
 		const struct rtnl_address *address = way_to(choice, nl, peer);
 		char reason[64];
 
 		if (!address)
 			continue;
-		snprintf(reason, sizeof(reason), "the route to peer %s",
-			 text_ip4(TEXT_BUF(IP4), peer));
+		snprintf(reason, sizeof(reason), "the route to peer %s", IP_TEXT(peer));
 		if (!choose_address(choice, address, reason))
 			return false;
 		say_passed_over(choice, out);
@@ -248,27 +305,36 @@ static bool choose_by_routes(struct choice *choice, struct netlink *nl)
 				      choice->wish->n_peers > 0
 					      ? "the default route's, since no peer can be reached"
 					      : "the default route's, since no peers are given");
-	for (size_t i = 0; i < choice->host.n_addresses; i++)
-		if (is_usable(choice, &choice->host.addresses[i]))
-			return choose_address(choice, &choice->host.addresses[i],
-					      "the host's first, since there is no default route");
-	return refuse_underlay(choice, "this host has no usable IPv4 address yet");
+	if (first)
+		return choose_address(choice, first,
+				      "the host's first, since there is no default route");
+	return refuse_underlay(choice, "this host has no usable %s address yet",
+			       family_sought(choice));
+}
+
+static bool choose_in_family(struct choice *choice, struct netlink *nl, uint8_t ip_len)
+{
+	const struct host_wish *wish = choice->wish;
+
+	choice->ip_len = ip_len;
+	if (wish->node_ip.len > 0)
+		return choose_node_ip(choice);
+	if (wish->iface && wish->iface[0])
+		return choose_iface(choice);
+	return choose_by_routes(choice, nl);
 }
 
 void host_underlay(struct netlink *nl, const struct host_wish *wish, struct underlay *ret)
 {
 	struct choice choice = { .wish = wish, .ret = ret };
+	uint8_t ip_len = host_family(wish);
 	struct err err = { 0 };
 
 	*ret = (struct underlay){ 0 };
 	if (host_read(nl, &choice.host, &err) < 0)
 		refuse_underlay(&choice, "%.200s", err.text);
-	else if (wish->node_ip != 0)
-		choose_node_ip(&choice);
-	else if (wish->iface && wish->iface[0])
-		choose_iface(&choice);
-	else
-		choose_by_routes(&choice, nl);
+	else if (!choose_in_family(&choice, nl, ip_len ? ip_len : 4) && ip_len == 0)
+		choose_in_family(&choice, nl, 16);
 	host_done(&choice.host);
 }
 

@@ -10,12 +10,19 @@
 #include "io/netlink.h"
 
 struct host_wish {
-	uint32_t node_ip;  /* --node-ip; 0: not given */
-	const char *iface; /* --iface; NULL or "": not given */
+	struct ip node_ip, advertise; /* the flags; none: not given */
+	const char *iface;            /* --iface; NULL or "": not given */
 	size_t n_peers;
-	const uint32_t *peers; /* addresses of peers, as far as known */
-	struct prefix range;   /* no address inside carries the tunnel; length 0: not known yet */
+	const struct endpoint *peers; /* as far as known */
+	uint8_t last_ip_len;          /* of the addresses of the last links; 0: there were none */
+	struct ip present;            /* the underlay's address until now; or none */
+	struct prefix range; /* no address inside carries the tunnel; length 0: not known yet */
 };
+
+/* The length of the underlay's addresses: by the flags, else by the peers (IPv4 if any has it),
+ * else by the last links. So a node waits for a lost address instead of changing its family. 0:
+ * open. */
+uint8_t host_family(const struct host_wish *wish);
 
 /* Chooses the underlay and always fills *ret. `text` explains the choice and names the address that
  * was not used; without a usable address `have` is false and `text` says why. */

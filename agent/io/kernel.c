@@ -18,13 +18,15 @@
 
 static int open_monitors(struct kernel *kernel, struct err *err)
 {
-	static const int route[] = { RTNLGRP_LINK, RTNLGRP_IPV4_IFADDR, RTNLGRP_IPV4_ROUTE,
-				     RTNLGRP_NEIGH, RTNLGRP_IPV4_NETCONF };
+	static const int route[] = { RTNLGRP_LINK,      RTNLGRP_IPV4_IFADDR,  RTNLGRP_IPV4_ROUTE,
+				     RTNLGRP_NEIGH,     RTNLGRP_IPV4_NETCONF, RTNLGRP_IPV6_IFADDR,
+				     RTNLGRP_IPV6_ROUTE };
 	static const int filter[] = { NFNLGRP_NFTABLES };
 	int result = netlink_open(&kernel->route_monitor, NETLINK_ROUTE, err);
 
 	if (result == 0)
-		result = netlink_subscribe(&kernel->route_monitor, 5, route, err);
+		result = netlink_subscribe(&kernel->route_monitor, sizeof(route) / sizeof(*route),
+					   route, err);
 	if (result == 0)
 		result = netlink_open(&kernel->filter_monitor, NETLINK_NETFILTER, err);
 	if (result == 0)

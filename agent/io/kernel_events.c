@@ -116,7 +116,8 @@ static void heard_address(struct kernel *kernel, const struct nlmsghdr *message,
 		return;
 	if (!kernel_is_ours(&kernel->have, address.ifindex))
 		news->underlay = true;
-	else if (is_drift(kernel, KERNEL_ADDRESSES, &address, message->nlmsg_type == RTM_DELADDR))
+	else if (address.ip.len == 4 &&
+		 is_drift(kernel, KERNEL_ADDRESSES, &address, message->nlmsg_type == RTM_DELADDR))
 		suspect(kernel, address.ifindex)->other = true;
 }
 
@@ -129,9 +130,12 @@ static void heard_route(struct kernel *kernel, const struct nlmsghdr *message,
 	if (!rtnl_read_route(message, &route) || route.table != RT_TABLE_MAIN)
 		return;
 	if (route.dst.len == 0) {
-		news->underlay = news->drift = true;
+		news->underlay = true;
+		news->drift |= route.dst.ip.len == 4;
 		return;
 	}
+	if (route.dst.ip.len != 4)
+		return;
 	/* A route of another program with the same key has replaced ours. */
 	if ((route.protocol == RTNL_PROTOCOL_WEFT ||
 	     kernel_wanted_has(&kernel->wanted, KERNEL_ROUTES, &route)) &&

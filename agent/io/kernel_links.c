@@ -36,7 +36,8 @@ static void put_vxlan(struct nlmsghdr *message, const struct want_tunnel *want, 
 	mnl_attr_put_strz(message, IFLA_INFO_KIND, "vxlan");
 	data = mnl_attr_nest_start(message, IFLA_INFO_DATA);
 	mnl_attr_put_u32(message, IFLA_VXLAN_ID, want->vni);
-	attr_put_be32(message, IFLA_VXLAN_LOCAL, want->local_ip);
+	attr_put_ip(message, want->local_ip.len == 16 ? IFLA_VXLAN_LOCAL6 : IFLA_VXLAN_LOCAL,
+		    &want->local_ip);
 	mnl_attr_put_u32(message, IFLA_VXLAN_LINK, want->dev_ifindex);
 	mnl_attr_put_u8(message, IFLA_VXLAN_LEARNING, 0);
 	if (create)
@@ -78,7 +79,8 @@ static bool is_tunnel_settled(const struct kernel *kernel)
 	return strcmp(want->name, settled->name) == 0 && want->vni == settled->vni &&
 	       want->port == settled->port && want->mtu == settled->mtu &&
 	       memcmp(want->mac.b, settled->mac.b, sizeof(want->mac.b)) == 0 &&
-	       want->local_ip == settled->local_ip && want->dev_ifindex == settled->dev_ifindex;
+	       ip_eq(&want->local_ip, &settled->local_ip) &&
+	       want->dev_ifindex == settled->dev_ifindex;
 }
 
 /* One thing about an existing link differs: change it in place. */
@@ -110,7 +112,7 @@ static void change_tunnel(struct kernel_pass *pass, const struct rtnl_link *have
 	const struct want_tunnel *want = &pass->kernel->want.tunnel;
 	struct nlmsghdr *message;
 
-	if (have->vxlan.local != want->local_ip || have->vxlan.link != want->dev_ifindex ||
+	if (!ip_eq(&have->vxlan.local, &want->local_ip) || have->vxlan.link != want->dev_ifindex ||
 	    have->vxlan.learning)
 		put_vxlan(put_change(pass, have, 0, "underlay"), want, false);
 	if (memcmp(have->mac.b, want->mac.b, sizeof(have->mac.b)) != 0) {
@@ -131,7 +133,7 @@ static void change_tunnel(struct kernel_pass *pass, const struct rtnl_link *have
 static bool must_be_another(const struct rtnl_link *have, const struct want_tunnel *want)
 {
 	return have->vxlan.vni != want->vni || have->vxlan.port != want->port ||
-	       have->vxlan.foreign;
+	       have->vxlan.foreign || (have->vxlan.local.len == 16) != (want->local_ip.len == 16);
 }
 
 bool kernel_repair_tunnel(struct kernel_pass *pass)
@@ -159,8 +161,8 @@ bool kernel_repair_tunnel(struct kernel_pass *pass)
 	}
 	if (have) {
 		log_line(kernel->log, LOG_WARN,
-			 "tunnel %s has VNI %u and port %u, not VNI %u and port %u, or modes that "
-			 "Weft does not use -> recreated",
+			 "tunnel %s has VNI %u and port %u, not VNI %u and port %u, or a family or "
+			 "modes that Weft does not use -> recreated",
 			 want->name, have->vxlan.vni, have->vxlan.port, want->vni, want->port);
 		delete_tunnel(pass, have);
 		pass->changed++;
@@ -171,7 +173,7 @@ bool kernel_repair_tunnel(struct kernel_pass *pass)
 		log_line(kernel->log, LOG_INFO,
 			 "tunnel %s does not exist -> created: VNI %u, UDP port %u, from %s",
 			 want->name, want->vni, want->port,
-			 text_ip4(TEXT_BUF(IP4), want->local_ip));
+			 text_ip(TEXT_BUF(IP), want->local_ip.b, want->local_ip.len));
 		pass->added++;
 	}
 	create_tunnel(pass);

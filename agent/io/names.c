@@ -7,6 +7,7 @@
 #include <sys/socket.h>
 
 #include "base/xalloc.h"
+#include "io/address.h"
 
 struct names {
 	struct names_asked **asked; /* the caller's */
@@ -15,18 +16,14 @@ struct names {
 	void *arg;
 };
 
-/* An agent needs IPv4 for its tunnel, so other addresses are ignored. */
-static void copy_addresses(struct names_asked *asked, const struct addrinfo *found)
+static void copy_addresses(struct names_asked *asked, const struct addrinfo *found, uint8_t len)
 {
 	for (; found && asked->n < NAMES_ADDRESSES_MAX; found = found->ai_next) {
-		const void *address = found->ai_addr;
+		struct endpoint at = endpoint_of_sockaddr(found->ai_addr);
 
-		if (found->ai_family == AF_INET)
-			asked->ip[asked->n++] =
-				ntohl(((const struct sockaddr_in *)address)->sin_addr.s_addr);
+		if (at.ip_len == len)
+			asked->ip[asked->n++] = endpoint_ip(&at);
 	}
-	if (asked->n == 0)
-		asked->why = "it has no IPv4 address (IPv6 is not supported yet)";
 }
 
 static void resolve_name(struct names_asked *asked)
@@ -40,7 +37,10 @@ static void resolve_name(struct names_asked *asked)
 		asked->why = gai_strerror(result);
 		return;
 	}
-	copy_addresses(asked, found);
+	copy_addresses(asked, found, asked->prefer_ipv6 ? 16 : 4);
+	if (asked->n == 0)
+		copy_addresses(asked, found, asked->prefer_ipv6 ? 4 : 16);
+	asked->why = "it has no address";
 	freeaddrinfo(found);
 }
 
@@ -69,12 +69,12 @@ void names_resolve(struct loop *loop, struct names_asked **asked, size_t n, void
 	loop_work(loop, resolve_all, names_resolved, names);
 }
 
-bool names_is_address(const char *host, uint32_t *ret_ip)
+bool names_is_address(const char *host, struct ip *ret_ip)
 {
-	struct in_addr address;
-
-	if (inet_pton(AF_INET, host, &address) != 1)
-		return false;
-	*ret_ip = ntohl(address.s_addr);
-	return true;
+	*ret_ip = (struct ip){ 0 };
+	if (inet_pton(AF_INET, host, ret_ip->b) == 1)
+		ret_ip->len = 4;
+	else if (inet_pton(AF_INET6, host, ret_ip->b) == 1)
+		ret_ip->len = 16;
+	return ret_ip->len > 0;
 }

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * Resolves names to IPv4 addresses with the system's resolver, on a worker: DNS may be slow, or
- * missing while a machine boots.
+ * Resolves names to addresses of one family with the system's resolver, on a worker: DNS may be
+ * slow, or missing while a machine boots.
  */
 #include "core/types.h"
 #include "io/loop.h"
@@ -11,8 +11,9 @@ enum { NAMES_ADDRESSES_MAX = 16 }; /* of one name that are used */
 
 struct names_asked {
 	const char *host; /* the caller's, until told() is called */
+	bool prefer_ipv6; /* if the name has addresses of both families */
 	size_t n;
-	uint32_t ip[NAMES_ADDRESSES_MAX];
+	struct ip ip[NAMES_ADDRESSES_MAX];
 	const char *why; /* n == 0: the reason, static */
 };
 
@@ -21,5 +22,5 @@ struct names_asked {
 void names_resolve(struct loop *loop, struct names_asked **asked, size_t n, void (*told)(void *arg),
 		   void *arg);
 
-/* Is the text an IPv4 address? */
-bool names_is_address(const char *host, uint32_t *ret_ip);
+/* Is the text an address? */
+bool names_is_address(const char *host, struct ip *ret_ip);

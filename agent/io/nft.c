@@ -95,14 +95,13 @@ void nft_want(struct nft *nft, const struct forward *forward)
 
 void nft_want_member(struct nft *nft, struct ip ip, bool wanted)
 {
-	uint32_t key = htonl(ip_to4(&ip));
-
-	nft_elements_want(&nft->sets[NFT_MEMBERS], &key, wanted);
+	nft_elements_want(&nft->sets[ip.len == 16 ? NFT_MEMBERS6 : NFT_MEMBERS], ip.b, wanted);
 }
 
 void nft_forget_members(struct nft *nft)
 {
 	nft_elements_want_none(&nft->sets[NFT_MEMBERS]);
+	nft_elements_want_none(&nft->sets[NFT_MEMBERS6]);
 }
 
 static void name_key(uint8_t key[static NFT_KEY_MAX], const char *name)

@@ -163,7 +163,17 @@ void nft_match_prefix(struct nftnl_rule *rule, uint32_t field, uint32_t op, stru
 	nft_compare(rule, op, &ip, sizeof(ip));
 }
 
-void nft_match_ip(struct nftnl_rule *rule, uint32_t field, uint32_t ip)
+void nft_load_ip(struct nftnl_rule *rule, uint32_t field, uint8_t len)
 {
-	nft_match_prefix(rule, field, NFT_CMP_EQ, (struct prefix){ .ip = ip, .len = 32 });
+	if (len == 16)
+		field = field == IP_SADDR ? IP6_SADDR : IP6_DADDR;
+	nft_match_meta_u8(rule, NFT_META_NFPROTO, NFT_CMP_EQ,
+			  len == 16 ? NFPROTO_IPV6 : NFPROTO_IPV4);
+	nft_load_payload(rule, NFT_PAYLOAD_NETWORK_HEADER, field, len, NFT_REG_1);
+}
+
+void nft_match_ip(struct nftnl_rule *rule, uint32_t field, const struct ip *ip)
+{
+	nft_load_ip(rule, field, ip->len);
+	nft_compare(rule, NFT_CMP_EQ, ip->b, ip->len);
 }

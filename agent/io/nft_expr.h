@@ -10,6 +10,7 @@
 
 #include "core/types.h"
 
+enum { IP6_SADDR = 8, IP6_DADDR = 24 };
 enum { IP_SADDR = 12, IP_DADDR = 16, DPORT = 2, TCP_FLAGS = 13 }; /* DPORT: TCP's and UDP's */
 
 /* ---- expressions */
@@ -41,4 +42,6 @@ void nft_match_translated(struct nftnl_rule *rule, uint32_t op, uint32_t bits);
 void nft_match_direction(struct nftnl_rule *rule, uint8_t direction);
 void nft_match_udp_dport(struct nftnl_rule *rule, uint16_t port);
 void nft_match_prefix(struct nftnl_rule *rule, uint32_t field, uint32_t op, struct prefix prefix);
-void nft_match_ip(struct nftnl_rule *rule, uint32_t field, uint32_t ip);
+/* Matches the family of this length, and loads the address. field: IP_SADDR or IP_DADDR. */
+void nft_load_ip(struct nftnl_rule *rule, uint32_t field, uint8_t len);
+void nft_match_ip(struct nftnl_rule *rule, uint32_t field, const struct ip *ip);

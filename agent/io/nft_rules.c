@@ -36,6 +36,7 @@ void nft_settings_fill(struct nft_settings *settings, const struct forward *forw
 
 const struct nft_set_kind nft_sets[NFT_SETS] = {
 	[NFT_MEMBERS] = { "members", TYPE_IPADDR, 4, ORDER_NETWORK, NFT_EXTRA_WAITS, NULL },
+	[NFT_MEMBERS6] = { "members6", TYPE_IP6ADDR, 16, ORDER_NETWORK, NFT_EXTRA_WAITS, NULL },
 	[NFT_PODS] = { "pods", TYPE_IFNAME << TYPE_BITS | TYPE_IPADDR, 20, ORDER_MIXED,
 		       NFT_EXTRA_REMOVED, NULL },
 	[NFT_OPENED] = { "opened", TYPE_IFNAME, 16, ORDER_HOST, NFT_EXTRA_ADOPTED, NULL },
@@ -89,11 +90,10 @@ static void drop_counted(struct nftnl_rule *rule, enum drop_reason reason)
 	nft_verdict(rule, NF_DROP, NULL);
 }
 
-static void match_member(struct nftnl_rule *rule, uint32_t field, bool inverted)
+static void match_member(struct nftnl_rule *rule, enum nft_set set, uint32_t field, bool inverted)
 {
-	nft_match_ipv4(rule);
-	nft_load_payload(rule, NFT_PAYLOAD_NETWORK_HEADER, field, 4, NFT_REG_1);
-	nft_look_up(rule, nft_sets[NFT_MEMBERS].name, inverted);
+	nft_load_ip(rule, field, (uint8_t)nft_sets[set].key_len);
+	nft_look_up(rule, nft_sets[set].name, inverted);
 }
 
 /* ---- rules. Each returns false if it has no place with these settings. */
@@ -156,10 +156,10 @@ static bool accept_inner(struct nftnl_rule *rule, const struct nft_settings *set
 
 static bool untrack(struct nftnl_rule *rule, const struct nft_settings *settings, uint32_t field)
 {
-	nft_match_ip(rule, field, settings->local_ip);
+	nft_match_ip(rule, field, &settings->local_ip);
 	nft_match_udp_dport(rule, settings->port);
 	nft_add_expr(rule, "notrack");
-	return settings->port != 0 && settings->local_ip != 0;
+	return settings->port != 0 && settings->local_ip.len > 0;
 }
 
 static bool untrack_in(struct nftnl_rule *rule, const struct nft_settings *settings)
@@ -250,7 +250,16 @@ static bool drop_answered_in_our_name(struct nftnl_rule *rule, const struct nft_
 static bool drop_not_member(struct nftnl_rule *rule, const struct nft_settings *settings)
 {
 	nft_match_udp_dport(rule, settings->port);
-	match_member(rule, IP_SADDR, true);
+	match_member(rule, NFT_MEMBERS, IP_SADDR, true);
+	drop_counted(rule, DROP_STRANGER);
+	return settings->port != 0;
+}
+
+/* Also on an IPv4 underlay, where the set is empty: the tunnel may outlive our knowledge of it. */
+static bool drop_not_member6(struct nftnl_rule *rule, const struct nft_settings *settings)
+{
+	nft_match_udp_dport(rule, settings->port);
+	match_member(rule, NFT_MEMBERS6, IP_SADDR, true);
 	drop_counted(rule, DROP_STRANGER);
 	return settings->port != 0;
 }
@@ -333,7 +342,7 @@ static bool leave_marked(struct nftnl_rule *rule, const struct nft_settings *set
 
 static bool leave_nodes(struct nftnl_rule *rule, const struct nft_settings *settings)
 {
-	match_member(rule, IP_DADDR, false);
+	match_member(rule, NFT_MEMBERS, IP_DADDR, false);
 	nft_verdict(rule, NF_ACCEPT, NULL);
 	return settings->masquerade && !settings->masquerade_nodes;
 }
@@ -366,6 +375,7 @@ static const struct {
 	{ "input", "Weft's ports are closed to the tunnel", drop_from_tunnel },
 	{ "input", "Weft's ports are closed to DNAT", drop_led_here },
 	{ "input", "only members send through the tunnel", drop_not_member },
+	{ "input", "only members send through the tunnel", drop_not_member6 },
 	{ "forward", "TCP segments fit the tunnel", clamp },
 	{ "postrouting", "stays in the range", leave_inside },
 	{ "postrouting", "stays in the range", leave_tunnel },

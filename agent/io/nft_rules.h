@@ -13,10 +13,11 @@
 #define NFT_FLOWTABLE "fast"
 
 enum nft_set {
-	NFT_MEMBERS, /* underlay addresses that may send VXLAN */
-	NFT_PODS,    /* host end . address that it may send from */
-	NFT_OPENED,  /* devices whose forwarding we switched on */
-	NFT_PORTS,   /* protocol . port where agents and tunnels listen */
+	NFT_MEMBERS,  /* underlay addresses that may send VXLAN */
+	NFT_MEMBERS6, /* the same of IPv6 */
+	NFT_PODS,     /* host end . address that it may send from */
+	NFT_OPENED,   /* devices whose forwarding we switched on */
+	NFT_PORTS,    /* protocol . port where agents and tunnels listen */
 	NFT_SETS
 };
 
@@ -46,7 +47,7 @@ struct nft_settings {
 	char tunnel[IFNAME_LEN_MAX + 1];
 	uint16_t port;      /* VXLAN's; 0: not known yet */
 	uint16_t peer_port; /* TCP */
-	uint32_t local_ip;  /* the underlay's; 0: not known yet */
+	struct ip local_ip; /* the underlay's; none: not known yet */
 	struct prefix range;
 	bool masquerade, masquerade_nodes;
 	bool peers_known;

@@ -7,6 +7,7 @@
 #include <linux/if_addr.h>
 #include <linux/if_link.h>
 #include <linux/ip.h>
+#include <linux/ipv6.h>
 #include <linux/neighbour.h>
 #include <stdio.h>
 #include <string.h>
@@ -34,13 +35,12 @@ static void read_vxlan(const struct nlattr *data, struct rtnl_vxlan *ret)
 
 	attr_nested(data, at, IFLA_VXLAN_GPE + 1);
 	ret->vni = attr_u32(at[IFLA_VXLAN_ID], 0);
-	ret->local = attr_be32(at[IFLA_VXLAN_LOCAL], 0);
+	ret->local = attr_ip(at[IFLA_VXLAN_LOCAL6] ? at[IFLA_VXLAN_LOCAL6] : at[IFLA_VXLAN_LOCAL]);
 	ret->link = attr_u32(at[IFLA_VXLAN_LINK], 0);
 	ret->port = attr_be16(at[IFLA_VXLAN_PORT], 0);
 	ret->learning = attr_u8(at[IFLA_VXLAN_LEARNING], 0);
 	ret->foreign = attr_u8(at[IFLA_VXLAN_COLLECT_METADATA], 0) || at[IFLA_VXLAN_GBP] ||
-		       at[IFLA_VXLAN_GPE] || at[IFLA_VXLAN_GROUP] || at[IFLA_VXLAN_GROUP6] ||
-		       at[IFLA_VXLAN_LOCAL6];
+		       at[IFLA_VXLAN_GPE] || at[IFLA_VXLAN_GROUP] || at[IFLA_VXLAN_GROUP6];
 }
 
 /* The kernel gives a device's IPv4 settings as an array that starts with number 1. */
@@ -53,6 +53,15 @@ static void read_inet(const struct nlattr *conf, struct rtnl_link *ret)
 		memcpy(&ret->inet[1], mnl_attr_get_payload(conf), len);
 }
 
+static uint32_t read_mtu6(const struct nlattr *conf)
+{
+	uint32_t values[DEVCONF_MTU6 + 1] = { 0 };
+
+	if (conf && mnl_attr_get_payload_len(conf) >= sizeof(values))
+		memcpy(values, mnl_attr_get_payload(conf), sizeof(values));
+	return values[DEVCONF_MTU6];
+}
+
 static void read_settings(const struct nlattr *spec, struct rtnl_link *ret)
 {
 	const struct nlattr *family[AF_INET6 + 1], *inet[IFLA_INET_CONF + 1],
@@ -62,6 +71,7 @@ static void read_settings(const struct nlattr *spec, struct rtnl_link *ret)
 	attr_nested(family[AF_INET], inet, IFLA_INET_CONF + 1);
 	attr_nested(family[AF_INET6], inet6, IFLA_INET6_ADDR_GEN_MODE + 1);
 	read_inet(inet[IFLA_INET_CONF], ret);
+	ret->mtu6 = read_mtu6(inet6[IFLA_INET6_CONF]);
 	ret->has_inet6 = inet6[IFLA_INET6_ADDR_GEN_MODE];
 	ret->addr_gen_mode = attr_u8(inet6[IFLA_INET6_ADDR_GEN_MODE], 0);
 }
@@ -219,6 +229,7 @@ bool rtnl_read_address(const struct nlmsghdr *message, struct rtnl_address *ret)
 		.ip = attr_ip(at[IFA_LOCAL] ? at[IFA_LOCAL] : at[IFA_ADDRESS]),
 		.len = header->ifa_prefixlen,
 		.scope = header->ifa_scope,
+		.flags = header->ifa_flags,
 	};
 	attr_text(at[IFA_LABEL], ret->label, sizeof(ret->label));
 	return true;

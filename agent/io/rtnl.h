@@ -18,7 +18,8 @@
 #define RTNL_SOMEWHERE_OUTSIDE 0xc6336401u /* 198.51.100.1 */
 
 struct rtnl_vxlan {
-	uint32_t vni, local, link;
+	uint32_t vni, link;
+	struct ip local;
 	uint16_t port;
 	bool learning;
 	bool foreign; /* modes that we never set and cannot change */
@@ -36,6 +37,7 @@ struct rtnl_link {
 	uint32_t inet[IPV4_DEVCONF_RP_FILTER + 1]; /* the first of its settings, by number */
 	bool has_inet6;
 	uint8_t addr_gen_mode;
+	uint32_t mtu6; /* a router's advertisement may set it below `mtu`; 0: no IPv6 */
 	struct rtnl_vxlan vxlan;
 };
 
@@ -43,6 +45,7 @@ struct rtnl_address {
 	uint32_t ifindex;
 	struct ip ip;
 	uint8_t len, scope;
+	uint8_t flags; /* IFA_F_... */
 	char label[IFNAME_LEN_MAX + 1];
 };
 
@@ -119,7 +122,7 @@ int rtnl_match_route(struct netlink *nl, struct ip ip, struct rtnl_route *ret, s
 
 int rtnl_dump_links(struct netlink *nl, netlink_visit visit, void (*restart)(void *), void *arg,
 		    struct err *err);
-/* family: AF_INET or AF_INET6. */
+/* family: AF_INET, AF_INET6, or AF_UNSPEC for both. */
 int rtnl_dump_addresses(struct netlink *nl, uint8_t family, netlink_visit visit,
 			void (*restart)(void *), void *arg, struct err *err);
 /* protocol 0: of all. */

@@ -14,6 +14,7 @@
 #include "base/vec.h"
 #include "base/xalloc.h"
 #include "io/address.h"
+#include "io/tcp_socket.h"
 
 enum { BACKLOG = 1024, REASON_MAX = 160 };
 
@@ -374,14 +375,13 @@ struct tcp_conn *tcp_dial(struct tcp *tcp, const struct endpoint *to, void *user
 {
 	struct tcp_conn *conn = conn_new(tcp, CONN_DIALLING);
 	struct sockaddr_storage address;
-	struct sockaddr_in from = { .sin_family = AF_INET, .sin_addr = { htonl(tcp->only_ip) } };
-	int result = 0;
+	int result = tcp_socket_dialler(tcp->only_ip, to);
 
 	conn->user = user;
 	conn->reported = true;
 	sockaddr_of_endpoint(to, &address);
-	if (tcp->only_ip)
-		result = uv_tcp_bind(&conn->tcp_handle, (const struct sockaddr *)&from, 0);
+	if (result >= 0)
+		result = uv_tcp_open(&conn->tcp_handle, result);
 	if (result == 0)
 		result = uv_tcp_connect(&conn->connect, &conn->tcp_handle,
 					(const struct sockaddr *)&address, on_connected);
@@ -450,43 +450,10 @@ static void on_connection(uv_stream_t *stream, int status)
 	take_newcomer(tcp);
 }
 
-/* Returns a socket or -errno. */
-static int bind_to(int family, const struct sockaddr *address, socklen_t len)
-{
-	int fd = socket(family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0), yes = 1, no = 0;
-	int result;
-
-	if (fd < 0)
-		return -errno;
-	/* Connections of the previous agent may linger on the port. */
-	(void)setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &yes, sizeof(yes));
-	if (family == AF_INET6)
-		(void)setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &no, sizeof(no));
-	if (bind(fd, address, len) == 0)
-		return fd;
-	result = -errno;
-	close(fd);
-	return result;
-}
-
-/* All addresses are those of both families where there is IPv6. */
-static int bind_port(uint32_t only_ip, uint16_t port)
-{
-	struct sockaddr_in6 six = { .sin6_family = AF_INET6, .sin6_port = htons(port) };
-	struct sockaddr_in four = { .sin_family = AF_INET, .sin_port = htons(port) };
-	int fd = only_ip ? -EAFNOSUPPORT
-			 : bind_to(AF_INET6, (const struct sockaddr *)&six, sizeof(six));
-
-	four.sin_addr.s_addr = htonl(only_ip);
-	if (fd == -EAFNOSUPPORT || fd == -EADDRNOTAVAIL)
-		fd = bind_to(AF_INET, (const struct sockaddr *)&four, sizeof(four));
-	return fd;
-}
-
-int tcp_init(struct tcp *tcp, struct loop *loop, uint32_t only_ip, uint16_t port,
+int tcp_init(struct tcp *tcp, struct loop *loop, struct ip only_ip, uint16_t port,
 	     const struct tcp_owner *owner, void *arg, struct err *err)
 {
-	int fd = bind_port(only_ip, port);
+	int fd = tcp_socket_listener(only_ip, port);
 
 	if (fd < 0)
 		return err_set(err, -fd, "bind TCP port %u for peers", port);

@@ -57,7 +57,7 @@ struct tcp {
 	const struct tcp_owner *owner;
 	void *arg;
 	uv_tcp_t listener;
-	uint32_t only_ip;
+	struct ip only_ip;
 	struct tcp_conn *conns; /* owned, each until it is closed */
 	uint8_t *buffer;        /* owned; the bytes just read, of any conn */
 	uint32_t n_flagged;     /* conns for which tcp_turn() has something to do */
@@ -71,8 +71,8 @@ struct tcp {
 };
 
 /* Binds the port at once, but listens later: errors show before peers can connect. Listens on
- * and dials from `only_ip`; 0: all addresses. */
-int tcp_init(struct tcp *tcp, struct loop *loop, uint32_t only_ip, uint16_t port,
+ * and dials from `only_ip`; none: all addresses. */
+int tcp_init(struct tcp *tcp, struct loop *loop, struct ip only_ip, uint16_t port,
 	     const struct tcp_owner *owner, void *arg, struct err *err);
 int tcp_listen(struct tcp *tcp, struct err *err);
 /* The port in use, if it was given as 0. */

@@ -35,6 +35,8 @@ static Weft__Local__KubeNode *give_node(const struct node *node, struct arena *a
 	to->uid = give_string(node->uid);
 	if (node->address)
 		to->address = arena_strdup(arena, text_ip4(TEXT_BUF(IP4), node->address));
+	if (node->address6[0] != 0)
+		to->address6 = arena_strdup(arena, text_ip(TEXT_BUF(IP), node->address6, 16));
 	to->gone = node->gone;
 	return to;
 }

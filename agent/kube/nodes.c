@@ -48,6 +48,7 @@ static enum nodes_change insert_node(struct nodes *nodes, size_t at, const struc
 		.address = from->address,
 		.network_up = from->network_up,
 	};
+	memcpy(nodes->items[at].address6, from->address6, sizeof(from->address6));
 	strcpy(nodes->items[at].uid, from->uid);
 	mark_untold(nodes, &nodes->items[at]);
 	return NODES_NEW;
@@ -69,11 +70,13 @@ enum nodes_change nodes_put(struct nodes *nodes, const struct kube_node *from)
 	node->network_up = from->network_up;
 	/* A new uid means another machine under the same name. */
 	new = node->gone || strcmp(node->uid, from->uid) != 0;
-	if (!new && node->address == from->address)
+	if (!new && node->address == from->address &&
+	    memcmp(node->address6, from->address6, sizeof(node->address6)) == 0)
 		return NODES_SAME;
 	nodes->n_gone -= node->gone;
 	node->gone = false;
 	node->address = from->address;
+	memcpy(node->address6, from->address6, sizeof(node->address6));
 	strcpy(node->uid, from->uid);
 	mark_untold(nodes, node);
 	return new ? NODES_NEW : NODES_CHANGED;

@@ -9,8 +9,9 @@
 struct node {
 	char *name; /* owned */
 	char uid[KUBE_UID_MAX + 1];
-	uint32_t address; /* 0: none yet */
-	bool network_up;  /* the Node's condition; the agent does not get this */
+	uint32_t address;     /* 0: none yet */
+	uint8_t address6[16]; /* all zero: none */
+	bool network_up;      /* the Node's condition; the agent does not get this */
 	bool gone;
 	bool untold;
 };

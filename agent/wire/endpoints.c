@@ -10,10 +10,8 @@ static bool parse_line(struct bytes line, uint16_t default_port, struct endpoint
 	if (line.len >= sizeof(text))
 		return false;
 	memcpy(text, line.data, line.len);
-	return strlen(text) == line.len &&
-	       text_parse_endpoint(text, default_port, ret->ip, &ret->ip_len, &ret->port, NULL) ==
-		       0 &&
-	       ret->ip_len == 4;
+	return strlen(text) == line.len && text_parse_endpoint(text, default_port, ret->ip,
+							       &ret->ip_len, &ret->port, NULL) == 0;
 }
 
 int endpoints_decode(struct bytes file, uint16_t default_port, struct endpoint *ret, size_t max,
@@ -31,8 +29,8 @@ int endpoints_decode(struct bytes file, uint16_t default_port, struct endpoint *
 			continue;
 		if (!parse_line(line, default_port, &endpoint))
 			return err_refuse(err, EINVAL,
-					  "line %u: expected one IPv4 address, like 192.0.2.7 or "
-					  "192.0.2.7:6785",
+					  "line %u: expected one address, like 192.0.2.7, "
+					  "192.0.2.7:6785 or [2001:db8::7]:6785",
 					  number);
 		if (n < max)
 			ret[n++] = endpoint;

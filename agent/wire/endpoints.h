@@ -2,7 +2,7 @@
 #pragma once
 /*
  * A list of agents as text, for --peers-file and for the cache in the state directory. Each line
- * has one IPv4 address, with or without a port. '#' begins a comment.
+ * has one address, with or without a port. '#' begins a comment.
  */
 #include "base/err.h"
 #include "base/text.h"

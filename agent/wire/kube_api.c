@@ -99,15 +99,15 @@ static struct bytes first_of(struct bytes array)
 
 /* ---- a Node */
 
-static uint32_t find_address(struct bytes addresses)
+static void find_addresses(struct bytes addresses, struct kube_node *ret)
 {
 	struct bytes one;
 	struct json_cut cut;
-	uint32_t ip = 0;
+	bool has_six = false;
 
 	if (!json_cut_begin(&cut, addresses, '['))
-		return 0;
-	while (ip == 0 && json_cut_element(&cut, &one)) {
+		return;
+	while (json_cut_element(&cut, &one)) {
 		struct json_field fields[] = { { .name = "type" }, { .name = "address" } };
 		cJSON *address;
 
@@ -115,10 +115,11 @@ static uint32_t find_address(struct bytes addresses)
 		    !bytes_are(fields[0].value, "\"InternalIP\""))
 			continue;
 		address = parse(fields[1].value);
-		(void)text_parse_ip4(string_of(address), &ip, NULL);
+		if (ret->address == 0)
+			(void)text_parse_ip4(string_of(address), &ret->address, NULL);
+		has_six = has_six || text_parse_ip6(string_of(address), ret->address6, NULL) == 0;
 		cJSON_Delete(address);
 	}
-	return ip;
 }
 
 static void find_network(struct bytes conditions, struct kube_node *ret)
@@ -172,7 +173,7 @@ int kube_node_decode(struct bytes json, struct kube_node *ret, struct err *err)
 		result = take_word(metadata[2].value, "metadata.resourceVersion", ret->version,
 				   KUBE_VERSION_MAX, err);
 	ret->no_linux = says_no_linux(metadata[3].value);
-	ret->address = find_address(status[0].value);
+	find_addresses(status[0].value, ret);
 	find_network(status[1].value, ret);
 	return result;
 }

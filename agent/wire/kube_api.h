@@ -33,10 +33,11 @@ struct kube_node {
 	char name[KUBE_NAME_MAX + 1];
 	char uid[KUBE_UID_MAX + 1];
 	char version[KUBE_VERSION_MAX + 1];
-	bool no_linux;     /* by its label kubernetes.io/os: Weft does not run there */
-	uint32_t address;  /* its first InternalIP that is IPv4; 0: none */
-	bool network_up;   /* its condition NetworkUnavailable is False */
-	bool network_ours; /* ... and Weft's */
+	bool no_linux;        /* by its label kubernetes.io/os: Weft does not run there */
+	uint32_t address;     /* its first InternalIP that is IPv4; 0: none */
+	uint8_t address6[16]; /* the same of IPv6; all zero: none */
+	bool network_up;      /* its condition NetworkUnavailable is False */
+	bool network_ours;    /* ... and Weft's */
 };
 
 /* One page of the list of nodes. */

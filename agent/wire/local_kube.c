@@ -26,6 +26,8 @@ static bool take_node(const Weft__Local__KubeNode *from, struct platform_node *r
 	if (strlen(from->uid) > NODE_REF_MAX)
 		return err_refuse(err, EINVAL, "KubeNode.uid is too long"), false;
 	strcpy(ret->ref, from->uid);
+	if (from->address6[0] && text_parse_ip6(from->address6, ret->ip6, err) < 0)
+		return false;
 	return !from->address[0] || text_parse_ip4(from->address, &ret->ip, err) == 0;
 }
 

@@ -39,18 +39,30 @@ static void give_facts(const struct facts *facts, Weft__Peer__MemberBody *to, st
 
 /* The tunnel sends to this address. A multicast address would make it flood, a loopback address
  * would return its own packets. */
-static bool take_host_ip(const ProtobufCBinaryData *from, const char *field, uint32_t *ret,
-			 struct err *err)
+static bool take_host_ip(const ProtobufCBinaryData *from, const char *field, size_t len,
+			 struct ip *ret, struct err *err)
 {
-	uint8_t b[4];
-
-	if (!take_bytes_or_none(from, field, b, sizeof(b), err))
+	*ret = (struct ip){ .len = (uint8_t)from->len };
+	if (!take_bytes_or_none(from, field, ret->b, len, err))
 		return false;
-	*ret = (uint32_t)b[0] << 24 | (uint32_t)b[1] << 16 | (uint32_t)b[2] << 8 | b[3];
-	if (from->len == 0 || (b[0] != 0 && b[0] != 127 && b[0] < 224))
+	if (from->len == 0 || ip_is_host(ret))
 		return true;
 	err_refuse(err, EBADMSG, "%s is not a host's address", field);
 	return false;
+}
+
+static bool take_addresses(const Weft__Peer__MemberBody *from, struct member_body *ret,
+			   struct err *err)
+{
+	struct ip four, six, node;
+
+	if (!take_host_ip(&from->vtep_ip4, "MemberBody.vtep_ip4", 4, &four, err) ||
+	    !take_host_ip(&from->vtep_ip6, "MemberBody.vtep_ip6", 16, &six, err) ||
+	    !take_host_ip(&from->node_ip4, "MemberBody.node_ip4", 4, &node, err))
+		return false;
+	ret->vtep_ip = four.len > 0 ? four : six;
+	ret->node_ip = ip_to4(&node);
+	return true;
 }
 
 static bool take_mtu(uint32_t mtu, struct err *err)
@@ -81,9 +93,7 @@ static bool decode_body(struct bytes raw, struct arena *arena, struct member_bod
 		ret->keys.id[i] = from->key_ids[i];
 	take_facts(from, &ret->facts);
 	return take_endpoint(from->control, "MemberBody.control", &ret->control, err) &&
-	       take_host_ip(&from->vtep_ip4, "MemberBody.vtep_ip4", &ret->vtep_ip, err) &&
-	       take_host_ip(&from->node_ip4, "MemberBody.node_ip4", &ret->node_ip, err) &&
-	       take_mtu(from->mtu, err);
+	       take_addresses(from, ret, err) && take_mtu(from->mtu, err);
 }
 
 static struct bytes encode_body(const struct member_body *body, struct arena *arena)
@@ -91,17 +101,17 @@ static struct bytes encode_body(const struct member_body *body, struct arena *ar
 	Weft__Peer__MemberBody to = WEFT__PEER__MEMBER_BODY__INIT;
 	Weft__Peer__Endpoint control;
 	struct key_ids keys = body->keys;
-	uint8_t vtep_ip[4], node_ip[4], *packed;
+	struct ip node_ip = ip_from4(body->node_ip);
+	uint8_t *packed;
 
-	for (size_t i = 0; i < sizeof(vtep_ip); i++) {
-		vtep_ip[i] = (uint8_t)(body->vtep_ip >> (24 - 8 * i));
-		node_ip[i] = (uint8_t)(body->node_ip >> (24 - 8 * i));
-	}
 	to.epoch = body->epoch;
 	to.nonce = body->nonce;
 	to.control = give_endpoint(&body->control, &control);
-	to.vtep_ip4 = give_bytes_or_none(vtep_ip, sizeof(vtep_ip));
-	to.node_ip4 = give_bytes_or_none(node_ip, sizeof(node_ip));
+	if (body->vtep_ip.len == 16)
+		to.vtep_ip6 = give_bytes(body->vtep_ip.b, 16);
+	else
+		to.vtep_ip4 = give_bytes_or_none(body->vtep_ip.b, 4);
+	to.node_ip4 = give_bytes_or_none(node_ip.b, node_ip.len);
 	to.mtu = body->mtu;
 	to.takes = body->takes;
 	to.ipv6 = body->ipv6;

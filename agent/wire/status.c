@@ -22,7 +22,7 @@ static char *give_ip(uint32_t ip, struct arena *arena)
 	return ip ? give(text_ip4(room_for(arena, TEXT_IP4_MAX), ip)) : give("");
 }
 
-static char *give_ip6(struct ip ip, struct arena *arena)
+static char *give_any_ip(struct ip ip, struct arena *arena)
 {
 	return ip.len ? give(text_ip(room_for(arena, TEXT_IP_MAX), ip.b, ip.len)) : give("");
 }
@@ -78,7 +78,7 @@ static void give_peer(const struct status_peer *peer, Weft__Local__Peer *to, str
 	to->uid = give_uid(&peer->uid);
 	to->state = give(peer->state);
 	to->endpoint = give_endpoint_text(&peer->endpoint, arena);
-	to->underlay = give_ip(peer->vtep_ip, arena);
+	to->underlay = give_any_ip(peer->vtep_ip, arena);
 	to->vtep_mac = give_mac(&peer->vtep_mac, arena);
 	to->mtu = peer->mtu;
 	to->link = give(peer->link);
@@ -113,7 +113,7 @@ static void give_pod(const struct status_pod *pod, Weft__Local__Pod *to, struct 
 	to->container_id = give(pod->container_id);
 	to->ifname = give(pod->ifname);
 	to->ip = give_ip(pod->ip, arena);
-	to->ip6 = give_ip6(pod->ip6, arena);
+	to->ip6 = give_any_ip(pod->ip6, arena);
 	to->ip6_dead = pod->ip6_dead;
 	to->host_if = give_string(pod->host_if);
 	to->pod = give(pod->pod);
@@ -244,7 +244,7 @@ static void give_node(const struct status_report *report, Weft__Local__Status *t
 	to->pid = report->pid;
 	to->port = report->port;
 	to->node_ip = give_ip(report->node_ip, arena);
-	to->underlay = give_ip(report->underlay_ip, arena);
+	to->underlay = give_any_ip(report->underlay_ip, arena);
 	to->underlay_dev = give(report->underlay_dev);
 	to->underlay_reason = give(report->underlay_reason);
 	to->mtu = report->mtu;
@@ -258,10 +258,10 @@ static void give_ipv6(const struct status_report *report, Weft__Local__Status *t
 
 	to->families = give(report->ipv6 ? "v4,v6" : "v4");
 	to->ipv6_trouble = give(report->ipv6_trouble);
-	to->node_ip6 = give_ip6(ip6_of(report->prefix6, report->range, report->node_ip), arena);
+	to->node_ip6 = give_any_ip(ip6_of(report->prefix6, report->range, report->node_ip), arena);
 	if (!prefix48_is_none(report->prefix6))
 		to->range6 =
-			give(arena_printf(arena, "%s/%u", give_ip6(range.ip, arena), range.len));
+			give(arena_printf(arena, "%s/%u", give_any_ip(range.ip, arena), range.len));
 }
 
 static Weft__Local__Keeping *give_keeping(const struct status_keeper *from, struct arena *arena)

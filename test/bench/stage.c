@@ -397,8 +397,10 @@ void stage_start(struct stage *stage, uint32_t number)
 		.n_peers = number > 0,
 		.peers = &keeper,
 	};
-	struct start start = { .settings = &settings,
-			       .underlay = { .have = true, .ip = FIRST_IP + number, .mtu = 1500 } };
+	struct start start = {
+		.settings = &settings,
+		.underlay = { .have = true, .ip = ip_from4(FIRST_IP + number), .mtu = 1500 }
+	};
 
 	write_name(settings.name, number);
 	stage->cores[number] = core_new();
@@ -496,7 +498,7 @@ static void send_record(struct stage *stage, uint32_t link, uint32_t number, boo
 	update.body.epoch = row->epoch;
 	update.body.nonce = row->nonce;
 	update.body.control = stage_endpoint(number);
-	update.body.vtep_ip = FIRST_IP + number + (moved ? 1 << 16 : 0);
+	update.body.vtep_ip = ip_from4(FIRST_IP + number + (moved ? 1 << 16 : 0));
 	update.raw = member_codec.encode(&update.body, &stage->arena);
 	members_statement(&update, &keeper->cluster, &statement);
 	update.signature = sign_statement(&key, &statement);

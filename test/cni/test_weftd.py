@@ -25,7 +25,7 @@ mount -t tmpfs -o size=16m weft-d /run
 cd /run
 mkdir lower upper work disk
 mount -t overlay -o lowerdir=lower,upperdir=upper,workdir=work weft-d disk
-echo 2001:db8::7 six >hosts
+touch hosts
 mount --bind hosts /etc/hosts
 ip link set lo up
 ip link add uplink type veth peer name cable
@@ -105,16 +105,15 @@ def a_route_in_the_range(program):
 def a_peer_whose_name_is_not_known(program):
     """It starts, says so, and waits: DNS may come after the network. Then it goes on."""
     with open(f"/proc/{place.holder.pid}/root/run/hosts", "w") as f:
-        f.write("2001:db8::7 six\n")
+        f.write("")
     # A directory of its own: who has a cluster on disk founds none.
     state = f"/run/names-{PROGRAMS.index(program)}"
     process = start(program, "--peer=six", "--init", state=state)
     try:
-        wait_for_line(process, "--peer six: it has no IPv4 address (IPv6 is not supported yet) -> "
-                               "retrying every 5 s, going on without it")
+        wait_for_line(process, " -> retrying every 5 s, going on without it")
         # An address of this node itself: nobody else is left to be asked.
         with open(f"/proc/{place.holder.pid}/root/run/hosts", "w") as f:
-            f.write("192.0.2.7 six\n")
+            f.write("2001:db8::7 six\n192.0.2.7 six\n")
         wait_for_line(process, "--peer six is at 192.0.2.7")
         wait_for_line(process, "founding a cluster here")
     finally:

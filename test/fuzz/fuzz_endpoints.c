@@ -17,7 +17,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	    endpoints_decode(endpoints_encode(first, (size_t)n, text), 1, again, MAX, &err) != n)
 		abort();
 	for (int i = 0; i < n; i++)
-		if (first[i].ip_len != 4 || !endpoint_eq(&first[i], &again[i]))
+		if (first[i].ip_len == 0 || !endpoint_eq(&first[i], &again[i]))
 			abort();
 	return 0;
 }

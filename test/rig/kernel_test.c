@@ -142,7 +142,7 @@ static void run_tunnel(struct test *test, struct order *order)
 	tunnel->port = test->want.forward.port = (uint16_t)number(order, 3);
 	tunnel->mac = mac(order, 4);
 	tunnel->mtu = number(order, 5);
-	tunnel->local_ip = ip(order, 6);
+	tunnel->local_ip = ip_from4_or_none(ip(order, 6));
 	tunnel->dev_ifindex = number(order, 7);
 }
 
@@ -407,8 +407,8 @@ static void run_pods(struct test *test, struct order *order)
 /* underlay NODE_IP IFACE RANGE PEER... */
 static void run_underlay(struct test *test, struct order *order)
 {
-	uint32_t peers[WORDS_MAX];
-	struct host_wish wish = { .node_ip = ip(order, 1),
+	struct endpoint peers[WORDS_MAX];
+	struct host_wish wish = { .node_ip = ip_from4_or_none(ip(order, 1)),
 				  .iface = strcmp(word(order, 2), "-") ? word(order, 2) : "",
 				  .range = prefix(order, 3),
 				  .n_peers = order->n - 4,
@@ -416,13 +416,13 @@ static void run_underlay(struct test *test, struct order *order)
 	struct underlay underlay;
 
 	for (size_t i = 4; i < order->n; i++)
-		peers[i - 4] = ip(order, i);
+		peers[i - 4] = endpoint_at(ip_from4(ip(order, i)), 0);
 	host_underlay(kernel_route_socket(test->kernel), &wish, &underlay);
 	answer(order,
 	       "{\"have\":%s,\"ip\":\"%s\",\"dev\":\"%s\",\"mtu\":%u,\"index\":%u,"
 	       "\"text\":\"%s\"}",
-	       underlay.have ? "true" : "false", text_ip4(TEXT_BUF(IP4), underlay.ip), underlay.dev,
-	       underlay.mtu, underlay.ifindex, underlay.text);
+	       underlay.have ? "true" : "false", text_ip4(TEXT_BUF(IP4), ip_to4(&underlay.ip)),
+	       underlay.dev, underlay.mtu, underlay.ifindex, underlay.text);
 }
 
 static void run_overlap(struct test *test, struct order *order)

@@ -17,6 +17,7 @@ from space import Netns, NotYet, RigError, Space, wait_until
 
 RANGE = "10.32.0.0/12"
 UNDERLAY = "192.168.56"      # .1 is the router, .11 n1, .12 n2 ...
+UNDERLAY6 = "fd00:56:"       # the same with ipv6_lan: ::1, ::11, ::12 ...
 NAT_ADDRESS = "10.0.2.15"    # of every node's eth1
 NAT_ROUTER = "10.0.2.2"
 BEYOND = "198.51.100"        # what lies behind the router

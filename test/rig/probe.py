@@ -47,7 +47,7 @@ def matrix(rig, pods):
     """Every pair that must work: pod to pod, to its own and the other nodes by both of their
     addresses, and to the outside; node to every pod."""
     targets = [(pod.address, pod.name) for pod in pods]
-    targets += [(node.address, node.name) for node in rig.nodes]
+    targets += [(node.address, node.name) for node in rig.nodes if ":" not in node.address]
     targets += [(node.overlay_address(), f"{node.name} in the range") for node in rig.nodes]
     targets.append((OUTSIDE, "the outside host"))
     pairs = [(pod, address, what) for pod in pods for address, what in targets

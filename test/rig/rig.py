@@ -22,7 +22,7 @@ import signal
 import threading
 
 import space
-from node import BEYOND, NAT_ADDRESS, NAT_ROUTER, OUTSIDE, TOOLS, UNDERLAY, Node
+from node import BEYOND, NAT_ADDRESS, NAT_ROUTER, OUTSIDE, TOOLS, UNDERLAY, UNDERLAY6, Node
 from records import Records
 from space import NotYet, RigError, Space, wait_until
 
@@ -129,9 +129,11 @@ class Owned:
 class Rig(Owned):
     """Use as a context manager."""
 
-    def __init__(self, nodes=3, build=None, default_via="eth1"):
+    def __init__(self, nodes=3, build=None, default_via="eth1", ipv6_lan=False):
         """`build` is the directory of the programs; None: kernel only, no agents.
-        `default_via` names the card of the nodes' default route."""
+        `default_via` names the card of the nodes' default route.
+        `ipv6_lan`: eth0 has IPv6 only, which is then the node's address; eth1 keeps IPv4."""
+        self.ipv6_lan = ipv6_lan
         self.size, self.build, self.default_via = nodes, build, default_via
         self.id = secrets.token_hex(4)
         self.tag = f"weft-{self.id}"
@@ -190,6 +192,9 @@ class Rig(Owned):
         self.router = self.underlay.add_netns("router")
         self.plug(self.router, "lan", "router-lan", "eth0", f"{UNDERLAY}.1/24")
         self.plug(self.router, "beyond", "router-out", "eth1", f"{BEYOND}.1/24")
+        if self.ipv6_lan:
+            self.router.sysctl("net/ipv6/conf/eth0/disable_ipv6", 0)
+            self.router.ip(f"addr add {UNDERLAY6}:1/64 dev eth0 nodad")
         self.router.run("tee", "/proc/sys/net/ipv4/ip_forward", stdin="1\n")
         self.outside = self.underlay.add_netns("outside")
         self.plug(self.outside, "beyond", "outside", "eth0", f"{OUTSIDE}/24")
@@ -204,6 +209,8 @@ class Rig(Owned):
     def add_node(self, number):
         node = Node(number, self.tag, self.tools, os.path.join(files_path(self.id), f"n{number}"),
                     self.logs)
+        if self.ipv6_lan:
+            node.address = f"{UNDERLAY6}:{10 + number}"
         self.nodes.append(node)
         self.make_nat(node)
         self.plug_node(node)
@@ -231,7 +238,9 @@ class Rig(Owned):
         nat = space.Netns(self.underlay, f"nat-{node.name}")
         nat.ip(f"link set {node.name}-nat up\naddr add {NAT_ROUTER}/24 dev {node.name}-nat")
         gateway = {"eth0": f"{UNDERLAY}.1", "eth1": NAT_ROUTER}[self.default_via]
-        node.ip(f"""addr add {node.address}/24 dev eth0
+        if self.ipv6_lan:
+            node.sysctl("net/ipv6/conf/eth0/disable_ipv6", 0)
+        node.ip(f"""addr add {node.address}/{"64 nodad" if self.ipv6_lan else 24} dev eth0
                     addr add {NAT_ADDRESS}/24 dev eth1
                     link set eth0 up
                     link set eth1 up

@@ -25,6 +25,13 @@ static const struct member *record_at(struct world *world, uint32_t holder, uint
 	return member ? member : &none;
 }
 
+static uint32_t liar_address_at(struct world *world, uint32_t n)
+{
+	struct ip ip = members_vtep(record_at(world, n, LIAR));
+
+	return ip_to4(&ip);
+}
+
 static void begin_story(struct world *world)
 {
 	start_all(world);
@@ -60,7 +67,7 @@ static struct member_update next_record(struct world *world, uint32_t origin, ui
 		.version = member->version + 1,
 		.body = { .epoch = gossip_epoch(nth(world, RELAY)->core, member),
 			  .control = net_endpoint(ip),
-			  .vtep_ip = ip },
+			  .vtep_ip = ip_from4(ip) },
 	};
 }
 
@@ -119,7 +126,7 @@ static void tell_copied_identity(struct world *world)
 	lie_to(world, RELAY, same_mac);
 	lie_to(world, RELAY, next_record(world, LIAR, VICTIM));
 	pass_unharmed(world, 5000);
-	expect_that(world, record_at(world, WITNESS, LIAR)->vtep_ip == nth(world, VICTIM)->ip,
+	expect_that(world, liar_address_at(world, WITNESS) == nth(world, VICTIM)->ip,
 		    "the copied address has not arrived");
 	lie_to(world, RELAY, next_record(world, LIAR, LIAR));
 	pass_unharmed(world, 5000);
@@ -133,9 +140,7 @@ static void tell_many_truths(struct world *world)
 		lie_to(world, n, next_record(world, LIAR, n));
 	pass_unharmed(world, 1000);
 	for (uint32_t n = VICTIM; n <= RELAY; n++)
-		expect_that(world,
-			    record_at(world, n, LIAR)->vtep_ip ==
-				    record_at(world, WITNESS, LIAR)->vtep_ip,
+		expect_that(world, liar_address_at(world, n) == liar_address_at(world, WITNESS),
 			    "two nodes keep two bodies of one version");
 }
 

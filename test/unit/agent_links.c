@@ -43,8 +43,8 @@ static struct agent *world_init(void)
 	world.fixture.arg = &agent->tcp;
 	identity_make(&agent->identity, (uint8_t[32]){ 0, 1 }, &(struct binding){ 0 });
 	REQUIRE(keyring_decode(bytes_of(KEY_A), "weft", &agent->secret.keyring, NULL) == 0);
-	REQUIRE(tcp_init(&agent->tcp, &world.fixture.loop, 0, 0, &agent_tcp_owner, agent, NULL) ==
-		0);
+	REQUIRE(tcp_init(&agent->tcp, &world.fixture.loop, (struct ip){ 0 }, 0, &agent_tcp_owner,
+			 agent, NULL) == 0);
 	REQUIRE(tcp_listen(&agent->tcp, NULL) == 0);
 	return agent;
 }

@@ -88,7 +88,7 @@ static void every_flag(void)
 		     "--no-masquerade-nodes --allow-overlap --node-ref uid:1 --state /a/b/ "
 		     "--run=/c --log-level debug --log-time off",
 		     "");
-	CHECK_UINT(o.node_ip, 0xc0000209);
+	CHECK_UINT(ip_to4(&o.node_ip), 0xc0000209);
 	CHECK_STR(o.iface, "eth1");
 	CHECK(!o.masquerade && !o.masquerade_nodes && o.allow_overlap);
 	CHECK_STR(o.node_ref, "uid:1");
@@ -173,7 +173,6 @@ static void wrong_values(void)
 		"--range: expected a range between a /12 and a /24, got '10.0.0.0/8'");
 	refused("--range 127.16.0.0/16", "",
 		"--range: expected addresses that pods can have, got '127.16.0.0/16'");
-	refused("--node-ip n1", "", "--node-ip: expected an IPv4 address like 192.0.2.7, got 'n1'");
 	refused("--masquerade maybe", "", "--masquerade: expected on or off, got 'maybe'");
 	refused("--families v6", "",
 		"--families: expected 'v4' or 'v4,v6' (pods always have IPv4, and have it first), "
@@ -206,12 +205,6 @@ static void wrong_values(void)
 	refused("--peer 192.0.2.1:99999", "",
 		"--peer: expected an address or a name, with or without a port, like 192.0.2.7 or "
 		"node1:6785, got '192.0.2.1:99999'");
-	refused("--peer [2001:DB8::1]:8", "",
-		"--peer: expected an IPv4 address (IPv6 is not supported yet), got "
-		"'[2001:DB8::1]:8'");
-	refused("", "WEFT_PEER=192.0.2.1,2001:db8::2",
-		"WEFT_PEER: expected an IPv4 address (IPv6 is not supported yet), got "
-		"'2001:db8::2'");
 	refused("", "WEFT_PEER=n1,n2:x",
 		"WEFT_PEER: expected an address or a name, with or without a port, like 192.0.2.7 "
 		"or node1:6785, got 'n2:x'");
@@ -297,12 +290,47 @@ static void help_names_every_flag(void)
 		CHECK(line[HELP_COLUMN - 1] == ' ' && line[HELP_COLUMN] != ' ');
 		fits_a_terminal(line);
 	}
-	CHECK_UINT(n, 38);
+	CHECK_UINT(n, 39);
 	CHECK(accepted("--version", "").version);
+}
+
+static void addresses_of_both_families(void)
+{
+	static const char *const no_hosts[] = { "0.0.0.0",   "127.0.0.1",
+						"224.0.0.1", "::",
+						"::1",       "fe80::1",
+						"ff02::1",   "::ffff:c000:201" };
+	struct options o = accepted("--auth=none --node-ip fd00::7 --advertise 2001:db8::7 "
+				    "--peer [2001:DB8::1]:8,2001:db8::2",
+				    "");
+	char flag[64], words[128];
+
+	CHECK(o.node_ip.len == 16 && o.node_ip.b[0] == 0xfd && o.advertise.b[0] == 0x20);
+	CHECK_STR(o.peers[0].host, "2001:db8::1");
+	CHECK(o.peers[0].port == 8 && o.peers[1].port == 0);
+	options_done(&o);
+	refused("--node-ip n1", "",
+		"--node-ip: expected an address like 192.0.2.7 or 2001:db8::7, got 'n1'");
+	refused("--advertise 192.0.2.7:80", "",
+		"--advertise: expected an address like 192.0.2.7 or 2001:db8::7, "
+		"got '192.0.2.7:80'");
+	for (size_t i = 0; i < sizeof(no_hosts) / sizeof(*no_hosts); i++) {
+		snprintf(flag, sizeof(flag), "--advertise %s", no_hosts[i]);
+		snprintf(words, sizeof(words),
+			 "--advertise: expected an address that other hosts can send to, got '%s'",
+			 no_hosts[i]);
+		refused(flag, "", words);
+	}
+	refused("--advertise 192.0.2.7 --node-ip fd00::7", "",
+		"--advertise is an IPv4 address and --node-ip is IPv6: give both of one family");
+	refused("--advertise 10.40.0.1", "",
+		"--advertise is inside the pods' range 10.32.0.0/12: give the NAT's outer "
+		"address, or choose another --range");
 }
 
 int main(void)
 {
+	RUN(addresses_of_both_families);
 	RUN(defaults);
 	RUN(every_flag);
 	RUN(in_a_platform);

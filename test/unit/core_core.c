@@ -178,7 +178,7 @@ static void a_reboot_asks_first(void)
 static void underlay(struct door *door, bool have)
 {
 	struct underlay underlay = { .have = have,
-				     .ip = 0xc0000200 + DOOR_SELF,
+				     .ip = ip_from4(0xc0000200 + DOOR_SELF),
 				     .ifindex = 2,
 				     .dev = "eth0",
 				     .mtu = 1500,

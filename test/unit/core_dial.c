@@ -62,7 +62,7 @@ static void waits_longer_each_time_and_never_long(void)
 
 static void another_underlay_begins_anew(void)
 {
-	struct underlay underlay = { .have = true, .ip = 0xc0000232, .mtu = 1500 };
+	struct underlay underlay = { .have = true, .ip = ip_from4(0xc0000232), .mtu = 1500 };
 	struct door door;
 
 	start_with_peer(&door, 1);
@@ -111,7 +111,7 @@ static int after_self(const void *a, const void *b)
 /* Nobody is being dialled, and everybody may be at once. */
 static void may_dial_all(struct door *door)
 {
-	struct underlay underlay = { .have = true, .ip = 0xc0000205, .mtu = 1500 };
+	struct underlay underlay = { .have = true, .ip = ip_from4(0xc0000205), .mtu = 1500 };
 
 	refuse_all(door);
 	door_forget(door);
@@ -331,7 +331,9 @@ static void wait_linked(struct door *door, int seconds)
 /* Without an address a node sends no ATTACH. */
 static void set_address(struct door *door, bool have)
 {
-	struct underlay underlay = { .have = have, .ip = 0xc0000200 + DOOR_SELF, .mtu = 1500 };
+	struct underlay underlay = { .have = have,
+				     .ip = ip_from4(0xc0000200 + DOOR_SELF),
+				     .mtu = 1500 };
 
 	door_step(door, (struct event){ .type = EVENT_UNDERLAY, .underlay = &underlay });
 }

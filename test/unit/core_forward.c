@@ -286,7 +286,7 @@ static void a_peer_that_moves_is_followed(void)
 	struct member_update moved = door_member_of(PEER_A, 1, 2);
 	uint32_t via = route_to(&door, first_block_of(&door, PEER_A))->via;
 
-	moved.body.vtep_ip = 0xc6336401;
+	moved.body.vtep_ip = ip_from4(0xc6336401);
 	door_tell(&door, link, moved);
 	CHECK(fdb_of(&door, PEER_A) == NULL);
 	CHECK_UINT(door.listed.n_fdb, 3);

@@ -310,8 +310,27 @@ static void who_comes_back_late_is_asked_anew(void)
 	door_done(&door);
 }
 
+static void a_node_is_dialled_in_our_family(void)
+{
+	struct platform_node nodes[] = { node_of(DOOR_SELF), node_of(11), node_of(12) };
+	struct underlay six = { .have = true, .ip = { { 0xfd, [15] = 5 }, 16 }, .mtu = 1500 };
+	struct door door;
+
+	nodes[1].ip6[0] = nodes[2].ip6[0] = 0xfd;
+	nodes[2].ip = 0;
+	start(&door, 0);
+	tell(&door, &(struct platform_news){
+			    .list = 1, .first = true, .last = true, .n = 3, .nodes = nodes });
+	CHECK_UINT(platform_ip_of(door.core, "node-11").len, 4);
+	CHECK_UINT(platform_ip_of(door.core, "node-12").len, 16);
+	door_step(&door, (struct event){ .type = EVENT_UNDERLAY, .underlay = &six });
+	CHECK_UINT(platform_ip_of(door.core, "node-11").len, 16);
+	door_done(&door);
+}
+
 int main(void)
 {
+	RUN(a_node_is_dialled_in_our_family);
 	RUN(who_is_listed_no_more_does_not_count);
 	RUN(who_failed_and_is_listed_no_more_does_not_count);
 	RUN(who_comes_back_late_is_asked_anew);

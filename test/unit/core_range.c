@@ -159,7 +159,7 @@ static void a_pod_beyond_a_range_that_went_back_is_isolated(void)
 static void a_range_must_not_cover_a_node(void)
 {
 	struct request request = { .type = REQUEST_RANGE, .client = 1, .range = { FIRST_IP, 16 } };
-	struct underlay underlay = { .have = true, .ip = FIRST_IP + 40000, .mtu = 1500 };
+	struct underlay underlay = { .have = true, .ip = ip_from4(FIRST_IP + 40000), .mtu = 1500 };
 	struct door door;
 
 	door_init_alone(&door);

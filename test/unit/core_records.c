@@ -67,7 +67,7 @@ static void nobody_speaks_for_us(void)
 	struct door door;
 
 	between_two(&door, &a, &b);
-	lie.body.vtep_ip = 0x01020304;
+	lie.body.vtep_ip = ip_from4(0x01020304);
 	door_tell(&door, a, lie);
 	door_wait(&door, 100);
 	for (int i = 0; i < 2; i++) {
@@ -75,7 +75,7 @@ static void nobody_speaks_for_us(void)
 		REQUIRE(ours != NULL);
 		CHECK_UINT(ours->incarnation, 4);
 		CHECK_UINT(ours->version, 71);
-		CHECK_UINT(ours->body.vtep_ip, 0xc0000200 + DOOR_SELF);
+		CHECK_UINT(ip_to4(&ours->body.vtep_ip), 0xc0000200 + DOOR_SELF);
 	}
 	CHECK(door_said(&door, "node-2 has a newer record of this node than the node itself"));
 	door_done(&door);
@@ -99,7 +99,7 @@ static void no_number_is_too_high_to_be_outdone(void)
 		struct member_update lie =
 			door_member_of(DOOR_SELF, lies[i].incarnation, lies[i].version);
 
-		lie.body.vtep_ip = 0x01020304;
+		lie.body.vtep_ip = ip_from4(0x01020304);
 		door_forget(&door);
 		door_tell(&door, a, lie);
 		door_wait(&door, GOSSIP_OUTDO_MS);
@@ -107,7 +107,7 @@ static void no_number_is_too_high_to_be_outdone(void)
 		REQUIRE(ours != NULL);
 		CHECK_UINT(ours->incarnation, lies[i].incarnation);
 		CHECK_UINT(ours->version, 0); /* one more than the highest */
-		CHECK_UINT(ours->body.vtep_ip, 0xc0000200 + DOOR_SELF);
+		CHECK_UINT(ip_to4(&ours->body.vtep_ip), 0xc0000200 + DOOR_SELF);
 	}
 	door_done(&door);
 }
@@ -120,14 +120,14 @@ static void a_lie_about_another_does_not_last(void)
 	struct door door;
 
 	between_two(&door, &a, &b);
-	lie.body.vtep_ip = 0x01020304;
+	lie.body.vtep_ip = ip_from4(0x01020304);
 	door_tell(&door, a, door_member_of(9, 1, 1));
 	door_tell(&door, b, lie);
 	door_tell(&door, a, door_member_of(9, 1, 2));
 	door_wait(&door, 100);
 	REQUIRE(said_of(&door, b, 9) != NULL);
 	CHECK_UINT(said_of(&door, b, 9)->incarnation, 1);
-	CHECK_UINT(said_of(&door, b, 9)->body.vtep_ip, 0xc0000200 + 9);
+	CHECK_UINT(ip_to4(&said_of(&door, b, 9)->body.vtep_ip), 0xc0000200 + 9);
 	door_done(&door);
 }
 
@@ -203,7 +203,7 @@ static void each_signed_part_is_checked(void)
 		door_sign(&door, &update, &arena);
 		update.incarnation += part == 0;
 		update.version += part == 1;
-		update.body.vtep_ip += part == 2;
+		update.body.vtep_ip.b[3] ^= part == 2 ? 1 : 0;
 		update.signature.b[0] ^= part == 3;
 		update.raw = member_codec.encode(&update.body, &arena);
 		door_hear(&door, a, &message);

@@ -448,7 +448,10 @@ static void pods_in_foreign_blocks_are_told_of(void)
 	struct door *door = &cluster.door;
 	struct start start = {
 		.settings = &door->settings,
-		.underlay = { .have = true, .ip = 0xc0000205, .dev = "eth0", .mtu = 1500 },
+		.underlay = { .have = true,
+			      .ip = ip_from4(0xc0000205),
+			      .dev = "eth0",
+			      .mtu = 1500 },
 		.host_ends = { .n = 1, .ends = &end },
 	};
 	const struct status_report *status;

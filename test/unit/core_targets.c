@@ -197,7 +197,7 @@ static void a_peer_with_our_own_address_is_named(void)
 	door_tell(&door, link, peer);
 	CHECK_UINT(ask(&door)->n_warnings, 0);
 	peer.version++;
-	peer.body.vtep_ip = 0xc0000200 + DOOR_SELF;
+	peer.body.vtep_ip = ip_from4(0xc0000200 + DOOR_SELF);
 	door_tell(&door, link, peer);
 	REQUIRE(ask(&door)->n_warnings == 1);
 	CHECK(strstr(ask(&door)->warnings[0], "has this node's own address 192.0.2.5"));

@@ -300,7 +300,7 @@ static inline void door_start(struct door *door)
 	struct start start = {
 		.settings = &door->settings,
 		.underlay = { .have = !door->no_address,
-			      .ip = 0xc0000200 + DOOR_SELF,
+			      .ip = ip_from4(0xc0000200 + DOOR_SELF),
 			      .ifindex = 2,
 			      .dev = "eth0",
 			      .mtu = 1500,
@@ -418,7 +418,7 @@ static inline struct member_update door_member_of(unsigned number, uint64_t inca
 		.version = version,
 		.body = { .nonce = 100 * number,
 			  .control = endpoint_of(number),
-			  .vtep_ip = 0xc0000200 + number,
+			  .vtep_ip = ip_from4(0xc0000200 + number),
 			  .mtu = 1500 },
 	};
 }

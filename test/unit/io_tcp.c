@@ -130,7 +130,7 @@ static void world_init(struct world *w)
 
 	*w = (struct world){ 0 };
 	fixture_init(&w->fixture);
-	REQUIRE(tcp_init(&w->tcp, &w->fixture.loop, 0, 0, &owner, w, &err) == 0);
+	REQUIRE(tcp_init(&w->tcp, &w->fixture.loop, (struct ip){ 0 }, 0, &owner, w, &err) == 0);
 	REQUIRE(tcp_listen(&w->tcp, &err) == 0);
 	w->fixture.turn = on_turn;
 	w->fixture.arg = w;
@@ -455,7 +455,8 @@ static void port_is_taken(void)
 	struct tcp second;
 
 	world_init(&w);
-	CHECK_INT(tcp_init(&second, &w.fixture.loop, 0, tcp_port(&w.tcp), &nobody, NULL, &err),
+	CHECK_INT(tcp_init(&second, &w.fixture.loop, (struct ip){ 0 }, tcp_port(&w.tcp), &nobody,
+			   NULL, &err),
 		  -EADDRINUSE);
 	CHECK(strstr(err.text, "TCP port") != NULL);
 	world_done(&w);

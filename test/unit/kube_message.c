@@ -28,7 +28,10 @@ static void tells_nodes(void)
 {
 	char first[] = "n1", second[] = "n2";
 	struct node nodes[2] = {
-		{ .name = first, .uid = "u1", .address = 0x0a630001 },
+		{ .name = first,
+		  .uid = "u1",
+		  .address = 0x0a630001,
+		  .address6 = { 0xfd, [15] = 1 } },
 		{ .name = second, .uid = "u2", .gone = true },
 	};
 	const struct node *page[2] = { &nodes[0], &nodes[1] };
@@ -45,7 +48,9 @@ static void tells_nodes(void)
 	CHECK_STR(kube->nodes[0]->uid, "u1");
 	CHECK_STR(kube->nodes[0]->address, "10.99.0.1");
 	CHECK(!kube->nodes[0]->gone);
+	CHECK_STR(kube->nodes[0]->address6, "fd00::1");
 	CHECK_STR(kube->nodes[1]->address, "");
+	CHECK_STR(kube->nodes[1]->address6, "");
 	CHECK(kube->nodes[1]->gone);
 	CHECK_STR(kube->trouble, "a");
 	weft__local__request__free_unpacked(request, NULL);
@@ -71,6 +76,7 @@ static void the_largest_message(void)
 
 	memset(name, 'n', KUBE_NAME_MAX);
 	name[KUBE_NAME_MAX] = '\0';
+	memset(node.address6, 0xfd, sizeof(node.address6));
 	memset(node.uid, 'u', KUBE_UID_MAX);
 	for (size_t i = 0; i < MESSAGE_NODES_MAX; i++)
 		page[i] = &node;

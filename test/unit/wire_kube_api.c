@@ -83,6 +83,7 @@ static void reads_a_page(void)
 	CHECK_STR(text_ip4(TEXT_BUF(IP4), ret->nodes[0].address), "10.99.0.1");
 	CHECK(ret->nodes[0].network_up);
 	CHECK_STR(ret->nodes[1].name, "n2");
+	CHECK_STR(text_ip(TEXT_BUF(IP), ret->nodes[0].address6, 16), "fd00::1");
 	CHECK_UINT(ret->nodes[1].address, 0);
 	CHECK(!ret->nodes[1].network_up);
 	arena_done(&arena);

@@ -128,7 +128,7 @@ static inline void random_member_body(struct prng *prng, struct member_body *bod
 	body->nonce = random_u64(prng);
 	random_endpoint(prng, &body->control);
 	if (random_bool(prng))
-		body->vtep_ip = UINT32_C(0x0a000000) | (random_u32(prng) & 0xffffff);
+		body->vtep_ip = ip_from4(UINT32_C(0x0a000000) | (random_u32(prng) & 0xffffff));
 	if (random_bool(prng))
 		body->node_ip = UINT32_C(0x0a200000) | (random_u32(prng) & 0xfffff);
 	body->mtu = random_u32(prng) & 0xffff;
@@ -422,8 +422,8 @@ static inline bool same_ping(const struct ping *a, const struct ping *b)
 static inline bool same_member_body(const struct member_body *a, const struct member_body *b)
 {
 	return SAME(epoch) && SAME(feature_level) && SAME(nonce) &&
-	       same_endpoint(&a->control, &b->control) && SAME(vtep_ip) && SAME(node_ip) &&
-	       SAME(mtu) && SAME_BYTES(keys) && SAME_BYTES(facts);
+	       same_endpoint(&a->control, &b->control) && ip_eq(&a->vtep_ip, &b->vtep_ip) &&
+	       SAME(node_ip) && SAME(mtu) && SAME_BYTES(keys) && SAME_BYTES(facts);
 }
 
 static inline bool same_update(const struct member_update *a, const struct member_update *b)

@@ -211,7 +211,7 @@ static void unknown_fields_survive_a_relay(void)
 	delta_of(&p, &body);
 	accepted(&p, MESSAGE_DELTA);
 	REQUIRE(p.message.delta.n_members == 1);
-	CHECK_UINT(p.message.delta.members[0].body.vtep_ip, 0x0a000002);
+	CHECK_UINT(ip_to4(&p.message.delta.members[0].body.vtep_ip), 0x0a000002);
 
 	out = peer_encode(&p.message, &p.arena);
 	REQUIRE(peer_decode(MESSAGE_DELTA, out, &p.arena, &relayed, &err));
@@ -242,6 +242,11 @@ static void member_bodies_are_bounded(void)
 	refuse_body(6, "\x7f\x00\x00\x01", 4, "MemberBody.vtep_ip4 is not a host's address");
 	refuse_body(6, "\x00\x00\x00\x00", 4, "MemberBody.vtep_ip4 is not a host's address");
 	refuse_body(6, "\xff\xff\xff\xff", 4, "MemberBody.vtep_ip4 is not a host's address");
+	refuse_body(7, "\xff\x02zzzzzzzzzzzzzz", 16, "MemberBody.vtep_ip6 is not a host's address");
+	refuse_body(7, "\xfe\x80zzzzzzzzzzzzzz", 16, "MemberBody.vtep_ip6 is not a host's address");
+	refuse_body(7, "\0\0\0\0\0\0\0\0\0\0\xff\xffzzzz", 16,
+		    "MemberBody.vtep_ip6 is not a host's address");
+	refuse_body(7, "zzzz", 4, "MemberBody.vtep_ip6 has 4 bytes, expected 16");
 	refuse_body(19, "\xe0\x00\x00\x01", 4, "MemberBody.node_ip4 is not a host's address");
 	refuse_body(6, "\x0a\x00\x00", 3, "MemberBody.vtep_ip4 has 3 bytes, expected 4");
 	refuse_body(1000, filler, 1100, "Member.body has 1112 bytes, at most 1024 are allowed");

@@ -6,6 +6,8 @@ tcp.py serve NAME PORT...         to everybody who connects: a JSON line with NA
                                   client's address, then what it sends, until it has sent all
 tcp.py ask ADDRESS PORT [BYTES [SOURCE [PORT]]]
                                   connect, send BYTES bytes, print that line with "echoed" added
+tcp.py repeat ADDRESS PORT        one connection after another until stdin ends; prints "ready",
+                                  then how many there were. The first failure ends it
 tcp.py knock ADDRESS,PORT,OTHER...
                                   which of these ports give any answer, as JSON. OTHER goes the same
                                   way and must answer: what was asked before it would have by then
@@ -51,7 +53,7 @@ def answer(name, listener):
             sock.sendall(data)
 
 
-def ask(address, port, length=0, source="", source_port=0):
+def talk(address, port, length=0, source="", source_port=0):
     own = (source, int(source_port)) if source else None
     with socket.create_connection((address, port), TIMEOUT_S, own) as sock:
         sock.settimeout(TIMEOUT_S)
@@ -63,7 +65,18 @@ def ask(address, port, length=0, source="", source_port=0):
             sock.sendall(part)
             echoed += len(stream.read(len(part)))
         said["echoed"] = echoed
-    print(json.dumps(said))
+    return said
+
+
+def repeat(address, port):
+    count = 0
+    while not select.select([0], [], [], 0.005)[0]:
+        if talk(address, port, 100)["echoed"] != 100:
+            sys.exit("a connection was cut")
+        count += 1
+        if count == 1:
+            print("ready", flush=True)
+    print(count)
 
 
 def knock(doors):
@@ -85,7 +98,9 @@ def main(argv):
         return knock(argv[1:])
     if argv[0] == "serve":
         serve(argv[1], [int(port) for port in argv[2:]])
-    ask(argv[1], int(argv[2]), *map(int, argv[3:4]), *argv[4:])
+    if argv[0] == "repeat":
+        return repeat(argv[1], int(argv[2]))
+    print(json.dumps(talk(argv[1], int(argv[2]), *map(int, argv[3:4]), *argv[4:])))
 
 
 if __name__ == "__main__":

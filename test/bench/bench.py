@@ -3,6 +3,7 @@
 
 import argparse
 import os
+import statistics
 import subprocess
 import sys
 import time
@@ -25,6 +26,21 @@ def count(text):
     if not 1 <= number <= 1000:
         raise argparse.ArgumentTypeError("1 to 1000")
     return number
+
+
+def spread(values):
+    """Least, median and most, with three digits."""
+    return {name: float(f"{pick(values):.3g}")
+            for name, pick in (("min", min), ("median", statistics.median), ("max", max))}
+
+
+def governor():
+    """Any but "performance" lets the clock of a CPU follow the load, and spreads short runs."""
+    try:
+        with open("/sys/devices/system/cpu/cpu0/cpufreq/scaling_governor") as f:
+            return f.read().strip()
+    except OSError:
+        return "not visible"
 
 
 def add_build_option(parser):

@@ -131,10 +131,13 @@ class Place:
     def nft(self, rules):
         self.run("nft", "-f", "-", stdin=rules)
 
-    def sysctl(self, key, value=None):
-        path = f"/proc/sys/{key}"
+    def network_only(self):
         place = Place()
         place.name, place.enter = self.name, self.enter_net_only
+        return place
+
+    def sysctl(self, key, value=None):
+        path, place = f"/proc/sys/{key}", self.network_only()
         if value is None:
             return place.run("cat", path).strip()
         place.run("tee", path, stdin=f"{value}\n")

@@ -72,7 +72,7 @@ def job(kernel, argv, without, icount, token):
     env = {name: value for name, value in os.environ.items() if name.startswith(PASSED_ON)}
     env["WEFT_GUEST"] = "icount" if icount else "plain"
     return JOB.format(
-        path=shlex.quote(f"{os.path.dirname(sys.executable)}:{PATH}"),
+        path=PATH,
         modules=shlex.quote(os.path.join(kernel.top, "lib", "modules")),
         withheld=shlex.quote("".join(f"install {name} /bin/false\n" for name in without)),
         withheld_file=WITHHELD, directory=shlex.quote(os.getcwd()), token=token,
@@ -160,4 +160,4 @@ def enter(**options):
     """Returns only in a guest. Outside it starts this script again in one, with the options of
     `run`, and exits with its code."""
     if not is_inside():
-        sys.exit(run([sys.executable, "-B", *sys.argv], **options))
+        sys.exit(run(["python3", "-B", *sys.argv], **options))

@@ -1,0 +1,291 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Puts one kind of load on the path between two network namespaces, and prints how much got through
+ * in a second: bytes, round trips, packets or connections. test/bench/dataplane calls it.
+ *
+ *   load KIND CLIENT_NETNS SERVER_NETNS SERVER_ADDRESS MILLISECONDS
+ *
+ * Each end is a process that is pinned to a CPU and counts in shared memory. The two ends of a
+ * round trip share one CPU: waking another takes ten times as long as the path, in a virtual
+ * machine. TCP uses cubic, whatever the host's default is.
+ */
+#include <arpa/inet.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <linux/sock_diag.h>
+#include <netinet/tcp.h>
+#include <sched.h>
+#include <signal.h>
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/prctl.h>
+#include <sys/socket.h>
+#include <sys/wait.h>
+#include <time.h>
+#include <unistd.h>
+
+enum { ENDS_MAX = 8, CHUNK = 128 << 10, PACKET = 64, BURST = 64, WARM_UP_PARTS = 5 };
+
+struct load {
+	int client_netns, server_netns;
+	struct sockaddr_in server;
+	int sink; /* of packets; -1: the ends count */
+	atomic_ullong *done;
+	pid_t ends[ENDS_MAX];
+	int n_ends;
+};
+
+typedef void (*end_work)(struct load *load, int fd);
+
+static long must(long result, const char *what)
+{
+	if (result < 0) {
+		fprintf(stderr, "load: %s: %s\n", what, strerror(errno));
+		exit(1);
+	}
+	return result;
+}
+
+static int open_socket(int type)
+{
+	int fd = (int)must(socket(AF_INET, type, 0), "socket");
+	struct timeval patience = { .tv_sec = 10 };
+
+	must(setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof(patience)), "SO_RCVTIMEO");
+	if (type == SOCK_STREAM)
+		must(setsockopt(fd, IPPROTO_TCP, TCP_CONGESTION, "cubic", 5), "TCP_CONGESTION");
+	return fd;
+}
+
+/* On a port of its own, so that no run meets conntrack's entries of another. Leaves the caller in
+ * the client's namespace. */
+static int open_server(struct load *load, int type)
+{
+	socklen_t len = sizeof(load->server);
+	int fd;
+
+	must(setns(load->server_netns, CLONE_NEWNET), "setns");
+	fd = open_socket(type);
+	must(bind(fd, (struct sockaddr *)&load->server, len), "bind");
+	must(getsockname(fd, (struct sockaddr *)&load->server, &len), "getsockname");
+	if (type == SOCK_STREAM)
+		must(listen(fd, ENDS_MAX), "listen");
+	must(setns(load->client_netns, CLONE_NEWNET), "setns");
+	return fd;
+}
+
+static int open_client(struct load *load, int type)
+{
+	int fd = open_socket(type);
+
+	must(connect(fd, (struct sockaddr *)&load->server, sizeof(load->server)), "connect");
+	return fd;
+}
+
+/* `place` counts the CPUs that this process may use, round and round. */
+static void pin_to_cpu(int place)
+{
+	cpu_set_t set;
+	size_t cpu = 0;
+
+	must(sched_getaffinity(0, sizeof(set), &set), "sched_getaffinity");
+	for (place %= CPU_COUNT(&set); !CPU_ISSET(cpu, &set) || place-- > 0;)
+		cpu++;
+	CPU_ZERO(&set);
+	CPU_SET(cpu, &set);
+	must(sched_setaffinity(0, sizeof(set), &set), "sched_setaffinity");
+}
+
+static void start_end(struct load *load, end_work work, int fd, int place)
+{
+	pid_t pid = (pid_t)must(fork(), "fork");
+
+	if (pid == 0) {
+		must(prctl(PR_SET_PDEATHSIG, SIGKILL), "prctl");
+		pin_to_cpu(place);
+		for (;;)
+			work(load, fd);
+	}
+	load->ends[load->n_ends++] = pid;
+}
+
+/* ---- what an end does, again and again */
+
+static char chunk[CHUNK];
+
+static void write_chunk(struct load *load, int fd)
+{
+	(void)load;
+	must(send(fd, chunk, CHUNK, 0), "send");
+}
+
+static void read_chunk(struct load *load, int fd)
+{
+	*load->done += (unsigned long long)must(recv(fd, chunk, CHUNK, 0), "recv");
+}
+
+static void ask_once(struct load *load, int fd)
+{
+	must(send(fd, chunk, 1, 0), "send");
+	*load->done += (unsigned long long)must(recv(fd, chunk, 1, 0), "recv");
+}
+
+static void answer_once(struct load *load, int fd)
+{
+	(void)load;
+	must(recv(fd, chunk, 1, 0), "recv");
+	must(send(fd, chunk, 1, 0), "send");
+}
+
+/* Ends with a reset, or TIME_WAIT would use up the ports. */
+static void connect_and_ask(struct load *load, int fd)
+{
+	struct linger reset = { .l_onoff = 1 };
+
+	fd = open_client(load, SOCK_STREAM);
+	must(setsockopt(fd, SOL_SOCKET, SO_LINGER, &reset, sizeof(reset)), "SO_LINGER");
+	ask_once(load, fd);
+	close(fd);
+}
+
+static void accept_and_answer(struct load *load, int listener)
+{
+	int fd = (int)must(accept(listener, NULL, NULL), "accept");
+
+	answer_once(load, fd);
+	recv(fd, chunk, 1, 0); /* the reset */
+	close(fd);
+}
+
+static void send_packets(struct load *load, int fd)
+{
+	struct iovec packet = { chunk, PACKET };
+	struct mmsghdr burst[BURST];
+
+	(void)load;
+	for (int i = 0; i < BURST; i++)
+		burst[i] = (struct mmsghdr){ .msg_hdr = { .msg_iov = &packet, .msg_iovlen = 1 } };
+	must(sendmmsg(fd, burst, BURST, 0), "sendmmsg");
+}
+
+/* ---- the kinds */
+
+static void start_streams(struct load *load, int n)
+{
+	int listener = open_server(load, SOCK_STREAM);
+
+	for (int i = 0; i < n; i++) {
+		start_end(load, write_chunk, open_client(load, SOCK_STREAM), 2 * i);
+		start_end(load, read_chunk, (int)must(accept(listener, NULL, NULL), "accept"),
+			  2 * i + 1);
+	}
+}
+
+static void start_round_trips(struct load *load)
+{
+	int listener = open_server(load, SOCK_STREAM);
+
+	start_end(load, ask_once, open_client(load, SOCK_STREAM), 0);
+	start_end(load, answer_once, (int)must(accept(listener, NULL, NULL), "accept"), 0);
+}
+
+static void start_connections(struct load *load)
+{
+	start_end(load, accept_and_answer, open_server(load, SOCK_STREAM), 0);
+	start_end(load, connect_and_ask, -1, 0);
+}
+
+/* The sink answers once, which makes the flow an established one. Then it reads no more, and its
+ * socket counts what arrives as dropped. So the sender's CPU pays for the path and nothing else. */
+static void start_packets(struct load *load)
+{
+	struct sockaddr_in from;
+	socklen_t len = sizeof(from);
+	int fd;
+
+	load->sink = open_server(load, SOCK_DGRAM);
+	fd = open_client(load, SOCK_DGRAM);
+	must(send(fd, chunk, 1, 0), "send");
+	must(recvfrom(load->sink, chunk, 1, 0, (struct sockaddr *)&from, &len), "recvfrom");
+	must(sendto(load->sink, chunk, 1, 0, (struct sockaddr *)&from, len), "sendto");
+	must(recv(fd, chunk, 1, 0), "recv");
+	start_end(load, send_packets, fd, 0);
+}
+
+static bool start_kind(struct load *load, const char *kind)
+{
+	if (strcmp(kind, "one_stream") == 0)
+		start_streams(load, 1);
+	else if (strcmp(kind, "four_streams") == 0)
+		start_streams(load, 4);
+	else if (strcmp(kind, "round_trips") == 0)
+		start_round_trips(load);
+	else if (strcmp(kind, "packets") == 0)
+		start_packets(load);
+	else if (strcmp(kind, "connections") == 0)
+		start_connections(load);
+	return load->n_ends > 0;
+}
+
+/* ---- measuring */
+
+struct sample {
+	double at_s, done;
+};
+
+static struct sample sample_after(const struct load *load, long us)
+{
+	uint32_t memory[SK_MEMINFO_VARS] = { 0 };
+	socklen_t len = sizeof(memory);
+	struct timespec now;
+
+	usleep((useconds_t)us);
+	if (load->sink >= 0)
+		must(getsockopt(load->sink, SOL_SOCKET, SO_MEMINFO, memory, &len), "SO_MEMINFO");
+	clock_gettime(CLOCK_MONOTONIC, &now);
+	return (struct sample){ (double)now.tv_sec + (double)now.tv_nsec / 1e9,
+				(double)(*load->done + memory[SK_MEMINFO_DROPS]) };
+}
+
+/* Returns false if an end has failed before. */
+static bool stop_ends(const struct load *load)
+{
+	bool sound = waitpid(-1, NULL, WNOHANG) == 0;
+
+	for (int i = 0; sound && i < load->n_ends; i++)
+		kill(load->ends[i], SIGKILL);
+	while (sound && wait(NULL) > 0)
+		continue;
+	return sound;
+}
+
+int main(int argc, char **argv)
+{
+	struct load load = { .server.sin_family = AF_INET, .sink = -1 };
+	long us = argc == 6 ? strtol(argv[5], NULL, 10) * 1000 : 0;
+	struct sample first, last;
+
+	if (us <= 0 || inet_pton(AF_INET, argv[4], &load.server.sin_addr) != 1) {
+		fputs("usage: load KIND CLIENT_NETNS SERVER_NETNS ADDRESS MILLISECONDS\n", stderr);
+		return 2;
+	}
+	load.client_netns = (int)must(open(argv[2], O_RDONLY), argv[2]);
+	load.server_netns = (int)must(open(argv[3], O_RDONLY), argv[3]);
+	load.done = mmap(NULL, sizeof(*load.done), PROT_READ | PROT_WRITE,
+			 MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+	must(load.done == MAP_FAILED ? -1 : 0, "mmap");
+	if (!start_kind(&load, argv[1])) {
+		fprintf(stderr, "load: the kind %s is unknown\n", argv[1]);
+		return 2;
+	}
+	first = sample_after(&load, us / WARM_UP_PARTS);
+	last = sample_after(&load, us);
+	if (!stop_ends(&load))
+		return 1;
+	printf("%.1f\n", (last.done - first.done) / (last.at_s - first.at_s));
+	return 0;
+}

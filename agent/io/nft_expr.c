@@ -108,8 +108,8 @@ void nft_match_host_end(struct nftnl_rule *rule, uint32_t key, uint32_t op)
 
 void nft_match_beside(struct nftnl_rule *rule, uint32_t key, const char *tunnel)
 {
-	nft_match_link(rule, key, NFT_CMP_NEQ, tunnel);
 	nft_match_host_end(rule, key, NFT_CMP_NEQ);
+	nft_match_link(rule, key, NFT_CMP_NEQ, tunnel);
 }
 
 void nft_match_off_way(struct nftnl_rule *rule)

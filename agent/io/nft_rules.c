@@ -61,19 +61,23 @@ static bool has_nat(const struct nft_settings *settings)
  * Priorities:
  *   raw (-300)     before conntrack and everybody's DNAT: what is dropped or untracked here costs
  *                  no entry, and a pod's source is looked at as the pod wrote it
- *   mangle (-150)  where others clamp too
  *   filter (0)     behind everybody's DNAT
  *   srcnat + 10    after kube-proxy and whoever else has a reason of his own: the first to
  *                  decide about a connection's source wins
  *   srcnat + 20    when the source is decided
+ *
+ * A packet pays for each chain with a hook that it passes, and for each rule up to the first test
+ * that fails. In instructions of Linux 6.12: a chain 220, a number 80, an address or conntrack's
+ * status 160, a device's name 210, a set 300 to 600, the way back 630. So a rule begins with the
+ * test that most packets fail, and rare packets go to a chain of their own.
  */
 const struct nft_chain_kind nft_chains[] = {
 	{ "from_pods", NULL, 0, 0, NULL },
+	{ "translated", NULL, 0, 0, NULL },
 	{ "prerouting", "filter", NF_INET_PRE_ROUTING, NF_IP_PRI_RAW, NULL },
 	{ "arriving", "filter", NF_INET_PRE_ROUTING, NF_IP_PRI_FILTER, NULL },
 	{ "output", "filter", NF_INET_LOCAL_OUT, NF_IP_PRI_RAW, NULL },
 	{ "input", "filter", NF_INET_LOCAL_IN, NF_IP_PRI_FILTER, NULL },
-	{ "forward", "filter", NF_INET_FORWARD, NF_IP_PRI_MANGLE, NULL },
 	{ "postrouting", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC + 10, has_nat },
 	{ "leaving", "filter", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC + 20, NULL },
 	{ 0 },
@@ -205,6 +209,14 @@ static bool drop_led_here(struct nftnl_rule *rule, const struct nft_settings *se
 	return drop_at_ports(rule);
 }
 
+static bool jump_translated(struct nftnl_rule *rule, const struct nft_settings *settings)
+{
+	(void)settings;
+	nft_match_translated(rule, NFT_CMP_NEQ, IPS_NAT_MASK);
+	nft_verdict(rule, NFT_GOTO, "translated");
+	return true;
+}
+
 /* Answers go to the port that the client chose, which may be ours. TCP only: with UDP, a pod that
  * asks from our port could have a tunnel packet sent back to its node. */
 static bool accept_answers(struct nftnl_rule *rule, const struct nft_settings *settings)
@@ -228,11 +240,11 @@ static bool drop_in_our_name(struct nftnl_rule *rule, const struct nft_settings 
 {
 	uint32_t none = 0;
 
+	nft_match_direction(rule, direction);
+	nft_match_translated(rule, NFT_CMP_NEQ, translated);
 	nft_load_meta(rule, NFT_META_IIF, NFT_REG_1);
 	nft_compare(rule, NFT_CMP_NEQ, &none, sizeof(none));
 	nft_match_beside(rule, NFT_META_OIFNAME, settings->tunnel);
-	nft_match_direction(rule, direction);
-	nft_match_translated(rule, NFT_CMP_NEQ, translated);
 	return drop_at_ports(rule);
 }
 
@@ -269,8 +281,8 @@ static bool drop_not_member6(struct nftnl_rule *rule, const struct nft_settings 
  * this way, and there nothing tells the two apart. */
 static bool drop_forged(struct nftnl_rule *rule, const struct nft_settings *settings)
 {
-	nft_match_beside(rule, NFT_META_IIFNAME, settings->tunnel);
 	nft_match_prefix(rule, IP_SADDR, NFT_CMP_EQ, settings->range);
+	nft_match_beside(rule, NFT_META_IIFNAME, settings->tunnel);
 	nft_match_prefix(rule, IP_DADDR, NFT_CMP_EQ, settings->range);
 	nft_match_off_way(rule);
 	if (!settings->masquerade || !settings->masquerade_nodes)
@@ -285,11 +297,11 @@ static bool clamp(struct nftnl_rule *rule, const struct nft_settings *settings)
 	uint8_t syn = 2, syn_rst = 2 | 4;
 	struct nftnl_expr *expr;
 
-	nft_match_link(rule, NFT_META_OIFNAME, NFT_CMP_EQ, settings->tunnel);
 	nft_match_meta_u8(rule, NFT_META_L4PROTO, NFT_CMP_EQ, IPPROTO_TCP);
 	nft_load_payload(rule, NFT_PAYLOAD_TRANSPORT_HEADER, TCP_FLAGS, 1, NFT_REG_1);
 	nft_mask(rule, &syn_rst, 1);
 	nft_compare(rule, NFT_CMP_EQ, &syn, 1);
+	nft_match_link(rule, NFT_META_OIFNAME, NFT_CMP_EQ, settings->tunnel);
 	expr = nft_add_expr(rule, "rt");
 	nftnl_expr_set_u32(expr, NFTNL_EXPR_RT_KEY, NFT_RT_TCPMSS);
 	nftnl_expr_set_u32(expr, NFTNL_EXPR_RT_DREG, NFT_REG_1);
@@ -376,16 +388,17 @@ static const struct {
 	{ "input", "Weft's ports are closed to DNAT", drop_led_here },
 	{ "input", "only members send through the tunnel", drop_not_member },
 	{ "input", "only members send through the tunnel", drop_not_member6 },
-	{ "forward", "TCP segments fit the tunnel", clamp },
 	{ "postrouting", "stays in the range", leave_inside },
 	{ "postrouting", "stays in the range", leave_tunnel },
 	{ "postrouting", "stays in the range", leave_pods },
 	{ "postrouting", "kube-proxy decides about these", leave_marked },
 	{ "postrouting", "nodes see pods' own addresses", leave_nodes },
 	{ "postrouting", "leaves the range", masquerade },
-	{ "leaving", "TCP answers", accept_answers },
-	{ "leaving", "other nodes' Weft ports are closed to SNAT", drop_asked_in_our_name },
-	{ "leaving", "other nodes' Weft ports are closed to SNAT", drop_answered_in_our_name },
+	{ "leaving", "TCP segments fit the tunnel", clamp },
+	{ "leaving", "translated connections", jump_translated },
+	{ "translated", "TCP answers", accept_answers },
+	{ "translated", "other nodes' Weft ports are closed to SNAT", drop_asked_in_our_name },
+	{ "translated", "other nodes' Weft ports are closed to SNAT", drop_answered_in_our_name },
 };
 
 /* ---- the comment with the hash */

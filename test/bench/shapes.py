@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The networks that test/bench/dataplane compares. Each is a pair of nodes of its own, joined by one
-veth, so no network's rules see another's packets. None has kube-proxy's rules."""
+"""The networks that test/bench/dataplane compares. Each is a pair of nodes of its own, joined by
+one veth, so no network's rules see another's packets. None has kube-proxy's rules."""
 
 import dataclasses
 

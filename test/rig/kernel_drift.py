@@ -113,9 +113,9 @@ def check_drift_of_table(kernel, peer):
             ("deleted by", f"delete table {table}"),
             ("rule 'not the pod's own address", "delete rule inet weft from_pods handle "
              f"{handle('not the pod')}"),
-            ("rule '.*added", f"insert rule {table} forward accept"),
+            ("rule '.*added", f"insert rule {table} leaving accept"),
             ("rule '127.0.0.0/8", "replace rule inet weft prerouting handle {} accept"),
-            ("policy", f"add chain {table} forward {{ policy drop; }}"),
+            ("policy", f"add chain {table} leaving {{ policy drop; }}"),
             ("chain mine added", f"add chain {table} mine"),
             ("set mine", f"add set {table} mine {{ type ipv4_addr; }}"),
             ("flags", f"add table {table} {{ flags dormant; }}"),

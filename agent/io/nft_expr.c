@@ -48,7 +48,7 @@ void nft_compare(struct nftnl_rule *rule, uint32_t op, const void *data, uint32_
 
 void nft_mask(struct nftnl_rule *rule, const void *bits, uint32_t len)
 {
-	static const uint8_t zero[4];
+	static const uint8_t zero[16];
 	struct nftnl_expr *expr = nft_add_expr(rule, "bitwise");
 
 	nftnl_expr_set_u32(expr, NFTNL_EXPR_BITWISE_SREG, NFT_REG_1);
@@ -112,7 +112,7 @@ void nft_match_beside(struct nftnl_rule *rule, uint32_t key, const char *tunnel)
 	nft_match_link(rule, key, NFT_CMP_NEQ, tunnel);
 }
 
-void nft_match_off_way(struct nftnl_rule *rule)
+static void match_way_back(struct nftnl_rule *rule, uint32_t op)
 {
 	struct nftnl_expr *expr = nft_add_expr(rule, "fib");
 	uint32_t none = 0;
@@ -120,7 +120,25 @@ void nft_match_off_way(struct nftnl_rule *rule)
 	nftnl_expr_set_u32(expr, NFTNL_EXPR_FIB_DREG, NFT_REG_1);
 	nftnl_expr_set_u32(expr, NFTNL_EXPR_FIB_RESULT, NFT_FIB_RESULT_OIF);
 	nftnl_expr_set_u32(expr, NFTNL_EXPR_FIB_FLAGS, NFTA_FIB_F_SADDR | NFTA_FIB_F_IIF);
-	nft_compare(rule, NFT_CMP_EQ, &none, sizeof(none));
+	nft_compare(rule, op, &none, sizeof(none));
+}
+
+void nft_match_off_way(struct nftnl_rule *rule)
+{
+	match_way_back(rule, NFT_CMP_EQ);
+}
+
+void nft_match_on_way(struct nftnl_rule *rule)
+{
+	match_way_back(rule, NFT_CMP_NEQ);
+}
+
+void nft_match_icmp6(struct nftnl_rule *rule, uint8_t first, uint8_t last)
+{
+	nft_match_meta_u8(rule, NFT_META_L4PROTO, NFT_CMP_EQ, IPPROTO_ICMPV6);
+	nft_load_payload(rule, NFT_PAYLOAD_TRANSPORT_HEADER, 0, 1, NFT_REG_1);
+	nft_compare(rule, NFT_CMP_GTE, &first, 1);
+	nft_compare(rule, NFT_CMP_LTE, &last, 1);
 }
 
 void nft_match_translated(struct nftnl_rule *rule, uint32_t op, uint32_t bits)
@@ -152,15 +170,16 @@ void nft_match_udp_dport(struct nftnl_rule *rule, uint16_t port)
 	nft_compare(rule, NFT_CMP_EQ, &be, sizeof(be));
 }
 
-void nft_match_prefix(struct nftnl_rule *rule, uint32_t field, uint32_t op, struct prefix prefix)
+void nft_match_prefix(struct nftnl_rule *rule, uint32_t field, uint32_t op, struct ip_prefix prefix)
 {
-	uint32_t ip = htonl(prefix.ip), bits = htonl(prefix_mask(prefix.len));
+	uint8_t bits[sizeof(prefix.ip.b)] = { 0 };
 
-	nft_match_ipv4(rule);
-	nft_load_payload(rule, NFT_PAYLOAD_NETWORK_HEADER, field, sizeof(ip), NFT_REG_1);
-	if (prefix.len < 32)
-		nft_mask(rule, &bits, sizeof(bits));
-	nft_compare(rule, op, &ip, sizeof(ip));
+	for (unsigned i = 0; i < prefix.len; i++)
+		bits[i / 8] |= (uint8_t)(0x80 >> i % 8);
+	nft_load_ip(rule, field, prefix.ip.len);
+	if (prefix.len < 8 * prefix.ip.len)
+		nft_mask(rule, bits, prefix.ip.len);
+	nft_compare(rule, op, prefix.ip.b, prefix.ip.len);
 }
 
 void nft_load_ip(struct nftnl_rule *rule, uint32_t field, uint8_t len)

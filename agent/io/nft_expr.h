@@ -37,11 +37,15 @@ void nft_match_beside(struct nftnl_rule *rule, uint32_t key, const char *tunnel)
  * prerouting: kernels before 5.19 reject it in other hooks, and with it the whole table (their
  * commit be8be04e5ddb). */
 void nft_match_off_way(struct nftnl_rule *rule);
+void nft_match_on_way(struct nftnl_rule *rule);
+/* Of one of these types. */
+void nft_match_icmp6(struct nftnl_rule *rule, uint8_t first, uint8_t last);
 /* Were addresses of the connection translated? NEQ: one of these; EQ: none of them. */
 void nft_match_translated(struct nftnl_rule *rule, uint32_t op, uint32_t bits);
 void nft_match_direction(struct nftnl_rule *rule, uint8_t direction);
 void nft_match_udp_dport(struct nftnl_rule *rule, uint16_t port);
-void nft_match_prefix(struct nftnl_rule *rule, uint32_t field, uint32_t op, struct prefix prefix);
+void nft_match_prefix(struct nftnl_rule *rule, uint32_t field, uint32_t op,
+		      struct ip_prefix prefix);
 /* Matches the family of this length, and loads the address. field: IP_SADDR or IP_DADDR. */
 void nft_load_ip(struct nftnl_rule *rule, uint32_t field, uint8_t len);
 void nft_match_ip(struct nftnl_rule *rule, uint32_t field, const struct ip *ip);

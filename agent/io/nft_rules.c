@@ -2,6 +2,7 @@
 #include "io/nft_rules.h"
 
 #include <netinet/in.h> /* before the kernel's own */
+#include <netinet/icmp6.h>
 #include <libmnl/libmnl.h>
 #include <libnftnl/expr.h>
 #include <libnftnl/udata.h>
@@ -18,6 +19,7 @@
 #include "base/siphash.h"
 #include "io/nft_expr.h"
 #include "io/nft_parts.h"
+#include "weft/net.h"
 
 /* kube-proxy sets this bit, in all its modes, on packets that it will masquerade. */
 #define KUBE_PROXY_MARK 0x4000u
@@ -28,7 +30,11 @@ void nft_settings_fill(struct nft_settings *settings, const struct forward *forw
 	settings->port = forward->tunnel.port;
 	settings->peer_port = forward->port;
 	settings->local_ip = forward->tunnel.local_ip;
-	settings->range = forward->range;
+	settings->range = ip_prefix_from4(forward->range);
+	settings->range6 =
+		prefix48_is_none(forward->prefix6)
+			? (struct ip_prefix){ 0 }
+			: ip6_of_blocks(forward->prefix6, forward->range, forward->range);
 	settings->masquerade = forward->masquerade;
 	settings->masquerade_nodes = forward->masquerade_nodes;
 	settings->peers_known = forward->peers_known;
@@ -74,6 +80,7 @@ static bool has_nat(const struct nft_settings *settings)
 const struct nft_chain_kind nft_chains[] = {
 	{ "from_pods", NULL, 0, 0, NULL },
 	{ "translated", NULL, 0, 0, NULL },
+	{ "input6", NULL, 0, 0, NULL },
 	{ "prerouting", "filter", NF_INET_PRE_ROUTING, NF_IP_PRI_RAW, NULL },
 	{ "arriving", "filter", NF_INET_PRE_ROUTING, NF_IP_PRI_FILTER, NULL },
 	{ "output", "filter", NF_INET_LOCAL_OUT, NF_IP_PRI_RAW, NULL },
@@ -122,6 +129,37 @@ static bool drop_spoofed(struct nftnl_rule *rule, const struct nft_settings *set
 	return true;
 }
 
+/* Only a pod's own address has a route into its link, and none has while it is isolated. */
+static bool accept_own6(struct nftnl_rule *rule, const struct nft_settings *settings)
+{
+	nft_match_prefix(rule, IP_SADDR, NFT_CMP_EQ, settings->range);
+	nft_match_on_way(rule);
+	nft_verdict(rule, NF_ACCEPT, NULL);
+	return true;
+}
+
+/* Nothing else passes from a link-local address, and the kernel takes router advertisements and
+ * redirects from no other (RFC 4861 sections 6.1.2, 8.1). One address makes one neighbour. */
+static bool accept_discovery(struct nftnl_rule *rule, const struct nft_settings *settings)
+{
+	struct ip own = ip6_link_local(WEFT_POD_LINK_LOCAL);
+
+	(void)settings;
+	nft_match_ip(rule, IP_SADDR, &own);
+	nft_match_icmp6(rule, ND_NEIGHBOR_SOLICIT, ND_NEIGHBOR_ADVERT);
+	nft_verdict(rule, NF_ACCEPT, NULL);
+	return true;
+}
+
+static bool drop_spoofed6(struct nftnl_rule *rule, const struct nft_settings *settings)
+{
+	(void)settings;
+	nft_match_prefix(rule, IP_SADDR, NFT_CMP_NEQ, (struct ip_prefix){ ip6_link_local(0), 10 });
+	nft_match_prefix(rule, IP_DADDR, NFT_CMP_NEQ, (struct ip_prefix){ { { 0xff }, 16 }, 8 });
+	drop_counted(rule, DROP_SPOOFED);
+	return true;
+}
+
 /* Not counted, because every pod asks for IPv6 routers when it starts. */
 static bool drop_rest(struct nftnl_rule *rule, const struct nft_settings *settings)
 {
@@ -132,7 +170,7 @@ static bool drop_rest(struct nftnl_rule *rule, const struct nft_settings *settin
 
 static bool drop_loopback(struct nftnl_rule *rule, const struct nft_settings *settings)
 {
-	struct prefix loopback = { .ip = 0x7f000000, .len = 8 };
+	struct ip_prefix loopback = { ip_from4(0x7f000000), 8 };
 
 	(void)settings;
 	nft_match_prefix(rule, IP_DADDR, NFT_CMP_EQ, loopback);
@@ -267,6 +305,24 @@ static bool drop_not_member(struct nftnl_rule *rule, const struct nft_settings *
 	return settings->port != 0;
 }
 
+/* IPv4 pays one comparison for all rules of that chain. */
+static bool jump_input6(struct nftnl_rule *rule, const struct nft_settings *settings)
+{
+	(void)settings;
+	nft_match_meta_u8(rule, NFT_META_NFPROTO, NFT_CMP_EQ, NFPROTO_IPV6);
+	nft_verdict(rule, NFT_JUMP, "input6");
+	return true;
+}
+
+/* Also without pods' IPv6: the tunnel has the host's accept_ra, which netlink cannot change. */
+static bool drop_discovery(struct nftnl_rule *rule, const struct nft_settings *settings)
+{
+	nft_match_link(rule, NFT_META_IIFNAME, NFT_CMP_EQ, settings->tunnel);
+	nft_match_icmp6(rule, ND_ROUTER_SOLICIT, ND_REDIRECT);
+	nft_verdict(rule, NF_DROP, NULL);
+	return true;
+}
+
 /* Also on an IPv4 underlay, where the set is empty: the tunnel may outlive our knowledge of it. */
 static bool drop_not_member6(struct nftnl_rule *rule, const struct nft_settings *settings)
 {
@@ -354,46 +410,60 @@ static bool leave_marked(struct nftnl_rule *rule, const struct nft_settings *set
 
 static bool leave_nodes(struct nftnl_rule *rule, const struct nft_settings *settings)
 {
-	match_member(rule, NFT_MEMBERS, IP_DADDR, false);
+	match_member(rule, settings->range.ip.len == 4 ? NFT_MEMBERS : NFT_MEMBERS6, IP_DADDR,
+		     false);
 	nft_verdict(rule, NF_ACCEPT, NULL);
 	return settings->masquerade && !settings->masquerade_nodes;
 }
 
 static bool masquerade(struct nftnl_rule *rule, const struct nft_settings *settings)
 {
-	/* Match the range explicitly: the chain also sees the host's own traffic, including
-	 * IPv6. */
+	/* Match the range explicitly: the chain also sees the host's own traffic. */
 	nft_match_prefix(rule, IP_SADDR, NFT_CMP_EQ, settings->range);
 	nftnl_expr_set_u32(nft_add_expr(rule, "masq"), NFTNL_EXPR_MASQ_FLAGS,
 			   NF_NAT_RANGE_PROTO_RANDOM_FULLY);
 	return settings->masquerade;
 }
 
+/* A rule with this mark exists only if pods have IPv6, and sees their IPv6 range as the range. */
+#define PODS6 true
+
 static const struct {
 	const char *chain;
 	const char *comment;
 	bool (*build)(struct nftnl_rule *rule, const struct nft_settings *settings);
+	bool pods6;
 } rules[] = {
 	{ "from_pods", "a pod's own address", accept_own },
 	{ "from_pods", "not the pod's own address", drop_spoofed },
-	{ "from_pods", "pods have no IPv6 yet", drop_rest },
+	{ "from_pods", "a pod's own address", accept_own6, PODS6 },
+	{ "from_pods", "a pod and its gateway find each other", accept_discovery, PODS6 },
+	{ "from_pods", "not the pod's own address", drop_spoofed6, PODS6 },
+	{ "from_pods", "no other IPv6", drop_rest },
 	{ "prerouting", "127.0.0.0/8 never comes from outside", drop_loopback },
 	{ "prerouting", "packets from pods", jump_from_pods },
 	{ "prerouting", "packets from the tunnel", accept_inner },
 	{ "prerouting", "tunnel packets need no conntrack", untrack_in },
 	{ "arriving", "only pods use pods' addresses", drop_forged },
+	{ "arriving", "only pods use pods' addresses", drop_forged, PODS6 },
 	{ "output", "tunnel packets need no conntrack", untrack_out },
 	{ "input", "Weft's ports are closed to pods", drop_from_range },
 	{ "input", "Weft's ports are closed to the tunnel", drop_from_tunnel },
 	{ "input", "Weft's ports are closed to DNAT", drop_led_here },
 	{ "input", "only members send through the tunnel", drop_not_member },
-	{ "input", "only members send through the tunnel", drop_not_member6 },
+	{ "input", "IPv6", jump_input6 },
+	{ "input6", "only members send through the tunnel", drop_not_member6 },
+	{ "input6", "members are no routers of this host", drop_discovery },
+	{ "input6", "Weft's ports are closed to pods", drop_from_range, PODS6 },
 	{ "postrouting", "stays in the range", leave_inside },
 	{ "postrouting", "stays in the range", leave_tunnel },
 	{ "postrouting", "stays in the range", leave_pods },
 	{ "postrouting", "kube-proxy decides about these", leave_marked },
 	{ "postrouting", "nodes see pods' own addresses", leave_nodes },
 	{ "postrouting", "leaves the range", masquerade },
+	{ "postrouting", "stays in the range", leave_inside, PODS6 },
+	{ "postrouting", "nodes see pods' own addresses", leave_nodes, PODS6 },
+	{ "postrouting", "leaves the range", masquerade, PODS6 },
 	{ "leaving", "TCP segments fit the tunnel", clamp },
 	{ "leaving", "translated connections", jump_translated },
 	{ "translated", "TCP answers", accept_answers },
@@ -438,16 +508,23 @@ static void set_comment(struct nftnl_rule *rule, const char *comment)
 
 void nft_rules_each(const struct nft_settings *settings, nft_rule_visit visit, void *arg)
 {
+	struct nft_settings six = *settings;
+
+	six.range = settings->range6;
 	for (size_t i = 0; i < sizeof(rules) / sizeof(rules[0]); i++) {
-		struct nftnl_rule *rule = nftnl_rule_alloc();
+		struct nftnl_rule *rule;
 		char comment[NFT_COMMENT_MAX + 1];
 
+		if (rules[i].pods6 && six.range.len == 0)
+			continue;
+		rule = nftnl_rule_alloc();
 		if (!rule)
 			abort();
 		nftnl_rule_set_u32(rule, NFTNL_RULE_FAMILY, NFPROTO_INET);
 		nftnl_rule_set_str(rule, NFTNL_RULE_TABLE, NFT_TABLE);
 		nftnl_rule_set_str(rule, NFTNL_RULE_CHAIN, rules[i].chain);
-		if (rules[i].build(rule, settings) && nft_parts_suffice(rule, settings->lacks)) {
+		if (rules[i].build(rule, rules[i].pods6 ? &six : settings) &&
+		    nft_parts_suffice(rule, settings->lacks)) {
 			snprintf(comment, sizeof(comment), "%s [%08x]", rules[i].comment,
 				 hash_rule(rule));
 			set_comment(rule, comment);

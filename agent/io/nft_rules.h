@@ -45,10 +45,10 @@ enum nft_part { NFT_PART_FLOWTABLE, NFT_PART_CONNTRACK, NFT_PART_NAT, NFT_PART_F
 /* The settings that rows depend on. */
 struct nft_settings {
 	char tunnel[IFNAME_LEN_MAX + 1];
-	uint16_t port;      /* VXLAN's; 0: not known yet */
-	uint16_t peer_port; /* TCP */
-	struct ip local_ip; /* the underlay's; none: not known yet */
-	struct prefix range;
+	uint16_t port;                  /* VXLAN's; 0: not known yet */
+	uint16_t peer_port;             /* TCP */
+	struct ip local_ip;             /* the underlay's; none: not known yet */
+	struct ip_prefix range, range6; /* the second has length 0 without IPv6 */
 	bool masquerade, masquerade_nodes;
 	bool peers_known;
 	bool flowtable;        /* make NFT_FLOWTABLE, without devices */

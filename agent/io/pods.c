@@ -307,7 +307,7 @@ static int set_up_inside6(struct wiring *wiring, struct err *err)
 	uint32_t ifindex = wiring->pod_ifindex;
 	struct rtnl_address own = { .ifindex = ifindex, .ip = pod->ip6, .len = 128 };
 	struct rtnl_address local = { .ifindex = ifindex,
-				      .ip = ip6_link_local(pod->ip),
+				      .ip = ip6_link_local(WEFT_POD_LINK_LOCAL),
 				      .len = 64 };
 	struct rtnl_neigh gateway = { .family = AF_INET6,
 				      .state = NUD_PERMANENT,

@@ -176,13 +176,13 @@ struct agent {
 	struct agent_kernel {
 		struct kernel *kernel; /* owned */
 		struct loop_watch watch;
-		struct loop_timer news_timer, pass_timer;
+		struct loop_timer news_timer, rest_timer, audit_timer;
 		struct kernel_news news; /* since the last look */
 		bool pass_due;           /* in this turn */
 		struct instant passed_at;
-		int64_t rest_ms; /* after it, changes of peers cause no pass for so long */
+		struct instant rests_until;     /* drift causes no audit before */
 		struct unwiring *unwirings;     /* owned until their worker is done */
-		uint64_t retry_ms;              /* after a pass that failed */
+		uint64_t retry_ms;              /* after a pass that failed; else 0 */
 		char failure[TEXT_LEN_MAX + 1]; /* the last one that was logged */
 	} kernel;
 
@@ -298,7 +298,7 @@ int agent_kernel_watch(struct agent *agent, struct err *err);
 void agent_kernel_turn(struct agent *agent);
 /* The address that carries the tunnel may have changed. */
 void agent_kernel_look_at_underlay(struct agent *agent);
-/* For a person who asks for the status: compare now, unless this was done a moment ago. */
+/* For a person who asks for the status: read the counters, unless they are fresh. */
 void agent_kernel_refresh(struct agent *agent);
 void agent_kernel_close(struct agent *agent);
 void agent_forward(struct agent *agent, const struct forward *forward);

@@ -12,11 +12,13 @@
 
 enum {
 	NEWS_MS = 50, /* one change is seldom alone: read once for all of them */
-	PASS_MS = 60000,
+	AUDIT_MS = 60000,
 	RETRY_FIRST_MS = 1000,
-	FRESH_MS = 1000, /* a loop of status requests costs one pass a second */
-	/* A pass reads all objects. Changes of peers wait 1 ms after it for so many of them. */
-	OBJECTS_PER_REST_MS = 128,
+	RETRY_TUNNEL_MS = 4000, /* at most: nothing reports that a program has freed the port */
+	FRESH_MS = 1000, /* a loop of status requests reads the table's counters once a second */
+	/* Drift makes audits take a tenth of the time at most, and is repaired within a second. */
+	REST_PER_AUDIT = 9,
+	REST_MAX_MS = 500,
 };
 
 int agent_kernel_open(struct agent *agent, struct err *err)
@@ -26,32 +28,69 @@ int agent_kernel_open(struct agent *agent, struct err *err)
 
 /* ---- passes */
 
+static void plan_pass(struct agent *agent)
+{
+	struct agent_kernel *k = &agent->kernel;
+	enum kernel_due due = kernel_due(k->kernel);
+	int64_t wait_ms = instant_diff_ms(k->rests_until, loop_now());
+
+	if (due == KERNEL_DUE_AUDIT && wait_ms > 0) {
+		loop_timer_start(&k->rest_timer, (uint64_t)wait_ms);
+	} else if (due != KERNEL_DUE_NOTHING) {
+		k->pass_due = true;
+		loop_soon(&agent->loop);
+	}
+}
+
+static void plan_audit(struct agent_kernel *k, const struct kernel_report *report)
+{
+	uint64_t most_ms = report->no_tunnel ? RETRY_TUNNEL_MS : AUDIT_MS;
+
+	k->retry_ms = report->failed == 0 ? 0 : k->retry_ms ? k->retry_ms * 2 : RETRY_FIRST_MS;
+	if (k->retry_ms > most_ms)
+		k->retry_ms = most_ms;
+	loop_timer_start(&k->audit_timer, k->retry_ms ? k->retry_ms : AUDIT_MS);
+}
+
 static void run_pass(struct agent *agent)
 {
 	struct agent_kernel *k = &agent->kernel;
 	struct kernel_report report = { 0 };
-	uint64_t next_ms = PASS_MS;
+	struct instant begin = loop_now();
+	bool audited;
 
+	/* A tunnel that went with its device was not deleted by another program. */
+	if (k->news.underlay && agent->end == AGENT_GOES_ON)
+		agent_kernel_look_at_underlay(agent);
 	if (agent->end >= AGENT_STOPPED)
 		return; /* the last want was not delivered: the ways may be ahead of it */
 	k->pass_due = false;
-	kernel_pass(k->kernel, &report);
-	malloc_trim(0); /* the arrays of a pass leave holes between the members' records */
+	audited = kernel_pass(k->kernel, &report);
 	k->passed_at = loop_now();
-	k->rest_ms = report.wanted / OBJECTS_PER_REST_MS;
-	if (report.failed > 0) {
-		next_ms = k->retry_ms;
-		k->retry_ms = k->retry_ms * 2 < PASS_MS ? k->retry_ms * 2 : PASS_MS;
-	} else {
-		k->retry_ms = RETRY_FIRST_MS;
+	if (audited) {
+		int64_t rest_ms = instant_diff_ms(k->passed_at, begin) * REST_PER_AUDIT;
+
+		k->rests_until =
+			instant_add_ms(k->passed_at, rest_ms < REST_MAX_MS ? rest_ms : REST_MAX_MS);
+		malloc_trim(0); /* its arrays leave holes between the members' records */
 	}
-	loop_timer_start(&k->pass_timer, next_ms);
+	if (audited || (report.failed > 0 && k->retry_ms == 0))
+		plan_audit(k, &report);
+	plan_pass(agent);
 	agent_event(agent, &(struct event){ .type = EVENT_KERNEL, .kernel = &report });
 }
 
-static void on_pass_timer(void *arg)
+static void on_rest_timer(void *arg)
 {
-	run_pass(arg);
+	plan_pass(arg);
+}
+
+static void on_audit_timer(void *arg)
+{
+	struct agent *agent = arg;
+
+	kernel_audit(agent->kernel.kernel);
+	run_pass(agent);
 }
 
 /* One pass a turn, however often the core changed its mind. */
@@ -85,23 +124,15 @@ static void follow_range(struct agent *agent, struct prefix range)
 
 void agent_forward(struct agent *agent, const struct forward *forward)
 {
-	struct agent_kernel *k = &agent->kernel;
-	int64_t wait_ms = k->rest_ms - instant_diff_ms(loop_now(), k->passed_at);
-
 	if (agent->options->gossip_only)
 		return; /* without a want, a pass does nothing */
-	if (!forward->pods_only && forward->range.len != agent->range.len)
+	if (forward->range.len != agent->range.len)
 		follow_range(agent, forward->range);
-	kernel_want(k->kernel, forward);
-	if (forward->peers_only && wait_ms > 0) {
-		loop_timer_start(&k->pass_timer, (uint64_t)wait_ms);
-	} else if (!forward->pods_only) {
-		k->pass_due = true;
-		loop_soon(&agent->loop);
-	}
+	kernel_want(agent->kernel.kernel, forward);
+	plan_pass(agent);
 }
 
-static void tell_gone(struct agent *agent, const struct kernel_news *news);
+static bool tell_gone(struct agent *agent, uint32_t ifindex);
 
 /* ---- what others did */
 
@@ -110,6 +141,7 @@ void agent_kernel_look_at_underlay(struct agent *agent)
 	struct underlay *was = &agent->underlay, is;
 	struct host_wish wish = agent_wish(agent);
 
+	agent->kernel.news.underlay = false;
 	host_underlay(kernel_route_socket(agent->kernel.kernel), &wish, &is);
 	if (is.have == was->have && ip_eq(&is.ip, &was->ip) && is.ifindex == was->ifindex &&
 	    is.mtu == was->mtu && strcmp(is.dev, was->dev) == 0)
@@ -144,8 +176,7 @@ static void on_news_timer(void *arg)
 		agent_kernel_look_at_underlay(agent);
 	if (news.pods && !agent->options->gossip_only)
 		look_at_pods(agent);
-	if (news.drift)
-		run_pass(agent);
+	plan_pass(agent);
 }
 
 static void on_kernel_events(void *arg)
@@ -153,8 +184,11 @@ static void on_kernel_events(void *arg)
 	struct agent *agent = arg;
 	struct kernel_news *all = &agent->kernel.news, news;
 
+	if (agent->end >= AGENT_STOPPED)
+		return;
 	kernel_events(agent->kernel.kernel, &news);
-	tell_gone(agent, &news);
+	for (size_t i = 0; i < news.n_gone; i++)
+		news.pods |= !tell_gone(agent, news.gone[i]);
 	all->drift = all->drift || news.drift;
 	all->underlay = all->underlay || news.underlay;
 	all->pods = all->pods || news.pods;
@@ -172,8 +206,8 @@ int agent_kernel_watch(struct agent *agent, struct err *err)
 	if (result < 0)
 		return result;
 	loop_timer_init(&agent->loop, &k->news_timer, on_news_timer, agent);
-	loop_timer_init(&agent->loop, &k->pass_timer, on_pass_timer, agent);
-	k->retry_ms = RETRY_FIRST_MS;
+	loop_timer_init(&agent->loop, &k->rest_timer, on_rest_timer, agent);
+	loop_timer_init(&agent->loop, &k->audit_timer, on_audit_timer, agent);
 	agent->has_kernel_watch = true;
 	return 0;
 }
@@ -184,7 +218,8 @@ void agent_kernel_close(struct agent *agent)
 		return;
 	loop_watch_close(&agent->kernel.watch);
 	loop_timer_close(&agent->kernel.news_timer);
-	loop_timer_close(&agent->kernel.pass_timer);
+	loop_timer_close(&agent->kernel.rest_timer);
+	loop_timer_close(&agent->kernel.audit_timer);
 	agent->has_kernel_watch = false;
 }
 
@@ -215,6 +250,7 @@ void agent_wire(struct agent *agent, const struct wire_pod *pod)
 	int result = 0;
 	size_t n;
 
+	kernel_want_pod(agent->kernel.kernel, pod);
 	if (!agent_client_fds(agent, pod->client, fds, &n) || n != LOCAL_FDS_MAX)
 		err_set(&err, ECANCELED, "the runtime closed the connection");
 	else if ((result = pods_wire(&sockets, pod, fds[0], fds[1], &err)) >= 0 &&
@@ -260,19 +296,24 @@ static void unwired(struct unwiring *unwiring)
 
 /* The kernel reports a deleted host end, whose name is then free, some 20 ms before the deleting
  * call returns (it waits for RCU). The runtime need not wait that long: the address is not reused
- * for far longer. */
-static void tell_gone(struct agent *agent, const struct kernel_news *news)
+ * for far longer. False: we did not remove this one. */
+static bool tell_gone(struct agent *agent, uint32_t ifindex)
 {
-	for (size_t i = 0; i < news->n_gone; i++)
-		for (struct unwiring *u = agent->kernel.unwirings; u; u = u->next)
-			if (u->ifindex == news->gone_ifindex[i])
-				unwired(u);
+	bool ours = false;
+
+	for (struct unwiring *u = agent->kernel.unwirings; u; u = u->next)
+		if (u->ifindex == ifindex) {
+			unwired(u);
+			ours = true;
+		}
+	return ours;
 }
 
 static void unwire_done(void *arg)
 {
 	struct unwiring *unwiring = arg, **at = &unwiring->agent->kernel.unwirings;
 
+	on_kernel_events(unwiring->agent); /* while its notification is still known as ours */
 	while (*at != unwiring)
 		at = &(*at)->next;
 	*at = unwiring->next;
@@ -284,6 +325,7 @@ void agent_unwire(struct agent *agent, uint32_t job, const char *host_if)
 {
 	struct unwiring *unwiring = xcalloc(1, sizeof(*unwiring));
 
+	kernel_forget_pod(agent->kernel.kernel, host_if);
 	unwiring->agent = agent;
 	unwiring->next = agent->kernel.unwirings;
 	agent->kernel.unwirings = unwiring;

@@ -252,11 +252,14 @@ static void add_cluster(cJSON *json, const Weft__Local__Status *status)
 static void add_kernel(cJSON *json, const Weft__Local__Kernel *kernel)
 {
 	static const Weft__Local__Kernel none = WEFT__LOCAL__KERNEL__INIT;
-	cJSON *object = cJSON_AddObjectToObject(json, "kernel");
+	cJSON *object = cJSON_AddObjectToObject(json, "kernel"), *repairs;
 
 	kernel = kernel ? kernel : &none;
 	json_u64(object, "passes", kernel->passes);
 	json_u64(object, "repaired", kernel->repaired);
+	repairs = cJSON_AddObjectToObject(object, "repairs");
+	for (size_t i = 0; i < kernel->n_repairs; i++)
+		json_u64(repairs, kernel->repairs[i]->name, kernel->repairs[i]->value);
 	json_u64(object, "wanted", kernel->wanted);
 	json_u64(object, "failed", kernel->failed);
 	json_text(object, "last_error", kernel->last_error);

@@ -4,8 +4,6 @@
  * Everything the core can ask for. Actions are carried out in order, after the step, never while
  * the core is on the stack; whatever they point to lives in the step's arena until the next step.
  */
-#include <stdlib.h>
-
 #include "core/message.h"
 #include "core/record.h"
 
@@ -14,10 +12,10 @@ enum action_type {
 	ACTION_SEND,
 	ACTION_HANGUP, /* flush what is queued for at most `drain_ms`, then close */
 	ACTION_STORE,
-	ACTION_CALL, /* of the shared store or its Lease */
-	ACTION_WIRE,
-	ACTION_UNWIRE,
-	ACTION_PURGE, /* the conntrack entries of a freed address; no event follows */
+	ACTION_CALL,   /* of the shared store or its Lease */
+	ACTION_WIRE,   /* the pod is wanted from now on */
+	ACTION_UNWIRE, /* and no more */
+	ACTION_PURGE,  /* the conntrack entries of a freed address; no event follows */
 	ACTION_ANSWER,
 	ACTION_FORWARD,
 	ACTION_TRACE,
@@ -137,31 +135,37 @@ struct answer {
 	const struct platform_answer *platform; /* PLATFORM */
 };
 
-/* ---- the kernel state we want, as plain arrays sorted by their first members */
+/* ---- the kernel state we want */
 
-struct want_fdb { /* VTEP MAC -> underlay address */
-	struct mac mac;
-	uint32_t dst;
+/* A peer, or one aligned run of its blocks. */
+struct want_way {
+	uint32_t number; /* small, and no other's until the ways change */
+	uint32_t hop;    /* stands for the peer on the tunnel */
+	struct mac mac;  /* of its tunnel */
+	/* Its underlay address. None: it was not heard of since we started, and the kernel may know
+	 * more. Routes inside its runs over its hop then stay, with the entries that they need. */
+	struct ip dst;
+	struct prefix run; /* length 0: this is the peer itself */
+	uint32_t metric;   /* of the run's route */
 };
 
-struct want_neigh { /* on the tunnel: next hop -> VTEP MAC, permanent */
-	uint32_t ip;
-	struct mac mac;
+/* The core's ways, lent: a copy for 10,000 peers would take half a megabyte. They change only in a
+ * step that ends with ACTION_FORWARD. Each function returns false if there is no such way. */
+struct want_ways {
+	const void *ways;
+	/* All peers, then all runs in order of address. *cursor begins at 0. */
+	bool (*next)(const void *ways, size_t *cursor, struct want_way *ret);
+	bool (*by_hop)(const void *ways, uint32_t hop, struct want_way *ret);
+	/* Only a broken keeper gives two peers one MAC. One of the two is found then. */
+	bool (*by_mac)(const void *ways, const struct mac *mac, struct want_way *ret);
+	bool (*run_of)(const void *ways, uint32_t ip, struct want_way *ret);
 };
 
-struct want_route {
-	struct prefix dst;
-	uint32_t metric; /* derived from the prefix: without it inserts are quadratic */
-	uint32_t via;    /* next hop on the tunnel, onlink; 0: unreachable */
-	uint32_t src;    /* preferred source; 0: none */
-};
-
-/* A route that the kernel may still have and that we cannot describe: its owner has not been heard
- * of since we started. Routes inside dst over this next hop stay, with the entries that they need.
- */
-struct keep_way {
-	struct prefix dst;
-	uint32_t via;
+/* Each way that changes is listed as it was and as it is. The first entry that mentions a kernel
+ * object says whether the object was wanted before, and how. */
+struct way_change {
+	bool before;
+	struct want_way way;
 };
 
 struct want_pod {
@@ -173,6 +177,15 @@ struct want_pod {
 	char alias[256];
 };
 
+static inline struct want_pod wire_pod_want(const struct wire_pod *pod)
+{
+	struct want_pod want = { .ip = pod->ip, .ipv6 = pod->ip6.len > 0, .pod_mac = pod->pod_mac };
+
+	memcpy(want.host_if, pod->host_if, sizeof(want.host_if));
+	memcpy(want.alias, pod->alias, sizeof(want.alias));
+	return want;
+}
+
 struct want_tunnel {
 	char name[IFNAME_LEN_MAX + 1];
 	uint32_t vni;
@@ -183,29 +196,8 @@ struct want_tunnel {
 	uint32_t dev_ifindex; /* underlay device */
 };
 
-struct want_peers { /* owns its arrays */
-	size_t n_fdb, n_neigh, n_routes, n_keep, n_members;
-	struct want_fdb *fdb;
-	struct want_neigh *neigh;
-	struct want_route *routes; /* peers' runs and unreachable ones, not pods' */
-	struct keep_way *keep;     /* do not overlap */
-	uint32_t *members;         /* underlay addresses VXLAN is accepted from */
-};
-
-static inline void want_peers_done(struct want_peers *peers)
-{
-	free(peers->fdb);
-	free(peers->neigh);
-	free(peers->routes);
-	free(peers->keep);
-	free(peers->members);
-	*peers = (struct want_peers){ 0 };
-}
-
-/* With neither `pods_only` nor `peers_only`, compare with the kernel now. */
 struct forward {
-	bool pods_only;   /* only `pods` has changed and is set; the next pass is early enough */
-	bool peers_only;  /* `pods` is not set, and the pass may wait for more changes */
+	bool peers_only;  /* only the ways have changed, and `pods` is not set */
 	bool peers_known; /* false (no ledger yet): remove nothing of what peers need */
 	bool have_tunnel; /* false: no underlay yet, leave the tunnel as it is */
 	struct want_tunnel tunnel;
@@ -215,13 +207,14 @@ struct forward {
 	struct prefix48 prefix6; /* every address and route has an IPv6 twin; or none */
 	bool masquerade, masquerade_nodes;
 	uint16_t port; /* TCP of peers; the tunnel's is its own */
+	size_t n_unreachable;
+	struct prefix unreachable[OWN_BLOCKS_MAX + 1];
 	size_t n_pods;
 	const struct want_pod
 		*pods; /* each: route, neighbour, sysctls, source rule, if its host end exists */
-	/* Many steps change peers between two passes, so the pass asks for the list. `ways` is the
-	 * core's, and gives the same list until the next want without `pods_only`. */
-	struct want_peers (*list_peers)(const void *ways);
-	const void *ways;
+	struct want_ways ways;
+	size_t n_changes; /* since the last ACTION_FORWARD; 0: any way may have changed */
+	const struct way_change *changes;
 };
 
 enum trace_level { TRACE_DEBUG, TRACE_INFO, TRACE_WARN, TRACE_ERR, TRACE_PEER };

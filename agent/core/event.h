@@ -262,13 +262,28 @@ enum drop_reason {
 	DROP_REASONS,
 };
 
+/* What another program changed, and a pass repaired. */
+enum drift_kind {
+	DRIFT_TUNNEL,   /* deleted, down, renamed; its MAC, MTU or modes */
+	DRIFT_UNDERLAY, /* the tunnel followed another device or address */
+	DRIFT_ADDRESS,
+	DRIFT_ROUTE,
+	DRIFT_NEIGHBOUR,
+	DRIFT_FDB,
+	DRIFT_HOST_END,
+	DRIFT_SYSCTL,
+	DRIFT_TABLE,
+	DRIFT_KINDS,
+};
+
 struct kernel_report {
-	uint32_t wanted, repaired, failed;
+	uint32_t wanted, failed;
+	uint32_t repaired[DRIFT_KINDS];
 	uint64_t dropped[DROP_REASONS];  /* packets */
 	char text[TEXT_LEN_MAX + 1];     /* the first failure, or empty */
 	char no_table[TEXT_LEN_MAX + 1]; /* why the nftables table is not as wanted, or empty */
 	char no_ipv6[TEXT_LEN_MAX + 1];  /* it is wanted: why it cannot work, and the cure */
-	bool no_tunnel;                  /* it is wanted, and `text` says why there is none */
+	bool no_tunnel;                  /* it is wanted, and `text` says why none is up */
 };
 
 struct event {

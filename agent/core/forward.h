@@ -9,23 +9,21 @@
  */
 #include "core/ways.h"
 
-enum forward_change {
-	FORWARD_PODS, /* a pod is wanted now, or no more */
-	FORWARD_NODE, /* our blocks or our underlay */
-	FORWARD_CHANGES,
-};
-
 struct forwarding {
 	struct ways ways;
-	uint64_t version, generation;  /* of the view that the ways follow */
-	bool changed[FORWARD_CHANGES]; /* since the last ACTION_FORWARD */
-	bool begun;                    /* there was one: it had everything */
-	bool node_ip_lost;             /* as it said */
+	uint64_t version, generation; /* of the view that the ways follow */
+	bool node_changed;            /* since the last ACTION_FORWARD */
+	bool begun;                   /* there was one: it had everything */
+	bool node_ip_lost;            /* as it said */
 };
 
 struct core;
 
-void forward_changed(struct core *core, enum forward_change what);
+/* After a change of our blocks, our underlay, or of pods other than by WIRE and UNWIRE. It costs a
+ * list of all pods, and an audit of the kernel. */
+void forward_node_changed(struct core *core);
+/* With each ACTION_WIRE. */
+void forward_pod_wired(struct core *core, uint32_t ip);
 /* After the record of this member came, changed or went. */
 void forward_member_changed(struct core *core, const struct uid *uid);
 /* After the view got a new version or was replaced. */
@@ -35,7 +33,5 @@ void forward_range_changed(struct core *core);
 void forward_family_changed(struct core *core);
 /* The ways equal those built from scratch. False only if this program is broken. */
 bool forward_is_sound(const struct core *core);
-/* Before WIRE and UNWIRE. */
-void forward_emit_pods(struct core *core);
 /* At the end of a step and never earlier: the action lends the ways as they are then. */
 void forward_emit(struct core *core);

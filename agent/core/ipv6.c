@@ -29,7 +29,7 @@ static void serve_prefix(struct core *core, struct prefix48 prefix)
 		return;
 	core->ipv6.prefix = prefix;
 	gossip_self_changed(core);
-	forward_changed(core, FORWARD_NODE);
+	forward_node_changed(core);
 	if (!prefix48_is_none(prefix))
 		out_trace(&core->out, TRACE_INFO, "ipalloc: pods also get IPv6 addresses from %s",
 			  prefix_text(core, prefix));

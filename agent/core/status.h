@@ -101,7 +101,7 @@ struct status_report {
 	struct status_keeper keeping;
 	uint32_t members, links_up, pods_up, blocks_own, addresses_free, addresses_resting,
 		blocks_free, blocks_total;
-	uint64_t kernel_passes, kernel_repaired;
+	uint64_t kernel_passes, kernel_repaired[DRIFT_KINDS];
 	uint64_t dropped[DROP_REASONS]; /* packets */
 	uint32_t kernel_wanted, kernel_failed;
 	const char *kernel_text;

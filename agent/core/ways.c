@@ -8,8 +8,7 @@
 #include "base/vec.h"
 #include "base/xalloc.h"
 
-#define HOPS        UINT32_C(0xa9fe0000) /* 169.254.0.0/16 */
-#define METRIC_LAST UINT32_MAX
+#define HOPS UINT32_C(0xa9fe0000) /* 169.254.0.0/16 */
 
 _Static_assert((int)BLOCKS_MAX <= (int)WAYS_NO_BLOCK, "a block's number has 16 bits");
 
@@ -22,41 +21,38 @@ void ways_init(struct ways *ways, const struct uid *self, struct prefix range)
 
 void ways_done(struct ways *ways)
 {
-	free(ways->unreachable);
+	free(ways->changes);
+	free(ways->macs);
 	free(ways->peers);
 	free(ways->blocks);
 }
 
-/* ---- the list */
+/* ---- what io/ sees */
 
-static int order_of(uint32_t a, uint32_t b)
+static size_t place_of_hop(const struct ways *ways, uint16_t hop)
 {
-	return a < b ? -1 : a > b;
+	return VEC_LOWER_BOUND(ways->n, i, ways->peers[i].hop < hop);
 }
 
-/* Only a broken keeper gives two rows one MAC. io/ then installs one of the two entries. */
-static int fdb_cmp(const void *a, const void *b)
+static struct way *holder_of(const struct ways *ways, uint16_t hop)
 {
-	const struct want_fdb *left = a, *right = b;
-	int order = memcmp(left->mac.b, right->mac.b, sizeof(left->mac.b));
+	size_t at = place_of_hop(ways, hop);
 
-	return order ? order : order_of(left->dst, right->dst);
+	return at < ways->n && ways->peers[at].hop == hop ? &ways->peers[at] : NULL;
 }
 
-/* For entries that begin with an address. */
-static int address_cmp(const void *a, const void *b)
+static uint64_t mac_key(const struct mac *mac, uint16_t hop)
 {
-	return order_of(*(const uint32_t *)a, *(const uint32_t *)b);
+	uint64_t key = 0;
+
+	for (size_t i = 0; i < sizeof(mac->b); i++)
+		key = key << 8 | mac->b[i];
+	return key << 16 | hop;
 }
 
-static int route_cmp(const void *a, const void *b)
+static size_t place_of_mac(const struct ways *ways, uint64_t key)
 {
-	const struct want_route *left = a, *right = b;
-	int order = order_of(left->dst.ip, right->dst.ip);
-
-	if (order == 0)
-		order = order_of(left->dst.len, right->dst.len);
-	return order ? order : order_of(left->metric, right->metric);
+	return VEC_LOWER_BOUND(ways->n, i, ways->macs[i] < key);
 }
 
 /* The size of the largest aligned run of one owner's blocks that contains this block. */
@@ -71,88 +67,127 @@ static uint32_t run_around(const struct ways *ways, uint32_t block)
 	return run;
 }
 
+static bool is_listed(const struct ways *ways, const struct way *way)
+{
+	return way &&
+	       (way->dst.len || (way->first != WAYS_NO_BLOCK && !uid_eq(&way->uid, &ways->self)));
+}
+
+static bool describe_way(const struct ways *ways, const struct way *way, struct want_way *ret)
+{
+	if (!is_listed(ways, way))
+		return false;
+	*ret = (struct want_way){ .number = (uint32_t)(way - ways->peers),
+				  .hop = HOPS | way->hop,
+				  .mac = uid_mac(&way->uid),
+				  .dst = way->dst };
+	return true;
+}
+
 /* The metric is fixed per prefix, since REPLACE matches (prefix, metric); different metrics keep
  * the kernel's hash chains short. */
-static void list_run(const struct ways *ways, const struct way *way, uint32_t first, uint32_t run,
-		     struct want_peers *list)
+static bool describe_run(const struct ways *ways, uint32_t block, struct want_way *ret)
 {
-	struct prefix dst = { .ip = ways->range.ip + first * BLOCK_SIZE,
-			      .len = (uint8_t)(BLOCK_LEN - __builtin_ctz(run)) };
-	struct want_route route = { .dst = dst,
-				    .metric = (first + 1) * 32 + dst.len,
-				    .via = HOPS | way->hop,
-				    .src = ways->node_ip };
+	uint16_t hop = ways->blocks[block].hop;
+	uint32_t run, first;
 
-	if (way->dst)
-		list->routes[list->n_routes++] = route;
-	else if (!uid_eq(&way->uid, &ways->self))
-		list->keep[list->n_keep++] = (struct keep_way){ .dst = dst, .via = route.via };
+	if (hop == 0 || !describe_way(ways, holder_of(ways, hop), ret))
+		return false;
+	run = run_around(ways, block);
+	first = block & ~(run - 1);
+	ret->number = (uint32_t)ways->n + first;
+	ret->run = (struct prefix){ .ip = ways->range.ip + first * BLOCK_SIZE,
+				    .len = (uint8_t)(BLOCK_LEN - __builtin_ctz(run)) };
+	ret->metric = (first + 1) * 32 + ret->run.len;
+	return true;
 }
 
-static size_t count_blocks(const struct ways *ways, bool with_address)
+static uint32_t blocks_in(struct prefix run)
 {
-	size_t n = 0;
-
-	for (size_t i = 0; i < ways->n; i++)
-		for (uint32_t block = ways->peers[i].first; block != WAYS_NO_BLOCK;
-		     block = ways->blocks[block].next)
-			n += (ways->peers[i].dst != 0) == with_address;
-	return n;
+	return UINT32_C(1) << (BLOCK_LEN - run.len);
 }
 
-static void list_routes(const struct ways *ways, struct want_peers *list)
-{
-	list->routes =
-		xcalloc(count_blocks(ways, true) + ways->n_unreachable, sizeof(*list->routes));
-	list->keep = xcalloc(count_blocks(ways, false), sizeof(*list->keep));
-	for (size_t i = 0; i < ways->n_unreachable; i++)
-		list->routes[list->n_routes++] =
-			(struct want_route){ .dst = ways->unreachable[i], .metric = METRIC_LAST };
-	for (size_t i = 0; i < ways->n; i++)
-		for (uint32_t block = ways->peers[i].first; block != WAYS_NO_BLOCK;) {
-			uint32_t run = run_around(ways, block);
-
-			list_run(ways, &ways->peers[i], block, run, list);
-			block = ways->blocks[block + run - 1].next;
-		}
-	qsort(list->routes, list->n_routes, sizeof(*list->routes), route_cmp);
-	qsort(list->keep, list->n_keep, sizeof(*list->keep), address_cmp);
-}
-
-static struct want_peers list_peers(const void *arg)
+static bool find_next(const void *arg, size_t *cursor, struct want_way *ret)
 {
 	const struct ways *ways = arg;
-	struct want_peers list = { 0 };
 
-	list_routes(ways, &list);
-	list.fdb = xcalloc(ways->n, sizeof(*list.fdb));
-	list.neigh = xcalloc(ways->n, sizeof(*list.neigh));
-	list.members = xcalloc(ways->n, sizeof(*list.members));
-	for (size_t i = 0; i < ways->n; i++) {
-		const struct way *way = &ways->peers[i];
-		struct mac mac = uid_mac(&way->uid);
+	while (*cursor < ways->n)
+		if (describe_way(ways, &ways->peers[(*cursor)++], ret))
+			return true;
+	for (; *cursor < ways->n + ways->n_blocks; ++*cursor)
+		if (describe_run(ways, (uint32_t)(*cursor - ways->n), ret)) {
+			*cursor += blocks_in(ret->run);
+			return true;
+		}
+	return false;
+}
 
-		if (!way->dst)
-			continue;
-		list.fdb[list.n_fdb++] = (struct want_fdb){ mac, way->dst };
-		list.neigh[list.n_neigh++] = (struct want_neigh){ HOPS | way->hop, mac };
-		list.members[list.n_members++] = way->dst;
-	}
-	qsort(list.fdb, list.n_fdb, sizeof(*list.fdb), fdb_cmp);
-	qsort(list.members, list.n_members, sizeof(*list.members), address_cmp);
-	return list;
+static bool find_by_hop(const void *ways, uint32_t hop, struct want_way *ret)
+{
+	return hop >> 16 == HOPS >> 16 && describe_way(ways, holder_of(ways, (uint16_t)hop), ret);
+}
+
+static bool find_by_mac(const void *arg, const struct mac *mac, struct want_way *ret)
+{
+	const struct ways *ways = arg;
+	uint64_t key = mac_key(mac, 0);
+	bool found = false;
+
+	for (size_t i = place_of_mac(ways, key);
+	     i < ways->n && ways->macs[i] >> 16 == key >> 16 && !(found && ret->dst.len); i++)
+		found |= describe_way(ways, holder_of(ways, (uint16_t)ways->macs[i]), ret);
+	return found;
+}
+
+static bool find_run(const void *arg, uint32_t ip, struct want_way *ret)
+{
+	const struct ways *ways = arg;
+
+	return prefix_has(ways->range, ip) &&
+	       describe_run(ways, (ip - ways->range.ip) / BLOCK_SIZE, ret);
 }
 
 void ways_lend(struct ways *ways, struct forward *ret)
 {
-	ret->ways = ways;
-	ret->list_peers = list_peers;
+	ret->ways = (struct want_ways){ ways, find_next, find_by_hop, find_by_mac, find_run };
+	ret->n_changes = ways->n_changes;
+	ret->changes = ways->changes;
+	ways->n_changes = 0;
 	ways->changed = false;
 }
 
-static bool is_listed(const struct ways *ways, const struct way *way)
+static void drop_changes(struct ways *ways)
 {
-	return way->dst || (way->first != WAYS_NO_BLOCK && !uid_eq(&way->uid, &ways->self));
+	free(ways->changes);
+	ways->changes = NULL;
+	ways->n_changes = ways->cap_changes = 0;
+}
+
+/* False: there are too many to list. */
+static bool add_change(struct ways *ways, const struct way_change *change)
+{
+	if (!ways->changed || ways->n_changes == WAYS_CHANGES_MAX)
+		drop_changes(ways);
+	if (ways->changed && ways->n_changes == 0)
+		return false;
+	ways->changed = true;
+	ways->changes = vec_reserve(ways->changes, &ways->cap_changes, ways->n_changes + 1,
+				    sizeof(*change));
+	ways->changes[ways->n_changes++] = *change;
+	return true;
+}
+
+/* Call it before and after each change of a peer or its blocks. */
+static void note_way(struct ways *ways, const struct way *way, bool before)
+{
+	struct way_change change = { .before = before };
+
+	if (!describe_way(ways, way, &change.way))
+		return;
+	for (uint32_t block = way->first; add_change(ways, &change) && block != WAYS_NO_BLOCK;) {
+		(void)describe_run(ways, block, &change.way);
+		block = ways->blocks[block + blocks_in(change.way.run) - 1].next;
+	}
 }
 
 /* ---- next hops */
@@ -175,18 +210,6 @@ static uint16_t next_hop(const struct uid *uid, uint32_t attempt)
 	if ((host & 0xff) == 0 || (host & 0xff) == 0xff || (host >> 8) == 1 || host == 0xa9fe)
 		return next_hop(uid, attempt + 0x100);
 	return (uint16_t)host;
-}
-
-static size_t place_of_hop(const struct ways *ways, uint16_t hop)
-{
-	return VEC_LOWER_BOUND(ways->n, i, ways->peers[i].hop < hop);
-}
-
-static struct way *holder_of(const struct ways *ways, uint16_t hop)
-{
-	size_t at = place_of_hop(ways, hop);
-
-	return at < ways->n && ways->peers[at].hop == hop ? &ways->peers[at] : NULL;
 }
 
 /* The first choice that no smaller uid holds. All rows of the ledger count, heard of or not: after
@@ -219,11 +242,24 @@ static void label_blocks(struct ways *ways, const struct way *way, uint16_t hop)
 static struct way extract_way(struct ways *ways, const struct way *way)
 {
 	struct way copy = *way;
+	struct mac mac = uid_mac(&way->uid);
 
-	ways->changed |= is_listed(ways, way);
+	note_way(ways, way, true);
 	label_blocks(ways, way, 0);
+	vec_close_gap(ways->macs, ways->n, place_of_mac(ways, mac_key(&mac, way->hop)),
+		      sizeof(*ways->macs));
 	vec_close_gap(ways->peers, ways->n--, (size_t)(way - ways->peers), sizeof(*way));
 	return copy;
+}
+
+static void insert_mac(struct ways *ways, const struct way *way)
+{
+	struct mac mac = uid_mac(&way->uid);
+	uint64_t key = mac_key(&mac, way->hop);
+	size_t at = place_of_mac(ways, key);
+
+	ways->macs = vec_open_gap(ways->macs, &ways->cap_macs, ways->n, at, sizeof(key));
+	ways->macs[at] = key;
 }
 
 /* A larger uid that holds the hop moves on to its own next choice. */
@@ -237,10 +273,11 @@ static void insert_way(struct ways *ways, struct way way)
 		size_t at = place_of_hop(ways, hop);
 
 		displaced = holder ? extract_way(ways, holder) : (struct way){ 0 };
+		insert_mac(ways, &way);
 		ways->peers = vec_open_gap(ways->peers, &ways->cap, ways->n++, at, sizeof(way));
 		ways->peers[at] = way;
 		label_blocks(ways, &way, hop);
-		ways->changed |= is_listed(ways, &way);
+		note_way(ways, &ways->peers[at], false);
 		way = displaced;
 	} while (displaced.hop);
 }
@@ -259,15 +296,16 @@ static const struct way *find_misplaced(const struct ways *ways)
 
 /* ---- changes */
 
-void ways_set_peer(struct ways *ways, const struct uid *uid, uint32_t dst)
+void ways_set_peer(struct ways *ways, const struct uid *uid, struct ip dst)
 {
 	struct way *way = find_way(ways, uid);
 
 	if (!way) {
 		insert_way(ways, (struct way){ .uid = *uid, .dst = dst, .first = WAYS_NO_BLOCK });
-	} else if (way->dst != dst) {
+	} else if (!ip_eq(&way->dst, &dst)) {
+		note_way(ways, way, true);
 		way->dst = dst;
-		ways->changed = true;
+		note_way(ways, way, false);
 	}
 }
 
@@ -299,27 +337,19 @@ void ways_set_block(struct ways *ways, uint32_t block, const struct uid *owner)
 	was = holder_of(ways, ways->blocks[block].hop);
 	if (was == is)
 		return;
-	if (was) {
-		ways->changed |= is_listed(ways, was);
+	note_way(ways, was, true);
+	note_way(ways, is, true);
+	if (was)
 		*link_to_block(ways, was, block) = ways->blocks[block].next;
-	}
 	ways->blocks[block].hop = is ? is->hop : 0;
 	if (is) {
 		uint16_t *link = link_to_block(ways, is, block);
 
 		ways->blocks[block].next = *link;
 		*link = (uint16_t)block;
-		ways->changed |= is_listed(ways, is);
 	}
-}
-
-void ways_set_node(struct ways *ways, uint32_t node_ip, size_t n, const struct prefix *unreachable)
-{
-	free(ways->unreachable);
-	ways->unreachable = xmemdup(unreachable, n * sizeof(*unreachable));
-	ways->n_unreachable = n;
-	ways->node_ip = node_ip;
-	ways->changed = true;
+	note_way(ways, was, false);
+	note_way(ways, is, false);
 }
 
 uint32_t ways_first_own(const struct ways *ways)
@@ -329,11 +359,19 @@ uint32_t ways_first_own(const struct ways *ways)
 	return way ? way->first : WAYS_NO_BLOCK;
 }
 
+static bool way_equal(const struct way *a, const struct way *b)
+{
+	return uid_eq(&a->uid, &b->uid) && ip_eq(&a->dst, &b->dst) && a->hop == b->hop &&
+	       a->first == b->first;
+}
+
 bool ways_equal(const struct ways *a, const struct ways *b)
 {
 	for (uint32_t i = 0; i < a->n_blocks; i++)
 		if (a->blocks[i].hop != b->blocks[i].hop)
 			return false;
-	return a->n == b->n &&
-	       (a->n == 0 || memcmp(a->peers, b->peers, a->n * sizeof(*a->peers)) == 0);
+	for (size_t i = 0; a->n == b->n && i < a->n; i++)
+		if (!way_equal(&a->peers[i], &b->peers[i]) || a->macs[i] != b->macs[i])
+			return false;
+	return a->n == b->n;
 }

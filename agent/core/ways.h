@@ -2,16 +2,16 @@
 #pragma once
 /*
  * The ways to all peers (protocol.md 3.10): next hop, address and blocks of each. forward.c sets
- * one peer or one block at a time, and a kernel pass asks for the list of all entries. The list
- * depends on what was set, never on the order: a restarted agent wants what the kernel has.
+ * one peer or one block at a time, and io/ looks them up one at a time. The result depends on what
+ * was set, never on the order: a restarted agent wants what the kernel has.
  */
 #include "core/action.h"
 
-enum { WAYS_NO_BLOCK = UINT16_MAX };
+enum { WAYS_NO_BLOCK = UINT16_MAX, WAYS_CHANGES_MAX = 2048 };
 
 struct way {
 	struct uid uid;
-	uint32_t dst;   /* its underlay address; 0: not known, the kernel may know more */
+	struct ip dst;  /* its underlay address; none: not known, the kernel may know more */
 	uint16_t hop;   /* the last 16 bits of its next hop, never 0 */
 	uint16_t first; /* of its blocks, the lowest */
 };
@@ -19,34 +19,32 @@ struct way {
 struct ways {
 	struct uid self;
 	struct prefix range;
-	uint32_t node_ip;
-	size_t n, cap;
+	size_t n, cap, cap_macs;
 	struct way *peers; /* owned; in order of hop */
+	uint64_t *macs;    /* owned; ascending: of each peer its MAC, then 16 bits of hop */
 	uint32_t n_blocks;
 	struct ways_block {
-		uint16_t hop;  /* of its owner; 0: none */
-		uint16_t next; /* block of that owner */
-	} * blocks;            /* owned */
-	size_t n_unreachable;
-	struct prefix *unreachable; /* owned */
-	bool changed;               /* the list, since ways_lend() */
+		uint16_t hop;          /* of its owner; 0: none */
+		uint16_t next;         /* block of that owner */
+	} * blocks;                    /* owned */
+	bool changed;                  /* since ways_lend() */
+	size_t n_changes, cap_changes; /* 0 though changed: there were too many */
+	struct way_change *changes;    /* owned */
 };
 
 void ways_init(struct ways *ways, const struct uid *self, struct prefix range);
 void ways_done(struct ways *ways);
 
 /* Adds the peer if it is new. */
-void ways_set_peer(struct ways *ways, const struct uid *uid, uint32_t dst);
+void ways_set_peer(struct ways *ways, const struct uid *uid, struct ip dst);
 /* Reads all peers: one of them may have wanted the next hop that becomes free. */
 void ways_remove_peer(struct ways *ways, const struct uid *uid);
 /* An owner that is NULL, or no peer, is none. */
 void ways_set_block(struct ways *ways, uint32_t block, const struct uid *owner);
-/* Sets the preferred source of all routes, and replaces the unreachable routes. */
-void ways_set_node(struct ways *ways, uint32_t node_ip, size_t n, const struct prefix *unreachable);
 
 /* This node's lowest block, or WAYS_NO_BLOCK; blocks[].next leads to the others. */
 uint32_t ways_first_own(const struct ways *ways);
 /* Of one range: the same peers, with the same addresses, next hops and blocks. */
 bool ways_equal(const struct ways *a, const struct ways *b);
-/* Sets ret->ways and ret->list_peers. */
+/* Sets ret->ways, and ret->changes, which are valid until the next change. */
 void ways_lend(struct ways *ways, struct forward *ret);

@@ -3,12 +3,14 @@
 /*
  * Keeps the kernel's part of the data plane as the core wants it (struct forward).
  *
- * One pass reads the kernel's state, compares it, and sends the difference: the tunnel, its FDB,
- * neighbours and routes, the node's address, pods' host ends with their routes and neighbours,
- * forwarding per device, and the nftables table (nft.h). Start, repair, restart and upgrade all use
- * this code. A pass adds and replaces before it removes, and never deletes an object to add it
- * again. It touches only Weft's objects: routes of protocol 87, everything on weft-vx and on wf*
- * links, and table inet weft. A pass without differences sends nothing.
+ * That is the tunnel, its FDB, neighbours and routes, the node's address, pods' host ends with
+ * routes and neighbours, forwarding per device, and the nftables table (nft.h). A pass sends the
+ * difference between the want and what the kernel has. For changes of peers, it takes the want
+ * before them as what the kernel has, and costs what changed. An audit is a pass that reads
+ * everything: start, repair, restart and upgrade all use it. A pass adds and replaces before it
+ * removes, and never deletes an object to add it again. It touches only Weft's objects: routes of
+ * protocol 87, everything on weft-vx and on wf* links, and table inet weft. A pass without
+ * differences sends nothing.
  *
  * Runs on the loop's thread and needs CAP_NET_ADMIN only. A failed pass is reported, not returned
  * as an error: the caller informs the core and tries again.
@@ -26,14 +28,27 @@ struct nft;
 int kernel_new(struct log *log, struct kernel **ret, struct err *err);
 void kernel_free(struct kernel *kernel);
 
-/* Sets the wanted state for the next passes. Copies the pods and borrows the ways, which
- * only kernel_pass() reads. Add a pod before the first pass after its wiring, or that pass removes
- * the pod's route. */
+/* Sets the wanted state. Copies the pods and borrows the ways, which passes and kernel_events()
+ * read. */
 void kernel_want(struct kernel *kernel, const struct forward *forward);
+/* Call these before a pod is wired or unwired. They need no pass. */
+void kernel_want_pod(struct kernel *kernel, const struct wire_pod *pod);
+void kernel_forget_pod(struct kernel *kernel, const char *host_if);
 
-/* Runs one pass; does nothing before the first kernel_want(). Call it after kernel_want(), after
- * kernel_events() reported `drift`, and every 60 s. */
-void kernel_pass(struct kernel *kernel, struct kernel_report *ret);
+enum kernel_due {
+	KERNEL_DUE_NOTHING,
+	KERNEL_DUE_CHANGES,
+	KERNEL_DUE_AUDIT, /* after drift or many changes; the caller may let it wait for more */
+	KERNEL_DUE_NODE,  /* an audit, for a want that is not `peers_only` */
+};
+
+/* What the next pass will do. Ask after kernel_want(), after `drift`, and after a pass. */
+enum kernel_due kernel_due(const struct kernel *kernel);
+/* Makes the next pass an audit. Call it every 60 s, and to retry after a failure. */
+void kernel_audit(struct kernel *kernel);
+/* Returns true if it was an audit. With nothing due it only reads the table's counters; before the
+ * first kernel_want() it does nothing. */
+bool kernel_pass(struct kernel *kernel, struct kernel_report *ret);
 
 /* The number of changes that the last pass sent: 0 if all was as wanted. */
 uint32_t kernel_sent(const struct kernel *kernel);
@@ -44,14 +59,13 @@ uint32_t kernel_sent(const struct kernel *kernel);
 int kernel_events_fd(const struct kernel *kernel);
 
 struct kernel_news {
-	bool drift;    /* another program changed an object of ours: kernel_pass() */
+	bool drift;    /* another program changed an object of ours: kernel_due() */
 	bool underlay; /* an address, link or route changed that may move it: host_underlay() */
-	bool pods;     /* host ends vanished: kernel_pods(), EVENT_HOST_ENDS */
-	/* The host ends that vanished: their names, which may be used again from now on, and their
-	 * numbers, which the kernel does not reuse. Valid until the next call. */
+	bool pods;     /* notifications were lost, so any host end may have vanished */
+	/* The numbers of host ends that vanished; their names may be used again from now on. Valid
+	 * until the next call. */
 	size_t n_gone;
-	const char (*gone)[IFNAME_LEN_MAX + 1];
-	const uint32_t *gone_ifindex;
+	const uint32_t *gone;
 };
 
 /* Reads pending notifications without waiting. If more are left, the descriptor stays readable. */

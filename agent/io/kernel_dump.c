@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "io/kernel_state.h"
 
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 
+#include "base/text.h"
 #include "base/vec.h"
 #include "weft/net.h"
 
@@ -54,6 +56,28 @@ static void take_link(void *arg, const struct nlmsghdr *message)
 		have->n++;
 }
 
+/* A renamed tunnel is still the tunnel, and holds its VNI and port. Its number or MAC tells. */
+static void find_renamed_tunnel(struct kernel_have *have, const struct kernel *kernel)
+{
+	const struct want_tunnel *want = &kernel->want.tunnel;
+	struct rtnl_link *found = NULL;
+
+	for (size_t i = 0; i < have->n; i++) {
+		struct rtnl_link *link = &have->links[i];
+
+		if (strcmp(link->name, want->name) == 0)
+			return;
+		if (strcmp(link->kind, "vxlan") == 0 &&
+		    (link->ifindex == kernel->tunnel ||
+		     memcmp(&link->mac, &want->mac, sizeof(want->mac)) == 0))
+			found = link;
+	}
+	if (!found)
+		return;
+	memcpy(found->name, want->name, sizeof(found->name));
+	found->renamed = true;
+}
+
 static void forget_links(void *arg)
 {
 	((struct kernel_have *)arg)->n = 0;
@@ -71,6 +95,8 @@ int kernel_dump_links(struct netlink *nl, const char *tunnel, struct kernel_have
 	result = rtnl_dump_links(nl, take_link, forget_links, have, err);
 	if (result < 0)
 		return result;
+	if (have->expected)
+		find_renamed_tunnel(have, have->expected);
 	if (have->n > 0)
 		qsort(have->links, have->n, sizeof(*have->links), compare_names);
 	have->ours = vec_reserve(have->ours, &have->cap_ours, have->n + 1, sizeof(*have->ours));
@@ -92,100 +118,153 @@ int kernel_dump_links(struct netlink *nl, const char *tunnel, struct kernel_have
 	return 0;
 }
 
-/* Of several objects with one key the first counts, as in kernel_state_sort(). */
-static void note_item(struct kernel_have *have, enum kernel_kind kind, const void *item)
-{
-	union kernel_item expected;
-	size_t at = have->expected ? kernel_peers_find(have->expected, kind, item, &expected)
-				   : KERNEL_PEERS_NONE;
+/* ---- items */
 
-	if (at != KERNEL_PEERS_NONE && kernel_item_same(kind, &expected, item))
-		bitmap_set(&have->as_expected[kind], at);
-	else if (at == KERNEL_PEERS_NONE || !bitmap_test(&have->as_expected[kind], at))
-		kernel_state_add(&have->state, kind, item);
+/* Spares the routes of peers that we have not heard of yet, with their neighbours and forwarding
+ * entries. Routes are read first. */
+static bool spare_item(struct kernel_have *have, const struct kernel_item *item)
+{
+	struct bitmap *hops = &have->expected->spared;
+	struct want_way way;
+
+	if (!kernel_way_of(have->expected, item, &way) || way.dst.len)
+		return false;
+	if (item->kind == KERNEL_ROUTES) {
+		if (ip_to4(&item->route.via) != way.hop || item->route.dst.len < way.run.len)
+			return false;
+		bitmap_set(hops, way.hop & UINT16_MAX);
+		return true;
+	}
+	if (!bitmap_test(hops, way.hop & UINT16_MAX) ||
+	    memcmp(&item->neigh.mac, &way.mac, sizeof(way.mac)) != 0)
+		return false;
+	if (item->kind == KERNEL_FDB && item->neigh.dst.len) {
+		have->spared = vec_reserve(have->spared, &have->cap_spared, have->n_spared + 1,
+					   sizeof(*have->spared));
+		have->spared[have->n_spared++] = item->neigh.dst;
+	}
+	return true;
 }
 
-static void forget_kind(struct kernel_have *have, enum kernel_kind kind)
+/* Keeps the node's address while we do not know it, and the peers' objects while we have no ledger
+ * or the tunnel is down. */
+static bool keep_item(struct kernel_have *have, const struct kernel_item *item)
 {
-	have->state.arrays[kind].n = 0;
-	bitmap_done(&have->as_expected[kind]);
+	const struct kernel *kernel = have->expected;
+
+	if (have->tunnel == 0 || kernel_item_link(item) != have->tunnel)
+		return false;
+	if (item->kind == KERNEL_ADDRESSES)
+		return kernel->want.node_ip == 0 && !kernel->want.node_ip_lost;
+	return !kernel->want.peers_known || !kernel->tunnel_is_up || spare_item(have, item);
 }
 
-static void take_address(void *arg, const struct nlmsghdr *message)
+static void note_item(struct kernel_have *have, const struct kernel_item *item)
+{
+	struct kernel_wanted wanted;
+	bool is_wanted = have->expected && kernel_wanted_find(have->expected, item, &wanted);
+
+	if (is_wanted && kernel_item_same(&wanted.item, item))
+		bitmap_set(&have->as_wanted[item->kind], wanted.slot);
+	else if (is_wanted || !have->expected || !keep_item(have, item))
+		kernel_state_add(&have->state, item);
+}
+
+/* A longer prefix wins against our route, and so does a metric that is not higher. */
+static void note_foreign_route(struct kernel_have *have, const struct kernel_item *item)
+{
+	struct kernel *kernel = have->expected;
+	const struct rtnl_route *route = &item->route;
+	struct kernel_wanted wanted;
+	struct kernel_item ours = *item;
+	struct want_way way;
+	char name[128], theirs[TEXT_PREFIX_MAX];
+
+	if (!kernel || !kernel_in_range(kernel, route))
+		return;
+	kernel->has_foreign_routes = true;
+	if (kernel_way_of(kernel, item, &way) &&
+	    (route->dst.len > way.run.len ||
+	     (route->dst.len == way.run.len && route->metric <= way.metric)))
+		ours.route = (struct rtnl_route){ .dst = ip_prefix_from4(way.run),
+						  .metric = way.metric };
+	if (have->shadowing.code || !kernel_wanted_find(kernel, &ours, &wanted) ||
+	    wanted.item.route.type != RTN_UNICAST)
+		return;
+	kernel_item_name(&wanted.item, name, sizeof(name));
+	text_prefix(theirs, ip_to4(&route->dst.ip), route->dst.len);
+	err_refuse(&have->shadowing, EEXIST,
+		   "%s: another program's route to %s is in the way: remove it with 'ip route del "
+		   "%s proto %u'",
+		   name, theirs, theirs, route->protocol);
+}
+
+static void take_item(void *arg, const struct nlmsghdr *message)
 {
 	struct kernel_have *have = arg;
-	struct rtnl_address address;
+	struct kernel_item item;
 
-	if (rtnl_read_address(message, &address) && kernel_is_ours(have, address.ifindex))
-		note_item(have, KERNEL_ADDRESSES, &address);
+	if (!kernel_item_read(message, &item) || !kernel_item_is_managed(&item))
+		return;
+	if (item.kind == KERNEL_ROUTES && item.route.protocol != RTNL_PROTOCOL_WEFT) {
+		note_foreign_route(have, &item);
+	} else if (kernel_item_returns(&item)) {
+		/* The kernel creates these by itself: a wanted entry simply replaces them. */
+		if (have->expected)
+			kernel_pods_learn(&have->expected->pods, &item.neigh);
+	} else if (item.kind == KERNEL_ROUTES || kernel_is_ours(have, kernel_item_link(&item))) {
+		note_item(have, &item);
+	}
 }
 
-static void take_route(void *arg, const struct nlmsghdr *message)
+/* Kinds are read one after the other. */
+static void forget_kind(void *arg)
 {
 	struct kernel_have *have = arg;
-	struct rtnl_route route;
 
-	if (rtnl_read_route(message, &route) && route.protocol == RTNL_PROTOCOL_WEFT &&
-	    route.table == RT_TABLE_MAIN)
-		note_item(have, KERNEL_ROUTES, &route);
+	while (have->state.n > 0 && have->state.items[have->state.n - 1].kind == have->reading)
+		have->state.n--;
+	bitmap_done(&have->as_wanted[have->reading]);
+	if (have->reading == KERNEL_FDB)
+		have->n_spared = 0;
 }
 
-/* Skip entries that the kernel creates by itself: a wanted entry simply replaces them. */
-static void take_neigh(void *arg, const struct nlmsghdr *message)
+static int dump_kind(struct netlink *nl, struct kernel_have *have, enum kernel_kind kind,
+		     struct err *err)
 {
-	struct kernel_have *have = arg;
-	struct rtnl_neigh neigh;
+	struct kernel *kernel = have->expected;
+	/* The host may have a million routes, so the kernel filters them if that is enough. */
+	uint8_t protocol = kernel && kernel->has_foreign_routes ? 0 : RTNL_PROTOCOL_WEFT;
+	int result;
 
-	if (rtnl_read_neigh(message, &neigh) && neigh.family == AF_INET &&
-	    (neigh.state & NUD_PERMANENT) && kernel_is_ours(have, neigh.ifindex))
-		note_item(have, KERNEL_NEIGHS, &neigh);
-}
-
-static void take_fdb(void *arg, const struct nlmsghdr *message)
-{
-	struct kernel_have *have = arg;
-	struct rtnl_neigh neigh;
-
-	if (rtnl_read_neigh(message, &neigh) && neigh.family == AF_BRIDGE &&
-	    neigh.ifindex == have->tunnel)
-		note_item(have, KERNEL_FDB, &neigh);
-}
-
-static void forget_addresses(void *arg)
-{
-	forget_kind(arg, KERNEL_ADDRESSES);
-}
-
-static void forget_routes(void *arg)
-{
-	forget_kind(arg, KERNEL_ROUTES);
-}
-
-static void forget_neighs(void *arg)
-{
-	forget_kind(arg, KERNEL_NEIGHS);
-}
-
-static void forget_fdb(void *arg)
-{
-	forget_kind(arg, KERNEL_FDB);
+	have->reading = kind;
+	forget_kind(have);
+	if (kind == KERNEL_ADDRESSES)
+		return rtnl_dump_addresses(nl, AF_INET, take_item, forget_kind, have, err);
+	if (kind == KERNEL_NEIGHS)
+		return rtnl_dump_neighs(nl, AF_INET, 0, take_item, forget_kind, have, err);
+	if (kind == KERNEL_FDB)
+		return have->tunnel ? rtnl_dump_neighs(nl, AF_BRIDGE, have->tunnel, take_item,
+						       forget_kind, have, err)
+				    : 0;
+	if (kernel)
+		kernel->has_foreign_routes = false;
+	result = rtnl_dump_routes(nl, AF_INET, protocol, take_item, forget_kind, have, err);
+	if (kernel && result < 0)
+		kernel->has_foreign_routes = true;
+	return result;
 }
 
 int kernel_dump_state(struct netlink *nl, struct kernel_have *have, struct err *err)
 {
-	int result;
+	int result = 0;
 
-	for (int kind = 0; kind < KERNEL_KINDS; kind++)
-		forget_kind(have, (enum kernel_kind)kind);
-	result = rtnl_dump_addresses(nl, AF_INET, take_address, forget_addresses, have, err);
-	if (result == 0)
-		result = rtnl_dump_routes(nl, AF_INET, RTNL_PROTOCOL_WEFT, take_route,
-					  forget_routes, have, err);
-	if (result == 0)
-		result = rtnl_dump_neighs(nl, AF_INET, 0, take_neigh, forget_neighs, have, err);
-	if (result == 0 && have->tunnel != 0)
-		result = rtnl_dump_neighs(nl, AF_BRIDGE, have->tunnel, take_fdb, forget_fdb, have,
-					  err);
+	have->state.n = 0;
+	have->shadowing.code = 0;
+	if (have->expected)
+		bitmap_done(&have->expected->spared);
+	for (int kind = KERNEL_KINDS; result == 0 && kind-- > 0;)
+		result = dump_kind(nl, have, (enum kernel_kind)kind, err);
 	kernel_state_sort(&have->state);
 	return result;
 }
@@ -193,9 +272,10 @@ int kernel_dump_state(struct netlink *nl, struct kernel_have *have, struct err *
 void kernel_have_done(struct kernel_have *have)
 {
 	for (int kind = 0; kind < KERNEL_KINDS; kind++)
-		bitmap_done(&have->as_expected[kind]);
+		bitmap_done(&have->as_wanted[kind]);
 	free(have->links);
 	free(have->ours);
+	free(have->spared);
 	kernel_state_done(&have->state);
 	*have = (struct kernel_have){ 0 };
 }

@@ -1,4 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Judges notifications against the want. The kernel removes routes and neighbours silently, when
+ * their link goes down or their source address goes. So drift is repaired by an audit, also if a
+ * later notification looks right. A pod can cause no audit: its neighbour is restored alone.
+ */
 #include "io/kernel_state.h"
 
 #include <errno.h>
@@ -13,166 +18,140 @@
 /* At most so many datagrams in one call, so that a flood of notifications cannot block the loop. */
 enum { DATAGRAMS_MAX = 512 };
 
-struct listening {
-	struct kernel *kernel;
-	struct kernel_news *news;
-};
-
 int kernel_events_fd(const struct kernel *kernel)
 {
 	return kernel->epoll;
 }
 
+static void note_drift(struct kernel *kernel, struct kernel_news *news)
+{
+	kernel_doubt(kernel);
+	news->drift = true;
+}
+
+static bool is_our_link(const struct kernel *kernel, uint32_t ifindex)
+{
+	return ifindex != 0 && (ifindex == kernel->tunnel || kernel_pod_on(&kernel->pods, ifindex));
+}
+
+/* The underlay's device, or the default route's. */
+static bool is_card(const struct kernel *kernel, uint32_t ifindex)
+{
+	return ifindex == kernel->way_out ||
+	       (kernel->want.have_tunnel && ifindex == kernel->want.tunnel.dev_ifindex);
+}
+
 /* ---- links */
 
-static void note_gone(struct kernel *kernel, struct kernel_news *news, const struct rtnl_link *link)
+/* A new host end is reported once before it gets its alias. */
+static bool has_other_alias(const struct kernel_pod *pod, const struct rtnl_link *link)
 {
-	size_t n = kernel->n_gone++;
-
-	kernel->gone = vec_reserve(kernel->gone, &kernel->cap_gone, n + 1, sizeof(*kernel->gone));
-	kernel->gone_ifindex = vec_reserve(kernel->gone_ifindex, &kernel->cap_gone_ifindex, n + 1,
-					   sizeof(*kernel->gone_ifindex));
-	memcpy(kernel->gone[n], link->name, sizeof(*kernel->gone));
-	kernel->gone_ifindex[n] = link->ifindex;
-	news->pods = true;
+	return pod->want.alias[0] && strcmp(pod->want.alias, link->alias) != 0;
 }
 
-static bool tunnel_differs(const struct kernel *kernel, const struct rtnl_link *link)
+/* A host end that ends goes down first, so it is only a suspect until the next pass. */
+static void heard_host_end(struct kernel *kernel, const struct rtnl_link *link, bool gone)
 {
-	const struct want_tunnel *want = &kernel->want.tunnel;
+	struct kernel_pod *pod = kernel_pod_named(&kernel->pods, link->name);
 
-	return kernel->want.have_tunnel &&
-	       (link->mtu != want->mtu || !(link->flags & IFF_UP) ||
-		strcmp(link->name, want->name) != 0 ||
-		memcmp(link->mac.b, want->mac.b, sizeof(link->mac.b)) != 0);
-}
-
-/* Judge a link after the last notification. A link goes through states while it is created, and its
- * routes and neighbours go before the link itself. */
-static struct kernel_suspect *suspect(struct kernel *kernel, uint32_t ifindex)
-{
-	size_t i = 0;
-
-	while (i < kernel->n_suspects && kernel->suspects[i].ifindex != ifindex)
-		i++;
-	if (i == kernel->n_suspects) {
-		kernel->suspects = vec_reserve(kernel->suspects, &kernel->cap_suspects, i + 1,
-					       sizeof(*kernel->suspects));
-		kernel->suspects[kernel->n_suspects++] = (struct kernel_suspect){ ifindex };
+	if (gone) {
+		kernel->gone = vec_reserve(kernel->gone, &kernel->cap_gone, kernel->n_gone + 1,
+					   sizeof(*kernel->gone));
+		kernel->gone[kernel->n_gone++] = link->ifindex;
 	}
-	return &kernel->suspects[i];
-}
-
-static bool any_suspect(const struct kernel *kernel)
-{
-	for (size_t i = 0; i < kernel->n_suspects; i++)
-		if (kernel->suspects[i].link || kernel->suspects[i].other)
-			return true;
-	return false;
+	if (!pod)
+		return;
+	if (gone || pod->ifindex != link->ifindex)
+		kernel_pods_set_link(&kernel->pods, pod, gone ? 0 : link->ifindex);
+	else if (link->renamed || !(link->flags & IFF_UP) || has_other_alias(pod, link))
+		kernel_pods_suspect(&kernel->pods, pod, true);
 }
 
 static void heard_link(struct kernel *kernel, const struct nlmsghdr *message,
 		       struct kernel_news *news)
 {
-	uint32_t underlay = kernel->want.have_tunnel ? kernel->want.tunnel.dev_ifindex : 0;
+	const struct want_tunnel *tunnel = &kernel->want.tunnel;
 	bool gone = message->nlmsg_type == RTM_DELLINK;
 	struct rtnl_link link;
 
 	if (!rtnl_read_link(message, &link))
 		return;
-	if (rtnl_is_host_end(link.name) && gone) {
-		*suspect(kernel, link.ifindex) = (struct kernel_suspect){ link.ifindex };
-		note_gone(kernel, news, &link);
-	} else if (rtnl_is_host_end(link.name)) {
-		suspect(kernel, link.ifindex)->link = link.renamed || !(link.flags & IFF_UP);
-	} else if (link.ifindex == kernel->have.tunnel) {
-		suspect(kernel, link.ifindex)->link = gone || tunnel_differs(kernel, &link);
-	} else if (underlay == 0 || link.ifindex == underlay ||
-		   link.ifindex == kernel->have.way_out) {
-		news->underlay = true;
+	if (rtnl_is_host_end(link.name)) {
+		heard_host_end(kernel, &link, gone);
+	} else if (link.ifindex == kernel->tunnel) {
+		if (gone || !(link.flags & IFF_UP) == kernel->tunnel_is_up ||
+		    kernel_tunnel_differs(kernel, &link))
+			note_drift(kernel, news);
+	} else {
+		news->underlay |= !kernel->want.have_tunnel || is_card(kernel, link.ifindex);
+		if (is_card(kernel, link.ifindex) || strcmp(link.name, tunnel->name) == 0 ||
+		    link.vxlan.port == tunnel->port)
+			note_drift(kernel, news);
 	}
 }
 
 /* ---- addresses, routes, neighbours */
 
-/* A wanted object is missing, or an object of ours is not wanted. */
-static bool is_drift(const struct kernel *kernel, enum kernel_kind kind, const void *item,
-		     bool gone)
+/* ARP changes a pod's neighbour, and the kernel drops it with the pod's carrier: all that is right.
+ * It is restored if the pod does not answer, or if a program deletes or changes it. */
+static void heard_pod_neigh(struct kernel *kernel, const struct nlmsghdr *message,
+			    const struct kernel_item *item, const struct kernel_item *wanted,
+			    struct kernel_news *news)
 {
-	union kernel_item room;
-	const void *wanted = kernel_wanted_find(&kernel->wanted, kind, item, &room);
+	bool by_program = message->nlmsg_pid != 0, failed = item->neigh.state & NUD_FAILED;
 
-	if (gone)
-		return wanted && !kernel_item_returns(kind, wanted);
-	return !wanted || !kernel_item_same(kind, wanted, item);
-}
-
-static void heard_address(struct kernel *kernel, const struct nlmsghdr *message,
-			  struct kernel_news *news)
-{
-	struct rtnl_address address;
-
-	if (!rtnl_read_address(message, &address))
+	if (message->nlmsg_type == RTM_DELNEIGH)
 		return;
-	if (!kernel_is_ours(&kernel->have, address.ifindex))
-		news->underlay = true;
-	else if (address.ip.len == 4 &&
-		 is_drift(kernel, KERNEL_ADDRESSES, &address, message->nlmsg_type == RTM_DELADDR))
-		suspect(kernel, address.ifindex)->other = true;
-}
-
-static void heard_route(struct kernel *kernel, const struct nlmsghdr *message,
-			struct kernel_news *news)
-{
-	bool gone = message->nlmsg_type == RTM_DELROUTE;
-	struct rtnl_route route;
-
-	if (!rtnl_read_route(message, &route) || route.table != RT_TABLE_MAIN)
-		return;
-	if (route.dst.len == 0) {
-		news->underlay = true;
-		news->drift |= route.dst.ip.len == 4;
-		return;
+	if (!failed && !by_program) {
+		kernel_pods_learn(&kernel->pods, &item->neigh);
+	} else if (failed ||
+		   memcmp(&item->neigh.mac, &wanted->neigh.mac, sizeof(struct mac)) != 0) {
+		kernel_note_change(kernel,
+				   (struct kernel_change){ .item = *item, .drift = by_program });
+		news->drift = true;
 	}
-	if (route.dst.ip.len != 4)
-		return;
-	/* A route of another program with the same key has replaced ours. */
-	if ((route.protocol == RTNL_PROTOCOL_WEFT ||
-	     kernel_wanted_has(&kernel->wanted, KERNEL_ROUTES, &route)) &&
-	    is_drift(kernel, KERNEL_ROUTES, &route, gone))
-		suspect(kernel, route.oif)->other = true;
 }
 
-/* Remember the link: the next packet makes the kernel ask again, and a dump then shows a neighbour
- * that is being asked for the first time. */
-static void note_mute(struct kernel *kernel, uint32_t ifindex)
+static bool is_drift(struct kernel *kernel, const struct kernel_item *item, bool gone)
 {
-	if (kernel_is_mute(kernel, ifindex))
-		return;
-	kernel->mute = vec_reserve(kernel->mute, &kernel->cap_mute, kernel->n_mute + 1,
-				   sizeof(*kernel->mute));
-	kernel->mute[kernel->n_mute++] = ifindex;
+	if (item->kind == KERNEL_ROUTES && item->route.protocol != RTNL_PROTOCOL_WEFT) {
+		kernel->has_foreign_routes |= kernel_in_range(kernel, &item->route);
+		return kernel_in_range(kernel, &item->route);
+	}
+	if (gone || kernel_item_returns(item))
+		return false; /* the kernel adds and removes such neighbours by itself */
+	return item->kind == KERNEL_ROUTES || is_our_link(kernel, kernel_item_link(item));
 }
 
-static void heard_neigh(struct kernel *kernel, const struct nlmsghdr *message)
+static void heard_item(struct kernel *kernel, const struct nlmsghdr *message,
+		       struct kernel_news *news)
 {
-	bool gone = message->nlmsg_type == RTM_DELNEIGH;
-	struct rtnl_neigh neigh;
-	enum kernel_kind kind;
+	uint16_t type = message->nlmsg_type;
+	bool gone = type == RTM_DELADDR || type == RTM_DELROUTE || type == RTM_DELNEIGH, drift;
+	struct kernel_wanted wanted;
+	struct kernel_item item;
 
-	if (!rtnl_read_neigh(message, &neigh) || neigh.family == AF_INET6)
+	if (!kernel_item_read(message, &item))
 		return;
-	kind = neigh.family == AF_BRIDGE ? KERNEL_FDB : KERNEL_NEIGHS;
-	/* The kernel adds and removes such entries by itself; only those in place of ours
-	 * matter. */
-	if (!kernel_is_ours(&kernel->have, neigh.ifindex) ||
-	    (!gone && !(neigh.state & NUD_PERMANENT) &&
-	     !kernel_wanted_has(&kernel->wanted, kind, &neigh)))
+	if (item.kind == KERNEL_ADDRESSES && !is_our_link(kernel, item.address.ifindex))
+		news->underlay = true;
+	if (item.kind == KERNEL_ROUTES && item.route.dst.len == 0)
+		news->underlay = true;
+	if (!kernel_item_is_managed(&item))
 		return;
-	if (!gone && (neigh.state & NUD_FAILED) && neigh.ifindex != kernel->have.tunnel)
-		note_mute(kernel, neigh.ifindex);
-	if (is_drift(kernel, kind, &neigh, gone) || kernel_is_mute(kernel, neigh.ifindex))
-		suspect(kernel, neigh.ifindex)->other = true;
+	if (item.kind == KERNEL_ROUTES && item.route.dst.len == 0) {
+		drift = true;
+	} else if (!kernel_wanted_find(kernel, &item, &wanted)) {
+		drift = is_drift(kernel, &item, gone);
+	} else if (kernel_item_returns(&wanted.item) && kernel_item_returns(&item)) {
+		heard_pod_neigh(kernel, message, &item, &wanted.item, news);
+		return;
+	} else {
+		drift = is_drift(kernel, &item, true) || gone ||
+			!kernel_item_same(&wanted.item, &item);
+	}
+	if (drift)
+		note_drift(kernel, news);
 }
 
 /* ---- settings of devices */
@@ -190,77 +169,62 @@ static void heard_setting(struct kernel *kernel, const struct nlmsghdr *message,
 		return; /* all settings at once: the device is new */
 	ifindex = attr_u32(at[NETCONFA_IFINDEX], 0);
 	if (attr_u32(at[NETCONFA_FORWARDING], 1) == 0 &&
-	    (kernel_is_ours(&kernel->have, ifindex) || ifindex == kernel->have.way_out ||
-	     (kernel->want.have_tunnel && ifindex == kernel->want.tunnel.dev_ifindex)))
-		news->drift = true;
-	if ((at[NETCONFA_RP_FILTER] || at[NETCONFA_PROXY_NEIGH]) &&
-	    kernel_is_ours(&kernel->have, ifindex))
-		news->drift = true;
+	    (is_our_link(kernel, ifindex) || is_card(kernel, ifindex)))
+		note_drift(kernel, news);
+	if ((at[NETCONFA_RP_FILTER] || at[NETCONFA_PROXY_NEIGH]) && is_our_link(kernel, ifindex))
+		note_drift(kernel, news);
 }
 
 /* ---- the monitor */
 
-static void heard_rtnetlink(struct listening *listening, const struct nlmsghdr *message)
+static void heard_rtnetlink(struct kernel *kernel, const struct nlmsghdr *message,
+			    struct kernel_news *news)
 {
-	struct kernel *kernel = listening->kernel;
+	uint16_t type = message->nlmsg_type;
 
-	if (message->nlmsg_pid == kernel->route.portid && message->nlmsg_type != RTM_DELLINK)
+	if (type == RTM_NEWLINK || type == RTM_DELLINK)
+		heard_link(kernel, message, news);
+	else if (message->nlmsg_pid == kernel->route.portid)
 		return;
-	switch (message->nlmsg_type) {
-	case RTM_NEWLINK:
-	case RTM_DELLINK:
-		heard_link(kernel, message, listening->news);
-		break;
-	case RTM_NEWADDR:
-	case RTM_DELADDR:
-		heard_address(kernel, message, listening->news);
-		break;
-	case RTM_NEWROUTE:
-	case RTM_DELROUTE:
-		heard_route(kernel, message, listening->news);
-		break;
-	case RTM_NEWNEIGH:
-	case RTM_DELNEIGH:
-		heard_neigh(kernel, message);
-		break;
-	case RTM_NEWNETCONF:
-		heard_setting(kernel, message, listening->news);
-		break;
-	default: /* the kernel's numbers, not an enum of ours */
-		break;
-	}
+	else if (!kernel->wanting)
+		news->underlay = true;
+	else if (type == RTM_NEWNETCONF)
+		heard_setting(kernel, message, news);
+	else
+		heard_item(kernel, message, news);
 }
 
-static void listen_to(struct listening *listening, struct netlink *nl)
+static void listen_to_routes(struct kernel *kernel, struct kernel_news *news)
 {
 	for (int i = 0; i < DATAGRAMS_MAX; i++) {
-		const struct nlmsghdr *message = (const void *)nl->buffer;
-		ssize_t got = netlink_receive(nl);
+		const struct nlmsghdr *message = (const void *)kernel->route_monitor.buffer;
+		ssize_t got = netlink_receive(&kernel->route_monitor);
 		int left = (int)got;
 
 		if (got == 0)
 			return;
 		if (got < 0) { /* notifications were lost: anything may have changed */
-			listening->news->drift = true;
-			listening->news->underlay = listening->news->pods = true;
+			note_drift(kernel, news);
+			news->underlay = news->pods = kernel->has_foreign_routes = true;
 			if (got != -ENOBUFS)
 				return;
 			continue;
 		}
 		for (; mnl_nlmsg_ok(message, left); message = mnl_nlmsg_next(message, &left))
-			heard_rtnetlink(listening, message);
+			heard_rtnetlink(kernel, message, news);
 	}
 }
 
 void kernel_events(struct kernel *kernel, struct kernel_news *ret)
 {
-	struct listening listening = { .kernel = kernel, .news = ret };
-
 	*ret = (struct kernel_news){ 0 };
-	kernel->n_gone = kernel->n_suspects = 0;
-	listen_to(&listening, &kernel->route_monitor);
-	ret->drift = nft_listen(kernel->nft) || ret->drift || any_suspect(kernel);
+	kernel->n_gone = 0;
+	listen_to_routes(kernel, ret);
+	if (nft_listen(kernel->nft)) {
+		kernel_owe(kernel, KERNEL_DUE_CHANGES);
+		ret->drift = true;
+	}
+	ret->drift |= kernel->pods.n_suspects > 0;
 	ret->n_gone = kernel->n_gone;
-	ret->gone = (const char(*)[IFNAME_LEN_MAX + 1]) kernel->gone;
-	ret->gone_ifindex = kernel->gone_ifindex;
+	ret->gone = kernel->gone;
 }

@@ -55,6 +55,8 @@ static void create_tunnel(struct kernel_pass *pass)
 						     NLM_F_CREATE | NLM_F_EXCL,
 						     sizeof(struct ifinfomsg), name_tunnel, want);
 
+	netlink_batch_explain(&pass->batch, EOPNOTSUPP,
+			      "the kernel has no VXLAN; try 'modprobe vxlan'");
 	mnl_attr_put_strz(message, IFLA_IFNAME, want->name);
 	mnl_attr_put(message, IFLA_ADDRESS, sizeof(want->mac.b), want->mac.b);
 	mnl_attr_put_u32(message, IFLA_MTU, want->mtu);
@@ -83,19 +85,29 @@ static bool is_tunnel_settled(const struct kernel *kernel)
 	       want->dev_ifindex == settled->dev_ifindex;
 }
 
+/* The tunnel was in place, and now belongs on another device or address. */
+static bool has_underlay_moved(const struct kernel *kernel)
+{
+	const struct want_tunnel *want = &kernel->want.tunnel, *settled = &kernel->settled_tunnel;
+
+	return settled->name[0] && (!ip_eq(&want->local_ip, &settled->local_ip) ||
+				    want->dev_ifindex != settled->dev_ifindex);
+}
+
 /* One thing about an existing link differs: change it in place. */
 static struct nlmsghdr *put_change(struct kernel_pass *pass, const struct rtnl_link *have,
-				   uint32_t flags, const char *what)
+				   uint32_t flags, enum drift_kind kind, const char *what)
 {
-	const struct kernel *kernel = pass->kernel;
+	struct nlmsghdr *message = rtnl_put_link(&pass->batch, RTM_NEWLINK, have->ifindex, NULL,
+						 flags, flags, name_tunnel,
+						 &pass->kernel->want.tunnel);
 
-	if (is_tunnel_settled(kernel))
-		kernel_note_repair(pass, "%s of %s changed by another program -> restored", what,
-				   have->name);
+	if (is_tunnel_settled(pass->kernel))
+		kernel_note_repair(pass, kind, "%s of %s changed by another program -> restored",
+				   what, have->name);
 	else
 		pass->changed++;
-	return rtnl_put_link(&pass->batch, RTM_NEWLINK, have->ifindex, NULL, flags, flags,
-			     name_tunnel, &kernel->want.tunnel);
+	return message;
 }
 
 static bool settings_differ(const struct rtnl_link *link, size_t n,
@@ -107,27 +119,47 @@ static bool settings_differ(const struct rtnl_link *link, size_t n,
 	return link->has_inet6 && link->addr_gen_mode != IN6_ADDR_GEN_MODE_NONE;
 }
 
+static bool underlay_differs(const struct rtnl_link *have, const struct want_tunnel *want)
+{
+	return !ip_eq(&have->vxlan.local, &want->local_ip) ||
+	       have->vxlan.link != want->dev_ifindex || have->vxlan.learning;
+}
+
+/* The device comes before the MTU, which it limits. With a new name or MAC, the tunnel loses its
+ * neighbours. */
 static void change_tunnel(struct kernel_pass *pass, const struct rtnl_link *have)
 {
 	const struct want_tunnel *want = &pass->kernel->want.tunnel;
 	struct nlmsghdr *message;
 
-	if (!ip_eq(&have->vxlan.local, &want->local_ip) || have->vxlan.link != want->dev_ifindex ||
-	    have->vxlan.learning)
-		put_vxlan(put_change(pass, have, 0, "underlay"), want, false);
+	if (have->renamed) {
+		/* Kernels before 6.2 give no name to a link that is up. */
+		rtnl_put_link(&pass->batch, RTM_SETLINK, have->ifindex, NULL, 0, IFF_UP,
+			      name_tunnel, want);
+		message = put_change(pass, have, 0, DRIFT_TUNNEL, "name");
+		mnl_attr_put_strz(message, IFLA_IFNAME, want->name);
+		pass->judging = false;
+	}
+	if (underlay_differs(have, want))
+		put_vxlan(put_change(pass, have, 0, DRIFT_TUNNEL, "underlay"), want, false);
 	if (memcmp(have->mac.b, want->mac.b, sizeof(have->mac.b)) != 0) {
-		message = put_change(pass, have, 0, "MAC");
+		message = put_change(pass, have, 0, DRIFT_TUNNEL, "MAC");
 		mnl_attr_put(message, IFLA_ADDRESS, sizeof(want->mac.b), want->mac.b);
+		pass->judging = false;
 	}
 	if (have->mtu != want->mtu) {
-		message = put_change(pass, have, 0, "MTU");
+		message = put_change(pass, have, 0, DRIFT_TUNNEL, "MTU");
 		mnl_attr_put_u32(message, IFLA_MTU, want->mtu);
 	}
 	if (settings_differ(have, TUNNEL_SETTINGS, tunnel_settings))
-		rtnl_put_settings(put_change(pass, have, 0, "forwarding or source check"),
+		rtnl_put_settings(put_change(pass, have, 0, DRIFT_SYSCTL,
+					     "forwarding or source check"),
 				  TUNNEL_SETTINGS, tunnel_settings, have->has_inet6);
-	if (!(have->flags & IFF_UP))
-		put_change(pass, have, IFF_UP, "state 'up'");
+	if (have->renamed)
+		rtnl_put_link(&pass->batch, RTM_SETLINK, have->ifindex, NULL, IFF_UP, IFF_UP,
+			      name_tunnel, want);
+	else if (!(have->flags & IFF_UP))
+		put_change(pass, have, IFF_UP, DRIFT_TUNNEL, "state 'up'");
 }
 
 static bool must_be_another(const struct rtnl_link *have, const struct want_tunnel *want)
@@ -136,14 +168,52 @@ static bool must_be_another(const struct rtnl_link *have, const struct want_tunn
 	       have->vxlan.foreign || (have->vxlan.local.len == 16) != (want->local_ip.len == 16);
 }
 
-bool kernel_repair_tunnel(struct kernel_pass *pass)
+bool kernel_tunnel_differs(const struct kernel *kernel, const struct rtnl_link *link)
+{
+	const struct want_tunnel *want = &kernel->want.tunnel;
+
+	return kernel->want.have_tunnel &&
+	       (link->mtu != want->mtu || strcmp(link->name, want->name) != 0 ||
+		memcmp(link->mac.b, want->mac.b, sizeof(link->mac.b)) != 0 ||
+		underlay_differs(link, want) || must_be_another(link, want));
+}
+
+static void renew_tunnel(struct kernel_pass *pass, const struct rtnl_link *have)
 {
 	struct kernel *kernel = pass->kernel;
 	const struct want_tunnel *want = &kernel->want.tunnel;
-	const struct rtnl_link *have = kernel_link_named(&kernel->have, want->name);
+
+	if (have) {
+		log_line(kernel->log, LOG_WARN,
+			 "tunnel %s has VNI %u and port %u, not VNI %u and port %u, or a family or "
+			 "modes that Weft does not use -> recreated",
+			 want->name, have->vxlan.vni, have->vxlan.port, want->vni, want->port);
+		delete_tunnel(pass, have);
+	} else if (!kernel->settled_tunnel.name[0] && kernel->failed == 0) {
+		log_line(kernel->log, LOG_INFO,
+			 "tunnel %s does not exist -> created: VNI %u, UDP port %u, from %s",
+			 want->name, want->vni, want->port,
+			 text_ip(TEXT_BUF(IP), want->local_ip.b, want->local_ip.len));
+	}
+	create_tunnel(pass);
+	if (is_tunnel_settled(kernel))
+		kernel_note_repair(pass, DRIFT_TUNNEL,
+				   "tunnel %s %s by another program -> recreated", want->name,
+				   have ? "changed" : "deleted");
+	else if (have)
+		pass->changed++;
+	else
+		pass->added++;
+}
+
+void kernel_repair_tunnel(struct kernel_pass *pass)
+{
+	struct kernel *kernel = pass->kernel;
+	const struct want_tunnel *want = &kernel->want.tunnel;
+	const struct rtnl_link *have = kernel_link_named(&pass->have, want->name);
 
 	if (!kernel->want.have_tunnel)
-		return false;
+		return;
 	pass->wanted++;
 	if (have && strcmp(have->kind, "vxlan") != 0) {
 		struct err err = { 0 };
@@ -153,31 +223,59 @@ bool kernel_repair_tunnel(struct kernel_pass *pass)
 			"remove it",
 			want->name, have->kind);
 		kernel_fail(pass, &err);
-		return false;
+		return;
 	}
-	if (have && !must_be_another(have, want)) {
+	if (have && !must_be_another(have, want))
 		change_tunnel(pass, have);
-		return false;
-	}
-	if (have) {
-		log_line(kernel->log, LOG_WARN,
-			 "tunnel %s has VNI %u and port %u, not VNI %u and port %u, or a family or "
-			 "modes that Weft does not use -> recreated",
-			 want->name, have->vxlan.vni, have->vxlan.port, want->vni, want->port);
-		delete_tunnel(pass, have);
-		pass->changed++;
-	} else if (is_tunnel_settled(kernel)) {
-		kernel_note_repair(pass, "tunnel %s deleted by another program -> recreated",
-				   want->name);
-	} else {
-		log_line(kernel->log, LOG_INFO,
-			 "tunnel %s does not exist -> created: VNI %u, UDP port %u, from %s",
-			 want->name, want->vni, want->port,
-			 text_ip(TEXT_BUF(IP), want->local_ip.b, want->local_ip.len));
-		pass->added++;
-	}
-	create_tunnel(pass);
-	return true;
+	else
+		renew_tunnel(pass, have);
+	if (pass->batch.n > 0 && has_underlay_moved(kernel))
+		kernel_note_repair(pass, DRIFT_UNDERLAY,
+				   "the underlay has another device or address -> %s sends from %s",
+				   want->name,
+				   text_ip(TEXT_BUF(IP), want->local_ip.b, want->local_ip.len));
+}
+
+static const struct rtnl_link *find_rival(const struct kernel_have *have, uint16_t port)
+{
+	const struct rtnl_link *found = NULL;
+
+	for (size_t i = 0; i < have->n; i++)
+		if (have->links[i].vxlan.port == port && have->links[i].ifindex != have->tunnel &&
+		    (!found || (have->links[i].flags & IFF_UP)))
+			found = &have->links[i];
+	return found;
+}
+
+/* The kernel creates no second VXLAN with the same VNI, and sets none up on a port that a socket or
+ * a VXLAN with other modes has. With another VNI both work, but our table guards the port. */
+void kernel_check_port(struct kernel_pass *pass)
+{
+	const struct want_tunnel *want = &pass->kernel->want.tunnel;
+	const struct rtnl_link *rival = find_rival(&pass->have, want->port);
+	int code = pass->failed > 0 ? pass->first.code : 0;
+	bool up = rival && (rival->flags & IFF_UP);
+
+	if (!pass->kernel->want.have_tunnel)
+		return;
+	if ((rival && code == EEXIST) || (up && code == EADDRINUSE))
+		err_refuse(
+			&pass->first, code,
+			"tunnel %s cannot use UDP port %u, which the VXLAN device %s has: remove "
+			"that device, or give all nodes another --vxlan-port",
+			want->name, want->port, rival->name);
+	else if (code == EADDRINUSE)
+		err_refuse(&pass->first, code,
+			   "tunnel %s cannot use UDP port %u, which another program has: stop the "
+			   "one that 'ss -ulpn sport = %u' shows, or give all nodes another "
+			   "--vxlan-port",
+			   want->name, want->port, want->port);
+	else if (up && pass->failed++ == 0)
+		err_refuse(&pass->first, EADDRINUSE,
+			   "the VXLAN device %s shares UDP port %u with %s, so it receives from "
+			   "Weft's nodes only: give it another port, or all nodes another "
+			   "--vxlan-port",
+			   rival->name, want->port, want->name);
 }
 
 /* ---- host ends */
@@ -198,15 +296,7 @@ static void repair_end(struct kernel_pass *pass, const struct want_pod *pod,
 	pass->wanted++;
 	if (!alias && !settings && !down)
 		return;
-	if (pass->kernel->is_settled)
-		kernel_note_repair(pass, "host end %s: %s changed by another program -> restored",
-				   end->name,
-				   end->renamed ? "name"
-				   : down       ? "state 'up'"
-				   : settings   ? "forwarding, source check or ARP"
-						: "alias");
-	else /* an earlier version may have created it */
-		pass->changed++;
+	kernel_send_if_full(pass);
 	if (end->renamed) {
 		/* Kernels before 6.2 give no name to a link that is up. Its routes go with that. */
 		rtnl_put_link(&pass->batch, RTM_SETLINK, end->ifindex, NULL, 0, IFF_UP, name_end,
@@ -217,6 +307,16 @@ static void repair_end(struct kernel_pass *pass, const struct want_pod *pod,
 	message = rtnl_put_link(&pass->batch, RTM_SETLINK, end->ifindex, NULL, down ? IFF_UP : 0,
 				down ? IFF_UP : 0, name_end, pod);
 	netlink_batch_forgive(&pass->batch, ENODEV); /* its pod may have ended */
+	if (pass->kernel->audited)
+		kernel_note_repair(pass, settings && !down ? DRIFT_SYSCTL : DRIFT_HOST_END,
+				   "host end %s: %s changed by another program -> restored",
+				   end->name,
+				   end->renamed ? "name"
+				   : down       ? "state 'up'"
+				   : settings   ? "forwarding, source check or ARP"
+						: "alias");
+	else /* an earlier version may have created it */
+		pass->changed++;
 	if (end->renamed)
 		mnl_attr_put_strz(message, IFLA_IFNAME, end->name);
 	if (alias)
@@ -227,14 +327,14 @@ static void repair_end(struct kernel_pass *pass, const struct want_pod *pod,
 
 void kernel_repair_ends(struct kernel_pass *pass)
 {
-	const struct forward *want = &pass->kernel->want;
+	const struct kernel_pods *pods = &pass->kernel->pods;
 
-	for (size_t i = 0; i < want->n_pods; i++) {
-		const struct rtnl_link *end =
-			kernel_link_named(&pass->kernel->have, want->pods[i].host_if);
+	for (size_t i = 0; i < pods->n; i++) {
+		const struct want_pod *pod = &pods->by[KERNEL_BY_NAME].items[i]->want;
+		const struct rtnl_link *end = kernel_link_named(&pass->have, pod->host_if);
 
 		if (end && strcmp(end->kind, "veth") == 0)
-			repair_end(pass, &want->pods[i], end);
+			repair_end(pass, pod, end);
 	}
 }
 
@@ -267,18 +367,22 @@ static void note_opened(struct kernel *kernel, uint32_t ifindex)
 static void repair_device(struct kernel_pass *pass, uint32_t ifindex)
 {
 	struct kernel *kernel = pass->kernel;
-	const struct rtnl_link *link = kernel_link_indexed(&kernel->have, ifindex);
+	const struct rtnl_link *link = kernel_link_indexed(&pass->have, ifindex);
 	static const struct rtnl_setting on = { IPV4_DEVCONF_FORWARDING, 1 };
 	struct nlmsghdr *message;
 
 	if (!link || !link->has_inet || (link->flags & IFF_LOOPBACK) ||
-	    kernel_is_ours(&kernel->have, ifindex))
+	    kernel_is_ours(&pass->have, ifindex))
 		return;
 	pass->wanted++;
 	if (!link->inet[IPV4_DEVCONF_FORWARDING]) {
+		nft_remember_opened(kernel->nft, link->name);
+		message = rtnl_put_link(&pass->batch, RTM_SETLINK, ifindex, NULL, 0, 0, name_link,
+					link);
+		rtnl_put_settings(message, 1, &on, false);
 		if (was_opened(kernel, ifindex)) {
 			kernel_note_repair(
-				pass,
+				pass, DRIFT_SYSCTL,
 				"forwarding of %s switched off by another program -> switched on "
 				"again",
 				link->name);
@@ -289,10 +393,6 @@ static void repair_device(struct kernel_pass *pass, uint32_t ifindex)
 				 link->name);
 			pass->changed++;
 		}
-		nft_remember_opened(kernel->nft, link->name);
-		message = rtnl_put_link(&pass->batch, RTM_SETLINK, ifindex, NULL, 0, 0, name_link,
-					link);
-		rtnl_put_settings(message, 1, &on, false);
 	}
 	note_opened(kernel, ifindex);
 }
@@ -301,7 +401,7 @@ void kernel_repair_devices(struct kernel_pass *pass)
 {
 	const struct kernel *kernel = pass->kernel;
 	uint32_t underlay = kernel->want.have_tunnel ? kernel->want.tunnel.dev_ifindex : 0;
-	uint32_t way_out = kernel->have.way_out;
+	uint32_t way_out = pass->have.way_out;
 
 	if (underlay != 0)
 		repair_device(pass, underlay);

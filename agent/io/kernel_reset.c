@@ -97,21 +97,11 @@ static void name_route(const void *object, char *text, size_t size)
 
 /* ---- links and routes */
 
-static const struct rtnl_route *routes_of(const struct kernel_have *have, size_t *ret_n)
-{
-	const struct kernel_array *array = &have->state.arrays[KERNEL_ROUTES];
-
-	*ret_n = array->n;
-	return array->items;
-}
-
 static bool has_route(const struct kernel_have *have, uint32_t ifindex)
 {
-	size_t n;
-	const struct rtnl_route *routes = routes_of(have, &n);
-
-	for (size_t i = 0; i < n; i++)
-		if (routes[i].oif == ifindex)
+	for (size_t i = 0; i < have->state.n; i++)
+		if (have->state.items[i].kind == KERNEL_ROUTES &&
+		    have->state.items[i].route.oif == ifindex)
 			return true;
 	return false;
 }
@@ -157,8 +147,6 @@ static void put_route(struct netlink_batch *batch, const struct rtnl_route *rout
 static struct census take_census(const struct kernel_have *have, struct netlink_batch *batch)
 {
 	struct census census = { 0 };
-	size_t n;
-	const struct rtnl_route *routes = routes_of(have, &n);
 
 	for (size_t i = 0; i < have->n; i++) {
 		bool *tunnel = tunnel_of(&census, &have->links[i]);
@@ -170,9 +158,13 @@ static struct census take_census(const struct kernel_have *have, struct netlink_
 		if (batch && (tunnel || pods))
 			put_link(batch, &have->links[i]);
 	}
-	for (size_t i = 0; i < n && batch; i++)
-		put_route(batch, &routes[i]);
-	census.routes = (uint32_t)n;
+	for (size_t i = 0; i < have->state.n; i++) {
+		if (have->state.items[i].kind != KERNEL_ROUTES)
+			continue;
+		census.routes++;
+		if (batch)
+			put_route(batch, &have->state.items[i].route);
+	}
 	return census;
 }
 

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * Shared by the parts of kernel.c; no other file includes this. Wanted and present objects have the
- * same form, so that they can be compared.
+ * Shared by the parts of kernel.c; no other file includes this. All objects except links are items:
+ * wanted and present ones have the same form, so that they can be compared.
  *
- * kernel_state.c defines that form and keeps the counts of a pass. kernel_dump.c reads the kernel
- * into a kernel_have. kernel_links.c repairs links, which gives them numbers. kernel_routes.c
- * converts the want into a kernel_state with these numbers and sends the differences.
- * kernel_events.c reads notifications, and kernel.c runs a pass. kernel_reset.c uses the dump
- * alone. kernel_peers.c converts the many objects of peers one at a time.
+ * kernel_state.c defines that form and keeps the counts of a pass. kernel_wanted.c says which items
+ * the node, a way and a pod should have; kernel_pods.c holds the wanted pods. kernel_dump.c reads
+ * the kernel. kernel_links.c repairs links, which gives them numbers, and kernel_items.c sends the
+ * difference of items. kernel_events.c reads notifications, and kernel.c runs a pass.
+ * kernel_reset.c uses the dump alone.
  */
 #include "base/bitmap.h"
 #include "core/action.h"
@@ -17,77 +17,97 @@
 #include "io/rtnl.h"
 #include "log/log.h"
 
-/* All objects except links, as sorted arrays without duplicates: one array per kind, so that one
- * function compares them all. */
+/* In the order in which they are added: each may need those before it. */
 enum kernel_kind { KERNEL_ADDRESSES, KERNEL_FDB, KERNEL_NEIGHS, KERNEL_ROUTES, KERNEL_KINDS };
 
-struct kernel_state {
-	struct kernel_array {
-		size_t n, cap;
-		void *items; /* of rtnl_address, rtnl_neigh, rtnl_neigh, rtnl_route */
-	} arrays[KERNEL_KINDS];
+struct kernel_item {
+	enum kernel_kind kind;
+	union {
+		struct rtnl_address address;
+		struct rtnl_neigh neigh; /* FDB, NEIGHS */
+		struct rtnl_route route;
+	};
 };
 
-enum kernel_put { KERNEL_REMOVE, KERNEL_ADD, KERNEL_REPLACE };
-
-/* The differences between kinds. */
-struct kernel_traits {
-	size_t size;
-	int (*compare)(const void *a, const void *b); /* of keys */
-	bool (*same)(const void *a, const void *b);
-	netlink_name name;
-	void (*put)(struct netlink_batch *batch, enum kernel_put how, const void *item);
-	uint32_t (*link_of)(const void *item);
-	int gone; /* the errno when the object to remove is missing */
-};
-extern const struct kernel_traits kernel_traits[KERNEL_KINDS];
-
-const void *kernel_state_at(const struct kernel_state *state, enum kernel_kind kind, size_t i);
-void kernel_state_add(struct kernel_state *state, enum kernel_kind kind, const void *item);
-/* Keeps only one of several items with the same key. */
-void kernel_state_sort(struct kernel_state *state);
-void kernel_state_append(struct kernel_state *to, const struct kernel_state *from);
-void kernel_state_done(struct kernel_state *state);
-/* The item with the same key (whatever else it says), or NULL. */
-const void *kernel_state_find(const struct kernel_state *state, enum kernel_kind kind,
-			      const void *item);
+/* False: the message is about no item. */
+bool kernel_item_read(const struct nlmsghdr *message, struct kernel_item *ret);
+/* False for what Weft neither makes nor removes, wherever it is. */
+bool kernel_item_is_managed(const struct kernel_item *item);
+/* By kind, then by the key under which the kernel has it. */
+int kernel_item_cmp(const void *a, const void *b);
+bool kernel_item_same(const struct kernel_item *a, const struct kernel_item *b);
+uint32_t kernel_item_link(const struct kernel_item *item);
+void kernel_item_name(const void *item, char *text, size_t size);
 /* True for a pod's neighbour: ARP restores it, unless the pod does not answer. */
-bool kernel_item_returns(enum kernel_kind kind, const void *item);
-bool kernel_item_same(enum kernel_kind kind, const void *a, const void *b);
+bool kernel_item_returns(const struct kernel_item *item);
 
-/* ---- the objects of peers */
-
-struct kernel_peers {
-	struct want_peers list;
-	uint32_t tunnel; /* its index; 0: only the unreachable routes count */
+struct kernel_state {
+	size_t n, cap;
+	struct kernel_item *items; /* owned */
 };
 
-union kernel_item {
-	struct rtnl_neigh neigh;
-	struct rtnl_route route;
+void kernel_state_add(struct kernel_state *state, const struct kernel_item *item);
+void kernel_state_sort(struct kernel_state *state);
+/* Of a sorted state: an item with the same key (whatever else it says), or NULL. */
+const struct kernel_item *kernel_state_find(const struct kernel_state *state,
+					    const struct kernel_item *key);
+void kernel_state_done(struct kernel_state *state);
+
+/* ---- wanted pods */
+
+struct kernel_pod {
+	struct want_pod want;
+	uint32_t ifindex; /* of its host end; 0: there is none */
+	struct mac mac;   /* the last that ARP has found */
+	bool suspect;     /* a notification showed drift; forgotten if the host end goes */
+	bool stale;       /* not in the list that is being read */
 };
 
-#define KERNEL_PEERS_NONE SIZE_MAX
+enum kernel_pods_order { KERNEL_BY_NAME, KERNEL_BY_IP, KERNEL_BY_LINK, KERNEL_ORDERS };
 
-size_t kernel_peers_count(const struct kernel_peers *peers, enum kernel_kind kind);
-/* False: this entry does not count. It needs the tunnel, or repeats the key of the one before. */
-bool kernel_peers_at(const struct kernel_peers *peers, enum kernel_kind kind, size_t i,
-		     union kernel_item *ret);
-/* The index of the entry with the item's key, or KERNEL_PEERS_NONE. */
-size_t kernel_peers_find(const struct kernel_peers *peers, enum kernel_kind kind, const void *item,
-			 union kernel_item *ret);
+struct kernel_pods {
+	size_t n, n_suspects;
+	struct kernel_pods_index {
+		size_t cap;
+		struct kernel_pod **items; /* owned; the pods too */
+	} by[KERNEL_ORDERS];
+};
 
-/* All objects of one want. */
+/* Makes the table equal to the list. */
+void kernel_pods_replace(struct kernel_pods *pods, size_t n, const struct want_pod *list);
+struct kernel_pod *kernel_pods_put(struct kernel_pods *pods, const struct want_pod *want);
+void kernel_pods_remove(struct kernel_pods *pods, struct kernel_pod *pod);
+void kernel_pods_set_link(struct kernel_pods *pods, struct kernel_pod *pod, uint32_t ifindex);
+void kernel_pods_suspect(struct kernel_pods *pods, struct kernel_pod *pod, bool suspect);
+struct kernel_pod *kernel_pod_named(const struct kernel_pods *pods, const char *host_if);
+struct kernel_pod *kernel_pod_on(const struct kernel_pods *pods, uint32_t ifindex);
+/* Its place in by[KERNEL_BY_IP], or pods->n. */
+size_t kernel_pod_place(const struct kernel_pods *pods, uint32_t ip);
+/* If this is a pod's neighbour as ARP has left it, remembers the MAC. */
+void kernel_pods_learn(struct kernel_pods *pods, const struct rtnl_neigh *neigh);
+
+/* ---- what should be */
+
+/* `slot` is small, and no other wanted item's while the want stays as it is. */
+typedef void (*kernel_visit)(void *arg, const struct kernel_item *item, size_t slot);
+
+void kernel_wanted_of_way(const struct kernel *kernel, const struct want_way *way,
+			  kernel_visit visit, void *arg);
+/* In an order in which the kernel accepts them. */
+void kernel_wanted_each(const struct kernel *kernel, kernel_visit visit, void *arg);
+
 struct kernel_wanted {
-	struct kernel_peers peers;
-	struct kernel_state others;
+	struct kernel_item item;
+	size_t slot;
 };
 
-/* Like kernel_state_find(). The result may point to `room`. */
-const void *kernel_wanted_find(const struct kernel_wanted *wanted, enum kernel_kind kind,
-			       const void *item, union kernel_item *room);
-bool kernel_wanted_has(const struct kernel_wanted *wanted, enum kernel_kind kind, const void *item);
-void kernel_wanted_done(struct kernel_wanted *wanted);
+/* The wanted item with this key. */
+bool kernel_wanted_find(const struct kernel *kernel, const struct kernel_item *key,
+			struct kernel_wanted *ret);
+/* The way that an item with this key would belong to. */
+bool kernel_way_of(const struct kernel *kernel, const struct kernel_item *key,
+		   struct want_way *ret);
+bool kernel_in_range(const struct kernel *kernel, const struct rtnl_route *route);
 
 /* ---- what is there */
 
@@ -99,10 +119,14 @@ struct kernel_have {
 	uint32_t tunnel;           /* index of the tunnel; 0: there is none */
 	uint32_t way_out;          /* index of the device of the default route; 0: there is none */
 	bool leads_to_gateway;     /* a route of the host does, not the default one */
-	struct kernel_state state; /* of ours only; empty between passes */
-	/* An object that is as expected is not in `state`: it costs one bit, by its index. */
-	const struct kernel_peers *expected; /* borrowed; NULL: none */
-	struct bitmap as_expected[KERNEL_KINDS];
+	struct kernel_state state; /* of ours only */
+	/* With this, `state` has only what must change. A wanted item costs one bit. */
+	struct kernel *expected;
+	struct bitmap as_wanted[KERNEL_KINDS];
+	enum kernel_kind reading;
+	size_t n_spared, cap_spared;
+	struct ip *spared;    /* addresses of peers whose entries stay */
+	struct err shadowing; /* names a foreign route that wins against ours; or code 0 */
 };
 
 int kernel_dump_links(struct netlink *nl, const char *tunnel, struct kernel_have *have,
@@ -113,7 +137,20 @@ const struct rtnl_link *kernel_link_named(const struct kernel_have *have, const 
 const struct rtnl_link *kernel_link_indexed(const struct kernel_have *have, uint32_t ifindex);
 bool kernel_is_ours(const struct kernel_have *have, uint32_t ifindex);
 
-/* ---- the pass */
+/* ---- between passes */
+
+/* An item whose want has changed since the last pass. */
+struct kernel_change {
+	struct kernel_item item;
+	uint32_t order;
+	bool had;   /* the kernel has it as `item` says; else only the key counts */
+	bool drift; /* another program did this */
+};
+
+enum {
+	KERNEL_CHANGES_MAX = 2048, /* more are left to an audit */
+	KERNEL_REFUSED_MAX = 256,  /* with more, each pass is an audit */
+};
 
 struct kernel {
 	struct log *log;
@@ -123,78 +160,115 @@ struct kernel {
 	struct nft *nft;
 
 	bool wanting;        /* kernel_want() was called */
-	struct forward want; /* its ways are borrowed */
-	struct kernel_array want_pods;
+	struct forward want; /* without pods and changes */
+	struct kernel_pods pods;
+	enum kernel_due due;
+	size_t n_changes, cap_changes;
+	struct kernel_change *changes;
+	size_t n_left, cap_left;
+	struct ip *left; /* addresses that a peer had before these changes */
+	/* The kernel had what was wanted, apart from `changes` and `refused`. So another program
+	 * caused any other difference. */
+	bool is_known;
+	struct kernel_state refused;
 
-	/* As of the last pass. */
-	struct kernel_have have;
-	struct kernel_wanted wanted;  /* the want with link numbers, complete or not */
-	struct kernel_wanted settled; /* as the last complete pass left it */
-	bool wanted_is_settled;       /* `settled` lacks what `wanted` has, until a pass needs it */
-	bool is_settled;
-	struct want_tunnel settled_tunnel; /* likewise; no name: none */
+	/* As of the last audit. */
+	uint32_t tunnel, way_out; /* as in kernel_have */
+	bool tunnel_is_up, leads_to_gateway;
+	bool has_foreign_routes; /* in the range; or it may have */
+	struct bitmap spared;    /* hops of unheard peers that have routes, by their last 16 bits */
+	bool audited, is_settled;          /* once; once without a failure */
+	struct want_tunnel settled_tunnel; /* as a pass left it; no name: none */
 	size_t n_opened, cap_opened;
 	uint32_t *
 		opened; /* indices of devices whose forwarding this process switched on or saw on */
-	/* Host ends whose pods did not answer ARP since the last pass. */
-	size_t n_mute, cap_mute;
-	uint32_t *mute;
-	uint32_t sent;
+	uint32_t failed;    /* by rtnetlink */
+	struct err failure; /* the first of them */
+	uint32_t n_wanted, sent;
 	char trouble[TEXT_LEN_MAX + 1]; /* the failure that was logged last */
 
 	/* For callers, until their next call. */
-	struct host_end *pods;
-	size_t cap_pods;
-	char (*gone)[IFNAME_LEN_MAX + 1];
-	uint32_t *gone_ifindex;
-	size_t n_gone, cap_gone, cap_gone_ifindex;
-
-	/* Our links that notifications mention, while these are read. */
-	struct kernel_suspect {
-		uint32_t ifindex;
-		bool link, other; /* the link, or an object on it, is not as wanted */
-	} * suspects;
-	size_t n_suspects, cap_suspects;
+	struct host_end *ends;
+	uint32_t *gone;
+	size_t n_gone, cap_gone;
 };
 
-bool kernel_is_mute(const struct kernel *kernel, uint32_t ifindex);
+static inline void kernel_owe(struct kernel *kernel, enum kernel_due due)
+{
+	kernel->due = due > kernel->due ? due : kernel->due;
+}
 
-enum { KERNEL_BATCH_MAX = 256 }; /* messages; those for 10,000 peers would take 3 MB */
+/* The kernel may differ from what the last pass left. */
+static inline void kernel_doubt(struct kernel *kernel)
+{
+	kernel_owe(kernel, KERNEL_DUE_AUDIT);
+}
 
-/* The state of a running pass. */
-struct kernel_pass {
-	struct kernel *kernel;
-	struct netlink_batch batch;
-	/* Peers' objects by their place in the batch, which points here to name a failed one. */
-	union kernel_item items[KERNEL_BATCH_MAX];
-	uint32_t wanted, repaired, failed;
-	uint32_t told;                    /* repairs, logged or not */
-	uint32_t added, changed, removed; /* that were no repairs */
-	/* Differences from the settled state are the work of another program; false after a change
-	 * of ours that removes other objects with it. */
-	bool judging;
-	struct kernel_state spared; /* of peers not heard of yet: not to be removed */
-	struct kernel_state kept;   /* not wanted, and not removed */
-	struct err first;           /* failure */
-	struct err table;           /* the nftables table's, or code 0 */
-};
+void kernel_note_change(struct kernel *kernel, struct kernel_change change);
+void kernel_note_ways(struct kernel *kernel, size_t n, const struct way_change *changes);
+/* Keeps the first change of each key. */
+void kernel_sort_changes(struct kernel *kernel);
 
+/* ---- the pass */
+
+enum { KERNEL_BATCH_MAX = 256 };     /* messages; those for 10,000 peers would take 3 MB */
 enum { KERNEL_REPAIRS_LOGGED = 10 }; /* in one pass; the rest are counted in one line */
 
-/* Counts a repair after another program's change, and logs it unless there were many. */
-void kernel_note_repair(struct kernel_pass *pass, const char *format, ...)
-	__attribute__((format(printf, 2, 3)));
+struct kernel_pass {
+	struct kernel *kernel;
+	struct kernel_have have; /* of an audit */
+	struct netlink_batch batch;
+	/* By their place in the batch, which points here to name a failed one. */
+	struct kernel_item items[KERNEL_BATCH_MAX];
+	struct bitmap has_item;
+	/* Repairs in the batch. They count once the kernel has accepted their message. */
+	size_t n_notes, cap_notes;
+	struct kernel_note {
+		size_t message;
+		enum drift_kind kind;
+		char *text; /* owned; NULL: not to be logged */
+	} * notes;
+	uint32_t wanted, failed, repaired[DRIFT_KINDS];
+	uint32_t told, untold;            /* repairs, by whether they were logged */
+	uint32_t added, changed, removed; /* that were no repairs */
+	/* Differences are the work of another program; false after a change that removes other
+	 * objects with it. */
+	bool judging;
+	bool again; /* only another audit can tell the result */
+	struct kernel_state refused;
+	struct err first; /* failure */
+	struct nft_report nft;
+	struct err table; /* the nftables table's, or code 0 */
+};
+
+/* The last message of the batch repairs a change by another program. */
+void kernel_note_repair(struct kernel_pass *pass, enum drift_kind kind, const char *format, ...)
+	__attribute__((format(printf, 3, 4)));
 /* Send what the batch holds; failures are counted in the pass. */
 void kernel_send(struct kernel_pass *pass);
+/* Leaves room for the messages of one object. */
+void kernel_send_if_full(struct kernel_pass *pass);
 void kernel_fail(struct kernel_pass *pass, const struct err *err);
 
-/* Adds changes of links to the batch. Returns true if the tunnel will be recreated. */
-bool kernel_repair_tunnel(struct kernel_pass *pass);
+/* Each adds changes of links to the batch. */
+void kernel_repair_tunnel(struct kernel_pass *pass);
 void kernel_repair_ends(struct kernel_pass *pass);
 void kernel_repair_devices(struct kernel_pass *pass);
+/* After the batch with the tunnel was sent: names what else uses its port. */
+void kernel_check_port(struct kernel_pass *pass);
+/* In what a notification can show, apart from being down. */
+bool kernel_tunnel_differs(const struct kernel *kernel, const struct rtnl_link *link);
 
-/* Converts the want to items, once links have their numbers. */
-void kernel_flatten(struct kernel *kernel);
-/* Finds present objects that must not be removed yet. */
-void kernel_spare(struct kernel_pass *pass);
-void kernel_repair_state(struct kernel_pass *pass);
+/* Removes the addresses whose loss takes routes and neighbours along. */
+void kernel_remove_last_addresses(struct kernel_pass *pass);
+/* Sends the difference between the want and pass->have. */
+void kernel_repair_all(struct kernel_pass *pass);
+/* Sends the difference for kernel->changes. */
+void kernel_repair_changes(struct kernel_pass *pass);
+
+/* ---- the table's part (kernel_table.c) */
+
+void kernel_table_note_ways(struct kernel *kernel, size_t n, const struct way_change *changes);
+void kernel_table_want_changes(struct kernel *kernel);
+void kernel_table_want_all(struct kernel_pass *pass);
+void kernel_table_pass(struct kernel_pass *pass);

@@ -29,7 +29,7 @@ struct netlink_item {
 	size_t at; /* offset of the message in data */
 	netlink_name name;
 	const void *object;
-	int forgive;
+	int forgive, error;
 	int explained;
 	const char *words; /* for `explained` */
 };
@@ -289,9 +289,10 @@ void netlink_batch_explain(struct netlink_batch *batch, int error, const char *w
 static void note_failure(struct netlink_batch *batch, size_t index, int code, const char *added,
 			 struct err *first)
 {
-	const struct netlink_item *item = &batch->items[index];
+	struct netlink_item *item = &batch->items[index];
 	char name[160];
 
+	item->error = code;
 	if (code == item->forgive)
 		return;
 	if (batch->failed++ > 0)
@@ -342,6 +343,8 @@ static void run_datagram(struct netlink_batch *batch, size_t from, size_t to, si
 	if (result < 0) {
 		note_failure(batch, from, -result, NULL, first);
 		batch->failed += (uint32_t)(to - from - 1);
+		for (size_t i = from; i < to; i++)
+			batch->items[i].error = -result;
 		return;
 	}
 	while (!complete) {
@@ -388,6 +391,11 @@ int netlink_batch_run(struct netlink_batch *batch, struct err *err)
 	if (batch->failed == 0)
 		return 0;
 	return err_set(err, first.code, "%s", first.text);
+}
+
+int netlink_batch_error(const struct netlink_batch *batch, size_t index)
+{
+	return batch->items[index].error;
 }
 
 /* ---- asking */

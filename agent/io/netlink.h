@@ -90,6 +90,10 @@ void netlink_batch_explain(struct netlink_batch *batch, int error, const char *w
  * batch->failed counts the failures. */
 int netlink_batch_run(struct netlink_batch *batch, struct err *err);
 
+/* After a run and before the next message: the errno of the message at this place, forgiven or not;
+ * 0 if the kernel accepted it. */
+int netlink_batch_error(const struct netlink_batch *batch, size_t index);
+
 /* ---- asking */
 
 typedef void (*netlink_visit)(void *arg, const struct nlmsghdr *message);

@@ -288,13 +288,13 @@ bool rtnl_read_route(const struct nlmsghdr *message, struct rtnl_route *ret)
 		.type = header->rtm_type,
 		.scope = header->rtm_scope,
 		.protocol = header->rtm_protocol,
+		.tos = header->rtm_tos,
 		.table = attr_u32(at[RTA_TABLE], header->rtm_table),
 		.oif = attr_u32(at[RTA_OIF], 0),
 		.via = attr_ip(at[RTA_GATEWAY]),
 		.src = attr_ip(at[RTA_PREFSRC]),
 		.onlink = header->rtm_flags & RTNH_F_ONLINK,
-		.more = header->rtm_tos != 0 || at[RTA_METRICS] || at[RTA_MULTIPATH] ||
-			at[RTA_ENCAP] || at[RTA_VIA],
+		.more = at[RTA_METRICS] || at[RTA_MULTIPATH] || at[RTA_ENCAP] || at[RTA_VIA],
 	};
 	ret->dst.ip.len = header->rtm_family == AF_INET ? 4 : 16; /* also without RTA_DST */
 	return true;
@@ -310,6 +310,7 @@ void rtnl_put_route(struct netlink_batch *batch, uint16_t type, uint16_t flags,
 	*header = (struct rtmsg){
 		.rtm_family = family_of(&route->dst.ip),
 		.rtm_dst_len = route->dst.len,
+		.rtm_tos = route->tos,
 		.rtm_table = RT_TABLE_MAIN,
 		.rtm_protocol = route->protocol,
 		.rtm_scope = type == RTM_DELROUTE ? RT_SCOPE_NOWHERE : route->scope,
@@ -379,18 +380,19 @@ int rtnl_dump_routes(struct netlink *nl, uint8_t family, uint8_t protocol, netli
 bool rtnl_read_neigh(const struct nlmsghdr *message, struct rtnl_neigh *ret)
 {
 	const struct ndmsg *header = mnl_nlmsg_get_payload(message);
-	const struct nlattr *at[NDA_LLADDR + 1];
+	const struct nlattr *at[NDA_IFINDEX + 1];
 
 	if ((message->nlmsg_type != RTM_NEWNEIGH && message->nlmsg_type != RTM_DELNEIGH) ||
 	    mnl_nlmsg_get_payload_len(message) < sizeof(*header) ||
 	    (!is_ip(header->ndm_family) && header->ndm_family != AF_BRIDGE))
 		return false;
-	attr_table(message, sizeof(*header), at, NDA_LLADDR + 1);
+	attr_table(message, sizeof(*header), at, NDA_IFINDEX + 1);
 	*ret = (struct rtnl_neigh){
 		.family = header->ndm_family,
 		.flags = header->ndm_flags,
 		.state = header->ndm_state,
 		.ifindex = (uint32_t)header->ndm_ifindex,
+		.more = at[NDA_PORT] || at[NDA_VNI] || at[NDA_IFINDEX],
 	};
 	*(header->ndm_family == AF_BRIDGE ? &ret->dst : &ret->ip) = attr_ip(at[NDA_DST]);
 	attr_copy(at[NDA_LLADDR], ret->mac.b, sizeof(ret->mac.b));
@@ -412,7 +414,9 @@ void rtnl_put_neigh(struct netlink_batch *batch, uint16_t type, const struct rtn
 		.ndm_state = neigh->state,
 		.ndm_flags = neigh->flags,
 	};
-	attr_put_ip(message, NDA_DST, bridge ? &neigh->dst : &neigh->ip);
+	/* A forwarding entry that is removed without a destination goes with all that it has. */
+	if (!bridge || type == RTM_NEWNEIGH)
+		attr_put_ip(message, NDA_DST, bridge ? &neigh->dst : &neigh->ip);
 	if (bridge || type == RTM_NEWNEIGH)
 		mnl_attr_put(message, NDA_LLADDR, sizeof(neigh->mac.b), neigh->mac.b);
 }

@@ -29,7 +29,7 @@ struct rtnl_link {
 	uint32_t ifindex, flags, mtu;
 	uint16_t hardware; /* ARPHRD_... */
 	struct mac mac;
-	char name[IFNAME_LEN_MAX + 1]; /* of a host end: its right name */
+	char name[IFNAME_LEN_MAX + 1]; /* of a link of ours: its right name */
 	bool renamed;                  /* it has another name now */
 	char kind[IFNAME_LEN_MAX + 1]; /* "vxlan", "veth"; "" for hardware */
 	char alias[256];
@@ -52,7 +52,7 @@ struct rtnl_address {
 struct rtnl_route {
 	struct ip_prefix dst; /* its address has a family, also in a default route */
 	uint32_t metric;
-	uint8_t type, scope, protocol;
+	uint8_t type, scope, protocol, tos;
 	uint32_t table; /* written: 0 is the main one */
 	uint32_t oif;
 	struct ip via, src; /* or none */
@@ -67,6 +67,7 @@ struct rtnl_neigh {
 	uint32_t ifindex;
 	struct ip ip, dst;
 	struct mac mac;
+	bool more; /* when read: it has attributes that we never set */
 };
 
 /* Each reads one message; false: not of this kind, or of another family than IP. */

@@ -213,13 +213,36 @@ static void give_counters(const struct status_report *report, Weft__Local__Statu
 	}
 }
 
+static void give_repairs(const struct status_report *report, Weft__Local__Kernel *to,
+			 struct arena *arena)
+{
+	static const char *const names[DRIFT_KINDS] = {
+		[DRIFT_TUNNEL] = "tunnel",       [DRIFT_UNDERLAY] = "underlay",
+		[DRIFT_ADDRESS] = "address",     [DRIFT_ROUTE] = "route",
+		[DRIFT_NEIGHBOUR] = "neighbour", [DRIFT_FDB] = "fdb",
+		[DRIFT_HOST_END] = "host_end",   [DRIFT_SYSCTL] = "sysctl",
+		[DRIFT_TABLE] = "table",
+	};
+	Weft__Local__Counter *counters = give_room(arena, DRIFT_KINDS, sizeof(*counters));
+
+	to->n_repairs = DRIFT_KINDS;
+	to->repairs = give_room(arena, DRIFT_KINDS, sizeof(Weft__Local__Counter *));
+	for (size_t i = 0; i < DRIFT_KINDS; i++) {
+		weft__local__counter__init(&counters[i]);
+		counters[i].name = give(names[i]);
+		counters[i].value = report->kernel_repaired[i];
+		to->repairs[i] = &counters[i];
+		to->repaired += counters[i].value;
+	}
+}
+
 static Weft__Local__Kernel *give_kernel(const struct status_report *report, struct arena *arena)
 {
 	Weft__Local__Kernel *to = give_room(arena, 1, sizeof(*to));
 
 	weft__local__kernel__init(to);
 	to->passes = report->kernel_passes;
-	to->repaired = report->kernel_repaired;
+	give_repairs(report, to, arena);
 	to->wanted = report->kernel_wanted;
 	to->failed = report->kernel_failed;
 	to->last_error = give(report->kernel_text);

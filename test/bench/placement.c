@@ -93,19 +93,18 @@ static void thaw_blocks(struct ledger *ledger)
 
 static size_t count_routes(const struct ledger *ledger, const struct peer *peer)
 {
-	struct want_peers list;
+	struct want_way way;
 	struct forward forward;
 	struct ways ways;
-	size_t n;
+	size_t n = 0;
 
 	ways_init(&ways, ledger_keeper(ledger), ledger->config.range);
-	ways_set_peer(&ways, &peer->uid, 1);
+	ways_set_peer(&ways, &peer->uid, ip_from4(1));
 	for (uint32_t i = 0; i < peer->n; i++)
 		ways_set_block(&ways, peer->blocks[i], &peer->uid);
 	ways_lend(&ways, &forward);
-	list = forward.list_peers(forward.ways);
-	n = list.n_routes;
-	want_peers_done(&list);
+	for (size_t cursor = 0; forward.ways.next(&ways, &cursor, &way);)
+		n += way.run.len > 0;
 	ways_done(&ways);
 	return n;
 }

@@ -18,6 +18,7 @@ NODE = {
     "counters": [{"name": "pods_attached", "value": 3}, {"name": "pods_detached", "value": 0},
                  {"name": "links_opened", "value": 2}],
     "kernel": {"passes": 12, "repaired": 1, "wanted": 31, "spoofed_packets": 4,
+               "repairs": [{"name": "route", "value": 1}],
                "not_node_packets": 1},
 }
 PEERS = [
@@ -124,6 +125,7 @@ STATUS_JSON = {
     "families": "", "range6": "", "node_ip6": "", "ipv6_trouble": "",
     "counters": {"pods_attached": 3, "pods_detached": 0, "links_opened": 2},
     "kernel": {"passes": 12, "repaired": 1, "wanted": 31, "failed": 0, "last_error": "",
+               "repairs": {"route": 1},
                "spoofed_packets": 4, "forged_packets": 0, "not_node_packets": 1,
                "stranger_packets": 0, "loopback_packets": 0},
 }

@@ -13,7 +13,7 @@ def check_drift_of_routes(kernel, peer):
     node, pod = kernel.node, kernel.pods[0]
     block = f"10.32.0.{peer.block}/26"
     metric = (peer.block // 64 + 1) * 32 + 26
-    tunnel = "dev weft-vx"
+    tunnel, hop = "dev weft-vx", kernel.next_hop(peer)
     for what, command in (
             (f"route to {block} deleted by another program", f"route del {block}"),
             (f"route to {block} changed", f"route replace {block} metric {metric} "
@@ -24,8 +24,8 @@ def check_drift_of_routes(kernel, peer):
             (f"route to {pod.address}/32 deleted", f"route del {pod.address}"),
             (f"neighbour {pod.address}", f"neigh replace {pod.address} lladdr 02:00:00:00:00:77 "
              f"dev {pod.host_if} nud permanent"),
-            (f"neighbour {peer.next_hop}", f"neigh del {peer.next_hop} {tunnel}"),
-            (f"neighbour {peer.next_hop}", f"neigh replace {peer.next_hop} lladdr "
+            (f"neighbour {hop}", f"neigh del {hop} {tunnel}"),
+            (f"neighbour {hop}", f"neigh replace {hop} lladdr "
              f"02:00:00:00:00:77 {tunnel} nud permanent"),
             (f"neighbour 169.254.9.9", f"neigh add 169.254.9.9 lladdr 02:00:00:00:00:77 {tunnel} "
              "nud permanent"),
@@ -44,8 +44,8 @@ def check_drift_of_routes(kernel, peer):
 
 def check_routes_of_others(kernel, peer):
     """Nobody's route is replaced: what is in the way is told."""
-    node, block = kernel.node, f"10.32.0.{peer.block}/26"
-    theirs = f"{block} metric {(peer.block // 64 + 1) * 32 + 26} via {peer.next_hop} dev weft-vx"
+    node, block, hop = kernel.node, f"10.32.0.{peer.block}/26", kernel.next_hop(peer)
+    theirs = f"{block} metric {(peer.block // 64 + 1) * 32 + 26} via {hop} dev weft-vx"
     node.ip(f"route replace {theirs} onlink proto static")
     kernel.wait_news("drift")
     said = kernel.make_pass()["text"]
@@ -84,7 +84,7 @@ def check_drift_of_links(kernel):
             (f"host end {pod.host_if}: state 'up'", f"link set {pod.host_if} down")):
         kernel.must_mend(what, lambda: node.ip(command))
     kernel.must_mend(f"host end {pod.host_if}: alias",
-                     lambda: node.ip(f"link set {pod.host_if} alias other"), heard=False)
+                     lambda: node.ip(f"link set {pod.host_if} alias other"))
     for what, key, value in (
             ("forwarding of eth1 switched off", "net/ipv4/conf/eth1/forwarding", 0),
             ("forwarding of eth0 switched off", "net/ipv4/conf/eth0/forwarding", 0),

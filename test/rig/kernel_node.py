@@ -110,18 +110,14 @@ def route_socket(netns):
 
 
 class Peer:
-    """A node as the others see it. Each has the blocks number-1 and 100+number-1 of the range."""
+    """A node as the others see it. Each has the block number-1 of the range."""
 
     def __init__(self, node):
         self.node, self.number, self.address = node, node.number, node.address
+        self.uid = f"99:00:00:00:{self.number:02x}:00"
         self.vtep = f"02:99:00:00:00:{self.number:02x}"
-        self.next_hop = f"169.254.7.{self.number}"
         self.block = (self.number - 1) * 64
         self.overlay = f"10.32.0.{self.block + 1}"
-
-    def route(self, prefix, index, source):
-        length = int(prefix.partition("/")[2])
-        return f"route {prefix} {(index + 1) * 32 + length} {self.next_hop} {source}"
 
 
 class KernelNode(Peer):
@@ -133,7 +129,6 @@ class KernelNode(Peer):
         self.driver = Driver(node, self.log)
         self.peers, self.pods = [], []
         self.overlap = False
-        self.routes = None  # None: one for each peer's block
         self.settings = {"masquerade": 1, "masquerade_nodes": 1, "peers_known": 1}
         self.tunnel = {"vni": 6785, "port": 6785, "mtu": MTU}
         found = self.underlay(node_ip=self.address)
@@ -152,17 +147,23 @@ class KernelNode(Peer):
         yield (f"range {RANGE} {self.overlay} {s['masquerade']} {s['masquerade_nodes']} "
                f"{s['peers_known']}")
         for peer in self.peers:
-            yield f"peer {peer.vtep} {peer.address} {peer.next_hop}"
-        yield from self.routes or [peer.route(f"10.32.0.{peer.block}/26", peer.block // 64,
-                                              self.overlay) for peer in self.peers]
-        yield f"route {RANGE} {METRIC_LAST} - -"
-        yield f"route 10.32.0.{self.block}/26 {METRIC_LAST} - -"
+            yield f"peer {peer.uid} {peer.address} {peer.block // 64}"
+        yield f"unreachable {RANGE}"
+        yield f"unreachable 10.32.0.{self.block}/26"
         for pod in self.pods:
             yield f"pod {pod.host_if} {pod.address} {pod.mac} {pod.container_id}/eth0"
 
     def want(self, *more):
         must_equal(self.driver.call("\n".join([*self.lines_of_want(), *more, "want"])), "ok",
                    "want")
+
+    def change(self, *lines):
+        """Change peers of the last want, and run the pass that is due for that."""
+        return self.driver.ask("\n".join([*lines, "change", "due"]))
+
+    def next_hop(self, peer):
+        return next(n["dst"] for n in self.node.json("ip", "-j", "neigh", "show", "dev", "weft-vx")
+                    if n.get("lladdr") == peer.vtep)
 
     def make_pass(self):
         return self.driver.ask("pass")
@@ -238,14 +239,14 @@ class KernelNode(Peer):
 
     # ---- drift
 
-    def must_mend(self, what, change, line=None, heard=True):
+    def must_mend(self, what, change, line=None):
         """`change` is another program's: heard, put back in one pass, and said."""
         self.drain()
         before = len(self.driver.lines())
         change()
-        if heard:
-            self.wait_news("drift")
-        report = self.good_pass()
+        self.wait_news("drift")
+        report = self.driver.ask("due")
+        must_equal((report["failed"], report["text"]), (0, ""), f"pass after '{what}'")
         must(report["repaired"] > 0 and report["sent"] > 0, f"{what}: not mended: {report}")
         said = self.driver.lines()[before:]
         pattern = line or f"{re.escape(what)}.* -> "

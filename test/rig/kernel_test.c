@@ -4,7 +4,8 @@
  * answer out, as datagrams on the socket that is its standard input. It is as confined as an agent.
  * The command "wire" brings a pod's descriptors, as the CNI program brings them to an agent.
  *
- * A want is given line by line and takes effect with "want". Logs go to standard error.
+ * A want is given line by line and takes effect with "want", or with "change" if only peers have
+ * changed since. Logs go to standard error.
  */
 #include <assert.h>
 #include <errno.h>
@@ -19,10 +20,10 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "sim/want_order.h"
 #include "base/text.h"
 #include "base/vec.h"
 #include "base/xalloc.h"
+#include "core/ways.h"
 #include "io/host.h"
 #include "io/kernel.h"
 #include "io/pods.h"
@@ -42,8 +43,8 @@ struct order {
 
 struct want {
 	struct forward forward;
-	size_t cap_fdb, cap_neigh, cap_routes, cap_pods, cap_members, cap_keep;
-	struct want_peers peers;
+	struct ways ways;
+	size_t cap_pods;
 	struct want_pod *pods;
 };
 
@@ -127,9 +128,10 @@ static void run_clear(struct test *test, struct order *order)
 	struct want *want = &test->want;
 
 	(void)order;
-	want_peers_done(&want->peers);
+	ways_done(&want->ways);
 	free(want->pods);
 	*want = (struct want){ .forward.peers_known = true };
+	ways_init(&want->ways, &(struct uid){ 0 }, (struct prefix){ RANGE, 12 });
 }
 
 static void run_tunnel(struct test *test, struct order *order)
@@ -157,78 +159,55 @@ static void run_range(struct test *test, struct order *order)
 	forward->peers_known = number(order, 5);
 }
 
-static void add_fdb(struct want *want, struct want_fdb fdb)
+/* unreachable PREFIX */
+static void run_unreachable(struct test *test, struct order *order)
 {
-	want->peers.fdb =
-		vec_reserve(want->peers.fdb, &want->cap_fdb, want->peers.n_fdb + 1, sizeof(fdb));
-	want->peers.fdb[want->peers.n_fdb++] = fdb;
+	struct forward *forward = &test->want.forward;
+
+	forward->unreachable[forward->n_unreachable++] = prefix(order, 1);
 }
 
-static void add_neigh(struct want *want, struct want_neigh neigh)
+/* UID: the first bytes, written like a MAC. */
+static struct uid uid(const struct order *order, size_t i)
 {
-	want->peers.neigh = vec_reserve(want->peers.neigh, &want->cap_neigh,
-					want->peers.n_neigh + 1, sizeof(neigh));
-	want->peers.neigh[want->peers.n_neigh++] = neigh;
+	struct uid value = { 0 };
+
+	memcpy(value.b, mac(order, i).b, sizeof(struct mac));
+	return value;
 }
 
-static void add_route(struct want *want, struct want_route route)
-{
-	want->peers.routes = vec_reserve(want->peers.routes, &want->cap_routes,
-					 want->peers.n_routes + 1, sizeof(route));
-	want->peers.routes[want->peers.n_routes++] = route;
-}
-
-static void add_member(struct want *want, uint32_t member)
-{
-	want->peers.members = vec_reserve(want->peers.members, &want->cap_members,
-					  want->peers.n_members + 1, sizeof(member));
-	want->peers.members[want->peers.n_members++] = member;
-}
-
-/* peer MAC UNDERLAY NEXTHOP */
+/* peer UID UNDERLAY BLOCK...: with "-" it was not heard of. */
 static void run_peer(struct test *test, struct order *order)
 {
-	add_fdb(&test->want, (struct want_fdb){ .mac = mac(order, 1), .dst = ip(order, 2) });
-	add_neigh(&test->want, (struct want_neigh){ .ip = ip(order, 3), .mac = mac(order, 1) });
-	add_member(&test->want, ip(order, 2));
+	struct uid peer = uid(order, 1);
+
+	ways_set_peer(&test->want.ways, &peer, ip_from4_or_none(ip(order, 2)));
+	for (size_t i = 3; i < order->n; i++)
+		ways_set_block(&test->want.ways, number(order, i), &peer);
 }
 
-/* route PREFIX METRIC NEXTHOP SOURCE */
-static void run_route(struct test *test, struct order *order)
+/* leave UID */
+static void run_leave(struct test *test, struct order *order)
 {
-	add_route(&test->want, (struct want_route){ .dst = prefix(order, 1),
-						    .metric = number(order, 2),
-						    .via = ip(order, 3),
-						    .src = ip(order, 4) });
+	struct uid peer = uid(order, 1);
+
+	ways_remove_peer(&test->want.ways, &peer);
 }
 
-/* keep PREFIX NEXTHOP */
-static void run_keep(struct test *test, struct order *order)
+/* free BLOCK */
+static void run_free(struct test *test, struct order *order)
 {
-	struct want *want = &test->want;
-	struct keep_way way = { .dst = prefix(order, 1), .via = ip(order, 2) };
-
-	want->peers.keep =
-		vec_reserve(want->peers.keep, &want->cap_keep, want->peers.n_keep + 1, sizeof(way));
-	want->peers.keep[want->peers.n_keep++] = way;
+	ways_set_block(&test->want.ways, number(order, 1), NULL);
 }
 
 /* peers N: that many with one /26 each, from the second block of the range on. */
 static void run_peers(struct test *test, struct order *order)
 {
-	uint32_t n = number(order, 1);
+	for (uint32_t i = 1; i <= number(order, 1); i++) {
+		struct uid peer = { { 0x98, 0, 0, (uint8_t)(i >> 8), (uint8_t)i } };
 
-	for (uint32_t i = 1; i <= n; i++) {
-		struct mac vtep = { { 2, 0x99, 0, (uint8_t)(i >> 16), (uint8_t)(i >> 8),
-				      (uint8_t)i } };
-		struct want_route route = { .dst = { .ip = RANGE + i * 64, .len = 26 },
-					    .metric = (i + 1) * 32 + 26,
-					    .via = UINT32_C(0xa9fe0000) + 0x0200 + i };
-
-		add_fdb(&test->want, (struct want_fdb){ vtep, UINT32_C(0xac100000) + i });
-		add_neigh(&test->want, (struct want_neigh){ route.via, vtep });
-		add_route(&test->want, route);
-		add_member(&test->want, UINT32_C(0xac100000) + i);
+		ways_set_peer(&test->want.ways, &peer, ip_from4(UINT32_C(0xac100000) + i));
+		ways_set_block(&test->want.ways, i, &peer);
 	}
 }
 
@@ -245,37 +224,16 @@ static void run_pod(struct test *test, struct order *order)
 	want->pods[want->forward.n_pods++] = pod;
 }
 
-static void *sorted_copy(const void *items, size_t n, size_t size,
-			 int (*cmp)(const void *, const void *))
-{
-	void *copy = xmemdup(items, n * size);
-
-	qsort(copy, n, size, cmp);
-	return copy;
-}
-
-static struct want_peers list_peers(const void *arg)
-{
-	struct want_peers list = *(const struct want_peers *)arg;
-
-	list.fdb = sorted_copy(list.fdb, list.n_fdb, sizeof(*list.fdb), fdb_cmp);
-	list.neigh = sorted_copy(list.neigh, list.n_neigh, sizeof(*list.neigh), address_cmp);
-	list.routes = sorted_copy(list.routes, list.n_routes, sizeof(*list.routes), route_cmp);
-	list.keep = sorted_copy(list.keep, list.n_keep, sizeof(*list.keep), address_cmp);
-	list.members =
-		sorted_copy(list.members, list.n_members, sizeof(*list.members), address_cmp);
-	return list;
-}
-
 static void run_want(struct test *test, struct order *order)
 {
 	struct want *want = &test->want;
 
+	want->forward.peers_only = strcmp(word(order, 0), "change") == 0;
 	want->forward.pods = want->pods;
-	want->forward.list_peers = list_peers;
-	want->forward.ways = &want->peers;
+	if (want->forward.peers_only && !want->ways.changed)
+		return;
+	ways_lend(&want->ways, &want->forward);
 	kernel_want(test->kernel, &want->forward);
-	answer(order, "ok");
 }
 
 /* ---- what the kernel side does */
@@ -288,16 +246,24 @@ static int64_t now_us(void)
 	return (int64_t)now.tv_sec * 1000000 + now.tv_nsec / 1000;
 }
 
+/* "pass" is an audit; "due" does what is due. */
 static void run_pass(struct test *test, struct order *order)
 {
 	struct kernel_report report;
 	int64_t begin = now_us();
+	uint32_t repaired = 0;
+	bool audited;
 
-	kernel_pass(test->kernel, &report);
+	if (strcmp(word(order, 0), "pass") == 0)
+		kernel_audit(test->kernel);
+	audited = kernel_pass(test->kernel, &report);
+	for (size_t i = 0; i < DRIFT_KINDS; i++)
+		repaired += report.repaired[i];
+	answer(order, "{\"audited\":%s,", audited ? "true" : "false");
 	answer(order,
-	       "{\"wanted\":%u,\"repaired\":%u,\"failed\":%u,\"sent\":%u,\"spoofed\":%llu,"
+	       "\"wanted\":%u,\"repaired\":%u,\"failed\":%u,\"sent\":%u,\"spoofed\":%llu,"
 	       "\"us\":%lld,\"text\":\"%s\",\"no_table\":\"%s\"}",
-	       report.wanted, report.repaired, report.failed, kernel_sent(test->kernel),
+	       report.wanted, repaired, report.failed, kernel_sent(test->kernel),
 	       (unsigned long long)report.dropped[DROP_SPOOFED], (long long)(now_us() - begin),
 	       report.text, report.no_table);
 }
@@ -312,9 +278,9 @@ static void run_events(struct test *test, struct order *order)
 	kernel_events(test->kernel, &news);
 	answer(order, "{\"any\":%s,\"drift\":%s,\"underlay\":%s,\"pods\":%s,\"gone\":[",
 	       n > 0 ? "true" : "false", news.drift ? "true" : "false",
-	       news.underlay ? "true" : "false", news.pods ? "true" : "false");
+	       news.underlay ? "true" : "false", news.pods || news.n_gone ? "true" : "false");
 	for (size_t i = 0; i < news.n_gone; i++)
-		answer(order, "%s\"%s\"", i ? "," : "", news.gone[i]);
+		answer(order, "%s%u", i ? "," : "", news.gone[i]);
 	answer(order, "]}");
 }
 
@@ -466,12 +432,17 @@ static const struct {
 	const char *verb;
 	void (*run)(struct test *test, struct order *order);
 } verbs[] = {
-	{ "clear", run_clear },     { "tunnel", run_tunnel }, { "range", run_range },
-	{ "keep", run_keep },       { "peer", run_peer },     { "peers", run_peers },
-	{ "route", run_route },     { "pod", run_pod },       { "want", run_want },
-	{ "pass", run_pass },       { "events", run_events }, { "wire", run_wire },
-	{ "unwire", run_unwire },   { "pods", run_pods },     { "underlay", run_underlay },
-	{ "overlap", run_overlap }, { "facts", run_facts },   { "memory", run_memory },
+	{ "clear", run_clear },     { "tunnel", run_tunnel },
+	{ "range", run_range },     { "leave", run_leave },
+	{ "free", run_free },       { "change", run_want },
+	{ "due", run_pass },        { "peer", run_peer },
+	{ "peers", run_peers },     { "unreachable", run_unreachable },
+	{ "pod", run_pod },         { "want", run_want },
+	{ "pass", run_pass },       { "events", run_events },
+	{ "wire", run_wire },       { "unwire", run_unwire },
+	{ "pods", run_pods },       { "underlay", run_underlay },
+	{ "overlap", run_overlap }, { "facts", run_facts },
+	{ "memory", run_memory },
 };
 
 static void run(struct test *test, struct order *order)
@@ -547,7 +518,7 @@ int main(void)
 		send(CHANNEL, order->answer, strlen(order->answer), MSG_NOSIGNAL);
 	}
 	kernel_free(test.kernel);
-	want_peers_done(&want->peers);
+	ways_done(&want->ways);
 	free(want->pods);
 	free(order);
 	return EXIT_SUCCESS;

@@ -8,6 +8,7 @@ noticed, repaired and logged. Replacing objects loses no packet."""
 
 import json
 import os
+import random
 import subprocess
 
 import check
@@ -163,18 +164,18 @@ def check_changes(kernels):
     """Each of these under a stream that must lose nothing."""
     first, second = kernels
     other = f"10.32.0.{first.block + 40}"
-    base, halves = first.overlay, [f"10.32.0.{second.block}/27", f"10.32.0.{second.block + 32}/27"]
+    base = first.overlay
     with probe.Stream(first.pods[0], second.pods[0]) as stream:
         for overlay in (other, base, other, base):
             first.overlay = overlay
             first.want()
             must(first.good_pass()["repaired"] == 0, "a change of ours taken for drift")
             first.quiet_pass("after the node's address changed")
-        for routes in ([Peer(second.node).route(half, 40 + i, base)
-                        for i, half in enumerate(halves)], None):
-            first.routes = routes
-            first.want()
-            first.good_pass()
+        for lines in ([f"peer {second.uid} {second.address} 0 2 3"], ["free 0"],
+                      ["free 2", "free 3"]):
+            report = first.change(*lines)
+            must(report["sent"] > 0 and not report["audited"], f"after {lines}: {report}")
+            first.quiet_pass("after a peer's run grew or shrank")
         for mtu in (1400, MTU):
             first.tunnel["mtu"] = mtu
             first.want()
@@ -193,7 +194,6 @@ def check_kept(kernel):
     """Objects of a peer that we have not heard of yet stay, with all that they need; objects of
     others go, even in the same block."""
     node, peer = kernel.node, kernel.peers[0]
-    gone = "02:99:00:00:00:77"
 
     def held():
         return (node.run("ip", "-4", "route", "show", "proto", "87", "dev", "weft-vx") +
@@ -201,14 +201,14 @@ def check_kept(kernel):
                 node.run("bridge", "fdb", "show", "dev", "weft-vx") +
                 node.run("nft", "list", "set", "inet", "weft", "members"))
     before = held()
-    half = f"route 10.32.0.{peer.block}/28 777 169.254.7.77 -"
-    kernel.want(f"peer {gone} 192.168.56.77 169.254.7.77", half,
-                "route 10.32.6.0/26 778 169.254.7.77 -")
+    kernel.want("peer 99:00:00:00:77:00 192.168.56.77 24")
     kernel.good_pass()
-    must(held().count("169.254.7.77") == 3 and held().count("192.168.56.77") == 2,
+    hop = node.json("ip", "-j", "route", "show", "10.32.6.0/26")[0]["gateway"]
+    node.ip(f"route add 10.32.0.{peer.block}/28 via {hop} dev weft-vx onlink proto 87")
+    must(held().count(f"{hop} ") == 3 and held().count("192.168.56.77") == 2,
          f"of the second peer there is: {held()}")
     peers, kernel.peers = kernel.peers, []
-    keep = f"keep 10.32.0.{peer.block}/26 {peer.next_hop}"
+    keep = f"peer {peer.uid} - {peer.block // 64}"
     for what in ("of the same process", "of a new process"):
         kernel.want(keep)
         kernel.good_pass()
@@ -216,9 +216,15 @@ def check_kept(kernel):
         kernel.quiet_pass(f"{what} that keeps a way")
         kernel.driver.kill()
         kernel.driver = Driver(node, kernel.log)
-    kernel.peers = peers
-    kernel.want()
+    kernel.want(keep)
     kernel.good_pass()
+    kernel.peers = peers
+    report = kernel.change("peer 99:00:00:00:78:00 192.168.56.78 25")
+    must(not report["audited"], "a peer that is not heard of makes each change an audit")
+    kernel.change("leave 99:00:00:00:78:00")
+    for address in (peer.address, "-", peer.address):
+        report = kernel.change(f"peer {peer.uid} {address}")
+        must_equal((report["sent"], report["failed"]), (0, 0), f"the peer is at {address}")
     kernel.quiet_pass("after the peer was heard of")
     must_equal(held(), before, "after the peer was heard of")
 
@@ -238,7 +244,7 @@ def check_peers(kernel):
     kernel.peers = peers
     kernel.want()
     must_equal(kernel.good_pass()["sent"], 4, "messages that add a peer")
-    kernel.want(f"peer {peers[0].vtep} 192.168.56.77 169.254.7.77")
+    kernel.want(f"peer {peers[0].uid[:-1]}1 192.168.56.77")
     kernel.good_pass()
     kernel.quiet_pass("with two peers of one MAC")
     kernel.want()
@@ -249,6 +255,42 @@ def check_peers(kernel):
         link = kernel.node.json("ip", "-j", "-d", "link", "show", "weft-vx")[0]
         must_equal(link["linkinfo"]["info_data"]["id"], vni, "VNI")
         kernel.quiet_pass("after the tunnel was made anew")
+
+
+def check_random_changes(kernel, rounds=150):
+    """Changes need no audit, and leave none anything to do. Some of these peers share a next hop's
+    first choice, a MAC or an address."""
+    seed = random.randrange(1 << 32)
+    step(f"random changes, seed {seed}")
+    dice, present = random.Random(seed), set()
+    uids = [f"98:00:00:{i // 512:02x}:{i // 2 % 256:02x}:{i % 2:02x}" for i in range(1500)]
+
+    def peer(uid):
+        present.add(uid)
+        first = dice.randrange(4, 60)
+        return (f"peer {uid} 172.16.0.{dice.randrange(1, 200)} " +
+                " ".join(str(first + i) for i in range(dice.randrange(6))))
+
+    def something():
+        uid = dice.choice(uids)
+        if dice.random() < 0.2:
+            return f"free {dice.randrange(4, 64)}"
+        if uid in present and dice.random() < 0.6:
+            present.remove(uid)
+            return f"leave {uid}"
+        return peer(uid)
+    kernel.want(*[peer(uid) for uid in uids[:1000]])
+    kernel.good_pass()
+    kernel.drain()
+    for _ in range(rounds):
+        lines = [something() + dice.choice(["", "\nchange"]) for _ in range(dice.randrange(1, 30))]
+        report = kernel.change(*lines)
+        must_equal((report["audited"], report["repaired"]), (False, 0), f"pass for {lines}")
+        must(not kernel.news()["drift"], f"taken for drift: {lines}")
+        audit = kernel.good_pass()
+        must_equal(audit["sent"], 0, f"messages of an audit after {lines}")
+    kernel.want()
+    kernel.good_pass()
 
 
 def check_small(kernel):
@@ -288,6 +330,10 @@ def check_foreign_link(kernel):
 
 def has_link(place, name):
     return place.run("ip", "link", "show", name, check=False).returncode == 0
+
+
+def index_of(place, name):
+    return place.json("ip", "-j", "link", "show", name)[0]["ifindex"]
 
 
 def must_refuse(kernel, pod, words, **how):
@@ -337,11 +383,12 @@ def check_first_packet(kernel, count=500):
 
 def check_unwiring(kernel):
     pod = kernel.pods.pop()
+    index = index_of(kernel.node, pod.host_if)
     kernel.want()
     kernel.drain()
     must(kernel.driver.call(f"unwire {pod.host_if}").startswith("ok"), "unwire")
     news = kernel.wait_news("pods")
-    must_equal(news["gone"], [pod.host_if], "host ends heard to be gone")
+    must_equal(news["gone"], [index], "host ends heard to be gone")
     must(not news["drift"], "the end of a pod was taken for drift")
     must(kernel.driver.call(f"unwire {pod.host_if}").startswith("ok"), "unwire of what is gone")
     must(not has_link(pod, "eth0"), "the pod kept its eth0")
@@ -361,9 +408,10 @@ def check_unwiring(kernel):
 
     # The runtime removes the namespace first: the host end goes by itself.
     pod = kernel.attach("d")
+    index = index_of(kernel.node, pod.host_if)
     kernel.drain()
     pod.remove_netns()
-    must_equal(kernel.wait_news("pods")["gone"], [pod.host_if], "host ends heard to be gone")
+    must_equal(kernel.wait_news("pods")["gone"], [index], "host ends heard to be gone")
     kernel.pods.remove(pod)
     kernel.want()
     kernel.good_pass()
@@ -446,8 +494,8 @@ def check_size(r):
         fixed = first["sent"] - 3 * count - count // 1000
         must(0 < fixed < 60, f"{count} peers took {first['sent']} messages")
         quiet = kernel.quiet_pass(f"with {count} peers")
-        kernel.want(f"peers {count - 1}")
-        must_equal(kernel.good_pass()["sent"], 4, f"messages that take one of {count} away")
+        report = kernel.change("leave 98:00:00:00:07:00")
+        must_equal((report["sent"], report["audited"]), (4, False), f"one of {count} leaves")
         step(f"{count} peers: {times[count]:.0f} ms, {quiet['us'] / 1000:.0f} ms to find nothing")
         kernel.driver.end()
     step(f"5 times the peers took {times[5000] / times[1000]:.1f} times as long")
@@ -509,6 +557,7 @@ def run(r, kernels):
     step("changes of ours lose nothing")
     check_kept(first)
     check_peers(first)
+    check_random_changes(first)
     check_small(first)
     check_foreign_link(first)
     check_wiring(first)

@@ -123,7 +123,8 @@ def test():
             check_one(pods[name], far)
             step(check_one.__name__)
         for line in node.agent.log_text().splitlines():
-            must("another program" not in line and "objects failed" not in line,
+            flushed = f"neighbour {pods['mute'].address} at" in line
+            must(flushed or ("another program" not in line and "objects failed" not in line),
                  f"in the log: {line}")
 
 

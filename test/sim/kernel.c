@@ -11,7 +11,6 @@
 #include "checker.h"
 #include "mutant.h"
 #include "node.h"
-#include "want_order.h"
 #include "work.h"
 
 enum { KERNEL_PASS_MS = 60000 };
@@ -52,9 +51,10 @@ static void end_remove(struct kernel *kernel, const char *host_if)
 {
 	struct kernel_end *end = by_name(kernel, host_if);
 
-	if (end)
-		vec_close_gap(kernel->ends, kernel->n_ends--, (size_t)(end - kernel->ends),
-			      sizeof(*end));
+	if (!end)
+		return;
+	kernel->n_isolated -= end->isolated;
+	vec_close_gap(kernel->ends, kernel->n_ends--, (size_t)(end - kernel->ends), sizeof(*end));
 }
 
 static struct kernel_end *end_add(struct kernel *kernel, const struct wire_pod *wire)
@@ -256,7 +256,7 @@ static const void *spare_entry(struct table *table, const void *key)
 static bool route_is_kept(const struct want_route *route, const struct want_peers *want)
 {
 	size_t after = VEC_LOWER_BOUND(want->n_keep, i, want->keep[i].dst.ip <= route->dst.ip);
-	const struct keep_way *keep = after ? &want->keep[after - 1] : NULL;
+	const struct want_route *keep = after ? &want->keep[after - 1] : NULL;
 
 	return keep && route->via == keep->via && route->dst.len >= keep->dst.len &&
 	       prefix_has(keep->dst, route->dst.ip);
@@ -286,18 +286,17 @@ static void *merge_table(struct table *table, bool spare_all, size_t *ret_n)
 	return items;
 }
 
-static void install_want(struct world *world, struct node *node)
+void kernel_install(struct world *world, struct node *node, const struct want_peers *list)
 {
 	struct kernel *kernel = &node->kernel;
-	struct want_peers list = kernel->want.list_peers(kernel->want.ways);
-	struct table routes = TABLE(kernel, list, routes, route_cmp);
-	struct table neighs = TABLE(kernel, list, neigh, address_cmp);
-	struct table fdbs = TABLE(kernel, list, fdb, fdb_cmp);
-	struct table members = TABLE(kernel, list, members, address_cmp);
+	struct table routes = TABLE(kernel, *list, routes, route_cmp);
+	struct table neighs = TABLE(kernel, *list, neigh, address_cmp);
+	struct table fdbs = TABLE(kernel, *list, fdb, fdb_cmp);
+	struct table members = TABLE(kernel, *list, members, address_cmp);
 	bool whole = kernel->want.peers_known;
 
 	for (size_t i = 0; i < kernel->n_routes; i++) {
-		bool kept = routes.spared[i] = route_is_kept(&kernel->routes[i], &list);
+		bool kept = routes.spared[i] = route_is_kept(&kernel->routes[i], list);
 		const struct want_neigh *neigh = kept ? spare_entry(&neighs, &kernel->routes[i].via)
 						      : NULL;
 		const struct want_fdb *fdb = neigh ? spare_entry(&fdbs, &neigh->mac) : NULL;
@@ -309,13 +308,35 @@ static void install_want(struct world *world, struct node *node)
 	kernel->neigh = merge_table(&neighs, !whole, &kernel->n_neigh);
 	kernel->fdb = merge_table(&fdbs, !whole, &kernel->n_fdb);
 	kernel->members = merge_table(&members, !whole, &kernel->n_members);
-	want_peers_done(&list);
 	if (kernel->want.node_ip || kernel->want.node_ip_lost)
 		kernel->node_ip = kernel->want.node_ip;
 	kernel->want_waits = false;
 	kernel->want_moved = true;
 	kernel->want_whole = whole;
 	checker_use_changed(world, node);
+}
+
+static void install_want(struct world *world, struct node *node)
+{
+	struct want_peers list = want_peers_of(&node->kernel.want);
+
+	kernel_install(world, node, &list);
+	want_peers_done(&list);
+}
+
+static void isolate_pods(struct kernel *kernel, const struct forward *forward)
+{
+	kernel->n_isolated = 0;
+	for (size_t i = 0; i < kernel->n_ends; i++)
+		kernel->ends[i].isolated = false;
+	for (size_t i = 0; i < forward->n_pods; i++) {
+		struct kernel_end *end = by_name(kernel, forward->pods[i].host_if);
+
+		if (end && forward->pods[i].isolated) {
+			end->isolated = true;
+			kernel->n_isolated++;
+		}
+	}
 }
 
 /* In a small world each want is installed and judged. A large one paces its passes. */
@@ -325,15 +346,10 @@ void kernel_forward(struct world *world, struct node *node, const struct forward
 	int64_t delay_ms;
 
 	if (!forward->peers_only)
-		kernel->n_isolated = 0;
-	for (size_t i = 0; i < forward->n_pods; i++)
-		kernel->n_isolated += forward->pods[i].isolated &&
-				      by_name(kernel, forward->pods[i].host_if);
+		isolate_pods(kernel, forward);
 	if (kernel->n_isolated && !node->presumed_dead && !mutant_chosen())
 		world_violation(world, "routes", "n%u isolates a pod, and has lost no block",
 				node->index + 1);
-	if (forward->pods_only) /* pods' own rows are not kept here */
-		return;
 	kernel->want = *forward;
 	kernel->want_waits = forward->peers_only && world->n_nodes > WORLD_SMALL;
 	if (!kernel->want_waits)
@@ -406,6 +422,7 @@ void kernel_host_died(struct node *node)
 
 	kernel->n_ends = kernel->n_ops = kernel->n_fdb = kernel->n_neigh = kernel->n_routes =
 		kernel->n_members = 0;
+	kernel->n_isolated = 0;
 	kernel->node_ip = 0;
 	kernel->pass_wanted = false;
 }

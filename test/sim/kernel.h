@@ -6,11 +6,13 @@
  */
 #include "core/action.h"
 #include "core/event.h"
+#include "want_lists.h"
 #include "world.h"
 
 struct kernel_end {
 	struct host_end seen; /* as a dump shows it */
 	bool torn;            /* made, but its alias was not set any more */
+	bool isolated;
 };
 
 struct kernel_op { /* a wiring or unwiring that the agent waits for */
@@ -49,6 +51,8 @@ void kernel_task(struct world *world, const struct task *task);
 void kernel_wire(struct world *world, struct node *node, const struct wire_pod *wire);
 void kernel_unwire(struct world *world, struct node *node, uint32_t job, const char *host_if);
 void kernel_forward(struct world *world, struct node *node, const struct forward *forward);
+/* What a pass does with the last want, whose ways are this list. */
+void kernel_install(struct world *world, struct node *node, const struct want_peers *list);
 /* A pass of its own accord, every minute. */
 void kernel_pass_later(struct world *world, struct node *node, int64_t delay_ms);
 void kernel_process_died(struct world *world, struct node *node);

@@ -116,22 +116,6 @@ static void each_peer_has_its_way(void)
 	door_done(&door);
 }
 
-static void sorted_whatever_came_first(void)
-{
-	struct door door;
-
-	(void)start_among(&door);
-	for (size_t i = 1; i < door.listed.n_fdb; i++)
-		CHECK(memcmp(&door.listed.fdb[i - 1], &door.listed.fdb[i], 6) < 0);
-	for (size_t i = 1; i < door.listed.n_neigh; i++)
-		CHECK(door.listed.neigh[i - 1].ip < door.listed.neigh[i].ip);
-	for (size_t i = 1; i < door.listed.n_members; i++)
-		CHECK(door.listed.members[i - 1] < door.listed.members[i]);
-	for (size_t i = 1; i < door.listed.n_routes; i++)
-		CHECK(door.listed.routes[i - 1].dst.ip <= door.listed.routes[i].dst.ip);
-	door_done(&door);
-}
-
 static void who_left_has_no_way(void)
 {
 	struct door door;
@@ -304,7 +288,7 @@ static void start_alone(struct door *door)
 	door_forget(door);
 }
 
-static void a_pod_changes_the_pods_alone(void)
+static void a_pod_causes_no_list_of_pods(void)
 {
 	static const char *const ids[] = { "pod-c", "pod-a", "pod-e", "pod-b", "pod-d" };
 	struct door door;
@@ -313,15 +297,12 @@ static void a_pod_changes_the_pods_alone(void)
 	for (size_t i = 0; i < 5; i++) {
 		door_forget(&door);
 		CHECK_INT(door_ask(&door, REQUEST_ADD, ids[i]).code, ANSWER_OK);
-		CHECK_UINT(door.n_forwards, 1); /* before it is wired; then nothing changes */
-		CHECK_UINT(door.n_pods_only, 1);
+		CHECK_UINT(door.n_forwards, 0);
 		CHECK_UINT(door.pods.n_pods, i + 1);
 	}
-	for (size_t i = 1; i < 5; i++)
-		CHECK(strcmp(door.pods.pods[i - 1].host_if, door.pods.pods[i].host_if) < 0);
 	door_forget(&door);
 	CHECK_INT(door_ask(&door, REQUEST_DEL, "pod-e").code, ANSWER_OK);
-	CHECK_UINT(door.n_forwards, 1);
+	CHECK_UINT(door.n_forwards, 0);
 	CHECK_UINT(door.pods.n_pods, 4);
 	for (size_t i = 0; i < 4; i++)
 		CHECK(strcmp(door.pods.pods[i].alias, "pod-e/eth0") != 0);
@@ -347,7 +328,6 @@ static void masquerades_as_it_is_told(void)
 int main(void)
 {
 	RUN(each_peer_has_its_way);
-	RUN(sorted_whatever_came_first);
 	RUN(who_left_has_no_way);
 	RUN(strangers_have_no_way);
 	RUN(who_is_not_heard_of_yet_keeps_its_way);
@@ -356,7 +336,7 @@ int main(void)
 	RUN(the_first_ledger_allows_removals);
 	RUN(a_name_that_changes_its_uid_leaves_no_way);
 	RUN(a_peer_that_moves_is_followed);
-	RUN(a_pod_changes_the_pods_alone);
+	RUN(a_pod_causes_no_list_of_pods);
 	RUN(masquerades_as_it_is_told);
 	return check_report();
 }

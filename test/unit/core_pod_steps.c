@@ -50,8 +50,7 @@ static void found(struct door *door, size_t n, const struct host_end *ends)
 		  (struct event){ .type = EVENT_HOST_ENDS, .host_ends = { .n = n, .ends = ends } });
 }
 
-/* As when the runtime's directory of namespaces was emptied: all are unwanted first, then all go,
- * and what is wanted is told once, not a thousand times. */
+/* As when the runtime's directory of namespaces was emptied: no list of pods is made */
 static void a_thousand_pods_vanish_at_once(void)
 {
 	static struct host_end ends[MANY];
@@ -65,9 +64,8 @@ static void a_thousand_pods_vanish_at_once(void)
 	CHECK_UINT(door.n_forwards, 0);
 	door_wait(&door, 1);
 	CHECK_UINT(door.n_unwires, MANY);
-	CHECK_UINT(door.n_forwards, 1);
+	CHECK_UINT(door.n_forwards, 0);
 	CHECK_UINT(door.pods.n_pods, 0);
-	CHECK(!door.want_came_late);
 	CHECK_UINT(core_inspect_pods(door.core, &left, 1), 0);
 	door_done(&door);
 }
@@ -85,7 +83,6 @@ static void what_went_before_the_start_is_freed_soon(void)
 	CHECK_UINT(door.n_unwires, 10);
 	CHECK_UINT(core_inspect_pods(door.core, left, MANY), MANY - 10);
 	CHECK(door_said(&door, "ipalloc: 10.32.3.233 of pod-0999 freed"));
-	CHECK(!door.want_came_late);
 	door_done(&door);
 }
 

@@ -2,6 +2,7 @@
 /* Random changes, held against a plain model and against ways that are built from scratch. */
 #include "core/ways.h"
 
+#include "../sim/want_lists.h"
 #include "base/vec.h"
 #include "ledgers.h"
 
@@ -11,7 +12,7 @@ enum { PEERS = 3000, BLOCKS = 1024, RANGE = 0x0a200000 };
 struct model {
 	struct uid uid[PEERS]; /* ascending */
 	bool present[PEERS];
-	uint32_t dst[PEERS], owner[BLOCKS], node_ip;
+	uint32_t dst[PEERS], owner[BLOCKS];
 };
 
 static const struct prefix range = { RANGE, 16 };
@@ -24,7 +25,7 @@ static void change_something(struct model *model, struct ways *ways, struct prng
 	if (what < 60) {
 		model->present[peer] = true;
 		model->dst[peer] = peer == 1 ? 0 : (uint32_t)prng_below(prng, 4);
-		ways_set_peer(ways, &model->uid[peer], model->dst[peer]);
+		ways_set_peer(ways, &model->uid[peer], ip_from4_or_none(model->dst[peer]));
 	} else if (what < 94) {
 		uint32_t first = (uint32_t)prng_below(prng, BLOCKS);
 
@@ -32,8 +33,6 @@ static void change_something(struct model *model, struct ways *ways, struct prng
 			model->owner[first ^ i] = model->present[peer] ? peer : 0;
 			ways_set_block(ways, first ^ i, &model->uid[peer]);
 		}
-	} else if (what == 94) {
-		ways_set_node(ways, ++model->node_ip, 1, &range);
 	} else if (model->present[peer]) {
 		model->present[peer] = false;
 		model->dst[peer] = 0;
@@ -52,7 +51,8 @@ static void check_against_scratch(const struct model *model, const struct ways *
 	ways_init(&fresh, &model->uid[1], range);
 	for (uint32_t peer = 1; peer < PEERS; peer++)
 		if (model->present[peer])
-			ways_set_peer(&fresh, &model->uid[peer], model->dst[peer]);
+			ways_set_peer(&fresh, &model->uid[peer],
+				      ip_from4_or_none(model->dst[peer]));
 	for (uint32_t i = 0; i < BLOCKS; i++)
 		ways_set_block(&fresh, i, &model->uid[model->owner[i]]);
 	REQUIRE(ways_equal(ways, &fresh));
@@ -90,9 +90,8 @@ static void check_entries(const struct model *model, const struct ways *ways,
 static void check_routes(const struct model *model, const struct want_peers *want,
 			 const uint32_t via[static PEERS])
 {
-	size_t r = 1, k = 0;
+	size_t r = 0, k = 0;
 
-	CHECK(want->routes[0].via == 0 && want->routes[0].dst.len == range.len);
 	for (uint32_t block = 0, run; block < BLOCKS; block += run) {
 		uint32_t owner = model->owner[block], end = block, len = BLOCK_LEN;
 		struct prefix dst;
@@ -105,7 +104,6 @@ static void check_routes(const struct model *model, const struct want_peers *wan
 			continue;
 		if (model->dst[owner]) {
 			REQUIRE(r < want->n_routes && want->routes[r].via == via[owner]);
-			CHECK_UINT(want->routes[r].src, model->node_ip);
 			dst = want->routes[r++].dst;
 		} else {
 			REQUIRE(k < want->n_keep && want->keep[k].via == via[owner]);
@@ -116,10 +114,28 @@ static void check_routes(const struct model *model, const struct want_peers *wan
 	REQUIRE(r == want->n_routes && k == want->n_keep);
 }
 
+static void check_lookups(const struct want_ways *ways)
+{
+	struct want_way way, found;
+
+	for (size_t cursor = 0; ways->next(ways->ways, &cursor, &way);) {
+		if (way.run.len) {
+			REQUIRE(ways->run_of(ways->ways, prefix_last(way.run), &found));
+		} else {
+			REQUIRE(ways->by_hop(ways->ways, way.hop, &found));
+			CHECK_UINT(found.number, way.number);
+			REQUIRE(ways->by_mac(ways->ways, &way.mac, &found));
+		}
+		CHECK_UINT(found.number, way.number);
+	}
+	CHECK(!ways->run_of(ways->ways, RANGE - 1, &found));
+	CHECK(!ways->by_hop(ways->ways, way.hop ^ 0x10000, &found));
+}
+
 static void the_order_of_changes_leaves_no_trace(void)
 {
 	static struct model model;
-	struct forward forward;
+	struct forward forward = { 0 };
 	struct want_peers want;
 	uint32_t via[PEERS] = { 0 };
 	struct ways ways;
@@ -129,12 +145,12 @@ static void the_order_of_changes_leaves_no_trace(void)
 	for (unsigned i = 0; i < PEERS; i++)
 		model.uid[i] = (struct uid){ { 1, (uint8_t)(i >> 8), (uint8_t)i } };
 	ways_init(&ways, &model.uid[1], range);
-	ways_set_node(&ways, 0, 1, &range);
 	for (int round = 0; round < 50; round++) {
 		for (int i = 0; i < 400; i++)
 			change_something(&model, &ways, &prng);
 		ways_lend(&ways, &forward);
-		want = forward.list_peers(forward.ways);
+		want = want_peers_of(&forward);
+		check_lookups(&forward.ways);
 		check_against_scratch(&model, &ways);
 		check_entries(&model, &ways, &want, via);
 		check_routes(&model, &want, via);
@@ -157,25 +173,47 @@ static void only_a_new_list_counts_as_a_change(void)
 	struct ways ways;
 
 	ways_init(&ways, &self, range);
-	ways_set_peer(&ways, &self, 0);
+	ways_set_peer(&ways, &self, ip_from4_or_none(0));
 	ways_set_block(&ways, 0, &self);
-	ways_set_peer(&ways, &peer, 0);
+	ways_set_peer(&ways, &peer, ip_from4_or_none(0));
 	CHECK(!has_changed(&ways));
 	ways_set_block(&ways, 1, &peer);
 	CHECK(has_changed(&ways));
 	ways_set_block(&ways, 1, NULL);
 	CHECK(has_changed(&ways));
-	ways_set_peer(&ways, &peer, 7);
+	ways_set_peer(&ways, &peer, ip_from4_or_none(7));
 	CHECK(has_changed(&ways));
-	ways_set_peer(&ways, &peer, 7);
+	ways_set_peer(&ways, &peer, ip_from4_or_none(7));
 	CHECK(!has_changed(&ways));
 	ways_remove_peer(&ways, &peer);
 	CHECK(has_changed(&ways));
 	ways_done(&ways);
 }
 
+static void too_many_changes_are_not_listed(void)
+{
+	struct uid self = uid_of(1);
+	struct forward forward;
+	struct ways ways;
+
+	ways_init(&ways, &self, range);
+	for (unsigned i = 0; i < WAYS_CHANGES_MAX + 2; i++)
+		ways_set_peer(&ways, &(struct uid){ { 9, (uint8_t)(i >> 8), (uint8_t)i } },
+			      ip_from4(1));
+	CHECK(ways.changed);
+	ways_lend(&ways, &forward);
+	CHECK_UINT(forward.n_changes, 0);
+	ways_set_peer(&ways, &(struct uid){ { 9 } }, ip_from4(2));
+	ways_lend(&ways, &forward);
+	REQUIRE(forward.n_changes == 2);
+	CHECK(forward.changes[0].before && ip_to4(&forward.changes[0].way.dst) == 1);
+	CHECK(!forward.changes[1].before && ip_to4(&forward.changes[1].way.dst) == 2);
+	ways_done(&ways);
+}
+
 int main(void)
 {
+	RUN(too_many_changes_are_not_listed);
 	RUN(only_a_new_list_counts_as_a_change);
 	RUN(the_order_of_changes_leaves_no_trace);
 	return check_report();

@@ -4,6 +4,7 @@
  * the core asked for stays here until door_forget(). It is number 5 and runs at endpoint_of(5). */
 #pragma once
 
+#include "../sim/want_lists.h"
 #include "base/xalloc.h"
 #include "core/core.h"
 #include "core/inspect.h"
@@ -39,16 +40,15 @@ struct door {
 	uint32_t slow;   /* the link whose peer reads nothing; all others read at once */
 	const struct call_answer *(*serve)(const struct store_call *call); /* NULL: no answer */
 
-	size_t n_sent, n_dials, n_stores, n_forwards, n_pods_only, n_wires, n_unwires, n_answers;
+	size_t n_sent, n_dials, n_stores, n_forwards, n_wires, n_unwires, n_answers;
 	size_t n_new_identities;
 	size_t n_records[STORE_FILE_COUNT]; /* in each file now */
-	bool want_came_late;    /* a FORWARD after an UNWIRE that it should have come before */
-	struct door_sent *sent; /* owned; the first 256 */
+	struct door_sent *sent;             /* owned; the first 256 */
 	struct door_dial dials[64];
 	enum store_file stores[64]; /* which file, in order */
 	struct forward forward;     /* the last one */
 	struct want_peers listed;   /* its peers */
-	struct forward pods;        /* the last that had pods: their array is owned */
+	struct forward pods;        /* only the wanted pods: their array is owned */
 	struct answer answer;       /* the last one; what it points to lives until the next step */
 	struct platform_answer platform; /* the last that there was */
 	struct wire_pod wire;            /* likewise */
@@ -67,8 +67,6 @@ static inline void door_step(struct door *door, struct event event);
 static inline void door_forget(struct door *door)
 {
 	door->n_sent = door->n_dials = door->n_stores = door->n_forwards = 0;
-	door->n_pods_only = 0;
-	door->want_came_late = false;
 	door->n_wires = door->n_unwires = door->n_answers = door->n_hung_up = 0;
 	door->said[0] = '\0';
 }
@@ -108,19 +106,31 @@ static inline const void *door_copy(const void *old, const void *items, size_t s
 static inline void door_keep_forward(struct door *door, const struct forward *forward)
 {
 	door->n_forwards++;
-	door->n_pods_only += forward->pods_only;
-	door->want_came_late |= door->n_unwires > 0;
 	if (!forward->peers_only) {
 		door->pods.n_pods = forward->n_pods;
 		door->pods.pods = door_copy(door->pods.pods, forward->pods,
 					    forward->n_pods * sizeof(*forward->pods));
 	}
-	if (forward->pods_only)
-		return;
 	door->forward = *forward;
 	door->forward.pods = NULL;
 	want_peers_done(&door->listed);
-	door->listed = forward->list_peers(forward->ways);
+	door->listed = want_peers_of(forward);
+}
+
+/* `wire` is NULL for an UNWIRE. */
+static inline void door_keep_pod(struct door *door, const char *host_if,
+				 const struct wire_pod *wire)
+{
+	struct want_pod *pods = (struct want_pod *)(uintptr_t)door->pods.pods;
+	size_t *n = &door->pods.n_pods;
+
+	for (size_t i = 0; i < *n; i++)
+		if (strcmp(pods[i].host_if, host_if) == 0)
+			pods[i] = pods[--*n];
+	if (!wire)
+		return;
+	door->pods.pods = pods = xrealloc(pods, ++*n, sizeof(*pods));
+	pods[*n - 1] = wire_pod_want(wire);
 }
 
 static inline bool door_refuses(const struct door *door, enum store_file file)
@@ -172,6 +182,10 @@ static inline void door_keep(struct door *door, const struct action *action)
 		door->n_answers++;
 	} else if (action->type == ACTION_WIRE)
 		door->wire = *action->wire;
+	if (action->type == ACTION_WIRE)
+		door_keep_pod(door, action->wire->host_if, action->wire);
+	if (action->type == ACTION_UNWIRE)
+		door_keep_pod(door, action->unwire.host_if, NULL);
 	door->n_new_identities += action->type == ACTION_NEW_IDENTITY;
 	door->n_wires += action->type == ACTION_WIRE;
 	door->n_unwires += action->type == ACTION_UNWIRE;

@@ -90,7 +90,7 @@ static struct status_report full_report(void)
 		.blocks_free = 27,
 		.blocks_total = 28,
 		.kernel_passes = 31,
-		.kernel_repaired = 32,
+		.kernel_repaired = { [DRIFT_ROUTE] = 30, [DRIFT_TABLE] = 2 },
 		.dropped = { [DROP_SPOOFED] = 41,
 			     [DROP_FORGED] = 42,
 			     [DROP_NOT_NODE] = 43,
@@ -175,6 +175,8 @@ static void the_sums_are_told(void)
 	REQUIRE(status->kernel);
 	CHECK_UINT(status->kernel->passes, 31);
 	CHECK_UINT(status->kernel->repaired, 32);
+	CHECK_STR(status->kernel->repairs[DRIFT_ROUTE]->name, "route");
+	CHECK_UINT(status->kernel->repairs[DRIFT_ROUTE]->value, 30);
 	CHECK_UINT(status->kernel->spoofed_packets, 41);
 	CHECK_UINT(status->kernel->forged_packets, 42);
 	CHECK_UINT(status->kernel->not_node_packets, 43);

@@ -1,0 +1,201 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Says which items the node, a way and a pod should have. A difference, an audit and the judging of
+ * a notification all ask here. Nothing is stored: the items of 10,000 peers would take 2.5 MB.
+ */
+#include "io/kernel_state.h"
+
+#include <assert.h>
+#include <sys/socket.h>
+
+#include "io/pods.h"
+#include "weft/net.h"
+
+#define METRIC_LAST UINT32_MAX
+
+enum source { OF_NODE, OF_UNREACHABLE, OF_WAY, OF_POD, SOURCES };
+enum { ITEMS_MAX = 4 }; /* of one source */
+
+struct giving {
+	kernel_visit visit;
+	void *arg;
+	size_t slot, end;
+};
+
+static struct giving giving_of(enum source source, size_t number, kernel_visit visit, void *arg)
+{
+	size_t slot = (number * SOURCES + source) * ITEMS_MAX;
+
+	return (struct giving){ visit, arg, slot, slot + ITEMS_MAX };
+}
+
+static void give_item(struct giving *to, struct kernel_item item)
+{
+	assert(to->slot < to->end);
+	to->visit(to->arg, &item, to->slot++);
+}
+
+static void give_route(struct giving *to, struct rtnl_route route)
+{
+	route.type = route.type ? route.type : RTN_UNICAST;
+	route.protocol = RTNL_PROTOCOL_WEFT;
+	route.table = RT_TABLE_MAIN;
+	give_item(to, (struct kernel_item){ KERNEL_ROUTES, .route = route });
+}
+
+static void give_neigh(struct giving *to, struct rtnl_neigh neigh)
+{
+	give_item(to, (struct kernel_item){ neigh.family == AF_BRIDGE ? KERNEL_FDB : KERNEL_NEIGHS,
+					    .neigh = neigh });
+}
+
+/* The preferred source of routes. The kernel rejects an address that it does not have. */
+static struct ip source_of(const struct kernel *kernel)
+{
+	return ip_from4_or_none(kernel->tunnel ? kernel->want.node_ip : 0);
+}
+
+/* ---- the items */
+
+static void items_of_node(const struct kernel *kernel, kernel_visit visit, void *arg)
+{
+	struct giving to = giving_of(OF_NODE, 0, visit, arg);
+	struct rtnl_address address = { .ifindex = kernel->tunnel,
+					.ip = source_of(kernel),
+					.len = 32 };
+
+	if (address.ip.len)
+		give_item(&to, (struct kernel_item){ KERNEL_ADDRESSES, .address = address });
+	/* A host end answers ARP only for addresses whose route leads elsewhere. The pods' gateway
+	 * address exists nowhere, and the host may have no other route to it. If it has one, to a
+	 * device with that address, that route wins. */
+	if (kernel->tunnel_is_up && !kernel->leads_to_gateway)
+		give_route(&to, (struct rtnl_route){ .dst = { ip_from4(WEFT_POD_GATEWAY), 32 },
+						     .metric = METRIC_LAST,
+						     .scope = RT_SCOPE_LINK,
+						     .oif = kernel->tunnel });
+	for (size_t i = 0; i < kernel->want.n_unreachable; i++) {
+		to = giving_of(OF_UNREACHABLE, i, visit, arg);
+		give_route(&to,
+			   (struct rtnl_route){ .dst = ip_prefix_from4(kernel->want.unreachable[i]),
+						.metric = METRIC_LAST,
+						.type = RTN_UNREACHABLE });
+	}
+}
+
+void kernel_wanted_of_way(const struct kernel *kernel, const struct want_way *way,
+			  kernel_visit visit, void *arg)
+{
+	struct giving to = giving_of(OF_WAY, way->number, visit, arg);
+
+	if (!way->dst.len || !kernel->tunnel_is_up)
+		return;
+	if (way->run.len) {
+		give_route(&to, (struct rtnl_route){ .dst = ip_prefix_from4(way->run),
+						     .metric = way->metric,
+						     .oif = kernel->tunnel,
+						     .via = ip_from4(way->hop),
+						     .src = source_of(kernel),
+						     .onlink = true });
+		return;
+	}
+	give_neigh(&to, (struct rtnl_neigh){ .family = AF_BRIDGE,
+					     .state = NUD_PERMANENT,
+					     .flags = NTF_SELF,
+					     .ifindex = kernel->tunnel,
+					     .dst = way->dst,
+					     .mac = way->mac });
+	give_neigh(&to, (struct rtnl_neigh){ .family = AF_INET,
+					     .state = NUD_PERMANENT,
+					     .ifindex = kernel->tunnel,
+					     .ip = ip_from4(way->hop),
+					     .mac = way->mac });
+}
+
+static void items_of_pod(const struct kernel *kernel, size_t place, kernel_visit visit, void *arg)
+{
+	const struct kernel_pod *pod = kernel->pods.by[KERNEL_BY_IP].items[place];
+	struct giving to = giving_of(OF_POD, place, visit, arg);
+
+	if (pod->ifindex == 0 || pod->want.isolated)
+		return;
+	give_neigh(&to, pods_neigh(pod->ifindex, ip_from4(pod->want.ip), &pod->mac));
+	give_route(&to, (struct rtnl_route){ .dst = { ip_from4(pod->want.ip), 32 },
+					     .scope = RT_SCOPE_LINK,
+					     .oif = pod->ifindex,
+					     .src = source_of(kernel) });
+}
+
+void kernel_wanted_each(const struct kernel *kernel, kernel_visit visit, void *arg)
+{
+	const struct want_ways *ways = &kernel->want.ways;
+	struct want_way way;
+
+	items_of_node(kernel, visit, arg);
+	for (size_t i = 0; i < kernel->pods.n; i++)
+		items_of_pod(kernel, i, visit, arg);
+	for (size_t cursor = 0; ways->next(ways->ways, &cursor, &way);)
+		kernel_wanted_of_way(kernel, &way, visit, arg);
+}
+
+/* ---- from a key to its source */
+
+/* The address of the way or pod that a neighbour or route may belong to. */
+static uint32_t address_in(const struct kernel_item *key)
+{
+	if (key->kind == KERNEL_ROUTES)
+		return ip_to4(&key->route.dst.ip);
+	return key->kind == KERNEL_NEIGHS ? ip_to4(&key->neigh.ip) : 0;
+}
+
+bool kernel_way_of(const struct kernel *kernel, const struct kernel_item *key, struct want_way *ret)
+{
+	const struct want_ways *ways = &kernel->want.ways;
+
+	if (key->kind == KERNEL_FDB)
+		return ways->by_mac(ways->ways, &key->neigh.mac, ret);
+	if (key->kind == KERNEL_NEIGHS)
+		return ways->by_hop(ways->ways, address_in(key), ret);
+	return key->kind == KERNEL_ROUTES && ways->run_of(ways->ways, address_in(key), ret);
+}
+
+bool kernel_in_range(const struct kernel *kernel, const struct rtnl_route *route)
+{
+	return route->dst.len >= kernel->want.range.len &&
+	       prefix_has(kernel->want.range, ip_to4(&route->dst.ip));
+}
+
+struct search {
+	const struct kernel_item *key;
+	struct kernel_wanted *ret;
+	bool found;
+};
+
+static void match_item(void *arg, const struct kernel_item *item, size_t slot)
+{
+	struct search *search = arg;
+
+	if (search->found || kernel_item_cmp(item, search->key) != 0)
+		return;
+	*search->ret = (struct kernel_wanted){ *item, slot };
+	search->found = true;
+}
+
+bool kernel_wanted_find(const struct kernel *kernel, const struct kernel_item *key,
+			struct kernel_wanted *ret)
+{
+	struct search search = { key, ret, false };
+	struct want_way way;
+	size_t place;
+
+	if (kernel_way_of(kernel, key, &way))
+		kernel_wanted_of_way(kernel, &way, match_item, &search);
+	if (search.found)
+		return true;
+	place = kernel_pod_place(&kernel->pods, address_in(key));
+	if (place < kernel->pods.n)
+		items_of_pod(kernel, place, match_item, &search);
+	if (!search.found && (key->kind == KERNEL_ROUTES || key->kind == KERNEL_ADDRESSES))
+		items_of_node(kernel, match_item, &search);
+	return search.found;
+}

@@ -1,0 +1,108 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/* A want as plain arrays, sorted by their first members: for the simulator and unit tests. */
+#include <stdlib.h>
+
+#include "base/vec.h"
+#include "base/xalloc.h"
+#include "core/action.h"
+
+struct want_fdb { /* VTEP MAC -> underlay address, which is IPv4 in these tests */
+	struct mac mac;
+	uint32_t dst;
+};
+
+struct want_neigh { /* on the tunnel: next hop -> VTEP MAC */
+	uint32_t ip;
+	struct mac mac;
+};
+
+struct want_route {
+	struct prefix dst;
+	uint32_t metric;
+	uint32_t via; /* 0: unreachable */
+};
+
+struct want_peers { /* owns its arrays */
+	size_t n_fdb, n_neigh, n_routes, n_keep, n_members;
+	struct want_fdb *fdb;
+	struct want_neigh *neigh;
+	struct want_route *routes; /* peers' runs and unreachable ones, not pods' */
+	struct want_route *keep;   /* runs of peers that were not heard of */
+	uint32_t *members;         /* underlay addresses VXLAN is accepted from */
+};
+
+static inline void want_peers_done(struct want_peers *peers)
+{
+	free(peers->fdb);
+	free(peers->neigh);
+	free(peers->routes);
+	free(peers->keep);
+	free(peers->members);
+	*peers = (struct want_peers){ 0 };
+}
+
+static inline int fdb_cmp(const void *a, const void *b)
+{
+	return memcmp(a, b, sizeof(struct mac));
+}
+
+/* For entries that begin with an address. */
+static inline int address_cmp(const void *a, const void *b)
+{
+	uint32_t left = *(const uint32_t *)a, right = *(const uint32_t *)b;
+
+	return left < right ? -1 : left > right;
+}
+
+static inline int route_cmp(const void *a, const void *b)
+{
+	const struct want_route *left = a, *right = b;
+
+	if (left->dst.ip != right->dst.ip)
+		return address_cmp(a, b);
+	if (left->dst.len != right->dst.len)
+		return left->dst.len - right->dst.len;
+	return address_cmp(&left->metric, &right->metric);
+}
+
+static inline void want_peers_add(struct want_peers *list, const struct want_way *way)
+{
+	struct want_route route = { way->run, way->metric, way->hop };
+
+	if (way->run.len && way->dst.len) {
+		list->routes[list->n_routes++] = route;
+	} else if (way->run.len) {
+		list->keep[list->n_keep++] = route;
+	} else if (way->dst.len) {
+		list->fdb[list->n_fdb++] = (struct want_fdb){ way->mac, ip_to4(&way->dst) };
+		list->neigh[list->n_neigh++] = (struct want_neigh){ way->hop, way->mac };
+		list->members[list->n_members++] = ip_to4(&way->dst);
+	}
+}
+
+static inline struct want_peers want_peers_of(const struct forward *forward)
+{
+	const struct want_ways *ways = &forward->ways;
+	struct want_way *all = NULL, way;
+	struct want_peers list = { 0 };
+	size_t n = 0, cap = 0;
+
+	for (size_t cursor = 0; ways->next(ways->ways, &cursor, &way); all[n++] = way)
+		all = vec_reserve(all, &cap, n + 1, sizeof(way));
+	list.fdb = xcalloc(n, sizeof(*list.fdb));
+	list.neigh = xcalloc(n, sizeof(*list.neigh));
+	list.members = xcalloc(n, sizeof(*list.members));
+	list.keep = xcalloc(n, sizeof(*list.keep));
+	list.routes = xcalloc(n + forward->n_unreachable, sizeof(*list.routes));
+	for (size_t i = 0; i < forward->n_unreachable; i++)
+		list.routes[list.n_routes++] =
+			(struct want_route){ .dst = forward->unreachable[i], .metric = UINT32_MAX };
+	for (size_t i = 0; i < n; i++)
+		want_peers_add(&list, &all[i]);
+	free(all);
+	qsort(list.fdb, list.n_fdb, sizeof(*list.fdb), fdb_cmp);
+	qsort(list.members, list.n_members, sizeof(*list.members), address_cmp);
+	qsort(list.routes, list.n_routes, sizeof(*list.routes), route_cmp);
+	return list;
+}

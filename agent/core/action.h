@@ -145,6 +145,7 @@ struct want_way {
 	/* Its underlay address. None: it was not heard of since we started, and the kernel may know
 	 * more. Routes inside its runs over its hop then stay, with the entries that they need. */
 	struct ip dst;
+	uint16_t mtu;      /* no larger packet reaches it; 0: not known */
 	struct prefix run; /* length 0: this is the peer itself */
 	uint32_t metric;   /* of the run's route */
 };

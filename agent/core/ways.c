@@ -80,7 +80,8 @@ static bool describe_way(const struct ways *ways, const struct way *way, struct 
 	*ret = (struct want_way){ .number = (uint32_t)(way - ways->peers),
 				  .hop = HOPS | way->hop,
 				  .mac = uid_mac(&way->uid),
-				  .dst = way->dst };
+				  .dst = way->dst,
+				  .mtu = way->mtu };
 	return true;
 }
 
@@ -309,6 +310,18 @@ void ways_set_peer(struct ways *ways, const struct uid *uid, struct ip dst)
 	}
 }
 
+void ways_set_mtu(struct ways *ways, const struct uid *uid, uint16_t mtu)
+{
+	struct way *way = find_way(ways, uid);
+
+	assert(way);
+	if (way->mtu == mtu)
+		return;
+	note_way(ways, way, true);
+	way->mtu = mtu;
+	note_way(ways, way, false);
+}
+
 void ways_remove_peer(struct ways *ways, const struct uid *uid)
 {
 	const struct way *way = find_way(ways, uid);
@@ -361,8 +374,8 @@ uint32_t ways_first_own(const struct ways *ways)
 
 static bool way_equal(const struct way *a, const struct way *b)
 {
-	return uid_eq(&a->uid, &b->uid) && ip_eq(&a->dst, &b->dst) && a->hop == b->hop &&
-	       a->first == b->first;
+	return uid_eq(&a->uid, &b->uid) && ip_eq(&a->dst, &b->dst) && a->mtu == b->mtu &&
+	       a->hop == b->hop && a->first == b->first;
 }
 
 bool ways_equal(const struct ways *a, const struct ways *b)

@@ -14,6 +14,7 @@ struct way {
 	struct ip dst;  /* its underlay address; none: not known, the kernel may know more */
 	uint16_t hop;   /* the last 16 bits of its next hop, never 0 */
 	uint16_t first; /* of its blocks, the lowest */
+	uint16_t mtu;   /* as in want_way */
 };
 
 struct ways {
@@ -37,6 +38,8 @@ void ways_done(struct ways *ways);
 
 /* Adds the peer if it is new. */
 void ways_set_peer(struct ways *ways, const struct uid *uid, struct ip dst);
+/* Of a peer that was added. */
+void ways_set_mtu(struct ways *ways, const struct uid *uid, uint16_t mtu);
 /* Reads all peers: one of them may have wanted the next hop that becomes free. */
 void ways_remove_peer(struct ways *ways, const struct uid *uid);
 /* An owner that is NULL, or no peer, is none. */

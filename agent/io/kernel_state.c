@@ -81,7 +81,7 @@ static bool same_route(const struct rtnl_route *x, const struct rtnl_route *y)
 {
 	return x->type == y->type && x->protocol == y->protocol && x->oif == y->oif &&
 	       ip_eq(&x->via, &y->via) && ip_eq(&x->src, &y->src) && x->onlink == y->onlink &&
-	       x->more == y->more;
+	       x->mtu == y->mtu && x->more == y->more;
 }
 
 bool kernel_item_same(const struct kernel_item *a, const struct kernel_item *b)

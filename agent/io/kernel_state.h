@@ -174,6 +174,7 @@ struct kernel {
 
 	/* As of the last audit. */
 	uint32_t tunnel, way_out; /* as in kernel_have */
+	uint32_t tunnel_mtu;
 	bool tunnel_is_up, leads_to_gateway;
 	bool has_foreign_routes; /* in the range; or it may have */
 	struct bitmap spared;    /* hops of unheard peers that have routes, by their last 16 bits */

@@ -55,6 +55,12 @@ static struct ip source_of(const struct kernel *kernel)
 	return ip_from4_or_none(kernel->tunnel ? kernel->want.node_ip : 0);
 }
 
+/* A route's MTU must never be above its device's: the kernel would believe it. */
+static uint32_t route_mtu(const struct kernel *kernel, const struct want_way *way)
+{
+	return way->mtu < kernel->tunnel_mtu ? way->mtu : 0;
+}
+
 /* ---- the items */
 
 static void items_of_node(const struct kernel *kernel, kernel_visit visit, void *arg)
@@ -96,6 +102,7 @@ void kernel_wanted_of_way(const struct kernel *kernel, const struct want_way *wa
 						     .oif = kernel->tunnel,
 						     .via = ip_from4(way->hop),
 						     .src = source_of(kernel),
+						     .mtu = route_mtu(kernel, way),
 						     .onlink = true });
 		return;
 	}

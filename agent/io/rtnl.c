@@ -273,6 +273,33 @@ int rtnl_dump_addresses(struct netlink *nl, uint8_t family, netlink_visit visit,
 
 /* ---- routes */
 
+/* Linux 5.10 forwards IPv6 by a route's MTU only if that is locked. With IPv4 a lock would clear
+ * DF in the node's own packets. */
+static uint32_t locks_of(const struct rtnl_route *route)
+{
+	return route->dst.ip.len == 16 && route->mtu != 0 ? 1u << RTAX_MTU : 0;
+}
+
+static void read_metrics(const struct nlattr *metrics, struct rtnl_route *ret)
+{
+	const struct nlattr *at[RTAX_MAX + 1];
+
+	attr_nested(metrics, at, RTAX_MAX + 1);
+	ret->mtu = attr_u32(at[RTAX_MTU], 0);
+	ret->more |= attr_u32(at[RTAX_LOCK], 0) != locks_of(ret);
+	for (size_t i = RTAX_MTU + 1; i <= RTAX_MAX; i++)
+		ret->more |= at[i] != NULL;
+}
+
+static void put_metrics(struct nlmsghdr *message, const struct rtnl_route *route)
+{
+	struct nlattr *metrics = mnl_attr_nest_start(message, RTA_METRICS);
+
+	mnl_attr_put_u32(message, RTAX_MTU, route->mtu);
+	mnl_attr_put_u32(message, RTAX_LOCK, locks_of(route));
+	mnl_attr_nest_end(message, metrics);
+}
+
 bool rtnl_read_route(const struct nlmsghdr *message, struct rtnl_route *ret)
 {
 	const struct rtmsg *header = mnl_nlmsg_get_payload(message);
@@ -294,9 +321,10 @@ bool rtnl_read_route(const struct nlmsghdr *message, struct rtnl_route *ret)
 		.via = attr_ip(at[RTA_GATEWAY]),
 		.src = attr_ip(at[RTA_PREFSRC]),
 		.onlink = header->rtm_flags & RTNH_F_ONLINK,
-		.more = at[RTA_METRICS] || at[RTA_MULTIPATH] || at[RTA_ENCAP] || at[RTA_VIA],
+		.more = at[RTA_MULTIPATH] || at[RTA_ENCAP] || at[RTA_VIA],
 	};
 	ret->dst.ip.len = header->rtm_family == AF_INET ? 4 : 16; /* also without RTA_DST */
+	read_metrics(at[RTA_METRICS], ret);
 	return true;
 }
 
@@ -327,6 +355,8 @@ void rtnl_put_route(struct netlink_batch *batch, uint16_t type, uint16_t flags,
 		mnl_attr_put_u32(message, RTA_OIF, route->oif);
 	attr_put_ip(message, RTA_GATEWAY, &route->via);
 	attr_put_ip(message, RTA_PREFSRC, &route->src);
+	if (route->mtu != 0 && type == RTM_NEWROUTE)
+		put_metrics(message, route);
 }
 
 static void take_route(void *arg, const struct nlmsghdr *message)

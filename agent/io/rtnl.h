@@ -56,6 +56,7 @@ struct rtnl_route {
 	uint32_t table; /* written: 0 is the main one */
 	uint32_t oif;
 	struct ip via, src; /* or none */
+	uint32_t mtu;       /* 0: its device's */
 	bool onlink;
 	bool more; /* when read: it has attributes that we never set */
 };

@@ -5,6 +5,7 @@
 #include "core/greet.h"
 #include "core/guests.h"
 #include "core/state.h"
+#include "core/view.h"
 
 static void link_closed(struct core *core, struct link *link, const char *reason)
 {
@@ -63,7 +64,7 @@ static void message_received(struct core *core, struct link *link, const struct 
 		break;
 	case MESSAGE_FEED:
 		if (feeds_receive(core, link, &message->feed))
-			core_view_changed(core);
+			view_changed(core);
 		break;
 	case MESSAGE_COMMAND:
 		commands_take(core, link, &message->command);

@@ -6,5 +6,3 @@
 struct core;
 
 void link_events_fold(struct core *core, const struct event *event);
-/* core.c: tells every module that follows the ledger. */
-void core_view_changed(struct core *core);

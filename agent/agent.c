@@ -53,6 +53,9 @@ static void carry_out(struct agent *agent, const struct action *action)
 	case ACTION_SEND:
 		agent_send(agent, action->send.link, action->send.message);
 		break;
+	case ACTION_DATAGRAM:
+		agent_datagram(agent, action->datagram);
+		break;
 	case ACTION_HANGUP:
 		agent_hangup(agent, action->hangup.link, action->hangup.drain_ms,
 			     action->hangup.reason);
@@ -110,6 +113,7 @@ static enum log_source source_of(enum event_type type)
 	case EVENT_LINK_CLOSED:
 		return LOG_OUTSIDER;
 	case EVENT_TIME:
+	case EVENT_DATAGRAM: /* only members know the key */
 	case EVENT_STORED:
 	case EVENT_CALLED:
 	case EVENT_REQUEST:
@@ -269,6 +273,7 @@ static int start_core(struct agent *agent, struct start *start, struct err *err)
 		result = kernel_pods(agent->kernel.kernel, &start->host_ends, err);
 	if (result < 0)
 		return err_wrap(err, "find the pods that run here");
+	agent_probes_open(agent);
 	agent_event(agent, &(struct event){ .type = EVENT_START, .start = start });
 	if (agent->end == AGENT_DIED)
 		return err_refuse(err, EINVAL, "cannot start");
@@ -372,6 +377,8 @@ void agent_done(struct agent *agent)
 	agent_local_done(agent);
 	if (agent->has_tcp)
 		tcp_done(&agent->tcp);
+	if (agent->settings.probe_port)
+		udp_close(&agent->udp);
 	agent_kernel_close(agent);
 	if (agent->has_claim_watch)
 		loop_watch_close(&agent->claim_watch);

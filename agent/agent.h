@@ -19,6 +19,7 @@
  *   agent_cni.c     the CNI program and the network's configuration, for a container runtime
  *   agent_kernel.c  passes of want against have, wiring, what the kernel reports
  *   agent_purge.c   conntrack entries of freed addresses
+ *   agent_probes.c  the probe socket: io/udp's bytes <-> the core's datagrams
  *
  * main.c makes one, runs it and takes it apart.
  */
@@ -32,6 +33,7 @@
 #include "io/names.h"
 #include "io/store.h"
 #include "io/tcp.h"
+#include "io/udp.h"
 #include "log/log.h"
 #include "options.h"
 #include "wire/conn.h"
@@ -198,6 +200,9 @@ struct agent {
 		bool failing;   /* and this was logged */
 	} purge;
 
+	/* agent_probes.c */
+	struct udp udp; /* open if settings.probe_port is set */
+
 	/* The parts that were opened, for agent_done(). */
 	bool has_loop, has_store, has_tcp, has_kernel_watch, has_claim_watch;
 
@@ -291,6 +296,11 @@ void agent_purge_open(struct agent *agent);
 void agent_purge(struct agent *agent, uint32_t ip, struct prefix48 prefix6);
 /* A new pod has the address: a late purge would cut its connections. */
 void agent_purge_cancel(struct agent *agent, uint32_t ip);
+
+/* agent_probes.c */
+/* Sets settings.probe_port. Without that port the agent still serves its pods. */
+void agent_probes_open(struct agent *agent);
+void agent_datagram(struct agent *agent, const struct datagram *datagram);
 
 /* agent_kernel.c */
 int agent_kernel_open(struct agent *agent, struct err *err);

@@ -32,6 +32,22 @@ static void note_facts(struct table *table, const Weft__Local__Peer *peer,
 	}
 }
 
+static void put_path(struct table *table, const Weft__Local__Peer *peer)
+{
+	char age[SHOW_AGE_SIZE];
+
+	if (!*peer->path || strcmp(peer->path, "not measured") == 0)
+		table_cell(table, "-");
+	else
+		table_cell(table, "%s %s", peer->path, show_age(age, peer->path_since_ms));
+	if (!peer->rtt_us)
+		table_cell(table, "-");
+	else if (peer->rtt_us < 10000)
+		table_cell(table, "%u.%02u ms", peer->rtt_us / 1000, peer->rtt_us % 1000 / 10);
+	else
+		table_cell(table, "%u ms", peer->rtt_us / 1000);
+}
+
 static void print_peers(const Weft__Local__Status *status)
 {
 	const Weft__Local__Peer *self = find_self(status);
@@ -42,6 +58,8 @@ static void print_peers(const Weft__Local__Status *status)
 	table_column(&table, "STATE", 0, TABLE_LEFT);
 	table_column(&table, "LINK", 0, TABLE_LEFT);
 	table_column(&table, "FOR", 0, TABLE_LEFT);
+	table_column(&table, "PATH", 0, TABLE_LEFT);
+	table_column(&table, "RTT", 0, TABLE_RIGHT);
 	table_column(&table, "ENDPOINT", 0, TABLE_LEFT);
 	table_column(&table, "NODE ADDRESS", 0, TABLE_LEFT);
 	table_column(&table, "BLOCKS", 0, TABLE_RIGHT);
@@ -52,11 +70,15 @@ static void print_peers(const Weft__Local__Status *status)
 		table_cell(&table, "%s", peer->state);
 		table_cell(&table, "%s", strcmp(peer->link, "self") == 0 ? "-" : peer->link);
 		table_cell(&table, "%s", show_age(age, peer->since_ms));
+		put_path(&table, peer);
 		table_cell(&table, "%s", *peer->endpoint ? peer->endpoint : "-");
 		table_cell(&table, "%s", *peer->node_ip ? peer->node_ip : "-");
 		table_cell(&table, "%u", peer->blocks);
 		if (*peer->why)
 			table_note(&table, "%s", peer->why);
+		if (strcmp(peer->path, "small") == 0)
+			table_note(&table, "packets above %u bytes do not reach it",
+				   peer->path_mtu);
 		note_facts(&table, peer, self);
 	}
 	table_end(&table);
@@ -77,6 +99,10 @@ static void print_peers_json(const Weft__Local__Status *status)
 		json_text(item, "state", peer->state);
 		json_text(item, "link", peer->link);
 		json_u64(item, "since_ms", peer->since_ms);
+		json_text(item, "path", peer->path);
+		json_u64(item, "path_since_ms", peer->path_since_ms);
+		json_u64(item, "path_mtu", peer->path_mtu);
+		json_u64(item, "rtt_us", peer->rtt_us);
 		json_text(item, "endpoint", peer->endpoint);
 		json_text(item, "underlay", peer->underlay);
 		json_text(item, "vtep_mac", peer->vtep_mac);
@@ -115,6 +141,13 @@ const struct verb verb_peers = {
 		"LINK is \"dialled\" if this node opened the link, \"accepted\" if the peer did,\n"
 		"and \"none\" if there is no link, which is normal above eight nodes. BLOCKS is\n"
 		"how many address blocks the peer owns. Lines below a peer say what is wrong\n"
-		"or different with it.\n",
+		"or different with it.\n"
+		"\n"
+		"PATH is what probes find on the way of pods' packets, and for how long:\n"
+		"\"whole\", \"slow\" (200 ms or more), \"small\" (large packets are lost),\n"
+		"\"torn in\" (this node does not hear the peer), \"torn out\" (the reverse),\n"
+		"\"torn\" (both), or \"silent\" (no answer, but its agent may just be away). RTT\n"
+		"is the round trip from agent to agent. Above 100 peers, only a changing sample\n"
+		"has a PATH.\n",
 	.run = run_peers,
 };

@@ -32,7 +32,7 @@ struct column {
 	enum table_align align;
 };
 
-enum { TABLE_COLUMNS_MAX = 8 };
+enum { TABLE_COLUMNS_MAX = 10 };
 
 /* Columns first, then cells from left to right, row by row. Begins as { 0 }; table_end prints. */
 struct table {

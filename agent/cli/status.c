@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "cli/client.h"
+#include "cli/faults.h"
 #include "cli/json.h"
 #include "cli/show.h"
 
@@ -50,7 +51,7 @@ static void print_targets(const Weft__Local__Status *status)
 			       status->n_targets - shown);
 }
 
-/* The first line says who may join: nothing about a node matters more. */
+/* This line says who may join: only a fault matters more. */
 static void print_head(const Weft__Local__Status *status)
 {
 	if (status->auth_none)
@@ -193,6 +194,7 @@ static void print_counters(const Weft__Local__Status *status)
 
 static void print_status(const Weft__Local__Status *status)
 {
+	faults_print(status);
 	print_head(status);
 	puts("");
 	print_node(status);
@@ -307,6 +309,7 @@ static void print_status_json(const Weft__Local__Status *status)
 {
 	cJSON *json = cJSON_CreateObject(), *counters;
 
+	faults_add_json(json, status);
 	add_node(json, status);
 	add_cluster(json, status);
 	add_keys(json, status);
@@ -329,16 +332,20 @@ static enum exit_status run_status(const struct call *call)
 		print_status_json(answer->status);
 	else
 		print_status(answer->status);
-	return strcmp(answer->status->state, "ready") == 0 ? EXIT_OK : EXIT_NOT_READY;
+	return strcmp(answer->status->state, "ready") == 0 && answer->status->n_faults == 0
+		       ? EXIT_OK
+		       : EXIT_NOT_READY;
 }
 
 const struct verb verb_status = {
 	.name = "status",
 	.summary = "the state of this node and of its cluster",
-	.help = "The first line says whether the agent can serve pods (\"ready\") and who may\n"
-		"join the cluster. For any other state, the line below says why and what to\n"
-		"do. \"no link to\" lists nodes that this one should have a link to, each with\n"
-		"the reason why it has none. The exit status is 0 when the agent is ready, 3\n"
-		"when it is not, 1 when no agent answers.\n",
+	.help = "If pods' packets are lost, on any node, the first line says where and since\n"
+		"when, and \"next\" says what to do. Then a line says whether the agent can serve\n"
+		"pods (\"ready\") and who may join the cluster. For any other state, the line\n"
+		"below says why and what to do. \"no link to\" lists nodes that this one should\n"
+		"have a link to, each with the reason why it has none. The exit status is 0 when\n"
+		"the agent is ready, 3 when it is not or something is broken, 1 when no agent\n"
+		"answers.\n",
 	.run = run_status,
 };

@@ -10,7 +10,8 @@
 enum action_type {
 	ACTION_DIAL,
 	ACTION_SEND,
-	ACTION_HANGUP, /* flush what is queued for at most `drain_ms`, then close */
+	ACTION_DATAGRAM, /* from the probe socket; no event follows, also if it fails */
+	ACTION_HANGUP,   /* flush what is queued for at most `drain_ms`, then close */
 	ACTION_STORE,
 	ACTION_CALL,   /* of the shared store or its Lease */
 	ACTION_WIRE,   /* the pod is wanted from now on */
@@ -244,6 +245,7 @@ struct action {
 			const struct record *records;
 		} store;
 		const struct store_call *call;
+		const struct datagram *datagram;
 		const struct wire_pod *wire;
 		struct {
 			uint32_t job;

@@ -39,6 +39,9 @@
  *   underlay     the network that carries it
  *   node address an address in the range for the node itself: offset 1 of its earliest block
  *   want, have   what the kernel should hold, what it holds
+ *   path         the route of pods' packets between this node and a peer; probes measure it
+ *   torn         a path that carries nothing in one direction or both, while both agents run
+ *   trial        three seconds in which two agents watch which of their datagrams arrive
  */
 #include "core/action.h"
 #include "core/message.h"
@@ -67,6 +70,7 @@ enum event_type {
 	EVENT_UNDERLAY,      /* the underlay's address, device or MTU changed */
 	EVENT_KERNEL,        /* a pass of want against have finished */
 	EVENT_HOST_ENDS,     /* host ends that exist now (after a dump) */
+	EVENT_DATAGRAM,      /* came to the probe socket */
 	EVENT_STOP,          /* SIGTERM: say goodbye, leave the data plane */
 	EVENT_TYPE_COUNT,
 };
@@ -97,6 +101,7 @@ struct settings {
 	uint32_t pid;  /* for people */
 	uint16_t port; /* TCP of peers */
 	uint16_t vxlan_port;
+	uint16_t probe_port; /* UDP; 0: this agent has no such socket, and measures no path */
 	uint32_t vni;
 	uint32_t first_blocks; /* blocks of the first grant */
 	uint32_t max_blocks;   /* for the ledger's config, if this agent is the keeper */
@@ -107,6 +112,7 @@ struct settings {
 	bool keep_lost;      /* --on-lost=keep: pods in a lost block keep their routes */
 	bool plain_nodes;    /* hosts that Kubernetes does not list may join */
 	bool reclaim_manual; /* a deleted Node keeps its blocks */
+	bool probe_port_refused;
 	bool masquerade, masquerade_nodes;
 	bool allow_overlap; /* the host has routes inside the range: unreachable routes per own
 			       block only */
@@ -334,6 +340,7 @@ struct event {
 		} runtime;
 		const struct underlay *underlay;
 		const struct kernel_report *kernel;
+		const struct datagram *datagram;
 		struct host_ends host_ends;
 	};
 };

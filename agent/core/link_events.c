@@ -56,6 +56,9 @@ static void message_received(struct core *core, struct link *link, const struct 
 			gossip_delta(core, link, &message->delta, repair_is_bulk(&message->delta));
 		repair_page(core, link, &message->delta);
 		break;
+	case MESSAGE_TRIAL:
+		paths_trial(core, link, &message->trial);
+		break;
 	case MESSAGE_DIGEST:
 		repair_digest(core, link, &message->digest);
 		break;

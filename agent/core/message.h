@@ -21,6 +21,7 @@ enum message_type {
 	MESSAGE_FEED = 9,
 	MESSAGE_COMMAND = 10,
 	MESSAGE_REPLY = 11,
+	MESSAGE_TRIAL = 12,
 };
 
 /* ---- link */
@@ -85,6 +86,53 @@ struct helper {
 	bool answer, reachable;
 };
 
+/* ---- paths (protocol.md 2.13) */
+
+enum { PATH_FAULTS_MAX = 16 }; /* in one record */
+
+enum trial_result { TRIAL_VOID, TRIAL_HEARD, TRIAL_NOT_HEARD }; /* the protocol's numbers */
+
+/* "Do my probes reach you in the next seconds?", and its answer. */
+struct trial_message {
+	uint32_t number;
+	bool answer;
+	enum trial_result result;
+	uint64_t token; /* of the asker's probes */
+	uint64_t ends;  /* a hash of both processes and node addresses, as the asker knows them */
+};
+
+enum { DATAGRAM_SIZE_MIN = 72 }; /* with the headers of IPv4 and UDP */
+
+enum datagram_type { DATAGRAM_PROBE = 1, DATAGRAM_ANSWER = 2, DATAGRAM_BEACON = 3 };
+
+/* Travels by UDP between node addresses, not over a link. */
+struct datagram {
+	enum datagram_type type;
+	uint32_t from_ip, to_ip;
+	struct uid sender;
+	uint64_t key;      /* the nonce in the receiver's record: no pod knows it */
+	uint64_t token;    /* chosen by the prober, repeated in answers and beacons */
+	uint16_t size;     /* of the probe's IP packet; its answer repeats this, and is small */
+	uint32_t stamp_us; /* the prober's clock, set by its agent; an answer repeats it */
+	uint32_t rtt_us;   /* of a received answer */
+};
+
+/* The same on all nodes. The port in between is kept for encryption (decisions.md 1). */
+static inline uint16_t probe_port_beside(uint16_t vxlan_port)
+{
+	return vxlan_port < UINT16_MAX - 1 ? vxlan_port + 2 : vxlan_port - 2;
+}
+
+enum torn { TORN_IN = 1, TORN_OUT = 2, TORN_BOTH = 3 }; /* bits; the protocol's numbers */
+
+/* As the origin of a record has measured it. */
+struct path_fault {
+	struct uid peer; /* zero: all peers */
+	uint32_t minute; /* of its beginning, since 1970; for people only */
+	uint16_t mtu;    /* no larger packet reaches the peer; 0: the path is torn */
+	uint8_t torn;
+};
+
 /* ---- members */
 
 /* Of the very record that it travels with. */
@@ -113,7 +161,10 @@ struct member_body {
 	struct key_ids keys; /* of its secret */
 	bool takes;          /* the ledger of a lost keeper (protocol.md 3.8) */
 	bool ipv6;           /* it serves the ledger's IPv6 prefix */
+	bool answers_probes;
 	struct facts facts;
+	size_t n_faults;
+	const struct path_fault *faults; /* borrowed; of a decoded body: in that arena */
 };
 
 /* Pure functions of wire/: the core signs and keeps a body as bytes. */
@@ -401,6 +452,7 @@ struct message {
 		struct bye bye;
 		struct ping ping;
 		struct helper helper;
+		struct trial_message trial;
 		struct delta delta;
 		struct digest digest;
 		struct want_members want_members;

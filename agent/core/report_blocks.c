@@ -46,7 +46,7 @@ static void add_block(struct core *core, struct status_report *report, struct st
 			    .len = (uint8_t)(BLOCK_LEN - __builtin_ctz(piece)) },
 		.state = words[row->state],
 		.owner = row->state == BLOCK_OWNED || row->state == BLOCK_HELD
-				 ? report_name(core, &row->owner)
+				 ? core_name_of(core, &row->owner)
 				 : "",
 		.count = piece,
 	};

@@ -6,15 +6,6 @@
 #include "core/state.h"
 #include "core/status.h"
 
-/* An address inside the range counts only in a block of that node (protocol.md 2.7). */
-static bool owns_address(const struct ledger *view, const struct uid *uid, uint32_t ip)
-{
-	uint32_t block = (ip - view->config.range.ip) / BLOCK_SIZE;
-
-	return block < view->n_blocks && view->blocks[block].state == BLOCK_OWNED &&
-	       uid_eq(&view->blocks[block].owner, uid);
-}
-
 static void show_body(const struct member_body *body, struct status_peer *peer)
 {
 	peer->endpoint = body->control;
@@ -60,13 +51,33 @@ static void show_liveness(struct core *core, const struct member *member, struct
 				     helper->name, core->settings.port);
 }
 
+static void show_path(const struct core *core, const struct path *path, struct status_peer *peer)
+{
+	static const char *const words[] = { [PATH_WHOLE] = "whole",
+					     [PATH_SLOW] = "slow",
+					     [PATH_SMALL] = "small",
+					     [PATH_SILENT] = "silent" };
+	static const char *const torn[] = {
+		[TORN_IN] = "torn in", [TORN_OUT] = "torn out", [TORN_BOTH] = "torn"
+	};
+
+	if (!path || path->state == PATH_UNKNOWN)
+		return;
+	peer->path = path->torn ? torn[path->torn] : words[path->state];
+	peer->path_since_ms = (uint64_t)instant_diff_ms(core->out.now, path->since);
+	if (path->state == PATH_TORN || path->state == PATH_SILENT)
+		return;
+	peer->rtt_us = path->rtt_us;
+	peer->path_mtu = path->mtu ? path->mtu : path->full;
+}
+
 static void show_member(struct core *core, const struct member *member, struct status_peer *peer)
 {
 	const struct link *up = links_up_with(&core->links, &member->uid);
 	struct member_body body;
 
 	gossip_body(core, member, &body);
-	if (!owns_address(&core->view, &member->uid, body.node_ip))
+	if (!core_owns_address(core, &member->uid, body.node_ip))
 		body.node_ip = 0;
 	show_body(&body, peer);
 	peer->incarnation = member->incarnation;
@@ -74,6 +85,7 @@ static void show_member(struct core *core, const struct member *member, struct s
 	if (!up && links_count(&core->links, LINK_UP, true) < LINK_DIALLED_WANTED)
 		peer->why = "no link: retrying every few seconds; its routes stay";
 	show_liveness(core, member, peer);
+	show_path(core, paths_find(&core->paths, &member->uid), peer);
 }
 
 static struct status_peer peer_of(struct core *core, const struct uid *uid, const char *name)
@@ -83,6 +95,7 @@ static struct status_peer peer_of(struct core *core, const struct uid *uid, cons
 		.uid = *uid,
 		.name = name,
 		.link = "none",
+		.path = "not measured",
 		.why = "",
 		.since_ms = (uint64_t)instant_diff_ms(core->out.now, core->started_at),
 	};

@@ -22,6 +22,16 @@ struct status_peer {
 	uint64_t epoch;
 	struct mac vtep_mac;
 	uint64_t since_ms, incarnation;
+	const char *path; /* a word that programs can compare (local.proto) */
+	uint64_t path_since_ms;
+	uint32_t rtt_us, path_mtu;
+};
+
+struct status_fault {
+	const char *kind; /* a word that programs can compare (local.proto) */
+	const char *node, *what, *next;
+	const char *witness; /* the one other node that says so; or NULL */
+	uint64_t since_s;    /* Unix time, to the minute; 0: not known */
 };
 
 /* A peer that this node should be linked to, and is not. */
@@ -91,6 +101,9 @@ struct status_report {
 	size_t n_warnings, n_counters, n_keys, n_targets, n_peers, n_blocks, n_pods;
 	const char *keeper; /* its name; NULL: not known yet */
 	const char **warnings;
+	size_t n_faults;
+	const struct status_fault *faults;
+	bool more_faults;
 	const struct status_counter *counters;
 	const struct status_key *keys;
 	const struct status_target *targets;

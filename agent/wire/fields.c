@@ -19,6 +19,7 @@ SAME_NUMBER(OUTCOME_BUSY, WEFT__PEER__OUTCOME__OC_BUSY);
 /* Fields that this agent does not use yet are bounded all the same. */
 static const struct unpack_count counts[] = {
 	{ &weft__peer__member_body__descriptor, 20, KEY_IDS_MAX },
+	{ &weft__peer__member_body__descriptor, 31, PATH_FAULTS_MAX },
 	{ &weft__peer__bye__descriptor, 3, TRY_INSTEAD_MAX },
 	{ &weft__peer__delta__descriptor, 1, DELTA_MEMBERS_MAX },
 	{ &weft__peer__digest__descriptor, 1, MEMBER_BUCKETS },

@@ -73,6 +73,49 @@ static bool take_mtu(uint32_t mtu, struct err *err)
 	return false;
 }
 
+/* A fault of a kind that a later version adds is left out. */
+static bool take_faults(const Weft__Peer__MemberBody *from, struct arena *arena,
+			struct member_body *ret, struct err *err)
+{
+	struct path_fault *faults;
+
+	if (from->n_faults == 0)
+		return true;
+	if (!take_room(arena, from->n_faults, sizeof(*faults), &faults, err))
+		return false;
+	ret->faults = faults;
+	for (size_t i = 0; i < from->n_faults; i++) {
+		const Weft__Peer__PathFault *fault = from->faults[i];
+		struct path_fault *to = &faults[ret->n_faults];
+
+		if (!take_bytes_or_none(&fault->peer, "PathFault.peer", to->peer.b,
+					sizeof(to->peer.b), err))
+			return false;
+		to->minute = fault->minute;
+		to->torn = fault->torn & TORN_BOTH;
+		to->mtu = fault->mtu <= UINT16_MAX ? (uint16_t)fault->mtu : 0;
+		ret->n_faults += to->torn || to->mtu;
+	}
+	return true;
+}
+
+static void give_faults(const struct member_body *body, Weft__Peer__MemberBody *to,
+			struct arena *arena)
+{
+	to->n_faults = body->n_faults;
+	to->faults = give_room(arena, body->n_faults, sizeof(Weft__Peer__PathFault *));
+	for (size_t i = 0; i < body->n_faults; i++) {
+		const struct path_fault *from = &body->faults[i];
+		Weft__Peer__PathFault *fault = to->faults[i] = give_room(arena, 1, sizeof(*fault));
+
+		weft__peer__path_fault__init(fault);
+		fault->peer = give_bytes_or_none(from->peer.b, sizeof(from->peer.b));
+		fault->torn = from->torn;
+		fault->mtu = from->mtu;
+		fault->minute = from->minute;
+	}
+}
+
 static bool decode_body(struct bytes raw, struct arena *arena, struct member_body *ret,
 			struct err *err)
 {
@@ -86,6 +129,7 @@ static bool decode_body(struct bytes raw, struct arena *arena, struct member_bod
 	ret->nonce = from->nonce;
 	ret->mtu = from->mtu;
 	ret->takes = from->takes;
+	ret->answers_probes = from->answers_probes;
 	ret->ipv6 = from->ipv6;
 	ret->feature_level = from->feature_level;
 	ret->keys.n = from->n_key_ids;
@@ -93,7 +137,8 @@ static bool decode_body(struct bytes raw, struct arena *arena, struct member_bod
 		ret->keys.id[i] = from->key_ids[i];
 	take_facts(from, &ret->facts);
 	return take_endpoint(from->control, "MemberBody.control", &ret->control, err) &&
-	       take_addresses(from, ret, err) && take_mtu(from->mtu, err);
+	       take_addresses(from, ret, err) && take_mtu(from->mtu, err) &&
+	       take_faults(from, arena, ret, err);
 }
 
 static struct bytes encode_body(const struct member_body *body, struct arena *arena)
@@ -114,11 +159,13 @@ static struct bytes encode_body(const struct member_body *body, struct arena *ar
 	to.node_ip4 = give_bytes_or_none(node_ip.b, node_ip.len);
 	to.mtu = body->mtu;
 	to.takes = body->takes;
+	to.answers_probes = body->answers_probes;
 	to.ipv6 = body->ipv6;
 	to.feature_level = body->feature_level;
 	to.n_key_ids = keys.n;
 	to.key_ids = keys.id;
 	give_facts(&body->facts, &to, arena);
+	give_faults(body, &to, arena);
 	packed = give_room(arena, protobuf_c_message_get_packed_size(&to.base), 1);
 	return (struct bytes){ packed, protobuf_c_message_pack(&to.base, packed) };
 }

@@ -84,6 +84,24 @@ static bool decode_helper(const void *message, struct arena *arena, struct messa
 	return take_uid(&from->target, "Helper.target", &ret->helper.target, err);
 }
 
+static bool decode_trial(const void *message, struct arena *arena, struct message *ret,
+			 struct err *err)
+{
+	const Weft__Peer__Trial *from = message;
+
+	(void)arena;
+	(void)err;
+	ret->trial = (struct trial_message){
+		.number = from->number,
+		.answer = from->answer,
+		.result = from->result <= TRIAL_NOT_HEARD ? (enum trial_result)from->result
+							  : TRIAL_VOID,
+		.token = from->token,
+		.ends = from->ends,
+	};
+	return true;
+}
+
 static bool decode_ping(const void *message, struct arena *arena, struct message *ret,
 			struct err *err)
 {
@@ -329,6 +347,7 @@ static const struct peer_type types[] = {
 	[MESSAGE_FEED] = { &weft__peer__feed__descriptor, decode_feed, true },
 	[MESSAGE_COMMAND] = { &weft__peer__command__descriptor, decode_command, true },
 	[MESSAGE_REPLY] = { &weft__peer__reply__descriptor, decode_reply, true },
+	[MESSAGE_TRIAL] = { &weft__peer__trial__descriptor, decode_trial, false },
 };
 
 bool peer_knows(uint8_t type)

@@ -71,6 +71,18 @@ static struct bytes encode_helper(const struct helper *helper, struct arena *are
 	return pack(&to, arena);
 }
 
+static struct bytes encode_trial(const struct trial_message *trial, struct arena *arena)
+{
+	Weft__Peer__Trial to = WEFT__PEER__TRIAL__INIT;
+
+	to.number = trial->number;
+	to.answer = trial->answer;
+	to.result = trial->result;
+	to.token = trial->token;
+	to.ends = trial->ends;
+	return pack(&to, arena);
+}
+
 static struct bytes encode_ping(const struct ping *ping, struct arena *arena)
 {
 	Weft__Peer__Ping to = WEFT__PEER__PING__INIT;
@@ -293,6 +305,8 @@ struct bytes peer_encode(const struct message *message, struct arena *arena)
 		return encode_bye(&message->bye, arena);
 	case MESSAGE_HELPER:
 		return encode_helper(&message->helper, arena);
+	case MESSAGE_TRIAL:
+		return encode_trial(&message->trial, arena);
 	case MESSAGE_PING:
 		return encode_ping(&message->ping, arena);
 	case MESSAGE_DELTA:

@@ -90,6 +90,10 @@ static void give_peer(const struct status_peer *peer, Weft__Local__Peer *to, str
 	to->node_ip = give_ip(peer->node_ip, arena);
 	to->ipv6 = peer->ipv6;
 	to->why = give(peer->why);
+	to->path = give(peer->path);
+	to->path_since_ms = peer->path_since_ms;
+	to->rtt_us = peer->rtt_us;
+	to->path_mtu = peer->path_mtu;
 }
 
 static void give_block(const struct status_block *block, Weft__Local__Block *to,
@@ -195,6 +199,26 @@ static void give_keys(const struct status_report *report, Weft__Local__Status *t
 		key->nodes_with = from->nodes_with;
 		key->nodes_without = from->nodes_without;
 		key->differs_on = give(from->differs_on);
+	}
+}
+
+static void give_faults(const struct status_report *report, Weft__Local__Status *to,
+			struct arena *arena)
+{
+	to->more_faults = report->more_faults;
+	to->n_faults = report->n_faults;
+	to->faults = give_room(arena, report->n_faults, sizeof(Weft__Local__Fault *));
+	for (size_t i = 0; i < report->n_faults; i++) {
+		const struct status_fault *from = &report->faults[i];
+		Weft__Local__Fault *fault = to->faults[i] = give_room(arena, 1, sizeof(*fault));
+
+		weft__local__fault__init(fault);
+		fault->kind = give(from->kind);
+		fault->node = give(from->node);
+		fault->what = give(from->what);
+		fault->next = give(from->next);
+		fault->witness = give(from->witness);
+		fault->since_s = from->since_s;
 	}
 }
 
@@ -353,6 +377,7 @@ Weft__Local__Status *status_give(const struct status_report *report,
 	to->n_warnings = report->n_warnings;
 	to->warnings = give_strings(report->warnings, report->n_warnings, arena);
 	give_counters(report, to, arena);
+	give_faults(report, to, arena);
 	give_keys(report, to, arena);
 	give_targets(report, to, arena);
 	to->address = give_address(&report->address, arena);

@@ -28,6 +28,7 @@ PEERS = [
      "facts": [{"name": "agent_version", "value": "0.1.0"}], "node_ip": "10.32.0.1"},
     {"name": "n2.eu-central-1.compute.internal", "state": "alive", "link": "dialled",
      "endpoint": "192.168.50.2:6785", "since_ms": 7_500_000, "blocks": 4,
+     "path": "small", "path_since_ms": 9_000, "rtt_us": 1_057, "path_mtu": 1350,
      "facts": [{"name": "agent_version", "value": "0.2.0"}], "node_ip": "10.32.1.1"},
     {"name": "n3", "state": "down", "link": "none", "since_ms": 9_000,
      "facts": [{"name": "agent_version", "value": "0.3.0"}],
@@ -75,12 +76,17 @@ weft n1: ready   auth=NONE (any host that reaches TCP 6785 can join: for labs on
   counters   pods attached 3, links opened 2
 """
 PEERS_TEXT = """\
-PEER                          STATE      LINK     FOR        ENDPOINT           NODE ADDRESS  BLOCKS
-n1                            this node  -        3 min      192.168.50.1:6785  10.32.0.1          2
+PEER                          STATE      LINK     FOR        PATH           RTT  \
+ENDPOINT           NODE ADDRESS  BLOCKS
+n1                            this node  -        3 min      -                -  \
+192.168.50.1:6785  10.32.0.1          2
     agent version 0.1.0
-n2.eu-central-1.compute.in..  alive      dialled  2 h 5 min  192.168.50.2:6785  10.32.1.1          4
+n2.eu-central-1.compute.in..  alive      dialled  2 h 5 min  small 9 s  1.05 ms  \
+192.168.50.2:6785  10.32.1.1          4
+    packets above 1350 bytes do not reach it
     agent version 0.2.0, this node 0.1.0
-n3                            down       none     9 s        -                  -                  0
+n3                            down       none     9 s        -                -  \
+-                  -                  0
     no link?[2J: dialled again??K soon\udcc2
     agent version 0.3.0, this node 0.1.0
 """
@@ -113,7 +119,8 @@ def filled(kinds, values):
 
 PEER_KEYS = {"name": "", "state": "", "link": "", "since_ms": 0, "endpoint": "", "underlay": "",
              "vtep_mac": "", "mtu": 0, "node_ip": "", "epoch": 0, "incarnation": 0, "blocks": 0,
-             "agent_version": "", "why": "", "ipv6": False}
+             "agent_version": "", "why": "", "ipv6": False,
+             "path": "", "path_since_ms": 0, "rtt_us": 0, "path_mtu": 0}
 BLOCK_KEYS = {"prefix": "", "count": 0, "state": "", "owner": "", "own": False,
               "confirmed": False, "used": 0, "resting": 0, "free": 0}
 POD_KEYS = {"container_id": "", "ifname": "", "ip": "", "mac": "", "mtu": 0, "host_if": "",
@@ -122,6 +129,7 @@ STATUS_JSON = {
     **{k: v for k, v in NODE.items() if k not in ("uid", "auth_none", "cluster_uuid", "counters")},
     "uid": UID_TEXT, "auth": "none", "cluster_uuid": "10111213-1415-1617-1819-1a1b1c1d1e1f",
     "detail": "", "cluster_name": "", "warnings": [], "keys": [], "targets": TARGETS,
+    "verdict": "", "faults": [], "more_faults": False,
     "families": "", "range6": "", "node_ip6": "", "ipv6_trouble": "",
     "counters": {"pods_attached": 3, "pods_detached": 0, "links_opened": 2},
     "kernel": {"passes": 12, "repaired": 1, "wanted": 31, "failed": 0, "last_error": "",

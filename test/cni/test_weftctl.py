@@ -182,7 +182,7 @@ def no_pods(program):
 @case
 @each_program
 def ten_thousand_peers(program):
-    peers = [{**PEERS[1], "name": f"n{i}"} for i in range(9_999)] + [PEERS[0]]
+    peers = [{**PEERS[1], "name": f"n{i}", "path": "whole"} for i in range(9_999)] + [PEERS[0]]
     with FakeAgent(new_path(), answers(status={**NODE, "peers": peers})) as agent:
         done = weftctl(program, agent.path, "peers")
         equal((done.returncode, done.stdout.count("\n")), (OK, 20_001), "end and lines")

@@ -8,6 +8,7 @@
 
 #include "proto/local.pb-c.h"
 #include "wire/conn.h"
+#include "wire/datagram.h"
 #include "wire/identity.h"
 #include "wire/peer_codec.h"
 #include "wire/records.h"
@@ -44,6 +45,8 @@ static const char *type_name(enum message_type type)
 		return "bye";
 	case MESSAGE_HELPER:
 		return "helper";
+	case MESSAGE_TRIAL:
+		return "trial";
 	case MESSAGE_PING:
 		return "ping";
 	case MESSAGE_DELTA:
@@ -267,6 +270,14 @@ static void texts(void)
 	save("cni", "environment", environment, sizeof(environment));
 }
 
+static void datagrams(void)
+{
+	struct datagram probe = { .type = DATAGRAM_PROBE, .key = 1, .size = DATAGRAM_SIZE_MIN };
+	uint8_t head[DATAGRAM_HEAD_LEN];
+
+	save("datagram", "probe.bin", head, datagram_encode(&probe, head));
+}
+
 static void lies(struct prng *prng)
 {
 	uint8_t bytes[200];
@@ -292,6 +303,7 @@ int main(int argc, char **argv)
 	questions();
 	stored_ledger(&prng);
 	texts();
+	datagrams();
 	lies(&prng);
 	return 0;
 }

@@ -31,6 +31,7 @@ static const struct setting {
 	{ "late-ms", offsetof(struct plan, climate.late_ms), 0, 30, 70 },
 	{ "kernel-percent", offsetof(struct plan, climate.kernel_percent), 0, 10, 50 },
 	{ "disk-slow-percent", offsetof(struct plan, climate.disk_slow_percent), 0, 5, 40 },
+	{ "probes", offsetof(struct plan, climate.probes), 0, 1, 30 },
 	{ 0 },
 };
 

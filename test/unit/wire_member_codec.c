@@ -19,7 +19,9 @@ static void the_table_covers_struct_facts(void)
 
 static void put_some_value(struct writer *writer, const ProtobufCFieldDescriptor *field)
 {
-	if (field->label == PROTOBUF_C_LABEL_REPEATED)
+	if (field->descriptor == &weft__peer__path_fault__descriptor)
+		pb_string(writer, field->id, "\x0a\x10klmnopqrstuvwxyz\x10\x02\x18\x63\x20\x07");
+	else if (field->label == PROTOBUF_C_LABEL_REPEATED)
 		pb_string(writer, field->id, "12345678");
 	else if (field->descriptor == &weft__peer__endpoint__descriptor)
 		pb_string(writer, field->id, "\x0a\x04wxyz\x10\x07");
@@ -54,9 +56,33 @@ static void each_field_of_the_proto_comes_back(void)
 	arena_done(&arena);
 }
 
+static void faults_are_bounded(void)
+{
+	struct path_fault faults[PATH_FAULTS_MAX + 1];
+	struct member_body body = { .n_faults = PATH_FAULTS_MAX, .faults = faults }, back;
+	struct arena arena;
+	struct bytes raw;
+
+	memset(&body.facts.agent_version, 'a', sizeof(body.facts.agent_version) - 1);
+	memset(&body.facts.kernel_version, 'k', sizeof(body.facts.kernel_version) - 1);
+	for (size_t i = 0; i <= PATH_FAULTS_MAX; i++)
+		faults[i] = (struct path_fault){ { { 1 } }, UINT32_MAX, UINT16_MAX, TORN_BOTH };
+	faults[0].mtu = 0;
+	faults[0].torn = 4;
+	arena_init(&arena, ARENA_UNLIMITED);
+	raw = member_codec.encode(&body, &arena);
+	CHECK(raw.len < MEMBER_BODY_MAX - 256);
+	REQUIRE(member_codec.decode(raw, &arena, &back, NULL));
+	CHECK_UINT(back.n_faults, PATH_FAULTS_MAX - 1); /* without the unknown kind */
+	body.n_faults++;
+	CHECK(!member_codec.decode(member_codec.encode(&body, &arena), &arena, &back, NULL));
+	arena_done(&arena);
+}
+
 int main(void)
 {
 	RUN(the_table_covers_struct_facts);
 	RUN(each_field_of_the_proto_comes_back);
+	RUN(faults_are_bounded);
 	return check_report();
 }

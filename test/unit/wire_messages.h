@@ -324,8 +324,9 @@ static inline void random_reply(struct prng *prng, struct reply *reply)
 }
 
 static const enum message_type all_types[] = {
-	MESSAGE_HELLO, MESSAGE_BYE,     MESSAGE_PING,  MESSAGE_DELTA,  MESSAGE_WANT_MEMBERS,
-	MESSAGE_FEED,  MESSAGE_COMMAND, MESSAGE_REPLY, MESSAGE_DIGEST, MESSAGE_HELPER,
+	MESSAGE_HELLO,        MESSAGE_BYE,    MESSAGE_PING,    MESSAGE_DELTA,
+	MESSAGE_WANT_MEMBERS, MESSAGE_FEED,   MESSAGE_COMMAND, MESSAGE_REPLY,
+	MESSAGE_DIGEST,       MESSAGE_HELPER, MESSAGE_TRIAL,
 };
 
 enum { N_TYPES = sizeof(all_types) / sizeof(all_types[0]) };
@@ -346,6 +347,11 @@ static inline void random_message(struct prng *prng, struct arena *arena, enum m
 		random_bytes(prng, message->helper.target.b, sizeof(struct uid));
 		message->helper.answer = random_bool(prng);
 		message->helper.reachable = random_bool(prng);
+		break;
+	case MESSAGE_TRIAL:
+		message->trial = (struct trial_message){ (uint32_t)prng_u64(prng),
+							 random_bool(prng), prng_below(prng, 3),
+							 prng_u64(prng), prng_u64(prng) };
 		break;
 	case MESSAGE_PING:
 		random_ping(prng, &message->ping);
@@ -560,6 +566,9 @@ static inline bool same_message(const struct message *a, const struct message *b
 		return same_bye(&a->bye, &b->bye);
 	case MESSAGE_HELPER:
 		return SAME_BYTES(helper);
+	case MESSAGE_TRIAL:
+		return SAME(trial.number) && SAME(trial.answer) && SAME(trial.result) &&
+		       SAME(trial.token) && SAME(trial.ends);
 	case MESSAGE_PING:
 		return same_ping(&a->ping, &b->ping);
 	case MESSAGE_DELTA:

@@ -1,0 +1,10 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The verdict at the head of `weftctl status`. */
+#pragma once
+
+#include "cli/client.h"
+#include "cli/json.h"
+
+/* Prints nothing if nothing is broken. */
+void faults_print(const Weft__Local__Status *status);
+void faults_add_json(cJSON *json, const Weft__Local__Status *status);

@@ -1,0 +1,328 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The verdict of `weftctl status`: what is broken, the nearest trouble first. It is worked out
+ * from our own paths and from the faults in the members' records. A record speaks of its own paths
+ * alone, so a sentence about "the others" comes from the node that it blames.
+ */
+#include "core/path_faults.h"
+#include "core/report.h"
+#include "core/state.h"
+#include "core/status.h"
+
+enum { FAULTS_SHOWN = 8, ARROWS_MAX = 256 };
+
+/* One direction of one path. Names are the ledger's, so equal names are equal pointers. */
+struct arrow {
+	const char *from, *to;
+	const char *witness; /* NULL: both ends, or this node */
+	enum { ARROW_TORN, ARROW_TORN_BOTH, ARROW_SMALL, ARROW_SHOWN } kind;
+	uint32_t minute;
+	uint16_t mtu;
+	bool ours;
+};
+
+struct verdict {
+	struct core *core;
+	struct status_report *report;
+	struct status_fault *faults;
+	size_t n_arrows;
+	struct arrow *arrows;
+	size_t n_deaf, n_mute;
+	bool said_all_torn;
+};
+
+static void add_fault(struct verdict *verdict, struct status_fault fault)
+{
+	uint64_t now_s = (uint64_t)verdict->core->out.minute * 60;
+
+	if (fault.since_s > now_s)
+		fault.since_s = now_s;
+	if (verdict->report->n_faults < FAULTS_SHOWN)
+		verdict->faults[verdict->report->n_faults++] = fault;
+	else
+		verdict->report->more_faults = true;
+}
+
+/* Probes end in the host's INPUT chain, which pods' packets do not pass. */
+static const char *advise_udp(struct core *core, const char *where)
+{
+	uint16_t port = core->settings.vxlan_port;
+
+	return out_text(&core->out,
+			"allow UDP %u %s (host firewalls, security groups). If pods do reach each "
+			"other, only Weft's probes are dropped: allow UDP %u between the nodes' "
+			"addresses in the range",
+			port, where, probe_port_beside(port));
+}
+
+/* ---- nodes that accuse themselves */
+
+/* The record of an agent that is away may be old. */
+static const struct member *witness_of(const struct core *core, const struct uid *uid)
+{
+	const struct member *member = members_by_uid(&core->members, uid);
+
+	return member && !member->accusation ? member : NULL;
+}
+
+static uint8_t torn_from_all(const struct core *core, const struct member *member)
+{
+	if (uid_eq(&member->uid, &core->settings.uid))
+		return core->paths.torn_from_all;
+	return member->accusation ? 0 : member->torn_from_all;
+}
+
+static void add_node_fault(struct verdict *verdict, const char *name, uint8_t torn, uint32_t minute)
+{
+	struct core *core = verdict->core;
+	struct status_fault fault = { .node = name, .since_s = (uint64_t)minute * 60 };
+	size_t n = core->members.n;
+
+	/* The one healthy node among deaf ones is heard by nobody, too. */
+	if (!torn || (torn == TORN_IN && verdict->n_mute == n - 1) ||
+	    (torn == TORN_OUT && verdict->n_deaf == n - 1))
+		return;
+	if (verdict->n_deaf == n) {
+		if (verdict->said_all_torn)
+			return;
+		verdict->said_all_torn = true;
+		fault.kind = "all torn";
+		fault.node = NULL;
+		fault.what = "no node hears another";
+		fault.next = advise_udp(core, "between all nodes");
+	} else if (torn == TORN_IN) {
+		fault.kind = "deaf";
+		fault.what = out_text(&core->out, "%s does not hear the others", name);
+		fault.next = advise_udp(core, out_text(&core->out, "into %s", name));
+	} else if (torn == TORN_OUT) {
+		fault.kind = "mute";
+		fault.what = out_text(&core->out, "%s is not heard by the others", name);
+		fault.next = advise_udp(core, out_text(&core->out, "out of %s", name));
+	} else {
+		fault.kind = "cut off";
+		fault.what = out_text(&core->out, "%s and the others do not hear each other", name);
+		fault.next = advise_udp(core, out_text(&core->out, "into and out of %s", name));
+	}
+	add_fault(verdict, fault);
+}
+
+/* ---- single paths */
+
+static void add_arrow(struct verdict *verdict, struct arrow arrow)
+{
+	for (size_t i = 0; i < verdict->n_arrows; i++) {
+		struct arrow *known = &verdict->arrows[i];
+
+		if (known->kind == ARROW_SMALL || arrow.kind == ARROW_SMALL)
+			continue;
+		if (known->from == arrow.from && known->to == arrow.to) {
+			known->witness = known->witness == arrow.witness ? arrow.witness : NULL;
+			return;
+		}
+		if (known->from == arrow.to && known->to == arrow.from)
+			known->kind = arrow.kind = ARROW_TORN_BOTH;
+	}
+	if (verdict->n_arrows < ARROWS_MAX)
+		verdict->arrows[verdict->n_arrows++] = arrow;
+	else
+		verdict->report->more_faults = true;
+}
+
+static void add_path_fault(struct verdict *verdict, const struct member *origin,
+			   const struct path_fault *fault)
+{
+	const struct core *core = verdict->core;
+	const struct member *peer = witness_of(core, &fault->peer);
+	bool ours = uid_eq(&origin->uid, &core->settings.uid);
+	const char *name = core_name_of(core, &origin->uid);
+	struct arrow out = {
+		.from = name, .witness = ours ? NULL : name, .minute = fault->minute, .ours = ours
+	};
+	struct arrow in = out;
+	uint8_t near = torn_from_all(core, origin), far;
+
+	if (!peer || peer == origin)
+		return;
+	far = torn_from_all(core, peer);
+	in.from = out.to = core_name_of(core, &peer->uid);
+	in.to = name;
+	if (fault->torn & TORN_IN && !(near & TORN_IN) && !(far & TORN_OUT))
+		add_arrow(verdict, in);
+	if (!fault->torn) {
+		out.kind = ARROW_SMALL;
+		out.mtu = fault->mtu;
+	}
+	if ((fault->torn & TORN_OUT || out.mtu) && !(near & TORN_OUT) && !(far & TORN_IN))
+		add_arrow(verdict, out);
+}
+
+/* The arrows of one kind that end at one node, or begin there. */
+struct bundle {
+	const struct arrow *first;
+	bool inward;
+};
+
+static bool is_in_bundle(struct bundle bundle, const struct arrow *arrow)
+{
+	return arrow->kind == bundle.first->kind &&
+	       (bundle.inward ? arrow->to == bundle.first->to : arrow->from == bundle.first->from);
+}
+
+/* Our own measurements come first, so that no liar can push them from the screen. */
+static struct bundle largest_bundle(const struct verdict *verdict)
+{
+	struct bundle largest = { 0 };
+	size_t most = 0;
+
+	for (size_t i = 0; i < 2 * verdict->n_arrows; i++) {
+		struct bundle bundle = { &verdict->arrows[i / 2], i % 2 == 0 };
+		size_t n = bundle.first->ours ? ARROWS_MAX : 0;
+
+		if (bundle.first->kind == ARROW_SHOWN)
+			continue;
+		for (size_t j = 0; j < verdict->n_arrows; j++)
+			n += is_in_bundle(bundle, &verdict->arrows[j]);
+		if (n > most) {
+			most = n;
+			largest = bundle;
+		}
+	}
+	return largest;
+}
+
+/* Sums the bundle up as one arrow between its node and a list of names. */
+static struct arrow take_bundle(struct verdict *verdict, struct bundle bundle)
+{
+	struct out *out = &verdict->core->out;
+	struct arrow first = *bundle.first, sum = first;
+	const char *names[2] = { "", "" }, **list = bundle.inward ? &sum.from : &sum.to;
+	size_t n = 0;
+
+	bundle.first = &first;
+	for (size_t i = 0; i < verdict->n_arrows; i++) {
+		struct arrow *arrow = &verdict->arrows[i];
+
+		if (is_in_bundle(bundle, arrow)) {
+			if (n++ < 2)
+				names[n - 1] = bundle.inward ? arrow->from : arrow->to;
+			sum.minute = arrow->minute < sum.minute ? arrow->minute : sum.minute;
+			sum.mtu = arrow->mtu < sum.mtu ? arrow->mtu : sum.mtu;
+			sum.witness = arrow->witness == sum.witness ? sum.witness : NULL;
+			arrow->kind = ARROW_SHOWN;
+		} else if (first.kind == ARROW_TORN_BOTH && arrow->kind == ARROW_TORN_BOTH &&
+			   (bundle.inward ? arrow->from == first.to : arrow->to == first.from)) {
+			arrow->kind = ARROW_SHOWN;
+		}
+	}
+	if (n == 2)
+		*list = out_text(out, "%s and %s", names[0], names[1]);
+	else if (n > 2)
+		*list = out_text(out, "%s, %s and others", names[0], names[1]);
+	return sum;
+}
+
+static void add_bundle(struct verdict *verdict, struct bundle bundle)
+{
+	struct core *core = verdict->core;
+	struct out *out = &core->out;
+	struct arrow sum = take_bundle(verdict, bundle);
+	const char *node = bundle.inward ? sum.to : sum.from;
+	const char *others = bundle.inward ? sum.from : sum.to;
+	struct status_fault fault = { .kind = "torn",
+				      .node = node,
+				      .witness = sum.witness,
+				      .since_s = (uint64_t)sum.minute * 60 };
+	uint32_t carried = sum.mtu + core->underlay.mtu - verdict->report->mtu;
+
+	if (sum.kind == ARROW_SMALL) {
+		fault.kind = "small packets only";
+		fault.what = out_text(out, "packets above %u bytes from %s do not reach %s",
+				      sum.mtu, sum.from, sum.to);
+		fault.next = out_text(out,
+				      "the network carries %u bytes there, less than the nodes' "
+				      "interfaces claim: repair it, or set the MTU of the underlay "
+				      "interface on %s to %u",
+				      carried, node, carried);
+	} else if (sum.kind == ARROW_TORN_BOTH) {
+		fault.what = out_text(out, "%s neither hears nor is heard by %s", node, others);
+		fault.next = advise_udp(core, out_text(out, "between %s and %s", node, others));
+	} else {
+		fault.what = out_text(out, "%s %s %s", node,
+				      bundle.inward ? "does not hear" : "is not heard by", others);
+		fault.next = advise_udp(core, out_text(out, "from %s to %s", sum.from, sum.to));
+	}
+	add_fault(verdict, fault);
+}
+
+/* ---- the sources */
+
+static void add_own_paths(struct verdict *verdict)
+{
+	const struct core *core = verdict->core;
+	const struct member *self = members_by_uid(&core->members, &core->settings.uid);
+	const struct paths *paths = &core->paths;
+
+	if (!self)
+		return;
+	add_node_fault(verdict, core_name_of(core, &self->uid), paths->torn_from_all,
+		       paths->torn_minute);
+	for (size_t i = 0; i < paths->n; i++) {
+		const struct path *path = &paths->items[i];
+
+		if (path->state == PATH_TORN || path->state == PATH_SMALL)
+			add_path_fault(verdict, self,
+				       &(struct path_fault){ path->uid, path->minute, path->mtu,
+							     path->torn });
+	}
+}
+
+static void add_record(struct verdict *verdict, const struct member *member)
+{
+	struct member_body body;
+	struct arena arena;
+	uint32_t minute = 0;
+
+	arena_init(&arena, ARENA_UNLIMITED);
+	gossip_whole_body(verdict->core, member, &arena, &body);
+	for (size_t i = 0; i < body.n_faults; i++)
+		if (uid_is_zero(&body.faults[i].peer))
+			minute = body.faults[i].minute;
+		else
+			add_path_fault(verdict, member, &body.faults[i]);
+	arena_done(&arena);
+	if (!verdict->report->more_faults || verdict->report->n_faults < FAULTS_SHOWN)
+		add_node_fault(verdict, core_name_of(verdict->core, &member->uid),
+			       member->torn_from_all, minute);
+}
+
+void report_faults(struct core *core, struct status_report *report)
+{
+	const struct members *members = &core->members;
+	struct verdict verdict = {
+		.core = core,
+		.report = report,
+		.faults = out_alloc(&core->out, FAULTS_SHOWN * sizeof(struct status_fault)),
+		.arrows = out_alloc(&core->out, ARROWS_MAX * sizeof(struct arrow)),
+	};
+
+	report->faults = verdict.faults;
+	for (size_t i = 0; i < members->n; i++) {
+		verdict.n_deaf += (torn_from_all(core, members->slots[i]) & TORN_IN) != 0;
+		verdict.n_mute += (torn_from_all(core, members->slots[i]) & TORN_OUT) != 0;
+	}
+	add_own_paths(&verdict);
+	for (size_t i = 0; i < members->n; i++) {
+		const struct member *member = members->slots[members->ring[i]];
+
+		if (member->has_faults && !member->accusation &&
+		    !uid_eq(&member->uid, &core->settings.uid))
+			add_record(&verdict, member);
+	}
+	for (size_t i = 0; i <= FAULTS_SHOWN; i++) {
+		struct bundle bundle = largest_bundle(&verdict);
+
+		if (!bundle.first)
+			break;
+		add_bundle(&verdict, bundle);
+	}
+}

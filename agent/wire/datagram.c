@@ -1,0 +1,42 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "wire/datagram.h"
+
+enum { IP_AND_UDP = DATAGRAM_SIZE_MIN - DATAGRAM_HEAD_LEN };
+
+size_t datagram_encode(const struct datagram *datagram, uint8_t ret[static DATAGRAM_HEAD_LEN])
+{
+	struct writer w = writer_to(ret, DATAGRAM_HEAD_LEN);
+
+	writer_be64(&w, datagram->key);
+	writer_u8(&w, (uint8_t)datagram->type);
+	writer_u8(&w, 0);
+	writer_be16(&w, datagram->size);
+	writer_be32(&w, datagram->stamp_us);
+	writer_be64(&w, datagram->token);
+	writer_put(&w, datagram->sender.b, sizeof(datagram->sender.b));
+	writer_be32(&w, 0);
+	return datagram->type == DATAGRAM_PROBE ? (size_t)datagram->size - IP_AND_UDP
+						: DATAGRAM_HEAD_LEN;
+}
+
+bool datagram_decode(struct bytes head, size_t len, struct datagram *ret)
+{
+	struct reader r = reader_of(head);
+	uint8_t type;
+
+	if (head.len < DATAGRAM_HEAD_LEN)
+		return false;
+	*ret = (struct datagram){ .key = reader_be64(&r) };
+	type = reader_u8(&r);
+	(void)reader_u8(&r);
+	ret->size = reader_be16(&r);
+	ret->stamp_us = reader_be32(&r);
+	ret->token = reader_be64(&r);
+	reader_copy(&r, ret->sender.b, sizeof(ret->sender.b));
+	if (type < DATAGRAM_PROBE || type > DATAGRAM_BEACON)
+		return false;
+	ret->type = (enum datagram_type)type;
+	if (type == DATAGRAM_PROBE)
+		return ret->size == len + IP_AND_UDP;
+	return type == DATAGRAM_BEACON || ret->size >= DATAGRAM_SIZE_MIN;
+}

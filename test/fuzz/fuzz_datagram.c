@@ -1,0 +1,26 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A datagram at the probe socket: an accepted one survives a round trip, and its answer is no
+ * larger.
+ *
+ * Input: the whole payload. */
+#include "wire/datagram.h"
+
+#include <stdlib.h>
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+	uint8_t head[DATAGRAM_HEAD_LEN], again[DATAGRAM_HEAD_LEN];
+	struct datagram datagram;
+	size_t len;
+
+	if (!datagram_decode((struct bytes){ data, size }, size, &datagram))
+		return 0;
+	len = datagram_encode(&datagram, head);
+	if (len > size || !datagram_decode((struct bytes){ head, sizeof(head) }, len, &datagram) ||
+	    datagram_encode(&datagram, again) != len || memcmp(head, again, sizeof(head)) != 0)
+		abort();
+	datagram.type = DATAGRAM_ANSWER;
+	if (datagram_encode(&datagram, head) > size)
+		abort();
+	return 0;
+}

@@ -1,0 +1,160 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "datagrams.h"
+
+#include <stdlib.h>
+
+#include "base/vec.h"
+#include "base/xalloc.h"
+#include "core/report.h"
+#include "core/state.h"
+#include "core/status.h"
+#include "net_conn.h"
+#include "node.h"
+#include "plan.h"
+#include "wire/datagram.h"
+
+enum { POLL_MS = 250, TUNNEL_HEADERS = 50 };
+
+struct datagrams *datagrams_new(const struct world *world)
+{
+	struct datagrams *datagrams = xcalloc(1, sizeof(*datagrams));
+	size_t n = (size_t)world->n_nodes * world->n_nodes;
+
+	datagrams->largest = memset(xcalloc(n, sizeof(uint16_t)), 0xff, n * sizeof(uint16_t));
+	return datagrams;
+}
+
+void datagrams_free(struct datagrams *datagrams)
+{
+	free(datagrams->largest);
+	free(datagrams->flying);
+	free(datagrams);
+}
+
+void datagrams_limit(struct world *world, uint32_t from, uint32_t to, uint16_t largest)
+{
+	world->datagrams->largest[from * world->n_nodes + to] = largest;
+}
+
+void datagrams_mend_all(struct world *world)
+{
+	for (uint32_t i = 0; i < world->n_nodes * world->n_nodes; i++)
+		world->datagrams->largest[i] = DATAGRAMS_ALL;
+}
+
+void datagrams_lose(struct world *world, struct node *node, const struct step *step)
+{
+	uint16_t largest = step->value & 1 ? 0 : (uint16_t)(step->value % 1400);
+
+	for (uint32_t from = 0; step->value & 2 && from < world->n_nodes; from++)
+		datagrams_limit(world, from, node->index, largest);
+	datagrams_limit(world, node->index, step->other, largest);
+}
+
+void datagrams_heal(struct world *world, struct node *node)
+{
+	for (uint32_t other = 0; other < world->n_nodes; other++) {
+		datagrams_limit(world, other, node->index, DATAGRAMS_ALL);
+		datagrams_limit(world, node->index, other, DATAGRAMS_ALL);
+	}
+}
+
+static const struct node *receiver_of(const struct world *world, const struct node *from,
+				      const struct datagram *datagram)
+{
+	for (const struct node *to = world->nodes; to < world->nodes + world->n_nodes; to++)
+		if (to->core && to->kernel.node_ip == datagram->to_ip &&
+		    kernel_leads_to(&from->kernel, datagram->to_ip, to->ip))
+			return to;
+	return NULL;
+}
+
+static uint32_t now_us(const struct world *world)
+{
+	return (uint32_t)(world->now_ms * 1000);
+}
+
+static uint32_t store_datagram(struct datagrams *datagrams, const struct datagram *datagram)
+{
+	size_t slot = datagrams->first_free;
+
+	while (slot < datagrams->n && datagrams->flying[slot].type)
+		slot++;
+	if (slot == datagrams->n)
+		datagrams->flying = vec_reserve(datagrams->flying, &datagrams->cap, ++datagrams->n,
+						sizeof(*datagram));
+	datagrams->flying[slot] = *datagram;
+	datagrams->first_free = slot + 1;
+	return (uint32_t)slot;
+}
+
+void datagrams_send(struct world *world, struct node *node, const struct datagram *datagram)
+{
+	struct datagrams *datagrams = world->datagrams;
+	const struct node *to = receiver_of(world, node, datagram);
+	uint8_t head[DATAGRAM_HEAD_LEN];
+	size_t len = datagram_encode(datagram, head), pair;
+	size_t size = len + DATAGRAM_SIZE_MIN - DATAGRAM_HEAD_LEN;
+	struct datagram decoded;
+
+	datagrams->n_sent++;
+	datagrams->n_bytes += size;
+	if (!datagram_decode((struct bytes){ head, sizeof(head) }, len, &decoded))
+		world_violation(world, "wire", "n%u sends a bad datagram", node->index + 1);
+	if (world->failed || !to || !net_passes(world, node->index, to->index))
+		return;
+	pair = node->index * world->n_nodes + to->index;
+	if (size > datagrams->largest[pair] || size + TUNNEL_HEADERS > to->mtu ||
+	    world_chance(world, RNG_NET, datagrams->loss_percent))
+		return;
+	decoded.from_ip = datagram->from_ip;
+	decoded.to_ip = datagram->to_ip;
+	if (decoded.type == DATAGRAM_PROBE)
+		decoded.stamp_us = now_us(world);
+	world_push(world, world->net->latency_ms[pair] + datagrams->delay_ms,
+		   (struct task){ .kind = TASK_DATAGRAM,
+				  .node = to->index,
+				  .life = to->life,
+				  .a = store_datagram(datagrams, &decoded) });
+}
+
+void datagrams_task(struct world *world, const struct task *task)
+{
+	struct datagrams *datagrams = world->datagrams;
+	struct datagram datagram = datagrams->flying[task->a];
+	struct node *node = &world->nodes[task->node];
+
+	datagrams->flying[task->a].type = 0;
+	if (task->a < datagrams->first_free)
+		datagrams->first_free = task->a;
+	datagram.rtt_us = now_us(world) - datagram.stamp_us;
+	if (task->life == node->life)
+		node_feed(world, node,
+			  &(struct event){ .type = EVENT_DATAGRAM, .datagram = &datagram });
+}
+
+const char *datagrams_verdict(struct node *node)
+{
+	struct status_report report = { 0 };
+
+	if (node->core)
+		report_faults(node->core, &report);
+	return report.n_faults ? report.faults[0].what : "";
+}
+
+void datagrams_expect_no_fault(struct world *world, int64_t within_ms)
+{
+	for (uint32_t i = 0; world->climate.probes && i < world->n_nodes && !world->failed;) {
+		const char *verdict = datagrams_verdict(&world->nodes[i]);
+
+		if (!*verdict) {
+			i++;
+		} else if (within_ms <= 0) {
+			world_violation(world, "L5", "n%u says: %s", i + 1, verdict);
+		} else {
+			world_run_until(world, world->now_ms + POLL_MS);
+			within_ms -= POLL_MS;
+			i = 0;
+		}
+	}
+}

@@ -1,0 +1,42 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * Probes as an agent meets them. They follow the sender's routes, pass the real codec, share the
+ * cuts of TCP and have faults of their own. A stopped agent finds them in its socket.
+ */
+#include "core/message.h"
+#include "world.h"
+
+enum {
+	DATAGRAMS_ALL = UINT16_MAX,
+	DATAGRAMS_NOTICED_MS = 30000, /* a fault or its cure, on every node */
+};
+
+struct datagrams {
+	uint16_t *largest; /* owned; n_nodes squared, from * n + to */
+	uint32_t loss_percent;
+	uint32_t delay_ms; /* on top of the latency */
+	uint64_t n_sent, n_bytes;
+	size_t n, cap, first_free;
+	struct datagram *flying; /* owned; type 0: a free slot */
+};
+
+struct node;
+struct step;
+
+struct datagrams *datagrams_new(const struct world *world);
+void datagrams_free(struct datagrams *datagrams);
+void datagrams_send(struct world *world, struct node *node, const struct datagram *datagram);
+void datagrams_task(struct world *world, const struct task *task);
+
+/* Larger packets are lost in this direction; 0: all are. */
+void datagrams_limit(struct world *world, uint32_t from, uint32_t to, uint16_t largest);
+void datagrams_mend_all(struct world *world);
+/* The fault of random plans: all packets or large ones, into the node or to the step's other. */
+void datagrams_lose(struct world *world, struct node *node, const struct step *step);
+void datagrams_heal(struct world *world, struct node *node);
+
+/* The first sentence of this node's `weftctl status`, or "". It lasts until its next step. */
+const char *datagrams_verdict(struct node *node);
+/* L5: no running agent names a fault, after this time at the latest. */
+void datagrams_expect_no_fault(struct world *world, int64_t within_ms);

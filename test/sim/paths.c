@@ -1,0 +1,419 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Stories of paths (protocol.md 2.13): faults that only probes find, and silence that is none. */
+#include <fnmatch.h>
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "core/inspect.h"
+#include "core/path_ends.h"
+#include "core/state.h"
+#include "datagrams.h"
+#include "network.h"
+#include "random.h"
+#include "script.h"
+
+enum { VICTIM = 3, OTHER = 2, LIAR = 4, POLL_MS = 250, FULL = 1450 };
+
+static void start_probing(struct world *world)
+{
+	world->climate.probes = 1;
+	world->same_peers = true;
+	start_all(world);
+	pass(world, 15000);
+}
+
+static const struct path *path_of(struct world *world, uint32_t from, uint32_t to)
+{
+	return paths_find(&nth(world, from)->core->paths, &nth(world, to)->uid);
+}
+
+static enum path_state state_of(struct world *world, uint32_t from, uint32_t to)
+{
+	return paths_state(nth(world, from)->core, &nth(world, to)->uid);
+}
+
+static void limit_pair(struct world *world, uint32_t from, uint32_t to, uint16_t largest)
+{
+	datagrams_limit(world, from - 1, to - 1, largest);
+}
+
+static void limit_node(struct world *world, uint32_t n, enum torn directions, uint16_t largest)
+{
+	for (uint32_t other = 1; other <= world->n_nodes; other++) {
+		if (directions & TORN_IN)
+			limit_pair(world, other, n, largest);
+		if (directions & TORN_OUT)
+			limit_pair(world, n, other, largest);
+	}
+}
+
+static bool says(struct node *node, const char *pattern)
+{
+	return fnmatch(pattern, datagrams_verdict(node), 0) == 0;
+}
+
+static void expect_verdict(struct world *world, const char *sentence)
+{
+	int64_t from_ms = world->now_ms;
+
+	for (uint32_t n = 1; n <= world->n_nodes && !world->failed;) {
+		if (!nth(world, n)->core || says(nth(world, n), sentence)) {
+			n++;
+			continue;
+		}
+		if (world->now_ms - from_ms >= DATAGRAMS_NOTICED_MS)
+			world_violation(world, "story", "n%u says '%s', not '%s'", n,
+					datagrams_verdict(nth(world, n)), sentence);
+		pass(world, POLL_MS);
+		n = 1;
+	}
+	world_say(world, 0, "after %" PRId64 " ms all say: %s", world->now_ms - from_ms, sentence);
+}
+
+static void pass_faultless(struct world *world, int64_t ms)
+{
+	for (; ms > 0 && !world->failed; ms -= POLL_MS) {
+		pass(world, POLL_MS);
+		datagrams_expect_no_fault(world, 0);
+	}
+}
+
+static void expect_cure(struct world *world)
+{
+	datagrams_mend_all(world);
+	expect_verdict(world, "");
+	pass_faultless(world, 12000);
+}
+
+static uint64_t count_records(struct world *world)
+{
+	uint64_t sum = 0;
+
+	for (uint32_t n = 1; n <= world->n_nodes; n++)
+		sum += nth(world, n)->core->gossip.version;
+	return sum;
+}
+
+/* ---- faults */
+
+static void tell_torn_node(struct world *world)
+{
+	static const char *const sentences[] = {
+		[TORN_IN] = "n3 does not hear the others",
+		[TORN_OUT] = "n3 is not heard by the others",
+		[TORN_BOTH] = "n3 and the others do not hear each other",
+	};
+
+	start_probing(world);
+	for (enum torn torn = TORN_IN; torn <= TORN_BOTH; torn++) {
+		uint64_t records;
+
+		limit_node(world, VICTIM, torn, 0);
+		expect_verdict(world, sentences[torn]);
+		pass(world, 20000);
+		records = count_records(world);
+		pass(world, 70000);
+		expect(world, says(nth(world, 1), sentences[torn]), "the fault is forgotten");
+		expect(world, count_records(world) == records, "a lasting fault makes new records");
+		expect_cure(world);
+	}
+}
+
+static void tell_torn_ends(struct world *world)
+{
+	start_probing(world);
+	limit_node(world, 1, TORN_OUT, 0);
+	limit_node(world, 2, TORN_OUT, 0);
+	expect_verdict(world, "n* is not heard by the others");
+	expect_cure(world);
+	limit_node(world, 1, TORN_IN, 0);
+	limit_node(world, 2, TORN_IN, 0);
+	expect_verdict(world, "n* does not hear the others");
+	limit_node(world, 3, TORN_IN, 0);
+	expect_verdict(world, "no node hears another");
+	expect_cure(world);
+}
+
+static uint32_t unlinked_peer(struct world *world, uint32_t n)
+{
+	uint32_t peer = n - 1;
+
+	while (peer > 1 && links_with(&nth(world, n)->core->links, &nth(world, peer)->uid))
+		peer--;
+	return peer;
+}
+
+static void tell_torn_pair(struct world *world)
+{
+	uint32_t last = world->n_nodes, peer;
+	char sentence[64];
+
+	start_probing(world);
+	peer = unlinked_peer(world, last);
+	limit_pair(world, last, peer, 0);
+	snprintf(sentence, sizeof(sentence), "n%u does not hear n%u", peer, last);
+	expect_verdict(world, sentence);
+	pass(world, 15000);
+	expect(world,
+	       path_of(world, last, peer)->torn == TORN_OUT &&
+		       path_of(world, peer, last)->torn == TORN_IN,
+	       "the two ends do not know the direction");
+	expect_cure(world);
+	limit_pair(world, last, peer, 0);
+	limit_pair(world, peer, last, 0);
+	expect_verdict(world, "n* neither hears nor is heard by n*");
+	expect_cure(world);
+}
+
+static void expect_mtu(struct world *world, uint32_t from, uint32_t to, uint16_t mtu)
+{
+	expect(world, paths_mtu(nth(world, from)->core, &nth(world, to)->uid) == mtu,
+	       "another MTU was learnt");
+}
+
+static void tell_small(struct world *world)
+{
+	static const uint16_t sizes[] = { 1350, FULL - 1, 1000, 100 };
+	char sentence[64];
+
+	start_probing(world);
+	for (size_t i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++) {
+		limit_node(world, VICTIM, TORN_IN, sizes[i]);
+		snprintf(sentence, sizeof(sentence),
+			 "packets above %u bytes from * do not reach n3", sizes[i]);
+		expect_verdict(world, sentence);
+		pass(world, 12000);
+		expect_mtu(world, 1, VICTIM, sizes[i] > PATH_MTU_MIN ? sizes[i] : PATH_MTU_MIN);
+		expect_mtu(world, VICTIM, 1, 0);
+	}
+	expect_cure(world);
+	expect_mtu(world, 1, VICTIM, 0);
+	limit_node(world, VICTIM, TORN_OUT, 1300);
+	expect_verdict(world, "packets above 1300 bytes from n3 do not reach * and others");
+	node_kill(world, nth(world, 1), "killed");
+	pass(world, 30000);
+	expect_mtu(world, VICTIM, 1, 1300);
+	expect_cure(world);
+}
+
+/* The last record of a dead node names a fault for ever. */
+static void tell_dead_witness(struct world *world)
+{
+	start_probing(world);
+	pass(world, DETECTOR_MUTE_MS);
+	limit_node(world, VICTIM, TORN_IN, 0);
+	expect_verdict(world, "n3 does not hear the others");
+	node_crash(world, nth(world, VICTIM), false);
+	expect_verdict(world, "");
+	pass(world, 10000);
+	expect(world, state_of(world, 1, VICTIM) == PATH_SILENT, "a dead node's path is judged");
+}
+
+static void tell_sample(struct world *world)
+{
+	uint64_t sent, records, dials;
+
+	start_probing(world);
+	pass(world, 10000);
+	sent = world->datagrams->n_sent;
+	pass(world, PATH_PERIOD_MS);
+	expect(world, world->datagrams->n_sent - sent <= 2 * PATHS_SAMPLE * world->n_nodes,
+	       "more than a sample is probed");
+	records = count_records(world);
+	limit_node(world, VICTIM, TORN_IN, 0);
+	expect_verdict(world, "n3 does not hear the others");
+	pass(world, 10000);
+	dials = world->counters.dials;
+	pass(world, 20000);
+	expect(world, world->counters.dials - dials < 10, "a known fault is tried again and again");
+	expect(world, count_records(world) - records < world->n_nodes / 2,
+	       "most nodes repeat a known fault");
+	datagrams_mend_all(world);
+	expect_verdict(world, "");
+	/* Between two samples, these two are all the paths that the node has measured. */
+	limit_pair(world, 1, VICTIM, 0);
+	limit_pair(world, OTHER, VICTIM, 0);
+	for (int i = 0; i < 60 && !world->failed; i++) {
+		for (uint32_t n = 1; n <= OTHER; n++)
+			if (!path_of(world, VICTIM, n))
+				paths_add(&nth(world, VICTIM)->core->paths, &nth(world, n)->uid)
+					->due = node_now(world, nth(world, VICTIM));
+		pass(world, 500);
+		expect(world, !nth(world, VICTIM)->core->paths.torn_from_all,
+		       "two torn paths make a node accuse itself");
+	}
+	expect(world, state_of(world, VICTIM, 1) == PATH_TORN, "a fault has left the sample");
+}
+
+/* ---- no faults */
+
+static void freeze(struct world *world, uint32_t n, int64_t ms)
+{
+	nth(world, n)->frozen_until_ms = world->now_ms + ms;
+}
+
+static void tell_away(struct world *world)
+{
+	start_probing(world);
+	for (int64_t ms = 700; ms < 16000; ms += 900) {
+		freeze(world, VICTIM, ms);
+		pass_faultless(world, ms + 1250);
+		node_kill(world, nth(world, OTHER), "killed");
+		pass_faultless(world, ms);
+		start(world, OTHER);
+	}
+	for (uint32_t n = 1; n < world->n_nodes; n++)
+		net_cut(world, n, 0, true);
+	pass_faultless(world, 40000);
+	expect(world, state_of(world, 1, OTHER) == PATH_SILENT, "the cut is not noticed");
+	net_mend_all(world);
+	pass_faultless(world, 20000);
+	expect(world, state_of(world, 1, OTHER) == PATH_WHOLE, "the path is not whole");
+}
+
+/* Probes are lost until the trial begins, and from then on one of the two stalls. */
+static void stall_in_trial(struct world *world, uint32_t stalled, int64_t ms)
+{
+	limit_pair(world, 1, 2, 0);
+	while (!world->failed && nth(world, 1)->core->paths.n_watches == 0 &&
+	       nth(world, 2)->core->paths.n_watches == 0)
+		pass(world, 1);
+	freeze(world, stalled, ms);
+	pass(world, 50);
+	datagrams_mend_all(world);
+	pass_faultless(world, 25000);
+}
+
+static void tell_stall(struct world *world)
+{
+	start_probing(world);
+	for (int64_t ms = 2000; ms <= 5000; ms += 1500) {
+		stall_in_trial(world, 1, ms);
+		stall_in_trial(world, 2, ms);
+	}
+}
+
+static void tell_lossy(struct world *world)
+{
+	start_probing(world);
+	world->datagrams->loss_percent = 10;
+	pass_faultless(world, 600000);
+	world->datagrams->loss_percent = 0;
+	for (uint32_t ms = 150; ms < 1000; ms += 600) {
+		world->datagrams->delay_ms = ms;
+		pass_faultless(world, 40000);
+		expect(world, state_of(world, 1, OTHER) == PATH_SLOW, "the path is not slow");
+	}
+	world->datagrams->delay_ms = 0;
+	pass_faultless(world, 15000);
+	expect(world, state_of(world, 1, OTHER) == PATH_WHOLE, "the path stays slow");
+}
+
+/* An agent of the previous version, or one whose port is taken. And an interface that is smaller,
+ * and says so. */
+static void tell_unlike(struct world *world)
+{
+	uint64_t sent;
+
+	start_probing(world);
+	node_stop(world, nth(world, VICTIM));
+	world->climate.probes = 0;
+	start(world, VICTIM);
+	world->climate.probes = 1;
+	nth(world, OTHER)->mtu = 1400;
+	node_underlay_changed(world, nth(world, OTHER));
+	pass_faultless(world, 40000);
+	expect(world, !path_of(world, 1, VICTIM), "an agent that answers no probes is probed");
+	expect(world, path_of(world, 1, OTHER)->full == 1350, "probes exceed the peer's MTU");
+	sent = world->datagrams->n_sent;
+	pass(world, 6 * PATH_PERIOD_MS);
+	expect(world, world->datagrams->n_sent - sent == 6 * 2 * 2,
+	       "a whole path costs more than a probe and its answer");
+}
+
+/* ---- liars */
+
+static void forge_datagram(struct world *world, struct datagram datagram)
+{
+	node_feed(world, nth(world, 1),
+		  &(struct event){ .type = EVENT_DATAGRAM, .datagram = &datagram });
+}
+
+/* A member knows all keys and addresses, but not the token. A pod knows no key. */
+static void tell_forgeries(struct world *world)
+{
+	struct datagram honest, forged;
+	uint64_t sent;
+
+	start_probing(world);
+	honest = (struct datagram){ .type = DATAGRAM_PROBE,
+				    .from_ip = nth(world, OTHER)->kernel.node_ip,
+				    .to_ip = nth(world, 1)->kernel.node_ip,
+				    .sender = nth(world, OTHER)->uid,
+				    .key = nth(world, 1)->nonce,
+				    .size = FULL };
+	for (int flaw = 0; flaw < 5; flaw++) {
+		forged = honest;
+		forged.key += flaw == 1;
+		forged.from_ip += flaw == 2;
+		forged.to_ip += flaw == 3;
+		forged.sender = flaw == 4 ? nth(world, LIAR)->uid : honest.sender;
+		sent = world->datagrams->n_sent;
+		forge_datagram(world, forged);
+		expect(world, world->datagrams->n_sent - sent == (flaw == 0),
+		       "a false probe is answered, or a true one is not");
+	}
+	limit_pair(world, OTHER, 1, 0);
+	forged = honest;
+	forged.token = path_ends_token(nth(world, 1)->core, &nth(world, LIAR)->uid);
+	for (int i = 0; i < DATAGRAMS_NOTICED_MS / POLL_MS; i++) {
+		forged.type = i % 2 ? DATAGRAM_ANSWER : DATAGRAM_BEACON;
+		forge_datagram(world, forged);
+		pass(world, POLL_MS);
+	}
+	expect(world, path_of(world, 1, OTHER)->torn == TORN_IN, "forged answers hide a fault");
+}
+
+static void tell_lying_record(struct world *world)
+{
+	struct path_fault faults[PATH_FAULTS_MAX];
+	struct member_update update = { .version = 1000 };
+	struct node *liar = nth(world, LIAR);
+
+	start_probing(world);
+	for (uint32_t i = 0; i < PATH_FAULTS_MAX; i++)
+		faults[i] = (struct path_fault){ .peer = nth(world, 1 + i % world->n_nodes)->uid,
+						 .minute = UINT32_MAX,
+						 .mtu = 100 };
+	faults[0].peer.b[0]++;
+	update.uid = liar->uid;
+	update.incarnation = liar->incarnation;
+	gossip_own_body(liar->core, &update.body);
+	update.body.n_faults = PATH_FAULTS_MAX;
+	update.body.faults = faults;
+	(void)liar_send_record(world, liar, NULL, update);
+	pass(world, 20);
+	expect(world, says(nth(world, 1), "packets above 100 bytes from n4 do not reach *"),
+	       "a lie blames paths that are not the liar's");
+	expect_mtu(world, 1, LIAR, 0);
+	expect(world, state_of(world, 1, LIAR) == PATH_WHOLE, "hearsay changes a path");
+}
+
+const struct story path_stories[] = {
+	{ "torn-node", "UDP is blocked into a node, out of it, and both", 3, tell_torn_node },
+	{ "torn-node-12", "the same where most nodes have no link with it", 12, tell_torn_node },
+	{ "torn-ends", "UDP is blocked on two nodes of three, then on all", 3, tell_torn_ends },
+	{ "torn-two", "the only path of a cluster is torn", 2, tell_torn_pair },
+	{ "torn-pair", "one path is torn, between nodes without a link", 16, tell_torn_pair },
+	{ "torn-sample", "a deaf node among more peers than are probed", 110, tell_sample },
+	{ "small-packets", "large packets are lost, and the size is found", 4, tell_small },
+	{ "dead-witness", "a deaf node dies, and its fault is no longer shown", 4,
+	  tell_dead_witness },
+	{ "silent-paths", "stopped, restarting and cut off agents tear no path", 4, tell_away },
+	{ "stalled-trial", "an agent stalls in a trial, which is then void", 2, tell_stall },
+	{ "lossy-paths", "random loss and delay are no fault", 4, tell_lossy },
+	{ "unlike-peers", "a peer without probes, and one with a small MTU", 3, tell_unlike },
+	{ "forged-probes", "forged datagrams get no answer and hide no fault", 4, tell_forgeries },
+	{ "lying-faults", "a record with invented faults changes no path", 4, tell_lying_record },
+	{ 0 },
+};

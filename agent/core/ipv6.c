@@ -21,18 +21,17 @@ static bool flags_allow(const struct core *core, struct prefix48 prefix)
 	return core->settings.ipv6 && (prefix48_is_none(flag) || prefix48_eq(flag, prefix));
 }
 
-static void serve_prefix(struct core *core, struct prefix48 prefix)
+static bool serve_prefix(struct core *core, struct prefix48 prefix)
 {
 	if (!flags_allow(core, prefix))
 		prefix = (struct prefix48){ 0 };
 	if (prefix48_eq(prefix, core->ipv6.prefix))
-		return;
+		return false;
 	core->ipv6.prefix = prefix;
-	gossip_self_changed(core);
-	forward_node_changed(core);
 	if (!prefix48_is_none(prefix))
 		out_trace(&core->out, TRACE_INFO, "ipalloc: pods also get IPv6 addresses from %s",
 			  prefix_text(core, prefix));
+	return true;
 }
 
 void ipv6_start(struct core *core)
@@ -42,18 +41,23 @@ void ipv6_start(struct core *core)
 	for (size_t i = 0; i < core->pods.n && prefix48_is_none(saved); i++)
 		saved = core->pods.items[i]->prefix6;
 	core->ipv6 = (struct ipv6){ .look_at = core->out.now };
-	serve_prefix(core, saved);
+	(void)serve_prefix(core, saved);
 }
 
-void ipv6_view_changed(struct core *core)
+bool ipv6_view_changed(struct core *core)
 {
-	serve_prefix(core, ledger_prefix6(&core->view));
+	return serve_prefix(core, ledger_prefix6(&core->view));
 }
 
 static bool flag_differs(const struct core *core)
 {
 	return core->settings.ipv6 && core->view.version > 0 &&
 	       !flags_allow(core, ledger_prefix6(&core->view));
+}
+
+static bool mtu_fits(const struct core *core)
+{
+	return core_pod_mtu(&core->underlay) >= IP6_MTU_MIN;
 }
 
 /* ---- the other nodes */
@@ -103,7 +107,23 @@ static const char *find_prefix_user(const struct core *core)
 	return census.with.n > 0 ? census.with.name : census.unheard.name;
 }
 
-/* ---- the keeper */
+/* ---- each step */
+
+static void log_trouble(struct core *core)
+{
+	unsigned troubles = (flag_differs(core) ? 1U : 0) | (core->kernel.no_ipv6[0] ? 2U : 0) |
+			    (core->underlay.have && !mtu_fits(core) ? 4U : 0);
+
+	if (!core->settings.ipv6 || troubles == core->ipv6.logged)
+		return;
+	core->ipv6.logged = troubles;
+	if (troubles)
+		out_trace(&core->out, TRACE_WARN,
+			  "no IPv6 on this node: %s -> new pods get IPv4 alone",
+			  ipv6_trouble(core));
+	else
+		out_trace(&core->out, TRACE_INFO, "IPv6 can work on this node -> new pods get it");
+}
 
 struct instant ipv6_deadline(const struct core *core)
 {
@@ -115,6 +135,7 @@ void ipv6_run(struct core *core)
 {
 	struct command command;
 
+	log_trouble(core);
 	if (!instant_reached(core->out.now, ipv6_deadline(core)))
 		return;
 	core->ipv6.look_at = instant_add_ms(core->out.now, IPV6_LOOK_MS);
@@ -128,11 +149,6 @@ void ipv6_run(struct core *core)
 
 /* ---- pods */
 
-static bool mtu_fits(const struct core *core)
-{
-	return core_pod_mtu(&core->underlay) >= IP6_MTU_MIN;
-}
-
 struct prefix48 ipv6_for_new_pod(const struct core *core)
 {
 	return mtu_fits(core) && !core->kernel.no_ipv6[0] ? core->ipv6.prefix
@@ -142,11 +158,6 @@ struct prefix48 ipv6_for_new_pod(const struct core *core)
 struct ip ipv6_of_pod(const struct core *core, const struct pod *pod)
 {
 	return ip6_of(pod->prefix6, core->settings.range, pod->ip);
-}
-
-bool ipv6_serves_pod(const struct core *core, const struct pod *pod)
-{
-	return !prefix48_is_none(pod->prefix6) && prefix48_eq(pod->prefix6, core->ipv6.prefix);
 }
 
 /* ---- status */
@@ -215,7 +226,7 @@ size_t ipv6_warnings(struct core *core, const char *ret[static IPV6_WARNINGS_MAX
 
 		if (prefix48_is_none(pod->prefix6))
 			without++;
-		else if (!ipv6_serves_pod(core, pod))
+		else if (!pod_is_under(pod, core->ipv6.prefix))
 			dead++;
 	}
 	if (trouble)

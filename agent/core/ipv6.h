@@ -17,6 +17,7 @@ enum {
 struct ipv6 {
 	struct prefix48 prefix; /* that this node serves; or none */
 	struct instant look_at;
+	unsigned logged; /* a bit for each trouble */
 };
 
 struct core;
@@ -24,8 +25,9 @@ struct pod;
 
 /* Until there is a view, the prefix is that of pods.log, or of an adopted pod. */
 void ipv6_start(struct core *core);
-void ipv6_view_changed(struct core *core);
-/* The keeper writes its --v6-prefix into the ledger. */
+/* True: this node serves another prefix now, or none. */
+bool ipv6_view_changed(struct core *core);
+/* Logs new trouble. The keeper writes its --v6-prefix into the ledger. */
 void ipv6_run(struct core *core);
 struct instant ipv6_deadline(const struct core *core);
 
@@ -33,8 +35,6 @@ struct instant ipv6_deadline(const struct core *core);
 struct prefix48 ipv6_for_new_pod(const struct core *core);
 /* The address that the pod was given, or none. */
 struct ip ipv6_of_pod(const struct core *core, const struct pod *pod);
-/* The pod has an address, and it is under this node's prefix. */
-bool ipv6_serves_pod(const struct core *core, const struct pod *pod);
 /* Why new pods get no IPv6 address despite --families, and what to do; else NULL. Lives until the
  * next step, like the warnings. */
 const char *ipv6_trouble(struct core *core);

@@ -61,6 +61,12 @@ struct pod {
 	char strings[];
 };
 
+/* It has an IPv6 address with this prefix. */
+static inline bool pod_is_under(const struct pod *pod, struct prefix48 prefix)
+{
+	return !prefix48_is_none(prefix) && prefix48_eq(pod->prefix6, prefix);
+}
+
 struct freed_address {
 	uint32_t ip;
 	struct instant at;

@@ -15,7 +15,10 @@ void view_changed(struct core *core)
 				  (unsigned long long)core->view.version);
 	}
 	trust_view_changed(core);
-	ipv6_view_changed(core);
+	if (ipv6_view_changed(core)) {
+		gossip_self_changed(core);
+		forward_node_changed(core);
+	}
 	pods_log_view(core);
 	if (terms_view_changed(core)) {
 		orders_keeper_changed(core);

@@ -25,11 +25,6 @@ static int read_setting(const char *link, const char *name)
 	return got == 1 ? digit - '0' : -1;
 }
 
-bool ipv6_is_on(const char *link)
-{
-	return read_setting(link, "disable_ipv6") == 0;
-}
-
 /* A route that forwarding would remove (the kernel's rt6_purge_dflt_routers). */
 static void note_learnt_route(void *arg, const struct nlmsghdr *message)
 {
@@ -57,17 +52,17 @@ static void say_no_forwarding(struct netlink *route, char ret[static TEXT_LEN_MA
 			 "forwarding is off: run 'sysctl -w net.ipv6.conf.all.forwarding=1'");
 }
 
-void ipv6_find_trouble(struct netlink *route, const char *tunnel, char ret[static TEXT_LEN_MAX + 1])
+void ipv6_find_trouble(struct netlink *route, const char *disabled_on,
+		       char ret[static TEXT_LEN_MAX + 1])
 {
 	ret[0] = '\0';
 	if (!host_has_ipv6())
 		snprintf(ret, TEXT_LEN_MAX + 1,
 			 "the kernel has none: boot without ipv6.disable=1, or use --families v4");
-	else if (!ipv6_is_on("default") || read_setting(tunnel, "disable_ipv6") == 1)
+	else if (disabled_on[0] || read_setting("default", "disable_ipv6") == 1)
 		snprintf(ret, TEXT_LEN_MAX + 1,
-			 "it is disabled: run 'sysctl -w net.ipv6.conf.default.disable_ipv6=0 "
-			 "net.ipv6.conf.%s.disable_ipv6=0'",
-			 tunnel);
+			 "it is disabled on %s: run 'sysctl -w net.ipv6.conf.all.disable_ipv6=0'",
+			 disabled_on[0] ? disabled_on : "new links");
 	else if (read_setting("all", "forwarding") == 0)
 		say_no_forwarding(route, ret);
 }

@@ -12,15 +12,19 @@
 #include <unistd.h>
 
 #include "base/xalloc.h"
+#include "io/host.h"
+#include "io/ipv6.h"
 #include "io/kernel_state.h"
 
 /* ---- making and ending */
 
 static int open_monitors(struct kernel *kernel, struct err *err)
 {
-	static const int route[] = { RTNLGRP_LINK,      RTNLGRP_IPV4_IFADDR,  RTNLGRP_IPV4_ROUTE,
-				     RTNLGRP_NEIGH,     RTNLGRP_IPV4_NETCONF, RTNLGRP_IPV6_IFADDR,
-				     RTNLGRP_IPV6_ROUTE };
+	static const int route[] = {
+		RTNLGRP_LINK,       RTNLGRP_IPV4_IFADDR,  RTNLGRP_IPV4_ROUTE,
+		RTNLGRP_NEIGH,      RTNLGRP_IPV4_NETCONF, RTNLGRP_IPV6_IFADDR,
+		RTNLGRP_IPV6_ROUTE, RTNLGRP_IPV6_NETCONF, RTNLGRP_IPV6_IFINFO
+	};
 	static const int filter[] = { NFNLGRP_NFTABLES };
 	int result = netlink_open(&kernel->route_monitor, NETLINK_ROUTE, err);
 
@@ -151,6 +155,34 @@ void kernel_audit(struct kernel *kernel)
 
 /* ---- an audit */
 
+static void note_ipv6_disabled(struct kernel *kernel, const struct rtnl_link *link)
+{
+	if (link && link->has_inet6 && !link->ipv6_is_on)
+		memcpy(kernel->ipv6_disabled_on, link->name, sizeof(kernel->ipv6_disabled_on));
+}
+
+/* With a small MTU or disable_ipv6, the kernel removes a link's IPv6 objects and refuses new ones.
+ */
+static void read_ipv6(struct kernel_pass *pass, const struct rtnl_link *tunnel)
+{
+	struct kernel *kernel = pass->kernel;
+	bool on = tunnel && tunnel->ipv6_is_on;
+
+	pass->judging &= on == kernel->tunnel_has_ipv6 || prefix48_is_none(kernel->want.prefix6);
+	kernel->tunnel_has_ipv6 = on;
+	kernel->host_has_ipv6 = on || host_has_ipv6();
+	kernel->ipv6_disabled_on[0] = '\0';
+	for (size_t i = 0; i < kernel->pods.n; i++) {
+		struct kernel_pod *pod = kernel->pods.by[KERNEL_BY_NAME].items[i];
+		const struct rtnl_link *end =
+			pod->want.ipv6 ? kernel_link_named(&pass->have, pod->want.host_if) : NULL;
+
+		pod->lacks_ipv6 = end && !end->ipv6_is_on;
+		note_ipv6_disabled(kernel, end);
+	}
+	note_ipv6_disabled(kernel, tunnel);
+}
+
 /* Links come first, because the want of everything else needs their numbers. */
 static int read_kernel(struct kernel_pass *pass, struct err *err)
 {
@@ -173,6 +205,7 @@ static int read_kernel(struct kernel_pass *pass, struct err *err)
 	kernel->tunnel_is_up = up;
 	kernel->tunnel_mtu = mtu;
 	kernel->way_out = have->way_out;
+	read_ipv6(pass, link);
 	kernel->leads_to_gateway = have->leads_to_gateway;
 	for (size_t i = 0; i < kernel->pods.n; i++) {
 		struct kernel_pod *pod = kernel->pods.by[KERNEL_BY_NAME].items[i];
@@ -208,7 +241,7 @@ static bool repair_links(struct kernel_pass *pass)
 /* Wiring changes the number of pods' objects without a pass, so they are counted apart. */
 static uint32_t count_of_pods(const struct kernel *kernel)
 {
-	return (uint32_t)kernel->pods.n * 3;
+	return (uint32_t)kernel->pods.n * (prefix48_is_none(kernel->want.prefix6) ? 3 : 6);
 }
 
 static void run_audit(struct kernel_pass *pass)
@@ -338,6 +371,8 @@ bool kernel_pass(struct kernel *kernel, struct kernel_report *ret)
 	netlink_batch_done(&pass.batch);
 	free(pass.notes);
 	fill_report(&pass, ret);
+	if (!prefix48_is_none(kernel->want.prefix6))
+		ipv6_find_trouble(&kernel->route, kernel->ipv6_disabled_on, ret->no_ipv6);
 	say_result(&pass, ret);
 	return audit;
 }

@@ -130,7 +130,8 @@ static bool spare_item(struct kernel_have *have, const struct kernel_item *item)
 	if (!kernel_way_of(have->expected, item, &way) || way.dst.len)
 		return false;
 	if (item->kind == KERNEL_ROUTES) {
-		if (ip_to4(&item->route.via) != way.hop || item->route.dst.len < way.run.len)
+		if (ip_last4(&item->route.via) != way.hop ||
+		    kernel_dst4(have->expected, &item->route).len < way.run.len)
 			return false;
 		bitmap_set(hops, way.hop & UINT16_MAX);
 		return true;
@@ -178,21 +179,27 @@ static void note_foreign_route(struct kernel_have *have, const struct kernel_ite
 	struct kernel_wanted wanted;
 	struct kernel_item ours = *item;
 	struct want_way way;
-	char name[128], theirs[TEXT_PREFIX_MAX];
+	char name[128], theirs[TEXT_IP_MAX + sizeof("/128")];
+	uint8_t len;
 
 	if (!kernel || !kernel_in_range(kernel, route))
 		return;
 	kernel->has_foreign_routes = true;
+	len = kernel_dst4(kernel, route).len;
 	if (kernel_way_of(kernel, item, &way) &&
-	    (route->dst.len > way.run.len ||
-	     (route->dst.len == way.run.len && route->metric <= way.metric)))
-		ours.route = (struct rtnl_route){ .dst = ip_prefix_from4(way.run),
-						  .metric = way.metric };
+	    (len > way.run.len || (len == way.run.len && route->metric <= way.metric)))
+		ours.route = (struct rtnl_route){
+			.dst = route->dst.ip.len == 4 ? ip_prefix_from4(way.run)
+						      : ip6_of_blocks(kernel->want.prefix6,
+								      kernel->want.range, way.run),
+			.metric = way.metric,
+		};
 	if (have->shadowing.code || !kernel_wanted_find(kernel, &ours, &wanted) ||
 	    wanted.item.route.type != RTN_UNICAST)
 		return;
 	kernel_item_name(&wanted.item, name, sizeof(name));
-	text_prefix(theirs, ip_to4(&route->dst.ip), route->dst.len);
+	snprintf(theirs, sizeof(theirs), "%s/%u",
+		 text_ip(TEXT_BUF(IP), route->dst.ip.b, route->dst.ip.len), route->dst.len);
 	err_refuse(&have->shadowing, EEXIST,
 		   "%s: another program's route to %s is in the way: remove it with 'ip route del "
 		   "%s proto %u'",
@@ -240,16 +247,16 @@ static int dump_kind(struct netlink *nl, struct kernel_have *have, enum kernel_k
 	have->reading = kind;
 	forget_kind(have);
 	if (kind == KERNEL_ADDRESSES)
-		return rtnl_dump_addresses(nl, AF_INET, take_item, forget_kind, have, err);
+		return rtnl_dump_addresses(nl, AF_UNSPEC, take_item, forget_kind, have, err);
 	if (kind == KERNEL_NEIGHS)
-		return rtnl_dump_neighs(nl, AF_INET, 0, take_item, forget_kind, have, err);
+		return rtnl_dump_neighs(nl, AF_UNSPEC, 0, take_item, forget_kind, have, err);
 	if (kind == KERNEL_FDB)
 		return have->tunnel ? rtnl_dump_neighs(nl, AF_BRIDGE, have->tunnel, take_item,
 						       forget_kind, have, err)
 				    : 0;
 	if (kernel)
 		kernel->has_foreign_routes = false;
-	result = rtnl_dump_routes(nl, AF_INET, protocol, take_item, forget_kind, have, err);
+	result = rtnl_dump_routes(nl, AF_UNSPEC, protocol, take_item, forget_kind, have, err);
 	if (kernel && result < 0)
 		kernel->has_foreign_routes = true;
 	return result;

@@ -14,6 +14,7 @@
 
 #include "base/vec.h"
 #include "io/attr.h"
+#include "io/pods.h"
 
 /* At most so many datagrams in one call, so that a flood of notifications cannot block the loop. */
 enum { DATAGRAMS_MAX = 512 };
@@ -74,8 +75,12 @@ static void heard_link(struct kernel *kernel, const struct nlmsghdr *message,
 	bool gone = message->nlmsg_type == RTM_DELLINK;
 	struct rtnl_link link;
 
-	if (!rtnl_read_link(message, &link))
+	if (!rtnl_read_link(message, &link)) {
+		/* IPv6 has such a message of its own when it is enabled on a link. */
+		if (kernel->ipv6_disabled_on[0] && !prefix48_is_none(kernel->want.prefix6))
+			note_drift(kernel, news);
 		return;
+	}
 	if (rtnl_is_host_end(link.name)) {
 		heard_host_end(kernel, &link, gone);
 	} else if (link.ifindex == kernel->tunnel) {
@@ -92,6 +97,25 @@ static void heard_link(struct kernel *kernel, const struct nlmsghdr *message,
 
 /* ---- addresses, routes, neighbours */
 
+/* A pod announces a new MAC by ARP alone: ndisc_notify cannot be set by netlink. */
+static void learn_mac(struct kernel *kernel, const struct rtnl_neigh *neigh,
+		      struct kernel_news *news)
+{
+	const struct kernel_pod *pod = kernel_pod_on(&kernel->pods, neigh->ifindex);
+	struct kernel_change twin = { .item = { KERNEL_NEIGHS, .neigh = *neigh } };
+	struct mac before;
+
+	if (!pod)
+		return;
+	before = pod->mac;
+	kernel_pods_learn(&kernel->pods, neigh);
+	if (!pod->want.ipv6 || memcmp(&before, &pod->mac, sizeof(before)) == 0)
+		return;
+	twin.item.neigh.ip = ip6_of(kernel->want.prefix6, kernel->want.range, pod->want.ip);
+	kernel_note_change(kernel, twin);
+	news->drift = true;
+}
+
 /* ARP changes a pod's neighbour, and the kernel drops it with the pod's carrier: all that is right.
  * It is restored if the pod does not answer, or if a program deletes or changes it. */
 static void heard_pod_neigh(struct kernel *kernel, const struct nlmsghdr *message,
@@ -103,7 +127,7 @@ static void heard_pod_neigh(struct kernel *kernel, const struct nlmsghdr *messag
 	if (message->nlmsg_type == RTM_DELNEIGH)
 		return;
 	if (!failed && !by_program) {
-		kernel_pods_learn(&kernel->pods, &item->neigh);
+		learn_mac(kernel, &item->neigh, news);
 	} else if (failed ||
 		   memcmp(&item->neigh.mac, &wanted->neigh.mac, sizeof(struct mac)) != 0) {
 		kernel_note_change(kernel,
@@ -123,28 +147,41 @@ static bool is_drift(struct kernel *kernel, const struct kernel_item *item, bool
 	return item->kind == KERNEL_ROUTES || is_our_link(kernel, kernel_item_link(item));
 }
 
+/* It goes with a host end, which is no longer ours by then. */
+static bool is_gateway6(const struct rtnl_address *address)
+{
+	struct rtnl_address gateway = pods_gateway6(address->ifindex);
+
+	return ip_eq(&address->ip, &gateway.ip);
+}
+
 static void heard_item(struct kernel *kernel, const struct nlmsghdr *message,
 		       struct kernel_news *news)
 {
 	uint16_t type = message->nlmsg_type;
 	bool gone = type == RTM_DELADDR || type == RTM_DELROUTE || type == RTM_DELNEIGH, drift;
 	struct kernel_wanted wanted;
+	struct kernel_pod *pod;
 	struct kernel_item item;
 
 	if (!kernel_item_read(message, &item))
 		return;
-	if (item.kind == KERNEL_ADDRESSES && !is_our_link(kernel, item.address.ifindex))
+	if (item.kind == KERNEL_ADDRESSES && !is_our_link(kernel, item.address.ifindex) &&
+	    !is_gateway6(&item.address))
 		news->underlay = true;
 	if (item.kind == KERNEL_ROUTES && item.route.dst.len == 0)
 		news->underlay = true;
 	if (!kernel_item_is_managed(&item))
 		return;
 	if (item.kind == KERNEL_ROUTES && item.route.dst.len == 0) {
-		drift = true;
+		drift = item.route.dst.ip.len == 4; /* its card needs forwarding */
 	} else if (!kernel_wanted_find(kernel, &item, &wanted)) {
 		drift = is_drift(kernel, &item, gone);
 	} else if (kernel_item_returns(&wanted.item) && kernel_item_returns(&item)) {
 		heard_pod_neigh(kernel, message, &item, &wanted.item, news);
+		return;
+	} else if (gone && (pod = kernel_pod_on(&kernel->pods, kernel_item_link(&item)))) {
+		kernel_pods_suspect(&kernel->pods, pod, true); /* IPv6 tells when a host end goes */
 		return;
 	} else {
 		drift = is_drift(kernel, &item, true) || gone ||
@@ -165,6 +202,12 @@ static void heard_setting(struct kernel *kernel, const struct nlmsghdr *message,
 	if (mnl_nlmsg_get_payload_len(message) < sizeof(struct netconfmsg))
 		return;
 	attr_table(message, sizeof(struct netconfmsg), at, NETCONFA_PROXY_NEIGH + 1);
+	if (((const struct netconfmsg *)mnl_nlmsg_get_payload(message))->ncm_family == AF_INET6) {
+		if (attr_u32(at[NETCONFA_IFINDEX], 0) == (uint32_t)NETCONFA_IFINDEX_ALL &&
+		    !prefix48_is_none(kernel->want.prefix6))
+			note_drift(kernel, news); /* the pass reads whether forwarding is on */
+		return;
+	}
 	if (at[NETCONFA_FORWARDING] && at[NETCONFA_RP_FILTER])
 		return; /* all settings at once: the device is new */
 	ifindex = attr_u32(at[NETCONFA_IFINDEX], 0);

@@ -187,8 +187,9 @@ static bool is_on_host_end(const struct kernel_pass *pass, const struct kernel_i
 
 static void remove_item(struct kernel_pass *pass, const struct kernel_item *item)
 {
-	/* What is on a host end comes and goes with the pod. But it never has an address. */
-	bool of_pod = item->kind != KERNEL_ADDRESSES && is_on_host_end(pass, item);
+	/* What is on a host end comes and goes with the pod. But it never has an IPv4 address. */
+	bool of_pod = (item->kind != KERNEL_ADDRESSES || item->address.ip.len == 16) &&
+		      is_on_host_end(pass, item);
 
 	put_item(pass, PUT_REMOVE, item);
 	if (of_pod || !note_drift(pass, item, "added by another program -> removed"))
@@ -232,8 +233,8 @@ void kernel_repair_changes(struct kernel_pass *pass)
 
 /* ---- an audit */
 
-/* With its last address a link loses its routes and neighbours (fib_disable_ip). So these addresses
- * go first, and the rest of the pass installs the others again. */
+/* With its last IPv4 address a link loses its routes and neighbours (fib_disable_ip). So these
+ * addresses go first, and the rest of the pass installs the others again. */
 void kernel_remove_last_addresses(struct kernel_pass *pass)
 {
 	const struct kernel_state *have = &pass->have.state;
@@ -243,7 +244,8 @@ void kernel_remove_last_addresses(struct kernel_pass *pass)
 		const struct kernel_item *item = &have->items[i];
 		bool on_host_end = is_on_host_end(pass, item);
 
-		if (!on_host_end && !pass->kernel->want.node_ip_lost)
+		if (item->address.ip.len == 16 ||
+		    (!on_host_end && !pass->kernel->want.node_ip_lost))
 			continue;
 		if (!on_host_end)
 			log_line(pass->kernel->log, LOG_INFO,

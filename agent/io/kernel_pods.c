@@ -186,10 +186,15 @@ static void take_pod_route(void *arg, const struct nlmsghdr *message)
 	const struct listing *listing = arg;
 	struct rtnl_route route;
 
-	if (rtnl_read_route(message, &route) && route.protocol == RTNL_PROTOCOL_WEFT &&
-	    route.table == RT_TABLE_MAIN && route.dst.len == 32 &&
-	    kernel_is_ours(listing->have, route.oif))
+	if (!rtnl_read_route(message, &route) || route.protocol != RTNL_PROTOCOL_WEFT ||
+	    route.table != RT_TABLE_MAIN || route.dst.len != 8 * route.dst.ip.len ||
+	    !kernel_is_ours(listing->have, route.oif))
+		return;
+	if (route.dst.ip.len == 4)
 		end_on(listing, route.oif)->ip = ip_to4(&route.dst.ip);
+	else
+		memcpy(&end_on(listing, route.oif)->prefix6, route.dst.ip.b,
+		       sizeof(struct prefix48));
 }
 
 static int compare_ends(const void *a, const void *b)
@@ -216,7 +221,7 @@ int kernel_pods(struct kernel *kernel, struct host_ends *ret, struct err *err)
 		split_alias(link->alias, end);
 	}
 	if (result == 0)
-		result = rtnl_dump_routes(&kernel->route, AF_INET, RTNL_PROTOCOL_WEFT,
+		result = rtnl_dump_routes(&kernel->route, AF_UNSPEC, RTNL_PROTOCOL_WEFT,
 					  take_pod_route, NULL, &listing, err);
 	qsort(listing.ends, have.n_ours, sizeof(*listing.ends), compare_ends);
 	*ret = (struct host_ends){ .n = have.n_ours, .ends = listing.ends };

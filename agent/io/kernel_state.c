@@ -28,11 +28,8 @@ bool kernel_item_read(const struct nlmsghdr *message, struct kernel_item *ret)
 
 bool kernel_item_is_managed(const struct kernel_item *item)
 {
-	if (item->kind == KERNEL_FDB)
-		return item->neigh.flags & NTF_SELF; /* the others are a bridge's */
-	if (item->kind == KERNEL_ROUTES)
-		return item->route.dst.ip.len == 4;
-	return (item->kind == KERNEL_ADDRESSES ? item->address.ip.len : item->neigh.ip.len) == 4;
+	/* The other forwarding entries are a bridge's. */
+	return item->kind != KERNEL_FDB || (item->neigh.flags & NTF_SELF);
 }
 
 static int order(uint32_t a, uint32_t b)

@@ -59,6 +59,7 @@ struct kernel_pod {
 	struct want_pod want;
 	uint32_t ifindex; /* of its host end; 0: there is none */
 	struct mac mac;   /* the last that ARP has found */
+	bool lacks_ipv6;  /* its host end does, as of the last audit */
 	bool suspect;     /* a notification showed drift; forgotten if the host end goes */
 	bool stale;       /* not in the list that is being read */
 };
@@ -88,7 +89,7 @@ void kernel_pods_learn(struct kernel_pods *pods, const struct rtnl_neigh *neigh)
 
 /* ---- what should be */
 
-/* `slot` is small, and no other wanted item's while the want stays as it is. */
+/* `slot` is small, and no other wanted item's of its kind while the want stays as it is. */
 typedef void (*kernel_visit)(void *arg, const struct kernel_item *item, size_t slot);
 
 void kernel_wanted_of_way(const struct kernel *kernel, const struct want_way *way,
@@ -107,6 +108,8 @@ bool kernel_wanted_find(const struct kernel *kernel, const struct kernel_item *k
 /* The way that an item with this key would belong to. */
 bool kernel_way_of(const struct kernel *kernel, const struct kernel_item *key,
 		   struct want_way *ret);
+/* The route's destination. For IPv6, the part of the range that it stands for, or length 0. */
+struct prefix kernel_dst4(const struct kernel *kernel, const struct rtnl_route *route);
 bool kernel_in_range(const struct kernel *kernel, const struct rtnl_route *route);
 
 /* ---- what is there */
@@ -176,8 +179,10 @@ struct kernel {
 	uint32_t tunnel, way_out; /* as in kernel_have */
 	uint32_t tunnel_mtu;
 	bool tunnel_is_up, leads_to_gateway;
-	bool has_foreign_routes; /* in the range; or it may have */
-	struct bitmap spared;    /* hops of unheard peers that have routes, by their last 16 bits */
+	bool host_has_ipv6, tunnel_has_ipv6;
+	char ipv6_disabled_on[IFNAME_LEN_MAX + 1]; /* one of our links that needs it; or empty */
+	bool has_foreign_routes;                   /* in the range; or it may have */
+	struct bitmap spared; /* hops of unheard peers that have routes, by their last 16 bits */
 	bool audited, is_settled;          /* once; once without a failure */
 	struct want_tunnel settled_tunnel; /* as a pass left it; no name: none */
 	size_t n_opened, cap_opened;

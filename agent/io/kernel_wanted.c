@@ -11,10 +11,11 @@
 #include "io/pods.h"
 #include "weft/net.h"
 
-#define METRIC_LAST UINT32_MAX
+#define METRIC_LAST   UINT32_MAX
+#define METRIC_USUAL6 1024 /* IPv6 makes this of 0 */
 
 enum source { OF_NODE, OF_UNREACHABLE, OF_WAY, OF_POD, SOURCES };
-enum { ITEMS_MAX = 4 }; /* of one source */
+enum { ITEMS_MAX = 4 }; /* of one source, or of one kind */
 
 struct giving {
 	kernel_visit visit;
@@ -61,6 +62,69 @@ static uint32_t route_mtu(const struct kernel *kernel, const struct want_way *wa
 	return way->mtu < kernel->tunnel_mtu ? way->mtu : 0;
 }
 
+/* ---- IPv6: a twin of each item, where the link can have it (protocol.md 3.9) */
+
+static bool wants_ipv6(const struct kernel *kernel)
+{
+	return kernel->host_has_ipv6 && !prefix48_is_none(kernel->want.prefix6);
+}
+
+static bool tunnel_wants_ipv6(const struct kernel *kernel)
+{
+	return wants_ipv6(kernel) && kernel->tunnel_is_up && kernel->tunnel_has_ipv6;
+}
+
+static struct ip source6_of(const struct kernel *kernel)
+{
+	const struct forward *want = &kernel->want;
+
+	return ip6_of(want->prefix6, want->range, tunnel_wants_ipv6(kernel) ? want->node_ip : 0);
+}
+
+static struct ip_prefix twin_of_blocks(const struct kernel *kernel, struct prefix blocks)
+{
+	return ip6_of_blocks(kernel->want.prefix6, kernel->want.range, blocks);
+}
+
+static void give_way6(struct giving *to, const struct kernel *kernel, const struct want_way *way)
+{
+	uint32_t mtu = route_mtu(kernel, way);
+
+	if (!tunnel_wants_ipv6(kernel))
+		return;
+	if (mtu > 0 && mtu < IP6_MTU_MIN)
+		mtu = IP6_MTU_MIN; /* no sender goes lower; the outer packets are fragmented */
+	if (way->run.len)
+		give_route(to, (struct rtnl_route){ .dst = twin_of_blocks(kernel, way->run),
+						    .metric = way->metric,
+						    .oif = kernel->tunnel,
+						    .via = ip6_link_local(way->hop),
+						    .mtu = mtu,
+						    .src = source6_of(kernel) });
+	else
+		give_neigh(to, (struct rtnl_neigh){ .family = AF_INET6,
+						    .state = NUD_PERMANENT,
+						    .ifindex = kernel->tunnel,
+						    .ip = ip6_link_local(way->hop),
+						    .mac = way->mac });
+}
+
+static void give_pod6(struct giving *to, const struct kernel *kernel, const struct kernel_pod *pod)
+{
+	struct ip ip = ip6_of(kernel->want.prefix6, kernel->want.range, pod->want.ip);
+	struct giving addresses = *to;
+
+	if (!pod->want.ipv6 || pod->lacks_ipv6 || ip.len == 0)
+		return;
+	give_item(&addresses,
+		  (struct kernel_item){ KERNEL_ADDRESSES, .address = pods_gateway6(pod->ifindex) });
+	give_neigh(to, pods_neigh(pod->ifindex, ip, &pod->mac));
+	give_route(to, (struct rtnl_route){ .dst = ip_prefix_of_host(ip),
+					    .metric = METRIC_USUAL6,
+					    .oif = pod->ifindex,
+					    .src = source6_of(kernel) });
+}
+
 /* ---- the items */
 
 static void items_of_node(const struct kernel *kernel, kernel_visit visit, void *arg)
@@ -70,6 +134,11 @@ static void items_of_node(const struct kernel *kernel, kernel_visit visit, void 
 					.ip = source_of(kernel),
 					.len = 32 };
 
+	if (address.ip.len)
+		give_item(&to, (struct kernel_item){ KERNEL_ADDRESSES, .address = address });
+	address = (struct rtnl_address){ .ifindex = kernel->tunnel,
+					 .ip = source6_of(kernel),
+					 .len = 128 };
 	if (address.ip.len)
 		give_item(&to, (struct kernel_item){ KERNEL_ADDRESSES, .address = address });
 	/* A host end answers ARP only for addresses whose route leads elsewhere. The pods' gateway
@@ -86,6 +155,12 @@ static void items_of_node(const struct kernel *kernel, kernel_visit visit, void 
 			   (struct rtnl_route){ .dst = ip_prefix_from4(kernel->want.unreachable[i]),
 						.metric = METRIC_LAST,
 						.type = RTN_UNREACHABLE });
+		if (wants_ipv6(kernel))
+			give_route(&to, (struct rtnl_route){
+						.dst = twin_of_blocks(kernel,
+								      kernel->want.unreachable[i]),
+						.metric = METRIC_LAST,
+						.type = RTN_UNREACHABLE });
 	}
 }
 
@@ -96,6 +171,7 @@ void kernel_wanted_of_way(const struct kernel *kernel, const struct want_way *wa
 
 	if (!way->dst.len || !kernel->tunnel_is_up)
 		return;
+	give_way6(&to, kernel, way);
 	if (way->run.len) {
 		give_route(&to, (struct rtnl_route){ .dst = ip_prefix_from4(way->run),
 						     .metric = way->metric,
@@ -131,6 +207,7 @@ static void items_of_pod(const struct kernel *kernel, size_t place, kernel_visit
 					     .scope = RT_SCOPE_LINK,
 					     .oif = pod->ifindex,
 					     .src = source_of(kernel) });
+	give_pod6(&to, kernel, pod);
 }
 
 void kernel_wanted_each(const struct kernel *kernel, kernel_visit visit, void *arg)
@@ -147,12 +224,32 @@ void kernel_wanted_each(const struct kernel *kernel, kernel_visit visit, void *a
 
 /* ---- from a key to its source */
 
-/* The address of the way or pod that a neighbour or route may belong to. */
-static uint32_t address_in(const struct kernel_item *key)
+struct prefix kernel_dst4(const struct kernel *kernel, const struct rtnl_route *route)
 {
-	if (key->kind == KERNEL_ROUTES)
-		return ip_to4(&key->route.dst.ip);
-	return key->kind == KERNEL_NEIGHS ? ip_to4(&key->neigh.ip) : 0;
+	const struct forward *want = &kernel->want;
+	const uint8_t *b = route->dst.ip.b;
+	unsigned len = route->dst.len <= 64 ? route->dst.len : 65;
+
+	if (route->dst.ip.len == 4)
+		return (struct prefix){ ip_to4(&route->dst.ip), route->dst.len };
+	if (!wants_ipv6(kernel) || len < 48 ||
+	    memcmp(b, &want->prefix6, sizeof(want->prefix6)) != 0)
+		return (struct prefix){ 0 };
+	return (struct prefix){ want->range.ip + (uint32_t)(b[6] << 8 | b[7]) * BLOCK_SIZE,
+				(uint8_t)(len + BLOCK_LEN - 64) };
+}
+
+/* The place of the pod that an item with this key may belong to. */
+static size_t place_of_pod(const struct kernel *kernel, const struct kernel_item *key)
+{
+	const struct kernel_pod *pod;
+
+	if (key->kind != KERNEL_ADDRESSES)
+		return kernel_pod_place(&kernel->pods,
+					ip_last4(key->kind == KERNEL_ROUTES ? &key->route.dst.ip
+									    : &key->neigh.ip));
+	pod = kernel_pod_on(&kernel->pods, key->address.ifindex);
+	return pod ? kernel_pod_place(&kernel->pods, pod->want.ip) : kernel->pods.n;
 }
 
 bool kernel_way_of(const struct kernel *kernel, const struct kernel_item *key, struct want_way *ret)
@@ -162,14 +259,16 @@ bool kernel_way_of(const struct kernel *kernel, const struct kernel_item *key, s
 	if (key->kind == KERNEL_FDB)
 		return ways->by_mac(ways->ways, &key->neigh.mac, ret);
 	if (key->kind == KERNEL_NEIGHS)
-		return ways->by_hop(ways->ways, address_in(key), ret);
-	return key->kind == KERNEL_ROUTES && ways->run_of(ways->ways, address_in(key), ret);
+		return ways->by_hop(ways->ways, ip_last4(&key->neigh.ip), ret);
+	return key->kind == KERNEL_ROUTES &&
+	       ways->run_of(ways->ways, kernel_dst4(kernel, &key->route).ip, ret);
 }
 
 bool kernel_in_range(const struct kernel *kernel, const struct rtnl_route *route)
 {
-	return route->dst.len >= kernel->want.range.len &&
-	       prefix_has(kernel->want.range, ip_to4(&route->dst.ip));
+	struct prefix dst = kernel_dst4(kernel, route);
+
+	return dst.len >= kernel->want.range.len && prefix_has(kernel->want.range, dst.ip);
 }
 
 struct search {
@@ -199,7 +298,7 @@ bool kernel_wanted_find(const struct kernel *kernel, const struct kernel_item *k
 		kernel_wanted_of_way(kernel, &way, match_item, &search);
 	if (search.found)
 		return true;
-	place = kernel_pod_place(&kernel->pods, address_in(key));
+	place = place_of_pod(kernel, key);
 	if (place < kernel->pods.n)
 		items_of_pod(kernel, place, match_item, &search);
 	if (!search.found && (key->kind == KERNEL_ROUTES || key->kind == KERNEL_ADDRESSES))

@@ -53,13 +53,15 @@ static void read_inet(const struct nlattr *conf, struct rtnl_link *ret)
 		memcpy(&ret->inet[1], mnl_attr_get_payload(conf), len);
 }
 
-static uint32_t read_mtu6(const struct nlattr *conf)
+static void read_inet6(const struct nlattr *conf, struct rtnl_link *ret)
 {
-	uint32_t values[DEVCONF_MTU6 + 1] = { 0 };
+	uint32_t values[DEVCONF_DISABLE_IPV6 + 1];
 
-	if (conf && mnl_attr_get_payload_len(conf) >= sizeof(values))
-		memcpy(values, mnl_attr_get_payload(conf), sizeof(values));
-	return values[DEVCONF_MTU6];
+	if (!conf || mnl_attr_get_payload_len(conf) < sizeof(values))
+		return;
+	memcpy(values, mnl_attr_get_payload(conf), sizeof(values));
+	ret->mtu6 = values[DEVCONF_MTU6];
+	ret->ipv6_is_on = !values[DEVCONF_DISABLE_IPV6];
 }
 
 static void read_settings(const struct nlattr *spec, struct rtnl_link *ret)
@@ -71,7 +73,7 @@ static void read_settings(const struct nlattr *spec, struct rtnl_link *ret)
 	attr_nested(family[AF_INET], inet, IFLA_INET_CONF + 1);
 	attr_nested(family[AF_INET6], inet6, IFLA_INET6_ADDR_GEN_MODE + 1);
 	read_inet(inet[IFLA_INET_CONF], ret);
-	ret->mtu6 = read_mtu6(inet6[IFLA_INET6_CONF]);
+	read_inet6(inet6[IFLA_INET6_CONF], ret);
 	ret->has_inet6 = inet6[IFLA_INET6_ADDR_GEN_MODE];
 	ret->addr_gen_mode = attr_u8(inet6[IFLA_INET6_ADDR_GEN_MODE], 0);
 }
@@ -325,6 +327,8 @@ bool rtnl_read_route(const struct nlmsghdr *message, struct rtnl_route *ret)
 	};
 	ret->dst.ip.len = header->rtm_family == AF_INET ? 4 : 16; /* also without RTA_DST */
 	read_metrics(at[RTA_METRICS], ret);
+	if (ret->type == RTN_UNREACHABLE)
+		ret->oif = 0; /* IPv6 names the loopback device */
 	return true;
 }
 

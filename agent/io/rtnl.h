@@ -35,7 +35,7 @@ struct rtnl_link {
 	char alias[256];
 	bool has_inet;
 	uint32_t inet[IPV4_DEVCONF_RP_FILTER + 1]; /* the first of its settings, by number */
-	bool has_inet6;
+	bool has_inet6, ipv6_is_on;                /* on: it can have addresses and routes */
 	uint8_t addr_gen_mode;
 	uint32_t mtu6; /* a router's advertisement may set it below `mtu`; 0: no IPv6 */
 	struct rtnl_vxlan vxlan;
@@ -130,6 +130,7 @@ int rtnl_dump_addresses(struct netlink *nl, uint8_t family, netlink_visit visit,
 /* protocol 0: of all. */
 int rtnl_dump_routes(struct netlink *nl, uint8_t family, uint8_t protocol, netlink_visit visit,
 		     void (*restart)(void *), void *arg, struct err *err);
-/* family AF_INET, AF_INET6: all neighbours; AF_BRIDGE: the forwarding entries of ifindex. */
+/* family AF_INET, AF_INET6, AF_UNSPEC: all neighbours; AF_BRIDGE: the forwarding entries of
+ * ifindex. */
 int rtnl_dump_neighs(struct netlink *nl, uint8_t family, uint32_t ifindex, netlink_visit visit,
 		     void (*restart)(void *), void *arg, struct err *err);

@@ -176,7 +176,7 @@ class Pod(Netns):
         super().__init__(node, name)
         self.node = node
         self.container_id = secrets.token_hex(32)
-        self.address = None
+        self.address = self.address6 = None
         self.result = None
 
     def make(self):
@@ -215,7 +215,8 @@ class Pod(Netns):
             if not condition:
                 raise RigError(f"{self.name}: CNI result: {what}: {json.dumps(result)}")
         must(result.get("cniVersion") == config["cniVersion"], "cniVersion is another")
-        must(len(result.get("ips", [])) == 1, "not exactly one address")
+        most = 2 if "v4,v6" in self.node.agent.options else 1
+        must(1 <= len(result.get("ips", [])) <= most, "not exactly one address of a family")
         ip, interfaces = result["ips"][0], result.get("interfaces", [])
         must(isinstance(ip.get("interface"), int) and ip["interface"] < len(interfaces),
              "the address names no interface")
@@ -224,10 +225,14 @@ class Pod(Netns):
              "the address is not on the pod's eth0")
         address, _, length = ip["address"].partition("/")
         must(length == "32", "a pod's address is a /32")
-        have = [(a["local"], a["prefixlen"]) for a in self.link("eth0")["addr_info"]
-                if a["family"] == "inet"]
+        link = self.link("eth0")
+        have = [(a["local"], a["prefixlen"]) for a in link["addr_info"] if a["family"] == "inet"]
         must(have == [(address, 32)], f"the pod has {have}")
-        must(inside.get("mac") == self.link("eth0")["address"], "another MAC than the pod's")
+        have = [f"{a['local']}/{a['prefixlen']}" for a in link["addr_info"]
+                if a["family"] == "inet6" and a["scope"] == "global"]
+        must(have == [ip["address"] for ip in result["ips"][1:]], f"the pod has {have}")
+        self.address6 = have[0].removesuffix("/128") if have else None
+        must(inside.get("mac") == link["address"], "another MAC than the pod's")
         must([i for i in interfaces if not i.get("sandbox")], "no host end among the interfaces")
         return address
 

@@ -22,16 +22,16 @@ BUFFER = 8 << 20        # a CPU that is busy elsewhere must not look like a lost
 LAST_ECHO_S = 5.0
 
 
-def udp_socket():
-    sock = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
+def udp_socket(six):
+    sock = socket.socket(socket.AF_INET6 if six else socket.AF_INET, socket.SOCK_DGRAM)
     # SO_RCVBUFFORCE: over the limit of net.core.rmem_max.
     sock.setsockopt(socket.SOL_SOCKET, 33, BUFFER)
     return sock
 
 
 def serve(port):
-    sock = udp_socket()
-    sock.bind(("0.0.0.0", port))
+    sock = udp_socket(socket.has_dualstack_ipv6())
+    sock.bind(("", port))
     print("ready", flush=True)
     while True:
         data, sender = sock.recvfrom(2048)
@@ -43,7 +43,7 @@ def serve(port):
 
 class Sender:
     def __init__(self, address, port, rate):
-        self.sock = udp_socket()
+        self.sock = udp_socket(":" in address)
         self.sock.connect((address, port))
         self.sock.setblocking(False)
         self.interval = 1.0 / rate

@@ -178,7 +178,7 @@ struct agent {
 	struct agent_kernel {
 		struct kernel *kernel; /* owned */
 		struct loop_watch watch;
-		struct loop_timer news_timer, rest_timer, audit_timer;
+		struct loop_timer news_timer, rest_timer, audit_timer, tick_timer;
 		struct kernel_news news; /* since the last look */
 		bool pass_due;           /* in this turn */
 		struct instant passed_at;

@@ -8,6 +8,7 @@
 
 #include "base/xalloc.h"
 #include "io/host.h"
+#include "io/nft.h"
 #include "io/pods.h"
 
 enum {
@@ -197,6 +198,15 @@ static void on_kernel_events(void *arg)
 		loop_timer_start(&agent->kernel.news_timer, NEWS_MS);
 }
 
+static void on_tick_timer(void *arg)
+{
+	struct agent *agent = arg;
+
+	loop_timer_start(&agent->kernel.tick_timer, NFT_TICK_MS);
+	if (agent->end == AGENT_GOES_ON && nft_tick(kernel_nft(agent->kernel.kernel)))
+		run_pass(agent);
+}
+
 int agent_kernel_watch(struct agent *agent, struct err *err)
 {
 	struct agent_kernel *k = &agent->kernel;
@@ -208,6 +218,8 @@ int agent_kernel_watch(struct agent *agent, struct err *err)
 	loop_timer_init(&agent->loop, &k->news_timer, on_news_timer, agent);
 	loop_timer_init(&agent->loop, &k->rest_timer, on_rest_timer, agent);
 	loop_timer_init(&agent->loop, &k->audit_timer, on_audit_timer, agent);
+	loop_timer_init(&agent->loop, &k->tick_timer, on_tick_timer, agent);
+	loop_timer_start(&k->tick_timer, NFT_TICK_MS);
 	agent->has_kernel_watch = true;
 	return 0;
 }
@@ -216,6 +228,7 @@ void agent_kernel_close(struct agent *agent)
 {
 	if (!agent->has_kernel_watch)
 		return;
+	loop_timer_close(&agent->kernel.tick_timer);
 	loop_watch_close(&agent->kernel.watch);
 	loop_timer_close(&agent->kernel.news_timer);
 	loop_timer_close(&agent->kernel.rest_timer);

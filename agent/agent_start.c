@@ -249,6 +249,7 @@ static void fill_settings(struct agent *agent)
 	settings->init_alone = options->init_alone;
 	settings->platform = options->kube;
 	settings->masquerade = options->masquerade;
+	settings->open_forward = options->open_forward;
 	settings->masquerade_nodes = options->masquerade_nodes;
 	settings->allow_overlap = options->allow_overlap;
 	settings->keep_lost = options->keep_lost;

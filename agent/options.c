@@ -260,6 +260,14 @@ static int set_no_masquerade_nodes(struct options *o, const char *text, struct e
 	return result;
 }
 
+static int set_open_forward(struct options *o, const char *text, struct err *err)
+{
+	o->open_forward = strcmp(text, "auto") == 0;
+	if (o->open_forward || strcmp(text, "never") == 0)
+		return 0;
+	return err_refuse(err, EINVAL, "'%.40s' is neither 'auto' nor 'never'", text);
+}
+
 static int set_allow_overlap(struct options *o, const char *text, struct err *err)
 {
 	return text_parse_switch(text, &o->allow_overlap, err);
@@ -420,6 +428,8 @@ static const struct flag all_flags[] = {
 	  "pods reach the outside with the node's address (on)" },
 	{ "no-masquerade-nodes", "[]", set_no_masquerade_nodes,
 	  "but reach other nodes with their own address" },
+	{ "open-forward", "WHEN", set_open_forward,
+	  "'auto' or 'never' open FORWARD for pods (auto)" },
 	{ "allow-overlap", "[]", set_allow_overlap,
 	  "start even if the host has routes in the range" },
 	{ "on-lost", "WHAT", set_on_lost, "'isolate' or 'keep' pods of a lost block (isolate)" },
@@ -515,6 +525,7 @@ int options_parse(struct options *ret, char *const *argv, char *const *environme
 		.vni = 6785,
 		.masquerade = true,
 		.masquerade_nodes = true,
+		.open_forward = true,
 		.state = "/var/lib/weft",
 		.run = "/run/weft",
 		.log_level = LOG_INFO,

@@ -47,6 +47,7 @@ struct options {
 	struct ip node_ip, advertise; /* none: not given */
 	char iface[IFNAME_LEN_MAX + 1];
 	bool masquerade, masquerade_nodes;
+	bool open_forward; /* add rules for pods to other programs' chains with policy drop */
 	bool allow_overlap;
 	bool keep_lost;
 	bool plain_nodes, reclaim_manual;

@@ -208,6 +208,7 @@ struct forward {
 	struct prefix range;
 	struct prefix48 prefix6; /* every address and route has an IPv6 twin; or none */
 	bool masquerade, masquerade_nodes;
+	bool open_forward;
 	uint16_t port; /* TCP of peers; the tunnel's is its own */
 	size_t n_unreachable;
 	struct prefix unreachable[OWN_BLOCKS_MAX + 1];

@@ -114,6 +114,7 @@ struct settings {
 	bool reclaim_manual; /* a deleted Node keeps its blocks */
 	bool probe_port_refused;
 	bool masquerade, masquerade_nodes;
+	bool open_forward;  /* add rules for pods to other programs' chains with policy drop */
 	bool allow_overlap; /* the host has routes inside the range: unreachable routes per own
 			       block only */
 	size_t n_peers, n_missing;
@@ -279,6 +280,7 @@ enum drift_kind {
 	DRIFT_HOST_END,
 	DRIFT_SYSCTL,
 	DRIFT_TABLE,
+	DRIFT_FIREWALL, /* our rules in another program's chain */
 	DRIFT_KINDS,
 };
 
@@ -289,6 +291,9 @@ struct kernel_report {
 	char text[TEXT_LEN_MAX + 1];     /* the first failure, or empty */
 	char no_table[TEXT_LEN_MAX + 1]; /* why the nftables table is not as wanted, or empty */
 	char no_ipv6[TEXT_LEN_MAX + 1];  /* it is wanted: why it cannot work, and the cure */
+	char firewall[TEXT_LEN_MAX + 1]; /* which chain drops pods' packets, and the cure */
+	char lacks[TEXT_LEN_MAX + 1];    /* which modules the kernel lacks, and the cure */
+	uint32_t table_reads;            /* of our nftables table, since the start */
 	bool no_tunnel;                  /* it is wanted, and `text` says why none is up */
 };
 

@@ -322,6 +322,7 @@ static void fill_report(const struct kernel_pass *pass, struct kernel_report *re
 		put_words(ret->text, pass->table.code == 0 || ret->no_tunnel ? &kernel->failure
 									     : &pass->table);
 	memcpy(ret->repaired, pass->repaired, sizeof(ret->repaired));
+	nft_troubles(kernel->nft, ret);
 	memcpy(ret->dropped, pass->nft.dropped, sizeof(ret->dropped));
 }
 

@@ -12,6 +12,7 @@
 
 #include "base/text.h"
 #include "io/attr.h"
+#include "io/firewall.h"
 #include "io/kernel_state.h"
 #include "io/nft_keys.h"
 #include "io/nft_put.h"
@@ -356,6 +357,16 @@ static void remove_table(struct reset *reset, struct census *removed)
 		removed->table = true;
 }
 
+static void close_firewalls(struct reset *reset)
+{
+	struct err err = { 0 };
+	int result = firewall_reset(reset->log, &reset->filter, &err);
+
+	if (result < 0)
+		log_failure(reset, "the rules of --open-forward", &err);
+	reset->ret->found = reset->ret->found || result > 0;
+}
+
 /* ---- the whole */
 
 static int open_sockets(struct reset *reset, struct err *err)
@@ -380,6 +391,7 @@ void kernel_reset(struct log *log, struct kernel_reset *ret)
 	} else {
 		remove_links_and_routes(&reset, &removed);
 		say_strangers(&reset);
+		close_firewalls(&reset);
 		remove_table(&reset, &removed);
 	}
 	ret->pods = removed.pods;

@@ -76,5 +76,6 @@ void kernel_table_pass(struct kernel_pass *pass)
 	(void)nft_pass(pass->kernel->nft, &pass->nft, &pass->table);
 	pass->kernel->sent += pass->nft.sent;
 	pass->repaired[DRIFT_TABLE] += pass->nft.repaired;
+	pass->repaired[DRIFT_FIREWALL] += pass->nft.reopened;
 	pass->added += pass->nft.added;
 }

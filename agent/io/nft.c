@@ -10,6 +10,7 @@
 
 #include "base/xalloc.h"
 #include "io/attr.h"
+#include "io/firewall.h"
 #include "io/nft_elements.h"
 #include "io/nft_parts.h"
 #include "io/nft_put.h"
@@ -25,6 +26,7 @@ enum {
 struct nft {
 	struct log *log;
 	struct netlink *nl, *monitor;
+	struct firewall *firewall;
 	struct nft_settings settings;
 	struct nft_items want;
 	struct nft_items have; /* as last read or written */
@@ -35,8 +37,10 @@ struct nft {
 	bool doubted;        /* `have` may differ from the kernel */
 	bool audit;          /* the caller asks for a reading */
 	uint32_t generation; /* of the ruleset, before the last reading */
-	uint32_t found;      /* changes by others, in the last reading */
-	uint32_t repairs;    /* likewise, since the last good pass */
+	uint32_t reads;
+	uint32_t found;               /* changes by others, in the last reading */
+	uint32_t repairs;             /* likewise, since the last good pass */
+	char lacks[TEXT_LEN_MAX + 1]; /* as of the last good pass */
 };
 
 struct nft *nft_new(struct log *log, struct netlink *nl, struct netlink *monitor)
@@ -46,6 +50,7 @@ struct nft *nft_new(struct log *log, struct netlink *nl, struct netlink *monitor
 	nft->log = log;
 	nft->nl = nl;
 	nft->monitor = monitor;
+	nft->firewall = firewall_new(log, nl);
 	nft->doubted = true;
 	for (enum nft_set set = 0; set < NFT_SETS; set++)
 		nft_elements_init(&nft->sets[set], set);
@@ -56,6 +61,7 @@ void nft_free(struct nft *nft)
 {
 	if (!nft)
 		return;
+	firewall_free(nft->firewall);
 	nft_items_done(&nft->want);
 	nft_items_done(&nft->have);
 	for (enum nft_set set = 0; set < NFT_SETS; set++)
@@ -74,6 +80,14 @@ static void want_port(struct nft *nft, uint8_t protocol, uint16_t port)
 
 static void follow_settings(struct nft *nft)
 {
+	struct firewall_want firewall = {
+		.open = nft->settings.open_forward,
+		.conntrack = !nft->settings.lacks[NFT_PART_CONNTRACK],
+		.ranges = { nft->settings.range, nft->settings.range6 },
+	};
+
+	memcpy(firewall.tunnel, nft->settings.tunnel, sizeof(firewall.tunnel));
+	firewall_want(nft->firewall, &firewall);
 	nft_items_want(&nft->want, &nft->settings);
 	nft->differs = true;
 	nft_elements_want_none(&nft->sets[NFT_PORTS]);
@@ -155,37 +169,45 @@ static void note_touched(struct nft *nft, const struct nlmsghdr *message)
 		chain->touched = true;
 }
 
-static void heard_message(struct nft *nft, const struct nlmsghdr *message)
+/* True: a pass is needed. */
+static bool heard_message(struct nft *nft, const struct nlmsghdr *message)
 {
 	if (message->nlmsg_pid == nft->nl->portid ||
 	    NFNL_SUBSYS_ID(message->nlmsg_type) != NFNL_SUBSYS_NFTABLES ||
-	    message->nlmsg_type == NFT_TYPE(NFT_MSG_NEWGEN) || !nft_is_ours(message))
-		return;
-	nft->doubted = true;
+	    message->nlmsg_type == NFT_TYPE(NFT_MSG_NEWGEN))
+		return false;
+	if (!nft_is_ours(message))
+		return firewall_heard(nft->firewall, message);
 	if (message->nlmsg_type == NFT_TYPE(NFT_MSG_NEWRULE))
 		note_touched(nft, message);
+	nft->doubted = true;
+	return true;
+}
+
+static void doubt_everything(struct nft *nft)
+{
+	nft->doubted = true;
+	firewall_doubt(nft->firewall);
 }
 
 bool nft_listen(struct nft *nft)
 {
-	bool before = nft->doubted, heard;
+	bool heard = false;
 
-	nft->doubted = false;
 	for (int i = 0; i < DATAGRAMS_MAX && nft->monitor; i++) {
 		const struct nlmsghdr *message = (const void *)nft->monitor->buffer;
 		ssize_t got = netlink_receive(nft->monitor);
-		int left = (int)got;
+		int left = got > 0 ? (int)got : 0;
 
-		if (got < 0) /* notifications were lost: anything may have changed */
-			nft->doubted = true;
+		if (got < 0) { /* notifications were lost */
+			doubt_everything(nft);
+			heard = true;
+		}
 		if (got <= 0 && got != -ENOBUFS)
 			break;
-		for (; got > 0 && mnl_nlmsg_ok(message, left);
-		     message = mnl_nlmsg_next(message, &left))
-			heard_message(nft, message);
+		for (; mnl_nlmsg_ok(message, left); message = mnl_nlmsg_next(message, &left))
+			heard = heard_message(nft, message) || heard;
 	}
-	heard = nft->doubted;
-	nft->doubted = heard || before;
 	return heard;
 }
 
@@ -307,6 +329,7 @@ static int read_and_write(struct nft *nft, bool anew, struct nft_report *report,
 
 	*err = (struct err){ 0 };
 	report->read = true;
+	nft->reads++;
 	result = read_table(nft, err);
 	report->added = !nft->settled && nft->have.n == 0;
 	return result < 0 ? result : write_table(nft, anew || result > 0, report, err);
@@ -328,6 +351,57 @@ static bool find_missing_part(struct nft *nft)
 		return true;
 	}
 	return false;
+}
+
+/* Loading a module causes no notification. Nothing is broken without a flowtable, so that one is
+ * not worth the rehearsals. */
+static bool find_new_part(struct nft *nft)
+{
+	bool *lacks = nft->settings.lacks, found = false;
+
+	for (enum nft_part part = NFT_PART_CONNTRACK; part < NFT_PARTS; part++) {
+		if (!lacks[part] || (part == NFT_PART_NAT && lacks[NFT_PART_CONNTRACK]) ||
+		    nft_part_is_missing(nft->nl, part))
+			continue;
+		lacks[part] = false;
+		found = true;
+	}
+	if (found)
+		follow_settings(nft);
+	return found;
+}
+
+bool nft_tick(struct nft *nft)
+{
+	bool found = nft->settled && find_new_part(nft);
+
+	return (nft->settled && firewall_tick(nft->firewall)) || found;
+}
+
+/* Logs missing parts when they change, not at each pass. */
+static void tell_lacks(struct nft *nft)
+{
+	char lacks[sizeof(nft->lacks)];
+
+	nft_parts_describe(nft->settings.lacks, lacks, sizeof(lacks));
+	if (strcmp(lacks, nft->lacks) == 0)
+		return;
+	memcpy(nft->lacks, lacks, strlen(lacks) + 1);
+	if (lacks[0])
+		log_line(nft->log, LOG_WARN, "%s -> the other rules are installed", lacks);
+	else
+		log_line(nft->log, LOG_INFO,
+			 "the kernel has the missing modules now -> all rules are installed");
+}
+
+/* Only with our table in place: our rules in other chains rely on its checks. */
+static void pass_firewall(struct nft *nft, struct nft_report *report)
+{
+	struct firewall_report firewall;
+
+	firewall_pass(nft->firewall, &firewall);
+	report->sent += firewall.sent;
+	report->reopened = firewall.repaired;
 }
 
 /* From the cheapest way to the surest. Only a new table removes foreign objects that hold each
@@ -357,13 +431,12 @@ int nft_pass(struct nft *nft, struct nft_report *ret, struct err *err)
 	nft_listen(nft);
 	if (nft->audit && (nft_read_generation(nft->nl, &generation, &refused) < 0 ||
 			   generation != nft->generation))
-		nft->doubted = true;
+		doubt_everything(nft);
 	nft->audit = false;
 	result = change_table(nft, ret, &refused);
 	if (result == 0 && !ret->read)
 		result = nft_read_counters(nft->nl, &nft->counts, &refused);
 	memcpy(ret->dropped, nft->counts.packets, sizeof(ret->dropped));
-	nft_parts_describe(nft->settings.lacks, ret->lacks, sizeof(ret->lacks));
 	ret->wanted = (uint32_t)nft->want.n;
 	for (enum nft_set set = 0; set < NFT_SETS; set++)
 		ret->wanted += (uint32_t)nft->sets[set].keys.n;
@@ -376,7 +449,16 @@ int nft_pass(struct nft *nft, struct nft_report *ret, struct err *err)
 	ret->repaired = nft->repairs;
 	nft->repairs = 0;
 	nft->settled = true;
+	tell_lacks(nft);
+	pass_firewall(nft, ret);
 	return 0;
+}
+
+void nft_troubles(const struct nft *nft, struct kernel_report *report)
+{
+	memcpy(report->lacks, nft->lacks, sizeof(report->lacks));
+	snprintf(report->firewall, sizeof(report->firewall), "%s", firewall_trouble(nft->firewall));
+	report->table_reads = nft->reads;
 }
 
 int nft_allow_pod(struct nft *nft, const char *host_if, uint32_t ip, struct err *err)

@@ -11,6 +11,7 @@
  *
  * nft_rules.c defines the table. nft_items.c compares its chains, sets and counters, nft_elements.c
  * the elements. nft_read.c and nft_put.c speak netlink, and nft_parts.c finds missing modules.
+ * A pass also attends to other programs' forward chains (firewall.h).
  */
 #include "core/action.h"
 #include "core/event.h"
@@ -21,14 +22,14 @@ struct log;
 struct nft;
 
 struct nft_report {
-	uint32_t wanted;                /* chains, rules, sets, counters and elements */
-	uint32_t added;                 /* of them, when the table is new */
-	uint32_t sent;                  /* messages that changed something */
-	uint32_t repaired;              /* changes by other programs, all logged */
-	bool read;                      /* the pass has read the table */
-	bool flowtable;                 /* NFT_FLOWTABLE exists; it may be new if `sent` > 0 */
+	uint32_t wanted;   /* chains, rules, sets, counters and elements */
+	uint32_t added;    /* of them, when the table is new */
+	uint32_t sent;     /* messages that changed something */
+	uint32_t repaired; /* changes by other programs, all logged */
+	uint32_t reopened; /* other programs' chains in which our rules were restored */
+	bool read;         /* the pass has read the table */
+	bool flowtable;    /* NFT_FLOWTABLE exists; it may be new if `sent` > 0 */
 	uint64_t dropped[DROP_REASONS]; /* packets, since the table was first made */
-	char lacks[TEXT_LEN_MAX + 1];   /* what the kernel lacks and what to do, or empty */
 };
 
 /* Borrows all three. `monitor` listens to NFNLGRP_NFTABLES; NULL: only audits notice changes. */
@@ -60,8 +61,15 @@ bool nft_listen(struct nft *nft);
 /* Makes the next pass read the table, if any program has committed since the last reading. */
 void nft_audit(struct nft *nft);
 
+/* Call every NFT_TICK_MS: looks for new modules, and at firewalls. True: a pass is needed. */
+enum { NFT_TICK_MS = 10000 };
+bool nft_tick(struct nft *nft);
+
 /* On failure the table is as it was. */
 int nft_pass(struct nft *nft, struct nft_report *ret, struct err *err);
+
+/* Sets the report's `lacks`, `firewall` and `table_reads`. */
+void nft_troubles(const struct nft *nft, struct kernel_report *report);
 
 /* Allows a pod's address at once; the next pass removes it unless it is wanted by then. Succeeds
  * without a table, too: then nothing is blocked, and the next pass restores everything. */

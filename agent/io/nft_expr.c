@@ -2,11 +2,64 @@
 #include "io/nft_expr.h"
 
 #include <netinet/in.h> /* before the kernel's own */
+#include <libnftnl/udata.h>
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_tables.h>
 #include <stdlib.h>
+#include <string.h>
 
 /* ---- expressions */
+
+struct nftnl_rule *nft_new_rule(uint8_t family, const char *table, const char *chain)
+{
+	struct nftnl_rule *rule = nftnl_rule_alloc();
+
+	if (!rule)
+		abort();
+	nftnl_rule_set_u32(rule, NFTNL_RULE_FAMILY, family);
+	nftnl_rule_set_str(rule, NFTNL_RULE_TABLE, table);
+	nftnl_rule_set_str(rule, NFTNL_RULE_CHAIN, chain);
+	return rule;
+}
+
+void nft_set_comment(struct nftnl_rule *rule, const char *comment)
+{
+	struct nftnl_udata_buf *data = nftnl_udata_buf_alloc(NFT_USERDATA_MAXLEN);
+
+	if (!data || !nftnl_udata_put_strz(data, NFTNL_UDATA_RULE_COMMENT, comment))
+		abort();
+	nftnl_rule_set_data(rule, NFTNL_RULE_USERDATA, nftnl_udata_buf_data(data),
+			    nftnl_udata_buf_len(data));
+	nftnl_udata_buf_free(data);
+}
+
+static const struct {
+	const char *expression;
+	enum nft_part part;
+} uses[] = {
+	{ "flow_offload", NFT_PART_FLOWTABLE },
+	{ "ct", NFT_PART_CONNTRACK },
+	{ "notrack", NFT_PART_CONNTRACK },
+	{ "masq", NFT_PART_NAT },
+	{ "nat", NFT_PART_NAT },
+	{ "fib", NFT_PART_FIB },
+};
+
+static int check_expression(struct nftnl_expr *expr, void *arg)
+{
+	const char *name = nftnl_expr_get_str(expr, NFTNL_EXPR_NAME);
+	const bool *lacks = *(const bool **)arg;
+
+	for (size_t i = 0; i < sizeof(uses) / sizeof(uses[0]); i++)
+		if (lacks[uses[i].part] && strcmp(name, uses[i].expression) == 0)
+			return -1;
+	return 0;
+}
+
+bool nft_parts_suffice(struct nftnl_rule *rule, const bool lacks[NFT_PARTS])
+{
+	return nftnl_expr_foreach(rule, check_expression, &lacks) == 0;
+}
 
 struct nftnl_expr *nft_add_expr(struct nftnl_rule *rule, const char *name)
 {

@@ -13,6 +13,15 @@
 enum { IP6_SADDR = 8, IP6_DADDR = 24 };
 enum { IP_SADDR = 12, IP_DADDR = 16, DPORT = 2, TCP_FLAGS = 13 }; /* DPORT: TCP's and UDP's */
 
+/* Parts that a kernel may lack. A rule that uses a missing part is left out. */
+enum nft_part { NFT_PART_FLOWTABLE, NFT_PART_CONNTRACK, NFT_PART_NAT, NFT_PART_FIB, NFT_PARTS };
+
+/* The caller frees it with nftnl_rule_free(). */
+struct nftnl_rule *nft_new_rule(uint8_t family, const char *table, const char *chain);
+void nft_set_comment(struct nftnl_rule *rule, const char *comment);
+/* Does the rule do without the missing parts? */
+bool nft_parts_suffice(struct nftnl_rule *rule, const bool lacks[NFT_PARTS]);
+
 /* ---- expressions */
 
 struct nftnl_expr *nft_add_expr(struct nftnl_rule *rule, const char *name);

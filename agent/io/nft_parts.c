@@ -6,39 +6,9 @@
 #include <errno.h>
 #include <linux/netfilter.h>
 #include <linux/netfilter_ipv4.h>
-#include <stdlib.h>
-#include <string.h>
 
 #include "io/nft_expr.h"
 #include "io/nft_put.h"
-
-static const struct {
-	const char *expression;
-	enum nft_part part;
-} uses[] = {
-	{ "flow_offload", NFT_PART_FLOWTABLE },
-	{ "ct", NFT_PART_CONNTRACK },
-	{ "notrack", NFT_PART_CONNTRACK },
-	{ "masq", NFT_PART_NAT },
-	{ "nat", NFT_PART_NAT },
-	{ "fib", NFT_PART_FIB },
-};
-
-static int check_expression(struct nftnl_expr *expr, void *arg)
-{
-	const char *name = nftnl_expr_get_str(expr, NFTNL_EXPR_NAME);
-	const bool *lacks = *(const bool **)arg;
-
-	for (size_t i = 0; i < sizeof(uses) / sizeof(uses[0]); i++)
-		if (lacks[uses[i].part] && strcmp(name, uses[i].expression) == 0)
-			return -1;
-	return 0;
-}
-
-bool nft_parts_suffice(struct nftnl_rule *rule, const bool lacks[NFT_PARTS])
-{
-	return nftnl_expr_foreach(rule, check_expression, &lacks) == 0;
-}
 
 static void put_sample(struct netlink_batch *batch, enum nft_part part)
 {
@@ -48,13 +18,8 @@ static void put_sample(struct netlink_batch *batch, enum nft_part part)
 		[NFT_PART_NAT] = { "sample", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC, NULL },
 		[NFT_PART_FIB] = { "sample", "filter", NF_INET_PRE_ROUTING, 0, NULL },
 	};
-	struct nftnl_rule *rule = nftnl_rule_alloc();
+	struct nftnl_rule *rule = nft_new_rule(NFPROTO_INET, NFT_TABLE, chains[part].name);
 
-	if (!rule)
-		abort();
-	nftnl_rule_set_u32(rule, NFTNL_RULE_FAMILY, NFPROTO_INET);
-	nftnl_rule_set_str(rule, NFTNL_RULE_TABLE, NFT_TABLE);
-	nftnl_rule_set_str(rule, NFTNL_RULE_CHAIN, chains[part].name);
 	if (part == NFT_PART_FLOWTABLE) {
 		nft_put_flowtable(batch);
 		netlink_batch_forgive(batch, EEXIST);

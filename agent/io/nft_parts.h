@@ -7,9 +7,6 @@
 #include "io/netlink.h"
 #include "io/nft_rules.h"
 
-/* Does the rule do without the missing parts? */
-bool nft_parts_suffice(struct nftnl_rule *rule, const bool lacks[NFT_PARTS]);
-
 /* Rehearses a rule that uses the part: the kernel loads its modules if it can, and keeps nothing.
  * False, too, if the kernel rejects the rule for another reason. */
 bool nft_part_is_missing(struct netlink *nl, enum nft_part part);

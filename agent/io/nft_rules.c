@@ -5,7 +5,6 @@
 #include <netinet/icmp6.h>
 #include <libmnl/libmnl.h>
 #include <libnftnl/expr.h>
-#include <libnftnl/udata.h>
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_conntrack_common.h>
 #include <linux/netfilter/nf_conntrack_tuple_common.h>
@@ -18,7 +17,6 @@
 
 #include "base/siphash.h"
 #include "io/nft_expr.h"
-#include "io/nft_parts.h"
 #include "weft/net.h"
 
 /* kube-proxy sets this bit, in all its modes, on packets that it will masquerade. */
@@ -37,6 +35,7 @@ void nft_settings_fill(struct nft_settings *settings, const struct forward *forw
 			: ip6_of_blocks(forward->prefix6, forward->range, forward->range);
 	settings->masquerade = forward->masquerade;
 	settings->masquerade_nodes = forward->masquerade_nodes;
+	settings->open_forward = forward->open_forward;
 	settings->peers_known = forward->peers_known;
 }
 
@@ -495,17 +494,6 @@ static uint32_t hash_rule(struct nftnl_rule *rule)
 	return (uint32_t)siphash_final(&hash);
 }
 
-static void set_comment(struct nftnl_rule *rule, const char *comment)
-{
-	struct nftnl_udata_buf *data = nftnl_udata_buf_alloc(NFT_USERDATA_MAXLEN);
-
-	if (!data || !nftnl_udata_put_strz(data, NFTNL_UDATA_RULE_COMMENT, comment))
-		abort();
-	nftnl_rule_set_data(rule, NFTNL_RULE_USERDATA, nftnl_udata_buf_data(data),
-			    nftnl_udata_buf_len(data));
-	nftnl_udata_buf_free(data);
-}
-
 void nft_rules_each(const struct nft_settings *settings, nft_rule_visit visit, void *arg)
 {
 	struct nft_settings six = *settings;
@@ -517,17 +505,12 @@ void nft_rules_each(const struct nft_settings *settings, nft_rule_visit visit, v
 
 		if (rules[i].pods6 && six.range.len == 0)
 			continue;
-		rule = nftnl_rule_alloc();
-		if (!rule)
-			abort();
-		nftnl_rule_set_u32(rule, NFTNL_RULE_FAMILY, NFPROTO_INET);
-		nftnl_rule_set_str(rule, NFTNL_RULE_TABLE, NFT_TABLE);
-		nftnl_rule_set_str(rule, NFTNL_RULE_CHAIN, rules[i].chain);
+		rule = nft_new_rule(NFPROTO_INET, NFT_TABLE, rules[i].chain);
 		if (rules[i].build(rule, rules[i].pods6 ? &six : settings) &&
 		    nft_parts_suffice(rule, settings->lacks)) {
 			snprintf(comment, sizeof(comment), "%s [%08x]", rules[i].comment,
 				 hash_rule(rule));
-			set_comment(rule, comment);
+			nft_set_comment(rule, comment);
 			visit(arg, rules[i].chain, comment, rule);
 		}
 		nftnl_rule_free(rule);

@@ -4,10 +4,9 @@
  * Defines the table except for the elements of its sets: chains, rules, sets and counters. Each
  * is a row of a table, and may depend on the settings. nft.c makes the kernel's table the same.
  */
-#include <libnftnl/rule.h>
-
 #include "core/action.h"
 #include "core/event.h"
+#include "io/nft_expr.h"
 
 #define NFT_TABLE     "weft"
 #define NFT_FLOWTABLE "fast"
@@ -39,9 +38,6 @@ enum {
 };
 enum { ORDER_MIXED, ORDER_HOST, ORDER_NETWORK };
 
-/* Parts that a kernel may lack. A rule that uses a missing part is left out. */
-enum nft_part { NFT_PART_FLOWTABLE, NFT_PART_CONNTRACK, NFT_PART_NAT, NFT_PART_FIB, NFT_PARTS };
-
 /* The settings that rows depend on. */
 struct nft_settings {
 	char tunnel[IFNAME_LEN_MAX + 1];
@@ -50,7 +46,7 @@ struct nft_settings {
 	struct ip local_ip;             /* the underlay's; none: not known yet */
 	struct ip_prefix range, range6; /* the second has length 0 without IPv6 */
 	bool masquerade, masquerade_nodes;
-	bool peers_known;
+	bool peers_known, open_forward;
 	bool flowtable;        /* make NFT_FLOWTABLE, without devices */
 	bool lacks[NFT_PARTS]; /* nft.c finds this out */
 };

@@ -245,7 +245,7 @@ static void give_repairs(const struct status_report *report, Weft__Local__Kernel
 		[DRIFT_ADDRESS] = "address",     [DRIFT_ROUTE] = "route",
 		[DRIFT_NEIGHBOUR] = "neighbour", [DRIFT_FDB] = "fdb",
 		[DRIFT_HOST_END] = "host_end",   [DRIFT_SYSCTL] = "sysctl",
-		[DRIFT_TABLE] = "table",
+		[DRIFT_TABLE] = "table",         [DRIFT_FIREWALL] = "firewall",
 	};
 	Weft__Local__Counter *counters = give_room(arena, DRIFT_KINDS, sizeof(*counters));
 

@@ -390,6 +390,8 @@ spec:
         # 6785 reaches pods. Use a firewall that opens that port to the nodes only.
         # "v4,v6" in a dual-stack cluster: see "IPv6" in README.
         - {name: WEFT_FAMILIES, value: "v4"}
+        # "never": add no rules to a FORWARD chain with policy drop. See "Firewalls" in README.
+        - {name: WEFT_OPEN_FORWARD, value: "auto"}
         - {name: WEFT_KUBE, value: "on"}
         - {name: WEFT_KUBE_GROUP, value: "6786"}
         # "on": a host outside Kubernetes may join with the secret alone, without a pod's token.

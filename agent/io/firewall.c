@@ -1,0 +1,321 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include <netinet/in.h> /* before the kernel's own */
+
+#include "io/firewall.h"
+
+#include <errno.h>
+#include <linux/netfilter.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/vec.h"
+#include "base/xalloc.h"
+#include "io/attr.h"
+#include "io/firewall_walk.h"
+#include "io/nft_put.h"
+#include "io/nft_read.h"
+#include "log/log.h"
+
+/* Between two ticks. Another program may insist on its chain as we do on our rules. */
+enum { WRITES_MAX = 16 };
+
+struct firewall {
+	struct log *log;
+	struct netlink *nl;
+	struct firewall_want want;
+	struct firewall_chains chains;
+	struct firewall_chains opened; /* by us, for this want; remembered while a chain is gone */
+	bool chains_changed;           /* read their list */
+	bool rules_changed;            /* in one of them: check our rules */
+	bool tables_changed;           /* anywhere in their tables: walk at the next tick */
+	bool postponed;                /* read their list after the next tick */
+	int writes_left;
+	int failure; /* the one that was logged last */
+	char nft_trouble[TEXT_LEN_MAX + 1], legacy_trouble[TEXT_LEN_MAX + 1];
+	char told[TEXT_LEN_MAX + 1];
+};
+
+struct firewall *firewall_new(struct log *log, struct netlink *nl)
+{
+	struct firewall *firewall = xcalloc(1, sizeof(*firewall));
+
+	firewall->log = log;
+	firewall->nl = nl;
+	firewall->writes_left = WRITES_MAX;
+	firewall->chains_changed = true;
+	return firewall;
+}
+
+void firewall_free(struct firewall *firewall)
+{
+	if (!firewall)
+		return;
+	free(firewall->chains.items);
+	free(firewall->opened.items);
+	free(firewall);
+}
+
+void firewall_want(struct firewall *firewall, const struct firewall_want *want)
+{
+	if (memcmp(&firewall->want, want, sizeof(*want)) == 0)
+		return;
+	firewall->want = *want;
+	firewall->opened.n = 0;
+	firewall->rules_changed = true;
+}
+
+/* ---- notifications */
+
+/* name NULL: any chain of the table. */
+static struct firewall_chain *find_chain(const struct firewall_chains *chains, uint8_t family,
+					 const char *table, const char *name)
+{
+	for (size_t i = 0; i < chains->n; i++) {
+		struct firewall_chain *chain = &chains->items[i];
+
+		if (chain->family == family && strcmp(chain->table, table) == 0 &&
+		    (!name || strcmp(chain->name, name) == 0))
+			return chain;
+	}
+	return NULL;
+}
+
+bool firewall_heard(struct firewall *firewall, const struct nlmsghdr *message)
+{
+	uint16_t what = NFNL_MSG_TYPE(message->nlmsg_type);
+	bool of_table = what == NFT_MSG_NEWTABLE || what == NFT_MSG_DELTABLE;
+	bool of_chain = what == NFT_MSG_NEWCHAIN || what == NFT_MSG_DELCHAIN;
+	bool of_rule = what == NFT_MSG_NEWRULE || what == NFT_MSG_DELRULE;
+	const struct nlattr *at[NFTA_CHAIN_NAME + 1];
+	struct firewall_chain about;
+
+	if (of_chain && firewall_chain_parse(message, &about))
+		return firewall->chains_changed = true;
+	attr_table(message, sizeof(struct nfgenmsg), at, NFTA_CHAIN_NAME + 1);
+	attr_text(at[NFTA_TABLE_NAME], about.table, sizeof(about.table));
+	if (!find_chain(&firewall->chains, nft_family(message), about.table, NULL))
+		return false;
+	firewall->tables_changed = true;
+	if (of_table)
+		return firewall->chains_changed = true;
+	attr_text(at[of_chain ? NFTA_CHAIN_NAME : NFTA_RULE_CHAIN], about.name, sizeof(about.name));
+	if (!(of_chain || of_rule) ||
+	    !find_chain(&firewall->chains, nft_family(message), about.table, about.name))
+		return false;
+	firewall->chains_changed = firewall->chains_changed || of_chain;
+	return firewall->rules_changed = true;
+}
+
+void firewall_doubt(struct firewall *firewall)
+{
+	/* The list of chains is costly, and kube-proxy may overrun the monitor with each commit. */
+	firewall->rules_changed = firewall->postponed = true;
+}
+
+/* ---- does a chain drop pods' packets? */
+
+/* chain NULL: of iptables-legacy. */
+static void describe_drop(char text[static TEXT_LEN_MAX + 1], const struct firewall *firewall,
+			  const struct firewall_chain *chain, size_t family, bool ufw)
+{
+	const char *six = family == FIREWALL_V6 ? "6" : "";
+	char title[FIREWALL_TITLE_MAX], range[FIREWALL_RANGE_MAX], whole[2 * TEXT_LEN_MAX];
+	size_t n;
+
+	firewall_range_text(range, &firewall->want, family);
+	if (chain)
+		firewall_chain_title(title, chain);
+	else
+		snprintf(title, sizeof(title), "FORWARD of ip%stables-legacy", six);
+	n = (size_t)snprintf(whole, sizeof(whole), "chain %s drops pods' packets: run '", title);
+	if (ufw)
+		snprintf(whole + n, sizeof(whole) - n,
+			 "ufw route allow from %s; ufw route allow to %s'", range, range);
+	else if (chain && strcmp(chain->table, "firewalld") == 0)
+		snprintf(whole + n, sizeof(whole) - n,
+			 "firewall-cmd --permanent --zone=trusted --add-source=%s; "
+			 "firewall-cmd --reload'",
+			 range);
+	else if (!chain || firewall_chain_is_iptables(chain))
+		snprintf(whole + n, sizeof(whole) - n,
+			 "for way in -s -d; do "
+			 "ip%stables-%s -t %.8s -I FORWARD $way %s -j ACCEPT; done'",
+			 six, chain ? "nft" : "legacy", chain ? chain->table : "filter", range);
+	else
+		snprintf(whole + n, sizeof(whole) - n,
+			 "for way in saddr daddr; do nft insert rule %s ip%s $way %s accept; done'",
+			 title, six, range);
+	snprintf(text, TEXT_LEN_MAX + 1, "%.*s", TEXT_LEN_MAX, whole);
+}
+
+/* Walks both ways through a chain, or else a legacy table. Leaves an earlier text as it is. */
+static void look_for_drop(char text[static TEXT_LEN_MAX + 1], const struct firewall *firewall,
+			  const struct firewall_chain *chain, const struct firewall_legacy *legacy,
+			  size_t family)
+{
+	for (int leaving = 0; leaving < 2 && !text[0]; leaving++) {
+		struct firewall_walk walk;
+
+		firewall_walk_init(&walk, &firewall->want, family, leaving);
+		if (chain ? firewall_nft_drops(firewall->nl, chain, &walk)
+			  : firewall_legacy_drops(legacy, &walk))
+			describe_drop(text, firewall, chain, family, walk.met_ufw);
+	}
+}
+
+static void walk_nft(struct firewall *firewall)
+{
+	firewall->tables_changed = false;
+	firewall->nft_trouble[0] = '\0';
+	for (size_t family = 0; family < FIREWALL_FAMILIES; family++)
+		for (size_t i = 0; i < firewall->chains.n && firewall->want.ranges[family].len; i++)
+			if (firewall_chain_sees(&firewall->chains.items[i], family))
+				look_for_drop(firewall->nft_trouble, firewall,
+					      &firewall->chains.items[i], NULL, family);
+}
+
+static void walk_legacy(struct firewall *firewall)
+{
+	firewall->legacy_trouble[0] = '\0';
+	for (size_t family = 0; family < FIREWALL_FAMILIES; family++) {
+		struct firewall_legacy table;
+
+		if (firewall->want.ranges[family].len == 0)
+			continue;
+		firewall_legacy_read(family, &table);
+		look_for_drop(firewall->legacy_trouble, firewall, NULL, &table, family);
+		free(table.entries);
+	}
+}
+
+const char *firewall_trouble(const struct firewall *firewall)
+{
+	return firewall->nft_trouble[0] ? firewall->nft_trouble : firewall->legacy_trouble;
+}
+
+bool firewall_tick(struct firewall *firewall)
+{
+	firewall->writes_left = WRITES_MAX;
+	firewall->chains_changed = firewall->chains_changed || firewall->postponed;
+	firewall->postponed = false;
+	/* The kernel removes an owned table with its owner, and says nothing. */
+	for (size_t i = 0; i < firewall->chains.n && firewall->nft_trouble[0]; i++)
+		firewall->chains_changed = firewall->chains_changed ||
+					   firewall->chains.items[i].owned;
+	if (firewall->chains_changed || firewall->rules_changed)
+		return true;
+	if (firewall->tables_changed)
+		walk_nft(firewall);
+	walk_legacy(firewall);
+	return strcmp(firewall_trouble(firewall), firewall->told) != 0;
+}
+
+static void tell_trouble(struct firewall *firewall)
+{
+	const char *trouble = firewall_trouble(firewall);
+
+	if (strcmp(trouble, firewall->told) == 0)
+		return;
+	snprintf(firewall->told, sizeof(firewall->told), "%s", trouble);
+	if (trouble[0])
+		log_line(firewall->log, LOG_WARN, "%s -> pods are cut off until then", trouble);
+	else
+		log_line(firewall->log, LOG_INFO,
+			 "no chain drops pods' packets any more -> pods are reachable again");
+}
+
+/* ---- our rules */
+
+static void note_opening(struct firewall *firewall, const struct firewall_chain *chain,
+			 const struct firewall_opening *opening, struct firewall_report *report)
+{
+	struct firewall_chains *opened = &firewall->opened;
+	struct firewall_chain *known = find_chain(opened, chain->family, chain->table, chain->name);
+	char title[FIREWALL_TITLE_MAX];
+
+	if (known && opening->wanted == 0) {
+		*known = opened->items[--opened->n];
+	} else if (!known && opening->wanted > 0 && opened->n < FIREWALL_CHAINS_MAX) {
+		opened->items =
+			vec_reserve(opened->items, &opened->cap, opened->n + 1, sizeof(*chain));
+		opened->items[opened->n++] = *chain;
+	}
+	if (opening->sent == 0)
+		return;
+	firewall->writes_left--;
+	report->sent += opening->sent;
+	report->repaired += known && opening->wanted > 0;
+	firewall_chain_title(title, chain);
+	if (opening->wanted == 0)
+		log_line(firewall->log, LOG_INFO, "chain %s %s -> Weft's rules removed from it",
+			 title,
+			 firewall->want.open ? "needs no rules for pods any more"
+					     : "is to stay closed");
+	else if (known)
+		log_line(firewall->log, LOG_WARN,
+			 "chain %s: changed by another program -> Weft's rules restored at its end",
+			 title);
+	else
+		log_line(firewall->log, LOG_INFO,
+			 "chain %s has policy drop -> %u rules for pods appended "
+			 "(--open-forward=auto)",
+			 title, opening->wanted);
+}
+
+static int open_chains(struct firewall *firewall, struct firewall_report *report, struct err *err)
+{
+	int result = firewall->chains_changed
+			     ? firewall_chains_read(firewall->nl, &firewall->chains, err)
+			     : 0;
+
+	firewall->chains_changed = firewall->rules_changed = false;
+	for (size_t i = 0; i < firewall->chains.n; i++) {
+		const struct firewall_chain *chain = &firewall->chains.items[i];
+		struct firewall_opening opening;
+		char title[FIREWALL_TITLE_MAX];
+		struct err refused = { 0 };
+
+		if (firewall->writes_left == 0)
+			firewall->postponed = true;
+		else if (firewall_open(firewall->nl, chain, &firewall->want, &opening, &refused) ==
+			 0)
+			note_opening(firewall, chain, &opening, report);
+		else if (result == 0)
+			result = err_set(err, refused.code, "chain %s: %s",
+					 firewall_chain_title(title, chain), refused.text);
+	}
+	return result;
+}
+
+void firewall_pass(struct firewall *firewall, struct firewall_report *ret)
+{
+	char words[LOG_WORDS_MAX];
+	struct err err = { 0 };
+
+	*ret = (struct firewall_report){ 0 };
+	if (firewall->chains_changed || firewall->rules_changed) {
+		int result = open_chains(firewall, ret, &err);
+
+		if (result < 0 && result != firewall->failure)
+			log_line(firewall->log, LOG_WARN, "--open-forward: %s -> retrying",
+				 log_words(words, &err));
+		firewall->failure = result;
+		firewall->postponed = firewall->postponed || result < 0;
+		walk_nft(firewall);
+		walk_legacy(firewall);
+	}
+	tell_trouble(firewall);
+}
+
+int firewall_reset(struct log *log, struct netlink *nl, struct err *err)
+{
+	struct firewall *firewall = firewall_new(log, nl);
+	struct firewall_report report = { 0 };
+	int result;
+
+	firewall->writes_left = FIREWALL_CHAINS_MAX;
+	result = open_chains(firewall, &report, err);
+	firewall_free(firewall);
+	return result < 0 ? result : report.sent > 0;
+}

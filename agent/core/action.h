@@ -199,7 +199,7 @@ struct want_tunnel {
 };
 
 struct forward {
-	bool peers_only;  /* only the ways have changed, and `pods` is not set */
+	bool peers_only;  /* only ways and `unreachable` have changed; `pods` is not set */
 	bool peers_known; /* false (no ledger yet): remove nothing of what peers need */
 	bool have_tunnel; /* false: no underlay yet, leave the tunnel as it is */
 	struct want_tunnel tunnel;
@@ -216,8 +216,9 @@ struct forward {
 	const struct want_pod
 		*pods; /* each: route, neighbour, sysctls, source rule, if its host end exists */
 	struct want_ways ways;
-	size_t n_changes; /* since the last ACTION_FORWARD; 0: any way may have changed */
+	size_t n_changes; /* since the last ACTION_FORWARD */
 	const struct way_change *changes;
+	bool too_many; /* to list: any way may have changed */
 };
 
 enum trace_level { TRACE_DEBUG, TRACE_INFO, TRACE_WARN, TRACE_ERR, TRACE_PEER };

@@ -11,17 +11,20 @@
 
 struct forwarding {
 	struct ways ways;
-	uint64_t version, generation; /* of the view that the ways follow */
-	bool node_changed;            /* since the last ACTION_FORWARD */
-	bool begun;                   /* there was one: it had everything */
-	bool node_ip_lost;            /* as it said */
+	uint64_t version, generation;      /* of the view that the ways follow */
+	bool node_changed, blocks_changed; /* since the last ACTION_FORWARD */
+	bool begun;                        /* there was one: it had everything */
+	uint32_t node_ip;                  /* as it said */
+	bool node_ip_lost;
+	bool isolates; /* the last list of pods had an isolated one */
 };
 
 struct core;
 
-/* After a change of our blocks, our underlay, or of pods other than by WIRE and UNWIRE. It costs a
- * list of all pods, and an audit of the kernel. */
+/* After a change of our underlay, or of pods other than by WIRE and UNWIRE. It costs a list of all
+ * pods, and an audit of the kernel. */
 void forward_node_changed(struct core *core);
+void forward_blocks_changed(struct core *core);
 /* With each ACTION_WIRE. */
 void forward_pod_wired(struct core *core, uint32_t ip);
 /* After the record of this member came, changed or went. */

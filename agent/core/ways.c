@@ -153,6 +153,7 @@ void ways_lend(struct ways *ways, struct forward *ret)
 	ret->ways = (struct want_ways){ ways, find_next, find_by_hop, find_by_mac, find_run };
 	ret->n_changes = ways->n_changes;
 	ret->changes = ways->changes;
+	ret->too_many = ways->changed && ways->n_changes == 0;
 	ways->n_changes = 0;
 	ways->changed = false;
 }

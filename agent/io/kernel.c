@@ -102,13 +102,22 @@ void kernel_free(struct kernel *kernel)
 
 void kernel_want(struct kernel *kernel, const struct forward *forward)
 {
+	const struct forward *was = &kernel->want;
+	bool blocks = forward->peers_only && was->n_unreachable != forward->n_unreachable;
+
+	for (size_t i = 0; forward->peers_only && i < was->n_unreachable; i++)
+		blocks |= was->unreachable[i].ip != forward->unreachable[i].ip;
+	if (blocks)
+		kernel_note_node(kernel, true);
 	kernel->want = *forward;
 	kernel->want.pods = NULL;
 	kernel->want.changes = NULL;
 	kernel->want.n_pods = kernel->want.n_changes = 0;
 	kernel->wanting = true;
+	if (blocks)
+		kernel_note_node(kernel, false);
 	if (forward->peers_only) {
-		kernel_note_ways(kernel, forward->n_changes, forward->changes);
+		kernel_note_ways(kernel, forward);
 		return;
 	}
 	kernel_pods_replace(&kernel->pods, forward->n_pods, forward->pods);

@@ -51,6 +51,11 @@ static void note_after(void *kernel, const struct kernel_item *item, size_t slot
 	kernel_note_change(kernel, (struct kernel_change){ .item = *item });
 }
 
+void kernel_note_node(struct kernel *kernel, bool before)
+{
+	kernel_wanted_of_node(kernel, before ? note_before : note_after, kernel);
+}
+
 /* Only a dump shows what the kernel has of a peer that is not heard of. */
 static bool needs_dump(const struct kernel *kernel, const struct way_change *change)
 {
@@ -62,11 +67,12 @@ static bool needs_dump(const struct kernel *kernel, const struct way_change *cha
 		!now.dst.len);
 }
 
-void kernel_note_ways(struct kernel *kernel, size_t n, const struct way_change *changes)
+void kernel_note_ways(struct kernel *kernel, const struct forward *forward)
 {
-	bool unknown = n == 0;
+	const struct way_change *changes = forward->changes;
+	bool unknown = forward->too_many;
 
-	for (size_t i = 0; i < n && !unknown; i++) {
+	for (size_t i = 0; i < forward->n_changes && !unknown; i++) {
 		unknown = needs_dump(kernel, &changes[i]);
 		kernel_wanted_of_way(kernel, &changes[i].way,
 				     changes[i].before ? note_before : note_after, kernel);
@@ -74,7 +80,7 @@ void kernel_note_ways(struct kernel *kernel, size_t n, const struct way_change *
 	kernel->is_known &= !unknown;
 	if (!kernel->is_known)
 		kernel_doubt(kernel);
-	kernel_table_note_ways(kernel, n, changes);
+	kernel_table_note_ways(kernel, forward->n_changes, changes);
 }
 
 static int compare_changes(const void *a, const void *b)

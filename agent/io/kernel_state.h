@@ -92,6 +92,7 @@ void kernel_pods_learn(struct kernel_pods *pods, const struct rtnl_neigh *neigh)
 /* `slot` is small, and no other wanted item's of its kind while the want stays as it is. */
 typedef void (*kernel_visit)(void *arg, const struct kernel_item *item, size_t slot);
 
+void kernel_wanted_of_node(const struct kernel *kernel, kernel_visit visit, void *arg);
 void kernel_wanted_of_way(const struct kernel *kernel, const struct want_way *way,
 			  kernel_visit visit, void *arg);
 /* In an order in which the kernel accepts them. */
@@ -211,7 +212,9 @@ static inline void kernel_doubt(struct kernel *kernel)
 }
 
 void kernel_note_change(struct kernel *kernel, struct kernel_change change);
-void kernel_note_ways(struct kernel *kernel, size_t n, const struct way_change *changes);
+/* Call it before and after the want of the node changes. */
+void kernel_note_node(struct kernel *kernel, bool before);
+void kernel_note_ways(struct kernel *kernel, const struct forward *forward);
 /* Keeps the first change of each key. */
 void kernel_sort_changes(struct kernel *kernel);
 

@@ -127,7 +127,7 @@ static void give_pod6(struct giving *to, const struct kernel *kernel, const stru
 
 /* ---- the items */
 
-static void items_of_node(const struct kernel *kernel, kernel_visit visit, void *arg)
+void kernel_wanted_of_node(const struct kernel *kernel, kernel_visit visit, void *arg)
 {
 	struct giving to = giving_of(OF_NODE, 0, visit, arg);
 	struct rtnl_address address = { .ifindex = kernel->tunnel,
@@ -215,7 +215,7 @@ void kernel_wanted_each(const struct kernel *kernel, kernel_visit visit, void *a
 	const struct want_ways *ways = &kernel->want.ways;
 	struct want_way way;
 
-	items_of_node(kernel, visit, arg);
+	kernel_wanted_of_node(kernel, visit, arg);
 	for (size_t i = 0; i < kernel->pods.n; i++)
 		items_of_pod(kernel, i, visit, arg);
 	for (size_t cursor = 0; ways->next(ways->ways, &cursor, &way);)
@@ -302,6 +302,6 @@ bool kernel_wanted_find(const struct kernel *kernel, const struct kernel_item *k
 	if (place < kernel->pods.n)
 		items_of_pod(kernel, place, match_item, &search);
 	if (!search.found && (key->kind == KERNEL_ROUTES || key->kind == KERNEL_ADDRESSES))
-		items_of_node(kernel, match_item, &search);
+		kernel_wanted_of_node(kernel, match_item, &search);
 	return search.found;
 }

@@ -230,8 +230,6 @@ static void run_want(struct test *test, struct order *order)
 
 	want->forward.peers_only = strcmp(word(order, 0), "change") == 0;
 	want->forward.pods = want->pods;
-	if (want->forward.peers_only && !want->ways.changed)
-		return;
 	ways_lend(&want->ways, &want->forward);
 	kernel_want(test->kernel, &want->forward);
 }

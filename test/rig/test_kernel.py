@@ -172,10 +172,10 @@ def check_changes(kernels):
             must(first.good_pass()["repaired"] == 0, "a change of ours taken for drift")
             first.quiet_pass("after the node's address changed")
         for lines in ([f"peer {second.uid} {second.address} 0 2 3"], ["free 0"],
-                      ["free 2", "free 3"]):
+                      ["free 2", "free 3"], ["unreachable 10.32.9.0/26"]):
             report = first.change(*lines)
             must(report["sent"] > 0 and not report["audited"], f"after {lines}: {report}")
-            first.quiet_pass("after a peer's run grew or shrank")
+            first.quiet_pass("after a peer's run or our blocks changed")
         for mtu in (1400, MTU):
             first.tunnel["mtu"] = mtu
             first.want()

@@ -309,6 +309,23 @@ static void a_pod_causes_no_list_of_pods(void)
 	door_done(&door);
 }
 
+static void a_further_block_causes_no_list_of_pods(void)
+{
+	struct door door;
+	size_t before;
+	char id[16];
+
+	start_alone(&door);
+	before = door.forward.n_unreachable;
+	for (int i = 0; door.n_forwards == 0; i++) {
+		snprintf(id, sizeof(id), "pod-%d", i);
+		REQUIRE(door_ask(&door, REQUEST_ADD, id).code == ANSWER_OK);
+	}
+	CHECK(door.forward.peers_only && !door.forward.too_many);
+	CHECK(door.forward.n_unreachable > before);
+	door_done(&door);
+}
+
 static void masquerades_as_it_is_told(void)
 {
 	for (int on = 0; on < 2; on++) {
@@ -337,6 +354,7 @@ int main(void)
 	RUN(a_name_that_changes_its_uid_leaves_no_way);
 	RUN(a_peer_that_moves_is_followed);
 	RUN(a_pod_causes_no_list_of_pods);
+	RUN(a_further_block_causes_no_list_of_pods);
 	RUN(masquerades_as_it_is_told);
 	return check_report();
 }

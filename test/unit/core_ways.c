@@ -202,10 +202,10 @@ static void too_many_changes_are_not_listed(void)
 			      ip_from4(1));
 	CHECK(ways.changed);
 	ways_lend(&ways, &forward);
-	CHECK_UINT(forward.n_changes, 0);
+	CHECK(forward.too_many && forward.n_changes == 0);
 	ways_set_peer(&ways, &(struct uid){ { 9 } }, ip_from4(2));
 	ways_lend(&ways, &forward);
-	REQUIRE(forward.n_changes == 2);
+	REQUIRE(!forward.too_many && forward.n_changes == 2);
 	CHECK(forward.changes[0].before && ip_to4(&forward.changes[0].way.dst) == 1);
 	CHECK(!forward.changes[1].before && ip_to4(&forward.changes[1].way.dst) == 2);
 	ways_done(&ways);

@@ -57,6 +57,7 @@ struct pod {
 	struct instant since;        /* in this state */
 	struct instant no_end_until; /* UP without a host end: given up then */
 	char *failure;               /* owned; being rolled back: what the ADD is told */
+	struct pod *next_busy;
 	char host_if[IFNAME_LEN_MAX + 1];
 	char strings[];
 };
@@ -83,6 +84,8 @@ struct left_end {
 struct pods {
 	size_t n, cap;
 	struct pod **items; /* owned; in order of (container id, interface) */
+	struct pod *busy;   /* those that are not UP: only they have a client, a job or a tag */
+	struct instant no_end_until; /* no pod's is earlier */
 	uint32_t next_job;
 	uint64_t next_tag;
 	struct instant rewrite_at; /* a record could not be written: the whole log then */
@@ -115,7 +118,9 @@ struct mac pod_host_mac(void);
 const char *pod_state_name(const struct pod *pod);
 bool pod_is_wanted(const struct pod *pod); /* of the kernel: being wired, or up */
 /* The only way into a state; whatever was under way is not any more. */
-void pod_become(struct pod *pod, enum pod_state next, struct instant now);
+void pod_become(struct pods *pods, struct pod *pod, enum pod_state next, struct instant now);
+/* A pod without a host end is given up then. */
+void pod_give_up_at(struct pods *pods, struct pod *pod, struct instant at);
 
 /* At start: records read back, oldest first; then, for each block that is known to be ours, what
  * they say of the addresses in it. */

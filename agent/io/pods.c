@@ -84,18 +84,15 @@ static void put_queues(struct nlmsghdr *message)
 	mnl_attr_put_u32(message, IFLA_NUM_RX_QUEUES, 1);
 }
 
-/* Creates both ends at once, and the host's up: it has no carrier before its peer is up. (This
- * message cannot set the peer up.) */
+/* Creates both ends at once, both down. */
 static void put_pair(struct netlink_batch *batch, const struct wiring *wiring)
 {
 	const struct wire_pod *pod = wiring->pod;
 	struct nlmsghdr *message = netlink_batch_add(batch, RTM_NEWLINK, NLM_F_CREATE | NLM_F_EXCL,
 						     sizeof(struct ifinfomsg), netlink_name_text,
 						     "the pair of links");
-	struct ifinfomsg *header = mnl_nlmsg_get_payload(message);
 	struct nlattr *info, *data, *peer;
 
-	header->ifi_flags = header->ifi_change = IFF_UP;
 	mnl_attr_put_strz(message, IFLA_IFNAME, pod->host_if);
 	mnl_attr_put(message, IFLA_ADDRESS, sizeof(pod->host_mac.b), pod->host_mac.b);
 	mnl_attr_put_u32(message, IFLA_MTU, pod->mtu);
@@ -115,7 +112,8 @@ static void put_pair(struct netlink_batch *batch, const struct wiring *wiring)
 	mnl_attr_nest_end(message, info);
 }
 
-/* Settings that the kernel ignores in the message that creates the link. */
+/* Settings that the kernel ignores in the message that creates the link. They come first: on a link
+ * that is up without a carrier they make it read all IPv6 routes, one for each pod. */
 static void put_host_settings(struct netlink_batch *batch, const struct wiring *wiring)
 {
 	const struct wire_pod *pod = wiring->pod;
@@ -126,6 +124,8 @@ static void put_host_settings(struct netlink_batch *batch, const struct wiring *
 		mnl_attr_put_strz(message, IFLA_IFALIAS, pod->alias);
 	rtnl_put_settings(message, PODS_SETTINGS, pods_settings,
 			  pod->mtu >= IP6_MTU_MIN && host_has_ipv6());
+	rtnl_put_link(batch, RTM_SETLINK, 0, pod->host_if, IFF_UP, IFF_UP, netlink_name_text,
+		      "the host end");
 }
 
 static int make_pair(struct wiring *wiring, struct err *err)

@@ -161,6 +161,8 @@ struct want_ways {
 	/* Only a broken keeper gives two peers one MAC. One of the two is found then. */
 	bool (*by_mac)(const void *ways, const struct mac *mac, struct want_way *ret);
 	bool (*run_of)(const void *ways, uint32_t ip, struct want_way *ret);
+	/* Reads all peers. An index would cost more than it saves: peers seldom leave or move. */
+	bool (*has_dst)(const void *ways, const struct ip *dst);
 };
 
 /* Each way that changes is listed as it was and as it is. The first entry that mentions a kernel

@@ -148,9 +148,20 @@ static bool find_run(const void *arg, uint32_t ip, struct want_way *ret)
 	       describe_run(ways, (ip - ways->range.ip) / BLOCK_SIZE, ret);
 }
 
+static bool has_dst(const void *arg, const struct ip *dst)
+{
+	const struct ways *ways = arg;
+
+	for (size_t i = 0; i < ways->n; i++)
+		if (memcmp(&ways->peers[i].dst, dst, sizeof(*dst)) == 0)
+			return true;
+	return false;
+}
+
 void ways_lend(struct ways *ways, struct forward *ret)
 {
-	ret->ways = (struct want_ways){ ways, find_next, find_by_hop, find_by_mac, find_run };
+	ret->ways =
+		(struct want_ways){ ways, find_next, find_by_hop, find_by_mac, find_run, has_dst };
 	ret->n_changes = ways->n_changes;
 	ret->changes = ways->changes;
 	ret->too_many = ways->changed && ways->n_changes == 0;

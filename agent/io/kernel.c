@@ -32,6 +32,8 @@ static int open_monitors(struct kernel *kernel, struct err *err)
 		result = netlink_subscribe(&kernel->route_monitor, sizeof(route) / sizeof(*route),
 					   route, err);
 	if (result == 0)
+		netlink_ignore(&kernel->route_monitor, kernel->route.portid);
+	if (result == 0)
 		result = netlink_open(&kernel->filter_monitor, NETLINK_NETFILTER, err);
 	if (result == 0)
 		result = netlink_subscribe(&kernel->filter_monitor, 1, filter, err);
@@ -91,7 +93,6 @@ void kernel_free(struct kernel *kernel)
 	kernel_state_done(&kernel->refused);
 	bitmap_done(&kernel->spared);
 	free(kernel->changes);
-	free(kernel->left);
 	free(kernel->opened);
 	free(kernel->ends);
 	free(kernel->gone);
@@ -147,13 +148,10 @@ void kernel_forget_pod(struct kernel *kernel, const char *host_if)
 
 enum kernel_due kernel_due(const struct kernel *kernel)
 {
-	/* A spared peer may have the address that another one has left. */
-	bool unsure = kernel->pods.n_suspects > 0 ||
-		      (kernel->n_left > 0 && bitmap_any(&kernel->spared));
-
 	if (!kernel->wanting)
 		return KERNEL_DUE_NOTHING;
-	return unsure && kernel->due < KERNEL_DUE_AUDIT ? KERNEL_DUE_AUDIT : kernel->due;
+	return kernel->pods.n_suspects > 0 && kernel->due < KERNEL_DUE_AUDIT ? KERNEL_DUE_AUDIT
+									     : kernel->due;
 }
 
 void kernel_audit(struct kernel *kernel)
@@ -291,7 +289,6 @@ static bool run_changes(struct kernel_pass *pass)
 {
 	bool accepted;
 
-	kernel_table_want_changes(pass->kernel);
 	kernel_table_pass(pass);
 	kernel_repair_changes(pass);
 	kernel_send(pass);
@@ -305,10 +302,8 @@ static bool run_changes(struct kernel_pass *pass)
 static void forget_changes(struct kernel *kernel)
 {
 	free(kernel->changes);
-	free(kernel->left);
 	kernel->changes = NULL;
-	kernel->left = NULL;
-	kernel->n_changes = kernel->cap_changes = kernel->n_left = kernel->cap_left = 0;
+	kernel->n_changes = kernel->cap_changes = 0;
 }
 
 static void put_words(char text[TEXT_LEN_MAX + 1], const struct err *err)

@@ -169,8 +169,6 @@ struct kernel {
 	enum kernel_due due;
 	size_t n_changes, cap_changes;
 	struct kernel_change *changes;
-	size_t n_left, cap_left;
-	struct ip *left; /* addresses that a peer had before these changes */
 	/* The kernel had what was wanted, apart from `changes` and `refused`. So another program
 	 * caused any other difference. */
 	bool is_known;
@@ -278,6 +276,5 @@ void kernel_repair_changes(struct kernel_pass *pass);
 /* ---- the table's part (kernel_table.c) */
 
 void kernel_table_note_ways(struct kernel *kernel, size_t n, const struct way_change *changes);
-void kernel_table_want_changes(struct kernel *kernel);
 void kernel_table_want_all(struct kernel_pass *pass);
 void kernel_table_pass(struct kernel_pass *pass);

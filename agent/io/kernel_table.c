@@ -2,10 +2,20 @@
 /* Keeps the elements that nft.h wants in step with ways and pods, and runs its part of a pass. */
 #include "io/kernel_state.h"
 
-#include <stdlib.h>
-#include <string.h>
+/* Two peers may have one address, and only a dump shows that of a spared peer. */
+static void note_left(struct kernel *kernel, const struct want_way *was)
+{
+	const struct want_ways *ways = &kernel->want.ways;
+	struct want_way now;
 
-#include "base/vec.h"
+	if ((ways->by_hop(ways->ways, was->hop, &now) && ip_eq(&now.dst, &was->dst)) ||
+	    ways->has_dst(ways->ways, &was->dst))
+		return;
+	if (bitmap_any(&kernel->spared))
+		kernel_doubt(kernel);
+	else
+		nft_want_member(kernel->nft, was->dst, false);
+}
 
 void kernel_table_note_ways(struct kernel *kernel, size_t n, const struct way_change *changes)
 {
@@ -14,39 +24,11 @@ void kernel_table_note_ways(struct kernel *kernel, size_t n, const struct way_ch
 
 		if (way->run.len || !way->dst.len)
 			continue;
-		for (size_t k = kernel->n_left; k-- > 0;)
-			if (ip_eq(&kernel->left[k], &way->dst))
-				kernel->left[k] = kernel->left[--kernel->n_left];
-		if (!changes[i].before) {
+		if (changes[i].before)
+			note_left(kernel, way);
+		else
 			nft_want_member(kernel->nft, way->dst, true);
-			continue;
-		}
-		kernel->left = vec_reserve(kernel->left, &kernel->cap_left, kernel->n_left + 1,
-					   sizeof(*kernel->left));
-		kernel->left[kernel->n_left++] = way->dst;
 	}
-}
-
-static int compare_ips(const void *a, const void *b)
-{
-	return ip_cmp(a, b);
-}
-
-/* Two peers may have one address, so this reads all. An index would cost more than it saves: peers
- * seldom leave or move. */
-void kernel_table_want_changes(struct kernel *kernel)
-{
-	const struct want_ways *ways = &kernel->want.ways;
-	struct want_way way;
-
-	if (kernel->n_left == 0)
-		return;
-	qsort(kernel->left, kernel->n_left, sizeof(*kernel->left), compare_ips);
-	for (size_t i = 0; i < kernel->n_left; i++)
-		nft_want_member(kernel->nft, kernel->left[i], false);
-	for (size_t cursor = 0; ways->next(ways->ways, &cursor, &way) && !way.run.len;)
-		if (bsearch(&way.dst, kernel->left, kernel->n_left, sizeof(way.dst), compare_ips))
-			nft_want_member(kernel->nft, way.dst, true);
 }
 
 void kernel_table_want_all(struct kernel_pass *pass)

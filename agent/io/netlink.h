@@ -31,6 +31,9 @@ int netlink_open(struct netlink *nl, int protocol, struct err *err);
 /* Listen to these multicast groups. */
 int netlink_subscribe(struct netlink *nl, size_t n, const int *groups, struct err *err);
 
+/* Asks the kernel to drop notifications about what this socket number has caused. It may refuse. */
+void netlink_ignore(struct netlink *nl, uint32_t portid);
+
 /* Receives one datagram into nl->buffer without waiting; returns 0 if none is queued, -ENOBUFS if
  * some were lost. */
 ssize_t netlink_receive(struct netlink *nl);

@@ -142,7 +142,7 @@ static void take_tunnel_down(void)
 static void time_weft(struct stage *stage)
 {
 	begin_figure(stage);
-	(void)want_ways(stage);
+	must_succeed(want_ways(stage) != 1, "our own changes have caused an audit");
 	end_figure(stage, "from_nothing");
 	begin_figure(stage);
 	kernel_audit(stage->kernel);

@@ -186,23 +186,17 @@ static bool jump_from_pods(struct nftnl_rule *rule, const struct nft_settings *s
 	return true;
 }
 
-/* Packets from the tunnel are a pod's or a node's own, whatever their port. The next rule leaves
- * packets to our port untracked, which must apply to encapsulated packets only. */
-static bool accept_inner(struct nftnl_rule *rule, const struct nft_settings *settings)
-{
-	nft_match_link(rule, NFT_META_IIFNAME, NFT_CMP_EQ, settings->tunnel);
-	nft_verdict(rule, NF_ACCEPT, NULL);
-	return true;
-}
-
 static bool untrack(struct nftnl_rule *rule, const struct nft_settings *settings, uint32_t field)
 {
-	nft_match_ip(rule, field, &settings->local_ip);
 	nft_match_udp_dport(rule, settings->port);
+	nft_match_ip(rule, field, &settings->local_ip);
 	nft_add_expr(rule, "notrack");
+	nft_verdict(rule, NF_ACCEPT, NULL);
 	return settings->port != 0 && settings->local_ip.len > 0;
 }
 
+/* Such a packet may also come out of the tunnel. Untracked, it can only go to chain input, which
+ * drops it. */
 static bool untrack_in(struct nftnl_rule *rule, const struct nft_settings *settings)
 {
 	return untrack(rule, settings, IP_DADDR);
@@ -433,16 +427,16 @@ static const struct {
 	bool (*build)(struct nftnl_rule *rule, const struct nft_settings *settings);
 	bool pods6;
 } rules[] = {
+	{ "from_pods", "pods do not reach the node's loopback", drop_loopback },
 	{ "from_pods", "a pod's own address", accept_own },
 	{ "from_pods", "not the pod's own address", drop_spoofed },
 	{ "from_pods", "a pod's own address", accept_own6, PODS6 },
 	{ "from_pods", "a pod and its gateway find each other", accept_discovery, PODS6 },
 	{ "from_pods", "not the pod's own address", drop_spoofed6, PODS6 },
 	{ "from_pods", "no other IPv6", drop_rest },
-	{ "prerouting", "127.0.0.0/8 never comes from outside", drop_loopback },
 	{ "prerouting", "packets from pods", jump_from_pods },
-	{ "prerouting", "packets from the tunnel", accept_inner },
 	{ "prerouting", "tunnel packets need no conntrack", untrack_in },
+	{ "prerouting", "127.0.0.0/8 never comes from outside", drop_loopback },
 	{ "arriving", "only pods use pods' addresses", drop_forged },
 	{ "arriving", "only pods use pods' addresses", drop_forged, PODS6 },
 	{ "output", "tunnel packets need no conntrack", untrack_out },

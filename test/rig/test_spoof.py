@@ -12,6 +12,7 @@ import subprocess
 import check
 import probe
 from check import Cluster, must, must_equal, step
+from node import UNDERLAY
 from space import wait_until
 
 COUNT = 500
@@ -117,6 +118,17 @@ def check_guarded(scene):
     step(f"nothing arrived, nothing lost, {counted} counted on n1")
 
 
+def check_loopback(scene):
+    """kube-proxy sets route_localnet, and then only the table keeps strangers from 127.0.0.1."""
+    node = scene.attacker.node
+    for place, mac, source in ((scene.attacker, scene.gateway_mac, scene.attacker.address),
+                               (scene.cluster.router, node.macs[0], f"{UNDERLAY}.1")):
+        before = node.drop_counters()["loopback_from_outside"]
+        spoof(place, "udp", "eth0", mac, "02:00:00:00:00:98", source, "127.0.0.1", PORT, 2)
+        wait_until(lambda: node.drop_counters()["loopback_from_outside"] == before + 2, 10,
+                   f"packets from {place.name} to 127.0.0.1 being dropped")
+
+
 def check_unguarded(scene):
     """The same without table and rp_filter: now it must arrive, or the listeners are blind."""
     for node in scene.cluster.nodes:
@@ -139,6 +151,7 @@ def test():
                                if pod is not other])
         scene = Scene(cluster)
         check_guarded(scene)
+        check_loopback(scene)
         check_unguarded(scene)
 
 

@@ -177,6 +177,7 @@ static void on_news_timer(void *arg)
 		agent_kernel_look_at_underlay(agent);
 	if (news.pods && !agent->options->gossip_only)
 		look_at_pods(agent);
+	kernel_list_new_ends(agent->kernel.kernel);
 	plan_pass(agent);
 }
 
@@ -270,6 +271,8 @@ void agent_wire(struct agent *agent, const struct wire_pod *pod)
 		 !agent_client_fds(agent, pod->client, fds, &n))
 		err_set(&err, ECANCELED,
 			"the runtime closed the connection too early"); /* nobody would use it */
+	if (!loop_timer_runs(&agent->kernel.news_timer))
+		loop_timer_start(&agent->kernel.news_timer, NEWS_MS); /* for the fast path */
 	wired(agent, pod->job, result == PODS_IPV4_ONLY, &err);
 }
 

@@ -253,6 +253,7 @@ static void fill_settings(struct agent *agent)
 	settings->masquerade_nodes = options->masquerade_nodes;
 	settings->allow_overlap = options->allow_overlap;
 	settings->keep_lost = options->keep_lost;
+	settings->fast_path = options->fast_path;
 	settings->plain_nodes = options->plain_nodes;
 	settings->reclaim_manual = options->reclaim_manual;
 	settings->gossip_only = options->gossip_only;

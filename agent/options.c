@@ -268,6 +268,14 @@ static int set_open_forward(struct options *o, const char *text, struct err *err
 	return err_refuse(err, EINVAL, "'%.40s' is neither 'auto' nor 'never'", text);
 }
 
+static int set_fast_path(struct options *o, const char *text, struct err *err)
+{
+	o->fast_path = strcmp(text, "auto") == 0;
+	if (o->fast_path || strcmp(text, "off") == 0)
+		return 0;
+	return err_refuse(err, EINVAL, "'%.40s' is neither 'auto' nor 'off'", text);
+}
+
 static int set_allow_overlap(struct options *o, const char *text, struct err *err)
 {
 	return text_parse_switch(text, &o->allow_overlap, err);
@@ -430,6 +438,9 @@ static const struct flag all_flags[] = {
 	  "but reach other nodes with their own address" },
 	{ "open-forward", "WHEN", set_open_forward,
 	  "'auto' or 'never' open FORWARD for pods (auto)" },
+	{ "fast-path", "auto|off", set_fast_path,
+	  "pods' established connections bypass all firewall" NEXT_LINE
+	  "rules of the host, if the kernel can do it (auto)" },
 	{ "allow-overlap", "[]", set_allow_overlap,
 	  "start even if the host has routes in the range" },
 	{ "on-lost", "WHAT", set_on_lost, "'isolate' or 'keep' pods of a lost block (isolate)" },
@@ -526,6 +537,7 @@ int options_parse(struct options *ret, char *const *argv, char *const *environme
 		.masquerade = true,
 		.masquerade_nodes = true,
 		.open_forward = true,
+		.fast_path = true,
 		.state = "/var/lib/weft",
 		.run = "/run/weft",
 		.log_level = LOG_INFO,

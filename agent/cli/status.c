@@ -157,6 +157,22 @@ static void print_dropped(uint64_t packets, const char *whose)
 			       packets == 1 ? "packet" : "packets", whose);
 }
 
+static void print_fast_path(const char *state)
+{
+	static const char *const words[][2] = {
+		{ "flowtable", "yes: the kernel's flowtable" },
+		{ "off", "no: --fast-path=off" },
+		{ "no_flowtable", "no: the kernel has no flowtable (module nft_flow_offload)" },
+		{ "old_kernel", "no: it needs Linux 5.14" },
+	};
+
+	for (size_t i = 0; i < sizeof(words) / sizeof(words[0]); i++)
+		if (strcmp(state, words[i][0]) == 0)
+			state = words[i][1];
+	if (*state)
+		show_paragraph("fast path", "%s", state);
+}
+
 static void print_kernel(const Weft__Local__Status *status)
 {
 	const Weft__Local__Kernel *kernel = status->kernel;
@@ -167,6 +183,7 @@ static void print_kernel(const Weft__Local__Status *status)
 		       kernel->wanted, (uintmax_t)kernel->repaired, (uintmax_t)kernel->passes);
 	if (kernel->failed)
 		show_paragraph("", "%u REFUSED: %s", kernel->failed, kernel->last_error);
+	print_fast_path(kernel->fast_path);
 	print_dropped(kernel->spoofed_packets, "from pods, with a source address not their own");
 	print_dropped(kernel->forged_packets, "from outside, with a source address in the range");
 	print_dropped(kernel->not_node_packets,
@@ -265,6 +282,7 @@ static void add_kernel(cJSON *json, const Weft__Local__Kernel *kernel)
 	json_u64(object, "wanted", kernel->wanted);
 	json_u64(object, "failed", kernel->failed);
 	json_text(object, "last_error", kernel->last_error);
+	json_text(object, "fast_path", kernel->fast_path);
 	json_u64(object, "spoofed_packets", kernel->spoofed_packets);
 	json_u64(object, "forged_packets", kernel->forged_packets);
 	json_u64(object, "not_node_packets", kernel->not_node_packets);

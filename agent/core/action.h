@@ -211,7 +211,8 @@ struct forward {
 	struct prefix48 prefix6; /* every address and route has an IPv6 twin; or none */
 	bool masquerade, masquerade_nodes;
 	bool open_forward;
-	uint16_t port; /* TCP of peers; the tunnel's is its own */
+	bool fast_path; /* if the kernel has one */
+	uint16_t port;  /* TCP of peers; the tunnel's is its own */
 	size_t n_unreachable;
 	struct prefix unreachable[OWN_BLOCKS_MAX + 1];
 	size_t n_pods;

@@ -114,7 +114,8 @@ struct settings {
 	bool reclaim_manual; /* a deleted Node keeps its blocks */
 	bool probe_port_refused;
 	bool masquerade, masquerade_nodes;
-	bool open_forward;  /* add rules for pods to other programs' chains with policy drop */
+	bool open_forward; /* add rules for pods to other programs' chains with policy drop */
+	bool fast_path;
 	bool allow_overlap; /* the host has routes inside the range: unreachable routes per own
 			       block only */
 	size_t n_peers, n_missing;
@@ -284,9 +285,19 @@ enum drift_kind {
 	DRIFT_KINDS,
 };
 
+/* None of these is a fault. */
+enum fast_path {
+	FAST_PATH_UNKNOWN, /* there is no table yet */
+	FAST_PATH_FLOWTABLE,
+	FAST_PATH_OFF,
+	FAST_PATH_NO_FLOWTABLE,
+	FAST_PATH_OLD_KERNEL, /* its flows do not follow routes */
+};
+
 struct kernel_report {
 	uint32_t wanted, failed;
 	uint32_t repaired[DRIFT_KINDS];
+	enum fast_path fast_path;
 	uint64_t dropped[DROP_REASONS];  /* packets */
 	char text[TEXT_LEN_MAX + 1];     /* the first failure, or empty */
 	char no_table[TEXT_LEN_MAX + 1]; /* why the nftables table is not as wanted, or empty */

@@ -116,6 +116,7 @@ struct status_report {
 		blocks_free, blocks_total;
 	uint64_t kernel_passes, kernel_repaired[DRIFT_KINDS];
 	uint64_t dropped[DROP_REASONS]; /* packets */
+	enum fast_path fast_path;
 	uint32_t kernel_wanted, kernel_failed;
 	const char *kernel_text;
 };

@@ -89,6 +89,7 @@ void kernel_free(struct kernel *kernel)
 	netlink_close(&kernel->route_monitor);
 	netlink_close(&kernel->filter_monitor);
 	nft_free(kernel->nft);
+	nft_devices_done(&kernel->fast.new_ends);
 	kernel_pods_replace(&kernel->pods, 0, NULL);
 	kernel_state_done(&kernel->refused);
 	bitmap_done(&kernel->spared);
@@ -132,6 +133,7 @@ void kernel_want_pod(struct kernel *kernel, const struct wire_pod *pod)
 	struct want_pod want = wire_pod_want(pod);
 
 	kernel_pods_set_link(&kernel->pods, kernel_pods_put(&kernel->pods, &want), 0);
+	kernel_fast_note_pod(kernel, pod->host_if);
 	nft_want_pod(kernel->nft, pod->host_if, pod->ip, true);
 }
 
@@ -325,6 +327,7 @@ static void fill_report(const struct kernel_pass *pass, struct kernel_report *re
 	if (ret->failed > 0)
 		put_words(ret->text, pass->table.code == 0 || ret->no_tunnel ? &kernel->failure
 									     : &pass->table);
+	ret->fast_path = kernel->fast.state;
 	memcpy(ret->repaired, pass->repaired, sizeof(ret->repaired));
 	nft_troubles(kernel->nft, ret);
 	memcpy(ret->dropped, pass->nft.dropped, sizeof(ret->dropped));
@@ -371,6 +374,7 @@ bool kernel_pass(struct kernel *kernel, struct kernel_report *ret)
 	audit = audit || !run_changes(&pass);
 	if (audit)
 		run_audit(&pass);
+	kernel_fast_pass(&pass, audit);
 	forget_changes(kernel);
 	kernel->due = pass.again && pass.failed == 0 ? KERNEL_DUE_AUDIT : KERNEL_DUE_NOTHING;
 	netlink_batch_done(&pass.batch);

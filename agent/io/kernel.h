@@ -34,6 +34,9 @@ void kernel_want(struct kernel *kernel, const struct forward *forward);
 /* Call these before a pod is wired or unwired. They need no pass. */
 void kernel_want_pod(struct kernel *kernel, const struct wire_pod *pod);
 void kernel_forget_pod(struct kernel *kernel, const char *host_if);
+/* Puts the host ends of pods that were wired since the last call on the fast path, in one
+ * transaction. Pods work without it, so call this when their runtimes have their answers. */
+void kernel_list_new_ends(struct kernel *kernel);
 
 enum kernel_due {
 	KERNEL_DUE_NOTHING,

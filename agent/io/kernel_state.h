@@ -14,6 +14,7 @@
 #include "core/action.h"
 #include "io/kernel.h"
 #include "io/nft.h"
+#include "io/nft_flow.h"
 #include "io/rtnl.h"
 #include "log/log.h"
 
@@ -58,6 +59,7 @@ void kernel_state_done(struct kernel_state *state);
 struct kernel_pod {
 	struct want_pod want;
 	uint32_t ifindex; /* of its host end; 0: there is none */
+	uint32_t listed;  /* the host end that we put into the flowtable; 0: none */
 	struct mac mac;   /* the last that ARP has found */
 	bool lacks_ipv6;  /* its host end does, as of the last audit */
 	bool suspect;     /* a notification showed drift; forgotten if the host end goes */
@@ -156,12 +158,21 @@ enum {
 	KERNEL_REFUSED_MAX = 256,  /* with more, each pass is an audit */
 };
 
+struct kernel_fast {
+	enum fast_path state;
+	struct nft_devices new_ends; /* of pods that were wired, and wait to be listed */
+	size_t n_listed;             /* at most */
+	uint32_t tunnel;             /* as kernel_pod.listed */
+	bool refused;                /* a change was, since the list was last compared */
+};
+
 struct kernel {
 	struct log *log;
 	struct netlink route, filter; /* requests: NETLINK_ROUTE, NETLINK_NETFILTER */
 	struct netlink route_monitor, filter_monitor;
 	int epoll;
 	struct nft *nft;
+	struct kernel_fast fast;
 
 	bool wanting;        /* kernel_want() was called */
 	struct forward want; /* without pods and changes */
@@ -278,3 +289,9 @@ void kernel_repair_changes(struct kernel_pass *pass);
 void kernel_table_note_ways(struct kernel *kernel, size_t n, const struct way_change *changes);
 void kernel_table_want_all(struct kernel_pass *pass);
 void kernel_table_pass(struct kernel_pass *pass);
+
+/* ---- the fast path (kernel_fast.c) */
+
+void kernel_fast_note_pod(struct kernel *kernel, const char *host_if);
+/* At the end of a pass, when the tunnel has its number. */
+void kernel_fast_pass(struct kernel_pass *pass, bool audited);

@@ -4,6 +4,7 @@
 #include <netinet/in.h> /* before the kernel's own */
 #include <libnftnl/udata.h>
 #include <linux/netfilter.h>
+#include <linux/netfilter/nf_conntrack_common.h>
 #include <linux/netfilter/nf_tables.h>
 #include <stdlib.h>
 #include <string.h>
@@ -194,15 +195,25 @@ void nft_match_icmp6(struct nftnl_rule *rule, uint8_t first, uint8_t last)
 	nft_compare(rule, NFT_CMP_LTE, &last, 1);
 }
 
-void nft_match_translated(struct nftnl_rule *rule, uint32_t op, uint32_t bits)
+static void match_ct_bits(struct nftnl_rule *rule, uint32_t key, uint32_t op, uint32_t bits)
 {
 	struct nftnl_expr *expr = nft_add_expr(rule, "ct");
 	uint32_t none = 0;
 
-	nftnl_expr_set_u32(expr, NFTNL_EXPR_CT_KEY, NFT_CT_STATUS);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_CT_KEY, key);
 	nftnl_expr_set_u32(expr, NFTNL_EXPR_CT_DREG, NFT_REG_1);
 	nft_mask(rule, &bits, sizeof(bits));
 	nft_compare(rule, op, &none, sizeof(none));
+}
+
+void nft_match_translated(struct nftnl_rule *rule, uint32_t op, uint32_t bits)
+{
+	match_ct_bits(rule, NFT_CT_STATUS, op, bits);
+}
+
+void nft_match_established(struct nftnl_rule *rule)
+{
+	match_ct_bits(rule, NFT_CT_STATE, NFT_CMP_NEQ, NF_CT_STATE_BIT(IP_CT_ESTABLISHED));
 }
 
 void nft_match_direction(struct nftnl_rule *rule, uint8_t direction)

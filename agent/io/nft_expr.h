@@ -51,6 +51,7 @@ void nft_match_on_way(struct nftnl_rule *rule);
 void nft_match_icmp6(struct nftnl_rule *rule, uint8_t first, uint8_t last);
 /* Were addresses of the connection translated? NEQ: one of these; EQ: none of them. */
 void nft_match_translated(struct nftnl_rule *rule, uint32_t op, uint32_t bits);
+void nft_match_established(struct nftnl_rule *rule);
 void nft_match_direction(struct nftnl_rule *rule, uint8_t direction);
 void nft_match_udp_dport(struct nftnl_rule *rule, uint16_t port);
 void nft_match_prefix(struct nftnl_rule *rule, uint32_t field, uint32_t op,

@@ -166,7 +166,7 @@ void nft_items_want(struct nft_items *items, const struct nft_settings *settings
 		if (!set->wanted || set->wanted(settings))
 			nft_items_add_set(items, set->name, set->key_type, set->key_len, true);
 	if (settings->flowtable && !settings->lacks[NFT_PART_FLOWTABLE])
-		nft_items_add_flowtable(items, NFT_FLOWTABLE, 0, 0);
+		nft_items_add_flowtable(items, NFT_FLOWTABLE, 0, NFT_FLOWTABLE_COUNTER);
 	nft_items_sort(items);
 }
 

@@ -148,6 +148,8 @@ void nft_put_flowtable(struct netlink_batch *batch)
 
 	mnl_attr_put_strz(message, NFTA_FLOWTABLE_TABLE, NFT_TABLE);
 	mnl_attr_put_strz(message, NFTA_FLOWTABLE_NAME, NFT_FLOWTABLE);
+	/* Offloaded packets count in conntrack's accounting, where a host has switched it on. */
+	attr_put_be32(message, NFTA_FLOWTABLE_FLAGS, NFT_FLOWTABLE_COUNTER);
 	hook = mnl_attr_nest_start(message, NFTA_FLOWTABLE_HOOK);
 	attr_put_be32(message, NFTA_FLOWTABLE_HOOK_NUM, NF_NETDEV_INGRESS);
 	attr_put_be32(message, NFTA_FLOWTABLE_HOOK_PRIORITY, 0);

@@ -17,6 +17,7 @@
 
 #include "base/siphash.h"
 #include "io/nft_expr.h"
+#include "io/nft_offload.h"
 #include "weft/net.h"
 
 /* kube-proxy sets this bit, in all its modes, on packets that it will masquerade. */
@@ -37,6 +38,7 @@ void nft_settings_fill(struct nft_settings *settings, const struct forward *forw
 	settings->masquerade_nodes = forward->masquerade_nodes;
 	settings->open_forward = forward->open_forward;
 	settings->peers_known = forward->peers_known;
+	settings->flowtable = forward->fast_path && nft_offload_is_safe();
 }
 
 const struct nft_set_kind nft_sets[NFT_SETS] = {
@@ -62,11 +64,17 @@ static bool has_nat(const struct nft_settings *settings)
 	return !settings->lacks[NFT_PART_NAT];
 }
 
+static bool has_flowtable(const struct nft_settings *settings)
+{
+	return settings->flowtable && !settings->lacks[NFT_PART_FLOWTABLE];
+}
+
 /*
  * Priorities:
  *   raw (-300)     before conntrack and everybody's DNAT: what is dropped or untracked here costs
  *                  no entry, and a pod's source is looked at as the pod wrote it
  *   filter (0)     behind everybody's DNAT
+ *   filter + 1000  behind everybody's verdict (firewalld has filter + 10)
  *   srcnat + 10    after kube-proxy and whoever else has a reason of his own: the first to
  *                  decide about a connection's source wins
  *   srcnat + 20    when the source is decided
@@ -84,6 +92,7 @@ const struct nft_chain_kind nft_chains[] = {
 	{ "arriving", "filter", NF_INET_PRE_ROUTING, NF_IP_PRI_FILTER, NULL },
 	{ "output", "filter", NF_INET_LOCAL_OUT, NF_IP_PRI_RAW, NULL },
 	{ "input", "filter", NF_INET_LOCAL_IN, NF_IP_PRI_FILTER, NULL },
+	{ "forward", "filter", NF_INET_FORWARD, NF_IP_PRI_FILTER + 1000, has_flowtable },
 	{ "postrouting", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC + 10, has_nat },
 	{ "leaving", "filter", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC + 20, NULL },
 	{ 0 },
@@ -448,6 +457,8 @@ static const struct {
 	{ "input6", "only members send through the tunnel", drop_not_member6 },
 	{ "input6", "members are no routers of this host", drop_discovery },
 	{ "input6", "Weft's ports are closed to pods", drop_from_range, PODS6 },
+	{ "forward", "fast path to other nodes", nft_offload_to_tunnel },
+	{ "forward", "fast path on this node", nft_offload_to_pods },
 	{ "postrouting", "stays in the range", leave_inside },
 	{ "postrouting", "stays in the range", leave_tunnel },
 	{ "postrouting", "stays in the range", leave_pods },

@@ -262,6 +262,13 @@ static void give_repairs(const struct status_report *report, Weft__Local__Kernel
 
 static Weft__Local__Kernel *give_kernel(const struct status_report *report, struct arena *arena)
 {
+	static const char *const fast_paths[] = {
+		[FAST_PATH_UNKNOWN] = "",
+		[FAST_PATH_FLOWTABLE] = "flowtable",
+		[FAST_PATH_OFF] = "off",
+		[FAST_PATH_NO_FLOWTABLE] = "no_flowtable",
+		[FAST_PATH_OLD_KERNEL] = "old_kernel",
+	};
 	Weft__Local__Kernel *to = give_room(arena, 1, sizeof(*to));
 
 	weft__local__kernel__init(to);
@@ -270,6 +277,7 @@ static Weft__Local__Kernel *give_kernel(const struct status_report *report, stru
 	to->wanted = report->kernel_wanted;
 	to->failed = report->kernel_failed;
 	to->last_error = give(report->kernel_text);
+	to->fast_path = give(fast_paths[report->fast_path]);
 	to->spoofed_packets = report->dropped[DROP_SPOOFED];
 	to->forged_packets = report->dropped[DROP_FORGED];
 	to->not_node_packets = report->dropped[DROP_NOT_NODE];

@@ -392,6 +392,8 @@ spec:
         - {name: WEFT_FAMILIES, value: "v4"}
         # "never": add no rules to a FORWARD chain with policy drop. See "Firewalls" in README.
         - {name: WEFT_OPEN_FORWARD, value: "auto"}
+        # "off" if firewall rules of the nodes must see each packet of pods, not only the first.
+        - {name: WEFT_FAST_PATH, value: "auto"}
         - {name: WEFT_KUBE, value: "on"}
         - {name: WEFT_KUBE_GROUP, value: "6786"}
         # "on": a host outside Kubernetes may join with the secret alone, without a pod's token.

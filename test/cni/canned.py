@@ -19,7 +19,7 @@ NODE = {
                  {"name": "links_opened", "value": 2}],
     "kernel": {"passes": 12, "repaired": 1, "wanted": 31, "spoofed_packets": 4,
                "repairs": [{"name": "route", "value": 1}],
-               "not_node_packets": 1},
+               "not_node_packets": 1, "fast_path": "no_flowtable"},
 }
 PEERS = [
     {"name": "n1", "uid": UID, "state": "this node", "endpoint": "192.168.50.1:6785",
@@ -71,6 +71,7 @@ weft n1: ready   auth=NONE (any host that reaches TCP 6785 can join: for labs on
   pods       2
   addresses  60 free, 1 resting, in 1 block of this node; 16381 of 16384 blocks are free
   kernel     31 kernel objects managed, 1 repaired in 12 checks
+  fast path  no: the kernel has no flowtable (module nft_flow_offload)
   dropped    4 packets from pods, with a source address not their own
   dropped    1 packet to Weft's ports from pods, other containers or by a Service
   counters   pods attached 3, links opened 2
@@ -133,7 +134,7 @@ STATUS_JSON = {
     "families": "", "range6": "", "node_ip6": "", "ipv6_trouble": "",
     "counters": {"pods_attached": 3, "pods_detached": 0, "links_opened": 2},
     "kernel": {"passes": 12, "repaired": 1, "wanted": 31, "failed": 0, "last_error": "",
-               "repairs": {"route": 1},
+               "repairs": {"route": 1}, "fast_path": "no_flowtable",
                "spoofed_packets": 4, "forged_packets": 0, "not_node_packets": 1,
                "stranger_packets": 0, "loopback_packets": 0},
 }

@@ -64,6 +64,7 @@ static void defaults(void)
 	CHECK_STR(o.run, "/run/weft");
 	CHECK(o.masquerade && o.masquerade_nodes && !o.allow_overlap && !o.init && o.auth_none);
 	CHECK(o.open_forward);
+	CHECK(o.fast_path);
 	CHECK_UINT(o.n_peers, 0);
 	CHECK_INT(o.log_level, LOG_INFO);
 	options_done(&o);
@@ -85,10 +86,11 @@ static void every_flag(void)
 	CHECK_UINT(o.vxlan_port, 7001);
 	CHECK_UINT(o.vni, 7002);
 	options_done(&o);
-	o = accepted("--auth=none --node-ip 192.0.2.9 --iface eth1 --masquerade=off "
-		     "--no-masquerade-nodes --allow-overlap --node-ref uid:1 --state /a/b/ "
-		     "--run=/c --log-level debug --log-time off --open-forward=never",
-		     "");
+	o = accepted(
+		"--auth=none --node-ip 192.0.2.9 --iface eth1 --masquerade=off "
+		"--no-masquerade-nodes --allow-overlap --node-ref uid:1 --state /a/b/ "
+		"--run=/c --log-level debug --log-time off --fast-path=off --open-forward=never",
+		"");
 	CHECK_UINT(ip_to4(&o.node_ip), 0xc0000209);
 	CHECK_STR(o.iface, "eth1");
 	CHECK(!o.masquerade && !o.masquerade_nodes && o.allow_overlap);
@@ -292,7 +294,7 @@ static void help_names_every_flag(void)
 		CHECK(line[HELP_COLUMN - 1] == ' ' && line[HELP_COLUMN] != ' ');
 		fits_a_terminal(line);
 	}
-	CHECK_UINT(n, 40);
+	CHECK_UINT(n, 41);
 	CHECK(accepted("--version", "").version);
 }
 

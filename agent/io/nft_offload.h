@@ -1,0 +1,15 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * The rules that add connections to flowtable `fast`, as rows of nft_rules.c. The kernel forwards
+ * their further packets straight from the flowtable's devices (nft_flow.h), past all rules.
+ */
+#include <stdio.h> /* libnftnl needs it */
+
+#include "io/nft_rules.h"
+
+/* Does this kernel end an offloaded flow when its route changes? */
+bool nft_offload_is_safe(void);
+
+bool nft_offload_to_tunnel(struct nftnl_rule *rule, const struct nft_settings *settings);
+bool nft_offload_to_pods(struct nftnl_rule *rule, const struct nft_settings *settings);

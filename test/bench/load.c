@@ -28,7 +28,7 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { ENDS_MAX = 8, CHUNK = 128 << 10, PACKET = 64, BURST = 64, WARM_UP_PARTS = 5 };
+enum { ENDS_MAX = 8, CHUNK = 128 << 10, PACKET = 64, BURST = 64, WARM_UP_PARTS = 5, LIMIT_S = 30 };
 
 struct load {
 	int client_netns, server_netns;
@@ -53,9 +53,7 @@ static long must(long result, const char *what)
 static int open_socket(int type)
 {
 	int fd = (int)must(socket(AF_INET, type, 0), "socket");
-	struct timeval patience = { .tv_sec = 10 };
 
-	must(setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof(patience)), "SO_RCVTIMEO");
 	if (type == SOCK_STREAM)
 		must(setsockopt(fd, IPPROTO_TCP, TCP_CONGESTION, "cubic", 5), "TCP_CONGESTION");
 	return fd;
@@ -273,6 +271,7 @@ int main(int argc, char **argv)
 		fputs("usage: load KIND CLIENT_NETNS SERVER_NETNS ADDRESS MILLISECONDS\n", stderr);
 		return 2;
 	}
+	alarm(LIMIT_S); /* a socket's own time limit would add a timer to each round trip */
 	load.client_netns = (int)must(open(argv[2], O_RDONLY), argv[2]);
 	load.server_netns = (int)must(open(argv[3], O_RDONLY), argv[3]);
 	load.done = mmap(NULL, sizeof(*load.done), PROT_READ | PROT_WRITE,

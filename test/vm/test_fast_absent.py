@@ -1,0 +1,59 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+# weft-test: name=fast-absent time=900 needs=root tier=long build=gcc
+"""A kernel without the flowtable's modules, or too old to use them safely, is no fault: the status
+names it, pods work, and the agent does not ask for the module again and again."""
+
+import os
+
+import rigpath  # noqa: F401: test/rig's modules
+import check
+import fast
+import guest
+import probe
+from check import Cluster, must, must_equal, step
+from space import wait_until
+
+ASKED = "/dev/shm/asked"
+
+
+def check_state(node, state, words):
+    status = node.agent.wait_ready()
+    must_equal((status["kernel"]["fast_path"], status["kernel"]["failed"], status["warnings"]),
+               (state, 0, []), "fast path, failures and warnings")
+    must(words in " ".join(node.run("weftctl", "status").split()), f"status does not say '{words}'")
+    must_equal(fast.listed(node), None, "the flowtable")
+
+
+def check_without(cluster, module):
+    node, = cluster.nodes
+    check_state(node, "no_flowtable", "the kernel has no flowtable")
+    with open(guest.WITHHELD, "w", encoding="ascii") as f:
+        f.write(f"install {module} touch {ASKED} && false\n")
+    pods = [node.pod(f"{module}-{name}").attach() for name in "ab"]
+    node.nft("delete table inet weft")
+    wait_until(node.weft_table, 30, "a new table")
+    probe.must_all_answer([(pods[0], pods[1].address, pods[1].name)])
+    must(not os.path.exists(ASKED), f"the agent has asked for {module} again")
+    step(f"without {module} pods work, and the status says so")
+
+
+def test():
+    guest.enter(icount=True, without=["nf_flow_table"])
+    with Cluster(1) as cluster:
+        node, = cluster.nodes
+        check_without(cluster, "nf_flow_table")
+        with open(guest.WITHHELD, "w", encoding="ascii") as f:
+            f.write("install nft_flow_offload false\n")
+        fast.restart(node)
+        check_without(cluster, "nft_flow_offload")
+        os.unlink(guest.WITHHELD)
+        must_equal(fast.restart(node)["kernel"]["fast_path"], "flowtable", "with the modules")
+        node.agent.prefix = ("setarch", "--uname-2.6")
+        fast.restart(node)
+        check_state(node, "old_kernel", "Linux 5.14")
+        step("an old kernel gets no flowtable")
+
+
+if __name__ == "__main__":
+    check.main(test)

@@ -18,10 +18,9 @@ static void found(struct door *door)
 	door_wait(door, 100);
 }
 
-/* Over a new link each time, from the address of number `from`. */
-static enum outcome send_from(struct door *door, unsigned from, struct command command)
+/* Over a new link each time. */
+static enum outcome send_after(struct door *door, struct hello hello, struct command command)
 {
-	struct hello hello = door_hello_of(door, from);
 	const struct door_sent *reply;
 	uint32_t link;
 
@@ -38,6 +37,12 @@ static enum outcome send_from(struct door *door, unsigned from, struct command c
 	reply = door_sent(door, link, MESSAGE_REPLY);
 	REQUIRE(reply != NULL);
 	return reply->message.reply.outcome;
+}
+
+/* From the address of number `from`. */
+static enum outcome send_from(struct door *door, unsigned from, struct command command)
+{
+	return send_after(door, door_hello_of(door, from), command);
 }
 
 static enum outcome join_from(struct door *door, unsigned from, unsigned number)
@@ -98,6 +103,28 @@ static void an_address_gets_eight_names_then_one_an_hour(void)
 	door.now = instant_add_ms(door.now, COMMANDS_NAME_INTERVAL_MS);
 	CHECK_INT(join_from(&door, 2, 20), OUTCOME_OK);
 	CHECK_INT(join_from(&door, 2, 21), OUTCOME_DENIED);
+	door_done(&door);
+}
+
+static enum outcome join_from_lan(struct door *door, uint8_t high, uint8_t low, unsigned number)
+{
+	struct hello hello = door_hello_of(door, number);
+
+	hello.listen = endpoint_at((struct ip){ { 0xfd, [11] = high, [15] = low }, 16 }, 6785);
+	door_wait(door, 1000);
+	return send_after(door, hello, attach_of(number, hello.name, 0, 1, 1));
+}
+
+static void a_lan_of_ipv6_has_many_nodes_but_not_endless_names(void)
+{
+	struct door door;
+
+	found(&door);
+	for (uint8_t i = 10; i < 30; i++)
+		CHECK_INT(join_from_lan(&door, i, 0, i), OUTCOME_OK);
+	for (uint8_t i = 0; i <= QUOTA_BURST; i++)
+		CHECK_INT(join_from_lan(&door, i, 100 - i, 40u + i),
+			  i < QUOTA_BURST ? OUTCOME_OK : OUTCOME_DENIED);
 	door_done(&door);
 }
 
@@ -257,6 +284,7 @@ static void an_interrupted_command_is_dropped(void)
 
 int main(void)
 {
+	RUN(a_lan_of_ipv6_has_many_nodes_but_not_endless_names);
 	RUN(eight_commands_then_one_a_second);
 	RUN(guests_of_one_address_share_a_quota_and_only_attach);
 	RUN(an_address_gets_eight_names_then_one_an_hour);

@@ -46,13 +46,13 @@ void underlay_changed(struct core *core, const struct underlay *underlay)
 uint16_t underlay_mtu_to(const struct core *core, const struct uid *uid)
 {
 	const struct member *member = members_by_uid(&core->members, uid);
-	uint16_t learnt = 0, told;
+	uint16_t learnt = paths_mtu(core, uid), told;
 
 	if (!member || member->mtu == 0)
 		return learnt;
 	told = (uint16_t)core_tunnel_mtu(member->mtu, member->vtep_len);
-	if (told < UNDERLAY_MTU_MIN)
-		told = UNDERLAY_MTU_MIN;
+	if (told < PATH_MTU_MIN)
+		told = PATH_MTU_MIN;
 	return learnt != 0 && learnt < told ? learnt : told;
 }
 

@@ -10,8 +10,6 @@
  */
 #include "core/event.h"
 
-enum { UNDERLAY_MTU_MIN = 576 }; /* of a route; every host accepts so much (RFC 791 section 3.1) */
-
 struct core;
 
 void underlay_start(struct core *core, const struct underlay *underlay);

@@ -125,6 +125,18 @@ static bool underlay_differs(const struct rtnl_link *have, const struct want_tun
 	       have->vxlan.link != want->dev_ifindex || have->vxlan.learning;
 }
 
+/* From 1280 on the kernel gives a link IPv6 again, with the host's default settings. */
+static void change_mtu(struct kernel_pass *pass, const struct rtnl_link *have)
+{
+	const struct want_tunnel *want = &pass->kernel->want.tunnel;
+
+	mnl_attr_put_u32(put_change(pass, have, 0, DRIFT_TUNNEL, "MTU"), IFLA_MTU, want->mtu);
+	if (have->mtu < IP6_MTU_MIN && want->mtu >= IP6_MTU_MIN && host_has_ipv6())
+		rtnl_put_settings(rtnl_put_link(&pass->batch, RTM_SETLINK, have->ifindex, NULL, 0,
+						0, name_tunnel, want),
+				  TUNNEL_SETTINGS, tunnel_settings, true);
+}
+
 /* The device comes before the MTU, which it limits. With a new name or MAC, the tunnel loses its
  * neighbours. */
 static void change_tunnel(struct kernel_pass *pass, const struct rtnl_link *have)
@@ -147,10 +159,8 @@ static void change_tunnel(struct kernel_pass *pass, const struct rtnl_link *have
 		mnl_attr_put(message, IFLA_ADDRESS, sizeof(want->mac.b), want->mac.b);
 		pass->judging = false;
 	}
-	if (have->mtu != want->mtu) {
-		message = put_change(pass, have, 0, DRIFT_TUNNEL, "MTU");
-		mnl_attr_put_u32(message, IFLA_MTU, want->mtu);
-	}
+	if (have->mtu != want->mtu)
+		change_mtu(pass, have);
 	if (settings_differ(have, TUNNEL_SETTINGS, tunnel_settings))
 		rtnl_put_settings(put_change(pass, have, 0, DRIFT_SYSCTL,
 					     "forwarding or source check"),

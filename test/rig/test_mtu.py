@@ -43,6 +43,8 @@ def check_lowered_and_raised(cluster, pods):
         mtu.must_carry(a, small, 1250)
         step(f"raised; {there.must_be_unharmed()}")
     must_equal([changes(n1), changes(n2), warns_of_pods(n2)], [0, 2, False], "status")
+    must("addrgenmode eui64" not in n2.run("ip", "-d", "link", "show", "weft-vx"),
+         "the tunnel has the host's IPv6 setting since it passed 1280")
 
 
 def check_while_away(cluster, pods):
@@ -97,6 +99,8 @@ def test():
         check_while_away(cluster, pods)
         check_route_is_kept(cluster, pods)
         check_jumbo(cluster, pods)
+        must_equal([n.agent.count("kernel", "repaired") for n in cluster.nodes[1:]], [0, 0],
+                   "changes that are blamed on another program")
 
 
 if __name__ == "__main__":

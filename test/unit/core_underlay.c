@@ -42,8 +42,8 @@ static void a_peers_mtu_has_a_floor(void)
 	begin_scene(&scene);
 	CHECK_UINT(mtu_after_record(&scene, 1400), 1350);
 	CHECK_UINT(mtu_after_record(&scene, 65535), 65485);
-	CHECK_UINT(mtu_after_record(&scene, 68), UNDERLAY_MTU_MIN);
-	CHECK_UINT(mtu_after_record(&scene, 1), UNDERLAY_MTU_MIN);
+	CHECK_UINT(mtu_after_record(&scene, 68), 576);
+	CHECK_UINT(mtu_after_record(&scene, 1), 576);
 	CHECK_UINT(door_ask(&scene.door, REQUEST_STATUS, "").status->mtu, 1450);
 	CHECK_UINT(mtu_after_record(&scene, 0), 0);
 	scene.peer.body.vtep_ip = six;

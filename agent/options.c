@@ -91,14 +91,15 @@ static bool split_name(char *text, struct peer_name *ret)
 	return text_parse_word(text, ret->host, NAME_LEN_MAX, NAME_LETTERS, "", NULL) == 0;
 }
 
-/* Returns false if the text is no address. */
+/* Returns false if the text is no address. ret->host stays empty for one of no use. */
 static bool split_address(const char *text, struct peer_name *ret)
 {
-	uint8_t ip[16], ip_len;
+	struct ip ip;
 
-	if (text_parse_endpoint(text, 0, ip, &ip_len, &ret->port, NULL) < 0)
+	if (text_parse_endpoint(text, 0, ip.b, &ip.len, &ret->port, NULL) < 0)
 		return false;
-	text_ip(ret->host, ip, ip_len);
+	if (ip.len == 4 || ip_is_host(&ip))
+		text_ip(ret->host, ip.b, ip.len);
 	return true;
 }
 
@@ -119,6 +120,8 @@ static int add_peer(struct options *o, const char *text, size_t len, struct err 
 			"an address or a name, with or without a port, like 192.0.2.7 or "
 			"node1:6785",
 			shown);
+	if (!peer.host[0])
+		return text_refuse(err, "an IPv6 address that is global or unique local", shown);
 	o->peers = vec_reserve(o->peers, &o->cap_peers, o->n_peers + 1, sizeof(*o->peers));
 	o->peers[o->n_peers++] = peer;
 	return 0;

@@ -199,20 +199,18 @@ static int read_kernel(struct kernel_pass *pass, struct err *err)
 	struct kernel_have *have = &pass->have;
 	const struct rtnl_link *link;
 	int result = kernel_dump_links(&kernel->route, kernel->want.tunnel.name, have, err);
-	uint32_t mtu;
 	bool up;
 
 	if (result < 0)
 		return result;
 	link = kernel_link_indexed(have, have->tunnel);
 	up = link && (link->flags & IFF_UP);
-	mtu = link && !kernel->want.have_tunnel ? link->mtu : kernel->want.tunnel.mtu;
-	pass->judging &= have->tunnel == kernel->tunnel && mtu == kernel->tunnel_mtu &&
-			 up == kernel->tunnel_is_up &&
+	pass->judging &= have->tunnel == kernel->tunnel && up == kernel->tunnel_is_up &&
 			 have->leads_to_gateway == kernel->leads_to_gateway;
 	kernel->tunnel = have->tunnel;
 	kernel->tunnel_is_up = up;
-	kernel->tunnel_mtu = mtu;
+	kernel->tunnel_mtu = link && !kernel->want.have_tunnel ? link->mtu
+							       : kernel->want.tunnel.mtu;
 	kernel->way_out = have->way_out;
 	read_ipv6(pass, link);
 	kernel->leads_to_gateway = have->leads_to_gateway;

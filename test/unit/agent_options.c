@@ -313,6 +313,8 @@ static void addresses_of_both_families(void)
 	CHECK_STR(o.peers[0].host, "2001:db8::1");
 	CHECK(o.peers[0].port == 8 && o.peers[1].port == 0);
 	options_done(&o);
+	refused("--peer fe80::1", "",
+		"--peer: expected an IPv6 address that is global or unique local, got 'fe80::1'");
 	refused("--node-ip n1", "",
 		"--node-ip: expected an address like 192.0.2.7 or 2001:db8::7, got 'n1'");
 	refused("--advertise 192.0.2.7:80", "",

@@ -46,6 +46,35 @@ static void order_of_statements(void)
 	members_done(&members);
 }
 
+static void both_addresses_are_kept_in_any_combination(void)
+{
+	static const struct ip ips[] = { { { 0 }, 0 },
+					 { { 192, 0, 2, 1 }, 4 },
+					 { { 192, 0, 2, 2 }, 4 },
+					 { { 0xfd, [15] = 1 }, 16 },
+					 { { 0xfd, [15] = 2 }, 16 } };
+	struct members members;
+
+	members_init(&members);
+	for (uint8_t i = 0; i < 25; i++) {
+		struct member_update update = said(i, 1, 1);
+		const struct member *member;
+		struct endpoint control;
+		struct ip vtep;
+		uint32_t slot;
+
+		update.body.control = endpoint_at(ips[i / 5], 6785);
+		update.body.vtep_ip = ips[i % 5];
+		slot = members_put(&members, &update, now);
+		member = members.slots[slot];
+		control = members_control(member);
+		vtep = members_vtep(member);
+		CHECK(endpoint_eq(&control, &update.body.control) && ip_eq(&vtep, &ips[i % 5]));
+		CHECK_MEM(members_raw(&members, member, room).data, "body", 4);
+	}
+	members_done(&members);
+}
+
 static void the_greater_signature_wins(void)
 {
 	struct member_update less = said(7, 2, 6), greater = less;
@@ -155,6 +184,7 @@ static void the_control_address_is_kept(void)
 int main(void)
 {
 	RUN(order_of_statements);
+	RUN(both_addresses_are_kept_in_any_combination);
 	RUN(the_greater_signature_wins);
 	RUN(order_does_not_matter);
 	RUN(any_body_comes_back_byte_for_byte);

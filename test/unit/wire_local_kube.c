@@ -48,6 +48,7 @@ static void news_are_decoded(void)
 	one.name = (char *)"n1";
 	one.uid = (char *)"b9d5c1e2-0000-4000-8000-000000000001";
 	one.address = (char *)"192.0.2.1";
+	one.address6 = (char *)"fd00::1";
 	two.name = (char *)"n2";
 	two.gone = true;
 	kube.list = 5;
@@ -58,6 +59,7 @@ static void news_are_decoded(void)
 	REQUIRE(tell_kube(&talk, &kube) == 0);
 	CHECK_INT(talk.request.request.type, REQUEST_PLATFORM);
 	news = talk.request.request.platform;
+	CHECK_UINT(news->nodes[0].ip6[0], 0xfd);
 	CHECK(news->list == 5 && news->first && news->last);
 	REQUIRE(news->n == 2);
 	CHECK_STR(news->nodes[0].name, "n1");
@@ -91,6 +93,9 @@ static void what_is_wrong_is_named(void)
 	node.address = (char *)"2001:db8::1";
 	refused(&talk, tell_kube(&talk, &kube), "2001:db8::1");
 	node.address = (char *)"";
+	node.address6 = (char *)"192.0.2.1";
+	refused(&talk, tell_kube(&talk, &kube), "192.0.2.1");
+	node.address6 = (char *)"";
 	memset(uid, 'x', sizeof(uid));
 	uid[99] = '\0';
 	node.uid = uid;

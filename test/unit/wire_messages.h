@@ -129,6 +129,8 @@ static inline void random_member_body(struct prng *prng, struct member_body *bod
 	random_endpoint(prng, &body->control);
 	if (random_bool(prng))
 		body->vtep_ip = ip_from4(UINT32_C(0x0a000000) | (random_u32(prng) & 0xffffff));
+	else if (random_bool(prng))
+		body->vtep_ip = (struct ip){ { 0xfd, [15] = (uint8_t)random_u32(prng) }, 16 };
 	if (random_bool(prng))
 		body->node_ip = UINT32_C(0x0a200000) | (random_u32(prng) & 0xfffff);
 	body->mtu = random_u32(prng) & 0xffff;

@@ -145,7 +145,8 @@ void agent_kernel_look_at_underlay(struct agent *agent)
 	agent->kernel.news.underlay = false;
 	host_underlay(kernel_route_socket(agent->kernel.kernel), &wish, &is);
 	if (is.have == was->have && ip_eq(&is.ip, &was->ip) && is.ifindex == was->ifindex &&
-	    is.mtu == was->mtu && strcmp(is.dev, was->dev) == 0)
+	    is.mtu == was->mtu && mac_eq(&is.card, &was->card) && is.link_len == was->link_len &&
+	    strcmp(is.dev, was->dev) == 0)
 		return;
 	*was = is;
 	agent_event(agent, &(struct event){ .type = EVENT_UNDERLAY, .underlay = was });

@@ -51,6 +51,13 @@ void agent_datagram(struct agent *agent, const struct datagram *datagram)
 				     .to_ip = datagram->to_ip,
 				     .head = { head, sizeof(head) } };
 
+	if (datagram->via != VIA_ROUTE) {
+		sent.ifindex = datagram->via == VIA_LINK
+				       ? agent->underlay.ifindex
+				       : kernel_tunnel_index(agent->kernel.kernel);
+		if (sent.ifindex == 0)
+			return;
+	}
 	if (datagram->type == DATAGRAM_PROBE)
 		stamped.stamp_us = stamp_now_us();
 	sent.len = datagram_encode(&stamped, head);

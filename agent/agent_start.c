@@ -237,6 +237,7 @@ static void fill_settings(struct agent *agent)
 	settings->range = options->range;
 	settings->block_len = BLOCK_LEN;
 	settings->ipv6 = options->ipv6;
+	settings->direct = options->direct && !options->gossip_only;
 	settings->v6_prefix = options->v6_prefix;
 	settings->pid = (uint32_t)getpid();
 	settings->port = options->port;

@@ -169,6 +169,14 @@ static int set_families(struct options *o, const char *text, struct err *err)
 	return text_refuse(err, "'v4' or 'v4,v6' (pods always have IPv4, and have it first)", text);
 }
 
+static int set_direct(struct options *o, const char *text, struct err *err)
+{
+	o->direct = strcmp(text, "auto") == 0;
+	if (o->direct || strcmp(text, "never") == 0)
+		return 0;
+	return text_refuse(err, "'auto' or 'never'", text);
+}
+
 static int set_v6_prefix(struct options *o, const char *text, struct err *err)
 {
 	size_t len = strcspn(text, "/");
@@ -424,6 +432,7 @@ static const struct flag all_flags[] = {
 	  "; with --kube the Secret weft)" },
 	{ "auth", "secret|none", set_auth, "'none', for labs: any host can join (secret)" },
 	{ "range", "PREFIX", set_range, "addresses of all pods (10.32.0.0/12)" },
+	{ "direct", "auto|never", set_direct, "skip the tunnel to nodes on the same link (never)" },
 	{ "families", "v4|v4,v6", set_families, "the addresses that each pod gets (v4)" },
 	{ "v6-prefix", "PREFIX", set_v6_prefix,
 	  "the /48 of pods' IPv6 (the cluster's, a random ULA)" },
@@ -507,6 +516,11 @@ static int check_whole(struct options *o, const char *hostname, struct err *err)
 		return err_refuse(
 			err, EINVAL,
 			"--v6-prefix without IPv6: add --families v4,v6, or remove the prefix");
+	if (o->direct && o->allow_overlap)
+		return err_refuse(
+			err, EINVAL,
+			"--direct=auto and --allow-overlap: other hosts' packets would look "
+			"like forged ones; remove one of the two");
 	if (o->kube && o->init)
 		return err_refuse(
 			err, EINVAL,

@@ -38,6 +38,7 @@ struct options {
 	struct peer_name *peers;               /* owned */
 	char peers_file[OPTIONS_PATH_MAX + 1]; /* empty: none */
 	struct prefix range;
+	bool direct;
 	bool ipv6;                 /* --families has it */
 	struct prefix48 v6_prefix; /* none: not given */
 	uint32_t blocks;           /* of the first grant */

@@ -39,7 +39,8 @@ static void put_path(struct table *table, const Weft__Local__Peer *peer)
 	if (!*peer->path || strcmp(peer->path, "not measured") == 0)
 		table_cell(table, "-");
 	else
-		table_cell(table, "%s %s", peer->path, show_age(age, peer->path_since_ms));
+		table_cell(table, "%s %s%s", peer->path, show_age(age, peer->path_since_ms),
+			   peer->direct ? ", direct" : "");
 	if (!peer->rtt_us)
 		table_cell(table, "-");
 	else if (peer->rtt_us < 10000)
@@ -111,6 +112,7 @@ static void print_peers_json(const Weft__Local__Status *status)
 		json_u64(item, "epoch", peer->epoch);
 		json_u64(item, "incarnation", peer->incarnation);
 		json_u64(item, "blocks", peer->blocks);
+		cJSON_AddBoolToObject(item, "direct", peer->direct);
 		cJSON_AddBoolToObject(item, "ipv6", peer->ipv6);
 		for (size_t f = 0; f < peer->n_facts; f++)
 			json_text(item, peer->facts[f]->name, peer->facts[f]->value);
@@ -148,6 +150,6 @@ const struct verb verb_peers = {
 		"\"torn in\" (this node does not hear the peer), \"torn out\" (the reverse),\n"
 		"\"torn\" (both), or \"silent\" (no answer, but its agent may just be away). RTT\n"
 		"is the round trip from agent to agent. Above 100 peers, only a changing sample\n"
-		"has a PATH.\n",
+		"has a PATH. \"direct\" means without the tunnel (weftd --direct).\n",
 	.run = run_peers,
 };

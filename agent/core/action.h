@@ -138,6 +138,8 @@ struct answer {
 
 /* ---- the kernel state we want */
 
+enum { WAY_METRIC_STEP = 32 }; /* a run's metric is a multiple of this, plus its length */
+
 /* A peer, or one aligned run of its blocks. */
 struct want_way {
 	uint32_t number; /* small, and no other's until the ways change */
@@ -147,6 +149,8 @@ struct want_way {
 	 * more. Routes inside its runs over its hop then stay, with the entries that they need. */
 	struct ip dst;
 	uint16_t mtu;      /* no larger packet reaches it; 0: not known */
+	struct mac card;   /* of its device on our link; zero: it has only the tunnel */
+	bool direct;       /* its packets go there; else that route serves probes only */
 	struct prefix run; /* length 0: this is the peer itself */
 	uint32_t metric;   /* of the run's route */
 };
@@ -211,8 +215,9 @@ struct forward {
 	struct prefix48 prefix6; /* every address and route has an IPv6 twin; or none */
 	bool masquerade, masquerade_nodes;
 	bool open_forward;
-	bool fast_path; /* if the kernel has one */
-	uint16_t port;  /* TCP of peers; the tunnel's is its own */
+	bool fast_path;                    /* if the kernel has one */
+	bool accepts_direct, sends_direct; /* over the underlay's device */
+	uint16_t port;                     /* TCP of peers; the tunnel's is its own */
 	size_t n_unreachable;
 	struct prefix unreachable[OWN_BLOCKS_MAX + 1];
 	size_t n_pods;

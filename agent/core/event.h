@@ -36,6 +36,7 @@
  *   record       what /run keeps of a pod: (container id, interface) -> address
  *   wire         make a pod's veth, address and routes
  *   tunnel       the VXLAN device weft-vx
+ *   direct       a route to a peer over the link that both share, without the tunnel
  *   underlay     the network that carries it
  *   node address an address in the range for the node itself: offset 1 of its earliest block
  *   want, have   what the kernel should hold, what it holds
@@ -95,6 +96,7 @@ struct settings {
 	struct facts facts;
 	uint32_t feature_level; /* the highest that this agent can follow */
 	struct prefix range;
+	bool direct;               /* --direct=auto */
 	bool ipv6;                 /* --families v4,v6 */
 	struct prefix48 v6_prefix; /* none: whichever the cluster has */
 	uint8_t block_len;
@@ -145,6 +147,8 @@ struct underlay {
 	uint32_t ifindex;
 	char dev[IFNAME_LEN_MAX + 1];
 	uint32_t mtu;
+	struct mac card;             /* of the device; zero: it has no Ethernet, or there is NAT */
+	uint8_t link_len;            /* of the prefix that `ip` has on it */
 	char text[TEXT_LEN_MAX + 1]; /* why this one */
 };
 
@@ -153,6 +157,8 @@ struct start {
 	struct peer_cache cache;
 	struct host_ends host_ends;
 	struct underlay underlay;
+	size_t n_direct;
+	const uint32_t *direct; /* first addresses of the direct routes that are in use */
 	bool store_lost[STORE_FILE_COUNT]; /* unusable, not merely absent: treated as lost, and
 					      logged as an error */
 };

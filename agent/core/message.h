@@ -105,9 +105,13 @@ enum { DATAGRAM_SIZE_MIN = 72 }; /* with the headers of IPv4 and UDP */
 
 enum datagram_type { DATAGRAM_PROBE = 1, DATAGRAM_ANSWER = 2, DATAGRAM_BEACON = 3 };
 
+/* ROUTE: as pods' packets go. The others name the device (direct.h). The protocol's numbers. */
+enum datagram_via { VIA_ROUTE, VIA_LINK, VIA_TUNNEL, DATAGRAM_VIAS };
+
 /* Travels by UDP between node addresses, not over a link. */
 struct datagram {
 	enum datagram_type type;
+	enum datagram_via via;
 	uint32_t from_ip, to_ip;
 	struct uid sender;
 	uint64_t key;      /* the nonce in the receiver's record: no pod knows it */
@@ -160,6 +164,7 @@ struct member_body {
 	uint32_t feature_level;
 	struct key_ids keys; /* of its secret */
 	bool takes;          /* the ledger of a lost keeper (protocol.md 3.8) */
+	struct mac card;     /* it wants direct routes to this MAC; zero: none */
 	bool ipv6;           /* it serves the ledger's IPv6 prefix */
 	bool answers_probes;
 	struct facts facts;

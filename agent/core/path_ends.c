@@ -31,6 +31,14 @@ bool path_ends_find(const struct core *core, const struct uid *uid, struct path_
 	return body.answers_probes && core_owns_address(core, uid, body.node_ip);
 }
 
+bool path_ends_of_datagram(const struct core *core, const struct datagram *datagram,
+			   struct path_ends *ret)
+{
+	return datagram->key == core->settings.nonce &&
+	       path_ends_find(core, &datagram->sender, ret) && datagram->from_ip == ret->peer_ip &&
+	       datagram->to_ip == ret->own_ip;
+}
+
 uint64_t path_ends_hash(const struct core *core, const struct path_ends *ends)
 {
 	return (core->settings.nonce ^ ends->own_ip) + (ends->peer_key ^ ends->peer_ip);

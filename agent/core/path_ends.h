@@ -14,6 +14,9 @@ struct core;
 
 /* False: one of the two has no node address or answers no probes, or no tunnel joins them. */
 bool path_ends_find(const struct core *core, const struct uid *uid, struct path_ends *ret);
+/* False: the datagram is not for this process, or not from the node that it names. */
+bool path_ends_of_datagram(const struct core *core, const struct datagram *datagram,
+			   struct path_ends *ret);
 /* The same on both nodes, if each knows the other's process and address. */
 uint64_t path_ends_hash(const struct core *core, const struct path_ends *ends);
 /* Of our probes to this peer. No other node can compute it. */

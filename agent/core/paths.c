@@ -363,9 +363,7 @@ void paths_datagram(struct core *core, const struct datagram *datagram)
 	struct path *path = paths_find(&core->paths, &datagram->sender);
 	struct path_ends ends;
 
-	if (datagram->key != core->settings.nonce ||
-	    !path_ends_find(core, &datagram->sender, &ends) || datagram->from_ip != ends.peer_ip ||
-	    datagram->to_ip != ends.own_ip)
+	if (!path_ends_of_datagram(core, datagram, &ends))
 		return;
 	if (datagram->type == DATAGRAM_PROBE)
 		answer_probe(core, &ends, datagram);

@@ -71,6 +71,20 @@ static void show_path(const struct core *core, const struct path *path, struct s
 	peer->path_mtu = path->mtu ? path->mtu : path->full;
 }
 
+static void show_direct(struct core *core, const struct member_body *body, struct status_peer *peer)
+{
+	const struct direct_peer *direct = direct_find(&core->direct, &peer->uid);
+
+	peer->direct = direct && direct->on;
+	if (!core->settings.direct || peer->direct || *peer->why)
+		return;
+	if (direct)
+		peer->why = "no direct route yet: it needs answers without the tunnel; rp_filter=1 "
+			    "or a cloud's address check drops them";
+	else if (mac_is_zero(&body->card))
+		peer->why = "no direct route: it has --direct=never, NAT or no Ethernet";
+}
+
 static void show_member(struct core *core, const struct member *member, struct status_peer *peer)
 {
 	const struct link *up = links_up_with(&core->links, &member->uid);
@@ -85,6 +99,7 @@ static void show_member(struct core *core, const struct member *member, struct s
 	if (!up && links_count(&core->links, LINK_UP, true) < LINK_DIALLED_WANTED)
 		peer->why = "no link: retrying every few seconds; its routes stay";
 	show_liveness(core, member, peer);
+	show_direct(core, &body, peer);
 	show_path(core, paths_find(&core->paths, &member->uid), peer);
 }
 

@@ -18,7 +18,7 @@ struct status_peer {
 	struct endpoint endpoint;
 	struct ip vtep_ip;
 	uint32_t node_ip, mtu, n_blocks;
-	bool ipv6;
+	bool ipv6, direct;
 	uint64_t epoch;
 	struct mac vtep_mac;
 	uint64_t since_ms, incarnation;

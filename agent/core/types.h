@@ -176,6 +176,16 @@ static inline struct mac uid_mac(const struct uid *uid)
 	return mac;
 }
 
+static inline bool mac_eq(const struct mac *a, const struct mac *b)
+{
+	return memcmp(a->b, b->b, sizeof(a->b)) == 0;
+}
+
+static inline bool mac_is_zero(const struct mac *a)
+{
+	return mac_eq(a, &(struct mac){ 0 });
+}
+
 static inline bool uuid_eq(const struct uuid *a, const struct uuid *b)
 {
 	return memcmp(a->b, b->b, sizeof(a->b)) == 0;
@@ -240,6 +250,14 @@ static inline int ip_cmp(const struct ip *a, const struct ip *b)
 static inline bool ip_eq(const struct ip *a, const struct ip *b)
 {
 	return ip_cmp(a, b) == 0;
+}
+
+static inline bool ip_prefix_has(struct ip_prefix prefix, const struct ip *ip)
+{
+	size_t whole = prefix.len / 8, bits = prefix.len % 8;
+
+	return prefix.ip.len == ip->len && memcmp(prefix.ip.b, ip->b, whole) == 0 &&
+	       (bits == 0 || (prefix.ip.b[whole] ^ ip->b[whole]) >> (8 - bits) == 0);
 }
 
 static inline struct ip_prefix ip_prefix_from4(struct prefix prefix)

@@ -37,6 +37,7 @@ void underlay_changed(struct core *core, const struct underlay *underlay)
 		core->underlay_len = underlay->ip.len;
 		forward_family_changed(core);
 	}
+	direct_underlay_changed(core);
 	dial_at_once(core);
 	gossip_self_changed(core);
 	forward_node_changed(core);

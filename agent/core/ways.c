@@ -81,6 +81,8 @@ static bool describe_way(const struct ways *ways, const struct way *way, struct 
 				  .hop = HOPS | way->hop,
 				  .mac = uid_mac(&way->uid),
 				  .dst = way->dst,
+				  .card = way->card,
+				  .direct = way->direct,
 				  .mtu = way->mtu };
 	return true;
 }
@@ -99,7 +101,7 @@ static bool describe_run(const struct ways *ways, uint32_t block, struct want_wa
 	ret->number = (uint32_t)ways->n + first;
 	ret->run = (struct prefix){ .ip = ways->range.ip + first * BLOCK_SIZE,
 				    .len = (uint8_t)(BLOCK_LEN - __builtin_ctz(run)) };
-	ret->metric = (first + 1) * 32 + ret->run.len;
+	ret->metric = (first + 1) * WAY_METRIC_STEP + ret->run.len;
 	return true;
 }
 
@@ -334,6 +336,19 @@ void ways_set_mtu(struct ways *ways, const struct uid *uid, uint16_t mtu)
 	note_way(ways, way, false);
 }
 
+void ways_set_direct(struct ways *ways, const struct uid *uid, struct mac card, bool direct)
+{
+	struct way *way = find_way(ways, uid);
+
+	assert(way);
+	if (mac_eq(&way->card, &card) && way->direct == direct)
+		return;
+	note_way(ways, way, true);
+	way->card = card;
+	way->direct = direct;
+	note_way(ways, way, false);
+}
+
 void ways_remove_peer(struct ways *ways, const struct uid *uid)
 {
 	const struct way *way = find_way(ways, uid);
@@ -387,7 +402,8 @@ uint32_t ways_first_own(const struct ways *ways)
 static bool way_equal(const struct way *a, const struct way *b)
 {
 	return uid_eq(&a->uid, &b->uid) && ip_eq(&a->dst, &b->dst) && a->mtu == b->mtu &&
-	       a->hop == b->hop && a->first == b->first;
+	       mac_eq(&a->card, &b->card) && a->direct == b->direct && a->hop == b->hop &&
+	       a->first == b->first;
 }
 
 bool ways_equal(const struct ways *a, const struct ways *b)

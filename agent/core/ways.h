@@ -11,7 +11,9 @@ enum { WAYS_NO_BLOCK = UINT16_MAX, WAYS_CHANGES_MAX = 2048 };
 
 struct way {
 	struct uid uid;
-	struct ip dst;  /* its underlay address; none: not known, the kernel may know more */
+	struct ip dst; /* its underlay address; none: not known, the kernel may know more */
+	bool direct;   /* as in struct want_way, like `card` */
+	struct mac card;
 	uint16_t hop;   /* the last 16 bits of its next hop, never 0 */
 	uint16_t first; /* of its blocks, the lowest */
 	uint16_t mtu;   /* as in want_way */
@@ -40,6 +42,7 @@ void ways_done(struct ways *ways);
 void ways_set_peer(struct ways *ways, const struct uid *uid, struct ip dst);
 /* Of a peer that was added. */
 void ways_set_mtu(struct ways *ways, const struct uid *uid, uint16_t mtu);
+void ways_set_direct(struct ways *ways, const struct uid *uid, struct mac card, bool direct);
 /* Reads all peers: one of them may have wanted the next hop that becomes free. */
 void ways_remove_peer(struct ways *ways, const struct uid *uid);
 /* An owner that is NULL, or no peer, is none. */

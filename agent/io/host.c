@@ -195,7 +195,10 @@ static bool choose_address(struct choice *choice, const struct rtnl_address *add
 				  .ip = address->ip,
 				  .advertised = choice->wish->advertise,
 				  .ifindex = link->ifindex,
-				  .mtu = link->mtu };
+				  .mtu = link->mtu,
+				  .link_len = address->len };
+	if (link->hardware == ARPHRD_ETHER && ret->advertised.len == 0)
+		ret->card = link->mac;
 	if (ret->ip.len == 16 && link->mtu6 > 0 && link->mtu6 < link->mtu)
 		ret->mtu = link->mtu6;
 	memcpy(ret->dev, link->name, sizeof(ret->dev));

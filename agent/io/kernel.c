@@ -389,6 +389,11 @@ uint32_t kernel_sent(const struct kernel *kernel)
 	return kernel->sent;
 }
 
+uint32_t kernel_tunnel_index(const struct kernel *kernel)
+{
+	return kernel->tunnel;
+}
+
 struct netlink *kernel_route_socket(struct kernel *kernel)
 {
 	return &kernel->route;

@@ -136,6 +136,13 @@ static bool spare_item(struct kernel_have *have, const struct kernel_item *item)
 		bitmap_set(hops, way.hop & UINT16_MAX);
 		return true;
 	}
+	if (item->neigh.protocol == RTNL_PROTOCOL_WEFT) {
+		have->cards = vec_reserve(have->cards, &have->cap_cards, have->n_cards + 1,
+					  sizeof(*have->cards));
+		have->cards[have->n_cards++] = item->neigh.mac;
+		bitmap_set(hops, way.hop & UINT16_MAX);
+		return true;
+	}
 	if (!bitmap_test(hops, way.hop & UINT16_MAX) ||
 	    memcmp(&item->neigh.mac, &way.mac, sizeof(way.mac)) != 0)
 		return false;
@@ -153,7 +160,8 @@ static bool keep_item(struct kernel_have *have, const struct kernel_item *item)
 {
 	const struct kernel *kernel = have->expected;
 
-	if (have->tunnel == 0 || kernel_item_link(item) != have->tunnel)
+	if (have->tunnel == 0 ||
+	    (kernel_item_link(item) != have->tunnel && !kernel_direct_may_stay(kernel, item)))
 		return false;
 	if (item->kind == KERNEL_ADDRESSES)
 		return kernel->want.node_ip == 0 && !kernel->want.node_ip_lost;
@@ -219,7 +227,8 @@ static void take_item(void *arg, const struct nlmsghdr *message)
 		/* The kernel creates these by itself: a wanted entry simply replaces them. */
 		if (have->expected)
 			kernel_pods_learn(&have->expected->pods, &item.neigh);
-	} else if (item.kind == KERNEL_ROUTES || kernel_is_ours(have, kernel_item_link(&item))) {
+	} else if (item.kind == KERNEL_ROUTES || kernel_is_ours(have, kernel_item_link(&item)) ||
+		   (item.kind == KERNEL_NEIGHS && item.neigh.protocol == RTNL_PROTOCOL_WEFT)) {
 		note_item(have, &item);
 	}
 }
@@ -234,6 +243,8 @@ static void forget_kind(void *arg)
 	bitmap_done(&have->as_wanted[have->reading]);
 	if (have->reading == KERNEL_FDB)
 		have->n_spared = 0;
+	if (have->reading == KERNEL_NEIGHS)
+		have->n_cards = 0;
 }
 
 static int dump_kind(struct netlink *nl, struct kernel_have *have, enum kernel_kind kind,
@@ -283,6 +294,7 @@ void kernel_have_done(struct kernel_have *have)
 	free(have->links);
 	free(have->ours);
 	free(have->spared);
+	free(have->cards);
 	kernel_state_done(&have->state);
 	*have = (struct kernel_have){ 0 };
 }

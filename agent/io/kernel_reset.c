@@ -160,6 +160,11 @@ static struct census take_census(const struct kernel_have *have, struct netlink_
 			put_link(batch, &have->links[i]);
 	}
 	for (size_t i = 0; i < have->state.n; i++) {
+		const struct rtnl_neigh *neigh = &have->state.items[i].neigh;
+
+		if (batch && have->state.items[i].kind == KERNEL_NEIGHS && neigh->protocol)
+			rtnl_put_neigh(batch, RTM_DELNEIGH, neigh, netlink_name_text,
+				       "the neighbour of a direct route");
 		if (have->state.items[i].kind != KERNEL_ROUTES)
 			continue;
 		census.routes++;

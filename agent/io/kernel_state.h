@@ -115,6 +115,14 @@ bool kernel_way_of(const struct kernel *kernel, const struct kernel_item *key,
 struct prefix kernel_dst4(const struct kernel *kernel, const struct rtnl_route *route);
 bool kernel_in_range(const struct kernel *kernel, const struct rtnl_route *route);
 
+/* ---- direct routes (kernel_direct.c) */
+
+/* The underlay's device, if peers may send to it without the tunnel; else 0. */
+uint32_t kernel_direct_card(const struct kernel *kernel);
+uint32_t kernel_direct_metric(const struct want_way *way);
+/* May this item on the card stay while its peer is not heard of? */
+bool kernel_direct_may_stay(const struct kernel *kernel, const struct kernel_item *item);
+
 /* ---- what is there */
 
 struct kernel_have {
@@ -131,7 +139,9 @@ struct kernel_have {
 	struct bitmap as_wanted[KERNEL_KINDS];
 	enum kernel_kind reading;
 	size_t n_spared, cap_spared;
-	struct ip *spared;    /* addresses of peers whose entries stay */
+	struct ip *spared; /* addresses of peers whose entries stay */
+	size_t n_cards, cap_cards;
+	struct mac *cards;    /* and their MACs on our link */
 	struct err shadowing; /* names a foreign route that wins against ours; or code 0 */
 };
 

@@ -24,6 +24,7 @@ void kernel_table_note_ways(struct kernel *kernel, size_t n, const struct way_ch
 
 		if (way->run.len || !way->dst.len)
 			continue;
+		nft_want_card(kernel->nft, &way->card, !changes[i].before);
 		if (changes[i].before)
 			note_left(kernel, way);
 		else
@@ -40,8 +41,12 @@ void kernel_table_want_all(struct kernel_pass *pass)
 	nft_want(kernel->nft, &kernel->want);
 	nft_forget_members(kernel->nft);
 	for (size_t cursor = 0; ways->next(ways->ways, &cursor, &way) && !way.run.len;)
-		if (way.dst.len)
+		if (way.dst.len) {
 			nft_want_member(kernel->nft, way.dst, true);
+			nft_want_card(kernel->nft, &way.card, true);
+		}
+	for (size_t i = 0; i < pass->have.n_cards; i++)
+		nft_want_card(kernel->nft, &pass->have.cards[i], true);
 	for (size_t i = 0; i < pass->have.n_spared; i++)
 		nft_want_member(kernel->nft, pass->have.spared[i], true);
 	nft_forget_pods(kernel->nft);

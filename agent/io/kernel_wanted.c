@@ -164,6 +164,30 @@ void kernel_wanted_of_node(const struct kernel *kernel, kernel_visit visit, void
 	}
 }
 
+/* Like the tunnel's, with the peer's card in place of its tunnel. Pods keep the tunnel's MTU. */
+static void give_direct(const struct kernel *kernel, const struct want_way *way, struct giving *to)
+{
+	uint32_t card = kernel_direct_card(kernel), mtu = route_mtu(kernel, way);
+
+	if (card == 0 || mac_is_zero(&way->card))
+		return;
+	if (way->run.len)
+		give_route(to, (struct rtnl_route){ .dst = ip_prefix_from4(way->run),
+						    .metric = kernel_direct_metric(way),
+						    .oif = card,
+						    .via = ip_from4(way->hop),
+						    .src = source_of(kernel),
+						    .mtu = mtu ? mtu : kernel->tunnel_mtu,
+						    .onlink = true });
+	else
+		give_neigh(to, (struct rtnl_neigh){ .family = AF_INET,
+						    .state = NUD_PERMANENT,
+						    .protocol = RTNL_PROTOCOL_WEFT,
+						    .ifindex = card,
+						    .ip = ip_from4(way->hop),
+						    .mac = way->card });
+}
+
 void kernel_wanted_of_way(const struct kernel *kernel, const struct want_way *way,
 			  kernel_visit visit, void *arg)
 {
@@ -171,6 +195,7 @@ void kernel_wanted_of_way(const struct kernel *kernel, const struct want_way *wa
 
 	if (!way->dst.len || !kernel->tunnel_is_up)
 		return;
+	give_direct(kernel, way, &to);
 	give_way6(&to, kernel, way);
 	if (way->run.len) {
 		give_route(&to, (struct rtnl_route){ .dst = ip_prefix_from4(way->run),

@@ -112,8 +112,15 @@ void nft_want_member(struct nft *nft, struct ip ip, bool wanted)
 	nft_elements_want(&nft->sets[ip.len == 16 ? NFT_MEMBERS6 : NFT_MEMBERS], ip.b, wanted);
 }
 
+void nft_want_card(struct nft *nft, const struct mac *card, bool wanted)
+{
+	if (!mac_is_zero(card))
+		nft_elements_want(&nft->sets[NFT_CARDS], card->b, wanted);
+}
+
 void nft_forget_members(struct nft *nft)
 {
+	nft_elements_want_none(&nft->sets[NFT_CARDS]);
 	nft_elements_want_none(&nft->sets[NFT_MEMBERS]);
 	nft_elements_want_none(&nft->sets[NFT_MEMBERS6]);
 }

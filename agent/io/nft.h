@@ -43,7 +43,9 @@ void nft_want(struct nft *nft, const struct forward *forward);
 
 /* An address that may use the tunnel. While the peers are not known, no address is removed. */
 void nft_want_member(struct nft *nft, struct ip ip, bool wanted);
-void nft_forget_members(struct nft *nft);
+/* Likewise a MAC that may send pods' packets without the tunnel; zero is ignored. */
+void nft_want_card(struct nft *nft, const struct mac *card, bool wanted);
+void nft_forget_members(struct nft *nft); /* and cards */
 
 /* A host end and the address that it may send from. */
 void nft_want_pod(struct nft *nft, const char *host_if, uint32_t ip, bool wanted);

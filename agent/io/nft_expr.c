@@ -260,3 +260,40 @@ void nft_match_ip(struct nftnl_rule *rule, uint32_t field, const struct ip *ip)
 	nft_load_ip(rule, field, ip->len);
 	nft_compare(rule, NFT_CMP_EQ, ip->b, ip->len);
 }
+
+void nft_match_meta_u32(struct nftnl_rule *rule, uint32_t key, uint32_t value)
+{
+	nft_load_meta(rule, key, NFT_REG_1);
+	nft_compare(rule, NFT_CMP_EQ, &value, sizeof(value));
+}
+
+void nft_match_syn(struct nftnl_rule *rule)
+{
+	uint8_t syn = 2, syn_rst = 2 | 4;
+
+	nft_match_meta_u8(rule, NFT_META_L4PROTO, NFT_CMP_EQ, IPPROTO_TCP);
+	nft_load_payload(rule, NFT_PAYLOAD_TRANSPORT_HEADER, TCP_FLAGS, 1, NFT_REG_1);
+	nft_mask(rule, &syn_rst, 1);
+	nft_compare(rule, NFT_CMP_EQ, &syn, 1);
+}
+
+void nft_clamp_mss(struct nftnl_rule *rule)
+{
+	struct nftnl_expr *expr;
+
+	expr = nft_add_expr(rule, "rt");
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_RT_KEY, NFT_RT_TCPMSS);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_RT_DREG, NFT_REG_1);
+	expr = nft_add_expr(rule, "byteorder");
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_BYTEORDER_SREG, NFT_REG_1);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_BYTEORDER_DREG, NFT_REG_1);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_BYTEORDER_OP, NFT_BYTEORDER_HTON);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_BYTEORDER_LEN, 2);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_BYTEORDER_SIZE, 2);
+	expr = nft_add_expr(rule, "exthdr");
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_EXTHDR_SREG, NFT_REG_1);
+	nftnl_expr_set_u8(expr, NFTNL_EXPR_EXTHDR_TYPE, 2); /* maximum segment size, RFC 9293 3.2 */
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_EXTHDR_OFFSET, 2);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_EXTHDR_LEN, 2);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_EXTHDR_OP, NFT_EXTHDR_OP_TCPOPT);
+}

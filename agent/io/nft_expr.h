@@ -13,6 +13,8 @@
 enum { IP6_SADDR = 8, IP6_DADDR = 24 };
 enum { IP_SADDR = 12, IP_DADDR = 16, DPORT = 2, TCP_FLAGS = 13 }; /* DPORT: TCP's and UDP's */
 
+enum { ETHER_SADDR = 6 };
+
 /* Parts that a kernel may lack. A rule that uses a missing part is left out. */
 enum nft_part { NFT_PART_FLOWTABLE, NFT_PART_CONNTRACK, NFT_PART_NAT, NFT_PART_FIB, NFT_PARTS };
 
@@ -59,3 +61,7 @@ void nft_match_prefix(struct nftnl_rule *rule, uint32_t field, uint32_t op,
 /* Matches the family of this length, and loads the address. field: IP_SADDR or IP_DADDR. */
 void nft_load_ip(struct nftnl_rule *rule, uint32_t field, uint8_t len);
 void nft_match_ip(struct nftnl_rule *rule, uint32_t field, const struct ip *ip);
+void nft_match_meta_u32(struct nftnl_rule *rule, uint32_t key, uint32_t value);
+void nft_match_syn(struct nftnl_rule *rule);
+/* Lowers the segment size of a SYN to what its route carries. */
+void nft_clamp_mss(struct nftnl_rule *rule);

@@ -4,6 +4,7 @@
 #include <netinet/in.h> /* before the kernel's own */
 #include <netinet/icmp6.h>
 #include <libmnl/libmnl.h>
+#include <net/if_arp.h>
 #include <libnftnl/expr.h>
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_conntrack_common.h>
@@ -39,11 +40,18 @@ void nft_settings_fill(struct nft_settings *settings, const struct forward *forw
 	settings->open_forward = forward->open_forward;
 	settings->peers_known = forward->peers_known;
 	settings->flowtable = forward->fast_path && nft_offload_is_safe();
+	settings->card = forward->accepts_direct ? forward->tunnel.dev_ifindex : 0;
+}
+
+static bool has_card(const struct nft_settings *settings)
+{
+	return settings->card != 0;
 }
 
 const struct nft_set_kind nft_sets[NFT_SETS] = {
 	[NFT_MEMBERS] = { "members", TYPE_IPADDR, 4, ORDER_NETWORK, NFT_EXTRA_WAITS, NULL },
 	[NFT_MEMBERS6] = { "members6", TYPE_IP6ADDR, 16, ORDER_NETWORK, NFT_EXTRA_WAITS, NULL },
+	[NFT_CARDS] = { "cards", TYPE_ETHER, 6, ORDER_NETWORK, NFT_EXTRA_WAITS, has_card },
 	[NFT_PODS] = { "pods", TYPE_IFNAME << TYPE_BITS | TYPE_IPADDR, 20, ORDER_MIXED,
 		       NFT_EXTRA_REMOVED, NULL },
 	[NFT_OPENED] = { "opened", TYPE_IFNAME, 16, ORDER_HOST, NFT_EXTRA_ADOPTED, NULL },
@@ -334,6 +342,42 @@ static bool drop_not_member6(struct nftnl_rule *rule, const struct nft_settings 
 	return settings->port != 0;
 }
 
+static bool drop_as_forged(struct nftnl_rule *rule, const struct nft_settings *settings)
+{
+	if (!settings->masquerade || !settings->masquerade_nodes)
+		nft_match_translated(rule, NFT_CMP_EQ, IPS_DST_NAT);
+	drop_counted(rule, DROP_FORGED);
+	return true;
+}
+
+/* From pod to pod over the underlay's device. False: there are no direct routes. */
+static bool match_direct(struct nftnl_rule *rule, const struct nft_settings *settings)
+{
+	nft_match_prefix(rule, IP_SADDR, NFT_CMP_EQ, settings->range);
+	nft_match_meta_u32(rule, NFT_META_IIF, settings->card);
+	nft_match_prefix(rule, IP_DADDR, NFT_CMP_EQ, settings->range);
+	return has_card(settings);
+}
+
+static bool accept_direct(struct nftnl_rule *rule, const struct nft_settings *settings)
+{
+	uint16_t ether = ARPHRD_ETHER;
+	bool wanted = match_direct(rule, settings);
+
+	nft_load_meta(rule, NFT_META_IIFTYPE, NFT_REG_1);
+	nft_compare(rule, NFT_CMP_EQ, &ether, sizeof(ether));
+	nft_load_payload(rule, NFT_PAYLOAD_LL_HEADER, ETHER_SADDR, sizeof(struct mac), NFT_REG_1);
+	nft_look_up(rule, nft_sets[NFT_CARDS].name, false);
+	nft_verdict(rule, NF_ACCEPT, NULL);
+	return wanted;
+}
+
+/* With a direct route the way back uses that device, so drop_forged() lets any host there pass. */
+static bool drop_not_direct(struct nftnl_rule *rule, const struct nft_settings *settings)
+{
+	return match_direct(rule, settings) && drop_as_forged(rule, settings);
+}
+
 /* A packet that claims to go from pod to pod. A foreign network inside the range (--allow-overlap)
  * uses the device of its own route. Without masquerading, pods also reach other nodes' Services
  * this way, and there nothing tells the two apart. */
@@ -343,39 +387,25 @@ static bool drop_forged(struct nftnl_rule *rule, const struct nft_settings *sett
 	nft_match_beside(rule, NFT_META_IIFNAME, settings->tunnel);
 	nft_match_prefix(rule, IP_DADDR, NFT_CMP_EQ, settings->range);
 	nft_match_off_way(rule);
-	if (!settings->masquerade || !settings->masquerade_nodes)
-		nft_match_translated(rule, NFT_CMP_EQ, IPS_DST_NAT);
-	drop_counted(rule, DROP_FORGED);
+	return drop_as_forged(rule, settings);
+}
+
+/* Only towards a peer: the sending node has clamped packets that come from one. */
+static bool clamp(struct nftnl_rule *rule, const struct nft_settings *settings)
+{
+	nft_match_syn(rule);
+	nft_match_link(rule, NFT_META_OIFNAME, NFT_CMP_EQ, settings->tunnel);
+	nft_clamp_mss(rule);
 	return true;
 }
 
-/* Only towards the tunnel: the sending node has clamped packets that come from it. */
-static bool clamp(struct nftnl_rule *rule, const struct nft_settings *settings)
+static bool clamp_direct(struct nftnl_rule *rule, const struct nft_settings *settings)
 {
-	uint8_t syn = 2, syn_rst = 2 | 4;
-	struct nftnl_expr *expr;
-
-	nft_match_meta_u8(rule, NFT_META_L4PROTO, NFT_CMP_EQ, IPPROTO_TCP);
-	nft_load_payload(rule, NFT_PAYLOAD_TRANSPORT_HEADER, TCP_FLAGS, 1, NFT_REG_1);
-	nft_mask(rule, &syn_rst, 1);
-	nft_compare(rule, NFT_CMP_EQ, &syn, 1);
-	nft_match_link(rule, NFT_META_OIFNAME, NFT_CMP_EQ, settings->tunnel);
-	expr = nft_add_expr(rule, "rt");
-	nftnl_expr_set_u32(expr, NFTNL_EXPR_RT_KEY, NFT_RT_TCPMSS);
-	nftnl_expr_set_u32(expr, NFTNL_EXPR_RT_DREG, NFT_REG_1);
-	expr = nft_add_expr(rule, "byteorder");
-	nftnl_expr_set_u32(expr, NFTNL_EXPR_BYTEORDER_SREG, NFT_REG_1);
-	nftnl_expr_set_u32(expr, NFTNL_EXPR_BYTEORDER_DREG, NFT_REG_1);
-	nftnl_expr_set_u32(expr, NFTNL_EXPR_BYTEORDER_OP, NFT_BYTEORDER_HTON);
-	nftnl_expr_set_u32(expr, NFTNL_EXPR_BYTEORDER_LEN, 2);
-	nftnl_expr_set_u32(expr, NFTNL_EXPR_BYTEORDER_SIZE, 2);
-	expr = nft_add_expr(rule, "exthdr");
-	nftnl_expr_set_u32(expr, NFTNL_EXPR_EXTHDR_SREG, NFT_REG_1);
-	nftnl_expr_set_u8(expr, NFTNL_EXPR_EXTHDR_TYPE, 2); /* maximum segment size, RFC 9293 3.2 */
-	nftnl_expr_set_u32(expr, NFTNL_EXPR_EXTHDR_OFFSET, 2);
-	nftnl_expr_set_u32(expr, NFTNL_EXPR_EXTHDR_LEN, 2);
-	nftnl_expr_set_u32(expr, NFTNL_EXPR_EXTHDR_OP, NFT_EXTHDR_OP_TCPOPT);
-	return true;
+	nft_match_syn(rule);
+	nft_match_meta_u32(rule, NFT_META_OIF, settings->card);
+	nft_match_prefix(rule, IP_DADDR, NFT_CMP_EQ, settings->range);
+	nft_clamp_mss(rule);
+	return has_card(settings);
 }
 
 static bool leave_inside(struct nftnl_rule *rule, const struct nft_settings *settings)
@@ -446,6 +476,8 @@ static const struct {
 	{ "prerouting", "packets from pods", jump_from_pods },
 	{ "prerouting", "tunnel packets need no conntrack", untrack_in },
 	{ "prerouting", "127.0.0.0/8 never comes from outside", drop_loopback },
+	{ "arriving", "members send directly", accept_direct },
+	{ "arriving", "only members send directly", drop_not_direct },
 	{ "arriving", "only pods use pods' addresses", drop_forged },
 	{ "arriving", "only pods use pods' addresses", drop_forged, PODS6 },
 	{ "output", "tunnel packets need no conntrack", untrack_out },
@@ -469,6 +501,7 @@ static const struct {
 	{ "postrouting", "nodes see pods' own addresses", leave_nodes, PODS6 },
 	{ "postrouting", "leaves the range", masquerade, PODS6 },
 	{ "leaving", "TCP segments fit the tunnel", clamp },
+	{ "leaving", "TCP segments fit the direct route", clamp_direct },
 	{ "leaving", "translated connections", jump_translated },
 	{ "translated", "TCP answers", accept_answers },
 	{ "translated", "other nodes' Weft ports are closed to SNAT", drop_asked_in_our_name },

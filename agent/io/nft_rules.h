@@ -14,6 +14,7 @@
 enum nft_set {
 	NFT_MEMBERS,  /* underlay addresses that may send VXLAN */
 	NFT_MEMBERS6, /* the same of IPv6 */
+	NFT_CARDS,    /* MACs that may send pods' packets without the tunnel */
 	NFT_PODS,     /* host end . address that it may send from */
 	NFT_OPENED,   /* devices whose forwarding we switched on */
 	NFT_PORTS,    /* protocol . port where agents and tunnels listen */
@@ -47,6 +48,7 @@ struct nft_settings {
 	struct ip_prefix range, range6; /* the second has length 0 without IPv6 */
 	bool masquerade, masquerade_nodes;
 	bool peers_known, open_forward;
+	uint32_t card;         /* index of the device with direct routes; 0: none */
 	bool flowtable;        /* make NFT_FLOWTABLE, without devices */
 	bool lacks[NFT_PARTS]; /* nft.c finds this out */
 };

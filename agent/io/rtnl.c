@@ -414,17 +414,18 @@ int rtnl_dump_routes(struct netlink *nl, uint8_t family, uint8_t protocol, netli
 bool rtnl_read_neigh(const struct nlmsghdr *message, struct rtnl_neigh *ret)
 {
 	const struct ndmsg *header = mnl_nlmsg_get_payload(message);
-	const struct nlattr *at[NDA_IFINDEX + 1];
+	const struct nlattr *at[NDA_PROTOCOL + 1];
 
 	if ((message->nlmsg_type != RTM_NEWNEIGH && message->nlmsg_type != RTM_DELNEIGH) ||
 	    mnl_nlmsg_get_payload_len(message) < sizeof(*header) ||
 	    (!is_ip(header->ndm_family) && header->ndm_family != AF_BRIDGE))
 		return false;
-	attr_table(message, sizeof(*header), at, NDA_IFINDEX + 1);
+	attr_table(message, sizeof(*header), at, NDA_PROTOCOL + 1);
 	*ret = (struct rtnl_neigh){
 		.family = header->ndm_family,
 		.flags = header->ndm_flags,
 		.state = header->ndm_state,
+		.protocol = attr_u8(at[NDA_PROTOCOL], 0),
 		.ifindex = (uint32_t)header->ndm_ifindex,
 		.more = at[NDA_PORT] || at[NDA_VNI] || at[NDA_IFINDEX],
 	};
@@ -453,6 +454,8 @@ void rtnl_put_neigh(struct netlink_batch *batch, uint16_t type, const struct rtn
 		attr_put_ip(message, NDA_DST, bridge ? &neigh->dst : &neigh->ip);
 	if (bridge || type == RTM_NEWNEIGH)
 		mnl_attr_put(message, NDA_LLADDR, sizeof(neigh->mac.b), neigh->mac.b);
+	if (neigh->protocol)
+		mnl_attr_put_u8(message, NDA_PROTOCOL, neigh->protocol);
 }
 
 static struct nlmsghdr *put_table(struct netlink_batch *batch, uint8_t family, netlink_name name,

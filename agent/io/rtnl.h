@@ -64,6 +64,7 @@ struct rtnl_route {
 /* A neighbour (family AF_INET or AF_INET6: ip) or a forwarding entry (AF_BRIDGE: dst). */
 struct rtnl_neigh {
 	uint8_t family, flags;
+	uint8_t protocol; /* marks ours on a link that is not ours; else 0 */
 	uint16_t state;
 	uint32_t ifindex;
 	struct ip ip, dst;

@@ -9,7 +9,7 @@ size_t datagram_encode(const struct datagram *datagram, uint8_t ret[static DATAG
 
 	writer_be64(&w, datagram->key);
 	writer_u8(&w, (uint8_t)datagram->type);
-	writer_u8(&w, 0);
+	writer_u8(&w, (uint8_t)datagram->via);
 	writer_be16(&w, datagram->size);
 	writer_be32(&w, datagram->stamp_us);
 	writer_be64(&w, datagram->token);
@@ -22,20 +22,21 @@ size_t datagram_encode(const struct datagram *datagram, uint8_t ret[static DATAG
 bool datagram_decode(struct bytes head, size_t len, struct datagram *ret)
 {
 	struct reader r = reader_of(head);
-	uint8_t type;
+	uint8_t type, via;
 
 	if (head.len < DATAGRAM_HEAD_LEN)
 		return false;
 	*ret = (struct datagram){ .key = reader_be64(&r) };
 	type = reader_u8(&r);
-	(void)reader_u8(&r);
+	via = reader_u8(&r);
 	ret->size = reader_be16(&r);
 	ret->stamp_us = reader_be32(&r);
 	ret->token = reader_be64(&r);
 	reader_copy(&r, ret->sender.b, sizeof(ret->sender.b));
-	if (type < DATAGRAM_PROBE || type > DATAGRAM_BEACON)
+	if (type < DATAGRAM_PROBE || type > DATAGRAM_BEACON || via >= DATAGRAM_VIAS)
 		return false;
 	ret->type = (enum datagram_type)type;
+	ret->via = (enum datagram_via)via;
 	if (type == DATAGRAM_PROBE)
 		return ret->size == len + IP_AND_UDP;
 	return type == DATAGRAM_BEACON || ret->size >= DATAGRAM_SIZE_MIN;

@@ -3,7 +3,7 @@
 /*
  * The datagrams that measure paths (protocol.md 2.13), big-endian:
  *
- *   key u64 | type u8 | 0 u8 | size u16 | stamp u32 | token u64 | sender 16 bytes | 0 u32 | zeros
+ *   key u64 | type u8 | via u8 | size u16 | stamp u32 | token u64 | sender 16 bytes | 0 u32 | zeros
  *
  * The key comes first, so that the socket's filter finds it. Only a probe has the zeros.
  */

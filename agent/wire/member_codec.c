@@ -65,6 +65,16 @@ static bool take_addresses(const Weft__Peer__MemberBody *from, struct member_bod
 	return true;
 }
 
+/* A group address would make a switch flood the packets of its pods. */
+static bool take_card(const ProtobufCBinaryData *from, struct mac *ret, struct err *err)
+{
+	if (!take_bytes_or_none(from, "MemberBody.card", ret->b, sizeof(ret->b), err))
+		return false;
+	if (ret->b[0] & 1)
+		*ret = (struct mac){ 0 };
+	return true;
+}
+
 static bool take_mtu(uint32_t mtu, struct err *err)
 {
 	if (mtu <= UINT16_MAX)
@@ -138,7 +148,7 @@ static bool decode_body(struct bytes raw, struct arena *arena, struct member_bod
 	take_facts(from, &ret->facts);
 	return take_endpoint(from->control, "MemberBody.control", &ret->control, err) &&
 	       take_addresses(from, ret, err) && take_mtu(from->mtu, err) &&
-	       take_faults(from, arena, ret, err);
+	       take_card(&from->card, &ret->card, err) && take_faults(from, arena, ret, err);
 }
 
 static struct bytes encode_body(const struct member_body *body, struct arena *arena)
@@ -158,6 +168,7 @@ static struct bytes encode_body(const struct member_body *body, struct arena *ar
 		to.vtep_ip4 = give_bytes_or_none(body->vtep_ip.b, 4);
 	to.node_ip4 = give_bytes_or_none(node_ip.b, node_ip.len);
 	to.mtu = body->mtu;
+	to.card = give_bytes_or_none(body->card.b, sizeof(body->card.b));
 	to.takes = body->takes;
 	to.answers_probes = body->answers_probes;
 	to.ipv6 = body->ipv6;

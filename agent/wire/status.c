@@ -89,6 +89,7 @@ static void give_peer(const struct status_peer *peer, Weft__Local__Peer *to, str
 	give_facts(&peer->facts, to, arena);
 	to->node_ip = give_ip(peer->node_ip, arena);
 	to->ipv6 = peer->ipv6;
+	to->direct = peer->direct;
 	to->why = give(peer->why);
 	to->path = give(peer->path);
 	to->path_since_ms = peer->path_since_ms;

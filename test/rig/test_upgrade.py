@@ -50,8 +50,8 @@ class Monitor:
             process.wait()
         # The kernel's own work: ARP, and IPv6 on the cards.
         return [line for line in text[self.begin:].splitlines()[1:]
-                if not any(word in line for word in ("192.0.2.", " mark", "(nft)", " eth0", " eth1",
-                                                     "REACHABLE", "STALE"))]
+                if "proto 87" in line or not any(word in line for word in (
+                    "192.0.2.", " mark", "(nft)", " eth0", " eth1", "REACHABLE", "STALE"))]
 
 
 def replace_program(cluster, node):

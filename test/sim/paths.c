@@ -203,10 +203,16 @@ static void tell_dead_witness(struct world *world)
 	pass(world, DETECTOR_MUTE_MS);
 	limit_node(world, VICTIM, TORN_IN, 0);
 	expect_verdict(world, "n3 does not hear the others");
+	pass(world, 15000);
 	node_crash(world, nth(world, VICTIM), false);
 	expect_verdict(world, "");
 	pass(world, 10000);
 	expect(world, state_of(world, 1, VICTIM) == PATH_SILENT, "a dead node's path is judged");
+	for (int i = 0; i < 70000 / POLL_MS; i++) {
+		pass(world, POLL_MS);
+		expect(world, path_of(world, 1, VICTIM)->trial.state == TRIAL_NONE,
+		       "an accused node is dialled for a trial");
+	}
 }
 
 static void tell_sample(struct world *world)
@@ -271,26 +277,48 @@ static void tell_away(struct world *world)
 	expect(world, state_of(world, 1, OTHER) == PATH_WHOLE, "the path is not whole");
 }
 
-/* Probes are lost until the trial begins, and from then on one of the two stalls. */
-static void stall_in_trial(struct world *world, uint32_t stalled, int64_t ms)
+/* n1 does not hear n2. Returns what n1's first trial makes of it. */
+static uint8_t try_path(struct world *world, uint32_t stalled)
 {
-	limit_pair(world, 1, 2, 0);
-	while (!world->failed && nth(world, 1)->core->paths.n_watches == 0 &&
-	       nth(world, 2)->core->paths.n_watches == 0)
-		pass(world, 1);
-	freeze(world, stalled, ms);
-	pass(world, 50);
+	uint8_t torn;
+
+	limit_pair(world, 2, 1, 0);
+	for (int ms = 0; ms < 20000 && path_of(world, 1, 2)->trial.state != TRIAL_ASKED; ms += 10)
+		pass(world, 10);
+	pass(world, 100);
+	if (stalled)
+		freeze(world, stalled, 1700);
+	pass(world, 6000);
+	torn = path_of(world, 1, 2)->torn;
 	datagrams_mend_all(world);
-	pass_faultless(world, 25000);
+	pass(world, 15000);
+	return torn;
 }
 
-static void tell_stall(struct world *world)
+static bool falsify_question(struct world *world, struct node *liar, const struct node *to,
+			     struct message *message, void *ends)
 {
+	(void)world;
+	(void)liar;
+	(void)to;
+	if (message->type == MESSAGE_TRIAL)
+		++*(*(bool *)ends ? &message->trial.ends : &message->trial.token);
+	return true;
+}
+
+static void tell_void_trials(struct world *world)
+{
+	static bool ends;
+
 	start_probing(world);
-	for (int64_t ms = 2000; ms <= 5000; ms += 1500) {
-		stall_in_trial(world, 1, ms);
-		stall_in_trial(world, 2, ms);
-	}
+	expect(world, try_path(world, 0) == TORN_IN, "a trial finds nothing");
+	expect(world, !try_path(world, 1), "a trial counts although the asker stalled");
+	expect(world, !try_path(world, 2), "a trial counts although the peer stalled");
+	liar_rewrite(nth(world, 1), falsify_question, &ends);
+	ends = true;
+	expect(world, !try_path(world, 0), "a trial counts although a record is old");
+	ends = false;
+	expect(world, try_path(world, 0) & TORN_OUT, "probes with another token count as heard");
 }
 
 static void tell_lossy(struct world *world)
@@ -374,6 +402,16 @@ static void tell_forgeries(struct world *world)
 	expect(world, path_of(world, 1, OTHER)->torn == TORN_IN, "forged answers hide a fault");
 }
 
+static bool withhold_records(struct world *world, struct node *liar, const struct node *to,
+			     struct message *message, void *context)
+{
+	(void)world;
+	(void)liar;
+	(void)to;
+	(void)context;
+	return message->type != MESSAGE_DELTA;
+}
+
 static void tell_lying_record(struct world *world)
 {
 	struct path_fault faults[PATH_FAULTS_MAX];
@@ -392,11 +430,22 @@ static void tell_lying_record(struct world *world)
 	update.body.n_faults = PATH_FAULTS_MAX;
 	update.body.faults = faults;
 	(void)liar_send_record(world, liar, NULL, update);
+	liar_rewrite(liar, withhold_records, NULL);
 	pass(world, 20);
 	expect(world, says(nth(world, 1), "packets above 100 bytes from n4 do not reach *"),
 	       "a lie blames paths that are not the liar's");
 	expect_mtu(world, 1, LIAR, 0);
 	expect(world, state_of(world, 1, LIAR) == PATH_WHOLE, "hearsay changes a path");
+	limit_pair(world, 1, OTHER, 0);
+	pass(world, DATAGRAMS_NOTICED_MS);
+	expect(world, says(nth(world, 1), "n2 does not hear n1"), "a lie hides our own fault");
+	update.version += 1000;
+	update.body.node_ip = nth(world, VICTIM)->kernel.node_ip + 1;
+	liar_rewrite(liar, NULL, NULL);
+	(void)liar_send_record(world, liar, NULL, update);
+	liar_rewrite(liar, withhold_records, NULL);
+	pass(world, PATH_PERIOD_MS + 1000);
+	expect(world, !path_of(world, 1, LIAR), "a liar has another node's pod probed");
 }
 
 const struct story path_stories[] = {
@@ -410,7 +459,7 @@ const struct story path_stories[] = {
 	{ "dead-witness", "a deaf node dies, and its fault is no longer shown", 4,
 	  tell_dead_witness },
 	{ "silent-paths", "stopped, restarting and cut off agents tear no path", 4, tell_away },
-	{ "stalled-trial", "an agent stalls in a trial, which is then void", 2, tell_stall },
+	{ "void-trials", "a stall or an old record makes a trial void", 2, tell_void_trials },
 	{ "lossy-paths", "random loss and delay are no fault", 4, tell_lossy },
 	{ "unlike-peers", "a peer without probes, and one with a small MTU", 3, tell_unlike },
 	{ "forged-probes", "forged datagrams get no answer and hide no fault", 4, tell_forgeries },

@@ -2,6 +2,7 @@
 #include "cli/faults.h"
 
 #include <stdio.h>
+#include <string.h>
 #include <time.h>
 
 #include "cli/show.h"
@@ -37,7 +38,7 @@ void faults_print(const Weft__Local__Status *status)
 			show_line("%s", sentence_of(text, fault));
 		else
 			show_paragraph("also", "%s", sentence_of(text, fault));
-		if (i == 0 && *fault->next)
+		if (*fault->next && (i == 0 || strcmp(fault->kind, "kernel") == 0))
 			show_paragraph("next", "%s", fault->next);
 	}
 	if (status->more_faults)

@@ -129,12 +129,23 @@ static inline uint16_t probe_port_beside(uint16_t vxlan_port)
 
 enum torn { TORN_IN = 1, TORN_OUT = 2, TORN_BOTH = 3 }; /* bits; the protocol's numbers */
 
+/* The protocol's numbers, the worst first. */
+enum kernel_trouble {
+	KERNEL_FINE,
+	KERNEL_NO_TUNNEL,
+	KERNEL_FIREWALL,
+	KERNEL_LACKS,
+	KERNEL_REFUSES,
+	KERNEL_TROUBLE_COUNT,
+};
+
 /* As the origin of a record has measured it. */
 struct path_fault {
 	struct uid peer; /* zero: all peers */
 	uint32_t minute; /* of its beginning, since 1970; for people only */
 	uint16_t mtu;    /* no larger packet reaches the peer; 0: the path is torn */
 	uint8_t torn;
+	uint8_t kernel; /* enum kernel_trouble; then only `minute` is set besides */
 };
 
 /* ---- members */

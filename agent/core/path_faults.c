@@ -58,6 +58,64 @@ static void judge_self(struct core *core)
 			  "not all paths of this node are torn any more -> its fault is withdrawn");
 }
 
+static void plan_record(struct core *core, struct instant at)
+{
+	struct paths *paths = &core->paths;
+
+	at = instant_max(at, instant_add_ms(paths->told_at, PATH_FAULTS_PAUSE_MS));
+	paths->tell_at = instant_min(paths->tell_at, at);
+	paths->due = instant_min(paths->due, at);
+}
+
+const char *path_faults_kernel_text(const struct core *core, enum kernel_trouble trouble)
+{
+	const struct kernel_report *kernel = &core->kernel;
+
+	if (trouble == KERNEL_NO_TUNNEL)
+		return kernel->no_tunnel ? kernel->text : "";
+	if (trouble == KERNEL_FIREWALL)
+		return kernel->firewall;
+	if (trouble == KERNEL_LACKS)
+		return kernel->lacks;
+	if (kernel->no_table[0])
+		return kernel->no_table;
+	return kernel->failed && !kernel->no_tunnel ? kernel->text : "";
+}
+
+void path_faults_kernel_reported(struct core *core)
+{
+	struct paths *paths = &core->paths;
+	enum kernel_trouble worst = KERNEL_FINE;
+
+	for (enum kernel_trouble trouble = KERNEL_REFUSES; trouble != KERNEL_FINE; trouble--)
+		if (*path_faults_kernel_text(core, trouble))
+			worst = trouble;
+	if (worst == paths->kernel)
+		return;
+	if (paths->kernel == KERNEL_FINE) {
+		paths->kernel_since = core->out.now;
+		paths->kernel_minute = core->out.minute;
+		paths->kernel_told = false;
+	}
+	paths->kernel = worst;
+	plan_record(core, core->out.now);
+}
+
+/* Only a trouble that lasts is worth a flood. */
+static bool tells_kernel(struct core *core)
+{
+	struct paths *paths = &core->paths;
+	struct instant lasted = instant_add_ms(paths->kernel_since, PATH_FAULTS_KERNEL_MS);
+
+	if (paths->kernel == KERNEL_FINE)
+		return false;
+	if (instant_reached(core->out.now, lasted))
+		paths->kernel_told |= core->members.n_with_faults < PATH_FAULTS_RECORDS_MAX;
+	else
+		plan_record(core, lasted);
+	return paths->kernel_told;
+}
+
 void path_faults_measured(struct core *core, struct path *path)
 {
 	struct paths *paths = &core->paths;
@@ -69,13 +127,13 @@ void path_faults_measured(struct core *core, struct path *path)
 	else if (path && core->members.n_with_faults < PATH_FAULTS_RECORDS_MAX)
 		path->told |= path->state == PATH_SMALL || path_faults_unexplained(core, path);
 	if (paths->n_told || paths->torn_from_all || (path && path->told))
-		paths->tell_at = instant_max(core->out.now,
-					     instant_add_ms(paths->told_at, PATH_FAULTS_PAUSE_MS));
+		plan_record(core, core->out.now);
 }
 
 static bool faults_equal(const struct path_fault *a, const struct path_fault *b)
 {
-	return uid_eq(&a->peer, &b->peer) && a->torn == b->torn && a->mtu == b->mtu;
+	return uid_eq(&a->peer, &b->peer) && a->torn == b->torn && a->mtu == b->mtu &&
+	       a->kernel == b->kernel;
 }
 
 /* True: the record had another fault in this place. */
@@ -96,10 +154,14 @@ void path_faults_run(struct core *core)
 	if (!instant_reached(core->out.now, paths->tell_at))
 		return;
 	paths->tell_at = instant_never();
-	if (paths->torn_from_all)
+	if (tells_kernel(core))
 		changed = put_fault(paths, n++,
-				    (struct path_fault){ .torn = paths->torn_from_all,
-							 .minute = paths->torn_minute });
+				    (struct path_fault){ .kernel = (uint8_t)paths->kernel,
+							 .minute = paths->kernel_minute });
+	if (paths->torn_from_all)
+		changed |= put_fault(paths, n++,
+				     (struct path_fault){ .torn = paths->torn_from_all,
+							  .minute = paths->torn_minute });
 	for (size_t i = 0; i < paths->n && n < PATH_FAULTS_MAX; i++) {
 		const struct path *path = &paths->items[i];
 		struct path_fault fault = { .peer = path->uid,

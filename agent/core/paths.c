@@ -309,9 +309,8 @@ void paths_run(struct core *core)
 {
 	struct paths *paths = &core->paths;
 
-	if (!core->settings.probe_port)
-		return;
-	plan_review(core);
+	if (core->settings.probe_port)
+		plan_review(core);
 	if (!instant_reached(core->out.now, paths->due))
 		return;
 	if (instant_reached(core->out.now, paths->review_at))

@@ -87,6 +87,10 @@ struct paths {
 
 	uint8_t torn_from_all; /* enum torn: this node accuses itself */
 	uint32_t torn_minute;
+	enum kernel_trouble kernel; /* the worst in the last pass */
+	struct instant kernel_since;
+	uint32_t kernel_minute;
+	bool kernel_told;
 	size_t n_told;
 	struct path_fault told[PATH_FAULTS_MAX]; /* in our record */
 	struct instant tell_at, told_at;

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The verdict of `weftctl status`: what is broken, the nearest trouble first. It is worked out
- * from our own paths and from the faults in the members' records. A record speaks of its own paths
- * alone, so a sentence about "the others" comes from the node that it blames.
+ * from our own kernel and paths, and from the faults in the members' records. A record speaks of
+ * its own paths alone, so a sentence about "the others" comes from the node that it blames.
  */
 #include "core/path_faults.h"
 #include "core/report.h"
@@ -56,6 +56,26 @@ static const char *advise_udp(struct core *core, const char *where)
 }
 
 /* ---- nodes that accuse themselves */
+
+static void add_kernel_fault(struct verdict *verdict, const char *name, enum kernel_trouble trouble,
+			     uint32_t minute, const char *next)
+{
+	static const char *const facts[] = {
+		[KERNEL_NO_TUNNEL] = "has no tunnel",
+		[KERNEL_FIREWALL] = "drops pods' packets in its firewall",
+		[KERNEL_LACKS] = "lacks a kernel module",
+		[KERNEL_REFUSES] = "cannot set up all that pods need in its kernel",
+	};
+	struct out *out = &verdict->core->out;
+
+	add_fault(verdict,
+		  (struct status_fault){
+			  .kind = "kernel",
+			  .node = name,
+			  .what = out_text(out, "%s %s", name, facts[trouble]),
+			  .next = next ? next : out_text(out, "run 'weftctl status' on %s", name),
+			  .since_s = (uint64_t)minute * 60 });
+}
 
 /* The record of an agent that is away may be old. */
 static const struct member *witness_of(const struct core *core, const struct uid *uid)
@@ -271,13 +291,17 @@ static void add_own_paths(struct verdict *verdict)
 
 		if (path->state == PATH_TORN || path->state == PATH_SMALL)
 			add_path_fault(verdict, self,
-				       &(struct path_fault){ path->uid, path->minute, path->mtu,
-							     path->torn });
+				       &(struct path_fault){ .peer = path->uid,
+							     .minute = path->minute,
+							     .mtu = path->mtu,
+							     .torn = path->torn });
 	}
 }
 
 static void add_record(struct verdict *verdict, const struct member *member)
 {
+	const char *name = core_name_of(verdict->core, &member->uid);
+	struct path_fault kernel = { 0 };
 	struct member_body body;
 	struct arena arena;
 	uint32_t minute = 0;
@@ -285,14 +309,18 @@ static void add_record(struct verdict *verdict, const struct member *member)
 	arena_init(&arena, ARENA_UNLIMITED);
 	gossip_whole_body(verdict->core, member, &arena, &body);
 	for (size_t i = 0; i < body.n_faults; i++)
-		if (uid_is_zero(&body.faults[i].peer))
+		if (body.faults[i].kernel)
+			kernel = body.faults[i];
+		else if (uid_is_zero(&body.faults[i].peer))
 			minute = body.faults[i].minute;
 		else
 			add_path_fault(verdict, member, &body.faults[i]);
 	arena_done(&arena);
-	if (!verdict->report->more_faults || verdict->report->n_faults < FAULTS_SHOWN)
-		add_node_fault(verdict, core_name_of(verdict->core, &member->uid),
-			       member->torn_from_all, minute);
+	if (verdict->report->more_faults && verdict->report->n_faults == FAULTS_SHOWN)
+		return;
+	if (kernel.kernel)
+		add_kernel_fault(verdict, name, kernel.kernel, kernel.minute, NULL);
+	add_node_fault(verdict, name, member->torn_from_all, minute);
 }
 
 void report_faults(struct core *core, struct status_report *report)
@@ -310,6 +338,11 @@ void report_faults(struct core *core, struct status_report *report)
 		verdict.n_deaf += (torn_from_all(core, members->slots[i]) & TORN_IN) != 0;
 		verdict.n_mute += (torn_from_all(core, members->slots[i]) & TORN_OUT) != 0;
 	}
+	for (enum kernel_trouble trouble = KERNEL_NO_TUNNEL; trouble <= KERNEL_REFUSES; trouble++)
+		if (*path_faults_kernel_text(core, trouble))
+			add_kernel_fault(&verdict, core->settings.name, trouble,
+					 core->paths.kernel_minute,
+					 path_faults_kernel_text(core, trouble));
 	add_own_paths(&verdict);
 	for (size_t i = 0; i < members->n; i++) {
 		const struct member *member = members->slots[members->ring[i]];

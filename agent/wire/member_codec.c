@@ -104,7 +104,8 @@ static bool take_faults(const Weft__Peer__MemberBody *from, struct arena *arena,
 		to->minute = fault->minute;
 		to->torn = fault->torn & TORN_BOTH;
 		to->mtu = fault->mtu <= UINT16_MAX ? (uint16_t)fault->mtu : 0;
-		ret->n_faults += to->torn || to->mtu;
+		to->kernel = fault->kernel < KERNEL_TROUBLE_COUNT ? (uint8_t)fault->kernel : 0;
+		ret->n_faults += to->torn || to->mtu || to->kernel;
 	}
 	return true;
 }
@@ -123,6 +124,7 @@ static void give_faults(const struct member_body *body, Weft__Peer__MemberBody *
 		fault->torn = from->torn;
 		fault->mtu = from->mtu;
 		fault->minute = from->minute;
+		fault->kernel = from->kernel;
 	}
 }
 

@@ -21,7 +21,8 @@ FAULTS = [
      "witness": "", "since_s": NOW_S},
     {"kind": "torn", "node": "n2", "what": "n2 does not hear n5", "next": "open that",
      "witness": "n5\x1b", "since_s": 11_520},
-    {"kind": "kernel", "node": "n1", "what": "no tunnel", "next": "", "witness": "", "since_s": 0},
+    {"kind": "kernel", "node": "n1", "what": "no tunnel", "next": "free its port", "witness": "",
+     "since_s": 0},
 ]
 VERDICT = time.strftime("n17 does not hear the others since %H:%M", time.gmtime(NOW_S + 3600))
 
@@ -43,6 +44,7 @@ def faults_come_first(program):
   next       open it
   also       n2 does not hear n5 since 1970-01-01 04:12, says n5?
   also       no tunnel
+  next       free its port
              and more: run 'weftctl peers' on these nodes
 
 {STATUS_TEXT}""", "the text")

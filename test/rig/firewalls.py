@@ -86,8 +86,9 @@ def passes(source, target, address=None, port=PORT):
 
 
 def complaint(node):
-    return next((text for text in node.agent.wait_listening()["warnings"] if "drops pods" in text),
-                "")
+    faults = node.agent.wait_listening()["faults"]
+    return next((fault["next"] for fault in faults
+                 if fault["what"] == f"{node.name} drops pods' packets in its firewall"), "")
 
 
 def wait_complaint(node, words):

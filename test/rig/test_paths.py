@@ -2,9 +2,9 @@
 # SPDX-License-Identifier: Apache-2.0
 # weft-test: name=paths time=400 needs=root tier=normal build=gcc lane=waits
 """UDP is blocked, or large packets are lost: into one node, out of it, and on both ends of a path.
-Every node names the fault within 30 s, and no longer 30 s after the cure. Firewalls that pods do
-not notice, stopped agents and a pod's flood are no fault. Each scene mostly waits, so all run at
-once, in clusters of their own. An argument runs one of them."""
+Or a FORWARD chain drops. Every node names the fault within 30 s, and no longer 30 s after the cure.
+Firewalls that pods do not notice, stopped agents and a pod's flood are no fault. Each scene mostly
+waits, so all run at once, in clusters of their own. An argument runs one of them."""
 
 import signal
 import subprocess
@@ -132,6 +132,20 @@ def large_on_both_ends():
         check_screen(n1, "n2 does not hear n1", f"probes are dropped: allow UDP {PROBE_PORT}")
 
 
+def forward_policy_drop():
+    """Probes do not pass that chain: the agent reads it. The tunnel runs over IPv6 here."""
+    with Cluster(2, flags=("--open-forward=never",), ipv6_lan=True) as cluster:
+        n1, n2 = cluster.nodes
+        must_equal(wait_path(n1, n2, "whole")["path_mtu"], 1430, "the size over IPv6")
+        n2.nft("add table inet firewall\nadd chain inet firewall forward "
+               "{ type filter hook forward priority 0; policy drop; }")
+        sentence = "n2 drops pods' packets in its firewall"
+        wait_verdict(cluster.nodes, sentence + SINCE, "FORWARD policy drop")
+        check_screen(n1, sentence, "run 'weftctl status' on n2")
+        check_screen(n2, sentence, "firewall forward")
+        cure(cluster)
+
+
 def no_fault():
     with Cluster(3) as cluster:
         n1, n2, n3 = cluster.nodes
@@ -194,8 +208,9 @@ def input_policy_drop():
         must_have_blamed_nobody(cluster.nodes)
 
 
-SCENES = {scene.__name__: scene for scene in (udp_on_one_node, udp_on_both_ends, large_on_one_node,
-                                              large_on_both_ends, no_fault, input_policy_drop)}
+SCENES = {scene.__name__: scene for scene in (
+    udp_on_one_node, udp_on_both_ends, large_on_one_node, large_on_both_ends, forward_policy_drop,
+    no_fault, input_policy_drop)}
 
 
 def test():

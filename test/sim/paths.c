@@ -251,6 +251,34 @@ static void tell_sample(struct world *world)
 	expect(world, state_of(world, VICTIM, 1) == PATH_TORN, "a fault has left the sample");
 }
 
+static void report_kernel(struct world *world, const char *firewall)
+{
+	struct kernel_report report = { 0 };
+
+	snprintf(report.firewall, sizeof(report.firewall), "%s", firewall);
+	node_feed(world, nth(world, VICTIM),
+		  &(struct event){ .type = EVENT_KERNEL, .kernel = &report });
+}
+
+static void tell_kernel(struct world *world)
+{
+	static const char sentence[] = "n3 drops pods' packets in its firewall";
+	uint64_t records;
+
+	start_probing(world);
+	records = count_records(world);
+	report_kernel(world, "open it");
+	expect(world, says(nth(world, VICTIM), sentence), "a node hides its own trouble");
+	pass(world, 2000);
+	report_kernel(world, "");
+	pass_faultless(world, 5000);
+	expect(world, count_records(world) == records, "a short trouble is flooded");
+	report_kernel(world, "open it");
+	expect_verdict(world, sentence);
+	report_kernel(world, "");
+	expect_verdict(world, "");
+}
+
 /* ---- no faults */
 
 static void freeze(struct world *world, uint32_t n, int64_t ms)
@@ -458,6 +486,7 @@ const struct story path_stories[] = {
 	{ "small-packets", "large packets are lost, and the size is found", 4, tell_small },
 	{ "dead-witness", "a deaf node dies, and its fault is no longer shown", 4,
 	  tell_dead_witness },
+	{ "kernel-trouble", "a lasting trouble of one kernel is shown everywhere", 4, tell_kernel },
 	{ "silent-paths", "stopped, restarting and cut off agents tear no path", 4, tell_away },
 	{ "void-trials", "a stall or an old record makes a trial void", 2, tell_void_trials },
 	{ "lossy-paths", "random loss and delay are no fault", 4, tell_lossy },

@@ -20,7 +20,8 @@ static void the_table_covers_struct_facts(void)
 static void put_some_value(struct writer *writer, const ProtobufCFieldDescriptor *field)
 {
 	if (field->descriptor == &weft__peer__path_fault__descriptor)
-		pb_string(writer, field->id, "\x0a\x10klmnopqrstuvwxyz\x10\x02\x18\x63\x20\x07");
+		pb_string(writer, field->id,
+			  "\x0a\x10klmnopqrstuvwxyz\x10\x02\x18\x63\x20\x07\x28\x01");
 	else if (field->label == PROTOBUF_C_LABEL_REPEATED)
 		pb_string(writer, field->id, "12345678");
 	else if (field->descriptor == &weft__peer__endpoint__descriptor)

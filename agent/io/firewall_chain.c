@@ -69,7 +69,8 @@ static void take_table(void *arg, const struct nlmsghdr *message)
 		if (chain->family != nft_family(message) || strcmp(chain->table, name) != 0)
 			continue;
 		chain->dormant = flags & NFT_TABLE_F_DORMANT;
-		chain->owned = flags & TABLE_OWNED;
+		/* firewalld makes a table with policy drop to stop everything while it reloads. */
+		chain->owned = (flags & TABLE_OWNED) || strncmp(name, "firewalld", 9) == 0;
 	}
 }
 

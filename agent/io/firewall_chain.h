@@ -16,7 +16,7 @@ struct firewall_chain {
 	char table[FIREWALL_NAME_MAX + 1], name[FIREWALL_NAME_MAX + 1];
 	bool drops;   /* by its policy */
 	bool dormant; /* its table sees no packets */
-	bool owned;   /* only the program that made its table may change it */
+	bool owned;   /* only the program that made its table is to change it */
 };
 
 struct firewall_chains {

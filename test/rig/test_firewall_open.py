@@ -123,6 +123,10 @@ def check_owned(node):
     owner.stdin.close()
     owner.wait()
     wait_no_complaint(node)  # the kernel removes the table without a notification
+    node.nft(own_table(table="inet firewalld_policy_drop"))
+    wait_complaint(node, "firewalld_policy_drop")
+    must_equal(ours(node), [], "rules in the table with which firewalld stops everything")
+    node.nft("delete table inet firewalld_policy_drop")
     step("an owned table is named and left alone")
 
 

@@ -279,7 +279,7 @@ static int read_table(struct nft *nft, struct err *err)
 	if (result == 0)
 		result = nft_read_counters(nft->nl, &nft->counts, err);
 	for (enum nft_set set = 0; set < NFT_SETS && result >= 0; set++)
-		if (set_stays(nft, set)) {
+		if (nft_items_find(&nft->have, NFT_ITEM_SET, nft_sets[set].name)) {
 			result = nft_elements_read(&nft->sets[set], nft->nl, report_change, nft,
 						   err);
 			anew = anew || result > 0;
@@ -311,12 +311,12 @@ static int write_table(struct nft *nft, bool anew, struct nft_report *report, st
 		nft_items_put(&batch, anew ? &nothing : &nft->have, &nft->want, &nft->settings,
 			      &nft->counts);
 	for (enum nft_set set = 0; set < NFT_SETS; set++) {
+		bool keep = nft_sets[set].extra == NFT_EXTRA_WAITS && !nft->settings.peers_known;
+
 		if (nft->differs && (anew || !set_stays(nft, set)))
-			nft_elements_note_empty(&nft->sets[set]);
+			nft_elements_note_empty(&nft->sets[set], keep);
 		if (nft_items_find(&nft->want, NFT_ITEM_SET, nft_sets[set].name))
-			nft_elements_put(&nft->sets[set], &batch,
-					 nft_sets[set].extra == NFT_EXTRA_WAITS &&
-						 !nft->settings.peers_known);
+			nft_elements_put(&nft->sets[set], &batch, keep);
 	}
 	report->sent = (uint32_t)batch.n - 1;
 	result = nft_commit(&batch, err);
@@ -342,22 +342,24 @@ static int read_and_write(struct nft *nft, bool anew, struct nft_report *report,
 	return result < 0 ? result : write_table(nft, anew || result > 0, report, err);
 }
 
-/* Looks for one more missing part. Without conntrack's rules, masquerading would let pods pass for
- * their node, so it is given up with them. */
-static bool find_missing_part(struct nft *nft)
+/* Looks for more missing parts. Most often the flowtable is the only one. Without conntrack's
+ * rules, masquerading would let pods pass for their node, so it is given up with them. */
+static bool find_missing_parts(struct nft *nft)
 {
-	bool *lacks = nft->settings.lacks;
+	bool *lacks = nft->settings.lacks, found = false;
 
 	for (enum nft_part part = 0; part < NFT_PARTS; part++) {
 		if (lacks[part] || (part == NFT_PART_FLOWTABLE && !nft->settings.flowtable) ||
 		    !nft_part_is_missing(nft->nl, part))
 			continue;
-		lacks[part] = true;
+		lacks[part] = found = true;
 		lacks[NFT_PART_NAT] = lacks[NFT_PART_NAT] || lacks[NFT_PART_CONNTRACK];
-		follow_settings(nft);
-		return true;
+		if (part == NFT_PART_FLOWTABLE)
+			break;
 	}
-	return false;
+	if (found)
+		follow_settings(nft);
+	return found;
 }
 
 /* Loading a module causes no notification. Nothing is broken without a flowtable, so that one is
@@ -422,7 +424,7 @@ static int change_table(struct nft *nft, struct nft_report *report, struct err *
 	nft->doubted = true;
 	do {
 		result = read_and_write(nft, false, report, err);
-	} while ((result == -ENOENT || result == -EOPNOTSUPP) && find_missing_part(nft));
+	} while ((result == -ENOENT || result == -EOPNOTSUPP) && find_missing_parts(nft));
 	if (result < 0 && result != -EPERM) /* -EPERM: another program owns the table */
 		result = read_and_write(nft, true, report, err);
 	return result;

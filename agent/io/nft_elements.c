@@ -81,8 +81,17 @@ void nft_elements_note_added(struct nft_elements *elements, const void *key)
 	change_key(elements, key, nft_keys_get(&elements->keys, key) | NFT_KEY_PRESENT);
 }
 
-void nft_elements_note_empty(struct nft_elements *elements)
+static uint8_t want_present(void *arg, const uint8_t *key, uint8_t state)
 {
+	(void)arg;
+	(void)key;
+	return state & NFT_KEY_PRESENT ? state | NFT_KEY_WANTED : state;
+}
+
+void nft_elements_note_empty(struct nft_elements *elements, bool keep)
+{
+	if (keep)
+		nft_keys_map(&elements->keys, want_present, NULL);
 	clear_in_all(elements, NFT_KEY_PRESENT);
 }
 

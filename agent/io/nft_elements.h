@@ -27,8 +27,8 @@ void nft_elements_review(struct nft_elements *elements);
 
 /* The caller has added the key to the kernel's set. */
 void nft_elements_note_added(struct nft_elements *elements, const void *key);
-/* The kernel's set is gone, or will be made anew. */
-void nft_elements_note_empty(struct nft_elements *elements);
+/* The kernel's set is gone, or will be made anew. With `keep`, all that it had is wanted. */
+void nft_elements_note_empty(struct nft_elements *elements, bool keep);
 
 /* Reads the kernel's set, and reports what another program did to it: "10.1.2.3 deleted from set
  * members", "restored". Returns 1 if the set must be made anew, for an element without a key. */

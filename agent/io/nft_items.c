@@ -55,11 +55,10 @@ void nft_items_add_object(struct nft_items *items, const char *name, uint32_t ty
 	add_item(items, NFT_ITEM_OBJECT, name, "type %u", type)->object_type = type;
 }
 
-void nft_items_add_set(struct nft_items *items, const char *name, uint32_t type, uint32_t len,
-		       bool plain)
+void nft_items_add_set(struct nft_items *items, const struct nft_set_kind *set, uint32_t flags)
 {
-	add_item(items, NFT_ITEM_SET, name, "type %u of %u bytes%s", type, len,
-		 plain ? "" : " with options");
+	add_item(items, NFT_ITEM_SET, set->name, "type %u of %u bytes, size %u, flags %u",
+		 set->key_type, set->key_len, set->size, flags);
 }
 
 void nft_items_add_chain(struct nft_items *items, const struct nft_chain_kind *chain,
@@ -164,7 +163,7 @@ void nft_items_want(struct nft_items *items, const struct nft_settings *settings
 		nft_items_add_object(items, nft_counters[i], NFT_OBJECT_COUNTER);
 	for (const struct nft_set_kind *set = nft_sets; set < nft_sets + NFT_SETS; set++)
 		if (!set->wanted || set->wanted(settings))
-			nft_items_add_set(items, set->name, set->key_type, set->key_len, true);
+			nft_items_add_set(items, set, 0);
 	if (settings->flowtable && !settings->lacks[NFT_PART_FLOWTABLE])
 		nft_items_add_flowtable(items, NFT_FLOWTABLE, 0, NFT_FLOWTABLE_COUNTER);
 	nft_items_sort(items);

@@ -117,6 +117,12 @@ void nft_put_set(struct netlink_batch *batch, enum nft_set which)
 	attr_put_be32(message, NFTA_SET_KEY_TYPE, set->key_type);
 	attr_put_be32(message, NFTA_SET_KEY_LEN, set->key_len);
 	attr_put_be32(message, NFTA_SET_ID, (uint32_t)which + 1);
+	if (set->size > 0) {
+		struct nlattr *limits = mnl_attr_nest_start(message, NFTA_SET_DESC);
+
+		attr_put_be32(message, NFTA_SET_DESC_SIZE, set->size);
+		mnl_attr_nest_end(message, limits);
+	}
 	if (!order || !nftnl_udata_put_u32(order, NFTNL_UDATA_SET_KEYBYTEORDER, set->key_order))
 		abort();
 	mnl_attr_put(message, NFTA_SET_USERDATA, nftnl_udata_buf_len(order),

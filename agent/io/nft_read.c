@@ -86,15 +86,17 @@ static void take_set(struct nft_items *items, const struct nlmsghdr *message)
 	const struct nlattr *at[NFTA_SET_DESC + 1], *limits[NFTA_SET_DESC_SIZE + 1];
 	uint32_t flags;
 	char name[64];
+	struct nft_set_kind set = { .name = name };
 
 	attr_table(message, sizeof(struct nfgenmsg), at, NFTA_SET_DESC + 1);
 	attr_nested(at[NFTA_SET_DESC], limits, NFTA_SET_DESC_SIZE + 1);
 	attr_text(at[NFTA_SET_NAME], name, sizeof(name));
 	flags = attr_be32(at[NFTA_SET_FLAGS], 0);
+	set.key_type = attr_be32(at[NFTA_SET_KEY_TYPE], 0);
+	set.key_len = attr_be32(at[NFTA_SET_KEY_LEN], 0);
+	set.size = attr_be32(limits[NFTA_SET_DESC_SIZE], 0);
 	if (!(flags & NFT_SET_ANONYMOUS)) /* which is part of a rule */
-		nft_items_add_set(items, name, attr_be32(at[NFTA_SET_KEY_TYPE], 0),
-				  attr_be32(at[NFTA_SET_KEY_LEN], 0),
-				  flags == 0 && attr_be32(limits[NFTA_SET_DESC_SIZE], 0) == 0);
+		nft_items_add_set(items, &set, flags);
 }
 
 static void take_chain(struct nft_items *items, const struct nlmsghdr *message)

@@ -48,8 +48,13 @@ static bool has_card(const struct nft_settings *settings)
 	return settings->card != 0;
 }
 
+/* The kernel fills a set of fixed size without rehashing it again and again. It takes 256 KiB.
+ * Each member may have an old address and a new one. */
+enum { MEMBERS_ROOM = 2 * MEMBERS_MAX };
+
 const struct nft_set_kind nft_sets[NFT_SETS] = {
-	[NFT_MEMBERS] = { "members", TYPE_IPADDR, 4, ORDER_NETWORK, NFT_EXTRA_WAITS, NULL },
+	[NFT_MEMBERS] = { "members", TYPE_IPADDR, 4, ORDER_NETWORK, NFT_EXTRA_WAITS, NULL,
+			  MEMBERS_ROOM },
 	[NFT_MEMBERS6] = { "members6", TYPE_IP6ADDR, 16, ORDER_NETWORK, NFT_EXTRA_WAITS, NULL },
 	[NFT_CARDS] = { "cards", TYPE_ETHER, 6, ORDER_NETWORK, NFT_EXTRA_WAITS, has_card },
 	[NFT_PODS] = { "pods", TYPE_IFNAME << TYPE_BITS | TYPE_IPADDR, 20, ORDER_MIXED,

@@ -66,6 +66,7 @@ struct nft_set_kind {
 	uint32_t key_type, key_len, key_order;
 	enum nft_extra extra;
 	bool (*wanted)(const struct nft_settings *settings); /* NULL: always */
+	uint32_t size; /* at most so many elements; 0: the kernel lets the set grow */
 };
 
 struct nft_chain_kind {

@@ -144,6 +144,22 @@ def check_drift_of_table(kernel, peer):
     must("ip other" in node.run("nft", "list", "tables"), "another table went away")
 
 
+def check_members_wait(kernel):
+    """Until the peers are known, no member is removed: not even with a set that is made anew."""
+    node, stranger = kernel.node, "192.168.56.98"
+    kernel.driver.kill()
+    node.nft("flush table inet weft; delete set inet weft members\n"
+             f"add set inet weft members {{ type ipv4_addr; elements = {{ {stranger} }}; }}")
+    kernel.settings["peers_known"] = 0
+    kernel.restart()
+    for known in (0, 1):
+        kernel.settings["peers_known"] = known
+        kernel.want()
+        kernel.good_pass()
+        members = node.run("nft", "list", "set", "inet", "weft", "members")
+        must_equal((stranger in members, "size" in members), (not known, True), members)
+
+
 def check_refused_table(kernel):
     """Another program's, which the kernel lets nobody else change, is in the way: told apart from
     other failures."""

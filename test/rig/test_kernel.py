@@ -15,7 +15,8 @@ import check
 import probe
 from check import must, must_equal, step
 from kernel_drift import (check_drift_of_links, check_drift_of_routes, check_drift_of_table,
-                          check_gateway, check_refused_table, check_routes_of_others)
+                          check_gateway, check_members_wait, check_refused_table,
+                          check_routes_of_others)
 from kernel_node import MTU, Driver, KernelNode, Peer
 from node import OUTSIDE, RANGE
 from rig import Rig
@@ -551,6 +552,7 @@ def run(r, kernels):
     check_drift_of_links(first)
     step("links mended")
     check_drift_of_table(first, second)
+    check_members_wait(first)
     check_refused_table(first)
     step("table mended")
     check_changes(kernels)

@@ -4,8 +4,8 @@
 import re
 
 import probe
-from check import must
-from node import RANGE
+from check import must, must_equal
+from node import RANGE, ask_weftctl
 from space import NotYet, wait_until
 
 PORT = 8080
@@ -97,6 +97,7 @@ def wait_complaint(node, words):
         text = complaint(node)
         return text if words in text else NotYet(f"it says '{text}'")
     text = wait_until(said, 30, f"{node.name} to name {words}", poll_s=0.3)
+    must_equal(ask_weftctl(node, "status").returncode, 3, "the exit code of status")
     must(RANGE in text or "::/" in text, f"no range in: {text}")
     return re.search("run '(.*)'", text)[1]
 

@@ -5,6 +5,7 @@
 rules win, iptables can still read its table, and the rules leave when they should."""
 
 import subprocess
+import time
 
 import check
 import probe
@@ -113,6 +114,19 @@ def check_nft(cluster, near, far):
     step("nftables")
 
 
+def check_fight(node):
+    """Another program empties its chain whenever our rules are back. The agent writes 16 times
+    between two ticks, which are 10 s apart."""
+    node.nft(own_table())
+    began = time.monotonic()
+    for _ in range(2 * 16 + 1):
+        wait_ours(node, RULES)
+        node.nft("flush chain inet mine fw")
+    must(time.monotonic() - began > 9, "the agent fights at full speed")
+    node.nft("delete table inet mine")
+    step("a fight is slowed down")
+
+
 def check_owned(node):
     owner = node.popen("nft", "-i", stdin=subprocess.PIPE, stdout=subprocess.DEVNULL)
     owner.stdin.write(b"add table inet owned { flags owner; }; add chain inet owned fw "
@@ -158,6 +172,7 @@ def test():
         prepare_ways_in(cluster, near, far)
         check_iptables(cluster, near, far)
         check_nft(cluster, near, far)
+        check_fight(near.node)
         check_owned(near.node)
         check_removal(near.node)
         for server in servers:

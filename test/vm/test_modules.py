@@ -71,7 +71,6 @@ def test():
         probe.must_all_answer([(near, OUTSIDE, "the outside")], 20)
         near.detach()
         must_equal(node.agent.count("kernel", "repaired"), 0, "repairs")
-        print(node.agent.log_text())
 
 
 if __name__ == "__main__":

@@ -25,13 +25,6 @@ struct path *paths_add(struct paths *paths, const struct uid *uid)
 	return &paths->items[at];
 }
 
-enum path_state paths_state(const struct core *core, const struct uid *uid)
-{
-	const struct path *path = paths_find(&core->paths, uid);
-
-	return path ? path->state : PATH_UNKNOWN;
-}
-
 uint16_t paths_mtu(const struct core *core, const struct uid *uid)
 {
 	const struct path *path = paths_find(&core->paths, uid);

@@ -104,8 +104,7 @@ void paths_datagram(struct core *core, const struct datagram *datagram);
 void paths_trial(struct core *core, struct link *link, const struct trial_message *trial);
 void paths_run(struct core *core);
 
-/* path_table.c. forward_member_changed() is called when one of these two answers changes. */
-enum path_state paths_state(const struct core *core, const struct uid *uid);
+/* path_table.c. forward_member_changed() is called when a path's state or MTU changes. */
 /* The largest packet that reaches this peer, PATH_MTU_MIN at least. 0: no limit was found. */
 uint16_t paths_mtu(const struct core *core, const struct uid *uid);
 /* NULL: this peer is not probed now. The pointer lasts until the table changes. */

@@ -29,7 +29,9 @@ static const struct path *path_of(struct world *world, uint32_t from, uint32_t t
 
 static enum path_state state_of(struct world *world, uint32_t from, uint32_t to)
 {
-	return paths_state(nth(world, from)->core, &nth(world, to)->uid);
+	const struct path *path = path_of(world, from, to);
+
+	return path ? path->state : PATH_UNKNOWN;
 }
 
 static void limit_pair(struct world *world, uint32_t from, uint32_t to, uint16_t largest)

@@ -8,7 +8,10 @@
 #include "base/vec.h"
 #include "faults.h"
 
-enum { HEALING_MS = 30000 /* about */ };
+enum {
+	HEALING_MS = 30000,     /* about */
+	PROBING_NODES_MAX = 20, /* the cost of probes is quadratic */
+};
 
 static const struct setting {
 	const char *name;
@@ -108,6 +111,8 @@ static void draw_settings(struct plan *plan, struct choices *choices, uint32_t n
 	for (const struct setting *s = settings; s->name; s++)
 		setting_put(plan, s, s->least + sometimes(choices, s->percent, s->most - s->least));
 	plan->nodes = nodes;
+	if (nodes > PROBING_NODES_MAX)
+		plan->climate.probes = 0;
 	while (plan->climate.blocks < blocks && plan->climate.blocks < 4096)
 		plan->climate.blocks *= 2;
 	plan->climate.latency_max_ms += below(choices, below(choices, 5) ? 40 : 300);

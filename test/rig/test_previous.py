@@ -12,6 +12,7 @@ import addresses
 import check
 import probe
 from check import Cluster, must, must_equal, step
+from verdicts import TUNNEL, firewall, path_of, wait_verdict
 
 MARKER = "test/rig/previous-version"
 OLD = "weftd-previous"
@@ -61,6 +62,18 @@ def upgrade(node):
     node.pod("upgraded").attach()
 
 
+def check_paths(cluster):
+    """Between the two new agents. The old one accepts their records, and is never blamed."""
+    old, = (node for node in cluster.nodes if node.agent.program == OLD)
+    a, b = (node for node in cluster.nodes if node is not old)
+    firewall(b, inbound=f"ip saddr {a.address} {TUNNEL} drop")
+    wait_verdict([a, b], f"{b.name} does not hear {a.name} .*", "a torn path")
+    must(path_of(a, old)["path"] in ("not measured", "whole"), "the old agent is judged")
+    firewall(b)
+    wait_verdict([a, b], "", "cured")
+    must_equal(old.agent.count("counters", "malformed_frames"), 0, "frames that it refused")
+
+
 def test():
     previous = build_previous()
     for programs in ((OLD, "weftd", OLD), ("weftd", OLD, OLD)):
@@ -73,6 +86,8 @@ def test():
                 heir.agent.wait_log("this node keeps the ledger")
                 for node in reversed(cluster.nodes):
                     upgrade(node)
+                    if node is cluster.nodes[-1]:
+                        check_paths(cluster)
                 must_equal(stream.end()["lost"], 0, "lost packets")
             addresses.must_work(cluster.nodes)
             step(f"{programs[0]} founded, {programs[1]} took over, all are upgraded")

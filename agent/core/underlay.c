@@ -20,7 +20,21 @@ void underlay_start(struct core *core, const struct underlay *underlay)
 	core->underlay = *underlay;
 	core->underlay_len = underlay->have ? underlay->ip.len : 4;
 	core->last_mtu = core_pod_mtu(underlay);
+	core->last_ip = underlay->have ? underlay->ip : (struct ip){ 0 };
 	say_underlay(core);
+}
+
+/* Links from the old address would be silent until TCP gives up, and no peer would learn the new
+ * one meanwhile. */
+static void close_old_links(struct core *core, const struct ip *ip)
+{
+	bool moved = core->last_ip.len > 0 && !ip_eq(&core->last_ip, ip);
+
+	core->last_ip = *ip;
+	for (size_t i = 0; moved && i < core->links.n; i++)
+		if (core->links.items[i]->state != LINK_DRAIN)
+			link_close(core->links.items[i], "this node has another address",
+				   &core->out);
 }
 
 void underlay_changed(struct core *core, const struct underlay *underlay)
@@ -32,6 +46,7 @@ void underlay_changed(struct core *core, const struct underlay *underlay)
 	if (underlay->have) {
 		core->mtu_changes += core->last_mtu != 0 && mtu != core->last_mtu;
 		core->last_mtu = mtu;
+		close_old_links(core, &underlay->ip);
 	}
 	if (underlay->have && underlay->ip.len != core->underlay_len) {
 		core->underlay_len = underlay->ip.len;

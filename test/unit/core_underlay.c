@@ -35,6 +35,20 @@ static void set_underlay(struct door *door, struct ip ip, uint32_t mtu)
 	door_step(door, (struct event){ .type = EVENT_UNDERLAY, .underlay = &underlay });
 }
 
+static void links_end_with_the_address(void)
+{
+	struct scene scene;
+
+	begin_scene(&scene);
+	set_underlay(&scene.door, (struct ip){ 0 }, 0);
+	set_underlay(&scene.door, ip_from4(0xc0000200 + DOOR_SELF), 1400);
+	CHECK_UINT(scene.door.n_hung_up, 0);
+	set_underlay(&scene.door, (struct ip){ 0 }, 0);
+	set_underlay(&scene.door, ip_from4(0xc6336401), 1400);
+	CHECK(scene.door.n_hung_up > 0 && scene.door.hung_up[0] == scene.link);
+	door_done(&scene.door);
+}
+
 static void a_peers_mtu_has_a_floor(void)
 {
 	struct scene scene;
@@ -86,6 +100,7 @@ static void an_underlay_that_comes_back_changes_no_mtu(void)
 
 int main(void)
 {
+	RUN(links_end_with_the_address);
 	RUN(a_peers_mtu_has_a_floor);
 	RUN(a_peer_of_the_other_family_is_named);
 	RUN(an_underlay_that_comes_back_changes_no_mtu);

@@ -17,9 +17,9 @@ enum {
 	RETRY_FIRST_MS = 1000,
 	RETRY_TUNNEL_MS = 4000, /* at most: nothing reports that a program has freed the port */
 	FRESH_MS = 1000, /* a loop of status requests reads the table's counters once a second */
-	/* Drift makes audits take a tenth of the time at most, and is repaired within a second. */
+	/* Drift makes audits take about a tenth of the time, and is repaired within a second. */
 	REST_PER_AUDIT = 9,
-	REST_MAX_MS = 500,
+	REST_MAX_MS = 300,
 };
 
 int agent_kernel_open(struct agent *agent, struct err *err)

@@ -57,6 +57,17 @@ def check_routes_of_others(kernel, peer):
     kernel.quiet_pass("after another's route went away")
 
 
+def check_overrun(kernel, count=60000):
+    """The notification about our route is lost behind those of another program."""
+    kernel.drain()
+    kernel.node.ip("".join(f"route {verb} 192.0.2.1 dev eth1 table 9\n"
+                           for verb in ("add", "del")) * (count // 2) +
+                   f"route del {kernel.pods[0].address}")
+    must(kernel.wait_news("drift")["pods"], f"{count} notifications are no overrun")
+    kernel.drain()
+    must_equal(kernel.driver.ask("due")["repaired"], 1, "repairs after an overrun")
+
+
 def check_gateway(kernel):
     """The host may have a device at the address of the pods' gateway: whoever leads there comes
     first, and gets nothing taken away."""

@@ -15,7 +15,7 @@ import check
 import probe
 from check import must, must_equal, step
 from kernel_drift import (check_drift_of_links, check_drift_of_routes, check_drift_of_table,
-                          check_gateway, check_members_wait, check_refused_table,
+                          check_gateway, check_members_wait, check_overrun, check_refused_table,
                           check_routes_of_others)
 from kernel_node import MTU, Driver, KernelNode, Peer
 from node import OUTSIDE, RANGE
@@ -548,6 +548,7 @@ def run(r, kernels):
     check_drift_of_routes(first, second)
     check_routes_of_others(first, second)
     check_gateway(first)
+    check_overrun(first)
     step("routes mended")
     check_drift_of_links(first)
     step("links mended")

@@ -303,6 +303,7 @@ static void forget_changes(struct kernel *kernel)
 {
 	free(kernel->changes);
 	kernel->changes = NULL;
+	kernel->spared_changed = false;
 	kernel->n_changes = kernel->cap_changes = 0;
 }
 

@@ -147,14 +147,6 @@ static bool is_drift(struct kernel *kernel, const struct kernel_item *item, bool
 	return item->kind == KERNEL_ROUTES || is_our_link(kernel, kernel_item_link(item));
 }
 
-/* It goes with a host end, which is no longer ours by then. */
-static bool is_gateway6(const struct rtnl_address *address)
-{
-	struct rtnl_address gateway = pods_gateway6(address->ifindex);
-
-	return ip_eq(&address->ip, &gateway.ip);
-}
-
 static void heard_item(struct kernel *kernel, const struct nlmsghdr *message,
 		       struct kernel_news *news)
 {
@@ -167,7 +159,7 @@ static void heard_item(struct kernel *kernel, const struct nlmsghdr *message,
 	if (!kernel_item_read(message, &item))
 		return;
 	if (item.kind == KERNEL_ADDRESSES && !is_our_link(kernel, item.address.ifindex) &&
-	    !is_gateway6(&item.address))
+	    item.address.scope == RT_SCOPE_UNIVERSE)
 		news->underlay = true;
 	if (item.kind == KERNEL_ROUTES && item.route.dst.len == 0)
 		news->underlay = true;
@@ -214,7 +206,16 @@ static void heard_setting(struct kernel *kernel, const struct nlmsghdr *message,
 	if (attr_u32(at[NETCONFA_FORWARDING], 1) == 0 &&
 	    (is_our_link(kernel, ifindex) || is_card(kernel, ifindex)))
 		note_drift(kernel, news);
-	if ((at[NETCONFA_RP_FILTER] || at[NETCONFA_PROXY_NEIGH]) && is_our_link(kernel, ifindex))
+	/* New kernels also report what we set ourselves, without saying who did. */
+	if (!is_our_link(kernel, ifindex))
+		return;
+	if (at[NETCONFA_RP_FILTER] &&
+	    kernel_setting_differs(kernel, ifindex, IPV4_DEVCONF_RP_FILTER,
+				   attr_u32(at[NETCONFA_RP_FILTER], 0)))
+		note_drift(kernel, news);
+	if (at[NETCONFA_PROXY_NEIGH] &&
+	    kernel_setting_differs(kernel, ifindex, IPV4_DEVCONF_PROXY_ARP,
+				   attr_u32(at[NETCONFA_PROXY_NEIGH], 0)))
 		note_drift(kernel, news);
 }
 

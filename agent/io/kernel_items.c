@@ -70,15 +70,14 @@ static bool needs_dump(const struct kernel *kernel, const struct way_change *cha
 void kernel_note_ways(struct kernel *kernel, const struct forward *forward)
 {
 	const struct way_change *changes = forward->changes;
-	bool unknown = forward->too_many;
 
-	for (size_t i = 0; i < forward->n_changes && !unknown; i++) {
-		unknown = needs_dump(kernel, &changes[i]);
+	for (size_t i = 0; i < forward->n_changes; i++) {
+		kernel->spared_changed |= needs_dump(kernel, &changes[i]);
 		kernel_wanted_of_way(kernel, &changes[i].way,
 				     changes[i].before ? note_before : note_after, kernel);
 	}
-	kernel->is_known &= !unknown;
-	if (!kernel->is_known)
+	kernel->is_known &= !forward->too_many;
+	if (!kernel->is_known || kernel->spared_changed)
 		kernel_doubt(kernel);
 	kernel_table_note_ways(kernel, forward->n_changes, changes);
 }
@@ -198,7 +197,8 @@ static void remove_item(struct kernel_pass *pass, const struct kernel_item *item
 		      is_on_host_end(pass, item);
 
 	put_item(pass, PUT_REMOVE, item);
-	if (of_pod || !note_drift(pass, item, "added by another program -> removed"))
+	if (of_pod || pass->kernel->spared_changed ||
+	    !note_drift(pass, item, "added by another program -> removed"))
 		pass->removed++;
 }
 

@@ -22,6 +22,18 @@ static const struct rtnl_setting tunnel_settings[TUNNEL_SETTINGS] = {
 	{ IPV4_DEVCONF_RP_FILTER, 2 },
 };
 
+bool kernel_setting_differs(const struct kernel *kernel, uint32_t ifindex, uint32_t number,
+			    uint32_t value)
+{
+	bool tunnel = ifindex == kernel->tunnel;
+	const struct rtnl_setting *settings = tunnel ? tunnel_settings : pods_settings;
+
+	for (int i = 0; i < (tunnel ? TUNNEL_SETTINGS : PODS_SETTINGS); i++)
+		if (settings[i].number == number)
+			return settings[i].value != value;
+	return false;
+}
+
 /* ---- the tunnel */
 
 static void name_tunnel(const void *object, char *text, size_t size)

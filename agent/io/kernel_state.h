@@ -194,6 +194,7 @@ struct kernel {
 	 * caused any other difference. */
 	bool is_known;
 	struct kernel_state refused;
+	bool spared_changed; /* so not each unwanted item is another program's */
 
 	/* As of the last audit. */
 	uint32_t tunnel, way_out; /* as in kernel_have */
@@ -284,6 +285,9 @@ void kernel_repair_ends(struct kernel_pass *pass);
 void kernel_repair_devices(struct kernel_pass *pass);
 /* After the batch with the tunnel was sent: names what else uses its port. */
 void kernel_check_port(struct kernel_pass *pass);
+/* Of the tunnel or a host end. number: IPV4_DEVCONF_... */
+bool kernel_setting_differs(const struct kernel *kernel, uint32_t ifindex, uint32_t number,
+			    uint32_t value);
 /* In what a notification can show, apart from being down. */
 bool kernel_tunnel_differs(const struct kernel *kernel, const struct rtnl_link *link);
 

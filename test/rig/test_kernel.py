@@ -226,6 +226,10 @@ def check_kept(kernel):
     for address in (peer.address, "-", peer.address):
         report = kernel.change(f"peer {peer.uid} {address}")
         must_equal((report["sent"], report["failed"]), (0, 0), f"the peer is at {address}")
+    kernel.change(f"peer {peer.uid} -")
+    report = kernel.change(f"leave {peer.uid}")
+    must_equal((report["sent"], report["repaired"]), (4, 0), "a spared peer leaves")
+    kernel.change(f"peer {peer.uid} {peer.address} {peer.block // 64}")
     kernel.quiet_pass("after the peer was heard of")
     must_equal(held(), before, "after the peer was heard of")
 

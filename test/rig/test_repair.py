@@ -30,9 +30,11 @@ signal.pause()"""
 
 
 def look(node):
-    """Without the numbers of links."""
+    """Without the numbers of links, and without what the kernel notes late about a carrier."""
     lines = node.run("sh", "-c", LOOK, check=False).stdout.splitlines()
-    return sorted(" ".join(word.partition("@")[0] for word in line.split()) for line in lines)
+    return sorted(" ".join(word.partition("@")[0] for word in line.split()
+                           if word not in ("UP", "UNKNOWN", "LOWERLAYERDOWN", "linkdown"))
+                  for line in lines)
 
 
 def repairs(node):
@@ -204,22 +206,22 @@ def check_underlay(cluster, pod, far):
 
 
 class Trace:
-    """The requests for dumps that the agent sends."""
+    """The agent's requests for all links. Only in the node can strace decode them."""
 
     def __init__(self, node):
-        self.process = subprocess.Popen(
-            ["strace", "-f", "-e", "trace=sendto", "-p", str(node.agent.pid)],
-            stderr=subprocess.PIPE, text=True)
+        self.process = node.popen("strace", "-e", "trace=sendto", "-p", node.agent.pid,
+                                  stderr=subprocess.PIPE, text=True)
         must("attached" in self.process.stderr.readline(), "strace is not attached")
 
     def end(self):
         self.process.terminate()
         return [line for line in self.process.communicate()[1].splitlines()
-                if "NLM_F_DUMP" in line and ("ifi_family" in line or "ndm_family" in line)]
+                if "NLM_F_DUMP" in line and "RTM_GETLINK" in line]
 
 
 def check_no_audit(cluster, pod):
-    """The restart before this has put the next audit a minute ahead."""
+    """A repair puts the next audit a minute ahead."""
+    must_repair(pod, pod, "route", f"ip route del {pod.address}")
     node, trace = pod.node, Trace(pod.node)
     passing = node.pod("passing").attach()
     for _ in range(3):
@@ -232,7 +234,9 @@ def check_no_audit(cluster, pod):
     node.agent.status()
     must_equal(trace.end(), [], "dumps for a pod, a peer and a status")
     new = node.pod("new").attach()
+    trace = Trace(node)
     must_repair(new, pod, "route", f"ip route del {new.address}")
+    must(trace.end(), "the trace shows no audit after drift")
 
 
 def check_silence(pod):
@@ -250,7 +254,7 @@ def check_silence(pod):
     node.agent.start()
     node.agent.wait_ready()
     node.agent.wait_log("0 added, 0 changed, 0 old ones removed")
-    wait_until(lambda: node.agent.count("links_up"), REPAIR_S, "a link to the peer")
+    wait_until(lambda: node.agent.count("members") == 2, REPAIR_S, "the peer's record")
     node.ip("route add 192.0.2.2 dev eth1 table 9")
     while "192.0.2.2" not in (line := probe.wait_line(monitor, REPAIR_S, "ip monitor")):
         must("table 9" in line or "dev eth" in line, f"the monitor heard: {line}")

@@ -8,7 +8,7 @@
  * the node, a way and a pod should have; kernel_pods.c holds the wanted pods. kernel_dump.c reads
  * the kernel. kernel_links.c repairs links, which gives them numbers, and kernel_items.c sends the
  * difference of items. kernel_events.c reads notifications, and kernel.c runs a pass.
- * kernel_reset.c uses the dump alone.
+ * kernel_ends.c and kernel_reset.c use the dump alone.
  */
 #include "base/bitmap.h"
 #include "core/action.h"

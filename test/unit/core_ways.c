@@ -2,9 +2,9 @@
 /* Random changes, held against a plain model and against ways that are built from scratch. */
 #include "core/ways.h"
 
-#include "../sim/want_lists.h"
 #include "base/vec.h"
 #include "ledgers.h"
+#include "want_lists.h"
 
 /* So many peers that dozens of next hops collide. Number 0 is none, number 1 this node. */
 enum { PEERS = 3000, BLOCKS = 1024, RANGE = 0x0a200000 };

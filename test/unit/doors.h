@@ -4,12 +4,12 @@
  * the core asked for stays here until door_forget(). It is number 5 and runs at endpoint_of(5). */
 #pragma once
 
-#include "../sim/want_lists.h"
 #include "base/xalloc.h"
 #include "core/core.h"
 #include "core/inspect.h"
 #include "core/members.h"
 #include "ledgers.h"
+#include "want_lists.h"
 #include "wire/member_codec.h"
 
 enum { DOOR_SELF = 5, DOOR_MEMBERS_MAX = 16, DOOR_ALL_STORES = (1 << STORE_FILE_COUNT) - 1 };

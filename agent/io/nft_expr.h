@@ -65,3 +65,5 @@ void nft_match_meta_u32(struct nftnl_rule *rule, uint32_t key, uint32_t value);
 void nft_match_syn(struct nftnl_rule *rule);
 /* Lowers the segment size of a SYN to what its route carries. */
 void nft_clamp_mss(struct nftnl_rule *rule);
+/* SNAT of IPv4, with fully random ports. */
+void nft_translate_source(struct nftnl_rule *rule, uint32_t ip);

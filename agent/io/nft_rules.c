@@ -30,6 +30,7 @@ void nft_settings_fill(struct nft_settings *settings, const struct forward *forw
 	settings->port = forward->tunnel.port;
 	settings->peer_port = forward->port;
 	settings->local_ip = forward->tunnel.local_ip;
+	settings->node_ip = forward->node_ip;
 	settings->range = ip_prefix_from4(forward->range);
 	settings->range6 =
 		prefix48_is_none(forward->prefix6)
@@ -77,6 +78,11 @@ static bool has_nat(const struct nft_settings *settings)
 	return !settings->lacks[NFT_PART_NAT];
 }
 
+static bool has_direct_nat(const struct nft_settings *settings)
+{
+	return has_card(settings) && has_nat(settings);
+}
+
 static bool has_flowtable(const struct nft_settings *settings)
 {
 	return settings->flowtable && !settings->lacks[NFT_PART_FLOWTABLE];
@@ -88,6 +94,7 @@ static bool has_flowtable(const struct nft_settings *settings)
  *                  no entry, and a pod's source is looked at as the pod wrote it
  *   filter (0)     behind everybody's DNAT
  *   filter + 1000  behind everybody's verdict (firewalld has filter + 10)
+ *   srcnat - 10    before kube-proxy
  *   srcnat + 10    after kube-proxy and whoever else has a reason of his own: the first to
  *                  decide about a connection's source wins
  *   srcnat + 20    when the source is decided
@@ -106,6 +113,7 @@ const struct nft_chain_kind nft_chains[] = {
 	{ "output", "filter", NF_INET_LOCAL_OUT, NF_IP_PRI_RAW, NULL },
 	{ "input", "filter", NF_INET_LOCAL_IN, NF_IP_PRI_FILTER, NULL },
 	{ "forward", "filter", NF_INET_FORWARD, NF_IP_PRI_FILTER + 1000, has_flowtable },
+	{ "direct", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC - 10, has_direct_nat },
 	{ "postrouting", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC + 10, has_nat },
 	{ "leaving", "filter", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC + 20, NULL },
 	{ 0 },
@@ -434,13 +442,29 @@ static bool leave_pods(struct nftnl_rule *rule, const struct nft_settings *setti
 	return settings->masquerade;
 }
 
-static bool leave_marked(struct nftnl_rule *rule, const struct nft_settings *settings)
+static void match_marked(struct nftnl_rule *rule)
 {
 	uint32_t bit = KUBE_PROXY_MARK;
 
 	nft_load_meta(rule, NFT_META_MARK, NFT_REG_1);
 	nft_mask(rule, &bit, sizeof(bit));
 	nft_compare(rule, NFT_CMP_EQ, &bit, sizeof(bit));
+}
+
+/* Masquerading takes the output device's address. Unlike the tunnel's, a card's is outside the
+ * range, so the peer's forward chain may drop it; and a card on an IPv6 lan has none. */
+static bool translate_marked(struct nftnl_rule *rule, const struct nft_settings *settings)
+{
+	match_marked(rule);
+	nft_match_meta_u32(rule, NFT_META_OIF, settings->card);
+	nft_match_prefix(rule, IP_DADDR, NFT_CMP_EQ, settings->range);
+	nft_translate_source(rule, settings->node_ip);
+	return settings->node_ip != 0;
+}
+
+static bool leave_marked(struct nftnl_rule *rule, const struct nft_settings *settings)
+{
+	match_marked(rule);
 	nft_verdict(rule, NF_ACCEPT, NULL);
 	return settings->masquerade;
 }
@@ -496,6 +520,7 @@ static const struct {
 	{ "input6", "Weft's ports are closed to pods", drop_from_range, PODS6 },
 	{ "forward", "fast path to other nodes", nft_offload_to_tunnel },
 	{ "forward", "fast path on this node", nft_offload_to_pods },
+	{ "direct", "Services come from the node's address", translate_marked },
 	{ "postrouting", "stays in the range", leave_inside },
 	{ "postrouting", "stays in the range", leave_tunnel },
 	{ "postrouting", "stays in the range", leave_pods },

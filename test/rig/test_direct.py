@@ -9,6 +9,7 @@ filters."""
 import check
 import mtu
 import probe
+import test_service
 import verdicts
 from check import Cluster, must, must_equal, step
 from node import RANGE
@@ -70,6 +71,12 @@ def carry(cluster, a, b):
                "ACCEPT" in b.node.run("iptables-nft", "-S", "FORWARD"), 30, "an opened FORWARD")
     server = probe.start_server(b, "tcp", b.name, 8080)
     must_equal(probe.ask(a, b.address, 8080, 1 << 20)["client"], a.address, "the source")
+    service = test_service.Service(0, b)
+    a.node.nft(test_service.rules([service]))
+    for client in (cluster.router, a):
+        must_equal(probe.ask(client, a.node.address, service.node_port)["client"],
+                   a.node.overlay_address(), f"the source of {client.name} through a NodePort")
+    a.node.nft("delete table ip kube")
     probe.stop(server)
     mtu.set_card(cluster, b.node, 1400)
     mtu.wait_route(a.node, b, 1350)

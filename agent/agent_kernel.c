@@ -114,8 +114,8 @@ static void follow_range(struct agent *agent, struct prefix range)
 	struct err overlap = { 0 };
 
 	agent->range = range;
-	if (host_range_overlap(kernel_route_socket(agent->kernel.kernel), range, &overlap) ==
-	    -EEXIST)
+	if (host_range_overlap(kernel_route_socket(agent->kernel.kernel), ip_prefix_from4(range),
+			       &overlap) == -EEXIST)
 		log_line(agent->log, LOG_WARN,
 			 "%s -> pods and hosts with such addresses may be unreachable from here",
 			 overlap.text);

@@ -137,7 +137,7 @@ static bool range_fits_host(struct agent *agent, const struct agent_client *clie
 
 	if (agent->options->allow_overlap ||
 	    host_range_overlap(kernel_route_socket(agent->kernel.kernel),
-			       client->request.request.range, &overlap) == 0)
+			       ip_prefix_from4(client->request.request.range), &overlap) == 0)
 		return true;
 	snprintf(no.text, sizeof(no.text), "%.*s", TEXT_LEN_MAX, overlap.text);
 	answer_client(agent, client, &no);

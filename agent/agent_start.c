@@ -72,7 +72,7 @@ static int check_overlap(struct agent *agent, struct err *err)
 {
 	struct err overlap = { 0 };
 	int result = host_range_overlap(kernel_route_socket(agent->kernel.kernel),
-					agent->options->range, &overlap);
+					ip_prefix_from4(agent->options->range), &overlap);
 
 	if (result == 0)
 		return 0;
@@ -89,6 +89,22 @@ static int check_overlap(struct agent *agent, struct err *err)
 	return 0;
 }
 
+/* Our table would take the hosts of that network for pods, and close Weft's ports to them. */
+static int check_overlap6(struct agent *agent, struct err *err)
+{
+	const struct options *o = agent->options;
+	struct err overlap = { 0 };
+
+	if (prefix48_is_none(o->v6_prefix) ||
+	    host_range_overlap(kernel_route_socket(agent->kernel.kernel),
+			       ip6_of_blocks(o->v6_prefix, o->range, o->range),
+			       &overlap) != -EEXIST)
+		return 0;
+	return err_refuse(err, EEXIST,
+			  "%s: give --v6-prefix a /48 that only pods use, or remove the flag",
+			  overlap.text);
+}
+
 int agent_look(struct agent *agent, struct err *err)
 {
 	struct host_wish wish;
@@ -98,6 +114,8 @@ int agent_look(struct agent *agent, struct err *err)
 	result = agent_peers_read(agent, err);
 	if (result == 0)
 		result = check_overlap(agent, err);
+	if (result == 0)
+		result = check_overlap6(agent, err);
 	if (result < 0)
 		return result;
 	/* An interface without an address is worth waiting for; a name that does not exist is a

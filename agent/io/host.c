@@ -344,7 +344,7 @@ void host_underlay(struct netlink *nl, const struct host_wish *wish, struct unde
 /* ---- routes in the way */
 
 struct overlap {
-	struct prefix range;
+	struct ip_prefix range;
 	const struct host *host;
 	bool found;
 	struct rtnl_route route;
@@ -355,14 +355,15 @@ static void look_for_overlap(void *arg, const struct nlmsghdr *message)
 	struct overlap *overlap = arg;
 	const struct rtnl_link *link;
 	struct rtnl_route route;
-	struct prefix dst;
 
 	if (overlap->found || !rtnl_read_route(message, &route) || route.dst.len == 0 ||
 	    route.protocol == RTNL_PROTOCOL_WEFT || route.type == RTN_BROADCAST ||
 	    route.type == RTN_MULTICAST || route.type == RTN_ANYCAST)
 		return;
-	dst = (struct prefix){ ip_to4(&route.dst.ip), route.dst.len };
-	if (!prefix_has(overlap->range, dst.ip) && !prefix_has(dst, overlap->range.ip))
+	/* With IPv6 a wider route is usual: fc00::/7, or the prefix that was delegated. */
+	if (route.dst.len >= overlap->range.len
+		    ? !ip_prefix_has(overlap->range, &route.dst.ip)
+		    : route.dst.ip.len == 16 || !ip_prefix_has(route.dst, &overlap->range.ip))
 		return;
 	link = link_indexed(overlap->host, route.oif);
 	if (link && (is_tunnel(link) || rtnl_is_host_end(link->name)))
@@ -376,7 +377,7 @@ static void forget_overlap(void *arg)
 	((struct overlap *)arg)->found = false;
 }
 
-int host_range_overlap(struct netlink *nl, struct prefix range, struct err *err)
+int host_range_overlap(struct netlink *nl, struct ip_prefix range, struct err *err)
 {
 	struct host host = { 0 };
 	struct overlap overlap = { .range = range, .host = &host };
@@ -384,16 +385,15 @@ int host_range_overlap(struct netlink *nl, struct prefix range, struct err *err)
 	int result = host_read(nl, &host, err);
 
 	if (result == 0)
-		result = rtnl_dump_routes(nl, AF_INET, 0, look_for_overlap, forget_overlap,
-					  &overlap, err);
+		result = rtnl_dump_routes(nl, range.ip.len == 16 ? AF_INET6 : AF_INET, 0,
+					  look_for_overlap, forget_overlap, &overlap, err);
 	if (result == 0 && overlap.found) {
 		link = link_indexed(&host, overlap.route.oif);
 		result = err_refuse(err, EEXIST,
-				    "the range %s overlaps the route %s%s%s of this host",
-				    text_prefix(TEXT_BUF(PREFIX), range.ip, range.len),
-				    text_prefix(TEXT_BUF(PREFIX), ip_to4(&overlap.route.dst.ip),
-						overlap.route.dst.len),
-				    link ? " on " : "", link ? link->name : "");
+				    "the range %s/%u overlaps the route %s/%u%s%s of this host",
+				    IP_TEXT(range.ip), range.len, IP_TEXT(overlap.route.dst.ip),
+				    overlap.route.dst.len, link ? " on " : "",
+				    link ? link->name : "");
 	}
 	host_done(&host);
 	return result;

@@ -393,7 +393,8 @@ static void run_overlap(struct test *test, struct order *order)
 {
 	struct err err = { 0 };
 
-	if (host_range_overlap(kernel_route_socket(test->kernel), prefix(order, 1), &err) < 0)
+	if (host_range_overlap(kernel_route_socket(test->kernel), ip_prefix_from4(prefix(order, 1)),
+			       &err) < 0)
 		answer_error(order, &err);
 	else
 		answer(order, "ok");

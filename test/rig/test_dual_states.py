@@ -108,7 +108,18 @@ def check_switch_off(cluster, near, far):
     step("switched off and on again: the pod has its address back")
 
 
+def check_lans_prefix(cluster, node):
+    node.agent.stop()
+    cluster.start_agent(node, (*dual.FLAGS, "--v6-prefix", f"{dual.LAN}:/48"))
+    wait_until(lambda: not node.agent.alive, 30, "a refusal of the lan's prefix")
+    must("overlaps the route fd00:56::" in node.agent.log_text(True), "the route is not named")
+    cluster.start_agent(node, dual.FLAGS)
+    node.agent.wait_ready()
+    node.ip(f"route add unreachable {PREFIX[1]}")  # a wider route is no obstacle
+
+
 def check_new_prefix(cluster, n1, n2):
+    check_lans_prefix(cluster, n2)
     restart(cluster, n1, *dual.FLAGS, *PREFIX)
     dual.wait_warning(n1, "n2 may still use the old one")
     restart(cluster, n2, *dual.FLAGS, *PREFIX)

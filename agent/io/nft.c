@@ -437,6 +437,8 @@ int nft_pass(struct nft *nft, struct nft_report *ret, struct err *err)
 	int result;
 
 	*ret = (struct nft_report){ 0 };
+	if (nft->want.n == 0)
+		return 0;
 	nft_listen(nft);
 	if (nft->audit && (nft_read_generation(nft->nl, &generation, &refused) < 0 ||
 			   generation != nft->generation))

@@ -67,7 +67,7 @@ void nft_audit(struct nft *nft);
 enum { NFT_TICK_MS = 10000 };
 bool nft_tick(struct nft *nft);
 
-/* On failure the table is as it was. */
+/* On failure, and before the first nft_want(), the table stays as it is. */
 int nft_pass(struct nft *nft, struct nft_report *ret, struct err *err);
 
 /* Sets the report's `lacks`, `firewall` and `table_reads`. */

@@ -65,6 +65,18 @@ class Driver:
             tracer.communicate()
             self.process.send_signal(signal.SIGCONT)
 
+    def call_unheard(self, text):
+        """Give a command whose first message does not reach the kernel."""
+        tracer = self.node.popen("strace", "-o", "/dev/null", "-e",
+                                 "inject=sendto:error=ENOBUFS:when=1", "-p", self.process.pid,
+                                 stderr=subprocess.PIPE, text=True)
+        must("attached" in tracer.stderr.readline(), "strace is not attached")
+        try:
+            return self.call(text)
+        finally:
+            tracer.terminate()
+            tracer.communicate()
+
     def has_answer(self):
         return bool(select.select([self.socket], [], [], 0)[0])
 

@@ -535,10 +535,19 @@ def check_older_kernels(kernel):
     must_equal(asking, {"prerouting"}, "hooks with fib")
 
 
+def check_failed_start(kernel):
+    """A dump fails if links come and go faster than it is read."""
+    kernel.restart()
+    must(json.loads(kernel.driver.call_unheard("pass"))["failed"], "the dump did not fail")
+    must(kernel.node.weft_table(), "a first pass that failed has deleted the table")
+    kernel.quiet_pass("after one that failed")
+
+
 def run(r, kernels):
     first, second = kernels
     confined(first)
     check_pass(kernels)
+    check_failed_start(first)
     answered = probe.must_all_answer(pairs(r, kernels))
     step(f"{answered} pings, with CAP_NET_ADMIN alone and ip_forward=0")
     check_sources(r, kernels)

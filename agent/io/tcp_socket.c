@@ -3,10 +3,15 @@
 
 #include <errno.h>
 #include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <unistd.h>
 #include <linux/in6.h> /* after the C library's */
 
 #include "io/address.h"
+
+/* Fits into 1280 bytes, also with IPv6. Links must pass a network that silently drops large
+ * packets, or the agents behind it could not name that fault. */
+static const int segment_max = 1220;
 
 /* Binds to `at`, unless `do_bind` is false. */
 static int open_socket(struct endpoint at, bool do_bind)
@@ -20,6 +25,7 @@ static int open_socket(struct endpoint at, bool do_bind)
 		return -errno;
 	/* Connections of the previous agent may linger on the port. */
 	(void)setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &yes, sizeof(yes));
+	(void)setsockopt(fd, IPPROTO_TCP, TCP_MAXSEG, &segment_max, sizeof(segment_max));
 	if (six) {
 		(void)setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &no, sizeof(no));
 		/* Peers remember where we dial from: no temporary address (RFC 5014). */

@@ -37,6 +37,10 @@ def test():
         mtu.must_carry(b, c, LIMIT - 50)
         mtu.must_carry(a, c, 1450)
         step("large transfers and datagrams pass")
+        n2.agent.kill()
+        n2.agent.start()
+        n2.agent.wait_log("path to n1 carries")
+        step("an agent that starts behind the hole hears of its peers")
         cluster.underlay.nft("delete table bridge hole")
         for node, pod in ways:
             mtu.wait_route(node, pod, None, 90)

@@ -229,12 +229,15 @@ void kernel_repair_changes(struct kernel_pass *pass)
 		if (!have || have->kind == KERNEL_FDB || !kernel_item_same(&wanted.item, have))
 			install_item(pass, &wanted.item, have);
 	}
-	for (size_t i = kernel->n_changes; i-- > 0;)
-		if (kernel->changes[i].had &&
-		    !kernel_wanted_find(kernel, &kernel->changes[i].item, &wanted)) {
-			pass->wanted--;
-			remove_item(pass, &kernel->changes[i].item);
+	for (size_t i = kernel->n_changes; i-- > 0;) {
+		const struct kernel_change *change = &kernel->changes[i];
+
+		if ((change->had || change->item.kind == KERNEL_FDB) &&
+		    !kernel_wanted_find(kernel, &change->item, &wanted)) {
+			pass->wanted -= change->had;
+			remove_item(pass, &change->item);
 		}
+	}
 }
 
 /* ---- an audit */

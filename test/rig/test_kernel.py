@@ -287,8 +287,12 @@ def check_random_changes(kernel, rounds=150):
     kernel.want(*[peer(uid) for uid in uids[:1000]])
     kernel.good_pass()
     kernel.drain()
+    twins = ("98:00:00:09:00:00", "98:00:00:09:00:01")
+    fixed = [[f"peer {twins[0]} 172.16.1.1"],
+             [f"peer {twins[1]} 172.16.1.2", *(f"leave {uid}" for uid in twins)]]
     for _ in range(rounds):
-        lines = [something() + dice.choice(["", "\nchange"]) for _ in range(dice.randrange(1, 30))]
+        lines = fixed.pop(0) if fixed else [something() + dice.choice(["", "\nchange"])
+                                            for _ in range(dice.randrange(1, 30))]
         report = kernel.change(*lines)
         must_equal((report["audited"], report["repaired"]), (False, 0), f"pass for {lines}")
         must(not kernel.news()["drift"], f"taken for drift: {lines}")

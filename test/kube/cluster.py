@@ -34,18 +34,25 @@ from space import NotYet, wait_until
 UNDERLAY = "10.99.0"
 API_ADDRESS = f"{UNDERLAY}.100"
 OUTSIDE = f"{UNDERLAY}.254"
+UNDERLAY6 = "2001:db8:99:"  # of a dual-stack cluster
+OUTSIDE6 = f"{UNDERLAY6}:254"
 PLUGINS = "/usr/lib/cni"  # of Debian's containernetworking-plugins
 # Every node of kubeadm has these: containerd makes no sandbox without the first.
 STANDARD_PLUGINS = ("loopback", "portmap")
 UP_S = 120                # with ten others at work; 10 s on a machine of its own
 
 
+def address6(machine):
+    return f"{UNDERLAY6}:{machine.address.rpartition('.')[2]}"
+
+
 class Cluster(rig.Owned):
     url = f"https://{API_ADDRESS}:{components.API_PORT}"
 
-    def __init__(self, nodes=3, proxy="iptables", build=None):
-        """`build`: directory of Weft's programs for the machines' PATH."""
-        self.size, self.proxy_mode, self.build = nodes, proxy, build
+    def __init__(self, nodes=3, proxy="iptables", build=None, dual=False):
+        """`build`: directory of Weft's programs for the machines' PATH. `dual`: machines and
+        Services have IPv6 too."""
+        self.size, self.proxy_mode, self.build, self.dual = nodes, proxy, build, dual
         self.id = secrets.token_hex(4)
         self.tag = runs.tag(self.id)
         self.groups = groups.Groups(self.tag)
@@ -129,6 +136,8 @@ class Cluster(rig.Owned):
         self.underlay.ip(f"""link add lan type bridge
                              addr add {OUTSIDE}/24 dev lan
                              link set lan up""")
+        if self.dual:
+            self.underlay.ip(f"addr add {OUTSIDE6}/64 dev lan nodad")
         self.control = self.make_machine("cp", 100)
         for number in range(1, self.size + 1):
             self.make_node(f"n{number}", number)
@@ -158,16 +167,20 @@ class Cluster(rig.Owned):
         machine.ip(f"""addr add {machine.address}/24 dev eth0
                        link set eth0 up
                        route add default via {OUTSIDE}""")
+        if self.dual:
+            machine.sysctl("net/ipv6/conf/all/forwarding", 1)
+            machine.ip(f"""addr add {address6(machine)}/64 dev eth0 nodad
+                           route add default via {OUTSIDE6}""")
 
     # ---- starting
 
     def start_control_plane(self):
         self.control.start("etcd", *components.etcd())
-        self.start_component("kube-apiserver", components.apiserver, API_ADDRESS)
+        self.start_component("kube-apiserver", components.apiserver, API_ADDRESS, self.dual)
         # Before that its rules for the other components are not there, and they exit.
         self.wait_api()
         step("API server ready")
-        self.start_component("kube-controller-manager", components.controller_manager)
+        self.start_component("kube-controller-manager", components.controller_manager, self.dual)
         self.start_component("kube-scheduler", components.scheduler)
 
     def start_component(self, name, arguments, *more):
@@ -194,9 +207,10 @@ class Cluster(rig.Owned):
                                         check=False).returncode == 0,
                        30, f"containerd on {node.name}", [node.daemons["containerd"].process])
             before_kubelet()
+            node_ip = f"{node.address},{address6(node)}" if self.dual else node.address
             node.start("kubelet", cache.program("kubelet"), "--config=/etc/kubelet.json",
                        f"--kubeconfig={components.PKI}/{node.name}.conf",
-                       f"--hostname-override={node.name}", f"--node-ip={node.address}")
+                       f"--hostname-override={node.name}", f"--node-ip={node_ip}")
             self.start_proxy(node, self.proxy_mode)
         for node in nodes:  # of several, kubectl waits for the first alone
             self.kubectl("wait", "--for=create", f"--timeout={UP_S}s", f"node/{node.name}")

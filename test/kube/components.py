@@ -13,6 +13,9 @@ DNS_SERVICE = "10.96.0.10"
 # Of kube-controller-manager, for networks that want a range per node. Weft does not, and its
 # own is another: a test that passes by accident with this one would be found out.
 POD_RANGE = "10.244.0.0/16"
+# Of a dual-stack cluster.
+SERVICE_RANGE6 = "fd00:96::/112"
+POD_RANGE6 = "fd00:244::/56"
 API_PORT = 6443
 PKI = "/mnt/pki"
 ISSUER = f"https://kubernetes.default.svc.{DOMAIN}"
@@ -22,6 +25,10 @@ def flags(program, **values):
     return [program, *(f"--{name.replace('_', '-')}={value}" for name, value in values.items())]
 
 
+def service_ranges(dual):
+    return f"{SERVICE_RANGE},{SERVICE_RANGE6}" if dual else SERVICE_RANGE
+
+
 def etcd():
     return flags("etcd", data_dir="/mnt/etcd", listen_client_urls="http://127.0.0.1:2379",
                  advertise_client_urls="http://127.0.0.1:2379",
@@ -29,7 +36,7 @@ def etcd():
                  quota_backend_bytes=256 << 20) + ["--unsafe-no-fsync"]
 
 
-def apiserver(program, address):
+def apiserver(program, address, dual=False):
     return flags(
         program, advertise_address=address, secure_port=API_PORT,
         etcd_servers="http://127.0.0.1:2379", authorization_mode="Node,RBAC",
@@ -49,7 +56,7 @@ def apiserver(program, address):
         requestheader_username_headers="X-Remote-User",
         proxy_client_cert_file=f"{PKI}/front-proxy-client.crt",
         proxy_client_key_file=f"{PKI}/front-proxy-client.key",
-        service_cluster_ip_range=SERVICE_RANGE, profiling="false")
+        service_cluster_ip_range=service_ranges(dual), profiling="false")
 
 
 def with_kubeconfig(program, path, **values):
@@ -58,12 +65,12 @@ def with_kubeconfig(program, path, **values):
                  **values)
 
 
-def controller_manager(program):
+def controller_manager(program, dual=False):
     """A node that is away is found out in 20 s instead of 50."""
     return with_kubeconfig(
         program, f"{PKI}/controller-manager.conf", use_service_account_credentials="true",
-        allocate_node_cidrs="true", cluster_cidr=POD_RANGE, node_cidr_mask_size=24,
-        service_cluster_ip_range=SERVICE_RANGE, root_ca_file=f"{PKI}/ca.crt",
+        allocate_node_cidrs="true", cluster_cidr=f"{POD_RANGE},{POD_RANGE6}" if dual else POD_RANGE,
+        service_cluster_ip_range=service_ranges(dual), root_ca_file=f"{PKI}/ca.crt",
         service_account_private_key_file=f"{PKI}/sa.key",
         cluster_signing_cert_file=f"{PKI}/ca.crt", cluster_signing_key_file=f"{PKI}/ca.key",
         node_monitor_period="2s", node_monitor_grace_period="20s")

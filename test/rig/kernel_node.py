@@ -157,7 +157,7 @@ class KernelNode(Peer):
         yield (f"tunnel weft-vx {t['vni']} {t['port']} {self.vtep} {t['mtu']} {self.address} "
                f"{self.device['index']}")
         yield (f"range {RANGE} {self.overlay} {s['masquerade']} {s['masquerade_nodes']} "
-               f"{s['peers_known']}")
+               f"{s['peers_known']} {s.get('ipv6', 0)}")
         for peer in self.peers:
             yield f"peer {peer.uid} {peer.address} {peer.block // 64}"
         yield f"unreachable {RANGE}"

@@ -157,6 +157,7 @@ static void run_range(struct test *test, struct order *order)
 	forward->masquerade = number(order, 3);
 	forward->masquerade_nodes = number(order, 4);
 	forward->peers_known = number(order, 5);
+	forward->prefix6.b[0] = number(order, 6) ? 0xfd : 0;
 }
 
 /* unreachable PREFIX */

@@ -151,6 +151,26 @@ def check_second(pod, far):
     step("a second interface answers by itself")
 
 
+def check_docker(near, far):
+    """Docker with ip6tables sets this policy."""
+    for pod in (near, far):
+        pod.node.run("ip6tables-nft", "-P", "FORWARD", "DROP")
+    dual.reach(near, far.address6)
+    dual.reach(near, dual.OUTSIDE)
+    step("a policy of drop is opened for pods")
+
+
+def check_ends(node):
+    """The kernel reports each IPv6 object that goes with a host end. None of that is drift."""
+    before = node.agent.count("kernel", "repaired")
+    deleted, vanished = node.pod("deleted").attach(), node.pod("vanished").attach()
+    deleted.remove()
+    vanished.remove_netns()
+    wait_until(lambda: vanished.host_end not in node.weft_links(), 20, "the host end to go")
+    vanished.detach()
+    must_equal(node.agent.count("kernel", "repaired"), before, "repairs after pods ended")
+
+
 def check_freed(pod, far):
     """Its connections go, and podman's reload asks for both addresses again."""
     def entries():
@@ -185,6 +205,8 @@ def run_all(cluster):
     check_repair(near, far)
     check_mac(fresh, far)
     check_second(near, far)
+    check_ends(near.node)
+    check_docker(near, far)
     check_freed(fresh, far)
     check_reset(near.node)
 

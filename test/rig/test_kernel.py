@@ -20,6 +20,7 @@ from kernel_drift import (check_drift_of_links, check_drift_of_routes, check_dri
 from kernel_node import MTU, Driver, KernelNode, Peer
 from node import OUTSIDE, RANGE
 from rig import Rig
+from test_path import has_ipv6
 from space import wait_until
 
 HOST_MAC = "0e:77:65:66:74:01"  # by which Weft knows a host end of another name
@@ -302,6 +303,16 @@ def check_random_changes(kernel, rounds=150):
     kernel.good_pass()
 
 
+def check_random_changes6(kernel):
+    kernel.settings["ipv6"] = 1
+    check_random_changes(kernel, 40)
+    must("fd00:" in kernel.node.run("ip", "-6", "route", "show", "dev", "weft-vx")
+         or not has_ipv6(), "no IPv6 route to a peer")
+    kernel.settings["ipv6"] = 0
+    kernel.want()
+    kernel.good_pass()
+
+
 def check_small(kernel):
     """Below 1280 bytes a link has no IPv6, and the kernel refuses settings of it."""
     kernel.node.ip("link del weft-vx")
@@ -578,6 +589,7 @@ def run(r, kernels):
     check_kept(first)
     check_peers(first)
     check_random_changes(first)
+    check_random_changes6(first)
     check_small(first)
     check_foreign_link(first)
     check_wiring(first)

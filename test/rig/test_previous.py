@@ -16,6 +16,7 @@ from verdicts import TUNNEL, firewall, path_of, wait_verdict
 
 MARKER = "test/rig/previous-version"
 OLD = "weftd-previous"
+IPV6 = ("--families", "v4,v6", "--v6-prefix", "fd12:3456:789a::/48")
 
 
 def git(*argv):
@@ -42,6 +43,11 @@ class Mixed(Cluster):
     def __init__(self, previous, programs):
         super().__init__(len(programs))
         self.previous, self.programs = previous, programs
+
+    def start_agent(self, node, extra=()):
+        """The ledger of a new founder has an IPv6 prefix, which old agents must pass on."""
+        founds = node is self.nodes[0] and node.agent.program != OLD
+        super().start_agent(node, IPV6 if founds else extra)
 
     def start_agents(self, extra=()):
         shutil.copy(self.previous, os.path.join(self.tools, OLD))
@@ -90,6 +96,8 @@ def test():
                         check_paths(cluster)
                 must_equal(stream.end()["lost"], 0, "lost packets")
             addresses.must_work(cluster.nodes)
+            must(programs[0] == OLD or founder.agent.status()["range6"].startswith("fd12:3456:"),
+                 "the prefix did not outlive an old keeper")
             step(f"{programs[0]} founded, {programs[1]} took over, all are upgraded")
 
 

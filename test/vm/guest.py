@@ -98,11 +98,11 @@ def write_initramfs(out, kernel, script):
     out.flush()
 
 
-def qemu_command(kernel, initramfs, console, ports, icount):
+def qemu_command(kernel, initramfs, console, ports, icount, boot):
     argv = ["setpriv", "--pdeathsig", "KILL", "qemu-system-x86_64", "-M", "q35", "-accel", "tcg",
             "-cpu", "max", "-m", str(MEMORY_MIB), "-nodefaults", "-display", "none", "-no-reboot",
             "-kernel", kernel.image, "-initrd", f"/dev/fd/{initramfs}",
-            "-append", "console=ttyS0 quiet panic=-1 oops=panic mitigations=off no_timer_check "
+            "-append", f"{boot} console=ttyS0 quiet panic=-1 oops=panic mitigations=off no_timer_check "
                        "cryptomgr.notests",
             "-serial", f"file:/dev/fd/{console}",
             "-fsdev", "local,id=host,path=/,security_model=none,readonly=on,multidevs=remap",
@@ -132,9 +132,10 @@ def relay(targets, token):
     return code
 
 
-def run(argv, kernel=DEFAULT, without=(), icount=False, stdout=None):
+def run(argv, kernel=DEFAULT, without=(), icount=False, stdout=None, boot=""):
     """Returns the program's exit code. `without`: modules that do not load. `stdout`: a binary file
-    in place of ours. Raises Skip if this machine cannot start a guest."""
+    in place of ours. `boot`: more of the kernel's command line. Raises Skip if this machine cannot
+    start a guest."""
     kernel, token = Kernel(kernel), secrets.token_hex(16)
     (out, guest_out), (err, guest_err) = socket.socketpair(), socket.socketpair()
     sys.stdout.flush()
@@ -143,8 +144,8 @@ def run(argv, kernel=DEFAULT, without=(), icount=False, stdout=None):
         write_initramfs(initramfs, kernel, job(kernel, argv, without, icount, token))
         with guest_out, guest_err:
             fds = [f.fileno() for f in (initramfs, console, guest_out, guest_err)]
-            qemu = subprocess.Popen(qemu_command(kernel, *fds[:2], fds[2:], icount), pass_fds=fds,
-                                    stdin=subprocess.DEVNULL)
+            qemu = subprocess.Popen(qemu_command(kernel, *fds[:2], fds[2:], icount, boot),
+                                    pass_fds=fds, stdin=subprocess.DEVNULL)
         try:
             code = relay({out: stdout or sys.stdout.buffer, err: sys.stderr.buffer}, token)
         finally:

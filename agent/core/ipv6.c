@@ -217,7 +217,7 @@ static const char *warn_of_pods(struct core *core, unsigned n, const char *what)
 
 size_t ipv6_warnings(struct core *core, const char *ret[static IPV6_WARNINGS_MAX])
 {
-	const char *trouble = ipv6_trouble(core), *others = warn_of_others(core);
+	const char *others = warn_of_others(core);
 	unsigned without = 0, dead = 0;
 	size_t n = 0;
 
@@ -229,13 +229,11 @@ size_t ipv6_warnings(struct core *core, const char *ret[static IPV6_WARNINGS_MAX
 		else if (!pod_is_under(pod, core->ipv6.prefix))
 			dead++;
 	}
-	if (trouble)
-		ret[n++] = out_text(&core->out, "no IPv6 on this node: %s", trouble);
 	if (others)
 		ret[n++] = others;
 	if (dead > 0)
 		ret[n++] = warn_of_pods(core, dead, "an IPv6 address that is no longer routed");
-	if (without > 0 && core->settings.ipv6 && !trouble)
+	if (without > 0 && core->settings.ipv6 && !ipv6_trouble(core))
 		ret[n++] = warn_of_pods(core, without, "no IPv6 address");
 	return n;
 }

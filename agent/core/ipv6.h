@@ -11,7 +11,7 @@
 
 enum {
 	IPV6_LOOK_MS = 2000, /* of a keeper that waits to change the prefix */
-	IPV6_WARNINGS_MAX = 4,
+	IPV6_WARNINGS_MAX = 3,
 };
 
 struct ipv6 {

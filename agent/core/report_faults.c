@@ -77,6 +77,21 @@ static void add_kernel_fault(struct verdict *verdict, const char *name, enum ker
 			  .since_s = (uint64_t)minute * 60 });
 }
 
+/* A node that waits for its ledger says so in its state. */
+static void add_ipv6_fault(struct verdict *verdict)
+{
+	struct core *core = verdict->core;
+
+	if (verdict->report->ipv6_trouble && core->view.version > 0)
+		add_fault(verdict,
+			  (struct status_fault){ .kind = "no ipv6",
+						 .node = core->settings.name,
+						 .what = out_text(&core->out,
+								  "%s gives new pods no IPv6 address",
+								  core->settings.name),
+						 .next = verdict->report->ipv6_trouble });
+}
+
 /* The record of an agent that is away may be old. */
 static const struct member *witness_of(const struct core *core, const struct uid *uid)
 {
@@ -343,6 +358,7 @@ void report_faults(struct core *core, struct status_report *report)
 			add_kernel_fault(&verdict, core->settings.name, trouble,
 					 core->paths.kernel_minute,
 					 path_faults_kernel_text(core, trouble));
+	add_ipv6_fault(&verdict);
 	add_own_paths(&verdict);
 	for (size_t i = 0; i < members->n; i++) {
 		const struct member *member = members->slots[members->ring[i]];

@@ -13,6 +13,7 @@ from check import must, must_equal, step
 from dual import DualCluster
 from space import wait_until
 
+TROUBLE = "gives new pods no IPv6 address"
 PREFIX = ("--v6-prefix", "fd12:3456:789a::/48")
 
 
@@ -28,7 +29,7 @@ def cure(node):
     for setting in command.split()[2:]:
         key, value = setting.split("=")
         node.sysctl(key if "/" in key else key.replace(".", "/"), value)
-    dual.wait_warning(node, "no IPv6 on this node", False)
+    dual.wait_warning(node, TROUBLE, False)
 
 
 def advertise(cluster, node):
@@ -41,6 +42,7 @@ def check_forwarding(cluster, node):
     advertise(cluster, node)
     restart(cluster, node, *dual.FLAGS)
     dual.wait_warning(node, "forwarding is off, and would cost eth0 the routes")
+    must_equal(node.run("weftctl", "status", check=False).returncode, 3, "the exit code of status")
     must(not node.pod("early").attach().address6, "a pod gets an address that cannot work")
     must(learnt(), "the agent took the host's default route away")
     cure(node)
@@ -67,7 +69,7 @@ def check_switch_on(cluster, n1, n2):
 def check_disabled(near, far):
     node, wanted = near.node, dual.state(near.node)
     node.sysctl("net/ipv6/conf/all/disable_ipv6", 1)
-    dual.wait_warning(node, "no IPv6 on this node: it is disabled")
+    dual.wait_warning(node, "it is disabled")
     pod = node.pod("meanwhile").attach()
     must(not pod.address6, "a pod gets an address that cannot work")
     must_equal(node.agent.status()["kernel"]["failed"], 0, "failed kernel objects")
@@ -92,7 +94,7 @@ def check_mtu(near, far):
     must_equal(node.agent.status()["kernel"]["failed"], 0, "failed kernel objects")
     pod.remove()
     node.ip("link set eth0 mtu 1500")
-    dual.wait_warning(node, "no IPv6 on this node", False)
+    dual.wait_warning(node, TROUBLE, False)
     dual.wait_state(node, wanted, "IPv6 to return")
     dual.reach(near, far.address6)
     step("an MTU below 1280, and back")
@@ -124,7 +126,7 @@ def check_new_prefix(cluster, n1, n2):
     dual.wait_warning(n1, "n2 may still use the old one")
     restart(cluster, n2, *dual.FLAGS, *PREFIX)
     for node in (n1, n2):
-        dual.wait_warning(node, "no IPv6 on this node", False)
+        dual.wait_warning(node, TROUBLE, False)
         dual.wait_warning(node, "no longer routed")
     near, far = n1.pod("near2").attach(), n2.pod("far2").attach()
     must(far.address6.startswith("fd12:3456:789a:"), f"the new prefix: {far.address6}")

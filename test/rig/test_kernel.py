@@ -304,6 +304,7 @@ def check_random_changes(kernel, rounds=150):
 
 
 def check_random_changes6(kernel):
+    kernel.drain()  # the removal of these same peers
     kernel.settings["ipv6"] = 1
     check_random_changes(kernel, 40)
     must("fd00:" in kernel.node.run("ip", "-6", "route", "show", "dev", "weft-vx")

@@ -3,6 +3,7 @@
 #include "core/ipv6.h"
 
 #include "base/text.h"
+#include "core/status.h"
 #include "neighbours.h"
 
 static const struct prefix48 first = { { 0xfd, 0x12, 0, 0x34, 0, 0x56 } };
@@ -41,6 +42,16 @@ static void restart(struct door *door, bool ipv6, struct prefix48 flag)
 	door->settings.ipv6 = ipv6;
 	door->settings.v6_prefix = flag;
 	door_again(door);
+}
+
+static bool blames(struct door *door, const char *words)
+{
+	const struct status_report *status = door_ask(door, REQUEST_STATUS, "").status;
+
+	for (size_t i = 0; i < status->n_faults; i++)
+		if (strstr(status->faults[i].next, words))
+			return true;
+	return false;
 }
 
 static bool gets_ipv6(struct door *door, const char *id)
@@ -110,12 +121,12 @@ static void trouble_leaves_ipv4(void)
 	start_alone(&door, true, none);
 	door_step(&door, (struct event){ .type = EVENT_KERNEL, .kernel = &report });
 	CHECK(!gets_ipv6(&door, "a"));
-	CHECK(warns(&door, "no IPv6 on this node: forwarding is off"));
+	CHECK(blames(&door, "forwarding is off"));
 	report.no_ipv6[0] = '\0';
 	door_step(&door, (struct event){ .type = EVENT_KERNEL, .kernel = &report });
 	door_step(&door, (struct event){ .type = EVENT_UNDERLAY, .underlay = &small });
 	CHECK(!gets_ipv6(&door, "b"));
-	CHECK(warns(&door, "raise the MTU of eth0 by 1"));
+	CHECK(blames(&door, "raise the MTU of eth0 by 1"));
 	small.mtu++;
 	door_step(&door, (struct event){ .type = EVENT_UNDERLAY, .underlay = &small });
 	CHECK(gets_ipv6(&door, "c"));
@@ -210,10 +221,10 @@ static void the_keeper_changes_only_a_prefix_that_no_node_uses(void)
 
 	start_keeper(&door, second);
 	door_wait(&door, 60000);
-	CHECK(warns(&door, "node-6 may still use the old one"));
+	CHECK(blames(&door, "node-6 may still use the old one"));
 	link = door_accept(&door, door_hello_of(&door, 6));
 	hear_of(&door, link, 6, true);
-	CHECK(warns(&door, "is 2001:db8:7::/48, but the cluster has fd12:34:56::/48"));
+	CHECK(blames(&door, "is 2001:db8:7::/48, but the cluster has fd12:34:56::/48"));
 	CHECK(prefix48_is_none(door.forward.prefix6));
 	hear_of(&door, link, 6, false);
 	CHECK(prefix48_eq(ledger_prefix6(core_inspect_view(door.core)), second));

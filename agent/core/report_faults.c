@@ -84,12 +84,12 @@ static void add_ipv6_fault(struct verdict *verdict)
 
 	if (verdict->report->ipv6_trouble && core->view.version > 0)
 		add_fault(verdict,
-			  (struct status_fault){ .kind = "no ipv6",
-						 .node = core->settings.name,
-						 .what = out_text(&core->out,
-								  "%s gives new pods no IPv6 address",
-								  core->settings.name),
-						 .next = verdict->report->ipv6_trouble });
+			  (struct status_fault){
+				  .kind = "no ipv6",
+				  .node = core->settings.name,
+				  .what = out_text(&core->out, "%s gives new pods no IPv6 address",
+						   core->settings.name),
+				  .next = verdict->report->ipv6_trouble });
 }
 
 /* The record of an agent that is away may be old. */

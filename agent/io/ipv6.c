@@ -25,23 +25,22 @@ static int read_setting(const char *link, const char *name)
 	return got == 1 ? digit - '0' : -1;
 }
 
-/* A route that forwarding would remove (the kernel's rt6_purge_dflt_routers). */
-static void note_learnt_route(void *arg, const struct nlmsghdr *message)
+/* Forwarding would remove such a default route (the kernel's rt6_purge_dflt_routers). */
+static bool find_learning_card(struct netlink *nl, char ret[static IF_NAMESIZE])
 {
-	char name[IF_NAMESIZE];
+	/* An address for documentation (RFC 3849). */
+	struct ip outside = { { 0x20, 0x01, 0x0d, 0xb8, 0xff, 0xff, [15] = 1 }, 16 };
 	struct rtnl_route route;
 
-	if (rtnl_read_route(message, &route) && route.protocol == RTPROT_RA &&
-	    if_indextoname(route.oif, name) && read_setting(name, "accept_ra") == 1)
-		memcpy(arg, name, sizeof(name));
+	return rtnl_match_route(nl, outside, &route, NULL) == 0 && route.protocol == RTPROT_RA &&
+	       if_indextoname(route.oif, ret) && read_setting(ret, "accept_ra") == 1;
 }
 
 static void say_no_forwarding(struct netlink *route, char ret[static TEXT_LEN_MAX + 1])
 {
-	char card[IF_NAMESIZE] = "";
+	char card[IF_NAMESIZE];
 
-	(void)rtnl_dump_routes(route, AF_INET6, RTPROT_RA, note_learnt_route, NULL, card, NULL);
-	if (card[0])
+	if (find_learning_card(route, card))
 		snprintf(ret, TEXT_LEN_MAX + 1,
 			 "forwarding is off, and would cost %s the routes that it learnt from its "
 			 "router: run 'sysctl -w net/ipv6/conf/%s/accept_ra=2 "

@@ -134,7 +134,17 @@ def check_new_prefix(cluster, n1, n2):
     must_equal([line for line in dual.state(n1) if re.search(" fd(?!12:3456:789a:)", line)], [],
                "objects of the old prefix")
     step("the flag on all nodes changes the prefix")
-    return far
+    return near, far
+
+
+def check_direct(cluster, near, far):
+    for node in cluster.nodes:
+        restart(cluster, node, *dual.FLAGS, *PREFIX, "--direct=auto")
+    for pod, other in ((near, far), (far, near)):
+        wait_until(lambda: pod.node.route_to(other.address)[0] == "eth0", 60, "a direct route")
+        must_equal(pod.node.route_to(other.address6)[0], "weft-vx", "the way of IPv6")
+    probe.must_all_answer([(near, far.address6, far.name)])
+    step("beside direct routes IPv6 stays in the tunnel")
 
 
 def check_lost_block(cluster, keeper, pod):
@@ -165,8 +175,9 @@ def test():
             check_switch_off(cluster, near, far)
             check_disabled(near, far)
             check_mtu(near, far)
-            far = check_new_prefix(cluster, n1, n2)
+            near, far = check_new_prefix(cluster, n1, n2)
             must_equal(stream.end()["lost"], 0, "lost IPv4 packets")
+        check_direct(cluster, near, far)
         check_lost_block(cluster, n1, far)
 
 

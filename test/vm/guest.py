@@ -102,8 +102,8 @@ def qemu_command(kernel, initramfs, console, ports, icount, boot):
     argv = ["setpriv", "--pdeathsig", "KILL", "qemu-system-x86_64", "-M", "q35", "-accel", "tcg",
             "-cpu", "max", "-m", str(MEMORY_MIB), "-nodefaults", "-display", "none", "-no-reboot",
             "-kernel", kernel.image, "-initrd", f"/dev/fd/{initramfs}",
-            "-append", f"{boot} console=ttyS0 quiet panic=-1 oops=panic mitigations=off no_timer_check "
-                       "cryptomgr.notests",
+            "-append", f"{boot} console=ttyS0 quiet panic=-1 oops=panic mitigations=off "
+                       "no_timer_check cryptomgr.notests",
             "-serial", f"file:/dev/fd/{console}",
             "-fsdev", "local,id=host,path=/,security_model=none,readonly=on,multidevs=remap",
             "-device", "virtio-9p-pci,fsdev=host,mount_tag=host",

@@ -125,10 +125,10 @@ def check_commits_of_others(node):
                COMMITS // 2, "their rules")
     pod = node.pod("late")
     pod.attach()
-    pod.detach()
-    read = reads() - before
-    must_equal(objects(node), own, "our table after their commits")
-    return read
+    pod.remove()
+    # The pod's element goes with the next pass, which a request for the status causes.
+    wait_until(lambda: reads() and objects(node) == own, 30, "our table to be as before")
+    return reads() - before
 
 
 def test():

@@ -159,37 +159,6 @@ void rtnl_put_settings(struct nlmsghdr *message, size_t n, const struct rtnl_set
 	mnl_attr_nest_end(message, spec);
 }
 
-struct found_link {
-	bool found;
-	struct rtnl_link *link;
-};
-
-static void take_link(void *arg, const struct nlmsghdr *message)
-{
-	struct found_link *found = arg;
-
-	found->found = rtnl_read_link(message, found->link);
-}
-
-int rtnl_find_link(struct netlink *nl, uint32_t ifindex, const char *name, struct rtnl_link *ret,
-		   struct err *err)
-{
-	char buffer[256];
-	struct nlmsghdr *request = netlink_request(buffer, RTM_GETLINK, sizeof(struct ifinfomsg));
-	struct ifinfomsg *header = mnl_nlmsg_get_payload(request);
-	struct found_link found = { .link = ret };
-	int result;
-
-	header->ifi_index = name ? 0 : (int)ifindex;
-	if (name)
-		mnl_attr_put_strz(request, IFLA_IFNAME, name);
-	mnl_attr_put_u32(request, IFLA_EXT_MASK, RTEXT_FILTER_SKIP_STATS);
-	result = netlink_ask(nl, request, take_link, &found, err);
-	if (result == 0 && !found.found)
-		result = err_set(err, ENODEV, "no answer about a link");
-	return result;
-}
-
 int rtnl_dump_links(struct netlink *nl, netlink_visit visit, void (*restart)(void *), void *arg,
 		    struct err *err)
 {

@@ -114,10 +114,6 @@ struct rtnl_setting {
 void rtnl_put_settings(struct nlmsghdr *message, size_t n, const struct rtnl_setting *settings,
 		       bool quiet);
 
-/* The link with this name or index (name NULL). -ENODEV: none. */
-int rtnl_find_link(struct netlink *nl, uint32_t ifindex, const char *name, struct rtnl_link *ret,
-		   struct err *err);
-
 /* The host's route to ip. -ENETUNREACH, -EHOSTUNREACH: there is none. */
 int rtnl_find_route(struct netlink *nl, struct ip ip, struct rtnl_route *ret, struct err *err);
 /* The route that this is by, as it is in its table. */

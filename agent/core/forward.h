@@ -21,6 +21,10 @@ struct forwarding {
 
 struct core;
 
+/* The largest packet for this peer, by its record and by our probes; 0: not known. It does not
+ * depend on our own MTU, so no way changes with that. */
+uint16_t forward_mtu_to(const struct core *core, const struct uid *uid);
+
 /* After a change of our underlay, or of pods other than by WIRE and UNWIRE. It costs a list of all
  * pods, and an audit of the kernel. */
 void forward_node_changed(struct core *core);

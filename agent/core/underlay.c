@@ -58,20 +58,6 @@ void underlay_changed(struct core *core, const struct underlay *underlay)
 	forward_node_changed(core);
 }
 
-/* A member's word counts only for the routes to its own blocks, and only down to the floor. */
-uint16_t underlay_mtu_to(const struct core *core, const struct uid *uid)
-{
-	const struct member *member = members_by_uid(&core->members, uid);
-	uint16_t learnt = paths_mtu(core, uid), told;
-
-	if (!member || member->mtu == 0)
-		return learnt;
-	told = (uint16_t)core_tunnel_mtu(member->mtu, member->vtep_len);
-	if (told < PATH_MTU_MIN)
-		told = PATH_MTU_MIN;
-	return learnt != 0 && learnt < told ? learnt : told;
-}
-
 const char *underlay_warn_of_family(struct core *core)
 {
 	const struct member *first = NULL;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What a peer's record and our own underlay make of a way, through a core's door. */
-#include "core/underlay.h"
+#include "core/forward.h"
 
 #include "neighbours.h"
 
@@ -25,7 +25,7 @@ static uint16_t mtu_after_record(struct scene *scene, uint32_t mtu)
 	scene->peer.version++;
 	scene->peer.body.mtu = mtu;
 	door_tell(&scene->door, scene->link, scene->peer);
-	return underlay_mtu_to(scene->door.core, &scene->peer.uid);
+	return forward_mtu_to(scene->door.core, &scene->peer.uid);
 }
 
 static void set_underlay(struct door *door, struct ip ip, uint32_t mtu)

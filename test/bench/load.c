@@ -241,7 +241,7 @@ static struct sample sample_after(const struct load *load, long us)
 	socklen_t len = sizeof(memory);
 	struct timespec now;
 
-	usleep((useconds_t)us);
+	usleep((useconds_t)us); /* weft-tidy: the length of a run */
 	if (load->sink >= 0)
 		must(getsockopt(load->sink, SOL_SOCKET, SO_MEMINFO, memory, &len), "SO_MEMINFO");
 	clock_gettime(CLOCK_MONOTONIC, &now);

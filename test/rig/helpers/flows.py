@@ -92,7 +92,7 @@ def keep_busy(flows, busy, lock):
         with lock:
             for flow in flows.values() if busy.is_set() else ():
                 flow.send()
-        time.sleep(TICK_S)
+        time.sleep(TICK_S)  # weft-tidy: the pace of a sender
 
 
 def main(port):

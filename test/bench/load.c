@@ -282,7 +282,9 @@ int main(int argc, char **argv)
 		return 2;
 	}
 	first = sample_after(&load, us / WARM_UP_PARTS);
-	last = sample_after(&load, us);
+	do /* on a busy machine the ends may not have had a CPU */
+		last = sample_after(&load, us);
+	while (last.done <= first.done);
 	if (!stop_ends(&load))
 		return 1;
 	printf("%.1f\n", (last.done - first.done) / (last.at_s - first.at_s));

@@ -11,8 +11,9 @@ import guest
 from check import must, must_equal, step
 from dual import DualCluster
 from fast import SERVICE, Flows
-from node import CONFIG
+from node import CONFIG, SECRET
 from space import NotYet, wait_until
+from test_direct import wait_device
 
 # The rule that Weft must not have.
 FROM_TUNNEL = ('add rule inet weft forward iifname "weft-vx" oifname "wf*" ct state established '
@@ -31,6 +32,17 @@ def check_mac(nodes, client, far):
     client.wait_more()
     client.wait_fast(nodes, "to a new MAC")
     step("flows follow a pod's new MAC")
+
+
+def check_direct(nodes, client, far):
+    for mode, device in (("auto", "eth0"), ("never", "weft-vx")):
+        for node in nodes:
+            fast.restart(node, f"--direct={mode}")
+        wait_device(client.pod, far.pod, device, 60)
+        client.wait_more(25)
+        client.must_have_lost_none(nodes, f"with --direct={mode}")
+    client.wait_fast(nodes, "after direct routes")
+    step("no packet is lost when direct routes come and go")
 
 
 class Route:
@@ -103,9 +115,9 @@ def check_reuse(nodes, client, near, far):
     step("no old flow reaches the next pod with an address")
 
 
-def check_lost_block(nodes, client, far):
-    """n2 is forgotten while its kernel goes on forwarding, and n1 gets its block."""
-    n1, n2 = nodes
+def check_lost_block(cluster, client, far):
+    """n2 is forgotten while its kernel goes on forwarding, and another machine takes its name."""
+    n1, n2 = nodes = list(cluster.nodes)
     for name, address in (("v4", far.pod.address), ("v6", far.pod.address6)):
         client.order(f"open {name} udp {address}")
     client.wait_fast(nodes, "to the node that will be forgotten")
@@ -115,6 +127,14 @@ def check_lost_block(nodes, client, far):
     wait_until(lambda: not n1.route_to(far.pod.address), 30, "the route to n2 going")
     must_hear_nothing(client, far, "to a node that has lost its block")
     step("flows end with their route")
+    heir = cluster.add_node(3)
+    heir.agent.start("--name", "n2", "--node-ip", heir.address, "--secret-file", SECRET, "--peer",
+                     n1.address)
+    heir.agent.wait_ready()
+    n2.agent.start()
+    n2.agent.wait_log("isolated")
+    fast.wait_listed(n2, "without the isolated pod", without=[far.pod.host_end])
+    step("an isolated pod leaves the flowtable")
 
 
 def test():
@@ -136,6 +156,7 @@ def test():
         check_mac(nodes, client, far)
         client.close_all()
         open_flows()
+        check_direct(nodes, client, far)
         for node in nodes:
             node.agent.stop()
         routes = [Route(n1, far.pod), Route(n2, client.pod)]
@@ -145,7 +166,7 @@ def test():
             fast.restart(node)
         client.close_all()
         check_reuse(nodes, client, near, far)
-        check_lost_block(nodes, client, far)
+        check_lost_block(cluster, client, far)
 
 
 if __name__ == "__main__":

@@ -6,7 +6,8 @@ the very same build; what it writes stays in its memory. It has no network card.
 A test that needs such a kernel calls `guest.enter()` first. By hand: test/vm/run.
 
 With `icount` a nanosecond of the guest is one instruction while it works, and a real nanosecond
-while it idles. Then times are counts of instructions, whatever the load of this machine.
+while it idles. So the time of work that never waits is a count of instructions, and no wait for
+such work runs out, whatever the load of this machine.
 """
 
 import lzma

@@ -2,13 +2,12 @@
 # SPDX-License-Identifier: Apache-2.0
 # weft-test: name=fast-many time=1500 needs=root tier=long build=gcc
 """More pods than the kernel takes devices in one message: all are on the fast path, also in a new
-table, and a restart leaves the flowtable alone. Prints what an ADD costs, in instructions.
+table, and a restart leaves the flowtable alone.
 
 test_fast_many.py [PODS]"""
 
 import json
 import shutil
-import statistics
 import sys
 
 import rigpath  # noqa: F401: test/rig's modules
@@ -25,12 +24,10 @@ DEVICES_MAX = 1500  # agent/io/nft_flow.h
 def add_pods(node, number):
     node.ip("\n".join(f"netns add p{i}" for i in range(number)))
     node.run("tee", "/run/weft.conf", stdin=json.dumps(CONFIG))
-    lines = node.run("spawn", f"{TOOLS}/weft", "/run/weft.conf", 1, timeout_s=600,
-                     env={"CNI_COMMAND": "ADD", "CNI_IFNAME": "eth0", "CNI_PATH": TOOLS},
-                     stdin="".join(f"c{i} /run/netns/p{i}\n" for i in range(number)))
-    costs = [int(line.split()[1]) for line in lines.splitlines()]
-    step(f"ADD: {statistics.median(costs[:50]) / 1e6:.2f} million instructions for the first "
-         f"pods, {statistics.median(costs[-50:]) / 1e6:.2f} for the last of {number}")
+    node.run("spawn", f"{TOOLS}/weft", "/run/weft.conf", 1, timeout_s=600,
+             env={"CNI_COMMAND": "ADD", "CNI_IFNAME": "eth0", "CNI_PATH": TOOLS},
+             stdin="".join(f"c{i} /run/netns/p{i}\n" for i in range(number)))
+    step(f"{number} pods")
 
 
 def test():

@@ -131,9 +131,13 @@ static void give_faults(const struct member_body *body, Weft__Peer__MemberBody *
 static bool decode_body(struct bytes raw, struct arena *arena, struct member_body *ret,
 			struct err *err)
 {
-	const Weft__Peer__MemberBody *from =
-		unpack(&weft__peer__member_body__descriptor, &peer_limits, raw, arena, err);
+	/* Version 0.2 closes the link above 64 unknown fields, and 20 of ours are unknown to it. */
+	enum { UNKNOWN_MAX = 44 };
+	struct unpack_limits limits = peer_limits;
+	const Weft__Peer__MemberBody *from;
 
+	limits.unknown = UNKNOWN_MAX;
+	from = unpack(&weft__peer__member_body__descriptor, &limits, raw, arena, err);
 	if (!from)
 		return false;
 	memset(ret, 0, sizeof(*ret));

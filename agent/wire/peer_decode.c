@@ -149,9 +149,11 @@ static bool take_member(const Weft__Peer__Member *from, struct arena *arena,
 	ret->incarnation = from->incarnation;
 	ret->version = from->version;
 	ret->raw = (struct bytes){ from->body.data, from->body.len };
+	/* An older relay cannot check newer fields, so its link stays. No session has epoch 0. */
+	if (!member_codec.decode(ret->raw, arena, &ret->body, NULL))
+		ret->body = (struct member_body){ 0 };
 	return take_uid(&from->uid, "Member.uid", &ret->uid, err) &&
 	       take_accusation(from->accusation, arena, &ret->accusation, err) &&
-	       member_codec.decode(ret->raw, arena, &ret->body, err) &&
 	       take_bytes_or_none(&from->signature, "Member.signature", ret->signature.b,
 				  sizeof(ret->signature.b), err);
 }

@@ -3,6 +3,7 @@
  * them. */
 #include "wire/peer_codec.h"
 
+#include "wire/member_codec.h"
 #include "check.h"
 #include "protobuf.h"
 
@@ -220,16 +221,46 @@ static void unknown_fields_survive_a_relay(void)
 	arena_done(&p.arena);
 }
 
+/* Its relay may be honest and of another version, so the frame is accepted. */
+static void body_is_unread(const struct writer *body, const char *why)
+{
+	struct member_body decoded;
+	struct err err = { 0 };
+	struct probe p;
+
+	delta_of(&p, body);
+	accepted(&p, MESSAGE_DELTA);
+	REQUIRE(p.message.delta.n_members == 1);
+	CHECK_UINT(p.message.delta.members[0].body.epoch, 0);
+	CHECK(!member_codec.decode(p.message.delta.members[0].raw, &p.arena, &decoded, &err));
+	CHECK_STR(err.text, why);
+	arena_done(&p.arena);
+}
+
 static void refuse_body(uint32_t field, const void *data, size_t len, const char *why)
 {
 	uint8_t room[4096];
 	struct writer body = writer_to(room, sizeof(room));
-	struct probe p;
 
-	pb_string(&body, 1, "node-2");
+	pb_number(&body, 3, 1);
 	pb_bytes(&body, field, data, len);
-	delta_of(&p, &body);
-	refused(&p, MESSAGE_DELTA, why);
+	body_is_unread(&body, why);
+}
+
+/* Version 0.2 accepts 64 fields that it does not know, and closes the link above that. */
+static void no_body_is_relayed_that_the_previous_version_refuses(void)
+{
+	uint8_t room[1024];
+	struct writer body = writer_to(room, sizeof(room));
+
+	pb_number(&body, 3, 1);
+	pb_bytes(&body, 7, "klmnopqrstuvwxyz", 16);
+	pb_number(&body, 30, 1);
+	pb_number(&body, 40, 1);
+	pb_bytes(&body, 50, "\x02zzzzz", 6);
+	for (int i = 4; i < 65; i++)
+		pb_string(&body, i < 4 + PATH_FAULTS_MAX ? 31 : 200, "");
+	body_is_unread(&body, "MemberBody has too many unknown fields");
 }
 
 static void member_bodies_are_bounded(void)
@@ -249,8 +280,13 @@ static void member_bodies_are_bounded(void)
 	refuse_body(7, "zzzz", 4, "MemberBody.vtep_ip6 has 4 bytes, expected 16");
 	refuse_body(19, "\xe0\x00\x00\x01", 4, "MemberBody.node_ip4 is not a host's address");
 	refuse_body(6, "\x0a\x00\x00", 3, "MemberBody.vtep_ip4 has 3 bytes, expected 4");
-	refuse_body(1000, filler, 1100, "Member.body has 1112 bytes, at most 1024 are allowed");
+	refuse_body(50, "zzzzz", 5, "MemberBody.card has 5 bytes, expected 6");
 
+	pb_bytes(&body, 1000, filler, 1100);
+	delta_of(&p, &body);
+	refused(&p, MESSAGE_DELTA, "Member.body has 1104 bytes, at most 1024 are allowed");
+
+	body = writer_to(room, sizeof(room));
 	put_body(&body);
 	pb_bytes(&body, 1000, filler, MEMBER_BODY_MAX - body.len - 4);
 	CHECK_UINT(body.len, MEMBER_BODY_MAX);
@@ -261,8 +297,7 @@ static void member_bodies_are_bounded(void)
 	body = writer_to(room, sizeof(room));
 	pb_string(&body, 1, "node-2");
 	pb_number(&body, 9, 65536);
-	delta_of(&p, &body);
-	refused(&p, MESSAGE_DELTA, "MemberBody.mtu is 65536, at most 65535 is allowed");
+	body_is_unread(&body, "MemberBody.mtu is 65536, at most 65535 is allowed");
 }
 
 static void delta_counts_are_bounded(void)
@@ -336,6 +371,7 @@ int main(void)
 	RUN(unknown_commands_are_unknown);
 	RUN(unknown_fields_survive_a_relay);
 	RUN(member_bodies_are_bounded);
+	RUN(no_body_is_relayed_that_the_previous_version_refuses);
 	RUN(delta_counts_are_bounded);
 	RUN(blocks_are_bounded);
 	RUN(knows_its_types);

@@ -84,16 +84,13 @@ static struct census take_census(const struct core *core)
 	for (size_t i = 0; i < core->view.n_peers; i++) {
 		const struct peer_row *row = &core->view.peers[i];
 		const struct member *member = members_by_uid(&core->members, &row->uid);
-		struct member_body body;
 
 		if (row->status != PEER_ATTACHED || uid_eq(&row->uid, &core->settings.uid))
 			continue;
-		if (!member) {
+		if (!member)
 			count_other(&census.unheard, row->name);
-			continue;
-		}
-		gossip_body(core, member, &body);
-		count_other(body.ipv6 ? &census.with : &census.without, row->name);
+		else
+			count_other(member->ipv6 ? &census.with : &census.without, row->name);
 	}
 	return census;
 }

@@ -187,6 +187,33 @@ static void nodes_that_differ_are_named(void)
 	}
 }
 
+static unsigned n_decoded;
+
+static bool decode_and_count(struct bytes raw, struct arena *arena, struct member_body *ret,
+			     struct err *err)
+{
+	n_decoded++;
+	return member_codec.decode(raw, arena, ret, err);
+}
+
+/* A runtime asks for the status every few seconds, and there may be 10,000 records. */
+static void the_warnings_decode_no_record(void)
+{
+	struct member_codec codec = { member_codec.encode, decode_and_count };
+	const char *texts[IPV6_WARNINGS_MAX];
+	struct door door;
+
+	door_init_alone(&door);
+	door.settings.member_codec = &codec;
+	door_start(&door);
+	door_wait(&door, 1000);
+	hear_of(&door, door_join(&door, 6), 6, false);
+	n_decoded = 0;
+	CHECK_UINT(ipv6_warnings(door.core, texts), 0);
+	CHECK_UINT(n_decoded, 0);
+	door_done(&door);
+}
+
 /* Of a cluster with the prefix `first` and the member 6. */
 static void start_keeper(struct door *door, struct prefix48 flag)
 {
@@ -255,6 +282,7 @@ int main(void)
 	RUN(trouble_leaves_ipv4);
 	RUN(a_named_address_must_be_the_derived_one);
 	RUN(nodes_that_differ_are_named);
+	RUN(the_warnings_decode_no_record);
 	RUN(the_keeper_changes_only_a_prefix_that_no_node_uses);
 	RUN(only_the_keeper_sets_the_prefix);
 	return check_report();

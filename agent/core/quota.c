@@ -45,22 +45,51 @@ static struct quota_entry *entry_of(struct quota *quota, const struct uid *sende
 	return &quota->entries[at];
 }
 
+static const struct quota_entry *find_entry(const struct quota *quota, const struct uid *sender)
+{
+	size_t at = find_sender(quota, sender);
+
+	return at < quota->n && uid_eq(&quota->entries[at].sender, sender) ? &quota->entries[at]
+									   : NULL;
+}
+
+bool quota_is_repeat(const struct quota *quota, const struct uid *sender, uint64_t deed)
+{
+	const struct quota_entry *entry = find_entry(quota, sender);
+
+	return entry && deed != 0 && deed == entry->deed;
+}
+
+int64_t quota_wait_ms(const struct quota *quota, const struct uid *sender, int64_t burst,
+		      int64_t interval_ms, struct instant now)
+{
+	const struct quota_entry *entry = find_entry(quota, sender);
+	int64_t wait_ms = entry ? instant_diff_ms(entry->paid_at, now) - (burst - 1) * interval_ms
+				: 0;
+
+	return wait_ms > 0 ? wait_ms : 0;
+}
+
+bool quota_count(struct quota *quota, const struct uid *sender, uint64_t deed, int64_t interval_ms,
+		 struct instant now)
+{
+	struct quota_entry *entry = entry_of(quota, sender, now);
+
+	if (!entry)
+		return false;
+	entry->paid_at = instant_add_ms(instant_max(entry->paid_at, now), interval_ms);
+	entry->deed = deed;
+	return true;
+}
+
 int64_t quota_spend(struct quota *quota, const struct uid *sender, uint64_t deed,
 		    int64_t interval_ms, struct instant now)
 {
-	struct quota_entry *entry = entry_of(quota, sender, now);
-	int64_t owed_ms;
+	int64_t wait_ms = quota_wait_ms(quota, sender, QUOTA_BURST, interval_ms, now);
 
-	if (!entry)
-		return interval_ms;
-	if (deed != 0 && deed == entry->deed)
+	if (quota_is_repeat(quota, sender, deed))
 		return 0;
-	owed_ms = interval_ms;
-	if (instant_after(entry->paid_at, now))
-		owed_ms += instant_diff_ms(entry->paid_at, now);
-	if (owed_ms > QUOTA_BURST * interval_ms)
-		return owed_ms - QUOTA_BURST * interval_ms;
-	entry->paid_at = instant_add_ms(now, owed_ms);
-	entry->deed = deed;
-	return 0;
+	if (wait_ms > 0)
+		return wait_ms;
+	return quota_count(quota, sender, deed, interval_ms, now) ? 0 : interval_ms;
 }

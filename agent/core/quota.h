@@ -22,3 +22,10 @@ void quota_done(struct quota *quota);
  * the sender's last one is a repeat, and is free. */
 int64_t quota_spend(struct quota *quota, const struct uid *sender, uint64_t deed,
 		    int64_t interval_ms, struct instant now);
+
+/* Its three parts, for a caller with two limits. quota_count() is false if the table is full. */
+bool quota_is_repeat(const struct quota *quota, const struct uid *sender, uint64_t deed);
+int64_t quota_wait_ms(const struct quota *quota, const struct uid *sender, int64_t burst,
+		      int64_t interval_ms, struct instant now);
+bool quota_count(struct quota *quota, const struct uid *sender, uint64_t deed, int64_t interval_ms,
+		 struct instant now);

@@ -115,11 +115,49 @@ static enum outcome join_from_lan(struct door *door, uint8_t high, uint8_t low, 
 	return send_after(door, hello, attach_of(number, hello.name, 0, 1, 1));
 }
 
-static void a_lan_of_ipv6_has_many_nodes_but_not_endless_names(void)
+static void found_on_ipv6(struct door *door)
+{
+	struct underlay underlay = { .have = true, .ip = { { 0xfd, 1 }, 16 }, .mtu = 1500 };
+
+	found(door);
+	door_step(door, (struct event){ .type = EVENT_UNDERLAY, .underlay = &underlay });
+}
+
+/* Its port is open to IPv6 too, and each host has all of fe80::/64. */
+static void a_cluster_on_ipv4_counts_a_lan_of_ipv6_as_one_address(void)
 {
 	struct door door;
 
 	found(&door);
+	for (uint8_t i = 0; i <= QUOTA_BURST; i++)
+		CHECK_INT(join_from_lan(&door, 0, i, 40u + i),
+			  i < QUOTA_BURST ? OUTCOME_OK : OUTCOME_DENIED);
+	door_done(&door);
+}
+
+static void a_lan_of_ipv6_gets_256_names_then_one_an_hour(void)
+{
+	struct door door;
+
+	found_on_ipv6(&door);
+	/* The refusals among these must not count. */
+	for (unsigned i = 0; i < 2 * QUOTA_BURST; i++)
+		(void)join_from_lan(&door, 0, 0, 1000 + i);
+	for (unsigned i = QUOTA_BURST; i < 256; i++)
+		CHECK_INT(join_from_lan(&door, 0, (uint8_t)i, 100 + i), OUTCOME_OK);
+	CHECK_INT(join_from_lan(&door, 0, 1, 2000), OUTCOME_DENIED);
+	CHECK_INT(join_from_lan(&door, 0, 1, 2000), OUTCOME_DENIED);
+	door_wait(&door, COMMANDS_NAME_INTERVAL_MS);
+	CHECK_INT(join_from_lan(&door, 0, 1, 2000), OUTCOME_OK);
+	CHECK_INT(join_from_lan(&door, 0, 2, 2001), OUTCOME_DENIED);
+	door_done(&door);
+}
+
+static void a_lan_of_ipv6_has_many_nodes_but_not_endless_names(void)
+{
+	struct door door;
+
+	found_on_ipv6(&door);
 	for (uint8_t i = 10; i < 30; i++)
 		CHECK_INT(join_from_lan(&door, i, 0, i), OUTCOME_OK);
 	for (uint8_t i = 0; i <= QUOTA_BURST; i++)
@@ -284,6 +322,8 @@ static void an_interrupted_command_is_dropped(void)
 
 int main(void)
 {
+	RUN(a_cluster_on_ipv4_counts_a_lan_of_ipv6_as_one_address);
+	RUN(a_lan_of_ipv6_gets_256_names_then_one_an_hour);
 	RUN(a_lan_of_ipv6_has_many_nodes_but_not_endless_names);
 	RUN(eight_commands_then_one_a_second);
 	RUN(guests_of_one_address_share_a_quota_and_only_attach);

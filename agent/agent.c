@@ -255,7 +255,7 @@ static const struct loop_owner loop_owner = {
 /* Read the state of the host, take the core's first step, and carry out its actions. */
 static int start_core(struct agent *agent, struct start *start, struct err *err)
 {
-	uint32_t *direct = NULL;
+	struct found_route *routes = NULL;
 	int result;
 
 	start->settings = &agent->settings;
@@ -275,13 +275,13 @@ static int start_core(struct agent *agent, struct start *start, struct err *err)
 	if (result < 0)
 		return err_wrap(err, "find the pods that run here");
 	if (!agent->options->gossip_only)
-		result = kernel_direct_routes(agent->kernel.kernel, &direct, &start->n_direct, err);
+		result = kernel_found_routes(agent->kernel.kernel, &routes, &start->n_routes, err);
 	if (result < 0)
 		return result;
-	start->direct = direct;
+	start->routes = routes;
 	agent_probes_open(agent);
 	agent_event(agent, &(struct event){ .type = EVENT_START, .start = start });
-	free(direct);
+	free(routes);
 	if (agent->end == AGENT_DIED)
 		return err_refuse(err, EINVAL, "cannot start");
 	agent_peers_start(agent);

@@ -4,7 +4,6 @@
 #include <stdlib.h>
 
 #include "base/vec.h"
-#include "base/xalloc.h"
 #include "core/path_ends.h"
 #include "core/state.h"
 
@@ -23,9 +22,14 @@ void direct_start(struct core *core, const struct start *start)
 {
 	struct direct *direct = &core->direct;
 
-	direct->n_found = start->n_direct;
-	direct->found = xmemdup(start->direct, start->n_direct * sizeof(*start->direct));
-	direct->accepts = core->settings.direct || start->n_direct > 0;
+	for (size_t i = 0, cap = 0; i < start->n_routes; i++) {
+		if (!start->routes[i].direct)
+			continue;
+		direct->found = vec_reserve(direct->found, &cap, direct->n_found + 1,
+					    sizeof(*direct->found));
+		direct->found[direct->n_found++] = start->routes[i].dst.ip;
+	}
+	direct->accepts = core->settings.direct || direct->n_found > 0;
 	direct->closes = direct->accepts && !core->settings.direct
 				 ? instant_add_ms(core->out.now, DIRECT_CLOSING_MS)
 				 : instant_never();

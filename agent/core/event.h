@@ -152,13 +152,20 @@ struct underlay {
 	char text[TEXT_LEN_MAX + 1]; /* why this one */
 };
 
+/* A route to a peer that the last process left: a direct one in use, or one with an MTU. */
+struct found_route {
+	struct prefix dst;
+	uint16_t mtu; /* or 0 */
+	bool direct;
+};
+
 struct start {
 	const struct settings *settings;
 	struct peer_cache cache;
 	struct host_ends host_ends;
 	struct underlay underlay;
-	size_t n_direct;
-	const uint32_t *direct; /* first addresses of the direct routes that are in use */
+	size_t n_routes;
+	const struct found_route *routes;
 	bool store_lost[STORE_FILE_COUNT]; /* unusable, not merely absent: treated as lost, and
 					      logged as an error */
 };

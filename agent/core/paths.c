@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/vec.h"
+#include "base/xalloc.h"
 #include "core/path_faults.h"
 #include "core/path_trials.h"
 #include "core/state.h"
@@ -19,6 +20,28 @@ void paths_done(struct paths *paths)
 {
 	free(paths->items);
 	free(paths->watches);
+	free(paths->found);
+}
+
+void paths_start(struct core *core, const struct start *start)
+{
+	struct prefix range = core->settings.range;
+	struct paths *paths = &core->paths;
+
+	for (size_t i = 0; i < start->n_routes; i++) {
+		struct prefix dst = start->routes[i].dst;
+		uint16_t mtu = start->routes[i].mtu;
+
+		if (mtu == 0 || mtu == core_pod_mtu(&core->underlay) || dst.len < range.len ||
+		    dst.len > BLOCK_LEN || !prefix_has(range, dst.ip))
+			continue;
+		if (!paths->found) {
+			paths->n_found = UINT32_C(1) << (BLOCK_LEN - range.len);
+			paths->found = xcalloc(paths->n_found, sizeof(*paths->found));
+		}
+		for (uint32_t block = 0; block < UINT32_C(1) << (BLOCK_LEN - dst.len); block++)
+			paths->found[(dst.ip - range.ip) / BLOCK_SIZE + block] = mtu;
+	}
 }
 
 /* ---- the state */
@@ -59,7 +82,7 @@ static void log_path(struct core *core, const struct path *path, const struct pa
 			out, was->torn ? TRACE_INFO : TRACE_DEBUG,
 			"%s answers no probe, and its agent may be away -> its path is not judged",
 			name);
-	else if (was->torn || was->mtu || was->state == PATH_SLOW)
+	else if (was->torn || (was->mtu && !path->mtu) || was->state == PATH_SLOW)
 		out_trace(out, TRACE_INFO, "path to %s works again -> its fault is withdrawn",
 			  name);
 }
@@ -165,6 +188,7 @@ static void count_answered(struct path *path)
 		narrow_search(path);
 	} else {
 		path->n_odd = path->best == path->mtu ? 0 : count_round(path->n_odd);
+		path->measured |= path->best == path->mtu;
 		if (path->n_odd == PATH_ROUNDS) {
 			path->passes = path->best;
 			path->fails = path->full;
@@ -254,7 +278,6 @@ static void add_path(struct core *core, size_t ring_at, size_t *n_added)
 	if (paths->n == PATHS_MAX || paths_find(paths, uid) || !path_ends_find(core, uid, &ends))
 		return;
 	path = paths_add(paths, uid);
-	path->second = (uint8_t)((paths->n - 1) / PATHS_PER_SECOND % (PATH_PERIOD_MS / 1000));
 	path->since = core->out.now;
 	path->due = instant_add_ms(core->out.now, wait_ms);
 	++*n_added;

@@ -81,6 +81,8 @@ struct paths {
 	struct path_watch *watches; /* owned */
 	struct instant due;         /* the earliest of all */
 	uint32_t n_trials;
+	uint32_t n_found;
+	uint16_t *found; /* owned; by block: the MTU of its route at the start, or 0 */
 
 	uint64_t members_digest, view_version; /* when a review was last planned */
 	struct instant review_at, reviewed_at;
@@ -97,9 +99,11 @@ struct paths {
 };
 
 struct core;
+struct start;
 
 void paths_init(struct paths *paths);
 void paths_done(struct paths *paths);
+void paths_start(struct core *core, const struct start *start);
 void paths_datagram(struct core *core, const struct datagram *datagram);
 void paths_trial(struct core *core, struct link *link, const struct trial_message *trial);
 void paths_run(struct core *core);
@@ -110,4 +114,6 @@ uint16_t paths_mtu(const struct core *core, const struct uid *uid);
 /* NULL: this peer is not probed now. The pointer lasts until the table changes. */
 struct path *paths_find(const struct paths *paths, const struct uid *uid);
 struct path *paths_add(struct paths *paths, const struct uid *uid);
+/* A record has come: the size that the last process found holds until it is measured again. */
+void paths_resume(struct core *core, const struct uid *uid, const struct member_body *body);
 bool paths_are_sampled(const struct core *core);

@@ -79,8 +79,9 @@ void kernel_events(struct kernel *kernel, struct kernel_news *ret);
 /* Lists each wf* link with its alias, route and MTU. The arrays are valid until the next call. */
 int kernel_pods(struct kernel *kernel, struct host_ends *ret, struct err *err);
 
-/* The first address of each direct route that is in use. The caller frees the array. */
-int kernel_direct_routes(struct kernel *kernel, uint32_t **ret, size_t *ret_n, struct err *err);
+/* The caller frees the array. */
+int kernel_found_routes(struct kernel *kernel, struct found_route **ret, size_t *ret_n,
+			struct err *err);
 /* As of the last audit; 0: there is none. */
 uint32_t kernel_tunnel_index(const struct kernel *kernel);
 

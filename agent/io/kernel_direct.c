@@ -34,34 +34,38 @@ bool kernel_direct_may_stay(const struct kernel *kernel, const struct kernel_ite
 	return item->kind != KERNEL_ROUTES || kernel->want.sends_direct || !is_in_use(&item->route);
 }
 
-struct addresses {
+struct found_routes {
 	size_t n, cap;
-	uint32_t *ips;
+	struct found_route *items;
 };
 
 static void take_route(void *arg, const struct nlmsghdr *message)
 {
-	struct addresses *found = arg;
+	struct found_routes *found = arg;
 	struct rtnl_route route;
 
 	if (!rtnl_read_route(message, &route) || route.protocol != RTNL_PROTOCOL_WEFT ||
-	    !is_in_use(&route))
+	    (!is_in_use(&route) && route.mtu == 0))
 		return;
-	found->ips = vec_reserve(found->ips, &found->cap, found->n + 1, sizeof(*found->ips));
-	found->ips[found->n++] = ip_to4(&route.dst.ip);
+	found->items = vec_reserve(found->items, &found->cap, found->n + 1, sizeof(*found->items));
+	found->items[found->n++] =
+		(struct found_route){ .dst = { ip_to4(&route.dst.ip), route.dst.len },
+				      .mtu = (uint16_t)route.mtu,
+				      .direct = is_in_use(&route) };
 }
 
-int kernel_direct_routes(struct kernel *kernel, uint32_t **ret, size_t *ret_n, struct err *err)
+int kernel_found_routes(struct kernel *kernel, struct found_route **ret, size_t *ret_n,
+			struct err *err)
 {
-	struct addresses found = { 0 };
+	struct found_routes found = { 0 };
 	int result = rtnl_dump_routes(&kernel->route, AF_INET, RTNL_PROTOCOL_WEFT, take_route, NULL,
 				      &found, err);
 
 	if (result < 0) {
-		free(found.ips);
+		free(found.items);
 		return result;
 	}
-	*ret = found.ips;
+	*ret = found.items;
 	*ret_n = found.n;
 	return 0;
 }

@@ -7,7 +7,9 @@ Probes find the size that passes, and routes get it until the hole is closed."""
 import check
 import mtu
 import probe
+import verdicts
 from check import Cluster, must, must_equal, step
+from space import wait_until
 
 LIMIT = 1337
 HOLE = f"""table bridge hole {{
@@ -18,6 +20,17 @@ HOLE = f"""table bridge hole {{
     }}
 }}
 """
+
+
+def restart_changes_no_route(node, peer, pod):
+    def is_measured():
+        must_equal(mtu.route_mtu(node, pod), LIMIT - 50, "the route's MTU after a restart")
+        return verdicts.path_of(node, peer)["path"] == "small"
+
+    node.agent.kill()
+    node.agent.start()
+    wait_until(is_measured, 90, "the restarted agent to measure the hole")
+    step("a restart keeps the size")
 
 
 def test():
@@ -41,6 +54,7 @@ def test():
         n2.agent.start()
         n2.agent.wait_log("path to n1 carries")
         step("an agent that starts behind the hole hears of its peers")
+        restart_changes_no_route(n1, n2, b)
         cluster.underlay.nft("delete table bridge hole")
         for node, pod in ways:
             mtu.wait_route(node, pod, None, 90)

@@ -98,10 +98,53 @@ static void an_underlay_that_comes_back_changes_no_mtu(void)
 	door_done(&scene.door);
 }
 
+/* The kernel has a route with MTU 1300 to the peer, whose record then names this MTU. */
+static void begin_after_restart(struct scene *scene, uint32_t mtu)
+{
+	struct door *door = &scene->door;
+	const struct ledger *view;
+	struct found_route route = { .mtu = 1300 };
+
+	door_init_alone(door);
+	route.dst = door->settings.range;
+	door->n_routes = 1;
+	door->routes = &route;
+	door->settings.probe_port = 6787;
+	door_start(door);
+	door->n_routes = 0;
+	door_wait(door, 100);
+	view = core_inspect_view(door->core);
+	scene->link = door_join(door, 9);
+	door_hear(door, scene->link,
+		  &(struct message){ .type = MESSAGE_COMMAND,
+				     .command = acquire_of(9, epoch_of(view, 9), 1, 1) });
+	scene->peer = door_member_of(9, 1, 1);
+	scene->peer.body.answers_probes = true;
+	for (uint32_t block = 0; block < view->n_blocks; block++)
+		if (uid_eq(&view->blocks[block].owner, &scene->peer.uid))
+			scene->peer.body.node_ip = ledger_block_prefix(view, block).ip + 1;
+	CHECK_UINT(mtu_after_record(scene, mtu), 1300);
+}
+
+static void a_restart_keeps_a_learnt_mtu_and_names_no_fault_for_it(void)
+{
+	struct scene scene;
+
+	begin_after_restart(&scene, 1500);
+	CHECK_UINT(door_ask(&scene.door, REQUEST_STATUS, "").status->n_faults, 0);
+	door_wait(&scene.door, 8000);
+	CHECK_UINT(forward_mtu_to(scene.door.core, &scene.peer.uid), 1300);
+	door_done(&scene.door);
+	begin_after_restart(&scene, 1350); /* nothing was learnt: the peer's interface is small */
+	CHECK_UINT(mtu_after_record(&scene, 1500), 1450);
+	door_done(&scene.door);
+}
+
 int main(void)
 {
 	RUN(links_end_with_the_address);
 	RUN(a_peers_mtu_has_a_floor);
+	RUN(a_restart_keeps_a_learnt_mtu_and_names_no_fault_for_it);
 	RUN(a_peer_of_the_other_family_is_named);
 	RUN(an_underlay_that_comes_back_changes_no_mtu);
 	return check_report();

@@ -37,7 +37,9 @@ struct door {
 	unsigned lost_stores;    /* likewise for each that cannot be read at the start */
 	bool refuse_wires, refuse_unwires;
 	bool no_address; /* yet, at the next start */
-	uint32_t slow;   /* the link whose peer reads nothing; all others read at once */
+	size_t n_routes; /* that the kernel has at the next start */
+	const struct found_route *routes;
+	uint32_t slow; /* the link whose peer reads nothing; all others read at once */
 	const struct call_answer *(*serve)(const struct store_call *call); /* NULL: no answer */
 
 	size_t n_sent, n_dials, n_stores, n_forwards, n_wires, n_unwires, n_answers;
@@ -313,6 +315,8 @@ static inline void door_start(struct door *door)
 {
 	struct start start = {
 		.settings = &door->settings,
+		.n_routes = door->n_routes,
+		.routes = door->routes,
 		.underlay = { .have = !door->no_address,
 			      .ip = ip_from4(0xc0000200 + DOOR_SELF),
 			      .ifindex = 2,

@@ -51,8 +51,8 @@ void agent_datagram(struct agent *agent, const struct datagram *datagram)
 				     .to_ip = datagram->to_ip,
 				     .head = { head, sizeof(head) } };
 
-	if (datagram->via != VIA_ROUTE) {
-		sent.ifindex = datagram->via == VIA_LINK
+	if (datagram->leaves_by != VIA_ROUTE) {
+		sent.ifindex = datagram->leaves_by == VIA_LINK
 				       ? agent->underlay.ifindex
 				       : kernel_tunnel_index(agent->kernel.kernel);
 		if (sent.ifindex == 0)

@@ -112,6 +112,7 @@ enum datagram_via { VIA_ROUTE, VIA_LINK, VIA_TUNNEL, DATAGRAM_VIAS };
 struct datagram {
 	enum datagram_type type;
 	enum datagram_via via;
+	enum datagram_via leaves_by; /* for our agent; not sent */
 	uint32_t from_ip, to_ip;
 	struct uid sender;
 	uint64_t key;      /* the nonce in the receiver's record: no pod knows it */

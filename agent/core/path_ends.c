@@ -58,5 +58,10 @@ void path_ends_send(struct core *core, const struct path_ends *ends, struct data
 	sent->to_ip = ends->peer_ip;
 	sent->sender = core->settings.uid;
 	sent->key = ends->peer_key;
+	/* A direct route has its own probes. Pods' IPv6 and the way back still need the tunnel. */
+	sent->leaves_by = datagram.via == VIA_ROUTE &&
+					  direct_find(&core->direct, &ends->member->uid)
+				  ? VIA_TUNNEL
+				  : datagram.via;
 	out_add(&core->out, ACTION_DATAGRAM)->datagram = sent;
 }

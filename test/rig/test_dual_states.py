@@ -9,6 +9,7 @@ import re
 import check
 import dual
 import probe
+import verdicts
 from check import must, must_equal, step
 from dual import DualCluster
 from space import wait_until
@@ -144,7 +145,11 @@ def check_direct(cluster, near, far):
         wait_until(lambda: pod.node.route_to(other.address)[0] == "eth0", 60, "a direct route")
         must_equal(pod.node.route_to(other.address6)[0], "weft-vx", "the way of IPv6")
     probe.must_all_answer([(near, far.address6, far.name)])
-    step("beside direct routes IPv6 stays in the tunnel")
+    verdicts.firewall(far.node, inbound=f"{verdicts.TUNNEL} drop")
+    verdicts.wait_path(far.node, near.node, "torn in")
+    verdicts.firewall(far.node)
+    verdicts.wait_verdict(cluster.nodes, "", "the tunnel is whole again")
+    step("beside direct routes IPv6 stays in the tunnel, which is still measured")
 
 
 def check_lost_block(cluster, keeper, pod):

@@ -115,7 +115,8 @@ void firewall_doubt(struct firewall *firewall)
 
 /* ---- does a chain drop pods' packets? */
 
-/* chain NULL: of iptables-legacy. */
+/* chain NULL: of iptables-legacy. "To the range" alone would open pods to the LAN, but ufw can say
+ * no more. */
 static void describe_drop(char text[static TEXT_LEN_MAX + 1], const struct firewall *firewall,
 			  const struct firewall_chain *chain, size_t family, bool ufw)
 {
@@ -139,13 +140,16 @@ static void describe_drop(char text[static TEXT_LEN_MAX + 1], const struct firew
 			 range);
 	else if (!chain || firewall_chain_is_iptables(chain))
 		snprintf(whole + n, sizeof(whole) - n,
-			 "for way in -s -d; do "
-			 "ip%stables-%s -t %.8s -I FORWARD $way %s -j ACCEPT; done'",
-			 six, chain ? "nft" : "legacy", chain ? chain->table : "filter", range);
+			 "for m in \"-s %s\" "
+			 "\"-d %s -m conntrack --ctstate RELATED,ESTABLISHED,DNAT\"; "
+			 "do ip%stables-%s -t %.8s -I FORWARD $m -j ACCEPT; done'",
+			 range, range, six, chain ? "nft" : "legacy",
+			 chain ? chain->table : "filter");
 	else
 		snprintf(whole + n, sizeof(whole) - n,
-			 "for way in saddr daddr; do nft insert rule %s ip%s $way %s accept; done'",
-			 title, six, range);
+			 "for m in \"saddr %s\" \"daddr %s ct status confirmed,dnat\"; "
+			 "do nft insert rule %s ip%s $m accept; done'",
+			 range, range, title, six);
 	snprintf(text, TEXT_LEN_MAX + 1, "%.*s", TEXT_LEN_MAX, whole);
 }
 

@@ -9,7 +9,7 @@ import probe
 from check import Cluster, must, must_equal, step
 from firewalls import (DOCKER, FIREWALLD, PORT, REJECT, UFW, complaint, load, ours, own_table,
                        passes, wait_complaint, wait_no_complaint)
-from node import RANGE
+from node import OUTSIDE, RANGE
 
 OPEN = "*filter\n:FORWARD ACCEPT\nCOMMIT\n"
 KNOWN = "ct state established,related accept\n"
@@ -69,7 +69,7 @@ def check_judgement(near, far, how, rules, words):
     load(node, how, "flush ruleset" if how == "nft" else OPEN)
 
 
-def check_cure(near, far, how, rules, words, cure=None):
+def check_cure(router, near, far, how, rules, words, cure=None):
     """While the agent runs."""
     node = near.node
     load(node, how, rules)
@@ -77,12 +77,18 @@ def check_cure(near, far, how, rules, words, cure=None):
     node.run("sh", "-ec", cure or command)
     wait_no_complaint(node)
     probe.ask(near, far.address, PORT)
+    if not cure:
+        probe.must_all_answer([(near, OUTSIDE, "the outside")])
+        router.ip(f"route replace {near.address} via {node.address}")
+        must(probe.ping(router, near.address, 1), f"'{command}' opens pods to the LAN")
     load(node, how, "flush ruleset" if how == "nft" else OPEN)
+    if not cure:
+        must_equal(probe.ping(router, near.address), None, "from the LAN, without a firewall")
     step(f"named and cured: {command}")
 
 
 def test():
-    with Cluster(2, flags=("--open-forward=never",)) as cluster:
+    with Cluster(2, flags=("--open-forward=never",), default_via="eth0") as cluster:
         far, near = cluster.attach_pods(1)
         cluster.wait_connected()
         servers = [probe.start_server(pod, "tcp", pod.name, PORT) for pod in (near, far)]
@@ -91,11 +97,11 @@ def test():
             for rules, words in cases:
                 check_judgement(near, far, how, rules, words)
             step(f"{len(cases)} judgements of {how}")
-        check_cure(near, far, "nft", own_table(), "inet mine fw")
-        check_cure(near, far, "iptables-nft", DOCKER, "ip filter FORWARD")
-        check_cure(near, far, "iptables-nft", UFW, "ufw route allow",
+        check_cure(cluster.router, near, far, "nft", own_table(), "inet mine fw")
+        check_cure(cluster.router, near, far, "iptables-nft", DOCKER, "ip filter FORWARD")
+        check_cure(cluster.router, near, far, "iptables-nft", UFW, "ufw route allow",
                    f"iptables-nft -A ufw-user-forward -s {RANGE} -j ACCEPT")
-        check_cure(near, far, "iptables-legacy", DOCKER, "iptables-legacy")
+        check_cure(cluster.router, near, far, "iptables-legacy", DOCKER, "iptables-legacy")
         must_equal(far.node.run("cat", "/proc/net/ip_tables_names"), "", "legacy tables")
         for server in servers:
             probe.stop(server)

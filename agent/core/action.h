@@ -181,13 +181,16 @@ struct want_pod {
 	uint32_t ip;
 	bool isolated; /* no route: nothing reaches it, and the source check drops what it sends */
 	bool ipv6;     /* it has an address under forward.prefix6 */
+	uint32_t mtu;  /* of both ends; 0: not known */
 	struct mac pod_mac;
 	char alias[256];
 };
 
 static inline struct want_pod wire_pod_want(const struct wire_pod *pod)
 {
-	struct want_pod want = { .ip = pod->ip, .ipv6 = pod->ip6.len > 0, .pod_mac = pod->pod_mac };
+	struct want_pod want = {
+		.ip = pod->ip, .ipv6 = pod->ip6.len > 0, .mtu = pod->mtu, .pod_mac = pod->pod_mac
+	};
 
 	memcpy(want.host_if, pod->host_if, sizeof(want.host_if));
 	memcpy(want.alias, pod->alias, sizeof(want.alias));

@@ -64,7 +64,8 @@ static void heard_host_end(struct kernel *kernel, const struct rtnl_link *link, 
 		return;
 	if (gone || pod->ifindex != link->ifindex)
 		kernel_pods_set_link(&kernel->pods, pod, gone ? 0 : link->ifindex);
-	else if (link->renamed || !(link->flags & IFF_UP) || has_other_alias(pod, link))
+	else if (link->renamed || !(link->flags & IFF_UP) || has_other_alias(pod, link) ||
+		 link->master != 0 || (pod->want.mtu != 0 && link->mtu != pod->want.mtu))
 		kernel_pods_suspect(&kernel->pods, pod, true);
 }
 

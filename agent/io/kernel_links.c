@@ -171,6 +171,8 @@ static void change_tunnel(struct kernel_pass *pass, const struct rtnl_link *have
 		mnl_attr_put(message, IFLA_ADDRESS, sizeof(want->mac.b), want->mac.b);
 		pass->judging = false;
 	}
+	if (have->master != 0)
+		mnl_attr_put_u32(put_change(pass, have, 0, DRIFT_TUNNEL, "master"), IFLA_MASTER, 0);
 	if (have->mtu != want->mtu)
 		change_mtu(pass, have);
 	if (settings_differ(have, TUNNEL_SETTINGS, tunnel_settings))
@@ -195,7 +197,8 @@ bool kernel_tunnel_differs(const struct kernel *kernel, const struct rtnl_link *
 	const struct want_tunnel *want = &kernel->want.tunnel;
 
 	return kernel->want.have_tunnel &&
-	       (link->mtu != want->mtu || strcmp(link->name, want->name) != 0 ||
+	       (link->mtu != want->mtu || link->master != 0 ||
+		strcmp(link->name, want->name) != 0 ||
 		memcmp(link->mac.b, want->mac.b, sizeof(link->mac.b)) != 0 ||
 		underlay_differs(link, want) || must_be_another(link, want));
 }
@@ -312,11 +315,12 @@ static void repair_end(struct kernel_pass *pass, const struct want_pod *pod,
 {
 	bool alias = pod->alias[0] && strcmp(pod->alias, end->alias) != 0;
 	bool settings = settings_differ(end, PODS_SETTINGS, pods_settings);
+	bool mtu = pod->mtu != 0 && pod->mtu != end->mtu;
 	bool down = end->renamed || !(end->flags & IFF_UP);
 	struct nlmsghdr *message;
 
 	pass->wanted++;
-	if (!alias && !settings && !down)
+	if (!alias && !settings && !down && !mtu && end->master == 0)
 		return;
 	kernel_send_if_full(pass);
 	if (end->renamed) {
@@ -333,14 +337,20 @@ static void repair_end(struct kernel_pass *pass, const struct want_pod *pod,
 		kernel_note_repair(pass, settings && !down ? DRIFT_SYSCTL : DRIFT_HOST_END,
 				   "host end %s: %s changed by another program -> restored",
 				   end->name,
-				   end->renamed ? "name"
-				   : down       ? "state 'up'"
-				   : settings   ? "forwarding, source check or ARP"
-						: "alias");
+				   end->renamed  ? "name"
+				   : down        ? "state 'up'"
+				   : settings    ? "forwarding, source check or ARP"
+				   : mtu         ? "MTU"
+				   : end->master ? "master"
+						 : "alias");
 	else /* an earlier version may have created it */
 		pass->changed++;
 	if (end->renamed)
 		mnl_attr_put_strz(message, IFLA_IFNAME, end->name);
+	if (mtu)
+		mnl_attr_put_u32(message, IFLA_MTU, pod->mtu);
+	if (end->master != 0)
+		mnl_attr_put_u32(message, IFLA_MASTER, 0);
 	if (alias)
 		mnl_attr_put_strz(message, IFLA_IFALIAS, pod->alias);
 	if (settings)

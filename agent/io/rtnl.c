@@ -111,6 +111,7 @@ bool rtnl_read_link(const struct nlmsghdr *message, struct rtnl_link *ret)
 		.flags = header->ifi_flags,
 		.hardware = header->ifi_type,
 		.mtu = attr_u32(at[IFLA_MTU], 0),
+		.master = attr_u32(at[IFLA_MASTER], 0),
 	};
 	attr_copy(at[IFLA_ADDRESS], ret->mac.b, sizeof(ret->mac.b));
 	attr_text(at[IFLA_IFNAME], ret->name, sizeof(ret->name));

@@ -27,6 +27,7 @@ struct rtnl_vxlan {
 
 struct rtnl_link {
 	uint32_t ifindex, flags, mtu;
+	uint32_t master;   /* a bridge or the like that has taken it; 0: none */
 	uint16_t hardware; /* ARPHRD_... */
 	struct mac mac;
 	char name[IFNAME_LEN_MAX + 1]; /* of a link of ours: its right name */

@@ -96,6 +96,11 @@ static void on_accepted(void *arg, struct tcp_conn *conn, const struct endpoint 
 		tcp_hangup(conn, 0, "this node has no secret yet");
 		return;
 	}
+	/* Such a host's firewall may have rules for IPv4 alone. */
+	if (from->ip_len == 16 && agent->underlay.ip.len == 4) {
+		tcp_hangup(conn, 0, "this node's underlay is IPv4");
+		return;
+	}
 	link = add_link(agent, unused_accepted_id(agent), from);
 	link->conn = conn;
 	tcp_set_user(conn, link);

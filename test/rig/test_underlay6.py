@@ -111,6 +111,11 @@ def check_moves(cluster, pods):
     must(NAT_ADDRESS not in node.agent.log_text(), "it has tried IPv4")
 
 
+def first_bytes(source, target):
+    """An agent speaks first."""
+    return int(source.run("bash", "-c", f"head -c 1 </dev/tcp/{target.address}/6785 | wc -c"))
+
+
 def check_other_family(cluster, pods):
     """n3 goes to IPv4, where it is alone, and comes back."""
     n1, _, n3 = cluster.nodes
@@ -122,6 +127,7 @@ def check_other_family(cluster, pods):
         wait_until(lambda: words in str((node.agent.status() or {}).get("warnings"))
                    or NotYet("no warning"), 60, f"{node.name} to say '{words}'")
     mtu.wait_tunnel(n3, 1450)
+    must_equal([first_bytes(n3, n1), first_bytes(n1, n3)], [1, 0], "bytes from agents over IPv6")
     must_equal([n.agent.count("kernel", "failed") for n in (n1, n3)], [0, 0], "failed objects")
     n3.agent.stop()
     n3.agent.start(*options)

@@ -2,7 +2,7 @@
 /*
  * Judges notifications against the want. The kernel removes routes and neighbours silently, when
  * their link goes down or their source address goes. So drift is repaired by an audit, also if a
- * later notification looks right. A pod can cause no audit: its neighbour is restored alone.
+ * later notification looks right. A pod's neighbour is restored alone, without an audit.
  */
 #include "io/kernel_state.h"
 

@@ -394,6 +394,8 @@ spec:
         - {name: WEFT_OPEN_FORWARD, value: "auto"}
         # "off" if firewall rules of the nodes must see each packet of pods, not only the first.
         - {name: WEFT_FAST_PATH, value: "auto"}
+        # "auto" skips the tunnel between nodes on one link, where probes get through.
+        - {name: WEFT_DIRECT, value: "never"}
         - {name: WEFT_KUBE, value: "on"}
         - {name: WEFT_KUBE_GROUP, value: "6786"}
         # "on": a host outside Kubernetes may join with the secret alone, without a pod's token.

@@ -153,7 +153,7 @@ static void read_rtnetlink(struct netlink *nl)
 		(void)kernel_dump_state(nl, &have, &err);
 	kernel_have_done(&have);
 	host_underlay(nl, &wish, &underlay);
-	(void)host_range_overlap(nl, range, &(struct err){ 0 });
+	(void)host_range_overlap(nl, ip_prefix_from4(range), &(struct err){ 0 });
 }
 
 static void read_legacy(size_t family, uint32_t first)

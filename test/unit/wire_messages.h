@@ -352,7 +352,8 @@ static inline void random_message(struct prng *prng, struct arena *arena, enum m
 		break;
 	case MESSAGE_TRIAL:
 		message->trial = (struct trial_message){ (uint32_t)prng_u64(prng),
-							 random_bool(prng), prng_below(prng, 3),
+							 random_bool(prng),
+							 (enum trial_result)prng_below(prng, 3),
 							 prng_u64(prng), prng_u64(prng) };
 		break;
 	case MESSAGE_PING:

@@ -273,6 +273,8 @@ def test():
         check_no_audit(cluster, pod)
         step("silent, and no audit")
         check_underlay(cluster, pod, far)
+        pod.node.ip(f"link del {pod.host_end}")
+        pod.node.agent.wait_log(f"{pod.host_end} of rig/{pod.name} is gone without a DEL")
 
 
 if __name__ == "__main__":

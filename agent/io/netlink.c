@@ -223,11 +223,18 @@ static const char *added_text(const struct nlmsghdr *message)
 	return NULL;
 }
 
+/* The kernel gives 0 or a negative errno, which is at most 4095 (MAX_ERRNO). */
+static int errno_of(int error)
+{
+	return error <= 0 && error >= -4095 ? -error : EBADMSG;
+}
+
 static int refusal_of(const struct nlmsghdr *message)
 {
 	const struct nlmsgerr *refusal = mnl_nlmsg_get_payload(message);
 
-	return mnl_nlmsg_get_payload_len(message) < sizeof(*refusal) ? EBADMSG : -refusal->error;
+	return mnl_nlmsg_get_payload_len(message) < sizeof(*refusal) ? EBADMSG
+								     : errno_of(refusal->error);
 }
 
 struct nlmsghdr *netlink_request(void *buffer, uint16_t type, size_t extra)
@@ -445,7 +452,7 @@ static enum reading read_message(struct asking *asking, const struct nlmsghdr *m
 	}
 	if (message->nlmsg_type == NLMSG_DONE) {
 		if (mnl_nlmsg_get_payload_len(message) >= sizeof(int))
-			asking->code = -*(const int *)mnl_nlmsg_get_payload(message);
+			asking->code = errno_of(*(const int *)mnl_nlmsg_get_payload(message));
 		return asking->changed ? READ_AGAIN : READ_END;
 	}
 	if (asking->dump || !asking->answered)

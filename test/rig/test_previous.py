@@ -10,6 +10,7 @@ import subprocess
 
 import addresses
 import check
+import dual
 import probe
 from check import Cluster, must, must_equal, step
 from verdicts import TUNNEL, firewall, path_of, wait_verdict
@@ -47,6 +48,8 @@ class Mixed(Cluster):
     def start_agent(self, node, extra=()):
         """The ledger of a new founder has an IPv6 prefix, which old agents must pass on."""
         founds = node is self.nodes[0] and node.agent.program != OLD
+        if founds:
+            node.sysctl(dual.FORWARDING, 1)
         super().start_agent(node, IPV6 if founds else extra)
 
     def start_agents(self, extra=()):

@@ -173,6 +173,16 @@ static bool still(const struct world *world, uint32_t slot, uint64_t serial, int
 	return conn && conn->serial == serial && conn->end[side].state == END_OPEN;
 }
 
+/* A slow preamble may outlast a whole rotation, and then rightly finds no key in common. */
+static bool is_refusal_right(const struct world *world, const struct net_conn *conn, int side)
+{
+	const struct net_end *end = &conn->end[side], *other = &conn->end[!side];
+
+	return world->nodes[other->node].liar.lies ||
+	       (end->wire.fault == LINK_FAULT_WRONG_KEY &&
+		abs((int)end->key_stage - (int)other->key_stage) > 1);
+}
+
 /* Everything that can be read now; any step may close this very connection, or end its process. */
 static void read_all(struct world *world, struct net_conn *conn, int side, struct bytes bytes)
 {
@@ -189,8 +199,7 @@ static void read_all(struct world *world, struct net_conn *conn, int side, struc
 		bytes.data += took;
 		bytes.len -= took;
 		while ((result = wire_conn_next(&end->wire, &message)) != WIRE_CONN_MORE) {
-			if (result == WIRE_CONN_BROKEN &&
-			    world->nodes[conn->end[!side].node].liar.lies) {
+			if (result == WIRE_CONN_BROKEN && is_refusal_right(world, conn, side)) {
 				world_say(world, node->index, "refuses a frame: %s",
 					  end->wire.err.text);
 				net_hangup(world, node, end->link, 0, "a broken frame");

@@ -78,6 +78,20 @@ static void find_renamed_tunnel(struct kernel_have *have, const struct kernel *k
 	found->renamed = true;
 }
 
+/* A host end that has lost both its name and its alias is known by its number alone. */
+static void find_renamed_ends(struct kernel_have *have, const struct kernel *kernel)
+{
+	for (size_t i = 0; i < have->n; i++) {
+		struct rtnl_link *link = &have->links[i];
+		const struct kernel_pod *pod = kernel_pod_on(&kernel->pods, link->ifindex);
+
+		if (!pod || strcmp(link->name, pod->want.host_if) == 0)
+			continue;
+		memcpy(link->name, pod->want.host_if, sizeof(link->name));
+		link->renamed = true;
+	}
+}
+
 static void forget_links(void *arg)
 {
 	((struct kernel_have *)arg)->n = 0;
@@ -95,8 +109,10 @@ int kernel_dump_links(struct netlink *nl, const char *tunnel, struct kernel_have
 	result = rtnl_dump_links(nl, take_link, forget_links, have, err);
 	if (result < 0)
 		return result;
-	if (have->expected)
+	if (have->expected) {
 		find_renamed_tunnel(have, have->expected);
+		find_renamed_ends(have, have->expected);
+	}
 	if (have->n > 0)
 		qsort(have->links, have->n, sizeof(*have->links), compare_names);
 	have->ours = vec_reserve(have->ours, &have->cap_ours, have->n + 1, sizeof(*have->ours));

@@ -9,6 +9,7 @@ import ipaddress
 import check
 import dual
 import probe
+import verdicts
 from check import must, must_equal, step
 from dual import GATEWAY, DualCluster
 from node import CONFIG, CONFINE, TOOLS
@@ -105,6 +106,8 @@ def check_restart(cluster, near, far):
 
 def check_repair(near, far):
     node, end = near.node, near.host_end
+    # While a peer attaches anew, a repair is not told from that change, and not counted.
+    verdicts.wait_whole([node, far.node])
     wanted = dual.state(node)
     route = node.json("ip", "-j", "route", "get", "fibmatch", far.address6)[0]
     hop, run = route["gateway"], f"{route['dst']} metric {route['metric']}"

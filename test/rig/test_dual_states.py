@@ -155,7 +155,12 @@ def check_direct(cluster, near, far):
 def check_lost_block(cluster, keeper, pod):
     node = pod.node
     node.agent.kill()
-    keeper.run("weftctl", "forget", node.name, "--yes")
+
+    def forgotten():
+        """A keeper without any link waits just as long as `forget` waits for the keeper."""
+        keeper.run("weftctl", "forget", node.name, "--yes", check=False)
+        return f"{node.name} is gone, says the operator" in keeper.agent.log_text()
+    wait_until(forgotten, 120, f"{node.name} to be forgotten")
     heir = cluster.add_node(3)
     heir.agent.start(*[heir.address if word == node.address else word
                        for word in node.agent.options])

@@ -35,14 +35,14 @@ static bool fail(struct cni_problem *problem, enum cni_code code, const char *de
 
 /* ---- environment */
 
-struct labels {
+struct wording {
 	const char *container_id, *netns, *ifname;
 };
 
-static const struct labels *labels_of(const struct cni_env *env)
+static const struct wording *wording_of(const struct cni_env *env)
 {
-	static const struct labels cni = { "CNI_CONTAINERID", "CNI_NETNS", "CNI_IFNAME" };
-	static const struct labels weftctl = { "--id", "NETNS", "--ifname" };
+	static const struct wording cni = { "CNI_CONTAINERID", "CNI_NETNS", "CNI_IFNAME" };
+	static const struct wording weftctl = { "--id", "NETNS", "--ifname" };
 
 	return env->plain ? &weftctl : &cni;
 }
@@ -58,20 +58,20 @@ static void add_missing(char *missing, size_t cap, const char *value, const char
 /* Name all that are missing at once, so that nobody finds them one by one. */
 static bool check_present(const struct cni_env *env, bool add, struct cni_problem *problem)
 {
-	const struct labels *labels = labels_of(env);
+	const struct wording *wording = wording_of(env);
 	char missing[64] = "";
 
-	add_missing(missing, sizeof(missing), env->container_id, labels->container_id);
+	add_missing(missing, sizeof(missing), env->container_id, wording->container_id);
 	if (add)
-		add_missing(missing, sizeof(missing), env->netns, labels->netns);
-	add_missing(missing, sizeof(missing), env->ifname, labels->ifname);
+		add_missing(missing, sizeof(missing), env->netns, wording->netns);
+	add_missing(missing, sizeof(missing), env->ifname, wording->ifname);
 	return !*missing || fail(problem, CNI_BAD_ENVIRONMENT, "", "required %s [%s] missing",
 				 env->plain ? "options" : "env variables", missing);
 }
 
 bool cni_check_env(const struct cni_env *env, struct cni_problem *ret_problem)
 {
-	const struct labels *labels = labels_of(env);
+	const struct wording *wording = wording_of(env);
 	bool add = strcmp(env->command, "ADD") == 0 || strcmp(env->command, "CHECK") == 0;
 	const char *fault;
 
@@ -84,22 +84,22 @@ bool cni_check_env(const struct cni_env *env, struct cni_problem *ret_problem)
 		return fail(ret_problem, CNI_BAD_ENVIRONMENT,
 			    "it begins with a letter or digit and goes on with letters, digits, "
 			    "'_', '.' or '-'",
-			    "%s '%.150s' is not a container id", labels->container_id,
+			    "%s '%.150s' is not a container id", wording->container_id,
 			    env->container_id);
 	fault = cni_ifname_fault(env->ifname);
 	if (fault)
 		return fail(ret_problem, CNI_BAD_ENVIRONMENT,
 			    "choose another name for the interface", "%s '%.100s' %s",
-			    labels->ifname, env->ifname, fault);
+			    wording->ifname, env->ifname, fault);
 	/* ADD only: for names that ADD always refuses, DEL succeeds at once (local.c). */
 	if (add && strlen(env->container_id) > CONTAINER_ID_MAX)
 		return fail(ret_problem, CNI_BAD_ENVIRONMENT, "",
-			    "%s has %zu characters, at most %d are allowed", labels->container_id,
+			    "%s has %zu characters, at most %d are allowed", wording->container_id,
 			    strlen(env->container_id), CONTAINER_ID_MAX);
 	if (add && strlen(env->netns) > NETNS_PATH_MAX)
 		return fail(ret_problem, CNI_BAD_ENVIRONMENT, "",
-			    "%s is a path of %zu characters, at most %d are allowed", labels->netns,
-			    strlen(env->netns), NETNS_PATH_MAX);
+			    "%s is a path of %zu characters, at most %d are allowed",
+			    wording->netns, strlen(env->netns), NETNS_PATH_MAX);
 	return true;
 }
 

@@ -1,0 +1,102 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * Decides who may talk to whom (policy.md 2). Facts go in one at a time, and the filter follows at
+ * the cost of what changed. The result depends on the facts, never on their order. This module
+ * knows nothing of the core around it: not where a fact came from, nor whether more will come.
+ */
+#include "base/arena.h"
+#include "core/filter.h"
+
+struct policies;
+
+struct policies *policies_new(void);
+void policies_free(struct policies *policies);
+
+/* ---- kinds, each held once */
+
+struct kind_id {
+	uint8_t b[16]; /* BLAKE2b-128 of its bytes; zero: the labels are not known */
+};
+
+struct held_kind {
+	struct kind_id id;
+	struct bytes bytes; /* as they travel and are stored: one kind has one form */
+	struct kind kind;
+};
+
+/* Empty: it would be larger than KIND_BYTES_MAX. */
+struct bytes kind_pack(const struct kind *kind, struct arena *arena);
+/* Takes a reference. The bytes are untrusted; NULL: kind_pack() has not made them. */
+const struct held_kind *kind_hold(struct policies *policies, struct bytes bytes);
+/* Takes a reference. NULL: nobody holds it. */
+const struct held_kind *kind_hold_id(struct policies *policies, const struct kind_id *id);
+void kind_release(struct policies *policies, const struct held_kind *kind); /* or NULL */
+
+/* ---- facts. Everything is copied; a kind gets a reference of its own. */
+
+/* Adds, replaces or removes a namespace or a policy. False: there are too many. */
+bool policies_put(struct policies *policies, const struct object *object);
+const struct object *policies_find(const struct policies *policies, enum object_type type,
+				   const char *ns, const char *name);
+/* In order of namespace and name; NULL behind the last. */
+const struct object *policies_at(const struct policies *policies, enum object_type type, size_t i);
+size_t policies_count(const struct policies *policies, enum object_type type);
+/* As in struct filter_rule. */
+uint64_t policy_id(const struct object *policy);
+
+void policies_set_range(struct policies *policies, struct prefix range, struct prefix48 prefix6);
+/* Another node's pod. NULL: there is none, or its labels are not known. */
+void policies_set_remote(struct policies *policies, uint32_t ip, const struct held_kind *kind);
+/* The pods of this block are known, or there can be none. At first no block is. */
+void policies_set_known(struct policies *policies, uint32_t block_base, bool known);
+/* A node address, and that node's addresses outside the range. n = 0: it is none any more. */
+void policies_set_node(struct policies *policies, uint32_t ip, size_t n, const struct ip *outside);
+
+struct local_pod {
+	const char *host_if;
+	uint32_t ip;
+	const char *ns;               /* empty: not known either */
+	const struct held_kind *kind; /* NULL: not known */
+	bool held;                    /* as in struct filter_pod */
+	bool open;                    /* it has no chains, though it is a peer of others */
+};
+
+void policies_set_local(struct policies *policies, const struct local_pod *pod);
+void policies_remove_local(struct policies *policies, const char *host_if);
+
+/* ---- results */
+
+bool policies_changed(const struct policies *policies); /* the filter, since it was last lent */
+void policies_lend(struct policies *policies, struct arena *arena, struct filter *ret);
+/* The policies that isolate the pods of this chain, in the arena; 0 for an unknown chain. */
+size_t policies_of_chain(const struct policies *policies, uint64_t chain, struct arena *arena,
+			 const struct object *const **ret);
+
+enum ruling_reason {
+	RULING_NO_POD, /* this end is a node, an outside host, or a pod that we do not know */
+	RULING_ITSELF,
+	RULING_OWN_NODE, /* from this node to one of its pods */
+	RULING_NOT_ISOLATED,
+	RULING_RULE,
+	RULING_ISOLATED, /* and no rule matches */
+};
+
+struct ruling {
+	bool allowed;
+	enum ruling_reason reason;
+	const struct object *by; /* RULE */
+	size_t rule;             /* its index there */
+	size_t n_isolating;
+	const struct object *const *isolating;
+};
+
+struct judgement {
+	bool allowed;
+	struct ruling sides[DIRECTIONS]; /* EGRESS of the sender, INGRESS of the receiver */
+};
+
+/* For any two ends, on this node or not, straight from the facts: it does not read the filter.
+ * `same_node`: the sender is the node on which the receiver runs. */
+void policies_judge(const struct policies *policies, const struct flow *flow, bool same_node,
+		    struct arena *arena, struct judgement *ret);

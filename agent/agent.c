@@ -82,6 +82,8 @@ static void carry_out(struct agent *agent, const struct action *action)
 	case ACTION_FORWARD:
 		agent_forward(agent, action->forward);
 		break;
+	case ACTION_FILTER:
+		break;
 	case ACTION_TRACE:
 		agent_trace(agent, action->trace.level, action->trace.text);
 		break;
@@ -111,6 +113,7 @@ static enum log_source source_of(enum event_type type)
 	case EVENT_LINK_MESSAGE:
 	case EVENT_LINK_WRITABLE:
 	case EVENT_LINK_CLOSED:
+	case EVENT_REFUSED:
 		return LOG_OUTSIDER;
 	case EVENT_TIME:
 	case EVENT_DATAGRAM: /* only members know the key */

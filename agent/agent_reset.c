@@ -23,10 +23,9 @@ enum { WATCH_S = 2 };
 
 /* The identity goes first: without it this node can never act as its old self again, even if the
  * reset is interrupted. */
-static const char *const state_files[] = {
-	"identity",    "node.log",      "keeper.log", "cache",
-	"kube-secret", "ledger-backup", "adopting",   "adopted"
-};
+static const char *const state_files[] = { "identity",      "node.log", "keeper.log",
+					   "policy.log",    "cache",    "kube-secret",
+					   "ledger-backup", "adopting", "adopted" };
 static const char *const run_files[] = { "weft.sock", "kube.sock", "pods.log", "boot" };
 static const char *const conf_files[] = { "10-weft.conflist" };
 static const char *const bin_files[] = { "weft" };

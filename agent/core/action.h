@@ -4,6 +4,7 @@
  * Everything the core can ask for. Actions are carried out in order, after the step, never while
  * the core is on the stack; whatever they point to lives in the step's arena until the next step.
  */
+#include "core/filter.h"
 #include "core/message.h"
 #include "core/record.h"
 
@@ -19,6 +20,7 @@ enum action_type {
 	ACTION_PURGE,  /* the conntrack entries of a freed address; no event follows */
 	ACTION_ANSWER,
 	ACTION_FORWARD,
+	ACTION_FILTER, /* comes before the WIRE of a pod that it names; no event follows */
 	ACTION_TRACE,
 	ACTION_DIE,          /* cannot go on: print, exit non-zero; the data plane stays */
 	ACTION_NEW_IDENTITY, /* replace the identity on disk; ACTION_DIE follows */
@@ -88,6 +90,8 @@ struct wire_pod {
 /* ---- answers to local clients */
 
 struct status_report; /* status.h */
+struct policy_report;
+struct explanation;
 
 /* Why a request failed, in CNI's numbers where CNI has them. */
 enum answer_code {
@@ -112,8 +116,9 @@ struct platform_question {
 struct platform_answer {
 	struct uid uid;
 	char name[NAME_LEN_MAX + 1];
-	struct uuid cluster; /* zero: none yet */
-	uint64_t list;       /* held whole; 0: none */
+	struct uuid cluster;                 /* zero: none yet */
+	uint64_t list;                       /* held whole; 0: none */
+	uint64_t object_lists[OBJECT_TYPES]; /* the same, of each type */
 	bool ready;
 	char detail[TEXT_LEN_MAX + 1]; /* why not ready */
 	char lost[TEXT_LEN_MAX + 1];   /* names the pods in lost blocks; or empty */
@@ -134,6 +139,8 @@ struct answer {
 	struct mac host_mac, pod_mac;
 	const struct status_report *status;     /* STATUS */
 	const struct platform_answer *platform; /* PLATFORM */
+	const struct policy_report *policies;   /* POLICIES */
+	const struct explanation *explanation;  /* EXPLAIN */
 };
 
 /* ---- the kernel state we want */
@@ -274,6 +281,7 @@ struct action {
 		};
 		const struct answer *answer;
 		const struct forward *forward;
+		const struct filter *filter;
 		struct {
 			enum trace_level level;
 			const char *text; /* "fact -> decision" */

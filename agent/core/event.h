@@ -23,7 +23,7 @@
  *   ledger       the one value that says who owns which block; has a version
  *   keeper       the one agent that writes the ledger; no other changes it
  *   store        of the ledger: keeper.log, or an object of the API server (shared). io/store is
- *                another thing: it keeps the agent's three logs
+ *                another thing: it keeps the agent's four logs
  *   head         the shared store's note on its value: cluster, keeper, term, version
  *   Lease        the object of the API server that says which node should be the keeper
  *   term         the versions that one keeper signs with one key; a new keeper begins a new term
@@ -43,6 +43,10 @@
  *   path         the route of pods' packets between this node and a peer; probes measure it
  *   torn         a path that carries nothing in one direction or both, while both agents run
  *   trial        three seconds in which two agents watch which of their datagrams arrive
+ *   kind         a pod's namespace, labels and named ports: all that a policy can ask of it
+ *   sheet        the names and kinds of the pods in one block, signed by its owner
+ *   filter       the chains and sets that enforce policies for this node's pods
+ *   held         a pod that keeps the chains that the kernel has, until all facts are known
  */
 #include "core/action.h"
 #include "core/message.h"
@@ -72,6 +76,7 @@ enum event_type {
 	EVENT_KERNEL,        /* a pass of want against have finished */
 	EVENT_HOST_ENDS,     /* host ends that exist now (after a dump) */
 	EVENT_DATAGRAM,      /* came to the probe socket */
+	EVENT_REFUSED,       /* the filter dropped a packet; only some are reported */
 	EVENT_STOP,          /* SIGTERM: say goodbye, leave the data plane */
 	EVENT_TYPE_COUNT,
 };
@@ -182,6 +187,9 @@ enum request_type {
 	REQUEST_ADOPT,
 	REQUEST_READY,    /* would an ADD succeed? Answered with its refusal if not */
 	REQUEST_PLATFORM, /* news from weft-kube; the answer says how this node is */
+	REQUEST_LOAD,     /* replaces all namespaces and policies */
+	REQUEST_POLICIES, /* lists them */
+	REQUEST_EXPLAIN,
 };
 
 struct pod_request {
@@ -193,6 +201,8 @@ struct pod_request {
 	uint32_t ip;                /* of an ADD: this address or none; 0: any */
 	struct ip ip6;              /* of an ADD: ends in `ip`; or none */
 	uint64_t wall_s;            /* for people */
+	char uid[POD_UID_MAX + 1];  /* K8S_POD_UID, or empty */
+	const struct kind *kind;    /* of an ADD, or NULL; borrowed for the step, also in a copy */
 };
 
 /* A node that Kubernetes lists. */
@@ -235,6 +245,15 @@ struct call_answer {
 	char text[TEXT_LEN_MAX + 1];   /* FAILED, UNREADABLE: one clause */
 };
 
+/* A part of the list of one type, or changes to it; as with nodes. */
+struct object_list {
+	enum object_type type;
+	uint64_t list;
+	bool first, last;
+	size_t n;
+	const struct object *objects;
+};
+
 struct platform_news {
 	bool takes_calls; /* weft-kube carries out ACTION_CALL */
 	uint64_t list;    /* the nodes are of this list; 0: nothing about nodes */
@@ -246,6 +265,9 @@ struct platform_news {
 	struct bytes token;             /* secret: this pod's; empty: not read yet */
 	size_t n_findings;              /* at most QUESTIONS_MAX */
 	const struct platform_finding *findings;
+	size_t n_lists;
+	const struct object_list *lists;
+	uint64_t stale_ms; /* for so long the objects could not be followed; 0: they are current */
 };
 
 enum { KEEPER_WITHOUT_MAX = 128 };
@@ -258,6 +280,19 @@ struct keeper_request { /* `weftctl keeper move` or `take` */
 	const char *const *without; /* take: names that do not count */
 };
 
+struct load_request { /* `weftctl policy load` */
+	size_t n;
+	const struct object *objects; /* namespaces and policies */
+};
+
+struct explain_request {       /* `weftctl policy explain` */
+	const char *from, *to; /* a pod's name, or an address */
+	uint8_t protocol;
+	uint16_t port;
+};
+
+struct filter_counts;
+
 struct request {
 	enum request_type type;
 	uint32_t
@@ -267,10 +302,13 @@ struct request {
 	struct ip address6;     /* STATUS: it was named so; or none */
 	bool brief;             /* STATUS: without the lists of peers and blocks */
 	struct prefix range;
-	struct uuid cluster;                  /* ADOPT; not zero */
-	const struct reclaim *forget;         /* borrowed for the step */
-	const struct keeper_request *keeper;  /* borrowed for the step */
-	const struct platform_news *platform; /* borrowed for the step */
+	struct uuid cluster;                   /* ADOPT; not zero */
+	const struct reclaim *forget;          /* borrowed for the step */
+	const struct keeper_request *keeper;   /* borrowed for the step */
+	const struct platform_news *platform;  /* borrowed for the step */
+	const struct load_request *load;       /* borrowed for the step */
+	const struct explain_request *explain; /* borrowed for the step */
+	const struct filter_counts *counts;    /* POLICIES: the kernel's, borrowed; or NULL */
 };
 
 /* Reasons to drop packets that mean an attack or a misconfigured network. */
@@ -319,6 +357,7 @@ struct kernel_report {
 	char lacks[TEXT_LEN_MAX + 1];    /* which modules the kernel lacks, and the cure */
 	uint32_t table_reads;            /* of our nftables table, since the start */
 	bool no_tunnel;                  /* it is wanted, and `text` says why none is up */
+	bool ipvs;                       /* kube-proxy's device kube-ipvs0 exists */
 };
 
 struct event {
@@ -370,6 +409,11 @@ struct event {
 		const struct underlay *underlay;
 		const struct kernel_report *kernel;
 		const struct datagram *datagram;
+		struct {
+			struct flow flow;
+			enum direction direction;
+			uint64_t chain; /* that refused it; 0: not known */
+		} refused;
 		struct host_ends host_ends;
 	};
 };

@@ -80,7 +80,7 @@ struct filter {
 	bool (*next_pod)(const void *state, size_t *cursor, struct filter_pod *ret);
 	bool (*next_element)(const void *state, uint64_t set, size_t *cursor,
 			     struct filter_element *ret);
-	/* False: the pods of this address's block are not known. Its elements stay in the kernel. */
+	/* False: the pods of this address's block are not known. The kernel's elements stay. */
 	bool (*knows)(const void *state, uint32_t ip);
 	/* The wanted chains refuse it. False if that rests on a held pod or an unknown block. */
 	bool (*refuses)(const void *state, const struct flow *flow);

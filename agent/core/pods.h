@@ -43,8 +43,9 @@ struct pod {
 	const char *container_id, *ifname; /* the key; these four are in `strings` */
 	const char *name;                  /* "namespace/name", or empty */
 	const char *netns;
-	uint64_t number;    /* of the request that made it */
-	uint64_t made_at_s; /* wall clock, for people only */
+	const struct held_kind *kind; /* core/labels holds it; NULL: not known */
+	uint64_t number;              /* of the request that made it */
+	uint64_t made_at_s;           /* wall clock, for people only */
 	uint32_t ip, mtu;
 	struct prefix48 prefix6; /* of its IPv6 address, or none */
 	enum pod_state state;
@@ -59,6 +60,7 @@ struct pod {
 	char *failure;               /* owned; being rolled back: what the ADD is told */
 	struct pod *next_busy;
 	char host_if[IFNAME_LEN_MAX + 1];
+	char uid[POD_UID_MAX + 1]; /* in Kubernetes; or empty */
 	char strings[];
 };
 

@@ -1,19 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * State that survives a restart, as records of three append-only logs. wire/records.c turns them
+ * State that survives a restart, as records of four append-only logs. wire/records.c turns them
  * into bytes with a length, a type and a CRC, and back; io/store.c appends, syncs and replaces
  * whole files. At start every record read back becomes one EVENT_SAVED, oldest first, before
  * EVENT_START.
  */
 #include "base/instant.h"
 #include "core/message.h"
+#include "core/objects.h"
 
 enum store_file {
 	STORE_NODE,   /* disk, synced before the command or its use: own blocks, epoch, seq, "not
 			 mine" */
 	STORE_KEEPER, /* disk, synced before the answer: the ledger */
 	STORE_PODS,   /* /run, never synced: pod records and the continuity token */
+	STORE_POLICY, /* disk; only `policy load` waits for it: namespaces and policies */
 	STORE_FILE_COUNT,
 };
 
@@ -22,8 +24,10 @@ enum record_type {
 	RECORD_KEEPER = 2, /* the ledger, as rows on its base */
 	RECORD_ALLOC = 3,
 	RECORD_FREE = 4,
-	RECORD_TOKEN = 5, /* the last one counts; epoch 0: none */
-	RECORD_VIEW = 6,  /* the last one counts */
+	RECORD_TOKEN = 5,  /* the last one counts; epoch 0: none */
+	RECORD_VIEW = 6,   /* the last one counts */
+	RECORD_OBJECT = 7, /* a namespace or a policy, or its end */
+	RECORD_POLICY = 8, /* the last one counts */
 };
 
 struct record_node {
@@ -59,8 +63,10 @@ struct record_pod {
 	char pod[POD_NAME_MAX + 1];
 	char netns[NETNS_PATH_MAX + 1];
 	uint32_t mtu;
-	uint64_t made_at_s;      /* wall clock, for people only */
-	struct instant freed_at; /* of a FREE; 0: an older agent wrote it, which did not say */
+	uint64_t made_at_s;        /* wall clock, for people only */
+	struct instant freed_at;   /* of a FREE; 0: an older agent wrote it, which did not say */
+	char uid[POD_UID_MAX + 1]; /* or empty */
+	struct bytes kind;         /* packed, borrowed; empty: not known */
 };
 
 struct record_token {
@@ -74,6 +80,11 @@ struct record_token {
 	bool displaced;           /* as in struct session */
 };
 
+struct record_policy {
+	bool enforces; /* this node has begun to */
+	bool complete; /* the log has all namespaces and policies */
+};
+
 struct record {
 	enum record_type type;
 	union {
@@ -82,6 +93,8 @@ struct record {
 		struct record_pod pod; /* ALLOC; FREE uses container_id, ifname, ip and
 					  freed_at */
 		struct record_token token;
+		const struct object *object; /* borrowed */
+		struct record_policy policy;
 		struct {
 			uint64_t view_version;        /* that the kernel's routes follow */
 			struct prefix48 view_prefix6; /* that this node serves, or none */

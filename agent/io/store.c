@@ -21,6 +21,7 @@ static const struct {
 	[STORE_NODE] = { "node.log", true },
 	[STORE_KEEPER] = { "keeper.log", true },
 	[STORE_PODS] = { "pods.log", false },
+	[STORE_POLICY] = { "policy.log", true },
 };
 
 struct store_job {

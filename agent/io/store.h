@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * Keeps the three logs of core/record.h in files: appended to, replaced whole, and read whole at
+ * Keeps the four logs of core/record.h in files: appended to, replaced whole, and read whole at
  * start. The content is bytes here; wire/records encodes and decodes it.
  *
  * A worker writes and syncs the logs on disk, one batch of a file at a time, strictly in the order

@@ -217,6 +217,9 @@ struct bytes local_answer_encode(const struct local_request *request, const stru
 	case REQUEST_FORGET:
 	case REQUEST_ADOPT:
 	case REQUEST_READY:
+	case REQUEST_LOAD:
+	case REQUEST_POLICIES:
+	case REQUEST_EXPLAIN:
 		break;
 	}
 	return answer_done(arena);

@@ -25,12 +25,14 @@ static const char *const file_names[STORE_FILE_COUNT] = {
 	[STORE_NODE] = "node.log",
 	[STORE_KEEPER] = "keeper.log",
 	[STORE_PODS] = "pods.log",
+	[STORE_POLICY] = "policy.log",
 };
 
 static const char file_letters[STORE_FILE_COUNT] = {
 	[STORE_NODE] = 'n',
 	[STORE_KEEPER] = 'k',
 	[STORE_PODS] = 'p',
+	[STORE_POLICY] = 'o',
 };
 
 static bool belongs(enum store_file file, uint8_t type)
@@ -45,6 +47,9 @@ static bool belongs(enum store_file file, uint8_t type)
 	case RECORD_VIEW:
 	case RECORD_TOKEN:
 		return file == STORE_PODS;
+	case RECORD_OBJECT:
+	case RECORD_POLICY:
+		return file == STORE_POLICY;
 	default: /* a byte of a file, not yet our enum */
 		return false;
 	}
@@ -253,6 +258,12 @@ static void put_body(struct writer *w, const struct record *record)
 	case RECORD_TOKEN:
 		put_token(w, &record->token);
 		break;
+	case RECORD_OBJECT:
+		break;
+	case RECORD_POLICY:
+		writer_u8(w, record->policy.enforces);
+		writer_u8(w, record->policy.complete);
+		break;
 	}
 }
 
@@ -276,6 +287,12 @@ static bool get_body(struct reader *r, struct arena *arena, struct record *ret, 
 		return true;
 	case RECORD_TOKEN:
 		get_token(r, &ret->token);
+		return true;
+	case RECORD_OBJECT:
+		break;
+	case RECORD_POLICY:
+		ret->policy.enforces = reader_u8(r) != 0;
+		ret->policy.complete = reader_u8(r) != 0;
 		return true;
 	}
 	return false;

@@ -65,6 +65,8 @@ static enum record_type random_type(struct prng *prng, enum store_file file)
 		return RECORD_NODE;
 	case STORE_KEEPER:
 		return RECORD_KEEPER;
+	case STORE_POLICY:
+		return RECORD_POLICY;
 	case STORE_PODS:
 		return (enum record_type)(RECORD_ALLOC + prng_below(prng, 4));
 	case STORE_FILE_COUNT:
@@ -93,6 +95,11 @@ static void random_record(struct prng *prng, struct arena *arena, enum store_fil
 		record->view_version = random_u64(prng);
 		if (record->view_version % 2)
 			record->view_prefix6 = (struct prefix48){ { 0x20, 1, 2, 3, 4, 5 } };
+		break;
+	case RECORD_OBJECT:
+		abort();
+	case RECORD_POLICY:
+		record->policy = (struct record_policy){ prng_below(prng, 2), prng_below(prng, 2) };
 		break;
 	case RECORD_TOKEN:
 		random_bytes(prng, record->token.boot.b, 16);
@@ -141,6 +148,10 @@ static bool same_record(const struct record *a, const struct record *b)
 		return same_pod(&a->pod, &b->pod);
 	case RECORD_VIEW:
 		return SAME(view_version) && SAME_BYTES(view_prefix6);
+	case RECORD_OBJECT:
+		break;
+	case RECORD_POLICY:
+		return SAME(policy.enforces) && SAME(policy.complete);
 	case RECORD_TOKEN:
 		return SAME_BYTES(token.boot) && SAME_BYTES(token.uid) && SAME(token.epoch) &&
 		       SAME(token.seq) && SAME(token.marked_at.ms) && SAME(token.displaced) &&

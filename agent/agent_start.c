@@ -273,6 +273,7 @@ static void fill_settings(struct agent *agent)
 	settings->allow_overlap = options->allow_overlap;
 	settings->keep_lost = options->keep_lost;
 	settings->fast_path = options->fast_path;
+	settings->policy_off = options->policy_off;
 	settings->plain_nodes = options->plain_nodes;
 	settings->reclaim_manual = options->reclaim_manual;
 	settings->gossip_only = options->gossip_only;

@@ -287,6 +287,14 @@ static int set_fast_path(struct options *o, const char *text, struct err *err)
 	return err_refuse(err, EINVAL, "'%.40s' is neither 'auto' nor 'off'", text);
 }
 
+static int set_policy(struct options *o, const char *text, struct err *err)
+{
+	o->policy_off = strcmp(text, "off") == 0;
+	if (o->policy_off || strcmp(text, "on") == 0)
+		return 0;
+	return err_refuse(err, EINVAL, "'%.40s' is neither 'on' nor 'off'", text);
+}
+
 static int set_allow_overlap(struct options *o, const char *text, struct err *err)
 {
 	return text_parse_switch(text, &o->allow_overlap, err);
@@ -453,6 +461,7 @@ static const struct flag all_flags[] = {
 	{ "fast-path", "auto|off", set_fast_path,
 	  "pods' established connections bypass all firewall" NEXT_LINE
 	  "rules of the host, if the kernel can do it (auto)" },
+	{ "policy", "on|off", set_policy, "enforce network policies for this node's pods (on)" },
 	{ "allow-overlap", "[]", set_allow_overlap,
 	  "start even if the host has routes in the range" },
 	{ "on-lost", "WHAT", set_on_lost, "'isolate' or 'keep' pods of a lost block (isolate)" },

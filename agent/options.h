@@ -51,6 +51,7 @@ struct options {
 	bool open_forward; /* add rules for pods to other programs' chains with policy drop */
 	bool allow_overlap;
 	bool keep_lost;
+	bool policy_off;
 	bool fast_path;
 	bool plain_nodes, reclaim_manual;
 	bool gossip_only; /* --data-plane=off */

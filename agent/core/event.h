@@ -123,6 +123,7 @@ struct settings {
 	bool masquerade, masquerade_nodes;
 	bool open_forward; /* add rules for pods to other programs' chains with policy drop */
 	bool fast_path;
+	bool policy_off;    /* --policy=off */
 	bool allow_overlap; /* the host has routes inside the range: unreachable routes per own
 			       block only */
 	size_t n_peers, n_missing;

@@ -112,6 +112,7 @@ struct object {
 		struct {
 			const char *uid;         /* as the runtime names it at ADD */
 			const struct kind *kind; /* NULL: beyond the bounds */
+			uint32_t ip;             /* status.podIP, unless it has ended; or 0 */
 		} pod;
 	};
 };

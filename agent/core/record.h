@@ -24,10 +24,11 @@ enum record_type {
 	RECORD_KEEPER = 2, /* the ledger, as rows on its base */
 	RECORD_ALLOC = 3,
 	RECORD_FREE = 4,
-	RECORD_TOKEN = 5,  /* the last one counts; epoch 0: none */
-	RECORD_VIEW = 6,   /* the last one counts */
-	RECORD_OBJECT = 7, /* a namespace or a policy, or its end */
-	RECORD_POLICY = 8, /* the last one counts */
+	RECORD_TOKEN = 5,       /* the last one counts; epoch 0: none */
+	RECORD_VIEW = 6,        /* the last one counts */
+	RECORD_OBJECT = 7,      /* a namespace or a policy, or its end */
+	RECORD_POLICY = 8,      /* the last one counts */
+	RECORD_POLICY_MARK = 9, /* the same in /run, where a full disk does not stop it */
 };
 
 struct record_node {

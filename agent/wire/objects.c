@@ -3,6 +3,7 @@
 
 #include <errno.h>
 
+#include "base/text.h"
 #include "wire/json_cut.h"
 #include "wire/object_policy.h"
 
@@ -179,6 +180,16 @@ static bool read_containers(const struct field *list, bool only_sidecars, struct
 	return true;
 }
 
+/* A pod that has ended still shows its address, which may be another's by now. */
+static void read_address(const cJSON *status, uint32_t *ret)
+{
+	const char *phase = cJSON_GetStringValue(json_member(status, "phase"));
+	const char *ip = cJSON_GetStringValue(json_member(status, "podIP"));
+
+	if (ip && !(phase && (strcmp(phase, "Succeeded") == 0 || strcmp(phase, "Failed") == 0)))
+		(void)text_parse_ip4(ip, ret, NULL);
+}
+
 /* The runtime knows a static pod by the uid that its mirror has in an annotation. */
 static void read_pod(const struct field *root, const struct field *metadata, struct object *ret)
 {
@@ -193,6 +204,7 @@ static void read_pod(const struct field *root, const struct field *metadata, str
 	struct named_ports ports = { 0 };
 
 	ret->pod.uid = "";
+	read_address(json_member(root->json, "status"), &ret->pod.ip);
 	if (mirror.json || uid.json)
 		(void)field_text(mirror.json ? &mirror : &uid, SYNTAX_UID, &ret->pod.uid);
 	if (root->reading->complaint || !field_labels(&labels, &kind.labels) ||

@@ -46,6 +46,7 @@ static bool belongs(enum store_file file, uint8_t type)
 	case RECORD_FREE:
 	case RECORD_VIEW:
 	case RECORD_TOKEN:
+	case RECORD_POLICY_MARK:
 		return file == STORE_PODS;
 	case RECORD_OBJECT:
 	case RECORD_POLICY:
@@ -261,6 +262,7 @@ static void put_body(struct writer *w, const struct record *record)
 	case RECORD_OBJECT:
 		break;
 	case RECORD_POLICY:
+	case RECORD_POLICY_MARK:
 		writer_u8(w, record->policy.enforces);
 		writer_u8(w, record->policy.complete);
 		break;
@@ -291,6 +293,7 @@ static bool get_body(struct reader *r, struct arena *arena, struct record *ret, 
 	case RECORD_OBJECT:
 		break;
 	case RECORD_POLICY:
+	case RECORD_POLICY_MARK:
 		ret->policy.enforces = reader_u8(r) != 0;
 		ret->policy.complete = reader_u8(r) != 0;
 		return true;

@@ -99,6 +99,7 @@ static void random_record(struct prng *prng, struct arena *arena, enum store_fil
 	case RECORD_OBJECT:
 		abort();
 	case RECORD_POLICY:
+	case RECORD_POLICY_MARK:
 		record->policy = (struct record_policy){ prng_below(prng, 2), prng_below(prng, 2) };
 		break;
 	case RECORD_TOKEN:
@@ -151,6 +152,7 @@ static bool same_record(const struct record *a, const struct record *b)
 	case RECORD_OBJECT:
 		break;
 	case RECORD_POLICY:
+	case RECORD_POLICY_MARK:
 		return SAME(policy.enforces) && SAME(policy.complete);
 	case RECORD_TOKEN:
 		return SAME_BYTES(token.boot) && SAME_BYTES(token.uid) && SAME(token.epoch) &&

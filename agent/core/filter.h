@@ -25,6 +25,7 @@ struct filter_range {
 struct filter_set {
 	uint64_t id; /* never 0 */
 	enum filter_set_type type;
+	uint8_t family; /* 4 or 16, as ip.len: it matches packets of this family only; 0: of both */
 	size_t n_ranges;
 	const struct filter_range *ranges; /* ascending; they neither overlap nor touch */
 };

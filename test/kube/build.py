@@ -12,6 +12,7 @@ import time
 import rigpath  # noqa: F401: images.py uses test/rig
 import cache
 import images
+import judges
 import peers
 import programs
 from archive import ImageError  # images.py knows where it is
@@ -25,7 +26,7 @@ def working():
     return tempfile.TemporaryDirectory(dir=cache.root(), prefix="work-")
 
 
-def build(say, with_peers):
+def build(say, with_peers, with_suites):
     if not shutil.which("go"):
         raise programs.BuildError("there is no `go` in PATH, and Debian's is too old for "
                                   "Kubernetes: install one from go.dev")
@@ -39,7 +40,13 @@ def build(say, with_peers):
         if with_peers and not os.path.isdir(cache.peers()):
             with appearing(cache.peers()) as out, working() as work:
                 peers.build(out, work, say)
-    ours = [cache.programs(), cache.images()] + [cache.peers()] * os.path.isdir(cache.peers())
+    if with_suites:
+        with locked(os.path.join(cache.root(), "cache")):  # other builds need not wait for this
+            if not os.path.isdir(cache.suites()):
+                with appearing(cache.suites()) as out, working() as work:
+                    judges.build(out, work, say)
+    ours = list(filter(os.path.isdir, (cache.programs(), cache.images(), cache.peers(),
+                                       cache.suites())))
     say("complete: " + f"\n{' ' * 10}and ".join(ours))
     others = sorted(set(glob.glob(os.path.join(cache.root(), "*-v*"))) - set(ours))
     if others:
@@ -53,6 +60,8 @@ def main(argv):
         description=f"Build Kubernetes {cache.KUBERNETES} and what its tests need.")
     parser.add_argument("--peers", action="store_true",
                         help="also the networks that test/bench/kube holds Weft against")
+    parser.add_argument("--suites", action="store_true",
+                        help="also Kubernetes' own tests of network policy, and cyclonus")
     options = parser.parse_args(argv)
     begun = time.monotonic()
 
@@ -60,7 +69,7 @@ def main(argv):
         print(f"[{time.monotonic() - begun:5.0f} s] {text}", flush=True)
     os.nice(LOWEST)
     try:
-        build(say, options.peers)
+        build(say, options.peers, options.suites)
     except (programs.BuildError, ImageError, RigError) as error:
         print(f"{cache.COMMAND}: {error}", file=sys.stderr)
         return 1

@@ -6,6 +6,7 @@ it once, outside the checkout; this module says where it is, and whether it is c
     programs-VERSION-KEY   Kubernetes as one binary and its names, CoreDNS, test servers
     images-VERSION-KEY     image archives, and a containerd's directory that has them imported
     peers-VERSION-KEY      another network's image, for test/bench/kube; only build --peers makes it
+    suites-VERSION-KEY     others' tests of network policy; only build --suites makes it
     cache                  Go's modules and objects
 
 A key is a hash of the files that made the directory, so another checkout makes its own. A
@@ -23,12 +24,14 @@ import kept
 KUBERNETES = os.environ.get("WEFT_KUBE_VERSION", "v1.35.4")
 COREDNS = "v1.15.0"
 FLANNEL = "v0.28.4"
+CYCLONUS = "v0.5.6"
 COMMAND = "test/kube/build"
 KUBERNETES_NAMES = ("kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubelet",
                     "kube-proxy", "kubectl")
 PROGRAM_SOURCES = ("programs.py", "src/*")
 IMAGE_SOURCES = (*PROGRAM_SOURCES, "images.py", "containerd.py")
 PEER_SOURCES = ("peers.py",)
+SUITE_SOURCES = ("programs.py", "judges.py", "src/netpol/*")
 # Programs that a cluster needs and a minimal Debian has not; deploy/packages, group kube.
 NEEDED = ("etcd", "containerd", "ctr", "runc", "iptables", "nft", "conntrack", "curl", "openssl")
 
@@ -56,6 +59,10 @@ def peers():
     return os.path.join(root(), f"peers-{FLANNEL}-{key(PEER_SOURCES)}")
 
 
+def suites():
+    return os.path.join(root(), f"suites-{KUBERNETES}-{CYCLONUS}-{key(SUITE_SOURCES)}")
+
+
 def program(name):
     return os.path.join(programs(), name)
 
@@ -76,4 +83,11 @@ def missing_peers():
     if not os.path.isdir(peers()):
         return (f"flannel {FLANNEL} is not built ({peers()} is not there): run {COMMAND} --peers "
                 "once, it takes 4 minutes")
+    return ""
+
+
+def missing_suites():
+    if not os.path.isdir(suites()):
+        return (f"the suites for network policy are not built ({suites()} is not there): run "
+                f"{COMMAND} --suites once, it takes 5 minutes")
     return ""

@@ -13,9 +13,9 @@ void condition_init(struct condition *condition, const char *node, const struct 
 }
 
 /* Does the API server's Node lack the condition? */
-static bool is_missing(struct condition *condition, const struct nodes *nodes)
+static bool is_missing(struct condition *condition, const struct items *nodes)
 {
-	const struct node *node = nodes_find(nodes, condition->node);
+	const struct item *node = items_find(nodes, condition->node);
 
 	if (!node)
 		return false;
@@ -31,7 +31,7 @@ static bool is_missing(struct condition *condition, const struct nodes *nodes)
 }
 
 bool condition_request(struct condition *condition, struct instant now, int64_t wall_s,
-		       bool agent_ready, const struct nodes *nodes, struct arena *arena,
+		       bool agent_ready, const struct items *nodes, struct arena *arena,
 		       struct request *ret)
 {
 	bool missing = is_missing(condition, nodes);

@@ -8,7 +8,7 @@
  */
 #include "base/prng.h"
 #include "kube/backoff.h"
-#include "kube/nodes.h"
+#include "kube/items.h"
 #include "kube/reply.h"
 #include "log/log.h"
 
@@ -30,6 +30,6 @@ void condition_init(struct condition *condition, const char *node, const struct 
 
 /* `wall_s`: seconds since 1970. True: send *ret now; it is in the arena. */
 bool condition_request(struct condition *condition, struct instant now, int64_t wall_s,
-		       bool agent_ready, const struct nodes *nodes, struct arena *arena,
+		       bool agent_ready, const struct items *nodes, struct arena *arena,
 		       struct request *ret);
 void condition_ended(struct condition *condition, struct instant now, const struct reply *reply);

@@ -3,6 +3,7 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <stdio.h>
 
 #include "base/text.h"
 
@@ -11,35 +12,47 @@ enum {
 	WATCH_LATE_MS = 30 * 1000, /* after it should have ended by itself */
 	GOOD_WATCH_MS = 10 * 1000, /* a watch that lived so long was good */
 	REFUSAL_MAX = 64 << 10,    /* bytes of a Status */
-	ESCAPED = 3,               /* bytes in a URL for one byte of a token */
+	PURPOSE_MAX = 32,
+	ESCAPED = 3, /* bytes in a URL for one byte of a token */
 };
 
-void follow_init(struct follow *follow, const struct place *place, struct prng *prng,
-		 struct log *log)
+void follow_init(struct follow *follow, enum kube_resource resource, const struct place *place,
+		 struct prng *prng, struct log *log)
 {
-	*follow = (struct follow){ .page = FOLLOW_PAGE, .place = place, .prng = prng, .log = log };
-	nodes_init(&follow->held);
-	nodes_init(&follow->arriving);
+	*follow = (struct follow){
+		.resource = resource, .page = FOLLOW_PAGE, .place = place, .prng = prng, .log = log
+	};
+	items_init(&follow->held);
+	items_init(&follow->arriving);
 	lines_init(&follow->lines, KUBE_ANSWER_MAX);
 }
 
 void follow_done(struct follow *follow)
 {
-	nodes_done(&follow->held);
-	nodes_done(&follow->arriving);
+	items_done(&follow->held);
+	items_done(&follow->arriving);
 	lines_done(&follow->lines);
 }
 
-static const char *follow_purpose(const struct follow *follow)
+static const char *plural_of(const struct follow *follow)
 {
-	return follow->state == FOLLOW_LISTING ? "list nodes" : "watch nodes";
+	return kube_names[follow->resource].many;
 }
+
+static const char *write_purpose(const struct follow *follow, char buf[static PURPOSE_MAX])
+{
+	snprintf(buf, PURPOSE_MAX, "%s %s", follow->state == FOLLOW_LISTING ? "list" : "watch",
+		 plural_of(follow));
+	return buf;
+}
+
+#define PURPOSE(follow) write_purpose(follow, (char[PURPOSE_MAX]){ 0 })
 
 static void list_anew(struct follow *follow)
 {
 	follow->state = FOLLOW_LISTING;
 	follow->next[0] = '\0';
-	nodes_done(&follow->arriving);
+	items_done(&follow->arriving);
 }
 
 /* ---- what to ask */
@@ -81,9 +94,20 @@ static char *escape(const char *text, struct arena *arena)
 	return escaped;
 }
 
+/* Ends where the next parameter begins. The API server has an index of pods by their node. */
+static const char *path_of(const struct follow *follow, struct arena *arena)
+{
+	const char *path = kube_names[follow->resource].path;
+
+	if (follow->resource != KUBE_PODS)
+		return arena_printf(arena, "%s?", path);
+	return arena_printf(arena, "%s?fieldSelector=spec.nodeName%%3D%s&", path,
+			    escape(follow->place->node, arena));
+}
+
 static void request_page(const struct follow *follow, struct arena *arena, struct request *ret)
 {
-	char *path = arena_printf(arena, "/api/v1/nodes?limit=%u%s%s", follow->page,
+	char *path = arena_printf(arena, "%slimit=%u%s%s", path_of(follow, arena), follow->page,
 				  *follow->next ? "&continue=" : "", escape(follow->next, arena));
 
 	assert(path);
@@ -100,9 +124,10 @@ static void request_watch(const struct follow *follow, struct arena *arena, stru
 {
 	int64_t watch_ms = prng_jitter_ms(follow->prng, FOLLOW_WATCH_S * 1000, 10);
 	char *path = arena_printf(arena,
-				  "/api/v1/nodes?watch=1&allowWatchBookmarks=true"
+				  "%swatch=1&allowWatchBookmarks=true"
 				  "&timeoutSeconds=%d&resourceVersion=%s",
-				  (int)(watch_ms / 1000), escape(follow->version, arena));
+				  path_of(follow, arena), (int)(watch_ms / 1000),
+				  escape(follow->version, arena));
 
 	assert(path);
 	*ret = (struct request){
@@ -147,7 +172,7 @@ static void follow_answered(struct follow *follow)
 
 static void follow_refused(struct follow *follow, struct instant now, const struct reply *reply)
 {
-	reply_explain(reply, follow->place, follow_purpose(follow), &follow->trouble);
+	reply_explain(reply, follow->place, PURPOSE(follow), &follow->trouble);
 	backoff_fail(&follow->away, follow->prng, now, reply->retry_after_ms);
 }
 
@@ -163,9 +188,11 @@ static void pause_before_next(struct follow *follow, struct instant now)
 
 static void finish_list(struct follow *follow, const struct kube_page *page)
 {
-	nodes_done(&follow->held);
+	size_t n = items_count(&follow->arriving);
+
+	items_done(&follow->held);
 	follow->held = follow->arriving;
-	nodes_init(&follow->arriving);
+	items_init(&follow->arriving);
 	do
 		follow->list = prng_u64(follow->prng);
 	while (follow->list == 0);
@@ -173,19 +200,36 @@ static void finish_list(struct follow *follow, const struct kube_page *page)
 	follow->next[0] = '\0';
 	follow->state = FOLLOW_WATCHING;
 	log_line(follow->log, LOG_INFO,
-		 "%zu node%s in the API server's list -> sent to the agent, watching from "
+		 "%zu %s in the API server's list -> sent to the agent, watching from "
 		 "version %s",
-		 nodes_count(&follow->held), nodes_count(&follow->held) == 1 ? "" : "s",
-		 follow->version);
+		 n, n == 1 ? kube_names[follow->resource].one : plural_of(follow), follow->version);
+}
+
+/* False: the list cannot do without this item, and `trouble` says so. */
+static bool leave_out(struct follow *follow, struct items *items, const char *name)
+{
+	bool logged = items->crowded;
+
+	if (!strchr(name, '/') || !items_leave_out(items, follow->resource, name)) {
+		reply_explain_size(follow->place, plural_of(follow), &follow->trouble);
+		return false;
+	}
+	if (!logged)
+		log_line(follow->log, LOG_WARN,
+			 "no room for the %s %s: Weft takes %d in a namespace and %d in all -> %s; "
+			 "delete some, and set a ResourceQuota",
+			 kube_names[follow->resource].one, name, ITEMS_NAMESPACE_MAX, KUBE_LIST_MAX,
+			 follow->resource == KUBE_PODS ? "its labels count as unknown"
+						       : "all pods of its namespace are isolated");
+	return true;
 }
 
 static bool take_page(struct follow *follow, const struct kube_page *page)
 {
 	for (size_t i = 0; i < page->n; i++)
-		if (nodes_put(&follow->arriving, &page->nodes[i]) == NODES_TOO_MANY) {
-			reply_explain_size(follow->place, &follow->trouble);
+		if (items_put(&follow->arriving, &page->items[i]) == ITEMS_TOO_MANY &&
+		    !leave_out(follow, &follow->arriving, page->items[i].name))
 			return false;
-		}
 	strcpy(follow->next, page->next);
 	if (!*page->next)
 		finish_list(follow, page);
@@ -198,9 +242,9 @@ static bool read_page(struct follow *follow, struct bytes body, struct arena *ar
 	struct err err = { 0 };
 
 	assert(page);
-	if (kube_page_decode(body, arena, page, &err) == 0)
+	if (kube_page_decode(follow->resource, body, arena, page, &err) == 0)
 		return take_page(follow, page);
-	reply_explain_content(&err, follow->place, follow_purpose(follow), &follow->trouble);
+	reply_explain_content(&err, follow->place, PURPOSE(follow), &follow->trouble);
 	return false;
 }
 
@@ -228,14 +272,15 @@ static void list_ended(struct follow *follow, struct instant now, const struct r
 	} else if (whole && reply->code == 410 && *follow->next) {
 		/* All pages show one moment, which the API server keeps for five minutes. */
 		log_line(follow->log, LOG_INFO,
-			 "the API server's list expired halfway (410) -> listing nodes again");
+			 "the API server's list expired halfway (410) -> listing %s again",
+			 plural_of(follow));
 		list_anew(follow);
 		pause_before_next(follow, now);
 	} else if (reply->end == REPLY_TOO_LONG && follow->page > 1) {
 		follow->page /= 2;
 		log_line(follow->log, LOG_INFO,
-			 "a page of nodes has more than %d MB -> requesting %u nodes at a time",
-			 KUBE_ANSWER_MAX >> 20, follow->page);
+			 "a page of %s has more than %d MB -> requesting %u at a time",
+			 plural_of(follow), KUBE_ANSWER_MAX >> 20, follow->page);
 	} else {
 		follow_refused(follow, now, reply);
 	}
@@ -253,23 +298,37 @@ void follow_began(struct follow *follow, struct instant now)
 static void lose_trust(struct follow *follow, const struct err *err)
 {
 	if (err)
-		reply_explain_content(err, follow->place, follow_purpose(follow), &follow->trouble);
+		reply_explain_content(err, follow->place, PURPOSE(follow), &follow->trouble);
 	follow->trouble_stays = true;
 	follow->verdict = FOLLOW_NONSENSE;
 }
 
-static void node_there(struct follow *follow, const struct kube_node *node)
+/* The agent logs the other resources, because it can say what their changes mean. */
+static void log_change(struct follow *follow, const struct kube_item *item, const char *what)
 {
-	enum nodes_change change = nodes_put(&follow->held, node);
+	if (follow->resource == KUBE_NODES)
+		log_limited(follow->log, LOG_OUTSIDER, LOG_INFO, "node %s %s -> sent to the agent",
+			    item->name, what);
+	else
+		log_line(follow->log, LOG_DEBUG, "%s %s %s -> sent to the agent",
+			 kube_names[follow->resource].one, item->name, what);
+}
 
-	if (change == NODES_TOO_MANY) {
-		reply_explain_size(follow->place, &follow->trouble);
-		lose_trust(follow, NULL);
-	} else if (change != NODES_SAME) {
-		log_limited(
-			follow->log, LOG_OUTSIDER, LOG_INFO, "node %s %s (%s) -> sent to the agent",
-			node->name, change == NODES_NEW ? "is new" : "has another address",
-			node->address ? text_ip4(TEXT_BUF(IP4), node->address) : "no address yet");
+static void item_there(struct follow *follow, const struct kube_item *item)
+{
+	enum items_change change = items_put(&follow->held, item);
+	char what[64];
+
+	if (change == ITEMS_TOO_MANY) {
+		if (!leave_out(follow, &follow->held, item->name))
+			lose_trust(follow, NULL);
+	} else if (change != ITEMS_SAME && follow->resource == KUBE_NODES) {
+		snprintf(what, sizeof(what), "%s (%s)",
+			 change == ITEMS_NEW ? "is new" : "has another address",
+			 item->address ? text_ip4(TEXT_BUF(IP4), item->address) : "no address yet");
+		log_change(follow, item, what);
+	} else if (change != ITEMS_SAME) {
+		log_change(follow, item, change == ITEMS_NEW ? "is new" : "has changed");
 	}
 }
 
@@ -279,7 +338,7 @@ static void watch_refused(struct follow *follow, const struct kube_status *statu
 		follow->verdict = FOLLOW_EXPIRED;
 		return;
 	}
-	reply_explain_status(status, follow->place, follow_purpose(follow), &follow->trouble);
+	reply_explain_status(status, follow->place, PURPOSE(follow), &follow->trouble);
 	lose_trust(follow, NULL);
 }
 
@@ -290,30 +349,31 @@ static void apply_event(struct follow *follow, const struct kube_event *event)
 		watch_refused(follow, &event->status);
 		return;
 	case KUBE_EVENT_THERE:
-		node_there(follow, &event->node);
+		item_there(follow, &event->item);
 		break;
 	case KUBE_EVENT_DELETED:
-		if (nodes_remove(&follow->held, event->node.name, event->node.uid))
-			log_limited(follow->log, LOG_OUTSIDER, LOG_INFO,
-				    "node %s was deleted -> sent to the agent", event->node.name);
+		if (items_remove(&follow->held, event->item.name, event->item.uid))
+			log_change(follow, &event->item, "was deleted");
 		break;
 	case KUBE_EVENT_BOOKMARK:
 		follow->bookmarks = true;
 		break;
 	}
-	strcpy(follow->version, event->node.version);
+	strcpy(follow->version, event->item.version);
 }
 
 static void take_line(struct follow *follow, struct bytes line)
 {
 	struct kube_event event;
 	struct err err = { 0 };
+	struct arena arena;
 
-	if (kube_event_decode(line, &event, &err) < 0) {
+	arena_init(&arena, ARENA_UNLIMITED);
+	if (kube_event_decode(follow->resource, line, &arena, &event, &err) < 0)
 		lose_trust(follow, &err);
-		return;
-	}
-	apply_event(follow, &event);
+	else
+		apply_event(follow, &event);
+	arena_done(&arena);
 	if (follow->verdict == FOLLOW_GOOD && follow->trouble_stays) {
 		follow->trouble_stays = false;
 		follow_answered(follow);
@@ -347,11 +407,12 @@ static void watch_ended(struct follow *follow, struct instant now, const struct 
 	if (expired)
 		log_line(follow->log, LOG_INFO,
 			 "the API server no longer has the changes since version %s (410) -> "
-			 "listing nodes again",
-			 follow->version);
+			 "listing %s again",
+			 follow->version, plural_of(follow));
 	else if (follow->verdict == FOLLOW_GOOD && reply->code != 200)
 		follow_refused(follow, now, reply);
-	if (expired || follow->verdict == FOLLOW_NONSENSE ||
+	/* Only a list brings back the items that were left out. */
+	if (expired || follow->verdict == FOLLOW_NONSENSE || follow->held.crowded ||
 	    follow->trouble.kind == TROUBLE_STRANGE)
 		list_anew(follow);
 	if (expired || reply->code == 200) {

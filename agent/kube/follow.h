@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * Keeps the list of nodes up to date: decides what to request from the API server next, and reads
- * the answers.
+ * Keeps the list of one resource up to date: decides what to request from the API server next, and
+ * reads the answers. Of pods, it requests only those of this node.
  *
  *   LISTING --last page--> WATCHING --ended, cut, silent--> WATCHING, from where it was
  *      ^  |410, nonsense:     |
@@ -20,12 +20,12 @@
 #include "base/prng.h"
 #include "kube/backoff.h"
 #include "kube/lines.h"
-#include "kube/nodes.h"
+#include "kube/items.h"
 #include "kube/reply.h"
 #include "log/log.h"
 
 enum {
-	FOLLOW_PAGE = 100, /* nodes: 5 MB of the largest that are common; fewer when larger */
+	FOLLOW_PAGE = 100, /* items: 5 MB of the largest Nodes that are common; fewer when larger */
 	FOLLOW_WATCH_S = 300,
 	/* After its first event, a watch brings at least a bookmark every minute (the API server's
 	 * cacher.go and cache_watcher.go), so it is dead when two are missing. Before that, a good
@@ -36,11 +36,12 @@ enum {
 enum follow_state { FOLLOW_LISTING, FOLLOW_WATCHING };
 
 struct follow {
+	enum kube_resource resource;
 	enum follow_state state;
-	struct nodes held;     /* in force */
+	struct items held;     /* in force */
 	uint64_t list;         /* random number of the list in `held`; 0: there is none yet */
-	unsigned page;         /* nodes per request */
-	struct nodes arriving; /* pages so far */
+	unsigned page;         /* items per request */
+	struct items arriving; /* pages so far */
 	char next[KUBE_NEXT_MAX + 1];
 	char version[KUBE_VERSION_MAX + 1]; /* the watch continues from here */
 	struct lines lines;
@@ -58,8 +59,8 @@ struct follow {
 };
 
 /* The last three are borrowed for good. */
-void follow_init(struct follow *follow, const struct place *place, struct prng *prng,
-		 struct log *log);
+void follow_init(struct follow *follow, enum kube_resource resource, const struct place *place,
+		 struct prng *prng, struct log *log);
 void follow_done(struct follow *follow);
 
 /* When to call follow_request, or follow_is_silent, next. */

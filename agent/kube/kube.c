@@ -29,26 +29,27 @@ static void randomize(void *to, size_t len)
 
 static void follow_call_began(void *arg)
 {
-	struct kube *kube = arg;
+	struct kube_following *following = arg;
 
-	follow_began(&kube->follow, now());
+	follow_began(&following->follow, now());
 }
 
 static bool follow_call_piece(void *arg, struct bytes piece)
 {
-	struct kube *kube = arg;
-	bool good = follow_piece(&kube->follow, now(), piece);
+	struct kube_following *following = arg;
+	bool good = follow_piece(&following->follow, now(), piece);
 
-	kube->news = kube->news || kube->follow.held.n_untold > 0;
+	if (following->follow.held.n_untold > 0)
+		following->kube->news = true;
 	return good;
 }
 
 static void follow_call_ended(void *arg, const struct reply *reply)
 {
-	struct kube *kube = arg;
+	struct kube_following *following = arg;
 
-	follow_ended(&kube->follow, now(), reply);
-	kube->news = true;
+	follow_ended(&following->follow, now(), reply);
+	following->kube->news = true;
 }
 
 static void secret_call_ended(void *arg, const struct reply *reply)
@@ -85,8 +86,9 @@ static void notice_call_ended(void *arg, const struct reply *reply)
 
 static const struct api_owner notice_owner = { .ended = notice_call_ended };
 static const struct api_owner audit_owner = { .ended = audit_call_ended };
+static const struct api_owner follow_owner = { follow_call_began, follow_call_piece,
+					       follow_call_ended };
 static const struct api_owner owners[KUBE_TASK_COUNT] = {
-	[KUBE_FOLLOW] = { follow_call_began, follow_call_piece, follow_call_ended },
 	[KUBE_SECRET] = { .ended = secret_call_ended },
 	[KUBE_CONDITION] = { .ended = condition_call_ended },
 	[KUBE_RESET] = { .ended = reset_call_ended },
@@ -102,9 +104,12 @@ struct ailing {
 
 static struct ailing ailing_of(struct kube *kube, enum kube_task task)
 {
+	if (task < KUBE_SECRET) {
+		struct follow *follow = &kube->followings[task].follow;
+
+		return (struct ailing){ &follow->trouble, &follow->away };
+	}
 	switch (task) {
-	case KUBE_FOLLOW:
-		return (struct ailing){ &kube->follow.trouble, &kube->follow.away };
 	case KUBE_SECRET:
 		return (struct ailing){ &kube->secret.trouble, &kube->secret.backoff };
 	case KUBE_RESET:
@@ -271,21 +276,36 @@ static bool agent_is_ready(const struct kube *kube)
 	return kube->tell.state == TELL_ANSWERS && kube->tell.agent.ready;
 }
 
+static uint64_t measure_stale_ms(struct kube *kube)
+{
+	bool stale = false;
+
+	for (size_t i = KUBE_NAMESPACES; i < KUBE_RESOURCES; i++)
+		stale = stale || kube->followings[i].follow.trouble.kind != TROUBLE_NONE;
+	if (!stale || kube->stale_at.ms == 0)
+		kube->stale_at = stale ? now() : (struct instant){ 0 };
+	return stale ? 1 + (uint64_t)instant_diff_ms(now(), kube->stale_at) : 0;
+}
+
 static void update_agent(struct kube *kube)
 {
 	Weft__Local__Finding *findings[WEFT_QUESTIONS_MAX];
 	char token[WEFT_TOKEN_MAX + 1];
 	struct tell_news news = {
-		.nodes = &kube->follow.held,
-		.list = kube->follow.list,
 		.rest = { .secret = secret_file(&kube->secret),
 			  .trouble = first_trouble(kube),
+			  .stale_ms = measure_stale_ms(kube),
 			  .unguarded = audit_warns(&kube->audit, now()),
 			  .token = read_proof(kube, token),
 			  .n_findings = collect_findings(kube, findings),
 			  .findings = findings },
 	};
 
+	for (size_t i = 0; i < KUBE_RESOURCES; i++) {
+		struct follow *follow = &kube->followings[i].follow;
+
+		news.lists[i] = (struct tell_list){ &follow->held, follow->list };
+	}
 	tell_agent(&kube->tell, &news);
 	kube->news = false;
 	kube->tick = instant_add_ms(now(), agent_is_ready(kube) ? KUBE_TICK_MS : KUBE_TICK_SOON_MS);
@@ -293,27 +313,37 @@ static void update_agent(struct kube *kube)
 
 /* ---- the loop */
 
+static void start_due_follows(struct kube *kube, struct arena *arena)
+{
+	struct request request;
+
+	for (size_t i = 0; i < KUBE_RESOURCES; i++) {
+		if (follow_is_silent(&kube->followings[i].follow, now()))
+			api_stop(&kube->calls[i]);
+		if (follow_request(&kube->followings[i].follow, now(), arena, &request))
+			api_start(&kube->calls[i], &request);
+	}
+}
+
 static void start_due(struct kube *kube, struct arena *arena)
 {
+	const struct items *nodes = &kube->followings[KUBE_NODES].follow.held;
 	struct request request;
 	uint8_t key[SECRET_RANDOM_BYTES];
 
-	if (follow_is_silent(&kube->follow, now()))
-		api_stop(&kube->calls[KUBE_FOLLOW]);
-	if (follow_request(&kube->follow, now(), arena, &request))
-		api_start(&kube->calls[KUBE_FOLLOW], &request);
+	start_due_follows(kube, arena);
 	randomize(key, sizeof(key));
 	if (secret_request(&kube->secret, now(), key, arena, &request))
 		api_start(&kube->calls[KUBE_SECRET], &request);
-	if (condition_request(&kube->condition, now(), time(NULL), agent_is_ready(kube),
-			      &kube->follow.held, arena, &request))
+	if (condition_request(&kube->condition, now(), time(NULL), agent_is_ready(kube), nodes,
+			      arena, &request))
 		api_start(&kube->calls[KUBE_CONDITION], &request);
 	if (!kube->audit_call.running &&
 	    audit_request(&kube->audit, now(), &kube->place, arena, &request))
 		api_start(&kube->audit_call, &request);
 	if (!kube->notice_call.running && kube->tell.state == TELL_ANSWERS &&
 	    notice_request(&kube->notice, now(), time(NULL), kube->tell.agent.lost,
-			   nodes_find(&kube->follow.held, kube->place.node), arena, &request))
+			   items_find(nodes, kube->place.node), arena, &request))
 		api_start(&kube->notice_call, &request);
 }
 
@@ -331,8 +361,8 @@ static int64_t wait_ms(const struct kube *kube)
 {
 	struct instant next = kube->tick;
 
-	if (!kube->options->reset)
-		next = instant_min(next, follow_deadline(&kube->follow));
+	for (size_t i = 0; i < KUBE_RESOURCES && !kube->options->reset; i++)
+		next = instant_min(next, follow_deadline(&kube->followings[i].follow));
 	return kube->news ? 0 : instant_diff_ms(next, now());
 }
 
@@ -411,7 +441,12 @@ int kube_init(struct kube *kube, const struct options *options, struct log *log,
 	randomize(&seed, sizeof(seed));
 	prng_seed(&kube->prng, seed);
 	api_init(&kube->api, &kube->place);
-	for (size_t i = 0; i < KUBE_TASK_COUNT; i++)
+	for (enum kube_resource i = 0; i < KUBE_RESOURCES; i++) {
+		kube->followings[i].kube = kube;
+		follow_init(&kube->followings[i].follow, i, &kube->place, &kube->prng, log);
+		api_call_init(&kube->calls[i], &kube->api, &follow_owner, &kube->followings[i]);
+	}
+	for (size_t i = KUBE_SECRET; i < KUBE_TASK_COUNT; i++)
 		api_call_init(&kube->calls[i], &kube->api, &owners[i], kube);
 	for (size_t i = 0; i < 2; i++) {
 		kube->callings[i].kube = kube;
@@ -424,7 +459,6 @@ int kube_init(struct kube *kube, const struct options *options, struct log *log,
 	}
 	api_call_init(&kube->audit_call, &kube->api, &audit_owner, &kube->audit);
 	api_call_init(&kube->notice_call, &kube->api, &notice_owner, &kube->notice);
-	follow_init(&kube->follow, &kube->place, &kube->prng, log);
 	secret_init(&kube->secret, &kube->place, &kube->prng, log);
 	condition_init(&kube->condition, options->node, &kube->place, &kube->prng, log);
 	reset_init(&kube->reset, options->namespace, options->node, &kube->place, &kube->prng, log);
@@ -444,7 +478,8 @@ void kube_done(struct kube *kube)
 	api_call_done(&kube->notice_call);
 	tell_done(&kube->tell);
 	api_done(&kube->api);
-	follow_done(&kube->follow);
+	for (size_t i = 0; i < KUBE_RESOURCES; i++)
+		follow_done(&kube->followings[i].follow);
 	curl_global_cleanup();
 	close(kube->signal_fd);
 }

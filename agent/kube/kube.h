@@ -22,7 +22,8 @@
 
 enum { KUBE_TICK_MS = 1000, KUBE_TICK_SOON_MS = 200 };
 
-enum kube_task { KUBE_FOLLOW, KUBE_SECRET, KUBE_CONDITION, KUBE_RESET, KUBE_TASK_COUNT };
+/* The first tasks follow one resource each, and have its number. */
+enum kube_task { KUBE_SECRET = KUBE_RESOURCES, KUBE_CONDITION, KUBE_RESET, KUBE_TASK_COUNT };
 
 struct kube {
 	const struct options *options;
@@ -31,7 +32,11 @@ struct kube {
 	struct prng prng;
 	struct api api;
 	struct api_call calls[KUBE_TASK_COUNT];
-	struct follow follow;
+	struct kube_following {
+		struct kube *kube;
+		struct follow follow;
+	} followings[KUBE_RESOURCES];
+	struct instant stale_at; /* since then an object of network policy may be missed; or 0 */
 	struct secret secret;
 	struct kube_calling {
 		struct kube *kube;

@@ -18,9 +18,10 @@ static void print_help(void)
 {
 	char line[320];
 
-	puts("weft-kube runs beside weftd in its pod. It tells the agent which nodes the API\n"
-	     "server lists, and the cluster's secret. It reads and writes the ledger of\n"
-	     "addresses for the agent. Without it, a node keeps the addresses that it has.\n"
+	puts("weft-kube runs beside weftd in its pod. It tells the agent which nodes,\n"
+	     "namespaces, network policies and pods of this node the API server lists, and\n"
+	     "the cluster's secret. It reads and writes the ledger of addresses for the\n"
+	     "agent. Without it, a node keeps the addresses and policies that it has.\n"
 	     "\n"
 	     "Each flag is an environment variable too; the flag wins. Defaults are in\n"
 	     "parentheses.\n");

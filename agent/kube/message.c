@@ -26,7 +26,7 @@ static ProtobufCBinaryData give_bytes(const uint8_t *data, size_t len)
 	return (ProtobufCBinaryData){ .data = (uint8_t *)(uintptr_t)data, .len = len };
 }
 
-static Weft__Local__KubeNode *give_node(const struct node *node, struct arena *arena)
+static Weft__Local__KubeNode *give_node(const struct item *node, struct arena *arena)
 {
 	Weft__Local__KubeNode *to = room(arena, 1, sizeof(*to));
 
@@ -41,24 +41,66 @@ static Weft__Local__KubeNode *give_node(const struct node *node, struct arena *a
 	return to;
 }
 
+static void give_nodes(const struct message *message, struct arena *arena, Weft__Local__Kube *to)
+{
+	to->list = message->list;
+	to->first = message->first;
+	to->last = message->last;
+	to->n_nodes = message->n;
+	to->nodes = room(arena, message->n, sizeof(struct Weft__Local__KubeNode *));
+	for (size_t i = 0; i < message->n; i++)
+		to->nodes[i] = give_node(message->items[i], arena);
+}
+
+static Weft__Local__Object *give_object(const struct item *item, struct arena *arena)
+{
+	Weft__Local__Object *to = room(arena, 1, sizeof(*to));
+
+	weft__local__object__init(to);
+	to->json = give_bytes(item->json.data, item->json.len);
+	to->gone = item->gone;
+	return to;
+}
+
+static void give_objects(const struct message *message, struct arena *arena, Weft__Local__Kube *to)
+{
+	static const Weft__Local__ObjectList__Type types[KUBE_RESOURCES] = {
+		[KUBE_NAMESPACES] = WEFT__LOCAL__OBJECT_LIST__TYPE__NAMESPACES,
+		[KUBE_POLICIES] = WEFT__LOCAL__OBJECT_LIST__TYPE__POLICIES,
+		[KUBE_PODS] = WEFT__LOCAL__OBJECT_LIST__TYPE__PODS,
+	};
+	Weft__Local__ObjectList *list = room(arena, 1, sizeof(*list));
+
+	weft__local__object_list__init(list);
+	list->type = types[message->resource];
+	list->list = message->list;
+	list->first = message->first;
+	list->last = message->last;
+	list->n_objects = message->n;
+	list->objects = room(arena, message->n, sizeof(struct Weft__Local__Object *));
+	for (size_t i = 0; i < message->n; i++)
+		list->objects[i] = give_object(message->items[i], arena);
+	to->n_objects = 1;
+	to->objects = room(arena, 1, sizeof(struct Weft__Local__ObjectList *));
+	to->objects[0] = list;
+}
+
 Weft__Local__Request *message_encode(const struct message *message, struct arena *arena)
 {
 	Weft__Local__Request *request = room(arena, 1, sizeof(*request));
 	Weft__Local__Kube *kube = room(arena, 1, sizeof(*kube));
 
-	assert(message->n <= MESSAGE_NODES_MAX);
+	assert(message->n <= MESSAGE_ITEMS_MAX);
 	weft__local__request__init(request);
 	weft__local__kube__init(kube);
 	request->version = WEFT_LOCAL_VERSION;
 	request->what_case = WEFT__LOCAL__REQUEST__WHAT_KUBE;
 	request->kube = kube;
-	kube->list = message->list;
-	kube->first = message->first;
-	kube->last = message->last;
-	kube->n_nodes = message->n;
-	kube->nodes = room(arena, message->n, sizeof(struct Weft__Local__KubeNode *));
-	for (size_t i = 0; i < message->n; i++)
-		kube->nodes[i] = give_node(message->nodes[i], arena);
+	if (message->resource == KUBE_NODES)
+		give_nodes(message, arena, kube);
+	else
+		give_objects(message, arena, kube);
+	kube->stale_ms = message->stale_ms;
 	kube->token = give_string(message->token);
 	kube->n_findings = message->n_findings;
 	kube->findings = message->findings;
@@ -81,7 +123,10 @@ bool message_decode(const Weft__Local__Answer *answer, struct agent_view *ret)
 	view.has_cluster = kube->cluster.len > 0;
 	if (view.has_cluster)
 		memcpy(view.cluster, kube->cluster.data, sizeof(view.cluster));
-	view.list = kube->list;
+	view.lists[KUBE_NODES] = kube->list;
+	view.lists[KUBE_NAMESPACES] = kube->namespaces;
+	view.lists[KUBE_POLICIES] = kube->policies;
+	view.lists[KUBE_PODS] = kube->pods;
 	view.ready = kube->ready;
 	snprintf(view.lost, sizeof(view.lost), "%s", kube->lost);
 	*ret = view;

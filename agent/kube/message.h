@@ -3,20 +3,22 @@
 /* weft-kube's side of the local protocol (proto/local.proto): encodes our facts as a Request, and
  * decodes the agent's state from the Answer. */
 #include "base/arena.h"
-#include "kube/nodes.h"
+#include "kube/items.h"
 #include "proto/local.pb-c.h"
 
-enum { MESSAGE_NODES_MAX = 256 };
+enum { MESSAGE_ITEMS_MAX = 256 };
 
 /* One update for the agent. All is borrowed. */
 struct message {
-	uint64_t list; /* 0: nothing about nodes */
+	enum kube_resource resource;
+	uint64_t list; /* 0: nothing about any resource */
 	bool first, last;
 	size_t n;
-	const struct node *const *nodes;
+	const struct item **items;
 	struct bytes secret; /* the key file; empty: not known */
 	const char *trouble, *token;
-	bool unguarded; /* audit.h */
+	uint64_t stale_ms; /* for so long the objects of network policy were not followed */
+	bool unguarded;    /* audit.h */
 	size_t n_findings;
 	Weft__Local__Finding **findings;
 };
@@ -27,7 +29,7 @@ struct agent_view {
 	char name[KUBE_NAME_MAX + 1]; /* its node's, from --name */
 	bool has_cluster;
 	uint8_t cluster[16];
-	uint64_t list; /* the list that it has completely; 0: none */
+	uint64_t lists[KUBE_RESOURCES]; /* those that it has completely; 0: none */
 	bool ready;
 	char lost[KUBE_TEXT_MAX + 1]; /* names its pods in lost blocks; or empty */
 };

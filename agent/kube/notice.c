@@ -6,7 +6,7 @@
 enum { REQUEST_MS = 15 * 1000 };
 
 bool notice_request(struct notice *notice, struct instant now, int64_t wall_s, const char *text,
-		    const struct node *node, struct arena *arena, struct request *ret)
+		    const struct item *node, struct arena *arena, struct request *ret)
 {
 	bool shown = !notice->failed && strcmp(notice->text, text) == 0;
 	int64_t wait_ms = shown ? NOTICE_REFRESH_MS : NOTICE_PAUSE_MS;

@@ -6,7 +6,7 @@
  * this module. A failure is only logged: the agent's log and status name such pods, too.
  */
 #include "base/instant.h"
-#include "kube/nodes.h"
+#include "kube/items.h"
 #include "kube/reply.h"
 #include "log/log.h"
 
@@ -26,5 +26,5 @@ struct notice {
 /* `text` is empty if all is well; `node` is NULL if this one is not listed. `wall_s`: seconds since
  * 1970. True: send *ret now; it is in the arena. */
 bool notice_request(struct notice *notice, struct instant now, int64_t wall_s, const char *text,
-		    const struct node *node, struct arena *arena, struct request *ret);
+		    const struct item *node, struct arena *arena, struct request *ret);
 void notice_ended(struct notice *notice, const struct reply *reply);

@@ -66,7 +66,8 @@ void reply_explain_status(const struct kube_status *status, const struct place *
 	else if (status->code == 403)
 		set_trouble(
 			ret, TROUBLE_RIGHTS,
-			"%s forbids us to %s (%s) -> if this persists, apply Weft's manifest again",
+			"%s forbids us to %s (%s) -> if this persists, apply the manifest of this "
+			"version of Weft",
 			url, what, words);
 	else if (status->code == 429 || status->code >= 500)
 		set_trouble(ret, TROUBLE_BUSY, "%s cannot %s now (%s) -> its log says why", url,
@@ -172,13 +173,12 @@ void reply_explain_content(const struct err *err, const struct place *place, con
 		place->url, what, err->text);
 }
 
-void reply_explain_size(const struct place *place, struct trouble *ret)
+void reply_explain_size(const struct place *place, const char *plural, struct trouble *ret)
 {
-	set_trouble(
-		ret, TROUBLE_STRANGE,
-		"the API server at %.80s has more than %d nodes, which is more than Weft can serve"
-		" -> node updates are ignored",
-		place->url, KUBE_LIST_MAX);
+	set_trouble(ret, TROUBLE_STRANGE,
+		    "the API server at %.80s has more than %d %s, which is more than Weft can serve"
+		    " -> their updates are ignored",
+		    place->url, KUBE_LIST_MAX, plural);
 }
 
 bool trouble_passes(enum trouble_kind kind)

@@ -78,6 +78,6 @@ void reply_explain_content(const struct err *err, const struct place *place, con
 void reply_explain_status(const struct kube_status *status, const struct place *place,
 			  const char *what, struct trouble *ret);
 /* More than KUBE_LIST_MAX. */
-void reply_explain_size(const struct place *place, struct trouble *ret);
+void reply_explain_size(const struct place *place, const char *plural, struct trouble *ret);
 /* True: it will pass by itself. False: the operator must act. */
 bool trouble_passes(enum trouble_kind kind);

@@ -69,7 +69,7 @@ static void finish_reset(struct reset *reset, const char *sentence)
 
 static void check_node(struct reset *reset, struct bytes body)
 {
-	struct kube_node node;
+	struct kube_item node;
 	struct err err = { 0 };
 
 	if (kube_node_decode(body, &node, &err) < 0) {

@@ -146,61 +146,74 @@ static bool send_message(struct tell *tell, struct message *message)
 
 /* ---- all there is to tell */
 
-static bool any_left(const struct nodes *nodes, size_t at)
+static bool any_left(const struct items *items, size_t at)
 {
-	const struct node *node;
+	const struct item *item;
 
-	return nodes_next(nodes, false, &at, &node, 1) > 0;
+	return items_next(items, false, &at, &item, 1) > 0;
 }
 
-static void tell_whole(struct tell *tell, const struct tell_news *news)
+static void tell_whole(struct tell *tell, struct items *items, struct message *message)
 {
-	const struct node *page[MESSAGE_NODES_MAX];
-	struct message message = news->rest;
 	size_t at = 0;
 
-	message.list = news->list;
-	message.nodes = page;
-	message.first = true;
+	message->first = true;
 	do {
-		message.n = nodes_next(news->nodes, false, &at, page, MESSAGE_NODES_MAX);
-		message.last = !any_left(news->nodes, at);
-		if (!send_message(tell, &message))
+		message->n = items_next(items, false, &at, message->items, MESSAGE_ITEMS_MAX);
+		message->last = !any_left(items, at);
+		if (!send_message(tell, message))
 			return;
-		message.first = false;
-	} while (!message.last);
-	if (tell->agent.list == news->list)
-		nodes_told(news->nodes, news->nodes->n);
+		message->first = false;
+	} while (!message->last);
+	if (tell->agent.lists[message->resource] == message->list)
+		items_told(items, items->n);
 }
 
-static void tell_changes(struct tell *tell, const struct tell_news *news)
+static void tell_changes(struct tell *tell, struct items *items, struct message *message)
 {
-	const struct node *page[MESSAGE_NODES_MAX];
-	struct message message = news->rest;
-
-	message.list = news->list;
-	message.nodes = page;
-	while (news->nodes->n_untold > 0) {
+	message->first = message->last = false;
+	while (items->n_untold > 0) {
 		size_t at = 0;
 
-		message.n = nodes_next(news->nodes, true, &at, page, MESSAGE_NODES_MAX);
+		message->n = items_next(items, true, &at, message->items, MESSAGE_ITEMS_MAX);
 		/* The agent has just restarted: it gets the whole list with the next tick. */
-		if (!send_message(tell, &message) || tell->agent.list != news->list)
+		if (!send_message(tell, message) ||
+		    tell->agent.lists[message->resource] != message->list)
 			return;
-		nodes_told(news->nodes, at);
+		items_told(items, at);
 	}
 }
 
+static bool has_news(const struct tell *tell, const struct tell_news *news,
+		     enum kube_resource resource)
+{
+	const struct tell_list *list = &news->lists[resource];
+
+	return list->number != 0 &&
+	       (tell->agent.lists[resource] != list->number || list->items->n_untold > 0);
+}
+
+/* After a failure we first ask which lists the agent has: it may have got one and answered late. A
+ * failure stops the round, so a pod never overtakes a policy that we heard of before. */
 void tell_agent(struct tell *tell, const struct tell_news *news)
 {
-	struct message nothing = news->rest;
+	const struct item *page[MESSAGE_ITEMS_MAX];
+	struct message message = news->rest;
+	bool any = false;
 
-	if (news->list == 0)
-		send_message(tell, &nothing);
-	else if (tell->agent.list != news->list)
-		tell_whole(tell, news);
-	else if (news->nodes->n_untold > 0)
-		tell_changes(tell, news);
-	else
-		send_message(tell, &nothing);
+	for (enum kube_resource resource = 0; resource < KUBE_RESOURCES; resource++)
+		any = any || has_news(tell, news, resource);
+	if (!any || tell->state != TELL_ANSWERS)
+		send_message(tell, &message);
+	message.items = page;
+	for (enum kube_resource resource = 0; resource < KUBE_RESOURCES; resource++) {
+		if (tell->state != TELL_ANSWERS || !has_news(tell, news, resource))
+			continue;
+		message.resource = resource;
+		message.list = news->lists[resource].number;
+		if (tell->agent.lists[resource] != message.list)
+			tell_whole(tell, news->lists[resource].items, &message);
+		else
+			tell_changes(tell, news->lists[resource].items, &message);
+	}
 }

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * Updates the agent: sends the changes since the last update, or the whole list if the agent has
+ * Updates the agent: sends the changes since the last update, or a whole list if the agent has
  * another one, as after its restart. The agent may be down at any time. Nothing is lost then,
- * because its next answer says which list it has. Waits for each answer, which takes about a
+ * because its next answer says which lists it has. Waits for each answer, which takes about a
  * millisecond.
  *
  * The agent cannot dial us. So one more request stays open, which it answers when it has a call.
@@ -36,8 +36,10 @@ struct tell {
 };
 
 struct tell_news {
-	struct nodes *nodes; /* marks which the agent knows */
-	uint64_t list;       /* of which they are; 0: there is none */
+	struct tell_list {
+		struct items *items; /* marks which the agent knows */
+		uint64_t number;     /* 0: there is no list yet */
+	} lists[KUBE_RESOURCES];
 	struct message rest; /* for each request; its findings only for the first */
 };
 

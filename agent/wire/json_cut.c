@@ -160,3 +160,11 @@ bool json_cut_fields(struct bytes object, struct json_field *fields, size_t n)
 		fields[i].value = (struct bytes){ 0 };
 	return cut.whole;
 }
+
+struct bytes json_cut_field(struct bytes object, const char *name)
+{
+	struct json_field field = { .name = name };
+
+	(void)json_cut_fields(object, &field, 1);
+	return field.value;
+}

@@ -30,3 +30,5 @@ struct json_field {
 /* Fills the values of an object's fields; of several of a name the last counts, as everywhere in
  * Go. False, with all of them empty: it is no whole object. */
 bool json_cut_fields(struct bytes object, struct json_field *fields, size_t n);
+/* The value of one field; empty if there is none, or no whole object. */
+struct bytes json_cut_field(struct bytes object, const char *name);

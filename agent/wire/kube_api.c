@@ -4,12 +4,14 @@
 #include <assert.h>
 #include <errno.h>
 #include <sodium.h>
+#include <stdio.h>
 #include <time.h>
 
 #include "base/text.h"
 #include "core/action.h"
 #include "wire/json.h"
 #include "wire/json_cut.h"
+#include "wire/kube_cut.h"
 
 /* The condition that says of a Node whether its pods have a network, and our reason for it. */
 #define NETWORK_TYPE    "NetworkUnavailable"
@@ -78,15 +80,18 @@ static int cut_object(struct bytes json, const char *what, struct json_field *fi
 						: refuse_field(err, what, "a whole JSON object");
 }
 
-/* Both are empty if there is none. */
-static struct bytes field_of(struct bytes object, const char *name)
+static int expect_kind(struct bytes value, const char *field, enum kube_resource resource,
+		       const char *suffix, struct err *err)
 {
-	struct json_field field = { .name = name };
+	char kind[32];
 
-	(void)json_cut_fields(object, &field, 1);
-	return field.value;
+	snprintf(kind, sizeof(kind), "\"%s%s\"", kube_names[resource].kind, suffix);
+	return bytes_are(value, kind) ? 0
+				      : err_refuse(err, EBADMSG, "%s: expected %s%s", field,
+						   kube_names[resource].kind, suffix);
 }
 
+/* Empty if there is none. */
 static struct bytes first_of(struct bytes array)
 {
 	struct json_cut cut;
@@ -97,9 +102,9 @@ static struct bytes first_of(struct bytes array)
 	return (struct bytes){ 0 };
 }
 
-/* ---- a Node */
+/* ---- an item */
 
-static void find_addresses(struct bytes addresses, struct kube_node *ret)
+static void find_addresses(struct bytes addresses, struct kube_item *ret)
 {
 	struct bytes one;
 	struct json_cut cut;
@@ -122,7 +127,7 @@ static void find_addresses(struct bytes addresses, struct kube_node *ret)
 	}
 }
 
-static void find_network(struct bytes conditions, struct kube_node *ret)
+static void find_network(struct bytes conditions, struct kube_item *ret)
 {
 	struct bytes one;
 	struct json_cut cut;
@@ -143,39 +148,69 @@ static void find_network(struct bytes conditions, struct kube_node *ret)
 	}
 }
 
-static bool says_no_linux(struct bytes labels)
+static void take_node(struct bytes metadata, struct bytes status, struct kube_item *ret)
 {
-	struct json_field os = { .name = "kubernetes.io/os" };
+	struct bytes os = json_cut_field(json_cut_field(metadata, "labels"), "kubernetes.io/os");
+	struct json_field fields[] = { { .name = "addresses" }, { .name = "conditions" } };
 
-	(void)json_cut_fields(labels, &os, 1);
-	return os.value.len > 0 && !bytes_are(os.value, "\"linux\"");
+	ret->ignored = os.len > 0 && !bytes_are(os, "\"linux\"");
+	(void)json_cut_fields(status, fields, 2);
+	find_addresses(fields[0].value, ret);
+	find_network(fields[1].value, ret);
 }
 
-int kube_node_decode(struct bytes json, struct kube_node *ret, struct err *err)
+static int take_identity(enum kube_resource resource, struct bytes metadata, struct kube_item *ret,
+			 struct err *err)
 {
-	struct json_field node[] = { { .name = "metadata" }, { .name = "status" } };
-	struct json_field metadata[] = { { .name = "name" },
-					 { .name = "uid" },
-					 { .name = "resourceVersion" },
-					 { .name = "labels" } };
-	struct json_field status[] = { { .name = "addresses" }, { .name = "conditions" } };
-	int result = cut_object(json, "the Node", node, 2, err);
+	struct json_field fields[] = { { .name = "namespace" },
+				       { .name = "name" },
+				       { .name = "uid" },
+				       { .name = "resourceVersion" } };
+	char *name = ret->name;
+	int result = 0;
 
-	/* If it is missing, or not an object, it has no fields. */
-	(void)json_cut_fields(node[0].value, metadata, 4);
-	(void)json_cut_fields(node[1].value, status, 2);
+	(void)json_cut_fields(metadata, fields, 4);
+	if (resource == KUBE_POLICIES || resource == KUBE_PODS) {
+		result = take_word(fields[0].value, "metadata.namespace", name, KUBE_NAME_MAX, err);
+		name += strlen(name);
+		*name++ = '/';
+	}
 	if (result == 0)
-		result = take_word(metadata[0].value, "metadata.name", ret->name, KUBE_NAME_MAX,
-				   err);
+		result = take_word(fields[1].value, "metadata.name", name, KUBE_NAME_MAX, err);
 	if (result == 0)
-		result = take_word(metadata[1].value, "metadata.uid", ret->uid, KUBE_UID_MAX, err);
+		result = take_word(fields[2].value, "metadata.uid", ret->uid, KUBE_UID_MAX, err);
 	if (result == 0)
-		result = take_word(metadata[2].value, "metadata.resourceVersion", ret->version,
+		result = take_word(fields[3].value, "metadata.resourceVersion", ret->version,
 				   KUBE_VERSION_MAX, err);
-	ret->no_linux = says_no_linux(metadata[3].value);
-	find_addresses(status[0].value, ret);
-	find_network(status[1].value, ret);
 	return result;
+}
+
+static int take_item(enum kube_resource resource, struct bytes json, struct arena *arena,
+		     struct kube_item *ret, struct err *err)
+{
+	struct json_field fields[] = { { .name = "metadata" },
+				       { .name = "spec" },
+				       { .name = "status" } };
+	struct kube_parts parts;
+	char what[32];
+	int result;
+
+	snprintf(what, sizeof(what), "the %s", kube_names[resource].kind);
+	*ret = (struct kube_item){ 0 };
+	result = cut_object(json, what, fields, 3, err);
+	parts = (struct kube_parts){ fields[0].value, fields[1].value, fields[2].value };
+	if (result == 0)
+		result = take_identity(resource, parts.metadata, ret, err);
+	if (result == 0 && resource == KUBE_NODES)
+		take_node(parts.metadata, parts.status, ret);
+	else if (result == 0)
+		kube_cut(resource, &parts, arena, ret);
+	return result;
+}
+
+int kube_node_decode(struct bytes json, struct kube_item *ret, struct err *err)
+{
+	return take_item(KUBE_NODES, json, NULL, ret, err);
 }
 
 /* ---- a page of a list */
@@ -195,7 +230,8 @@ static int take_page_metadata(struct bytes json, struct kube_page *ret, struct e
 	return result;
 }
 
-static int count_items(struct bytes items, size_t *ret, struct err *err)
+static int count_items(enum kube_resource resource, struct bytes items, size_t *ret,
+		       struct err *err)
 {
 	struct bytes item;
 	struct json_cut cut;
@@ -205,35 +241,34 @@ static int count_items(struct bytes items, size_t *ret, struct err *err)
 		return refuse_field(err, "items", "an array");
 	while (json_cut_element(&cut, &item))
 		if (++n > KUBE_LIST_MAX)
-			return err_refuse(err, EBADMSG, "items: more than %d nodes", KUBE_LIST_MAX);
+			return err_refuse(err, EBADMSG, "items: more than %d %s", KUBE_LIST_MAX,
+					  kube_names[resource].many);
 	*ret = n;
 	return cut.whole ? 0 : refuse_field(err, "items", "a whole array");
 }
 
-static int take_items(struct bytes items, struct arena *arena, struct kube_page *ret,
-		      struct err *err)
+static int take_items(enum kube_resource resource, struct bytes items, struct arena *arena,
+		      struct kube_page *ret, struct err *err)
 {
 	struct json_cut cut;
 	struct bytes item;
-	int result = count_items(items, &ret->n, err);
+	int result = count_items(resource, items, &ret->n, err);
 
 	if (result < 0)
 		return result;
-	ret->nodes = arena_array(arena, ret->n, sizeof(*ret->nodes));
-	if (!ret->nodes)
-		return err_refuse(err, EBADMSG, "%zu nodes do not fit into %zu bytes of memory",
-				  ret->n, arena->limit);
+	ret->items = arena_array(arena, ret->n, sizeof(*ret->items));
 	(void)json_cut_begin(&cut, items, '[');
 	for (size_t i = 0; i < ret->n && result == 0; i++) {
 		(void)json_cut_element(&cut, &item);
-		result = kube_node_decode(item, &ret->nodes[i], err);
+		result = take_item(resource, item, arena, &ret->items[i], err);
 		if (result < 0)
 			err_wrap(err, "item %zu", i + 1);
 	}
 	return result;
 }
 
-int kube_page_decode(struct bytes json, struct arena *arena, struct kube_page *ret, struct err *err)
+int kube_page_decode(enum kube_resource resource, struct bytes json, struct arena *arena,
+		     struct kube_page *ret, struct err *err)
 {
 	struct json_field page[] = { { .name = "kind" },
 				     { .name = "metadata" },
@@ -241,13 +276,13 @@ int kube_page_decode(struct bytes json, struct arena *arena, struct kube_page *r
 	int result = cut_object(json, "the list", page, 3, err);
 
 	*ret = (struct kube_page){ 0 };
-	if (result == 0 && !bytes_are(page[0].value, "\"NodeList\""))
-		result = refuse_field(err, "kind", "NodeList");
+	if (result == 0)
+		result = expect_kind(page[0].value, "kind", resource, "List", err);
 	if (result == 0)
 		result = take_page_metadata(page[1].value, ret, err);
 	/* Go prints an empty list as null. */
 	if (result == 0 && !bytes_are(page[2].value, "null"))
-		result = take_items(page[2].value, arena, ret, err);
+		result = take_items(resource, page[2].value, arena, ret, err);
 	return result;
 }
 
@@ -272,7 +307,8 @@ int kube_status_decode(struct bytes json, struct kube_status *ret, struct err *e
 	cJSON_Delete(code);
 	take_text(status[2].value, ret->reason, KUBE_TEXT_MAX);
 	take_text(status[3].value, ret->message, KUBE_TEXT_MAX);
-	take_text(field_of(field_of(json, "details"), "name"), ret->name, KUBE_TEXT_MAX);
+	take_text(json_cut_field(json_cut_field(json, "details"), "name"), ret->name,
+		  KUBE_TEXT_MAX);
 	return 0;
 }
 
@@ -284,11 +320,12 @@ static int take_bookmark(struct bytes metadata, struct kube_event *ret, struct e
 
 	ret->type = KUBE_EVENT_BOOKMARK;
 	(void)json_cut_fields(metadata, &version, 1);
-	return take_word(version.value, "metadata.resourceVersion", ret->node.version,
+	return take_word(version.value, "metadata.resourceVersion", ret->item.version,
 			 KUBE_VERSION_MAX, err);
 }
 
-static int take_event(struct bytes type, struct bytes json, struct kube_event *ret, struct err *err)
+static int take_event(enum kube_resource resource, struct bytes type, struct bytes json,
+		      struct arena *arena, struct kube_event *ret, struct err *err)
 {
 	struct json_field object[] = { { .name = "kind" }, { .name = "metadata" } };
 
@@ -297,24 +334,26 @@ static int take_event(struct bytes type, struct bytes json, struct kube_event *r
 		return kube_status_decode(json, &ret->status, err);
 	}
 	(void)json_cut_fields(json, object, 2);
-	if (!bytes_are(object[0].value, "\"Node\""))
-		return refuse_field(err, "object.kind", "Node");
+	if (expect_kind(object[0].value, "object.kind", resource, "", err) < 0)
+		return -EBADMSG;
 	if (bytes_are(type, "\"BOOKMARK\""))
 		return take_bookmark(object[1].value, ret, err);
 	if (bytes_are(type, "\"DELETED\""))
 		ret->type = KUBE_EVENT_DELETED;
 	else if (!bytes_are(type, "\"ADDED\"") && !bytes_are(type, "\"MODIFIED\""))
 		return refuse_field(err, "type", "ADDED, MODIFIED, DELETED, BOOKMARK or ERROR");
-	return kube_node_decode(json, &ret->node, err);
+	return take_item(resource, json, arena, &ret->item, err);
 }
 
-int kube_event_decode(struct bytes line, struct kube_event *ret, struct err *err)
+int kube_event_decode(enum kube_resource resource, struct bytes line, struct arena *arena,
+		      struct kube_event *ret, struct err *err)
 {
 	struct json_field event[] = { { .name = "type" }, { .name = "object" } };
 	int result = cut_object(line, "the event", event, 2, err);
 
 	*ret = (struct kube_event){ .type = KUBE_EVENT_THERE };
-	return result < 0 ? result : take_event(event[0].value, event[1].value, ret, err);
+	return result < 0 ? result
+			  : take_event(resource, event[0].value, event[1].value, arena, ret, err);
 }
 
 /* ---- the ledger and its Lease */
@@ -342,32 +381,32 @@ int kube_stored_decode(struct bytes json, struct arena *arena, struct kube_store
 
 	if (result < 0)
 		return result;
-	take_text(field_of(field_of(object[0].value, "annotations"), HEAD_ANNOTATION), ret->head,
-		  KUBE_HEAD_MAX);
-	ret->value = take_base64(field_of(object[1].value, "ledger"), arena);
-	take_text(field_of(object[2].value, "holderIdentity"), ret->holder, KUBE_NAME_MAX);
-	return take_word(field_of(object[0].value, "resourceVersion"), "metadata.resourceVersion",
-			 ret->version, KUBE_VERSION_MAX, err);
+	take_text(json_cut_field(json_cut_field(object[0].value, "annotations"), HEAD_ANNOTATION),
+		  ret->head, KUBE_HEAD_MAX);
+	ret->value = take_base64(json_cut_field(object[1].value, "ledger"), arena);
+	take_text(json_cut_field(object[2].value, "holderIdentity"), ret->holder, KUBE_NAME_MAX);
+	return take_word(json_cut_field(object[0].value, "resourceVersion"),
+			 "metadata.resourceVersion", ret->version, KUBE_VERSION_MAX, err);
 }
 
 /* ---- a TokenReview */
 
 int kube_review_decode(struct bytes json, struct kube_review *ret, struct err *err)
 {
-	struct bytes status = field_of(json, "status"), user = field_of(status, "user");
-	struct bytes extra = field_of(user, "extra");
+	struct bytes status = json_cut_field(json, "status"), user = json_cut_field(status, "user");
+	struct bytes extra = json_cut_field(user, "extra");
 
 	*ret = (struct kube_review){ 0 };
-	if (!bytes_are(field_of(json, "kind"), "\"TokenReview\""))
+	if (!bytes_are(json_cut_field(json, "kind"), "\"TokenReview\""))
 		return refuse_field(err, "kind", "TokenReview");
-	if (!bytes_are(field_of(status, "authenticated"), "true") ||
-	    !bytes_are(first_of(field_of(status, "audiences")), "\"" AUDIENCE "\""))
+	if (!bytes_are(json_cut_field(status, "authenticated"), "true") ||
+	    !bytes_are(first_of(json_cut_field(status, "audiences")), "\"" AUDIENCE "\""))
 		return 0;
-	(void)take_word(field_of(user, "username"), "", ret->user, KUBE_TEXT_MAX, NULL);
-	(void)take_word(first_of(field_of(extra, "authentication.kubernetes.io/node-name")), "",
-			ret->node, KUBE_NAME_MAX, NULL);
-	(void)take_word(first_of(field_of(extra, "authentication.kubernetes.io/node-uid")), "",
-			ret->node_uid, KUBE_UID_MAX, NULL);
+	(void)take_word(json_cut_field(user, "username"), "", ret->user, KUBE_TEXT_MAX, NULL);
+	(void)take_word(first_of(json_cut_field(extra, "authentication.kubernetes.io/node-name")),
+			"", ret->node, KUBE_NAME_MAX, NULL);
+	(void)take_word(first_of(json_cut_field(extra, "authentication.kubernetes.io/node-uid")),
+			"", ret->node_uid, KUBE_UID_MAX, NULL);
 	return 0;
 }
 

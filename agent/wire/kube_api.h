@@ -26,26 +26,39 @@ enum {
 	 * character is one byte there and six here. */
 	KUBE_ANSWER_MAX = 16 << 20,
 	KUBE_HEAD_MAX = 1023,  /* the annotation of the ledger's ConfigMap */
-	KUBE_LIST_MAX = 16384, /* nodes of a cluster */
+	KUBE_LIST_MAX = 16384, /* items of one resource */
+	KUBE_BRIEF_MAX = 2048,
 };
 
-struct kube_node {
-	char name[KUBE_NAME_MAX + 1];
+/* The resources that weft-kube follows, in the order in which the agent gets their changes. */
+enum kube_resource { KUBE_NODES, KUBE_NAMESPACES, KUBE_POLICIES, KUBE_PODS, KUBE_RESOURCES };
+
+extern const struct kube_names {
+	const char *api, *kind, *path;
+	const char *one, *many; /* for people */
+} kube_names[KUBE_RESOURCES];
+
+struct kube_item {
+	char name[2 * KUBE_NAME_MAX + 2]; /* NAMESPACE/NAME for a policy and a pod */
 	char uid[KUBE_UID_MAX + 1];
 	char version[KUBE_VERSION_MAX + 1];
-	bool no_linux;        /* by its label kubernetes.io/os: Weft does not run there */
+	bool ignored; /* a Node that does not run Linux; a pod on the host's network */
+	/* Of all but a Node, in the arena (wire/kube_cut.h). `brief` has at most KUBE_BRIEF_MAX
+	 * bytes: it lacks rules, labels and ports if it must. */
+	struct bytes json, brief;
+	/* Of a Node. */
 	uint32_t address;     /* its first InternalIP that is IPv4; 0: none */
 	uint8_t address6[16]; /* the same of IPv6; all zero: none */
 	bool network_up;      /* its condition NetworkUnavailable is False */
 	bool network_ours;    /* ... and Weft's */
 };
 
-/* One page of the list of nodes. */
+/* One page of a list. */
 struct kube_page {
 	char version[KUBE_VERSION_MAX + 1]; /* of the whole list: a watch begins there */
 	char next[KUBE_NEXT_MAX + 1];       /* asks for the next page; empty: this was the last */
 	size_t n;
-	struct kube_node *nodes; /* in the arena */
+	struct kube_item *items; /* in the arena */
 };
 
 /* An error of the API server. */
@@ -58,13 +71,13 @@ struct kube_status {
 enum kube_event_type {
 	KUBE_EVENT_THERE, /* added or changed */
 	KUBE_EVENT_DELETED,
-	KUBE_EVENT_BOOKMARK, /* only node.version is set: nothing else happened so far */
+	KUBE_EVENT_BOOKMARK, /* only item.version is set: nothing else happened so far */
 	KUBE_EVENT_ERROR,    /* the watch ends, `status` says why */
 };
 
 struct kube_event {
 	enum kube_event_type type;
-	struct kube_node node;
+	struct kube_item item;
 	struct kube_status status;
 };
 
@@ -92,19 +105,26 @@ struct kube_secret {
 	uint8_t data[WEFT_SECRET_FILE_MAX];
 };
 
-/* Each returns 0, or -EBADMSG with err saying what was expected where; then *ret is undefined. */
-int kube_page_decode(struct bytes json, struct arena *arena, struct kube_page *ret,
-		     struct err *err);
-int kube_node_decode(struct bytes json, struct kube_node *ret, struct err *err);
-/* One line of a watch on nodes, with or without its end. */
-int kube_event_decode(struct bytes line, struct kube_event *ret, struct err *err);
-/* The value is in the arena, which has no limit. */
+/* Each returns 0, or -EBADMSG with err saying what was expected where; then *ret is undefined.
+ * The arenas have no limit. */
+int kube_page_decode(enum kube_resource resource, struct bytes json, struct arena *arena,
+		     struct kube_page *ret, struct err *err);
+int kube_node_decode(struct bytes json, struct kube_item *ret, struct err *err);
+/* One line of a watch, with or without its end. */
+int kube_event_decode(enum kube_resource resource, struct bytes line, struct arena *arena,
+		      struct kube_event *ret, struct err *err);
+/* The value is in the arena. */
 int kube_stored_decode(struct bytes json, struct arena *arena, struct kube_stored *ret,
 		       struct err *err);
 int kube_review_decode(struct bytes json, struct kube_review *ret, struct err *err);
 /* An empty file is refused. err quotes nothing of the input. */
 int kube_secret_decode(struct bytes json, struct kube_secret *ret, struct err *err);
 int kube_status_decode(struct bytes json, struct kube_status *ret, struct err *err);
+
+/* Stands for the policies that were left out of the namespace of `name`, which is NAMESPACE/NAME.
+ * It isolates all pods there, so nothing is more open than the real policies would leave it. */
+#define KUBE_CLOSING "too-many-policies.weft"
+void kube_closing_policy(const char *name, struct arena *arena, struct kube_item *ret);
 
 /* `replaces` is a resourceVersion, or empty for a create. `now`: RFC 3339 with microseconds. */
 const char *kube_ledger_encode(const char *namespace, const char *replaces, const char *head,

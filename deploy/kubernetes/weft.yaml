@@ -29,6 +29,14 @@ rules:
 - apiGroups: [""]
   resources: [nodes]
   verbs: [get, list, watch]
+# Network policy: the policies, and the labels of namespaces and pods. A node requests only its own
+# pods; RBAC cannot restrict it to those.
+- apiGroups: [networking.k8s.io]
+  resources: [networkpolicies]
+  verbs: [list, watch]
+- apiGroups: [""]
+  resources: [namespaces, pods]
+  verbs: [list, watch]
 # The keeper asks on which node a new agent runs.
 - apiGroups: [authentication.k8s.io]
   resources: [tokenreviews]

@@ -9,7 +9,8 @@ enum {
 	WEFT_ANSWER_MAX = 16 << 20,
 	WEFT_LEDGER_MAX = 4 << 20, /* bytes of the shared store's value, before compression */
 	WEFT_QUESTIONS_MAX = 32,   /* that weft-kube works on at once */
-	WEFT_TOKEN_MAX = 4096,     /* bytes of a pod's token */
+	WEFT_OBJECTS_BYTES_MAX = 256 << 10, /* of JSON in one update from weft-kube */
+	WEFT_TOKEN_MAX = 4096,              /* bytes of a pod's token */
 };
 
 /* Bytes of a key file: text, one key a line. */

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "base/text.h"
+#include "wire/json_cut.h"
 
 static void must(bool held)
 {
@@ -13,43 +14,52 @@ static void must(bool held)
 		abort();
 }
 
-static void check_node(const struct kube_node *node)
+static void check_item(enum kube_resource resource, const struct kube_item *item)
 {
-	must(text_is_name(node->name, KUBE_NAME_MAX));
-	must(text_is_name(node->uid, KUBE_UID_MAX));
-	must(text_is_name(node->version, KUBE_VERSION_MAX));
+	must(text_is_name(item->name, resource == KUBE_NODES ? KUBE_NAME_MAX : sizeof(item->name)));
+	must(text_is_name(item->uid, KUBE_UID_MAX));
+	must(text_is_name(item->version, KUBE_VERSION_MAX));
+	if (resource == KUBE_NODES)
+		return;
+	must(item->json.len > 0 && item->json.len <= WEFT_OBJECTS_BYTES_MAX);
+	must(item->brief.len > 0 && item->brief.len <= KUBE_BRIEF_MAX);
+	must(json_cut_field(item->json, "metadata").len > 0);
+	must(json_cut_field(item->brief, "metadata").len > 0);
 }
 
-static void try_page(struct bytes json)
+static void try_page(enum kube_resource resource, struct bytes json)
 {
 	struct kube_page *page = malloc(sizeof(*page));
 	struct err err = { 0 };
 	struct arena arena;
 
 	arena_init(&arena, ARENA_UNLIMITED);
-	if (kube_page_decode(json, &arena, page, &err) < 0) {
+	if (kube_page_decode(resource, json, &arena, page, &err) < 0) {
 		must(*err.text);
 	} else {
 		must(text_is_name(page->version, KUBE_VERSION_MAX));
 		must(!*page->next || text_is_name(page->next, KUBE_NEXT_MAX));
 		for (size_t i = 0; i < page->n; i++)
-			check_node(&page->nodes[i]);
+			check_item(resource, &page->items[i]);
 	}
 	arena_done(&arena);
 	free(page);
 }
 
-static void try_event(struct bytes line)
+static void try_event(enum kube_resource resource, struct bytes line)
 {
 	struct kube_event event;
 	struct err err = { 0 };
+	struct arena arena;
 
-	if (kube_event_decode(line, &event, &err) < 0)
+	arena_init(&arena, ARENA_UNLIMITED);
+	if (kube_event_decode(resource, line, &arena, &event, &err) < 0)
 		must(*err.text);
 	else if (event.type == KUBE_EVENT_THERE || event.type == KUBE_EVENT_DELETED)
-		check_node(&event.node);
+		check_item(resource, &event.item);
 	else if (event.type == KUBE_EVENT_BOOKMARK)
-		must(text_is_name(event.node.version, KUBE_VERSION_MAX));
+		must(text_is_name(event.item.version, KUBE_VERSION_MAX));
+	arena_done(&arena);
 }
 
 /* What was read can be written, and is then the same. */
@@ -119,8 +129,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	struct bytes text = { data, size };
 
-	try_page(text);
-	try_event(text);
+	for (enum kube_resource resource = 0; resource < KUBE_RESOURCES; resource++) {
+		try_page(resource, text);
+		try_event(resource, text);
+	}
 	try_stored(text);
 	try_review(text);
 	try_secret(text);

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A FAKE API server, for what a real one cannot be made to do: it speaks HTTPS and knows Nodes, one
-Secret, pages, watches and bookmarks well enough for weft-kube, and before that it
-does whatever a test has put into its plans. What a real one does is for other tests."""
+"""A FAKE API server, for what a real one cannot be made to do: it speaks HTTPS and knows Nodes,
+namespaces, policies, pods, one Secret, pages, watches and bookmarks well enough for weft-kube.
+First it does whatever a test has put into its plans. What a real one does is for other tests."""
 
 import collections
 import copy
@@ -22,6 +22,9 @@ SECRET_CREATED = "create_secret"
 PATCHED = "patch"
 LOOKED = "look"
 TOKEN = "first-token"
+# Requests for the others have the kind "list Pod", "watch Pod" and so on.
+RESOURCES = {"/api/v1/nodes": "Node", "/api/v1/namespaces": "Namespace", "/api/v1/pods": "Pod",
+             "/apis/networking.k8s.io/v1/networkpolicies": "NetworkPolicy"}
 
 Request = collections.namedtuple("Request", "kind method path query headers body")
 
@@ -73,6 +76,27 @@ def node(name, uid=None, address="192.0.2.1", version=1, padding=0, conditions=(
                    "images": [{"names": [f"registry.test/image@sha256:{i:064x}"],
                                "sizeBytes": 12345678 + i} for i in range(padding)]},
     }
+
+
+def thing(kind, name, labels=None, **spec):
+    """A Namespace, or with the name NAMESPACE/NAME a NetworkPolicy or a Pod."""
+    namespace, _, short = name.rpartition("/")
+    metadata = {"name": short, "uid": f"uid-of-{short}", "resourceVersion": "1",
+                "annotations": {"é": "\n\"{["}, "managedFields": [{"manager": "kubectl"}]}
+    metadata.update({"namespace": namespace} if namespace else {})
+    metadata.update({"labels": labels} if labels else {})
+    return {"kind": kind, "apiVersion": "networking.k8s.io/v1" if kind == "NetworkPolicy" else "v1",
+            "metadata": metadata, "spec": spec}
+
+
+def name_of(what):
+    return "/".join(filter(None, (what["metadata"].get("namespace"), what["metadata"]["name"])))
+
+
+def is_selected(what, request):
+    wanted = request.query.get("fieldSelector")
+    return what["kind"] == RESOURCES[request.path] and wanted in (
+        None, f"spec.nodeName={what.get('spec', {}).get('nodeName')}")
 
 
 def status(code, message="no", **more):
@@ -153,7 +177,9 @@ class Conn:
         self.over = False
 
     def send(self, data):
-        self.sock.sendall(data.encode() if isinstance(data, str) else data)
+        data = data.encode() if isinstance(data, str) else data
+        self.api.bytes_sent += len(data)
+        self.sock.sendall(data)
 
     def hang_up(self):
         self.over = True
@@ -210,8 +236,8 @@ class Conn:
 
 
 def kind_of(method, path, query):
-    if path == "/api/v1/nodes" and method == "GET":
-        return WATCHED if "watch" in query else LISTED
+    if path in RESOURCES and method == "GET":
+        return f"{WATCHED if 'watch' in query else LISTED} {RESOURCES[path]}".removesuffix(" Node")
     if method == "PATCH" and re.fullmatch(r"/api/v1/nodes/[^/]+/status", path):
         return PATCHED
     if method == "GET" and re.fullmatch(r"/api/v1/nodes/[^/]+", path):
@@ -228,17 +254,21 @@ class FakeApi:
     afterwards what an API server does. All that it holds may be looked at and changed under
     `changed`, a condition."""
 
-    def __init__(self, certificate, nodes=(), page=None):
+    def __init__(self, certificate, nodes=(), page=None, things=()):
         self.certificate = certificate
         self.changed = threading.Condition()
         self.version = 100
         self.nodes = {n["metadata"]["name"]: n for n in nodes}
+        self.held = {"Node": self.nodes, "Namespace": {}, "NetworkPolicy": {}, "Pod": {}}
+        for what in things:
+            self.held[what["kind"]][name_of(what)] = what
         self.events = []  # (version, type, object)
         self.oldest = 0   # versions before it were forgotten
         self.secret, self.stored = None, {}
         self.page = page  # nodes, instead of what is asked for
         self.tokens = {TOKEN}
-        self.requests, self.streams = [], 0
+        self.requests, self.bytes_sent = [], 0
+        self.streams = 0  # of Nodes
         self.plans = collections.defaultdict(list)
         self.stopping = False
         self.conns, self.threads = set(), []
@@ -319,7 +349,7 @@ class FakeApi:
         elif request.headers.get("authorization", "").removeprefix("Bearer ") not in self.tokens:
             conn.reply(401, status(401, "Unauthorized"))
         else:
-            getattr(self, "do_" + request.kind, self.do_other)(conn, request)
+            getattr(self, "do_" + request.kind.split()[0], self.do_other)(conn, request)
 
     # ---- what an API server does
 
@@ -341,13 +371,16 @@ class FakeApi:
 
     def do_list(self, conn, request):
         with self.changed:
-            names = sorted(self.nodes)
+            held = self.held[RESOURCES[request.path]]
+            names = sorted(name for name in held if is_selected(held[name], request))
             limit = self.page or int(request.query.get("limit", len(names) or 1))
             at = int(request.query.get("continue", "0").removeprefix("from=/"))
             rest = {"continue": f"from=/{at + limit}"} if at + limit < len(names) else {}
-            body = {"kind": "NodeList", "apiVersion": "v1",
+            body = {"kind": RESOURCES[request.path] + "List", "apiVersion": "v1",
                     "metadata": {"resourceVersion": str(self.version), **rest},
-                    "items": [self.nodes[name] for name in names[at:at + limit]]}
+                    "items": [{key: value for key, value in held[name].items()
+                               if key not in ("kind", "apiVersion")}
+                              for name in names[at:at + limit]]}
         conn.reply(200, body)
 
     def do_watch(self, conn, request):
@@ -357,7 +390,7 @@ class FakeApi:
             return
         conn.begin_stream()
         with self.changed:
-            self.streams += 1
+            self.streams += request.kind == WATCHED
             self.changed.notify_all()
         try:
             while True:
@@ -365,7 +398,7 @@ class FakeApi:
                     self.changed.wait_for(lambda: self.stopping or self.version > at, WAIT_S)
                     if self.stopping:
                         return
-                    news = [e for e in self.events if e[0] > at]
+                    news = [e for e in self.events if e[0] > at and is_selected(e[2], request)]
                     at = self.version
                 for _, kind, what in news:
                     conn.chunk(json.dumps({"type": kind, "object": what}) + "\n")
@@ -414,9 +447,9 @@ class FakeApi:
         what["metadata"]["resourceVersion"] = str(self.version)
         self.events.append((self.version, kind, what))
         if kind == "DELETED":
-            self.nodes.pop(what["metadata"]["name"], None)
+            self.held[what["kind"]].pop(name_of(what), None)
         elif kind != "BOOKMARK":
-            self.nodes[what["metadata"]["name"]] = what
+            self.held[what["kind"]][name_of(what)] = what
         self.changed.notify_all()
 
     def happens(self, kind, what):

@@ -2,6 +2,7 @@
 """weft-kube between the FAKE API server of fakeapi.py and a FAKE agent, for its tests."""
 
 import atexit
+import json
 import os
 import shutil
 import signal
@@ -29,6 +30,7 @@ TOLD_THREE = {f"n{i}": (f"uid-of-n{i}", f"192.0.2.{i}") for i in (1, 2, 3)}
 READ_HEAD, READ_LEDGER, WRITE_LEDGER, READ_LEASE, WRITE_LEASE = range(1, 6)
 FAILED, DONE, CHANGED = range(3)
 YES, NO = 1, 2
+TYPES = (None, "namespaces", "policies", "pods")
 
 tmp = tempfile.mkdtemp(prefix="weft-k-")
 atexit.register(shutil.rmtree, tmp)
@@ -57,8 +59,31 @@ CA = os.path.join(tmp, "ca.crt")
 OTHER_CA = os.path.join(tmp, "other-ca.crt")
 
 
+class Held:
+    """One list as weftd takes it: from `first` to `last`, then its changes."""
+
+    def __init__(self):
+        self.list, self.arriving, self.items, self.coming = 0, 0, {}, {}
+
+    def take(self, head, changes):
+        """`changes`: (name, value), with None for a deleted one."""
+        if not head["list"]:
+            return
+        if head["first"]:
+            self.arriving, self.coming = head["list"], {}
+        items = (self.coming if head["list"] == self.arriving else
+                 self.items if head["list"] == self.list else {})
+        for name, value in changes:
+            if value is None:
+                items.pop(name, None)
+            else:
+                items[name] = value
+        if head["last"] and head["list"] == self.arriving:
+            self.list, self.items, self.arriving = self.arriving, self.coming, 0
+
+
 class Agent(FakeAgent):
-    """Takes what it is told as weftd does: a list from `first` to `last`, then its changes."""
+    """Takes what it is told as weftd does."""
 
     def __init__(self, path, **view):
         self.changed = threading.Condition()
@@ -71,21 +96,18 @@ class Agent(FakeAgent):
 
     def forget(self):
         """A restart, seen from outside."""
-        self.list, self.arriving, self.nodes, self.coming = 0, 0, {}, {}
+        self.held = {name: Held() for name in ("list", *TYPES[1:])}
+
+    list = property(lambda self: self.held["list"].list)
+    nodes = property(lambda self: self.held["list"].items)
 
     def take(self, kube):
-        if kube["list"] and kube["first"]:
-            self.arriving, self.coming = kube["list"], {}
-        if kube["list"]:
-            nodes = (self.coming if kube["list"] == self.arriving else
-                     self.nodes if kube["list"] == self.list else {})
-            for one in kube["nodes"]:
-                if one["gone"]:
-                    nodes.pop(one["name"], None)
-                else:
-                    nodes[one["name"]] = (one["uid"], one["address"])
-        if kube["list"] and kube["last"] and kube["list"] == self.arriving:
-            self.list, self.nodes, self.arriving = self.arriving, self.coming, 0
+        self.held["list"].take(kube, [(n["name"], None if n["gone"] else (n["uid"], n["address"]))
+                                      for n in kube["nodes"]])
+        for head in kube["objects"]:
+            found = [(json.loads(one["json"]), one["gone"]) for one in head["objects"]]
+            self.held[TYPES[head["type"]]].take(
+                head, [(fakeapi.name_of(what), None if gone else what) for what, gone in found])
 
     def behave(self, conn, agent):
         request = conn.request()
@@ -132,7 +154,8 @@ class Agent(FakeAgent):
             self.take(kube)
             self.told = kube
             self.messages.append(kube)
-            answer = frame({"version": 1, "kube": {**self.view, "list": self.list}})
+            lists = {name: held.list for name, held in self.held.items()}
+            answer = frame({"version": 1, "kube": {**self.view, **lists}})
             self.view.pop("questions", None)
             self.findings.update({finding["id"]: finding for finding in kube["findings"]})
             self.changed.notify_all()
@@ -221,8 +244,8 @@ class Kube:
 class World:
     """An API server, an agent and the program between them."""
 
-    def __init__(self, program, nodes=THREE, plans=None, page=None, **view):
-        self.api = FakeApi(CERTIFICATE, nodes, page)
+    def __init__(self, program, nodes=THREE, plans=None, page=None, things=(), **view):
+        self.api = FakeApi(CERTIFICATE, nodes, page, things)
         for kind, plan in (plans or {}).items():
             self.api.plans[kind] = list(plan)
         self.agent = Agent(new_path("kube"), **view)

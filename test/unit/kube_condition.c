@@ -6,28 +6,28 @@
 
 static struct world world;
 static struct condition condition;
-static struct nodes nodes;
+static struct items nodes;
 static bool ready;
 
 static void put(const char *uid, bool network_up)
 {
-	struct kube_node node = { .name = "n1", .network_up = network_up };
+	struct kube_item node = { .name = "n1", .network_up = network_up };
 
 	strcpy(node.uid, uid);
-	nodes_put(&nodes, &node);
+	items_put(&nodes, &node);
 }
 
 static void begin(void)
 {
 	world_init(&world, 3);
-	nodes_init(&nodes);
+	items_init(&nodes);
 	condition_init(&condition, "n1", &world_place, &world.prng, &world.log);
 	ready = true;
 }
 
 static void end(void)
 {
-	nodes_done(&nodes);
+	items_done(&nodes);
 	world_done(&world);
 }
 
@@ -97,7 +97,7 @@ static void sets_it_for_another_node_of_the_name(void)
 	begin();
 	sets_it("u", 403);
 	CHECK(!asks());
-	nodes_remove(&nodes, "n1", "u");
+	items_remove(&nodes, "n1", "u");
 	CHECK(!asks());
 	CHECK_INT(condition.trouble.kind, TROUBLE_NONE);
 	sets_it("u2", 200);

@@ -12,7 +12,7 @@ static struct follow follow;
 static void begin(void)
 {
 	world_init(&world, 5);
-	follow_init(&follow, &world_place, &world.prng, &world.log);
+	follow_init(&follow, KUBE_NODES, &world_place, &world.prng, &world.log);
 }
 
 static void end(void)
@@ -110,8 +110,8 @@ static void lists_page_by_page(void)
 	CHECK_STR(world.request.path, "/api/v1/nodes?limit=100&continue=a%2fb%3d%26c");
 	answer(200, PAGE("100", "", NODE("n2", "u2", "2", "10.0.0.2")));
 	CHECK(follow.list != 0);
-	CHECK_UINT(nodes_count(&follow.held), 2);
-	CHECK_UINT(nodes_find(&follow.held, "n2")->address, 0x0a000002);
+	CHECK_UINT(items_count(&follow.held), 2);
+	CHECK_UINT(items_find(&follow.held, "n2")->address, 0x0a000002);
 	end();
 }
 
@@ -135,14 +135,14 @@ static void watches_from_the_list_on(void)
 static void takes_what_changes(void)
 {
 	begin_watching();
-	nodes_told(&follow.held, follow.held.n);
+	items_told(&follow.held, follow.held.n);
 	CHECK(piece(EVENT("ADDED", NODE("n3", "u3", "101", "10.0.0.3"))
 			    EVENT("MODIFIED", NODE("n1", "u1", "102", "10.0.0.11"))));
-	CHECK_UINT(nodes_count(&follow.held), 3);
-	CHECK_UINT(nodes_find(&follow.held, "n1")->address, 0x0a00000b);
+	CHECK_UINT(items_count(&follow.held), 3);
+	CHECK_UINT(items_find(&follow.held, "n1")->address, 0x0a00000b);
 	CHECK_STR(follow.version, "102");
 	CHECK(piece(EVENT("DELETED", NODE("n2", "u2", "103", ""))));
-	CHECK(!nodes_find(&follow.held, "n2"));
+	CHECK(!items_find(&follow.held, "n2"));
 	CHECK_UINT(follow.held.n_untold, 3);
 	CHECK(piece(BOOKMARK("150") "\n"));
 	CHECK_STR(follow.version, "150");
@@ -209,8 +209,8 @@ static void begins_anew_when_a_list_is_forgotten(void)
 	CHECK_STR(world.request.path, "/api/v1/nodes?limit=100");
 	CHECK_INT(follow.trouble.kind, TROUBLE_NONE);
 	answer(200, PAGE("120", "", NODE("n2", "u2", "2", "")));
-	CHECK(!nodes_find(&follow.held, "n1"));
-	CHECK_UINT(nodes_count(&follow.held), 1);
+	CHECK(!items_find(&follow.held, "n1"));
+	CHECK_UINT(items_count(&follow.held), 1);
 	end();
 }
 
@@ -226,7 +226,7 @@ static void asks_for_the_same_page_again(void)
 	asks_for("continue=next");
 	answer(200, PAGE("100", "", ""));
 	CHECK_INT(follow.trouble.kind, TROUBLE_NONE);
-	CHECK_UINT(nodes_count(&follow.held), 1);
+	CHECK_UINT(items_count(&follow.held), 1);
 	end();
 }
 
@@ -247,11 +247,11 @@ static void lists_anew_when_the_past_is_forgotten(bool as_event)
 	CHECK_STR(world.request.path, "/api/v1/nodes?limit=100");
 	answer(200, PAGE("200", "next", NODE("n3", "u3", "3", "")));
 	CHECK_UINT(follow.list, before);
-	CHECK_UINT(nodes_count(&follow.held), 2);
+	CHECK_UINT(items_count(&follow.held), 2);
 	wait_for_request();
 	answer(200, PAGE("200", "", ""));
 	CHECK(follow.list != before);
-	CHECK_UINT(nodes_count(&follow.held), 1);
+	CHECK_UINT(items_count(&follow.held), 1);
 	CHECK_INT(follow.trouble.kind, TROUBLE_NONE);
 	wait_for_request();
 	asks_for("resourceVersion=200");
@@ -400,7 +400,7 @@ static void away(enum reply_end how, enum trouble_kind kind)
 	wait_for_request();
 	follow_began(&follow, world.now);
 	CHECK_INT(follow.trouble.kind, TROUBLE_NONE);
-	CHECK_UINT(nodes_count(&follow.held), 2);
+	CHECK_UINT(items_count(&follow.held), 2);
 	end();
 }
 
@@ -485,7 +485,7 @@ static void asks_for_fewer_when_they_are_large(void)
 	CHECK_INT(follow.trouble.kind, TROUBLE_STRANGE);
 	wait_for_request();
 	answer(200, PAGE("1", "", NODE("n2", "u2", "2", "")));
-	CHECK_UINT(nodes_count(&follow.held), 2);
+	CHECK_UINT(items_count(&follow.held), 2);
 	CHECK_INT(follow.trouble.kind, TROUBLE_NONE);
 	end();
 }

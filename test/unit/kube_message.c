@@ -27,16 +27,16 @@ static Weft__Local__Request *through_the_wire(const struct message *message)
 static void tells_nodes(void)
 {
 	char first[] = "n1", second[] = "n2";
-	struct node nodes[2] = {
+	struct item nodes[2] = {
 		{ .name = first,
 		  .uid = "u1",
 		  .address = 0x0a630001,
 		  .address6 = { 0xfd, [15] = 1 } },
 		{ .name = second, .uid = "u2", .gone = true },
 	};
-	const struct node *page[2] = { &nodes[0], &nodes[1] };
+	const struct item *page[2] = { &nodes[0], &nodes[1] };
 	struct message message = {
-		.list = 7, .first = true, .n = 2, .nodes = page, .trouble = "a"
+		.list = 7, .first = true, .n = 2, .items = page, .trouble = "a"
 	};
 	Weft__Local__Request *request = through_the_wire(&message);
 	const Weft__Local__Kube *kube = request->kube;
@@ -69,8 +69,8 @@ static void tells_nothing(void)
 static void the_largest_message(void)
 {
 	char name[KUBE_NAME_MAX + 1];
-	struct node node = { .name = name, .address = UINT32_MAX };
-	const struct node *page[MESSAGE_NODES_MAX];
+	struct item node = { .name = name, .address = UINT32_MAX };
+	const struct item *page[MESSAGE_ITEMS_MAX];
 	Weft__Local__Request *request;
 	size_t len;
 
@@ -78,10 +78,10 @@ static void the_largest_message(void)
 	name[KUBE_NAME_MAX] = '\0';
 	memset(node.address6, 0xfd, sizeof(node.address6));
 	memset(node.uid, 'u', KUBE_UID_MAX);
-	for (size_t i = 0; i < MESSAGE_NODES_MAX; i++)
+	for (size_t i = 0; i < MESSAGE_ITEMS_MAX; i++)
 		page[i] = &node;
 	request = through_the_wire(
-		&(struct message){ .n = MESSAGE_NODES_MAX, .nodes = page, .trouble = "" });
+		&(struct message){ .n = MESSAGE_ITEMS_MAX, .items = page, .trouble = "" });
 	len = weft__local__request__get_packed_size(request);
 	CHECK(len > 80000 && len < 100000);
 	weft__local__request__free_unpacked(request, NULL);
@@ -106,7 +106,7 @@ static void understands_answers(void)
 	CHECK_MEM(view.cluster, cluster, 16);
 	CHECK(view.has_cluster && view.ready);
 	CHECK_STR(view.name, "n1");
-	CHECK_UINT(view.list, 9);
+	CHECK_UINT(view.lists[KUBE_NODES], 9);
 	kube.cluster.len = 0;
 	REQUIRE(message_decode(&answer, &view));
 	CHECK(!view.has_cluster);
@@ -117,7 +117,7 @@ static void refuses_answers(void)
 	static uint8_t bytes[17];
 	Weft__Local__Answer answer = WEFT__LOCAL__ANSWER__INIT;
 	Weft__Local__KubeAnswer kube = WEFT__LOCAL__KUBE_ANSWER__INIT;
-	struct agent_view view = { .list = 5 };
+	struct agent_view view = { .lists = { 5 } };
 	char name[KUBE_NAME_MAX + 2];
 
 	CHECK(!message_decode(&answer, &view));
@@ -133,7 +133,7 @@ static void refuses_answers(void)
 	name[sizeof(name) - 1] = '\0';
 	kube.name = name;
 	CHECK(!message_decode(&answer, &view));
-	CHECK_UINT(view.list, 5);
+	CHECK_UINT(view.lists[KUBE_NODES], 5);
 	name[1] = '\0';
 	CHECK(message_decode(&answer, &view));
 }

@@ -9,7 +9,7 @@ static struct notice notice = { .place = &world_place, .log = &world.log };
 
 static bool writes_after(int64_t ms, const char *text, unsigned code)
 {
-	struct node node = { .name = (char *)"n1", .uid = "u1" };
+	struct item node = { .name = (char *)"n1", .uid = "u1" };
 	struct reply reply = world_answer(code, "{}");
 
 	world_wait(&world, ms);

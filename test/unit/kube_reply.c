@@ -67,7 +67,7 @@ static void codes(void)
 	code(403, "nodes is forbidden", TROUBLE_RIGHTS,
 	     SERVER
 	     " forbids us to list nodes (403: nodes is forbidden) -> if this persists, apply "
-	     "Weft's manifest again");
+	     "the manifest of this version of Weft");
 	code(429, "slow down", TROUBLE_BUSY,
 	     SERVER " cannot list nodes now (429: slow down) -> its log says why");
 	code(503, "", TROUBLE_BUSY, SERVER " cannot list nodes now (503) -> its log says why");
@@ -86,7 +86,7 @@ static void codes(void)
 	     SERVER
 	     " forbids us to list nodes (403: nodes is forbidden: User "
 	     "\"system:serviceaccount:weft:weft\" cannot list resource ..) -> if this persists, "
-	     "apply Weft's manifest again");
+	     "apply the manifest of this version of Weft");
 }
 
 static void an_answer_that_is_no_status(void)
@@ -110,7 +110,7 @@ static void content(void)
 	CHECK_STR(trouble.text,
 		  SERVER ", asked to list nodes, gives an answer that cannot be read: kind: "
 			 "expected NodeList -> is it an API server?");
-	reply_explain_size(&place, &trouble);
+	reply_explain_size(&place, "nodes", &trouble);
 	CHECK_INT(trouble.kind, TROUBLE_STRANGE);
 	CHECK(strstr(trouble.text, "has more than 16384 nodes"));
 }

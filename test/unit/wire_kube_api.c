@@ -59,7 +59,7 @@ static struct bytes text(const char *format, ...)
 static int page(struct bytes json, struct arena *arena, struct kube_page *ret, struct err *err)
 {
 	arena_init(arena, ARENA_UNLIMITED);
-	return kube_page_decode(json, arena, ret, err);
+	return kube_page_decode(KUBE_NODES, json, arena, ret, err);
 }
 
 static void reads_a_page(void)
@@ -77,15 +77,15 @@ static void reads_a_page(void)
 	CHECK_STR(ret->version, "900");
 	CHECK_STR(ret->next, "eyJ2Ijoi_-=");
 	REQUIRE(ret->n == 2);
-	CHECK_STR(ret->nodes[0].name, "n1");
-	CHECK_STR(ret->nodes[0].uid, "25b3a6a5-93a0-4c37-9d7c-ea0a5b8d3c11");
-	CHECK_STR(ret->nodes[0].version, "771");
-	CHECK_STR(text_ip4(TEXT_BUF(IP4), ret->nodes[0].address), "10.99.0.1");
-	CHECK(ret->nodes[0].network_up);
-	CHECK_STR(ret->nodes[1].name, "n2");
-	CHECK_STR(text_ip(TEXT_BUF(IP), ret->nodes[0].address6, 16), "fd00::1");
-	CHECK_UINT(ret->nodes[1].address, 0);
-	CHECK(!ret->nodes[1].network_up);
+	CHECK_STR(ret->items[0].name, "n1");
+	CHECK_STR(ret->items[0].uid, "25b3a6a5-93a0-4c37-9d7c-ea0a5b8d3c11");
+	CHECK_STR(ret->items[0].version, "771");
+	CHECK_STR(text_ip4(TEXT_BUF(IP4), ret->items[0].address), "10.99.0.1");
+	CHECK(ret->items[0].network_up);
+	CHECK_STR(ret->items[1].name, "n2");
+	CHECK_STR(text_ip(TEXT_BUF(IP), ret->items[0].address6, 16), "fd00::1");
+	CHECK_UINT(ret->items[1].address, 0);
+	CHECK(!ret->items[1].network_up);
 	arena_done(&arena);
 	free(ret);
 }
@@ -204,7 +204,7 @@ static int event(struct bytes line, struct kube_event *ret, struct err *err)
 {
 	memset(ret, 0xa5, sizeof(*ret));
 	*err = (struct err){ 0 };
-	return kube_event_decode(line, ret, err);
+	return kube_event_decode(KUBE_NODES, line, NULL, ret, err);
 }
 
 static void name_is(const char *name, bool good)
@@ -218,7 +218,7 @@ static void name_is(const char *name, bool good)
 
 	CHECK_INT(result, good ? 0 : -EBADMSG);
 	if (good)
-		CHECK_STR(ret.node.name, name);
+		CHECK_STR(ret.item.name, name);
 }
 
 static void checks_names(void)
@@ -247,7 +247,7 @@ static void address_is(const char *addresses, const char *expected)
 			     addresses),
 			&ret, &err),
 		  0);
-	CHECK_STR(text_ip4(TEXT_BUF(IP4), ret.node.address), expected);
+	CHECK_STR(text_ip4(TEXT_BUF(IP4), ret.item.address), expected);
 }
 
 /* A Node that has none yet is a Node. */
@@ -286,8 +286,8 @@ static void reads_events(void)
 				&ret, &err),
 			  0);
 		CHECK_UINT(ret.type, types[i].expected);
-		CHECK_STR(ret.node.name, "n1");
-		CHECK_STR(ret.node.version, "771");
+		CHECK_STR(ret.item.name, "n1");
+		CHECK_STR(ret.item.version, "771");
 	}
 }
 
@@ -302,7 +302,7 @@ static void reads_bookmarks(void)
 			&ret, &err),
 		  0);
 	CHECK_UINT(ret.type, KUBE_EVENT_BOOKMARK);
-	CHECK_STR(ret.node.version, "12746");
+	CHECK_STR(ret.item.version, "12746");
 }
 
 static void reads_errors(void)
@@ -356,7 +356,7 @@ static void no_linux_is(const char *labels, bool expected)
 			     labels),
 			&ret, &err),
 		  0);
-	CHECK_INT(ret.node.no_linux, expected);
+	CHECK_INT(ret.item.ignored, expected);
 }
 
 static void finds_the_system(void)
@@ -402,9 +402,9 @@ static void passes_over_what_it_does_not_need(void)
 				     odd, odd, odd, odd, odd, odd),
 				&ret, &err),
 			  0);
-		CHECK_STR(ret.node.name, "n");
-		CHECK_STR(text_ip4(TEXT_BUF(IP4), ret.node.address), "192.0.2.1");
-		CHECK(ret.node.network_up);
+		CHECK_STR(ret.item.name, "n");
+		CHECK_STR(text_ip4(TEXT_BUF(IP4), ret.item.address), "192.0.2.1");
+		CHECK(ret.item.network_up);
 		free(odd);
 	}
 	free(many);

@@ -8,6 +8,7 @@
 #include "cli/json.h"
 #include "cli/place.h"
 #include "cli/pods.h"
+#include "cli/policy.h"
 #include "cli/show.h"
 #include "cni-shim/netns.h"
 #include "cni-shim/talk.h"
@@ -39,8 +40,74 @@ static bool open_place(const char *path, int *fds)
 	return false;
 }
 
+/* Appends an object that has the text before '=' under `key`. NULL: there is no '='. */
+static cJSON *add_pair(cJSON *list, const char *key, const char *pair, const char **ret_value)
+{
+	_cleanup_(freep) char *name = xstrdup(pair);
+	char *equals = strchr(name, '=');
+	cJSON *item;
+
+	if (!equals)
+		return NULL;
+	*equals = '\0';
+	*ret_value = pair + strlen(name) + 1;
+	item = cJSON_CreateObject();
+	json_text(item, key, name);
+	cJSON_AddItemToArray(list, item);
+	return item;
+}
+
+static bool add_label(cJSON *labels, const char *pair)
+{
+	const char *value;
+	cJSON *label = add_pair(labels, "key", pair, &value);
+
+	if (label)
+		json_text(label, "value", value);
+	else
+		fprintf(stderr, "weftctl: --label %s: expected KEY=VALUE, like app=web\n", pair);
+	return label;
+}
+
+static bool add_port(cJSON *ports, const char *pair)
+{
+	const char *value;
+	cJSON *item = add_pair(ports, "name", pair, &value);
+	struct port port;
+
+	if (!item || !policy_parse_port(value, &port) || !port.number) {
+		fprintf(stderr, "weftctl: --port %s: expected NAME=PORT, like dns=53/udp\n", pair);
+		return false;
+	}
+	json_u64(item, "containerPort", port.number);
+	json_text(item, "protocol", port.protocol_name);
+	return true;
+}
+
+/* What policies select by, as CNI's conventions pass it; the agent checks the texts. For free().
+ * NULL: an option is wrong, and that has been printed. */
+static char *config_with_labels(const struct call *call)
+{
+	cJSON *config = cJSON_CreateObject();
+	cJSON *cni = cJSON_AddObjectToObject(cJSON_AddObjectToObject(config, "args"), "cni");
+	cJSON *labels = cJSON_AddArrayToObject(cni, "labels");
+	cJSON *ports = cJSON_AddArrayToObject(cni, "ports");
+	bool good = true;
+	char *text;
+
+	if (call->ns)
+		json_text(cni, "namespace", call->ns);
+	for (size_t i = 0; good && i < call->labels.n; i++)
+		good = add_label(labels, call->labels.items[i]);
+	for (size_t i = 0; good && i < call->ports.n; i++)
+		good = add_port(ports, call->ports.items[i]);
+	text = good ? cJSON_PrintUnformatted(config) : NULL;
+	cJSON_Delete(config);
+	return text;
+}
+
 static Weft__Local__Answer *request_attach(const struct call *call, const char *path,
-					   const char *id, const int *fds)
+					   const char *id, char *config, const int *fds)
 {
 	Weft__Local__Request request = WEFT__LOCAL__REQUEST__INIT;
 	Weft__Local__Cni cni = WEFT__LOCAL__CNI__INIT;
@@ -49,6 +116,7 @@ static Weft__Local__Answer *request_attach(const struct call *call, const char *
 	if (call->ip)
 		snprintf(args, sizeof(args), "IP=%s", call->ip);
 	cni.args = args;
+	cni.config = (ProtobufCBinaryData){ strlen(config), (uint8_t *)config };
 	/* protobuf-c's generated structs are not const, but packing does not write. */
 	cni.command = (char *)(uintptr_t) "ADD";
 	cni.container_id = (char *)(uintptr_t)id;
@@ -64,10 +132,12 @@ static Weft__Local__Answer *request_attach(const struct call *call, const char *
 static enum exit_status run_attach(const struct call *call)
 {
 	_cleanup_(freep) char *path = place_path(call->arg);
-	_cleanup_(freep) char *id = NULL;
+	_cleanup_(freep) char *id = NULL, *config = config_with_labels(call);
 	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = NULL;
 	int fds[TALK_FDS_MAX];
 
+	if (!config)
+		return EXIT_USAGE;
 	if (!open_place(path, fds))
 		return EXIT_FAILED;
 	id = call->id ? xstrdup(call->id) : place_id(path);
@@ -75,7 +145,7 @@ static enum exit_status run_attach(const struct call *call)
 		fprintf(stderr, "weftctl: '%s' no longer exists\n", path);
 		return EXIT_FAILED;
 	}
-	answer = request_attach(call, path, id, fds);
+	answer = request_attach(call, path, id, config, fds);
 	if (!answer)
 		return EXIT_FAILED;
 	if (!answer->pod) {
@@ -96,7 +166,7 @@ static enum exit_status run_attach(const struct call *call)
 const struct verb verb_attach = {
 	.name = "attach",
 	.arg = "NETNS",
-	.options = VERB_ID | VERB_IP | VERB_IFNAME,
+	.options = VERB_ID | VERB_IP | VERB_IFNAME | VERB_NAMESPACE | VERB_LABEL | VERB_PORT,
 	.summary = "connect a network namespace to the pods' network",
 	.help = "Does for any network namespace what a container runtime does for a pod. NETNS\n"
 		"is a name that 'ip netns' lists, or a path (/proc/4711/ns/net). The namespace\n"
@@ -104,6 +174,10 @@ const struct verb verb_attach = {
 		"  --id ID        its id in 'weftctl pods' (\"plain-\" and its name)\n"
 		"  --ip ADDR      this address; its block must be free or this node's\n"
 		"  --ifname NAME  the interface inside the namespace (eth0)\n\n"
+		"For network policies ('weftctl help policy load'), fixed until it is detached:\n"
+		"  --namespace NS     the namespace of policies that it belongs to (default)\n"
+		"  --label KEY=VALUE  a label; may be given several times\n"
+		"  --port NAME=PORT   a port's name, like http=80 or dns=53/udp; the same\n\n"
 		"A namespace may have several interfaces of Weft, each with its own --ifname,\n"
 		"and interfaces of other networks. An existing default route stays in use; the\n"
 		"new interface then carries only what is sent from its own address.\n\n"

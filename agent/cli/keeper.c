@@ -98,7 +98,7 @@ static bool operator_agrees(const struct call *call)
 		"If it is only cut off, there are two ledgers, and addresses can be given twice.\n"
 		"When both sides meet, the smaller one loses its new blocks, and their pods\n"
 		"may lose their network.\n",
-		call->n_without ? ", and each node of --without," : "");
+		call->without.n ? ", and each node of --without," : "");
 	return client_agrees("Take the ledger?");
 }
 
@@ -107,8 +107,8 @@ static enum exit_status run_take(const struct call *call)
 	Weft__Local__KeeperChange change = WEFT__LOCAL__KEEPER_CHANGE__INIT;
 
 	change.take = change.dry_run = true;
-	change.n_without = call->n_without;
-	change.without = (char **)(uintptr_t)call->without;
+	change.n_without = call->without.n;
+	change.without = (char **)(uintptr_t)call->without.items;
 	if (!call->yes && !(ask_change(call, &change) && operator_agrees(call)))
 		return EXIT_FAILED;
 	change.dry_run = false;

@@ -16,9 +16,10 @@
 #include "weft/version.h"
 
 static const struct verb *const verbs[] = {
-	&verb_status,      &verb_peers,       &verb_ipam,  &verb_who,    &verb_pods,
-	&verb_attach,      &verb_detach,      &verb_leave, &verb_forget, &verb_keeper,
-	&verb_keeper_move, &verb_keeper_take, &verb_range, &verb_secret, &verb_cluster_adopt,
+	&verb_status,         &verb_peers,  &verb_ipam,   &verb_who,           &verb_pods,
+	&verb_attach,         &verb_detach, &verb_policy, &verb_policy_list,   &verb_policy_load,
+	&verb_policy_explain, &verb_leave,  &verb_forget, &verb_keeper,        &verb_keeper_move,
+	&verb_keeper_take,    &verb_range,  &verb_secret, &verb_cluster_adopt,
 };
 
 enum {
@@ -30,6 +31,9 @@ enum {
 	OPTION_IFNAME,
 	OPTION_YES,
 	OPTION_STOLEN,
+	OPTION_NAMESPACE,
+	OPTION_LABEL,
+	OPTION_PORT,
 };
 
 static const struct option options[] = {
@@ -38,6 +42,9 @@ static const struct option options[] = {
 	{ "id", required_argument, NULL, OPTION_ID },
 	{ "ip", required_argument, NULL, OPTION_IP },
 	{ "ifname", required_argument, NULL, OPTION_IFNAME },
+	{ "namespace", required_argument, NULL, OPTION_NAMESPACE },
+	{ "label", required_argument, NULL, OPTION_LABEL },
+	{ "port", required_argument, NULL, OPTION_PORT },
 	{ "yes", no_argument, NULL, OPTION_YES },
 	{ "stolen", no_argument, NULL, OPTION_STOLEN },
 	{ "output", required_argument, NULL, 'o' },
@@ -48,40 +55,75 @@ static const struct option options[] = {
 
 enum { N_OPTIONS = sizeof(options) / sizeof(options[0]) - 1 };
 
+/* Those that only some verbs have. */
+static const struct {
+	int option;
+	enum verb_option bit;
+	const char *usage;
+} verb_options[] = {
+	{ OPTION_WITHOUT, VERB_WITHOUT, "--without NODE" },
+	{ OPTION_ID, VERB_ID, "--id ID" },
+	{ OPTION_IP, VERB_IP, "--ip ADDR" },
+	{ OPTION_IFNAME, VERB_IFNAME, "--ifname NAME" },
+	{ OPTION_NAMESPACE, VERB_NAMESPACE, "--namespace NS" },
+	{ OPTION_LABEL, VERB_LABEL, "--label KEY=VALUE" },
+	{ OPTION_PORT, VERB_PORT, "--port NAME=PORT" },
+	{ OPTION_STOLEN, VERB_STOLEN, "--stolen" },
+	{ OPTION_YES, VERB_YES, "--yes" },
+};
+
+enum { N_VERB_OPTIONS = sizeof(verb_options) / sizeof(verb_options[0]), COLUMNS = 80 };
+
 struct command_line {
 	struct call call;
+	unsigned given; /* enum verb_option, or-ed */
 	bool help, version;
-	int n_words; /* what is left: the verb and its argument */
+	int n_words; /* what is left: the verb and its arguments */
 	char **words;
 };
+
+static void list_verb(FILE *to, const char *name, const char *arg, const char *summary)
+{
+	int len = fprintf(to, "  %-13s %-8s", name, arg ? arg : "");
+
+	fprintf(to, "%s %s\n", len > 24 ? "\n                        " : "", summary);
+}
 
 static void print_usage(FILE *to)
 {
 	fprintf(to, "weftctl shows and controls weftd, the agent of this node.\n\n"
 		    "usage: weftctl VERB [-o json] [--socket PATH]\n\n");
 	for (size_t i = 0; i < N_VERBS; i++)
-		fprintf(to, "  %-13s %-8s %s\n", verbs[i]->name, verbs[i]->arg ? verbs[i]->arg : "",
-			verbs[i]->summary);
-	fprintf(to, "  %-13s %-8s %s\n", "help", "VERB", "explain one of these");
+		if (verbs[i]->summary)
+			list_verb(to, verbs[i]->name, verbs[i]->arg, verbs[i]->summary);
+	list_verb(to, "help", "VERB", "explain one of these");
 	fprintf(to,
 		"\n  -o json        print JSON, for programs; its keys are stable\n"
 		"  --socket PATH  the agent's socket (%s, or $%s)\n"
 		"  --version      print the version\n\n"
 		"exit status: 0 success, 1 failure, 2 wrong command line, 3 the node is not\n"
-		"ready (status)\n",
+		"ready (status) or the connection is refused (policy explain)\n",
 		WEFT_SOCKET_PATH, WEFT_SOCKET_ENV);
+}
+
+/* Returns the column behind it. */
+static int print_option(int column, const char *usage)
+{
+	if (column + (int)strlen(usage) + 3 > COLUMNS)
+		column = printf("\n%14s", "") - 1;
+	return column + printf(" [%s]", usage);
 }
 
 static void print_help(const struct verb *verb)
 {
-	printf("usage: weftctl %s%s%s%s%s%s%s%s%s [-o json] [--socket PATH]\n\n%s", verb->name,
-	       verb->arg ? " " : "", verb->arg ? verb->arg : "",
-	       verb->options & VERB_WITHOUT ? " [--without NODE]" : "",
-	       verb->options & VERB_ID ? " [--id ID]" : "",
-	       verb->options & VERB_IP ? " [--ip ADDR]" : "",
-	       verb->options & VERB_IFNAME ? " [--ifname NAME]" : "",
-	       verb->options & VERB_STOLEN ? " [--stolen]" : "",
-	       verb->options & VERB_YES ? " [--yes]" : "", verb->help);
+	int column = printf("usage: weftctl %s%s%s", verb->name, verb->arg ? " " : "",
+			    verb->arg ? verb->arg : "");
+
+	for (size_t i = 0; i < N_VERB_OPTIONS; i++)
+		if (verb->options & verb_options[i].bit)
+			column = print_option(column, verb_options[i].usage);
+	print_option(print_option(column, "-o json"), "--socket PATH");
+	printf("\n\n%s", verb->help);
 }
 
 static const char *verb_name(const void *table, size_t i)
@@ -185,22 +227,31 @@ static enum exit_status read_text(const char *name, const char **ret)
 	return EXIT_USAGE;
 }
 
-static enum exit_status read_without(struct call *call)
+static enum exit_status read_value(const char *name, const char *noun, struct values *values)
 {
-	if (call->n_without < sizeof(call->without) / sizeof(call->without[0]))
-		return read_text("without", &call->without[call->n_without++]);
-	fprintf(stderr, "weftctl: --without: at most %zu nodes\n", call->n_without);
+	if (values->n < sizeof(values->items) / sizeof(values->items[0]))
+		return read_text(name, &values->items[values->n++]);
+	fprintf(stderr, "weftctl: --%s: at most %zu %s\n", name, values->n, noun);
 	return EXIT_USAGE;
 }
 
 static enum exit_status read_option(int option, const char *word, struct command_line *line)
 {
+	for (size_t i = 0; i < N_VERB_OPTIONS; i++)
+		if (verb_options[i].option == option)
+			line->given |= verb_options[i].bit;
 	switch (option) {
 	case OPTION_SOCKET:
 		line->call.socket = optarg;
 		return EXIT_OK;
 	case OPTION_WITHOUT:
-		return read_without(&line->call);
+		return read_value("without", "nodes", &line->call.without);
+	case OPTION_LABEL:
+		return read_value("label", "labels", &line->call.labels);
+	case OPTION_PORT:
+		return read_value("port", "ports", &line->call.ports);
+	case OPTION_NAMESPACE:
+		return read_text("namespace", &line->call.ns);
 	case OPTION_ID:
 		return read_text("id", &line->call.id);
 	case OPTION_IP:
@@ -251,43 +302,34 @@ static enum exit_status read_command_line(int argc, char **argv, struct command_
 /* Do the words and options fit the verb? */
 static enum exit_status check_call(const struct verb *verb, struct command_line *line)
 {
-	int n_args = line->n_words - 1;
+	int n_args = line->n_words - 1, n_wanted = verb->arg != NULL;
 
-	if (line->call.n_without && !(verb->options & VERB_WITHOUT)) {
-		fprintf(stderr, "weftctl: '%s' has no --without\n", verb->name);
+	for (const char *c = verb->arg; c && *c; c++)
+		n_wanted += *c == ' ';
+	for (size_t i = 0; i < N_VERB_OPTIONS; i++) {
+		const char *usage = verb_options[i].usage;
+
+		if (!(line->given & ~verb->options & verb_options[i].bit))
+			continue;
+		fprintf(stderr, "weftctl: '%s' has no %.*s\n", verb->name, (int)strcspn(usage, " "),
+			usage);
 		return EXIT_USAGE;
 	}
-	if (line->call.id && !(verb->options & VERB_ID)) {
-		fprintf(stderr, "weftctl: '%s' has no --id\n", verb->name);
+	if (n_args < n_wanted) {
+		fprintf(stderr, "weftctl: '%s' needs %s; usage: weftctl %s %s\n", verb->name,
+			n_args ? "more" : "an argument", verb->name, verb->arg);
 		return EXIT_USAGE;
 	}
-	if (line->call.ip && !(verb->options & VERB_IP)) {
-		fprintf(stderr, "weftctl: '%s' has no --ip\n", verb->name);
-		return EXIT_USAGE;
-	}
-	if (line->call.ifname && !(verb->options & VERB_IFNAME)) {
-		fprintf(stderr, "weftctl: '%s' has no --ifname\n", verb->name);
-		return EXIT_USAGE;
-	}
-	if (line->call.yes && !(verb->options & VERB_YES)) {
-		fprintf(stderr, "weftctl: '%s' has no --yes\n", verb->name);
-		return EXIT_USAGE;
-	}
-	if (line->call.stolen && !(verb->options & VERB_STOLEN)) {
-		fprintf(stderr, "weftctl: '%s' has no --stolen\n", verb->name);
-		return EXIT_USAGE;
-	}
-	if (verb->arg && n_args == 0) {
-		fprintf(stderr, "weftctl: '%s' needs an argument; usage: weftctl %s %s\n",
-			verb->name, verb->name, verb->arg);
-		return EXIT_USAGE;
-	}
-	if (n_args > (verb->arg ? 1 : 0)) {
+	if (n_args > n_wanted) {
 		fprintf(stderr, "weftctl: '%s' is one word too many for 'weftctl %s'\n",
-			line->words[verb->arg ? 2 : 1], verb->name);
+			line->words[n_wanted + 1], verb->name);
+		if (verb == &verb_policy)
+			fprintf(stderr, "  next: weftctl policy load FILE, or "
+					"weftctl policy explain FROM TO PORT\n");
 		return EXIT_USAGE;
 	}
 	line->call.arg = verb->arg ? line->words[1] : NULL;
+	line->call.args = line->words + 1;
 	return EXIT_OK;
 }
 

@@ -5,7 +5,13 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-enum exit_status { EXIT_OK = 0, EXIT_FAILED = 1, EXIT_USAGE = 2, EXIT_NOT_READY = 3 };
+enum exit_status {
+	EXIT_OK = 0,
+	EXIT_FAILED = 1,
+	EXIT_USAGE = 2,
+	EXIT_NOT_READY = 3,
+	EXIT_REFUSED = 3,
+};
 
 enum verb_option {
 	VERB_ID = 1 << 0,
@@ -14,25 +20,35 @@ enum verb_option {
 	VERB_STOLEN = 1 << 3,
 	VERB_WITHOUT = 1 << 4,
 	VERB_IP = 1 << 5,
+	VERB_NAMESPACE = 1 << 6,
+	VERB_LABEL = 1 << 7,
+	VERB_PORT = 1 << 8,
+};
+
+/* The values of an option that may be given several times. */
+struct values {
+	size_t n;
+	const char *items[128];
 };
 
 /* The command line, read. Borrowed from argv and the environment. */
 struct call {
 	const char *socket;
 	const char *arg;    /* NULL: the verb takes none */
+	char *const *args;  /* all of them, if it takes several */
+	const char *ns;     /* NULL: not given */
 	const char *ip;     /* NULL: not given */
 	const char *id;     /* NULL: not given */
 	const char *ifname; /* NULL: not given */
 	bool json, yes, stolen;
 	int reach_ms; /* how long to wait for an agent that restarts */
-	size_t n_without;
-	const char *without[128];
+	struct values without, labels, ports;
 };
 
 struct verb {
 	const char *name;
-	const char *arg;     /* what its one argument is, NULL: it takes none */
-	const char *summary; /* one line for the list of verbs */
+	const char *arg;     /* a word for each argument, NULL: it takes none */
+	const char *summary; /* one line for the list of verbs; NULL: it is not listed */
 	const char *help;    /* some lines that end with a newline */
 	unsigned options;    /* enum verb_option, or-ed; all verbs have -o and --socket */
 	/* Prints the result, or one error on stderr. */
@@ -50,5 +66,6 @@ extern const struct verb verb_detach;
 extern const struct verb verb_leave;
 extern const struct verb verb_forget;
 extern const struct verb verb_keeper, verb_keeper_move, verb_keeper_take;
+extern const struct verb verb_policy, verb_policy_list, verb_policy_load, verb_policy_explain;
 extern const struct verb verb_secret;
 extern const struct verb verb_cluster_adopt;

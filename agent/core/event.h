@@ -290,6 +290,7 @@ struct explain_request {       /* `weftctl policy explain` */
 	const char *from, *to; /* a pod's name, or an address */
 	uint8_t protocol;
 	uint16_t port;
+	const char *port_name; /* instead of `port`, and of a protocol that is 0; or empty */
 };
 
 struct filter_counts;

@@ -1,0 +1,135 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include <stdio.h>
+#include <string.h>
+
+#include "cli/client.h"
+#include "cli/json.h"
+#include "cli/policy.h"
+#include "cli/show.h"
+
+static const char *name_of(const Weft__Local__FlowEnd *end)
+{
+	return *end->name ? end->name : end->address;
+}
+
+static void print_end(const char *label, const Weft__Local__FlowEnd *end)
+{
+	if (strcmp(end->type, "pod") == 0) {
+		show_paragraph(label, "pod %s on %s", end->address, end->node);
+		show_paragraph("", "namespace %s, %s%s", *end->ns ? end->ns : "not known",
+			       !end->labels_known ? "labels not known"
+			       : *end->labels     ? "labels "
+						  : "no labels",
+			       end->labels);
+	} else if (strcmp(end->type, "node") == 0) {
+		show_paragraph(label, "node %s, at %s", end->node, end->address);
+	} else {
+		show_paragraph(label, "%s, %s", end->address,
+			       strcmp(end->type, "outside") == 0  ? "outside Weft's range"
+			       : strcmp(end->type, "unused") == 0 ? "which no pod has"
+								  : "whose pod is not known here");
+	}
+}
+
+static void print_ruling(const char *label, const Weft__Local__Ruling *ruling)
+{
+	show_paragraph(label, "%s: %s", ruling->verdict, ruling->text);
+	for (size_t i = 0; i < ruling->n_details; i++)
+		show_paragraph("", "%s", ruling->details[i]);
+}
+
+static void print_explanation(const Weft__Local__Explanation *all)
+{
+	show_line("%s to %s, %s: %s", name_of(all->from), name_of(all->to), all->port,
+		  all->verdict);
+	print_end("from", all->from);
+	print_end("to", all->to);
+	print_ruling("egress", all->egress);
+	print_ruling("ingress", all->ingress);
+}
+
+static void add_end(cJSON *json, const char *key, const Weft__Local__FlowEnd *end)
+{
+	json = cJSON_AddObjectToObject(json, key);
+	json_text(json, "type", end->type);
+	json_text(json, "name", end->name);
+	json_text(json, "address", end->address);
+	json_text(json, "node", end->node);
+	json_text(json, "namespace", end->ns);
+	json_text(json, "labels", end->labels);
+	cJSON_AddBoolToObject(json, "labels_known", end->labels_known);
+}
+
+static void add_ruling(cJSON *json, const char *key, const Weft__Local__Ruling *ruling)
+{
+	json = cJSON_AddObjectToObject(json, key);
+	json_text(json, "verdict", ruling->verdict);
+	json_text(json, "reason", ruling->reason);
+	json_text(json, "text", ruling->text);
+	json_texts(json, "policies", ruling->policies, ruling->n_policies);
+	json_texts(json, "details", ruling->details, ruling->n_details);
+}
+
+static cJSON *explanation_json(const Weft__Local__Explanation *all)
+{
+	cJSON *json = cJSON_CreateObject();
+
+	json_text(json, "verdict", all->verdict);
+	add_end(json, "from", all->from);
+	add_end(json, "to", all->to);
+	json_text(json, "port", all->port);
+	add_ruling(json, "egress", all->egress);
+	add_ruling(json, "ingress", all->ingress);
+	return json;
+}
+
+static enum exit_status run_explain(const struct call *call)
+{
+	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = NULL;
+	Weft__Local__Request request = WEFT__LOCAL__REQUEST__INIT;
+	Weft__Local__Explain explain = WEFT__LOCAL__EXPLAIN__INIT;
+	const Weft__Local__Explanation *all;
+	struct port port;
+
+	if (!policy_parse_port(call->args[2], &port)) {
+		fprintf(stderr,
+			"weftctl: expected a port like 80, udp/53, icmp or http, got '%s'\n",
+			call->args[2]);
+		return EXIT_USAGE;
+	}
+	explain.from = call->args[0];
+	explain.to = call->args[1];
+	explain.protocol = port.protocol;
+	explain.port = port.number;
+	explain.port_name = port.name;
+	request.what_case = WEFT__LOCAL__REQUEST__WHAT_EXPLAIN;
+	request.explain = &explain;
+	answer = client_ask(call, &request, NULL, 0, CLIENT_SHOW_MS);
+	if (!answer)
+		return EXIT_FAILED;
+	all = answer->explanation;
+	if (!all || !all->from || !all->to || !all->egress || !all->ingress) {
+		fprintf(stderr, "weftctl: the agent's answer lacks the explanation\n");
+		return EXIT_FAILED;
+	}
+	if (!call->json)
+		print_explanation(all);
+	policy_end_output(call, call->json ? explanation_json(all) : NULL);
+	if (strcmp(all->verdict, "allowed") == 0)
+		return EXIT_OK;
+	return strcmp(all->verdict, "refused") == 0 ? EXIT_REFUSED : EXIT_FAILED;
+}
+
+const struct verb verb_policy_explain = {
+	.name = "policy explain",
+	.arg = "FROM TO PORT",
+	.summary = "may FROM connect to TO, and which policy says so",
+	.help = "Judges a new connection by the policies and labels that this node knows. It\n"
+		"sends no packet, and both ends may be on other nodes.\n\n"
+		"  FROM, TO  a pod as namespace/name, a container id, what was given to 'weftctl\n"
+		"            attach', a node's name, or an address. For a Service, name its pod\n"
+		"  PORT      80, udp/53, sctp/9, icmp, or the name of a port of TO\n\n"
+		"The exit status is 0 for allowed and 3 for refused. It is 1 for unknown: this\n"
+		"node has not heard of the pod at one end.\n",
+	.run = run_explain,
+};

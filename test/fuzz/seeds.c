@@ -16,6 +16,7 @@
 
 #include "cni_configs.h"
 #include "conns.h"
+#include "packets.h"
 #include "wire_messages.h"
 
 enum { SEED = 3, SEED_MAX = 1 << 16 };
@@ -304,6 +305,8 @@ int main(int argc, char **argv)
 	stored_ledger(&prng);
 	texts();
 	datagrams();
+	save("packet", "ipv4", packet4, sizeof(packet4));
+	save("packet", "ipv6", packet6, sizeof(packet6));
 	lies(&prng);
 	return 0;
 }

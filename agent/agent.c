@@ -83,6 +83,7 @@ static void carry_out(struct agent *agent, const struct action *action)
 		agent_forward(agent, action->forward);
 		break;
 	case ACTION_FILTER:
+		agent_filter(agent, action->filter);
 		break;
 	case ACTION_TRACE:
 		agent_trace(agent, action->trace.level, action->trace.text);
@@ -323,6 +324,7 @@ static int open_parts(struct agent *agent, struct err *err)
 		return result;
 	agent_cni_open(agent);
 	agent_purge_open(agent);
+	agent_filter_open(agent);
 	agent_secret_watch(agent);
 	agent_peers_open(agent);
 	agent_cache_open(agent);
@@ -396,6 +398,7 @@ void agent_done(struct agent *agent)
 		loop_timer_close(&agent->stop_timer);
 		loop_timer_close(&agent->cni_timer);
 		loop_timer_close(&agent->purge.timer);
+		agent_filter_close(agent);
 		loop_timer_close(&agent->secret.timer);
 		loop_timer_close(&agent->names_timer);
 		loop_timer_close(&agent->cache_timer);
@@ -417,6 +420,7 @@ void agent_done(struct agent *agent)
 	free(agent->frame);
 	free(agent->record);
 	free(agent->purge.waiting.items);
+	free(agent->filter.flows.items);
 	agent_peers_free(agent);
 	claim_release(&agent->claim);
 }

@@ -19,6 +19,7 @@
  *   agent_cni.c     the CNI program and the network's configuration, for a container runtime
  *   agent_kernel.c  passes of want against have, wiring, what the kernel reports
  *   agent_purge.c   conntrack entries of freed addresses
+ *   agent_filter.c  network policy: refused packets, and refused flows in the flowtable
  *   agent_probes.c  the probe socket: io/udp's bytes <-> the core's datagrams
  *
  * main.c makes one, runs it and takes it apart.
@@ -200,6 +201,20 @@ struct agent {
 		bool failing;   /* and this was logged */
 	} purge;
 
+	/* agent_filter.c */
+	struct agent_filter {
+		struct filter lent; /* only its functions are valid */
+		struct netlink log; /* of refused packets */
+		struct loop_watch watch;
+		bool listens, failed;  /* to the log */
+		struct instant second; /* the end of the one that `refusals` counts */
+		uint32_t refusals;
+		struct loop_timer timer;
+		bool reading;                 /* a worker reads conntrack's table */
+		struct conntrack_flows flows; /* the worker's */
+		struct err err;               /* likewise */
+	} filter;
+
 	/* agent_probes.c */
 	struct udp udp; /* open if settings.probe_port is set */
 
@@ -290,6 +305,15 @@ void agent_clients_free(struct agent *agent);
 void agent_cni_open(struct agent *agent);
 /* Writes the network's configuration as soon as an ADD would succeed. */
 void agent_cni_turn(struct agent *agent);
+
+/* agent_filter.c */
+void agent_filter_open(struct agent *agent);
+void agent_filter_close(struct agent *agent);
+void agent_filter(struct agent *agent, const struct filter *filter);
+/* Call it after each transaction. */
+void agent_filter_written(struct agent *agent);
+/* Call it every few seconds. */
+void agent_filter_tick(struct agent *agent);
 
 /* agent_purge.c */
 void agent_purge_open(struct agent *agent);

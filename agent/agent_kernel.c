@@ -68,6 +68,7 @@ static void run_pass(struct agent *agent)
 	k->pass_due = false;
 	audited = kernel_pass(k->kernel, &report);
 	k->passed_at = loop_now();
+	agent_filter_written(agent);
 	if (audited) {
 		int64_t rest_ms = instant_diff_ms(k->passed_at, begin) * REST_PER_AUDIT;
 
@@ -94,10 +95,13 @@ static void on_audit_timer(void *arg)
 	run_pass(agent);
 }
 
-/* One pass a turn, however often the core changed its mind. */
+/* One pass a turn, however often the core changed its mind. An ADD may have made it needless. */
 void agent_kernel_turn(struct agent *agent)
 {
-	if (agent->kernel.pass_due && agent->end == AGENT_GOES_ON)
+	struct agent_kernel *k = &agent->kernel;
+
+	if ((k->pass_due || nft_filter_is_due(kernel_nft(k->kernel))) &&
+	    kernel_due(k->kernel) != KERNEL_DUE_NOTHING && agent->end == AGENT_GOES_ON)
 		run_pass(agent);
 }
 
@@ -205,6 +209,7 @@ static void on_tick_timer(void *arg)
 	struct agent *agent = arg;
 
 	loop_timer_start(&agent->kernel.tick_timer, NFT_TICK_MS);
+	agent_filter_tick(agent);
 	if (agent->end == AGENT_GOES_ON && nft_tick(kernel_nft(agent->kernel.kernel)))
 		run_pass(agent);
 }
@@ -274,6 +279,7 @@ void agent_wire(struct agent *agent, const struct wire_pod *pod)
 			"the runtime closed the connection too early"); /* nobody would use it */
 	if (!loop_timer_runs(&agent->kernel.news_timer))
 		loop_timer_start(&agent->kernel.news_timer, NEWS_MS); /* for the fast path */
+	agent_filter_written(agent);
 	wired(agent, pod->job, result == PODS_IPV4_ONLY, &err);
 }
 

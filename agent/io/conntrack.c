@@ -2,6 +2,7 @@
 #include "io/conntrack.h"
 
 #include <errno.h>
+#include <linux/netfilter/nf_conntrack_common.h>
 #include <linux/netfilter/nfnetlink.h>
 #include <linux/netfilter/nfnetlink_conntrack.h>
 #include <sys/socket.h>
@@ -114,4 +115,58 @@ int conntrack_purge(size_t n, const struct conntrack_address *addresses, struct 
 	netlink_close(&reader);
 	*err = purge.failure;
 	return -err->code;
+}
+
+/* ---- flows in a flowtable */
+
+struct sender {
+	struct ip ip;
+	uint8_t protocol;
+	uint16_t port;
+};
+
+static struct sender sender_of(const struct nlattr *tuple)
+{
+	const struct nlattr *parts[CTA_TUPLE_MAX + 1], *ips[CTA_IP_MAX + 1];
+	const struct nlattr *ports[CTA_PROTO_MAX + 1];
+
+	attr_nested(tuple, parts, CTA_TUPLE_MAX + 1);
+	attr_nested(parts[CTA_TUPLE_IP], ips, CTA_IP_MAX + 1);
+	attr_nested(parts[CTA_TUPLE_PROTO], ports, CTA_PROTO_MAX + 1);
+	return (struct sender){ attr_ip(ips[ips[CTA_IP_V4_SRC] ? CTA_IP_V4_SRC : CTA_IP_V6_SRC]),
+				attr_u8(ports[CTA_PROTO_NUM], 0),
+				attr_be16(ports[CTA_PROTO_SRC_PORT], 0) };
+}
+
+/* The two senders have the addresses that the rules see: after DNAT and before SNAT. */
+static void take_offloaded(void *arg, const struct nlmsghdr *entry)
+{
+	struct conntrack_flows *flows = arg;
+	const struct nlattr *attrs[CTA_MAX + 1];
+	struct sender client, server;
+
+	attr_table(entry, sizeof(struct nfgenmsg), attrs, CTA_MAX + 1);
+	if (!(attr_be32(attrs[CTA_STATUS], 0) & IPS_OFFLOAD))
+		return;
+	client = sender_of(attrs[CTA_TUPLE_ORIG]);
+	server = sender_of(attrs[CTA_TUPLE_REPLY]);
+	flows->items = vec_reserve(flows->items, &flows->cap, flows->n + 1, sizeof(*flows->items));
+	flows->items[flows->n++] =
+		(struct flow){ client.ip, server.ip, server.protocol, server.port };
+}
+
+int conntrack_offloaded(struct conntrack_flows *flows, struct err *err)
+{
+	struct netlink reader = NETLINK_CLOSED;
+	uint32_t buffer[16];
+	struct nlmsghdr *request =
+		netlink_request(buffer, CTNETLINK | IPCTNL_MSG_CT_GET, sizeof(struct nfgenmsg));
+	int result = netlink_open(&reader, NETLINK_NETFILTER, err);
+
+	attr_put_be32(request, CTA_STATUS,
+		      IPS_OFFLOAD); /* kernels before 5.15 ignore this filter */
+	if (result == 0)
+		result = netlink_dump(&reader, request, take_offloaded, NULL, flows, err);
+	netlink_close(&reader);
+	return result;
 }

@@ -10,7 +10,7 @@
 #include <stdint.h>
 
 #include "base/err.h"
-#include "core/types.h"
+#include "core/objects.h"
 
 struct conntrack_address {
 	uint32_t ip;
@@ -21,3 +21,11 @@ struct conntrack_address {
  * negative errno. */
 int conntrack_purge(size_t n, const struct conntrack_address *addresses, struct prefix48 prefix6,
 		    struct err *err);
+
+struct conntrack_flows {
+	size_t n, cap;
+	struct flow *items; /* the caller frees them, after a failure too */
+};
+
+/* Adds the connections that are in a flowtable. It reads the whole table, too. */
+int conntrack_offloaded(struct conntrack_flows *flows, struct err *err);

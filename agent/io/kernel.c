@@ -37,6 +37,8 @@ static int open_monitors(struct kernel *kernel, struct err *err)
 		result = netlink_open(&kernel->filter_monitor, NETLINK_NETFILTER, err);
 	if (result == 0)
 		result = netlink_subscribe(&kernel->filter_monitor, 1, filter, err);
+	if (result == 0)
+		netlink_ignore(&kernel->filter_monitor, kernel->filter.portid);
 	return result;
 }
 
@@ -152,8 +154,11 @@ enum kernel_due kernel_due(const struct kernel *kernel)
 {
 	if (!kernel->wanting)
 		return KERNEL_DUE_NOTHING;
-	return kernel->pods.n_suspects > 0 && kernel->due < KERNEL_DUE_AUDIT ? KERNEL_DUE_AUDIT
-									     : kernel->due;
+	if (kernel->pods.n_suspects > 0 && kernel->due < KERNEL_DUE_AUDIT)
+		return KERNEL_DUE_AUDIT;
+	return kernel->due == KERNEL_DUE_NOTHING && nft_filter_is_due(kernel->nft)
+		       ? KERNEL_DUE_CHANGES
+		       : kernel->due;
 }
 
 void kernel_audit(struct kernel *kernel)

@@ -283,7 +283,7 @@ static int take_opened(struct reset *reset, struct netlink_batch *batch,
 
 	list[0] = '\0';
 	nft_keys_init(&names, nft_sets[NFT_OPENED].key_len);
-	result = nft_read_elements(&reset->filter, NFT_OPENED, note_opened, &names, err);
+	result = nft_read_elements(&reset->filter, &nft_sets[NFT_OPENED], note_opened, &names, err);
 	for (size_t i = 0; i < reset->have.n; i++) {
 		const struct rtnl_link *link = &reset->have.links[i];
 

@@ -4,6 +4,7 @@
 #include <arpa/inet.h>
 #include <assert.h>
 #include <errno.h>
+#include <limits.h>
 #include <linux/filter.h>
 #include <linux/netlink.h>
 #include <linux/sockios.h>
@@ -384,6 +385,15 @@ static void run_datagram(struct netlink_batch *batch, size_t from, size_t to, si
 		note_failure(batch, last, ENOBUFS, "some of the kernel's answers were lost", first);
 }
 
+/* A transaction is one datagram, which must fit into the socket's queue. */
+static void make_room(const struct netlink_batch *batch)
+{
+	int size = batch->len < INT_MAX / 2 ? (int)batch->len : INT_MAX / 2;
+
+	if (size > QUEUE_SIZE)
+		(void)setsockopt(batch->nl->fd, SOL_SOCKET, SO_SNDBUFFORCE, &size, sizeof(size));
+}
+
 int netlink_batch_run(struct netlink_batch *batch, struct err *err)
 {
 	uint32_t base_seq = batch->nl->seq + 1;
@@ -396,6 +406,7 @@ int netlink_batch_run(struct netlink_batch *batch, struct err *err)
 	for (size_t i = 0; i < batch->n; i++)
 		message_at(batch, i)->nlmsg_seq = base_seq + (uint32_t)i;
 	if (batch->whole) {
+		make_room(batch);
 		assert(batch->n > 2);
 		run_datagram(batch, 0, batch->n, batch->n - 2, base_seq, &first);
 		from = batch->n;

@@ -12,6 +12,7 @@
 #include "io/attr.h"
 #include "io/firewall.h"
 #include "io/nft_elements.h"
+#include "io/nft_filter.h"
 #include "io/nft_parts.h"
 #include "io/nft_put.h"
 #include "io/nft_read.h"
@@ -31,7 +32,10 @@ struct nft {
 	struct nft_items want;
 	struct nft_items have; /* as last read or written */
 	struct nft_elements sets[NFT_SETS];
+	struct nft_filter filter;
 	struct nft_counts counts;
+	bool filter_due, renew, narrowed; /* see the functions of these names */
+	bool read;                        /* as in the report */
 	bool settled;        /* a pass has succeeded: from then on, others cause all surprises */
 	bool differs;        /* `want` may differ from `have` */
 	bool doubted;        /* `have` may differ from the kernel */
@@ -53,7 +57,8 @@ struct nft *nft_new(struct log *log, struct netlink *nl, struct netlink *monitor
 	nft->firewall = firewall_new(log, nl);
 	nft->doubted = true;
 	for (enum nft_set set = 0; set < NFT_SETS; set++)
-		nft_elements_init(&nft->sets[set], set);
+		nft_elements_init(&nft->sets[set], &nft_sets[set]);
+	nft_filter_init(&nft->filter, &nft->settings, &nft->sets[NFT_INGRESS]);
 	return nft;
 }
 
@@ -62,6 +67,7 @@ void nft_free(struct nft *nft)
 	if (!nft)
 		return;
 	firewall_free(nft->firewall);
+	nft_filter_done(&nft->filter);
 	nft_items_done(&nft->want);
 	nft_items_done(&nft->have);
 	for (enum nft_set set = 0; set < NFT_SETS; set++)
@@ -89,7 +95,7 @@ static void follow_settings(struct nft *nft)
 	memcpy(firewall.tunnel, nft->settings.tunnel, sizeof(firewall.tunnel));
 	firewall_want(nft->firewall, &firewall);
 	nft_items_want(&nft->want, &nft->settings);
-	nft->differs = true;
+	nft->differs = nft->filter.review = true;
 	nft_elements_want_none(&nft->sets[NFT_PORTS]);
 	want_port(nft, IPPROTO_TCP, nft->settings.peer_port);
 	want_port(nft, IPPROTO_UDP, nft->settings.port);
@@ -131,25 +137,28 @@ static void name_key(uint8_t key[static NFT_KEY_MAX], const char *name)
 	memcpy(key, name, strnlen(name, IFNAME_LEN_MAX));
 }
 
-static void pod_key(uint8_t key[static NFT_KEY_MAX], const char *host_if, uint32_t ip)
+static void pod_key(uint8_t key[static NFT_KEY_MAX], const char *host_if, struct ip ip)
 {
-	uint32_t be = htonl(ip);
-
 	name_key(key, host_if);
-	memcpy(key + IFNAME_LEN_MAX + 1, &be, sizeof(be));
+	memcpy(key + IFNAME_LEN_MAX + 1, ip.b, ip.len);
 }
 
 void nft_want_pod(struct nft *nft, const char *host_if, uint32_t ip, bool wanted)
 {
+	struct ip twin = nft_twin(&nft->settings, ip);
 	uint8_t key[NFT_KEY_MAX];
 
-	pod_key(key, host_if, ip);
+	pod_key(key, host_if, ip_from4(ip));
 	nft_elements_want(&nft->sets[NFT_PODS], key, wanted);
+	pod_key(key, host_if, twin);
+	if (twin.len > 0)
+		nft_elements_want(&nft->sets[NFT_PODS6], key, wanted);
 }
 
 void nft_forget_pods(struct nft *nft)
 {
 	nft_elements_want_none(&nft->sets[NFT_PODS]);
+	nft_elements_want_none(&nft->sets[NFT_PODS6]);
 }
 
 void nft_remember_opened(struct nft *nft, const char *dev)
@@ -158,6 +167,21 @@ void nft_remember_opened(struct nft *nft, const char *dev)
 
 	name_key(key, dev);
 	nft_elements_want(&nft->sets[NFT_OPENED], key, true);
+}
+
+void nft_want_filter(struct nft *nft, const struct filter *filter)
+{
+	nft->filter_due |= nft_filter_want(&nft->filter, filter);
+}
+
+bool nft_filter_is_due(const struct nft *nft)
+{
+	return nft->filter_due || nft->renew;
+}
+
+void nft_renew_flowtable(struct nft *nft)
+{
+	nft->renew = true;
 }
 
 /* ---- what others did */
@@ -174,6 +198,7 @@ static void note_touched(struct nft *nft, const struct nlmsghdr *message)
 	chain = nft_items_find(&nft->have, NFT_ITEM_CHAIN, name);
 	if (chain)
 		chain->touched = true;
+	nft_objects_note_touched(&nft->filter.objects, name);
 }
 
 /* True: a pass is needed. */
@@ -232,12 +257,15 @@ static void report_change(void *arg, const char *fact, const char *decision)
 			 decision);
 }
 
-/* Replaces `have` by the kernel's items. */
+/* Replaces `have` by the kernel's items. Returns 1 if only a new table helps. */
 static int read_items(struct nft *nft, struct err *err)
 {
 	struct nft_items is = { 0 };
+	struct nft_reading reading = { nft->nl, !nft->filter.adopted, report_change, nft };
 	int result = nft_read_items(nft->nl, &is, err);
 
+	if (result == 0)
+		result = nft_objects_read(&nft->filter.objects, &is, &reading, err);
 	if (result < 0) {
 		nft_items_done(&is);
 		return result;
@@ -258,7 +286,7 @@ static int read_items(struct nft *nft, struct err *err)
 	}
 	nft_items_done(&nft->have);
 	nft->have = is;
-	return 0;
+	return result;
 }
 
 static bool set_stays(const struct nft *nft, enum nft_set set)
@@ -276,8 +304,9 @@ static int read_table(struct nft *nft, struct err *err)
 	nft->differs = true;
 	if (result == 0)
 		result = read_items(nft, err);
-	if (result == 0)
-		result = nft_read_counters(nft->nl, &nft->counts, err);
+	anew = result > 0;
+	if (result >= 0)
+		result = nft_read_counters(nft->nl, false, &nft->counts, err);
 	for (enum nft_set set = 0; set < NFT_SETS && result >= 0; set++)
 		if (nft_items_find(&nft->have, NFT_ITEM_SET, nft_sets[set].name)) {
 			result = nft_elements_read(&nft->sets[set], nft->nl, report_change, nft,
@@ -291,11 +320,52 @@ static int read_table(struct nft *nft, struct err *err)
 	nft->repairs += nft->found;
 	if (result < 0)
 		return result;
+	nft_filter_note_read(&nft->filter);
 	return anew || (nft->have.n > 0 &&
 			!nft_items_agree(&nft->have, &nft->want, NFT_ITEM_TABLE, NFT_TABLE));
 }
 
 /* ---- the pass */
+
+/* Completes the want. */
+static void plan_table(struct nft *nft, bool anew)
+{
+	struct nft_item *flowtable = nft_items_find(&nft->have, NFT_ITEM_FLOWTABLE, NFT_FLOWTABLE);
+
+	if (anew)
+		nft_objects_note_empty(&nft->filter.objects);
+	if (nft_filter_plan(&nft->filter) != nft->settings.filtering) {
+		nft->settings.filtering = !nft->settings.filtering;
+		nft_items_want(&nft->want, &nft->settings);
+		nft->differs = true;
+	}
+	if (nft->renew && flowtable) {
+		flowtable->shape[0] = '\0';
+		nft->differs = nft->read = true;
+	}
+}
+
+/* A map's elements hold chains, and these hold sets and chain `exempt`. */
+static void put_policy_removals(struct nft *nft, struct netlink_batch *batch)
+{
+	for (enum nft_set map = NFT_INGRESS; map < NFT_SETS; map++)
+		if (nft_items_find(&nft->have, NFT_ITEM_SET, nft_sets[map].name))
+			nft_elements_put_removals(&nft->sets[map], batch);
+	nft_objects_put_removals(&nft->filter.objects, batch);
+}
+
+static void put_elements(struct nft *nft, enum nft_set set, bool anew, struct netlink_batch *batch)
+{
+	bool keep = nft_sets[set].extra == NFT_EXTRA_WAITS && !nft->settings.peers_known;
+
+	if (nft->differs && (anew || !set_stays(nft, set)))
+		nft_elements_note_empty(&nft->sets[set], keep);
+	if (!nft_items_find(&nft->want, NFT_ITEM_SET, nft_sets[set].name))
+		return;
+	nft_elements_put_new(&nft->sets[set], batch);
+	if (!keep)
+		nft_elements_put_removals(&nft->sets[set], batch);
+}
 
 /* `anew`: replace the whole table. That loses no packet either, but each object's handle. */
 static int write_table(struct nft *nft, bool anew, struct nft_report *report, struct err *err)
@@ -304,29 +374,30 @@ static int write_table(struct nft *nft, bool anew, struct nft_report *report, st
 	struct netlink_batch batch;
 	int result;
 
+	plan_table(nft, anew);
 	nft_begin(&batch, nft->nl);
-	if (anew && nft->have.n > 0)
+	if (!anew)
+		put_policy_removals(nft, &batch);
+	else if (nft->have.n > 0)
 		nft_put_table(&batch, NFT_MSG_DELTABLE, 0);
 	if (nft->differs)
 		nft_items_put(&batch, anew ? &nothing : &nft->have, &nft->want, &nft->settings,
 			      &nft->counts);
-	for (enum nft_set set = 0; set < NFT_SETS; set++) {
-		bool keep = nft_sets[set].extra == NFT_EXTRA_WAITS && !nft->settings.peers_known;
-
-		if (nft->differs && (anew || !set_stays(nft, set)))
-			nft_elements_note_empty(&nft->sets[set], keep);
-		if (nft_items_find(&nft->want, NFT_ITEM_SET, nft_sets[set].name))
-			nft_elements_put(&nft->sets[set], &batch, keep);
-	}
+	nft_objects_put_new(&nft->filter.objects, &batch);
+	for (enum nft_set set = 0; set < NFT_SETS; set++)
+		put_elements(nft, set, anew, &batch);
 	report->sent = (uint32_t)batch.n - 1;
 	result = nft_commit(&batch, err);
 	for (enum nft_set set = 0; set < NFT_SETS; set++)
 		nft_elements_settle(&nft->sets[set], result == 0);
+	nft_objects_settle(&nft->filter.objects, result == 0);
 	if (result < 0)
 		return result;
 	if (nft->differs)
 		nft_items_copy(&nft->have, &nft->want);
-	nft->differs = nft->doubted = false;
+	/* Flows may have entered the flowtable while another program's change was in force. */
+	nft->narrowed |= nft->filter.narrowed || (nft->doubted && report->sent > 0);
+	nft->differs = nft->doubted = nft->filter.narrowed = false;
 	return 0;
 }
 
@@ -335,54 +406,23 @@ static int read_and_write(struct nft *nft, bool anew, struct nft_report *report,
 	int result;
 
 	*err = (struct err){ 0 };
-	report->read = true;
+	nft->read = true;
 	nft->reads++;
 	result = read_table(nft, err);
 	report->added = !nft->settled && nft->have.n == 0;
 	return result < 0 ? result : write_table(nft, anew || result > 0, report, err);
 }
 
-/* Looks for more missing parts. Most often the flowtable is the only one. Without conntrack's
- * rules, masquerading would let pods pass for their node, so it is given up with them. */
-static bool find_missing_parts(struct nft *nft)
+static bool follow_parts(struct nft *nft, bool changed)
 {
-	bool *lacks = nft->settings.lacks, found = false;
-
-	for (enum nft_part part = 0; part < NFT_PARTS; part++) {
-		if (lacks[part] || (part == NFT_PART_FLOWTABLE && !nft->settings.flowtable) ||
-		    !nft_part_is_missing(nft->nl, part))
-			continue;
-		lacks[part] = found = true;
-		lacks[NFT_PART_NAT] = lacks[NFT_PART_NAT] || lacks[NFT_PART_CONNTRACK];
-		if (part == NFT_PART_FLOWTABLE)
-			break;
-	}
-	if (found)
+	if (changed)
 		follow_settings(nft);
-	return found;
-}
-
-/* Loading a module causes no notification. Nothing is broken without a flowtable, so that one is
- * not worth the rehearsals. */
-static bool find_new_part(struct nft *nft)
-{
-	bool *lacks = nft->settings.lacks, found = false;
-
-	for (enum nft_part part = NFT_PART_CONNTRACK; part < NFT_PARTS; part++) {
-		if (!lacks[part] || (part == NFT_PART_NAT && lacks[NFT_PART_CONNTRACK]) ||
-		    nft_part_is_missing(nft->nl, part))
-			continue;
-		lacks[part] = false;
-		found = true;
-	}
-	if (found)
-		follow_settings(nft);
-	return found;
+	return changed;
 }
 
 bool nft_tick(struct nft *nft)
 {
-	bool found = nft->settled && find_new_part(nft);
+	bool found = nft->settled && follow_parts(nft, nft_parts_find_new(nft->nl, &nft->settings));
 
 	return (nft->settled && firewall_tick(nft->firewall)) || found;
 }
@@ -419,24 +459,29 @@ static int change_table(struct nft *nft, struct nft_report *report, struct err *
 {
 	int result;
 
+	nft->filter_due = false;
 	if (!nft->doubted && write_table(nft, false, report, err) == 0)
 		return 0;
 	nft->doubted = true;
 	do {
 		result = read_and_write(nft, false, report, err);
-	} while ((result == -ENOENT || result == -EOPNOTSUPP) && find_missing_parts(nft));
-	if (result < 0 && result != -EPERM) /* -EPERM: another program owns the table */
+	} while ((result == -ENOENT || result == -EOPNOTSUPP) &&
+		 follow_parts(nft, nft_parts_find_missing(nft->nl, &nft->settings)));
+	/* -EPERM: another program owns the table */
+	if (result < 0 && result != -EPERM && !nft_filter_holds(&nft->filter))
 		result = read_and_write(nft, true, report, err);
+	nft->renew = false;
 	return result;
 }
 
 int nft_pass(struct nft *nft, struct nft_report *ret, struct err *err)
 {
 	struct err refused = { 0 };
-	uint32_t generation = 0;
+	uint32_t generation = 0, reads = nft->reads;
 	int result;
 
 	*ret = (struct nft_report){ 0 };
+	nft->filter_due = false;
 	if (nft->want.n == 0)
 		return 0;
 	nft_listen(nft);
@@ -445,12 +490,14 @@ int nft_pass(struct nft *nft, struct nft_report *ret, struct err *err)
 		doubt_everything(nft);
 	nft->audit = false;
 	result = change_table(nft, ret, &refused);
-	if (result == 0 && !ret->read)
-		result = nft_read_counters(nft->nl, &nft->counts, &refused);
+	if (result == 0 && nft->reads == reads)
+		result =
+			nft_read_counters(nft->nl, nft->settings.filtering, &nft->counts, &refused);
 	memcpy(ret->dropped, nft->counts.packets, sizeof(ret->dropped));
 	ret->wanted = (uint32_t)nft->want.n;
-	for (enum nft_set set = 0; set < NFT_SETS; set++)
+	for (enum nft_set set = 0; set < (nft->settings.filtering ? NFT_SETS : NFT_PODS6); set++)
 		ret->wanted += (uint32_t)nft->sets[set].keys.n;
+	ret->wanted += (uint32_t)nft->filter.objects.all.n;
 	if (result < 0) {
 		ret->sent = ret->added = 0;
 		return err_set(err, refused.code, "table inet weft: %s", refused.text);
@@ -458,6 +505,8 @@ int nft_pass(struct nft *nft, struct nft_report *ret, struct err *err)
 	ret->added = ret->added ? ret->wanted : 0;
 	ret->flowtable = nft_items_find(&nft->have, NFT_ITEM_FLOWTABLE, NFT_FLOWTABLE) != NULL;
 	ret->repaired = nft->repairs;
+	ret->read = nft->read;
+	nft->read = false;
 	nft->repairs = 0;
 	nft->settled = true;
 	tell_lacks(nft);
@@ -472,15 +521,51 @@ void nft_troubles(const struct nft *nft, struct kernel_report *report)
 	report->table_reads = nft->reads;
 }
 
+bool nft_has_narrowed(struct nft *nft)
+{
+	bool narrowed = nft->narrowed;
+
+	nft->narrowed = false;
+	return narrowed && nft->settings.filtering && nft_has_flowtable(&nft->settings);
+}
+
+int nft_tallies(struct nft *nft, struct nft_tally **ret, size_t *ret_n, struct err *err)
+{
+	return nft_read_tallies(nft->nl, ret, ret_n, err);
+}
+
+/* Any failure counts: a host end that is in no map is closed. */
+static int allow_with_filter(struct nft *nft, const char *host_if, uint32_t ip, struct err *err)
+{
+	struct nft_report report = { 0 };
+	struct err refused = { 0 };
+
+	nft_want_pod(nft, host_if, ip, true);
+	if (nft->want.n == 0)
+		return err_refuse(err, EAGAIN, "table inet weft is not set up yet: try again");
+	if (change_table(nft, &report, &refused) < 0)
+		return err_set(err, refused.code, "install the policies of %s: %s", host_if,
+			       refused.text);
+	if (nft->settings.lacks[NFT_PART_CONNTRACK] && nft_filter_isolates(&nft->filter, host_if))
+		return err_refuse(err, EOPNOTSUPP,
+				  "a policy selects this pod, and the kernel lacks nf_conntrack: "
+				  "run 'modprobe -a nf_conntrack nft_ct'");
+	return 0;
+}
+
 int nft_allow_pod(struct nft *nft, const char *host_if, uint32_t ip, struct err *err)
 {
 	struct netlink_batch batch;
-	struct nft_list list = { .batch = &batch, .what = NFT_MSG_NEWSETELEM, .set = NFT_PODS };
+	struct nft_list list = { .batch = &batch,
+				 .what = NFT_MSG_NEWSETELEM,
+				 .set = &nft_sets[NFT_PODS] };
 	struct err refused = { 0 };
 	uint8_t key[NFT_KEY_MAX];
 	int result;
 
-	pod_key(key, host_if, ip);
+	if (nft->settings.filtering || nft->filter.objects.filter.needed)
+		return allow_with_filter(nft, host_if, ip, err);
+	pod_key(key, host_if, ip_from4(ip));
 	nft_begin(&batch, nft->nl);
 	nft_put_element(&list, key);
 	result = nft_commit(&batch, &refused);

@@ -11,6 +11,7 @@
  *
  * nft_rules.c defines the table. nft_items.c compares its chains, sets and counters, nft_elements.c
  * the elements. nft_read.c and nft_put.c speak netlink, and nft_parts.c finds missing modules.
+ * nft_filter.c adds the chains and sets of network policy, which come and go.
  * A pass also attends to other programs' forward chains (firewall.h).
  */
 #include "core/action.h"
@@ -27,7 +28,7 @@ struct nft_report {
 	uint32_t sent;     /* messages that changed something */
 	uint32_t repaired; /* changes by other programs, all logged */
 	uint32_t reopened; /* other programs' chains in which our rules were restored */
-	bool read;         /* the pass has read the table */
+	bool read;         /* the table was read, or got a new flowtable, since the last pass */
 	bool flowtable;    /* NFT_FLOWTABLE exists; it may be new if `sent` > 0 */
 	uint64_t dropped[DROP_REASONS]; /* packets, since the table was first made */
 };
@@ -55,6 +56,14 @@ void nft_forget_pods(struct nft *nft);
  * finds it. */
 void nft_remember_opened(struct nft *nft, const char *dev);
 
+/* Follows the filter's changes, and keeps its functions for later passes. */
+void nft_want_filter(struct nft *nft, const struct filter *filter);
+/* True until a transaction has tried to bring these changes into the kernel. */
+bool nft_filter_is_due(const struct nft *nft);
+
+/* Makes the next pass replace the flowtable, so that the rules judge its flows again. */
+void nft_renew_flowtable(struct nft *nft);
+
 /* ---- the kernel */
 
 /* Reads pending notifications without waiting. True: a pass is needed. */
@@ -70,9 +79,23 @@ bool nft_tick(struct nft *nft);
 /* On failure, and before the first nft_want(), the table stays as it is. */
 int nft_pass(struct nft *nft, struct nft_report *ret, struct err *err);
 
+/* True once after the rules have changed so that they may refuse a flow in the flowtable. */
+bool nft_has_narrowed(struct nft *nft);
+
+/* Packets that the rules have judged, while some chain uses the counter. */
+struct nft_tally {
+	bool refused;
+	uint64_t id; /* of the chain that has refused, or of the policy that has allowed */
+	uint64_t packets, bytes;
+};
+
+/* The caller frees the array, after a failure too. */
+int nft_tallies(struct nft *nft, struct nft_tally **ret, size_t *ret_n, struct err *err);
+
 /* Sets the report's `lacks`, `firewall` and `table_reads`. */
 void nft_troubles(const struct nft *nft, struct kernel_report *report);
 
-/* Allows a pod's address at once; the next pass removes it unless it is wanted by then. Succeeds
- * without a table, too: then nothing is blocked, and the next pass restores everything. */
+/* Allows a pod's address at once; the next pass removes it unless it is wanted by then. While the
+ * filter is needed, the same transaction has all pending changes. Else this succeeds without a
+ * table, too: then nothing is blocked, and the next pass restores everything. */
 int nft_allow_pod(struct nft *nft, const char *host_if, uint32_t ip, struct err *err);

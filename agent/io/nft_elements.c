@@ -7,15 +7,16 @@
 #include <string.h>
 
 #include "base/vec.h"
+#include "io/nft_names.h"
 #include "io/nft_put.h"
 #include "io/nft_read.h"
 
 enum { CHANGES_LISTED = 64 }; /* and an eighth of the set: then a look at all is as cheap */
 
-void nft_elements_init(struct nft_elements *elements, enum nft_set set)
+void nft_elements_init(struct nft_elements *elements, const struct nft_set_kind *set)
 {
 	*elements = (struct nft_elements){ .set = set };
-	nft_keys_init(&elements->keys, nft_sets[set].key_len);
+	nft_keys_init(&elements->keys, nft_key_len(set));
 }
 
 static void forget_changes(struct nft_elements *elements, bool all)
@@ -58,12 +59,14 @@ static void clear_in_all(struct nft_elements *elements, uint8_t bits)
 	forget_changes(elements, true);
 }
 
-void nft_elements_want(struct nft_elements *elements, const void *key, bool wanted)
+bool nft_elements_want(struct nft_elements *elements, const void *key, bool wanted)
 {
 	uint8_t state = nft_keys_get(&elements->keys, key);
 
-	if (((state & NFT_KEY_WANTED) != 0) != wanted)
-		change_key(elements, key, state ^ NFT_KEY_WANTED);
+	if (((state & NFT_KEY_WANTED) != 0) == wanted)
+		return false;
+	change_key(elements, key, state ^ NFT_KEY_WANTED);
+	return true;
 }
 
 void nft_elements_want_none(struct nft_elements *elements)
@@ -92,7 +95,7 @@ void nft_elements_note_empty(struct nft_elements *elements, bool keep)
 {
 	if (keep)
 		nft_keys_map(&elements->keys, want_present, NULL);
-	clear_in_all(elements, NFT_KEY_PRESENT);
+	clear_in_all(elements, NFT_KEY_PRESENT | NFT_KEY_MARKED);
 }
 
 /* ---- reading */
@@ -139,7 +142,7 @@ struct reading {
 
 static void report_key(const struct reading *reading, const uint8_t *key, bool added)
 {
-	const struct nft_set_kind *set = &nft_sets[reading->elements->set];
+	const struct nft_set_kind *set = reading->elements->set;
 	char name[KEY_TEXT_MAX] = "*", fact[KEY_TEXT_MAX + 96];
 
 	if (key)
@@ -173,7 +176,7 @@ static uint8_t judge_key(void *arg, const uint8_t *key, uint8_t state)
 	bool was = state & NFT_KEY_PRESENT, is = state & NFT_KEY_MARKED;
 	bool wanted = state & NFT_KEY_WANTED;
 
-	if (is && nft_sets[reading->elements->set].extra == NFT_EXTRA_ADOPTED)
+	if (is && reading->elements->set->extra == NFT_EXTRA_ADOPTED)
 		wanted = true;
 	if (was != is && is != wanted)
 		report_key(reading, key, is);
@@ -229,18 +232,18 @@ static uint8_t put_key(void *arg, const uint8_t *key, uint8_t state)
 	return state | NFT_KEY_MARKED;
 }
 
-void nft_elements_put(struct nft_elements *elements, struct netlink_batch *batch, bool keep)
+void nft_elements_put_new(struct nft_elements *elements, struct netlink_batch *batch)
 {
-	struct nft_list added = { .batch = batch,
-				  .what = NFT_MSG_NEWSETELEM,
-				  .set = elements->set };
-	struct nft_list removed = { .batch = batch,
-				    .what = NFT_MSG_DELSETELEM,
-				    .set = elements->set };
+	struct nft_list list = { .batch = batch, .what = NFT_MSG_NEWSETELEM, .set = elements->set };
 
-	map_changed(elements, put_key, &added);
-	if (!keep)
-		map_changed(elements, put_key, &removed);
+	map_changed(elements, put_key, &list);
+}
+
+void nft_elements_put_removals(struct nft_elements *elements, struct netlink_batch *batch)
+{
+	struct nft_list list = { .batch = batch, .what = NFT_MSG_DELSETELEM, .set = elements->set };
+
+	map_changed(elements, put_key, &list);
 }
 
 static uint8_t settle_key(void *arg, const uint8_t *key, uint8_t state)

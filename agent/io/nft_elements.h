@@ -2,14 +2,14 @@
 #pragma once
 /*
  * The elements of one set of table inet weft: which are wanted, which the kernel has, and which
- * have changed since the last transaction. Only nft.c uses this.
+ * have changed since the last transaction. Only nft.c and nft_filter.c use this.
  */
 #include "io/netlink.h"
 #include "io/nft_keys.h"
-#include "io/nft_rules.h"
+#include "io/nft_shape.h"
 
 struct nft_elements {
-	enum nft_set set;
+	const struct nft_set_kind *set; /* borrowed */
 	struct nft_keys keys;
 	/* The keys that may need a message. `all`: too many to list. */
 	size_t n_changed, cap_changed;
@@ -17,10 +17,11 @@ struct nft_elements {
 	bool all;
 };
 
-void nft_elements_init(struct nft_elements *elements, enum nft_set set);
+void nft_elements_init(struct nft_elements *elements, const struct nft_set_kind *set);
 void nft_elements_done(struct nft_elements *elements);
 
-void nft_elements_want(struct nft_elements *elements, const void *key, bool wanted);
+/* Returns true if the want has changed. */
+bool nft_elements_want(struct nft_elements *elements, const void *key, bool wanted);
 void nft_elements_want_none(struct nft_elements *elements);
 /* Makes the next transaction look at each key, also at those that were kept. */
 void nft_elements_review(struct nft_elements *elements);
@@ -36,6 +37,7 @@ typedef void (*nft_elements_report)(void *arg, const char *fact, const char *dec
 int nft_elements_read(struct nft_elements *elements, struct netlink *nl, nft_elements_report report,
 		      void *arg, struct err *err);
 
-/* Adds the changes to a transaction; with `keep`, no removals. Settle after its end. */
-void nft_elements_put(struct nft_elements *elements, struct netlink_batch *batch, bool keep);
+/* These add the changes to a transaction. Settle after its end. */
+void nft_elements_put_new(struct nft_elements *elements, struct netlink_batch *batch);
+void nft_elements_put_removals(struct nft_elements *elements, struct netlink_batch *batch);
 void nft_elements_settle(struct nft_elements *elements, bool committed);

@@ -2,6 +2,7 @@
 #include "io/nft_expr.h"
 
 #include <netinet/in.h> /* before the kernel's own */
+#include <libmnl/libmnl.h>
 #include <libnftnl/udata.h>
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_conntrack_common.h>
@@ -9,6 +10,10 @@
 #include <linux/netfilter/nf_tables.h>
 #include <stdlib.h>
 #include <string.h>
+
+#include "base/siphash.h"
+
+enum { LOGS_PER_SECOND = 10, LOGS_AT_ONCE = 50, LOGGED_BYTES = 128 };
 
 /* ---- expressions */
 
@@ -45,6 +50,7 @@ static const struct {
 	{ "masq", NFT_PART_NAT },
 	{ "nat", NFT_PART_NAT },
 	{ "fib", NFT_PART_FIB },
+	{ "log", NFT_PART_LOG },
 };
 
 static int check_expression(struct nftnl_expr *expr, void *arg)
@@ -61,6 +67,40 @@ static int check_expression(struct nftnl_expr *expr, void *arg)
 bool nft_parts_suffice(struct nftnl_rule *rule, const bool lacks[NFT_PARTS])
 {
 	return nftnl_expr_foreach(rule, check_expression, &lacks) == 0;
+}
+
+static int hash_expressions(const struct nlattr *attr, void *arg)
+{
+	struct siphash *hash = arg;
+
+	if (mnl_attr_get_type(attr) == NFTA_RULE_EXPRESSIONS)
+		siphash_update(hash, mnl_attr_get_payload(attr), mnl_attr_get_payload_len(attr));
+	return MNL_CB_OK;
+}
+
+static uint32_t hash_rule(struct nftnl_rule *rule)
+{
+	static const uint8_t key[16] = "weft nft rules 1";
+	uint8_t buffer[4096] = { 0 }; /* the longest rule takes an eighth */
+	struct nlmsghdr *message = mnl_nlmsg_put_header(buffer);
+	struct siphash hash;
+
+	nftnl_rule_nlmsg_build_payload(message, rule);
+	siphash_init(&hash, key);
+	mnl_attr_parse(message, 0, hash_expressions, &hash);
+	return (uint32_t)siphash_final(&hash);
+}
+
+void nft_offer_rule(struct nftnl_rule *rule, const char *words, const bool lacks[NFT_PARTS],
+		    nft_rule_visit visit, void *arg)
+{
+	char comment[NFT_COMMENT_MAX + 1];
+
+	if (!nft_parts_suffice(rule, lacks))
+		return;
+	snprintf(comment, sizeof(comment), "%s [%08x]", words, hash_rule(rule));
+	nft_set_comment(rule, comment);
+	visit(arg, nftnl_rule_get_str(rule, NFTNL_RULE_CHAIN), comment, rule);
 }
 
 struct nftnl_expr *nft_add_expr(struct nftnl_rule *rule, const char *name)
@@ -131,6 +171,29 @@ void nft_verdict(struct nftnl_rule *rule, int code, const char *chain)
 	nftnl_expr_set_u32(expr, NFTNL_EXPR_IMM_VERDICT, (uint32_t)code);
 	if (chain)
 		nftnl_expr_set_str(expr, NFTNL_EXPR_IMM_CHAIN, chain);
+}
+
+void nft_count(struct nftnl_rule *rule, const char *counter)
+{
+	struct nftnl_expr *expr = nft_add_expr(rule, "objref");
+
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_OBJREF_IMM_TYPE, NFT_OBJECT_COUNTER);
+	nftnl_expr_set_str(expr, NFTNL_EXPR_OBJREF_IMM_NAME, counter);
+}
+
+void nft_log(struct nftnl_rule *rule, const char *prefix)
+{
+	struct nftnl_expr *expr = nft_add_expr(rule, "limit");
+
+	nftnl_expr_set_u64(expr, NFTNL_EXPR_LIMIT_RATE, LOGS_PER_SECOND);
+	nftnl_expr_set_u64(expr, NFTNL_EXPR_LIMIT_UNIT, 1);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_LIMIT_BURST, LOGS_AT_ONCE);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_LIMIT_TYPE, NFT_LIMIT_PKTS);
+	expr = nft_add_expr(rule, "log");
+	nftnl_expr_set_str(expr, NFTNL_EXPR_LOG_PREFIX, prefix);
+	nftnl_expr_set_u16(expr, NFTNL_EXPR_LOG_GROUP, NFT_LOG_GROUP);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_LOG_SNAPLEN, LOGGED_BYTES);
+	nftnl_expr_set_u16(expr, NFTNL_EXPR_LOG_QTHRESHOLD, 1); /* else it waits for a second */
 }
 
 /* ---- matches */
@@ -215,6 +278,11 @@ void nft_match_translated(struct nftnl_rule *rule, uint32_t op, uint32_t bits)
 void nft_match_established(struct nftnl_rule *rule)
 {
 	match_ct_bits(rule, NFT_CT_STATE, NFT_CMP_NEQ, NF_CT_STATE_BIT(IP_CT_ESTABLISHED));
+}
+
+void nft_match_related(struct nftnl_rule *rule)
+{
+	match_ct_bits(rule, NFT_CT_STATE, NFT_CMP_NEQ, NF_CT_STATE_BIT(IP_CT_RELATED));
 }
 
 void nft_match_direction(struct nftnl_rule *rule, uint8_t direction)

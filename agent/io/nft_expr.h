@@ -13,14 +13,30 @@
 enum { IP6_SADDR = 8, IP6_DADDR = 24 };
 enum { IP_SADDR = 12, IP_DADDR = 16, DPORT = 2, TCP_FLAGS = 13 }; /* DPORT: TCP's and UDP's */
 
-enum { ETHER_SADDR = 6 };
+enum { ETHER_SADDR = 6, SPORT = 0 };
+enum { NFT_COMMENT_MAX = 127 }; /* as nft itself has it */
+enum { NFT_LOG_GROUP = 6785 };
 
 /* Parts that a kernel may lack. A rule that uses a missing part is left out. */
-enum nft_part { NFT_PART_FLOWTABLE, NFT_PART_CONNTRACK, NFT_PART_NAT, NFT_PART_FIB, NFT_PARTS };
+enum nft_part {
+	NFT_PART_FLOWTABLE,
+	NFT_PART_CONNTRACK,
+	NFT_PART_NAT,
+	NFT_PART_FIB,
+	NFT_PART_LOG,
+	NFT_PARTS
+};
 
 /* The caller frees it with nftnl_rule_free(). */
 struct nftnl_rule *nft_new_rule(uint8_t family, const char *table, const char *chain);
 void nft_set_comment(struct nftnl_rule *rule, const char *comment);
+/* The visitor borrows the rule, which is complete with its comment. */
+typedef void (*nft_rule_visit)(void *arg, const char *chain, const char *comment,
+			       const struct nftnl_rule *rule);
+/* Visits the rule unless it needs a missing part. Its comment is the words and a hash of its
+ * expressions. */
+void nft_offer_rule(struct nftnl_rule *rule, const char *words, const bool lacks[NFT_PARTS],
+		    nft_rule_visit visit, void *arg);
 /* Does the rule do without the missing parts? */
 bool nft_parts_suffice(struct nftnl_rule *rule, const bool lacks[NFT_PARTS]);
 
@@ -34,6 +50,9 @@ void nft_compare(struct nftnl_rule *rule, uint32_t op, const void *data, uint32_
 void nft_mask(struct nftnl_rule *rule, const void *bits, uint32_t len);
 void nft_look_up(struct nftnl_rule *rule, const char *set, bool inverted);
 void nft_verdict(struct nftnl_rule *rule, int code, const char *chain);
+void nft_count(struct nftnl_rule *rule, const char *counter);
+/* Sends the packet's head to NFT_LOG_GROUP. Beyond a rate the rule ends here instead. */
+void nft_log(struct nftnl_rule *rule, const char *prefix);
 
 /* ---- matches */
 
@@ -54,6 +73,7 @@ void nft_match_icmp6(struct nftnl_rule *rule, uint8_t first, uint8_t last);
 /* Were addresses of the connection translated? NEQ: one of these; EQ: none of them. */
 void nft_match_translated(struct nftnl_rule *rule, uint32_t op, uint32_t bits);
 void nft_match_established(struct nftnl_rule *rule);
+void nft_match_related(struct nftnl_rule *rule);
 void nft_match_direction(struct nftnl_rule *rule, uint8_t direction);
 void nft_match_udp_dport(struct nftnl_rule *rule, uint16_t port);
 void nft_match_prefix(struct nftnl_rule *rule, uint32_t field, uint32_t op,

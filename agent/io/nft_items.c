@@ -55,10 +55,10 @@ void nft_items_add_object(struct nft_items *items, const char *name, uint32_t ty
 	add_item(items, NFT_ITEM_OBJECT, name, "type %u", type)->object_type = type;
 }
 
-void nft_items_add_set(struct nft_items *items, const struct nft_set_kind *set, uint32_t flags)
+void nft_items_add_set(struct nft_items *items, const struct nft_set_kind *set)
 {
 	add_item(items, NFT_ITEM_SET, set->name, "type %u of %u bytes, size %u, flags %u",
-		 set->key_type, set->key_len, set->size, flags);
+		 set->key_type, set->key_len, set->size, set->flags);
 }
 
 void nft_items_add_chain(struct nft_items *items, const struct nft_chain_kind *chain,
@@ -163,8 +163,8 @@ void nft_items_want(struct nft_items *items, const struct nft_settings *settings
 		nft_items_add_object(items, nft_counters[i], NFT_OBJECT_COUNTER);
 	for (const struct nft_set_kind *set = nft_sets; set < nft_sets + NFT_SETS; set++)
 		if (!set->wanted || set->wanted(settings))
-			nft_items_add_set(items, set, 0);
-	if (settings->flowtable && !settings->lacks[NFT_PART_FLOWTABLE])
+			nft_items_add_set(items, set);
+	if (nft_has_flowtable(settings))
 		nft_items_add_flowtable(items, NFT_FLOWTABLE, 0, NFT_FLOWTABLE_COUNTER);
 	nft_items_sort(items);
 }
@@ -291,16 +291,6 @@ static bool rules_stay(const struct change *change, const char *chain)
 	return !change->all_rules && chains_agree(change->have, change->want, chain);
 }
 
-static struct nlmsghdr *put_removal(struct netlink_batch *batch, uint16_t what, uint16_t name_attr,
-				    const char *name)
-{
-	struct nlmsghdr *message = nft_put_message(batch, what, 0, NFPROTO_INET, name);
-
-	mnl_attr_put_strz(message, NFTA_TABLE_NAME, NFT_TABLE);
-	mnl_attr_put_strz(message, name_attr, name);
-	return message;
-}
-
 /* Rules go first, because they hold what they name. */
 static void put_removals(struct change *change)
 {
@@ -315,7 +305,8 @@ static void put_removals(struct change *change)
 	for (size_t i = 0; i < n; i++)
 		if (items[i].kind == NFT_ITEM_CHAIN && items[i].place == 0 &&
 		    !rules_stay(change, items[i].name))
-			put_removal(change->batch, NFT_MSG_DELRULE, NFTA_RULE_CHAIN, items[i].name);
+			nft_put_removal(change->batch, NFT_MSG_DELRULE, NFTA_RULE_CHAIN,
+					items[i].name);
 	for (size_t i = 0; i < n; i++) {
 		enum nft_item_kind kind = items[i].kind;
 		struct nlmsghdr *message;
@@ -323,8 +314,8 @@ static void put_removals(struct change *change)
 		if (items[i].place != 0 || kind == NFT_ITEM_TABLE ||
 		    stays(change, kind, items[i].name))
 			continue;
-		message = put_removal(change->batch, kinds[kind].removal, kinds[kind].name_attr,
-				      items[i].name);
+		message = nft_put_removal(change->batch, kinds[kind].removal, kinds[kind].name_attr,
+					  items[i].name);
 		if (kind == NFT_ITEM_OBJECT)
 			attr_put_be32(message, NFTA_OBJ_TYPE, items[i].object_type);
 	}
@@ -360,7 +351,7 @@ void nft_items_put(struct netlink_batch *batch, const struct nft_items *have,
 					counts->bytes[i]);
 	for (enum nft_set set = 0; set < NFT_SETS; set++)
 		if (is_due(&change, NFT_ITEM_SET, nft_sets[set].name))
-			nft_put_set(batch, set);
+			nft_put_set(batch, &nft_sets[set]);
 	if (is_due(&change, NFT_ITEM_FLOWTABLE, NFT_FLOWTABLE))
 		nft_put_flowtable(batch);
 	for (const struct nft_chain_kind *chain = nft_chains; chain->name; chain++)

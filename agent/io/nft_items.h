@@ -42,7 +42,7 @@ struct nft_counts {
 /* Sort the list after the last of these. */
 void nft_items_add_table(struct nft_items *items, uint32_t flags);
 void nft_items_add_object(struct nft_items *items, const char *name, uint32_t type);
-void nft_items_add_set(struct nft_items *items, const struct nft_set_kind *set, uint32_t flags);
+void nft_items_add_set(struct nft_items *items, const struct nft_set_kind *set);
 void nft_items_add_chain(struct nft_items *items, const struct nft_chain_kind *chain,
 			 uint32_t policy);
 void nft_items_add_rule(struct nft_items *items, const char *chain, const char *comment);

@@ -6,7 +6,7 @@
  */
 #include <stdio.h> /* libnftnl needs it */
 
-#include "io/nft_rules.h"
+#include "io/nft_shape.h"
 
 /* Does this kernel end an offloaded flow when its route changes? */
 bool nft_offload_is_safe(void);

@@ -7,9 +7,9 @@
 #include "io/netlink.h"
 #include "io/nft_rules.h"
 
-/* Rehearses a rule that uses the part: the kernel loads its modules if it can, and keeps nothing.
- * False, too, if the kernel rejects the rule for another reason. */
-bool nft_part_is_missing(struct netlink *nl, enum nft_part part);
+/* Both return true if they have changed settings->lacks. */
+bool nft_parts_find_missing(struct netlink *nl, struct nft_settings *settings);
+bool nft_parts_find_new(struct netlink *nl, struct nft_settings *settings);
 
 /* One sentence about what does not work and what to do, or "". A flowtable is not missed. */
 void nft_parts_describe(const bool lacks[NFT_PARTS], char *text, size_t size);

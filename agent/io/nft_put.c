@@ -9,8 +9,9 @@
 #include <stdlib.h>
 
 #include "io/attr.h"
+#include "io/nft_names.h"
 
-enum { ELEMENTS_MAX = 1000 }; /* in one message: a list is an attribute, at most 64 KiB long */
+enum { LIST_BYTES = 60000 }; /* in one message: a list is an attribute, at most 64 KiB long */
 
 static struct nlmsghdr *fill_header(struct nlmsghdr *message, uint8_t family, uint16_t resource)
 {
@@ -84,6 +85,16 @@ static struct nlmsghdr *put_new(struct netlink_batch *batch, uint16_t what, cons
 	return nft_put_message(batch, what, NLM_F_CREATE | NLM_F_EXCL, NFPROTO_INET, name);
 }
 
+struct nlmsghdr *nft_put_removal(struct netlink_batch *batch, uint16_t what, uint16_t name_attr,
+				 const char *name)
+{
+	struct nlmsghdr *message = nft_put_message(batch, what, 0, NFPROTO_INET, name);
+
+	mnl_attr_put_strz(message, NFTA_TABLE_NAME, NFT_TABLE);
+	mnl_attr_put_strz(message, name_attr, name);
+	return message;
+}
+
 void nft_put_table(struct netlink_batch *batch, uint16_t what, uint16_t flags)
 {
 	mnl_attr_put_strz(nft_put_message(batch, what, flags, NFPROTO_INET, "the table"),
@@ -105,18 +116,19 @@ void nft_put_counter(struct netlink_batch *batch, const char *name, uint64_t pac
 	mnl_attr_nest_end(message, data);
 }
 
-void nft_put_set(struct netlink_batch *batch, enum nft_set which)
+void nft_put_set(struct netlink_batch *batch, const struct nft_set_kind *set)
 {
-	const struct nft_set_kind *set = &nft_sets[which];
 	struct nlmsghdr *message = put_new(batch, NFT_MSG_NEWSET, set->name);
 	struct nftnl_udata_buf *order = nftnl_udata_buf_alloc(NFT_USERDATA_MAXLEN);
 
 	mnl_attr_put_strz(message, NFTA_SET_TABLE, NFT_TABLE);
 	mnl_attr_put_strz(message, NFTA_SET_NAME, set->name);
-	attr_put_be32(message, NFTA_SET_FLAGS, 0);
+	attr_put_be32(message, NFTA_SET_FLAGS, set->flags);
 	attr_put_be32(message, NFTA_SET_KEY_TYPE, set->key_type);
 	attr_put_be32(message, NFTA_SET_KEY_LEN, set->key_len);
-	attr_put_be32(message, NFTA_SET_ID, (uint32_t)which + 1);
+	attr_put_be32(message, NFTA_SET_ID, (uint32_t)batch->n);
+	if (set->flags & NFT_SET_MAP)
+		attr_put_be32(message, NFTA_SET_DATA_TYPE, NFT_DATA_VERDICT);
 	if (set->size > 0) {
 		struct nlattr *limits = mnl_attr_nest_start(message, NFTA_SET_DESC);
 
@@ -172,12 +184,29 @@ void nft_put_rule(struct netlink_batch *batch, const struct nftnl_rule *rule, co
 	nftnl_rule_nlmsg_build_payload(message, (struct nftnl_rule *)(uintptr_t)rule);
 }
 
+static void put_verdict(struct nlmsghdr *message, const struct nft_set_kind *map, uint64_t chain)
+{
+	struct nlattr *data = mnl_attr_nest_start(message, NFTA_SET_ELEM_DATA);
+	struct nlattr *verdict = mnl_attr_nest_start(message, NFTA_DATA_VERDICT);
+	char name[NFT_NAME_SIZE];
+
+	attr_put_be32(message, NFTA_VERDICT_CODE,
+		      (uint32_t)(chain == NFT_CHAIN_OPEN ? NFT_RETURN : NFT_GOTO));
+	if (chain != NFT_CHAIN_OPEN)
+		mnl_attr_put_strz(message, NFTA_VERDICT_CHAIN,
+				  nft_name_text(name,
+						(struct nft_name){ nft_role_of_map(map), chain }));
+	mnl_attr_nest_end(message, verdict);
+	mnl_attr_nest_end(message, data);
+}
+
 void nft_put_element(struct nft_list *list, const uint8_t *key)
 {
-	const struct nft_set_kind *set = &nft_sets[list->set];
+	const struct nft_set_kind *set = list->set;
 	struct nlattr *element, *data;
+	uint64_t chain;
 
-	if (list->n++ % ELEMENTS_MAX == 0) {
+	if (!list->message || list->message->nlmsg_len > LIST_BYTES) {
 		list->message = nft_put_message(list->batch, list->what,
 						list->what == NFT_MSG_NEWSETELEM ? NLM_F_CREATE : 0,
 						NFPROTO_INET, set->name);
@@ -189,6 +218,12 @@ void nft_put_element(struct nft_list *list, const uint8_t *key)
 	data = mnl_attr_nest_start(list->message, NFTA_SET_ELEM_KEY);
 	mnl_attr_put(list->message, NFTA_DATA_VALUE, set->key_len, key);
 	mnl_attr_nest_end(list->message, data);
+	if ((set->flags & NFT_SET_INTERVAL) && key[set->key_len])
+		attr_put_be32(list->message, NFTA_SET_ELEM_FLAGS, NFT_SET_ELEM_INTERVAL_END);
+	if ((set->flags & NFT_SET_MAP) && list->what == NFT_MSG_NEWSETELEM) {
+		memcpy(&chain, key + set->key_len, sizeof(chain));
+		put_verdict(list->message, set, chain);
+	}
 	mnl_attr_nest_end(list->message, element);
 	mnl_attr_nest_end(list->message, list->nest);
 }

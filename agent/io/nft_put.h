@@ -7,7 +7,7 @@
 #include <linux/netfilter/nfnetlink.h>
 
 #include "io/netlink.h"
-#include "io/nft_rules.h"
+#include "io/nft_shape.h"
 
 #define NFT_TYPE(what) ((uint16_t)(NFNL_SUBSYS_NFTABLES << 8 | (what)))
 
@@ -24,10 +24,13 @@ int nft_rehearse(struct netlink_batch *batch, struct err *err);
 struct nlmsghdr *nft_put_message(struct netlink_batch *batch, uint16_t what, uint16_t flags,
 				 uint8_t family, const char *name);
 
+/* `name_attr` holds the object's name. */
+struct nlmsghdr *nft_put_removal(struct netlink_batch *batch, uint16_t what, uint16_t name_attr,
+				 const char *name);
 void nft_put_table(struct netlink_batch *batch, uint16_t what, uint16_t flags);
 void nft_put_counter(struct netlink_batch *batch, const char *name, uint64_t packets,
 		     uint64_t bytes);
-void nft_put_set(struct netlink_batch *batch, enum nft_set set);
+void nft_put_set(struct netlink_batch *batch, const struct nft_set_kind *set);
 void nft_put_chain(struct netlink_batch *batch, const struct nft_chain_kind *chain);
 /* Without devices. */
 void nft_put_flowtable(struct netlink_batch *batch);
@@ -38,10 +41,10 @@ void nft_put_rule(struct netlink_batch *batch, const struct nftnl_rule *rule, co
 struct nft_list {
 	struct netlink_batch *batch;
 	uint16_t what; /* NFT_MSG_NEWSETELEM or NFT_MSG_DELSETELEM */
-	enum nft_set set;
-	size_t n;
+	const struct nft_set_kind *set;
 	struct nlmsghdr *message;
 	struct nlattr *nest;
 };
 
+/* Takes the key as nft_names.h describes it. */
 void nft_put_element(struct nft_list *list, const uint8_t *key);

@@ -8,7 +8,10 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/vec.h"
 #include "io/attr.h"
+#include "io/nft.h"
+#include "io/nft_names.h"
 #include "io/nft_put.h"
 
 int nft_dump(struct netlink *nl, struct nlmsghdr *request, netlink_visit visit,
@@ -84,19 +87,18 @@ static void take_object(struct nft_items *items, const struct nlmsghdr *message)
 static void take_set(struct nft_items *items, const struct nlmsghdr *message)
 {
 	const struct nlattr *at[NFTA_SET_DESC + 1], *limits[NFTA_SET_DESC_SIZE + 1];
-	uint32_t flags;
 	char name[64];
 	struct nft_set_kind set = { .name = name };
 
 	attr_table(message, sizeof(struct nfgenmsg), at, NFTA_SET_DESC + 1);
 	attr_nested(at[NFTA_SET_DESC], limits, NFTA_SET_DESC_SIZE + 1);
 	attr_text(at[NFTA_SET_NAME], name, sizeof(name));
-	flags = attr_be32(at[NFTA_SET_FLAGS], 0);
+	set.flags = attr_be32(at[NFTA_SET_FLAGS], 0);
 	set.key_type = attr_be32(at[NFTA_SET_KEY_TYPE], 0);
 	set.key_len = attr_be32(at[NFTA_SET_KEY_LEN], 0);
 	set.size = attr_be32(limits[NFTA_SET_DESC_SIZE], 0);
-	if (!(flags & NFT_SET_ANONYMOUS)) /* which is part of a rule */
-		nft_items_add_set(items, &set, flags);
+	if (!(set.flags & NFT_SET_ANONYMOUS)) /* which is part of a rule */
+		nft_items_add_set(items, &set);
 }
 
 static void take_chain(struct nft_items *items, const struct nlmsghdr *message)
@@ -206,63 +208,155 @@ int nft_read_items(struct netlink *nl, struct nft_items *items, struct err *err)
 /* ---- elements and counters */
 
 struct reading_set {
-	size_t key_len;
+	const struct nft_set_kind *set;
 	nft_key_visit visit;
 	void *arg;
 };
 
+static uint64_t chain_of_verdict(const struct nft_set_kind *map, const struct nlattr *attr)
+{
+	const struct nlattr *data[NFTA_DATA_VERDICT + 1], *verdict[NFTA_VERDICT_CHAIN + 1];
+	struct nft_name name;
+	char text[64];
+	int32_t code;
+
+	attr_nested(attr, data, NFTA_DATA_VERDICT + 1);
+	attr_nested(data[NFTA_DATA_VERDICT], verdict, NFTA_VERDICT_CHAIN + 1);
+	attr_text(verdict[NFTA_VERDICT_CHAIN], text, sizeof(text));
+	code = (int32_t)attr_be32(verdict[NFTA_VERDICT_CODE], 0);
+	if (code == NFT_GOTO && nft_name_parse(text, &name) && name.role == nft_role_of_map(map))
+		return name.id;
+	return code == NFT_RETURN ? NFT_CHAIN_OPEN : NFT_CHAIN_NONE;
+}
+
+static void take_element(const struct reading_set *reading, const struct nlattr *item)
+{
+	const struct nlattr *element[NFTA_SET_ELEM_FLAGS + 1], *key[NFTA_DATA_VALUE + 1];
+	const struct nft_set_kind *set = reading->set;
+	uint8_t value[NFT_KEY_MAX];
+	uint64_t chain;
+
+	attr_nested(item, element, NFTA_SET_ELEM_FLAGS + 1);
+	attr_nested(element[NFTA_SET_ELEM_KEY], key, NFTA_DATA_VALUE + 1);
+	if (set->flags & NFT_SET_INTERVAL)
+		value[set->key_len] = attr_be32(element[NFTA_SET_ELEM_FLAGS], 0) &
+				      NFT_SET_ELEM_INTERVAL_END;
+	if (set->flags & NFT_SET_MAP) {
+		chain = chain_of_verdict(set, element[NFTA_SET_ELEM_DATA]);
+		memcpy(value + set->key_len, &chain, sizeof(chain));
+	}
+	reading->visit(reading->arg,
+		       attr_copy(key[NFTA_DATA_VALUE], value, set->key_len) ? value : NULL);
+}
+
 static void take_elements(void *arg, const struct nlmsghdr *message)
 {
-	struct reading_set *reading = arg;
 	const struct nlattr *at[NFTA_SET_ELEM_LIST_ELEMENTS + 1], *item = NULL;
-	const struct nlattr *element[NFTA_SET_ELEM_KEY + 1], *key[NFTA_DATA_VALUE + 1];
 
 	attr_table(message, sizeof(struct nfgenmsg), at, NFTA_SET_ELEM_LIST_ELEMENTS + 1);
 	if (!at[NFTA_SET_ELEM_LIST_ELEMENTS])
 		return;
-	while ((item = attr_next(at[NFTA_SET_ELEM_LIST_ELEMENTS], item)) != NULL) {
-		uint8_t value[NFT_KEY_MAX];
-
-		attr_nested(item, element, NFTA_SET_ELEM_KEY + 1);
-		attr_nested(element[NFTA_SET_ELEM_KEY], key, NFTA_DATA_VALUE + 1);
-		reading->visit(reading->arg,
-			       attr_copy(key[NFTA_DATA_VALUE], value, reading->key_len) ? value
-											: NULL);
-	}
+	while ((item = attr_next(at[NFTA_SET_ELEM_LIST_ELEMENTS], item)) != NULL)
+		take_element(arg, item);
 }
 
-int nft_read_elements(struct netlink *nl, enum nft_set set, nft_key_visit visit, void *arg,
-		      struct err *err)
+int nft_read_elements(struct netlink *nl, const struct nft_set_kind *set, nft_key_visit visit,
+		      void *arg, struct err *err)
 {
-	struct reading_set reading = { nft_sets[set].key_len, visit, arg };
+	struct reading_set reading = { set, visit, arg };
 	char buffer[128];
 	struct nlmsghdr *request = request_ours(buffer, NFT_MSG_GETSETELEM);
 
-	mnl_attr_put_strz(request, NFTA_SET_ELEM_LIST_SET, nft_sets[set].name);
+	mnl_attr_put_strz(request, NFTA_SET_ELEM_LIST_SET, set->name);
 	return nft_dump(nl, request, take_elements, NULL, &reading, err);
+}
+
+struct counter {
+	char name[64];
+	uint64_t packets, bytes;
+};
+
+static bool read_counter(const struct nlmsghdr *message, struct counter *ret)
+{
+	const struct nlattr *at[NFTA_OBJ_DATA + 1], *data[NFTA_COUNTER_PACKETS + 1];
+
+	attr_table(message, sizeof(struct nfgenmsg), at, NFTA_OBJ_DATA + 1);
+	attr_nested(at[NFTA_OBJ_DATA], data, NFTA_COUNTER_PACKETS + 1);
+	attr_text(at[NFTA_OBJ_NAME], ret->name, sizeof(ret->name));
+	ret->packets = attr_be64(data[NFTA_COUNTER_PACKETS], 0);
+	ret->bytes = attr_be64(data[NFTA_COUNTER_BYTES], 0);
+	return nft_is_ours(message) && attr_be32(at[NFTA_OBJ_TYPE], 0) == NFT_OBJECT_COUNTER;
 }
 
 static void take_counter(void *arg, const struct nlmsghdr *message)
 {
-	const struct nlattr *at[NFTA_OBJ_DATA + 1], *data[NFTA_COUNTER_PACKETS + 1];
 	struct nft_counts *counts = arg;
-	char name[64];
+	struct counter counter;
 
-	attr_table(message, sizeof(struct nfgenmsg), at, NFTA_OBJ_DATA + 1);
-	if (!nft_is_ours(message) || attr_be32(at[NFTA_OBJ_TYPE], 0) != NFT_OBJECT_COUNTER)
+	if (!read_counter(message, &counter))
 		return;
-	attr_nested(at[NFTA_OBJ_DATA], data, NFTA_COUNTER_PACKETS + 1);
-	attr_text(at[NFTA_OBJ_NAME], name, sizeof(name));
 	for (size_t i = 0; i < DROP_REASONS; i++)
-		if (strcmp(nft_counters[i], name) == 0) {
-			counts->packets[i] = attr_be64(data[NFTA_COUNTER_PACKETS], 0);
-			counts->bytes[i] = attr_be64(data[NFTA_COUNTER_BYTES], 0);
+		if (strcmp(nft_counters[i], counter.name) == 0) {
+			counts->packets[i] = counter.packets;
+			counts->bytes[i] = counter.bytes;
 		}
 }
 
-int nft_read_counters(struct netlink *nl, struct nft_counts *counts, struct err *err)
+int nft_read_counters(struct netlink *nl, bool among_many, struct nft_counts *counts,
+		      struct err *err)
 {
 	char buffer[128];
 
-	return nft_dump(nl, request_ours(buffer, NFT_MSG_GETOBJ), take_counter, NULL, counts, err);
+	if (!among_many)
+		return nft_dump(nl, request_ours(buffer, NFT_MSG_GETOBJ), take_counter, NULL,
+				counts, err);
+	for (size_t i = 0; i < DROP_REASONS; i++) {
+		struct nlmsghdr *request = request_ours(buffer, NFT_MSG_GETOBJ);
+		struct err refused = { 0 };
+		int result;
+
+		mnl_attr_put_strz(request, NFTA_OBJ_NAME, nft_counters[i]);
+		attr_put_be32(request, NFTA_OBJ_TYPE, NFT_OBJECT_COUNTER);
+		result = netlink_ask(nl, request, take_counter, counts, &refused);
+		if (result < 0 && result != -ENOENT)
+			return err_set(err, -result, "read nftables: %s", refused.text);
+	}
+	return 0;
+}
+
+struct tallies {
+	size_t n, cap;
+	struct nft_tally *items;
+};
+
+static void take_tally(void *arg, const struct nlmsghdr *message)
+{
+	struct tallies *tallies = arg;
+	struct counter counter;
+	struct nft_name name;
+
+	if (!read_counter(message, &counter) || !nft_name_parse(counter.name, &name) ||
+	    name.role < NFT_ROLE_ALLOWED)
+		return;
+	tallies->items =
+		vec_reserve(tallies->items, &tallies->cap, tallies->n + 1, sizeof(*tallies->items));
+	tallies->items[tallies->n++] = (struct nft_tally){ name.role == NFT_ROLE_REFUSED, name.id,
+							   counter.packets, counter.bytes };
+}
+
+static void forget_tallies(void *arg)
+{
+	((struct tallies *)arg)->n = 0;
+}
+
+int nft_read_tallies(struct netlink *nl, struct nft_tally **ret, size_t *ret_n, struct err *err)
+{
+	struct tallies tallies = { 0 };
+	char buffer[128];
+	int result = nft_dump(nl, request_ours(buffer, NFT_MSG_GETOBJ), take_tally, forget_tallies,
+			      &tallies, err);
+
+	*ret = tallies.items;
+	*ret_n = tallies.n;
+	return result;
 }

@@ -19,13 +19,17 @@ int nft_read_generation(struct netlink *nl, uint32_t *ret, struct err *err);
 int nft_read_items(struct netlink *nl, struct nft_items *items, struct err *err);
 
 /* May visit an element twice. key is NULL for one that has none of the set's length, such as `*`.
- * A missing set is empty. */
+ * A missing set is empty. Keys are as nft_names.h describes them. */
 typedef void (*nft_key_visit)(void *arg, const uint8_t *key);
-int nft_read_elements(struct netlink *nl, enum nft_set set, nft_key_visit visit, void *arg,
-		      struct err *err);
+int nft_read_elements(struct netlink *nl, const struct nft_set_kind *set, nft_key_visit visit,
+		      void *arg, struct err *err);
 
-/* Leaves the values of missing counters as they are. */
-int nft_read_counters(struct netlink *nl, struct nft_counts *counts, struct err *err);
+/* Leaves the values of missing counters as they are. `among_many`: asks for each by its name. */
+int nft_read_counters(struct netlink *nl, bool among_many, struct nft_counts *counts,
+		      struct err *err);
+/* The counters of policies and their chains. The caller frees the array. */
+struct nft_tally;
+int nft_read_tallies(struct netlink *nl, struct nft_tally **ret, size_t *ret_n, struct err *err);
 
 /* A rule's comment as nft stores it, or "". */
 void nft_read_comment(const struct nlattr *userdata, char *out, size_t size);

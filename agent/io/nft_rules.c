@@ -3,7 +3,6 @@
 
 #include <netinet/in.h> /* before the kernel's own */
 #include <netinet/icmp6.h>
-#include <libmnl/libmnl.h>
 #include <net/if_arp.h>
 #include <libnftnl/expr.h>
 #include <linux/netfilter.h>
@@ -11,122 +10,23 @@
 #include <linux/netfilter/nf_conntrack_tuple_common.h>
 #include <linux/netfilter/nf_nat.h>
 #include <linux/netfilter/nf_tables.h>
-#include <linux/netfilter_ipv4.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/siphash.h"
 #include "io/nft_expr.h"
+#include "io/nft_judge.h"
 #include "io/nft_offload.h"
 #include "weft/net.h"
 
 /* kube-proxy sets this bit, in all its modes, on packets that it will masquerade. */
 #define KUBE_PROXY_MARK 0x4000u
 
-void nft_settings_fill(struct nft_settings *settings, const struct forward *forward)
-{
-	memcpy(settings->tunnel, forward->tunnel.name, sizeof(settings->tunnel));
-	settings->port = forward->tunnel.port;
-	settings->peer_port = forward->port;
-	settings->local_ip = forward->tunnel.local_ip;
-	settings->node_ip = forward->node_ip;
-	settings->range = ip_prefix_from4(forward->range);
-	settings->range6 =
-		prefix48_is_none(forward->prefix6)
-			? (struct ip_prefix){ 0 }
-			: ip6_of_blocks(forward->prefix6, forward->range, forward->range);
-	settings->masquerade = forward->masquerade;
-	settings->masquerade_nodes = forward->masquerade_nodes;
-	settings->open_forward = forward->open_forward;
-	settings->peers_known = forward->peers_known;
-	settings->flowtable = forward->fast_path && nft_offload_is_safe();
-	settings->card = forward->accepts_direct ? forward->tunnel.dev_ifindex : 0;
-}
-
-static bool has_card(const struct nft_settings *settings)
-{
-	return settings->card != 0;
-}
-
-/* The kernel fills a set of fixed size without rehashing it again and again. It takes 256 KiB.
- * Each member may have an old address and a new one. */
-enum { MEMBERS_ROOM = 2 * MEMBERS_MAX };
-
-const struct nft_set_kind nft_sets[NFT_SETS] = {
-	[NFT_MEMBERS] = { "members", TYPE_IPADDR, 4, ORDER_NETWORK, NFT_EXTRA_WAITS, NULL,
-			  MEMBERS_ROOM },
-	[NFT_MEMBERS6] = { "members6", TYPE_IP6ADDR, 16, ORDER_NETWORK, NFT_EXTRA_WAITS, NULL },
-	[NFT_CARDS] = { "cards", TYPE_ETHER, 6, ORDER_NETWORK, NFT_EXTRA_WAITS, has_card },
-	[NFT_PODS] = { "pods", TYPE_IFNAME << TYPE_BITS | TYPE_IPADDR, 20, ORDER_MIXED,
-		       NFT_EXTRA_REMOVED, NULL },
-	[NFT_OPENED] = { "opened", TYPE_IFNAME, 16, ORDER_HOST, NFT_EXTRA_ADOPTED, NULL },
-	[NFT_PORTS] = { "ports", TYPE_PROTO << TYPE_BITS | TYPE_PORT, 8, ORDER_NETWORK,
-			NFT_EXTRA_REMOVED, NULL },
-};
-
-const char *const nft_counters[DROP_REASONS] = {
-	[DROP_SPOOFED] = "spoofed",
-	[DROP_FORGED] = "pod_from_outside",
-	[DROP_NOT_NODE] = "port_not_node",
-	[DROP_STRANGER] = "vxlan_not_member",
-	[DROP_LOOPBACK] = "loopback_from_outside",
-};
-
-static bool has_nat(const struct nft_settings *settings)
-{
-	return !settings->lacks[NFT_PART_NAT];
-}
-
-static bool has_direct_nat(const struct nft_settings *settings)
-{
-	return has_card(settings) && has_nat(settings);
-}
-
-static bool has_flowtable(const struct nft_settings *settings)
-{
-	return settings->flowtable && !settings->lacks[NFT_PART_FLOWTABLE];
-}
-
-/*
- * Priorities:
- *   raw (-300)     before conntrack and everybody's DNAT: what is dropped or untracked here costs
- *                  no entry, and a pod's source is looked at as the pod wrote it
- *   filter (0)     behind everybody's DNAT
- *   filter + 1000  behind everybody's verdict (firewalld has filter + 10)
- *   srcnat - 10    before kube-proxy
- *   srcnat + 10    after kube-proxy and whoever else has a reason of his own: the first to
- *                  decide about a connection's source wins
- *   srcnat + 20    when the source is decided
- *
- * A packet pays for each chain with a hook that it passes, and for each rule up to the first test
- * that fails. In instructions of Linux 6.12: a chain 220, a number 80, an address or conntrack's
- * status 160, a device's name 210, a set 300 to 600, the way back 630. So a rule begins with the
- * test that most packets fail, and rare packets go to a chain of their own.
- */
-const struct nft_chain_kind nft_chains[] = {
-	{ "from_pods", NULL, 0, 0, NULL },
-	{ "translated", NULL, 0, 0, NULL },
-	{ "input6", NULL, 0, 0, NULL },
-	{ "prerouting", "filter", NF_INET_PRE_ROUTING, NF_IP_PRI_RAW, NULL },
-	{ "arriving", "filter", NF_INET_PRE_ROUTING, NF_IP_PRI_FILTER, NULL },
-	{ "output", "filter", NF_INET_LOCAL_OUT, NF_IP_PRI_RAW, NULL },
-	{ "input", "filter", NF_INET_LOCAL_IN, NF_IP_PRI_FILTER, NULL },
-	{ "forward", "filter", NF_INET_FORWARD, NF_IP_PRI_FILTER + 1000, has_flowtable },
-	{ "direct", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC - 10, has_direct_nat },
-	{ "postrouting", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC + 10, has_nat },
-	{ "leaving", "filter", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC + 20, NULL },
-	{ 0 },
-};
-
 /* ---- parts of rules that name our own objects */
 
 static void drop_counted(struct nftnl_rule *rule, enum drop_reason reason)
 {
-	struct nftnl_expr *expr = nft_add_expr(rule, "objref");
-
-	nftnl_expr_set_u32(expr, NFTNL_EXPR_OBJREF_IMM_TYPE, NFT_OBJECT_COUNTER);
-	nftnl_expr_set_str(expr, NFTNL_EXPR_OBJREF_IMM_NAME, nft_counters[reason]);
+	nft_count(rule, nft_counters[reason]);
 	nft_verdict(rule, NF_DROP, NULL);
 }
 
@@ -369,7 +269,7 @@ static bool match_direct(struct nftnl_rule *rule, const struct nft_settings *set
 	nft_match_prefix(rule, IP_SADDR, NFT_CMP_EQ, settings->range);
 	nft_match_meta_u32(rule, NFT_META_IIF, settings->card);
 	nft_match_prefix(rule, IP_DADDR, NFT_CMP_EQ, settings->range);
-	return has_card(settings);
+	return nft_has_card(settings);
 }
 
 static bool accept_direct(struct nftnl_rule *rule, const struct nft_settings *settings)
@@ -418,7 +318,7 @@ static bool clamp_direct(struct nftnl_rule *rule, const struct nft_settings *set
 	nft_match_meta_u32(rule, NFT_META_OIF, settings->card);
 	nft_match_prefix(rule, IP_DADDR, NFT_CMP_EQ, settings->range);
 	nft_clamp_mss(rule);
-	return has_card(settings);
+	return nft_has_card(settings);
 }
 
 static bool leave_inside(struct nftnl_rule *rule, const struct nft_settings *settings)
@@ -538,30 +438,6 @@ static const struct {
 	{ "translated", "other nodes' Weft ports are closed to SNAT", drop_answered_in_our_name },
 };
 
-/* ---- the comment with the hash */
-
-static int hash_expressions(const struct nlattr *attr, void *arg)
-{
-	struct siphash *hash = arg;
-
-	if (mnl_attr_get_type(attr) == NFTA_RULE_EXPRESSIONS)
-		siphash_update(hash, mnl_attr_get_payload(attr), mnl_attr_get_payload_len(attr));
-	return MNL_CB_OK;
-}
-
-static uint32_t hash_rule(struct nftnl_rule *rule)
-{
-	static const uint8_t key[16] = "weft nft rules 1";
-	uint8_t buffer[4096] = { 0 }; /* the longest rule takes an eighth */
-	struct nlmsghdr *message = mnl_nlmsg_put_header(buffer);
-	struct siphash hash;
-
-	nftnl_rule_nlmsg_build_payload(message, rule);
-	siphash_init(&hash, key);
-	mnl_attr_parse(message, 0, hash_expressions, &hash);
-	return (uint32_t)siphash_final(&hash);
-}
-
 void nft_rules_each(const struct nft_settings *settings, nft_rule_visit visit, void *arg)
 {
 	struct nft_settings six = *settings;
@@ -569,18 +445,14 @@ void nft_rules_each(const struct nft_settings *settings, nft_rule_visit visit, v
 	six.range = settings->range6;
 	for (size_t i = 0; i < sizeof(rules) / sizeof(rules[0]); i++) {
 		struct nftnl_rule *rule;
-		char comment[NFT_COMMENT_MAX + 1];
 
 		if (rules[i].pods6 && six.range.len == 0)
 			continue;
 		rule = nft_new_rule(NFPROTO_INET, NFT_TABLE, rules[i].chain);
-		if (rules[i].build(rule, rules[i].pods6 ? &six : settings) &&
-		    nft_parts_suffice(rule, settings->lacks)) {
-			snprintf(comment, sizeof(comment), "%s [%08x]", rules[i].comment,
-				 hash_rule(rule));
-			nft_set_comment(rule, comment);
-			visit(arg, rules[i].chain, comment, rule);
-		}
+		if (rules[i].build(rule, rules[i].pods6 ? &six : settings))
+			nft_offer_rule(rule, rules[i].comment, settings->lacks, visit, arg);
 		nftnl_rule_free(rule);
 	}
+	if (settings->filtering)
+		nft_judge_each(settings, visit, arg);
 }

@@ -1,92 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * Defines the table except for the elements of its sets: chains, rules, sets and counters. Each
- * is a row of a table, and may depend on the settings. nft.c makes the kernel's table the same.
+ * Defines the rules of the table's fixed chains. Each is a row of a table, and may depend on the
+ * settings. nft.c makes the kernel's table the same.
  */
-#include "core/action.h"
-#include "core/event.h"
-#include "io/nft_expr.h"
+#include "io/nft_shape.h"
 
-#define NFT_TABLE     "weft"
-#define NFT_FLOWTABLE "fast"
-
-enum nft_set {
-	NFT_MEMBERS,  /* underlay addresses that may send VXLAN */
-	NFT_MEMBERS6, /* the same of IPv6 */
-	NFT_CARDS,    /* MACs that may send pods' packets without the tunnel */
-	NFT_PODS,     /* host end . address that it may send from */
-	NFT_OPENED,   /* devices whose forwarding we switched on */
-	NFT_PORTS,    /* protocol . port where agents and tunnels listen */
-	NFT_SETS
-};
-
-enum {
-	NFT_KEY_MAX = 32,
-	NFT_COMMENT_MAX = 127, /* as nft itself has it */
-};
-
-/* nft's numbers of types and of byte orders (its include/datatype.h); a concatenation has six bits
- * for the type of each part. */
-enum {
-	TYPE_IPADDR = 7,
-	TYPE_IP6ADDR = 8,
-	TYPE_ETHER = 9,
-	TYPE_PROTO = 12,
-	TYPE_PORT = 13,
-	TYPE_IFNAME = 41,
-	TYPE_BITS = 6,
-};
-enum { ORDER_MIXED, ORDER_HOST, ORDER_NETWORK };
-
-/* The settings that rows depend on. */
-struct nft_settings {
-	char tunnel[IFNAME_LEN_MAX + 1];
-	uint16_t port;                  /* VXLAN's; 0: not known yet */
-	uint16_t peer_port;             /* TCP */
-	struct ip local_ip;             /* the underlay's; none: not known yet */
-	uint32_t node_ip;               /* in the range; 0: not known */
-	struct ip_prefix range, range6; /* the second has length 0 without IPv6 */
-	bool masquerade, masquerade_nodes;
-	bool peers_known, open_forward;
-	uint32_t card;         /* index of the device with direct routes; 0: none */
-	bool flowtable;        /* make NFT_FLOWTABLE, without devices */
-	bool lacks[NFT_PARTS]; /* nft.c finds this out */
-};
-
-/* What happens to an element that the kernel has and nobody wants. */
-enum nft_extra {
-	NFT_EXTRA_REMOVED,
-	NFT_EXTRA_WAITS,   /* it stays until the peers are known */
-	NFT_EXTRA_ADOPTED, /* it is wanted from then on: the set is our memory across restarts */
-};
-
-struct nft_set_kind {
-	const char *name;
-	/* nft's own numbers, so that `nft list` can print it */
-	uint32_t key_type, key_len, key_order;
-	enum nft_extra extra;
-	bool (*wanted)(const struct nft_settings *settings); /* NULL: always */
-	uint32_t size; /* at most so many elements; 0: the kernel lets the set grow */
-};
-
-struct nft_chain_kind {
-	const char *name;
-	const char *type; /* NULL: only jumped to */
-	uint32_t hook;
-	int32_t priority;
-	/* NULL: always. The rules of an unwanted chain are left out. */
-	bool (*wanted)(const struct nft_settings *settings);
-};
-
-extern const struct nft_set_kind nft_sets[NFT_SETS];
-extern const struct nft_chain_kind nft_chains[]; /* ends with a row without a name */
-extern const char *const nft_counters[DROP_REASONS];
-
-/* Sets all but `lacks`. */
-void nft_settings_fill(struct nft_settings *settings, const struct forward *forward);
-
-/* Each rule in the order of its chain, complete with its comment. The visitor borrows it. */
-typedef void (*nft_rule_visit)(void *arg, const char *chain, const char *comment,
-			       const struct nftnl_rule *rule);
+/* Each rule in the order of its chain. */
 void nft_rules_each(const struct nft_settings *settings, nft_rule_visit visit, void *arg);

@@ -1,17 +1,295 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Holds the facts of network policy. */
+/*
+ * Holds who has which address: pods of this node, pods of others, and nodes. If several claim one
+ * address, they count in this order. Each change of a holder goes to the sets at once.
+ */
 #include "base/xalloc.h"
 #include "core/policy_state.h"
 
+struct remote_block {
+	uint32_t base;
+	size_t n_pods;
+	const struct held_kind *kinds[BLOCK_SIZE];
+};
+
 struct policies *policies_new(void)
 {
-	return xcalloc(1, sizeof(struct policies));
+	struct policies *policies = xcalloc(1, sizeof(*policies));
+
+	bitmap_init(&policies->known);
+	policies->too_many = true;
+	return policies;
 }
 
 void policies_free(struct policies *policies)
 {
 	if (!policies)
 		return;
+	for (size_t i = 0; i < policies->locals.n; i++) {
+		struct local *local = policies->locals.at[i];
+
+		chain_release(policies, local->chains[INGRESS]);
+		chain_release(policies, local->chains[EGRESS]);
+	}
+	free(policies->chains.at);
+	sets_done(policies);
+	sorted_free(&policies->locals);
+	free(policies->locals_by_ip.at);
+	sorted_free(&policies->remotes);
+	sorted_free(&policies->nodes);
+	for (size_t type = 0; type < OBJECT_TYPES; type++)
+		sorted_free(&policies->objects[type]);
 	kinds_done(policies);
+	bitmap_done(&policies->known);
+	free(policies->changes);
 	free(policies);
+}
+
+static size_t local_index(const struct policies *policies, const char *host_if)
+{
+	return SORTED_INDEX(&policies->locals, struct local, it,
+			    strcmp(it->pod.host_if, host_if) < 0);
+}
+
+static size_t local_index_by_ip(const struct policies *policies, uint32_t ip, const char *host_if)
+{
+	return SORTED_INDEX(&policies->locals_by_ip, struct local, it,
+			    it->pod.ip != ip ? it->pod.ip < ip
+					     : strcmp(it->pod.host_if, host_if) < 0);
+}
+
+static size_t remote_index(const struct policies *policies, uint32_t base)
+{
+	return SORTED_INDEX(&policies->remotes, struct remote_block, it, it->base < base);
+}
+
+static size_t node_index(const struct policies *policies, uint32_t ip)
+{
+	return SORTED_INDEX(&policies->nodes, struct node_address, it, it->ip < ip);
+}
+
+struct local *local_named(const struct policies *policies, const char *host_if)
+{
+	struct local *local = sorted_at(&policies->locals, local_index(policies, host_if));
+
+	return local && strcmp(local->pod.host_if, host_if) == 0 ? local : NULL;
+}
+
+struct local *local_at(const struct policies *policies, uint32_t ip)
+{
+	struct local *local =
+		sorted_at(&policies->locals_by_ip, local_index_by_ip(policies, ip, ""));
+
+	return local && local->pod.ip == ip ? local : NULL;
+}
+
+struct holder holder_at(const struct policies *policies, uint32_t ip)
+{
+	uint32_t offset = ip % BLOCK_SIZE, base = ip - offset;
+	const struct local *local = local_at(policies, ip);
+	const struct remote_block *block =
+		sorted_at(&policies->remotes, remote_index(policies, base));
+	const struct node_address *node = sorted_at(&policies->nodes, node_index(policies, ip));
+
+	if (local)
+		return (struct holder){ .kind = local->kind };
+	if (block && block->base == base && block->kinds[offset])
+		return (struct holder){ .kind = block->kinds[offset] };
+	return (struct holder){ .node = node && node->ip == ip ? node : NULL };
+}
+
+const struct kind *policies_kind_at(const struct policies *policies, uint32_t ip)
+{
+	const struct held_kind *kind = holder_at(policies, ip).kind;
+
+	return kind && !kind->unlabelled ? &kind->kind : NULL;
+}
+
+uint32_t policies_ip4(const struct policies *policies, const struct ip *ip)
+{
+	uint32_t end = ip_last4(ip);
+	struct ip twin = ip6_of(policies->prefix6, policies->range, end);
+
+	return ip->len == 4 || ip_eq(ip, &twin) ? end : 0;
+}
+
+/* The order of kinds is that of their places in memory: the sets sort what they read here. */
+static size_t resident_index(const struct space *space, const struct held_kind *kind, uint32_t ip)
+{
+	const struct resident *at = space->residents;
+
+	return VEC_LOWER_BOUND(space->n_residents, i,
+			       at[i].kind != kind ? (uintptr_t)at[i].kind < (uintptr_t)kind
+						  : at[i].ip < ip);
+}
+
+/* Call it after a change, while the former holder still exists. */
+static void hand_over_address(struct policies *policies, uint32_t ip, struct holder before)
+{
+	struct holder after = holder_at(policies, ip);
+
+	if (before.kind == after.kind && before.node == after.node)
+		return;
+	if (before.kind) {
+		struct space *space = kind_space(before.kind);
+		size_t i = resident_index(space, before.kind, ip);
+
+		vec_close_gap(space->residents, space->n_residents--, i, sizeof(struct resident));
+	}
+	if (after.kind) {
+		struct space *space = kind_space(after.kind);
+		size_t i = resident_index(space, after.kind, ip);
+
+		space->residents = vec_open_gap(space->residents, &space->cap_residents,
+						space->n_residents++, i, sizeof(struct resident));
+		space->residents[i] = (struct resident){ after.kind, ip };
+	}
+	sets_update(policies, ip, before, after);
+}
+
+void policies_set_range(struct policies *policies, struct prefix range, struct prefix48 prefix6)
+{
+	if (range.ip == policies->range.ip && range.len == policies->range.len &&
+	    prefix48_eq(prefix6, policies->prefix6))
+		return;
+	policies->range = range;
+	policies->prefix6 = prefix6;
+	sets_outdate(policies);
+}
+
+void policies_set_remote(struct policies *policies, uint32_t ip, const struct held_kind *kind)
+{
+	uint32_t offset = ip % BLOCK_SIZE, base = ip - offset;
+	size_t i = remote_index(policies, base);
+	struct remote_block *block = sorted_at(&policies->remotes, i);
+	struct holder before = holder_at(policies, ip);
+	const struct held_kind *old;
+
+	if (!block || block->base != base) {
+		if (!kind)
+			return;
+		block = xcalloc(1, sizeof(*block));
+		block->base = base;
+		sorted_insert(&policies->remotes, i, block);
+	}
+	old = block->kinds[offset];
+	block->kinds[offset] = kind_share(kind);
+	block->n_pods = block->n_pods + (kind != NULL) - (old != NULL);
+	hand_over_address(policies, ip, before);
+	kind_release(policies, old);
+	if (block->n_pods == 0) {
+		sorted_remove(&policies->remotes, i);
+		free(block);
+	}
+}
+
+static size_t block_number(uint32_t ip)
+{
+	return ip / BLOCK_SIZE % BLOCKS_MAX;
+}
+
+void policies_set_known(struct policies *policies, uint32_t block_base, bool known)
+{
+	size_t number = block_number(block_base);
+
+	if (bitmap_test(&policies->known, number) == known)
+		return;
+	(known ? bitmap_set : bitmap_clear)(&policies->known, number);
+	policies->outdated = true;
+}
+
+bool policies_know(const struct policies *policies, uint32_t ip)
+{
+	return !prefix_has(policies->range, ip) || bitmap_test(&policies->known, block_number(ip));
+}
+
+void policies_set_node(struct policies *policies, uint32_t ip, size_t n, const struct ip *outside)
+{
+	size_t i = node_index(policies, ip), size = n * sizeof(*outside);
+	struct node_address *old = sorted_at(&policies->nodes, i);
+	struct holder before = holder_at(policies, ip);
+
+	if (old && old->ip != ip)
+		old = NULL;
+	if (old && n > 0 && old->n == n && memcmp(old->outside, outside, size) == 0)
+		return;
+	if (old)
+		sorted_remove(&policies->nodes, i);
+	if (n > 0) {
+		struct node_address *node = xmalloc(sizeof(*node) + size);
+
+		node->ip = ip;
+		node->n = n;
+		memcpy(node->outside, outside, size);
+		sorted_insert(&policies->nodes, i, node);
+	}
+	hand_over_address(policies, ip, before);
+	free(old);
+}
+
+static struct local *add_local(struct policies *policies, const char *host_if, uint32_t ip)
+{
+	struct local *local = xcalloc(1, sizeof(*local));
+
+	assert(strlen(host_if) <= IFNAME_LEN_MAX);
+	memcpy(local->pod.host_if, host_if, strlen(host_if));
+	local->pod.ip = ip;
+	local->outdated = true;
+	sorted_insert(&policies->locals, local_index(policies, host_if), local);
+	sorted_insert(&policies->locals_by_ip, local_index_by_ip(policies, ip, host_if), local);
+	return local;
+}
+
+void policies_set_local(struct policies *policies, const struct local_pod *pod)
+{
+	const struct held_kind *old,
+		*kind = pod->kind ? kind_share(pod->kind) : kind_hold_unlabelled(policies, pod->ns);
+	struct local *local = local_named(policies, pod->host_if);
+	struct holder before;
+
+	if (local && local->pod.ip != pod->ip) {
+		policies_remove_local(policies, pod->host_if);
+		local = NULL;
+	}
+	before = holder_at(policies, pod->ip);
+	if (!local)
+		local = add_local(policies, pod->host_if, pod->ip);
+	if (local->pod.held != pod->held)
+		filter_note_pod(policies, local);
+	old = local->kind;
+	local->outdated |= old != kind || local->open != pod->open;
+	policies->outdated |= local->outdated;
+	local->kind = kind;
+	local->open = pod->open;
+	local->pod.held = pod->held;
+	hand_over_address(policies, pod->ip, before);
+	kind_release(policies, old);
+}
+
+void policies_remove_local(struct policies *policies, const char *host_if)
+{
+	struct local *local = local_named(policies, host_if);
+	struct holder before;
+
+	if (!local)
+		return;
+	before = holder_at(policies, local->pod.ip);
+	sorted_remove(&policies->locals, local_index(policies, host_if));
+	sorted_remove(&policies->locals_by_ip, local_index_by_ip(policies, local->pod.ip, host_if));
+	filter_note_pod(policies, local);
+	chain_release(policies, local->chains[INGRESS]);
+	chain_release(policies, local->chains[EGRESS]);
+	hand_over_address(policies, local->pod.ip, before);
+	kind_release(policies, local->kind);
+	free(local);
+}
+
+void locals_outdate(struct policies *policies, const struct space *space)
+{
+	for (size_t i = 0; i < policies->locals.n; i++) {
+		struct local *local = policies->locals.at[i];
+
+		if (!space || !local->kind || kind_space(local->kind) == space)
+			local->outdated = policies->outdated = true;
+	}
 }

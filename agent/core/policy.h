@@ -23,6 +23,7 @@ struct held_kind {
 	struct kind_id id;
 	struct bytes bytes; /* as they travel and are stored: one kind has one form */
 	struct kind kind;
+	bool unlabelled; /* only its namespace is known */
 };
 
 /* Empty: it would be larger than KIND_BYTES_MAX. */
@@ -31,11 +32,14 @@ struct bytes kind_pack(const struct kind *kind, struct arena *arena);
 const struct held_kind *kind_hold(struct policies *policies, struct bytes bytes);
 /* Takes a reference. NULL: nobody holds it. */
 const struct held_kind *kind_hold_id(struct policies *policies, const struct kind_id *id);
+/* Takes a reference to the kind of a pod whose labels are not known. NULL: `ns` is no name. */
+const struct held_kind *kind_hold_unlabelled(struct policies *policies, const char *ns);
 void kind_release(struct policies *policies, const struct held_kind *kind); /* or NULL */
 
 /* ---- facts. Everything is copied; a kind gets a reference of its own. */
 
-/* Adds, replaces or removes a namespace or a policy. False: there are too many. */
+/* Adds, replaces or removes a namespace or a policy. False: there are too many. A policy for which
+ * there is no room leaves a stub that isolates its namespace (policy.md 2.1). */
 bool policies_put(struct policies *policies, const struct object *object);
 const struct object *policies_find(const struct policies *policies, enum object_type type,
 				   const char *ns, const char *name);
@@ -45,6 +49,8 @@ size_t policies_count(const struct policies *policies, enum object_type type);
 /* As in struct filter_rule. */
 uint64_t policy_id(const struct object *policy);
 
+/* True: each namespace has an object, so the labels of one without are not known yet. */
+void policies_expect_namespaces(struct policies *policies, bool expected);
 void policies_set_range(struct policies *policies, struct prefix range, struct prefix48 prefix6);
 /* Another node's pod. NULL: there is none, or its labels are not known. */
 void policies_set_remote(struct policies *policies, uint32_t ip, const struct held_kind *kind);
@@ -67,7 +73,13 @@ void policies_remove_local(struct policies *policies, const char *host_if);
 
 /* ---- results */
 
-bool policies_changed(const struct policies *policies); /* the filter, since it was last lent */
+/* Of the pod at this address, on any node; or NULL. */
+const struct kind *policies_kind_at(const struct policies *policies, uint32_t ip);
+/* One sentence if the filter that was last lent allows less than the policies say, because they are
+ * beyond a bound (policy.md 2.1); or NULL. */
+const char *policies_excess(const struct policies *policies, struct arena *arena);
+
+bool policies_changed(const struct policies *policies); /* perhaps, since the last lending */
 void policies_lend(struct policies *policies, struct arena *arena, struct filter *ret);
 /* The policies that isolate the pods of this chain, in the arena; 0 for an unknown chain. */
 size_t policies_of_chain(const struct policies *policies, uint64_t chain, struct arena *arena,
@@ -89,6 +101,7 @@ struct ruling {
 	size_t rule;             /* its index there */
 	size_t n_isolating;
 	const struct object *const *isolating;
+	const struct object *excess; /* one of these is beyond the bounds, and allows nothing */
 };
 
 struct judgement {

@@ -5,12 +5,11 @@
  *
  *	namespace, be16 n, n * (key, value) by key, be16 m, m * (name, protocol, be16 number)
  */
-#include <sodium/crypto_generichash.h>
-
 #include "base/text.h"
-#include "base/vec.h"
 #include "base/xalloc.h"
 #include "core/policy_state.h"
+
+enum { UNLABELLED = 0xffff }; /* as n; nothing follows */
 
 /* One allocation: behind it are the labels, the ports, and the bytes into which both point. */
 struct stored_kind {
@@ -30,12 +29,16 @@ void sorted_remove(struct sorted *sorted, size_t i)
 	vec_close_gap(sorted->at, sorted->n--, i, sizeof(void *));
 }
 
+void sorted_free(struct sorted *sorted)
+{
+	for (size_t i = 0; i < sorted->n; i++)
+		free(sorted->at[i]);
+	free(sorted->at);
+}
+
 static size_t space_index(const struct policies *policies, const char *name)
 {
-	const struct sorted *spaces = &policies->spaces;
-
-	return VEC_LOWER_BOUND(spaces->n, i,
-			       strcmp(((struct space *)spaces->at[i])->name, name) < 0);
+	return SORTED_INDEX(&policies->spaces, struct space, it, strcmp(it->name, name) < 0);
 }
 
 struct space *space_hold(struct policies *policies, const char *name)
@@ -118,14 +121,18 @@ static const char *read_text(struct reader *r, size_t min, size_t max)
 
 /* Without arrays it only checks and counts. */
 static bool read_kind(struct bytes bytes, struct label *labels, struct named_port *ports,
-		      struct kind *ret)
+		      struct held_kind *held)
 {
+	struct kind *ret = &held->kind;
 	struct reader r = reader_of(bytes);
 	const char *last = "";
 
 	*ret = (struct kind){ .labels.items = labels, .ports = ports };
 	ret->ns = read_text(&r, 1, NAMESPACE_LEN_MAX);
 	ret->labels.n = reader_be16(&r);
+	held->unlabelled = ret->labels.n == UNLABELLED;
+	if (held->unlabelled)
+		ret->labels.n = 0;
 	for (size_t i = 0; i < ret->labels.n && !r.broken; i++) {
 		struct label label = { .key = read_text(&r, 1, KIND_BYTES_MAX) };
 
@@ -135,7 +142,7 @@ static bool read_kind(struct bytes bytes, struct label *labels, struct named_por
 		if (labels)
 			labels[i] = label;
 	}
-	ret->n_ports = reader_be16(&r);
+	ret->n_ports = held->unlabelled ? 0 : reader_be16(&r);
 	for (size_t i = 0; i < ret->n_ports && !r.broken; i++) {
 		struct named_port port = { .name = read_text(&r, 1, PORT_NAME_MAX) };
 
@@ -154,10 +161,8 @@ static struct stored_kind *stored_kind_of(const struct held_kind *kind)
 
 static size_t kind_index(const struct policies *policies, const struct kind_id *id)
 {
-	const struct sorted *kinds = &policies->kinds;
-
-	return VEC_LOWER_BOUND(
-		kinds->n, i, memcmp(&((struct held_kind *)kinds->at[i])->id, id, sizeof(*id)) < 0);
+	return SORTED_INDEX(&policies->kinds, struct held_kind, it,
+			    memcmp(&it->id, id, sizeof(*id)) < 0);
 }
 
 const struct held_kind *kind_share(const struct held_kind *kind)
@@ -180,27 +185,37 @@ const struct held_kind *kind_hold(struct policies *policies, struct bytes bytes)
 	struct stored_kind *stored;
 	struct named_port *ports;
 	struct label *labels;
+	struct held_kind read;
 	struct kind_id id;
-	struct kind kind;
 	uint8_t *copy;
 
-	if (bytes.len > KIND_BYTES_MAX || !read_kind(bytes, NULL, NULL, &kind))
+	if (bytes.len > KIND_BYTES_MAX || !read_kind(bytes, NULL, NULL, &read))
 		return NULL;
 	(void)crypto_generichash(id.b, sizeof(id.b), bytes.data, bytes.len, NULL, 0);
 	known = kind_hold_id(policies, &id);
 	if (known)
 		return known;
-	stored = xmalloc(sizeof(*stored) + kind.labels.n * sizeof(*labels) +
-			 kind.n_ports * sizeof(*ports) + bytes.len);
+	stored = xmalloc(sizeof(*stored) + read.kind.labels.n * sizeof(*labels) +
+			 read.kind.n_ports * sizeof(*ports) + bytes.len);
 	labels = (void *)(stored + 1);
-	ports = (void *)(labels + kind.labels.n);
-	copy = memcpy(ports + kind.n_ports, bytes.data, bytes.len);
+	ports = (void *)(labels + read.kind.labels.n);
+	copy = memcpy(ports + read.kind.n_ports, bytes.data, bytes.len);
 	*stored = (struct stored_kind){ .held = { .id = id, .bytes = { copy, bytes.len } },
-					.space = space_hold(policies, kind.ns),
+					.space = space_hold(policies, read.kind.ns),
 					.refs = 1 };
-	(void)read_kind(stored->held.bytes, labels, ports, &stored->held.kind);
+	(void)read_kind(stored->held.bytes, labels, ports, &stored->held);
 	sorted_insert(&policies->kinds, kind_index(policies, &id), stored);
 	return &stored->held;
+}
+
+const struct held_kind *kind_hold_unlabelled(struct policies *policies, const char *ns)
+{
+	uint8_t buffer[NAMESPACE_LEN_MAX + 3];
+	struct writer w = writer_to(buffer, sizeof(buffer));
+
+	write_text(&w, ns);
+	writer_be16(&w, UNLABELLED);
+	return w.broken ? NULL : kind_hold(policies, writer_bytes(&w));
 }
 
 void kind_release(struct policies *policies, const struct held_kind *kind)
@@ -221,10 +236,8 @@ struct space *kind_space(const struct held_kind *kind)
 
 void kinds_done(struct policies *policies)
 {
-	for (size_t i = 0; i < policies->kinds.n; i++)
-		free(policies->kinds.at[i]);
+	sorted_free(&policies->kinds);
 	for (size_t i = 0; i < policies->spaces.n; i++)
 		space_free(policies->spaces.at[i]);
-	free(policies->kinds.at);
 	free(policies->spaces.at);
 }

@@ -3,40 +3,160 @@
 /*
  * The inside of core/policy, for its own files:
  *
- *	policy_kinds   kinds and namespaces, each held once
- *	policy         the other facts; policy_copy copies objects
- *	policy_judge   what the facts mean: selectors, the policies of a pod, policies_judge()
- *	policy_sets    the filter's sets; policy_ranges merges ipBlocks
- *	policy_chains  the filter's chains
- *	policy_filter  lends the filter, and lists its changes
+ *	policy          who has which address
+ *	policy_kinds    kinds and namespaces, each held once
+ *	policy_objects  policies and namespaces' labels; policy_copy copies them
+ *	policy_judge    what the facts mean: selectors, the policies of a pod, policies_judge()
+ *	policy_sets     the filter's sets; policy_ranges merges ipBlocks
+ *	policy_chains   the filter's chains
+ *	policy_filter   lends the filter, and lists its changes
  *
  * A changed address updates the sets at once. All other facts only mark pods and sets as outdated,
  * and policies_lend() makes these anew: a list of 1,000 policies is compiled once. Tables are
  * sorted arrays, because strangers choose the keys.
  */
+#include <sodium/crypto_generichash.h>
+
 #include "base/bitmap.h"
+#include "base/vec.h"
 #include "core/policy.h"
+
+enum { /* policy.md 2.1 */
+       CHAIN_RULES_MAX = 1024,
+       SPACE_TERMS_MAX = 16384,
+       SPACE_NETWORKS_MAX = 32768,
+       SPACE_ELEMENTS_MAX = 1 << 19,
+       SPACE_POLICIES_MAX = 4096,
+       SPACE_POLICIES_MIN = 16, /* if all namespaces together have POLICIES_MAX */
+       SPACE_BYTES_MAX = 4 << 20,
+       SPACE_BYTES_MIN = 64 << 10, /* if all together have POLICY_BYTES_MAX */
+       POLICY_BYTES_MAX = 24 << 20,
+};
 
 struct sorted {
 	void **at;
 	size_t n, cap;
 };
 
-/* A namespace that an object, a kind, a local pod or a set names. */
+/* The index of the first item for which `is_before` is false. */
+#define SORTED_INDEX(sorted, type, item, is_before)                        \
+	VEC_LOWER_BOUND((sorted)->n, sorted_i, ({                          \
+				const type *item = (sorted)->at[sorted_i]; \
+				is_before;                                 \
+			}))
+
+struct resident {
+	const struct held_kind *kind;
+	uint32_t ip;
+};
+
+/* A namespace that an object, a kind or a set names. */
 struct space {
 	size_t refs;
-	struct labels labels; /* its object's */
-	struct resident {
-		const struct held_kind *kind;
-		uint32_t ip;
-	} * residents; /* its pods on all nodes; those of one kind stand together */
+	const struct labels *labels; /* its object's, or NULL */
+	struct resident *residents;  /* its pods on all nodes; those of one kind stand together */
 	size_t n_residents, cap_residents;
+	size_t n_policies, policy_bytes;
 	char name[];
 };
 
+/* What a policy's sets and rules would take, at most. */
+struct policy_cost {
+	size_t terms, networks;
+	size_t rules[DIRECTIONS];
+};
+
+/* One allocation, with all that the object points to. */
+struct stored_object {
+	struct object object;
+	struct space *space;
+	size_t size;
+	uint64_t id;
+	struct policy_cost cost;
+};
+
+struct node_address {
+	uint32_t ip;
+	size_t n;
+	struct ip outside[];
+};
+
+struct local {
+	struct filter_pod pod;
+	const struct held_kind *kind; /* NULL: not even its namespace is known */
+	struct chain *chains[DIRECTIONS];
+	bool open;
+	bool outdated; /* its chains */
+	bool lent;     /* it has had its chains made: only then is it in the filter */
+	bool visited;  /* scratch, like `fed` and `counted` of a set */
+};
+
+/* Who has an address. At most one is set. */
+struct holder {
+	const struct held_kind *kind;
+	const struct node_address *node;
+};
+
+/* Which set a rule needs. Sets without a family are made of its selectors, the others of its
+ * ipBlocks: FILTER_ADDRESSES then has the nodes that these name. */
+struct recipe {
+	enum filter_set_type type;
+	uint8_t family;
+	size_t n_peers;
+	const struct policy_peer *peers;
+	struct space *home;      /* for own_namespace */
+	struct policy_port port; /* FILTER_NAMED_PORT */
+};
+
+enum { RECIPES_MAX = 5 }; /* of one rule and port: pods, and for each family ranges and nodes */
+
+struct set {
+	uint64_t id;
+	size_t refs;
+	struct recipe recipe; /* with a copy of its selectors, behind this struct */
+	bool at_home;         /* only pods of recipe.home can be in it */
+	bool outdated;
+	bool lent;
+	bool starved; /* beyond SPACE_ELEMENTS_MAX: it is empty, whatever its size */
+	bool fed, counted;
+	size_t size;                     /* the elements that it should have */
+	struct filter_element *elements; /* by address */
+	size_t n_elements, cap_elements;
+	struct filter_range *ranges; /* of its ipBlocks */
+	size_t n_ranges;
+};
+
+struct chain {
+	uint64_t id;
+	enum direction direction;
+	size_t refs;
+	size_t n_rules;
+	struct filter_rule *rules;
+	struct set **sets; /* of each rule, or NULL */
+	bool excess;       /* one of its policies is beyond the bounds */
+};
+
 struct policies {
-	struct sorted kinds;  /* by id */
-	struct sorted spaces; /* by name */
+	struct sorted kinds;                 /* by id */
+	struct sorted spaces;                /* by name */
+	struct sorted objects[OBJECT_TYPES]; /* by namespace and name; no pods */
+	size_t policy_bytes;
+	bool namespaces_expected;
+
+	struct prefix range;
+	struct prefix48 prefix6;
+	struct bitmap known;   /* by the block's number in the largest range */
+	struct sorted remotes; /* blocks, by address */
+	struct sorted nodes;   /* by address */
+	struct sorted locals;  /* by host end */
+	struct sorted locals_by_ip;
+
+	struct sorted sets, chains; /* by id */
+	size_t n_wanted;            /* the sum of the sets' sizes */
+	bool outdated;              /* some pod or set, or a fact that filter.knows tells */
+	struct filter_change *changes;
+	size_t n_changes, cap_changes;
+	bool too_many;
 };
 
 static inline void *sorted_at(const struct sorted *sorted, size_t i)
@@ -44,10 +164,23 @@ static inline void *sorted_at(const struct sorted *sorted, size_t i)
 	return i < sorted->n ? sorted->at[i] : NULL;
 }
 
+/* ---- policy.c */
+
+struct local *local_named(const struct policies *policies, const char *host_if);
+struct local *local_at(const struct policies *policies, uint32_t ip);
+struct holder holder_at(const struct policies *policies, uint32_t ip);
+/* An IPv4 address itself, or the one whose IPv6 twin this is; else 0. */
+uint32_t policies_ip4(const struct policies *policies, const struct ip *ip);
+bool policies_know(const struct policies *policies, uint32_t ip);
+/* Those of one namespace and those without any; NULL: all. */
+void locals_outdate(struct policies *policies, const struct space *space);
+
 /* ---- policy_kinds.c */
 
 void sorted_insert(struct sorted *sorted, size_t i, void *item);
 void sorted_remove(struct sorted *sorted, size_t i);
+/* Calls free() for each item. */
+void sorted_free(struct sorted *sorted);
 struct space *space_hold(struct policies *policies, const char *name);
 void space_release(struct policies *policies, struct space *space); /* or NULL */
 struct space *kind_space(const struct held_kind *kind);
@@ -55,3 +188,81 @@ struct space *kind_space(const struct held_kind *kind);
 const struct held_kind *kind_share(const struct held_kind *kind);
 /* Frees kinds and namespaces, whoever holds them. */
 void kinds_done(struct policies *policies);
+
+/* ---- policy_objects.c */
+
+/* Of the first policy of this namespace, or where it would be. */
+size_t policies_first_of(const struct policies *policies, const char *ns);
+
+/* ---- policy_copy.c. Each result is one allocation that begins with `head` zeroed bytes. */
+
+void *object_copy(const struct object *object, size_t head, struct object *ret, size_t *ret_size);
+void *peers_copy(const struct policy_peer *peers, size_t n, size_t head,
+		 const struct policy_peer **ret);
+
+/* ---- policy_judge.c */
+
+/* The policies that have a say about one pod and direction, in the order in which they have it. */
+struct choices {
+	struct choice {
+		const struct stored_object *stored;
+		bool excess; /* it is beyond the bounds */
+		bool mute;   /* so, or it may not select the pod: it allows nothing */
+	} * items;
+	size_t n, cap;
+	bool isolated;
+};
+
+enum rule_effect { EFFECT_NONE, EFFECT_AS_WRITTEN, EFFECT_DENY_ALL };
+
+/* The caller frees `items`. */
+struct choices policies_choose(const struct policies *policies, const struct held_kind *kind,
+			       enum direction direction);
+enum rule_effect choice_effect(const struct choice *choice, const struct policy_rule *rule);
+size_t choices_isolating(const struct choices *choices, struct arena *arena,
+			 const struct object *const **ret);
+bool peer_has_space(const struct policies *policies, const struct policy_peer *peer,
+		    const struct space *home, const struct space *space);
+bool peer_has_kind(const struct policies *policies, const struct policy_peer *peer,
+		   const struct space *home, const struct held_kind *kind);
+/* The number that this pod gives to the port's name; 0: none. */
+uint16_t kind_port(const struct held_kind *kind, const struct policy_port *port);
+/* An ipBlock that has this outside address of a node also has the node's address of this family. */
+bool node_goes_by(const struct node_address *node, size_t i, uint8_t family);
+
+/* ---- policy_ranges.c */
+
+/* Of the peers' ipBlocks; the caller frees them. */
+struct filter_range *ranges_make(const struct policy_peer *peers, size_t n, size_t *ret_n);
+bool ranges_have(const struct filter_range *ranges, size_t n, const struct ip *ip);
+
+/* ---- policy_sets.c */
+
+void id_begin(crypto_generichash_state *state);
+void id_add_number(crypto_generichash_state *state, uint64_t number);
+void id_add_text(crypto_generichash_state *state, const char *text);
+/* `sort` is 1 to 15: two sorts never share an id, even if a tenant finds a collision. */
+uint64_t id_end(crypto_generichash_state *state, unsigned sort);
+
+bool recipe_takes(const struct recipe *recipe, const struct policy_peer *peer);
+struct set *set_find(const struct policies *policies, uint64_t id);
+/* Or finds it. A set that no rule refers to lives until sets_settle(). */
+struct set *set_make(struct policies *policies, const struct recipe *recipe);
+bool set_has(const struct set *set, struct filter_element element);
+void sets_update(struct policies *policies, uint32_t ip, struct holder before, struct holder after);
+void sets_relabel(struct policies *policies, struct space *space, const struct labels *labels);
+void sets_outdate(struct policies *policies);
+void sets_settle(struct policies *policies);
+void sets_done(struct policies *policies);
+
+/* ---- policy_chains.c */
+
+struct policy_cost policy_cost_of(const struct policy *policy);
+struct chain *chain_find(const struct policies *policies, uint64_t id);
+void chain_release(struct policies *policies, struct chain *chain); /* or NULL */
+void chains_settle(struct policies *policies);
+
+/* ---- policy_filter.c */
+
+void filter_note(struct policies *policies, struct filter_change change);
+void filter_note_pod(struct policies *policies, const struct local *local);

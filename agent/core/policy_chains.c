@@ -1,0 +1,321 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Compiles the policies of each local pod into one chain for each direction, and knows beforehand
+ * what that will cost. Pods with the same policies and port numbers share their chains.
+ */
+#include "base/xalloc.h"
+#include "core/mutants.h"
+#include "core/policy_state.h"
+
+struct draft {
+	struct policies *policies;
+	const struct held_kind *kind;
+	struct chain chain;
+	size_t cap_rules, cap_sets;
+};
+
+/* The sender's chain needs a set of what the receivers call so. */
+static bool is_named_by_peers(const struct policy_port *port, enum direction direction)
+{
+	return direction == EGRESS && port->name[0];
+}
+
+/* The sets that together are a rule's peers. `port`: one that is named by peers, or NULL. */
+static size_t list_recipes(const struct policy_rule *rule, enum direction direction,
+			   const struct policy_port *port, struct recipe ret[static RECIPES_MAX])
+{
+	static const struct policy_peer all_pods = { .type = PEER_PODS };
+	static const struct recipe sorts[] = {
+		{ FILTER_ADDRESSES, 0 }, { FILTER_RANGES, 4 },     { FILTER_RANGES, 16 },
+		{ FILTER_ADDRESSES, 4 }, { FILTER_ADDRESSES, 16 }, /* nodes, as senders */
+	};
+	size_t n = 0;
+
+	for (size_t i = 0; i < (direction == INGRESS ? RECIPES_MAX : 3); i++) {
+		struct recipe recipe = { .type = port ? FILTER_NAMED_PORT : sorts[i].type,
+					 .family = sorts[i].family,
+					 .n_peers = rule->n_peers,
+					 .peers = rule->peers,
+					 .port = port ? *port
+						      : (struct policy_port){ .name = "" } };
+		bool used = false;
+
+		if (port && rule->n_peers == 0) {
+			recipe.n_peers = 1;
+			recipe.peers = &all_pods;
+		}
+		for (size_t p = 0; !used && p < recipe.n_peers; p++)
+			used = recipe_takes(&recipe, &recipe.peers[p]);
+		if (used)
+			ret[n++] = recipe;
+	}
+	return n;
+}
+
+/* ---- cost */
+
+static size_t count_terms(const struct selector *selector)
+{
+	size_t terms = 0;
+
+	for (size_t i = 0; i < selector->n; i++)
+		terms += selector->items[i].n_values ? selector->items[i].n_values : 1;
+	return terms;
+}
+
+/* Returns the number of sets. */
+static size_t add_sets_cost(struct policy_cost *cost, const struct policy_rule *rule,
+			    enum direction direction, const struct policy_port *port, size_t times)
+{
+	struct recipe recipes[RECIPES_MAX];
+	size_t n = list_recipes(rule, direction, port, recipes);
+
+	for (size_t i = 0; i < n; i++) {
+		cost->terms += times;
+		for (size_t p = 0; p < recipes[i].n_peers; p++) {
+			const struct policy_peer *peer = &recipes[i].peers[p];
+
+			if (!recipe_takes(&recipes[i], peer))
+				continue;
+			if (peer->type == PEER_PODS)
+				cost->terms += times * (1 + count_terms(&peer->namespaces) +
+							count_terms(&peer->pods));
+			else if (recipes[i].type != FILTER_ADDRESSES)
+				cost->networks += times * (1 + peer->n_except);
+		}
+	}
+	return n;
+}
+
+static void add_rule_cost(struct policy_cost *cost, const struct policy_rule *rule,
+			  enum direction direction)
+{
+	const struct policy_port *named = NULL;
+	size_t n_named = 0, n_plain;
+
+	for (size_t i = 0; i < rule->n_ports; i++)
+		if (is_named_by_peers(&rule->ports[i], direction)) {
+			named = &rule->ports[i];
+			n_named++;
+		}
+	n_plain = rule->n_ports ? rule->n_ports - n_named : 1;
+	if (named)
+		cost->rules[direction] +=
+			n_named * add_sets_cost(cost, rule, direction, named, n_named);
+	if (n_plain > 0)
+		cost->rules[direction] +=
+			n_plain *
+			(rule->n_peers ? add_sets_cost(cost, rule, direction, NULL, 1) : 1);
+}
+
+struct policy_cost policy_cost_of(const struct policy *policy)
+{
+	struct policy_cost cost = { 0 };
+
+	for (enum direction d = 0; d < DIRECTIONS; d++)
+		for (size_t i = 0; policy->sides[d].applies && i < policy->sides[d].n_rules; i++)
+			add_rule_cost(&cost, &policy->sides[d].rules[i], d);
+	return cost;
+}
+
+/* ---- compiling */
+
+static void add_rule(struct draft *draft, struct filter_rule rule, struct set *set)
+{
+	struct chain *chain = &draft->chain;
+	size_t n = chain->n_rules++;
+
+	chain->rules = vec_reserve(chain->rules, &draft->cap_rules, n + 1, sizeof(rule));
+	chain->sets = vec_reserve(chain->sets, &draft->cap_sets, n + 1, sizeof(void *));
+	rule.set = set ? set->id : 0;
+	chain->rules[n] = rule;
+	chain->sets[n] = set;
+	if (set)
+		set->refs++;
+}
+
+/* Returns their number. Without peers that is one, NULL: everybody. */
+static size_t make_sets(struct draft *draft, const struct stored_object *stored,
+			const struct policy_rule *rule, const struct policy_port *port,
+			struct set *ret[static RECIPES_MAX])
+{
+	struct recipe recipes[RECIPES_MAX];
+	size_t n = list_recipes(rule, draft->chain.direction, port, recipes);
+
+	ret[0] = NULL;
+	for (size_t i = 0; i < n; i++) {
+		recipes[i].home = stored->space;
+		ret[i] = set_make(draft->policies, &recipes[i]);
+	}
+	return rule->n_peers == 0 ? 1 : n;
+}
+
+static void compile_rule(struct draft *draft, const struct stored_object *stored,
+			 const struct policy_rule *rule)
+{
+	static const struct policy_port any = { .name = "", .last = UINT16_MAX };
+	struct filter_rule made = { .action = rule->action,
+				    .tier = stored->object.policy.tier,
+				    .policy = stored->id };
+	struct set *plain[RECIPES_MAX], *named[RECIPES_MAX];
+	size_t n_plain = SIZE_MAX;
+
+	for (size_t i = 0; i < (rule->n_ports ? rule->n_ports : 1); i++) {
+		const struct policy_port *port = rule->n_ports ? &rule->ports[i] : &any;
+
+		made.protocol = port->protocol;
+		made.first = port->name[0] ? 0 : port->first;
+		made.last = port->name[0] ? UINT16_MAX : port->last;
+		if (port != &any && (port->protocol == 0 || made.first > made.last))
+			continue; /* it matches nothing, but the filter would read "any" */
+		if (is_named_by_peers(port, draft->chain.direction)) {
+			size_t n = make_sets(draft, stored, rule, port, named);
+
+			for (size_t s = 0; s < n; s++)
+				add_rule(draft, made, named[s]);
+			continue;
+		}
+		if (port->name[0]) {
+			made.first = made.last = kind_port(draft->kind, port);
+			if (made.first == 0)
+				continue;
+		}
+		if (n_plain == SIZE_MAX)
+			n_plain = make_sets(draft, stored, rule, NULL, plain);
+		for (size_t s = 0; s < n_plain; s++)
+			add_rule(draft, made, plain[s]);
+	}
+}
+
+static void add_denial(struct draft *draft, enum tier tier, uint64_t policy)
+{
+	add_rule(draft,
+		 (struct filter_rule){
+			 .action = RULE_DENY, .tier = tier, .last = UINT16_MAX, .policy = policy },
+		 NULL);
+}
+
+static void compile_policy(struct draft *draft, const struct choice *choice)
+{
+	const struct policy *policy = &choice->stored->object.policy;
+	const struct policy_side *side = &policy->sides[draft->chain.direction];
+
+	draft->chain.excess |= choice->excess;
+	for (size_t i = 0; i < side->n_rules; i++) {
+		enum rule_effect effect = choice_effect(choice, &side->rules[i]);
+
+		if (effect == EFFECT_AS_WRITTEN)
+			compile_rule(draft, choice->stored, &side->rules[i]);
+		if (effect == EFFECT_DENY_ALL) {
+			add_denial(draft, policy->tier, choice->stored->id);
+			return;
+		}
+	}
+}
+
+/* It covers the policies too: a refusal names those of its chain. */
+static uint64_t chain_id(const struct chain *chain, const struct choices *choices)
+{
+	crypto_generichash_state state;
+
+	id_begin(&state);
+	id_add_number(&state, chain->n_rules << 1 | chain->excess);
+	for (size_t i = 0; i < chain->n_rules; i++) {
+		const struct filter_rule *it = &chain->rules[i];
+
+		id_add_number(&state, it->set);
+		id_add_number(&state, it->policy);
+		id_add_number(&state, (uint64_t)it->action << 48 | (uint64_t)it->tier << 40 |
+					      (uint64_t)it->protocol << 32 |
+					      (uint64_t)it->first << 16 | it->last);
+	}
+	for (size_t i = 0; i < choices->n && !MUTANT(policy_chain_without_names); i++)
+		id_add_number(&state, choices->items[i].stored->id);
+	return id_end(&state, 1 + chain->direction);
+}
+
+/* ---- a chain's life */
+
+static size_t chain_index(const struct policies *policies, uint64_t id)
+{
+	return SORTED_INDEX(&policies->chains, struct chain, it, it->id < id);
+}
+
+struct chain *chain_find(const struct policies *policies, uint64_t id)
+{
+	struct chain *chain = sorted_at(&policies->chains, chain_index(policies, id));
+
+	return chain && chain->id == id ? chain : NULL;
+}
+
+static void free_rules(struct chain *chain)
+{
+	for (size_t i = 0; i < chain->n_rules; i++)
+		if (chain->sets[i])
+			chain->sets[i]->refs--;
+	free(chain->rules);
+	free(chain->sets);
+}
+
+void chain_release(struct policies *policies, struct chain *chain)
+{
+	if (!chain || --chain->refs > 0)
+		return;
+	filter_note(policies, (struct filter_change){ .what = FILTER_CHAIN, .id = chain->id });
+	sorted_remove(&policies->chains, chain_index(policies, chain->id));
+	free_rules(chain);
+	free(chain);
+}
+
+/* Takes a reference. NULL: all is allowed. */
+static struct chain *hold_chain(struct policies *policies, const struct held_kind *kind,
+				enum direction direction)
+{
+	struct draft draft = { policies, kind, .chain.direction = direction };
+	struct choices choices = policies_choose(policies, kind, direction);
+	struct chain *chain;
+
+	for (size_t i = 0; i < choices.n; i++)
+		if (!choices.isolated ||
+		    choices.items[i].stored->object.policy.tier != TIER_BASELINE)
+			compile_policy(&draft, &choices.items[i]);
+	if (choices.isolated)
+		add_denial(&draft, TIER_NAMESPACE, 0);
+	draft.chain.id = draft.chain.n_rules > 0 ? chain_id(&draft.chain, &choices) : 0;
+	free(choices.items);
+	if (draft.chain.id == 0)
+		return NULL;
+	chain = chain_find(policies, draft.chain.id);
+	if (chain) {
+		free_rules(&draft.chain);
+	} else {
+		chain = xmemdup(&draft.chain, sizeof(*chain));
+		sorted_insert(&policies->chains, chain_index(policies, chain->id), chain);
+		filter_note(policies,
+			    (struct filter_change){ .what = FILTER_CHAIN, .id = chain->id });
+	}
+	chain->refs++;
+	return chain;
+}
+
+void chains_settle(struct policies *policies)
+{
+	for (size_t i = 0; i < policies->locals.n; i++) {
+		struct local *local = policies->locals.at[i];
+		bool changed = !local->lent;
+
+		for (enum direction d = 0; local->outdated && d < DIRECTIONS; d++) {
+			struct chain *chain = local->open ? NULL
+							  : hold_chain(policies, local->kind, d);
+
+			changed |= chain != local->chains[d];
+			chain_release(policies, local->chains[d]);
+			local->chains[d] = chain;
+			local->pod.chains[d] = chain ? chain->id : 0;
+		}
+		if (changed)
+			filter_note_pod(policies, local);
+		local->outdated = false;
+		local->lent = true;
+	}
+}

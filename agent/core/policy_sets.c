@@ -1,0 +1,479 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Holds the sets that local pods' chains use. A set is the union of one rule's peers, so a rule
+ * costs its peers plus its ports, not their product. A changed address asks each set once; a new
+ * set asks each kind of the namespaces that it selects once.
+ */
+#include "base/xalloc.h"
+#include "core/mutants.h"
+#include "core/policy_state.h"
+
+struct element_list {
+	struct filter_element *items;
+	size_t n, cap;
+};
+
+/* ---- ids */
+
+void id_begin(crypto_generichash_state *state)
+{
+	(void)crypto_generichash_init(state, NULL, 0, crypto_generichash_BYTES_MIN);
+}
+
+void id_add_number(crypto_generichash_state *state, uint64_t number)
+{
+	uint8_t bytes[8];
+	struct writer w = writer_to(bytes, sizeof(bytes));
+
+	writer_le64(&w, number);
+	(void)crypto_generichash_update(state, bytes, sizeof(bytes));
+}
+
+void id_add_text(crypto_generichash_state *state, const char *text)
+{
+	(void)crypto_generichash_update(state, (const uint8_t *)text, strlen(text) + 1);
+}
+
+uint64_t id_end(crypto_generichash_state *state, unsigned sort)
+{
+	uint8_t hash[crypto_generichash_BYTES_MIN];
+	struct reader r = reader_of((struct bytes){ hash, sizeof(hash) });
+
+	(void)crypto_generichash_final(state, hash, sizeof(hash));
+	return reader_be64(&r) << 4 | sort;
+}
+
+static void id_add_selector(crypto_generichash_state *state, const struct selector *selector)
+{
+	id_add_number(state, selector->n);
+	for (size_t i = 0; i < selector->n; i++) {
+		const struct requirement *it = &selector->items[i];
+
+		id_add_text(state, it->key);
+		id_add_number(state, it->n_values << 2 | it->op);
+		for (size_t v = 0; v < it->n_values; v++)
+			id_add_text(state, it->values[v]);
+	}
+}
+
+static void id_add_network(crypto_generichash_state *state, const struct ip_prefix *prefix)
+{
+	id_add_number(state, (uint64_t)prefix->ip.len << 8 | prefix->len);
+	(void)crypto_generichash_update(state, prefix->ip.b, prefix->ip.len);
+}
+
+bool recipe_takes(const struct recipe *recipe, const struct policy_peer *peer)
+{
+	if (recipe->family == 0)
+		return peer->type == PEER_PODS;
+	return peer->type == PEER_BLOCK &&
+	       (recipe->type == FILTER_ADDRESSES || peer->block.ip.len == recipe->family);
+}
+
+static uint64_t recipe_id(const struct recipe *recipe)
+{
+	crypto_generichash_state state;
+
+	id_begin(&state);
+	id_add_number(&state, recipe->port.protocol);
+	id_add_text(&state, recipe->port.name);
+	for (size_t i = 0; i < recipe->n_peers; i++) {
+		const struct policy_peer *peer = &recipe->peers[i];
+
+		if (!recipe_takes(recipe, peer))
+			continue;
+		if (peer->type == PEER_BLOCK) {
+			id_add_network(&state, &peer->block);
+			id_add_number(&state, peer->n_except);
+			for (size_t e = 0; e < peer->n_except; e++)
+				id_add_network(&state, &peer->except[e]);
+			continue;
+		}
+		id_add_number(&state, peer->own_namespace);
+		if (!peer->own_namespace)
+			id_add_selector(&state, &peer->namespaces);
+		else if (!MUTANT(policy_set_without_home))
+			id_add_text(&state, recipe->home->name);
+		id_add_selector(&state, &peer->pods);
+	}
+	return id_end(&state, 1 + recipe->type * 3 + (recipe->family + 4U) / 8);
+}
+
+/* ---- a set's life */
+
+static size_t set_index(const struct policies *policies, uint64_t id)
+{
+	return SORTED_INDEX(&policies->sets, struct set, it, it->id < id);
+}
+
+struct set *set_find(const struct policies *policies, uint64_t id)
+{
+	struct set *set = sorted_at(&policies->sets, set_index(policies, id));
+
+	return set && set->id == id ? set : NULL;
+}
+
+static struct set *new_set(struct policies *policies, const struct recipe *recipe, uint64_t id)
+{
+	_cleanup_(freep) struct policy_peer *taken = xcalloc(recipe->n_peers, sizeof(*taken));
+	size_t n = 0, n_home = 0, name_size = strlen(recipe->port.name) + 1;
+	const struct policy_peer *peers;
+	struct set *set;
+
+	for (size_t i = 0; i < recipe->n_peers; i++)
+		if (recipe_takes(recipe, &recipe->peers[i])) {
+			taken[n++] = recipe->peers[i];
+			n_home += recipe->peers[i].type == PEER_PODS &&
+				  recipe->peers[i].own_namespace;
+		}
+	set = peers_copy(taken, recipe->family ? 0 : n, sizeof(*set) + name_size, &peers);
+	*set = (struct set){
+		.id = id, .recipe = *recipe, .at_home = n_home == n, .outdated = true
+	};
+	set->recipe.peers = peers;
+	set->recipe.n_peers = recipe->family ? 0 : n;
+	set->recipe.home = n_home > 0 ? space_hold(policies, recipe->home->name) : NULL;
+	set->recipe.port.name = memcpy(set + 1, recipe->port.name, name_size);
+	set->ranges = ranges_make(taken, n, &set->n_ranges);
+	return set;
+}
+
+struct set *set_make(struct policies *policies, const struct recipe *recipe)
+{
+	uint64_t id = recipe_id(recipe);
+	struct set *set = set_find(policies, id);
+
+	if (!set) {
+		set = new_set(policies, recipe, id);
+		sorted_insert(&policies->sets, set_index(policies, id), set);
+	}
+	return set;
+}
+
+static void free_set(struct policies *policies, struct set *set)
+{
+	policies->n_wanted -= set->size;
+	space_release(policies, set->recipe.home);
+	free(set->elements);
+	free(set->ranges);
+	free(set);
+}
+
+void sets_done(struct policies *policies)
+{
+	for (size_t i = 0; i < policies->sets.n; i++)
+		free_set(policies, policies->sets.at[i]);
+	free(policies->sets.at);
+}
+
+/* ---- elements */
+
+static bool set_has_node(const struct set *set, const struct node_address *node)
+{
+	for (size_t i = 0; i < node->n; i++)
+		if (node_goes_by(node, i, set->recipe.family) &&
+		    ranges_have(set->ranges, set->n_ranges, &node->outside[i]))
+			return true;
+	return false;
+}
+
+/* The element that this holder of the address should have; its address is 0 if there is none. */
+static struct filter_element wanted_element(const struct policies *policies, const struct set *set,
+					    uint32_t ip, struct holder holder)
+{
+	const struct recipe *recipe = &set->recipe;
+	bool named = recipe->type == FILTER_NAMED_PORT, wanted = false;
+	uint16_t port = named ? kind_port(holder.kind, &recipe->port) : 0;
+
+	if (recipe->type == FILTER_RANGES || (named && port == 0))
+		return (struct filter_element){ 0 };
+	if (recipe->family == 0) {
+		for (size_t i = 0; holder.kind && !wanted && i < recipe->n_peers; i++)
+			wanted = peer_has_kind(policies, &recipe->peers[i], recipe->home,
+					       holder.kind);
+	} else if (named) {
+		struct ip own = recipe->family == 4
+					? ip_from4(ip)
+					: ip6_of(policies->prefix6, policies->range, ip);
+
+		wanted = ranges_have(set->ranges, set->n_ranges, &own);
+	} else {
+		wanted = holder.node && set_has_node(set, holder.node);
+	}
+	return wanted ? (struct filter_element){ ip, port } : (struct filter_element){ 0 };
+}
+
+static size_t element_index(const struct set *set, uint32_t ip)
+{
+	return VEC_LOWER_BOUND(set->n_elements, i, set->elements[i].ip < ip);
+}
+
+bool set_has(const struct set *set, struct filter_element element)
+{
+	size_t i = element_index(set, element.ip);
+
+	return i < set->n_elements && set->elements[i].ip == element.ip &&
+	       set->elements[i].port == element.port;
+}
+
+static void note_element(struct policies *policies, const struct set *set,
+			 struct filter_element element)
+{
+	filter_note(policies, (struct filter_change){
+				      .what = FILTER_ELEMENT, .id = set->id, .element = element });
+}
+
+static void replace_element(struct policies *policies, struct set *set, struct filter_element old,
+			    struct filter_element new)
+{
+	size_t i = element_index(set, old.ip ? old.ip : new.ip);
+
+	set->size = set->size + (new.ip != 0) - (old.ip != 0);
+	policies->n_wanted = policies->n_wanted + (new.ip != 0) - (old.ip != 0);
+	policies->outdated = true;
+	if (set->starved)
+		return;
+	if (old.ip) {
+		vec_close_gap(set->elements, set->n_elements--, i, sizeof(old));
+		if (!MUTANT(policy_removal_unlisted))
+			note_element(policies, set, old);
+	}
+	if (new.ip) {
+		set->elements = vec_open_gap(set->elements, &set->cap_elements, set->n_elements++,
+					     i, sizeof(new));
+		set->elements[i] = new;
+		note_element(policies, set, new);
+	}
+}
+
+void sets_update(struct policies *policies, uint32_t ip, struct holder before, struct holder after)
+{
+	const struct space *from = before.kind ? kind_space(before.kind) : NULL;
+	const struct space *to = after.kind ? kind_space(after.kind) : NULL;
+
+	for (size_t i = 0; i < policies->sets.n; i++) {
+		struct set *set = policies->sets.at[i];
+		struct filter_element old, new;
+
+		if (set->outdated ||
+		    (set->at_home && set->recipe.home != from && set->recipe.home != to))
+			continue;
+		old = wanted_element(policies, set, ip, before);
+		new = wanted_element(policies, set, ip, after);
+		if (old.ip != new.ip || old.port != new.port)
+			replace_element(policies, set, old, new);
+	}
+}
+
+void sets_relabel(struct policies *policies, struct space *space, const struct labels *labels)
+{
+	const struct labels *old = space->labels;
+
+	for (size_t i = 0; space->n_residents > 0 && i < policies->sets.n; i++) {
+		struct set *set = policies->sets.at[i];
+
+		for (size_t p = 0; !set->outdated && p < set->recipe.n_peers; p++) {
+			const struct policy_peer *peer = &set->recipe.peers[p];
+			bool had;
+
+			space->labels = old;
+			had = peer_has_space(policies, peer, set->recipe.home, space);
+			space->labels = labels;
+			if (had != peer_has_space(policies, peer, set->recipe.home, space) &&
+			    !MUTANT(policy_relabel_ignored))
+				set->outdated = policies->outdated = true;
+		}
+	}
+	space->labels = labels;
+}
+
+void sets_outdate(struct policies *policies)
+{
+	for (size_t i = 0; i < policies->sets.n; i++)
+		((struct set *)policies->sets.at[i])->outdated = true;
+	policies->outdated = true;
+}
+
+/* ---- a set made anew */
+
+static void add_element(struct element_list *list, struct filter_element element)
+{
+	if (element.ip == 0)
+		return;
+	if (list->n == list->cap)
+		list->items = vec_reserve(list->items, &list->cap, list->n + 1, sizeof(element));
+	list->items[list->n++] = element;
+}
+
+static void collect_residents(const struct policies *policies, const struct set *set,
+			      const struct space *space, struct element_list *list)
+{
+	const struct recipe *recipe = &set->recipe;
+	const struct resident *at = space->residents;
+	struct filter_element element = { 0 };
+	bool possible = recipe->family != 0;
+
+	for (size_t i = 0; space->n_residents > 0 && !possible && i < recipe->n_peers; i++)
+		possible = peer_has_space(policies, &recipe->peers[i], recipe->home, space);
+	for (size_t i = 0; possible && i < space->n_residents; i++) {
+		if (i == 0 || at[i].kind != at[i - 1].kind || recipe->family != 0)
+			element = wanted_element(policies, set, at[i].ip,
+						 (struct holder){ .kind = at[i].kind });
+		else if (element.ip)
+			element.ip = at[i].ip;
+		add_element(list, element);
+	}
+}
+
+static struct element_list collect_elements(const struct policies *policies, const struct set *set)
+{
+	struct element_list list = { 0 };
+
+	if (set->at_home) {
+		collect_residents(policies, set, set->recipe.home, &list);
+	} else if (set->recipe.type == FILTER_ADDRESSES && set->recipe.family != 0) {
+		for (size_t i = 0; i < policies->nodes.n; i++) {
+			const struct node_address *node = policies->nodes.at[i];
+
+			if (set_has_node(set, node) && holder_at(policies, node->ip).node)
+				add_element(&list, (struct filter_element){ .ip = node->ip });
+		}
+	} else if (set->recipe.type != FILTER_RANGES) {
+		for (size_t i = 0; i < policies->spaces.n; i++)
+			collect_residents(policies, set, policies->spaces.at[i], &list);
+	}
+	return list;
+}
+
+static int compare_elements(const void *a, const void *b)
+{
+	uint32_t x = ((const struct filter_element *)a)->ip,
+		 y = ((const struct filter_element *)b)->ip;
+
+	return (x > y) - (x < y);
+}
+
+static void note_missing(struct policies *policies, const struct set *from, const struct set *in)
+{
+	for (size_t i = 0; i < from->n_elements && !policies->too_many; i++)
+		if (!set_has(in, from->elements[i]))
+			note_element(policies, from, from->elements[i]);
+}
+
+static void store_elements(struct policies *policies, struct set *set, struct element_list list)
+{
+	struct set old = *set;
+
+	if (list.n > 1)
+		qsort(list.items, list.n, sizeof(*list.items), compare_elements);
+	set->elements = list.items;
+	set->n_elements = list.n;
+	set->cap_elements = list.cap;
+	if (set->lent) {
+		note_missing(policies, &old, set);
+		note_missing(policies, set, &old);
+	} else {
+		filter_note(policies, (struct filter_change){ .what = FILTER_SET, .id = set->id });
+	}
+	free(old.elements);
+	set->outdated = false;
+	set->lent = true;
+}
+
+/* The sizes of the sets of this pod's namespace; `feed`: they may have their elements. Clears
+ * `counted`, or sets it, so that each set counts once. */
+static size_t visit_sets(const struct policies *policies, size_t first, bool counted, bool feed)
+{
+	const struct local *like = policies->locals.at[first];
+	size_t sum = 0;
+
+	for (size_t i = first; i < policies->locals.n; i++) {
+		struct local *local = policies->locals.at[i];
+
+		if (!local->kind || kind_space(local->kind) != kind_space(like->kind))
+			continue;
+		local->visited = true;
+		for (size_t d = 0; d < DIRECTIONS; d++) {
+			const struct chain *chain = local->chains[d];
+
+			for (size_t r = 0; chain && r < chain->n_rules; r++) {
+				struct set *set = chain->sets[r];
+
+				if (!set)
+					continue;
+				sum += set->counted != counted ? set->size : 0;
+				set->counted = counted;
+				set->fed |= feed || chain->rules[r].action != RULE_ALLOW;
+			}
+		}
+	}
+	return sum;
+}
+
+/* A set starves if all namespaces that use it want too many elements. It only ever allows. */
+static void ration_elements(struct policies *policies)
+{
+	bool plenty = GUARD(policy_elements, policies->n_wanted <= SPACE_ELEMENTS_MAX);
+
+	for (size_t i = 0; i < policies->locals.n; i++)
+		((struct local *)policies->locals.at[i])->visited = false;
+	for (size_t i = 0; !plenty && i < policies->locals.n; i++) {
+		const struct local *local = policies->locals.at[i];
+
+		if (local->kind && !local->visited)
+			(void)visit_sets(policies, i, false,
+					 visit_sets(policies, i, true, false) <=
+						 SPACE_ELEMENTS_MAX);
+	}
+	for (size_t i = 0; i < policies->sets.n; i++) {
+		struct set *set = policies->sets.at[i];
+		bool starved = !plenty && !set->fed;
+
+		set->outdated |= set->starved != starved;
+		set->starved = starved;
+		set->fed = false;
+	}
+}
+
+/* Elements are stored at once only while all of them fit; else when the rations are known. */
+static void measure_set(struct policies *policies, struct set *set)
+{
+	struct element_list list = collect_elements(policies, set);
+
+	policies->n_wanted = policies->n_wanted - set->size + list.n;
+	set->size = list.n;
+	if (policies->n_wanted <= SPACE_ELEMENTS_MAX && !set->starved)
+		store_elements(policies, set, list);
+	else
+		free(list.items);
+}
+
+void sets_settle(struct policies *policies)
+{
+	struct sorted *sets = &policies->sets;
+	size_t n = 0;
+
+	for (size_t i = 0; i < sets->n; i++) {
+		struct set *set = sets->at[i];
+
+		if (set->refs == 0) {
+			filter_note(policies,
+				    (struct filter_change){ .what = FILTER_SET, .id = set->id });
+			free_set(policies, set);
+			continue;
+		}
+		sets->at[n++] = set;
+		if (set->outdated)
+			measure_set(policies, set);
+	}
+	sets->n = n;
+	ration_elements(policies);
+	for (size_t i = 0; i < sets->n; i++) {
+		struct set *set = sets->at[i];
+
+		if (set->outdated)
+			store_elements(policies, set,
+				       set->starved ? (struct element_list){ 0 }
+						    : collect_elements(policies, set));
+	}
+}

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "core/inspect.h"
 
+#include "core/sheets.h"
 #include "core/state.h"
 
 const struct ledger *core_inspect_view(const struct core *core)
@@ -90,6 +91,9 @@ bool core_inspect_sound(const struct core *core, char text[256])
 	if (members_recompute(&core->members, buckets) != core->members.digest ||
 	    memcmp(buckets, core->members.buckets, sizeof(buckets)) != 0)
 		return unsound(text, "the digest of the members is not the sum of their hashes");
+	if (!sheets_are_sound(core))
+		return unsound(text,
+			       "the sheets missed a change of the view, or their digest is off");
 	if (!forward_is_sound(core))
 		return unsound(text, "the ways to peers missed a change of the view or a member");
 	for (size_t i = 0; i < core->pods.n; i++) {

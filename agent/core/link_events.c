@@ -4,6 +4,7 @@
 #include "core/commands.h"
 #include "core/greet.h"
 #include "core/guests.h"
+#include "core/sheets.h"
 #include "core/state.h"
 #include "core/view.h"
 
@@ -22,25 +23,8 @@ static void link_closed(struct core *core, struct link *link, const char *reason
 	links_remove(&core->links, link);
 }
 
-static void message_received(struct core *core, struct link *link, const struct message *message)
+static void dispatch_message(struct core *core, struct link *link, const struct message *message)
 {
-	link->heard = core->out.now;
-	core->frames_in++;
-	if (link->state == LINK_DRAIN)
-		return;
-	if (message->type == MESSAGE_HELLO) {
-		greet_hello(core, link, &message->hello);
-		return;
-	}
-	if (message->type == MESSAGE_BYE) {
-		greet_bye(core, link, &message->bye);
-		return;
-	}
-	if (link->state != LINK_UP) {
-		link_bye(&core->links, link, BYE_PROTOCOL, "a message before the greeting",
-			 &core->out);
-		return;
-	}
 	switch (message->type) {
 	case MESSAGE_HELLO:
 	case MESSAGE_BYE:
@@ -50,6 +34,7 @@ static void message_received(struct core *core, struct link *link, const struct 
 		gossip_ping(core, link, &message->ping);
 		clock_ping(core, link, &message->ping);
 		repair_ping(core, link, &message->ping);
+		sheets_repair_ping(core, link, &message->ping);
 		break;
 	case MESSAGE_DELTA:
 		if (!guests_include(core, link))
@@ -65,6 +50,15 @@ static void message_received(struct core *core, struct link *link, const struct 
 	case MESSAGE_WANT_MEMBERS:
 		repair_request(link, &message->want_members);
 		break;
+	case MESSAGE_SHEETS:
+		sheets_receive(core, link, &message->sheets);
+		break;
+	case MESSAGE_SHEET_DIGEST:
+		sheets_repair_digest(core, link, &message->digest);
+		break;
+	case MESSAGE_WANT_SHEETS:
+		sheets_repair_request(core, link, &message->want_sheets);
+		break;
 	case MESSAGE_FEED:
 		if (feeds_receive(core, link, &message->feed))
 			view_changed(core);
@@ -77,6 +71,23 @@ static void message_received(struct core *core, struct link *link, const struct 
 		handover_reply(core, link, &message->reply);
 		break;
 	}
+}
+
+static void message_received(struct core *core, struct link *link, const struct message *message)
+{
+	link->heard = core->out.now;
+	core->frames_in++;
+	if (link->state == LINK_DRAIN)
+		return;
+	if (message->type == MESSAGE_HELLO)
+		greet_hello(core, link, &message->hello);
+	else if (message->type == MESSAGE_BYE)
+		greet_bye(core, link, &message->bye);
+	else if (link->state != LINK_UP)
+		link_bye(&core->links, link, BYE_PROTOCOL, "a message before the greeting",
+			 &core->out);
+	else
+		dispatch_message(core, link, message);
 }
 
 void link_events_fold(struct core *core, const struct event *event)

@@ -29,6 +29,9 @@ static void link_free(struct link *link)
 	bitmap_done(&link->dirty);
 	intake_done(&link->feed.intake);
 	free(link->repair.request);
+	bitmap_done(&link->dirty_sheets);
+	bitmap_done(&link->sheets.wanted);
+	free(link->sheets.request);
 	free(link);
 }
 
@@ -52,7 +55,8 @@ struct link *links_add(struct links *links, uint32_t id, bool dialled,
 	link->since = link->heard = now;
 	link->deadline = instant_add_ms(now, dialled ? LINK_CONNECT_MS : LINK_GREET_MS);
 	link->retire_at = link->ping_at = link->flush_at = link->blocked_since = instant_never();
-	link->repair.differ_since = link->ledger_behind_since = instant_never();
+	link->repair.differ_since = link->sheets.differ_since = instant_never();
+	link->ledger_behind_since = instant_never();
 	bitmap_init(&link->dirty);
 	intake_init(&link->feed.intake);
 	links->items = vec_reserve(links->items, &links->cap, links->n + 1, sizeof(struct link *));

@@ -22,6 +22,9 @@ enum message_type {
 	MESSAGE_COMMAND = 10,
 	MESSAGE_REPLY = 11,
 	MESSAGE_TRIAL = 12,
+	MESSAGE_SHEETS = 13,
+	MESSAGE_SHEET_DIGEST = 14,
+	MESSAGE_WANT_SHEETS = 15,
 };
 
 /* ---- link */
@@ -74,7 +77,7 @@ struct bye {
 
 struct ping {
 	uint32_t seq;
-	uint64_t members_digest;
+	uint64_t members_digest, sheets_digest;
 	uint64_t ledger_version;
 	uint64_t ledger_digest;
 	bool want_low; /* from the dialler: this link may be displaced */
@@ -224,6 +227,50 @@ struct want_members {
 	struct uid after, upto; /* zero: no limit */
 	size_t n_leaves;
 	const uint64_t *leaves;
+};
+
+/* ---- sheets (protocol.md 2.14). Bit i of a mask is address i of the block. */
+
+enum { FRAME_SHEETS_MAX = 64, FRAME_KINDS_MAX = 128 }; /* also in one request */
+
+/* What the owner of a block signs. (incarnation, version) orders the sheets of one block. */
+struct sheet_head {
+	uint32_t block;
+	struct uid owner;
+	struct boot_id boot;
+	uint64_t granted; /* `changed` of the block's row */
+	uint64_t incarnation, version;
+	uint64_t used;    /* by pods */
+	uint64_t pending; /* pods from before the agent's start, whose labels are still to come */
+	struct hash hash; /* of all entries */
+	struct signature signature;
+};
+
+struct sheet_entry {
+	const char *name;
+	struct kind_id kind;
+};
+
+struct sheet_update {
+	struct sheet_head head;
+	uint64_t given;                    /* the other entries are as in the receiver's sheet */
+	const struct sheet_entry *entries; /* one for each bit of `given`, ascending */
+};
+
+struct sheet_batch {
+	size_t n_sheets, n_kinds;
+	const struct sheet_update *sheets;
+	const struct bytes *kinds; /* not checked yet */
+	bool page;                 /* the answer to WANT_SHEETS */
+	uint32_t n_done;           /* so many of the blocks in that request are answered */
+};
+
+/* Asks for these kinds, and for the sheet of each block unless it has this leaf. */
+struct want_sheets {
+	size_t n_blocks, n_kinds;
+	const uint32_t *blocks;
+	const uint64_t *leaves;
+	const struct kind_id *kinds;
 };
 
 /* ---- the ledger's rows */
@@ -471,8 +518,10 @@ struct message {
 		struct helper helper;
 		struct trial_message trial;
 		struct delta delta;
-		struct digest digest;
+		struct digest digest; /* also of SHEET_DIGEST */
 		struct want_members want_members;
+		struct sheet_batch sheets;
+		struct want_sheets want_sheets;
 		struct feed feed;
 		struct command command;
 		struct reply reply;

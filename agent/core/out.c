@@ -28,7 +28,8 @@ static void count_action(struct out *out, const struct action *action)
 {
 	if (action->type == ACTION_SEND)
 		out->news_sent += action->send.message->type != MESSAGE_PING &&
-				  action->send.message->type != MESSAGE_DIGEST;
+				  action->send.message->type != MESSAGE_DIGEST &&
+				  action->send.message->type != MESSAGE_SHEET_DIGEST;
 	else if (action->type == ACTION_STORE)
 		out->disk_syncs += action->store.file != STORE_PODS;
 }

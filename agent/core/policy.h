@@ -15,10 +15,6 @@ void policies_free(struct policies *policies);
 
 /* ---- kinds, each held once */
 
-struct kind_id {
-	uint8_t b[16]; /* BLAKE2b-128 of its bytes; zero: the labels are not known */
-};
-
 struct held_kind {
 	struct kind_id id;
 	struct bytes bytes; /* as they travel and are stored: one kind has one form */

@@ -28,8 +28,7 @@ static size_t next_in_buckets(const struct members *members, const struct bucket
 	return at;
 }
 
-/* Repair is the last class of sending: all else has left, the ledger above all. */
-static bool is_idle(const struct core *core, const struct link *link)
+bool repair_is_idle(const struct core *core, const struct link *link)
 {
 	return link->state == LINK_UP && instant_is_never(link->blocked_since) &&
 	       !feeds_pending(core, link) && !link->feed.paused;
@@ -148,8 +147,8 @@ static struct link *next_to_ask(const struct core *core, struct instant *ret_at)
 		if (repair->awaits_page)
 			patience = later_of(patience,
 					    instant_add_ms(repair->asked_at, REPAIR_PATIENCE_MS));
-		else if (repair->fetching && is_idle(core, link) && !guests_include(core, link) &&
-			 !crowd_is_quiet(core, link) &&
+		else if (repair->fetching && repair_is_idle(core, link) &&
+			 !guests_include(core, link) && !crowd_is_quiet(core, link) &&
 			 (!next || instant_after(next->repair.asked_at, repair->asked_at)))
 			next = link;
 	}
@@ -208,7 +207,7 @@ static struct link *next_to_serve(const struct core *core, struct instant *ret_a
 	for (size_t i = 0; i < core->links.n; i++) {
 		struct link *link = core->links.items[i];
 
-		if (link->repair.request && is_idle(core, link) &&
+		if (link->repair.request && repair_is_idle(core, link) &&
 		    (!next || instant_after(next->repair.served_at, link->repair.served_at)))
 			next = link;
 	}
@@ -267,7 +266,8 @@ void repair_run(struct core *core)
 
 	force_digest(core);
 	for (size_t i = 0; i < core->links.n; i++)
-		if (core->links.items[i]->repair.digest_due && is_idle(core, core->links.items[i]))
+		if (core->links.items[i]->repair.digest_due &&
+		    repair_is_idle(core, core->links.items[i]))
 			send_digest(core, core->links.items[i]);
 	if ((link = next_to_ask(core, &at)) && instant_reached(core->out.now, at))
 		ask_for_page(core, link);

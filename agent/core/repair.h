@@ -41,6 +41,8 @@ struct repair {
 struct core;
 struct link;
 
+/* Repair is the last class of sending: all else has left, the ledger above all. */
+bool repair_is_idle(const struct core *core, const struct link *link);
 void repair_ping(struct core *core, struct link *link, const struct ping *ping);
 void repair_digest(struct core *core, struct link *link, const struct digest *digest);
 void repair_request(struct link *link, const struct want_members *request);

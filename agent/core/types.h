@@ -44,7 +44,8 @@ enum {
 	BANNED_MAX = 256,
 	POD_TOKEN_MAX = 4096,
 	QUESTIONS_MAX = 32, /* that weft-kube works on at once */
-	FEATURE_LEVEL = 1,  /* of this version (protocol.md 2.9) */
+	FEATURE_LEVEL = 2,  /* of this version (protocol.md 2.9) */
+	LEVEL_SHEETS = 2,   /* sheets, and with them network policy */
 };
 
 struct uid {
@@ -67,6 +68,11 @@ struct signature {
 
 struct hash {
 	uint8_t b[32]; /* BLAKE2b-256 */
+};
+
+struct kind_id {
+	uint8_t b
+		[16]; /* BLAKE2b-128 of a kind's bytes (policy.h); zero: the labels are not known */
 };
 
 struct mac {

@@ -392,9 +392,9 @@ void ways_set_block(struct ways *ways, uint32_t block, const struct uid *owner)
 	note_way(ways, is, false);
 }
 
-uint32_t ways_first_own(const struct ways *ways)
+uint32_t ways_first_of(const struct ways *ways, const struct uid *uid)
 {
-	const struct way *way = find_way(ways, &ways->self);
+	const struct way *way = find_way(ways, uid);
 
 	return way ? way->first : WAYS_NO_BLOCK;
 }

@@ -48,8 +48,8 @@ void ways_remove_peer(struct ways *ways, const struct uid *uid);
 /* An owner that is NULL, or no peer, is none. */
 void ways_set_block(struct ways *ways, uint32_t block, const struct uid *owner);
 
-/* This node's lowest block, or WAYS_NO_BLOCK; blocks[].next leads to the others. */
-uint32_t ways_first_own(const struct ways *ways);
+/* Its lowest block, or WAYS_NO_BLOCK; blocks[].next leads to the others. */
+uint32_t ways_first_of(const struct ways *ways, const struct uid *uid);
 /* Of one range: the same peers, with the same addresses, next hops and blocks. */
 bool ways_equal(const struct ways *a, const struct ways *b);
 /* Sets ret->ways, and ret->changes, which are valid until the next change. */

@@ -6,6 +6,7 @@
 
 #include "wire/ledger_codec.h"
 #include "wire/member_codec.h"
+#include "wire/sheet_codec.h"
 
 SAME_NUMBER(LINK_WANT_LOW, WEFT__PEER__WANT__WANT_LOW);
 SAME_NUMBER(LINK_WANT_HIGH, WEFT__PEER__WANT__WANT_HIGH);
@@ -112,6 +113,7 @@ static bool decode_ping(const void *message, struct arena *arena, struct message
 	ret->ping = (struct ping){
 		.seq = from->seq,
 		.members_digest = from->members,
+		.sheets_digest = from->sheets,
 		.ledger_version = from->ledger_version,
 		.ledger_digest = from->ledger_digest,
 		.want_low = from->want_low,
@@ -202,6 +204,20 @@ static bool decode_want_members(const void *message, struct arena *arena, struct
 				  sizeof(want->after.b), err) &&
 	       take_bytes_or_none(&from->upto, "WantMembers.upto", want->upto.b,
 				  sizeof(want->upto.b), err);
+}
+
+/* ---- sheets */
+
+static bool decode_sheets(const void *message, struct arena *arena, struct message *ret,
+			  struct err *err)
+{
+	return sheets_take(message, arena, &ret->sheets, err);
+}
+
+static bool decode_want_sheets(const void *message, struct arena *arena, struct message *ret,
+			       struct err *err)
+{
+	return want_sheets_take(message, arena, &ret->want_sheets, err);
 }
 
 /* ---- ledger */
@@ -350,6 +366,9 @@ static const struct peer_type types[] = {
 	[MESSAGE_COMMAND] = { &weft__peer__command__descriptor, decode_command, true },
 	[MESSAGE_REPLY] = { &weft__peer__reply__descriptor, decode_reply, true },
 	[MESSAGE_TRIAL] = { &weft__peer__trial__descriptor, decode_trial, false },
+	[MESSAGE_SHEETS] = { &weft__peer__sheets__descriptor, decode_sheets, false },
+	[MESSAGE_SHEET_DIGEST] = { &weft__peer__digest__descriptor, decode_digest, false },
+	[MESSAGE_WANT_SHEETS] = { &weft__peer__want_sheets__descriptor, decode_want_sheets, false },
 };
 
 bool peer_knows(uint8_t type)

@@ -6,6 +6,7 @@
 
 #include "wire/fields.h"
 #include "wire/ledger_codec.h"
+#include "wire/sheet_codec.h"
 
 static struct bytes pack(const void *message, struct arena *arena)
 {
@@ -89,6 +90,7 @@ static struct bytes encode_ping(const struct ping *ping, struct arena *arena)
 
 	to.seq = ping->seq;
 	to.members = ping->members_digest;
+	to.sheets = ping->sheets_digest;
 	to.ledger_version = ping->ledger_version;
 	to.ledger_digest = ping->ledger_digest;
 	to.want_low = ping->want_low;
@@ -314,7 +316,12 @@ struct bytes peer_encode(const struct message *message, struct arena *arena)
 	case MESSAGE_WANT_MEMBERS:
 		return encode_want_members(&message->want_members, arena);
 	case MESSAGE_DIGEST:
+	case MESSAGE_SHEET_DIGEST:
 		return encode_digest(&message->digest, arena);
+	case MESSAGE_SHEETS:
+		return pack(sheets_give(&message->sheets, arena), arena);
+	case MESSAGE_WANT_SHEETS:
+		return pack(want_sheets_give(&message->want_sheets, arena), arena);
 	case MESSAGE_FEED:
 		return encode_feed(&message->feed, arena);
 	case MESSAGE_COMMAND:

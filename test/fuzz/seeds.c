@@ -56,6 +56,12 @@ static const char *type_name(enum message_type type)
 		return "digest";
 	case MESSAGE_WANT_MEMBERS:
 		return "want-members";
+	case MESSAGE_SHEETS:
+		return "sheets";
+	case MESSAGE_SHEET_DIGEST:
+		return "sheet-digest";
+	case MESSAGE_WANT_SHEETS:
+		return "want-sheets";
 	case MESSAGE_FEED:
 		return "feed";
 	case MESSAGE_COMMAND:
@@ -75,11 +81,13 @@ static struct bytes small_message(struct prng *prng, struct arena *arena, enum m
 	do {
 		random_message(prng, arena, type, &message);
 		packed = peer_encode(&message, arena);
-	} while (packed.len > 1200 || (type == MESSAGE_DELTA && message.delta.n_members < 2) ||
-		 (type == MESSAGE_COMMAND && message.command.op != COMMAND_ATTACH) ||
-		 (type == MESSAGE_FEED &&
-		  (!message.feed.rows.config || message.feed.rows.n_peers < 1 ||
-		   message.feed.rows.n_blocks < 2)));
+	} while (
+		packed.len > 1200 || (type == MESSAGE_DELTA && message.delta.n_members < 2) ||
+		(type == MESSAGE_SHEETS && (!message.sheets.n_sheets || !message.sheets.n_kinds)) ||
+		(type == MESSAGE_COMMAND && message.command.op != COMMAND_ATTACH) ||
+		(type == MESSAGE_FEED &&
+		 (!message.feed.rows.config || message.feed.rows.n_peers < 1 ||
+		  message.feed.rows.n_blocks < 2)));
 	return packed;
 }
 

@@ -41,6 +41,8 @@ struct door {
 	const struct found_route *routes;
 	uint32_t slow; /* the link whose peer reads nothing; all others read at once */
 	const struct call_answer *(*serve)(const struct store_call *call); /* NULL: no answer */
+	void (*overhear)(uint32_t link,
+			 const struct message *message); /* each, while it is whole */
 
 	size_t n_sent, n_dials, n_stores, n_forwards, n_wires, n_unwires, n_answers;
 	size_t n_new_identities;
@@ -88,6 +90,8 @@ static inline void door_keep_sent(struct door *door, const struct action *action
 	const struct message *message = action->send.message;
 	struct door_sent *sent = &door->sent[door->n_sent];
 
+	if (door->overhear)
+		door->overhear(action->send.link, message);
 	if (door->n_sent == 256)
 		return;
 	door->n_sent++;

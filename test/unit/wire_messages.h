@@ -8,44 +8,8 @@
 #include "base/prng.h"
 #include "core/message.h"
 #include "wire/member_codec.h"
-
-static inline void random_bytes(struct prng *prng, void *to, size_t len)
-{
-	uint8_t *at = to;
-
-	while (len-- > 0)
-		*at++ = (uint8_t)prng_u64(prng);
-}
-
-/* 0, the largest value and everything between, each often. */
-static inline uint64_t random_u64(struct prng *prng)
-{
-	return prng_u64(prng) >> prng_below(prng, 64) & (prng_below(prng, 8) ? UINT64_MAX : 0);
-}
-
-static inline uint32_t random_u32(struct prng *prng)
-{
-	return (uint32_t)random_u64(prng);
-}
-
-static inline bool random_bool(struct prng *prng)
-{
-	return prng_below(prng, 2);
-}
-
-static inline void random_string(struct prng *prng, char *to, size_t min, size_t max, char first)
-{
-	size_t len = min + prng_below(prng, max - min + 1);
-
-	for (size_t i = 0; i < len; i++)
-		to[i] = (char)(first + (char)prng_below(prng, (uint64_t)('~' - first + 1)));
-	to[len] = '\0';
-}
-
-static inline void random_name(struct prng *prng, char *to)
-{
-	random_string(prng, to, 1, prng_below(prng, 4) ? 30 : NAME_LEN_MAX, '!');
-}
+#include "wire_random.h"
+#include "wire_sheets.h"
 
 static inline void random_uid(struct prng *prng, struct uid *uid)
 {
@@ -116,6 +80,7 @@ static inline void random_ping(struct prng *prng, struct ping *ping)
 {
 	ping->seq = random_u32(prng);
 	ping->members_digest = random_u64(prng);
+	ping->sheets_digest = random_u64(prng);
 	ping->ledger_version = random_u64(prng);
 	ping->ledger_digest = random_u64(prng);
 	ping->want_low = random_bool(prng);
@@ -326,9 +291,10 @@ static inline void random_reply(struct prng *prng, struct reply *reply)
 }
 
 static const enum message_type all_types[] = {
-	MESSAGE_HELLO,        MESSAGE_BYE,    MESSAGE_PING,    MESSAGE_DELTA,
-	MESSAGE_WANT_MEMBERS, MESSAGE_FEED,   MESSAGE_COMMAND, MESSAGE_REPLY,
-	MESSAGE_DIGEST,       MESSAGE_HELPER, MESSAGE_TRIAL,
+	MESSAGE_HELLO,        MESSAGE_BYE,         MESSAGE_PING,    MESSAGE_DELTA,
+	MESSAGE_WANT_MEMBERS, MESSAGE_FEED,        MESSAGE_COMMAND, MESSAGE_REPLY,
+	MESSAGE_DIGEST,       MESSAGE_HELPER,      MESSAGE_TRIAL,   MESSAGE_SHEETS,
+	MESSAGE_SHEET_DIGEST, MESSAGE_WANT_SHEETS,
 };
 
 enum { N_TYPES = sizeof(all_types) / sizeof(all_types[0]) };
@@ -365,7 +331,14 @@ static inline void random_message(struct prng *prng, struct arena *arena, enum m
 	case MESSAGE_WANT_MEMBERS:
 		random_want(prng, arena, &message->want_members);
 		break;
+	case MESSAGE_SHEETS:
+		random_sheets(prng, arena, &message->sheets);
+		break;
+	case MESSAGE_WANT_SHEETS:
+		random_want_sheets(prng, arena, &message->want_sheets);
+		break;
 	case MESSAGE_DIGEST:
+	case MESSAGE_SHEET_DIGEST:
 		message->digest.n =
 			random_hashes(prng, arena, MEMBER_BUCKETS, &message->digest.sums);
 		break;
@@ -424,8 +397,8 @@ static inline bool same_bye(const struct bye *a, const struct bye *b)
 
 static inline bool same_ping(const struct ping *a, const struct ping *b)
 {
-	return SAME(seq) && SAME(members_digest) && SAME(ledger_version) && SAME(ledger_digest) &&
-	       SAME(want_low);
+	return SAME(seq) && SAME(members_digest) && SAME(sheets_digest) && SAME(ledger_version) &&
+	       SAME(ledger_digest) && SAME(want_low);
 }
 
 static inline bool same_member_body(const struct member_body *a, const struct member_body *b)
@@ -578,7 +551,12 @@ static inline bool same_message(const struct message *a, const struct message *b
 		return same_delta(&a->delta, &b->delta);
 	case MESSAGE_WANT_MEMBERS:
 		return same_want(&a->want_members, &b->want_members);
+	case MESSAGE_SHEETS:
+		return same_sheets(&a->sheets, &b->sheets);
+	case MESSAGE_WANT_SHEETS:
+		return same_want_sheets(&a->want_sheets, &b->want_sheets);
 	case MESSAGE_DIGEST:
+	case MESSAGE_SHEET_DIGEST:
 		return SAME(digest.n) && same_hashes(a->digest.sums, b->digest.sums, a->digest.n);
 	case MESSAGE_FEED:
 		return same_feed(&a->feed, &b->feed);

@@ -1,0 +1,100 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The part of wire_messages.h that is about sheets. */
+#pragma once
+
+#include "core/message.h"
+#include "wire_random.h"
+
+static inline void random_sheet(struct prng *prng, struct arena *arena, struct sheet_update *ret)
+{
+	struct sheet_entry *entries = arena_array(arena, BLOCK_SIZE, sizeof(*entries));
+
+	random_bytes(prng, &ret->head, sizeof(ret->head));
+	ret->head.block %= BLOCKS_MAX;
+	ret->head.pending &= ret->head.used;
+	ret->given = ret->head.used & random_u64(prng);
+	ret->entries = entries;
+	for (int i = 0; i < __builtin_popcountll(ret->given); i++) {
+		char *name = arena_alloc(arena, POD_NAME_MAX + 1);
+
+		random_string(prng, name, 1, prng_below(prng, 8) ? 30 : POD_NAME_MAX, '!');
+		entries[i].name = name;
+		random_bytes(prng, &entries[i].kind, sizeof(entries[i].kind));
+	}
+}
+
+static inline void random_sheets(struct prng *prng, struct arena *arena, struct sheet_batch *ret)
+{
+	struct sheet_update *sheets = arena_array(arena, 4, sizeof(*sheets));
+	struct bytes *kinds = arena_array(arena, 4, sizeof(*kinds));
+
+	*ret = (struct sheet_batch){ .sheets = sheets, .kinds = kinds };
+	for (size_t n = prng_below(prng, 5); ret->n_sheets < n;)
+		random_sheet(prng, arena, &sheets[ret->n_sheets++]);
+	for (size_t n = prng_below(prng, 5); ret->n_kinds < n;) {
+		size_t len = prng_below(prng, 300);
+		uint8_t *data = arena_alloc(arena, len);
+
+		random_bytes(prng, data, len);
+		kinds[ret->n_kinds++] = (struct bytes){ data, len };
+	}
+	ret->page = random_bool(prng);
+	ret->n_done = random_u32(prng);
+}
+
+static inline void random_want_sheets(struct prng *prng, struct arena *arena,
+				      struct want_sheets *ret)
+{
+	uint32_t *blocks = arena_array(arena, FRAME_SHEETS_MAX, sizeof(*blocks));
+	uint64_t *leaves = arena_array(arena, FRAME_SHEETS_MAX, sizeof(*leaves));
+	struct kind_id *kinds = arena_array(arena, FRAME_KINDS_MAX, sizeof(*kinds));
+
+	*ret = (struct want_sheets){ .blocks = blocks, .leaves = leaves, .kinds = kinds };
+	ret->n_blocks = prng_below(prng, FRAME_SHEETS_MAX + 1);
+	ret->n_kinds = prng_below(prng, FRAME_KINDS_MAX + 1);
+	for (size_t i = 0; i < ret->n_blocks; i++) {
+		blocks[i] = (uint32_t)prng_below(prng, BLOCKS_MAX);
+		leaves[i] = random_u64(prng);
+	}
+	random_bytes(prng, kinds, ret->n_kinds * sizeof(*kinds));
+}
+
+static inline bool same_sheet(const struct sheet_update *a, const struct sheet_update *b)
+{
+	const struct sheet_head *x = &a->head, *y = &b->head;
+	bool same = x->block == y->block && uid_eq(&x->owner, &y->owner) &&
+		    boot_eq(&x->boot, &y->boot) && x->granted == y->granted &&
+		    x->incarnation == y->incarnation && x->version == y->version &&
+		    x->used == y->used && x->pending == y->pending && hash_eq(&x->hash, &y->hash) &&
+		    memcmp(&x->signature, &y->signature, sizeof(x->signature)) == 0 &&
+		    a->given == b->given;
+
+	for (int i = 0; same && i < __builtin_popcountll(a->given); i++)
+		same = strcmp(a->entries[i].name, b->entries[i].name) == 0 &&
+		       memcmp(&a->entries[i].kind, &b->entries[i].kind, sizeof(struct kind_id)) ==
+			       0;
+	return same;
+}
+
+static inline bool same_sheets(const struct sheet_batch *a, const struct sheet_batch *b)
+{
+	bool same = a->n_sheets == b->n_sheets && a->n_kinds == b->n_kinds && a->page == b->page &&
+		    a->n_done == b->n_done;
+
+	for (size_t i = 0; same && i < a->n_sheets; i++)
+		same = same_sheet(&a->sheets[i], &b->sheets[i]);
+	for (size_t i = 0; same && i < a->n_kinds; i++)
+		same = bytes_equal(a->kinds[i], b->kinds[i]);
+	return same;
+}
+
+static inline bool same_want_sheets(const struct want_sheets *a, const struct want_sheets *b)
+{
+	bool same = a->n_blocks == b->n_blocks && a->n_kinds == b->n_kinds;
+
+	for (size_t i = 0; same && i < a->n_blocks; i++)
+		same = a->blocks[i] == b->blocks[i] && a->leaves[i] == b->leaves[i];
+	for (size_t i = 0; same && i < a->n_kinds; i++)
+		same = memcmp(&a->kinds[i], &b->kinds[i], sizeof(struct kind_id)) == 0;
+	return same;
+}

@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 
+#include "core/sheets.h"
 #include "core/state.h"
 #include "script.h"
 
@@ -12,6 +13,7 @@ static bool agrees(const struct world *world, const struct node *node)
 
 	return core_ready(core) && core->view.version == keeper->view.version &&
 	       core->members.digest == keeper->members.digest &&
+	       sheets_digest(core) == sheets_digest(keeper) &&
 	       core->members.n == core->view.n_attached;
 }
 

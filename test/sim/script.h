@@ -20,6 +20,7 @@ extern const struct story deletions[];
 extern const struct story addresses[];
 extern const struct story ledger_liars[];
 extern const struct story member_lies[];
+extern const struct story sheet_stories[];
 extern const struct story keepers[];
 extern const struct story troubles[];
 extern const struct story lives[];

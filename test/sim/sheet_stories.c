@@ -1,0 +1,283 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * How sheets spread, also past an insider (protocol.md 2.14). The stories write pods straight into
+ * a core's sheet, at addresses that no ADD reaches here.
+ */
+#include <stdio.h>
+
+#include "core/sheets_state.h"
+#include "network.h"
+#include "script.h"
+
+enum { WITNESS = 1, VICTIM = 2, RELAY = 3, LIAR = 4, FIRST = 10 };
+
+static uint32_t block_of(struct world *world, uint32_t n)
+{
+	const struct core *core = nth(world, n)->core;
+
+	return ways_first_of(&core->forwarding.ways, &core->settings.uid);
+}
+
+/* app NULL: the pod goes. */
+static void set_pod(struct world *world, uint32_t n, uint32_t offset, const char *app)
+{
+	struct core *core = nth(world, n)->core;
+	const struct held_kind *kind = NULL;
+	struct arena arena;
+
+	arena_init(&arena, ARENA_UNLIMITED);
+	if (app)
+		kind = kind_hold(
+			core->policies,
+			kind_pack(&(struct kind){ "shop", { 1, &(struct label){ "app", app } } },
+				  &arena));
+	sheets_set_own(core, sheets_base(core, block_of(world, n)) + offset, app, kind);
+	kind_release(core->policies, kind);
+	arena_done(&arena);
+	node_feed(world, nth(world, n), &(struct event){ .type = EVENT_TIME });
+}
+
+/* "-": no pod, or no labels. */
+static const char *app_seen_by(struct world *world, uint32_t n, uint32_t owner, uint32_t offset)
+{
+	const struct sheet *sheet = sheets_at(nth(world, n)->core, block_of(world, owner));
+	const struct sheet_pod *pod = sheet_pod_at(sheet, offset);
+
+	return pod && pod->kind ? pod->kind->kind.labels.items[0].value : "-";
+}
+
+static void expect_app(struct world *world, uint32_t owner, uint32_t offset, const char *app)
+{
+	for (uint32_t n = 1; n <= world->n_nodes && !world->failed; n++)
+		if (strcmp(app_seen_by(world, n, owner, offset), app) != 0)
+			world_violation(world, "sheets", "n%u takes pod %u of n%u for %s, not %s",
+					n, offset, owner, app_seen_by(world, n, owner, offset),
+					app);
+}
+
+static void begin_story(struct world *world)
+{
+	start_all(world);
+	pass(world, 10000);
+	set_pod(world, VICTIM, FIRST, "web");
+	pass(world, 100);
+	expect_app(world, VICTIM, FIRST, "web");
+}
+
+static void cut_pair(struct world *world, uint32_t a, uint32_t b)
+{
+	net_cut(world, a - 1, b - 1, true);
+	net_cut(world, b - 1, a - 1, true);
+}
+
+/* ---- among honest nodes */
+
+/* Each pod has a kind of its own. No pace and no tick may hold one up. */
+static void tell_burst(struct world *world)
+{
+	char app[32];
+
+	begin_story(world);
+	for (uint32_t i = 1; i <= 40; i++) {
+		snprintf(app, sizeof(app), "job-%u", i);
+		set_pod(world, VICTIM, FIRST + i, app);
+		pass(world, 5);
+	}
+	pass(world, 25);
+	for (uint32_t i = 1; i <= 40; i++) {
+		snprintf(app, sizeof(app), "job-%u", i);
+		expect_app(world, VICTIM, FIRST + i, app);
+	}
+}
+
+static void tell_partition(struct world *world)
+{
+	begin_story(world);
+	for (uint32_t n = 1; n <= world->n_nodes; n++)
+		if (n != VICTIM)
+			cut_pair(world, VICTIM, n);
+	pass(world, 40000);
+	expect_app(world, VICTIM, FIRST, "web");
+	set_pod(world, VICTIM, FIRST, NULL);
+	set_pod(world, VICTIM, FIRST + 1, "db");
+	set_pod(world, RELAY, FIRST, "job");
+	net_mend_all(world);
+	pass(world, 15000);
+	expect_app(world, VICTIM, FIRST, "-");
+	expect_app(world, VICTIM, FIRST + 1, "db");
+	expect_app(world, RELAY, FIRST, "job");
+}
+
+static bool count_entries(struct world *world, struct node *from, const struct node *to,
+			  struct message *message, void *context)
+{
+	const struct sheet_batch *batch = &message->sheets;
+	size_t *counts = context;
+
+	(void)from;
+	if (message->type != MESSAGE_SHEETS || to != nth(world, RELAY))
+		return true;
+	for (size_t i = 0; i < batch->n_sheets; i++)
+		counts[0] += (size_t)__builtin_popcountll(batch->sheets[i].given);
+	counts[1] += batch->n_kinds;
+	return true;
+}
+
+static void tell_restart(struct world *world)
+{
+	enum { PODS = 20 };
+	static size_t counts[2];
+	char app[32];
+
+	start_all(world);
+	pass(world, 10000);
+	for (uint32_t n = 1; n <= world->n_nodes; n++)
+		for (uint32_t i = 0; n != RELAY && i < PODS; i++) {
+			snprintf(app, sizeof(app), "app-%u", i);
+			set_pod(world, n, FIRST + i, app);
+		}
+	pass(world, 1000);
+	counts[0] = counts[1] = 0;
+	for (uint32_t n = 1; n <= world->n_nodes; n++)
+		liar_rewrite(nth(world, n), count_entries, counts);
+	node_kill(world, nth(world, RELAY), "the story");
+	start(world, RELAY);
+	expect(world, sheets_missing(nth(world, RELAY)->core), "nothing is missing at the start");
+	pass(world, 1000);
+	expect(world, !sheets_missing(nth(world, RELAY)->core), "a sheet is missing after 1 s");
+	pass(world, 20000);
+	expect_app(world, VICTIM, FIRST, "app-0");
+	if (counts[0] != PODS * (world->n_nodes - 1) || counts[1] != PODS)
+		world_violation(world, "quiet", "the restarted agent got %zu pods and %zu kinds",
+				counts[0], counts[1]);
+}
+
+/* ---- with a liar */
+
+static bool drop_kinds(struct world *world, struct node *liar, const struct node *to,
+		       struct message *message, void *context)
+{
+	(void)world, (void)liar, (void)to, (void)context;
+	if (message->type == MESSAGE_SHEETS)
+		message->sheets.n_kinds = 0;
+	return message->type != MESSAGE_SHEETS || !message->sheets.page;
+}
+
+static void tell_withheld_kinds(struct world *world)
+{
+	begin_story(world);
+	liar_rewrite(nth(world, LIAR), drop_kinds, NULL);
+	cut_pair(world, VICTIM, WITNESS);
+	set_pod(world, VICTIM, FIRST, "db");
+	pass(world, 500);
+	expect_app(world, VICTIM, FIRST, "db");
+}
+
+/* The liar signs; `head` says as whom. Returns the number of links that carried it. */
+static uint32_t send_sheet(struct world *world, uint32_t to, struct sheet_head head,
+			   const char *name)
+{
+	struct sign_key key = identity_sign_key(&nth(world, LIAR)->identity);
+	struct sheet_draft draft = { .at[FIRST].name = name };
+	struct statement statement;
+	struct sheet_update update;
+
+	head.version++;
+	head.used = offset_bit(FIRST);
+	head.hash = sheet_hash(head.used, &draft);
+	sheet_statement(&head, &nth(world, LIAR)->core->cluster, &statement);
+	head.signature = sign_statement(&key, &statement);
+	update = (struct sheet_update){ head, head.used, &draft.at[FIRST] };
+	return liar_send(world, nth(world, LIAR), nth(world, to),
+			 &(struct message){ .type = MESSAGE_SHEETS, .sheets = { 1, 0, &update } });
+}
+
+static struct sheet_head head_at(struct world *world, uint32_t n, uint32_t owner)
+{
+	const struct sheet *sheet = sheets_at(nth(world, n)->core, block_of(world, owner));
+
+	expect(world, sheet != NULL, "a sheet is missing");
+	return sheet ? sheet->head : (struct sheet_head){ .owner = nth(world, owner)->uid };
+}
+
+static void tell_foreign_block(struct world *world)
+{
+	struct sheet_head head;
+
+	begin_story(world);
+	head = head_at(world, RELAY, VICTIM);
+	head.owner = nth(world, LIAR)->uid;
+	head.boot = nth(world, LIAR)->boot_id;
+	expect(world, send_sheet(world, RELAY, head, "admin") == 1, "the liar has no link");
+	pass(world, 1000);
+	expect_app(world, VICTIM, FIRST, "web");
+	head = head_at(world, RELAY, VICTIM);
+	expect(world, send_sheet(world, RELAY, head, "admin") == 1, "the liar has no link");
+	pass(world, 30000);
+	expect_app(world, VICTIM, FIRST, "web");
+	expect(world, send_sheet(world, RELAY, head, "admin") == 0, "the forger has a link again");
+}
+
+static void tell_replay(struct world *world)
+{
+	struct sheet_entry entry = { .name = "web" };
+	struct sheet_update old = { .given = offset_bit(FIRST), .entries = &entry };
+	const struct sheet_pod *pod;
+
+	begin_story(world);
+	pod = sheet_pod_at(sheets_at(nth(world, LIAR)->core, block_of(world, VICTIM)), FIRST);
+	if (!pod)
+		return;
+	old.head = head_at(world, LIAR, VICTIM);
+	entry.kind = pod->entry.kind;
+	set_pod(world, VICTIM, FIRST + 1, "web");
+	set_pod(world, VICTIM, FIRST, NULL);
+	pass(world, 100);
+	for (int i = 0; i < 100; i++) {
+		liar_send(world, nth(world, LIAR), NULL,
+			  &(struct message){ .type = MESSAGE_SHEETS, .sheets = { 1, 0, &old } });
+		pass(world, 3);
+		expect_app(world, VICTIM, FIRST, "-");
+	}
+}
+
+static bool drop_sheets(struct world *world, struct node *liar, const struct node *to,
+			struct message *message, void *context)
+{
+	(void)world, (void)liar, (void)to, (void)context;
+	return message->type < MESSAGE_SHEETS;
+}
+
+static void tell_flood(struct world *world)
+{
+	unsigned n_changes = 0;
+	char name[32];
+
+	begin_story(world);
+	liar_rewrite(nth(world, LIAR), drop_sheets, NULL);
+	cut_pair(world, LIAR, WITNESS);
+	cut_pair(world, LIAR, VICTIM);
+	for (int i = 0; i < 500 && !world->failed; i++) {
+		uint64_t version = head_at(world, WITNESS, LIAR).version;
+
+		snprintf(name, sizeof(name), "pod-%d", i);
+		send_sheet(world, RELAY, head_at(world, RELAY, LIAR), name);
+		pass(world, 10);
+		n_changes += head_at(world, WITNESS, LIAR).version != version;
+	}
+	if (n_changes < 100 || n_changes > SHEETS_BURST + 100 + 4)
+		world_violation(world, "quiet", "%u of 500 sheets in 5 s are passed on", n_changes);
+}
+
+const struct story sheet_stories[] = {
+	{ "forty-new-pods", "all nodes know each within 30 ms", 12, tell_burst },
+	{ "sheets-across-a-cut", "a node that is down keeps its sheet; healing brings the changes",
+	  4, tell_partition },
+	{ "sheets-after-a-kill", "the agent gets each pod and each kind once", 12, tell_restart },
+	{ "withheld-kinds", "another neighbour brings them", 4, tell_withheld_kinds },
+	{ "a-sheet-of-a-foreign-block", "no node keeps it, and a forger loses its link", 4,
+	  tell_foreign_block },
+	{ "a-replayed-sheet", "a pod that has gone does not return", 4, tell_replay },
+	{ "a-flood-of-sheets", "about 20 a second are passed on", 4, tell_flood },
+	{ 0 },
+};

@@ -7,15 +7,14 @@
  */
 #include <arpa/inet.h>
 #include <assert.h>
-#include <malloc.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include "core/inspect.h"
+#include "heap.h"
 #include "io/address.h"
 #include "io/loop.h"
 #include "stage.h"
@@ -77,28 +76,6 @@ static void measure_idle(struct stage *stage)
 	print_figure("idle", "bytes_per_link_s",
 		     stage->costs[1].bytes_out / 300 / (double)stage->cores[1]->links.n);
 	print_figure("idle", "cpu_ms_per_s", stage->costs[1].all_ms / 300);
-}
-
-static double heap_mib(void)
-{
-	struct mallinfo2 info = mallinfo2();
-
-	return (double)(info.uordblks + info.hblkhd) / (1 << 20);
-}
-
-/* All that a core has allocated, resident or not. A child process frees the core to count it. */
-static void measure_heap(const char *name, struct core *core)
-{
-	fflush(stdout);
-	if (fork() == 0) {
-		double before_mib = heap_mib();
-
-		core_free(core);
-		print_figure(name, "heap_mib", before_mib - heap_mib());
-		fflush(stdout);
-		_exit(0);
-	}
-	wait(NULL);
 }
 
 /* ---- a real weftd */
@@ -248,11 +225,11 @@ int main(int argc, char **argv)
 	measure_event(&stage, "move", PLAY_SAY | PLAY_MOVED, STAGE_CORES, events);
 	measure_event(&stage, "version", PLAY_ACQUIRE, STAGE_CORES, events);
 	measure_event(&stage, "reboot", PLAY_ATTACH | PLAY_SAY, first, events);
-	measure_heap("busy_keeper", stage.cores[0]);
+	print_figure("busy_keeper", "heap_mib", heap_mib_of(stage.cores[0]));
 	measure_idle(&stage);
 	measure_handshake(&stage);
-	measure_heap("keeper", stage.cores[0]);
-	measure_heap("core", stage.cores[1]);
+	print_figure("keeper", "heap_mib", heap_mib_of(stage.cores[0]));
+	print_figure("core", "heap_mib", heap_mib_of(stage.cores[1]));
 	for (int i = 0; i < STAGE_CORES; i++)
 		if (stage.cores[i]->members.n != n || !core_inspect_sound(stage.cores[i], text))
 			abort();

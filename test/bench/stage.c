@@ -7,6 +7,7 @@
 #include <time.h>
 
 #include "base/vec.h"
+#include "core/sheets.h"
 #include "wire/member_codec.h"
 #include "wire/peer_codec.h"
 #include "wire/records.h"
@@ -93,6 +94,7 @@ static struct message hello_of(const struct stage *stage, uint32_t number, uint3
 					.uid = uid_of(stage, number),
 					.incarnation = 1,
 					.nonce = number,
+					.feature_level = FEATURE_LEVEL,
 					.listen = stage_endpoint(number),
 					.range = view->config.range,
 					.block_len = BLOCK_LEN,
@@ -129,6 +131,8 @@ static double queue_message(struct stage *stage, struct end to, const struct mes
 	queue_event(stage, to, EVENT_LINK_MESSAGE)->link.message = copy;
 	if (message->type == MESSAGE_FEED && to.number < STAGE_CORES)
 		stage->costs[to.number].feed_bytes_in += (double)body.len;
+	if (message->type >= MESSAGE_SHEETS && to.number < STAGE_CORES)
+		stage_count_sheets(&stage->costs[to.number], message, body.len);
 	return (double)(4 + 2 + body.len + WIRE_SEAL_LEN);
 }
 
@@ -300,6 +304,7 @@ static bool agrees(const struct core *core, const struct core *keeper)
 	return core_ready(core) && !keeper->witness.asking &&
 	       hash_eq(&core->view.root, &keeper->view.root) &&
 	       core->members.digest == keeper->members.digest &&
+	       sheets_digest(core) == sheets_digest(keeper) &&
 	       core->members.n == core->view.n_peers;
 }
 
@@ -350,6 +355,17 @@ void stage_cut_off(struct stage *stage, uint32_t number, bool cut_off)
 		cut_ropes(stage, number);
 }
 
+void stage_link(struct stage *stage, uint32_t number, uint32_t to)
+{
+	struct endpoint at = stage_endpoint(to);
+	struct links *links = &stage->cores[number]->links;
+	struct end near = { number, links->next_id++ };
+
+	links_add(links, near.link, true, &at, stage->now)->want = LINK_WANT_HIGH;
+	(void)tie_rope(stage, near, stage_endpoint(number), to);
+	deliver_all(stage);
+}
+
 void stage_move_keeper(struct stage *stage, const char *heir)
 {
 	struct request request = { .type = REQUEST_KEEPER,
@@ -384,6 +400,7 @@ void stage_start(struct stage *stage, uint32_t number)
 		.incarnation = starts + 1,
 		.nonce = starts * STAGE_CORES + number + 1,
 		.seed = number,
+		.feature_level = FEATURE_LEVEL,
 		.facts = { .agent_version = "0.2.0", .kernel_version = "6.8.0-51-generic" },
 		.new_cluster = { { 1 } },
 		.boot = { { 1 } },
@@ -523,6 +540,8 @@ void stage_play(struct stage *stage, uint32_t number, unsigned what)
 		send_command(stage, link, number, COMMAND_ACQUIRE);
 	if (what & PLAY_SAY)
 		send_record(stage, link, number, what & PLAY_MOVED);
+	if (what & (PLAY_ATTACH | PLAY_ACQUIRE | PLAY_PODS))
+		stage_send_sheets(stage, link, number, &hello.hello.uid, key_of(number));
 	if (dials)
 		stage_close(stage, link);
 }

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * A large cluster for played.c and shaken.c.
+ * A large cluster for played.c, shaken.c and sheets.c.
  *
  * Numbers below STAGE_CORES are real cores, and 0 is the keeper. All
- * others are played: they attach at the keeper and sign their records, answer when they are
+ * others are played: they attach at the keeper and sign records and sheets, answer when they are
  * dialled, and agree with every PING. Messages take no time, and stores never fail.
  */
 #include "core/state.h"
@@ -20,6 +20,7 @@ struct cost {
 	double feeds_ms; /* steps that received rows */
 	double news_ms;  /* steps that verified a signature */
 	double bytes_out, feed_bytes_in, forwards;
+	double sheet_bytes_in, entries_in, kinds_in; /* all three messages; what they carry */
 };
 
 struct stage {
@@ -41,6 +42,9 @@ struct stage {
 	struct due *due;    /* owned; events on their way */
 	struct arena arena; /* of their messages */
 	uint64_t serial;    /* of links and records */
+	/* A played member's sheet has so many pods, of so many kinds in all. Its first pod is
+	 * another with each `round`. */
+	uint32_t pods_each, n_kinds, round;
 	/* Gets what the keeper sends to STAGE_OUTSIDE. */
 	void (*outside)(void *arg, const struct message *message);
 	void *arg;
@@ -55,6 +59,7 @@ void stage_pass(struct stage *stage, int64_t ms);
 void stage_agree(struct stage *stage);
 void stage_kill(struct stage *stage, uint32_t number); /* its files stay */
 void stage_cut_off(struct stage *stage, uint32_t number, bool cut_off);
+void stage_link(struct stage *stage, uint32_t number, uint32_t to); /* two real cores */
 void stage_move_keeper(struct stage *stage, const char *heir);
 struct endpoint stage_endpoint(uint32_t number);
 
@@ -63,8 +68,20 @@ uint32_t stage_connect(struct stage *stage, uint32_t number, struct endpoint fro
 void stage_send(struct stage *stage, uint32_t link, const struct message *message);
 void stage_close(struct stage *stage, uint32_t link);
 
-enum { PLAY_ATTACH = 1, PLAY_ACQUIRE = 2, PLAY_SAY = 4, PLAY_MOVED = 8, PLAY_JOIN = 7 };
+enum {
+	PLAY_ATTACH = 1,
+	PLAY_ACQUIRE = 2,
+	PLAY_SAY = 4,
+	PLAY_MOVED = 8,
+	PLAY_PODS = 16,
+	PLAY_JOIN = 7
+};
 
 /* A played member dials the keeper, does these things and hangs up. */
 void stage_play(struct stage *stage, uint32_t number, unsigned what);
 void stage_join(struct stage *stage, uint32_t first, uint32_t end);
+
+/* stage_sheets.c, for stage.c */
+void stage_send_sheets(struct stage *stage, uint32_t link, uint32_t number, const struct uid *uid,
+		       struct sign_key key);
+void stage_count_sheets(struct cost *cost, const struct message *message, size_t bytes);

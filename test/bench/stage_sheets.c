@@ -1,0 +1,81 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The sheets of played members. Names and labels are those of a Deployment from a Helm chart. */
+#include <sodium.h>
+
+#include "core/sheet.h"
+#include "stage.h"
+
+static struct bytes pack_kind(struct arena *arena, uint32_t kind)
+{
+	const char *name = arena_printf(arena, "service-%05u", kind);
+	struct label labels[] = {
+		{ "app.kubernetes.io/component", "backend" },
+		{ "app.kubernetes.io/instance", name },
+		{ "app.kubernetes.io/managed-by", "Helm" },
+		{ "app.kubernetes.io/name", name },
+		{ "app.kubernetes.io/version", "1.24.3" },
+		{ "pod-template-hash", "6d4b75cb6d" },
+	};
+	struct named_port ports[] = { { "http", PROTOCOL_TCP, 8080 },
+				      { "metrics", PROTOCOL_TCP, 9090 } };
+
+	return kind_pack(
+		&(struct kind){
+			arena_printf(arena, "team-%03u", kind % 200), { 6, labels }, 2, ports },
+		arena);
+}
+
+static void send_sheet(struct stage *stage, uint32_t link, uint32_t number, struct sheet_head head,
+		       const struct sign_key *key)
+{
+	struct bytes kinds[BLOCK_SIZE];
+	struct statement statement;
+	struct sheet_update update;
+	struct sheet_draft draft;
+
+	for (uint32_t i = 0; i < stage->pods_each; i++) {
+		uint32_t pod = number * stage->pods_each + i, kind = pod % stage->n_kinds;
+
+		kinds[i] = pack_kind(&stage->arena, kind);
+		crypto_generichash(draft.at[2 + i].kind.b, sizeof(struct kind_id), kinds[i].data,
+				   kinds[i].len, NULL, 0);
+		draft.at[2 + i].name =
+			arena_printf(&stage->arena, "team-%03u/service-%05u-6d4b75cb6d-%05x",
+				     kind % 200, kind, pod + (i == 0 ? stage->round << 16 : 0));
+		head.used |= offset_bit(2 + i);
+	}
+	head.hash = sheet_hash(head.used, &draft);
+	sheet_statement(&head, &stage->cores[0]->cluster, &statement);
+	head.signature = sign_statement(key, &statement);
+	update = (struct sheet_update){ head, head.used, &draft.at[2] };
+	stage_send(stage, link,
+		   &(struct message){ .type = MESSAGE_SHEETS,
+				      .sheets = { 1, stage->pods_each, &update, kinds } });
+}
+
+void stage_send_sheets(struct stage *stage, uint32_t link, uint32_t number, const struct uid *uid,
+		       struct sign_key key)
+{
+	const struct core *keeper = stage->cores[0];
+	const struct ways *ways = &keeper->forwarding.ways;
+	const struct peer_row *row = ledger_member(&keeper->view, uid);
+	struct sheet_head head = { .owner = *uid, .version = ++stage->serial };
+
+	assert(row);
+	head.boot = row->boot;
+	for (uint32_t i = ways_first_of(ways, uid); i != WAYS_NO_BLOCK; i = ways->blocks[i].next) {
+		head.block = i;
+		head.granted = keeper->view.blocks[i].changed;
+		send_sheet(stage, link, number, head, &key);
+	}
+}
+
+void stage_count_sheets(struct cost *cost, const struct message *message, size_t bytes)
+{
+	cost->sheet_bytes_in += (double)bytes;
+	if (message->type != MESSAGE_SHEETS)
+		return;
+	cost->kinds_in += (double)message->sheets.n_kinds;
+	for (size_t i = 0; i < message->sheets.n_sheets; i++)
+		cost->entries_in += __builtin_popcountll(message->sheets.sheets[i].given);
+}

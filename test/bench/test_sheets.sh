@@ -1,0 +1,7 @@
+#!/bin/sh
+# SPDX-License-Identifier: Apache-2.0
+# weft-test: name=bench-sheets time=120 tier=normal build=gcc
+# 1,000 nodes with 30,000 pods, ten of a kind: memory, a joiner's bytes, and those of one change.
+set -eu
+: "${WEFT_BUILD:=$(dirname "$0")/../../build}"
+"$WEFT_BUILD/test/bench/sheets" 1005 30 3000

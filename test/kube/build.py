@@ -11,6 +11,7 @@ import time
 
 import rigpath  # noqa: F401: images.py uses test/rig
 import cache
+import foreign
 import images
 import judges
 import peers
@@ -45,8 +46,11 @@ def build(say, with_peers, with_suites):
             if not os.path.isdir(cache.suites()):
                 with appearing(cache.suites()) as out, working() as work:
                     judges.build(out, work, say)
+            if not os.path.isdir(cache.judge()):
+                with appearing(cache.judge()) as out, working() as work:
+                    foreign.build(out, work, say)
     ours = list(filter(os.path.isdir, (cache.programs(), cache.images(), cache.peers(),
-                                       cache.suites())))
+                                       cache.suites(), cache.judge())))
     say("complete: " + f"\n{' ' * 10}and ".join(ours))
     others = sorted(set(glob.glob(os.path.join(cache.root(), "*-v*"))) - set(ours))
     if others:

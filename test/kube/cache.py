@@ -7,6 +7,7 @@ it once, outside the checkout; this module says where it is, and whether it is c
     images-VERSION-KEY     image archives, and a containerd's directory that has them imported
     peers-VERSION-KEY      another network's image, for test/bench/kube; only build --peers makes it
     suites-VERSION-KEY     others' tests of network policy; only build --suites makes it
+    judge-VERSION-KEY      another engine for network policy, for test/policy; the same
     cache                  Go's modules and objects
 
 A key is a hash of the files that made the directory, so another checkout makes its own. A
@@ -25,6 +26,7 @@ KUBERNETES = os.environ.get("WEFT_KUBE_VERSION", "v1.35.4")
 COREDNS = "v1.15.0"
 FLANNEL = "v0.28.4"
 CYCLONUS = "v0.5.6"
+ENGINE = "v0.8.0"  # of kube-network-policies
 COMMAND = "test/kube/build"
 KUBERNETES_NAMES = ("kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubelet",
                     "kube-proxy", "kubectl")
@@ -32,6 +34,7 @@ PROGRAM_SOURCES = ("programs.py", "src/*")
 IMAGE_SOURCES = (*PROGRAM_SOURCES, "images.py", "containerd.py")
 PEER_SOURCES = ("peers.py",)
 SUITE_SOURCES = ("programs.py", "judges.py", "src/netpol/*")
+JUDGE_SOURCES = ("programs.py", "foreign.py", "../policy/foreign/*")
 # Programs that a cluster needs and a minimal Debian has not; deploy/packages, group kube.
 NEEDED = ("etcd", "containerd", "ctr", "runc", "iptables", "nft", "conntrack", "curl", "openssl")
 
@@ -61,6 +64,10 @@ def peers():
 
 def suites():
     return os.path.join(root(), f"suites-{KUBERNETES}-{CYCLONUS}-{key(SUITE_SOURCES)}")
+
+
+def judge():
+    return os.path.join(root(), f"judge-{ENGINE}-{key(JUDGE_SOURCES)}")
 
 
 def program(name):

@@ -1,0 +1,19 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A pod's kind, as a peer sends it: what is accepted has no other form. */
+#include "core/policy.h"
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+	struct policies *policies = policies_new();
+	const struct held_kind *kind = kind_hold(policies, (struct bytes){ data, size });
+	struct arena arena;
+
+	arena_init(&arena, ARENA_UNLIMITED);
+	if (kind &&
+	    kind != (kind->unlabelled ? kind_hold_unlabelled(policies, kind->kind.ns)
+				      : kind_hold(policies, kind_pack(&kind->kind, &arena))))
+		abort();
+	arena_done(&arena);
+	policies_free(policies);
+	return 0;
+}

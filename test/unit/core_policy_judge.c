@@ -1,0 +1,292 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Each rule of policy.md 2, asked of the judge and of the filter. */
+#include "policy_world.h"
+
+enum { WEB = 1, DB, BARE, OTHER_WEB, OTHER_DB, NEW, NODE = 64 };
+
+#define OF_DB    "'podSelector':{'matchLabels':{'app':'db'}}"
+#define OF_WEB   "'podSelector':{'matchLabels':{'app':'web'}}"
+#define TEAM_B   "'namespaceSelector':{'matchLabels':{'team':'b'}}"
+#define ONLY_OUT "'policyTypes':['Egress']"
+#define OUTSIDE  address("192.0.2.7")
+#define TCP      PROTOCOL_TCP
+#define UDP      PROTOCOL_UDP
+
+static void begin(void)
+{
+	begin_world();
+	put(namespace_of("a", "'team':'a'"));
+	put(namespace_of("b", "'team':'b'"));
+	put_local(WEB, "a", "'app':'web','empty':''", "{'name':'main','containerPort':80}");
+	put_local(DB, "a", "'app':'db'",
+		  "{'name':'main','containerPort':5432},"
+		  "{'name':'main','containerPort':53,'protocol':'UDP'}");
+	put_local(BARE, "a", "", "");
+	put_local(OTHER_WEB, "b", "'app':'web'", "");
+	put_local(OTHER_DB, "b", "'app':'db'", "{'name':'main','containerPort':3306}");
+}
+
+static void admit(const char *peers)
+{
+	put_policy("a", "p", TEXT(OF_DB ",'ingress':[{'from':[%s]}]", peers));
+}
+
+/* The pods that reach DB, as digits. */
+static const char *clients(void)
+{
+	char *text = arena_alloc(&arena, NEW + 1), *at = text;
+
+	for (uint32_t n = WEB; n < NEW; n++)
+		if (n != DB && reaches(n, DB, 80))
+			*at++ = (char)('0' + n);
+	return text;
+}
+
+static void a_policy_isolates_its_own_pods_for_its_types(void)
+{
+	begin();
+	CHECK(reaches(WEB, DB, 80) && !filter.needed);
+	put_policy("a", "p", OF_DB);
+	CHECK(!reaches(WEB, DB, 80) && filter.needed);
+	CHECK(reaches(DB, WEB, 80) && reaches(WEB, OTHER_DB, 80));
+	put_policy("a", "p", OF_DB "," ONLY_OUT ",'ingress':[{'ports':[{'port':1}]}]");
+	CHECK(reaches(WEB, DB, 80) && !reaches(DB, WEB, 80));
+	put_policy("a", "p", OF_DB ",'egress':[{'ports':[{'port':1}]}]");
+	CHECK(!reaches(WEB, DB, 80) && !reaches(DB, WEB, 80) && reaches(DB, WEB, 1));
+	delete_policy("a", "p");
+	CHECK(reaches(WEB, DB, 80) && !filter.needed);
+}
+
+static void policies_add_up_and_both_ends_must_agree(void)
+{
+	struct ruling ruling;
+
+	begin();
+	put_policy("a", "p", OF_DB ",'ingress':[{'ports':[{'port':1}]}]");
+	put_policy("a", "q", OF_DB ",'ingress':[{'ports':[{'port':9}]},{'ports':[{'port':2}]}]");
+	CHECK(reaches(WEB, DB, 1) && reaches(WEB, DB, 2) && !reaches(WEB, DB, 3));
+	ruling = judge((struct flow){ pod4(WEB), pod4(DB), TCP, 2 }).sides[INGRESS];
+	REQUIRE(ruling.reason == RULING_RULE && ruling.rule == 1 && ruling.n_isolating == 2);
+	CHECK_STR(ruling.by->name, "q");
+	CHECK_UINT(chain_of(DB, INGRESS).rules[2].policy, policy_id(ruling.by));
+	put_policy("a", "r", OF_WEB "," ONLY_OUT ",'egress':[{'ports':[{'port':2},{'port':3}]}]");
+	CHECK(!reaches(WEB, DB, 1) && reaches(WEB, DB, 2) && !reaches(WEB, DB, 3));
+}
+
+static void an_empty_rule_allows_all_and_ports_admit_no_icmp(void)
+{
+	begin();
+	put_policy("a", "p", OF_DB ",'ingress':[]");
+	CHECK(!allows(OUTSIDE, pod4(DB), PROTOCOL_ICMP, 0));
+	put_policy("a", "p", OF_DB ",'ingress':[{'from':[],'ports':[]}]");
+	CHECK(allows(OUTSIDE, pod4(DB), PROTOCOL_ICMP, 0) && allows(OUTSIDE, pod4(DB), 47, 0));
+	put_policy("a", "p", OF_DB ",'ingress':[{'ports':[{'protocol':'SCTP'}]}]");
+	CHECK(allows(OUTSIDE, pod4(DB), PROTOCOL_SCTP, 65535));
+	CHECK(!allows(OUTSIDE, pod4(DB), PROTOCOL_ICMP, 0) && !reaches(WEB, DB, 80));
+}
+
+static void one_peer_is_and_two_are_or(void)
+{
+	begin();
+	admit("{" OF_WEB "," TEAM_B "}");
+	CHECK_STR(clients(), "4");
+	admit("{" OF_WEB "},{" TEAM_B "}");
+	CHECK_STR(clients(), "145");
+	admit("{'podSelector':{}}");
+	CHECK_STR(clients(), "13");
+	admit("{'namespaceSelector':{}}");
+	CHECK_STR(clients(), "1345");
+	CHECK(!allows(OUTSIDE, pod4(DB), TCP, 80) && !reaches(NODE, DB, 80));
+}
+
+static void selectors_treat_a_missing_key_as_kubernetes_does(void)
+{
+	static const char *const cases[][2] = {
+		{ "{'key':'app','operator':'In','values':['x','web']}", "14" },
+		{ "{'key':'app','operator':'NotIn','values':['web']}", "35" },
+		{ "{'key':'app','operator':'Exists'}", "145" },
+		{ "{'key':'app','operator':'DoesNotExist'}", "3" },
+		{ "{'key':'empty','operator':'In','values':['']}", "1" },
+		{ "{'key':'empty','operator':'NotIn','values':['']}", "345" },
+		{ "{'key':'app','operator':'Exists'},{'key':'empty','operator':'DoesNotExist'}",
+		  "45" },
+	};
+
+	begin();
+	for (size_t i = 0; i < sizeof(cases) / sizeof(*cases); i++) {
+		admit(TEXT("{'namespaceSelector':{},'podSelector':{'matchExpressions':[%s]}}",
+			   cases[i][0]));
+		CHECK_STR(clients(), cases[i][1]);
+	}
+}
+
+static void a_namespace_that_was_not_heard_of_has_its_name_alone(void)
+{
+	begin();
+	put_local(NEW, "c", "", "");
+	admit("{'namespaceSelector':{'matchExpressions':[{'key':'team',"
+	      "'operator':'DoesNotExist'}]}}");
+	CHECK(reaches(NEW, DB, 80));
+	policies_expect_namespaces(policies, true);
+	CHECK(!reaches(NEW, DB, 80));
+	put(namespace_of("c", ""));
+	CHECK(reaches(NEW, DB, 80));
+	put(namespace_of("c", "'team':'c'"));
+	CHECK(!reaches(NEW, DB, 80));
+	put_local(NEW, "d", "", "");
+	admit("{'namespaceSelector':{'matchLabels':{'kubernetes.io/metadata.name':'d'}}}");
+	CHECK(reaches(NEW, DB, 80) && !reaches(WEB, DB, 80));
+}
+
+static void a_range_of_ports_includes_both_ends(void)
+{
+	begin();
+	put_policy("a", "p", OF_DB ",'ingress':[{'ports':[{'port':80,'endPort':90}]}]");
+	CHECK(!reaches(WEB, DB, 79) && reaches(WEB, DB, 80));
+	CHECK(reaches(WEB, DB, 90) && !reaches(WEB, DB, 91));
+	CHECK(!allows(pod4(WEB), pod4(DB), UDP, 80));
+}
+
+static void the_receiver_names_the_port(void)
+{
+	begin();
+	put_policy("a", "p", "'podSelector':{},'ingress':[{'ports':[{'port':'main'}]}]");
+	CHECK(reaches(WEB, DB, 5432) && !reaches(WEB, DB, 80) && reaches(DB, WEB, 80));
+	CHECK(!reaches(WEB, DB, 53) && !reaches(WEB, BARE, 80) && !reaches(WEB, BARE, 0));
+	put_policy("a", "p",
+		   OF_WEB
+		   "," ONLY_OUT
+		   ",'egress':[{'ports':[{'port':'main'},{'port':'main','protocol':'UDP'}]}]");
+	CHECK(reaches(WEB, DB, 5432) && reaches(WEB, OTHER_DB, 3306) && !reaches(WEB, DB, 3306));
+	CHECK(allows(pod4(WEB), pod4(DB), UDP, 53) && !allows(pod4(WEB), OUTSIDE, TCP, 80));
+	put_policy("a", "p",
+		   OF_WEB "," ONLY_OUT ",'egress':[{'ports':[{'port':'main'}],'to':["
+			  "{'ipBlock':{'cidr':'10.32.0.4/30'}}]}]");
+	CHECK(reaches(WEB, OTHER_DB, 3306) && !reaches(WEB, DB, 5432));
+	CHECK(!allows(pod6(WEB), pod6(OTHER_DB), TCP, 3306));
+}
+
+static void an_exception_holds_for_its_own_block_only(void)
+{
+	begin();
+	admit("{'ipBlock':{'cidr':'0.0.0.0/0','except':['10.32.0.0/30',"
+	      "'10.32.0.4/32','255.0.0.0/8']}}");
+	CHECK_STR(clients(), "5");
+	CHECK(allows(address("254.255.255.255"), pod4(DB), TCP, 80));
+	CHECK(!allows(address("255.255.255.255"), pod4(DB), TCP, 80));
+	admit("{'ipBlock':{'cidr':'10.32.0.0/24','except':['10.32.0.0/29']}},"
+	      "{'ipBlock':{'cidr':'10.32.0.3/32'}}");
+	CHECK_STR(clients(), "3");
+}
+
+static void selectors_cover_both_families_and_blocks_one(void)
+{
+	struct ip forged = pod6(WEB);
+
+	begin();
+	admit("{" OF_WEB "}");
+	CHECK(allows(pod6(WEB), pod6(DB), TCP, 80) && !allows(pod6(BARE), pod6(DB), TCP, 80));
+	forged.b[0] = 0x20;
+	CHECK(!allows(forged, pod6(DB), TCP, 80));
+	admit("{'ipBlock':{'cidr':'0.0.0.0/0'}}");
+	CHECK(reaches(WEB, DB, 80) && !allows(pod6(WEB), pod6(DB), TCP, 80));
+	admit("{'ipBlock':{'cidr':'::/0'}}");
+	CHECK(!reaches(WEB, DB, 80) && allows(pod6(WEB), pod6(DB), TCP, 80));
+}
+
+static void a_block_that_names_a_node_admits_its_address_in_the_range(void)
+{
+	struct ip outside[] = { OUTSIDE, address("2001:db8::7") };
+
+	begin();
+	admit("{'ipBlock':{'cidr':'192.0.2.7/32'}}");
+	CHECK(!reaches(NODE, DB, 80));
+	policies_set_node(policies, POD(NODE), 2, outside);
+	CHECK(reaches(NODE, DB, 80) && !allows(pod6(NODE), pod6(DB), TCP, 80));
+	policies_set_node(policies, POD(NODE), 1, outside);
+	CHECK(allows(pod6(NODE), pod6(DB), TCP, 80));
+	put_remotes(NODE, 1, "b", "");
+	CHECK(!reaches(NODE, DB, 80));
+}
+
+static void a_pod_is_reached_by_itself_and_by_its_node(void)
+{
+	struct flow flow = { OUTSIDE, pod4(DB), TCP, 80 };
+	struct judgement judgement;
+
+	begin();
+	put_policy("a", "p", OF_DB ",'policyTypes':['Ingress','Egress']");
+	CHECK(reaches(DB, DB, 80) && !reaches(DB, NODE, 80));
+	policies_judge(policies, &flow, true, &arena, &judgement);
+	CHECK(judgement.allowed && judgement.sides[INGRESS].reason == RULING_OWN_NODE);
+}
+
+static void unknown_labels_match_empty_selectors_only(void)
+{
+	begin();
+	put_local(NEW, "a", NULL, "");
+	CHECK(reaches(WEB, NEW, 80) && !policies_kind_at(policies, POD(NEW)));
+	put_policy("a", "p",
+		   "'podSelector':{'matchExpressions':[{'key':'x',"
+		   "'operator':'DoesNotExist'}]},'ingress':[{}]");
+	CHECK(!reaches(WEB, NEW, 80) && reaches(NEW, WEB, 80));
+	put_policy("a", "q", "'podSelector':{},'ingress':[{'ports':[{'port':1}]}]");
+	CHECK(reaches(WEB, NEW, 1) && !reaches(WEB, NEW, 80));
+	admit("{'podSelector':{'matchExpressions':[{'key':'app','operator':'NotIn',"
+	      "'values':['x']}]}}");
+	CHECK(!reaches(NEW, DB, 80));
+	admit("{'namespaceSelector':{}}");
+	CHECK(reaches(NEW, DB, 80));
+	put_local(NEW, "", NULL, "");
+	CHECK(!reaches(NEW, DB, 80) && !reaches(WEB, NEW, 1) && reaches(NEW, OTHER_DB, 80));
+}
+
+static void put_outer(const char *name, enum tier tier, uint32_t priority, enum rule_action action,
+		      unsigned port)
+{
+	struct object object = policy_of(
+		"a", name, TEXT(OF_DB ",'ingress':[{'ports':[{'port':%u,'endPort':9}]}]", port));
+	struct policy_rule rule = object.policy.sides[INGRESS].rules[0];
+
+	rule.action = action;
+	object.ns = "";
+	object.policy.tier = tier;
+	object.policy.priority = priority;
+	object.policy.subject.own_namespace = false;
+	object.policy.sides[INGRESS].rules = &rule;
+	put(object);
+}
+
+static void tiers_are_asked_in_order(void)
+{
+	begin();
+	put_outer("z", TIER_ADMIN, 1, RULE_ALLOW, 9);
+	put_outer("y", TIER_ADMIN, 2, RULE_PASS, 7);
+	put_outer("x", TIER_ADMIN, 3, RULE_DENY, 6);
+	put_outer("w", TIER_BASELINE, 0, RULE_DENY, 8);
+	CHECK(reaches(WEB, DB, 9) && !reaches(WEB, DB, 8) && reaches(WEB, DB, 7));
+	CHECK(!reaches(WEB, DB, 6) && reaches(WEB, DB, 5));
+	put_policy("a", "p", OF_DB ",'ingress':[{'ports':[{'port':6},{'port':8}]}]");
+	CHECK(reaches(WEB, DB, 9) && reaches(WEB, DB, 8) && !reaches(WEB, DB, 7));
+	CHECK(!reaches(WEB, DB, 6) && !reaches(WEB, OTHER_DB, 8));
+}
+
+int main(void)
+{
+	RUN(a_policy_isolates_its_own_pods_for_its_types);
+	RUN(policies_add_up_and_both_ends_must_agree);
+	RUN(an_empty_rule_allows_all_and_ports_admit_no_icmp);
+	RUN(one_peer_is_and_two_are_or);
+	RUN(selectors_treat_a_missing_key_as_kubernetes_does);
+	RUN(a_namespace_that_was_not_heard_of_has_its_name_alone);
+	RUN(a_range_of_ports_includes_both_ends);
+	RUN(the_receiver_names_the_port);
+	RUN(an_exception_holds_for_its_own_block_only);
+	RUN(selectors_cover_both_families_and_blocks_one);
+	RUN(a_block_that_names_a_node_admits_its_address_in_the_range);
+	RUN(a_pod_is_reached_by_itself_and_by_its_node);
+	RUN(unknown_labels_match_empty_selectors_only);
+	RUN(tiers_are_asked_in_order);
+	end_world();
+	return check_report();
+}

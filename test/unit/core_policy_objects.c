@@ -1,0 +1,214 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A tenant writes hostile policies (policy.md 2.1). They close its own pods, and nobody else's. */
+#include "policy_world.h"
+
+enum { TENANT = 1, CLIENT, VICTIM };
+
+static void begin(void)
+{
+	begin_world();
+	put_local(TENANT, "tenant", "'app':'t'", "");
+	put_local(CLIENT, "other", "'app':'client'", "");
+	put_local(VICTIM, "victim", "", "");
+	put_policy("victim", "p",
+		   "'podSelector':{},'ingress':[{'from':[{'namespaceSelector':{}}],"
+		   "'ports':[{'port':1}]}]");
+}
+
+static void check_victim(void)
+{
+	CHECK(reaches(CLIENT, VICTIM, 1) && !reaches(CLIENT, VICTIM, 2));
+}
+
+/* n items with commas between them: head, a number from 1 on, tail. */
+static const char *many(unsigned n, const char *head, const char *tail)
+{
+	char *text = arena_alloc(&arena, n * (strlen(head) + strlen(tail) + 8)), *at = text;
+
+	for (unsigned i = 1; i <= n; i++)
+		at += sprintf(at, "%s%s%u%s", i > 1 ? "," : "", head, i, tail);
+	return text;
+}
+
+#define WIDE_HEAD "{'namespaceSelector':{},'podSelector':{'matchExpressions':[{'key':'k"
+#define WIDE_TAIL "','operator':'DoesNotExist'}]}}"
+
+static void put_rules(const char *name, const char *rules)
+{
+	put_policy("tenant", name, TEXT("'podSelector':{},'ingress':[%s]", rules));
+}
+
+static void check_excess(const char *name)
+{
+	struct ruling ruling =
+		judge((struct flow){ pod4(CLIENT), pod4(TENANT), PROTOCOL_TCP, 7 }).sides[INGRESS];
+	const char *text;
+
+	lend();
+	text = policies_excess(policies, &arena);
+	CHECK_STR(ruling.excess ? ruling.excess->name : NULL, name);
+	CHECK(name ? text && strstr(text, TEXT("policy tenant/%s has too many", name)) : !text);
+	check_victim();
+}
+
+static void peers_and_ports_do_not_multiply(void)
+{
+	begin();
+	put_rules("p", TEXT("{'from':[%s],'ports':[%s]}", many(1000, WIDE_HEAD, WIDE_TAIL),
+			    many(1024, "{'port':", "}")));
+	CHECK(reaches(CLIENT, TENANT, 1024) && !reaches(CLIENT, TENANT, 1025));
+	CHECK_UINT(chain_of(TENANT, INGRESS).n_rules, 1025);
+	check_excess(NULL);
+}
+
+static void a_policy_with_too_many_rules_allows_nothing(void)
+{
+	begin();
+	put_rules("large", TEXT("{'ports':[%s]}", many(1025, "{'port':", "}")));
+	put_rules("small", "{'ports':[{'port':2}]}");
+	CHECK(!reaches(CLIENT, TENANT, 1) && reaches(CLIENT, TENANT, 2));
+	CHECK_UINT(chain_of(TENANT, INGRESS).n_rules, 2);
+	check_excess("large");
+	delete_policy("tenant", "large");
+	check_excess(NULL);
+}
+
+static void the_selectors_of_a_namespace_are_bounded_together(void)
+{
+	const char *rule;
+
+	begin();
+	rule = TEXT("{'from':[{'namespaceSelector':{'matchExpressions':[{'key':'k',"
+		    "'operator':'NotIn','values':[%s]}]}}],",
+		    many(9000, "'", "'"));
+	put_rules("b", TEXT("%s'ports':[{'port':2}]}", rule));
+	CHECK(reaches(CLIENT, TENANT, 2));
+	put_rules("a", TEXT("%s'ports':[{'port':1}]}", rule));
+	CHECK(reaches(CLIENT, TENANT, 1) && !reaches(CLIENT, TENANT, 2));
+	check_excess("b");
+}
+
+static void named_ports_multiply_the_cost_of_peers(void)
+{
+	begin();
+	put_policy("tenant", "p",
+		   TEXT("'podSelector':{},'egress':[{'to':[%s],'ports':[%s]}]",
+			many(100, WIDE_HEAD, WIDE_TAIL), many(100, "{'port':'p", "'}")));
+	CHECK_UINT(chain_of(TENANT, EGRESS).n_rules, 1);
+}
+
+static void the_networks_of_a_namespace_are_bounded_together(void)
+{
+	struct filter_set set;
+	const char *rule;
+
+	begin();
+	rule = TEXT("{'from':[{'ipBlock':{'cidr':'::/0','except':[%s]}}],",
+		    many(9000, "'1:", "::/33'"));
+	for (unsigned port = 1; port <= 4; port++)
+		put_rules(TEXT("p%u", port), TEXT("%s'ports':[{'port':%u}]}", rule, port));
+	CHECK(allows(pod6(CLIENT), pod6(TENANT), PROTOCOL_TCP, 3));
+	CHECK(!allows(address("1:8999::1"), pod6(TENANT), PROTOCOL_TCP, 3));
+	CHECK(!allows(pod6(CLIENT), pod6(TENANT), PROTOCOL_TCP, 4));
+	CHECK(filter.set(filter.state, chain_of(TENANT, INGRESS).rules[0].set, &set) &&
+	      set.n_ranges == 9001);
+	check_excess("p4");
+}
+
+static size_t count_elements(void)
+{
+	struct filter_element element;
+	struct filter_set set;
+	size_t n = 0;
+
+	lend();
+	for (size_t sets = 0; filter.next_set(filter.state, &sets, &set);)
+		for (size_t at = 0; filter.next_element(filter.state, set.id, &at, &element);)
+			n++;
+	return n;
+}
+
+static void sets_that_grow_too_large_together_are_empty(void)
+{
+	struct flow flow = { pod4(CLIENT), pod4(TENANT), PROTOCOL_TCP, 1 };
+	const char *text;
+
+	begin();
+	put_rules("p", many(512, "{'from':[" WIDE_HEAD, WIDE_TAIL "]}"));
+	put_remotes(64, 1021, "other", "");
+	CHECK_UINT(count_elements(), 513 * 1024);
+	put_remotes(5, 1, "other", "");
+	CHECK_UINT(count_elements(), 1025);
+	CHECK(filter.too_many && filter.refuses(filter.state, &flow));
+	text = policies_excess(policies, &arena);
+	CHECK(text && strstr(text, "namespace tenant"));
+	check_victim();
+	policies_set_remote(policies, POD(64), NULL);
+	CHECK(reaches(CLIENT, TENANT, 1));
+	check_excess(NULL);
+}
+
+/* After a restart it is read from the disk. */
+static void check_stub(const struct object *stub)
+{
+	struct object again;
+
+	REQUIRE(stub && stub->trouble[0] && stub->source.len < 200);
+	again = object_of(TEXT("%.*s", (int)stub->source.len, stub->source.data));
+	for (int i = 0; i < 2; i++) {
+		CHECK(!reaches(CLIENT, TENANT, 1) && !reaches(TENANT, CLIENT, 1));
+		CHECK(policies_put(policies, &again));
+	}
+	check_victim();
+}
+
+static void too_many_policies_isolate_their_namespace(void)
+{
+	struct object object;
+
+	begin();
+	object = policy_of("tenant", "p", "'podSelector':{'matchLabels':{'app':'x'}}");
+	for (unsigned i = 0; i < POLICIES_MAX; i++) {
+		object.ns = i < 4096 ? "tenant" : TEXT("tenant%u", i / 4096);
+		object.name = TEXT("p%05u", i);
+		REQUIRE(policies_put(policies, &object) || i == POLICIES_MAX - 1);
+	}
+	CHECK(reaches(CLIENT, TENANT, 1));
+	object.ns = "tenant";
+	CHECK(!policies_put(policies, &object));
+	put_policy("victim", "late", "'podSelector':{}");
+	check_stub(policies_find(policies, OBJECT_POLICY, "tenant", "too-many-policies.weft"));
+}
+
+static void a_policy_without_room_isolates_its_namespace(void)
+{
+	struct object object;
+
+	begin();
+	object = policy_of("tenant", "p", "'podSelector':{'matchLabels':{'app':'x'}}");
+	object.source = (struct bytes){ arena_alloc(&arena, 1 << 17), 1 << 17 };
+	for (unsigned i = 0; i < 8 * 32; i++) {
+		object.ns = i < 32 ? "tenant" : TEXT("tenant%u", i / 32);
+		object.name = TEXT("p%u", i % 32);
+		put(object);
+	}
+	CHECK_STR(policies_find(policies, OBJECT_POLICY, "tenant", "p30")->trouble, "");
+	CHECK(policies_find(policies, OBJECT_POLICY, "tenant7", "p0")->trouble[0]);
+	put_policy("victim", "late", "'podSelector':{}");
+	CHECK_STR(policies_find(policies, OBJECT_POLICY, "victim", "late")->trouble, "");
+	check_stub(policies_find(policies, OBJECT_POLICY, "tenant", "p31"));
+}
+
+int main(void)
+{
+	RUN(peers_and_ports_do_not_multiply);
+	RUN(a_policy_with_too_many_rules_allows_nothing);
+	RUN(the_selectors_of_a_namespace_are_bounded_together);
+	RUN(named_ports_multiply_the_cost_of_peers);
+	RUN(the_networks_of_a_namespace_are_bounded_together);
+	RUN(sets_that_grow_too_large_together_are_empty);
+	RUN(too_many_policies_isolate_their_namespace);
+	RUN(a_policy_without_room_isolates_its_namespace);
+	end_world();
+	return check_report();
+}

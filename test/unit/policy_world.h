@@ -1,0 +1,163 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Facts for core/policy, written as JSON with single quotes, and questions to it. */
+#pragma once
+
+#include "base/text.h"
+#include "check.h"
+#include "core/policy.h"
+#include "wire/objects.h"
+
+#define RANGE     ((struct prefix){ 0x0a200000, 12 })
+#define PREFIX6   ((struct prefix48){ { 0xfd, 0x77 } })
+#define POD(n)    (0x0a200000U + (n))
+#define TEXT(...) arena_printf(&arena, __VA_ARGS__)
+
+static struct arena arena;
+static struct policies *policies;
+static struct filter filter;
+
+static inline void end_world(void)
+{
+	policies_free(policies);
+	policies = NULL;
+	arena_done(&arena);
+}
+
+static inline void begin_world(void)
+{
+	end_world();
+	arena_init(&arena, ARENA_UNLIMITED);
+	policies = policies_new();
+	policies_set_range(policies, RANGE, PREFIX6);
+	for (uint32_t block = 0; block < 1024; block++)
+		policies_set_known(policies, POD(block * BLOCK_SIZE), true);
+}
+
+static inline struct object object_of(char *json)
+{
+	struct object object;
+	struct err err;
+
+	for (char *at = json; *at; at++)
+		*at = *at == '\'' ? '"' : *at;
+	REQUIRE(objects_decode(bytes_of(json), false, &arena, &object, &err));
+	return object;
+}
+
+static inline struct object policy_of(const char *ns, const char *name, const char *spec)
+{
+	return object_of(TEXT(
+		"{'kind':'NetworkPolicy','metadata':{'namespace':'%s','name':'%s'},'spec':{%s}}",
+		ns, name, spec));
+}
+
+static inline struct object namespace_of(const char *name, const char *labels)
+{
+	return object_of(
+		TEXT("{'kind':'Namespace','metadata':{'name':'%s','labels':{%s}}}", name, labels));
+}
+
+static inline struct bytes kind_of(const char *ns, const char *labels, const char *ports)
+{
+	struct object pod =
+		object_of(TEXT("{'kind':'Pod','metadata':{'namespace':'%s','name':'p','uid':'u',"
+			       "'labels':{%s}},'spec':{'containers':[{'ports':[%s]}]}}",
+			       ns, labels, ports));
+
+	REQUIRE(pod.pod.kind);
+	return kind_pack(pod.pod.kind, &arena);
+}
+
+static inline void put(struct object object)
+{
+	CHECK_STR(object.trouble, "");
+	CHECK(policies_put(policies, &object));
+}
+
+static inline void put_policy(const char *ns, const char *name, const char *spec)
+{
+	put(policy_of(ns, name, spec));
+}
+
+static inline void delete_policy(const char *ns, const char *name)
+{
+	put((struct object){ OBJECT_POLICY, ns, name, .gone = true, .trouble = "" });
+}
+
+/* labels NULL: they are not known. */
+static inline void put_local(uint32_t n, const char *ns, const char *labels, const char *ports)
+{
+	struct local_pod pod = { TEXT("we%u", n), POD(n), ns,
+				 labels ? kind_hold(policies, kind_of(ns, labels, ports)) : NULL };
+
+	policies_set_local(policies, &pod);
+	kind_release(policies, pod.kind);
+}
+
+static inline void put_remotes(uint32_t first, uint32_t n, const char *ns, const char *labels)
+{
+	const struct held_kind *kind = kind_hold(policies, kind_of(ns, labels, ""));
+
+	for (uint32_t i = 0; i < n; i++)
+		policies_set_remote(policies, POD(first + i), kind);
+	kind_release(policies, kind);
+}
+
+static inline struct ip address(const char *text)
+{
+	struct endpoint at = { 0 };
+	struct err err;
+
+	REQUIRE(text_parse_endpoint(text, 1, at.ip, &at.ip_len, &at.port, &err) == 0);
+	return endpoint_ip(&at);
+}
+
+static inline struct ip pod4(uint32_t n)
+{
+	return ip_from4(POD(n));
+}
+
+static inline struct ip pod6(uint32_t n)
+{
+	return ip6_of(PREFIX6, RANGE, POD(n));
+}
+
+static inline void lend(void)
+{
+	policies_lend(policies, &arena, &filter);
+}
+
+static inline struct judgement judge(struct flow flow)
+{
+	struct judgement judgement;
+
+	policies_judge(policies, &flow, false, &arena, &judgement);
+	return judgement;
+}
+
+/* By the judge and by the filter, which must agree. */
+static inline bool allows(struct ip from, struct ip to, uint8_t protocol, uint16_t port)
+{
+	struct flow flow = { from, to, protocol, port };
+	bool allowed = judge(flow).allowed;
+
+	lend();
+	CHECK(filter.refuses(filter.state, &flow) != allowed);
+	return allowed;
+}
+
+static inline bool reaches(uint32_t from, uint32_t to, uint16_t port)
+{
+	return allows(pod4(from), pod4(to), PROTOCOL_TCP, port);
+}
+
+static inline struct filter_chain chain_of(uint32_t n, enum direction direction)
+{
+	struct filter_chain chain = { 0 };
+	struct filter_pod pod;
+
+	lend();
+	REQUIRE(filter.pod(filter.state, TEXT("we%u", n), &pod));
+	(void)filter.chain(filter.state, pod.chains[direction], &chain);
+	return chain;
+}

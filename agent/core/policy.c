@@ -142,7 +142,7 @@ static void hand_over_address(struct policies *policies, uint32_t ip, struct hol
 
 		space->residents = vec_open_gap(space->residents, &space->cap_residents,
 						space->n_residents++, i, sizeof(struct resident));
-		space->residents[i] = (struct resident){ after.kind, ip };
+		space->residents[i] = (struct resident){ after.kind, kind_sketch(after.kind), ip };
 	}
 	sets_update(policies, ip, before, after);
 }

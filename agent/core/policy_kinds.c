@@ -5,6 +5,7 @@
  *
  *	namespace, be16 n, n * (key, value) by key, be16 m, m * (name, protocol, be16 number)
  */
+#include "base/crc32c.h"
 #include "base/text.h"
 #include "base/xalloc.h"
 #include "core/policy_state.h"
@@ -16,6 +17,7 @@ struct stored_kind {
 	struct held_kind held;
 	struct space *space;
 	size_t refs;
+	uint64_t sketch;
 };
 
 void sorted_insert(struct sorted *sorted, size_t i, void *item)
@@ -154,6 +156,13 @@ static bool read_kind(struct bytes bytes, struct label *labels, struct named_por
 	return reader_done(&r) && text_is_name(ret->ns, NAMESPACE_LEN_MAX);
 }
 
+uint64_t label_sketch(const char *key, const char *value)
+{
+	uint32_t sum = crc32c(crc32c(0, key, strlen(key) + 1), value, strlen(value));
+
+	return UINT64_C(1) << sum % 64 | UINT64_C(1) << sum / 64 % 64;
+}
+
 static struct stored_kind *stored_kind_of(const struct held_kind *kind)
 {
 	return (struct stored_kind *)(uintptr_t)kind;
@@ -204,6 +213,8 @@ const struct held_kind *kind_hold(struct policies *policies, struct bytes bytes)
 					.space = space_hold(policies, read.kind.ns),
 					.refs = 1 };
 	(void)read_kind(stored->held.bytes, labels, ports, &stored->held);
+	for (size_t i = 0; i < read.kind.labels.n; i++)
+		stored->sketch |= label_sketch(labels[i].key, labels[i].value);
 	sorted_insert(&policies->kinds, kind_index(policies, &id), stored);
 	return &stored->held;
 }
@@ -232,6 +243,11 @@ void kind_release(struct policies *policies, const struct held_kind *kind)
 struct space *kind_space(const struct held_kind *kind)
 {
 	return stored_kind_of(kind)->space;
+}
+
+uint64_t kind_sketch(const struct held_kind *kind)
+{
+	return kind ? stored_kind_of(kind)->sketch : 0;
 }
 
 void kinds_done(struct policies *policies)

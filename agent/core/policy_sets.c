@@ -113,6 +113,27 @@ struct set *set_find(const struct policies *policies, uint64_t id)
 	return set && set->id == id ? set : NULL;
 }
 
+/* The bits that every pod has which this selects. */
+static uint64_t selector_sketch(const struct selector *selector)
+{
+	uint64_t sketch = 0;
+
+	for (size_t i = 0; i < selector->n; i++)
+		if (selector->items[i].op == SELECT_IN && selector->items[i].n_values == 1)
+			sketch |=
+				label_sketch(selector->items[i].key, selector->items[i].values[0]);
+	return sketch;
+}
+
+static bool set_may_have(const struct set *set, uint64_t sketch)
+{
+	bool possible = false;
+
+	for (size_t i = 0; i < NEEDS_MAX; i++)
+		possible |= (set->needs[i] & ~sketch) == 0;
+	return possible;
+}
+
 static struct set *new_set(struct policies *policies, const struct recipe *recipe, uint64_t id)
 {
 	_cleanup_(freep) struct policy_peer *taken = xcalloc(recipe->n_peers, sizeof(*taken));
@@ -134,6 +155,9 @@ static struct set *new_set(struct policies *policies, const struct recipe *recip
 	set->recipe.n_peers = recipe->family ? 0 : n;
 	set->recipe.home = n_home > 0 ? space_hold(policies, recipe->home->name) : NULL;
 	set->recipe.port.name = memcpy(set + 1, recipe->port.name, name_size);
+	memset(set->needs, recipe->family ? 0 : 0xff, sizeof(set->needs));
+	for (size_t i = 0; i < n; i++)
+		set->needs[i % NEEDS_MAX] &= selector_sketch(&taken[i].pods);
 	set->ranges = ranges_make(taken, n, &set->n_ranges);
 	return set;
 }
@@ -250,12 +274,13 @@ void sets_update(struct policies *policies, uint32_t ip, struct holder before, s
 {
 	const struct space *from = before.kind ? kind_space(before.kind) : NULL;
 	const struct space *to = after.kind ? kind_space(after.kind) : NULL;
+	uint64_t sketch = kind_sketch(before.kind) | kind_sketch(after.kind);
 
 	for (size_t i = 0; i < policies->sets.n; i++) {
 		struct set *set = policies->sets.at[i];
 		struct filter_element old, new;
 
-		if (set->outdated ||
+		if (set->outdated || !set_may_have(set, sketch) ||
 		    (set->at_home && set->recipe.home != from && set->recipe.home != to))
 			continue;
 		old = wanted_element(policies, set, ip, before);
@@ -316,6 +341,8 @@ static void collect_residents(const struct policies *policies, const struct set 
 	for (size_t i = 0; space->n_residents > 0 && !possible && i < recipe->n_peers; i++)
 		possible = peer_has_space(policies, &recipe->peers[i], recipe->home, space);
 	for (size_t i = 0; possible && i < space->n_residents; i++) {
+		if (!set_may_have(set, at[i].sketch))
+			continue;
 		if (i == 0 || at[i].kind != at[i - 1].kind || recipe->family != 0)
 			element = wanted_element(policies, set, at[i].ip,
 						 (struct holder){ .kind = at[i].kind });
@@ -415,6 +442,9 @@ static void ration_elements(struct policies *policies)
 {
 	bool plenty = GUARD(policy_elements, policies->n_wanted <= SPACE_ELEMENTS_MAX);
 
+	if (plenty && !policies->rationed)
+		return;
+	policies->rationed = !plenty;
 	for (size_t i = 0; i < policies->locals.n; i++)
 		((struct local *)policies->locals.at[i])->visited = false;
 	for (size_t i = 0; !plenty && i < policies->locals.n; i++) {

@@ -47,6 +47,7 @@ struct sorted {
 
 struct resident {
 	const struct held_kind *kind;
+	uint64_t sketch; /* the kind's */
 	uint32_t ip;
 };
 
@@ -110,6 +111,8 @@ struct recipe {
 
 enum { RECIPES_MAX = 5 }; /* of one rule and port: pods, and for each family ranges and nodes */
 
+enum { NEEDS_MAX = 4 };
+
 struct set {
 	uint64_t id;
 	size_t refs;
@@ -117,7 +120,8 @@ struct set {
 	bool at_home;         /* only pods of recipe.home can be in it */
 	bool outdated;
 	bool lent;
-	bool starved; /* beyond SPACE_ELEMENTS_MAX: it is empty, whatever its size */
+	uint64_t needs[NEEDS_MAX]; /* a pod in it has all bits of one of these in its sketch */
+	bool starved;              /* beyond SPACE_ELEMENTS_MAX: it is empty, whatever its size */
 	bool fed, counted;
 	size_t size;                     /* the elements that it should have */
 	struct filter_element *elements; /* by address */
@@ -153,6 +157,7 @@ struct policies {
 
 	struct sorted sets, chains; /* by id */
 	size_t n_wanted;            /* the sum of the sets' sizes */
+	bool rationed;              /* it was above SPACE_ELEMENTS_MAX */
 	bool outdated;              /* some pod or set, or a fact that filter.knows tells */
 	struct filter_change *changes;
 	size_t n_changes, cap_changes;
@@ -184,6 +189,9 @@ void sorted_free(struct sorted *sorted);
 struct space *space_hold(struct policies *policies, const char *name);
 void space_release(struct policies *policies, struct space *space); /* or NULL */
 struct space *kind_space(const struct held_kind *kind);
+/* A sketch is a Bloom filter of labels: two bits for each. It spares most comparisons of texts. */
+uint64_t label_sketch(const char *key, const char *value);
+uint64_t kind_sketch(const struct held_kind *kind); /* or NULL */
 /* Another reference; NULL stays NULL. */
 const struct held_kind *kind_share(const struct held_kind *kind);
 /* Frees kinds and namespaces, whoever holds them. */

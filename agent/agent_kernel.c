@@ -67,6 +67,8 @@ static void run_pass(struct agent *agent)
 		return; /* the last want was not delivered: the ways may be ahead of it */
 	k->pass_due = false;
 	audited = kernel_pass(k->kernel, &report);
+	report.ipvs = agent->options->kube &&
+		      pods_ifindex(kernel_route_socket(k->kernel), "kube-ipvs0") != 0;
 	k->passed_at = loop_now();
 	agent_filter_written(agent);
 	if (audited) {

@@ -149,6 +149,21 @@ static void print_cluster(const Weft__Local__Status *status)
 		       status->blocks_total ? blocks : "");
 }
 
+static void print_policies(const Weft__Local__Enforcing *enforcing)
+{
+	char age[SHOW_AGE_SIZE];
+
+	if (!enforcing || (enforcing->policies == 0 && enforcing->stale_ms == 0))
+		return;
+	show_paragraph("policies", "%u, %s", enforcing->policies, enforcing->state);
+	if (enforcing->stale_ms)
+		show_paragraph("", "as last heard: the API server has been away for %s",
+			       show_age(age, enforcing->stale_ms));
+	if (enforcing->unknown_pods)
+		show_paragraph("", "%u %s here with unknown labels", enforcing->unknown_pods,
+			       enforcing->unknown_pods == 1 ? "pod" : "pods");
+}
+
 /* A zero needs no line. */
 static void print_dropped(uint64_t packets, const char *whose)
 {
@@ -216,6 +231,7 @@ static void print_status(const Weft__Local__Status *status)
 	puts("");
 	print_node(status);
 	print_cluster(status);
+	print_policies(status->enforcing);
 	print_kernel(status);
 	print_counters(status);
 	for (size_t i = 0; i < status->n_warnings; i++)
@@ -290,6 +306,19 @@ static void add_kernel(cJSON *json, const Weft__Local__Kernel *kernel)
 	json_u64(object, "loopback_packets", kernel->loopback_packets);
 }
 
+static void add_policies(cJSON *json, const Weft__Local__Enforcing *enforcing)
+{
+	cJSON *object;
+
+	if (!enforcing)
+		return;
+	object = cJSON_AddObjectToObject(json, "policy");
+	json_text(object, "state", enforcing->state);
+	json_u64(object, "policies", enforcing->policies);
+	json_u64(object, "unknown_pods", enforcing->unknown_pods);
+	json_u64(object, "stale_ms", enforcing->stale_ms);
+}
+
 static void add_targets(cJSON *json, const Weft__Local__Status *status)
 {
 	cJSON *targets = cJSON_AddArrayToObject(json, "targets");
@@ -332,6 +361,7 @@ static void print_status_json(const Weft__Local__Status *status)
 	add_cluster(json, status);
 	add_keys(json, status);
 	add_targets(json, status);
+	add_policies(json, status->enforcing);
 	add_kernel(json, status->kernel);
 	counters = cJSON_AddObjectToObject(json, "counters");
 	for (size_t i = 0; i < status->n_counters; i++)

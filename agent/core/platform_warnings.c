@@ -10,9 +10,7 @@
 
 static const char *warn_of_silence(struct core *core)
 {
-	const struct platform *platform = &core->platform;
-	struct instant since = platform->told ? platform->told_at : core->started_at;
-	int64_t silent_s = instant_diff_ms(core->out.now, since) / 1000;
+	int64_t silent_s = platform_silent_ms(core) / 1000;
 
 	if (silent_s < PLATFORM_SILENCE_MS / 1000)
 		return NULL;

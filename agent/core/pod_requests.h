@@ -3,7 +3,7 @@
 /*
  * ADD and DEL from local clients: when they must wait, and what the answer is. Every request gets
  * one answer, soon: an ADD without an address waits only while a block is on its way or an address
- * rests, and at most POD_WAIT_MS.
+ * rests, and at most POD_WAIT_MS. It waits in the same way for the facts of network policy.
  */
 #include "core/action.h"
 #include "core/event.h"
@@ -16,7 +16,7 @@ enum {
 struct pod_requests {
 	size_t n_waiting, cap_waiting;
 	struct request *waiting;     /* owned; came while their pod was busy, in order */
-	size_t n_hungry, cap_hungry; /* ADDs that wait for an address, in order */
+	size_t n_hungry, cap_hungry; /* ADDs that wait for an address or facts, in order */
 	struct hungry {
 		struct request request;
 		struct instant until;
@@ -37,6 +37,7 @@ void pod_requests_add(struct core *core, const struct request *request);
 void pod_requests_check(struct core *core, const struct request *request);
 void pod_requests_del(struct core *core, const struct request *request);
 void pod_requests_client_gone(struct core *core, uint32_t client);
+bool pod_requests_has_client(const struct pod_requests *requests, uint32_t client); /* waiting */
 /* Nothing is under way for this pod any more; `gone`: it is removed here. Requests that waited for
  * it are handled again. */
 void pod_requests_wake(struct core *core, struct pod *pod, bool gone);

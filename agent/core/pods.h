@@ -43,7 +43,7 @@ struct pod {
 	const char *container_id, *ifname; /* the key; these four are in `strings` */
 	const char *name;                  /* "namespace/name", or empty */
 	const char *netns;
-	const struct held_kind *kind; /* core/labels holds it; NULL: not known */
+	const struct held_kind *kind; /* held; NULL: not known */
 	uint64_t number;              /* of the request that made it */
 	uint64_t made_at_s;           /* wall clock, for people only */
 	uint32_t ip, mtu;
@@ -52,6 +52,7 @@ struct pod {
 	bool has_end;    /* its host end exists, as far as we know */
 	bool earlier;    /* the record is from an earlier life of the agent: that ADD may never have
 			    been answered */
+	bool kept;       /* as it was, until all facts of network policy are known (enforce.h) */
 	uint32_t client; /* whose ADD this is, 0: nobody waits */
 	uint32_t job;    /* of the wiring or unwiring under way, 0: none */
 	uint64_t tag;    /* of the store under way, 0: none */
@@ -84,6 +85,7 @@ struct left_end {
 };
 
 struct pods {
+	struct policies *policies; /* the core's, which has the pods' kinds */
 	size_t n, cap;
 	struct pod **items; /* owned; in order of (container id, interface) */
 	struct pod *busy;   /* those that are not UP: only they have a client, a job or a tag */
@@ -137,7 +139,8 @@ uint64_t pods_log(struct core *core, enum record_type type, const struct pod *po
 void pods_log_token(struct core *core, const struct record_token *token, uint64_t tag);
 void pods_log_view(struct core *core); /* nothing waits for this one */
 void pods_log_mark(struct core *core); /* nor for this: the token as it is now */
-void pods_run(struct core *core);      /* write the log anew when it is time */
+void pods_log_other(struct core *core, const struct record *record); /* nor for this */
+void pods_run(struct core *core); /* write the log anew when it is time */
 struct instant pods_deadline(const struct core *core);
 
 #define PODS_TAG       (UINT64_C(3) << 56)

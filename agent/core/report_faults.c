@@ -92,6 +92,24 @@ static void add_ipv6_fault(struct verdict *verdict)
 				  .next = verdict->report->ipv6_trouble });
 }
 
+static void add_policy_fault(struct verdict *verdict)
+{
+	struct core *core = verdict->core;
+	const char *obstacle = verdict->report->enforcing.obstacle;
+
+	if (obstacle)
+		add_fault(verdict,
+			  (struct status_fault){
+				  .kind = "no policy",
+				  .node = core->settings.name,
+				  .what = out_text(&core->out,
+						   "%s does not enforce its network policies yet",
+						   core->settings.name),
+				  .next = out_text(&core->out,
+						   "it begins by itself when this is over: %s",
+						   obstacle) });
+}
+
 /* The record of an agent that is away may be old. */
 static const struct member *witness_of(const struct core *core, const struct uid *uid)
 {
@@ -359,6 +377,7 @@ void report_faults(struct core *core, struct status_report *report)
 					 core->paths.kernel_minute,
 					 path_faults_kernel_text(core, trouble));
 	add_ipv6_fault(&verdict);
+	add_policy_fault(&verdict);
 	add_own_paths(&verdict);
 	for (size_t i = 0; i < members->n; i++) {
 		const struct member *member = members->slots[members->ring[i]];

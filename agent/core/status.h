@@ -80,6 +80,13 @@ struct status_keeper {
 	const char *advice; /* NULL: nothing is to be done */
 };
 
+struct status_enforcing {
+	const char *state;    /* a word that programs can compare (local.proto) */
+	const char *obstacle; /* why there are policies that are not enforced; or NULL */
+	uint32_t policies, unknown_pods;
+	uint64_t stale_ms;
+};
+
 struct status_report {
 	const char *agent_version, *name, *cluster_name, *state, *detail, *underlay_dev,
 		*underlay_reason, *keeper_path;
@@ -112,6 +119,7 @@ struct status_report {
 	const struct status_pod *pods;
 	struct status_address address;
 	struct status_keeper keeping;
+	struct status_enforcing enforcing;
 	uint32_t members, links_up, pods_up, blocks_own, addresses_free, addresses_resting,
 		blocks_free, blocks_total;
 	uint64_t kernel_passes, kernel_repaired[DRIFT_KINDS];

@@ -269,6 +269,11 @@ void cni_args_pod(const char *args, char *ret, size_t cap)
 	(void)snprintf(ret, cap, "%s%s%s", namespace, *namespace && *name ? "/" : "", name);
 }
 
+void cni_args_uid(const char *args, char *ret, size_t cap)
+{
+	find_arg(args, "K8S_POD_UID", ret, cap);
+}
+
 /* "ADDRESS[/LENGTH]", which it changes. The length means nothing: a pod has one address. */
 static bool parse_wished_ip(char *wish, uint32_t *ret, struct ip *ret_ip6)
 {

@@ -54,6 +54,7 @@ bool cni_read_wishes(const struct cni_config *config, const char *args, uint32_t
 /* "K8S_POD_NAMESPACE=..;K8S_POD_NAME=.." -> "namespace/name", or what there is of it; cut to fit,
  * unknown keys are ignored, of equal ones the last counts. */
 void cni_args_pod(const char *args, char *ret, size_t cap);
+void cni_args_uid(const char *args, char *ret, size_t cap); /* K8S_POD_UID */
 /* The network configuration that we install for the container runtime. `portmap`: the host has that
  * plugin, which then provides hostPort. */
 const char *cni_conflist(bool portmap);

@@ -10,6 +10,7 @@
 #include "weft/net.h"
 #include "wire/fields.h"
 #include "wire/local_kube.h"
+#include "wire/local_objects.h"
 #include "wire/unpack.h"
 
 enum {
@@ -21,13 +22,16 @@ static const struct unpack_count counts[] = {
 	{ &weft__local__keeper_change__descriptor, 4, KEEPER_WITHOUT_MAX },
 	{ &weft__local__kube__descriptor, 4, KUBE_NODES_MAX },
 	{ &weft__local__kube__descriptor, 9, QUESTIONS_MAX },
+	{ &weft__local__kube__descriptor, 11, LOCAL_LISTS_MAX },
+	{ &weft__local__object_list__descriptor, 5, LOCAL_LIST_OBJECTS_MAX },
+	{ &weft__local__load__descriptor, 1, POLICIES_MAX },
 };
 
 /* Only root's programs connect, but the shim passes on text that users of the runtime wrote. */
 static const struct unpack_limits limits = {
 	.n_counts = sizeof(counts) / sizeof(counts[0]),
 	.counts = counts,
-	.nesting = 3,
+	.nesting = 4,
 	.string_len = LOCAL_STRING_MAX,
 	.controls = true,
 	.unknown = 64,
@@ -259,7 +263,21 @@ static void fill_pod(const Weft__Local__Cni *cni, struct pod_request *ret)
 	if (strlen(cni->netns) <= NETNS_PATH_MAX)
 		strcpy(ret->netns, cni->netns);
 	cni_args_pod(cni->args, ret->pod, sizeof(ret->pod));
+	cni_args_uid(cni->args, ret->uid, sizeof(ret->uid));
 	ret->number = cni->number;
+}
+
+static int decode_labels(struct decoding *d, struct bytes config)
+{
+	struct cni_problem problem = { CNI_BAD_CONFIG,
+				       .details = "correct the pod's labels or ports" };
+	struct pod_request *pod = &d->ret->request.pod;
+	struct err why = { 0 };
+
+	if (local_take_kind(config, pod->pod, d->arena, &pod->kind, &why))
+		return 0;
+	snprintf(problem.text, sizeof(problem.text), "%.*s", TEXT_LEN_MAX, why.text);
+	return reject_request(d, &problem);
 }
 
 static int decode_cni(struct decoding *d, const Weft__Local__Cni *cni)
@@ -292,7 +310,7 @@ static int decode_cni(struct decoding *d, const Weft__Local__Cni *cni)
 	}
 	ret->wants_fds = add;
 	fill_pod(cni, &ret->request.pod);
-	return 0;
+	return add ? decode_labels(d, json) : 0;
 }
 
 static int decode_status(struct decoding *d, const Weft__Local__StatusAsk *from)
@@ -397,6 +415,18 @@ static int decode_forget(struct decoding *d, const Weft__Local__Forget *from)
 	return reject_unknown_client(d, "this is not the name of a node", why.text);
 }
 
+static int decode_load(struct decoding *d, const Weft__Local__Load *from)
+{
+	struct load_request *load = give_room(d->arena, 1, sizeof(*load));
+	struct err why = { 0 };
+
+	d->ret->request.type = REQUEST_LOAD;
+	d->ret->request.load = load;
+	if (local_take_load(from, d->arena, load, &why))
+		return 0;
+	return reject_unknown_client(d, why.text, "nothing was changed");
+}
+
 /* One that is too long stays too long, so no node has it. */
 static const char *copy_name(const char *name, struct arena *arena)
 {
@@ -441,6 +471,8 @@ static int decode_what(struct decoding *d, const Weft__Local__Request *from)
 		return decode_forget(d, from->forget);
 	case WEFT__LOCAL__REQUEST__WHAT_KEEPER:
 		return decode_keeper(d, from->keeper);
+	case WEFT__LOCAL__REQUEST__WHAT_LOAD:
+		return decode_load(d, from->load);
 	case WEFT__LOCAL__REQUEST__WHAT_LEAVE:
 		d->ret->request.type = REQUEST_LEAVE;
 		if (from->leave->confirmed)

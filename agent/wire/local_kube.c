@@ -7,6 +7,7 @@
 #include "base/text.h"
 #include "weft/limits.h"
 #include "wire/fields.h"
+#include "wire/local_objects.h"
 #include "wire/shared_codec.h"
 
 SAME_NUMBER(QUESTIONS_MAX, WEFT_QUESTIONS_MAX);
@@ -65,6 +66,7 @@ bool local_kube_take_news(const Weft__Local__Kube *from, struct arena *arena,
 	for (size_t i = 0; i < from->n_findings; i++)
 		if (!take_finding(from->findings[i], &findings[i], err))
 			return false;
+	local_take_lists(from, arena, ret);
 	return take_text(from->trouble, "Kube.trouble", ret->trouble, TEXT_LEN_MAX, err);
 }
 
@@ -91,6 +93,9 @@ Weft__Local__KubeAnswer *local_kube_give_answer(const struct platform_answer *fr
 	to->name = give_string(from->name);
 	to->cluster = give_bytes_or_none(&from->cluster, sizeof(from->cluster));
 	to->list = from->list;
+	to->namespaces = from->object_lists[OBJECT_NAMESPACE];
+	to->policies = from->object_lists[OBJECT_POLICY];
+	to->pods = from->object_lists[OBJECT_POD];
 	to->ready = from->ready;
 	to->detail = give_text(from->detail, arena);
 	to->lost = give_text(from->lost, arena);

@@ -6,6 +6,7 @@
 
 #include "base/crc32c.h"
 #include "wire/ledger_codec.h"
+#include "wire/objects.h"
 #include "wire/peer_codec.h"
 
 enum {
@@ -178,6 +179,26 @@ static bool get_keeper(struct reader *r, struct arena *arena, struct record_keep
 	return rows && rows_take(rows, arena, &ret->rows, err);
 }
 
+/* They follow a zero, with which no prefix begins. */
+static void put_labels(struct writer *w, const struct record_pod *pod)
+{
+	if (!pod->uid[0] && pod->kind.len == 0)
+		return;
+	writer_u8(w, 0);
+	put_string(w, pod->uid);
+	writer_be16(w, (uint16_t)pod->kind.len);
+	writer_put(w, pod->kind.data, pod->kind.len);
+}
+
+static void get_labels(struct reader *r, struct record_pod *ret)
+{
+	if (r->left == 0 || *r->at != 0)
+		return;
+	reader_u8(r);
+	get_string(r, ret->uid, sizeof(ret->uid));
+	ret->kind = reader_bytes(r, reader_be16(r));
+}
+
 static void put_pod(struct writer *w, const struct record_pod *pod, bool whole)
 {
 	put_string(w, pod->container_id);
@@ -192,6 +213,7 @@ static void put_pod(struct writer *w, const struct record_pod *pod, bool whole)
 	put_string(w, pod->netns);
 	writer_be32(w, pod->mtu);
 	writer_be64(w, pod->made_at_s);
+	put_labels(w, pod);
 	put_prefix6(w, pod->prefix6);
 }
 
@@ -210,6 +232,7 @@ static void get_pod(struct reader *r, struct record_pod *ret, bool whole)
 	get_string(r, ret->netns, sizeof(ret->netns));
 	ret->mtu = reader_be32(r);
 	ret->made_at_s = reader_be64(r);
+	get_labels(r, ret);
 	get_prefix6(r, &ret->prefix6);
 }
 
@@ -237,6 +260,37 @@ static void get_token(struct reader *r, struct record_token *ret)
 	ret->displaced = reader_u8(r) != 0;
 }
 
+_Static_assert(OBJECT_BYTES_MAX + 4096 <= WIRE_RECORD_MAX, "each object fits into a record");
+
+/* The names, then the JSON, of which an object that is gone has none. */
+static void put_object(struct writer *w, const struct object *object)
+{
+	writer_u8(w, (uint8_t)object->type);
+	put_string(w, object->ns);
+	put_string(w, object->name);
+	if (!object->gone)
+		writer_put(w, object->source.data, object->source.len);
+}
+
+static bool get_object(struct reader *r, struct arena *arena, const struct object **ret,
+		       struct err *err)
+{
+	struct object *object = give_room(arena, 1, sizeof(*object));
+	char *ns = give_room(arena, NAMESPACE_LEN_MAX + 1, 1);
+	char *name = give_room(arena, NAME_LEN_MAX + 1, 1);
+	uint8_t type = reader_u8(r);
+
+	get_string(r, ns, NAMESPACE_LEN_MAX + 1);
+	get_string(r, name, NAME_LEN_MAX + 1);
+	if (r->broken || type > OBJECT_POLICY)
+		return false;
+	*object = (struct object){ (enum object_type)type, ns, name, .gone = true, .trouble = "" };
+	*ret = object;
+	return r->left == 0 ||
+	       (objects_decode(reader_bytes(r, r->left), false, arena, object, err) &&
+		object->type == type);
+}
+
 static void put_body(struct writer *w, const struct record *record)
 {
 	switch (record->type) {
@@ -260,6 +314,7 @@ static void put_body(struct writer *w, const struct record *record)
 		put_token(w, &record->token);
 		break;
 	case RECORD_OBJECT:
+		put_object(w, record->object);
 		break;
 	case RECORD_POLICY:
 	case RECORD_POLICY_MARK:
@@ -291,7 +346,7 @@ static bool get_body(struct reader *r, struct arena *arena, struct record *ret, 
 		get_token(r, &ret->token);
 		return true;
 	case RECORD_OBJECT:
-		break;
+		return get_object(r, arena, &ret->object, err);
 	case RECORD_POLICY:
 	case RECORD_POLICY_MARK:
 		ret->policy.enforces = reader_u8(r) != 0;
@@ -334,7 +389,7 @@ size_t wire_record_encode(const struct record *record, uint8_t *buf, size_t cap)
 void wire_records_init(struct wire_records *reader, enum store_file file, struct bytes content)
 {
 	*reader = (struct wire_records){ .file = file, .rest = content };
-	arena_init(&reader->arena, ARENA_MAX);
+	arena_init(&reader->arena, file == STORE_POLICY ? ARENA_UNLIMITED : ARENA_MAX);
 }
 
 void wire_records_done(struct wire_records *reader)

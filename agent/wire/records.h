@@ -12,7 +12,7 @@
 #include "base/err.h"
 #include "core/record.h"
 
-enum { WIRE_RECORDS_HEADER_LEN = 8, WIRE_RECORD_MAX = 1 << 18 };
+enum { WIRE_RECORDS_HEADER_LEN = 8, WIRE_RECORD_MAX = 1 << 19 };
 
 /* The header of a new file. Returns its length. */
 size_t wire_records_header(enum store_file file, uint8_t *buf, size_t cap);

@@ -336,6 +336,19 @@ static Weft__Local__Keeping *give_keeping(const struct status_keeper *from, stru
 	return to;
 }
 
+static Weft__Local__Enforcing *give_enforcing(const struct status_enforcing *from,
+					      struct arena *arena)
+{
+	Weft__Local__Enforcing *to = give_room(arena, 1, sizeof(*to));
+
+	weft__local__enforcing__init(to);
+	to->state = give(from->state);
+	to->policies = from->policies;
+	to->unknown_pods = from->unknown_pods;
+	to->stale_ms = from->stale_ms;
+	return to;
+}
+
 static void give_cluster(const struct status_report *report, Weft__Local__Status *to,
 			 struct arena *arena)
 {
@@ -383,6 +396,7 @@ Weft__Local__Status *status_give(const struct status_report *report,
 	give_node(report, to, arena);
 	give_cluster(report, to, arena);
 	give_ipv6(report, to, arena);
+	to->enforcing = give_enforcing(&report->enforcing, arena);
 	to->n_warnings = report->n_warnings;
 	to->warnings = give_strings(report->warnings, report->n_warnings, arena);
 	give_counters(report, to, arena);

@@ -135,13 +135,14 @@ static void records(struct prng *prng)
 	} kinds[] = {
 		{ "node", STORE_NODE, RECORD_NODE },   { "keeper", STORE_KEEPER, RECORD_KEEPER },
 		{ "alloc", STORE_PODS, RECORD_ALLOC }, { "free", STORE_PODS, RECORD_FREE },
-		{ "token", STORE_PODS, RECORD_TOKEN },
+		{ "token", STORE_PODS, RECORD_TOKEN }, { "object", STORE_POLICY, RECORD_OBJECT },
 	};
 
 	for (size_t i = 0; i < sizeof(kinds) / sizeof(kinds[0]); i++) {
 		static uint8_t buf[WIRE_RECORD_MAX + 64];
 		struct record record = { .type = kinds[i].type };
 		struct rows *rows = &record.keeper.rows;
+		struct object object = { OBJECT_NAMESPACE, "", "a" };
 		struct arena arena;
 		char name[64];
 		size_t len = 1;
@@ -151,6 +152,10 @@ static void records(struct prng *prng)
 			do
 				random_rows(prng, &arena, rows);
 			while (!rows->config || rows->n_peers < 1 || rows->n_peers > 3);
+		} else if (kinds[i].type == RECORD_OBJECT) {
+			object.source =
+				bytes_of("{\"kind\":\"Namespace\",\"metadata\":{\"name\":\"a\"}}");
+			record.object = &object;
 		} else if (kinds[i].type != RECORD_NODE && kinds[i].type != RECORD_TOKEN) {
 			strcpy(record.pod.container_id, "0123abcd");
 			strcpy(record.pod.ifname, "eth0");
@@ -243,6 +248,34 @@ static void questions(void)
 	ask("keeper", &request);
 }
 
+static void objects(void)
+{
+	static char json[] =
+		"{\"apiVersion\":\"v1\",\"kind\":\"Namespace\",\"metadata\":{\"name\":\"a\"}}";
+	Weft__Local__Object object = WEFT__LOCAL__OBJECT__INIT, *one = &object;
+	Weft__Local__ObjectList list = WEFT__LOCAL__OBJECT_LIST__INIT, *lists = &list;
+	Weft__Local__Request request = WEFT__LOCAL__REQUEST__INIT;
+	Weft__Local__Load load = WEFT__LOCAL__LOAD__INIT;
+	Weft__Local__Kube kube = WEFT__LOCAL__KUBE__INIT;
+	uint8_t packed[SEED_MAX];
+
+	object.json = (ProtobufCBinaryData){ strlen(json), (uint8_t *)json };
+	load.n_objects = list.n_objects = kube.n_objects = 1;
+	load.objects = list.objects = &one;
+	list.type = WEFT__LOCAL__OBJECT_LIST__TYPE__NAMESPACES;
+	kube.objects = &lists;
+	request.what_case = WEFT__LOCAL__REQUEST__WHAT_LOAD;
+	request.load = &load;
+	ask("load", &request);
+	request.what_case = WEFT__LOCAL__REQUEST__WHAT_KUBE;
+	request.kube = &kube;
+	save("local_kube", "objects", packed, weft__local__request__pack(&request, packed));
+	call("labels", "ADD",
+	     "{\"cniVersion\":\"1.0.0\",\"name\":\"n\",\"args\":{\"cni\":{\"namespace\":\"a\","
+	     "\"labels\":[{\"key\":\"a\",\"value\":\"b\"}],"
+	     "\"ports\":[{\"name\":\"http\",\"containerPort\":80}]}}}");
+}
+
 static void stored_ledger(struct prng *prng)
 {
 	Weft__Local__Request request = WEFT__LOCAL__REQUEST__INIT;
@@ -310,6 +343,7 @@ int main(int argc, char **argv)
 	records(&prng);
 	identities();
 	questions();
+	objects();
 	stored_ledger(&prng);
 	texts();
 	datagrams();

@@ -92,6 +92,23 @@ static struct platform_node *list_nodes(const struct world *world, struct platfo
 	return nodes;
 }
 
+/* This Kubernetes has no namespace, policy or pod. */
+static void tell_objects(struct platform_news *news, bool lacks_them)
+{
+	static const struct object_list lists[OBJECT_TYPES] = {
+		{ OBJECT_NAMESPACE, 1, true, true },
+		{ OBJECT_POLICY, 1, true, true },
+		{ OBJECT_POD, 1, true, true },
+	};
+
+	if (news->trouble[0]) {
+		news->stale_ms = 10000;
+		return;
+	}
+	news->n_lists = lacks_them ? OBJECT_TYPES : 0;
+	news->lists = lists;
+}
+
 /* A pod's token is the name of its node. */
 static void tell_agent(struct world *world, struct node *node)
 {
@@ -108,6 +125,7 @@ static void tell_agent(struct world *world, struct node *node)
 		snprintf(news.trouble, sizeof(news.trouble), "the API server is away");
 	else if (own->list != world->api->list && !own->list_is_stuck)
 		nodes = list_nodes(world, &news);
+	tell_objects(&news, own->list != world->api->list);
 	own->n_findings = 0;
 	node_feed(world, node, &(struct event){ .type = EVENT_REQUEST, .request = &request });
 	free(nodes);

@@ -9,6 +9,7 @@
 #include "core/inspect.h"
 #include "core/members.h"
 #include "ledgers.h"
+#include "record_copy.h"
 #include "want_lists.h"
 #include "wire/member_codec.h"
 
@@ -59,7 +60,10 @@ struct door {
 	uint64_t question;               /* the first in the last answer; 0: none */
 	uint32_t hung_up[64];
 	size_t n_hung_up, n_saved;
-	struct record saved[256]; /* of node.log and pods.log, for the next life */
+	struct record saved[256]; /* of all logs but keeper.log, for the next life */
+	struct arena saved_arena; /* what they point to */
+	struct filter filter;     /* the last one */
+	bool wired_unfiltered;    /* a WIRE came before the FILTER of its step */
 	char said[8192];          /* decisions, each with a newline */
 	unsigned n_errors;        /* of them, since the beginning */
 };
@@ -144,6 +148,16 @@ static inline bool door_refuses(const struct door *door, enum store_file file)
 	return (door->refused_stores & (1u << file)) != 0;
 }
 
+static inline void door_lose_policy_log(struct door *door)
+{
+	size_t n = 0;
+
+	for (size_t i = 0; i < door->n_saved; i++)
+		if (door->saved[i].type != RECORD_OBJECT && door->saved[i].type != RECORD_POLICY)
+			door->saved[n++] = door->saved[i];
+	door->n_saved = n;
+}
+
 static inline void door_keep_store(struct door *door, const struct action *action)
 {
 	if (door->n_stores < 64)
@@ -152,10 +166,13 @@ static inline void door_keep_store(struct door *door, const struct action *actio
 		return;
 	if (action->store.replace)
 		door->n_records[action->store.file] = 0;
+	if (action->store.replace && action->store.file == STORE_POLICY)
+		door_lose_policy_log(door);
 	door->n_records[action->store.file] += action->store.n;
 	for (size_t i = 0; i < action->store.n && door->n_saved < 256; i++)
 		if (action->store.records[i].type != RECORD_KEEPER)
-			door->saved[door->n_saved++] = action->store.records[i];
+			door->saved[door->n_saved++] =
+				record_copy(&door->saved_arena, action->store.records[i]);
 }
 
 static inline void door_keep(struct door *door, const struct action *action)
@@ -230,6 +247,7 @@ static inline void door_step(struct door *door, struct event event)
 {
 	const struct actions *actions;
 	struct event *answers;
+	bool wired = false;
 	size_t n = 0;
 
 	event.now = door->now;
@@ -238,6 +256,11 @@ static inline void door_step(struct door *door, struct event event)
 	answers = xcalloc(actions->n + 1, sizeof(*answers));
 	for (size_t i = 0; i < actions->n; i++) {
 		door_keep(door, &actions->items[i]);
+		wired |= actions->items[i].type == ACTION_WIRE;
+		if (actions->items[i].type == ACTION_FILTER) {
+			door->filter = *actions->items[i].filter;
+			door->wired_unfiltered |= wired;
+		}
 		answers[n] = door_answer(door, &actions->items[i]);
 		n += answers[n].type != EVENT_TYPE_COUNT;
 	}
@@ -253,6 +276,7 @@ static inline void door_init(struct door *door)
 	*door = (struct door){ .now = { .ms = 5000 }, .ledger = ledger_of(20) };
 	door->sent = xcalloc(256, sizeof(*door->sent));
 	door->core = core_new();
+	arena_init(&door->saved_arena, ARENA_UNLIMITED);
 	door->settings = (struct settings){
 		.uid = uid_of(DOOR_SELF),
 		.sign_key = sign_key_of(DOOR_SELF),
@@ -297,6 +321,7 @@ static inline void door_done(struct door *door)
 	door_end_life(door);
 	ledger_done(&door->ledger);
 	free(door->sent);
+	arena_done(&door->saved_arena);
 	want_peers_done(&door->listed);
 	free((void *)(uintptr_t)door->pods.pods);
 }

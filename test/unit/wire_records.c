@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Logs: there and back, and whatever is cut or flipped gives a prefix or "lost", never anything
  * else. That is tried at every byte and every bit. */
+#include "wire/objects.h"
 #include "wire/records.h"
 
 #include "base/crc32c.h"
@@ -54,8 +55,24 @@ static void random_pod(struct prng *prng, struct record_pod *pod, bool whole)
 	random_string(prng, pod->netns, 0, NETNS_PATH_MAX, ' ');
 	pod->mtu = random_u32(prng);
 	pod->made_at_s = random_u64(prng);
+	if (pod->number % 2)
+		random_string(prng, pod->uid, 0, POD_UID_MAX, '!');
+	if (pod->mtu % 2)
+		pod->kind = bytes_of("any bytes");
 	if (pod->made_at_s % 2)
 		pod->prefix6 = (struct prefix48){ { 0xfd, 1, 2, 3, 4, (uint8_t)pod->mtu } };
+}
+
+static const struct object *random_object(struct prng *prng, struct arena *arena)
+{
+	struct object *object = arena_alloc(arena, sizeof(*object));
+	const char *json = arena_printf(arena, "{\"kind\":\"%s\",\"metadata\":{\"name\":\"n%u\"}}",
+					random_bool(prng) ? "Namespace" : "NetworkPolicy",
+					random_u32(prng));
+
+	REQUIRE(objects_decode(bytes_of(json), false, arena, object, NULL));
+	object->gone = random_bool(prng);
+	return object;
 }
 
 static enum record_type random_type(struct prng *prng, enum store_file file)
@@ -66,7 +83,7 @@ static enum record_type random_type(struct prng *prng, enum store_file file)
 	case STORE_KEEPER:
 		return RECORD_KEEPER;
 	case STORE_POLICY:
-		return RECORD_POLICY;
+		return random_bool(prng) ? RECORD_POLICY : RECORD_OBJECT;
 	case STORE_PODS:
 		return (enum record_type)(RECORD_ALLOC + prng_below(prng, 4));
 	case STORE_FILE_COUNT:
@@ -97,7 +114,8 @@ static void random_record(struct prng *prng, struct arena *arena, enum store_fil
 			record->view_prefix6 = (struct prefix48){ { 0x20, 1, 2, 3, 4, 5 } };
 		break;
 	case RECORD_OBJECT:
-		abort();
+		record->object = random_object(prng, arena);
+		break;
 	case RECORD_POLICY:
 	case RECORD_POLICY_MARK:
 		record->policy = (struct record_policy){ prng_below(prng, 2), prng_below(prng, 2) };
@@ -132,7 +150,8 @@ static bool same_pod(const struct record_pod *a, const struct record_pod *b)
 {
 	return SAME_STRING(container_id) && SAME_STRING(ifname) && SAME(ip) && SAME(number) &&
 	       SAME_STRING(pod) && SAME_STRING(netns) && SAME(mtu) && SAME(made_at_s) &&
-	       SAME_BYTES(prefix6) && SAME(freed_at.ms);
+	       SAME_BYTES(prefix6) && SAME(freed_at.ms) && SAME_STRING(uid) &&
+	       bytes_equal(a->kind, b->kind);
 }
 
 static bool same_record(const struct record *a, const struct record *b)
@@ -150,7 +169,9 @@ static bool same_record(const struct record *a, const struct record *b)
 	case RECORD_VIEW:
 		return SAME(view_version) && SAME_BYTES(view_prefix6);
 	case RECORD_OBJECT:
-		break;
+		return SAME(object->type) && SAME(object->gone) && SAME_STRING(object->ns) &&
+		       SAME_STRING(object->name) &&
+		       (a->object->gone || bytes_equal(a->object->source, b->object->source));
 	case RECORD_POLICY:
 	case RECORD_POLICY_MARK:
 		return SAME(policy.enforces) && SAME(policy.complete);

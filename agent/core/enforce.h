@@ -1,0 +1,70 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * Decides when policies act on this node's pods, and emits the filter (policy.md 5). A new pod is
+ * judged from its first packet on. A pod that ran before is kept as it is until all facts are
+ * known, because half of them would cut connections that all of them allow:
+ *
+ *   (ran at the start, or came while the cluster was below level 2)
+ *        |
+ *        v
+ *      kept: held if this node has enforced, else open --all facts are known--> judged
+ *
+ * core.c, pod_steps.c and labels.c call this module; report_enforce.c says what it waits for.
+ */
+#include "core/event.h"
+
+enum {
+	ENFORCE_LEVEL = 2,         /* all members send sheets */
+	ENFORCE_SHEETS_MS = 60000, /* then pods are judged without the missing ones */
+	ENFORCE_LOOK_MS = 100,
+	ENFORCE_LOAD_MS = 4000, /* `policy load` waits this long for kept pods */
+};
+
+enum enforce_mode {
+	ENFORCE_ON,
+	ENFORCE_WAITS, /* for the cluster's feature level */
+	ENFORCE_OFF,
+};
+
+struct enforcing {
+	enum enforce_mode mode;
+	bool agreed;                 /* enforce_is_agreed(), in the last step */
+	bool keeps;                  /* some pod may be kept */
+	struct instant sheets_until; /* never: other facts are missing too */
+	bool sheets_over;            /* they have come, or their time is over */
+	struct instant look_at;
+	struct {
+		uint32_t client; /* 0: nobody waits */
+		struct instant until;
+		uint64_t pass; /* of the kernel, which has the filter; 0: not asked for yet */
+	} load;
+};
+
+struct core;
+struct pod;
+
+/* Before labels_start(). */
+void enforce_start(struct core *core);
+/* No agent of the previous version can be in the cluster any more. */
+bool enforce_is_agreed(const struct core *core);
+/* False: a new pod cannot be judged yet. */
+bool enforce_admits(const struct core *core, struct answer *ret_why);
+/* The ADD should wait a moment for its pod's labels. */
+bool enforce_wants_labels(const struct core *core, const struct pod_request *asked);
+/* A pod is about to be wired, was found, or has other labels. */
+void enforce_pod(struct core *core, struct pod *pod);
+void enforce_all_pods(struct core *core);
+void enforce_pod_gone(struct core *core, const struct pod *pod);
+/* Why some pods are not judged by the newest facts: one clause in the step's arena, or NULL. */
+const char *enforce_obstacle(struct core *core);
+
+void enforce_run(struct core *core);
+void enforce_emit(struct core *core); /* last in a step, before forward_emit() */
+struct instant enforce_deadline(const struct core *core);
+
+/* enforce_load.c: `weftctl policy load` */
+void enforce_load(struct core *core, const struct request *request);
+void enforce_load_client_gone(struct core *core, uint32_t client);
+void enforce_load_run(struct core *core);
+struct instant enforce_load_deadline(const struct core *core);

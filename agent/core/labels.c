@@ -1,0 +1,278 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "core/labels.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/vec.h"
+#include "base/xalloc.h"
+#include "core/answers.h"
+#include "core/catalog.h"
+#include "core/enforce.h"
+#include "core/sheets.h"
+#include "core/state.h"
+
+#define DEFAULT_NAMESPACE "default"
+
+static void remove_announced(struct labelling *all, struct policies *policies, size_t at)
+{
+	free(all->announced[at].name);
+	kind_release(policies, all->announced[at].kind);
+	vec_close_gap(all->announced, all->n_announced--, at, sizeof(*all->announced));
+}
+
+static void remove_wish(struct labelling *all, struct policies *policies, size_t at)
+{
+	kind_release(policies, all->wishes[at].kind);
+	all->wishes[at] = all->wishes[--all->n_wishes];
+}
+
+void labels_free(struct labelling *labelling, struct policies *policies)
+{
+	while (labelling->n_announced)
+		remove_announced(labelling, policies, labelling->n_announced - 1);
+	while (labelling->n_wishes)
+		remove_wish(labelling, policies, 0);
+	free(labelling->announced);
+	free(labelling->wishes);
+	free(labelling);
+}
+
+/* NULL: it is too large. */
+static const struct held_kind *hold_kind(struct core *core, const struct kind *kind)
+{
+	struct bytes bytes = kind_pack(kind, &core->out.arena);
+
+	return bytes.len ? kind_hold(core->policies, bytes) : NULL;
+}
+
+/* Of "namespace/name". */
+static const char *namespace_in(struct core *core, const char *name, const char *otherwise)
+{
+	const char *slash = strchr(name, '/');
+
+	return slash ? out_text(&core->out, "%.*s", (int)(slash - name), name) : otherwise;
+}
+
+const char *labels_namespace(struct core *core, const struct pod *pod)
+{
+	return pod->kind ? pod->kind->kind.ns : namespace_in(core, pod->name, "");
+}
+
+/* Its host end is all that was left of it, so it has no name. */
+static bool was_adopted(const struct pod *pod)
+{
+	return pod->number == 0 && pod->made_at_s == 0 && !pod->name[0];
+}
+
+/* ---- without Kubernetes */
+
+static struct bytes pack_plain(struct core *core, const char *name)
+{
+	return kind_pack(&(struct kind){ .ns = namespace_in(core, name, DEFAULT_NAMESPACE) },
+			 &core->out.arena);
+}
+
+static bool is_plain(const struct pod *pod)
+{
+	const struct kind *kind = &pod->kind->kind;
+	const char *slash = strchr(pod->name, '/');
+	struct bytes ns = { (const uint8_t *)pod->name, slash ? (size_t)(slash - pod->name) : 0 };
+
+	return kind->labels.n == 0 && kind->n_ports == 0 &&
+	       bytes_are(slash ? ns : bytes_of(DEFAULT_NAMESPACE), kind->ns);
+}
+
+static size_t find_wish(const struct labelling *all, uint32_t client)
+{
+	size_t at = 0;
+
+	while (at < all->n_wishes && all->wishes[at].client != client)
+		at++;
+	return at;
+}
+
+bool labels_asked(struct core *core, const struct request *request)
+{
+	struct labelling *all = core->labelling;
+	const struct held_kind *kind;
+
+	if (!request->pod.kind || core->settings.platform)
+		return true;
+	kind = hold_kind(core, request->pod.kind);
+	if (!kind) {
+		answer_refuse(core, request->client, ANSWER_BAD_CONFIG, "use fewer or shorter ones",
+			      "the pod's labels and named ports take more than %d bytes",
+			      KIND_BYTES_MAX);
+		return false;
+	}
+	all->wishes =
+		vec_reserve(all->wishes, &all->cap_wishes, all->n_wishes + 1, sizeof(*all->wishes));
+	all->wishes[all->n_wishes++] = (struct label_wish){ request->client, kind };
+	return true;
+}
+
+void labels_run(struct core *core)
+{
+	struct labelling *all = core->labelling;
+
+	if (all->n_wishes <= core->pod_requests.n_waiting + core->pod_requests.n_hungry)
+		return;
+	for (size_t i = all->n_wishes; i-- > 0;)
+		if (!pod_requests_has_client(&core->pod_requests, all->wishes[i].client))
+			remove_wish(all, core->policies, i);
+}
+
+/* ---- in Kubernetes */
+
+static size_t announced_position(const struct labelling *all, const char *name)
+{
+	return VEC_LOWER_BOUND(all->n_announced, i, strcmp(all->announced[i].name, name) < 0);
+}
+
+/* A StatefulSet gives the next pod the same name. Some runtimes name no uid. */
+static bool has_uid(const struct announced_pod *announced, const char *uid)
+{
+	return GUARD(labels_by_uid, !*uid || strcmp(announced->uid, uid) == 0);
+}
+
+static const struct announced_pod *find_announced(const struct labelling *all, const char *name,
+						  const char *uid)
+{
+	size_t at = announced_position(all, name);
+
+	if (at == all->n_announced || strcmp(all->announced[at].name, name) != 0)
+		return NULL;
+	return has_uid(&all->announced[at], uid) ? &all->announced[at] : NULL;
+}
+
+static bool describes(const struct announced_pod *announced, const struct pod *pod)
+{
+	if (!was_adopted(pod))
+		return strcmp(announced->name, pod->name) == 0 && has_uid(announced, pod->uid);
+	return pod->uid[0] ? has_uid(announced, pod->uid) : announced->ip == pod->ip;
+}
+
+static void relabel_pods(struct core *core, const struct announced_pod *announced)
+{
+	for (size_t i = 0; i < core->pods.n; i++) {
+		struct pod *pod = core->pods.items[i];
+
+		if (pod->state == POD_FREEING || !describes(announced, pod) ||
+		    (pod->kind == announced->kind && strcmp(pod->uid, announced->uid) == 0))
+			continue;
+		memcpy(pod->uid, announced->uid, sizeof(pod->uid));
+		kind_release(core->policies, pod->kind);
+		pod->kind = announced->kind ? kind_hold_id(core->policies, &announced->kind->id)
+					    : NULL;
+		if (labels_need_record(core, pod))
+			(void)pods_log(core, RECORD_ALLOC, pod);
+		enforce_pod(core, pod);
+	}
+}
+
+static void announce_pod(struct core *core, const struct object *object)
+{
+	struct labelling *all = core->labelling;
+	const char *name = out_text(&core->out, "%s/%s", object->ns, object->name);
+	struct announced_pod announced = { .ip = object->pod.ip, .listed = true };
+	size_t at = announced_position(all, name);
+
+	if (find_announced(all, name, object->gone ? object->pod.uid : ""))
+		remove_announced(all, core->policies, at);
+	if (object->gone || all->n_announced == PODS_MAX)
+		return;
+	announced.name = xstrdup(name);
+	snprintf(announced.uid, sizeof(announced.uid), "%s", object->pod.uid);
+	announced.kind = object->pod.kind ? hold_kind(core, object->pod.kind) : NULL;
+	all->announced = vec_open_gap(all->announced, &all->cap_announced, all->n_announced++, at,
+				      sizeof(*all->announced));
+	all->announced[at] = announced;
+	relabel_pods(core, &announced);
+}
+
+/* Each pod is a fact of its own, so it acts before its list is whole. */
+static void follow_list(struct core *core, const struct object_list *news)
+{
+	struct labelling *all = core->labelling;
+
+	if (news->first)
+		all->arriving = news->list;
+	for (size_t i = 0; news->first && i < all->n_announced; i++)
+		all->announced[i].listed = false;
+	if (news->list != all->arriving && news->list != all->whole)
+		return;
+	for (size_t i = 0; i < news->n; i++)
+		announce_pod(core, &news->objects[i]);
+	if (!news->last || news->list != all->arriving)
+		return;
+	for (size_t i = all->n_announced; i-- > 0;)
+		if (!all->announced[i].listed)
+			remove_announced(all, core->policies, i);
+	all->whole = all->arriving;
+	all->arriving = 0;
+	enforce_all_pods(core);
+	sheets_own_complete(core);
+}
+
+void labels_told(struct core *core, const struct platform_news *news)
+{
+	for (size_t i = 0; i < news->n_lists; i++)
+		if (news->lists[i].type == OBJECT_POD && news->lists[i].list != 0)
+			follow_list(core, &news->lists[i]);
+}
+
+bool labels_may_come(const struct core *core, const struct pod_request *asked)
+{
+	return core->settings.platform && asked->pod[0] && catalog_away_ms(core) == 0 &&
+	       !find_announced(core->labelling, asked->pod, asked->uid);
+}
+
+bool labels_are_known(const struct core *core)
+{
+	return !core->settings.platform || core->labelling->whole;
+}
+
+/* ---- both */
+
+void labels_start(struct core *core)
+{
+	bool all_known = true;
+
+	for (size_t i = 0; i < core->pods.n; i++) {
+		struct pod *pod = core->pods.items[i];
+
+		if (!pod->kind && !core->settings.platform && !was_adopted(pod))
+			pod->kind = kind_hold(core->policies, pack_plain(core, pod->name));
+		all_known &= pod->kind != NULL;
+		enforce_pod(core, pod);
+	}
+	if (all_known || labels_are_known(core))
+		sheets_own_complete(core);
+}
+
+void labels_of_new_pod(struct core *core, const struct request *request, struct record_pod *ret)
+{
+	const struct labelling *all = core->labelling;
+	const struct pod_request *asked = &request->pod;
+	const struct announced_pod *announced = find_announced(all, asked->pod, asked->uid);
+	size_t wish = find_wish(all, request->client);
+
+	if (!core->settings.platform) {
+		ret->kind = wish < all->n_wishes ? all->wishes[wish].kind->bytes
+						 : pack_plain(core, asked->pod);
+		return;
+	}
+	memcpy(ret->uid, announced ? announced->uid : asked->uid, sizeof(ret->uid));
+	if (announced && announced->kind)
+		ret->kind = announced->kind->bytes;
+}
+
+/* The previous version refuses a record with them. So they are left out while that version may
+ * come back, unless they cannot be had again. */
+bool labels_need_record(const struct core *core, const struct pod *pod)
+{
+	if (core->settings.platform)
+		return enforce_is_agreed(core);
+	return pod->kind && !is_plain(pod);
+}

@@ -1,0 +1,30 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Keeps a record of pods.log or policy.log beyond its step, with all that it borrows. */
+#pragma once
+
+#include "core/record.h"
+#include "wire/objects.h"
+
+#include "check.h"
+
+static inline struct record record_copy(struct arena *arena, struct record record)
+{
+	struct object *object;
+
+	if (record.type == RECORD_ALLOC && record.pod.kind.len > 0)
+		record.pod.kind.data =
+			arena_memdup(arena, record.pod.kind.data, record.pod.kind.len);
+	if (record.type != RECORD_OBJECT)
+		return record;
+	object = arena_memdup(arena, record.object, sizeof(*object));
+	object->ns = arena_strdup(arena, object->ns);
+	object->name = arena_strdup(arena, object->name);
+	if (!object->gone) {
+		struct bytes json = object->source;
+
+		json.data = arena_memdup(arena, json.data, json.len);
+		REQUIRE(objects_decode(json, false, arena, object, NULL));
+	}
+	record.object = object;
+	return record;
+}

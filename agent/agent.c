@@ -114,7 +114,6 @@ static enum log_source source_of(enum event_type type)
 	case EVENT_LINK_MESSAGE:
 	case EVENT_LINK_WRITABLE:
 	case EVENT_LINK_CLOSED:
-	case EVENT_REFUSED:
 		return LOG_OUTSIDER;
 	case EVENT_TIME:
 	case EVENT_DATAGRAM: /* only members know the key */
@@ -134,6 +133,7 @@ static enum log_source source_of(enum event_type type)
 	case EVENT_RUNTIME:
 	case EVENT_UNDERLAY:
 	case EVENT_KERNEL:
+	case EVENT_REFUSED: /* core/refusals limits its lines */
 	case EVENT_STOP:
 	case EVENT_TYPE_COUNT:
 		break;

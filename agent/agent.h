@@ -59,6 +59,7 @@ struct agent_door {
 	enum agent_door_type type;
 	bool open; /* the server is there */
 	struct local_server server;
+	struct instant count_at; /* over HTTP the kernel's counters are not read again before */
 };
 
 /* A request without an answer so far, by the number that the core knows it by. */

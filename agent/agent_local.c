@@ -9,8 +9,14 @@
 #include "base/arena.h"
 #include "base/vec.h"
 #include "base/xalloc.h"
+#include "core/explanation.h"
 #include "io/host.h"
 #include "io/netlink.h"
+#include "io/nft.h"
+#include "wire/metrics.h"
+
+/* Anybody who reaches the port may ask for /metrics, and the kernel's counters are many. */
+enum { METRICS_FRESH_MS = 500 };
 
 /* ---- the table */
 
@@ -113,8 +119,11 @@ static struct bytes http_answer(const struct agent_client *client, const struct 
 				struct arena *arena)
 {
 	bool good = what->code == ANSWER_OK;
+	const char *text = !good                          ? what->text
+			   : client->http == HTTP_METRICS ? metrics_encode(what, arena)
+							  : "ok";
 
-	return http_encode(client->http, good, good ? "ok" : what->text, client->http_body, arena);
+	return http_encode(client->http, good, text, client->http_body, arena);
 }
 
 static void answer_client(struct agent *agent, const struct agent_client *client,
@@ -174,18 +183,45 @@ static bool may_be_served(struct agent *agent, const struct agent_client *client
 	return false;
 }
 
+/* In the arena. NULL: the core answers with what it has counted before. */
+static const struct filter_counts *read_counts(struct agent *agent, struct agent_door *door,
+					       struct arena *arena)
+{
+	_cleanup_(freep) struct nft_tally *tallies = NULL;
+	struct filter_counts counts = { 0 };
+	struct filter_count *items;
+
+	if (agent->options->gossip_only ||
+	    (door->type == DOOR_HTTP && !instant_reached(loop_now(), door->count_at)))
+		return NULL;
+	door->count_at = instant_add_ms(loop_now(), METRICS_FRESH_MS);
+	if (nft_tallies(kernel_nft(agent->kernel.kernel), &tallies, &counts.n, NULL) < 0)
+		return NULL;
+	counts.items = items = arena_array(arena, counts.n, sizeof(*items));
+	for (size_t i = 0; i < counts.n; i++)
+		items[i] = (struct filter_count){ tallies[i].refused, tallies[i].id,
+						  tallies[i].packets };
+	return arena_memdup(arena, &counts, sizeof(counts));
+}
+
 static void ask_core(struct agent *agent, struct agent_client *client)
 {
 	struct event event = { .type = EVENT_REQUEST, .request = &client->request.request };
+	struct arena arena;
 
 	if (!may_be_served(agent, client))
 		return;
+	arena_init(&arena, ARENA_UNLIMITED);
 	client->request.request.client = client->id;
 	client->request.request.pod.wall_s = (uint64_t)time(NULL);
 	add_client(agent, client);
 	if (client->request.request.type == REQUEST_STATUS)
 		agent_kernel_refresh(agent);
+	if (client->request.request.type == REQUEST_POLICIES)
+		client->request.request.counts =
+			read_counts(agent, door_of(agent, client->id), &arena);
 	agent_event(agent, &event);
+	arena_done(&arena);
 }
 
 static void on_asked(void *arg, uint32_t id, struct bytes question)
@@ -225,8 +261,10 @@ static void on_http_asked(void *arg, uint32_t id, struct bytes head)
 	struct agent_client client = { .id = number_of(door, id) };
 
 	client.http = http_decode(head, &client.http_body);
-	client.request.request.type = REQUEST_READY;
-	if (client.http == HTTP_READYZ)
+	client.request.request.type = client.http == HTTP_METRICS ? REQUEST_POLICIES
+								  : REQUEST_READY;
+	client.request.request.brief = true;
+	if (client.http == HTTP_READYZ || client.http == HTTP_METRICS)
 		ask_core(door->agent, &client);
 	else
 		answer_client(door->agent, &client, &(struct answer){ .code = ANSWER_OK });

@@ -126,10 +126,13 @@ static void print_policies(const Weft__Local__Policies *all)
 		cell_packets(&table, policy->refused_packets);
 		if (strlen(policy->ns) + 1 + strlen(policy->name) > 26)
 			table_note(&table, "is %s/%s", policy->ns, policy->name);
-		if (*policy->trouble)
-			table_note(&table, "closed in part: %s", policy->trouble);
 	}
 	table_end(&table);
+	for (size_t i = 0; i < all->n_policies; i++)
+		if (*all->policies[i]->trouble)
+			show_paragraph("warning", "a part of %s/%s allows nothing: %s",
+				       all->policies[i]->ns, all->policies[i]->name,
+				       all->policies[i]->trouble);
 }
 
 static cJSON *policies_json(const Weft__Local__Policies *all)

@@ -16,11 +16,11 @@ static void print_end(const char *label, const Weft__Local__FlowEnd *end)
 {
 	if (strcmp(end->type, "pod") == 0) {
 		show_paragraph(label, "pod %s on %s", end->address, end->node);
-		show_paragraph("", "namespace %s, %s%s", *end->ns ? end->ns : "not known",
-			       !end->labels_known ? "labels not known"
-			       : *end->labels     ? "labels "
-						  : "no labels",
-			       end->labels);
+		if (end->labels_known)
+			show_paragraph("", "namespace %s, %s%s", end->ns,
+				       *end->labels ? "labels " : "no labels", end->labels);
+		else
+			show_paragraph("", "its labels are not known");
 	} else if (strcmp(end->type, "node") == 0) {
 		show_paragraph(label, "node %s, at %s", end->node, end->address);
 	} else {

@@ -68,6 +68,11 @@ static void put_on_sheet(struct core *core, const struct pod *pod, const char *n
 	kind_release(core->policies, unlabelled);
 }
 
+bool enforce_is_open(const struct core *core, const struct pod *pod)
+{
+	return core->enforcing->mode == ENFORCE_OFF || (pod->kept && !has_begun(core));
+}
+
 void enforce_pod(struct core *core, struct pod *pod)
 {
 	struct enforcing *enforcing = core->enforcing;
@@ -82,7 +87,7 @@ void enforce_pod(struct core *core, struct pod *pod)
 	}
 	pod->kept |= enforcing->mode == ENFORCE_WAITS;
 	enforcing->keeps |= pod->kept;
-	local.open = enforcing->mode == ENFORCE_OFF || (pod->kept && !has_begun(core));
+	local.open = enforce_is_open(core, pod);
 	local.held = pod->kept && !local.open;
 	policies_set_local(core->policies, &local);
 	put_on_sheet(core, pod, local.ns);

@@ -52,6 +52,8 @@ bool enforce_is_agreed(const struct core *core);
 bool enforce_admits(const struct core *core, struct answer *ret_why);
 /* The ADD should wait a moment for its pod's labels. */
 bool enforce_wants_labels(const struct core *core, const struct pod_request *asked);
+/* It has no chains, whatever the policies say. */
+bool enforce_is_open(const struct core *core, const struct pod *pod);
 /* A pod is about to be wired, was found, or has other labels. */
 void enforce_pod(struct core *core, struct pod *pod);
 void enforce_all_pods(struct core *core);

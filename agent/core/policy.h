@@ -69,6 +69,8 @@ void policies_remove_local(struct policies *policies, const char *host_if);
 
 /* ---- results */
 
+/* The pods of this address's block are known. */
+bool policies_know(const struct policies *policies, uint32_t ip);
 /* Of the pod at this address, on any node; or NULL. */
 const struct kind *policies_kind_at(const struct policies *policies, uint32_t ip);
 /* One sentence if the filter that was last lent allows less than the policies say, because they are

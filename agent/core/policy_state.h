@@ -176,7 +176,6 @@ struct local *local_at(const struct policies *policies, uint32_t ip);
 struct holder holder_at(const struct policies *policies, uint32_t ip);
 /* An IPv4 address itself, or the one whose IPv6 twin this is; else 0. */
 uint32_t policies_ip4(const struct policies *policies, const struct ip *ip);
-bool policies_know(const struct policies *policies, uint32_t ip);
 /* Those of one namespace and those without any; NULL: all. */
 void locals_outdate(struct policies *policies, const struct space *space);
 

@@ -61,6 +61,7 @@ enum http_asked http_decode(struct bytes head, bool *ret_body)
 		return HTTP_NOT_GET;
 	return bytes_are(path, "/readyz")    ? HTTP_READYZ
 	       : bytes_are(path, "/healthz") ? HTTP_HEALTHZ
+	       : bytes_are(path, "/metrics") ? HTTP_METRICS
 					     : HTTP_UNKNOWN;
 }
 
@@ -70,19 +71,20 @@ struct bytes http_encode(enum http_asked asked, bool good, const char *text, boo
 	static const struct {
 		const char *status, *text;
 	} refused[] = {
-		[HTTP_UNKNOWN] = { "404 Not Found", "try /healthz or /readyz" },
+		[HTTP_UNKNOWN] = { "404 Not Found", "try /healthz, /readyz or /metrics" },
 		[HTTP_NOT_GET] = { "405 Method Not Allowed\r\nAllow: GET, HEAD", "use GET" },
 		[HTTP_GARBAGE] = { "400 Bad Request", "this is not an HTTP request" },
 	};
-	bool served = asked == HTTP_HEALTHZ || asked == HTTP_READYZ;
+	bool served = asked == HTTP_HEALTHZ || asked == HTTP_READYZ || asked == HTTP_METRICS;
 	const char *status = !served ? refused[asked].status
 			     : good  ? "200 OK"
 				     : "503 Service Unavailable";
 	const char *what = served ? text : refused[asked].text;
 	char *all = arena_printf(arena,
-				 "HTTP/1.1 %s\r\nContent-Type: text/plain; charset=utf-8\r\n"
+				 "HTTP/1.1 %s\r\nContent-Type: text/plain; %scharset=utf-8\r\n"
 				 "Content-Length: %zu\r\nConnection: close\r\n\r\n%s%s",
-				 status, strlen(what) + 1, body ? what : "", body ? "\n" : "");
+				 status, asked == HTTP_METRICS ? "version=0.0.4; " : "",
+				 strlen(what) + 1, body ? what : "", body ? "\n" : "");
 
 	assert(all);
 	return (struct bytes){ (const uint8_t *)all, strlen(all) };

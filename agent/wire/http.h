@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * The part of HTTP that a kubelet's probe needs (RFC 9112): decodes a request's head, and encodes
- * the answer. One request per connection, which is closed after the answer.
+ * The part of HTTP that a kubelet and Prometheus need (RFC 9112): decodes a request's head, and
+ * encodes the answer. One request per connection, which is closed after the answer.
  */
 #include "base/arena.h"
 #include "base/bytes.h"
@@ -12,6 +12,7 @@ enum { HTTP_HEAD_MAX = 8192 };
 enum http_asked {
 	HTTP_HEALTHZ, /* is the agent alive? Any answer proves it */
 	HTTP_READYZ,  /* would an ADD succeed? */
+	HTTP_METRICS,
 	HTTP_UNKNOWN, /* 404 */
 	HTTP_NOT_GET, /* 405 */
 	HTTP_GARBAGE, /* 400 */
@@ -19,7 +20,7 @@ enum http_asked {
 
 /* A request's head, up to and with the empty line. `ret_body`: HEAD wants none. */
 enum http_asked http_decode(struct bytes head, bool *ret_body);
-/* The whole answer, in the arena. `text` is one line for HEALTHZ and READYZ; this module has its
- * own text for the others. `good`: 200, else 503. */
+/* The whole answer, in the arena. `text` is the body, without its last newline; this module has its
+ * own text for a request that it refuses. `good`: 200, else 503. */
 struct bytes http_encode(enum http_asked asked, bool good, const char *text, bool body,
 			 struct arena *arena);

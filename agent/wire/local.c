@@ -8,6 +8,7 @@
 #include "base/text.h"
 #include "proto/local.pb-c.h"
 #include "weft/net.h"
+#include "wire/explanation.h"
 #include "wire/fields.h"
 #include "wire/local_kube.h"
 #include "wire/local_objects.h"
@@ -166,6 +167,18 @@ static struct bytes answer_status(const struct local_request *request, const str
 	return frame_answer(&to, arena);
 }
 
+static struct bytes answer_of_policy(const struct answer *from, struct arena *arena)
+{
+	Weft__Local__Answer to = WEFT__LOCAL__ANSWER__INIT;
+
+	to.version = LOCAL_VERSION;
+	if (from->policies)
+		to.policies = explanation_give_policies(from->policies, arena);
+	if (from->explanation)
+		to.explanation = explanation_give(from->explanation, arena);
+	return frame_answer(&to, arena);
+}
+
 static struct bytes answer_kube(const struct platform_answer *from, struct arena *arena)
 {
 	Weft__Local__Answer to = WEFT__LOCAL__ANSWER__INIT;
@@ -213,6 +226,9 @@ struct bytes local_answer_encode(const struct local_request *request, const stru
 		return answer_status(request, answer, arena);
 	case REQUEST_PLATFORM:
 		return answer_kube(answer->platform, arena);
+	case REQUEST_POLICIES:
+	case REQUEST_EXPLAIN:
+		return answer_of_policy(answer, arena);
 	case REQUEST_DEL:
 	case REQUEST_RANGE:
 	case REQUEST_CHECK:
@@ -222,8 +238,6 @@ struct bytes local_answer_encode(const struct local_request *request, const stru
 	case REQUEST_ADOPT:
 	case REQUEST_READY:
 	case REQUEST_LOAD:
-	case REQUEST_POLICIES:
-	case REQUEST_EXPLAIN:
 		break;
 	}
 	return answer_done(arena);
@@ -454,6 +468,17 @@ static int decode_keeper(struct decoding *d, const Weft__Local__KeeperChange *fr
 	return 0;
 }
 
+static int decode_explain(struct decoding *d, const Weft__Local__Explain *from)
+{
+	struct err why = { 0 };
+
+	d->ret->request.type = REQUEST_EXPLAIN;
+	d->ret->request.explain = explanation_take_request(from, d->arena, &why);
+	if (d->ret->request.explain)
+		return 0;
+	return reject_unknown_client(d, why.text, "run 'weftctl help policy explain'");
+}
+
 static int decode_what(struct decoding *d, const Weft__Local__Request *from)
 {
 	if (d->door == LOCAL_DOOR_KUBE)
@@ -465,6 +490,11 @@ static int decode_what(struct decoding *d, const Weft__Local__Request *from)
 		return decode_range(d, from->range);
 	case WEFT__LOCAL__REQUEST__WHAT_STATUS:
 		return decode_status(d, from->status);
+	case WEFT__LOCAL__REQUEST__WHAT_POLICIES:
+		d->ret->request.type = REQUEST_POLICIES;
+		return 0;
+	case WEFT__LOCAL__REQUEST__WHAT_EXPLAIN:
+		return decode_explain(d, from->explain);
 	case WEFT__LOCAL__REQUEST__WHAT_ADOPT:
 		return decode_adopt(d, from->adopt);
 	case WEFT__LOCAL__REQUEST__WHAT_FORGET:

@@ -19,6 +19,7 @@ static void requests(void)
 		{ "GET /readyz HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n", HTTP_READYZ },
 		{ "GET /readyz?verbose HTTP/1.0\r\n\r\n", HTTP_READYZ },
 		{ "HEAD /healthz HTTP/1.1\r\n\r\n", HTTP_HEALTHZ },
+		{ "GET /metrics HTTP/1.1\r\n\r\n", HTTP_METRICS },
 		{ "GET /readyzz HTTP/1.1\r\n\r\n", HTTP_UNKNOWN },
 		{ "GET / HTTP/1.1\r\n\r\n", HTTP_UNKNOWN },
 		{ "POST /readyz HTTP/1.1\r\n\r\n", HTTP_NOT_GET },
@@ -63,7 +64,7 @@ static void answers(void)
 	says(HTTP_READYZ, true, true, "HTTP/1.1 200 OK\r\n", "no block yet\n");
 	says(HTTP_READYZ, false, true, "HTTP/1.1 503 ", "no block yet\n");
 	says(HTTP_READYZ, false, false, "HTTP/1.1 503 ", "");
-	says(HTTP_UNKNOWN, true, true, "HTTP/1.1 404 ", "try /healthz or /readyz\n");
+	says(HTTP_UNKNOWN, true, true, "HTTP/1.1 404 ", "try /healthz, /readyz or /metrics\n");
 	says(HTTP_NOT_GET, true, true, "HTTP/1.1 405 ", "use GET\n");
 	says(HTTP_GARBAGE, true, true, "HTTP/1.1 400 ", "this is not an HTTP request\n");
 }

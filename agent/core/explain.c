@@ -1,0 +1,179 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "core/explain.h"
+
+#include "core/answers.h"
+#include "core/enforce.h"
+#include "core/flow_ends.h"
+#include "core/state.h"
+#include "core/wording.h"
+
+enum { POLICIES_SHOWN = 20, DETAILS_MAX = 2 * POLICIES_SHOWN + 4 };
+
+static void add_detail(struct explained_side *side, const char *line)
+{
+	assert(side->n_details < DETAILS_MAX);
+	side->details[side->n_details++] = line;
+}
+
+static const char *add_policy(struct core *core, struct explained_side *side,
+			      const struct object *policy)
+{
+	return side->policies[side->n_policies++] =
+		       out_text(&core->out, "%s/%s", policy->ns, policy->name);
+}
+
+static void word_isolation(struct core *core, const struct ruling *ruling, enum direction direction,
+			   struct explained_side *side)
+{
+	struct out *out = &core->out;
+
+	side->text = "the pod is isolated, and no rule matches";
+	for (size_t i = 0; i < ruling->n_isolating && i < POLICIES_SHOWN; i++) {
+		const struct object *policy = ruling->isolating[i];
+		const char *name = add_policy(core, side, policy);
+
+		add_detail(side, out_text(out, "%s allows %s", name,
+					  wording_side(out, &policy->policy.sides[direction])));
+		if (*policy->trouble)
+			add_detail(side, out_text(out, "%s: %s", name, policy->trouble));
+	}
+	if (ruling->n_isolating > POLICIES_SHOWN)
+		add_detail(side, out_text(out, "%zu more policies isolate it",
+					  ruling->n_isolating - POLICIES_SHOWN));
+	if (ruling->excess)
+		add_detail(side, out_text(out, "%s/%s exceeds a limit, and so allows nothing",
+					  ruling->excess->ns, ruling->excess->name));
+}
+
+static void word_ruling(struct core *core, const struct ruling *ruling, enum direction direction,
+			struct explained_side *side)
+{
+	static const struct {
+		const char *reason, *text;
+	} words[] = {
+		[RULING_NO_POD] = { "no pod", "policies isolate only pods" },
+		[RULING_ITSELF] = { "itself", "a pod always reaches itself" },
+		[RULING_OWN_NODE] = { "own node", "a node always reaches its own pods" },
+		[RULING_NOT_ISOLATED] = { "not isolated", "no policy isolates the pod" },
+		[RULING_RULE] = { "rule" },
+		[RULING_ISOLATED] = { "isolated" },
+	};
+
+	side->verdict = ruling->allowed ? VERDICT_ALLOWED : VERDICT_REFUSED;
+	side->reason = words[ruling->reason].reason;
+	side->text = words[ruling->reason].text;
+	if (ruling->reason == RULING_ISOLATED)
+		word_isolation(core, ruling, direction, side);
+	if (ruling->reason != RULING_RULE)
+		return;
+	side->text = out_text(&core->out, "by %s, spec.%s[%zu]", add_policy(core, side, ruling->by),
+			      wording_direction(direction), ruling->rule);
+	add_detail(
+		side,
+		out_text(&core->out, "which allows %s",
+			 wording_rule(&core->out,
+				      &ruling->by->policy.sides[direction].rules[ruling->rule])));
+}
+
+/* The node of `end` enforces this side. This node knows all only of its own pods. */
+static void explain_side(struct core *core, const struct ruling *ruling, enum direction direction,
+			 const struct flow_end *end, struct explained_side *side)
+{
+	const struct pod *own = end->type == END_POD ? pods_by_ip(&core->pods, ip_last4(&end->ip))
+						     : NULL;
+	bool remote = (end->type == END_POD && !own) || end->type == END_UNKNOWN;
+	bool has_policies = policies_count(core->policies, OBJECT_POLICY) > 0;
+
+	side->policies = out_alloc(&core->out, POLICIES_SHOWN * sizeof(*side->policies));
+	side->details = out_alloc(&core->out, DETAILS_MAX * sizeof(*side->details));
+	if (remote && ruling->reason == RULING_NO_POD && has_policies) {
+		side->verdict = VERDICT_UNKNOWN;
+		side->reason = "unknown";
+		side->text = "this node has not heard of the pod's labels; ask on its node";
+		return;
+	}
+	if (has_policies &&
+	    (own ? enforce_is_open(core, own) : remote && core->enforcing->mode == ENFORCE_WAITS)) {
+		side->reason = "not enforced";
+		side->text = "policies do not act on this pod";
+		return;
+	}
+	word_ruling(core, ruling, direction, side);
+	if (remote && ruling->reason == RULING_NO_POD)
+		word_ruling(core, &(struct ruling){ true, RULING_NOT_ISOLATED }, direction, side);
+	if (own && own->kept && has_policies)
+		add_detail(side, "(the kernel still has the pod's earlier rules)");
+	if (remote && !core->settings.platform && *end->node)
+		add_detail(side,
+			   out_text(&core->out, "(if %s has loaded the same policies)", end->node));
+}
+
+/* False: the receiver has no port of this name. */
+static bool find_port(const struct kind *kind, const char *name, struct flow *flow)
+{
+	for (size_t i = 0; kind && i < kind->n_ports; i++) {
+		const struct named_port *port = &kind->ports[i];
+
+		if (strcmp(port->name, name) == 0 &&
+		    (flow->protocol == 0 || flow->protocol == port->protocol)) {
+			flow->protocol = port->protocol;
+			flow->port = port->number;
+			return true;
+		}
+	}
+	return false;
+}
+
+/* A name stands for an IPv4 address, unless the other end is an IPv6 address. */
+static bool find_addresses(struct core *core, const struct request *request, struct flow *flow)
+{
+	const char *why_not = flow_end_find(core, request->explain->from, &flow->from);
+	uint8_t len;
+
+	if (!why_not)
+		why_not = flow_end_find(core, request->explain->to, &flow->to);
+	if (why_not) {
+		answer_refuse(core, request->client, ANSWER_FAILED,
+			      "give namespace/name or an address ('weftctl pods' lists them)", "%s",
+			      why_not);
+		return false;
+	}
+	len = flow->from.len > flow->to.len ? flow->from.len : flow->to.len;
+	flow->from = flow_end_twin(core, &flow->from, len);
+	flow->to = flow_end_twin(core, &flow->to, len);
+	if (flow->from.len && flow->to.len)
+		return true;
+	answer_refuse(core, request->client, ANSWER_FAILED, "give two addresses of one family",
+		      "only one of the ends has an IPv6 address");
+	return false;
+}
+
+void explain_requested(struct core *core, const struct request *request)
+{
+	const struct explain_request *asked = request->explain;
+	struct explanation *ret = out_alloc(&core->out, sizeof(*ret));
+	struct flow flow = { .protocol = asked->protocol, .port = asked->port };
+	struct judgement judgement;
+
+	if (!find_addresses(core, request, &flow))
+		return;
+	ret->from = flow_end_at(core, &flow.from);
+	ret->to = flow_end_at(core, &flow.to);
+	if (*asked->port_name &&
+	    !find_port(flow_end_kind(core, &ret->to), asked->port_name, &flow)) {
+		answer_refuse(core, request->client, ANSWER_FAILED, "give the port's number",
+			      "%.100s has no port called '%s'", asked->to, asked->port_name);
+		return;
+	}
+	ret->port = wording_port(&core->out, &flow);
+	policies_judge(core->policies, &flow,
+		       ret->from.type == END_NODE && strcmp(ret->from.node, ret->to.node) == 0,
+		       &core->out.arena, &judgement);
+	for (enum direction d = INGRESS; d < DIRECTIONS; d++) {
+		explain_side(core, &judgement.sides[d], d, d == INGRESS ? &ret->to : &ret->from,
+			     &ret->sides[d]);
+		if (ret->sides[d].verdict > ret->verdict)
+			ret->verdict = ret->sides[d].verdict;
+	}
+	answer_new(core, request->client)->explanation = ret;
+}

@@ -477,7 +477,7 @@ static const struct flag all_flags[] = {
 	  "with --kube: 'manual' leaves a deleted Node its" NEXT_LINE
 	  "blocks until 'weftctl forget' (orchestrator)" },
 	{ "metrics-address", "ADDR", set_metrics_address,
-	  "/healthz, /readyz, /metrics; or 'off' (127.0.0.1:6786)" },
+	  "HTTP probes and /metrics, or 'off' (127.0.0.1:6786)" },
 	{ "cni-bin-dir", "DIR", set_cni_bin_dir, "install the CNI program there, as 'weft'" },
 	{ "cni-shim", "FILE", set_cni_shim, "the CNI program (" SHIM_PATH ")" },
 	{ "cni-conf-dir", "DIR", set_cni_conf_dir,

@@ -116,7 +116,8 @@ static Weft__Local__Answer *request_attach(const struct call *call, const char *
 	if (call->ip)
 		snprintf(args, sizeof(args), "IP=%s", call->ip);
 	cni.args = args;
-	cni.config = (ProtobufCBinaryData){ strlen(config), (uint8_t *)config };
+	if (call->ns || call->labels.n > 0 || call->ports.n > 0)
+		cni.config = (ProtobufCBinaryData){ strlen(config), (uint8_t *)config };
 	/* protobuf-c's generated structs are not const, but packing does not write. */
 	cni.command = (char *)(uintptr_t) "ADD";
 	cni.container_id = (char *)(uintptr_t)id;

@@ -14,7 +14,7 @@ _Static_assert((int)BLOCKS_MAX <= (int)WAYS_NO_BLOCK, "a block's number has 16 b
 
 void ways_init(struct ways *ways, const struct uid *self, struct prefix range)
 {
-	*ways = (struct ways){ .self = *self, .range = range };
+	*ways = (struct ways){ .self = *self, .range = range, .dst_len = 4 };
 	ways->n_blocks = UINT32_C(1) << (BLOCK_LEN - range.len);
 	ways->blocks = xcalloc(ways->n_blocks, sizeof(*ways->blocks));
 }
@@ -67,10 +67,12 @@ static uint32_t run_around(const struct ways *ways, uint32_t block)
 	return run;
 }
 
+/* The tunnel has one family. No address of the range may pass for a member's (io/nft_rules.c). */
 static bool is_listed(const struct ways *ways, const struct way *way)
 {
-	return way &&
-	       (way->dst.len || (way->first != WAYS_NO_BLOCK && !uid_eq(&way->uid, &ways->self)));
+	if (way && way->dst.len)
+		return way->dst.len == ways->dst_len && !prefix_has(ways->range, ip_to4(&way->dst));
+	return way && way->first != WAYS_NO_BLOCK && !uid_eq(&way->uid, &ways->self);
 }
 
 static bool describe_way(const struct ways *ways, const struct way *way, struct want_way *ret)

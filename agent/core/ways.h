@@ -22,6 +22,7 @@ struct way {
 struct ways {
 	struct uid self;
 	struct prefix range;
+	uint8_t dst_len; /* of the tunnel's family, 4 at first. Its change is not listed. */
 	size_t n, cap, cap_macs;
 	struct way *peers; /* owned; in order of hop */
 	uint64_t *macs;    /* owned; ascending: of each peer its MAC, then 16 bits of hop */
@@ -38,7 +39,7 @@ struct ways {
 void ways_init(struct ways *ways, const struct uid *self, struct prefix range);
 void ways_done(struct ways *ways);
 
-/* Adds the peer if it is new. */
+/* Adds the peer if it is new. io/ sees no peer whose address the tunnel cannot use. */
 void ways_set_peer(struct ways *ways, const struct uid *uid, struct ip dst);
 /* Of a peer that was added. */
 void ways_set_mtu(struct ways *ways, const struct uid *uid, uint16_t mtu);

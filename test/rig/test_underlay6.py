@@ -116,6 +116,12 @@ def first_bytes(source, target):
     return int(source.run("bash", "-c", f"head -c 1 </dev/tcp/{target.address}/6785 | wc -c"))
 
 
+def traces_of(node, pod):
+    """The route to the pod, and its node's address in forwarding entries and in the table."""
+    texts = node.run("bridge", "fdb", "show", "dev", "weft-vx"), str(node.weft_table())
+    return [text for text in texts if pod.node.address in text] or node.route_to(pod.address)
+
+
 def check_other_family(cluster, pods):
     """n3 goes to IPv4, where it is alone, and comes back."""
     n1, _, n3 = cluster.nodes
@@ -127,6 +133,9 @@ def check_other_family(cluster, pods):
         wait_until(lambda: words in str((node.agent.status() or {}).get("warnings"))
                    or NotYet("no warning"), 60, f"{node.name} to say '{words}'")
     mtu.wait_tunnel(n3, 1450)
+    wait_until(lambda: not traces_of(n1, pods[2]) or NotYet(traces_of(n1, pods[2])), 30,
+               "n1 to remove what leads to n3")
+    must("by another program" not in n1.agent.log_text(), "n1 takes that for a repair")
     must_equal([first_bytes(n3, n1), first_bytes(n1, n3)], [1, 0], "bytes from agents over IPv6")
     must_equal([n.agent.count("kernel", "failed") for n in (n1, n3)], [0, 0], "failed objects")
     n3.agent.stop()

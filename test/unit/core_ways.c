@@ -190,6 +190,28 @@ static void only_a_new_list_counts_as_a_change(void)
 	ways_done(&ways);
 }
 
+/* An address of the other family, or in the range. Unlike an unheard peer, it keeps nothing. */
+static void a_peer_that_the_tunnel_cannot_reach_has_no_way(void)
+{
+	const struct ip useless[] = { { { 0xfd, [15] = 9 }, 16 }, ip_from4(RANGE + 70) };
+	struct uid self = uid_of(1), peer = uid_of(2);
+	struct forward forward;
+	struct want_way way;
+	struct ways ways;
+
+	ways_init(&ways, &self, range);
+	for (size_t i = 0; i < 2; i++) {
+		ways_set_peer(&ways, &peer, ip_from4(7));
+		ways_set_block(&ways, 1, &peer);
+		CHECK(has_changed(&ways));
+		ways_set_peer(&ways, &peer, useless[i]);
+		ways_lend(&ways, &forward);
+		CHECK(forward.n_changes == 2 && forward.changes[1].before);
+		CHECK(!forward.ways.next(&ways, &(size_t){ 0 }, &way));
+	}
+	ways_done(&ways);
+}
+
 static void too_many_changes_are_not_listed(void)
 {
 	struct uid self = uid_of(1);
@@ -213,6 +235,7 @@ static void too_many_changes_are_not_listed(void)
 
 int main(void)
 {
+	RUN(a_peer_that_the_tunnel_cannot_reach_has_no_way);
 	RUN(too_many_changes_are_not_listed);
 	RUN(only_a_new_list_counts_as_a_change);
 	RUN(the_order_of_changes_leaves_no_trace);

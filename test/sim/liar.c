@@ -13,6 +13,16 @@ void liar_rewrite(struct node *liar, liar_rewrite_fn *rewrite, void *context)
 	liar->liar.context = context;
 }
 
+bool liar_withhold_records(struct world *world, struct node *liar, const struct node *to,
+			   struct message *message, void *context)
+{
+	(void)world;
+	(void)liar;
+	(void)to;
+	(void)context;
+	return message->type != MESSAGE_DELTA;
+}
+
 uint32_t liar_send(struct world *world, struct node *liar, const struct node *to,
 		   const struct message *message)
 {

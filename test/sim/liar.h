@@ -24,6 +24,8 @@ struct liar {
 
 /* From now on, also after a restart. NULL ends the rewriting. */
 void liar_rewrite(struct node *liar, liar_rewrite_fn *rewrite, void *context);
+/* Drops its core's records, which would correct its lies. */
+liar_rewrite_fn liar_withhold_records;
 /* Sends on each link with `to` (NULL: with anybody) that has carried the liar's HELLO. Returns
  * the number of these links. */
 uint32_t liar_send(struct world *world, struct node *liar, const struct node *to,

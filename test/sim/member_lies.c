@@ -82,17 +82,6 @@ static void lie_to(struct world *world, uint32_t to, struct member_update update
 	expect_that(world, send_record(world, to, update) == 1, "the liar has no link for its lie");
 }
 
-/* The liar's own core would correct its lies. */
-static bool drop_records(struct world *world, struct node *liar, const struct node *to,
-			 struct message *message, void *context)
-{
-	(void)world;
-	(void)liar;
-	(void)to;
-	(void)context;
-	return message->type != MESSAGE_DELTA;
-}
-
 static void tell_forged_record(struct world *world)
 {
 	begin_story(world);
@@ -109,7 +98,7 @@ static bool copy_name(struct world *world, struct node *liar, const struct node 
 		strcpy(message->hello.name, nth(world, VICTIM)->name);
 		message->hello.listen = net_endpoint(nth(world, VICTIM)->ip);
 	}
-	return drop_records(world, liar, to, message, context);
+	return liar_withhold_records(world, liar, to, message, context);
 }
 
 /* No message names a MAC. The nearest lie is a uid that gives the victim's. */
@@ -135,7 +124,7 @@ static void tell_copied_identity(struct world *world)
 static void tell_many_truths(struct world *world)
 {
 	begin_story(world);
-	liar_rewrite(nth(world, LIAR), drop_records, NULL);
+	liar_rewrite(nth(world, LIAR), liar_withhold_records, NULL);
 	for (uint32_t n = WITNESS; n <= RELAY; n++)
 		lie_to(world, n, next_record(world, LIAR, n));
 	pass_unharmed(world, 1000);
@@ -149,7 +138,7 @@ static void tell_flood(struct world *world)
 	unsigned n_changes = 0;
 
 	begin_story(world);
-	liar_rewrite(nth(world, LIAR), drop_records, NULL);
+	liar_rewrite(nth(world, LIAR), liar_withhold_records, NULL);
 	for (int i = 0; i < 400 && !world->failed; i++) {
 		uint64_t version = record_at(world, WITNESS, LIAR)->version;
 

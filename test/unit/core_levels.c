@@ -12,28 +12,12 @@ enum { HOUR_MS = 3600000 };
 /* It has level 3. Its log has rows for the numbers 6 to `last`. */
 static void start_keeper(struct door *door, unsigned last, uint32_t level_of_log)
 {
-	struct record record = { .type = RECORD_KEEPER,
-				 .keeper = { .write = 1, .whole = true, .last = true } };
 	struct ledger_config config = config_of(20);
-	struct arena arena;
-	struct feed feed;
 
 	door_init(door);
 	door->settings.feature_level = 3;
-	config.keeper = uid_of(DOOR_SELF);
 	config.feature_level = level_of_log;
-	ledger_done(&door->ledger);
-	ledger_found(&door->ledger, &config);
-	for (unsigned i = 6; i <= last; i++)
-		must(&door->ledger, attach_of(i, door_hello_of(door, i).name, 0, 1, i));
-	arena_init(&arena, ARENA_UNLIMITED);
-	ledger_feed_next(&door->ledger, 0, 0, 16384, &arena, &feed);
-	record.keeper.version = feed.upto;
-	record.keeper.rows = feed.rows;
-	memcpy(record.keeper.term_seed, sign_key_of(TERM_KEY).seed, 32);
-	door_step(door, (struct event){ .type = EVENT_SAVED, .saved = &record });
-	arena_done(&arena);
-	door_start(door);
+	start_as_keeper(door, config, last);
 }
 
 static uint32_t link_with(struct door *door, unsigned number, uint32_t level)

@@ -60,6 +60,11 @@ static bool mtu_fits(const struct core *core)
 	return core_pod_mtu(&core->underlay) >= IP6_MTU_MIN;
 }
 
+bool ipv6_exceeds_mtu(const struct core *core)
+{
+	return core->underlay.have && !mtu_fits(core);
+}
+
 /* ---- the other nodes */
 
 struct others {
@@ -109,15 +114,17 @@ static const char *find_prefix_user(const struct core *core)
 static void log_trouble(struct core *core)
 {
 	unsigned troubles = (flag_differs(core) ? 1U : 0) | (core->kernel.no_ipv6[0] ? 2U : 0) |
-			    (core->underlay.have && !mtu_fits(core) ? 4U : 0);
+			    (ipv6_exceeds_mtu(core) ? 4U : 0);
 
 	if (!core->settings.ipv6 || troubles == core->ipv6.logged)
 		return;
 	core->ipv6.logged = troubles;
 	if (troubles)
 		out_trace(&core->out, TRACE_WARN,
-			  "no IPv6 on this node: %s -> new pods get IPv4 alone",
-			  ipv6_trouble(core));
+			  "no IPv6 on this node: %s -> new pods get IPv4 alone%s",
+			  ipv6_trouble(core),
+			  ipv6_exceeds_mtu(core) ? ", and running pods lose IPv6 to other nodes"
+						 : "");
 	else
 		out_trace(&core->out, TRACE_INFO, "IPv6 can work on this node -> new pods get it");
 }
@@ -179,7 +186,7 @@ const char *ipv6_trouble(struct core *core)
 		return NULL;
 	if (flag_differs(core))
 		return say_flag_differs(core);
-	if (core->underlay.have && !mtu_fits(core))
+	if (ipv6_exceeds_mtu(core))
 		return out_text(&core->out,
 				"pods have MTU %u, and IPv6 needs %u: raise the MTU of %s by %u",
 				core_pod_mtu(&core->underlay), IP6_MTU_MIN, core->underlay.dev,

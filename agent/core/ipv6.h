@@ -39,3 +39,5 @@ struct ip ipv6_of_pod(const struct core *core, const struct pod *pod);
  * next step, like the warnings. */
 const char *ipv6_trouble(struct core *core);
 size_t ipv6_warnings(struct core *core, const char *ret[static IPV6_WARNINGS_MAX]);
+/* The tunnel is too small for IPv6, so running pods are cut off, too. */
+bool ipv6_exceeds_mtu(const struct core *core);

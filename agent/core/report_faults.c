@@ -4,6 +4,9 @@
  * from our own kernel and paths, and from the faults in the members' records. A record speaks of
  * its own paths alone, so a sentence about "the others" comes from the node that it blames.
  */
+#include <string.h>
+
+#include "base/text.h"
 #include "core/path_faults.h"
 #include "core/report.h"
 #include "core/state.h"
@@ -29,18 +32,29 @@ struct verdict {
 	struct arrow *arrows;
 	size_t n_deaf, n_mute;
 	bool said_all_torn;
+	bool hearsay;                  /* of the faults that are added now */
+	bool is_hearsay[FAULTS_SHOWN]; /* nothing that this node measures confirms it */
 };
 
+/* On a full screen our own measurements displace hearsay, so that no liars can hide them. */
 static void add_fault(struct verdict *verdict, struct status_fault fault)
 {
 	uint64_t now_s = (uint64_t)verdict->core->out.minute * 60;
+	size_t at = verdict->report->n_faults;
 
 	if (fault.since_s > now_s)
 		fault.since_s = now_s;
-	if (verdict->report->n_faults < FAULTS_SHOWN)
-		verdict->faults[verdict->report->n_faults++] = fault;
-	else
+	if (at < FAULTS_SHOWN) {
+		verdict->report->n_faults++;
+	} else {
 		verdict->report->more_faults = true;
+		while (at > 0 && !verdict->is_hearsay[at - 1])
+			at--;
+		if (verdict->hearsay || at-- == 0)
+			return;
+	}
+	verdict->faults[at] = fault;
+	verdict->is_hearsay[at] = verdict->hearsay;
 }
 
 /* Probes end in the host's INPUT chain, which pods' packets do not pass. */
@@ -53,6 +67,50 @@ static const char *advise_udp(struct core *core, const char *where)
 			"other, only Weft's probes are dropped: allow UDP %u between the nodes' "
 			"addresses in the range",
 			port, where, probe_port_beside(port));
+}
+
+/* A link to this node (NULL: any) that ends elsewhere than its tunnel is said to. */
+static const char *doubt_peers_address(struct core *core, const char *name)
+{
+	for (size_t i = 0; i < core->links.n; i++) {
+		const struct link *link = core->links.items[i];
+		struct ip seen = endpoint_ip(&link->remote), told;
+
+		if (link->state != LINK_UP || (name && strcmp(link->name, name) != 0))
+			continue;
+		told = members_underlay_ip(&core->members, &link->uid);
+		if (told.len == seen.len && !ip_eq(&told, &seen))
+			return out_text(&core->out,
+					"%s names the address %s, but this node sees it at %s: "
+					"correct --advertise (behind NAT) or --node-ip there. "
+					"If the address is right",
+					link->name, text_ip(TEXT_BUF(IP), told.b, told.len),
+					text_ip(TEXT_BUF(IP), seen.b, seen.len));
+	}
+	return NULL;
+}
+
+static const char *doubt_address(struct core *core, const char *name)
+{
+	const struct ip *outer = &core->underlay.advertised;
+	const char *doubt = doubt_peers_address(core, name);
+
+	if (doubt || outer->len == 0 || (name && strcmp(name, core->settings.name) != 0))
+		return doubt;
+	return out_text(&core->out,
+			"check --advertise %s: other nodes must reach this node there, and see its "
+			"packets come from there. If they do",
+			text_ip(TEXT_BUF(IP), outer->b, outer->len));
+}
+
+/* A node that names a wrong address gets no packets, and peers drop its own as a stranger's. Its
+ * links still work. `doubt` may be NULL. */
+static const char *advise_both_ways(struct core *core, const char *doubt, const char *where)
+{
+	const char *udp = advise_udp(core, where);
+
+	return doubt ? out_text(&core->out, "%s, %s", doubt, udp)
+		     : out_text(&core->out, "%s. Behind NAT, check --advertise, too", udp);
 }
 
 /* ---- nodes that accuse themselves */
@@ -81,14 +139,16 @@ static void add_kernel_fault(struct verdict *verdict, const char *name, enum ker
 static void add_ipv6_fault(struct verdict *verdict)
 {
 	struct core *core = verdict->core;
+	const char *fact = ipv6_exceeds_mtu(core)
+				   ? "has no IPv6 to other nodes, also for running pods"
+				   : "gives new pods no IPv6 address";
 
 	if (verdict->report->ipv6_trouble && core->view.version > 0)
 		add_fault(verdict,
 			  (struct status_fault){
 				  .kind = "no ipv6",
 				  .node = core->settings.name,
-				  .what = out_text(&core->out, "%s gives new pods no IPv6 address",
-						   core->settings.name),
+				  .what = out_text(&core->out, "%s %s", core->settings.name, fact),
 				  .next = verdict->report->ipv6_trouble });
 }
 
@@ -142,7 +202,7 @@ static void add_node_fault(struct verdict *verdict, const char *name, uint8_t to
 		fault.kind = "all torn";
 		fault.node = NULL;
 		fault.what = "no node hears another";
-		fault.next = advise_udp(core, "between all nodes");
+		fault.next = advise_both_ways(core, doubt_address(core, NULL), "between all nodes");
 	} else if (torn == TORN_IN) {
 		fault.kind = "deaf";
 		fault.what = out_text(&core->out, "%s does not hear the others", name);
@@ -154,7 +214,8 @@ static void add_node_fault(struct verdict *verdict, const char *name, uint8_t to
 	} else {
 		fault.kind = "cut off";
 		fault.what = out_text(&core->out, "%s and the others do not hear each other", name);
-		fault.next = advise_udp(core, out_text(&core->out, "into and out of %s", name));
+		fault.next = advise_both_ways(core, doubt_address(core, name),
+					      out_text(&core->out, "into and out of %s", name));
 	}
 	add_fault(verdict, fault);
 }
@@ -221,7 +282,7 @@ static bool is_in_bundle(struct bundle bundle, const struct arrow *arrow)
 	       (bundle.inward ? arrow->to == bundle.first->to : arrow->from == bundle.first->from);
 }
 
-/* Our own measurements come first, so that no liar can push them from the screen. */
+/* Our own measurements come first. */
 static struct bundle largest_bundle(const struct verdict *verdict)
 {
 	struct bundle largest = { 0 };
@@ -287,6 +348,7 @@ static void add_bundle(struct verdict *verdict, struct bundle bundle)
 				      .since_s = (uint64_t)sum.minute * 60 };
 	uint32_t carried = sum.mtu + core->underlay.mtu - verdict->report->mtu;
 
+	verdict->hearsay = !sum.ours;
 	if (sum.kind == ARROW_SMALL) {
 		fault.kind = "small packets only";
 		fault.what = out_text(out, "packets above %u bytes from %s do not reach %s",
@@ -297,8 +359,11 @@ static void add_bundle(struct verdict *verdict, struct bundle bundle)
 				      "interface on %s to %u",
 				      carried, node, carried);
 	} else if (sum.kind == ARROW_TORN_BOTH) {
+		const char *doubt = doubt_address(core, node);
+
 		fault.what = out_text(out, "%s neither hears nor is heard by %s", node, others);
-		fault.next = advise_udp(core, out_text(out, "between %s and %s", node, others));
+		fault.next = advise_both_ways(core, doubt ? doubt : doubt_address(core, others),
+					      out_text(out, "between %s and %s", node, others));
 	} else {
 		fault.what = out_text(out, "%s %s %s", node,
 				      bundle.inward ? "does not hear" : "is not heard by", others);
@@ -334,6 +399,7 @@ static void add_own_paths(struct verdict *verdict)
 static void add_record(struct verdict *verdict, const struct member *member)
 {
 	const char *name = core_name_of(verdict->core, &member->uid);
+	const struct path *path = paths_find(&verdict->core->paths, &member->uid);
 	struct path_fault kernel = { 0 };
 	struct member_body body;
 	struct arena arena;
@@ -349,7 +415,10 @@ static void add_record(struct verdict *verdict, const struct member *member)
 		else
 			add_path_fault(verdict, member, &body.faults[i]);
 	arena_done(&arena);
-	if (verdict->report->more_faults && verdict->report->n_faults == FAULTS_SHOWN)
+	/* A peer's word about itself stands for our torn path to it. */
+	verdict->hearsay = !path || path->state != PATH_TORN;
+	if (verdict->hearsay && verdict->report->more_faults &&
+	    verdict->report->n_faults == FAULTS_SHOWN)
 		return;
 	if (kernel.kernel)
 		add_kernel_fault(verdict, name, kernel.kernel, kernel.minute, NULL);

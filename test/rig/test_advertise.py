@@ -5,6 +5,7 @@
 
 import check
 import probe
+import verdicts
 from check import Cluster, must, must_equal, step
 from node import BEYOND, NAT_ADDRESS, SECRET, UNDERLAY
 from space import Netns, NotYet, wait_until
@@ -74,6 +75,19 @@ def check_reboot(cluster, node):
     return node.pod(f"{node.name}-new").attach()
 
 
+def check_wrong_address(cluster, node):
+    """Links work, because the node dials them. The tunnel does not."""
+    wrong = f"{BEYOND}.99"
+    node.agent.stop()
+    node.agent.start(*node.agent.options, "--advertise", wrong)
+    verdicts.wait_verdict(cluster.nodes, f"{node.name} and the others do not hear each other.*",
+                          "a wrong --advertise")
+    for asked in cluster.nodes:
+        advice = asked.agent.status()["faults"][0]["next"]
+        for words in ("--advertise", wrong, *([] if asked is node else [cluster.outer(node)])):
+            must(words in advice, f"{asked.name} advises, without '{words}': {advice}")
+
+
 def all_answer(pods):
     return probe.must_all_answer([(a, b.address, b.name) for a in pods for b in pods if a is not b])
 
@@ -94,6 +108,7 @@ def test():
             pods[i] = check_reboot(cluster, cluster.nodes[i])
         all_answer(pods)
         step("a member and the keeper are back after a reboot")
+        check_wrong_address(cluster, cluster.nodes[1])
 
 
 if __name__ == "__main__":

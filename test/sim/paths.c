@@ -3,10 +3,13 @@
 #include <fnmatch.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "core/inspect.h"
 #include "core/path_ends.h"
+#include "core/report.h"
 #include "core/state.h"
+#include "core/status.h"
 #include "datagrams.h"
 #include "network.h"
 #include "random.h"
@@ -253,13 +256,12 @@ static void tell_sample(struct world *world)
 	expect(world, state_of(world, VICTIM, 1) == PATH_TORN, "a fault has left the sample");
 }
 
-static void report_kernel(struct world *world, const char *firewall)
+static void report_kernel(struct world *world, uint32_t n, const char *firewall)
 {
 	struct kernel_report report = { 0 };
 
 	snprintf(report.firewall, sizeof(report.firewall), "%s", firewall);
-	node_feed(world, nth(world, VICTIM),
-		  &(struct event){ .type = EVENT_KERNEL, .kernel = &report });
+	node_feed(world, nth(world, n), &(struct event){ .type = EVENT_KERNEL, .kernel = &report });
 }
 
 static void tell_kernel(struct world *world)
@@ -269,15 +271,15 @@ static void tell_kernel(struct world *world)
 
 	start_probing(world);
 	records = count_records(world);
-	report_kernel(world, "open it");
+	report_kernel(world, VICTIM, "open it");
 	expect(world, says(nth(world, VICTIM), sentence), "a node hides its own trouble");
 	pass(world, 2000);
-	report_kernel(world, "");
+	report_kernel(world, VICTIM, "");
 	pass_faultless(world, 5000);
 	expect(world, count_records(world) == records, "a short trouble is flooded");
-	report_kernel(world, "open it");
+	report_kernel(world, VICTIM, "open it");
 	expect_verdict(world, sentence);
-	report_kernel(world, "");
+	report_kernel(world, VICTIM, "");
 	expect_verdict(world, "");
 }
 
@@ -432,16 +434,6 @@ static void tell_forgeries(struct world *world)
 	expect(world, path_of(world, 1, OTHER)->torn == TORN_IN, "forged answers hide a fault");
 }
 
-static bool withhold_records(struct world *world, struct node *liar, const struct node *to,
-			     struct message *message, void *context)
-{
-	(void)world;
-	(void)liar;
-	(void)to;
-	(void)context;
-	return message->type != MESSAGE_DELTA;
-}
-
 static void tell_lying_record(struct world *world)
 {
 	struct path_fault faults[PATH_FAULTS_MAX];
@@ -460,7 +452,7 @@ static void tell_lying_record(struct world *world)
 	update.body.n_faults = PATH_FAULTS_MAX;
 	update.body.faults = faults;
 	(void)liar_send_record(world, liar, NULL, update);
-	liar_rewrite(liar, withhold_records, NULL);
+	liar_rewrite(liar, liar_withhold_records, NULL);
 	pass(world, 20);
 	expect(world, says(nth(world, 1), "packets above 100 bytes from n4 do not reach *"),
 	       "a lie blames paths that are not the liar's");
@@ -473,9 +465,36 @@ static void tell_lying_record(struct world *world)
 	update.body.node_ip = nth(world, VICTIM)->kernel.node_ip + 1;
 	liar_rewrite(liar, NULL, NULL);
 	(void)liar_send_record(world, liar, NULL, update);
-	liar_rewrite(liar, withhold_records, NULL);
+	liar_rewrite(liar, liar_withhold_records, NULL);
 	pass(world, PATH_PERIOD_MS + 1000);
 	expect(world, !path_of(world, 1, LIAR), "a liar has another node's pod probed");
+}
+
+static bool lists(struct node *node, const char *sentence)
+{
+	struct status_report report = { 0 };
+	bool found = false;
+
+	report_faults(node->core, &report);
+	for (size_t i = 0; i < report.n_faults; i++)
+		found |= strcmp(report.faults[i].what, sentence) == 0;
+	return found;
+}
+
+/* Each of the last eight says that its kernel is in trouble. */
+static void tell_lying_crowd(struct world *world)
+{
+	start_probing(world);
+	for (uint32_t n = world->n_nodes - 7; n <= world->n_nodes; n++)
+		report_kernel(world, n, "a lie");
+	limit_pair(world, 1, OTHER, 0);
+	pass(world, DATAGRAMS_NOTICED_MS);
+	expect(world, lists(nth(world, 1), "n2 does not hear n1"), "liars hide our torn path");
+	limit_node(world, VICTIM, TORN_IN, 0);
+	pass(world, DATAGRAMS_NOTICED_MS);
+	for (uint32_t n = 1; n <= world->n_nodes; n++)
+		expect(world, lists(nth(world, n), "n3 does not hear the others"),
+		       "liars hide the cause of our torn path");
 }
 
 const struct story path_stories[] = {
@@ -495,5 +514,6 @@ const struct story path_stories[] = {
 	{ "unlike-peers", "a peer without probes, and one with a small MTU", 3, tell_unlike },
 	{ "forged-probes", "forged datagrams get no answer and hide no fault", 4, tell_forgeries },
 	{ "lying-faults", "a record with invented faults changes no path", 4, tell_lying_record },
+	{ "lying-crowd", "eight liars push no fault of ours off the screen", 11, tell_lying_crowd },
 	{ 0 },
 };

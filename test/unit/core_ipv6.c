@@ -127,6 +127,7 @@ static void trouble_leaves_ipv4(void)
 	door_step(&door, (struct event){ .type = EVENT_UNDERLAY, .underlay = &small });
 	CHECK(!gets_ipv6(&door, "b"));
 	CHECK(blames(&door, "raise the MTU of eth0 by 1"));
+	CHECK(strstr(door_ask(&door, REQUEST_STATUS, "").status->faults[0].what, "running pods"));
 	small.mtu++;
 	door_step(&door, (struct event){ .type = EVENT_UNDERLAY, .underlay = &small });
 	CHECK(gets_ipv6(&door, "c"));
@@ -217,28 +218,13 @@ static void the_warnings_decode_no_record(void)
 /* Of a cluster with the prefix `first` and the member 6. */
 static void start_keeper(struct door *door, struct prefix48 flag)
 {
-	struct record record = { .type = RECORD_KEEPER,
-				 .keeper = { .write = 1, .whole = true, .last = true } };
 	struct ledger_config config = config_of(20);
-	struct arena arena;
-	struct feed feed;
 
 	door_init(door);
 	door->settings.ipv6 = true;
 	door->settings.v6_prefix = flag;
-	config.keeper = uid_of(DOOR_SELF);
 	memcpy(config.ula48, first.b, sizeof(config.ula48));
-	ledger_done(&door->ledger);
-	ledger_found(&door->ledger, &config);
-	must(&door->ledger, attach_of(6, "node-6", 0, 1, 6));
-	arena_init(&arena, ARENA_UNLIMITED);
-	ledger_feed_next(&door->ledger, 0, 0, 16384, &arena, &feed);
-	record.keeper.version = feed.upto;
-	record.keeper.rows = feed.rows;
-	memcpy(record.keeper.term_seed, sign_key_of(TERM_KEY).seed, 32);
-	door_step(door, (struct event){ .type = EVENT_SAVED, .saved = &record });
-	arena_done(&arena);
-	door_start(door);
+	start_as_keeper(door, config, 6);
 }
 
 static void the_keeper_changes_only_a_prefix_that_no_node_uses(void)

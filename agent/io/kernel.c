@@ -32,7 +32,7 @@ static int open_monitors(struct kernel *kernel, struct err *err)
 		result = netlink_subscribe(&kernel->route_monitor, sizeof(route) / sizeof(*route),
 					   route, err);
 	if (result == 0)
-		netlink_ignore(&kernel->route_monitor, kernel->route.portid);
+		kernel_filter_install(kernel);
 	if (result == 0)
 		result = netlink_open(&kernel->filter_monitor, NETLINK_NETFILTER, err);
 	if (result == 0)
@@ -164,6 +164,7 @@ enum kernel_due kernel_due(const struct kernel *kernel)
 void kernel_audit(struct kernel *kernel)
 {
 	kernel_doubt(kernel);
+	kernel_filter_relent(kernel);
 	nft_audit(kernel->nft);
 }
 

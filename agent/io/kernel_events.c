@@ -44,12 +44,6 @@ static bool is_card(const struct kernel *kernel, uint32_t ifindex)
 
 /* ---- links */
 
-/* A new host end is reported once before it gets its alias. */
-static bool has_other_alias(const struct kernel_pod *pod, const struct rtnl_link *link)
-{
-	return pod->want.alias[0] && strcmp(pod->want.alias, link->alias) != 0;
-}
-
 /* A host end that ends goes down first, so it is only a suspect until the next pass. */
 static void heard_host_end(struct kernel *kernel, const struct rtnl_link *link, bool gone)
 {
@@ -64,8 +58,7 @@ static void heard_host_end(struct kernel *kernel, const struct rtnl_link *link, 
 		return;
 	if (gone || pod->ifindex != link->ifindex)
 		kernel_pods_set_link(&kernel->pods, pod, gone ? 0 : link->ifindex);
-	else if (link->renamed || !(link->flags & IFF_UP) || has_other_alias(pod, link) ||
-		 link->master != 0 || (pod->want.mtu != 0 && link->mtu != pod->want.mtu))
+	else if (kernel_end_difference(&pod->want, link))
 		kernel_pods_suspect(&kernel->pods, pod, true);
 }
 
@@ -103,7 +96,6 @@ static void learn_mac(struct kernel *kernel, const struct rtnl_neigh *neigh,
 		      struct kernel_news *news)
 {
 	const struct kernel_pod *pod = kernel_pod_on(&kernel->pods, neigh->ifindex);
-	struct kernel_change twin = { .item = { KERNEL_NEIGHS, .neigh = *neigh } };
 	struct mac before;
 
 	if (!pod)
@@ -112,8 +104,7 @@ static void learn_mac(struct kernel *kernel, const struct rtnl_neigh *neigh,
 	kernel_pods_learn(&kernel->pods, neigh);
 	if (!pod->want.ipv6 || memcmp(&before, &pod->mac, sizeof(before)) == 0)
 		return;
-	twin.item.neigh.ip = ip6_of(kernel->want.prefix6, kernel->want.range, pod->want.ip);
-	kernel_note_change(kernel, twin);
+	kernel_note_mac(kernel, pod);
 	news->drift = true;
 }
 
@@ -159,11 +150,19 @@ static void heard_item(struct kernel *kernel, const struct nlmsghdr *message,
 
 	if (!kernel_item_read(message, &item))
 		return;
+	if (item.kind == KERNEL_NEIGHS && message->nlmsg_pid == 0 &&
+	    kernel_filter_drops(kernel, &item.neigh))
+		return;
 	if (item.kind == KERNEL_ADDRESSES && !is_our_link(kernel, item.address.ifindex) &&
 	    item.address.scope == RT_SCOPE_UNIVERSE)
 		news->underlay = true;
 	if (item.kind == KERNEL_ROUTES && item.route.dst.len == 0)
 		news->underlay = true;
+	if (type == RTM_DELADDR && item.address.ip.len == 4 &&
+	    item.address.ifindex == kernel_direct_card(kernel)) {
+		kernel->is_known = false; /* with its last one, the card loses our direct routes */
+		note_drift(kernel, news);
+	}
 	if (!kernel_item_is_managed(&item))
 		return;
 	if (item.kind == KERNEL_ROUTES && item.route.dst.len == 0) {

@@ -56,6 +56,15 @@ void kernel_note_node(struct kernel *kernel, bool before)
 	kernel_wanted_of_node(kernel, before ? note_before : note_after, kernel);
 }
 
+void kernel_note_mac(struct kernel *kernel, const struct kernel_pod *pod)
+{
+	struct ip ip = ip6_of(kernel->want.prefix6, kernel->want.range, pod->want.ip);
+	struct kernel_item twin = { KERNEL_NEIGHS,
+				    .neigh = pods_neigh(pod->ifindex, ip, &pod->mac) };
+
+	kernel_note_change(kernel, (struct kernel_change){ .item = twin });
+}
+
 /* Only a dump shows what the kernel has of a peer that is not heard of. */
 static bool needs_dump(const struct kernel *kernel, const struct way_change *change)
 {

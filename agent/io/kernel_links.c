@@ -11,6 +11,7 @@
 #include "io/attr.h"
 #include "io/host.h"
 #include "io/pods.h"
+#include "weft/net.h"
 
 /* The source check of the tunnel is loose (2): packets need some route back, which excludes unowned
  * addresses of the range. Strict (1) would drop packets while a peer changes its route a moment
@@ -310,17 +311,45 @@ static void name_end(const void *object, char *text, size_t size)
 	netlink_name_text(((const struct want_pod *)object)->host_if, text, size);
 }
 
+static const struct mac host_mac = { { WEFT_HOST_MAC } };
+
+/* A pod sends to this MAC alone. An interface without an alias may be no pod's. */
+static bool has_other_mac(const struct want_pod *pod, const struct rtnl_link *end)
+{
+	return pod->alias[0] && !mac_eq(&end->mac, &host_mac);
+}
+
+static bool has_other_alias(const struct want_pod *pod, const struct rtnl_link *end)
+{
+	return pod->alias[0] && strcmp(pod->alias, end->alias) != 0;
+}
+
+static bool has_other_mtu(const struct want_pod *pod, const struct rtnl_link *end)
+{
+	return pod->mtu != 0 && pod->mtu != end->mtu;
+}
+
+const char *kernel_end_difference(const struct want_pod *pod, const struct rtnl_link *end)
+{
+	return end->renamed                ? "name"
+	       : !(end->flags & IFF_UP)    ? "state 'up'"
+	       : has_other_mac(pod, end)   ? "MAC"
+	       : has_other_mtu(pod, end)   ? "MTU"
+	       : end->master != 0          ? "master"
+	       : has_other_alias(pod, end) ? "alias"
+					   : NULL;
+}
+
 static void repair_end(struct kernel_pass *pass, const struct want_pod *pod,
 		       const struct rtnl_link *end)
 {
-	bool alias = pod->alias[0] && strcmp(pod->alias, end->alias) != 0;
+	const char *difference = kernel_end_difference(pod, end);
 	bool settings = settings_differ(end, PODS_SETTINGS, pods_settings);
-	bool mtu = pod->mtu != 0 && pod->mtu != end->mtu;
 	bool down = end->renamed || !(end->flags & IFF_UP);
 	struct nlmsghdr *message;
 
 	pass->wanted++;
-	if (!alias && !settings && !down && !mtu && end->master == 0)
+	if (!difference && !settings)
 		return;
 	kernel_send_if_full(pass);
 	if (end->renamed) {
@@ -334,24 +363,21 @@ static void repair_end(struct kernel_pass *pass, const struct want_pod *pod,
 				down ? IFF_UP : 0, name_end, pod);
 	netlink_batch_forgive(&pass->batch, ENODEV); /* its pod may have ended */
 	if (pass->kernel->audited)
-		kernel_note_repair(pass, settings && !down ? DRIFT_SYSCTL : DRIFT_HOST_END,
-				   "host end %s: %s changed by another program -> restored",
-				   end->name,
-				   end->renamed  ? "name"
-				   : down        ? "state 'up'"
-				   : settings    ? "forwarding, source check or ARP"
-				   : mtu         ? "MTU"
-				   : end->master ? "master"
-						 : "alias");
+		kernel_note_repair(
+			pass, settings && !down ? DRIFT_SYSCTL : DRIFT_HOST_END,
+			"host end %s: %s changed by another program -> restored", end->name,
+			settings && !down ? "forwarding, source check or ARP" : difference);
 	else /* an earlier version may have created it */
 		pass->changed++;
 	if (end->renamed)
 		mnl_attr_put_strz(message, IFLA_IFNAME, end->name);
-	if (mtu)
+	if (has_other_mac(pod, end))
+		mnl_attr_put(message, IFLA_ADDRESS, sizeof(host_mac.b), host_mac.b);
+	if (has_other_mtu(pod, end))
 		mnl_attr_put_u32(message, IFLA_MTU, pod->mtu);
 	if (end->master != 0)
 		mnl_attr_put_u32(message, IFLA_MASTER, 0);
-	if (alias)
+	if (has_other_alias(pod, end))
 		mnl_attr_put_strz(message, IFLA_IFALIAS, pod->alias);
 	if (settings)
 		rtnl_put_settings(message, PODS_SETTINGS, pods_settings, end->has_inet6);

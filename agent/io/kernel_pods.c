@@ -97,6 +97,7 @@ void kernel_pods_set_link(struct kernel_pods *pods, struct kernel_pod *pod, uint
 	withdraw_pod(pods, KERNEL_BY_LINK, pod);
 	pod->ifindex = ifindex;
 	pod->mac = pod->want.pod_mac;
+	pod->n_arp = 0;
 	enter_pod(pods, KERNEL_BY_LINK, pod);
 }
 

@@ -7,8 +7,8 @@
  * kernel_state.c defines that form and keeps the counts of a pass. kernel_wanted.c says which items
  * the node, a way and a pod should have; kernel_pods.c holds the wanted pods. kernel_dump.c reads
  * the kernel. kernel_links.c repairs links, which gives them numbers, and kernel_items.c sends the
- * difference of items. kernel_events.c reads notifications, and kernel.c runs a pass.
- * kernel_ends.c and kernel_reset.c use the dump alone.
+ * difference of items. kernel_events.c reads the notifications that kernel_filter.c lets pass, and
+ * kernel.c runs a pass. kernel_ends.c and kernel_reset.c use the dump alone.
  */
 #include "base/bitmap.h"
 #include "core/action.h"
@@ -63,6 +63,8 @@ struct kernel_pod {
 	struct mac mac;   /* the last that ARP has found */
 	bool lacks_ipv6;  /* its host end does, as of the last audit */
 	bool suspect;     /* a notification showed drift; forgotten if the host end goes */
+	uint8_t n_arp;    /* notifications that its packets caused, since kernel_audit() */
+	bool flooded;     /* it was logged for too many */
 	bool stale;       /* not in the list that is being read */
 };
 
@@ -234,6 +236,8 @@ static inline void kernel_doubt(struct kernel *kernel)
 void kernel_note_change(struct kernel *kernel, struct kernel_change change);
 /* Call it before and after the want of the node changes. */
 void kernel_note_node(struct kernel *kernel, bool before);
+/* Has the next pass give the pod's IPv6 neighbour the MAC that ARP has found. */
+void kernel_note_mac(struct kernel *kernel, const struct kernel_pod *pod);
 void kernel_note_ways(struct kernel *kernel, const struct forward *forward);
 /* Keeps the first change of each key. */
 void kernel_sort_changes(struct kernel *kernel);
@@ -290,6 +294,8 @@ bool kernel_setting_differs(const struct kernel *kernel, uint32_t ifindex, uint3
 			    uint32_t value);
 /* In what a notification can show, apart from being down. */
 bool kernel_tunnel_differs(const struct kernel *kernel, const struct rtnl_link *link);
+/* The same for a host end: a word for the first difference, or NULL. */
+const char *kernel_end_difference(const struct want_pod *pod, const struct rtnl_link *end);
 
 /* Removes the addresses whose loss takes routes and neighbours along. */
 void kernel_remove_last_addresses(struct kernel_pass *pass);
@@ -303,6 +309,14 @@ void kernel_repair_changes(struct kernel_pass *pass);
 void kernel_table_note_ways(struct kernel *kernel, size_t n, const struct way_change *changes);
 void kernel_table_want_all(struct kernel_pass *pass);
 void kernel_table_pass(struct kernel_pass *pass);
+
+/* ---- the monitor's filter (kernel_filter.c) */
+
+void kernel_filter_install(struct kernel *kernel);
+/* Counts a notification that no program caused. True: it is part of a pod's flood. */
+bool kernel_filter_drops(struct kernel *kernel, const struct rtnl_neigh *neigh);
+/* Listens to all pods again. An audit must follow. */
+void kernel_filter_relent(struct kernel *kernel);
 
 /* ---- the fast path (kernel_fast.c) */
 

@@ -19,6 +19,7 @@ from space import RigError, wait_until
 
 ANSWER_MAX = 65536
 CLONE_NEWNET = 0x40000000
+HOST_MAC = "0e:77:65:66:74:01"  # of every host end
 MTU = 1450
 METRIC_LAST = 4294967295
 
@@ -224,7 +225,7 @@ class KernelNode(Peer):
         """Answers "ok MICROSECONDS" or "error ERRNO TEXT"."""
         words = {"host_if": pod.host_if, "pod_if": "eth0", "alias": f"{pod.container_id}/eth0",
                  "ip": pod.address, "node_ip": self.overlay, "mtu": MTU,
-                 "host_mac": "02:bb:00:00:00:01", "pod_mac": pod.mac} | changed
+                 "host_mac": HOST_MAC, "pod_mac": pod.mac} | changed
         namespace = os.open(netns or self.node.root(pod.path), os.O_RDONLY)
         inside = os.open(route_netns or self.node.root(pod.path), os.O_RDONLY)
         try:

@@ -5,6 +5,7 @@
 a restart loses nothing; the agent repairs each IPv6 object; a reset leaves none."""
 
 import ipaddress
+import signal
 
 import check
 import dual
@@ -145,6 +146,28 @@ def check_mac(pod, far):
     step("a pod changes its MAC")
 
 
+def check_arp_flood(pod, other):
+    """Each packet names another MAC. The agent hears no more of this pod, but of others."""
+    node, macs = pod.node, ("02:11:22:33:44:0a", "02:11:22:33:44:0b")
+
+    def flood():
+        lines = [f"arp eth0 {mac} {pod.address} {pod.address} 1" for mac in macs] * 1000
+        pod.run(*probe.python("spoof"), "each", stdin="\n".join(lines))
+    flood()
+    node.agent.wait_log(f"the pod on {pod.host_end} changes its MAC")
+    node.agent.process.send_signal(signal.SIGSTOP)
+    flood()
+    sockets = node.run("cat", "/proc/net/netlink").splitlines()[1:]
+    queued = max(int(line.split()[4]) for line in sockets)
+    node.agent.process.send_signal(signal.SIGCONT)
+    must(queued < 100000, f"a flood of ARP has queued {queued} bytes for the agent")
+    other.ip(f"link set eth0 address {macs[1]}")
+    wait_until(lambda: macs[1] in node.run("ip", "neigh", "show", other.address6), 10,
+               "the node to follow another pod's MAC")
+    pod.remove()
+    step("a flood of ARP")
+
+
 def check_second(pod, far):
     said = pod.node.json("weftctl", "attach", pod.path, "--ifname", "net1", "-o", "json")
     must_equal(dual.addresses(pod, "net1"), [said["ip6"]], "the second interface")
@@ -207,6 +230,7 @@ def run_all(cluster):
     check_restart(cluster, near, far)
     check_repair(near, far)
     check_mac(fresh, far)
+    check_arp_flood(near.node.pod("flood").attach(), fresh)
     check_second(near, far)
     check_ends(near.node)
     check_docker(near, far)

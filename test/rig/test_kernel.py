@@ -22,7 +22,6 @@ from node import OUTSIDE, RANGE
 from rig import Rig
 from space import wait_until
 
-HOST_MAC = "0e:77:65:66:74:01"  # by which Weft knows a host end of another name
 SPOOFED = "10.32.0.50"  # in the block of n1, of no pod
 
 
@@ -366,7 +365,7 @@ def check_unwiring(kernel):
     # Another program gave it another name.
     pod = kernel.add_pod("r")
     kernel.want()
-    must(kernel.wire(pod, host_mac=HOST_MAC).startswith("ok"), "wire")
+    must(kernel.wire(pod).startswith("ok"), "wire")
     kernel.node.ip(f"link set {pod.host_if} down\nlink set {pod.host_if} name other")
     name = next(end[0] for end in kernel.driver.ask("pods") if end[1] == pod.container_id)
     must(kernel.driver.call(f"unwire {name}").startswith("ok"), "unwire of a renamed one")

@@ -91,6 +91,7 @@ def check_repairs(pod, far):
             ("address", f"ip addr flush {TUNNEL}"),
             ("address", f"ip addr add 192.0.2.9/32 dev {end}"),
             ("host_end route", f"ip link set {end} down"),
+            ("host_end", f"ip link set {end} address {OTHER_MAC}"),
             ("route host_end?", f"printf 'link set {end} down\\nlink set {end} up' | ip -batch -"),
             ("route", f"ip route del {pod.address}"),
             ("route", f"ip route del {way}"),

@@ -336,6 +336,15 @@ void nft_match_meta_u32(struct nftnl_rule *rule, uint32_t key, uint32_t value)
 	nft_compare(rule, NFT_CMP_EQ, &value, sizeof(value));
 }
 
+void nft_match_marked(struct nftnl_rule *rule)
+{
+	uint32_t bit = 0x4000; /* in all its modes */
+
+	nft_load_meta(rule, NFT_META_MARK, NFT_REG_1);
+	nft_mask(rule, &bit, sizeof(bit));
+	nft_compare(rule, NFT_CMP_EQ, &bit, sizeof(bit));
+}
+
 void nft_match_syn(struct nftnl_rule *rule)
 {
 	uint8_t syn = 2, syn_rst = 2 | 4;

@@ -82,6 +82,8 @@ void nft_match_prefix(struct nftnl_rule *rule, uint32_t field, uint32_t op,
 void nft_load_ip(struct nftnl_rule *rule, uint32_t field, uint8_t len);
 void nft_match_ip(struct nftnl_rule *rule, uint32_t field, const struct ip *ip);
 void nft_match_meta_u32(struct nftnl_rule *rule, uint32_t key, uint32_t value);
+/* kube-proxy will masquerade the packet. */
+void nft_match_marked(struct nftnl_rule *rule);
 void nft_match_syn(struct nftnl_rule *rule);
 /* Lowers the segment size of a SYN to what its route carries. */
 void nft_clamp_mss(struct nftnl_rule *rule);

@@ -14,13 +14,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "io/nft_direct.h"
 #include "io/nft_expr.h"
 #include "io/nft_judge.h"
 #include "io/nft_offload.h"
 #include "weft/net.h"
-
-/* kube-proxy sets this bit, in all its modes, on packets that it will masquerade. */
-#define KUBE_PROXY_MARK 0x4000u
 
 /* ---- parts of rules that name our own objects */
 
@@ -132,6 +130,13 @@ static bool untrack_in(struct nftnl_rule *rule, const struct nft_settings *setti
 	return untrack(rule, settings, IP_DADDR);
 }
 
+/* A shortcut: the underlay's device is no host end, and a number is cheaper than a name. */
+static bool untrack_underlay(struct nftnl_rule *rule, const struct nft_settings *settings)
+{
+	nft_match_meta_u32(rule, NFT_META_IIF, settings->underlay);
+	return untrack_in(rule, settings) && settings->underlay != 0;
+}
+
 static bool untrack_out(struct nftnl_rule *rule, const struct nft_settings *settings)
 {
 	return untrack(rule, settings, IP_SADDR);
@@ -228,6 +233,17 @@ static bool drop_not_member(struct nftnl_rule *rule, const struct nft_settings *
 	return settings->port != 0;
 }
 
+/* A shortcut past rules that cannot match: that device is not the tunnel, and no member has an
+ * address in the range (core/ways.c). */
+static bool accept_member(struct nftnl_rule *rule, const struct nft_settings *settings)
+{
+	nft_match_meta_u32(rule, NFT_META_IIF, settings->underlay);
+	nft_match_udp_dport(rule, settings->port);
+	match_member(rule, NFT_MEMBERS, IP_SADDR, false);
+	nft_verdict(rule, NF_ACCEPT, NULL);
+	return settings->underlay != 0 && settings->local_ip.len == 4;
+}
+
 /* IPv4 pays one comparison for all rules of that chain. */
 static bool jump_input6(struct nftnl_rule *rule, const struct nft_settings *settings)
 {
@@ -312,15 +328,6 @@ static bool clamp(struct nftnl_rule *rule, const struct nft_settings *settings)
 	return true;
 }
 
-static bool clamp_direct(struct nftnl_rule *rule, const struct nft_settings *settings)
-{
-	nft_match_syn(rule);
-	nft_match_meta_u32(rule, NFT_META_OIF, settings->card);
-	nft_match_prefix(rule, IP_DADDR, NFT_CMP_EQ, settings->range);
-	nft_clamp_mss(rule);
-	return nft_has_card(settings);
-}
-
 static bool leave_inside(struct nftnl_rule *rule, const struct nft_settings *settings)
 {
 	nft_match_prefix(rule, IP_DADDR, NFT_CMP_EQ, settings->range);
@@ -342,29 +349,9 @@ static bool leave_pods(struct nftnl_rule *rule, const struct nft_settings *setti
 	return settings->masquerade;
 }
 
-static void match_marked(struct nftnl_rule *rule)
-{
-	uint32_t bit = KUBE_PROXY_MARK;
-
-	nft_load_meta(rule, NFT_META_MARK, NFT_REG_1);
-	nft_mask(rule, &bit, sizeof(bit));
-	nft_compare(rule, NFT_CMP_EQ, &bit, sizeof(bit));
-}
-
-/* Masquerading takes the output device's address. Unlike the tunnel's, a card's is outside the
- * range, so the peer's forward chain may drop it; and a card on an IPv6 lan has none. */
-static bool translate_marked(struct nftnl_rule *rule, const struct nft_settings *settings)
-{
-	match_marked(rule);
-	nft_match_meta_u32(rule, NFT_META_OIF, settings->card);
-	nft_match_prefix(rule, IP_DADDR, NFT_CMP_EQ, settings->range);
-	nft_translate_source(rule, settings->node_ip);
-	return settings->node_ip != 0;
-}
-
 static bool leave_marked(struct nftnl_rule *rule, const struct nft_settings *settings)
 {
-	match_marked(rule);
+	nft_match_marked(rule);
 	nft_verdict(rule, NF_ACCEPT, NULL);
 	return settings->masquerade;
 }
@@ -402,6 +389,7 @@ static const struct {
 	{ "from_pods", "a pod and its gateway find each other", accept_discovery, PODS6 },
 	{ "from_pods", "not the pod's own address", drop_spoofed6, PODS6 },
 	{ "from_pods", "no other IPv6", drop_rest },
+	{ "prerouting", "tunnel packets need no conntrack", untrack_underlay },
 	{ "prerouting", "packets from pods", jump_from_pods },
 	{ "prerouting", "tunnel packets need no conntrack", untrack_in },
 	{ "prerouting", "127.0.0.0/8 never comes from outside", drop_loopback },
@@ -410,9 +398,10 @@ static const struct {
 	{ "arriving", "only pods use pods' addresses", drop_forged },
 	{ "arriving", "only pods use pods' addresses", drop_forged, PODS6 },
 	{ "output", "tunnel packets need no conntrack", untrack_out },
+	{ "input", "Weft's ports are closed to DNAT", drop_led_here },
+	{ "input", "a member's tunnel packet", accept_member },
 	{ "input", "Weft's ports are closed to pods", drop_from_range },
 	{ "input", "Weft's ports are closed to the tunnel", drop_from_tunnel },
-	{ "input", "Weft's ports are closed to DNAT", drop_led_here },
 	{ "input", "only members send through the tunnel", drop_not_member },
 	{ "input", "IPv6", jump_input6 },
 	{ "input6", "only members send through the tunnel", drop_not_member6 },
@@ -420,7 +409,8 @@ static const struct {
 	{ "input6", "Weft's ports are closed to pods", drop_from_range, PODS6 },
 	{ "forward", "fast path to other nodes", nft_offload_to_tunnel },
 	{ "forward", "fast path on this node", nft_offload_to_pods },
-	{ "direct", "Services come from the node's address", translate_marked },
+	{ "direct", "Services come from the node's address", nft_direct_translate_marked },
+	{ "direct", "containers come from the node's address", nft_direct_translate_bridged },
 	{ "postrouting", "stays in the range", leave_inside },
 	{ "postrouting", "stays in the range", leave_tunnel },
 	{ "postrouting", "stays in the range", leave_pods },
@@ -431,7 +421,7 @@ static const struct {
 	{ "postrouting", "nodes see pods' own addresses", leave_nodes, PODS6 },
 	{ "postrouting", "leaves the range", masquerade, PODS6 },
 	{ "leaving", "TCP segments fit the tunnel", clamp },
-	{ "leaving", "TCP segments fit the direct route", clamp_direct },
+	{ "leaving", "TCP segments fit the direct route", nft_direct_clamp },
 	{ "leaving", "translated connections", jump_translated },
 	{ "translated", "TCP answers", accept_answers },
 	{ "translated", "other nodes' Weft ports are closed to SNAT", drop_asked_in_our_name },

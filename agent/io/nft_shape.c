@@ -16,6 +16,7 @@ void nft_settings_fill(struct nft_settings *settings, const struct forward *forw
 	settings->port = forward->tunnel.port;
 	settings->peer_port = forward->port;
 	settings->local_ip = forward->tunnel.local_ip;
+	settings->underlay = forward->tunnel.dev_ifindex;
 	settings->node_ip = forward->node_ip;
 	settings->range = ip_prefix_from4(forward->range);
 	settings->range6 =

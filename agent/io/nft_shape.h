@@ -53,6 +53,7 @@ struct nft_settings {
 	uint16_t port;                  /* VXLAN's; 0: not known yet */
 	uint16_t peer_port;             /* TCP */
 	struct ip local_ip;             /* the underlay's; none: not known yet */
+	uint32_t underlay;              /* index of its device; 0: not known yet */
 	uint32_t node_ip;               /* in the range; 0: not known */
 	struct ip_prefix range, range6; /* the second has length 0 without IPv6 */
 	struct prefix48 prefix6;

@@ -2,8 +2,8 @@
 # SPDX-License-Identifier: Apache-2.0
 # weft-test: name=bench-instructions time=900 needs=root tier=long build=gcc
 """The way from pod to pod does not get longer. Counts of instructions on Debian's Linux 6.12 repeat
-to 1 % under any load. They are compared with the bare link's, which an update of the kernel moves
-as well."""
+to 1 % under any load. All but one are compared with the bare link's, which an update of the kernel
+moves as well."""
 
 import os
 import sys
@@ -21,6 +21,7 @@ GOALS = {("round_trips", "across nodes"): (0.52, 0.36),
          ("round_trips", "on one node"): (0.86, 0.63),
          ("packets", "across nodes"): (0.32, 0.225),
          ("packets", "on one node"): (0.76, 0.50)}
+ROUND_TRIP_MAX = 54000  # across nodes, with the flowtable
 CONNECTIONS_GOAL = 0.98  # of the rate with --fast-path=off: adding a flow has its price
 
 
@@ -29,6 +30,10 @@ def test():
     Kernel("6.12")
     machine, rows = run_bench("--instructions", "--runs", "5")
     check.must_equal(machine["fast_path"], "flowtable", "the fast path")
+    trip = rows["round_trips", "across nodes"]
+    check.must(trip["weft"] < ROUND_TRIP_MAX,
+               f"a round trip takes {trip['weft']} instructions, the goal is under "
+               f"{ROUND_TRIP_MAX}. The bare link takes {trip['bare']}, and took 29100 at first")
     for key, goals in GOALS.items():
         for name, goal in zip(("weft", "weft_off"), goals):
             ratio = rows[key]["bare"] / rows[key][name]

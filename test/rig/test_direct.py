@@ -14,6 +14,7 @@ import verdicts
 from check import Cluster, must, must_equal, step
 from node import RANGE
 from space import NotYet, wait_until
+from test_ports import add_engine
 from test_spoof import COUNT, PORT, Listener, spoof
 from test_upgrade import Monitor
 from traffic import Traffic
@@ -77,6 +78,9 @@ def carry(cluster, a, b):
         must_equal(probe.ask(client, a.node.address, service.node_port)["client"],
                    a.node.overlay_address(), f"the source of {client.name} through a NodePort")
     a.node.nft("delete table ip kube")
+    must_equal(probe.ask(add_engine(a.node), b.address, 8080)["client"], a.node.overlay_address(),
+               "the source of a container that its engine masquerades")
+    a.node.ip("link del docker0")
     probe.stop(server)
     mtu.set_card(cluster, b.node, 1400)
     mtu.wait_route(a.node, b, 1350)
@@ -97,8 +101,8 @@ def forged(place, card, gateway_mac, mac, source, target):
 
 def attack(cluster, a, b, plain):
     node, stranger = a.node, "02:00:00:00:00:66"
-    engine = node.add_netns("engine")
-    node.ip("link add docker0 address 02:00:00:00:00:17 up type veth peer name eth0 netns engine")
+    engine = node.add_netns("forger")
+    node.ip("link add docker0 address 02:00:00:00:00:17 up type veth peer name eth0 netns forger")
     engine.ip("link set eth0 up")
     node.sysctl("net/ipv4/conf/docker0/forwarding", 1)
 
@@ -164,6 +168,11 @@ def repair(a, b):
                    "nft flush set inet weft cards", "ip link set eth0 down; ip link set eth0 up"):
         node.run("sh", "-c", damage, check=False)
         wait_until(lambda: on_card(node) == before or NotYet(str(on_card(node))), 30, damage)
+    logged = len(node.agent.log_text())
+    node.ip(f"addr del {node.address}/24 dev eth0\naddr add {node.address}/24 dev eth0")
+    wait_until(lambda: on_card(node) == before or NotYet(str(on_card(node))), 60, "a lost address")
+    for line in node.agent.log_text()[logged:].splitlines():
+        must("another program" not in line, f"after the card lost its address: {line}")
     b.node.ip("link set eth0 address 02:57:00:00:00:99")
     wait_until(lambda: "02:57:00:00:00:99" in str(on_card(node)[2]), 30, "a new MAC is accepted")
     must(b.node.macs[0] not in str(on_card(node)), "the old MAC stays")

@@ -280,6 +280,12 @@ static void close_message(struct netlink_batch *batch)
 			     NLMSG_ALIGN(message_at(batch, batch->n - 1)->nlmsg_len);
 }
 
+size_t netlink_batch_bytes(struct netlink_batch *batch)
+{
+	close_message(batch);
+	return batch->len;
+}
+
 struct nlmsghdr *netlink_batch_add(struct netlink_batch *batch, uint16_t type, uint16_t flags,
 				   size_t extra, netlink_name name, const void *object)
 {

@@ -73,6 +73,7 @@ struct netlink_batch {
 
 void netlink_batch_init(struct netlink_batch *batch, struct netlink *nl);
 void netlink_batch_done(struct netlink_batch *batch);
+size_t netlink_batch_bytes(struct netlink_batch *batch);
 
 /* Append a message and return it, to be filled with libmnl until the next call, with at most
  * NETLINK_MESSAGE_MAX bytes. extra: size of the family header, zeroed, at

@@ -15,6 +15,7 @@
 #include "io/nft_filter.h"
 #include "io/nft_parts.h"
 #include "io/nft_put.h"
+#include "io/nft_quiet.h"
 #include "io/nft_read.h"
 #include "log/log.h"
 
@@ -39,6 +40,7 @@ struct nft {
 	bool settled;        /* a pass has succeeded: from then on, others cause all surprises */
 	bool differs;        /* `want` may differ from `have` */
 	bool doubted;        /* `have` may differ from the kernel */
+	bool missed;         /* notifications, during our own commit */
 	bool audit;          /* the caller asks for a reading */
 	uint32_t generation; /* of the ruleset, before the last reading */
 	uint32_t reads;
@@ -387,7 +389,7 @@ static int write_table(struct nft *nft, bool anew, struct nft_report *report, st
 	for (enum nft_set set = 0; set < NFT_SETS; set++)
 		put_elements(nft, set, anew, &batch);
 	report->sent = (uint32_t)batch.n - 1;
-	result = nft_commit(&batch, err);
+	result = nft_quiet_commit(&batch, nft->doubted ? NULL : nft->monitor, &nft->missed, err);
 	for (enum nft_set set = 0; set < NFT_SETS; set++)
 		nft_elements_settle(&nft->sets[set], result == 0);
 	nft_objects_settle(&nft->filter.objects, result == 0);
@@ -460,8 +462,11 @@ static int change_table(struct nft *nft, struct nft_report *report, struct err *
 	int result;
 
 	nft->filter_due = false;
-	if (!nft->doubted && write_table(nft, false, report, err) == 0)
+	if (!nft->doubted && write_table(nft, false, report, err) == 0 && !nft->missed)
 		return 0;
+	if (nft->missed)
+		firewall_doubt(nft->firewall);
+	nft->missed = false;
 	nft->doubted = true;
 	do {
 		result = read_and_write(nft, false, report, err);

@@ -49,17 +49,20 @@ class Driver:
     def stopped_after(self, number, text):
         """Give a command and stop the process after it has sent its number-th message, for as long
         as the block runs. Its answer waits in answer(). False: it had answered before."""
-        tracer = self.node.popen("strace", "-o", "/dev/null", "-e",
+        tracer = self.node.popen("strace", "-e", "trace=sendto", "-e", "raw=sendto", "-e",
                                  f"inject=sendto:signal=STOP:when={number}", "-p",
                                  self.process.pid, stderr=subprocess.PIPE, text=True)
         must("attached" in tracer.stderr.readline(), "strace is not attached")
         self.socket.send(text.encode())
+        said = bytearray()
 
-        def state():
-            with open(f"/proc/{self.process.pid}/stat") as f:
-                return f.read().rpartition(")")[2].split()[0]
+        def has_stopped():
+            """By strace's word: in /proc a traced process looks stopped at each system call."""
+            if select.select([tracer.stderr], [], [], 0)[0]:
+                said.extend(os.read(tracer.stderr.fileno(), ANSWER_MAX))
+            return b"stopped by SIGSTOP" in said
         try:
-            wait_until(lambda: state() in "Tt" or self.has_answer(), 30, "a stop or an answer")
+            wait_until(lambda: has_stopped() or self.has_answer(), 30, "a stop or an answer")
             yield not self.has_answer()
         finally:
             tracer.terminate()

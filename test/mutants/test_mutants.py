@@ -41,6 +41,13 @@ SIMULATED = {
     "no_holds": "run-lost-elsewhere",
     "no_accusation": "a-copy-of-a-hidden-node",
     "no_isolation": "a-displaced-node-returns",
+    "filter_before_wire": "the-first-connection",
+    "no_wait_for_labels": "the-first-connection",
+    "half_a_list_acts": "restarts-under-policies",
+    "no_hold": "a-restart-without-sheets",
+    "no_wait_for_sheets": "a-restart-without-sheets",
+    "known_with_kinds": "a-restart-without-sheets",
+    "sheet_own_block": "a-word-for-a-foreign-pod",
 }
 
 

@@ -9,6 +9,7 @@
 #include "base/xalloc.h"
 #include "checker.h"
 #include "node.h"
+#include "tenants.h"
 
 enum { TICK_MS = 1000, LATE_MS = 3 * CALL_PATIENCE_MS };
 
@@ -92,7 +93,7 @@ static struct platform_node *list_nodes(const struct world *world, struct platfo
 	return nodes;
 }
 
-/* This Kubernetes has no namespace, policy or pod. */
+/* Without tenants, Kubernetes has no namespace, policy or pod. */
 static void tell_objects(struct platform_news *news, bool lacks_them)
 {
 	static const struct object_list lists[OBJECT_TYPES] = {
@@ -119,16 +120,21 @@ static void tell_agent(struct world *world, struct node *node)
 				      .findings = own->findings };
 	struct request request = { REQUEST_PLATFORM, API_CLIENT, .platform = &news };
 	struct platform_node *nodes = NULL;
+	struct arena arena;
 
+	arena_init(&arena, ARENA_UNLIMITED);
 	review_nodes(world);
 	if (!reaches_api(world, node))
 		snprintf(news.trouble, sizeof(news.trouble), "the API server is away");
 	else if (own->list != world->api->list && !own->list_is_stuck)
 		nodes = list_nodes(world, &news);
-	tell_objects(&news, own->list != world->api->list);
+	tell_objects(&news, !world->tenants && own->list != world->api->list);
+	if (world->tenants && !news.stale_ms)
+		tenants_tell(world, node, &arena, &news);
 	own->n_findings = 0;
 	node_feed(world, node, &(struct event){ .type = EVENT_REQUEST, .request = &request });
 	free(nodes);
+	arena_done(&arena);
 }
 
 static void tell_later(struct world *world, const struct node *node, int64_t ms, bool repeat)
@@ -140,8 +146,15 @@ static void tell_later(struct world *world, const struct node *node, int64_t ms,
 				  .a = repeat });
 }
 
+void api_tell_once(struct world *world, const struct node *node, int64_t ms)
+{
+	tell_later(world, node, ms, false);
+}
+
 void api_agent_started(struct world *world, const struct node *node)
 {
+	if (world->tenants)
+		world->tenants->nodes[node->index] = (struct tenant_node){ 0 };
 	world->api->nodes[node->index].list = 0;
 	world->api->nodes[node->index].n_findings = 0;
 	if (world->climate.shared)

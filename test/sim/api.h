@@ -52,6 +52,8 @@ struct api *api_new(const struct world *world);
 void api_free(struct api *api);
 
 void api_agent_started(struct world *world, const struct node *node);
+/* weft-kube has news, and does not wait for its tick. */
+void api_tell_once(struct world *world, const struct node *node, int64_t ms);
 void api_call(struct world *world, const struct node *node, const struct store_call *call);
 void api_answered(struct world *world, const struct node *node,
 		  const struct platform_answer *answer);

@@ -11,6 +11,7 @@
 #include "checker.h"
 #include "mutant.h"
 #include "node.h"
+#include "tenants.h"
 #include "work.h"
 
 enum { KERNEL_PASS_MS = 60000 };
@@ -23,6 +24,7 @@ void kernel_done(struct kernel *kernel)
 	free(kernel->neigh);
 	free(kernel->routes);
 	free(kernel->members);
+	sieve_clear(&kernel->sieve);
 }
 
 /* ---- host ends */
@@ -127,6 +129,7 @@ static void carry_out(struct world *world, struct node *node, struct kernel_op *
 	if (!op->unwire)
 		end_add(&node->kernel, &op->wire);
 	checker_use_changed(world, node);
+	flows_check(world);
 }
 
 static void submit_op(struct world *world, struct node *node, struct kernel_op op)
@@ -178,6 +181,14 @@ static void op_task(struct world *world, struct node *node, uint32_t id)
 	event.pod.error = op.error;
 	event.pod.text = op.text;
 	node_feed(world, node, &event);
+}
+
+void kernel_filter(struct world *world, struct node *node, const struct filter *filter)
+{
+	if (!world->tenants)
+		return;
+	sieve_follow(&node->kernel.sieve, filter);
+	flows_check(world);
 }
 
 /* ---- want against have */
@@ -424,5 +435,6 @@ void kernel_host_died(struct node *node)
 		kernel->n_members = 0;
 	kernel->n_isolated = 0;
 	kernel->node_ip = 0;
+	sieve_clear(&kernel->sieve);
 	kernel->pass_wanted = false;
 }

@@ -6,6 +6,7 @@
  */
 #include "core/action.h"
 #include "core/event.h"
+#include "sieve.h"
 #include "want_lists.h"
 #include "world.h"
 
@@ -31,6 +32,7 @@ struct kernel {
 	struct kernel_op *ops; /* owned */
 	uint32_t next_op;
 	size_t n_isolated; /* pods */
+	struct sieve sieve;
 	bool pass_wanted, want_waits;
 	struct forward want; /* the last; its ways are the core's */
 
@@ -50,6 +52,7 @@ void kernel_done(struct kernel *kernel);
 void kernel_task(struct world *world, const struct task *task);
 void kernel_wire(struct world *world, struct node *node, const struct wire_pod *wire);
 void kernel_unwire(struct world *world, struct node *node, uint32_t job, const char *host_if);
+void kernel_filter(struct world *world, struct node *node, const struct filter *filter);
 void kernel_forward(struct world *world, struct node *node, const struct forward *forward);
 /* What a pass does with the last want, whose ways are this list. */
 void kernel_install(struct world *world, struct node *node, const struct want_peers *list);

@@ -21,6 +21,7 @@ extern const struct story addresses[];
 extern const struct story ledger_liars[];
 extern const struct story member_lies[];
 extern const struct story sheet_stories[];
+extern const struct story policy_stories[];
 extern const struct story keepers[];
 extern const struct story troubles[];
 extern const struct story lives[];
@@ -41,6 +42,9 @@ void add_many(struct world *world, uint32_t n, int count);
 void del(struct world *world, uint32_t n, const char *pod);
 /* `weftctl forget` on the keeper. */
 void forget(struct world *world, uint32_t n);
+
+/* n4 signs a sheet for the first block of `owner`, and sends it to `to` (sheet_stories.c). */
+uint32_t claim_block(struct world *world, uint32_t to, uint32_t owner);
 
 void expect(struct world *world, bool holds, const char *otherwise);
 void expect_up(struct world *world, uint32_t n, const char *pod, bool up);

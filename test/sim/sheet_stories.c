@@ -200,15 +200,21 @@ static struct sheet_head head_at(struct world *world, uint32_t n, uint32_t owner
 	return sheet ? sheet->head : (struct sheet_head){ .owner = nth(world, owner)->uid };
 }
 
+uint32_t claim_block(struct world *world, uint32_t to, uint32_t owner)
+{
+	struct sheet_head head = head_at(world, to, owner);
+
+	head.owner = nth(world, LIAR)->uid;
+	head.boot = nth(world, LIAR)->boot_id;
+	return send_sheet(world, to, head, "admin");
+}
+
 static void tell_foreign_block(struct world *world)
 {
 	struct sheet_head head;
 
 	begin_story(world);
-	head = head_at(world, RELAY, VICTIM);
-	head.owner = nth(world, LIAR)->uid;
-	head.boot = nth(world, LIAR)->boot_id;
-	expect(world, send_sheet(world, RELAY, head, "admin") == 1, "the liar has no link");
+	expect(world, claim_block(world, RELAY, VICTIM) == 1, "the liar has no link");
 	pass(world, 1000);
 	expect_app(world, VICTIM, FIRST, "web");
 	head = head_at(world, RELAY, VICTIM);

@@ -6,6 +6,7 @@
 #include "base/vec.h"
 #include "checker.h"
 #include "node.h"
+#include "tenants.h"
 
 enum {
 	SHIM_REACH_MS = 10000, /* so long it looks for the agent */
@@ -104,6 +105,8 @@ static void ask_agent(struct world *world, struct node *node, struct shim *shim)
 			 shim->container_id);
 		snprintf(request.pod.pod, sizeof(request.pod.pod), "default/%.8s",
 			 shim->container_id);
+		if (world->tenants)
+			tenants_name_pod(world->tenants, &request.pod);
 		request.pod.number = shim->number;
 		request.pod.ip = shim->wish;
 		request.pod.wall_s = 1700000000 + (uint64_t)(world->now_ms / 1000);

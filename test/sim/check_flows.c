@@ -1,0 +1,179 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The rules of tenants.h. P1 and P2 read the policies by themselves, without core/policy. */
+#include "node.h"
+#include "tenants.h"
+
+enum { MAY_PASS = 1, MAY_FAIL = 2 };
+
+/* One end of a flow, as the kernel of `pod` judges it. */
+struct side {
+	const struct tenant_pod *pod, *peer;
+	enum direction direction;
+	uint16_t port;
+};
+
+struct values {
+	uint32_t own_app, peer_app, peer_team;
+};
+
+static bool is_any_or(uint32_t wanted, uint32_t value)
+{
+	return wanted == 0 || wanted == value;
+}
+
+static bool state_allows(const struct tenant_state *state, const struct side *side,
+			 struct values values)
+{
+	bool isolated = false;
+
+	for (uint32_t i = side->pod->ns; i < TENANT_POLICIES; i += TENANT_SPACES) {
+		const struct tenant_policy *it = &state->policies[i];
+
+		if (!it->exists || it->direction != side->direction ||
+		    !is_any_or(it->subject, values.own_app))
+			continue;
+		isolated = true;
+		if (is_any_or(it->port, side->port) && is_any_or(it->app, values.peer_app) &&
+		    (it->own_namespace ? side->peer->ns == side->pod->ns
+				       : is_any_or(it->team, values.peer_team)))
+			return true;
+	}
+	return !isolated;
+}
+
+static unsigned possible_ends(const struct tenants *tenants, const struct side *side)
+{
+	uint32_t teams = 0;
+	unsigned ends = 0;
+
+	for (size_t s = 0; s < tenants->n_states; s++)
+		teams |= 1U << tenants->states[s].teams[side->peer->ns];
+	for (uint32_t i = 0; i < TENANT_VALUES * TENANT_VALUES * TENANT_VALUES; i++) {
+		struct values values = { 1 + i % TENANT_VALUES,
+					 1 + i / TENANT_VALUES % TENANT_VALUES,
+					 1 + i / TENANT_VALUES / TENANT_VALUES };
+
+		if (!(side->pod->apps >> values.own_app & side->peer->apps >> values.peer_app &
+		      teams >> values.peer_team & 1))
+			continue;
+		for (size_t s = side->pod->floor; s < tenants->n_states; s++)
+			ends |= state_allows(&tenants->states[s], side, values) ? MAY_PASS
+										: MAY_FAIL;
+	}
+	return ends;
+}
+
+/* While gossip is cut the tunnel may still work (policy.md 4). */
+static bool former_pod_may_pass(const struct tenants *tenants, struct side side)
+{
+	const struct tenant_pod *peer = side.peer;
+
+	for (side.peer = tenants->pods; side.peer < tenants->pods + tenants->n_pods; side.peer++)
+		if (side.peer->ip == peer->ip && side.peer->deleted &&
+		    side.peer->node != side.pod->node && (possible_ends(tenants, &side) & MAY_PASS))
+			return true;
+	return false;
+}
+
+static void break_rule(struct world *world, const char *rule, const struct side *side, bool passes)
+{
+	world_violation(world, rule, "n%u %s the %s of %s %s %s, port %u", side->pod->node + 1,
+			passes ? "passes" : "refuses",
+			side->direction == INGRESS ? "ingress" : "egress", side->pod->name,
+			side->direction == INGRESS ? "from" : "to", side->peer->name, side->port);
+}
+
+static void check_side(struct world *world, const struct side *side, const char *host_if,
+		       const struct policies *truth)
+{
+	const struct sieve *sieve = &world->nodes[side->pod->node].kernel.sieve;
+	bool passes = sieve_passes(sieve, host_if, side->direction, side->peer->ip, side->port);
+	const struct tenant_pod *from = side->direction == INGRESS ? side->peer : side->pod;
+	const struct tenant_pod *to = side->direction == INGRESS ? side->pod : side->peer;
+	unsigned ends = possible_ends(world->tenants, side);
+	struct judgement judgement;
+	struct arena arena;
+
+	if (passes && !(ends & MAY_PASS) && !former_pod_may_pass(world->tenants, *side))
+		break_rule(world, "P1", side, passes);
+	if (!passes && !(ends & MAY_FAIL) && from->rested && to->rested && !from->deleted &&
+	    !to->deleted && !sieve_guesses(sieve, host_if))
+		break_rule(world, "P2", side, passes);
+	if (!truth)
+		return;
+	arena_init(&arena, ARENA_UNLIMITED);
+	policies_judge(truth,
+		       &(struct flow){ ip_from4(from->ip), ip_from4(to->ip), PROTOCOL_TCP,
+				       side->port },
+		       false, &arena, &judgement);
+	if (judgement.sides[side->direction].allowed != passes)
+		break_rule(world, "P3", side, passes);
+	arena_done(&arena);
+}
+
+/* A pod can send from the moment at which it has a host end. */
+static const char *host_end_of(struct world *world, struct tenant_pod *pod)
+{
+	const struct kernel_end *end = kernel_find(&world->nodes[pod->node], pod->name, "eth0");
+
+	if (end && pod->ip != end->seen.ip) {
+		pod->ip = end->seen.ip;
+		pod->floor = world->tenants->nodes[pod->node].heard;
+	}
+	return end ? end->seen.host_if : NULL;
+}
+
+static void check_all_sides(struct world *world, const struct policies *truth)
+{
+	struct tenants *tenants = world->tenants;
+	const char *ends[TENANT_PODS_MAX];
+	size_t n = tenants->n_pods;
+
+	for (size_t i = 0; i < n; i++)
+		ends[i] = host_end_of(world, &tenants->pods[i]);
+	for (size_t pair = 0; pair < n * n; pair++) {
+		size_t own = pair / n, other = pair % n;
+
+		for (unsigned i = 0;
+		     own != other && ends[own] && ends[other] && i < DIRECTIONS * TENANT_PORTS;
+		     i++) {
+			struct side side = { &tenants->pods[own], &tenants->pods[other],
+					     i % DIRECTIONS, (uint16_t)(1 + i / DIRECTIONS) };
+
+			check_side(world, &side, ends[own], truth);
+		}
+	}
+}
+
+void flows_check(struct world *world)
+{
+	if (world->tenants)
+		check_all_sides(world, NULL);
+}
+
+void flows_check_at_rest(struct world *world)
+{
+	const struct tenants *tenants = world->tenants;
+	const struct tenant_state *state = &tenants->states[tenants->n_states - 1];
+	struct policies *truth = policies_new();
+	struct arena arena;
+
+	arena_init(&arena, ARENA_UNLIMITED);
+	for (uint32_t i = 0; i < TENANT_SPACES + TENANT_POLICIES; i++) {
+		struct object object = i < TENANT_SPACES
+					       ? tenants_namespace(state, i, &arena)
+					       : tenants_policy(state, i - TENANT_SPACES, &arena);
+
+		(void)policies_put(truth, &object);
+	}
+	for (const struct tenant_pod *pod = tenants->pods; pod < tenants->pods + tenants->n_pods;
+	     pod++)
+		if (!pod->deleted)
+			policies_set_remote(
+				truth, pod->ip,
+				kind_hold(truth,
+					  kind_pack(tenants_pod(pod, &arena).pod.kind, &arena)));
+	check_all_sides(world, truth);
+	policies_free(truth);
+	arena_done(&arena);
+}

@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * What one host's kernel has of the filter: the twin of io/nft_filter, for sets of addresses. It
+ * keeps the chains of held pods and the elements in unknown blocks, and survives the agent.
+ */
+#include "base/arena.h"
+#include "core/filter.h"
+
+struct sieve {
+	struct arena arena; /* has all below */
+	bool needed;
+	struct sieve_set *sets;
+	struct sieve_pod *pods;
+};
+
+void sieve_follow(struct sieve *sieve, const struct filter *filter);
+/* It is empty afterwards, as after a boot. */
+void sieve_clear(struct sieve *sieve);
+/* The pod is held, but the kernel had nothing to hold: its chains come from half of the facts. */
+bool sieve_guesses(const struct sieve *sieve, const char *host_if);
+/* Of a TCP connection between the pod at this host end and another address. */
+bool sieve_passes(const struct sieve *sieve, const char *host_if, enum direction direction,
+		  uint32_t other, uint16_t port);

@@ -1,0 +1,16 @@
+#!/bin/sh
+# SPDX-License-Identifier: Apache-2.0
+# weft-test: name=sim/policies time=300 tier=normal build=gcc,sanitized
+# Random policies, labels, partitions and restarts, judged by the rules of tenants.h. A run that
+# fails is repeated by: sim --story random-policies --seed N --verbose
+set -eu
+: "${WEFT_BUILD:=$(dirname "$0")/../../build}"
+seeds=40
+[ "${WEFT_TIER:-}" != long ] || seeds=600
+for seed in $(seq "$seeds"); do
+	printf 'seed %s: ' "$seed"
+	"$WEFT_BUILD/test/sim/sim" --story random-policies --seed "$seed"
+done
+if [ -n "${WEFT_BUILD_SANITIZED:-}" ]; then
+	"$WEFT_BUILD_SANITIZED/test/sim/sim" --story random-policies
+fi

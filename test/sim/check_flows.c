@@ -63,7 +63,7 @@ static unsigned possible_ends(const struct tenants *tenants, const struct side *
 	return ends;
 }
 
-/* While gossip is cut the tunnel may still work (policy.md 4). */
+/* While gossip is cut the tunnel may still work (policy.md 5). */
 static bool former_pod_may_pass(const struct tenants *tenants, struct side side)
 {
 	const struct tenant_pod *peer = side.peer;

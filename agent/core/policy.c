@@ -6,12 +6,6 @@
 #include "base/xalloc.h"
 #include "core/policy_state.h"
 
-struct remote_block {
-	uint32_t base;
-	size_t n_pods;
-	const struct held_kind *kinds[BLOCK_SIZE];
-};
-
 struct policies *policies_new(void)
 {
 	struct policies *policies = xcalloc(1, sizeof(*policies));
@@ -43,74 +37,6 @@ void policies_free(struct policies *policies)
 	bitmap_done(&policies->known);
 	free(policies->changes);
 	free(policies);
-}
-
-static size_t local_index(const struct policies *policies, const char *host_if)
-{
-	return SORTED_INDEX(&policies->locals, struct local, it,
-			    strcmp(it->pod.host_if, host_if) < 0);
-}
-
-static size_t local_index_by_ip(const struct policies *policies, uint32_t ip, const char *host_if)
-{
-	return SORTED_INDEX(&policies->locals_by_ip, struct local, it,
-			    it->pod.ip != ip ? it->pod.ip < ip
-					     : strcmp(it->pod.host_if, host_if) < 0);
-}
-
-static size_t remote_index(const struct policies *policies, uint32_t base)
-{
-	return SORTED_INDEX(&policies->remotes, struct remote_block, it, it->base < base);
-}
-
-static size_t node_index(const struct policies *policies, uint32_t ip)
-{
-	return SORTED_INDEX(&policies->nodes, struct node_address, it, it->ip < ip);
-}
-
-struct local *local_named(const struct policies *policies, const char *host_if)
-{
-	struct local *local = sorted_at(&policies->locals, local_index(policies, host_if));
-
-	return local && strcmp(local->pod.host_if, host_if) == 0 ? local : NULL;
-}
-
-struct local *local_at(const struct policies *policies, uint32_t ip)
-{
-	struct local *local =
-		sorted_at(&policies->locals_by_ip, local_index_by_ip(policies, ip, ""));
-
-	return local && local->pod.ip == ip ? local : NULL;
-}
-
-struct holder holder_at(const struct policies *policies, uint32_t ip)
-{
-	uint32_t offset = ip % BLOCK_SIZE, base = ip - offset;
-	const struct local *local = local_at(policies, ip);
-	const struct remote_block *block =
-		sorted_at(&policies->remotes, remote_index(policies, base));
-	const struct node_address *node = sorted_at(&policies->nodes, node_index(policies, ip));
-
-	if (local)
-		return (struct holder){ .kind = local->kind };
-	if (block && block->base == base && block->kinds[offset])
-		return (struct holder){ .kind = block->kinds[offset] };
-	return (struct holder){ .node = node && node->ip == ip ? node : NULL };
-}
-
-const struct kind *policies_kind_at(const struct policies *policies, uint32_t ip)
-{
-	const struct held_kind *kind = holder_at(policies, ip).kind;
-
-	return kind && !kind->unlabelled ? &kind->kind : NULL;
-}
-
-uint32_t policies_ip4(const struct policies *policies, const struct ip *ip)
-{
-	uint32_t end = ip_last4(ip);
-	struct ip twin = ip6_of(policies->prefix6, policies->range, end);
-
-	return ip->len == 4 || ip_eq(ip, &twin) ? end : 0;
 }
 
 /* The order of kinds is that of their places in memory: the sets sort what they read here. */
@@ -181,26 +107,6 @@ void policies_set_remote(struct policies *policies, uint32_t ip, const struct he
 		sorted_remove(&policies->remotes, i);
 		free(block);
 	}
-}
-
-static size_t block_number(uint32_t ip)
-{
-	return ip / BLOCK_SIZE % BLOCKS_MAX;
-}
-
-void policies_set_known(struct policies *policies, uint32_t block_base, bool known)
-{
-	size_t number = block_number(block_base);
-
-	if (bitmap_test(&policies->known, number) == known)
-		return;
-	(known ? bitmap_set : bitmap_clear)(&policies->known, number);
-	policies->outdated = true;
-}
-
-bool policies_know(const struct policies *policies, uint32_t ip)
-{
-	return !prefix_has(policies->range, ip) || bitmap_test(&policies->known, block_number(ip));
 }
 
 void policies_set_node(struct policies *policies, uint32_t ip, size_t n, const struct ip *outside)
@@ -282,14 +188,4 @@ void policies_remove_local(struct policies *policies, const char *host_if)
 	hand_over_address(policies, local->pod.ip, before);
 	kind_release(policies, local->kind);
 	free(local);
-}
-
-void locals_outdate(struct policies *policies, const struct space *space)
-{
-	for (size_t i = 0; i < policies->locals.n; i++) {
-		struct local *local = policies->locals.at[i];
-
-		if (!space || !local->kind || kind_space(local->kind) == space)
-			local->outdated = policies->outdated = true;
-	}
 }

@@ -3,26 +3,6 @@
 #include "core/mutants.h"
 #include "core/policy_state.h"
 
-enum { CHANGES_MAX = 4096 };
-
-void filter_note(struct policies *policies, struct filter_change change)
-{
-	policies->too_many |= policies->n_changes == CHANGES_MAX;
-	if (policies->too_many)
-		return;
-	policies->changes = vec_reserve(policies->changes, &policies->cap_changes,
-					policies->n_changes + 1, sizeof(change));
-	policies->changes[policies->n_changes++] = change;
-}
-
-void filter_note_pod(struct policies *policies, const struct local *local)
-{
-	struct filter_change change = { .what = FILTER_POD };
-
-	memcpy(change.host_if, local->pod.host_if, sizeof(change.host_if));
-	filter_note(policies, change);
-}
-
 static bool show_set(const struct set *set, struct filter_set *ret)
 {
 	if (!set)

@@ -170,13 +170,18 @@ static int compare_choices(const void *a, const void *b)
 	return order ? order : strcmp(x->name, y->name);
 }
 
+static size_t first_policy_of(const struct sorted *all, const char *ns)
+{
+	return SORTED_INDEX(all, struct object, it, strcmp(it->ns, ns) < 0);
+}
+
 struct choices policies_choose(const struct policies *policies, const struct held_kind *kind,
 			       enum direction direction)
 {
 	const struct sorted *all = &policies->objects[OBJECT_POLICY];
 	const struct stored_object *head = sorted_at(all, 0);
 	size_t n_outer = head && !head->object.ns[0] ? head->space->n_policies : 0;
-	size_t first = kind ? policies_first_of(policies, kind->kind.ns) : n_outer;
+	size_t first = kind ? first_policy_of(all, kind->kind.ns) : n_outer;
 	size_t end = kind ? first + kind_space(kind)->n_policies : all->n;
 	struct choices choices = { 0 };
 

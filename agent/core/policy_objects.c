@@ -29,11 +29,6 @@ static struct stored_object *find_stored(const struct sorted *objects, const cha
 	return stored && compare_names(&stored->object, ns, name) == 0 ? stored : NULL;
 }
 
-size_t policies_first_of(const struct policies *policies, const char *ns)
-{
-	return object_index(&policies->objects[OBJECT_POLICY], ns, "");
-}
-
 const struct object *policies_find(const struct policies *policies, enum object_type type,
 				   const char *ns, const char *name)
 {

@@ -1,15 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * The inside of core/policy, for its own files:
+ * The inside of core/policy, for its own files. Each calls only those below it:
  *
- *	policy          who has which address
- *	policy_kinds    kinds and namespaces, each held once
- *	policy_objects  policies and namespaces' labels; policy_copy copies them
- *	policy_judge    what the facts mean: selectors, the policies of a pod, policies_judge()
- *	policy_sets     the filter's sets; policy_ranges merges ipBlocks
+ *	policy          changes who has which address
+ *	policy_objects  policies and namespaces' labels
+ *	policy_filter   lends the filter
  *	policy_chains   the filter's chains
- *	policy_filter   lends the filter, and lists its changes
+ *	policy_sets     the filter's sets
+ *	policy_judge    what the facts mean: selectors, the policies of a pod, policies_judge()
+ *	policy_state    finds addresses, and lists changes
+ *	policy_kinds    kinds and namespaces, each held once
+ *	policy_copy     copies objects
+ *	policy_ranges   merges ipBlocks
  *
  * A changed address updates the sets at once. All other facts only mark pods and sets as outdated,
  * and policies_lend() makes these anew: a list of 1,000 policies is compiled once. Tables are
@@ -74,6 +77,12 @@ struct stored_object {
 	size_t size;
 	uint64_t id;
 	struct policy_cost cost;
+};
+
+struct remote_block {
+	uint32_t base;
+	size_t n_pods;
+	const struct held_kind *kinds[BLOCK_SIZE];
 };
 
 struct node_address {
@@ -169,8 +178,13 @@ static inline void *sorted_at(const struct sorted *sorted, size_t i)
 	return i < sorted->n ? sorted->at[i] : NULL;
 }
 
-/* ---- policy.c */
+/* ---- policy_state.c */
 
+/* Where it is in its table, or would be. */
+size_t local_index(const struct policies *policies, const char *host_if);
+size_t local_index_by_ip(const struct policies *policies, uint32_t ip, const char *host_if);
+size_t remote_index(const struct policies *policies, uint32_t base);
+size_t node_index(const struct policies *policies, uint32_t ip);
 struct local *local_named(const struct policies *policies, const char *host_if);
 struct local *local_at(const struct policies *policies, uint32_t ip);
 struct holder holder_at(const struct policies *policies, uint32_t ip);
@@ -178,6 +192,8 @@ struct holder holder_at(const struct policies *policies, uint32_t ip);
 uint32_t policies_ip4(const struct policies *policies, const struct ip *ip);
 /* Those of one namespace and those without any; NULL: all. */
 void locals_outdate(struct policies *policies, const struct space *space);
+void filter_note(struct policies *policies, struct filter_change change);
+void filter_note_pod(struct policies *policies, const struct local *local);
 
 /* ---- policy_kinds.c */
 
@@ -195,11 +211,6 @@ uint64_t kind_sketch(const struct held_kind *kind); /* or NULL */
 const struct held_kind *kind_share(const struct held_kind *kind);
 /* Frees kinds and namespaces, whoever holds them. */
 void kinds_done(struct policies *policies);
-
-/* ---- policy_objects.c */
-
-/* Of the first policy of this namespace, or where it would be. */
-size_t policies_first_of(const struct policies *policies, const char *ns);
 
 /* ---- policy_copy.c. Each result is one allocation that begins with `head` zeroed bytes. */
 
@@ -268,8 +279,3 @@ struct policy_cost policy_cost_of(const struct policy *policy);
 struct chain *chain_find(const struct policies *policies, uint64_t id);
 void chain_release(struct policies *policies, struct chain *chain); /* or NULL */
 void chains_settle(struct policies *policies);
-
-/* ---- policy_filter.c */
-
-void filter_note(struct policies *policies, struct filter_change change);
-void filter_note_pod(struct policies *policies, const struct local *local);

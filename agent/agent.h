@@ -211,7 +211,8 @@ struct agent {
 		struct instant second; /* the end of the one that `refusals` counts */
 		uint32_t refusals;
 		struct loop_timer timer;
-		bool reading;                 /* a worker reads conntrack's table */
+		bool reading; /* a worker reads conntrack's table */
+		bool unsure;  /* a flow was spared, because one end's block was not known */
 		struct conntrack_flows flows; /* the worker's */
 		struct err err;               /* likewise */
 	} filter;

@@ -78,6 +78,13 @@ static void read_flows(void *arg)
 	(void)conntrack_offloaded(&f->flows, &f->err);
 }
 
+static bool is_unknown(const struct agent *agent, const struct ip *end)
+{
+	const struct filter *lent = &agent->filter.lent;
+
+	return prefix_has(agent->range, ip_last4(end)) && !lent->knows(lent->state, ip_last4(end));
+}
+
 /* If conntrack's table cannot be read, any flow may be refused. */
 static void judge_flows(void *arg)
 {
@@ -85,8 +92,13 @@ static void judge_flows(void *arg)
 	struct agent_filter *f = &agent->filter;
 	bool refused = f->err.code != 0;
 
-	for (size_t i = 0; i < f->flows.n && !refused && agent->end == AGENT_GOES_ON; i++)
-		refused = f->lent.refuses(f->lent.state, &f->flows.items[i]);
+	f->unsure = false;
+	for (size_t i = 0; i < f->flows.n && !refused && agent->end == AGENT_GOES_ON; i++) {
+		const struct flow *flow = &f->flows.items[i];
+
+		refused = f->lent.refuses(f->lent.state, flow);
+		f->unsure |= is_unknown(agent, &flow->from) || is_unknown(agent, &flow->to);
+	}
 	free(f->flows.items);
 	f->flows = (struct conntrack_flows){ 0 };
 	f->reading = false;
@@ -126,6 +138,8 @@ void agent_filter(struct agent *agent, const struct filter *filter)
 	f->lent = *filter;
 	if (filter->needed && !f->listens && !f->failed)
 		listen_to_refusals(agent);
+	if (f->unsure && !loop_timer_runs(&f->timer))
+		loop_timer_start(&f->timer, GATHER_MS);
 	nft_want_filter(kernel_nft(agent->kernel.kernel), filter);
 	if (nft_filter_is_due(kernel_nft(agent->kernel.kernel)))
 		loop_soon(&agent->loop);

@@ -367,11 +367,11 @@ static int wire_ends(struct wiring *wiring, struct err *err)
 		result = make_pair(wiring, err);
 	if (result == 0)
 		result = set_up_inside(wiring, err);
+	if (result == 0) /* before the route: no packet may reach a pod without its chains */
+		result = nft_allow_pod(wiring->host->nft, pod->host_if, pod->ip, err);
 	if (result == 0)
 		result =
 			set_up_host(wiring, ip_from4(pod->ip), ip_from4_or_none(pod->node_ip), err);
-	if (result == 0)
-		result = nft_allow_pod(wiring->host->nft, pod->host_if, pod->ip, err);
 	if (result == 0 && pod->ip6.len > 0)
 		result = add_ipv6(wiring, err);
 	if (result < 0 && wiring->free_name && pods_unwire(pod->host_if, &ignored) < 0)

@@ -1,0 +1,184 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The policy engine and io/nft without an agent, for test_policy_table.py. It makes table inet weft
+ * in its network namespace. Each line of stdin is an order; `pass` and `allow` answer in JSON.
+ *
+ *   put JSON, gone JSON          a namespace or a policy
+ *   remote IP COUNT POD          other nodes' pods; POD is JSON, or "-" for none
+ *   local HOST_IF IP HELD POD
+ *   known IP BLOCKS 0|1
+ *   lend                         as ACTION_FILTER does
+ *   pass, audit, allow HOST_IF IP
+ */
+#include <arpa/inet.h>
+#include <linux/netfilter/nfnetlink.h>
+#include <linux/netlink.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "core/policy.h"
+#include "io/nft.h"
+#include "log/log.h"
+#include "wire/objects.h"
+
+static struct policies *policies;
+static struct arena arena;
+static struct nft *nft;
+static char *rest; /* of the order */
+
+static void must_do(bool done, const struct err *err)
+{
+	if (done)
+		return;
+	fprintf(stderr, "%s\n", err->text);
+	exit(EXIT_FAILURE);
+}
+
+static const char *take_word(void)
+{
+	return rest ? strsep(&rest, " \n") : "";
+}
+
+static uint32_t take_number(void)
+{
+	return (uint32_t)strtoul(take_word(), NULL, 10);
+}
+
+static uint32_t take_ip(void)
+{
+	return ntohl(inet_addr(take_word()));
+}
+
+static struct object take_object(void)
+{
+	struct object object;
+	struct err err = { 0 };
+
+	must_do(objects_decode(bytes_of(rest), false, &arena, &object, &err), &err);
+	return object;
+}
+
+static const struct held_kind *take_kind(void)
+{
+	return rest[0] == '-' ? NULL
+			      : kind_hold(policies, kind_pack(take_object().pod.kind, &arena));
+}
+
+static void set_remote(void)
+{
+	uint32_t ip = take_ip(), count = take_number();
+	const struct held_kind *kind = take_kind();
+
+	for (uint32_t i = 0; i < count; i++)
+		policies_set_remote(policies, ip + i, kind);
+	kind_release(policies, kind);
+}
+
+static void set_local(void)
+{
+	struct local_pod pod = { .host_if = take_word() };
+
+	pod.ip = take_ip();
+	pod.held = take_number();
+	pod.kind = take_kind();
+	pod.ns = pod.kind ? pod.kind->kind.ns : "";
+	if (pod.kind)
+		policies_set_local(policies, &pod);
+	else
+		policies_remove_local(policies, pod.host_if);
+	nft_want_pod(nft, pod.host_if, pod.ip, pod.kind != NULL);
+	kind_release(policies, pod.kind);
+}
+
+static void set_known(void)
+{
+	uint32_t ip = take_ip(), count = take_number(), known = take_number();
+
+	for (uint32_t i = 0; i < count; i++)
+		policies_set_known(policies, ip + i * BLOCK_SIZE, known);
+}
+
+static void write_table(const char *verb)
+{
+	struct nft_report report = { 0 };
+	struct err err = { 0 };
+	clock_t begin = clock();
+
+	if (strcmp(verb, "audit") == 0)
+		nft_audit(nft);
+	if (strcmp(verb, "allow") == 0) {
+		const char *host_if = take_word();
+
+		(void)nft_allow_pod(nft, host_if, take_ip(), &err);
+	} else {
+		(void)nft_pass(nft, &report, &err);
+	}
+	printf("{\"error\":\"%s\",\"sent\":%u,\"repaired\":%u,\"read\":%d,\"cpu_us\":%ld}\n",
+	       err.code ? err.text : "", report.sent, report.repaired, report.read,
+	       (long)(clock() - begin));
+	fflush(stdout);
+}
+
+static void obey(const char *verb)
+{
+	struct filter filter;
+	struct object object;
+
+	if (strcmp(verb, "put") == 0 || strcmp(verb, "gone") == 0) {
+		object = take_object();
+		object.gone = verb[0] == 'g';
+		(void)policies_put(policies, &object);
+	} else if (strcmp(verb, "remote") == 0) {
+		set_remote();
+	} else if (strcmp(verb, "local") == 0) {
+		set_local();
+	} else if (strcmp(verb, "known") == 0) {
+		set_known();
+	} else if (strcmp(verb, "lend") == 0) {
+		policies_lend(policies, &arena, &filter);
+		nft_want_filter(nft, &filter);
+	} else {
+		write_table(verb);
+	}
+}
+
+int main(void)
+{
+	static const int groups[] = { NFNLGRP_NFTABLES };
+	struct forward forward = { .tunnel.name = "weft-vx",
+				   .range = { 0x0a200000, 12 },
+				   .prefix6 = { { 0xfd, 0x77 } } };
+	struct netlink nl, monitor;
+	struct err err = { 0 };
+	char *line = NULL;
+	size_t size = 0;
+	struct log log;
+
+	must_do(netlink_open(&nl, NETLINK_NETFILTER, &err) == 0 &&
+			netlink_open(&monitor, NETLINK_NETFILTER, &err) == 0 &&
+			netlink_subscribe(&monitor, 1, groups, &err) == 0,
+		&err);
+	netlink_ignore(&monitor, nl.portid);
+	log_init(&log, STDERR_FILENO, LOG_WARN, LOG_PLAIN);
+	arena_init(&arena, ARENA_UNLIMITED);
+	policies = policies_new();
+	policies_set_range(policies, forward.range, forward.prefix6);
+	nft = nft_new(&log, &nl, &monitor);
+	nft_want(nft, &forward);
+	while (getline(&line, &size, stdin) > 0) {
+		rest = line;
+		obey(take_word());
+		log_flush(&log);
+		arena_reset(&arena);
+	}
+	free(line);
+	nft_free(nft);
+	policies_free(policies);
+	arena_done(&arena);
+	netlink_close(&monitor);
+	netlink_close(&nl);
+	return EXIT_SUCCESS;
+}

@@ -389,7 +389,7 @@ static int write_table(struct nft *nft, bool anew, struct nft_report *report, st
 	for (enum nft_set set = 0; set < NFT_SETS; set++)
 		put_elements(nft, set, anew, &batch);
 	report->sent = (uint32_t)batch.n - 1;
-	result = nft_quiet_commit(&batch, nft->doubted ? NULL : nft->monitor, &nft->missed, err);
+	result = nft_quiet_commit(&batch, nft->monitor, &nft->missed, err);
 	for (enum nft_set set = 0; set < NFT_SETS; set++)
 		nft_elements_settle(&nft->sets[set], result == 0);
 	nft_objects_settle(&nft->filter.objects, result == 0);
@@ -476,6 +476,8 @@ static int change_table(struct nft *nft, struct nft_report *report, struct err *
 	if (result < 0 && result != -EPERM && !nft_filter_holds(&nft->filter))
 		result = read_and_write(nft, true, report, err);
 	nft->renew = false;
+	if (nft->missed)
+		nft->doubted = nft->filter_due = true;
 	return result;
 }
 

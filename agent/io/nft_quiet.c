@@ -3,6 +3,7 @@
 
 #include "io/nft_quiet.h"
 
+#include <errno.h>
 #include <linux/netfilter.h>
 #include <sys/socket.h>
 
@@ -24,6 +25,7 @@ static int await_commits(struct netlink *nl, struct err *err)
 	mnl_attr_put_strz(message, NFTA_SET_ELEM_LIST_TABLE, NFT_TABLE);
 	mnl_attr_put_strz(message, NFTA_SET_ELEM_LIST_SET, set);
 	mnl_attr_nest_end(message, mnl_attr_nest_start(message, NFTA_SET_ELEM_LIST_ELEMENTS));
+	netlink_batch_forgive(&batch, ENOENT); /* without a table it waits just the same */
 	return nft_commit(&batch, err);
 }
 

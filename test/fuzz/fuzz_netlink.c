@@ -17,6 +17,7 @@
 #include "io/firewall_walk.h"
 #include "io/host.h"
 #include "io/kernel_state.h"
+#include "io/nflog.h"
 #include "io/nft_put.h"
 
 enum { BUFFER_SIZE = 64 * 1024, REQUESTS_MAX = 300, MONITOR_FD = -2 };
@@ -117,6 +118,12 @@ ssize_t __wrap_recv(int fd, void *buffer, size_t size, int flags)
 
 static const struct prefix range = { 0x0a200000, 12 };
 
+static void check_refusal(void *arg, const struct nflog_refusal *refusal)
+{
+	(void)arg;
+	free(xmemdup(refusal->packet.data, refusal->packet.len));
+}
+
 static void read_nftables(struct netlink *nl, bool open)
 {
 	struct netlink monitor = { .fd = MONITOR_FD, .buffer = nl->buffer };
@@ -140,6 +147,8 @@ static void read_nftables(struct netlink *nl, bool open)
 		(void)nft_pass(nft, &report, &err);
 	}
 	nft_free(nft);
+	fake.heard = 0;
+	nflog_receive(&monitor, check_refusal, NULL);
 }
 
 static void read_rtnetlink(struct netlink *nl)

@@ -31,7 +31,8 @@ def attribute(kind, text):
 
 def nftables():
     found = b"".join(dump(NETFILTER, 10 << 8 | kind, bytes(4)) for kind in (1, 4, 7, 10, 19))
-    for table, name in (("weft", "members"), ("weft", "pods"), ("mine", "nets")):
+    for table, name in (("weft", "members"), ("weft", "pods"), ("weft", "ingress_of"),
+                        ("mine", "nets")):
         found += dump(NETFILTER, 10 << 8 | 13,
                       b"\1\0\0\0" + attribute(1, table) + attribute(2, name))
     return b"\1\0\0\0" + found
@@ -60,7 +61,9 @@ def record():
     here = os.path.dirname(os.path.abspath(__file__))
     sys.path.insert(0, os.path.join(here, "..", "rig"))
     import firewalls
+    import talk
     from check import Cluster
+    from policy_objects import block, pods, policy, rule
 
     def save(name, reader):
         path = os.path.join(here, "corpus", "netlink", f"{name}.bin")
@@ -71,6 +74,9 @@ def record():
     with Cluster(2) as cluster:
         node = cluster.attach_pods(1)[0].node
         cluster.wait_connected()
+        talk.load([node], [policy("p", {}, [rule([pods(), block("192.0.2.0/24")])])])
+        save("policy", "nftables")
+        talk.load([node], [])
         node.agent.stop()
         save("table", "nftables")
         save("routes", "rtnetlink")

@@ -61,10 +61,10 @@ static enum items_change fill_item(struct items *items, struct item *item,
 		    bytes_equal(item->json, from->json);
 	struct bytes json = fits ? from->json : from->brief;
 	/* A new uid means another machine, or pod, under the same name. */
-	bool new = item->gone || strcmp(item->uid, from->uid) != 0;
+	bool is_new = item->gone || strcmp(item->uid, from->uid) != 0;
 
 	item->network_up = from->network_up;
-	if (!new &&bytes_equal(item->json, json) && item->address == from->address &&
+	if (!is_new && bytes_equal(item->json, json) && item->address == from->address &&
 	    memcmp(item->address6, from->address6, sizeof(item->address6)) == 0)
 		return ITEMS_SAME;
 	items->n_gone -= item->gone;
@@ -76,7 +76,7 @@ static enum items_change fill_item(struct items *items, struct item *item,
 	memcpy(item->address6, from->address6, sizeof(item->address6));
 	strcpy(item->uid, from->uid);
 	mark_untold(items, item);
-	return new ? ITEMS_NEW : ITEMS_CHANGED;
+	return is_new ? ITEMS_NEW : ITEMS_CHANGED;
 }
 
 static bool has_room(const struct items *items, const char *name)

@@ -18,6 +18,7 @@ MANIFESTS = os.path.join(source_directory(), "deploy", "kubernetes")
 MANIFEST = os.path.join(MANIFESTS, "weft.yaml")
 RESET = os.path.join(MANIFESTS, "reset.yaml")
 READY_S = 120
+IMAGE = re.compile(r"^( *image: )(\S+)$", re.M)
 
 
 def build_image(out):
@@ -29,7 +30,7 @@ def build_image(out):
     name = done.stdout.strip().splitlines()[-2].split()[0]
     for path in (MANIFEST, RESET):
         with open(path, encoding="utf-8") as f:
-            named = set(re.findall(r"^ *image: (\S+)$", f.read(), re.M))
+            named = {found[2] for found in IMAGE.finditer(f.read())}
         must_equal(named, {name}, f"images that {os.path.basename(path)} names")
 
 

@@ -6,38 +6,21 @@ and hands the ledger over. Then the old agents are upgraded under a stream, and 
 
 import os
 import shutil
-import subprocess
 
 import addresses
 import check
 import dual
 import probe
 from check import Cluster, must, must_equal, step
+from previous import build
 from verdicts import TUNNEL, firewall, path_of, wait_verdict
 
-MARKER = "test/rig/previous-version"
 OLD = "weftd-previous"
 IPV6 = ("--families", "v4,v6", "--v6-prefix", "fd12:3456:789a::/48")
 
 
-def git(*argv):
-    done = subprocess.run(["git", "-C", check.source_directory(), *argv], capture_output=True)
-    return done.stdout if done.returncode == 0 else b""
-
-
 def build_previous():
-    # The first commit of a shallow clone seems to change every file, and has no parent.
-    found = shutil.which("git") and git("log", "-1", "--format=%H %P", "--", MARKER).split()
-    if not found or len(found) < 2:
-        raise check.Skip(f"no git history back to the last change of {MARKER}")
-    commit, source = found[0].decode(), os.path.join(os.environ["WEFT_TMP"], "previous")
-    os.mkdir(source)
-    subprocess.run(["tar", "-x"], input=git("archive", commit), cwd=source, check=True)
-    for argv in ("meson setup build -Doptimization=0 -Ddebug=false", "ninja -C build agent/weftd"):
-        done = subprocess.run(argv.split(), cwd=source, capture_output=True, text=True)
-        must(done.returncode == 0, f"{argv}: {done.stdout[-2000:]}{done.stderr}")
-    step(f"built the agent of {commit}")
-    return os.path.join(source, "build/agent/weftd")
+    return os.path.join(build("agent/weftd"), "build/agent/weftd")
 
 
 class Mixed(Cluster):

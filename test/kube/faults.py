@@ -3,6 +3,7 @@
 away, pods come and go by dozens, a node is deleted and comes back."""
 
 import json
+import time
 
 import kubectl
 import networks
@@ -35,20 +36,21 @@ def kill_in(node, program):
     node.run("sh", "-c", f"kill -9 $(pidof {program})")
 
 
-def agent_is_back(node, before):
-    """Ready again, and younger than before."""
+def agent_is_back(node, killed_at):
+    """Ready again, and started after the kill."""
     status = networks.status(node)
-    if status and status["uptime_ms"] >= before["uptime_ms"]:
+    if status and status["uptime_ms"] > (time.monotonic() - killed_at) * 1000:
         return NotYet("it has not ended yet")
     return status
 
 
 def kill_agent(node):
     """Both of the pod's programs; kubelet starts them again."""
-    before = wait_until(lambda: networks.status(node), CHANGE_S, f"agent on {node.name} ready")
+    wait_until(lambda: networks.status(node), CHANGE_S, f"agent on {node.name} ready")
+    killed_at = time.monotonic()
     for program in ("weftd", "weft-kube"):
         kill_in(node, program)
-    wait_until(lambda: agent_is_back(node, before), CHANGE_S, f"agent on {node.name} again")
+    wait_until(lambda: agent_is_back(node, killed_at), CHANGE_S, f"agent on {node.name} again")
 
 
 def delete_agent(cluster, node):

@@ -1,8 +1,10 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 # weft-test: name=previous time=900 needs=root tier=long build=gcc
-"""Versions N and N-1 work together (protocol.md 2.9). Each founds a cluster that the other joins,
-and hands the ledger over. Then the old agents are upgraded under a stream, and read their files."""
+"""Versions N and N-1 work together (protocol.md 2.9). Each keeps a ledger that the other follows,
+and hands it over. Then the old agents are upgraded under a stream, and read their files.
+
+An old agent founds both clusters: the ledger of a new founder has a feature level that it lacks."""
 
 import os
 import shutil
@@ -13,6 +15,7 @@ import dual
 import probe
 from check import Cluster, must, must_equal, step
 from previous import build
+from space import NotYet, wait_until
 from verdicts import TUNNEL, firewall, path_of, wait_verdict
 
 OLD = "weftd-previous"
@@ -28,18 +31,27 @@ class Mixed(Cluster):
         super().__init__(len(programs))
         self.previous, self.programs = previous, programs
 
-    def start_agent(self, node, extra=()):
-        """The ledger of a new founder has an IPv6 prefix, which old agents must pass on."""
-        founds = node is self.nodes[0] and node.agent.program != OLD
-        if founds:
-            node.sysctl(dual.FORWARDING, 1)
-        super().start_agent(node, IPV6 if founds else extra)
-
     def start_agents(self, extra=()):
         shutil.copy(self.previous, os.path.join(self.tools, OLD))
-        for node, program in zip(self.nodes, self.programs):
+        for node, program in zip(self.nodes, (OLD, *self.programs[1:])):
             node.agent.program = program
         super().start_agents(extra)
+        if self.programs[0] != OLD:
+            renew_keeper(self.nodes[0])
+
+
+def renew_keeper(node):
+    """It gives the ledger an IPv6 prefix, which old agents must pass on."""
+    node.sysctl(dual.FORWARDING, 1)
+    node.agent.stop()
+    node.agent.program = "weftd"
+    node.agent.start(*node.agent.options, *IPV6)
+    node.agent.wait_ready()
+    wait_until(lambda: has_prefix(node) or NotYet("it has none"), 60, "the keeper's IPv6 prefix")
+
+
+def has_prefix(node):
+    return node.agent.status().get("range6", "").startswith("fd12:3456:")
 
 
 def upgrade(node):
@@ -82,9 +94,8 @@ def test():
                         check_paths(cluster)
                 must_equal(stream.end()["lost"], 0, "lost packets")
             addresses.must_work(cluster.nodes)
-            must(programs[0] == OLD or founder.agent.status()["range6"].startswith("fd12:3456:"),
-                 "the prefix did not outlive an old keeper")
-            step(f"{programs[0]} founded, {programs[1]} took over, all are upgraded")
+            must(programs[0] == OLD or has_prefix(founder), "the prefix did not outlive an old keeper")
+            step(f"{programs[0]} kept the ledger, {programs[1]} took over, all are upgraded")
 
 
 if __name__ == "__main__":

@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "base/vec.h"
 #include "base/xalloc.h"
 
 struct sheets *sheets_new(void)
@@ -58,6 +59,32 @@ const struct peer_row *sheets_signer(const struct core *core, const struct sheet
 	    !GUARD(sheet_same_grant, core->view.blocks[head->block].changed == head->granted))
 		return NULL;
 	return row;
+}
+
+bool sheets_speaks_for(const struct core *core, const struct peer_row *owner)
+{
+	return owner && uid_eq(&owner->uid, &core->settings.uid) &&
+	       boot_eq(&owner->boot, &core->settings.boot) &&
+	       core->settings.feature_level >= LEVEL_SHEETS;
+}
+
+void sheets_own_changed(struct core *core, size_t block)
+{
+	bitmap_set(&core->sheets->unsaid, block);
+	core->sheets->say_at = core->out.now;
+}
+
+size_t sheets_own_place(const struct sheets *sheets, uint32_t ip)
+{
+	return VEC_LOWER_BOUND(sheets->n_pods, i, sheets->pods[i].ip < ip);
+}
+
+const struct own_pod *sheets_own_pod(const struct core *core, uint32_t ip)
+{
+	const struct sheets *sheets = core->sheets;
+	size_t at = sheets_own_place(sheets, ip);
+
+	return at < sheets->n_pods && sheets->pods[at].ip == ip ? &sheets->pods[at] : NULL;
 }
 
 /* ---- what core/policy is told */
@@ -197,7 +224,7 @@ bool sheets_resolve(struct core *core, struct sheet *sheet)
 	return true;
 }
 
-static void end_stand_ins(struct core *core)
+void sheets_end_stand_ins(struct core *core)
 {
 	struct sheets *sheets = core->sheets;
 
@@ -277,22 +304,6 @@ void sheets_start(struct core *core)
 {
 	core->sheets->incarnation = core->settings.incarnation;
 	tell_range(core);
-}
-
-void sheets_run(struct core *core)
-{
-	if (instant_reached(core->out.now, core->sheets->stand_ins_end_at))
-		end_stand_ins(core);
-	sheets_say(core);
-	sheets_release(core);
-}
-
-struct instant sheets_deadline(const struct core *core)
-{
-	const struct sheets *sheets = core->sheets;
-
-	return instant_min(instant_min(sheets->stand_ins_end_at, sheets->say_at),
-			   instant_min(sheets->release_at, sheets_repair_deadline(core)));
 }
 
 /* ---- questions */

@@ -7,9 +7,10 @@
  *
  *   sheet.c          one sheet
  *   sheets.c         the table: follows the ledger, and feeds core/policy
+ *   sheets_flood.c   passes changes on
  *   sheets_own.c     this node's pods and sheets
- *   sheets_flood.c   changes, from neighbour to neighbour
  *   sheets_repair.c  sheets and kinds that the flood did not bring
+ *   sheets_intake.c  what neighbours send, and what is due in a step
  */
 #include "core/policy.h"
 

@@ -7,33 +7,7 @@
 #include "base/vec.h"
 #include "base/xalloc.h"
 
-bool sheets_speaks_for(const struct core *core, const struct peer_row *owner)
-{
-	return owner && uid_eq(&owner->uid, &core->settings.uid) &&
-	       boot_eq(&owner->boot, &core->settings.boot) &&
-	       core->settings.feature_level >= LEVEL_SHEETS;
-}
-
-void sheets_own_changed(struct core *core, size_t block)
-{
-	bitmap_set(&core->sheets->unsaid, block);
-	core->sheets->say_at = core->out.now;
-}
-
 /* ---- pods */
-
-static size_t place_of_ip(const struct sheets *sheets, uint32_t ip)
-{
-	return VEC_LOWER_BOUND(sheets->n_pods, i, sheets->pods[i].ip < ip);
-}
-
-const struct own_pod *sheets_own_pod(const struct core *core, uint32_t ip)
-{
-	const struct sheets *sheets = core->sheets;
-	size_t at = place_of_ip(sheets, ip);
-
-	return at < sheets->n_pods && sheets->pods[at].ip == ip ? &sheets->pods[at] : NULL;
-}
 
 static void pod_changed(struct core *core, uint32_t ip)
 {
@@ -62,7 +36,7 @@ void sheets_set_own(struct core *core, uint32_t ip, const char *name, const stru
 {
 	struct sheets *sheets = core->sheets;
 	struct own_pod pod = { .ip = ip, .early = !sheets->begun };
-	size_t at = place_of_ip(sheets, ip);
+	size_t at = sheets_own_place(sheets, ip);
 
 	if (name) {
 		pod.name = copy_name(name);
@@ -112,7 +86,7 @@ static struct own_span span_of(const struct core *core, size_t block)
 	uint32_t base = sheets_base(core, block);
 	struct own_span span = { 0 };
 
-	for (size_t i = place_of_ip(sheets, base);
+	for (size_t i = sheets_own_place(sheets, base);
 	     i < sheets->n_pods && sheets->pods[i].ip - base < BLOCK_SIZE; i++) {
 		uint32_t offset = sheets->pods[i].ip - base;
 

@@ -89,18 +89,21 @@ const struct peer_row *sheets_signer(const struct core *core, const struct sheet
 void sheets_keep(struct core *core, struct sheet *sheet);    /* frees the one before */
 bool sheets_resolve(struct core *core, struct sheet *sheet); /* true: it got a kind */
 void sheets_set_known(struct core *core, size_t block, bool known);
-
-/* sheets_own.c */
 bool sheets_speaks_for(const struct core *core, const struct peer_row *owner);
 void sheets_own_changed(struct core *core, size_t block);
+const struct own_pod *sheets_own_pod(const struct core *core, uint32_t ip);
+size_t sheets_own_place(const struct sheets *sheets, uint32_t ip); /* in `pods` */
+void sheets_end_stand_ins(struct core *core);                      /* those that are due */
+
+/* sheets_own.c */
 /* Our key has signed this sheet, and it beats ours. */
 void sheets_outbid(struct core *core, const struct link *link, const struct sheet_head *head);
 void sheets_say(struct core *core);
-const struct own_pod *sheets_own_pod(const struct core *core, uint32_t ip);
 
 /* sheets_flood.c */
 /* Keeps a new sheet with the news of the one before, if these have not left yet. */
 void sheets_replace(struct core *core, struct sheet *sheet);
+void sheets_mark(struct core *core, struct link *link, const struct sheet *sheet);
 void sheets_spread(struct core *core, size_t block, const struct link *except);
 void sheets_release(struct core *core);
 void sheet_frame_init(struct sheet_frame *frame);

@@ -387,9 +387,8 @@ bool sheets_are_sound(const struct core *core)
 		if (!sheets_signer(core, &sheet->head))
 			return false;
 		sums[sheets_bucket(block)] += summand_of(sheet);
+		digest += summand_of(sheet);
 	}
-	for (size_t i = 0; i < MEMBER_BUCKETS; i++)
-		digest += sums[i];
 	return digest == core->sheets->digest &&
 	       memcmp(sums, core->sheets->sums, sizeof(sums)) == 0;
 }

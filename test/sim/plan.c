@@ -9,8 +9,10 @@
 #include "faults.h"
 
 enum {
-	HEALING_MS = 30000,     /* about */
-	PROBING_NODES_MAX = 20, /* the cost of probes is quadratic */
+	HEALING_MS = 30000,       /* about */
+	PROBING_NODES_MAX = 20,   /* the cost of probes is quadratic */
+	POD_SHEETS_NODES_MAX = 5, /* and so is that of sheets */
+	BY_SEED = 101,            /* as `percent` of the last settings: they take no draw */
 };
 
 static const struct setting {
@@ -35,6 +37,7 @@ static const struct setting {
 	{ "kernel-percent", offsetof(struct plan, climate.kernel_percent), 0, 10, 50 },
 	{ "disk-slow-percent", offsetof(struct plan, climate.disk_slow_percent), 0, 5, 40 },
 	{ "probes", offsetof(struct plan, climate.probes), 0, 1, 30 },
+	{ "pod-sheets", offsetof(struct plan, climate.pod_sheets), 0, 1, BY_SEED },
 	{ 0 },
 };
 
@@ -108,7 +111,7 @@ static void draw_settings(struct plan *plan, struct choices *choices, uint32_t n
 	/* Tight: about as many blocks as nodes; usual: some for everybody; wide. */
 	uint32_t blocks = nodes * (shape < 2 ? 1 : shape < 8 ? 4 : 12);
 
-	for (const struct setting *s = settings; s->name; s++)
+	for (const struct setting *s = settings; s->name && s->percent != BY_SEED; s++)
 		setting_put(plan, s, s->least + sometimes(choices, s->percent, s->most - s->least));
 	plan->nodes = nodes;
 	if (nodes > PROBING_NODES_MAX)
@@ -161,6 +164,7 @@ void plan_draw(struct plan *ret, const struct world_options *options)
 	*ret = (struct plan){ 0 };
 	choices_init(&choices, options->seed, 0, options->log_choices);
 	draw_settings(ret, &choices, options->nodes);
+	ret->climate.pod_sheets = options->seed % 32 == 1 && options->nodes <= POD_SHEETS_NODES_MAX;
 	while ((at_ms += round_ms + below(&choices, 3 * round_ms)) + HEALING_MS < end_ms) {
 		step_add(ret, (struct step){ .at_ms = at_ms });
 		end_ms -= HEALING_MS;

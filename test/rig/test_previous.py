@@ -94,8 +94,9 @@ def test():
                         check_paths(cluster)
                 must_equal(stream.end()["lost"], 0, "lost packets")
             addresses.must_work(cluster.nodes)
-            must(programs[0] == OLD or has_prefix(founder), "the prefix did not outlive an old keeper")
-            step(f"{programs[0]} kept the ledger, {programs[1]} took over, all are upgraded")
+            must(programs[0] == OLD or has_prefix(founder),
+                 "the prefix did not outlive an old keeper")
+            step(f"{programs[0]} was the keeper, then {programs[1]}; all are upgraded")
 
 
 if __name__ == "__main__":

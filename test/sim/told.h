@@ -3,7 +3,7 @@
 /*
  * A random world adds and removes several pods a second. Each would flood a sheet over all links,
  * and the world would take four times as long. So the linker (--wrap) leads pods past the sheets,
- * except in stories and with the setting "pod-sheets". Every block still has its sheet, an empty one.
+ * except in stories and with the setting "pod-sheets". Each block still has an empty sheet.
  */
 #include <stdbool.h>
 

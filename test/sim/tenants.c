@@ -215,7 +215,8 @@ void tenants_name_pod(const struct tenants *tenants, struct pod_request *request
 	for (const struct tenant_pod *pod = tenants->pods; pod < tenants->pods + tenants->n_pods;
 	     pod++)
 		if (strcmp(pod->name, request->container_id) == 0) {
-			snprintf(request->pod, sizeof(request->pod), "ns%u/%s", pod->ns, pod->name);
-			snprintf(request->uid, sizeof(request->uid), "%s", pod->name);
+			snprintf(request->pod, sizeof(request->pod), "ns%u/%.15s", pod->ns,
+				 pod->name);
+			snprintf(request->uid, sizeof(request->uid), "%.15s", pod->name);
 		}
 }

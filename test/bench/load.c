@@ -3,8 +3,9 @@
  * Puts one kind of load on the path between two network namespaces, and prints how much got through
  * in a second: bytes, round trips, packets or connections. test/bench/dataplane calls it.
  *
- *   load KIND CLIENT_NETNS SERVER_NETNS SERVER_ADDRESS MILLISECONDS
+ *   load KIND CLIENT_NETNS SERVER_NETNS SERVER_ADDRESS MILLISECONDS [cpu]
  *
+ * With "cpu" it is a second of the ends' CPU time, which other programs hardly disturb.
  * Each end is a process that is pinned to a CPU and counts in shared memory. The two ends of a
  * round trip share one CPU: waking another takes ten times as long as the path, in a virtual
  * machine. TCP uses cubic, whatever the host's default is.
@@ -37,6 +38,7 @@ struct load {
 	atomic_ullong *done;
 	pid_t ends[ENDS_MAX];
 	int n_ends;
+	bool by_cpu;
 };
 
 typedef void (*end_work)(struct load *load, int fd);
@@ -235,17 +237,34 @@ struct sample {
 	double at_s, done;
 };
 
+static double seconds_of(clockid_t clock)
+{
+	struct timespec now = { 0 };
+
+	clock_gettime(clock, &now);
+	return (double)now.tv_sec + (double)now.tv_nsec / 1e9;
+}
+
+static double cpu_seconds(const struct load *load)
+{
+	double sum = 0;
+	clockid_t clock;
+
+	for (int i = 0; i < load->n_ends; i++)
+		if (clock_getcpuclockid(load->ends[i], &clock) == 0)
+			sum += seconds_of(clock);
+	return sum;
+}
+
 static struct sample sample_after(const struct load *load, long us)
 {
 	uint32_t memory[SK_MEMINFO_VARS] = { 0 };
 	socklen_t len = sizeof(memory);
-	struct timespec now;
 
 	usleep((useconds_t)us); /* weft-tidy: the length of a run */
 	if (load->sink >= 0)
 		must(getsockopt(load->sink, SOL_SOCKET, SO_MEMINFO, memory, &len), "SO_MEMINFO");
-	clock_gettime(CLOCK_MONOTONIC, &now);
-	return (struct sample){ (double)now.tv_sec + (double)now.tv_nsec / 1e9,
+	return (struct sample){ load->by_cpu ? cpu_seconds(load) : seconds_of(CLOCK_MONOTONIC),
 				(double)(*load->done + memory[SK_MEMINFO_DROPS]) };
 }
 
@@ -263,12 +282,15 @@ static bool stop_ends(const struct load *load)
 
 int main(int argc, char **argv)
 {
-	struct load load = { .server.sin_family = AF_INET, .sink = -1 };
-	long us = argc == 6 ? strtol(argv[5], NULL, 10) * 1000 : 0;
+	struct load load = { .server.sin_family = AF_INET,
+			     .sink = -1,
+			     .by_cpu = argc == 7 && strcmp(argv[6], "cpu") == 0 };
+	long us = argc == 6 + load.by_cpu ? strtol(argv[5], NULL, 10) * 1000 : 0;
 	struct sample first, last;
 
 	if (us <= 0 || inet_pton(AF_INET, argv[4], &load.server.sin_addr) != 1) {
-		fputs("usage: load KIND CLIENT_NETNS SERVER_NETNS ADDRESS MILLISECONDS\n", stderr);
+		fputs("usage: load KIND CLIENT_NETNS SERVER_NETNS ADDRESS MILLISECONDS [cpu]\n",
+		      stderr);
 		return 2;
 	}
 	alarm(LIMIT_S); /* a socket's own time limit would add a timer to each round trip */

@@ -224,6 +224,13 @@ static void ask_core(struct agent *agent, struct agent_client *client)
 	arena_done(&arena);
 }
 
+static enum local_door local_door_of(const struct agent_door *door)
+{
+	if (door->type == DOOR_KUBE)
+		return LOCAL_DOOR_KUBE;
+	return door->agent->options->kube ? LOCAL_DOOR_ROOT_IN_KUBE : LOCAL_DOOR_ROOT;
+}
+
 static void on_asked(void *arg, uint32_t id, struct bytes question)
 {
 	struct agent_door *door = arg;
@@ -235,8 +242,8 @@ static void on_asked(void *arg, uint32_t id, struct bytes question)
 
 	client->id = number_of(door, id);
 	arena_init(&arena, door->server.question_max * LOCAL_DECODED_FACTOR);
-	if (local_request_decode(door->type == DOOR_KUBE ? LOCAL_DOOR_KUBE : LOCAL_DOOR_ROOT,
-				 question, &arena, &client->request, &answer, &err) < 0) {
+	if (local_request_decode(local_door_of(door), question, &arena, &client->request, &answer,
+				 &err) < 0) {
 		if (err.code) /* 0: the answer is known without the core */
 			log_limited(agent->log, LOG_OUTSIDER, LOG_PEER,
 				    "local client: %s -> rejected", err.text);

@@ -324,7 +324,7 @@ static int decode_cni(struct decoding *d, const Weft__Local__Cni *cni)
 	}
 	ret->wants_fds = add;
 	fill_pod(cni, &ret->request.pod);
-	return add ? decode_labels(d, json) : 0;
+	return add && d->door == LOCAL_DOOR_ROOT ? decode_labels(d, json) : 0;
 }
 
 static int decode_status(struct decoding *d, const Weft__Local__StatusAsk *from)

@@ -38,7 +38,11 @@ struct local_request {
 };
 
 /* The socket on which a request came. Updates from weft-kube are accepted only on its own. */
-enum local_door { LOCAL_DOOR_ROOT, LOCAL_DOOR_KUBE };
+enum local_door {
+	LOCAL_DOOR_ROOT,
+	LOCAL_DOOR_ROOT_IN_KUBE, /* the same, where an ADD's labels are ignored */
+	LOCAL_DOOR_KUBE,
+};
 
 /* Decodes one framed request (without its length). 0: pass it to the core. Else send the client
  * *ret_answer, the complete framed answer in its own form (a CNI error object, or a sentence for

@@ -78,7 +78,7 @@ static void a_load_is_refused_with_its_place(void)
 	CHECK(!decode(LOCAL_DOOR_ROOT, &request) && strstr(err.text, "f.yaml: kind"));
 }
 
-static bool decode_add(const char *cni_args)
+static bool decode_add(enum local_door door, const char *cni_args)
 {
 	Weft__Local__Request request = WEFT__LOCAL__REQUEST__INIT;
 	Weft__Local__Cni cni = WEFT__LOCAL__CNI__INIT;
@@ -92,24 +92,26 @@ static bool decode_add(const char *cni_args)
 	cni.config = (ProtobufCBinaryData){ strlen(config), (uint8_t *)config };
 	request.what_case = WEFT__LOCAL__REQUEST__WHAT_CNI;
 	request.cni = &cni;
-	return decode(LOCAL_DOOR_ROOT, &request);
+	return decode(door, &request);
 }
 
 static void an_add_brings_labels(void)
 {
 	const struct kind *kind;
 
-	CHECK(decode_add("") && !decoded.request.pod.kind);
+	CHECK(decode_add(LOCAL_DOOR_ROOT, "") && !decoded.request.pod.kind);
 	CHECK_STR(decoded.request.pod.uid, "u-1");
-	REQUIRE(decode_add("\"labels\":[{\"key\":\"b\",\"value\":\"1\"},{\"key\":\"a\"}],"
+	REQUIRE(decode_add(LOCAL_DOOR_ROOT,
+			   "\"labels\":[{\"key\":\"b\",\"value\":\"1\"},{\"key\":\"a\"}],"
 			   "\"ports\":[{\"name\":\"http\",\"containerPort\":80}]"));
 	kind = decoded.request.pod.kind;
 	REQUIRE(kind && kind->labels.n == 2 && kind->n_ports == 1);
 	CHECK_STR(kind->ns, "prod");
 	CHECK_STR(kind->labels.items[1].value, "1");
 	CHECK(kind->ports->number == 80 && kind->ports->protocol == PROTOCOL_TCP);
-	CHECK(!decode_add("\"labels\":[{\"key\":\"a b\"}]"));
+	CHECK(!decode_add(LOCAL_DOOR_ROOT, "\"labels\":[{\"key\":\"a b\"}]"));
 	CHECK(strstr(err.text, "args.cni.labels[0].key"));
+	CHECK(decode_add(LOCAL_DOOR_ROOT_IN_KUBE, "\"labels\":7") && !decoded.request.pod.kind);
 }
 
 int main(void)

@@ -63,7 +63,8 @@ static bool put_object(struct core *core, const struct object *object)
 	if (!object->gone && object->trouble[0])
 		out_trace(&core->out, TRACE_WARN, "%s: %s -> that part allows nothing",
 			  name_of(core, object), object->trouble);
-	(void)policies_put(core->policies, object); /* status names what is too much */
+	if (!policies_put(core->policies, object))
+		core->catalog->log.due = true; /* for the stub, which has another name */
 	return true;
 }
 

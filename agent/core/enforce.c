@@ -40,9 +40,11 @@ bool enforce_admits(const struct core *core, struct answer *ret_why)
 	if (mode_now(core) != ENFORCE_ON || GUARD(policies_before_pods, catalog_is_usable(core)))
 		return true;
 	if (core->settings.platform)
-		answer_say(ret_why, ANSWER_TRY_LATER,
-			   "read the log of weft-kube, which runs beside this agent",
-			   "the network policies have not come from the API server yet");
+		answer_say(
+			ret_why, ANSWER_TRY_LATER,
+			"read the log of weft-kube, which runs beside this agent; after an "
+			   "upgrade it needs the new manifest's ClusterRole",
+			"the network policies have not come from the API server yet");
 	else
 		answer_say(ret_why, ANSWER_TRY_LATER, "run 'weftctl policy load FILE' again",
 			   "this node has lost its network policies");

@@ -404,6 +404,8 @@ spec:
         - {name: WEFT_FAST_PATH, value: "auto"}
         # "auto" skips the tunnel between nodes on one link, where probes get through.
         - {name: WEFT_DIRECT, value: "never"}
+        # "off": Weft ignores NetworkPolicies, as it must beside another policy engine.
+        - {name: WEFT_POLICY, value: "on"}
         - {name: WEFT_KUBE, value: "on"}
         - {name: WEFT_KUBE_GROUP, value: "6786"}
         # "on": a host outside Kubernetes may join with the secret alone, without a pod's token.

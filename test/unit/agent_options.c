@@ -88,13 +88,13 @@ static void every_flag(void)
 	options_done(&o);
 	o = accepted(
 		"--auth=none --node-ip 192.0.2.9 --iface eth1 --masquerade=off "
-		"--no-masquerade-nodes --allow-overlap --node-ref uid:1 --state /a/b/ "
+		"--no-masquerade-nodes --allow-overlap --node-ref uid:1 --state /a/b/ --policy=off "
 		"--run=/c --log-level debug --log-time off --fast-path=off --open-forward=never",
 		"");
 	CHECK_UINT(ip_to4(&o.node_ip), 0xc0000209);
 	CHECK_STR(o.iface, "eth1");
 	CHECK(!o.masquerade && !o.masquerade_nodes && o.allow_overlap);
-	CHECK(!o.open_forward);
+	CHECK(!o.open_forward && o.policy_off);
 	CHECK_STR(o.node_ref, "uid:1");
 	CHECK_STR(o.state, "/a/b");
 	CHECK_STR(o.run, "/c");

@@ -13,9 +13,14 @@ static uint32_t ready_with_pod(struct cluster *cluster)
 	return block;
 }
 
+/* Network policy then forgets the pod: the next owner of its address must not get its rights. */
 static bool is_isolated(const struct door *door)
 {
+	struct filter_pod pod;
+
 	REQUIRE(door->pods.n_pods == 1);
+	CHECK(!door->pods.pods[0].isolated ||
+	      !door->filter.pod(door->filter.state, door->pods.pods[0].host_if, &pod));
 	return door->pods.pods[0].isolated;
 }
 

@@ -40,11 +40,10 @@ bool enforce_admits(const struct core *core, struct answer *ret_why)
 	if (mode_now(core) != ENFORCE_ON || GUARD(policies_before_pods, catalog_is_usable(core)))
 		return true;
 	if (core->settings.platform)
-		answer_say(
-			ret_why, ANSWER_TRY_LATER,
-			"read the log of weft-kube, which runs beside this agent; after an "
+		answer_say(ret_why, ANSWER_TRY_LATER,
+			   "read the log of weft-kube, which runs beside this agent; after an "
 			   "upgrade it needs the new manifest's ClusterRole",
-			"the network policies have not come from the API server yet");
+			   "the network policies have not come from the API server yet");
 	else
 		answer_say(ret_why, ANSWER_TRY_LATER, "run 'weftctl policy load FILE' again",
 			   "this node has lost its network policies");
@@ -191,6 +190,10 @@ static void look_at_kept(struct core *core)
 		out_trace(&core->out, TRACE_WARN,
 			  "the pods of %s are not known after %d s -> policies act without them",
 			  node, ENFORCE_SHEETS_MS / 1000);
+	else if (!enforcing->sheets_over && has_policies(core))
+		out_trace(
+			&core->out, TRACE_INFO,
+			"policies and the other nodes' pods are known -> enforced for running pods");
 	enforcing->sheets_over = true;
 	release_pods(core);
 }

@@ -25,6 +25,16 @@ struct catalog_log {
 	char trouble[TEXT_LEN_MAX + 1];
 };
 
+/* Its record in pods.log. False: it needs none. */
+static inline bool catalog_log_mark(const struct catalog_log *log, struct record *ret)
+{
+	if (!log->marked && !log->enforces)
+		return false;
+	ret->type = RECORD_POLICY_MARK;
+	ret->policy = (struct record_policy){ log->enforces, !log->stale };
+	return true;
+}
+
 struct catalog {
 	struct catalog_list {
 		uint64_t whole, arriving; /* their numbers; 0: none */
@@ -60,8 +70,6 @@ void catalog_log_saved(struct core *core, const struct record *record);
 /* These objects have changed; the log gets them as they are now. */
 void catalog_log_changes(struct core *core, size_t n, const struct object *objects);
 void catalog_log_enforces(struct core *core, bool enforces);
-/* For a new pods.log. False: it needs no mark. */
-bool catalog_log_mark(const struct core *core, struct record *ret);
 void catalog_log_stored(struct core *core, uint64_t tag, int error, const char *text);
 void catalog_log_run(struct core *core);
 struct instant catalog_log_deadline(const struct core *core);

@@ -31,22 +31,11 @@ void catalog_log_saved(struct core *core, const struct record *record)
 /* ---- the mark in /run. The previous version cannot read one, and finds none: no node enforces
  * while that version may run (policy.md 5). */
 
-bool catalog_log_mark(const struct core *core, struct record *ret)
-{
-	const struct catalog_log *log = &core->catalog->log;
-
-	if (!log->marked && !log->enforces)
-		return false;
-	ret->type = RECORD_POLICY_MARK;
-	ret->policy = (struct record_policy){ log->enforces, !log->stale };
-	return true;
-}
-
 static void write_mark(struct core *core)
 {
 	struct record mark = { 0 };
 
-	if (!catalog_log_mark(core, &mark))
+	if (!catalog_log_mark(&core->catalog->log, &mark))
 		return;
 	core->catalog->log.marked = true;
 	pods_log_other(core, &mark);

@@ -18,7 +18,12 @@ static bool has_policies(const struct core *core)
 	return policies_count(core->policies, OBJECT_POLICY) > 0;
 }
 
-bool enforce_is_agreed(const struct core *core)
+static bool labels_are_known(const struct core *core)
+{
+	return !core->settings.platform || core->labelling->whole;
+}
+
+static bool is_agreed(const struct core *core)
 {
 	return has_begun(core) || core->view.config.feature_level >= ENFORCE_LEVEL;
 }
@@ -28,7 +33,7 @@ static enum enforce_mode mode_now(const struct core *core)
 {
 	if (core->settings.policy_off || core->settings.feature_level < ENFORCE_LEVEL)
 		return ENFORCE_OFF;
-	return GUARD(level_before_policy, enforce_is_agreed(core)) || core->view.version == 0
+	return GUARD(level_before_policy, is_agreed(core)) || core->view.version == 0
 		       ? ENFORCE_ON
 		       : ENFORCE_WAITS;
 }
@@ -50,12 +55,19 @@ bool enforce_admits(const struct core *core, struct answer *ret_why)
 	return false;
 }
 
-bool enforce_wants_labels(const struct core *core, const struct pod_request *asked)
+bool enforce_has_work(const struct core *core)
 {
-	return mode_now(core) == ENFORCE_ON && has_policies(core) && labels_may_come(core, asked);
+	return mode_now(core) == ENFORCE_ON && has_policies(core);
 }
 
 /* ---- the facts about own pods */
+
+const char *enforce_namespace_in(struct core *core, const char *name)
+{
+	const char *slash = strchr(name, '/');
+
+	return slash ? out_text(&core->out, "%.*s", (int)(slash - name), name) : "";
+}
 
 /* Of a pod from before the start, other nodes may know more than its namespace. */
 static void put_on_sheet(struct core *core, const struct pod *pod, const char *ns)
@@ -77,7 +89,8 @@ bool enforce_is_open(const struct core *core, const struct pod *pod)
 void enforce_pod(struct core *core, struct pod *pod)
 {
 	struct enforcing *enforcing = core->enforcing;
-	struct local_pod local = { pod->host_if, pod->ip, labels_namespace(core, pod), pod->kind };
+	const char *ns = pod->kind ? pod->kind->kind.ns : enforce_namespace_in(core, pod->name);
+	struct local_pod local = { pod->host_if, pod->ip, ns, pod->kind };
 
 	if (pod->state == POD_RECORDING || pod->state == POD_FREEING)
 		return;
@@ -191,9 +204,8 @@ static void look_at_kept(struct core *core)
 			  "the pods of %s are not known after %d s -> policies act without them",
 			  node, ENFORCE_SHEETS_MS / 1000);
 	else if (!enforcing->sheets_over && has_policies(core))
-		out_trace(
-			&core->out, TRACE_INFO,
-			"policies and the other nodes' pods are known -> enforced for running pods");
+		out_trace(&core->out, TRACE_INFO,
+			  "policies and all pods are known -> enforced for running pods");
 	enforcing->sheets_over = true;
 	release_pods(core);
 }
@@ -205,10 +217,9 @@ static void follow_level(struct core *core)
 	struct enforcing *enforcing = core->enforcing;
 	enum enforce_mode mode = mode_now(core);
 
-	if (enforce_is_agreed(core) && !enforcing->agreed && core->settings.platform &&
-	    core->pods.n > 0)
+	if (is_agreed(core) && !enforcing->agreed && core->settings.platform && core->pods.n > 0)
 		core->pods.rewrite_at = core->out.now; /* now with their kinds */
-	enforcing->agreed = enforce_is_agreed(core);
+	enforcing->agreed = is_agreed(core);
 	if (mode == enforcing->mode)
 		return;
 	enforcing->mode = mode;
@@ -241,7 +252,6 @@ void enforce_run(struct core *core)
 	look_at_kept(core);
 	note_begun(core);
 	catalog_log_run(core);
-	enforce_load_run(core);
 }
 
 struct instant enforce_deadline(const struct core *core)
@@ -249,7 +259,7 @@ struct instant enforce_deadline(const struct core *core)
 	const struct enforcing *enforcing = core->enforcing;
 	bool looks = may_release(core) && (!enforcing->sheets_over || labels_are_known(core));
 
-	return instant_min(instant_min(catalog_log_deadline(core), enforce_load_deadline(core)),
+	return instant_min(catalog_log_deadline(core),
 			   looks ? enforcing->look_at : instant_never());
 }
 

@@ -29,7 +29,7 @@ enum enforce_mode {
 
 struct enforcing {
 	enum enforce_mode mode;
-	bool agreed;                 /* enforce_is_agreed(), in the last step */
+	bool agreed;                 /* the previous version cannot be in the cluster any more */
 	bool keeps;                  /* some pod may be kept */
 	struct instant sheets_until; /* never: other facts are missing too */
 	bool sheets_over;            /* they have come, or their time is over */
@@ -46,12 +46,12 @@ struct pod;
 
 /* Before labels_start(). */
 void enforce_start(struct core *core);
-/* No agent of the previous version can be in the cluster any more. */
-bool enforce_is_agreed(const struct core *core);
 /* False: a new pod cannot be judged yet. */
 bool enforce_admits(const struct core *core, struct answer *ret_why);
-/* The ADD should wait a moment for its pod's labels. */
-bool enforce_wants_labels(const struct core *core, const struct pod_request *asked);
+/* There are policies, and they act on a new pod. */
+bool enforce_has_work(const struct core *core);
+/* Of "namespace/name", in the step's arena; empty if it has none. */
+const char *enforce_namespace_in(struct core *core, const char *name);
 /* It has no chains, whatever the policies say. */
 bool enforce_is_open(const struct core *core, const struct pod *pod);
 /* A pod is about to be wired, was found, or has other labels. */

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "core/labels.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/vec.h"
@@ -11,8 +10,6 @@
 #include "core/enforce.h"
 #include "core/sheets.h"
 #include "core/state.h"
-
-#define DEFAULT_NAMESPACE "default"
 
 static void remove_announced(struct labelling *all, struct policies *policies, size_t at)
 {
@@ -46,19 +43,6 @@ static const struct held_kind *hold_kind(struct core *core, const struct kind *k
 	return bytes.len ? kind_hold(core->policies, bytes) : NULL;
 }
 
-/* Of "namespace/name". */
-static const char *namespace_in(struct core *core, const char *name, const char *otherwise)
-{
-	const char *slash = strchr(name, '/');
-
-	return slash ? out_text(&core->out, "%.*s", (int)(slash - name), name) : otherwise;
-}
-
-const char *labels_namespace(struct core *core, const struct pod *pod)
-{
-	return pod->kind ? pod->kind->kind.ns : namespace_in(core, pod->name, "");
-}
-
 /* Its host end is all that was left of it, so it has no name. */
 static bool was_adopted(const struct pod *pod)
 {
@@ -69,18 +53,9 @@ static bool was_adopted(const struct pod *pod)
 
 static struct bytes pack_plain(struct core *core, const char *name)
 {
-	return kind_pack(&(struct kind){ .ns = namespace_in(core, name, DEFAULT_NAMESPACE) },
-			 &core->out.arena);
-}
+	const char *ns = enforce_namespace_in(core, name);
 
-static bool is_plain(const struct pod *pod)
-{
-	const struct kind *kind = &pod->kind->kind;
-	const char *slash = strchr(pod->name, '/');
-	struct bytes ns = { (const uint8_t *)pod->name, slash ? (size_t)(slash - pod->name) : 0 };
-
-	return kind->labels.n == 0 && kind->n_ports == 0 &&
-	       bytes_are(slash ? ns : bytes_of(DEFAULT_NAMESPACE), kind->ns);
+	return kind_pack(&(struct kind){ .ns = *ns ? ns : DEFAULT_NAMESPACE }, &core->out.arena);
 }
 
 static size_t find_wish(const struct labelling *all, uint32_t client)
@@ -112,6 +87,17 @@ bool labels_asked(struct core *core, const struct request *request)
 	return true;
 }
 
+static bool is_waiting(const struct pod_requests *requests, uint32_t client)
+{
+	for (size_t i = 0; i < requests->n_waiting; i++)
+		if (requests->waiting[i].client == client)
+			return true;
+	for (size_t i = 0; i < requests->n_hungry; i++)
+		if (requests->hungry[i].request.client == client)
+			return true;
+	return false;
+}
+
 void labels_run(struct core *core)
 {
 	struct labelling *all = core->labelling;
@@ -119,7 +105,7 @@ void labels_run(struct core *core)
 	if (all->n_wishes <= core->pod_requests.n_waiting + core->pod_requests.n_hungry)
 		return;
 	for (size_t i = all->n_wishes; i-- > 0;)
-		if (!pod_requests_has_client(&core->pod_requests, all->wishes[i].client))
+		if (!is_waiting(&core->pod_requests, all->wishes[i].client))
 			remove_wish(all, core->policies, i);
 }
 
@@ -165,8 +151,7 @@ static void relabel_pods(struct core *core, const struct announced_pod *announce
 		kind_release(core->policies, pod->kind);
 		pod->kind = announced->kind ? kind_hold_id(core->policies, &announced->kind->id)
 					    : NULL;
-		if (labels_need_record(core, pod))
-			(void)pods_log(core, RECORD_ALLOC, pod);
+		(void)pods_log(core, RECORD_ALLOC, pod);
 		enforce_pod(core, pod);
 	}
 }
@@ -183,7 +168,7 @@ static void announce_pod(struct core *core, const struct object *object)
 	if (object->gone || all->n_announced == PODS_MAX)
 		return;
 	announced.name = xstrdup(name);
-	snprintf(announced.uid, sizeof(announced.uid), "%s", object->pod.uid);
+	memcpy(announced.uid, object->pod.uid, strnlen(object->pod.uid, POD_UID_MAX));
 	announced.kind = object->pod.kind ? hold_kind(core, object->pod.kind) : NULL;
 	all->announced = vec_open_gap(all->announced, &all->cap_announced, all->n_announced++, at,
 				      sizeof(*all->announced));
@@ -224,13 +209,9 @@ void labels_told(struct core *core, const struct platform_news *news)
 
 bool labels_may_come(const struct core *core, const struct pod_request *asked)
 {
-	return core->settings.platform && asked->pod[0] && catalog_away_ms(core) == 0 &&
+	return core->settings.platform && enforce_has_work(core) && asked->pod[0] &&
+	       catalog_away_ms(core) == 0 &&
 	       !find_announced(core->labelling, asked->pod, asked->uid);
-}
-
-bool labels_are_known(const struct core *core)
-{
-	return !core->settings.platform || core->labelling->whole;
 }
 
 /* ---- both */
@@ -247,7 +228,7 @@ void labels_start(struct core *core)
 		all_known &= pod->kind != NULL;
 		enforce_pod(core, pod);
 	}
-	if (all_known || labels_are_known(core))
+	if (all_known || !core->settings.platform)
 		sheets_own_complete(core);
 }
 
@@ -266,13 +247,4 @@ void labels_of_new_pod(struct core *core, const struct request *request, struct 
 	memcpy(ret->uid, announced ? announced->uid : asked->uid, sizeof(ret->uid));
 	if (announced && announced->kind)
 		ret->kind = announced->kind->bytes;
-}
-
-/* The previous version refuses a record with them. So they are left out while that version may
- * come back, unless they cannot be had again. */
-bool labels_need_record(const struct core *core, const struct pod *pod)
-{
-	if (core->settings.platform)
-		return enforce_is_agreed(core);
-	return pod->kind && !is_plain(pod);
 }

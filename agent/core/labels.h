@@ -8,6 +8,8 @@
 #include "core/event.h"
 #include "core/policy.h"
 
+#define DEFAULT_NAMESPACE "default"
+
 enum { LABELS_WAIT_MS = 1000 }; /* of an ADD, for its pod's announcement */
 
 struct labelling {
@@ -34,17 +36,11 @@ struct pod;
 void labels_free(struct labelling *labelling, struct policies *policies);
 void labels_start(struct core *core);
 void labels_told(struct core *core, const struct platform_news *news);
-/* No pod of this node waits for its labels any more. */
-bool labels_are_known(const struct core *core);
 
 /* An ADD has come. False: its labels are too many, and it was refused. */
 bool labels_asked(struct core *core, const struct request *request);
-/* The announcement of this pod is missing, and may come. */
+/* The announcement of this pod is missing, matters, and may come. */
 bool labels_may_come(const struct core *core, const struct pod_request *asked);
 /* Fills in uid and kind of a new pod; the kind is borrowed for the step. */
 void labels_of_new_pod(struct core *core, const struct request *request, struct record_pod *ret);
-/* Its record in /run must have uid and kind. */
-bool labels_need_record(const struct core *core, const struct pod *pod);
-/* In the step's arena; empty: not known. */
-const char *labels_namespace(struct core *core, const struct pod *pod);
 void labels_run(struct core *core);

@@ -37,7 +37,6 @@ void pod_requests_add(struct core *core, const struct request *request);
 void pod_requests_check(struct core *core, const struct request *request);
 void pod_requests_del(struct core *core, const struct request *request);
 void pod_requests_client_gone(struct core *core, uint32_t client);
-bool pod_requests_has_client(const struct pod_requests *requests, uint32_t client); /* waiting */
 /* Nothing is under way for this pod any more; `gone`: it is removed here. Requests that waited for
  * it are handled again. */
 void pod_requests_wake(struct core *core, struct pod *pod, bool gone);

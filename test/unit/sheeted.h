@@ -49,7 +49,7 @@ static inline const struct message *last_heard(uint32_t link, enum message_type 
 	for (size_t i = heard.n; i-- > 0;)
 		if (heard.items[i].link == link && heard.items[i].message.type == type)
 			return &heard.items[i].message;
-	REQUIRE(!"such a message was sent");
+	REQUIRE(count_heard(link, type) > 0);
 	abort();
 }
 

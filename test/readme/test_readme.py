@@ -23,6 +23,7 @@ from space import NotYet, wait_until  # noqa: E402
 
 READY_S = 60
 NOT_READY = 3  # what weftctl status ends with until the cluster is there
+TIMED_OUT = 124  # timeout(1)
 REAL = "On real machines"
 SECRET = "/etc/weft/secret"
 CLONE = "/root/weft"
@@ -155,6 +156,19 @@ def kill_agent(machine):
     must_be_ready([machine])
 
 
+def try_policy(machine, readme):
+    """The block fails unless its last line says "allowed". No port is open, so a connection that
+    gets through is reset at once."""
+    machine.type(readme.take("Network policy", "cat >policies.yaml"))
+    link, = machine.json("ip", "-n", "db", "-j", "-4", "addr", "show", "eth0")
+    connect = f"bash -c '</dev/tcp/{link['addr_info'][0]['local']}/5432'"
+    said = machine.type(f"ip netns exec web timeout {READY_S} {connect}", check=False)
+    must("refused" in said.stderr, f"web does not reach db: {said}")
+    said = machine.type(f"ip netns exec job timeout 1 {connect}", check=False)
+    must_equal(said.returncode, TIMED_OUT, "job's connection to db")
+    machine.type("for app in db web job; do weftctl detach $app; ip netns del $app; done")
+
+
 def reboot(machines):
     """All of them at once, and nobody types anything. The founder comes back at another address."""
     for machine in machines:
@@ -207,6 +221,7 @@ def test():
         must_lose_nothing(machines[1], address, "an upgrade", lambda: machines[1].type(upgrade))
         must_lose_nothing(machines[1], address, "kill -9", lambda: kill_agent(machines[1]))
         must_lose_nothing(machines[1], address, "a new key", lambda: rotate(machines, readme))
+        try_policy(machines[2], readme)
         reboot(machines)
         addresses = [attach(machine) for machine in machines]
         machines[2].type(f"ip netns exec pod ping -c 1 {addresses[0]}")

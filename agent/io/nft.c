@@ -178,12 +178,12 @@ void nft_want_filter(struct nft *nft, const struct filter *filter)
 
 bool nft_filter_is_due(const struct nft *nft)
 {
-	return nft->filter_due || nft->renew;
+	return nft->filter_due;
 }
 
 void nft_renew_flowtable(struct nft *nft)
 {
-	nft->renew = true;
+	nft->renew = nft->filter_due = true;
 }
 
 /* ---- what others did */
@@ -399,7 +399,7 @@ static int write_table(struct nft *nft, bool anew, struct nft_report *report, st
 		nft_items_copy(&nft->have, &nft->want);
 	/* Flows may have entered the flowtable while another program's change was in force. */
 	nft->narrowed |= nft->filter.narrowed || (nft->doubted && report->sent > 0);
-	nft->differs = nft->doubted = nft->filter.narrowed = false;
+	nft->differs = nft->doubted = nft->renew = nft->filter.narrowed = false;
 	return 0;
 }
 
@@ -475,7 +475,6 @@ static int change_table(struct nft *nft, struct nft_report *report, struct err *
 	/* -EPERM: another program owns the table */
 	if (result < 0 && result != -EPERM && !nft_filter_holds(&nft->filter))
 		result = read_and_write(nft, true, report, err);
-	nft->renew = false;
 	if (nft->missed)
 		nft->doubted = nft->filter_due = true;
 	return result;
@@ -553,6 +552,7 @@ static int allow_with_filter(struct nft *nft, const char *host_if, uint32_t ip, 
 	if (change_table(nft, &report, &refused) < 0)
 		return err_set(err, refused.code, "install the policies of %s: %s", host_if,
 			       refused.text);
+	nft->filter_due |= nft->read; /* a new flowtable needs a pass for its devices */
 	if (nft->settings.lacks[NFT_PART_CONNTRACK] && nft_filter_isolates(&nft->filter, host_if))
 		return err_refuse(err, EOPNOTSUPP,
 				  "a policy selects this pod, and the kernel lacks nf_conntrack: "

@@ -34,7 +34,10 @@ def must_end(flows, node, doors, staying, what):
     flows.must_end(doors, 2, 30)
     heard = flows.heard(doors)
     wait_offloaded(node, len(staying))
+    passes = node.agent.status()["kernel"]["passes"]
     flows.wait_ticks(60)
+    passes = node.agent.status()["kernel"]["passes"] - passes
+    must(passes < 10, f"{passes} passes after {what}, though nothing has changed")
     must(flows.heard(doors) == heard, f"flows have begun again after {what}")
     flows.must_have_lost_none(staying)
     step(f"{what} ends flows in the flowtable; the others return to it, and lose nothing")

@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <linux/netfilter/nfnetlink.h>
 #include <linux/netfilter/nfnetlink_log.h>
+#include <sys/socket.h>
 
 #include "io/attr.h"
 #include "io/nft_names.h"
@@ -25,11 +26,15 @@ int nflog_open(struct netlink *nl, struct err *err)
 	struct nlmsghdr *request =
 		netlink_request(buffer, NFLOG | NFULNL_MSG_CONFIG, sizeof(struct nfgenmsg));
 	int result = netlink_open(nl, NETLINK_NETFILTER, err);
+	int on = 1;
 
 	((struct nfgenmsg *)mnl_nlmsg_get_payload(request))->res_id = htons(NFT_LOG_GROUP);
 	mnl_attr_put(request, NFULA_CFG_CMD, sizeof(bind), &bind);
 	if (result == 0)
 		result = netlink_ask(nl, request, ignore_message, NULL, err);
+	/* An overflow would be an error of the socket, which ends libuv's watch. */
+	if (result == 0 && setsockopt(nl->fd, SOL_NETLINK, NETLINK_NO_ENOBUFS, &on, sizeof(on)) < 0)
+		result = err_set(err, errno, "set NETLINK_NO_ENOBUFS");
 	if (result == 0)
 		return 0;
 	netlink_close(nl);
@@ -67,7 +72,7 @@ void nflog_receive(struct netlink *nl,
 		int left = got > 0 ? (int)got : 0;
 		struct nflog_refusal refusal;
 
-		if (got <= 0 && got != -ENOBUFS)
+		if (got <= 0)
 			return;
 		for (; mnl_nlmsg_ok(message, left); message = mnl_nlmsg_next(message, &left))
 			if (read_refusal(message, &refusal))

@@ -184,6 +184,7 @@ struct agent {
 		struct kernel_news news; /* since the last look */
 		bool pass_due;           /* in this turn */
 		struct instant passed_at;
+		struct instant timed_at;        /* the last audit that the timer began */
 		struct instant rests_until;     /* drift causes no audit before */
 		struct unwiring *unwirings;     /* owned until their worker is done */
 		uint64_t retry_ms;              /* after a pass that failed; else 0 */

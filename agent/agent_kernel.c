@@ -24,6 +24,7 @@ enum {
 
 int agent_kernel_open(struct agent *agent, struct err *err)
 {
+	agent->kernel.timed_at = loop_now();
 	return kernel_new(agent->log, &agent->kernel.kernel, err);
 }
 
@@ -46,11 +47,14 @@ static void plan_pass(struct agent *agent)
 static void plan_audit(struct agent_kernel *k, const struct kernel_report *report)
 {
 	uint64_t most_ms = report->no_tunnel ? RETRY_TUNNEL_MS : AUDIT_MS;
+	/* A timed audit does more than one for drift, which therefore must not postpone it. */
+	int64_t left_ms = AUDIT_MS - instant_diff_ms(loop_now(), k->timed_at);
 
 	k->retry_ms = report->failed == 0 ? 0 : k->retry_ms ? k->retry_ms * 2 : RETRY_FIRST_MS;
 	if (k->retry_ms > most_ms)
 		k->retry_ms = most_ms;
-	loop_timer_start(&k->audit_timer, k->retry_ms ? k->retry_ms : AUDIT_MS);
+	loop_timer_start(&k->audit_timer,
+			 k->retry_ms ? k->retry_ms : (uint64_t)(left_ms > 0 ? left_ms : 0));
 }
 
 static void run_pass(struct agent *agent)
@@ -93,6 +97,7 @@ static void on_audit_timer(void *arg)
 {
 	struct agent *agent = arg;
 
+	agent->kernel.timed_at = loop_now();
 	kernel_audit(agent->kernel.kernel);
 	run_pass(agent);
 }

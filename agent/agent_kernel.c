@@ -177,11 +177,15 @@ static void look_at_pods(struct agent *agent)
 		agent_event(agent, &event);
 }
 
+static void on_kernel_events(void *arg);
+
 static void on_news_timer(void *arg)
 {
 	struct agent *agent = arg;
-	struct kernel_news news = agent->kernel.news;
+	struct kernel_news news;
 
+	on_kernel_events(agent); /* the number of a host end that was made in this turn */
+	news = agent->kernel.news;
 	agent->kernel.news = (struct kernel_news){ 0 };
 	if (agent->end != AGENT_GOES_ON)
 		return;

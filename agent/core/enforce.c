@@ -102,7 +102,8 @@ void enforce_pod(struct core *core, struct pod *pod)
 	pod->kept |= enforcing->mode == ENFORCE_WAITS;
 	enforcing->keeps |= pod->kept;
 	local.open = enforce_is_open(core, pod);
-	local.held = pod->kept && !local.open;
+	/* Also an open one: the last process may have given it a chain before it noted that. */
+	local.held = pod->kept && (!local.open || enforce_has_work(core));
 	policies_set_local(core->policies, &local);
 	put_on_sheet(core, pod, local.ns);
 }

@@ -93,11 +93,30 @@ static void an_upgrade_waits_for_the_level_and_all_facts(void)
 	CHECK(strstr(status_of(&door)->faults[0].next, "upgrade is not finished"));
 	door_wait(&door, 3 * LEVELS_LOOK_MS);
 	REQUIRE(core_inspect_view(door.core)->config.feature_level == ENFORCE_LEVEL);
-	CHECK(is_open(&door, web) && is_open(&door, db));
+	CHECK(!filtered(&door, web).chains[INGRESS] && !filtered(&door, db).chains[INGRESS]);
 	tell_list(&door, OBJECT_POD, 1, LAST, OBJECTS(POD("web", "1", "web")));
 	CHECK(!refuses(&door, web, db) && refuses(&door, db, web));
 	restart_kube(&door);
 	CHECK(filtered(&door, db).held && status_of(&door)->enforcing.unknown_pods == 0);
+	door_done(&door);
+}
+
+/* The list of pods does not come, so the node has not begun. */
+static void a_restart_opens_no_new_pod(void)
+{
+	struct wire_pod old, new;
+	struct door door;
+
+	start_kube_with(&door, NO_OBJECTS);
+	old = add(&door, "old", "1", NULL);
+	restart_kube(&door);
+	find_ends(&door, old, old);
+	tell_policies(&door, OBJECTS(DENY_ALL));
+	tell_away(&door);
+	new = add(&door, "new", "2", NULL);
+	CHECK(!filtered(&door, old).chains[INGRESS] && filtered(&door, new).chains[INGRESS]);
+	restart_kube(&door);
+	CHECK(filtered(&door, new).held);
 	door_done(&door);
 }
 
@@ -115,7 +134,7 @@ static void it_can_be_switched_off(void)
 	CHECK(warns(&door, "--policy=off"));
 	door.settings.policy_off = false;
 	restart_kube(&door);
-	CHECK(is_open(&door, pod));
+	CHECK(!filtered(&door, pod).chains[INGRESS]);
 	tell_policies(&door, OBJECTS(DENY_ALL));
 	tell_list(&door, OBJECT_POD, 1, WHOLE, NO_OBJECTS);
 	CHECK(!is_open(&door, pod));
@@ -142,6 +161,7 @@ int main(void)
 	RUN(the_disk_ends_no_hold);
 	RUN(without_policies_nothing_is_held);
 	RUN(an_upgrade_waits_for_the_level_and_all_facts);
+	RUN(a_restart_opens_no_new_pod);
 	RUN(it_can_be_switched_off);
 	RUN(status_says_what_weakens_policies);
 	return check_report();

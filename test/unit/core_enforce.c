@@ -120,6 +120,22 @@ static void a_restart_opens_no_new_pod(void)
 	door_done(&door);
 }
 
+static void a_repeated_add_is_not_held(void)
+{
+	struct request request = { REQUEST_ADD, .client = 1, .pod = { "a", "eth0", .number = 7 } };
+	struct event event = { .type = EVENT_REQUEST, .request = &request };
+	struct door door;
+
+	start_plain(&door, ENFORCE_LEVEL);
+	load(&door, OBJECTS(DENY_ALL));
+	door_step(&door, event);
+	door_again(&door); /* without its host end */
+	CHECK(filtered(&door, door.wire).held);
+	door_step(&door, event);
+	CHECK(!filtered(&door, door.wire).held && !is_open(&door, door.wire));
+	door_done(&door);
+}
+
 static void it_can_be_switched_off(void)
 {
 	struct wire_pod pod;
@@ -162,6 +178,7 @@ int main(void)
 	RUN(without_policies_nothing_is_held);
 	RUN(an_upgrade_waits_for_the_level_and_all_facts);
 	RUN(a_restart_opens_no_new_pod);
+	RUN(a_repeated_add_is_not_held);
 	RUN(it_can_be_switched_off);
 	RUN(status_says_what_weakens_policies);
 	return check_report();

@@ -98,10 +98,14 @@ static bool is_waiting(const struct pod_requests *requests, uint32_t client)
 	return false;
 }
 
+static void relabel_pods(struct core *core, const struct announced_pod *announced);
+
 void labels_run(struct core *core)
 {
 	struct labelling *all = core->labelling;
 
+	for (size_t i = 0; core->forwarding.node_changed && i < all->n_announced; i++)
+		relabel_pods(core, &all->announced[i]); /* a pod may have been adopted */
 	if (all->n_wishes <= core->pod_requests.n_waiting + core->pod_requests.n_hungry)
 		return;
 	for (size_t i = all->n_wishes; i-- > 0;)

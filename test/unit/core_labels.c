@@ -116,6 +116,21 @@ static void an_adopted_pod_is_found_by_its_address(void)
 	door_done(&door);
 }
 
+static void also_if_its_announcement_came_first(void)
+{
+	struct door door;
+	struct wire_pod db = start_with_db(&door), a = { .ip = db.ip + 1 };
+	struct host_end end = { .container_id = "a", .ifname = "eth0", .ip = a.ip };
+	char json[256];
+
+	snprintf(json, sizeof(json), POD_AT, "Running", text_ip4(TEXT_BUF(IP4), a.ip));
+	tell_pod(&door, json);
+	host_end_name("a", "eth0", end.host_if);
+	door_step(&door, (struct event){ .type = EVENT_HOST_ENDS, .host_ends = { 1, &end } });
+	CHECK(!refuses(&door, a, db));
+	door_done(&door);
+}
+
 static void without_kubernetes_the_add_has_them(void)
 {
 	static char long_value[KIND_BYTES_MAX + 1];
@@ -149,6 +164,7 @@ int main(void)
 	RUN(labels_last_from_add_to_del);
 	RUN(a_new_list_ends_old_announcements);
 	RUN(an_adopted_pod_is_found_by_its_address);
+	RUN(also_if_its_announcement_came_first);
 	RUN(without_kubernetes_the_add_has_them);
 	return check_report();
 }

@@ -53,12 +53,39 @@ static void insert_item(struct items *items, size_t at, const char *name)
 	items->n_gone++;
 }
 
+struct span {
+	size_t first, end;
+};
+
+/* False: items of this resource have no namespace. */
+static bool find_namespace(const struct items *items, const char *name, struct span *ret)
+{
+	size_t len = strcspn(name, "/") + 1;
+
+	ret->first = VEC_LOWER_BOUND(items->n, i, strncmp(items->all[i].name, name, len) < 0);
+	ret->end = VEC_LOWER_BOUND(items->n, i, strncmp(items->all[i].name, name, len) <= 0);
+	return name[len - 1] == '/';
+}
+
+static bool has_bytes(const struct items *items, const struct item *item, size_t len)
+{
+	size_t all = items->bytes - item->json.len + len, own = len;
+	struct span span;
+
+	if (all <= ITEMS_NAMESPACE_BYTES_MAX || !find_namespace(items, item->name, &span))
+		return all <= ITEMS_BYTES_MAX;
+	for (size_t i = span.first; i < span.end; i++)
+		own += &items->all[i] == item ? 0 : items->all[i].json.len;
+	if (all <= ITEMS_BYTES_MAX)
+		return own <= ITEMS_NAMESPACE_BYTES_MAX;
+	return own <= ITEMS_NAMESPACE_BYTES_MIN && all <= ITEMS_BYTES_MAX / 2 * 3;
+}
+
 static enum items_change fill_item(struct items *items, struct item *item,
 				   const struct kube_item *from)
 {
 	size_t others = items->bytes - item->json.len;
-	bool fits = others + from->json.len <= ITEMS_BYTES_MAX ||
-		    bytes_equal(item->json, from->json);
+	bool fits = has_bytes(items, item, from->json.len) || bytes_equal(item->json, from->json);
 	struct bytes json = fits ? from->json : from->brief;
 	/* A new uid means another machine, or pod, under the same name. */
 	bool is_new = item->gone || strcmp(item->uid, from->uid) != 0;
@@ -81,13 +108,13 @@ static enum items_change fill_item(struct items *items, struct item *item,
 
 static bool has_room(const struct items *items, const char *name)
 {
-	size_t len = strcspn(name, "/") + 1, first, end;
+	struct span span;
 
-	if (items->n >= KUBE_LIST_MAX || name[len - 1] != '/')
+	if (!find_namespace(items, name, &span))
 		return items->n < KUBE_LIST_MAX;
-	first = VEC_LOWER_BOUND(items->n, i, strncmp(items->all[i].name, name, len) < 0);
-	end = VEC_LOWER_BOUND(items->n, i, strncmp(items->all[i].name, name, len) <= 0);
-	return end - first < ITEMS_NAMESPACE_MAX;
+	if (items->n < KUBE_LIST_MAX)
+		return span.end - span.first < ITEMS_NAMESPACE_MAX;
+	return span.end - span.first < ITEMS_NAMESPACE_MIN && items->n < KUBE_LIST_MAX / 2 * 3;
 }
 
 enum items_change items_put(struct items *items, const struct kube_item *from)

@@ -10,6 +10,10 @@
 enum {
 	ITEMS_BYTES_MAX = 16 << 20, /* of JSON; further items are held in their brief form */
 	ITEMS_NAMESPACE_MAX = 4096, /* policies, or pods, of one namespace */
+	ITEMS_NAMESPACE_BYTES_MAX = 4 << 20,
+	/* Each namespace may have these when others have taken all, up to half as much again. */
+	ITEMS_NAMESPACE_MIN = 16,
+	ITEMS_NAMESPACE_BYTES_MIN = 64 << 10,
 };
 
 struct item {

@@ -223,7 +223,7 @@ static enum items_change put_json(struct items *items, const char *ns, size_t nu
 
 static void bounds_the_bytes(void)
 {
-	enum { LARGE = WEFT_OBJECTS_BYTES_MAX / 2, FIT = ITEMS_BYTES_MAX / LARGE };
+	enum { LARGE = WEFT_OBJECTS_BYTES_MAX / 2, FIT = ITEMS_NAMESPACE_BYTES_MAX / LARGE };
 	const struct item *page[10];
 	struct items items;
 	size_t at = 0;
@@ -231,7 +231,7 @@ static void bounds_the_bytes(void)
 	items_init(&items);
 	for (size_t i = 0; i <= FIT; i++)
 		CHECK_INT(put_json(&items, "hog", i, LARGE), ITEMS_NEW);
-	CHECK_UINT(items.bytes, ITEMS_BYTES_MAX + 100);
+	CHECK_UINT(items.bytes, ITEMS_NAMESPACE_BYTES_MAX + 100);
 	CHECK_INT(put_json(&items, "hog", 0, LARGE), ITEMS_SAME);
 	CHECK_INT(put_json(&items, "other", 0, KUBE_BRIEF_MAX), ITEMS_NEW);
 	CHECK_UINT(items_find(&items, "other/00000")->json.len, KUBE_BRIEF_MAX);
@@ -240,6 +240,25 @@ static void bounds_the_bytes(void)
 	CHECK(items_remove(&items, "hog/00000", "u") && items_remove(&items, "hog/00001", "u"));
 	items_told(&items, items.n);
 	CHECK_INT(put_json(&items, "hog", FIT, LARGE), ITEMS_CHANGED);
+	items_done(&items);
+}
+
+static void four_hogs_leave_room_for_others(void)
+{
+	enum { EACH = ITEMS_NAMESPACE_BYTES_MAX / ITEMS_NAMESPACE_MAX };
+	static const char *const hogs[] = { "a", "b", "c", "d" };
+	struct items items;
+
+	items_init(&items);
+	for (size_t i = 0; i < KUBE_LIST_MAX; i++)
+		put_json(&items, hogs[i / ITEMS_NAMESPACE_MAX], i, EACH);
+	CHECK_UINT(items.bytes, ITEMS_BYTES_MAX);
+	REQUIRE(put_json(&items, "other", 0, ITEMS_NAMESPACE_BYTES_MIN) == ITEMS_NEW);
+	CHECK_UINT(items_find(&items, "other/00000")->json.len, ITEMS_NAMESPACE_BYTES_MIN);
+	for (size_t i = 1; i < ITEMS_NAMESPACE_MIN; i++)
+		CHECK_INT(put_json(&items, "other", i, KUBE_BRIEF_MAX + 1), ITEMS_NEW);
+	CHECK_UINT(items_find(&items, "other/00001")->json.len, 100);
+	CHECK_INT(put_json(&items, "other", ITEMS_NAMESPACE_MIN, 10), ITEMS_TOO_MANY);
 	items_done(&items);
 }
 
@@ -264,6 +283,7 @@ static void bounds_each_namespace(void)
 int main(void)
 {
 	RUN(bounds_the_bytes);
+	RUN(four_hogs_leave_room_for_others);
 	RUN(bounds_each_namespace);
 	RUN(tells_what_changes);
 	RUN(removes_only_whom_it_knows);

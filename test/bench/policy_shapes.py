@@ -3,7 +3,8 @@
 
 Policy i lets the pods of app client-i reach those of app-i by TCP and UDP. A node has pods of some
 of these apps, spread evenly; the measured pod is the one in the middle. The shapes of the other two
-are written from their sources, without comments and Services, for test/bench/policy."""
+imitate their rules, without comments and Services, for test/bench/policy. They were not compared
+with a running kube-router or Weave Net."""
 
 import bench  # noqa: F401: test/rig's modules
 from policy_objects import pods, policy, port, rule

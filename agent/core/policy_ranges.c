@@ -22,7 +22,7 @@ static struct filter_range range_of(struct ip_prefix prefix)
 	struct filter_range range = { prefix.ip, prefix.ip };
 
 	for (unsigned i = prefix.len / 8U; i < prefix.ip.len; i++) {
-		uint8_t host = i == prefix.len / 8U ? (uint8_t)(0xff >> prefix.len % 8) : 0xff;
+		uint8_t host = (uint8_t)(0xffU >> (i == prefix.len / 8U ? prefix.len % 8U : 0));
 
 		range.first.b[i] &= (uint8_t)~host;
 		range.last.b[i] |= host;

@@ -54,6 +54,7 @@ static void every_repeated_field_has_a_limit(void)
 		&weft__peer__want_members__descriptor, &weft__peer__feed__descriptor,
 		&weft__peer__command__descriptor,      &weft__peer__reply__descriptor,
 		&weft__peer__member_body__descriptor,  &weft__peer__digest__descriptor,
+		&weft__peer__sheets__descriptor,       &weft__peer__want_sheets__descriptor,
 	};
 	const ProtobufCMessageDescriptor *queue[64];
 	size_t n = 0, n_repeated = 0;

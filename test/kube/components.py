@@ -37,11 +37,12 @@ def etcd():
 
 
 def apiserver(program, address, dual=False):
+    """Its machine has no kube-proxy, so it dials a webhook's pod and not the Service."""
     return flags(
         program, advertise_address=address, secure_port=API_PORT,
         etcd_servers="http://127.0.0.1:2379", authorization_mode="Node,RBAC",
         enable_admission_plugins="NodeRestriction", anonymous_auth="false",
-        allow_privileged="true", client_ca_file=f"{PKI}/ca.crt",
+        enable_aggregator_routing="true", allow_privileged="true", client_ca_file=f"{PKI}/ca.crt",
         tls_cert_file=f"{PKI}/apiserver.crt", tls_private_key_file=f"{PKI}/apiserver.key",
         kubelet_certificate_authority=f"{PKI}/ca.crt",
         kubelet_client_certificate=f"{PKI}/kubelet-client.crt",

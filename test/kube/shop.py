@@ -7,10 +7,12 @@ import subprocess
 import pods
 import probe
 from networks import CNI_BIN, CONFLISTS
+from space import wait_until
 
 SHOP = "shop"
 READY_S = 240
 BEAT_PORTS = (7101, 7102, 7103)
+HTTP_PORT = 8080
 
 
 def selects(**labels):
@@ -44,6 +46,31 @@ def policy(name, subject, **spec):
 
 def admits(name, app, **peer):
     return policy(name, {"app": app}, ingress=[{"from": [peer]}])
+
+
+def service(app, *ports):
+    """`ports`: (number, protocol)."""
+    return {"apiVersion": "v1", "kind": "Service", "metadata": {"name": app, "namespace": SHOP},
+            "spec": {"selector": {"app": app}, "ports": [
+                {"name": f"p{port}", "port": port, "protocol": protocol}
+                for port, protocol in ports]}}
+
+
+def database(node):
+    """The pod db and its Service."""
+    return [pod("db", node, {"app": "db"}, "/agnhost", "netexec", f"--http-port={HTTP_PORT}",
+                "--udp-port=-1"),
+            service("db", (HTTP_PORT, "TCP"), (probe.STREAM_PORT, "UDP"),
+                    *zip(BEAT_PORTS, ("TCP", "TCP", "UDP")))]
+
+
+def service_address(cluster):
+    return cluster.get("service", "db", "-n", SHOP)["spec"]["clusterIP"]
+
+
+def wait_served(client, address):
+    wait_until(lambda: client.run("curl", "-sf", "-m", "1", f"{address}:{HTTP_PORT}/hostname",
+                                  check=False).stdout == "db", 60, f"{client.name} reaches db")
 
 
 def apply(cluster, *objects):

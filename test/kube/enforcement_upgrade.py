@@ -1,6 +1,4 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=kube-policy-upgrade time=1200 needs=root tier=long build=gcc
 """From the previous version, which ignores the policies in the API server, to this one. First only
 the image is replaced, so weft-kube lacks its new rights. No allowed connection loses a packet."""
 
@@ -52,20 +50,21 @@ def enforces(node):
     return state == "enforcing" or NotYet(state)
 
 
-def test():
+def run(mode):
     source = previous.build("all")
-    with kubetest.told(Cluster(3, build=build_directory())) as cluster:
+    with kubetest.told(Cluster(3, mode, build_directory())) as cluster:
         install_previous(cluster, source)
         shop.apply(cluster, *shop.namespace(SHOP), policy("closed", {}),
                    admits("db", "db", podSelector=selects(role="may")),
                    policy("out", {"role": "may"}, egress=[{"to": [{"podSelector": {}}]}]),
-                   pod("db", "n1", {"app": "db"}), pod("stranger", "n2", {}),
+                   *shop.database("n1"), pod("stranger", "n2", {}),
                    pod("may2", "n2", {"role": "may"}), pod("may3", "n3", {"role": "may"}))
         at = shop.places(cluster)
-        db = at["db"]
+        db, service = at["db"], shop.service_address(cluster)
+        shop.wait_served(at["may2"], service)
         must(probe.ping(at["stranger"], db.address) is None, "the previous version has policies")
         weft.load_image(cluster)
-        with probe.Stream(at["may2"], db, rate=RATE_HZ) as second, \
+        with probe.Stream(at["may2"], db, service, rate=RATE_HZ) as second, \
                 probe.Stream(at["may3"], db, rate=RATE_HZ, port=probe.STREAM_PORT + 1) as third:
             replace_image(cluster)
             weft.install(cluster)
@@ -76,7 +75,3 @@ def test():
             for stream in (second, third):
                 stream.wait_more(400)
                 faults.must_lose_nothing(stream, "Weft was upgraded and began to enforce")
-
-
-if __name__ == "__main__":
-    kubetest.main(test)

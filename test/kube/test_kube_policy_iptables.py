@@ -1,0 +1,10 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+# weft-test: name=kube-policy-iptables time=1200 needs=root tier=long build=gcc
+"""Network policy on a real cluster (enforcement.py), with kube-proxy in iptables mode."""
+
+import kubetest
+import enforcement
+
+if __name__ == "__main__":
+    kubetest.main(lambda: enforcement.run("iptables"))

@@ -1,0 +1,10 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+# weft-test: name=kube-policy-nftables time=1200 needs=root tier=long build=gcc
+"""Network policy on a real cluster (enforcement.py), with kube-proxy in nftables mode."""
+
+import kubetest
+import enforcement
+
+if __name__ == "__main__":
+    kubetest.main(lambda: enforcement.run("nftables"))

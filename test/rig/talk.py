@@ -6,6 +6,7 @@ import ctypes
 import json
 import os
 import select
+import signal
 import socket
 import struct
 import threading
@@ -38,6 +39,15 @@ def config(ns="rig", http=80, **labels):
 
 def attach(node, name, **more):
     return node.pod(name).attach(config(**more))
+
+
+@contextlib.contextmanager
+def stopped(agent):
+    os.kill(agent.pid, signal.SIGSTOP)
+    try:
+        yield
+    finally:
+        os.kill(agent.pid, signal.SIGCONT)
 
 
 def new_socket(place, six, kind, protocol=0):
@@ -132,6 +142,31 @@ def must_judge(allowed, refused, what):
 def wait_open(*doors):
     wait_until(lambda: len(answered(doors, [], 0.2)) == len(doors) or NotYet("closed"), 90,
                f"{doors[0].name} to open")
+
+
+class Hammer(contextlib.AbstractContextManager):
+    """Sends a datagram each millisecond, also while the pod has no address yet."""
+
+    def __init__(self, source, address, port):
+        self.sock = new_socket(source, False, socket.SOCK_DGRAM)
+        self.to, self.sent, self.over = (address, port), 0, threading.Event()
+        self.thread = threading.Thread(target=self.run, daemon=True)
+        self.thread.start()
+
+    def run(self):
+        while not self.over.wait(0.001):
+            with contextlib.suppress(OSError):
+                self.sock.sendto(b"!", self.to)
+                self.sent += 1
+
+    def wait_more(self, count):
+        goal = self.sent + count
+        wait_until(lambda: self.sent >= goal, 30, "the sender", poll_s=0.002)
+
+    def __exit__(self, *_):
+        self.over.set()
+        self.thread.join()
+        self.sock.close()
 
 
 class End:

@@ -4,10 +4,8 @@
 """A new pod is closed from its first instant, and its first allowed connection works. Agents that
 are killed and started lose no allowed packet, and let no refused one through."""
 
-import contextlib
 import select
 import socket
-import threading
 
 import check
 import probe
@@ -15,36 +13,11 @@ import talk
 from check import Cluster, must, must_equal, step
 from policy_objects import pods, policy, rule
 from space import wait_until
-from talk import Door
+from talk import Door, Hammer
 
 PODS = 30
 POLICIES = [policy("db", {"app": "db"}, [rule([pods(app="web"), pods(app="mute")])]),
             policy("mute", {"app": "mute"}, None, [])]
-
-
-class Hammer(contextlib.AbstractContextManager):
-    """Sends a datagram each millisecond, also while the pod has no address yet."""
-
-    def __init__(self, source, address, port):
-        self.sock = talk.new_socket(source, False, socket.SOCK_DGRAM)
-        self.to, self.sent, self.over = (address, port), 0, threading.Event()
-        self.thread = threading.Thread(target=self.run, daemon=True)
-        self.thread.start()
-
-    def run(self):
-        while not self.over.wait(0.001):
-            with contextlib.suppress(OSError):
-                self.sock.sendto(b"!", self.to)
-                self.sent += 1
-
-    def wait_more(self, count):
-        goal = self.sent + count
-        wait_until(lambda: self.sent >= goal, 30, "the sender", poll_s=0.002)
-
-    def __exit__(self, *_):
-        self.over.set()
-        self.thread.join()
-        self.sock.close()
 
 
 def must_be_silent(server, what):
@@ -52,27 +25,34 @@ def must_be_silent(server, what):
         must(False, f"{what}: a packet from {server.recvfrom(64)[1]} came through")
 
 
+def must_get_first_syn_through(pod, db):
+    with Door(pod, db).knock() as sock:
+        wait_until(lambda: select.select([], [sock], [], 0.01)[1], 10, pod.name)
+        must_equal(sock.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR), 0, "its error")
+        info = sock.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 104)
+        must_equal(info[100:104], bytes(4), f"tcpi_total_retrans of {pod.name}")
+
+
 def check_first_instant(nodes, db):
-    """The pods are on the server's node and on another in turn."""
-    at_once = 0
+    """The pods are on the server's node and on another in turn. An ADD sends the sheet, and does
+    not wait for its readers (policy.md 5). So the pod's agent is stopped after its answer, and the
+    server's agent gets one turn, which a busy machine may give it late."""
     with talk.listen(db, False, "tcp", 80), talk.listen(db, False, "udp", 80) as server:
         for number in range(PODS):
             node = nodes[number % 2]
             pod = node.pod(f"web{number}")
-            with talk.new_socket(pod, False, socket.SOCK_STREAM) as sock:
-                must_equal(pod.cni("ADD", talk.config(app="web"))[0], 0, "ADD")
-                sock.connect_ex((db.address, 80))
-                wait_until(lambda: select.select([], [sock], [], 0.01)[1], 10, pod.name)
-                must_equal(sock.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR), 0, "its error")
-                info = sock.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 104)
-                at_once += info[100:104] == bytes(4)  # tcpi_total_retrans
+            must_equal(pod.cni("ADD", talk.config(app="web"))[0], 0, "ADD")
+            with talk.stopped(node.agent):
+                if node is not db.node:
+                    db.node.agent.status()
+                must_get_first_syn_through(pod, db)
             for app in ("stranger", "mute"):
                 pod = node.pod(f"{app}{number}")
                 with Hammer(pod, db.address, 80) as hammer:
                     must_equal(pod.cni("ADD", talk.config(app=app))[0], 0, "ADD")
                     hammer.wait_more(5)
         must_be_silent(server, "from new pods")
-    step(f"{PODS} new pods got through, {at_once} with their first SYN; {2 * PODS} others never")
+    step(f"{PODS} new pods got through with their first SYN; {2 * PODS} others never")
 
 
 def check_new_server(node, client):

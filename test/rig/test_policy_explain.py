@@ -6,7 +6,9 @@ refused: from the log, from `weftctl policy explain` and from the counters (poli
 
 import json
 import re
+import shutil
 import socket
+import subprocess
 
 import check
 import talk
@@ -55,6 +57,7 @@ MISTAKES = [
     ("Ingress, Egress", "Ingress, Out", "stdin:21: spec.policyTypes[1]: expected Ingress or"),
     (POLICIES, "# the generator failed\n", "would remove all policies"),
 ]
+NETLINK_NETFILTER = 12
 METRICS = """import urllib.request
 print(urllib.request.urlopen("http://127.0.0.1:6786/metrics").read().decode())"""
 
@@ -124,6 +127,13 @@ def check_counters(db, web, job):
            for i, verdict in enumerate(("allowed", "refused"))}}, "/metrics")
     print(weftctl(node, "policy"), text, sep="\n")
     step("the counters add up, and /metrics has the same")
+    if shutil.which("promtool"):
+        done = subprocess.run(["promtool", "check", "metrics"], input=text, text=True,
+                              capture_output=True, check=False)
+        must_equal(done.returncode, 0, f"exit status of promtool: {done.stdout}{done.stderr}")
+        step("promtool accepts /metrics")
+    else:
+        step("skipped: promtool check metrics (Debian's package prometheus has the program)")
 
 
 def check_log(db, job):
@@ -138,6 +148,31 @@ def check_log(db, job):
         counters(db.node)
     must(len(refusals(db.node)) - before <= 5, f"a scan floods the log: {refusals(db.node)}")
     step("a refusal is logged with both pods and the policies; a scan gets a few lines")
+
+
+def netfilter_drops(node):
+    """Messages that found a netfilter socket full."""
+    rows = [line.split() for line in node.run("cat", "/proc/net/netlink").splitlines()[1:]]
+    return sum(int(row[8]) for row in rows if int(row[1]) == NETLINK_NETFILTER)
+
+
+def check_overflow(db, web):
+    """A rule without a limit stands for the refusals of many chains."""
+    node, before = db.node, netfilter_drops(db.node)
+    node.nft("""table ip flood { chain early { type filter hook prerouting priority 0;
+                                 udp dport 55 log group 6785 queue-threshold 1 drop; }; }""")
+
+    def overflows():
+        send(web, db, [55] * 1000)
+        return netfilter_drops(node) > before
+
+    def logs_again():
+        send(web, db, [54])
+        return any("plain-web" in line and "udp/54" in line for line in refusals(node))
+    with talk.stopped(node.agent):
+        wait_until(overflows, 10, "the socket of nflog overflows")
+    wait_until(logs_again, 20, "a refusal is logged after the overflow")
+    step("the log goes on after the socket of nflog has overflowed")
 
 
 def check_explain(nodes, db, web):
@@ -176,6 +211,7 @@ def test():
         check_counters(db, web, job)
         check_log(db, job)
         check_explain(cluster.nodes, db, web)
+        check_overflow(db, web)
         weftctl(n1, "policy", "load", "/dev/null", "--yes")
         must("no policies" in weftctl(n1, "policy"), "policies after an empty file")
         talk.must_judge([Door(job, db)], [], "without policies")

@@ -17,7 +17,7 @@ def test():
     text = subprocess.check_output([f"{bench.ROOT}/test/bench/policy", "--policies", "20", "--pods",
                                     "3", "--runs", "1", "--ms", "30"], text=True)
     print(text)
-    check.must_equal(len(text.splitlines()), 7, "lines")
+    check.must_equal(len(text.splitlines()), 11, "lines")
 
 
 if __name__ == "__main__":

@@ -322,7 +322,7 @@ static int read_table(struct nft *nft, struct err *err)
 	nft->repairs += nft->found;
 	if (result < 0)
 		return result;
-	nft_filter_note_read(&nft->filter);
+	nft_filter_note_read(&nft->filter, &nft->sets[NFT_PODS]);
 	return anew || (nft->have.n > 0 &&
 			!nft_items_agree(&nft->have, &nft->want, NFT_ITEM_TABLE, NFT_TABLE));
 }
@@ -549,6 +549,7 @@ static int allow_with_filter(struct nft *nft, const char *host_if, uint32_t ip, 
 	nft_want_pod(nft, host_if, ip, true);
 	if (nft->want.n == 0)
 		return err_refuse(err, EAGAIN, "table inet weft is not set up yet: try again");
+	nft_filter_note_add(&nft->filter, host_if);
 	if (change_table(nft, &report, &refused) < 0)
 		return err_set(err, refused.code, "install the policies of %s: %s", host_if,
 			       refused.text);

@@ -97,8 +97,10 @@ static void set_chain(struct nft_filter *filter, struct nft_end *end, enum nft_r
 static bool keeps_chain(const struct nft_filter *filter, const struct nft_end *end,
 			enum nft_role map)
 {
+	struct nft_name chain = { map, end->chains[map] };
+
 	return end->found[map] &&
-	       nft_objects_intact(&filter->objects, (struct nft_name){ map, end->chains[map] });
+	       (chain.id == NFT_CHAIN_OPEN || nft_objects_intact(&filter->objects, chain));
 }
 
 /* Before the first filter. A host end whose chain is lost is closed. */
@@ -143,8 +145,9 @@ bool nft_filter_isolates(const struct nft_filter *filter, const char *host_if)
 bool nft_filter_holds(const struct nft_filter *filter)
 {
 	for (size_t i = 0; i < filter->n_ends; i++)
-		if (filter->ends[i].found[INGRESS] || filter->ends[i].found[EGRESS])
-			return true;
+		for (size_t d = 0; d < DIRECTIONS; d++)
+			if (filter->ends[i].found[d] && filter->ends[i].chains[d] != NFT_CHAIN_OPEN)
+				return true;
 	return false;
 }
 
@@ -193,7 +196,24 @@ static uint8_t adopt_element(void *arg, const uint8_t *key, uint8_t state)
 	return state;
 }
 
-void nft_filter_note_read(struct nft_filter *filter)
+/* A pod enters this set in the transaction that gives it its chains, so it needed none. */
+static uint8_t adopt_open_pod(void *filter, const uint8_t *key, uint8_t state)
+{
+	struct end_name name = { 0 };
+	struct nft_end *end;
+
+	if (!(state & NFT_KEY_PRESENT))
+		return state;
+	memcpy(name.text, key, IFNAME_LEN_MAX);
+	end = get_end(filter, name.text);
+	for (size_t map = 0; map < NFT_MAPS; map++) {
+		end->chains[map] = NFT_CHAIN_OPEN;
+		end->found[map] = true;
+	}
+	return state;
+}
+
+void nft_filter_note_read(struct nft_filter *filter, struct nft_elements *pods)
 {
 	filter->review = true;
 	if (filter->adopted)
@@ -202,6 +222,8 @@ void nft_filter_note_read(struct nft_filter *filter)
 	for (enum nft_role map = 0; map < (enum nft_role)NFT_MAPS; map++)
 		nft_keys_map(&filter->maps[map].keys, adopt_element,
 			     &(struct adopting){ filter, map });
+	if (filter->n_ends == 0)
+		nft_keys_map(&pods->keys, adopt_open_pod, filter);
 	filter->n_closed = 0;
 	for (size_t i = 0; i < filter->n_ends * NFT_MAPS; i++)
 		want_chain(filter, &filter->ends[i / NFT_MAPS], (enum nft_role)(i % NFT_MAPS),
@@ -226,11 +248,32 @@ static void review_all(struct nft_filter *filter)
 	nft_objects_review(&filter->objects);
 }
 
+void nft_filter_note_add(struct nft_filter *filter, const char *host_if)
+{
+	const struct filter *want = &filter->objects.filter;
+	struct filter_pod pod;
+
+	if (want->state && want->pod(want->state, host_if, &pod) && !pod.held)
+		filter->new_ip = pod.ip;
+}
+
+/* Elements may have stayed for a former pod at the new pod's address. */
+static void forget_former_pod(struct nft_filter *filter)
+{
+	const struct filter *want = &filter->objects.filter;
+
+	if (filter->new_ip &&
+	    (!want->knows(want->state, filter->new_ip) || nft_filter_holds(filter)))
+		nft_objects_forget(&filter->objects, filter->new_ip);
+	filter->new_ip = 0;
+}
+
 bool nft_filter_plan(struct nft_filter *filter)
 {
 	if (filter->review)
 		review_all(filter);
 	filter->review = false;
+	forget_former_pod(filter);
 	nft_objects_plan(&filter->objects);
 	filter->narrowed |= filter->objects.shrunk;
 	filter->objects.shrunk = false;

@@ -287,6 +287,7 @@ bool nft_objects_learnt(struct nft_objects *objects)
 struct reviewing {
 	struct nft_objects *objects;
 	const struct nft_object *set;
+	uint32_t only; /* 0: all addresses; else this one, which has no reason to stay */
 };
 
 static uint8_t review_key(void *arg, const uint8_t *key, uint8_t state)
@@ -297,19 +298,33 @@ static uint8_t review_key(void *arg, const uint8_t *key, uint8_t state)
 	struct filter_element element = { 0 };
 	uint8_t now[NFT_KEY_MAX];
 
-	if (!(state & NFT_KEY_WANTED))
-		return state;
 	memcpy(&element.ip, key + len - 4, 4);
 	element.ip = ntohl(element.ip);
 	if (len < r->set->set.key_len)
 		element.port = (uint16_t)(key[len] << 8 | key[len + 1]);
+	if (!(state & NFT_KEY_WANTED) || (r->only && element.ip != r->only))
+		return state;
 	if (make_key(r->objects, r->set, element, now) &&
 	    memcmp(now, key, r->set->set.key_len) == 0 &&
 	    (filter->has(filter->state, r->set->name.id, element) ||
-	     must_stay(r->objects, element.ip)))
+	     (!r->only && must_stay(r->objects, element.ip))))
 		return state;
 	r->objects->shrunk = true;
 	return state & (uint8_t)~NFT_KEY_WANTED;
+}
+
+void nft_objects_forget(struct nft_objects *objects, uint32_t ip)
+{
+	for (size_t i = 0; i < objects->all.n; i++) {
+		struct nft_object *set = objects->all.items[i];
+
+		if (form_of(set->name.role) != ELEMENTS)
+			continue;
+		nft_keys_map(&set->elements.keys, review_key,
+			     &(struct reviewing){ objects, set, ip });
+		nft_elements_review(&set->elements);
+		make_due(objects, set, false);
+	}
 }
 
 static void review_elements(struct nft_objects *objects, struct nft_object *set)
@@ -319,7 +334,7 @@ static void review_elements(struct nft_objects *objects, struct nft_object *set)
 	uint8_t key[NFT_KEY_MAX];
 
 	nft_elements_review(&set->elements);
-	nft_keys_map(&set->elements.keys, review_key, &(struct reviewing){ objects, set });
+	nft_keys_map(&set->elements.keys, review_key, &(struct reviewing){ objects, set, 0 });
 	for (size_t cursor = 0;
 	     filter->next_element(filter->state, set->name.id, &cursor, &element);)
 		if (make_key(objects, set, element, key))

@@ -40,6 +40,8 @@ bool nft_objects_intact(const struct nft_objects *objects, struct nft_name chain
 void nft_objects_follow(struct nft_objects *objects, const struct filter_change *change);
 /* Has a block become known whose elements have stayed? */
 bool nft_objects_learnt(struct nft_objects *objects);
+/* Removes the unwanted elements of this address, also from the sets of a held pod. */
+void nft_objects_forget(struct nft_objects *objects, uint32_t ip);
 /* Makes the next transaction compare each object with the filter. */
 void nft_objects_review(struct nft_objects *objects);
 

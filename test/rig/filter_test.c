@@ -7,6 +7,8 @@
  *   remote IP COUNT POD          other nodes' pods; POD is JSON, or "-" for none
  *   local HOST_IF IP HELD POD
  *   known IP BLOCKS 0|1
+ *   pod HOST_IF IP               it may send from this address
+ *   no-conntrack                 from now on the kernel seems to lack it
  *   lend                         as ACTION_FILTER does
  *   pass, audit, allow HOST_IF IP
  */
@@ -21,6 +23,7 @@
 
 #include "core/policy.h"
 #include "io/nft.h"
+#include "io/nft_parts.h"
 #include "log/log.h"
 #include "wire/objects.h"
 
@@ -101,6 +104,22 @@ static void set_known(void)
 		policies_set_known(policies, ip + i * BLOCK_SIZE, known);
 }
 
+static void want_pod(void)
+{
+	const char *host_if = take_word();
+
+	nft_want_pod(nft, host_if, take_ip(), true);
+}
+
+/* Linked with --wrap; only nft_tick() calls it. */
+bool __wrap_nft_parts_find_new(struct netlink *nl, struct nft_settings *settings);
+bool __wrap_nft_parts_find_new(struct netlink *nl, struct nft_settings *settings)
+{
+	(void)nl;
+	settings->lacks[NFT_PART_CONNTRACK] = settings->lacks[NFT_PART_NAT] = true;
+	return true;
+}
+
 static void write_table(const char *verb)
 {
 	struct nft_report report = { 0 };
@@ -137,6 +156,10 @@ static void obey(const char *verb)
 		set_local();
 	} else if (strcmp(verb, "known") == 0) {
 		set_known();
+	} else if (strcmp(verb, "pod") == 0) {
+		want_pod();
+	} else if (strcmp(verb, "no-conntrack") == 0) {
+		(void)nft_tick(nft);
 	} else if (strcmp(verb, "lend") == 0) {
 		policies_lend(policies, &arena, &filter);
 		nft_want_filter(nft, &filter);

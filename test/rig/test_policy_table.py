@@ -90,6 +90,11 @@ class Table(contextlib.AbstractContextManager):
         for key in sorted({*have, *wanted}):
             must_equal(have.get(key), wanted.get(key), f"{key} {what}")
 
+    def isolated(self):
+        """The host ends with a chain for ingress."""
+        elements = self.listing().get(("map", "ingress_of"), [{}])[0].get("elem", [])
+        return [element.split("'")[1] for element in elements if "goto" in element]
+
     def named(self, kind, role):
         return min(name for k, name in self.listing()
                    if k == kind and name[:-17] == role)
@@ -210,6 +215,56 @@ def check_restart(table, whole):
     step("a new process keeps chains and elements until it knows better")
 
 
+def check_open_pods():
+    """The policies have come while no agent ran, and no block is known."""
+    for neighbour in ("c", "b"):  # no filter in the kernel, and one for another pod
+        with Table() as table:
+            table.do(POLICIES[1], local(1, "a"), local(2, neighbour), "lend", "pass")
+            table.do("allow wf1 10.32.0.1")
+            table.do("allow wf2 10.32.0.2")
+            for _ in range(2):
+                table.start()
+                table.do("pod wf1 10.32.0.1", "pod wf2 10.32.0.2", *POLICIES, local(1, "a", 1),
+                         local(2, neighbour, 1), "lend", "pass")
+                must_equal(table.isolated(), [], "held pods that were open, and are isolated")
+            table.change(local(1, "a"))
+            must_equal(table.isolated(), ["wf1"], "isolated pods after the hold")
+            table.space.nft(f"delete table {T}")
+            table.start()
+            table.do(*POLICIES, local(1, "a", 1), "lend", "pass")
+            must_equal(table.isolated(), ["wf1"], "isolated pods after the table was lost")
+    step("a held pod stays open if the former process has left it so")
+
+
+def check_reused_address():
+    """wf1 is held, and admits app a by sets that the new process wants, or does not know."""
+    def sets_with(address):
+        return sorted(name[:-17] for (kind, name), body in table.listing().items()
+                      if kind == "set" and name[:5] in ("peers", "named") and address in str(body))
+    own_app = put("own", {"app": "a"}, [rule(PEERS[:1], PORTS[:1])], [rule(PEERS[:1], PORTS[3:4])])
+    for policies in ([own_app], []):
+        with Table() as table:
+            table.do(ALL_KNOWN, own_app, *REMOTE, local(1, "a"), local(9, "a"), "lend", "pass")
+            table.start()
+            table.do(*policies, local(1, "a", 1), "lend", "pass")
+            must_equal(sets_with("10.32.0.9"), ["named", "peers"], "sets with the former pod")
+            table.do(local(9, "x"), "lend", "allow wf9 10.32.0.9")
+            must_equal(sets_with("10.32.0.9") + sets_with("a20:9"), [], "sets with the new pod")
+            must_equal(sets_with("10.32.1.1"), ["named", "peers"], "sets with an unknown pod")
+    step("a new pod does not inherit the elements that were kept for its address")
+
+
+def check_without_conntrack():
+    with Table() as table:
+        table.do(*POLICIES, "pass")
+        table.do("no-conntrack", local(3, "c"), "lend", "allow wf3 10.32.0.3")
+        for number, app in ((1, "a"), (2, "b")):
+            report = table.ask(local(number, app), "lend", f"allow wf{number} 10.32.0.{number}")
+            must("modprobe -a nf_conntrack" in report["error"], f"an isolated pod's ADD: {report}")
+        table.do(local(4, "c"), "lend", "allow wf4 10.32.0.4")
+    step("without conntrack the ADD of an isolated pod fails, and that of an open one does not")
+
+
 def check_size():
     """55 sets of 1,000 pods in two families."""
     with Table() as table:
@@ -241,6 +296,9 @@ def test(seed):
         whole = table.listing()
         check_repairs(table, whole)
         check_restart(table, whole)
+    check_open_pods()
+    check_reused_address()
+    check_without_conntrack()
     check_size()
 
 

@@ -154,7 +154,7 @@ void api_tell_once(struct world *world, const struct node *node, int64_t ms)
 void api_agent_started(struct world *world, const struct node *node)
 {
 	if (world->tenants)
-		world->tenants->nodes[node->index] = (struct tenant_node){ 0 };
+		tenants_agent_started(world->tenants, node);
 	world->api->nodes[node->index].list = 0;
 	world->api->nodes[node->index].n_findings = 0;
 	if (world->climate.shared)

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The rules of tenants.h. P1 and P2 read the policies by themselves, without core/policy. */
+#include "core/sheets.h"
+#include "core/state.h"
 #include "node.h"
 #include "tenants.h"
 
@@ -41,24 +43,37 @@ static bool state_allows(const struct tenant_state *state, const struct side *si
 	return !isolated;
 }
 
+/* Bits: the values of the label of `pod` by which the kernel of `judged` may go. A pod whose label
+ * nobody was told must get no more than with any value. */
+static uint32_t possible_apps(const struct tenant_pod *pod, const struct tenant_pod *judged)
+{
+	bool current = !judged->held && (pod->current_at >> judged->node & 1);
+
+	return 1U << (pod->told ? pod->told : pod->app) | (current ? 0 : pod->former);
+}
+
 static unsigned possible_ends(const struct tenants *tenants, const struct side *side)
 {
-	uint32_t teams = 0;
+	uint32_t own_apps = possible_apps(side->pod, side->pod);
+	uint32_t peer_apps = possible_apps(side->peer, side->pod), teams = 0;
+	uint64_t states = side->pod->states;
 	unsigned ends = 0;
 
 	for (size_t s = 0; s < tenants->n_states; s++)
-		teams |= 1U << tenants->states[s].teams[side->peer->ns];
+		if (states >> s & 1)
+			teams |= 1U << tenants->states[s].teams[side->peer->ns];
 	for (uint32_t i = 0; i < TENANT_VALUES * TENANT_VALUES * TENANT_VALUES; i++) {
 		struct values values = { 1 + i % TENANT_VALUES,
 					 1 + i / TENANT_VALUES % TENANT_VALUES,
 					 1 + i / TENANT_VALUES / TENANT_VALUES };
 
-		if (!(side->pod->apps >> values.own_app & side->peer->apps >> values.peer_app &
+		if (!(own_apps >> values.own_app & peer_apps >> values.peer_app &
 		      teams >> values.peer_team & 1))
 			continue;
-		for (size_t s = side->pod->floor; s < tenants->n_states; s++)
-			ends |= state_allows(&tenants->states[s], side, values) ? MAY_PASS
-										: MAY_FAIL;
+		for (size_t s = 0; s < tenants->n_states; s++)
+			if (states >> s & 1)
+				ends |= state_allows(&tenants->states[s], side, values) ? MAY_PASS
+											: MAY_FAIL;
 	}
 	return ends;
 }
@@ -68,6 +83,8 @@ static bool former_pod_may_pass(const struct tenants *tenants, struct side side)
 {
 	const struct tenant_pod *peer = side.peer;
 
+	if (!side.pod->held && (peer->seen_at >> side.pod->node & 1))
+		return false;
 	for (side.peer = tenants->pods; side.peer < tenants->pods + tenants->n_pods; side.peer++)
 		if (side.peer->ip == peer->ip && side.peer->deleted &&
 		    side.peer->node != side.pod->node && (possible_ends(tenants, &side) & MAY_PASS))
@@ -97,7 +114,7 @@ static void check_side(struct world *world, const struct side *side, const char 
 	if (passes && !(ends & MAY_PASS) && !former_pod_may_pass(world->tenants, *side))
 		break_rule(world, "P1", side, passes);
 	if (!passes && !(ends & MAY_FAIL) && from->rested && to->rested && !from->deleted &&
-	    !to->deleted && !sieve_guesses(sieve, host_if))
+	    !to->deleted && !(side->peer->run_lost && from->node != to->node))
 		break_rule(world, "P2", side, passes);
 	if (!truth)
 		return;
@@ -117,8 +134,11 @@ static const char *host_end_of(struct world *world, struct tenant_pod *pod)
 	const struct kernel_end *end = kernel_find(&world->nodes[pod->node], pod->name, "eth0");
 
 	if (end && pod->ip != end->seen.ip) {
+		const struct tenant_node *node = &world->tenants->nodes[pod->node];
+
 		pod->ip = end->seen.ip;
-		pod->floor = world->tenants->nodes[pod->node].heard;
+		pod->former = 0;
+		pod->states = node->latest ? node->latest : node->heard;
 	}
 	return end ? end->seen.host_if : NULL;
 }
@@ -149,6 +169,59 @@ void flows_check(struct world *world)
 {
 	if (world->tenants)
 		check_all_sides(world, NULL);
+}
+
+/* True: less is possible than before. */
+static bool follow_own_pod(const struct tenants *tenants, const struct node *node,
+			   struct tenant_pod *pod)
+{
+	const struct pod *recorded = pods_by_ip(&node->core->pods, pod->ip);
+	uint64_t latest = tenants->nodes[node->index].latest;
+	struct tenant_pod before = *pod;
+
+	pod->held &= !recorded || recorded->kept;
+	if (latest)
+		pod->current_at |= 1U << node->index;
+	if (latest && !pod->held)
+		pod->states = latest;
+	return pod->held != before.held || pod->states != before.states ||
+	       pod->current_at != before.current_at;
+}
+
+/* Likewise. A value that the label has had before may be from an old sheet. */
+static bool follow_remote_pod(const struct node *node, struct tenant_pod *pod)
+{
+	uint32_t bit = 1U << node->index, seen = pod->seen_at, current = pod->current_at;
+	const char *name = current & bit ? NULL : sheets_name_of(node->core, pod->ip);
+	const struct kind *kind;
+
+	if (!name || !policies_know(node->core->policies, pod->ip) ||
+	    strcmp(strchr(name, '/') ? strchr(name, '/') + 1 : name, pod->name) != 0)
+		return false;
+	pod->seen_at |= bit;
+	kind = policies_kind_at(node->core->policies, pod->ip);
+	if (kind && kind->labels.n == 1 && !(pod->former >> pod->told & 1) &&
+	    (uint32_t)(kind->labels.items[0].value[0] - '0') == pod->told)
+		pod->current_at |= bit;
+	return pod->seen_at != seen || pod->current_at != current;
+}
+
+void flows_check_step(struct world *world, const struct node *node)
+{
+	struct tenants *tenants = world->tenants;
+	bool narrowed = false;
+
+	if (!tenants || !node->core || !node->core->started)
+		return;
+	for (size_t i = 0; i < tenants->n_pods; i++) {
+		struct tenant_pod *pod = &tenants->pods[i];
+
+		if (pod->ip)
+			narrowed |= pod->node == node->index ? follow_own_pod(tenants, node, pod)
+							     : follow_remote_pod(node, pod);
+	}
+	if (narrowed)
+		flows_check(world);
 }
 
 void flows_check_at_rest(struct world *world)

@@ -126,8 +126,10 @@ static void carry_out(struct world *world, struct node *node, struct kernel_op *
 	if (op->error)
 		return;
 	end_remove(&node->kernel, op->wire.host_if);
-	if (!op->unwire)
+	if (!op->unwire) {
+		sieve_add_pod(&node->kernel.sieve, op->wire.ip);
 		end_add(&node->kernel, &op->wire);
+	}
 	checker_use_changed(world, node);
 	flows_check(world);
 }

@@ -93,6 +93,12 @@ static void begin_shop(struct world *world)
 	rest(world);
 }
 
+static void cut_off(struct world *world, uint32_t n)
+{
+	for (uint32_t other = 0; other < world->n_nodes; other++)
+		net_cut(world, other, n - 1, other != n - 1);
+}
+
 /* The ADD comes before the announcement. */
 static void tell_first_connection(struct world *world)
 {
@@ -126,12 +132,52 @@ static void tell_restart_alone(struct world *world)
 	node_kill(world, nth(world, 2), "killed with -9");
 	set_policy(world, 0,
 		   (struct tenant_policy){ true, DB, INGRESS, false, .app = WEB, .port = 1 });
-	for (uint32_t other = 0; other < world->n_nodes; other++)
-		net_cut(world, other, 1, other != 1);
+	cut_off(world, 2);
 	start(world, 2);
 	pass(world, 10000);
 	start_pod(world, 2, DB);
 	pass(world, 2000);
+	rest(world);
+}
+
+/* DB's node has policies, but none isolates its pod until its agent is gone. */
+static void tell_first_chain(struct world *world)
+{
+	struct tenant_pod *db;
+
+	begin_shop(world);
+	db = &world->tenants->pods[2];
+	tenants_relabel(world, db, JOB);
+	rest(world);
+	node_kill(world, nth(world, 2), "killed with -9");
+	tenants_relabel(world, db, DB);
+	cut_off(world, 2);
+	start(world, 2);
+	pass(world, 10000);
+	rest(world);
+}
+
+/* The kernel keeps WEB's address for a held pod, in a set that no policy names any more. */
+static void tell_reuse_in_hold(struct world *world)
+{
+	struct tenant_pod *web;
+
+	begin_shop(world);
+	web = start_pod(world, 2, WEB);
+	rest(world);
+	node_kill(world, nth(world, 2), "killed with -9");
+	set_policy(world, 0,
+		   (struct tenant_policy){ true, DB, INGRESS, false, .app = WEB, .port = 1 });
+	cut_off(world, 2);
+	start(world, 2);
+	pass(world, 5000);
+	del(world, 2, web->name);
+	tenants_delete_pod(world, web);
+	pass(world, 1000);
+	work_add_exact(world, nth(world, 2), tenants_add_pod(world, 1, 0, JOB)->name, web->ip);
+	pass(world, 10000);
+	expect(world, web[1].ip == web->ip && world->tenants->pods[2].held,
+	       "the address was not given again during the hold");
 	rest(world);
 }
 
@@ -212,12 +258,12 @@ static void reboot(struct world *world, struct node *node)
 	node_boot(world, node);
 }
 
-/* Its pods count as new ones, here and elsewhere, until their labels are back (policy.md 5). */
+/* Other nodes take its pods for new ones until their labels are back (policy.md 5). */
 static void lose_labels(struct world *world, struct node *node)
 {
 	node_lose_run(world, node);
 	for (size_t i = 0; i < world->tenants->n_pods; i++)
-		world->tenants->pods[i].rested &= world->tenants->pods[i].node != node->index;
+		world->tenants->pods[i].run_lost |= world->tenants->pods[i].node == node->index;
 }
 
 static void strike_any_fault(struct world *world, struct node *node)
@@ -279,6 +325,10 @@ const struct story policy_stories[] = {
 	{ "restarts-under-policies", "no flow is cut, and none is let through", 3, tell_restarts },
 	{ "a-restart-without-sheets", "running flows go on while their policy changes", 3,
 	  tell_restart_alone },
+	{ "a-first-chain-without-sheets", "an open pod stays open while it is held", 3,
+	  tell_first_chain },
+	{ "an-address-reused-in-a-hold", "its new pod does not get the former pod's rights", 3,
+	  tell_reuse_in_hold },
 	{ "a-word-for-a-foreign-pod", "no kernel believes it", 4, tell_foreign_word },
 	{ "random-policies",
 	  "policies, labels, partitions and restarts; another world for each seed", 5,

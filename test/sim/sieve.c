@@ -4,6 +4,7 @@
 struct sieve_element {
 	struct sieve_element *next;
 	uint32_t ip;
+	bool kept; /* the filter does not want it */
 };
 
 struct sieve_set {
@@ -16,7 +17,6 @@ struct sieve_pod {
 	struct sieve_pod *next;
 	char host_if[IFNAME_LEN_MAX + 1];
 	struct filter_chain chains[DIRECTIONS];
-	bool guessed;
 };
 
 static const struct sieve_set *find_set(const struct sieve *sieve, uint64_t id)
@@ -37,9 +37,10 @@ static const struct sieve_pod *find_pod(const struct sieve *sieve, const char *h
 	return pod;
 }
 
-static void add_element(struct sieve *sieve, struct sieve_set *set, uint32_t ip)
+static void add_element(struct sieve *sieve, struct sieve_set *set, uint32_t ip, bool kept)
 {
-	set->elements = arena_memdup(&sieve->arena, &(struct sieve_element){ set->elements, ip },
+	set->elements = arena_memdup(&sieve->arena,
+				     &(struct sieve_element){ set->elements, ip, kept },
 				     sizeof(*set->elements));
 }
 
@@ -57,12 +58,12 @@ static void add_set(struct sieve *new, const struct sieve *old, const struct fil
 	new->sets =
 		arena_memdup(&new->arena, &(struct sieve_set){ new->sets, id }, sizeof(*new->sets));
 	for (size_t at = 0; filter->next_element(filter->state, id, &at, &element);)
-		add_element(new, new->sets, element.ip);
+		add_element(new, new->sets, element.ip, false);
 	for (const struct sieve_element *it = had ? had->elements : NULL; it; it = it->next)
 		if (!is_wanted ||
 		    (!filter->knows(filter->state, it->ip) &&
 		     !filter->has(filter->state, id, (struct filter_element){ .ip = it->ip })))
-			add_element(new, new->sets, it->ip);
+			add_element(new, new->sets, it->ip, true);
 }
 
 static void add_pod(struct sieve *new, const struct sieve *old, const struct filter *filter,
@@ -73,14 +74,13 @@ static void add_pod(struct sieve *new, const struct sieve *old, const struct fil
 		arena_memdup(&new->arena, &(struct sieve_pod){ .next = new->pods }, sizeof(*pod));
 
 	new->pods = pod;
-	pod->guessed = kept ? kept->guessed : wanted->held;
 	memcpy(pod->host_if, wanted->host_if, sizeof(pod->host_if));
 	for (size_t d = 0; d < DIRECTIONS; d++) {
 		struct filter_chain *chain = &pod->chains[d];
 
 		if (kept)
 			*chain = kept->chains[d];
-		else
+		else if (!wanted->held || old->needed)
 			(void)filter->chain(filter->state, wanted->chains[d], chain);
 		chain->rules = arena_memdup(&new->arena, chain->rules,
 					    chain->n_rules * sizeof(*chain->rules));
@@ -101,17 +101,20 @@ void sieve_follow(struct sieve *sieve, const struct filter *filter)
 	*sieve = new;
 }
 
+void sieve_add_pod(struct sieve *sieve, uint32_t ip)
+{
+	for (struct sieve_set *set = sieve->sets; set; set = set->next)
+		for (struct sieve_element **at = &set->elements; *at;)
+			if ((*at)->kept && (*at)->ip == ip)
+				*at = (*at)->next;
+			else
+				at = &(*at)->next;
+}
+
 void sieve_clear(struct sieve *sieve)
 {
 	arena_done(&sieve->arena);
 	*sieve = (struct sieve){ 0 };
-}
-
-bool sieve_guesses(const struct sieve *sieve, const char *host_if)
-{
-	const struct sieve_pod *pod = find_pod(sieve, host_if);
-
-	return pod && pod->guessed;
 }
 
 static bool set_has_ip(const struct sieve_set *set, uint32_t ip)

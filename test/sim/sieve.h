@@ -15,10 +15,10 @@ struct sieve {
 };
 
 void sieve_follow(struct sieve *sieve, const struct filter *filter);
+/* The transaction of an ADD: nothing stays of a former pod at this address. */
+void sieve_add_pod(struct sieve *sieve, uint32_t ip);
 /* It is empty afterwards, as after a boot. */
 void sieve_clear(struct sieve *sieve);
-/* The pod is held, but the kernel had nothing to hold: its chains come from half of the facts. */
-bool sieve_guesses(const struct sieve *sieve, const char *host_if);
 /* Of a TCP connection between the pod at this host end and another address. */
 bool sieve_passes(const struct sieve *sieve, const char *host_if, enum direction direction,
 		  uint32_t other, uint16_t port);

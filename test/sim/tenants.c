@@ -16,6 +16,8 @@ struct tenants *tenants_begin(struct world *world)
 	world->climate.shared = true;
 	world->tenants = xcalloc(1, sizeof(*world->tenants));
 	world->tenants->n_states = 1;
+	for (uint32_t i = 0; i < WORLD_SMALL; i++)
+		world->tenants->nodes[i].heard = 1;
 	for (uint32_t i = 0; i < TENANT_SPACES; i++)
 		world->tenants->states[0].teams[i] = 1 + i;
 	return world->tenants;
@@ -60,7 +62,6 @@ void tenants_relabel(struct world *world, struct tenant_pod *pod, uint32_t app)
 {
 	world_say(world, pod->node, "pod ns%u/%s has app=%u", pod->ns, pod->name, app);
 	pod->app = app;
-	pod->apps |= 1U << app;
 	note_change(world);
 }
 
@@ -77,14 +78,17 @@ void tenants_rest(struct tenants *tenants)
 
 	tenants->states[0] = tenants->states[tenants->n_states - 1];
 	tenants->n_states = 1;
-	for (size_t i = 0; i < WORLD_SMALL; i++)
-		tenants->nodes[i].telling = tenants->nodes[i].heard = 0;
+	for (size_t i = 0; i < WORLD_SMALL; i++) {
+		tenants->nodes[i].telling = 0;
+		tenants->nodes[i].latest = tenants->nodes[i].heard = 1;
+	}
 	for (size_t i = 0; i < tenants->n_pods; i++) {
 		struct tenant_pod pod = tenants->pods[i];
 
-		pod.apps = 1U << pod.app;
-		pod.floor = 0;
+		pod.former = 0;
+		pod.states = 1;
 		pod.rested = true;
+		pod.run_lost = false;
 		if (!pod.deleted)
 			tenants->pods[n++] = pod;
 	}
@@ -179,6 +183,36 @@ static struct object_list make_list(const struct tenants *tenants, const struct 
 	return list;
 }
 
+static void note_told(struct tenants *tenants, const struct node *node)
+{
+	struct tenant_node *own = &tenants->nodes[node->index];
+
+	own->latest = UINT64_C(1) << own->telling;
+	own->heard |= own->latest;
+	for (struct tenant_pod *pod = tenants->pods; pod < tenants->pods + tenants->n_pods; pod++) {
+		if (pod->node != node->index)
+			continue;
+		pod->states |= own->latest;
+		if (pod->deleted || pod->told == pod->app)
+			continue;
+		pod->former |= 1U << pod->told;
+		pod->told = pod->app;
+		pod->current_at = 0;
+	}
+}
+
+void tenants_agent_started(struct tenants *tenants, const struct node *node)
+{
+	struct tenant_node *own = &tenants->nodes[node->index];
+
+	*own = (struct tenant_node){ .heard = own->heard };
+	for (struct tenant_pod *pod = tenants->pods; pod < tenants->pods + tenants->n_pods; pod++) {
+		pod->held |= pod->node == node->index && pod->ip;
+		pod->seen_at &= ~(1U << node->index);
+		pod->current_at &= ~(1U << node->index);
+	}
+}
+
 void tenants_tell(struct world *world, const struct node *node, struct arena *arena,
 		  struct platform_news *news)
 {
@@ -196,7 +230,7 @@ void tenants_tell(struct world *world, const struct node *node, struct arena *ar
 	if (first)
 		own->list = ++tenants->n_lists;
 	else
-		own->heard = own->telling;
+		note_told(tenants, node);
 	own->half = first;
 	for (enum object_type type = 0; type < OBJECT_TYPES; type++)
 		lists[type] = make_list(tenants, node, type, first, last, arena);

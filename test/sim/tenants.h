@@ -2,16 +2,21 @@
 #pragma once
 /*
  * The namespaces, policies and pods in the API server of a world that has tenants, and how
- * weft-kube tells them. Each state since the last rest is kept, for these rules (check_flows.c):
+ * weft-kube tells them. check_flows.c holds each kernel to these rules, after each change:
  *
- *   P1  no kernel passes a flow that none of these states allows. A pod is judged by states that
- *       its node had heard at its ADD, or later ones
- *   P2  no kernel refuses a flow between pods from before the last rest that all of them allow,
- *       unless it had no chains to hold at its agent's start, or a pod's node has lost /run
- *   P3  at rest each kernel judges each flow as policies_judge() does on the true facts
+ *   P1  it passes a flow only if the newest facts that its node has been told allow that
+ *   P2  it refuses a flow between pods from before the last rest only if these facts do
+ *   P3  at rest it judges each flow as policies_judge() does on the true facts
  *
- * Policies, namespaces and pods' labels reach a node by ways of their own, so a state is any
- * combination of their values. Another node may also take an address for its former pod's.
+ * The newest facts are one state of policies, namespaces and own pods' labels, and each other pod
+ * as on the last complete sheet. They bind from the end of the step that brought them. For a held
+ * pod, each fact may have any value that was the newest since its last agent's last step; a label
+ * any since its pod's ADD or the last rest. Until weft-kube speaks, a new pod may be judged by any
+ * state that its node was told since the last rest, as policy.log may have it.
+ *
+ * That is less than "one true state since the pods' ADD allows the flow", in the ways that
+ * policy.md 5.1 lists with their reasons. P2 has one exception: other nodes may refuse the pods of
+ * a node that has lost /run.
  */
 #include "core/event.h"
 #include "core/policy.h"
@@ -42,10 +47,15 @@ struct tenant_state {
 struct tenant_pod {
 	char name[16]; /* also its uid and its container's id */
 	uint32_t node, ns, app;
-	uint32_t apps; /* bits: its values since the last rest */
-	uint32_t ip;   /* 0: it was never wired */
-	size_t floor;  /* the oldest state that may judge it */
+	uint32_t ip;         /* 0: it was never wired */
+	uint32_t told;       /* the last value of `app` that its node was told; 0: none */
+	uint32_t former;     /* bits: those before it, since its ADD or the last rest */
+	uint32_t seen_at;    /* bits: nodes whose agent has heard of it at its address */
+	uint32_t current_at; /* bits: nodes whose agent has `told` */
+	uint64_t states;     /* bits: those that may judge it */
+	bool held;           /* it is older than its agent, which has not released it */
 	bool rested, deleted;
+	bool run_lost; /* on its node, since the last rest */
 };
 
 struct tenants {
@@ -56,7 +66,9 @@ struct tenants {
 	struct tenant_node {
 		uint64_t list, n_changes; /* that its agent was told; list 0: none */
 		bool half;                /* the list's second half is still to come */
-		size_t telling, heard;    /* states */
+		size_t telling;           /* a state */
+		uint64_t latest;          /* its bit, once this agent has all of it; else 0 */
+		uint64_t heard;           /* bits: all states that any agent here was told */
 	} nodes[WORLD_SMALL];
 };
 
@@ -78,6 +90,7 @@ struct object tenants_policy(const struct tenant_state *state, uint32_t i, struc
 struct object tenants_pod(const struct tenant_pod *pod, struct arena *arena);
 
 /* From the twins, in a world with tenants. */
+void tenants_agent_started(struct tenants *tenants, const struct node *node);
 void tenants_tell(struct world *world, const struct node *node, struct arena *arena,
 		  struct platform_news *news);
 void tenants_name_pod(const struct tenants *tenants, struct pod_request *request);
@@ -85,3 +98,5 @@ void tenants_name_pod(const struct tenants *tenants, struct pod_request *request
 /* check_flows.c */
 void flows_check(struct world *world);         /* P1 and P2; a host end or a filter has changed */
 void flows_check_at_rest(struct world *world); /* P3 */
+/* The agent has carried out a whole step, so its kernel must follow all that it has heard. */
+void flows_check_step(struct world *world, const struct node *node);

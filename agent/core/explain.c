@@ -108,6 +108,17 @@ static void explain_side(struct core *core, const struct ruling *ruling, enum di
 			   out_text(&core->out, "(if %s has loaded the same policies)", end->node));
 }
 
+/* The rule allows it, and the filter has no room for that rule's pods or ports. */
+static void word_spent_budget(struct core *core, struct explained_side *side)
+{
+	add_detail(side, "run 'weftctl status' to see what to shorten");
+	side->verdict = VERDICT_REFUSED;
+	side->reason = "budget";
+	side->text = out_text(&core->out,
+			      "the namespace exceeds a limit on this node; it would be allowed %s",
+			      side->text);
+}
+
 /* False: the receiver has no port of this name. */
 static bool find_port(const struct kind *kind, const char *name, struct flow *flow)
 {
@@ -172,6 +183,9 @@ void explain_requested(struct core *core, const struct request *request)
 	for (enum direction d = INGRESS; d < DIRECTIONS; d++) {
 		explain_side(core, &judgement.sides[d], d, d == INGRESS ? &ret->to : &ret->from,
 			     &ret->sides[d]);
+		if (judgement.sides[d].allowed && judgement.sides[d].reason == RULING_RULE &&
+		    policies_refuse(core->policies, &flow, d))
+			word_spent_budget(core, &ret->sides[d]);
 		if (ret->sides[d].verdict > ret->verdict)
 			ret->verdict = ret->sides[d].verdict;
 	}

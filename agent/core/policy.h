@@ -79,6 +79,10 @@ const char *policies_excess(const struct policies *policies, struct arena *arena
 
 bool policies_changed(const struct policies *policies); /* perhaps, since the last lending */
 void policies_lend(struct policies *policies, struct arena *arena, struct filter *ret);
+/* The wanted chain of this side's pod refuses it; as `refuses` in struct filter. Unlike
+ * policies_judge(), this knows the budgets that a namespace has on one node. */
+bool policies_refuse(const struct policies *policies, const struct flow *flow,
+		     enum direction direction);
 /* The policies that isolate the pods of this chain, in the arena; 0 for an unknown chain. */
 size_t policies_of_chain(const struct policies *policies, uint64_t chain, struct arena *arena,
 			 const struct object *const **ret);

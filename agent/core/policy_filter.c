@@ -109,8 +109,8 @@ static enum match match_set(const struct policies *policies, const struct set *s
 		       : MATCH_UNKNOWN;
 }
 
-static bool side_refuses(const struct policies *policies, const struct flow *flow,
-			 enum direction direction)
+bool policies_refuse(const struct policies *policies, const struct flow *flow,
+		     enum direction direction)
 {
 	const struct ip *own = direction == INGRESS ? &flow->to : &flow->from;
 	const struct ip *other = direction == INGRESS ? &flow->from : &flow->to;
@@ -141,7 +141,7 @@ static bool side_refuses(const struct policies *policies, const struct flow *flo
 static bool refuses_flow(const void *state, const struct flow *flow)
 {
 	return !ip_eq(&flow->from, &flow->to) &&
-	       (side_refuses(state, flow, EGRESS) || side_refuses(state, flow, INGRESS));
+	       (policies_refuse(state, flow, EGRESS) || policies_refuse(state, flow, INGRESS));
 }
 
 bool policies_changed(const struct policies *policies)

@@ -4,6 +4,7 @@
 #include "core/explanation.h"
 #include "core/policy.h"
 #include "core/refusals.h"
+#include "core/state.h"
 #include "enforcers.h"
 
 static const struct explanation *explain(struct door *door, const char *from, const char *to)
@@ -75,6 +76,38 @@ static void says_when_nothing_is_enforced(void)
 	load(&door, OBJECTS(DENY_ALL));
 	add(&door, "db", "", "db");
 	CHECK_STR(reason(&door, "203.0.113.9", "db"), "not enforced");
+	door_done(&door);
+}
+
+/* Each selector matches each pod, and together they exceed 524,288 addresses (policy.md 2.1). */
+static void knows_of_a_spent_budget(void)
+{
+	enum { SELECTORS = 128, PODS = 4200 };
+	char rules[SELECTORS * 120], policy[sizeof(rules) + 200];
+	const struct held_kind *kind;
+	struct door door;
+	size_t len = 0;
+	uint32_t first;
+
+	for (int i = 0; i < SELECTORS; i++)
+		len += (size_t)snprintf(rules + len, sizeof(rules) - len,
+					",{'from':[{'podSelector':{'matchExpressions':"
+					"[{'key':'k%d','operator':'DoesNotExist'}]}}]}",
+					i);
+	snprintf(policy, sizeof(policy), POLICY("wide", "'ingress':[%s]"), rules + 1);
+	start_plain(&door, ENFORCE_LEVEL);
+	load(&door, OBJECTS(policy));
+	first = add(&door, "web", "", "web").ip;
+	add(&door, "db", "", "db");
+	CHECK_STR(reason(&door, "web", "db"), "rule");
+	kind = pods_by_ip(&door.core->pods, first)->kind;
+	first = door.core->settings.range.ip;
+	for (uint32_t i = 0; i < PODS; i++)
+		policies_set_remote(door.core->policies, first + i, kind);
+	door_wait(&door, 1);
+	CHECK_STR(reason(&door, "web", "db"), "budget");
+	CHECK_INT(explain(&door, "web", "db")->verdict, VERDICT_REFUSED);
+	CHECK_STR(reason(&door, "db", "db"), "itself");
 	door_done(&door);
 }
 
@@ -160,6 +193,7 @@ int main(void)
 	RUN(finds_the_ends);
 	RUN(does_not_guess_of_an_unknown_block);
 	RUN(says_when_nothing_is_enforced);
+	RUN(knows_of_a_spent_budget);
 	RUN(a_flood_hides_no_other_pod);
 	RUN(counters_never_fall);
 	return check_report();

@@ -98,37 +98,97 @@ static struct own_span span_of(const struct core *core, size_t block)
 	return span;
 }
 
-static bool fits_below(const struct own_span *span, size_t weight)
+/* The kinds that a sheet will name: references, or NULL. */
+struct told_kinds {
+	const struct held_kind *at[BLOCK_SIZE];
+};
+
+/* One offset for each kind. */
+static uint64_t distinct_kinds(const struct told_kinds *told)
 {
-	struct sheet_scale scale = { 0 };
+	uint64_t distinct = 0;
 
-	FOR_EACH_OFFSET (offset, span->used) {
-		const struct held_kind *kind = span->at[offset]->kind;
+	for (size_t i = 0; i < BLOCK_SIZE; i++) {
+		bool is_new = told->at[i] != NULL;
 
-		if (kind && sheet_kind_weight(kind) <= weight && !sheet_scale_add(&scale, kind))
-			return false;
+		FOR_EACH_OFFSET (offset, is_new ? distinct : 0)
+			is_new &= told->at[offset] != told->at[i];
+		distinct |= is_new ? offset_bit(i) : 0;
 	}
-	return true;
+	return distinct;
 }
 
-/* The heaviest kinds are left out first: a tenant cannot take the labels from ordinary pods. */
-static size_t heaviest_told(struct core *core, size_t block, const struct own_span *span)
+/* `ns` NULL: of all namespaces. */
+static size_t weigh_kinds(const struct told_kinds *told, uint64_t offsets, const char *ns)
 {
-	size_t weight = SHEET_WEIGHT_MAX;
+	size_t weight = 0;
 
-	while (!fits_below(span, weight))
-		weight -= SHEET_WEIGHT_MAX / BLOCK_SIZE / 4;
-	if (weight == SHEET_WEIGHT_MAX) {
-		bitmap_clear(&core->sheets->too_heavy, block);
-	} else if (!bitmap_test(&core->sheets->too_heavy, block)) {
-		bitmap_set(&core->sheets->too_heavy, block);
-		out_trace(&core->out, TRACE_WARN,
-			  "the labels of the pods in %s take more than %d KiB -> other nodes treat "
-			  "pods with more than %zu bytes as unknown; give these pods fewer labels",
-			  text_prefix(TEXT_BUF(PREFIX), sheets_base(core, block), BLOCK_LEN),
-			  SHEET_WEIGHT_MAX >> 10, weight);
-	}
+	FOR_EACH_OFFSET (offset, offsets)
+		if (!ns || strcmp(told->at[offset]->kind.ns, ns) == 0)
+			weight += sheet_kind_weight(told->at[offset]);
 	return weight;
+}
+
+/* The heaviest kind of the heaviest namespace; NULL: all fit. An ordinary kind of a namespace with
+ * at most half the budget is spared: else a tenant with many small namespaces could displace it. */
+static const struct held_kind *kind_to_leave_out(const struct told_kinds *told)
+{
+	uint64_t distinct = distinct_kinds(told);
+	const struct held_kind *worst = NULL;
+	size_t worst_share = 0, worst_weight = 0;
+
+	if (weigh_kinds(told, distinct, NULL) <= SHEET_WEIGHT_MAX)
+		return NULL;
+	FOR_EACH_OFFSET (offset, distinct) {
+		const struct held_kind *kind = told->at[offset];
+		size_t share = weigh_kinds(told, distinct, kind->kind.ns);
+		size_t weight = sheet_kind_weight(kind);
+
+		if (weight <= SHEET_WEIGHT_MAX / BLOCK_SIZE && share <= SHEET_WEIGHT_MAX / 2)
+			continue;
+		if (share > worst_share || (share == worst_share && weight > worst_weight)) {
+			worst = kind;
+			worst_share = share;
+			worst_weight = weight;
+		}
+	}
+	return worst;
+}
+
+static void warn_too_heavy(struct core *core, size_t block, const char *ns)
+{
+	if (bitmap_test(&core->sheets->too_heavy, block))
+		return;
+	bitmap_set(&core->sheets->too_heavy, block);
+	out_trace(&core->out, TRACE_WARN,
+		  "the labels of the pods in %s take more than %d KiB -> other nodes know only the "
+		  "namespace of the largest pods in %s; give these pods fewer labels",
+		  text_prefix(TEXT_BUF(PREFIX), sheets_base(core, block), BLOCK_LEN),
+		  SHEET_WEIGHT_MAX >> 10, ns);
+}
+
+/* A pod whose labels are left out keeps its namespace. */
+static struct told_kinds choose_kinds(struct core *core, size_t block, const struct own_span *span)
+{
+	struct told_kinds told = { 0 };
+	const struct held_kind *heavy;
+
+	FOR_EACH_OFFSET (offset, span->used & ~span->pending)
+		if (span->at[offset]->kind)
+			told.at[offset] = kind_hold_id(core->policies, &span->at[offset]->kind->id);
+	heavy = kind_to_leave_out(&told);
+	if (heavy)
+		warn_too_heavy(core, block, heavy->kind.ns);
+	else
+		bitmap_clear(&core->sheets->too_heavy, block);
+	for (; heavy; heavy = kind_to_leave_out(&told))
+		FOR_EACH_OFFSET (offset, span->used)
+			if (told.at[offset] == heavy) {
+				told.at[offset] =
+					kind_hold_unlabelled(core->policies, heavy->kind.ns);
+				kind_release(core->policies, heavy); /* the pod still holds it */
+			}
+	return told;
 }
 
 static bool names_kind(const struct sheet *sheet, const struct held_kind *kind)
@@ -153,22 +213,20 @@ static void sign_head(struct core *core, uint32_t block, struct sheet_head *head
 	head->signature = sign_statement(&core->settings.sign_key, &statement);
 }
 
-static void say_block(struct core *core, uint32_t block)
+static void say_kinds(struct core *core, uint32_t block, const struct own_span *span,
+		      const struct told_kinds *told)
 {
 	const struct sheet *old = sheets_at(core, block);
-	struct own_span span = span_of(core, block);
-	struct sheet_head head = { .used = span.used, .pending = span.pending };
-	size_t weight = heaviest_told(core, block, &span);
+	struct sheet_head head = { .used = span->used, .pending = span->pending };
 	struct sheet_draft draft = { 0 };
 	struct sheet *sheet;
 	uint64_t novel = 0;
 
-	FOR_EACH_OFFSET (offset, span.used) {
-		const struct held_kind *kind = span.at[offset]->kind;
+	FOR_EACH_OFFSET (offset, span->used) {
+		const struct held_kind *kind = told->at[offset];
 
-		draft.at[offset].name = span.at[offset]->name;
-		if (!kind || (span.pending & offset_bit(offset)) ||
-		    sheet_kind_weight(kind) > weight)
+		draft.at[offset].name = span->at[offset]->name;
+		if (!kind)
 			continue;
 		draft.at[offset].kind = kind->id;
 		if (!names_kind(old, kind))
@@ -184,6 +242,16 @@ static void say_block(struct core *core, uint32_t block)
 	sheet->novel = novel;
 	sheets_replace(core, sheet);
 	sheets_spread(core, block, NULL);
+}
+
+static void say_block(struct core *core, uint32_t block)
+{
+	struct own_span span = span_of(core, block);
+	struct told_kinds told = choose_kinds(core, block, &span);
+
+	say_kinds(core, block, &span, &told);
+	FOR_EACH_OFFSET (offset, span.used)
+		kind_release(core->policies, told.at[offset]);
 }
 
 /* A restored disk has an old incarnation. A living clone answers in kind, so this is paced like

@@ -51,8 +51,14 @@ static void only_pods_from_before_are_pending(void)
 	end();
 }
 
+static bool is_told(const struct sheet_entry *entry, struct bytes kind)
+{
+	return memcmp(entry->kind.b, id_of(kind).b, sizeof(entry->kind.b)) == 0;
+}
+
 static void the_heaviest_kinds_are_left_out(void)
 {
+	const struct bytes unlabelled = { (const uint8_t *)"shop\0\xff\xff", 7 };
 	const struct sheet_update *sheet;
 
 	begin();
@@ -62,10 +68,48 @@ static void the_heaviest_kinds_are_left_out(void)
 	step();
 	sheet = last_sheet(link_a);
 	REQUIRE(__builtin_popcountll(sheet->given) == 39);
-	CHECK_MEM(sheet->entries[0].kind.b, (struct kind_id){ 0 }.b, sizeof(struct kind_id));
-	CHECK_MEM(sheet->entries[38].kind.b, id_of(kind_sized("web", 800)).b,
-		  sizeof(struct kind_id));
-	CHECK(door_said(&door, "give these pods fewer labels"));
+	CHECK(is_told(&sheet->entries[8], unlabelled));
+	CHECK(is_told(&sheet->entries[38], kind_sized("web", 800)));
+	CHECK(door_said(&door, "in shop; give these pods fewer labels"));
+	end();
+}
+
+/* The tenant's kinds are smaller than its neighbour's, and at first ordinary. */
+static void a_heavy_namespace_hurts_only_itself(void)
+{
+	for (size_t size = 900; size < 3000; size += 1000) {
+		const struct sheet_update *sheet;
+
+		begin();
+		for (uint32_t i = 2; i < BLOCK_SIZE; i++)
+			set_own(i, "pod",
+				kind_in(i < 10 ? "shop" : "tenant",
+					arena_printf(&scratch, "a%u", i), i < 10 ? 3900 : size));
+		step();
+		sheet = last_sheet(link_a);
+		for (uint32_t i = 2; i < 10; i++)
+			CHECK(is_told(&sheet->entries[i - 2],
+				      kind_sized(arena_printf(&scratch, "a%u", i), 3900)));
+		CHECK(door_said(&door, "pods in tenant;"));
+		end();
+	}
+}
+
+static void many_namespaces_displace_no_ordinary_kind(void)
+{
+	const struct sheet_update *sheet;
+
+	begin();
+	for (uint32_t i = 2; i < BLOCK_SIZE; i++) {
+		const char *name = arena_printf(&scratch, "a%u", i);
+
+		set_own(i, "pod", i < 32 ? kind_sized(name, 900) : kind_in(name, name, 3000));
+	}
+	step();
+	sheet = last_sheet(link_a);
+	for (uint32_t i = 2; i < 32; i++)
+		CHECK(is_told(&sheet->entries[i - 2],
+			      kind_sized(arena_printf(&scratch, "a%u", i), 900)));
 	end();
 }
 
@@ -307,6 +351,8 @@ int main(void)
 	RUN(an_empty_block_has_a_sheet);
 	RUN(only_pods_from_before_are_pending);
 	RUN(the_heaviest_kinds_are_left_out);
+	RUN(a_heavy_namespace_hurts_only_itself);
+	RUN(many_namespaces_displace_no_ordinary_kind);
 	RUN(a_sheet_from_a_later_disk_is_outbid);
 	RUN(only_the_news_is_passed_on);
 	RUN(a_slow_link_gets_all_news_in_one);

@@ -148,12 +148,17 @@ static inline void end(void)
 
 /* ---- kinds: app=APP, and a label that brings it to about `size` bytes */
 
-static inline struct bytes kind_sized(const char *app, size_t size)
+static inline struct bytes kind_in(const char *ns, const char *app, size_t size)
 {
 	char *filling = memset(arena_alloc(&scratch, size + 1), 'x', size);
 	struct label labels[] = { { "app", app }, { "filling", filling } };
 
-	return kind_pack(&(struct kind){ .ns = "shop", .labels = { 2, labels } }, &scratch);
+	return kind_pack(&(struct kind){ .ns = ns, .labels = { 2, labels } }, &scratch);
+}
+
+static inline struct bytes kind_sized(const char *app, size_t size)
+{
+	return kind_in("shop", app, size);
 }
 
 static inline struct bytes kind_of(const char *app)

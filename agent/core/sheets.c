@@ -18,8 +18,7 @@ void sheets_free(struct core *core)
 {
 	struct sheets *sheets = core->sheets;
 
-	for (uint32_t block = 0; block < sheets->n_blocks; block++)
-		sheet_free(core->policies, sheets->of_block[block]);
+	sheets_free_table(core);
 	for (size_t i = 0; i < sheets->n_pods; i++) {
 		kind_release(core->policies, sheets->pods[i].kind);
 		free(sheets->pods[i].name);
@@ -31,7 +30,6 @@ void sheets_free(struct core *core)
 	bitmap_done(&sheets->outbid);
 	bitmap_done(&sheets->too_heavy);
 	bitmap_done(&sheets->held);
-	free(sheets->of_block);
 	free(sheets->pods);
 	free(sheets->origins);
 	free(sheets);
@@ -181,13 +179,14 @@ static void add_to_sums(struct sheets *sheets, uint32_t block, uint64_t amount)
 
 static void put_sheet(struct core *core, uint32_t block, struct sheet *sheet)
 {
-	struct sheets *sheets = core->sheets;
-	struct sheet *old = sheets->of_block[block];
+	const struct sheet *now;
+	struct sheet *old;
 
-	sheets->of_block[block] = sheet;
-	add_to_sums(sheets, block, summand_of(sheet) - summand_of(old));
-	FOR_EACH_OFFSET (offset, (old ? old->head.used : 0) | (sheet ? sheet->head.used : 0))
-		if (remote_kind(core, old, offset) != remote_kind(core, sheet, offset))
+	add_to_sums(core->sheets, block, summand_of(sheet) - summand_of(sheets_at(core, block)));
+	old = sheets_store(core, block, sheet);
+	now = sheets_at(core, block);
+	FOR_EACH_OFFSET (offset, (old ? old->head.used : 0) | (now ? now->head.used : 0))
+		if (remote_kind(core, old, offset) != remote_kind(core, now, offset))
 			tell_pod(core, block, offset);
 	sheet_free(core->policies, old);
 }
@@ -195,13 +194,8 @@ static void put_sheet(struct core *core, uint32_t block, struct sheet *sheet)
 void sheets_keep(struct core *core, struct sheet *sheet)
 {
 	struct sheets *sheets = core->sheets;
-	uint32_t block = sheet->head.block, n = core->view.n_blocks;
+	uint32_t block = sheet->head.block;
 
-	if (block >= sheets->n_blocks) {
-		sheets->of_block = xrealloc(sheets->of_block, n, sizeof(struct sheet *));
-		while (sheets->n_blocks < n)
-			sheets->of_block[sheets->n_blocks++] = NULL;
-	}
 	sheet->since = core->out.now;
 	if (sheet->lacking)
 		sheets->stand_ins_end_at = instant_min(
@@ -284,7 +278,8 @@ void sheets_view_changed(struct core *core)
 
 	tell_range(core);
 	if (anew) {
-		for (uint32_t i = 0; i < core->forwarding.ways.n_blocks || i < sheets->n_blocks;
+		for (uint32_t i = 0;
+		     i < core->forwarding.ways.n_blocks || sheets_next_block(core, i) < BLOCKS_MAX;
 		     i++)
 			follow_block(core, i);
 	} else {
@@ -344,15 +339,15 @@ const char *sheets_name_of(struct core *core, uint32_t ip)
 
 static uint32_t find_remote(const struct core *core, const char *name, uint32_t after)
 {
-	for (uint32_t block = 0; block < core->sheets->n_blocks; block++) {
-		const struct sheet *sheet = core->sheets->of_block[block];
+	for (size_t i = 0; i < core->sheets->table.n_whole; i++) {
+		const struct sheet *sheet = core->sheets->table.whole[i];
 		const struct sheet_pod *pod;
 
 		if (!is_remote(core, sheet))
 			continue;
 		pod = sheet->pods;
 		FOR_EACH_OFFSET (offset, sheet->head.used) {
-			uint32_t ip = sheets_base(core, block) + (uint32_t)offset;
+			uint32_t ip = sheets_base(core, sheet->head.block) + (uint32_t)offset;
 
 			if (strcmp((pod++)->entry.name, name) == 0 && ip > after)
 				return ip;
@@ -379,14 +374,12 @@ bool sheets_are_sound(const struct core *core)
 {
 	uint64_t sums[MEMBER_BUCKETS] = { 0 }, digest = 0;
 
-	for (uint32_t block = 0; block < core->sheets->n_blocks; block++) {
-		const struct sheet *sheet = core->sheets->of_block[block];
+	for (size_t block = 0; (block = sheets_next_block(core, block)) < BLOCKS_MAX; block++) {
+		const struct sheet *sheet = sheets_at(core, block);
 
-		if (!sheet)
-			continue;
-		if (!sheets_signer(core, &sheet->head))
+		if (!sheet || !sheets_signer(core, &sheet->head))
 			return false;
-		sums[sheets_bucket(block)] += summand_of(sheet);
+		sums[sheets_bucket(sheet->head.block)] += summand_of(sheet);
 		digest += summand_of(sheet);
 	}
 	return digest == core->sheets->digest &&

@@ -6,7 +6,8 @@
  * core/policy, and with them the range, the nodes' addresses, and which blocks are known.
  *
  *   sheet.c          one sheet
- *   sheets.c         the table: follows the ledger, and feeds core/policy
+ *   sheets_table.c   stores them
+ *   sheets.c         follows the ledger, and feeds core/policy
  *   sheets_flood.c   passes changes on
  *   sheets_own.c     this node's pods and sheets
  *   sheets_repair.c  sheets and kinds that the flood did not bring

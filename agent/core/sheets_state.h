@@ -20,9 +20,16 @@ struct own_pod {
 	const struct held_kind *kind; /* a reference; or NULL */
 };
 
+/* Both arrays are in order of block, and a block is in one at most. */
+struct sheet_table {
+	size_t n_whole, cap_whole, n_blanks, cap_blanks;
+	struct sheet **whole; /* owned, like each; all sheets with pods are here */
+	struct blank *blanks; /* owned */
+	struct hash empty_hash;
+};
+
 struct sheets {
-	uint32_t n_blocks;
-	struct sheet **of_block;       /* owned, like each; NULL until the first sheet */
+	struct sheet_table table;
 	uint64_t digest;               /* the sum of the leaves of sheets that lack no kind */
 	uint64_t sums[MEMBER_BUCKETS]; /* the same by sheets_bucket() */
 	uint64_t version, generation;  /* of the view that the table follows */
@@ -71,22 +78,27 @@ static inline uint8_t sheets_bucket(uint32_t block)
 	return (uint8_t)(block * UINT64_C(0x9e3779b1) >> 24);
 }
 
-static inline struct sheet *sheets_at(const struct core *core, size_t block)
-{
-	return block < core->sheets->n_blocks ? core->sheets->of_block[block] : NULL;
-}
-
 static inline uint32_t sheets_base(const struct core *core, size_t block)
 {
 	return core->settings.range.ip + (uint32_t)block * BLOCK_SIZE;
 }
+
+/* sheets_table.c */
+/* NULL: there is none. An empty sheet may be a copy that lasts until the caller's closing brace. */
+#define sheets_at(core, block) sheets_look_up(core, block, &(struct sheet){ 0 })
+struct sheet *sheets_look_up(const struct core *core, size_t block, struct sheet *room);
+/* The first block from this one on that has a sheet; or BLOCKS_MAX. */
+size_t sheets_next_block(const struct core *core, size_t from);
+/* Takes `sheet`, or NULL, and may free it at once. The caller frees the result: the one before. */
+struct sheet *sheets_store(struct core *core, uint32_t block, struct sheet *sheet);
+void sheets_free_table(struct core *core);
 
 /* sheets.c */
 /* NULL: no member owns this block. */
 const struct peer_row *sheets_owner(const struct core *core, size_t block);
 /* The owner's row if a sheet with this head counts now; else NULL. */
 const struct peer_row *sheets_signer(const struct core *core, const struct sheet_head *head);
-void sheets_keep(struct core *core, struct sheet *sheet);    /* frees the one before */
+void sheets_keep(struct core *core, struct sheet *sheet);    /* takes it, like sheets_store() */
 bool sheets_resolve(struct core *core, struct sheet *sheet); /* true: it got a kind */
 void sheets_set_known(struct core *core, size_t block, bool known);
 bool sheets_speaks_for(const struct core *core, const struct peer_row *owner);

@@ -142,6 +142,35 @@ static void a_sheet_outlasts_a_session_but_no_boot(void)
 	end();
 }
 
+/* It is stored without most of its head. The last version does not fit that form. */
+static void an_empty_sheet_is_passed_on_as_signed_until_its_boot_ends(void)
+{
+	const uint64_t versions[] = { 0, UINT32_MAX - 1, UINT32_MAX };
+
+	for (size_t i = 0; i < sizeof(versions) / sizeof(*versions); i++) {
+		struct statement got;
+		struct paper paper;
+		uint64_t digest;
+
+		begin();
+		digest = sheets_digest(door.core);
+		paper = paper_of(4, block_of(4, 0));
+		paper.head.version = versions[i];
+		tell(link_a, signed_by(4, &paper, WHOLE), NO_KIND);
+		CHECK_UINT(door.core->sheets->table.n_whole, versions[i] == UINT32_MAX);
+		door_wait(&door, LINK_FLUSH_MS);
+		sheet_statement(&last_sheet(link_b)->head, &door.ledger.config.cluster, &got);
+		CHECK(sign_verify(&row_by_number(&door.ledger, 4)->sign_pk, &got,
+				  &last_sheet(link_b)->head.signature));
+		attach_again(4, 4);
+		CHECK_UINT(sheets_digest(door.core), digest + sheet_leaf(&paper.head));
+		attach_again(4, 44);
+		CHECK_UINT(sheets_digest(door.core), digest);
+		CHECK(knows(paper.head.block));
+		end();
+	}
+}
+
 static void a_sheet_ends_with_its_grant(void)
 {
 	struct command again;
@@ -309,6 +338,7 @@ int main(void)
 	RUN(an_old_sheet_is_answered_with_the_new_one);
 	RUN(two_sheets_of_one_version_end_as_one);
 	RUN(a_sheet_outlasts_a_session_but_no_boot);
+	RUN(an_empty_sheet_is_passed_on_as_signed_until_its_boot_ends);
 	RUN(a_sheet_ends_with_its_grant);
 	RUN(the_last_kind_stands_in_for_a_while);
 	RUN(a_pending_pod_keeps_its_kind);

@@ -122,10 +122,11 @@ void policies_set_node(struct policies *policies, uint32_t ip, size_t n, const s
 	if (old)
 		sorted_remove(&policies->nodes, i);
 	if (n > 0) {
-		struct node_address *node = xmalloc(sizeof(*node) + size);
+		struct node_address *node = xmalloc(offsetof(struct node_address, outside) + size);
 
+		assert(n <= UINT8_MAX);
 		node->ip = ip;
-		node->n = n;
+		node->n = (uint8_t)n;
 		memcpy(node->outside, outside, size);
 		sorted_insert(&policies->nodes, i, node);
 	}

@@ -87,7 +87,7 @@ struct remote_block {
 
 struct node_address {
 	uint32_t ip;
-	size_t n;
+	uint8_t n; /* small: with one address, this fits malloc's smallest chunk */
 	struct ip outside[];
 };
 

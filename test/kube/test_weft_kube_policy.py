@@ -168,7 +168,9 @@ def a_tenant_with_too_many_policies_closes_only_itself(program):
     with World(program, things=SHOP + many) as (api, agent, kube):
         wait_names(agent, policies=[*kept, closing])
         kube.wait_line("no room for the network policy bad/p4096")
-        api.wait(lambda a: a.count("watch NetworkPolicy"), "for a watch")
+        # The watch must have begun: libcurl silently repeats a request that got no answer at all.
+        api.happens("MODIFIED", policy("shop/db", RULES * 2))
+        agent.wait(changes, "for a change through the watch")
         api.happens("DELETED", many[-1])
         api.stop()
         api.start()

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """cyclonus generates policies, computes who may reach whom among nine pods, and tries it. Its other
-tags are left out: it misreads NotIn and empty label values."""
+tags are left out: it misreads NotIn and empty label values. The prober is ours: src/cyclonus."""
 
 import os
 from xml.etree import ElementTree
@@ -9,23 +9,21 @@ import trial
 from check import must, step
 
 TAGS = "conflict,end-port,peer-ipblock,named-port,pathological"
+CASES = 94
 IMAGE = "registry.k8s.io/e2e-test-images/agnhost:2.43"
 
 
 def generate(cluster, tags):
     report = os.path.join(os.environ["WEFT_TMP"], f"cyclonus-{cluster.proxy_mode}.xml")
-    done = trial.run(
-        cluster, "cyclonus", "generate", "--exclude=", f"--include={tags}", "--ignore-loopback",
-        "--server-protocol=TCP,UDP", "--destination-type=service-ip", "--job-timeout-seconds=1",
-        "--perturbation-wait-seconds=1", "--pod-creation-timeout-seconds=300",
-        f"--junit-results-file={report}", seconds=2900)
+    done = trial.run(cluster, "cyclonus", f"--include={tags}", f"--report={report}", seconds=1400)
     must(os.path.exists(report), f"cyclonus wrote no report: {(done.stdout + done.stderr)[-3000:]}")
     cases = list(ElementTree.parse(report).iter("testcase"))
     failed = [case.get("name") for case in cases if case.find("failure") is not None]
     step(f"kube-proxy {cluster.proxy_mode}: {len(cases) - len(failed)} of {len(cases)} passed")
     if failed:
         print(done.stdout[-50_000:], flush=True)
-    must(cases and not failed, f"failed: {'; '.join(failed)}")
+    must(not failed, f"failed: {'; '.join(failed)}")
+    must(len(cases) >= (CASES if tags == TAGS else 1), f"only {len(cases)} cases ran")
 
 
 def run(mode):

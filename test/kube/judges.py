@@ -20,7 +20,7 @@ def build(out, work, say):
     shutil.copytree(os.path.join(HERE, "src", "netpol"), os.path.join(kubernetes, "netpol"))
     programs.go_build(kubernetes, "./netpol", os.path.join(out, "netpol"), programs.version_flags())
     say(f"cyclonus {cache.CYCLONUS} (3 minutes at first)")
-    os.mkdir(cyclonus)
+    shutil.copytree(os.path.join(HERE, "src", "cyclonus"), cyclonus)
     programs.write(os.path.join(cyclonus, "go.mod"),
                    f"module weft.test/cyclonus\n\nrequire {CYCLONUS} {cache.CYCLONUS}\n")
-    programs.go_build(cyclonus, f"{CYCLONUS}/cmd/cyclonus", os.path.join(out, "cyclonus"))
+    programs.go_build(cyclonus, ".", os.path.join(out, "cyclonus"))

@@ -330,6 +330,27 @@ void nft_match_ip(struct nftnl_rule *rule, uint32_t field, const struct ip *ip)
 	nft_compare(rule, NFT_CMP_EQ, ip->b, ip->len);
 }
 
+void nft_match_whole(struct nftnl_rule *rule, uint8_t len)
+{
+	enum { IP_FRAGMENT = 6, MORE_AND_OFFSET = 0x3fff };
+	uint16_t bits = htons(MORE_AND_OFFSET), none = 0;
+	struct nftnl_expr *expr;
+
+	if (len == 4) {
+		nft_load_payload(rule, NFT_PAYLOAD_NETWORK_HEADER, IP_FRAGMENT, 2, NFT_REG_1);
+		nft_mask(rule, &bits, 2);
+		nft_compare(rule, NFT_CMP_EQ, &none, 2);
+		return;
+	}
+	expr = nft_add_expr(rule, "exthdr");
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_EXTHDR_DREG, NFT_REG_1);
+	nftnl_expr_set_u8(expr, NFTNL_EXPR_EXTHDR_TYPE, IPPROTO_FRAGMENT);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_EXTHDR_OFFSET, 0);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_EXTHDR_LEN, 1);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_EXTHDR_FLAGS, NFT_EXTHDR_F_PRESENT);
+	nft_compare(rule, NFT_CMP_EQ, &none, 1);
+}
+
 void nft_match_meta_u32(struct nftnl_rule *rule, uint32_t key, uint32_t value)
 {
 	nft_load_meta(rule, key, NFT_REG_1);

@@ -81,6 +81,8 @@ void nft_match_prefix(struct nftnl_rule *rule, uint32_t field, uint32_t op,
 /* Matches the family of this length, and loads the address. field: IP_SADDR or IP_DADDR. */
 void nft_load_ip(struct nftnl_rule *rule, uint32_t field, uint8_t len);
 void nft_match_ip(struct nftnl_rule *rule, uint32_t field, const struct ip *ip);
+/* No fragment. An earlier match must have found the family, whose addresses have `len` bytes. */
+void nft_match_whole(struct nftnl_rule *rule, uint8_t len);
 void nft_match_meta_u32(struct nftnl_rule *rule, uint32_t key, uint32_t value);
 /* kube-proxy will masquerade the packet. */
 void nft_match_marked(struct nftnl_rule *rule);

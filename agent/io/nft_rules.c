@@ -118,6 +118,8 @@ static bool untrack(struct nftnl_rule *rule, const struct nft_settings *settings
 {
 	nft_match_udp_dport(rule, settings->port);
 	nft_match_ip(rule, field, &settings->local_ip);
+	if (field == IP_DADDR) /* an untracked first fragment would never meet the others */
+		nft_match_whole(rule, settings->local_ip.len);
 	nft_add_expr(rule, "notrack");
 	nft_verdict(rule, NF_ACCEPT, NULL);
 	return settings->port != 0 && settings->local_ip.len > 0;

@@ -106,8 +106,10 @@ bool nft_has_flowtable(const struct nft_settings *settings)
 
 /*
  * Priorities:
- *   raw (-300)     before conntrack and everybody's DNAT: what is dropped or untracked here costs
- *                  no entry, and a pod's source is looked at as the pod wrote it
+ *   -450           before reassembly, which would join a forged fragment to another pod's, or quote
+ *                  it in an error to the forged source
+ *   raw (-300)     before conntrack and everybody's DNAT: what is dropped or untracked up to here
+ *                  costs no entry, and a pod's source is looked at as the pod wrote it
  *   filter (0)     behind everybody's DNAT
  *   filter + 1000  behind everybody's verdict (firewalld has filter + 10)
  *   srcnat - 10    before kube-proxy
@@ -131,7 +133,7 @@ const struct nft_chain_kind nft_chains[] = {
 	{ "exempt", NULL, 0, 0, is_filtering },
 	{ "judge_forward", "filter", NF_INET_FORWARD, NF_IP_PRI_FILTER, is_filtering },
 	{ "judge_input", "filter", NF_INET_LOCAL_IN, NF_IP_PRI_FILTER + 1, is_filtering },
-	{ "prerouting", "filter", NF_INET_PRE_ROUTING, NF_IP_PRI_RAW, NULL },
+	{ "prerouting", "filter", NF_INET_PRE_ROUTING, NF_IP_PRI_RAW_BEFORE_DEFRAG, NULL },
 	{ "arriving", "filter", NF_INET_PRE_ROUTING, NF_IP_PRI_FILTER, NULL },
 	{ "output", "filter", NF_INET_LOCAL_OUT, NF_IP_PRI_RAW, NULL },
 	{ "input", "filter", NF_INET_LOCAL_IN, NF_IP_PRI_FILTER, NULL },

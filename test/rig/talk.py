@@ -266,6 +266,25 @@ class Flows(contextlib.AbstractContextManager):
         self.sending = True
 
 
+def send_half(source, claimed, to, number, half):
+    """Fragment 0 or 1 of a UDP datagram for port 7, from the address `claimed`."""
+    six = ":" in to
+    family = socket.AF_INET6 if six else socket.AF_INET
+    ends = socket.inet_pton(family, claimed) + socket.inet_pton(family, to)
+    datagram = bytearray(struct.pack("!HHHHQQQ", 7, 7, 32, 0, number, 0, 0))
+    total = sum(struct.unpack(f"!{len(ends) // 2 + 16}H", ends + datagram))
+    total += len(datagram) + socket.IPPROTO_UDP
+    datagram[6:8] = struct.pack("!H", 0xffff - total % 0xffff)
+    if six:
+        head = struct.pack("!IHBB32sBBHI", 6 << 28, 24, socket.IPPROTO_FRAGMENT, 64, ends,
+                           socket.IPPROTO_UDP, 0, 16 if half else 1, number)
+    else:
+        head = struct.pack("!BBHHHBBH8s", 0x45, 0, 36, number, 2 if half else 0x2000, 64,
+                           socket.IPPROTO_UDP, 0, ends)
+    with new_socket(source, six, socket.SOCK_RAW, socket.IPPROTO_RAW) as sock:
+        sock.sendto(head + datagram[16 * half:][:16], (to, 0))
+
+
 def forge_error(source, to, quoted):
     """An ICMP error that quotes a UDP datagram: (source address, port, destination, port)."""
     inner = struct.pack("!BBHIBBH4s4sHHHH", 0x45, 0, 28, 0, 64, socket.IPPROTO_UDP, 0,

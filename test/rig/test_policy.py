@@ -144,6 +144,19 @@ def check_running(cluster, db, web, far, guest):
     step("a deleted policy, a relabelled namespace and a closed egress end running flows")
 
 
+def check_fragments(cluster, db, web, other):
+    """Reassembly would give the packet to the pod that sent its last fragment."""
+    talk.load(cluster.nodes, [policy("db", {"app": "db"}, [], [])])
+    for claimed, to in ((web.address, other.address), (web.address6, other.address6)):
+        with talk.listen(other, ":" in to, "udp", 7) as sock:
+            for number, first in ((1, db), (2, web)):
+                talk.send_half(first, claimed, to, number, 0)
+                talk.send_half(web, claimed, to, number, 1)
+            must(Patience(talk.WAIT_S).wait_readable(sock.fileno()), f"no fragments reach {to}")
+            must_equal(talk.NUMBER.unpack_from(sock.recv(64)), (2,), f"the first datagram at {to}")
+    step("fragments pass, but none that a closed pod writes in its neighbour's name")
+
+
 def check_reuse(cluster, db, far):
     node = far.node
     talk.load(cluster.nodes, [policy("db", {"app": "db"}, [rule([pods(app="job")])]),
@@ -198,6 +211,7 @@ def test():
         check_egress(cluster, db, web, far, other)
         check_services(cluster, db, web)
         check_errors(cluster, db, web, other)
+        check_fragments(cluster, db, web, other)
         check_webhook(cluster, db, other)
         check_running(cluster, db, web, far, guest)
         check_reuse(cluster, db, far)

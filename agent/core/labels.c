@@ -236,6 +236,19 @@ void labels_start(struct core *core)
 		sheets_own_complete(core);
 }
 
+/* A further interface must not open a pod that its labels isolate. */
+static struct bytes kind_without_wish(struct core *core, const struct pod_request *asked)
+{
+	for (size_t i = 0; i < core->pods.n; i++) {
+		const struct pod *pod = core->pods.items[i];
+
+		if (pod->kind && pod->state != POD_FREEING &&
+		    strcmp(pod->container_id, asked->container_id) == 0)
+			return pod->kind->bytes;
+	}
+	return pack_plain(core, asked->pod);
+}
+
 void labels_of_new_pod(struct core *core, const struct request *request, struct record_pod *ret)
 {
 	const struct labelling *all = core->labelling;
@@ -245,7 +258,7 @@ void labels_of_new_pod(struct core *core, const struct request *request, struct 
 
 	if (!core->settings.platform) {
 		ret->kind = wish < all->n_wishes ? all->wishes[wish].kind->bytes
-						 : pack_plain(core, asked->pod);
+						 : kind_without_wish(core, asked);
 		return;
 	}
 	memcpy(ret->uid, announced ? announced->uid : asked->uid, sizeof(ret->uid));

@@ -120,6 +120,25 @@ static const char *refuse_namesakes(struct core *core, const char *name, uint32_
 	return out_text(&core->out, "%s%s", text, ip ? " and more" : "");
 }
 
+/* 0: there is none. Such a pod has its namespace in its kind, and not in its name. */
+static uint32_t find_attached(struct core *core, const char *word)
+{
+	size_t len = strcspn(word, "/");
+	const char *name = out_text(&core->out, "plain-%s", word + len + (word[len] == '/'));
+	uint32_t found = 0;
+
+	for (uint32_t ip = 0; word[len] && (ip = sheets_find(core, name, ip));) {
+		const struct kind *kind = policies_kind_at(core->policies, ip);
+
+		if (!kind || strlen(kind->ns) != len || memcmp(kind->ns, word, len) != 0)
+			continue;
+		if (found)
+			return 0;
+		found = ip;
+	}
+	return found;
+}
+
 static const char *find_pod(struct core *core, const char *word, uint32_t *ret)
 {
 	/* The word itself; a pod of kubectl's default namespace; what `weftctl attach` got. */
@@ -140,7 +159,8 @@ static const char *find_pod(struct core *core, const char *word, uint32_t *ret)
 			return sheets_find(core, name, *ret) ? refuse_namesakes(core, name, *ret)
 							     : NULL;
 	}
-	return out_text(&core->out, "no pod or node is called '%.100s'", word);
+	*ret = find_attached(core, word);
+	return *ret ? NULL : out_text(&core->out, "no pod or node is called '%.100s'", word);
 }
 
 const char *flow_end_find(struct core *core, const char *word, struct ip *ret)

@@ -7,7 +7,7 @@
 #include "core/objects.h"
 #include "core/out.h"
 
-enum { WORDING_MAX = 120 };
+enum { WORDING_MAX = 200 };
 
 const char *wording_labels(struct out *out, const struct labels *labels);
 /* As kubectl takes it after -l; empty if it selects all. */

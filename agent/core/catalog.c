@@ -155,6 +155,9 @@ static const char *collect_load(struct core *core, const struct load_request *lo
 			return out_text(&core->out, "%s is defined twice", name_of(core, object));
 		if (!policies_put(aside, object))
 			return "there are too many namespaces or policies";
+		if (object->type == OBJECT_POLICY && !policy_can_fit(object))
+			return out_text(&core->out, "%s has too many peers or ports",
+					name_of(core, object));
 	}
 	return catalog_trouble(core, aside);
 }

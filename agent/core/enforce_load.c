@@ -53,7 +53,8 @@ static void answer_load(struct core *core, uint32_t client)
 		answer_refuse(core, client, ANSWER_TRY_LATER, "they act as soon as that changes",
 			      "the policies are stored, but not enforced: %s", obstacle);
 	else if (excess)
-		answer_refuse(core, client, ANSWER_FAILED, "all other policies act", "%s", excess);
+		answer_refuse(core, client, ANSWER_FAILED, "all other policies act",
+			      "the policies are loaded, but %s", excess);
 	else
 		answer_done(core, client);
 }

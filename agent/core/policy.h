@@ -42,6 +42,8 @@ const struct object *policies_find(const struct policies *policies, enum object_
 /* In order of namespace and name; NULL behind the last. */
 const struct object *policies_at(const struct policies *policies, enum object_type type, size_t i);
 size_t policies_count(const struct policies *policies, enum object_type type);
+/* False: it is beyond a bound of policy.md 2.1 even without other policies. */
+bool policy_can_fit(const struct object *policy);
 /* As in struct filter_rule. */
 uint64_t policy_id(const struct object *policy);
 

@@ -196,3 +196,11 @@ void policies_expect_namespaces(struct policies *policies, bool expected)
 	locals_outdate(policies, NULL);
 	sets_outdate(policies);
 }
+
+bool policy_can_fit(const struct object *policy)
+{
+	struct policy_cost cost = policy_cost_of(&policy->policy);
+
+	return cost.terms <= SPACE_TERMS_MAX && cost.networks <= SPACE_NETWORKS_MAX &&
+	       cost.rules[INGRESS] <= CHAIN_RULES_MAX && cost.rules[EGRESS] <= CHAIN_RULES_MAX;
+}

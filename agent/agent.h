@@ -199,6 +199,8 @@ struct agent {
 			struct prefix48 prefix6;         /* of the last one that had any */
 		} waiting, running;
 		struct loop_timer timer;
+		struct instant began_at; /* the last reading */
+		int64_t took_ms;
 		struct err err; /* the worker's */
 		bool failing;   /* and this was logged */
 	} purge;

@@ -5,8 +5,16 @@
 
 #include "base/vec.h"
 
-/* One reading of conntrack's table serves all addresses of this time. Each rests much longer. */
-enum { GATHER_MS = 1000 };
+/* One reading of conntrack's table serves all addresses of this time. Each rests longer. With
+ * policies the pods of all nodes count, so a large table is read less often. */
+enum { GATHER_MS = 1000, GATHER_MAX_MS = 4000, GATHER_PER_READING = 30 };
+
+static void start_gathering(struct agent_purge *purge)
+{
+	int64_t ms = GATHER_MS + GATHER_PER_READING * purge->took_ms;
+
+	loop_timer_start(&purge->timer, (uint64_t)(ms < GATHER_MAX_MS ? ms : GATHER_MAX_MS));
+}
 
 static size_t place_of_address(const struct agent_freed *freed, uint32_t ip)
 {
@@ -43,6 +51,7 @@ static void purge_done(void *arg)
 			 "conntrack entries of deleted pods cannot be removed: %s -> they stay "
 			 "until they expire; try 'modprobe nf_conntrack_netlink'",
 			 log_words(words, &purge->err));
+	purge->took_ms = instant_diff_ms(loop_now(), purge->began_at);
 	purge->failing = purge->err.code != 0;
 	free(purge->running.items);
 	purge->running = (struct agent_freed){ 0 };
@@ -59,6 +68,7 @@ static void on_purge_timer(void *arg)
 	}
 	purge->running = purge->waiting;
 	purge->waiting = (struct agent_freed){ 0 };
+	purge->began_at = loop_now();
 	loop_work(&agent->loop, purge_run, purge_done, agent);
 }
 
@@ -77,7 +87,7 @@ void agent_purge(struct agent *agent, uint32_t ip, struct prefix48 prefix6)
 	if (set_reused(waiting, ip, false))
 		return;
 	if (waiting->n == 0)
-		loop_timer_start(&agent->purge.timer, GATHER_MS);
+		start_gathering(&agent->purge);
 	waiting->items = vec_open_gap(waiting->items, &waiting->cap, waiting->n++, at,
 				      sizeof(*waiting->items));
 	waiting->items[at].ip = ip;

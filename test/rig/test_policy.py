@@ -172,6 +172,21 @@ def check_reuse(cluster, db, far):
     step("the next pod with an address is judged as itself")
 
 
+def check_inherited_flow(db, node):
+    """db may ask anybody, and admits nobody but jobs."""
+    asked = talk.attach(node, "asked", app="asked")
+    address = asked.address
+    with talk.Flows() as flows:
+        flows.wait_more([flows.open(Door(db, asked, "udp/7"))])
+
+    def remembered():
+        return db.node.run("conntrack", "-L", "-p", "udp", "-d", address, "--dport", "7")
+    must(remembered(), "the flow is not tracked")
+    asked.remove()
+    wait_until(lambda: not remembered() or NotYet("tracked"), 20, "the other node to forget it")
+    step("the next pod with an address inherits no flow on other nodes")
+
+
 def policy_sets(node):
     return [item["set"].get("elem") for item in node.weft_table()
             if item.get("set", {}).get("name", "").startswith("peers")]
@@ -215,6 +230,7 @@ def test():
         check_webhook(cluster, db, other)
         check_running(cluster, db, web, far, guest)
         check_reuse(cluster, db, far)
+        check_inherited_flow(db, n2)
         for node in cluster.nodes:
             must_equal(node.agent.count("kernel", "repaired"), 0, f"repairs on {node.name}")
         check_unknown_end(db, web)

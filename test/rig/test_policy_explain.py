@@ -55,6 +55,7 @@ MISTAKES = [
     ("{a: b}", "[" * 100000, "too many levels"),
     ("{a: b}", "{a: b", "stdin:24: did not find expected"),
     ("Ingress, Egress", "Ingress, Out", "stdin:21: spec.policyTypes[1]: expected Ingress or"),
+    ("    - port: sql\n", "    - port: 1\n" * 1100, "shop/db-only has too many peers or ports"),
     (POLICIES, "# the generator failed\n", "would remove all policies"),
 ]
 NETLINK_NETFILTER = 12
@@ -185,7 +186,8 @@ def check_explain(nodes, db, web):
         said = explain(node, 0, web.address, "plain-db", "sql")
         must_equal((said["port"], said["ingress"]["text"]),
                    ("tcp/5432", "by shop/db-only, spec.ingress[0]"), f"{node.name}'s rule")
-        explain(node, 0, "web", "db", "udp/53")
+        explain(node, 0, "shop/web", "shop/db", "udp/53")
+        weftctl(node, "policy", "explain", "shoe/web", "db", "53", code=1)
         explain(node, 3, "web", "db", "53")
         explain(node, 3, "web", "db", "icmp")
         explain(node, 0, "n1", "db", "22")
@@ -197,6 +199,14 @@ def check_explain(nodes, db, web):
     print(weftctl(db.node, "policy", "explain", "job", "db", "sql", code=3))
     print(weftctl(web.node, "policy", "explain", "web", "db", "sql"))
     step("explain gives the same reason on both nodes")
+
+
+def check_second_interface(db, job):
+    address = json.loads(weftctl(db.node, "attach", "db", "--ifname", "eth1", "-o", "json"))["ip"]
+    must_equal(explain(db.node, 3, "job", address, "5432")["ingress"]["policies"],
+               ["shop/closed", "shop/db-only"], "the policies of a second interface")
+    talk.must_judge([], [Door(job, db, "tcp/5432", address)], "at a second interface")
+    step("a second interface has the labels of the first")
 
 
 def test():
@@ -212,6 +222,7 @@ def test():
         check_log(db, job)
         check_explain(cluster.nodes, db, web)
         check_overflow(db, web)
+        check_second_interface(db, job)
         weftctl(n1, "policy", "load", "/dev/null", "--yes")
         must("no policies" in weftctl(n1, "policy"), "policies after an empty file")
         talk.must_judge([Door(job, db)], [], "without policies")

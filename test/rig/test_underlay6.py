@@ -4,10 +4,12 @@
 """The nodes share a lan that has IPv6 only; the way outside is IPv4, through each node's NAT."""
 
 import os
+import socket
 
 import check
 import mtu
 import probe
+import talk
 from check import Cluster, Skip, must, must_equal, step
 from node import NAT_ADDRESS, OUTSIDE, SECRET, UNDERLAY, UNDERLAY6
 from space import NotYet, wait_until
@@ -58,6 +60,15 @@ def check_untracked(node):
     tracked = node.run("cat", "/proc/net/nf_conntrack").splitlines()
     must(tracked, "conntrack lists nothing at all")
     must_equal([l for l in tracked if " udp " in l and f"dport={PORT}" in l], [], "tracked")
+
+
+def check_fragments(sender, node):
+    """Linux does not fragment a tunnel's IPv6 packets, so this is a plain datagram to its port."""
+    with talk.new_socket(sender, True, socket.SOCK_DGRAM) as sock:
+        sock.sendto(bytes(3000), (node.address, PORT))
+        ports = f"sport={sock.getsockname()[1]} dport={PORT}"
+    wait_until(lambda: ports in node.run("cat", "/proc/net/nf_conntrack") or NotYet("not tracked"),
+               10, "fragments to be joined")
 
 
 def check_stranger(cluster, pods):
@@ -155,6 +166,7 @@ def test():
         check_choice(cluster)
         mtu.must_carry(pods[0], pods[1], 1430)
         check_untracked(cluster.nodes[0])
+        check_fragments(*cluster.nodes[:2])
         check_stranger(cluster, pods)
         check_ports(pods)
         step("only members use the tunnel")

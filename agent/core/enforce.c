@@ -89,7 +89,7 @@ bool enforce_is_open(const struct core *core, const struct pod *pod)
 void enforce_pod(struct core *core, struct pod *pod)
 {
 	struct enforcing *enforcing = core->enforcing;
-	const char *ns = pod->kind ? pod->kind->kind.ns : enforce_namespace_in(core, pod->name);
+	const char *ns = pod->kind ? pod->kind->ns : enforce_namespace_in(core, pod->name);
 	struct local_pod local = { pod->host_if, pod->ip, ns, pod->kind };
 
 	if (pod->state == POD_RECORDING || pod->state == POD_FREEING)

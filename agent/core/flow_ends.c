@@ -72,9 +72,12 @@ static const struct uid *node_at_underlay(const struct core *core, const struct 
 	return NULL;
 }
 
-const struct kind *flow_end_kind(const struct core *core, const struct flow_end *end)
+const struct kind *flow_end_kind(struct core *core, const struct flow_end *end)
 {
-	return end->type == END_POD ? policies_kind_at(core->policies, ip_last4(&end->ip)) : NULL;
+	const struct held_kind *kind =
+		end->type == END_POD ? policies_kind_at(core->policies, ip_last4(&end->ip)) : NULL;
+
+	return kind ? kind_unpack(kind, &core->out.arena) : NULL;
 }
 
 struct flow_end flow_end_at(struct core *core, const struct ip *ip)
@@ -128,7 +131,7 @@ static uint32_t find_attached(struct core *core, const char *word)
 	uint32_t found = 0;
 
 	for (uint32_t ip = 0; word[len] && (ip = sheets_find(core, name, ip));) {
-		const struct kind *kind = policies_kind_at(core->policies, ip);
+		const struct held_kind *kind = policies_kind_at(core->policies, ip);
 
 		if (!kind || strlen(kind->ns) != len || memcmp(kind->ns, word, len) != 0)
 			continue;

@@ -244,7 +244,7 @@ static struct bytes kind_without_wish(struct core *core, const struct pod_reques
 
 		if (pod->kind && pod->state != POD_FREEING &&
 		    strcmp(pod->container_id, asked->container_id) == 0)
-			return pod->kind->bytes;
+			return kind_bytes(pod->kind, &core->out.arena);
 	}
 	return pack_plain(core, asked->pod);
 }
@@ -257,11 +257,12 @@ void labels_of_new_pod(struct core *core, const struct request *request, struct 
 	size_t wish = find_wish(all, request->client);
 
 	if (!core->settings.platform) {
-		ret->kind = wish < all->n_wishes ? all->wishes[wish].kind->bytes
-						 : kind_without_wish(core, asked);
+		ret->kind = wish < all->n_wishes
+				    ? kind_bytes(all->wishes[wish].kind, &core->out.arena)
+				    : kind_without_wish(core, asked);
 		return;
 	}
 	memcpy(ret->uid, announced ? announced->uid : asked->uid, sizeof(ret->uid));
 	if (announced && announced->kind)
-		ret->kind = announced->kind->bytes;
+		ret->kind = kind_bytes(announced->kind, &core->out.arena);
 }

@@ -17,13 +17,21 @@ void policies_free(struct policies *policies);
 
 struct held_kind {
 	struct kind_id id;
-	struct bytes bytes; /* as they travel and are stored: one kind has one form */
-	struct kind kind;
+	const char *ns;
+	uint16_t len; /* of kind_bytes() */
+	uint16_t n_labels, n_ports;
 	bool unlabelled; /* only its namespace is known */
 };
 
 /* Empty: it would be larger than KIND_BYTES_MAX. */
 struct bytes kind_pack(const struct kind *kind, struct arena *arena);
+/* As it travels and is stored: one kind has one form. */
+struct bytes kind_bytes(const struct held_kind *kind, struct arena *arena);
+/* Its texts last as long as the kind. */
+const struct kind *kind_unpack(const struct held_kind *kind, struct arena *arena);
+const char *kind_label(const struct held_kind *kind, const char *key); /* NULL: it has none */
+/* What it costs in a sheet (protocol.md 2.14). Every agent must count alike. */
+size_t kind_weight(const struct held_kind *kind);
 /* Takes a reference. The bytes are untrusted; NULL: kind_pack() has not made them. */
 const struct held_kind *kind_hold(struct policies *policies, struct bytes bytes);
 /* Takes a reference. NULL: nobody holds it. */
@@ -74,7 +82,7 @@ void policies_remove_local(struct policies *policies, const char *host_if);
 /* The pods of this address's block are known. */
 bool policies_know(const struct policies *policies, uint32_t ip);
 /* Of the pod at this address, on any node; or NULL. */
-const struct kind *policies_kind_at(const struct policies *policies, uint32_t ip);
+const struct held_kind *policies_kind_at(const struct policies *policies, uint32_t ip);
 /* One sentence if the filter that was last lent allows less than the policies say, because they are
  * beyond a bound (policy.md 2.1); or NULL. */
 const char *policies_excess(const struct policies *policies, struct arena *arena);

@@ -221,7 +221,7 @@ static const char *describe_excess(const struct policies *policies, const struct
 				arena,
 				"the rules of namespace %s select more than %d pods in all, "
 				"and admit none: use fewer or narrower selectors",
-				local->kind->kind.ns, SPACE_ELEMENTS_MAX);
+				local->kind->ns, SPACE_ELEMENTS_MAX);
 	return NULL;
 }
 

@@ -43,7 +43,7 @@ static bool selects_kind(const struct selector *selector, const struct held_kind
 	for (size_t i = 0; i < selector->n; i++) {
 		const struct requirement *it = &selector->items[i];
 
-		if (!requirement_holds(it, label_value(&kind->kind.labels, it->key)))
+		if (!requirement_holds(it, kind_label(kind, it->key)))
 			return false;
 	}
 	return true;
@@ -81,11 +81,11 @@ bool peer_has_kind(const struct policies *policies, const struct policy_peer *pe
 
 uint16_t kind_port(const struct held_kind *kind, const struct policy_port *port)
 {
-	for (size_t i = 0; kind && i < kind->kind.n_ports; i++) {
-		const struct named_port *it = &kind->kind.ports[i];
+	for (size_t i = 0; kind && i < kind->n_ports; i++) {
+		struct named_port it = kind_port_at(kind, i);
 
-		if (it->protocol == port->protocol && strcmp(it->name, port->name) == 0)
-			return it->number;
+		if (it.protocol == port->protocol && strcmp(it.name, port->name) == 0)
+			return it.number;
 	}
 	return 0;
 }
@@ -181,7 +181,7 @@ struct choices policies_choose(const struct policies *policies, const struct hel
 	const struct sorted *all = &policies->objects[OBJECT_POLICY];
 	const struct stored_object *head = sorted_at(all, 0);
 	size_t n_outer = head && !head->object.ns[0] ? head->space->n_policies : 0;
-	size_t first = kind ? first_policy_of(all, kind->kind.ns) : n_outer;
+	size_t first = kind ? first_policy_of(all, kind->ns) : n_outer;
 	size_t end = kind ? first + kind_space(kind)->n_policies : all->n;
 	struct choices choices = { 0 };
 

@@ -57,11 +57,11 @@ struct holder holder_at(const struct policies *policies, uint32_t ip)
 	return (struct holder){ .node = node && node->ip == ip ? node : NULL };
 }
 
-const struct kind *policies_kind_at(const struct policies *policies, uint32_t ip)
+const struct held_kind *policies_kind_at(const struct policies *policies, uint32_t ip)
 {
 	const struct held_kind *kind = holder_at(policies, ip).kind;
 
-	return kind && !kind->unlabelled ? &kind->kind : NULL;
+	return kind && !kind->unlabelled ? kind : NULL;
 }
 
 uint32_t policies_ip4(const struct policies *policies, const struct ip *ip)

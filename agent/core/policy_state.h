@@ -57,6 +57,7 @@ struct resident {
 /* A namespace that an object, a kind or a set names. */
 struct space {
 	size_t refs;
+	struct stored_kind *pattern; /* its newest kind that borrows no text, or NULL */
 	const struct labels *labels; /* its object's, or NULL */
 	struct resident *residents;  /* its pods on all nodes; those of one kind stand together */
 	size_t n_residents, cap_residents;
@@ -204,6 +205,7 @@ void sorted_free(struct sorted *sorted);
 struct space *space_hold(struct policies *policies, const char *name);
 void space_release(struct policies *policies, struct space *space); /* or NULL */
 struct space *kind_space(const struct held_kind *kind);
+struct named_port kind_port_at(const struct held_kind *kind, size_t i);
 /* A sketch is a Bloom filter of labels: two bits for each. It spares most comparisons of texts. */
 uint64_t label_sketch(const char *key, const char *value);
 uint64_t kind_sketch(const struct held_kind *kind); /* or NULL */

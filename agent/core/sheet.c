@@ -96,21 +96,14 @@ uint64_t sheet_leaf(const struct sheet_head *head)
 
 /* ---- kinds */
 
-size_t sheet_kind_weight(const struct held_kind *kind)
-{
-	enum { DECODED_ITEM = 16 };
-
-	return kind->bytes.len + DECODED_ITEM * (kind->kind.labels.n + kind->kind.n_ports);
-}
-
 bool sheet_scale_add(struct sheet_scale *scale, const struct held_kind *kind)
 {
 	for (size_t i = 0; i < scale->n; i++)
 		if (scale->kinds[i] == kind)
 			return true;
-	if (scale->weight + sheet_kind_weight(kind) > SHEET_WEIGHT_MAX)
+	if (scale->weight + kind_weight(kind) > SHEET_WEIGHT_MAX)
 		return false;
-	scale->weight += sheet_kind_weight(kind);
+	scale->weight += kind_weight(kind);
 	scale->kinds[scale->n++] = kind;
 	return true;
 }

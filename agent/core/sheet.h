@@ -65,12 +65,11 @@ const struct sheet_pod *sheet_pod_at(const struct sheet *sheet, uint64_t offset)
 void sheet_resolve(struct policies *policies, struct sheet *sheet);
 void sheet_end_stand_ins(struct policies *policies, struct sheet *sheet); /* for lacking kinds */
 
-/* Adds up the memory of distinct kinds. Every agent must count alike. */
+/* Adds up the weight of distinct kinds. */
 struct sheet_scale {
 	size_t n, weight;
 	const struct held_kind *kinds[BLOCK_SIZE];
 };
 
-size_t sheet_kind_weight(const struct held_kind *kind);
 /* False: the sum would be above SHEET_WEIGHT_MAX, and nothing is added. */
 bool sheet_scale_add(struct sheet_scale *scale, const struct held_kind *kind);

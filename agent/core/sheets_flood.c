@@ -38,10 +38,10 @@ void sheet_frame_add(struct core *core, struct sheet_frame *frame, const struct 
 void sheet_frame_add_kind(struct sheet_frame *frame, const struct held_kind *kind)
 {
 	for (size_t i = 0; i < frame->n_kinds; i++)
-		if (frame->kinds[i].data == kind->bytes.data)
+		if (frame->kinds[i] == kind)
 			return;
-	frame->kinds[frame->n_kinds++] = kind->bytes;
-	frame->bytes += AROUND_ITEM + kind->bytes.len;
+	frame->kinds[frame->n_kinds++] = kind;
+	frame->bytes += AROUND_ITEM + kind->len;
 }
 
 struct message *sheet_frame_message(struct core *core, const struct sheet_frame *frame)
@@ -53,9 +53,7 @@ struct message *sheet_frame_message(struct core *core, const struct sheet_frame 
 	for (size_t i = 0; i < frame->n_sheets; i++)
 		sheets[i] = frame->sheets[i];
 	for (size_t i = 0; i < frame->n_kinds; i++)
-		kinds[i] = (struct bytes){ arena_memdup(&core->out.arena, frame->kinds[i].data,
-							frame->kinds[i].len),
-					   frame->kinds[i].len };
+		kinds[i] = kind_bytes(frame->kinds[i], &core->out.arena);
 	message->type = MESSAGE_SHEETS;
 	message->sheets = (struct sheet_batch){ .n_sheets = frame->n_sheets,
 						.sheets = sheets,
@@ -101,7 +99,7 @@ static size_t news_bytes(const struct sheet *sheet)
 		if (sheet->fresh & offset_bit(offset))
 			bytes += entry_bytes(&pod->entry);
 		if ((sheet->novel & offset_bit(offset)) && pod->kind)
-			bytes += pod->kind->bytes.len;
+			bytes += pod->kind->len;
 		pod++;
 	}
 	return bytes;

@@ -124,8 +124,8 @@ static size_t weigh_kinds(const struct told_kinds *told, uint64_t offsets, const
 	size_t weight = 0;
 
 	FOR_EACH_OFFSET (offset, offsets)
-		if (!ns || strcmp(told->at[offset]->kind.ns, ns) == 0)
-			weight += sheet_kind_weight(told->at[offset]);
+		if (!ns || strcmp(told->at[offset]->ns, ns) == 0)
+			weight += kind_weight(told->at[offset]);
 	return weight;
 }
 
@@ -141,8 +141,8 @@ static const struct held_kind *kind_to_leave_out(const struct told_kinds *told)
 		return NULL;
 	FOR_EACH_OFFSET (offset, distinct) {
 		const struct held_kind *kind = told->at[offset];
-		size_t share = weigh_kinds(told, distinct, kind->kind.ns);
-		size_t weight = sheet_kind_weight(kind);
+		size_t share = weigh_kinds(told, distinct, kind->ns);
+		size_t weight = kind_weight(kind);
 
 		if (weight <= SHEET_WEIGHT_MAX / BLOCK_SIZE && share <= SHEET_WEIGHT_MAX / 2)
 			continue;
@@ -178,14 +178,13 @@ static struct told_kinds choose_kinds(struct core *core, size_t block, const str
 			told.at[offset] = kind_hold_id(core->policies, &span->at[offset]->kind->id);
 	heavy = kind_to_leave_out(&told);
 	if (heavy)
-		warn_too_heavy(core, block, heavy->kind.ns);
+		warn_too_heavy(core, block, heavy->ns);
 	else
 		bitmap_clear(&core->sheets->too_heavy, block);
 	for (; heavy; heavy = kind_to_leave_out(&told))
 		FOR_EACH_OFFSET (offset, span->used)
 			if (told.at[offset] == heavy) {
-				told.at[offset] =
-					kind_hold_unlabelled(core->policies, heavy->kind.ns);
+				told.at[offset] = kind_hold_unlabelled(core->policies, heavy->ns);
 				kind_release(core->policies, heavy); /* the pod still holds it */
 			}
 	return told;

@@ -69,7 +69,7 @@ struct sheets {
 struct sheet_frame {
 	size_t n_sheets, n_kinds, bytes;
 	struct sheet_update sheets[FRAME_SHEETS_MAX];
-	struct bytes kinds[FRAME_KINDS_MAX];
+	const struct held_kind *kinds[FRAME_KINDS_MAX];
 };
 
 /* Owners get blocks at round numbers, so the low bits would not do. */

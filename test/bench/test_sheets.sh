@@ -5,3 +5,5 @@
 set -eu
 : "${WEFT_BUILD:=$(dirname "$0")/../../build}"
 "$WEFT_BUILD/test/bench/sheets" 1005 30 3000
+# Each pod with labels of its own, as in a StatefulSet.
+[ "${WEFT_TIER:-}" != long ] || "$WEFT_BUILD/test/bench/sheets" 1005 30 30000

@@ -10,8 +10,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
 	arena_init(&arena, ARENA_UNLIMITED);
 	if (kind &&
-	    kind != (kind->unlabelled ? kind_hold_unlabelled(policies, kind->kind.ns)
-				      : kind_hold(policies, kind_pack(&kind->kind, &arena))))
+	    kind != (kind->unlabelled
+			     ? kind_hold_unlabelled(policies, kind->ns)
+			     : kind_hold(policies, kind_pack(kind_unpack(kind, &arena), &arena))))
+		abort();
+	if (kind && !bytes_equal(kind_bytes(kind, &arena), (struct bytes){ data, size }))
 		abort();
 	arena_done(&arena);
 	policies_free(policies);

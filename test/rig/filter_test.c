@@ -87,7 +87,7 @@ static void set_local(void)
 	pod.ip = take_ip();
 	pod.held = take_number();
 	pod.kind = take_kind();
-	pod.ns = pod.kind ? pod.kind->kind.ns : "";
+	pod.ns = pod.kind ? pod.kind->ns : "";
 	if (pod.kind)
 		policies_set_local(policies, &pod);
 	else

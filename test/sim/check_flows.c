@@ -193,15 +193,16 @@ static bool follow_remote_pod(const struct node *node, struct tenant_pod *pod)
 {
 	uint32_t bit = 1U << node->index, seen = pod->seen_at, current = pod->current_at;
 	const char *name = current & bit ? NULL : sheets_name_of(node->core, pod->ip);
-	const struct kind *kind;
+	const struct held_kind *kind;
+	const char *app;
 
 	if (!name || !policies_know(node->core->policies, pod->ip) ||
 	    strcmp(strchr(name, '/') ? strchr(name, '/') + 1 : name, pod->name) != 0)
 		return false;
 	pod->seen_at |= bit;
 	kind = policies_kind_at(node->core->policies, pod->ip);
-	if (kind && kind->labels.n == 1 && !(pod->former >> pod->told & 1) &&
-	    (uint32_t)(kind->labels.items[0].value[0] - '0') == pod->told)
+	app = kind && kind->n_labels == 1 ? kind_label(kind, "app") : NULL;
+	if (app && !(pod->former >> pod->told & 1) && (uint32_t)(app[0] - '0') == pod->told)
 		pod->current_at |= bit;
 	return pod->seen_at != seen || pod->current_at != current;
 }

@@ -43,7 +43,7 @@ static const char *app_seen_by(struct world *world, uint32_t n, uint32_t owner, 
 	const struct sheet *sheet = sheets_at(nth(world, n)->core, block_of(world, owner));
 	const struct sheet_pod *pod = sheet_pod_at(sheet, offset);
 
-	return pod && pod->kind ? pod->kind->kind.labels.items[0].value : "-";
+	return pod && pod->kind ? kind_label(pod->kind, "app") : "-";
 }
 
 static void expect_app(struct world *world, uint32_t owner, uint32_t offset, const char *app)

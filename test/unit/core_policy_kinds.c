@@ -16,17 +16,60 @@ static void a_kind_has_one_form_and_is_held_once(void)
 	CHECK(bytes_equal(bytes, BYTES("n\0\0\2a\0"
 				       "1\0b\0\0\0\1p\0\6\1\x50")));
 	kind = kind_hold(policies, bytes);
-	REQUIRE(kind && kind->kind.labels.n == 2 && kind->kind.n_ports == 1);
-	CHECK_STR(kind->kind.labels.items[0].value, "1");
-	CHECK_UINT(kind->kind.ports[0].number, 0x150);
+	REQUIRE(kind && kind->n_labels == 2 && kind->n_ports == 1);
+	CHECK_STR(kind_label(kind, "a"), "1");
+	CHECK_UINT(kind_unpack(kind, &arena)->ports[0].number, 0x150);
 	id = kind->id;
 	CHECK(kind_hold(policies, bytes) == kind && kind_hold_id(policies, &id) == kind);
 	policies_set_remote(policies, POD(1), kind);
 	for (int i = 0; i < 3; i++)
 		kind_release(policies, kind);
-	CHECK(policies_kind_at(policies, POD(1)) == &kind->kind);
+	CHECK(policies_kind_at(policies, POD(1)) == kind);
 	policies_set_remote(policies, POD(1), NULL);
 	CHECK(!kind_hold_id(policies, &id));
+}
+
+/* Each order of release: a pattern may go before its borrowers. */
+static void kinds_that_are_alike_share_their_texts(void)
+{
+	enum { N = 3 };
+
+	for (size_t first = 0; first < N; first++) {
+		const struct held_kind *kinds[N];
+		struct bytes bytes[N];
+
+		begin_world();
+		for (size_t i = 0; i < N; i++) {
+			struct label labels[] = { { "app", TEXT("%0200d", 0) },
+						  { i < 2 ? "index" : "a", TEXT("%zu", i) } };
+			struct named_port port = { "p", PROTOCOL_TCP, i < 2 ? 80 : 81 };
+
+			bytes[i] =
+				kind_pack(&(struct kind){ "n", { 2, labels }, 1, &port }, &arena);
+			kinds[i] = kind_hold(policies, bytes[i]);
+			REQUIRE(kinds[i]);
+			CHECK(kind_label(kinds[i], "app") == kind_label(kinds[0], "app"));
+		}
+		for (size_t gone = 0; gone < N; gone++) {
+			struct kind_id id = kinds[(first + gone) % N]->id;
+
+			for (size_t i = first + gone; i < first + N; i++)
+				CHECK(bytes_equal(kind_bytes(kinds[i % N], &arena), bytes[i % N]));
+			kind_release(policies, kinds[(first + gone) % N]);
+			CHECK(!kind_hold_id(policies, &id));
+		}
+	}
+}
+
+static void a_small_kind_keeps_no_large_one_in_memory(void)
+{
+	const struct held_kind *large, *small;
+
+	begin_world();
+	large = kind_hold(policies, kind_of("n", TEXT("'app':'%060d','b':'%060d'", 0, 0), ""));
+	small = kind_hold(policies, kind_of("n", TEXT("'app':'%060d'", 0), ""));
+	REQUIRE(large && small);
+	CHECK(kind_label(small, "app") != kind_label(large, "app"));
 }
 
 static void other_bytes_are_no_kind(void)
@@ -72,7 +115,7 @@ static void unknown_labels_are_not_no_labels(void)
 	begin_world();
 	kind = kind_hold_unlabelled(policies, "n");
 	REQUIRE(kind && kind->unlabelled);
-	CHECK(kind_hold(policies, kind->bytes) == kind);
+	CHECK(kind_hold(policies, kind_bytes(kind, &arena)) == kind);
 	CHECK(kind_hold(policies, kind_of("n", "", "")) != kind);
 	CHECK(!kind_hold_unlabelled(policies, "") &&
 	      !kind_hold_unlabelled(policies, TEXT("%064d", 0)));
@@ -81,6 +124,8 @@ static void unknown_labels_are_not_no_labels(void)
 int main(void)
 {
 	RUN(a_kind_has_one_form_and_is_held_once);
+	RUN(kinds_that_are_alike_share_their_texts);
+	RUN(a_small_kind_keeps_no_large_one_in_memory);
 	RUN(other_bytes_are_no_kind);
 	RUN(a_kind_that_is_too_large_is_not_packed);
 	RUN(unknown_labels_are_not_no_labels);

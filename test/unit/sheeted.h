@@ -191,9 +191,9 @@ static inline bool holds_kind(struct bytes bytes)
 /* What core/policy knows of this address; "-": nothing. */
 static inline const char *app_at(uint32_t block, uint32_t offset)
 {
-	const struct kind *kind = policies_kind_at(door.core->policies, ip_in(block, offset));
+	const struct held_kind *kind = policies_kind_at(door.core->policies, ip_in(block, offset));
 
-	return kind ? kind->labels.items[0].value : "-";
+	return kind ? kind_label(kind, "app") : "-";
 }
 
 static inline bool knows(uint32_t block)

@@ -19,12 +19,8 @@ void policies_free(struct policies *policies)
 {
 	if (!policies)
 		return;
-	for (size_t i = 0; i < policies->locals.n; i++) {
-		struct local *local = policies->locals.at[i];
-
-		chain_release(policies, local->chains[INGRESS]);
-		chain_release(policies, local->chains[EGRESS]);
-	}
+	for (size_t i = 0; i < policies->locals.n; i++)
+		local_drop_chains(policies, policies->locals.at[i]);
 	free(policies->chains.at);
 	sets_done(policies);
 	sorted_free(&policies->locals);
@@ -61,6 +57,7 @@ static void hand_over_address(struct policies *policies, uint32_t ip, struct hol
 		size_t i = resident_index(space, before.kind, ip);
 
 		vec_close_gap(space->residents, space->n_residents--, i, sizeof(struct resident));
+		policies->n_inhabited -= space->n_residents == 0;
 	}
 	if (after.kind) {
 		struct space *space = kind_space(after.kind);
@@ -69,6 +66,7 @@ static void hand_over_address(struct policies *policies, uint32_t ip, struct hol
 		space->residents = vec_open_gap(space->residents, &space->cap_residents,
 						space->n_residents++, i, sizeof(struct resident));
 		space->residents[i] = (struct resident){ after.kind, kind_sketch(after.kind), ip };
+		policies->n_inhabited += space->n_residents == 1;
 	}
 	sets_update(policies, ip, before, after);
 }
@@ -184,8 +182,7 @@ void policies_remove_local(struct policies *policies, const char *host_if)
 	sorted_remove(&policies->locals, local_index(policies, host_if));
 	sorted_remove(&policies->locals_by_ip, local_index_by_ip(policies, local->pod.ip, host_if));
 	filter_note_pod(policies, local);
-	chain_release(policies, local->chains[INGRESS]);
-	chain_release(policies, local->chains[EGRESS]);
+	local_drop_chains(policies, local);
 	hand_over_address(policies, local->pod.ip, before);
 	kind_release(policies, local->kind);
 	free(local);

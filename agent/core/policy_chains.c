@@ -7,8 +7,17 @@
 #include "core/mutants.h"
 #include "core/policy_state.h"
 
+/* The sets of a rule, or of one of its ports. Naming a set hashes all its peers, so
+ * chains_settle() does that once, however many pods have the rule. */
+struct rule_sets {
+	const void *of;
+	size_t n; /* without peers 1, and the set is NULL: everybody */
+	struct set *at[RECIPES_MAX];
+};
+
 struct draft {
 	struct policies *policies;
+	struct sorted *known; /* struct rule_sets, by `of` */
 	const struct held_kind *kind;
 	struct chain chain;
 	size_t cap_rules, cap_sets;
@@ -54,15 +63,6 @@ static size_t list_recipes(const struct policy_rule *rule, enum direction direct
 
 /* ---- cost */
 
-static size_t count_terms(const struct selector *selector)
-{
-	size_t terms = 0;
-
-	for (size_t i = 0; i < selector->n; i++)
-		terms += selector->items[i].n_values ? selector->items[i].n_values : 1;
-	return terms;
-}
-
 /* Returns the number of sets. */
 static size_t add_sets_cost(struct policy_cost *cost, const struct policy_rule *rule,
 			    enum direction direction, const struct policy_port *port, size_t times)
@@ -78,8 +78,7 @@ static size_t add_sets_cost(struct policy_cost *cost, const struct policy_rule *
 			if (!recipe_takes(&recipes[i], peer))
 				continue;
 			if (peer->type == PEER_PODS)
-				cost->terms += times * (1 + count_terms(&peer->namespaces) +
-							count_terms(&peer->pods));
+				cost->terms += times * peer_terms(peer);
 			else if (recipes[i].type != FILTER_ADDRESSES)
 				cost->networks += times * (1 + peer->n_except);
 		}
@@ -110,7 +109,7 @@ static void add_rule_cost(struct policy_cost *cost, const struct policy_rule *ru
 
 struct policy_cost policy_cost_of(const struct policy *policy)
 {
-	struct policy_cost cost = { 0 };
+	struct policy_cost cost = { .subject_terms = selector_terms(&policy->subject.pods) };
 
 	for (enum direction d = 0; d < DIRECTIONS; d++)
 		for (size_t i = 0; policy->sides[d].applies && i < policy->sides[d].n_rules; i++)
@@ -134,20 +133,28 @@ static void add_rule(struct draft *draft, struct filter_rule rule, struct set *s
 		set->refs++;
 }
 
-/* Returns their number. Without peers that is one, NULL: everybody. */
-static size_t make_sets(struct draft *draft, const struct stored_object *stored,
-			const struct policy_rule *rule, const struct policy_port *port,
-			struct set *ret[static RECIPES_MAX])
+static const struct rule_sets *make_sets(struct draft *draft, const struct stored_object *stored,
+					 const struct policy_rule *rule,
+					 const struct policy_port *port)
 {
+	const void *of = port ? (const void *)port : rule;
+	size_t place =
+		SORTED_INDEX(draft->known, struct rule_sets, it, (uintptr_t)it->of < (uintptr_t)of);
+	struct rule_sets *sets = sorted_at(draft->known, place);
 	struct recipe recipes[RECIPES_MAX];
-	size_t n = list_recipes(rule, draft->chain.direction, port, recipes);
+	size_t n;
 
-	ret[0] = NULL;
+	if (sets && sets->of == of)
+		return sets;
+	n = list_recipes(rule, draft->chain.direction, port, recipes);
+	sets = xmalloc(sizeof(*sets));
+	*sets = (struct rule_sets){ .of = of, .n = rule->n_peers == 0 ? 1 : n };
 	for (size_t i = 0; i < n; i++) {
 		recipes[i].home = stored->space;
-		ret[i] = set_make(draft->policies, &recipes[i]);
+		sets->at[i] = set_make(draft->policies, &recipes[i]);
 	}
-	return rule->n_peers == 0 ? 1 : n;
+	sorted_insert(draft->known, place, sets);
+	return sets;
 }
 
 static void compile_rule(struct draft *draft, const struct stored_object *stored,
@@ -157,33 +164,25 @@ static void compile_rule(struct draft *draft, const struct stored_object *stored
 	struct filter_rule made = { .action = rule->action,
 				    .tier = stored->object.policy.tier,
 				    .policy = stored->id };
-	struct set *plain[RECIPES_MAX], *named[RECIPES_MAX];
-	size_t n_plain = SIZE_MAX;
 
 	for (size_t i = 0; i < (rule->n_ports ? rule->n_ports : 1); i++) {
 		const struct policy_port *port = rule->n_ports ? &rule->ports[i] : &any;
+		bool by_peers = is_named_by_peers(port, draft->chain.direction);
+		const struct rule_sets *sets;
 
 		made.protocol = port->protocol;
 		made.first = port->name[0] ? 0 : port->first;
 		made.last = port->name[0] ? UINT16_MAX : port->last;
 		if (port != &any && (port->protocol == 0 || made.first > made.last))
 			continue; /* it matches nothing, but the filter would read "any" */
-		if (is_named_by_peers(port, draft->chain.direction)) {
-			size_t n = make_sets(draft, stored, rule, port, named);
-
-			for (size_t s = 0; s < n; s++)
-				add_rule(draft, made, named[s]);
-			continue;
-		}
-		if (port->name[0]) {
+		if (port->name[0] && !by_peers) {
 			made.first = made.last = kind_port(draft->kind, port);
 			if (made.first == 0)
 				continue;
 		}
-		if (n_plain == SIZE_MAX)
-			n_plain = make_sets(draft, stored, rule, NULL, plain);
-		for (size_t s = 0; s < n_plain; s++)
-			add_rule(draft, made, plain[s]);
+		sets = make_sets(draft, stored, rule, by_peers ? port : NULL);
+		for (size_t s = 0; s < sets->n; s++)
+			add_rule(draft, made, sets->at[s]);
 	}
 }
 
@@ -257,7 +256,7 @@ static void free_rules(struct chain *chain)
 	free(chain->sets);
 }
 
-void chain_release(struct policies *policies, struct chain *chain)
+static void release_chain(struct policies *policies, struct chain *chain)
 {
 	if (!chain || --chain->refs > 0)
 		return;
@@ -267,14 +266,24 @@ void chain_release(struct policies *policies, struct chain *chain)
 	free(chain);
 }
 
-/* Takes a reference. NULL: all is allowed. */
-static struct chain *hold_chain(struct policies *policies, const struct held_kind *kind,
-				enum direction direction)
+void local_drop_chains(struct policies *policies, struct local *local)
 {
-	struct draft draft = { policies, kind, .chain.direction = direction };
-	struct choices choices = policies_choose(policies, kind, direction);
+	for (size_t d = 0; d < DIRECTIONS; d++) {
+		release_chain(policies, local->chains[d]);
+		free(local->demands[d].sets);
+	}
+}
+
+/* Takes a reference. NULL: all is allowed. */
+static struct chain *hold_chain(struct policies *policies, struct sorted *known,
+				const struct local *local, enum direction direction)
+{
+	struct draft draft = { policies, known, local->kind, .chain.direction = direction };
+	struct choices choices = policies_choose(policies, local->kind, direction);
 	struct chain *chain;
 
+	for (size_t i = 0; i < choices.n; i++)
+		choices.items[i].mute |= local->muted;
 	for (size_t i = 0; i < choices.n; i++)
 		if (!choices.isolated ||
 		    choices.items[i].stored->object.policy.tier != TIER_BASELINE)
@@ -298,24 +307,99 @@ static struct chain *hold_chain(struct policies *policies, const struct held_kin
 	return chain;
 }
 
+/* ---- the budget of a namespace on this node */
+
+static void note_demand(struct demand *demand, const struct chain *chain)
+{
+	free(demand->sets);
+	*demand = (struct demand){ 0 };
+	if (!chain)
+		return;
+	*demand = (struct demand){ chain->id, chain->n_rules,
+				   xcalloc(chain->n_rules, sizeof(*demand->sets)) };
+	for (size_t i = 0; i < chain->n_rules; i++)
+		demand->sets[i] = chain->rules[i].set;
+}
+
+static void make_chains(struct policies *policies, struct sorted *known, struct local *local,
+			bool muted)
+{
+	bool changed = !local->lent;
+
+	local->muted = muted;
+	for (enum direction d = 0; d < DIRECTIONS; d++) {
+		struct chain *chain = local->open ? NULL : hold_chain(policies, known, local, d);
+
+		changed |= chain != local->chains[d];
+		release_chain(policies, local->chains[d]);
+		local->chains[d] = chain;
+		local->pod.chains[d] = chain ? chain->id : 0;
+		if (!muted)
+			note_demand(&local->demands[d], chain);
+	}
+	if (changed)
+		filter_note_pod(policies, local);
+	local->outdated = false;
+	local->lent = true;
+}
+
+struct demand_sum {
+	size_t n_rules, n_sets;
+	uint64_t sets[SPACE_SETS_MAX + 1]; /* ascending */
+};
+
+/* False: the sum is beyond the budget. */
+static bool add_demand(struct demand_sum *sum, const struct demand *demand)
+{
+	for (size_t r = 0; r < demand->n_rules && sum->n_sets <= SPACE_SETS_MAX; r++) {
+		uint64_t id = demand->sets[r];
+		size_t at = VEC_LOWER_BOUND(sum->n_sets, i, sum->sets[i] < id);
+
+		if (id == 0 || (at < sum->n_sets && sum->sets[at] == id))
+			continue;
+		memmove(&sum->sets[at + 1], &sum->sets[at], (sum->n_sets++ - at) * sizeof(id));
+		sum->sets[at] = id;
+	}
+	sum->n_rules += demand->n_rules;
+	return GUARD(policy_space_rules, sum->n_rules <= SPACE_RULES_MAX) &&
+	       GUARD(policy_space_sets, sum->n_sets <= SPACE_SETS_MAX);
+}
+
+/* Those of this pod and its siblings. A shared chain or set counts once. */
+static bool demands_fit(const struct local *first)
+{
+	struct demand_sum sum = { 0 };
+
+	for (const struct local *local = first; local; local = local->sibling)
+		for (size_t d = 0; d < DIRECTIONS; d++) {
+			const struct local *same = first;
+
+			while (same != local && same->demands[d].chain != local->demands[d].chain)
+				same = same->sibling;
+			if (same == local && !add_demand(&sum, &local->demands[d]))
+				return false;
+		}
+	return true;
+}
+
 void chains_settle(struct policies *policies)
 {
+	struct sorted known = { 0 };
+
+	locals_group(policies);
 	for (size_t i = 0; i < policies->locals.n; i++) {
-		struct local *local = policies->locals.at[i];
-		bool changed = !local->lent;
+		struct local *first = policies->locals.at[i];
+		bool muted;
 
-		for (enum direction d = 0; local->outdated && d < DIRECTIONS; d++) {
-			struct chain *chain = local->open ? NULL
-							  : hold_chain(policies, local->kind, d);
-
-			changed |= chain != local->chains[d];
-			chain_release(policies, local->chains[d]);
-			local->chains[d] = chain;
-			local->pod.chains[d] = chain ? chain->id : 0;
-		}
-		if (changed)
-			filter_note_pod(policies, local);
-		local->outdated = false;
-		local->lent = true;
+		if (!first->leads)
+			continue;
+		for (struct local *local = first; local; local = local->sibling)
+			if (local->outdated)
+				make_chains(policies, &known, local, false);
+		muted = !demands_fit(first);
+		for (struct local *local = first; local; local = local->sibling)
+			if (local->muted != muted)
+				make_chains(policies, &known, local, muted);
 	}
+	sorted_free(&known);
 }

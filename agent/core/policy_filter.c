@@ -204,6 +204,12 @@ static const char *describe_excess(const struct policies *policies, const struct
 	struct choices choices = { 0 };
 	const struct object *excess = NULL;
 
+	if (local->muted)
+		return arena_printf(
+			arena,
+			"namespace %s needs more than %d rules or %d sets on this node, and "
+			"its policies allow nothing here: use fewer rules or ports",
+			local->kind->ns, SPACE_RULES_MAX, SPACE_SETS_MAX);
 	if (chain->excess)
 		choices = policies_choose(policies, local->kind, chain->direction);
 	for (size_t i = 0; i < choices.n && !excess; i++)
@@ -212,16 +218,16 @@ static const char *describe_excess(const struct policies *policies, const struct
 	free(choices.items);
 	if (excess)
 		return arena_printf(arena,
-				    "policy %s/%s has too many peers or ports, and allows nothing: "
-				    "shorten it or other policies of its namespace",
+				    "policy %s/%s has too many selectors, peers or ports, and "
+				    "allows nothing: shorten it or other policies of its namespace",
 				    excess->ns, excess->name);
 	for (size_t i = 0; i < chain->n_rules; i++)
 		if (chain->sets[i] && chain->sets[i]->starved)
 			return arena_printf(
 				arena,
-				"the rules of namespace %s select more than %d pods in all, "
+				"the rules of namespace %s select or search too many pods, "
 				"and admit none: use fewer or narrower selectors",
-				local->kind->ns, SPACE_ELEMENTS_MAX);
+				local->kind->ns);
 	return NULL;
 }
 

@@ -49,6 +49,20 @@ static bool selects_kind(const struct selector *selector, const struct held_kind
 	return true;
 }
 
+size_t selector_terms(const struct selector *selector)
+{
+	size_t terms = 0;
+
+	for (size_t i = 0; i < selector->n; i++)
+		terms += selector->items[i].n_values ? selector->items[i].n_values : 1;
+	return terms;
+}
+
+size_t peer_terms(const struct policy_peer *peer)
+{
+	return 1 + selector_terms(&peer->namespaces) + selector_terms(&peer->pods);
+}
+
 bool peer_has_space(const struct policies *policies, const struct policy_peer *peer,
 		    const struct space *home, const struct space *space)
 {
@@ -127,21 +141,24 @@ static void choose_among(const struct policies *policies, size_t first, size_t e
 			 const struct held_kind *kind, enum direction direction,
 			 struct choices *ret)
 {
-	size_t terms = 0, networks = 0, rules = 0;
+	size_t subject_terms = 0, terms = 0, networks = 0, rules = 0;
 
 	for (size_t i = first; i < end; i++) {
 		const struct stored_object *stored = policies->objects[OBJECT_POLICY].at[i];
 		const struct policy *policy = &stored->object.policy;
 		const struct policy_cost *cost = &stored->cost;
-		bool fits = GUARD(policy_terms, terms + cost->terms <= SPACE_TERMS_MAX) &&
+		bool asked = GUARD(policy_subject_terms,
+				   subject_terms + cost->subject_terms <= SPACE_SUBJECT_TERMS_MAX);
+		bool fits = asked && GUARD(policy_terms, terms + cost->terms <= SPACE_TERMS_MAX) &&
 			    GUARD(policy_networks, networks + cost->networks <= SPACE_NETWORKS_MAX);
 		enum selected selected;
 
+		subject_terms += asked ? cost->subject_terms : 0;
 		terms += fits ? cost->terms : 0;
 		networks += fits ? cost->networks : 0;
 		if (!policy->sides[direction].applies)
 			continue;
-		selected = policy_selects(policies, stored, kind);
+		selected = asked ? policy_selects(policies, stored, kind) : SELECTED;
 		if (selected == SELECTED_NOT)
 			continue;
 		if (selected == SELECTED && fits) {

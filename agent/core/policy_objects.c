@@ -201,6 +201,7 @@ bool policy_can_fit(const struct object *policy)
 {
 	struct policy_cost cost = policy_cost_of(&policy->policy);
 
-	return cost.terms <= SPACE_TERMS_MAX && cost.networks <= SPACE_NETWORKS_MAX &&
-	       cost.rules[INGRESS] <= CHAIN_RULES_MAX && cost.rules[EGRESS] <= CHAIN_RULES_MAX;
+	return cost.subject_terms <= SPACE_SUBJECT_TERMS_MAX && cost.terms <= SPACE_TERMS_MAX &&
+	       cost.networks <= SPACE_NETWORKS_MAX && cost.rules[INGRESS] <= CHAIN_RULES_MAX &&
+	       cost.rules[EGRESS] <= CHAIN_RULES_MAX;
 }

@@ -8,11 +8,6 @@
 #include "core/mutants.h"
 #include "core/policy_state.h"
 
-struct element_list {
-	struct filter_element *items;
-	size_t n, cap;
-};
-
 /* ---- ids */
 
 void id_begin(crypto_generichash_state *state)
@@ -148,9 +143,7 @@ static struct set *new_set(struct policies *policies, const struct recipe *recip
 				  recipe->peers[i].own_namespace;
 		}
 	set = peers_copy(taken, recipe->family ? 0 : n, sizeof(*set) + name_size, &peers);
-	*set = (struct set){
-		.id = id, .recipe = *recipe, .at_home = n_home == n, .outdated = true
-	};
+	*set = (struct set){ .id = id, .recipe = *recipe, .at_home = n_home == n };
 	set->recipe.peers = peers;
 	set->recipe.n_peers = recipe->family ? 0 : n;
 	set->recipe.home = n_home > 0 ? space_hold(policies, recipe->home->name) : NULL;
@@ -158,6 +151,9 @@ static struct set *new_set(struct policies *policies, const struct recipe *recip
 	memset(set->needs, recipe->family ? 0 : 0xff, sizeof(set->needs));
 	for (size_t i = 0; i < n; i++)
 		set->needs[i % NEEDS_MAX] &= selector_sketch(&taken[i].pods);
+	set->terms = recipe->type == FILTER_NAMED_PORT;
+	for (size_t i = 0; i < set->recipe.n_peers; i++)
+		set->terms += peer_terms(&peers[i]);
 	set->ranges = ranges_make(taken, n, &set->n_ranges);
 	return set;
 }
@@ -176,11 +172,28 @@ struct set *set_make(struct policies *policies, const struct recipe *recipe)
 
 static void free_set(struct policies *policies, struct set *set)
 {
-	policies->n_wanted -= set->size;
 	space_release(policies, set->recipe.home);
 	free(set->elements);
 	free(set->ranges);
 	free(set);
+}
+
+void sets_remove_unused(struct policies *policies)
+{
+	struct sorted *sets = &policies->sets;
+	size_t n = 0;
+
+	for (size_t i = 0; i < sets->n; i++) {
+		struct set *set = sets->at[i];
+
+		if (set->refs > 0) {
+			sets->at[n++] = set;
+			continue;
+		}
+		filter_note(policies, (struct filter_change){ .what = FILTER_SET, .id = set->id });
+		free_set(policies, set);
+	}
+	sets->n = n;
 }
 
 void sets_done(struct policies *policies)
@@ -188,6 +201,60 @@ void sets_done(struct policies *policies)
 	for (size_t i = 0; i < policies->sets.n; i++)
 		free_set(policies, policies->sets.at[i]);
 	free(policies->sets.at);
+}
+
+/* ---- effort */
+
+/* Pods of this namespace can be in it. */
+static bool set_reaches(const struct policies *policies, const struct set *set,
+			const struct space *space)
+{
+	const struct recipe *recipe = &set->recipe;
+	bool possible = recipe->family != 0 && recipe->type == FILTER_NAMED_PORT;
+
+	if (set->at_home)
+		return space == recipe->home;
+	for (size_t i = 0; !possible && i < recipe->n_peers; i++)
+		possible = peer_has_space(policies, &recipe->peers[i], recipe->home, space);
+	return possible;
+}
+
+static uint64_t pod_effort(const struct set *set, uint64_t sketch)
+{
+	return 1 + (set_may_have(set, sketch) ? set->terms * TERM_EFFORT : 0);
+}
+
+static uint64_t holder_effort(const struct policies *policies, const struct set *set,
+			      struct holder holder)
+{
+	return holder.kind && set_reaches(policies, set, kind_space(holder.kind))
+		       ? pod_effort(set, kind_sketch(holder.kind))
+		       : 0;
+}
+
+uint64_t set_effort(const struct policies *policies, const struct set *set)
+{
+	return (set->knowledge == SET_OUTDATED ? 0 : set->effort) +
+	       (set->at_home ? 0 : (uint64_t)policies->n_inhabited * set->terms * TERM_EFFORT);
+}
+
+void set_weigh(const struct policies *policies, struct set *set)
+{
+	size_t n = set->at_home ? 1 : policies->spaces.n;
+	uint64_t effort = 0;
+
+	if (set->knowledge != SET_OUTDATED)
+		return;
+	for (size_t s = 0; set->terms > 0 && s < n; s++) {
+		const struct space *space = set->at_home ? set->recipe.home
+							 : policies->spaces.at[s];
+
+		if (space->n_residents > 0 && set_reaches(policies, set, space))
+			for (size_t i = 0; i < space->n_residents; i++)
+				effort += pod_effort(set, space->residents[i].sketch);
+	}
+	set->effort = effort;
+	set->knowledge = SET_WEIGHED;
 }
 
 /* ---- elements */
@@ -253,7 +320,6 @@ static void replace_element(struct policies *policies, struct set *set, struct f
 	size_t i = element_index(set, old.ip ? old.ip : new.ip);
 
 	set->size = set->size + (new.ip != 0) - (old.ip != 0);
-	policies->n_wanted = policies->n_wanted + (new.ip != 0) - (old.ip != 0);
 	policies->outdated = true;
 	if (set->starved)
 		return;
@@ -274,20 +340,26 @@ void sets_update(struct policies *policies, uint32_t ip, struct holder before, s
 {
 	const struct space *from = before.kind ? kind_space(before.kind) : NULL;
 	const struct space *to = after.kind ? kind_space(after.kind) : NULL;
-	uint64_t sketch = kind_sketch(before.kind) | kind_sketch(after.kind);
+	uint64_t sketch = kind_sketch(before.kind) | kind_sketch(after.kind), effort = 0;
 
 	for (size_t i = 0; i < policies->sets.n; i++) {
 		struct set *set = policies->sets.at[i];
 		struct filter_element old, new;
+		bool concerned = !set->at_home || set->recipe.home == from ||
+				 set->recipe.home == to;
 
-		if (set->outdated || !set_may_have(set, sketch) ||
-		    (set->at_home && set->recipe.home != from && set->recipe.home != to))
+		if (concerned && set->knowledge != SET_OUTDATED)
+			set->effort = set->effort + holder_effort(policies, set, after) -
+				      holder_effort(policies, set, before);
+		effort += set_effort(policies, set);
+		if (!concerned || set->knowledge != SET_MEASURED || !set_may_have(set, sketch))
 			continue;
 		old = wanted_element(policies, set, ip, before);
 		new = wanted_element(policies, set, ip, after);
 		if (old.ip != new.ip || old.port != new.port)
 			replace_element(policies, set, old, new);
 	}
+	policies->outdated |= policies->rationed || effort > SPACE_EFFORT_MAX;
 }
 
 void sets_relabel(struct policies *policies, struct space *space, const struct labels *labels)
@@ -297,7 +369,7 @@ void sets_relabel(struct policies *policies, struct space *space, const struct l
 	for (size_t i = 0; space->n_residents > 0 && i < policies->sets.n; i++) {
 		struct set *set = policies->sets.at[i];
 
-		for (size_t p = 0; !set->outdated && p < set->recipe.n_peers; p++) {
+		for (size_t p = 0; set->knowledge != SET_OUTDATED && p < set->recipe.n_peers; p++) {
 			const struct policy_peer *peer = &set->recipe.peers[p];
 			bool had;
 
@@ -305,8 +377,10 @@ void sets_relabel(struct policies *policies, struct space *space, const struct l
 			had = peer_has_space(policies, peer, set->recipe.home, space);
 			space->labels = labels;
 			if (had != peer_has_space(policies, peer, set->recipe.home, space) &&
-			    !MUTANT(policy_relabel_ignored))
-				set->outdated = policies->outdated = true;
+			    !MUTANT(policy_relabel_ignored)) {
+				set->knowledge = SET_OUTDATED;
+				policies->outdated = true;
+			}
 		}
 	}
 	space->labels = labels;
@@ -315,7 +389,7 @@ void sets_relabel(struct policies *policies, struct space *space, const struct l
 void sets_outdate(struct policies *policies)
 {
 	for (size_t i = 0; i < policies->sets.n; i++)
-		((struct set *)policies->sets.at[i])->outdated = true;
+		((struct set *)policies->sets.at[i])->knowledge = SET_OUTDATED;
 	policies->outdated = true;
 }
 
@@ -336,11 +410,10 @@ static void collect_residents(const struct policies *policies, const struct set 
 	const struct recipe *recipe = &set->recipe;
 	const struct resident *at = space->residents;
 	struct filter_element element = { 0 };
-	bool possible = recipe->family != 0;
 
-	for (size_t i = 0; space->n_residents > 0 && !possible && i < recipe->n_peers; i++)
-		possible = peer_has_space(policies, &recipe->peers[i], recipe->home, space);
-	for (size_t i = 0; possible && i < space->n_residents; i++) {
+	if (space->n_residents == 0 || !set_reaches(policies, set, space))
+		return;
+	for (size_t i = 0; i < space->n_residents; i++) {
 		if (!set_may_have(set, at[i].sketch))
 			continue;
 		if (i == 0 || at[i].kind != at[i - 1].kind || recipe->family != 0)
@@ -403,107 +476,28 @@ static void store_elements(struct policies *policies, struct set *set, struct el
 		filter_note(policies, (struct filter_change){ .what = FILTER_SET, .id = set->id });
 	}
 	free(old.elements);
-	set->outdated = false;
 	set->lent = true;
 }
 
-/* The sizes of the sets of this pod's namespace; `feed`: they may have their elements. Clears
- * `counted`, or sets it, so that each set counts once. */
-static size_t visit_sets(const struct policies *policies, size_t first, bool counted, bool feed)
+void set_measure(const struct policies *policies, struct set *set)
 {
-	const struct local *like = policies->locals.at[first];
-	size_t sum = 0;
-
-	for (size_t i = first; i < policies->locals.n; i++) {
-		struct local *local = policies->locals.at[i];
-
-		if (!local->kind || kind_space(local->kind) != kind_space(like->kind))
-			continue;
-		local->visited = true;
-		for (size_t d = 0; d < DIRECTIONS; d++) {
-			const struct chain *chain = local->chains[d];
-
-			for (size_t r = 0; chain && r < chain->n_rules; r++) {
-				struct set *set = chain->sets[r];
-
-				if (!set)
-					continue;
-				sum += set->counted != counted ? set->size : 0;
-				set->counted = counted;
-				set->fed |= feed || chain->rules[r].action != RULE_ALLOW;
-			}
-		}
-	}
-	return sum;
+	set_weigh(policies, set);
+	set->fresh = collect_elements(policies, set);
+	set->has_fresh = true;
+	set->size = set->fresh.n;
+	set->knowledge = SET_MEASURED;
 }
 
-/* A set starves if all namespaces that use it want too many elements. It only ever allows. */
-static void ration_elements(struct policies *policies)
+void set_feed(struct policies *policies, struct set *set, bool fed)
 {
-	bool plenty = GUARD(policy_elements, policies->n_wanted <= SPACE_ELEMENTS_MAX);
-
-	if (plenty && !policies->rationed)
-		return;
-	policies->rationed = !plenty;
-	for (size_t i = 0; i < policies->locals.n; i++)
-		((struct local *)policies->locals.at[i])->visited = false;
-	for (size_t i = 0; !plenty && i < policies->locals.n; i++) {
-		const struct local *local = policies->locals.at[i];
-
-		if (local->kind && !local->visited)
-			(void)visit_sets(policies, i, false,
-					 visit_sets(policies, i, true, false) <=
-						 SPACE_ELEMENTS_MAX);
-	}
-	for (size_t i = 0; i < policies->sets.n; i++) {
-		struct set *set = policies->sets.at[i];
-		bool starved = !plenty && !set->fed;
-
-		set->outdated |= set->starved != starved;
-		set->starved = starved;
-		set->fed = false;
-	}
-}
-
-/* Elements are stored at once only while all of them fit; else when the rations are known. */
-static void measure_set(struct policies *policies, struct set *set)
-{
-	struct element_list list = collect_elements(policies, set);
-
-	policies->n_wanted = policies->n_wanted - set->size + list.n;
-	set->size = list.n;
-	if (policies->n_wanted <= SPACE_ELEMENTS_MAX && !set->starved)
-		store_elements(policies, set, list);
-	else
-		free(list.items);
-}
-
-void sets_settle(struct policies *policies)
-{
-	struct sorted *sets = &policies->sets;
-	size_t n = 0;
-
-	for (size_t i = 0; i < sets->n; i++) {
-		struct set *set = sets->at[i];
-
-		if (set->refs == 0) {
-			filter_note(policies,
-				    (struct filter_change){ .what = FILTER_SET, .id = set->id });
-			free_set(policies, set);
-			continue;
-		}
-		sets->at[n++] = set;
-		if (set->outdated)
-			measure_set(policies, set);
-	}
-	sets->n = n;
-	ration_elements(policies);
-	for (size_t i = 0; i < sets->n; i++) {
-		struct set *set = sets->at[i];
-
-		if (set->outdated)
-			store_elements(policies, set,
-				       set->starved ? (struct element_list){ 0 }
-						    : collect_elements(policies, set));
-	}
+	if (fed && !set->has_fresh && (set->starved || set->knowledge != SET_MEASURED))
+		set_measure(policies, set);
+	if (fed && set->has_fresh)
+		store_elements(policies, set, set->fresh);
+	else if (set->has_fresh)
+		free(set->fresh.items);
+	if (!fed && !set->starved)
+		store_elements(policies, set, (struct element_list){ 0 });
+	set->has_fresh = false;
+	set->starved = !fed;
 }

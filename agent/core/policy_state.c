@@ -102,6 +102,27 @@ void locals_outdate(struct policies *policies, const struct space *space)
 	}
 }
 
+void locals_group(struct policies *policies)
+{
+	for (size_t i = 0; i < policies->locals.n; i++) {
+		struct local *local = policies->locals.at[i];
+
+		local->sibling = NULL;
+		if (local->kind)
+			kind_space(local->kind)->last_grouped = NULL;
+	}
+	for (size_t i = 0; i < policies->locals.n; i++) {
+		struct local *local = policies->locals.at[i];
+		struct space *space = local->kind ? kind_space(local->kind) : NULL;
+
+		local->leads = !space || !space->last_grouped;
+		if (space && space->last_grouped)
+			space->last_grouped->sibling = local;
+		if (space)
+			space->last_grouped = local;
+	}
+}
+
 void filter_note(struct policies *policies, struct filter_change change)
 {
 	policies->too_many |= policies->n_changes == CHANGES_MAX;

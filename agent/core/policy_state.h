@@ -7,6 +7,7 @@
  *	policy_objects  policies and namespaces' labels
  *	policy_filter   lends the filter
  *	policy_chains   the filter's chains
+ *	policy_rations  which sets get their elements
  *	policy_sets     the filter's sets
  *	policy_judge    what the facts mean: selectors, the policies of a pod, policies_judge()
  *	policy_state    finds addresses, and lists changes
@@ -26,9 +27,14 @@
 
 enum { /* policy.md 2.1 */
        CHAIN_RULES_MAX = 1024,
+       SPACE_RULES_MAX = 4096,
+       SPACE_SETS_MAX = 512, /* the kernel finds a set by comparing the names of all */
+       SPACE_SUBJECT_TERMS_MAX = 16384,
        SPACE_TERMS_MAX = 16384,
        SPACE_NETWORKS_MAX = 32768,
-       SPACE_ELEMENTS_MAX = 1 << 19,
+       SPACE_ELEMENTS_MAX = 1 << 17,
+       SPACE_EFFORT_MAX = 1 << 24, /* a look at a pod's sketch is 1 */
+       TERM_EFFORT = 8,
        SPACE_POLICIES_MAX = 4096,
        SPACE_POLICIES_MIN = 16, /* if all namespaces together have POLICIES_MAX */
        SPACE_BYTES_MAX = 4 << 20,
@@ -62,12 +68,13 @@ struct space {
 	struct resident *residents;  /* its pods on all nodes; those of one kind stand together */
 	size_t n_residents, cap_residents;
 	size_t n_policies, policy_bytes;
+	struct local *last_grouped; /* scratch of locals_group() */
 	char name[];
 };
 
 /* What a policy's sets and rules would take, at most. */
 struct policy_cost {
-	size_t terms, networks;
+	size_t subject_terms, terms, networks;
 	size_t rules[DIRECTIONS];
 };
 
@@ -99,7 +106,14 @@ struct local {
 	bool open;
 	bool outdated; /* its chains */
 	bool lent;     /* it has had its chains made: only then is it in the filter */
-	bool visited;  /* scratch, like `fed` and `counted` of a set */
+	bool muted;    /* beyond SPACE_RULES_MAX or SPACE_SETS_MAX: its chains allow nothing */
+	struct demand {
+		uint64_t chain;
+		size_t n_rules;
+		uint64_t *sets; /* of each rule, or 0; owned */
+	} demands[DIRECTIONS];  /* its chains if it is not muted */
+	bool leads;             /* locals_group(): it is the first pod of its namespace */
+	struct local *sibling;  /* the next one, or NULL */
 };
 
 /* Who has an address. At most one is set. */
@@ -123,17 +137,33 @@ enum { RECIPES_MAX = 5 }; /* of one rule and port: pods, and for each family ran
 
 enum { NEEDS_MAX = 4 };
 
+struct element_list {
+	struct filter_element *items;
+	size_t n, cap;
+};
+
+/* Each step costs more than the one before. A starved set may stay at any of them. */
+enum set_knowledge {
+	SET_OUTDATED,
+	SET_WEIGHED,  /* `effort` follows the facts */
+	SET_MEASURED, /* `size` does too, and the elements unless it is starved */
+};
+
 struct set {
 	uint64_t id;
 	size_t refs;
 	struct recipe recipe; /* with a copy of its selectors, behind this struct */
 	bool at_home;         /* only pods of recipe.home can be in it */
-	bool outdated;
+	enum set_knowledge knowledge;
 	bool lent;
 	uint64_t needs[NEEDS_MAX]; /* a pod in it has all bits of one of these in its sketch */
-	bool starved;              /* beyond SPACE_ELEMENTS_MAX: it is empty, whatever its size */
-	bool fed, counted;
-	size_t size;                     /* the elements that it should have */
+	size_t terms;              /* comparisons for one pod, at most; 0: it holds no pods */
+	uint64_t effort;           /* of finding its pods in the namespaces that it selects */
+	size_t size;               /* the elements that it should have */
+	bool starved;              /* beyond the budgets: it is empty, whatever its size */
+	bool fed, counted;         /* scratch of sets_settle(), like the next two */
+	bool has_fresh;
+	struct element_list fresh;
 	struct filter_element *elements; /* by address */
 	size_t n_elements, cap_elements;
 	struct filter_range *ranges; /* of its ipBlocks */
@@ -148,6 +178,7 @@ struct chain {
 	struct filter_rule *rules;
 	struct set **sets; /* of each rule, or NULL */
 	bool excess;       /* one of its policies is beyond the bounds */
+	bool counted;      /* scratch of sets_settle() */
 };
 
 struct policies {
@@ -166,8 +197,8 @@ struct policies {
 	struct sorted locals_by_ip;
 
 	struct sorted sets, chains; /* by id */
-	size_t n_wanted;            /* the sum of the sets' sizes */
-	bool rationed;              /* it was above SPACE_ELEMENTS_MAX */
+	size_t n_inhabited;         /* namespaces with pods */
+	bool rationed;              /* some set is starved */
 	bool outdated;              /* some pod or set, or a fact that filter.knows tells */
 	struct filter_change *changes;
 	size_t n_changes, cap_changes;
@@ -193,6 +224,8 @@ struct holder holder_at(const struct policies *policies, uint32_t ip);
 uint32_t policies_ip4(const struct policies *policies, const struct ip *ip);
 /* Those of one namespace and those without any; NULL: all. */
 void locals_outdate(struct policies *policies, const struct space *space);
+/* Sets `leads` and `sibling`. A pod without a namespace is a group of its own. */
+void locals_group(struct policies *policies);
 void filter_note(struct policies *policies, struct filter_change change);
 void filter_note_pod(struct policies *policies, const struct local *local);
 
@@ -241,6 +274,9 @@ struct choices policies_choose(const struct policies *policies, const struct hel
 enum rule_effect choice_effect(const struct choice *choice, const struct policy_rule *rule);
 size_t choices_isolating(const struct choices *choices, struct arena *arena,
 			 const struct object *const **ret);
+size_t selector_terms(const struct selector *selector);
+/* The peer itself, and the values of its selectors. */
+size_t peer_terms(const struct policy_peer *peer);
 bool peer_has_space(const struct policies *policies, const struct policy_peer *peer,
 		    const struct space *home, const struct space *space);
 bool peer_has_kind(const struct policies *policies, const struct policy_peer *peer,
@@ -272,12 +308,23 @@ bool set_has(const struct set *set, struct filter_element element);
 void sets_update(struct policies *policies, uint32_t ip, struct holder before, struct holder after);
 void sets_relabel(struct policies *policies, struct space *space, const struct labels *labels);
 void sets_outdate(struct policies *policies);
-void sets_settle(struct policies *policies);
+/* What set_measure() takes; a lower bound while the set is outdated. */
+uint64_t set_effort(const struct policies *policies, const struct set *set);
+void set_weigh(const struct policies *policies, struct set *set);
+/* Finds its elements, and puts them into `fresh`. */
+void set_measure(const struct policies *policies, struct set *set);
+/* Gives it its elements, or none. */
+void set_feed(struct policies *policies, struct set *set, bool fed);
+void sets_remove_unused(struct policies *policies);
 void sets_done(struct policies *policies);
+
+/* ---- policy_rations.c */
+
+void sets_settle(struct policies *policies);
 
 /* ---- policy_chains.c */
 
 struct policy_cost policy_cost_of(const struct policy *policy);
 struct chain *chain_find(const struct policies *policies, uint64_t id);
-void chain_release(struct policies *policies, struct chain *chain); /* or NULL */
+void local_drop_chains(struct policies *policies, struct local *local);
 void chains_settle(struct policies *policies);

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A tenant writes hostile policies (policy.md 2.1). They close its own pods, and nobody else's. */
+#include <time.h>
+
 #include "policy_world.h"
 
 enum { TENANT = 1, CLIENT, VICTIM };
@@ -134,9 +136,9 @@ static void sets_that_grow_too_large_together_are_empty(void)
 	const char *text;
 
 	begin();
-	put_rules("p", many(512, "{'from':[" WIDE_HEAD, WIDE_TAIL "]}"));
+	put_rules("p", many(128, "{'from':[" WIDE_HEAD, WIDE_TAIL "]}"));
 	put_remotes(64, 1021, "other", "");
-	CHECK_UINT(count_elements(), 513 * 1024);
+	CHECK_UINT(count_elements(), 129 * 1024);
 	put_remotes(5, 1, "other", "");
 	CHECK_UINT(count_elements(), 1025);
 	CHECK(filter.too_many && filter.refuses(filter.state, &flow));
@@ -146,6 +148,108 @@ static void sets_that_grow_too_large_together_are_empty(void)
 	policies_set_remote(policies, POD(64), NULL);
 	CHECK(reaches(CLIENT, TENANT, 1));
 	check_excess(NULL);
+}
+
+static void check_warning(const char *words)
+{
+	const char *text;
+
+	lend();
+	text = policies_excess(policies, &arena);
+	CHECK(text && strstr(text, "namespace tenant") && strstr(text, words));
+	check_victim();
+}
+
+/* The first pod's flow in the kernel; the judge does not know the budgets of a node. */
+static bool is_tenant_closed(void)
+{
+	lend();
+	return filter.refuses(filter.state,
+			      &(struct flow){ pod4(CLIENT), pod4(TENANT), PROTOCOL_TCP, 1 });
+}
+
+static void the_rules_of_a_namespace_on_a_node_are_bounded(void)
+{
+	begin();
+	put_rules("p", TEXT("{'ports':[%s]}", many(1023, "{'port':", "}")));
+	for (unsigned i = 0; i < 4; i++)
+		put_policy("tenant", TEXT("own%u", i),
+			   TEXT("'podSelector':{'matchLabels':{'n':'%u'}}", i));
+	for (unsigned i = 0; i < 9; i++)
+		put_local(10 + i, "tenant", TEXT("'n':'%u'", i % 3), "");
+	CHECK(!is_tenant_closed());
+	put_local(20, "tenant", "'n':'3'", "");
+	CHECK(is_tenant_closed() && chain_of(20, INGRESS).n_rules == 1);
+	check_warning("4096 rules");
+	put_local(21, "tenant", "", "");
+	CHECK(is_tenant_closed() && chain_of(21, INGRESS).n_rules == 1);
+	policies_remove_local(policies, "we20");
+	CHECK(!is_tenant_closed() && reaches(CLIENT, 21, 1));
+	check_excess(NULL);
+}
+
+static void the_sets_of_a_namespace_on_a_node_are_bounded(void)
+{
+	begin();
+	put_rules("p", many(512, "{'from':[" WIDE_HEAD, WIDE_TAIL "]}"));
+	put_rules("same", many(512, "{'from':[" WIDE_HEAD, WIDE_TAIL "]}"));
+	CHECK(!is_tenant_closed());
+	put_rules("same", "{'from':[{'podSelector':{}}]}");
+	CHECK(is_tenant_closed() && count_elements() == 3);
+	check_warning("512 sets");
+}
+
+static void a_policy_with_too_large_a_subject_isolates_its_namespace(void)
+{
+	const char *spec;
+
+	begin();
+	spec = TEXT(
+		"'podSelector':{'matchExpressions':[{'key':'k','operator':'In','values':[%s]}]}",
+		many(9000, "'", "'"));
+	put_policy("tenant", "a", spec);
+	CHECK(reaches(CLIENT, TENANT, 1));
+	put_policy("tenant", "b", spec);
+	CHECK(!reaches(CLIENT, TENANT, 1));
+	check_excess("b");
+}
+
+/* The set has one element, so only the effort can be too much. */
+static void a_search_that_grows_too_long_finds_nobody(void)
+{
+	begin();
+	put_rules("p", TEXT("{'from':[{'namespaceSelector':{},'podSelector':{'matchExpressions':["
+			    "{'key':'app','operator':'In','values':['client',%s]}]}}]}",
+			    many(2046, "'", "'")));
+	put_remotes(64, 1017, "other", "");
+	CHECK(!is_tenant_closed());
+	put_remotes(5, 1, "other", "");
+	CHECK(policies_changed(policies) && is_tenant_closed());
+	check_warning("too many pods");
+	policies_set_remote(policies, POD(64), NULL);
+	CHECK(policies_changed(policies) && !is_tenant_closed());
+	check_excess(NULL);
+}
+
+static clock_t time_for_wide_selectors(unsigned n)
+{
+	clock_t before;
+
+	begin();
+	put_remotes(64, 30000, "other", "");
+	put_rules("p", many(n, "{'from':[" WIDE_HEAD, WIDE_TAIL "]}"));
+	before = clock();
+	CHECK(is_tenant_closed());
+	return clock() - before;
+}
+
+/* CPU time. Filling all sets would take 64 times as long. */
+static void no_set_is_filled_once_the_budget_is_spent(void)
+{
+	clock_t few = time_for_wide_selectors(8);
+
+	CHECK(time_for_wide_selectors(512) < 8 * few + CLOCKS_PER_SEC / 20);
+	check_warning("too many pods");
 }
 
 /* After a restart it is read from the disk. */
@@ -207,6 +311,11 @@ int main(void)
 	RUN(named_ports_multiply_the_cost_of_peers);
 	RUN(the_networks_of_a_namespace_are_bounded_together);
 	RUN(sets_that_grow_too_large_together_are_empty);
+	RUN(the_rules_of_a_namespace_on_a_node_are_bounded);
+	RUN(the_sets_of_a_namespace_on_a_node_are_bounded);
+	RUN(a_policy_with_too_large_a_subject_isolates_its_namespace);
+	RUN(a_search_that_grows_too_long_finds_nobody);
+	RUN(no_set_is_filled_once_the_budget_is_spent);
 	RUN(too_many_policies_isolate_their_namespace);
 	RUN(a_policy_without_room_isolates_its_namespace);
 	end_world();

@@ -11,6 +11,10 @@ static const char *const words[NFT_ROLES] = {
 	[NFT_ROLE_EGRESS] = "egress",
 	[NFT_ROLE_INGRESS_BACK] = "ingress_back",
 	[NFT_ROLE_EGRESS_BACK] = "egress_back",
+	[NFT_ROLE_PASSED + NFT_ROLE_INGRESS] = "pass_in",
+	[NFT_ROLE_PASSED + NFT_ROLE_EGRESS] = "pass_out",
+	[NFT_ROLE_PASSED + NFT_ROLE_INGRESS_BACK] = "pass_in_back",
+	[NFT_ROLE_PASSED + NFT_ROLE_EGRESS_BACK] = "pass_out_back",
 	[NFT_ROLE_PEERS] = "peers",
 	[NFT_ROLE_PEERS6] = "peers6",
 	[NFT_ROLE_NAMED] = "named",
@@ -23,7 +27,7 @@ static const char *const words[NFT_ROLES] = {
 
 const char *nft_name_text(char text[static NFT_NAME_SIZE], struct nft_name name)
 {
-	snprintf(text, NFT_NAME_SIZE, "%.12s_%016" PRIx64, words[name.role], name.id);
+	snprintf(text, NFT_NAME_SIZE, "%.13s_%016" PRIx64, words[name.role], name.id);
 	return text;
 }
 
@@ -40,6 +44,16 @@ bool nft_name_parse(const char *text, struct nft_name *ret)
 			return true;
 		}
 	return false;
+}
+
+bool nft_name_less(struct nft_name a, struct nft_name b)
+{
+	return a.role != b.role ? a.role < b.role : a.id < b.id;
+}
+
+unsigned nft_role_rank(enum nft_role role)
+{
+	return role < NFT_ROLE_PASSED ? 0 : role < NFT_ROLE_PEERS ? 1 : 2;
 }
 
 enum nft_role nft_role_of_map(const struct nft_set_kind *map)

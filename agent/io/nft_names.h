@@ -13,8 +13,10 @@ enum nft_role {
 	NFT_ROLE_EGRESS,
 	NFT_ROLE_INGRESS_BACK,
 	NFT_ROLE_EGRESS_BACK,
+	/* The same four with the rules behind the Admin tier alone: where its Pass goes on. */
+	NFT_ROLE_PASSED,
 	/* Sets, each followed by its IPv6 twin. */
-	NFT_ROLE_PEERS,
+	NFT_ROLE_PEERS = 2 * NFT_ROLE_PASSED,
 	NFT_ROLE_PEERS6,
 	NFT_ROLE_NAMED,
 	NFT_ROLE_NAMED6,
@@ -36,6 +38,11 @@ enum { NFT_NAME_SIZE = 32 };
 const char *nft_name_text(char text[static NFT_NAME_SIZE], struct nft_name name);
 /* Accepts only what nft_name_text() writes. */
 bool nft_name_parse(const char *text, struct nft_name *ret);
+bool nft_name_less(struct nft_name a, struct nft_name b);
+
+/* An object uses only those of a higher rank: chains of maps, chains behind a Pass, all others. */
+enum { NFT_RANKS = 3 };
+unsigned nft_role_rank(enum nft_role role);
 
 enum nft_role nft_role_of_map(const struct nft_set_kind *map);
 /* Without a name. */

@@ -58,21 +58,16 @@ static void append_object(struct nft_object_list *list, struct nft_object *objec
 	list->items[list->n++] = object;
 }
 
-static bool is_before(struct nft_name a, struct nft_name b)
-{
-	return a.role != b.role ? a.role < b.role : a.id < b.id;
-}
-
 static size_t place_of(const struct nft_objects *objects, struct nft_name name)
 {
-	return VEC_LOWER_BOUND(objects->all.n, i, is_before(objects->all.items[i]->name, name));
+	return VEC_LOWER_BOUND(objects->all.n, i, nft_name_less(objects->all.items[i]->name, name));
 }
 
 static struct nft_object *find_object(const struct nft_objects *objects, struct nft_name name)
 {
 	size_t at = place_of(objects, name);
 
-	return at < objects->all.n && !is_before(name, objects->all.items[at]->name)
+	return at < objects->all.n && !nft_name_less(name, objects->all.items[at]->name)
 		       ? objects->all.items[at]
 		       : NULL;
 }
@@ -133,7 +128,8 @@ static void add_uses(struct nft_objects *objects, struct nft_object *chain, cons
 
 	snprintf(words, sizeof(words), "%s", comment);
 	while (rest)
-		if (nft_name_parse(strsep(&rest, " "), &name) && form_of(name.role) != CHAIN) {
+		if (nft_name_parse(strsep(&rest, " "), &name) &&
+		    nft_role_rank(name.role) > nft_role_rank(chain->name.role)) {
 			append_object(&chain->uses, get_object(objects, name));
 			use_object(objects, chain->uses.items[chain->uses.n - 1], true);
 		}
@@ -171,6 +167,10 @@ bool nft_objects_intact(const struct nft_objects *objects, struct nft_name chain
 {
 	const struct nft_object *object = find_object(objects, chain);
 
+	for (size_t i = 0; object && i < object->uses.n; i++)
+		if (nft_role_rank(object->uses.items[i]->name.role) == 1 &&
+		    !nft_objects_intact(objects, object->uses.items[i]->name))
+			return false;
 	return object && object->present && !object->damaged;
 }
 
@@ -489,11 +489,11 @@ static bool plan_content(struct nft_objects *objects, struct nft_object *object)
 /* Chains come first: they decide which other objects have users. */
 void nft_objects_plan(struct nft_objects *objects)
 {
-	for (unsigned round = 0; round < 2; round++)
+	for (unsigned rank = 0; rank < NFT_RANKS; rank++)
 		for (size_t i = 0; i < objects->due.n; i++) {
 			struct nft_object *object = objects->due.items[i];
 
-			if ((form_of(object->name.role) == CHAIN) != (round == 0))
+			if (nft_role_rank(object->name.role) != rank)
 				continue;
 			if (object->users == 0)
 				drop_uses(objects, &object->uses);
@@ -525,12 +525,11 @@ static void put_removal(struct nft_object *object, struct netlink_batch *batch)
 
 void nft_objects_put_removals(struct nft_objects *objects, struct netlink_batch *batch)
 {
-	for (unsigned round = 0; round < 2; round++)
+	for (unsigned rank = 0; rank < NFT_RANKS; rank++)
 		for (size_t i = 0; i < objects->due.n; i++) {
 			struct nft_object *object = objects->due.items[i];
 
-			if (object->present &&
-			    (form_of(object->name.role) == CHAIN) == (round == 0))
+			if (object->present && nft_role_rank(object->name.role) == rank)
 				put_removal(object, batch);
 		}
 }
@@ -565,12 +564,11 @@ static void put_object(struct nft_objects *objects, struct nft_object *object,
 
 void nft_objects_put_new(struct nft_objects *objects, struct netlink_batch *batch)
 {
-	for (unsigned round = 0; round < 2; round++)
+	for (unsigned rank = NFT_RANKS; rank-- > 0;)
 		for (size_t i = 0; i < objects->due.n; i++) {
 			struct nft_object *object = objects->due.items[i];
 
-			if (object->users > 0 &&
-			    (form_of(object->name.role) == CHAIN) == (round == 1))
+			if (object->users > 0 && nft_role_rank(object->name.role) == rank)
 				put_object(objects, object, batch);
 		}
 }

@@ -2,8 +2,8 @@
 #pragma once
 /*
  * The chains, sets and counters of network policy: which the kernel has, and which are in use. Only
- * nft_filter.c calls this. A host end uses chains, and a chain uses sets and counters. An object
- * is made when it gets its first user and removed when it loses the last one.
+ * nft_filter.c calls this. A host end uses chains, and a chain uses sets, counters and the
+ * chain behind its Pass. An object is made with its first user and removed with the last one.
  *
  * The filter says what an object contains. An object that the filter does not have was found in the
  * kernel at the start, and stays as it is while it has a user.

@@ -11,8 +11,8 @@ struct making {
 	const struct nft_settings *settings;
 	nft_rule_visit visit;
 	void *arg;
-	struct nft_name chain;
-	char chain_text[NFT_NAME_SIZE];
+	struct nft_name chain;          /* the one in a map, also for the rules behind a Pass */
+	char chain_text[NFT_NAME_SIZE]; /* the one that gets the rules */
 	bool back;
 	const struct filter_rule *rule;
 	char set[NFT_NAME_SIZE]; /* empty: any address */
@@ -81,12 +81,12 @@ static void make_allowing(const struct making *m)
 static void make_refusing(const struct making *m)
 {
 	struct nftnl_rule *rule = begin_rule(m);
-	char counter[NFT_NAME_SIZE];
+	char counter[NFT_NAME_SIZE], prefix[NFT_NAME_SIZE];
 
 	nft_verdict(rule, NFT_JUMP, "exempt");
 	end_rule(m, rule, "exceptions");
 	rule = begin_rule(m);
-	nft_log(rule, m->chain_text);
+	nft_log(rule, nft_name_text(prefix, m->chain));
 	end_rule(m, rule, "for the agent's log");
 	rule = begin_rule(m);
 	nft_count(rule, nft_name_text(counter, (struct nft_name){ NFT_ROLE_REFUSED, m->chain.id }));
@@ -94,11 +94,27 @@ static void make_refusing(const struct making *m)
 	end_rule(m, rule, counter);
 }
 
-/* RULE_PASS refuses, too: no reader makes one yet. */
+/* No rule can skip others, so the later tiers stand in a chain of their own once more. Behind the
+ * last tier all is allowed. */
+static void make_passing(const struct making *m)
+{
+	struct nftnl_rule *rule = begin_rule(m);
+	struct nft_name passed = { NFT_ROLE_PASSED + m->chain.role, m->chain.id };
+	char target[NFT_NAME_SIZE] = "passed";
+
+	if (m->rule->tier == TIER_ADMIN)
+		nft_verdict(rule, NFT_GOTO, nft_name_text(target, passed));
+	else
+		nft_verdict(rule, NFT_RETURN, NULL);
+	end_rule(m, rule, target);
+}
+
 static void make_rules(const struct making *m)
 {
 	if (m->rule->action == RULE_ALLOW)
 		make_allowing(m);
+	else if (m->rule->action == RULE_PASS)
+		make_passing(m);
 	else
 		make_refusing(m);
 }
@@ -126,10 +142,13 @@ bool nft_policy_each(const struct filter *filter, struct nft_name name,
 	if (!filter->state || !filter->chain(filter->state, name.id, &chain))
 		return false;
 	nft_name_text(m.chain_text, name);
-	m.back = name.role >= NFT_ROLE_INGRESS_BACK;
+	m.chain.role %= NFT_ROLE_PASSED;
+	m.back = m.chain.role >= NFT_ROLE_INGRESS_BACK;
 	for (size_t i = 0; i < chain.n_rules; i++) {
 		m.rule = &chain.rules[i];
 		m.set[0] = '\0';
+		if (name.role >= NFT_ROLE_PASSED && m.rule->tier == TIER_ADMIN)
+			continue;
 		if (m.rule->set == 0)
 			make_rules(&m);
 		else if (filter->set(filter->state, m.rule->set, &set))

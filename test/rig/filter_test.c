@@ -4,6 +4,7 @@
  * in its network namespace. Each line of stdin is an order; `pass` and `allow` answer in JSON.
  *
  *   put JSON, gone JSON          a namespace or a policy
+ *   outer TIER ACTION JSON       the policy in another tier, with one action for all its rules
  *   remote IP COUNT POD          other nodes' pods; POD is JSON, or "-" for none
  *   local HOST_IF IP HELD POD
  *   known IP BLOCKS 0|1
@@ -62,6 +63,28 @@ static struct object take_object(void)
 
 	must_do(objects_decode(bytes_of(rest), false, &arena, &object, &err), &err);
 	return object;
+}
+
+/* A ClusterNetworkPolicy, for which there is no reader yet. */
+static void put_outer(void)
+{
+	enum tier tier = take_number();
+	enum rule_action action = take_number();
+	struct object object = take_object();
+
+	object.ns = "";
+	object.policy.tier = tier;
+	object.policy.subject.own_namespace = false;
+	for (size_t d = 0; d < DIRECTIONS; d++) {
+		struct policy_side *side = &object.policy.sides[d];
+		struct policy_rule *rules =
+			arena_memdup(&arena, side->rules, side->n_rules * sizeof(*rules));
+
+		for (size_t i = 0; i < side->n_rules; i++)
+			rules[i].action = action;
+		side->rules = rules;
+	}
+	(void)policies_put(policies, &object);
 }
 
 static const struct held_kind *take_kind(void)
@@ -150,6 +173,8 @@ static void obey(const char *verb)
 		object = take_object();
 		object.gone = verb[0] == 'g';
 		(void)policies_put(policies, &object);
+	} else if (strcmp(verb, "outer") == 0) {
+		put_outer();
 	} else if (strcmp(verb, "remote") == 0) {
 		set_remote();
 	} else if (strcmp(verb, "local") == 0) {

@@ -265,6 +265,66 @@ def check_without_conntrack():
     step("without conntrack the ADD of an isolated pod fails, and that of an open one does not")
 
 
+ADMIN, BASELINE = 0, 2
+ALLOW, DENY, PASS = range(3)
+
+
+def outer(name, tier, action, first):
+    rules = [rule([], [port(first, "UDP", endPort=9)])]
+    return f"outer {tier} {action} {json.dumps(policy(name, {}, None, rules))}"
+
+
+KNOCK = """
+import os, select, socket, struct
+os.sched_setaffinity(0, [min(os.sched_getaffinity(0))])  # the packets stay in order
+wire = socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM)
+head = bytes([0x45, 0, 0, 28, 0, 0, 0, 0, 64, 17, 0, 0, 10, 32, 0, 1, 192, 0, 2, 1])
+head = head[:10] + struct.pack("!H", -sum(struct.unpack("!10H", head)) % 0xffff) + head[12:]
+socks = {port: socket.socket(type=socket.SOCK_DGRAM) for port in (5, 6, 7, 8, 9, 1)}
+for port, sock in socks.items():
+    sock.bind(("192.0.2.1", port))
+    wire.sendto(head + struct.pack("!4H", 999, port, 8, 0), ("pod", 0x800, 0, 0, bytes([2] * 6)))
+socks[1].settimeout(30)
+socks.pop(1).recv(1)
+print(sorted(sock.getsockname()[1] for sock in select.select(socks.values(), [], [], 0)[0]))
+"""
+
+
+def passing_ports(table):
+    """Of 5 to 9, from pod wf1 to its node. Port 1 is always allowed, and ends the wait."""
+    return table.space.json("python3", "-c", KNOCK)
+
+
+def check_pass():
+    """Each rule is for its port and those above. Names give the order within a tier."""
+    always = policy("0", {}, None, [rule([], [port(1, "UDP")])])
+    tiers = [f"outer {ADMIN} {ALLOW} {json.dumps(always)}", outer("a", ADMIN, PASS, 7),
+             outer("b", ADMIN, DENY, 6), outer("c", BASELINE, PASS, 9),
+             outer("d", BASELINE, DENY, 8)]
+    with Table() as table:
+        table.do(ALL_KNOWN, "lend", "pass")
+        bare = table.listing()
+        table.space.run("ip", "-batch", "-", stdin=(
+            "link add wf1 address 02:02:02:02:02:02 type veth peer name pod\nlink set wf1 up\n"
+            "link set pod up\naddress add 192.0.2.1 peer 10.32.0.1 dev wf1\n"))
+        table.change(*tiers, local(1, "a"))
+        must_equal(passing_ports(table), [5, 7, 9], "ports that pass two tiers")
+        table.change(put("p", {}, None, [rule(PEERS[5:6], [port(6, "UDP"), port(8, "UDP")])]))
+        must_equal(passing_ports(table), [8], "ports that pass a NetworkPolicy, too")
+        whole, passed = table.listing(), table.named("chain", "pass_out")
+        table.space.nft(f"flush table {T}\ndelete chain {T} {passed}")
+        table.do("pass")
+        table.must_be(whole, "after a repair")
+        table.start()
+        must_equal(table.do(local(1, "a", 1), "pass")["sent"], 0, "messages of a new process")
+        table.space.nft(f"flush chain {T} {passed}")
+        table.do("pass")
+        must("elem" not in table.listing()["map", "egress_of"][0], "a damaged chain is kept")
+        table.change(local(1, None))
+        table.must_be(bare, "without pods")
+    step("a Pass goes on with the next tier")
+
+
 def check_size():
     """55 sets of 1,000 pods in two families."""
     with Table() as table:
@@ -299,6 +359,7 @@ def test(seed):
     check_open_pods()
     check_reused_address()
     check_without_conntrack()
+    check_pass()
     check_size()
 
 

@@ -32,7 +32,7 @@ enum { /* policy.md 2.1 */
        SPACE_SUBJECT_TERMS_MAX = 16384,
        SPACE_TERMS_MAX = 16384,
        SPACE_NETWORKS_MAX = 32768,
-       SPACE_ELEMENTS_MAX = 1 << 17,
+       SPACE_ELEMENTS_MAX = 1 << 18, /* Kubernetes allows 150,000 pods */
        SPACE_EFFORT_MAX = 1 << 24, /* a look at a pod's sketch is 1 */
        TERM_EFFORT = 8,
        SPACE_POLICIES_MAX = 4096,

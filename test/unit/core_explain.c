@@ -79,10 +79,10 @@ static void says_when_nothing_is_enforced(void)
 	door_done(&door);
 }
 
-/* Each selector matches each pod, and together they exceed 131,072 addresses (policy.md 2.1). */
+/* Each selector matches each pod, and together they exceed 262,144 addresses (policy.md 2.1). */
 static void knows_of_a_spent_budget(void)
 {
-	enum { SELECTORS = 128, PODS = 1100 };
+	enum { SELECTORS = 128, PODS = 2200 };
 	char rules[SELECTORS * 120], policy[sizeof(rules) + 200];
 	const struct held_kind *kind;
 	struct door door;

@@ -136,9 +136,9 @@ static void sets_that_grow_too_large_together_are_empty(void)
 	const char *text;
 
 	begin();
-	put_rules("p", many(128, "{'from':[" WIDE_HEAD, WIDE_TAIL "]}"));
+	put_rules("p", many(256, "{'from':[" WIDE_HEAD, WIDE_TAIL "]}"));
 	put_remotes(64, 1021, "other", "");
-	CHECK_UINT(count_elements(), 129 * 1024);
+	CHECK_UINT(count_elements(), 257 * 1024);
 	put_remotes(5, 1, "other", "");
 	CHECK_UINT(count_elements(), 1025);
 	CHECK(filter.too_many && filter.refuses(filter.state, &flow));
@@ -243,12 +243,12 @@ static clock_t time_for_wide_selectors(unsigned n)
 	return clock() - before;
 }
 
-/* CPU time. Filling all sets would take 64 times as long. */
+/* CPU time. Filling all sets would take 32 times as long. */
 static void no_set_is_filled_once_the_budget_is_spent(void)
 {
-	clock_t few = time_for_wide_selectors(8);
+	clock_t few = time_for_wide_selectors(16);
 
-	CHECK(time_for_wide_selectors(512) < 8 * few + CLOCKS_PER_SEC / 20);
+	CHECK(time_for_wide_selectors(512) < 6 * few + CLOCKS_PER_SEC / 20);
 	check_warning("too many pods");
 }
 

@@ -15,7 +15,8 @@
   tier   quick, normal or long: the shortest run that includes it (normal)
   build  the builds that it uses, by comma (none)
   lane   waits: it is mostly idle, and runs beside others; alone: it measures, and runs last, with
-         the machine for itself (main, or computes in test/sim, test/model and test/mutants)
+         the machine for itself (main; computes in test/sim, test/model and test/mutants; guests in
+         test/vm)
 
 A script passes with 0 and skips with 77 and the reason in its last line. It finds what it needs
 in the environment: WEFT_SOURCE, WEFT_BUILD and WEFT_BUILD_SANITIZED (directories), WEFT_TIER,
@@ -29,8 +30,9 @@ import re
 
 TIERS = ("quick", "normal", "long")
 MAX_TIME_S = {"quick": 1500, "normal": 1500, "long": 3000}
-LANES = ("main", "computes", "waits", "alone")
-COMPUTING = ("test/sim/", "test/model/", "test/mutants/")
+LANES = ("main", "computes", "guests", "waits", "alone")
+LANE_OF_DIRECTORY = {"test/sim": "computes", "test/model": "computes", "test/mutants": "computes",
+                     "test/vm": "guests"}
 HEADER = re.compile(r"^(?:#|//|/\*) weft-test:(.*?)(?:\*/)?$", re.M)
 
 # (tier, seed, nodes, simulated minutes). A few shapes, so that three nodes, thirty, and a long
@@ -95,7 +97,7 @@ def script(root, path, builds):
     needs = tuple(filter(None, fields.get("needs", "").split(",")))
     uses = tuple(filter(None, fields.get("build", "").split(",")))
     where = os.path.relpath(path, root)
-    lane = fields.get("lane", "computes" if where.startswith(COMPUTING) else "main")
+    lane = fields.get("lane", LANE_OF_DIRECTORY.get(os.path.dirname(where), "main"))
     if lane not in LANES:
         raise RegistrationError(f"{where}: lane={lane} is none of {', '.join(LANES)}")
     if tier not in TIERS:

@@ -202,7 +202,8 @@ def run_tests(options, all_builds, tests, left_out):
     try:
         run_all(of("builds"), report)
         with contextlib.closing(Lanes(run_all, report)) as lanes:
-            for some in (of("computes"), *halves(of("waits"))):
+            computes = halves(of("computes")) if options.tier == "long" else [of("computes")]
+            for some in (*computes, of("guests"), *halves(of("waits"))):
                 lanes.start(some)
             run_all(of("main"), report, lanes.collect)
             lanes.wait()

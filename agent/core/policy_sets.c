@@ -205,31 +205,32 @@ void sets_done(struct policies *policies)
 
 /* ---- effort */
 
-/* Pods of this namespace can be in it. */
-static bool set_reaches(const struct policies *policies, const struct set *set,
-			const struct space *space)
+/* The comparisons for one pod of this namespace, at most; 0: none of its pods can be in the set. */
+static size_t terms_in(const struct policies *policies, const struct set *set,
+		       const struct space *space)
 {
 	const struct recipe *recipe = &set->recipe;
-	bool possible = recipe->family != 0 && recipe->type == FILTER_NAMED_PORT;
+	size_t terms = 0, named = recipe->type == FILTER_NAMED_PORT;
 
 	if (set->at_home)
-		return space == recipe->home;
-	for (size_t i = 0; !possible && i < recipe->n_peers; i++)
-		possible = peer_has_space(policies, &recipe->peers[i], recipe->home, space);
-	return possible;
+		return space == recipe->home ? set->terms : 0;
+	for (size_t i = 0; i < recipe->n_peers; i++)
+		if (peer_has_space(policies, &recipe->peers[i], recipe->home, space))
+			terms += peer_terms(&recipe->peers[i]);
+	return terms > 0 || recipe->family != 0 ? terms + named : 0;
 }
 
-static uint64_t pod_effort(const struct set *set, uint64_t sketch)
+static uint64_t pod_effort(const struct set *set, size_t terms, uint64_t sketch)
 {
-	return 1 + (set_may_have(set, sketch) ? set->terms * TERM_EFFORT : 0);
+	return 1 + (set_may_have(set, sketch) ? terms * TERM_EFFORT : 0);
 }
 
 static uint64_t holder_effort(const struct policies *policies, const struct set *set,
 			      struct holder holder)
 {
-	return holder.kind && set_reaches(policies, set, kind_space(holder.kind))
-		       ? pod_effort(set, kind_sketch(holder.kind))
-		       : 0;
+	size_t terms = holder.kind ? terms_in(policies, set, kind_space(holder.kind)) : 0;
+
+	return terms > 0 ? pod_effort(set, terms, kind_sketch(holder.kind)) : 0;
 }
 
 uint64_t set_effort(const struct policies *policies, const struct set *set)
@@ -248,10 +249,10 @@ void set_weigh(const struct policies *policies, struct set *set)
 	for (size_t s = 0; set->terms > 0 && s < n; s++) {
 		const struct space *space = set->at_home ? set->recipe.home
 							 : policies->spaces.at[s];
+		size_t terms = space->n_residents > 0 ? terms_in(policies, set, space) : 0;
 
-		if (space->n_residents > 0 && set_reaches(policies, set, space))
-			for (size_t i = 0; i < space->n_residents; i++)
-				effort += pod_effort(set, space->residents[i].sketch);
+		for (size_t i = 0; terms > 0 && i < space->n_residents; i++)
+			effort += pod_effort(set, terms, space->residents[i].sketch);
 	}
 	set->effort = effort;
 	set->knowledge = SET_WEIGHED;
@@ -404,20 +405,29 @@ static void add_element(struct element_list *list, struct filter_element element
 	list->items[list->n++] = element;
 }
 
+/* Each pod is compared only with the peers that select its namespace. */
 static void collect_residents(const struct policies *policies, const struct set *set,
 			      const struct space *space, struct element_list *list)
 {
 	const struct recipe *recipe = &set->recipe;
 	const struct resident *at = space->residents;
+	_cleanup_(freep) struct policy_peer *peers = NULL;
 	struct filter_element element = { 0 };
+	struct set narrow;
 
-	if (space->n_residents == 0 || !set_reaches(policies, set, space))
+	if (space->n_residents == 0 || terms_in(policies, set, space) == 0)
 		return;
+	narrow = *set;
+	narrow.recipe.peers = peers = xcalloc(recipe->n_peers, sizeof(*peers));
+	narrow.recipe.n_peers = 0;
+	for (size_t i = 0; i < recipe->n_peers; i++)
+		if (peer_has_space(policies, &recipe->peers[i], recipe->home, space))
+			peers[narrow.recipe.n_peers++] = recipe->peers[i];
 	for (size_t i = 0; i < space->n_residents; i++) {
 		if (!set_may_have(set, at[i].sketch))
 			continue;
 		if (i == 0 || at[i].kind != at[i - 1].kind || recipe->family != 0)
-			element = wanted_element(policies, set, at[i].ip,
+			element = wanted_element(policies, &narrow, at[i].ip,
 						 (struct holder){ .kind = at[i].kind });
 		else if (element.ip)
 			element.ip = at[i].ip;

@@ -231,6 +231,16 @@ static void a_search_that_grows_too_long_finds_nobody(void)
 	check_excess(NULL);
 }
 
+static void a_list_of_namespaces_costs_each_pod_one_entry(void)
+{
+	begin();
+	put_rules("p", TEXT("{'from':[{'namespaceSelector':{}},%s]}",
+			    many(1000, "{'namespaceSelector':{'matchLabels':{'team':'", "'}}}")));
+	put_remotes(64, 5000, "other", "");
+	CHECK(!is_tenant_closed());
+	check_excess(NULL);
+}
+
 static clock_t time_for_wide_selectors(unsigned n)
 {
 	clock_t before;
@@ -315,6 +325,7 @@ int main(void)
 	RUN(the_sets_of_a_namespace_on_a_node_are_bounded);
 	RUN(a_policy_with_too_large_a_subject_isolates_its_namespace);
 	RUN(a_search_that_grows_too_long_finds_nobody);
+	RUN(a_list_of_namespaces_costs_each_pod_one_entry);
 	RUN(no_set_is_filled_once_the_budget_is_spent);
 	RUN(too_many_policies_isolate_their_namespace);
 	RUN(a_policy_without_room_isolates_its_namespace);

@@ -365,21 +365,37 @@ static bool add_demand(struct demand_sum *sum, const struct demand *demand)
 	       GUARD(policy_space_sets, sum->n_sets <= SPACE_SETS_MAX);
 }
 
-/* Those of this pod and its siblings. A shared chain or set counts once. */
-static bool demands_fit(const struct local *first)
+/* A shared chain or set counts once. False: this pod does not fit, and adds nothing. */
+static bool add_pod_demands(struct demand_sum *sum, const struct local *first,
+			    const struct local *local)
+{
+	struct demand_sum with = *sum;
+
+	for (size_t d = 0; d < DIRECTIONS; d++) {
+		const struct local *same = first;
+
+		while (same && !(same->fits && same->demands[d].chain == local->demands[d].chain))
+			same = same->sibling;
+		if (!same && !add_demand(&with, &local->demands[d]))
+			return false;
+	}
+	*sum = with;
+	return true;
+}
+
+/* Pods that have their rules come first, so a new pod closes only itself. */
+static void share_budget(struct local *first)
 {
 	struct demand_sum sum = { 0 };
 
-	for (const struct local *local = first; local; local = local->sibling)
-		for (size_t d = 0; d < DIRECTIONS; d++) {
-			const struct local *same = first;
-
-			while (same != local && same->demands[d].chain != local->demands[d].chain)
-				same = same->sibling;
-			if (same == local && !add_demand(&sum, &local->demands[d]))
-				return false;
-		}
-	return true;
+	for (struct local *local = first; local; local = local->sibling) {
+		local->senior = local->fits;
+		local->fits = false;
+	}
+	for (int senior = 1; senior >= 0; senior--)
+		for (struct local *local = first; local; local = local->sibling)
+			if (local->senior == senior)
+				local->fits = add_pod_demands(&sum, first, local);
 }
 
 void chains_settle(struct policies *policies)
@@ -389,17 +405,16 @@ void chains_settle(struct policies *policies)
 	locals_group(policies);
 	for (size_t i = 0; i < policies->locals.n; i++) {
 		struct local *first = policies->locals.at[i];
-		bool muted;
 
 		if (!first->leads)
 			continue;
 		for (struct local *local = first; local; local = local->sibling)
 			if (local->outdated)
 				make_chains(policies, &known, local, false);
-		muted = !demands_fit(first);
+		share_budget(first);
 		for (struct local *local = first; local; local = local->sibling)
-			if (local->muted != muted)
-				make_chains(policies, &known, local, muted);
+			if (local->muted == local->fits)
+				make_chains(policies, &known, local, !local->fits);
 	}
 	sorted_free(&known);
 }

@@ -208,7 +208,7 @@ static const char *describe_excess(const struct policies *policies, const struct
 		return arena_printf(
 			arena,
 			"namespace %s needs more than %d rules or %d sets on this node, and "
-			"its policies allow nothing here: use fewer rules or ports",
+			"some of its pods are closed: use fewer rules or ports",
 			local->kind->ns, SPACE_RULES_MAX, SPACE_SETS_MAX);
 	if (chain->excess)
 		choices = policies_choose(policies, local->kind, chain->direction);

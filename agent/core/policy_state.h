@@ -33,7 +33,7 @@ enum { /* policy.md 2.1 */
        SPACE_TERMS_MAX = 16384,
        SPACE_NETWORKS_MAX = 32768,
        SPACE_ELEMENTS_MAX = 1 << 18, /* Kubernetes allows 150,000 pods */
-       SPACE_EFFORT_MAX = 1 << 24, /* a look at a pod's sketch is 1 */
+       SPACE_EFFORT_MAX = 1 << 24,   /* a look at a pod's sketch is 1 */
        TERM_EFFORT = 8,
        SPACE_POLICIES_MAX = 4096,
        SPACE_POLICIES_MIN = 16, /* if all namespaces together have POLICIES_MAX */
@@ -104,9 +104,10 @@ struct local {
 	const struct held_kind *kind; /* NULL: not even its namespace is known */
 	struct chain *chains[DIRECTIONS];
 	bool open;
-	bool outdated; /* its chains */
-	bool lent;     /* it has had its chains made: only then is it in the filter */
-	bool muted;    /* beyond SPACE_RULES_MAX or SPACE_SETS_MAX: its chains allow nothing */
+	bool outdated;     /* its chains */
+	bool lent;         /* it has had its chains made: only then is it in the filter */
+	bool muted;        /* beyond SPACE_RULES_MAX or SPACE_SETS_MAX: its chains allow nothing */
+	bool fits, senior; /* share_budget(): now, and the time before */
 	struct demand {
 		uint64_t chain;
 		size_t n_rules;

@@ -178,13 +178,16 @@ static void the_rules_of_a_namespace_on_a_node_are_bounded(void)
 	for (unsigned i = 0; i < 9; i++)
 		put_local(10 + i, "tenant", TEXT("'n':'%u'", i % 3), "");
 	CHECK(!is_tenant_closed());
-	put_local(20, "tenant", "'n':'3'", "");
-	CHECK(is_tenant_closed() && chain_of(20, INGRESS).n_rules == 1);
+	put_local(0, "tenant", "'n':'3'", ""); /* the first by its name, and the last to come */
+	CHECK(!is_tenant_closed() && chain_of(0, INGRESS).n_rules == 1);
+	for (unsigned i = 0; i < 9; i++)
+		CHECK(reaches(CLIENT, 10 + i, 1));
 	check_warning("4096 rules");
 	put_local(21, "tenant", "", "");
-	CHECK(is_tenant_closed() && chain_of(21, INGRESS).n_rules == 1);
-	policies_remove_local(policies, "we20");
 	CHECK(!is_tenant_closed() && reaches(CLIENT, 21, 1));
+	for (unsigned i = 0; i < 9; i += 3)
+		policies_remove_local(policies, TEXT("we%u", 10 + i));
+	CHECK(!is_tenant_closed() && chain_of(0, INGRESS).n_rules > 1);
 	check_excess(NULL);
 }
 

@@ -74,7 +74,7 @@ static void carry_out(struct agent *agent, const struct action *action)
 		agent_unwire(agent, action->unwire.job, action->unwire.host_if);
 		break;
 	case ACTION_PURGE:
-		agent_purge(agent, action->purge_ip, action->purge_prefix6);
+		agent_purge(agent, action->purge_ip, action->purge_prefix6, action->purge_remote);
 		break;
 	case ACTION_ANSWER:
 		agent_answer(agent, action->answer);

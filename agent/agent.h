@@ -197,6 +197,7 @@ struct agent {
 			size_t n, cap;
 			struct conntrack_address *items; /* owned */
 			struct prefix48 prefix6;         /* of the last one that had any */
+			bool has_own;
 		} waiting, running;
 		struct loop_timer timer;
 		struct instant began_at; /* the last reading */
@@ -322,7 +323,7 @@ void agent_filter_tick(struct agent *agent);
 
 /* agent_purge.c */
 void agent_purge_open(struct agent *agent);
-void agent_purge(struct agent *agent, uint32_t ip, struct prefix48 prefix6);
+void agent_purge(struct agent *agent, uint32_t ip, struct prefix48 prefix6, bool remote);
 /* A new pod has the address: a late purge would cut its connections. */
 void agent_purge_cancel(struct agent *agent, uint32_t ip);
 

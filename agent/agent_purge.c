@@ -5,13 +5,13 @@
 
 #include "base/vec.h"
 
-/* One reading of conntrack's table serves all addresses of this time. Each rests longer. With
- * policies the pods of all nodes count, so a large table is read less often. */
+/* One reading of conntrack's table serves all addresses of this time. Each rests much longer. Pods
+ * of other nodes end all the time, so for them a large table is read less often. */
 enum { GATHER_MS = 1000, GATHER_MAX_MS = 4000, GATHER_PER_READING = 30 };
 
 static void start_gathering(struct agent_purge *purge)
 {
-	int64_t ms = GATHER_MS + GATHER_PER_READING * purge->took_ms;
+	int64_t ms = GATHER_MS + (purge->waiting.has_own ? 0 : GATHER_PER_READING * purge->took_ms);
 
 	loop_timer_start(&purge->timer, (uint64_t)(ms < GATHER_MAX_MS ? ms : GATHER_MAX_MS));
 }
@@ -77,21 +77,24 @@ void agent_purge_open(struct agent *agent)
 	loop_timer_init(&agent->loop, &agent->purge.timer, on_purge_timer, agent);
 }
 
-void agent_purge(struct agent *agent, uint32_t ip, struct prefix48 prefix6)
+void agent_purge(struct agent *agent, uint32_t ip, struct prefix48 prefix6, bool remote)
 {
 	struct agent_freed *waiting = &agent->purge.waiting;
 	size_t at = place_of_address(waiting, ip);
+	bool first = remote ? waiting->n == 0 : !waiting->has_own;
 
 	if (!prefix48_is_none(prefix6))
 		waiting->prefix6 = prefix6;
-	if (set_reused(waiting, ip, false))
-		return;
-	if (waiting->n == 0)
+	waiting->has_own |= !remote;
+	if (first)
 		start_gathering(&agent->purge);
-	waiting->items = vec_open_gap(waiting->items, &waiting->cap, waiting->n++, at,
-				      sizeof(*waiting->items));
-	waiting->items[at].ip = ip;
-	waiting->items[at].reused = false;
+	if (!set_reused(waiting, ip, false)) {
+		waiting->items = vec_open_gap(waiting->items, &waiting->cap, waiting->n++, at,
+					      sizeof(*waiting->items));
+		waiting->items[at].ip = ip;
+		waiting->items[at].reused = false;
+	}
+	waiting->items[at].remote = remote;
 }
 
 void agent_purge_cancel(struct agent *agent, uint32_t ip)

@@ -278,6 +278,7 @@ struct action {
 		struct {
 			uint32_t purge_ip;
 			struct prefix48 purge_prefix6; /* of its twin, or none */
+			bool purge_remote;             /* as in struct conntrack_address */
 		};
 		const struct answer *answer;
 		const struct forward *forward;

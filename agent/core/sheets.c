@@ -179,6 +179,20 @@ static void add_to_sums(struct sheets *sheets, uint32_t block, uint64_t amount)
 	sheets->sums[sheets_bucket(block)] += amount;
 }
 
+/* Else the next pod at such an address could answer in a flow that one of our pods has begun. */
+static void purge_gone(struct core *core, const struct sheet *old, const struct sheet *now)
+{
+	if (!is_remote(core, old) || !enforce_has_work(core))
+		return;
+	FOR_EACH_OFFSET (offset, old->head.used) {
+		const struct sheet_pod *pod = sheet_pod_at(now, offset);
+
+		if (!pod || strcmp(pod->entry.name, sheet_pod_at(old, offset)->entry.name) != 0)
+			pod_steps_purge(core, sheets_base(core, old->head.block) + (uint32_t)offset,
+					true);
+	}
+}
+
 static void put_sheet(struct core *core, uint32_t block, struct sheet *sheet)
 {
 	const struct sheet *now;
@@ -190,27 +204,15 @@ static void put_sheet(struct core *core, uint32_t block, struct sheet *sheet)
 	FOR_EACH_OFFSET (offset, (old ? old->head.used : 0) | (now ? now->head.used : 0))
 		if (remote_kind(core, old, offset) != remote_kind(core, now, offset))
 			tell_pod(core, block, offset);
+	purge_gone(core, old, now);
 	sheet_free(core->policies, old);
-}
-
-/* Else the next pod at such an address could go on with a flow that one of our pods has begun. */
-static void purge_gone(struct core *core, const struct sheet *old, uint64_t still_used)
-{
-	if (is_remote(core, old) && enforce_has_work(core))
-		FOR_EACH_OFFSET (offset, old->head.used & ~still_used)
-			pod_steps_purge(core,
-					sheets_base(core, old->head.block) + (uint32_t)offset);
 }
 
 void sheets_keep(struct core *core, struct sheet *sheet)
 {
 	struct sheets *sheets = core->sheets;
 	uint32_t block = sheet->head.block;
-	const struct sheet *old = sheets_at(core, block);
 
-	/* A restarted agent may not have found all its pods yet. */
-	if (old && old->head.incarnation == sheet->head.incarnation)
-		purge_gone(core, old, sheet->head.used);
 	sheet->since = core->out.now;
 	if (sheet->lacking)
 		sheets->stand_ins_end_at = instant_min(
@@ -264,10 +266,9 @@ static void follow_block(struct core *core, uint32_t block)
 	const struct sheet *sheet = sheets_at(core, block);
 
 	if (sheet && !sheets_signer(core, &sheet->head)) {
-		if (!owner || !boot_eq(&owner->boot, &sheet->head.boot))
-			purge_gone(core, sheet, 0);
 		/* An agent that lost its disk has a new uid, and still has its pods. */
-		else if (!uid_eq(&owner->uid, &sheet->head.owner))
+		if (owner && boot_eq(&owner->boot, &sheet->head.boot) &&
+		    !uid_eq(&owner->uid, &sheet->head.owner))
 			sheets_set_known(core, block, false);
 		put_sheet(core, block, NULL);
 	}

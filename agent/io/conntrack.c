@@ -22,31 +22,33 @@ struct purge {
 	struct err failure;
 };
 
-static bool is_freed(const struct purge *purge, uint32_t ip)
+/* `answers`: the address is the server of a flow without a handshake. */
+static bool is_freed(const struct purge *purge, const struct nlattr *attr, bool answers)
 {
+	struct ip address = attr_ip(attr);
+	uint32_t ip = address.len ? ip_last4(&address) : 0;
 	size_t at = VEC_LOWER_BOUND(purge->n, i, purge->addresses[i].ip < ip);
 
-	return at < purge->n && purge->addresses[at].ip == ip && !purge->addresses[at].reused;
+	if (address.len == 16 && memcmp(address.b, purge->prefix6.b, sizeof(purge->prefix6.b)) != 0)
+		return false;
+	return at < purge->n && purge->addresses[at].ip == ip && !purge->addresses[at].reused &&
+	       (answers || !purge->addresses[at].remote);
 }
 
-static bool is_freed6(const struct purge *purge, const struct nlattr *attr)
-{
-	struct ip ip = attr_ip(attr);
-
-	return ip.len == 16 && memcmp(ip.b, purge->prefix6.b, sizeof(purge->prefix6.b)) == 0 &&
-	       is_freed(purge, ip_last4(&ip));
-}
-
-static bool tuple_has_freed(const struct purge *purge, const struct nlattr *tuple)
+static bool tuple_has_freed(const struct purge *purge, const struct nlattr *tuple, bool reply)
 {
 	const struct nlattr *parts[CTA_TUPLE_MAX + 1], *ips[CTA_IP_MAX + 1];
+	const struct nlattr *ports[CTA_PROTO_MAX + 1];
+	bool six = purge->family == AF_INET6;
+	uint8_t protocol;
 
 	attr_nested(tuple, parts, CTA_TUPLE_MAX + 1);
 	attr_nested(parts[CTA_TUPLE_IP], ips, CTA_IP_MAX + 1);
-	if (purge->family == AF_INET6)
-		return is_freed6(purge, ips[CTA_IP_V6_SRC]) || is_freed6(purge, ips[CTA_IP_V6_DST]);
-	return is_freed(purge, attr_be32(ips[CTA_IP_V4_SRC], 0)) ||
-	       is_freed(purge, attr_be32(ips[CTA_IP_V4_DST], 0));
+	attr_nested(parts[CTA_TUPLE_PROTO], ports, CTA_PROTO_MAX + 1);
+	protocol = attr_u8(ports[CTA_PROTO_NUM], 0);
+	return is_freed(purge, ips[six ? CTA_IP_V6_SRC : CTA_IP_V4_SRC],
+			reply && protocol != PROTOCOL_TCP && protocol != PROTOCOL_SCTP) ||
+	       is_freed(purge, ips[six ? CTA_IP_V6_DST : CTA_IP_V4_DST], false);
 }
 
 static struct nlmsghdr *set_family(uint8_t family, struct nlmsghdr *message)
@@ -71,8 +73,8 @@ static void visit_entry(void *arg, const struct nlmsghdr *entry)
 	attr_table(entry, sizeof(struct nfgenmsg), attrs, CTA_MAX + 1);
 	if (!attrs[CTA_TUPLE_ORIG]) /* a deletion without it empties the table */
 		return;
-	if (!tuple_has_freed(purge, attrs[CTA_TUPLE_ORIG]) &&
-	    !tuple_has_freed(purge, attrs[CTA_TUPLE_REPLY]))
+	if (!tuple_has_freed(purge, attrs[CTA_TUPLE_ORIG], false) &&
+	    !tuple_has_freed(purge, attrs[CTA_TUPLE_REPLY], true))
 		return;
 	message = set_family(purge->family,
 			     netlink_batch_add(&purge->deletions, CTNETLINK | IPCTNL_MSG_CT_DELETE,

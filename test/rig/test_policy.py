@@ -177,13 +177,16 @@ def check_inherited_flow(db, node):
     asked = talk.attach(node, "asked", app="asked")
     address = asked.address
     with talk.Flows() as flows:
-        flows.wait_more([flows.open(Door(db, asked, "udp/7"))])
+        flows.wait_more([flows.open(Door(db, asked, what)) for what in ("udp/7", "tcp/7")])
+        flows.sending = False
 
-    def remembered():
-        return db.node.run("conntrack", "-L", "-p", "udp", "-d", address, "--dport", "7")
-    must(remembered(), "the flow is not tracked")
-    asked.remove()
-    wait_until(lambda: not remembered() or NotYet("tracked"), 20, "the other node to forget it")
+        def tracked(protocol):
+            return db.node.run("conntrack", "-L", "-p", protocol, "-d", address, "--dport", "7")
+        flows.wait_ticks(2)
+        must(tracked("udp"), "the flow is not tracked")
+        asked.cni("DEL")
+        wait_until(lambda: not tracked("udp") or NotYet("tracked"), 20, "n1 to forget the flow")
+        must(tracked("tcp"), "TCP is forgotten too, which would cut a pod that still lives")
     step("the next pod with an address inherits no flow on other nodes")
 
 

@@ -145,3 +145,6 @@ struct instant pods_deadline(const struct core *core);
 
 #define PODS_TAG       (UINT64_C(3) << 56)
 #define TAG_OWNER(tag) ((tag) & (UINT64_C(0xff) << 56))
+
+/* The pod at this address is gone, here or on another node: delete its conntrack entries. */
+void pods_purge_address(struct core *core, uint32_t ip, bool remote);

@@ -5,8 +5,6 @@
 
 #include "base/vec.h"
 #include "base/xalloc.h"
-#include "core/enforce.h"
-#include "core/pod_steps.h"
 
 struct sheets *sheets_new(void)
 {
@@ -182,14 +180,14 @@ static void add_to_sums(struct sheets *sheets, uint32_t block, uint64_t amount)
 /* Else the next pod at such an address could answer in a flow that one of our pods has begun. */
 static void purge_gone(struct core *core, const struct sheet *old, const struct sheet *now)
 {
-	if (!is_remote(core, old) || !enforce_has_work(core))
+	if (!is_remote(core, old) || policies_count(core->policies, OBJECT_POLICY) == 0)
 		return;
 	FOR_EACH_OFFSET (offset, old->head.used) {
 		const struct sheet_pod *pod = sheet_pod_at(now, offset);
 
 		if (!pod || strcmp(pod->entry.name, sheet_pod_at(old, offset)->entry.name) != 0)
-			pod_steps_purge(core, sheets_base(core, old->head.block) + (uint32_t)offset,
-					true);
+			pods_purge_address(
+				core, sheets_base(core, old->head.block) + (uint32_t)offset, true);
 	}
 }
 

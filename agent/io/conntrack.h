@@ -14,8 +14,8 @@
 
 struct conntrack_address {
 	uint32_t ip;
-	/* Of another node's pod, which may still live. Only flows go that it could answer unasked: not
-	 * TCP or SCTP. The client's next packet begins them anew. */
+	/* Of another node's pod, which may still live. Only flows go that it could answer
+	 * unasked: not TCP or SCTP. The client's next packet begins them anew. */
 	bool remote;
 	atomic_bool reused; /* by a new pod, whose connections stay; another thread may set it */
 };

@@ -37,15 +37,6 @@ void sheets_free(struct core *core)
 
 /* ---- whose word counts */
 
-const struct peer_row *sheets_owner(const struct core *core, size_t block)
-{
-	const struct ledger *view = &core->view;
-
-	if (block >= view->n_blocks || view->blocks[block].state != BLOCK_OWNED)
-		return NULL;
-	return ledger_member(view, &view->blocks[block].owner);
-}
-
 /* Pods live as long as a boot. A session may end under them. */
 const struct peer_row *sheets_signer(const struct core *core, const struct sheet_head *head)
 {

@@ -84,6 +84,8 @@ static inline uint32_t sheets_base(const struct core *core, size_t block)
 }
 
 /* sheets_table.c */
+/* NULL: no member owns this block. */
+const struct peer_row *sheets_owner(const struct core *core, size_t block);
 /* NULL: there is none. An empty sheet may be a copy that lasts until the caller's closing brace. */
 #define sheets_at(core, block) sheets_look_up(core, block, &(struct sheet){ 0 })
 struct sheet *sheets_look_up(const struct core *core, size_t block, struct sheet *room);
@@ -94,8 +96,6 @@ struct sheet *sheets_store(struct core *core, uint32_t block, struct sheet *shee
 void sheets_free_table(struct core *core);
 
 /* sheets.c */
-/* NULL: no member owns this block. */
-const struct peer_row *sheets_owner(const struct core *core, size_t block);
 /* The owner's row if a sheet with this head counts now; else NULL. */
 const struct peer_row *sheets_signer(const struct core *core, const struct sheet_head *head);
 void sheets_keep(struct core *core, struct sheet *sheet);    /* takes it, like sheets_store() */

@@ -33,6 +33,15 @@ static uint64_t grant_mark(const struct core *core, const struct sheet_head *hea
 	return siphash_final(&hash) & GRANT_MARK_MAX;
 }
 
+const struct peer_row *sheets_owner(const struct core *core, size_t block)
+{
+	const struct ledger *view = &core->view;
+
+	if (block >= view->n_blocks || view->blocks[block].state != BLOCK_OWNED)
+		return NULL;
+	return ledger_member(view, &view->blocks[block].owner);
+}
+
 /* If the grant has ended, the sheet has neither owner nor boot, and so no signer. */
 static void unfold_blank(const struct core *core, const struct blank *blank, struct sheet *ret)
 {

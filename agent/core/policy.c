@@ -26,7 +26,8 @@ void policies_free(struct policies *policies)
 	sorted_free(&policies->locals);
 	free(policies->locals_by_ip.at);
 	sorted_free(&policies->remotes);
-	sorted_free(&policies->nodes);
+	for (size_t table = 0; table < NODE_TABLES; table++)
+		free(policies->nodes[table].words);
 	for (size_t type = 0; type < OBJECT_TYPES; type++)
 		sorted_free(&policies->objects[type]);
 	kinds_done(policies);
@@ -50,7 +51,7 @@ static void hand_over_address(struct policies *policies, uint32_t ip, struct hol
 {
 	struct holder after = holder_at(policies, ip);
 
-	if (before.kind == after.kind && before.node == after.node)
+	if (before.kind == after.kind && ip_eq(&before.node, &after.node))
 		return;
 	if (before.kind) {
 		struct space *space = kind_space(before.kind);
@@ -107,29 +108,14 @@ void policies_set_remote(struct policies *policies, uint32_t ip, const struct he
 	}
 }
 
-void policies_set_node(struct policies *policies, uint32_t ip, size_t n, const struct ip *outside)
+void policies_set_node(struct policies *policies, uint32_t ip, struct ip outside)
 {
-	size_t i = node_index(policies, ip), size = n * sizeof(*outside);
-	struct node_address *old = sorted_at(&policies->nodes, i);
 	struct holder before = holder_at(policies, ip);
 
-	if (old && old->ip != ip)
-		old = NULL;
-	if (old && n > 0 && old->n == n && memcmp(old->outside, outside, size) == 0)
+	if (outside.len > 0 && ip_eq(&before.node, &outside))
 		return;
-	if (old)
-		sorted_remove(&policies->nodes, i);
-	if (n > 0) {
-		struct node_address *node = xmalloc(offsetof(struct node_address, outside) + size);
-
-		assert(n <= UINT8_MAX);
-		node->ip = ip;
-		node->n = (uint8_t)n;
-		memcpy(node->outside, outside, size);
-		sorted_insert(&policies->nodes, i, node);
-	}
+	node_put(policies, ip, outside);
 	hand_over_address(policies, ip, before);
-	free(old);
 }
 
 static struct local *add_local(struct policies *policies, const char *host_if, uint32_t ip)

@@ -62,8 +62,8 @@ void policies_set_range(struct policies *policies, struct prefix range, struct p
 void policies_set_remote(struct policies *policies, uint32_t ip, const struct held_kind *kind);
 /* The pods of this block are known, or there can be none. At first no block is. */
 void policies_set_known(struct policies *policies, uint32_t block_base, bool known);
-/* A node address, and that node's addresses outside the range. n = 0: it is none any more. */
-void policies_set_node(struct policies *policies, uint32_t ip, size_t n, const struct ip *outside);
+/* A node address, and that node's address outside the range. None: it is no node's any more. */
+void policies_set_node(struct policies *policies, uint32_t ip, struct ip outside);
 
 struct local_pod {
 	const char *host_if;

@@ -104,14 +104,6 @@ uint16_t kind_port(const struct held_kind *kind, const struct policy_port *port)
 	return 0;
 }
 
-bool node_goes_by(const struct node_address *node, size_t i, uint8_t family)
-{
-	for (size_t other = 0; other < node->n; other++)
-		if (node->outside[other].len == family)
-			return node->outside[i].len == family;
-	return true;
-}
-
 /* ---- the policies of a pod */
 
 enum selected { SELECTED_NOT, SELECTED_PERHAPS, SELECTED };
@@ -259,14 +251,13 @@ static bool peer_matches(const struct question *q, const struct policy_peer *pee
 			 const struct space *home, enum direction direction)
 {
 	const struct end *other = &q->ends[direction == INGRESS ? EGRESS : INGRESS];
-	const struct node_address *node = direction == INGRESS ? other->holder.node : NULL;
+	const struct ip *node = &other->holder.node;
 
 	if (peer->type != PEER_BLOCK)
 		return other->holder.kind &&
 		       peer_has_kind(q->policies, peer, home, other->holder.kind);
-	for (size_t i = 0; node && i < node->n; i++)
-		if (node_goes_by(node, i, other->ip->len) && block_has(peer, &node->outside[i]))
-			return true;
+	if (direction == INGRESS && node->len > 0 && block_has(peer, node))
+		return true;
 	return block_has(peer, other->ip);
 }
 

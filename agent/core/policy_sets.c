@@ -260,13 +260,9 @@ void set_weigh(const struct policies *policies, struct set *set)
 
 /* ---- elements */
 
-static bool set_has_node(const struct set *set, const struct node_address *node)
+static bool set_has_node(const struct set *set, const struct ip *outside)
 {
-	for (size_t i = 0; i < node->n; i++)
-		if (node_goes_by(node, i, set->recipe.family) &&
-		    ranges_have(set->ranges, set->n_ranges, &node->outside[i]))
-			return true;
-	return false;
+	return outside->len > 0 && ranges_have(set->ranges, set->n_ranges, outside);
 }
 
 /* The element that this holder of the address should have; its address is 0 if there is none. */
@@ -290,7 +286,7 @@ static struct filter_element wanted_element(const struct policies *policies, con
 
 		wanted = ranges_have(set->ranges, set->n_ranges, &own);
 	} else {
-		wanted = holder.node && set_has_node(set, holder.node);
+		wanted = set_has_node(set, &holder.node);
 	}
 	return wanted ? (struct filter_element){ ip, port } : (struct filter_element){ 0 };
 }
@@ -442,12 +438,12 @@ static struct element_list collect_elements(const struct policies *policies, con
 	if (set->at_home) {
 		collect_residents(policies, set, set->recipe.home, &list);
 	} else if (set->recipe.type == FILTER_ADDRESSES && set->recipe.family != 0) {
-		for (size_t i = 0; i < policies->nodes.n; i++) {
-			const struct node_address *node = policies->nodes.at[i];
+		struct ip outside;
+		uint32_t ip;
 
-			if (set_has_node(set, node) && holder_at(policies, node->ip).node)
-				add_element(&list, (struct filter_element){ .ip = node->ip });
-		}
+		for (size_t i = 0; (ip = node_at(policies, i, &outside)) != 0; i++)
+			if (set_has_node(set, &outside) && holder_at(policies, ip).node.len > 0)
+				add_element(&list, (struct filter_element){ .ip = ip });
 	} else if (set->recipe.type != FILTER_RANGES) {
 		for (size_t i = 0; i < policies->spaces.n; i++)
 			collect_residents(policies, set, policies->spaces.at[i], &list);

@@ -22,11 +22,6 @@ size_t remote_index(const struct policies *policies, uint32_t base)
 	return SORTED_INDEX(&policies->remotes, struct remote_block, it, it->base < base);
 }
 
-size_t node_index(const struct policies *policies, uint32_t ip)
-{
-	return SORTED_INDEX(&policies->nodes, struct node_address, it, it->ip < ip);
-}
-
 struct local *local_named(const struct policies *policies, const char *host_if)
 {
 	struct local *local = sorted_at(&policies->locals, local_index(policies, host_if));
@@ -48,13 +43,12 @@ struct holder holder_at(const struct policies *policies, uint32_t ip)
 	const struct local *local = local_at(policies, ip);
 	const struct remote_block *block =
 		sorted_at(&policies->remotes, remote_index(policies, base));
-	const struct node_address *node = sorted_at(&policies->nodes, node_index(policies, ip));
 
 	if (local)
 		return (struct holder){ .kind = local->kind };
 	if (block && block->base == base && block->kinds[offset])
 		return (struct holder){ .kind = block->kinds[offset] };
-	return (struct holder){ .node = node && node->ip == ip ? node : NULL };
+	return (struct holder){ .node = node_outside(policies, ip) };
 }
 
 const struct held_kind *policies_kind_at(const struct policies *policies, uint32_t ip)

@@ -11,6 +11,7 @@
  *	policy_sets     the filter's sets
  *	policy_judge    what the facts mean: selectors, the policies of a pod, policies_judge()
  *	policy_state    finds addresses, and lists changes
+ *	policy_nodes    node addresses
  *	policy_kinds    kinds and namespaces, each held once
  *	policy_copy     copies objects
  *	policy_ranges   merges ipBlocks
@@ -93,10 +94,11 @@ struct remote_block {
 	const struct held_kind *kinds[BLOCK_SIZE];
 };
 
-struct node_address {
-	uint32_t ip;
-	uint8_t n; /* small: with one address, this fits malloc's smallest chunk */
-	struct ip outside[];
+enum { NODE_TABLES = 2 }; /* by the family of the address outside the range */
+
+struct node_table {
+	size_t n, cap;   /* entries */
+	uint32_t *words; /* owned; by node address */
 };
 
 struct local {
@@ -120,7 +122,7 @@ struct local {
 /* Who has an address. At most one is set. */
 struct holder {
 	const struct held_kind *kind;
-	const struct node_address *node;
+	struct ip node; /* its address outside the range */
 };
 
 /* Which set a rule needs. Sets without a family are made of its selectors, the others of its
@@ -193,9 +195,9 @@ struct policies {
 	struct prefix48 prefix6;
 	struct bitmap known;   /* by the block's number in the largest range */
 	struct sorted remotes; /* blocks, by address */
-	struct sorted nodes;   /* by address */
 	struct sorted locals;  /* by host end */
 	struct sorted locals_by_ip;
+	struct node_table nodes[NODE_TABLES];
 
 	struct sorted sets, chains; /* by id */
 	size_t n_inhabited;         /* namespaces with pods */
@@ -217,7 +219,6 @@ static inline void *sorted_at(const struct sorted *sorted, size_t i)
 size_t local_index(const struct policies *policies, const char *host_if);
 size_t local_index_by_ip(const struct policies *policies, uint32_t ip, const char *host_if);
 size_t remote_index(const struct policies *policies, uint32_t base);
-size_t node_index(const struct policies *policies, uint32_t ip);
 struct local *local_named(const struct policies *policies, const char *host_if);
 struct local *local_at(const struct policies *policies, uint32_t ip);
 struct holder holder_at(const struct policies *policies, uint32_t ip);
@@ -229,6 +230,15 @@ void locals_outdate(struct policies *policies, const struct space *space);
 void locals_group(struct policies *policies);
 void filter_note(struct policies *policies, struct filter_change change);
 void filter_note_pod(struct policies *policies, const struct local *local);
+
+/* ---- policy_nodes.c */
+
+/* None: this is no node address. */
+struct ip node_outside(const struct policies *policies, uint32_t ip);
+/* Node addresses, in no order; 0 behind the last. */
+uint32_t node_at(const struct policies *policies, size_t i, struct ip *ret_outside);
+/* Adds or replaces it; removes it if `outside` is none. */
+void node_put(struct policies *policies, uint32_t ip, struct ip outside);
 
 /* ---- policy_kinds.c */
 
@@ -284,8 +294,6 @@ bool peer_has_kind(const struct policies *policies, const struct policy_peer *pe
 		   const struct space *home, const struct held_kind *kind);
 /* The number that this pod gives to the port's name; 0: none. */
 uint16_t kind_port(const struct held_kind *kind, const struct policy_port *port);
-/* An ipBlock that has this outside address of a node also has the node's address of this family. */
-bool node_goes_by(const struct node_address *node, size_t i, uint8_t family);
 
 /* ---- policy_ranges.c */
 

@@ -136,10 +136,10 @@ static void tell_node(struct core *core, size_t block, const struct peer_row *ow
 
 	if (ip.len > 0) {
 		bitmap_set(&sheets->with_node, block);
-		policies_set_node(core->policies, sheets_base(core, block) + 1, 1, &ip);
+		policies_set_node(core->policies, sheets_base(core, block) + 1, ip);
 	} else if (bitmap_test(&sheets->with_node, block) && !sheets_at(core, block)) {
 		bitmap_clear(&sheets->with_node, block);
-		policies_set_node(core->policies, sheets_base(core, block) + 1, 0, NULL);
+		policies_set_node(core->policies, sheets_base(core, block) + 1, ip);
 	}
 }
 

@@ -26,8 +26,7 @@ struct fact {
 	const char *ns;
 	struct bytes kind;
 	struct object object;
-	size_t n_outside;
-	struct ip outside[2];
+	struct ip outside;
 };
 
 struct copy {
@@ -173,9 +172,8 @@ static void change_fact(size_t slot, bool tiers)
 					  "{'name':'b','containerPort':3}"));
 	else if (below(4) == 0)
 		fact->ns = "";
-	fact->n_outside = fact->there ? 1 + below(2) : 0;
-	for (size_t i = 0; i < fact->n_outside; i++)
-		fact->outside[i] = address(PICK("192.0.2.1", "192.0.2.2", "2001:db8::1"));
+	if (fact->there)
+		fact->outside = address(PICK("192.0.2.1", "192.0.2.2", "2001:db8::1"));
 	if (slot >= SPACE && slot < POLICY)
 		fact->object = namespace_of(TEXT("n%zu", slot - SPACE), labels);
 	else if (slot >= POLICY && slot < SETTINGS)
@@ -185,7 +183,7 @@ static void change_fact(size_t slot, bool tiers)
 
 static struct prefix48 prefix6_now(void)
 {
-	return facts[SETTINGS].n_outside < 2 ? PREFIX6 : (struct prefix48){ { 0xfd, 0x78 } };
+	return facts[SETTINGS].outside.len < 16 ? PREFIX6 : (struct prefix48){ { 0xfd, 0x78 } };
 }
 
 static void tell_fact(struct policies *to, size_t slot)
@@ -202,7 +200,7 @@ static void tell_fact(struct policies *to, size_t slot)
 	else if (slot < NODE)
 		policies_remove_local(to, host_if);
 	else if (slot < SPACE)
-		policies_set_node(to, fact->ip, fact->n_outside, fact->outside);
+		policies_set_node(to, fact->ip, fact->outside);
 	else if (slot < SETTINGS)
 		CHECK(policies_put(to, &fact->object));
 	kind_release(to, kind);

@@ -196,15 +196,20 @@ static void selectors_cover_both_families_and_blocks_one(void)
 
 static void a_block_that_names_a_node_admits_its_address_in_the_range(void)
 {
-	struct ip outside[] = { OUTSIDE, address("2001:db8::7") };
-
 	begin();
 	admit("{'ipBlock':{'cidr':'192.0.2.7/32'}}");
 	CHECK(!reaches(NODE, DB, 80));
-	policies_set_node(policies, POD(NODE), 2, outside);
-	CHECK(reaches(NODE, DB, 80) && !allows(pod6(NODE), pod6(DB), TCP, 80));
-	policies_set_node(policies, POD(NODE), 1, outside);
-	CHECK(allows(pod6(NODE), pod6(DB), TCP, 80));
+	policies_set_node(policies, POD(NODE), OUTSIDE);
+	CHECK(reaches(NODE, DB, 80) && allows(pod6(NODE), pod6(DB), TCP, 80));
+	policies_set_node(policies, POD(NODE), address("2001:db8::7"));
+	CHECK(!reaches(NODE, DB, 80));
+	policies_set_node(policies, POD(NODE), OUTSIDE);
+	CHECK(reaches(NODE, DB, 80));
+	policies_set_node(policies, POD(NODE), (struct ip){ 0 });
+	CHECK(!reaches(NODE, DB, 80));
+	admit("{'ipBlock':{'cidr':'2001:db8::7/128'}}");
+	policies_set_node(policies, POD(NODE), address("2001:db8::7"));
+	CHECK(reaches(NODE, DB, 80) && allows(pod6(NODE), pod6(DB), TCP, 80));
 	put_remotes(NODE, 1, "b", "");
 	CHECK(!reaches(NODE, DB, 80));
 }

@@ -51,11 +51,11 @@ int main(int argc, char **argv)
 	for (int i = 0; i < 3; i++) {
 		if (text_parse_ip4(argv[i + 1], &ips[i], NULL) < 0)
 			return EXIT_FAILURE;
-		agent_purge(&agent, ips[i], (struct prefix48){ 0 });
+		agent_purge(&agent, ips[i], (struct prefix48){ 0 }, false);
 	}
 	agent_purge_cancel(&agent, ips[0]);
 	agent_purge_cancel(&agent, ips[2]);
-	agent_purge(&agent, ips[2], (struct prefix48){ 0 });
+	agent_purge(&agent, ips[2], (struct prefix48){ 0 }, false);
 	loop_work(&agent.loop, block_worker, do_nothing, &gate);
 	loop_run(&agent.loop);
 	loop_timer_close(&agent.purge.timer);

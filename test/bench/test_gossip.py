@@ -10,6 +10,7 @@ import subprocess
 import bench
 import check
 
+RSS_MIB = 11  # the goal of 10, and 1 for the sheets of network policy (protocol.md 2.14)
 GOALS = {"idle_bytes_per_s": 700, "change_reaches_all_s": 0.3, "crash_shows_s": 35,
          "statement_kernel_wants": 0, "move_kernel_wants": 1, "version_kernel_wants": 1}
 
@@ -25,7 +26,7 @@ def test():
     check.must((1200, "power_cut_s") in figures, "no power cut is reckoned")
     for name in ("rss_peak_mib", "keeper_rss_mib"):
         mib = figures[int(sizes[-1]), name]
-        check.must(mib < 10, f"{name} with {sizes[-1]} peers is {mib}, the goal is 10")
+        check.must(mib < RSS_MIB, f"{name} with {sizes[-1]} peers is {mib}, above {RSS_MIB}")
     for name in ("busy_keeper", "keeper"):  # a copy of the ledger takes 1
         extra = figures[1200, f"{name}_heap_mib"] - figures[1200, "core_heap_mib"]
         check.must(extra < 0.5, f"{name} holds {extra} MiB more than another core")

@@ -1,0 +1,13 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+# weft-test: name=kube-netpol time=3000 needs=root tier=long build=gcc
+"""Kubernetes' own tests of NetworkPolicy (netpol.py). They take 20 minutes of two cores, so --long
+runs them with kube-proxy in one mode; WEFT_PROXY=nftables chooses the other."""
+
+import os
+
+import kubetest
+import netpol
+
+if __name__ == "__main__":
+    kubetest.main(lambda: netpol.run(os.environ.get("WEFT_PROXY", "iptables")))

@@ -85,6 +85,9 @@ static void carry_out(struct agent *agent, const struct action *action)
 	case ACTION_FILTER:
 		agent_filter(agent, action->filter);
 		break;
+	case ACTION_WATCH:
+		agent_watch(agent, &action->watch);
+		break;
 	case ACTION_TRACE:
 		agent_trace(agent, action->trace.level, action->trace.text);
 		break;
@@ -124,6 +127,7 @@ static enum log_source source_of(enum event_type type)
 	case EVENT_POD_WIRED:
 	case EVENT_POD_UNWIRED:
 	case EVENT_HOST_ENDS:
+	case EVENT_WATCHED:
 		return LOG_PODS;
 	case EVENT_SAVED:
 	case EVENT_BACKUP:
@@ -325,6 +329,7 @@ static int open_parts(struct agent *agent, struct err *err)
 	agent_cni_open(agent);
 	agent_purge_open(agent);
 	agent_filter_open(agent);
+	agent_watch_open(agent);
 	agent_secret_watch(agent);
 	agent_peers_open(agent);
 	agent_cache_open(agent);
@@ -399,6 +404,7 @@ void agent_done(struct agent *agent)
 		loop_timer_close(&agent->cni_timer);
 		loop_timer_close(&agent->purge.timer);
 		agent_filter_close(agent);
+		agent_watch_close(agent);
 		loop_timer_close(&agent->secret.timer);
 		loop_timer_close(&agent->names_timer);
 		loop_timer_close(&agent->cache_timer);

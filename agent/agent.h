@@ -21,6 +21,7 @@
  *   agent_purge.c   conntrack entries of freed addresses
  *   agent_filter.c  network policy: refused packets, and refused flows in the flowtable
  *   agent_probes.c  the probe socket: io/udp's bytes <-> the core's datagrams
+ *   agent_watch.c   `weftctl trace`: the kernel's reports about a flow's packets
  *
  * main.c makes one, runs it and takes it apart.
  */
@@ -32,6 +33,7 @@
 #include "io/local_server.h"
 #include "io/loop.h"
 #include "io/names.h"
+#include "io/nft_watch.h"
 #include "io/store.h"
 #include "io/tcp.h"
 #include "io/udp.h"
@@ -221,6 +223,14 @@ struct agent {
 		struct err err;               /* likewise */
 	} filter;
 
+	/* agent_watch.c */
+	struct agent_watch {
+		struct want_watch want;
+		struct watch_message news; /* of the watch that was begun last */
+		struct nft_watch *kernel;  /* owned; NULL: no rules are in place */
+		struct loop_timer timer;
+	} watch;
+
 	/* agent_probes.c */
 	struct udp udp; /* open if settings.probe_port is set */
 
@@ -331,6 +341,11 @@ void agent_purge_cancel(struct agent *agent, uint32_t ip);
 /* Sets settings.probe_port. Without that port the agent still serves its pods. */
 void agent_probes_open(struct agent *agent);
 void agent_datagram(struct agent *agent, const struct datagram *datagram);
+
+/* agent_watch.c */
+void agent_watch_open(struct agent *agent);
+void agent_watch_close(struct agent *agent);
+void agent_watch(struct agent *agent, const struct want_watch *want);
 
 /* agent_kernel.c */
 int agent_kernel_open(struct agent *agent, struct err *err);

@@ -105,7 +105,7 @@ Weft__Local__Answer *client_ask(const struct call *call, Weft__Local__Request *r
 		.reach_ms = call->reach_ms,
 		.total_ms = total_ms,
 		.slow = total_ms == CLIENT_CHANGE_MS ? say_busy : say_slow,
-		.slow_ms = CLIENT_SLOW_MS,
+		.slow_ms = total_ms == CLIENT_TRACE_MS ? total_ms : CLIENT_SLOW_MS,
 		.reached = &reached,
 	};
 	Weft__Local__Answer *answer = NULL;

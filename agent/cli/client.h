@@ -12,6 +12,7 @@
 enum {
 	CLIENT_SLOW_MS = 1000,    /* without an answer, before we say why we wait */
 	CLIENT_SHOW_MS = 5000,    /* for a question */
+	CLIENT_TRACE_MS = 20000,  /* for a trace, which is slow by nature */
 	CLIENT_CHANGE_MS = 30000, /* for a change, as for a CNI call */
 };
 

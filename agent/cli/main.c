@@ -16,10 +16,10 @@
 #include "weft/version.h"
 
 static const struct verb *const verbs[] = {
-	&verb_status,         &verb_peers,  &verb_ipam,   &verb_who,           &verb_pods,
-	&verb_attach,         &verb_detach, &verb_policy, &verb_policy_list,   &verb_policy_load,
-	&verb_policy_explain, &verb_leave,  &verb_forget, &verb_keeper,        &verb_keeper_move,
-	&verb_keeper_take,    &verb_range,  &verb_secret, &verb_cluster_adopt,
+	&verb_status,      &verb_peers,          &verb_ipam,   &verb_who,    &verb_trace,
+	&verb_pods,        &verb_attach,         &verb_detach, &verb_policy, &verb_policy_list,
+	&verb_policy_load, &verb_policy_explain, &verb_leave,  &verb_forget, &verb_keeper,
+	&verb_keeper_move, &verb_keeper_take,    &verb_range,  &verb_secret, &verb_cluster_adopt,
 };
 
 enum {
@@ -34,6 +34,7 @@ enum {
 	OPTION_NAMESPACE,
 	OPTION_LABEL,
 	OPTION_PORT,
+	OPTION_SEND,
 };
 
 static const struct option options[] = {
@@ -47,6 +48,7 @@ static const struct option options[] = {
 	{ "port", required_argument, NULL, OPTION_PORT },
 	{ "yes", no_argument, NULL, OPTION_YES },
 	{ "stolen", no_argument, NULL, OPTION_STOLEN },
+	{ "send", no_argument, NULL, OPTION_SEND },
 	{ "output", required_argument, NULL, 'o' },
 	{ "help", no_argument, NULL, 'h' },
 	{ "version", no_argument, NULL, 'V' },
@@ -69,6 +71,7 @@ static const struct {
 	{ OPTION_LABEL, VERB_LABEL, "--label KEY=VALUE" },
 	{ OPTION_PORT, VERB_PORT, "--port NAME=PORT" },
 	{ OPTION_STOLEN, VERB_STOLEN, "--stolen" },
+	{ OPTION_SEND, VERB_SEND, "--send" },
 	{ OPTION_YES, VERB_YES, "--yes" },
 };
 
@@ -102,7 +105,7 @@ static void print_usage(FILE *to)
 		"  --socket PATH  the agent's socket (%s, or $%s)\n"
 		"  --version      print the version\n\n"
 		"exit status: 0 success, 1 failure, 2 wrong command line, 3 the node is not\n"
-		"ready (status) or the connection is refused (policy explain)\n",
+		"ready (status), or the packet is refused (policy explain) or dropped (trace)\n",
 		WEFT_SOCKET_PATH, WEFT_SOCKET_ENV);
 }
 
@@ -264,6 +267,9 @@ static enum exit_status read_option(int option, const char *word, struct command
 	case OPTION_STOLEN:
 		line->call.stolen = true;
 		return EXIT_OK;
+	case OPTION_SEND:
+		line->call.send = true;
+		return EXIT_OK;
 	case 'o':
 		return read_output(optarg, &line->call.json);
 	case 'h':
@@ -302,10 +308,12 @@ static enum exit_status read_command_line(int argc, char **argv, struct command_
 /* Do the words and options fit the verb? */
 static enum exit_status check_call(const struct verb *verb, struct command_line *line)
 {
-	int n_args = line->n_words - 1, n_wanted = verb->arg != NULL;
+	int n_args = line->n_words - 1, n_wanted = verb->arg != NULL, n_optional = 0;
 
-	for (const char *c = verb->arg; c && *c; c++)
+	for (const char *c = verb->arg; c && *c; c++) {
 		n_wanted += *c == ' ';
+		n_optional += *c == '[';
+	}
 	for (size_t i = 0; i < N_VERB_OPTIONS; i++) {
 		const char *usage = verb_options[i].usage;
 
@@ -315,7 +323,7 @@ static enum exit_status check_call(const struct verb *verb, struct command_line 
 			usage);
 		return EXIT_USAGE;
 	}
-	if (n_args < n_wanted) {
+	if (n_args < n_wanted - n_optional) {
 		fprintf(stderr, "weftctl: '%s' needs %s; usage: weftctl %s %s\n", verb->name,
 			n_args ? "more" : "an argument", verb->name, verb->arg);
 		return EXIT_USAGE;

@@ -7,7 +7,7 @@
 #include "cli/policy.h"
 #include "cli/show.h"
 
-static const char *name_of(const Weft__Local__FlowEnd *end)
+const char *policy_end_name(const Weft__Local__FlowEnd *end)
 {
 	return *end->name ? end->name : end->address;
 }
@@ -40,15 +40,15 @@ static void print_ruling(const char *label, const Weft__Local__Ruling *ruling)
 
 static void print_explanation(const Weft__Local__Explanation *all)
 {
-	show_line("%s to %s, %s: %s", name_of(all->from), name_of(all->to), all->port,
-		  all->verdict);
+	show_line("%s to %s, %s: %s", policy_end_name(all->from), policy_end_name(all->to),
+		  all->port, all->verdict);
 	print_end("from", all->from);
 	print_end("to", all->to);
 	print_ruling("egress", all->egress);
 	print_ruling("ingress", all->ingress);
 }
 
-static void add_end(cJSON *json, const char *key, const Weft__Local__FlowEnd *end)
+void policy_add_end(cJSON *json, const char *key, const Weft__Local__FlowEnd *end)
 {
 	json = cJSON_AddObjectToObject(json, key);
 	json_text(json, "type", end->type);
@@ -75,33 +75,42 @@ static cJSON *explanation_json(const Weft__Local__Explanation *all)
 	cJSON *json = cJSON_CreateObject();
 
 	json_text(json, "verdict", all->verdict);
-	add_end(json, "from", all->from);
-	add_end(json, "to", all->to);
+	policy_add_end(json, "from", all->from);
+	policy_add_end(json, "to", all->to);
 	json_text(json, "port", all->port);
 	add_ruling(json, "egress", all->egress);
 	add_ruling(json, "ingress", all->ingress);
 	return json;
 }
 
+bool policy_read_flow(const struct call *call, struct port *port, Weft__Local__Explain *ret)
+{
+	*port = (struct port){ 0 };
+	if (call->args[2] && !policy_parse_port(call->args[2], port)) {
+		fprintf(stderr,
+			"weftctl: expected a port like 80, udp/53, icmp or http, got '%s'\n",
+			call->args[2]);
+		return false;
+	}
+	weft__local__explain__init(ret);
+	ret->from = call->args[0];
+	ret->to = call->args[1];
+	ret->protocol = port->protocol;
+	ret->port = port->number;
+	ret->port_name = port->name;
+	return true;
+}
+
 static enum exit_status run_explain(const struct call *call)
 {
 	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = NULL;
 	Weft__Local__Request request = WEFT__LOCAL__REQUEST__INIT;
-	Weft__Local__Explain explain = WEFT__LOCAL__EXPLAIN__INIT;
+	Weft__Local__Explain explain;
 	const Weft__Local__Explanation *all;
 	struct port port;
 
-	if (!policy_parse_port(call->args[2], &port)) {
-		fprintf(stderr,
-			"weftctl: expected a port like 80, udp/53, icmp or http, got '%s'\n",
-			call->args[2]);
+	if (!policy_read_flow(call, &port, &explain))
 		return EXIT_USAGE;
-	}
-	explain.from = call->args[0];
-	explain.to = call->args[1];
-	explain.protocol = port.protocol;
-	explain.port = port.number;
-	explain.port_name = port.name;
 	request.what_case = WEFT__LOCAL__REQUEST__WHAT_EXPLAIN;
 	request.explain = &explain;
 	answer = client_ask(call, &request, NULL, 0, CLIENT_SHOW_MS);

@@ -17,6 +17,7 @@
 enum {
 	INDENT = 13,
 	GAP = 2,
+	COLUMNS = 80,
 	TEXT_MIN = 20, /* columns of a paragraph's text on the narrowest terminal */
 };
 
@@ -126,6 +127,27 @@ void show_paragraph(const char *label, const char *format, ...)
 		rest += len;
 		rest += strspn(rest, " ");
 		label = "";
+	} while (*rest);
+}
+
+void show_wrapped(const char *head, const char *tail, const char *format, ...)
+{
+	_cleanup_(freep) char *text = NULL;
+	size_t indent = strlen(head);
+	const char *rest;
+	va_list args;
+
+	assert(indent + strlen(tail) + TEXT_MIN <= COLUMNS);
+	va_start(args, format);
+	rest = text = clean_text(format, args);
+	va_end(args);
+	do {
+		size_t len = line_len(rest, COLUMNS - indent - strlen(tail));
+		const char *next = rest + len + strspn(rest + len, " ");
+
+		show_line("%-*s%.*s%s", (int)indent, head, (int)len, rest, *next ? tail : "");
+		rest = next;
+		head = "";
 	} while (*rest);
 }
 

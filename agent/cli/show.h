@@ -17,6 +17,11 @@ const char *show_age(char *text, uint64_t age_ms);
 void show_paragraph(const char *label, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
 
+/* Within 80 columns, also without a terminal. Further lines begin below the text, and `tail` ends
+ * all but the last. */
+void show_wrapped(const char *head, const char *tail, const char *format, ...)
+	__attribute__((format(printf, 3, 4)));
+
 /* Frees `list` and returns a copy with one more item after a comma. NULL is the empty list. For
  * free(). */
 char *show_list_add(char *list, const char *format, ...) __attribute__((format(printf, 2, 3)));

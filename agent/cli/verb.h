@@ -23,6 +23,7 @@ enum verb_option {
 	VERB_NAMESPACE = 1 << 6,
 	VERB_LABEL = 1 << 7,
 	VERB_PORT = 1 << 8,
+	VERB_SEND = 1 << 9,
 };
 
 /* The values of an option that may be given several times. */
@@ -35,19 +36,19 @@ struct values {
 struct call {
 	const char *socket;
 	const char *arg;    /* NULL: the verb takes none */
-	char *const *args;  /* all of them, if it takes several */
+	char *const *args;  /* all of them, if it takes several; then NULL */
 	const char *ns;     /* NULL: not given */
 	const char *ip;     /* NULL: not given */
 	const char *id;     /* NULL: not given */
 	const char *ifname; /* NULL: not given */
-	bool json, yes, stolen;
+	bool json, yes, stolen, send;
 	int reach_ms; /* how long to wait for an agent that restarts */
 	struct values without, labels, ports;
 };
 
 struct verb {
 	const char *name;
-	const char *arg;     /* a word for each argument, NULL: it takes none */
+	const char *arg;     /* a word for each argument, [so] if optional; NULL: none */
 	const char *summary; /* one line for the list of verbs; NULL: it is not listed */
 	const char *help;    /* some lines that end with a newline */
 	unsigned options;    /* enum verb_option, or-ed; all verbs have -o and --socket */
@@ -60,6 +61,7 @@ extern const struct verb verb_peers;
 extern const struct verb verb_ipam;
 extern const struct verb verb_range;
 extern const struct verb verb_who;
+extern const struct verb verb_trace;
 extern const struct verb verb_pods;
 extern const struct verb verb_attach;
 extern const struct verb verb_detach;

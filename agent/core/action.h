@@ -21,6 +21,7 @@ enum action_type {
 	ACTION_ANSWER,
 	ACTION_FORWARD,
 	ACTION_FILTER, /* comes before the WIRE of a pod that it names; no event follows */
+	ACTION_WATCH,  /* replaces the last one; EVENT_WATCHED follows, in a later turn */
 	ACTION_TRACE,
 	ACTION_DIE,          /* cannot go on: print, exit non-zero; the data plane stays */
 	ACTION_NEW_IDENTITY, /* replace the identity on disk; ACTION_DIE follows */
@@ -92,6 +93,7 @@ struct wire_pod {
 struct status_report; /* status.h */
 struct policy_report;
 struct explanation;
+struct trace_report;
 
 /* Why a request failed, in CNI's numbers where CNI has them. */
 enum answer_code {
@@ -141,6 +143,7 @@ struct answer {
 	const struct platform_answer *platform; /* PLATFORM */
 	const struct policy_report *policies;   /* POLICIES */
 	const struct explanation *explanation;  /* EXPLAIN */
+	const struct trace_report *trace;       /* TRACE */
 };
 
 /* ---- the kernel state we want */
@@ -239,6 +242,14 @@ struct forward {
 	bool too_many; /* to list: any way may have changed */
 };
 
+/* The packets that the kernel should report on. */
+struct want_watch {
+	uint32_t number;  /* another number is another watch; 0: none */
+	struct flow flow; /* protocol 0: any */
+	uint16_t tunnel_port;
+	bool send; /* one packet of the flow, as soon as the rules are in place */
+};
+
 enum trace_level { TRACE_DEBUG, TRACE_INFO, TRACE_WARN, TRACE_ERR, TRACE_PEER };
 
 struct action {
@@ -283,6 +294,7 @@ struct action {
 		const struct answer *answer;
 		const struct forward *forward;
 		const struct filter *filter;
+		struct want_watch watch;
 		struct {
 			enum trace_level level;
 			const char *text; /* "fact -> decision" */

@@ -47,6 +47,7 @@
  *   sheet        the names and kinds of the pods in one block, signed by its owner
  *   filter       the chains and sets that enforce policies for this node's pods
  *   held         a pod that keeps the chains that the kernel has, until all facts are known
+ *   watch        a few seconds in which one kernel reports what it does with a flow's packets
  */
 #include "core/action.h"
 #include "core/message.h"
@@ -77,6 +78,7 @@ enum event_type {
 	EVENT_HOST_ENDS,     /* host ends that exist now (after a dump) */
 	EVENT_DATAGRAM,      /* came to the probe socket */
 	EVENT_REFUSED,       /* the filter dropped a packet; only some are reported */
+	EVENT_WATCHED,       /* a watch has begun, failed, seen more or ended */
 	EVENT_STOP,          /* SIGTERM: say goodbye, leave the data plane */
 	EVENT_TYPE_COUNT,
 };
@@ -191,6 +193,7 @@ enum request_type {
 	REQUEST_LOAD,     /* replaces all namespaces and policies */
 	REQUEST_POLICIES, /* lists them */
 	REQUEST_EXPLAIN,
+	REQUEST_TRACE,
 };
 
 struct pod_request {
@@ -286,11 +289,12 @@ struct load_request { /* `weftctl policy load` */
 	const struct object *objects; /* namespaces and policies */
 };
 
-struct explain_request {       /* `weftctl policy explain` */
+struct explain_request {       /* `weftctl policy explain`, `weftctl trace` */
 	const char *from, *to; /* a pod's name, or an address */
 	uint8_t protocol;
 	uint16_t port;
 	const char *port_name; /* instead of `port`, and of a protocol that is 0; or empty */
+	bool send;             /* TRACE: this node sends a packet in place of `from` */
 };
 
 struct filter_counts;
@@ -416,6 +420,11 @@ struct event {
 			enum direction direction;
 			uint64_t chain; /* that refused it; 0: not known */
 		} refused;
+		struct {
+			const struct watch_message *news; /* with the number of the ACTION_WATCH */
+			enum direction direction;
+			uint64_t chain; /* of the filter, if one has dropped the packet; else 0 */
+		} watched;
 		struct host_ends host_ends;
 	};
 };

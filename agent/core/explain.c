@@ -159,23 +159,32 @@ static bool find_addresses(struct core *core, const struct request *request, str
 	return false;
 }
 
-void explain_requested(struct core *core, const struct request *request)
+bool explain_find_flow(struct core *core, const struct request *request, struct flow *ret)
 {
 	const struct explain_request *asked = request->explain;
-	struct explanation *ret = out_alloc(&core->out, sizeof(*ret));
-	struct flow flow = { .protocol = asked->protocol, .port = asked->port };
-	struct judgement judgement;
+	struct flow_end to;
 
-	if (!find_addresses(core, request, &flow))
+	*ret = (struct flow){ .protocol = asked->protocol, .port = asked->port };
+	if (!find_addresses(core, request, ret))
+		return false;
+	to = flow_end_at(core, &ret->to);
+	if (!*asked->port_name || find_port(flow_end_kind(core, &to), asked->port_name, ret))
+		return true;
+	answer_refuse(core, request->client, ANSWER_FAILED, "give the port's number",
+		      "%.100s has no port called '%s'", asked->to, asked->port_name);
+	return false;
+}
+
+void explain_requested(struct core *core, const struct request *request)
+{
+	struct explanation *ret = out_alloc(&core->out, sizeof(*ret));
+	struct judgement judgement;
+	struct flow flow;
+
+	if (!explain_find_flow(core, request, &flow))
 		return;
 	ret->from = flow_end_at(core, &flow.from);
 	ret->to = flow_end_at(core, &flow.to);
-	if (*asked->port_name &&
-	    !find_port(flow_end_kind(core, &ret->to), asked->port_name, &flow)) {
-		answer_refuse(core, request->client, ANSWER_FAILED, "give the port's number",
-			      "%.100s has no port called '%s'", asked->to, asked->port_name);
-		return;
-	}
 	ret->port = wording_port(&core->out, &flow);
 	policies_judge(core->policies, &flow,
 		       ret->from.type == END_NODE && strcmp(ret->from.node, ret->to.node) == 0,

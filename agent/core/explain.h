@@ -9,3 +9,5 @@
 struct core;
 
 void explain_requested(struct core *core, const struct request *request);
+/* The flow that the request names. False: there is none, and the client has its answer. */
+bool explain_find_flow(struct core *core, const struct request *request, struct flow *ret);

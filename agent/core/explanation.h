@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * What `weftctl policy` and /metrics show (policy.md 6). The core puts it into the step's arena,
- * and wire/ turns it into local.proto, which lists the words for programs. No text is NULL.
+ * What `weftctl policy`, `weftctl trace` and /metrics show (policy.md 6). The core puts it into the
+ * step's arena, and wire/ turns it into local.proto, which lists the words for programs. No text is
+ * NULL.
  */
 #include "core/objects.h"
 
@@ -53,4 +54,24 @@ struct explanation {
 	struct flow_end from, to;
 	const char *port;
 	struct explained_side sides[DIRECTIONS];
+};
+
+enum hop_result { HOP_OK, HOP_UNKNOWN, HOP_DROPPED };
+
+struct hop {
+	enum hop_result result;
+	const char *node, *text, *detail;
+};
+
+enum { TRACE_HOPS_MAX = 12, TRACE_NOTES_MAX = 8 };
+
+struct trace_report {
+	enum hop_result verdict; /* OK: it arrives */
+	const char *summary;
+	struct flow_end from, to;
+	const char *port;
+	size_t n_hops, n_notes;
+	struct hop hops[TRACE_HOPS_MAX];
+	const char *notes[TRACE_NOTES_MAX];
+	const char *next, *next_node; /* a command, and where to run it; or empty */
 };

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
-/* Names and addresses of a flow's ends, in both directions; for explain.c and refusals.c. */
+/* Names and addresses of a flow's ends, in both directions; for explanations and traces. */
 #include "core/explanation.h"
 
 struct core;

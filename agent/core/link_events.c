@@ -6,6 +6,7 @@
 #include "core/guests.h"
 #include "core/sheets.h"
 #include "core/state.h"
+#include "core/trace.h"
 #include "core/view.h"
 
 static void link_closed(struct core *core, struct link *link, const char *reason)
@@ -43,6 +44,9 @@ static void dispatch_message(struct core *core, struct link *link, const struct 
 		break;
 	case MESSAGE_TRIAL:
 		paths_trial(core, link, &message->trial);
+		break;
+	case MESSAGE_WATCH:
+		trace_message(core, link, &message->watch);
 		break;
 	case MESSAGE_DIGEST:
 		repair_digest(core, link, &message->digest);

@@ -18,6 +18,7 @@ enum {
 };
 
 enum { PROTOCOL_ICMP = 1, PROTOCOL_TCP = 6, PROTOCOL_UDP = 17, PROTOCOL_SCTP = 132 }; /* IANA's */
+enum { PROTOCOL_ICMP6 = 58 };
 
 enum direction { INGRESS, EGRESS, DIRECTIONS };
 

@@ -75,8 +75,7 @@ static const char *end_text(struct core *core, const struct ip *ip)
 			address);
 }
 
-/* The chain has refused the packet. The facts may have changed since. */
-static const char *cause_text(struct core *core, enum direction direction, uint64_t chain)
+const char *refusals_cause(struct core *core, enum direction direction, uint64_t chain)
 {
 	struct out *out = &core->out;
 	const struct object *const *by;
@@ -110,6 +109,6 @@ void refusals_log(struct core *core, const struct event *event)
 	out_trace(out, TRACE_INFO, "%.450s -> refused%s",
 		  out_text(out, "%s to %s, %s: %s", end_text(core, &flow->from),
 			   end_text(core, &flow->to), wording_port(out, flow),
-			   cause_text(core, event->refused.direction, chain)),
+			   refusals_cause(core, event->refused.direction, chain)),
 		  left_out ? ", like more of its flows that are not logged" : "");
 }

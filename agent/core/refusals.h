@@ -16,3 +16,5 @@ struct core;
 
 /* core->refusals is one allocation, for free(). */
 void refusals_log(struct core *core, const struct event *event);
+/* Names the policies of a chain that has refused a packet. The facts may have changed since. */
+const char *refusals_cause(struct core *core, enum direction direction, uint64_t chain);

@@ -163,7 +163,6 @@ const char *wording_side(struct out *out, const struct policy_side *side)
 const char *wording_port(struct out *out, const struct flow *flow)
 {
 	const char *name = protocol_name(flow->protocol);
-	enum { PROTOCOL_ICMP6 = 58 };
 
 	if (name)
 		return out_text(out, "%s/%u", name, flow->port);

@@ -17,7 +17,7 @@ enum { TABLE_BYTES_MAX = 4 * 1024 * 1024 };
 /* ---- reading */
 
 /* A request for a table that does not exist would create it. */
-static bool has_table(size_t family)
+bool firewall_legacy_has(size_t family, const char *prefix)
 {
 	FILE *names = fopen(family == FIREWALL_V4 ? "/proc/self/net/ip_tables_names"
 						  : "/proc/self/net/ip6_tables_names",
@@ -28,7 +28,7 @@ static bool has_table(size_t family)
 	if (!names)
 		return false;
 	while (!found && fgets(line, sizeof(line), names))
-		found = strcmp(line, "filter\n") == 0;
+		found = strncmp(line, prefix, strlen(prefix)) == 0;
 	fclose(names);
 	return found;
 }
@@ -63,7 +63,7 @@ void firewall_legacy_read(size_t family, struct firewall_legacy *ret)
 	int fd;
 
 	*ret = (struct firewall_legacy){ 0 };
-	if (!has_table(family))
+	if (!firewall_legacy_has(family, "filter"))
 		return;
 	fd = socket(family == FIREWALL_V4 ? AF_INET : AF_INET6, SOCK_DGRAM | SOCK_CLOEXEC, 0);
 	if (fd < 0)

@@ -67,6 +67,8 @@ struct firewall_legacy {
 	uint32_t first, policy; /* offsets of chain FORWARD */
 };
 
+/* Is a table in use whose name begins so? */
+bool firewall_legacy_has(size_t family, const char *prefix);
 /* Neither loads a module nor creates the table. */
 void firewall_legacy_read(size_t family, struct firewall_legacy *ret);
 bool firewall_legacy_drops(const struct firewall_legacy *table, struct firewall_walk *walk);

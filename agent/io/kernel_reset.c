@@ -17,6 +17,7 @@
 #include "io/nft_keys.h"
 #include "io/nft_put.h"
 #include "io/nft_read.h"
+#include "io/nft_watch_rules.h"
 #include "log/log.h"
 
 /* No agent makes the second one yet, but a later version may have. */
@@ -397,6 +398,7 @@ void kernel_reset(struct log *log, struct kernel_reset *ret)
 		remove_links_and_routes(&reset, &removed);
 		say_strangers(&reset);
 		close_firewalls(&reset);
+		nft_watch_sweep(&reset.filter);
 		remove_table(&reset, &removed);
 	}
 	ret->pods = removed.pods;

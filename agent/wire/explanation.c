@@ -32,6 +32,7 @@ const struct explain_request *explanation_take_request(const Weft__Local__Explai
 		.protocol = (uint8_t)from->protocol,
 		.port = (uint16_t)from->port,
 		.port_name = arena_strdup(arena, from->port_name),
+		.send = from->send,
 	};
 	assert(ret->from && ret->to && ret->port_name);
 	return ret;
@@ -83,6 +84,45 @@ Weft__Local__Explanation *explanation_give(const struct explanation *from, struc
 	to->port = give_string(from->port);
 	to->egress = give_side(&from->sides[EGRESS], arena);
 	to->ingress = give_side(&from->sides[INGRESS], arena);
+	return to;
+}
+
+static Weft__Local__Hop *give_hop(const struct hop *from, struct arena *arena)
+{
+	static const char *const results[] = {
+		[HOP_OK] = "ok", [HOP_UNKNOWN] = "unknown", [HOP_DROPPED] = "dropped"
+	};
+	Weft__Local__Hop *to = give_room(arena, 1, sizeof(*to));
+
+	weft__local__hop__init(to);
+	to->result = give_string(results[from->result]);
+	to->node = give_string(from->node);
+	to->text = give_text(from->text, arena);
+	to->detail = give_text(from->detail, arena);
+	return to;
+}
+
+Weft__Local__Trace *explanation_give_trace(const struct trace_report *from, struct arena *arena)
+{
+	static const char *const ends[] = {
+		[HOP_OK] = "arrives", [HOP_UNKNOWN] = "unknown", [HOP_DROPPED] = "dropped"
+	};
+	Weft__Local__Trace *to = give_room(arena, 1, sizeof(*to));
+
+	weft__local__trace__init(to);
+	to->verdict = give_string(ends[from->verdict]);
+	to->summary = give_string(from->summary);
+	to->from = give_end(&from->from, arena);
+	to->to = give_end(&from->to, arena);
+	to->port = give_string(from->port);
+	to->n_hops = from->n_hops;
+	to->hops = give_room(arena, from->n_hops, sizeof(Weft__Local__Hop *));
+	for (size_t i = 0; i < from->n_hops; i++)
+		to->hops[i] = give_hop(&from->hops[i], arena);
+	to->n_notes = from->n_notes;
+	to->notes = arena_memdup(arena, from->notes, sizeof(from->notes));
+	to->next = give_string(from->next);
+	to->next_node = give_string(from->next_node);
 	return to;
 }
 

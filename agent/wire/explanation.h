@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
-/* `weftctl policy` and `policy explain` in local.proto <-> core/explanation.h, for wire/local. */
+/* `weftctl policy`, `policy explain`, `trace` in local.proto <-> core/explanation.h. */
 #include "base/arena.h"
 #include "base/err.h"
 #include "core/event.h"
@@ -12,5 +12,6 @@ const struct explain_request *explanation_take_request(const Weft__Local__Explai
 						       struct arena *arena, struct err *err);
 /* These borrow from their argument and the arena. */
 Weft__Local__Explanation *explanation_give(const struct explanation *from, struct arena *arena);
+Weft__Local__Trace *explanation_give_trace(const struct trace_report *from, struct arena *arena);
 Weft__Local__Policies *explanation_give_policies(const struct policy_report *from,
 						 struct arena *arena);

@@ -176,6 +176,8 @@ static struct bytes answer_of_policy(const struct answer *from, struct arena *ar
 		to.policies = explanation_give_policies(from->policies, arena);
 	if (from->explanation)
 		to.explanation = explanation_give(from->explanation, arena);
+	if (from->trace)
+		to.trace = explanation_give_trace(from->trace, arena);
 	return frame_answer(&to, arena);
 }
 
@@ -228,6 +230,7 @@ struct bytes local_answer_encode(const struct local_request *request, const stru
 		return answer_kube(answer->platform, arena);
 	case REQUEST_POLICIES:
 	case REQUEST_EXPLAIN:
+	case REQUEST_TRACE:
 		return answer_of_policy(answer, arena);
 	case REQUEST_DEL:
 	case REQUEST_RANGE:
@@ -468,15 +471,18 @@ static int decode_keeper(struct decoding *d, const Weft__Local__KeeperChange *fr
 	return 0;
 }
 
-static int decode_explain(struct decoding *d, const Weft__Local__Explain *from)
+static int decode_explain(struct decoding *d, enum request_type type,
+			  const Weft__Local__Explain *from)
 {
 	struct err why = { 0 };
 
-	d->ret->request.type = REQUEST_EXPLAIN;
+	d->ret->request.type = type;
 	d->ret->request.explain = explanation_take_request(from, d->arena, &why);
 	if (d->ret->request.explain)
 		return 0;
-	return reject_unknown_client(d, why.text, "run 'weftctl help policy explain'");
+	return reject_unknown_client(d, why.text,
+				     type == REQUEST_TRACE ? "run 'weftctl help trace'"
+							   : "run 'weftctl help policy explain'");
 }
 
 static int decode_what(struct decoding *d, const Weft__Local__Request *from)
@@ -494,7 +500,9 @@ static int decode_what(struct decoding *d, const Weft__Local__Request *from)
 		d->ret->request.type = REQUEST_POLICIES;
 		return 0;
 	case WEFT__LOCAL__REQUEST__WHAT_EXPLAIN:
-		return decode_explain(d, from->explain);
+		return decode_explain(d, REQUEST_EXPLAIN, from->explain);
+	case WEFT__LOCAL__REQUEST__WHAT_TRACE:
+		return decode_explain(d, REQUEST_TRACE, from->trace);
 	case WEFT__LOCAL__REQUEST__WHAT_ADOPT:
 		return decode_adopt(d, from->adopt);
 	case WEFT__LOCAL__REQUEST__WHAT_FORGET:

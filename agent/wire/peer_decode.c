@@ -7,6 +7,7 @@
 #include "wire/ledger_codec.h"
 #include "wire/member_codec.h"
 #include "wire/sheet_codec.h"
+#include "wire/watch_codec.h"
 
 SAME_NUMBER(LINK_WANT_LOW, WEFT__PEER__WANT__WANT_LOW);
 SAME_NUMBER(LINK_WANT_HIGH, WEFT__PEER__WANT__WANT_HIGH);
@@ -101,6 +102,13 @@ static bool decode_trial(const void *message, struct arena *arena, struct messag
 		.ends = from->ends,
 	};
 	return true;
+}
+
+static bool decode_watch(const void *message, struct arena *arena, struct message *ret,
+			 struct err *err)
+{
+	(void)arena;
+	return watch_take(message, &ret->watch, err);
 }
 
 static bool decode_ping(const void *message, struct arena *arena, struct message *ret,
@@ -346,14 +354,14 @@ static bool decode_reply(const void *message, struct arena *arena, struct messag
 
 /* ---- all types */
 
-struct peer_type {
+struct message_kind {
 	const ProtobufCMessageDescriptor *message; /* NULL: this agent does not know the type */
 	bool (*decode)(const void *message, struct arena *arena, struct message *ret,
 		       struct err *err);
 	bool critical;
 };
 
-static const struct peer_type types[] = {
+static const struct message_kind types[] = {
 	[MESSAGE_HELLO] = { &weft__peer__hello__descriptor, decode_hello, true },
 	[MESSAGE_BYE] = { &weft__peer__bye__descriptor, decode_bye, false },
 	[MESSAGE_PING] = { &weft__peer__ping__descriptor, decode_ping, false },
@@ -369,6 +377,7 @@ static const struct peer_type types[] = {
 	[MESSAGE_SHEETS] = { &weft__peer__sheets__descriptor, decode_sheets, false },
 	[MESSAGE_SHEET_DIGEST] = { &weft__peer__digest__descriptor, decode_digest, false },
 	[MESSAGE_WANT_SHEETS] = { &weft__peer__want_sheets__descriptor, decode_want_sheets, false },
+	[MESSAGE_WATCH] = { &weft__peer__watch__descriptor, decode_watch, false },
 };
 
 bool peer_knows(uint8_t type)

@@ -12,7 +12,8 @@
 #define WEFT_MAC_BEGIN 0x0e, 0x77
 /* The same for all host ends: a pod's gateway looks alike everywhere, so a later fast path need not
  * rewrite it. */
-#define WEFT_HOST_MAC WEFT_MAC_BEGIN, 0x65, 0x66, 0x74, 0x01
+#define WEFT_HOST_MAC    WEFT_MAC_BEGIN, 0x65, 0x66, 0x74, 0x01
 
+#define WEFT_TUNNEL_NAME "weft-vx"
 /* The tunnel's overhead per packet: Ethernet 14, IPv4 20, UDP 8, VXLAN 8. */
 #define WEFT_TUNNEL_OVERHEAD 50

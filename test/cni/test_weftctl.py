@@ -451,7 +451,8 @@ def wrong_option(program, words, text):
 @table([("--version", ["--version"], "weftctl 0."), ("help", ["help"], "usage: weftctl VERB"),
         ("--help", ["--help"], "usage: weftctl VERB"),
         *[(f"help {verb}", ["help", verb], f"usage: weftctl {verb}")
-          for verb in ("status", "peers", "ipam", "who", "pods", "attach", "detach", "policy")],
+          for verb in ("status", "peers", "ipam", "who", "pods", "attach", "detach", "policy",
+                       "trace")],
         *[(f"help policy {verb}", ["help", "policy", verb], f"usage: weftctl policy {verb}")
           for verb in ("list", "load", "explain")],
         ("pods --help", ["pods", "--help"], "usage: weftctl pods")])

@@ -19,6 +19,7 @@
 #include "io/kernel_state.h"
 #include "io/nflog.h"
 #include "io/nft_put.h"
+#include "io/nft_watch.h"
 
 enum { BUFFER_SIZE = 64 * 1024, REQUESTS_MAX = 300, MONITOR_FD = -2 };
 
@@ -124,6 +125,16 @@ static void check_refusal(void *arg, const struct nflog_refusal *refusal)
 	free(xmemdup(refusal->packet.data, refusal->packet.len));
 }
 
+/* A report is still in use while the rule that it names is asked for. */
+static void read_trace(const struct netlink *nl)
+{
+	struct nft_watch watch = { *nl, { .fd = MONITOR_FD, .buffer = xmalloc(BUFFER_SIZE) } };
+
+	(void)nft_watch_read(&watch);
+	ASAN_UNPOISON_MEMORY_REGION(watch.reports.buffer, BUFFER_SIZE);
+	free(watch.reports.buffer);
+}
+
 static void read_nftables(struct netlink *nl, bool open)
 {
 	struct netlink monitor = { .fd = MONITOR_FD, .buffer = nl->buffer };
@@ -149,6 +160,8 @@ static void read_nftables(struct netlink *nl, bool open)
 	nft_free(nft);
 	fake.heard = 0;
 	nflog_receive(&monitor, check_refusal, NULL);
+	fake.heard = 0;
+	read_trace(nl);
 }
 
 static void read_rtnetlink(struct netlink *nl)

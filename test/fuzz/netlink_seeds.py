@@ -6,6 +6,7 @@ import ctypes
 import os
 import socket
 import struct
+import subprocess
 import sys
 
 NETFILTER, DUMP, DONE, ERROR = 12, 0x301, 3, 2
@@ -36,6 +37,23 @@ def nftables():
         found += dump(NETFILTER, 10 << 8 | 13,
                       b"\1\0\0\0" + attribute(1, table) + attribute(2, name))
     return b"\1\0\0\0" + found
+
+
+def trace():
+    """The kernel's reports about a packet that a rule drops, and that rule."""
+    subprocess.run(["nft", "-f", "-"], check=True, text=True, input="""
+        table inet weft_trace { chain packet_out { type filter hook output priority -500;
+                                                   udp dport 9 meta nftrace set 1; }; }
+        table inet mine { chain in { type filter hook input priority 0;
+                                     udp dport 9 drop comment "no"; }; }""")
+    with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, NETFILTER) as s, \
+            socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as udp:
+        s.bind((0, 1 << 8))  # NFNLGRP_NFTRACE
+        udp.sendto(b"", ("127.0.0.1", 9))
+        found = b""
+        while b"mine" not in found:
+            found += s.recv(65536)
+    return b"\1\0\0\0" + found + dump(NETFILTER, 10 << 8 | 7, bytes(4))
 
 
 def rtnetlink():
@@ -90,6 +108,8 @@ def record():
             node.nft("flush ruleset")
             firewalls.load(node, how, rules)
             save(name, "legacy" if name == "legacy" else "nftables")
+        node.nft("flush ruleset")
+        save("trace", "trace")
 
 
 if __name__ == "__main__":

@@ -48,6 +48,8 @@ static const char *type_name(enum message_type type)
 		return "helper";
 	case MESSAGE_TRIAL:
 		return "trial";
+	case MESSAGE_WATCH:
+		return "watch";
 	case MESSAGE_PING:
 		return "ping";
 	case MESSAGE_DELTA:

@@ -9,7 +9,7 @@
 #include "script.h"
 
 /* Of n3. From RUNS on the copy asks. HIDDEN: from the keeper, but not from n2. */
-enum fate { REBOOTS, RESTARTS, LOSES_RUN, RUNS, HIDDEN, SILENT };
+enum destiny { REBOOTS, RESTARTS, LOSES_RUN, RUNS, HIDDEN, SILENT };
 enum change { MOVED = 1, NAT = 2, NEW_UID = 4, NEW_MACHINE = 8, NEW_NAME = 16 };
 enum result { DENIED, KEEPS_BLOCK, FRESH_BLOCK };
 
@@ -39,7 +39,7 @@ static uint32_t start_three(struct world *world)
 }
 
 /* Returns the machine that will ask. */
-static struct node *strike_n3(struct world *world, enum fate fate)
+static struct node *strike_n3(struct world *world, enum destiny fate)
 {
 	struct node *original = nth(world, 3), *copy = nth(world, 4);
 
@@ -88,7 +88,8 @@ static void start_changed(struct world *world, struct node *node, unsigned chang
 	node_start(world, node);
 }
 
-static uint32_t play_row(struct world *world, enum fate fate, unsigned changes, enum result result)
+static uint32_t play_row(struct world *world, enum destiny fate, unsigned changes,
+			 enum result result)
 {
 	uint32_t block = start_three(world);
 	struct node *asker = strike_n3(world, fate);
@@ -209,7 +210,7 @@ static void tell_image_at_its_address(struct world *world)
 	expect_copy_refused(world);
 }
 
-static void outwait_original(struct world *world, enum fate fate)
+static void outwait_original(struct world *world, enum destiny fate)
 {
 	(void)play_row(world, fate, 0, DENIED);
 	switch_off_agent(world, 3);

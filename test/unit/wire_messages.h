@@ -10,6 +10,7 @@
 #include "wire/member_codec.h"
 #include "wire_random.h"
 #include "wire_sheets.h"
+#include "wire_watches.h"
 
 static inline void random_uid(struct prng *prng, struct uid *uid)
 {
@@ -294,7 +295,7 @@ static const enum message_type all_types[] = {
 	MESSAGE_HELLO,        MESSAGE_BYE,         MESSAGE_PING,    MESSAGE_DELTA,
 	MESSAGE_WANT_MEMBERS, MESSAGE_FEED,        MESSAGE_COMMAND, MESSAGE_REPLY,
 	MESSAGE_DIGEST,       MESSAGE_HELPER,      MESSAGE_TRIAL,   MESSAGE_SHEETS,
-	MESSAGE_SHEET_DIGEST, MESSAGE_WANT_SHEETS,
+	MESSAGE_SHEET_DIGEST, MESSAGE_WANT_SHEETS, MESSAGE_WATCH,
 };
 
 enum { N_TYPES = sizeof(all_types) / sizeof(all_types[0]) };
@@ -321,6 +322,9 @@ static inline void random_message(struct prng *prng, struct arena *arena, enum m
 							 random_bool(prng),
 							 (enum trial_result)prng_below(prng, 3),
 							 prng_u64(prng), prng_u64(prng) };
+		break;
+	case MESSAGE_WATCH:
+		random_watch(prng, &message->watch);
 		break;
 	case MESSAGE_PING:
 		random_ping(prng, &message->ping);
@@ -545,6 +549,8 @@ static inline bool same_message(const struct message *a, const struct message *b
 	case MESSAGE_TRIAL:
 		return SAME(trial.number) && SAME(trial.answer) && SAME(trial.result) &&
 		       SAME(trial.token) && SAME(trial.ends);
+	case MESSAGE_WATCH:
+		return same_watch(&a->watch, &b->watch);
 	case MESSAGE_PING:
 		return same_ping(&a->ping, &b->ping);
 	case MESSAGE_DELTA:

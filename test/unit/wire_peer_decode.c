@@ -357,9 +357,9 @@ static void knows_its_types(void)
 
 	for (unsigned type = 0; type < 256; type++)
 		n += peer_knows((uint8_t)type);
-	CHECK_UINT(n, 14);
+	CHECK_UINT(n, 15);
 	CHECK(!peer_knows(0) && peer_knows(MESSAGE_HELPER) && peer_knows(MESSAGE_REPLY) &&
-	      !peer_knows(16));
+	      !peer_knows(17));
 	CHECK(peer_is_critical(MESSAGE_COMMAND) && !peer_is_critical(MESSAGE_PING));
 }
 

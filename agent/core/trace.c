@@ -1,0 +1,257 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "core/trace.h"
+
+#include <stdlib.h>
+
+#include "base/moves.h"
+#include "base/xalloc.h"
+#include "core/answers.h"
+#include "core/explain.h"
+#include "core/flow_ends.h"
+#include "core/state.h"
+#include "core/trace_hops.h"
+#include "core/watch.h"
+
+enum phase { PHASE_RECEIVER, PHASE_SENDER, PHASE_WAITING, PHASE_CLOSING, PHASE_COUNT };
+
+enum { DISCARD_PORT = 9 };
+
+struct trace {
+	uint32_t client, number;
+	enum phase phase;
+	struct instant until;   /* of the phase */
+	struct instant left_at; /* the sender's node has reported its tunnel packet; or never */
+	bool in_flight;         /* ... all that it will see */
+	bool receiver_first;    /* its node has begun before the sender's was asked */
+	struct trace_facts facts;
+};
+
+static void move_trace(struct core *core, enum phase next, int64_t ms)
+{
+	static const unsigned may_become[PHASE_COUNT] = {
+		[PHASE_RECEIVER] = MAY(PHASE_SENDER),
+		[PHASE_SENDER] = MAY(PHASE_WAITING),
+		[PHASE_WAITING] = MAY(PHASE_CLOSING),
+	};
+
+	STATE_MOVE(may_become, core->trace->phase, next);
+	core->trace->until = instant_add_ms(core->out.now, ms);
+}
+
+/* ---- the request */
+
+static void find_side(struct core *core, const struct ip *ip, struct trace_side *side)
+{
+	const char *name = flow_end_at(core, ip).node;
+	const struct peer_row *row = ledger_peer(&core->view, name);
+
+	text_line(side->name, "%s", name);
+	if (strcmp(name, core->settings.name) == 0)
+		side->uid = core->settings.uid;
+	else if (row)
+		side->uid = row->uid;
+}
+
+/* Without CAP_NET_RAW an agent has only its node's addresses, and TCP and UDP. */
+static bool replace_sender(struct core *core, const struct request *request, struct flow *flow)
+{
+	struct flow_end from = flow_end_at(core, &flow->from);
+	struct ip own = ip_from4(blocks_node_ip(&core->blocks));
+
+	if (*from.node && strcmp(from.node, core->settings.name) != 0) {
+		answer_refuse(core, request->client, ANSWER_FAILED, "run the command there",
+			      "--send works only on the sender's node, which is %.100s", from.node);
+		return false;
+	}
+	if (from.type != END_NODE)
+		flow->from = flow_end_twin(core, &own, flow->to.len);
+	if (flow->protocol == 0)
+		*flow = (struct flow){ flow->from, flow->to, PROTOCOL_UDP, DISCARD_PORT };
+	if (ip_last4(&flow->from) != 0 &&
+	    (flow->protocol == PROTOCOL_TCP || flow->protocol == PROTOCOL_UDP))
+		return true;
+	answer_refuse(core, request->client, ANSWER_FAILED, "trace without --send",
+		      "--send needs TCP or UDP, and an address of this node in that family");
+	return false;
+}
+
+static void dial_side(struct core *core, const struct trace_side *side)
+{
+	const struct member *member = members_by_uid(&core->members, &side->uid);
+
+	if (member && dial_is_candidate(core, member) && !links_with(&core->links, &side->uid))
+		(void)dial_probe(core, member);
+}
+
+void trace_requested(struct core *core, const struct request *request)
+{
+	struct trace trace = { .client = request->client,
+			       .until = instant_add_ms(core->out.now, TRACE_ASK_MS),
+			       .left_at = instant_never(),
+			       .facts.sent = request->explain->send };
+	struct trace_side *sides = trace.facts.sides;
+	struct flow *flow = &trace.facts.flow;
+
+	if (core->trace) {
+		answer_refuse(core, request->client, ANSWER_TRY_LATER, "try again in a few seconds",
+			      "another trace runs on this node");
+		return;
+	}
+	if (!explain_find_flow(core, request, flow) ||
+	    (trace.facts.sent && !replace_sender(core, request, flow)))
+		return;
+	if (flow->protocol == PROTOCOL_ICMP && flow->to.len == 16)
+		flow->protocol = PROTOCOL_ICMP6;
+	find_side(core, &flow->from, &sides[SENDER]);
+	find_side(core, &flow->to, &sides[RECEIVER]);
+	if (uid_is_zero(&sides[SENDER].uid) && uid_is_zero(&sides[RECEIVER].uid)) {
+		answer_refuse(core, request->client, ANSWER_FAILED, "name a pod or a node",
+			      "neither address is on a node of this cluster");
+		return;
+	}
+	if (uid_eq(&sides[SENDER].uid, &sides[RECEIVER].uid))
+		sides[RECEIVER].uid = (struct uid){ 0 };
+	trace.number = (uint32_t)prng_u64(&core->prng);
+	core->trace = xmemdup(&trace, sizeof(trace));
+	for (size_t i = 0; i < TRACE_SIDES; i++)
+		dial_side(core, &sides[i]);
+}
+
+/* ---- the two nodes */
+
+static void tell_side(struct core *core, struct trace_side *side, enum watch_step step)
+{
+	const struct trace *trace = core->trace;
+	struct link *link = links_up_with(&core->links, &side->uid);
+
+	if (uid_eq(&side->uid, &core->settings.uid)) {
+		side->asked = true;
+		if (step == WATCH_ASK)
+			watch_begin_own(core, trace->number, &trace->facts.flow, trace->facts.sent);
+		else
+			watch_stop(core, &side->uid, trace->number);
+	} else if (link) {
+		side->asked = true;
+		link->commanded_at = core->out.now; /* a link that was dialled for this must last */
+		watch_send(core, link,
+			   &(struct watch_message){ trace->number, step, trace->facts.flow });
+	}
+}
+
+static void stop_sides(struct core *core)
+{
+	for (size_t i = 0; i < TRACE_SIDES; i++)
+		if (core->trace->facts.sides[i].asked)
+			tell_side(core, &core->trace->facts.sides[i], WATCH_STOP);
+}
+
+static void end_trace(struct core *core)
+{
+	free(core->trace);
+	core->trace = NULL;
+}
+
+void trace_client_gone(struct core *core, uint32_t client)
+{
+	if (!core->trace || core->trace->client != client)
+		return;
+	stop_sides(core);
+	end_trace(core);
+}
+
+static void note_news(struct core *core, const struct uid *from, const struct watch_message *news)
+{
+	struct trace *trace = core->trace;
+
+	for (size_t i = 0; trace && news->number == trace->number && i < TRACE_SIDES; i++) {
+		struct trace_side *side = &trace->facts.sides[i];
+
+		if (!side->asked || !uid_eq(&side->uid, from))
+			continue;
+		if (i == RECEIVER && trace->phase == PHASE_RECEIVER)
+			trace->receiver_first = true;
+		side->news = *news;
+		if (i == SENDER && news->tunnel.fate == FATE_LEFT)
+			trace->left_at = instant_min(trace->left_at, core->out.now);
+	}
+}
+
+void trace_message(struct core *core, struct link *link, const struct watch_message *message)
+{
+	if (message->step == WATCH_ASK)
+		watch_asked(core, link, message);
+	else if (message->step == WATCH_STOP)
+		watch_stop(core, &link->uid, message->number);
+	else if (message->step != WATCH_UNKNOWN)
+		note_news(core, &link->uid, message);
+}
+
+void trace_watched(struct core *core, const struct event *event)
+{
+	const struct watch_message *news = watch_report(core, event);
+
+	if (news)
+		note_news(core, &core->settings.uid, news);
+}
+
+/* ---- the phases */
+
+/* Asks the node as soon as there is a link. True: the trace need not wait for it any longer. */
+static bool begin_side(struct core *core, struct trace_side *side)
+{
+	if (uid_is_zero(&side->uid) || side->news.step != WATCH_UNKNOWN ||
+	    instant_reached(core->out.now, core->trace->until))
+		return true;
+	if (!side->asked)
+		tell_side(core, side, WATCH_ASK);
+	return false;
+}
+
+static bool has_seen_enough(struct core *core)
+{
+	struct trace *trace = core->trace;
+	const struct watch_message *sender = &trace->facts.sides[SENDER].news;
+	const struct watch_message *receiver = &trace->facts.sides[RECEIVER].news;
+
+	if (sender->step == WATCH_RUNS && !trace_hops_are_whole(sender))
+		return false;
+	if (sender->step == WATCH_RUNS && !trace->in_flight) {
+		trace->in_flight = true;
+		trace->until = instant_add_ms(core->out.now, TRACE_FLIGHT_MS);
+	}
+	return receiver->step != WATCH_RUNS || trace_hops_are_whole(receiver) ||
+	       sender->packet.fate == FATE_DROPPED || sender->tunnel.fate == FATE_DROPPED;
+}
+
+void trace_run(struct core *core)
+{
+	struct trace *trace = core->trace;
+	struct trace_side *sides = trace ? trace->facts.sides : NULL;
+	struct instant now = core->out.now;
+
+	if (!trace)
+		return;
+	if (trace->phase == PHASE_RECEIVER && begin_side(core, &sides[RECEIVER]))
+		move_trace(core, PHASE_SENDER, TRACE_ASK_MS);
+	if (trace->phase == PHASE_SENDER && begin_side(core, &sides[SENDER]))
+		move_trace(core, PHASE_WAITING, TRACE_WAIT_MS);
+	if (trace->phase == PHASE_WAITING &&
+	    (has_seen_enough(core) || instant_reached(now, trace->until))) {
+		trace->facts.had_time =
+			trace->receiver_first &&
+			!instant_after(trace->left_at, instant_add_ms(now, -TRACE_FLIGHT_MS));
+		stop_sides(core);
+		move_trace(core, PHASE_CLOSING, TRACE_ASK_MS);
+	}
+	if (trace->phase != PHASE_CLOSING ||
+	    ((sides[SENDER].news.step == WATCH_RUNS || sides[RECEIVER].news.step == WATCH_RUNS) &&
+	     !instant_reached(now, trace->until)))
+		return;
+	answer_new(core, trace->client)->trace = trace_hops_report(core, &trace->facts);
+	end_trace(core);
+}
+
+struct instant trace_deadline(const struct core *core)
+{
+	return core->trace ? core->trace->until : instant_never();
+}

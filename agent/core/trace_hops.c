@@ -1,0 +1,315 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "core/trace_hops.h"
+
+#include "base/text.h"
+#include "core/flow_ends.h"
+#include "core/state.h"
+#include "core/wording.h"
+#include "weft/net.h"
+
+struct telling {
+	struct core *core;
+	struct out *out;
+	const struct trace_facts *facts;
+	struct trace_report *report;
+	const char *node; /* whose hops are being added */
+	bool silent;      /* no node has seen a packet so far */
+};
+
+static bool is_final(const struct sighting *seen)
+{
+	return seen->fate > FATE_SEEN;
+}
+
+static bool enters_tunnel(const struct sighting *seen)
+{
+	return seen->fate == FATE_LEFT && strcmp(seen->out, WEFT_TUNNEL_NAME) == 0;
+}
+
+static bool is_delivered(const struct sighting *seen)
+{
+	return seen->fate == FATE_LOCAL ||
+	       (seen->fate == FATE_LEFT &&
+		(strncmp(seen->out, "wf", 2) == 0 || strcmp(seen->out, "lo") == 0));
+}
+
+static bool is_translated(const struct sighting *seen)
+{
+	return is_final(seen) && seen->last.to.len > 0 &&
+	       (!ip_eq(&seen->first.from, &seen->last.from) ||
+		!ip_eq(&seen->first.to, &seen->last.to));
+}
+
+bool trace_hops_are_whole(const struct watch_message *news)
+{
+	if (enters_tunnel(&news->packet))
+		return is_final(&news->tunnel);
+	return is_final(&news->packet) || news->tunnel.fate == FATE_DROPPED;
+}
+
+/* ---- words */
+
+static const char *address_text(struct telling *t, const struct ip *ip)
+{
+	return out_text(t->out, "%s", text_ip(TEXT_BUF(IP), ip->b, ip->len));
+}
+
+static const char *flow_text(struct telling *t, const struct flow *flow)
+{
+	return out_text(t->out, "%s from %s to %s", wording_port(t->out, flow),
+			address_text(t, &flow->from), address_text(t, &flow->to));
+}
+
+/* Addresses, because they mean the same on every node and need no quotes. */
+static const char *trace_command(struct telling *t, const struct flow *flow, const char *more)
+{
+	const char *port = flow->protocol ? wording_port(t->out, flow) : "";
+
+	if (strchr(port, ' '))
+		port = "";
+	return out_text(t->out, "weftctl trace %s %s%s%s%s", address_text(t, &flow->from),
+			address_text(t, &flow->to), *port ? " " : "", port, more);
+}
+
+/* A name that fills its field may have been cut. */
+static bool is_plain(const char *name)
+{
+	size_t len = strspn(name, TEXT_ALNUM "_-.");
+
+	return len > 0 && len < WATCH_NAME_MAX && !name[len] && name[0] != '-';
+}
+
+static void add_hop(struct telling *t, enum hop_result result, const char *text, const char *detail)
+{
+	assert(t->report->n_hops < TRACE_HOPS_MAX);
+	t->report->hops[t->report->n_hops++] = (struct hop){ result, t->node, text, detail };
+}
+
+static void add_note(struct telling *t, const char *text)
+{
+	assert(t->report->n_notes < TRACE_NOTES_MAX);
+	t->report->notes[t->report->n_notes++] = text;
+}
+
+/* The first doubt stands, until a later hop knows the packet's end. */
+static void conclude(struct telling *t, enum hop_result verdict, const char *summary,
+		     const char *next)
+{
+	if (verdict == HOP_UNKNOWN && t->report->summary)
+		return;
+	t->report->verdict = verdict;
+	t->report->summary = summary;
+	t->report->next = next;
+	t->report->next_node = *next ? t->node : "";
+}
+
+/* ---- one packet on one node */
+
+static void tell_drop(struct telling *t, const struct sighting *seen)
+{
+	const char *chain = out_text(t->out, "%s %s %s", seen->family, seen->table, seen->chain);
+	bool ours = strcmp(seen->family, "inet") == 0 && strcmp(seen->table, "weft") == 0;
+	bool plain = is_plain(seen->family) && is_plain(seen->table) && is_plain(seen->chain);
+	const char *rule = seen->handle ? out_text(t->out, "the rule with handle %llu in",
+						   (unsigned long long)seen->handle)
+					: "the policy of";
+
+	if (seen->by_policy) {
+		add_hop(t, HOP_DROPPED, "refused by network policy",
+			out_text(t->out, "%s", seen->comment));
+		conclude(t, HOP_DROPPED, out_text(t->out, "refused by a policy on %s", t->node),
+			 seen->last.protocol == PROTOCOL_ICMP || seen->last.port
+				 ? out_text(t->out, "weftctl policy explain %s %s %s",
+					    address_text(t, &seen->last.from),
+					    address_text(t, &seen->last.to),
+					    wording_port(t->out, &seen->last))
+				 : "weftctl policy");
+		return;
+	}
+	add_hop(t, HOP_DROPPED,
+		out_text(t->out, "by %s chain %s (%s)", rule, chain,
+			 ours ? "Weft's" : "not Weft's"),
+		*seen->comment ? out_text(t->out, "its comment: \"%.230s\"", seen->comment) : "");
+	conclude(t, HOP_DROPPED, out_text(t->out, "dropped on %s", t->node),
+		 plain ? out_text(t->out, "nft -a list chain %s", chain) : "nft -a list ruleset");
+}
+
+static void tell_vanishing(struct telling *t, const struct sighting *seen)
+{
+	add_hop(t, HOP_UNKNOWN, "no nftables rule drops it, and it does not go on",
+		"possible causes: no route, rp_filter, forwarding is off, IPVS, a queue");
+	conclude(t, HOP_UNKNOWN, out_text(t->out, "last seen on %s", t->node),
+		 out_text(t->out, "ip route get %s from %s%s%s", address_text(t, &seen->first.to),
+			  address_text(t, &seen->first.from), is_plain(seen->in) ? " iif " : "",
+			  is_plain(seen->in) ? seen->in : ""));
+}
+
+/* False: the packet is dropped. */
+static bool tell_sighting(struct telling *t, const struct sighting *seen, const char *what)
+{
+	const char *as = is_translated(seen)
+				 ? out_text(t->out, "translated to %s", flow_text(t, &seen->last))
+				 : "";
+
+	if (seen->fate == FATE_UNSEEN)
+		return true;
+	t->silent = false;
+	add_hop(t, HOP_OK,
+		out_text(t->out, "%s%s %s%s", what, flow_text(t, &seen->first),
+			 *seen->in ? "enters by " : "is sent by the node", seen->in),
+		"");
+	if (seen->fate == FATE_DROPPED)
+		tell_drop(t, seen);
+	else if (seen->fate == FATE_SEEN)
+		tell_vanishing(t, seen);
+	else if (seen->fate == FATE_LOCAL)
+		add_hop(t, HOP_OK, "passes all rules, and is handed to the node", as);
+	else
+		add_hop(t, HOP_OK,
+			out_text(t->out, "passes all rules, and leaves by %s", seen->out), as);
+	return seen->fate != FATE_DROPPED;
+}
+
+/* ---- one node */
+
+static bool has_watched(const struct trace_side *side)
+{
+	return side->news.step == WATCH_RUNS || side->news.step == WATCH_ENDED;
+}
+
+static void tell_absence(struct telling *t, const struct trace_side *side)
+{
+	const char *why = side->news.step == WATCH_REFUSED ? side->news.text
+			  : side->asked ? "its agent does not answer; it may be of an older version"
+					: "its agent cannot be reached";
+
+	add_hop(t, HOP_UNKNOWN, "this node was not watched", out_text(t->out, "%s", why));
+	conclude(t, HOP_UNKNOWN, out_text(t->out, "%s was not watched", t->node),
+		 trace_command(t, &t->facts->flow, ""));
+}
+
+/* Only a tunnel packet passes the hooks whatever the flowtable has, and keeps its inner header. */
+static bool is_lost_between(const struct trace_facts *facts)
+{
+	const struct watch_message *receiver = &facts->sides[RECEIVER].news;
+
+	return facts->had_time && receiver->step == WATCH_ENDED && !receiver->lossy &&
+	       receiver->tunnel.fate == FATE_UNSEEN && receiver->packet.fate == FATE_UNSEEN;
+}
+
+static void tell_loss(struct telling *t)
+{
+	const struct trace_side *sender = &t->facts->sides[SENDER];
+	unsigned port = t->core->settings.vxlan_port;
+
+	add_hop(t, HOP_DROPPED, "the tunnel packet does not reach this node's rules",
+		out_text(t->out, "the network between the nodes must carry UDP %u", port));
+	conclude(t, HOP_DROPPED, out_text(t->out, "lost between %s and %s", sender->name, t->node),
+		 out_text(t->out, "tcpdump -ni any udp port %u and host %s", port,
+			  address_text(t, &sender->news.tunnel.last.from)));
+}
+
+static void tell_no_packet(struct telling *t, const struct watch_message *news, size_t which)
+{
+	if (news->tunnel.fate == FATE_UNSEEN)
+		add_hop(t, HOP_UNKNOWN, "no such packet was seen", "");
+	else if (news->tunnel.fate != FATE_SEEN)
+		add_hop(t, HOP_UNKNOWN,
+			which == SENDER ? "the packet in the next tunnel packet passed no rule"
+					: "the packet inside passed no rule",
+			"established connections take the fast path; open a new one");
+}
+
+static void tell_no_tunnel_packet(struct telling *t)
+{
+	add_hop(t, HOP_UNKNOWN, "no tunnel packet follows",
+		"possible causes: the tunnel lacks the peer, or the underlay a route to it");
+	conclude(t, HOP_UNKNOWN, out_text(t->out, "last seen on %s", t->node), "weftctl peers");
+}
+
+/* The sender's node knows the end only if no other node is to receive the packet. */
+static void tell_end(struct telling *t, const struct sighting *seen, size_t which)
+{
+	bool last = which == RECEIVER || uid_is_zero(&t->facts->sides[RECEIVER].uid);
+
+	if (last && is_delivered(seen))
+		conclude(t, HOP_OK, "arrives", "");
+	else if (is_translated(seen) && *flow_end_at(t->core, &seen->last.to).node)
+		conclude(t, HOP_UNKNOWN, out_text(t->out, "%s changes its addresses", t->node),
+			 trace_command(t, &seen->last, ""));
+	else if (last && seen->fate == FATE_LEFT)
+		conclude(t, HOP_UNKNOWN,
+			 out_text(t->out, "leaves %s, and Weft sees no further", t->node), "");
+}
+
+/* False: the packet's way has ended. */
+static bool tell_side(struct telling *t, size_t which)
+{
+	const struct trace_side *side = &t->facts->sides[which];
+	const struct watch_message *news = &side->news;
+
+	t->node = out_text(t->out, "%s", side->name);
+	if (!has_watched(side)) {
+		tell_absence(t, side);
+		return true;
+	}
+	if (news->legacy)
+		add_note(t, out_text(t->out,
+				     "%s has iptables-legacy, whose rules are not seen: "
+				     "read 'iptables-legacy-save -c' there",
+				     t->node));
+	if (news->lossy)
+		add_note(t, out_text(t->out, "%s has lost some of its kernel's reports", t->node));
+	if (which == RECEIVER && is_lost_between(t->facts)) {
+		tell_loss(t);
+		return false;
+	}
+	if (which == RECEIVER && !tell_sighting(t, &news->tunnel, "tunnel packet "))
+		return false;
+	if (news->packet.fate == FATE_UNSEEN)
+		tell_no_packet(t, news, which);
+	if (!tell_sighting(t, &news->packet, "") ||
+	    (which == SENDER && !tell_sighting(t, &news->tunnel, "tunnel packet ")))
+		return false;
+	if (which == SENDER && enters_tunnel(&news->packet) && news->tunnel.fate == FATE_UNSEEN)
+		tell_no_tunnel_packet(t);
+	tell_end(t, &news->packet, which);
+	return true;
+}
+
+/* ---- the whole */
+
+static void tell_silence(struct telling *t)
+{
+	const struct trace_facts *facts = t->facts;
+	const struct flow *flow = &facts->flow;
+	bool can_send = !facts->sent && (flow->protocol == 0 || flow->protocol == PROTOCOL_TCP ||
+					 flow->protocol == PROTOCOL_UDP);
+
+	t->node = *t->report->from.node ? t->report->from.node : t->core->settings.name;
+	add_note(t, "a trace needs a new packet to a pod's or node's address: established "
+		    "connections may take the fast path, which passes no rule");
+	conclude(t, HOP_UNKNOWN, "no packet was seen",
+		 can_send ? trace_command(t, flow, " --send") : "");
+}
+
+const struct trace_report *trace_hops_report(struct core *core, const struct trace_facts *facts)
+{
+	struct trace_report *report = out_alloc(&core->out, sizeof(*report));
+	struct telling t = { core, &core->out, facts, report, "", true };
+
+	report->from = flow_end_at(core, &facts->flow.from);
+	report->to = flow_end_at(core, &facts->flow.to);
+	report->port = facts->flow.protocol ? wording_port(t.out, &facts->flow) : "any port";
+	for (size_t i = 0; i < TRACE_SIDES; i++)
+		if (!uid_is_zero(&facts->sides[i].uid) && !tell_side(&t, i))
+			break;
+	if (t.silent && !report->summary)
+		tell_silence(&t);
+	conclude(&t, HOP_UNKNOWN, "its end was not seen", "");
+	if (facts->sent)
+		add_note(&t, "the node sent this packet from its own address. That proves nothing "
+			     "about the forward rules on this node or a pod's egress, and the "
+			     "receiver's policies judged the node");
+	return report;
+}

@@ -1,0 +1,37 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * This node's part in a trace (protocol.md 2.15): its kernel reports on one flow, for this agent or
+ * for a member. There is one watch at a time, and this node's own goes first. A member can make
+ * this node look, but never send. trace.c calls this.
+ */
+#include "core/event.h"
+#include "core/links.h"
+
+enum {
+	WATCH_MS = 15000, /* then it ends without a word; longer than any trace */
+	WATCH_BURST = 32, /* for all members together */
+	WATCH_PACE_S = 5, /* then one in this time */
+};
+
+struct watch {
+	uint32_t serial; /* the number of the last ACTION_WATCH */
+	bool wanted, begun;
+	struct uid asker;
+	uint32_t number; /* the asker's */
+	struct instant until;
+	struct instant paced;
+};
+
+struct core;
+
+void watch_send(struct core *core, struct link *link, const struct watch_message *message);
+
+void watch_begin_own(struct core *core, uint32_t number, const struct flow *flow, bool send);
+void watch_asked(struct core *core, struct link *link, const struct watch_message *ask);
+void watch_stop(struct core *core, const struct uid *asker, uint32_t number);
+/* Passes the kernel's news on to a member. Returns them if they are for this agent; else NULL. */
+const struct watch_message *watch_report(struct core *core, const struct event *event);
+
+void watch_run(struct core *core);
+struct instant watch_deadline(const struct core *core);

@@ -1,0 +1,217 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include <netinet/in.h> /* before the kernel's own */
+
+#include "io/nft_watch.h"
+
+#include <linux/netfilter.h>
+#include <linux/netfilter/nf_tables_compat.h>
+#include <net/if.h>
+#include <stdio.h>
+
+#include "io/attr.h"
+#include "io/firewall_walk.h"
+#include "io/nft_names.h"
+#include "io/nft_put.h"
+#include "io/nft_read.h"
+#include "io/nft_watch_rules.h"
+
+enum { DATAGRAMS_MAX = 2048 }; /* in one call */
+
+struct report {
+	const struct nlmsghdr *message;
+	const struct nlattr *at[NFTA_TRACE_POLICY + 1];
+	char table[FIREWALL_NAME_MAX + 1], chain[FIREWALL_NAME_MAX + 1];
+};
+
+int nft_watch_open(struct nft_watch *watch, const struct want_watch *want, struct err *err)
+{
+	static const int group = NFNLGRP_NFTRACE;
+	int result;
+
+	*watch = (struct nft_watch){ .nl = NETLINK_CLOSED, .reports = NETLINK_CLOSED };
+	watch->legacy = firewall_legacy_has(FIREWALL_V4, "") ||
+			firewall_legacy_has(FIREWALL_V6, "");
+	result = netlink_open(&watch->reports, NETLINK_NETFILTER, err);
+	if (result == 0)
+		result = netlink_subscribe(&watch->reports, 1, &group, err);
+	if (result == 0)
+		result = netlink_open(&watch->nl, NETLINK_NETFILTER, err);
+	if (result == 0)
+		result = nft_watch_install(&watch->nl, want, err);
+	if (result < 0) {
+		netlink_close(&watch->nl);
+		netlink_close(&watch->reports);
+	}
+	return result;
+}
+
+void nft_watch_close(struct nft_watch *watch)
+{
+	nft_watch_sweep(&watch->nl);
+	netlink_close(&watch->nl);
+	netlink_close(&watch->reports);
+}
+
+/* ---- parts of a report */
+
+static void append_header(struct nft_watch_header *header, const struct nlattr *attr)
+{
+	size_t len = attr ? mnl_attr_get_payload_len(attr) : 0;
+
+	if (len == 0 || len > sizeof(header->data) - header->len)
+		return;
+	memcpy(header->data + header->len, mnl_attr_get_payload(attr), len);
+	header->len += len;
+}
+
+/* Only the first report from each base chain has the headers. */
+static void read_header(const struct report *report, struct nft_watch_header *header)
+{
+	if (!report->at[NFTA_TRACE_NETWORK_HEADER])
+		return;
+	header->len = 0;
+	append_header(header, report->at[NFTA_TRACE_NETWORK_HEADER]);
+	append_header(header, report->at[NFTA_TRACE_TRANSPORT_HEADER]);
+}
+
+static void read_device(const struct nlattr *attr, char name[static IF_NAMESIZE])
+{
+	uint32_t index = attr_be32(attr, 0);
+
+	if (index && !if_indextoname(index, name))
+		snprintf(name, IF_NAMESIZE, "#%u", index);
+}
+
+static bool is_drop(const struct report *report)
+{
+	const struct nlattr *verdict[NFTA_VERDICT_CODE + 1];
+	uint32_t code;
+
+	attr_nested(report->at[NFTA_TRACE_VERDICT], verdict, NFTA_VERDICT_CODE + 1);
+	code = attr_be32(report->at[NFTA_TRACE_POLICY],
+			 attr_be32(verdict[NFTA_VERDICT_CODE], NF_ACCEPT));
+	return (code & NF_VERDICT_MASK) == NF_DROP;
+}
+
+/* iptables-nft has its comments in a match. */
+static void take_comment(void *arg, const struct nlmsghdr *message)
+{
+	const struct nlattr *at[NFTA_RULE_USERDATA + 1];
+	struct firewall_expr expr = { 0 };
+	struct sighting *seen = arg;
+	char match[16];
+
+	attr_table(message, sizeof(struct nfgenmsg), at, NFTA_RULE_USERDATA + 1);
+	nft_read_comment(at[NFTA_RULE_USERDATA], seen->comment, sizeof(seen->comment));
+	while (firewall_expr_next(at[NFTA_RULE_EXPRESSIONS], &expr)) {
+		attr_text(expr.at[NFTA_MATCH_NAME], match, sizeof(match));
+		if (strcmp(expr.name, "match") == 0 && strcmp(match, "comment") == 0)
+			attr_text(expr.at[NFTA_MATCH_INFO], seen->comment, sizeof(seen->comment));
+	}
+}
+
+static void ask_for_comment(struct netlink *nl, const struct report *report, struct sighting *seen)
+{
+	uint32_t buffer[FIREWALL_NAME_MAX] = { 0 };
+	struct nlmsghdr *request =
+		nft_request(buffer, NFT_MSG_GETRULE, nft_family(report->message));
+
+	mnl_attr_put_strz(request, NFTA_RULE_TABLE, report->table);
+	mnl_attr_put_strz(request, NFTA_RULE_CHAIN, report->chain);
+	attr_put_be64(request, NFTA_RULE_HANDLE, seen->handle);
+	(void)netlink_ask(nl, request, take_comment, seen, &(struct err){ 0 });
+}
+
+static void note_drop(struct nft_watch *watch, const struct report *report,
+		      struct nft_followed *followed)
+{
+	static const char *const families[] = {
+		[NFPROTO_INET] = "inet",     [NFPROTO_IPV4] = "ip",  [NFPROTO_NETDEV] = "netdev",
+		[NFPROTO_BRIDGE] = "bridge", [NFPROTO_IPV6] = "ip6",
+	};
+	struct sighting *seen = &followed->sighting;
+	uint8_t family = nft_family(report->message);
+	struct nft_name name;
+
+	seen->fate = FATE_DROPPED;
+	if (family <= NFPROTO_IPV6 && families[family])
+		snprintf(seen->family, sizeof(seen->family), "%s", families[family]);
+	attr_text(report->at[NFTA_TRACE_TABLE], seen->table, sizeof(seen->table));
+	attr_text(report->at[NFTA_TRACE_CHAIN], seen->chain, sizeof(seen->chain));
+	if (!report->at[NFTA_TRACE_POLICY])
+		seen->handle = attr_be64(report->at[NFTA_TRACE_RULE_HANDLE], 0);
+	if (seen->handle)
+		ask_for_comment(&watch->nl, report, seen);
+	if (nft_is_ours(report->message) && nft_name_parse(report->chain, &name) &&
+	    name.role < NFT_ROLE_PEERS) {
+		followed->chain = name.id;
+		followed->direction = (enum direction)(name.role % DIRECTIONS);
+	}
+}
+
+/* ---- packets */
+
+/* A packet without an end so far gives way to the next one. A packet may keep its id inside the
+ * tunnel packet. */
+static void note_mark(const struct report *report, uint32_t id, struct nft_followed *followed,
+		      struct nft_followed *other)
+{
+	if (other->id == id)
+		other->id = 0;
+	if (followed->sighting.fate > FATE_SEEN || followed->id == id)
+		return;
+	*followed = (struct nft_followed){ .id = id, .sighting.fate = FATE_SEEN };
+	read_device(report->at[NFTA_TRACE_IIF], followed->sighting.in);
+	read_header(report, &followed->first);
+	followed->last = followed->first;
+}
+
+static void take_report(struct nft_watch *watch, const struct nlmsghdr *message)
+{
+	struct report report = { message };
+	enum nft_watch_role role = NFT_WATCH_NONE;
+	struct nft_followed *followed;
+	uint32_t id;
+
+	attr_table(message, sizeof(struct nfgenmsg), report.at, NFTA_TRACE_POLICY + 1);
+	attr_text(report.at[NFTA_TRACE_TABLE], report.table, sizeof(report.table));
+	attr_text(report.at[NFTA_TRACE_CHAIN], report.chain, sizeof(report.chain));
+	id = attr_u32(report.at[NFTA_TRACE_ID], 0);
+	if (nft_family(message) == NFPROTO_INET && strcmp(report.table, NFT_WATCH_TABLE) == 0)
+		role = nft_watch_role_of(report.chain);
+	/* Some kernels report the end of a chain as a rule without a handle. */
+	if (attr_be32(report.at[NFTA_TRACE_TYPE], 0) == NFT_TRACETYPE_RULE &&
+	    report.at[NFTA_TRACE_RULE_HANDLE]) {
+		if (role == NFT_WATCH_PACKET)
+			note_mark(&report, id, &watch->packet, &watch->tunnel);
+		if (role == NFT_WATCH_TUNNEL)
+			note_mark(&report, id, &watch->tunnel, &watch->packet);
+	}
+	followed = id == watch->tunnel.id ? &watch->tunnel : &watch->packet;
+	if (id != followed->id || followed->sighting.fate != FATE_SEEN)
+		return;
+	read_header(&report, &followed->last);
+	if (is_drop(&report)) {
+		note_drop(watch, &report, followed);
+	} else if (role == NFT_WATCH_LEFT || role == NFT_WATCH_LOCAL) {
+		followed->sighting.fate = role == NFT_WATCH_LEFT ? FATE_LEFT : FATE_LOCAL;
+		read_device(report.at[NFTA_TRACE_OIF], followed->sighting.out);
+	}
+}
+
+bool nft_watch_read(struct nft_watch *watch)
+{
+	for (int i = 0; i < DATAGRAMS_MAX; i++) {
+		const struct nlmsghdr *message = (const void *)watch->reports.buffer;
+		ssize_t got = netlink_receive(&watch->reports);
+		int left = got > 0 ? (int)got : 0;
+
+		if (got == 0)
+			return true;
+		watch->lossy |= got < 0;
+		for (; mnl_nlmsg_ok(message, left); message = mnl_nlmsg_next(message, &left))
+			if (message->nlmsg_type == NFT_TYPE(NFT_MSG_TRACE))
+				take_report(watch, message);
+	}
+	return false;
+}

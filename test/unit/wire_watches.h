@@ -1,0 +1,67 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The part of wire_messages.h that is about watches. */
+#pragma once
+
+#include "core/message.h"
+#include "wire_random.h"
+
+static inline void random_flow(struct prng *prng, struct flow *flow)
+{
+	flow->from.len = flow->to.len = random_bool(prng) ? 4 : 16;
+	random_bytes(prng, flow->from.b, flow->from.len);
+	random_bytes(prng, flow->to.b, flow->to.len);
+	flow->protocol = (uint8_t)random_u32(prng);
+	flow->port = (uint16_t)random_u32(prng);
+}
+
+static inline void random_sighting(struct prng *prng, struct sighting *seen)
+{
+	seen->fate = (enum fate)prng_below(prng, FATE_COUNT);
+	if (seen->fate == FATE_UNSEEN)
+		return;
+	random_flow(prng, &seen->first);
+	random_flow(prng, &seen->last);
+	random_string(prng, seen->in, 0, IFNAME_LEN_MAX, ' ');
+	random_string(prng, seen->out, 0, IFNAME_LEN_MAX, ' ');
+	random_string(prng, seen->family, 0, sizeof(seen->family) - 1, ' ');
+	random_string(prng, seen->table, 0, WATCH_NAME_MAX, ' ');
+	random_string(prng, seen->chain, 0, WATCH_NAME_MAX, ' ');
+	random_string(prng, seen->comment, 0, WATCH_TEXT_MAX, ' ');
+	seen->handle = random_u64(prng);
+	seen->by_policy = random_bool(prng);
+}
+
+static inline void random_watch(struct prng *prng, struct watch_message *watch)
+{
+	watch->number = random_u32(prng);
+	watch->step = (enum watch_step)prng_below(prng, WATCH_STEP_COUNT);
+	random_flow(prng, &watch->flow);
+	random_sighting(prng, &watch->packet);
+	random_sighting(prng, &watch->tunnel);
+	watch->legacy = random_bool(prng);
+	watch->lossy = random_bool(prng);
+	random_string(prng, watch->text, 0, WATCH_TEXT_MAX, ' ');
+}
+
+static inline bool same_flow(const struct flow *a, const struct flow *b)
+{
+	return ip_eq(&a->from, &b->from) && ip_eq(&a->to, &b->to) && a->protocol == b->protocol &&
+	       a->port == b->port;
+}
+
+static inline bool same_sighting(const struct sighting *a, const struct sighting *b)
+{
+	return a->fate == b->fate && same_flow(&a->first, &b->first) &&
+	       same_flow(&a->last, &b->last) && strcmp(a->in, b->in) == 0 &&
+	       strcmp(a->out, b->out) == 0 && strcmp(a->family, b->family) == 0 &&
+	       strcmp(a->table, b->table) == 0 && strcmp(a->chain, b->chain) == 0 &&
+	       a->handle == b->handle && strcmp(a->comment, b->comment) == 0 &&
+	       a->by_policy == b->by_policy;
+}
+
+static inline bool same_watch(const struct watch_message *a, const struct watch_message *b)
+{
+	return a->number == b->number && a->step == b->step && same_flow(&a->flow, &b->flow) &&
+	       same_sighting(&a->packet, &b->packet) && same_sighting(&a->tunnel, &b->tunnel) &&
+	       a->legacy == b->legacy && a->lossy == b->lossy && strcmp(a->text, b->text) == 0;
+}

@@ -29,8 +29,7 @@ static bool enters_tunnel(const struct sighting *seen)
 static bool is_delivered(const struct sighting *seen)
 {
 	return seen->fate == FATE_LOCAL ||
-	       (seen->fate == FATE_LEFT &&
-		(strncmp(seen->out, "wf", 2) == 0 || strcmp(seen->out, "lo") == 0));
+	       (seen->fate == FATE_LEFT && strncmp(seen->out, "wf", 2) == 0);
 }
 
 static bool is_translated(const struct sighting *seen)
@@ -40,9 +39,15 @@ static bool is_translated(const struct sighting *seen)
 		!ip_eq(&seen->first.to, &seen->last.to));
 }
 
+/* The watch finds a tunnel packet by the addresses that were asked for. */
+static bool awaits_tunnel(const struct sighting *seen)
+{
+	return enters_tunnel(seen) && !is_translated(seen);
+}
+
 bool trace_hops_are_whole(const struct watch_message *news)
 {
-	if (enters_tunnel(&news->packet))
+	if (awaits_tunnel(&news->packet))
 		return is_final(&news->tunnel);
 	return is_final(&news->packet) || news->tunnel.fate == FATE_DROPPED;
 }
@@ -172,9 +177,14 @@ static bool tell_sighting(struct telling *t, const struct sighting *seen, const 
 
 /* ---- one node */
 
+/* A watch that has not ended properly proves no silence. */
 static bool has_watched(const struct trace_side *side)
 {
-	return side->news.step == WATCH_RUNS || side->news.step == WATCH_ENDED;
+	const struct watch_message *news = &side->news;
+
+	return news->step == WATCH_ENDED ||
+	       (news->step == WATCH_RUNS &&
+		(news->packet.fate != FATE_UNSEEN || news->tunnel.fate != FATE_UNSEEN));
 }
 
 static void tell_absence(struct telling *t, const struct trace_side *side)
@@ -231,8 +241,10 @@ static void tell_no_tunnel_packet(struct telling *t)
 static void tell_end(struct telling *t, const struct sighting *seen, size_t which)
 {
 	bool last = which == RECEIVER || uid_is_zero(&t->facts->sides[RECEIVER].uid);
+	bool diverted = t->report->to.type != END_OUTSIDE && is_translated(seen) &&
+			!ip_eq(&seen->last.to, &t->facts->flow.to);
 
-	if (last && is_delivered(seen))
+	if (last && is_delivered(seen) && !diverted)
 		conclude(t, HOP_OK, "arrives", "");
 	else if (is_translated(seen) && *flow_end_at(t->core, &seen->last.to).node)
 		conclude(t, HOP_UNKNOWN, out_text(t->out, "%s changes its addresses", t->node),
@@ -271,7 +283,7 @@ static bool tell_side(struct telling *t, size_t which)
 	if (!tell_sighting(t, &news->packet, "") ||
 	    (which == SENDER && !tell_sighting(t, &news->tunnel, "tunnel packet ")))
 		return false;
-	if (which == SENDER && enters_tunnel(&news->packet) && news->tunnel.fate == FATE_UNSEEN)
+	if (which == SENDER && awaits_tunnel(&news->packet) && news->tunnel.fate == FATE_UNSEEN)
 		tell_no_tunnel_packet(t);
 	tell_end(t, &news->packet, which);
 	return true;

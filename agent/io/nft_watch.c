@@ -82,6 +82,13 @@ static void read_device(const struct nlattr *attr, char name[static IF_NAMESIZE]
 		snprintf(name, IF_NAMESIZE, "#%u", index);
 }
 
+/* Some kernels report the end of a chain as a rule without a handle. */
+static bool is_rule(const struct report *report)
+{
+	return attr_be32(report->at[NFTA_TRACE_TYPE], 0) == NFT_TRACETYPE_RULE &&
+	       report->at[NFTA_TRACE_RULE_HANDLE];
+}
+
 static bool is_drop(const struct report *report)
 {
 	const struct nlattr *verdict[NFTA_VERDICT_CODE + 1];
@@ -166,6 +173,22 @@ static void note_mark(const struct report *report, uint32_t id, struct nft_follo
 	followed->last = followed->first;
 }
 
+/* The only rule of a last chain matches answers, which say nothing about a new connection. A packet
+ * that leaves by lo has prerouting and input before it. */
+static void note_last_chain(const struct report *report, enum nft_watch_role role,
+			    struct nft_followed *followed)
+{
+	char out[IF_NAMESIZE] = "";
+
+	read_device(report->at[NFTA_TRACE_OIF], out);
+	if (is_rule(report)) {
+		*followed = (struct nft_followed){ 0 };
+	} else if (role == NFT_WATCH_LOCAL || (*out && strcmp(out, "lo") != 0)) {
+		followed->sighting.fate = role == NFT_WATCH_LEFT ? FATE_LEFT : FATE_LOCAL;
+		memcpy(followed->sighting.out, out, sizeof(out));
+	}
+}
+
 static void take_report(struct nft_watch *watch, const struct nlmsghdr *message)
 {
 	struct report report = { message };
@@ -179,24 +202,18 @@ static void take_report(struct nft_watch *watch, const struct nlmsghdr *message)
 	id = attr_u32(report.at[NFTA_TRACE_ID], 0);
 	if (nft_family(message) == NFPROTO_INET && strcmp(report.table, NFT_WATCH_TABLE) == 0)
 		role = nft_watch_role_of(report.chain);
-	/* Some kernels report the end of a chain as a rule without a handle. */
-	if (attr_be32(report.at[NFTA_TRACE_TYPE], 0) == NFT_TRACETYPE_RULE &&
-	    report.at[NFTA_TRACE_RULE_HANDLE]) {
-		if (role == NFT_WATCH_PACKET)
-			note_mark(&report, id, &watch->packet, &watch->tunnel);
-		if (role == NFT_WATCH_TUNNEL)
-			note_mark(&report, id, &watch->tunnel, &watch->packet);
-	}
+	if (is_rule(&report) && role == NFT_WATCH_PACKET)
+		note_mark(&report, id, &watch->packet, &watch->tunnel);
+	if (is_rule(&report) && role == NFT_WATCH_TUNNEL)
+		note_mark(&report, id, &watch->tunnel, &watch->packet);
 	followed = id == watch->tunnel.id ? &watch->tunnel : &watch->packet;
 	if (id != followed->id || followed->sighting.fate != FATE_SEEN)
 		return;
 	read_header(&report, &followed->last);
-	if (is_drop(&report)) {
+	if (is_drop(&report))
 		note_drop(watch, &report, followed);
-	} else if (role == NFT_WATCH_LEFT || role == NFT_WATCH_LOCAL) {
-		followed->sighting.fate = role == NFT_WATCH_LEFT ? FATE_LEFT : FATE_LOCAL;
-		read_device(report.at[NFTA_TRACE_OIF], followed->sighting.out);
-	}
+	else if (role == NFT_WATCH_LEFT || role == NFT_WATCH_LOCAL)
+		note_last_chain(&report, role, followed);
 }
 
 bool nft_watch_read(struct nft_watch *watch)

@@ -5,6 +5,7 @@
 
 #include <errno.h>
 #include <linux/netfilter.h>
+#include <linux/netfilter/nf_conntrack_tuple_common.h>
 
 #include "io/attr.h"
 #include "io/nft_put.h"
@@ -155,15 +156,18 @@ static void put_chain(struct netlink_batch *batch, const struct chain *chain,
 	attr_put_be32(message, NFTA_HOOK_HOOKNUM, chain->hook);
 	attr_put_be32(message, NFTA_HOOK_PRIORITY, (uint32_t)chain->priority);
 	mnl_attr_nest_end(message, hook);
-	if (chain->role > NFT_WATCH_TUNNEL)
-		return;
 	rule = nft_new_rule(NFPROTO_INET, NFT_WATCH_TABLE, chain->name);
 	if (chain->role == NFT_WATCH_TUNNEL)
 		match_tunnel(rule, want);
-	else
+	else if (chain->role == NFT_WATCH_PACKET)
 		match_packet(rule, &want->flow);
-	mark_some(rule);
-	nft_put_rule(batch, rule, "a rule with limit and nftrace");
+	else
+		nft_match_direction(rule, IP_CT_DIR_REPLY);
+	if (chain->role <= NFT_WATCH_TUNNEL)
+		mark_some(rule);
+	else
+		nft_verdict(rule, NF_ACCEPT, NULL);
+	nft_put_rule(batch, rule, "a rule with limit, nftrace or ct");
 	nftnl_rule_free(rule);
 }
 

@@ -100,6 +100,10 @@ def check_arrival(nodes, web, db, job):
     n1.nft(f"""table ip nat {{ chain service {{ type nat hook prerouting priority dstnat;
                                                ip daddr {SERVICE} dnat to {db.address}; }}; }}""")
     trace(n1, [web.address, db.address], "arrives", (web, SERVICE))
+    said = trace(n1, [web.address, SERVICE], "n1 changes its addresses", (web, SERVICE))
+    must_equal(said["next"], f"weftctl trace {web.address} {db.address} udp/53", "for a Service")
+    n1.nft(f"add rule ip nat service ip daddr {job.address} dnat to {n1.overlay_address()}")
+    trace(n1, [web.address, job.address], "n1 changes its addresses", (web, job.address))
     n1.nft("delete table ip nat")
     step("a masqueraded packet is not taken for a lost one, and a Service's is found")
 
@@ -119,6 +123,16 @@ def check_policies(nodes, web, db):
     step("a refusal names its policy, at ingress and at egress")
 
 
+def check_answers(nodes, web, job):
+    talk.load(nodes, [policy("closed", {"app": "job"}, [])])
+    with talk.Flows() as flows:
+        flows.open(talk.Door(job, web, "udp/7"))
+        code, text = run_once(web.node, [web.address, job.address], None)
+    must_equal(code, CODES["unknown"], f"exit status if only answers flow: {text}")
+    talk.load(nodes, [])
+    step("answers do not show that a connection would arrive")
+
+
 def check_firewalls(nodes, web, db):
     n1, n2, _ = nodes
     words, traffic = [web.address, db.address], (web, db.address)
@@ -130,6 +144,8 @@ def check_firewalls(nodes, web, db):
         show(n2, words, traffic)
     with firewall(n1, "forward", "policy drop"):
         must_end(trace(n1, words, "dropped on n1", traffic), n1, "the policy of chain inet fw gate")
+    with firewall(n1, "input", "tcp dport 81 drop"):
+        must_end(trace(n1, [web.address, "n1", "81", "--send"], "dropped on n1"), n1, "fw gate")
     step("another program's rule is named, and the policy of a forward chain")
     with firewall(n2, "input", 'udp dport 6785 reject comment "deny by default"'):
         said = trace(n1, words, "dropped on n2", traffic)
@@ -197,6 +213,7 @@ def test():
         before = tables(n1)
         check_arrival(nodes, web, db, job)
         check_policies(nodes, web, db)
+        check_answers(nodes, web, job)
         check_firewalls(nodes, web, db)
         check_silence(nodes, web, db)
         for node in nodes:

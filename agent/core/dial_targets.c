@@ -124,9 +124,11 @@ void dial_missing(struct dial *dial, size_t n, const char *const *names)
 void dial_failed(struct core *core, const struct endpoint *endpoint)
 {
 	struct dial_target *target = dial_target(&core->dial, endpoint);
+	int64_t pause_ms = prng_jitter_ms(&core->prng, target->backoff_ms, 50);
 
-	target->next_at =
-		instant_add_ms(core->out.now, prng_jitter_ms(&core->prng, target->backoff_ms, 50));
+	if (pause_ms > DIAL_BACKOFF_MAX_MS)
+		pause_ms = DIAL_BACKOFF_MAX_MS;
+	target->next_at = instant_add_ms(core->out.now, pause_ms);
 	target->backoff_ms += target->backoff_ms / 2;
 	if (target->backoff_ms > DIAL_BACKOFF_MAX_MS)
 		target->backoff_ms = DIAL_BACKOFF_MAX_MS;

@@ -52,7 +52,7 @@ static void waits_longer_each_time_and_never_long(void)
 			door_wait(&door, 10);
 		CHECK_UINT(dials_to(&door, 1), 1);
 		CHECK(waited_ms >= least_ms - 10);
-		CHECK(waited_ms <= DIAL_BACKOFF_MAX_MS * 3 / 2);
+		CHECK(waited_ms <= DIAL_BACKOFF_MAX_MS);
 		least_ms = least_ms * 3 / 2 < DIAL_BACKOFF_MAX_MS / 2 ? least_ms * 3 / 2
 								      : DIAL_BACKOFF_MAX_MS / 2;
 	}

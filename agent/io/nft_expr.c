@@ -181,14 +181,21 @@ void nft_count(struct nftnl_rule *rule, const char *counter)
 	nftnl_expr_set_str(expr, NFTNL_EXPR_OBJREF_IMM_NAME, counter);
 }
 
-void nft_log(struct nftnl_rule *rule, const char *prefix)
+void nft_limit(struct nftnl_rule *rule, uint64_t per_second, uint32_t burst)
 {
 	struct nftnl_expr *expr = nft_add_expr(rule, "limit");
 
-	nftnl_expr_set_u64(expr, NFTNL_EXPR_LIMIT_RATE, LOGS_PER_SECOND);
+	nftnl_expr_set_u64(expr, NFTNL_EXPR_LIMIT_RATE, per_second);
 	nftnl_expr_set_u64(expr, NFTNL_EXPR_LIMIT_UNIT, 1);
-	nftnl_expr_set_u32(expr, NFTNL_EXPR_LIMIT_BURST, LOGS_AT_ONCE);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_LIMIT_BURST, burst);
 	nftnl_expr_set_u32(expr, NFTNL_EXPR_LIMIT_TYPE, NFT_LIMIT_PKTS);
+}
+
+void nft_log(struct nftnl_rule *rule, const char *prefix)
+{
+	struct nftnl_expr *expr;
+
+	nft_limit(rule, LOGS_PER_SECOND, LOGS_AT_ONCE);
 	expr = nft_add_expr(rule, "log");
 	nftnl_expr_set_str(expr, NFTNL_EXPR_LOG_PREFIX, prefix);
 	nftnl_expr_set_u16(expr, NFTNL_EXPR_LOG_GROUP, NFT_LOG_GROUP);

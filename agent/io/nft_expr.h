@@ -51,6 +51,8 @@ void nft_mask(struct nftnl_rule *rule, const void *bits, uint32_t len);
 void nft_look_up(struct nftnl_rule *rule, const char *set, bool inverted);
 void nft_verdict(struct nftnl_rule *rule, int code, const char *chain);
 void nft_count(struct nftnl_rule *rule, const char *counter);
+/* Beyond this rate of packets the rule ends here. */
+void nft_limit(struct nftnl_rule *rule, uint64_t per_second, uint32_t burst);
 /* Sends the packet's head to NFT_LOG_GROUP. Beyond a rate the rule ends here instead. */
 void nft_log(struct nftnl_rule *rule, const char *prefix);
 

@@ -91,11 +91,7 @@ static void mark_some(struct nftnl_rule *rule)
 
 	nft_load_meta(rule, NFT_META_NFPROTO, NFT_REG_1);
 	nft_look_up(rule, GATE, false);
-	expr = nft_add_expr(rule, "limit");
-	nftnl_expr_set_u64(expr, NFTNL_EXPR_LIMIT_RATE, MARKS_PER_SECOND);
-	nftnl_expr_set_u64(expr, NFTNL_EXPR_LIMIT_UNIT, 1);
-	nftnl_expr_set_u32(expr, NFTNL_EXPR_LIMIT_BURST, MARKS_PER_SECOND);
-	nftnl_expr_set_u32(expr, NFTNL_EXPR_LIMIT_TYPE, NFT_LIMIT_PKTS);
+	nft_limit(rule, MARKS_PER_SECOND, MARKS_PER_SECOND);
 	expr = nft_add_expr(rule, "immediate");
 	nftnl_expr_set_u32(expr, NFTNL_EXPR_IMM_DREG, NFT_REG_1);
 	nftnl_expr_set_u8(expr, NFTNL_EXPR_IMM_DATA, 1);

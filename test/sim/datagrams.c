@@ -142,6 +142,23 @@ const char *datagrams_verdict(struct node *node)
 	return report.n_faults ? report.faults[0].what : "";
 }
 
+/* A machine was replaced, and this node has no accusation of its old agent yet. */
+static bool trusts_a_dead_member(const struct world *world, const struct node *node)
+{
+	const struct members *members = &node->core->members;
+
+	for (size_t i = 0; i < members->n; i++) {
+		bool known = members->slots[i]->accusation;
+
+		for (uint32_t j = 0; j < world->n_nodes; j++)
+			known |= uid_eq(&world->nodes[j].uid, &members->slots[i]->uid);
+		if (!known)
+			return true;
+	}
+	return false;
+}
+
+/* A dead member's faults end with its accusation, and detectors are mute after a storm. */
 void datagrams_expect_no_fault(struct world *world, int64_t within_ms)
 {
 	for (uint32_t i = 0; world->climate.probes && i < world->n_nodes && !world->failed;) {
@@ -149,7 +166,8 @@ void datagrams_expect_no_fault(struct world *world, int64_t within_ms)
 
 		if (!*verdict) {
 			i++;
-		} else if (within_ms <= 0) {
+		} else if (within_ms <= -DETECTOR_MUTE_MS ||
+			   (within_ms <= 0 && !trusts_a_dead_member(world, &world->nodes[i]))) {
 			world_violation(world, "L5", "n%u says: %s", i + 1, verdict);
 		} else {
 			world_run_until(world, world->now_ms + POLL_MS);

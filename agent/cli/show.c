@@ -46,6 +46,33 @@ __attribute__((format(printf, 1, 0))) static char *clean_text(const char *format
 	return text;
 }
 
+/* 0: the output does not go to a terminal that knows its size. */
+static size_t terminal_columns(void)
+{
+	struct winsize size = { 0 };
+
+	return ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) < 0 ? 0 : size.ws_col;
+}
+
+size_t show_columns(void)
+{
+	size_t columns = terminal_columns();
+
+	return columns ? columns : COLUMNS;
+}
+
+void show_tone(enum show_tone tone)
+{
+	static const char *const codes[] = {
+		[SHOW_PLAIN] = "0",  [SHOW_GOOD] = "32",  [SHOW_WARN] = "33",
+		[SHOW_BAD] = "1;31", [SHOW_STRONG] = "1",
+	};
+	const char *refused = getenv("NO_COLOR"), *term = getenv("TERM");
+
+	if (isatty(STDOUT_FILENO) && !(refused && *refused) && term && strcmp(term, "dumb") != 0)
+		printf("\033[%sm", codes[tone]);
+}
+
 const char *show_age(char *text, uint64_t age_ms)
 {
 	uint64_t s = age_ms / 1000, min = s / 60, h = min / 60, d = h / 24;
@@ -87,15 +114,17 @@ char *show_list_add(char *list, const char *format, ...)
 	return longer;
 }
 
-/* Columns for a paragraph's text on this terminal. Without a terminal each paragraph is one line,
- * for programs and grep. */
+static size_t columns_left(size_t columns, size_t used)
+{
+	return columns > used + TEXT_MIN ? columns - used : TEXT_MIN;
+}
+
+/* Without a terminal each paragraph is one line, for programs and grep. */
 static size_t text_width(void)
 {
-	struct winsize size = { 0 };
+	size_t columns = terminal_columns();
 
-	if (ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) < 0 || size.ws_col == 0)
-		return SIZE_MAX;
-	return size.ws_col > INDENT + TEXT_MIN ? (size_t)size.ws_col - INDENT : TEXT_MIN;
+	return columns ? columns_left(columns, INDENT) : SIZE_MAX;
 }
 
 /* How much of the text goes into one line, at a space if there is one. */
@@ -133,18 +162,20 @@ void show_paragraph(const char *label, const char *format, ...)
 void show_wrapped(const char *head, const char *tail, const char *format, ...)
 {
 	_cleanup_(freep) char *text = NULL;
-	size_t indent = strlen(head);
+	size_t indent = strlen(head), width = columns_left(show_columns(), indent + strlen(tail));
 	const char *rest;
 	va_list args;
 
-	assert(indent + strlen(tail) + TEXT_MIN <= COLUMNS);
 	va_start(args, format);
 	rest = text = clean_text(format, args);
 	va_end(args);
 	do {
-		size_t len = line_len(rest, COLUMNS - indent - strlen(tail));
-		const char *next = rest + len + strspn(rest + len, " ");
+		size_t len = line_len(rest, width);
+		const char *next;
 
+		if (*tail)
+			len += strcspn(rest + len, " ");
+		next = rest + len + strspn(rest + len, " ");
 		show_line("%-*s%.*s%s", (int)indent, head, (int)len, rest, *next ? tail : "");
 		rest = next;
 		head = "";
@@ -160,15 +191,12 @@ void table_column(struct table *table, const char *heading, size_t width_max,
 
 void table_cell(struct table *table, const char *format, ...)
 {
-	size_t width_max = table->columns[table->n_cells % table->n_columns].width_max;
 	va_list args;
 	char *text;
 
 	va_start(args, format);
 	text = clean_text(format, args);
 	va_end(args);
-	if (width_max && strlen(text) > width_max)
-		strcpy(text + width_max - 2, "..");
 	if (table->n_cells % table->n_columns == 0) {
 		table->notes = vec_reserve(table->notes, &table->cap_notes, table->n_notes + 1,
 					   sizeof(*table->notes));
@@ -176,7 +204,13 @@ void table_cell(struct table *table, const char *format, ...)
 	}
 	table->cells = vec_reserve(table->cells, &table->cap_cells, table->n_cells + 1,
 				   sizeof(*table->cells));
-	table->cells[table->n_cells++] = text;
+	table->cells[table->n_cells++] = (struct cell){ text, SHOW_PLAIN };
+}
+
+void table_tone(struct table *table, enum show_tone tone)
+{
+	assert(table->n_cells > 0);
+	table->cells[table->n_cells - 1].tone = tone;
 }
 
 void table_note(struct table *table, const char *format, ...)
@@ -199,42 +233,68 @@ static size_t column_width(const struct table *table, size_t column)
 	size_t width = strlen(table->columns[column].heading);
 
 	for (size_t i = column; i < table->n_cells; i += table->n_columns) {
-		size_t len = strlen(table->cells[i]);
+		size_t len = strlen(table->cells[i].text);
 
 		width = len > width ? len : width;
 	}
 	return width;
 }
 
-/* Nothing is padded at the end of a line. */
-static void print_cell(const struct table *table, const size_t *widths, size_t column,
-		       const char *text)
+/* Columns that are wider than their width_max share what the terminal has to spare. */
+static void fit_columns(const struct table *table, size_t *widths)
 {
-	bool last = column == table->n_columns - 1;
+	size_t used = GAP * (table->n_columns - 1), columns = terminal_columns();
 
-	if (table->columns[column].align == TABLE_RIGHT)
-		printf("%*s", (int)widths[column], text);
-	else
-		printf("%-*s", last ? 0 : (int)widths[column], text);
-	printf("%*s", last ? 0 : GAP, "");
+	for (size_t column = 0; column < table->n_columns; column++) {
+		size_t width = column_width(table, column), max = table->columns[column].width_max;
+		size_t heading = strlen(table->columns[column].heading);
+
+		widths[column] = max && width > max ? (max > heading ? max : heading) : width;
+		used += widths[column];
+	}
+	for (size_t column = 0; column < table->n_columns && used < columns; column++) {
+		size_t more = column_width(table, column) - widths[column];
+
+		more = more < columns - used ? more : columns - used;
+		widths[column] += more;
+		used += more;
+	}
+}
+
+/* Nothing is padded at the end of a line. */
+static void print_cell(const struct table *table, size_t width, size_t column, const char *text,
+		       enum show_tone tone)
+{
+	bool last = column == table->n_columns - 1, cut = strlen(text) > width;
+	bool right = table->columns[column].align == TABLE_RIGHT;
+	int padding = cut ? 0 : (int)(width - strlen(text));
+
+	printf("%*s", right ? padding : 0, "");
+	if (tone != SHOW_PLAIN)
+		show_tone(tone);
+	printf("%.*s%s", (int)(cut ? width - 2 : width), text, cut ? ".." : "");
+	if (tone != SHOW_PLAIN)
+		show_tone(SHOW_PLAIN);
 	if (last)
 		putchar('\n');
+	else
+		printf("%*s", GAP + (right ? 0 : padding), "");
 }
 
 void table_end(struct table *table)
 {
-	size_t *widths = xcalloc(table->n_columns, sizeof(*widths));
+	size_t widths[TABLE_COLUMNS_MAX] = { 0 };
 
 	assert(table->n_cells % table->n_columns == 0);
-	for (size_t column = 0; column < table->n_columns; column++)
-		widths[column] = column_width(table, column);
-	for (size_t column = 0; column < table->n_columns; column++)
-		print_cell(table, widths, column, table->columns[column].heading);
+	fit_columns(table, widths);
+	for (size_t i = 0; i < table->n_columns; i++)
+		print_cell(table, widths[i], i, table->columns[i].heading, SHOW_PLAIN);
 	for (size_t i = 0; i < table->n_cells; i++) {
 		size_t row = i / table->n_columns, column = i % table->n_columns;
 
-		print_cell(table, widths, column, table->cells[i]);
-		free(table->cells[i]);
+		print_cell(table, widths[column], column, table->cells[i].text,
+			   table->cells[i].tone);
+		free(table->cells[i].text);
 		if (column == table->n_columns - 1 && table->notes[row])
 			fputs(table->notes[row], stdout);
 	}
@@ -242,6 +302,5 @@ void table_end(struct table *table)
 		free(table->notes[row]);
 	free(table->cells);
 	free(table->notes);
-	free(widths);
 	*table = (struct table){ 0 };
 }

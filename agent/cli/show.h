@@ -10,6 +10,15 @@
 
 enum { SHOW_AGE_SIZE = 32 };
 
+enum show_tone { SHOW_PLAIN, SHOW_GOOD, SHOW_WARN, SHOW_BAD, SHOW_STRONG };
+
+/* Colours all that follows, until SHOW_PLAIN. Only a terminal gets colours, and none with NO_COLOR
+ * (no-color.org) or TERM=dumb: the words must say the same without them. */
+void show_tone(enum show_tone tone);
+
+/* The terminal's width; 80 without a terminal. */
+size_t show_columns(void);
+
 /* "3 min", "2 h 5 min", "4 d 3 h". Returns text, which has room for SHOW_AGE_SIZE. */
 const char *show_age(char *text, uint64_t age_ms);
 
@@ -17,8 +26,8 @@ const char *show_age(char *text, uint64_t age_ms);
 void show_paragraph(const char *label, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
 
-/* Within 80 columns, also without a terminal. Further lines begin below the text, and `tail` ends
- * all but the last. */
+/* Within show_columns(). Further lines begin below the text, and `tail` ends all but the last. A
+ * text with a tail is a command: none of its words is split. */
 void show_wrapped(const char *head, const char *tail, const char *format, ...)
 	__attribute__((format(printf, 3, 4)));
 
@@ -37,22 +46,30 @@ struct column {
 	enum table_align align;
 };
 
+struct cell {
+	char *text; /* owned */
+	enum show_tone tone;
+};
+
 enum { TABLE_COLUMNS_MAX = 10 };
 
 /* Columns first, then cells from left to right, row by row. Begins as { 0 }; table_end prints. */
 struct table {
 	struct column columns[TABLE_COLUMNS_MAX];
 	size_t n_columns;
-	char **cells; /* owned */
+	struct cell *cells; /* owned */
 	size_t n_cells, cap_cells;
 	char **notes; /* owned, the lines of each row that has begun, NULL: none */
 	size_t n_notes, cap_notes;
 };
 
-/* Cells that are longer than width_max are cut and end in ".."; 0: never cut. */
+/* Cells that are longer than width_max are cut and end in "..", unless the terminal has room for
+ * them; 0: never cut. */
 void table_column(struct table *table, const char *heading, size_t width_max,
 		  enum table_align align);
 void table_cell(struct table *table, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* For the last cell. */
+void table_tone(struct table *table, enum show_tone tone);
 /* One more line under the last row. */
 void table_note(struct table *table, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* Prints the table and frees it. Every row must be complete. */

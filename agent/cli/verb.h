@@ -24,6 +24,12 @@ enum verb_option {
 	VERB_LABEL = 1 << 7,
 	VERB_PORT = 1 << 8,
 	VERB_SEND = 1 << 9,
+	VERB_ALL = 1 << 10,
+	VERB_WAIT = 1 << 11,
+	VERB_SINCE = 1 << 12,
+	VERB_PODS = 1 << 13,
+	VERB_BUNDLE = 1 << 14,
+	VERB_VERBOSE = 1 << 15,
 };
 
 /* The values of an option that may be given several times. */
@@ -41,7 +47,10 @@ struct call {
 	const char *ip;     /* NULL: not given */
 	const char *id;     /* NULL: not given */
 	const char *ifname; /* NULL: not given */
-	bool json, yes, stolen, send;
+	const char *bundle; /* NULL: not given */
+	unsigned given;     /* enum verb_option, or-ed */
+	unsigned wait_s, since_s;
+	bool help, version, json, yes, stolen, send, all, pods, verbose;
 	int reach_ms; /* how long to wait for an agent that restarts */
 	struct values without, labels, ports;
 };

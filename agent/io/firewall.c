@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/cure.h"
 #include "base/vec.h"
 #include "base/xalloc.h"
 #include "io/attr.h"
@@ -115,42 +116,44 @@ void firewall_doubt(struct firewall *firewall)
 
 /* ---- does a chain drop pods' packets? */
 
-/* chain NULL: of iptables-legacy. "To the range" alone would open pods to the LAN, but ufw can say
- * no more. */
+static bool find_cure(char command[static CURE_MAX], const struct ip_prefix *range,
+		      const struct firewall_chain *chain, bool ufw)
+{
+	struct cure_chain named = { ufw ? CURE_UFW : CURE_IPTABLES_LEGACY, "", "filter",
+				    "FORWARD" };
+	struct cure_net net = { .ip_len = range->ip.len, .bits = range->len };
+
+	memcpy(net.ip, range->ip.b, sizeof(net.ip));
+	if (chain) {
+		const char *family = firewall_chain_family(chain);
+
+		named = (struct cure_chain){ cure_tool_of(family, chain->table, chain->name, ufw),
+					     family, chain->table, chain->name };
+	}
+	return cure_open_range(command, &named, &net);
+}
+
+/* chain NULL: of iptables-legacy. A command is never cut: it names the chain, too. */
 static void describe_drop(char text[static TEXT_LEN_MAX + 1], const struct firewall *firewall,
 			  const struct firewall_chain *chain, size_t family, bool ufw)
 {
-	const char *six = family == FIREWALL_V6 ? "6" : "";
-	char title[FIREWALL_TITLE_MAX], range[FIREWALL_RANGE_MAX], whole[2 * TEXT_LEN_MAX];
-	size_t n;
+	char title[FIREWALL_TITLE_MAX], range[FIREWALL_RANGE_MAX], command[CURE_MAX];
+	bool cured = find_cure(command, &firewall->want.ranges[family], chain, ufw);
+	enum { ROOM = TEXT_LEN_MAX + 1 };
 
 	firewall_range_text(range, &firewall->want, family);
 	if (chain)
 		firewall_chain_title(title, chain);
 	else
-		snprintf(title, sizeof(title), "FORWARD of ip%stables-legacy", six);
-	n = (size_t)snprintf(whole, sizeof(whole), "chain %s drops pods' packets: run '", title);
-	if (ufw)
-		snprintf(whole + n, sizeof(whole) - n,
-			 "ufw route allow from %s; ufw route allow to %s'", range, range);
-	else if (chain && strcmp(chain->table, "firewalld") == 0)
-		snprintf(whole + n, sizeof(whole) - n,
-			 "firewall-cmd --permanent --zone=trusted --add-source=%s; "
-			 "firewall-cmd --reload'",
-			 range);
-	else if (!chain || firewall_chain_is_iptables(chain))
-		snprintf(whole + n, sizeof(whole) - n,
-			 "for m in \"-s %s\" "
-			 "\"-d %s -m conntrack --ctstate RELATED,ESTABLISHED,DNAT\"; "
-			 "do ip%stables-%s -t %.8s -I FORWARD $m -j ACCEPT; done'",
-			 range, range, six, chain ? "nft" : "legacy",
-			 chain ? chain->table : "filter");
-	else
-		snprintf(whole + n, sizeof(whole) - n,
-			 "for m in \"saddr %s\" \"daddr %s ct status confirmed,dnat\"; "
-			 "do nft insert rule %s ip%s $m accept; done'",
-			 range, range, title, six);
-	snprintf(text, TEXT_LEN_MAX + 1, "%.*s", TEXT_LEN_MAX, whole);
+		snprintf(title, sizeof(title), "FORWARD of ip%stables-legacy",
+			 family == FIREWALL_V6 ? "6" : "");
+	if (cured &&
+	    (snprintf(text, ROOM, "chain %s drops pods' packets: run '%s'", title, command) <
+		     ROOM ||
+	     snprintf(text, ROOM, "a chain drops pods' packets: run '%s'", command) < ROOM))
+		return;
+	snprintf(text, ROOM, "chain %s drops pods' packets: accept those from %s, and the answers",
+		 title, range);
 }
 
 /* Walks both ways through a chain, or else a legacy table. Leaves an earlier text as it is. */

@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/cure.h"
 #include "base/vec.h"
 #include "io/attr.h"
 #include "io/nft_put.h"
@@ -94,24 +95,27 @@ bool firewall_chain_sees(const struct firewall_chain *chain, size_t family)
 	       chain->family != (family == FIREWALL_V4 ? NFPROTO_IPV6 : NFPROTO_IPV4);
 }
 
+const char *firewall_chain_family(const struct firewall_chain *chain)
+{
+	return chain->family == NFPROTO_INET   ? "inet"
+	       : chain->family == NFPROTO_IPV4 ? "ip"
+					       : "ip6";
+}
+
 bool firewall_chain_is_iptables(const struct firewall_chain *chain)
 {
-	return chain->family != NFPROTO_INET && strcmp(chain->name, "FORWARD") == 0 &&
-	       (strcmp(chain->table, "filter") == 0 || strcmp(chain->table, "mangle") == 0 ||
-		strcmp(chain->table, "security") == 0);
+	return cure_tool_of(firewall_chain_family(chain), chain->table, chain->name, false) ==
+	       CURE_IPTABLES;
 }
 
 const char *firewall_chain_title(char text[static FIREWALL_TITLE_MAX],
 				 const struct firewall_chain *chain)
 {
-	snprintf(text, FIREWALL_TITLE_MAX, "%s %.28s %.28s",
-		 chain->family == NFPROTO_INET   ? "inet"
-		 : chain->family == NFPROTO_IPV4 ? "ip"
-						 : "ip6",
+	snprintf(text, FIREWALL_TITLE_MAX, "%s %.28s %.28s", firewall_chain_family(chain),
 		 chain->table, chain->name);
 	for (char *c = text; *c; c++)
 		if (*c < ' ' || *c > '~' || strchr("'\"`$;&|<>()\\", *c))
-			*c = '?'; /* it goes into a command for root */
+			*c = '?'; /* it stands beside a command for root */
 	return text;
 }
 

@@ -30,6 +30,8 @@ int firewall_chains_read(struct netlink *nl, struct firewall_chains *chains, str
 bool firewall_chain_parse(const struct nlmsghdr *message, struct firewall_chain *ret);
 
 bool firewall_chain_sees(const struct firewall_chain *chain, size_t family);
+/* "ip", "ip6" or "inet" */
+const char *firewall_chain_family(const struct firewall_chain *chain);
 /* iptables-nft reads this chain, and rejects its whole table for one rule that it cannot print. */
 bool firewall_chain_is_iptables(const struct firewall_chain *chain);
 /* "ip filter FORWARD" */

@@ -23,7 +23,7 @@ def add(rules, line):
 # The rules, and words of the complaint or None.
 IPTABLES = (
     (DOCKER, "-I FORWARD"),
-    (UFW, "ufw route allow from"),
+    (UFW, "ufw route prepend allow from"),
     (REJECT, "-I FORWARD"),
     (add(UFW, f"-A ufw-user-forward -s {RANGE} -j ACCEPT"), None),
     (add(UFW, "-A ufw-user-forward -i wf+ -j ACCEPT"), "ufw"),  # one way only
@@ -99,7 +99,7 @@ def test():
             step(f"{len(cases)} judgements of {how}")
         check_cure(cluster.router, near, far, "nft", own_table(), "inet mine fw")
         check_cure(cluster.router, near, far, "iptables-nft", DOCKER, "ip filter FORWARD")
-        check_cure(cluster.router, near, far, "iptables-nft", UFW, "ufw route allow",
+        check_cure(cluster.router, near, far, "iptables-nft", UFW, "ufw route prepend allow",
                    f"iptables-nft -A ufw-user-forward -s {RANGE} -j ACCEPT")
         check_cure(cluster.router, near, far, "iptables-legacy", DOCKER, "iptables-legacy")
         must_equal(far.node.run("cat", "/proc/net/ip_tables_names"), "", "legacy tables")

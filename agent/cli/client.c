@@ -144,6 +144,28 @@ Weft__Local__Answer *client_ask_status(const struct call *call, Weft__Local__Sta
 	return answer;
 }
 
+Weft__Local__Answer *client_try_status(const struct call *call, Weft__Local__StatusAsk *ask,
+				       int total_ms, bool *ret_refused)
+{
+	Weft__Local__Request request = WEFT__LOCAL__REQUEST__INIT;
+	struct talk talk = { .socket = call->socket, .total_ms = total_ms };
+	Weft__Local__Answer *answer = NULL;
+	enum talk_end end;
+	int error = 0;
+
+	request.version = WEFT_LOCAL_VERSION;
+	request.what_case = WEFT__LOCAL__REQUEST__WHAT_STATUS;
+	request.status = ask;
+	end = talk_ask(&talk, &request, NULL, 0, &answer, &error);
+	*ret_refused = end == TALK_UNREACHABLE && (error == EACCES || error == EPERM);
+	if (end != TALK_ANSWERED)
+		return NULL;
+	if (answer->status)
+		return answer;
+	client_answer_freep(&answer);
+	return NULL;
+}
+
 /* This node first, n2 before n10. */
 static int peer_order(const void *a, const void *b)
 {

@@ -24,6 +24,10 @@ Weft__Local__Answer *client_ask(const struct call *call, Weft__Local__Request *r
 /* The same for what `ask` wants to see; a non-NULL answer has its status. */
 Weft__Local__Answer *client_ask_status(const struct call *call, Weft__Local__StatusAsk *ask);
 
+/* The same, but it prints nothing. *ret_refused: this user may not ask, now or later. */
+Weft__Local__Answer *client_try_status(const struct call *call, Weft__Local__StatusAsk *ask,
+				       int total_ms, bool *ret_refused);
+
 /* For a verb that only shows: asks the agent and prints the answer as text or JSON. */
 enum exit_status client_show_status(const struct call *call, Weft__Local__StatusAsk *ask,
 				    void (*print_text)(const Weft__Local__Status *status),

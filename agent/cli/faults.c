@@ -27,32 +27,80 @@ static const char *sentence_of(char text[static SENTENCE_SIZE], const Weft__Loca
 	return text;
 }
 
-void faults_print(const Weft__Local__Status *status)
+/* An agent of the version before sends only faults. NULL: it has none. */
+static const Weft__Local__Fault *verdict_of(const Weft__Local__Status *status)
 {
+	if (status->verdict)
+		return status->verdict;
+	return status->n_faults ? status->faults[0] : NULL;
+}
+
+enum health faults_health(const Weft__Local__Status *status)
+{
+	if (strcmp(status->state, "ready") != 0 || status->n_faults)
+		return HEALTH_BROKEN;
+	return strcmp(status->health, "unsure") == 0 ? HEALTH_UNSURE : HEALTH_WELL;
+}
+
+static void print_verdict(const Weft__Local__Status *status, const Weft__Local__Fault *verdict)
+{
+	enum health health = faults_health(status);
 	char text[SENTENCE_SIZE];
 
+	if (health == HEALTH_BROKEN)
+		show_tone(SHOW_BAD);
+	else
+		show_tone(health == HEALTH_UNSURE || status->n_warnings || status->auth_none
+				  ? SHOW_WARN
+				  : SHOW_GOOD);
+	show_line("%s", sentence_of(text, verdict));
+	show_tone(SHOW_PLAIN);
+	if (*verdict->next)
+		show_paragraph(strcmp(verdict->kind, "not ready") == 0 ? "why" : "next", "%s",
+			       verdict->next);
+	if (*verdict->check)
+		show_paragraph("check", "%s", verdict->check);
+}
+
+/* Faults of paths mostly share their cure with the first one. */
+static bool has_own_cure(const Weft__Local__Fault *fault)
+{
+	return strcmp(fault->kind, "kernel") == 0 || strcmp(fault->kind, "down") == 0;
+}
+
+void faults_print(const Weft__Local__Status *status)
+{
+	const Weft__Local__Fault *verdict = verdict_of(status);
+	char text[SENTENCE_SIZE];
+
+	if (!verdict)
+		return;
+	print_verdict(status, verdict);
 	for (size_t i = 0; i < status->n_faults; i++) {
 		const Weft__Local__Fault *fault = status->faults[i];
 
-		if (i == 0)
-			show_line("%s", sentence_of(text, fault));
-		else
-			show_paragraph("also", "%s", sentence_of(text, fault));
-		if (*fault->next && (i == 0 || strcmp(fault->kind, "kernel") == 0))
+		if (i == 0 && strcmp(fault->kind, verdict->kind) == 0)
+			continue;
+		show_paragraph("also", "%s", sentence_of(text, fault));
+		if (*fault->next && (i == 0 || has_own_cure(fault)))
 			show_paragraph("next", "%s", fault->next);
 	}
 	if (status->more_faults)
 		show_paragraph("", "and more: run 'weftctl peers' on these nodes");
-	if (status->n_faults)
-		puts("");
+	puts("");
 }
 
 void faults_add_json(cJSON *json, const Weft__Local__Status *status)
 {
+	static const char *const words[] = {
+		[HEALTH_WELL] = "well", [HEALTH_UNSURE] = "unsure", [HEALTH_BROKEN] = "broken"
+	};
+	const Weft__Local__Fault *verdict = verdict_of(status);
 	char text[SENTENCE_SIZE];
 	cJSON *faults;
 
-	json_text(json, "verdict", status->n_faults ? sentence_of(text, status->faults[0]) : "");
+	json_text(json, "verdict", verdict ? sentence_of(text, verdict) : "");
+	json_text(json, "health", words[faults_health(status)]);
 	faults = cJSON_AddArrayToObject(json, "faults");
 	for (size_t i = 0; i < status->n_faults; i++) {
 		const Weft__Local__Fault *fault = status->faults[i];
@@ -64,6 +112,7 @@ void faults_add_json(cJSON *json, const Weft__Local__Status *status)
 		json_u64(item, "since_s", fault->since_s);
 		json_text(item, "witness", fault->witness);
 		json_text(item, "next", fault->next);
+		json_text(item, "check", fault->check);
 		cJSON_AddItemToArray(faults, item);
 	}
 	cJSON_AddBoolToObject(json, "more_faults", status->more_faults);

@@ -5,6 +5,8 @@
 #include "cli/client.h"
 #include "cli/json.h"
 
-/* Prints nothing if nothing is broken. */
+enum health { HEALTH_WELL, HEALTH_UNSURE, HEALTH_BROKEN };
+
+enum health faults_health(const Weft__Local__Status *status);
 void faults_print(const Weft__Local__Status *status);
 void faults_add_json(cJSON *json, const Weft__Local__Status *status);

@@ -32,6 +32,21 @@ static void note_facts(struct table *table, const Weft__Local__Peer *peer,
 	}
 }
 
+/* For a peer's state, or its path's. */
+static enum show_tone tone_of(const char *word)
+{
+	static const char *const bad[] = { "down", "torn", "torn in", "torn out", "small" };
+	static const char *const doubtful[] = { "suspect", "not heard of", "silent", "slow" };
+
+	for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++)
+		if (strcmp(word, bad[i]) == 0)
+			return SHOW_BAD;
+	for (size_t i = 0; i < sizeof(doubtful) / sizeof(doubtful[0]); i++)
+		if (strcmp(word, doubtful[i]) == 0)
+			return SHOW_WARN;
+	return SHOW_PLAIN;
+}
+
 static void put_path(struct table *table, const Weft__Local__Peer *peer)
 {
 	char age[SHOW_AGE_SIZE];
@@ -41,6 +56,7 @@ static void put_path(struct table *table, const Weft__Local__Peer *peer)
 	else
 		table_cell(table, "%s %s%s", peer->path, show_age(age, peer->path_since_ms),
 			   peer->direct ? ", direct" : "");
+	table_tone(table, tone_of(peer->path));
 	if (!peer->rtt_us)
 		table_cell(table, "-");
 	else if (peer->rtt_us < 10000)
@@ -69,6 +85,7 @@ static void print_peers(const Weft__Local__Status *status)
 
 		table_cell(&table, "%s", peer->name);
 		table_cell(&table, "%s", peer->state);
+		table_tone(&table, tone_of(peer->state));
 		table_cell(&table, "%s", strcmp(peer->link, "self") == 0 ? "-" : peer->link);
 		table_cell(&table, "%s", show_age(age, peer->since_ms));
 		put_path(&table, peer);

@@ -1,13 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+#include <poll.h>
 #include <stdio.h>
 #include <string.h>
+#include <time.h>
 
 #include "cli/client.h"
 #include "cli/faults.h"
 #include "cli/json.h"
 #include "cli/show.h"
 
-enum { UUID_LEN = 16, UUID_TEXT_SIZE = 37, TARGETS_SHOWN = 5 };
+enum { UUID_LEN = 16, UUID_TEXT_SIZE = 37, TARGETS_SHOWN = 5, WAIT_POLL_MS = 250 };
 
 /* With its dashes; "" when there is none, which is also what all zeros mean. */
 static const char *uuid_text(char *text, const ProtobufCBinaryData *uuid)
@@ -51,7 +53,7 @@ static void print_targets(const Weft__Local__Status *status)
 			       status->n_targets - shown);
 }
 
-/* This line says who may join: only a fault matters more. */
+/* This line says who may join: only the verdict matters more. */
 static void print_head(const Weft__Local__Status *status)
 {
 	if (status->auth_none)
@@ -60,7 +62,8 @@ static void print_head(const Weft__Local__Status *status)
 			  status->name, status->state, status->port);
 	else
 		show_line("weft %s: %s   auth=secret", status->name, status->state);
-	if (*status->detail)
+	if (*status->detail &&
+	    !(status->verdict && strcmp(status->verdict->next, status->detail) == 0))
 		show_paragraph("", "%s", status->detail);
 	print_targets(status);
 }
@@ -234,8 +237,11 @@ static void print_status(const Weft__Local__Status *status)
 	print_policies(status->enforcing);
 	print_kernel(status);
 	print_counters(status);
-	for (size_t i = 0; i < status->n_warnings; i++)
+	for (size_t i = 0; i < status->n_warnings; i++) {
+		show_tone(SHOW_WARN);
 		show_paragraph("WARNING", "%s", status->warnings[i]);
+		show_tone(SHOW_PLAIN);
+	}
 }
 
 static void add_node(cJSON *json, const Weft__Local__Status *status)
@@ -369,31 +375,60 @@ static void print_status_json(const Weft__Local__Status *status)
 	json_end(json);
 }
 
+static int64_t now_ms(void)
+{
+	struct timespec now;
+
+	clock_gettime(CLOCK_MONOTONIC, &now);
+	return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
+}
+
+/* Returns the first answer that is well. NULL: the time is over, or waiting is of no use. */
+static Weft__Local__Answer *wait_until_well(const struct call *call, Weft__Local__StatusAsk *ask)
+{
+	int64_t end_ms = now_ms() + (int64_t)call->wait_s * 1000, left_ms;
+
+	while ((left_ms = end_ms - now_ms()) > 0) {
+		bool refused;
+		Weft__Local__Answer *answer = client_try_status(
+			call, ask, (int)(left_ms < CLIENT_SHOW_MS ? left_ms : CLIENT_SHOW_MS),
+			&refused);
+
+		if (refused || (answer && faults_health(answer->status) == HEALTH_WELL))
+			return answer;
+		client_answer_freep(&answer);
+		poll(NULL, 0, WAIT_POLL_MS);
+	}
+	return NULL;
+}
+
 static enum exit_status run_status(const struct call *call)
 {
 	Weft__Local__StatusAsk ask = WEFT__LOCAL__STATUS_ASK__INIT;
-	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = client_ask_status(call, &ask);
+	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = wait_until_well(call, &ask);
 
+	if (!answer)
+		answer = client_ask_status(call, &ask);
 	if (!answer)
 		return EXIT_FAILED;
 	if (call->json)
 		print_status_json(answer->status);
 	else
 		print_status(answer->status);
-	return strcmp(answer->status->state, "ready") == 0 && answer->status->n_faults == 0
-		       ? EXIT_OK
-		       : EXIT_NOT_READY;
+	return faults_health(answer->status) == HEALTH_BROKEN ? EXIT_NOT_READY : EXIT_OK;
 }
 
 const struct verb verb_status = {
 	.name = "status",
-	.summary = "the state of this node and of its cluster",
-	.help = "If pods' packets are lost, on any node, the first line says where and since\n"
-		"when, and \"next\" says what to do. Then a line says whether the agent can serve\n"
-		"pods (\"ready\") and who may join the cluster. For any other state, the line\n"
-		"below says why and what to do. \"no link to\" lists nodes that this one should\n"
-		"have a link to, each with the reason why it has none. The exit status is 0 when\n"
-		"the agent is ready, 3 when it is not or something is broken, 1 when no agent\n"
-		"answers.\n",
+	.summary = "is all well? If not: what is broken, and what to do",
+	.help = "The first line says whether all is well. If not, it says what is broken, on any\n"
+		"node, and since when; \"next\" says what to do, and \"check\" names the commands\n"
+		"that show more. Then a line says whether the agent can serve pods (\"ready\")\n"
+		"and who may join the cluster. \"no link to\" lists nodes that this one should\n"
+		"have a link to, each with the reason why it has none.\n\n"
+		"The exit status is 0 when nothing is known to be broken, 3 when something is,\n"
+		"1 when no agent answers. --wait also waits until the paths are measured. When\n"
+		"its time is over, it shows the state as it is.\n",
+	.options = VERB_WAIT,
 	.run = run_status,
 };

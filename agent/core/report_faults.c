@@ -205,14 +205,17 @@ static void add_node_fault(struct verdict *verdict, const char *name, uint8_t to
 		fault.next = advise_both_ways(core, doubt_address(core, NULL), "between all nodes");
 	} else if (torn == TORN_IN) {
 		fault.kind = "deaf";
+		fault.to = name;
 		fault.what = out_text(&core->out, "%s does not hear the others", name);
 		fault.next = advise_udp(core, out_text(&core->out, "into %s", name));
 	} else if (torn == TORN_OUT) {
 		fault.kind = "mute";
+		fault.from = name;
 		fault.what = out_text(&core->out, "%s is not heard by the others", name);
 		fault.next = advise_udp(core, out_text(&core->out, "out of %s", name));
 	} else {
 		fault.kind = "cut off";
+		fault.to = name;
 		fault.what = out_text(&core->out, "%s and the others do not hear each other", name);
 		fault.next = advise_both_ways(core, doubt_address(core, name),
 					      out_text(&core->out, "into and out of %s", name));
@@ -349,6 +352,10 @@ static void add_bundle(struct verdict *verdict, struct bundle bundle)
 	uint32_t carried = sum.mtu + core->underlay.mtu - verdict->report->mtu;
 
 	verdict->hearsay = !sum.ours;
+	if (sum.kind != ARROW_SMALL) { /* the packet of a trace is small */
+		fault.from = bundle.first->from;
+		fault.to = bundle.first->to;
+	}
 	if (sum.kind == ARROW_SMALL) {
 		fault.kind = "small packets only";
 		fault.what = out_text(out, "packets above %u bytes from %s do not reach %s",

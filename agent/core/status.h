@@ -30,8 +30,10 @@ struct status_peer {
 struct status_fault {
 	const char *kind; /* a word that programs can compare (local.proto) */
 	const char *node, *what, *next;
-	const char *witness; /* the one other node that says so; or NULL */
-	uint64_t since_s;    /* Unix time, to the minute; 0: not known */
+	const char *check;     /* the commands that show more; or NULL */
+	const char *from, *to; /* packets between them are lost; one NULL: any other node */
+	const char *witness;   /* the one other node that says so; or NULL */
+	uint64_t since_s;      /* Unix time, to the minute; 0: not known */
 };
 
 /* A peer that this node should be linked to, and is not. */
@@ -59,6 +61,7 @@ struct status_address {
 	struct prefix block;
 	uint64_t since_version, since_s;
 	const char *evidence;
+	const char *pod; /* on any node; or NULL */
 };
 
 struct status_pod {
@@ -111,6 +114,8 @@ struct status_report {
 	size_t n_faults;
 	const struct status_fault *faults;
 	bool more_faults;
+	const char *health;          /* well, unsure or broken */
+	struct status_fault verdict; /* the sentence that matters most, also if all is well */
 	const struct status_counter *counters;
 	const struct status_key *keys;
 	const struct status_target *targets;

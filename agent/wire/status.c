@@ -203,24 +203,31 @@ static void give_keys(const struct status_report *report, Weft__Local__Status *t
 	}
 }
 
+static Weft__Local__Fault *give_fault(const struct status_fault *from, struct arena *arena)
+{
+	Weft__Local__Fault *to = give_room(arena, 1, sizeof(*to));
+
+	weft__local__fault__init(to);
+	to->kind = give(from->kind);
+	to->node = give(from->node);
+	to->what = give(from->what);
+	to->next = give(from->next);
+	to->check = give(from->check);
+	to->witness = give(from->witness);
+	to->since_s = from->since_s;
+	return to;
+}
+
 static void give_faults(const struct status_report *report, Weft__Local__Status *to,
 			struct arena *arena)
 {
+	to->health = give(report->health);
+	to->verdict = give_fault(&report->verdict, arena);
 	to->more_faults = report->more_faults;
 	to->n_faults = report->n_faults;
 	to->faults = give_room(arena, report->n_faults, sizeof(Weft__Local__Fault *));
-	for (size_t i = 0; i < report->n_faults; i++) {
-		const struct status_fault *from = &report->faults[i];
-		Weft__Local__Fault *fault = to->faults[i] = give_room(arena, 1, sizeof(*fault));
-
-		weft__local__fault__init(fault);
-		fault->kind = give(from->kind);
-		fault->node = give(from->node);
-		fault->what = give(from->what);
-		fault->next = give(from->next);
-		fault->witness = give(from->witness);
-		fault->since_s = from->since_s;
-	}
+	for (size_t i = 0; i < report->n_faults; i++)
+		to->faults[i] = give_fault(&report->faults[i], arena);
 }
 
 static void give_counters(const struct status_report *report, Weft__Local__Status *to,
@@ -384,6 +391,7 @@ static Weft__Local__Address *give_address(const struct status_address *address, 
 	to->since_version = address->since_version;
 	to->since_s = address->since_s;
 	to->evidence = give_string(address->evidence);
+	to->pod = give(address->pod);
 	return to;
 }
 

@@ -130,7 +130,7 @@ STATUS_JSON = {
     **{k: v for k, v in NODE.items() if k not in ("uid", "auth_none", "cluster_uuid", "counters")},
     "uid": UID_TEXT, "auth": "none", "cluster_uuid": "10111213-1415-1617-1819-1a1b1c1d1e1f",
     "detail": "", "cluster_name": "", "warnings": [], "keys": [], "targets": TARGETS,
-    "verdict": "", "faults": [], "more_faults": False,
+    "verdict": "", "health": "well", "faults": [], "more_faults": False,
     "families": "", "range6": "", "node_ip6": "", "ipv6_trouble": "",
     "counters": {"pods_attached": 3, "pods_detached": 0, "links_opened": 2},
     "kernel": {"passes": 12, "repaired": 1, "wanted": 31, "failed": 0, "last_error": "",

@@ -66,11 +66,11 @@ def with_each(those):
 
 
 def on_terminal(columns, *command):
-    """The output on a terminal of that width."""
+    """The output on a terminal of that width. TERM is not set, so it has no colours."""
     ours, theirs = pty.openpty()
     termios.tcsetwinsize(theirs, (50, columns))
     text = b""
-    with subprocess.Popen(command, stdout=theirs) as process:
+    with subprocess.Popen(command, stdout=theirs, env={"PATH": os.environ["PATH"]}) as process:
         os.close(theirs)
         try:
             while part := os.read(ours, 4096):
@@ -79,7 +79,7 @@ def on_terminal(columns, *command):
             pass
     os.close(ours)
     equal(process.returncode, 0, "end")
-    return text.decode().replace("\r\n", "\n")
+    return text.decode(errors="surrogateescape").replace("\r\n", "\n")
 
 
 class Netns:

@@ -249,7 +249,7 @@ def ipam_without_a_ledger(program):
   block      10.32.1.0/26
   owner      n2
   since      ledger version 5 (now 7)
-  next       to see the pod, run 'weftctl who 10.32.1.9' on n2
+  next       no pod with it is known here; to be sure, run 'weftctl who 10.32.1.9' on n2
 """), ("reclaimed", "10.32.1.9", ("free", "10.32.1.0/26", "", 6, 1800000000, "node-deleted"),
        None, """\
 10.32.1.9 is free: no node owns its block
@@ -267,7 +267,8 @@ def who(program, ip, facts, pod, text):
     status = {"address": address, "pods": [PLAIN, KUBE]}
     equal(shown(program, status, "who", ip), text, "text")
     equal(json.loads(shown(program, status, "who", ip, "-o", "json")),
-          {"node": "n1", "address": ip, "ledger_version": 7, "pod": pod, **address}, "JSON")
+          {"node": "n1", "address": ip, "ledger_version": 7, "pod": pod, "pod_name": "",
+           **address}, "JSON")
 
 
 @case
@@ -419,7 +420,7 @@ def detach_finds_not_one(program, words, code, text):
         ("option of another verb", ["status", "--id", "x"], "'status' has no --id"),
         ("another option of another verb", ["pods", "--ifname", "x"], "'pods' has no --ifname"),
         ("a form that is none", ["status", "-o", "yaml"], "-o yaml: expected json or text"),
-        ("no address", ["who", "web-1"], "got 'web-1'"),
+        ("no address", ["who", "10.32.0"], "got '10.32.0'"),
         ("an argument too few", ["attach"], "usage: weftctl attach NETNS"),
         ("an argument too many", ["attach", "a", "b"], "'b' is one word too many"),
         ("an argument for nothing", ["pods", "b"], "'b' is one word too many")])

@@ -1,18 +1,20 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 # weft-test: name=weftctl-faults time=60 tier=quick build=gcc,sanitized
-"""The verdict at the head of `weftctl status`, from a fake agent's canned faults."""
+"""The verdict at the head of `weftctl status`, its colour, and --wait, with a fake agent."""
 
+import contextlib
 import json
 import os
+import re
 import subprocess
 import tempfile
 import time
 
 import cases
-from canned import NODE, STATUS_TEXT
-from cases import case, equal
-from fakeagent import FakeAgent, answers
+from canned import NODE, PEERS, STATUS_TEXT
+from cases import case, contains, equal, table
+from fakeagent import FakeAgent, answers, hangs_up
 
 each_program = cases.with_each(cases.programs("agent", "cli", "weftctl"))
 NOW_S = int(time.time())
@@ -27,12 +29,21 @@ FAULTS = [
 VERDICT = time.strftime("n17 does not hear the others since %H:%M", time.gmtime(NOW_S + 3600))
 
 
-def status(program, *arguments):
-    canned = answers(status={**NODE, "faults": FAULTS, "more_faults": True})
+@contextlib.contextmanager
+def agent_that(*behaviours):
     with tempfile.TemporaryDirectory(prefix="weft-s-") as directory:
-        with FakeAgent(os.path.join(directory, "s"), canned) as agent:
-            done = subprocess.run([program, "status", *arguments], capture_output=True, text=True,
-                                  env={"WEFT_SOCKET": agent.path, "TZ": "CET-1"}, timeout=20)
+        with FakeAgent(os.path.join(directory, "s"), *behaviours) as agent:
+            yield agent
+
+
+def run(program, path, *arguments):
+    return subprocess.run([program, "status", *arguments], capture_output=True, text=True,
+                          env={"WEFT_SOCKET": path, "TZ": "CET-1", "TERM": "xterm"}, timeout=70)
+
+
+def status(program, *arguments):
+    with agent_that(answers(status={**NODE, "faults": FAULTS, "more_faults": True})) as agent:
+        done = run(program, agent.path, *arguments)
     equal((done.returncode, done.stderr), (3, ""), "the end")
     return done.stdout
 
@@ -40,6 +51,7 @@ def status(program, *arguments):
 @case
 @each_program
 def faults_come_first(program):
+    """This agent is of the version before: it sends no verdict."""
     equal(status(program), f"""{VERDICT}
   next       open it
   also       n2 does not hear n5 since 1970-01-01 04:12, says n5?
@@ -55,7 +67,105 @@ def faults_come_first(program):
 def json_says_the_same(program):
     shown = json.loads(status(program, "-o", "json"))
     equal((shown["verdict"], shown["faults"], shown["more_faults"], shown["state"]),
-          (VERDICT, FAULTS, True, "ready"), "JSON")
+          (VERDICT, [{**fault, "check": ""} for fault in FAULTS], True, "ready"), "JSON")
+
+
+WELL = {**NODE, "auth_none": False, "health": "well",
+        "verdict": {"kind": "well", "what": "all is well on 3 nodes"}}
+UNSURE = {**WELL, "health": "unsure", "verdict": {"kind": "measuring", "what": "n1 measures"}}
+DOWN = {"kind": "down", "what": "n3 is down", "next": "start it", "check": "run 'weftctl doctor'"}
+BROKEN = {**WELL, "health": "broken", "verdict": DOWN, "faults": [DOWN]}
+UNREADY = {**BROKEN, "state": "denied", "detail": "its name is taken",
+           "verdict": {"kind": "not ready", "what": "n1 cannot serve", "next": "its name is taken"}}
+
+
+@table([("well", WELL, 0, "all is well on 3 nodes\n\nweft n1: ready"),
+        ("unsure", UNSURE, 0, "n1 measures\n\nweft n1: ready"),
+        ("broken", BROKEN, 3,
+         "n3 is down\n  next       start it\n  check      run 'weftctl doctor'\n\nweft n1: ready"),
+        ("not ready", UNREADY, 3, """\
+n1 cannot serve
+  why        its name is taken
+  also       n3 is down
+  next       start it
+
+weft n1: denied   auth=secret
+
+""")])
+@each_program
+def the_agents_verdict_comes_first(program, answer, code, begin):
+    with agent_that(answers(status=answer)) as agent:
+        done = run(program, agent.path)
+        equal((done.returncode, done.stdout[:len(begin)]), (code, begin), "the end")
+        shown = json.loads(run(program, agent.path, "-o", "json").stdout)
+        equal((shown["health"], shown["verdict"]), (answer["health"], begin.split("\n")[0]), "JSON")
+
+
+@case
+@each_program
+def wait_outlasts_all_that_is_not_well(program):
+    with agent_that(hangs_up, hangs_up, hangs_up, answers(status=UNREADY), answers(status=UNSURE),
+                    answers(status=WELL)) as agent:
+        done = run(program, agent.path, "--wait", "1m")
+    equal((done.returncode, done.stdout.split("\n")[0], done.stderr),
+          (0, "all is well on 3 nodes", ""), "the end")
+
+
+@case
+@each_program
+def wait_outlasts_a_missing_socket(program):
+    with tempfile.TemporaryDirectory(prefix="weft-s-") as directory:
+        path = os.path.join(directory, "s")
+        with subprocess.Popen([program, "status", "--wait", "60", "--socket", path],
+                              stdout=subprocess.PIPE) as process:
+            with contextlib.suppress(subprocess.TimeoutExpired):
+                equal(process.wait(0.5), None, "the end, without an agent")
+            with FakeAgent(path, answers(status=WELL)):
+                process.communicate(timeout=60)
+        equal(process.returncode, 0, "the end")
+
+
+@case
+@each_program
+def wait_ends_with_the_state_as_it_is(program):
+    with agent_that(answers(status=BROKEN)) as agent:
+        done = run(program, agent.path, "--wait", "1")
+        equal((done.returncode, done.stdout.count("n3 is down")), (3, 1), "the end")
+    done = run(program, agent.path, "--wait", "1")
+    equal((done.returncode, done.stderr.count("is not running")), (1, 1), "without an agent")
+
+
+@table([(word, word) for word in ("soon", "-1", "5x", "49711d")])
+@each_program
+def wait_needs_a_time(program, word):
+    done = run(program, "/nowhere", "--wait", word)
+    equal(done.returncode, 2, "the end")
+    contains(done.stderr, f"--wait {word}: expected a time like", "stderr")
+
+
+@table([("a terminal", ["TERM=xterm"], "\x1b[32mall is well on 3 nodes\n\x1b[0m"),
+        ("NO_COLOR", ["TERM=xterm", "NO_COLOR=1"], "all is well on 3 nodes\n"),
+        ("an empty NO_COLOR", ["TERM=xterm", "NO_COLOR="], "\x1b[32m"),
+        ("a dumb terminal", ["TERM=dumb"], "all is well on 3 nodes\n")])
+@each_program
+def colour(program, variables, begin):
+    with agent_that(answers(status=WELL)) as agent:
+        text = cases.on_terminal(80, "env", "-i", *variables, program, "status", "--socket",
+                                 agent.path)
+        equal((text[:len(begin)], "\x1b" in text), (begin, "\x1b" in begin), "on a terminal")
+        equal("\x1b" in run(program, agent.path).stdout, False, "colour in a pipe")
+
+
+@case
+@each_program
+def tables_use_the_terminals_width(program):
+    with agent_that(answers(status={**NODE, "peers": PEERS})) as agent:
+        narrow, wide = (cases.on_terminal(columns, "env", "TERM=xterm", program, "peers",
+                                          "--socket", agent.path) for columns in (80, 200))
+    contains(narrow, "n2.eu-central-1.compute.in..", "on 80 columns")
+    contains(wide, "\x1b[1;31mdown\x1b[0m", "the colour of a cell")
+    head, _, _, row = re.sub(r"\x1b\[[\d;]+m", "", wide).splitlines()[:4]
+    equal((row.split()[0], row.index("alive")), (PEERS[1]["name"], head.index("STATE")), "on 200")
 
 
 if __name__ == "__main__":

@@ -58,7 +58,7 @@ def check_member(founder, node):
             f"{founder.address}: connection refused on TCP 6785"
     wait_until(lambda: words in node.agent.log_text() or NotYet(node.agent.log_text()[-400:]),
                WAIT_S, f"{node.name} to log that it is alone", [node.agent.process])
-    text = node.run("weftctl", "status")
+    text = node.run("weftctl", "status", check=False).stdout  # the founder may be down by now
     must(f"no link to {founder.address}  connection refused" in text, f"status:\n{text}")
 
 

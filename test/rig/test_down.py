@@ -35,6 +35,8 @@ def test():
         before = [ways(node) for node in others]
         target.agent.kill()
         wait_state(others, target, "down")
+        done = others[0].run("weftctl", "status", check=False)
+        must(done.returncode == 3 and done.stdout.startswith("n3 is down since "), done)
         must_equal([ways(node) for node in others], before, "the kernels of the others")
         for pod in pods[:2]:
             pod.run("ping", "-c", "1", "-w", "20", pods[2].address)

@@ -34,8 +34,9 @@ def check_agents(cluster):
                     status["underlay_dev"]), ("secret", "weft", node.address, "eth0"),
                    f"status of {node.name}")
         must(status["kernel"]["failed"] == 0, f"{node.name}: {status['kernel']}")
-    first_line = cluster.nodes[0].run("weftctl", "status").splitlines()[0]
-    must("auth=secret" in first_line, f"the first line hides who may join: {first_line}")
+    text = cluster.nodes[0].run("weftctl", "status", "--wait", "60")
+    head = f"all is well on {len(cluster.nodes)} nodes\n\nweft n1: ready   auth=secret"
+    must(text.startswith(head), f"the first lines hide the verdict, or who may join: {text}")
 
 
 def check_addresses(cluster, pods):

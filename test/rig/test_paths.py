@@ -157,7 +157,9 @@ def no_fault():
         n3.agent.process.send_signal(signal.SIGCONT)
         n2.agent.kill()
         wait_path(n1, n2, "silent")
-        must_equal(n1.run("weftctl", "status", check=False).returncode, 0, "exit code")
+        status = n1.agent.status()
+        must(status["health"] != "well"
+             and {fault["kind"] for fault in status["faults"]} <= {"down", "silent"}, status)
         step("a stopped and a dead agent are silent, not torn")
         with n2.popen("python3", "-c", HOLD_PORT, stdin=subprocess.PIPE,
                       stdout=subprocess.PIPE) as holder:

@@ -31,13 +31,14 @@ def firewall(node, inbound="", outbound="", policy="accept"):
 
 
 def wait_verdict(nodes, pattern, what):
-    """Until all these nodes begin their status with this sentence; "": with none."""
+    """Until all these nodes begin their status with this fault; "": with none."""
     begun, left = time.monotonic(), list(nodes)
 
     def said():
         while left:
             status = left[0].agent.status()
-            if not status or not re.fullmatch(pattern, status["verdict"]):
+            fault = status["verdict"] if status and status["faults"] else ""
+            if not status or not re.fullmatch(pattern, fault):
                 return status and NotYet(f"{left[0].name} says '{status['verdict']}'")
             left.pop(0)
         return True

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+#include <netinet/in.h>
 #include <stdio.h>
 #include <string.h>
 #include <time.h>
@@ -66,7 +67,10 @@ static void print_address(const Weft__Local__Status *status, const char *ip)
 
 	if (since && gmtime_r(&since, &parts))
 		(void)strftime(date, sizeof(date), "%Y-%m-%d %H:%M UTC, ", &parts);
-	show_line("%s is %s", ip, meaning_of(address->state));
+	if (*address->pod && !pod)
+		show_line("%s is the pod %s on %s", ip, address->pod, address->owner);
+	else
+		show_line("%s is %s", ip, meaning_of(address->state));
 	if (*address->block)
 		show_paragraph("block", "%s", address->block);
 	else
@@ -84,9 +88,11 @@ static void print_address(const Weft__Local__Status *status, const char *ip)
 		show_paragraph("pod here", "%s on %s, %s for %s (host end %s)",
 			       *pod->pod ? pod->pod : pod->container_id, pod->ifname, pod->state,
 			       show_age(age, pod->since_ms), pod->host_if);
-	if (strcmp(address->state, "elsewhere") == 0)
-		show_paragraph("next", "to see the pod, run 'weftctl who %s' on %s", ip,
-			       address->owner);
+	if (strcmp(address->state, "elsewhere") == 0 && !*address->pod)
+		show_paragraph(
+			"next",
+			"no pod with it is known here; to be sure, run 'weftctl who %s' on %s", ip,
+			address->owner);
 }
 
 static void print_address_json(const Weft__Local__Status *status, const char *ip)
@@ -103,6 +109,7 @@ static void print_address_json(const Weft__Local__Status *status, const char *ip
 	json_u64(json, "since_s", status->address->since_s);
 	json_text(json, "evidence", status->address->evidence);
 	json_u64(json, "ledger_version", status->ledger_version);
+	json_text(json, "pod_name", status->address->pod);
 	cJSON_AddItemToObject(json, "pod", pod ? pods_json(pod) : cJSON_CreateNull());
 	json_end(json);
 }
@@ -122,14 +129,50 @@ static int parse_address(const char *text, uint8_t ip6[static 16], Weft__Local__
 	return result;
 }
 
+/* No pod's name has a colon, and hardly any has only digits and dots. */
+static bool is_meant_as_address(const char *word)
+{
+	return strchr(word, ':') || word[strspn(word, "0123456789./")] == '\0';
+}
+
+/* The agent finds the ends of a flow by their names, so we ask about a flow from `name` to itself.
+ * False: the reason has been printed. */
+static bool find_address(const struct call *call, char *name, char ret[static TEXT_IP_MAX])
+{
+	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = NULL;
+	Weft__Local__Request request = WEFT__LOCAL__REQUEST__INIT;
+	Weft__Local__Explain flow = WEFT__LOCAL__EXPLAIN__INIT;
+
+	flow.from = flow.to = name;
+	flow.protocol = IPPROTO_ICMP;
+	request.what_case = WEFT__LOCAL__REQUEST__WHAT_EXPLAIN;
+	request.explain = &flow;
+	answer = client_ask(call, &request, NULL, 0, CLIENT_SHOW_MS);
+	if (!answer)
+		return false;
+	if (!answer->explanation || !answer->explanation->from) {
+		fprintf(stderr, "weftctl: the agent's answer lacks the address\n");
+		return false;
+	}
+	snprintf(ret, TEXT_IP_MAX, "%s", answer->explanation->from->address);
+	return true;
+}
+
 static enum exit_status run_who(const struct call *call)
 {
 	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = NULL;
 	Weft__Local__StatusAsk ask = WEFT__LOCAL__STATUS_ASK__INIT;
+	const char *ip = call->arg;
+	char found[TEXT_IP_MAX];
 	struct err err = { 0 };
 	uint8_t ip6[16] = { 0 };
 
-	if (parse_address(call->arg, ip6, &ask, &err) < 0) {
+	if (!is_meant_as_address(ip)) {
+		if (!find_address(call, call->args[0], found))
+			return EXIT_FAILED;
+		ip = found;
+	}
+	if (parse_address(ip, ip6, &ask, &err) < 0) {
 		fprintf(stderr, "weftctl: %s\n", err.text);
 		return EXIT_USAGE;
 	}
@@ -143,19 +186,21 @@ static enum exit_status run_who(const struct call *call)
 		return EXIT_FAILED;
 	}
 	if (call->json)
-		print_address_json(answer->status, call->arg);
+		print_address_json(answer->status, ip);
 	else
-		print_address(answer->status, call->arg);
+		print_address(answer->status, ip);
 	return EXIT_OK;
 }
 
 const struct verb verb_who = {
 	.name = "who",
-	.arg = "ADDRESS",
-	.summary = "which node owns an address, and which pod has it",
-	.help = "Every node knows which node owns the address's block, since when, and by which\n"
-		"evidence. Only the owner knows the pod. In -o json, \"state\" is used,\n"
-		"resting, unused, reserved or unconfirmed in a block of this node; node for a\n"
-		"node's own address; otherwise elsewhere, cooling, free, outside or unknown.\n",
+	.arg = "ADDRESS|POD",
+	.summary = "which pod has an address, and on which node it runs",
+	.help = "Run it on any node. POD is namespace/name, a name that only one pod has, what\n"
+		"was given to 'weftctl attach', or a node's name. The answer names the pod, the\n"
+		"node that owns the address's block, since when, and by which evidence.\n\n"
+		"In -o json, \"state\" is used, resting, unused, reserved or unconfirmed in a\n"
+		"block of this node; node for a node's own address; otherwise elsewhere, cooling,\n"
+		"free, outside or unknown. \"pod\" has details only on the pod's own node.\n",
 	.run = run_who,
 };

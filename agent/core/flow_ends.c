@@ -112,13 +112,16 @@ struct flow_end flow_end_at(struct core *core, const struct ip *ip)
 /* Any node may give its pod any name, so the first one that has it proves nothing. */
 static const char *refuse_namesakes(struct core *core, const char *name, uint32_t ip)
 {
-	const char *text = out_text(&core->out, "several addresses have the name %.60s:", name);
+	bool bare = name[0] == '/';
+	const char *text =
+		out_text(&core->out, "several addresses have the name %.60s:", name + bare);
 
 	for (int i = 0; ip && i < NAMESAKES_SHOWN; i++, ip = sheets_find(core, name, ip)) {
 		struct ip address = ip_from4(ip);
+		struct flow_end end = flow_end_at(core, &address);
 
-		text = out_text(&core->out, "%s%s %s on %.30s", text, i ? "," : "",
-				text_ip4(TEXT_BUF(IP4), ip), flow_end_at(core, &address).node);
+		text = out_text(&core->out, "%s%s %.60s on %.30s", text, i ? "," : "",
+				bare ? end.name : text_ip4(TEXT_BUF(IP4), ip), end.node);
 	}
 	return out_text(&core->out, "%s%s", text, ip ? " and more" : "");
 }
@@ -144,8 +147,9 @@ static uint32_t find_attached(struct core *core, const char *word)
 
 static const char *find_pod(struct core *core, const char *word, uint32_t *ret)
 {
-	/* The word itself; a pod of kubectl's default namespace; what `weftctl attach` got. */
-	static const char *const prefixes[] = { "", "default/", "plain-" };
+	/* The word itself; a pod of kubectl's default namespace; what `weftctl attach` got; a pod
+	 * of any namespace. */
+	static const char *const prefixes[] = { "", "default/", "plain-", "/" };
 
 	for (size_t i = 0; i < core->pods.n; i++) {
 		const struct pod *pod = core->pods.items[i];

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The answer to `weftctl who`. The ledger names a block's owner; only the owner knows the pods. */
+/* The answer to `weftctl who`. The ledger names a block's owner; its sheet names the pod. */
 #include "core/report.h"
 
+#include "core/sheets.h"
 #include "core/state.h"
 #include "core/status.h"
 
@@ -72,6 +73,7 @@ struct status_address report_address(struct core *core, const struct status_repo
 	}
 	address.block = (struct prefix){ ip & prefix_mask(BLOCK_LEN), BLOCK_LEN };
 	address.owner = piece->owner;
+	address.pod = sheets_name_of(core, ip);
 	if (block < core->view.n_blocks) {
 		address.since_version = core->view.blocks[block].changed;
 		address.since_s = UINT64_C(60) * core->view.blocks[block].minute;

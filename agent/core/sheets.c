@@ -343,6 +343,11 @@ const char *sheets_name_of(struct core *core, uint32_t ip)
 	return own ? out_text(&core->out, "%s", own->name) : NULL;
 }
 
+static bool is_called(const char *name, const char *wanted)
+{
+	return strcmp(wanted[0] == '/' ? name + strcspn(name, "/") : name, wanted) == 0;
+}
+
 static uint32_t find_remote(const struct core *core, const char *name, uint32_t after)
 {
 	for (size_t i = 0; i < core->sheets->table.n_whole; i++) {
@@ -355,7 +360,7 @@ static uint32_t find_remote(const struct core *core, const char *name, uint32_t 
 		FOR_EACH_OFFSET (offset, sheet->head.used) {
 			uint32_t ip = sheets_base(core, sheet->head.block) + (uint32_t)offset;
 
-			if (strcmp((pod++)->entry.name, name) == 0 && ip > after)
+			if (is_called((pod++)->entry.name, name) && ip > after)
 				return ip;
 		}
 	}
@@ -369,8 +374,7 @@ uint32_t sheets_find(const struct core *core, const char *name, uint32_t after)
 	for (size_t i = 0; i < core->sheets->n_pods; i++) {
 		const struct own_pod *pod = &core->sheets->pods[i];
 
-		if (pod->ip > after && (!remote || pod->ip < remote) &&
-		    strcmp(pod->name, name) == 0)
+		if (pod->ip > after && (!remote || pod->ip < remote) && is_called(pod->name, name))
 			return pod->ip;
 	}
 	return remote;

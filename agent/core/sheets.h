@@ -34,7 +34,8 @@ void sheets_own_complete(struct core *core);
 const char *sheets_missing(const struct core *core);
 /* Of the pod at this address, on any node; in the step's arena, or NULL. */
 const char *sheets_name_of(struct core *core, uint32_t ip);
-/* The lowest address above `after` whose pod has this name; or 0. Reads all sheets. */
+/* The lowest address above `after` whose pod has this name; or 0. A name that begins with a slash
+ * stands for that name in any namespace. Reads all sheets. */
 uint32_t sheets_find(const struct core *core, const char *name, uint32_t after);
 
 void sheets_start(struct core *core);

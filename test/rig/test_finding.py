@@ -75,6 +75,12 @@ def check_who(founder, node):
     there = founder.agent.status("who", pod.address)
     must((there["state"], there["owner"]) == ("elsewhere", here["node"]), there)
     must(there["since_version"] > 0, there)
+    name = wait_until(lambda: founder.agent.status("who", pod.address)["pod_name"], 40,
+                      "the name of another node's pod")
+    text = founder.run("weftctl", "who", name)
+    must(text.startswith(f"{pod.address} is the pod {name} on {here['node']}\n"), text)
+    done = founder.run("weftctl", "who", "nobody", check=False)
+    must(done.returncode == 1 and "no pod or node is called 'nobody'" in done.stderr, done)
     node_ip = node.agent.status()["node_ip"]
     wait_until(lambda: founder.agent.status("who", node_ip)["state"] == "node", 40,
                "the other node's own address")

@@ -47,6 +47,33 @@ static void finds_the_ends(void)
 	door_done(&door);
 }
 
+static void add_named(struct door *door, const char *id, const char *name)
+{
+	struct request request = { REQUEST_ADD, .pod = { .ifname = "eth0" } };
+
+	strcpy(request.pod.container_id, id);
+	strcpy(request.pod.pod, name);
+	ask(door, request);
+}
+
+static void finds_a_bare_name_in_any_namespace(void)
+{
+	struct door door;
+
+	start_plain(&door, ENFORCE_LEVEL);
+	add_named(&door, "c1", "shop/db");
+	REQUIRE(explain(&door, "db", "db"));
+	CHECK_STR(door.answer.explanation->from.name, "shop/db");
+	CHECK_STR(reason(&door, "b", "db"), "no pod or node is called 'b'");
+	add_named(&door, "c2", "test/db");
+	CHECK_STR(reason(&door, "db", "db"),
+		  "several addresses have the name db: shop/db on node-5, test/db on node-5");
+	add_named(&door, "c3", "default/db");
+	REQUIRE(explain(&door, "db", "db"));
+	CHECK_STR(door.answer.explanation->from.name, "default/db");
+	door_done(&door);
+}
+
 static void does_not_guess_of_an_unknown_block(void)
 {
 	struct door door;
@@ -191,6 +218,7 @@ static void counters_never_fall(void)
 int main(void)
 {
 	RUN(finds_the_ends);
+	RUN(finds_a_bare_name_in_any_namespace);
 	RUN(does_not_guess_of_an_unknown_block);
 	RUN(says_when_nothing_is_enforced);
 	RUN(knows_of_a_spent_budget);

@@ -16,6 +16,7 @@
  *   agent_secret.c  the cluster's secret: from its file, or from weft-kube
  *   agent_links.c   connections with other agents: io/tcp's bytes <-> wire/conn's messages
  *   agent_local.c   local clients: their questions and answers
+ *   agent_metrics.c the numbers of /metrics
  *   agent_cni.c     the CNI program and the network's configuration, for a container runtime
  *   agent_kernel.c  passes of want against have, wiring, what the kernel reports
  *   agent_purge.c   conntrack entries of freed addresses
@@ -43,6 +44,7 @@
 #include "wire/http.h"
 #include "wire/identity.h"
 #include "wire/local.h"
+#include "wire/metrics.h"
 
 /* One connection with another agent, by the number that the core knows it by. */
 struct agent_link {
@@ -67,6 +69,7 @@ struct agent_door {
 /* A request without an answer so far, by the number that the core knows it by. */
 struct agent_client {
 	uint32_t id;
+	uint64_t asked_ns; /* by uv_hrtime(); 0: not meant for the core */
 	struct local_request request;
 	enum http_asked http; /* at DOOR_HTTP */
 	bool http_body;
@@ -177,6 +180,9 @@ struct agent {
 		struct bytes framed; /* owned; empty: none */
 		struct instant until;
 	} calls[2]; /* not fetched yet: of the Lease, of the ledger */
+
+	/* agent_metrics.c */
+	struct metrics metrics;
 
 	/* agent_kernel.c */
 	struct agent_kernel {
@@ -316,6 +322,13 @@ void agent_call(struct agent *agent, const struct store_call *call);
 /* The descriptors that came with a question; they stay the client's. */
 bool agent_client_fds(struct agent *agent, uint32_t client, int fds[LOCAL_FDS_MAX], size_t *ret_n);
 void agent_clients_free(struct agent *agent);
+
+/* agent_metrics.c */
+/* The client has its answer, or has left without one. */
+void agent_metrics_count(struct agent *agent, const struct agent_client *client, bool succeeded);
+/* `policies` answers a brief REQUEST_POLICIES. */
+const char *agent_metrics_text(struct agent *agent, const struct answer *policies,
+			       struct arena *arena);
 
 /* agent_cni.c: the CNI program and configuration on the host, if we are to install them */
 void agent_cni_open(struct agent *agent);

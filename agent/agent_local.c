@@ -13,7 +13,6 @@
 #include "io/host.h"
 #include "io/netlink.h"
 #include "io/nft.h"
-#include "wire/metrics.h"
 
 /* Anybody who reaches the port may ask for /metrics, and the kernel's counters are many. */
 enum { METRICS_FRESH_MS = 500 };
@@ -115,12 +114,12 @@ static void keep_waiter(struct agent *agent, uint32_t number)
 
 /* ---- questions */
 
-static struct bytes http_answer(const struct agent_client *client, const struct answer *what,
-				struct arena *arena)
+static struct bytes http_answer(struct agent *agent, const struct agent_client *client,
+				const struct answer *what, struct arena *arena)
 {
 	bool good = what->code == ANSWER_OK;
 	const char *text = !good                          ? what->text
-			   : client->http == HTTP_METRICS ? metrics_encode(what, arena)
+			   : client->http == HTTP_METRICS ? agent_metrics_text(agent, what, arena)
 							  : "ok";
 
 	return http_encode(client->http, good, text, client->http_body, arena);
@@ -132,9 +131,10 @@ static void answer_client(struct agent *agent, const struct agent_client *client
 	bool http = door_of(agent, client->id)->type == DOOR_HTTP;
 	struct arena arena;
 
+	agent_metrics_count(agent, client, what->code == ANSWER_OK);
 	arena_init(&arena, ARENA_UNLIMITED); /* we make this data ourselves */
 	send_reply(agent, client->id,
-		   http ? http_answer(client, what, &arena)
+		   http ? http_answer(agent, client, what, &arena)
 			: local_answer_encode(&client->request, what, &arena));
 	arena_done(&arena);
 }
@@ -209,6 +209,7 @@ static void ask_core(struct agent *agent, struct agent_client *client)
 	struct event event = { .type = EVENT_REQUEST, .request = &client->request.request };
 	struct arena arena;
 
+	client->asked_ns = uv_hrtime();
 	if (!may_be_served(agent, client))
 		return;
 	arena_init(&arena, ARENA_UNLIMITED);
@@ -287,6 +288,7 @@ static void on_gone(void *arg, uint32_t id)
 		door->agent->kube_waiter = 0;
 	if (i == door->agent->n_clients)
 		return;
+	agent_metrics_count(door->agent, door->agent->clients[i], false);
 	drop_client(door->agent, i);
 	agent_event(door->agent, &(struct event){ .type = EVENT_REQUEST_GONE, .client = number });
 }

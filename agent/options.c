@@ -360,6 +360,11 @@ static int set_metrics_address(struct options *o, const char *text, struct err *
 			   text);
 }
 
+static int set_path_metrics(struct options *o, const char *text, struct err *err)
+{
+	return text_parse_switch(text, &o->path_metrics, err);
+}
+
 static int set_cni_bin_dir(struct options *o, const char *text, struct err *err)
 {
 	return text_parse_path(text, o->cni_bin_dir, OPTIONS_PATH_MAX, err);
@@ -478,6 +483,7 @@ static const struct flag all_flags[] = {
 	  "blocks until 'weftctl forget' (orchestrator)" },
 	{ "metrics-address", "ADDR", set_metrics_address,
 	  "HTTP probes and /metrics, or 'off' (127.0.0.1:6786)" },
+	{ "path-metrics", "[]", set_path_metrics, "/metrics also has series for each probed peer" },
 	{ "cni-bin-dir", "DIR", set_cni_bin_dir, "install the CNI program there, as 'weft'" },
 	{ "cni-shim", "FILE", set_cni_shim, "the CNI program (" SHIM_PATH ")" },
 	{ "cni-conf-dir", "DIR", set_cni_conf_dir,

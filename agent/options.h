@@ -59,6 +59,7 @@ struct options {
 	bool kube;               /* weft-kube reports nodes and stores the ledger */
 	uint32_t kube_group;     /* weft-kube's group; 0: root's */
 	struct endpoint metrics; /* ip_len 0: no HTTP */
+	bool path_metrics;
 	/* The directories of the container runtime; empty: write nothing there. */
 	char cni_bin_dir[OPTIONS_PATH_MAX + 1], cni_conf_dir[OPTIONS_PATH_MAX + 1];
 	char cni_shim[OPTIONS_PATH_MAX + 1]; /* the program that goes to cni_bin_dir */

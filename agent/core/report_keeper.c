@@ -22,7 +22,6 @@ static void report_missing(struct core *core, struct status_keeper *ret)
 					   (long long)(TRUST_LOST_MS - missing_ms + MINUTE_MS - 1) /
 						   MINUTE_MS);
 
-	ret->state = lost ? "lost" : "missing";
 	ret->missing_ms = (uint64_t)missing_ms;
 	if (missing_ms >= MISSING_SHOWN_MS)
 		ret->advice =
@@ -36,7 +35,6 @@ static void report_missing(struct core *core, struct status_keeper *ret)
 
 static void report_moving(struct core *core, struct status_keeper *ret)
 {
-	ret->state = "moving";
 	if (instant_diff_ms(core->out.now, core->terms.changed_at) >= MOVING_SHOWN_MS)
 		ret->advice = out_text(
 			&core->out,
@@ -60,35 +58,47 @@ static void report_refused(struct core *core, const struct link *rival, struct s
 			: " until a second node confirms it, or 10 min have passed");
 }
 
+static const struct ledger *newest_value(const struct core *core)
+{
+	return core->view.version ? &core->view : keeper_value(core->keeper);
+}
+
+const char *report_keeper_state(const struct core *core)
+{
+	if (keeper_is_active(core->keeper))
+		return witness_heard(core) && !witness_lacks_followers(core) ? "alive" : "asking";
+	if (ledger_is_keeper(newest_value(core), &core->settings.uid))
+		return "restoring";
+	if (core->view.version == 0)
+		return "unknown";
+	if (!instant_is_never(core->trust.missing_since))
+		return trust_keeper_is_lost(core) ? "lost" : "missing";
+	return core->view.config.ended ? "moving" : "alive";
+}
+
 void report_keeper(struct core *core, struct status_keeper *ret)
 {
-	const struct ledger *value = core->view.version ? &core->view : keeper_value(core->keeper);
+	const struct ledger *value = newest_value(core);
 	const struct link *rival = trust_rival(core);
 	bool shared = value->version ? value->config.shared : core->settings.platform;
 
-	*ret = (struct status_keeper){ .store = shared ? "kubernetes" : "file",
+	*ret = (struct status_keeper){ .state = report_keeper_state(core),
+				       .store = shared ? "kubernetes" : "file",
 				       .term = core->trust.term };
 	if (keeper_is_active(core->keeper)) {
-		ret->state = witness_heard(core) && !witness_lacks_followers(core) ? "alive"
-										   : "asking";
 		if (witness_lacks_followers(core))
 			ret->advice = "this node has taken the ledger, and writes nothing until "
 				      "most nodes follow it; a restarted node may need 10 min";
 	} else if (ledger_is_keeper(value, &core->settings.uid)) {
-		ret->state = "restoring";
 		ret->advice = "this node is the keeper, but its keeper.log lacks the newest "
 			      "ledger: no node "
 			      "gets a new block. If this lasts although the disk has room and the "
 			      "other nodes run, run 'weftctl keeper take' here, unless this "
 			      "machine is a copy";
-	} else if (core->view.version == 0) {
-		ret->state = "unknown";
-	} else if (!instant_is_never(core->trust.missing_since)) {
+	} else if (core->view.version && !instant_is_never(core->trust.missing_since)) {
 		report_missing(core, ret);
-	} else if (value->config.ended) {
+	} else if (core->view.version && value->config.ended) {
 		report_moving(core, ret);
-	} else {
-		ret->state = "alive";
 	}
 	if (keeper_disk_is_full(core->keeper))
 		ret->advice = "this node is the keeper, and its disk is full: no node gets a new "

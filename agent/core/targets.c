@@ -31,15 +31,18 @@ static const char *target_name(struct core *core, const struct endpoint *endpoin
 	return out_text(&core->out, "%s", text);
 }
 
+size_t targets_count_missed(const struct core *core)
+{
+	size_t n = core->dial.n_missing;
+
+	for (size_t i = 0; i < core->dial.n; i++)
+		n += is_missed(core, &core->dial.targets[i]);
+	return n;
+}
+
 bool targets_all_missed(const struct core *core)
 {
-	bool any = core->dial.n_missing > 0;
-
-	if (!is_alone(core))
-		return false;
-	for (size_t i = 0; i < core->dial.n && !any; i++)
-		any = is_missed(core, &core->dial.targets[i]);
-	return any;
+	return is_alone(core) && targets_count_missed(core) > 0;
 }
 
 static struct status_target describe_target(struct core *core, const struct dial_target *target)

@@ -11,5 +11,6 @@ struct core;
 /* The most useful first: peers that refuse, names without address, peers that do not answer. The
  * array and its texts live until the next step. */
 size_t targets_missed(struct core *core, const struct status_target **ret);
+size_t targets_count_missed(const struct core *core);
 /* Some are missed, and nobody at all is linked. */
 bool targets_all_missed(const struct core *core);

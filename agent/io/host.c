@@ -12,6 +12,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/vfs.h>
 #include <unistd.h>
@@ -456,6 +457,22 @@ void host_facts(struct netlink *nl, uint32_t underlay_ifindex, struct host_facts
 	read_line("/proc/sys/kernel/random/boot_id", ret->boot_id, sizeof(ret->boot_id));
 	read_line("/etc/machine-id", ret->machine_id, sizeof(ret->machine_id));
 	read_line("/sys/class/dmi/id/product_uuid", ret->product_uuid, sizeof(ret->product_uuid));
+}
+
+struct host_usage host_usage(void)
+{
+	struct rusage used = { 0 };
+	char line[64];
+	const char *pages;
+
+	(void)getrusage(RUSAGE_SELF, &used);
+	read_line("/proc/self/statm", line, sizeof(line));
+	pages = line + strcspn(line, " "); /* the second number */
+	return (struct host_usage){
+		.cpu_us = (uint64_t)(used.ru_utime.tv_sec + used.ru_stime.tv_sec) * 1000000 +
+			  (uint64_t)(used.ru_utime.tv_usec + used.ru_stime.tv_usec),
+		.resident_bytes = strtoull(pages, NULL, 10) * (uint64_t)sysconf(_SC_PAGESIZE),
+	};
 }
 
 /* Cuts `path` to its parent directory. Returns false if it has none. */

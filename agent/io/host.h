@@ -46,6 +46,14 @@ struct host_facts {
 
 void host_facts(struct netlink *nl, uint32_t underlay_ifindex, struct host_facts *ret);
 
+/* Of this process. */
+struct host_usage {
+	uint64_t cpu_us;
+	uint64_t resident_bytes; /* 0: /proc cannot be read */
+};
+
+struct host_usage host_usage(void);
+
 /* Is `path`, or the nearest existing directory above it, in memory (tmpfs or ramfs)? Pod records
  * must vanish with the kernel. */
 int host_is_memory(const char *path, bool *ret, struct err *err);

@@ -160,6 +160,38 @@ void rtnl_put_settings(struct nlmsghdr *message, size_t n, const struct rtnl_set
 	mnl_attr_nest_end(message, spec);
 }
 
+static void take_stats(void *arg, const struct nlmsghdr *message)
+{
+	const struct nlattr *at[IFLA_STATS_LINK_64 + 1], *stats;
+
+	attr_table(message, sizeof(struct if_stats_msg), at, IFLA_STATS_LINK_64 + 1);
+	stats = at[IFLA_STATS_LINK_64];
+	if (stats) { /* the struct grows with the kernel's version */
+		size_t len = mnl_attr_get_payload_len(stats),
+		       room = sizeof(struct rtnl_link_stats64);
+
+		memcpy(arg, mnl_attr_get_payload(stats), len < room ? len : room);
+	}
+}
+
+bool rtnl_count_bytes(struct netlink *nl, uint32_t ifindex, uint64_t *ret_received,
+		      uint64_t *ret_sent)
+{
+	char buffer[64];
+	struct nlmsghdr *request =
+		netlink_request(buffer, RTM_GETSTATS, sizeof(struct if_stats_msg));
+	struct if_stats_msg *header = mnl_nlmsg_get_payload(request);
+	struct rtnl_link_stats64 stats = { 0 };
+
+	header->ifindex = ifindex;
+	header->filter_mask = IFLA_STATS_FILTER_BIT(IFLA_STATS_LINK_64);
+	if (netlink_ask(nl, request, take_stats, &stats, NULL) < 0)
+		return false;
+	*ret_received = stats.rx_bytes;
+	*ret_sent = stats.tx_bytes;
+	return true;
+}
+
 int rtnl_dump_links(struct netlink *nl, netlink_visit visit, void (*restart)(void *), void *arg,
 		    struct err *err)
 {

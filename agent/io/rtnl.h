@@ -120,6 +120,10 @@ int rtnl_find_route(struct netlink *nl, struct ip ip, struct rtnl_route *ret, st
 /* The route that this is by, as it is in its table. */
 int rtnl_match_route(struct netlink *nl, struct ip ip, struct rtnl_route *ret, struct err *err);
 
+/* False: there is no such link. */
+bool rtnl_count_bytes(struct netlink *nl, uint32_t ifindex, uint64_t *ret_received,
+		      uint64_t *ret_sent);
+
 int rtnl_dump_links(struct netlink *nl, netlink_visit visit, void (*restart)(void *), void *arg,
 		    struct err *err);
 /* family: AF_INET, AF_INET6, or AF_UNSPEC for both. */

@@ -105,6 +105,7 @@ static void print_line(struct log *log, enum log_level level, const char *format
 		len += (size_t)n < room ? (size_t)n : room - 1;
 	disarm(line, len);
 	line[len++] = '\n';
+	log->lines[level]++;
 	/* One write per line keeps lines of threads and processes apart. A failure cannot be
 	 * reported anywhere. */
 	if (write(log->fd, line, len) < 0)
@@ -182,6 +183,11 @@ void log_flush(struct log *log)
 			refill(&log->buckets[source], source);
 			tell_skipped(log, source);
 		}
+}
+
+const char *log_level_name(enum log_level level)
+{
+	return levels[level].name;
 }
 
 int log_parse_level(const char *text, enum log_level *ret, struct err *err)

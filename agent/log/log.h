@@ -41,6 +41,7 @@ struct log {
 	int fd;
 	enum log_level level; /* the most verbose one printed; debug switches the limits off */
 	enum log_style style;
+	uint64_t lines[LOG_LEVEL_COUNT]; /* printed so far */
 	struct log_bucket {
 		int64_t at_ms;    /* when `tokens` was right */
 		int64_t tokens;   /* in thousandths of a line */
@@ -61,6 +62,7 @@ void log_limited(struct log *log, enum log_source source, enum log_level level, 
 /* Reports omitted lines when that is due; call it now and then. */
 void log_flush(struct log *log);
 
+const char *log_level_name(enum log_level level);
 /* "err", "warn", "info" or "debug" -> *ret; -EINVAL and what was expected. */
 int log_parse_level(const char *text, enum log_level *ret, struct err *err);
 

@@ -245,8 +245,7 @@ static void give_counters(const struct status_report *report, Weft__Local__Statu
 	}
 }
 
-static void give_repairs(const struct status_report *report, Weft__Local__Kernel *to,
-			 struct arena *arena)
+const char *status_drift_name(enum drift_kind kind)
 {
 	static const char *const names[DRIFT_KINDS] = {
 		[DRIFT_TUNNEL] = "tunnel",       [DRIFT_UNDERLAY] = "underlay",
@@ -255,13 +254,20 @@ static void give_repairs(const struct status_report *report, Weft__Local__Kernel
 		[DRIFT_HOST_END] = "host_end",   [DRIFT_SYSCTL] = "sysctl",
 		[DRIFT_TABLE] = "table",         [DRIFT_FIREWALL] = "firewall",
 	};
+
+	return names[kind];
+}
+
+static void give_repairs(const struct status_report *report, Weft__Local__Kernel *to,
+			 struct arena *arena)
+{
 	Weft__Local__Counter *counters = give_room(arena, DRIFT_KINDS, sizeof(*counters));
 
 	to->n_repairs = DRIFT_KINDS;
 	to->repairs = give_room(arena, DRIFT_KINDS, sizeof(Weft__Local__Counter *));
-	for (size_t i = 0; i < DRIFT_KINDS; i++) {
+	for (enum drift_kind i = 0; i < DRIFT_KINDS; i++) {
 		weft__local__counter__init(&counters[i]);
-		counters[i].name = give(names[i]);
+		counters[i].name = give(status_drift_name(i));
 		counters[i].value = report->kernel_repaired[i];
 		to->repairs[i] = &counters[i];
 		to->repaired += counters[i].value;

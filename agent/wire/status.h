@@ -9,6 +9,8 @@ struct status_asked {
 	bool peers, blocks, pods; /* long lists, encoded only on request */
 };
 
+/* A word that programs can compare. */
+const char *status_drift_name(enum drift_kind kind);
 /* Borrows from the report and the arena. */
 Weft__Local__Status *status_give(const struct status_report *report,
 				 const struct status_asked *asked, struct arena *arena);

@@ -120,13 +120,14 @@ def check_counters(db, web, job):
             "db-only": (before["db-only"][0] + 7, before["db-only"][1] + 20)}
     wait_until(lambda: counters(node) == want or NotYet(f"{counters(node)}"), 20, f"{want}")
     text = node.run("python3", "-c", METRICS)
-    samples = dict(line.split() for line in text.splitlines() if line and line[0] != "#")
+    samples = dict(line.split() for line in text.splitlines()
+                   if line.startswith("weft_polic") or 'reason="policy"' in line)
     must_equal(samples, {
         "weft_policies": "2", 'weft_dropped_packets_total{reason="policy"}': str(want["all"]),
         **{f'weft_policy_packets_total{{namespace="shop",policy="{name}",verdict="{verdict}"}}':
            str(want[name][i]) for name in ("closed", "db-only")
            for i, verdict in enumerate(("allowed", "refused"))}}, "/metrics")
-    print(weftctl(node, "policy"), text, sep="\n")
+    print(weftctl(node, "policy"))
     step("the counters add up, and /metrics has the same")
     if shutil.which("promtool"):
         done = subprocess.run(["promtool", "check", "metrics"], input=text, text=True,

@@ -1,0 +1,147 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "core/gauges.h"
+
+#include "core/path_faults.h"
+#include "core/report.h"
+#include "core/state.h"
+#include "core/targets.h"
+
+_Static_assert((int)GAUGES_PATHS_MAX == (int)PATHS_MAX, "each path has a row");
+_Static_assert((int)GAUGES_PATH_STATES == (int)PATH_TORN + 1, "each state has a row");
+
+static bool is_down(const struct core *core, const struct member *member)
+{
+	return accusations_liveness(core, member, core->out.now) == LIVENESS_DOWN;
+}
+
+static struct gauges_peers count_peers(const struct core *core)
+{
+	const struct members *members = &core->members;
+	size_t heard = members->n - (members_by_uid(members, &core->settings.uid) != NULL);
+	size_t rows =
+		core->view.n_attached - (ledger_member(&core->view, &core->settings.uid) != NULL);
+	struct gauges_peers peers = { .unheard = rows > heard ? (uint32_t)(rows - heard) : 0 };
+
+	for (size_t i = 0; i < members->n; i++) {
+		const struct member *member = members->slots[i];
+		uint64_t ms;
+
+		if (!member->accusation || uid_eq(&member->uid, &core->settings.uid))
+			continue;
+		if (!is_down(core, member)) {
+			peers.suspect++;
+			continue;
+		}
+		peers.down++;
+		ms = (uint64_t)instant_diff_ms(core->out.now, member->since);
+		peers.longest_down_ms = ms > peers.longest_down_ms ? ms : peers.longest_down_ms;
+	}
+	peers.alive = (uint32_t)heard - peers.suspect - peers.down;
+	return peers;
+}
+
+static uint32_t count_links_in(const struct core *core, enum link_state state)
+{
+	return (uint32_t)(links_count(&core->links, state, true) +
+			  links_count(&core->links, state, false));
+}
+
+static struct gauges_links count_links(const struct core *core)
+{
+	return (struct gauges_links){
+		.connecting = count_links_in(core, LINK_CONNECT),
+		.greeting = count_links_in(core, LINK_HANDSHAKE) + count_links_in(core, LINK_HELLO),
+		.up = count_links_in(core, LINK_UP),
+		.missed = (uint32_t)targets_count_missed(core),
+		.closed = core->links.closed,
+	};
+}
+
+static void read_paths(const struct core *core, struct gauges *ret)
+{
+	static const char *const words[GAUGES_PATH_STATES] = {
+		[PATH_UNKNOWN] = "unknown", [PATH_WHOLE] = "whole",   [PATH_SLOW] = "slow",
+		[PATH_SMALL] = "small",     [PATH_SILENT] = "silent", [PATH_TORN] = "torn",
+	};
+
+	for (size_t i = 0; i < GAUGES_PATH_STATES; i++)
+		ret->path_states[i].name = words[i];
+	ret->torn = core->paths.torn_from_all;
+	for (size_t i = 0; i < core->paths.n && i < GAUGES_PATHS_MAX; i++) {
+		const struct path *path = &core->paths.items[i];
+		const struct peer_row *row = ledger_member(&core->view, &path->uid);
+
+		if (!row)
+			continue;
+		ret->path_states[path->state].n++;
+		ret->torn |= path_faults_unexplained(core, path) != 0;
+		ret->paths[ret->n_paths++] = (struct gauges_path){
+			.peer = row->name,
+			.state = words[path->state],
+			.answers = path->state == PATH_WHOLE || path->state == PATH_SLOW ||
+				   path->state == PATH_SMALL,
+			.rtt_us = path->rtt_us,
+		};
+	}
+}
+
+static struct gauges_addresses count_addresses(const struct core *core)
+{
+	struct blocks_counts counts = blocks_count(&core->blocks);
+	struct gauges_addresses addresses = { .used = counts.used,
+					      .resting = counts.resting,
+					      .free = counts.free,
+					      .pods = (uint32_t)core->pods.n };
+
+	for (size_t i = 0; i < core->pod_requests.n_hungry; i++)
+		if (core->pod_requests.hungry[i].request.pod.ip)
+			addresses.awaited_exact++;
+		else
+			addresses.awaited++;
+	return addresses;
+}
+
+static bool is_unreachable(const struct core *core, const struct uid *uid)
+{
+	const struct member *member = members_by_uid(&core->members, uid);
+
+	return !uid_eq(uid, &core->settings.uid) && (!member || is_down(core, member));
+}
+
+/* The search for each owner is the dear part of a scrape, so it is left out while all are well. */
+static struct gauges_blocks count_blocks(const struct core *core, bool all_reachable)
+{
+	struct gauges_blocks blocks = { .all = core->view.n_blocks };
+
+	for (uint32_t i = 0; i < blocks.all; i++) {
+		const struct block_row *row = &core->view.blocks[i];
+
+		blocks.free += row->state == BLOCK_FREE;
+		blocks.owned += row->state == BLOCK_OWNED;
+		blocks.cooling += row->state == BLOCK_COOLING;
+		blocks.held += row->state == BLOCK_HELD;
+		if (!all_reachable && row->state == BLOCK_OWNED)
+			blocks.unreachable += is_unreachable(core, &row->owner);
+	}
+	return blocks;
+}
+
+void gauges_read(const struct core *core, struct gauges *ret)
+{
+	*ret = (struct gauges){
+		.agent_version = core->settings.facts.agent_version,
+		.ready = pod_requests_ready(core, &(struct answer){ 0 }),
+		.peers = count_peers(core),
+		.links = count_links(core),
+		.firewall = *path_faults_kernel_text(core, KERNEL_FIREWALL),
+		.kernel_wanted = core->kernel.wanted,
+		.kernel_refused = core->kernel.failed,
+		.addresses = count_addresses(core),
+		.ledger_version = core->view.version,
+		.keeper = report_keeper_state(core),
+	};
+	ret->blocks = count_blocks(core, ret->peers.down + ret->peers.unheard == 0);
+	memcpy(ret->repaired, core->kernel_repaired, sizeof(ret->repaired));
+	memcpy(ret->dropped, core->kernel.dropped, sizeof(ret->dropped));
+	read_paths(core, ret);
+}

@@ -1,0 +1,162 @@
+# Weft's alerts, as a rule file of Prometheus: see "Metrics and alerts" in docs/operating.md.
+# They expect one job for each cluster, whose name begins with "weft", and the node's name as the
+# label `instance`. A scrape interval of one minute at most is enough.
+groups:
+- name: weft
+  interval: 15s
+  rules:
+  # ---- Troubles of single nodes. Each rule asks that the trouble has lasted on one node: `for`
+  # on a sum would add up the restarts of a rolling upgrade.
+  - record: weft:trouble
+    labels: {trouble: PathTorn}
+    expr: max by (job, instance) (weft_fault == 1 and weft_fault offset 45s == 1)
+  - record: weft:trouble
+    labels: {trouble: NodeDown}
+    expr: >-
+      max by (job, instance) (max_over_time(up{job=~"weft.*"}[5m])) == 0
+      and on (job, instance) up{job=~"weft.*"} offset 5m
+      and on (job, instance) up{job=~"weft.*"}
+  # The agents miss a node that Prometheus reaches, or does not know.
+  - record: weft:trouble
+    labels: {trouble: NodeDown, instance: a node}
+    expr: >-
+      max by (job) (weft_peers_longest_down_seconds) > 7 * 60
+      unless on (job) max_over_time(weft:trouble{trouble="NodeDown", instance!="a node"}[5m])
+  - record: weft:trouble
+    labels: {trouble: NotReady}
+    expr: >-
+      max by (job, instance) (max_over_time(weft_ready[5m])) == 0
+      and on (job, instance) weft_ready offset 5m
+      and on (job, instance) weft_ready
+  # In a busy cluster some node is always a version behind, but none for 3 minutes.
+  - record: weft:trouble
+    labels: {trouble: LedgerApart}
+    expr: >-
+      max by (job, instance) (max_over_time(weft_ledger_version[3m]))
+      < on (job) group_left max by (job) (weft_ledger_version offset 3m)
+      and on (job, instance) weft_ledger_version offset 3m > 0
+      and on (job, instance) weft_ledger_version > 0
+      < on (job) group_left max by (job) (weft_ledger_version)
+  # One flush of a thousand routes is no storm, so this counts the occasions.
+  - record: weft:trouble
+    labels: {trouble: RepairStorm}
+    expr: max by (job, instance) (changes(weft_repairs_total[15m])) >= 5
+  - record: weft:slow_adds:ratio10m
+    expr: >-
+      1 - sum by (job, instance) (rate(weft_cni_seconds_bucket{command="add", le="0.5"}[10m]))
+      / (sum by (job, instance) (rate(weft_cni_seconds_count{command="add"}[10m])) > 0)
+  # Twice, because a node that starts gets all its pods at once.
+  - record: weft:trouble
+    labels: {trouble: CniSlow}
+    expr: weft:slow_adds:ratio10m > 0.25 and weft:slow_adds:ratio10m offset 15m > 0.25
+  - record: weft:trouble
+    labels: {trouble: Spoofing}
+    expr: >-
+      sum by (job, instance) (increase(weft_dropped_packets_total{reason=~"spoofed|forged"}[10m]))
+      > 20
+  # Three quarters of the DaemonSet's limit.
+  - record: weft:trouble
+    labels: {trouble: AgentMemory}
+    expr: >-
+      min by (job, instance) (min_over_time(process_resident_memory_bytes{job=~"weft.*"}[10m]))
+      > 192 * 1024 * 1024
+      and on (job, instance) process_resident_memory_bytes{job=~"weft.*"} offset 10m
+
+  # A trouble of more than three nodes is one alert. The query weft:trouble lists them.
+  - record: weft:trouble:named
+    expr: >-
+      (weft:trouble unless on (job, trouble) count by (job, trouble) (weft:trouble) > 3)
+      or label_replace(count by (job, trouble) (weft:trouble) > 3, "instance", "many nodes", "", "")
+
+  - alert: PathTorn
+    expr: weft:trouble:named{trouble="PathTorn"}
+    labels: {severity: critical}
+    annotations:
+      summary: "Weft: pods' packets are lost at {{ $labels.instance }}"
+      description: A firewall drops them, or the network between the nodes does.
+      run: weftctl status
+  - alert: NodeDown
+    expr: weft:trouble:named{trouble="NodeDown"}
+    labels: {severity: warning}
+    annotations:
+      summary: "Weft: no answer from {{ $labels.instance }} for 5 minutes"
+      description: >-
+        Run the command on any other node. A node that is gone for good keeps its addresses until
+        'weftctl forget NODE'. If all peers are alive, only Prometheus cannot reach TCP 6786 there.
+      run: weftctl peers
+  - alert: NotReady
+    expr: weft:trouble:named{trouble="NotReady"}
+    labels: {severity: critical}
+    annotations:
+      summary: "Weft: no new pod can start on {{ $labels.instance }}"
+      description: This has lasted for 5 minutes. Run the command there for the reason.
+      run: weftctl status
+  - alert: LedgerApart
+    expr: weft:trouble:named{trouble="LedgerApart"}
+    labels: {severity: critical}
+    annotations:
+      summary: "Weft: the ledger on {{ $labels.instance }} is 3 minutes behind"
+      description: >-
+        Routes to new blocks are missing there. TCP 6785 may be blocked, or these are two
+        clusters. Run the command there and on another node, and compare.
+      run: weftctl keeper
+  - alert: RepairStorm
+    expr: weft:trouble:named{trouble="RepairStorm"}
+    labels: {severity: warning}
+    annotations:
+      summary: "Weft: another program keeps changing the network on {{ $labels.instance }}"
+      description: The agent has repaired it five times in 15 minutes. Run the command there.
+      run: weftctl doctor
+  - alert: CniSlow
+    expr: weft:trouble:named{trouble="CniSlow"}
+    labels: {severity: warning}
+    annotations:
+      summary: "Weft: new pods wait for their network on {{ $labels.instance }}"
+      description: >-
+        A quarter of them wait longer than 0.5 s: for an address, for their labels, or for the CPU.
+        Run the command there.
+      run: weftctl status
+  - alert: Spoofing
+    expr: weft:trouble:named{trouble="Spoofing"}
+    labels: {severity: warning}
+    annotations:
+      summary: "Weft: packets with false source addresses on {{ $labels.instance }}"
+      description: >-
+        All are dropped. Run the command there: it says whether they come from that node's pods or
+        from outside.
+      run: weftctl status
+  - alert: AgentMemory
+    expr: weft:trouble:named{trouble="AgentMemory"}
+    labels: {severity: warning}
+    annotations:
+      summary: "Weft: the agent on {{ $labels.instance }} uses more than 192 MiB"
+      description: >-
+        Run the command there, and attach its file to a bug report. Then restart the agent, which
+        loses no packet.
+      run: weftctl doctor --bundle weft-bundle.txt
+
+  # ---- Troubles of the whole cluster.
+  # Most nodes miss the keeper, or the keeper itself says that it cannot write.
+  - alert: NoKeeper
+    expr: >-
+      count by (job) (weft_keeper{state!="alive"}) > count by (job) (weft_keeper) / 2
+      or count by (job) (weft_keeper{state=~"asking|restoring"})
+    for: 5m
+    labels: {severity: critical}
+    annotations:
+      summary: "Weft: the ledger of {{ $labels.job }} has no keeper"
+      description: Pods work, but no node can join or get a new block. Run the command on any node.
+      run: weftctl keeper
+  - alert: AddressesLow
+    expr: >-
+      max by (job) (
+        sum by (job, instance) (weft_blocks{state="free"}) / sum by (job, instance) (weft_blocks)
+      ) < 0.1
+    for: 10m
+    labels: {severity: warning}
+    annotations:
+      summary: "Weft: less than a tenth of the range of {{ $labels.job }} is free"
+      description: >-
+        Run the command on any node to see the owners. 'weftctl forget NODE' frees the blocks of a
+        node that is gone, and 'weftctl range' makes the range larger.
+      run: weftctl ipam

@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/text.h"
 #include "cli/client.h"
 #include "cli/json.h"
 #include "cli/show.h"
@@ -32,6 +33,9 @@ static const Weft__Local__Peer *find_peer(const char *name, bool stolen,
 		if (strcmp(status->peers[i]->name, name) == 0)
 			return status->peers[i];
 	fprintf(stderr, "weftctl: there is no node '%s'\n  next: weftctl peers\n", name);
+	if (text_parse_ip4(name, &(uint32_t){ 0 }, NULL) == 0)
+		fprintf(stderr,
+			"  note: this is not Weave's 'forget'; run 'weftctl weave' for that\n");
 	return NULL;
 }
 

@@ -9,8 +9,11 @@
 
 #include "base/guess.h"
 #include "base/xalloc.h"
+#include "cli/complete.h"
 #include "cli/options.h"
+#include "cli/show.h"
 #include "cli/verb.h"
+#include "cli/weave.h"
 #include "cni-shim/talk.h"
 #include "weft/version.h"
 
@@ -37,6 +40,7 @@ static const struct verb *const verbs[] = {
 	&verb_range,
 	&verb_secret,
 	&verb_cluster_adopt,
+	&verb_weave,
 };
 /* clang-format on */
 
@@ -70,9 +74,8 @@ static void print_usage(FILE *to)
 	for (size_t i = 0; (option = options_at(i)); i++)
 		if (!option->bit)
 			fprintf(to, "  %-14s %s\n", options_usage(usage, option), option->help);
-	fprintf(to,
-		"\nexit status: 0 success, 1 failure, 2 wrong command line, 3 the node is not\n"
-		"ready (status), or the packet is refused (policy explain) or dropped (trace)\n");
+	fprintf(to, "\nexit status: 0 success, 1 failure, 2 wrong command line, 3 something is\n"
+		    "broken, or the packet is refused (policy explain) or dropped (trace)\n");
 }
 
 /* Returns the column behind it. */
@@ -81,6 +84,25 @@ static int print_option(int column, const char *usage)
 	if (column + (int)strlen(usage) + 3 > COLUMNS)
 		column = printf("\n%14s", "") - 1;
 	return column + printf(" [%s]", usage);
+}
+
+/* Those of which the verb's own text does not speak. */
+static void explain_options(const struct verb *verb)
+{
+	const struct cli_option *option;
+	char usage[OPTION_USAGE_SIZE], head[OPTION_USAGE_SIZE + 4];
+	bool first = true;
+
+	for (size_t i = 0; (option = options_at(i)); i++) {
+		snprintf(head, sizeof(head), "--%s", option->name);
+		if (!(verb->options & option->bit) || strstr(verb->help, head))
+			continue;
+		if (first)
+			putchar('\n');
+		first = false;
+		snprintf(head, sizeof(head), "  %s  ", options_usage(usage, option));
+		show_wrapped(head, "", "%s", option->help);
+	}
 }
 
 static void print_help(const struct verb *verb)
@@ -94,6 +116,7 @@ static void print_help(const struct verb *verb)
 		if (option->bit ? (verb->options & option->bit) != 0 : option->value != NULL)
 			column = print_option(column, options_usage(usage, option));
 	printf("\n\n%s", verb->help);
+	explain_options(verb);
 }
 
 static const char *verb_name(const void *table, size_t i)
@@ -103,19 +126,6 @@ static const char *verb_name(const void *table, size_t i)
 	return all[i]->name;
 }
 
-/* Commands of Weave Net that its users will try, and what replaces them. */
-static const struct {
-	const char *word, *here;
-} weave_words[] = {
-	{ "version", "'weftctl --version'" },
-	{ "ps", "'weftctl pods'" },
-	{ "report", "'weftctl status -o json'" },
-	{ "reset", "'weftd --reset', while no agent runs" },
-	{ "connect", "'weftd --peer ADDR', when the agent is started" },
-	{ "expose", "nothing, as each node has an address in the range ('weftctl status')" },
-	{ "rmpeer", "'weftctl leave' on the node, or 'weftctl forget NODE'" },
-};
-
 /* NULL: there is none, and that has been printed. */
 static const struct verb *verb_find(const char *word)
 {
@@ -124,13 +134,6 @@ static const struct verb *verb_find(const char *word)
 	for (size_t i = 0; i < N_VERBS; i++)
 		if (strcmp(verbs[i]->name, word) == 0)
 			return verbs[i];
-	for (size_t i = 0; i < sizeof(weave_words) / sizeof(weave_words[0]); i++) {
-		if (strcmp(weave_words[i].word, word) != 0)
-			continue;
-		fprintf(stderr, "weftctl: instead of Weave's '%s': %s\n", word,
-			weave_words[i].here);
-		return NULL;
-	}
 	nearest = guess_name(word, strlen(word), verbs, N_VERBS, verb_name);
 	if (nearest < N_VERBS)
 		fprintf(stderr, "weftctl: there is no '%.80s'; did you mean 'weftctl %s'?\n", word,
@@ -197,6 +200,8 @@ static const struct verb *read_verb(struct command_line *line)
 {
 	char both[32] = "";
 
+	if (weave_advise(line->words))
+		return NULL;
 	if (line->n_words > 1)
 		snprintf(both, sizeof(both), "%.15s %.15s", line->words[0], line->words[1]);
 	for (size_t i = 0; i < N_VERBS; i++) {
@@ -239,6 +244,13 @@ int main(int argc, char **argv)
 	enum exit_status status;
 
 	cJSON_InitHooks(&(cJSON_Hooks){ .malloc_fn = xmalloc, .free_fn = free });
+	if (argc > 1 && strcmp(argv[1], "--complete") == 0) {
+		complete_print(verbs, N_VERBS, argv + 2, (size_t)argc - 2);
+		return EXIT_OK;
+	}
+	/* Before the options are read: they would be Weave's. */
+	if (argc > 1 && weave_advise(argv + 1))
+		return EXIT_USAGE;
 	status = read_command_line(argc, argv, &line);
 	if (status == EXIT_OK)
 		status = run_command_line(&line);

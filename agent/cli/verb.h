@@ -78,5 +78,5 @@ extern const struct verb verb_leave;
 extern const struct verb verb_forget;
 extern const struct verb verb_keeper, verb_keeper_move, verb_keeper_take;
 extern const struct verb verb_policy, verb_policy_list, verb_policy_load, verb_policy_explain;
-extern const struct verb verb_secret;
+extern const struct verb verb_secret, verb_weave;
 extern const struct verb verb_cluster_adopt;

@@ -1,0 +1,101 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "cli/weave.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "cli/json.h"
+#include "cli/show.h"
+#include "cli/verb.h"
+
+#define NO_DNS    "nothing; Weft has no DNS. 'weftctl who POD' finds a pod's address"
+#define NO_DOCKER "nothing; Weft has no Docker proxy. Use CNI, or 'weftctl attach NETNS'"
+#define NO_BRIDGE "nothing; Weft routes and has no bridge. 'weftctl status' shows its fast path"
+
+static const struct {
+	const char *command, *here;
+	bool ours; /* weftctl has a verb of this name */
+} commands[] = {
+	{ "launch", "'systemctl enable --now weftd', with WEFT_PEER in /etc/weft/weftd.conf" },
+	{ "prime", "'weftctl status --wait 60'" },
+	{ "stop", "'systemctl stop weftd'; pods keep their traffic" },
+	{ "reset", "'weftd --reset', after 'weftctl leave' and while no agent runs" },
+	{ "setup", "nothing; weftd needs no images" },
+	{ "setup-cni", "'weftd --cni-bin-dir DIR --cni-conf-dir DIR', when the agent is started" },
+	{ "version", "'weftctl --version'" },
+	{ "connect", "'weftd --peer ADDR', or a line in its --peers-file, which needs no restart" },
+	{ "forget", "remove the address from weftd's --peer. 'weftctl forget' is Weave's 'rmpeer'",
+	  true },
+	{ "rmpeer", "'weftctl leave' on the node, or 'weftctl forget NODE'" },
+	{ "status connections", "'weftctl peers'" },
+	{ "status peers", "'weftctl peers'" },
+	{ "status targets", "'weftctl status', under \"no link to\"" },
+	{ "status ipam", "'weftctl ipam'" },
+	{ "status dns", NO_DNS },
+	{ "report", "'weftctl status -o json'" },
+	{ "ps", "'weftctl pods'" },
+	{ "attach", "'weftctl attach NETNS', with --ip ADDR for a certain address", true },
+	{ "detach", "'weftctl detach NETNS'", true },
+	{ "expose", "nothing, as each node has an address in the range ('weftctl status')" },
+	{ "hide", "nothing; a node keeps its address in the range" },
+	{ "dns-add", NO_DNS },
+	{ "dns-remove", NO_DNS },
+	{ "dns-lookup", NO_DNS },
+	{ "dns-args", NO_DNS },
+	{ "env", NO_DOCKER },
+	{ "config", NO_DOCKER },
+	{ "docker-bridge-ip", NO_DOCKER },
+	{ "attach-bridge", NO_BRIDGE },
+	{ "bridge-type", NO_BRIDGE },
+};
+
+enum { N_COMMANDS = sizeof(commands) / sizeof(commands[0]) };
+
+bool weave_advise(char *const *words)
+{
+	char both[64] = "";
+
+	if (!words[0])
+		return false;
+	if (words[1] && strcmp(words[0], "weave") == 0)
+		words++;
+	if (words[1])
+		snprintf(both, sizeof(both), "%.30s %.30s", words[0], words[1]);
+	for (size_t i = 0; i < N_COMMANDS; i++) {
+		const char *command = commands[i].command;
+
+		if (commands[i].ours ||
+		    (strcmp(command, words[0]) != 0 && strcmp(command, both) != 0))
+			continue;
+		fprintf(stderr, "weftctl: instead of Weave's '%s': %s\n", command,
+			commands[i].here);
+		return true;
+	}
+	return false;
+}
+
+static enum exit_status run_weave(const struct call *call)
+{
+	cJSON *json = call->json ? cJSON_CreateObject() : NULL;
+
+	for (size_t i = 0; i < N_COMMANDS; i++) {
+		char head[32];
+
+		snprintf(head, sizeof(head), "%-20.30s", commands[i].command);
+		if (json)
+			json_text(json, commands[i].command, commands[i].here);
+		else
+			show_wrapped(head, "", "%s", commands[i].here);
+	}
+	if (json)
+		json_end(json);
+	return EXIT_OK;
+}
+
+const struct verb verb_weave = {
+	.name = "weave",
+	.summary = "the commands of Weave Net, and what replaces each",
+	.help = "This changes nothing and needs no agent. A command of Weave Net, given to\n"
+		"weftctl, also prints what replaces it, and exits with 2.\n",
+	.run = run_weave,
+};

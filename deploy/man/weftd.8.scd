@@ -1,0 +1,54 @@
+weftd(8) "Weft @VERSION@"
+
+; SPDX-License-Identifier: Apache-2.0
+
+# NAME
+
+weftd - the agent of Weft, the network of a cluster's pods
+
+# SYNOPSIS
+
+*weftd* *--peer* _ADDR_ [*--peer* _ADDR_...] [*--init*] [_FLAG_...]
+
+*weftd* *--reset*
+
+# DESCRIPTION
+
+One agent runs on every node. It finds the other nodes, owns blocks of the
+cluster's range, gives addresses to pods, and keeps the kernel's routes, tunnel
+and rules as they should be. The kernel carries the packets, so pods keep their
+traffic while the agent is stopped, killed or replaced.
+
+Give *--init* to exactly one node. All nodes need the same secret, and must reach
+each other on TCP and UDP 6785. weftd stays in the foreground and logs to
+standard error.
+
+# FLAGS
+
+Each flag is an environment variable, too: see *weftd.conf*(5). The flag wins.
+Defaults are in parentheses.
+
+@FLAGS@
+
+# EXIT STATUS
+
+*0* after SIGTERM or SIGINT, or when *--reset* is done. *1* when the agent cannot
+start or go on; its last line says why. *2* when a flag or a variable is wrong.
+
+# FILES
+
+_/etc/weft/weftd.conf_
+	The settings, under systemd.
+
+_/etc/weft/secret_
+	The cluster's secret.
+
+_/var/lib/weft_
+	This node's identity and ledger. Never copy it to another node.
+
+_/run/weft_
+	The socket of *weftctl*(8) and of the CNI program, and the records of pods.
+
+# SEE ALSO
+
+*weftctl*(8), *weftd.conf*(5)

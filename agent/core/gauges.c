@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "core/gauges.h"
 
+#include <stdlib.h>
+
+#include "base/vec.h"
 #include "core/path_faults.h"
 #include "core/report.h"
 #include "core/state.h"
@@ -9,34 +12,57 @@
 _Static_assert((int)GAUGES_PATHS_MAX == (int)PATHS_MAX, "each path has a row");
 _Static_assert((int)GAUGES_PATH_STATES == (int)PATH_TORN + 1, "each state has a row");
 
-static bool is_down(const struct core *core, const struct member *member)
+/* Peers that are down or not heard of. */
+struct absentees {
+	size_t n, cap;
+	struct uid *uids; /* owned; in order */
+};
+
+/* False: it is an absentee. */
+static bool count_peer(const struct core *core, const struct member *member,
+		       struct gauges_peers *peers)
 {
-	return accusations_liveness(core, member, core->out.now) == LIVENESS_DOWN;
+	enum liveness liveness;
+	uint64_t ms;
+
+	if (!member) {
+		peers->unheard++;
+		return false;
+	}
+	liveness = accusations_liveness(core, member, core->out.now);
+	peers->alive += liveness == LIVENESS_ALIVE;
+	peers->suspect += liveness == LIVENESS_SUSPECT;
+	if (liveness != LIVENESS_DOWN)
+		return true;
+	peers->down++;
+	ms = (uint64_t)instant_diff_ms(core->out.now, member->since);
+	peers->longest_down_ms = ms > peers->longest_down_ms ? ms : peers->longest_down_ms;
+	return false;
 }
 
-static struct gauges_peers count_peers(const struct core *core)
+/* Walks rows and members side by side: at 10,000 nodes a search for each takes milliseconds. */
+static struct gauges_peers count_peers(const struct core *core, struct absentees *absent)
 {
 	const struct members *members = &core->members;
-	size_t heard = members->n - (members_by_uid(members, &core->settings.uid) != NULL);
-	size_t rows =
-		core->view.n_attached - (ledger_member(&core->view, &core->settings.uid) != NULL);
-	struct gauges_peers peers = { .unheard = rows > heard ? (uint32_t)(rows - heard) : 0 };
+	struct gauges_peers peers = { 0 };
+	size_t at = 0;
 
-	for (size_t i = 0; i < members->n; i++) {
-		const struct member *member = members->slots[i];
-		uint64_t ms;
+	for (size_t i = 0; i < core->view.n_peers; i++) {
+		const struct peer_row *row = &core->view.peers[core->view.by_uid[i]];
+		const struct member *member = NULL;
 
-		if (!member->accusation || uid_eq(&member->uid, &core->settings.uid))
+		if (row->status != PEER_ATTACHED || uid_eq(&row->uid, &core->settings.uid))
 			continue;
-		if (!is_down(core, member)) {
-			peers.suspect++;
+		while (at < members->n &&
+		       uid_cmp(&members->slots[members->ring[at]]->uid, &row->uid) <= 0)
+			member = members->slots[members->ring[at++]];
+		if (count_peer(core, member && uid_eq(&member->uid, &row->uid) ? member : NULL,
+			       &peers))
 			continue;
-		}
-		peers.down++;
-		ms = (uint64_t)instant_diff_ms(core->out.now, member->since);
-		peers.longest_down_ms = ms > peers.longest_down_ms ? ms : peers.longest_down_ms;
+		absent->uids =
+			vec_reserve(absent->uids, &absent->cap, absent->n + 1, sizeof(struct uid));
+		absent->uids[absent->n++] = row->uid;
 	}
-	peers.alive = (uint32_t)heard - peers.suspect - peers.down;
 	return peers;
 }
 
@@ -101,15 +127,14 @@ static struct gauges_addresses count_addresses(const struct core *core)
 	return addresses;
 }
 
-static bool is_unreachable(const struct core *core, const struct uid *uid)
+static bool is_absent(const struct absentees *absent, const struct uid *uid)
 {
-	const struct member *member = members_by_uid(&core->members, uid);
+	size_t at = VEC_LOWER_BOUND(absent->n, i, uid_cmp(&absent->uids[i], uid) < 0);
 
-	return !uid_eq(uid, &core->settings.uid) && (!member || is_down(core, member));
+	return at < absent->n && uid_eq(&absent->uids[at], uid);
 }
 
-/* The search for each owner is the dear part of a scrape, so it is left out while all are well. */
-static struct gauges_blocks count_blocks(const struct core *core, bool all_reachable)
+static struct gauges_blocks count_blocks(const struct core *core, const struct absentees *absent)
 {
 	struct gauges_blocks blocks = { .all = core->view.n_blocks };
 
@@ -120,18 +145,19 @@ static struct gauges_blocks count_blocks(const struct core *core, bool all_reach
 		blocks.owned += row->state == BLOCK_OWNED;
 		blocks.cooling += row->state == BLOCK_COOLING;
 		blocks.held += row->state == BLOCK_HELD;
-		if (!all_reachable && row->state == BLOCK_OWNED)
-			blocks.unreachable += is_unreachable(core, &row->owner);
+		blocks.unreachable += row->state == BLOCK_OWNED && is_absent(absent, &row->owner);
 	}
 	return blocks;
 }
 
 void gauges_read(const struct core *core, struct gauges *ret)
 {
+	struct absentees absent = { 0 };
+
 	*ret = (struct gauges){
 		.agent_version = core->settings.facts.agent_version,
 		.ready = pod_requests_ready(core, &(struct answer){ 0 }),
-		.peers = count_peers(core),
+		.peers = count_peers(core, &absent),
 		.links = count_links(core),
 		.firewall = *path_faults_kernel_text(core, KERNEL_FIREWALL),
 		.kernel_wanted = core->kernel.wanted,
@@ -140,7 +166,8 @@ void gauges_read(const struct core *core, struct gauges *ret)
 		.ledger_version = core->view.version,
 		.keeper = report_keeper_state(core),
 	};
-	ret->blocks = count_blocks(core, ret->peers.down + ret->peers.unheard == 0);
+	ret->blocks = count_blocks(core, &absent);
+	free(absent.uids);
 	memcpy(ret->repaired, core->kernel_repaired, sizeof(ret->repaired));
 	memcpy(ret->dropped, core->kernel.dropped, sizeof(ret->dropped));
 	read_paths(core, ret);

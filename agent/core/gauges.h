@@ -2,7 +2,7 @@
 #pragma once
 /*
  * The core's numbers for /metrics. agent_metrics.c reads them after a step. Reading changes
- * and allocates nothing, and the result has one size, however large the cluster is.
+ * nothing, and the result has one size, however large the cluster is.
  */
 #include "core/event.h"
 

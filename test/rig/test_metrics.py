@@ -18,7 +18,7 @@ SEND = """import socket, sys
 s = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
 s.bind((sys.argv[1], 0))
 for i in range(7):
-    s.sendto(bytes(1000), (sys.argv[2], 9))
+    s.sendto(bytes(int(sys.argv[3])), (sys.argv[2], 9))
 """
 GET = """import socket, sys
 s = socket.create_connection((sys.argv[1], int(sys.argv[2])))
@@ -99,11 +99,11 @@ def check_packets(cluster, node, pod, far):
     far.nft("add table inet deaf\nadd chain inet deaf input "
             "{ type filter hook input priority 0; policy drop; }")
     before = scrape(cluster, node)["weft_tunnel_bytes_total{direction=out}"]
-    pod.run("python3", "-c", SEND, pod.address, far.address)
+    pod.run("python3", "-c", SEND, pod.address, far.address, 5000)
     wait_samples(cluster, node,
-                 {"weft_tunnel_bytes_total{direction=out}": lambda n: n >= before + 7000})
+                 {"weft_tunnel_bytes_total{direction=out}": lambda n: n >= before + 35000})
     pod.ip(f"addr add {FOREIGN}/32 dev eth0")
-    pod.run("python3", "-c", SEND, FOREIGN, far.address)
+    pod.run("python3", "-c", SEND, FOREIGN, far.address, 100)
     node.ip("link del weft-vx")
     wait_samples(cluster, node, {"weft_repairs_total{object=tunnel}": 1,
                                  "weft_dropped_packets_total{reason=spoofed}": 7,

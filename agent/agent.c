@@ -17,7 +17,8 @@ enum { STOP_MS = 900 };
 
 /* ---- what comes out of a step */
 
-void agent_trace(struct agent *agent, enum trace_level level, const char *text)
+static void log_decision(struct agent *agent, enum trace_level level, bool of_nodes,
+			 const char *text)
 {
 	static const enum log_level as[] = {
 		[TRACE_DEBUG] = LOG_DEBUG, [TRACE_INFO] = LOG_INFO, [TRACE_WARN] = LOG_WARN,
@@ -28,7 +29,10 @@ void agent_trace(struct agent *agent, enum trace_level level, const char *text)
 	if (source == LOG_OUTSIDER && level == TRACE_ERR)
 		source = LOG_ALARM;
 
-	log_limited(agent->log, source, as[level], "%s", text);
+	if (of_nodes)
+		log_of_nodes(agent->log, source, as[level], text);
+	else
+		log_limited(agent->log, source, as[level], "%s", text);
 }
 
 static void end_run(struct agent *agent, enum agent_end how)
@@ -89,7 +93,8 @@ static void carry_out(struct agent *agent, const struct action *action)
 		agent_watch(agent, &action->watch);
 		break;
 	case ACTION_TRACE:
-		agent_trace(agent, action->trace.level, action->trace.text);
+		log_decision(agent, action->trace.level, action->trace.of_nodes,
+			     action->trace.text);
 		break;
 	case ACTION_NEW_IDENTITY:
 		agent_renew_identity(agent);

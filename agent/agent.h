@@ -265,8 +265,6 @@ void agent_done(struct agent *agent);
 /* Pass an event to the core and fill in its `now`. The data that it points to is borrowed; the text
  * of a queued event is copied. */
 void agent_event(struct agent *agent, const struct event *event);
-/* Print a trace of the core, on the account of the side that caused the step. */
-void agent_trace(struct agent *agent, enum trace_level level, const char *text);
 
 /* agent_store.c */
 int agent_recall(struct agent *agent, struct start *ret, struct err *err); /* the logs */

@@ -18,6 +18,7 @@
 #include "io/host.h"
 #include "weft/version.h"
 #include "wire/member_codec.h"
+#include "wire/survey_codec.h"
 
 void agent_random(void *ret, size_t len)
 {
@@ -242,6 +243,8 @@ static void fill_settings(struct agent *agent)
 
 	settings->uid = identity_uid(agent->identity.public_key);
 	settings->member_codec = &member_codec;
+	settings->survey_codec = &survey_codec;
+	settings->diary = agent->log->diary;
 	settings->sign_key = identity_sign_key(&agent->identity);
 	settings->incarnation = agent->identity.incarnation;
 	settings->vtep_mac = uid_mac(&settings->uid);

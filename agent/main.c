@@ -82,13 +82,15 @@ static int run_agent(const struct options *options)
 	char words[LOG_WORDS_MAX];
 	struct agent agent;
 	struct err err = { 0 };
+	struct diary diary = { 0 };
 	struct log log;
 	int code;
 
 	log_init(&log, STDERR_FILENO, options->log_level, style_of(options));
 	if (options->reset)
 		return agent_reset(options, &log);
-	log_line(&log, LOG_INFO, "weftd " WEFT_VERSION " on %s", options->name);
+	log.diary = &diary;
+	log_notice(&log, "weftd " WEFT_VERSION " on %s", options->name);
 	do {
 		code = EXIT_FAILURE;
 		if (agent_start(&agent, options, &log, &err) == 0) {
@@ -100,6 +102,7 @@ static int run_agent(const struct options *options)
 		}
 		agent_done(&agent);
 	} while (agent.starts_again);
+	diary_done(&diary);
 	return code;
 }
 

@@ -66,7 +66,7 @@ bool accusations_make(struct core *core, uint32_t slot)
 	accusation.signature = sign_statement(&core->settings.sign_key, &statement);
 	members_accuse(&core->members, slot, &accusation, core->out.now);
 	core->accusations.made++;
-	out_trace(&core->out, TRACE_WARN,
+	out_event(&core->out, TRACE_WARN,
 		  "%s cannot be reached -> reported as suspect; its routes stay",
 		  attached_row(core, &accused.uid)->name);
 	return true;
@@ -96,7 +96,7 @@ enum accusation_result accusations_receive(struct core *core, struct link *link,
 	}
 	if (of_us) {
 		core->accusations.answered++;
-		out_trace(&core->out, TRACE_WARN,
+		out_event(&core->out, TRACE_WARN,
 			  "%s reports this node as suspect -> answered with a newer record",
 			  row->name);
 		return ACCUSATION_OF_US;

@@ -94,6 +94,7 @@ struct status_report; /* status.h */
 struct policy_report;
 struct explanation;
 struct trace_report;
+struct survey_report;
 
 /* Why a request failed, in CNI's numbers where CNI has them. */
 enum answer_code {
@@ -144,6 +145,7 @@ struct answer {
 	const struct policy_report *policies;   /* POLICIES */
 	const struct explanation *explanation;  /* EXPLAIN */
 	const struct trace_report *trace;       /* TRACE */
+	const struct survey_report *survey;     /* SURVEY; for the page with `status` */
 };
 
 /* ---- the kernel state we want */
@@ -298,6 +300,7 @@ struct action {
 		struct {
 			enum trace_level level;
 			const char *text; /* "fact -> decision" */
+			bool of_nodes;    /* see out_event() */
 		} trace;
 		const char *die;
 	};

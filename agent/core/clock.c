@@ -66,7 +66,7 @@ void clock_run(struct core *core)
 	clock->holds = false;
 	clock->confirmed_offset_ms = clock->offset_ms;
 	durable_note_clock(core);
-	out_trace(&core->out, TRACE_INFO,
+	out_event(&core->out, TRACE_INFO,
 		  "ledger version %llu is confirmed after the clock's jump -> pods no longer wait",
 		  (unsigned long long)core->view.version);
 }

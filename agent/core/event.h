@@ -48,6 +48,8 @@
  *   filter       the chains and sets that enforce policies for this node's pods
  *   held         a pod that keeps the chains that the kernel has, until all facts are known
  *   watch        a few seconds in which one kernel reports what it does with a flow's packets
+ *   survey       one node's question to all members, and their signed answers
+ *   diary        an agent's last warnings and recoveries, which people call its events
  */
 #include "core/action.h"
 #include "core/message.h"
@@ -87,6 +89,9 @@ enum event_type {
 struct settings {
 	struct uid uid;
 	const struct member_codec *member_codec; /* static */
+	const struct survey_codec *survey_codec; /* the same */
+	const struct diary
+		*diary; /* lent for good, or NULL; quoted in answers, and decides nothing */
 	struct sign_key sign_key;
 	uint64_t incarnation;
 	uint64_t nonce;          /* random per start */
@@ -194,6 +199,7 @@ enum request_type {
 	REQUEST_POLICIES, /* lists them */
 	REQUEST_EXPLAIN,
 	REQUEST_TRACE,
+	REQUEST_SURVEY,
 };
 
 struct pod_request {
@@ -298,6 +304,7 @@ struct explain_request {       /* `weftctl policy explain`, `weftctl trace` */
 };
 
 struct filter_counts;
+struct survey_request;
 
 struct request {
 	enum request_type type;
@@ -314,6 +321,7 @@ struct request {
 	const struct platform_news *platform;  /* borrowed for the step */
 	const struct load_request *load;       /* borrowed for the step */
 	const struct explain_request *explain; /* borrowed for the step */
+	const struct survey_request *survey;   /* borrowed for the step */
 	const struct filter_counts *counts;    /* POLICIES: the kernel's, borrowed; or NULL */
 };
 

@@ -126,7 +126,7 @@ static void log_trouble(struct core *core)
 			  ipv6_exceeds_mtu(core) ? ", and running pods lose IPv6 to other nodes"
 						 : "");
 	else
-		out_trace(&core->out, TRACE_INFO, "IPv6 can work on this node -> new pods get it");
+		out_event(&core->out, TRACE_INFO, "IPv6 can work on this node -> new pods get it");
 }
 
 struct instant ipv6_deadline(const struct core *core)

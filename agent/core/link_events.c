@@ -6,13 +6,14 @@
 #include "core/guests.h"
 #include "core/sheets.h"
 #include "core/state.h"
+#include "core/survey.h"
 #include "core/trace.h"
 #include "core/view.h"
 
 static void link_closed(struct core *core, struct link *link, const char *reason)
 {
 	if (link->state == LINK_UP)
-		out_trace(&core->out, TRACE_WARN, "link to %s lost (%s) -> dialling again",
+		out_event(&core->out, TRACE_WARN, "link to %s lost (%s) -> dialling again",
 			  link->name, reason);
 	else if (link->state != LINK_DRAIN && link->dialled)
 		out_trace(&core->out, TRACE_DEBUG, "%s: %s -> retrying later",
@@ -47,6 +48,10 @@ static void dispatch_message(struct core *core, struct link *link, const struct 
 		break;
 	case MESSAGE_WATCH:
 		trace_message(core, link, &message->watch);
+		break;
+	case MESSAGE_SURVEY:
+	case MESSAGE_SURVEY_ANSWERS:
+		survey_message(core, link, message);
 		break;
 	case MESSAGE_DIGEST:
 		repair_digest(core, link, &message->digest);

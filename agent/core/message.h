@@ -8,6 +8,7 @@
 #include "base/arena.h"
 #include "base/err.h"
 #include "core/objects.h"
+#include "core/survey_message.h"
 #include "core/types.h"
 
 /* The u8 stream type of the frame. Numbers are the protocol: never reused. */
@@ -27,6 +28,8 @@ enum message_type {
 	MESSAGE_SHEET_DIGEST = 14,
 	MESSAGE_WANT_SHEETS = 15,
 	MESSAGE_WATCH = 16,
+	MESSAGE_SURVEY = 17,
+	MESSAGE_SURVEY_ANSWERS = 18,
 };
 
 /* ---- link */
@@ -566,6 +569,8 @@ struct message {
 		struct helper helper;
 		struct trial_message trial;
 		struct watch_message watch;
+		struct survey_question survey;
+		struct survey_answers survey_answers;
 		struct delta delta;
 		struct digest digest; /* also of SHEET_DIGEST */
 		struct want_members want_members;

@@ -106,3 +106,15 @@ void out_trace(struct out *out, enum trace_level level, const char *fmt, ...)
 	action->trace.text = text_va(out, fmt, args);
 	va_end(args);
 }
+
+void out_event(struct out *out, enum trace_level level, const char *fmt, ...)
+{
+	struct action *action = out_add(out, ACTION_TRACE);
+	va_list args;
+
+	va_start(args, fmt);
+	action->trace.level = level;
+	action->trace.of_nodes = true;
+	action->trace.text = text_va(out, fmt, args);
+	va_end(args);
+}

@@ -50,11 +50,11 @@ static void judge_self(struct core *core)
 		paths->torn_minute = core->out.minute;
 	paths->torn_from_all = torn;
 	if (torn)
-		out_trace(&core->out, TRACE_WARN,
+		out_event(&core->out, TRACE_WARN,
 			  "%s -> reported as this node's fault; check that UDP %u may pass here",
 			  facts[torn], core->settings.vxlan_port);
 	else
-		out_trace(&core->out, TRACE_INFO,
+		out_event(&core->out, TRACE_INFO,
 			  "not all paths of this node are torn any more -> its fault is withdrawn");
 }
 

@@ -68,22 +68,22 @@ static void log_path(struct core *core, const struct path *path, const struct pa
 	struct out *out = &core->out;
 
 	if (path->state == PATH_TORN)
-		out_trace(out, TRACE_WARN, "path to %s is torn: %s -> run 'weftctl status'", name,
+		out_event(out, TRACE_WARN, "path to %s is torn: %s -> run 'weftctl status'", name,
 			  lost[path->torn]);
 	else if (path->state == PATH_SMALL)
-		out_trace(out, TRACE_WARN,
+		out_event(out, TRACE_WARN,
 			  "path to %s carries %u bytes, not %u -> run 'weftctl status'", name,
 			  path->mtu, path->full);
 	else if (path->state == PATH_SLOW)
-		out_trace(out, TRACE_INFO, "path to %s is slow (%u ms) -> shown by 'weftctl peers'",
+		out_event(out, TRACE_INFO, "path to %s is slow (%u ms) -> shown by 'weftctl peers'",
 			  name, path->rtt_us / 1000);
 	else if (path->state == PATH_SILENT)
-		out_trace(
+		(was->torn ? out_event : out_trace)(
 			out, was->torn ? TRACE_INFO : TRACE_DEBUG,
 			"%s answers no probe, and its agent may be away -> its path is not judged",
 			name);
 	else if (was->torn || (was->mtu && !path->mtu) || was->state == PATH_SLOW)
-		out_trace(out, TRACE_INFO, "path to %s works again -> its fault is withdrawn",
+		out_event(out, TRACE_INFO, "path to %s works again -> its fault is withdrawn",
 			  name);
 }
 
@@ -211,10 +211,11 @@ static void count_lost(struct core *core, struct path *path, const struct path_e
 /* A fault stays until its cure is seen, unless its node says the same of itself. */
 static bool stays_in_sample(const struct core *core, const struct path *path)
 {
+	if (path->wanted)
+		return true;
 	if (path->torn)
 		return core->paths.torn_from_all || path_faults_unexplained(core, path);
-	return path->mtu || path->n_odd || path->n_lost % PATH_ROUNDS ||
-	       path->trial.state != TRIAL_NONE;
+	return path->mtu || path_is_in_doubt(path);
 }
 
 /* Paths share their seconds, so that one wake-up serves ten. */
@@ -224,7 +225,7 @@ static struct instant next_round(const struct core *core, const struct path *pat
 	int64_t at_ms = instant_diff_ms(core->out.now, core->started_at) + PATH_PERIOD_MS -
 			path->second * 1000;
 
-	if (path->n_odd || path->n_lost % PATH_ROUNDS || path->trial.state != TRIAL_NONE)
+	if (path_is_in_doubt(path))
 		return core->out.now;
 	if (path->n_slow % PATH_ROUNDS)
 		return instant_add_ms(core->out.now, PATH_ROUND_MS);
@@ -243,6 +244,7 @@ static void end_round(struct core *core, struct path *path, const struct path_en
 		count_lost(core, path, ends);
 	path->in_round = false;
 	path->best = 0;
+	path->wanted = path->wanted && path_is_in_doubt(path);
 	path->due = next_round(core, path);
 	judge_path(core, path, &was);
 }
@@ -296,6 +298,28 @@ static void draw_sample(struct core *core)
 	add_path(core, members_ring_after(members, &core->settings.uid), &n_added);
 	for (size_t i = 1; i < PATHS_SAMPLE; i++)
 		add_path(core, (start + i) % members->n, &n_added);
+}
+
+/* A new peer keeps its first pause: its kernel may lack the route back. */
+bool paths_measure(struct core *core, const struct uid *uid)
+{
+	struct paths *paths = &core->paths;
+	struct path *path = paths_find(paths, uid);
+	struct path_ends ends;
+
+	if (!path_ends_find(core, uid, &ends) || (!path && paths->n == PATHS_MAX))
+		return false;
+	if (!path) {
+		path = paths_add(paths, uid);
+		path->since = path->due = core->out.now;
+	} else if (!path->in_round && path->state != PATH_UNKNOWN) {
+		path->due = core->out.now;
+	}
+	if (path->trial.state == TRIAL_NONE)
+		path->trial.at = core->out.now;
+	path->wanted = true;
+	paths->due = instant_min(paths->due, path->due);
+	return true;
 }
 
 static void review_paths(struct core *core)

@@ -52,6 +52,7 @@ struct path {
 	uint16_t mtu;  /* no larger packet reaches the peer; 0: the full size does */
 	uint8_t torn;  /* enum torn */
 	bool measured; /* the full size has passed, or `mtu` was found */
+	bool wanted;   /* somebody waits for the result of a new round */
 	bool told;     /* its fault belongs into our record */
 
 	struct instant due; /* the round ends, or the next one begins */
@@ -63,6 +64,12 @@ struct path {
 	uint16_t passes, fails;        /* the search is between them; fails 0: there is none */
 	struct path_trial trial;
 };
+
+/* The last rounds disagree with its state, or a trial runs: the next round follows at once. */
+static inline bool path_is_in_doubt(const struct path *path)
+{
+	return path->n_odd || path->n_lost % PATH_ROUNDS || path->trial.state != TRIAL_NONE;
+}
 
 /* A peer's trial. */
 struct path_watch {
@@ -106,6 +113,9 @@ void paths_done(struct paths *paths);
 void paths_start(struct core *core, const struct start *start);
 void paths_datagram(struct core *core, const struct datagram *datagram);
 void paths_trial(struct core *core, struct link *link, const struct trial_message *trial);
+/* Probes this peer at once, also outside the sample; `wanted` ends with the result. False: it
+ * cannot be probed, or the table is full. */
+bool paths_measure(struct core *core, const struct uid *uid);
 void paths_run(struct core *core);
 
 /* path_table.c. forward_member_changed() is called when a path's state or MTU changes. */

@@ -30,12 +30,9 @@ static void show_self(struct core *core, struct status_peer *peer)
 
 static void show_liveness(struct core *core, const struct member *member, struct status_peer *peer)
 {
-	static const char *const words[] = {
-		[LIVENESS_ALIVE] = "alive", [LIVENESS_SUSPECT] = "suspect", [LIVENESS_DOWN] = "down"
-	};
 	const struct peer_row *helper = detector_path_fault(core, &member->uid);
 
-	peer->state = words[accusations_liveness(core, member, core->out.now)];
+	peer->state = accusations_word(accusations_liveness(core, member, core->out.now));
 	peer->since_ms = (uint64_t)instant_diff_ms(core->out.now, member->since);
 	if (member->accusation)
 		peer->why = out_text(&core->out, "%s could not reach its agent; its routes stay",

@@ -248,7 +248,7 @@ static bool start_keeping(struct core *core)
 	/* A new term costs each node a full copy. */
 	if (keeper_is_active(core->keeper) &&
 	    GUARD(resume_unchanged, head_describes(&core->shared.head, &core->view)))
-		out_trace(&core->out, TRACE_INFO,
+		out_event(&core->out, TRACE_INFO,
 			  "the API server has the newest ledger -> accepting commands again");
 	else
 		begin_term_on(core, base);

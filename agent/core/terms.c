@@ -78,7 +78,7 @@ bool terms_view_changed(struct core *core)
 	core->terms.changed_at = core->out.now;
 	if (before == 0 || before == config->term)
 		return false;
-	out_trace(&core->out, TRACE_INFO, "term %llu has begun -> %s keeps the ledger",
+	out_event(&core->out, TRACE_INFO, "term %llu has begun -> %s keeps the ledger",
 		  (unsigned long long)config->term,
 		  keeper_is_active(core->keeper) ? "this node" : name_of(core, &config->keeper));
 	return true;

@@ -228,8 +228,8 @@ static void tell_trouble(struct firewall *firewall)
 	if (trouble[0])
 		log_line(firewall->log, LOG_WARN, "%s -> pods are cut off until then", trouble);
 	else
-		log_line(firewall->log, LOG_INFO,
-			 "no chain drops pods' packets any more -> pods are reachable again");
+		log_notice(firewall->log,
+			   "no chain drops pods' packets any more -> pods are reachable again");
 }
 
 /* ---- our rules */

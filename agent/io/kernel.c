@@ -359,8 +359,8 @@ static void say_result(const struct kernel_pass *pass, const struct kernel_repor
 			 "%u of %u kernel objects failed: %s -> retrying at each check",
 			 report->failed, report->wanted, report->text);
 	else
-		log_line(
-			kernel->log, LOG_INFO,
+		log_notice(
+			kernel->log,
 			"the kernel accepts everything again -> all %u kernel objects are in place",
 			report->wanted);
 }

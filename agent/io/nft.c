@@ -441,8 +441,8 @@ static void tell_lacks(struct nft *nft)
 	if (lacks[0])
 		log_line(nft->log, LOG_WARN, "%s -> the other rules are installed", lacks);
 	else
-		log_line(nft->log, LOG_INFO,
-			 "the kernel has the missing modules now -> all rules are installed");
+		log_notice(nft->log,
+			   "the kernel has the missing modules now -> all rules are installed");
 }
 
 /* Only with our table in place: our rules in other chains rely on its checks. */

@@ -112,15 +112,59 @@ static void print_line(struct log *log, enum log_level level, const char *format
 		return;
 }
 
+static void keep_line(struct log *log, enum log_level level, bool of_nodes, const char *text)
+{
+	struct timespec now;
+
+	if (!log->diary)
+		return;
+	clock_gettime(CLOCK_BOOTTIME, &now);
+	diary_add(log->diary,
+		  (struct instant){ (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000 },
+		  level < LOG_WARN     ? DIARY_ERR
+		  : level == LOG_WARN  ? DIARY_WARN
+		  : level == LOG_DEBUG ? DIARY_NEWS
+				       : DIARY_INFO,
+		  of_nodes, text);
+}
+
+static void keep_trouble(struct log *log, enum log_level level, const char *format, va_list args)
+	__attribute__((format(printf, 3, 0)));
+
+static void keep_trouble(struct log *log, enum log_level level, const char *format, va_list args)
+{
+	char text[LINE_MAX_BYTES];
+
+	if (level > LOG_WARN)
+		return;
+	(void)vsnprintf(text, sizeof(text), format, args);
+	keep_line(log, level, false, text);
+}
+
 void log_line(struct log *log, enum log_level level, const char *format, ...)
 {
 	va_list args;
 
+	va_start(args, format);
+	keep_trouble(log, level, format, args);
+	va_end(args);
 	if (level > log->level)
 		return;
 	va_start(args, format);
 	print_line(log, level, format, args);
 	va_end(args);
+}
+
+void log_notice(struct log *log, const char *format, ...)
+{
+	char text[LINE_MAX_BYTES];
+	va_list args;
+
+	va_start(args, format);
+	(void)vsnprintf(text, sizeof(text), format, args);
+	va_end(args);
+	keep_line(log, LOG_INFO, false, text);
+	log_line(log, LOG_INFO, "%s", text);
 }
 
 static void refill(struct log_bucket *bucket, enum log_source source)
@@ -169,11 +213,24 @@ void log_limited(struct log *log, enum log_source source, enum log_level level, 
 {
 	va_list args;
 
+	va_start(args, format);
+	keep_trouble(log, level, format, args);
+	va_end(args);
 	if (level > log->level || !may_print(log, source))
 		return;
 	va_start(args, format);
 	print_line(log, level, format, args);
 	va_end(args);
+}
+
+void log_of_nodes(struct log *log, enum log_source source, enum log_level level, const char *text)
+{
+	struct diary *diary = log->diary;
+
+	keep_line(log, level, true, text);
+	log->diary = NULL; /* it has the line */
+	log_limited(log, source, level, "%s", text);
+	log->diary = diary;
 }
 
 void log_flush(struct log *log)

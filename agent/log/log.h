@@ -10,6 +10,7 @@
 #include <stdarg.h>
 #include <stdint.h>
 
+#include "base/diary.h"
 #include "base/err.h"
 
 enum log_level {
@@ -42,6 +43,7 @@ struct log {
 	enum log_level level; /* the most verbose one printed; debug switches the limits off */
 	enum log_style style;
 	uint64_t lines[LOG_LEVEL_COUNT]; /* printed so far */
+	struct diary *diary; /* borrowed, or NULL; gets LOG_WARN and above, also if not printed */
 	struct log_bucket {
 		int64_t at_ms;    /* when `tokens` was right */
 		int64_t tokens;   /* in thousandths of a line */
@@ -58,6 +60,11 @@ void log_line(struct log *log, enum log_level level, const char *format, ...)
 	__attribute__((format(printf, 3, 4)));
 void log_limited(struct log *log, enum log_source source, enum log_level level, const char *format,
 		 ...) __attribute__((format(printf, 4, 5)));
+
+/* A start or a recovery: printed as LOG_INFO, and kept in the diary. */
+void log_notice(struct log *log, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* The same as log_limited() for a line that names only nodes. The diary keeps it at every level. */
+void log_of_nodes(struct log *log, enum log_source source, enum log_level level, const char *text);
 
 /* Reports omitted lines when that is due; call it now and then. */
 void log_flush(struct log *log);

@@ -6,6 +6,7 @@
 
 #include "base/text.h"
 #include "core/message.h"
+#include "core/survey_report.h"
 
 SAME_NUMBER(OUTCOME_OK, WEFT__PEER__OUTCOME__OC_OK);
 SAME_NUMBER(OUTCOME_DENIED, WEFT__PEER__OUTCOME__OC_DENIED);
@@ -29,6 +30,12 @@ static const struct unpack_count counts[] = {
 	{ &weft__peer__sheets__descriptor, 2, FRAME_KINDS_MAX },
 	{ &weft__peer__want_sheets__descriptor, 1, FRAME_SHEETS_MAX },
 	{ &weft__peer__want_sheets__descriptor, 2, FRAME_SHEETS_MAX },
+	{ &weft__peer__survey_answers__descriptor, 4, SURVEY_ANSWERS_MAX },
+	{ &weft__peer__survey_body__descriptor, 9, SURVEY_PATHS_MAX },
+	{ &weft__peer__survey_body__descriptor, 10, SURVEY_PATHS_MAX },
+	{ &weft__peer__survey_body__descriptor, 11, SURVEY_PATHS_MAX },
+	{ &weft__peer__survey_body__descriptor, 12, SURVEY_PATHS_MAX },
+	{ &weft__peer__survey_body__descriptor, 13, DIARY_LINES },
 	{ &weft__peer__rows__descriptor, 2, FEED_PEERS_MAX },
 	{ &weft__peer__block_rows__descriptor, 1, FEED_BLOCKS_MAX },
 	{ &weft__peer__block_rows__descriptor, 2, FEED_BLOCKS_MAX },

@@ -12,6 +12,7 @@
 #include "wire/fields.h"
 #include "wire/local_kube.h"
 #include "wire/local_objects.h"
+#include "wire/local_survey.h"
 #include "wire/unpack.h"
 
 enum {
@@ -167,7 +168,7 @@ static struct bytes answer_status(const struct local_request *request, const str
 	return frame_answer(&to, arena);
 }
 
-static struct bytes answer_of_policy(const struct answer *from, struct arena *arena)
+static struct bytes answer_report(const struct answer *from, struct arena *arena)
 {
 	Weft__Local__Answer to = WEFT__LOCAL__ANSWER__INIT;
 
@@ -178,6 +179,8 @@ static struct bytes answer_of_policy(const struct answer *from, struct arena *ar
 		to.explanation = explanation_give(from->explanation, arena);
 	if (from->trace)
 		to.trace = explanation_give_trace(from->trace, arena);
+	if (from->survey)
+		to.survey = local_survey_give(from->survey, arena);
 	return frame_answer(&to, arena);
 }
 
@@ -231,7 +234,8 @@ struct bytes local_answer_encode(const struct local_request *request, const stru
 	case REQUEST_POLICIES:
 	case REQUEST_EXPLAIN:
 	case REQUEST_TRACE:
-		return answer_of_policy(answer, arena);
+	case REQUEST_SURVEY:
+		return answer_report(answer, arena);
 	case REQUEST_DEL:
 	case REQUEST_RANGE:
 	case REQUEST_CHECK:
@@ -485,6 +489,17 @@ static int decode_explain(struct decoding *d, enum request_type type,
 							   : "run 'weftctl help policy explain'");
 }
 
+static int decode_survey(struct decoding *d, const Weft__Local__SurveyAsk *from)
+{
+	struct err why = { 0 };
+
+	d->ret->request.type = REQUEST_SURVEY;
+	d->ret->request.brief = true;
+	d->ret->request.survey = local_survey_take(from, d->arena, &why);
+	return d->ret->request.survey ? 0
+				      : reject_unknown_client(d, why.text, "run 'weftctl help'");
+}
+
 static int decode_what(struct decoding *d, const Weft__Local__Request *from)
 {
 	if (d->door == LOCAL_DOOR_KUBE)
@@ -503,6 +518,8 @@ static int decode_what(struct decoding *d, const Weft__Local__Request *from)
 		return decode_explain(d, REQUEST_EXPLAIN, from->explain);
 	case WEFT__LOCAL__REQUEST__WHAT_TRACE:
 		return decode_explain(d, REQUEST_TRACE, from->trace);
+	case WEFT__LOCAL__REQUEST__WHAT_SURVEY:
+		return decode_survey(d, from->survey);
 	case WEFT__LOCAL__REQUEST__WHAT_ADOPT:
 		return decode_adopt(d, from->adopt);
 	case WEFT__LOCAL__REQUEST__WHAT_FORGET:

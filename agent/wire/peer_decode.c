@@ -7,6 +7,7 @@
 #include "wire/ledger_codec.h"
 #include "wire/member_codec.h"
 #include "wire/sheet_codec.h"
+#include "wire/survey_codec.h"
 #include "wire/watch_codec.h"
 
 SAME_NUMBER(LINK_WANT_LOW, WEFT__PEER__WANT__WANT_LOW);
@@ -109,6 +110,19 @@ static bool decode_watch(const void *message, struct arena *arena, struct messag
 {
 	(void)arena;
 	return watch_take(message, &ret->watch, err);
+}
+
+static bool decode_survey(const void *message, struct arena *arena, struct message *ret,
+			  struct err *err)
+{
+	(void)arena;
+	return survey_take_question(message, &ret->survey, err);
+}
+
+static bool decode_survey_answers(const void *message, struct arena *arena, struct message *ret,
+				  struct err *err)
+{
+	return survey_take_answers(message, arena, &ret->survey_answers, err);
 }
 
 static bool decode_ping(const void *message, struct arena *arena, struct message *ret,
@@ -378,6 +392,9 @@ static const struct message_kind types[] = {
 	[MESSAGE_SHEET_DIGEST] = { &weft__peer__digest__descriptor, decode_digest, false },
 	[MESSAGE_WANT_SHEETS] = { &weft__peer__want_sheets__descriptor, decode_want_sheets, false },
 	[MESSAGE_WATCH] = { &weft__peer__watch__descriptor, decode_watch, false },
+	[MESSAGE_SURVEY] = { &weft__peer__survey__descriptor, decode_survey, false },
+	[MESSAGE_SURVEY_ANSWERS] = { &weft__peer__survey_answers__descriptor, decode_survey_answers,
+				     false },
 };
 
 bool peer_knows(uint8_t type)

@@ -7,6 +7,7 @@
 #include "wire/fields.h"
 #include "wire/ledger_codec.h"
 #include "wire/sheet_codec.h"
+#include "wire/survey_codec.h"
 #include "wire/watch_codec.h"
 
 static struct bytes pack(const void *message, struct arena *arena)
@@ -312,6 +313,10 @@ struct bytes peer_encode(const struct message *message, struct arena *arena)
 		return encode_trial(&message->trial, arena);
 	case MESSAGE_WATCH:
 		return pack(watch_give(&message->watch, arena), arena);
+	case MESSAGE_SURVEY:
+		return pack(survey_give_question(&message->survey, arena), arena);
+	case MESSAGE_SURVEY_ANSWERS:
+		return pack(survey_give_answers(&message->survey_answers, arena), arena);
 	case MESSAGE_PING:
 		return encode_ping(&message->ping, arena);
 	case MESSAGE_DELTA:

@@ -16,7 +16,7 @@
 #include "script.h"
 #include "wire/peer_codec.h"
 
-enum { LIAR = 3, LIES_MAX = 32, TYPES = MESSAGE_WATCH + 1, KEPT = 8, CHANGES = 2 };
+enum { LIAR = 3, LIES_MAX = 32, TYPES = MESSAGE_SURVEY_ANSWERS + 1, KEPT = 8, CHANGES = 2 };
 enum { TO_MEMBER = 1, AS_OWN = 2, LONG_PAUSE = 4 | 8 | 16 };
 
 struct lie {

@@ -50,6 +50,10 @@ static const char *type_name(enum message_type type)
 		return "trial";
 	case MESSAGE_WATCH:
 		return "watch";
+	case MESSAGE_SURVEY:
+		return "survey";
+	case MESSAGE_SURVEY_ANSWERS:
+		return "survey-answers";
 	case MESSAGE_PING:
 		return "ping";
 	case MESSAGE_DELTA:

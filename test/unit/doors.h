@@ -12,6 +12,7 @@
 #include "record_copy.h"
 #include "want_lists.h"
 #include "wire/member_codec.h"
+#include "wire/survey_codec.h"
 
 enum { DOOR_SELF = 5, DOOR_MEMBERS_MAX = 16, DOOR_ALL_STORES = (1 << STORE_FILE_COUNT) - 1 };
 
@@ -281,6 +282,7 @@ static inline void door_init(struct door *door)
 		.uid = uid_of(DOOR_SELF),
 		.sign_key = sign_key_of(DOOR_SELF),
 		.member_codec = &member_codec,
+		.survey_codec = &survey_codec,
 		.incarnation = 3,
 		.nonce = 7,
 		.seed = 1,

@@ -10,6 +10,7 @@
 #include "wire/member_codec.h"
 #include "wire_random.h"
 #include "wire_sheets.h"
+#include "wire_surveys.h"
 #include "wire_watches.h"
 
 static inline void random_uid(struct prng *prng, struct uid *uid)
@@ -292,10 +293,11 @@ static inline void random_reply(struct prng *prng, struct reply *reply)
 }
 
 static const enum message_type all_types[] = {
-	MESSAGE_HELLO,        MESSAGE_BYE,         MESSAGE_PING,    MESSAGE_DELTA,
-	MESSAGE_WANT_MEMBERS, MESSAGE_FEED,        MESSAGE_COMMAND, MESSAGE_REPLY,
-	MESSAGE_DIGEST,       MESSAGE_HELPER,      MESSAGE_TRIAL,   MESSAGE_SHEETS,
-	MESSAGE_SHEET_DIGEST, MESSAGE_WANT_SHEETS, MESSAGE_WATCH,
+	MESSAGE_HELLO,          MESSAGE_BYE,         MESSAGE_PING,    MESSAGE_DELTA,
+	MESSAGE_WANT_MEMBERS,   MESSAGE_FEED,        MESSAGE_COMMAND, MESSAGE_REPLY,
+	MESSAGE_DIGEST,         MESSAGE_HELPER,      MESSAGE_TRIAL,   MESSAGE_SHEETS,
+	MESSAGE_SHEET_DIGEST,   MESSAGE_WANT_SHEETS, MESSAGE_WATCH,   MESSAGE_SURVEY,
+	MESSAGE_SURVEY_ANSWERS,
 };
 
 enum { N_TYPES = sizeof(all_types) / sizeof(all_types[0]) };
@@ -325,6 +327,12 @@ static inline void random_message(struct prng *prng, struct arena *arena, enum m
 		break;
 	case MESSAGE_WATCH:
 		random_watch(prng, &message->watch);
+		break;
+	case MESSAGE_SURVEY:
+		random_survey(prng, &message->survey);
+		break;
+	case MESSAGE_SURVEY_ANSWERS:
+		random_survey_answers(prng, arena, &message->survey_answers);
 		break;
 	case MESSAGE_PING:
 		random_ping(prng, &message->ping);
@@ -551,6 +559,10 @@ static inline bool same_message(const struct message *a, const struct message *b
 		       SAME(trial.token) && SAME(trial.ends);
 	case MESSAGE_WATCH:
 		return same_watch(&a->watch, &b->watch);
+	case MESSAGE_SURVEY:
+		return same_survey(&a->survey, &b->survey);
+	case MESSAGE_SURVEY_ANSWERS:
+		return same_survey_answers(&a->survey_answers, &b->survey_answers);
 	case MESSAGE_PING:
 		return same_ping(&a->ping, &b->ping);
 	case MESSAGE_DELTA:

@@ -10,10 +10,11 @@
 #include "cli/verb.h"
 
 enum {
-	CLIENT_SLOW_MS = 1000,    /* without an answer, before we say why we wait */
-	CLIENT_SHOW_MS = 5000,    /* for a question */
-	CLIENT_TRACE_MS = 20000,  /* for a trace, which is slow by nature */
-	CLIENT_CHANGE_MS = 30000, /* for a change, as for a CNI call */
+	CLIENT_SLOW_MS = 1000,     /* without an answer, before we say why we wait */
+	CLIENT_SHOW_MS = 5000,     /* for a question */
+	CLIENT_TRACE_MS = 20000,   /* for a trace, which is slow by nature */
+	CLIENT_CHANGE_MS = 30000,  /* for a change, as for a CNI call */
+	CLIENT_SURVEY_MS = 100000, /* for one of 10,000 nodes, behind another */
 };
 
 /* The agent's answer, for client_answer_freep. NULL: there was none, or the agent refused, and that

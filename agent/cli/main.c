@@ -21,6 +21,9 @@
 /* clang-format off */
 static const struct verb *const verbs[] = {
 	&verb_status,
+	&verb_events,
+	&verb_test,
+	&verb_ping,
 	&verb_peers,
 	&verb_ipam,
 	&verb_who,

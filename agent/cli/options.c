@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 
 #include "base/guess.h"
 #include "weft/paths.h"
@@ -16,7 +17,7 @@ static const struct cli_option options[] = {
 	{ "wait", 0, "SECONDS", VERB_WAIT, STORED(SECONDS, wait_s),
 	  "wait this long for all to be well, also for an agent to start" },
 	{ "since", 0, "TIME", VERB_SINCE, STORED(SECONDS, since_s),
-	  "only what is younger than this: 90s, 5m, 2h or 1d" },
+	  "only what is younger: 10m, 2h, 03:00 or 2026-01-31T03:00:00Z" },
 	{ "pods", 0, NULL, VERB_PODS, STORED(FLAG, pods), "also test from pod to pod" },
 	{ "bundle", 0, "FILE", VERB_BUNDLE, STORED(TEXT, bundle),
 	  "write what a bug report needs to FILE, without secrets" },
@@ -153,6 +154,54 @@ static enum exit_status read_seconds(const char *name, const char *text, unsigne
 	return EXIT_USAGE;
 }
 
+/* "03:00", "03:00:15" or RFC 3339; local time unless it names a zone. -1: none of these. */
+static time_t parse_moment(const char *text, time_t now)
+{
+	struct tm tm;
+	const char *rest = localtime_r(&now, &tm) ? text : "";
+	bool dated = strlen(rest) > 10 && rest[4] == '-';
+	long offset_s;
+
+	tm.tm_sec = 0;
+	if (dated &&
+	    (!(rest = strptime(rest, "%Y-%m-%d", &tm)) || !*rest || !strchr("Tt ", *rest++)))
+		return -1;
+	rest = strptime(rest, "%H:%M", &tm);
+	if (rest && *rest == ':')
+		rest = strptime(rest, ":%S", &tm);
+	if (!rest)
+		return -1;
+	if (*rest == '.')
+		rest += 1 + strspn(rest + 1, "0123456789");
+	if (*rest) {
+		rest = dated ? strptime(rest, "%z", &tm) : NULL;
+		offset_s = tm.tm_gmtoff;
+		return rest && !*rest ? timegm(&tm) - offset_s : -1;
+	}
+	tm.tm_isdst = -1;
+	if (!dated && mktime(&tm) > now) {
+		tm.tm_mday--;
+		tm.tm_isdst = -1;
+	}
+	return mktime(&tm);
+}
+
+/* As an age, rounded up. */
+static enum exit_status read_moment(const char *name, const char *text, unsigned *ret)
+{
+	time_t now = time(NULL), at = parse_moment(text, now);
+
+	if (at >= 0 && at <= now) {
+		*ret = (unsigned)(now - at) + 1;
+		return EXIT_OK;
+	}
+	fprintf(stderr,
+		"weftctl: --%s %.40s: expected a time in the past, like 10m, 03:00 or "
+		"2026-01-31T03:00:00Z\n",
+		name, text);
+	return EXIT_USAGE;
+}
+
 static enum exit_status read_option(const struct cli_option *option, const char *text,
 				    struct call *call)
 {
@@ -168,6 +217,8 @@ static enum exit_status read_option(const struct cli_option *option, const char 
 	case OPTION_TEXTS:
 		return read_texts(option->name, text, field);
 	case OPTION_SECONDS:
+		if (option->bit == VERB_SINCE && strchr(text, ':'))
+			return read_moment(option->name, text, field);
 		return read_seconds(option->name, text, field);
 	case OPTION_FORM:
 		return read_form(text, field);

@@ -5,6 +5,7 @@
 #include "cli/client.h"
 #include "cli/json.h"
 #include "cli/show.h"
+#include "cli/survey.h"
 
 static const Weft__Local__Peer *find_self(const Weft__Local__Status *status)
 {
@@ -49,7 +50,7 @@ static enum show_tone tone_of(const char *word)
 
 static void put_path(struct table *table, const Weft__Local__Peer *peer)
 {
-	char age[SHOW_AGE_SIZE];
+	char age[SHOW_AGE_SIZE], rtt[SURVEY_RTT_SIZE];
 
 	if (!*peer->path || strcmp(peer->path, "not measured") == 0)
 		table_cell(table, "-");
@@ -57,12 +58,7 @@ static void put_path(struct table *table, const Weft__Local__Peer *peer)
 		table_cell(table, "%s %s%s", peer->path, show_age(age, peer->path_since_ms),
 			   peer->direct ? ", direct" : "");
 	table_tone(table, tone_of(peer->path));
-	if (!peer->rtt_us)
-		table_cell(table, "-");
-	else if (peer->rtt_us < 10000)
-		table_cell(table, "%u.%02u ms", peer->rtt_us / 1000, peer->rtt_us % 1000 / 10);
-	else
-		table_cell(table, "%u ms", peer->rtt_us / 1000);
+	table_cell(table, "%s", peer->rtt_us ? survey_rtt(rtt, peer->rtt_us) : "-");
 }
 
 static void print_peers(const Weft__Local__Status *status)

@@ -8,6 +8,7 @@
 #include "cli/faults.h"
 #include "cli/json.h"
 #include "cli/show.h"
+#include "cli/survey.h"
 
 enum { UUID_LEN = 16, UUID_TEXT_SIZE = 37, TARGETS_SHOWN = 5, WAIT_POLL_MS = 250 };
 
@@ -411,6 +412,8 @@ static enum exit_status run_status(const struct call *call)
 		answer = client_ask_status(call, &ask);
 	if (!answer)
 		return EXIT_FAILED;
+	if (call->all)
+		return status_all_run(call, answer->status);
 	if (call->json)
 		print_status_json(answer->status);
 	else
@@ -428,7 +431,10 @@ const struct verb verb_status = {
 		"have a link to, each with the reason why it has none.\n\n"
 		"The exit status is 0 when nothing is known to be broken, 3 when something is,\n"
 		"1 when no agent answers. --wait also waits until the paths are measured. When\n"
-		"its time is over, it shows the state as it is.\n",
-	.options = VERB_WAIT,
+		"its time is over, it shows the state as it is.\n\n"
+		"--all asks every node, and shows one row for each, the worst first. PATHS is\n"
+		"what its probes find, FREE the unused addresses in its blocks. \"no answer\"\n"
+		"alone proves nothing, and leaves the exit status 0.\n",
+	.options = VERB_ALL | VERB_WAIT,
 	.run = run_status,
 };

@@ -66,6 +66,7 @@ struct verb {
 };
 
 extern const struct verb verb_status;
+extern const struct verb verb_events, verb_ping, verb_test;
 extern const struct verb verb_peers;
 extern const struct verb verb_ipam;
 extern const struct verb verb_range;

@@ -72,7 +72,7 @@ struct survey_codec {
 
 enum survey_scope {
 	SURVEY_ALL,    /* asks all nodes, and waits for them */
-	SURVEY_CACHED, /* STATE, for the page: answered at once, and a survey follows if one is due */
+	SURVEY_CACHED, /* STATE, for the page: answered at once; a survey may follow */
 	SURVEY_HERE,   /* this node alone, at once */
 };
 

@@ -1,0 +1,190 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+#include "base/vec.h"
+#include "cli/json.h"
+#include "cli/show.h"
+#include "cli/survey.h"
+
+enum { NODE_COLUMNS_MAX = 24, TIME_SIZE = 40 };
+
+struct line {
+	const char *node;
+	const Weft__Local__Event *event;
+	size_t order; /* as received: the newest of a node first */
+};
+
+struct lines {
+	size_t n, cap;
+	struct line *items; /* owned; the oldest first */
+	int64_t now_ms;     /* by this machine's clock: nodes send ages, so theirs do not matter */
+	struct survey_names cut, absent;
+};
+
+static int line_order(const void *a, const void *b)
+{
+	const struct line *left = a, *right = b;
+
+	if (left->event->age_ms != right->event->age_ms)
+		return left->event->age_ms > right->event->age_ms ? -1 : 1;
+	return left->order > right->order ? -1 : left->order < right->order;
+}
+
+static struct lines merge_events(const Weft__Local__Survey *survey, uint64_t max_age_ms)
+{
+	struct lines lines = { 0 };
+	struct timespec now;
+
+	clock_gettime(CLOCK_REALTIME, &now);
+	lines.now_ms = (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
+	for (size_t i = 0; i < survey->n_nodes; i++) {
+		const Weft__Local__SurveyNode *node = survey->nodes[i];
+
+		if (!node->answered)
+			survey_names_add(&lines.absent, node->name);
+		if (node->more_events_age_ms && node->more_events_age_ms <= max_age_ms)
+			survey_names_add(&lines.cut, node->name);
+		for (size_t e = 0; e < node->n_events; e++) {
+			if (node->events[e]->age_ms > max_age_ms)
+				continue;
+			lines.items = vec_reserve(lines.items, &lines.cap, lines.n + 1,
+						  sizeof(*lines.items));
+			lines.items[lines.n] =
+				(struct line){ node->name, node->events[e], lines.n };
+			lines.n++;
+		}
+	}
+	if (lines.n)
+		qsort(lines.items, lines.n, sizeof(*lines.items), line_order);
+	return lines;
+}
+
+static int64_t time_ms_of(const struct lines *lines, const struct line *line)
+{
+	return lines->now_ms - (int64_t)line->event->age_ms;
+}
+
+static struct tm local_time_of(int64_t time_ms)
+{
+	time_t seconds = (time_t)(time_ms / 1000);
+	struct tm local = { 0 };
+
+	(void)localtime_r(&seconds, &local);
+	return local;
+}
+
+/* `day` is that of the line before. */
+static void print_event(const struct lines *lines, const struct line *line, int width,
+			struct tm *day)
+{
+	struct tm local = local_time_of(time_ms_of(lines, line));
+	const Weft__Local__Event *event = line->event;
+	char clock[TIME_SIZE], head[2 * TIME_SIZE + NODE_COLUMNS_MAX], times[TIME_SIZE] = "";
+	size_t len = strlen(line->node);
+
+	if (local.tm_yday != day->tm_yday || local.tm_year != day->tm_year) {
+		strftime(clock, sizeof(clock), "%Y-%m-%d", &local);
+		show_line("%s", clock);
+		*day = local;
+	}
+	strftime(clock, sizeof(clock), "%H:%M:%S", &local);
+	if (width && len > NODE_COLUMNS_MAX)
+		snprintf(head, sizeof(head), "%s %.11s..%.11s %-4.4s ", clock, line->node,
+			 line->node + len - 11, event->level);
+	else
+		snprintf(head, sizeof(head), "%s %-*.*s%-4.4s ", clock, width, width, line->node,
+			 event->level);
+	if (event->count > 1)
+		snprintf(times, sizeof(times), " (%u times)", event->count);
+	if (strcmp(event->level, "info") != 0)
+		show_tone(strcmp(event->level, "err") == 0 ? SHOW_BAD : SHOW_WARN);
+	show_wrapped(head, "", "%s%s", event->text, times);
+	show_tone(SHOW_PLAIN);
+}
+
+static void print_events(const struct lines *lines, bool all)
+{
+	struct tm day = local_time_of(lines->now_ms);
+	char names[SURVEY_NAMES_SIZE];
+	size_t width = 0;
+
+	for (size_t i = 0; all && i < lines->n; i++)
+		if (strnlen(lines->items[i].node, NODE_COLUMNS_MAX) >= width)
+			width = strnlen(lines->items[i].node, NODE_COLUMNS_MAX) + 1;
+	for (size_t i = 0; i < lines->n; i++)
+		print_event(lines, &lines->items[i], (int)width, &day);
+	if (lines->n == 0)
+		show_line("no events in that time");
+	if (lines->cut.n)
+		show_wrapped("note: ", "",
+			     "%s sent only the newest events: run 'weftctl events' there",
+			     survey_names_text(names, &lines->cut));
+	if (lines->absent.n)
+		show_wrapped("note: ", "", "%s did not answer",
+			     survey_names_text(names, &lines->absent));
+}
+
+static void print_json(const struct lines *lines, const Weft__Local__Survey *survey,
+		       uint64_t max_age_ms)
+{
+	cJSON *json = cJSON_CreateObject(), *events = cJSON_AddArrayToObject(json, "events");
+	cJSON *absent = cJSON_AddArrayToObject(json, "no_answer");
+	cJSON *cut = cJSON_AddArrayToObject(json, "incomplete");
+
+	for (size_t i = 0; i < lines->n; i++) {
+		const struct line *line = &lines->items[i];
+		int64_t time_ms = time_ms_of(lines, line);
+		cJSON *item = cJSON_CreateObject();
+
+		json_u64(item, "time_ms", time_ms > 0 ? (uint64_t)time_ms : 0);
+		json_text(item, "node", line->node);
+		json_text(item, "level", line->event->level);
+		json_text(item, "text", line->event->text);
+		json_u64(item, "count", line->event->count);
+		cJSON_AddItemToArray(events, item);
+	}
+	for (size_t i = 0; i < survey->n_nodes; i++) {
+		const Weft__Local__SurveyNode *node = survey->nodes[i];
+
+		if (!node->answered)
+			cJSON_AddItemToArray(absent, cJSON_CreateString(node->name));
+		else if (node->more_events_age_ms && node->more_events_age_ms <= max_age_ms)
+			cJSON_AddItemToArray(cut, cJSON_CreateString(node->name));
+	}
+	json_end(json);
+}
+
+static enum exit_status run_events(const struct call *call)
+{
+	_cleanup_(client_answer_freep) Weft__Local__Answer *answer =
+		survey_ask(call, WEFT__LOCAL__SURVEY_ASK__TOPIC__EVENTS, !call->all, NULL);
+	uint64_t max_age_ms = call->given & VERB_SINCE ? call->since_s * UINT64_C(1000)
+						       : UINT64_MAX;
+	struct lines lines;
+
+	if (!answer)
+		return EXIT_FAILED;
+	lines = merge_events(answer->survey, max_age_ms);
+	if (call->json)
+		print_json(&lines, answer->survey, max_age_ms);
+	else
+		print_events(&lines, call->all);
+	free(lines.items);
+	return EXIT_OK;
+}
+
+const struct verb verb_events = {
+	.name = "events",
+	.summary = "what went wrong lately, and when it was over",
+	.help = "The agent's last 256 warnings, errors and recoveries, and the nodes that have\n"
+		"joined, left, gone down or come back. The oldest is first, in local time. An\n"
+		"agent keeps them in memory: for the time before its start, read its log.\n\n"
+		"With --all the events of all nodes are merged, in the right order also if their\n"
+		"clocks differ. The more nodes there are, the fewer events each sends; a note\n"
+		"says whose are missing.\n",
+	.options = VERB_ALL | VERB_SINCE,
+	.run = run_events,
+};

@@ -1,0 +1,174 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include <stdio.h>
+
+#include "cli/json.h"
+#include "cli/show.h"
+#include "cli/survey.h"
+
+enum passing { PASSING_UNKNOWN, PASSING_TORN, PASSING_SMALL, PASSING_WHOLE, PASSING_SOME };
+
+/* One direction. Only its sender measures the size. */
+struct direction {
+	const char *from, *to;
+	enum passing passing;
+	uint32_t size;
+};
+
+static Weft__Local__PathState state_at(const Weft__Local__SurveyNode *node)
+{
+	return node->n_path_state ? node->path_state[0] : WEFT__LOCAL__PATH_STATE__NOT_MEASURED;
+}
+
+/* This node's own word goes first: the peer may lie. */
+static struct direction direction_of(const Weft__Local__Survey *survey, size_t sender)
+{
+	const Weft__Local__SurveyNode *from = survey->nodes[sender], *to = survey->nodes[!sender];
+	Weft__Local__PathState near = state_at(survey->nodes[0]), sent = state_at(from);
+	unsigned bit = sender ? WEFT__LOCAL__PATH_STATE__TORN_IN
+			      : WEFT__LOCAL__PATH_STATE__TORN_OUT;
+	struct direction ret = { from->name, to->name, PASSING_UNKNOWN, 0 };
+
+	if (survey_path_is_torn(near)) {
+		ret.passing = (unsigned)near & bit ? PASSING_TORN : PASSING_SOME;
+	} else if (near > WEFT__LOCAL__PATH_STATE__SILENT &&
+		   sent > WEFT__LOCAL__PATH_STATE__SILENT) {
+		ret.passing = sent == WEFT__LOCAL__PATH_STATE__SMALL ? PASSING_SMALL
+								     : PASSING_WHOLE;
+		ret.size = from->path_size[0];
+	} else if (near > WEFT__LOCAL__PATH_STATE__SILENT) {
+		ret.passing = PASSING_SOME;
+	}
+	return ret;
+}
+
+static void put_direction(struct table *table, const struct direction *way)
+{
+	table_cell(table, "%s", way->from);
+	table_cell(table, "%s", way->to);
+	if (way->passing == PASSING_TORN)
+		table_cell(table, "nothing");
+	else if (way->passing == PASSING_SMALL)
+		table_cell(table, "only packets of up to %u bytes", way->size);
+	else if (way->passing == PASSING_WHOLE)
+		table_cell(table, "the full size, %u bytes", way->size);
+	else if (way->passing == PASSING_SOME)
+		table_cell(table, "small packets; larger ones were not measured");
+	else
+		table_cell(table, "not known");
+	if (way->passing == PASSING_TORN || way->passing == PASSING_SMALL)
+		table_tone(table, SHOW_BAD);
+}
+
+static const char *verdict_of(const struct direction ways[static 2])
+{
+	if (ways[0].passing == PASSING_TORN || ways[1].passing == PASSING_TORN)
+		return "torn";
+	if (ways[0].passing == PASSING_SMALL || ways[1].passing == PASSING_SMALL)
+		return "small";
+	return ways[0].passing == PASSING_UNKNOWN ? "silent" : "whole";
+}
+
+static void print_verdict(const Weft__Local__Survey *survey, const struct direction ways[static 2])
+{
+	const Weft__Local__SurveyNode *peer = survey->nodes[1];
+	const struct direction *torn = &ways[ways[0].passing != PASSING_TORN];
+	char rtt[SURVEY_RTT_SIZE], age[SHOW_AGE_SIZE];
+
+	if (ways[0].passing == PASSING_TORN && ways[1].passing == PASSING_TORN)
+		show_wrapped("", "", "%s and %s do not hear each other", torn->from, torn->to);
+	else if (torn->passing == PASSING_TORN)
+		show_wrapped("", "", "%s does not hear %s", torn->to, torn->from);
+	else if (ways[0].passing != PASSING_UNKNOWN)
+		show_wrapped("", "", "%s answers in %s%s", peer->name,
+			     survey_rtt(rtt, survey->nodes[0]->path_rtt_us[0]),
+			     ways[0].passing == PASSING_SMALL || ways[1].passing == PASSING_SMALL
+				     ? ", but large packets are lost"
+				     : "");
+	else if (survey_is_down(peer))
+		show_wrapped("", "", "%s does not answer: it has been down for %s", peer->name,
+			     show_age(age, peer->liveness_ms));
+	else
+		show_wrapped("", "", "%s answers no probe%s", peer->name,
+			     peer->answered ? ", but its agent runs"
+					    : ", and its agent cannot be reached");
+}
+
+static void print_ping(const Weft__Local__Survey *survey, const struct direction ways[static 2],
+		       bool good)
+{
+	struct table table = { 0 };
+
+	show_tone(good ? SHOW_GOOD : SHOW_BAD);
+	print_verdict(survey, ways);
+	show_tone(SHOW_PLAIN);
+	table_column(&table, "FROM", 16, TABLE_LEFT);
+	table_column(&table, "TO", 16, TABLE_LEFT);
+	table_column(&table, "WHAT PASSES", 0, TABLE_LEFT);
+	put_direction(&table, &ways[0]);
+	put_direction(&table, &ways[1]);
+	table_end(&table);
+	if (!good && survey->nodes[1]->answered)
+		show_wrapped("next: ", "", "run 'weftctl doctor' on both nodes");
+	else if (!good)
+		show_wrapped("next: ", "", "check that the machine and its weftd run");
+}
+
+static void print_json(const Weft__Local__Survey *survey, const struct direction ways[static 2])
+{
+	static const char *const words[] = { [PASSING_UNKNOWN] = "unknown",
+					     [PASSING_TORN] = "torn",
+					     [PASSING_SMALL] = "small",
+					     [PASSING_WHOLE] = "whole",
+					     [PASSING_SOME] = "passes" };
+	cJSON *json = cJSON_CreateObject();
+
+	json_text(json, "node", ways[0].from);
+	json_text(json, "peer", ways[0].to);
+	json_text(json, "verdict", verdict_of(ways));
+	json_u64(json, "rtt_us", survey->nodes[0]->path_rtt_us[0]);
+	cJSON_AddBoolToObject(json, "agent_answered", survey->nodes[1]->answered);
+	for (size_t i = 0; i < 2; i++) {
+		cJSON *way = cJSON_AddObjectToObject(json, i ? "in" : "out");
+
+		json_text(way, "state", words[ways[i].passing]);
+		json_u64(way, "size", ways[i].size);
+	}
+	json_end(json);
+}
+
+static enum exit_status run_ping(const struct call *call)
+{
+	_cleanup_(client_answer_freep) Weft__Local__Answer *answer =
+		survey_ask(call, WEFT__LOCAL__SURVEY_ASK__TOPIC__PATH, false, call->arg);
+	struct direction ways[2];
+	bool good;
+
+	if (!answer)
+		return EXIT_FAILED;
+	if (answer->survey->n_nodes != 2 || answer->survey->nodes[0]->n_path_peer != 1) {
+		fprintf(stderr, "weftctl: the agent's answer lacks the path\n");
+		return EXIT_FAILED;
+	}
+	ways[0] = direction_of(answer->survey, 0);
+	ways[1] = direction_of(answer->survey, 1);
+	good = ways[0].passing == PASSING_WHOLE && ways[1].passing >= PASSING_WHOLE;
+	if (call->json)
+		print_json(answer->survey, ways);
+	else
+		print_ping(answer->survey, ways, good);
+	return good ? EXIT_OK : EXIT_NOT_READY;
+}
+
+const struct verb verb_ping = {
+	.name = "ping",
+	.arg = "NODE",
+	.summary = "measure the path to one node now, in each direction",
+	.help = "Both nodes send probes on the way of pods' packets. The result is the round trip\n"
+		"from agent to agent, and for each direction the largest packet that passes. A\n"
+		"good path takes a moment, a bad one up to 18 s. Probes end at the nodes, so\n"
+		"forward rules and policies do not see them: 'weftctl trace' follows a real\n"
+		"packet.\n\n"
+		"The exit status is 0 if the path is whole, and 3 if it is torn, loses large\n"
+		"packets or gives no answer.\n",
+	.run = run_ping,
+};

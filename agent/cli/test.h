@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The score of `weftctl test`, which its parts add to. Each line is printed at once. */
+#pragma once
+
+#include <stddef.h>
+
+#include <cJSON.h>
+
+#include "cli/client.h"
+
+struct test_tally {
+	size_t passed, failed, untested;
+	cJSON *failures, *notes; /* NULL: the output is text */
+};
+
+/* One sentence for n failed checks. `next` is a command for that node, or NULL. */
+void test_fail(struct test_tally *tally, size_t n, const char *node, const char *next,
+	       const char *format, ...) __attribute__((format(printf, 5, 6)));
+/* Why n checks were not made. */
+void test_skip(struct test_tally *tally, size_t n, const char *format, ...)
+	__attribute__((format(printf, 3, 4)));
+
+/* test_paths.c. False: the agent gave no survey, and that has been printed. */
+bool test_paths(const struct call *call, struct test_tally *tally);

@@ -301,6 +301,7 @@ struct explain_request {       /* `weftctl policy explain`, `weftctl trace` */
 	uint16_t port;
 	const char *port_name; /* instead of `port`, and of a protocol that is 0; or empty */
 	bool send;             /* TRACE: this node sends a packet in place of `from` */
+	bool any_pod;          /* EXPLAIN: a pod on the node of `to` replaces it, if one is known */
 };
 
 struct filter_counts;

@@ -4,10 +4,12 @@
 #include "core/answers.h"
 #include "core/enforce.h"
 #include "core/flow_ends.h"
+#include "core/sheets.h"
 #include "core/state.h"
 #include "core/wording.h"
+#include "weft/test.h"
 
-enum { POLICIES_SHOWN = 20, DETAILS_MAX = 2 * POLICIES_SHOWN + 4 };
+enum { POLICIES_SHOWN = 20, DETAILS_MAX = 2 * POLICIES_SHOWN + 4, PODS_TRIED_MAX = 256 };
 
 static void add_detail(struct explained_side *side, const char *line)
 {
@@ -175,28 +177,63 @@ bool explain_find_flow(struct core *core, const struct request *request, struct 
 	return false;
 }
 
-void explain_requested(struct core *core, const struct request *request)
+static struct explanation *explain_flow(struct core *core, const struct flow *flow)
 {
 	struct explanation *ret = out_alloc(&core->out, sizeof(*ret));
 	struct judgement judgement;
-	struct flow flow;
 
-	if (!explain_find_flow(core, request, &flow))
-		return;
-	ret->from = flow_end_at(core, &flow.from);
-	ret->to = flow_end_at(core, &flow.to);
-	ret->port = wording_port(&core->out, &flow);
-	policies_judge(core->policies, &flow,
+	ret->kubernetes = core->settings.platform;
+	ret->from = flow_end_at(core, &flow->from);
+	ret->to = flow_end_at(core, &flow->to);
+	ret->port = wording_port(&core->out, flow);
+	policies_judge(core->policies, flow,
 		       ret->from.type == END_NODE && strcmp(ret->from.node, ret->to.node) == 0,
 		       &core->out.arena, &judgement);
 	for (enum direction d = INGRESS; d < DIRECTIONS; d++) {
 		explain_side(core, &judgement.sides[d], d, d == INGRESS ? &ret->to : &ret->from,
 			     &ret->sides[d]);
 		if (judgement.sides[d].allowed && judgement.sides[d].reason == RULING_RULE &&
-		    policies_refuse(core->policies, &flow, d))
+		    policies_refuse(core->policies, flow, d))
 			word_spent_budget(core, &ret->sides[d]);
 		if (ret->sides[d].verdict > ret->verdict)
 			ret->verdict = ret->sides[d].verdict;
 	}
-	answer_new(core, request->client)->explanation = ret;
+	return ret;
+}
+
+/* For `weftctl test --pods`. The namespace of another such test is about to vanish. */
+static struct explanation *explain_any_pod(struct core *core, struct flow flow)
+{
+	struct explanation *ret = explain_flow(core, &flow);
+	const struct peer_row *node = ledger_peer(&core->view, ret->to.node);
+	size_t tries = PODS_TRIED_MAX;
+
+	for (uint32_t block = 0; node && block < core->view.n_blocks; block++) {
+		if (core->view.blocks[block].state != BLOCK_OWNED ||
+		    !uid_eq(&core->view.blocks[block].owner, &node->uid))
+			continue;
+		for (uint32_t i = 0; i < BLOCK_SIZE; i++) {
+			uint32_t ip4 = core->settings.range.ip + block * BLOCK_SIZE + i;
+			const char *name = sheets_name_of(core, ip4);
+			struct ip ip = ip_from4(ip4);
+
+			if (!name || strstr(name, WEFT_TEST_NAME))
+				continue;
+			flow.to = flow_end_twin(core, &ip, flow.from.len);
+			ret = explain_flow(core, &flow);
+			if (ret->verdict == VERDICT_ALLOWED || --tries == 0)
+				return ret;
+		}
+	}
+	return ret;
+}
+
+void explain_requested(struct core *core, const struct request *request)
+{
+	struct flow flow;
+
+	if (explain_find_flow(core, request, &flow))
+		answer_new(core, request->client)->explanation =
+			request->explain->any_pod ? explain_any_pod(core, flow)
+						  : explain_flow(core, &flow);
 }

@@ -54,6 +54,7 @@ struct explanation {
 	struct flow_end from, to;
 	const char *port;
 	struct explained_side sides[DIRECTIONS];
+	bool kubernetes; /* the policies come from there */
 };
 
 enum hop_result { HOP_OK, HOP_UNKNOWN, HOP_DROPPED };

@@ -33,6 +33,7 @@ const struct explain_request *explanation_take_request(const Weft__Local__Explai
 		.port = (uint16_t)from->port,
 		.port_name = arena_strdup(arena, from->port_name),
 		.send = from->send,
+		.any_pod = from->any_pod,
 	};
 	assert(ret->from && ret->to && ret->port_name);
 	return ret;
@@ -78,6 +79,7 @@ Weft__Local__Explanation *explanation_give(const struct explanation *from, struc
 	Weft__Local__Explanation *to = give_room(arena, 1, sizeof(*to));
 
 	weft__local__explanation__init(to);
+	to->kubernetes = from->kubernetes;
 	to->verdict = give_string(verdicts[from->verdict]);
 	to->from = give_end(&from->from, arena);
 	to->to = give_end(&from->to, arena);

@@ -233,6 +233,7 @@ struct agent {
 	struct agent_watch {
 		struct want_watch want;
 		struct watch_message news; /* of the watch that was begun last */
+		struct flow flow;          /* ... and its flow */
 		struct nft_watch *kernel;  /* owned; NULL: no rules are in place */
 		struct loop_timer timer;
 	} watch;

@@ -13,6 +13,7 @@
 #include "base/xalloc.h"
 #include "io/knock.h"
 #include "io/nft_watch_rules.h"
+#include "io/passage.h"
 #include "wire/packet.h"
 
 enum { READ_MS = 20 };
@@ -43,7 +44,8 @@ static void begin_watch(struct agent *agent)
 	struct nft_watch kernel;
 	struct err err = { 0 };
 
-	w->news = (struct watch_message){ .number = w->want.number, .step = WATCH_RUNS };
+	w->news = (struct watch_message){ w->want.number, WATCH_RUNS };
+	w->flow = w->want.flow;
 	if (agent->options->gossip_only)
 		err_refuse(&err, EOPNOTSUPP, "it runs with --data-plane=off");
 	else if (nft_watch_open(&kernel, &w->want, &err) == 0)
@@ -75,8 +77,10 @@ static void read_watch(struct agent *agent, bool ends)
 	w->news.tunnel = sighting_of(&kernel->tunnel);
 	w->news.legacy = kernel->legacy;
 	w->news.lossy = kernel->lossy || (ends && !emptied);
-	if (ends)
+	if (ends) {
+		passage_check(&w->flow, &w->news.onward, &w->news.back);
 		remove_watch(w);
+	}
 	agent_event(agent, &event);
 }
 

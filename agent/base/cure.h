@@ -12,8 +12,7 @@
 
 enum { CURE_MAX = 400 }; /* with the final 0 */
 
-/* The program that manages a chain. Docker uses one of the two iptables. The protocol has these
- * numbers. */
+/* The program that manages a chain. Docker uses one of the two iptables. */
 enum cure_tool {
 	CURE_UNKNOWN,
 	CURE_NFT,

@@ -109,8 +109,9 @@ const struct verb verb_trace = {
 	.arg = "FROM TO [PORT]",
 	.summary = "follow a real packet, and name the rule that drops it",
 	.help = "Waits up to 5 s for a packet from FROM to TO, and shows what the kernels of\n"
-		"both nodes do with it, also in other programs' nftables chains. Run it on any\n"
-		"node, while FROM tries to connect. It does not follow the answer.\n\n"
+		"both nodes do with it: links, routes, neighbours and rules, also other\n"
+		"programs'. If a firewall drops what Weft needs, it prints the cure. Run it on\n"
+		"any node, while FROM tries to connect. It does not follow the answer.\n\n"
 		"  FROM, TO  a pod as namespace/name, a container id, what was given to 'weftctl\n"
 		"            attach', a node's name, or an address\n"
 		"  PORT      80, udp/53, sctp/9, icmp, or the name of a port of TO (any)\n"

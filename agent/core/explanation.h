@@ -64,7 +64,7 @@ struct hop {
 	const char *node, *text, *detail;
 };
 
-enum { TRACE_HOPS_MAX = 12, TRACE_NOTES_MAX = 8 };
+enum { TRACE_HOPS_MAX = 20, TRACE_NOTES_MAX = 12 };
 
 struct trace_report {
 	enum hop_result verdict; /* OK: it arrives */

@@ -10,6 +10,7 @@
 #include "core/objects.h"
 #include "core/survey_message.h"
 #include "core/types.h"
+#include "core/watch_message.h"
 
 /* The u8 stream type of the frame. Numbers are the protocol: never reused. */
 enum message_type {
@@ -155,52 +156,6 @@ struct path_fault {
 	uint16_t mtu;    /* no larger packet reaches the peer; 0: the path is torn */
 	uint8_t torn;
 	uint8_t kernel; /* enum kernel_trouble; then only `minute` is set besides */
-};
-
-/* ---- watches, for `weftctl trace` (protocol.md 2.15). The enums have the protocol's numbers. */
-
-enum { WATCH_NAME_MAX = 64, WATCH_TEXT_MAX = 250 };
-
-enum fate {
-	FATE_UNSEEN,
-	FATE_SEEN,  /* at the first hook, and at no last one so far */
-	FATE_LEFT,  /* it has passed all rules on its way to a device */
-	FATE_LOCAL, /* ... or to a socket of the node */
-	FATE_DROPPED,
-	FATE_COUNT,
-};
-
-/* What one kernel did with one packet. Other programs and other nodes choose the texts. */
-struct sighting {
-	enum fate fate;
-	struct flow first, last;     /* its header at these hooks; NAT makes them differ */
-	char in[IFNAME_LEN_MAX + 1]; /* empty: the node sent it */
-	char out[IFNAME_LEN_MAX + 1];
-	/* DROPPED */
-	char family[8], table[WATCH_NAME_MAX + 1], chain[WATCH_NAME_MAX + 1];
-	uint64_t handle;                  /* of the rule; 0: the chain's policy */
-	char comment[WATCH_TEXT_MAX + 1]; /* the rule's; or the policies, if `by_policy` */
-	bool by_policy;
-};
-
-enum watch_step {
-	WATCH_UNKNOWN,
-	WATCH_ASK,
-	WATCH_STOP,
-	WATCH_RUNS,  /* the rules are in place; sent again for each new fate */
-	WATCH_ENDED, /* the answer to STOP */
-	WATCH_REFUSED,
-	WATCH_STEP_COUNT,
-};
-
-struct watch_message {
-	uint32_t number; /* the asker's */
-	enum watch_step step;
-	struct flow flow;               /* ASK; protocol 0: any */
-	struct sighting packet, tunnel; /* one of the flow; a tunnel packet with one inside */
-	bool legacy;                    /* iptables-legacy has tables, whose verdicts are unseen */
-	bool lossy;                     /* some of the kernel's reports were lost */
-	char text[WATCH_TEXT_MAX + 1];  /* REFUSED: one clause */
 };
 
 /* ---- members */

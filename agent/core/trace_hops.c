@@ -4,6 +4,7 @@
 #include "base/text.h"
 #include "core/flow_ends.h"
 #include "core/state.h"
+#include "core/trace_cure.h"
 #include "core/wording.h"
 #include "weft/net.h"
 
@@ -12,8 +13,11 @@ struct telling {
 	struct out *out;
 	const struct trace_facts *facts;
 	struct trace_report *report;
-	const char *node; /* whose hops are being added */
-	bool silent;      /* no node has seen a packet so far */
+	const char *node;      /* whose hops are being added */
+	bool silent;           /* no node has seen a packet so far */
+	size_t which;          /* the side of that node */
+	uint32_t mtu;          /* the least so far; 0: none */
+	const char *narrowest; /* where it is */
 };
 
 static bool is_final(const struct sighting *seen)
@@ -76,14 +80,6 @@ static const char *trace_command(struct telling *t, const struct flow *flow, con
 			address_text(t, &flow->to), *port ? " " : "", port, more);
 }
 
-/* A name that fills its field may have been cut. */
-static bool is_plain(const char *name)
-{
-	size_t len = strspn(name, TEXT_ALNUM "_-.");
-
-	return len > 0 && len < WATCH_NAME_MAX && !name[len] && name[0] != '-';
-}
-
 static void add_hop(struct telling *t, enum hop_result result, const char *text, const char *detail)
 {
 	assert(t->report->n_hops < TRACE_HOPS_MAX);
@@ -108,71 +104,199 @@ static void conclude(struct telling *t, enum hop_result verdict, const char *sum
 	t->report->next_node = *next ? t->node : "";
 }
 
-/* ---- one packet on one node */
+/* ---- drops */
+
+static void tell_refusal(struct telling *t, const struct sighting *seen)
+{
+	add_hop(t, HOP_DROPPED, "refused by network policy", out_text(t->out, "%s", seen->comment));
+	conclude(t, HOP_DROPPED, out_text(t->out, "refused by a policy on %s", t->node),
+		 seen->last.protocol == PROTOCOL_ICMP || seen->last.port
+			 ? out_text(t->out, "weftctl policy explain %s %s %s",
+				    address_text(t, &seen->last.from),
+				    address_text(t, &seen->last.to),
+				    wording_port(t->out, &seen->last))
+			 : "weftctl policy");
+}
+
+/* NULL: there is none. */
+static const char *find_cure(struct telling *t, const struct sighting *seen)
+{
+	const struct trace_side *side = &t->facts->sides[t->which];
+	const struct trace_side *other = &t->facts->sides[t->which == SENDER ? RECEIVER : SENDER];
+	struct trace_cure *cure = out_alloc(t->out, sizeof(*cure));
+
+	if (seen == &side->news.tunnel
+		    ? !trace_cure_tunnel(t->core, seen, &side->uid, &other->uid, cure)
+		    : !trace_cure_packet(t->core, seen, cure))
+		return NULL;
+	if (cure->partial)
+		add_note(t, "some nodes are in other networks: repeat the command for them");
+	if (cure->tool == CURE_NFT || cure->tool == CURE_IPTABLES)
+		add_note(t,
+			 "the command lasts until the firewall is reloaded: add its rules to the "
+			 "firewall's configuration, too");
+	return cure->command;
+}
 
 static void tell_drop(struct telling *t, const struct sighting *seen)
 {
 	const char *chain = out_text(t->out, "%s %s %s", seen->family, seen->table, seen->chain);
 	bool ours = strcmp(seen->family, "inet") == 0 && strcmp(seen->table, "weft") == 0;
-	bool plain = is_plain(seen->family) && is_plain(seen->table) && is_plain(seen->chain);
+	bool plain = cure_is_plain(seen->family) && cure_is_plain(seen->table) &&
+		     cure_is_plain(seen->chain);
+	const char *list = plain ? out_text(t->out, "nft -a list chain %s", chain)
+				 : "nft -a list ruleset";
 	const char *rule = seen->handle ? out_text(t->out, "the rule with handle %llu in",
 						   (unsigned long long)seen->handle)
 					: "the policy of";
+	const char *cure = ours ? NULL : find_cure(t, seen);
 
-	if (seen->by_policy) {
-		add_hop(t, HOP_DROPPED, "refused by network policy",
-			out_text(t->out, "%s", seen->comment));
-		conclude(t, HOP_DROPPED, out_text(t->out, "refused by a policy on %s", t->node),
-			 seen->last.protocol == PROTOCOL_ICMP || seen->last.port
-				 ? out_text(t->out, "weftctl policy explain %s %s %s",
-					    address_text(t, &seen->last.from),
-					    address_text(t, &seen->last.to),
-					    wording_port(t->out, &seen->last))
-				 : "weftctl policy");
-		return;
-	}
 	add_hop(t, HOP_DROPPED,
 		out_text(t->out, "by %s chain %s (%s)", rule, chain,
 			 ours ? "Weft's" : "not Weft's"),
-		*seen->comment ? out_text(t->out, "its comment: \"%.230s\"", seen->comment) : "");
-	conclude(t, HOP_DROPPED, out_text(t->out, "dropped on %s", t->node),
-		 plain ? out_text(t->out, "nft -a list chain %s", chain) : "nft -a list ruleset");
+		*seen->comment ? out_text(t->out, "%s%scomment \"%.120s\"", seen->rule,
+					  *seen->rule ? " " : "", seen->comment)
+			       : out_text(t->out, "%s", seen->rule));
+	if (cure && seen->handle && (!*seen->rule || strstr(seen->rule, "...")))
+		add_note(t, out_text(t->out, "'%s' on %s shows the whole rule", list, t->node));
+	conclude(t, HOP_DROPPED, out_text(t->out, "dropped on %s", t->node), cure ? cure : list);
 }
+
+/* ---- one kernel's tables */
+
+static const char *route_command(struct telling *t, const struct ip *to)
+{
+	return out_text(t->out, "ip route get %s", address_text(t, to));
+}
+
+static const char *passage_text(struct telling *t, const struct passage *passage,
+				const struct ip *to)
+{
+	const char *text = out_text(t->out, "%s by %s", address_text(t, to), passage->device);
+
+	if (!*passage->device)
+		return address_text(t, to);
+	if (passage->neighbour.len > 0 && !ip_eq(&passage->neighbour, to))
+		text = out_text(t->out, "%s, neighbour %s", text,
+				address_text(t, &passage->neighbour));
+	if (passage->remote.len > 0)
+		text = out_text(t->out, "%s, tunnel to %s", text,
+				address_text(t, &passage->remote));
+	return out_text(t->out, "%s, MTU %u", text, passage->mtu);
+}
+
+/* Returns the command to go on with if the passage is broken, and else NULL. */
+static const char *tell_passage(struct telling *t, bool onward, enum hop_result if_broken)
+{
+	static const char *const faults[PASSAGE_STATE_COUNT] = {
+		[PASSAGE_NO_ROUTE] = "there is none, or it is a black hole",
+		[PASSAGE_REFUSED] = "not for this sender: forwarding is off, or rp_filter or an "
+				    "'ip rule' forbids it",
+		[PASSAGE_DOWN] = "the link is down, here or at its other end",
+		[PASSAGE_NO_NEIGHBOUR] = "the neighbour is unknown, or does not answer",
+		[PASSAGE_NO_ENTRY] = "the tunnel has no forwarding entry for the neighbour",
+		[PASSAGE_NO_UNDERLAY] = "the tunnel's other end has no route",
+	};
+	const struct watch_message *news = &t->facts->sides[t->which].news;
+	const struct passage *passage = onward ? &news->onward : &news->back;
+	const struct ip *to = onward ? &t->facts->flow.to : &t->facts->flow.from;
+	const char *fault = faults[passage->state];
+
+	if (passage->state == PASSAGE_NONE)
+		return NULL;
+	add_hop(t, fault ? if_broken : HOP_OK,
+		out_text(t->out, "route %sto %s", onward ? "" : "back ",
+			 passage_text(t, passage, to)),
+		fault ? fault : "");
+	if (!fault && (onward || t->which == SENDER) && (!t->mtu || passage->mtu < t->mtu)) {
+		t->mtu = passage->mtu;
+		t->narrowest = out_text(t->out, "%s on %s", passage->device, t->node);
+	}
+	if (passage->state == PASSAGE_NO_ROUTE)
+		return route_command(t, to);
+	if (passage->state == PASSAGE_NO_UNDERLAY && passage->remote.len > 0)
+		return route_command(t, &passage->remote);
+	if (passage->state == PASSAGE_DOWN && cure_is_plain(passage->device))
+		return out_text(t->out, "ip link show dev %s", passage->device);
+	return fault ? "weftctl doctor" : NULL;
+}
+
+/* The tables were read after the packet, and for the address that was asked for. So they count
+ * only if they agree with what was seen. False: they explain the packet's end. */
+static bool tell_onward(struct telling *t, const struct watch_message *news)
+{
+	const struct sighting *seen = &news->packet;
+	bool diverted = seen->last.to.len > 0 && !ip_eq(&seen->last.to, &t->facts->flow.to);
+	bool went_on = t->which == SENDER && news->tunnel.fate != FATE_UNSEEN;
+	enum hop_result result = seen->fate == FATE_UNSEEN ? HOP_UNKNOWN : HOP_DROPPED;
+	const char *next;
+
+	if (diverted || seen->fate == FATE_LOCAL ||
+	    (went_on && news->onward.state != PASSAGE_WHOLE) ||
+	    (seen->fate == FATE_LEFT && strcmp(seen->out, news->onward.device) != 0))
+		return true;
+	next = tell_passage(t, true, result);
+	if (next)
+		conclude(t, result, out_text(t->out, "%s cannot pass it on", t->node), next);
+	return !next || result == HOP_UNKNOWN;
+}
+
+static void tell_back(struct telling *t)
+{
+	const char *next = tell_passage(t, false, HOP_UNKNOWN);
+
+	if (next)
+		add_note(t, out_text(t->out, "%s cannot pass answers on: run '%s' there", t->node,
+				     next));
+}
+
+/* ---- one packet's hooks */
 
 static void tell_vanishing(struct telling *t, const struct sighting *seen)
 {
+	bool legacy = t->facts->sides[t->which].news.legacy, plain = cure_is_plain(seen->in);
+
 	add_hop(t, HOP_UNKNOWN, "no nftables rule drops it, and it does not go on",
-		"possible causes: no route, rp_filter, forwarding is off, IPVS, a queue");
+		out_text(t->out, "possible causes: %sits size, its TTL, rp_filter, IPVS, a queue",
+			 legacy ? "iptables-legacy, " : ""));
 	conclude(t, HOP_UNKNOWN, out_text(t->out, "last seen on %s", t->node),
-		 out_text(t->out, "ip route get %s from %s%s%s", address_text(t, &seen->first.to),
-			  address_text(t, &seen->first.from), is_plain(seen->in) ? " iif " : "",
-			  is_plain(seen->in) ? seen->in : ""));
+		 legacy ? "weftctl doctor"
+			: out_text(t->out, "%s from %s%s%s", route_command(t, &seen->first.to),
+				   address_text(t, &seen->first.from), plain ? " iif " : "",
+				   plain ? seen->in : ""));
 }
 
 /* False: the packet is dropped. */
-static bool tell_sighting(struct telling *t, const struct sighting *seen, const char *what)
+static bool tell_sighting(struct telling *t, const struct sighting *seen)
 {
+	const struct watch_message *news = &t->facts->sides[t->which].news;
+	bool inner = seen == &news->packet;
 	const char *as = is_translated(seen)
 				 ? out_text(t->out, "translated to %s", flow_text(t, &seen->last))
 				 : "";
 
-	if (seen->fate == FATE_UNSEEN)
-		return true;
-	t->silent = false;
-	add_hop(t, HOP_OK,
-		out_text(t->out, "%s%s %s%s", what, flow_text(t, &seen->first),
-			 *seen->in ? "enters by " : "is sent by the node", seen->in),
-		"");
-	if (seen->fate == FATE_DROPPED)
-		tell_drop(t, seen);
-	else if (seen->fate == FATE_SEEN)
+	if (seen->fate != FATE_UNSEEN) {
+		t->silent = false;
+		add_hop(t, HOP_OK,
+			out_text(t->out, "%s%s %s%s", inner ? "" : "tunnel packet ",
+				 flow_text(t, &seen->first),
+				 *seen->in ? "enters by " : "is sent by the node", seen->in),
+			"");
+	}
+	if (seen->fate == FATE_DROPPED) {
+		(seen->by_policy ? tell_refusal : tell_drop)(t, seen);
+		return false;
+	}
+	if (inner && !tell_onward(t, news))
+		return false;
+	if (seen->fate == FATE_SEEN)
 		tell_vanishing(t, seen);
 	else if (seen->fate == FATE_LOCAL)
 		add_hop(t, HOP_OK, "passes all rules, and is handed to the node", as);
-	else
+	else if (seen->fate == FATE_LEFT)
 		add_hop(t, HOP_OK,
 			out_text(t->out, "passes all rules, and leaves by %s", seen->out), as);
-	return seen->fate != FATE_DROPPED;
+	return true;
 }
 
 /* ---- one node */
@@ -210,13 +334,20 @@ static bool is_lost_between(const struct trace_facts *facts)
 static void tell_loss(struct telling *t)
 {
 	const struct trace_side *sender = &t->facts->sides[SENDER];
+	const struct flow *outer = &sender->news.tunnel.last;
 	unsigned port = t->core->settings.vxlan_port;
 
 	add_hop(t, HOP_DROPPED, "the tunnel packet does not reach this node's rules",
-		out_text(t->out, "the network between the nodes must carry UDP %u", port));
+		out_text(t->out,
+			 "allow UDP %u from %s to %s in the security groups, ACLs and firewalls "
+			 "between the machines",
+			 port, address_text(t, &outer->from), address_text(t, &outer->to)));
+	add_note(t, "if that port cannot be opened, give all nodes another --vxlan-port. If the "
+		    "next command shows packets, a filter at the node's interface (tc, XDP, "
+		    "netdev) drops them");
 	conclude(t, HOP_DROPPED, out_text(t->out, "lost between %s and %s", sender->name, t->node),
 		 out_text(t->out, "tcpdump -ni any udp port %u and host %s", port,
-			  address_text(t, &sender->news.tunnel.last.from)));
+			  address_text(t, &outer->from)));
 }
 
 static void tell_no_packet(struct telling *t, const struct watch_message *news, size_t which)
@@ -261,6 +392,7 @@ static bool tell_side(struct telling *t, size_t which)
 	const struct watch_message *news = &side->news;
 
 	t->node = out_text(t->out, "%s", side->name);
+	t->which = which;
 	if (!has_watched(side)) {
 		tell_absence(t, side);
 		return true;
@@ -276,15 +408,19 @@ static bool tell_side(struct telling *t, size_t which)
 		tell_loss(t);
 		return false;
 	}
-	if (which == RECEIVER && !tell_sighting(t, &news->tunnel, "tunnel packet "))
+	if (which == RECEIVER && !tell_sighting(t, &news->tunnel))
 		return false;
+	if (which == SENDER)
+		tell_back(t);
 	if (news->packet.fate == FATE_UNSEEN)
 		tell_no_packet(t, news, which);
-	if (!tell_sighting(t, &news->packet, "") ||
-	    (which == SENDER && !tell_sighting(t, &news->tunnel, "tunnel packet ")))
+	if (!tell_sighting(t, &news->packet) ||
+	    (which == SENDER && !tell_sighting(t, &news->tunnel)))
 		return false;
 	if (which == SENDER && awaits_tunnel(&news->packet) && news->tunnel.fate == FATE_UNSEEN)
 		tell_no_tunnel_packet(t);
+	if (which == RECEIVER)
+		tell_back(t);
 	tell_end(t, &news->packet, which);
 	return true;
 }
@@ -319,6 +455,11 @@ const struct trace_report *trace_hops_report(struct core *core, const struct tra
 	if (t.silent && !report->summary)
 		tell_silence(&t);
 	conclude(&t, HOP_UNKNOWN, "its end was not seen", "");
+	if (t.mtu && report->verdict != HOP_DROPPED)
+		add_note(&t,
+			 out_text(t.out,
+				  "packets of up to %u bytes fit these routes; %s sets the limit",
+				  t.mtu, t.narrowest));
 	if (facts->sent)
 		add_note(&t, "the node sent this packet from its own address. That proves nothing "
 			     "about the forward rules on this node or a pod's egress, and the "

@@ -38,19 +38,30 @@ static bool is_for_us(const struct core *core)
 	return uid_eq(&core->watch->asker, &core->settings.uid);
 }
 
-static void begin_watch(struct core *core, const struct uid *asker, uint32_t number,
-			const struct flow *flow, bool send)
+bool watch_is_lent(const struct core *core)
+{
+	return core->watch->wanted && !is_for_us(core);
+}
+
+static void begin_watch(struct core *core, const struct uid *asker, const struct watch_message *ask,
+			bool send)
 {
 	struct watch *watch = core->watch;
 
+	if (watch_is_lent(core) && !uid_eq(&watch->asker, asker))
+		send_refusal(core, links_up_with(&core->links, &watch->asker), watch->number,
+			     uid_eq(asker, &core->settings.uid)
+				     ? "it has begun a trace of its own"
+				     : "an operator has begun a trace there");
 	*watch = (struct watch){ .serial = watch->serial % UINT32_MAX + 1,
 				 .wanted = true,
+				 .yields = ask->yields,
 				 .asker = *asker,
-				 .number = number,
+				 .number = ask->number,
 				 .until = instant_add_ms(core->out.now, WATCH_MS),
 				 .paced = watch->paced };
 	out_add(&core->out, ACTION_WATCH)->watch =
-		(struct want_watch){ watch->serial, *flow, core->settings.vxlan_port, send };
+		(struct want_watch){ watch->serial, ask->flow, core->settings.vxlan_port, send };
 }
 
 static void remove_rules(struct core *core)
@@ -58,12 +69,9 @@ static void remove_rules(struct core *core)
 	out_add(&core->out, ACTION_WATCH)->watch = (struct want_watch){ 0 };
 }
 
-void watch_begin_own(struct core *core, uint32_t number, const struct flow *flow, bool send)
+void watch_begin_own(struct core *core, const struct watch_message *ask, bool send)
 {
-	if (core->watch->wanted && !is_for_us(core))
-		send_refusal(core, links_up_with(&core->links, &core->watch->asker),
-			     core->watch->number, "it has begun a trace of its own");
-	begin_watch(core, &core->settings.uid, number, flow, send);
+	begin_watch(core, &core->settings.uid, ask, send);
 }
 
 static bool is_here(struct core *core, const struct ip *ip)
@@ -73,15 +81,17 @@ static bool is_here(struct core *core, const struct ip *ip)
 
 /* NULL: nothing speaks against it. The search for the ends reads all members, so it comes last. */
 static const char *why_not_watch(struct core *core, const struct link *link,
-				 const struct flow *flow)
+				 const struct watch_message *ask)
 {
+	const struct flow *flow = &ask->flow;
 	struct instant slow = { core->out.now.ms / WATCH_PACE_S };
 
 	if (!gossip_row(core, &link->uid))
 		return "it does not know the asking node as a member";
-	if (core->watch->wanted && !uid_eq(&core->watch->asker, &link->uid))
+	if (core->watch->wanted && !uid_eq(&core->watch->asker, &link->uid) &&
+	    (ask->yields || !core->watch->yields))
 		return "another trace runs there";
-	if (!pace_admit(&core->watch->paced, WATCH_BURST, slow))
+	if (!pace_admit(&core->watch->paced, ask->yields ? WATCH_BURST / 2 : WATCH_BURST, slow))
 		return "other nodes have asked it for too many traces";
 	if (!is_here(core, &flow->from) && !is_here(core, &flow->to))
 		return "it has neither of the two addresses";
@@ -91,7 +101,7 @@ static const char *why_not_watch(struct core *core, const struct link *link,
 void watch_asked(struct core *core, struct link *link, const struct watch_message *ask)
 {
 	const struct flow *flow = &ask->flow;
-	const char *why_not = why_not_watch(core, link, flow);
+	const char *why_not = why_not_watch(core, link, ask);
 
 	if (why_not) {
 		send_refusal(core, link, ask->number, why_not);
@@ -100,7 +110,7 @@ void watch_asked(struct core *core, struct link *link, const struct watch_messag
 	out_trace(&core->out, TRACE_INFO, "%s traces %s to %s -> watching these packets",
 		  link->name, text_ip(TEXT_BUF(IP), flow->from.b, flow->from.len),
 		  text_ip(TEXT_BUF(IP), flow->to.b, flow->to.len));
-	begin_watch(core, &link->uid, ask->number, flow, false);
+	begin_watch(core, &link->uid, ask, false);
 }
 
 void watch_stop(struct core *core, const struct uid *asker, uint32_t number)

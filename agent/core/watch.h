@@ -2,8 +2,8 @@
 #pragma once
 /*
  * This node's part in a trace (protocol.md 2.15): its kernel reports on one flow, for this agent or
- * for a member. There is one watch at a time, and this node's own goes first. A member can make
- * this node look, but never send. trace.c calls this.
+ * for a member. There is one watch at a time. This node's own goes first, and one that yields goes
+ * last. A member can make this node look, but never send. trace.c calls this.
  */
 #include "core/event.h"
 #include "core/links.h"
@@ -16,7 +16,7 @@ enum {
 
 struct watch {
 	uint32_t serial; /* the number of the last ACTION_WATCH */
-	bool wanted, begun;
+	bool wanted, begun, yields;
 	struct uid asker;
 	uint32_t number; /* the asker's */
 	struct instant until;
@@ -27,7 +27,9 @@ struct core;
 
 void watch_send(struct core *core, struct link *link, const struct watch_message *message);
 
-void watch_begin_own(struct core *core, uint32_t number, const struct flow *flow, bool send);
+/* A member's watch runs here. */
+bool watch_is_lent(const struct core *core);
+void watch_begin_own(struct core *core, const struct watch_message *ask, bool send);
 void watch_asked(struct core *core, struct link *link, const struct watch_message *ask);
 void watch_stop(struct core *core, const struct uid *asker, uint32_t number);
 /* Passes the kernel's news on to a member. Returns them if they are for this agent; else NULL. */

@@ -14,6 +14,7 @@
 #include "io/nft_put.h"
 #include "io/nft_read.h"
 #include "io/nft_watch_rules.h"
+#include "io/nft_words.h"
 
 enum { DATAGRAMS_MAX = 2048 }; /* in one call */
 
@@ -101,14 +102,16 @@ static bool is_drop(const struct report *report)
 }
 
 /* iptables-nft has its comments in a match. */
-static void take_comment(void *arg, const struct nlmsghdr *message)
+static void take_rule(void *arg, const struct nlmsghdr *message)
 {
 	const struct nlattr *at[NFTA_RULE_USERDATA + 1];
 	struct firewall_expr expr = { 0 };
-	struct sighting *seen = arg;
+	struct nft_followed *followed = arg;
+	struct sighting *seen = &followed->sighting;
 	char match[16];
 
 	attr_table(message, sizeof(struct nfgenmsg), at, NFTA_RULE_USERDATA + 1);
+	nft_words_of_rule(seen->rule, at[NFTA_RULE_EXPRESSIONS], followed->last.data[0] >> 4 == 6);
 	nft_read_comment(at[NFTA_RULE_USERDATA], seen->comment, sizeof(seen->comment));
 	while (firewall_expr_next(at[NFTA_RULE_EXPRESSIONS], &expr)) {
 		attr_text(expr.at[NFTA_MATCH_NAME], match, sizeof(match));
@@ -117,7 +120,8 @@ static void take_comment(void *arg, const struct nlmsghdr *message)
 	}
 }
 
-static void ask_for_comment(struct netlink *nl, const struct report *report, struct sighting *seen)
+static void ask_for_rule(struct netlink *nl, const struct report *report,
+			 struct nft_followed *followed)
 {
 	uint32_t buffer[FIREWALL_NAME_MAX] = { 0 };
 	struct nlmsghdr *request =
@@ -125,8 +129,8 @@ static void ask_for_comment(struct netlink *nl, const struct report *report, str
 
 	mnl_attr_put_strz(request, NFTA_RULE_TABLE, report->table);
 	mnl_attr_put_strz(request, NFTA_RULE_CHAIN, report->chain);
-	attr_put_be64(request, NFTA_RULE_HANDLE, seen->handle);
-	(void)netlink_ask(nl, request, take_comment, seen, &(struct err){ 0 });
+	attr_put_be64(request, NFTA_RULE_HANDLE, followed->sighting.handle);
+	(void)netlink_ask(nl, request, take_rule, followed, &(struct err){ 0 });
 }
 
 static void note_drop(struct nft_watch *watch, const struct report *report,
@@ -141,6 +145,7 @@ static void note_drop(struct nft_watch *watch, const struct report *report,
 	struct nft_name name;
 
 	seen->fate = FATE_DROPPED;
+	memcpy(seen->out, followed->out, sizeof(seen->out));
 	if (family <= NFPROTO_IPV6 && families[family])
 		snprintf(seen->family, sizeof(seen->family), "%s", families[family]);
 	attr_text(report->at[NFTA_TRACE_TABLE], seen->table, sizeof(seen->table));
@@ -148,12 +153,30 @@ static void note_drop(struct nft_watch *watch, const struct report *report,
 	if (!report->at[NFTA_TRACE_POLICY])
 		seen->handle = attr_be64(report->at[NFTA_TRACE_RULE_HANDLE], 0);
 	if (seen->handle)
-		ask_for_comment(&watch->nl, report, seen);
+		ask_for_rule(&watch->nl, report, followed);
 	if (nft_is_ours(report->message) && nft_name_parse(report->chain, &name) &&
 	    name.role < NFT_ROLE_PEERS) {
 		followed->chain = name.id;
 		followed->direction = (enum direction)(name.role % DIRECTIONS);
 	}
+}
+
+/* A disabled ufw leaves its chains behind, but no longer jumps to those of the user. */
+static void note_chain(const struct report *report, struct nft_followed *followed)
+{
+	const struct nlattr *verdict[NFTA_VERDICT_CHAIN + 1];
+	struct sighting *seen = &followed->sighting;
+	char target[sizeof("ufw6-user-")];
+
+	if (report->at[NFTA_TRACE_NETWORK_HEADER]) {
+		attr_text(report->at[NFTA_TRACE_CHAIN], seen->base_chain, sizeof(seen->base_chain));
+		seen->met_ufw = false;
+		followed->out[0] = '\0';
+		read_device(report->at[NFTA_TRACE_OIF], followed->out);
+	}
+	attr_nested(report->at[NFTA_TRACE_VERDICT], verdict, NFTA_VERDICT_CHAIN + 1);
+	attr_text(verdict[NFTA_VERDICT_CHAIN], target, sizeof(target));
+	seen->met_ufw |= strncmp(target, "ufw", 3) == 0 && strstr(target, "-user-");
 }
 
 /* ---- packets */
@@ -210,6 +233,7 @@ static void take_report(struct nft_watch *watch, const struct nlmsghdr *message)
 	if (id != followed->id || followed->sighting.fate != FATE_SEEN)
 		return;
 	read_header(&report, &followed->last);
+	note_chain(&report, followed);
 	if (is_drop(&report))
 		note_drop(watch, &report, followed);
 	else if (role == NFT_WATCH_LEFT || role == NFT_WATCH_LOCAL)

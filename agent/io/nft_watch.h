@@ -18,7 +18,8 @@ struct nft_followed {
 	uint32_t id;              /* the kernel's, for this packet; 0: none */
 	struct sighting sighting; /* without its flows, which are in these: */
 	struct nft_watch_header first, last;
-	uint64_t chain; /* of the filter, if one has dropped it; else 0 */
+	char out[IFNAME_LEN_MAX + 1]; /* at the last hook so far */
+	uint64_t chain;               /* of the filter, if one has dropped it; else 0 */
 	enum direction direction;
 };
 

@@ -152,6 +152,10 @@ static void put_chain(struct netlink_batch *batch, const struct chain *chain,
 	attr_put_be32(message, NFTA_HOOK_HOOKNUM, chain->hook);
 	attr_put_be32(message, NFTA_HOOK_PRIORITY, (uint32_t)chain->priority);
 	mnl_attr_nest_end(message, hook);
+	/* Both ends probe from that port, so conntrack takes the probes of one for answers. */
+	if (chain->role > NFT_WATCH_TUNNEL && want->flow.protocol == PROTOCOL_UDP &&
+	    want->flow.port == probe_port_beside(want->tunnel_port))
+		return;
 	rule = nft_new_rule(NFPROTO_INET, NFT_WATCH_TABLE, chain->name);
 	if (chain->role == NFT_WATCH_TUNNEL)
 		match_tunnel(rule, want);

@@ -370,29 +370,41 @@ static void take_route(void *arg, const struct nlmsghdr *message)
 	(void)rtnl_read_route(message, arg);
 }
 
-static int ask_route(struct netlink *nl, struct ip ip, uint32_t flags, struct rtnl_route *ret,
-		     struct err *err)
+/* iif 0: of the host's own packet, and flow->from does not count. */
+static int ask_route(struct netlink *nl, const struct flow *flow, uint32_t iif, uint32_t flags,
+		     struct rtnl_route *ret, struct err *err)
 {
-	char buffer[64];
+	char buffer[128];
 	struct nlmsghdr *request = netlink_request(buffer, RTM_GETROUTE, sizeof(struct rtmsg));
 	struct rtmsg *header = mnl_nlmsg_get_payload(request);
 
-	header->rtm_family = family_of(&ip);
-	header->rtm_dst_len = ip_prefix_of_host(ip).len;
+	header->rtm_family = family_of(&flow->to);
+	header->rtm_dst_len = ip_prefix_of_host(flow->to).len;
 	header->rtm_flags = flags;
-	attr_put_ip(request, RTA_DST, &ip);
+	attr_put_ip(request, RTA_DST, &flow->to);
+	if (iif != 0) {
+		header->rtm_src_len = header->rtm_dst_len;
+		attr_put_ip(request, RTA_SRC, &flow->from);
+		mnl_attr_put_u32(request, RTA_IIF, iif);
+	}
 	*ret = (struct rtnl_route){ 0 };
 	return netlink_ask(nl, request, take_route, ret, err);
 }
 
 int rtnl_find_route(struct netlink *nl, struct ip ip, struct rtnl_route *ret, struct err *err)
 {
-	return ask_route(nl, ip, 0, ret, err);
+	return ask_route(nl, &(struct flow){ .to = ip }, 0, 0, ret, err);
 }
 
 int rtnl_match_route(struct netlink *nl, struct ip ip, struct rtnl_route *ret, struct err *err)
 {
-	return ask_route(nl, ip, RTM_F_FIB_MATCH, ret, err);
+	return ask_route(nl, &(struct flow){ .to = ip }, 0, RTM_F_FIB_MATCH, ret, err);
+}
+
+int rtnl_route_flow(struct netlink *nl, const struct flow *flow, uint32_t iif,
+		    struct rtnl_route *ret, struct err *err)
+{
+	return ask_route(nl, flow, iif, 0, ret, err);
 }
 
 int rtnl_dump_routes(struct netlink *nl, uint8_t family, uint8_t protocol, netlink_visit visit,

@@ -119,6 +119,9 @@ void rtnl_put_settings(struct nlmsghdr *message, size_t n, const struct rtnl_set
 int rtnl_find_route(struct netlink *nl, struct ip ip, struct rtnl_route *ret, struct err *err);
 /* The route that this is by, as it is in its table. */
 int rtnl_match_route(struct netlink *nl, struct ip ip, struct rtnl_route *ret, struct err *err);
+/* The route of a packet of this flow that has entered by `iif`. It fails as the packet would. */
+int rtnl_route_flow(struct netlink *nl, const struct flow *flow, uint32_t iif,
+		    struct rtnl_route *ret, struct err *err);
 
 /* False: there is no such link. */
 bool rtnl_count_bytes(struct netlink *nl, uint32_t ifindex, uint64_t *ret_received,

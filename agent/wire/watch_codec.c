@@ -29,10 +29,30 @@ static bool take_sighting(const Weft__Peer__Sighting *from, struct sighting *ret
 	ret->fate = from->fate < FATE_COUNT ? (enum fate)from->fate : FATE_SEEN;
 	ret->handle = from->handle;
 	ret->by_policy = from->by_policy;
+	ret->met_ufw = from->met_ufw;
 	return take_flow(from->first, &ret->first, err) && take_flow(from->last, &ret->last, err) &&
 	       TAKE_TEXT("Sighting", in) && TAKE_TEXT("Sighting", out) &&
 	       TAKE_TEXT("Sighting", family) && TAKE_TEXT("Sighting", table) &&
-	       TAKE_TEXT("Sighting", chain) && TAKE_TEXT("Sighting", comment);
+	       TAKE_TEXT("Sighting", chain) && TAKE_TEXT("Sighting", comment) &&
+	       TAKE_TEXT("Sighting", rule) && TAKE_TEXT("Sighting", base_chain);
+}
+
+static bool take_ip(const ProtobufCBinaryData *from, const char *field, struct ip *ret,
+		    struct err *err)
+{
+	ret->len = from->len == 0 ? 0 : from->len == 4 ? 4 : 16;
+	return ret->len == 0 || take_bytes(from, field, ret->b, ret->len, err);
+}
+
+static bool take_passage(const Weft__Peer__Passage *from, struct passage *ret, struct err *err)
+{
+	if (!from || from->state >= PASSAGE_STATE_COUNT)
+		return true;
+	ret->state = (enum passage_state)from->state;
+	ret->mtu = from->mtu;
+	return TAKE_TEXT("Passage", device) &&
+	       take_ip(&from->neighbour, "Passage.neighbour", &ret->neighbour, err) &&
+	       take_ip(&from->remote, "Passage.remote", &ret->remote, err);
 }
 
 bool watch_take(const Weft__Peer__Watch *from, struct watch_message *ret, struct err *err)
@@ -41,13 +61,16 @@ bool watch_take(const Weft__Peer__Watch *from, struct watch_message *ret, struct
 	ret->step = from->step < WATCH_STEP_COUNT ? (enum watch_step)from->step : WATCH_UNKNOWN;
 	ret->legacy = from->legacy;
 	ret->lossy = from->lossy;
+	ret->yields = from->yields;
 	if (ret->step == WATCH_ASK && !from->flow) {
 		err_refuse(err, EBADMSG, "Watch asks without a flow");
 		return false;
 	}
 	return take_flow(from->flow, &ret->flow, err) &&
 	       take_sighting(from->packet, &ret->packet, err) &&
-	       take_sighting(from->tunnel, &ret->tunnel, err) && TAKE_TEXT("Watch", text);
+	       take_sighting(from->tunnel, &ret->tunnel, err) && TAKE_TEXT("Watch", text) &&
+	       take_passage(from->onward, &ret->onward, err) &&
+	       take_passage(from->back, &ret->back, err);
 }
 
 static Weft__Peer__Flow *give_flow(const struct flow *from, struct arena *arena)
@@ -81,6 +104,25 @@ static Weft__Peer__Sighting *give_sighting(const struct sighting *from, struct a
 	to->handle = from->handle;
 	to->comment = give_text(from->comment, arena);
 	to->by_policy = from->by_policy;
+	to->rule = give_text(from->rule, arena);
+	to->base_chain = give_text(from->base_chain, arena);
+	to->met_ufw = from->met_ufw;
+	return to;
+}
+
+static Weft__Peer__Passage *give_passage(const struct passage *from, struct arena *arena)
+{
+	Weft__Peer__Passage *to;
+
+	if (from->state == PASSAGE_NONE)
+		return NULL;
+	to = give_room(arena, 1, sizeof(*to));
+	weft__peer__passage__init(to);
+	to->state = from->state;
+	to->device = give_text(from->device, arena);
+	to->neighbour = give_bytes(from->neighbour.b, from->neighbour.len);
+	to->remote = give_bytes(from->remote.b, from->remote.len);
+	to->mtu = from->mtu;
 	return to;
 }
 
@@ -97,5 +139,8 @@ Weft__Peer__Watch *watch_give(const struct watch_message *from, struct arena *ar
 	to->legacy = from->legacy;
 	to->lossy = from->lossy;
 	to->text = give_text(from->text, arena);
+	to->onward = give_passage(&from->onward, arena);
+	to->back = give_passage(&from->back, arena);
+	to->yields = from->yields;
 	return to;
 }

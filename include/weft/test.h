@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 
-/* In the name of the pod that `weftctl test --pods` sends from. No other test uses it as a target. */
+/* In the name of the pod that `weftctl test --pods` sends from. No other test sends to it. */
 #define WEFT_TEST_NAME "weft-test"

@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # weft-test: name=trace time=300 needs=root tier=normal build=gcc lane=waits
 """`weftctl trace` follows a packet through the kernels of both nodes, names the rule or policy
-that drops it, and leaves nothing behind (protocol.md 2.15)."""
+that drops it with a cure that works, and leaves nothing behind (protocol.md 2.15)."""
 
 import contextlib
 import json
@@ -29,12 +29,12 @@ def begin(node, *words):
 
 
 def run_once(node, words, traffic):
-    """`traffic` is a pod and an address. Each datagram begins a flow."""
+    """`traffic` is a pod, an address and perhaps a port. Each datagram begins a flow."""
     with begin(node, *words) as process:
         def is_over():
             if traffic:
                 with talk.new_socket(traffic[0], ":" in traffic[1], socket.SOCK_DGRAM) as sock:
-                    sock.sendto(b"?", (traffic[1], 53))
+                    sock.sendto(b"?", (*traffic[1:], 53)[:2])
             return process.poll() is not None
         wait_until(is_over, PATIENCE_S, "weftctl trace to end")
         return process.returncode, "".join(process.communicate())
@@ -48,7 +48,7 @@ def trace(node, words, summary, traffic=None):
         if not said or any("not watched" in hop["text"] for hop in said["hops"]):
             return NotYet(text)
         must_equal(code, CODES[said["verdict"]], f"exit status for {text}")
-        unseen = traffic and "no such packet" in said["hops"][0]["text"]
+        unseen = traffic and any("no such packet" in hop["text"] for hop in said["hops"][:2])
         unsure = said["verdict"] == "unknown" and said["summary"] != summary
         return NotYet(text) if unseen or unsure else said
     said = wait_until(is_whole, PATIENCE_S, "a trace in which all nodes take part")
@@ -90,8 +90,13 @@ def check_arrival(nodes, web, db, job):
     for node in nodes:
         said = trace(node, [web.address, db.address], "arrives", (web, db.address))
         must_equal([(hop["node"], hop["result"]) for hop in said["hops"]],
-                   [("n1", "ok")] * 4 + [("n2", "ok")] * 4, f"the hops that {node.name} shows")
-        must(said["hops"][-1]["text"].endswith(db.host_end), f"the last hop: {said['hops'][-1]}")
+                   [("n1", "ok")] * 6 + [("n2", "ok")] * 6, f"the hops that {node.name} shows")
+        must(said["hops"][-2]["text"].endswith(db.host_end), f"the last hop: {said['hops']}")
+    routes = [hop["text"] for hop in said["hops"] if hop["text"].startswith("route")]
+    for text, words in zip(routes, (web.host_end, f"tunnel to {n2.address}", db.host_end,
+                                    f"tunnel to {n1.address}"), strict=True):
+        must(text.endswith(f"{words}, MTU 1450"), f"{words} is not in: {text}")
+    trace(n3, ["n1", "n2", "udp/53"], "arrives", (n1, n2.overlay_address()))
     trace(n3, [web.address, job.address, "udp/53"], "arrives", (web, job.address))
     trace(n1, [web.address, "n2", "udp/53"], "arrives", (web, n2.overlay_address()))
     step("a packet arrives, whichever node asks; also on one node, and at a node")
@@ -133,30 +138,47 @@ def check_answers(nodes, web, job):
     step("answers do not show that a connection would arrive")
 
 
+def cure(said, node, words, traffic):
+    """Runs the command as a person would, and the packet arrives."""
+    must_equal(said["next_node"], node.name, f"where to run {said['next']}")
+    node.run("sh", "-ec", said["next"])
+    trace(traffic[0].node, words, "arrives", traffic)
+    print(f"  on {node.name}: {said['next']}")
+
+
 def check_firewalls(nodes, web, db):
     n1, n2, _ = nodes
     words, traffic = [web.address, db.address], (web, db.address)
     with firewall(n2, "forward", f'udp dport 53 drop comment "{HOSTILE}"'):
         said = trace(n1, words, "dropped on n2", traffic)
-        must_end(said, n2, "inet fw gate", "not Weft's", "no ?[2J")
+        must_end(said, n2, "inet fw gate", "not Weft's", 'udp dport 53 drop comment "no ?[2J')
         handle = said["hops"][-1]["text"].split("handle ")[1].split()[0]
-        must(f'x" # handle {handle}' in n2.run(*said["next"].split()), "the handle is another")
+        must(f'x" # handle {handle}' in n2.run("nft", "-a", "list", "table", "inet", "fw"),
+             "the handle is another")
         show(n2, words, traffic)
     with firewall(n1, "forward", "policy drop"):
-        must_end(trace(n1, words, "dropped on n1", traffic), n1, "the policy of chain inet fw gate")
+        said = trace(n1, words, "dropped on n1", traffic)
+        must_end(said, n1, "the policy of chain inet fw gate")
+        cure(said, n1, words, traffic)
     with firewall(n1, "input", "tcp dport 81 drop"):
-        must_end(trace(n1, [web.address, "n1", "81", "--send"], "dropped on n1"), n1, "fw gate")
-    step("another program's rule is named, and the policy of a forward chain")
+        said = trace(n1, [web.address, "n1", "81", "--send"], "dropped on n1")
+        must_end(said, n1, "fw gate")
+        must("tcp dport 81 drop" in n1.run(*said["next"].split()), "Weft needs no port 81")
+    step("another program's rule is named, and the policy of a forward chain is cured")
     with firewall(n2, "input", 'udp dport 6785 reject comment "deny by default"'):
         said = trace(n1, words, "dropped on n2", traffic)
-        must_end(said, n2, "inet fw gate", "deny by default")
+        must_end(said, n2, "inet fw gate", 'udp dport 6785 reject comment "deny by default"')
         must(said["hops"][-2]["text"].startswith("tunnel packet udp/6785"), f"{said['hops']}")
         show(n1, words, traffic)
+        cure(said, n2, words, traffic)
+    with firewall(n1, "output", "udp dport 6785 drop"):
+        cure(trace(n2, words, "dropped on n1", traffic), n1, words, traffic)
     n2.nft("""table netdev wire { chain cut { type filter hook ingress device eth0 priority 0;
                                               udp dport 6785 drop; }; }""")
-    must_end(trace(n1, words, "lost between n1 and n2", traffic), n2, "UDP 6785")
+    must_end(trace(n1, words, "lost between n1 and n2", traffic), n2,
+             f"allow UDP 6785 from {n1.address} to {n2.address}")
     n2.nft("delete table netdev wire")
-    step("the tunnel's port is closed on the other node, and before it")
+    step("the tunnel's port is closed inbound and outbound, and cured; and between the machines")
 
 
 def check_silence(nodes, web, db):

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* `weftctl trace` among members that are silent, greedy or false. test/rig has the kernel. */
+#include "base/cure.h"
 #include "base/text.h"
 #include "core/explanation.h"
 #include "core/state.h"
@@ -211,6 +212,199 @@ static void a_watch_ends_with_its_link(void)
 	door_done(&door);
 }
 
+static const char *next_after(struct sighting packet, struct sighting tunnel)
+{
+	static char next[CURE_MAX];
+
+	begin();
+	request_trace(CLIENT, ip_from4(0xcb007109), underlay_of(3));
+	hear(link_b, (struct watch_message){ sent(link_b).number, WATCH_ENDED, .packet = packet,
+					     .tunnel = tunnel });
+	strcpy(next, await_report()->next);
+	door_done(&door);
+	return next;
+}
+
+static void only_what_weft_needs_has_a_cure(void)
+{
+	struct sighting none = { 0 }, drop = { FATE_DROPPED, .in = "eth0", .family = "ip",
+					       .table = "t", .chain = "c", .base_chain = "b" };
+	struct ip pod, outside = ip_from4(0xcb007109);
+
+	begin();
+	pod = ip_from4(door.core->settings.range.ip + 2);
+	door_done(&door);
+	drop.last = (struct flow){ outside, outside, PROTOCOL_UDP, 22 };
+	CHECK(strstr(next_after(none, drop), "insert") && !strstr(next_after(none, drop), "203.") &&
+	      !strstr(next_after(none, drop), "dport 22"));
+	drop.last = (struct flow){ pod, pod, PROTOCOL_UDP, 22 };
+	CHECK_STR(next_after(drop, none), "nft -a list chain ip t c"); /* at the input hook */
+	strcpy(drop.out, "weft-vx");
+	CHECK(strstr(next_after(drop, none), "nft insert rule ip t b"));
+	drop.last.to = outside;
+	CHECK(strstr(next_after(drop, none), "nft insert rule ip t b"));
+	drop.handle = 7;
+	CHECK_STR(next_after(drop, none), "nft -a list chain ip t c");
+	drop.last = (struct flow){ outside, pod };
+	CHECK_STR(next_after(drop, none), "nft -a list chain ip t c");
+	drop.last.from = pod;
+	strcpy(drop.base_chain, "b; reboot");
+	CHECK_STR(next_after(drop, none), "nft -a list chain ip t c");
+	strcpy(drop.base_chain, "b");
+	strcpy(drop.chain, "KUBE-SERVICES");
+	CHECK_STR(next_after(drop, none), "nft -a list chain ip t KUBE-SERVICES");
+}
+
+/* ---- for the page */
+
+static uint32_t join_with_probes(unsigned number)
+{
+	struct member_update update = door_member_of(number, 1, 1);
+	const struct ledger *view = &door.core->view;
+	uint32_t link = door_join(&door, number), block = 0;
+	struct arena arena;
+
+	door_hear(&door, link,
+		  &(struct message){ .type = MESSAGE_COMMAND,
+				     .command = acquire_of(number, epoch_of(view, number), 1, 1) });
+	while (!uid_eq(&view->blocks[block].owner, &update.uid))
+		block++;
+	update.body.node_ip = view->config.range.ip + block * BLOCK_SIZE + 1;
+	update.body.answers_probes = true;
+	arena_init(&arena, ARENA_UNLIMITED);
+	door_sign(&door, &update, &arena);
+	door_tell(&door, link, door_decoded(update));
+	arena_done(&arena);
+	return link;
+}
+
+/* It stays so: no round ends. */
+static void set_path(unsigned number, uint8_t torn)
+{
+	struct uid uid = uid_of(number);
+	struct path *path = paths_find(&door.core->paths, &uid);
+
+	REQUIRE(path);
+	*path = (struct path){ uid, torn ? PATH_TORN : PATH_WHOLE, door.now, .torn = torn,
+			       .due = instant_never() };
+}
+
+static void begin_torn(void)
+{
+	door_init_alone(&door);
+	door.settings.probe_port = 6787;
+	door_start(&door);
+	door_wait(&door, 100);
+	link_a = join_with_probes(2);
+	link_b = join_with_probes(3);
+	door_wait(&door, PATH_ROUND_MS);
+	set_path(2, TORN_IN);
+	set_path(3, TORN_BOTH);
+}
+
+/* True: a trace runs after somebody has looked. */
+static bool look(void)
+{
+	door_forget(&door);
+	(void)trace_kept(door.core, &(int64_t){ 0 });
+	door_step(&door, (struct event){ .type = EVENT_TIME });
+	return door.core->trace;
+}
+
+/* Without the links' timers. */
+static void pass_pause(void)
+{
+	door.core->out.now = instant_add_ms(door.now, TRACE_PAUSE_MS);
+	(void)trace_kept(door.core, &(int64_t){ 0 });
+}
+
+static const struct trace_report *kept_after(enum watch_step step)
+{
+	hear(link_b,
+	     (struct watch_message){ sent(link_b).number, step,
+				     .tunnel = { FATE_DROPPED, .handle = 1, .rule = "private",
+						 .comment = "private" } });
+	door_wait(&door, TRACE_ASK_MS + TRACE_PROBE_WAIT_MS);
+	return trace_kept(door.core, &(int64_t){ 0 });
+}
+
+static void the_page_traces_the_worst_path_once(void)
+{
+	const struct trace_report *report;
+
+	begin_torn();
+	CHECK(!door.core->trace && look());
+	CHECK(sent(link_b).yields && sent(link_b).flow.port == 6787);
+	report = kept_after(WATCH_ENDED);
+	REQUIRE(report && report->verdict == HOP_DROPPED);
+	CHECK_STR(report->hops[report->n_hops - 1].detail, "");
+	pass_pause();
+	CHECK(!door.core->trace && trace_kept(door.core, &(int64_t){ 0 }));
+	door_done(&door);
+}
+
+static void another_fault_waits_for_the_pause(void)
+{
+	begin_torn();
+	CHECK(look() && kept_after(WATCH_ENDED));
+	set_path(3, TORN_OUT);
+	CHECK(!look() && !trace_kept(door.core, &(int64_t){ 0 }));
+	pass_pause();
+	CHECK(door.core->trace);
+	door_done(&door);
+}
+
+static void a_refused_attempt_is_repeated_after_the_pause(void)
+{
+	begin_torn();
+	CHECK(look() && kept_after(WATCH_REFUSED));
+	CHECK(!look());
+	pass_pause();
+	CHECK(door.core->trace);
+	door_done(&door);
+}
+
+static void the_page_yields_to_operators(void)
+{
+	struct watch_message ask = { 1, WATCH_ASK };
+
+	begin_torn();
+	ask.flow = (struct flow){ underlay_of(2), core_address(door.core) };
+	hear(link_a, ask);
+	CHECK(!look());
+	hear(link_a, (struct watch_message){ 1, WATCH_STOP });
+	CHECK(look());
+	hear(link_a, ask);
+	CHECK(!door.core->trace && sent(link_b).step == WATCH_STOP && watch_is_lent(door.core));
+	hear(link_a, (struct watch_message){ 1, WATCH_STOP });
+	CHECK(!look());
+	door_done(&door);
+
+	begin_torn();
+	CHECK(look());
+	request_trace(CLIENT, underlay_of(3), underlay_of(2));
+	CHECK(sent(link_b).step == WATCH_STOP && sent(link_a).step == WATCH_ASK);
+	CHECK(!sent(link_a).yields && door.n_answers == 0);
+	door_done(&door);
+}
+
+static void the_pages_of_members_yield_too(void)
+{
+	struct watch_message page = { 1, WATCH_ASK, .yields = true }, ask;
+
+	begin();
+	page.flow = (struct flow){ underlay_of(2), core_address(door.core) };
+	ask = (struct watch_message){ 2, WATCH_ASK, page.flow };
+	for (int i = 0; i < WATCH_BURST; i++)
+		hear(link_a, page);
+	CHECK_UINT(door.core->watch->serial, WATCH_BURST / 2);
+	hear(link_b, ask);
+	CHECK(strstr(sent(link_a).text, "an operator") && door.core->watch->number == 2);
+	hear(link_a, page);
+	CHECK(strstr(sent(link_a).text, "another trace"));
+	door_done(&door);
+}
+
 int main(void)
 {
 	RUN(a_silent_node_is_not_blamed);
@@ -222,5 +416,11 @@ int main(void)
 	RUN(one_trace_runs_until_its_client_leaves);
 	RUN(members_get_few_watches);
 	RUN(a_watch_ends_with_its_link);
+	RUN(only_what_weft_needs_has_a_cure);
+	RUN(the_page_traces_the_worst_path_once);
+	RUN(another_fault_waits_for_the_pause);
+	RUN(a_refused_attempt_is_repeated_after_the_pause);
+	RUN(the_page_yields_to_operators);
+	RUN(the_pages_of_members_yield_too);
 	return check_report();
 }

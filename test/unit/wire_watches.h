@@ -29,6 +29,23 @@ static inline void random_sighting(struct prng *prng, struct sighting *seen)
 	random_string(prng, seen->comment, 0, WATCH_TEXT_MAX, ' ');
 	seen->handle = random_u64(prng);
 	seen->by_policy = random_bool(prng);
+	random_string(prng, seen->rule, 0, WATCH_RULE_MAX, ' ');
+	random_string(prng, seen->base_chain, 0, WATCH_NAME_MAX, ' ');
+	seen->met_ufw = random_bool(prng);
+}
+
+static inline void random_passage(struct prng *prng, struct passage *passage)
+{
+	struct flow addresses = { 0 };
+
+	passage->state = (enum passage_state)prng_below(prng, PASSAGE_STATE_COUNT);
+	if (passage->state == PASSAGE_NONE)
+		return;
+	random_flow(prng, &addresses);
+	random_string(prng, passage->device, 0, IFNAME_LEN_MAX, ' ');
+	passage->neighbour = addresses.from;
+	passage->remote = random_bool(prng) ? addresses.to : (struct ip){ 0 };
+	passage->mtu = random_u32(prng);
 }
 
 static inline void random_watch(struct prng *prng, struct watch_message *watch)
@@ -40,6 +57,9 @@ static inline void random_watch(struct prng *prng, struct watch_message *watch)
 	random_sighting(prng, &watch->tunnel);
 	watch->legacy = random_bool(prng);
 	watch->lossy = random_bool(prng);
+	watch->yields = random_bool(prng);
+	random_passage(prng, &watch->onward);
+	random_passage(prng, &watch->back);
 	random_string(prng, watch->text, 0, WATCH_TEXT_MAX, ' ');
 }
 
@@ -56,12 +76,22 @@ static inline bool same_sighting(const struct sighting *a, const struct sighting
 	       strcmp(a->out, b->out) == 0 && strcmp(a->family, b->family) == 0 &&
 	       strcmp(a->table, b->table) == 0 && strcmp(a->chain, b->chain) == 0 &&
 	       a->handle == b->handle && strcmp(a->comment, b->comment) == 0 &&
-	       a->by_policy == b->by_policy;
+	       a->by_policy == b->by_policy && strcmp(a->rule, b->rule) == 0 &&
+	       strcmp(a->base_chain, b->base_chain) == 0 && a->met_ufw == b->met_ufw;
+}
+
+static inline bool same_passage(const struct passage *a, const struct passage *b)
+{
+	return a->state == b->state && strcmp(a->device, b->device) == 0 &&
+	       ip_eq(&a->neighbour, &b->neighbour) && ip_eq(&a->remote, &b->remote) &&
+	       a->mtu == b->mtu;
 }
 
 static inline bool same_watch(const struct watch_message *a, const struct watch_message *b)
 {
 	return a->number == b->number && a->step == b->step && same_flow(&a->flow, &b->flow) &&
 	       same_sighting(&a->packet, &b->packet) && same_sighting(&a->tunnel, &b->tunnel) &&
-	       a->legacy == b->legacy && a->lossy == b->lossy && strcmp(a->text, b->text) == 0;
+	       a->legacy == b->legacy && a->lossy == b->lossy && strcmp(a->text, b->text) == 0 &&
+	       a->yields == b->yields && same_passage(&a->onward, &b->onward) &&
+	       same_passage(&a->back, &b->back);
 }

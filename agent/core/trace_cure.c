@@ -1,0 +1,57 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "core/trace_cure.h"
+
+#include "core/state.h"
+
+/* kube-proxy drops for a reason, such as a Service without pods, and rewrites its chains. */
+static struct cure_chain chain_of(const struct sighting *seen, struct trace_cure *cure)
+{
+	bool proxy = strncmp(seen->chain, "KUBE-", 5) == 0 ||
+		     strcmp(seen->table, "kube-proxy") == 0;
+
+	*cure = (struct trace_cure){ proxy ? CURE_UNKNOWN
+					   : cure_tool_of(seen->family, seen->table,
+							  seen->base_chain, seen->met_ufw) };
+	return (struct cure_chain){ cure->tool, seen->family, seen->table, seen->base_chain };
+}
+
+bool trace_cure_tunnel(const struct core *core, const struct sighting *seen, const struct uid *node,
+		       const struct uid *other, struct trace_cure *ret)
+{
+	struct cure_chain chain = chain_of(seen, ret);
+	struct cure_port port = { !*seen->in, .udp = true, .number = core->settings.vxlan_port };
+	struct ip first = members_underlay_ip(&core->members, other);
+
+	(void)cure_net_widen(&port.peers, first.b, first.len);
+	for (size_t i = 0; i < core->members.n; i++) {
+		const struct member *member = core->members.slots[i];
+		struct ip ip = members_vtep(member);
+
+		if (ip.len > 0 && !uid_eq(&member->uid, node) &&
+		    !cure_net_widen(&port.peers, ip.b, ip.len))
+			ret->partial = true;
+	}
+	return cure_open_port(ret->command, &chain, &port);
+}
+
+bool trace_cure_packet(const struct core *core, const struct sighting *seen, struct trace_cure *ret)
+{
+	const struct flow *flow = &seen->last;
+	struct ip_prefix range = ip_prefix_from4(core->settings.range);
+	struct cure_chain chain = chain_of(seen, ret);
+	struct cure_port port = { !*seen->in, .udp = true, .number = core->settings.probe_port };
+
+	if (flow->from.len == 16 && !prefix48_is_none(core->ipv6.prefix))
+		range = ip6_of_blocks(core->ipv6.prefix, core->settings.range,
+				      core->settings.range);
+	if (!ip_prefix_has(range, &flow->from))
+		return false;
+	port.peers = (struct cure_net){ .ip_len = range.ip.len, .bits = range.len };
+	memcpy(port.peers.ip, range.ip.b, sizeof(port.peers.ip));
+	/* A rule that keeps pods from an address outside is somebody's will. */
+	if (*seen->in && *seen->out)
+		return (seen->handle == 0 || ip_prefix_has(range, &flow->to)) &&
+		       cure_open_range(ret->command, &chain, &port.peers);
+	return flow->protocol == PROTOCOL_UDP && flow->port == port.number &&
+	       ip_prefix_has(range, &flow->to) && cure_open_port(ret->command, &chain, &port);
+}

@@ -63,7 +63,7 @@ const char *talk_reason(int error)
 	}
 }
 
-static int64_t now_ms(void)
+int64_t talk_now_ms(void)
 {
 	struct timespec now;
 
@@ -78,7 +78,7 @@ static bool wait_for(int fd, short events, int64_t deadline_ms)
 {
 	for (;;) {
 		struct pollfd pollfd = { .fd = fd, .events = events };
-		int64_t left_ms = deadline_ms - now_ms();
+		int64_t left_ms = deadline_ms - talk_now_ms();
 		int ready;
 
 		if (left_ms <= 0)
@@ -144,11 +144,11 @@ static int patience_with(const struct talk *talk, int error)
 /* Dials until an agent accepts or the time is up. */
 static int reach_agent(const struct talk *talk, int64_t deadline_ms)
 {
-	int64_t begun_ms = now_ms(), pause_ms = PAUSE_MIN_MS;
+	int64_t begun_ms = talk_now_ms(), pause_ms = PAUSE_MIN_MS;
 
 	for (;;) {
 		int fd = dial_agent(talk->socket);
-		int64_t at_ms = now_ms(), until_ms = begun_ms + patience_with(talk, -fd);
+		int64_t at_ms = talk_now_ms(), until_ms = begun_ms + patience_with(talk, -fd);
 
 		if (until_ms > deadline_ms)
 			until_ms = deadline_ms;
@@ -275,7 +275,7 @@ static enum talk_end converse(int fd, const struct frame *frame, const int *fds,
 
 static struct patience patience_of(const struct talk *talk)
 {
-	int64_t begun_ms = now_ms(), deadline_ms = begun_ms + talk->total_ms;
+	int64_t begun_ms = talk_now_ms(), deadline_ms = begun_ms + talk->total_ms;
 
 	return (struct patience){
 		.talk = talk,
@@ -328,7 +328,7 @@ enum talk_end talk_ask(const struct talk *talk, const Weft__Local__Request *requ
 		close(fd);
 		if (end != TALK_HUNG_UP || tries == TALK_TRIES)
 			break;
-		pause_until(now_ms() + PAUSE_MIN_MS * tries);
+		pause_until(talk_now_ms() + PAUSE_MIN_MS * tries);
 	}
 	free(frame.data);
 	return end;

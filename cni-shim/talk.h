@@ -53,6 +53,9 @@ enum talk_end talk_ask(const struct talk *talk, const Weft__Local__Request *requ
 int talk_begin(const struct talk *talk, const Weft__Local__Request *request);
 enum talk_end talk_finish(const struct talk *talk, int fd, Weft__Local__Answer **ret);
 
+/* The monotonic clock, by which all waits are counted. */
+int64_t talk_now_ms(void);
+
 /* Random, for Request's number. */
 uint64_t talk_number(void);
 

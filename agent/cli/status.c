@@ -8,6 +8,7 @@
 #include "cli/faults.h"
 #include "cli/json.h"
 #include "cli/show.h"
+#include "cni-shim/talk.h"
 #include "cli/survey.h"
 
 enum { UUID_LEN = 16, UUID_TEXT_SIZE = 37, TARGETS_SHOWN = 5, WAIT_POLL_MS = 250 };
@@ -376,20 +377,12 @@ static void print_status_json(const Weft__Local__Status *status)
 	json_end(json);
 }
 
-static int64_t now_ms(void)
-{
-	struct timespec now;
-
-	clock_gettime(CLOCK_MONOTONIC, &now);
-	return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
-}
-
 /* Returns the first answer that is well. NULL: the time is over, or waiting is of no use. */
 static Weft__Local__Answer *wait_until_well(const struct call *call, Weft__Local__StatusAsk *ask)
 {
-	int64_t end_ms = now_ms() + (int64_t)call->wait_s * 1000, left_ms;
+	int64_t end_ms = talk_now_ms() + (int64_t)call->wait_s * 1000, left_ms;
 
-	while ((left_ms = end_ms - now_ms()) > 0) {
+	while ((left_ms = end_ms - talk_now_ms()) > 0) {
 		bool refused;
 		Weft__Local__Answer *answer = client_try_status(
 			call, ask, (int)(left_ms < CLIENT_SHOW_MS ? left_ms : CLIENT_SHOW_MS),

@@ -25,7 +25,7 @@ void test_fail(struct test_tally *tally, size_t n, const char *node, const char 
 		show_wrapped("FAILED      ", "", "%s", text);
 		show_tone(SHOW_PLAIN);
 		if (next)
-			show_wrapped("            ", "", "next, on %s: %s", node, next);
+			show_wrapped("            ", " \\", "next, on %s: %s", node, next);
 		return;
 	}
 	item = cJSON_CreateObject();
@@ -78,6 +78,8 @@ static enum exit_status run_test(const struct call *call)
 		cJSON_Delete(json);
 		return EXIT_FAILED;
 	}
+	if (call->pods)
+		test_pods(call, &tally);
 	print_score(&tally, json);
 	return tally.failed ? EXIT_NOT_READY : EXIT_OK;
 }
@@ -91,6 +93,10 @@ const struct verb verb_test = {
 		"waits up to 20 s for nodes that are not ready and paths that are not measured.\n\n"
 		"Lines that begin with \"not tested\" say what is left out: nodes that do not\n"
 		"answer, and above 101 nodes the paths outside each node's sample.\n\n"
+		"  --pods  also ping each other node, and a pod on each, from a temporary pod,\n"
+		"          with both sizes. In Kubernetes it also tries a Service and DNS. The\n"
+		"          agent's container may make no pod: there it prints a command.\n\n"
 		"The exit status is 0 if no check has failed, else 3.\n",
+	.options = VERB_PODS,
 	.run = run_test,
 };

@@ -22,3 +22,5 @@ void test_skip(struct test_tally *tally, size_t n, const char *format, ...)
 
 /* test_paths.c. False: the agent gave no survey, and that has been printed. */
 bool test_paths(const struct call *call, struct test_tally *tally);
+/* test_pods.c. It may leave this process in another network namespace. */
+void test_pods(const struct call *call, struct test_tally *tally);

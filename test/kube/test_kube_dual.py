@@ -2,10 +2,14 @@
 # SPDX-License-Identifier: Apache-2.0
 # weft-test: name=kube-dual time=400 needs=root tier=long build=gcc
 """A dual-stack cluster, with the one change to the manifest that README names: pods have two
-addresses, and IPv6 and dual-stack Services work across nodes, with kube-proxy in both modes."""
+addresses, and IPv6 and dual-stack Services work across nodes, with kube-proxy in both modes.
+`weftctl test --pods` agrees."""
 
 import json
+import shlex
+import subprocess
 
+import kubectl
 import kubetest
 import pods
 import weft
@@ -112,6 +116,27 @@ def host_port(suite):
     pods.http(suite.cluster.outside, url(address6(suite.cluster.node("n1")), 8099, "hostname"))
 
 
+def weftctl_test(suite):
+    """As an operator does it: the agent's container prints a command, and a shell runs that."""
+    cluster = suite.cluster
+    done = cluster.kubectl("-n", "weft", "exec", "ds/weft", "-c", "weftd", "--", "weftctl", "test",
+                           "--pods", check=False)
+    must(done.returncode and "kubectl -n weft run" in done.stdout, f"no command in {done}")
+    command = done.stdout[done.stdout.index("kubectl -n weft run"):].partition("--pods")[0]
+    function = f'kubectl() {{ {shlex.join(kubectl.command(cluster))} "$@"; }}'
+    script = f"{function}\n{command}--pods -o json"
+    done = subprocess.run(["sh", "-ec", script], stdin=subprocess.DEVNULL, capture_output=True,
+                          text=True, timeout=300, check=False)
+    must(done.returncode == 0 and "{" in done.stdout, f"the printed command: {done}")
+    said, _ = json.JSONDecoder().raw_decode(done.stdout[done.stdout.index("{"):])
+    # The other node and a pod there, in two families and two sizes; a Service; DNS.
+    must_equal((said["passed"] - weft.ask(cluster.nodes[0], "test")["passed"], said["not_tested"]),
+               (8 + 2, 0), f"checks of pods in {said}")
+    must_equal(len(cluster.get("pods", "-n", "weft")["items"]), 2, "pods of Weft afterwards")
+    said = weft.ask(cluster.nodes[0], "test", "--pods")
+    must_equal(said["not_tested"], 2, f"what a node cannot test by itself, in {said}")
+
+
 def test():
     with kubetest.told(Cluster(2, "iptables", build_directory(), dual=True)) as cluster:
         install(cluster)
@@ -119,7 +144,7 @@ def test():
         suite.install()
         add_services(suite)
         step("the workloads are ready")
-        for check in (two_addresses, pod_to_pod, nodes_and_outside, host_port):
+        for check in (two_addresses, pod_to_pod, nodes_and_outside, host_port, weftctl_test):
             suite.check(check.__name__, check, suite)
         for mode in ("iptables", "nftables"):
             if mode != cluster.proxy_mode:

@@ -1,0 +1,21 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Sends ICMP echoes to many addresses at once, for test_pods.c. It needs CAP_NET_RAW, or a group in
+ * net.ipv4.ping_group_range; container runtimes grant one of them. */
+#pragma once
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+enum { ECHO_SMALL = 84, ECHO_SECONDS = 5 };
+
+struct echo {
+	uint8_t ip[16];
+	bool six;
+	uint16_t size; /* of the IP packet; ECHO_SMALL at least */
+	bool answered;
+};
+
+/* Repeats each until its answer comes, for ECHO_SECONDS. Like TCP's packets they have DF, until a
+ * router names a smaller MTU. Returns 0, or the negative errno for which there is no socket. */
+int echo_all(struct echo *echoes, size_t n);

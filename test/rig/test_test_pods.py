@@ -1,0 +1,97 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+# weft-test: name=test-pods time=300 needs=root tier=long build=gcc lane=waits
+"""`weftctl test --pods` reaches nodes and pods from a pod, finds what probes cannot see, and leaves
+no address behind. test/kube/test_kube_dual.py has the part for Kubernetes, and IPv6."""
+
+import json
+import os
+import signal
+import subprocess
+
+import check
+import talk
+from check import must, must_equal, step
+from node import CONFINE
+from policy_objects import policy
+from space import NotYet, wait_until
+from test_trace import firewall
+
+PATIENCE_S = 60
+TEST = ("weftctl", "test", "--pods", "-o", "json")
+
+
+def run(place, *before):
+    done = place.run(*before, *TEST, check=False)
+    said = json.loads(done.stdout)
+    must_equal(done.returncode == 0, said["failed"] == 0, f"the exit status for {said}")
+    return said
+
+
+def count_paths(node):
+    said = node.json("weftctl", "test", "-o", "json")
+    return NotYet(f"{said}") if said["not_tested"] else said["passed"]
+
+
+def wait_counts(node, paths, passed, untested):
+    """Other nodes' pods are known a moment after their ADD."""
+    def are_right():
+        said = run(node)
+        must_equal(said["failed"], 0, f"failures in {said}")
+        counts = said["passed"] - paths, said["not_tested"]
+        return counts == (passed, untested) or NotYet(f"{said}")
+    wait_until(are_right, PATIENCE_S, f"{passed} checks of pods to pass")
+
+
+def failures(said):
+    return sorted(failure["what"] for failure in said["failures"])
+
+
+def addresses(node):
+    return [pod["ip"] for pod in node.json("weftctl", "pods", "-o", "json")["pods"]]
+
+
+def check_ends(n1, n2):
+    before = addresses(n1), n1.weft_links()
+    with firewall(n2, "forward", "icmp type echo-request drop"):
+        for sig in (signal.SIGINT, signal.SIGKILL):
+            with n1.popen(*TEST, stdout=subprocess.PIPE) as process:
+                wait_until(lambda: addresses(n1) != before[0], PATIENCE_S, "the test's pod")
+                os.killpg(process.pid, sig)
+            must_equal(process.returncode, -sig, "the end of weftctl")
+            wait_until(lambda: (addresses(n1), n1.weft_links()) == before, PATIENCE_S,
+                       f"address and link to go after {sig.name}")
+    step("Ctrl-C and kill -9 leave no address and no link")
+
+
+def test():
+    with check.Cluster(3) as cluster:
+        n1, n2, _ = cluster.nodes
+        n1.run("weftctl", "status", "--wait", PATIENCE_S, timeout_s=2 * PATIENCE_S)
+        paths = wait_until(lambda: count_paths(n1), PATIENCE_S, "all paths to be measured")
+        wait_counts(n1, paths, 4, 4)
+        must_equal(addresses(n1), [], "addresses after a test")
+        shut, db = talk.attach(n2, "shut", app="shut"), talk.attach(n2, "db", app="db")
+        talk.load(cluster.nodes, [policy("shut", {"app": "shut"}, [])])
+        wait_counts(n1, paths, 6, 2)
+        step(f"nodes and an open pod are reached, and {shut.name} is left alone")
+        with firewall(n2, "forward", "meta length > 1400 drop"):
+            must_equal(failures(run(n1)), [f"a pod on n2 ({db.address}) does not answer 1450 "
+                                           "bytes from a pod on n1"], "the failures")
+        with firewall(n2, "forward", f"ip daddr {db.address} drop"):
+            said = run(n1)
+            must_equal(said["failed"], 2, f"failures in {said}")
+            traced = n1.run("sh", "-c", said["failures"][0]["next"], check=False).stdout
+            must("inet fw gate" in " ".join(traced.split()), f"the rule is not named: {traced}")
+        step("a forward chain that drops large packets, or all, is found")
+        said = run(n1, *CONFINE)
+        must_equal([f["next"] for f in said["failures"]], ["sudo weftctl test --pods"], "advice")
+        web = talk.attach(n1, "web")
+        web.sysctl("net/ipv4/ping_group_range", "0 0")
+        must_equal(run(web, *CONFINE)["passed"], paths + 6, "checks from inside a pod")
+        step("it runs in a pod without CAP_SYS_ADMIN and CAP_NET_RAW")
+        check_ends(n1, n2)
+
+
+if __name__ == "__main__":
+    check.main(test)

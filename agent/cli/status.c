@@ -423,8 +423,9 @@ const struct verb verb_status = {
 		"and who may join the cluster. \"no link to\" lists nodes that this one should\n"
 		"have a link to, each with the reason why it has none.\n\n"
 		"The exit status is 0 when nothing is known to be broken, 3 when something is,\n"
-		"1 when no agent answers. --wait also waits until the paths are measured. When\n"
-		"its time is over, it shows the state as it is.\n\n"
+		"1 when no agent answers.\n\n"
+		"--wait returns as soon as all is well and the paths are measured. It also waits\n"
+		"for an agent to start. When its time is over, it shows the state as it is.\n\n"
 		"--all asks every node, and shows one row for each, the worst first. PATHS is\n"
 		"what its probes find, FREE the unused addresses in its blocks. \"no answer\"\n"
 		"alone proves nothing, and leaves the exit status 0.\n",

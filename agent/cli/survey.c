@@ -98,8 +98,13 @@ const char *survey_rtt(char text[static SURVEY_RTT_SIZE], uint32_t rtt_us)
 
 void survey_names_add(struct survey_names *names, const char *name)
 {
-	if (names->n < sizeof(names->first) / sizeof(names->first[0]))
-		names->first[names->n] = name;
+	for (size_t i = 0; i <= names->n && i < sizeof(names->first) / sizeof(*names->first); i++)
+		if (i == names->n || strverscmp(name, names->first[i]) < 0) {
+			const char *later = names->first[i];
+
+			names->first[i] = name;
+			name = later;
+		}
 	names->n++;
 }
 

@@ -8,7 +8,7 @@
 
 enum { SURVEY_NAMES_SIZE = 1024, SURVEY_RTT_SIZE = 24 };
 
-/* The first of many names. Begins as { 0 }. */
+/* The first of many names, n2 before n10. Begins as { 0 }. */
 struct survey_names {
 	size_t n;
 	const char *first[3]; /* borrowed */

@@ -296,6 +296,6 @@ bool test_paths(const struct call *call, struct test_tally *tally)
 		if (round == 1 && isatty(STDERR_FILENO))
 			fprintf(stderr, "weftctl: not all is measured yet -> waiting up to %d s\n",
 				PATIENCE_S);
-		sleep(1);
+		sleep(1); /* weft-tidy: other nodes send no word when they have measured */
 	}
 }

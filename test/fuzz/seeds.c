@@ -13,6 +13,7 @@
 #include "wire/peer_codec.h"
 #include "wire/records.h"
 #include "wire/shared_codec.h"
+#include "wire/survey_codec.h"
 
 #include "cni_configs.h"
 #include "conns.h"
@@ -97,6 +98,19 @@ static struct bytes small_message(struct prng *prng, struct arena *arena, enum m
 	return packed;
 }
 
+static void survey_body(struct arena *arena)
+{
+	struct survey_path path = { 0x0a200001, 200, 1450, SURVEY_PATH_WHOLE, true };
+	struct survey_event event = { 5000, 2, DIARY_WARN, "torn -> shown" };
+	struct survey_facts facts = { "ready", "deaf", "waits", "full", 1,      2,   3,
+				      4,       1,      &path,   1,      &event, 6000 };
+	struct bytes packed = survey_codec.encode(&facts, arena);
+	uint8_t body[SEED_MAX] = { 0 };
+
+	memcpy(body + 1, packed.data, packed.len);
+	save("peer_decode", "survey-body", body, packed.len + 1);
+}
+
 static void peers(struct prng *prng)
 {
 	uint8_t body[SEED_MAX], stream[SEED_MAX];
@@ -122,6 +136,7 @@ static void peers(struct prng *prng)
 		writer_u8(&w, 0);
 		writer_put(&w, packed.data, packed.len);
 	}
+	survey_body(&arena);
 	save("conn", "from-the-preamble", stream, w.len);
 	memmove(stream + 2, stream + 2 + WIRE_PREAMBLE_LEN, w.len - 2 - WIRE_PREAMBLE_LEN);
 	stream[0] = 1;

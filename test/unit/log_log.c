@@ -169,6 +169,28 @@ static void debug_is_asked_for(void)
 	world_done(&w);
 }
 
+static void the_diary_keeps_trouble_that_is_not_printed(void)
+{
+	static struct world w;
+	struct diary diary = { 0 };
+
+	world_init(&w, LOG_ERR, LOG_PLAIN);
+	w.log.diary = &diary;
+	log_line(&w.log, LOG_INFO, "quiet");
+	log_limited(&w.log, LOG_OUTSIDER, LOG_PEER, "a stranger");
+	log_limited(&w.log, LOG_OUTSIDER, LOG_WARN, "a pod");
+	log_of_nodes(&w.log, LOG_OURS, LOG_WARN, "a path");
+	log_of_nodes(&w.log, LOG_OURS, LOG_DEBUG, "a join");
+	log_notice(&w.log, "over");
+	CHECK_STR(printed(&w), "");
+	REQUIRE(diary.n == 4);
+	CHECK(diary.lines[0]->level == DIARY_WARN && !diary.lines[0]->of_nodes);
+	CHECK(diary.lines[1]->of_nodes && diary.lines[1]->count == 1);
+	CHECK(diary.lines[2]->level == DIARY_NEWS && diary.lines[3]->level == DIARY_INFO);
+	diary_done(&diary);
+	world_done(&w);
+}
+
 static void words_of_errors(void)
 {
 	char words[LOG_WORDS_MAX];
@@ -196,6 +218,7 @@ int main(void)
 	RUN(one_event_is_one_line);
 	RUN(outsiders_are_limited);
 	RUN(debug_is_asked_for);
+	RUN(the_diary_keeps_trouble_that_is_not_printed);
 	RUN(words_of_errors);
 	return check_report();
 }

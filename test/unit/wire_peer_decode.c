@@ -357,10 +357,11 @@ static void knows_its_types(void)
 
 	for (unsigned type = 0; type < 256; type++)
 		n += peer_knows((uint8_t)type);
-	CHECK_UINT(n, 15);
+	CHECK_UINT(n, 17);
 	CHECK(!peer_knows(0) && peer_knows(MESSAGE_HELPER) && peer_knows(MESSAGE_REPLY) &&
-	      !peer_knows(17));
+	      !peer_knows(19));
 	CHECK(peer_is_critical(MESSAGE_COMMAND) && !peer_is_critical(MESSAGE_PING));
+	CHECK(!peer_is_critical(MESSAGE_SURVEY) && !peer_is_critical(MESSAGE_SURVEY_ANSWERS));
 }
 
 /* One pod, at address 2. */

@@ -1,0 +1,260 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The asker of a survey, among members that are silent or lie. test/sim has whole clusters. */
+#include "surveyed.h"
+
+enum { CLIENT = 70 };
+
+static void request_survey(uint32_t client, enum survey_topic topic, enum survey_scope scope)
+{
+	struct survey_request asked = { .topic = topic, .scope = scope };
+	struct request request = { REQUEST_SURVEY, client, .brief = true, .survey = &asked };
+
+	door_forget(&door);
+	door_step(&door, (struct event){ .type = EVENT_REQUEST, .request = &request });
+}
+
+static struct survey_id flooded_id(void)
+{
+	const struct door_sent *sent = door_sent(&door, link_a, MESSAGE_SURVEY);
+
+	REQUIRE(sent);
+	return sent->message.survey.id;
+}
+
+static void hear_facts(const struct survey_id *id, unsigned origin, struct survey_facts facts)
+{
+	struct arena arena;
+
+	arena_init(&arena, ARENA_UNLIMITED);
+	hear_answer(link_a, id, answer_of(id, origin, origin, survey_codec.encode(&facts, &arena)));
+	arena_done(&arena);
+}
+
+/* Each has as many pods as its number. */
+static void hear_members(const struct survey_id *id, unsigned first, unsigned last)
+{
+	struct survey_facts facts = survey_no_facts();
+
+	for (facts.pods = first; facts.pods <= last; facts.pods++)
+		if (facts.pods != DOOR_SELF)
+			hear_facts(id, facts.pods, facts);
+}
+
+/* The report lives until the next step. */
+static void await_report(void)
+{
+	for (int i = 0; i < 100 && door.n_answers == 0; i++) {
+		door.now = instant_add_ms(door.now, 100);
+		door_step(&door, (struct event){ .type = EVENT_TIME });
+	}
+	REQUIRE(door.n_answers > 0 && door.answer.survey);
+}
+
+static const struct survey_row *row_of(unsigned number)
+{
+	const struct survey_report *report = door.answer.survey;
+
+	for (size_t i = 0; i < report->n_rows; i++)
+		if (strcmp(report->rows[i].name, door_hello_of(&door, number).name) == 0)
+			return &report->rows[i];
+	abort();
+}
+
+static void clients_share_a_survey_that_ends_with_its_last_answer(void)
+{
+	struct survey_id id;
+
+	begin_cluster();
+	request_survey(CLIENT, SURVEY_OF_STATE, SURVEY_ALL);
+	id = flooded_id();
+	request_survey(CLIENT + 1, SURVEY_OF_STATE, SURVEY_ALL);
+	request_survey(CLIENT + 2, SURVEY_OF_STATE, SURVEY_ALL);
+	door_step(&door, (struct event){ .type = EVENT_REQUEST_GONE, .client = CLIENT + 2 });
+	hear_members(&id, 2, 8);
+	CHECK_UINT(door.n_answers + door_count_sent(&door, MESSAGE_SURVEY), 0);
+	hear_members(&id, 9, 9);
+	REQUIRE(door.n_answers == 2 && door.answer.survey->n_rows == 8);
+	CHECK(row_of(DOOR_SELF) == door.answer.survey->rows && row_of(9)->facts->pods == 9);
+	CHECK(door.core->surveys->states.n == 0 && instant_is_never(survey_deadline(door.core)));
+	door_done(&door);
+}
+
+static void another_topic_waits_for_its_turn(void)
+{
+	struct survey_id id;
+
+	begin_cluster();
+	request_survey(CLIENT, SURVEY_OF_STATE, SURVEY_ALL);
+	id = flooded_id();
+	request_survey(CLIENT + 1, SURVEY_OF_EVENTS, SURVEY_ALL);
+	hear_members(&id, 2, 9);
+	CHECK(door.n_answers == 1 && door_count_sent(&door, MESSAGE_SURVEY) == 0);
+	door_wait(&door, SPREAD_MS);
+	CHECK_UINT(flooded_id().number, id.number + 1);
+	door_done(&door);
+}
+
+static void a_silent_node_is_asked_directly_and_not_blamed(void)
+{
+	const struct door_sent *sent;
+	struct survey_id id;
+
+	begin_cluster();
+	request_survey(CLIENT, SURVEY_OF_STATE, SURVEY_ALL);
+	id = flooded_id();
+	hear_members(&id, 4, 9);
+	door_wait(&door, SPREAD_MS + SURVEY_GRACE_MS);
+	sent = door_sent(&door, link_b, MESSAGE_SURVEY);
+	CHECK(sent && sent->message.survey.direct);
+	hear_members(&id, 2, 2);
+	await_report();
+	CHECK(row_of(2)->facts && !row_of(3)->facts);
+	CHECK_STR(row_of(3)->liveness, "alive");
+	door_done(&door);
+}
+
+static void a_liar_speaks_only_for_itself(void)
+{
+	struct survey_id id;
+
+	begin_cluster();
+	request_survey(CLIENT, SURVEY_OF_STATE, SURVEY_ALL);
+	id = flooded_id();
+	hear_answer(link_a, &id, answer_of(&id, 7, 7, bytes_of("\xff unreadable")));
+	hear_members(&id, 7, 8);
+	CHECK(is_up(link_a));
+	hear_answer(link_b, &id, answer_of(&id, 9, 3, (struct bytes){ 0 }));
+	CHECK(!is_up(link_b));
+	await_report();
+	CHECK(!row_of(7)->facts && row_of(8)->facts && !row_of(9)->facts);
+	door_done(&door);
+}
+
+static uint32_t give_block(unsigned number)
+{
+	const struct peer_row *row = row_by_number(&door.ledger, number);
+	struct command command = { .uid = row->uid,
+				   .epoch = row->epoch,
+				   .seq = row->last_seq + 1,
+				   .op = COMMAND_ACQUIRE,
+				   .acquire = { 1, true, number } };
+
+	must(&door.ledger, command);
+	door_show(&door, link_a, door.core->view.version);
+	return door.settings.range.ip + number * BLOCK_SIZE + 1;
+}
+
+static void a_liar_has_one_path_to_each_other_node(void)
+{
+	struct survey_facts facts = survey_no_facts();
+	struct survey_path paths[5] = { { .peer = 0x08080808 }, { .peer = 0x0a200f01 } };
+	struct survey_id id;
+
+	begin_cluster();
+	paths[2].peer = give_block(7);
+	paths[3] = paths[4] = (struct survey_path){ give_block(8), 5, 5, SURVEY_PATH_TORN };
+	facts.paths = paths;
+	facts.n_paths = 5;
+	request_survey(CLIENT, SURVEY_OF_STATE, SURVEY_ALL);
+	id = flooded_id();
+	hear_facts(&id, 7, facts);
+	await_report();
+	REQUIRE(row_of(7)->facts->n_paths == 1);
+	CHECK(&door.answer.survey->rows[row_of(7)->facts->paths->peer] == row_of(8));
+	CHECK_UINT(row_of(7)->facts->paths->rtt_us, 0);
+	door_done(&door);
+}
+
+static void the_page_causes_few_floods_and_is_forgotten(void)
+{
+	size_t n_floods = 0;
+
+	begin_cluster();
+	for (int i = 0; i < 15; i++) {
+		request_survey(CLIENT, SURVEY_OF_STATE, SURVEY_CACHED);
+		REQUIRE(door.n_answers == 1);
+		if (door_sent(&door, link_a, MESSAGE_SURVEY)) {
+			struct survey_id id = flooded_id();
+
+			CHECK(door_sent(&door, link_a, MESSAGE_SURVEY)->message.survey.routine);
+			hear_members(&id, 2, 8);
+			n_floods++;
+		} else {
+			CHECK(!door.answer.survey->pending && row_of(8)->facts &&
+			      !row_of(9)->facts);
+		}
+		door_forget(&door);
+		pass_ms(2000);
+		CHECK_UINT(door_count_sent(&door, MESSAGE_SURVEY), 0);
+	}
+	CHECK_UINT(n_floods, 3);
+	pass_ms(SURVEY_PAGE_KEEP_MS);
+	CHECK(door.core->surveys->states.n == 0 && instant_is_never(survey_deadline(door.core)));
+	door_done(&door);
+}
+
+static void a_client_does_not_share_the_flood_of_the_page(void)
+{
+	struct survey_id id;
+
+	begin_cluster();
+	request_survey(CLIENT, SURVEY_OF_STATE, SURVEY_CACHED);
+	id = flooded_id();
+	request_survey(CLIENT + 1, SURVEY_OF_STATE, SURVEY_ALL);
+	hear_members(&id, 2, 9);
+	door_wait(&door, SPREAD_MS);
+	CHECK(door.n_answers == 0 && flooded_id().number == id.number + 1);
+	await_report();
+	CHECK(!row_of(8)->facts);
+	door_done(&door);
+}
+
+static void an_answer_keeps_its_budget(void)
+{
+	struct survey_question question = { .topic = SURVEY_OF_EVENTS };
+	struct diary diary = { 0 };
+	struct survey_answer answer;
+	struct survey_facts facts;
+	char text[DIARY_TEXT_MAX] = "";
+
+	begin_cluster();
+	door.core->settings.diary = &diary;
+	for (int i = 0; i < DIARY_LINES; i++) {
+		memset(text, 'a' + i % 26, sizeof(text) - 1);
+		diary_add(&diary, (struct instant){ i }, i == 255 ? DIARY_NEWS : DIARY_WARN, false,
+			  text);
+	}
+	REQUIRE(survey_own_answer(door.core, &question, &answer));
+	CHECK(answer.body.len <= survey_budget(door.core));
+	REQUIRE(survey_codec.decode(answer.body, &door.core->out.arena, &facts, NULL));
+	CHECK_INT((int64_t)facts.events[0].age_ms, door.now.ms - 254);
+	CHECK(facts.more_events_age_ms > facts.events[facts.n_events - 1].age_ms);
+	request_survey(CLIENT, SURVEY_OF_EVENTS, SURVEY_HERE);
+	CHECK_UINT(door.answer.survey->rows[0].facts->n_events, DIARY_LINES);
+	door_done(&door);
+	diary_done(&diary);
+}
+
+static void a_node_without_a_cluster_answers_at_once(void)
+{
+	door_init(&door);
+	door_start(&door);
+	request_survey(CLIENT, SURVEY_OF_STATE, SURVEY_ALL);
+	REQUIRE(door.n_answers == 1);
+	CHECK(door.answer.survey->isolated && door.answer.survey->n_rows == 1);
+	door_done(&door);
+}
+
+int main(void)
+{
+	RUN(clients_share_a_survey_that_ends_with_its_last_answer);
+	RUN(another_topic_waits_for_its_turn);
+	RUN(a_silent_node_is_asked_directly_and_not_blamed);
+	RUN(a_liar_speaks_only_for_itself);
+	RUN(a_liar_has_one_path_to_each_other_node);
+	RUN(the_page_causes_few_floods_and_is_forgotten);
+	RUN(a_client_does_not_share_the_flood_of_the_page);
+	RUN(an_answer_keeps_its_budget);
+	RUN(a_node_without_a_cluster_answers_at_once);
+	return check_report();
+}

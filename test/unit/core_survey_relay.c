@@ -1,0 +1,210 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Other nodes' surveys, among members that repeat, forge and flood. */
+#include "surveyed.h"
+
+static const uint8_t junk[SURVEY_BODY_MAX] = { 0xff };
+
+static struct survey_answer junk_of(const struct survey_id *id, unsigned origin, size_t len)
+{
+	return answer_of(id, origin, origin, (struct bytes){ junk, len });
+}
+
+static void a_question_is_passed_on_and_answered_once(void)
+{
+	begin_cluster();
+	CHECK(hear_question(link_a, question_of(7, 1, false)));
+	CHECK(door_sent(&door, link_b, MESSAGE_SURVEY) &&
+	      !door_sent(&door, link_a, MESSAGE_SURVEY));
+	CHECK(!hear_question(link_b, question_of(7, 1, false)));
+	pass_ms(SPREAD_MS);
+	CHECK(door_sent(&door, link_a, MESSAGE_SURVEY_ANSWERS));
+	CHECK_UINT(n_relayed, 1);
+	door_done(&door);
+}
+
+static void a_recorded_question_is_never_flooded_again(void)
+{
+	struct survey_question other;
+
+	begin_cluster();
+	CHECK(hear_question(link_a, question_of(7, 5, false)));
+	pass_ms(20000);
+	CHECK(instant_is_never(survey_deadline(door.core)));
+	CHECK(!hear_question(link_a, question_of(7, 5, false)));
+	CHECK(!hear_question(link_a, question_of(7, 4, false)));
+	other = question_of(7, 6, false);
+	other.id.nonce++;
+	CHECK(!hear_question(link_a, sign_question(other, 7)));
+	other = question_of(7, 6, false);
+	other.epoch++;
+	CHECK(!hear_question(link_a, sign_question(other, 2)));
+	CHECK(is_up(link_a) && hear_question(link_a, question_of(7, 6, false)));
+	door_done(&door);
+}
+
+static void a_restarted_asker_counts_anew(void)
+{
+	struct member_update record = door_member_of(7, 2, 1);
+	struct survey_question question;
+
+	begin_cluster();
+	CHECK(hear_question(link_a, question_of(7, 5, false)));
+	question = question_of(7, 1, false);
+	question.id.nonce = ++record.body.nonce;
+	door_tell(&door, link_a, record);
+	CHECK(hear_question(link_a, sign_question(question, 7)));
+	door_done(&door);
+}
+
+static void a_forged_question_costs_its_victim_nothing(void)
+{
+	struct survey_question forged;
+
+	begin_cluster();
+	forged = question_of(7, 9, true);
+	forged.routine = false;
+	CHECK(!hear_question(link_b, forged) && !is_up(link_b));
+	(void)hear_question(link_a, question_of(7, 1, false));
+	pass_ms(SPREAD_MS);
+	CHECK_UINT(n_relayed, 1);
+	door_done(&door);
+}
+
+static void a_guest_neither_asks_nor_hears(void)
+{
+	struct survey_question direct = { .id = { uid_of(12) }, .topic = 1, .direct = true };
+	uint32_t guest;
+
+	begin_cluster();
+	guest = linked(&door, 12);
+	hear_ping(guest);
+	CHECK(!hear_question(guest, direct) && n_relayed == 0);
+	CHECK(!hear_question(guest, question_of(7, 1, false)));
+	CHECK(hear_question(link_a, question_of(7, 1, false)));
+	CHECK(!door_sent(&door, guest, MESSAGE_SURVEY));
+	door_done(&door);
+}
+
+static void an_asker_gets_one_flood_in_a_spread(void)
+{
+	uint64_t number = 1;
+
+	begin_cluster();
+	while (number < 50 && hear_question(link_a, question_of(7, number, false)))
+		number++;
+	CHECK_UINT(number, SURVEY_ASKER_BURST + 1);
+	CHECK(hear_question(link_a, question_of(8, 1, false)));
+	pass_ms(SPREAD_MS);
+	CHECK(hear_question(link_a, question_of(7, 50, false)));
+	CHECK(!hear_question(link_a, question_of(7, 51, false)));
+	door_done(&door);
+}
+
+static void pages_leave_places_for_people(void)
+{
+	begin_cluster();
+	CHECK(hear_question(link_a, question_of(2, 1, true)));
+	CHECK(hear_question(link_a, question_of(4, 1, true)));
+	CHECK(!hear_question(link_a, question_of(6, 1, true)));
+	CHECK(hear_question(link_a, question_of(7, 1, false)));
+	CHECK(hear_question(link_a, question_of(8, 1, false)));
+	CHECK(!hear_question(link_a, question_of(9, 1, false)));
+	pass_ms(SPREAD_MS + SURVEY_GRACE_MS);
+	CHECK(hear_question(link_a, question_of(9, 2, false)));
+	door_done(&door);
+}
+
+static void a_topic_from_the_future_is_passed_on(void)
+{
+	struct survey_question question;
+
+	begin_cluster();
+	question = question_of(7, 1, false);
+	question.topic = 99;
+	CHECK(hear_question(link_a, sign_question(question, 7)));
+	hear_answer(link_b, &question.id, junk_of(&question.id, 8, 10));
+	pass_ms(SPREAD_MS);
+	CHECK_UINT(n_relayed, 1);
+	door_done(&door);
+}
+
+static void one_true_answer_of_each_origin_is_relayed(void)
+{
+	struct survey_answer stale;
+	struct survey_id id, other;
+
+	begin_cluster();
+	id = other = question_of(7, 1, false).id;
+	other.number++;
+	(void)hear_question(link_a, question_of(7, 1, false));
+	hear_answer(link_b, &id, junk_of(&id, 8, 10));
+	hear_answer(link_b, &id, junk_of(&id, 8, 11));
+	hear_answer(link_b, &other, junk_of(&other, 9, 10));
+	hear_answer(link_a, &id, junk_of(&id, 9, 10));
+	hear_answer(link_b, &id, junk_of(&id, 9, SURVEY_BODY_MAX));
+	stale = junk_of(&id, 9, 10);
+	stale.epoch++;
+	hear_answer(link_b, &id, stale);
+	CHECK(is_up(link_b));
+	hear_answer(link_b, &id, junk_of(&other, 9, 10));
+	CHECK(!is_up(link_b));
+	pass_ms(SPREAD_MS + LINK_FLUSH_MS);
+	CHECK_UINT(n_relayed, 2);
+	door_done(&door);
+}
+
+static void a_slow_link_gets_a_bounded_queue(void)
+{
+	struct survey_id id;
+
+	begin_cluster();
+	door_attach(&door, link_a, 10, 22);
+	for (unsigned i = 10; i <= 22; i++)
+		door_tell(&door, link_a, door_member_of(i, 1, 1));
+	pass_ms(100);
+	id = question_of(7, 1, false).id;
+	(void)hear_question(link_a, question_of(7, 1, false));
+	door.slow = link_a;
+	for (unsigned i = 8; i <= 22; i++)
+		hear_answer(link_b, &id, junk_of(&id, i, 7000));
+	door_wait(&door, 1000); /* ends only if no deadline spins */
+	CHECK_UINT(n_relayed, 1);
+	door.slow = 0;
+	door_step(&door, (struct event){ .type = EVENT_LINK_WRITABLE, .link.link = link_a });
+	CHECK_UINT(n_relayed, 3);
+	door_wait(&door, 1000);
+	CHECK_UINT(n_relayed, 1 + SURVEY_QUEUE_BYTES / 7104 + 1);
+	CHECK(largest_batch < 2 * SURVEY_BATCH_BYTES);
+	door_done(&door);
+}
+
+static void direct_questions_have_a_ration_for_each_asker(void)
+{
+	struct survey_question direct = { .id = { uid_of(2) }, .topic = 1, .direct = true };
+
+	begin_cluster();
+	CHECK(!hear_question(link_b, direct) && n_relayed == 0);
+	for (int i = 0; i < 100; i++)
+		CHECK(!hear_question(link_a, direct));
+	CHECK_UINT(n_relayed, SURVEY_DIRECT_BURST);
+	direct.id.asker = uid_of(3);
+	(void)hear_question(link_b, direct);
+	CHECK_UINT(n_relayed, SURVEY_DIRECT_BURST + 1);
+	door_done(&door);
+}
+
+int main(void)
+{
+	RUN(a_question_is_passed_on_and_answered_once);
+	RUN(a_recorded_question_is_never_flooded_again);
+	RUN(a_restarted_asker_counts_anew);
+	RUN(a_forged_question_costs_its_victim_nothing);
+	RUN(a_guest_neither_asks_nor_hears);
+	RUN(an_asker_gets_one_flood_in_a_spread);
+	RUN(pages_leave_places_for_people);
+	RUN(a_topic_from_the_future_is_passed_on);
+	RUN(one_true_answer_of_each_origin_is_relayed);
+	RUN(a_slow_link_gets_a_bounded_queue);
+	RUN(direct_questions_have_a_ration_for_each_asker);
+	return check_report();
+}

@@ -1,0 +1,110 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A core between two neighbours, in a cluster whose members 2 to 9 ask and answer surveys. */
+#pragma once
+
+#include "core/survey_state.h"
+#include "neighbours.h"
+
+enum { SPREAD_MS = 224 }; /* of eight rows */
+
+static struct door door;
+static uint32_t link_a, link_b; /* with the numbers 2 and 3 */
+static size_t n_relayed;        /* answers that the core has sent, its own included */
+static size_t largest_batch;    /* bytes of bodies */
+
+static inline void count_answers(uint32_t link, const struct message *message)
+{
+	size_t bytes = 0;
+
+	(void)link;
+	if (message->type != MESSAGE_SURVEY_ANSWERS)
+		return;
+	n_relayed += message->survey_answers.n;
+	for (size_t i = 0; i < message->survey_answers.n; i++)
+		bytes += message->survey_answers.items[i].body.len;
+	largest_batch = bytes > largest_batch ? bytes : largest_batch;
+}
+
+static inline void hear_ping(uint32_t link)
+{
+	door_hear(&door, link,
+		  &(struct message){ .type = MESSAGE_PING,
+				     .ping = { .members_digest = door.core->members.digest,
+					       .ledger_version = door.core->view.version,
+					       .ledger_digest = door.core->view.digest } });
+}
+
+/* Both links stay up. */
+static inline void pass_ms(int64_t ms)
+{
+	for (; ms > 0; ms -= 2000) {
+		door_wait(&door, ms < 2000 ? ms : 2000);
+		hear_ping(link_a);
+		hear_ping(link_b);
+	}
+}
+
+static inline void begin_cluster(void)
+{
+	between_two(&door, &link_a, &link_b);
+	for (unsigned i = 2; i <= 9; i++)
+		if (i != DOOR_SELF)
+			door_tell(&door, link_a, door_member_of(i, 1, 1));
+	pass_ms(100);
+	REQUIRE(survey_spread_ms(door.core) == SPREAD_MS);
+	door.overhear = count_answers;
+	n_relayed = largest_batch = 0;
+	door_forget(&door);
+}
+
+static inline struct survey_question sign_question(struct survey_question question, unsigned signer)
+{
+	struct sign_key key = sign_key_of(signer);
+	struct statement statement;
+
+	survey_question_statement(&question, &door.core->cluster, &statement);
+	question.signature = sign_statement(&key, &statement);
+	return question;
+}
+
+static inline struct survey_question question_of(unsigned asker, uint64_t number, bool routine)
+{
+	return sign_question((struct survey_question){ .id = { uid_of(asker), 100 * asker, number },
+						       .epoch = epoch_of(&door.ledger, asker),
+						       .topic = SURVEY_OF_STATE,
+						       .routine = routine },
+			     asker);
+}
+
+/* True: the core has passed it on. */
+static inline bool hear_question(uint32_t link, struct survey_question question)
+{
+	door_forget(&door);
+	door_hear(&door, link, &(struct message){ .type = MESSAGE_SURVEY, .survey = question });
+	return door_count_sent(&door, MESSAGE_SURVEY) > 0;
+}
+
+static inline struct survey_answer answer_of(const struct survey_id *id, unsigned origin,
+					     unsigned signer, struct bytes body)
+{
+	struct survey_answer answer = { uid_of(origin), epoch_of(&door.ledger, origin), body };
+	struct sign_key key = sign_key_of(signer);
+	struct statement statement;
+
+	survey_answer_statement(id, &answer, &door.core->cluster, &statement);
+	answer.signature = sign_statement(&key, &statement);
+	return answer;
+}
+
+static inline void hear_answer(uint32_t link, const struct survey_id *id,
+			       struct survey_answer answer)
+{
+	door_hear(&door, link,
+		  &(struct message){ .type = MESSAGE_SURVEY_ANSWERS,
+				     .survey_answers = { *id, 1, &answer } });
+}
+
+static inline bool is_up(uint32_t link)
+{
+	return links_find(&door.core->links, link)->state == LINK_UP;
+}

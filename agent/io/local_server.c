@@ -8,17 +8,13 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
-#include <sys/stat.h>
-#include <sys/un.h>
 #include <unistd.h>
 
-#include "base/text.h"
 #include "base/xalloc.h"
-#include "io/address.h"
+#include "io/local_socket.h"
 
 enum {
 	LENGTH_SIZE = 4,
-	BACKLOG = 512,
 	FIRST_ROOM = 2048, /* most requests fit; a longer one only claims its length so far */
 	SWEEP_MS = 1000,
 };
@@ -170,6 +166,25 @@ static bool may_ask(const struct local_server *server, int fd)
 		return false;
 	return peer.uid == 0 || peer.uid == geteuid() ||
 	       (server->group != 0 && peer.gid == server->group);
+}
+
+bool local_server_is_loopback(const struct local_server *server, uint32_t id)
+{
+	const struct local_client *client = find_client(server, id);
+	union {
+		struct sockaddr any;
+		struct sockaddr_in four;
+		struct sockaddr_in6 six;
+	} peer = { .six = { 0 } };
+	const struct in6_addr *six = &peer.six.sin6_addr;
+	socklen_t len = sizeof(peer);
+
+	if (!client || getpeername(client->fd, &peer.any, &len) < 0)
+		return false;
+	if (peer.any.sa_family == AF_INET)
+		return ntohl(peer.four.sin_addr.s_addr) >> 24 == IN_LOOPBACKNET;
+	return IN6_IS_ADDR_LOOPBACK(six) ||
+	       (IN6_IS_ADDR_V4MAPPED(six) && six->s6_addr[12] == IN_LOOPBACKNET);
 }
 
 static uint32_t new_id(struct local_server *server)
@@ -435,6 +450,15 @@ void local_server_answer(struct local_server *server, uint32_t id, struct bytes 
 	send_answer(client);
 }
 
+size_t local_server_answering(const struct local_server *server)
+{
+	size_t n = 0;
+
+	for (const struct local_client *client = server->clients; client; client = client->next)
+		n += client->state == CLIENT_ANSWERING;
+	return n;
+}
+
 /* Has the client hung up, even if poll has not reported it yet? */
 static bool has_left(const struct local_client *client)
 {
@@ -476,76 +500,6 @@ static void on_client(uv_poll_t *handle, int status, int events)
 
 /* ---- the socket */
 
-/* Removes a socket that an earlier agent left; any other file is not ours. */
-static int clear_way(const char *path, struct err *err)
-{
-	struct stat stat;
-
-	if (lstat(path, &stat) < 0)
-		return errno == ENOENT ? 0 : err_set(err, errno, "check '%s'", path);
-	if (!S_ISSOCK(stat.st_mode))
-		return err_set(err, EEXIST, "create the socket '%s': another file is there", path);
-	return unlink(path) < 0 ? err_set(err, errno, "remove '%s'", path) : 0;
-}
-
-/* Set the mode before bind() creates the file, so that other users can never connect. The group
- * follows: its members find a closed socket for a moment, and other users never find an open
- * one. */
-static int bind_path(int fd, const struct local_place *place, struct err *err)
-{
-	struct sockaddr_un address = { .sun_family = AF_UNIX };
-	int result = clear_way(place->path, err);
-
-	if (result < 0)
-		return result;
-	memcpy(address.sun_path, place->path, strlen(place->path) + 1);
-	if (fchmod(fd, 0600) < 0 ||
-	    bind(fd, (const struct sockaddr *)&address, sizeof(address)) < 0)
-		return err_set(err, errno, "create the socket '%s'", place->path);
-	if (!place->group)
-		return 0;
-	if (chown(place->path, (uid_t)-1, place->group) < 0)
-		return err_set(err, errno,
-			       "give the socket '%s' to group %u, which weftd must be in",
-			       place->path, place->group);
-	if (chmod(place->path, 0660) < 0)
-		return err_set(err, errno, "open the socket '%s' to group %u", place->path,
-			       place->group);
-	return 0;
-}
-
-static int bind_http(int fd, const struct endpoint *at, struct err *err)
-{
-	struct sockaddr_storage address;
-	socklen_t len = at->ip_len == 16 ? sizeof(struct sockaddr_in6) : sizeof(struct sockaddr_in);
-	char text[TEXT_ENDPOINT_MAX];
-	int on = 1;
-
-	sockaddr_of_endpoint(at, &address);
-	(void)setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on));
-	if (bind(fd, (const struct sockaddr *)&address, len) == 0)
-		return 0;
-	text_endpoint(text, at->ip, at->ip_len, at->port);
-	return err_set(err, errno, "listen for HTTP at %s", text);
-}
-
-static int make_socket(const struct local_place *place, struct err *err)
-{
-	int family = place->path ? AF_UNIX : place->http.ip_len == 16 ? AF_INET6 : AF_INET;
-	int fd = socket(family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-	int result;
-
-	if (fd < 0)
-		return err_set(err, errno, "create a socket");
-	result = place->path ? bind_path(fd, place, err) : bind_http(fd, &place->http, err);
-	if (result == 0 && listen(fd, BACKLOG) < 0)
-		result = err_set(err, errno, "listen");
-	if (result == 0)
-		return fd;
-	close(fd);
-	return result;
-}
-
 int local_server_open(struct local_server *server, struct loop *loop,
 		      const struct local_place *place, size_t question_max,
 		      const struct local_owner *owner, void *arg, struct err *err)
@@ -564,7 +518,7 @@ int local_server_open(struct local_server *server, struct loop *loop,
 		return err_set(err, ENAMETOOLONG, "create the socket '%s'", place->path);
 	if (place->path)
 		strcpy(server->path, place->path);
-	server->fd = make_socket(place, err);
+	server->fd = local_socket_listen(place, err);
 	if (server->fd < 0)
 		return server->fd;
 	if (uv_poll_init(&loop->uv, &server->listener, server->fd) < 0) {

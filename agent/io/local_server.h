@@ -85,6 +85,10 @@ void local_server_done(struct local_server *server);
  * with it. Returns false if the client is gone, or has hung up and gone() follows. */
 bool local_server_fds(const struct local_server *server, uint32_t client, int fds[LOCAL_FDS_MAX],
 		      size_t *ret_n);
+/* Over HTTP: did this client connect from a loopback address? */
+bool local_server_is_loopback(const struct local_server *server, uint32_t client);
+/* The clients that have not taken their whole answer yet; the server holds a copy of each. */
+size_t local_server_answering(const struct local_server *server);
 /* Sends a complete answer, which starts with its length; copied. Then closes the client. Does
  * nothing if the client is gone. An empty answer closes it at once. */
 void local_server_answer(struct local_server *server, uint32_t client, struct bytes answer);

@@ -17,6 +17,7 @@
  *   agent_links.c   connections with other agents: io/tcp's bytes <-> wire/conn's messages
  *   agent_local.c   local clients: their questions and answers
  *   agent_metrics.c the numbers of /metrics
+ *   agent_page.c    the page, and the documents that it reads
  *   agent_cni.c     the CNI program and the network's configuration, for a container runtime
  *   agent_kernel.c  passes of want against have, wiring, what the kernel reports
  *   agent_purge.c   conntrack entries of freed addresses
@@ -45,6 +46,7 @@
 #include "wire/identity.h"
 #include "wire/local.h"
 #include "wire/metrics.h"
+#include "wire/page_http.h"
 
 /* One connection with another agent, by the number that the core knows it by. */
 struct agent_link {
@@ -63,7 +65,8 @@ struct agent_door {
 	enum agent_door_type type;
 	bool open; /* the server is there */
 	struct local_server server;
-	struct instant count_at; /* over HTTP the kernel's counters are not read again before */
+	struct instant count_at;   /* over HTTP the kernel's counters are not read again before */
+	struct instant page_paced; /* agent_page.c's ration */
 };
 
 /* A request without an answer so far, by the number that the core knows it by. */
@@ -73,6 +76,7 @@ struct agent_client {
 	struct local_request request;
 	enum http_asked http; /* at DOOR_HTTP */
 	bool http_body;
+	struct page_request page; /* of HTTP_UNKNOWN */
 };
 
 /* A --peer that is a name. */
@@ -328,6 +332,13 @@ void agent_metrics_count(struct agent *agent, const struct agent_client *client,
 /* `policies` answers a brief REQUEST_POLICIES. */
 const char *agent_metrics_text(struct agent *agent, const struct answer *policies,
 			       struct arena *arena);
+
+/* agent_page.c */
+/* `id` is the server's number of the client. The result may be a refusal. */
+struct page_request agent_page_admit(struct agent_door *door, uint32_t id, struct bytes head);
+/* For PAGE_STATUS and PAGE_NODES `what` answers SURVEY_CACHED. */
+struct bytes agent_page_answer(struct agent *agent, const struct agent_client *client,
+			       const struct answer *what, struct arena *arena);
 
 /* agent_cni.c: the CNI program and configuration on the host, if we are to install them */
 void agent_cni_open(struct agent *agent);

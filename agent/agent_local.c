@@ -10,6 +10,8 @@
 #include "base/vec.h"
 #include "base/xalloc.h"
 #include "core/explanation.h"
+#include "core/overview.h"
+#include "core/survey_report.h"
 #include "io/host.h"
 #include "io/netlink.h"
 #include "io/nft.h"
@@ -122,6 +124,8 @@ static struct bytes http_answer(struct agent *agent, const struct agent_client *
 			   : client->http == HTTP_METRICS ? agent_metrics_text(agent, what, arena)
 							  : "ok";
 
+	if (client->page.asked != PAGE_NOTHING)
+		return agent_page_answer(agent, client, what, arena);
 	return http_encode(client->http, good, text, client->http_body, arena);
 }
 
@@ -263,6 +267,18 @@ static void on_asked(void *arg, uint32_t id, struct bytes question)
 	free(client);
 }
 
+static void ask_for_page(struct agent *agent, struct agent_client *client)
+{
+	struct survey_request survey = { .topic = SURVEY_OF_STATE, .scope = SURVEY_CACHED };
+
+	survey.first_row = client->page.first_row;
+	survey.n_rows = client->page.asked == PAGE_NODES ? OVERVIEW_ROWS : 1;
+	client->request.request.type = REQUEST_SURVEY;
+	client->request.request.survey = &survey;
+	ask_core(agent, client);
+	client->request.request.survey = NULL;
+}
+
 static void on_http_asked(void *arg, uint32_t id, struct bytes head)
 {
 	struct agent_door *door = arg;
@@ -272,7 +288,11 @@ static void on_http_asked(void *arg, uint32_t id, struct bytes head)
 	client.request.request.type = client.http == HTTP_METRICS ? REQUEST_POLICIES
 								  : REQUEST_READY;
 	client.request.request.brief = true;
-	if (client.http == HTTP_READYZ || client.http == HTTP_METRICS)
+	if (client.http == HTTP_UNKNOWN)
+		client.page = agent_page_admit(door, id, head);
+	if (client.page.asked == PAGE_STATUS || client.page.asked == PAGE_NODES)
+		ask_for_page(door->agent, &client);
+	else if (client.http == HTTP_READYZ || client.http == HTTP_METRICS)
 		ask_core(door->agent, &client);
 	else
 		answer_client(door->agent, &client, &(struct answer){ .code = ANSWER_OK });

@@ -7,6 +7,7 @@
 #include "base/vec.h"
 #include "base/xalloc.h"
 #include "core/answers.h"
+#include "core/overview.h"
 #include "core/report.h"
 #include "core/survey_state.h"
 
@@ -64,7 +65,7 @@ static struct survey_report *answer_client(struct core *core, const struct reque
 	} else {
 		own = survey_own_events(core, true);
 	}
-	answer->survey = report = survey_rows(core, &own, store, number, since);
+	answer->survey = report = survey_rows(core, request->survey, &own, store, number, since);
 	return report;
 }
 
@@ -82,6 +83,7 @@ static void serve_page(struct core *core, const struct request *request)
 	struct instant since = instant_add_ms(core->out.now, -3 * page_pause_ms(core));
 	struct survey_report *report = answer_client(core, request, &surveys->states, 0, since);
 
+	report->overview = overview_gather(core, request->survey, report);
 	report->too_large = core->view.n_attached > SURVEY_PAGE_ROWS_MAX;
 	if (report->too_large)
 		return;

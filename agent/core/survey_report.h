@@ -80,6 +80,8 @@ struct survey_request {
 	enum survey_topic topic;
 	enum survey_scope scope;
 	const char *node; /* PATH: its other end */
+	size_t first_row,
+		n_rows; /* CACHED: only these get facts and addresses; 0 rows: all facts */
 };
 
 struct survey_row {
@@ -101,6 +103,7 @@ struct survey_report {
 	bool pending;   /* CACHED: the first survey is not over yet */
 	bool too_large; /* CACHED: the page causes no survey of so many nodes */
 	bool isolated;  /* this node is no member, or has no link with one */
+	const struct overview *overview; /* CACHED */
 };
 
 /* As `weftctl peers` calls it. */

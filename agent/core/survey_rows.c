@@ -152,6 +152,12 @@ static bool is_isolated(const struct core *core)
 	return core->view.n_attached > 1;
 }
 
+static bool is_asked_for(const struct survey_request *asked, size_t row)
+{
+	return asked->n_rows == 0 ||
+	       (row >= asked->first_row && row - asked->first_row < asked->n_rows);
+}
+
 static bool is_shown(const struct core *core, const struct survey_kept *kept, uint64_t number,
 		     struct instant since)
 {
@@ -162,9 +168,9 @@ static bool is_shown(const struct core *core, const struct survey_kept *kept, ui
 	return member && !member->accusation && !instant_after(since, kept->at);
 }
 
-struct survey_report *survey_rows(struct core *core, const struct survey_facts *own,
-				  const struct survey_store *store, uint64_t number,
-				  struct instant since)
+struct survey_report *survey_rows(struct core *core, const struct survey_request *asked,
+				  const struct survey_facts *own, const struct survey_store *store,
+				  uint64_t number, struct instant since)
 {
 	struct survey_report *report = out_alloc(&core->out, sizeof(*report));
 	const struct ledger *view = &core->view;
@@ -190,10 +196,10 @@ struct survey_report *survey_rows(struct core *core, const struct survey_facts *
 	for (size_t i = 0; store && i < store->n; i++) {
 		const struct survey_kept *kept = &store->items[i];
 		const struct peer_row *peer = gossip_row(core, &kept->uid);
+		size_t row = peer ? index.row_of_peer[peer - view->peers] : NO_ROW;
 
-		if (peer && is_shown(core, kept, number, since))
-			add_answer(core, &index, report, index.row_of_peer[peer - view->peers],
-				   kept);
+		if (peer && is_asked_for(asked, row) && is_shown(core, kept, number, since))
+			add_answer(core, &index, report, row, kept);
 	}
 	return report;
 }

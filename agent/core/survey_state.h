@@ -137,6 +137,6 @@ void survey_store_done(struct survey_store *store);
 struct survey_row survey_row_of(struct core *core, const struct uid *uid);
 /* This node's row, and with a store one for each other member. It shows the answers to question
  * `number`; if that is 0, those of unaccused members since `since`. */
-struct survey_report *survey_rows(struct core *core, const struct survey_facts *own,
-				  const struct survey_store *store, uint64_t number,
-				  struct instant since);
+struct survey_report *survey_rows(struct core *core, const struct survey_request *asked,
+				  const struct survey_facts *own, const struct survey_store *store,
+				  uint64_t number, struct instant since);

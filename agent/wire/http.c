@@ -2,6 +2,7 @@
 #include "wire/http.h"
 
 #include <assert.h>
+#include <strings.h>
 
 static bool take_word(struct bytes *from, const char *word)
 {
@@ -63,6 +64,29 @@ enum http_asked http_decode(struct bytes head, bool *ret_body)
 	       : bytes_are(path, "/healthz") ? HTTP_HEALTHZ
 	       : bytes_are(path, "/metrics") ? HTTP_METRICS
 					     : HTTP_UNKNOWN;
+}
+
+struct bytes http_target(struct bytes head)
+{
+	struct reader line = reader_of(first_line(head));
+
+	(void)reader_until(&line, ' ');
+	return reader_until(&line, ' ');
+}
+
+struct bytes http_header(struct bytes head, const char *name)
+{
+	struct reader lines = reader_of(head), line;
+
+	(void)reader_until(&lines, '\n');
+	while ((line = reader_of(reader_trimmed(&lines, '\n'))).left > 0) {
+		struct bytes key = reader_until(&line, ':');
+
+		if (key.len == strlen(name) &&
+		    strncasecmp((const char *)key.data, name, key.len) == 0)
+			return reader_trimmed(&line, '\n');
+	}
+	return (struct bytes){ 0 };
 }
 
 struct bytes http_encode(enum http_asked asked, bool good, const char *text, bool body,

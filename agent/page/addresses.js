@@ -1,0 +1,43 @@
+// SPDX-License-Identifier: Apache-2.0
+// A patch of 8 by 8 stitches for each block of 64 addresses, node by node.
+import { count, number, say, shorten } from "./words.js";
+
+const NODES_MAX = 42; // of more, the fullest are shown
+const FEW = 18;
+const PITCH = 9; // a patch and its gap
+const ALL = d3.range(64);
+
+function stitches(blocks, offsetsOf) {
+  return blocks.flatMap((block, k) => offsetsOf(block).map(offset =>
+    `M${k * PITCH + offset % 8} ${(offset >> 3) + 0.5}h.82`)).join("");
+}
+
+function drawPatches(node) {
+  const { blocks } = node, hidden = node.n_blocks - blocks.length; // the agent sends the fullest
+  const label = `${node.name}: ${count(node.pods, "pod")} in ${count(node.n_blocks, "block")}`;
+  const layers = Object.entries({
+    free: block => block.used ? ALL : [],
+    untold: block => block.used ? [] : ALL,
+    resting: block => block.resting,
+    used: block => block.used ?? [],
+  });
+  const item = d3.select(this).attr("class", node.blamed ? "bad" : null)
+    .attr("title", [label, ...blocks.map(block =>
+      block.prefix + (block.used ? "" : ": its pods are not known here"))].join("\n"));
+  item.select("svg").attr("role", "img").attr("aria-label", label)
+    .attr("viewBox", `0 0 ${Math.max(blocks.length, 1) * PITCH - 1} 8`)
+    .selectAll("path").data(layers).join("path")
+    .attr("class", ([kind]) => kind).attr("d", ([, offsetsOf]) => stitches(blocks, offsetsOf));
+  item.select("span").text(shorten(node.name) + (hidden ? ` +${hidden}` : ""));
+}
+
+export function showAddresses({ nodes, range, blocks_total, blocks_free }) {
+  const shown = nodes.length <= NODES_MAX ? nodes
+    : d3.sort(nodes, node => -node.pods).slice(0, NODES_MAX);
+  say("#range", `${range}: ${number(blocks_free)} of ${count(blocks_total, "block")} are free` +
+                (shown.length < nodes.length ? `; the ${shown.length} fullest nodes` : ""));
+  d3.select("#patches").classed("few", nodes.length <= FEW).selectAll("li").data(shown)
+    .join(enter => enter.append("li").call(item => item.append("svg"))
+      .call(item => item.append("span").attr("aria-hidden", true)))
+    .each(drawPatches);
+}

@@ -1,0 +1,132 @@
+// SPDX-License-Identifier: Apache-2.0
+// The cloth as a control: a cursor for pointer and keyboard, and groups that open and close.
+import { isFault } from "./cluster.js";
+import { SWATCH_NODES_MAX, drawCloth, timeRange } from "./threads.js";
+import { describeCell, viewOf } from "./view.js";
+import { millis, say, sayParts } from "./words.js";
+
+const READING_MS = 9000; // an agent probes each path every 10 s
+const READINGS_MAX = 9;
+const MOVES = { ArrowUp: [-1, 0], ArrowDown: [1, 0], ArrowLeft: [0, -1], ArrowRight: [0, 1] };
+
+const loom = document.getElementById("loom"), section = document.getElementById("paths");
+const opened = []; // { spans, cursor }: the groups that lead to the view, and where each was
+const past = []; // of a small cluster: readings of all its paths, oldest first
+let cluster, view, layout;
+let cursor = null; // [row, column]; null: it follows the worst fault
+
+const keyOf = (from, to) => `${from.name} ${to.name}`;
+
+// The first seconds, in which paths are merely not known yet, are not worth keeping.
+function remember({ nodes, paths }) {
+  const faults = paths.filter(isFault).length, at = performance.now(), last = past.at(-1);
+  const complete = paths.length === nodes.length * (nodes.length - 1);
+  if (nodes.length > SWATCH_NODES_MAX || !(faults || complete))
+    return;
+  if (!last || faults > last.faults || at - last.at >= READING_MS)
+    past.push({ at, faults, paths: new Map(paths.map(path => [keyOf(path.from, path.to), path])) });
+  past.splice(0, past.length - READINGS_MAX);
+}
+
+const readingsOf = (from, to) =>
+  past.map(reading => reading.paths.get(keyOf(from, to)) ?? { state: "unknown" });
+
+const isCell = place => Boolean(place && view.cells[place[0]]?.[place[1]]);
+
+function faultyCells() {
+  return d3.cross(d3.range(view.rows.length), d3.range(view.columns.length))
+    .filter(([row, column]) => view.cells[row][column].some(isFault));
+}
+
+function cursorPlace() {
+  if (isCell(cursor))
+    return cursor;
+  const worst = cluster.worst && isFault(cluster.worst) && view.placeOf(cluster.worst);
+  return isCell(worst) ? worst : faultyCells()[0];
+}
+
+function showCursor() {
+  const place = cursorPlace(), pixels = index => `${layout.margin + index * layout.cell}px`;
+  const frame = d3.select("#cursor").property("hidden", !place || (layout.swatches && !cursor));
+  sayParts("#says", place ? describeCell(view, place)
+                          : [["span", "Rows send, columns hear. Point at a path.", "soft"]]);
+  if (place)
+    frame.style("top", pixels(place[0])).style("left", pixels(place[1]))
+      .style("width", `${layout.cell}px`).style("height", `${layout.cell}px`);
+}
+
+function draw() {
+  if (!cluster)
+    return;
+  while (opened.at(-1)?.spans.some(([first]) => first >= cluster.nodes.length))
+    opened.pop();
+  view = viewOf(cluster, opened.at(-1)?.spans, section.clientWidth);
+  layout = drawCloth(document.getElementById("cloth"), section.clientWidth, cluster, view,
+                     readingsOf);
+  loom.classList.toggle("grouped", view.grouped);
+  d3.select("#back").property("hidden", opened.length === 0);
+  say("#scale", cluster.times.length ? timeRange(cluster.times).map(millis).join(" to ") : "time");
+  say("#thread", view.grouped ? "each thread is the paths between two groups of nodes"
+    : layout.swatches ? "each swatch is a path: its past at the left, the present at the right"
+    : "each thread is a path; rows send, columns hear");
+  showCursor();
+}
+
+function moveTo(place) {
+  if (!isCell(place))
+    return;
+  cursor = place;
+  showCursor();
+}
+
+function openGroup() {
+  const place = cursorPlace();
+  if (!view.grouped || !place)
+    return;
+  opened.push({ spans: [view.rows[place[0]].span, view.columns[place[1]].span], cursor: place });
+  cursor = null;
+  draw();
+}
+
+function closeGroup() {
+  cursor = opened.pop()?.cursor ?? null;
+  draw();
+  loom.focus();
+}
+
+function moveToNextFault() {
+  const [row, column] = cursorPlace() ?? [-1, -1], faulty = faultyCells();
+  moveTo(faulty.find(([r, c]) => r > row || (r === row && c > column)) ?? faulty[0]);
+}
+
+function point(event) {
+  const box = loom.getBoundingClientRect();
+  const place = layout && [event.clientY - box.top, event.clientX - box.left]
+    .map(pixels => Math.floor((pixels - layout.margin) / layout.cell));
+  moveTo(place);
+  return isCell(place);
+}
+
+function press(event) {
+  const move = MOVES[event.key], place = view && cursorPlace();
+  const action = move ? () => moveTo(place ? [place[0] + move[0], place[1] + move[1]] : [0, 0])
+    : { Enter: openGroup, " ": openGroup, Escape: closeGroup, n: moveToNextFault,
+        N: moveToNextFault }[event.key];
+  if (!view || !action || event.ctrlKey || event.altKey || event.metaKey)
+    return;
+  event.preventDefault();
+  action();
+}
+
+export function showCloth(latest) {
+  cluster = latest;
+  remember(cluster);
+  draw();
+}
+
+loom.addEventListener("pointermove", point);
+loom.addEventListener("click", event => point(event) && openGroup());
+loom.addEventListener("keydown", press);
+document.getElementById("back").addEventListener("click", closeGroup);
+addEventListener("resize", draw);
+matchMedia("(prefers-color-scheme: dark)").addEventListener("change", draw);

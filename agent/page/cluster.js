@@ -1,0 +1,61 @@
+// SPDX-License-Identifier: Apache-2.0
+// Turns /nodes.json into nodes in order of name, and one path for each direction that was measured.
+
+// From good to bad.
+const STATES = ["unknown", "whole", "slow", "small", "silent", "torn"];
+const UNKNOWN = { state: "unknown" };
+
+export const rank = path => STATES.indexOf(path.state);
+export const isFault = path => rank(path) > STATES.indexOf("slow");
+export const pathOf = (from, to) => from.paths.get(to) ?? UNKNOWN;
+
+const byName = new Intl.Collator("en", { numeric: true }).compare;
+const bitsOf = hex => d3.range(64).filter(bit => BigInt(`0x${hex}`) >> BigInt(bit) & 1n);
+
+function readNode(told, blamed) {
+  const blocks = told.blocks.map(([prefix, used, resting]) =>
+    ({ prefix, used: used === null ? null : bitsOf(used), resting: bitsOf(resting ?? "0") }));
+  const away = !["alive", "this node"].includes(told.state);
+  return { ...told, blocks, away, blamed: away || blamed.has(told.name), paths: new Map() };
+}
+
+// Both ends may speak of one direction. The worse word counts, and else the sender's.
+function addPath(from, to, path, bySender) {
+  const order = rank(path) - rank(pathOf(from, to));
+  if (order > 0 || (order === 0 && bySender))
+    from.paths.set(to, { ...path, from, to });
+}
+
+function addMeasurement(node, peer, [, us, word = "whole", mtu]) {
+  if (word === "not measured")
+    return;
+  if (!word.startsWith("torn")) {
+    addPath(node, peer, { state: word, us, mtu, witness: node }, true);
+    return;
+  }
+  addPath(node, peer, { state: word === "torn in" ? "whole" : "torn", witness: node }, true);
+  addPath(peer, node, { state: word === "torn out" ? "whole" : "torn", witness: node }, false);
+}
+
+// Among equal faults this node's own come first: it can trace them.
+function worstOf(paths, self) {
+  const isOwn = path => isFault(path) && path.from === self;
+  const weight = path => rank(path) * 1e10 + isOwn(path) * 1e9 + (path.us ?? 0);
+  return d3.greatest(paths, weight);
+}
+
+export function readCluster(told, status) {
+  const blamed = new Set([status.verdict, ...status.faults].map(fault => fault.node));
+  const rows = told.nodes.map(node => readNode(node, blamed));
+  rows.forEach((node, row) => {
+    for (const measured of told.nodes[row].paths)
+      if (rows[measured[0]] && measured[0] !== row)
+        addMeasurement(node, rows[measured[0]], measured);
+  });
+  const nodes = [...rows].sort((a, b) => byName(a.name, b.name));
+  nodes.forEach((node, index) => node.index = index);
+  const paths = nodes.flatMap(node => [...node.paths.values()]);
+  const self = nodes.find(node => node.name === status.node);
+  return { ...told, nodes, paths, worst: worstOf(paths, self),
+           times: paths.map(path => path.us).filter(Boolean).sort(d3.ascending) };
+}

@@ -1,0 +1,98 @@
+// SPDX-License-Identifier: Apache-2.0
+// Asks the agent every 2 s and hands the answers to the parts of the page. Texts of the agent and
+// of its peers reach the document through d3's text() alone, never as HTML.
+import { showAddresses } from "./addresses.js";
+import { showCloth } from "./cloth.js";
+import { readCluster } from "./cluster.js";
+import { showEvents } from "./events.js";
+import { showTrace } from "./trace.js";
+import { showVerdict } from "./verdict.js";
+import { clock, say } from "./words.js";
+
+const POLL_MS = 2000;
+const PATIENCE_MS = 5000;
+const BUSY_RETRIES = 3;
+const DETAILS_MS = 10000; // nodes and events, while the status stays the same
+const DETAILS_MS_PER_NODE = 10; // a large cluster is read no more often, whatever changes
+
+const last = { status: "", cluster: null, detailsAt: -Infinity, answeredAt: 0, stale: true };
+
+// The browser repeats the ETag, so an unchanged document costs an empty answer.
+async function ask(path, retries = BUSY_RETRIES) {
+  const answer = await fetch(path, { cache: "no-cache", signal: AbortSignal.timeout(PATIENCE_MS) });
+  if (answer.status === 429 && retries > 0) {
+    await new Promise(resume => setTimeout(resume, 1000));
+    return ask(path, retries - 1);
+  }
+  if (!answer.ok)
+    throw new Error((await answer.text()).trim());
+  return answer.json();
+}
+
+// The nodes come in parts, and a path names its peer by row. Null: the rows changed meanwhile.
+async function askNodes() {
+  const whole = await ask("nodes.json");
+  while (whole.nodes.length < whole.count) {
+    const part = await ask(`nodes.json?from=${whole.nodes.length}`);
+    if (part.rows !== whole.rows || part.nodes.length === 0)
+      return null;
+    whole.nodes.push(...part.nodes);
+  }
+  return whole;
+}
+
+function detailsAreDue() {
+  const age = performance.now() - last.detailsAt;
+  return age >= (last.cluster?.nodes.length ?? 0) * DETAILS_MS_PER_NODE &&
+    (last.stale || age >= DETAILS_MS);
+}
+
+async function refreshDetails(status) {
+  const [nodes, events] = await Promise.all([askNodes(), ask("events.json")]);
+  if (!nodes)
+    return;
+  Object.assign(last, { cluster: readCluster(nodes, status), detailsAt: performance.now(),
+                        stale: false });
+  showCloth(last.cluster);
+  showAddresses(last.cluster);
+  showEvents(events.events, status);
+}
+
+async function refresh() {
+  const status = await ask("status.json"), text = JSON.stringify(status);
+  const changed = text !== last.status;
+  last.stale ||= changed;
+  const due = detailsAreDue();
+  if (due)
+    await refreshDetails(status);
+  if ((changed || due) && last.cluster) {
+    showVerdict(status, last.cluster);
+    showTrace(status, last.cluster);
+  }
+  Object.assign(last, { status: text, answeredAt: Date.now() / 1000 });
+  say("#where", `${status.cluster} · seen from ${status.node} at ${clock(last.answeredAt)}`);
+}
+
+function showLoss(error) {
+  const silent = error.name === "TimeoutError" || error.message.match(/fetch|load failed/i);
+  const what = silent ? "The agent does not answer. Check weftd, and your port-forward or tunnel."
+                      : `This page cannot be updated: ${error.message}.`;
+  say("#lost", what + (last.answeredAt ? ` You see the state of ${clock(last.answeredAt)}.` : ""));
+  document.title = "No answer · Weft";
+  last.status = "";
+}
+
+// A hidden tab asks nothing, so the agent stops asking the other nodes.
+async function poll() {
+  try {
+    if (!document.hidden) {
+      await refresh();
+      say("#lost", "");
+    }
+  } catch (error) {
+    showLoss(error);
+  }
+  setTimeout(poll, POLL_MS);
+}
+
+poll();

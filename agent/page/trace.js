@@ -1,0 +1,68 @@
+// SPDX-License-Identifier: Apache-2.0
+// The worst path: the agent's trace if it has one, else what the probes say of both directions.
+import { isFault, pathOf } from "./cluster.js";
+import { clock, describePath, say, sayParts, shorten } from "./words.js";
+
+// A peer chooses its own name, and root pastes this into a shell.
+const shellWord = node => /^\w[\w.-]*$/.test(node.name) ? node.name : "NODE";
+
+function ofTrace({ from, to, at_s, hops, next, next_node }) {
+  const stops = hops.some(hop => hop.result === "dropped");
+  return {
+    title: stops ? `Where a packet from ${from} to ${to} stops` : `The way from ${from} to ${to}`,
+    source: `traced in the kernels at ${clock(at_s)}`,
+    hops: hops.map(hop => hop.result === "dropped" ? { ...hop, text: `dropped: ${hop.text}` }
+                                                   : hop),
+    command: next,
+    commandFor: `Run this as root${next_node ? ` on ${next_node}` : ""}:`,
+  };
+}
+
+function hopOf(from, to) {
+  const path = pathOf(from, to);
+  const result = { torn: "dropped", small: "dropped", silent: "unknown", unknown: "unknown" };
+  return { node: from.name, result: result[path.state] ?? "ok",
+           text: `to ${to.name}${to.address ? ` at ${to.address}` : ""}: ${describePath(path)}` };
+}
+
+function ofProbes(path) {
+  const { from, to } = path;
+  return {
+    title: isFault(path) ? `The worst path: ${from.name} to ${to.name}`
+                         : `The slowest path: ${from.name} to ${to.name}`,
+    source: `measured by ${path.witness.name}`,
+    hops: [hopOf(from, to), hopOf(to, from)],
+  };
+}
+
+function hopParts({ node, text, detail, result }) {
+  const element = d3.select(this).attr("class", result);
+  sayParts(this, [["code", shorten(node), "node"], ["div", ""]]);
+  sayParts(element.select("div").node(), [["span", text], ...detail ? [["small", detail]] : []]);
+}
+
+export function showTrace({ trace }, { worst }) {
+  d3.select("#trace").property("hidden", !trace && !worst);
+  if (!trace && !worst)
+    return;
+  const card = trace ? ofTrace(trace) : ofProbes(worst);
+  const ends = trace ? [{ name: trace.from }, { name: trace.to }] : [worst.from, worst.to];
+  say("#trace-title", card.title);
+  say("#trace-source", card.source);
+  d3.select("#hops").selectAll("li").data(card.hops).join("li").each(hopParts);
+  say("#command-for", card.command ? card.commandFor
+    : `To follow a packet through both kernels, run this on ${ends[0].name}:`);
+  say("#command", card.command || `weftctl trace ${ends.map(shellWord).join(" ")} --send`);
+}
+
+// Without the right to write the clipboard, the command is selected for Ctrl-C.
+d3.select("#copy").on("click", async function () {
+  const command = document.getElementById("command");
+  try {
+    await navigator.clipboard.writeText(command.textContent);
+    this.textContent = "Copied";
+    setTimeout(() => this.textContent = "Copy", 2000);
+  } catch {
+    getSelection().selectAllChildren(command);
+  }
+});

@@ -1,0 +1,88 @@
+// SPDX-License-Identifier: Apache-2.0
+// The agent's verdict, three figures, and the faults with their cures.
+import { isFault } from "./cluster.js";
+import { clock, count, list, millis, number, say, sayParts } from "./words.js";
+
+const capital = text => text.replace(/^./, letter => letter.toUpperCase());
+
+// The sentence begins with a capital, unless it begins with a node's name.
+function headline(status, cluster) {
+  const words = status.verdict.what.split(/([\s,;:]+)/);
+  const nodes = new Map(cluster.nodes.map(node => [node.name, node]));
+  if (!nodes.has(words[0]))
+    words[0] = capital(words[0]);
+  const culprit = words.findIndex(word => nodes.get(word)?.blamed);
+  if (culprit < 0)
+    return [["span", words.join(""), status.health === "broken" ? "bad" : null]];
+  return [["span", words.slice(0, culprit).join("")], ["span", words[culprit], "bad"],
+          ["span", words.slice(culprit + 1).join("")]];
+}
+
+const SURVEY_REMARKS = {
+  pending: "The other nodes are being asked for their paths.",
+  "too large": "In so large a cluster the page asks no other node: run weftctl status --all.",
+  isolated: "This node has no link, so it cannot ask the others.",
+};
+
+function lead({ survey }, { nodes }) {
+  const names = some => list(some.map(node => node.name));
+  const pods = some => count(d3.sum(some, node => node.pods), "pod");
+  const blamed = nodes.filter(node => node.blamed), unheard = nodes.filter(node => !node.answered);
+  return [
+    `${pods(nodes)} on ${count(nodes.length, "node")}` +
+      (blamed.length ? `; ${names(blamed)} ${blamed.length > 1 ? "have" : "has"} ${pods(blamed)}.`
+                     : "."),
+    SURVEY_REMARKS[survey] ?? (unheard.length ? `No answer from ${names(unheard)}.` : ""),
+  ].join(" ");
+}
+
+function showFacts({ survey }, { nodes, paths, times }) {
+  const sampled = paths.length < nodes.length * (nodes.length - 1);
+  const whole = paths.filter(path => !isFault(path)).length;
+  const answered = nodes.filter(node => node.answered).length;
+  const facts = [
+    survey === "done" && [`${number(answered)} of ${number(nodes.length)}`, "nodes answer"],
+    paths.length && [`${number(whole)} of ${number(paths.length)}`,
+                     `${sampled ? "measured " : ""}paths are whole`],
+    times.length && [millis(d3.quantileSorted(times, 0.5)), "the median round trip"],
+  ].filter(Boolean);
+  d3.select("#facts").selectAll("div").data(facts).join("div").each(function ([figure, label]) {
+    sayParts(this, [["dt", label], ["dd", figure]]);
+  });
+}
+
+// The agent quotes a command like 'this'. An apostrophe has no blank before it.
+const withCommands = text => text.split(/(?:^|\s)'([^']+)'/)
+  .map((part, k) => k % 2 ? ["code", part] : ["span", `${part} `]);
+
+function faultParts({ what, next, check, since_s, witness }, tone) {
+  const remarks = [since_s && `since ${clock(since_s, "short")}`, witness && `says ${witness}`];
+  return [["strong", what, tone], ["span", ` ${remarks.filter(Boolean).join(", ")}`, "soft"],
+          ["br", ""], ...withCommands(next), ...check ? [["br", ""], ...withCommands(check)] : []];
+}
+
+// The texts of warnings may name pods, so only weftctl shows them.
+function showFaults({ node, health, verdict, faults, more_faults, warnings }) {
+  const others = faults.filter(fault => fault.what !== verdict.what);
+  const tone = health === "broken" ? "bad" : "warn";
+  const rows = [
+    ...verdict.next ? [faultParts(verdict, tone)] : [],
+    ...others.map(fault => faultParts(fault, "bad")),
+    ...more_faults ? [[["span", "There are more faults: run weftctl status --all", "soft"]]] : [],
+    ...warnings ? [[["strong", count(warnings, "warning"), "warn"],
+                    ["span", `: run weftctl status on ${node}`]]] : [],
+  ];
+  d3.select("#trouble").property("hidden", rows.length === 0);
+  d3.select("#faults").selectAll("li").data(rows).join("li").each(function (parts) {
+    sayParts(this, parts);
+  });
+}
+
+export function showVerdict(status, cluster) {
+  document.title = `${status.health === "broken" ? "⚠ " : ""}${status.verdict.what} · Weft`;
+  sayParts("#verdict", headline(status, cluster));
+  say("#lead", lead(status, cluster));
+  say("#version", `weftd ${status.version} · read-only, and served to this host only`);
+  showFacts(status, cluster);
+  showFaults(status);
+}

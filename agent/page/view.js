@@ -1,0 +1,74 @@
+// SPDX-License-Identifier: Apache-2.0
+// The part of the cloth that is on the screen: its rows and columns, and what each cell stands for.
+// A row or a column is a band: one node, or a group of nodes that are neighbours by name.
+import { isFault, pathOf, rank } from "./cluster.js";
+import { TONES, count, describePath, millis, number, shorten } from "./words.js";
+
+const BANDS_MAX = 60;
+const GROUPS_MAX = 32;
+const GROUP_MIN = 6;
+const CELL_MIN_PX = 9;
+
+function bandsOf(nodes, step) {
+  return d3.range(0, nodes.length, step).map(first => {
+    const some = nodes.slice(first, first + step), [a, z] = [some[0], some.at(-1)];
+    return { nodes: some, span: [a.index, z.index + 1], blamed: some.some(node => node.blamed),
+             label: step > 1 ? `${shorten(a.name, 12)}…` : shorten(a.name),
+             name: a === z ? a.name : `${a.name} … ${z.name}` };
+  });
+}
+
+// opened: the spans of nodes that send and that hear; or nothing for all nodes.
+export function viewOf(cluster, opened, widthPx) {
+  const [senders, hearers] = (opened ?? [[0], [0]]).map(span => cluster.nodes.slice(...span));
+  const most = Math.max(senders.length, hearers.length);
+  const fit = Math.max(GROUP_MIN, Math.min(BANDS_MAX, Math.floor(widthPx / CELL_MIN_PX)));
+  const step = most <= fit ? 1 : Math.max(GROUP_MIN, Math.ceil(most / Math.min(fit, GROUPS_MAX)));
+  const rows = bandsOf(senders, step), columns = bandsOf(hearers, step);
+  const cells = rows.map(() => columns.map(() => []));
+  const placeOf = path => [Math.floor((path.from.index - senders[0]?.index) / step),
+                           Math.floor((path.to.index - hearers[0]?.index) / step)];
+  for (const path of cluster.paths) {
+    const [row, column] = placeOf(path);
+    if (path.from.index <= senders.at(-1)?.index && path.to.index <= hearers.at(-1)?.index)
+      cells[row]?.[column]?.push(path);
+  }
+  return { rows, columns, cells, placeOf, grouped: step > 1 };
+}
+
+// One thread for many paths: the median time, and the worst state. If most paths work, the thread
+// stays and `flaw` marks it.
+export function threadOf(paths) {
+  if (paths.length <= 1)
+    return paths[0] ?? { state: "unknown" };
+  const worst = d3.greatest(paths, rank), us = d3.median(paths, path => path.us || undefined);
+  if (!isFault(worst) || paths.filter(isFault).length > paths.length / 2)
+    return { state: worst.state, us };
+  return { state: "whole", us, flaw: worst.state };
+}
+
+function describeGroup(paths) {
+  const states = d3.rollups(paths.filter(isFault), some => some.length, path => path.state);
+  const { us } = threadOf(paths);
+  return [["span", count(paths.length, "measured path") + (us ? `, median ${millis(us)}` : "")],
+          ...states.map(([state, n]) => ["span", `, ${number(n)} ${state}`, TONES[state]]),
+          ["span", ". Click or press Enter to open.", "soft"]];
+}
+
+function describeNode({ address, state, pods, answered }) {
+  return [address, state, count(pods, "pod"), !answered && "no answer"]
+    .filter(Boolean).join(", ");
+}
+
+// The sentence for one cell, as parts for sayParts().
+export function describeCell(view, [row, column]) {
+  const from = view.rows[row], to = view.columns[column], [a, b] = [from.nodes[0], to.nodes[0]];
+  const title = ["b", `${from.name} → ${to.name} `];
+  if (view.grouped)
+    return [title, ...describeGroup(view.cells[row][column])];
+  if (a === b)
+    return [["b", `${a.name} `], ["span", describeNode(a)]];
+  const path = pathOf(a, b);
+  return [title, ["span", describePath(path), TONES[path.state]],
+          ["span", path.witness === b ? `, says ${b.name}` : "", "soft"]];
+}

@@ -1,0 +1,53 @@
+// SPDX-License-Identifier: Apache-2.0
+// Numbers, times and paths as people read them.
+
+export const number = n => n.toLocaleString("en");
+export const count = (n, noun) => `${number(n)} ${noun}${n === 1 ? "" : "s"}`;
+export const millis = us => `${(us / 1000).toFixed(us < 1000 ? 2 : us < 100000 ? 1 : 0)} ms`;
+
+// In the browser's time zone; with the date unless it is today.
+export function clock(seconds, timeStyle = "medium") {
+  const at = new Date(seconds * 1000), time = at.toLocaleTimeString("en-GB", { timeStyle });
+  if (at.toDateString() === new Date().toDateString())
+    return time;
+  return `${at.toLocaleDateString("en-GB", { day: "numeric", month: "short" })} ${time}`;
+}
+
+export function list(names) {
+  if (names.length > 3)
+    return `${names.slice(0, 2).join(", ")} and ${count(names.length - 2, "other")}`;
+  return new Intl.ListFormat("en-GB").format(names);
+}
+
+// Machines' names differ at the end of their first label.
+export function shorten(name, most = 14) {
+  const label = name.length > most ? name.replace(/\.[a-z].*/i, "") : name;
+  return label.length > most ? `…${label.slice(1 - most)}` : label;
+}
+
+export const TONES = { torn: "bad", silent: "warn", small: "warn", slow: "warn" };
+
+export function describePath({ state, us, mtu }) {
+  return {
+    whole: us ? `a round trip takes ${millis(us)}` : "packets arrive, but none come back",
+    slow: `slow: a round trip takes ${millis(us)}`,
+    small: `packets above ${number(mtu ?? 0)} bytes do not arrive`,
+    silent: "no answer; the path or the agent is down",
+    torn: "nothing arrives",
+  }[state] ?? "not measured";
+}
+
+// These two leave an unchanged text alone: a screen reader would repeat it, and a selection end.
+export function say(target, text) {
+  sayParts(target, text ? [["span", text]] : []);
+}
+
+// parts: [element's name, text, class]
+export function sayParts(target, parts) {
+  const element = d3.select(target), key = JSON.stringify(parts);
+  if (element.property("said") === key)
+    return;
+  element.property("said", key).text("");
+  for (const [name, text, kind] of parts)
+    element.append(name).attr("class", kind ?? null).text(text);
+}

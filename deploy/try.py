@@ -3,7 +3,7 @@
 """Builds Weft and shows it at work: three nodes on this machine, two pods on each, an outside host.
 
 Everything runs in namespaces made for this run (test/rig/rig.py) and is removed at the end. The
-host's links, rules and routes are neither used nor changed.
+host's links, rules and routes are not changed; one port of its 127.0.0.1 leads to n1's page.
 """
 
 import argparse
@@ -16,6 +16,7 @@ import time
 ROOT = os.path.realpath(os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
 sys.path[:0] = [os.path.join(ROOT, "test", "rig"), os.path.join(ROOT, "deploy")]
 
+import doorway  # noqa: E402
 import probe  # noqa: E402
 import release  # noqa: E402
 from rig import Rig  # noqa: E402
@@ -25,6 +26,7 @@ PACKETS_AROUND_KILL = 500
 CAP_NET_ADMIN = f"{1 << 12:016x}"
 NOTICE_S = 30  # an agent closes a link after 12 s of silence
 HEAL_S = 60
+SHOWN_S = 5  # the page asks every 2 s
 
 
 # ---- the steps
@@ -43,6 +45,12 @@ def start_agents(screen, rig):
     alone = held["CapEff"] == held["CapBnd"] == CAP_NET_ADMIN
     screen.step(f"agents ready, with {'CAP_NET_ADMIN alone' if alone else held['CapEff']}, "
                 f"no_new_privs {held['NoNewPrivs']} and a read-only /proc/sys")
+
+
+def open_page(screen, rig):
+    url = doorway.open_to(rig.nodes[0])
+    screen.step(f"watch the rest in a browser on this machine: {url}")
+    return url
 
 
 def attach_pods(screen, rig):
@@ -118,7 +126,21 @@ def wait_links(node, some, seconds, what):
     return time.monotonic() - begun
 
 
-def partition(screen, rig, pods, pings):
+def show_verdict(screen, node, lone):
+    """Waits until the verdict has named the node long enough for a page to show it."""
+    unnamed_at = time.monotonic()
+
+    def shown():
+        nonlocal unnamed_at
+        verdict = (node.agent.status() or {}).get("verdict", "")
+        if lone.name not in verdict:
+            unnamed_at = time.monotonic()
+        return verdict if time.monotonic() - unnamed_at > SHOWN_S else NotYet(verdict)
+    verdict = wait_until(shown, HEAL_S, f"{node.name} names {lone.name}", poll_s=0.5)
+    screen.step(f"weftctl status and the page on {node.name} say: {verdict}")
+
+
+def partition(screen, rig, pods, pings, watched):
     lone, rest = rig.nodes[-1], rig.nodes[:-1]
     far, near = pods[-1], pods[0]
     rig.cut([lone])
@@ -134,6 +156,8 @@ def partition(screen, rig, pods, pings):
     pings.run(inside, "inside each side of the partition")
     late = lone.pod(f"{lone.name}-late").attach()
     screen.step(f"a new pod on {lone.name}, still cut off: {late.address}, from a block it owns")
+    if watched:
+        show_verdict(screen, near.node, lone)
     rig.heal()
     begun = time.monotonic()
     wait_until(lambda: not probe.ping(near, far.address, 1), HEAL_S, "traffic after healing")
@@ -144,7 +168,7 @@ def partition(screen, rig, pods, pings):
     pods.append(late)
 
 
-def show_commands(screen, rig, pods):
+def show_commands(screen, rig, pods, url):
     pid = rig.nodes[0].holder.pid
     enter = f"nsenter -t {pid} -n -m -u"
     screen.say("\nIt keeps running. Three commands to copy into another terminal, as root:\n")
@@ -153,6 +177,8 @@ def show_commands(screen, rig, pods):
     screen.say(f"  {enter} bash          # a shell on n1: weftctl peers, ipam, pods; ip route")
     screen.say("\nEach agent's log is a file here; a real machine has `journalctl -u weftd`:\n")
     screen.say(f"  tail -f {rig.nodes[0].agent.log}")
+    screen.say("\nThe page of n1, for a browser on this machine:\n")
+    screen.say(f"  {url}")
     screen.say("\nCtrl-C removes everything.")
 
 
@@ -165,16 +191,17 @@ def wait_for_the_end():
 
 # ---- the run
 
-def tour(screen, rig, outcome):
+def tour(screen, rig, outcome, watched):
     pings = outcome["pings"]
     show_nodes(screen, rig)
     start_agents(screen, rig)
+    outcome["url"] = open_page(screen, rig)
     pods = attach_pods(screen, rig)
     pings.run(probe.matrix(rig, pods), "each pod to each pod, to all nodes and to "
               "the outside; each node to each pod")
     show_status(screen, rig)
     outcome["lost"] = kill_under_stream(screen, rig, pods)
-    partition(screen, rig, pods, pings)
+    partition(screen, rig, pods, pings, watched)
     pings.run(probe.matrix(rig, pods), "all of it again, the new pod included")
     return pods
 
@@ -194,9 +221,9 @@ def go(screen, options, outcome):
     try:
         with rig:
             try:
-                pods = tour(screen, rig, outcome)
+                pods = tour(screen, rig, outcome, watched=not options.once)
                 if not options.once:
-                    show_commands(screen, rig, pods)
+                    show_commands(screen, rig, pods, outcome["url"])
                     wait_for_the_end()
             except RigError:
                 show_agent_logs(screen, rig)

@@ -12,6 +12,7 @@ import shutil
 import signal
 import subprocess
 import tempfile
+import urllib.request
 
 import check
 import probe
@@ -68,6 +69,10 @@ def check_stay_and_leave():
     log = read_until(process, r"^  tail -f (.*)", lines)[1]
     with open(log, encoding="utf-8") as f:
         must("weftd " in f.readline(), f"{log} is no log of an agent")
+    url = read_until(process, r"^  (http://\S+)", lines)[1]
+    direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    with direct.open(f"{url}status.json", timeout=20) as answer:
+        must_equal(json.load(answer)["node"], "n1", f"the node behind {url}")
     read_until(process, "Ctrl-C", lines)
     must(process.poll() is None, "it did not stay")
     for command in commands:

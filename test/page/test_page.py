@@ -1,0 +1,133 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+# weft-test: name=page time=600 needs=root tier=long build=gcc
+"""Chromium watches the page during deploy/try, and then clusters that are made up: 1,000 nodes by
+keyboard and pointer, a phone, and nodes that lie. WEFT_SHOTS=DIR keeps screenshots."""
+
+import os
+import signal
+import subprocess
+import sys
+
+sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "rig"))
+
+import check  # noqa: E402
+import made_up  # noqa: E402
+from browser import DESKTOP, PHONE, Browser, need_chromium  # noqa: E402
+from check import must, must_equal, step  # noqa: E402
+from test_try import read_until, start  # noqa: E402
+
+WIRE_MAX = 150_000
+TOUR_S = 180
+
+
+def keep_shot(browser, name):
+    if directory := os.environ.get("WEFT_SHOTS"):
+        with open(os.path.join(directory, f"{name}.png"), "wb") as f:
+            f.write(browser.screenshot())
+
+
+def must_have_stayed_at(browser, url):
+    must_equal([asked for asked in browser.urls if not asked.startswith(url)], [], "requests")
+    must_equal(browser.errors, [], "errors in the browser")
+    browser.urls.clear()
+
+
+def check_policy(browser):
+    """A script that got in after all could neither make HTML nor call home."""
+    must_equal(browser.value("try { document.body.innerHTML = '<b>' } catch (e) { e.name }"),
+               "TypeError", "making HTML of a string")
+    must_equal(browser.value("""new Promise(done => {
+        addEventListener("securitypolicyviolation", event =>
+            event.blockedURI.startsWith("http") && done(event.effectiveDirective));
+        fetch("http://localhost:9/").catch(() => setTimeout(done, 5000));
+    })"""), "connect-src", "the rule against a request to another site")
+    browser.errors.clear()
+
+
+def watch_tour(browser, process):
+    lines = []
+    url = read_until(process, r"(http://\S+)", lines)[1]
+    browser.open(url)
+    read_until(process, "partition: n3 is cut off", lines)
+    browser.wait_text("#verdict", "n3 ", TOUR_S)
+    step(f"during the partition: {browser.text('#verdict')}")
+    keep_shot(browser, "cut")
+    must_equal(read_until(process, r"^  (http://\S+)", lines)[1], url, "the address at the end")
+    browser.wait_text("#verdict", "All is well on 3 nodes", TOUR_S)
+    browser.wait_text("#facts", "6 of 6", TOUR_S)
+    browser.wait_text("#lead", "7 pods on 3 nodes")
+    browser.wait_text("#events", "n3")
+    keep_shot(browser, "healed")
+    step(f"healed; {browser.received} bytes in {len(browser.answers)} answers, "
+         f"{browser.answers.count(304)} of them 304")
+    must(20_000 < browser.received < WIRE_MAX and 304 in browser.answers, "too many bytes")
+    must_have_stayed_at(browser, url)
+    check_policy(browser)
+    must_equal(browser.text("#lost"), "", "the alarm while the agent answers")
+
+
+def check_tour(browser):
+    process = start(stderr=subprocess.STDOUT)
+    try:
+        watch_tour(browser, process)
+    finally:
+        process.send_signal(signal.SIGINT)
+        process.communicate(timeout=60)
+    must_equal(process.returncode, 0, "exit of deploy/try")
+    browser.wait_text("#lost", "The agent does not answer")
+    keep_shot(browser, "lost")
+
+
+def show(browser, server, size, screen, mark=""):
+    browser.call("Page.navigate", url="about:blank")
+    browser.urls.clear()
+    server.documents = made_up.cluster(size, mark)
+    browser.screen(screen, "dark")
+    browser.open(server.url)
+    must(browser.value(f"document.documentElement.scrollWidth <= {screen[0]}"), "too wide")
+    keep_shot(browser, f"{size}-nodes")
+
+
+def check_thousand(browser, server):
+    show(browser, server, 1000, DESKTOP)
+    browser.wait_text("#facts", "1,000 of 1,000")
+    browser.wait_text("#says", "n1 … n32 → n385 … n416")
+    browser.press("Tab", "Enter")
+    first = browser.wait_text("#says", "→ n401 nothing arrives")
+    browser.press("ArrowRight")
+    browser.wait_text("#says", "→ n402")
+    browser.press("n")
+    must(browser.wait_text("#says", "→ n401 nothing arrives") != first, "N found the same fault")
+    browser.press("Escape", "ArrowDown")
+    browser.wait_text("#says", "n33 … n64 → n385 … n416")
+    browser.click("#cursor")
+    browser.wait_text("#thread", "each thread is a path")
+    browser.click("#back")
+    browser.wait_text("#thread", "groups of nodes")
+    must_have_stayed_at(browser, server.url)
+    step("1,000 nodes by keyboard and pointer")
+
+
+def check_liars(browser, server):
+    show(browser, server, 42, PHONE, made_up.MARKUP)
+    for part in ("where", "verdict", "lead", "faults", "says", "trace-title", "hops", "events"):
+        browser.wait_text(f"#{part}", made_up.MARKUP)
+    must_equal(browser.value("[document.images.length, window.hit]"), [1, None], "images")
+    must_equal(browser.text("#command"), "weftctl trace NODE NODE --send", "the command to copy")
+    must_have_stayed_at(browser, server.url)
+    step("markup in names and texts stays text")
+
+
+def test():
+    need_chromium()
+    with Browser() as browser:
+        browser.screen()
+        check_tour(browser)
+        server = made_up.serve()
+        check_thousand(browser, server)
+        check_liars(browser, server)
+
+
+if __name__ == "__main__":
+    check.main(test)

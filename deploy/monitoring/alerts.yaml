@@ -133,7 +133,7 @@ groups:
       description: >-
         Run the command there, and attach its file to a bug report. Then restart the agent, which
         loses no packet.
-      run: weftctl doctor --bundle weft-bundle.txt
+      run: weftctl doctor --bundle - >weft-bundle.json
 
   # ---- Troubles of the whole cluster.
   # Most nodes miss the keeper, or the keeper itself says that it cannot write.

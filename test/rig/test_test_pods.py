@@ -7,6 +7,7 @@ no address behind. test/kube/test_kube_dual.py has the part for Kubernetes, and 
 import json
 import os
 import signal
+import socket
 import subprocess
 
 import check
@@ -51,6 +52,26 @@ def addresses(node):
     return [pod["ip"] for pod in node.json("weftctl", "pods", "-o", "json")["pods"]]
 
 
+def check_service(web, db, paths):
+    """A pod's port stands in for the Service, and a file for the name server."""
+    def in_kubernetes(port, hosts):
+        script = f"echo {hosts} >/tmp/hosts; mount --bind /tmp/hosts /etc/hosts; exec \"$@\""
+        return run(web, "unshare", "--mount", "sh", "-ec", script, "sh", "env",
+                   f"KUBERNETES_SERVICE_HOST={db.address}", f"KUBERNETES_SERVICE_PORT={port}",
+                   "RES_OPTIONS=timeout:1 attempts:1")
+    with talk.new_socket(db, False, socket.SOCK_STREAM) as server:
+        server.bind(("", 443))
+        server.listen()
+        said = in_kubernetes(443, f"{db.address} kubernetes.default.svc")
+        must_equal(said["passed"], paths + 6 + 2, f"checks in {said}")
+        dns, service = failures(in_kubernetes(444, ""))
+    must("cannot resolve" in dns and "does not reach the Service" in service, f"{dns}; {service}")
+    said = run(web.node, "env", "KUBERNETES_SERVICE_HOST=x", *CONFINE)
+    spec = json.loads(said["failures"][0]["next"].split("--overrides='")[1].split("'")[0])["spec"]
+    must_equal(spec["nodeName"], "n1", "the node of the short-lived pod")
+    step("a Service and its name are tried, and the agent's container names a command")
+
+
 def check_ends(n1, n2):
     before = addresses(n1), n1.weft_links()
     with firewall(n2, "forward", "icmp type echo-request drop"):
@@ -90,6 +111,7 @@ def test():
         web.sysctl("net/ipv4/ping_group_range", "0 0")
         must_equal(run(web, *CONFINE)["passed"], paths + 6, "checks from inside a pod")
         step("it runs in a pod without CAP_SYS_ADMIN and CAP_NET_RAW")
+        check_service(web, db, paths)
         check_ends(n1, n2)
 
 

@@ -74,6 +74,7 @@ static enum exit_status run_test(const struct call *call)
 		tally.failures = cJSON_AddArrayToObject(json, "failures");
 		tally.notes = cJSON_AddArrayToObject(json, "notes");
 	}
+	test_pods_await_kubectl();
 	if (!test_paths(call, &tally)) {
 		cJSON_Delete(json);
 		return EXIT_FAILED;

@@ -24,3 +24,5 @@ void test_skip(struct test_tally *tally, size_t n, const char *format, ...)
 bool test_paths(const struct call *call, struct test_tally *tally);
 /* test_pods.c. It may leave this process in another network namespace. */
 void test_pods(const struct call *call, struct test_tally *tally);
+/* Before any output. It waits only in the pod whose command test_pods() prints. */
+void test_pods_await_kubectl(void);

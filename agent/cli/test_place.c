@@ -47,7 +47,7 @@ static int start_child(struct test_place *place, const struct call *call)
 	error = errno;
 	if (child == 0) {
 		signal(SIGTERM, SIG_IGN);
-		setsid();
+		signal(SIGHUP, SIG_IGN);
 		close(ends[1]);
 		while (read(ends[0], &byte, 1) < 0 && errno == EINTR)
 			continue;
@@ -58,6 +58,7 @@ static int start_child(struct test_place *place, const struct call *call)
 		close(ends[1]);
 		return -error;
 	}
+	(void)setpgid(child, child); /* here, so that it holds before the ADD */
 	place->child = child;
 	place->pipe = ends[1];
 	return 0;

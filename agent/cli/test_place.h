@@ -2,8 +2,8 @@
 /* Makes this process a pod for a moment, for test_pods.c.
  *
  * Its network namespace has no name, so the kernel removes it with the process. The agent would
- * keep the address for five more minutes. So a child in a session of its own waits for the end of
- * this process, by Ctrl-C and kill -9 too, and then sends the DEL. */
+ * keep the address for five more minutes. So a child in another process group waits for the end
+ * of this process, by Ctrl-C and kill -9 too, and then sends the DEL. */
 #pragma once
 
 #include <sys/types.h>

@@ -5,6 +5,7 @@
 #include <arpa/inet.h>
 #include <errno.h>
 #include <netdb.h>
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -18,9 +19,11 @@
 #include "weft/test.h"
 
 /* Kubernetes sets these in every container. */
-#define SERVICE_HOST "KUBERNETES_SERVICE_HOST"
-#define SERVICE_PORT "KUBERNETES_SERVICE_PORT"
-#define SERVICE_NAME "kubernetes.default.svc"
+#define SERVICE_HOST  "KUBERNETES_SERVICE_HOST"
+#define SERVICE_PORT  "KUBERNETES_SERVICE_PORT"
+#define SERVICE_NAME  "kubernetes.default.svc"
+
+#define AWAIT_KUBECTL "WEFT_AWAIT_KUBECTL"
 
 /* No blank stands inside quotes, so a line may end at any. The agent's container may make no
  * namespace, and this pod needs no privilege but the agent's socket. */
@@ -30,9 +33,10 @@
 	"--override-type=strategic --overrides='{\"spec\":{\"nodeName\":\"%s\",\"containers\":"  \
 	"[{\"name\":\"" WEFT_TEST_NAME "\",\"volumeMounts\":[{\"name\":\"run\",\"mountPath\":"   \
 	"\"/run/weft\"}]}],\"volumes\":[{\"name\":\"run\",\"hostPath\":{\"path\":\"/run/weft\"}" \
-	"}]}}' --command -- weftctl test --pods"
+	"}]}}' --env=" AWAIT_KUBECTL "=1 --command -- weftctl test --pods </dev/null"
 
 enum { SMALL, FULL, SIZES };
+enum { KUBECTL_MS = 30000 };
 
 struct target {
 	const Weft__Local__Peer *peer;
@@ -287,6 +291,13 @@ static void fail_without_place(struct plan *plan, int error)
 					       : NULL,
 			  "pods were not tested: weftctl may make no network namespace here (%s)",
 			  strerror(error));
+}
+
+/* kubectl misses what a pod prints before it has attached. Then it closes our input. */
+void test_pods_await_kubectl(void)
+{
+	if (getenv(AWAIT_KUBECTL))
+		(void)poll(&(struct pollfd){ STDIN_FILENO, POLLIN }, 1, KUBECTL_MS);
 }
 
 void test_pods(const struct call *call, struct test_tally *tally)

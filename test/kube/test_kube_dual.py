@@ -122,11 +122,11 @@ def weftctl_test(suite):
     done = cluster.kubectl("-n", "weft", "exec", "ds/weft", "-c", "weftd", "--", "weftctl", "test",
                            "--pods", check=False)
     must(done.returncode and "kubectl -n weft run" in done.stdout, f"no command in {done}")
-    command = done.stdout[done.stdout.index("kubectl -n weft run"):].partition("--pods")[0]
+    command = done.stdout[done.stdout.index("kubectl -n weft run"):].partition("</dev/null")[0]
     function = f'kubectl() {{ {shlex.join(kubectl.command(cluster))} "$@"; }}'
-    script = f"{function}\n{command}--pods -o json"
-    done = subprocess.run(["sh", "-ec", script], stdin=subprocess.DEVNULL, capture_output=True,
-                          text=True, timeout=300, check=False)
+    script = f"{function}\n{command} -o json </dev/null"
+    done = subprocess.run(["sh", "-ec", script], capture_output=True, text=True, timeout=300,
+                          check=False)
     must(done.returncode == 0 and "{" in done.stdout, f"the printed command: {done}")
     said, _ = json.JSONDecoder().raw_decode(done.stdout[done.stdout.index("{"):])
     # The other node and a pod there, in two families and two sizes; a Service; DNS.

@@ -74,12 +74,18 @@ def check_service(web, db, paths):
 
 def check_ends(n1, n2):
     before = addresses(n1), n1.weft_links()
+
+    def is_ended_in_the_middle(sig):
+        with n1.popen(*TEST, stdout=subprocess.PIPE,
+                      preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL)) as process:
+            wait_until(lambda: addresses(n1) != before[0] or process.poll() is not None,
+                       PATIENCE_S, "the test's pod")
+            if process.returncode is None:
+                os.killpg(process.pid, sig)
+        return process.returncode == -sig
     with firewall(n2, "forward", "icmp type echo-request drop"):
         for sig in (signal.SIGINT, signal.SIGKILL):
-            with n1.popen(*TEST, stdout=subprocess.PIPE) as process:
-                wait_until(lambda: addresses(n1) != before[0], PATIENCE_S, "the test's pod")
-                os.killpg(process.pid, sig)
-            must_equal(process.returncode, -sig, "the end of weftctl")
+            wait_until(lambda sig=sig: is_ended_in_the_middle(sig), PATIENCE_S, sig.name)
             wait_until(lambda: (addresses(n1), n1.weft_links()) == before, PATIENCE_S,
                        f"address and link to go after {sig.name}")
     step("Ctrl-C and kill -9 leave no address and no link")

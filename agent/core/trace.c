@@ -33,6 +33,7 @@ struct trace_kept {
 	struct instant begun;
 	struct uid peer;
 	struct instant torn_since;
+	uint8_t torn;
 	bool has_facts;
 	struct trace_facts facts;
 };
@@ -224,7 +225,7 @@ static bool is_still_torn(const struct core *core, const struct trace_kept *kept
 {
 	const struct path *path = paths_find(&core->paths, &kept->peer);
 
-	return path && path->state == PATH_TORN && path->since.ms == kept->torn_since.ms;
+	return path && path->torn == kept->torn && path->since.ms == kept->torn_since.ms;
 }
 
 /* Torn both ways before one way, then the oldest. */
@@ -257,8 +258,9 @@ static void trace_worst_path(struct core *core)
 					  ip_from4(out ? ends.peer_ip : ends.own_ip), PROTOCOL_UDP,
 					  core->settings.probe_port };
 	free(core->trace_kept);
-	core->trace_kept = xmemdup(&(struct trace_kept){ core->out.now, path->uid, path->since },
-				   sizeof(struct trace_kept));
+	core->trace_kept =
+		xmemdup(&(struct trace_kept){ core->out.now, path->uid, path->since, path->torn },
+			sizeof(struct trace_kept));
 	if (begin_trace(core, &trace))
 		out_trace(&core->out, TRACE_INFO,
 			  "the page is open, and the path to %s is torn -> tracing its probes",
@@ -296,16 +298,11 @@ static void forget_healed(struct core *core)
 	}
 }
 
-/* An attempt that a node has refused is no trace of the fault. */
+/* A trace may have seen nothing, or a rule that has been removed and had another behind it. */
 static bool may_attempt(const struct core *core)
 {
-	const struct trace_kept *kept = core->trace_kept;
-
-	if (core->trace || core->watch->wanted)
-		return false;
-	return !kept ||
-	       (has_paused(core, kept) && (kept->facts.sides[SENDER].news.step == WATCH_REFUSED ||
-					   kept->facts.sides[RECEIVER].news.step == WATCH_REFUSED));
+	return !core->trace && !core->watch->wanted &&
+	       (!core->trace_kept || has_paused(core, core->trace_kept));
 }
 
 const struct trace_report *trace_kept(struct core *core, int64_t *ret_age_ms)

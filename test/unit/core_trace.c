@@ -328,7 +328,7 @@ static const struct trace_report *kept_after(enum watch_step step)
 	return trace_kept(door.core, &(int64_t){ 0 });
 }
 
-static void the_page_traces_the_worst_path_once(void)
+static void the_page_traces_the_worst_path_after_each_pause(void)
 {
 	const struct trace_report *report;
 
@@ -338,8 +338,20 @@ static void the_page_traces_the_worst_path_once(void)
 	report = kept_after(WATCH_ENDED);
 	REQUIRE(report && report->verdict == HOP_DROPPED);
 	CHECK_STR(report->hops[report->n_hops - 1].detail, "");
+	CHECK(!look() && trace_kept(door.core, &(int64_t){ 0 }));
 	pass_pause();
-	CHECK(!door.core->trace && trace_kept(door.core, &(int64_t){ 0 }));
+	CHECK(door.core->trace);
+	door_done(&door);
+}
+
+static void a_cure_is_not_shown_after_it_has_worked(void)
+{
+	struct uid uid = uid_of(3);
+
+	begin_torn();
+	CHECK(look() && kept_after(WATCH_ENDED));
+	paths_find(&door.core->paths, &uid)->torn = TORN_IN;
+	CHECK(!trace_kept(door.core, &(int64_t){ 0 }));
 	door_done(&door);
 }
 
@@ -417,7 +429,8 @@ int main(void)
 	RUN(members_get_few_watches);
 	RUN(a_watch_ends_with_its_link);
 	RUN(only_what_weft_needs_has_a_cure);
-	RUN(the_page_traces_the_worst_path_once);
+	RUN(the_page_traces_the_worst_path_after_each_pause);
+	RUN(a_cure_is_not_shown_after_it_has_worked);
 	RUN(another_fault_waits_for_the_pause);
 	RUN(a_refused_attempt_is_repeated_after_the_pause);
 	RUN(the_page_yields_to_operators);

@@ -192,12 +192,21 @@ static bool is_awaited(struct core *core, const struct member *member)
 	       !has_answered(core->surveys, &member->uid);
 }
 
+static size_t find_awaited(struct core *core, size_t slot)
+{
+	while (slot < core->members.n && !is_awaited(core, core->members.slots[slot]))
+		slot++;
+	return slot;
+}
+
+/* When a member leaves, the last one moves into its slot, which may have been passed. */
 static bool awaits_nobody(struct core *core)
 {
 	size_t *n = &core->surveys->n_settled;
 
-	while (*n < core->members.n && !is_awaited(core, core->members.slots[*n]))
-		++*n;
+	*n = find_awaited(core, *n);
+	if (*n >= core->members.n)
+		*n = find_awaited(core, 0);
 	return *n >= core->members.n;
 }
 

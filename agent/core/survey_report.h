@@ -80,8 +80,8 @@ struct survey_request {
 	enum survey_topic topic;
 	enum survey_scope scope;
 	const char *node; /* PATH: its other end */
-	size_t first_row,
-		n_rows; /* CACHED: only these get facts and addresses; 0 rows: all facts */
+	/* CACHED: other peers' rows have only a name. 0 rows: all are whole. */
+	size_t first_row, n_rows;
 };
 
 struct survey_row {

@@ -189,8 +189,10 @@ struct survey_report *survey_rows(struct core *core, const struct survey_request
 		*row = uid_eq(&peer->uid, &core->settings.uid) ? 0 : NO_ROW;
 		if (*row == 0 || !store || peer->status != PEER_ATTACHED)
 			continue;
-		*row = (uint16_t)report->n_rows;
-		report->rows[report->n_rows++] = survey_row_of(core, &peer->uid);
+		*row = (uint16_t)report->n_rows++;
+		report->rows[*row] = is_asked_for(asked, *row)
+					     ? survey_row_of(core, &peer->uid)
+					     : (struct survey_row){ .name = peer->name };
 	}
 	report->rows[0].facts = copy_facts(core, &index, 0, own);
 	for (size_t i = 0; store && i < store->n; i++) {

@@ -79,6 +79,38 @@ static void clients_share_a_survey_that_ends_with_its_last_answer(void)
 	door_done(&door);
 }
 
+static void a_member_whose_slot_moves_is_still_awaited(void)
+{
+	struct uid leaver = uid_of(2);
+	struct survey_id id;
+
+	begin_cluster();
+	request_survey(CLIENT, SURVEY_OF_STATE, SURVEY_ALL);
+	id = flooded_id();
+	hear_members(&id, 2, 3);
+	members_remove(&door.core->members, members_find(&door.core->members, &leaver));
+	forward_member_changed(door.core, &leaver);
+	hear_members(&id, 4, 8);
+	CHECK_UINT(door.n_answers, 0);
+	hear_members(&id, 9, 9);
+	CHECK_UINT(door.n_answers, 1);
+	door_done(&door);
+}
+
+static void the_page_decodes_no_record_outside_its_part(void)
+{
+	struct survey_request asked = { SURVEY_OF_STATE, SURVEY_CACHED, .first_row = 2,
+					.n_rows = 1 };
+	struct request request = { REQUEST_SURVEY, CLIENT, .brief = true, .survey = &asked };
+
+	begin_cluster();
+	door_step(&door, (struct event){ .type = EVENT_REQUEST, .request = &request });
+	REQUIRE(door.n_answers == 1 && door.answer.survey->n_rows == 8);
+	for (size_t i = 1; i < 8; i++)
+		CHECK((door.answer.survey->rows[i].version != NULL) == (i == 2));
+	door_done(&door);
+}
+
 static void another_topic_waits_for_its_turn(void)
 {
 	struct survey_id id;
@@ -248,6 +280,8 @@ static void a_node_without_a_cluster_answers_at_once(void)
 int main(void)
 {
 	RUN(clients_share_a_survey_that_ends_with_its_last_answer);
+	RUN(a_member_whose_slot_moves_is_still_awaited);
+	RUN(the_page_decodes_no_record_outside_its_part);
 	RUN(another_topic_waits_for_its_turn);
 	RUN(a_silent_node_is_asked_directly_and_not_blamed);
 	RUN(a_liar_speaks_only_for_itself);

@@ -12,11 +12,12 @@ export const pathOf = (from, to) => from.paths.get(to) ?? UNKNOWN;
 const byName = new Intl.Collator("en", { numeric: true }).compare;
 const bitsOf = hex => d3.range(64).filter(bit => BigInt(`0x${hex}`) >> BigInt(bit) & 1n);
 
-function readNode(told, blamed) {
+function readNode(told, blamed, asked) {
   const blocks = told.blocks.map(([prefix, used, resting]) =>
     ({ prefix, used: used === null ? null : bitsOf(used), resting: bitsOf(resting ?? "0") }));
   const away = !["alive", "this node"].includes(told.state);
-  return { ...told, blocks, away, blamed: away || blamed.has(told.name), paths: new Map() };
+  return { ...told, blocks, away, blamed: away || blamed.has(told.name),
+           silent: asked && !told.answered, paths: new Map() };
 }
 
 // Both ends may speak of one direction. The worse word counts, and else the sender's.
@@ -46,7 +47,7 @@ function worstOf(paths, self) {
 
 export function readCluster(told, status) {
   const blamed = new Set([status.verdict, ...status.faults].map(fault => fault.node));
-  const rows = told.nodes.map(node => readNode(node, blamed));
+  const rows = told.nodes.map(node => readNode(node, blamed, status.survey === "done"));
   rows.forEach((node, row) => {
     for (const measured of told.nodes[row].paths)
       if (rows[measured[0]] && measured[0] !== row)

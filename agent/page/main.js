@@ -48,11 +48,11 @@ function detailsAreDue() {
 }
 
 async function refreshDetails(status) {
-  const [nodes, events] = await Promise.all([askNodes(), ask("events.json")]);
+  const [nodes, events] = await Promise.all([askNodes(), ask("events.json")])
+    .finally(() => last.detailsAt = performance.now());
   if (!nodes)
     return;
-  Object.assign(last, { cluster: readCluster(nodes, status), detailsAt: performance.now(),
-                        stale: false });
+  Object.assign(last, { cluster: readCluster(nodes, status), stale: false });
   showCloth(last.cluster);
   showAddresses(last.cluster);
   showEvents(events.events, status);
@@ -63,6 +63,8 @@ async function refresh() {
   const changed = text !== last.status;
   last.stale ||= changed;
   const due = detailsAreDue();
+  if (changed) // the nodes of a large cluster take seconds, and may not come at all
+    showVerdict(status, last.cluster ?? readCluster({ nodes: [] }, status));
   if (due)
     await refreshDetails(status);
   if ((changed || due) && last.cluster) {

@@ -41,7 +41,8 @@ function showFacts({ survey }, { nodes, paths, times }) {
   const whole = paths.filter(path => !isFault(path)).length;
   const answered = nodes.filter(node => node.answered).length;
   const facts = [
-    survey === "done" && [`${number(answered)} of ${number(nodes.length)}`, "nodes answer"],
+    survey === "done" && nodes.length &&
+      [`${number(answered)} of ${number(nodes.length)}`, "nodes answer"],
     paths.length && [`${number(whole)} of ${number(paths.length)}`,
                      `${sampled ? "measured " : ""}paths are whole`],
     times.length && [millis(d3.quantileSorted(times, 0.5)), "the median round trip"],
@@ -81,7 +82,7 @@ function showFaults({ node, health, verdict, faults, more_faults, warnings }) {
 export function showVerdict(status, cluster) {
   document.title = `${status.health === "broken" ? "⚠ " : ""}${status.verdict.what} · Weft`;
   sayParts("#verdict", headline(status, cluster));
-  say("#lead", lead(status, cluster));
+  say("#lead", cluster.nodes.length ? lead(status, cluster) : "");
   say("#version", `weftd ${status.version} · read-only, and served to this host only`);
   showFacts(status, cluster);
   showFaults(status);

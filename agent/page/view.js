@@ -55,8 +55,8 @@ function describeGroup(paths) {
           ["span", ". Click or press Enter to open.", "soft"]];
 }
 
-function describeNode({ address, state, pods, answered }) {
-  return [address, state, count(pods, "pod"), !answered && "no answer"]
+function describeNode({ address, state, pods, silent }) {
+  return [address, state, count(pods, "pod"), silent && "no answer"]
     .filter(Boolean).join(", ");
 }
 

@@ -44,6 +44,7 @@ struct firewall *firewall_new(struct log *log, struct netlink *nl)
 	firewall->log = log;
 	firewall->nl = nl;
 	firewall->writes_left = WRITES_MAX;
+	firewall->chains.hook = NF_INET_FORWARD;
 	firewall->chains_changed = true;
 	return firewall;
 }
@@ -91,7 +92,7 @@ bool firewall_heard(struct firewall *firewall, const struct nlmsghdr *message)
 	const struct nlattr *at[NFTA_CHAIN_NAME + 1];
 	struct firewall_chain about;
 
-	if (of_chain && firewall_chain_parse(message, &about))
+	if (of_chain && firewall_chain_parse(message, NF_INET_FORWARD, &about))
 		return firewall->chains_changed = true;
 	attr_table(message, sizeof(struct nfgenmsg), at, NFTA_CHAIN_NAME + 1);
 	attr_text(at[NFTA_TABLE_NAME], about.table, sizeof(about.table));
@@ -190,7 +191,7 @@ static void walk_legacy(struct firewall *firewall)
 
 		if (firewall->want.ranges[family].len == 0)
 			continue;
-		firewall_legacy_read(family, &table);
+		firewall_legacy_read(family, "filter", NF_INET_FORWARD, &table);
 		look_for_drop(firewall->legacy_trouble, firewall, NULL, &table, family);
 		free(table.entries);
 	}
@@ -313,6 +314,22 @@ void firewall_pass(struct firewall *firewall, struct firewall_report *ret)
 		walk_legacy(firewall);
 	}
 	tell_trouble(firewall);
+}
+
+int firewall_inspect(struct netlink *nl, const struct firewall_want *want,
+		     char ret[static TEXT_LEN_MAX + 1], struct err *err)
+{
+	struct firewall *firewall = firewall_new(NULL, nl);
+	int result = firewall_chains_read(nl, &firewall->chains, err);
+
+	firewall->want = *want;
+	for (size_t i = 0; want->open && i < firewall->chains.n; i++)
+		firewall->chains.items[i].drops &= firewall->chains.items[i].owned;
+	walk_nft(firewall);
+	walk_legacy(firewall);
+	snprintf(ret, TEXT_LEN_MAX + 1, "%s", firewall_trouble(firewall));
+	firewall_free(firewall);
+	return result;
 }
 
 int firewall_reset(struct log *log, struct netlink *nl, struct err *err)

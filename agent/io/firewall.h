@@ -47,5 +47,9 @@ void firewall_pass(struct firewall *firewall, struct firewall_report *ret);
 /* Which chain drops pods' packets and how to open it, or "". */
 const char *firewall_trouble(const struct firewall *firewall);
 
+/* The same without an agent; it only reads. A policy that the agent would open is no trouble. */
+int firewall_inspect(struct netlink *nl, const struct firewall_want *want,
+		     char ret[static TEXT_LEN_MAX + 1], struct err *err);
+
 /* Removes our rules from all chains, for a reset. Returns 1 if there were any. */
 int firewall_reset(struct log *log, struct netlink *nl, struct err *err);

@@ -18,14 +18,17 @@ enum {
 	TABLE_OWNED = 2,              /* NFT_TABLE_F_OWNER, since Linux 5.12 */
 };
 
-bool firewall_chain_parse(const struct nlmsghdr *message, struct firewall_chain *ret)
+bool firewall_chain_parse(const struct nlmsghdr *message, uint32_t hook, struct firewall_chain *ret)
 {
-	const struct nlattr *at[NFTA_CHAIN_TYPE + 1], *hook[NFTA_HOOK_HOOKNUM + 1];
+	const struct nlattr *at[NFTA_CHAIN_TYPE + 1], *place[NFTA_HOOK_HOOKNUM + 1];
 	uint8_t family = nft_family(message);
+	char type[8];
 
 	attr_table(message, sizeof(struct nfgenmsg), at, NFTA_CHAIN_TYPE + 1);
-	attr_nested(at[NFTA_CHAIN_HOOK], hook, NFTA_HOOK_HOOKNUM + 1);
-	if (attr_be32(hook[NFTA_HOOK_HOOKNUM], NF_INET_NUMHOOKS) != NF_INET_FORWARD ||
+	attr_nested(at[NFTA_CHAIN_HOOK], place, NFTA_HOOK_HOOKNUM + 1);
+	attr_text(at[NFTA_CHAIN_TYPE], type, sizeof(type));
+	if (attr_be32(place[NFTA_HOOK_HOOKNUM], NF_INET_NUMHOOKS) != hook ||
+	    strcmp(type, "nat") == 0 ||
 	    (family != NFPROTO_IPV4 && family != NFPROTO_IPV6 && family != NFPROTO_INET) ||
 	    nft_is_ours(message))
 		return false;
@@ -43,7 +46,8 @@ static void take_chain(void *arg, const struct nlmsghdr *message)
 	struct firewall_chains *chains = arg;
 	struct firewall_chain chain;
 
-	if (chains->n == FIREWALL_CHAINS_MAX || !firewall_chain_parse(message, &chain))
+	if (chains->n == FIREWALL_CHAINS_MAX ||
+	    !firewall_chain_parse(message, chains->hook, &chain))
 		return;
 	chains->items = vec_reserve(chains->items, &chains->cap, chains->n + 1, sizeof(chain));
 	chains->items[chains->n++] = chain;

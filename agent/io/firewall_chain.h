@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * Other programs' nftables chains at the forward hook: finds them, reads their rules, and keeps our
- * rules at their end. Only firewall*.c use this.
+ * Other programs' nftables chains at a hook: finds them, reads their rules, and keeps our rules at
+ * the end of those at the forward hook. firewall*.c and the doctor use this.
  */
 #include "io/firewall.h"
 
@@ -20,14 +20,16 @@ struct firewall_chain {
 };
 
 struct firewall_chains {
+	uint32_t hook; /* NF_INET_...; the caller sets it before reading */
 	size_t n, cap;
 	struct firewall_chain *items;
 };
 
 /* Replaces the list. Reads the name of every chain, of which kube-proxy may have many thousands. */
 int firewall_chains_read(struct netlink *nl, struct firewall_chains *chains, struct err *err);
-/* False if the message, which is about a chain, is not about one at the forward hook. */
-bool firewall_chain_parse(const struct nlmsghdr *message, struct firewall_chain *ret);
+/* False if the message, which is about a chain, is not about one that filters at this hook. */
+bool firewall_chain_parse(const struct nlmsghdr *message, uint32_t hook,
+			  struct firewall_chain *ret);
 
 bool firewall_chain_sees(const struct firewall_chain *chain, size_t family);
 /* "ip", "ip6" or "inet" */

@@ -34,13 +34,16 @@ bool firewall_legacy_has(size_t family, const char *prefix)
 }
 
 /* Both families have the same numbers and the same heads. */
-static void ask_for_table(int fd, int level, struct firewall_legacy *ret)
+static void ask_for_table(int fd, int level, const char *name, unsigned hook,
+			  struct firewall_legacy *ret)
 {
-	struct ipt_getinfo info = { .name = "filter" };
-	struct ipt_get_entries head = { .name = "filter" };
+	struct ipt_getinfo info = { 0 };
+	struct ipt_get_entries head = { 0 };
 	socklen_t len = sizeof(info);
 	uint8_t *data;
 
+	snprintf(info.name, sizeof(info.name), "%s", name);
+	memcpy(head.name, info.name, sizeof(head.name));
 	if (getsockopt(fd, level, IPT_SO_GET_INFO, &info, &len) < 0 || info.size > TABLE_BYTES_MAX)
 		return;
 	head.size = info.size;
@@ -53,22 +56,23 @@ static void ask_for_table(int fd, int level, struct firewall_legacy *ret)
 	*ret = (struct firewall_legacy){
 		.size = info.size,
 		.entries = memmove(data, data + sizeof(head), info.size),
-		.first = info.hook_entry[NF_INET_FORWARD],
-		.policy = info.underflow[NF_INET_FORWARD],
+		.first = info.hook_entry[hook],
+		.policy = info.underflow[hook],
 	};
 }
 
-void firewall_legacy_read(size_t family, struct firewall_legacy *ret)
+void firewall_legacy_read(size_t family, const char *name, unsigned hook,
+			  struct firewall_legacy *ret)
 {
 	int fd;
 
 	*ret = (struct firewall_legacy){ 0 };
-	if (!firewall_legacy_has(family, "filter"))
+	if (!firewall_legacy_has(family, name))
 		return;
 	fd = socket(family == FIREWALL_V4 ? AF_INET : AF_INET6, SOCK_DGRAM | SOCK_CLOEXEC, 0);
 	if (fd < 0)
 		return;
-	ask_for_table(fd, family == FIREWALL_V4 ? IPPROTO_IP : IPPROTO_IPV6, ret);
+	ask_for_table(fd, family == FIREWALL_V4 ? IPPROTO_IP : IPPROTO_IPV6, name, hook, ret);
 	close(fd);
 }
 
@@ -109,7 +113,8 @@ static bool fits(const void *value, const void *pattern, const void *mask, size_
 	      (ip).invflags & IPT_INV_VIA_IN) &&                                             \
 	 fits((walk)->out, (ip).outiface, (ip).outiface_mask, IFNAMSIZ,                      \
 	      (ip).invflags & IPT_INV_VIA_OUT) &&                                            \
-	 ((ip).proto == 0 || ((ip).proto == IPPROTO_TCP) != !!((ip).invflags & XT_INV_PROTO)))
+	 ((ip).proto == 0 ||                                                                 \
+	  ((ip).proto == (walk)->protocol) != !!((ip).invflags & XT_INV_PROTO)))
 
 static bool read_rule(const struct firewall_legacy *table, const struct firewall_walk *walk,
 		      size_t at, struct rule *ret)
@@ -143,7 +148,8 @@ static size_t read_extension(const struct firewall_legacy *table, size_t at, siz
 	return ret->u.match_size;
 }
 
-static enum firewall_truth match_rule(const struct firewall_legacy *table, const struct rule *rule)
+static enum firewall_truth match_rule(const struct firewall_legacy *table,
+				      const struct firewall_walk *walk, const struct rule *rule)
 {
 	enum firewall_truth truth = rule->applies ? FIREWALL_YES : FIREWALL_NO;
 
@@ -155,7 +161,7 @@ static enum firewall_truth match_rule(const struct firewall_legacy *table, const
 		size = read_extension(table, at, rule->target, &match);
 		if (size == 0)
 			return FIREWALL_MAYBE;
-		one = firewall_xt_match(match.u.user.name, match.u.user.revision,
+		one = firewall_xt_match(walk, match.u.user.name, match.u.user.revision,
 					table->entries + at + sizeof(match), size - sizeof(match));
 		truth = one < truth ? one : truth;
 	}
@@ -205,7 +211,7 @@ static enum firewall_fate walk_chain(const struct firewall_legacy *table,
 		    !read_rule(table, walk, at, &rule))
 			return FIREWALL_PASS;
 		walk->rules_left--;
-		truth = match_rule(table, &rule);
+		truth = match_rule(table, walk, &rule);
 		if (truth != FIREWALL_NO)
 			fate = firewall_weigh(truth, follow_target(table, walk, &rule, depth));
 	}

@@ -122,11 +122,11 @@ static void run_meta(struct run *run, const struct nlattr *const *at)
 	else if (key == NFT_META_PROTOCOL)
 		store(run, reg, &protocol, sizeof(protocol));
 	else if (key == NFT_META_L4PROTO)
-		store(run, reg, &(uint8_t){ IPPROTO_TCP }, 1);
+		store(run, reg, &walk->protocol, 1);
 	else if (key == NFT_META_MARK)
 		store(run, reg, &(uint32_t){ 0 }, 4);
-	else if (key == NFT_META_IIF || key == NFT_META_OIF) /* no rule can know a new pod's */
-		store(run, reg, &(uint32_t){ INT32_MAX }, 4);
+	else if (key == NFT_META_IIF || key == NFT_META_OIF)
+		store(run, reg, key == NFT_META_IIF ? &walk->in_index : &walk->out_index, 4);
 	else
 		store(run, reg, NULL, 0);
 }
@@ -134,11 +134,11 @@ static void run_meta(struct run *run, const struct nlattr *const *at)
 static void run_payload(struct run *run, const struct nlattr *const *at)
 {
 	const struct firewall_range *range = &run->walk->range;
-	const uint16_t ports[2] = { htons(FIREWALL_PORT), htons(FIREWALL_PORT) };
+	const uint16_t ports[2] = { htons(FIREWALL_PORT), htons(run->walk->port) };
 	uint32_t base = attr_be32(at[NFTA_PAYLOAD_BASE], UINT32_MAX);
 	uint64_t offset = attr_be32(at[NFTA_PAYLOAD_OFFSET], 0);
 	uint32_t len = attr_be32(at[NFTA_PAYLOAD_LEN], 0);
-	const uint8_t *value = NULL, tcp = IPPROTO_TCP;
+	const uint8_t *value = NULL;
 
 	if (base == NFT_PAYLOAD_TRANSPORT_HEADER && offset + len <= sizeof(ports))
 		value = (const uint8_t *)ports + offset;
@@ -147,14 +147,16 @@ static void run_payload(struct run *run, const struct nlattr *const *at)
 		value = run->walk->addresses + (offset - range->source_at);
 	else if (base == NFT_PAYLOAD_NETWORK_HEADER && offset == (range->len == 4 ? 9 : 6) &&
 		 len == 1)
-		value = &tcp;
+		value = &run->walk->protocol;
 	store(run, at[NFTA_PAYLOAD_DREG], value, len);
 }
 
 static void run_ct(struct run *run, const struct nlattr *const *at)
 {
 	uint32_t key = attr_be32(at[NFTA_CT_KEY], UINT32_MAX);
-	uint32_t value = key == NFT_CT_STATE ? NF_CT_STATE_BIT(IP_CT_NEW) : 0;
+	uint32_t state = run->walk->untracked ? NF_CT_STATE_UNTRACKED_BIT
+					      : NF_CT_STATE_BIT(IP_CT_NEW);
+	uint32_t value = key == NFT_CT_STATE ? state : 0;
 
 	store(run, at[NFTA_CT_DREG], key == NFT_CT_STATE || key == NFT_CT_STATUS ? &value : NULL,
 	      4);
@@ -308,7 +310,7 @@ static void run_match(struct run *run, const struct nlattr *const *at)
 	char name[32];
 
 	attr_text(at[NFTA_MATCH_NAME], name, sizeof(name));
-	narrow(run, firewall_xt_match(name, attr_be32(at[NFTA_MATCH_REV], 0),
+	narrow(run, firewall_xt_match(run->walk, name, attr_be32(at[NFTA_MATCH_REV], 0),
 				      info ? mnl_attr_get_payload(info) : NULL,
 				      info ? mnl_attr_get_payload_len(info) : 0));
 }

@@ -260,6 +260,12 @@ static void on_asked(void *arg, uint32_t id, struct bytes question)
 		agent_event(agent, &(struct event){ .type = EVENT_CALLED,
 						    .called = client->request.called });
 	} else {
+		const struct options *o = agent->options;
+
+		if (client->request.asked.peers)
+			client->request.asked.start =
+				(struct status_start){ o->n_arguments, o->n_variables, o->arguments,
+						       o->variables };
 		agent_secret_told(agent, client->request.secret);
 		ask_core(agent, client);
 	}

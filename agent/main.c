@@ -113,12 +113,14 @@ int main(int argc, char **argv)
 	struct err err = { 0 };
 	int code = EXIT_SUCCESS;
 
-	(void)argc; /* argv ends with NULL */
 	(void)gethostname(hostname, sizeof(hostname) - 1);
 	if (options_parse(&options, argv, environ, hostname, &err) < 0) {
 		fprintf(stderr, "weftd: %s\n", err.text);
 		return EXIT_USAGE;
 	}
+	options.arguments = (const char *const *)argv;
+	options.n_arguments = (size_t)argc;
+	options.n_variables = flags_variables(&options_flags, environ, options.variables);
 	prepare_process(&options);
 	if (options.help)
 		print_help();

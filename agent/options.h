@@ -68,6 +68,11 @@ struct options {
 	enum log_level log_level;
 	enum { LOG_TIME_AUTO, LOG_TIME_ON, LOG_TIME_OFF } log_time;
 	bool help, version; /* print this and exit */
+
+	/* What all this was read from, for `weftctl doctor`; main.c sets it. Borrowed. */
+	size_t n_arguments, n_variables;
+	const char *const *arguments;
+	const char *variables[FLAGS_MAX];
 };
 
 /* hostname: the default for the name. On failure the caller has nothing to free. */

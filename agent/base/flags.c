@@ -128,6 +128,22 @@ int flags_parse(const struct flags *flags, struct options *options, char *const 
 	return result;
 }
 
+size_t flags_variables(const struct flags *flags, char *const *environment,
+		       const char *ret[static FLAGS_MAX])
+{
+	size_t n = 0;
+
+	for (size_t i = 0; i < flags->n; i++) {
+		char buf[VARIABLE_SIZE];
+		const char *name = variable_of(&flags->all[i], buf);
+		const char *value = flags_look_up(environment, name);
+
+		if (*value)
+			ret[n++] = value - strlen(name) - 1;
+	}
+	return n;
+}
+
 const char *flags_look_up(char *const *environment, const char *name)
 {
 	size_t len = strlen(name);

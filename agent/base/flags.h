@@ -35,6 +35,10 @@ struct flags {
 int flags_parse(const struct flags *flags, struct options *options, char *const *argv,
 		char *const *environment, struct err *err);
 
+/* The entries of the environment that set a flag, as "NAME=value". Returns their number. */
+size_t flags_variables(const struct flags *flags, char *const *environment,
+		       const char *ret[static FLAGS_MAX]);
+
 /* A variable's text; "" if it is missing or empty. */
 const char *flags_look_up(char *const *environment, const char *name);
 

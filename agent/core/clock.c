@@ -34,11 +34,13 @@ void clock_read(struct core *core, int64_t offset_ms)
 }
 
 /* The lowest version counts: a liar can name one that never comes. */
-void clock_ping(struct core *core, const struct link *link, const struct ping *ping)
+void clock_ping(struct core *core, struct link *link, const struct ping *ping)
 {
 	struct clock *clock = &core->clock;
 	uint64_t version = ping->ledger_version;
 
+	link->clock_known = ping->wall_s != 0;
+	link->clock_ahead_s = (int32_t)(ping->wall_s - core->out.wall_s);
 	if (!clock->holds || !GUARD(clock_witness_recent, version >= clock->known_version) ||
 	    !GUARD(clock_witness_member, gossip_row(core, &link->uid)))
 		return;

@@ -28,5 +28,5 @@ static inline bool clock_differs(const struct clock *clock, int64_t offset_ms)
 
 /* Before each event. */
 void clock_read(struct core *core, int64_t offset_ms);
-void clock_ping(struct core *core, const struct link *link, const struct ping *ping);
+void clock_ping(struct core *core, struct link *link, const struct ping *ping);
 void clock_run(struct core *core);

@@ -86,7 +86,8 @@ struct ping {
 	uint64_t members_digest, sheets_digest;
 	uint64_t ledger_version;
 	uint64_t ledger_digest;
-	bool want_low; /* from the dialler: this link may be displaced */
+	bool want_low;   /* from the dialler: this link may be displaced */
+	uint32_t wall_s; /* the sender's Unix time, for people only; 0: it does not say */
 };
 
 /* "Can you reach the target?", and its answer. */

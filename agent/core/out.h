@@ -15,6 +15,7 @@ struct out {
 	/* Of all earlier steps. A timer sends PINGs and digests, so they are no news. */
 	uint64_t news_sent, disk_syncs;
 	uint32_t minute; /* of the wall clock, since 1970; for people only */
+	uint32_t wall_s; /* the same in seconds */
 };
 
 void out_init(struct out *out);

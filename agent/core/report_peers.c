@@ -95,6 +95,8 @@ static void show_member(struct core *core, const struct member *member, struct s
 	peer->link = !up ? "none" : up->dialled ? "dialled" : "accepted";
 	if (!up && links_count(&core->links, LINK_UP, true) < LINK_DIALLED_WANTED)
 		peer->why = "no link: retrying every few seconds; its routes stay";
+	peer->clock_known = up && up->clock_known;
+	peer->clock_ahead_s = peer->clock_known ? up->clock_ahead_s : 0;
 	show_liveness(core, member, peer);
 	show_direct(core, &body, peer);
 	show_path(core, paths_find(&core->paths, &member->uid), peer);

@@ -25,6 +25,8 @@ struct status_peer {
 	const char *path; /* a word that programs can compare (local.proto) */
 	uint64_t path_since_ms;
 	uint32_t rtt_us, path_mtu;
+	bool clock_known;
+	int32_t clock_ahead_s;
 };
 
 struct status_fault {

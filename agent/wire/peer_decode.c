@@ -139,6 +139,7 @@ static bool decode_ping(const void *message, struct arena *arena, struct message
 		.ledger_version = from->ledger_version,
 		.ledger_digest = from->ledger_digest,
 		.want_low = from->want_low,
+		.wall_s = from->wall_s,
 	};
 	return true;
 }

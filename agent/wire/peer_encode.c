@@ -96,6 +96,7 @@ static struct bytes encode_ping(const struct ping *ping, struct arena *arena)
 	to.ledger_version = ping->ledger_version;
 	to.ledger_digest = ping->ledger_digest;
 	to.want_low = ping->want_low;
+	to.wall_s = ping->wall_s;
 	return pack(&to, arena);
 }
 

@@ -95,6 +95,8 @@ static void give_peer(const struct status_peer *peer, Weft__Local__Peer *to, str
 	to->path_since_ms = peer->path_since_ms;
 	to->rtt_us = peer->rtt_us;
 	to->path_mtu = peer->path_mtu;
+	to->clock_known = peer->clock_known;
+	to->clock_ahead_s = peer->clock_ahead_s;
 }
 
 static void give_block(const struct status_block *block, Weft__Local__Block *to,
@@ -413,6 +415,10 @@ Weft__Local__Status *status_give(const struct status_report *report,
 	to->enforcing = give_enforcing(&report->enforcing, arena);
 	to->n_warnings = report->n_warnings;
 	to->warnings = give_strings(report->warnings, report->n_warnings, arena);
+	to->n_arguments = asked->start.n_arguments;
+	to->arguments = give_strings(asked->start.arguments, asked->start.n_arguments, arena);
+	to->n_variables = asked->start.n_variables;
+	to->variables = give_strings(asked->start.variables, asked->start.n_variables, arena);
 	give_counters(report, to, arena);
 	give_faults(report, to, arena);
 	give_keys(report, to, arena);

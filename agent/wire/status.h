@@ -5,8 +5,15 @@
 #include "core/status.h"
 #include "proto/local.pb-c.h"
 
+/* How the agent was started, which the core does not know. Borrowed. */
+struct status_start {
+	size_t n_arguments, n_variables;
+	const char *const *arguments, *const *variables;
+};
+
 struct status_asked {
 	bool peers, blocks, pods; /* long lists, encoded only on request */
+	struct status_start start;
 };
 
 /* A word that programs can compare. */

@@ -7,8 +7,6 @@
 #include "io/cni_host.h"
 #include "wire/cni.h"
 
-#define CONF_NAME "10-weft.conflist"
-
 enum { LOOK_AGAIN_MS = 60000 };
 
 /* Logs a problem when it changes, and notes it for the core. */
@@ -47,9 +45,9 @@ static void look_at_others(struct agent *agent, bool portmap)
 	const char *dir = agent->options->cni_conf_dir;
 	char other[CNI_NAME_MAX + 1], warning[TEXT_LEN_MAX + 1] = "";
 
-	if (cni_host_outsorted(dir, CONF_NAME, other))
+	if (cni_host_outsorted(dir, CNI_CONF_NAME, other))
 		snprintf(warning, sizeof(warning),
-			 "%.80s/%.80s sorts before Weft's " CONF_NAME
+			 "%.80s/%.80s sorts before Weft's " CNI_CONF_NAME
 			 ": container runtimes give new "
 			 "pods to that network",
 			 dir, other);
@@ -72,7 +70,7 @@ static void tell_runtime(struct agent *agent)
 	char words[LOG_WORDS_MAX], warning[TEXT_LEN_MAX + 1];
 	struct err err = { 0 };
 	int result = cni_host_configure(
-		options->cni_conf_dir, CONF_NAME,
+		options->cni_conf_dir, CNI_CONF_NAME,
 		(struct bytes){ .data = (const uint8_t *)text, .len = strlen(text) }, &err);
 
 	if (result < 0) {
@@ -85,7 +83,8 @@ static void tell_runtime(struct agent *agent)
 		return;
 	}
 	if (result > 0)
-		log_line(agent->log, LOG_INFO, "pods can be attached -> %s/" CONF_NAME " written",
+		log_line(agent->log, LOG_INFO,
+			 "pods can be attached -> %s/" CNI_CONF_NAME " written",
 			 options->cni_conf_dir);
 	look_at_others(agent, portmap);
 	agent->cni_told = true;

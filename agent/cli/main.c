@@ -28,6 +28,7 @@ static const struct verb *const verbs[] = {
 	&verb_ipam,
 	&verb_who,
 	&verb_trace,
+	&verb_doctor,
 	&verb_pods,
 	&verb_attach,
 	&verb_detach,

@@ -21,6 +21,8 @@ static const struct cli_option options[] = {
 	{ "pods", 0, NULL, VERB_PODS, STORED(FLAG, pods), "also test from pod to pod" },
 	{ "bundle", 0, "FILE", VERB_BUNDLE, STORED(TEXT, bundle),
 	  "write what a bug report needs to FILE, without secrets" },
+	{ "pod-names", 0, NULL, VERB_POD_NAMES, STORED(FLAG, pod_names),
+	  "keep the names of pods in the bundle" },
 	{ "verbose", 'v', NULL, VERB_VERBOSE, STORED(FLAG, verbose), "also show what is well" },
 	{ "without", 0, "NODE", VERB_WITHOUT, STORED(TEXTS, without),
 	  "do not wait for this node; may be repeated" },

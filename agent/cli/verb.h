@@ -30,6 +30,7 @@ enum verb_option {
 	VERB_PODS = 1 << 13,
 	VERB_BUNDLE = 1 << 14,
 	VERB_VERBOSE = 1 << 15,
+	VERB_POD_NAMES = 1 << 20,
 };
 
 /* The values of an option that may be given several times. */
@@ -50,7 +51,7 @@ struct call {
 	const char *bundle; /* NULL: not given */
 	unsigned given;     /* enum verb_option, or-ed */
 	unsigned wait_s, since_s;
-	bool help, version, json, yes, stolen, send, all, pods, verbose;
+	bool help, version, json, yes, stolen, send, all, pods, verbose, pod_names;
 	int reach_ms; /* how long to wait for an agent that restarts */
 	struct values without, labels, ports;
 };
@@ -72,6 +73,7 @@ extern const struct verb verb_ipam;
 extern const struct verb verb_range;
 extern const struct verb verb_who;
 extern const struct verb verb_trace;
+extern const struct verb verb_doctor;
 extern const struct verb verb_pods;
 extern const struct verb verb_attach;
 extern const struct verb verb_detach;

@@ -11,6 +11,8 @@
 #include "base/bytes.h"
 #include "base/err.h"
 
+#define CNI_CONF_NAME "10-weft.conflist"
+
 enum { CNI_NAME_MAX = 255 };
 
 /* Copies the program at `from` to `bin_dir`/weft. Returns 1 if it was copied, 0 if it was the same

@@ -1,0 +1,342 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Checks of the agent and of what only it knows about the cluster. */
+#include <errno.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "base/cure.h"
+#include "doctor/checks.h"
+#include "io/host.h"
+#include "weft/version.h"
+
+enum {
+	CLOCK_APART_S = 5,
+	DOWN_LONG_MS = 3600 * 1000,
+	NODES_SHOWN = 5,
+	FREE_PERCENT_MIN = 10,
+};
+
+/* ---- the agent */
+
+static void check_start(struct exam *exam)
+{
+	const struct options *options = &exam->options;
+	const char *error = exam->options_error.text, *secret = options->secret_file;
+
+	if (exam->options_error.code)
+		exam_add(exam, (struct finding){
+				       .fact = SAY("the setting %.*s is not valid",
+						   (int)strcspn(error, ":"), error),
+				       .quote = SAY("%s", error),
+				       .effect = "weftd does not start",
+				       .advice = "correct it in " EXAM_CONF " or in the DaemonSet",
+			       });
+	else if (!exam->options_blind && *secret && access(secret, F_OK) < 0 && errno == ENOENT)
+		exam_add(exam,
+			 (struct finding){
+				 .fact = "the file with the cluster's secret does not exist",
+				 .quote = SAY("%s", secret),
+				 .effect = "weftd does not start",
+				 .advice = "copy it from another node, or make the first one: "
+					   "see 'weftctl help secret'",
+			 });
+}
+
+const char *check_agent(struct exam *exam)
+{
+	const struct doctor_agent *agent = exam->agent;
+	const char *fact = "the agent's answer cannot be read";
+
+	if (exam->status)
+		return SAY("weftd %s answers", exam->status->agent_version);
+	if (exam_agent_is_closed(exam))
+		return exam_unseen(exam, "only root may ask the agent: use sudo");
+	if (agent->end == TALK_UNREACHABLE && agent->error != EAGAIN)
+		fact = "the agent is not running";
+	else if (agent->end != TALK_GARBLED)
+		fact = "the agent runs, but does not answer";
+	check_start(exam);
+	exam_add(exam, (struct finding){
+			       .fact = fact,
+			       .effect = "no pod can start or stop here, and new nodes get no "
+					 "routes; running pods keep their traffic",
+			       .command = exam_restart_command(exam),
+		       });
+	return NULL;
+}
+
+/* ---- versions */
+
+/* Is `old` more than one minor version before `now`? x.0 may follow any version of x-1. */
+static bool is_far_behind(const char *old, const char *now)
+{
+	unsigned long major[2], minor[2];
+
+	for (size_t i = 0; i < 2; i++) {
+		char *end;
+
+		major[i] = strtoul(i ? now : old, &end, 10);
+		if (*end != '.')
+			return false;
+		minor[i] = strtoul(end + 1, NULL, 10);
+	}
+	if (major[0] == major[1])
+		return minor[1] > minor[0] && minor[1] - minor[0] > 1;
+	return major[1] > major[0] && (major[1] - major[0] > 1 || minor[1] > 0);
+}
+
+static const char *version_of(const Weft__Local__Peer *peer)
+{
+	for (size_t i = 0; i < peer->n_facts; i++)
+		if (is_word(peer->facts[i]->name, "agent_version"))
+			return peer->facts[i]->value;
+	return "";
+}
+
+const char *check_versions(struct exam *exam)
+{
+	const Weft__Local__Status *status = exam->status;
+	const char *own = status->agent_version;
+
+	if (strverscmp(own, WEFT_VERSION) < 0) {
+		exam_add(exam,
+			 (struct finding){
+				 .fact = SAY("the agent is weftd %s, but Weft " WEFT_VERSION
+					     " is installed",
+					     own),
+				 .effect = "the upgrade has no effect until the agent restarts",
+				 .command = exam_restart_command(exam),
+			 });
+		return NULL;
+	}
+	for (size_t i = 0; i < status->n_peers; i++) {
+		const char *name = status->peers[i]->name, *theirs = version_of(status->peers[i]);
+		bool behind = is_far_behind(own, theirs);
+
+		if (!behind && !is_far_behind(theirs, own))
+			continue;
+		exam_add(exam,
+			 (struct finding){
+				 .fact = SAY("%s runs weftd %s, and this node %s", name, theirs,
+					     own),
+				 .effect = "only neighbouring versions are tested with each other",
+				 .advice = SAY("install the newer Weft on %s first",
+					       behind ? "this node" : name),
+				 .command =
+					 exam->options.kube
+						 ? "kubectl -n weft rollout restart daemonset/weft"
+						 : "systemctl restart weftd",
+				 .where = behind ? NULL : name,
+			 });
+		break;
+	}
+	return "no node is more than one version apart";
+}
+
+/* ---- identity */
+
+/* A twin of the tunnel's MAC needs no check: the agent renews its identity by itself. */
+const char *check_identity(struct exam *exam)
+{
+	static const char renew[] = "systemctl stop weftd && weftd --reset && rm -f "
+				    "/etc/machine-id /var/lib/dbus/machine-id && "
+				    "systemd-machine-id-setup";
+	const Weft__Local__Status *status = exam->status;
+	const char *rename = NULL, *fact;
+	bool plain = !exam->options.kube;
+
+	if (plain && status->uid.len >= 2 && cure_is_plain(status->name))
+		rename = exam_set_command(exam, "name",
+					  SAY("%.50s-%02x%02x", status->name, status->uid.data[0],
+					      status->uid.data[1]));
+	if (exam_claim_words(exam, "another agent runs with this node's identity"))
+		exam_add(exam,
+			 (struct finding){
+				 .fact = "another agent runs with this node's identity",
+				 .effect = "neither machine gives addresses to new pods",
+				 .advice =
+					 plain ? "one machine is a copy of the other's disk; the "
+						 "command removes the copy's pods from the network"
+					       : "remove the copy's Node, and make it anew from an "
+						 "image without /var/lib/weft",
+				 .command = rename ? SAY("%s && %s", renew, rename) : NULL,
+				 .where = "the copy, not the original",
+			 });
+	else if (is_word(status->state, "denied") &&
+		 (fact = exam_claim_words(exam, " is in use by ")))
+		exam_add(exam,
+			 (struct finding){
+				 .fact = SAY("another machine has this node's name %s",
+					     status->name),
+				 .effect = "this node cannot join, and its pods get no addresses",
+				 .advice = SAY("the keeper says: %s", fact),
+				 .command = rename,
+			 });
+	return "no other agent has this node's name or identity";
+}
+
+/* ---- clocks */
+
+/* Each node sees its neighbours' clocks only. A wrong clock differs from most of them. */
+const char *check_clock(struct exam *exam)
+{
+	const Weft__Local__Status *status = exam->status;
+	const Weft__Local__Peer *worst = NULL;
+	size_t known = 0, apart = 0;
+
+	for (size_t i = 0; i < status->n_peers; i++) {
+		const Weft__Local__Peer *peer = status->peers[i];
+
+		known += peer->clock_known != 0;
+		if (llabs(peer->clock_ahead_s) <= CLOCK_APART_S)
+			continue;
+		apart++;
+		if (!worst || llabs(peer->clock_ahead_s) > llabs(worst->clock_ahead_s))
+			worst = peer;
+	}
+	if (known == 0 && status->members > 1)
+		return exam_unseen(exam, "no linked node has told its time");
+	if (worst)
+		exam_add(exam,
+			 (struct finding){
+				 .fact = SAY("the clock of %s is %lld s %s this node's",
+					     worst->name, llabs(worst->clock_ahead_s),
+					     worst->clock_ahead_s > 0 ? "ahead of" : "behind"),
+				 .effect = "the times in the nodes' logs do not match",
+				 .command = "timedatectl set-ntp true",
+				 .where = known == 1 ? SAY("this node and %s", worst->name)
+					  : 2 * apart <= known ? worst->name
+							       : NULL,
+			 });
+	return SAY("no linked node's clock differs by more than %d s", CLOCK_APART_S);
+}
+
+/* ---- the ledger */
+
+static void check_keeper(struct exam *exam)
+{
+	const Weft__Local__Keeping *keeping = exam->status->keeping;
+	const char *keeper = exam->status->keeper;
+	struct finding finding = { .effect = "no node can join or get a new block of addresses" };
+
+	if (!keeping || (!is_word(keeping->state, "missing") && !is_word(keeping->state, "lost")))
+		return;
+	exam_claim_words(exam, "has been missing for");
+	finding.fact = SAY("the keeper %s is %s", keeper, keeping->state);
+	if (is_word(keeping->store, "kubernetes")) {
+		finding.advice = "another node takes over as soon as it reaches the API server";
+		finding.command = "kubectl -n weft get lease,pods -o wide";
+	} else if (is_word(keeping->state, "lost")) {
+		finding.advice =
+			SAY("start %s if you can; the command is for a keeper that is gone "
+			    "for good",
+			    keeper);
+		finding.command = "weftctl keeper take";
+		finding.where = "one node only";
+	} else {
+		finding.advice = "if it is gone for good, 'weftctl keeper take' works after 10 min";
+		finding.command = "systemctl restart weftd";
+		finding.where = keeper;
+	}
+	exam_add(exam, finding);
+}
+
+static void check_absent(struct exam *exam)
+{
+	const Weft__Local__Status *status = exam->status;
+	size_t shown = 0;
+
+	for (size_t i = 0; i < status->n_peers && shown < NODES_SHOWN; i++) {
+		const Weft__Local__Peer *peer = status->peers[i];
+
+		if ((!is_word(peer->state, "down") && !is_word(peer->state, "not heard of")) ||
+		    peer->since_ms < DOWN_LONG_MS || peer->blocks == 0 ||
+		    is_word(peer->name, status->keeper))
+			continue;
+		shown++;
+		exam_add(exam,
+			 (struct finding){
+				 .fact = SAY("%s has been down for %ju h, and owns %u block%s",
+					     peer->name, (uintmax_t)(peer->since_ms / DOWN_LONG_MS),
+					     peer->blocks, peer->blocks == 1 ? "" : "s"),
+				 .effect = "no other node can use these addresses",
+				 .advice =
+					 "forget it only if it is gone for good, and runs no pods",
+				 .command = cure_is_plain(peer->name)
+						    ? SAY("weftctl forget %s", peer->name)
+						    : NULL,
+				 .where = SAY("the keeper, %s", status->keeper),
+			 });
+	}
+}
+
+static void check_room(struct exam *exam)
+{
+	const Weft__Local__Status *status = exam->status;
+	struct prefix larger = { exam->range.ip, (uint8_t)(exam->range.len - 1) };
+	struct finding finding = {
+		.effect = "when the last is taken, new nodes and full nodes get no addresses",
+		.advice = "the range cannot grow: free blocks with 'weftctl forget NODE'",
+	};
+
+	if (status->blocks_free * 100ULL >= (uint64_t)status->blocks_total * FREE_PERCENT_MIN)
+		return;
+	finding.fact = SAY("%u of the %u blocks of %s are free", status->blocks_free,
+			   status->blocks_total, status->range);
+	if (larger.len >= RANGE_LEN_MIN && !(larger.ip & ~prefix_mask(larger.len)) &&
+	    !exam->links_blind &&
+	    host_range_overlap(&exam->route, ip_prefix_from4(larger), &(struct err){ 0 }) == 0) {
+		finding.advice = "make sure that no other network uses the larger range";
+		finding.command = SAY("weftctl range %s", exam_prefix(exam, larger));
+		finding.where = SAY("the keeper, %s", status->keeper);
+	}
+	exam_add(exam, finding);
+}
+
+const char *check_ledger(struct exam *exam)
+{
+	const Weft__Local__Status *status = exam->status;
+
+	if (status->ledger_version == 0)
+		return exam_unseen(exam, "the agent has no ledger yet");
+	check_keeper(exam);
+	check_absent(exam);
+	check_room(exam);
+	return SAY("%s keeps it; %u of %u blocks are free", status->keeper, status->blocks_free,
+		   status->blocks_total);
+}
+
+/* ---- all else that the agent complains of, so that doctor is never content when status is not */
+
+const char *check_status(struct exam *exam)
+{
+	const Weft__Local__Status *status = exam->status;
+
+	if (!is_word(status->state, "ready") && !exam_is_claimed(exam, status->detail))
+		exam_add(exam, (struct finding){
+				       .fact = SAY("the agent is not ready, but %s", status->state),
+				       .effect = "new pods get no network on this node",
+				       .advice = *status->detail ? status->detail : NULL,
+			       });
+	for (size_t i = 0; i < status->n_faults; i++) {
+		const Weft__Local__Fault *fault = status->faults[i];
+		bool far = *fault->node && !is_word(fault->node, status->name);
+
+		if (!exam_is_claimed(exam, fault))
+			exam_add(exam,
+				 (struct finding){
+					 .fact = fault->what,
+					 .effect = is_word(fault->kind, "no policy")
+							   ? "its policies protect no pod yet"
+							   : "pods there may lack their network",
+					 .advice = fault->next,
+					 .command = far ? "weftctl doctor" : NULL,
+					 .where = far ? fault->node : NULL,
+				 });
+	}
+	for (size_t i = 0; i < status->n_warnings; i++)
+		if (!exam_is_claimed(exam, status->warnings[i]))
+			exam_add(exam, (struct finding){ .level = FINDING_NOTE,
+							 .fact = status->warnings[i] });
+	return "the agent complains of nothing else";
+}

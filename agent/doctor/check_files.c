@@ -1,0 +1,196 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Checks of files: the network managers', the agent's, and the container runtime's. */
+#include <errno.h>
+#include <sys/statvfs.h>
+#include <unistd.h>
+
+#include "doctor/checks.h"
+#include "io/cni_host.h"
+#include "io/files.h"
+
+enum { DISK_FREE_MIN = 8 << 20, PROGRAM_MAX = 16 << 20, REPAIRS_MANY = 50 };
+
+/* ---- network managers */
+
+static const struct manager {
+	const char *name;
+	const char *states, *managed; /* a file for each link's number, and words in it */
+	bool watches;                 /* it says so also of links that it leaves as they are */
+	const char *dir, *file, *lines, *reload;
+} managers[] = {
+	{ "NetworkManager", "/run/NetworkManager/devices", "managed=true", true,
+	  "/etc/NetworkManager/conf.d", "weft.conf",
+	  "'[keyfile]' 'unmanaged-devices+=interface-name:weft-vx,interface-name:wf*'",
+	  "systemctl reload NetworkManager" },
+	{ "systemd-networkd", "/run/systemd/netif/links", "ADMIN_STATE=configur", false,
+	  "/etc/systemd/network", "00-weft.network",
+	  "'[Match]' 'Name=weft-vx wf*' '[Link]' 'Unmanaged=yes'", "networkctl reload" },
+};
+
+static const char *find_managed_link(struct exam *exam, const struct manager *manager)
+{
+	for (size_t i = 0; i < exam->n_links; i++) {
+		const struct rtnl_link *link = &exam->links[i];
+		const char *state;
+
+		if (!exam_link_is_ours(link))
+			continue;
+		state = exam_read(exam, SAY("%s/%u", manager->states, link->ifindex));
+		if (state && strstr(state, manager->managed))
+			return link->name;
+	}
+	return NULL;
+}
+
+const char *check_managers(struct exam *exam)
+{
+	uintmax_t repairs = exam_repairs(exam, "tunnel") + exam_repairs(exam, "address") +
+			    exam_repairs(exam, "route") + exam_repairs(exam, "host_end");
+	bool found = false;
+
+	for (size_t i = 0; i < sizeof(managers) / sizeof(managers[0]); i++) {
+		const struct manager *manager = &managers[i];
+		const char *path = SAY("%s/%s", manager->dir, manager->file);
+		const char *link = find_managed_link(exam, manager);
+
+		if (!link || access(path, F_OK) == 0)
+			continue;
+		if (manager->watches && !exam->status)
+			exam_unseen(exam, EXAM_NO_AGENT);
+		if (manager->watches && repairs == 0)
+			continue;
+		found = true;
+		exam_add(exam,
+			 (struct finding){
+				 .fact = SAY("%s manages Weft's link %s%s", manager->name, link,
+					     repairs ? SAY("; the agent has repaired %ju links, "
+							   "addresses or routes",
+							   repairs)
+						     : ""),
+				 .effect = "pods lose packets when it removes an address or route",
+				 .command = SAY("mkdir -p %s && printf '%%s\\n' %s >%s && %s",
+						manager->dir, manager->lines, path,
+						manager->reload),
+			 });
+	}
+	if (!found && repairs >= REPAIRS_MANY + exam->n_links)
+		exam_add(exam,
+			 (struct finding){
+				 .level = FINDING_NOTE,
+				 .fact = SAY("the agent has repaired %ju links, addresses or "
+					     "routes since it started",
+					     repairs),
+				 .advice = "its log says which; 'ip monitor' shows the next change",
+			 });
+	return "neither NetworkManager nor networkd disturbs Weft's links";
+}
+
+/* ---- the disk */
+
+const char *check_disk(struct exam *exam)
+{
+	char *dir = SAY("%s", exam->options.state), *slash;
+	struct finding finding = { .effect = "the agent cannot start, join or take new blocks" };
+	struct statvfs disk;
+	uintmax_t room;
+
+	while (statvfs(*dir ? dir : "/", &disk) < 0) {
+		if (errno != ENOENT || exam->in_container || !(slash = strrchr(dir, '/')))
+			return exam_unseen(exam,
+					   SAY("%s cannot be seen (%s)", dir, strerror(errno)));
+		*slash = '\0';
+	}
+	dir = *dir ? dir : SAY("/");
+	room = (uintmax_t)(disk.f_bavail ? disk.f_bavail : disk.f_bfree) * disk.f_frsize;
+	if (disk.f_flag & ST_RDONLY) {
+		finding.fact = SAY("%s is on a read-only file system", dir);
+		finding.advice =
+			"read 'dmesg' first: the kernel does this after errors of the disk";
+		if (exam_is_plain_path(dir))
+			finding.command = SAY("findmnt -n -f -o TARGET -T %s | xargs mount -o "
+					      "remount,rw",
+					      dir);
+	} else if ((disk.f_blocks > 0 && room < DISK_FREE_MIN) ||
+		   (disk.f_files > 0 && disk.f_ffree == 0)) {
+		finding.fact = SAY("the file system of %s is full: %ju KiB and %ju inodes are free",
+				   dir, room >> 10, (uintmax_t)disk.f_ffree);
+		finding.advice =
+			"make room there; the command deletes old logs, which often suffices";
+		finding.command = "journalctl --vacuum-size=100M";
+	} else {
+		return SAY("%s is writable, and has %ju MiB free", dir, room >> 20);
+	}
+	exam_add(exam, finding);
+	return NULL;
+}
+
+/* ---- the container runtime's files */
+
+/* The agent installs its files when it starts, and then once a minute. */
+static void check_program(struct exam *exam, const char *path)
+{
+	struct bytes ours = { 0 }, theirs = { 0 };
+	struct err err = { 0 };
+	int result = file_read_public(path, PROGRAM_MAX, &theirs, &err);
+	const char *fact = NULL;
+
+	if (result == -ENOENT)
+		fact = SAY("the CNI program %s is missing", path);
+	else if (result < 0 ||
+		 file_read_public(exam->options.cni_shim, PROGRAM_MAX, &ours, &err) < 0)
+		exam_unseen(exam, SAY("the CNI program cannot be compared: %s", err.text));
+	else if (!bytes_equal(ours, theirs))
+		fact = SAY("the CNI program %s is of another version than %s", path,
+			   exam->options.cni_shim);
+	if (fact)
+		exam_add(exam, (struct finding){
+				       .fact = fact,
+				       .effect = "new pods may fail to start",
+				       .advice = exam_claim_words(exam, "cannot be installed"),
+				       .command = exam_restart_command(exam),
+			       });
+	bytes_free(ours);
+	bytes_free(theirs);
+}
+
+static void report_portmap(struct exam *exam, const char *dir)
+{
+	static const char *const places[] = { "/usr/lib/cni", "/usr/libexec/cni", "/opt/cni/bin" };
+	struct finding finding = {
+		.fact = SAY("the CNI plugin portmap is missing in %s", dir),
+		.effect = "hostPort does not work on this node",
+		.advice = "put it there from the package containernetworking-plugins; the agent "
+			  "uses it within a minute",
+	};
+
+	for (size_t i = 0; i < sizeof(places) / sizeof(places[0]) && !finding.command; i++)
+		if (cni_host_has_plugin(places[i], "portmap") && exam_is_plain_path(dir)) {
+			finding.advice = "the agent uses the copy within a minute";
+			finding.command = SAY("cp %s/portmap %s", places[i], dir);
+		}
+	exam_add(exam, finding);
+}
+
+const char *check_cni(struct exam *exam)
+{
+	const char *bin = exam->options.cni_bin_dir, *conf = exam->options.cni_conf_dir;
+	const char *list = SAY("%s/" CNI_CONF_NAME, conf);
+
+	if (!*bin && !*conf)
+		return "the agent is to install nothing (--cni-bin-dir, --cni-conf-dir)";
+	if (*bin && access(bin, R_OK | X_OK) < 0 && errno != ENOENT)
+		return exam_unseen(exam, SAY("%s cannot be read (%s)", bin, strerror(errno)));
+	if (*bin)
+		check_program(exam, SAY("%s/weft", bin));
+	if (*bin && !cni_host_has_plugin(bin, "portmap"))
+		report_portmap(exam, bin);
+	if (*conf && exam->status && is_word(exam->status->state, "ready") &&
+	    access(list, F_OK) < 0)
+		exam_add(exam, (struct finding){
+				       .fact = SAY("%s is missing", list),
+				       .effect = "the container runtime gives Weft no new pods",
+				       .advice = exam_claim_words(exam, "cannot be written"),
+				       .command = exam_restart_command(exam),
+			       });
+	return "the container runtime has Weft's program, and portmap";
+}

@@ -1,0 +1,319 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Checks of the kernel's settings, modules and tables. */
+#include <netinet/in.h> /* before the kernel's own */
+
+#include <linux/if.h>
+#include <linux/neighbour.h>
+#include <poll.h>
+#include <stdlib.h>
+#include <sys/utsname.h>
+#include <unistd.h>
+
+#include "base/cure.h"
+#include "doctor/checks.h"
+#include "doctor/sysctls.h"
+#include "io/firewall.h"
+#include "io/ipv6.h"
+#include "weft/net.h"
+
+enum { FULL_PERCENT = 80, GROWTH_MS = 500, REPAIRS_MANY = 10 };
+
+/* ---- the forward hook */
+
+const char *check_forward(struct exam *exam)
+{
+	static const char effect[] = "pods here reach no other pod";
+	const struct options *options = &exam->options;
+	struct firewall_want want = { .open = options->open_forward,
+				      .tunnel = WEFT_TUNNEL_NAME,
+				      .ranges = { ip_prefix_from4(exam->range) } };
+	const char *said = exam_claim_fault(exam, "in its firewall");
+	char text[TEXT_LEN_MAX + 1] = "", words[LOG_WORDS_MAX];
+	struct err err = { 0 };
+
+	if (!prefix48_is_none(options->v6_prefix))
+		want.ranges[FIREWALL_V6] =
+			ip6_of_blocks(options->v6_prefix, exam->range, exam->range);
+	if (!exam->status && exam->rules_blind)
+		return exam_unseen(exam, exam->rules_blind);
+	if (!exam->status && firewall_inspect(&exam->netfilter, &want, text, &err) < 0)
+		return exam_unseen(exam, SAY("%s", log_words(words, &err)));
+	if (said || *text)
+		exam_add_sentence(exam, said ? said : text, effect);
+	return "no chain of nftables or iptables-legacy drops pods' packets";
+}
+
+/* ---- settings */
+
+/* The agent switches forwarding on again, so its repairs are the only trace. */
+static void check_forwarding(struct exam *exam)
+{
+	const char *keys[] = { "net.ipv4.ip_forward", "net.ipv4.conf.all.forwarding",
+			       SAY("net.ipv4.conf.%s.forwarding", exam->underlay.dev), NULL };
+	const struct rtnl_link *card = exam_link_named(exam, exam->underlay.dev);
+	uintmax_t repairs = exam_repairs(exam, "sysctl");
+	struct sysctl_line line = sysctls_find(exam, keys);
+
+	if (!exam->status && card && exam_link_named(exam, WEFT_TUNNEL_NAME) &&
+	    !card->inet[IPV4_DEVCONF_FORWARDING])
+		exam_add(exam, (struct finding){
+				       .fact = SAY("forwarding is off on %s", card->name),
+				       .effect = "pods get no answers from outside the cluster",
+				       .advice = "a running agent switches it on",
+				       .command = exam_restart_command(exam),
+			       });
+	if (repairs > 0 && exam->in_container)
+		exam_unseen(exam, EXAM_NO_FILES);
+	if (repairs > 0 && line.path && line.value == 0)
+		exam_add(exam,
+			 (struct finding){
+				 .fact = SAY(
+					 "line %u of %s sets %s to 0; the agent has repaired %ju "
+					 "settings",
+					 line.number, line.path, line.key, repairs),
+				 .effect = "pods lose packets whenever a program applies that file",
+				 .command = exam_is_plain_path(line.path)
+						    ? SAY("sed -i --follow-symlinks '%us/^/#/' %s",
+							  line.number, line.path)
+						    : NULL,
+			 });
+	else if (repairs >= REPAIRS_MANY + exam->n_links)
+		exam_add(exam,
+			 (struct finding){
+				 .level = FINDING_NOTE,
+				 .fact = SAY("the agent has repaired %ju settings of forwarding or "
+					     "rp_filter since it started",
+					     repairs),
+				 .advice = "its log has the times; compare them with those of your "
+					   "configuration management",
+			 });
+}
+
+/* The larger value of `all` and the device counts. A device without a cable gets no packets. */
+static void check_rp_filter(struct exam *exam)
+{
+	const struct rtnl_link *card = exam_link_named(exam, exam->underlay.dev);
+	long long all = exam_read_number(exam, "/proc/sys/net/ipv4/conf/all/rp_filter");
+	struct rtnl_route route;
+
+	if (!card || (card->flags & (IFF_LOOPBACK | IFF_NOARP)) || !cure_is_plain(card->name) ||
+	    (all > card->inet[IPV4_DEVCONF_RP_FILTER] ? all : card->inet[IPV4_DEVCONF_RP_FILTER]) !=
+		    1)
+		return;
+	for (const struct exam_node *node = exam->nodes; node < exam->nodes + exam->n_nodes;
+	     node++) {
+		const char *keys[] = { "net.ipv4.conf.all.rp_filter",
+				       SAY("net.ipv4.conf.%s.rp_filter", card->name), NULL };
+		struct sysctl_line line;
+
+		/* A path that works has a routing rule for our address, which we do not follow. */
+		if (node->ip.len != 4 || (node->peer && node->peer->path_mtu > 0) ||
+		    rtnl_find_route(&exam->route, node->ip, &route, NULL) < 0 ||
+		    route.oif == card->ifindex)
+			continue;
+		line = sysctls_find(exam, keys);
+		exam_add(exam,
+			 (struct finding){
+				 .fact = SAY("rp_filter is 1 on %s%s, but the route to %s leaves "
+					     "by another device",
+					     card->name,
+					     line.path && line.value == 1
+						     ? SAY(" (line %u of %s)", line.number,
+							   line.path)
+						     : "",
+					     SAY_IP(node->ip)),
+				 .effect = "the kernel drops that node's packets",
+				 .command = sysctls_set_command(
+					 exam, SAY("net/ipv4/conf/%s/rp_filter=2", card->name)),
+			 });
+		return;
+	}
+}
+
+const char *check_sysctl(struct exam *exam)
+{
+	const char *said = exam_claim_fault(exam, " no IPv6 ");
+	char text[TEXT_LEN_MAX + 1] = "";
+
+	check_forwarding(exam);
+	check_rp_filter(exam);
+	if (!exam->status && exam->options.ipv6)
+		ipv6_find_trouble(&exam->route, "", text);
+	if (said || *text)
+		exam_add_sentence(exam, said ? said : SAY("IPv6: %s", text), "pods get no IPv6");
+	return "forwarding and rp_filter let pods' packets pass";
+}
+
+/* ---- modules */
+
+static const char *install_modules_command(struct exam *exam, const char *release)
+{
+	const char *system = exam_read(exam, "/etc/os-release");
+
+	if (!system || !cure_is_plain(release))
+		return NULL;
+	if (strstr(system, "ubuntu"))
+		return SAY("apt-get install linux-modules-extra-%s", release);
+	if (strstr(system, "debian"))
+		return SAY("apt-get install --reinstall linux-image-%s", release);
+	return strstr(system, "fedora") ? SAY("dnf install kernel-modules-%s", release) : NULL;
+}
+
+/* The kernel loads a module when the agent needs it, so it only has to exist. */
+static const char *check_module_files(struct exam *exam)
+{
+	static const char *const needed[] = { "vxlan", "nf_tables", "nf_conntrack" };
+	const char *loadable, *built_in, *missing = "", *install;
+	struct utsname host;
+
+	if (exam->in_container || uname(&host) < 0)
+		return exam_unseen(exam, EXAM_NO_FILES);
+	loadable = exam_read(exam, SAY("/lib/modules/%s/modules.dep", host.release));
+	built_in = exam_read(exam, SAY("/lib/modules/%s/modules.builtin", host.release));
+	if (!loadable || !built_in)
+		return exam_unseen(exam, SAY("/lib/modules/%s lists no modules", host.release));
+	for (size_t i = 0; i < sizeof(needed) / sizeof(needed[0]); i++) {
+		const char *file = SAY("/%s.ko", needed[i]);
+
+		if (!strstr(loadable, file) && !strstr(built_in, file) &&
+		    access(SAY("/sys/module/%s", needed[i]), F_OK) < 0)
+			missing = SAY("%s %s", missing, needed[i]);
+	}
+	install = install_modules_command(exam, host.release);
+	if (*missing)
+		exam_add(exam, (struct finding){
+				       .fact = SAY("Linux %s lacks%s", host.release, missing),
+				       .effect = "the agent cannot set up the pods' network",
+				       .advice = install ? NULL : "install this kernel's modules",
+				       .command = install,
+			       });
+	return "vxlan, nf_tables and nf_conntrack exist";
+}
+
+const char *check_modules(struct exam *exam)
+{
+	const Weft__Local__Kernel *kernel = exam->status ? exam->status->kernel : NULL;
+	const char *said = exam_claim_fault(exam, "lacks a kernel module");
+
+	if (said)
+		exam_add_sentence(exam, said, "pods work without that function or protection");
+	if (kernel && exam_claim_words(exam, "the kernel has no VXLAN")) {
+		exam_claim_fault(exam, "has no tunnel");
+		exam_add(exam, (struct finding){ .fact = "the kernel has no VXLAN",
+						 .effect = "pods here reach no other node",
+						 .command = "modprobe vxlan" });
+	} else if (!kernel || kernel->wanted == 0 || kernel->failed > 0) {
+		return check_module_files(exam);
+	}
+	return "the kernel accepts all that the agent needs";
+}
+
+/* ---- tables that fill up */
+
+/* The files of /proc/net/stat have a line of names, then one of hexadecimal numbers for each CPU.
+ * -1: there is no such column. */
+static long long read_statistic(struct exam *exam, const char *file, const char *name, bool summed)
+{
+	char *rest = exam_read(exam, SAY("/proc/net/stat/%s", file));
+	char *line = exam_next_line(&rest), *word, *state;
+	long long sum = -1;
+	size_t column = 0;
+
+	for (word = line ? strtok_r(line, " ", &state) : NULL; word && !is_word(word, name);
+	     column++)
+		word = strtok_r(NULL, " ", &state);
+	while (word && (summed || sum < 0) && (line = exam_next_line(&rest)) && *line) {
+		unsigned long value = 0;
+
+		for (size_t i = 0; i <= column; i++)
+			value = strtoul(line, &line, 16);
+		sum = (sum < 0 ? 0 : sum) + (uint32_t)value;
+	}
+	return sum;
+}
+
+static bool is_nearly_full(long long used, long long max)
+{
+	return max > 0 && used * 100 > max * FULL_PERCENT;
+}
+
+const char *check_conntrack(struct exam *exam)
+{
+	long long used = exam_read_number(exam, "/proc/sys/net/netfilter/nf_conntrack_count");
+	long long max = exam_read_number(exam, "/proc/sys/net/netfilter/nf_conntrack_max");
+	long long failed = read_statistic(exam, "nf_conntrack", "insert_failed", true);
+
+	if (used < 0 || max < 0)
+		return exam_unseen(exam, "the kernel tracks no connections yet");
+	if (is_nearly_full(used, max))
+		exam_add(exam,
+			 (struct finding){
+				 .fact = SAY("conntrack holds %lld of %lld connections", used, max),
+				 .effect = "when it is full, the kernel drops new connections",
+				 .advice = exam->options.kube
+						   ? "raise kube-proxy's conntrack.min too: "
+						     "it sets this value when it starts"
+						   : NULL,
+				 .command = sysctls_set_command(
+					 exam, SAY("net.netfilter.nf_conntrack_max=%lld", 2 * max)),
+			 });
+	if (failed > 0 && poll(NULL, 0, GROWTH_MS) == 0 &&
+	    read_statistic(exam, "nf_conntrack", "insert_failed", true) > failed)
+		exam_add(exam,
+			 (struct finding){
+				 .level = FINDING_NOTE,
+				 .fact = "conntrack's counter insert_failed is growing",
+				 .effect = "some first packets are lost: DNS may take 5 s",
+				 .advice = "pods race for the same ports of a NAT; a DNS cache "
+					   "on each node or reused connections help",
+			 });
+	return SAY("it holds %lld of %lld connections", used, max);
+}
+
+static void count_permanent(void *arg, const struct nlmsghdr *message)
+{
+	struct rtnl_neigh neigh;
+
+	*(long long *)arg += rtnl_read_neigh(message, &neigh) && (neigh.state & NUD_PERMANENT);
+}
+
+static void forget_count(void *arg)
+{
+	*(long long *)arg = 0;
+}
+
+/* The table is shared by all network namespaces, and only the first one shows it. Permanent entries
+ * do not count against its limit: Weft has one for each node, and two for each pod. */
+static bool check_table(struct exam *exam, uint8_t family, const char *file, const char *ip)
+{
+	long long used = read_statistic(exam, file, "entries", false), permanent = 0;
+	long long max =
+		exam_read_number(exam, SAY("/proc/sys/net/%s/neigh/default/gc_thresh3", ip));
+
+	if (used < 0 || max < 0 ||
+	    rtnl_dump_neighs(&exam->route, family, 0, count_permanent, forget_count, &permanent,
+			     &(struct err){ 0 }) < 0)
+		return false;
+	for (size_t i = 0; i < exam->n_links; i++)
+		permanent += rtnl_is_host_end(exam->links[i].name);
+	if (is_nearly_full(used - permanent, max))
+		exam_add(exam,
+			 (struct finding){
+				 .fact = SAY("the table of %s neighbours holds %lld of %lld",
+					     family == AF_INET ? "IPv4" : "IPv6", used - permanent,
+					     max),
+				 .effect = "when it is full, packets to further hosts are dropped",
+				 .command = sysctls_set_command(
+					 exam,
+					 SAY("net.%s.neigh.default.gc_thresh3=%lld", ip, 4 * max)),
+			 });
+	return true;
+}
+
+const char *check_neighbours(struct exam *exam)
+{
+	if (!check_table(exam, AF_INET, "arp_cache", "ipv4"))
+		return exam_unseen(exam, "only the machine's first network namespace shows it");
+	check_table(exam, AF_INET6, "ndisc_cache", "ipv6");
+	return "their tables have room";
+}

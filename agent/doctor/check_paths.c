@@ -1,0 +1,396 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Checks of the ways between this node and the others. */
+#include <netinet/in.h> /* before the kernel's own */
+
+#include <linux/if.h>
+#include <linux/netfilter.h>
+
+#include "doctor/checks.h"
+#include "doctor/sight.h"
+#include "io/firewall_ports.h"
+#include "weft/net.h"
+
+enum {
+	TARGETS_SHOWN = 3,
+	ETHERNET_MTU = 1500,
+	VAGRANT_ADDRESS = 0x0a00020f, /* 10.0.2.15: QEMU and VirtualBox give it to every guest */
+	OTHER_VXLAN_PORT = 8472,      /* Linux's own, which flannel and Cilium have made usual */
+};
+
+static bool is_torn(const Weft__Local__Fault *fault)
+{
+	static const char *const kinds[] = { "deaf", "mute", "cut off", "all torn", "torn" };
+
+	for (size_t i = 0; i < sizeof(kinds) / sizeof(kinds[0]); i++)
+		if (is_word(fault->kind, kinds[i]))
+			return true;
+	return false;
+}
+
+/* ---- the underlay */
+
+/* An address on another card than the underlay's; or none. */
+static struct ip find_other_address(const struct exam *exam)
+{
+	for (size_t l = 0; l < exam->n_links; l++) {
+		const struct rtnl_link *link = &exam->links[l];
+
+		if (link->ifindex == exam->underlay.ifindex || exam_link_is_ours(link) ||
+		    (link->flags & (IFF_UP | IFF_LOOPBACK | IFF_NOARP)) != IFF_UP ||
+		    is_word(link->kind, "bridge") || is_word(link->kind, "vxlan"))
+			continue;
+		for (size_t i = 0; i < exam->n_addresses; i++) {
+			const struct rtnl_address *address = &exam->addresses[i];
+
+			if (address->ifindex == link->ifindex && address->ip.len == 4 &&
+			    address->scope == RT_SCOPE_UNIVERSE &&
+			    !prefix_has(exam->range, ip_to4(&address->ip)))
+				return address->ip;
+		}
+	}
+	return (struct ip){ 0 };
+}
+
+/* In Kubernetes the address is the kubelet's. */
+static void propose_address(struct exam *exam, struct finding finding, struct ip ip)
+{
+	if (ip.len == 0)
+		finding.advice = "give this host an address at which the other nodes reach it";
+	else if (exam->options.kube)
+		finding.advice = SAY("start this node's kubelet with --node-ip=%s", SAY_IP(ip));
+	else
+		finding.command = exam_set_command(exam, "node-ip", SAY_IP(ip));
+	exam_add(exam, finding);
+}
+
+/* The agent has compared the address that a peer names with the one that its link comes from. */
+static void check_translation(struct exam *exam, const Weft__Local__Fault *fault)
+{
+	static const char mark[] = ", but this node sees it at ";
+	const char *seen = strstr(fault->next, mark), *end = seen ? strstr(seen, ": ") : NULL;
+	const char *name = SAY("%.*s", (int)strcspn(fault->next, " "), fault->next);
+	struct ip ip;
+
+	if (!is_torn(fault) || !end)
+		return;
+	seen += strlen(mark);
+	if (!exam_parse_ip(SAY("%.*s", (int)(end - seen), seen), &ip))
+		return;
+	exam_claim(exam, fault);
+	exam_add(exam, (struct finding){
+			       .fact = SAY("%.*s", (int)(end - fault->next), fault->next),
+			       .effect = "a NAT or a second card is in between: its tunnel packets "
+					 "are dropped as a stranger's",
+			       .command = exam->options.kube
+						  ? NULL
+						  : exam_set_command(exam, "advertise", SAY_IP(ip)),
+			       .advice = exam->options.kube ? fault->next : NULL,
+			       .where = name,
+		       });
+}
+
+const char *check_underlay(struct exam *exam)
+{
+	const struct underlay *underlay = &exam->underlay;
+	struct ip other = find_other_address(exam);
+	const char *twin = exam_claim_words(exam, "has this node's own address");
+	struct finding finding = { .effect = "the other nodes cannot reach this node's pods" };
+
+	if (!underlay->have) {
+		struct underlay free_choice = sight_underlay(exam, (struct ip){ 0 }, NULL);
+
+		exam_claim_words(exam, underlay->text);
+		finding.fact = SAY("%s", underlay->text);
+		propose_address(exam, finding, free_choice.ip);
+	} else if (twin) {
+		finding.fact = SAY("%.*s", (int)strcspn(twin, ","), twin);
+		propose_address(exam, finding, other);
+	} else if (ip_to4(&underlay->ip) == VAGRANT_ADDRESS && !underlay->advertised.len &&
+		   other.len) {
+		finding.fact = SAY("the tunnel uses 10.0.2.15 on %s, which all machines of Vagrant "
+				   "have",
+				   underlay->dev);
+		propose_address(exam, finding, other);
+	}
+	for (size_t i = 0; exam->status && i < exam->status->n_faults; i++)
+		check_translation(exam, exam->status->faults[i]);
+	return SAY("%s", exam->status ? exam->status->underlay_reason : underlay->text);
+}
+
+/* ---- this host's firewall */
+
+static const char *name_firewall(struct exam *exam, const struct firewall_packet *packet)
+{
+	char title[FIREWALL_TITLE_MAX];
+
+	if (packet->tool == CURE_UFW || packet->tool == CURE_FIREWALLD)
+		return packet->tool == CURE_UFW ? "ufw" : "firewalld";
+	if (packet->tool == CURE_IPTABLES_LEGACY)
+		return SAY("chain %s of iptables-legacy", packet->chain.name);
+	return SAY("chain %s", firewall_chain_title(title, &packet->chain));
+}
+
+/* Reports the first packet together with those that the same rule can let pass. */
+static void report_drop(struct exam *exam, struct firewall_packet *packets, size_t n,
+			const char *effect)
+{
+	const struct firewall_packet first = *packets;
+	const char *firewall = name_firewall(exam, &first);
+	struct cure_chain chain = { first.tool, firewall_chain_family(&first.chain),
+				    first.chain.table, first.chain.name };
+	struct cure_port port = { .outbound = first.outbound,
+				  .tcp = first.protocol == IPPROTO_TCP,
+				  .udp = first.protocol == IPPROTO_UDP,
+				  .number = first.port };
+	char command[CURE_MAX];
+	size_t nodes = 0;
+
+	for (struct firewall_packet *packet = packets; packet < packets + n; packet++)
+		if (packet->tool == first.tool && packet->outbound == first.outbound &&
+		    is_word(name_firewall(exam, packet), firewall) &&
+		    cure_net_widen(&port.peers, packet->there.b, packet->there.len)) {
+			packet->tool = CURE_UNKNOWN;
+			nodes++;
+		}
+	/* A node's address in the range changes with its first block. */
+	if (is_word(first.dev, WEFT_TUNNEL_NAME))
+		port.peers.bits = exam->range.len;
+	cure_open_port(command, &chain, &port);
+	exam_add(exam,
+		 (struct finding){
+			 .fact = SAY("%s drops %s %u %s %s%s", firewall, port.tcp ? "TCP" : "UDP",
+				     port.number, port.outbound ? "to" : "from",
+				     SAY_IP(first.there), nodes > 1 ? " and other nodes" : ""),
+			 .effect = effect,
+			 .advice = *command ? NULL : "allow this port there for all nodes",
+			 .command = *command ? SAY("%s", command) : NULL,
+		 });
+}
+
+/* Judges `model` to and from each node. Returns true if some are dropped. */
+static bool check_port(struct exam *exam, struct firewall_packet model, const char *effect)
+{
+	struct firewall_packet *packets =
+		arena_array(&exam->report->arena, 2 * exam->n_nodes, sizeof(*packets));
+	bool inner = is_word(model.dev, WEFT_TUNNEL_NAME), dropped = false;
+	char words[LOG_WORDS_MAX];
+	struct err err = { 0 };
+	size_t n = 0;
+
+	for (size_t i = 0; i < 2 * exam->n_nodes; i++) {
+		const struct exam_node *node = &exam->nodes[i / 2];
+
+		model.outbound = i % 2;
+		model.there = node->ip;
+		if (inner && (!node->peer || !exam_parse_ip(node->peer->node_ip, &model.there)))
+			continue;
+		if (model.there.len == model.here.len)
+			packets[n++] = model;
+	}
+	if (exam->rules_blind)
+		exam_unseen(exam, exam->rules_blind);
+	else if (firewall_ports_judge(&exam->netfilter, packets, n, &err) < 0)
+		exam_unseen(exam, SAY("%s", log_words(words, &err)));
+	for (size_t i = 0; i < n; i++)
+		if (packets[i].tool != CURE_UNKNOWN) {
+			report_drop(exam, packets + i, n - i, effect);
+			dropped = true;
+		}
+	return dropped;
+}
+
+static struct firewall_packet packet_to(const struct exam *exam, uint8_t protocol, uint16_t port)
+{
+	struct firewall_packet packet = { .protocol = protocol,
+					  .untracked = protocol == IPPROTO_UDP,
+					  .port = port,
+					  .here = exam->underlay.ip,
+					  .ifindex = exam->underlay.ifindex };
+
+	memcpy(packet.dev, exam->underlay.dev, sizeof(packet.dev));
+	return packet;
+}
+
+/* Without an agent, a walk that finds nothing proves half of it. */
+static const char *end_port_check(struct exam *exam, bool dropped, const char *well)
+{
+	if (!exam->status && !dropped && !exam->rules_blind)
+		return exam_unseen(exam, "only the agent knows what passes beyond this host");
+	return exam->n_nodes ? well : "no other node is known";
+}
+
+/* ---- TCP */
+
+static void report_link(struct exam *exam, const char *node, const char *why, bool there)
+{
+	exam_add(exam, (struct finding){
+			       .fact = SAY("no link to %s: %s", node, why),
+			       .effect = "the two agents exchange no news directly",
+			       .advice = there ? SAY("if the command finds nothing, allow TCP %u "
+						     "between the machines (security groups)",
+						     exam->options.port)
+					       : NULL,
+			       .command = there ? "weftctl doctor" : NULL,
+			       .where = there ? node : NULL,
+		       });
+}
+
+const char *check_tcp(struct exam *exam)
+{
+	const Weft__Local__Status *status = exam->status;
+	uint16_t port = exam->options.port;
+	bool dropped = check_port(exam, packet_to(exam, IPPROTO_TCP, port),
+				  "agents cannot open links in this direction");
+	size_t shown = 0;
+
+	for (size_t i = 0; status && i < status->n_targets && shown < TARGETS_SHOWN; i++) {
+		const Weft__Local__Target *target = status->targets[i];
+		bool silent = is_word(target->state, "no answer");
+
+		if (silent && dropped)
+			continue;
+		report_link(exam, target->target, target->why, silent);
+		shown++;
+	}
+	for (size_t i = 0; status && !dropped && i < status->n_peers && shown < TARGETS_SHOWN; i++)
+		if (begins_with(status->peers[i]->why, "path fault")) {
+			report_link(exam, status->peers[i]->name, status->peers[i]->why, true);
+			shown++;
+		}
+	return end_port_check(exam, dropped, SAY("port %u is open, and no link is missing", port));
+}
+
+/* ---- the tunnel */
+
+/* Connection tracking lets probes through many firewalls, so this is asked only after a fault. */
+static bool check_probes(struct exam *exam)
+{
+	const struct rtnl_link *tunnel = exam_link_named(exam, WEFT_TUNNEL_NAME);
+	struct firewall_packet packet = { .protocol = IPPROTO_UDP,
+					  .port = probe_port_beside(exam->options.vxlan_port),
+					  .ifindex = tunnel ? tunnel->ifindex : 0,
+					  .dev = WEFT_TUNNEL_NAME };
+
+	return !exam->rules_blind && exam_parse_ip(exam->status->node_ip, &packet.here) &&
+	       check_port(exam, packet,
+			  "Weft's probes are lost, so paths seem torn; pods may still get through");
+}
+
+static void report_torn(struct exam *exam, const Weft__Local__Fault *fault, bool ours)
+{
+	struct finding finding = { .fact = fault->what,
+				   .effect = "pods of these nodes do not reach each other",
+				   .command = "weftctl doctor",
+				   .where = fault->node };
+	unsigned port = exam->options.vxlan_port;
+
+	if (ours) {
+		finding.advice = SAY(
+			"no firewall of this host is certain to drop them: run 'weftctl doctor' at "
+			"the other end. If it finds none, they are lost between the machines: "
+			"%s. Where you cannot (VMware NSX), the command chooses another port",
+			fault->next);
+		finding.command = exam_set_command(
+			exam, "vxlan-port",
+			SAY("%u", port == OTHER_VXLAN_PORT ? port + 10 : OTHER_VXLAN_PORT));
+		finding.where = "every node";
+	}
+	exam_add(exam, finding);
+}
+
+const char *check_tunnel(struct exam *exam)
+{
+	const Weft__Local__Status *status = exam->status;
+	uint16_t port = exam->options.vxlan_port;
+	bool dropped = check_port(exam, packet_to(exam, IPPROTO_UDP, port),
+				  "pods here and pods of these nodes do not reach each other");
+	bool probed = false, measured = false;
+
+	for (size_t i = 0; status && i < status->n_faults; i++) {
+		const Weft__Local__Fault *fault = status->faults[i];
+		bool ours = !*fault->node || is_word(fault->node, status->name);
+
+		if (!is_torn(fault) || exam_is_claimed(exam, fault))
+			continue;
+		exam_claim(exam, fault);
+		if (!dropped && !probed)
+			dropped = check_probes(exam);
+		probed = true;
+		if (!dropped || !ours)
+			report_torn(exam, fault, ours);
+	}
+	for (size_t i = 0; status && i < status->n_peers; i++)
+		measured = measured || status->peers[i]->path_mtu > 0;
+	if (status && status->members > 1 && !measured && !dropped && !probed)
+		return exam_unseen(exam, "no path is measured yet");
+	return end_port_check(exam, dropped, SAY("UDP %u is open, and no path is torn", port));
+}
+
+/* ---- sizes */
+
+/* A path has the smaller MTU of its two ends, so either may change. `far` NULL: this one. */
+static void propose_mtu(struct exam *exam, struct finding finding, uint32_t mtu, const char *far)
+{
+	const char *dev = exam->status->underlay_dev;
+	struct ip own;
+
+	finding.advice = "repair the network if you can. Else lower the MTU, also in the host's "
+			 "network configuration, and recreate the pods there";
+	finding.where = far;
+	if (far && exam_parse_ip(exam->status->underlay, &own))
+		finding.command =
+			SAY("sh -c 'ip link set $(ip route get %s | grep -o \"dev [^ ]*\") "
+			    "mtu %u'",
+			    SAY_IP(own), mtu);
+	else if (!far && cure_is_plain(dev))
+		finding.command = SAY("ip link set dev %s mtu %u", dev, mtu);
+	exam_add(exam, finding);
+}
+
+const char *check_mtu(struct exam *exam)
+{
+	const Weft__Local__Status *status = exam->status;
+	const Weft__Local__Peer *worst = NULL;
+	uint32_t own = 0, largest = 0, n_small = 0, n_whole = 0;
+
+	for (size_t i = 0; i < status->n_peers; i++) {
+		const Weft__Local__Peer *peer = status->peers[i];
+		bool small = is_word(peer->path, "small");
+
+		if (is_word(peer->link, "self"))
+			own = peer->mtu;
+		else if (peer->mtu > largest)
+			largest = peer->mtu;
+		n_small += small;
+		n_whole += !small && peer->path_mtu > 0;
+		if (small && (!worst || peer->path_mtu < worst->path_mtu))
+			worst = peer;
+	}
+	if (worst) {
+		uint32_t carried = worst->path_mtu + own - status->mtu;
+
+		for (size_t i = 0; i < status->n_faults; i++)
+			if (is_word(status->faults[i]->kind, "small packets only"))
+				exam_claim(exam, status->faults[i]);
+		propose_mtu(
+			exam,
+			(struct finding){
+				.fact = SAY("the network carries only %u bytes to %s%s, but the "
+					    "interfaces claim more",
+					    carried, worst->name, n_small > 1 ? " and others" : ""),
+				.effect = "pods that ignore ICMP lose their large packets",
+			},
+			carried, n_small == 1 && n_whole > 0 ? worst->name : NULL);
+	} else if (own > ETHERNET_MTU && largest > 0 && largest < own) {
+		propose_mtu(exam,
+			    (struct finding){
+				    .fact = SAY("%s has MTU %u, and no other node more than %u",
+						status->underlay_dev, own, largest),
+				    .effect = "pods here that ignore ICMP lose their large packets",
+			    },
+			    largest, NULL);
+	} else if (n_whole == 0 && status->members > 1) {
+		return exam_unseen(exam, "no path is measured yet");
+	}
+	return SAY("pods have MTU %u, and no path carries less than it claims", status->mtu);
+}

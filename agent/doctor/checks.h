@@ -1,0 +1,39 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * The checks, which doctor.c runs. Each adds its findings, and returns what is so if it added none.
+ * The test of each is a function of the same name in test/rig/test_doctor_*.py.
+ */
+#include "doctor/exam.h"
+
+/* check_agent.c */
+const char *check_agent(struct exam *exam);
+const char *check_versions(struct exam *exam);
+const char *check_identity(struct exam *exam);
+const char *check_clock(struct exam *exam);
+const char *check_ledger(struct exam *exam);
+const char *check_status(struct exam *exam);
+
+/* check_paths.c */
+const char *check_underlay(struct exam *exam);
+const char *check_tcp(struct exam *exam);
+const char *check_tunnel(struct exam *exam);
+const char *check_mtu(struct exam *exam);
+
+/* check_kernel.c */
+const char *check_forward(struct exam *exam);
+const char *check_sysctl(struct exam *exam);
+const char *check_modules(struct exam *exam);
+const char *check_conntrack(struct exam *exam);
+const char *check_neighbours(struct exam *exam);
+
+/* check_others.c */
+const char *check_overlap(struct exam *exam);
+const char *check_kube_proxy(struct exam *exam);
+const char *check_networks(struct exam *exam);
+const char *check_weave(struct exam *exam);
+
+/* check_files.c */
+const char *check_managers(struct exam *exam);
+const char *check_disk(struct exam *exam);
+const char *check_cni(struct exam *exam);

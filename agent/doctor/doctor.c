@@ -1,0 +1,87 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "doctor/doctor.h"
+
+#include <stdlib.h>
+
+#include "doctor/checks.h"
+#include "doctor/sight.h"
+
+/* A check that lacks one of these is reported as unseen. */
+enum need {
+	AGENT = 1 << 0,
+	SETTINGS = 1 << 1,
+	LINKS = 1 << 2,
+	RULES = 1 << 3,
+	HOST_FILES = 1 << 4,
+};
+
+/* Causes come before their effects: a check may claim a fault that a later one would report. */
+static const struct check {
+	const char *name;
+	const char *(*run)(struct exam *exam);
+	unsigned needs;
+} checks[] = {
+	{ "agent", check_agent, 0 },
+	{ "versions", check_versions, AGENT },
+	{ "identity", check_identity, AGENT },
+	{ "disk", check_disk, SETTINGS },
+	{ "modules", check_modules, 0 },
+	{ "underlay", check_underlay, SETTINGS | LINKS },
+	{ "sysctl", check_sysctl, SETTINGS | LINKS },
+	{ "tcp", check_tcp, SETTINGS | LINKS },
+	{ "tunnel", check_tunnel, SETTINGS | LINKS },
+	{ "mtu", check_mtu, AGENT },
+	{ "forward", check_forward, SETTINGS },
+	{ "conntrack", check_conntrack, 0 },
+	{ "neighbours", check_neighbours, LINKS },
+	{ "weave", check_weave, 0 },
+	{ "networks", check_networks, SETTINGS | LINKS },
+	{ "overlap", check_overlap, SETTINGS | LINKS },
+	{ "kube-proxy", check_kube_proxy, SETTINGS | RULES },
+	{ "managers", check_managers, LINKS | HOST_FILES },
+	{ "cni", check_cni, SETTINGS },
+	{ "ledger", check_ledger, AGENT },
+	{ "clock", check_clock, AGENT },
+	{ "status", check_status, AGENT },
+};
+
+static const char *find_lack(const struct exam *exam, unsigned needs)
+{
+	if ((needs & AGENT) && !exam->status)
+		return EXAM_NO_AGENT;
+	if ((needs & SETTINGS) && exam->options_blind)
+		return exam->options_blind;
+	if ((needs & LINKS) && exam->links_blind)
+		return exam->links_blind;
+	if ((needs & HOST_FILES) && exam->in_container)
+		return EXAM_NO_FILES;
+	return needs & RULES ? exam->rules_blind : NULL;
+}
+
+void doctor_examine(const struct doctor_agent *agent, bool with_lines, struct doctor_report *ret)
+{
+	struct exam exam = { .report = ret, .agent = agent, .status = agent->status };
+
+	*ret = (struct doctor_report){ 0 };
+	arena_init(&ret->arena, ARENA_UNLIMITED);
+	sight_gather(&exam);
+	for (size_t i = 0; i < sizeof(checks) / sizeof(checks[0]); i++) {
+		const char *lack = find_lack(&exam, checks[i].needs), *well;
+		size_t before = ret->n_findings;
+
+		exam.check = checks[i].name;
+		well = lack ? exam_unseen(&exam, lack) : checks[i].run(&exam);
+		if (ret->n_findings == before)
+			exam_add(&exam, (struct finding){ .level = FINDING_WELL, .fact = well });
+	}
+	if (with_lines)
+		sight_describe(&exam);
+	sight_done(&exam);
+}
+
+void doctor_report_done(struct doctor_report *report)
+{
+	free(report->findings);
+	free(report->lines);
+	arena_done(&report->arena);
+}

@@ -1,0 +1,51 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * Examines this machine for `weftctl doctor`. It takes from the agent's status what the agent
+ * knows, and reads the rest with the agent's own code in io/. It only reads, and prints nothing.
+ */
+#include <stdbool.h>
+
+#include "base/arena.h"
+#include "cni-shim/talk.h"
+
+enum finding_level {
+	FINDING_FAULT,
+	FINDING_NOTE,   /* worth knowing; nothing is known to be broken */
+	FINDING_UNSEEN, /* `fact` says why the check was impossible */
+	FINDING_WELL,
+};
+
+/* Texts other than `check` and `fact` may be NULL. */
+struct finding {
+	enum finding_level level;
+	const char *check;
+	const char *fact, *effect;
+	const char *quote;   /* of the settings, where anything may stand: not for a bundle */
+	const char *advice;  /* to read before running the command */
+	const char *command; /* for root, in any shell; made of numbers and plain names only */
+	const char *where;   /* to run it; NULL: here */
+};
+
+/* How asking the agent ended. */
+struct doctor_agent {
+	enum talk_end end;
+	int error;                         /* of TALK_UNREACHABLE */
+	const Weft__Local__Status *status; /* with peers; NULL: there is none */
+};
+
+/* One line about this host, for a bug report: no secret, no rule's comment, no link's alias. */
+struct doctor_line {
+	const char *topic, *text; /* lines of one topic follow each other */
+};
+
+/* Borrows from the agent's status. */
+struct doctor_report {
+	struct arena arena;
+	size_t n_findings, cap_findings, n_lines, cap_lines;
+	struct finding *findings; /* at least one for each check */
+	struct doctor_line *lines;
+};
+
+void doctor_examine(const struct doctor_agent *agent, bool with_lines, struct doctor_report *ret);
+void doctor_report_done(struct doctor_report *report);

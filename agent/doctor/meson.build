@@ -1,0 +1,12 @@
+# SPDX-License-Identifier: Apache-2.0
+# Examines this machine, for weftctl. It reads through io/, with the agent's settings.
+doctor_sources = []
+foreach module : ['doctor', 'exam', 'sight', 'others', 'sysctls', 'check_agent', 'check_files',
+	'check_kernel', 'check_others', 'check_paths']
+	doctor_sources += files(module + '.c')
+endforeach
+doctor_lib = static_library('doctor', doctor_sources,
+	include_directories: include_directories('../../rooms/doctor'),
+	link_with: [options_lib, io_lib],
+	dependencies: [log_dep, base_dep, proto_local, libmnl, libnftnl],
+	implicit_include_directories: false)

@@ -1,0 +1,229 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+# weft-test: name=doctor-host time=600 needs=root tier=long build=gcc lane=waits
+"""Breaks each row of `weftctl doctor` that concerns one machine, and runs the printed command. A
+function's text says which breakage is faked; doctors.py says which programs are."""
+
+import os
+import re
+import signal
+import sys
+
+import check
+import doctors
+from check import must, must_equal, step
+from doctors import CONF, FAKES, Behind, configure, cure, troubles, wait_finding, write
+from firewalls import DOCKER, REJECT, load
+from node import RANGE, TOOLS
+from rig import Rig
+from test_doctor import SERVICES
+
+AGENT = ("agent",)
+WEAVE = """import socket
+with socket.create_server(("127.0.0.1", 6784)) as server:
+    while True:
+        with server.accept()[0] as client:
+            client.recv(999)
+            client.sendall(b"HTTP/1.0 200 OK\\r\\n\\r\\nVersion: 2.8.1\\n\\n  Service: router\\n")
+"""
+NFT_SERVICES = """table ip kube-proxy {{
+    set cluster-ips {{ type ipv4_addr; elements = {{ {service} }}; }}
+    chain mark-for-masquerade {{ meta mark set 0x4000; }}
+    chain service-2QRHZV4L-default/kubernetes/tcp/https {{
+        ip daddr @cluster-ips ip saddr != {cidr} jump mark-for-masquerade
+    }}
+}}"""
+
+
+def check_agent(rig, node):
+    node.agent.kill()
+    cure(node, "agent", "is not running")
+    node.agent.process.send_signal(signal.SIGSTOP)
+    cure(node, "agent", "does not answer")
+    node.agent.kill()
+    configure(rig, node, SECRET_FILE="/etc/weft/none")
+    wait_finding(node, "agent", "secret does not exist")
+
+
+def check_forward(rig, node):
+    for how in ("iptables-nft", "iptables-legacy"):
+        load(node, how, REJECT)
+        cure(node, "forward", "drops pods' packets", "(?i)10.32.0.0/12.*accept")
+        load(node, how, "*filter\n:FORWARD ACCEPT\nCOMMIT\n")
+    node.agent.kill()
+    configure(rig, node, OPEN_FORWARD='"never"')
+    load(node, "iptables-nft", DOCKER)
+    cure(node, "forward", "ip filter FORWARD", "10.32.0.0/12.*accept", but=AGENT)
+
+
+def check_sysctl(rig, node):
+    write(node, "/etc/sysctl.d/10-router.conf", "net.ipv4.ip_forward=1\n")
+    write(node, "/etc/sysctl.d/60-hard.conf", "# hardening\nnet.ipv4.ip_forward = 0\n")
+    must_equal(troubles(node), [], "findings for a file that has done no harm")
+    node.sysctl("net/ipv4/ip_forward", 1)
+    node.sysctl("net/ipv4/ip_forward", 0)
+    cure(node, "sysctl", "line 2 of /etc/sysctl.d/60-hard.conf", "60-hard")
+    node.agent.kill()
+    node.sysctl("net/ipv4/conf/eth0/forwarding", 0)
+    cure(node, "sysctl", "forwarding is off on eth0", "eth0/forwarding")
+    node.agent.kill()
+    configure(rig, node, PEER="198.51.100.77")
+    node.sysctl("net/ipv4/conf/all/rp_filter", 1)
+    must_equal(troubles(node, AGENT), [], "findings for rp_filter with one way")
+    node.ip("route add 198.51.100.77 via 10.0.2.2")
+    cure(node, "sysctl", "rp_filter is 1 on eth0", "eth0/rp_filter|99-weft", but=AGENT,
+         place=Behind(node, "mount -o remount,bind,rw /proc/sys"))
+
+
+def check_modules(_, node):
+    """Faked: the list of a kernel's modules. test/vm/test_modules.py has real ones."""
+    where = f"/tmp/lib/modules/{os.uname().release}"
+    write(node, f"{where}/modules.builtin", "kernel/net/netfilter/nf_tables.ko\n")
+    write(node, f"{where}/modules.dep", "kernel/net/netfilter/nf_conntrack.ko.xz:\n")
+    node.agent.kill()
+    place = Behind(node, "mount -t overlay -o lowerdir=/tmp/lib:/usr/lib lib /usr/lib\n"
+                   "mount -t tmpfs modules /sys/module")
+    cure(node, "modules", "lacks vxlan", place=place, but=AGENT, fakes={
+        f"apt-get install --reinstall linux-image-{os.uname().release}":
+        lambda: write(node, f"{where}/modules.dep", "a/nf_conntrack.ko:\nb/vxlan.ko.zst:\n")})
+
+
+def check_tables(_, node):
+    """conntrack and neighbours. Faked: /proc, since these limits are the whole machine's."""
+    place = Behind(node, "mount --bind /tmp/proc /proc")
+    for name, text in (("sys/net/netfilter/nf_conntrack_count", "800"),
+                       ("sys/net/netfilter/nf_conntrack_max", "1000"),
+                       ("sys/net/ipv4/neigh/default/gc_thresh3", "10"),
+                       ("net/stat/arp_cache", "entries allocs\n0000000a 00000001\n0000000a 0")):
+        write(node, f"/tmp/proc/{name}", text + "\n")
+    node.ip("\n".join(f"neigh add 10.0.2.{n} lladdr 2:0:0:0:0:1 dev eth1" for n in (8, 9)))
+    must_equal(troubles(place), [], "findings at 80 %, and for permanent neighbours")
+    write(node, "/tmp/proc/sys/net/netfilter/nf_conntrack_count", "801\n")
+    cure(node, "conntrack", "801 of 1000", "99-weft", place=place)
+    node.ip("neigh del 10.0.2.9 dev eth1")
+    cure(node, "neighbours", "9 of 10", "99-weft", place=place)
+
+
+def check_networks(rig, node):
+    node.ip("link add cni0 type bridge")
+    cure(node, "networks", "cni0", "cni0")
+    node.ip("link add weave type bridge\naddr add 10.40.0.0/12 dev weave\nlink set weave up")
+    must_equal([f["check"] for f in troubles(node)], ["networks"], "findings for Weave's bridge")
+    cure(node, "networks", "the link weave", "weave")
+    for how in ("iptables-nft", "iptables-legacy"):
+        load(node, how, "*nat\n:WEAVE -\n-A POSTROUTING -j WEAVE\n-A WEAVE -d 224.0.0.0/4 -j RETURN"
+             "\n-A POSTROUTING -s 172.17.0.0/16 -j MASQUERADE\nCOMMIT\n")
+        cure(node, "networks", f"{how} still has chains", "WEAVE|224.0.0.0")
+    configure(rig, node, CNI_CONF_DIR="/tmp/cni/conf")
+    write(node, "/tmp/cni/conf/05-cilium.conflist", "{}")
+    doctors.restart(node)
+    node.agent.wait_log("10-weft.conflist written")
+    cure(node, "networks", "05-cilium.conflist sorts before", "05-cilium")
+    write(node, "/tmp/cni/conf/00-$(reboot).conf", "{}")
+    must_equal(wait_finding(node, "networks", "reboot")["command"], "", "a command with that name")
+
+
+def check_weave(_, node):
+    """Faked: Weave's status page."""
+    server = node.popen(sys.executable, "-c", WEAVE)
+    cure(node, "weave", "Weave Net runs", fakes={"weave stop": lambda: (server.kill(),
+                                                                         server.wait())})
+
+
+def check_overlap(rig, node):
+    node.ip("route add 10.40.0.0/16 via 10.0.2.2\nroute add 10.64.0.0/16 via 10.0.2.2")
+    cure(node, "overlap", "10.40.0.0/16 on eth1", "weftd.conf|^unreachable 10.32")
+    node.agent.kill()
+    configure(rig, node)
+    node.run("weftd", "--reset=force")
+    finding = cure(node, "overlap", "10.40.0.0/16 on eth1",
+                   r"weftd.conf|weft-vx|10\.[89]\d|forwarding")
+    must("WEFT_RANGE=10.80.0.0/12" in finding["command"], "the first free range is not chosen")
+
+
+def check_kube_proxy(rig, node):
+    """Faked: kube-proxy, by rules of its shape, and kubectl, by a file."""
+    node.agent.kill()
+    configure(rig, node, KUBE="on", INIT="no")
+    wait_finding(node, "kube-proxy", "no rules of kube-proxy")
+    write(node, f"{FAKES}/kubectl", '#!/bin/sh\ncase "$*" in\n'
+          '*get\\ configmap*) echo "clusterCIDR: 10.244.0.0/16,fd00::/48" ;;\n'
+          f'replace*) cat >/tmp/replaced ;;\n*) exec {FAKES}/more/kubectl "$@" ;;\nesac\n', 0o755)
+    write(node, f"{FAKES}/more/kubectl", doctors.FAKE, 0o755)
+    for how in ("nft", "iptables-nft", "iptables-legacy"):
+        def run_proxy(cidr, service="10.96.0.1", how=how):
+            rules = "flush ruleset\n" + NFT_SERVICES if how == "nft" else SERVICES
+            load(node, how, rules.format(service=service, cidr=cidr))
+
+        node.nft("flush ruleset")
+        run_proxy(RANGE, "10.43.0.1")
+        wait_finding(node, "overlap", "the Service address 10.43.0.1")
+        run_proxy("10.244.0.0/16")
+        cure(node, "kube-proxy", "clusterCIDR is 10.244.0.0/16", "10.244.0.0|10.32.0.0", but=AGENT,
+             fakes={"kubectl -n kube-system rollout restart daemonset/kube-proxy":
+                    lambda: run_proxy(re.split("[ ,]", doctors.read(node, "/tmp/replaced"))[1])})
+
+
+def check_managers(_, node):
+    """Faked: the managers, by their files in /run, and by an address that is removed."""
+    index = node.json("ip", "-j", "link", "show", "weft-vx")[0]["ifindex"]
+    write(node, f"/run/NetworkManager/devices/{index}", "[device]\nmanaged=true\n")
+    write(node, f"/run/systemd/netif/links/{index}", "ADMIN_STATE=unmanaged\n")
+    must_equal(troubles(node), [], "findings for managers that change nothing")
+    node.ip("addr flush dev weft-vx")
+    cure(node, "managers", "NetworkManager manages", "conf.d/weft.conf",
+         {"systemctl reload NetworkManager": lambda: None})
+    write(node, f"/run/systemd/netif/links/{index}", "ADMIN_STATE=configured\n")
+    cure(node, "managers", "networkd manages", "00-weft.network",
+         {"networkctl reload": lambda: None})
+
+
+def check_disk(rig, node):
+    node.agent.kill()
+    configure(rig, node, STATE="/tmp/disk/weft")
+    node.run("sh", "-ec", "mkdir /tmp/disk; mount -t tmpfs -o ro,size=9m disk /tmp/disk")
+    cure(node, "disk", "read-only", but=AGENT)
+    node.run("fallocate", "-l", "9m", "/tmp/disk/journal")
+    cure(node, "disk", "is full", but=AGENT, fakes={
+        "journalctl --vacuum-size=100M": lambda: node.run("rm", "/tmp/disk/journal")})
+
+
+def check_cni(rig, node):
+    configure(rig, node, CNI_BIN_DIR="/tmp/cni/bin", CNI_CONF_DIR="/tmp/cni/conf",
+              CNI_SHIM=f"{TOOLS}/weft")
+    doctors.restart(node)
+    node.agent.wait_log("10-weft.conflist written")
+    cure(node, "cni", "portmap is missing", "portmap")
+    for name, words in (("bin/weft", "is missing"), ("conf/10-weft.conflist", "is missing")):
+        os.unlink(node.root(f"/tmp/cni/{name}"))
+        cure(node, "cni", f"{name} {words}", f"{name}|conflist")
+    write(node, "/tmp/cni/bin/weft", "an older one", 0o755)
+    cure(node, "cni", "another version", "bin/weft")
+
+
+def check_underlay(rig, node):
+    node.ip(f"addr del {node.address}/24 dev eth0\naddr add 192.168.56.99/24 dev eth0\n"
+            "route add default via 192.168.56.1")
+    cure(node, "underlay", f"has the address {node.address}", "weftd.conf")
+    configure(rig, node, NODE_IP="")
+    node.ip("route replace default via 10.0.2.2")
+    doctors.restart(node)
+    cure(node, "underlay", "10.0.2.15 on eth1", "weftd.conf")
+    must("192.168.56.99" in doctors.read(node, CONF), "the other card is not chosen")
+
+
+def test():
+    rows = (check_agent, check_forward, check_sysctl, check_modules, check_tables, check_networks,
+            check_weave, check_overlap, check_kube_proxy, check_managers, check_disk, check_cni,
+            check_underlay)
+    for row in (row for row in rows if not sys.argv[1:] or row.__name__ in sys.argv):
+        with Rig(1, check.build_directory(), default_via="eth0") as rig:
+            doctors.start_all(rig)
+            rig.wait_connected()
+            doctors.wait_healthy(rig.nodes[0])
+            row(rig, rig.nodes[0])
+            step(row.__name__)
+
+
+if __name__ == "__main__":
+    check.main(test)

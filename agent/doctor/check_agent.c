@@ -150,18 +150,21 @@ const char *check_identity(struct exam *exam)
 					  SAY("%.50s-%02x%02x", status->name, status->uid.data[0],
 					      status->uid.data[1]));
 	if (exam_claim_words(exam, "another agent runs with this node's identity"))
-		exam_add(exam,
-			 (struct finding){
-				 .fact = "another agent runs with this node's identity",
-				 .effect = "neither machine gives addresses to new pods",
-				 .advice =
-					 plain ? "one machine is a copy of the other's disk; the "
-						 "command removes the copy's pods from the network"
-					       : "remove the copy's Node, and make it anew from an "
-						 "image without /var/lib/weft",
-				 .command = rename ? SAY("%s && %s", renew, rename) : NULL,
-				 .where = "the copy, not the original",
-			 });
+		exam_add(
+			exam,
+			(struct finding){
+				.fact = "another agent runs with this node's identity",
+				.effect = "neither machine gives addresses to new pods",
+				.advice =
+					plain ? "one machine is a copy of the other's disk. Reset the copy (a keeper's needs --reset=force), which removes its pods from the network"
+					      : "remove the copy's Node, and make it anew from an "
+						"image without /var/lib/weft",
+				/* On the wrong one of two keepers it would destroy the ledger. */
+				.command = rename && !status->is_keeper
+						   ? SAY("%s && %s", renew, rename)
+						   : NULL,
+				.where = "the copy, not the original",
+			});
 	else if (is_word(status->state, "denied") &&
 		 (fact = exam_claim_words(exam, " is in use by ")))
 		exam_add(exam,

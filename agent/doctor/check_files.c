@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Checks of files: the network managers', the agent's, and the container runtime's. */
 #include <errno.h>
+#include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
 
@@ -87,6 +88,13 @@ const char *check_managers(struct exam *exam)
 
 /* ---- the disk */
 
+static bool holds_the_logs(const char *dir)
+{
+	struct stat ours, logs;
+
+	return stat(dir, &ours) == 0 && stat("/var/log", &logs) == 0 && ours.st_dev == logs.st_dev;
+}
+
 const char *check_disk(struct exam *exam)
 {
 	char *dir = SAY("%s", exam->options.state), *slash;
@@ -114,9 +122,11 @@ const char *check_disk(struct exam *exam)
 		   (disk.f_files > 0 && disk.f_ffree == 0)) {
 		finding.fact = SAY("the file system of %s is full: %ju KiB and %ju inodes are free",
 				   dir, room >> 10, (uintmax_t)disk.f_ffree);
-		finding.advice =
-			"make room there; the command deletes old logs, which often suffices";
-		finding.command = "journalctl --vacuum-size=100M";
+		finding.advice = "make room there";
+		if (holds_the_logs(dir)) {
+			finding.advice = "the command deletes old logs, which often suffices";
+			finding.command = "journalctl --vacuum-size=100M";
+		}
 	} else {
 		return SAY("%s is writable, and has %ju MiB free", dir, room >> 20);
 	}
@@ -157,6 +167,7 @@ static void report_portmap(struct exam *exam, const char *dir)
 {
 	static const char *const places[] = { "/usr/lib/cni", "/usr/libexec/cni", "/opt/cni/bin" };
 	struct finding finding = {
+		.level = FINDING_NOTE,
 		.fact = SAY("the CNI plugin portmap is missing in %s", dir),
 		.effect = "hostPort does not work on this node",
 		.advice = "put it there from the package containernetworking-plugins; the agent "

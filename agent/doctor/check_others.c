@@ -98,15 +98,18 @@ static void report_link(struct exam *exam, const struct rtnl_link *link, const c
 
 	for (size_t i = 0; i < exam->n_links; i++)
 		ports += exam->links[i].master == link->ifindex;
-	exam_add(exam,
-		 (struct finding){
-			 .fact = SAY("the link %s of %s exists", link->name, owner),
-			 .effect = "its routes can take pods' packets",
-			 .advice = ports ? SAY("%zu links hang on it: recreate their pods first",
-					       ports)
-					 : "remove that network first, if it still runs",
-			 .command = SAY("ip link del %s", link->name),
-		 });
+	exam_add(
+		exam,
+		(struct finding){
+			.level = ports ? FINDING_NOTE : FINDING_FAULT,
+			.fact = SAY("the link %s of %s exists", link->name, owner),
+			.effect = "its routes can take pods' packets",
+			.advice =
+				ports ? SAY("%zu links hang on it: unless you want that network, recreate their pods and ask again",
+					    ports)
+				      : "remove that network first, if it still runs",
+			.command = ports ? NULL : SAY("ip link del %s", link->name),
+		});
 }
 
 static void report_chains(struct exam *exam, const char *tool)
@@ -198,10 +201,12 @@ static void propose_range(struct exam *exam, struct finding finding, bool may_sh
 			"command: then hosts can forge pods' addresses. A new cluster could use %s",
 			range);
 		finding.command = exam_set_command(exam, "allow-overlap", "yes");
+	} else if (member) {
+		finding.advice =
+			SAY("a cluster cannot change its range: remove Weft from all nodes "
+			    "(weftd --reset, or reset.yaml), and install it with --range %s",
+			    range);
 	} else {
-		finding.advice = member ? "a cluster cannot change its range: remove Weft from all "
-					  "nodes first (weftd --reset, or reset.yaml)"
-					: NULL;
 		finding.command = exam_set_command(exam, "range", range);
 		finding.where = "every node";
 	}

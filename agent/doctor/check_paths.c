@@ -284,7 +284,14 @@ static void report_torn(struct exam *exam, const Weft__Local__Fault *fault, bool
 				   .where = fault->node };
 	unsigned port = exam->options.vxlan_port;
 
-	if (ours) {
+	/* Agents with different ports refuse each other: that would cost the paths that work. */
+	if (ours && !is_word(fault->kind, "all torn")) {
+		finding.advice =
+			SAY("no firewall of this host is certain to drop them. If the other "
+			    "end has none either, they are lost between the machines: %s",
+			    fault->next);
+		finding.where = "the other end";
+	} else if (ours) {
 		finding.advice = SAY(
 			"no firewall of this host is certain to drop them: run 'weftctl doctor' at "
 			"the other end. If it finds none, they are lost between the machines: "

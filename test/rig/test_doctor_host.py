@@ -106,6 +106,9 @@ def check_tables(_, node):
 
 def check_networks(rig, node):
     node.ip("link add cni0 type bridge")
+    node.ip("link add port master cni0 type veth peer name pod")
+    must_equal(wait_finding(node, "networks", "cni0")["command"], "", "a command for a used bridge")
+    node.ip("link del port")
     cure(node, "networks", "cni0", "cni0")
     node.ip("link add weave type bridge\naddr add 10.40.0.0/12 dev weave\nlink set weave up")
     must_equal([f["check"] for f in troubles(node)], ["networks"], "findings for Weave's bridge")
@@ -157,7 +160,8 @@ def check_kube_proxy(rig, node):
 
         node.nft("flush ruleset")
         run_proxy(RANGE, "10.43.0.1")
-        wait_finding(node, "overlap", "the Service address 10.43.0.1")
+        must_equal(wait_finding(node, "overlap", "the Service address 10.43.0.1")["command"], "",
+                   "a command that changes a member's range")
         run_proxy("10.244.0.0/16")
         cure(node, "kube-proxy", "clusterCIDR is 10.244.0.0/16", "10.244.0.0|10.32.0.0", but=AGENT,
              fakes={"kubectl -n kube-system rollout restart daemonset/kube-proxy":
@@ -184,6 +188,8 @@ def check_disk(rig, node):
     node.run("sh", "-ec", "mkdir /tmp/disk; mount -t tmpfs -o ro,size=9m disk /tmp/disk")
     cure(node, "disk", "read-only", but=AGENT)
     node.run("fallocate", "-l", "9m", "/tmp/disk/journal")
+    must_equal(wait_finding(node, "disk", "is full")["command"], "", "a command for another disk")
+    node.run("mount", "--bind", "/tmp/disk", "/var/log")
     cure(node, "disk", "is full", but=AGENT, fakes={
         "journalctl --vacuum-size=100M": lambda: node.run("rm", "/tmp/disk/journal")})
 
@@ -193,7 +199,7 @@ def check_cni(rig, node):
               CNI_SHIM=f"{TOOLS}/weft")
     doctors.restart(node)
     node.agent.wait_log("10-weft.conflist written")
-    cure(node, "cni", "portmap is missing", "portmap")
+    must_equal(cure(node, "cni", "portmap is missing", "portmap")["level"], "note", "its level")
     for name, words in (("bin/weft", "is missing"), ("conf/10-weft.conflist", "is missing")):
         os.unlink(node.root(f"/tmp/cni/{name}"))
         cure(node, "cni", f"{name} {words}", f"{name}|conflist")

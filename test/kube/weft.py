@@ -85,7 +85,8 @@ def logs(cluster, container="weftd"):
 
 def ask(machine, *argv):
     done = ask_weftctl(machine, *argv, program=f"{TOOLS}/weftctl")
-    must_equal(done.returncode, 0, f"exit code of weftctl on {machine.name} ({done.stderr})")
+    if (argv[0], done.returncode) != ("status", 3):  # also while another node is down
+        must_equal(done.returncode, 0, f"exit code of weftctl on {machine.name} ({done.stderr})")
     return json.loads(done.stdout)
 
 

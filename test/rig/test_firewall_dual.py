@@ -21,7 +21,7 @@ def check_opened(near, far, how, rules, count):
     if how != "nft":
         must_equal(node.run(f"{how}-save").count(MARK), count, f"Weft's rules as {how} reads them")
     node.nft(own_table("meta nfproto ipv6 drop", "accept", "inet other"))
-    node.run("sh", "-ec", wait_complaint(node, "ip6 $m"))
+    node.run("sh", "-ec", wait_complaint(node, "ip6 saddr"))
     wait_no_complaint(node)
     node.nft("flush ruleset")
     step(how)

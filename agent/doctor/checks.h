@@ -27,6 +27,12 @@ const char *check_modules(struct exam *exam);
 const char *check_conntrack(struct exam *exam);
 const char *check_neighbours(struct exam *exam);
 
+/* check_routing.c */
+const char *check_routing(struct exam *exam);
+
+/* check_pods.c */
+const char *check_pods(struct exam *exam);
+
 /* check_others.c */
 const char *check_overlap(struct exam *exam);
 const char *check_kube_proxy(struct exam *exam);

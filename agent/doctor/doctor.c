@@ -32,6 +32,8 @@ static const struct check {
 	{ "tunnel", check_tunnel, SETTINGS | LINKS },
 	{ "mtu", check_mtu, AGENT },
 	{ "forward", check_forward, SETTINGS },
+	{ "routing", check_routing, SETTINGS | LINKS },
+	{ "pods", check_pods, AGENT | LINKS },
 	{ "conntrack", check_conntrack, 0 },
 	{ "neighbours", check_neighbours, LINKS },
 	{ "weave", check_weave, 0 },

@@ -56,6 +56,73 @@ def check_forward(rig, node):
     cure(node, "forward", "ip filter FORWARD", "10.32.0.0/12.*accept", but=AGENT)
 
 
+def check_conditions(_, node):
+    """It claims no more than it has judged, and names the next step."""
+    node.nft("table inet mine { chain f { type filter hook forward priority 0; "
+             "meta length > 1000 drop; }; }")
+    text = node.run("weftctl", "doctor", "-v")
+    must("rules with conditions are not judged" in " ".join(text.split()), f"it says:\n{text}")
+    must(re.search("^next: .*test --pods.*trace FROM TO PORT'$", text.splitlines()[-1]), text)
+
+
+def check_routing(_, node):
+    pod = node.pod("web").attach()
+    node.ip("rule add pref 100 fwmark 0x80000/0xff0000 unreachable\n"
+            f"rule add pref 101 to {RANGE} iif eth1 prohibit\n"
+            f"rule add pref 102 from {RANGE} to 169.254.169.254 prohibit\n"
+            f"rule add pref 103 from 203.0.113.0/24 to {RANGE} prohibit\n"
+            f"rule add pref 200 to {RANGE} lookup main\n"
+            "rule add pref 201 to 10.0.0.0/8 unreachable\nrule add pref 40000 blackhole")
+    must_equal(troubles(node), [], "findings for rules that packets between pods do not meet")
+    before = node.run("ip", "rule")
+    for rule in (f"to {pod.address}/32 blackhole", f"from {pod.address}/32 prohibit",
+                 "to 10.32.0.0/11 unreachable"):
+        node.ip(f"rule add pref 100 {rule}")
+        cure(node, "routing", f"pref 100 {rule}")
+        must_equal(node.run("ip", "rule"), before, "the rules after the cure")
+
+
+def check_pods(_, node):
+    node.agent.kill()
+    node.sysctl("net/ipv6/conf/all/forwarding", 1)
+    node.agent.start("--families", "v4,v6")
+    node.agent.wait_ready()
+    pod, two, own = (node.pod(name).attach() for name in ("web", "two", "own"))
+    must_equal(two.cni("ADD", CNI_IFNAME="net1")[0], 0, "the second interface")
+    own.ip("link add vpn up type veth peer name far\nroute replace default dev vpn")
+
+    def levels():
+        return [f["level"] for f in doctors.examine(node, "-v") if f["check"] == "pods"]
+
+    def routes():
+        return pod.run("sh", "-c", "ip route; ip -6 route show default; ip neigh show nud permanent"
+                       " | sort").replace(" linkdown", "")
+
+    must_equal(levels(), ["well"], "pods with a second interface or their own default route")
+    before = routes()
+    for damage, words in (("route flush table main", "has no IPv4 route"),
+                          ("route del ::/0", "has no IPv6 route"),
+                          (f"addr del {pod.address}/32 dev eth0", "has lost its IPv4 address"),
+                          ("link set eth0 down", "has its link down")):
+        pod.ip(damage)
+        cure(node, "pods", f"{pod.address} {words}", pod.host_end)
+        must_equal(routes(), before, "the pod's routes after the cure")
+    node.run("ip", "-6", "rule", "add", "pref", 9, "to", pod.address6, "blackhole")
+    cure(node, "routing", f"{pod.address6}/128 blackhole")
+    two.ip("route flush table main")
+    must_equal(wait_finding(node, "pods", two.address)["command"], "", "a command for two links")
+    two.detach()
+    must_equal(two.cni("DEL", CNI_IFNAME="net1")[0], 0, "the second interface's end")
+    pod.ip("route flush table main")
+    own.remove()
+    for stranger in (f"touch {pod.path}; mount --bind /tmp/two", "mkfifo", "ln -s /tmp/web"):
+        place = Behind(node, f"touch /tmp/web /tmp/two; mount --bind {pod.path} /tmp/web\n"
+                       f"mount --bind {two.path} /tmp/two; mount -t tmpfs ns /run/netns\n"
+                       f"{stranger} {pod.path}")
+        found = [f["level"] for f in doctors.examine(place) if f["check"] == "pods"]
+        must_equal(found, ["unseen"], f"a pod's path after {stranger}")
+
+
 def check_sysctl(rig, node):
     write(node, "/etc/sysctl.d/10-router.conf", "net.ipv4.ip_forward=1\n")
     write(node, "/etc/sysctl.d/60-hard.conf", "# hardening\nnet.ipv4.ip_forward = 0\n")
@@ -221,7 +288,7 @@ def check_underlay(rig, node):
 def test():
     rows = (check_agent, check_forward, check_sysctl, check_modules, check_tables, check_networks,
             check_weave, check_overlap, check_kube_proxy, check_managers, check_disk, check_cni,
-            check_underlay)
+            check_underlay, check_conditions, check_routing, check_pods)
     for row in (row for row in rows if not sys.argv[1:] or row.__name__ in sys.argv):
         with Rig(1, check.build_directory(), default_via="eth0") as rig:
             doctors.start_all(rig)

@@ -1,0 +1,275 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Looks into the pods' network namespaces, which the agent may not enter. */
+#include <netinet/in.h> /* before the kernel's own */
+
+#include <errno.h>
+#include <fcntl.h>
+#include <linux/if.h>
+#include <linux/net_namespace.h>
+#include <sched.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "base/cure.h"
+#include "cni-shim/netns.h"
+#include "doctor/checks.h"
+#include "io/attr.h"
+#include "io/pod_routes.h"
+#include "weft/net.h"
+
+enum { PODS_SHOWN = 5 };
+
+#define NO_NSID UINT32_MAX
+
+/* One interface of a pod. */
+struct visit {
+	const Weft__Local__Pod *pod;
+	const struct rtnl_link *host_end;
+	uint32_t ifindex, nsid; /* of the host end's peer */
+	struct netlink inside;
+	struct rtnl_link link;
+	struct ip ips[2]; /* IPv4, and IPv6 or none */
+	bool has[2];
+};
+
+/* ---- the way in */
+
+/* Only where root alone makes names: elsewhere a link or a hung file system may be on the way. A
+ * path that passes may stand in a command. Returns a descriptor that has opened nothing, or -1. */
+static int find_path(const char *path)
+{
+	static const char *const homes[] = { "/run/netns/", "/var/run/netns/", "/run/docker/netns/",
+					     "/var/run/docker/netns/" };
+	int end = 0;
+
+	for (size_t i = 0; i < sizeof(homes) / sizeof(homes[0]); i++)
+		if (begins_with(path, homes[i]) && cure_is_plain(path + strlen(homes[i])))
+			return open(path, O_PATH | O_CLOEXEC | O_NOFOLLOW);
+	if (sscanf(path, "/proc/%*[0-9]/ns/net%n", &end) == 0 && end > 0 && !path[end])
+		return open(path, O_PATH | O_CLOEXEC);
+	return -1;
+}
+
+static int ask_link(struct netlink *nl, uint32_t ifindex, netlink_visit take, struct visit *visit)
+{
+	_Alignas(struct nlmsghdr) char buffer[64];
+	struct nlmsghdr *request = netlink_request(buffer, RTM_GETLINK, sizeof(struct ifinfomsg));
+
+	((struct ifinfomsg *)mnl_nlmsg_get_payload(request))->ifi_index = (int)ifindex;
+	return netlink_ask(nl, request, take, visit, &(struct err){ 0 });
+}
+
+static void take_peer(void *arg, const struct nlmsghdr *message)
+{
+	const struct nlattr *at[IFLA_LINK_NETNSID + 1];
+	struct visit *visit = arg;
+
+	attr_table(message, sizeof(struct ifinfomsg), at, IFLA_LINK_NETNSID + 1);
+	visit->ifindex = attr_u32(at[IFLA_LINK], visit->host_end->ifindex);
+	visit->nsid = attr_u32(at[IFLA_LINK_NETNSID], NO_NSID);
+}
+
+static void take_nsid(void *arg, const struct nlmsghdr *message)
+{
+	const struct nlattr *at[NETNSA_NSID + 1];
+
+	attr_table(message, sizeof(struct rtgenmsg), at, NETNSA_NSID + 1);
+	*(uint32_t *)arg = attr_u32(at[NETNSA_NSID], NO_NSID);
+}
+
+/* Names and process ids are used again, but the kernel knows where a host end leads. */
+static bool holds_peer(struct exam *exam, struct visit *visit, int netns_fd)
+{
+	_Alignas(struct nlmsghdr) char buffer[64];
+	struct nlmsghdr *request = netlink_request(buffer, RTM_GETNSID, sizeof(struct rtgenmsg));
+	uint32_t nsid = NO_NSID;
+
+	mnl_attr_put_u32(request, NETNSA_FD, (uint32_t)netns_fd);
+	return ask_link(&exam->route, visit->host_end->ifindex, take_peer, visit) >= 0 &&
+	       netlink_ask(&exam->route, request, take_nsid, &nsid, &(struct err){ 0 }) >= 0 &&
+	       nsid != NO_NSID && nsid == visit->nsid;
+}
+
+/* Returns a route socket, or -1. This process stays in the namespace. */
+static int enter(struct exam *exam, struct visit *visit)
+{
+	int found = find_path(visit->pod->netns), netns_fd = -1, route_fd = -1;
+	char path[32], why[NETNS_WHY_SIZE];
+
+	if (found < 0)
+		return -1;
+	snprintf(path, sizeof(path), "/proc/self/fd/%d", found);
+	if (netns_open(path, &netns_fd, why) == 0) {
+		if (holds_peer(exam, visit, netns_fd))
+			netns_route_socket(netns_fd, &route_fd, why);
+		close(netns_fd);
+	}
+	close(found);
+	return route_fd;
+}
+
+/* ---- inside */
+
+static void take_link(void *arg, const struct nlmsghdr *message)
+{
+	rtnl_read_link(message, &((struct visit *)arg)->link);
+}
+
+static void take_address(void *arg, const struct nlmsghdr *message)
+{
+	struct visit *visit = arg;
+	struct rtnl_address address;
+
+	for (size_t i = 0; i < 2 && rtnl_read_address(message, &address); i++)
+		visit->has[i] = visit->has[i] || ip_eq(&address.ip, &visit->ips[i]);
+}
+
+static bool read_inside(struct visit *visit)
+{
+	if (ask_link(&visit->inside, visit->ifindex, take_link, visit) < 0)
+		return false;
+	exam_parse_ip(visit->pod->ip, &visit->ips[0]);
+	if (!visit->pod->ip6_dead && (visit->link.ipv6_is_on || !(visit->link.flags & IFF_UP)))
+		exam_parse_ip(visit->pod->ip6, &visit->ips[1]);
+	return rtnl_dump_addresses(&visit->inside, AF_UNSPEC, take_address, NULL, visit,
+				   &(struct err){ 0 }) >= 0;
+}
+
+/* KubeVirt gives the address to a guest behind a bridge, and gVisor to one behind a packet socket.
+ * The file has a heading, and a line for each such socket. */
+static bool may_serve_guest(struct exam *exam, const struct visit *visit)
+{
+	const char *sockets = exam_read(exam, "/proc/self/net/packet");
+
+	return visit->link.master || (sockets && strchr(sockets, '\n') != strrchr(sockets, '\n'));
+}
+
+/* Any route to another pod will do: a pod may have chosen its own. NULL: nothing is wrong. */
+static const char *find_trouble(struct exam *exam, struct visit *visit)
+{
+	if (!(visit->link.flags & IFF_UP))
+		return "has its link down";
+	for (size_t i = 0; i < 2 && visit->ips[i].len > 0; i++) {
+		struct ip other = visit->ips[i];
+		struct rtnl_route route;
+
+		if (!visit->has[i])
+			return SAY("has lost its %s address", ip_family_name(other.len));
+		other.b[other.len - 1] ^= 1;
+		if (rtnl_find_route(&visit->inside, other, &route, NULL) == -ENETUNREACH)
+			return SAY("has no %s route to other pods", ip_family_name(other.len));
+	}
+	return NULL;
+}
+
+/* With several networks, the order of the routes is not ours to guess. */
+static bool is_simple(const struct exam *exam, struct visit *visit)
+{
+	const Weft__Local__Pod *pod = visit->pod;
+	struct pod_routes there;
+
+	for (size_t i = 0; i < exam->status->n_pods; i++)
+		if (exam->status->pods[i] != pod &&
+		    is_word(exam->status->pods[i]->netns, pod->netns))
+			return false;
+	return cure_is_plain(pod->ifname) && is_word(pod->ifname, visit->link.name) &&
+	       pod_routes_read(&visit->inside, AF_INET, &there, &(struct err){ 0 }) >= 0 &&
+	       (!there.any || (there.ours && there.worst == 0));
+}
+
+/* What io/pods.c has set up. All of it, since routes go with the address and with the link. */
+static const char *rewire_command(struct exam *exam, const struct visit *visit)
+{
+	const char *dev = visit->pod->ifname, *steps = SAY("ip link set dev %s up", dev);
+
+	for (size_t i = 0; i < 2 && visit->ips[i].len > 0; i++) {
+		struct ip gateway = i ? ip6_link_local(WEFT_POD_GATEWAY)
+				      : ip_from4(WEFT_POD_GATEWAY);
+		struct ip local = ip6_link_local(WEFT_POD_LINK_LOCAL);
+		const char *via = SAY_IP(gateway);
+
+		steps = SAY("%s; ip addr replace %s dev %s%s; ip neigh replace %s lladdr %s dev %s",
+			    steps, SAY_IP(visit->ips[i]), dev, i ? " nodad" : "", via,
+			    text_mac(TEXT_BUF(MAC), visit->host_end->mac.b), dev);
+		steps = i ? SAY("%s; ip addr replace %s/64 dev %s nodad", steps, SAY_IP(local), dev)
+			  : SAY("%s; ip route replace %s dev %s proto %d", steps, via, dev,
+				RTNL_PROTOCOL_WEFT);
+		steps = SAY("%s; ip route replace default via %s dev %s proto %d%s", steps, via,
+			    dev, RTNL_PROTOCOL_WEFT, i ? "" : " onlink");
+	}
+	return SAY("nsenter --net=%s sh -ec '%s'", visit->pod->netns, steps);
+}
+
+static void report_pod(struct exam *exam, struct visit *visit, const char *trouble)
+{
+	const Weft__Local__Pod *pod = visit->pod;
+	bool simple = is_simple(exam, visit);
+
+	exam_add(exam,
+		 (struct finding){
+			 .fact = SAY("the pod %s %s", pod->ip, trouble),
+			 .quote = SAY("%s of %s", pod->ifname, *pod->pod ? pod->pod : pod->netns),
+			 .effect = "it neither reaches other pods nor answers them",
+			 .advice = simple ? NULL
+					  : "recreate the pod, or detach and attach it again",
+			 .command = simple ? rewire_command(exam, visit) : NULL,
+		 });
+}
+
+/* False: it cannot be seen. */
+static bool visit_pod(struct exam *exam, const Weft__Local__Pod *pod, size_t *n_broken)
+{
+	struct visit visit = { .pod = pod, .host_end = exam_link_named(exam, pod->host_if) };
+	int fd = visit.host_end ? enter(exam, &visit) : -1;
+	const char *trouble;
+	bool seen;
+
+	if (fd < 0)
+		return false;
+	seen = netlink_borrow(&visit.inside, fd, &(struct err){ 0 }) == 0 && read_inside(&visit);
+	trouble = seen ? find_trouble(exam, &visit) : NULL;
+	if (trouble && (visit.link.flags & IFF_UP) && !visit.has[0] &&
+	    may_serve_guest(exam, &visit))
+		seen = false;
+	else if (trouble && ++*n_broken <= PODS_SHOWN)
+		report_pod(exam, &visit, trouble);
+	netlink_close(&visit.inside);
+	close(fd);
+	return seen;
+}
+
+const char *check_pods(struct exam *exam)
+{
+	size_t n_broken = 0, n_unseen = 0;
+	const char *first_unseen = NULL;
+	int home;
+
+	if (exam->status->n_pods == 0)
+		return "this node has no pods";
+	home = exam->in_container ? -1 : open("/proc/self/ns/net", O_RDONLY | O_CLOEXEC);
+	if (home < 0 || setns(home, CLONE_NEWNET) < 0) {
+		if (home >= 0)
+			close(home);
+		return exam_unseen(exam, "only root on the host may look into pods");
+	}
+	for (size_t i = 0; i < exam->status->n_pods; i++) {
+		const Weft__Local__Pod *pod = exam->status->pods[i];
+
+		if (is_word(pod->state, "up") && !visit_pod(exam, pod, &n_broken) && !n_unseen++)
+			first_unseen = pod->ip;
+	}
+	if (setns(home, CLONE_NEWNET) < 0)
+		abort(); /* later checks would take a pod for the host */
+	close(home);
+	if (n_broken > PODS_SHOWN)
+		exam_add(exam, (struct finding){
+				       .fact = SAY("%zu pods in all are broken inside", n_broken),
+				       .effect = "they do not reach other pods",
+				       .advice = "repair those above, and ask again",
+			       });
+	if (first_unseen)
+		exam_unseen(exam,
+			    SAY("%s%s: its namespace is not found, or serves a guest", first_unseen,
+				n_unseen > 1 ? SAY(" and %zu more", n_unseen - 1) : ""));
+	return "each has its link up, its address and a route";
+}

@@ -1,0 +1,150 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Checks the rules of policy routing (ip rule). */
+#include <netinet/in.h> /* before the kernel's own */
+
+#include <linux/fib_rules.h>
+#include <stdlib.h>
+
+#include "base/vec.h"
+#include "doctor/checks.h"
+#include "io/attr.h"
+
+enum { RULES_SHOWN = 5, ATTRIBUTES = 64 /* also those of later kernels */ };
+
+/* One that asks for nothing but addresses, and decides about packets between pods. */
+struct rule {
+	struct ip_prefix from, to;
+	uint32_t pref;
+	const char *refusal; /* in the words of ip; NULL: it leads to Weft's routes, or jumps */
+};
+
+struct rules {
+	struct ip_prefix range;
+	size_t n, cap;
+	struct rule *items;
+};
+
+static bool covers(struct ip_prefix outer, struct ip_prefix inner)
+{
+	return outer.len == 0 || (outer.len <= inner.len && ip_prefix_has(outer, &inner.ip));
+}
+
+static bool overlaps(struct ip_prefix a, struct ip_prefix b)
+{
+	return covers(a, b) || covers(b, a);
+}
+
+static bool has_condition(const struct fib_rule_hdr *header, const struct nlattr *const *at)
+{
+	for (int i = 0; i < ATTRIBUTES; i++)
+		if (at[i] && i != FRA_DST && i != FRA_SRC && i != FRA_PRIORITY && i != FRA_TABLE &&
+		    i != FRA_PROTOCOL && i != FRA_GOTO && i != FRA_SUPPRESS_PREFIXLEN)
+			return true;
+	return header->tos || header->flags ||
+	       attr_u32(at[FRA_SUPPRESS_PREFIXLEN], UINT32_MAX) != UINT32_MAX;
+}
+
+static void take_rule(void *arg, const struct nlmsghdr *message)
+{
+	const struct fib_rule_hdr *header = mnl_nlmsg_get_payload(message);
+	const struct nlattr *at[ATTRIBUTES];
+	struct rules *rules = arg;
+	struct rule rule;
+
+	if (mnl_nlmsg_get_payload_len(message) < sizeof(*header) ||
+	    header->family != (rules->range.ip.len == 4 ? AF_INET : AF_INET6))
+		return;
+	attr_table(message, sizeof(*header), at, ATTRIBUTES);
+	rule = (struct rule){
+		.from = { attr_ip(at[FRA_SRC]), header->src_len },
+		.to = { attr_ip(at[FRA_DST]), header->dst_len },
+		.pref = attr_u32(at[FRA_PRIORITY], 0),
+		.refusal = header->action == FR_ACT_BLACKHOLE     ? "blackhole"
+			   : header->action == FR_ACT_UNREACHABLE ? "unreachable"
+			   : header->action == FR_ACT_PROHIBIT    ? "prohibit"
+								  : NULL,
+	};
+	if (has_condition(header, at) || !overlaps(rule.from, rules->range) ||
+	    !overlaps(rule.to, rules->range) ||
+	    (!rule.refusal && header->action != FR_ACT_GOTO && header->table != RT_TABLE_MAIN))
+		return;
+	rules->items = vec_reserve(rules->items, &rules->cap, rules->n + 1, sizeof(rule));
+	rules->items[rules->n++] = rule;
+}
+
+static void forget_rules(void *arg)
+{
+	((struct rules *)arg)->n = 0;
+}
+
+/* The main table has a route for the whole range, so no later rule sees what is sent there. */
+static bool is_reached(const struct rules *rules, const struct rule *rule)
+{
+	struct ip_prefix from = covers(rule->from, rules->range) ? rules->range : rule->from;
+	struct ip_prefix to = covers(rule->to, rules->range) ? rules->range : rule->to;
+
+	for (const struct rule *earlier = rules->items; earlier < rule; earlier++)
+		if (!earlier->refusal && covers(earlier->from, from) && covers(earlier->to, to))
+			return false;
+	return true;
+}
+
+static const char *say_selector(struct exam *exam, const char *word, struct ip_prefix prefix)
+{
+	return prefix.len ? SAY(" %s %s/%u", word, SAY_IP(prefix.ip), prefix.len) : "";
+}
+
+/* The command has the whole rule: several may have one preference. */
+static void report_rule(struct exam *exam, const struct rule *rule, bool is_4)
+{
+	const char *words = SAY("pref %u%s%s %s", rule->pref,
+				say_selector(exam, "from", rule->from),
+				say_selector(exam, "to", rule->to), rule->refusal);
+
+	exam_add(exam, (struct finding){
+			       .fact = SAY("the routing rule '%s' covers pods' addresses", words),
+			       .effect = "this node does not route these pods' packets",
+			       .command = SAY("ip%s rule del %s", is_4 ? "" : " -6", words),
+		       });
+}
+
+static void check_family(struct exam *exam, struct ip_prefix range)
+{
+	_Alignas(struct nlmsghdr) char buffer[64];
+	struct nlmsghdr *request =
+		netlink_request(buffer, RTM_GETRULE, sizeof(struct fib_rule_hdr));
+	struct fib_rule_hdr *header = mnl_nlmsg_get_payload(request);
+	struct rules rules = { .range = range };
+	char words[LOG_WORDS_MAX];
+	struct err err = { 0 };
+	size_t shown = 0;
+
+	header->family = range.ip.len == 4 ? AF_INET : AF_INET6;
+	if (netlink_dump(&exam->route, request, take_rule, forget_rules, &rules, &err) < 0)
+		exam_unseen(exam,
+			    SAY("the routing rules cannot be read: %s", log_words(words, &err)));
+	for (size_t i = 0; i < rules.n && shown < RULES_SHOWN; i++)
+		if (rules.items[i].refusal && is_reached(&rules, &rules.items[i])) {
+			report_rule(exam, &rules.items[i], range.ip.len == 4);
+			shown++;
+		}
+	free(rules.items);
+}
+
+const char *check_routing(struct exam *exam)
+{
+	struct prefix48 prefix = exam->options.v6_prefix;
+
+	check_family(exam, ip_prefix_from4(exam->range));
+	for (size_t i = 0; exam->status && i < exam->status->n_pods; i++) {
+		struct ip ip6;
+
+		/* The cluster may have chosen the prefix itself. */
+		if (!exam->status->pods[i]->ip6_dead &&
+		    exam_parse_ip(exam->status->pods[i]->ip6, &ip6))
+			memcpy(prefix.b, ip6.b, sizeof(prefix.b));
+	}
+	if (!prefix48_is_none(prefix))
+		check_family(exam, ip6_of_blocks(prefix, exam->range, exam->range));
+	return "no 'ip rule' refuses pods' packets by their addresses alone";
+}

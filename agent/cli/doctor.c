@@ -109,6 +109,9 @@ static void print_report(struct doctor_report *report, bool verbose)
 			show_wrapped(head, "", "%s", finding->fact);
 	}
 	print_unseen(report);
+	if (!count_level(report, FINDING_FAULT))
+		show_line("next: 'weftctl test --pods', or for one connection "
+			  "'weftctl trace FROM TO PORT'");
 }
 
 static cJSON *json_of_report(struct doctor_report *report, bool with_well, bool with_quotes)
@@ -145,8 +148,8 @@ static Weft__Local__Answer *ask_agent(const struct call *call, struct doctor_age
 	Weft__Local__Request request = WEFT__LOCAL__REQUEST__INIT;
 	Weft__Local__Answer *answer = NULL;
 
-	ask.peers = true;
-	ask.pods = ask.blocks = call->bundle != NULL;
+	ask.peers = ask.pods = true;
+	ask.blocks = call->bundle != NULL;
 	request.version = WEFT_LOCAL_VERSION;
 	request.what_case = WEFT__LOCAL__REQUEST__WHAT_STATUS;
 	request.status = &ask;

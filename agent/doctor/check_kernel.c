@@ -40,7 +40,8 @@ const char *check_forward(struct exam *exam)
 		return exam_unseen(exam, SAY("%s", log_words(words, &err)));
 	if (said || *text)
 		exam_add_sentence(exam, said ? said : text, effect);
-	return "no chain of nftables or iptables-legacy drops pods' packets";
+	return "no chain of nftables or iptables-legacy drops all packets of pods; rules with "
+	       "conditions are not judged: use 'weftctl trace'";
 }
 
 /* ---- settings */

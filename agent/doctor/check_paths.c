@@ -276,6 +276,23 @@ static bool check_probes(struct exam *exam)
 			  "Weft's probes are lost, so paths seem torn; pods may still get through");
 }
 
+/* The agent has chosen the two ends. Only the first can send the packet. */
+static void propose_trace(struct exam *exam, const Weft__Local__Fault *fault,
+			  struct finding *finding)
+{
+	static const char mark[] = "'weftctl trace ";
+	const char *at = strstr(fault->check, mark), *from, *to;
+	char *rest = SAY("%s", at ? at + strlen(mark) : "");
+
+	from = strsep(&rest, " ");
+	to = strsep(&rest, " ");
+	finding->command = finding->where = NULL;
+	if (!rest || !begins_with(rest, "--send'") || !cure_is_plain(from) || !cure_is_plain(to))
+		return;
+	finding->command = SAY("weftctl trace %s %s --send", from, to);
+	finding->where = is_word(from, exam->status->name) ? NULL : from;
+}
+
 static void report_torn(struct exam *exam, const Weft__Local__Fault *fault, bool ours)
 {
 	struct finding finding = { .fact = fault->what,
@@ -285,12 +302,12 @@ static void report_torn(struct exam *exam, const Weft__Local__Fault *fault, bool
 	unsigned port = exam->options.vxlan_port;
 
 	/* Agents with different ports refuse each other: that would cost the paths that work. */
-	if (ours && !is_word(fault->kind, "all torn")) {
-		finding.advice =
-			SAY("no firewall of this host is certain to drop them. If the other "
-			    "end has none either, they are lost between the machines: %s",
-			    fault->next);
-		finding.where = "the other end";
+	if (ours ? !is_word(fault->kind, "all torn") : is_word(fault->kind, "torn")) {
+		finding.advice = SAY(
+			"no firewall of this host is certain to drop them. The trace shows where "
+			"they stop. If that is between the machines: %s",
+			fault->next);
+		propose_trace(exam, fault, &finding);
 	} else if (ours) {
 		finding.advice = SAY(
 			"no firewall of this host is certain to drop them: run 'weftctl doctor' at "

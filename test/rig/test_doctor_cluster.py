@@ -86,8 +86,10 @@ def check_between(rig, n1, n2, n3):
     """The tunnel's packets are lost between the machines."""
     rig.underlay.nft("table bridge one { chain f { type filter hook forward priority 0; "
                      f"ip saddr {n1.address} ip daddr {n2.address} udp dport 6785 drop; }}; }}")
-    must_equal(wait_finding(n2, "tunnel", "n2 does not hear n1")["command"], "weftctl doctor",
-               "the command while other paths work")
+    for node, where in ((n2, "n1"), (n1, "")):
+        finding = wait_finding(node, "tunnel", "n2 does not hear n1")
+        must_equal((finding["command"], finding["where"]), ("weftctl trace n1 n2 --send", where),
+                   f"the way on from {node.name} while other paths work")
     rig.underlay.nft("delete table bridge one")
     rig.underlay.nft("table bridge nsx { chain f { type filter hook forward priority 0; "
                      "udp dport 6785 drop; }; }")

@@ -141,6 +141,9 @@ const char *check_identity(struct exam *exam)
 	static const char renew[] = "systemctl stop weftd && weftd --reset && rm -f "
 				    "/etc/machine-id /var/lib/dbus/machine-id && "
 				    "systemd-machine-id-setup";
+	static const char reset[] = "one machine is a copy of the other's disk. Reset the copy (a "
+				    "keeper's needs --reset=force), which removes its pods from "
+				    "the network";
 	const Weft__Local__Status *status = exam->status;
 	const char *rename = NULL, *fact;
 	bool plain = !exam->options.kube;
@@ -150,21 +153,20 @@ const char *check_identity(struct exam *exam)
 					  SAY("%.50s-%02x%02x", status->name, status->uid.data[0],
 					      status->uid.data[1]));
 	if (exam_claim_words(exam, "another agent runs with this node's identity"))
-		exam_add(
-			exam,
-			(struct finding){
-				.fact = "another agent runs with this node's identity",
-				.effect = "neither machine gives addresses to new pods",
-				.advice =
-					plain ? "one machine is a copy of the other's disk. Reset the copy (a keeper's needs --reset=force), which removes its pods from the network"
-					      : "remove the copy's Node, and make it anew from an "
-						"image without /var/lib/weft",
-				/* On the wrong one of two keepers it would destroy the ledger. */
-				.command = rename && !status->is_keeper
-						   ? SAY("%s && %s", renew, rename)
-						   : NULL,
-				.where = "the copy, not the original",
-			});
+		exam_add(exam,
+			 (struct finding){
+				 .fact = "another agent runs with this node's identity",
+				 .effect = "neither machine gives addresses to new pods",
+				 .advice =
+					 plain ? reset
+					       : "remove the copy's Node, and make it anew from an "
+						 "image without /var/lib/weft",
+				 /* On the wrong one of two keepers it would destroy the ledger. */
+				 .command = rename && !status->is_keeper
+						    ? SAY("%s && %s", renew, rename)
+						    : NULL,
+				 .where = "the copy, not the original",
+			 });
 	else if (is_word(status->state, "denied") &&
 		 (fact = exam_claim_words(exam, " is in use by ")))
 		exam_add(exam,

@@ -98,18 +98,16 @@ static void report_link(struct exam *exam, const struct rtnl_link *link, const c
 
 	for (size_t i = 0; i < exam->n_links; i++)
 		ports += exam->links[i].master == link->ifindex;
-	exam_add(
-		exam,
-		(struct finding){
-			.level = ports ? FINDING_NOTE : FINDING_FAULT,
-			.fact = SAY("the link %s of %s exists", link->name, owner),
-			.effect = "its routes can take pods' packets",
-			.advice =
-				ports ? SAY("%zu links hang on it: unless you want that network, recreate their pods and ask again",
-					    ports)
-				      : "remove that network first, if it still runs",
-			.command = ports ? NULL : SAY("ip link del %s", link->name),
-		});
+	exam_add(exam, (struct finding){
+			       .level = ports ? FINDING_NOTE : FINDING_FAULT,
+			       .fact = SAY("the link %s of %s exists", link->name, owner),
+			       .effect = "its routes can take pods' packets",
+			       .advice = ports ? SAY("%zu links hang on it: unless you want that "
+						     "network, recreate their pods and ask again",
+						     ports)
+					       : "remove that network first, if it still runs",
+			       .command = ports ? NULL : SAY("ip link del %s", link->name),
+		       });
 }
 
 static void report_chains(struct exam *exam, const char *tool)

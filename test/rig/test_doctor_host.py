@@ -114,10 +114,11 @@ def check_pods(_, node):
     two.detach()
     must_equal(two.cni("DEL", CNI_IFNAME="net1")[0], 0, "the second interface's end")
     pod.ip("route flush table main")
-    own.remove()
-    for stranger in (f"touch {pod.path}; mount --bind /tmp/two", "mkfifo", "ln -s /tmp/web"):
-        place = Behind(node, f"touch /tmp/web /tmp/two; mount --bind {pod.path} /tmp/web\n"
-                       f"mount --bind {two.path} /tmp/two; mount -t tmpfs ns /run/netns\n"
+    own.detach()
+    own.ip(f"link add eth0 index {pod.link('eth0')['ifindex']} type bridge")
+    for stranger in (f"touch {pod.path}; mount --bind /tmp/own", "mkfifo", "ln -s /tmp/web"):
+        place = Behind(node, f"touch /tmp/web /tmp/own; mount --bind {pod.path} /tmp/web\n"
+                       f"mount --bind {own.path} /tmp/own; mount -t tmpfs ns /run/netns\n"
                        f"{stranger} {pod.path}")
         found = [f["level"] for f in doctors.examine(place) if f["check"] == "pods"]
         must_equal(found, ["unseen"], f"a pod's path after {stranger}")

@@ -312,7 +312,7 @@ static struct arrow take_bundle(struct verdict *verdict, struct bundle bundle)
 {
 	struct out *out = &verdict->core->out;
 	struct arrow first = *bundle.first, sum = first;
-	const char *names[2] = { "", "" }, **list = bundle.inward ? &sum.from : &sum.to;
+	const char *names[3] = { "", "", "" }, **list = bundle.inward ? &sum.from : &sum.to;
 	size_t n = 0;
 
 	bundle.first = &first;
@@ -320,7 +320,7 @@ static struct arrow take_bundle(struct verdict *verdict, struct bundle bundle)
 		struct arrow *arrow = &verdict->arrows[i];
 
 		if (is_in_bundle(bundle, arrow)) {
-			if (n++ < 2)
+			if (n++ < 3)
 				names[n - 1] = bundle.inward ? arrow->from : arrow->to;
 			sum.minute = arrow->minute < sum.minute ? arrow->minute : sum.minute;
 			sum.mtu = arrow->mtu < sum.mtu ? arrow->mtu : sum.mtu;
@@ -333,8 +333,10 @@ static struct arrow take_bundle(struct verdict *verdict, struct bundle bundle)
 	}
 	if (n == 2)
 		*list = out_text(out, "%s and %s", names[0], names[1]);
-	else if (n > 2)
-		*list = out_text(out, "%s, %s and others", names[0], names[1]);
+	else if (n == 3)
+		*list = out_text(out, "%s, %s and %s", names[0], names[1], names[2]);
+	else if (n > 3)
+		*list = out_text(out, "%s, %s and %zu others", names[0], names[1], n - 2);
 	return sum;
 }
 

@@ -194,10 +194,18 @@ static void tell_small(struct world *world)
 	expect_cure(world);
 	expect_mtu(world, 1, VICTIM, 0);
 	limit_node(world, VICTIM, TORN_OUT, 1300);
-	expect_verdict(world, "packets above 1300 bytes from n3 do not reach * and others");
+	expect_verdict(world, "packets above 1300 bytes from n3 do not reach n?, n? and n?");
 	node_kill(world, nth(world, 1), "killed");
 	pass(world, 30000);
 	expect_mtu(world, VICTIM, 1, 1300);
+	expect_cure(world);
+}
+
+static void tell_small_to_many(struct world *world)
+{
+	start_probing(world);
+	limit_node(world, VICTIM, TORN_OUT, 1300);
+	expect_verdict(world, "packets above 1300 bytes from n3 do not reach n?, n? and 2 others");
 	expect_cure(world);
 }
 
@@ -505,6 +513,7 @@ const struct story path_stories[] = {
 	{ "torn-pair", "one path is torn, between nodes without a link", 16, tell_torn_pair },
 	{ "torn-sample", "a deaf node among more peers than are probed", 110, tell_sample },
 	{ "small-packets", "large packets are lost, and the size is found", 4, tell_small },
+	{ "small-to-many", "of more than three nodes, the rest is counted", 5, tell_small_to_many },
 	{ "dead-witness", "a deaf node dies, and its fault is no longer shown", 4,
 	  tell_dead_witness },
 	{ "kernel-trouble", "a lasting trouble of one kernel is shown everywhere", 4, tell_kernel },

@@ -138,6 +138,14 @@ static const char *find_cure(struct telling *t, const struct sighting *seen)
 	return cure->command;
 }
 
+/* A rule that names no port may be all that closes the machine. Other tools own their rules. */
+static bool may_be_deleted(const struct sighting *seen)
+{
+	return seen->handle && strstr(seen->rule, "dport") && !strstr(seen->rule, "dport !=") &&
+	       *seen->base_chain && strcmp(seen->table, "kube-proxy") != 0 &&
+	       cure_tool_of(seen->family, seen->table, seen->base_chain, seen->met_ufw) == CURE_NFT;
+}
+
 static void tell_drop(struct telling *t, const struct sighting *seen)
 {
 	const char *chain = out_text(t->out, "%s %s %s", seen->family, seen->table, seen->chain);
@@ -159,6 +167,12 @@ static void tell_drop(struct telling *t, const struct sighting *seen)
 			       : out_text(t->out, "%s", seen->rule));
 	if (cure && seen->handle && (!*seen->rule || strstr(seen->rule, "...")))
 		add_note(t, out_text(t->out, "'%s' on %s shows the whole rule", list, t->node));
+	if (!cure && !ours && plain && may_be_deleted(seen))
+		add_note(t,
+			 out_text(t->out,
+				  "if nobody meant this rule, 'nft delete rule %s handle %llu' on "
+				  "%s removes it",
+				  chain, (unsigned long long)seen->handle, t->node));
 	conclude(t, HOP_DROPPED, out_text(t->out, "dropped on %s", t->node), cure ? cure : list);
 }
 
@@ -212,8 +226,6 @@ static const char *tell_passage(struct telling *t, bool onward, enum hop_result 
 		t->mtu = passage->mtu;
 		t->narrowest = out_text(t->out, "%s on %s", passage->device, t->node);
 	}
-	if (passage->state == PASSAGE_NO_ROUTE)
-		return route_command(t, to);
 	if (passage->state == PASSAGE_NO_UNDERLAY && passage->remote.len > 0)
 		return route_command(t, &passage->remote);
 	if (passage->state == PASSAGE_DOWN && cure_is_plain(passage->device))
@@ -346,7 +358,7 @@ static void tell_loss(struct telling *t)
 		    "next command shows packets, a filter at the node's interface (tc, XDP, "
 		    "netdev) drops them");
 	conclude(t, HOP_DROPPED, out_text(t->out, "lost between %s and %s", sender->name, t->node),
-		 out_text(t->out, "tcpdump -ni any udp port %u and host %s", port,
+		 out_text(t->out, "tcpdump -ni any udp port %u and src host %s", port,
 			  address_text(t, &outer->from)));
 }
 
@@ -437,6 +449,11 @@ static void tell_silence(struct telling *t)
 	t->node = *t->report->from.node ? t->report->from.node : t->core->settings.name;
 	add_note(t, "a trace needs a new packet to a pod's or node's address: established "
 		    "connections may take the fast path, which passes no rule");
+	if (t->report->from.type == END_POD)
+		add_note(t, out_text(t->out,
+				     "if the pod did send, the fault may be inside it: run "
+				     "'weftctl doctor' on %s",
+				     t->node));
 	conclude(t, HOP_UNKNOWN, "no packet was seen",
 		 can_send ? trace_command(t, flow, " --send") : "");
 }

@@ -18,7 +18,17 @@
 
 #define UNKNOWN "..."
 
-enum type { TYPE_UNKNOWN, TYPE_FAMILY, TYPE_DEVICE, TYPE_PROTOCOL, TYPE_IP, TYPE_PORT, TYPE_STATE };
+enum type {
+	TYPE_UNKNOWN,
+	TYPE_FAMILY,
+	TYPE_DEVICE,
+	TYPE_PROTOCOL,
+	TYPE_IP,
+	TYPE_PORT,
+	TYPE_STATE,
+	TYPE_LENGTH,
+	TYPE_LENGTH_BE,
+};
 
 struct value {
 	size_t len;    /* 0: none, or too long */
@@ -96,6 +106,8 @@ static void word_meta(struct wording *w, const struct nlattr *const *at)
 		note_load(w, TYPE_DEVICE, key == NFT_META_IIFNAME ? "iifname" : "oifname");
 	else if (key == NFT_META_L4PROTO)
 		note_load(w, TYPE_PROTOCOL, "meta l4proto");
+	else if (key == NFT_META_LEN)
+		note_load(w, TYPE_LENGTH, "meta length");
 	else
 		note_load(w, key == NFT_META_NFPROTO ? TYPE_FAMILY : TYPE_UNKNOWN, "meta nfproto");
 }
@@ -132,6 +144,13 @@ static void word_bitwise(struct wording *w, const struct nlattr *const *at)
 	w->mask = value_of(at[NFTA_BITWISE_MASK]);
 	if (w->mask.len == 0 || (w->type != TYPE_IP && w->type != TYPE_STATE))
 		add_unknown(w);
+}
+
+/* It precedes an ordered comparison of a number in the host's order. */
+static void word_byteorder(struct wording *w, const struct nlattr *const *at)
+{
+	(void)at;
+	note_load(w, w->type == TYPE_LENGTH ? TYPE_LENGTH_BE : TYPE_UNKNOWN, w->name);
 }
 
 /* ---- conditions */
@@ -173,6 +192,14 @@ static void add_states(struct wording *w, const struct value *value)
 	add_word(w, "%s", list);
 }
 
+static void add_length(struct wording *w, const struct value *value)
+{
+	uint32_t length;
+
+	memcpy(&length, value->b, sizeof(length));
+	add_word(w, "%u", w->type == TYPE_LENGTH_BE ? ntohl(length) : length);
+}
+
 static const char *protocol_name(uint8_t number)
 {
 	return number == IPPROTO_TCP    ? "tcp"
@@ -209,6 +236,8 @@ static void word_cmp(struct wording *w, const struct nlattr *const *at)
 		add_address(w, &value);
 	else if (w->type == TYPE_STATE)
 		add_states(w, &value);
+	else if (w->type == TYPE_LENGTH || w->type == TYPE_LENGTH_BE)
+		add_length(w, &value);
 	else
 		add_word(w, "%u", w->type == TYPE_PORT ? port_of(&value) : value.b[0]);
 }
@@ -320,7 +349,7 @@ static const struct {
 	{ "lookup", word_lookup }, { "match", word_match },
 	{ "reject", word_reject }, { "immediate", word_immediate },
 	{ "target", word_target }, { "counter", NULL },
-	{ "log", NULL },
+	{ "log", NULL },           { "byteorder", word_byteorder },
 };
 
 enum { N_KINDS = sizeof(kinds) / sizeof(kinds[0]) };

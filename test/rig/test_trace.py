@@ -164,6 +164,8 @@ def check_firewalls(nodes, web, db):
         said = trace(n1, [web.address, "n1", "81", "--send"], "dropped on n1")
         must_end(said, n1, "fw gate")
         must("tcp dport 81 drop" in n1.run(*said["next"].split()), "Weft needs no port 81")
+        n1.run(*next(note for note in said["notes"] if "nft delete" in note).split("'")[1].split())
+        must("dport 81" not in n1.run(*said["next"].split()), "the advice leaves the rule")
     step("another program's rule is named, and the policy of a forward chain is cured")
     with firewall(n2, "input", 'udp dport 6785 reject comment "deny by default"'):
         said = trace(n1, words, "dropped on n2", traffic)
@@ -175,8 +177,9 @@ def check_firewalls(nodes, web, db):
         cure(trace(n2, words, "dropped on n1", traffic), n1, words, traffic)
     n2.nft("""table netdev wire { chain cut { type filter hook ingress device eth0 priority 0;
                                               udp dport 6785 drop; }; }""")
-    must_end(trace(n1, words, "lost between n1 and n2", traffic), n2,
-             f"allow UDP 6785 from {n1.address} to {n2.address}")
+    said = trace(n1, words, "lost between n1 and n2", traffic)
+    must_end(said, n2, f"allow UDP 6785 from {n1.address} to {n2.address}")
+    must(said["next"].endswith(f" and src host {n1.address}"), f"both ways: {said['next']}")
     n2.nft("delete table netdev wire")
     step("the tunnel's port is closed inbound and outbound, and cured; and between the machines")
 
@@ -185,6 +188,7 @@ def check_silence(nodes, web, db):
     n1, n2, _ = nodes
     said = trace(n2, [web.address, db.address, "81"], "no packet was seen")
     must_equal(said["next_node"], "n1", "where to send from")
+    must(any("'weftctl doctor' on n1" in note for note in said["notes"]), f"{said['notes']}")
     words = said["next"].split()[2:]
     must("only on the sender's node" in run_once(n2, words, None)[1], "n2 has n1 send")
     said = trace(n1, words, "arrives")

@@ -20,7 +20,8 @@ NFT_RULES = (
     ("ct state invalid,new meta l4proto udp drop", None),
     ("ct state != established counter log drop", "ct state != established drop"),
     ("udp dport { 53, 123 } drop", "udp dport { ... } drop"),
-    ("ip ttl > 1 meta length > 1 udp dport 53 drop", "... udp dport 53 drop"),
+    ("ip ttl > 1 meta mark < 9 udp dport 53 drop", "... udp dport 53 drop"),
+    ("meta length > 20 meta length != 1000 drop", None),
 )
 IPTABLES_RULES = (
     ("-p udp --dport 53 -m comment --comment dns -j DROP", 'udp dport 53 drop comment "dns"'),
@@ -60,7 +61,9 @@ def check_tables(nodes, web, db):
             (n1, f"route add {db.address} via 169.254.9.9 dev weft-vx onlink", n1, "neighbour is"),
             (n1, f"route add unreachable {n2.address}", n1, "other end has no route")):
         place.ip(change)
-        must_end(trace(n3, words, f"{node.name} cannot pass it on", traffic), node, fault)
+        said = trace(n3, words, f"{node.name} cannot pass it on", traffic)
+        must_end(said, node, fault)
+        must_equal(said["next"] == "weftctl doctor", "unreachable" not in change, said["next"])
         place.ip(change.replace("add", "del"))
     hop = n1.json("ip", "-j", "route", "get", db.address)[0]["gateway"]
     n1.ip(f"route add {db.address} via {hop} dev weft-vx onlink mtu 1300")

@@ -255,6 +255,37 @@ static void only_what_weft_needs_has_a_cure(void)
 	CHECK_STR(next_after(drop, none), "nft -a list chain ip t KUBE-SERVICES");
 }
 
+static bool advises_deletion(const char *table, const char *base_chain, const char *rule)
+{
+	struct sighting drop = { FATE_DROPPED, .in = "eth0", .family = "ip", .chain = "c",
+				 .handle = 7 };
+	const struct trace_report *report;
+	bool advised = false;
+
+	strcpy(drop.table, table);
+	strcpy(drop.base_chain, base_chain);
+	strcpy(drop.rule, rule);
+	drop.last = (struct flow){ ip_from4(0xcb007109), ip_from4(0xcb007109), PROTOCOL_UDP, 22 };
+	begin();
+	request_trace(CLIENT, ip_from4(0xcb007109), underlay_of(3));
+	hear(link_b, (struct watch_message){ sent(link_b).number, WATCH_ENDED, .packet = drop });
+	report = await_report();
+	for (size_t i = 0; i < report->n_notes; i++)
+		advised |= strstr(report->notes[i], "nft delete rule") != NULL;
+	door_done(&door);
+	return advised;
+}
+
+static void only_nfts_rule_for_a_port_is_to_be_deleted(void)
+{
+	CHECK(advises_deletion("t", "b", "udp dport 22 drop"));
+	CHECK(!advises_deletion("t", "b", "drop"));
+	CHECK(!advises_deletion("t", "b", "udp dport != 53 drop"));
+	CHECK(!advises_deletion("t; reboot", "b", "udp dport 22 drop"));
+	CHECK(!advises_deletion("filter", "INPUT", "udp dport 22 drop"));
+	CHECK(!advises_deletion("kube-proxy", "b", "udp dport 22 drop"));
+}
+
 /* ---- for the page */
 
 static uint32_t join_with_probes(unsigned number)
@@ -429,6 +460,7 @@ int main(void)
 	RUN(members_get_few_watches);
 	RUN(a_watch_ends_with_its_link);
 	RUN(only_what_weft_needs_has_a_cure);
+	RUN(only_nfts_rule_for_a_port_is_to_be_deleted);
 	RUN(the_page_traces_the_worst_path_after_each_pause);
 	RUN(a_cure_is_not_shown_after_it_has_worked);
 	RUN(another_fault_waits_for_the_pause);

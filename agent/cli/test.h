@@ -10,6 +10,7 @@
 
 struct test_tally {
 	size_t passed, failed, untested;
+	size_t silent_nodes;     /* they have not answered, and are not known to be down */
 	cJSON *failures, *notes; /* NULL: the output is text */
 };
 
@@ -19,6 +20,8 @@ void test_fail(struct test_tally *tally, size_t n, const char *node, const char 
 /* Why n checks were not made. */
 void test_skip(struct test_tally *tally, size_t n, const char *format, ...)
 	__attribute__((format(printf, 3, 4)));
+/* Advice for people; JSON leaves it out. */
+void test_note(const struct test_tally *tally, const char *text);
 
 /* test_paths.c. False: the agent gave no survey, and that has been printed. */
 bool test_paths(const struct call *call, struct test_tally *tally);

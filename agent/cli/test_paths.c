@@ -11,7 +11,12 @@
 #include "cli/survey.h"
 #include "cli/test.h"
 
-enum { PATIENCE_S = 20, SIZES = 2, GROUPS_MAX = 12 };
+enum {
+	FRESH_S = 12, /* protocol.md 2.13: a period and a round, and a second to spare */
+	PATIENCE_S = 20,
+	SIZES = 2,
+	GROUPS_MAX = 12,
+};
 
 /* As the node of a group sees it. Each pair stands for the same fault at its two ends. */
 enum trouble {
@@ -72,13 +77,13 @@ static void judge_paths(struct results *results, size_t from, size_t n_answered)
 		Weft__Local__PathState state = node->path_state[i];
 		bool runs = survey->nodes[node->path_peer[i]]->answered;
 		bool silent = state == WEFT__LOCAL__PATH_STATE__SILENT;
+		bool in_doubt = !survey_path_is_torn(state) && (silent || node->path_unsettled[i]);
 
-		if (state == WEFT__LOCAL__PATH_STATE__NOT_MEASURED || (silent && !runs))
+		if (state == WEFT__LOCAL__PATH_STATE__NOT_MEASURED || (in_doubt && !runs))
 			continue;
 		results->measured++;
 		n_known += runs;
-		if (runs && !survey->sampled && !survey_path_is_torn(state))
-			results->unsettled |= silent || node->path_unsettled[i];
+		results->unsettled |= in_doubt && !survey->sampled;
 		if (state >= WEFT__LOCAL__PATH_STATE__SLOW)
 			results->passed += SIZES;
 		else
@@ -253,6 +258,7 @@ static void show_gaps(const struct results *results, struct test_tally *tally)
 	const char *why = "their nodes are away, not ready or too old for probes";
 	char names[SURVEY_NAMES_SIZE];
 
+	tally->silent_nodes = silent.n;
 	if (silent.n)
 		test_skip(tally, silent.n, "%s did not answer", survey_names_text(names, &silent));
 	if (survey->sampled)
@@ -271,10 +277,28 @@ static time_t now_s(void)
 	return now.tv_sec;
 }
 
+/* Afterwards each path has a new result, or is in doubt. False: the agent gives no survey. */
+static bool await_new_probes(const struct call *call, const struct test_tally *tally)
+{
+	_cleanup_(client_answer_freep) Weft__Local__Answer *answer =
+		survey_ask(call, WEFT__LOCAL__SURVEY_ASK__TOPIC__STATE, false, NULL);
+	char text[64];
+
+	if (!answer || answer->survey->n_nodes == 1)
+		return answer != NULL;
+	snprintf(text, sizeof(text), "waiting %d s, until each path has been probed anew", FRESH_S);
+	test_note(tally, text);
+	sleep(FRESH_S); /* weft-tidy: other nodes send no word when they have measured */
+	return true;
+}
+
 bool test_paths(const struct call *call, struct test_tally *tally)
 {
-	time_t until_s = now_s() + PATIENCE_S;
+	time_t until_s;
 
+	if (!await_new_probes(call, tally))
+		return false;
+	until_s = now_s() + PATIENCE_S;
 	for (unsigned round = 0;; round++) {
 		_cleanup_(client_answer_freep) Weft__Local__Answer *answer =
 			survey_ask(call, WEFT__LOCAL__SURVEY_ASK__TOPIC__STATE, false, NULL);

@@ -36,7 +36,7 @@
 	"}]}}' --env=" AWAIT_KUBECTL "=1 --command -- weftctl test --pods </dev/null"
 
 enum { SMALL, FULL, SIZES };
-enum { KUBECTL_MS = 30000 };
+enum { KUBECTL_MS = 30000, TRACE_SIZE = 256, PING_HEADERS = 28, PING6_HEADERS = 48 };
 
 struct target {
 	const Weft__Local__Peer *peer;
@@ -132,13 +132,29 @@ static bool has_vanished(const struct plan *plan, const struct target *target)
 	return answer && strcmp(answer->explanation->to->address, target->address) != 0;
 }
 
+/* The test's pod is gone by then, so the node sends. --send has no large packet. */
+static void word_trace(char ret[static TRACE_SIZE], const struct plan *plan, size_t index)
+{
+	const struct echo *echoes = &plan->echoes[index * SIZES];
+	const char *from = echoes->six ? plan->status->node_ip6 : plan->status->node_ip;
+	const char *to = plan->targets[index].address;
+
+	if (echoes[SMALL].answered)
+		snprintf(ret, TRACE_SIZE,
+			 "ping -w 5 -s %d -I %s %s >/dev/null & weftctl trace %s %s icmp",
+			 echoes[FULL].size - (echoes->six ? PING6_HEADERS : PING_HEADERS), from, to,
+			 from, to);
+	else
+		snprintf(ret, TRACE_SIZE, "weftctl trace %s %s --send", from, to);
+}
+
 /* If nothing answers, the cause is most likely on this node. */
 static void judge_target(struct plan *plan, size_t index, bool all_silent)
 {
 	const struct target *target = &plan->targets[index];
 	const struct echo *echoes = &plan->echoes[index * SIZES];
 	const char *what = target->is_pod ? "a pod on " : "";
-	char trace[128];
+	char trace[TRACE_SIZE];
 
 	if (!(echoes[SMALL].answered && echoes[FULL].answered) && target->is_pod &&
 	    has_vanished(plan, target)) {
@@ -146,14 +162,13 @@ static void judge_target(struct plan *plan, size_t index, bool all_silent)
 			  target->address);
 		return;
 	}
-	snprintf(trace, sizeof(trace), "weftctl trace %s %s --send", plan->status->node_ip,
-		 target->address);
+	word_trace(trace, plan, index);
 	for (size_t size = 0; size < SIZES; size++)
 		if (echoes[size].answered)
 			plan->tally->passed++;
 		else
 			test_fail(plan->tally, 1, plan->status->name,
-				  all_silent || echoes[SMALL].answered ? "weftctl doctor" : trace,
+				  all_silent ? "weftctl doctor" : trace,
 				  "%s%s (%s) does not answer %u bytes from a pod on %s", what,
 				  target->peer->name, target->address, echoes[size].size,
 				  plan->status->name);
@@ -162,12 +177,17 @@ static void judge_target(struct plan *plan, size_t index, bool all_silent)
 static void judge_targets(struct plan *plan)
 {
 	struct test_tally *tally = plan->tally;
+	size_t failed_before = tally->failed;
 	bool all_silent = true;
 
 	for (size_t i = 0; i < plan->n * SIZES; i++)
 		all_silent = all_silent && !plan->echoes[i].answered;
 	for (size_t i = 0; i < plan->n; i++)
 		judge_target(plan, i, all_silent);
+	if (tally->failed > failed_before && !all_silent)
+		test_note(tally,
+			  "in these traces the node sends, past its own forward rules. If the "
+			  "packet arrives, send and trace it from one of the node's pods");
 	if (plan->n_unknown)
 		test_skip(tally, plan->n_unknown * SIZES, "nodes whose address is not known");
 	if (plan->n_empty)

@@ -28,7 +28,9 @@ def texts(node, *options):
 
 
 def all_is_well(n1, n2, n3):
-    must(weftctl(n1, "test").endswith("15 passed, 0 failed\n"), "3 nodes, and 6 paths in 2 sizes")
+    said = weftctl(n1, "test")
+    must(said.endswith("15 passed, 0 failed\n"), "3 nodes, and 6 paths in 2 sizes")
+    must("waiting 12 s" in said and "weftctl test --pods" in said, "the notes")
     n3.pod("n3-a").attach()
     weftctl(n2, "status", "--all")
     rows = weftctl(n2, "status", "--all", "-o", "json")["nodes"]
@@ -45,6 +47,10 @@ def one_is_silent(n1, n2):
     try:
         said = weftctl(n1, "status", "--all")
         must(said.startswith("n2 did not answer\n"), "silence is neither well nor broken")
+        done = n1.run("weftctl", "test", check=False, timeout_s=120)
+        if "n2 has been down" not in done.stdout:  # as it may be by now, on a slow machine
+            must_equal((done.returncode, done.stdout.splitlines()[-1]),
+                       (1, "6 passed, 0 failed, 1 node not tested"), done.stdout)
     finally:
         n2.agent.process.send_signal(signal.SIGCONT)
 

@@ -21,6 +21,13 @@ def until(node, argv, pattern):
     wait_until(shown, 4 * NOTICED_S, f"weftctl {argv} shows {pattern}", poll_s=POLL_S)
 
 
+def results_are_new(n1, n3):
+    firewall(n3, inbound=f"{TUNNEL} drop")
+    must("n3 does not hear n1 and n2\n" in weftctl(n1, "test", code=3), "right after the fault")
+    firewall(n3)
+    must(weftctl(n1, "test").endswith("15 passed, 0 failed\n"), "right after the cure")
+
+
 def one_is_deaf(n1, n2, n3):
     begun = time.strftime("%Y-%m-%dT%H:%M:%S+01:00", time.gmtime(time.time() + 3600))
     firewall(n3, inbound=f"{TUNNEL} drop")
@@ -64,6 +71,7 @@ def test():
     with Cluster(3) as cluster:
         n1, n2, n3 = cluster.nodes
         weftctl(n1, "test")
+        results_are_new(n1, n3)
         one_is_deaf(n1, n2, n3)
         large_packets_are_lost(n1, n3)
         one_is_down(cluster, n1, n2)

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=test-pods time=300 needs=root tier=long build=gcc lane=waits
+# weft-test: name=test-pods time=600 needs=root tier=long build=gcc lane=waits
 """`weftctl test --pods` reaches nodes and pods from a pod, finds what probes cannot see, and leaves
 no address behind. test/kube/test_kube_dual.py has the part for Kubernetes, and IPv6."""
 
@@ -103,8 +103,11 @@ def test():
         wait_counts(n1, paths, 6, 2)
         step(f"nodes and an open pod are reached, and {shut.name} is left alone")
         with firewall(n2, "forward", "meta length > 1400 drop"):
-            must_equal(failures(run(n1)), [f"a pod on n2 ({db.address}) does not answer 1450 "
-                                           "bytes from a pod on n1"], "the failures")
+            said = run(n1)
+            must_equal(failures(said), [f"a pod on n2 ({db.address}) does not answer 1450 "
+                                        "bytes from a pod on n1"], "the failures")
+            traced = n1.run("sh", "-c", said["failures"][0]["next"] + "; wait", check=False).stdout
+            must("meta length > 1400 drop" in traced, f"the rule is not named: {traced}")
         with firewall(n2, "forward", f"ip daddr {db.address} drop"):
             said = run(n1)
             must_equal(said["failed"], 2, f"failures in {said}")

@@ -56,7 +56,7 @@ bool cure_is_plain(const char *name)
 
 static unsigned bit_at(const uint8_t *ip, unsigned bit)
 {
-	return (ip[bit / 8] >> (7 - bit % 8)) & 1u;
+	return ((unsigned)ip[bit / 8] >> (7 - bit % 8)) & 1u;
 }
 
 bool cure_net_widen(struct cure_net *net, const uint8_t *ip, size_t ip_len)

@@ -104,8 +104,9 @@ static void the_page_decodes_no_record_outside_its_part(void)
 	struct request request = { REQUEST_SURVEY, CLIENT, .brief = true, .survey = &asked };
 
 	begin_cluster();
+	request_survey(CLIENT, SURVEY_OF_STATE, SURVEY_CACHED); /* its flood takes further steps */
 	door_step(&door, (struct event){ .type = EVENT_REQUEST, .request = &request });
-	REQUIRE(door.n_answers == 1 && door.answer.survey->n_rows == 8);
+	REQUIRE(door.n_answers == 2 && door.answer.survey->n_rows == 8);
 	for (size_t i = 1; i < 8; i++)
 		CHECK((door.answer.survey->rows[i].version != NULL) == (i == 2));
 	door_done(&door);

@@ -212,15 +212,31 @@ static void a_watch_ends_with_its_link(void)
 	door_done(&door);
 }
 
+/* door_step() would follow with further steps, and they end the report's life. */
+static const struct trace_report *report_after(struct sighting packet, struct sighting tunnel)
+{
+	struct message message = { .type = MESSAGE_WATCH };
+	struct event event = { .type = EVENT_LINK_MESSAGE };
+	const struct actions *actions;
+
+	begin();
+	request_trace(CLIENT, ip_from4(0xcb007109), underlay_of(3));
+	message.watch = (struct watch_message){ sent(link_b).number, WATCH_ENDED, .packet = packet,
+						.tunnel = tunnel };
+	event.now = door.now;
+	event.link.link = link_b;
+	event.link.message = &message;
+	actions = core_step(door.core, &event);
+	for (size_t i = 0; i < actions->n; i++)
+		door_keep(&door, &actions->items[i]);
+	return await_report();
+}
+
 static const char *next_after(struct sighting packet, struct sighting tunnel)
 {
 	static char next[CURE_MAX];
 
-	begin();
-	request_trace(CLIENT, ip_from4(0xcb007109), underlay_of(3));
-	hear(link_b, (struct watch_message){ sent(link_b).number, WATCH_ENDED, .packet = packet,
-					     .tunnel = tunnel });
-	strcpy(next, await_report()->next);
+	strcpy(next, report_after(packet, tunnel)->next);
 	door_done(&door);
 	return next;
 }
@@ -266,10 +282,7 @@ static bool advises_deletion(const char *table, const char *base_chain, const ch
 	strcpy(drop.base_chain, base_chain);
 	strcpy(drop.rule, rule);
 	drop.last = (struct flow){ ip_from4(0xcb007109), ip_from4(0xcb007109), PROTOCOL_UDP, 22 };
-	begin();
-	request_trace(CLIENT, ip_from4(0xcb007109), underlay_of(3));
-	hear(link_b, (struct watch_message){ sent(link_b).number, WATCH_ENDED, .packet = drop });
-	report = await_report();
+	report = report_after(drop, (struct sighting){ 0 });
 	for (size_t i = 0; i < report->n_notes; i++)
 		advised |= strstr(report->notes[i], "nft delete rule") != NULL;
 	door_done(&door);

@@ -37,6 +37,8 @@ CONNECTS_A_SECOND = 200
 SPEAKERS = 500          # who greets; a second connection of one ends its first
 PING = b"\x03"
 COMMAND = b"\x0a"
+# Of a HELLO, between block_len and agent_version. Only the side that dialled sends the field.
+WANT = re.compile(b"(?<=\x58\x1a)(\x60.)?(?=\x6a)")
 NAMING = (b"\x09", b"\x0a")   # FEED names the cluster, COMMAND its speaker: both are looked at
 CLOSING = (b"\x01", b"\x02")  # types that end a connection when they come again: HELLO, BYE
 HARSH = 0.003           # frames that most likely end the connection, among those that do not
@@ -425,7 +427,7 @@ class DeafThrower(Thrower):
             own = recorded.replace(bytes.fromhex(order["speaker"]), self.dice.randbytes(16))
             hello, *rest = split(own, order["preamble"])
             command = next(frame for frame in rest if frame[:1] == COMMAND)
-            hello = re.sub(b"\x60[\x01\x02]\x6a", b"\x60\x03\x6a", hello)  # WANT_COMMAND
+            hello = WANT.sub(b"\x60\x03", hello)  # WANT_COMMAND
             if sock := self.connect(socket.AF_INET, tuple(order["tcp"])):
                 sock.sendall(own[:order["preamble"]] + LENGTH.pack(len(hello)) + hello)
                 due[sock] = (LENGTH.pack(len(command)) + command) * 100

@@ -19,13 +19,54 @@ static bool only_prints(const struct options_sources *sources)
 	       flags_argument(&options_flags, sources->argv, "version");
 }
 
+/* What the command line or the environment says of a flag, unchecked; or NULL. */
+static const char *value_given(const struct options_sources *sources, const char *flag)
+{
+	char buf[FLAGS_VARIABLE_SIZE];
+	const char *value = flags_argument(&options_flags, sources->argv, flag);
+
+	if (value)
+		return value;
+	value = flags_look_up(sources->environment,
+			      flags_variable(flags_find(&options_flags, flag), buf));
+	return *value ? value : NULL;
+}
+
+static bool is_reset(const struct options_sources *sources)
+{
+	const char *value = value_given(sources, "reset");
+	bool yes;
+
+	return value && (text_parse_switch(value, &yes, NULL) < 0 || yes);
+}
+
+/* People type a bare `weftd --reset`, and it must find the service's directories. With --state it
+ * is meant for another agent. */
 const char *options_conf_path(const struct options_sources *sources)
 {
-	const char *path = flags_argument(&options_flags, sources->argv, "conf");
+	const char *path = value_given(sources, "conf");
 
 	if (only_prints(sources))
 		return "";
-	return path ? path : flags_look_up(sources->environment, "WEFT_CONF");
+	if (path)
+		return path;
+	return is_reset(sources) && !value_given(sources, "state") ? OPTIONS_CONF : "";
+}
+
+static bool begins_with(const char *text, const char *head)
+{
+	return strncmp(text, head, strlen(head)) == 0;
+}
+
+/* A reset needs only the directories: a wrong value of another setting must not stop it. And no
+ * file can order a reset, which would be repeated at each start. */
+static bool is_used(const char *variable, bool reset)
+{
+	if (reset)
+		return begins_with(variable, "WEFT_STATE=") || begins_with(variable, "WEFT_RUN=") ||
+		       begins_with(variable, "WEFT_CNI_") ||
+		       begins_with(variable, "WEFT_DATA_PLANE=");
+	return !begins_with(variable, "WEFT_CONF=") && !begins_with(variable, "WEFT_RESET=");
 }
 
 static const char *name_in_list(const void *table, size_t i)
@@ -60,14 +101,19 @@ static void note_strays(struct gathering *g, const struct envfile *file, const c
 				    : "weftd.conf(5) lists them");
 		named++;
 	}
+	if (*flags_look_up(file->variables, "WEFT_RESET"))
+		NOTE(g, LOG_WARN, "%s: WEFT_RESET is a command, no setting -> ignored; remove it",
+		     path);
 	if (file->odd_line)
 		NOTE(g, LOG_WARN, "%s: line %u is not NAME=value -> ignored", path, file->odd_line);
 }
 
 /* The first entry of a name counts. The places in front are for the aliases. */
-static char **join_variables(const struct envfile *file, char *const *environment,
+static char **join_variables(const struct envfile *file, const struct options_sources *sources,
 			     struct arena *arena)
 {
+	char *const *environment = sources->environment;
+	bool reset = is_reset(sources);
 	size_t n = 0, at = FLAGS_MAX;
 	char **all;
 
@@ -75,7 +121,7 @@ static char **join_variables(const struct envfile *file, char *const *environmen
 		n++;
 	all = arena_array(arena, FLAGS_MAX + file->n + n + 1, sizeof(*all));
 	for (size_t i = 0; i < file->n; i++)
-		if (strncmp(file->variables[i], "WEFT_CONF=", strlen("WEFT_CONF=")) != 0)
+		if (is_used(file->variables[i], reset))
 			all[at++] = file->variables[i];
 	for (size_t i = 0; i < n; i++)
 		all[at++] = environment[i];
@@ -92,7 +138,7 @@ int options_gather(struct options *ret, const struct options_sources *sources, s
 
 	if (result < 0)
 		return err_wrap(err, "%s", path);
-	g.variables = join_variables(&file, sources->environment, arena);
+	g.variables = join_variables(&file, sources, arena);
 	g.last_note = &g.notes;
 	note_strays(&g, &file, path);
 	result = only_prints(sources) ? 0 : options_weave_translate(&g, err);

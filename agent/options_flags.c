@@ -469,7 +469,8 @@ static const struct flag all_flags[] = {
 	  "" },
 	{ "conf", "FILE", set_conf,
 	  "variables in a file, for 'weftctl reload'; they" NEXT_LINE
-	  "win over the environment (none; the systemd unit" NEXT_LINE "gives " OPTIONS_CONF ")" },
+	  "win over the environment (none; for the systemd" NEXT_LINE
+	  "unit and --reset: " OPTIONS_CONF ")" },
 	{ "state", "DIR", set_state, "on disk: identity and logs (/var/lib/weft)" },
 	{ "run", "DIR", set_run, "in memory: socket and pods' records (/run/weft)" },
 	{ "log-level", "LEVEL", set_log_level, "err, warn, info or debug (info)" },

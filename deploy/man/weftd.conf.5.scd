@@ -12,7 +12,8 @@ _/etc/weft/weftd.conf_
 
 # DESCRIPTION
 
-*weftd*(8) reads this file when its systemd unit or *--conf* names it. Each line
+*weftd*(8) reads this file when its systemd unit or *--conf* names it, and
+*weftd --reset* takes the directories from it. Each line
 is _VARIABLE_=_value_, or a comment that begins with #. No comment may follow a
 value. Quotes and backslashes are those of EnvironmentFile= in
 *systemd.exec*(5). The last line for a variable counts, and an empty value means

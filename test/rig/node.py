@@ -48,6 +48,7 @@ if [ ! -e /etc/machine-id ]; then
 	umount -l /mnt
 fi
 mount --bind "$4" /etc/machine-id
+[ ! -d /etc/weft ] || mount -t tmpfs "$0" /etc/weft
 mount -t sysfs -o ro "$0" /sys
 mount --bind /proc/sys /proc/sys
 mount -o remount,bind,ro /proc/sys

@@ -67,6 +67,42 @@ static void flag_then_file_then_environment(void)
 	CHECK(good("--help", "IPALLOC_RANGE=wrong", "").help);
 }
 
+static void no_file_orders_a_reset(void)
+{
+	struct options o = good("", "", "WEFT_RESET=force");
+
+	CHECK_INT(o.reset, RESET_NO);
+	has_one_note(o, LOG_WARN, "/c: WEFT_RESET is a command");
+}
+
+static void a_reset_takes_only_directories_from_the_file(void)
+{
+	const char *file = "WEFT_LOG_LEVEL=loud\nWEFT_STATE=/s\nWEFT_CNI_CONF_DIR=/n";
+	struct options o;
+
+	CHECK_STR(variables_of(good("--reset", "", file)), "WEFT_CNI_CONF_DIR=/n WEFT_STATE=/s");
+	CHECK_STR(good("", "WEFT_RESET=force", file).state, "/s");
+	CHECK_INT(gather("--reset=no", "", file, &o), -EINVAL);
+	options_done(&o);
+}
+
+static const char *path_for(const char *argument, const char *variable)
+{
+	char *argv[] = { arena_strdup(&arena, "weftd"), arena_strdup(&arena, argument), NULL };
+	char *environment[] = { arena_strdup(&arena, variable), NULL };
+
+	return options_conf_path(&(struct options_sources){ argv, environment, "host" });
+}
+
+static void a_bare_reset_reads_the_file_of_the_service(void)
+{
+	CHECK_STR(path_for("--reset", "A=1"), OPTIONS_CONF);
+	CHECK_STR(path_for("--reset=force", "WEFT_CONF=/c"), "/c");
+	CHECK_STR(path_for("--reset", "WEFT_STATE=/s"), "");
+	CHECK_STR(path_for("--reset=no", "A=1"), "");
+	CHECK_STR(path_for("--init", "A=1"), "");
+}
+
 static void lines_that_set_nothing_are_named(void)
 {
 	has_one_note(good("", "OTHER=1", "WEFT_RANG=10.0.0.0/16"), LOG_WARN,
@@ -190,6 +226,9 @@ int main(void)
 {
 	arena_init(&arena, ARENA_UNLIMITED);
 	RUN(flag_then_file_then_environment);
+	RUN(no_file_orders_a_reset);
+	RUN(a_reset_takes_only_directories_from_the_file);
+	RUN(a_bare_reset_reads_the_file_of_the_service);
 	RUN(lines_that_set_nothing_are_named);
 	RUN(aliases);
 	RUN(own_name_wins);

@@ -59,6 +59,11 @@ static int apply_setup(struct agent *agent, struct setup *fresh, struct err *err
 	struct setup old = *agent->setup;
 	int result;
 
+	if (fresh->options.range.ip != agent->options->range.ip)
+		return err_refuse(
+			err, EINVAL,
+			"WEFT_RANGE cannot move in a cluster: restore it, and see "
+			"'weftctl help range'. If this node has never joined, restart it");
 	if (*changes.for_restart)
 		return err_refuse(err, EINVAL,
 				  "only a restart changes %.100s: run 'systemctl restart weftd'",
@@ -81,6 +86,14 @@ static int apply_setup(struct agent *agent, struct setup *fresh, struct err *err
 	return 0;
 }
 
+static const char *first_warning(const struct options *options)
+{
+	for (const struct options_note *note = options->notes; note; note = note->next)
+		if (note->level == LOG_WARN)
+			return note->text;
+	return "";
+}
+
 static void reload_setup(struct agent *agent, struct answer *ret)
 {
 	char words[LOG_WORDS_MAX];
@@ -98,6 +111,8 @@ static void reload_setup(struct agent *agent, struct answer *ret)
 		log_line(agent->log, LOG_ERR, "%s -> reload refused, the old settings stay", words);
 		snprintf(agent->reload.refusal, sizeof(agent->reload.refusal),
 			 "the last reload was refused, and the old settings stay: %.190s", words);
+	} else {
+		snprintf(ret->text, sizeof(ret->text), "%s", first_warning(agent->options));
 	}
 	setup_done(&fresh);
 	agent_peers_report(agent);

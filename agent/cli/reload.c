@@ -17,9 +17,12 @@ static enum exit_status run_reload(const struct call *call)
 		cJSON *object = cJSON_CreateObject();
 
 		cJSON_AddBoolToObject(object, "reloaded", true);
+		cJSON_AddStringToObject(object, "warning", answer->error);
 		json_end(object);
 	} else {
 		show_line("the agent has read its settings again");
+		if (*answer->error)
+			show_paragraph("warning", "%s", answer->error);
 	}
 	return EXIT_OK;
 }
@@ -32,6 +35,6 @@ const struct verb verb_reload = {
 		"WEFT_LOG_LEVEL and WEFT_PATH_METRICS.\n\n"
 		"If another setting has changed, or one is wrong, the command names it and\n"
 		"fails, and all old settings stay. 'systemctl restart weftd' applies every\n"
-		"setting.\n",
+		"setting, but a cluster keeps the first address of its WEFT_RANGE.\n",
 	.run = run_reload,
 };

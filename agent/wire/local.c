@@ -105,12 +105,13 @@ static struct bytes refuse_request(const struct local_request *request, unsigned
 	return refuse_plainly(text, details, arena);
 }
 
-/* Success, with nothing to print. */
-static struct bytes answer_done(struct arena *arena)
+/* Success, with nothing to print but a warning, which may be empty. */
+static struct bytes answer_done(const char *warning, struct arena *arena)
 {
 	Weft__Local__Answer to = WEFT__LOCAL__ANSWER__INIT;
 
 	to.version = LOCAL_VERSION;
+	to.error = arena_strdup(arena, warning);
 	return frame_answer(&to, arena);
 }
 
@@ -223,6 +224,8 @@ struct bytes local_answer_encode(const struct local_request *request, const stru
 		return refuse_duplicate(request, answer, arena);
 	if (answer->code != ANSWER_OK)
 		return refuse_request(request, answer->code, answer->text, answer->details, arena);
+	if (request->reloads)
+		return answer_done(answer->text, arena);
 	switch (request->request.type) {
 	case REQUEST_ADD:
 		return request->plain ? answer_pod(request, answer, arena)
@@ -247,7 +250,7 @@ struct bytes local_answer_encode(const struct local_request *request, const stru
 	case REQUEST_LOAD:
 		break;
 	}
-	return answer_done(arena);
+	return answer_done("", arena);
 }
 
 /* ---- requests */
@@ -326,7 +329,7 @@ static int decode_cni(struct decoding *d, const Weft__Local__Cni *cni)
 				    &problem))
 		return reject_request(d, &problem);
 	if (strlen(cni->container_id) > CONTAINER_ID_MAX) {
-		*d->ret_answer = answer_done(d->arena);
+		*d->ret_answer = answer_done("", d->arena);
 		return -EALREADY;
 	}
 	ret->wants_fds = add;
@@ -405,7 +408,7 @@ static int decode_kube(struct decoding *d, const Weft__Local__Request *from)
 	if (from->what_case == WEFT__LOCAL__REQUEST__WHAT_WAIT) {
 		d->ret->waits = true;
 	} else if (from->what_case == WEFT__LOCAL__REQUEST__WHAT_CALLED) {
-		*d->ret_answer = answer_done(d->arena);
+		*d->ret_answer = answer_done("", d->arena);
 		d->ret->called = give_room(d->arena, 1, sizeof(*d->ret->called));
 		good = local_kube_take_called(from->called, d->arena, d->ret->called, &why);
 	} else if (from->what_case == WEFT__LOCAL__REQUEST__WHAT_KUBE) {

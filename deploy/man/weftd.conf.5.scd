@@ -22,7 +22,8 @@ the default. A flag wins over the file, and the file over the environment.
 *systemctl reload weftd* applies a change of WEFT\_PEER, WEFT\_PEERS\_FILE,
 WEFT\_SECRET\_FILE, WEFT\_LOG\_LEVEL and WEFT\_PATH\_METRICS. It fails, and changes
 nothing, if another setting has changed or one is wrong. *systemctl restart
-weftd* applies every change. Installing Weft again does
+weftd* applies every change, but a cluster keeps the first address of its
+WEFT\_RANGE. Installing Weft again does
 not change the file.
 
 # VARIABLES

@@ -19,7 +19,9 @@ PASSWORD = "correct horse battery"
 SECRET = "/etc/weft/secret"
 APPLIED = "was read again -> applied "
 REFUSED = (  # more lines, and words of the refusal
-    ("WEFT_RANGE=10.64.0.0/12", "only a restart changes WEFT_RANGE: run 'systemctl restart weftd'"),
+    ("WEFT_VNI=5", "only a restart changes WEFT_VNI: run 'systemctl restart weftd'"),
+    ("WEFT_RANGE=10.64.0.0/12", "WEFT_RANGE cannot move in a cluster: restore it"),
+    ("WEFT_RANGE=10.2.0.0/15", "only a restart changes WEFT_RANGE:"),
     ("WEFT_INIT=yes\nWEFT_PEER=", "only a restart changes WEFT_INIT:"),
     ("WEFT_PEER=a b", "WEFT_PEER: expected an address"),
     ("WEFT_PEER='a", f"{CONF}: line 5 has a quote that is not closed"),
@@ -154,6 +156,23 @@ def check_refusals(node, base, key):
     step(f"{len(REFUSED)} files are refused whole, and log, status and doctor say why")
 
 
+def check_ignored(node, base):
+    for line, words in (("WEFT_POLCY=off", "did you mean WEFT_POLICY?"),
+                        ("WEFT_RESET=yes", "WEFT_RESET is a command")):
+        configure(node, f"{base}\n{line}")
+        said = " ".join(node.run("weftctl", "reload").split())
+        must(words in said, f"{line}: {said}")
+    step("a reload names a line that has no effect")
+
+
+def check_reset(node):
+    write(node, "/tmp/cni/10-weft.conflist", "{}")
+    configure(node, "WEFT_CNI_CONF_DIR=/tmp/cni\nWEFT_LOG_LEVEL=loud")
+    node.run("weftd", "--reset")
+    must_equal(os.listdir(node.root("/tmp/cni")), [], "what a bare reset leaves")
+    step("a bare reset finds the directories in the file, beside a wrong setting")
+
+
 def check_signal(node, base):
     """Nothing listens on port 9: each retry there is a line of the level debug."""
     configure(node, f"{base},first:9\nWEFT_LOG_LEVEL=debug\nWEFT_SECRET_FILE=/etc/weft/other")
@@ -177,6 +196,7 @@ def test():
         write(n3, SECRET, f"{key}\n", 0o600)
         check_peers(n3, n1, base)
         check_refusals(n3, f"{base}\nWEFT_PEER=first", key)
+        check_ignored(n3, f"{base}\nWEFT_PEER=first")
         check_signal(n3, f"{base}\nWEFT_PEER=first")
         n3.agent.stop()
         os.unlink(n3.root(SECRET))  # a member needs no peer, and systemd must retry
@@ -190,6 +210,7 @@ def test():
         n3.agent.wait_log("started without --conf")
         must_equal(n3.run("weftctl", "reload", check=False).returncode, 1, "without a file")
         n3.agent.stop()
+        check_reset(n3)
 
 
 if __name__ == "__main__":

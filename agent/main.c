@@ -165,7 +165,8 @@ static int run_agent(struct setup *setup)
 		} else {
 			log_line(&log, LOG_ERR, "%s -> %snot started", log_words(words, &err),
 				 err.code == EWOULDBLOCK ? "stop it first; " : "");
-			tell_failure(words);
+			if (agent.end != AGENT_DIED) /* else it has sent a better reason */
+				tell_failure(words);
 		}
 		agent_done(&agent);
 	} while (agent.starts_again);

@@ -96,6 +96,13 @@ def check_start(m1, m2):
     step(f"systemctl status: {show(m2, 'StatusText')}")
 
 
+def check_other_range(machine):
+    configure(machine, "WEFT_RANGE=10.64.0.0/12")
+    must(machine.type("systemctl restart weftd", check=False).returncode, "the range has changed")
+    wait_shown(machine, "StatusText", "belongs to a cluster with --range 10.32.0.0/12")
+    machine.type("systemctl stop weftd")
+
+
 def check_reload(machine, pid):
     configure(machine, "WEFT_PEER=192.0.2.11\nWEFT_VNI=5")
     must(machine.type("systemctl reload weftd", check=False).returncode, "the reload succeeds")
@@ -153,6 +160,7 @@ def test():
         must_lose_nothing(pods, "a refused reload and SIGHUP", lambda: check_reload(m2, pid))
         must_lose_nothing(pods, "SIGSTOP and the watchdog", lambda: check_watchdog(m2, pid))
         must_lose_nothing(pods, "SIGTERM and a stop", lambda: check_stop(m2))
+        check_other_range(m2)
 
 
 if __name__ == "__main__":

@@ -22,6 +22,8 @@ static void link_closed(struct core *core, struct link *link, const char *reason
 		dial_ended(core, link, reason);
 	detector_link_closed(core, link);
 	keeper_link_closed(core->keeper, link->id);
+	if (link->was_up)
+		core->links.closed_at = core->out.now;
 	links_remove(&core->links, link);
 }
 

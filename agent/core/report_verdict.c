@@ -14,6 +14,7 @@
 
 enum {
 	SILENT_LASTS_MS = 30000, /* longer than a trial, or an agent's restart */
+	ALONE_LASTS_MS = 10000,  /* a link ends after 15 s of silence, and README promises 30 s */
 	MEASURING_MS = 30000,    /* a new member without a path by then cannot be probed */
 	FIRST_NEWS_MS = 5000,    /* what we hear so soon after our start is older than we are */
 	AWAY_FAULTS = 2,
@@ -136,18 +137,40 @@ static struct status_fault fault_of_silent(struct core *core, const struct group
 	return fault;
 }
 
+/* Never, while there is a link. Without links a node is slow to accuse others (detector.h), and its
+ * probes may all pass. */
+static struct instant unlinked_since(const struct core *core)
+{
+	const struct links *links = &core->links;
+
+	for (size_t i = 0; i < links->n; i++)
+		if (links->items[i]->was_up)
+			return instant_never();
+	return links->closed ? links->closed_at : core->started_at;
+}
+
+static bool is_alone(const struct core *core, const struct group *groups, size_t n_others)
+{
+	struct instant since = unlinked_since(core);
+
+	return n_others > 1 && (groups[DOWN].n + groups[SILENT].n == n_others ||
+				(!instant_is_never(since) &&
+				 instant_diff_ms(core->out.now, since) >= ALONE_LASTS_MS));
+}
+
 /* Several nodes rarely fail at once: the one that misses them all suspects itself. */
-static struct status_fault fault_of_alone(struct core *core, const struct group *groups)
+static struct status_fault fault_of_alone(struct core *core, const struct group *groups,
+					  size_t n_others)
 {
 	struct instant since =
-		instant_min(groups[DOWN].n ? groups[DOWN].since : instant_never(),
-			    groups[SILENT].n ? groups[SILENT].since : instant_never());
+		instant_min(groups[DOWN].n ? groups[DOWN].since : unlinked_since(core),
+			    groups[SILENT].n ? groups[SILENT].since : unlinked_since(core));
 
 	return (struct status_fault){
 		.kind = "alone",
 		.node = core->settings.name,
 		.what = out_text(&core->out, "%s reaches none of the %zu other nodes",
-				 core->settings.name, groups[DOWN].n + groups[SILENT].n),
+				 core->settings.name, n_others),
 		.next = out_text(&core->out,
 				 "check this node's network, and allow TCP %u and UDP %u into and "
 				 "out of it. If both are well, start the other agents",
@@ -215,8 +238,8 @@ static void add_absences(struct core *core, struct status_report *report,
 	memcpy(faults, report->faults, report->n_faults * sizeof(*faults));
 	if (refusal.what && groups[UNHEARD].n == n_others && strcmp(report->state, "ready") == 0) {
 		faults[report->n_faults++] = refusal;
-	} else if (n_others > 1 && groups[DOWN].n + groups[SILENT].n == n_others) {
-		faults[report->n_faults++] = fault_of_alone(core, groups);
+	} else if (is_alone(core, groups, n_others)) {
+		faults[report->n_faults++] = fault_of_alone(core, groups, n_others);
 	} else {
 		if (groups[SILENT].n)
 			faults[report->n_faults++] = fault_of_silent(core, &groups[SILENT]);
@@ -241,7 +264,8 @@ static struct status_fault verdict_of_unready(struct core *core, const struct st
 }
 
 /* `what` is NULL if there is no doubt. */
-static struct status_fault verdict_of_doubt(struct core *core, const struct group *groups)
+static struct status_fault verdict_of_doubt(struct core *core, const struct group *groups,
+					    size_t n_others)
 {
 	struct status_fault doubt = { 0 };
 	size_t n = groups[UNMEASURED].n;
@@ -261,6 +285,15 @@ static struct status_fault verdict_of_doubt(struct core *core, const struct grou
 				      "start its agent. If the node is gone for good, run "
 				      "'weftctl forget %s'",
 				      typed(doubt.node));
+	} else if (n_others && !instant_is_never(unlinked_since(core))) {
+		doubt.kind = "late";
+		doubt.what =
+			out_text(&core->out, "%s has no link to another node", core->settings.name);
+		doubt.next = out_text(&core->out,
+				      "agents may be restarting: ask again in a minute. Or a "
+				      "firewall drops TCP %u",
+				      core->settings.port);
+		doubt.check = "run 'weftctl doctor'";
 	} else if (n) {
 		doubt.kind = "measuring";
 		doubt.what = out_text(&core->out, "%s is ready, and still measures %zu %s",
@@ -305,7 +338,7 @@ void report_verdict(struct core *core, struct status_report *report)
 	} else if (report->n_faults) {
 		report->verdict = report->faults[0];
 	} else {
-		report->verdict = verdict_of_doubt(core, groups);
+		report->verdict = verdict_of_doubt(core, groups, n_others);
 		report->health = report->verdict.what ? "unsure" : "well";
 		if (!report->verdict.what)
 			report->verdict = verdict_of_well(core, report, n_others);

@@ -158,8 +158,8 @@ def no_fault():
         n2.agent.kill()
         wait_path(n1, n2, "silent")
         status = n1.agent.status()
-        must(status["health"] != "well"
-             and {fault["kind"] for fault in status["faults"]} <= {"down", "silent"}, status)
+        kinds = {fault["kind"] for fault in status["faults"]}
+        must(status["health"] != "well" and kinds <= {"down", "silent", "alone"}, status)
         step("a stopped and a dead agent are silent, not torn")
         with n2.popen("python3", "-c", HOLD_PORT, stdin=subprocess.PIPE,
                       stdout=subprocess.PIPE) as holder:

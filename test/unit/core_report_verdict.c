@@ -125,6 +125,20 @@ static void silence_that_lasts_is_a_fault(void)
 	door_done(&door);
 }
 
+static void a_node_without_links_is_not_well_though_its_probes_pass(void)
+{
+	start_three();
+	wait_s(60);
+	door_close(&door, links[0]);
+	door_close(&door, links[1]);
+	check_verdict("unsure", "node-5 has no link to another node");
+	door_wait(&door, 9000);
+	CHECK_STR(status()->health, "unsure");
+	door_wait(&door, 1000);
+	check_verdict("broken", "node-5 reaches none of the 2 other nodes");
+	door_done(&door);
+}
+
 static void a_torn_path_comes_before_a_node_that_is_down(void)
 {
 	start_three();
@@ -180,6 +194,7 @@ int main(void)
 	RUN(all_is_well_only_after_the_paths_are_measured);
 	RUN(a_node_that_is_down_is_named_with_its_time);
 	RUN(silence_that_lasts_is_a_fault);
+	RUN(a_node_without_links_is_not_well_though_its_probes_pass);
 	RUN(a_torn_path_comes_before_a_node_that_is_down);
 	RUN(a_node_that_its_peers_refuse_is_not_well);
 	RUN(no_command_has_a_name_that_a_shell_would_obey);

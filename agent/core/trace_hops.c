@@ -472,6 +472,24 @@ static void tell_silence(struct telling *t)
 	conclude(t, HOP_UNKNOWN, "no packet was seen", next);
 }
 
+/* A packet that is due for the tunnel misses it by a route or rule of another program. */
+static void tell_stray(struct telling *t)
+{
+	const struct trace_side *from = &t->facts->sides[SENDER];
+	const struct sighting *seen = &from->news.packet;
+	const struct ip *to = &t->facts->flow.to;
+	bool due = !t->core->settings.direct &&
+		   (t->report->to.type == END_POD ||
+		    (to->len == 4 && prefix_has(t->core->settings.range, ip_last4(to))));
+
+	if (!due || seen->fate != FATE_LEFT || enters_tunnel(seen) || is_delivered(seen))
+		return;
+	t->node = out_text(t->out, "%s", from->name);
+	conclude(t, HOP_UNKNOWN,
+		 out_text(t->out, "leaves %s by %s, not by the tunnel", t->node, seen->out),
+		 "weftctl doctor");
+}
+
 /* The routes only claim their sizes, and the packet that was seen is mostly a small one. */
 static void tell_size(struct telling *t)
 {
@@ -500,6 +518,7 @@ const struct trace_report *trace_hops_report(struct core *core, const struct tra
 			break;
 	if (t.silent && !report->summary)
 		tell_silence(&t);
+	tell_stray(&t);
 	conclude(&t, HOP_UNKNOWN, "its end was not seen", "");
 	if (t.mtu && report->verdict != HOP_DROPPED)
 		tell_size(&t);

@@ -15,7 +15,16 @@ enum { RULES_SHOWN = 5, ATTRIBUTES = 64 /* also those of later kernels */ };
 struct rule {
 	struct ip_prefix from, to;
 	uint32_t pref;
-	const char *refusal; /* in the words of ip; NULL: it leads to Weft's routes, or jumps */
+	const char *refusal; /* in the words of ip; or NULL */
+	uint32_t table;      /* another than the main one; or 0 */
+};
+
+/* What a rule's table has for the rule's part of the range. The lengths are -1 for no route. */
+struct diversion {
+	const struct exam *exam;
+	uint32_t table;
+	struct ip_prefix to;
+	int route_len, throw_len;
 };
 
 struct rules {
@@ -34,14 +43,22 @@ static bool overlaps(struct ip_prefix a, struct ip_prefix b)
 	return covers(a, b) || covers(b, a);
 }
 
+static struct ip_prefix part_in(struct ip_prefix range, struct ip_prefix prefix)
+{
+	return covers(prefix, range) ? range : prefix;
+}
+
+/* VPN clients put "lookup main suppress_prefixlength 0" first, which lets Weft's routes count. */
 static bool has_condition(const struct fib_rule_hdr *header, const struct nlattr *const *at)
 {
+	uint32_t suppressed = attr_u32(at[FRA_SUPPRESS_PREFIXLEN], UINT32_MAX);
+
 	for (int i = 0; i < ATTRIBUTES; i++)
 		if (at[i] && i != FRA_DST && i != FRA_SRC && i != FRA_PRIORITY && i != FRA_TABLE &&
 		    i != FRA_PROTOCOL && i != FRA_GOTO && i != FRA_SUPPRESS_PREFIXLEN)
 			return true;
 	return header->tos || header->flags ||
-	       attr_u32(at[FRA_SUPPRESS_PREFIXLEN], UINT32_MAX) != UINT32_MAX;
+	       (suppressed != UINT32_MAX && (suppressed != 0 || header->table != RT_TABLE_MAIN));
 }
 
 static void take_rule(void *arg, const struct nlmsghdr *message)
@@ -64,9 +81,11 @@ static void take_rule(void *arg, const struct nlmsghdr *message)
 			   : header->action == FR_ACT_PROHIBIT    ? "prohibit"
 								  : NULL,
 	};
+	if (header->action == FR_ACT_TO_TBL && header->table != RT_TABLE_MAIN)
+		rule.table = attr_u32(at[FRA_TABLE], header->table);
 	if (has_condition(header, at) || !overlaps(rule.from, rules->range) ||
-	    !overlaps(rule.to, rules->range) ||
-	    (!rule.refusal && header->action != FR_ACT_GOTO && header->table != RT_TABLE_MAIN))
+	    !overlaps(rule.to, rules->range) || rule.table == RT_TABLE_LOCAL ||
+	    header->action == FR_ACT_NOP)
 		return;
 	rules->items = vec_reserve(rules->items, &rules->cap, rules->n + 1, sizeof(rule));
 	rules->items[rules->n++] = rule;
@@ -80,13 +99,47 @@ static void forget_rules(void *arg)
 /* The main table has a route for the whole range, so no later rule sees what is sent there. */
 static bool is_reached(const struct rules *rules, const struct rule *rule)
 {
-	struct ip_prefix from = covers(rule->from, rules->range) ? rules->range : rule->from;
-	struct ip_prefix to = covers(rule->to, rules->range) ? rules->range : rule->to;
+	struct ip_prefix from = part_in(rules->range, rule->from);
+	struct ip_prefix to = part_in(rules->range, rule->to);
 
 	for (const struct rule *earlier = rules->items; earlier < rule; earlier++)
-		if (!earlier->refusal && covers(earlier->from, from) && covers(earlier->to, to))
+		if (!earlier->refusal && !earlier->table && covers(earlier->from, from) &&
+		    covers(earlier->to, to))
 			return false;
 	return true;
+}
+
+static void take_diversion(void *arg, const struct nlmsghdr *message)
+{
+	struct diversion *found = arg;
+	struct rtnl_route route;
+	int *len;
+
+	if (!rtnl_read_route(message, &route) || route.table != found->table ||
+	    !(route.type == RTN_THROW ? covers : overlaps)(route.dst, found->to))
+		return;
+	for (size_t i = 0; i < found->exam->n_links; i++)
+		if (found->exam->links[i].ifindex == route.oif &&
+		    exam_link_is_ours(&found->exam->links[i]))
+			return;
+	len = route.type == RTN_THROW ? &found->throw_len : &found->route_len;
+	*len = route.dst.len > *len ? route.dst.len : *len;
+}
+
+static void forget_diversion(void *arg)
+{
+	struct diversion *found = arg;
+
+	found->route_len = found->throw_len = -1;
+}
+
+static bool diverts(struct exam *exam, const struct rule *rule, struct ip_prefix range)
+{
+	struct diversion found = { exam, rule->table, part_in(range, rule->to), -1, -1 };
+
+	return rtnl_dump_routes(&exam->route, range.ip.len == 4 ? AF_INET : AF_INET6, 0,
+				take_diversion, forget_diversion, &found, NULL) == 0 &&
+	       found.route_len > found.throw_len;
 }
 
 static const char *say_selector(struct exam *exam, const char *word, struct ip_prefix prefix)
@@ -94,18 +147,29 @@ static const char *say_selector(struct exam *exam, const char *word, struct ip_p
 	return prefix.len ? SAY(" %s %s/%u", word, SAY_IP(prefix.ip), prefix.len) : "";
 }
 
-/* The command has the whole rule: several may have one preference. */
-static void report_rule(struct exam *exam, const struct rule *rule, bool is_4)
+/* A removal has the whole rule: several may have one preference. A rule with a table of its own
+ * serves other traffic, too, and so it stays. */
+static void report_rule(struct exam *exam, const struct rule *rule, struct ip_prefix range)
 {
+	const char *ip = range.ip.len == 4 ? "ip" : "ip -6";
 	const char *words = SAY("pref %u%s%s %s", rule->pref,
 				say_selector(exam, "from", rule->from),
-				say_selector(exam, "to", rule->to), rule->refusal);
+				say_selector(exam, "to", rule->to),
+				rule->refusal ? rule->refusal : SAY("lookup %u", rule->table));
+	struct finding finding = {
+		.fact = SAY("the routing rule '%s' covers pods' addresses", words),
+		.effect = rule->refusal ? "this node does not route these pods' packets"
+					: "that table sends pods' packets elsewhere",
+		.command = SAY("%s rule del %s", ip, words),
+	};
 
-	exam_add(exam, (struct finding){
-			       .fact = SAY("the routing rule '%s' covers pods' addresses", words),
-			       .effect = "this node does not route these pods' packets",
-			       .command = SAY("ip%s rule del %s", is_4 ? "" : " -6", words),
-		       });
+	if (!rule->refusal && rule->pref > 0) {
+		finding.command = SAY("%s rule add pref %u%s lookup main", ip, rule->pref - 1,
+				      say_selector(exam, "to", range));
+		finding.advice = "the command lasts until a reboot: exclude the range in the "
+				 "program that makes the rule, such as a VPN client";
+	}
+	exam_add(exam, finding);
 }
 
 static void check_family(struct exam *exam, struct ip_prefix range)
@@ -123,11 +187,15 @@ static void check_family(struct exam *exam, struct ip_prefix range)
 	if (netlink_dump(&exam->route, request, take_rule, forget_rules, &rules, &err) < 0)
 		exam_unseen(exam,
 			    SAY("the routing rules cannot be read: %s", log_words(words, &err)));
-	for (size_t i = 0; i < rules.n && shown < RULES_SHOWN; i++)
-		if (rules.items[i].refusal && is_reached(&rules, &rules.items[i])) {
-			report_rule(exam, &rules.items[i], range.ip.len == 4);
+	for (size_t i = 0; i < rules.n && shown < RULES_SHOWN; i++) {
+		const struct rule *rule = &rules.items[i];
+
+		if (is_reached(&rules, rule) &&
+		    (rule->refusal || (rule->table && diverts(exam, rule, range)))) {
+			report_rule(exam, rule, range);
 			shown++;
 		}
+	}
 	free(rules.items);
 }
 
@@ -146,5 +214,5 @@ const char *check_routing(struct exam *exam)
 	}
 	if (!prefix48_is_none(prefix))
 		check_family(exam, ip6_of_blocks(prefix, exam->range, exam->range));
-	return "no 'ip rule' refuses pods' packets by their addresses alone";
+	return "no 'ip rule' refuses or diverts pods' packets by their addresses alone";
 }

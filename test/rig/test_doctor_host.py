@@ -80,6 +80,17 @@ def check_routing(_, node):
         node.ip(f"rule add pref 100 {rule}")
         cure(node, "routing", f"pref 100 {rule}")
         must_equal(node.run("ip", "rule"), before, "the rules after the cure")
+    node.ip("rule add pref 50 lookup 7777\nroute add 203.0.113.0/24 dev eth1 table 7777")
+    must_equal(troubles(node), [], "findings for a table without pods' addresses")
+    node.ip("route add default dev eth1 table 7777")
+    for harmless in ("route add throw 10.0.0.0/8 table 7777",
+                     "rule add pref 40 lookup main suppress_prefixlength 0"):
+        node.ip(harmless)
+        must_equal(troubles(node), [], f"findings after {harmless}")
+        node.ip(harmless.replace("add", "del"))
+    cure(node, "routing", "pref 50 lookup 7777")
+    must(pod.host_end in node.run("ip", "route", "get", pod.address), "the way after the cure")
+    node.ip("rule del pref 50\nrule del pref 49\nroute flush table 7777")
 
 
 def check_pods(_, node):

@@ -65,6 +65,11 @@ def check_tables(nodes, web, db):
         must_end(said, node, fault)
         must_equal(said["next"] == "weftctl doctor", "unreachable" not in change, said["next"])
         place.ip(change.replace("add", "del"))
+    n1.ip(f"link add stray type veth\nlink set stray up\nlink set veth0 up\n"
+          f"route add default dev stray table 77\nrule add to {db.address} lookup 77")
+    said = trace(n3, words, "leaves n1 by stray, not by the tunnel", traffic)
+    must_equal((said["next"], said["next_node"]), ("weftctl doctor", "n1"), "the next step")
+    n1.ip(f"rule del to {db.address} lookup 77\nlink del stray")
     hop = n1.json("ip", "-j", "route", "get", db.address)[0]["gateway"]
     n1.ip(f"route add {db.address} via {hop} dev weft-vx onlink mtu 1300")
     notes = trace(n1, words, "arrives", traffic)["notes"]

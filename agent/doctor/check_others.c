@@ -206,6 +206,24 @@ static uint32_t find_service_in_range(struct exam *exam)
 	return others ? others->service_in_range : 0;
 }
 
+/* The agent has found a route that takes packets from one of its own. --allow-overlap would leave
+ * it there. The kernel's own route (proto 2) serves a link that the machine may need. */
+static bool report_route_in_the_way(struct exam *exam)
+{
+	for (size_t i = 0; exam->status && i < exam->status->n_faults; i++) {
+		const Weft__Local__Fault *fault = exam->status->faults[i];
+
+		if (is_word(fault->node, exam->status->name) && is_word(fault->kind, "kernel") &&
+		    strstr(fault->next, " is in the way: run '") &&
+		    !strstr(fault->next, " proto 2'")) {
+			exam_claim(exam, fault);
+			exam_add_sentence(exam, fault->next, "packets for those pods go elsewhere");
+			return true;
+		}
+	}
+	return false;
+}
+
 const char *check_overlap(struct exam *exam)
 {
 	const char *range = exam_prefix(exam, exam->range);
@@ -223,6 +241,8 @@ const char *check_overlap(struct exam *exam)
 				.effect = "a pod that gets a Service's address cannot be reached",
 			},
 			false);
+	if (!exam->options.allow_overlap && report_route_in_the_way(exam))
+		return NULL;
 	if (result < 0 && result != -EEXIST)
 		return exam_unseen(exam, SAY("%s", log_words(words, &err)));
 	if (result < 0 && exam->options.allow_overlap)

@@ -225,7 +225,7 @@ static void note_foreign_route(struct kernel_have *have, const struct kernel_ite
 	snprintf(theirs, sizeof(theirs), "%s/%u",
 		 text_ip(TEXT_BUF(IP), route->dst.ip.b, route->dst.ip.len), route->dst.len);
 	err_refuse(&have->shadowing, EEXIST,
-		   "%s: another program's route to %s is in the way: remove it with 'ip route del "
+		   "%s: another program's route to %s is in the way: run 'ip route del "
 		   "%s proto %u'",
 		   name, theirs, theirs, route->protocol);
 }

@@ -216,6 +216,10 @@ def check_weave(_, node):
 
 
 def check_overlap(rig, node):
+    pod = node.pod("shadowed").attach()
+    node.ip(f"route prepend {pod.address} via 10.0.2.2")
+    cure(node, "overlap", "is in the way", f"^{pod.address} via")
+    pod.detach()
     node.ip("route add 10.40.0.0/16 via 10.0.2.2\nroute add 10.64.0.0/16 via 10.0.2.2")
     cure(node, "overlap", "10.40.0.0/16 on eth1", "weftd.conf|^unreachable 10.32")
     node.agent.kill()

@@ -522,6 +522,11 @@ const struct trace_report *trace_hops_report(struct core *core, const struct tra
 	conclude(&t, HOP_UNKNOWN, "its end was not seen", "");
 	if (t.mtu && report->verdict != HOP_DROPPED)
 		tell_size(&t);
+	if (report->verdict == HOP_OK && report->to.type == END_POD)
+		add_note(&t, out_text(t.out,
+				      "if the pod does not answer, 'weftctl doctor' on %s looks "
+				      "into it",
+				      report->to.node));
 	if (facts->sent)
 		add_note(&t, "the node sent this packet from its own address. That proves nothing "
 			     "about the forward rules on this node or a pod's egress, and the "

@@ -37,6 +37,14 @@ static bool take_options(struct exam *exam, char *const *arguments, char *const 
 			      &exam->report->arena, err) == 0;
 }
 
+/* Without a file and without a container, an agent that has run here was started with flags. */
+static bool had_flags(const struct exam *exam)
+{
+	return exam_agent_is_closed(exam) ||
+	       (!exam->in_container &&
+		(exam->status || access("/var/lib/weft/node.log", F_OK) == 0 || errno == EACCES));
+}
+
 /* Without a file, our environment is the agent's: `kubectl exec` passes it on. */
 static void gather_options(struct exam *exam)
 {
@@ -53,7 +61,7 @@ static void gather_options(struct exam *exam)
 	conf = exam_read(exam, EXAM_CONF);
 	if (!conf && errno != ENOENT)
 		exam->options_blind = SAY(EXAM_CONF " cannot be read (%s)", strerror(errno));
-	else if (!conf && (exam_agent_is_closed(exam) || (status && !exam->in_container)))
+	else if (!conf && had_flags(exam))
 		exam->options_blind = "the agent's flags are not known";
 	else if (take_options(exam, bare, conf ? of_unit : environ, conf, &exam->options_error))
 		return;

@@ -187,6 +187,14 @@ def check_bundle(node):
     step("the bundle has no secret and no pod's name, and replaces nothing")
 
 
+def check_flags(node):
+    """The defaults would name a secret and an address that this agent never used."""
+    os.unlink(node.root(CONF))
+    node.run("ls", "/var/lib/weft/node.log")
+    must_equal([f["fact"] for f in troubles(node)], ["the agent is not running"], "findings")
+    step("no fault is made up for a stopped agent whose flags are not known")
+
+
 def test():
     with Rig(2, check.build_directory(), default_via="eth0") as rig:
         for node in rig.nodes:
@@ -198,6 +206,7 @@ def test():
         check_refused(node)
         check_probes(node)
         check_bundle(node)
+        check_flags(node)
 
 
 if __name__ == "__main__":

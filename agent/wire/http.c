@@ -95,7 +95,7 @@ struct bytes http_encode(enum http_asked asked, bool good, const char *text, boo
 	static const struct {
 		const char *status, *text;
 	} refused[] = {
-		[HTTP_UNKNOWN] = { "404 Not Found", "try /healthz, /readyz or /metrics" },
+		[HTTP_UNKNOWN] = { "404 Not Found", "try /, /healthz, /readyz or /metrics" },
 		[HTTP_NOT_GET] = { "405 Method Not Allowed\r\nAllow: GET, HEAD", "use GET" },
 		[HTTP_GARBAGE] = { "400 Bad Request", "this is not an HTTP request" },
 	};

@@ -64,7 +64,7 @@ static void answers(void)
 	says(HTTP_READYZ, true, true, "HTTP/1.1 200 OK\r\n", "no block yet\n");
 	says(HTTP_READYZ, false, true, "HTTP/1.1 503 ", "no block yet\n");
 	says(HTTP_READYZ, false, false, "HTTP/1.1 503 ", "");
-	says(HTTP_UNKNOWN, true, true, "HTTP/1.1 404 ", "try /healthz, /readyz or /metrics\n");
+	says(HTTP_UNKNOWN, true, true, "HTTP/1.1 404 ", "try /, /healthz, /readyz or /metrics\n");
 	says(HTTP_NOT_GET, true, true, "HTTP/1.1 405 ", "use GET\n");
 	says(HTTP_GARBAGE, true, true, "HTTP/1.1 400 ", "this is not an HTTP request\n");
 }

@@ -36,7 +36,7 @@ def end_with_parent():
     LIBC.prctl(PR_SET_PDEATHSIG, signal.SIGTERM, 0, 0, 0)
 
 
-def children():
+def children(but=None):
     """Our children that are alive, as (pid, name). Zombies are reaped on the way."""
     found = []
     for entry in os.listdir("/proc"):
@@ -49,7 +49,7 @@ def children():
             continue  # it has ended meanwhile
         name = stat[stat.index("(") + 1:stat.rindex(")")]
         state, parent = stat[stat.rindex(")") + 2:].split()[:2]
-        if int(parent) != os.getpid() or int(entry) in SPARED:
+        if int(parent) != os.getpid() or int(entry) in SPARED or int(entry) == but:
             continue
         if state == "Z":
             reap(int(entry))
@@ -63,6 +63,12 @@ def reap(pid):
         os.waitpid(pid, os.WNOHANG)
     except ChildProcessError:
         pass
+
+
+def reap_orphans(test):
+    """A machine's PID 1 cannot end while a process of its namespace is our zombie."""
+    if os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT):
+        children(but=test.pid)
 
 
 def remove_children():
@@ -116,6 +122,7 @@ def run(argv, env, cwd, log, budget, tick=None):
             try:
                 return process.wait(min(1.0, budget.left_s))
             except subprocess.TimeoutExpired:
+                reap_orphans(process)
                 if tick:
                     tick(time.monotonic() - begun)
     except BaseException:

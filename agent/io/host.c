@@ -359,7 +359,7 @@ static void look_for_overlap(void *arg, const struct nlmsghdr *message)
 
 	if (overlap->found || !rtnl_read_route(message, &route) || route.dst.len == 0 ||
 	    route.protocol == RTNL_PROTOCOL_WEFT || route.type == RTN_BROADCAST ||
-	    route.type == RTN_MULTICAST || route.type == RTN_ANYCAST)
+	    route.type == RTN_MULTICAST || route.type == RTN_ANYCAST || route.type == RTN_THROW)
 		return;
 	/* With IPv6 a wider route is usual: fc00::/7, or the prefix that was delegated. */
 	if (route.dst.len >= overlap->range.len

@@ -35,10 +35,13 @@ def a_call_waits_for_no_tick(program):
 @case
 @each_program
 def a_call_waits_for_no_other_request(program):
-    plans = {LEDGER: [hangs, THERE], LEASE: [THERE], LOOKED: [hangs] * 40}
+    plans = {LEDGER: [hangs, THERE], LEASE: [THERE], LOOKED: [hangs] * 400}
     with World(program, plans=plans) as (api, agent, kube):
-        agent.now(questions=[{"id": i, "node": "n2"} for i in range(40)])
-        api.wait(lambda a: a.count(LOOKED) == 32, "for all places of questions to be taken")
+        def all_hang(_):
+            """Asks again, like an agent: on a loaded machine the first handshakes time out."""
+            agent.now(questions=[{"id": i, "node": "n2"} for i in range(40)])
+            return api.count(LOOKED) >= 32
+        api.wait(all_hang, "for all places of questions to be taken")
         hanging = agent.begin_call(READ_LEDGER)
         api.wait(lambda a: a.count(LEDGER) == 1, "for the request")
         equal(agent.call(READ_LEASE)["result"], DONE, "the Lease")

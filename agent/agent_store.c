@@ -94,7 +94,7 @@ static int recall_file(struct agent *agent, enum store_file file, bool *ret_lost
 				  why.text);
 	result = *ret_lost ? lose_file(agent, file, &why, err) : 0;
 	/* Else the next start would take this disk for a new one, and found a second cluster. */
-	if (file != STORE_PODS && good_len <= WIRE_RECORDS_HEADER_LEN)
+	if (!store_is_in_run(file) && good_len <= WIRE_RECORDS_HEADER_LEN)
 		*ret_lost |= store_was_lost(&agent->store, file);
 	return result < 0 ? result
 			  : store_begin(&agent->store, file, *ret_lost ? 0 : good_len, err);

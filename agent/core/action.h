@@ -86,6 +86,7 @@ struct wire_pod {
 	struct ip ip6, node_ip6; /* or none */
 	struct ip_prefix range6; /* with ip6: of all pods */
 	bool replace; /* the same request may have left a half-made one: remove it first */
+	struct pod_extras extras;
 };
 
 /* ---- answers to local clients */

@@ -23,7 +23,7 @@
  *   ledger       the one value that says who owns which block; has a version
  *   keeper       the one agent that writes the ledger; no other changes it
  *   store        of the ledger: keeper.log, or an object of the API server (shared). io/store is
- *                another thing: it keeps the agent's four logs
+ *                another thing: it keeps the agent's five logs
  *   head         the shared store's note on its value: cluster, keeper, term, version
  *   Lease        the object of the API server that says which node should be the keeper
  *   term         the versions that one keeper signs with one key; a new keeper begins a new term
@@ -34,6 +34,7 @@
  *   rest         how long a freed address waits before it is given again
  *   cool         the same for a whole block
  *   record       what /run keeps of a pod: (container id, interface) -> address
+ *   extras       what a runtime asks for a pod besides an address: MAC, hostPorts, rates
  *   wire         make a pod's veth, address and routes
  *   tunnel       the VXLAN device weft-vx
  *   direct       a route to a peer over the link that both share, without the tunnel
@@ -213,6 +214,7 @@ struct pod_request {
 	uint64_t wall_s;            /* for people */
 	char uid[POD_UID_MAX + 1];  /* K8S_POD_UID, or empty */
 	const struct kind *kind;    /* of an ADD, or NULL; borrowed for the step, also in a copy */
+	struct pod_extras extras;   /* of an ADD; borrowed for the step */
 };
 
 /* A node that Kubernetes lists. */

@@ -31,7 +31,7 @@ static void count_action(struct out *out, const struct action *action)
 				  action->send.message->type != MESSAGE_DIGEST &&
 				  action->send.message->type != MESSAGE_SHEET_DIGEST;
 	else if (action->type == ACTION_STORE)
-		out->disk_syncs += action->store.file != STORE_PODS;
+		out->disk_syncs += !store_is_in_run(action->store.file);
 }
 
 void out_begin(struct out *out, struct instant now)

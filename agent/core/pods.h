@@ -44,6 +44,7 @@ struct pod {
 	const char *name;                  /* "namespace/name", or empty */
 	const char *netns;
 	const struct held_kind *kind; /* held; NULL: not known */
+	struct pod_extras extras;     /* owned */
 	uint64_t number;              /* of the request that made it */
 	uint64_t made_at_s;           /* wall clock, for people only */
 	uint32_t ip, mtu;
@@ -53,6 +54,7 @@ struct pod {
 	bool earlier;    /* the record is from an earlier life of the agent: that ADD may never have
 			    been answered */
 	bool kept;       /* as it was, until all facts of network policy are known (enforce.h) */
+	bool on_extras;  /* RECORDING: its extras are being stored, and its record follows */
 	uint32_t client; /* whose ADD this is, 0: nobody waits */
 	uint32_t job;    /* of the wiring or unwiring under way, 0: none */
 	uint64_t tag;    /* of the store under way, 0: none */
@@ -94,6 +96,7 @@ struct pods {
 	uint64_t next_tag;
 	struct instant rewrite_at; /* a record could not be written: the whole log then */
 	uint64_t log_records;      /* in pods.log since it was last rewritten */
+	uint64_t extras_records;   /* the same in extras.log */
 	uint64_t added, deleted, refused;
 	size_t n_freed, cap_freed;
 	struct freed_address *freed; /* owned; they rest, in blocks not known to be ours (yet) */
@@ -117,7 +120,8 @@ struct pod *pods_by_host_if(const struct pods *pods, const char *host_if);
 struct left_end *pods_find_left(const struct pods *pods, const char *host_if);
 
 void pod_alias(const struct pod *pod, char ret[static 256]);
-struct mac pod_mac_of(uint32_t ip);
+struct mac pod_mac_of(uint32_t ip); /* unless its runtime names another */
+struct mac pod_mac(const struct pod *pod);
 struct mac pod_host_mac(void);
 const char *pod_state_name(const struct pod *pod);
 bool pod_is_wanted(const struct pod *pod); /* of the kernel: being wired, or up */
@@ -136,6 +140,7 @@ void pods_rest_address(struct pods *pods, struct blocks *blocks, uint32_t ip, st
 
 /* The log. Each returns or takes the tag under which EVENT_STORED will come. */
 uint64_t pods_log(struct core *core, enum record_type type, const struct pod *pod);
+uint64_t pods_log_extras(struct core *core, const struct pod *pod);
 void pods_log_token(struct core *core, const struct record_token *token, uint64_t tag);
 void pods_log_view(struct core *core); /* nothing waits for this one */
 void pods_log_mark(struct core *core); /* nor for this: the token as it is now */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * State that survives a restart, as records of four append-only logs. wire/records.c turns them
+ * State that survives a restart, as records of five append-only logs. wire/records.c turns them
  * into bytes with a length, a type and a CRC, and back; io/store.c appends, syncs and replaces
  * whole files. At start every record read back becomes one EVENT_SAVED, oldest first, before
  * EVENT_START.
@@ -16,8 +16,26 @@ enum store_file {
 	STORE_KEEPER, /* disk, synced before the answer: the ledger */
 	STORE_PODS,   /* /run, never synced: pod records and the continuity token */
 	STORE_POLICY, /* disk; only `policy load` waits for it: namespaces and policies */
+	STORE_EXTRAS, /* /run, never synced: what runtimes have asked for their pods (extras.h) */
 	STORE_FILE_COUNT,
 };
+
+static inline const char *store_name(enum store_file file)
+{
+	static const char *const names[STORE_FILE_COUNT] = {
+		[STORE_NODE] = "node.log",     [STORE_KEEPER] = "keeper.log",
+		[STORE_PODS] = "pods.log",     [STORE_POLICY] = "policy.log",
+		[STORE_EXTRAS] = "extras.log",
+	};
+
+	return names[file];
+}
+
+/* Pods vanish with the kernel, and so must their records. */
+static inline bool store_is_in_run(enum store_file file)
+{
+	return file == STORE_PODS || file == STORE_EXTRAS;
+}
 
 enum record_type {
 	RECORD_NODE = 1,   /* whole state: the last one counts */
@@ -29,6 +47,7 @@ enum record_type {
 	RECORD_OBJECT = 7,      /* a namespace or a policy, or its end */
 	RECORD_POLICY = 8,      /* the last one counts */
 	RECORD_POLICY_MARK = 9, /* the same in /run, where a full disk does not stop it */
+	RECORD_EXTRAS = 10,
 };
 
 struct record_node {
@@ -68,6 +87,7 @@ struct record_pod {
 	struct instant freed_at;   /* of a FREE; 0: an older agent wrote it, which did not say */
 	char uid[POD_UID_MAX + 1]; /* or empty */
 	struct bytes kind;         /* packed, borrowed; empty: not known */
+	struct pod_extras extras;  /* borrowed; stored by EXTRAS only */
 };
 
 struct record_token {
@@ -92,7 +112,7 @@ struct record {
 		struct record_node node;
 		struct record_keeper keeper;
 		struct record_pod pod; /* ALLOC; FREE uses container_id, ifname, ip and
-					  freed_at */
+					  freed_at; EXTRAS the first three, number and uid */
 		struct record_token token;
 		const struct object *object; /* borrowed */
 		struct record_policy policy;

@@ -132,6 +132,30 @@ struct prefix48 {
 	uint8_t b[6];
 };
 
+enum { POD_PORTS_MAX = 1024 };
+
+/* A port of the node that leads to a pod. */
+struct host_port {
+	struct ip host_ip; /* none: all addresses of the node; zero bytes: all of that family */
+	uint8_t protocol;  /* IANA's number */
+	uint16_t port, pod_port;
+};
+
+struct rate_limit {
+	uint64_t bits_per_s; /* 0: no limit */
+	uint64_t burst_bits;
+};
+
+/* What a runtime asks for a pod besides an address (extras.h). All zero: nothing, or not known. */
+struct pod_extras {
+	const char *network; /* its name in the configuration. NULL: the rest is zero, too */
+	struct mac mac;      /* zero: it is made from the address */
+	bool no_default_route;
+	struct rate_limit ingress, egress; /* as the pod sees them */
+	size_t n_ports;
+	const struct host_port *ports;
+};
+
 /* The public names of the keys in a secret file, the preferred one first. */
 struct key_ids {
 	size_t n;

@@ -13,17 +13,6 @@
 #include "base/xalloc.h"
 #include "log/log.h"
 
-/* Names and places of the files: pods' records vanish with the kernel, as pods do. */
-static const struct {
-	const char *name;
-	bool on_disk;
-} files[STORE_FILE_COUNT] = {
-	[STORE_NODE] = { "node.log", true },
-	[STORE_KEEPER] = { "keeper.log", true },
-	[STORE_PODS] = { "pods.log", false },
-	[STORE_POLICY] = { "policy.log", true },
-};
-
 struct store_job {
 	struct store_job *next;
 	uint64_t tag;
@@ -49,8 +38,8 @@ void store_init(struct store *store, struct loop *loop, const struct store_setti
 
 		assert(header.len <= sizeof(log->header));
 		log->store = store;
-		log->name = files[i].name;
-		log->on_disk = files[i].on_disk;
+		log->name = store_name((enum store_file)i);
+		log->on_disk = !store_is_in_run((enum store_file)i);
 		log->dir = log->on_disk ? settings->disk : settings->run;
 		log->header_len = header.len;
 		if (header.len > 0)
@@ -70,11 +59,6 @@ void store_done(struct store *store)
 			close(log->fd);
 		log->fd = -1;
 	}
-}
-
-const char *store_name(enum store_file file)
-{
-	return files[file].name;
 }
 
 /* ---- start */

@@ -75,7 +75,6 @@ int store_begin(struct store *store, enum store_file file, uint64_t good_len, st
 bool store_was_lost(const struct store *store, enum store_file file);
 /* Renames the file to NAME.lost-NUMBER; store_begin() creates a new one. */
 int store_lose(struct store *store, enum store_file file, uint64_t number, struct err *err);
-const char *store_name(enum store_file file);
 
 /* Appends complete records; copies the bytes. */
 void store_append(struct store *store, enum store_file file, uint64_t tag, struct bytes records);

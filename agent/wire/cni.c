@@ -17,11 +17,8 @@ _Static_assert((int)CNI_IFNAME_LEN_MAX == (int)IFNAME_LEN_MAX, "what CNI lets pa
 
 enum { N_VERSIONS = sizeof(versions) / sizeof(versions[0]) };
 
-static bool fail(struct cni_problem *problem, enum cni_code code, const char *details,
-		 const char *format, ...) __attribute__((format(printf, 4, 5)));
-
-static bool fail(struct cni_problem *problem, enum cni_code code, const char *details,
-		 const char *format, ...)
+bool cni_fail(struct cni_problem *problem, enum cni_code code, const char *details,
+	      const char *format, ...)
 {
 	va_list args;
 
@@ -65,8 +62,8 @@ static bool check_present(const struct cni_env *env, bool add, struct cni_proble
 	if (add)
 		add_missing(missing, sizeof(missing), env->netns, wording->netns);
 	add_missing(missing, sizeof(missing), env->ifname, wording->ifname);
-	return !*missing || fail(problem, CNI_BAD_ENVIRONMENT, "", "required %s [%s] missing",
-				 env->plain ? "options" : "env variables", missing);
+	return !*missing || cni_fail(problem, CNI_BAD_ENVIRONMENT, "", "required %s [%s] missing",
+				     env->plain ? "options" : "env variables", missing);
 }
 
 bool cni_check_env(const struct cni_env *env, struct cni_problem *ret_problem)
@@ -76,30 +73,32 @@ bool cni_check_env(const struct cni_env *env, struct cni_problem *ret_problem)
 	const char *fault;
 
 	if (!add && strcmp(env->command, "DEL") != 0)
-		return fail(ret_problem, CNI_BAD_ENVIRONMENT, "this agent does ADD, DEL and CHECK",
-			    "unknown CNI_COMMAND: %.40s", env->command);
+		return cni_fail(ret_problem, CNI_BAD_ENVIRONMENT,
+				"this agent does ADD, DEL and CHECK", "unknown CNI_COMMAND: %.40s",
+				env->command);
 	if (!check_present(env, add, ret_problem))
 		return false;
 	if (!cni_is_name(env->container_id))
-		return fail(ret_problem, CNI_BAD_ENVIRONMENT,
-			    "it begins with a letter or digit and goes on with letters, digits, "
-			    "'_', '.' or '-'",
-			    "%s '%.150s' is not a container id", wording->container_id,
-			    env->container_id);
+		return cni_fail(
+			ret_problem, CNI_BAD_ENVIRONMENT,
+			"it begins with a letter or digit and goes on with letters, digits, "
+			"'_', '.' or '-'",
+			"%s '%.150s' is not a container id", wording->container_id,
+			env->container_id);
 	fault = cni_ifname_fault(env->ifname);
 	if (fault)
-		return fail(ret_problem, CNI_BAD_ENVIRONMENT,
-			    "choose another name for the interface", "%s '%.100s' %s",
-			    wording->ifname, env->ifname, fault);
+		return cni_fail(ret_problem, CNI_BAD_ENVIRONMENT,
+				"choose another name for the interface", "%s '%.100s' %s",
+				wording->ifname, env->ifname, fault);
 	/* ADD only: for names that ADD always refuses, DEL succeeds at once (local.c). */
 	if (add && strlen(env->container_id) > CONTAINER_ID_MAX)
-		return fail(ret_problem, CNI_BAD_ENVIRONMENT, "",
-			    "%s has %zu characters, at most %d are allowed", wording->container_id,
-			    strlen(env->container_id), CONTAINER_ID_MAX);
+		return cni_fail(ret_problem, CNI_BAD_ENVIRONMENT, "",
+				"%s has %zu characters, at most %d are allowed",
+				wording->container_id, strlen(env->container_id), CONTAINER_ID_MAX);
 	if (add && strlen(env->netns) > NETNS_PATH_MAX)
-		return fail(ret_problem, CNI_BAD_ENVIRONMENT, "",
-			    "%s is a path of %zu characters, at most %d are allowed",
-			    wording->netns, strlen(env->netns), NETNS_PATH_MAX);
+		return cni_fail(ret_problem, CNI_BAD_ENVIRONMENT, "",
+				"%s is a path of %zu characters, at most %d are allowed",
+				wording->netns, strlen(env->netns), NETNS_PATH_MAX);
 	return true;
 }
 
@@ -113,7 +112,7 @@ static bool take_version(const cJSON *config, struct cni_config *ret, struct cni
 	char details[TEXT_LEN_MAX + 1];
 
 	if (member && !cJSON_IsString(member))
-		return fail(problem, CNI_BAD_JSON, "", "cniVersion is not a string");
+		return cni_fail(problem, CNI_BAD_JSON, "", "cniVersion is not a string");
 	if (member && *member->valuestring)
 		said = member->valuestring;
 	for (size_t i = 0; i < N_VERSIONS; i++)
@@ -124,7 +123,7 @@ static bool take_version(const cJSON *config, struct cni_config *ret, struct cni
 	(void)snprintf(details, sizeof(details),
 		       "config is \"%.32s\", plugin supports [\"" CNI_VERSIONS("\" \"") "\"]",
 		       said);
-	return fail(problem, CNI_INCOMPATIBLE, details, "incompatible CNI versions");
+	return cni_fail(problem, CNI_INCOMPATIBLE, details, "incompatible CNI versions");
 }
 
 static bool take_name(const cJSON *config, struct cni_config *ret, struct cni_problem *problem)
@@ -132,15 +131,16 @@ static bool take_name(const cJSON *config, struct cni_config *ret, struct cni_pr
 	const cJSON *name = json_member(config, "name");
 
 	if (name && !cJSON_IsString(name))
-		return fail(problem, CNI_BAD_JSON, "", "name is not a string");
+		return cni_fail(problem, CNI_BAD_JSON, "", "name is not a string");
 	if (!name || !*name->valuestring)
-		return fail(problem, CNI_BAD_CONFIG, "name the network in its configuration",
-			    "missing network name");
+		return cni_fail(problem, CNI_BAD_CONFIG, "name the network in its configuration",
+				"missing network name");
 	if (!cni_is_name(name->valuestring) || strlen(name->valuestring) > NAME_LEN_MAX)
-		return fail(problem, CNI_BAD_CONFIG,
-			    "it begins with a letter or digit and goes on with letters, digits, "
-			    "'_', '.' or '-', 253 at most",
-			    "invalid network name '%.100s'", name->valuestring);
+		return cni_fail(
+			problem, CNI_BAD_CONFIG,
+			"it begins with a letter or digit and goes on with letters, digits, "
+			"'_', '.' or '-', 253 at most",
+			"invalid network name '%.100s'", name->valuestring);
 	strcpy(ret->name, name->valuestring);
 	return true;
 }
@@ -151,15 +151,15 @@ static bool check_add(const cJSON *config, struct cni_problem *problem)
 	const cJSON *ipam = json_member(json_member(config, "ipam"), "type");
 
 	if (json_member(config, "prevResult"))
-		return fail(problem, CNI_BAD_CONFIG,
-			    "make weft the first plugin of the network's list",
-			    "another plugin has already made an interface (prevResult)");
+		return cni_fail(problem, CNI_BAD_CONFIG,
+				"make weft the first plugin of the network's list",
+				"another plugin has already made an interface (prevResult)");
 	if (!ipam || (cJSON_IsString(ipam) &&
 		      (!*ipam->valuestring || strcmp(ipam->valuestring, "weft") == 0)))
 		return true;
-	return fail(problem, CNI_BAD_CONFIG, "remove ipam from the network's configuration",
-		    "weft assigns addresses itself and does not use '%.60s'",
-		    cJSON_IsString(ipam) ? ipam->valuestring : "ipam.type");
+	return cni_fail(problem, CNI_BAD_CONFIG, "remove ipam from the network's configuration",
+			"weft assigns addresses itself and does not use '%.60s'",
+			cJSON_IsString(ipam) ? ipam->valuestring : "ipam.type");
 }
 
 static bool lists_wish(const char *list, const char *text)
@@ -197,8 +197,15 @@ static void note_wishes(const cJSON *object, struct cni_config *ret)
 	note_wish(json_member_in_any_case(object, "mac"), ret->mac);
 }
 
-bool cni_config_decode(struct bytes json, bool add, struct cni_config *ret,
-		       struct cni_problem *ret_problem)
+static bool take_extras(const cJSON *config, struct arena *arena, struct cni_config *ret,
+			struct cni_problem *problem)
+{
+	ret->extras.network = arena_strdup(arena, ret->name);
+	return check_add(config, problem);
+}
+
+bool cni_config_decode(struct bytes json, enum cni_verb verb, struct arena *arena,
+		       struct cni_config *ret, struct cni_problem *ret_problem)
 {
 	struct err why = { 0 };
 	cJSON *config;
@@ -207,20 +214,20 @@ bool cni_config_decode(struct bytes json, bool add, struct cni_config *ret,
 	*ret = (struct cni_config){ 0 };
 	strcpy(ret->version, CNI_VERSION_NEWEST);
 	if (json.len > WEFT_CONFIG_MAX)
-		return fail(ret_problem, CNI_BAD_CONFIG, "",
-			    "the configuration has %zu bytes, at most %d are allowed", json.len,
-			    WEFT_CONFIG_MAX);
+		return cni_fail(ret_problem, CNI_BAD_CONFIG, "",
+				"the configuration has %zu bytes, at most %d are allowed", json.len,
+				WEFT_CONFIG_MAX);
 	config = json_parse(json, &why);
 	if (!config)
-		return fail(ret_problem, CNI_BAD_JSON, "",
-			    "error parsing the configuration on stdin: %.150s", why.text);
+		return cni_fail(ret_problem, CNI_BAD_JSON, "",
+				"error parsing the configuration on stdin: %.150s", why.text);
 	if (cJSON_IsObject(config))
 		good = take_name(config, ret, ret_problem) &&
 		       take_version(config, ret, ret_problem) &&
-		       (!add || check_add(config, ret_problem));
+		       (verb != CNI_ADD || take_extras(config, arena, ret, ret_problem));
 	else
-		good = fail(ret_problem, CNI_BAD_JSON, "",
-			    "the configuration on stdin is not a JSON object");
+		good = cni_fail(ret_problem, CNI_BAD_JSON, "",
+				"the configuration on stdin is not a JSON object");
 	note_wishes(json_member(json_member(config, "args"), "cni"), ret);
 	note_wishes(json_member(config, "runtimeConfig"), ret);
 	cJSON_Delete(config);
@@ -230,8 +237,8 @@ bool cni_config_decode(struct bytes json, bool add, struct cni_config *ret,
 bool cni_check_status(const struct cni_config *config, struct cni_problem *ret_problem)
 {
 	return strcmp(config->version, "1.1.0") == 0 ||
-	       fail(ret_problem, CNI_INCOMPATIBLE, "", "config version %s does not allow STATUS",
-		    config->version);
+	       cni_fail(ret_problem, CNI_INCOMPATIBLE, "",
+			"config version %s does not allow STATUS", config->version);
 }
 
 /* ---- CNI_ARGS */
@@ -332,12 +339,13 @@ bool cni_read_wishes(const struct cni_config *config, const char *args, uint32_t
 	if (!*wish.mac)
 		find_arg(args, "MAC", wish.mac, sizeof(wish.mac));
 	if (*wish.ip && !parse_wished_ips(wish.ip, ret_ip, ret_ip6))
-		return fail(ret_problem, CNI_UNSUPPORTED_FIELD, "request one IPv4 address, or none",
-			    "the address %s cannot be served", wish.ip);
+		return cni_fail(ret_problem, CNI_UNSUPPORTED_FIELD,
+				"request one IPv4 address, or none",
+				"the address %s cannot be served", wish.ip);
 	return !*wish.mac || is_mac_of(wish.mac, *ret_ip) ||
-	       fail(ret_problem, CNI_UNSUPPORTED_FIELD,
-		    "weft chooses the MAC itself: request none (podman: --mac-address)",
-		    "the MAC %s cannot be served", wish.mac);
+	       cni_fail(ret_problem, CNI_UNSUPPORTED_FIELD,
+			"weft chooses the MAC itself: request none (podman: --mac-address)",
+			"the MAC %s cannot be served", wish.mac);
 }
 
 /* ---- result and error */

@@ -16,6 +16,12 @@ struct cni_problem {
 	char details[TEXT_LEN_MAX + 1];
 };
 
+/* Fills the problem, and returns false. */
+bool cni_fail(struct cni_problem *problem, enum cni_code code, const char *details,
+	      const char *format, ...) __attribute__((format(printf, 4, 5)));
+
+enum cni_verb { CNI_ADD, CNI_DEL, CNI_CHECK, CNI_GC, CNI_STATUS };
+
 enum { CNI_VERSION_MAX = 15, CNI_WISH_MAX = 127 };
 
 struct cni_config {
@@ -23,6 +29,7 @@ struct cni_config {
 	char name[NAME_LEN_MAX + 1];
 	/* As requested for the pod; "": nothing. Commas separate different values. */
 	char ip[CNI_WISH_MAX + 1], mac[CNI_WISH_MAX + 1];
+	struct pod_extras extras; /* of an ADD, in its arena */
 };
 
 /* The runtime's environment; "" is unset. */
@@ -40,10 +47,10 @@ struct cni_result {
 
 /* True: this is a DEL, or an ADD or CHECK, which need the same; and all of that is valid. */
 bool cni_check_env(const struct cni_env *env, struct cni_problem *ret_problem);
-/* Reads the network's configuration. `add`: also refuse what only ADD cannot accept. On failure
- * ret->version is the version for the error. */
-bool cni_config_decode(struct bytes json, bool add, struct cni_config *ret,
-		       struct cni_problem *ret_problem);
+/* Reads the network's configuration, as far as the verb needs it. On failure ret->version is the
+ * version for the error. */
+bool cni_config_decode(struct bytes json, enum cni_verb verb, struct arena *arena,
+		       struct cni_config *ret, struct cni_problem *ret_problem);
 /* STATUS came with CNI 1.1.0. */
 bool cni_check_status(const struct cni_config *config, struct cni_problem *ret_problem);
 /* The address that an ADD requests, in its configuration or else in CNI_ARGS; 0: none. An IPv6

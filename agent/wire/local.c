@@ -320,7 +320,11 @@ static int decode_cni(struct decoding *d, const Weft__Local__Cni *cni)
 	if (!cni_check_env(&env, &problem))
 		return reject_request(d, &problem);
 	if (!cni->plain) {
-		good = cni_config_decode(json, add, &config, &problem);
+		good = cni_config_decode(json,
+					 add     ? CNI_ADD
+					 : check ? CNI_CHECK
+						 : CNI_DEL,
+					 d->arena, &config, &problem);
 		strcpy(ret->cni_version, config.version);
 		if (!good)
 			return reject_request(d, &problem);
@@ -333,6 +337,7 @@ static int decode_cni(struct decoding *d, const Weft__Local__Cni *cni)
 		return -EALREADY;
 	}
 	ret->wants_fds = add;
+	ret->request.pod.extras = config.extras;
 	fill_pod(cni, &ret->request.pod);
 	return add && d->door == LOCAL_DOOR_ROOT ? decode_labels(d, json) : 0;
 }
@@ -351,7 +356,7 @@ static int decode_status(struct decoding *d, const Weft__Local__StatusAsk *from)
 	}
 	d->ret->request.brief = !from->peers && !from->blocks && !from->address;
 	d->ret->asked = (struct status_asked){ from->peers, from->blocks, from->pods };
-	if (json.len == 0 || (cni_config_decode(json, false, &config, &problem) &&
+	if (json.len == 0 || (cni_config_decode(json, CNI_STATUS, d->arena, &config, &problem) &&
 			      cni_check_status(&config, &problem)))
 		return 0;
 	strcpy(d->ret->cni_version, config.version);

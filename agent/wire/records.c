@@ -5,6 +5,7 @@
 #include <errno.h>
 
 #include "base/crc32c.h"
+#include "wire/extras_codec.h"
 #include "wire/ledger_codec.h"
 #include "wire/objects.h"
 #include "wire/peer_codec.h"
@@ -22,18 +23,9 @@ enum {
 	SEARCH_MAX = 64 << 20,
 };
 
-static const char *const file_names[STORE_FILE_COUNT] = {
-	[STORE_NODE] = "node.log",
-	[STORE_KEEPER] = "keeper.log",
-	[STORE_PODS] = "pods.log",
-	[STORE_POLICY] = "policy.log",
-};
-
 static const char file_letters[STORE_FILE_COUNT] = {
-	[STORE_NODE] = 'n',
-	[STORE_KEEPER] = 'k',
-	[STORE_PODS] = 'p',
-	[STORE_POLICY] = 'o',
+	[STORE_NODE] = 'n',   [STORE_KEEPER] = 'k', [STORE_PODS] = 'p',
+	[STORE_POLICY] = 'o', [STORE_EXTRAS] = 'x',
 };
 
 static bool belongs(enum store_file file, uint8_t type)
@@ -52,6 +44,8 @@ static bool belongs(enum store_file file, uint8_t type)
 	case RECORD_OBJECT:
 	case RECORD_POLICY:
 		return file == STORE_POLICY;
+	case RECORD_EXTRAS:
+		return file == STORE_EXTRAS;
 	default: /* a byte of a file, not yet our enum */
 		return false;
 	}
@@ -236,6 +230,31 @@ static void get_pod(struct reader *r, struct record_pod *ret, bool whole)
 	get_prefix6(r, &ret->prefix6);
 }
 
+static void put_extras(struct writer *w, const struct record_pod *pod)
+{
+	put_string(w, pod->container_id);
+	put_string(w, pod->ifname);
+	writer_be32(w, pod->ip);
+	writer_be64(w, pod->number);
+	put_string(w, pod->uid);
+	put_string(w, pod->extras.network);
+	extras_encode(w, &pod->extras);
+}
+
+static bool get_extras(struct reader *r, struct arena *arena, struct record_pod *ret)
+{
+	char *network = give_room(arena, NAME_LEN_MAX + 1, 1);
+
+	get_string(r, ret->container_id, sizeof(ret->container_id));
+	get_string(r, ret->ifname, sizeof(ret->ifname));
+	ret->ip = reader_be32(r);
+	ret->number = reader_be64(r);
+	get_string(r, ret->uid, sizeof(ret->uid));
+	get_string(r, network, NAME_LEN_MAX + 1);
+	ret->extras.network = network;
+	return extras_decode(r, arena, &ret->extras);
+}
+
 static void put_token(struct writer *w, const struct record_token *token)
 {
 	writer_put(w, token->boot.b, sizeof(token->boot.b));
@@ -306,6 +325,9 @@ static void put_body(struct writer *w, const struct record *record)
 	case RECORD_FREE:
 		put_pod(w, &record->pod, false);
 		break;
+	case RECORD_EXTRAS:
+		put_extras(w, &record->pod);
+		break;
 	case RECORD_VIEW:
 		writer_be64(w, record->view_version);
 		put_prefix6(w, record->view_prefix6);
@@ -338,6 +360,8 @@ static bool get_body(struct reader *r, struct arena *arena, struct record *ret, 
 	case RECORD_FREE:
 		get_pod(r, &ret->pod, false);
 		return true;
+	case RECORD_EXTRAS:
+		return get_extras(r, arena, &ret->pod);
 	case RECORD_VIEW:
 		ret->view_version = reader_be64(r);
 		get_prefix6(r, &ret->view_prefix6);
@@ -429,10 +453,10 @@ static bool read_header(struct wire_records *reader)
 	}
 	if (same == len && memcmp(reader->rest.data, header, len - 1) == 0)
 		err_refuse(&reader->err, EPROTONOSUPPORT, "%s has format %u, this agent reads %d",
-			   file_names[reader->file], reader->rest.data[len - 1], FORMAT);
+			   store_name(reader->file), reader->rest.data[len - 1], FORMAT);
 	else
 		err_refuse(&reader->err, EBADMSG, "%s does not begin with its header",
-			   file_names[reader->file]);
+			   store_name(reader->file));
 	return false;
 }
 
@@ -474,7 +498,7 @@ static enum wire_records_result end_file(struct wire_records *reader)
 	if (reader->rest.len > 0 && good_one_follows(reader)) {
 		err_refuse(&reader->err, EBADMSG,
 			   "%s is damaged at byte %zu, with records after it",
-			   file_names[reader->file], reader->good_len);
+			   store_name(reader->file), reader->good_len);
 		return lose_file(reader);
 	}
 	reader->rest.len = 0;
@@ -492,13 +516,13 @@ static enum wire_records_result read_record(struct wire_records *reader, size_t 
 	memset(ret, 0, sizeof(*ret));
 	if (!belongs(reader->file, type)) {
 		err_refuse(&reader->err, EBADMSG, "%s has a record of type %u at byte %zu",
-			   file_names[reader->file], type, reader->good_len);
+			   store_name(reader->file), type, reader->good_len);
 		return lose_file(reader);
 	}
 	ret->type = (enum record_type)type;
 	if (!get_body(&r, &reader->arena, ret, &why) || !reader_done(&r)) {
 		err_refuse(&reader->err, EBADMSG, "%s has an invalid record at byte %zu%s%s",
-			   file_names[reader->file], reader->good_len, why.code ? ": " : "",
+			   store_name(reader->file), reader->good_len, why.code ? ": " : "",
 			   why.text);
 		return lose_file(reader);
 	}

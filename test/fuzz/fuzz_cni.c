@@ -7,6 +7,7 @@
 
 #include <stdlib.h>
 
+#include "base/xalloc.h"
 #include "wire/json.h"
 
 static void must(bool held)
@@ -33,10 +34,11 @@ static void tell(const char *version, const struct cni_problem *problem)
 
 static void try_config(struct bytes config, bool add)
 {
+	_cleanup_(arena_done) struct arena arena = { .limit = ARENA_UNLIMITED };
 	struct cni_config decoded;
 	struct cni_problem problem = { 0 };
 
-	if (!cni_config_decode(config, add, &decoded, &problem)) {
+	if (!cni_config_decode(config, add ? CNI_ADD : CNI_DEL, &arena, &decoded, &problem)) {
 		must(problem.code != CNI_OK && *problem.text);
 		tell(decoded.version, &problem);
 		return;

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Log files: any bytes end in a prefix or in "lost", and what is read can be written again.
  *
- * Input: u8 file and how | the rest. Low bits: which file. Bit 2 clear: the rest is the file, as it
- * is. Set: the rest is bodies, u8 type | u16 length | body, which get a header and good CRCs, so
- * that the decoders behind the CRC are reached. */
+ * Input: u8 file and how | the rest. Bits 0, 1 and 3: which file. Bit 2 clear: the rest is the
+ * file, as it is. Set: the rest is bodies, u8 type | u16 length | body, which get a header and good
+ * CRCs, so that the decoders behind the CRC are reached. */
 #include "wire/records.h"
 
 #include <stdlib.h>
@@ -81,7 +81,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
 	if (size < 1)
 		return 0;
-	file = (enum store_file)((data[0] & 3) % STORE_FILE_COUNT);
+	file = data[0] & 8 ? STORE_EXTRAS : (enum store_file)(data[0] & 3);
 	rest = (struct bytes){ data + 1, size - 1 };
 	if (!(data[0] & 4)) {
 		read_file(file, rest);

@@ -154,9 +154,13 @@ static void records(struct prng *prng)
 		enum store_file file;
 		enum record_type type;
 	} kinds[] = {
-		{ "node", STORE_NODE, RECORD_NODE },   { "keeper", STORE_KEEPER, RECORD_KEEPER },
-		{ "alloc", STORE_PODS, RECORD_ALLOC }, { "free", STORE_PODS, RECORD_FREE },
-		{ "token", STORE_PODS, RECORD_TOKEN }, { "object", STORE_POLICY, RECORD_OBJECT },
+		{ "node", STORE_NODE, RECORD_NODE },
+		{ "keeper", STORE_KEEPER, RECORD_KEEPER },
+		{ "alloc", STORE_PODS, RECORD_ALLOC },
+		{ "free", STORE_PODS, RECORD_FREE },
+		{ "token", STORE_PODS, RECORD_TOKEN },
+		{ "object", STORE_POLICY, RECORD_OBJECT },
+		{ "extras", STORE_EXTRAS, RECORD_EXTRAS },
 	};
 
 	for (size_t i = 0; i < sizeof(kinds) / sizeof(kinds[0]); i++) {
@@ -164,6 +168,8 @@ static void records(struct prng *prng)
 		struct record record = { .type = kinds[i].type };
 		struct rows *rows = &record.keeper.rows;
 		struct object object = { OBJECT_NAMESPACE, "", "a" };
+		struct host_port port = { ip_from4(1), 6, 80, 8080 };
+		uint8_t file = kinds[i].file == STORE_EXTRAS ? 8 : (uint8_t)kinds[i].file;
 		struct arena arena;
 		char name[64];
 		size_t len = 1;
@@ -181,8 +187,10 @@ static void records(struct prng *prng)
 			strcpy(record.pod.container_id, "0123abcd");
 			strcpy(record.pod.ifname, "eth0");
 			strcpy(record.pod.pod, "default/web-0");
+			record.pod.extras =
+				(struct pod_extras){ "weft", .n_ports = 1, .ports = &port };
 		}
-		buf[0] = (uint8_t)kinds[i].file;
+		buf[0] = file;
 		len += wire_records_header(kinds[i].file, buf + len, 64);
 		for (int n = 0; n < (kinds[i].type == RECORD_KEEPER ? 1 : 2); n++)
 			len += wire_record_encode(&record, buf + len, sizeof(buf) - len);
@@ -190,7 +198,7 @@ static void records(struct prng *prng)
 		/* the same body, for the way behind the CRC */
 		snprintf(name, sizeof(name), "%s-body", kinds[i].name);
 		len = wire_record_encode(&record, buf + 64, sizeof(buf) - 64) - 9;
-		buf[0] = (uint8_t)(kinds[i].file | 4);
+		buf[0] = file | 4;
 		buf[1] = (uint8_t)kinds[i].type;
 		buf[2] = (uint8_t)(len >> 8);
 		buf[3] = (uint8_t)len;

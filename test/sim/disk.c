@@ -47,11 +47,6 @@ void disk_done(struct disk *disk)
 	}
 }
 
-static bool in_run(enum store_file file)
-{
-	return file == STORE_PODS;
-}
-
 static const char *file_name(enum store_file file)
 {
 	static const char *const names[STORE_FILE_COUNT] = {
@@ -59,6 +54,7 @@ static const char *file_name(enum store_file file)
 		[STORE_KEEPER] = "keeper.log",
 		[STORE_PODS] = "/run's pods.log",
 		[STORE_POLICY] = "policy.log",
+		[STORE_EXTRAS] = "/run's extras.log",
 	};
 
 	return names[file];
@@ -69,7 +65,7 @@ static const char *store_trouble(enum store_file file, int error)
 	if (error == EIO)
 		return file == STORE_KEEPER ? "keeper.log cannot be synced"
 					    : "a log on disk cannot be synced";
-	return in_run(file) ? "no space for pods.log in /run" : "no space on disk";
+	return store_is_in_run(file) ? "no space for pods.log in /run" : "no space on disk";
 }
 
 /* ---- files */
@@ -124,7 +120,7 @@ static int64_t write_delay_ms(struct world *world, const struct node *node, enum
 {
 	int64_t delay_ms = world->options.story ? 0 : (int64_t)world_choose(world, RNG_DISK, 3);
 
-	if (!in_run(file) && node->disk.stalled_until_ms > world->now_ms)
+	if (!store_is_in_run(file) && node->disk.stalled_until_ms > world->now_ms)
 		delay_ms += node->disk.stalled_until_ms - world->now_ms;
 	return delay_ms;
 }
@@ -140,7 +136,7 @@ static int64_t sync_delay_ms(struct world *world)
 
 static bool disk_is_full(const struct world *world, const struct node *node, enum store_file file)
 {
-	return (in_run(file) ? node->disk.run_full_until_ms : node->disk.full_until_ms) >
+	return (store_is_in_run(file) ? node->disk.run_full_until_ms : node->disk.full_until_ms) >
 	       world->now_ms;
 }
 
@@ -180,7 +176,7 @@ static void do_write(struct world *world, struct node *node, enum store_file at)
 		file_begin(file, at);
 		file_append(file, op->bytes, op->len);
 	}
-	if (in_run(at))
+	if (store_is_in_run(at))
 		file_sync(file); /* memory: nothing is slower than the write itself */
 	checker_written(world, node, at, (struct bytes){ op->bytes, op->len }, op->replace);
 }
@@ -240,11 +236,11 @@ void disk_task(struct world *world, const struct task *task)
 	op = &node->disk.queue[at].ops[0];
 	if (!op->written) {
 		do_write(world, node, at);
-		if (!op->error && !in_run(at)) {
+		if (!op->error && !store_is_in_run(at)) {
 			schedule_stage(world, node, at, sync_delay_ms(world));
 			return;
 		}
-	} else if (!op->error && !in_run(at)) {
+	} else if (!op->error && !store_is_in_run(at)) {
 		do_sync(world, node, at);
 	}
 	finish_store(world, node, at);
@@ -285,7 +281,7 @@ void disk_submit(struct world *world, struct node *node, const struct action *st
 	if (world->options.story ||
 	    (!disk_is_full(world, node, at) && world_chance(world, RNG_DISK, 50)))
 		do_write(world, node, at);
-	if (queue->ops[0].written && !in_run(at))
+	if (queue->ops[0].written && !store_is_in_run(at))
 		schedule_stage(world, node, at, sync_delay_ms(world));
 	else
 		schedule_stage(world, node, at, write_delay_ms(world, node, at));
@@ -377,13 +373,14 @@ static void file_crash(struct world *world, struct disk_file *file)
 void disk_host_died(struct world *world, struct node *node)
 {
 	for (size_t at = 0; at < STORE_FILE_COUNT; at++)
-		if (!in_run((enum store_file)at))
+		if (!store_is_in_run((enum store_file)at))
 			file_crash(world, &node->disk.file[at]);
 }
 
 void disk_run_lost(struct node *node)
 {
 	file_clear(&node->disk.file[STORE_PODS]);
+	file_clear(&node->disk.file[STORE_EXTRAS]);
 }
 
 void disk_copy_file(struct disk *to, const struct disk *from, enum store_file at)
@@ -398,7 +395,7 @@ void disk_copy(struct disk *to, const struct disk *from)
 {
 	ledger_copy(&to->backup, &from->backup);
 	for (enum store_file at = 0; at < STORE_FILE_COUNT; at++)
-		if (!in_run(at))
+		if (!store_is_in_run(at))
 			disk_copy_file(to, from, at);
 }
 

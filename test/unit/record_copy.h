@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Keeps a record of pods.log or policy.log beyond its step, with all that it borrows. */
+/* Keeps a record beyond its step, with all that it borrows. */
 #pragma once
 
+#include "core/extras.h"
 #include "core/record.h"
 #include "wire/objects.h"
 
@@ -14,6 +15,8 @@ static inline struct record record_copy(struct arena *arena, struct record recor
 	if (record.type == RECORD_ALLOC && record.pod.kind.len > 0)
 		record.pod.kind.data =
 			arena_memdup(arena, record.pod.kind.data, record.pod.kind.len);
+	if (record.type == RECORD_EXTRAS)
+		record.pod.extras = extras_copy_into(arena, &record.pod.extras);
 	if (record.type != RECORD_OBJECT)
 		return record;
 	object = arena_memdup(arena, record.object, sizeof(*object));

@@ -151,13 +151,22 @@ static void paths(void)
 
 /* ---- configuration */
 
+/* The result lasts until the next call. */
+static bool decode(const char *json, enum cni_verb verb, struct cni_config *ret,
+		   struct cni_problem *ret_problem)
+{
+	static struct arena arena = { .limit = ARENA_UNLIMITED };
+
+	arena_reset(&arena);
+	return cni_config_decode(bytes_of(json), verb, &arena, ret, ret_problem);
+}
+
 static void config_good(const char *json, bool add, const char *version, const char *name)
 {
 	struct cni_problem problem = { 0 };
 	struct cni_config config;
 
-	if (!CHECK(cni_config_decode((struct bytes){ (const uint8_t *)json, strlen(json) }, add,
-				     &config, &problem)))
+	if (!CHECK(decode(json, add ? CNI_ADD : CNI_DEL, &config, &problem)))
 		printf("  %s; %s\n", problem.text, problem.details);
 	CHECK_STR(config.version, version);
 	CHECK_STR(config.name, name);
@@ -168,8 +177,7 @@ static void config_bad(const char *json, int code, const char *text, const char 
 	struct cni_problem problem = { 0 };
 	struct cni_config config;
 
-	if (!CHECK(!cni_config_decode((struct bytes){ (const uint8_t *)json, strlen(json) }, true,
-				      &config, &problem)))
+	if (!CHECK(!decode(json, CNI_ADD, &config, &problem)))
 		printf("  accepted %s\n", json);
 	CHECK_INT(problem.code, code);
 	CHECK_STR(problem.text, text);
@@ -195,9 +203,7 @@ static void malformed(void)
 		struct cni_problem problem = { 0 };
 		struct cni_config config;
 
-		CHECK(!cni_config_decode((struct bytes){ (const uint8_t *)wrong[i],
-							 strlen(wrong[i]) },
-					 true, &config, &problem));
+		CHECK(!decode(wrong[i], CNI_ADD, &config, &problem));
 		CHECK_INT(problem.code, 6);
 		CHECK(strstr(problem.text, "error parsing the configuration on stdin: "));
 		CHECK_STR(config.version, "1.1.0");
@@ -322,8 +328,7 @@ static uint32_t wish(const char *more, const char *given, const char *refusal)
 	uint32_t ip;
 
 	snprintf(json, sizeof(json), "{\"cniVersion\":\"0.3.1\",\"name\":\"a\",%s}", more);
-	REQUIRE(cni_config_decode((struct bytes){ (const uint8_t *)json, strlen(json) }, true,
-				  &config, &problem));
+	REQUIRE(decode(json, CNI_ADD, &config, &problem));
 	CHECK(cni_read_wishes(&config, given, &ip, &(struct ip){ 0 }, &problem) == !*refusal);
 	CHECK_INT(problem.code, *refusal ? 2 : 0);
 	CHECK_STR(problem.text, refusal);

@@ -63,6 +63,32 @@ static void random_pod(struct prng *prng, struct record_pod *pod, bool whole)
 		pod->prefix6 = (struct prefix48){ { 0xfd, 1, 2, 3, 4, (uint8_t)pod->mtu } };
 }
 
+static void random_extras(struct prng *prng, struct arena *arena, struct record_pod *pod)
+{
+	struct pod_extras *extras = &pod->extras;
+	struct host_port *ports = arena_array(arena, 3, sizeof(*ports));
+
+	random_string(prng, pod->container_id, 1, CONTAINER_ID_MAX, '!');
+	random_string(prng, pod->ifname, 1, IFNAME_LEN_MAX, '!');
+	random_string(prng, pod->uid, 0, POD_UID_MAX, '!');
+	pod->ip = random_u32(prng);
+	pod->number = random_u64(prng);
+	extras->network = arena_printf(arena, "n%u", random_u32(prng));
+	random_bytes(prng, extras->mac.b, sizeof(extras->mac.b));
+	extras->no_default_route = random_bool(prng);
+	extras->ingress = (struct rate_limit){ random_u64(prng), 1 };
+	extras->egress = (struct rate_limit){ 2, random_u64(prng) };
+	extras->n_ports = (size_t)prng_below(prng, 4);
+	extras->ports = ports;
+	for (uint8_t i = 0; i < extras->n_ports; i++) {
+		ports[i].host_ip.len = (uint8_t)(4 * i * i);
+		random_bytes(prng, ports[i].host_ip.b, ports[i].host_ip.len);
+		ports[i].protocol = (uint8_t)random_u32(prng);
+		ports[i].port = (uint16_t)(random_u32(prng) | 1);
+		ports[i].pod_port = (uint16_t)(random_u32(prng) | 1);
+	}
+}
+
 static const struct object *random_object(struct prng *prng, struct arena *arena)
 {
 	struct object *object = arena_alloc(arena, sizeof(*object));
@@ -86,6 +112,8 @@ static enum record_type random_type(struct prng *prng, enum store_file file)
 		return random_bool(prng) ? RECORD_POLICY : RECORD_OBJECT;
 	case STORE_PODS:
 		return (enum record_type)(RECORD_ALLOC + prng_below(prng, 4));
+	case STORE_EXTRAS:
+		return RECORD_EXTRAS;
 	case STORE_FILE_COUNT:
 		break;
 	}
@@ -107,6 +135,9 @@ static void random_record(struct prng *prng, struct arena *arena, enum store_fil
 	case RECORD_ALLOC:
 	case RECORD_FREE:
 		random_pod(prng, &record->pod, record->type == RECORD_ALLOC);
+		break;
+	case RECORD_EXTRAS:
+		random_extras(prng, arena, &record->pod);
 		break;
 	case RECORD_VIEW:
 		record->view_version = random_u64(prng);
@@ -154,6 +185,14 @@ static bool same_pod(const struct record_pod *a, const struct record_pod *b)
 	       bytes_equal(a->kind, b->kind);
 }
 
+static bool same_extras(const struct pod_extras *a, const struct pod_extras *b)
+{
+	return SAME_STRING(network) && SAME_BYTES(mac) && SAME(no_default_route) &&
+	       SAME(ingress.bits_per_s) && SAME(ingress.burst_bits) && SAME(egress.bits_per_s) &&
+	       SAME(egress.burst_bits) && SAME(n_ports) &&
+	       memcmp(a->ports, b->ports, a->n_ports * sizeof(*a->ports)) == 0;
+}
+
 static bool same_record(const struct record *a, const struct record *b)
 {
 	if (!SAME(type))
@@ -166,6 +205,8 @@ static bool same_record(const struct record *a, const struct record *b)
 	case RECORD_ALLOC:
 	case RECORD_FREE:
 		return same_pod(&a->pod, &b->pod);
+	case RECORD_EXTRAS:
+		return same_pod(&a->pod, &b->pod) && same_extras(&a->pod.extras, &b->pod.extras);
 	case RECORD_VIEW:
 		return SAME(view_version) && SAME_BYTES(view_prefix6);
 	case RECORD_OBJECT:

@@ -7,7 +7,7 @@
 
 #include "io/cni_host.h"
 #include "io/migration.h"
-#include "wire/cni.h"
+#include "wire/cni_conflist.h"
 
 enum { LOOK_AGAIN_MS = 60000 };
 
@@ -78,12 +78,13 @@ static void look_at_others(struct agent *agent)
 static int write_conflist(struct agent *agent, const char *name, const char *network, bool portmap,
 			  struct err *err)
 {
+	struct cni_conflist list = { .network = network, .portmap = portmap };
 	struct arena arena;
 	const char *text;
 	int result;
 
 	arena_init(&arena, ARENA_UNLIMITED);
-	text = cni_conflist(network, portmap, &arena);
+	text = cni_conflist(&list, &arena);
 	result = cni_host_configure(agent->options->cni_conf_dir, name,
 				    (struct bytes){ (const uint8_t *)text, strlen(text) }, err);
 	arena_done(&arena);

@@ -483,21 +483,3 @@ void cni_avoid_swallowed_words(char *text)
 		}
 	}
 }
-
-const char *cni_conflist(const char *network, bool portmap, struct arena *arena)
-{
-	/* 1.0.0 is what every runtime that is still maintained speaks. CRI-O asks CHECK after each
-	 * ADD, and ours does not look into the pod yet. */
-	return arena_printf(arena,
-			    "{\n"
-			    "  \"cniVersion\": \"1.0.0\",\n"
-			    "  \"name\": \"%s\",\n"
-			    "  \"disableCheck\": true,\n"
-			    "  \"plugins\": [%s]\n"
-			    "}\n",
-			    network,
-			    portmap ? "\n    { \"type\": \"weft\" },\n"
-				      "    { \"type\": \"portmap\",\n"
-				      "      \"capabilities\": { \"portMappings\": true } }\n  "
-				    : " { \"type\": \"weft\" } ");
-}

@@ -62,9 +62,6 @@ bool cni_read_wishes(const struct cni_config *config, const char *args, uint32_t
  * unknown keys are ignored, of equal ones the last counts. */
 void cni_args_pod(const char *args, char *ret, size_t cap);
 void cni_args_uid(const char *args, char *ret, size_t cap); /* K8S_POD_UID */
-/* The network configuration that we install for the container runtime. `portmap`: the host has that
- * plugin, which then provides hostPort. */
-const char *cni_conflist(const char *network, bool portmap, struct arena *arena);
 /* JSON in the arena. */
 const char *cni_result_encode(const struct cni_result *result, struct arena *arena);
 const char *cni_error_encode(const char *version, unsigned code, const char *text,

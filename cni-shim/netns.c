@@ -77,3 +77,17 @@ int netns_route_socket(int netns_fd, int *ret_fd, char *why)
 	*ret_fd = fd;
 	return 0;
 }
+
+/* The file has a heading, and a line for each socket. */
+bool netns_has_packet_socket(void)
+{
+	int fd = open("/proc/self/net/packet", O_RDONLY | O_CLOEXEC);
+	char text[256] = "";
+	ssize_t n;
+
+	if (fd < 0)
+		return false;
+	n = read(fd, text, sizeof(text) - 1);
+	close(fd);
+	return n > 0 && strchr(text, '\n') != strrchr(text, '\n');
+}

@@ -22,3 +22,6 @@ bool netns_is_own(const char *path);
 
 /* Enters the namespace for good, and opens a route netlink socket there. */
 int netns_route_socket(int netns_fd, int *ret_fd, char *why);
+
+/* In the namespace that this process is in. gVisor serves its guest through one. */
+bool netns_has_packet_socket(void);

@@ -5,7 +5,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/if.h>
-#include <linux/net_namespace.h>
 #include <sched.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -13,23 +12,17 @@
 #include "base/cure.h"
 #include "cni-shim/netns.h"
 #include "doctor/checks.h"
-#include "io/attr.h"
+#include "io/pod_check.h"
 #include "io/pod_routes.h"
 #include "weft/net.h"
 
 enum { PODS_SHOWN = 5 };
 
-#define NO_NSID UINT32_MAX
-
 /* One interface of a pod. */
 struct visit {
 	const Weft__Local__Pod *pod;
 	const struct rtnl_link *host_end;
-	uint32_t ifindex, nsid; /* of the host end's peer */
-	struct netlink inside;
-	struct rtnl_link link;
-	struct ip ips[2]; /* IPv4, and IPv6 or none */
-	bool has[2];
+	struct pod_view view;
 };
 
 /* ---- the way in */
@@ -50,46 +43,6 @@ static int find_path(const char *path)
 	return -1;
 }
 
-static int ask_link(struct netlink *nl, uint32_t ifindex, netlink_visit take, struct visit *visit)
-{
-	_Alignas(struct nlmsghdr) char buffer[64];
-	struct nlmsghdr *request = netlink_request(buffer, RTM_GETLINK, sizeof(struct ifinfomsg));
-
-	((struct ifinfomsg *)mnl_nlmsg_get_payload(request))->ifi_index = (int)ifindex;
-	return netlink_ask(nl, request, take, visit, &(struct err){ 0 });
-}
-
-static void take_peer(void *arg, const struct nlmsghdr *message)
-{
-	const struct nlattr *at[IFLA_LINK_NETNSID + 1];
-	struct visit *visit = arg;
-
-	attr_table(message, sizeof(struct ifinfomsg), at, IFLA_LINK_NETNSID + 1);
-	visit->ifindex = attr_u32(at[IFLA_LINK], visit->host_end->ifindex);
-	visit->nsid = attr_u32(at[IFLA_LINK_NETNSID], NO_NSID);
-}
-
-static void take_nsid(void *arg, const struct nlmsghdr *message)
-{
-	const struct nlattr *at[NETNSA_NSID + 1];
-
-	attr_table(message, sizeof(struct rtgenmsg), at, NETNSA_NSID + 1);
-	*(uint32_t *)arg = attr_u32(at[NETNSA_NSID], NO_NSID);
-}
-
-/* Names and process ids are used again, but the kernel knows where a host end leads. */
-static bool holds_peer(struct exam *exam, struct visit *visit, int netns_fd)
-{
-	_Alignas(struct nlmsghdr) char buffer[64];
-	struct nlmsghdr *request = netlink_request(buffer, RTM_GETNSID, sizeof(struct rtgenmsg));
-	uint32_t nsid = NO_NSID;
-
-	mnl_attr_put_u32(request, NETNSA_FD, (uint32_t)netns_fd);
-	return ask_link(&exam->route, visit->host_end->ifindex, take_peer, visit) >= 0 &&
-	       netlink_ask(&exam->route, request, take_nsid, &nsid, &(struct err){ 0 }) >= 0 &&
-	       nsid != NO_NSID && nsid == visit->nsid;
-}
-
 /* Returns a route socket, or -1. This process stays in the namespace. */
 static int enter(struct exam *exam, struct visit *visit)
 {
@@ -100,7 +53,9 @@ static int enter(struct exam *exam, struct visit *visit)
 		return -1;
 	snprintf(path, sizeof(path), "/proc/self/fd/%d", found);
 	if (netns_open(path, &netns_fd, why) == 0) {
-		if (holds_peer(exam, visit, netns_fd))
+		visit->view.ifindex =
+			pod_check_peer(&exam->route, visit->host_end->ifindex, netns_fd);
+		if (visit->view.ifindex != 0)
 			netns_route_socket(netns_fd, &route_fd, why);
 		close(netns_fd);
 	}
@@ -110,56 +65,12 @@ static int enter(struct exam *exam, struct visit *visit)
 
 /* ---- inside */
 
-static void take_link(void *arg, const struct nlmsghdr *message)
-{
-	rtnl_read_link(message, &((struct visit *)arg)->link);
-}
-
-static void take_address(void *arg, const struct nlmsghdr *message)
-{
-	struct visit *visit = arg;
-	struct rtnl_address address;
-
-	for (size_t i = 0; i < 2 && rtnl_read_address(message, &address); i++)
-		visit->has[i] = visit->has[i] || ip_eq(&address.ip, &visit->ips[i]);
-}
-
 static bool read_inside(struct visit *visit)
 {
-	if (ask_link(&visit->inside, visit->ifindex, take_link, visit) < 0)
-		return false;
-	exam_parse_ip(visit->pod->ip, &visit->ips[0]);
-	if (!visit->pod->ip6_dead && (visit->link.ipv6_is_on || !(visit->link.flags & IFF_UP)))
-		exam_parse_ip(visit->pod->ip6, &visit->ips[1]);
-	return rtnl_dump_addresses(&visit->inside, AF_UNSPEC, take_address, NULL, visit,
-				   &(struct err){ 0 }) >= 0;
-}
-
-/* KubeVirt gives the address to a guest behind a bridge, and gVisor to one behind a packet socket.
- * The file has a heading, and a line for each such socket. */
-static bool may_serve_guest(struct exam *exam, const struct visit *visit)
-{
-	const char *sockets = exam_read(exam, "/proc/self/net/packet");
-
-	return visit->link.master || (sockets && strchr(sockets, '\n') != strrchr(sockets, '\n'));
-}
-
-/* Any route to another pod will do: a pod may have chosen its own. NULL: nothing is wrong. */
-static const char *find_trouble(struct exam *exam, struct visit *visit)
-{
-	if (!(visit->link.flags & IFF_UP))
-		return "has its link down";
-	for (size_t i = 0; i < 2 && visit->ips[i].len > 0; i++) {
-		struct ip other = visit->ips[i];
-		struct rtnl_route route;
-
-		if (!visit->has[i])
-			return SAY("has lost its %s address", ip_family_name(other.len));
-		other.b[other.len - 1] ^= 1;
-		if (rtnl_find_route(&visit->inside, other, &route, NULL) == -ENETUNREACH)
-			return SAY("has no %s route to other pods", ip_family_name(other.len));
-	}
-	return NULL;
+	exam_parse_ip(visit->pod->ip, &visit->view.ips[0]);
+	if (!visit->pod->ip6_dead)
+		exam_parse_ip(visit->pod->ip6, &visit->view.ips[1]);
+	return pod_check_read(&visit->view);
 }
 
 /* With several networks, the order of the routes is not ours to guess. */
@@ -172,8 +83,8 @@ static bool is_simple(const struct exam *exam, struct visit *visit)
 		if (exam->status->pods[i] != pod &&
 		    is_word(exam->status->pods[i]->netns, pod->netns))
 			return false;
-	return cure_is_plain(pod->ifname) && is_word(pod->ifname, visit->link.name) &&
-	       pod_routes_read(&visit->inside, AF_INET, &there, &(struct err){ 0 }) >= 0 &&
+	return cure_is_plain(pod->ifname) && is_word(pod->ifname, visit->view.link.name) &&
+	       pod_routes_read(&visit->view.inside, AF_INET, &there, &(struct err){ 0 }) >= 0 &&
 	       (!there.any || (there.ours && there.worst == 0));
 }
 
@@ -182,14 +93,14 @@ static const char *rewire_command(struct exam *exam, const struct visit *visit)
 {
 	const char *dev = visit->pod->ifname, *steps = SAY("ip link set dev %s up", dev);
 
-	for (size_t i = 0; i < 2 && visit->ips[i].len > 0; i++) {
+	for (size_t i = 0; i < 2 && visit->view.ips[i].len > 0; i++) {
 		struct ip gateway = i ? ip6_link_local(WEFT_POD_GATEWAY)
 				      : ip_from4(WEFT_POD_GATEWAY);
 		struct ip local = ip6_link_local(WEFT_POD_LINK_LOCAL);
 		const char *via = SAY_IP(gateway);
 
 		steps = SAY("%s; ip addr replace %s dev %s%s; ip neigh replace %s lladdr %s dev %s",
-			    steps, SAY_IP(visit->ips[i]), dev, i ? " nodad" : "", via,
+			    steps, SAY_IP(visit->view.ips[i]), dev, i ? " nodad" : "", via,
 			    text_mac(TEXT_BUF(MAC), visit->host_end->mac.b), dev);
 		steps = i ? SAY("%s; ip addr replace %s/64 dev %s nodad", steps, SAY_IP(local), dev)
 			  : SAY("%s; ip route replace %s dev %s proto %d", steps, via, dev,
@@ -226,14 +137,14 @@ static bool visit_pod(struct exam *exam, const Weft__Local__Pod *pod, size_t *n_
 
 	if (fd < 0)
 		return false;
-	seen = netlink_borrow(&visit.inside, fd, &(struct err){ 0 }) == 0 && read_inside(&visit);
-	trouble = seen ? find_trouble(exam, &visit) : NULL;
-	if (trouble && (visit.link.flags & IFF_UP) && !visit.has[0] &&
-	    may_serve_guest(exam, &visit))
+	seen = netlink_borrow(&visit.view.inside, fd, &(struct err){ 0 }) == 0 &&
+	       read_inside(&visit);
+	trouble = seen ? pod_check_trouble(&visit.view) : NULL;
+	if (trouble && pod_check_serves_guest(&visit.view, netns_has_packet_socket()))
 		seen = false;
 	else if (trouble && ++*n_broken <= PODS_SHOWN)
 		report_pod(exam, &visit, trouble);
-	netlink_close(&visit.inside);
+	netlink_close(&visit.view.inside);
 	close(fd);
 	return seen;
 }

@@ -441,6 +441,8 @@ void agent_kernel_look_at_underlay(struct agent *agent);
 void agent_kernel_refresh(struct agent *agent);
 void agent_kernel_close(struct agent *agent);
 void agent_forward(struct agent *agent, const struct forward *forward);
+int agent_check_pod(struct agent *agent, const struct agent_client *client,
+		    const struct wire_pod *pod, struct err *err);
 void agent_wire(struct agent *agent, const struct wire_pod *pod);
 void agent_unwire(struct agent *agent, uint32_t job, const char *host_if);
 struct host_wish;

@@ -7,6 +7,7 @@
 
 #include "io/cni_host.h"
 #include "io/migration.h"
+#include "wire/cni.h"
 #include "wire/cni_conflist.h"
 
 enum { LOOK_AGAIN_MS = 60000 };
@@ -78,11 +79,17 @@ static void look_at_others(struct agent *agent)
 static int write_conflist(struct agent *agent, const char *name, const char *network, bool portmap,
 			  struct err *err)
 {
-	struct cni_conflist list = { .network = network, .portmap = portmap };
+	struct cni_conflist list = { .network = network,
+				     .newest = agent->options->cni_status,
+				     .portmap = portmap };
 	struct arena arena;
 	const char *text;
 	int result;
 
+	cni_conflist_declare(&list, "ips");
+	cni_conflist_declare(&list, "mac");
+	if (agent->options->pod_annotations)
+		cni_conflist_declare(&list, CNI_ANNOTATIONS);
 	arena_init(&arena, ARENA_UNLIMITED);
 	text = cni_conflist(&list, &arena);
 	result = cni_host_configure(agent->options->cni_conf_dir, name,

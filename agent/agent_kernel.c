@@ -6,9 +6,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/text.h"
 #include "base/xalloc.h"
 #include "io/host.h"
 #include "io/nft.h"
+#include "io/pod_check.h"
 #include "io/pods.h"
 
 enum {
@@ -93,10 +95,14 @@ static void on_rest_timer(void *arg)
 	plan_pass(arg);
 }
 
+static void look_at_pods(struct agent *agent);
+
 static void on_audit_timer(void *arg)
 {
 	struct agent *agent = arg;
 
+	if (!agent->options->gossip_only && agent->end == AGENT_GOES_ON)
+		look_at_pods(agent);
 	agent->kernel.timed_at = loop_now();
 	kernel_audit(agent->kernel.kernel);
 	run_pass(agent);
@@ -268,14 +274,48 @@ static void wired(struct agent *agent, uint32_t job, bool ipv4_only, const struc
 	agent_event(agent, &event);
 }
 
-/* Not on a worker: handing it over would take longer than the work. */
-void agent_wire(struct agent *agent, const struct wire_pod *pod)
+static struct pods_sockets sockets_of(struct agent *agent)
 {
-	struct pods_sockets sockets = {
+	return (struct pods_sockets){
 		.route = kernel_route_socket(agent->kernel.kernel),
 		.nft = kernel_nft(agent->kernel.kernel),
 		.range = agent->range,
 	};
+}
+
+static bool previous_lacks(const struct cni_previous *previous, uint32_t ip)
+{
+	for (size_t i = 0; i < previous->n_ips; i++)
+		if (previous->ips[i] == ip)
+			return false;
+	return previous->n_ips > 0;
+}
+
+int agent_check_pod(struct agent *agent, const struct agent_client *client,
+		    const struct wire_pod *pod, struct err *err)
+{
+	const struct local_request *asked = &client->request;
+	struct pods_sockets sockets = sockets_of(agent);
+	struct pod_check check = { pod, -1, -1, asked->previous.mac, asked->has_packet_socket };
+	int fds[LOCAL_FDS_MAX];
+	size_t n;
+
+	if (previous_lacks(&asked->previous, pod->ip))
+		return err_refuse(err, EINVAL,
+				  "%s of the pod has %s, which prevResult does not list",
+				  pod->pod_if, text_ip4(TEXT_BUF(IP4), pod->ip));
+	if (agent_client_fds(agent, client->id, fds, &n) && n == LOCAL_FDS_MAX &&
+	    netlink_is_route(fds[1])) {
+		check.netns_fd = fds[0];
+		check.route_fd = fds[1];
+	}
+	return pod_check(&sockets, &check, err);
+}
+
+/* Not on a worker: handing it over would take longer than the work. */
+void agent_wire(struct agent *agent, const struct wire_pod *pod)
+{
+	struct pods_sockets sockets = sockets_of(agent);
 	struct err err = { 0 };
 	int fds[LOCAL_FDS_MAX];
 	int result = 0;

@@ -351,6 +351,20 @@ static const struct local_owner asked_over_http = {
 
 /* ---- answers */
 
+static void answer_check(struct agent *agent, const struct agent_client *client,
+			 const struct wire_pod *pod)
+{
+	struct answer answer = { .code = ANSWER_OK };
+	struct err err = { 0 };
+
+	if (agent_check_pod(agent, client, pod, &err) < 0) {
+		answer = (struct answer){ .code = ANSWER_FAILED,
+					  .details = "run 'weftctl doctor', or recreate the pod" };
+		snprintf(answer.text, sizeof(answer.text), "%.*s", TEXT_LEN_MAX, err.text);
+	}
+	answer_client(agent, client, &answer);
+}
+
 void agent_answer(struct agent *agent, const struct answer *what)
 {
 	size_t i = client_index(agent, what->client);
@@ -359,7 +373,10 @@ void agent_answer(struct agent *agent, const struct answer *what)
 		agent_notify_verdict(agent, what->status);
 	if (i == agent->n_clients)
 		return; /* the client is gone */
-	answer_client(agent, agent->clients[i], what);
+	if (what->check)
+		answer_check(agent, agent->clients[i], what->check);
+	else
+		answer_client(agent, agent->clients[i], what);
 	drop_client(agent, i);
 }
 

@@ -75,6 +75,7 @@ struct options {
 	struct endpoint metrics; /* ip_len 0: no HTTP */
 	bool path_metrics;
 	/* The directories of the container runtime; empty: write nothing there. */
+	bool cni_status, pod_annotations;
 	char cni_bin_dir[OPTIONS_PATH_MAX + 1], cni_conf_dir[OPTIONS_PATH_MAX + 1];
 	char cni_bin_also[OPTIONS_PATH_MAX + 1]; /* like cni_bin_dir, but is never created */
 	char cni_shim[OPTIONS_PATH_MAX + 1];     /* the program that goes to cni_bin_dir */

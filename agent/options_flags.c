@@ -315,6 +315,16 @@ static int set_cni_conf_dir(struct options *o, const char *text, struct err *err
 	return text_parse_path(text, o->cni_conf_dir, OPTIONS_PATH_MAX, err);
 }
 
+static int set_cni_status(struct options *o, const char *text, struct err *err)
+{
+	return text_parse_switch(text, &o->cni_status, err);
+}
+
+static int set_pod_annotations(struct options *o, const char *text, struct err *err)
+{
+	return text_parse_switch(text, &o->pod_annotations, err);
+}
+
 static int set_cni_shim(struct options *o, const char *text, struct err *err)
 {
 	return text_parse_path(text, o->cni_shim, OPTIONS_PATH_MAX, err);
@@ -456,6 +466,11 @@ static const struct flag all_flags[] = {
 	{ "cni-shim", "FILE", set_cni_shim, "the CNI program (" SHIM_PATH ")" },
 	{ "cni-conf-dir", "DIR", set_cni_conf_dir,
 	  "write 10-weft.conflist there when pods can attach" },
+	{ "cni-status", "[]", set_cni_status,
+	  "offer CNI 1.1.0 there: runtimes send STATUS and GC," NEXT_LINE
+	  "and a node without its agent becomes NotReady" },
+	{ "pod-annotations", "[]", set_pod_annotations,
+	  "any pod may choose by weft/ip and weft/mac" },
 	{ "reset", "[force|watch]", set_reset,
 	  "remove everything that Weft made on this node;" NEXT_LINE
 	  "'force': even the ledger that other nodes need;" NEXT_LINE

@@ -6,6 +6,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include <linux/if.h>
 #include <linux/rtnetlink.h>
 
 #include "weft/host_end.h"
@@ -17,31 +18,38 @@ struct question {
 	char name[NLMSG_ALIGN(HOST_END_SIZE)];
 };
 
-/* The kernel answers a request that wants an acknowledgement with one, and nothing else. */
-static int ask_kernel(int fd, const struct question *question)
-{
-	struct {
-		struct nlmsghdr header;
+/* Its beginning; the rest is cut off. */
+struct answer {
+	struct nlmsghdr header;
+	union {
 		struct nlmsgerr error;
-	} answer;
+		struct ifinfomsg link;
+	};
+};
+
+/* The first message is the link, an error or an acknowledgement. */
+static int exchange(int fd, const struct question *question, struct answer *ret)
+{
 	ssize_t n;
 
 	if (send(fd, question, question->header.nlmsg_len, 0) < 0)
 		return -errno;
 	do
-		n = recv(fd, &answer, sizeof(answer), 0);
+		n = recv(fd, ret, sizeof(*ret), 0);
 	while (n < 0 && errno == EINTR);
 	if (n < 0)
 		return -errno;
-	return n == sizeof(answer) && answer.header.nlmsg_type == NLMSG_ERROR ? answer.error.error
-									      : -EPROTO;
+	if (n != sizeof(*ret))
+		return -EPROTO;
+	return ret->header.nlmsg_type == NLMSG_ERROR ? ret->error.error : 0;
 }
 
-int host_end_remove(const char *container_id, const char *ifname)
+static int ask_kernel(uint16_t type, const char *container_id, const char *ifname,
+		      struct answer *ret)
 {
 	struct question question = {
 		.header = { .nlmsg_len = sizeof(question),
-			    .nlmsg_type = RTM_DELLINK,
+			    .nlmsg_type = type,
 			    .nlmsg_flags = NLM_F_REQUEST | NLM_F_ACK },
 		.attribute = { .rta_len = RTA_LENGTH(HOST_END_SIZE), .rta_type = IFLA_IFNAME },
 	};
@@ -50,7 +58,22 @@ int host_end_remove(const char *container_id, const char *ifname)
 	if (fd < 0)
 		return -errno;
 	host_end_name(container_id, ifname, question.name);
-	result = ask_kernel(fd, &question);
+	result = exchange(fd, &question, ret);
 	close(fd);
+	return result;
+}
+
+int host_end_remove(const char *container_id, const char *ifname)
+{
+	int result = ask_kernel(RTM_DELLINK, container_id, ifname, &(struct answer){ 0 });
+
 	return result == -ENODEV ? 0 : result;
+}
+
+bool host_end_is_up(const char *container_id, const char *ifname)
+{
+	struct answer answer = { 0 };
+
+	return ask_kernel(RTM_GETLINK, container_id, ifname, &answer) == 0 &&
+	       answer.header.nlmsg_type == RTM_NEWLINK && (answer.link.ifi_flags & IFF_LOWER_UP);
 }

@@ -2,6 +2,11 @@
 /* Removes a pod's interface for a DEL without an agent. */
 #pragma once
 
+#include <stdbool.h>
+
 /* Removes a pod's host end, and with it the pod's end, from the current network namespace. Returns
  * 0 also if there is none; else -errno. Takes some 20 ms (an RCU barrier). */
 int host_end_remove(const char *container_id, const char *ifname);
+
+/* It exists, and both of its ends are up. */
+bool host_end_is_up(const char *container_id, const char *ifname);

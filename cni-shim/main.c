@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* weft, the CNI program that a container runtime executes for every pod.
  *
- * It passes the environment, stdin as raw bytes and, for ADD, two descriptors to the agent, and
- * prints the agent's answer. By itself it does only what must work without an agent: VERSION, DEL,
- * checks of the environment, and the error for a missing agent. It reads no JSON, starts no process
- * and leaves nothing behind when it is killed, as runtimes do when a call takes too long; cleaning
- * up is the agent's job. */
+ * It passes the environment, stdin as raw bytes and, for ADD and CHECK, two descriptors to the
+ * agent, and prints the agent's answer. By itself it does only what must work without an agent:
+ * VERSION, DEL, a plain CHECK, checks of the environment, and the error for a missing agent. It
+ * reads no JSON, starts no process and leaves nothing behind when it is killed, as runtimes do when
+ * a call takes too long; cleaning up is the agent's job. */
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
@@ -14,6 +14,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "weft/limits.h"
@@ -21,6 +22,7 @@
 
 #include "env.h"
 #include "host_end.h"
+#include "hung.h"
 #include "netns.h"
 #include "reply.h"
 #include "talk.h"
@@ -32,8 +34,11 @@ enum {
 	QUEUE_MS = 4000, /* for ADD and DEL: the agent runs, but has too many clients */
 	TOTAL_MS = 30000,
 	/* containerd asks for STATUS without a limit of its own, holding a lock that all other
-	 * calls on the node need. */
+	 * calls on the node need. But a false "not ready" drains a node, so a busy agent gets
+	 * longer than a hung one. */
+	STATUS_HUNG_MS = 60,
 	STATUS_TOTAL_MS = 900,
+	CHECK_TOTAL_MS = 2000, /* CRI-O checks all pods when it starts, one after the other */
 };
 
 static const char versions_json[] = "{\"cniVersion\":\"" CNI_VERSION_NEWEST "\","
@@ -105,8 +110,7 @@ static void tell_end(enum talk_end end, const struct talk *talk, int error, enum
 			       talk->socket, talk_reason(error));
 		return;
 	case TALK_HUNG_UP:
-		problem_set(ret, code, "the agent on this node hung up %d times without an answer",
-			    TALK_TRIES);
+		problem_set(ret, code, "the agent on this node hung up without an answer");
 		break;
 	case TALK_SILENT:
 		problem_set(ret, code, "the agent on this node did not answer within %d ms",
@@ -150,6 +154,8 @@ static int print_answer(const Weft__Local__Answer *answer, const char *command,
 struct call {
 	struct talk talk;
 	ProtobufCBinaryData config; /* owned by the process */
+	bool config_too_long, has_packet_socket;
+	int64_t began_ms;
 	Weft__Local__Answer *answer;
 	enum talk_end end;
 	int error;
@@ -162,11 +168,14 @@ static void ask_agent(struct call *call, const struct env *env, const int *fds, 
 
 	/* protobuf-c's generated structs are not const, but packing does not write. */
 	cni.command = (char *)(uintptr_t)env->command;
-	cni.container_id = (char *)(uintptr_t)env->container_id;
+	cni.container_id = (char *)(uintptr_t)(env->container_id ? env->container_id : "");
 	cni.netns = (char *)(uintptr_t)(env->netns ? env->netns : "");
-	cni.ifname = (char *)(uintptr_t)env->ifname;
+	cni.ifname = (char *)(uintptr_t)(env->ifname ? env->ifname : "");
 	cni.args = (char *)(uintptr_t)(env->args ? env->args : "");
 	cni.config = call->config;
+	cni.config_too_long = call->config_too_long;
+	cni.has_packet_socket = call->has_packet_socket;
+	cni.began_ms = call->began_ms;
 	cni.number = talk_number();
 	request.version = WEFT_LOCAL_VERSION;
 	request.what_case = WEFT__LOCAL__REQUEST__WHAT_CNI;
@@ -193,23 +202,30 @@ static bool refuse_own_netns(const struct env *env, struct problem *ret_problem)
 	return true;
 }
 
+/* The namespace and the route socket; exit closes them. */
+static bool enter_pod(const struct env *env, int ret_fds[static TALK_FDS_MAX],
+		      struct problem *ret_problem)
+{
+	char why[NETNS_WHY_SIZE];
+
+	if (refuse_own_netns(env, ret_problem))
+		return false;
+	if (netns_open(env->netns, &ret_fds[0], why) == 0 &&
+	    netns_route_socket(ret_fds[0], &ret_fds[1], why) == 0)
+		return true;
+	problem_set(ret_problem, CNI_BAD_NETNS, "CNI_NETNS: %s", why);
+	return false;
+}
+
 static int run_add(const struct env *env, struct problem *problem)
 {
-	int fds[TALK_FDS_MAX]; /* the namespace, the route socket; exit closes them */
-	char why[NETNS_WHY_SIZE];
+	int fds[TALK_FDS_MAX];
 	struct call call = { .talk = { .socket = talk_socket(),
 				       .reach_ms = REACH_MS,
 				       .queue_ms = QUEUE_MS,
 				       .total_ms = TOTAL_MS } };
 
-	if (refuse_own_netns(env, problem))
-		return EXIT_FAILURE;
-	if (netns_open(env->netns, &fds[0], why) < 0 ||
-	    netns_route_socket(fds[0], &fds[1], why) < 0) {
-		problem_set(problem, CNI_BAD_NETNS, "CNI_NETNS: %s", why);
-		return EXIT_FAILURE;
-	}
-	if (!read_config(&call.config, problem))
+	if (!enter_pod(env, fds, problem) || !read_config(&call.config, problem))
 		return EXIT_FAILURE;
 	ask_agent(&call, env, fds, TALK_FDS_MAX);
 	return finish_call(&call, env, problem);
@@ -238,8 +254,15 @@ static int run_del(const struct env *env, struct problem *problem)
 	};
 	int error;
 
-	if (refuse_own_netns(env, problem) || !read_config(&call.config, problem))
+	if (refuse_own_netns(env, problem))
 		return EXIT_FAILURE;
+	if (!read_config(&call.config, problem)) {
+		if (problem->code != CNI_BAD_CONFIG)
+			return EXIT_FAILURE;
+		/* A tenant's annotations must not make a pod that cannot be deleted. */
+		*problem = (struct problem){ 0 };
+		call.config_too_long = true;
+	}
 	ask_agent(&call, env, NULL, 0);
 	if (is_away(&call)) {
 		error = -host_end_remove(env->container_id, env->ifname);
@@ -257,11 +280,28 @@ static int run_del(const struct env *env, struct problem *problem)
 	return finish_call(&call, env, problem);
 }
 
+static enum talk_end ask_status(struct talk *talk, const Weft__Local__Request *request,
+				Weft__Local__Answer **ret, int *ret_error)
+{
+	int fd = talk_begin(talk, request);
+
+	if (fd < 0) {
+		*ret_error = -fd;
+		return TALK_UNREACHABLE;
+	}
+	if (!hung_agent(fd, STATUS_HUNG_MS))
+		return talk_finish(talk, fd, ret);
+	talk->total_ms = STATUS_HUNG_MS;
+	return TALK_SILENT;
+}
+
 /* Can the agent attach pods? Quick and without side effects, because runtimes ask every few
  * seconds. A missing agent gives 50 and not 51: the kernel still forwards for existing pods. */
 static int run_status(const struct env *env, struct problem *problem)
 {
-	struct talk talk = { .socket = talk_socket(), .total_ms = STATUS_TOTAL_MS };
+	struct talk talk = { .socket = talk_socket(),
+			     .queue_ms = STATUS_HUNG_MS,
+			     .total_ms = STATUS_TOTAL_MS };
 	Weft__Local__Request request = WEFT__LOCAL__REQUEST__INIT;
 	Weft__Local__StatusAsk ask = WEFT__LOCAL__STATUS_ASK__INIT;
 	Weft__Local__Answer *answer = NULL;
@@ -274,7 +314,7 @@ static int run_status(const struct env *env, struct problem *problem)
 	request.version = WEFT_LOCAL_VERSION;
 	request.what_case = WEFT__LOCAL__REQUEST__WHAT_STATUS;
 	request.status = &ask;
-	end = talk_ask(&talk, &request, NULL, 0, &answer, &error);
+	end = ask_status(&talk, &request, &answer, &error);
 	if (end != TALK_ANSWERED) {
 		tell_end(end, &talk, error, CNI_NOT_READY, problem);
 		return EXIT_FAILURE;
@@ -293,25 +333,43 @@ static int run_status(const struct env *env, struct problem *problem)
 	return EXIT_FAILURE;
 }
 
+/* CRI-O drops the address of each pod whose CHECK fails, and a pod works without the agent. So the
+ * host end decides if no agent answers. */
 static int run_check(const struct env *env, struct problem *problem)
 {
-	struct call call = { .talk = { .socket = talk_socket(),
-				       .reach_ms = REACH_MS,
-				       .queue_ms = QUEUE_MS,
-				       .total_ms = TOTAL_MS } };
+	struct call call = { .talk = { .socket = talk_socket(), .total_ms = CHECK_TOTAL_MS } };
+	bool is_up = host_end_is_up(env->container_id, env->ifname); /* while we are outside */
+	int fds[TALK_FDS_MAX];
 
+	if (!enter_pod(env, fds, problem) || !read_config(&call.config, problem))
+		return EXIT_FAILURE;
+	call.has_packet_socket = netns_has_packet_socket();
+	ask_agent(&call, env, fds, TALK_FDS_MAX);
+	if (call.end == TALK_ANSWERED || call.end == TALK_GARBLED)
+		return finish_call(&call, env, problem);
+	if (is_up)
+		return EXIT_SUCCESS;
+	problem_set(problem, CNI_FAILED, "%s of this pod is not attached, or its link is down",
+		    env->ifname);
+	problem_advise(problem, "recreate the pod; the agent on this node does not answer");
+	return EXIT_FAILURE;
+}
+
+/* It does not wait for an agent: the list gets old. */
+static int run_gc(const struct env *env, struct problem *problem)
+{
+	struct call call = {
+		.talk = { .socket = talk_socket(), .queue_ms = QUEUE_MS, .total_ms = TOTAL_MS }
+	};
+	struct timespec now;
+
+	if (clock_gettime(CLOCK_BOOTTIME, &now) < 0)
+		abort();
+	call.began_ms = (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
 	if (!read_config(&call.config, problem))
 		return EXIT_FAILURE;
 	ask_agent(&call, env, NULL, 0);
 	return finish_call(&call, env, problem);
-}
-
-static int run_not_yet(const struct env *env, struct problem *problem)
-{
-	problem_set(problem, CNI_UNSUPPORTED, "%s is not implemented yet", env->command);
-	problem_advise(problem,
-		       "until then set \"disableGC\": true in the network configuration list");
-	return EXIT_FAILURE;
 }
 
 static const struct command {
@@ -323,7 +381,7 @@ static const struct command {
 	{ "ADD", ENV_CONTAINER_ID | ENV_NETNS | ENV_IFNAME, run_add },
 	{ "DEL", ENV_CONTAINER_ID | ENV_IFNAME, run_del },
 	{ "CHECK", ENV_CONTAINER_ID | ENV_NETNS | ENV_IFNAME, run_check },
-	{ "GC", 0, run_not_yet },
+	{ "GC", 0, run_gc },
 	{ "STATUS", 0, run_status },
 	{ "VERSION", 0, run_version },
 };

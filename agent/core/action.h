@@ -141,6 +141,9 @@ struct answer {
 	uint32_t ip;
 	uint32_t mtu;
 	struct mac host_mac, pod_mac;
+	struct ip_prefix range,
+		range6;               /* without a default route: all that the pod has a route to */
+	const struct wire_pod *check; /* CHECK: the record is good, and the kernel must have this */
 	const struct status_report *status;     /* STATUS */
 	const struct platform_answer *platform; /* PLATFORM */
 	const struct policy_report *policies;   /* POLICIES */

@@ -35,6 +35,7 @@
  *   cool         the same for a whole block
  *   record       what /run keeps of a pod: (container id, interface) -> address
  *   extras       what a runtime asks for a pod besides an address: MAC, hostPorts, rates
+ *   orphan       a pod that is attached, although Kubernetes no longer has it
  *   wire         make a pod's veth, address and routes
  *   tunnel       the VXLAN device weft-vx
  *   direct       a route to a peer over the link that both share, without the tunnel
@@ -188,6 +189,7 @@ enum request_type {
 	REQUEST_ADD,
 	REQUEST_DEL,
 	REQUEST_CHECK,
+	REQUEST_GC,
 	REQUEST_STATUS,
 	REQUEST_RANGE,
 	REQUEST_LEAVE,
@@ -306,6 +308,18 @@ struct explain_request {       /* `weftctl policy explain`, `weftctl trace` */
 	bool any_pod;          /* EXPLAIN: a pod on the node of `to` replaces it, if one is known */
 };
 
+struct attachment {
+	const char *container_id, *ifname;
+};
+
+struct gc_request {
+	const char *network;
+	struct instant began; /* the CNI program was started then */
+	bool has_list;        /* false: it is null, and only records without a host end go */
+	size_t n;
+	const struct attachment *valid;
+};
+
 struct filter_counts;
 struct survey_request;
 
@@ -319,6 +333,7 @@ struct request {
 	bool brief;             /* STATUS: without the lists of peers and blocks */
 	struct prefix range;
 	struct uuid cluster;                   /* ADOPT; not zero */
+	const struct gc_request *gc;           /* borrowed for the step */
 	const struct reclaim *forget;          /* borrowed for the step */
 	const struct keeper_request *keeper;   /* borrowed for the step */
 	const struct platform_news *platform;  /* borrowed for the step */

@@ -39,9 +39,9 @@ bool exact_may_come(const struct core *core, uint32_t ip, struct answer *ret_why
 	char text[TEXT_IP4_MAX];
 
 	text_ip4(text, ip);
-	if (pod)
+	if (pod) /* in Kubernetes a tenant reads this, who may not know other tenants' pods */
 		answer_say(ret_why, ANSWER_TRY_LATER, advice, "%s is in use by %s", text,
-			   pod->name[0] ? pod->name : pod->container_id);
+			   core->settings.platform ? "another pod" : pod_title(pod));
 	else if (core->view.version == 0)
 		return true;
 	else if (!prefix_has(range, ip))

@@ -6,6 +6,7 @@
 #include "base/vec.h"
 #include "core/path_faults.h"
 #include "core/report.h"
+#include "core/orphans.h"
 #include "core/state.h"
 #include "core/targets.h"
 
@@ -117,7 +118,8 @@ static struct gauges_addresses count_addresses(const struct core *core)
 	struct gauges_addresses addresses = { .used = counts.used,
 					      .resting = counts.resting,
 					      .free = counts.free,
-					      .pods = (uint32_t)core->pods.n };
+					      .pods = (uint32_t)core->pods.n,
+					      .orphans = orphans_count(core) };
 
 	for (size_t i = 0; i < core->pod_requests.n_hungry; i++)
 		if (core->pod_requests.hungry[i].request.pod.ip)

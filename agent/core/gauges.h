@@ -41,7 +41,7 @@ struct gauges {
 
 	struct gauges_addresses {
 		uint32_t used, resting, free; /* in the blocks that serve new pods */
-		uint32_t pods;
+		uint32_t pods, orphans;
 		uint32_t awaited, awaited_exact; /* by ADDs */
 	} addresses;
 	uint64_t ledger_version; /* 0: there is no ledger, and `blocks` is empty */

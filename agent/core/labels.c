@@ -218,6 +218,12 @@ bool labels_may_come(const struct core *core, const struct pod_request *asked)
 	       !find_announced(core->labelling, asked->pod, asked->uid);
 }
 
+bool labels_is_unlisted(const struct core *core, const char *name)
+{
+	return core->labelling->whole != 0 && catalog_away_ms(core) == 0 &&
+	       !find_announced(core->labelling, name, "");
+}
+
 /* ---- both */
 
 void labels_start(struct core *core)

@@ -41,6 +41,8 @@ void labels_told(struct core *core, const struct platform_news *news);
 bool labels_asked(struct core *core, const struct request *request);
 /* The announcement of this pod is missing, matters, and may come. */
 bool labels_may_come(const struct core *core, const struct pod_request *asked);
+/* Kubernetes lists this node's pods, and none has this name. */
+bool labels_is_unlisted(const struct core *core, const char *name);
 /* Fills in uid and kind of a new pod; the kind is borrowed for the step. */
 void labels_of_new_pod(struct core *core, const struct request *request, struct record_pod *ret);
 void labels_run(struct core *core);

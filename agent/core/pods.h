@@ -50,15 +50,18 @@ struct pod {
 	uint32_t ip, mtu;
 	struct prefix48 prefix6; /* of its IPv6 address, or none */
 	enum pod_state state;
-	bool has_end;    /* its host end exists, as far as we know */
-	bool earlier;    /* the record is from an earlier life of the agent: that ADD may never have
+	bool has_end;   /* its host end exists, as far as we know */
+	bool earlier;   /* the record is from an earlier life of the agent: that ADD may never have
 			    been answered */
-	bool kept;       /* as it was, until all facts of network policy are known (enforce.h) */
-	bool on_extras;  /* RECORDING: its extras are being stored, and its record follows */
-	uint32_t client; /* whose ADD this is, 0: nobody waits */
-	uint32_t job;    /* of the wiring or unwiring under way, 0: none */
-	uint64_t tag;    /* of the store under way, 0: none */
-	struct instant since;        /* in this state */
+	bool kept;      /* as it was, until all facts of network policy are known (enforce.h) */
+	bool collected; /* by the last GC */
+	bool suspect, orphan; /* orphans.h */
+	bool on_extras;       /* RECORDING: its extras are being stored, and its record follows */
+	uint32_t client;      /* whose ADD this is, 0: nobody waits */
+	uint32_t job;         /* of the wiring or unwiring under way, 0: none */
+	uint64_t tag;         /* of the store under way, 0: none */
+	struct instant since; /* in this state */
+	struct instant suspect_since;
 	struct instant no_end_until; /* UP without a host end: given up then */
 	char *failure;               /* owned; being rolled back: what the ADD is told */
 	struct pod *next_busy;
@@ -66,6 +69,12 @@ struct pod {
 	char uid[POD_UID_MAX + 1]; /* in Kubernetes; or empty */
 	char strings[];
 };
+
+/* For people. */
+static inline const char *pod_title(const struct pod *pod)
+{
+	return pod->name[0] ? pod->name : pod->container_id;
+}
 
 /* It has an IPv6 address with this prefix. */
 static inline bool pod_is_under(const struct pod *pod, struct prefix48 prefix)

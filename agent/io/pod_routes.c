@@ -23,8 +23,12 @@ static void take_route(void *arg, const struct nlmsghdr *message)
 	struct rtnl_route route;
 
 	if (!rtnl_read_route(message, &route) || route.table != RT_TABLE_MAIN ||
-	    route.dst.len != 0 || route.type != RTN_UNICAST)
+	    route.type != RTN_UNICAST)
 		return;
+	if (route.dst.len != 0) {
+		there->to_pods |= route.protocol == RTNL_PROTOCOL_WEFT && route.via.len > 0;
+		return;
+	}
 	if (!there->any || route.metric < there->best) {
 		there->best = route.metric;
 		there->ours = route.protocol == RTNL_PROTOCOL_WEFT;
@@ -80,15 +84,23 @@ static void put_way_back(struct netlink_batch *batch, struct ip ip, struct rtnl_
 	put_rule(batch, RTM_NEWRULE, ip, all.table);
 }
 
+/* Each metric is one interface's. The last there is leads to a refusal. Without a default route
+ * the next interface would not see the metric, so the interface's number makes it unique. */
+static uint32_t choose_metric(const struct pod_routes *there, uint32_t ifindex, bool default_route)
+{
+	if (!default_route)
+		return N_TABLES / 2 + ifindex % (N_TABLES / 2);
+	return there->any ? there->worst + (there->worst < UINT32_MAX) : 0;
+}
+
 void pod_routes_put(struct netlink_batch *batch, const struct pod_routes *there, uint32_t ifindex,
-		    struct ip ip, struct ip_prefix range)
+		    struct ip ip, struct ip_prefix range, bool default_route)
 {
 	bool is_4 = ip.len == 4;
 	struct rtnl_route gateway = {
 		.dst = ip_prefix_of_host(is_4 ? ip_from4(WEFT_POD_GATEWAY)
 					      : ip6_link_local(WEFT_POD_GATEWAY)),
-		/* Each metric is one interface's. The last there is leads to a refusal. */
-		.metric = there->any ? there->worst + (there->worst < UINT32_MAX) : 0,
+		.metric = choose_metric(there, ifindex, default_route),
 		.type = RTN_UNICAST,
 		.scope = RT_SCOPE_LINK,
 		.protocol = RTNL_PROTOCOL_WEFT,
@@ -109,10 +121,11 @@ void pod_routes_put(struct netlink_batch *batch, const struct pod_routes *there,
 	pods.dst = range;
 	if (is_4)
 		put_route(batch, &gateway, "the route to the gateway");
-	put_route(batch, &all, "the default route");
-	if (!there->any)
+	if (default_route)
+		put_route(batch, &all, "the default route");
+	if (default_route && !there->any && !there->to_pods)
 		return;
-	if (!there->ours && range.len > 0)
+	if ((there->any ? !there->ours : !default_route) && range.len > 0)
 		put_route(batch, &pods, "the route to all pods");
 	put_way_back(batch, ip, all);
 }

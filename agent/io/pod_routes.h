@@ -13,6 +13,8 @@
  *   - a rule that what is sent from its address leaves by it: the node accepts each address from
  *     one interface only, so an answer that left by the default route would be dropped as spoofed.
  *
+ * An interface that asks for no default route gets only the last two.
+ *
  * With the interface the kernel removes its routes, not its rule, whose table is then empty and
  * lets pass. DEL has no way into the namespace, so the rule stays until another interface takes its
  * place.
@@ -26,6 +28,7 @@ struct pod_routes {
 	bool any;
 	bool ours;            /* the one that counts is Weft's */
 	uint32_t best, worst; /* metrics */
+	bool to_pods;         /* there is also a route of Weft's to all pods */
 };
 
 int pod_routes_read(struct netlink *inside, uint8_t family, struct pod_routes *ret,
@@ -33,4 +36,4 @@ int pod_routes_read(struct netlink *inside, uint8_t family, struct pod_routes *r
 /* range: of all pods; length 0: not known. The interface must be up and have its address when the
  * batch reaches these messages. */
 void pod_routes_put(struct netlink_batch *batch, const struct pod_routes *there, uint32_t ifindex,
-		    struct ip ip, struct ip_prefix range);
+		    struct ip ip, struct ip_prefix range, bool default_route);

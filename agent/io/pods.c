@@ -196,7 +196,7 @@ static int set_up_inside(struct wiring *wiring, struct err *err)
 	rtnl_put_neigh(&batch, RTM_NEWNEIGH, &gateway, netlink_name_text,
 		       "the gateway's neighbour");
 	pod_routes_put(&batch, &there, wiring->pod_ifindex, address.ip,
-		       ip_prefix_from4(wiring->host->range));
+		       ip_prefix_from4(wiring->host->range), !pod->extras.no_default_route);
 	result = netlink_batch_run(&batch, err);
 	netlink_batch_done(&batch);
 	if (result < 0)
@@ -332,7 +332,8 @@ static int set_up_inside6(struct wiring *wiring, struct err *err)
 	rtnl_put_address(&batch, RTM_NEWADDR, &local, netlink_name_text, "the link-local address");
 	rtnl_put_route(&batch, RTM_NEWROUTE, NLM_F_CREATE, &to_itself, netlink_name_text,
 		       "the local route");
-	pod_routes_put(&batch, &there, ifindex, pod->ip6, pod->range6);
+	pod_routes_put(&batch, &there, ifindex, pod->ip6, pod->range6,
+		       !pod->extras.no_default_route);
 	rtnl_put_neigh(&batch, RTM_NEWNEIGH, &gateway, netlink_name_text,
 		       "the gateway's neighbour");
 	result = netlink_batch_run(&batch, err);

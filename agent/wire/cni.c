@@ -2,12 +2,15 @@
 #include "wire/cni.h"
 
 #include <assert.h>
+#include <errno.h>
 #include <stdarg.h>
 #include <stdio.h>
 
 #include "base/text.h"
 #include "weft/limits.h"
 #include "weft/net.h"
+#include "wire/cni_network.h"
+#include "wire/cni_verbs.h"
 #include "wire/json.h"
 
 #define COMMA ,
@@ -72,10 +75,12 @@ bool cni_check_env(const struct cni_env *env, struct cni_problem *ret_problem)
 	bool add = strcmp(env->command, "ADD") == 0 || strcmp(env->command, "CHECK") == 0;
 	const char *fault;
 
+	if (!env->plain && strcmp(env->command, "GC") == 0)
+		return true;
 	if (!add && strcmp(env->command, "DEL") != 0)
 		return cni_fail(ret_problem, CNI_BAD_ENVIRONMENT,
-				"this agent does ADD, DEL and CHECK", "unknown CNI_COMMAND: %.40s",
-				env->command);
+				"this agent does ADD, DEL, CHECK and GC",
+				"unknown CNI_COMMAND: %.40s", env->command);
 	if (!check_present(env, add, ret_problem))
 		return false;
 	if (!cni_is_name(env->container_id))
@@ -191,10 +196,22 @@ static void note_wish(const cJSON *asked, char ret[static CNI_WISH_MAX + 1])
 	}
 }
 
-static void note_wishes(const cJSON *object, struct cni_config *ret)
+static void note_wishes(const cJSON *object, struct cni_wishes *ret)
 {
 	note_wish(json_member_in_any_case(object, "ips"), ret->ip);
 	note_wish(json_member_in_any_case(object, "mac"), ret->mac);
+}
+
+/* The keys are exact, as an admission policy would name them. */
+static void take_wishes(const cJSON *config, struct cni_config *ret)
+{
+	const cJSON *runtime = json_member(config, "runtimeConfig");
+	const cJSON *annotations = json_member(runtime, CNI_ANNOTATIONS);
+
+	note_wishes(json_member(json_member(config, "args"), "cni"), &ret->wishes);
+	note_wishes(runtime, &ret->wishes);
+	note_wish(json_member(annotations, "weft/ip"), ret->annotated.ip);
+	note_wish(json_member(annotations, "weft/mac"), ret->annotated.mac);
 }
 
 static bool take_extras(const cJSON *config, struct arena *arena, struct cni_config *ret,
@@ -204,8 +221,28 @@ static bool take_extras(const cJSON *config, struct arena *arena, struct cni_con
 	return check_add(config, problem);
 }
 
-bool cni_config_decode(struct bytes json, enum cni_verb verb, struct arena *arena,
-		       struct cni_config *ret, struct cni_problem *ret_problem)
+static bool take_for_verb(const cJSON *config, enum cni_verb verb, const char *ifname,
+			  struct arena *arena, struct cni_config *ret, struct cni_problem *problem)
+{
+	switch (verb) {
+	case CNI_ADD:
+		take_wishes(config, ret);
+		return take_extras(config, arena, ret, problem) &&
+		       cni_take_network(config, ret, problem);
+	case CNI_CHECK:
+		return cni_take_previous(config, ifname, &ret->previous, problem);
+	case CNI_GC:
+		ret->gc.network = arena_strdup(arena, ret->name);
+		return cni_take_attachments(config, arena, &ret->gc, problem);
+	case CNI_DEL:
+	case CNI_STATUS:
+		break;
+	}
+	return true;
+}
+
+bool cni_config_decode(struct bytes json, enum cni_verb verb, const char *ifname,
+		       struct arena *arena, struct cni_config *ret, struct cni_problem *ret_problem)
 {
 	struct err why = { 0 };
 	cJSON *config;
@@ -218,27 +255,21 @@ bool cni_config_decode(struct bytes json, enum cni_verb verb, struct arena *aren
 				"the configuration has %zu bytes, at most %d are allowed", json.len,
 				WEFT_CONFIG_MAX);
 	config = json_parse(json, &why);
+	if (!config && verb == CNI_DEL && why.code == E2BIG)
+		return true;
 	if (!config)
 		return cni_fail(ret_problem, CNI_BAD_JSON, "",
 				"error parsing the configuration on stdin: %.150s", why.text);
 	if (cJSON_IsObject(config))
 		good = take_name(config, ret, ret_problem) &&
 		       take_version(config, ret, ret_problem) &&
-		       (verb != CNI_ADD || take_extras(config, arena, ret, ret_problem));
+		       cni_version_allows(ret->version, verb, ret_problem) &&
+		       take_for_verb(config, verb, ifname, arena, ret, ret_problem);
 	else
 		good = cni_fail(ret_problem, CNI_BAD_JSON, "",
 				"the configuration on stdin is not a JSON object");
-	note_wishes(json_member(json_member(config, "args"), "cni"), ret);
-	note_wishes(json_member(config, "runtimeConfig"), ret);
 	cJSON_Delete(config);
 	return good;
-}
-
-bool cni_check_status(const struct cni_config *config, struct cni_problem *ret_problem)
-{
-	return strcmp(config->version, "1.1.0") == 0 ||
-	       cni_fail(ret_problem, CNI_INCOMPATIBLE, "",
-			"config version %s does not allow STATUS", config->version);
 }
 
 /* ---- CNI_ARGS */
@@ -318,33 +349,55 @@ static bool parse_wished_ips(const char *list, uint32_t *ret, struct ip *ret_ip6
 	return true;
 }
 
-/* 'podman network reload' requests the address and the MAC that Weft had given. */
-static bool is_mac_of(const char *mac, uint32_t ip)
+bool cni_parse_mac(const char *text, struct mac *ret)
 {
-	const uint8_t ours[] = { WEFT_MAC_BEGIN, (uint8_t)(ip >> 24), (uint8_t)(ip >> 16),
-				 (uint8_t)(ip >> 8), (uint8_t)ip };
+	char digits[2 * sizeof(ret->b) + 1] = "";
+	struct mac mac;
 
-	return ip && strcasecmp(mac, text_mac(TEXT_BUF(MAC), ours)) == 0;
+	if (strlen(text) != 3 * sizeof(ret->b) - 1 || (text[2] != ':' && text[2] != '-'))
+		return false;
+	for (size_t i = 0; i < sizeof(ret->b); i++) {
+		if (i > 0 && text[3 * i - 1] != text[2])
+			return false;
+		memcpy(&digits[2 * i], &text[3 * i], 2);
+	}
+	if (text_parse_hex(digits, mac.b, sizeof(mac.b), NULL) < 0)
+		return false;
+	*ret = mac;
+	return true;
 }
 
-bool cni_read_wishes(const struct cni_config *config, const char *args, uint32_t *ret_ip,
-		     struct ip *ret_ip6, struct cni_problem *ret_problem)
+static bool parse_wished_mac(const char *text, struct mac *ret)
 {
-	struct cni_config wish = *config;
+	return cni_parse_mac(text, ret) && !(ret->b[0] & 1) && !mac_is_zero(ret) &&
+	       !mac_eq(ret, &(struct mac){ { WEFT_HOST_MAC } });
+}
 
-	*ret_ip = 0;
-	*ret_ip6 = (struct ip){ 0 };
-	if (!*wish.ip)
-		find_arg(args, "IP", wish.ip, sizeof(wish.ip));
-	if (!*wish.mac)
-		find_arg(args, "MAC", wish.mac, sizeof(wish.mac));
-	if (*wish.ip && !parse_wished_ips(wish.ip, ret_ip, ret_ip6))
+static void choose_wish(char wish[static CNI_WISH_MAX + 1], const char *args, const char *key,
+			const char *annotated)
+{
+	if (!*wish)
+		find_arg(args, key, wish, CNI_WISH_MAX + 1);
+	if (!*wish)
+		copy_printable(wish, CNI_WISH_MAX + 1, annotated, strlen(annotated));
+}
+
+bool cni_read_wishes(const struct cni_config *config, const char *args, struct pod_request *ret,
+		     struct cni_problem *ret_problem)
+{
+	struct cni_wishes wish = config->wishes;
+
+	ret->extras = config->extras;
+	choose_wish(wish.ip, args, "IP", config->annotated.ip);
+	choose_wish(wish.mac, args, "MAC", config->annotated.mac);
+	if (*wish.ip && !parse_wished_ips(wish.ip, &ret->ip, &ret->ip6))
 		return cni_fail(ret_problem, CNI_UNSUPPORTED_FIELD,
 				"request one IPv4 address, or none",
 				"the address %s cannot be served", wish.ip);
-	return !*wish.mac || is_mac_of(wish.mac, *ret_ip) ||
+	return !*wish.mac ||
+	       (ret->extras.network && parse_wished_mac(wish.mac, &ret->extras.mac)) ||
 	       cni_fail(ret_problem, CNI_UNSUPPORTED_FIELD,
-			"weft chooses the MAC itself: request none (podman: --mac-address)",
+			"request one unicast MAC such as 02:00:00:00:00:01, or none",
 			"the MAC %s cannot be served", wish.mac);
 }
 
@@ -420,11 +473,14 @@ static cJSON *ips(const struct cni_result *result)
 	return list;
 }
 
-static void add_default_route(cJSON *list, struct ip gateway)
+static void add_route(cJSON *list, struct ip_prefix to, struct ip gateway)
 {
 	cJSON *route = cJSON_CreateObject();
+	char dst[TEXT_IP_MAX + sizeof("/128")];
 
-	add_string(route, "dst", gateway.len == 4 ? "0.0.0.0/0" : "::/0");
+	(void)snprintf(dst, sizeof(dst), "%s/%u", text_ip(TEXT_BUF(IP), to.ip.b, gateway.len),
+		       to.len);
+	add_string(route, "dst", dst);
 	add_string(route, "gw", text_ip(TEXT_BUF(IP), gateway.b, gateway.len));
 	append(list, route);
 }
@@ -433,9 +489,9 @@ static cJSON *routes(const struct cni_result *result)
 {
 	cJSON *list = cJSON_CreateArray();
 
-	add_default_route(list, ip_from4(result->gateway));
+	add_route(list, result->range, ip_from4(result->gateway));
 	if (result->ip6.len)
-		add_default_route(list, ip6_link_local(result->gateway));
+		add_route(list, result->range6, ip6_link_local(result->gateway));
 	return list;
 }
 
@@ -447,7 +503,7 @@ const char *cni_result_encode(const struct cni_result *result, struct arena *are
 	add_member(json, "interfaces", interfaces(result));
 	add_member(json, "ips", ips(result));
 	add_member(json, "routes", routes(result));
-	add_member(json, "dns", cJSON_CreateObject());
+	add_member(json, "dns", cJSON_CreateRaw(result->dns && *result->dns ? result->dns : "{}"));
 	return json_print(json, arena);
 }
 

@@ -33,10 +33,12 @@ const char *cni_conflist(const struct cni_conflist *list, struct arena *arena)
 	return arena_printf(arena,
 			    "{\n"
 			    "  \"cniVersion\": \"1.0.0\",\n"
+			    "%s"
 			    "  \"name\": \"%s\",\n"
 			    "%s"
 			    "  \"plugins\": [\n%s\n  ]\n"
 			    "}\n",
+			    list->newest ? "  \"cniVersions\": [\"1.0.0\", \"1.1.0\"],\n" : "",
 			    list->network, list->portmap ? "  \"disableCheck\": true,\n" : "",
 			    plugins);
 }

@@ -12,6 +12,7 @@ enum { CNI_CAPABILITIES_MAX = 8 };
 
 struct cni_conflist {
 	const char *network;
+	bool newest;  /* runtimes that know 1.1.0 use it, and send STATUS and GC */
 	bool portmap; /* that plugin follows Weft, and provides hostPort */
 	size_t n_capabilities;
 	const char *capabilities[CNI_CAPABILITIES_MAX]; /* of Weft's entry; borrowed */

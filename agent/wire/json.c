@@ -18,6 +18,13 @@ static bool refuse_json(struct check *c, const char *what)
 	return false;
 }
 
+/* It may well be JSON. */
+static bool refuse_beyond_limits(struct check *c, const char *what)
+{
+	err_refuse(c->err, E2BIG, "%s at byte %zu", what, (size_t)(c->at - c->begin));
+	return false;
+}
+
 /* -1 at the end. */
 static int peek(const struct check *c)
 {
@@ -59,7 +66,7 @@ static bool check_unicode_escape(struct check *c)
 		zero = zero && *c->at == '0';
 		c->at++;
 	}
-	return !zero || refuse_json(c, "a \\u0000");
+	return !zero || refuse_beyond_limits(c, "a \\u0000");
 }
 
 static bool check_escape(struct check *c)
@@ -182,9 +189,9 @@ static bool check_some_value(struct check *c, unsigned depth)
 static bool check_value(struct check *c, unsigned depth)
 {
 	if (depth > JSON_DEPTH_MAX)
-		return refuse_json(c, "too many levels");
+		return refuse_beyond_limits(c, "too many levels");
 	if (++c->n_values > JSON_VALUES_MAX)
-		return refuse_json(c, "too many values");
+		return refuse_beyond_limits(c, "too many values");
 	skip_space(c);
 	if (!check_some_value(c, depth))
 		return false;

@@ -14,7 +14,7 @@
 enum { JSON_DEPTH_MAX = 64, JSON_VALUES_MAX = 32768 };
 
 /* The tree, for cJSON_Delete. NULL: err says where the text stops being JSON, or which limit it
- * exceeds. */
+ * exceeds (E2BIG). */
 cJSON *json_parse(struct bytes text, struct err *err);
 
 /* The member of this name, of several the last as everywhere in Go; NULL when there is none or it

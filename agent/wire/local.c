@@ -10,6 +10,7 @@
 #include "weft/net.h"
 #include "wire/explanation.h"
 #include "wire/fields.h"
+#include "wire/local_cni.h"
 #include "wire/local_kube.h"
 #include "wire/local_objects.h"
 #include "wire/local_survey.h"
@@ -92,9 +93,7 @@ static struct bytes refuse_cni(const struct local_request *request, unsigned cod
 
 static bool is_cni(const struct local_request *request)
 {
-	return !request->plain &&
-	       (request->request.type == REQUEST_ADD || request->request.type == REQUEST_DEL ||
-		request->request.type == REQUEST_CHECK);
+	return !request->plain && request->request.type <= REQUEST_GC;
 }
 
 static struct bytes refuse_request(const struct local_request *request, unsigned code,
@@ -129,6 +128,9 @@ static struct bytes answer_result(const struct local_request *request, const str
 		.ip6 = answer->ip6,
 		.gateway = WEFT_POD_GATEWAY,
 		.mtu = answer->mtu,
+		.range = answer->range,
+		.range6 = answer->range6,
+		.dns = request->dns,
 	};
 
 	return answer_output(cni_result_encode(&result, arena), 0, arena);
@@ -242,6 +244,7 @@ struct bytes local_answer_encode(const struct local_request *request, const stru
 	case REQUEST_DEL:
 	case REQUEST_RANGE:
 	case REQUEST_CHECK:
+	case REQUEST_GC:
 	case REQUEST_LEAVE:
 	case REQUEST_KEEPER:
 	case REQUEST_FORGET:
@@ -279,67 +282,16 @@ static int reject_unknown_client(struct decoding *d, const char *text, const cha
 	return err_refuse(d->err, EINVAL, "%s; %s", text, details);
 }
 
-static void fill_pod(const Weft__Local__Cni *cni, struct pod_request *ret)
-{
-	strcpy(ret->container_id, cni->container_id);
-	strcpy(ret->ifname, cni->ifname);
-	/* DEL needs no path, and ADD accepts none that is too long. */
-	if (strlen(cni->netns) <= NETNS_PATH_MAX)
-		strcpy(ret->netns, cni->netns);
-	cni_args_pod(cni->args, ret->pod, sizeof(ret->pod));
-	cni_args_uid(cni->args, ret->uid, sizeof(ret->uid));
-	ret->number = cni->number;
-}
-
-static int decode_labels(struct decoding *d, struct bytes config)
-{
-	struct cni_problem problem = { CNI_BAD_CONFIG,
-				       .details = "correct the pod's labels or ports" };
-	struct pod_request *pod = &d->ret->request.pod;
-	struct err why = { 0 };
-
-	if (local_take_kind(config, pod->pod, d->arena, &pod->kind, &why))
-		return 0;
-	snprintf(problem.text, sizeof(problem.text), "%.*s", TEXT_LEN_MAX, why.text);
-	return reject_request(d, &problem);
-}
-
 static int decode_cni(struct decoding *d, const Weft__Local__Cni *cni)
 {
-	struct local_request *ret = d->ret;
 	struct cni_problem problem = { 0 };
-	struct cni_config config = { 0 };
-	struct cni_env env = { cni->command, cni->container_id, cni->netns, cni->ifname,
-			       cni->plain };
-	struct bytes json = { cni->config.data, cni->config.len };
-	bool add = strcmp(cni->command, "ADD") == 0, good;
-	bool check = strcmp(cni->command, "CHECK") == 0;
 
-	ret->plain = cni->plain;
-	ret->request.type = add ? REQUEST_ADD : check ? REQUEST_CHECK : REQUEST_DEL;
-	if (!cni_check_env(&env, &problem))
+	if (!local_cni_take(cni, d->door == LOCAL_DOOR_ROOT, d->arena, d->ret, &problem))
 		return reject_request(d, &problem);
-	if (!cni->plain) {
-		good = cni_config_decode(json,
-					 add     ? CNI_ADD
-					 : check ? CNI_CHECK
-						 : CNI_DEL,
-					 d->arena, &config, &problem);
-		strcpy(ret->cni_version, config.version);
-		if (!good)
-			return reject_request(d, &problem);
-	}
-	if (add && !cni_read_wishes(&config, cni->args, &ret->request.pod.ip, &ret->request.pod.ip6,
-				    &problem))
-		return reject_request(d, &problem);
-	if (strlen(cni->container_id) > CONTAINER_ID_MAX) {
-		*d->ret_answer = answer_done("", d->arena);
-		return -EALREADY;
-	}
-	ret->wants_fds = add;
-	ret->request.pod.extras = config.extras;
-	fill_pod(cni, &ret->request.pod);
-	return add && d->door == LOCAL_DOOR_ROOT ? decode_labels(d, json) : 0;
+	if (d->ret->request.type != REQUEST_DEL || d->ret->request.pod.container_id[0])
+		return 0;
+	*d->ret_answer = answer_done("", d->arena);
+	return -EALREADY;
 }
 
 static int decode_status(struct decoding *d, const Weft__Local__StatusAsk *from)
@@ -356,8 +308,7 @@ static int decode_status(struct decoding *d, const Weft__Local__StatusAsk *from)
 	}
 	d->ret->request.brief = !from->peers && !from->blocks && !from->address;
 	d->ret->asked = (struct status_asked){ from->peers, from->blocks, from->pods };
-	if (json.len == 0 || (cni_config_decode(json, CNI_STATUS, d->arena, &config, &problem) &&
-			      cni_check_status(&config, &problem)))
+	if (json.len == 0 || cni_config_decode(json, CNI_STATUS, "", d->arena, &config, &problem))
 		return 0;
 	strcpy(d->ret->cni_version, config.version);
 	*d->ret_answer = refuse_cni(d->ret, problem.code, problem.text, problem.details, d->arena);

@@ -30,6 +30,9 @@ struct local_request {
 	bool reloads;           /* instead of `request` */
 	struct status_asked asked;
 	char cni_version[CNI_VERSION_MAX + 1]; /* of the configuration, for the result */
+	char dns[CNI_DNS_MAX];                 /* ADD: the same */
+	struct cni_previous previous;          /* CHECK */
+	bool has_packet_socket;                /* CHECK: the pod has one */
 	/* From weft-kube: the cluster's key file, unchecked and without a final 0; empty: not read
 	 * yet. It is in the arena, and not in `request`: the core never sees secrets. */
 	struct bytes secret;

@@ -253,6 +253,8 @@ static void add_ledger(struct body *body, const struct gauges *gauges)
 	add_labelled(body, "state", "used", gauges->addresses.used);
 	add_labelled(body, "state", "resting", gauges->addresses.resting);
 	add_labelled(body, "state", "free", gauges->addresses.free);
+	add_gauge(body, "weft_orphans", gauges->addresses.orphans,
+		  "Attached pods that Kubernetes no longer has.");
 	add_gauge(body, "weft_ledger_version", gauges->ledger_version,
 		  "The version of the ledger that this node has; 0: none.");
 	add_family(body, "weft_keeper", "gauge", "The keeper's state, as this node sees it.");

@@ -27,7 +27,6 @@ enum cni_code {
 	CNI_NOT_READY = 50,
 	CNI_FAILED = 100,
 	CNI_DUPLICATE = 101,
-	CNI_UNSUPPORTED = 110,
 };
 
 enum { CNI_IFNAME_LEN_MAX = 15 }; /* the kernel's IFNAMSIZ, without the final 0 */

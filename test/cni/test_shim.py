@@ -376,7 +376,7 @@ def agent_restarts_under_a_call(behaviour):
 @case
 def agent_that_only_hangs_up():
     with FakeAgent(new_path(), fakeagent.hangs_up) as agent:
-        contains(run("ADD", agent.path).problem(11), "hung up 3 times", "message")
+        contains(run("ADD", agent.path).problem(11), "hung up without an answer", "message")
         equal(len(agent.requests), 3, "requests")
 
 
@@ -555,13 +555,6 @@ def VERSION_does_not_wait_for_stdin():
     process = start("VERSION", "/nowhere")
     equal(process.wait(WAIT_S), 0, "exit status")  # stdin is open still
     finish(process)
-
-
-@table([("GC", "GC", "disableGC")])
-def not_yet_implemented(command, setting):
-    text = asks_nobody(110, command)
-    contains(text, f"{command} is not implemented yet", "message")
-    contains(text, setting, "advice")
 
 
 @case

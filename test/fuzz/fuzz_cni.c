@@ -32,21 +32,27 @@ static void tell(const char *version, const struct cni_problem *problem)
 	arena_done(&arena);
 }
 
-static void try_config(struct bytes config, bool add)
+static void try_config(struct bytes config, enum cni_verb verb)
 {
 	_cleanup_(arena_done) struct arena arena = { .limit = ARENA_UNLIMITED };
 	struct cni_config decoded;
 	struct cni_problem problem = { 0 };
 
-	if (!cni_config_decode(config, add ? CNI_ADD : CNI_DEL, &arena, &decoded, &problem)) {
+	if (!cni_config_decode(config, verb, "eth0", &arena, &decoded, &problem)) {
 		must(problem.code != CNI_OK && *problem.text);
 		tell(decoded.version, &problem);
 		return;
 	}
 	must(strstr(CNI_VERSIONS(" "), decoded.version) && strlen(decoded.version) == 5);
-	must(*decoded.name);
-	if (!cni_read_wishes(&decoded, "", &(uint32_t){ 0 }, &(struct ip){ 0 }, &problem))
+	must(*decoded.name || verb == CNI_DEL);
+	if (!cni_read_wishes(&decoded, "", &(struct pod_request){ 0 }, &problem))
 		tell(decoded.version, &problem);
+	if (*decoded.dns) {
+		cJSON *dns = json_parse(bytes_of(decoded.dns), &(struct err){ 0 });
+
+		must(dns);
+		cJSON_Delete(dns);
+	}
 }
 
 static const char *take_string(struct reader *r)
@@ -86,8 +92,8 @@ static void try_environment(struct bytes strings)
 	env.container_id = take_string(&r);
 	env.ifname = take_string(&r);
 	env.netns = take_string(&r);
-	if (!cni_read_wishes(&(struct cni_config){ 0 }, env.netns, &(uint32_t){ 0 },
-			     &(struct ip){ 0 }, &problem))
+	if (!cni_read_wishes(&(struct cni_config){ 0 }, env.netns, &(struct pod_request){ 0 },
+			     &problem))
 		tell("", &problem);
 	cni_args_pod(env.netns, pod, sizeof(pod));
 	for (const char *at = pod; *at; at++)
@@ -108,7 +114,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		try_environment((struct bytes){ data + 1, size - 1 });
 		return 0;
 	}
-	try_config((struct bytes){ data, size }, true);
-	try_config((struct bytes){ data, size }, false);
+	for (enum cni_verb verb = CNI_ADD; verb <= CNI_STATUS; verb++)
+		try_config((struct bytes){ data, size }, verb);
 	return 0;
 }

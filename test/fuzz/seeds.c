@@ -332,12 +332,23 @@ static void stored_ledger(struct prng *prng)
 
 static void texts(void)
 {
+	static const char all_verbs[] =
+		"{\"cniVersion\":\"1.1.0\",\"name\":\"a\",\"prevResult\":{\"interfaces\":[{"
+		"\"name\":\"eth0\",\"sandbox\":\"/a\",\"mac\":\"02:00:00:00:00:01\"}],"
+		"\"ips\":[{\"address\":\"10.32.0.2/32\",\"interface\":0}]},"
+		"\"cni.dev/valid-attachments\":[{\"containerID\":\"a\",\"ifname\":\"eth0\"}]}";
+	static const char network[] =
+		"{\"cniVersion\":\"1.1.0\",\"name\":\"a\",\"defaultRoute\":false,\"dns\":{"
+		"\"domain\":\"a\",\"nameservers\":[\"fe80::1%a\"],\"search\":[\"b\"]},"
+		"\"runtimeConfig\":{\"mac\":\"02:00:00:00:00:01\",\"aliases\":{\"a\":[]}}}";
 	static const char environment[] = "\1"
 					  "0123abcd\0eth0\0K8S_POD_NAME=b;K8S_POD_NAMESPACE=a";
 
 	save("cni", "containerd-add.json", containerd_add, strlen(containerd_add));
 	save("cni", "containerd-del.json", containerd_del, strlen(containerd_del));
 	save("cni", "podman-add.json", podman_add, strlen(podman_add));
+	save("cni", "all-verbs.json", all_verbs, strlen(all_verbs));
+	save("cni", "network.json", network, strlen(network));
 	save("cni", "environment", environment, sizeof(environment));
 }
 

@@ -210,6 +210,9 @@ class Pod(Netns):
         self.address = self.check_result(result, config or CONFIG)
         return self
 
+    def check(self, **changed):
+        return self.cni("CHECK", {**CONFIG, "prevResult": self.result}, **changed)
+
     def check_result(self, result, config):
         """Checks that a runtime can use the result, and that the pod matches it."""
         def must(condition, what):

@@ -21,7 +21,7 @@ def lose_disk(node, witness):
     must_equal(node.overlay_address(), before, "the node address")
     must(node.pod("new").attach().address != pod.address, "an address was given twice")
     reach(witness, pod)
-    must_equal(pod.cni("CHECK"), (0, None), "CHECK")
+    must_equal(pod.check(), (0, None), "CHECK")
     step("a new identity on the same machine keeps block and pod")
 
 
@@ -69,13 +69,13 @@ def come_back(node):
     before = echoes_received(node)
     pod.run("ping", "-c", "1", "-w", "1", node.address, check=False)
     must_equal(echoes_received(node), before, "packets from the isolated pod")
-    code, result = pod.cni("CHECK")
+    code, result = pod.check()
     must(code and "has lost the block" in result["msg"], f"CHECK answers {result}")
     node.agent.stop()
     node.agent.start(*node.agent.options, "--on-lost=keep")
     reach(pod, node)
     pod.remove()
-    must(pod.cni("CHECK")[0], "CHECK finds a deleted pod")
+    must(pod.check()[0], "CHECK finds a deleted pod")
     step("the forgotten machine returns and isolates its pod")
 
 

@@ -25,4 +25,4 @@ static const char containerd_del[] =
 static const char podman_add[] =
 	"{\n  \"args\": {\"cni\": {\"ips\": [\"10.32.0.9\"]}},\n  \"cniVersion\": \"1.1.0\",\n"
 	"  \"disableCheck\": true,\n  \"ipam\": {},\n  \"name\": \"lab.net_1-x\",\n"
-	"  \"runtimeConfig\": {\"aliases\": {\"lab\": [\"pod\"]}},\n  \"type\": \"weft\"\n}\n";
+	"  \"runtimeConfig\": {\"aliases\": {\"lab\": []}},\n  \"type\": \"weft\"\n}\n";

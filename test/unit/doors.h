@@ -376,6 +376,9 @@ static inline void door_again(struct door *door)
 		door->saved[door->n_saved++] = dead->saved[i];
 		door_step(door, (struct event){ .type = EVENT_SAVED, .saved = &dead->saved[i] });
 	}
+	for (size_t i = 0; i < dead->n_saved; i++) /* the agent reads their file last */
+		if (dead->saved[i].type == RECORD_EXTRAS)
+			door_step(door, (struct event){ EVENT_SAVED, .saved = &dead->saved[i] });
 	free(dead);
 	door_start(door);
 }

@@ -158,7 +158,7 @@ static bool decode(const char *json, enum cni_verb verb, struct cni_config *ret,
 	static struct arena arena = { .limit = ARENA_UNLIMITED };
 
 	arena_reset(&arena);
-	return cni_config_decode(bytes_of(json), verb, &arena, ret, ret_problem);
+	return cni_config_decode(bytes_of(json), verb, "eth0", &arena, ret, ret_problem);
 }
 
 static void config_good(const char *json, bool add, const char *version, const char *name)
@@ -319,22 +319,27 @@ static void pods_from_args(void)
 	CHECK_STR(small, "default");
 }
 
+static struct pod_request wished;
+
 /* ENV11, ENV13, CFG9: `more` is within the configuration. */
 static uint32_t wish(const char *more, const char *given, const char *refusal)
 {
 	struct cni_problem problem = { 0 };
 	struct cni_config config;
 	char json[256];
-	uint32_t ip;
 
+	wished = (struct pod_request){ 0 };
 	snprintf(json, sizeof(json), "{\"cniVersion\":\"0.3.1\",\"name\":\"a\",%s}", more);
 	REQUIRE(decode(json, CNI_ADD, &config, &problem));
-	CHECK(cni_read_wishes(&config, given, &ip, &(struct ip){ 0 }, &problem) == !*refusal);
+	CHECK(cni_read_wishes(&config, given, &wished, &problem) == !*refusal);
 	CHECK_INT(problem.code, *refusal ? 2 : 0);
 	CHECK_STR(problem.text, refusal);
 	CHECK(!*refusal || strstr(problem.details, "request"));
-	return ip;
+	return wished.ip;
 }
+
+#define ANNOTATED(key, value) \
+	"\"runtimeConfig\":{\"" CNI_ANNOTATIONS "\":{\"" key "\":\"" value "\"}}"
 
 static void addresses_of_the_callers_choice(void)
 {
@@ -361,8 +366,18 @@ static void addresses_of_the_callers_choice(void)
 	wish("\"runtimeConfig\":{\"ips\":[\"10.1.2.3/24\",\"fd00::1\"]}", "",
 	     "the address 10.1.2.3/24,fd00::1 cannot be served");
 	wish("\"runtimeConfig\":{\"IPs\":[7]}", "", "the address (not a string) cannot be served");
-	wish("\"runtimeConfig\":{\"Mac\":\"02:11:22:33:44:55\"}", "",
-	     "the MAC 02:11:22:33:44:55 cannot be served");
+	wish("\"runtimeConfig\":{\"Mac\":\"02:11:22:33:44:55\"}", "MAC=02:00:00:00:00:01", "");
+	CHECK(mac_eq(&wished.extras.mac, &(struct mac){ { 2, 0x11, 0x22, 0x33, 0x44, 0x55 } }));
+	wish(none, "MAC=03:00:00:00:00:01", "the MAC 03:00:00:00:00:01 cannot be served");
+	wish(none, "MAC=00:00:00:00:00:00", "the MAC 00:00:00:00:00:00 cannot be served");
+	wish(none, "MAC=02:00:00:00:00-01", "the MAC 02:00:00:00:00-01 cannot be served");
+	wish(none, "MAC=02:00:00:00:01", "the MAC 02:00:00:00:01 cannot be served");
+	/* a tenant's annotation has the lowest rank, and only its exact key counts */
+	CHECK_UINT(wish(ANNOTATED("weft/ip", "10.32.0.7"), "", ""), 0x0a200007);
+	CHECK_UINT(wish(ANNOTATED("weft/ip", "10.32.0.7"), "IP=10.32.0.9", ""), 0x0a200009);
+	CHECK_UINT(wish(ANNOTATED("Weft/IP", "10.32.0.7"), "", ""), 0);
+	wish(ANNOTATED("weft/mac", "02-00-00-00-00-09"), "", "");
+	CHECK_UINT(wished.extras.mac.b[5], 9);
 	/* nothing is asked for */
 	wish("\"runtimeConfig\":{\"ips\":[],\"mac\":\"\"},\"args\":{\"cni\":{\"ips\":null}}",
 	     "IP=;MAC=", "");
@@ -370,8 +385,6 @@ static void addresses_of_the_callers_choice(void)
 	wish(none, "FOO=bar", "");
 	/* as 'podman network reload' says what it was told itself, once and again */
 	wish(none, "IP=10.32.0.2;MAC=0e:77:0a:20:00:02", "");
-	wish(none, "IP=10.32.0.9;MAC=0e:77:0a:20:00:02",
-	     "the MAC 0e:77:0a:20:00:02 cannot be served");
 	wish(reloaded, "MAC=0E:77:0a:20:00:02", "");
 	CHECK_UINT(wish(reloaded, "", ""), 0x0a200002);
 }

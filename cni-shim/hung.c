@@ -1,0 +1,44 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "hung.h"
+
+#include <fcntl.h>
+#include <poll.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+enum { LOOKS = 4 };
+
+/* R: it runs, or waits for a processor. D: it waits for a lock of the kernel (proc(5)). */
+static bool is_working(int socket_fd)
+{
+	struct ucred agent;
+	socklen_t len = sizeof(agent);
+	char text[64] = "";
+	const char *name_end;
+	ssize_t n;
+	int fd;
+
+	if (getsockopt(socket_fd, SOL_SOCKET, SO_PEERCRED, &agent, &len) < 0)
+		return false;
+	snprintf(text, sizeof(text), "/proc/%d/stat", (int)agent.pid);
+	fd = open(text, O_RDONLY | O_CLOEXEC);
+	if (fd < 0)
+		return false;
+	n = read(fd, text, sizeof(text) - 1);
+	close(fd);
+	text[n > 0 ? n : 0] = '\0';
+	name_end = strrchr(text, ')');
+	return name_end && (strncmp(name_end, ") R", 3) == 0 || strncmp(name_end, ") D", 3) == 0);
+}
+
+bool hung_agent(int fd, int wait_ms)
+{
+	struct pollfd answer = { .fd = fd, .events = POLLIN };
+
+	for (int look = 0; look < LOOKS; look++)
+		if (poll(&answer, 1, wait_ms / LOOKS) != 0 || is_working(fd))
+			return false;
+	return poll(&answer, 1, 0) == 0; /* it may have answered, and gone to sleep since */
+}

@@ -1,0 +1,9 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Tells a hung agent from a busy one, by what the kernel says of its process. */
+#pragma once
+
+#include <stdbool.h>
+
+/* Waits up to wait_ms for an answer on this socket. True: none came, and the agent was stopped or
+ * asleep at each look. An agent in another PID namespace cannot be seen, and counts as asleep. */
+bool hung_agent(int fd, int wait_ms);

@@ -1,0 +1,147 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+# weft-test: name=verbs time=120 needs=root tier=normal build=gcc
+"""CHECK and GC where Weft goes beyond the specification, and what an ADD may ask for: a MAC, DNS,
+no default route. The rules that hold for every plugin are in test/cni/contract."""
+
+import json
+import signal
+from subprocess import PIPE
+
+import check
+import probe
+from check import Cluster, must, must_equal, step
+from node import CONFIG, OUTSIDE, TOOLS
+from test_second import address_of, be_strict, must_reach, way_to
+
+MAC = "02:11:22:33:44:55"
+ANNOTATIONS = "io.kubernetes.cri.pod-annotations"
+HOLD_PACKET_SOCKET = ("import socket, sys; s = socket.socket(socket.AF_PACKET, socket.SOCK_RAW); "
+                      "print('ready', flush=True); sys.stdin.read()")
+
+
+def must_fail(answer, code, words):
+    _, error = answer
+    must(error and error.get("code") == code and words in error["msg"],
+         f"expected {code} and {words!r}: {answer}")
+
+
+def check_check(node):
+    for number, (damage, words) in enumerate((
+            ("link set eth0 down", "has its link down"),
+            ("addr flush dev eth0", "has lost its IPv4 address"),
+            ("route del default", "has no IPv4 route"),
+            (f"link set eth0 address {MAC}", f"has the MAC {MAC}"),
+            ("link set eth0 down\nlink set eth0 name eth7", "was renamed to eth7"))):
+        pod = node.pod(f"sick{number}").attach()
+        must_equal(pod.check(), (0, None), "CHECK of a new pod")
+        pod.ip(damage)
+        must_fail(pod.check(), 100, words)
+    pod, other = node.pod("sound").attach(), node.pod("other").attach()
+    must_fail(pod.check(CNI_NETNS=other.path), 100, "another network namespace")
+    must_fail(pod.cni("CHECK", {**CONFIG, "prevResult": other.result}), 100, "does not list")
+    other.ip("addr flush dev eth0")
+    guest = other.popen("python3", "-c", HOLD_PACKET_SOCKET, stdin=PIPE, stdout=PIPE)
+    guest.stdout.readline()
+    must_equal(other.check(), (0, None), "CHECK of a pod that serves a guest")
+    guest.communicate()
+    step("CHECK looks into the pod")
+
+    node.agent.process.send_signal(signal.SIGSTOP)
+    must_equal(pod.check(), (0, None), "CHECK with a hung agent")
+    node.agent.kill()
+    must_equal(pod.check(), (0, None), "CHECK without an agent")
+    must_fail(node.pods["sick0"].check(), 100, "its link is down")
+    restart(node)
+    step("CHECK without an agent")
+
+
+def restart(node):
+    node.agent.start(*node.agent.options)
+    node.agent.wait_ready()
+
+
+def collect(pod, valid):
+    config = {**CONFIG, "cniVersion": "1.1.0", "name": "tidy", "cni.dev/valid-attachments": valid}
+    return pod.cni("GC", config, CNI_CONTAINERID="", CNI_NETNS="", CNI_IFNAME="")
+
+
+def check_gc(node):
+    config = {**CONFIG, "name": "tidy"}
+    kept, stale = (node.pod(name).attach(config) for name in ("kept", "stale"))
+    before = set(node.weft_links())
+    node.agent.kill()
+    must_fail(collect(kept, []), 11, "not running")
+    restart(node)
+    valid = {"containerID": kept.container_id, "ifname": "eth0"}
+    must_fail(collect(kept, [valid, {"containerID": 7}]), 7, "entry 2")
+    must_equal((collect(kept, None), set(node.weft_links())), ((0, None), before), "after null")
+    must_equal(collect(kept, [valid]), (0, None), "GC")
+    must_equal(set(node.weft_links()), before - {stale.host_end}, "links after GC")
+    listed = [pod["ip"] for pod in node.agent.status("pods")["pods"]]
+    must(kept.address in listed and stale.address not in listed, f"records after GC: {listed}")
+    step("GC knows its network's pods after a restart")
+
+
+def check_wishes(node, far):
+    dns = {"Servers": ["10.96.0.10"], "Searches": ["svc"], "Options": None}
+    pod = node.pod("wishes").attach(
+        {**CONFIG, "runtimeConfig": {ANNOTATIONS: {"weft/mac": MAC}, "dns": dns}})
+    must_equal(pod.result["dns"], {"nameservers": ["10.96.0.10"], "search": ["svc"]}, "dns")
+    must_equal(pod.link("eth0")["address"], MAC, "the MAC")
+    node.agent.kill()
+    restart(node)
+    must_equal([p["mac"] for p in node.agent.status("pods")["pods"] if p["ip"] == pod.address],
+               [MAC], "the MAC after a restart")
+    probe.must_all_answer([(far, pod.address, pod.name)])
+    for more, code, words in (({"runtimeConfig": {"aliases": ["db"]}}, 2, "runtimeConfig.aliases"),
+                              ({"ipam": {"subnet": "10.9.0.0/16"}}, 2, "ipam.subnet"),
+                              ({"dns": {"nameservers": ["dns.example"]}}, 7, "not an address")):
+        must_fail(pod.cni("ADD", {**CONFIG, **more}, CNI_IFNAME="net1"), code, words)
+    step("a MAC, DNS, and what is refused")
+
+    for name, value in (("nul", "\0"), ("long", "<" * (2 << 20))):
+        pod = node.pod(name).attach()
+        config = {**CONFIG, "runtimeConfig": {ANNOTATIONS: {"a": value}}}
+        done = node.run(f"{TOOLS}/weft", stdin=json.dumps(config), env=pod.cni_env("DEL"),
+                        check=False)
+        must(done.returncode == 0 and pod.host_end not in node.weft_links(),
+             f"DEL with a {name} annotation: {done.stdout}")
+    step("no annotation keeps a pod from being deleted")
+
+
+def check_secondary(cluster, far):
+    pod = cluster.nodes[0].pod("secondary")
+    be_strict(pod)
+    config = {**CONFIG, "name": "storage", "defaultRoute": False}
+    for name in ("net1", "net2"):
+        code, result = pod.cni("ADD", config, CNI_IFNAME=name)
+        must_equal((code, [route["dst"] for route in result.get("routes", [])]),
+                   (0, ["10.32.0.0/12"]), f"the routes of {result}")
+        must_equal(pod.cni("CHECK", {**config, "prevResult": result}, CNI_IFNAME=name), (0, None),
+                   "CHECK")
+    must_equal(pod.run("ip", "route", "show", "default").strip(), "", "default routes")
+    must(probe.ping(pod, far.address) is None, "no answer over net1")
+    pod.attach()
+    must_equal(way_to(pod, OUTSIDE), "eth0", "the way out")
+    for name in ("net1", "net2"):
+        must(probe.ping(far, address_of(pod, name)) is None, f"{name} does not answer")
+    must_reach(cluster, far, pod, "eth0")
+    pod = cluster.nodes[0].pod("primary").attach()
+    must_equal(pod.cni("ADD", config, CNI_IFNAME="net1")[0], 0, "ADD beside Weft's eth0")
+    for name in ("eth0", "net1"):
+        must_reach(cluster, far, pod, name)
+    step("second networks without a default route")
+
+
+def test():
+    with Cluster(2) as cluster:
+        node, far = cluster.nodes[0], cluster.nodes[1].pod("far").attach()
+        check_secondary(cluster, far)
+        check_check(node)
+        check_gc(node)
+        check_wishes(node, far)
+
+
+if __name__ == "__main__":
+    check.main(test)

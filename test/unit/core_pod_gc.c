@@ -1,0 +1,169 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* GC, orphans, and the extras that both depend on. test/rig/test_verbs.py has the real kernel. */
+#include "core/orphans.h"
+#include "core/state.h"
+#include "enforcers.h"
+
+/* `id` begins with the pod's name, and is also its uid. */
+static struct wire_pod add_to(struct door *door, const char *network, const char *id)
+{
+	struct request request = { REQUEST_ADD, .pod = { .ifname = "eth0" } };
+
+	snprintf(request.pod.container_id, sizeof(request.pod.container_id), "%s", id);
+	snprintf(request.pod.pod, sizeof(request.pod.pod), "default/%.1s", id);
+	snprintf(request.pod.uid, sizeof(request.pod.uid), "%s", id);
+	request.pod.wall_s = (uint64_t)door->now.ms / 1000;
+	request.pod.extras = (struct pod_extras){ network, .mac = { { network ? 2 : 0 } } };
+	ask(door, request);
+	return door->wire;
+}
+
+static const struct pod *pod_of(const struct door *door, const char *id)
+{
+	return pods_find(&door->core->pods, id, "eth0");
+}
+
+static enum answer_code collect(struct door *door, struct gc_request gc)
+{
+	gc.network = "weft";
+	if (gc.began.ms == 0)
+		gc.began = door->now;
+	ask(door, (struct request){ REQUEST_GC, .gc = &gc });
+	CHECK_UINT(door->n_answers, 1);
+	return door->answer.code;
+}
+
+static void gc_removes_only_what_its_list_can_know(void)
+{
+	struct attachment valid[] = { { "listed", "eth0" }, { "stale", "net1" } };
+	struct instant began;
+	struct door door;
+
+	start_plain(&door, FEATURE_LEVEL);
+	add_to(&door, "weft", "listed");
+	add_to(&door, "weft", "stale");
+	add_to(&door, "other", "foreign");
+	add_to(&door, NULL, "plain");
+	began = door.now;
+	door_wait(&door, 1);
+	add_to(&door, "weft", "young");
+	CHECK_INT(collect(&door, (struct gc_request){ NULL, began, true, 2, valid }), ANSWER_OK);
+	CHECK(!pod_of(&door, "stale"));
+	CHECK_UINT(door.core->pods.n, 4);
+	door_done(&door);
+}
+
+static void null_frees_only_records_without_a_host_end(void)
+{
+	struct wire_pod a, b;
+	struct door door;
+
+	start_plain(&door, FEATURE_LEVEL);
+	a = add_to(&door, "weft", "a");
+	b = add_to(&door, "weft", "b");
+	add_to(&door, "weft", "c");
+	find_ends(&door, a, b);
+	CHECK_INT(collect(&door, (struct gc_request){ .has_list = false }), ANSWER_OK);
+	CHECK(pod_of(&door, "a") && pod_of(&door, "b") && !pod_of(&door, "c"));
+	door.refuse_unwires = true;
+	CHECK_INT(collect(&door, (struct gc_request){ .has_list = true }), ANSWER_FAILED);
+	CHECK(strstr(door.answer.text, "2 stale pods could not be removed"));
+	door.refuse_unwires = false;
+	CHECK_INT(collect(&door, (struct gc_request){ .has_list = true }), ANSWER_OK);
+	CHECK_UINT(door.core->pods.n, 0);
+	door_done(&door);
+}
+
+static void extras_are_stored_first_and_outlive_the_agent(void)
+{
+	struct door door;
+
+	start_plain(&door, FEATURE_LEVEL);
+	door.refused_stores = 1u << STORE_EXTRAS;
+	door.n_wires = 0;
+	add_to(&door, "weft", "a");
+	CHECK(door.answer.code == ANSWER_IO && door.n_wires == 0);
+	door.refused_stores = 0;
+	door.n_stores = 0;
+	CHECK_UINT(add_to(&door, "weft", "b").pod_mac.b[0], 2);
+	CHECK(door.stores[0] == STORE_EXTRAS && door.stores[1] == STORE_PODS);
+	add_to(&door, "weft", "c");
+	door_ask(&door, REQUEST_DEL, "c");
+	add_to(&door, NULL, "c"); /* as an older agent would */
+	door_again(&door);
+	REQUIRE(!pod_of(&door, "a") && pod_of(&door, "b") && pod_of(&door, "c"));
+	CHECK_UINT(pod_mac(pod_of(&door, "b")).b[0], 2);
+	CHECK(!pod_of(&door, "c")->extras.network);
+	door_done(&door);
+}
+
+static void the_log_of_extras_does_not_grow(void)
+{
+	struct door door;
+
+	start_plain(&door, FEATURE_LEVEL);
+	for (int i = 0; i < 1100; i++) {
+		add_to(&door, "weft", "a");
+		door_ask(&door, REQUEST_DEL, "a");
+		door_wait(&door, 5000);
+	}
+	CHECK(door.core->pods.added == 1100 && door.n_records[STORE_EXTRAS] < 100);
+	door_done(&door);
+}
+
+/* Two audits pass, while weft-kube keeps reporting. */
+static void audit_twice(struct door *door, struct wire_pod a, struct wire_pod b)
+{
+	find_ends(door, a, b);
+	CHECK(!warns(door, "orphan"));
+	door_wait(door, ORPHAN_AFTER_MS);
+	tell(door, &(struct platform_news){ 0 });
+	door_forget(door);
+	find_ends(door, a, b);
+}
+
+static void a_pod_that_kubernetes_does_not_list_is_an_orphan(void)
+{
+	struct wire_pod a, b;
+	struct door door;
+
+	start_kube_with(&door, NO_OBJECTS);
+	tell_pod(&door, POD("a", "mirror", "x")); /* a static pod has another uid there */
+	a = add_to(&door, "weft", "a1");
+	b = add_to(&door, "weft", "b1");
+	audit_twice(&door, a, b);
+	CHECK(door_said(&door, "default/b is still attached, but Kubernetes does not list it"));
+	CHECK(warns(&door, "1 orphan: "));
+	CHECK_STR(pod_state_name(pod_of(&door, "b1")), "orphan");
+	tell_away(&door);
+	find_ends(&door, a, b);
+	CHECK(!warns(&door, "orphan") && door.core->pods.n == 2);
+	door_done(&door);
+}
+
+static void so_is_the_older_sandbox_of_a_pod(void)
+{
+	struct wire_pod old, young;
+	struct door door;
+
+	start_kube_with(&door, NO_OBJECTS);
+	tell_pod(&door, POD("a", "a2", "x"));
+	old = add_to(&door, "weft", "a1");
+	door_wait(&door, 2000);
+	young = add_to(&door, "weft", "a2");
+	audit_twice(&door, old, young);
+	CHECK(door_said(&door, "younger sandbox -> kept; 'weftctl detach a1 --ifname eth0'"));
+	CHECK_UINT(orphans_count(door.core), 1);
+	door_done(&door);
+}
+
+int main(void)
+{
+	RUN(gc_removes_only_what_its_list_can_know);
+	RUN(null_frees_only_records_without_a_host_end);
+	RUN(extras_are_stored_first_and_outlive_the_agent);
+	RUN(the_log_of_extras_does_not_grow);
+	RUN(a_pod_that_kubernetes_does_not_list_is_an_orphan);
+	RUN(so_is_the_older_sandbox_of_a_pod);
+	return check_report();
+}

@@ -1,0 +1,249 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+# weft-test: name=sweep time=180 needs=root tier=normal build=gcc
+"""kill -9 at the entry of a system call during ADD or DEL: of the CNI program, of the agent, or of
+both. Then the runtime does what runtimes do, and the node must be exactly as after an undisturbed
+ADD or DEL. A pod beside it loses no packet. This is a sample; test_sweep_long.py has every call.
+
+    test_sweep.py [SEED]
+    test_sweep.py plain ADD agent:sendto:3 agent-returns     one trial, as a failure names it
+"""
+
+import collections
+import os
+import random
+import sys
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+import check
+import probe
+import tracer
+from check import Cluster, must, must_equal, step
+from inventory import Inventory
+from node import CONFIG, OUTSIDE
+from space import RigError
+from tracer import Point, Traced
+
+CONFIGS = {"plain": CONFIG}
+SAMPLE = 16
+REHEARSALS = 3
+TRY_LATER, DUPLICATE, KILLED = 11, 101, 137
+
+# name: (victims, what follows)
+ENDINGS = {
+    "plugin-del": ("plugin", "the runtime sends DEL"),
+    "plugin-retry": ("plugin", "the runtime repeats its request"),
+    "agent-returns": ("agent", "it is back while the plugin waits"),
+    "agent-stays-away": ("agent", "it is back after the plugin has given up, and after a DEL"),
+    "both": ("both", "the agent is back, and the runtime repeats its request"),
+}
+
+
+class Trial(collections.namedtuple("Trial", "config command point ending")):
+    def __str__(self):
+        return " ".join(map(str, self))
+
+
+class Loners(Cluster):
+    """Each node is a cluster of its own: trials run side by side, and no gossip adds calls."""
+
+    def start_agent(self, node, extra=()):
+        node.start_agent([], True, extra)
+
+
+class Bench:
+    """A node on which one pod comes and goes."""
+
+    def __init__(self, cluster, node):
+        self.node = node
+        self.bystander = node.pod("bystander").attach()
+        self.stream = probe.Stream(self.bystander, cluster.outside, OUTSIDE, rate=50,
+                                   port=7000 + node.number)
+        self.pod = node.pod("swept")
+        self.inventory = Inventory(node, self.pod)
+        # The agent is idle when the tracer ends.
+        self.rehearse("DEL", CONFIG)
+        self.without = self.inventory.take()
+        self.attached = {}
+
+    def rehearse(self, command, config):
+        """{Point: the plugin still runs} of a request that nobody disturbs."""
+        traced = Traced(self.pod, command, config, "list")
+        points = {point: not traced.plugin_ended for point in traced.points()}
+        self.succeeded(command, *traced.end())
+        return points
+
+    def learn(self, name):
+        """Notes what an ADD must leave, and returns the points of ADD and DEL."""
+        config = CONFIGS[name]
+        points = {"ADD": self.rehearse("ADD", config)}
+        self.pod.check_result(self.pod.result, config)
+        attached = self.attached.setdefault(name, self.inventory.take())
+        for part in attached.keys() - (() if "runtimeConfig" in config else ("shaping",)):
+            must(attached[part] != self.without[part], f"the inventory sees no pod in: {part}")
+        points["DEL"] = self.rehearse("DEL", config)
+        self.inventory.wait_for(self.without, "after an undisturbed DEL")
+        return points
+
+    def succeeded(self, command, code, answer):
+        must_equal(code, 0, f"exit code of {command} with {answer}")
+        pod = self.pod
+        pod.result, pod.address, pod.address6 = answer, None, None
+        if command == "ADD":
+            pod.address, pod.address6, *_ = (
+                *(ip["address"].partition("/")[0] for ip in answer["ips"]), None)
+
+    def request(self, command, config):
+        self.succeeded(command, *self.pod.cni(command, config))
+
+    def restart(self):
+        self.node.agent.start()
+        self.node.agent.wait_listening()
+
+    def repeat(self, command, config):
+        """A second ADD is a new request, which is refused if the first has come true."""
+        code, answer = self.pod.cni(command, config)
+        if command == "ADD" and code and answer["code"] == DUPLICATE:
+            self.request("DEL", config)
+            code, answer = self.pod.cni(command, config)
+        self.succeeded(command, code, answer)
+
+    def recover(self, trial, traced):
+        """Returns how the plugin ended."""
+        command, config = trial.command, CONFIGS[trial.config]
+        if ENDINGS[trial.ending][0] != "plugin":
+            self.node.agent.process.wait()
+        if trial.ending in ("agent-returns", "both"):
+            self.restart()
+        code, answer = traced.end()
+        if code == 0:
+            self.succeeded(command, code, answer)
+        elif trial.ending.startswith("agent"):  # on a busy machine also if it returns
+            must_equal((command, answer and answer["code"]), ("ADD", TRY_LATER),
+                       f"the failure {answer}")
+            self.request("DEL", config)
+        else:
+            must_equal(code, KILLED, f"exit code of the plugin with {answer}")
+            self.repeat("DEL" if trial.ending == "plugin-del" else command, config)
+        if trial.ending == "agent-stays-away":
+            self.restart()
+        return {0: "succeeded", KILLED: "was killed"}.get(code, "gave up")
+
+    def run(self, trial):
+        """None: this time the request made no such call."""
+        config, outcome = CONFIGS[trial.config], None
+        if trial.command == "DEL":
+            self.request("ADD", config)
+        traced = Traced(self.pod, trial.command, config, ENDINGS[trial.ending][0], trial.point)
+        points = list(traced.points())
+        if traced.killed:
+            must_equal(points[-1], trial.point, "the last call")
+            outcome = self.recover(trial, traced)
+        else:
+            self.succeeded(trial.command, *traced.end())
+        if self.pod.address:
+            must_equal(probe.ping(self.pod, self.bystander.address), None, "the first ping")
+            self.inventory.wait_for(self.attached[trial.config], "with the pod")
+            self.request("DEL", config)
+        self.inventory.wait_for(self.without, "without the pod")
+        return outcome
+
+
+def plan(benches, configs):
+    """Every trial. Once the plugin has ended, only the agent can be killed."""
+    trials = []
+    for name in configs:
+        with ThreadPoolExecutor(len(benches)) as pool:
+            runs = list(pool.map(lambda bench: bench.learn(name), benches))
+        runs += [benches[0].learn(name) for _ in range(REHEARSALS - len(runs))]
+        for command in ("ADD", "DEL"):
+            points = {}
+            for run in runs:
+                for point, runs_still in run[command].items():
+                    points[point] = points.get(point) or runs_still
+            parties = collections.Counter(point.party for point in points)
+            step(f"{name} {command}: {parties['plugin']} calls of the plugin, "
+                 f"{parties['agent']} of the agent")
+            must(len(parties) == 2, "the tracer does not see both")
+            endings = [e for e in ENDINGS if (command, e) != ("DEL", "plugin-del")]
+            trials += [Trial(name, command, point, ending) for point, runs_still in points.items()
+                       for ending in (endings if runs_still else ["agent-returns"])]
+    return trials
+
+
+def sweep(benches, trials):
+    """A point that does not come is tried once more."""
+    waiting, outcomes, failed = collections.deque(trials), {}, threading.Event()
+
+    def work(bench):
+        while not failed.is_set():
+            try:
+                trial = waiting.popleft()
+            except IndexError:
+                return
+            try:
+                outcomes[trial] = bench.run(trial) or bench.run(trial)
+            except BaseException as error:
+                failed.set()
+                raise RigError(f"{bench.node.name}, test_sweep.py {trial}: {error}") from error
+            if len(outcomes) % 100 == 0:
+                step(f"{len(outcomes)} of {len(trials)} trials")
+    pool = ThreadPoolExecutor(len(benches))
+    try:
+        for job in [pool.submit(work, bench) for bench in benches]:
+            job.result()
+    finally:
+        failed.set()
+        pool.shutdown()
+    return outcomes
+
+
+def report(outcomes):
+    counts = collections.Counter((trial.command, trial.ending, outcome)
+                                 for trial, outcome in outcomes.items() if outcome)
+    for (command, ending, outcome), count in sorted(counts.items()):
+        step(f"{count:4} times {command}, {ending}: the plugin {outcome}")
+    missed = [trial for trial, outcome in outcomes.items() if not outcome]
+    if missed:
+        step(f"{len(missed)} trials met no such call: " +
+             ", ".join(sorted({f"{trial.command} {trial.point}" for trial in missed})))
+    must(2 * len(missed) <= len(outcomes), "most trials killed nobody")
+
+
+def test(choose, configs=tuple(CONFIGS), nodes=2):
+    """`choose` picks from the list of all trials."""
+    with Loners(nodes) as cluster:
+        tracer.install(cluster)
+        benches = [Bench(cluster, node) for node in cluster.nodes]
+        report(sweep(benches, choose(plan(benches, configs))))
+        for bench in benches:
+            bench.stream.wait_more(10)
+            result = bench.stream.end()
+            must_equal(result["lost"], 0, f"lost by the bystander on {bench.node.name}: {result}")
+            bench.stream.close()
+
+
+def sample(dice, trials):
+    """As many of each command and ending. Only one ADD waits its 4 s for the agent."""
+    groups = collections.defaultdict(list)
+    for trial in sorted(trials):
+        groups[trial.command, trial.ending].append(trial)
+    slow = dice.choice(groups.pop(("ADD", "agent-stays-away")))
+    return [slow, *(trial for group in groups.values()
+                    for trial in dice.sample(group, SAMPLE // len(groups)))]
+
+
+def main():
+    if len(sys.argv) == 5:
+        config, command, point, ending = sys.argv[1:]
+        party, call, n = point.split(":")
+        test(lambda _: [Trial(config, command, Point(party, call, int(n)), ending)], [config], 1)
+        return
+    seed = int(sys.argv[1]) if len(sys.argv) > 1 else int.from_bytes(os.urandom(3), "big")
+    step(f"seed {seed} (run it again: {sys.argv[0]} {seed})")
+    test(lambda trials: sample(random.Random(seed), trials))
+
+
+if __name__ == "__main__":
+    check.main(main)

@@ -1,0 +1,10 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+# weft-test: name=sweep-long time=1500 needs=root tier=long build=gcc
+"""Every system call of ADD and DEL with every ending: test_sweep.py at full size."""
+
+import check
+from test_sweep import test
+
+if __name__ == "__main__":
+    check.main(lambda: test(list, nodes=6))

@@ -400,6 +400,8 @@ void agent_unwire(struct agent *agent, uint32_t job, const char *host_if)
 	struct unwiring *unwiring = xcalloc(1, sizeof(*unwiring));
 
 	kernel_forget_pod(agent->kernel.kernel, host_if);
+	if (!loop_timer_runs(&agent->kernel.news_timer))
+		loop_timer_start(&agent->kernel.news_timer, NEWS_MS); /* one pass for many DELs */
 	unwiring->agent = agent;
 	unwiring->next = agent->kernel.unwirings;
 	agent->kernel.unwirings = unwiring;

@@ -147,6 +147,7 @@ void kernel_forget_pod(struct kernel *kernel, const char *host_if)
 	if (!pod)
 		return;
 	nft_want_pod(kernel->nft, host_if, pod->want.ip, false);
+	kernel_owe(kernel, KERNEL_DUE_CHANGES);
 	kernel_pods_remove(&kernel->pods, pod);
 }
 

@@ -31,7 +31,8 @@ void kernel_free(struct kernel *kernel);
 /* Sets the wanted state. Copies the pods and borrows the ways, which passes and kernel_events()
  * read. */
 void kernel_want(struct kernel *kernel, const struct forward *forward);
-/* Call these before a pod is wired or unwired. They need no pass. */
+/* Call these before a pod is wired or unwired. Only the second makes a pass due, which may
+ * wait until the runtime has its answer. */
 void kernel_want_pod(struct kernel *kernel, const struct wire_pod *pod);
 void kernel_forget_pod(struct kernel *kernel, const char *host_if);
 /* Puts the host ends of pods that were wired since the last call on the fast path, in one

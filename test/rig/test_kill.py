@@ -192,7 +192,7 @@ def what_pods_leave(node):
 
 
 def without_ended_pods(node):
-    """An allowed source outlives its pod's DEL until the next kernel pass."""
+    """An allowed source outlives its pod's DEL for a moment."""
     state = what_pods_leave(node)
     if state["allowed sources"].count('"wf') != len(state["pods"]):
         return NotYet(state["allowed sources"])

@@ -126,7 +126,6 @@ def check_commits_of_others(node):
     pod = node.pod("late")
     pod.attach()
     pod.remove()
-    # The pod's element goes with the next pass, which a request for the status causes.
     wait_until(lambda: reads() and objects(node) == own, 30, "our table to be as before")
     return reads() - before
 

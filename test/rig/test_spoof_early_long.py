@@ -1,0 +1,10 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+# weft-test: name=spoof-early-long time=600 needs=root tier=long build=gcc
+"""A pinger and a spoofer against 1,000 ADDs: test_spoof_early.py at full size."""
+
+import check
+from test_spoof_early import test
+
+if __name__ == "__main__":
+    check.main(lambda: test(1000))

@@ -365,20 +365,28 @@ static bool add_demand(struct demand_sum *sum, const struct demand *demand)
 	       GUARD(policy_space_sets, sum->n_sets <= SPACE_SETS_MAX);
 }
 
+static bool is_counted(const struct local *first, const struct local *local, size_t direction)
+{
+	for (const struct local *other = first; other; other = other->sibling)
+		if (other->fits &&
+		    other->demands[direction].chain == local->demands[direction].chain)
+			return true;
+	return false;
+}
+
 /* A shared chain or set counts once. False: this pod does not fit, and adds nothing. */
 static bool add_pod_demands(struct demand_sum *sum, const struct local *first,
 			    const struct local *local)
 {
-	struct demand_sum with = *sum;
+	struct demand_sum with;
 
-	for (size_t d = 0; d < DIRECTIONS; d++) {
-		const struct local *same = first;
-
-		while (same && !(same->fits && same->demands[d].chain == local->demands[d].chain))
-			same = same->sibling;
-		if (!same && !add_demand(&with, &local->demands[d]))
+	/* Most pods add nothing, and each ADD comes here for all pods: do not copy the sum. */
+	if (is_counted(first, local, INGRESS) && is_counted(first, local, EGRESS))
+		return true;
+	with = *sum;
+	for (size_t d = 0; d < DIRECTIONS; d++)
+		if (!is_counted(first, local, d) && !add_demand(&with, &local->demands[d]))
 			return false;
-	}
 	*sum = with;
 	return true;
 }

@@ -74,7 +74,7 @@ static void run_pass(struct agent *agent)
 	k->pass_due = false;
 	audited = kernel_pass(k->kernel, &report);
 	report.ipvs = agent->options->kube &&
-		      pods_ifindex(kernel_route_socket(k->kernel), "kube-ipvs0") != 0;
+		      pods_link_number(kernel_route_socket(k->kernel), "kube-ipvs0") != 0;
 	k->passed_at = loop_now();
 	agent_filter_written(agent);
 	if (audited) {

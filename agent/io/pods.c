@@ -47,12 +47,32 @@ struct wiring {
 	bool free_name; /* from now on a link named pod->host_if is ours */
 };
 
+/* For a link that should exist; see pods_link_number. */
 static uint32_t ifindex_of(int fd, const char *name)
 {
 	struct ifreq request = { 0 };
 
 	snprintf(request.ifr_name, sizeof(request.ifr_name), "%s", name);
 	return ioctl(fd, SIOCGIFINDEX, &request) < 0 ? 0 : (uint32_t)request.ifr_ifindex;
+}
+
+static void take_number(void *arg, const struct nlmsghdr *message)
+{
+	struct rtnl_link link;
+
+	if (rtnl_read_link(message, &link))
+		*(uint32_t *)arg = link.ifindex;
+}
+
+uint32_t pods_link_number(struct netlink *route, const char *name)
+{
+	_Alignas(struct nlmsghdr) char buffer[128];
+	struct nlmsghdr *request = netlink_request(buffer, RTM_GETLINK, sizeof(struct ifinfomsg));
+	uint32_t ifindex = 0;
+
+	mnl_attr_put_strz(request, IFLA_IFNAME, name);
+	(void)netlink_ask(route, request, take_number, &ifindex, &(struct err){ 0 });
+	return ifindex;
 }
 
 /* Checks that the descriptors are a namespace and a route socket in it, and that it is not the
@@ -135,7 +155,7 @@ static int make_pair(struct wiring *wiring, struct err *err)
 	struct err refused = { 0 };
 	int result;
 
-	if (ifindex_of(wiring->host->route->fd, pod->host_if) != 0) {
+	if (pods_link_number(wiring->host->route, pod->host_if) != 0) {
 		if (!pod->replace)
 			return err_refuse(err, EEXIST, "%s already exists on the node",
 					  pod->host_if);
@@ -409,7 +429,7 @@ static void compare_link(void *arg, const struct nlmsghdr *message)
 
 uint32_t pods_ifindex(struct netlink *route, const char *host_if)
 {
-	struct search search = { host_if, ifindex_of(route->fd, host_if) };
+	struct search search = { host_if, pods_link_number(route, host_if) };
 
 	if (search.ifindex == 0)
 		(void)rtnl_dump_links(route, compare_link, NULL, &search, NULL);

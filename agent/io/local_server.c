@@ -195,6 +195,8 @@ static uint32_t new_id(struct local_server *server)
 	return server->next_id;
 }
 
+static void read_question(struct local_client *client);
+
 static void accept_client(struct local_server *server, int fd)
 {
 	struct local_client *client = xcalloc(1, sizeof(*client));
@@ -219,6 +221,8 @@ static void accept_client(struct local_server *server, int fd)
 	start_sweeping(server);
 	watch_listener(server);
 	watch_client(client, UV_READABLE);
+	if (!server->http)
+		read_question(client); /* it is mostly there: this saves a turn of the loop */
 }
 
 /* Frees a place for a new client: a serious client asks at once, so an idle one loses its place.

@@ -137,9 +137,11 @@ static bool diverts(struct exam *exam, const struct rule *rule, struct ip_prefix
 {
 	struct diversion found = { exam, rule->table, part_in(range, rule->to), -1, -1 };
 
-	return rtnl_dump_routes(&exam->route, range.ip.len == 4 ? AF_INET : AF_INET6, 0,
-				take_diversion, forget_diversion, &found, NULL) == 0 &&
-	       found.route_len > found.throw_len;
+	if (rtnl_dump_routes(&exam->route, range.ip.len == 4 ? AF_INET : AF_INET6, 0,
+			     take_diversion, forget_diversion, &found, NULL) == 0)
+		return found.route_len > found.throw_len;
+	exam_unseen(exam, SAY("the routing table %u cannot be read", rule->table));
+	return false;
 }
 
 static const char *say_selector(struct exam *exam, const char *word, struct ip_prefix prefix)

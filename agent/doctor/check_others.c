@@ -207,15 +207,14 @@ static uint32_t find_service_in_range(struct exam *exam)
 }
 
 /* The agent has found a route that takes packets from one of its own. --allow-overlap would leave
- * it there. The kernel's own route (proto 2) serves a link that the machine may need. */
+ * it there. */
 static bool report_route_in_the_way(struct exam *exam)
 {
 	for (size_t i = 0; exam->status && i < exam->status->n_faults; i++) {
 		const Weft__Local__Fault *fault = exam->status->faults[i];
 
 		if (is_word(fault->node, exam->status->name) && is_word(fault->kind, "kernel") &&
-		    strstr(fault->next, " is in the way: run '") &&
-		    !strstr(fault->next, " proto 2'")) {
+		    strstr(fault->next, " is in the way: run '")) {
 			exam_claim(exam, fault);
 			exam_add_sentence(exam, fault->next, "packets for those pods go elsewhere");
 			return true;

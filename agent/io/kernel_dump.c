@@ -224,10 +224,16 @@ static void note_foreign_route(struct kernel_have *have, const struct kernel_ite
 	kernel_item_name(&wanted.item, name, sizeof(name));
 	snprintf(theirs, sizeof(theirs), "%s/%u",
 		 text_ip(TEXT_BUF(IP), route->dst.ip.b, route->dst.ip.len), route->dst.len);
-	err_refuse(&have->shadowing, EEXIST,
-		   "%s: another program's route to %s is in the way: run 'ip route del "
-		   "%s proto %u'",
-		   name, theirs, theirs, route->protocol);
+	/* The kernel's own route serves a link that the machine may need. */
+	if (route->protocol == RTPROT_KERNEL)
+		err_refuse(&have->shadowing, EEXIST,
+			   "%s: a link of this host is in %s: give it a network outside the range",
+			   name, theirs);
+	else
+		err_refuse(&have->shadowing, EEXIST,
+			   "%s: another program's route to %s is in the way: run 'ip route del "
+			   "%s proto %u'",
+			   name, theirs, theirs, route->protocol);
 }
 
 static void take_item(void *arg, const struct nlmsghdr *message)

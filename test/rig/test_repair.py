@@ -148,6 +148,10 @@ def check_foreign_routes(pod, far):
         node.ip(f"route del {theirs} dev eth1 proto static")
         wait_trouble(node)
         wait_look(node, whole, f"the end of {theirs}")
+    node.ip(f"route add {far.address}/32 dev eth1 proto kernel")
+    wait_trouble(node, f"a link of this host is in {far.address}/32", "outside the range")
+    node.ip(f"route del {far.address}/32 dev eth1 proto kernel")
+    wait_trouble(node)
 
 
 def check_port(pod, far):

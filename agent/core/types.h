@@ -143,7 +143,7 @@ struct host_port {
 
 struct rate_limit {
 	uint64_t bits_per_s; /* 0: no limit */
-	uint64_t burst_bits;
+	uint64_t burst_bits; /* 0: Weft chooses */
 };
 
 /* What a runtime asks for a pod besides an address (extras.h). All zero: nothing, or not known. */

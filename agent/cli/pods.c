@@ -16,6 +16,32 @@ static bool any_has_ipv6(const Weft__Local__Status *status)
 	return *status->range6;
 }
 
+enum { RATE_SIZE = 32 };
+
+/* In the largest unit that needs no rounding. */
+static const char *word_rate(char text[static RATE_SIZE], uint64_t bits_per_s)
+{
+	static const char *const units[] = { "", "k", "M", "G", "T", "P" };
+	size_t unit = 0;
+
+	if (bits_per_s == 0)
+		return "unlimited";
+	for (; bits_per_s % 1000 == 0 && unit + 1 < sizeof(units) / sizeof(units[0]); unit++)
+		bits_per_s /= 1000;
+	snprintf(text, RATE_SIZE, "%ju %sbit/s", (uintmax_t)bits_per_s, units[unit]);
+	return text;
+}
+
+static void note_limits(struct table *table, const Weft__Local__Pod *pod)
+{
+	char in[RATE_SIZE], out[RATE_SIZE];
+
+	if (pod->ingress_bits_per_s || pod->egress_bits_per_s)
+		table_note(table, "bandwidth: ingress %s, egress %s",
+			   word_rate(in, pod->ingress_bits_per_s),
+			   word_rate(out, pod->egress_bits_per_s));
+}
+
 static void print_pods(const Weft__Local__Status *status)
 {
 	struct table table = { 0 };
@@ -46,6 +72,7 @@ static void print_pods(const Weft__Local__Status *status)
 		table_cell(&table, "%s", pod->state);
 		table_cell(&table, "%s", show_age(age, pod->since_ms));
 		table_cell(&table, "%s", *pod->pod ? pod->pod : pod->container_id);
+		note_limits(&table, pod);
 	}
 	table_end(&table);
 }
@@ -61,6 +88,8 @@ cJSON *pods_json(const Weft__Local__Pod *pod)
 	cJSON_AddBoolToObject(json, "ip6_routed", *pod->ip6 && !pod->ip6_dead);
 	json_text(json, "mac", pod->mac);
 	json_u64(json, "mtu", pod->mtu);
+	json_u64(json, "ingress_bits_per_s", pod->ingress_bits_per_s);
+	json_u64(json, "egress_bits_per_s", pod->egress_bits_per_s);
 	json_text(json, "host_if", pod->host_if);
 	json_text(json, "netns", pod->netns);
 	json_text(json, "pod", pod->pod);

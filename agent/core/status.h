@@ -73,6 +73,7 @@ struct status_pod {
 	bool ip6_dead; /* it is not routed any more */
 	uint32_t ip, mtu;
 	struct mac mac;
+	uint64_t ingress_bits_per_s, egress_bits_per_s; /* 0: no limit */
 	uint64_t since_ms;
 };
 

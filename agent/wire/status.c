@@ -128,6 +128,8 @@ static void give_pod(const struct status_pod *pod, Weft__Local__Pod *to, struct 
 	to->since_ms = pod->since_ms;
 	to->mac = give_mac(&pod->mac, arena);
 	to->mtu = pod->mtu;
+	to->ingress_bits_per_s = pod->ingress_bits_per_s;
+	to->egress_bits_per_s = pod->egress_bits_per_s;
 	to->netns = give(pod->netns);
 }
 

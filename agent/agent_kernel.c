@@ -341,6 +341,7 @@ struct unwiring {
 	/* The host end's number at the time of the request; 0: there was none. By the time a worker
 	 * runs, the name may belong to another link. */
 	uint32_t ifindex;
+	uint32_t ifb; /* the same of its ifb */
 	char host_if[IFNAME_LEN_MAX + 1];
 	bool told;      /* the core knows that the host end is gone */
 	struct err err; /* the worker's */
@@ -352,6 +353,8 @@ static void unwire_run(void *arg)
 
 	if (unwiring->ifindex != 0)
 		(void)pods_unwire_link(unwiring->ifindex, unwiring->host_if, &unwiring->err);
+	if (unwiring->ifb != 0 && unwiring->err.code == 0)
+		(void)pods_unwire_link(unwiring->ifb, "its ifb", &unwiring->err);
 }
 
 static void unwired(struct unwiring *unwiring)
@@ -370,14 +373,16 @@ static void unwired(struct unwiring *unwiring)
 
 /* The kernel reports a deleted host end, whose name is then free, some 20 ms before the deleting
  * call returns (it waits for RCU). The runtime need not wait that long: the address is not reused
- * for far longer. False: we did not remove this one. */
+ * for far longer. It does wait for an ifb, which the next ADD of this name would use again. False:
+ * we did not remove this one. */
 static bool tell_gone(struct agent *agent, uint32_t ifindex)
 {
 	bool ours = false;
 
 	for (struct unwiring *u = agent->kernel.unwirings; u; u = u->next)
 		if (u->ifindex == ifindex) {
-			unwired(u);
+			if (u->ifb == 0)
+				unwired(u);
 			ours = true;
 		}
 	return ours;
@@ -399,6 +404,7 @@ void agent_unwire(struct agent *agent, uint32_t job, const char *host_if)
 {
 	struct unwiring *unwiring = xcalloc(1, sizeof(*unwiring));
 
+	unwiring->ifb = kernel_ifb_of(agent->kernel.kernel, host_if);
 	kernel_forget_pod(agent->kernel.kernel, host_if);
 	if (!loop_timer_runs(&agent->kernel.news_timer))
 		loop_timer_start(&agent->kernel.news_timer, NEWS_MS); /* one pass for many DELs */

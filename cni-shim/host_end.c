@@ -44,8 +44,7 @@ static int exchange(int fd, const struct question *question, struct answer *ret)
 	return ret->header.nlmsg_type == NLMSG_ERROR ? ret->error.error : 0;
 }
 
-static int ask_kernel(uint16_t type, const char *container_id, const char *ifname,
-		      struct answer *ret)
+static int ask_kernel(uint16_t type, const char name[static HOST_END_SIZE], struct answer *ret)
 {
 	struct question question = {
 		.header = { .nlmsg_len = sizeof(question),
@@ -57,23 +56,36 @@ static int ask_kernel(uint16_t type, const char *container_id, const char *ifnam
 
 	if (fd < 0)
 		return -errno;
-	host_end_name(container_id, ifname, question.name);
+	memcpy(question.name, name, HOST_END_SIZE);
 	result = exchange(fd, &question, ret);
 	close(fd);
 	return result;
 }
 
-int host_end_remove(const char *container_id, const char *ifname)
+static int remove_link(const char name[static HOST_END_SIZE])
 {
-	int result = ask_kernel(RTM_DELLINK, container_id, ifname, &(struct answer){ 0 });
+	int result = ask_kernel(RTM_DELLINK, name, &(struct answer){ 0 });
 
 	return result == -ENODEV ? 0 : result;
+}
+
+int host_end_remove(const char *container_id, const char *ifname)
+{
+	char host_end[HOST_END_SIZE], ifb[HOST_END_SIZE];
+	int result;
+
+	host_end_name(container_id, ifname, host_end);
+	host_end_ifb_name(host_end, ifb);
+	result = remove_link(host_end);
+	return result < 0 ? result : remove_link(ifb);
 }
 
 bool host_end_is_up(const char *container_id, const char *ifname)
 {
 	struct answer answer = { 0 };
+	char name[HOST_END_SIZE];
 
-	return ask_kernel(RTM_GETLINK, container_id, ifname, &answer) == 0 &&
+	host_end_name(container_id, ifname, name);
+	return ask_kernel(RTM_GETLINK, name, &answer) == 0 &&
 	       answer.header.nlmsg_type == RTM_NEWLINK && (answer.link.ifi_flags & IFF_LOWER_UP);
 }

@@ -4,8 +4,8 @@
 
 #include <stdbool.h>
 
-/* Removes a pod's host end, and with it the pod's end, from the current network namespace. Returns
- * 0 also if there is none; else -errno. Takes some 20 ms (an RCU barrier). */
+/* Removes a pod's host end, and with it the pod's end, from the current network namespace; then
+ * its ifb. Returns 0 also if there is none; else -errno. Each takes some 20 ms (an RCU barrier). */
 int host_end_remove(const char *container_id, const char *ifname);
 
 /* It exists, and both of its ends are up. */

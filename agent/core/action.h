@@ -200,6 +200,7 @@ struct want_pod {
 	uint32_t mtu;  /* of both ends; 0: not known */
 	struct mac pod_mac;
 	char alias[256];
+	struct rate_limit ingress, egress; /* none: the kernel's limits stay as they are */
 };
 
 static inline struct want_pod wire_pod_want(const struct wire_pod *pod)
@@ -210,6 +211,8 @@ static inline struct want_pod wire_pod_want(const struct wire_pod *pod)
 
 	memcpy(want.host_if, pod->host_if, sizeof(want.host_if));
 	memcpy(want.alias, pod->alias, sizeof(want.alias));
+	want.ingress = pod->extras.ingress;
+	want.egress = pod->extras.egress;
 	return want;
 }
 

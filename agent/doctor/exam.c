@@ -11,6 +11,7 @@
 #include "base/cure.h"
 #include "base/vec.h"
 #include "base/xalloc.h"
+#include "io/shaping.h"
 #include "weft/net.h"
 
 enum { FILE_MAX = 4 << 20, READ_STEP = 4096 };
@@ -155,7 +156,8 @@ const struct rtnl_link *exam_link_named(const struct exam *exam, const char *nam
 
 bool exam_link_is_ours(const struct rtnl_link *link)
 {
-	return is_word(link->name, WEFT_TUNNEL_NAME) || rtnl_is_host_end(link->name);
+	return is_word(link->name, WEFT_TUNNEL_NAME) || rtnl_is_host_end(link->name) ||
+	       shaping_is_ifb(link, (char[IFNAME_LEN_MAX + 1]){ 0 });
 }
 
 bool exam_is_plain_path(const char *path)

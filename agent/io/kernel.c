@@ -231,12 +231,14 @@ static int read_kernel(struct kernel_pass *pass, struct err *err)
 }
 
 /* The table must guard the tunnel before it is up, and list a device before we switch its
- * forwarding on. Returns true if anything was sent. */
+ * forwarding on. A pod whose ADD was cut short gets its limits before the table lets it send.
+ * Returns true if a link may have changed. */
 static bool repair_links(struct kernel_pass *pass)
 {
 	struct kernel *kernel = pass->kernel;
 	uint32_t sent;
 
+	kernel_repair_limits(pass);
 	kernel_repair_tunnel(pass);
 	kernel_repair_devices(pass);
 	kernel_table_want_all(pass);
@@ -247,6 +249,7 @@ static bool repair_links(struct kernel_pass *pass)
 		kernel->settled_tunnel = kernel->want.tunnel;
 	kernel_check_port(pass);
 	kernel_repair_ends(pass);
+	kernel_remove_stray_ifbs(pass);
 	kernel_remove_last_addresses(pass);
 	kernel_send(pass);
 	return kernel->sent != sent;

@@ -9,7 +9,7 @@
  * before them as what the kernel has, and costs what changed. An audit is a pass that reads
  * everything: start, repair, restart and upgrade all use it. A pass adds and replaces before it
  * removes, and never deletes an object to add it again. It touches only Weft's objects: routes of
- * protocol 87, everything on weft-vx and on wf* links, and table inet weft. A pass without
+ * protocol 87, everything on weft-vx and on wf* and wb* links, and table inet weft. A pass without
  * differences sends nothing.
  *
  * Runs on the loop's thread and needs CAP_NET_ADMIN only. A failed pass is reported, not returned
@@ -79,6 +79,10 @@ void kernel_events(struct kernel *kernel, struct kernel_news *ret);
 
 /* Lists each wf* link with its alias, route and MTU. The arrays are valid until the next call. */
 int kernel_pods(struct kernel *kernel, struct host_ends *ret, struct err *err);
+
+/* The number of the pod's ifb (shaping.h), or 0. Ask before kernel_forget_pod(): that saves a pod
+ * without limits the system call. */
+uint32_t kernel_ifb_of(struct kernel *kernel, const char *host_if);
 
 /* The caller frees the array. */
 int kernel_found_routes(struct kernel *kernel, struct found_route **ret, size_t *ret_n,

@@ -82,6 +82,7 @@ static void heard_link(struct kernel *kernel, const struct nlmsghdr *message,
 		    kernel_tunnel_differs(kernel, &link))
 			note_drift(kernel, news);
 	} else {
+		kernel_heard_ifb(kernel, &link, gone);
 		news->underlay |= !kernel->want.have_tunnel || is_card(kernel, link.ifindex);
 		if (is_card(kernel, link.ifindex) || strcmp(link.name, tunnel->name) == 0 ||
 		    link.vxlan.port == tunnel->port)

@@ -18,6 +18,7 @@
 #include "io/nft_put.h"
 #include "io/nft_read.h"
 #include "io/nft_watch_rules.h"
+#include "io/shaping.h"
 #include "log/log.h"
 
 /* No agent makes the second one yet, but a later version may have. */
@@ -27,7 +28,7 @@ enum { TUNNELS = sizeof(tunnels) / sizeof(tunnels[0]), PARTS_MAX = 600 };
 
 /* Counts of Weft's objects. */
 struct census {
-	uint32_t pods, routes;
+	uint32_t pods, ifbs, routes;
 	bool tunnel[TUNNELS];
 	bool table;
 };
@@ -63,6 +64,8 @@ static const char *describe_census(char list[static PARTS_MAX], const struct cen
 	if (census->pods > 0)
 		add_part(list, "%u pod%s", census->pods,
 			 census->pods == 1 ? "'s interface" : "s' interfaces");
+	if (census->ifbs > 0)
+		add_part(list, "%u ifb link%s", census->ifbs, census->ifbs == 1 ? "" : "s");
 	for (size_t i = 0; i < TUNNELS; i++)
 		if (census->tunnel[i])
 			add_part(list, "tunnel %s", tunnels[i]);
@@ -153,11 +156,13 @@ static struct census take_census(const struct kernel_have *have, struct netlink_
 	for (size_t i = 0; i < have->n; i++) {
 		bool *tunnel = tunnel_of(&census, &have->links[i]);
 		bool pods = is_pods(have, &have->links[i]);
+		bool ifb = shaping_is_ifb(&have->links[i], (char[IFNAME_LEN_MAX + 1]){ 0 });
 
 		if (tunnel)
 			*tunnel = true;
 		census.pods += pods;
-		if (batch && (tunnel || pods))
+		census.ifbs += ifb;
+		if (batch && (tunnel || pods || ifb))
 			put_link(batch, &have->links[i]);
 	}
 	for (size_t i = 0; i < have->state.n; i++) {
@@ -214,6 +219,7 @@ static void remove_links_and_routes(struct reset *reset, struct census *removed)
 	for (size_t i = 0; i < TUNNELS; i++)
 		removed->tunnel[i] = removed->tunnel[i] && !left.tunnel[i];
 	removed->pods -= left.pods < removed->pods ? left.pods : removed->pods;
+	removed->ifbs -= left.ifbs < removed->ifbs ? left.ifbs : removed->ifbs;
 	removed->routes -= left.routes < removed->routes ? left.routes : removed->routes;
 	if (!describe_census(list, &left)[0])
 		return;

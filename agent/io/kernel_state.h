@@ -65,6 +65,7 @@ struct kernel_pod {
 	bool suspect;     /* a notification showed drift; forgotten if the host end goes */
 	uint8_t n_arp;    /* notifications that its packets caused, since kernel_audit() */
 	bool flooded;     /* it was logged for too many */
+	bool had_ifb;     /* an audit saw one, which the want may not know of */
 	bool stale;       /* not in the list that is being read */
 };
 
@@ -317,6 +318,13 @@ void kernel_filter_install(struct kernel *kernel);
 bool kernel_filter_drops(struct kernel *kernel, const struct rtnl_neigh *neigh);
 /* Listens to all pods again. An audit must follow. */
 void kernel_filter_relent(struct kernel *kernel);
+
+/* ---- limits of pods' rates (kernel_shaping.c) */
+
+void kernel_heard_ifb(struct kernel *kernel, const struct rtnl_link *link, bool gone);
+/* Sends its changes at once. */
+void kernel_repair_limits(struct kernel_pass *pass);
+void kernel_remove_stray_ifbs(struct kernel_pass *pass);
 
 /* ---- the fast path (kernel_fast.c) */
 

@@ -543,6 +543,6 @@ int netlink_ask(struct netlink *nl, struct nlmsghdr *request, netlink_visit visi
 {
 	struct asking asking = { .visit = visit, .arg = arg };
 
-	request->nlmsg_flags = NLM_F_REQUEST | NLM_F_ACK;
+	request->nlmsg_flags = NLM_F_REQUEST | NLM_F_ACK | (request->nlmsg_flags & NLM_F_ECHO);
 	return run_request(nl, request, &asking, NULL, err);
 }

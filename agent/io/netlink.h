@@ -109,7 +109,7 @@ typedef void (*netlink_visit)(void *arg, const struct nlmsghdr *message);
 int netlink_dump(struct netlink *nl, struct nlmsghdr *request, netlink_visit visit,
 		 void (*restart)(void *arg), void *arg, struct err *err);
 
-/* Sends one request and visits the first answer, if any. */
+/* Sends one request and visits the first answer, if any. Of its flags only NLM_F_ECHO counts. */
 int netlink_ask(struct netlink *nl, struct nlmsghdr *request, netlink_visit visit, void *arg,
 		struct err *err);
 

@@ -8,6 +8,7 @@
 
 #include "base/text.h"
 #include "io/attr.h"
+#include "io/shaping.h"
 
 #define NO_NSID UINT32_MAX
 
@@ -157,8 +158,10 @@ int pod_check(const struct pods_sockets *host, const struct pod_check *check, st
 {
 	const struct wire_pod *pod = check->pod;
 	uint32_t ifindex = pods_ifindex(host->route, pod->host_if);
+	struct want_pod want = wire_pod_want(pod);
 	struct rtnl_route route;
 	struct rtnl_link link;
+	int result;
 
 	if (ifindex == 0 || !ask_link(host->route, ifindex, take_link, &link))
 		return err_refuse(err, ENODEV, "the host end %s is missing", pod->host_if);
@@ -168,5 +171,8 @@ int pod_check(const struct pods_sockets *host, const struct pod_check *check, st
 	    route.oif != ifindex)
 		return err_refuse(err, ENETUNREACH, "the node does not route %s to the host end %s",
 				  text_ip4(TEXT_BUF(IP4), pod->ip), pod->host_if);
-	return check->route_fd < 0 ? 0 : check_inside(host->route, ifindex, check, err);
+	result = shaping_check(host->route, &want, ifindex, err);
+	if (result < 0 || check->route_fd < 0)
+		return result;
+	return check_inside(host->route, ifindex, check, err);
 }

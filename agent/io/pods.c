@@ -18,6 +18,7 @@
 #include "io/nft.h"
 #include "io/pod_routes.h"
 #include "io/rtnl.h"
+#include "io/shaping.h"
 #include "weft/net.h"
 
 /* How long an unconfirmed neighbour is trusted. */
@@ -176,6 +177,16 @@ static int make_pair(struct wiring *wiring, struct err *err)
 		return err_set(err, -result, "create %s and the pod's %s: %s", pod->host_if,
 			       pod->pod_if, refused.text);
 	return 0;
+}
+
+static int limit_rates(const struct wiring *wiring, struct err *err)
+{
+	struct want_pod want = wire_pod_want(wiring->pod);
+	struct netlink *route = wiring->host->route;
+
+	if (!shaping_is_wanted(&want))
+		return 0;
+	return shaping_install(route, &want, ifindex_of(route->fd, want.host_if), err);
 }
 
 static int set_up_inside(struct wiring *wiring, struct err *err)
@@ -386,6 +397,8 @@ static int wire_ends(struct wiring *wiring, struct err *err)
 
 	if (result == 0)
 		result = make_pair(wiring, err);
+	if (result == 0) /* before the pod can send */
+		result = limit_rates(wiring, err);
 	if (result == 0)
 		result = set_up_inside(wiring, err);
 	if (result == 0) /* before the route: no packet may reach a pod without its chains */

@@ -38,9 +38,9 @@ struct pods_sockets {
 };
 
 /* Creates the pair, sets up both ends, and allows the pod's source address. Blocks for about 0.4
- * ms. netns_fd and route_fd stay the caller's. On failure nothing is left, err is a sentence for
- * the pod's event, and the result is a negative errno. PODS_IPV4_ONLY is success without pod->ip6:
- * the sysctl disable_ipv6 is set at one end. */
+ * ms. netns_fd and route_fd stay the caller's. On failure only the pod's ifb may be left
+ * (shaping.h), err is a sentence for the pod's event, and the result is a negative errno.
+ * PODS_IPV4_ONLY is success without pod->ip6: the sysctl disable_ipv6 is set at one end. */
 int pods_wire(const struct pods_sockets *sockets, const struct wire_pod *pod, int netns_fd,
 	      int route_fd, struct err *err);
 

@@ -30,3 +30,12 @@ static inline void host_end_name(const char *container_id, const char *ifname,
 		ret[2 + i] = digits[sum >> (4 * i) & 0xf];
 	ret[14] = '\0';
 }
+
+enum { IFB_LETTER = 'b' };
+
+/* wb + the same digits: the link that limits what the pod sends, if it has one (io/shaping.h). */
+static inline void host_end_ifb_name(const char *host_end, char ret[static HOST_END_SIZE])
+{
+	memcpy(ret, host_end, HOST_END_SIZE);
+	ret[1] = IFB_LETTER;
+}

@@ -319,9 +319,9 @@ class Node(Space):
         return self.pods[name]
 
     def weft_links(self):
-        """Names of Weft's links: the tunnel and the pods' host ends."""
+        """Names of Weft's links: the tunnel, and the pods' host ends and ifbs."""
         links = self.json("ip", "-j", "link", "show")
-        return sorted(l["ifname"] for l in links if l["ifname"].startswith(("wf", "weft-")))
+        return sorted(l["ifname"] for l in links if l["ifname"].startswith(("wf", "wb", "weft-")))
 
     def overlay_address(self):
         """The node's address in the range, None before its first block."""

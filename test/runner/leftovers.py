@@ -12,7 +12,7 @@ import subprocess
 
 NAMED_NAMESPACES = "/run/netns"
 LINKS = "/sys/class/net"
-ESCAPED_LINK = re.compile(r"^(weft-vx6?|wf[0-9a-f]{12})$")
+ESCAPED_LINK = re.compile(r"^(weft-vx6?|w[fb][0-9a-f]{12})$")
 
 
 def names_in(directory):

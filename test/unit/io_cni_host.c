@@ -5,6 +5,7 @@
 #include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/inotify.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -150,6 +151,45 @@ static void configuration_is_put_there(void)
 }
 
 /* A failed write leaves the old file as it was, and no partial one. */
+/* The watched directory has seen one rename within it, from a name that no runtime loads. */
+static void check_renamed_to(int watch, const char *name)
+{
+	_Alignas(struct inotify_event) char events[1000];
+	const struct inotify_event *from = (const void *)events, *to;
+	ssize_t n = read(watch, events, sizeof(events));
+	const char *ending;
+
+	REQUIRE(n > 0 && (size_t)n > sizeof(*from) + from->len);
+	to = (const void *)(from->name + from->len);
+	ending = strrchr(from->name, '.');
+	CHECK_UINT(from->mask, IN_MOVED_FROM);
+	CHECK(!ending || (strcmp(ending, ".conflist") != 0 && strcmp(ending, ".conf") != 0 &&
+			  strcmp(ending, ".json") != 0));
+	CHECK_UINT(to->mask, IN_MOVED_TO);
+	CHECK_STR(to->name, name);
+}
+
+/* A program that is being written cannot be executed, and containerd does not notice a
+ * configuration that comes from another directory. */
+static void files_come_by_rename(void)
+{
+	char *dir = fixture_directory(), from[300];
+	int watch = inotify_init1(IN_CLOEXEC | IN_NONBLOCK);
+	struct bytes text = { (const uint8_t *)"{}", 2 };
+	struct err err = { 0 };
+
+	snprintf(from, sizeof(from), "%s/shim", dir);
+	put(dir, "shim", "new");
+	put(dir, "weft", "old");
+	REQUIRE(inotify_add_watch(watch, dir, IN_MOVE) >= 0);
+	CHECK_INT(cni_host_install(from, dir, &err), 1);
+	check_renamed_to(watch, "weft");
+	CHECK_INT(cni_host_configure(dir, "10-weft.conflist", text, &err), 1);
+	check_renamed_to(watch, "10-weft.conflist");
+	close(watch);
+	fixture_remove(dir);
+}
+
 static void failing_leaves_the_old(void)
 {
 	char *dir = fixture_directory(), path[400];
@@ -168,6 +208,7 @@ int main(void)
 	RUN(program_is_copied_once);
 	RUN(each_runtime_needs_the_plugin);
 	RUN(configuration_is_put_there);
+	RUN(files_come_by_rename);
 	RUN(failing_leaves_the_old);
 	return check_report();
 }

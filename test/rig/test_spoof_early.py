@@ -64,7 +64,9 @@ class Attack:
     def __init__(self, node):
         self.node, self.counts = node, collections.Counter()
         self.goal, victim = node.pod("goal").attach(), node.pod("victim").attach()
-        self.pod, self.last_address = node.pod("hostile"), victim.address
+        self.pod = node.pod("hostile")
+        self.taken = (node.overlay_address(), self.goal.address, victim.address)
+        self.likely = self.address_after(victim.address)
         self.host_mac = node.json("ip", "-j", "link", "show", victim.host_end)[0]["address"]
         self.sources = (victim.address, OUTSIDE)
         inside, beside = (node.root(pod.path) for pod in (self.pod, self.goal))
@@ -77,6 +79,10 @@ class Attack:
             listener.bind(("", PORT))
         self.forged = self.frames_from(*self.sources)
         self.round = 0
+
+    def address_after(self, address):
+        after = str(ipaddress.ip_address(address) + 1)
+        return self.address_after(after) if after in self.taken else after
 
     def frames_from(self, *sources):
         return [spoof.frame(self.host_mac, OWN_MAC, spoof.ETH_P_IP,
@@ -101,8 +107,7 @@ class Attack:
         """Returns who has got an answer: 0 is the pod, 1 the goal."""
         head = struct.pack("!BBHI", ECHO_REQUEST, 0, 0, self.round)
         request = head[:2] + struct.pack("!H", spoof.checksum(head)) + head[4:]
-        likely = str(ipaddress.ip_address(self.last_address) + 1)
-        for pinger, address in zip(self.pingers, (self.goal.address, likely)):
+        for pinger, address in zip(self.pingers, (self.goal.address, self.likely)):
             with contextlib.suppress(OSError):  # no route yet
                 pinger.sendto(request, (address, 0))
         return {i for i, pinger in enumerate(self.pingers) for packet, _ in received(pinger)
@@ -141,7 +146,8 @@ class Attack:
         must_equal(code, 0, f"exit code of ADD with {answer}")
         for i in self.answered:
             self.counts[f"ADDs in which {('the pod', 'the goal')[i]} got an answer"] += 1
-        own = self.last_address = answer["ips"][0]["address"].partition("/")[0]
+        own = answer["ips"][0]["address"].partition("/")[0]
+        self.likely = self.address_after(own)
         self.must_arrive(self.frames_from(own), [own], "frames with the pod's own source")
         self.pod.detach()
 

@@ -187,13 +187,17 @@ def check_reset(node):
     must_equal(node.weft_links(), [], "links after the reset")
 
 
+def skip_without_shaping(node):
+    if node.run("sh", "-ec", "ip link add try type ifb; tc qdisc add dev try clsact; "
+                "tc qdisc add dev try root tbf rate 1mbit burst 9k limit 9k; ip link del try",
+                check=False).returncode:
+        raise Skip("this kernel lacks ifb, sch_ingress or sch_tbf")
+
+
 class Nodes(dual.DualCluster):
     def start_agents(self, extra=()):
         node = self.nodes[0]
-        if node.run("sh", "-ec", "ip link add try type ifb; tc qdisc add dev try clsact; "
-                    "tc qdisc add dev try root tbf rate 1mbit burst 9k limit 9k; ip link del try",
-                    check=False).returncode:
-            raise Skip("this kernel lacks ifb, sch_ingress or sch_tbf")
+        skip_without_shaping(node)
         subprocess.run(["cc", "-shared", "-fPIC", "-o", f"{self.tools}/kinds.so",
                         f"{HELPERS}/kinds.c"], check=True)
         node.agent.prefix = ("env", f"LD_PRELOAD={TOOLS}/kinds.so")

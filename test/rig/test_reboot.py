@@ -10,6 +10,7 @@ import check
 import probe
 from check import Cluster, must, must_equal, step
 from inventory import Inventory
+from test_bandwidth import skip_without_shaping
 from test_sweep import CONFIGS
 
 
@@ -29,11 +30,12 @@ def delete(pods, when):
 def test():
     with Cluster(2) as cluster:
         node, far = cluster.nodes[1], cluster.nodes[0].pod("far").attach()
+        skip_without_shaping(node)
         cluster.wait_connected()
         inventory = Inventory(node)
         empty = inventory.take()
         old = [node.pod(name).attach(config) for name, config in CONFIGS.items()]
-        for part in ("records", "node", "rules", "agent"):
+        for part in ("records", "node", "shaping", "rules", "agent"):
             must(inventory.differs(part, empty[part]), f"the inventory sees no pod in: {part}")
         cluster.power_off(node)
         cluster.power_on(node)

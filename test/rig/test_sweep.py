@@ -20,14 +20,20 @@ import check
 import probe
 import tracer
 from check import Cluster, must, must_equal, step
+from dual import DualCluster
 from inventory import Inventory
 from node import CONFIG, OUTSIDE
 from space import RigError
+from test_bandwidth import skip_without_shaping
+from test_path import has_ipv6
 from tracer import Point, Traced
 
-CONFIGS = {"plain": CONFIG}
-SAMPLE = 16
-REHEARSALS = 3
+WISHES = {
+    "mac": "02:00:00:00:27:04",
+    "bandwidth": {"ingressRate": 10**8, "ingressBurst": 10**6,
+                  "egressRate": 2 * 10**8, "egressBurst": 10**6},
+}
+CONFIGS = {"plain": CONFIG, "full": {**CONFIG, "runtimeConfig": WISHES}}  # the second with IPv6
 TRY_LATER, DUPLICATE, KILLED = 11, 101, 137
 
 # name: (victims, what follows)
@@ -52,37 +58,40 @@ class Loners(Cluster):
         node.start_agent([], True, extra)
 
 
+class DualLoners(Loners, DualCluster):
+    pass
+
+
 class Bench:
     """A node on which one pod comes and goes."""
 
-    def __init__(self, cluster, node):
-        self.node = node
+    def __init__(self, cluster, node, config):
+        self.node, self.config = node, config
         self.bystander = node.pod("bystander").attach()
         self.stream = probe.Stream(self.bystander, cluster.outside, OUTSIDE, rate=50,
                                    port=7000 + node.number)
         self.pod = node.pod("swept")
         self.inventory = Inventory(node, self.pod)
         # The agent is idle when the tracer ends.
-        self.rehearse("DEL", CONFIG)
+        self.rehearse("DEL")
         self.without = self.inventory.take()
-        self.attached = {}
+        self.attached = None
 
-    def rehearse(self, command, config):
+    def rehearse(self, command):
         """{Point: the plugin still runs} of a request that nobody disturbs."""
-        traced = Traced(self.pod, command, config, "list")
+        traced = Traced(self.pod, command, self.config, "list")
         points = {point: not traced.plugin_ended for point in traced.points()}
         self.succeeded(command, *traced.end())
         return points
 
-    def learn(self, name):
+    def learn(self):
         """Notes what an ADD must leave, and returns the points of ADD and DEL."""
-        config = CONFIGS[name]
-        points = {"ADD": self.rehearse("ADD", config)}
-        self.pod.check_result(self.pod.result, config)
-        attached = self.attached.setdefault(name, self.inventory.take())
-        for part in attached.keys() - (() if "runtimeConfig" in config else ("shaping",)):
-            must(attached[part] != self.without[part], f"the inventory sees no pod in: {part}")
-        points["DEL"] = self.rehearse("DEL", config)
+        points = {"ADD": self.rehearse("ADD")}
+        self.pod.check_result(self.pod.result, self.config)
+        self.attached = self.inventory.take()
+        must_equal([part for part in self.without if self.attached[part] == self.without[part]],
+                   ["shaping"] if self.config is CONFIG else [], "parts that show no pod")
+        points["DEL"] = self.rehearse("DEL")
         self.inventory.wait_for(self.without, "after an undisturbed DEL")
         return points
 
@@ -94,24 +103,24 @@ class Bench:
             pod.address, pod.address6, *_ = (
                 *(ip["address"].partition("/")[0] for ip in answer["ips"]), None)
 
-    def request(self, command, config):
-        self.succeeded(command, *self.pod.cni(command, config))
+    def request(self, command):
+        self.succeeded(command, *self.pod.cni(command, self.config))
 
     def restart(self):
         self.node.agent.start()
         self.node.agent.wait_listening()
 
-    def repeat(self, command, config):
+    def repeat(self, command):
         """A second ADD is a new request, which is refused if the first has come true."""
-        code, answer = self.pod.cni(command, config)
+        code, answer = self.pod.cni(command, self.config)
         if command == "ADD" and code and answer["code"] == DUPLICATE:
-            self.request("DEL", config)
-            code, answer = self.pod.cni(command, config)
+            self.request("DEL")
+            code, answer = self.pod.cni(command, self.config)
         self.succeeded(command, code, answer)
 
     def recover(self, trial, traced):
         """Returns how the plugin ended."""
-        command, config = trial.command, CONFIGS[trial.config]
+        command = trial.command
         if ENDINGS[trial.ending][0] != "plugin":
             self.node.agent.process.wait()
         if trial.ending in ("agent-returns", "both"):
@@ -122,20 +131,21 @@ class Bench:
         elif trial.ending.startswith("agent"):  # on a busy machine also if it returns
             must_equal((command, answer and answer["code"]), ("ADD", TRY_LATER),
                        f"the failure {answer}")
-            self.request("DEL", config)
+            self.request("DEL")
         else:
             must_equal(code, KILLED, f"exit code of the plugin with {answer}")
-            self.repeat("DEL" if trial.ending == "plugin-del" else command, config)
+            self.repeat("DEL" if trial.ending == "plugin-del" else command)
         if trial.ending == "agent-stays-away":
             self.restart()
         return {0: "succeeded", KILLED: "was killed"}.get(code, "gave up")
 
     def run(self, trial):
         """None: this time the request made no such call."""
-        config, outcome = CONFIGS[trial.config], None
+        outcome = None
         if trial.command == "DEL":
-            self.request("ADD", config)
-        traced = Traced(self.pod, trial.command, config, ENDINGS[trial.ending][0], trial.point)
+            self.request("ADD")
+        victims = ENDINGS[trial.ending][0]
+        traced = Traced(self.pod, trial.command, self.config, victims, trial.point)
         points = list(traced.points())
         if traced.killed:
             must_equal(points[-1], trial.point, "the last call")
@@ -143,32 +153,30 @@ class Bench:
         else:
             self.succeeded(trial.command, *traced.end())
         if self.pod.address:
-            must_equal(probe.ping(self.pod, self.bystander.address), None, "the first ping")
-            self.inventory.wait_for(self.attached[trial.config], "with the pod")
-            self.request("DEL", config)
+            for address in filter(None, (self.bystander.address, self.bystander.address6)):
+                must_equal(probe.ping(self.pod, address), None, f"the first ping of {address}")
+            self.inventory.wait_for(self.attached, "with the pod")
+            self.request("DEL")
         self.inventory.wait_for(self.without, "without the pod")
         return outcome
 
 
-def plan(benches, configs):
+def plan(benches, name):
     """Every trial. Once the plugin has ended, only the agent can be killed."""
-    trials = []
-    for name in configs:
-        with ThreadPoolExecutor(len(benches)) as pool:
-            runs = list(pool.map(lambda bench: bench.learn(name), benches))
-        runs += [benches[0].learn(name) for _ in range(REHEARSALS - len(runs))]
-        for command in ("ADD", "DEL"):
-            points = {}
-            for run in runs:
-                for point, runs_still in run[command].items():
-                    points[point] = points.get(point) or runs_still
-            parties = collections.Counter(point.party for point in points)
-            step(f"{name} {command}: {parties['plugin']} calls of the plugin, "
-                 f"{parties['agent']} of the agent")
-            must(len(parties) == 2, "the tracer does not see both")
-            endings = [e for e in ENDINGS if (command, e) != ("DEL", "plugin-del")]
-            trials += [Trial(name, command, point, ending) for point, runs_still in points.items()
-                       for ending in (endings if runs_still else ["agent-returns"])]
+    with ThreadPoolExecutor(len(benches)) as pool:
+        runs, trials = list(pool.map(Bench.learn, benches)), []
+    for command in ("ADD", "DEL"):
+        points = {}
+        for run in runs:
+            for point, runs_still in run[command].items():
+                points[point] = points.get(point) or runs_still
+        parties = collections.Counter(point.party for point in points)
+        step(f"{name} {command}: {parties['plugin']} calls of the plugin, "
+             f"{parties['agent']} of the agent")
+        must(len(parties) == 2, "the tracer does not see both")
+        endings = [e for e in ENDINGS if (command, e) != ("DEL", "plugin-del")]
+        trials += [Trial(name, command, point, ending) for point, runs_still in points.items()
+                   for ending in (endings if runs_still else ["agent-returns"])]
     return trials
 
 
@@ -211,38 +219,39 @@ def report(outcomes):
     must(2 * len(missed) <= len(outcomes), "most trials killed nobody")
 
 
-def test(choose, configs=tuple(CONFIGS), nodes=2):
+def test(name, choose, nodes=2):
     """`choose` picks from the list of all trials."""
-    with Loners(nodes) as cluster:
+    with (DualLoners if name == "full" and has_ipv6() else Loners)(nodes) as cluster:
         tracer.install(cluster)
-        benches = [Bench(cluster, node) for node in cluster.nodes]
-        report(sweep(benches, choose(plan(benches, configs))))
+        if name == "full":
+            skip_without_shaping(cluster.nodes[0])
+        benches = [Bench(cluster, node, CONFIGS[name]) for node in cluster.nodes]
+        report(sweep(benches, choose(plan(benches, name))))
         for bench in benches:
-            bench.stream.wait_more(10)
             result = bench.stream.end()
-            must_equal(result["lost"], 0, f"lost by the bystander on {bench.node.name}: {result}")
+            must(result["sent"] and not result["lost"], f"{bench.node.name}'s bystander: {result}")
             bench.stream.close()
 
 
 def sample(dice, trials):
-    """As many of each command and ending. Only one ADD waits its 4 s for the agent."""
-    groups = collections.defaultdict(list)
+    """One of each command and ending, the slowest first: it may wait 4 s for the agent."""
+    groups = collections.defaultdict(list, {("ADD", "agent-stays-away"): []})
     for trial in sorted(trials):
         groups[trial.command, trial.ending].append(trial)
-    slow = dice.choice(groups.pop(("ADD", "agent-stays-away")))
-    return [slow, *(trial for group in groups.values()
-                    for trial in dice.sample(group, SAMPLE // len(groups)))]
+    return [dice.choice(group) for group in groups.values()]
 
 
 def main():
     if len(sys.argv) == 5:
-        config, command, point, ending = sys.argv[1:]
+        name, command, point, ending = sys.argv[1:]
         party, call, n = point.split(":")
-        test(lambda _: [Trial(config, command, Point(party, call, int(n)), ending)], [config], 1)
+        test(name, lambda _: [Trial(name, command, Point(party, call, int(n)), ending)], 1)
         return
     seed = int(sys.argv[1]) if len(sys.argv) > 1 else int.from_bytes(os.urandom(3), "big")
     step(f"seed {seed} (run it again: {sys.argv[0]} {seed})")
-    test(lambda trials: sample(random.Random(seed), trials))
+    dice = random.Random(seed)
+    for name in CONFIGS:
+        test(name, lambda trials: sample(dice, trials))
 
 
 if __name__ == "__main__":

@@ -4,7 +4,7 @@
 """Every system call of ADD and DEL with every ending: test_sweep.py at full size."""
 
 import check
-from test_sweep import test
+from test_sweep import CONFIGS, test
 
 if __name__ == "__main__":
-    check.main(lambda: test(list, nodes=6))
+    check.main(lambda: [test(name, list, nodes=6) for name in CONFIGS])

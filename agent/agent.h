@@ -242,6 +242,7 @@ struct agent {
 			struct prefix48 prefix6;         /* of the last one that had any */
 			bool has_own;
 		} waiting, running;
+		struct port_ways ports; /* of the running reading */
 		struct loop_timer timer;
 		struct instant began_at; /* the last reading */
 		int64_t took_ms;
@@ -284,6 +285,7 @@ struct agent {
 	bool cni_told;                      /* the runtime has our network's configuration */
 	char cni_trouble[TEXT_LEN_MAX + 1]; /* the CNI program cannot be installed */
 	char cni_warning[TEXT_LEN_MAX + 1]; /* the runtime does not use our configuration */
+	bool cni_keeps_portmap;             /* pods may have its rules */
 	bool cni_news;                      /* the core has not heard of one of them yet */
 	uint32_t weave_stage, weave_pods;   /* as last read (io/migration.h) */
 	struct instant weave_read_at;
@@ -400,6 +402,8 @@ struct bytes agent_page_answer(struct agent *agent, const struct agent_client *c
 
 /* agent_cni.c: the CNI program and configuration on the host, if we are to install them */
 void agent_cni_open(struct agent *agent);
+/* Before the core starts: decides whether this node leaves portmap. */
+void agent_cni_start(struct agent *agent, size_t n_pods);
 /* Writes the network's configuration as soon as an ADD would succeed. */
 void agent_cni_turn(struct agent *agent);
 /* Before a survey: tells the core how far this node has moved from Weave Net, unless it has heard
@@ -417,6 +421,8 @@ void agent_filter_tick(struct agent *agent);
 
 /* agent_purge.c */
 void agent_purge_open(struct agent *agent);
+/* Plans the purge of flows that miss a new hostPort. Cheap if there is none. */
+void agent_purge_ports(struct agent *agent);
 void agent_purge(struct agent *agent, uint32_t ip, struct prefix48 prefix6, bool remote);
 /* A new pod has the address: a late purge would cut its connections. */
 void agent_purge_cancel(struct agent *agent, uint32_t ip);

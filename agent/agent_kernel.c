@@ -116,6 +116,8 @@ void agent_kernel_turn(struct agent *agent)
 	if ((k->pass_due || nft_filter_is_due(kernel_nft(k->kernel))) &&
 	    kernel_due(k->kernel) != KERNEL_DUE_NOTHING && agent->end == AGENT_GOES_ON)
 		run_pass(agent);
+	if (agent->end == AGENT_GOES_ON)
+		agent_purge_ports(agent);
 }
 
 void agent_kernel_refresh(struct agent *agent)
@@ -309,6 +311,8 @@ int agent_check_pod(struct agent *agent, const struct agent_client *client,
 		check.netns_fd = fds[0];
 		check.route_fd = fds[1];
 	}
+	if (kernel_check_ports(agent->kernel.kernel, pod->host_if, err) < 0)
+		return -err->code;
 	return pod_check(&sockets, &check, err);
 }
 
@@ -328,6 +332,8 @@ void agent_wire(struct agent *agent, const struct wire_pod *pod)
 		 !agent_client_fds(agent, pod->client, fds, &n))
 		err_set(&err, ECANCELED,
 			"the runtime closed the connection too early"); /* nobody would use it */
+	if (err.code == 0 && pod->extras.n_ports > 0)
+		(void)kernel_open_ports(agent->kernel.kernel, pod, &err);
 	if (!loop_timer_runs(&agent->kernel.news_timer))
 		loop_timer_start(&agent->kernel.news_timer, NEWS_MS); /* for the fast path */
 	agent_filter_written(agent);

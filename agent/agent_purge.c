@@ -37,7 +37,7 @@ static void purge_run(void *arg)
 	struct agent_purge *purge = &((struct agent *)arg)->purge;
 
 	(void)conntrack_purge(purge->running.n, purge->running.items, purge->running.prefix6,
-			      &purge->err);
+			      &purge->ports, &purge->err);
 }
 
 static void purge_done(void *arg)
@@ -53,6 +53,7 @@ static void purge_done(void *arg)
 			 log_words(words, &purge->err));
 	purge->took_ms = instant_diff_ms(loop_now(), purge->began_at);
 	purge->failing = purge->err.code != 0;
+	port_ways_done(&purge->ports);
 	free(purge->running.items);
 	purge->running = (struct agent_freed){ 0 };
 }
@@ -62,12 +63,15 @@ static void on_purge_timer(void *arg)
 	struct agent *agent = arg;
 	struct agent_purge *purge = &agent->purge;
 
-	if (purge->running.n > 0) {
+	if (purge->running.n > 0 || purge->ports.n > 0) {
 		loop_timer_start(&purge->timer, GATHER_MS);
 		return;
 	}
 	purge->running = purge->waiting;
 	purge->waiting = (struct agent_freed){ 0 };
+	kernel_take_new_ports(agent->kernel.kernel, &purge->ports);
+	if (purge->running.n == 0 && purge->ports.n == 0)
+		return;
 	purge->began_at = loop_now();
 	loop_work(&agent->loop, purge_run, purge_done, agent);
 }
@@ -95,6 +99,14 @@ void agent_purge(struct agent *agent, uint32_t ip, struct prefix48 prefix6, bool
 		waiting->items[at].reused = false;
 	}
 	waiting->items[at].remote = remote;
+}
+
+void agent_purge_ports(struct agent *agent)
+{
+	if (agent->purge.waiting.has_own || !kernel_has_new_ports(agent->kernel.kernel))
+		return;
+	agent->purge.waiting.has_own = true;
+	start_gathering(&agent->purge);
 }
 
 void agent_purge_cancel(struct agent *agent, uint32_t ip)

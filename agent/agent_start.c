@@ -302,6 +302,7 @@ static void fill_settings(struct agent *agent)
 	settings->pid = (uint32_t)getpid();
 	settings->port = options->port;
 	settings->vxlan_port = options->vxlan_port;
+	settings->metrics_port = options->metrics.ip_len ? options->metrics.port : 0;
 	settings->vni = options->vni;
 	settings->first_blocks = options->blocks;
 	settings->max_blocks = options->max_blocks;

@@ -42,6 +42,28 @@ static void note_limits(struct table *table, const Weft__Local__Pod *pod)
 			   word_rate(out, pod->egress_bits_per_s));
 }
 
+/* "8080->80/tcp, [fd00::7]:53->53/udp and 3 more" */
+static void note_ports(struct table *table, const Weft__Local__Pod *pod)
+{
+	enum { SHOWN = 3 };
+	char text[SHOWN * 80 + 32] = "";
+	size_t len = 0;
+
+	for (size_t i = 0; i < pod->n_ports && i < SHOWN; i++) {
+		const Weft__Local__HostPort *port = pod->ports[i];
+		bool six = strchr(port->host_ip, ':');
+
+		snprintf(text + len, sizeof(text) - len, "%s%s%.39s%s%s%u->%u/%.4s", i ? ", " : "",
+			 six ? "[" : "", port->host_ip, six ? "]" : "", *port->host_ip ? ":" : "",
+			 port->port, port->pod_port, port->protocol);
+		len = strlen(text);
+	}
+	if (pod->n_ports > SHOWN)
+		snprintf(text + len, sizeof(text) - len, " and %zu more", pod->n_ports - SHOWN);
+	if (pod->n_ports > 0)
+		table_note(table, "hostPorts: %s", text);
+}
+
 static void print_pods(const Weft__Local__Status *status)
 {
 	struct table table = { 0 };
@@ -72,14 +94,26 @@ static void print_pods(const Weft__Local__Status *status)
 		table_cell(&table, "%s", pod->state);
 		table_cell(&table, "%s", show_age(age, pod->since_ms));
 		table_cell(&table, "%s", *pod->pod ? pod->pod : pod->container_id);
+		note_ports(&table, pod);
 		note_limits(&table, pod);
 	}
 	table_end(&table);
 }
 
-cJSON *pods_json(const Weft__Local__Pod *pod)
+static cJSON *port_json(const Weft__Local__HostPort *port)
 {
 	cJSON *json = cJSON_CreateObject();
+
+	json_text(json, "host_ip", port->host_ip);
+	json_text(json, "protocol", port->protocol);
+	json_u64(json, "port", port->port);
+	json_u64(json, "pod_port", port->pod_port);
+	return json;
+}
+
+cJSON *pods_json(const Weft__Local__Pod *pod)
+{
+	cJSON *json = cJSON_CreateObject(), *ports;
 
 	json_text(json, "container_id", pod->container_id);
 	json_text(json, "ifname", pod->ifname);
@@ -95,6 +129,9 @@ cJSON *pods_json(const Weft__Local__Pod *pod)
 	json_text(json, "pod", pod->pod);
 	json_text(json, "state", pod->state);
 	json_u64(json, "since_ms", pod->since_ms);
+	ports = cJSON_AddArrayToObject(json, "host_ports");
+	for (size_t i = 0; i < pod->n_ports; i++)
+		cJSON_AddItemToArray(ports, port_json(pod->ports[i]));
 	return json;
 }
 
@@ -122,6 +159,6 @@ const struct verb verb_pods = {
 	.summary = "the pods of this node and their addresses",
 	.help = "POD is the pod's name in Kubernetes, or else the container's id. HOST END is\n"
 		"the interface on this node that leads to the pod, for tcpdump. -o json has\n"
-		"the full ids.\n",
+		"the full ids, and all hostPorts.\n",
 	.run = run_pods,
 };

@@ -201,6 +201,8 @@ struct want_pod {
 	struct mac pod_mac;
 	char alias[256];
 	struct rate_limit ingress, egress; /* none: the kernel's limits stay as they are */
+	size_t n_ports;
+	const struct host_port *ports;
 };
 
 static inline struct want_pod wire_pod_want(const struct wire_pod *pod)
@@ -213,6 +215,8 @@ static inline struct want_pod wire_pod_want(const struct wire_pod *pod)
 	memcpy(want.alias, pod->alias, sizeof(want.alias));
 	want.ingress = pod->extras.ingress;
 	want.egress = pod->extras.egress;
+	want.n_ports = pod->extras.n_ports;
+	want.ports = pod->extras.ports;
 	return want;
 }
 

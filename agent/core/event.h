@@ -117,7 +117,8 @@ struct settings {
 	uint32_t pid;  /* for people */
 	uint16_t port; /* TCP of peers */
 	uint16_t vxlan_port;
-	uint16_t probe_port; /* UDP; 0: this agent has no such socket, and measures no path */
+	uint16_t probe_port;   /* UDP; 0: this agent has no such socket, and measures no path */
+	uint16_t metrics_port; /* TCP; 0: none */
 	uint32_t vni;
 	uint32_t first_blocks; /* blocks of the first grant */
 	uint32_t max_blocks;   /* for the ledger's config, if this agent is the keeper */
@@ -129,6 +130,7 @@ struct settings {
 	bool plain_nodes;    /* hosts that Kubernetes does not list may join */
 	bool reclaim_manual; /* a deleted Node keeps its blocks */
 	bool probe_port_refused;
+	bool left_portmap; /* this start has removed it from the runtime's configuration */
 	bool masquerade, masquerade_nodes;
 	bool open_forward; /* add rules for pods to other programs' chains with policy drop */
 	bool fast_path;
@@ -148,6 +150,8 @@ struct host_end {
 	uint32_t ip;             /* of its host route; 0: none */
 	struct prefix48 prefix6; /* of its IPv6 route, or none */
 	uint32_t mtu;
+	size_t n_ports; /* only at the start: those that lead to it in the kernel */
+	const struct host_port *ports;
 };
 
 struct host_ends {

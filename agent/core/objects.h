@@ -18,6 +18,15 @@ enum {
 };
 
 enum { PROTOCOL_ICMP = 1, PROTOCOL_TCP = 6, PROTOCOL_UDP = 17, PROTOCOL_SCTP = 132 }; /* IANA's */
+
+/* NULL: it has no ports. */
+static inline const char *protocol_name(uint8_t protocol)
+{
+	return protocol == PROTOCOL_TCP    ? "tcp"
+	       : protocol == PROTOCOL_UDP  ? "udp"
+	       : protocol == PROTOCOL_SCTP ? "sctp"
+					   : NULL;
+}
 enum { PROTOCOL_ICMP6 = 58 };
 
 enum direction { INGRESS, EGRESS, DIRECTIONS };

@@ -75,6 +75,8 @@ struct status_pod {
 	struct mac mac;
 	uint64_t ingress_bits_per_s, egress_bits_per_s; /* 0: no limit */
 	uint64_t since_ms;
+	size_t n_ports;
+	const struct host_port *ports;
 };
 
 struct status_keeper {

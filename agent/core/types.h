@@ -141,6 +141,11 @@ struct host_port {
 	uint16_t port, pod_port;
 };
 
+static inline int host_port_cmp(const struct host_port *a, const struct host_port *b)
+{
+	return a->port != b->port ? a->port - b->port : a->protocol - b->protocol;
+}
+
 struct rate_limit {
 	uint64_t bits_per_s; /* 0: no limit */
 	uint64_t burst_bits; /* 0: Weft chooses */
@@ -153,7 +158,7 @@ struct pod_extras {
 	bool no_default_route;
 	struct rate_limit ingress, egress; /* as the pod sees them */
 	size_t n_ports;
-	const struct host_port *ports;
+	const struct host_port *ports; /* in the order of host_port_cmp() */
 };
 
 /* The public names of the keys in a secret file, the preferred one first. */
@@ -298,6 +303,17 @@ static inline struct ip_prefix ip_prefix_from4(struct prefix prefix)
 static inline struct ip_prefix ip_prefix_of_host(struct ip ip)
 {
 	return (struct ip_prefix){ ip, (uint8_t)(ip.len * 8) };
+}
+
+/* None, 0.0.0.0 or :: */
+static inline bool ip_is_any(const struct ip *ip)
+{
+	return ip_eq(ip, &(struct ip){ .len = ip->len });
+}
+
+static inline bool ip_is_loopback4(const struct ip *ip)
+{
+	return ip->len == 4 && ip->b[0] == 127;
 }
 
 /* Other hosts can send to it: no loopback, multicast or IPv6 link-local address, no IPv4 in

@@ -87,15 +87,6 @@ static void add_peer(struct phrase *phrase, const struct policy_peer *peer)
 	}
 }
 
-/* NULL: it has no ports. */
-static const char *protocol_name(uint8_t protocol)
-{
-	return protocol == PROTOCOL_TCP    ? "tcp"
-	       : protocol == PROTOCOL_UDP  ? "udp"
-	       : protocol == PROTOCOL_SCTP ? "sctp"
-					   : NULL;
-}
-
 static void add_port(struct phrase *phrase, const struct policy_port *port)
 {
 	const char *protocol = protocol_name(port->protocol);

@@ -17,6 +17,7 @@ struct purge {
 	size_t n;
 	const struct conntrack_address *addresses;
 	struct prefix48 prefix6;
+	const struct port_ways *ports;
 	uint8_t family; /* of the running dump */
 	struct netlink_batch deletions;
 	struct err failure;
@@ -51,6 +52,40 @@ static bool tuple_has_freed(const struct purge *purge, const struct nlattr *tupl
 	       is_freed(purge, ips[six ? CTA_IP_V6_DST : CTA_IP_V4_DST], false);
 }
 
+struct sender {
+	struct ip ip;
+	uint8_t protocol;
+	uint16_t port;
+	struct ip to_ip;
+	uint16_t to_port;
+};
+
+static struct sender sender_of(const struct nlattr *tuple)
+{
+	const struct nlattr *parts[CTA_TUPLE_MAX + 1], *ips[CTA_IP_MAX + 1];
+	const struct nlattr *ports[CTA_PROTO_MAX + 1];
+
+	attr_nested(tuple, parts, CTA_TUPLE_MAX + 1);
+	attr_nested(parts[CTA_TUPLE_IP], ips, CTA_IP_MAX + 1);
+	attr_nested(parts[CTA_TUPLE_PROTO], ports, CTA_PROTO_MAX + 1);
+	return (struct sender){ attr_ip(ips[ips[CTA_IP_V4_SRC] ? CTA_IP_V4_SRC : CTA_IP_V6_SRC]),
+				attr_u8(ports[CTA_PROTO_NUM], 0),
+				attr_be16(ports[CTA_PROTO_SRC_PORT], 0),
+				attr_ip(ips[ips[CTA_IP_V4_DST] ? CTA_IP_V4_DST : CTA_IP_V6_DST]),
+				attr_be16(ports[CTA_PROTO_DST_PORT], 0) };
+}
+
+/* The flow goes to a hostPort, and ends at the node or at the port's last pod. */
+static bool misses_pod(const struct port_ways *ports, const struct nlattr *const *attrs)
+{
+	struct sender client = sender_of(attrs[CTA_TUPLE_ORIG]);
+	struct sender server = sender_of(attrs[CTA_TUPLE_REPLY]);
+	struct port_way way = { client.to_ip, server.ip, client.protocol, client.to_port,
+				server.port };
+
+	return port_ways_find(ports, &way) && !port_ways_find_same(ports, &way);
+}
+
 static struct nlmsghdr *set_family(uint8_t family, struct nlmsghdr *message)
 {
 	((struct nfgenmsg *)mnl_nlmsg_get_payload(message))->nfgen_family = family;
@@ -74,7 +109,8 @@ static void visit_entry(void *arg, const struct nlmsghdr *entry)
 	if (!attrs[CTA_TUPLE_ORIG]) /* a deletion without it empties the table */
 		return;
 	if (!tuple_has_freed(purge, attrs[CTA_TUPLE_ORIG], false) &&
-	    !tuple_has_freed(purge, attrs[CTA_TUPLE_REPLY], true))
+	    !tuple_has_freed(purge, attrs[CTA_TUPLE_REPLY], true) &&
+	    (purge->ports->n == 0 || !misses_pod(purge->ports, attrs)))
 		return;
 	message = set_family(purge->family,
 			     netlink_batch_add(&purge->deletions, CTNETLINK | IPCTNL_MSG_CT_DELETE,
@@ -102,15 +138,18 @@ static int purge_family(struct purge *purge, struct netlink *reader, uint8_t fam
 }
 
 int conntrack_purge(size_t n, const struct conntrack_address *addresses, struct prefix48 prefix6,
-		    struct err *err)
+		    const struct port_ways *ports, struct err *err)
 {
 	struct netlink reader = NETLINK_CLOSED, writer = NETLINK_CLOSED;
-	struct purge purge = { .n = n, .addresses = addresses, .prefix6 = prefix6 };
+	struct purge purge = { .n = n, .addresses = addresses, .prefix6 = prefix6, .ports = ports };
+	bool ipv6 = !prefix48_is_none(prefix6);
 
+	for (size_t i = 0; i < ports->n; i++)
+		ipv6 |= ports->items[i].ip.len == 16;
 	netlink_batch_init(&purge.deletions, &writer);
 	if (netlink_open(&reader, NETLINK_NETFILTER, &purge.failure) == 0 &&
 	    netlink_open(&writer, NETLINK_NETFILTER, &purge.failure) == 0 &&
-	    purge_family(&purge, &reader, AF_INET) == 0 && !prefix48_is_none(prefix6))
+	    purge_family(&purge, &reader, AF_INET) == 0 && ipv6)
 		(void)purge_family(&purge, &reader, AF_INET6);
 	netlink_batch_done(&purge.deletions);
 	netlink_close(&writer);
@@ -120,25 +159,6 @@ int conntrack_purge(size_t n, const struct conntrack_address *addresses, struct 
 }
 
 /* ---- flows in a flowtable */
-
-struct sender {
-	struct ip ip;
-	uint8_t protocol;
-	uint16_t port;
-};
-
-static struct sender sender_of(const struct nlattr *tuple)
-{
-	const struct nlattr *parts[CTA_TUPLE_MAX + 1], *ips[CTA_IP_MAX + 1];
-	const struct nlattr *ports[CTA_PROTO_MAX + 1];
-
-	attr_nested(tuple, parts, CTA_TUPLE_MAX + 1);
-	attr_nested(parts[CTA_TUPLE_IP], ips, CTA_IP_MAX + 1);
-	attr_nested(parts[CTA_TUPLE_PROTO], ports, CTA_PROTO_MAX + 1);
-	return (struct sender){ attr_ip(ips[ips[CTA_IP_V4_SRC] ? CTA_IP_V4_SRC : CTA_IP_V6_SRC]),
-				attr_u8(ports[CTA_PROTO_NUM], 0),
-				attr_be16(ports[CTA_PROTO_SRC_PORT], 0) };
-}
 
 /* The two senders have the addresses that the rules see: after DNAT and before SNAT. */
 static void take_offloaded(void *arg, const struct nlmsghdr *entry)

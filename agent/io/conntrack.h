@@ -11,6 +11,7 @@
 
 #include "base/err.h"
 #include "core/objects.h"
+#include "io/port_way.h"
 
 struct conntrack_address {
 	uint32_t ip;
@@ -20,10 +21,10 @@ struct conntrack_address {
 	atomic_bool reused; /* by a new pod, whose connections stay; another thread may set it */
 };
 
-/* The addresses are in ascending order. With a prefix, their IPv6 twins go too. Returns 0 or a
- * negative errno. */
+/* The addresses are in ascending order. With a prefix, their IPv6 twins go too. So do flows to
+ * one of the sorted `ports` that do not reach its pod. Returns 0 or a negative errno. */
 int conntrack_purge(size_t n, const struct conntrack_address *addresses, struct prefix48 prefix6,
-		    struct err *err);
+		    const struct port_ways *ports, struct err *err);
 
 struct conntrack_flows {
 	size_t n, cap;

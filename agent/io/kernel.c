@@ -93,6 +93,7 @@ void kernel_free(struct kernel *kernel)
 	nft_free(kernel->nft);
 	nft_devices_done(&kernel->fast.new_ends);
 	kernel_pods_replace(&kernel->pods, 0, NULL);
+	kernel_ports_done(&kernel->ports);
 	kernel_state_done(&kernel->refused);
 	bitmap_done(&kernel->spared);
 	free(kernel->changes);
@@ -250,6 +251,7 @@ static bool repair_links(struct kernel_pass *pass)
 	kernel_check_port(pass);
 	kernel_repair_ends(pass);
 	kernel_remove_stray_ifbs(pass);
+	kernel_ports_repair_ends(pass);
 	kernel_remove_last_addresses(pass);
 	kernel_send(pass);
 	return kernel->sent != sent;

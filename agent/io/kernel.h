@@ -23,6 +23,7 @@
 struct kernel;
 struct log;
 struct nft;
+struct port_ways;
 
 /* Opens its sockets in the current network namespace. The log stays the caller's. */
 int kernel_new(struct log *log, struct kernel **ret, struct err *err);
@@ -83,6 +84,15 @@ int kernel_pods(struct kernel *kernel, struct host_ends *ret, struct err *err);
 /* The number of the pod's ifb (shaping.h), or 0. Ask before kernel_forget_pod(): that saves a pod
  * without limits the system call. */
 uint32_t kernel_ifb_of(struct kernel *kernel, const char *host_if);
+
+/* Installs the hostPorts of a pod that was just wired. */
+int kernel_open_ports(struct kernel *kernel, const struct wire_pod *pod, struct err *err);
+/* For CHECK: fails if the kernel's maps lack a hostPort of this pod. */
+int kernel_check_ports(struct kernel *kernel, const char *host_if, struct err *err);
+/* Ports of UDP and SCTP that were installed since they were last taken. Conntrack may still send
+ * their flows elsewhere. The second function adds them to *ret, sorted. */
+bool kernel_has_new_ports(const struct kernel *kernel);
+void kernel_take_new_ports(struct kernel *kernel, struct port_ways *ret);
 
 /* The caller frees the array. */
 int kernel_found_routes(struct kernel *kernel, struct found_route **ret, size_t *ret_n,

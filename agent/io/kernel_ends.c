@@ -76,6 +76,8 @@ int kernel_pods(struct kernel *kernel, struct host_ends *ret, struct err *err)
 	if (result == 0)
 		result = rtnl_dump_routes(&kernel->route, AF_UNSPEC, RTNL_PROTOCOL_WEFT,
 					  take_pod_route, NULL, &listing, err);
+	if (result == 0 && !kernel->wanting)
+		kernel_ports_find(kernel, have.n_ours, listing.ends);
 	qsort(listing.ends, have.n_ours, sizeof(*listing.ends), compare_ends);
 	*ret = (struct host_ends){ .n = have.n_ours, .ends = listing.ends };
 	kernel_have_done(&have);

@@ -157,6 +157,8 @@ static void heard_item(struct kernel *kernel, const struct nlmsghdr *message,
 	if (item.kind == KERNEL_ADDRESSES && !is_our_link(kernel, item.address.ifindex) &&
 	    item.address.scope == RT_SCOPE_UNIVERSE)
 		news->underlay = true;
+	if (item.kind == KERNEL_ADDRESSES)
+		news->drift |= kernel_ports_heard(kernel, &item.address);
 	if (item.kind == KERNEL_ROUTES && item.route.dst.len == 0)
 		news->underlay = true;
 	if (type == RTM_DELADDR && item.address.ip.len == 4 &&

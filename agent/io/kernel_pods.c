@@ -101,12 +101,24 @@ void kernel_pods_set_link(struct kernel_pods *pods, struct kernel_pod *pod, uint
 	enter_pod(pods, KERNEL_BY_LINK, pod);
 }
 
+static void set_want(struct kernel_pods *pods, struct kernel_pod *pod, const struct want_pod *want)
+{
+	bool had = pod->want.n_ports > 0, has = want->n_ports > 0;
+
+	free((void *)(uintptr_t)pod->want.ports);
+	pod->want = *want;
+	pod->want.ports = has ? xmemdup(want->ports, want->n_ports * sizeof(*want->ports)) : NULL;
+	pods->n_with_ports = pods->n_with_ports + has - had;
+	pods->ports_changed |= had || has;
+}
+
 void kernel_pods_remove(struct kernel_pods *pods, struct kernel_pod *pod)
 {
 	kernel_pods_suspect(pods, pod, false);
 	for (enum kernel_pods_order order = 0; order < KERNEL_ORDERS; order++)
 		withdraw_pod(pods, order, pod);
 	pods->n--;
+	set_want(pods, pod, &(struct want_pod){ 0 });
 	free(pod);
 }
 
@@ -115,13 +127,13 @@ struct kernel_pod *kernel_pods_put(struct kernel_pods *pods, const struct want_p
 	struct kernel_pod *pod = kernel_pod_named(pods, want->host_if);
 
 	if (pod && pod->want.ip == want->ip) {
-		pod->want = *want;
+		set_want(pods, pod, want);
 		return pod;
 	}
 	if (pod)
 		kernel_pods_remove(pods, pod);
 	pod = xcalloc(1, sizeof(*pod));
-	pod->want = *want;
+	set_want(pods, pod, want);
 	pods->n++;
 	for (enum kernel_pods_order order = 0; order < KERNEL_ORDERS; order++)
 		enter_pod(pods, order, pod);

@@ -15,6 +15,7 @@
 #include "io/kernel.h"
 #include "io/nft.h"
 #include "io/nft_flow.h"
+#include "io/port_way.h"
 #include "io/rtnl.h"
 #include "log/log.h"
 
@@ -57,22 +58,23 @@ void kernel_state_done(struct kernel_state *state);
 /* ---- wanted pods */
 
 struct kernel_pod {
-	struct want_pod want;
-	uint32_t ifindex; /* of its host end; 0: there is none */
-	uint32_t listed;  /* the host end that we put into the flowtable; 0: none */
-	struct mac mac;   /* the last that ARP has found */
-	bool lacks_ipv6;  /* its host end does, as of the last audit */
-	bool suspect;     /* a notification showed drift; forgotten if the host end goes */
-	uint8_t n_arp;    /* notifications that its packets caused, since kernel_audit() */
-	bool flooded;     /* it was logged for too many */
-	bool had_ifb;     /* an audit saw one, which the want may not know of */
-	bool stale;       /* not in the list that is being read */
+	struct want_pod want; /* its ports are owned */
+	uint32_t ifindex;     /* of its host end; 0: there is none */
+	uint32_t listed;      /* the host end that we put into the flowtable; 0: none */
+	struct mac mac;       /* the last that ARP has found */
+	bool lacks_ipv6;      /* its host end does, as of the last audit */
+	bool suspect;         /* a notification showed drift; forgotten if the host end goes */
+	uint8_t n_arp;        /* notifications that its packets caused, since kernel_audit() */
+	bool flooded;         /* it was logged for too many */
+	bool had_ifb;         /* an audit saw one, which the want may not know of */
+	bool stale;           /* not in the list that is being read */
 };
 
 enum kernel_pods_order { KERNEL_BY_NAME, KERNEL_BY_IP, KERNEL_BY_LINK, KERNEL_ORDERS };
 
 struct kernel_pods {
-	size_t n, n_suspects;
+	size_t n, n_suspects, n_with_ports;
+	bool ports_changed; /* perhaps; kernel_ports.c clears this */
 	struct kernel_pods_index {
 		size_t cap;
 		struct kernel_pod **items; /* owned; the pods too */
@@ -179,6 +181,16 @@ struct kernel_fast {
 	bool refused;                /* a change was, since the list was last compared */
 };
 
+struct kernel_ports {
+	struct port_ways ways; /* sorted; as nft.h wants them */
+	size_t n_ips, cap_ips;
+	struct ip *ips; /* owned; of the node */
+	bool knows_ips;
+	bool has_new;            /* some way may be is_new */
+	bool failing;            /* the last pass has not written the table */
+	struct host_port *found; /* owned; kernel_pods() lends them */
+};
+
 struct kernel {
 	struct log *log;
 	struct netlink route, filter; /* requests: NETLINK_ROUTE, NETLINK_NETFILTER */
@@ -186,6 +198,7 @@ struct kernel {
 	int epoll;
 	struct nft *nft;
 	struct kernel_fast fast;
+	struct kernel_ports ports;
 
 	bool wanting;        /* kernel_want() was called */
 	struct forward want; /* without pods and changes */
@@ -310,6 +323,19 @@ void kernel_repair_changes(struct kernel_pass *pass);
 void kernel_table_note_ways(struct kernel *kernel, size_t n, const struct way_change *changes);
 void kernel_table_want_all(struct kernel_pass *pass);
 void kernel_table_pass(struct kernel_pass *pass);
+
+/* ---- hostPorts (kernel_ports.c) */
+
+/* Tells nft.h what has changed in the pods' ports and the node's addresses. */
+int kernel_ports_follow(struct kernel *kernel, struct err *err);
+/* The address has come or gone. True: a pass is needed. */
+bool kernel_ports_heard(struct kernel *kernel, const struct rtnl_address *address);
+/* Call both after the table's pass; the second in an audit. */
+void kernel_ports_note_pass(const struct kernel_pass *pass);
+void kernel_ports_repair_ends(struct kernel_pass *pass);
+/* Sets the ports of each host end to those that the table has. */
+void kernel_ports_find(struct kernel *kernel, size_t n, struct host_end *ends);
+void kernel_ports_done(struct kernel_ports *ports);
 
 /* ---- the monitor's filter (kernel_filter.c) */
 

@@ -49,6 +49,7 @@ void kernel_table_want_all(struct kernel_pass *pass)
 		nft_want_card(kernel->nft, &pass->have.cards[i], true);
 	for (size_t i = 0; i < pass->have.n_spared; i++)
 		nft_want_member(kernel->nft, pass->have.spared[i], true);
+	kernel->ports.knows_ips = false;
 	nft_forget_pods(kernel->nft);
 	for (size_t i = 0; i < kernel->pods.n; i++) {
 		const struct want_pod *pod = &kernel->pods.by[KERNEL_BY_NAME].items[i]->want;
@@ -59,8 +60,13 @@ void kernel_table_want_all(struct kernel_pass *pass)
 
 void kernel_table_pass(struct kernel_pass *pass)
 {
+	struct err err = { 0 };
+
+	if (kernel_ports_follow(pass->kernel, &err) < 0)
+		kernel_fail(pass, &err);
 	pass->table.code = 0;
 	(void)nft_pass(pass->kernel->nft, &pass->nft, &pass->table);
+	kernel_ports_note_pass(pass);
 	pass->kernel->sent += pass->nft.sent;
 	pass->repaired[DRIFT_TABLE] += pass->nft.repaired;
 	pass->repaired[DRIFT_FIREWALL] += pass->nft.reopened;

@@ -13,7 +13,9 @@
 #include "io/firewall.h"
 #include "io/nft_elements.h"
 #include "io/nft_filter.h"
+#include "io/nft_names.h"
 #include "io/nft_parts.h"
+#include "io/nft_ports.h"
 #include "io/nft_put.h"
 #include "io/nft_quiet.h"
 #include "io/nft_read.h"
@@ -79,13 +81,6 @@ void nft_free(struct nft *nft)
 
 /* ---- the want */
 
-static void want_port(struct nft *nft, uint8_t protocol, uint16_t port)
-{
-	const uint8_t key[] = { protocol, 0, 0, 0, (uint8_t)(port >> 8), (uint8_t)port, 0, 0 };
-
-	nft_elements_want(&nft->sets[NFT_PORTS], key, true);
-}
-
 static void follow_settings(struct nft *nft)
 {
 	struct firewall_want firewall = {
@@ -98,9 +93,7 @@ static void follow_settings(struct nft *nft)
 	firewall_want(nft->firewall, &firewall);
 	nft_items_want(&nft->want, &nft->settings);
 	nft->differs = nft->filter.review = true;
-	nft_elements_want_none(&nft->sets[NFT_PORTS]);
-	want_port(nft, IPPROTO_TCP, nft->settings.peer_port);
-	want_port(nft, IPPROTO_UDP, nft->settings.port);
+	nft_ports_want_own(&nft->sets[NFT_PORTS], &nft->settings);
 	for (enum nft_set set = 0; set < NFT_SETS; set++)
 		nft_elements_review(&nft->sets[set]);
 }
@@ -133,26 +126,14 @@ void nft_forget_members(struct nft *nft)
 	nft_elements_want_none(&nft->sets[NFT_MEMBERS6]);
 }
 
-static void name_key(uint8_t key[static NFT_KEY_MAX], const char *name)
-{
-	memset(key, 0, NFT_KEY_MAX);
-	memcpy(key, name, strnlen(name, IFNAME_LEN_MAX));
-}
-
-static void pod_key(uint8_t key[static NFT_KEY_MAX], const char *host_if, struct ip ip)
-{
-	name_key(key, host_if);
-	memcpy(key + IFNAME_LEN_MAX + 1, ip.b, ip.len);
-}
-
 void nft_want_pod(struct nft *nft, const char *host_if, uint32_t ip, bool wanted)
 {
 	struct ip twin = nft_twin(&nft->settings, ip);
 	uint8_t key[NFT_KEY_MAX];
 
-	pod_key(key, host_if, ip_from4(ip));
+	nft_key_of_pod(key, host_if, ip_from4(ip));
 	nft_elements_want(&nft->sets[NFT_PODS], key, wanted);
-	pod_key(key, host_if, twin);
+	nft_key_of_pod(key, host_if, twin);
 	if (twin.len > 0)
 		nft_elements_want(&nft->sets[NFT_PODS6], key, wanted);
 }
@@ -163,11 +144,22 @@ void nft_forget_pods(struct nft *nft)
 	nft_elements_want_none(&nft->sets[NFT_PODS6]);
 }
 
+void nft_want_ports(struct nft *nft, const struct port_ways *ways)
+{
+	bool had = nft->settings.host_ports;
+
+	nft_ports_want(&nft->sets[NFT_HOST_PORTS], ways);
+	nft->settings.host_ports = ways->n > 0;
+	nft->filter_due = true;
+	if (had != nft->settings.host_ports && nft->want.n > 0)
+		follow_settings(nft);
+}
+
 void nft_remember_opened(struct nft *nft, const char *dev)
 {
 	uint8_t key[NFT_KEY_MAX];
 
-	name_key(key, dev);
+	nft_key_of_link(key, dev);
 	nft_elements_want(&nft->sets[NFT_OPENED], key, true);
 }
 
@@ -364,6 +356,8 @@ static void put_elements(struct nft *nft, enum nft_set set, bool anew, struct ne
 		nft_elements_note_empty(&nft->sets[set], keep);
 	if (!nft_items_find(&nft->want, NFT_ITEM_SET, nft_sets[set].name))
 		return;
+	if (nft_sets[set].data_len > 0) /* a key may come again, with other data */
+		nft_elements_put_removals(&nft->sets[set], batch);
 	nft_elements_put_new(&nft->sets[set], batch);
 	if (!keep)
 		nft_elements_put_removals(&nft->sets[set], batch);
@@ -540,20 +534,33 @@ int nft_tallies(struct nft *nft, struct nft_tally **ret, size_t *ret_n, struct e
 	return nft_read_tallies(nft->nl, ret, ret_n, err);
 }
 
+static int change_for_add(struct nft *nft, const char *what, const char *host_if, struct err *err)
+{
+	struct err refused = { 0 };
+
+	if (nft->want.n == 0)
+		return err_refuse(err, EAGAIN, "table inet weft is not set up yet: try again");
+	if (change_table(nft, &(struct nft_report){ 0 }, &refused) < 0)
+		return err_set(err, refused.code, "install the %s of %s: %s", what, host_if,
+			       refused.text);
+	nft->filter_due |= nft->read; /* a new flowtable needs a pass for its devices */
+	return 0;
+}
+
+int nft_open_ports(struct nft *nft, const char *host_if, struct err *err)
+{
+	if (change_for_add(nft, "hostPorts", host_if, err) < 0)
+		return -err->code;
+	return nft_ports_check_parts(&nft->settings, err);
+}
+
 /* Any failure counts: a host end that is in no map is closed. */
 static int allow_with_filter(struct nft *nft, const char *host_if, uint32_t ip, struct err *err)
 {
-	struct nft_report report = { 0 };
-	struct err refused = { 0 };
-
 	nft_want_pod(nft, host_if, ip, true);
-	if (nft->want.n == 0)
-		return err_refuse(err, EAGAIN, "table inet weft is not set up yet: try again");
 	nft_filter_note_add(&nft->filter, host_if);
-	if (change_table(nft, &report, &refused) < 0)
-		return err_set(err, refused.code, "install the policies of %s: %s", host_if,
-			       refused.text);
-	nft->filter_due |= nft->read; /* a new flowtable needs a pass for its devices */
+	if (change_for_add(nft, "policies", host_if, err) < 0)
+		return -err->code;
 	if (nft->settings.lacks[NFT_PART_CONNTRACK] && nft_filter_isolates(&nft->filter, host_if))
 		return err_refuse(err, EOPNOTSUPP,
 				  "a policy selects this pod, and the kernel lacks nf_conntrack: "
@@ -573,7 +580,7 @@ int nft_allow_pod(struct nft *nft, const char *host_if, uint32_t ip, struct err 
 
 	if (nft->settings.filtering || nft->filter.objects.filter.needed)
 		return allow_with_filter(nft, host_if, ip, err);
-	pod_key(key, host_if, ip_from4(ip));
+	nft_key_of_pod(key, host_if, ip_from4(ip));
 	nft_begin(&batch, nft->nl);
 	nft_put_element(&list, key);
 	result = nft_commit(&batch, &refused);

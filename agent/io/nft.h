@@ -12,6 +12,7 @@
  * nft_rules.c defines the table. nft_items.c compares its chains, sets and counters, nft_elements.c
  * the elements. nft_read.c and nft_put.c speak netlink, and nft_parts.c finds missing modules.
  * nft_filter.c adds the chains and sets of network policy, which come and go.
+ * nft_ports.c has the maps and rules for hostPorts.
  * A pass also attends to other programs' forward chains (firewall.h).
  */
 #include "core/action.h"
@@ -21,6 +22,7 @@
 
 struct log;
 struct nft;
+struct port_ways;
 
 struct nft_report {
 	uint32_t wanted;   /* chains, rules, sets, counters and elements */
@@ -51,6 +53,9 @@ void nft_forget_members(struct nft *nft); /* and cards */
 /* A host end and the address that it may send from. */
 void nft_want_pod(struct nft *nft, const char *host_if, uint32_t ip, bool wanted);
 void nft_forget_pods(struct nft *nft);
+
+/* All hostPorts. This makes nft_filter_is_due(), too. */
+void nft_want_ports(struct nft *nft, const struct port_ways *ways);
 
 /* Notes a device whose forwarding we switch on, in the table's set `opened`, where a later reset
  * finds it. */
@@ -99,3 +104,5 @@ void nft_troubles(const struct nft *nft, struct kernel_report *report);
  * filter is needed, the same transaction has all pending changes. Else this succeeds without a
  * table, too: then nothing is blocked, and the next pass restores everything. */
 int nft_allow_pod(struct nft *nft, const char *host_if, uint32_t ip, struct err *err);
+/* Brings all pending changes into the kernel, for the ADD of a pod with hostPorts. */
+int nft_open_ports(struct nft *nft, const char *host_if, struct err *err);

@@ -22,7 +22,7 @@ bool nft_direct_clamp(struct nftnl_rule *rule, const struct nft_settings *settin
 static bool translate_source(struct nftnl_rule *rule, const struct nft_settings *settings)
 {
 	match_leaving(rule, settings);
-	nft_translate_source(rule, settings->node_ip);
+	nft_translate_source(rule, ip_from4(settings->node_ip));
 	return settings->node_ip != 0;
 }
 

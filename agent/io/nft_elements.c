@@ -100,7 +100,7 @@ void nft_elements_note_empty(struct nft_elements *elements, bool keep)
 
 /* ---- reading */
 
-enum { PART_MAX = INET6_ADDRSTRLEN, KEY_TEXT_MAX = 2 * PART_MAX + 8 };
+enum { PART_MAX = INET6_ADDRSTRLEN, KEY_TEXT_MAX = 3 * PART_MAX + 8 };
 
 /* Writes one part of a key for people; returns the bytes that it takes. */
 static size_t name_part(char text[static PART_MAX], uint32_t type, const uint8_t *key)
@@ -113,23 +113,29 @@ static size_t name_part(char text[static PART_MAX], uint32_t type, const uint8_t
 		snprintf(text, PART_MAX, "%02x:%02x:%02x:%02x:%02x:%02x", key[0], key[1], key[2],
 			 key[3], key[4], key[5]);
 	else if (type == TYPE_PROTO)
-		snprintf(text, PART_MAX, "%s", key[0] == IPPROTO_TCP ? "TCP" : "UDP");
+		snprintf(text, PART_MAX, "%s",
+			 key[0] == IPPROTO_TCP    ? "TCP"
+			 : key[0] == IPPROTO_SCTP ? "SCTP"
+						  : "UDP");
 	else
 		snprintf(text, PART_MAX, "%u", (unsigned)(key[0] << 8 | key[1]));
 	return type == TYPE_IFNAME || type == TYPE_IP6ADDR ? 16 : type == TYPE_ETHER ? 8 : 4;
 }
 
-/* Keys have one or two parts. */
+/* Keys have one to three parts. */
 static void name_key(char text[static KEY_TEXT_MAX], uint32_t type, const uint8_t *key)
 {
-	uint32_t first = type >> TYPE_BITS, last = type & ((1u << TYPE_BITS) - 1);
-	char one[PART_MAX] = "", two[PART_MAX];
+	char parts[3][PART_MAX] = { "" };
+	size_t n = 0;
 
-	name_part(two, last, key + (first ? name_part(one, first, key) : 0));
-	if (first == TYPE_IFNAME)
-		snprintf(text, KEY_TEXT_MAX, "%s of %s", two, one);
+	for (int shift = 2 * TYPE_BITS; shift >= 0; shift -= TYPE_BITS)
+		if (type >> shift)
+			key += name_part(parts[n++], type >> shift & ((1u << TYPE_BITS) - 1), key);
+	if (type >> TYPE_BITS == TYPE_IFNAME)
+		snprintf(text, KEY_TEXT_MAX, "%s of %s", parts[1], parts[0]);
 	else
-		snprintf(text, KEY_TEXT_MAX, "%s%s%s", one, first ? " " : "", two);
+		snprintf(text, KEY_TEXT_MAX, "%s%s%s%s%s", parts[0], n > 1 ? " " : "", parts[1],
+			 n > 2 ? " " : "", parts[2]);
 }
 
 struct reading {

@@ -49,6 +49,7 @@ static const struct {
 	{ "notrack", NFT_PART_CONNTRACK },
 	{ "masq", NFT_PART_NAT },
 	{ "nat", NFT_PART_NAT },
+	{ "nat", NFT_PART_ADDRESS_NAT },
 	{ "fib", NFT_PART_FIB },
 	{ "log", NFT_PART_LOG },
 };
@@ -404,15 +405,15 @@ void nft_clamp_mss(struct nftnl_rule *rule)
 	nftnl_expr_set_u32(expr, NFTNL_EXPR_EXTHDR_OP, NFT_EXTHDR_OP_TCPOPT);
 }
 
-void nft_translate_source(struct nftnl_rule *rule, uint32_t ip)
+void nft_translate_source(struct nftnl_rule *rule, struct ip ip)
 {
 	struct nftnl_expr *expr = nft_add_expr(rule, "immediate");
 
 	nftnl_expr_set_u32(expr, NFTNL_EXPR_IMM_DREG, NFT_REG_1);
-	nftnl_expr_set_u32(expr, NFTNL_EXPR_IMM_DATA, htonl(ip));
+	nftnl_expr_set(expr, NFTNL_EXPR_IMM_DATA, ip.b, ip.len);
 	expr = nft_add_expr(rule, "nat");
 	nftnl_expr_set_u32(expr, NFTNL_EXPR_NAT_TYPE, NFT_NAT_SNAT);
-	nftnl_expr_set_u32(expr, NFTNL_EXPR_NAT_FAMILY, NFPROTO_IPV4);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_NAT_FAMILY, ip.len == 4 ? NFPROTO_IPV4 : NFPROTO_IPV6);
 	nftnl_expr_set_u32(expr, NFTNL_EXPR_NAT_REG_ADDR_MIN, NFT_REG_1);
 	nftnl_expr_set_u32(expr, NFTNL_EXPR_NAT_FLAGS, NF_NAT_RANGE_PROTO_RANDOM_FULLY);
 }

@@ -22,6 +22,7 @@ enum nft_part {
 	NFT_PART_FLOWTABLE,
 	NFT_PART_CONNTRACK,
 	NFT_PART_NAT,
+	NFT_PART_ADDRESS_NAT, /* to a given address: nft_nat */
 	NFT_PART_FIB,
 	NFT_PART_LOG,
 	NFT_PARTS
@@ -91,5 +92,5 @@ void nft_match_marked(struct nftnl_rule *rule);
 void nft_match_syn(struct nftnl_rule *rule);
 /* Lowers the segment size of a SYN to what its route carries. */
 void nft_clamp_mss(struct nftnl_rule *rule);
-/* SNAT of IPv4, with fully random ports. */
-void nft_translate_source(struct nftnl_rule *rule, uint32_t ip);
+/* SNAT with fully random ports. */
+void nft_translate_source(struct nftnl_rule *rule, struct ip ip);

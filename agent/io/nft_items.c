@@ -58,7 +58,7 @@ void nft_items_add_object(struct nft_items *items, const char *name, uint32_t ty
 void nft_items_add_set(struct nft_items *items, const struct nft_set_kind *set)
 {
 	add_item(items, NFT_ITEM_SET, set->name, "type %u of %u bytes, size %u, flags %u",
-		 set->key_type, set->key_len, set->size, set->flags);
+		 set->key_type, set->key_len + set->data_len, set->size, set->flags);
 }
 
 void nft_items_add_chain(struct nft_items *items, const struct nft_chain_kind *chain,

@@ -79,6 +79,20 @@ struct nft_set_kind nft_set_of_role(enum nft_role role)
 
 size_t nft_key_len(const struct nft_set_kind *set)
 {
+	if (set->data_len > 0)
+		return set->key_len + set->data_len;
 	return set->key_len + (set->flags & NFT_SET_MAP ? sizeof(uint64_t) : 0) +
 	       (set->flags & NFT_SET_INTERVAL ? 1 : 0);
+}
+
+void nft_key_of_link(uint8_t key[static NFT_KEY_MAX], const char *name)
+{
+	memset(key, 0, NFT_KEY_MAX);
+	memcpy(key, name, strnlen(name, IFNAME_LEN_MAX));
+}
+
+void nft_key_of_pod(uint8_t key[static NFT_KEY_MAX], const char *host_if, struct ip ip)
+{
+	nft_key_of_link(key, host_if);
+	memcpy(key + IFNAME_LEN_MAX + 1, ip.b, ip.len);
 }

@@ -53,3 +53,6 @@ struct nft_set_kind nft_set_of_role(enum nft_role role);
 size_t nft_key_len(const struct nft_set_kind *set);
 #define NFT_CHAIN_OPEN UINT64_C(0)
 #define NFT_CHAIN_NONE UINT64_MAX /* no element, or one with a foreign verdict */
+void nft_key_of_link(uint8_t key[static NFT_KEY_MAX], const char *name);
+/* For NFT_PODS and NFT_PODS6. */
+void nft_key_of_pod(uint8_t key[static NFT_KEY_MAX], const char *host_if, struct ip ip);

@@ -16,6 +16,8 @@ static void put_sample(struct netlink_batch *batch, enum nft_part part)
 		[NFT_PART_FLOWTABLE] = { "sample", "filter", NF_INET_FORWARD, 0, NULL },
 		[NFT_PART_CONNTRACK] = { "sample", "filter", NF_INET_FORWARD, 0, NULL },
 		[NFT_PART_NAT] = { "sample", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC, NULL },
+		[NFT_PART_ADDRESS_NAT] = { "sample", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC,
+					   NULL },
 		[NFT_PART_FIB] = { "sample", "filter", NF_INET_PRE_ROUTING, 0, NULL },
 		[NFT_PART_LOG] = { "sample", "filter", NF_INET_FORWARD, 0, NULL },
 	};
@@ -30,6 +32,8 @@ static void put_sample(struct netlink_batch *batch, enum nft_part part)
 		nft_match_direction(rule, 0);
 	} else if (part == NFT_PART_NAT) {
 		nft_add_expr(rule, "masq");
+	} else if (part == NFT_PART_ADDRESS_NAT) {
+		nft_translate_source(rule, ip_from4(INADDR_LOOPBACK));
 	} else if (part == NFT_PART_LOG) {
 		nft_log(rule, "sample");
 	} else {
@@ -64,7 +68,9 @@ bool nft_parts_find_missing(struct netlink *nl, struct nft_settings *settings)
 
 	for (enum nft_part part = 0; part < NFT_PARTS; part++) {
 		if (lacks[part] || (part == NFT_PART_FLOWTABLE && !settings->flowtable) ||
-		    (part == NFT_PART_LOG && !settings->filtering) || !part_is_missing(nl, part))
+		    (part == NFT_PART_LOG && !settings->filtering) ||
+		    (part == NFT_PART_ADDRESS_NAT && !settings->host_ports) ||
+		    !part_is_missing(nl, part))
 			continue;
 		lacks[part] = found = true;
 		lacks[NFT_PART_NAT] = lacks[NFT_PART_NAT] || lacks[NFT_PART_CONNTRACK];
@@ -106,6 +112,9 @@ void nft_parts_describe(const bool lacks[NFT_PARTS], char *text, size_t size)
 			 fib ? "outsiders can forge pods' addresses" : "",
 			 conntrack ? " nf_conntrack nft_ct" : "",
 			 nat ? " nft_chain_nat nft_masq" : "", fib ? " nft_fib_inet" : "");
+	else if (lacks[NFT_PART_ADDRESS_NAT])
+		snprintf(text, size,
+			 "the kernel lacks nft_nat, so hostPorts fail: run 'modprobe nft_nat'");
 	else if (lacks[NFT_PART_LOG])
 		snprintf(text, size,
 			 "the kernel lacks nft_log or nft_limit, so flows that a policy refuses "

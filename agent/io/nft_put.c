@@ -138,7 +138,10 @@ void nft_put_set(struct netlink_batch *batch, const struct nft_set_kind *set)
 	attr_put_be32(message, NFTA_SET_KEY_LEN, set->key_len);
 	attr_put_be32(message, NFTA_SET_ID, (uint32_t)batch->n);
 	if (set->flags & NFT_SET_MAP)
-		attr_put_be32(message, NFTA_SET_DATA_TYPE, NFT_DATA_VERDICT);
+		attr_put_be32(message, NFTA_SET_DATA_TYPE,
+			      set->data_len > 0 ? set->data_type : NFT_DATA_VERDICT);
+	if (set->data_len > 0)
+		attr_put_be32(message, NFTA_SET_DATA_LEN, set->data_len);
 	if (set->size > 0) {
 		struct nlattr *limits = mnl_attr_nest_start(message, NFTA_SET_DESC);
 
@@ -230,7 +233,11 @@ void nft_put_element(struct nft_list *list, const uint8_t *key)
 	mnl_attr_nest_end(list->message, data);
 	if ((set->flags & NFT_SET_INTERVAL) && key[set->key_len])
 		attr_put_be32(list->message, NFTA_SET_ELEM_FLAGS, NFT_SET_ELEM_INTERVAL_END);
-	if ((set->flags & NFT_SET_MAP) && list->what == NFT_MSG_NEWSETELEM) {
+	if (set->data_len > 0 && list->what == NFT_MSG_NEWSETELEM) {
+		data = mnl_attr_nest_start(list->message, NFTA_SET_ELEM_DATA);
+		mnl_attr_put(list->message, NFTA_DATA_VALUE, set->data_len, key + set->key_len);
+		mnl_attr_nest_end(list->message, data);
+	} else if ((set->flags & NFT_SET_MAP) && list->what == NFT_MSG_NEWSETELEM) {
 		memcpy(&chain, key + set->key_len, sizeof(chain));
 		put_verdict(list->message, set, chain);
 	}

@@ -96,6 +96,8 @@ static void take_set(struct nft_items *items, const struct nlmsghdr *message)
 	set.flags = attr_be32(at[NFTA_SET_FLAGS], 0);
 	set.key_type = attr_be32(at[NFTA_SET_KEY_TYPE], 0);
 	set.key_len = attr_be32(at[NFTA_SET_KEY_LEN], 0);
+	if (attr_be32(at[NFTA_SET_DATA_TYPE], 0) != NFT_DATA_VERDICT)
+		set.data_len = attr_be32(at[NFTA_SET_DATA_LEN], 0);
 	set.size = attr_be32(limits[NFTA_SET_DESC_SIZE], 0);
 	if (!(set.flags & NFT_SET_ANONYMOUS)) /* which is part of a rule */
 		nft_items_add_set(items, &set);
@@ -233,7 +235,8 @@ static void take_element(const struct reading_set *reading, const struct nlattr 
 {
 	const struct nlattr *element[NFTA_SET_ELEM_FLAGS + 1], *key[NFTA_DATA_VALUE + 1];
 	const struct nft_set_kind *set = reading->set;
-	uint8_t value[NFT_KEY_MAX];
+	const struct nlattr *data[NFTA_DATA_VALUE + 1];
+	uint8_t value[NFT_KEY_MAX] = { 0 };
 	uint64_t chain;
 
 	attr_nested(item, element, NFTA_SET_ELEM_FLAGS + 1);
@@ -241,7 +244,10 @@ static void take_element(const struct reading_set *reading, const struct nlattr 
 	if (set->flags & NFT_SET_INTERVAL)
 		value[set->key_len] = attr_be32(element[NFTA_SET_ELEM_FLAGS], 0) &
 				      NFT_SET_ELEM_INTERVAL_END;
-	if (set->flags & NFT_SET_MAP) {
+	if (set->data_len > 0) {
+		attr_nested(element[NFTA_SET_ELEM_DATA], data, NFTA_DATA_VALUE + 1);
+		(void)attr_copy(data[NFTA_DATA_VALUE], value + set->key_len, set->data_len);
+	} else if (set->flags & NFT_SET_MAP) {
 		chain = chain_of_verdict(set, element[NFTA_SET_ELEM_DATA]);
 		memcpy(value + set->key_len, &chain, sizeof(chain));
 	}

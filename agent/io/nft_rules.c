@@ -18,6 +18,7 @@
 #include "io/nft_expr.h"
 #include "io/nft_judge.h"
 #include "io/nft_offload.h"
+#include "io/nft_ports.h"
 #include "weft/net.h"
 
 /* ---- parts of rules that name our own objects */
@@ -413,6 +414,13 @@ static const struct {
 	{ "forward", "fast path on this node", nft_offload_to_pods },
 	{ "direct", "Services come from the node's address", nft_direct_translate_marked },
 	{ "direct", "containers come from the node's address", nft_direct_translate_bridged },
+	{ "to_ports", "hostPorts", nft_ports_translate },
+	{ "to_ports", "hostPorts", nft_ports_translate, PODS6 },
+	{ "node_to_ports", "hostPorts", nft_ports_translate },
+	{ "node_to_ports", "hostPorts", nft_ports_translate, PODS6 },
+	{ "postrouting", "a pod reaches its own hostPort", nft_ports_from_itself },
+	{ "postrouting", "a pod reaches its own hostPort", nft_ports_from_itself, PODS6 },
+	{ "postrouting", "the node's loopback reaches hostPorts", nft_ports_from_loopback },
 	{ "postrouting", "stays in the range", leave_inside },
 	{ "postrouting", "stays in the range", leave_tunnel },
 	{ "postrouting", "stays in the range", leave_pods },

@@ -24,6 +24,7 @@ void nft_settings_fill(struct nft_settings *settings, const struct forward *forw
 			? (struct ip_prefix){ 0 }
 			: ip6_of_blocks(forward->prefix6, forward->range, forward->range);
 	settings->prefix6 = forward->prefix6;
+	settings->node_ip6 = nft_twin(settings, forward->node_ip);
 	settings->masquerade = forward->masquerade;
 	settings->masquerade_nodes = forward->masquerade_nodes;
 	settings->open_forward = forward->open_forward;
@@ -49,10 +50,27 @@ static bool is_filtering(const struct nft_settings *settings)
 	return settings->filtering;
 }
 
-static bool is_filtering6(const struct nft_settings *settings)
+static bool needs_pods6(const struct nft_settings *settings)
 {
-	return settings->filtering && settings->range6.len > 0;
+	return (settings->filtering || settings->host_ports) && settings->range6.len > 0;
 }
+
+static bool has_host_ports(const struct nft_settings *settings)
+{
+	return settings->host_ports;
+}
+
+static bool has_host_ports6(const struct nft_settings *settings)
+{
+	return settings->host_ports && settings->range6.len > 0;
+}
+
+#define PORT_MAP(name, type, len, wanted)                                                     \
+	{                                                                                     \
+		name, ((type) << TYPE_BITS | TYPE_PROTO) << TYPE_BITS | TYPE_PORT, (len) + 8, \
+			ORDER_NETWORK, NFT_EXTRA_REMOVED, wanted, 0, NFT_SET_MAP,             \
+			(type) << TYPE_BITS | TYPE_PORT, (len) + 4                            \
+	}
 
 #define CHAIN_OF_END(name)                                                                         \
 	{                                                                                          \
@@ -73,8 +91,10 @@ const struct nft_set_kind nft_sets[NFT_SETS] = {
 	[NFT_OPENED] = { "opened", TYPE_IFNAME, 16, ORDER_HOST, NFT_EXTRA_ADOPTED, NULL },
 	[NFT_PORTS] = { "ports", TYPE_PROTO << TYPE_BITS | TYPE_PORT, 8, ORDER_NETWORK,
 			NFT_EXTRA_REMOVED, NULL },
+	[NFT_HOST_PORTS] = PORT_MAP("host_ports", TYPE_IPADDR, 4, has_host_ports),
+	[NFT_HOST_PORTS6] = PORT_MAP("host_ports6", TYPE_IP6ADDR, 16, has_host_ports6),
 	[NFT_PODS6] = { "pods6", TYPE_IFNAME << TYPE_BITS | TYPE_IP6ADDR, 32, ORDER_MIXED,
-			NFT_EXTRA_REMOVED, is_filtering6 },
+			NFT_EXTRA_REMOVED, needs_pods6 },
 	[NFT_INGRESS] = CHAIN_OF_END("ingress_of"),
 	[NFT_EGRESS] = CHAIN_OF_END("egress_of"),
 	[NFT_INGRESS_BACK] = CHAIN_OF_END("ingress_back_of"),
@@ -99,6 +119,11 @@ static bool has_direct_nat(const struct nft_settings *settings)
 	return nft_has_card(settings) && has_nat(settings);
 }
 
+static bool has_port_nat(const struct nft_settings *settings)
+{
+	return settings->host_ports && has_nat(settings);
+}
+
 bool nft_has_flowtable(const struct nft_settings *settings)
 {
 	return settings->flowtable && !settings->lacks[NFT_PART_FLOWTABLE];
@@ -110,6 +135,7 @@ bool nft_has_flowtable(const struct nft_settings *settings)
  *                  it in an error to the forged source
  *   raw (-300)     before conntrack and everybody's DNAT: what is dropped or untracked up to here
  *                  costs no entry, and a pod's source is looked at as the pod wrote it
+ *   dstnat + 10    after kube-proxy: a Service at an address of the node wins against a hostPort
  *   filter (0)     behind everybody's DNAT
  *   filter + 1000  behind everybody's verdict (firewalld has filter + 10)
  *   srcnat - 10    before kube-proxy
@@ -134,6 +160,8 @@ const struct nft_chain_kind nft_chains[] = {
 	{ "judge_forward", "filter", NF_INET_FORWARD, NF_IP_PRI_FILTER, is_filtering },
 	{ "judge_input", "filter", NF_INET_LOCAL_IN, NF_IP_PRI_FILTER + 1, is_filtering },
 	{ "prerouting", "filter", NF_INET_PRE_ROUTING, NF_IP_PRI_RAW_BEFORE_DEFRAG, NULL },
+	{ "to_ports", "nat", NF_INET_PRE_ROUTING, NF_IP_PRI_NAT_DST + 10, has_port_nat },
+	{ "node_to_ports", "nat", NF_INET_LOCAL_OUT, NF_IP_PRI_NAT_DST + 10, has_port_nat },
 	{ "arriving", "filter", NF_INET_PRE_ROUTING, NF_IP_PRI_FILTER, NULL },
 	{ "output", "filter", NF_INET_LOCAL_OUT, NF_IP_PRI_RAW, NULL },
 	{ "input", "filter", NF_INET_LOCAL_IN, NF_IP_PRI_FILTER, NULL },

@@ -18,7 +18,10 @@ enum nft_set {
 	NFT_PODS,     /* host end . address that it may send from */
 	NFT_OPENED,   /* devices whose forwarding we switched on */
 	NFT_PORTS,    /* protocol . port where agents and tunnels listen */
-	NFT_PODS6,    /* host end . its pod's IPv6 address */
+	/* Maps from the node's address . protocol . port to a pod's address . port. */
+	NFT_HOST_PORTS,
+	NFT_HOST_PORTS6,
+	NFT_PODS6, /* host end . its pod's IPv6 address */
 	/* Maps from a host end to its chain (nft_policy.h), for packets of the side that began a
 	 * flow and for answers. */
 	NFT_INGRESS,
@@ -31,7 +34,7 @@ enum nft_set {
 enum { NFT_MAPS = NFT_SETS - NFT_INGRESS };
 
 enum {
-	NFT_KEY_MAX = 32,
+	NFT_KEY_MAX = 44, /* with a map's data */
 };
 
 /* nft's numbers of types and of byte orders (its include/datatype.h); a concatenation has six bits
@@ -55,6 +58,7 @@ struct nft_settings {
 	struct ip local_ip;             /* the underlay's; none: not known yet */
 	uint32_t underlay;              /* index of its device; 0: not known yet */
 	uint32_t node_ip;               /* in the range; 0: not known */
+	struct ip node_ip6;             /* or none */
 	struct ip_prefix range, range6; /* the second has length 0 without IPv6 */
 	struct prefix48 prefix6;
 	bool masquerade, masquerade_nodes;
@@ -62,6 +66,7 @@ struct nft_settings {
 	uint32_t card;         /* index of the device with direct routes; 0: none */
 	bool flowtable;        /* make NFT_FLOWTABLE, without devices */
 	bool filtering;        /* some pod has a chain; nft.c finds this out */
+	bool host_ports;       /* some pod has one; likewise */
 	bool lacks[NFT_PARTS]; /* likewise */
 };
 
@@ -79,7 +84,8 @@ struct nft_set_kind {
 	enum nft_extra extra;
 	bool (*wanted)(const struct nft_settings *settings); /* NULL: always */
 	uint32_t size;  /* at most so many elements; 0: the kernel lets the set grow */
-	uint32_t flags; /* NFT_SET_MAP: to verdicts */
+	uint32_t flags; /* NFT_SET_MAP: to verdicts, unless it has data */
+	uint32_t data_type, data_len;
 };
 
 struct nft_chain_kind {
@@ -95,7 +101,7 @@ extern const struct nft_set_kind nft_sets[NFT_SETS];
 extern const struct nft_chain_kind nft_chains[]; /* ends with a row without a name */
 extern const char *const nft_counters[DROP_REASONS];
 
-/* Sets all but `filtering` and `lacks`. */
+/* Sets all but `filtering`, `host_ports` and `lacks`. */
 void nft_settings_fill(struct nft_settings *settings, const struct forward *forward);
 
 /* The IPv6 address of a pod or node in the range; none without IPv6. */

@@ -200,7 +200,7 @@ static void add_length(struct wording *w, const struct value *value)
 	add_word(w, "%u", w->type == TYPE_LENGTH_BE ? ntohl(length) : length);
 }
 
-static const char *protocol_name(uint8_t number)
+static const char *protocol_word(uint8_t number)
 {
 	return number == IPPROTO_TCP    ? "tcp"
 	       : number == IPPROTO_UDP  ? "udp"
@@ -216,8 +216,8 @@ static void word_cmp(struct wording *w, const struct nlattr *const *at)
 
 	if (w->type == TYPE_FAMILY)
 		return;
-	if (w->type == TYPE_PROTOCOL && op == NFT_CMP_EQ && protocol_name(value.b[0])) {
-		w->protocol = protocol_name(value.b[0]);
+	if (w->type == TYPE_PROTOCOL && op == NFT_CMP_EQ && protocol_word(value.b[0])) {
+		w->protocol = protocol_word(value.b[0]);
 		w->protocol_due = true;
 		return;
 	}

@@ -35,8 +35,8 @@ struct rtnl_link {
 	char kind[IFNAME_LEN_MAX + 1]; /* "vxlan", "veth"; "" for hardware */
 	char alias[256];
 	bool has_inet;
-	uint32_t inet[IPV4_DEVCONF_RP_FILTER + 1]; /* the first of its settings, by number */
-	bool has_inet6, ipv6_is_on;                /* on: it can have addresses and routes */
+	uint32_t inet[IPV4_DEVCONF_ROUTE_LOCALNET + 1]; /* the first of its settings, by number */
+	bool has_inet6, ipv6_is_on;                     /* on: it can have addresses and routes */
 	uint8_t addr_gen_mode;
 	uint32_t mtu6; /* a router's advertisement may set it below `mtu`; 0: no IPv6 */
 	struct rtnl_vxlan vxlan;

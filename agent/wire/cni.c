@@ -10,6 +10,7 @@
 #include "weft/limits.h"
 #include "weft/net.h"
 #include "wire/cni_network.h"
+#include "wire/cni_ports.h"
 #include "wire/cni_rates.h"
 #include "wire/cni_verbs.h"
 #include "wire/json.h"
@@ -219,7 +220,8 @@ static bool take_extras(const cJSON *config, struct arena *arena, struct cni_con
 			struct cni_problem *problem)
 {
 	ret->extras.network = arena_strdup(arena, ret->name);
-	return check_add(config, problem) && cni_rates_decode(config, &ret->extras, problem);
+	return check_add(config, problem) && cni_rates_decode(config, &ret->extras, problem) &&
+	       cni_ports_decode(config, arena, &ret->extras, problem);
 }
 
 static bool take_for_verb(const cJSON *config, enum cni_verb verb, const char *ifname,

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "wire/extras_codec.h"
 
+#include "core/objects.h"
 #include "wire/fields.h"
 
 static void put_rate(struct writer *w, const struct rate_limit *rate)
@@ -33,7 +34,7 @@ static bool get_port(struct reader *r, struct host_port *ret)
 	if (ret->host_ip.len != 0 && ret->host_ip.len != 4 && ret->host_ip.len != 16)
 		return false;
 	reader_copy(r, ret->host_ip.b, ret->host_ip.len);
-	return ret->port != 0 && ret->pod_port != 0;
+	return ret->port != 0 && ret->pod_port != 0 && protocol_name(ret->protocol);
 }
 
 void extras_encode(struct writer *w, const struct pod_extras *extras)

@@ -114,6 +114,22 @@ static void give_block(const struct status_block *block, Weft__Local__Block *to,
 	to->count = block->count;
 }
 
+static void give_ports(const struct status_pod *pod, Weft__Local__Pod *to, struct arena *arena)
+{
+	Weft__Local__HostPort *ports = give_room(arena, pod->n_ports, sizeof(*ports));
+
+	to->n_ports = pod->n_ports;
+	to->ports = give_room(arena, pod->n_ports, sizeof(Weft__Local__HostPort *));
+	for (size_t i = 0; i < pod->n_ports; i++) {
+		weft__local__host_port__init(&ports[i]);
+		ports[i].host_ip = give_any_ip(pod->ports[i].host_ip, arena);
+		ports[i].protocol = give(protocol_name(pod->ports[i].protocol));
+		ports[i].port = pod->ports[i].port;
+		ports[i].pod_port = pod->ports[i].pod_port;
+		to->ports[i] = &ports[i];
+	}
+}
+
 static void give_pod(const struct status_pod *pod, Weft__Local__Pod *to, struct arena *arena)
 {
 	weft__local__pod__init(to);
@@ -131,6 +147,7 @@ static void give_pod(const struct status_pod *pod, Weft__Local__Pod *to, struct 
 	to->ingress_bits_per_s = pod->ingress_bits_per_s;
 	to->egress_bits_per_s = pod->egress_bits_per_s;
 	to->netns = give(pod->netns);
+	give_ports(pod, to, arena);
 }
 
 static void give_peers(const struct status_report *report, Weft__Local__Status *to,

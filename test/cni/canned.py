@@ -125,7 +125,7 @@ PEER_KEYS = {"name": "", "state": "", "link": "", "since_ms": 0, "endpoint": "",
 BLOCK_KEYS = {"prefix": "", "count": 0, "state": "", "owner": "", "own": False,
               "confirmed": False, "used": 0, "resting": 0, "free": 0}
 POD_KEYS = {"container_id": "", "ifname": "", "ip": "", "mac": "", "mtu": 0, "host_if": "",
-            "ingress_bits_per_s": 0, "egress_bits_per_s": 0,
+            "ingress_bits_per_s": 0, "egress_bits_per_s": 0, "host_ports": [],
             "netns": "", "pod": "", "state": "", "since_ms": 0, "ip6": "", "ip6_routed": False}
 STATUS_JSON = {
     **{k: v for k, v in NODE.items() if k not in ("uid", "auth_none", "cluster_uuid", "counters")},

@@ -50,15 +50,21 @@ def stopped(agent):
         os.kill(agent.pid, signal.SIGCONT)
 
 
-def new_socket(place, six, kind, protocol=0):
+@contextlib.contextmanager
+def inside(place):
     path = (place.space.root(place.path) if isinstance(place, Netns) else
             f"/proc/{place.holder.pid}/ns/net")
     with open("/proc/thread-self/ns/net", "rb") as home, open(path, "rb") as there:
         must(LIBC.setns(there.fileno(), CLONE_NEWNET) == 0, f"cannot enter {place.name}")
         try:
-            sock = socket.socket(socket.AF_INET6 if six else socket.AF_INET, kind, protocol)
+            yield
         finally:
             must(LIBC.setns(home.fileno(), CLONE_NEWNET) == 0, "cannot return")
+
+
+def new_socket(place, six, kind, protocol=0):
+    with inside(place):
+        sock = socket.socket(socket.AF_INET6 if six else socket.AF_INET, kind, protocol)
     sock.setblocking(False)
     sock.setsockopt(socket.SOL_SOCKET, SO_RCVBUFFORCE, 4 << 20)
     return sock

@@ -83,7 +83,7 @@ static void random_extras(struct prng *prng, struct arena *arena, struct record_
 	for (uint8_t i = 0; i < extras->n_ports; i++) {
 		ports[i].host_ip.len = (uint8_t)(4 * i * i);
 		random_bytes(prng, ports[i].host_ip.b, ports[i].host_ip.len);
-		ports[i].protocol = (uint8_t)random_u32(prng);
+		ports[i].protocol = random_bool(prng) ? PROTOCOL_TCP : PROTOCOL_SCTP;
 		ports[i].port = (uint16_t)(random_u32(prng) | 1);
 		ports[i].pod_port = (uint16_t)(random_u32(prng) | 1);
 	}

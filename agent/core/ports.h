@@ -1,0 +1,26 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * Decides which pod has which hostPort. The ports are part of a pod's extras, and no two pods'
+ * ports overlap. A pod that has lost its host end keeps its ports on record, but they lead nowhere,
+ * and the next pod that asks gets them: a DEL may never come. io/kernel_ports.c installs them.
+ */
+#include "core/action.h"
+#include "core/event.h"
+
+struct core;
+struct pod;
+
+/* After this node has left portmap. An ADD that began earlier arrives within this time. */
+enum { PORTS_SWITCH_MS = 3000 };
+
+/* False: this ADD may come from a configuration with portmap, and its DEL would not. */
+bool ports_are_settled(const struct core *core, struct answer *ret_why);
+/* Call it right before the pod is recorded. It takes the ports from pods that must yield. */
+bool ports_claim(struct core *core, const struct pod_request *asked, struct answer *ret_why);
+/* The first port that names an IPv6 address; or NULL. */
+const struct host_port *ports_find_ipv6(const struct pod_extras *extras);
+/* Call it after the pods were compared with these host ends. */
+void ports_review(struct core *core, const struct host_ends *found);
+/* Sets the ports of *want, in the step's arena. */
+void ports_want(struct core *core, const struct pod *pod, struct want_pod *want);

@@ -295,6 +295,7 @@ static int start_core(struct agent *agent, struct start *start, struct err *err)
 		return result;
 	start->routes = routes;
 	agent_probes_open(agent);
+	agent_cni_start(agent, start->host_ends.n);
 	agent_event(agent, &(struct event){ .type = EVENT_START, .start = start });
 	free(routes);
 	if (agent->end == AGENT_DIED)

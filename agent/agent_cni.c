@@ -91,6 +91,8 @@ static int write_conflist(struct agent *agent, const char *name, const char *net
 	cni_conflist_declare(&list, "mac");
 	if (agent->options->pod_annotations)
 		cni_conflist_declare(&list, CNI_ANNOTATIONS);
+	if (!portmap)
+		cni_conflist_declare(&list, "portMappings");
 	arena_init(&arena, ARENA_UNLIMITED);
 	text = cni_conflist(&list, &arena);
 	result = cni_host_configure(agent->options->cni_conf_dir, name,
@@ -112,6 +114,15 @@ static int write_conflists(struct agent *agent, bool portmap, struct err *err)
 	return result < 0 ? result : write_conflist(agent, CNI_CONF_NAME, "weft", portmap, err);
 }
 
+/* containerd deletes a pod with the configuration of that moment. Without portmap in it, the pod's
+ * rules would stay, and win against Weft's. That also goes for the pods of Weave Net. */
+static bool wants_portmap(struct agent *agent)
+{
+	agent->cni_keeps_portmap |= agent->options->portmap || agent->weave_pods > 0 ||
+				    agent->weave_stage == MIGRATION_WEAVE;
+	return agent->cni_keeps_portmap;
+}
+
 /* Write the configuration, also when another program removed it. An agent that cannot serve pods
  * does not write it. */
 static void tell_runtime(struct agent *agent)
@@ -121,7 +132,7 @@ static void tell_runtime(struct agent *agent)
 					       "portmap", options->kube);
 	char words[LOG_WORDS_MAX], warning[TEXT_LEN_MAX + 1];
 	struct err err = { 0 };
-	int result = write_conflists(agent, !lacking, &err);
+	int result = write_conflists(agent, wants_portmap(agent) && !lacking, &err);
 
 	if (result < 0) {
 		snprintf(
@@ -137,10 +148,9 @@ static void tell_runtime(struct agent *agent)
 			 "pods can be attached -> %s/" CNI_CONF_NAME " written",
 			 options->cni_conf_dir);
 	look_at_others(agent);
-	if (lacking && (result > 0 || !agent->cni_told))
+	if (lacking && options->portmap && (result > 0 || !agent->cni_told))
 		log_line(agent->log, LOG_WARN,
-			 "the CNI plugin 'portmap' is missing in %s -> hostPort does not work on "
-			 "this node",
+			 "the CNI plugin 'portmap' is missing in %s -> Weft maps hostPorts itself",
 			 lacking);
 	agent->cni_told = true;
 }
@@ -181,6 +191,27 @@ void agent_cni_open(struct agent *agent)
 		install_program(agent);
 	if (agent->options->cni_bin_dir[0] || agent->options->cni_conf_dir[0])
 		loop_timer_start(&agent->cni_timer, LOOK_AGAIN_MS);
+}
+
+/* The file is replaced before the agent is ready, because by then pods may wait already. */
+void agent_cni_start(struct agent *agent, size_t n_pods)
+{
+	const char *dir = agent->options->cni_conf_dir;
+
+	if (!dir[0] || agent->options->portmap ||
+	    !cni_host_mentions(dir, CNI_CONF_NAME, "\"portmap\""))
+		return;
+	read_migration(agent);
+	agent->cni_keeps_portmap = n_pods > 0 || agent->weave_stage == MIGRATION_UNKNOWN;
+	if (wants_portmap(agent) || write_conflists(agent, false, &(struct err){ 0 }) < 0) {
+		agent->cni_keeps_portmap = true;
+		log_line(agent->log, LOG_INFO,
+			 "pods here may have rules of portmap -> portmap maps hostPorts until the "
+			 "agent starts without pods, as at a boot");
+		return;
+	}
+	agent->settings.left_portmap = true;
+	log_line(agent->log, LOG_INFO, "no pod has rules of portmap -> Weft maps hostPorts itself");
 }
 
 static void tell_core(struct agent *agent)

@@ -79,6 +79,7 @@ struct options {
 	char cni_bin_dir[OPTIONS_PATH_MAX + 1], cni_conf_dir[OPTIONS_PATH_MAX + 1];
 	char cni_bin_also[OPTIONS_PATH_MAX + 1]; /* like cni_bin_dir, but is never created */
 	char cni_shim[OPTIONS_PATH_MAX + 1];     /* the program that goes to cni_bin_dir */
+	bool portmap;                            /* --host-ports=portmap */
 	enum { RESET_NO, RESET_ALL, RESET_FORCE, RESET_WATCH } reset;
 	enum { CLEAN_NO, CLEAN_WEAVE, CLEAN_FORCE, CLEAN_WATCH } clean;
 	char host_root[OPTIONS_PATH_MAX + 1]; /* empty: this is the host */

@@ -330,6 +330,14 @@ static int set_cni_shim(struct options *o, const char *text, struct err *err)
 	return text_parse_path(text, o->cni_shim, OPTIONS_PATH_MAX, err);
 }
 
+static int set_host_ports(struct options *o, const char *text, struct err *err)
+{
+	o->portmap = strcmp(text, "portmap") == 0;
+	if (o->portmap || strcmp(text, "weft") == 0)
+		return 0;
+	return text_refuse(err, "'weft' or 'portmap'", text);
+}
+
 static int set_reset(struct options *o, const char *text, struct err *err)
 {
 	bool yes;
@@ -471,6 +479,7 @@ static const struct flag all_flags[] = {
 	  "and a node without its agent becomes NotReady" },
 	{ "pod-annotations", "[]", set_pod_annotations,
 	  "any pod may choose by weft/ip and weft/mac" },
+	{ "host-ports", "PLUGIN", set_host_ports, "who maps hostPorts: weft (default) or portmap" },
 	{ "reset", "[force|watch]", set_reset,
 	  "remove everything that Weft made on this node;" NEXT_LINE
 	  "'force': even the ledger that other nodes need;" NEXT_LINE

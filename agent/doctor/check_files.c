@@ -168,7 +168,7 @@ static void report_portmap(struct exam *exam, const char *dir)
 	struct finding finding = {
 		.level = FINDING_NOTE,
 		.fact = SAY("the CNI plugin portmap is missing in %s", dir),
-		.effect = "hostPort does not work on this node",
+		.effect = "Weft maps hostPorts itself, in spite of --host-ports=portmap",
 		.advice = "put it there from the package containernetworking-plugins; the agent "
 			  "uses it within a minute",
 	};
@@ -195,7 +195,7 @@ const char *check_cni(struct exam *exam)
 		check_program(exam, SAY("%s/weft", bin));
 	if (*bin && access(also, R_OK | W_OK | X_OK) == 0)
 		check_program(exam, SAY("%s/weft", also));
-	if (*bin && lacking)
+	if (*bin && lacking && exam->options.portmap)
 		report_portmap(exam, lacking);
 	if (*conf && exam->status && is_word(exam->status->state, "ready") &&
 	    access(list, F_OK) < 0)
@@ -205,5 +205,5 @@ const char *check_cni(struct exam *exam)
 				       .advice = exam_claim_words(exam, "cannot be written"),
 				       .command = exam_restart_command(exam),
 			       });
-	return "the container runtime has Weft's program, and portmap";
+	return "the container runtime has Weft's program";
 }

@@ -4,6 +4,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -12,8 +13,8 @@
 
 enum { PROGRAM_MAX = 16 << 20 };
 
-/* Reads a program by its path; files.h reads files by directory and name. */
-static int read_program(const char *path, struct bytes *ret, struct err *err)
+/* Reads a file by its path; files.h reads files by directory and name. */
+static int read_path(const char *path, struct bytes *ret, struct err *err)
 {
 	const char *slash = strrchr(path, '/');
 	char parent[FILES_PATH_MAX];
@@ -48,7 +49,7 @@ static int publish(const char *path, const char *name, struct bytes content, uns
 int cni_host_install(const char *from, const char *bin_dir, struct err *err)
 {
 	struct bytes program;
-	int result = read_program(from, &program, err);
+	int result = read_path(from, &program, err);
 
 	if (result < 0)
 		return result;
@@ -60,6 +61,20 @@ int cni_host_install(const char *from, const char *bin_dir, struct err *err)
 int cni_host_configure(const char *conf_dir, const char *name, struct bytes text, struct err *err)
 {
 	return publish(conf_dir, name, text, 0644, err);
+}
+
+bool cni_host_mentions(const char *conf_dir, const char *name, const char *word)
+{
+	char path[FILES_PATH_MAX + 1 + CNI_NAME_MAX];
+	struct bytes text;
+	bool found;
+
+	snprintf(path, sizeof(path), "%s/%s", conf_dir, name);
+	if (read_path(path, &text, &(struct err){ 0 }) < 0)
+		return false;
+	found = text.len > 0 && memmem(text.data, text.len, word, strlen(word));
+	bytes_free(text);
+	return found;
 }
 
 bool cni_host_has_plugin(const char *bin_dir, const char *name, bool in_container)

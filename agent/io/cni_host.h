@@ -28,6 +28,8 @@ const char *cni_host_lacking(const char *bin_dir, const char *bin_also, const ch
 /* Writes the configuration under that name. Returns 1 if it was written, 0 if it was the same
  * already. */
 int cni_host_configure(const char *conf_dir, const char *name, struct bytes text, struct err *err);
+/* Has the configuration of that name this word in it? */
+bool cni_host_mentions(const char *conf_dir, const char *name, const char *word);
 /* Runtimes use the network whose file sorts first; "" if there is none, or no directory. Returns
  * false if the directory cannot be read. */
 bool cni_host_first(const char *conf_dir, char ret[static CNI_NAME_MAX + 1]);

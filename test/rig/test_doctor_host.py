@@ -282,7 +282,7 @@ def check_disk(rig, node):
 
 def check_cni(rig, node):
     configure(rig, node, CNI_BIN_DIR="/tmp/cni/bin", CNI_CONF_DIR="/tmp/cni/conf",
-              CNI_SHIM=f"{TOOLS}/weft")
+              CNI_SHIM=f"{TOOLS}/weft", HOST_PORTS="portmap")
     doctors.restart(node)
     node.agent.wait_log("10-weft.conflist written")
     must_equal(cure(node, "cni", "portmap is missing", "portmap")["level"], "note", "its level")

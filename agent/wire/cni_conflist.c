@@ -24,6 +24,7 @@ const char *cni_conflist(const struct cni_conflist *list, struct arena *arena)
 {
 	static const char *const of_portmap[] = { "portMappings" };
 	const char *plugins = plugin_entry("weft", list->n_capabilities, list->capabilities, arena);
+	bool newest = list->newest && !list->portmap; /* before 1.6 it refuses CNI 1.1.0 */
 
 	if (list->portmap)
 		plugins = arena_printf(arena, "%s,\n%s", plugins,
@@ -38,7 +39,7 @@ const char *cni_conflist(const struct cni_conflist *list, struct arena *arena)
 			    "%s"
 			    "  \"plugins\": [\n%s\n  ]\n"
 			    "}\n",
-			    list->newest ? "  \"cniVersions\": [\"1.0.0\", \"1.1.0\"],\n" : "",
+			    newest ? "  \"cniVersions\": [\"1.0.0\", \"1.1.0\"],\n" : "",
 			    list->network, list->portmap ? "  \"disableCheck\": true,\n" : "",
 			    plugins);
 }

@@ -18,7 +18,7 @@ class Installing(Cluster):
     def start_agents(self, extra=()):
         self.nodes[0].run("install", "-D", "/dev/null", f"{DIR}/portmap")
         super().start_agents(("--cni-conf-dir", DIR, "--cni-bin-dir", DIR, "--cni-shim",
-                              f"{TOOLS}/weft"))
+                              f"{TOOLS}/weft", "--cni-status"))
 
 
 def must_map(node, plugin):
@@ -32,6 +32,7 @@ def must_map(node, plugin):
     conflist = wait_until(written, 20, f"{plugin} alone to declare portMappings")
     must_equal((conflist["plugins"][-1]["type"], conflist.get("disableCheck", False)),
                (plugin, plugin == "portmap"), "the last plugin, and disableCheck")
+    must_equal("cniVersions" in conflist, plugin == "weft", "the offer of CNI 1.1.0")
 
 
 def restart(node, *options):

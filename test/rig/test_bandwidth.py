@@ -171,7 +171,7 @@ def check_lost_records(node, kept, deleted):
     node.agent.kill()
     must_take_its_ifb(deleted, "a DEL without the agent")
     node.run("rm", "/run/weft/pods.log", "/run/weft/extras.log")
-    strays = {f"wb{number:012x}" for number in range(10)}
+    strays = {f"wb{number:012x}" for number in range(41)}  # an audit removes 8
     node.ip("\n".join(f"link add {name} type ifb" for name in (*strays, "wbeef")))
     restart(node)
     wait_until(lambda: not strays & set(ifbs(node)) or NotYet(ifbs(node)), WAIT_S, "stray ifbs")

@@ -153,6 +153,10 @@ int netlink_borrow(struct netlink *nl, int fd, struct err *err)
 	if (result < 0)
 		return result;
 	nl->buffer = xmalloc(RECEIVE_SIZE);
+	/* The CNI program repeats its request with the same socket if an agent dies. The answers to
+	 * that agent have our sequence numbers, and its unfinished dump would block ours. */
+	while (netlink_receive(nl) > 0)
+		continue;
 	return 0;
 }
 

@@ -40,7 +40,7 @@ ssize_t netlink_receive(struct netlink *nl);
 
 bool netlink_is_route(int fd);
 /* Uses a socket that another process opened, in any network namespace, and that stays the caller's.
- * Accepts rtnetlink sockets only. */
+ * Accepts rtnetlink sockets only, and discards what waits in them. */
 int netlink_borrow(struct netlink *nl, int fd, struct err *err);
 
 void netlink_close(struct netlink *nl);

@@ -44,7 +44,6 @@ WEFT_FAILS = {
     "version_repeats_the_version": ("answered with 1.1.0", "It parses no JSON"),
     "gc_with_null": ("has eth0 after GC", "`null` frees only"),
 }
-WEFT_LACKS = ("does not declare portMappings",)
 
 # row: (words of the failure, reason)
 BRIDGE_FAILS = {
@@ -159,7 +158,7 @@ def test():
             Cluster(1, ("--cni-conf-dir", CONF_DIR)) as cluster:
         bridges = start_bridges(conf) if has_bridge() else []
         try:
-            found = surprises("weft", [start_weft(cluster)], WEFT_FAILS, WEFT_LACKS)
+            found = surprises("weft", [start_weft(cluster)], WEFT_FAILS)
             found += surprises("bridge", bridges, BRIDGE_FAILS, BRIDGE_LACKS) if bridges else []
         finally:
             for process in bridges:

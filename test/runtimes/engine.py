@@ -1,0 +1,150 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Rig nodes on which a container runtime can run, and the image of their pods.
+
+A runtime needs more than an agent does: control groups, and sysctls that it may write. So it lives
+in an Engine: the node's network and files, with processes, mounts and control groups of its own.
+The end of the Engine's PID 1 ends every container, which the rig could not find by itself.
+
+The runtimes read the configuration that the agent installs, and run the CNI program that it copies.
+"""
+
+import glob
+import os
+import shutil
+import subprocess
+
+import parts
+import check
+import groups
+from archive import write_image
+from check import Skip
+from machine import child_of
+from node import TOOLS
+from rig import RECORDS
+from space import NotYet, Place, RigError, environment, wait_until
+
+CONF_DIR, BIN_DIR = "/var/lib/cni/net.d", "/var/lib/cni/bin"
+CONFLIST = f"{CONF_DIR}/10-weft.conflist"
+DEBIAN_PLUGINS = "/usr/lib/cni"
+ARCHIVE = f"{TOOLS}/pod.tar"
+PORT = 80  # every pod says its host name there
+GROUPS = "weft-engines-"
+
+# Runtimes mount their pods' namespaces below /run/netns, where the node must see them too.
+NODE_SETUP = f"""
+mkdir -p {CONF_DIR} {BIN_DIR}
+ln -s {DEBIAN_PLUGINS}/* {BIN_DIR}
+rm -f {BIN_DIR}/weft
+mount --bind /run/netns /run/netns
+mount --make-shared /run/netns
+"""
+
+# $0 tag, $1 hierarchies. For /sys and SIGCHLD see test/kube/machine.py.
+SETUP = """
+umount -l /sys
+mount -t sysfs sysfs /sys
+mount -t tmpfs -o mode=755 "$0" /sys/fs/cgroup
+for hierarchy in $1; do
+	name=${hierarchy#name=}
+	mkdir "/sys/fs/cgroup/$name"
+	[ "$name" = "$hierarchy" ] || hierarchy="none,$hierarchy"
+	mount -t cgroup -o "$hierarchy" cgroup "/sys/fs/cgroup/$name"
+done
+mount -t tmpfs "$0" /dev/shm
+mount -t tmpfs "$0" /var/tmp
+mount --bind /proc/sys /proc/sys
+mount -o remount,bind,ro /proc/sys
+mount --bind /proc/sys/net /proc/sys/net
+mount -o remount,bind,rw /proc/sys/net
+trap '' CHLD
+echo ready
+exec cat >/dev/null
+"""
+UNSHARE = ("unshare", "--mount", "--ipc", "--pid", "--cgroup", "--fork", "--kill-child=KILL",
+           "--mount-proc", "--propagation", "unchanged")
+
+
+class Engine(Place):
+    def __init__(self, node, join):
+        """`join`: the command that leads into its control groups."""
+        self.node, self.name, self.join = node, node.name, join
+        self.holder = subprocess.Popen(
+            [*join, *node.enter, *UNSHARE, "sh", "-ec", SETUP, node.tag, " ".join(groups.NEEDED)],
+            stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
+            env=environment(), start_new_session=True, cwd="/")
+        if (said := self.holder.stdout.readline()) != "ready\n":
+            raise RigError(f"no place for a runtime on {node.name}: {said}")
+        self.enter = (*join, "nsenter", "-t", str(child_of(self.holder.pid)), "-a", "--")
+
+
+def write(node, path, text):
+    with open(node.root(path), "w", encoding="utf-8") as f:
+        f.write(text)
+
+
+def read(node, path):
+    with open(node.root(path), encoding="utf-8") as f:
+        return f.read()
+
+
+class Installed(check.Cluster):
+    """Its agents install the CNI program and its configuration, as they do on a real machine."""
+
+    def __init__(self, nodes, flags=()):
+        parts.installed("cri", f"{DEBIAN_PLUGINS}/loopback")
+        super().__init__(nodes, ("--cni-conf-dir", CONF_DIR, "--cni-bin-dir", BIN_DIR,
+                                 "--cni-shim", f"{TOOLS}/weft", *flags), default_via="eth0")
+
+    def start_agents(self, extra=()):
+        for node in self.nodes:
+            node.run("sh", "-ec", NODE_SETUP)
+        super().start_agents(extra)
+        for node in self.nodes:
+            wait_until(lambda: os.path.exists(node.root(CONFLIST)) or NotYet("not written"), 10,
+                       f"{CONFLIST} on {node.name}", [node.agent.process])
+        self.wait_connected()
+
+    def install(self, directory):
+        """Programs of the cache, which nodes then find before Debian's."""
+        for program in os.listdir(directory):
+            os.symlink(os.path.join(directory, program), os.path.join(self.tools, program))
+
+
+class WithEngines(Installed):
+    """Every node has an `engine`, and the archive of the image `image`."""
+
+    def __init__(self, nodes, image, flags=()):
+        parts.installed("cri", "runc", "busybox")
+        if reason := groups.unsupported():
+            raise Skip(reason)
+        super().__init__(nodes, flags)
+        self.image = image
+        self.groups = groups.Groups(GROUPS + self.id)
+
+    def start_agents(self, extra=()):
+        super().start_agents(extra)
+        write_image(os.path.join(self.tools, os.path.basename(ARCHIVE)), self.image,
+                    {"/bin/busybox": shutil.which("busybox")},
+                    entrypoint=f"/bin/busybox nc -ll -p {PORT} -e /bin/busybox hostname".split())
+        self.remove_dead_groups()
+        self.groups.make()
+        groups.write(self.groups.tops["cpu"], "cpu.shares", 1024)  # no more than other tests
+        for node in self.nodes:
+            node.engine = Engine(node, self.groups.add(node.name))
+
+    def remove_dead_groups(self):
+        """Of runs that were killed: the rig has removed their processes and their records."""
+        found = [path for top in self.groups.tops.values()
+                 for path in glob.glob(top.replace(self.id, "*"))]
+        groups.remove_trees([path for path in found
+                             if not os.path.isdir(RECORDS.path(path.rpartition(GROUPS)[2]))])
+
+    def remove(self):
+        super().remove()
+        self.groups.remove()
+
+
+def who_answers(place, address, port=PORT):
+    """The name of the pod behind an address and a port; NotYet with the reason if there is none."""
+    done = place.run("timeout", 20, "busybox", "nc", address, port, check=False)
+    return done.stdout.strip() or NotYet(done.stderr.strip() or "no answer")

@@ -1,0 +1,110 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+# weft-test: name=podman time=300 needs=root tier=long build=gcc lane=waits
+"""Debian's podman with its CNI backend, on the network that the agent installs: run, --ip,
+--mac-address, -p, network reload, restart, and the agent killed."""
+
+import ipaddress
+import json
+
+import parts
+import books
+import check
+import engine
+from check import must, must_equal, step
+from engine import who_answers
+
+IMAGE = "weft.test/pod:1"
+MAC, HOST_PORT = "02:11:22:33:44:55", 8080
+# crun refuses hybrid control groups. The default limits need CAP_SYS_RESOURCE.
+CONFIG = f"""
+[containers]
+default_ulimits = ["nofile=1024:1024", "nproc=1024:1024"]
+[engine]
+runtime = "runc"
+cgroup_manager = "cgroupfs"
+events_logger = "none"
+[network]
+network_backend = "cni"
+cni_plugin_dirs = ["{engine.BIN_DIR}"]
+network_config_dir = "{engine.CONF_DIR}"
+"""
+
+
+def podman(node, *argv, **options):
+    return node.engine.run("podman", "--storage-driver", "vfs", *argv, **options,
+                           env={"CONTAINERS_CONF": "/run/containers.conf", "HOME": "/run"})
+
+
+def run_argv(name, *options):
+    return ("run", "-d", "--network", "weft", "--name", name, "--hostname", name, *options, IMAGE)
+
+
+def inspect(node, name, ports=()):
+    found, = json.loads(podman(node, "inspect", name))
+    network = found["NetworkSettings"]["Networks"]["weft"]
+    pod = books.Attached(node, found["NetworkSettings"]["SandboxKey"], name, found["Id"],
+                         network["IPAddress"], ports)
+    pod.mac = pod.json("ip", "-j", "link", "show", "eth0")[0]["address"]
+    must_equal(network["MacAddress"], pod.mac, f"the MAC that podman shows for {name}")
+    return pod
+
+
+def must_be_refused(node, words, *options):
+    done = podman(node, *run_argv("refused", "--rm", *options), check=False)
+    must(done.returncode and words in done.stderr, f"{options}: {done.returncode} {done.stderr}")
+
+
+def must_work(cluster, pods, wanted):
+    node, other = cluster.nodes
+    plain, chosen = pods
+    must_equal((chosen.address, chosen.mac), (wanted, MAC), "what --ip and --mac-address asked for")
+    for source, target in ((plain, chosen), (other, chosen), (other, plain)):
+        must_equal(who_answers(source, target.address), target.name, f"asked by {source.name}")
+    for source, address in ((cluster.outside, node.address), (node, "127.0.0.1")):
+        must_equal(who_answers(source, address, HOST_PORT), chosen.name, f"-p at {address}")
+    books.must_agree(node, pods)
+
+
+def test():
+    parts.installed("podman", "podman")
+    with engine.WithEngines(2, IMAGE) as cluster:
+        node = cluster.nodes[0]
+        engine.write(node, "/run/containers.conf", CONFIG)
+        podman(node, "load", "-i", engine.ARCHIVE)
+        step(podman(node, "--version").strip())
+
+        def both():
+            return inspect(node, "plain"), inspect(node, "chosen", [(HOST_PORT, "tcp")])
+        podman(node, *run_argv("plain"))
+        first = inspect(node, "plain")
+        wanted = str(ipaddress.ip_address(first.address) + 20)
+        podman(node, *run_argv("chosen", "--ip", wanted, "--mac-address", MAC,
+                               "-p", f"{HOST_PORT}:{engine.PORT}"))
+        must_work(cluster, both(), wanted)
+        step("run, with --ip, --mac-address and -p")
+
+        podman(node, "network", "reload", "plain", "chosen")
+        must_work(cluster, pods := both(), wanted)
+        must_equal((pods[0].address, pods[0].mac), (first.address, first.mac), "after the reload")
+        podman(node, "restart", "-t", "0", "chosen")
+        must_work(cluster, pods := both(), wanted)
+        step("network reload and restart keep address, MAC and port")
+
+        must_be_refused(node, wanted, "--ip", wanted)
+        must_be_refused(node, "10.32.0.0/12", "--ip", "172.16.0.9")
+        books.must_agree(node, pods)
+        step("a taken address and a foreign address are refused")
+
+        node.agent.kill()
+        podman(node, "rm", "-f", "-t", "0", "chosen")
+        must_be_refused(node, "the agent is not running")
+        node.agent.start()
+        books.must_agree(node, pods[:1])
+        podman(node, "rm", "-f", "-t", "0", "plain")
+        books.must_agree(node, [])
+        step("rm works with and without the agent, and leaves nothing")
+
+
+if __name__ == "__main__":
+    check.main(test)

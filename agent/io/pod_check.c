@@ -72,7 +72,7 @@ static void take_address(void *arg, const struct nlmsghdr *message)
 	struct pod_view *view = arg;
 	struct rtnl_address address;
 
-	if (!rtnl_read_address(message, &address))
+	if (!rtnl_read_address(message, &address) || address.ifindex != view->ifindex)
 		return;
 	for (size_t i = 0; i < 2; i++)
 		view->has[i] = view->has[i] || ip_eq(&address.ip, &view->ips[i]);
@@ -88,18 +88,41 @@ bool pod_check_read(struct pod_view *view)
 				   &(struct err){ 0 }) >= 0;
 }
 
+struct way_out {
+	uint32_t ifindex;
+	bool found;
+};
+
+static void take_way_out(void *arg, const struct nlmsghdr *message)
+{
+	struct way_out *way = arg;
+	struct rtnl_route route;
+
+	if (rtnl_read_route(message, &route) && route.oif == way->ifindex && route.via.len > 0)
+		way->found = true;
+}
+
+/* Any route to another pod will do. The plugins sbr and vrf move ours into another table. */
+static bool has_way_out(struct pod_view *view, struct ip other)
+{
+	struct way_out way = { view->ifindex };
+	struct rtnl_route route;
+
+	other.b[other.len - 1] ^= 1;
+	return rtnl_find_route(&view->inside, other, &route, NULL) != -ENETUNREACH ||
+	       rtnl_dump_routes(&view->inside, other.len == 4 ? AF_INET : AF_INET6, 0, take_way_out,
+				NULL, &way, NULL) < 0 ||
+	       way.found;
+}
+
 const char *pod_check_trouble(struct pod_view *view)
 {
 	if (!(view->link.flags & IFF_UP))
 		return "has its link down";
 	for (size_t i = 0; i < 2 && view->ips[i].len > 0; i++) {
-		struct ip other = view->ips[i];
-		struct rtnl_route route;
-
 		if (!view->has[i])
 			return i ? "has lost its IPv6 address" : "has lost its IPv4 address";
-		other.b[other.len - 1] ^= 1;
-		if (rtnl_find_route(&view->inside, other, &route, NULL) == -ENETUNREACH)
+		if (!has_way_out(view, view->ips[i]))
 			return i ? "has no IPv6 route to other pods"
 				 : "has no IPv4 route to other pods";
 	}

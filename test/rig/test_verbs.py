@@ -45,6 +45,17 @@ def check_check(node):
     guest.stdout.readline()
     must_equal(other.check(), (0, None), "CHECK of a pod that serves a guest")
     guest.communicate()
+    other = node.pod("kubevirt").attach()
+    other.ip(f"""link set eth0 down
+                 link set eth0 name eth0-nic
+                 addr flush dev eth0-nic
+                 link add eth0 type bridge
+                 addr add {other.address} dev eth0
+                 link set eth0-nic master eth0 up""")
+    must_equal(other.check(), (0, None), "CHECK of a pod whose address is on another link")
+    other = node.pod("sbr").attach()
+    other.ip("route del default\nroute add default via 169.254.1.1 dev eth0 table 100")
+    must_equal(other.check(), (0, None), "CHECK of a pod whose routes are in another table")
     step("CHECK looks into the pod")
 
     node.agent.process.send_signal(signal.SIGSTOP)

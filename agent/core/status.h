@@ -70,6 +70,7 @@ struct status_pod {
 	const char *container_id, *ifname, *pod, *netns, *state;
 	char host_if[IFNAME_LEN_MAX + 1];
 	struct ip ip6; /* or none */
+	bool no_default_route;
 	bool ip6_dead; /* it is not routed any more */
 	uint32_t ip, mtu;
 	struct mac mac;

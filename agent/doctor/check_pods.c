@@ -83,7 +83,8 @@ static bool is_simple(const struct exam *exam, struct visit *visit)
 		if (exam->status->pods[i] != pod &&
 		    is_word(exam->status->pods[i]->netns, pod->netns))
 			return false;
-	return cure_is_plain(pod->ifname) && is_word(pod->ifname, visit->view.link.name) &&
+	return !pod->no_default_route && cure_is_plain(pod->ifname) &&
+	       is_word(pod->ifname, visit->view.link.name) &&
 	       pod_routes_read(&visit->view.inside, AF_INET, &there, &(struct err){ 0 }) >= 0 &&
 	       (!there.any || (there.ours && there.worst == 0));
 }

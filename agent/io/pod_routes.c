@@ -5,6 +5,7 @@
 #include <linux/fib_rules.h>
 #include <sys/socket.h>
 
+#include "base/crc32c.h"
 #include "io/attr.h"
 #include "io/rtnl.h"
 #include "weft/net.h"
@@ -31,6 +32,7 @@ static void take_route(void *arg, const struct nlmsghdr *message)
 	}
 	if (!there->any || route.metric < there->best) {
 		there->best = route.metric;
+		there->best_oif = route.oif;
 		there->ours = route.protocol == RTNL_PROTOCOL_WEFT;
 	}
 	if (route.metric > there->worst)
@@ -85,22 +87,33 @@ static void put_way_back(struct netlink_batch *batch, struct ip ip, struct rtnl_
 }
 
 /* Each metric is one interface's. The last there is leads to a refusal. Without a default route
- * the next interface would not see the metric, so the interface's number makes it unique. */
-static uint32_t choose_metric(const struct pod_routes *there, uint32_t ifindex, bool default_route)
+ * the next interface would not see the metric, so it comes from the name: then the same name
+ * replaces its old rule, too. */
+static uint32_t choose_metric(const struct pod_routes *there, const struct wire_pod *pod)
 {
-	if (!default_route)
-		return N_TABLES / 2 + ifindex % (N_TABLES / 2);
+	if (pod->extras.no_default_route)
+		return N_TABLES / 2 + crc32c(0, pod->pod_if, strlen(pod->pod_if)) % (N_TABLES / 2);
 	return there->any ? there->worst + (there->worst < UINT32_MAX) : 0;
 }
 
-void pod_routes_put(struct netlink_batch *batch, const struct pod_routes *there, uint32_t ifindex,
-		    struct ip ip, struct ip_prefix range, bool default_route)
+/* Our first interface has no rule for its address, so its answers must not meet a longer route. */
+static void keep_first_way(struct netlink_batch *batch, const struct pod_routes *there,
+			   struct rtnl_route pods)
 {
-	bool is_4 = ip.len == 4;
+	pods.oif = there->best_oif;
+	pods.metric = there->best;
+	put_route(batch, &pods, "the first interface's route to all pods");
+	netlink_batch_forgive(batch, EEXIST);
+}
+
+void pod_routes_put(struct netlink_batch *batch, const struct pod_routes *there, uint32_t ifindex,
+		    struct ip ip, struct ip_prefix range, const struct wire_pod *pod)
+{
+	bool is_4 = ip.len == 4, default_route = !pod->extras.no_default_route;
 	struct rtnl_route gateway = {
 		.dst = ip_prefix_of_host(is_4 ? ip_from4(WEFT_POD_GATEWAY)
 					      : ip6_link_local(WEFT_POD_GATEWAY)),
-		.metric = choose_metric(there, ifindex, default_route),
+		.metric = choose_metric(there, pod),
 		.type = RTN_UNICAST,
 		.scope = RT_SCOPE_LINK,
 		.protocol = RTNL_PROTOCOL_WEFT,
@@ -125,7 +138,9 @@ void pod_routes_put(struct netlink_batch *batch, const struct pod_routes *there,
 		put_route(batch, &all, "the default route");
 	if (default_route && !there->any && !there->to_pods)
 		return;
-	if ((there->any ? !there->ours : !default_route) && range.len > 0)
+	if (!default_route && there->ours && range.len > 0)
+		keep_first_way(batch, there, pods);
+	if ((!default_route || (there->any && !there->ours)) && range.len > 0)
 		put_route(batch, &pods, "the route to all pods");
 	put_way_back(batch, ip, all);
 }

@@ -13,14 +13,15 @@
  *   - a rule that what is sent from its address leaves by it: the node accepts each address from
  *     one interface only, so an answer that left by the default route would be dropped as spoofed.
  *
- * An interface that asks for no default route gets only the last two.
+ * An interface that asks for no default route gets the way to all pods and the rule. Its metric
+ * is high, so a default route of Weft still carries what goes to pods.
  *
  * With the interface the kernel removes its routes, not its rule, whose table is then empty and
  * lets pass. DEL has no way into the namespace, so the rule stays until another interface takes its
  * place.
  */
 #include "base/err.h"
-#include "core/types.h"
+#include "core/action.h"
 #include "io/netlink.h"
 
 /* The default routes of one family that exist already. */
@@ -28,7 +29,8 @@ struct pod_routes {
 	bool any;
 	bool ours;            /* the one that counts is Weft's */
 	uint32_t best, worst; /* metrics */
-	bool to_pods;         /* there is also a route of Weft's to all pods */
+	uint32_t best_oif;
+	bool to_pods; /* there is also a route of Weft's to all pods */
 };
 
 int pod_routes_read(struct netlink *inside, uint8_t family, struct pod_routes *ret,
@@ -36,4 +38,4 @@ int pod_routes_read(struct netlink *inside, uint8_t family, struct pod_routes *r
 /* range: of all pods; length 0: not known. The interface must be up and have its address when the
  * batch reaches these messages. */
 void pod_routes_put(struct netlink_batch *batch, const struct pod_routes *there, uint32_t ifindex,
-		    struct ip ip, struct ip_prefix range, bool default_route);
+		    struct ip ip, struct ip_prefix range, const struct wire_pod *pod);

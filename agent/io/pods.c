@@ -227,7 +227,7 @@ static int set_up_inside(struct wiring *wiring, struct err *err)
 	rtnl_put_neigh(&batch, RTM_NEWNEIGH, &gateway, netlink_name_text,
 		       "the gateway's neighbour");
 	pod_routes_put(&batch, &there, wiring->pod_ifindex, address.ip,
-		       ip_prefix_from4(wiring->host->range), !pod->extras.no_default_route);
+		       ip_prefix_from4(wiring->host->range), pod);
 	result = netlink_batch_run(&batch, err);
 	netlink_batch_done(&batch);
 	if (result < 0)
@@ -363,8 +363,7 @@ static int set_up_inside6(struct wiring *wiring, struct err *err)
 	rtnl_put_address(&batch, RTM_NEWADDR, &local, netlink_name_text, "the link-local address");
 	rtnl_put_route(&batch, RTM_NEWROUTE, NLM_F_CREATE, &to_itself, netlink_name_text,
 		       "the local route");
-	pod_routes_put(&batch, &there, ifindex, pod->ip6, pod->range6,
-		       !pod->extras.no_default_route);
+	pod_routes_put(&batch, &there, ifindex, pod->ip6, pod->range6, pod);
 	rtnl_put_neigh(&batch, RTM_NEWNEIGH, &gateway, netlink_name_text,
 		       "the gateway's neighbour");
 	result = netlink_batch_run(&batch, err);

@@ -12,7 +12,7 @@ import check
 import probe
 from check import Cluster, must, must_equal, step
 from node import CONFIG, OUTSIDE, TOOLS
-from test_second import address_of, be_strict, must_reach, way_to
+from test_second import address_of, be_strict, must_reach, rules, way_to
 
 MAC = "02:11:22:33:44:55"
 ANNOTATIONS = "io.kubernetes.cri.pod-annotations"
@@ -142,6 +142,12 @@ def check_secondary(cluster, far):
     must_equal(pod.cni("ADD", config, CNI_IFNAME="net1")[0], 0, "ADD beside Weft's eth0")
     for name in ("eth0", "net1"):
         must_reach(cluster, far, pod, name)
+    before = rules(pod)
+    must_equal(pod.cni("DEL", config, CNI_IFNAME="net1")[0], 0, "DEL")
+    must_equal(pod.cni("ADD", config, CNI_IFNAME="net1")[0], 0, "ADD again")
+    must_equal((len(rules(pod)), way_to(pod, far.address)), (len(before), "eth0"), "rules and way")
+    pod.detach()
+    must(probe.ping(pod, far.address) is None, "no answer without eth0")
     step("second networks without a default route")
 
 

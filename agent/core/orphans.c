@@ -33,8 +33,8 @@ static void judge_pod(struct core *core, struct pod *pod, const char *suspicion)
 		   instant_diff_ms(core->out.now, pod->suspect_since) >= ORPHAN_AFTER_MS) {
 		pod->orphan = true;
 		out_trace(&core->out, TRACE_WARN,
-			  "%s is still attached, but %s -> kept; 'weftctl detach %s --ifname %s' "
-			  "frees its address",
+			  "%s is still attached, but %s -> kept; if 'crictl pods' does not show "
+			  "it, run 'weftctl detach %s --ifname %s'",
 			  pod->name, suspicion, pod->container_id, pod->ifname);
 	}
 }
@@ -83,7 +83,7 @@ const char *orphans_warning(struct core *core)
 	if (n == 0)
 		return NULL;
 	return out_text(&core->out,
-			"%u orphan%s: Kubernetes no longer has the pod, but no DEL came. 'weftctl "
-			"pods' says which; 'weftctl detach ID' frees the address",
+			"%u orphan%s: Kubernetes does not list the pod, and no DEL came. 'weftctl "
+			"pods' says which; if 'crictl pods' does not show it, 'weftctl detach ID'",
 			n, n == 1 ? "" : "s");
 }

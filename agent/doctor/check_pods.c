@@ -167,7 +167,8 @@ const char *check_pods(struct exam *exam)
 	for (size_t i = 0; i < exam->status->n_pods; i++) {
 		const Weft__Local__Pod *pod = exam->status->pods[i];
 
-		if (is_word(pod->state, "up") && !visit_pod(exam, pod, &n_broken) && !n_unseen++)
+		if ((is_word(pod->state, "up") || is_word(pod->state, "orphan")) &&
+		    !visit_pod(exam, pod, &n_broken) && !n_unseen++)
 			first_unseen = pod->ip;
 	}
 	if (setns(home, CLONE_NEWNET) < 0)

@@ -152,7 +152,7 @@ static void so_is_the_older_sandbox_of_a_pod(void)
 	door_wait(&door, 2000);
 	young = add_to(&door, "weft", "a2");
 	audit_twice(&door, old, young);
-	CHECK(door_said(&door, "younger sandbox -> kept; 'weftctl detach a1 --ifname eth0'"));
+	CHECK(door_said(&door, "younger sandbox -> kept") && door_said(&door, "detach a1 "));
 	CHECK_UINT(orphans_count(door.core), 1);
 	door_done(&door);
 }

@@ -56,7 +56,6 @@ struct pod {
 	bool kept;      /* as it was, until all facts of network policy are known (enforce.h) */
 	bool collected; /* by the last GC */
 	bool suspect, orphan; /* orphans.h */
-	bool on_extras;       /* RECORDING: its extras are being stored, and its record follows */
 	uint32_t client;      /* whose ADD this is, 0: nobody waits */
 	uint32_t job;         /* of the wiring or unwiring under way, 0: none */
 	uint64_t tag;         /* of the store under way, 0: none */
@@ -159,6 +158,7 @@ void pods_run(struct core *core); /* write the log anew when it is time */
 struct instant pods_deadline(const struct core *core);
 
 #define PODS_TAG       (UINT64_C(3) << 56)
+#define EXTRAS_TAG     (PODS_TAG | UINT64_C(1) << 55)
 #define TAG_OWNER(tag) ((tag) & (UINT64_C(0xff) << 56))
 
 /* The pod at this address is gone, here or on another node: delete its conntrack entries. */

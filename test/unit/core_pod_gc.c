@@ -83,6 +83,9 @@ static void extras_are_stored_first_and_outlive_the_agent(void)
 	door.n_wires = 0;
 	add_to(&door, "weft", "a");
 	CHECK(door.answer.code == ANSWER_IO && door.n_wires == 0);
+	door.refused_stores = 1u << STORE_PODS;
+	door_wait(&door, POD_REWRITE_MS);
+	CHECK_INT(door_ask(&door, REQUEST_READY, "").code, ANSWER_IO);
 	door.refused_stores = 0;
 	door.n_stores = 0;
 	CHECK_UINT(add_to(&door, "weft", "b").pod_mac.b[0], 2);

@@ -5,7 +5,7 @@
 
 #define ONE_RANGE "a cluster has one range (weftd --range), and several are not supported yet"
 
-/* podman sends its aliases as {"network": []}. */
+/* Aliases are a list, or with podman a map of lists. */
 static bool is_empty(const cJSON *value)
 {
 	const cJSON *child;

@@ -189,6 +189,9 @@ static void real_configs(void)
 {
 	config_good(containerd_add, true, "1.0.0", "weft");
 	config_good(containerd_del, false, "0.4.0", "weft");
+	config_bad("{\"cniVersion\":\"1.0.0\",\"name\":\"lab\","
+		   "\"runtimeConfig\":{\"aliases\":{\"lab\":[\"pod\"]}}}",
+		   2, "runtimeConfig.aliases cannot be honoured", NULL);
 	config_good(podman_add, true, "1.1.0", "lab.net_1-x");
 	config_good("{\"cniVersion\":\"0.3.0\",\"name\":\"a\"}", true, "0.3.0", "a");
 	config_good("{\"cniVersion\":\"0.3.1\",\"name\":\"a\"}", false, "0.3.1", "a");

@@ -3,6 +3,7 @@
  * and so gets every block that it asks for, up to as many as one node asks for. */
 #include "core/pod_requests.h"
 
+#include "core/state.h"
 #include "doors.h"
 
 static bool is_ready(struct door *door)
@@ -131,8 +132,25 @@ static void without_rules_or_tunnel_no_node_is_ready(void)
 	door_done(&door);
 }
 
+/* The door stores at once, so the moment between grant and node.log is set by hand. */
+static void the_last_block_is_waited_for(void)
+{
+	struct door door;
+
+	door_init_alone(&door);
+	door.settings.max_blocks = 2;
+	door_start(&door);
+	door_wait(&door, 10000);
+	fill(&door);
+	door.core->blocks.own[1]->confirmed = false;
+	(void)door_ask(&door, REQUEST_ADD, "next");
+	CHECK_UINT(door.n_answers, 0);
+	door_done(&door);
+}
+
 int main(void)
 {
+	RUN(the_last_block_is_waited_for);
 	RUN(without_rules_or_tunnel_no_node_is_ready);
 	RUN(what_rests_is_waited_for);
 	RUN(detached_without_an_agent_and_attached_again);

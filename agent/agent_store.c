@@ -133,12 +133,22 @@ static struct bytes encode_all(struct agent *agent, const struct record *records
 	return all;
 }
 
+static void replace_file(struct agent *agent, const struct action *action, struct bytes records)
+{
+	uint8_t header[STORE_HEADER_MAX];
+	size_t len = wire_records_header_for(action->store.file, action->store.records,
+					     action->store.n, header, sizeof(header));
+
+	store_replace(&agent->store, action->store.file, action->store.tag,
+		      (struct bytes){ .data = header, .len = len }, records);
+}
+
 void agent_store(struct agent *agent, const struct action *action)
 {
 	struct bytes all = encode_all(agent, action->store.records, action->store.n);
 
 	if (action->store.replace)
-		store_replace(&agent->store, action->store.file, action->store.tag, all);
+		replace_file(agent, action, all);
 	else
 		store_append(&agent->store, action->store.file, action->store.tag, all);
 	if (all.data != agent->record)

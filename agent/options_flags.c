@@ -133,7 +133,7 @@ static int set_v6_prefix(struct options *o, const char *text, struct err *err)
 
 static int set_blocks(struct options *o, const char *text, struct err *err)
 {
-	return parse_u32(text, 1, OWN_BLOCKS_MAX, &o->blocks, err);
+	return parse_u32(text, 1, GRANT_BLOCKS_MAX, &o->blocks, err);
 }
 
 static int set_max_blocks(struct options *o, const char *text, struct err *err)
@@ -435,7 +435,7 @@ static const struct flag all_flags[] = {
 	{ "v6-prefix", "PREFIX", set_v6_prefix,
 	  "the /48 of pods' IPv6 (the cluster's, a random ULA)" },
 	{ "blocks", "N", set_blocks, "blocks of 64 addresses that this node starts with (1)" },
-	{ "max-blocks", "N", set_max_blocks, "as the keeper, grant no node more blocks (16)" },
+	{ "max-blocks", "N", set_max_blocks, "as the keeper, allow a node 1 to 64 blocks (16)" },
 	{ "port", "PORT", set_port, "TCP port of peers (6785)" },
 	{ "vxlan-port", "PORT", set_vxlan_port, "UDP port of the tunnel (6785); probes: + 2" },
 	{ "vni", "N", set_vni, "the tunnel's network identifier (6785)" },

@@ -3,6 +3,7 @@
 
 #include "base/text.h"
 #include "core/answers.h"
+#include "core/range.h"
 #include "core/state.h"
 
 static const char advice[] = "request another address; 'weftctl who ADDRESS' explains each";
@@ -17,6 +18,7 @@ static bool block_may_be_ours(const struct core *core, uint32_t block, const cha
 {
 	const struct block_row *row = &core->view.blocks[block];
 	const struct peer_row *owner = ledger_peer_by_uid(&core->view, &row->owner);
+	char limit[TEXT_LEN_MAX + 1];
 
 	if (row->state == BLOCK_COOLING)
 		answer_say(ret_why, ANSWER_TRY_LATER, "retry later; it takes 10 minutes at most",
@@ -25,8 +27,8 @@ static bool block_may_be_ours(const struct core *core, uint32_t block, const cha
 		answer_say(ret_why, ANSWER_TRY_LATER, advice, "%s is in a block of the node %s", ip,
 			   owner->name);
 	else if (!owner && core->blocks.n >= ledger_max_blocks(&core->view))
-		answer_say(ret_why, ANSWER_TRY_LATER, advice,
-			   "%s needs another block, and this node has reached its limit", ip);
+		answer_say(ret_why, ANSWER_TRY_LATER, advice, "%s needs another block, but %s", ip,
+			   range_limit_words(core, limit));
 	else
 		return true;
 	return false;

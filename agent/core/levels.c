@@ -33,6 +33,20 @@ void levels_view_changed(struct core *core)
 
 /* ---- the keeper */
 
+/* A raise ends the way back to the previous version, so a level that nobody needs is left out. */
+uint32_t levels_useful(const struct core *core, uint32_t level)
+{
+	if (level != LEVEL_MANY_BLOCKS ||
+	    GUARD(many_blocks_asked, core->settings.max_blocks > OWN_BLOCKS_USUAL))
+		return level;
+	return level - 1;
+}
+
+static uint32_t own_level(const struct core *core)
+{
+	return levels_useful(core, core->settings.feature_level);
+}
+
 struct lowest {
 	uint32_t level;
 	const char *name; /* of a member with that level; NULL: none is below this agent */
@@ -50,7 +64,7 @@ static bool is_long_absent(const struct core *core, const struct peer_row *row,
 
 static struct lowest find_lowest(const struct core *core)
 {
-	struct lowest of_all = { core->settings.feature_level, NULL }, of_present = of_all;
+	struct lowest of_all = { own_level(core), NULL }, of_present = of_all;
 	size_t n_absent = 0;
 
 	for (size_t i = 0; i < core->view.n_peers; i++) {
@@ -75,8 +89,7 @@ static struct lowest find_lowest(const struct core *core)
 
 static bool could_raise(const struct core *core)
 {
-	return keeper_is_active(core->keeper) &&
-	       core->view.config.feature_level < core->settings.feature_level;
+	return keeper_is_active(core->keeper) && core->view.config.feature_level < own_level(core);
 }
 
 /* The first look waits too: a liar may show a restarted keeper old records first. */
@@ -118,7 +131,7 @@ void levels_run(struct core *core)
 		levels->noted_version = core->view.version;
 		levels->noted_at = core->out.now;
 	}
-	level = find_lowest(core).level;
+	level = levels_useful(core, find_lowest(core).level);
 	if (level > core->view.config.feature_level)
 		raise_level(core, level);
 }
@@ -132,5 +145,5 @@ const char *levels_warning(struct core *core)
 	return out_text(&core->out,
 			"feature level %u waits for %s: upgrade and start weftd there "
 			"('weftctl peers' lists all versions)",
-			core->settings.feature_level, name);
+			own_level(core), name);
 }

@@ -18,6 +18,8 @@ struct levels {
 
 struct core;
 
+/* The level that a ledger should get if all agents can follow `level`. */
+uint32_t levels_useful(const struct core *core, uint32_t level);
 void levels_start(struct core *core);
 void levels_run(struct core *core);
 struct instant levels_deadline(const struct core *core);

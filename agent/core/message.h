@@ -304,7 +304,7 @@ struct ledger_config {
 	struct prefix range;
 	uint8_t block_len;
 	uint8_t ula48[6];    /* see ledger_prefix6() */
-	uint32_t max_blocks; /* that ACQUIRE gives one node; 0: OWN_BLOCKS_MAX */
+	uint32_t max_blocks; /* that ACQUIRE gives one node: see ledger_max_blocks() */
 	uint32_t n_banned;
 	const struct uid *banned; /* belongs to the ledger or arena that holds the config */
 	uint64_t changed;

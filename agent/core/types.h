@@ -34,18 +34,20 @@ enum {
 	BLOCK_LEN = 26, /* every cluster's; carried by messages and logs, refused if other */
 	BLOCK_SIZE = 64,
 	RANGE_LEN_MIN = 12,
-	IP6_MTU_MIN = 1280,  /* RFC 8200 section 5; below it a link has no IPv6 at all */
-	OWN_BLOCKS_MAX = 16, /* of one name: 1,000 pods. The keeper enforces it */
-	GRANT_BLOCKS_MAX = OWN_BLOCKS_MAX, /* in one reply */
+	IP6_MTU_MIN = 1280,    /* RFC 8200 section 5; below it a link has no IPv6 at all */
+	OWN_BLOCKS_MAX = 64,   /* of one name: 4,032 pods. The keeper enforces it */
+	OWN_BLOCKS_USUAL = 16, /* the default, and the most below LEVEL_MANY_BLOCKS */
+	GRANT_BLOCKS_MAX = 16, /* in one reply, which each peer's row may keep */
 	PODS_MAX = 16384,
 	PEER_CACHE_MAX = 64,
 	TRY_INSTEAD_MAX = 8,
 	KEY_IDS_MAX = 4,
 	BANNED_MAX = 256,
 	POD_TOKEN_MAX = 4096,
-	QUESTIONS_MAX = 32, /* that weft-kube works on at once */
-	FEATURE_LEVEL = 2,  /* of this version (protocol.md 2.9) */
-	LEVEL_SHEETS = 2,   /* sheets, and with them network policy */
+	QUESTIONS_MAX = 32,    /* that weft-kube works on at once */
+	FEATURE_LEVEL = 3,     /* of this version (protocol.md 2.9) */
+	LEVEL_SHEETS = 2,      /* sheets, and with them network policy */
+	LEVEL_MANY_BLOCKS = 3, /* more than OWN_BLOCKS_USUAL; only if --max-blocks asks for it */
 };
 
 struct uid {

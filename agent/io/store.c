@@ -191,8 +191,7 @@ static void append_jobs(struct batch *batch)
 static void replace_file(struct batch *batch)
 {
 	struct store_log *log = batch->log;
-	struct bytes header = { .data = log->header, .len = log->header_len };
-	struct bytes all = join_jobs(batch->jobs, header);
+	struct bytes all = { .data = batch->jobs->data, .len = batch->jobs->len };
 	int fd = file_swap_open(log->dir, log->name, all, log->on_disk, &batch->err);
 
 	if (fd >= 0) {
@@ -203,7 +202,6 @@ static void replace_file(struct batch *batch)
 		if (log->on_disk)
 			(void)directory_sync(log->dir, &batch->err);
 	}
-	bytes_free(all);
 }
 
 static void run_batch(void *arg)
@@ -279,15 +277,18 @@ static void next_batch(struct store_log *log)
 }
 
 static void enqueue_job(struct store *store, enum store_file file, uint64_t tag, bool replace,
-			struct bytes records)
+			struct bytes header, struct bytes records)
 {
 	struct store_log *log = &store->logs[file];
-	struct store_job *job = xmalloc(sizeof(*job) + records.len);
+	size_t len = header.len + records.len;
+	struct store_job *job = xmalloc(sizeof(*job) + len);
 
 	assert(log->busy || log->fd >= 0); /* begun */
-	*job = (struct store_job){ .tag = tag, .replace = replace, .len = records.len };
+	*job = (struct store_job){ .tag = tag, .replace = replace, .len = len };
+	if (header.len > 0)
+		memcpy(job->data, header.data, header.len);
 	if (records.len > 0)
-		memcpy(job->data, records.data, records.len);
+		memcpy(job->data + header.len, records.data, records.len);
 	*log->last = job;
 	log->last = &job->next;
 	next_batch(log);
@@ -295,10 +296,11 @@ static void enqueue_job(struct store *store, enum store_file file, uint64_t tag,
 
 void store_append(struct store *store, enum store_file file, uint64_t tag, struct bytes records)
 {
-	enqueue_job(store, file, tag, false, records);
+	enqueue_job(store, file, tag, false, (struct bytes){ 0 }, records);
 }
 
-void store_replace(struct store *store, enum store_file file, uint64_t tag, struct bytes records)
+void store_replace(struct store *store, enum store_file file, uint64_t tag, struct bytes header,
+		   struct bytes records)
 {
-	enqueue_job(store, file, tag, true, records);
+	enqueue_job(store, file, tag, true, header, records);
 }

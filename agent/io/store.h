@@ -78,5 +78,6 @@ int store_lose(struct store *store, enum store_file file, uint64_t number, struc
 
 /* Appends complete records; copies the bytes. */
 void store_append(struct store *store, enum store_file file, uint64_t tag, struct bytes records);
-/* Replaces the whole file atomically. */
-void store_replace(struct store *store, enum store_file file, uint64_t tag, struct bytes records);
+/* Replaces the whole file atomically, its header too. */
+void store_replace(struct store *store, enum store_file file, uint64_t tag, struct bytes header,
+		   struct bytes records);

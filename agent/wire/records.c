@@ -11,8 +11,9 @@
 #include "wire/peer_codec.h"
 
 enum {
-	FORMAT = 4,   /* the next one must still read this one (protocol.md 2.9) */
-	HEAD_LEN = 5, /* length and type */
+	FORMAT = 4,             /* the next one must still read this one (protocol.md 2.9) */
+	FORMAT_MANY_BLOCKS = 5, /* the same, for a node.log with more than OWN_BLOCKS_USUAL */
+	HEAD_LEN = 5,           /* length and type */
 	CRC_LEN = 4,
 	FRAME_LEN = HEAD_LEN + CRC_LEN,
 	KEEPER_WHOLE = 1,
@@ -394,6 +395,17 @@ size_t wire_records_header(enum store_file file, uint8_t *buf, size_t cap)
 	return w.len;
 }
 
+size_t wire_records_header_for(enum store_file file, const struct record *records, size_t n,
+			       uint8_t *buf, size_t cap)
+{
+	size_t len = wire_records_header(file, buf, cap);
+
+	for (size_t i = 0; i < n; i++)
+		if (records[i].type == RECORD_NODE && records[i].node.n_blocks > OWN_BLOCKS_USUAL)
+			buf[len - 1] = FORMAT_MANY_BLOCKS;
+	return len;
+}
+
 size_t wire_record_encode(const struct record *record, uint8_t *buf, size_t cap)
 {
 	struct writer w = writer_to(buf, cap), head = writer_to(buf, HEAD_LEN);
@@ -441,8 +453,12 @@ static bool read_header(struct wire_records *reader)
 	uint8_t header[WIRE_RECORDS_HEADER_LEN];
 	size_t len = wire_records_header(reader->file, header, sizeof(header));
 	size_t same = reader->rest.len < len ? reader->rest.len : len;
-	bool is_ours = same == 0 || memcmp(reader->rest.data, header, same) == 0;
+	bool is_ours;
 
+	if (reader->file == STORE_NODE && same == len &&
+	    reader->rest.data[len - 1] == FORMAT_MANY_BLOCKS)
+		header[len - 1] = FORMAT_MANY_BLOCKS;
+	is_ours = same == 0 || memcmp(reader->rest.data, header, same) == 0;
 	if (is_ours && same < len) {
 		reader->rest.len = 0;
 		return false;

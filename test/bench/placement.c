@@ -17,7 +17,7 @@ enum { FIRST_GRANT = 2, ROUNDS = 4, THAW_STEPS = 32 };
 
 struct peer {
 	struct uid uid;
-	uint32_t n, blocks[OWN_BLOCKS_MAX];
+	uint32_t n, blocks[OWN_BLOCKS_USUAL];
 };
 
 struct cluster {
@@ -137,7 +137,7 @@ int main(int argc, char **argv)
 	assert(argc == 3);
 	cluster.n = (uint32_t)strtoul(argv[1], NULL, 10);
 	cluster.most = (uint32_t)strtoul(argv[2], NULL, 10);
-	assert(cluster.most > FIRST_GRANT && cluster.most <= OWN_BLOCKS_MAX);
+	assert(cluster.most > FIRST_GRANT && cluster.most <= OWN_BLOCKS_USUAL);
 	cluster.peers = xcalloc(cluster.n, sizeof(*cluster.peers));
 	prng_seed(&cluster.prng, 1);
 	ledger_found(&cluster.ledger, &config);

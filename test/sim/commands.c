@@ -245,7 +245,7 @@ static const struct row command_rows[] = {
 	{ "LIMIT", limit_blocks, "limit+3 " },
 	{ "RELEASE, THAW", del_pods, "owned-1 ", .prepare = add_pods, .extra_ms = 720000 },
 	{ "LEAVE, THAW", ask_leave, "attached-1 owned-1 " },
-	{ "RAISE", upgrade_all, "level+1 ", .extra_ms = 90000 },
+	{ "RAISE", upgrade_all, "level+2 ", .extra_ms = 90000 }, /* over LEVEL_MANY_BLOCKS */
 	{ "RECLAIM", forget_n3, "attached-1 owned-1 cooling+1 ", true, .prepare = power_off_n3 },
 	{ "BAN", ban_n3, "attached-1 owned-1 cooling+1 banned+1 ", true, .prepare = power_off_n3 },
 	{ "KEEPER", move_ledger, "keeper+1 ", true },

@@ -42,7 +42,7 @@ static void tell_upgrade(struct world *world)
 	start_all(world);
 	add(world, 3, "a");
 	for (uint32_t n = 1; n <= world->n_nodes; n++) {
-		expect_level(world, OLD);
+		expect_level(world, LEVEL_MANY_BLOCKS - 1); /* no node asks for more blocks */
 		install_agent(world, n, NEW);
 	}
 	expect_level(world, NEW);

@@ -172,6 +172,7 @@ static void wrong_values(void)
 	refused("--vni 16777216", "",
 		"--vni: expected a number from 1 to 16777215, got '16777216'");
 	refused("--blocks=17", "", "--blocks: expected a number from 1 to 16, got '17'");
+	refused("--max-blocks=65", "", "--max-blocks: expected a number from 1 to 64, got '65'");
 	refused("--range 10.33.0.0/12", "",
 		"--range: expected the first address of the range, 10.32.0.0/12, got "
 		"'10.33.0.0/12'");

@@ -93,7 +93,7 @@ static void a_liar_stays_in_the_range_and_below_the_limit(void)
 	CHECK_UINT(must(&ledger, exact_of(&ledger, 1, UINT32_MAX)).n_blocks, 0);
 	for (uint32_t block = 2; block < 30; block++)
 		must(&ledger, exact_of(&ledger, block, block));
-	CHECK_UINT(owned_by(&ledger, 1), OWN_BLOCKS_MAX);
+	CHECK_UINT(owned_by(&ledger, 1), OWN_BLOCKS_USUAL);
 	ledger_done(&ledger);
 }
 

@@ -69,7 +69,7 @@ static void frames_are_about_as_large_as_asked(void)
 	history_run(&history, 3000);
 	rows = next(&history.ledger, 0, 16384, &arena).rows.n_blocks;
 	CHECK(rows > 100 && rows < 16384 / 20);
-	CHECK(next(&history.ledger, 0, 1, &arena).rows.n_blocks <= OWN_BLOCKS_MAX);
+	CHECK(next(&history.ledger, 0, 1, &arena).rows.n_blocks <= OWN_BLOCKS_USUAL);
 	arena_done(&arena);
 	ledger_done(&history.ledger);
 }

@@ -10,14 +10,21 @@
 enum { HOUR_MS = 3600000 };
 
 /* It has level 3. Its log has rows for the numbers 6 to `last`. */
-static void start_keeper(struct door *door, unsigned last, uint32_t level_of_log)
+static void start_limited(struct door *door, unsigned last, uint32_t level_of_log,
+			  uint32_t max_blocks)
 {
 	struct ledger_config config = config_of(20);
 
 	door_init(door);
 	door->settings.feature_level = 3;
+	door->settings.max_blocks = max_blocks;
 	config.feature_level = level_of_log;
 	start_as_keeper(door, config, last);
+}
+
+static void start_keeper(struct door *door, unsigned last, uint32_t level_of_log)
+{
+	start_limited(door, last, level_of_log, OWN_BLOCKS_USUAL + 1);
 }
 
 static uint32_t link_with(struct door *door, unsigned number, uint32_t level)
@@ -68,6 +75,21 @@ static void the_level_follows_the_lowest_member(void)
 	hear_of(&door, 7, UINT32_MAX, false);
 	CHECK_UINT(level_after(&door, LEVELS_LOOK_MS), 3);
 	CHECK(!warns(&door, "feature level"));
+	door_done(&door);
+}
+
+static void level_3_comes_only_for_more_blocks(void)
+{
+	struct door door;
+
+	start_limited(&door, 7, 0, OWN_BLOCKS_USUAL);
+	hear_of(&door, 6, 3, false);
+	hear_of(&door, 7, 2, false);
+	CHECK_UINT(level_after(&door, LEVELS_LOOK_MS - 1), 0);
+	CHECK_UINT(level_after(&door, 1), 2);
+	CHECK(!warns(&door, "feature level"));
+	hear_of(&door, 7, 3, false);
+	CHECK_UINT(level_after(&door, LEVELS_LOOK_MS), 2);
 	door_done(&door);
 }
 
@@ -181,6 +203,7 @@ static void raise_and_attach_in_either_order(void)
 int main(void)
 {
 	RUN(the_level_follows_the_lowest_member);
+	RUN(level_3_comes_only_for_more_blocks);
 	RUN(a_member_that_left_is_not_waited_for);
 	RUN(an_accusation_must_stand_for_a_day);
 	RUN(a_row_without_a_record_gets_a_day_of_its_own);

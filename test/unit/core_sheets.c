@@ -257,7 +257,7 @@ static void knowledge_needs_ledger_record_labels_and_kinds(void)
 	while (door.ledger.blocks[free_block].state != BLOCK_FREE)
 		free_block++;
 	CHECK(knows(free_block) && knows(block_of(DOOR_SELF, 0)));
-	tell_empty_sheets(2, OWN_BLOCKS_MAX);
+	tell_empty_sheets(2, OWN_BLOCKS_USUAL);
 	tell_empty_sheets(3, 1);
 	CHECK(knows(block_of(2, 0)) && !knows(block_of(3, 0)));
 	door_tell(&door, link_a, door_member_of(3, 1, 1));
@@ -283,7 +283,7 @@ static void only_a_member_that_is_down_is_excused(void)
 	struct uid uid = uid_of(4);
 
 	begin();
-	tell_empty_sheets(2, OWN_BLOCKS_MAX);
+	tell_empty_sheets(2, OWN_BLOCKS_USUAL);
 	tell_empty_sheets(3, 1);
 	members_accuse(&door.core->members, members_find(&door.core->members, &uid),
 		       &(struct accusation){ uid_of(2), sign_key_of(2).pk, { { 0 } } }, door.now);

@@ -270,7 +270,7 @@ static void tell_digest(uint32_t link)
 
 static void a_joiner_asks_one_neighbour_at_a_time(void)
 {
-	struct sheet_update updates[OWN_BLOCKS_MAX];
+	struct sheet_update updates[OWN_BLOCKS_USUAL];
 	const struct want_sheets *want;
 	struct message ping = { .type = MESSAGE_PING };
 	size_t n_listed = 0;
@@ -281,16 +281,16 @@ static void a_joiner_asks_one_neighbour_at_a_time(void)
 	tell_digest(link_a);
 	tell_digest(link_b);
 	CHECK_UINT(heard.n, 1);
-	for (unsigned i = 0; i < OWN_BLOCKS_MAX; i++) {
+	for (unsigned i = 0; i < OWN_BLOCKS_USUAL; i++) {
 		struct paper paper = paper_of(2, block_of(2, i));
 
 		updates[i] = signed_by(2, &paper, WHOLE);
 	}
-	tell_batch(link_a, (struct sheet_batch){ OWN_BLOCKS_MAX, 0, updates, NULL, true, 64 });
+	tell_batch(link_a, (struct sheet_batch){ OWN_BLOCKS_USUAL, 0, updates, NULL, true, 64 });
 	want = &last_heard(link_b, MESSAGE_WANT_SHEETS)->want_sheets;
 	for (size_t i = 0; i < want->n_blocks; i++)
 		n_listed += want->leaves[i] != 0;
-	CHECK_UINT(n_listed, OWN_BLOCKS_MAX + 1);
+	CHECK_UINT(n_listed, OWN_BLOCKS_USUAL + 1);
 	tell_batch(link_b, (struct sheet_batch){ .page = true, .n_done = 64 });
 	door_wait(&door, 100);
 	CHECK_UINT(count_heard(link_b, MESSAGE_SHEETS), 0);
@@ -301,13 +301,13 @@ static void a_joiner_asks_one_neighbour_at_a_time(void)
 static void pages_fit_a_frame_and_are_paced(void)
 {
 	char *name = memset(calloc(1, POD_NAME_MAX + 1), 'n', POD_NAME_MAX);
-	uint32_t blocks[OWN_BLOCKS_MAX];
-	uint64_t leaves[OWN_BLOCKS_MAX] = { 0 };
+	uint32_t blocks[OWN_BLOCKS_USUAL];
+	uint64_t leaves[OWN_BLOCKS_USUAL] = { 0 };
 	struct message request = { .type = MESSAGE_WANT_SHEETS,
-				   .want_sheets = { OWN_BLOCKS_MAX, 0, blocks, leaves, NULL } };
+				   .want_sheets = { OWN_BLOCKS_USUAL, 0, blocks, leaves, NULL } };
 
 	begin();
-	for (unsigned i = 0; i < OWN_BLOCKS_MAX; i++) {
+	for (unsigned i = 0; i < OWN_BLOCKS_USUAL; i++) {
 		struct paper paper = paper_of(2, blocks[i] = block_of(2, i));
 
 		for (uint32_t offset = 0; offset < BLOCK_SIZE; offset++)

@@ -132,7 +132,7 @@ static void replacement_has_its_place(void)
 	begin(&w, STORE_KEEPER, 0);
 	store_append(&w.store, STORE_KEEPER, 1, bytes("old"));
 	store_append(&w.store, STORE_KEEPER, 2, bytes("older"));
-	store_replace(&w.store, STORE_KEEPER, 3, bytes("whole"));
+	store_replace(&w.store, STORE_KEEPER, 3, bytes("NEXT"), bytes("whole"));
 	store_append(&w.store, STORE_KEEPER, 4, bytes("+1"));
 	store_append(&w.store, STORE_KEEPER, 5, bytes("+2"));
 	wait_for(&w, 5);
@@ -140,7 +140,7 @@ static void replacement_has_its_place(void)
 		CHECK_UINT(w.tags[i], i + 1);
 		CHECK_INT(w.errors[i], 0);
 	}
-	check_content(&w.disk, "keeper.log", "HEADwhole+1+2");
+	check_content(&w.disk, "keeper.log", "NEXTwhole+1+2");
 	CHECK(faccessat(w.disk.fd, "keeper.log.new", F_OK, 0) < 0);
 	world_done(&w);
 }
@@ -153,7 +153,7 @@ static void memory_is_written_at_once(void)
 	begin(&w, STORE_PODS, 0);
 	store_append(&w.store, STORE_PODS, 7, bytes("pod"));
 	CHECK_UINT(w.n, 1);
-	store_replace(&w.store, STORE_PODS, 8, bytes("all"));
+	store_replace(&w.store, STORE_PODS, 8, bytes("HEAD"), bytes("all"));
 	store_append(&w.store, STORE_PODS, 9, bytes("more"));
 	CHECK_UINT(w.n, 3);
 	CHECK_UINT(w.tags[2], 9);
@@ -239,7 +239,7 @@ static void failed_write_leaves_no_trace(enum store_file file, bool on_disk)
 	CHECK_INT(w.errors[1], EFBIG);
 	CHECK(strstr(w.text, name) != NULL);
 	check_content(on_disk ? &w.disk : &w.run, name, "HEADfirst");
-	store_replace(&w.store, file, 3, bytes("too much of it again"));
+	store_replace(&w.store, file, 3, bytes("HEAD"), bytes("too much of it again"));
 	wait_for(&w, 3);
 	CHECK_INT(w.errors[2], EFBIG);
 	check_content(on_disk ? &w.disk : &w.run, name, "HEADfirst");
@@ -293,7 +293,10 @@ static int write_log(struct world *w, bool replace, const char *text)
 {
 	size_t n = w->n;
 
-	(replace ? store_replace : store_append)(&w->store, STORE_KEEPER, n, bytes(text));
+	if (replace)
+		store_replace(&w->store, STORE_KEEPER, n, bytes("HEAD"), bytes(text));
+	else
+		store_append(&w->store, STORE_KEEPER, n, bytes(text));
 	wait_for(w, n + 1);
 	return w->errors[n];
 }
@@ -392,7 +395,7 @@ static void replacement_is_not_opened_again(void)
 	world_init(&w);
 	begin(&w, STORE_PODS, 0);
 	before = umask(0200);
-	store_replace(&w.store, STORE_PODS, 1, bytes("all"));
+	store_replace(&w.store, STORE_PODS, 1, bytes("HEAD"), bytes("all"));
 	CHECK_INT(w.errors[0], 0);
 	CHECK(openat(w.run.fd, "pods.log", O_WRONLY | O_CLOEXEC) < 0);
 	store_append(&w.store, STORE_PODS, 2, bytes("more"));
@@ -410,7 +413,7 @@ static void files_are_private(void)
 
 	world_init(&w);
 	begin(&w, STORE_NODE, 0);
-	store_replace(&w.store, STORE_NODE, 1, bytes("secret"));
+	store_replace(&w.store, STORE_NODE, 1, bytes("HEAD"), bytes("secret"));
 	wait_for(&w, 1);
 	REQUIRE(fstatat(w.disk.fd, "node.log", &stat, 0) == 0);
 	CHECK_UINT(stat.st_mode & 07777, 0600);

@@ -122,7 +122,7 @@ static inline void meet_neighbours(unsigned without_record)
 	for (unsigned number = 2; number <= 9; number++)
 		must(&door.ledger,
 		     attach_of(number, door_hello_of(&door, number).name, 0, 1, number));
-	while (row_by_number(&door.ledger, 2)->last_seq < OWN_BLOCKS_MAX)
+	while (row_by_number(&door.ledger, 2)->last_seq < OWN_BLOCKS_USUAL)
 		grant(2, 1);
 	for (unsigned number = 3; number <= DOOR_SELF; number++)
 		grant(number, 1);

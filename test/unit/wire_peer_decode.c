@@ -348,7 +348,7 @@ static void blocks_are_bounded(void)
 		pb_number(&list, 10, 1);
 	probe_begin(&p);
 	pb_message(&p.w, 10, &list);
-	refused(&p, MESSAGE_COMMAND, "Attach.holds occurs more often than 16");
+	refused(&p, MESSAGE_COMMAND, "Attach.holds occurs more often than 64");
 }
 
 static void knows_its_types(void)

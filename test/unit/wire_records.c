@@ -316,6 +316,8 @@ static void check_flip(const struct log *log, size_t bit)
 	int n = records_before(log, at), got;
 	int expected = at >= log->ends[0] && (size_t)n == log->n - 1 ? n : -1;
 
+	if (log->file == STORE_NODE && bit == 7 * 8)
+		expected = (int)log->n; /* formats 4 and 5 have the same records */
 	log->bytes[at] ^= (uint8_t)(1 << bit % 8);
 	got = read_back(log, (struct bytes){ log->bytes, log->len }, &good_len);
 	log->bytes[at] ^= (uint8_t)(1 << bit % 8);
@@ -416,6 +418,26 @@ static void other_files_are_lost(void)
 	expect_lost(STORE_NODE, buf, len, "node.log has a record of type 5 at byte 8");
 }
 
+/* Format 4 is all that an older agent reads, and it cannot read a 17th block. */
+static void many_blocks_have_a_format_of_their_own(void)
+{
+	for (size_t n = OWN_BLOCKS_USUAL; n <= OWN_BLOCKS_MAX; n++) {
+		struct record record = { .type = RECORD_NODE, .node.n_blocks = n }, read;
+		struct wire_records reader;
+		uint8_t buf[512];
+		size_t len = wire_records_header_for(STORE_NODE, &record, 1, buf, sizeof(buf));
+
+		CHECK_UINT(buf[7], n > 16 ? 5 : 4);
+		len += wire_record_encode(&record, buf + len, sizeof(buf) - len);
+		wire_records_init(&reader, STORE_NODE, (struct bytes){ .data = buf, .len = len });
+		REQUIRE(wire_records_next(&reader, &read) == WIRE_RECORDS_ONE);
+		CHECK_UINT(read.node.n_blocks, n);
+		wire_records_done(&reader);
+		buf[7] = 6;
+		expect_lost(STORE_NODE, buf, len, "node.log has format 6, this agent reads 4");
+	}
+}
+
 /* A body that this agent does not write, under a good CRC, alone in its file. */
 static size_t log_of_body(enum store_file file, uint8_t type, const void *body, size_t body_len,
 			  uint8_t buf[static 1024])
@@ -492,6 +514,7 @@ int main(void)
 	RUN(cuts_and_flips);
 	RUN(garbage_at_the_end_is_cut);
 	RUN(other_files_are_lost);
+	RUN(many_blocks_have_a_format_of_their_own);
 	RUN(an_upgraded_agent_reads_what_was_freed);
 	RUN(nonsense_is_lost);
 	return check_report();

@@ -179,27 +179,43 @@ static void drop_stale_holds(const struct ledger *ledger, struct attach *attach)
 	attach->n_holds = n;
 }
 
-/* The reply names all blocks of the sender, before and after. */
-static void return_holds(struct ledger *ledger, const struct command *command, struct reply *reply)
+/* A reply names as many of the sender's blocks as it has room for; the ledger shows all. */
+static void name_block(struct reply *reply, uint32_t block)
+{
+	if (reply->n_blocks < GRANT_BLOCKS_MAX)
+		reply->blocks[reply->n_blocks++] = block;
+}
+
+static void return_holds(struct ledger *ledger, const struct command *command, uint32_t n_own,
+			 struct reply *reply)
 {
 	const struct attach *attach = &command->attach;
 
 	for (size_t i = 0;
-	     i < attach->n_holds && GUARD(hold_room, reply->n_blocks < OWN_BLOCKS_MAX); i++) {
+	     i < attach->n_holds && GUARD(hold_room, n_own < ledger_blocks_ceiling(ledger)); i++) {
 		uint32_t block = attach->holds[i];
 
 		if (!may_hold(&ledger->blocks[block], command) || MUTANT(no_holds))
 			continue;
 		ledger_set_block(ledger, block, BLOCK_OWNED, &command->uid, EVIDENCE_HELD);
-		reply->blocks[reply->n_blocks++] = block;
+		name_block(reply, block);
+		n_own++;
 	}
 }
 
-static void name_own_blocks(const struct ledger *ledger, const struct uid *uid, struct reply *reply)
+/* Returns how many the uid owns. */
+static uint32_t name_own_blocks(const struct ledger *ledger, const struct uid *uid,
+				struct reply *reply)
 {
-	for (uint32_t i = 0; i < ledger->n_blocks && reply->n_blocks < GRANT_BLOCKS_MAX; i++)
-		if (ledger_block_is_of(&ledger->blocks[i], uid))
-			reply->blocks[reply->n_blocks++] = i;
+	uint32_t n_own = 0;
+
+	for (uint32_t i = 0; i < ledger->n_blocks; i++) {
+		if (!ledger_block_is_of(&ledger->blocks[i], uid))
+			continue;
+		name_block(reply, i);
+		n_own++;
+	}
+	return n_own;
 }
 
 static void begin_session(struct ledger *ledger, const struct command *command,
@@ -233,8 +249,7 @@ static void begin_session(struct ledger *ledger, const struct command *command,
 	ledger_put_peer(ledger, &next);
 	reply->outcome = OUTCOME_OK;
 	reply->epoch = next.epoch;
-	name_own_blocks(ledger, &command->uid, reply);
-	return_holds(ledger, &checked, reply);
+	return_holds(ledger, &checked, name_own_blocks(ledger, &command->uid, reply), reply);
 }
 
 /* The reply was lost and the ATTACH came again: its session is the current one. */
@@ -310,7 +325,7 @@ bool ledger_attach(struct ledger *ledger, const struct command *command, struct 
 	reply->epoch = row ? row->epoch : 0;
 	if (!GUARD(attach_once, !is_attached_already(row, command))) {
 		reply->outcome = OUTCOME_OK;
-		name_own_blocks(ledger, &command->uid, reply);
+		(void)name_own_blocks(ledger, &command->uid, reply);
 		return false;
 	}
 	if (ledger_attach_is_old(ledger, command) ||

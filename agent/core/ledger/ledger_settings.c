@@ -48,11 +48,25 @@ bool ledger_grow_range(struct ledger *ledger, const struct command *command, str
 	       change_config(ledger, &config);
 }
 
+uint32_t ledger_blocks_ceiling(const struct ledger *ledger)
+{
+	return GUARD(many_blocks_level, ledger->config.feature_level >= LEVEL_MANY_BLOCKS)
+		       ? OWN_BLOCKS_MAX
+		       : OWN_BLOCKS_USUAL;
+}
+
 uint32_t ledger_max_blocks(const struct ledger *ledger)
 {
-	uint32_t limit = ledger->config.max_blocks;
+	uint32_t limit = ledger->config.max_blocks ? ledger->config.max_blocks : OWN_BLOCKS_USUAL;
+	uint32_t ceiling = ledger_blocks_ceiling(ledger);
 
-	return limit > 0 && limit < OWN_BLOCKS_MAX ? limit : OWN_BLOCKS_MAX;
+	return limit < ceiling ? limit : ceiling;
+}
+
+bool ledger_limit_waits(const struct ledger *ledger)
+{
+	return ledger->config.max_blocks > OWN_BLOCKS_USUAL &&
+	       ledger->config.feature_level < LEVEL_MANY_BLOCKS;
 }
 
 bool ledger_set_limit(struct ledger *ledger, const struct command *command, struct reply *reply)

@@ -30,6 +30,12 @@ def shape(node):
                   for entry in node.weft_table() for kind, item in entry.items())
 
 
+def handles(node):
+    """They change when the maps or the whole table are made anew."""
+    return [item["handle"] for entry in node.weft_table() for kind, item in entry.items()
+            if kind in ("table", "map")]
+
+
 def crc32c(data):
     crc = 0xffffffff
     for byte in data:
@@ -124,11 +130,12 @@ class Scene:
         wait_closed(self.node, self.address6, 9000)
 
     def repairs(self):
-        key = f"{self.address} . tcp . 8080"
+        key, before = f"{self.address} . tcp . 8080", handles(self.node)
         self.node.nft(f"""delete element inet weft host_ports {{ {key} }}
                           add element inet weft host_ports {{ {key} : {self.near.address} . 1 }}""")
         self.node.agent.wait_log(f"{self.address} TCP 8080 added to set host_ports")
         wait_reach(self.outside, self.address, 8080, self.server)
+        must_equal(handles(self.node), before, "the table after the repair of one element")
         self.node.nft("flush ruleset\n" + self.node.run("nft", "list", "ruleset"))
         self.node.sysctl(LOCALNET.format(self.web.host_end), 0)
         self.node.nft("flush ruleset")
@@ -175,9 +182,7 @@ class Scene:
         talk.load([self.node], [])
 
     def restarts(self):
-        def handles():
-            return [e["map"]["handle"] for e in self.node.weft_table() if "map" in e]
-        agent, before, ports = self.node.agent, handles(), shown(self.node, self.web)
+        agent, before, ports = self.node.agent, handles(self.node), shown(self.node, self.web)
         table = self.node.run("weftctl", "pods")
         must("hostPorts: 3868->38/sctp, 5353->53/udp, 8080->80/tcp and 4 more" in table, table)
         for lost in ((), ("extras.log",)):
@@ -187,7 +192,7 @@ class Scene:
             agent.start()
             agent.wait_ready()
             agent.wait_log("kernel objects managed")
-            must_equal(handles(), before, f"the maps, without {lost}")
+            must_equal(handles(self.node), before, f"the maps, without {lost}")
             must(lost or shown(self.node, self.web) == ports, "the ports differ")
             must_reach(self.outside, self.address, 8080, self.server)
             must_reach(self.outside, self.address6, 8080, self.server6)
@@ -211,6 +216,13 @@ class Scene:
             bystander.sendto(b"y", masqueraded)
             receive(near, "the answer of another host's port 514")
 
+    def as_many_as_allowed(self):
+        pod = self.node.pod("many").attach(config(*(port(20000 + i) for i in range(1024))))
+        with talk.listen(pod, True, "tcp", 80) as server:
+            must_reach(self.outside, self.address6, 21023, server)
+        must_equal(len(shown(self.node, pod)), 1024, "ports in the status")
+        pod.detach()
+
     def nothing_stays(self):
         self.web.detach()
         wait_until(lambda: shape(self.node) == self.plain or
@@ -226,7 +238,8 @@ def test():
         for part in (scene.from_everywhere, scene.only_where_asked, scene.loopback_stays_closed,
                      scene.udp_and_sctp, scene.addresses_come_and_go, scene.refusals, scene.repairs,
                      scene.behind_a_firewall, scene.udp_follows_the_port, scene.restarts,
-                     scene.under_a_policy, scene.check_looks_at_the_maps, scene.nothing_stays):
+                     scene.under_a_policy, scene.check_looks_at_the_maps, scene.as_many_as_allowed,
+                     scene.nothing_stays):
             part()
             step(part.__name__.replace("_", " "))
 

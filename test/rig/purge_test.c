@@ -45,7 +45,8 @@ int main(int argc, char **argv)
 	agent.log = &log;
 	setenv("UV_THREADPOOL_SIZE", "1", 1);
 	sem_init(&gate, 0, 0);
-	if (argc != 4 || loop_init(&agent.loop, &owner, &agent, NULL) < 0)
+	if (argc != 4 || kernel_new(&log, &agent.kernel.kernel, NULL) < 0 ||
+	    loop_init(&agent.loop, &owner, &agent, NULL) < 0)
 		return EXIT_FAILURE;
 	agent_purge_open(&agent);
 	for (int i = 0; i < 3; i++) {
@@ -60,5 +61,6 @@ int main(int argc, char **argv)
 	loop_run(&agent.loop);
 	loop_timer_close(&agent.purge.timer);
 	loop_done(&agent.loop);
+	kernel_free(agent.kernel.kernel);
 	return agent.purge.failing;
 }

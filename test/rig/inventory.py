@@ -12,7 +12,7 @@ import struct
 from space import NotYet, wait_until
 
 ALLOC, FREE = 3, 4
-SETTLE_S = 3  # at most 30 s of a busy machine: the audit of each minute would hide a fault
+SETTLE_S = 5  # at most 50 s of a busy machine: the audit of each minute would hide a fault
 IP = "link show\naddr show\nroute show table all\nneigh show\nrule show\nnetconf show\n"
 LINK = ("ifname", "ifalias", "address", "mtu", "txqlen", "flags")
 

@@ -148,7 +148,7 @@ static void tell_runtime(struct agent *agent)
 			 "pods can be attached -> %s/" CNI_CONF_NAME " written",
 			 options->cni_conf_dir);
 	look_at_others(agent);
-	if (lacking && options->portmap && (result > 0 || !agent->cni_told))
+	if (lacking && agent->cni_keeps_portmap && (result > 0 || !agent->cni_told))
 		log_line(agent->log, LOG_WARN,
 			 "the CNI plugin 'portmap' is missing in %s -> Weft maps hostPorts itself",
 			 lacking);

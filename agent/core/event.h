@@ -221,6 +221,7 @@ struct pod_request {
 	char uid[POD_UID_MAX + 1];  /* K8S_POD_UID, or empty */
 	const struct kind *kind;    /* of an ADD, or NULL; borrowed for the step, also in a copy */
 	struct pod_extras extras;   /* of an ADD; borrowed for the step */
+	bool declares_ports;        /* of an ADD: its configuration gives portMappings to Weft */
 };
 
 /* A node that Kubernetes lists. */

@@ -10,11 +10,6 @@
 #include "core/forward.h"
 #include "core/state.h"
 
-static const char *name_of(const struct pod *pod)
-{
-	return pod->name[0] ? pod->name : pod->container_id;
-}
-
 static const char *word_port(struct core *core, const struct host_port *port)
 {
 	return out_text(&core->out, "hostPort %u/%s", port->port, protocol_name(port->protocol));
@@ -49,9 +44,10 @@ static void replace_ports(struct pod *pod, size_t n, const struct host_port *por
 
 /* ---- ADD */
 
-bool ports_are_settled(const struct core *core, struct answer *ret_why)
+bool ports_are_settled(const struct core *core, const struct pod_request *asked,
+		       struct answer *ret_why)
 {
-	if (!core->settings.left_portmap ||
+	if (!core->settings.left_portmap || !asked->extras.network || asked->declares_ports ||
 	    instant_diff_ms(core->out.now, core->started_at) >= PORTS_SWITCH_MS)
 		return true;
 	answer_say(ret_why, ANSWER_TRY_LATER, "the runtime will retry",
@@ -129,7 +125,7 @@ static void yield_ports(struct core *core, struct pod *holder, const struct host
 {
 	out_trace(&core->out, TRACE_INFO,
 		  "a new pod asks for %s of %s, which has ended -> that pod loses its hostPorts",
-		  word_port(core, port), name_of(holder));
+		  word_port(core, port), pod_title(holder));
 	replace_ports(holder, 0, NULL);
 	if (holder->extras.network)
 		(void)pods_log_extras(core, holder);
@@ -138,20 +134,27 @@ static void yield_ports(struct core *core, struct pod *holder, const struct host
 
 bool ports_claim(struct core *core, const struct pod_request *asked, struct answer *ret_why)
 {
+	size_t n_ports = asked->extras.n_ports;
 	const struct host_port *port;
 
-	if (asked->extras.n_ports == 0)
+	if (n_ports == 0)
 		return true;
 	if (!can_serve(core, &asked->extras, ret_why))
 		return false;
 	for (size_t i = 0; i < core->pods.n; i++) {
 		const struct pod *holder = core->pods.items[i];
 
+		n_ports += holder->extras.n_ports;
 		port = find_overlap(&holder->extras, &asked->extras);
 		if (!port || must_yield(holder, asked))
 			continue;
 		answer_say(ret_why, ANSWER_TRY_LATER, "delete that pod, or choose another hostPort",
-			   "%s is in use by %s", word_port(core, port), name_of(holder));
+			   "%s is in use by %s", word_port(core, port), pod_title(holder));
+		return false;
+	}
+	if (n_ports > PORTS_MAX) {
+		answer_say(ret_why, ANSWER_TRY_LATER, "use another node, or hostNetwork",
+			   "this node would have more than %d hostPorts", PORTS_MAX);
 		return false;
 	}
 	for (size_t i = 0; i < core->pods.n; i++)
@@ -172,7 +175,7 @@ static void recover_ports(struct core *core, const struct host_end *end)
 	replace_ports(pod, end->n_ports, end->ports);
 	out_trace(&core->out, TRACE_WARN,
 		  "%s has hostPorts but no record of them -> kept at the node's present addresses",
-		  name_of(pod));
+		  pod_title(pod));
 }
 
 /* An earlier agent may have run with other flags. */
@@ -188,7 +191,7 @@ static void drop_own_ports(struct core *core, struct pod *pod)
 		if (flag)
 			out_trace(&core->out, TRACE_WARN,
 				  "%s of %s is now Weft's own (%s) -> no longer mapped",
-				  word_port(core, port), name_of(pod), flag);
+				  word_port(core, port), pod_title(pod), flag);
 		else
 			kept[n++] = *port;
 	}

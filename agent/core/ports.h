@@ -11,11 +11,13 @@
 struct core;
 struct pod;
 
-/* After this node has left portmap. An ADD that began earlier arrives within this time. */
-enum { PORTS_SWITCH_MS = 3000 };
+/* After this node has left portmap. A runtime has read the new configuration by then. */
+enum { PORTS_SWITCH_MS = 30000 };
+enum { PORTS_MAX = 16384 }; /* of all pods here: each change sorts them all */
 
 /* False: this ADD may come from a configuration with portmap, and its DEL would not. */
-bool ports_are_settled(const struct core *core, struct answer *ret_why);
+bool ports_are_settled(const struct core *core, const struct pod_request *asked,
+		       struct answer *ret_why);
 /* Call it right before the pod is recorded. It takes the ports from pods that must yield. */
 bool ports_claim(struct core *core, const struct pod_request *asked, struct answer *ret_why);
 /* The first port that names an IPv6 address; or NULL. */

@@ -48,6 +48,8 @@ static int read_addresses(struct kernel *kernel, struct err *err)
 	struct listing listing = { &kernel->ports, if_nametoindex("kube-ipvs0") };
 	int result;
 
+	if (!listing.services && errno != ENODEV) /* else a port would take each Service's */
+		return err_set(err, errno, "look for the link kube-ipvs0");
 	forget_addresses(&listing);
 	result = rtnl_dump_addresses(&kernel->route, AF_UNSPEC, take_address, forget_addresses,
 				     &listing, err);

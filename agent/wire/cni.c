@@ -230,6 +230,8 @@ static bool take_for_verb(const cJSON *config, enum cni_verb verb, const char *i
 	switch (verb) {
 	case CNI_ADD:
 		take_wishes(config, ret);
+		ret->declares_ports = cJSON_IsTrue(
+			json_member(json_member(config, "capabilities"), "portMappings"));
 		return take_extras(config, arena, ret, problem) &&
 		       cni_take_network(config, ret, problem);
 	case CNI_CHECK:
@@ -391,6 +393,7 @@ bool cni_read_wishes(const struct cni_config *config, const char *args, struct p
 	struct cni_wishes wish = config->wishes;
 
 	ret->extras = config->extras;
+	ret->declares_ports = config->declares_ports;
 	choose_wish(wish.ip, args, "IP", config->annotated.ip);
 	choose_wish(wish.mac, args, "MAC", config->annotated.mac);
 	if (*wish.ip && !parse_wished_ips(wish.ip, &ret->ip, &ret->ip6))

@@ -43,7 +43,8 @@ struct cni_config {
 	char version[CNI_VERSION_MAX + 1]; /* one of ours */
 	char name[NAME_LEN_MAX + 1];
 	struct cni_wishes wishes, annotated;
-	struct pod_extras extras;     /* of an ADD, in its arena */
+	struct pod_extras extras; /* of an ADD, in its arena */
+	bool declares_ports;
 	char dns[CNI_DNS_MAX];        /* of an ADD: the result's, as JSON; or "" */
 	struct cni_previous previous; /* of a CHECK */
 	struct gc_request gc;         /* of a GC, in its arena */

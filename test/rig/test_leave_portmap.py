@@ -63,7 +63,7 @@ def test():
             node.agent.start()
             must_equal(json.load(early.stdout).get("code"), 11, "an ADD from before the change")
         must_map(node, "weft")
-        wait_until(lambda: pod.cni("ADD")[0] == 0, 20, "a later ADD", poll_s=0.5)
+        pod.attach({**CONFIG, "capabilities": {"portMappings": True}})
         step("it goes at a start without pods")
         node.run("sh", "-c", f"echo '{{}}' >{DIR}/10-weave.conflist")
         restart(node)

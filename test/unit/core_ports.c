@@ -179,8 +179,30 @@ static void a_port_that_has_become_wefts_own_is_dropped(void)
 	door_done(&door);
 }
 
+static void a_node_has_a_limit(void)
+{
+	static struct host_port ports[POD_PORTS_MAX];
+	struct pod_extras extras = { .n_ports = POD_PORTS_MAX, .ports = ports };
+	struct door door;
+
+	start_alone(&door);
+	for (int n = 0; n <= PORTS_MAX / POD_PORTS_MAX; n++) {
+		char id[] = { (char)('a' + n), '\0' };
+
+		for (int i = 0; i < POD_PORTS_MAX; i++)
+			ports[i] = (struct host_port){ .protocol = PROTOCOL_TCP,
+						       .port = (uint16_t)(10000 +
+									  n * POD_PORTS_MAX + i),
+						       .pod_port = 1 };
+		CHECK_INT(add_with(&door, id, extras).code,
+			  n < PORTS_MAX / POD_PORTS_MAX ? ANSWER_OK : ANSWER_TRY_LATER);
+	}
+	door_done(&door);
+}
+
 int main(void)
 {
+	RUN(a_node_has_a_limit);
 	RUN(ports_that_overlap_are_refused);
 	RUN(what_cannot_work_is_refused);
 	RUN(a_pod_without_a_host_end_yields_for_good);

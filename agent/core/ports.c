@@ -127,6 +127,8 @@ static void yield_ports(struct core *core, struct pod *holder, const struct host
 		  "a new pod asks for %s of %s, which has ended -> that pod loses its hostPorts",
 		  word_port(core, port), pod_title(holder));
 	replace_ports(holder, 0, NULL);
+	if (core_may_own(core, holder->ip))
+		pods_purge_address(core, holder->ip, false);
 	if (holder->extras.network)
 		(void)pods_log_extras(core, holder);
 	forward_node_changed(core);

@@ -75,15 +75,18 @@ static struct sender sender_of(const struct nlattr *tuple)
 				attr_be16(ports[CTA_PROTO_DST_PORT], 0) };
 }
 
-/* The flow goes to a hostPort, and ends at the node or at the port's last pod. */
+/* The flow goes to a hostPort, and ends at the node. A translated one may be a Service's; those to
+ * the port's last pod go with that pod's address. */
 static bool misses_pod(const struct port_ways *ports, const struct nlattr *const *attrs)
 {
 	struct sender client = sender_of(attrs[CTA_TUPLE_ORIG]);
 	struct sender server = sender_of(attrs[CTA_TUPLE_REPLY]);
-	struct port_way way = { client.to_ip, server.ip, client.protocol, client.to_port,
-				server.port };
+	struct port_way way = { .ip = client.to_ip,
+				.protocol = client.protocol,
+				.port = client.to_port };
 
-	return port_ways_find(ports, &way) && !port_ways_find_same(ports, &way);
+	return ip_eq(&server.ip, &client.to_ip) && server.port == client.to_port &&
+	       port_ways_find(ports, &way);
 }
 
 static struct nlmsghdr *set_family(uint8_t family, struct nlmsghdr *message)

@@ -22,7 +22,7 @@ struct conntrack_address {
 };
 
 /* The addresses are in ascending order. With a prefix, their IPv6 twins go too. So do flows to
- * one of the sorted `ports` that do not reach its pod. Returns 0 or a negative errno. */
+ * one of the sorted `ports` that end at the node. Returns 0 or a negative errno. */
 int conntrack_purge(size_t n, const struct conntrack_address *addresses, struct prefix48 prefix6,
 		    const struct port_ways *ports, struct err *err);
 

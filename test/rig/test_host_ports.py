@@ -203,7 +203,15 @@ class Scene:
         node, target = self.node, (self.address, 514)
         with talk.new_socket(self.outside, False, socket.SOCK_DGRAM) as client, \
                 talk.listen(self.outside, False, "udp", 514) as bystander, \
-                talk.new_socket(self.near, False, socket.SOCK_DGRAM) as near:
+                talk.new_socket(self.near, False, socket.SOCK_DGRAM) as near, \
+                talk.new_socket(self.outside, False, socket.SOCK_DGRAM) as customer, \
+                talk.listen(self.near, False, "udp", 515) as backend:
+            # As kube-proxy would. Without its rule, only conntrack keeps this flow.
+            node.nft(f"""table ip proxy {{ chain services {{
+                type nat hook prerouting priority dstnat
+                udp dport 514 dnat to {self.near.address}:515; }}; }}""")
+            wait_datagram(customer, target, backend)
+            node.nft("flush chain ip proxy services")
             with talk.listen(node, False, "udp", 514) as daemon:
                 wait_datagram(client, target, daemon)
             masqueraded = wait_datagram(near, (OUTSIDE, 514), bystander)
@@ -213,6 +221,8 @@ class Scene:
                     wait_datagram(client, target, server)
                 node.ip(f"link del {pod.host_end}")
                 wait_closed(node, self.address, 514)
+            wait_datagram(customer, target, backend)
+            node.nft("delete table ip proxy")
             bystander.sendto(b"y", masqueraded)
             receive(near, "the answer of another host's port 514")
 

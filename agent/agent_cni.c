@@ -86,7 +86,8 @@ static int write_conflist(struct agent *agent, const char *name, const char *net
 	const char *text;
 	int result;
 
-	cni_conflist_declare(&list, "bandwidth");
+	if (agent->options->bandwidth)
+		cni_conflist_declare(&list, "bandwidth");
 	cni_conflist_declare(&list, "ips");
 	cni_conflist_declare(&list, "mac");
 	if (agent->options->pod_annotations)

@@ -75,6 +75,7 @@ int options_parse(struct options *ret, char *const *argv, char *const *environme
 		.masquerade_nodes = true,
 		.open_forward = true,
 		.fast_path = true,
+		.bandwidth = true,
 		.state = "/var/lib/weft",
 		.run = "/run/weft",
 		.log_level = LOG_INFO,

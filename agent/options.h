@@ -67,6 +67,7 @@ struct options {
 	bool keep_lost;
 	bool policy_off;
 	bool fast_path;
+	bool bandwidth;
 	bool plain_nodes, reclaim_manual;
 	bool gossip_only; /* --data-plane=off */
 	char node_ref[NODE_REF_MAX + 1];

@@ -330,6 +330,11 @@ static int set_cni_shim(struct options *o, const char *text, struct err *err)
 	return text_parse_path(text, o->cni_shim, OPTIONS_PATH_MAX, err);
 }
 
+static int set_bandwidth(struct options *o, const char *text, struct err *err)
+{
+	return text_parse_switch(text, &o->bandwidth, err);
+}
+
 static int set_host_ports(struct options *o, const char *text, struct err *err)
 {
 	o->portmap = strcmp(text, "portmap") == 0;
@@ -479,6 +484,7 @@ static const struct flag all_flags[] = {
 	  "and a node without its agent becomes NotReady" },
 	{ "pod-annotations", "[]", set_pod_annotations,
 	  "any pod may choose by weft/ip and weft/mac" },
+	{ "bandwidth", "on|off", set_bandwidth, "runtimes pass on pods' bandwidth limits (on)" },
 	{ "host-ports", "PLUGIN", set_host_ports, "who maps hostPorts: weft (default) or portmap" },
 	{ "reset", "[force|watch]", set_reset,
 	  "remove everything that Weft made on this node;" NEXT_LINE

@@ -46,7 +46,9 @@ def test():
         usual = node.agent.options
         must_map(node, "weft")
         pod = node.pod("old").attach()
-        restart(node, *usual)
+        restart(node, *usual, "--bandwidth=off")
+        wait_until(lambda: "bandwidth" not in node.run("cat", f"{DIR}/10-weft.conflist"), 20,
+                   "a configuration without bandwidth")
         must_map(node, "weft")
         restart(node, *usual, "--host-ports=portmap")
         must_map(node, "portmap")

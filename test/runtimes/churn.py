@@ -54,6 +54,9 @@ class Churn:
             self.ended[node] += 1
             self.changed.notify_all()
 
+    def summary(self):
+        return ", ".join(f"{self.counts[what]} {what}" for what in MUST_HAPPEN)
+
     def wait_calls(self, node, calls):
         with self.changed:
             goal = self.ended[node] + calls
@@ -118,6 +121,8 @@ class Kubelet:
 
     def work(self):
         for seat in self.seats:
+            if self.churn.over.is_set():
+                return
             self.make(seat)
         self.churn.count("filled")
         while self.rest():
@@ -131,7 +136,8 @@ class Kubelet:
 def kill_at_link_change(churn, node):
     """A host end comes or goes in the middle of an ADD or DEL. Those take a millisecond, so a kill
     at a random time would nearly always miss them."""
-    with node.popen("ip", "monitor", "link", stdout=subprocess.PIPE) as monitor:
+    with node.popen("ip", "monitor", "link", stdout=subprocess.PIPE,
+                    stderr=subprocess.DEVNULL) as monitor:
         while not churn.over.is_set() and not select.select([monitor.stdout], [], [], 0.5)[0]:
             pass
         node.agent.kill()
@@ -155,22 +161,28 @@ def kill_agents(churn, node):
 
 
 def run_threads(churn, nodes, kubelets):
-    """Until the time is over and each kind of event has happened, or until a thread fails."""
-    def enough():
-        lacking = [what for what in MUST_HAPPEN if not churn.counts[what]]
-        if churn.counts["filled"] < len(kubelets):
-            lacking.append("all seats filled")
-        return any(t.done() for t in threads) or not lacking or NotYet(f"never: {lacking}")
+    """The time counts from when all seats are filled. After it, the threads go on until each kind
+    of event has happened. A thread that fails ends all."""
+    def failed():
+        return any(thread.done() for thread in threads)
+
+    def wait_counts(least, seconds):
+        def reached():
+            lacking = [what for what, count in least.items() if churn.counts[what] < count]
+            return failed() or not lacking or NotYet(f"too few: {lacking}")
+        wait_until(reached, seconds, "events of the churn", poll_s=0.2)
+        step(churn.summary())
 
     with concurrent.futures.ThreadPoolExecutor(len(kubelets) + len(nodes)) as pool:
         try:
             threads = [pool.submit(kubelet.work) for kubelet in kubelets]
             threads += [pool.submit(kill_agents, churn, node) for node in nodes]
+            wait_counts({"filled": len(kubelets)}, 900)
             end = time.monotonic() + churn.options.seconds
-            while (left := end - time.monotonic()) > 0 and not any(t.done() for t in threads):
+            while (left := end - time.monotonic()) > 0 and not failed():
                 concurrent.futures.wait(threads, min(left, 60), concurrent.futures.FIRST_COMPLETED)
-                step(", ".join(f"{churn.counts[what]} {what}" for what in MUST_HAPPEN))
-            wait_until(enough, 300, "each kind of event", poll_s=0.2)
+                step(churn.summary())
+            wait_counts(dict.fromkeys(MUST_HAPPEN, 1), 300)
         finally:
             churn.end()
     for thread in threads:

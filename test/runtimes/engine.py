@@ -128,7 +128,6 @@ class WithEngines(Installed):
                     entrypoint=f"/bin/busybox nc -ll -p {PORT} -e /bin/busybox hostname".split())
         self.remove_dead_groups()
         self.groups.make()
-        groups.write(self.groups.tops["cpu"], "cpu.shares", 1024)  # no more than other tests
         for node in self.nodes:
             node.engine = Engine(node, self.groups.add(node.name))
 

@@ -9,4 +9,4 @@ import check
 import churn
 
 if __name__ == "__main__":
-    check.main(lambda: churn.play(pods=6, seconds=110, rest=2, life=5))
+    check.main(lambda: churn.play(pods=6, seconds=100, rest=2, life=5))

@@ -140,7 +140,8 @@ def kill_at_link_change(churn, node):
                     stderr=subprocess.DEVNULL) as monitor:
         while not churn.over.is_set() and not select.select([monitor.stdout], [], [], 0.5)[0]:
             pass
-        node.agent.kill()
+        if not churn.over.is_set():
+            node.agent.kill()
         monitor.kill()
 
 
@@ -151,8 +152,9 @@ def kill_agents(churn, node):
         must(node.agent.alive, f"the agent of {node.name} has ended by itself")
         if dice.random() < 0.5:
             kill_at_link_change(churn, node)
-            if not churn.over.is_set():
-                churn.count("kills at a link change")
+            if node.agent.alive:
+                return
+            churn.count("kills at a link change")
         else:
             node.agent.kill()
         churn.count("kills")

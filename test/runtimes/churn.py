@@ -13,13 +13,14 @@ import concurrent.futures
 import os
 import random
 import select
+import signal
 import subprocess
 import threading
 import time
 
 import books
 import cri
-from check import must, must_equal, step
+from check import must_equal, step
 from cri import Refused, Wish
 from engine import who_answers
 from space import NotYet, wait_until
@@ -149,7 +150,6 @@ def kill_agents(churn, node):
     """An agent is back at once, or after the runtime has ended one or two calls without it."""
     dice = churn.dice(node.name, "kills")
     while not churn.over.wait(dice.uniform(0, 2 * churn.options.life)):
-        must(node.agent.alive, f"the agent of {node.name} has ended by itself")
         if dice.random() < 0.5:
             kill_at_link_change(churn, node)
             if node.agent.alive:
@@ -157,6 +157,7 @@ def kill_agents(churn, node):
             churn.count("kills at a link change")
         else:
             node.agent.kill()
+        must_equal(node.agent.process.returncode, -signal.SIGKILL, f"end of {node.name}'s agent")
         churn.count("kills")
         churn.wait_calls(node, dice.choice((0, 0, 1, 2)))
         node.agent.start()

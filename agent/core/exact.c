@@ -3,7 +3,6 @@
 
 #include "base/text.h"
 #include "core/answers.h"
-#include "core/range.h"
 #include "core/state.h"
 
 static const char advice[] = "request another address; 'weftctl who ADDRESS' explains each";
@@ -28,7 +27,7 @@ static bool block_may_be_ours(const struct core *core, uint32_t block, const cha
 			   owner->name);
 	else if (!owner && core->blocks.n >= ledger_max_blocks(&core->view))
 		answer_say(ret_why, ANSWER_TRY_LATER, advice, "%s needs another block, but %s", ip,
-			   range_limit_words(core, limit));
+			   answer_limit_words(core, limit));
 	else
 		return true;
 	return false;

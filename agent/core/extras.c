@@ -89,10 +89,8 @@ void extras_rewrite(struct core *core, uint64_t tag)
 }
 
 /* An older agent may have given the same id to another pod since, with another number. */
-void extras_saved(struct core *core, const struct record_pod *record)
+void extras_saved(struct core *core, struct pod *pod, const struct record_pod *record)
 {
-	struct pod *pod = pods_find(&core->pods, record->container_id, record->ifname);
-
 	core->pods.extras_records++;
 	if (!pod || pod->number != record->number || pod->ip != record->ip)
 		return;

@@ -22,5 +22,5 @@ void extras_free(struct pod_extras *extras);
 void extras_log(struct core *core, const struct pod *pod, uint64_t tag);
 /* Replaces the file with the records of all pods that have extras. */
 void extras_rewrite(struct core *core, uint64_t tag);
-/* At start, after pods.log. */
-void extras_saved(struct core *core, const struct record_pod *record);
+/* At start, after pods.log. `pod` has the record's key, or is NULL. */
+void extras_saved(struct core *core, struct pod *pod, const struct record_pod *record);

@@ -219,12 +219,3 @@ void ports_review(struct core *core, const struct host_ends *found)
 		forward_node_changed(core);
 	core->pods.has_idle_ports = idle;
 }
-
-void ports_want(struct core *core, const struct pod *pod, struct want_pod *want)
-{
-	if (pod->extras.n_ports == 0 || has_lost_end(pod))
-		return;
-	want->n_ports = pod->extras.n_ports;
-	want->ports = arena_memdup(&core->out.arena, pod->extras.ports,
-				   want->n_ports * sizeof(*want->ports));
-}

@@ -24,5 +24,3 @@ bool ports_claim(struct core *core, const struct pod_request *asked, struct answ
 const struct host_port *ports_find_ipv6(const struct pod_extras *extras);
 /* Call it after the pods were compared with these host ends. */
 void ports_review(struct core *core, const struct host_ends *found);
-/* Sets the ports of *want, in the step's arena. */
-void ports_want(struct core *core, const struct pod *pod, struct want_pod *want);

@@ -114,25 +114,3 @@ void range_publish_limit(struct core *core)
 				    .max_blocks = core->settings.max_blocks };
 	(void)keeper_submit(core->keeper, 0, &command, &core->out);
 }
-
-const char *range_limit_words(const struct core *core, char text[static TEXT_LEN_MAX + 1])
-{
-	uint32_t limit = ledger_max_blocks(&core->view);
-
-	if (ledger_limit_waits(&core->view))
-		text_line(text,
-			  "a node may own %u until the cluster has feature level %d; 'weftctl "
-			  "status' on the keeper names a node that must be upgraded",
-			  limit, LEVEL_MANY_BLOCKS);
-	else if (limit < OWN_BLOCKS_MAX)
-		text_line(text,
-			  "a node may own %u; restart the keeper with a higher --max-blocks (up to "
-			  "%d)",
-			  limit, OWN_BLOCKS_MAX);
-	else
-		text_line(text,
-			  "a node may own %u, the highest --max-blocks; run further pods on "
-			  "another node",
-			  limit);
-	return text;
-}

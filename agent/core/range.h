@@ -17,5 +17,3 @@ void range_request(struct core *core, uint32_t client, struct prefix range);
 void range_client_gone(struct core *core, uint32_t client);
 /* The keeper writes its --max-blocks into the ledger, so that no agent asks in vain. */
 void range_publish_limit(struct core *core);
-/* For a node that owns as many blocks as it may: the limit and its cure. Returns `text`. */
-const char *range_limit_words(const struct core *core, char text[static TEXT_LEN_MAX + 1]);

@@ -3,7 +3,6 @@
 
 #include <assert.h>
 #include <errno.h>
-#include <stdarg.h>
 #include <stdio.h>
 
 #include "base/text.h"
@@ -21,19 +20,6 @@ static const char *const versions[] = { CNI_VERSIONS(COMMA) };
 _Static_assert((int)CNI_IFNAME_LEN_MAX == (int)IFNAME_LEN_MAX, "what CNI lets pass has room");
 
 enum { N_VERSIONS = sizeof(versions) / sizeof(versions[0]) };
-
-bool cni_fail(struct cni_problem *problem, enum cni_code code, const char *details,
-	      const char *format, ...)
-{
-	va_list args;
-
-	problem->code = code;
-	(void)snprintf(problem->details, sizeof(problem->details), "%s", details);
-	va_start(args, format);
-	(void)vsnprintf(problem->text, sizeof(problem->text), format, args);
-	va_end(args);
-	return false;
-}
 
 /* ---- environment */
 
@@ -351,24 +337,6 @@ static bool parse_wished_ips(const char *list, uint32_t *ret, struct ip *ret_ip6
 			return false;
 		*ret = ip;
 	}
-	return true;
-}
-
-bool cni_parse_mac(const char *text, struct mac *ret)
-{
-	char digits[2 * sizeof(ret->b) + 1] = "";
-	struct mac mac;
-
-	if (strlen(text) != 3 * sizeof(ret->b) - 1 || (text[2] != ':' && text[2] != '-'))
-		return false;
-	for (size_t i = 0; i < sizeof(ret->b); i++) {
-		if (i > 0 && text[3 * i - 1] != text[2])
-			return false;
-		memcpy(&digits[2 * i], &text[3 * i], 2);
-	}
-	if (text_parse_hex(digits, mac.b, sizeof(mac.b), NULL) < 0)
-		return false;
-	*ret = mac;
 	return true;
 }
 

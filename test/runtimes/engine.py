@@ -76,6 +76,12 @@ class Engine(Place):
             raise RigError(f"no place for a runtime on {node.name}: {said}")
         self.enter = (*join, "nsenter", "-t", str(child_of(self.holder.pid)), "-a", "--")
 
+    def end(self):
+        """Before the rig kills the rest. If an nsenter died first, its child would go to whoever
+        adopts orphans, and PID 1 could not end before that one reaps it."""
+        self.holder.stdin.close()
+        self.holder.wait(60)
+
 
 def write(node, path, text):
     with open(node.root(path), "w", encoding="utf-8") as f:
@@ -139,8 +145,13 @@ class WithEngines(Installed):
                              if not os.path.isdir(RECORDS.path(path.rpartition(GROUPS)[2]))])
 
     def remove(self):
-        super().remove()
-        self.groups.remove()
+        try:
+            for node in self.nodes:
+                if hasattr(node, "engine"):
+                    node.engine.end()
+        finally:
+            super().remove()
+            self.groups.remove()
 
 
 def who_answers(place, address, port=PORT):

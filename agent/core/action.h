@@ -169,6 +169,12 @@ struct want_way {
 	bool direct;       /* its packets go there; else that route serves probes only */
 	struct prefix run; /* length 0: this is the peer itself */
 	uint32_t metric;   /* of the run's route */
+	enum lane lane;    /* of its routes */
+	bool sealed;       /* nothing readable may go to it, or come in its name */
+	bool standby;      /* beside another lane, routes into the tunnel serve probes */
+	bool keepalive;    /* one of the two is behind NAT */
+	/* A way without `dst` keeps the entries that the kernel has for its runs. */
+	struct want_wg_peer wg[WG_DEVICES];
 };
 
 /* The core's ways, lent: a copy for 10,000 peers would take half a megabyte. They change only in a
@@ -235,6 +241,10 @@ struct forward {
 	bool peers_known; /* false (no ledger yet): remove nothing of what peers need */
 	bool have_tunnel; /* false: no underlay yet, leave the tunnel as it is */
 	struct want_tunnel tunnel;
+	/* Rises with each of these; kernel_report repeats it. */
+	uint64_t serial;
+	/* Before `peers_known`, a device that is not wanted stays. */
+	struct want_wg_device wg[WG_DEVICES];
 	uint32_t node_ip;  /* /32 on the tunnel; 0: not known yet, leave what is there */
 	bool node_ip_lost; /* there is none: remove what is there */
 	struct prefix range;

@@ -39,6 +39,8 @@
  *   wire         make a pod's veth, address and routes
  *   tunnel       the VXLAN device weft-vx
  *   direct       a route to a peer over the link that both share, without the tunnel
+ *   lane         the device of a peer's routes: the tunnel, or one of two WireGuard devices
+ *   sealed       a pair of nodes that neither sends nor accepts readable packets of pods
  *   underlay     the network that carries it
  *   node address an address in the range for the node itself: offset 1 of its earliest block
  *   want, have   what the kernel should hold, what it holds
@@ -134,6 +136,10 @@ struct settings {
 	bool masquerade, masquerade_nodes;
 	bool open_forward; /* add rules for pods to other programs' chains with policy drop */
 	bool fast_path;
+	enum encrypt_rule encrypt;
+	uint16_t wg_ports[WG_DEVICES]; /* UDP */
+	size_t n_trusted;
+	struct ip_prefix trusted[TRUSTED_NETWORKS_MAX];
 	bool policy_off;    /* --policy=off */
 	bool allow_overlap; /* the host has routes inside the range: unreachable routes per own
 			       block only */
@@ -176,6 +182,7 @@ struct found_route {
 	struct prefix dst;
 	uint16_t mtu; /* or 0 */
 	bool direct;
+	enum lane lane;
 };
 
 struct start {
@@ -395,6 +402,10 @@ struct kernel_report {
 	uint32_t table_reads;            /* of our nftables table, since the start */
 	bool no_tunnel;                  /* it is wanted, and `text` says why none is up */
 	bool ipvs;                       /* kube-proxy's device kube-ipvs0 exists */
+	uint64_t serial;                 /* of the last `struct forward` that a pass has sent */
+	bool wg_up[WG_DEVICES];          /* as wanted, with its key */
+	enum wg_trouble wg_trouble;
+	char no_wg[TEXT_LEN_MAX + 1]; /* the same in words, with the cure */
 };
 
 struct event {

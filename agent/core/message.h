@@ -9,6 +9,7 @@
 #include "base/err.h"
 #include "core/objects.h"
 #include "core/survey_message.h"
+#include "core/lane.h"
 #include "core/types.h"
 #include "core/watch_message.h"
 
@@ -116,13 +117,14 @@ enum { DATAGRAM_SIZE_MIN = 72 }; /* with the headers of IPv4 and UDP */
 enum datagram_type { DATAGRAM_PROBE = 1, DATAGRAM_ANSWER = 2, DATAGRAM_BEACON = 3 };
 
 /* ROUTE: as pods' packets go. The others name the device (direct.h). The protocol's numbers. */
-enum datagram_via { VIA_ROUTE, VIA_LINK, VIA_TUNNEL, DATAGRAM_VIAS };
+enum datagram_via { VIA_ROUTE, VIA_LINK, VIA_TUNNEL, VIA_WG, VIA_DETOUR, DATAGRAM_VIAS };
 
 /* Travels by UDP between node addresses, not over a link. */
 struct datagram {
 	enum datagram_type type;
 	enum datagram_via via;
 	enum datagram_via leaves_by; /* for our agent; not sent */
+	enum lane came_by;           /* by our agent; LANE_TUNNEL for any readable way */
 	uint32_t from_ip, to_ip;
 	struct uid sender;
 	uint64_t key;      /* the nonce in the receiver's record: no pod knows it */

@@ -316,6 +316,10 @@ static void fill_settings(struct agent *agent)
 	settings->allow_overlap = options->allow_overlap;
 	settings->keep_lost = options->keep_lost;
 	settings->fast_path = options->fast_path;
+	settings->encrypt = options->encrypt;
+	memcpy(settings->wg_ports, options->wg_ports, sizeof(settings->wg_ports));
+	settings->n_trusted = options->n_trusted;
+	memcpy(settings->trusted, options->trusted, sizeof(settings->trusted));
 	settings->policy_off = options->policy_off;
 	settings->plain_nodes = options->plain_nodes;
 	settings->reclaim_manual = options->reclaim_manual;

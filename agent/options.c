@@ -26,6 +26,8 @@ static int check_advertise(const struct options *o, struct err *err)
 /* Checks that involve several flags. */
 static int check_whole(struct options *o, const char *hostname, struct err *err)
 {
+	int result;
+
 	if (o->reset && o->clean)
 		return err_refuse(
 			err, EINVAL,
@@ -58,7 +60,8 @@ static int check_whole(struct options *o, const char *hostname, struct err *err)
 			err, EINVAL,
 			"--name: the host name '%.80s' is not a valid node name: choose one",
 			hostname);
-	return check_advertise(o, err);
+	result = options_check_encrypt(o, err);
+	return result < 0 ? result : check_advertise(o, err);
 }
 
 int options_parse(struct options *ret, char *const *argv, char *const *environment,

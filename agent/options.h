@@ -13,6 +13,7 @@
 #include "base/bytes.h"
 #include "base/err.h"
 #include "base/flags.h"
+#include "core/lane.h"
 #include "core/types.h"
 #include "log/log.h"
 
@@ -67,6 +68,10 @@ struct options {
 	bool keep_lost;
 	bool policy_off;
 	bool fast_path;
+	enum encrypt_rule encrypt;
+	uint16_t wg_ports[WG_DEVICES];
+	size_t n_trusted;
+	struct ip_prefix trusted[TRUSTED_NETWORKS_MAX];
 	bool bandwidth;
 	bool plain_nodes, reclaim_manual;
 	bool gossip_only; /* --data-plane=off */

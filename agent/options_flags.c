@@ -434,6 +434,13 @@ static const struct flag all_flags[] = {
 	  "the cluster's secret, see 'weftctl help secret'" NEXT_LINE "(" SECRET_FILE
 	  "; with --kube the Secret weft)" },
 	{ "auth", "secret|none", set_auth, "'none', for labs: any host can join (secret)" },
+	{ "encrypt", "RULE", options_set_encrypt,
+	  "pods' traffic to other nodes, by WireGuard: 'all';" NEXT_LINE
+	  "'untrusted': outside --trusted-network; 'prefer':" NEXT_LINE
+	  "where it works, and in clear elsewhere; 'off':" NEXT_LINE
+	  "only if the other node asks for it (off)" },
+	{ "trusted-network", "PREFIX", options_add_trusted,
+	  "two nodes inside it need no encryption; repeat it" NEXT_LINE "or use commas for more" },
 	{ "range", "PREFIX", set_range, "addresses of all pods (10.32.0.0/12)" },
 	{ "direct", "auto|never", set_direct, "skip the tunnel to nodes on the same link (never)" },
 	{ "families", "v4|v4,v6", set_families, "the addresses that each pod gets (v4)" },
@@ -443,6 +450,9 @@ static const struct flag all_flags[] = {
 	{ "max-blocks", "N", set_max_blocks, "as the keeper, allow a node 1 to 64 blocks (16)" },
 	{ "port", "PORT", set_port, "TCP port of peers (6785)" },
 	{ "vxlan-port", "PORT", set_vxlan_port, "UDP port of the tunnel (6785); probes: + 2" },
+	{ "wireguard-port", "PORT", options_set_wireguard_port,
+	  "UDP port of WireGuard; while keys change: + 2" NEXT_LINE
+	  "(the tunnel's + 1, which is 6786)" },
 	{ "vni", "N", set_vni, "the tunnel's network identifier (6785)" },
 	{ "node-ip", "ADDR", set_node_ip, "this node's address, as other nodes reach it" },
 	{ "iface", "NAME", set_iface, "use the address of this interface instead" },

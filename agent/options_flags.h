@@ -11,6 +11,13 @@ int options_set_name(struct options *o, const char *text, struct err *err);
 /* text: addresses or names, each with or without a port, and commas between them. */
 int options_add_peers(struct options *o, const char *text, struct err *err);
 
+int options_set_encrypt(struct options *o, const char *text, struct err *err);
+/* text: prefixes, and commas between them. */
+int options_add_trusted(struct options *o, const char *text, struct err *err);
+int options_set_wireguard_port(struct options *o, const char *text, struct err *err);
+/* Also sets the ports, if they were not given. */
+int options_check_encrypt(struct options *o, struct err *err);
+
 /* During options_gather(). */
 struct gathering {
 	char *const *argv;

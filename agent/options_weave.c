@@ -11,8 +11,6 @@
 #include "options_flags.h"
 
 #define SEPARATORS " \t\n,"
-#define NOT_ENCRYPTED \
-	"Weave encrypted pods' traffic, Weft does NOT: use a network that you trust, or a VPN"
 
 struct alias {
 	const char *name;
@@ -149,11 +147,32 @@ static int take_no_masq_local(struct gathering *g, const struct alias *alias, co
 	return 0;
 }
 
+/* With a password Weave encrypted pods' traffic, and never fell back to clear text. */
+static const char *keep_encryption(struct gathering *g)
+{
+	const char *own, *rule = own_value(g, "encrypt", &own);
+
+	if (strcmp(rule, "all") == 0 || strcmp(rule, "untrusted") == 0)
+		return arena_printf(g->arena, "%s=%s encrypts pods' traffic", own, rule);
+	if (*rule)
+		return arena_printf(g->arena,
+				    "With %s=%.20s pods' traffic can be in CLEAR, which Weave "
+				    "encrypted: set it to 'all'",
+				    own, rule);
+	if (strcmp(own_value(g, "auth", &own), "none") == 0)
+		return "Pods' traffic is in CLEAR, which Weave encrypted: that needs a secret";
+	rule = *own_value(g, "trusted-network", &own) ? "untrusted" : "all";
+	*--g->variables = arena_printf(g->arena, "WEFT_ENCRYPT=%s", rule);
+	return arena_printf(g->arena,
+			    "It also stands for %s: set that before you remove the password",
+			    *g->variables);
+}
+
 /* agent_secret.c uses it, and refuses one that is too short. */
 static int take_password(struct gathering *g, const struct alias *alias, const char *value,
 			 struct err *err)
 {
-	const char *winner = NULL, *own;
+	const char *winner = NULL, *own, *encryption = keep_encryption(g);
 
 	(void)err;
 	if (*own_value(g, "secret-file", &own) || strcmp(own_value(g, "auth", &own), "none") == 0)
@@ -161,14 +180,31 @@ static int take_password(struct gathering *g, const struct alias *alias, const c
 	else if (is_in_kubernetes(g))
 		winner = "the Secret weft";
 	if (winner) {
-		NOTE(g, LOG_WARN, "Weave's %s -> ignored, %s wins. " NOT_ENCRYPTED, alias->name,
-		     winner);
+		NOTE(g, LOG_WARN, "Weave's %s -> not the agents' secret, %s wins. %s", alias->name,
+		     winner, encryption);
 		return 0;
 	}
 	g->password = value;
+	NOTE(g, LOG_WARN, "Weave's %s -> the agents' secret, unless " SECRET_FILE " exists. %s",
+	     alias->name, encryption);
+	return 0;
+}
+
+/* Of the router's flags only a password counts, and only as the wish for encryption. */
+static int take_extra_args(struct gathering *g, const struct alias *alias, const char *value,
+			   struct err *err)
+{
+	bool asks = strstr(value, "-password") && !*flags_look_up(g->variables, WEAVE_PASSWORD);
+
+	(void)err;
 	NOTE(g, LOG_WARN,
-	     "Weave's %s -> the agents' secret, unless " SECRET_FILE " exists. " NOT_ENCRYPTED,
-	     alias->name);
+	     "Weave's %s -> ignored: these are flags of Weave's router; 'weftd --help' lists "
+	     "Weft's%s%s%s",
+	     alias->name,
+	     strstr(value, "-trusted-subnets") ? ". Its trusted subnets are WEFT_TRUSTED_NETWORK"
+					       : "",
+	     asks ? ". Its password is not the agents' secret. " : "",
+	     asks ? keep_encryption(g) : "");
 	return 0;
 }
 
@@ -180,7 +216,7 @@ static const struct alias aliases[] = {
 	  take_peers },
 	{ WEAVE_PASSWORD, LOG_WARN,
 	  "the agents' secret, if there is no other (Kubernetes has one), and it has 12 characters "
-	  "or more. " NOT_ENCRYPTED,
+	  "or more. Also WEFT_ENCRYPT=all, or =untrusted with WEFT_TRUSTED_NETWORK",
 	  take_password },
 	{ "WEAVE_METRICS_ADDR", LOG_INFO,
 	  "WEFT_METRICS_ADDRESS; ignored in Kubernetes, where the probes need their port",
@@ -202,8 +238,9 @@ static const struct alias aliases[] = {
 	{ "WEAVE_EXPOSE_IP", LOG_WARN,
 	  "ignored: each node gets an address in the range, which 'weftctl status' shows" },
 	{ "EXTRA_ARGS", LOG_WARN,
-	  "ignored: these are flags of Weave's router; 'weftd --help' lists Weft's. If they hold "
-	  "--password: " NOT_ENCRYPTED },
+	  "ignored: these are flags of Weave's router; 'weftd --help' lists Weft's. But a "
+	  "--password there turns encryption on. --trusted-subnets is WEFT_TRUSTED_NETWORK",
+	  take_extra_args },
 	{ "WEAVE_HTTP_ADDR", LOG_INFO, "not needed: weftctl asks the agent on a local socket" },
 	{ "CONN_LIMIT", LOG_INFO, "not needed: an agent holds few links in a cluster of any size" },
 	{ "IPALLOC_INIT", LOG_INFO,

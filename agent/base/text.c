@@ -346,6 +346,30 @@ int text_parse_ip6(const char *text, uint8_t ret[static 16], struct err *err)
 	return 0;
 }
 
+bool text_parse_network(const char *text, uint8_t ret_ip[static 16], uint8_t *ret_ip_len,
+			uint8_t *ret_len)
+{
+	const char *slash = strchr(text, '/');
+	char address[64] = "";
+	uint32_t four;
+	uint64_t len;
+
+	if (!slash || (size_t)(slash - text) >= sizeof(address))
+		return false;
+	memcpy(address, text, (size_t)(slash - text));
+	memset(ret_ip, 0, 16);
+	*ret_ip_len = text_parse_ip4(address, &four, NULL) == 0 ? 4 : 16;
+	if (*ret_ip_len == 4)
+		for (size_t i = 0; i < 4; i++)
+			ret_ip[i] = (uint8_t)(four >> (24 - 8 * i));
+	else if (text_parse_ip6(address, ret_ip, NULL) < 0)
+		return false;
+	if (text_parse_number(slash + 1, 0, 8U * *ret_ip_len, &len, NULL) < 0)
+		return false;
+	*ret_len = (uint8_t)len;
+	return true;
+}
+
 int text_parse_prefix(const char *text, uint32_t *ret_ip, uint8_t *ret_len, struct err *err)
 {
 	const char *at = text;

@@ -57,6 +57,9 @@ int text_parse_prefix(const char *text, uint32_t *ret_ip, uint8_t *ret_len, stru
 int text_parse_endpoint(const char *text, uint16_t default_port, uint8_t ret_ip[static 16],
 			uint8_t *ret_ip_len, uint16_t *ret_port, struct err *err);
 int text_parse_ip6(const char *text, uint8_t ret[static 16], struct err *err);
+/* ADDRESS/LENGTH of either family; host bits stay. ret_ip_len: 4 or 16. */
+bool text_parse_network(const char *text, uint8_t ret_ip[static 16], uint8_t *ret_ip_len,
+			uint8_t *ret_len);
 /* Exactly len bytes as hex digits of either case. */
 int text_parse_hex(const char *text, void *ret, size_t len, struct err *err);
 /* Decimal digits only, min..max. */

@@ -73,26 +73,6 @@ static struct ip without_host_bits(struct ip ip, unsigned len)
 	return ip;
 }
 
-static bool parse_cidr(char *text, struct ip_prefix *ret)
-{
-	char *slash = strchr(text, '/');
-	uint64_t len;
-	uint32_t ip4;
-
-	if (!slash)
-		return false;
-	*slash = '\0';
-	*ret = (struct ip_prefix){ .ip.len = 16 };
-	if (text_parse_ip4(text, &ip4, NULL) == 0)
-		ret->ip = ip_from4(ip4);
-	else if (text_parse_ip6(text, ret->ip.b, NULL) < 0)
-		return false;
-	if (text_parse_number(slash + 1, 0, 8u * ret->ip.len, &len, NULL) < 0)
-		return false;
-	ret->len = (uint8_t)len;
-	return true;
-}
-
 /* Old objects may hold host bits and leading zeros. In a file they are more likely a mistake. */
 static bool read_cidr(const struct field *field, struct ip_prefix *ret)
 {
@@ -102,13 +82,13 @@ static bool read_cidr(const struct field *field, struct ip_prefix *ret)
 
 	if (!field->reading->strict)
 		drop_leading_zeros(text);
-	if (!parse_cidr(text, ret))
+	if (!text_parse_network(text, ret->ip.b, &ret->ip.len, &ret->len))
 		return field_expected(field, "a network like 192.0.2.0/24");
 	first = without_host_bits(ret->ip, ret->len);
 	if (field->reading->strict && !ip_eq(&first, &ret->ip))
-		return field_refuse(field, "%s has host bits; write %s/%u or %s/%u", given,
-				    text_ip(TEXT_BUF(IP), first.b, first.len), ret->len, text,
-				    8u * first.len);
+		return field_refuse(field, "%s has host bits; write %s/%u or %.*s/%u", given,
+				    text_ip(TEXT_BUF(IP), first.b, first.len), ret->len,
+				    (int)strcspn(text, "/"), text, 8u * first.len);
 	ret->ip = first;
 	return true;
 }

@@ -50,12 +50,12 @@ def check_weave(n1, n2):
     must_not_start(n1, "WEAVE_PASSWORD=hunter2", "WEAVE_PASSWORD is shorter than 12 characters")
     must_not_start(n1, f"WEAVE_PASSWORD='{PASSWORD}\nnone'", "WEAVE_PASSWORD has several lines")
     must_not_start(n1, f"WEAVE_PASSWORD={PASSWORD}", f"run 'chmod 600 {CONF}'", 0o644)
-    weave = f"WEAVE_PASSWORD={PASSWORD}\nIPALLOC_RANGE=10.2.0.0/16"
+    weave = f"WEAVE_PASSWORD={PASSWORD}\nIPALLOC_RANGE=10.2.0.0/16\nWEFT_ENCRYPT=off"
     configure(n1, f"{weave}\nWEFT_INIT=yes\nEXTRA_ARGS=--password={PASSWORD}")
     n1.agent.start()
     configure(n2, "")
     n2.agent.env.update(WEAVE_PASSWORD=f"{PASSWORD}\n", IPALLOC_RANGE="10.2.0.0/16",
-                        KUBE_PEERS=f"{n1.address}:6783 {n2.address}:6783")
+                        KUBE_PEERS=f"{n1.address}:6783 {n2.address}:6783", WEFT_ENCRYPT="off")
     n2.agent.start()
     must_equal(n2.agent.wait_ready()["range"], "10.2.0.0/16", "the range")
     for node in (n1, n2):

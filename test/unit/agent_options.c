@@ -103,6 +103,44 @@ static void every_flag(void)
 	options_done(&o);
 }
 
+static void encryption(void)
+{
+	struct options o = accepted("", "");
+
+	CHECK(o.encrypt == ENCRYPT_OFF && o.wg_ports[0] == 6786 && o.wg_ports[1] == 6788);
+	CHECK_UINT(accepted("--vxlan-port=6786", "").wg_ports[0], 6787);
+	for (int port = 65532; port <= 65535; port++) {
+		char flag[32];
+
+		snprintf(flag, sizeof(flag), "--vxlan-port=%d", port);
+		CHECK(accepted(flag, "").wg_ports[1] > 65000);
+	}
+	o = accepted("--trusted-network 10.0.0.0/8,fd00::/9 --trusted-network 192.0.2.7/32",
+		     "WEFT_ENCRYPT=untrusted WEFT_WIREGUARD_PORT=51820");
+	CHECK(o.encrypt == ENCRYPT_UNTRUSTED && o.n_trusted == 3 && o.wg_ports[1] == 51822);
+	CHECK(o.trusted[1].ip.len == 16 && o.trusted[1].len == 9 && o.trusted[2].len == 32);
+	refused("--encrypt=on", "",
+		"--encrypt: expected 'off', 'prefer', 'untrusted' or 'all', got 'on'");
+	refused("--encrypt=prefer --auth=none", "",
+		"--encrypt and --auth=none: any host could join and bring its own key; give the "
+		"cluster a secret, see 'weftctl help secret'");
+	refused("--encrypt=untrusted", "",
+		"--encrypt=untrusted without a trusted network: add --trusted-network PREFIX, or "
+		"use --encrypt=all");
+	refused("--trusted-network=10.0.0.0/8", "",
+		"--trusted-network has no effect with --encrypt=off: use --encrypt=untrusted, or "
+		"remove the network");
+	refused("--trusted-network=10.128.0.0/8", "",
+		"--trusted-network: expected a network with no bits set behind its length, got "
+		"'10.128.0.0/8'");
+	refused("--trusted-network=10.0.0.0/33", "",
+		"--trusted-network: expected a network like 192.0.2.0/24 or 2001:db8::/64, got "
+		"'10.0.0.0/33'");
+	refused("--wireguard-port=6783", "",
+		"--wireguard-port needs UDP 6783 and 6785, but the tunnel and its probes have 6785 "
+		"and 6787: choose another");
+}
+
 static void in_a_platform(void)
 {
 	struct options o = accepted("--auth=none", "WEFT_KUBE=on WEFT_KUBE_GROUP=6786 "
@@ -301,7 +339,7 @@ static void help_names_every_flag(void)
 		CHECK(line[HELP_COLUMN - 1] == ' ' && line[HELP_COLUMN] != ' ');
 		fits_a_terminal(line);
 	}
-	CHECK_UINT(n, 52);
+	CHECK_UINT(n, 55);
 	CHECK(accepted("--version", "").version);
 }
 
@@ -346,6 +384,7 @@ int main(void)
 	RUN(addresses_of_both_families);
 	RUN(defaults);
 	RUN(every_flag);
+	RUN(encryption);
 	RUN(in_a_platform);
 	RUN(environment_counts_less);
 	RUN(peers);

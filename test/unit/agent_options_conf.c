@@ -171,8 +171,17 @@ static void password(void)
 
 	CHECK_STR(o.weave_password, "p");
 	CHECK(o.weave_password_in_conf && !good("", "WEAVE_PASSWORD=p", "").weave_password_in_conf);
-	has_one_note(o, LOG_WARN, "Weft does NOT");
-	translates("WEAVE_PASSWORD=p|WEFT_KUBE=on", "WEFT_KUBE=on", LOG_WARN, "Secret weft wins");
+	has_one_note(o, LOG_WARN, "stands for WEFT_ENCRYPT=all");
+	CHECK_INT(good("--kube", "WEAVE_PASSWORD=p", "").encrypt, ENCRYPT_ALL);
+	has_one_note(good("--kube", "WEAVE_PASSWORD=p", ""), LOG_WARN, "Secret weft wins");
+	CHECK_INT(good("--trusted-network=10.0.0.0/8", "WEAVE_PASSWORD=p", "").encrypt,
+		  ENCRYPT_UNTRUSTED);
+	translates("WEAVE_PASSWORD=p|WEFT_ENCRYPT=prefer", "WEFT_ENCRYPT=prefer", LOG_WARN,
+		   "CLEAR");
+	has_one_note(good("--auth=none", "WEAVE_PASSWORD=p", ""), LOG_WARN, "CLEAR");
+	translates("EXTRA_ARGS=--password=p", "WEFT_ENCRYPT=all", LOG_WARN,
+		   "not the agents' secret");
+	translates("EXTRA_ARGS=--trusted-subnets=10.0.0.0/8", "", LOG_WARN, "WEFT_TRUSTED_NETWORK");
 	CHECK(!good("--kube", "WEAVE_PASSWORD=p", "").weave_password);
 	CHECK(!good("--auth=none", "WEAVE_PASSWORD=p", "").weave_password);
 	CHECK(!good("", "WEAVE_PASSWORD=p|WEFT_SECRET_FILE=/s", "").weave_password);
@@ -190,7 +199,8 @@ static void each_has_one_line_and_only_aliases_show_a_value(void)
 		o = good("", "", arena_printf(&arena, "%s=hunter2", name));
 		REQUIRE(o.notes);
 		CHECK(!o.notes->next && strstr(o.notes->text, name));
-		CHECK(!strstr(o.notes->text, "hunter2") && o.n_variables == 0);
+		CHECK(!strstr(o.notes->text, "hunter2") && !strstr(variables_of(o), "hunter2"));
+		CHECK_UINT(o.n_variables, strcmp(name, "WEAVE_PASSWORD") == 0);
 	}
 }
 
@@ -219,7 +229,12 @@ static void a_reload_compares_effects(void)
 	changes("", "WEFT_AUTH=none", "", "", "WEFT_AUTH");
 	changes("", "WEAVE_PASSWORD=p", "WEAVE_PASSWORD=q", "", "WEAVE_PASSWORD");
 	changes("", "WEAVE_PASSWORD=p", "WEAVE_PASSWORD=p", "", "");
-	changes("", "WEAVE_PASSWORD=p", "WEFT_SECRET_FILE=/s", "WEFT_SECRET_FILE", "");
+	changes("", "WEAVE_PASSWORD=p", "WEFT_SECRET_FILE=/s\nWEFT_ENCRYPT=all", "WEFT_SECRET_FILE",
+		"");
+	changes("", "WEAVE_PASSWORD=p", "", "", "WEFT_ENCRYPT");
+	changes("", "", "WEFT_ENCRYPT=off\nWEFT_WIREGUARD_PORT=6786", "", "");
+	changes("--encrypt=untrusted", "WEFT_TRUSTED_NETWORK=10.0.0.0/8,::/0",
+		"WEFT_TRUSTED_NETWORK=10.0.0.0/8", "", "WEFT_TRUSTED_NETWORK");
 }
 
 int main(void)

@@ -396,7 +396,8 @@ spec:
         - {name: WEFT_BLOCKS, value: "2"}
         # The agent gets the cluster's secret from weft-kube; only a host that has it can join. The
         # tunnel is not authenticated: a host that forges a node's address and sends to UDP port
-        # 6785 reaches pods. Use a firewall that opens that port to the nodes only.
+        # 6785 reaches pods. Use a firewall that opens that port to the nodes only, or set
+        # WEFT_ENCRYPT to "all": see docs/encryption.md.
         # "v4,v6" in a dual-stack cluster: see "IPv6" in README.
         - {name: WEFT_FAMILIES, value: "v4"}
         # "never": add no rules to a FORWARD chain with policy drop. See "Firewalls" in README.

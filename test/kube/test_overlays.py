@@ -116,10 +116,12 @@ def check_example(base, checkout):
 
 def test():
     base = parse(read("kubernetes", "weft.yaml"))
-    must_equal(sorted(os.listdir(overlays.OVERLAYS)), sorted([*DISTRIBUTIONS, "monitoring"]),
-               "the overlays")
+    must_equal(sorted(os.listdir(overlays.OVERLAYS)),
+               sorted([*DISTRIBUTIONS, "encryption", "monitoring"]), "the overlays")
     must_render(base, "kustomize", os.path.join(DEPLOY, "kubernetes"))
     must_render(with_monitoring(base), "kustomize", overlays.path("monitoring"))
+    must_render(with_variable(base, "WEFT_ENCRYPT", "all"), "kustomize",
+                overlays.path("encryption"))
     must_render(with_directories(parse(read("kubernetes", "reset.yaml")), "microk8s"),
                 *overlays.RENDER_RESET)
     with tempfile.TemporaryDirectory() as checkout:

@@ -183,6 +183,8 @@ struct found_route {
 	uint16_t mtu; /* or 0 */
 	bool direct;
 	enum lane lane;
+	bool sealed;         /* our table refuses readable packets from `dst` */
+	bool wg[WG_DEVICES]; /* a peer of this device may send from `dst` */
 };
 
 struct start {
@@ -214,6 +216,7 @@ enum request_type {
 	REQUEST_EXPLAIN,
 	REQUEST_TRACE,
 	REQUEST_SURVEY,
+	REQUEST_ROTATE, /* new WireGuard keys; answered when they are in use, with a sentence */
 };
 
 struct pod_request {
@@ -343,6 +346,7 @@ struct request {
 	uint32_t address;       /* STATUS: the one to explain */
 	struct ip address6;     /* STATUS: it was named so; or none */
 	bool brief;             /* STATUS: without the lists of peers and blocks */
+	bool force;             /* ROTATE: also if some peers cannot follow */
 	struct prefix range;
 	struct uuid cluster;                   /* ADOPT; not zero */
 	const struct gc_request *gc;           /* borrowed for the step */

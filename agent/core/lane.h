@@ -36,6 +36,13 @@ struct wg_pk {
 	uint8_t b[32];
 };
 
+/* A key in a record. WireGuard uses its X25519 form. */
+struct wg_claim {
+	struct sign_pk pk;
+	struct signature proof; /* by this key, of the cluster and the origin's uid */
+	uint16_t port;          /* 0: there is no key */
+};
+
 struct want_wg_device {
 	bool wanted;
 	uint8_t secret_key[32];

@@ -106,6 +106,14 @@ struct record_policy {
 	bool complete; /* the log has all namespaces and policies */
 };
 
+struct record_wg {
+	struct boot_id boot;
+	struct uid uid;
+	uint8_t seeds[WG_DEVICES][32]; /* secret */
+	bool leaving, force;           /* a rotation waits until no pair uses the first key */
+	bool returning;                /* ... and then the second */
+};
+
 struct record {
 	enum record_type type;
 	union {

@@ -241,6 +241,8 @@ struct bytes local_answer_encode(const struct local_request *request, const stru
 	case REQUEST_TRACE:
 	case REQUEST_SURVEY:
 		return answer_report(answer, arena);
+	case REQUEST_ROTATE:
+		return answer_done(answer->text, arena);
 	case REQUEST_DEL:
 	case REQUEST_RANGE:
 	case REQUEST_CHECK:

@@ -1,0 +1,158 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * Decides by which lane each peer is reached (protocol.md 3.13). Both nodes of a pair derive the
+ * wanted lane from their two records, open it, and probe it. A node answers only on the lane that
+ * it wants, and keeps a lane open on which it has answered. So a move loses no packet:
+ *
+ *   on M --wants L--> opens L --an answer--> routes by L --an answer that names L--> closes M
+ *
+ *   lane_table.c  the table of pairs, and what other modules may ask; it calls no other module
+ *   lane_pairs.c  the rule, the peer's keys and the moves of one pair
+ *   lane_keys.c   our own keys, their log, their rotation, and the devices
+ *   lanes.c       the start, the ledger's rows, the probes
+ *
+ * A pair in which neither node has a rule, and which uses only the tunnel, has no entry.
+ */
+#include "core/event.h"
+
+enum pair_rule {
+	PAIR_PLAIN,
+	PAIR_MAY,  /* encrypted if both nodes can */
+	PAIR_MUST, /* encrypted, or without a route */
+};
+
+/* Why a pair is not where its rule wants it. */
+enum lane_hitch {
+	HITCH_NONE,
+	HITCH_MOVING,       /* for a few seconds */
+	HITCH_NO_ANSWER,    /* on `wanted`: its agent is away, or that UDP port is blocked */
+	HITCH_UNHEARD,      /* no record of the peer; its routes stay as they are */
+	HITCH_OWN_TROUBLE,  /* kernel_report.no_wg has the words */
+	HITCH_PEER_TROUBLE, /* see `trouble` */
+	HITCH_NO_KEY,       /* its agent is away, or too old for encryption */
+	HITCH_FALSE_KEY,    /* it has not proved that the key is its own */
+};
+
+/* One pair, for people. */
+struct lane_facts {
+	enum lane lane, wanted;
+	bool sealed; /* only then is the pair encrypted in both directions, or cut */
+	enum pair_rule rule;
+	enum encrypt_rule by; /* the --encrypt that decides; OFF for a plain pair */
+	bool by_peer;         /* it is the peer's, and ours asks for less */
+	enum lane_hitch hitch;
+	enum wg_trouble trouble; /* the peer's */
+	struct wg_pk pk;         /* the peer's, on weft-wg; zero: none */
+};
+
+/* Of the pairs with an entry. All other pairs are plain by rule. */
+struct lane_totals {
+	uint32_t encrypted;                     /* sealed, on WireGuard */
+	uint32_t encrypted_by[ENCRYPT_ALL + 1]; /* the same by `lane_facts.by` */
+	uint32_t readable;                      /* MAY or MUST, but not sealed */
+	uint32_t cut;                           /* MUST, and without a route */
+	uint32_t hitches[HITCH_FALSE_KEY + 1];
+};
+
+enum rotation {
+	ROTATION_NONE,
+	ROTATION_LEAVING,   /* the pairs move to the detour */
+	ROTATION_RETURNING, /* weft-wg has its new key */
+};
+
+/* This node, for people. */
+struct lane_self {
+	bool takes_part; /* it wants weft-wg */
+	struct wg_pk pk; /* of weft-wg; zero: its record has none */
+	enum rotation rotation;
+	uint32_t n_awaited; /* peers that the rotation waits for */
+};
+
+/* What a node's record says to the pair rule. */
+struct stance {
+	enum encrypt_rule rule;
+	struct ip_prefix trusted; /* around its whole address; that alone if it trusts nobody */
+};
+
+struct pair_key {
+	uint64_t claim;           /* a hash of the key and proof that were checked last; 0: none */
+	struct want_wg_peer peer; /* port 0: no valid key */
+};
+
+struct pair {
+	struct uid uid;
+	enum pair_rule rule;
+	enum encrypt_rule by;
+	enum wg_trouble trouble;
+	enum lane lane, wanted;
+	uint8_t used; /* a bit for each lane on which the peer may send */
+	bool by_peer, heard, false_key;
+	uint8_t n_probes; /* since the last progress */
+	struct pair_key keys[WG_DEVICES];
+	uint64_t token;  /* of our probes; a new one with each wanted lane and key */
+	uint64_t serial; /* of the `struct forward` with its last change */
+	struct instant due;
+	struct instant closes; /* the peer has left the other lanes: they close then */
+	struct instant seals;  /* of a MUST pair that is still readable */
+};
+
+struct lane_device {
+	bool wanted;
+	uint32_t n_open;      /* pairs */
+	struct instant until; /* unneeded, it stays until then; or it went then */
+	uint32_t linger_ms;
+};
+
+struct lanes {
+	size_t n, cap;
+	struct pair *pairs; /* owned; in order of uid */
+	size_t cursor;      /* the next tick begins here */
+	struct instant due; /* the earliest of all pairs */
+	uint32_t n_asking;  /* pairs that are not PLAIN */
+	uint64_t n_tokens;
+	uint64_t view_version, view_generation;
+	size_t n_found;
+	struct found_route *found; /* owned; until the first view */
+	struct ip address;         /* ours; it stays while there is no underlay */
+
+	struct record_wg keys;    /* as in wg.log; uid zero: none yet */
+	struct record_wg storing; /* uid zero: no write is under way */
+	struct wg_claim claims[WG_DEVICES];
+	struct wg_pk pk;
+	uint64_t n_seeds;
+	uint64_t serial; /* of the `struct forward` with the last change of a device */
+	struct lane_device devices[WG_DEVICES];
+	bool shown;              /* our record has the keys */
+	enum wg_trouble trouble; /* in our record */
+	struct instant troubled_until, store_at, keys_due;
+
+	uint32_t client; /* waits for the rotation; 0: none */
+	bool asked, force;
+	struct instant patience;
+	char left_behind[TEXT_LEN_MAX + 1]; /* by --force: names */
+};
+
+struct core;
+
+/* lane_table.c: questions. None decodes a record; only totals and self read all pairs. */
+void lanes_facts(const struct core *core, const struct uid *uid, struct lane_facts *ret);
+void lanes_totals(const struct core *core, struct lane_totals *ret);
+void lanes_self(const struct core *core, struct lane_self *ret);
+enum lane lanes_lane_to(const struct core *core, const struct uid *uid);
+/* NULL: it has no entry. The pointer lasts until the table changes. */
+struct pair *lanes_find(const struct lanes *lanes, const struct uid *uid);
+/* A bit for each lane that accepts the peer's packets. */
+unsigned pair_open_lanes(const struct pair *pair);
+/* The rotation cannot take its next step because of this pair. */
+bool lanes_rotation_awaits(const struct lanes *lanes, const struct pair *pair);
+
+static inline unsigned lane_bit(enum lane lane)
+{
+	return lane == LANE_NONE ? 0 : 1U << lane;
+}
+
+static inline bool lane_is_wg(enum lane lane)
+{
+	return lane == LANE_WG || lane == LANE_DETOUR;
+}

@@ -48,11 +48,14 @@ static void plan_pass(struct agent *agent)
 
 static void plan_audit(struct agent_kernel *k, const struct kernel_report *report)
 {
-	uint64_t most_ms = report->no_tunnel ? RETRY_TUNNEL_MS : AUDIT_MS;
+	uint64_t most_ms = report->no_tunnel || report->wg_trouble == WG_PORT_TAKEN
+				   ? RETRY_TUNNEL_MS
+				   : AUDIT_MS;
+	bool fine = report->failed == 0 && report->wg_trouble == WG_NO_TROUBLE;
 	/* A timed audit does more than one for drift, which therefore must not postpone it. */
 	int64_t left_ms = AUDIT_MS - instant_diff_ms(loop_now(), k->timed_at);
 
-	k->retry_ms = report->failed == 0 ? 0 : k->retry_ms ? k->retry_ms * 2 : RETRY_FIRST_MS;
+	k->retry_ms = fine ? 0 : k->retry_ms ? k->retry_ms * 2 : RETRY_FIRST_MS;
 	if (k->retry_ms > most_ms)
 		k->retry_ms = most_ms;
 	loop_timer_start(&k->audit_timer,

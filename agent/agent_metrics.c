@@ -22,7 +22,7 @@ const char *agent_metrics_text(struct agent *agent, const struct answer *policie
 			       struct arena *arena)
 {
 	struct kernel *kernel = agent->kernel.kernel;
-	uint32_t tunnel = kernel_tunnel_index(kernel);
+	uint32_t tunnel = kernel_lane_index(kernel, LANE_TUNNEL);
 	struct host_usage usage = host_usage();
 	struct metrics_scrape scrape = {
 		.policies = policies->policies,

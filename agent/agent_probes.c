@@ -19,6 +19,7 @@ static void on_datagram(void *arg, const struct udp_datagram *received)
 		return;
 	datagram.from_ip = received->from_ip;
 	datagram.to_ip = received->to_ip;
+	datagram.came_by = kernel_lane_of(agent->kernel.kernel, received->ifindex);
 	datagram.rtt_us = stamp_now_us() - datagram.stamp_us;
 	agent_event(agent, &(struct event){ .type = EVENT_DATAGRAM, .datagram = &datagram });
 }
@@ -43,6 +44,15 @@ void agent_probes_open(struct agent *agent)
 		settings->probe_port = agent->udp.port;
 }
 
+static uint32_t find_device(const struct agent *agent, enum datagram_via via)
+{
+	if (via == VIA_LINK)
+		return agent->underlay.ifindex;
+	return kernel_lane_index(agent->kernel.kernel, via == VIA_WG       ? LANE_WG
+						       : via == VIA_DETOUR ? LANE_DETOUR
+									   : LANE_TUNNEL);
+}
+
 void agent_datagram(struct agent *agent, const struct datagram *datagram)
 {
 	struct datagram stamped = *datagram;
@@ -52,9 +62,7 @@ void agent_datagram(struct agent *agent, const struct datagram *datagram)
 				     .head = { head, sizeof(head) } };
 
 	if (datagram->leaves_by != VIA_ROUTE) {
-		sent.ifindex = datagram->leaves_by == VIA_LINK
-				       ? agent->underlay.ifindex
-				       : kernel_tunnel_index(agent->kernel.kernel);
+		sent.ifindex = find_device(agent, datagram->leaves_by);
 		if (sent.ifindex == 0)
 			return;
 	}

@@ -17,6 +17,7 @@
 #include "io/nft_put.h"
 #include "io/nft_read.h"
 #include "log/log.h"
+#include "weft/net.h"
 
 /* Between two ticks. Another program may insist on its chain as we do on our rules. */
 enum { WRITES_MAX = 16 };
@@ -162,10 +163,14 @@ static void look_for_drop(char text[static TEXT_LEN_MAX + 1], const struct firew
 			  const struct firewall_chain *chain, const struct firewall_legacy *legacy,
 			  size_t family)
 {
-	for (int leaving = 0; leaving < 2 && !text[0]; leaving++) {
+	struct firewall_want want = firewall->want;
+
+	for (int way = 0; way < (want.lanes ? 4 : 2) && !text[0]; way++) {
 		struct firewall_walk walk;
 
-		firewall_walk_init(&walk, &firewall->want, family, leaving);
+		if (way == 2)
+			memcpy(want.tunnel, WEFT_WG_NAME, sizeof(WEFT_WG_NAME));
+		firewall_walk_init(&walk, &want, family, way % 2);
 		if (chain ? firewall_nft_drops(firewall->nl, chain, &walk)
 			  : firewall_legacy_drops(legacy, &walk))
 			describe_drop(text, firewall, chain, family, walk.met_ufw);

@@ -20,6 +20,7 @@ struct firewall_want {
 	bool open;      /* false: remove our rules */
 	bool conntrack; /* the kernel has it */
 	char tunnel[IFNAME_LEN_MAX + 1];
+	bool lanes;                                 /* pods' packets take weft-wg too */
 	struct ip_prefix ranges[FIREWALL_FAMILIES]; /* of pods; length 0: not this family */
 };
 

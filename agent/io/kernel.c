@@ -62,7 +62,7 @@ int kernel_new(struct log *log, struct kernel **ret, struct err *err)
 	kernel->log = log;
 	kernel->epoll = -1;
 	kernel->has_foreign_routes = true;
-	kernel->route = kernel->filter = NETLINK_CLOSED;
+	kernel->route = kernel->filter = kernel->wg.socket.nl = NETLINK_CLOSED;
 	kernel->route_monitor = kernel->filter_monitor = NETLINK_CLOSED;
 	kernel->nft = nft_new(log, &kernel->filter, &kernel->filter_monitor);
 	result = netlink_open(&kernel->route, NETLINK_ROUTE, err);
@@ -90,6 +90,9 @@ void kernel_free(struct kernel *kernel)
 	netlink_close(&kernel->filter);
 	netlink_close(&kernel->route_monitor);
 	netlink_close(&kernel->filter_monitor);
+	netlink_close(&kernel->wg.socket.nl);
+	for (size_t which = 0; which < WG_DEVICES; which++)
+		kernel_wg_forget_peers(&kernel->wg.devices[which]);
 	nft_free(kernel->nft);
 	nft_devices_done(&kernel->fast.new_ends);
 	kernel_pods_replace(&kernel->pods, 0, NULL);
@@ -114,6 +117,7 @@ void kernel_want(struct kernel *kernel, const struct forward *forward)
 		blocks |= was->unreachable[i].ip != forward->unreachable[i].ip;
 	if (blocks)
 		kernel_note_node(kernel, true);
+	kernel_wg_note_want(kernel, forward);
 	kernel->want = *forward;
 	kernel->want.pods = NULL;
 	kernel->want.changes = NULL;
@@ -158,7 +162,8 @@ enum kernel_due kernel_due(const struct kernel *kernel)
 		return KERNEL_DUE_NOTHING;
 	if (kernel->pods.n_suspects > 0 && kernel->due < KERNEL_DUE_AUDIT)
 		return KERNEL_DUE_AUDIT;
-	return kernel->due == KERNEL_DUE_NOTHING && nft_filter_is_due(kernel->nft)
+	return kernel->due == KERNEL_DUE_NOTHING &&
+			       (nft_filter_is_due(kernel->nft) || kernel_wg_is_behind(kernel))
 		       ? KERNEL_DUE_CHANGES
 		       : kernel->due;
 }
@@ -221,6 +226,7 @@ static int read_kernel(struct kernel_pass *pass, struct err *err)
 							       : kernel->want.tunnel.mtu;
 	kernel->way_out = have->way_out;
 	read_ipv6(pass, link);
+	kernel_wg_find(pass);
 	kernel->leads_to_gateway = have->leads_to_gateway;
 	for (size_t i = 0; i < kernel->pods.n; i++) {
 		struct kernel_pod *pod = kernel->pods.by[KERNEL_BY_NAME].items[i];
@@ -238,6 +244,7 @@ static bool repair_links(struct kernel_pass *pass)
 {
 	struct kernel *kernel = pass->kernel;
 	uint32_t sent;
+	bool changed;
 
 	kernel_repair_limits(pass);
 	kernel_repair_tunnel(pass);
@@ -254,7 +261,8 @@ static bool repair_links(struct kernel_pass *pass)
 	kernel_ports_repair_ends(pass);
 	kernel_remove_last_addresses(pass);
 	kernel_send(pass);
-	return kernel->sent != sent;
+	changed = kernel->sent != sent;
+	return kernel_wg_repair(pass) || changed;
 }
 
 /* Wiring changes the number of pods' objects without a pass, so they are counted apart. */
@@ -277,10 +285,15 @@ static void run_audit(struct kernel_pass *pass)
 		result = read_kernel(pass, &err);
 	if (result < 0) {
 		kernel_fail(pass, &err);
+		for (size_t which = 0; which < WG_DEVICES; which++)
+			kernel_wg_forget_peers(&kernel->wg.devices[which]);
 	} else {
 		if (pass->have.shadowing.code)
 			kernel_fail(pass, &pass->have.shadowing);
+		kernel_wg_audit_peers(pass);
+		kernel_wg_send_peers(pass);
 		kernel_repair_all(pass);
+		kernel_wg_remove_unwanted(pass);
 		kernel_send(pass);
 		kernel->n_wanted = pass->wanted - count_of_pods(kernel);
 	}
@@ -302,6 +315,7 @@ static bool run_changes(struct kernel_pass *pass)
 	bool accepted;
 
 	kernel_table_pass(pass);
+	kernel_wg_send_peers(pass);
 	kernel_repair_changes(pass);
 	kernel_send(pass);
 	pass->kernel->n_wanted += pass->wanted;
@@ -338,6 +352,7 @@ static void fill_report(const struct kernel_pass *pass, struct kernel_report *re
 	if (ret->failed > 0)
 		put_words(ret->text, pass->table.code == 0 || ret->no_tunnel ? &kernel->failure
 									     : &pass->table);
+	kernel_wg_report(kernel, ret);
 	ret->fast_path = kernel->fast.state;
 	memcpy(ret->repaired, pass->repaired, sizeof(ret->repaired));
 	nft_troubles(kernel->nft, ret);
@@ -387,6 +402,8 @@ bool kernel_pass(struct kernel *kernel, struct kernel_report *ret)
 		run_audit(&pass);
 	kernel_fast_pass(&pass, audit);
 	forget_changes(kernel);
+	if (kernel->is_known && !kernel_wg_is_behind(kernel))
+		kernel->wg.serial = kernel->want.serial;
 	kernel->due = pass.again && pass.failed == 0 ? KERNEL_DUE_AUDIT : KERNEL_DUE_NOTHING;
 	netlink_batch_done(&pass.batch);
 	free(pass.notes);
@@ -400,11 +417,6 @@ bool kernel_pass(struct kernel *kernel, struct kernel_report *ret)
 uint32_t kernel_sent(const struct kernel *kernel)
 {
 	return kernel->sent;
-}
-
-uint32_t kernel_tunnel_index(const struct kernel *kernel)
-{
-	return kernel->tunnel;
 }
 
 struct netlink *kernel_route_socket(struct kernel *kernel)

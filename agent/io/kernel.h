@@ -9,8 +9,8 @@
  * before them as what the kernel has, and costs what changed. An audit is a pass that reads
  * everything: start, repair, restart and upgrade all use it. A pass adds and replaces before it
  * removes, and never deletes an object to add it again. It touches only Weft's objects: routes of
- * protocol 87, everything on weft-vx and on wf* and wb* links, and table inet weft. A pass without
- * differences sends nothing.
+ * protocol 87, everything on weft-vx, weft-wg and weft-wg1 and on wf* and wb* links, and table inet
+ * weft. A pass without differences sends nothing.
  *
  * Runs on the loop's thread and needs CAP_NET_ADMIN only. A failed pass is reported, not returned
  * as an error: the caller informs the core and tries again.
@@ -97,8 +97,10 @@ void kernel_take_new_ports(struct kernel *kernel, struct port_ways *ret);
 /* The caller frees the array. */
 int kernel_found_routes(struct kernel *kernel, struct found_route **ret, size_t *ret_n,
 			struct err *err);
-/* As of the last audit; 0: there is none. */
-uint32_t kernel_tunnel_index(const struct kernel *kernel);
+/* The lane's device as of the last audit; 0: there is none. */
+uint32_t kernel_lane_index(const struct kernel *kernel, enum lane lane);
+/* LANE_TUNNEL for any link but the WireGuard devices. */
+enum lane kernel_lane_of(const struct kernel *kernel, uint32_t ifindex);
 
 /* The socket for requests by host.h and pods.h on the loop's thread. */
 struct netlink *kernel_route_socket(struct kernel *kernel);

@@ -119,7 +119,9 @@ int kernel_dump_links(struct netlink *nl, const char *tunnel, struct kernel_have
 	link = kernel_link_named(have, tunnel);
 	have->tunnel = link && strcmp(link->kind, "vxlan") == 0 ? link->ifindex : 0;
 	for (size_t i = 0; i < have->n; i++)
-		if (have->links[i].ifindex == have->tunnel || rtnl_is_host_end(have->links[i].name))
+		if (have->links[i].ifindex == have->tunnel ||
+		    rtnl_is_host_end(have->links[i].name) ||
+		    (have->expected && rtnl_lane_of(&have->links[i]) != LANE_TUNNEL))
 			have->ours[have->n_ours++] = have->links[i].ifindex;
 	if (have->n_ours > 0)
 		qsort(have->ours, have->n_ours, sizeof(*have->ours), compare_indices);
@@ -146,9 +148,13 @@ static bool spare_item(struct kernel_have *have, const struct kernel_item *item)
 	if (!kernel_way_of(have->expected, item, &way) || way.dst.len)
 		return false;
 	if (item->kind == KERNEL_ROUTES) {
-		if (ip_last4(&item->route.via) != way.hop ||
+		enum lane lane = kernel_lane_of(have->expected, item->route.oif);
+
+		if (ip_last4(&item->route.via) != way.hop || (way.sealed && lane == LANE_TUNNEL) ||
 		    kernel_dst4(have->expected, &item->route).len < way.run.len)
 			return false;
+		if (lane != LANE_TUNNEL)
+			have->spares_wg[lane - LANE_WG] = true;
 		bitmap_set(hops, way.hop & UINT16_MAX);
 		return true;
 	}
@@ -171,16 +177,18 @@ static bool spare_item(struct kernel_have *have, const struct kernel_item *item)
 }
 
 /* Keeps the node's address while we do not know it, and the peers' objects while we have no ledger
- * or the tunnel is down. */
+ * or the tunnel is down. A WireGuard device that is not in order keeps its address. */
 static bool keep_item(struct kernel_have *have, const struct kernel_item *item)
 {
 	const struct kernel *kernel = have->expected;
+	const struct kernel_wg_device *wg =
+		kernel_wg_of_lane(kernel, kernel_lane_of(kernel, kernel_item_link(item)));
 
-	if (have->tunnel == 0 ||
-	    (kernel_item_link(item) != have->tunnel && !kernel_direct_may_stay(kernel, item)))
+	if (!wg && (have->tunnel == 0 || (kernel_item_link(item) != have->tunnel &&
+					  !kernel_direct_may_stay(kernel, item))))
 		return false;
 	if (item->kind == KERNEL_ADDRESSES)
-		return kernel->want.node_ip == 0 && !kernel->want.node_ip_lost;
+		return (kernel->want.node_ip == 0 || (wg && !wg->up)) && !kernel->want.node_ip_lost;
 	return !kernel->want.peers_known || !kernel->tunnel_is_up || spare_item(have, item);
 }
 
@@ -301,6 +309,7 @@ int kernel_dump_state(struct netlink *nl, struct kernel_have *have, struct err *
 
 	have->state.n = 0;
 	have->shadowing.code = 0;
+	memset(have->spares_wg, 0, sizeof(have->spares_wg));
 	if (have->expected)
 		bitmap_done(&have->expected->spared);
 	for (int kind = KERNEL_KINDS; result == 0 && kind-- > 0;)

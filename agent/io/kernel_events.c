@@ -32,7 +32,9 @@ static void note_drift(struct kernel *kernel, struct kernel_news *news)
 
 static bool is_our_link(const struct kernel *kernel, uint32_t ifindex)
 {
-	return ifindex != 0 && (ifindex == kernel->tunnel || kernel_pod_on(&kernel->pods, ifindex));
+	return ifindex != 0 &&
+	       (ifindex == kernel->tunnel || kernel_pod_on(&kernel->pods, ifindex) ||
+		kernel_lane_of(kernel, ifindex) != LANE_TUNNEL);
 }
 
 /* The underlay's device, or the default route's. */
@@ -81,6 +83,8 @@ static void heard_link(struct kernel *kernel, const struct nlmsghdr *message,
 		if (gone || !(link.flags & IFF_UP) == kernel->tunnel_is_up ||
 		    kernel_tunnel_differs(kernel, &link))
 			note_drift(kernel, news);
+	} else if (kernel_wg_is_drift(kernel, &link, gone)) {
+		note_drift(kernel, news);
 	} else {
 		kernel_heard_ifb(kernel, &link, gone);
 		news->underlay |= !kernel->want.have_tunnel || is_card(kernel, link.ifindex);

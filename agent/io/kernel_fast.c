@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The fast path: keeps the tunnel and the pods' host ends in the flowtable's list of devices.
+ * The fast path: keeps the lanes and the pods' host ends in the flowtable's list of devices.
  * Packets from a device that is not listed take the slow path, so no failure here is a fault.
  *
  * Before Linux 6.16 a device that goes leaves the list, and a new one of the same name is not in
@@ -118,6 +118,9 @@ static void compare_list(struct comparison *c)
 
 	kernel->fast.n_listed = 0;
 	want_device(c, tunnel, kernel->tunnel, &kernel->fast.tunnel);
+	for (size_t which = 0; which < WG_DEVICES; which++)
+		want_device(c, kernel_wg_name(which), kernel->wg.devices[which].ifindex,
+			    &kernel->fast.wg[which]);
 	for (size_t i = 0; i < kernel->pods.n; i++) {
 		struct kernel_pod *pod = kernel->pods.by[KERNEL_BY_NAME].items[i];
 
@@ -130,7 +133,8 @@ static void compare_list(struct comparison *c)
 		if (bitmap_test(&c->wanted, i))
 			continue;
 		nft_devices_add(&c->change.removed, name);
-		if (strncmp(name, "wf", 2) != 0 && strcmp(name, tunnel) != 0)
+		if (strncmp(name, "wf", 2) != 0 && strcmp(name, tunnel) != 0 &&
+		    strcmp(name, kernel_wg_name(0)) != 0 && strcmp(name, kernel_wg_name(1)) != 0)
 			report_device(c, name, true);
 	}
 }

@@ -88,6 +88,7 @@ void kernel_note_ways(struct kernel *kernel, const struct forward *forward)
 	kernel->is_known &= !forward->too_many;
 	if (!kernel->is_known || kernel->spared_changed)
 		kernel_doubt(kernel);
+	kernel_wg_note_ways(kernel, forward->n_changes, changes);
 	kernel_table_note_ways(kernel, forward->n_changes, changes);
 }
 
@@ -196,7 +197,8 @@ static bool is_on_host_end(const struct kernel_pass *pass, const struct kernel_i
 {
 	uint32_t link = kernel_item_link(item);
 
-	return link != pass->have.tunnel && kernel_is_ours(&pass->have, link);
+	return link != pass->have.tunnel && kernel_lane_of(pass->kernel, link) == LANE_TUNNEL &&
+	       kernel_is_ours(&pass->have, link);
 }
 
 static void remove_item(struct kernel_pass *pass, const struct kernel_item *item)
@@ -265,7 +267,7 @@ void kernel_remove_last_addresses(struct kernel_pass *pass)
 		if (item->address.ip.len == 16 ||
 		    (!on_host_end && !pass->kernel->want.node_ip_lost))
 			continue;
-		if (!on_host_end)
+		if (item->address.ifindex == pass->have.tunnel)
 			log_line(pass->kernel->log, LOG_INFO,
 				 "this node owns no block -> its node address is removed");
 		remove_item(pass, item);

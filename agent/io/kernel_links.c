@@ -26,7 +26,7 @@ static const struct rtnl_setting tunnel_settings[TUNNEL_SETTINGS] = {
 bool kernel_setting_differs(const struct kernel *kernel, uint32_t ifindex, uint32_t number,
 			    uint32_t value)
 {
-	bool tunnel = ifindex == kernel->tunnel;
+	bool tunnel = ifindex == kernel->tunnel || kernel_lane_of(kernel, ifindex) != LANE_TUNNEL;
 	const struct rtnl_setting *settings = tunnel ? tunnel_settings : pods_settings;
 
 	for (int i = 0; i < (tunnel ? TUNNEL_SETTINGS : PODS_SETTINGS); i++)
@@ -36,6 +36,12 @@ bool kernel_setting_differs(const struct kernel *kernel, uint32_t ifindex, uint3
 }
 
 /* ---- the tunnel */
+
+void kernel_put_tunnel_settings(struct nlmsghdr *message, uint32_t mtu)
+{
+	rtnl_put_settings(message, TUNNEL_SETTINGS, tunnel_settings,
+			  mtu >= IP6_MTU_MIN && host_has_ipv6());
+}
 
 static void name_tunnel(const void *object, char *text, size_t size)
 {
@@ -75,8 +81,7 @@ static void create_tunnel(struct kernel_pass *pass)
 	mnl_attr_put_u32(message, IFLA_MTU, want->mtu);
 	put_vxlan(message, want, true);
 	message = rtnl_put_link(&pass->batch, RTM_SETLINK, 0, want->name, 0, 0, name_tunnel, want);
-	rtnl_put_settings(message, TUNNEL_SETTINGS, tunnel_settings,
-			  want->mtu >= IP6_MTU_MIN && host_has_ipv6());
+	kernel_put_tunnel_settings(message, want->mtu);
 	rtnl_put_link(&pass->batch, RTM_SETLINK, 0, want->name, IFF_UP, IFF_UP, name_tunnel, want);
 }
 
@@ -132,6 +137,11 @@ static bool settings_differ(const struct rtnl_link *link, size_t n,
 	return link->has_inet6 && link->addr_gen_mode != IN6_ADDR_GEN_MODE_NONE;
 }
 
+bool kernel_tunnel_settings_differ(const struct rtnl_link *link)
+{
+	return settings_differ(link, TUNNEL_SETTINGS, tunnel_settings);
+}
+
 static bool underlay_differs(const struct rtnl_link *have, const struct want_tunnel *want)
 {
 	return !ip_eq(&have->vxlan.local, &want->local_ip) ||
@@ -176,7 +186,7 @@ static void change_tunnel(struct kernel_pass *pass, const struct rtnl_link *have
 		mnl_attr_put_u32(put_change(pass, have, 0, DRIFT_TUNNEL, "master"), IFLA_MASTER, 0);
 	if (have->mtu != want->mtu)
 		change_mtu(pass, have);
-	if (settings_differ(have, TUNNEL_SETTINGS, tunnel_settings))
+	if (kernel_tunnel_settings_differ(have))
 		rtnl_put_settings(put_change(pass, have, 0, DRIFT_SYSCTL,
 					     "forwarding or source check"),
 				  TUNNEL_SETTINGS, tunnel_settings, have->has_inet6);

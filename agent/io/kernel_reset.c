@@ -20,9 +20,10 @@
 #include "io/nft_watch_rules.h"
 #include "io/shaping.h"
 #include "log/log.h"
+#include "weft/net.h"
 
 /* No agent makes the second one yet, but a later version may have. */
-static const char *const tunnels[] = { "weft-vx", "weft-vx6" };
+static const char *const tunnels[] = { "weft-vx", "weft-vx6", WEFT_WG_NAME, WEFT_DETOUR_NAME };
 
 enum { TUNNELS = sizeof(tunnels) / sizeof(tunnels[0]), PARTS_MAX = 600 };
 
@@ -129,7 +130,8 @@ static bool is_pods(const struct kernel_have *have, const struct rtnl_link *link
 static bool *tunnel_of(struct census *census, const struct rtnl_link *link)
 {
 	for (size_t i = 0; i < TUNNELS; i++)
-		if (strcmp(link->name, tunnels[i]) == 0 && strcmp(link->kind, "vxlan") == 0)
+		if (strcmp(link->name, tunnels[i]) == 0 &&
+		    strcmp(link->kind, strstr(link->name, "-vx") ? "vxlan" : "wireguard") == 0)
 			return &census->tunnel[i];
 	return NULL;
 }

@@ -10,6 +10,7 @@
 #include "base/text.h"
 #include "base/vec.h"
 #include "base/xalloc.h"
+#include "weft/net.h"
 
 /* ---- items */
 
@@ -147,6 +148,33 @@ void kernel_state_done(struct kernel_state *state)
 {
 	free(state->items);
 	*state = (struct kernel_state){ 0 };
+}
+
+/* ---- lanes */
+
+const char *kernel_wg_name(size_t which)
+{
+	return which == 0 ? WEFT_WG_NAME : WEFT_DETOUR_NAME;
+}
+
+const struct kernel_wg_device *kernel_wg_of_lane(const struct kernel *kernel, enum lane lane)
+{
+	return lane == LANE_WG || lane == LANE_DETOUR ? &kernel->wg.devices[lane - LANE_WG] : NULL;
+}
+
+enum lane kernel_lane_of(const struct kernel *kernel, uint32_t ifindex)
+{
+	for (size_t which = 0; ifindex != 0 && which < WG_DEVICES; which++)
+		if (kernel->wg.devices[which].ifindex == ifindex)
+			return (enum lane)(LANE_WG + which);
+	return LANE_TUNNEL;
+}
+
+uint32_t kernel_lane_index(const struct kernel *kernel, enum lane lane)
+{
+	const struct kernel_wg_device *device = kernel_wg_of_lane(kernel, lane);
+
+	return !device ? kernel->tunnel : device->up ? device->ifindex : 0;
 }
 
 /* ---- a pass */

@@ -8,7 +8,8 @@
  * the node, a way and a pod should have; kernel_pods.c holds the wanted pods. kernel_dump.c reads
  * the kernel. kernel_links.c repairs links, which gives them numbers, and kernel_items.c sends the
  * difference of items. kernel_events.c reads the notifications that kernel_filter.c lets pass, and
- * kernel.c runs a pass. kernel_ends.c and kernel_reset.c use the dump alone.
+ * kernel.c runs a pass. kernel_ends.c, kernel_found.c and kernel_reset.c use dumps alone.
+ * WireGuard's peers are no items: kernel_wg.c and kernel_wg_peers.c compare them.
  */
 #include "base/bitmap.h"
 #include "core/action.h"
@@ -17,6 +18,7 @@
 #include "io/nft_flow.h"
 #include "io/port_way.h"
 #include "io/rtnl.h"
+#include "io/wg.h"
 #include "log/log.h"
 
 /* In the order in which they are added: each may need those before it. */
@@ -118,6 +120,7 @@ bool kernel_way_of(const struct kernel *kernel, const struct kernel_item *key,
 		   struct want_way *ret);
 /* The route's destination. For IPv6, the part of the range that it stands for, or length 0. */
 struct prefix kernel_dst4(const struct kernel *kernel, const struct rtnl_route *route);
+bool kernel_wants_ipv6(const struct kernel *kernel);
 bool kernel_in_range(const struct kernel *kernel, const struct rtnl_route *route);
 
 /* ---- direct routes (kernel_direct.c) */
@@ -125,6 +128,7 @@ bool kernel_in_range(const struct kernel *kernel, const struct rtnl_route *route
 /* The underlay's device, if peers may send to it without the tunnel; else 0. */
 uint32_t kernel_direct_card(const struct kernel *kernel);
 uint32_t kernel_direct_metric(const struct want_way *way);
+bool kernel_direct_is_in_use(const struct rtnl_route *route);
 /* May this item on the card stay while its peer is not heard of? */
 bool kernel_direct_may_stay(const struct kernel *kernel, const struct kernel_item *item);
 
@@ -134,7 +138,7 @@ struct kernel_have {
 	size_t n, cap;
 	struct rtnl_link *links; /* all, sorted by name */
 	size_t n_ours, cap_ours;
-	uint32_t *ours;            /* sorted indices of the tunnel and of host ends */
+	uint32_t *ours;            /* sorted indices of the lanes' devices and of host ends */
 	uint32_t tunnel;           /* index of the tunnel; 0: there is none */
 	uint32_t way_out;          /* index of the device of the default route; 0: there is none */
 	bool leads_to_gateway;     /* a route of the host does, not the default one */
@@ -146,8 +150,9 @@ struct kernel_have {
 	size_t n_spared, cap_spared;
 	struct ip *spared; /* addresses of peers whose entries stay */
 	size_t n_cards, cap_cards;
-	struct mac *cards;    /* and their MACs on our link */
-	struct err shadowing; /* names a foreign route that wins against ours; or code 0 */
+	struct mac *cards;          /* and their MACs on our link */
+	bool spares_wg[WG_DEVICES]; /* routes into it stay */
+	struct err shadowing;       /* names a foreign route that wins against ours; or code 0 */
 };
 
 int kernel_dump_links(struct netlink *nl, const char *tunnel, struct kernel_have *have,
@@ -178,7 +183,8 @@ struct kernel_fast {
 	struct nft_devices new_ends; /* of pods that were wired, and wait to be listed */
 	size_t n_listed;             /* at most */
 	uint32_t tunnel;             /* as kernel_pod.listed */
-	bool refused;                /* a change was, since the list was last compared */
+	uint32_t wg[WG_DEVICES];
+	bool refused; /* a change was, since the list was last compared */
 };
 
 struct kernel_ports {
@@ -191,6 +197,29 @@ struct kernel_ports {
 	struct host_port *found; /* owned; kernel_pods() lends them */
 };
 
+struct kernel_wg_device {
+	uint32_t ifindex; /* 0: there is none */
+	uint32_t lost;    /* the number that it had last; it may be renamed */
+	bool up;          /* as wanted, with its key */
+	bool has_ipv6;
+	bool is_rewanted; /* its want has changed since the last audit */
+	bool is_new;      /* the last audit made it */
+	bool was_settled; /* it had the wanted peers, as far as we knew, before that audit */
+	size_t n_mentions, cap_mentions;
+	struct kernel_mention *mentions; /* owned */
+	size_t n_queued, cap_queued, n_sent;
+	struct wg_entry *queue; /* owned */
+};
+
+struct kernel_wg {
+	struct wg socket;
+	struct kernel_wg_device devices[WG_DEVICES];
+	bool in_use;     /* a device is wanted or exists, or a peer is sealed */
+	uint64_t serial; /* these three as in kernel_report */
+	enum wg_trouble trouble;
+	char no_wg[TEXT_LEN_MAX + 1];
+};
+
 struct kernel {
 	struct log *log;
 	struct netlink route, filter; /* requests: NETLINK_ROUTE, NETLINK_NETFILTER */
@@ -199,6 +228,7 @@ struct kernel {
 	struct nft *nft;
 	struct kernel_fast fast;
 	struct kernel_ports ports;
+	struct kernel_wg wg;
 
 	bool wanting;        /* kernel_want() was called */
 	struct forward want; /* without pods and changes */
@@ -235,6 +265,11 @@ struct kernel {
 	uint32_t *gone;
 	size_t n_gone, cap_gone;
 };
+
+/* `which`, here and below, is a place in arrays of WG_DEVICES. */
+const char *kernel_wg_name(size_t which);
+/* NULL for the other lanes. */
+const struct kernel_wg_device *kernel_wg_of_lane(const struct kernel *kernel, enum lane lane);
 
 static inline void kernel_owe(struct kernel *kernel, enum kernel_due due)
 {
@@ -303,7 +338,10 @@ void kernel_repair_ends(struct kernel_pass *pass);
 void kernel_repair_devices(struct kernel_pass *pass);
 /* After the batch with the tunnel was sent: names what else uses its port. */
 void kernel_check_port(struct kernel_pass *pass);
-/* Of the tunnel or a host end. number: IPV4_DEVCONF_... */
+/* The WireGuard devices have the tunnel's settings. */
+bool kernel_tunnel_settings_differ(const struct rtnl_link *link);
+void kernel_put_tunnel_settings(struct nlmsghdr *message, uint32_t mtu);
+/* Of a lane's device or a host end. number: IPV4_DEVCONF_... */
 bool kernel_setting_differs(const struct kernel *kernel, uint32_t ifindex, uint32_t number,
 			    uint32_t value);
 /* In what a notification can show, apart from being down. */
@@ -317,6 +355,31 @@ void kernel_remove_last_addresses(struct kernel_pass *pass);
 void kernel_repair_all(struct kernel_pass *pass);
 /* Sends the difference for kernel->changes. */
 void kernel_repair_changes(struct kernel_pass *pass);
+
+/* ---- WireGuard's devices (kernel_wg.c) */
+
+/* Call it before kernel->want changes. */
+void kernel_wg_note_want(struct kernel *kernel, const struct forward *forward);
+bool kernel_wg_is_drift(const struct kernel *kernel, const struct rtnl_link *link, bool gone);
+/* Takes their numbers from the dump of links. */
+void kernel_wg_find(struct kernel_pass *pass);
+/* Sends its changes at once, and reads the peers. True: links and items must be read again. */
+bool kernel_wg_repair(struct kernel_pass *pass);
+/* Call it when the routes have left them. */
+void kernel_wg_remove_unwanted(struct kernel_pass *pass);
+void kernel_wg_report(const struct kernel *kernel, struct kernel_report *ret);
+
+/* ---- their peers (kernel_wg_peers.c) */
+
+void kernel_wg_note_ways(struct kernel *kernel, size_t n, const struct way_change *changes);
+int kernel_wg_read(struct kernel *kernel, size_t which, struct wg_device *ret, struct err *err);
+/* Compares what was read with all ways. The routes must have been read. */
+void kernel_wg_audit_peers(struct kernel_pass *pass);
+/* Sends one message for each device, at most. */
+void kernel_wg_send_peers(struct kernel_pass *pass);
+/* More messages wait for the next pass. */
+bool kernel_wg_is_behind(const struct kernel *kernel);
+void kernel_wg_forget_peers(struct kernel_wg_device *device);
 
 /* ---- the table's part (kernel_table.c) */
 

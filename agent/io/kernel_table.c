@@ -22,6 +22,10 @@ void kernel_table_note_ways(struct kernel *kernel, size_t n, const struct way_ch
 	for (size_t i = 0; i < n && kernel->due < KERNEL_DUE_AUDIT; i++) {
 		const struct want_way *way = &changes[i].way;
 
+		if (way->sealed && !kernel->wg.in_use)
+			kernel_doubt(kernel);
+		if (way->sealed && way->run.len)
+			nft_want_sealed(kernel->nft, way->run, !changes[i].before);
 		if (way->run.len || !way->dst.len)
 			continue;
 		nft_want_card(kernel->nft, &way->card, !changes[i].before);
@@ -32,19 +36,38 @@ void kernel_table_note_ways(struct kernel *kernel, size_t n, const struct way_ch
 	}
 }
 
+/* The table guards a WireGuard device for as long as it exists. */
+static void want_settings(struct kernel *kernel)
+{
+	const struct want_ways *ways = &kernel->want.ways;
+	struct forward want = kernel->want;
+	struct want_way way;
+	bool in_use = false;
+
+	for (size_t which = 0; which < WG_DEVICES; which++)
+		in_use |= want.wg[which].wanted || kernel->wg.devices[which].ifindex != 0;
+	for (size_t cursor = 0; !in_use && ways->next(ways->ways, &cursor, &way) && !way.run.len;)
+		in_use = way.sealed;
+	kernel->wg.in_use = want.wg[0].wanted = in_use;
+	nft_want(kernel->nft, &want);
+}
+
 void kernel_table_want_all(struct kernel_pass *pass)
 {
 	struct kernel *kernel = pass->kernel;
 	const struct want_ways *ways = &kernel->want.ways;
 	struct want_way way;
 
-	nft_want(kernel->nft, &kernel->want);
+	want_settings(kernel);
 	nft_forget_members(kernel->nft);
 	for (size_t cursor = 0; ways->next(ways->ways, &cursor, &way) && !way.run.len;)
 		if (way.dst.len) {
 			nft_want_member(kernel->nft, way.dst, true);
 			nft_want_card(kernel->nft, &way.card, true);
 		}
+	for (size_t cursor = 0; kernel->wg.in_use && ways->next(ways->ways, &cursor, &way);)
+		if (way.sealed && way.run.len)
+			nft_want_sealed(kernel->nft, way.run, true);
 	for (size_t i = 0; i < pass->have.n_cards; i++)
 		nft_want_card(kernel->nft, &pass->have.cards[i], true);
 	for (size_t i = 0; i < pass->have.n_spared; i++)

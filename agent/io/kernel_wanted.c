@@ -15,7 +15,8 @@
 #define METRIC_USUAL6 1024 /* IPv6 makes this of 0 */
 
 enum source { OF_NODE, OF_UNREACHABLE, OF_WAY, OF_POD, SOURCES };
-enum { ITEMS_MAX = 4 }; /* of one source, or of one kind */
+enum { ITEMS_MAX = 5 }; /* of one source, or of one kind */
+enum { WG_PADDING = 16 };
 
 struct giving {
 	kernel_visit visit;
@@ -64,14 +65,14 @@ static uint32_t route_mtu(const struct kernel *kernel, const struct want_way *wa
 
 /* ---- IPv6: a twin of each item, where the link can have it (protocol.md 3.9) */
 
-static bool wants_ipv6(const struct kernel *kernel)
+bool kernel_wants_ipv6(const struct kernel *kernel)
 {
 	return kernel->host_has_ipv6 && !prefix48_is_none(kernel->want.prefix6);
 }
 
 static bool tunnel_wants_ipv6(const struct kernel *kernel)
 {
-	return wants_ipv6(kernel) && kernel->tunnel_is_up && kernel->tunnel_has_ipv6;
+	return kernel_wants_ipv6(kernel) && kernel->tunnel_is_up && kernel->tunnel_has_ipv6;
 }
 
 static struct ip source6_of(const struct kernel *kernel)
@@ -86,22 +87,9 @@ static struct ip_prefix twin_of_blocks(const struct kernel *kernel, struct prefi
 	return ip6_of_blocks(kernel->want.prefix6, kernel->want.range, blocks);
 }
 
-static void give_way6(struct giving *to, const struct kernel *kernel, const struct want_way *way)
+static void give_hop6(struct giving *to, const struct kernel *kernel, const struct want_way *way)
 {
-	uint32_t mtu = route_mtu(kernel, way);
-
-	if (!tunnel_wants_ipv6(kernel))
-		return;
-	if (mtu > 0 && mtu < IP6_MTU_MIN)
-		mtu = IP6_MTU_MIN; /* no sender goes lower; the outer packets are fragmented */
-	if (way->run.len)
-		give_route(to, (struct rtnl_route){ .dst = twin_of_blocks(kernel, way->run),
-						    .metric = way->metric,
-						    .oif = kernel->tunnel,
-						    .via = ip6_link_local(way->hop),
-						    .mtu = mtu,
-						    .src = source6_of(kernel) });
-	else
+	if (tunnel_wants_ipv6(kernel))
 		give_neigh(to, (struct rtnl_neigh){ .family = AF_INET6,
 						    .state = NUD_PERMANENT,
 						    .ifindex = kernel->tunnel,
@@ -136,6 +124,11 @@ void kernel_wanted_of_node(const struct kernel *kernel, kernel_visit visit, void
 
 	if (address.ip.len)
 		give_item(&to, (struct kernel_item){ KERNEL_ADDRESSES, .address = address });
+	/* A device without an address has a strict source check, whatever its setting says. */
+	for (enum lane lane = LANE_WG; address.ip.len && lane <= LANE_DETOUR; lane++)
+		if ((address.ifindex = kernel_lane_index(kernel, lane)) != 0)
+			give_item(&to,
+				  (struct kernel_item){ KERNEL_ADDRESSES, .address = address });
 	address = (struct rtnl_address){ .ifindex = kernel->tunnel,
 					 .ip = source6_of(kernel),
 					 .len = 128 };
@@ -155,7 +148,7 @@ void kernel_wanted_of_node(const struct kernel *kernel, kernel_visit visit, void
 			   (struct rtnl_route){ .dst = ip_prefix_from4(kernel->want.unreachable[i]),
 						.metric = METRIC_LAST,
 						.type = RTN_UNREACHABLE });
-		if (wants_ipv6(kernel))
+		if (kernel_wants_ipv6(kernel))
 			give_route(&to, (struct rtnl_route){
 						.dst = twin_of_blocks(kernel,
 								      kernel->want.unreachable[i]),
@@ -169,7 +162,7 @@ static void give_direct(const struct kernel *kernel, const struct want_way *way,
 {
 	uint32_t card = kernel_direct_card(kernel), mtu = route_mtu(kernel, way);
 
-	if (card == 0 || mac_is_zero(&way->card))
+	if (card == 0 || mac_is_zero(&way->card) || way->lane != LANE_TUNNEL || way->sealed)
 		return;
 	if (way->run.len)
 		give_route(to, (struct rtnl_route){ .dst = ip_prefix_from4(way->run),
@@ -188,6 +181,48 @@ static void give_direct(const struct kernel *kernel, const struct want_way *way,
 						    .mac = way->card });
 }
 
+/* WireGuard ignores the hop. It tells a restarted agent whose route this is. */
+static void give_run(struct giving *to, const struct kernel *kernel, const struct want_way *way)
+{
+	const struct kernel_wg_device *wg = kernel_wg_of_lane(kernel, way->lane);
+	struct rtnl_route route = { .dst = ip_prefix_from4(way->run),
+				    .metric = way->metric,
+				    .oif = kernel_lane_index(kernel, way->lane),
+				    .via = ip_from4(way->hop),
+				    .src = source_of(kernel),
+				    .mtu = route_mtu(kernel, way),
+				    .onlink = true };
+
+	if (way->lane == LANE_NONE || route.oif == 0 || (way->sealed && !wg))
+		return;
+	if (wg) /* it pads packets, but never beyond its device's MTU */
+		route.mtu = way->mtu < kernel->want.wg[way->lane - LANE_WG].mtu
+				    ? way->mtu / WG_PADDING * WG_PADDING
+				    : 0;
+	give_route(to, route);
+	if (!tunnel_wants_ipv6(kernel) || (wg && !wg->has_ipv6))
+		return;
+	if (route.mtu > 0 && route.mtu < IP6_MTU_MIN)
+		route.mtu = IP6_MTU_MIN; /* no sender goes lower; outer packets are fragmented */
+	route.dst = twin_of_blocks(kernel, way->run);
+	route.via = ip6_link_local(way->hop);
+	route.src = source6_of(kernel);
+	route.onlink = false;
+	give_route(to, route);
+}
+
+/* Behind the lane's route, where only a probe that names the tunnel finds it. */
+static void give_standby(struct giving *to, const struct kernel *kernel, const struct want_way *way)
+{
+	if (way->standby && !way->sealed && way->lane != LANE_TUNNEL)
+		give_route(to, (struct rtnl_route){ .dst = ip_prefix_from4(way->run),
+						    .metric = way->metric + 1,
+						    .oif = kernel->tunnel,
+						    .via = ip_from4(way->hop),
+						    .src = source_of(kernel),
+						    .onlink = true });
+}
+
 void kernel_wanted_of_way(const struct kernel *kernel, const struct want_way *way,
 			  kernel_visit visit, void *arg)
 {
@@ -196,17 +231,12 @@ void kernel_wanted_of_way(const struct kernel *kernel, const struct want_way *wa
 	if (!way->dst.len || !kernel->tunnel_is_up)
 		return;
 	give_direct(kernel, way, &to);
-	give_way6(&to, kernel, way);
 	if (way->run.len) {
-		give_route(&to, (struct rtnl_route){ .dst = ip_prefix_from4(way->run),
-						     .metric = way->metric,
-						     .oif = kernel->tunnel,
-						     .via = ip_from4(way->hop),
-						     .src = source_of(kernel),
-						     .mtu = route_mtu(kernel, way),
-						     .onlink = true });
+		give_run(&to, kernel, way);
+		give_standby(&to, kernel, way);
 		return;
 	}
+	give_hop6(&to, kernel, way);
 	give_neigh(&to, (struct rtnl_neigh){ .family = AF_BRIDGE,
 					     .state = NUD_PERMANENT,
 					     .flags = NTF_SELF,
@@ -257,7 +287,7 @@ struct prefix kernel_dst4(const struct kernel *kernel, const struct rtnl_route *
 
 	if (route->dst.ip.len == 4)
 		return (struct prefix){ ip_to4(&route->dst.ip), route->dst.len };
-	if (!wants_ipv6(kernel) || len < 48 ||
+	if (!kernel_wants_ipv6(kernel) || len < 48 ||
 	    memcmp(b, &want->prefix6, sizeof(want->prefix6)) != 0)
 		return (struct prefix){ 0 };
 	return (struct prefix){ want->range.ip + (uint32_t)(b[6] << 8 | b[7]) * BLOCK_SIZE,

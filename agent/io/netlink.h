@@ -25,7 +25,7 @@ struct netlink {
 
 #define NETLINK_CLOSED ((struct netlink){ .fd = -1 })
 
-/* protocol: NETLINK_ROUTE or NETLINK_NETFILTER. */
+/* protocol: NETLINK_ROUTE, NETLINK_NETFILTER or NETLINK_GENERIC. */
 int netlink_open(struct netlink *nl, int protocol, struct err *err);
 
 /* Listen to these multicast groups. */

@@ -13,6 +13,7 @@
 #include "io/firewall.h"
 #include "io/nft_elements.h"
 #include "io/nft_filter.h"
+#include "io/nft_lanes.h"
 #include "io/nft_names.h"
 #include "io/nft_parts.h"
 #include "io/nft_ports.h"
@@ -85,6 +86,7 @@ static void follow_settings(struct nft *nft)
 {
 	struct firewall_want firewall = {
 		.open = nft->settings.open_forward,
+		.lanes = nft->settings.lanes,
 		.conntrack = !nft->settings.lacks[NFT_PART_CONNTRACK],
 		.ranges = { nft->settings.range, nft->settings.range6 },
 	};
@@ -119,11 +121,15 @@ void nft_want_card(struct nft *nft, const struct mac *card, bool wanted)
 		nft_elements_want(&nft->sets[NFT_CARDS], card->b, wanted);
 }
 
+void nft_want_sealed(struct nft *nft, struct prefix run, bool wanted)
+{
+	nft_lanes_seal(&nft->sets[NFT_SEALED], &nft->settings, run, wanted);
+}
+
 void nft_forget_members(struct nft *nft)
 {
-	nft_elements_want_none(&nft->sets[NFT_CARDS]);
-	nft_elements_want_none(&nft->sets[NFT_MEMBERS]);
-	nft_elements_want_none(&nft->sets[NFT_MEMBERS6]);
+	for (enum nft_set set = NFT_MEMBERS; set <= NFT_SEALED6; set++)
+		nft_elements_want_none(&nft->sets[set]);
 }
 
 void nft_want_pod(struct nft *nft, const char *host_if, uint32_t ip, bool wanted)

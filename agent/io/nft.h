@@ -48,7 +48,9 @@ void nft_want(struct nft *nft, const struct forward *forward);
 void nft_want_member(struct nft *nft, struct ip ip, bool wanted);
 /* Likewise a MAC that may send pods' packets without the tunnel; zero is ignored. */
 void nft_want_card(struct nft *nft, const struct mac *card, bool wanted);
-void nft_forget_members(struct nft *nft); /* and cards */
+/* Likewise blocks that only WireGuard may carry. */
+void nft_want_sealed(struct nft *nft, struct prefix run, bool wanted);
+void nft_forget_members(struct nft *nft); /* and cards, and sealed blocks */
 
 /* A host end and the address that it may send from. */
 void nft_want_pod(struct nft *nft, const char *host_if, uint32_t ip, bool wanted);

@@ -232,12 +232,6 @@ void nft_match_host_end(struct nftnl_rule *rule, uint32_t key, uint32_t op)
 	nft_compare(rule, op, "wf", 2);
 }
 
-void nft_match_beside(struct nftnl_rule *rule, uint32_t key, const char *tunnel)
-{
-	nft_match_host_end(rule, key, NFT_CMP_NEQ);
-	nft_match_link(rule, key, NFT_CMP_NEQ, tunnel);
-}
-
 static void match_way_back(struct nftnl_rule *rule, uint32_t op)
 {
 	struct nftnl_expr *expr = nft_add_expr(rule, "fib");

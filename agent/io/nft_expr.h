@@ -64,8 +64,6 @@ void nft_match_ipv4(struct nftnl_rule *rule);
 void nft_match_link(struct nftnl_rule *rule, uint32_t key, uint32_t op, const char *name);
 /* wf* */
 void nft_match_host_end(struct nftnl_rule *rule, uint32_t key, uint32_t op);
-/* A link that is neither a pod's nor the tunnel. */
-void nft_match_beside(struct nftnl_rule *rule, uint32_t key, const char *tunnel);
 /* The route back to the packet's source does not use the device where it arrived. Only for
  * prerouting: kernels before 5.19 reject it in other hooks, and with it the whole table (their
  * commit be8be04e5ddb). */

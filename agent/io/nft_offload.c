@@ -6,6 +6,7 @@
 #include <sys/utsname.h>
 
 #include "io/nft_expr.h"
+#include "io/nft_lanes.h"
 
 /* Linux 5.10 keeps a flow's first route for as long as the flow sends: after a block has moved,
  * for ever. Later kernels call dst_check(); 5.14 is the oldest of them that a distribution has. */
@@ -37,7 +38,7 @@ static bool offload(struct nftnl_rule *rule)
 
 bool nft_offload_to_tunnel(struct nftnl_rule *rule, const struct nft_settings *settings)
 {
-	nft_match_link(rule, NFT_META_OIFNAME, NFT_CMP_EQ, settings->tunnel);
+	nft_match_lane(rule, NFT_META_OIFNAME, NFT_CMP_EQ, settings);
 	return offload(rule);
 }
 

@@ -17,6 +17,7 @@
 #include "io/nft_direct.h"
 #include "io/nft_expr.h"
 #include "io/nft_judge.h"
+#include "io/nft_lanes.h"
 #include "io/nft_offload.h"
 #include "io/nft_ports.h"
 #include "weft/net.h"
@@ -166,7 +167,7 @@ static bool drop_from_range(struct nftnl_rule *rule, const struct nft_settings *
 
 static bool drop_from_tunnel(struct nftnl_rule *rule, const struct nft_settings *settings)
 {
-	nft_match_link(rule, NFT_META_IIFNAME, NFT_CMP_EQ, settings->tunnel);
+	nft_match_lane(rule, NFT_META_IIFNAME, NFT_CMP_EQ, settings);
 	return drop_at_ports(rule);
 }
 
@@ -213,7 +214,7 @@ static bool drop_in_our_name(struct nftnl_rule *rule, const struct nft_settings 
 	nft_match_translated(rule, NFT_CMP_NEQ, translated);
 	nft_load_meta(rule, NFT_META_IIF, NFT_REG_1);
 	nft_compare(rule, NFT_CMP_NEQ, &none, sizeof(none));
-	nft_match_beside(rule, NFT_META_OIFNAME, settings->tunnel);
+	nft_match_beside(rule, NFT_META_OIFNAME, settings);
 	return drop_at_ports(rule);
 }
 
@@ -259,7 +260,7 @@ static bool jump_input6(struct nftnl_rule *rule, const struct nft_settings *sett
 /* Also without pods' IPv6: the tunnel has the host's accept_ra, which netlink cannot change. */
 static bool drop_discovery(struct nftnl_rule *rule, const struct nft_settings *settings)
 {
-	nft_match_link(rule, NFT_META_IIFNAME, NFT_CMP_EQ, settings->tunnel);
+	nft_match_lane(rule, NFT_META_IIFNAME, NFT_CMP_EQ, settings);
 	nft_match_icmp6(rule, ND_ROUTER_SOLICIT, ND_REDIRECT);
 	nft_verdict(rule, NF_DROP, NULL);
 	return true;
@@ -316,7 +317,7 @@ static bool drop_not_direct(struct nftnl_rule *rule, const struct nft_settings *
 static bool drop_forged(struct nftnl_rule *rule, const struct nft_settings *settings)
 {
 	nft_match_prefix(rule, IP_SADDR, NFT_CMP_EQ, settings->range);
-	nft_match_beside(rule, NFT_META_IIFNAME, settings->tunnel);
+	nft_match_beside(rule, NFT_META_IIFNAME, settings);
 	nft_match_prefix(rule, IP_DADDR, NFT_CMP_EQ, settings->range);
 	nft_match_off_way(rule);
 	return drop_as_forged(rule, settings);
@@ -326,7 +327,7 @@ static bool drop_forged(struct nftnl_rule *rule, const struct nft_settings *sett
 static bool clamp(struct nftnl_rule *rule, const struct nft_settings *settings)
 {
 	nft_match_syn(rule);
-	nft_match_link(rule, NFT_META_OIFNAME, NFT_CMP_EQ, settings->tunnel);
+	nft_match_lane(rule, NFT_META_OIFNAME, NFT_CMP_EQ, settings);
 	nft_clamp_mss(rule);
 	return true;
 }
@@ -340,7 +341,7 @@ static bool leave_inside(struct nftnl_rule *rule, const struct nft_settings *set
 
 static bool leave_tunnel(struct nftnl_rule *rule, const struct nft_settings *settings)
 {
-	nft_match_link(rule, NFT_META_OIFNAME, NFT_CMP_EQ, settings->tunnel);
+	nft_match_lane(rule, NFT_META_OIFNAME, NFT_CMP_EQ, settings);
 	nft_verdict(rule, NF_ACCEPT, NULL);
 	return settings->masquerade;
 }
@@ -395,12 +396,18 @@ static const struct {
 	{ "prerouting", "tunnel packets need no conntrack", untrack_underlay },
 	{ "prerouting", "packets from pods", jump_from_pods },
 	{ "prerouting", "tunnel packets need no conntrack", untrack_in },
+	{ "prerouting", "WireGuard's packets need no conntrack", nft_lanes_untrack_in },
+	{ "prerouting", "WireGuard's packets need no conntrack", nft_lanes_untrack_in1 },
+	{ "prerouting", "this source must come encrypted", nft_lanes_drop_arriving },
+	{ "prerouting", "this source must come encrypted", nft_lanes_drop_arriving, PODS6 },
 	{ "prerouting", "127.0.0.0/8 never comes from outside", drop_loopback },
 	{ "arriving", "members send directly", accept_direct },
 	{ "arriving", "only members send directly", drop_not_direct },
 	{ "arriving", "only pods use pods' addresses", drop_forged },
 	{ "arriving", "only pods use pods' addresses", drop_forged, PODS6 },
 	{ "output", "tunnel packets need no conntrack", untrack_out },
+	{ "output", "WireGuard's packets need no conntrack", nft_lanes_untrack_out },
+	{ "output", "WireGuard's packets need no conntrack", nft_lanes_untrack_out1 },
 	{ "input", "Weft's ports are closed to DNAT", drop_led_here },
 	{ "input", "a member's tunnel packet", accept_member },
 	{ "input", "Weft's ports are closed to pods", drop_from_range },
@@ -414,6 +421,12 @@ static const struct {
 	{ "forward", "fast path on this node", nft_offload_to_pods },
 	{ "direct", "Services come from the node's address", nft_direct_translate_marked },
 	{ "direct", "containers come from the node's address", nft_direct_translate_bridged },
+	{ "lanes", "Services come from the node's address", nft_lanes_translate_marked },
+	{ "lanes", "Services come from the node's address", nft_lanes_translate_marked, PODS6 },
+	{ "lanes", "WireGuard carries the range only", nft_lanes_translate_foreign },
+	{ "lanes", "WireGuard carries the range only", nft_lanes_translate_foreign, PODS6 },
+	{ "lanes", "nodes must not answer through WireGuard", nft_lanes_masquerade },
+	{ "lanes", "nodes must not answer through WireGuard", nft_lanes_masquerade, PODS6 },
 	{ "to_ports", "hostPorts", nft_ports_translate },
 	{ "to_ports", "hostPorts", nft_ports_translate, PODS6 },
 	{ "node_to_ports", "hostPorts", nft_ports_translate },
@@ -430,6 +443,8 @@ static const struct {
 	{ "postrouting", "stays in the range", leave_inside, PODS6 },
 	{ "postrouting", "nodes see pods' own addresses", leave_nodes, PODS6 },
 	{ "postrouting", "leaves the range", masquerade, PODS6 },
+	{ "leaving", "this destination must go encrypted", nft_lanes_drop_leaving },
+	{ "leaving", "this destination must go encrypted", nft_lanes_drop_leaving, PODS6 },
 	{ "leaving", "TCP segments fit the tunnel", clamp },
 	{ "leaving", "TCP segments fit the direct route", nft_direct_clamp },
 	{ "leaving", "translated connections", jump_translated },

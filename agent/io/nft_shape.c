@@ -31,6 +31,9 @@ void nft_settings_fill(struct nft_settings *settings, const struct forward *forw
 	settings->peers_known = forward->peers_known;
 	settings->flowtable = forward->fast_path && nft_offload_is_safe();
 	settings->card = forward->accepts_direct ? forward->tunnel.dev_ifindex : 0;
+	settings->lanes = forward->wg[0].wanted;
+	for (size_t which = 0; which < WG_DEVICES; which++)
+		settings->wg_ports[which] = settings->lanes ? forward->wg[which].port : 0;
 }
 
 struct ip nft_twin(const struct nft_settings *settings, uint32_t ip)
@@ -43,6 +46,16 @@ struct ip nft_twin(const struct nft_settings *settings, uint32_t ip)
 bool nft_has_card(const struct nft_settings *settings)
 {
 	return settings->card != 0;
+}
+
+static bool has_lanes(const struct nft_settings *settings)
+{
+	return settings->lanes;
+}
+
+static bool has_lanes6(const struct nft_settings *settings)
+{
+	return settings->lanes && settings->range6.len > 0;
 }
 
 static bool is_filtering(const struct nft_settings *settings)
@@ -86,6 +99,8 @@ const struct nft_set_kind nft_sets[NFT_SETS] = {
 			  MEMBERS_ROOM },
 	[NFT_MEMBERS6] = { "members6", TYPE_IP6ADDR, 16, ORDER_NETWORK, NFT_EXTRA_WAITS, NULL },
 	[NFT_CARDS] = { "cards", TYPE_ETHER, 6, ORDER_NETWORK, NFT_EXTRA_WAITS, nft_has_card },
+	[NFT_SEALED] = { "sealed", TYPE_IPADDR, 4, ORDER_NETWORK, NFT_EXTRA_WAITS, has_lanes },
+	[NFT_SEALED6] = { "sealed6", TYPE_IP6ADDR, 16, ORDER_NETWORK, NFT_EXTRA_WAITS, has_lanes6 },
 	[NFT_PODS] = { "pods", TYPE_IFNAME << TYPE_BITS | TYPE_IPADDR, 20, ORDER_MIXED,
 		       NFT_EXTRA_REMOVED, NULL },
 	[NFT_OPENED] = { "opened", TYPE_IFNAME, 16, ORDER_HOST, NFT_EXTRA_ADOPTED, NULL },
@@ -117,6 +132,11 @@ static bool has_nat(const struct nft_settings *settings)
 static bool has_direct_nat(const struct nft_settings *settings)
 {
 	return nft_has_card(settings) && has_nat(settings);
+}
+
+static bool has_lane_nat(const struct nft_settings *settings)
+{
+	return settings->lanes && has_nat(settings);
 }
 
 static bool has_port_nat(const struct nft_settings *settings)
@@ -167,6 +187,7 @@ const struct nft_chain_kind nft_chains[] = {
 	{ "input", "filter", NF_INET_LOCAL_IN, NF_IP_PRI_FILTER, NULL },
 	{ "forward", "filter", NF_INET_FORWARD, NF_IP_PRI_FILTER + 1000, nft_has_flowtable },
 	{ "direct", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC - 10, has_direct_nat },
+	{ "lanes", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC - 10, has_lane_nat },
 	{ "postrouting", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC + 10, has_nat },
 	{ "leaving", "filter", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC + 20, NULL },
 	{ 0 },

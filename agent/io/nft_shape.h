@@ -15,9 +15,11 @@ enum nft_set {
 	NFT_MEMBERS,  /* underlay addresses that may send VXLAN */
 	NFT_MEMBERS6, /* the same of IPv6 */
 	NFT_CARDS,    /* MACs that may send pods' packets without the tunnel */
-	NFT_PODS,     /* host end . address that it may send from */
-	NFT_OPENED,   /* devices whose forwarding we switched on */
-	NFT_PORTS,    /* protocol . port where agents and tunnels listen */
+	NFT_SEALED,   /* blocks that only WireGuard may carry */
+	NFT_SEALED6,
+	NFT_PODS,   /* host end . address that it may send from */
+	NFT_OPENED, /* devices whose forwarding we switched on */
+	NFT_PORTS,  /* protocol . port where agents and tunnels listen */
 	/* Maps from the node's address . protocol . port to a pod's address . port. */
 	NFT_HOST_PORTS,
 	NFT_HOST_PORTS6,
@@ -63,11 +65,13 @@ struct nft_settings {
 	struct prefix48 prefix6;
 	bool masquerade, masquerade_nodes;
 	bool peers_known, open_forward;
-	uint32_t card;         /* index of the device with direct routes; 0: none */
-	bool flowtable;        /* make NFT_FLOWTABLE, without devices */
-	bool filtering;        /* some pod has a chain; nft.c finds this out */
-	bool host_ports;       /* some pod has one; likewise */
-	bool lacks[NFT_PARTS]; /* likewise */
+	uint32_t card; /* index of the device with direct routes; 0: none */
+	bool lanes;    /* there are WireGuard devices beside the tunnel, or should be */
+	uint16_t wg_ports[WG_DEVICES]; /* 0 without them */
+	bool flowtable;                /* make NFT_FLOWTABLE, without devices */
+	bool filtering;                /* some pod has a chain; nft.c finds this out */
+	bool host_ports;               /* some pod has one; likewise */
+	bool lacks[NFT_PARTS];         /* likewise */
 };
 
 /* What happens to an element that the kernel has and nobody wants. */

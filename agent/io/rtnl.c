@@ -29,6 +29,15 @@ bool rtnl_is_host_end(const char *name)
 	return true;
 }
 
+enum lane rtnl_lane_of(const struct rtnl_link *link)
+{
+	if (strcmp(link->kind, "wireguard") != 0)
+		return LANE_TUNNEL;
+	return strcmp(link->name, WEFT_WG_NAME) == 0       ? LANE_WG
+	       : strcmp(link->name, WEFT_DETOUR_NAME) == 0 ? LANE_DETOUR
+							   : LANE_TUNNEL;
+}
+
 static void read_vxlan(const struct nlattr *data, struct rtnl_vxlan *ret)
 {
 	const struct nlattr *at[IFLA_VXLAN_GPE + 1];

@@ -1,0 +1,124 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Lists the routes to peers that an earlier agent has left, for the core: once, at the start. */
+#include "io/kernel_state.h"
+
+#include <stdlib.h>
+#include <sys/socket.h>
+
+#include "base/vec.h"
+#include "io/nft_keys.h"
+#include "io/nft_read.h"
+#include "io/pods.h"
+
+enum { MARK_SEALED = 1 << WG_DEVICES }; /* the bits below: allowed on that device */
+
+struct listing {
+	size_t n, cap;
+	struct found_route *routes;
+	uint32_t wg[WG_DEVICES]; /* their numbers */
+	struct nft_keys marks;   /* by the first address of a block */
+	uint8_t marking;
+};
+
+static void mark_block(void *arg, const uint8_t *key)
+{
+	struct listing *listing = arg;
+
+	if (key)
+		nft_keys_set(&listing->marks, key,
+			     nft_keys_get(&listing->marks, key) | listing->marking);
+}
+
+static void mark_allowed(void *arg, const struct wg_entry *entry)
+{
+	if (entry->allowed.ip.len == 4)
+		mark_block(arg, entry->allowed.ip.b);
+}
+
+static void keep_marks(void *arg)
+{
+	(void)arg;
+}
+
+/* Without a device, no sealed peer has a route. */
+static int read_marks(struct kernel *kernel, struct listing *listing, struct err *err)
+{
+	struct wg_device device;
+
+	for (size_t which = 0; which < WG_DEVICES; which++) {
+		uint32_t ifindex = pods_link_number(&kernel->route, kernel_wg_name(which));
+
+		listing->marking = (uint8_t)(1 << which);
+		/* A link of another kind may have the name. The first pass reports that. */
+		if (ifindex != 0 && wg_connect(&kernel->wg.socket, &(struct err){ 0 }) == 0 &&
+		    wg_read(&kernel->wg.socket, ifindex, &device, mark_allowed, keep_marks, listing,
+			    &(struct err){ 0 }) == 0)
+			listing->wg[which] = ifindex;
+	}
+	listing->marking = MARK_SEALED;
+	if (listing->wg[0] == 0 && listing->wg[1] == 0)
+		return 0;
+	return nft_read_elements(&kernel->filter, &nft_sets[NFT_SEALED], mark_block, listing, err);
+}
+
+/* The kernel lists the routes of one prefix together, the winner first. */
+static enum lane find_lane(const struct listing *listing, const struct rtnl_route *route)
+{
+	const struct found_route *before = listing->n ? &listing->routes[listing->n - 1] : NULL;
+
+	if (before && before->dst.ip == ip_to4(&route->dst.ip) && before->dst.len == route->dst.len)
+		return before->lane;
+	for (size_t which = 0; which < WG_DEVICES; which++)
+		if (route->oif == listing->wg[which])
+			return (enum lane)(LANE_WG + which);
+	return LANE_TUNNEL;
+}
+
+static bool is_standby(const struct rtnl_route *route)
+{
+	return route->mtu == 0 && route->metric % WAY_METRIC_STEP > route->dst.len;
+}
+
+static void take_route(void *arg, const struct nlmsghdr *message)
+{
+	struct listing *listing = arg;
+	struct found_route found;
+	struct rtnl_route route;
+	uint8_t marks;
+
+	if (!rtnl_read_route(message, &route) || route.protocol != RTNL_PROTOCOL_WEFT ||
+	    route.via.len == 0 || is_standby(&route))
+		return;
+	marks = nft_keys_get(&listing->marks, route.dst.ip.b);
+	found = (struct found_route){ .dst = { ip_to4(&route.dst.ip), route.dst.len },
+				      .mtu = (uint16_t)route.mtu,
+				      .direct = kernel_direct_is_in_use(&route),
+				      .lane = find_lane(listing, &route),
+				      .sealed = marks & MARK_SEALED };
+	for (size_t which = 0; which < WG_DEVICES; which++)
+		found.wg[which] = marks >> which & 1;
+	listing->routes =
+		vec_reserve(listing->routes, &listing->cap, listing->n + 1, sizeof(found));
+	listing->routes[listing->n++] = found;
+}
+
+int kernel_found_routes(struct kernel *kernel, struct found_route **ret, size_t *ret_n,
+			struct err *err)
+{
+	struct listing listing = { 0 };
+	int result;
+
+	nft_keys_init(&listing.marks, nft_sets[NFT_SEALED].key_len);
+	result = read_marks(kernel, &listing, err);
+	if (result == 0)
+		result = rtnl_dump_routes(&kernel->route, AF_INET, RTNL_PROTOCOL_WEFT, take_route,
+					  NULL, &listing, err);
+	nft_keys_done(&listing.marks);
+	if (result < 0) {
+		free(listing.routes);
+		return result;
+	}
+	*ret = listing.routes;
+	*ret_n = listing.n;
+	return 0;
+}

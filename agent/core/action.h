@@ -271,6 +271,10 @@ struct want_watch {
 	struct flow flow; /* protocol 0: any */
 	uint16_t tunnel_port;
 	bool send; /* one packet of the flow, as soon as the rules are in place */
+	/* WireGuard hides the flow, so any of its packets to or from that node stands for it. */
+	uint16_t wg_port; /* ours; 0: the pair is not encrypted */
+	struct ip wg_peer;
+	bool wg_sends; /* this node has the flow's sender */
 };
 
 enum trace_level { TRACE_DEBUG, TRACE_INFO, TRACE_WARN, TRACE_ERR, TRACE_PEER };

@@ -17,11 +17,30 @@ static struct cure_chain chain_of(const struct sighting *seen, struct trace_cure
 	return (struct cure_chain){ cure->tool, seen->family, seen->table, seen->base_chain };
 }
 
+uint16_t trace_cure_port(const struct core *core, const struct sighting *seen)
+{
+	const struct settings *settings = &core->settings;
+
+	if (!seen->first.port || seen->first.port == settings->vxlan_port)
+		return settings->vxlan_port;
+	return settings->wg_ports[seen->first.port == settings->wg_ports[1]];
+}
+
+const char *trace_cure_device(const char *name)
+{
+	static const char *const devices[] = { WEFT_TUNNEL_NAME, WEFT_WG_NAME, WEFT_DETOUR_NAME };
+
+	for (size_t i = 0; i < sizeof(devices) / sizeof(devices[0]); i++)
+		if (strcmp(name, devices[i]) == 0)
+			return devices[i];
+	return NULL;
+}
+
 bool trace_cure_tunnel(const struct core *core, const struct sighting *seen, const struct uid *node,
 		       const struct uid *other, struct trace_cure *ret)
 {
 	struct cure_chain chain = chain_of(seen, ret);
-	struct cure_port port = { !*seen->in, .udp = true, .number = core->settings.vxlan_port };
+	struct cure_port port = { !*seen->in, .udp = true, .number = trace_cure_port(core, seen) };
 	struct ip first = members_underlay_ip(&core->members, other);
 
 	(void)cure_net_widen(&port.peers, first.b, first.len);
@@ -64,10 +83,11 @@ bool trace_cure_packet(struct core *core, const struct sighting *seen, struct tr
 		return (seen->handle == 0 || ip_prefix_has(range, &flow->to)) &&
 		       cure_open_range(ret->command, &chain, &port.peers);
 	}
-	if (strcmp(seen->in, WEFT_TUNNEL_NAME) == 0 && ip_prefix_has(range, &flow->to) &&
+	if (trace_cure_device(seen->in) && ip_prefix_has(range, &flow->to) &&
 	    is_dropped_before_routing(core, seen)) {
 		ret->whole = true;
-		return cure_open_device(ret->command, &chain, &port.peers, WEFT_TUNNEL_NAME);
+		return cure_open_device(ret->command, &chain, &port.peers,
+					trace_cure_device(seen->in));
 	}
 	return flow->protocol == PROTOCOL_UDP && flow->port == port.number &&
 	       ip_prefix_has(range, &flow->to) && cure_open_port(ret->command, &chain, &port);

@@ -17,6 +17,11 @@ struct trace_cure {
 
 struct core;
 
+/* Our port for what this outer packet is: the tunnel's, or one of WireGuard's. */
+uint16_t trace_cure_port(const struct core *core, const struct sighting *seen);
+/* The name, if it is that of the tunnel or of a WireGuard device; else NULL. */
+const char *trace_cure_device(const char *name);
+
 /* `node` has dropped it, on its way to or from `other`, which may be zero. False: there is none. */
 bool trace_cure_tunnel(const struct core *core, const struct sighting *seen, const struct uid *node,
 		       const struct uid *other, struct trace_cure *ret);

@@ -6,7 +6,6 @@
 #include "core/state.h"
 #include "core/trace_cure.h"
 #include "core/wording.h"
-#include "weft/net.h"
 
 struct telling {
 	struct core *core;
@@ -27,7 +26,7 @@ static bool is_final(const struct sighting *seen)
 
 static bool enters_tunnel(const struct sighting *seen)
 {
-	return seen->fate == FATE_LEFT && strcmp(seen->out, WEFT_TUNNEL_NAME) == 0;
+	return seen->fate == FATE_LEFT && trace_cure_device(seen->out);
 }
 
 static bool is_delivered(const struct sighting *seen)
@@ -57,6 +56,11 @@ bool trace_hops_are_whole(const struct watch_message *news)
 }
 
 /* ---- words */
+
+static bool is_wireguard(const struct telling *t, const struct sighting *outer)
+{
+	return trace_cure_port(t->core, outer) != t->core->settings.vxlan_port;
+}
 
 static const char *address_text(struct telling *t, const struct ip *ip)
 {
@@ -296,11 +300,12 @@ static bool tell_sighting(struct telling *t, const struct sighting *seen)
 	const char *as = is_translated(seen)
 				 ? out_text(t->out, "translated to %s", flow_text(t, &seen->last))
 				 : "";
+	const char *outer = is_wireguard(t, seen) ? "WireGuard packet " : "tunnel packet ";
 
 	if (seen->fate != FATE_UNSEEN) {
-		t->silent = false;
+		t->silent = t->silent && !inner && is_wireguard(t, seen);
 		add_hop(t, HOP_OK,
-			out_text(t->out, "%s%s %s%s", inner ? "" : "tunnel packet ",
+			out_text(t->out, "%s%s %s%s", inner ? "" : outer,
 				 flow_text(t, &seen->first),
 				 *seen->in ? "enters by " : "is sent by the node", seen->in),
 			"");
@@ -360,16 +365,20 @@ static void tell_loss(struct telling *t)
 {
 	const struct trace_side *sender = &t->facts->sides[SENDER];
 	const struct flow *outer = &sender->news.tunnel.last;
-	unsigned port = t->core->settings.vxlan_port;
+	bool wg = is_wireguard(t, &sender->news.tunnel);
+	unsigned port = wg ? outer->port : t->core->settings.vxlan_port;
 
 	add_hop(t, HOP_DROPPED, "the tunnel packet does not reach this node's rules",
 		out_text(t->out,
 			 "allow UDP %u from %s to %s in the security groups, ACLs and firewalls "
 			 "between the machines",
 			 port, address_text(t, &outer->from), address_text(t, &outer->to)));
-	add_note(t, "if that port cannot be opened, give all nodes another --vxlan-port. If the "
-		    "next command shows packets, a filter at the node's interface (tc, XDP, "
-		    "netdev) drops them");
+	add_note(t,
+		 out_text(t->out,
+			  "if that port cannot be opened, give all nodes another --%s-port. If the "
+			  "next command shows packets, a filter at the node's interface (tc, XDP, "
+			  "netdev) drops them",
+			  wg ? "wireguard" : "vxlan"));
 	conclude(t, HOP_DROPPED, out_text(t->out, "lost between %s and %s", sender->name, t->node),
 		 out_text(t->out, "tcpdump -ni any udp port %u and src host %s", port,
 			  address_text(t, &outer->from)));
@@ -377,7 +386,7 @@ static void tell_loss(struct telling *t)
 
 static void tell_no_packet(struct telling *t, const struct watch_message *news, size_t which)
 {
-	if (news->tunnel.fate == FATE_UNSEEN)
+	if (news->tunnel.fate == FATE_UNSEEN || is_wireguard(t, &news->tunnel))
 		add_hop(t, HOP_UNKNOWN, "no such packet was seen", "");
 	else if (news->tunnel.fate != FATE_SEEN)
 		add_hop(t, HOP_UNKNOWN,
@@ -490,6 +499,20 @@ static void tell_stray(struct telling *t)
 		 "weftctl doctor");
 }
 
+/* The sender holds packets back until its handshake is answered. */
+static void tell_no_session(struct telling *t)
+{
+	const struct trace_side *from = &t->facts->sides[SENDER], *to = &t->facts->sides[RECEIVER];
+
+	if (!enters_tunnel(&from->news.packet) || !is_wireguard(t, &to->news.tunnel) ||
+	    to->news.packet.fate != FATE_UNSEEN)
+		return;
+	t->node = out_text(t->out, "%s", from->name);
+	add_note(t, "the answer to WireGuard's handshake may be lost: trace the other direction");
+	conclude(t, HOP_UNKNOWN, out_text(t->out, "WireGuard does not deliver it on %s", to->name),
+		 "weftctl doctor");
+}
+
 /* The routes only claim their sizes, and the packet that was seen is mostly a small one. */
 static void tell_size(struct telling *t)
 {
@@ -519,6 +542,8 @@ const struct trace_report *trace_hops_report(struct core *core, const struct tra
 	if (t.silent && !report->summary)
 		tell_silence(&t);
 	tell_stray(&t);
+	if (!report->summary)
+		tell_no_session(&t);
 	conclude(&t, HOP_UNKNOWN, "its end was not seen", "");
 	if (t.mtu && report->verdict != HOP_DROPPED)
 		tell_size(&t);

@@ -43,10 +43,27 @@ bool watch_is_lent(const struct core *core)
 	return core->watch->wanted && !is_for_us(core);
 }
 
+static void want_wireguard(struct core *core, struct want_watch *want)
+{
+	for (int sends = 0; sends < 2 && core->lanes.n > 0; sends++) {
+		const char *name =
+			flow_end_at(core, sends ? &want->flow.to : &want->flow.from).node;
+		const struct peer_row *row = ledger_peer(&core->view, name);
+		enum lane lane = row ? lanes_lane_to(core, &row->uid) : LANE_TUNNEL;
+
+		if (!lane_is_wg(lane))
+			continue;
+		want->wg_peer = members_underlay_ip(&core->members, &row->uid);
+		want->wg_port = want->wg_peer.len ? core->settings.wg_ports[lane - LANE_WG] : 0;
+		want->wg_sends = sends;
+	}
+}
+
 static void begin_watch(struct core *core, const struct uid *asker, const struct watch_message *ask,
 			bool send)
 {
 	struct watch *watch = core->watch;
+	struct want_watch want;
 
 	if (watch_is_lent(core) && !uid_eq(&watch->asker, asker))
 		send_refusal(core, links_up_with(&core->links, &watch->asker), watch->number,
@@ -60,8 +77,9 @@ static void begin_watch(struct core *core, const struct uid *asker, const struct
 				 .number = ask->number,
 				 .until = instant_add_ms(core->out.now, WATCH_MS),
 				 .paced = watch->paced };
-	out_add(&core->out, ACTION_WATCH)->watch =
-		(struct want_watch){ watch->serial, ask->flow, core->settings.vxlan_port, send };
+	want = (struct want_watch){ watch->serial, ask->flow, core->settings.vxlan_port, send };
+	want_wireguard(core, &want);
+	out_add(&core->out, ACTION_WATCH)->watch = want;
 }
 
 static void remove_rules(struct core *core)

@@ -85,6 +85,15 @@ static void match_tunnel(struct nftnl_rule *rule, const struct want_watch *want)
 		match_bytes(rule, INNER_AT + (six ? 40 : 20) + DPORT, &port, sizeof(port));
 }
 
+static void match_wireguard(struct nftnl_rule *rule, const struct want_watch *want)
+{
+	uint16_t port = htons(want->wg_port);
+
+	nft_match_ip(rule, want->wg_sends ? IP_DADDR : IP_SADDR, &want->wg_peer);
+	nft_match_meta_u8(rule, NFT_META_L4PROTO, NFT_CMP_EQ, IPPROTO_UDP);
+	match_bytes(rule, want->wg_sends ? SPORT : DPORT, &port, sizeof(port));
+}
+
 static void mark_some(struct nftnl_rule *rule)
 {
 	struct nftnl_expr *expr;
@@ -157,7 +166,9 @@ static void put_chain(struct netlink_batch *batch, const struct chain *chain,
 	    want->flow.port == probe_port_beside(want->tunnel_port))
 		return;
 	rule = nft_new_rule(NFPROTO_INET, NFT_WATCH_TABLE, chain->name);
-	if (chain->role == NFT_WATCH_TUNNEL)
+	if (chain->role == NFT_WATCH_TUNNEL && want->wg_port)
+		match_wireguard(rule, want);
+	else if (chain->role == NFT_WATCH_TUNNEL)
 		match_tunnel(rule, want);
 	else if (chain->role == NFT_WATCH_PACKET)
 		match_packet(rule, &want->flow);

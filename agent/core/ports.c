@@ -16,8 +16,10 @@ static const char *word_port(struct core *core, const struct host_port *port)
 }
 
 /* The flag that has made this port Weft's own; or NULL. */
-static const char *flag_of(const struct settings *settings, const struct host_port *port)
+static const char *flag_of(const struct core *core, const struct host_port *port)
 {
+	const struct settings *settings = &core->settings;
+
 	if (port->protocol == PROTOCOL_TCP && port->port == settings->port)
 		return "--port";
 	if (port->protocol == PROTOCOL_TCP && port->port == settings->metrics_port)
@@ -25,6 +27,9 @@ static const char *flag_of(const struct settings *settings, const struct host_po
 	if (port->protocol == PROTOCOL_UDP &&
 	    (port->port == settings->vxlan_port || port->port == settings->probe_port))
 		return "--vxlan-port";
+	if (port->protocol == PROTOCOL_UDP && core->lanes.devices[0].wanted &&
+	    (port->port == settings->wg_ports[0] || port->port == settings->wg_ports[1]))
+		return "--wireguard-port";
 	return NULL;
 }
 
@@ -68,7 +73,7 @@ static bool can_serve(struct core *core, const struct pod_extras *extras, struct
 	const struct host_port *six = ports_find_ipv6(extras);
 
 	for (size_t i = 0; i < extras->n_ports; i++) {
-		const char *flag = flag_of(&core->settings, &extras->ports[i]);
+		const char *flag = flag_of(core, &extras->ports[i]);
 
 		if (!flag)
 			continue;
@@ -188,7 +193,7 @@ static void drop_own_ports(struct core *core, struct pod *pod)
 
 	for (size_t i = 0; i < pod->extras.n_ports; i++) {
 		const struct host_port *port = &pod->extras.ports[i];
-		const char *flag = flag_of(&core->settings, port);
+		const char *flag = flag_of(core, port);
 
 		if (flag)
 			out_trace(&core->out, TRACE_WARN,

@@ -23,6 +23,7 @@ const char *agent_metrics_text(struct agent *agent, const struct answer *policie
 {
 	struct kernel *kernel = agent->kernel.kernel;
 	uint32_t tunnel = kernel_lane_index(kernel, LANE_TUNNEL);
+	uint32_t wg = kernel_lane_index(kernel, LANE_WG);
 	struct host_usage usage = host_usage();
 	struct metrics_scrape scrape = {
 		.policies = policies->policies,
@@ -35,6 +36,8 @@ const char *agent_metrics_text(struct agent *agent, const struct answer *policie
 	gauges_read(agent->core, &scrape.gauges);
 	scrape.has_tunnel = tunnel && rtnl_count_bytes(kernel_route_socket(kernel), tunnel,
 						       &scrape.received_bytes, &scrape.sent_bytes);
+	scrape.has_wg = wg && rtnl_count_bytes(kernel_route_socket(kernel), wg,
+					       &scrape.wg_received_bytes, &scrape.wg_sent_bytes);
 	for (enum log_level level = 0; level < LOG_LEVEL_COUNT; level++)
 		scrape.levels[level] =
 			(struct metrics_level){ log_level_name(level), agent->log->lines[level] };

@@ -99,7 +99,7 @@ void client_answer_freep(Weft__Local__Answer **answer)
 Weft__Local__Answer *client_ask(const struct call *call, Weft__Local__Request *request,
 				const int *fds, size_t n_fds, int total_ms)
 {
-	bool is_long = total_ms == CLIENT_TRACE_MS || total_ms == CLIENT_SURVEY_MS;
+	bool is_long = total_ms == CLIENT_TRACE_MS || total_ms >= CLIENT_SURVEY_MS;
 	bool reached = false;
 	/* People can see that the agent is away, and decide how long to wait. */
 	struct talk talk = {

@@ -15,6 +15,7 @@ enum {
 	CLIENT_TRACE_MS = 20000,   /* for a trace, which is slow by nature */
 	CLIENT_CHANGE_MS = 30000,  /* for a change, as for a CNI call */
 	CLIENT_SURVEY_MS = 100000, /* for one of 10,000 nodes, behind another */
+	CLIENT_ROTATE_MS = 300000, /* the agent gives up sooner, also with 10,000 peers */
 };
 
 /* The agent's answer, for client_answer_freep. NULL: there was none, or the agent refused, and that

@@ -65,7 +65,8 @@ static void print_verdict(const Weft__Local__Status *status, const Weft__Local__
 /* Faults of paths mostly share their cure with the first one. */
 static bool has_own_cure(const Weft__Local__Fault *fault)
 {
-	return strcmp(fault->kind, "kernel") == 0 || strcmp(fault->kind, "down") == 0;
+	return strcmp(fault->kind, "kernel") == 0 || strcmp(fault->kind, "down") == 0 ||
+	       strcmp(fault->kind, "no encryption") == 0;
 }
 
 void faults_print(const Weft__Local__Status *status, const char *if_well)

@@ -43,6 +43,7 @@ static const struct verb *const verbs[] = {
 	&verb_keeper_take,
 	&verb_range,
 	&verb_secret,
+	&verb_rotate_key,
 	&verb_reload,
 	&verb_cluster_adopt,
 	&verb_migrate,

@@ -74,6 +74,7 @@ static void add_cautions(const struct migrate_facts *facts, const struct census 
 {
 	const Weft__Local__Enforcing *enforcing = facts->status->enforcing;
 	uint32_t policies = enforcing ? enforcing->policies : 0;
+	const char *rule = facts->status->encryption ? facts->status->encryption->rule : "off";
 	char names[SURVEY_NAMES_SIZE];
 
 	if (policies)
@@ -83,9 +84,11 @@ static void add_cautions(const struct migrate_facts *facts, const struct census 
 			"docs/from-weave.md shows how to keep them",
 			policies == 1 ? "is" : "are", policies,
 			policies == 1 ? "policy" : "policies");
-	if (facts->here.weave_encrypts)
+	if (facts->here.weave_encrypts && strcmp(rule, "all") != 0 &&
+	    strcmp(rule, "untrusted") != 0)
 		plan->cautions[plan->n_cautions++] =
-			"Weave Net encrypts pods' traffic between nodes. Weft does not";
+			"Weave Net encrypts pods' traffic between nodes. To keep that, first set "
+			"WEFT_ENCRYPT=all on all nodes: see docs/encryption.md";
 	if (census->without_weave.n)
 		plan->cautions[plan->n_cautions++] =
 			SAY("Weave Net is missing on %s: pods there do not reach Weave's pods",

@@ -39,6 +39,7 @@ static const struct cli_option options[] = {
 	  "the node's key is in the wrong hands" },
 	{ "send", 0, NULL, VERB_SEND, STORED(FLAG, send),
 	  "send a packet instead of waiting for one" },
+	{ "force", 0, NULL, VERB_FORCE, STORED(FLAG, force), "do not wait for all peers" },
 	{ "yes", 0, NULL, VERB_YES, STORED(FLAG, yes), "do not ask for confirmation" },
 	{ "output", 'o', "json", 0, STORED(FORM, json),
 	  "print JSON, for programs; its keys are stable" },

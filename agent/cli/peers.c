@@ -36,8 +36,10 @@ static void note_facts(struct table *table, const Weft__Local__Peer *peer,
 /* For a peer's state, or its path's. */
 static enum show_tone tone_of(const char *word)
 {
-	static const char *const bad[] = { "down", "torn", "torn in", "torn out", "small" };
-	static const char *const doubtful[] = { "suspect", "not heard of", "silent", "slow" };
+	static const char *const bad[] = { "down",  "torn", "torn in", "torn out",
+					   "small", "cut",  "exposed" };
+	static const char *const doubtful[] = { "suspect", "not heard of", "silent", "slow",
+						"fallback" };
 
 	for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++)
 		if (strcmp(word, bad[i]) == 0)
@@ -61,9 +63,27 @@ static void put_path(struct table *table, const Weft__Local__Peer *peer)
 	table_cell(table, "%s", peer->rtt_us ? survey_rtt(rtt, peer->rtt_us) : "-");
 }
 
+static bool has_encryption(const Weft__Local__Status *status)
+{
+	for (size_t i = 0; i < status->n_peers; i++)
+		if (*status->peers[i]->encryption &&
+		    strcmp(status->peers[i]->encryption, "plain") != 0)
+			return true;
+	return false;
+}
+
+static void put_encryption(struct table *table, const Weft__Local__Peer *peer)
+{
+	table_cell(table, "%s", *peer->encryption ? peer->encryption : "-");
+	table_tone(table, tone_of(peer->encryption));
+	if (*peer->encryption_why)
+		table_note(table, "%s", peer->encryption_why);
+}
+
 static void print_peers(const Weft__Local__Status *status)
 {
 	const Weft__Local__Peer *self = find_self(status);
+	bool encrypts = has_encryption(status);
 	struct table table = { 0 };
 	char age[SHOW_AGE_SIZE];
 
@@ -76,6 +96,8 @@ static void print_peers(const Weft__Local__Status *status)
 	table_column(&table, "ENDPOINT", 0, TABLE_LEFT);
 	table_column(&table, "NODE ADDRESS", 0, TABLE_LEFT);
 	table_column(&table, "BLOCKS", 0, TABLE_RIGHT);
+	if (encrypts)
+		table_column(&table, "PAIR", 0, TABLE_LEFT);
 	for (size_t i = 0; i < status->n_peers; i++) {
 		const Weft__Local__Peer *peer = status->peers[i];
 
@@ -88,6 +110,8 @@ static void print_peers(const Weft__Local__Status *status)
 		table_cell(&table, "%s", *peer->endpoint ? peer->endpoint : "-");
 		table_cell(&table, "%s", *peer->node_ip ? peer->node_ip : "-");
 		table_cell(&table, "%u", peer->blocks);
+		if (encrypts)
+			put_encryption(&table, peer);
 		if (*peer->why)
 			table_note(&table, "%s", peer->why);
 		if (strcmp(peer->path, "small") == 0)
@@ -127,6 +151,10 @@ static void print_peers_json(const Weft__Local__Status *status)
 		json_u64(item, "blocks", peer->blocks);
 		cJSON_AddBoolToObject(item, "direct", peer->direct);
 		cJSON_AddBoolToObject(item, "ipv6", peer->ipv6);
+		json_text(item, "encryption", peer->encryption);
+		json_text(item, "encryption_rule", peer->encryption_rule);
+		json_text(item, "encryption_why", peer->encryption_why);
+		json_text(item, "wireguard_key", peer->wireguard_key);
 		for (size_t f = 0; f < peer->n_facts; f++)
 			json_text(item, peer->facts[f]->name, peer->facts[f]->value);
 		json_text(item, "why", peer->why);
@@ -163,6 +191,10 @@ const struct verb verb_peers = {
 		"\"torn in\" (this node does not hear the peer), \"torn out\" (the reverse),\n"
 		"\"torn\" (both), or \"silent\" (no answer, but its agent may just be away). RTT\n"
 		"is the round trip from agent to agent. Above 100 peers, only a changing sample\n"
-		"has a PATH. \"direct\" means without the tunnel (weftd --direct).\n",
+		"has a PATH. \"direct\" means without the tunnel (weftd --direct).\n"
+		"\n"
+		"PAIR appears with weftd --encrypt: \"encrypted\", \"changing\", \"plain\" (no\n"
+		"rule asks for it), \"fallback\" (in clear, as 'prefer' allows), \"exposed\"\n"
+		"(still in clear against the rule), or \"cut\" (it must encrypt, and cannot).\n",
 	.run = run_peers,
 };

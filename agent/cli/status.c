@@ -5,6 +5,7 @@
 #include <time.h>
 
 #include "cli/client.h"
+#include "cli/encryption.h"
 #include "cli/faults.h"
 #include "cli/json.h"
 #include "cli/show.h"
@@ -237,6 +238,7 @@ static void print_status(const Weft__Local__Status *status)
 	puts("");
 	print_node(status);
 	print_cluster(status);
+	encryption_print(status->encryption);
 	print_policies(status->enforcing);
 	print_kernel(status);
 	print_counters(status);
@@ -370,6 +372,7 @@ static void print_status_json(const Weft__Local__Status *status)
 	add_cluster(json, status);
 	add_keys(json, status);
 	add_targets(json, status);
+	encryption_add_json(json, status->encryption);
 	add_policies(json, status->enforcing);
 	add_kernel(json, status->kernel);
 	counters = cJSON_AddObjectToObject(json, "counters");

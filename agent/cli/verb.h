@@ -30,6 +30,7 @@ enum verb_option {
 	VERB_PODS = 1 << 13,
 	VERB_BUNDLE = 1 << 14,
 	VERB_VERBOSE = 1 << 15,
+	VERB_FORCE = 1 << 16,
 	VERB_POD_NAMES = 1 << 20,
 };
 
@@ -51,7 +52,7 @@ struct call {
 	const char *bundle; /* NULL: not given */
 	unsigned given;     /* enum verb_option, or-ed */
 	unsigned wait_s, since_s;
-	bool help, version, json, yes, stolen, send, all, pods, verbose, pod_names;
+	bool help, version, json, yes, stolen, send, all, pods, verbose, pod_names, force;
 	int reach_ms; /* how long to wait for an agent that restarts */
 	struct values without, labels, ports;
 };
@@ -81,6 +82,6 @@ extern const struct verb verb_leave;
 extern const struct verb verb_forget;
 extern const struct verb verb_keeper, verb_keeper_move, verb_keeper_take;
 extern const struct verb verb_policy, verb_policy_list, verb_policy_load, verb_policy_explain;
-extern const struct verb verb_secret, verb_weave;
+extern const struct verb verb_secret, verb_rotate_key, verb_weave;
 extern const struct verb verb_cluster_adopt;
 extern const struct verb verb_migrate, verb_migrate_switch, verb_migrate_back;

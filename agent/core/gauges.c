@@ -6,6 +6,7 @@
 #include "base/vec.h"
 #include "core/path_faults.h"
 #include "core/report.h"
+#include "core/report_pairs.h"
 #include "core/orphans.h"
 #include "core/state.h"
 #include "core/targets.h"
@@ -172,5 +173,6 @@ void gauges_read(const struct core *core, struct gauges *ret)
 	free(absent.uids);
 	memcpy(ret->repaired, core->kernel_repaired, sizeof(ret->repaired));
 	memcpy(ret->dropped, core->kernel.dropped, sizeof(ret->dropped));
+	ret->encrypts = report_pairs_count(core, &ret->pairs);
 	read_paths(core, ret);
 }

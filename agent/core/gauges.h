@@ -4,7 +4,7 @@
  * The core's numbers for /metrics. agent_metrics.c reads them after a step. Reading changes
  * nothing, and the result has one size, however large the cluster is.
  */
-#include "core/event.h"
+#include "core/status.h"
 
 enum { GAUGES_PATHS_MAX = 128, GAUGES_PATH_STATES = 6 };
 
@@ -35,6 +35,9 @@ struct gauges {
 		bool answers;             /* else it has no round trip */
 		uint32_t rtt_us;
 	} paths[GAUGES_PATHS_MAX];
+
+	bool encrypts; /* else `pairs` is empty */
+	struct status_pairs pairs;
 
 	uint32_t kernel_wanted, kernel_refused; /* none wanted: there was no pass yet */
 	uint64_t repaired[DRIFT_KINDS], dropped[DROP_REASONS];

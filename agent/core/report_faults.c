@@ -9,6 +9,7 @@
 #include "base/text.h"
 #include "core/path_faults.h"
 #include "core/report.h"
+#include "core/report_pairs.h"
 #include "core/state.h"
 #include "core/status.h"
 
@@ -60,13 +61,12 @@ static void add_fault(struct verdict *verdict, struct status_fault fault)
 /* Probes end in the host's INPUT chain, which pods' packets do not pass. */
 static const char *advise_udp(struct core *core, const char *where)
 {
-	uint16_t port = core->settings.vxlan_port;
-
 	return out_text(&core->out,
-			"allow UDP %u %s (host firewalls, security groups). If pods do reach each "
+			"allow UDP %s %s (host firewalls, security groups). If pods do reach each "
 			"other, only Weft's probes are dropped: allow UDP %u between the nodes' "
 			"addresses in the range",
-			port, where, probe_port_beside(port));
+			report_pairs_ports(core), where,
+			probe_port_beside(core->settings.vxlan_port));
 }
 
 /* A link to this node (NULL: any) that ends elsewhere than its tunnel is said to. */
@@ -168,6 +168,15 @@ static void add_policy_fault(struct verdict *verdict)
 				  .next = out_text(&core->out,
 						   "it begins by itself when this is over: %s",
 						   obstacle) });
+}
+
+static void add_pair_faults(struct verdict *verdict)
+{
+	const struct status_encryption *encryption = &verdict->report->encryption;
+
+	for (size_t i = 0; i < sizeof(encryption->faults) / sizeof(encryption->faults[0]); i++)
+		if (encryption->faults[i].what)
+			add_fault(verdict, encryption->faults[i]);
 }
 
 /* The record of an agent that is away may be old. */
@@ -454,6 +463,7 @@ void report_faults(struct core *core, struct status_report *report)
 			add_kernel_fault(&verdict, core->settings.name, trouble,
 					 core->paths.kernel_minute,
 					 path_faults_kernel_text(core, trouble));
+	add_pair_faults(&verdict);
 	add_ipv6_fault(&verdict);
 	add_policy_fault(&verdict);
 	add_own_paths(&verdict);

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "core/report.h"
+#include "core/report_pairs.h"
 #include "core/state.h"
 #include "core/status.h"
 
@@ -73,7 +74,8 @@ static void show_direct(struct core *core, const struct member_body *body, struc
 	const struct direct_peer *direct = direct_find(&core->direct, &peer->uid);
 
 	peer->direct = direct && direct->on;
-	if (!core->settings.direct || peer->direct || *peer->why)
+	if (!core->settings.direct || peer->direct || *peer->why ||
+	    lanes_lane_to(core, &peer->uid) != LANE_TUNNEL)
 		return;
 	if (direct)
 		peer->why = "no direct route yet: it needs answers without the tunnel; rp_filter=1 "
@@ -118,9 +120,11 @@ static struct status_peer peer_of(struct core *core, const struct uid *uid, cons
 		show_self(core, &peer);
 	} else if (member) {
 		show_member(core, member, &peer);
+		report_pair(core, &peer);
 	} else if (gossip_row(core, uid)) {
 		peer.state = "not heard of";
 		peer.why = "in the ledger, but no peer has mentioned it since this agent started";
+		report_pair(core, &peer);
 	} else {
 		peer.state = "left";
 		peer.since_ms = (uint64_t)instant_diff_ms(

@@ -8,6 +8,7 @@
 
 #include "base/text.h"
 #include "core/report.h"
+#include "core/report_pairs.h"
 #include "core/state.h"
 #include "core/status.h"
 #include "core/targets.h"
@@ -130,9 +131,9 @@ static struct status_fault fault_of_silent(struct core *core, const struct group
 		fault_of_group(core, silent, "silent", "does not answer", "do not answer");
 
 	fault.next = out_text(&core->out,
-			      "check that its agent runs, and allow TCP %u and UDP %u between %s "
+			      "check that its agent runs, and allow TCP %u and UDP %s between %s "
 			      "and %s",
-			      core->settings.port, core->settings.vxlan_port, core->settings.name,
+			      core->settings.port, report_pairs_ports(core), core->settings.name,
 			      fault.node);
 	return fault;
 }
@@ -172,9 +173,9 @@ static struct status_fault fault_of_alone(struct core *core, const struct group 
 		.what = out_text(&core->out, "%s reaches none of the %zu other nodes",
 				 core->settings.name, n_others),
 		.next = out_text(&core->out,
-				 "check this node's network, and allow TCP %u and UDP %u into and "
+				 "check this node's network, and allow TCP %u and UDP %s into and "
 				 "out of it. If both are well, start the other agents",
-				 core->settings.port, core->settings.vxlan_port),
+				 core->settings.port, report_pairs_ports(core)),
 		.since_s = wall_s_of(core, since),
 	};
 }
@@ -265,7 +266,7 @@ static struct status_fault verdict_of_unready(struct core *core, const struct st
 
 /* `what` is NULL if there is no doubt. */
 static struct status_fault verdict_of_doubt(struct core *core, const struct group *groups,
-					    size_t n_others)
+					    size_t n_others, uint32_t n_changing)
 {
 	struct status_fault doubt = { 0 };
 	size_t n = groups[UNMEASURED].n;
@@ -294,6 +295,12 @@ static struct status_fault verdict_of_doubt(struct core *core, const struct grou
 				      "firewall drops TCP %u",
 				      core->settings.port);
 		doubt.check = "run 'weftctl doctor'";
+	} else if (n_changing) {
+		doubt.kind = "encrypting";
+		doubt.what = out_text(&core->out, "%s still changes the encryption of %u %s",
+				      core->settings.name, n_changing,
+				      n_changing == 1 ? "pair" : "pairs");
+		doubt.next = "run 'weftctl status --wait 60' for the result";
 	} else if (n) {
 		doubt.kind = "measuring";
 		doubt.what = out_text(&core->out, "%s is ready, and still measures %zu %s",
@@ -338,7 +345,9 @@ void report_verdict(struct core *core, struct status_report *report)
 	} else if (report->n_faults) {
 		report->verdict = report->faults[0];
 	} else {
-		report->verdict = verdict_of_doubt(core, groups, n_others);
+		report->verdict =
+			verdict_of_doubt(core, groups, n_others,
+					 report->encryption.pairs.in_state[PAIR_IS_CHANGING]);
 		report->health = report->verdict.what ? "unsure" : "well";
 		if (!report->verdict.what)
 			report->verdict = verdict_of_well(core, report, n_others);

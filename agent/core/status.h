@@ -11,6 +11,21 @@ struct status_counter {
 	uint64_t value;
 };
 
+enum pair_state {
+	PAIR_IS_PLAIN, /* as both rules allow */
+	PAIR_IS_ENCRYPTED,
+	PAIR_IS_CHANGING,
+	PAIR_IS_FALLBACK, /* in clear: a node prefers encryption, but it does not work */
+	PAIR_IS_EXPOSED,  /* it must be encrypted, but is still in clear */
+	PAIR_IS_CUT,
+	PAIR_STATES,
+};
+
+struct status_pairs {
+	uint32_t in_state[PAIR_STATES];
+	uint32_t encrypted_by[ENCRYPT_ALL + 1];
+};
+
 struct status_peer {
 	struct uid uid;
 	const char *name, *state, *link, *why;
@@ -27,6 +42,11 @@ struct status_peer {
 	uint32_t rtt_us, path_mtu;
 	bool clock_known;
 	int32_t clock_ahead_s;
+	bool is_pair; /* it is another node, and has not left */
+	enum pair_state pair;
+	enum encrypt_rule pair_by;
+	const char *pair_why; /* or NULL */
+	struct wg_pk wg_pk;
 };
 
 struct status_fault {
@@ -96,6 +116,18 @@ struct status_enforcing {
 	uint64_t stale_ms;
 };
 
+struct status_encryption {
+	enum encrypt_rule rule;
+	struct status_pairs pairs;
+	uint16_t port;
+	struct wg_pk pk; /* zero: none */
+	bool rotates;
+	uint32_t n_awaited;
+	enum wg_trouble trouble;
+	const char *no_wg;
+	struct status_fault faults[2]; /* for report_faults.c; `what` may be NULL */
+};
+
 struct status_report {
 	const char *agent_version, *name, *cluster_name, *state, *detail, *underlay_dev,
 		*underlay_reason, *keeper_path;
@@ -131,6 +163,7 @@ struct status_report {
 	struct status_address address;
 	struct status_keeper keeping;
 	struct status_enforcing enforcing;
+	struct status_encryption encryption;
 	uint32_t members, links_up, pods_up, blocks_own, addresses_free, addresses_resting,
 		blocks_free, blocks_total;
 	uint64_t kernel_passes, kernel_repaired[DRIFT_KINDS];

@@ -247,6 +247,21 @@ static void add_kernel(struct body *body, const struct metrics_scrape *scrape)
 	add_labelled(body, "direction", "out", scrape->sent_bytes);
 }
 
+static void add_encryption(struct body *body, const struct metrics_scrape *scrape)
+{
+	if (!scrape->gauges.encrypts)
+		return;
+	add_family(body, "weft_encryption_pairs", "gauge", "The pairs of this node and another.");
+	for (enum pair_state state = 0; state < PAIR_STATES; state++)
+		add_labelled(body, "state", status_pair_name(state),
+			     scrape->gauges.pairs.in_state[state]);
+	if (!scrape->has_wg)
+		return;
+	add_family(body, "weft_wireguard_bytes_total", "counter", "Bytes through weft-wg.");
+	add_labelled(body, "direction", "in", scrape->wg_received_bytes);
+	add_labelled(body, "direction", "out", scrape->wg_sent_bytes);
+}
+
 static void add_ledger(struct body *body, const struct gauges *gauges)
 {
 	add_family(body, "weft_addresses", "gauge", "Addresses in this node's blocks.");
@@ -345,6 +360,7 @@ const char *metrics_encode(struct metrics *metrics, const struct metrics_scrape 
 	if (scrape->each_path)
 		add_each_path(&body, gauges);
 	add_kernel(&body, scrape);
+	add_encryption(&body, scrape);
 	add_ledger(&body, gauges);
 	add_cni(&body, metrics);
 	add_policies(&body, scrape->policies);

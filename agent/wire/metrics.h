@@ -27,6 +27,8 @@ struct metrics_scrape {
 	bool each_path; /* --path-metrics */
 	bool has_tunnel;
 	uint64_t received_bytes, sent_bytes;
+	bool has_wg;
+	uint64_t wg_received_bytes, wg_sent_bytes;
 	uint64_t cpu_us, resident_bytes; /* the second: 0 if not known */
 	size_t n_levels;
 	struct metrics_level {

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "wire/status.h"
 
+#include <sodium.h>
+
 #include "base/text.h"
 #include "wire/fields.h"
 #include "wire/member_codec.h"
@@ -59,6 +61,27 @@ static char **give_strings(const char *const *texts, size_t n, struct arena *are
 	return given;
 }
 
+static char *give_key(const struct wg_pk *pk, struct arena *arena)
+{
+	enum { SIZE = sodium_base64_ENCODED_LEN(sizeof(pk->b), sodium_base64_VARIANT_ORIGINAL) };
+
+	if (sodium_is_zero(pk->b, sizeof(pk->b)))
+		return give("");
+	return sodium_bin2base64(room_for(arena, SIZE), SIZE, pk->b, sizeof(pk->b),
+				 sodium_base64_VARIANT_ORIGINAL);
+}
+
+const char *status_pair_name(enum pair_state state)
+{
+	static const char *const names[PAIR_STATES] = {
+		[PAIR_IS_PLAIN] = "plain",       [PAIR_IS_ENCRYPTED] = "encrypted",
+		[PAIR_IS_CHANGING] = "changing", [PAIR_IS_FALLBACK] = "fallback",
+		[PAIR_IS_EXPOSED] = "exposed",   [PAIR_IS_CUT] = "cut",
+	};
+
+	return names[state];
+}
+
 static void give_facts(const struct facts *facts, Weft__Local__Peer *to, struct arena *arena)
 {
 	to->n_facts = n_fact_fields;
@@ -97,6 +120,12 @@ static void give_peer(const struct status_peer *peer, Weft__Local__Peer *to, str
 	to->path_mtu = peer->path_mtu;
 	to->clock_known = peer->clock_known;
 	to->clock_ahead_s = peer->clock_ahead_s;
+	if (!peer->is_pair)
+		return;
+	to->encryption = give(status_pair_name(peer->pair));
+	to->encryption_rule = give(encrypt_rule_name(peer->pair_by));
+	to->encryption_why = give(peer->pair_why);
+	to->wireguard_key = give_key(&peer->wg_pk, arena);
 }
 
 static void give_block(const struct status_block *block, Weft__Local__Block *to,
@@ -384,6 +413,44 @@ static Weft__Local__Enforcing *give_enforcing(const struct status_enforcing *fro
 	return to;
 }
 
+static Weft__Local__Counter *give_counter(const char *name, uint64_t value, struct arena *arena)
+{
+	Weft__Local__Counter *to = give_room(arena, 1, sizeof(*to));
+
+	weft__local__counter__init(to);
+	to->name = give(name);
+	to->value = value;
+	return to;
+}
+
+static Weft__Local__Encryption *give_encryption(const struct status_encryption *from,
+						struct arena *arena)
+{
+	static const char *const troubles[] = { [WG_NO_TROUBLE] = "",
+						[WG_NO_MODULE] = "no module",
+						[WG_PORT_TAKEN] = "port taken",
+						[WG_REFUSED] = "refused" };
+	Weft__Local__Encryption *to = give_room(arena, 1, sizeof(*to));
+
+	weft__local__encryption__init(to);
+	to->rule = give(encrypt_rule_name(from->rule));
+	to->pairs = give_room(arena, PAIR_STATES, sizeof(Weft__Local__Counter *));
+	for (enum pair_state i = 0; i < PAIR_STATES; i++)
+		to->pairs[to->n_pairs++] =
+			give_counter(status_pair_name(i), from->pairs.in_state[i], arena);
+	to->encrypted_by = give_room(arena, ENCRYPT_ALL, sizeof(Weft__Local__Counter *));
+	for (enum encrypt_rule i = ENCRYPT_ALL; i > ENCRYPT_OFF; i--)
+		to->encrypted_by[to->n_encrypted_by++] =
+			give_counter(encrypt_rule_name(i), from->pairs.encrypted_by[i], arena);
+	to->port = from->port;
+	to->key = give_key(&from->pk, arena);
+	to->rotates = from->rotates;
+	to->awaited = from->n_awaited;
+	to->trouble = give(troubles[from->trouble]);
+	to->trouble_text = give(from->no_wg);
+	return to;
+}
+
 static void give_cluster(const struct status_report *report, Weft__Local__Status *to,
 			 struct arena *arena)
 {
@@ -433,6 +500,7 @@ Weft__Local__Status *status_give(const struct status_report *report,
 	give_cluster(report, to, arena);
 	give_ipv6(report, to, arena);
 	to->enforcing = give_enforcing(&report->enforcing, arena);
+	to->encryption = give_encryption(&report->encryption, arena);
 	to->n_warnings = report->n_warnings;
 	to->warnings = give_strings(report->warnings, report->n_warnings, arena);
 	to->n_arguments = asked->start.n_arguments;

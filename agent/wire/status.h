@@ -21,3 +21,4 @@ const char *status_drift_name(enum drift_kind kind);
 /* Borrows from the report and the arena. */
 Weft__Local__Status *status_give(const struct status_report *report,
 				 const struct status_asked *asked, struct arena *arena);
+const char *status_pair_name(enum pair_state state);

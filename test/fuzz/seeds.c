@@ -275,6 +275,10 @@ static void questions(void)
 	request.what_case = WEFT__LOCAL__REQUEST__WHAT_KEEPER;
 	request.keeper = &keeper;
 	ask("keeper", &request);
+	request.what_case = WEFT__LOCAL__REQUEST__WHAT_ROTATE_KEY;
+	request.rotate_key = &(Weft__Local__RotateKey)WEFT__LOCAL__ROTATE_KEY__INIT;
+	request.rotate_key->force = true;
+	ask("rotate", &request);
 }
 
 static void objects(void)

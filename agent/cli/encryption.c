@@ -1,0 +1,90 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "cli/encryption.h"
+
+#include <stdbool.h>
+#include <string.h>
+
+#include "base/xalloc.h"
+#include "cli/show.h"
+
+static uint64_t count_of(const Weft__Local__Encryption *encryption, const char *state)
+{
+	uint64_t n = 0;
+
+	for (size_t i = 0; i < encryption->n_pairs; i++)
+		if (!state || strcmp(encryption->pairs[i]->name, state) == 0)
+			n += encryption->pairs[i]->value;
+	return n;
+}
+
+static void print_others(const Weft__Local__Encryption *encryption)
+{
+	static const char *const words[][2] = {
+		{ "plain", "in clear, as both nodes allow" },
+		{ "changing", "changing" },
+		{ "fallback", "in CLEAR, because 'prefer' failed" },
+		{ "exposed", "in CLEAR against the rule" },
+		{ "cut", "CUT OFF" },
+	};
+	bool troubled = false;
+
+	for (size_t i = 0; i < sizeof(words) / sizeof(words[0]); i++) {
+		uint64_t n = count_of(encryption, words[i][0]);
+
+		if (n)
+			show_paragraph("", "%ju %s", (uintmax_t)n, words[i][1]);
+		troubled = troubled || (n && i > 0);
+	}
+	if (troubled)
+		show_paragraph("", "'weftctl peers' names these nodes");
+}
+
+void encryption_print(const Weft__Local__Encryption *encryption)
+{
+	_cleanup_(freep) char *rules = NULL;
+	uint64_t all = encryption ? count_of(encryption, NULL) : 0;
+
+	if (!encryption ||
+	    (strcmp(encryption->rule, "off") == 0 && count_of(encryption, "plain") == all))
+		return;
+	for (size_t i = 0; i < encryption->n_encrypted_by; i++)
+		if (encryption->encrypted_by[i]->value)
+			rules = show_list_add(rules, "%ju by '%s'",
+					      (uintmax_t)encryption->encrypted_by[i]->value,
+					      encryption->encrypted_by[i]->name);
+	show_paragraph("encrypted", "%ju of %ju %s with this node%s%s",
+		       (uintmax_t)count_of(encryption, "encrypted"), (uintmax_t)all,
+		       all == 1 ? "pair" : "pairs", rules ? ": " : "", rules ? rules : "");
+	print_others(encryption);
+	show_paragraph("", "--encrypt=%s here; packets to nodes' own addresses stay in clear",
+		       encryption->rule);
+	if (*encryption->key)
+		show_paragraph("WireGuard", "UDP %u, key %s", encryption->port, encryption->key);
+	if (encryption->rotates)
+		show_paragraph("", "the key is being replaced; %u of the peers must still follow",
+			       encryption->awaited);
+}
+
+static void add_counters(cJSON *json, const char *key, Weft__Local__Counter *const *items, size_t n)
+{
+	cJSON *object = cJSON_AddObjectToObject(json, key);
+
+	for (size_t i = 0; i < n; i++)
+		json_u64(object, items[i]->name, items[i]->value);
+}
+
+void encryption_add_json(cJSON *json, const Weft__Local__Encryption *encryption)
+{
+	cJSON *object;
+
+	if (!encryption)
+		return;
+	object = cJSON_AddObjectToObject(json, "encryption");
+	json_text(object, "rule", encryption->rule);
+	add_counters(object, "pairs", encryption->pairs, encryption->n_pairs);
+	add_counters(object, "encrypted_by", encryption->encrypted_by, encryption->n_encrypted_by);
+	json_u64(object, "port", encryption->port);
+	json_text(object, "key", encryption->key);
+	cJSON_AddBoolToObject(object, "rotates", encryption->rotates);
+	json_text(object, "trouble", encryption->trouble);
+}

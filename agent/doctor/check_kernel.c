@@ -161,33 +161,35 @@ static const char *install_modules_command(struct exam *exam, const char *releas
 	return strstr(system, "fedora") ? SAY("dnf install kernel-modules-%s", release) : NULL;
 }
 
-/* Each name has a blank before it. NULL: the kernel's lists cannot be read. */
-static const char *find_missing_modules(struct exam *exam, const char *release)
+/* Each name has a blank before it. NULL: the kernel's lists cannot be read. `extra` may be NULL. */
+static const char *find_missing_modules(struct exam *exam, const char *release, const char *extra)
 {
-	static const char *const needed[] = { "vxlan", "nf_tables", "nf_conntrack" };
+	const char *const needed[] = { "vxlan", "nf_tables", "nf_conntrack", extra, NULL };
 	const char *loadable = exam_read(exam, SAY("/lib/modules/%s/modules.dep", release));
 	const char *built_in = exam_read(exam, SAY("/lib/modules/%s/modules.builtin", release));
 	const char *missing = "";
 
 	if (!loadable || !built_in)
 		return NULL;
-	for (size_t i = 0; i < sizeof(needed) / sizeof(needed[0]); i++) {
+	for (size_t i = 0; needed[i]; i++) {
 		const char *file = SAY("/%s.ko", needed[i]);
 
 		if (!strstr(loadable, file) && !strstr(built_in, file) &&
+		    !strstr(missing, needed[i]) &&
 		    access(SAY("/sys/module/%s", needed[i]), F_OK) < 0)
 			missing = SAY("%s %s", missing, needed[i]);
 	}
 	return missing;
 }
 
-static void add_missing_modules(struct exam *exam, const char *release, const char *missing)
+static void add_missing_modules(struct exam *exam, const char *release, const char *missing,
+				const char *effect)
 {
 	const char *install = install_modules_command(exam, release);
 
 	exam_add(exam, (struct finding){
 			       .fact = SAY("Linux %s lacks%s", release, missing),
-			       .effect = "the agent cannot set up the pods' network",
+			       .effect = effect,
 			       .advice = install ? NULL : "install this kernel's modules",
 			       .command = install,
 		       });
@@ -201,27 +203,28 @@ static const char *check_module_files(struct exam *exam)
 
 	if (exam->in_container || uname(&host) < 0)
 		return exam_unseen(exam, EXAM_NO_FILES);
-	missing = find_missing_modules(exam, host.release);
+	missing = find_missing_modules(exam, host.release, NULL);
 	if (!missing)
 		return exam_unseen(exam, SAY("/lib/modules/%s lists no modules", host.release));
 	if (*missing)
-		add_missing_modules(exam, host.release, missing);
+		add_missing_modules(exam, host.release, missing,
+				    "the agent cannot set up the pods' network");
 	return "vxlan, nf_tables and nf_conntrack exist";
 }
 
-static bool forbids_vxlan(struct exam *exam, const char *path)
+static bool forbids_module(struct exam *exam, const char *path, const char *name)
 {
 	char *rest = exam_read(exam, path), *line, verb[16], module[16];
 
 	while ((line = exam_next_line(&rest)))
-		if (sscanf(line, "%15s %15s", verb, module) == 2 && is_word(module, "vxlan") &&
+		if (sscanf(line, "%15s %15s", verb, module) == 2 && is_word(module, name) &&
 		    (is_word(verb, "blacklist") || is_word(verb, "install")))
 			return true;
 	return false;
 }
 
 /* Each path has a blank before it. */
-static const char *find_files_against_vxlan(struct exam *exam)
+static const char *find_files_against(struct exam *exam, const char *module)
 {
 	const char *found = "";
 	glob_t files = { 0 };
@@ -229,35 +232,44 @@ static const char *find_files_against_vxlan(struct exam *exam)
 	if (glob("/{etc,run,usr/local/lib,usr/lib}/modprobe.d/*.conf", GLOB_BRACE, NULL, &files))
 		return found;
 	for (size_t i = 0; i < files.gl_pathc; i++)
-		if (exam_is_plain_path(files.gl_pathv[i]) && forbids_vxlan(exam, files.gl_pathv[i]))
+		if (exam_is_plain_path(files.gl_pathv[i]) &&
+		    forbids_module(exam, files.gl_pathv[i], module))
 			found = SAY("%s %s", found, files.gl_pathv[i]);
 	globfree(&files);
 	return found;
 }
 
-/* The kernel has already run modprobe in vain. So a bare `modprobe vxlan` fails too, or, against a
- * blacklist, helps only until the next boot. */
-static void add_no_vxlan(struct exam *exam)
+bool check_lacks_module(struct exam *exam, const char *module)
 {
-	struct finding finding = { .fact = "the kernel has no VXLAN",
-				   .effect = "pods here reach no other node",
-				   .command = "modprobe vxlan" };
+	struct utsname host;
+	const char *missing = exam->in_container || uname(&host) < 0
+				      ? NULL
+				      : find_missing_modules(exam, host.release, module);
+
+	return missing && strstr(missing, module);
+}
+
+/* The kernel has already run modprobe in vain. So a bare `modprobe` fails too, or, against a
+ * blacklist, helps only until the next boot. */
+void check_report_module(struct exam *exam, const char *module, struct finding finding)
+{
 	const char *missing = NULL, *files = "";
 	struct utsname host;
 
+	finding.command = SAY("modprobe %s", module);
 	if (!exam->in_container && uname(&host) == 0) {
-		missing = find_missing_modules(exam, host.release);
-		files = find_files_against_vxlan(exam);
+		missing = find_missing_modules(exam, host.release, module);
+		files = find_files_against(exam, module);
 	}
 	if (missing && *missing) {
-		add_missing_modules(exam, host.release, missing);
+		add_missing_modules(exam, host.release, missing, finding.effect);
 		return;
 	}
 	if (*files) {
 		finding.fact = SAY("%s: the module is forbidden in%s", finding.fact, files);
 		finding.command =
-			SAY("sed -i -E 's/^\\s*(blacklist|install)\\s+vxlan(\\s|$)/#&/'%s && %s",
-			    files, finding.command);
+			SAY("sed -i -E 's/^\\s*(blacklist|install)\\s+%s(\\s|$)/#&/'%s && %s",
+			    module, files, finding.command);
 	}
 	exam_add(exam, finding);
 }
@@ -271,7 +283,9 @@ const char *check_modules(struct exam *exam)
 		exam_add_sentence(exam, said, "pods work without that function or protection");
 	if (kernel && exam_claim_words(exam, "the kernel has no VXLAN")) {
 		exam_claim_fault(exam, "has no tunnel");
-		add_no_vxlan(exam);
+		check_report_module(exam, "vxlan",
+				    (struct finding){ .fact = "the kernel has no VXLAN",
+						      .effect = "pods here reach no other node" });
 	} else if (!kernel || kernel->wanted == 0 || kernel->failed > 0) {
 		return check_module_files(exam);
 	}

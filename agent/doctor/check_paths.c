@@ -120,6 +120,25 @@ const char *check_underlay(struct exam *exam)
 
 /* ---- this host's firewall */
 
+static bool is_inner(const struct firewall_packet *packet)
+{
+	return is_word(packet->dev, WEFT_TUNNEL_NAME) || is_word(packet->dev, WEFT_WG_NAME);
+}
+
+/* An encrypted pair does not need the tunnel, and a plain one does not need WireGuard. */
+static bool is_needed(const struct exam *exam, const struct firewall_packet *packet,
+		      const struct exam_node *node)
+{
+	const char *pair = node->peer ? node->peer->encryption : "";
+
+	if (packet->protocol != IPPROTO_UDP)
+		return true;
+	if (is_word(packet->dev, WEFT_WG_NAME) || packet->port == exam->options.wg_ports[0] ||
+	    packet->port == exam->options.wg_ports[1])
+		return !is_word(pair, "plain");
+	return !is_word(pair, "encrypted") && exam->options.encrypt != ENCRYPT_ALL;
+}
+
 static const char *name_firewall(struct exam *exam, const struct firewall_packet *packet)
 {
 	char title[FIREWALL_TITLE_MAX];
@@ -143,7 +162,7 @@ static void report_drop(struct exam *exam, struct firewall_packet *packets, size
 				  .tcp = first.protocol == IPPROTO_TCP,
 				  .udp = first.protocol == IPPROTO_UDP,
 				  .number = first.port };
-	bool inner = is_word(first.dev, WEFT_TUNNEL_NAME); /* one rule serves the whole range */
+	bool inner = is_inner(&first); /* one rule serves the whole range */
 	char command[CURE_MAX];
 	size_t nodes = 0;
 
@@ -174,7 +193,7 @@ static bool check_port(struct exam *exam, struct firewall_packet model, const ch
 {
 	struct firewall_packet *packets =
 		arena_array(&exam->report->arena, 2 * exam->n_nodes, sizeof(*packets));
-	bool inner = is_word(model.dev, WEFT_TUNNEL_NAME), dropped = false;
+	bool inner = is_inner(&model), dropped = false;
 	char words[LOG_WORDS_MAX];
 	struct err err = { 0 };
 	size_t n = 0;
@@ -186,7 +205,7 @@ static bool check_port(struct exam *exam, struct firewall_packet model, const ch
 		model.there = node->ip;
 		if (inner && (!node->peer || !exam_parse_ip(node->peer->node_ip, &model.there)))
 			continue;
-		if (model.there.len == model.here.len)
+		if (model.there.len == model.here.len && is_needed(exam, &model, node))
 			packets[n++] = model;
 	}
 	if (exam->rules_blind)
@@ -292,22 +311,22 @@ const char *check_tcp(struct exam *exam)
 
 /* A filter of bogons drops all that leaves the tunnel, before any forward chain. The two pods are
  * those of firewall_walk_init(). */
-static bool check_arrivals(struct exam *exam)
+static bool check_arrivals(struct exam *exam, const char *device)
 {
-	const struct rtnl_link *tunnel = exam_link_named(exam, WEFT_TUNNEL_NAME);
+	const struct rtnl_link *tunnel = exam_link_named(exam, device);
 	uint32_t last = exam->range.ip | (uint32_t)(UINT64_C(0xffffffff) >> exam->range.len);
 	struct firewall_packet packet = { .forwarded = true,
 					  .protocol = IPPROTO_TCP,
 					  .port = FIREWALL_PORT,
 					  .here = ip_from4(last - 2),
 					  .there = ip_from4(last - 1),
-					  .ifindex = tunnel ? tunnel->ifindex : 0,
-					  .dev = WEFT_TUNNEL_NAME };
+					  .ifindex = tunnel ? tunnel->ifindex : 0 };
 	struct cure_net range = { .ip_len = 4, .bits = exam->range.len };
 	struct cure_chain chain;
 	char command[CURE_MAX];
 	struct err err = { 0 };
 
+	strcpy(packet.dev, device);
 	/* check_port() has reported why the rules cannot be read. */
 	if (exam->rules_blind || firewall_ports_judge(&exam->netfilter, &packet, 1, &err) < 0 ||
 	    packet.tool == CURE_UNKNOWN)
@@ -315,30 +334,41 @@ static bool check_arrivals(struct exam *exam)
 	chain = (struct cure_chain){ packet.tool, firewall_chain_family(&packet.chain),
 				     packet.chain.table, packet.chain.name };
 	memcpy(range.ip, packet.there.b, range.ip_len);
-	cure_open_device(command, &chain, &range, WEFT_TUNNEL_NAME);
-	exam_add(exam,
-		 (struct finding){
-			 .fact = SAY("%s drops packets from %s that enter by " WEFT_TUNNEL_NAME,
-				     name_firewall(exam, &packet), exam_prefix(exam, exam->range)),
-			 .effect = "pods of other nodes do not reach pods here",
-			 .advice = *command ? NULL : "accept these packets there",
-			 .command = *command ? SAY("%s", command) : NULL,
-		 });
+	cure_open_device(command, &chain, &range, device);
+	exam_add(exam, (struct finding){
+			       .fact = SAY("%s drops packets from %s that enter by %s",
+					   name_firewall(exam, &packet),
+					   exam_prefix(exam, exam->range), device),
+			       .effect = "pods of other nodes do not reach pods here",
+			       .advice = *command ? NULL : "accept these packets there",
+			       .command = *command ? SAY("%s", command) : NULL,
+		       });
 	return true;
 }
 
 /* Connection tracking lets probes through many firewalls, so this is asked only after a fault. */
-static bool check_probes(struct exam *exam)
+static bool check_probes(struct exam *exam, const char *device)
 {
-	const struct rtnl_link *tunnel = exam_link_named(exam, WEFT_TUNNEL_NAME);
+	const struct rtnl_link *tunnel = exam_link_named(exam, device);
 	struct firewall_packet packet = { .protocol = IPPROTO_UDP,
 					  .port = probe_port_beside(exam->options.vxlan_port),
-					  .ifindex = tunnel ? tunnel->ifindex : 0,
-					  .dev = WEFT_TUNNEL_NAME };
+					  .ifindex = tunnel ? tunnel->ifindex : 0 };
 
+	strcpy(packet.dev, device);
 	return !exam->rules_blind && exam_parse_ip(exam->status->node_ip, &packet.here) &&
 	       check_port(exam, packet,
 			  "Weft's probes are lost, so paths seem torn; pods may still get through");
+}
+
+static bool check_wireguard(struct exam *exam)
+{
+	const uint16_t *ports = exam->options.wg_ports;
+	bool dropped = check_port(exam, packet_to(exam, IPPROTO_UDP, ports[0]),
+				  "WireGuard cannot carry pods' packets between these nodes");
+
+	check_port(exam, packet_to(exam, IPPROTO_UDP, ports[1]),
+		   "'weftctl rotate-key' cannot replace the key of any of these nodes");
+	return check_arrivals(exam, WEFT_WG_NAME) || dropped;
 }
 
 /* The agent has chosen the two ends. Only the first can send the packet. */
@@ -393,9 +423,10 @@ const char *check_tunnel(struct exam *exam)
 	uint16_t port = exam->options.vxlan_port;
 	bool dropped = check_port(exam, packet_to(exam, IPPROTO_UDP, port),
 				  "pods here and pods of these nodes do not reach each other");
-	bool probed = false, measured = false;
+	bool probed = false, measured = false, encrypts = exam_encrypts(exam);
 
-	dropped = check_arrivals(exam) || dropped;
+	dropped = check_arrivals(exam, WEFT_TUNNEL_NAME) || dropped;
+	dropped = (encrypts && check_wireguard(exam)) || dropped;
 	for (size_t i = 0; status && i < status->n_faults; i++) {
 		const Weft__Local__Fault *fault = status->faults[i];
 		bool ours = !*fault->node || is_word(fault->node, status->name);
@@ -404,7 +435,8 @@ const char *check_tunnel(struct exam *exam)
 			continue;
 		exam_claim(exam, fault);
 		if (!dropped && !probed)
-			dropped = check_probes(exam);
+			dropped = check_probes(exam, WEFT_TUNNEL_NAME) ||
+				  (encrypts && check_probes(exam, WEFT_WG_NAME));
 		probed = true;
 		if (!dropped || !ours)
 			report_torn(exam, fault, ours);
@@ -413,7 +445,10 @@ const char *check_tunnel(struct exam *exam)
 		measured = measured || status->peers[i]->path_mtu > 0;
 	if (status && status->members > 1 && !measured && !dropped && !probed)
 		return exam_unseen(exam, "no path is measured yet");
-	return end_port_check(exam, dropped, SAY("UDP %u is open, and no path is torn", port));
+	return end_port_check(
+		exam, dropped,
+		encrypts ? "the UDP ports that the pairs need are open, and no path is torn"
+			 : SAY("UDP %u is open, and no path is torn", port));
 }
 
 /* ---- sizes */

@@ -26,6 +26,13 @@ const char *check_sysctl(struct exam *exam);
 const char *check_modules(struct exam *exam);
 const char *check_conntrack(struct exam *exam);
 const char *check_neighbours(struct exam *exam);
+/* False also if the kernel's lists cannot be read. */
+bool check_lacks_module(struct exam *exam, const char *module);
+/* Adds the finding with the command that brings the module. */
+void check_report_module(struct exam *exam, const char *module, struct finding finding);
+
+/* check_encryption.c */
+const char *check_encryption(struct exam *exam);
 
 /* check_routing.c */
 const char *check_routing(struct exam *exam);

@@ -30,6 +30,7 @@ static const struct check {
 	{ "sysctl", check_sysctl, SETTINGS | LINKS },
 	{ "tcp", check_tcp, SETTINGS | LINKS },
 	{ "tunnel", check_tunnel, SETTINGS | LINKS },
+	{ "encryption", check_encryption, SETTINGS },
 	{ "mtu", check_mtu, AGENT },
 	{ "forward", check_forward, SETTINGS },
 	{ "routing", check_routing, SETTINGS | LINKS },

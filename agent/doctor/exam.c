@@ -119,6 +119,16 @@ uint64_t exam_repairs(const struct exam *exam, const char *kind)
 	return 0;
 }
 
+bool exam_encrypts(const struct exam *exam)
+{
+	const Weft__Local__Encryption *encryption = exam->status ? exam->status->encryption : NULL;
+
+	for (size_t i = 0; encryption && i < encryption->n_pairs; i++)
+		if (encryption->pairs[i]->value && !is_word(encryption->pairs[i]->name, "plain"))
+			return true;
+	return exam->options.encrypt != ENCRYPT_OFF;
+}
+
 /* ---- commands */
 
 const char *exam_restart_command(struct exam *exam)
@@ -156,7 +166,8 @@ const struct rtnl_link *exam_link_named(const struct exam *exam, const char *nam
 
 bool exam_link_is_ours(const struct rtnl_link *link)
 {
-	return is_word(link->name, WEFT_TUNNEL_NAME) || rtnl_is_host_end(link->name) ||
+	return is_word(link->name, WEFT_TUNNEL_NAME) || is_word(link->name, WEFT_WG_NAME) ||
+	       is_word(link->name, WEFT_DETOUR_NAME) || rtnl_is_host_end(link->name) ||
 	       shaping_is_ifb(link, (char[IFNAME_LEN_MAX + 1]){ 0 });
 }
 

@@ -89,6 +89,9 @@ const char *exam_claim_words(struct exam *exam, const char *words);
 /* Claims the fault of this node whose `what` has these words. Returns its `next`, or NULL. */
 const char *exam_claim_fault(struct exam *exam, const char *words);
 
+/* By its own rule, or by that of a peer. */
+bool exam_encrypts(const struct exam *exam);
+
 /* Commands for systemd or for Kubernetes, whichever runs the agent. */
 const char *exam_restart_command(struct exam *exam);
 const char *exam_set_command(struct exam *exam, const char *flag, const char *value);

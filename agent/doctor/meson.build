@@ -2,7 +2,8 @@
 # Examines this machine, for weftctl. It reads through io/, with the agent's settings.
 doctor_sources = []
 foreach module : ['doctor', 'exam', 'sight', 'others', 'sysctls', 'check_agent', 'check_files',
-	'check_kernel', 'check_others', 'check_paths', 'check_pods', 'check_routing', 'check_weave']
+	'check_kernel', 'check_others', 'check_paths', 'check_pods', 'check_routing', 'check_weave',
+	'check_encryption']
 	doctor_sources += files(module + '.c')
 endforeach
 # The cure for a network manager writes the lines that the package installs, as words of a shell.

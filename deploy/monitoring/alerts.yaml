@@ -54,6 +54,13 @@ groups:
     expr: >-
       sum by (job, instance) (increase(weft_dropped_packets_total{reason=~"spoofed|forged"}[10m]))
       > 20
+  # A rolling change of WEFT_ENCRYPT has such pairs for moments, on one node after the other.
+  - record: weft:trouble
+    labels: {trouble: NotEncrypted}
+    expr: >-
+      max by (job, instance) (
+        min_over_time(weft_encryption_pairs{state=~"cut|exposed|fallback"}[5m]) > 0
+        and weft_encryption_pairs offset 5m and weft_encryption_pairs)
   # Three quarters of the DaemonSet's limit.
   - record: weft:trouble
     labels: {trouble: AgentMemory}
@@ -74,6 +81,15 @@ groups:
     annotations:
       summary: "Weft: pods' packets are lost at {{ $labels.instance }}"
       description: A firewall drops them, or the network between the nodes does.
+      run: weftctl status
+  - alert: NotEncrypted
+    expr: weft:trouble:named{trouble="NotEncrypted"}
+    labels: {severity: critical}
+    annotations:
+      summary: "Weft: encryption fails between {{ $labels.instance }} and another node"
+      description: >-
+        For 5 minutes their pods' packets have been in clear, or have had no route. Run the command
+        there for the other node and the reason.
       run: weftctl status
   - alert: NodeDown
     expr: weft:trouble:named{trouble="NodeDown"}

@@ -89,7 +89,8 @@ static void begin_round(struct core *core, struct direct_peer *peer)
 	struct path_ends ends;
 
 	peer->answered[VIA_LINK] = peer->answered[VIA_TUNNEL] = false;
-	peer->in_round = core->settings.direct && path_ends_find(core, &peer->uid, &ends);
+	peer->in_round = core->settings.direct && lanes_lane_to(core, &peer->uid) == LANE_TUNNEL &&
+			 path_ends_find(core, &peer->uid, &ends);
 	peer->due = instant_add_ms(core->out.now,
 				   peer->in_round ? DIRECT_ROUND_MS : period_ms(&core->direct));
 	if (!peer->in_round)
@@ -173,6 +174,7 @@ void direct_datagram(struct core *core, const struct datagram *datagram)
 	if (!path_ends_of_datagram(core, datagram, &ends))
 		return;
 	answer.type = DATAGRAM_ANSWER;
+	answer.lane = LANE_TUNNEL;
 	if (datagram->type == DATAGRAM_PROBE && (peer || datagram->via == VIA_TUNNEL))
 		path_ends_send(core, &ends, answer);
 	else if (datagram->type == DATAGRAM_ANSWER && peer &&

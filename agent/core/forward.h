@@ -12,7 +12,10 @@
 struct forwarding {
 	struct ways ways;
 	uint64_t version, generation;      /* of the view that the ways follow */
+	uint64_t serial;                   /* of the last ACTION_FORWARD */
+	uint64_t n_rowless;                /* ways that were removed with their rows */
 	bool node_changed, blocks_changed; /* since the last ACTION_FORWARD */
+	bool serial_awaited;               /* the next one is due even if io/ sees no change */
 	bool begun;                        /* there was one: it had everything */
 	uint32_t node_ip;                  /* as it said */
 	bool node_ip_lost;
@@ -29,6 +32,8 @@ uint16_t forward_mtu_to(const struct core *core, const struct uid *uid);
  * pods, and an audit of the kernel. */
 void forward_node_changed(struct core *core);
 void forward_blocks_changed(struct core *core);
+/* Of the ACTION_FORWARD that now ends this step. */
+uint64_t forward_next_serial(struct core *core);
 /* With each ACTION_WIRE. */
 void forward_pod_wired(struct core *core, uint32_t ip);
 /* After the record of this member came, changed or went. */

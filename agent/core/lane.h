@@ -39,8 +39,17 @@ struct wg_pk {
 /* A key in a record. WireGuard uses its X25519 form. */
 struct wg_claim {
 	struct sign_pk pk;
-	struct signature proof; /* by this key, of the cluster and the origin's uid */
+	struct signature proof; /* by this key, of the origin's uid */
 	uint16_t port;          /* 0: there is no key */
+};
+
+/* The part of a record. All zero: the node takes no part, or its agent is older. */
+struct member_wg {
+	enum encrypt_rule rule;
+	uint8_t trusted_len; /* UNTRUSTED: of the widest trusted network around its address */
+	enum wg_trouble trouble;
+	bool detour; /* it is changing its key */
+	struct wg_claim keys[WG_DEVICES];
 };
 
 struct want_wg_device {

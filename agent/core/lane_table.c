@@ -1,19 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The table of pairs. It calls no other module, so every module may ask it. */
+/* The table of pairs. It changes nothing, so every module may ask it. */
 #include "base/vec.h"
 #include "core/lanes.h"
 #include "core/state.h"
 
 enum { PROBES_UNANSWERED = 6 }; /* they outlast one lost handshake, which costs 5 s */
 
-static size_t place_of_pair(const struct lanes *lanes, const struct uid *uid)
+size_t lanes_place_of(const struct lanes *lanes, const struct uid *uid)
 {
 	return VEC_LOWER_BOUND(lanes->n, i, uid_cmp(&lanes->pairs[i].uid, uid) < 0);
 }
 
 struct pair *lanes_find(const struct lanes *lanes, const struct uid *uid)
 {
-	size_t at = place_of_pair(lanes, uid);
+	size_t at = lanes_place_of(lanes, uid);
 
 	return at < lanes->n && uid_eq(&lanes->pairs[at].uid, uid) ? &lanes->pairs[at] : NULL;
 }
@@ -28,6 +28,67 @@ enum lane lanes_lane_to(const struct core *core, const struct uid *uid)
 unsigned pair_open_lanes(const struct pair *pair)
 {
 	return pair->used | lane_bit(pair->lane) | lane_bit(pair->wanted);
+}
+
+bool pair_is_encrypted(const struct pair *pair)
+{
+	return lane_is_wg(pair->lane) && !(pair_open_lanes(pair) & lane_bit(LANE_TUNNEL));
+}
+
+struct way_lane pair_way(const struct pair *pair)
+{
+	struct way_lane way = { 0 };
+
+	if (!pair)
+		return way;
+	way.lane = pair->lane;
+	way.sealed = !(pair_open_lanes(pair) & lane_bit(LANE_TUNNEL));
+	way.standby = pair->wanted == LANE_TUNNEL && pair->lane != LANE_TUNNEL;
+	for (size_t i = 0; i < WG_DEVICES; i++)
+		if (pair_open_lanes(pair) & lane_bit(lane_of_device(i)))
+			way.wg[i] = pair->keys[i].peer;
+	return way;
+}
+
+struct instant pair_deadline(const struct pair *pair)
+{
+	return instant_min(pair->due, instant_min(pair->closes, pair->seals));
+}
+
+int64_t lanes_patience_ms(const struct core *core)
+{
+	return 30000 + 10 * (int64_t)core->view.n_peers;
+}
+
+uint32_t lanes_pod_mtu(const struct core *core)
+{
+	const struct underlay *underlay = &core->underlay;
+	uint32_t mtu = core_lane_mtu(underlay->mtu, underlay->ip.len, LANE_WG);
+
+	/* Below its minimum the pod would lose IPv6 altogether. */
+	return core->lanes.devices[0].wanted && (mtu >= IP6_MTU_MIN || !core->settings.ipv6)
+		       ? mtu
+		       : core_pod_mtu(underlay);
+}
+
+struct member_wg lanes_own_part(const struct lanes *lanes)
+{
+	struct member_wg part = { .rule = lanes->stance.rule,
+				  .trouble = lanes->trouble,
+				  .detour = lanes->shown && lanes->keys.leaving };
+
+	if (part.rule == ENCRYPT_UNTRUSTED)
+		part.trusted_len = lanes->stance.trusted.len;
+	for (size_t i = 0; lanes->shown && i < WG_DEVICES; i++)
+		part.keys[i] = lanes->devices[i].claim;
+	return part;
+}
+
+/* It names no cluster: a newcomer has its keys before it has one. */
+void lanes_key_statement(const struct uid *uid, struct statement *ret)
+{
+	statement_begin(ret, "weft wireguard 1", &(struct uuid){ 0 });
+	statement_add_bytes(ret, uid->b, sizeof(uid->b));
 }
 
 bool lanes_rotation_awaits(const struct lanes *lanes, const struct pair *pair)
@@ -84,7 +145,7 @@ void lanes_totals(const struct core *core, struct lane_totals *ret)
 	*ret = (struct lane_totals){ 0 };
 	for (size_t i = 0; i < core->lanes.n; i++) {
 		struct lane_facts facts = facts_of(&core->lanes, &core->lanes.pairs[i]);
-		bool encrypted = facts.sealed && lane_is_wg(facts.lane);
+		bool encrypted = pair_is_encrypted(&core->lanes.pairs[i]);
 
 		ret->encrypted += encrypted;
 		ret->encrypted_by[facts.by] += encrypted;
@@ -100,7 +161,7 @@ void lanes_self(const struct core *core, struct lane_self *ret)
 
 	*ret = (struct lane_self){ .takes_part = lanes->devices[0].wanted };
 	if (lanes->shown)
-		ret->pk = lanes->pk;
+		ret->pk = lanes->devices[0].pk;
 	if (lanes->keys.leaving || lanes->keys.returning)
 		ret->rotation = lanes->keys.leaving ? ROTATION_LEAVING : ROTATION_RETURNING;
 	for (size_t i = 0; ret->rotation && i < lanes->n; i++)

@@ -7,7 +7,7 @@
  *
  *   on M --wants L--> opens L --an answer--> routes by L --an answer that names L--> closes M
  *
- *   lane_table.c  the table of pairs, and what other modules may ask; it calls no other module
+ *   lane_table.c  the table of pairs, and what other modules may ask; it calls none of these
  *   lane_pairs.c  the rule, the peer's keys and the moves of one pair
  *   lane_keys.c   our own keys, their log, their rotation, and the devices
  *   lanes.c       the start, the ledger's rows, the probes
@@ -15,6 +15,8 @@
  * A pair in which neither node has a rule, and which uses only the tunnel, has no entry.
  */
 #include "core/event.h"
+#include "core/sign.h"
+#include "core/ways.h"
 
 enum pair_rule {
 	PAIR_PLAIN,
@@ -86,13 +88,17 @@ struct pair {
 	enum encrypt_rule by;
 	enum wg_trouble trouble;
 	enum lane lane, wanted;
-	uint8_t used; /* a bit for each lane on which the peer may send */
-	bool by_peer, heard, false_key;
+	unsigned used; /* a bit for each lane on which the peer may send */
+	bool by_peer, heard, false_key, warned;
+	bool has_rule;    /* the peer's --encrypt is not off */
+	bool stale;       /* this node has changed since the pair was last followed */
+	bool is_new;      /* only within one call */
 	uint8_t n_probes; /* since the last progress */
 	struct pair_key keys[WG_DEVICES];
-	uint64_t token;  /* of our probes; a new one with each wanted lane and key */
-	uint64_t serial; /* of the `struct forward` with its last change */
-	struct instant due;
+	uint64_t nonce;        /* of the peer's process */
+	uint64_t token;        /* of our probes; a new one with each wanted lane and key */
+	uint64_t serial;       /* of the `struct forward` with its last change */
+	struct instant due;    /* of the next probe */
 	struct instant closes; /* the peer has left the other lanes: they close then */
 	struct instant seals;  /* of a MUST pair that is still readable */
 };
@@ -102,6 +108,10 @@ struct lane_device {
 	uint32_t n_open;      /* pairs */
 	struct instant until; /* unneeded, it stays until then; or it went then */
 	uint32_t linger_ms;
+	uint64_t serial; /* of the `struct forward` with its last change */
+	uint8_t secret_key[32];
+	struct wg_pk pk;
+	struct wg_claim claim;
 };
 
 struct lanes {
@@ -109,31 +119,40 @@ struct lanes {
 	struct pair *pairs; /* owned; in order of uid */
 	size_t cursor;      /* the next tick begins here */
 	struct instant due; /* the earliest of all pairs */
-	uint32_t n_asking;  /* pairs that are not PLAIN */
+	struct instant rests_until;
+	uint32_t n_asking; /* pairs that are not PLAIN */
 	uint64_t n_tokens;
-	uint64_t view_version, view_generation;
+	uint64_t view_version, view_generation, n_rowless;
 	size_t n_found;
 	struct found_route *found; /* owned; until the first view */
-	struct ip address;         /* ours; it stays while there is no underlay */
+	struct stance stance;      /* ours; its address stays while there is no underlay */
+	bool deaf;                 /* to the rules of peers */
 
 	struct record_wg keys;    /* as in wg.log; uid zero: none yet */
 	struct record_wg storing; /* uid zero: no write is under way */
-	struct wg_claim claims[WG_DEVICES];
-	struct wg_pk pk;
+	bool store_failed;
 	uint64_t n_seeds;
-	uint64_t serial; /* of the `struct forward` with the last change of a device */
 	struct lane_device devices[WG_DEVICES];
 	bool shown;              /* our record has the keys */
 	enum wg_trouble trouble; /* in our record */
 	struct instant troubled_until, store_at, keys_due;
 
 	uint32_t client; /* waits for the rotation; 0: none */
-	bool asked, force;
+	bool asked, force, has_patience;
 	struct instant patience;
 	char left_behind[TEXT_LEN_MAX + 1]; /* by --force: names */
 };
 
 struct core;
+
+void lanes_done(struct lanes *lanes);
+void lanes_start(struct core *core, const struct start *start);
+/* After forward_view_changed(). */
+void lanes_view_changed(struct core *core);
+/* False: the datagram is for paths.c or direct.c. */
+bool lanes_datagram(struct core *core, const struct datagram *datagram);
+void lanes_run(struct core *core);
+struct instant lanes_deadline(const struct lanes *lanes);
 
 /* lane_table.c: questions. None decodes a record; only totals and self read all pairs. */
 void lanes_facts(const struct core *core, const struct uid *uid, struct lane_facts *ret);
@@ -142,6 +161,19 @@ void lanes_self(const struct core *core, struct lane_self *ret);
 enum lane lanes_lane_to(const struct core *core, const struct uid *uid);
 /* NULL: it has no entry. The pointer lasts until the table changes. */
 struct pair *lanes_find(const struct lanes *lanes, const struct uid *uid);
+size_t lanes_place_of(const struct lanes *lanes, const struct uid *uid);
+/* For a move of all pairs: 30 s, and more in a large cluster. */
+int64_t lanes_patience_ms(const struct core *core);
+/* Of a new pod: WireGuard's while this node takes part. */
+uint32_t lanes_pod_mtu(const struct core *core);
+/* For our record. */
+struct member_wg lanes_own_part(const struct lanes *lanes);
+/* The string that a key signs (protocol.md 3.13). */
+void lanes_key_statement(const struct uid *uid, struct statement *ret);
+/* Of a pair, or of NULL. */
+struct way_lane pair_way(const struct pair *pair);
+struct instant pair_deadline(const struct pair *pair);
+bool pair_is_encrypted(const struct pair *pair); /* in both directions */
 /* A bit for each lane that accepts the peer's packets. */
 unsigned pair_open_lanes(const struct pair *pair);
 /* The rotation cannot take its next step because of this pair. */
@@ -150,6 +182,11 @@ bool lanes_rotation_awaits(const struct lanes *lanes, const struct pair *pair);
 static inline unsigned lane_bit(enum lane lane)
 {
 	return lane == LANE_NONE ? 0 : 1U << lane;
+}
+
+static inline enum lane lane_of_device(size_t index)
+{
+	return index == 0 ? LANE_WG : LANE_DETOUR;
 }
 
 static inline bool lane_is_wg(enum lane lane)

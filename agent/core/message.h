@@ -125,6 +125,7 @@ struct datagram {
 	enum datagram_via via;
 	enum datagram_via leaves_by; /* for our agent; not sent */
 	enum lane came_by;           /* by our agent; LANE_TUNNEL for any readable way */
+	enum lane lane;              /* in an answer on a lane: of the sender's routes to us */
 	uint32_t from_ip, to_ip;
 	struct uid sender;
 	uint64_t key;      /* the nonce in the receiver's record: no pod knows it */
@@ -191,6 +192,7 @@ struct member_body {
 	struct mac card;     /* it wants direct routes to this MAC; zero: none */
 	bool ipv6;           /* it serves the ledger's IPv6 prefix */
 	bool answers_probes;
+	struct member_wg wg;
 	struct facts facts;
 	size_t n_faults;
 	const struct path_fault *faults; /* borrowed; of a decoded body: in that arena */

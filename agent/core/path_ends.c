@@ -7,8 +7,12 @@
 static uint16_t full_size(const struct core *core, const struct member *peer)
 {
 	uint32_t mtu = peer->mtu < core->underlay.mtu ? peer->mtu : core->underlay.mtu;
-	uint32_t size = core_tunnel_mtu(mtu, peer->vtep_len);
+	enum lane lane = lanes_lane_to(core, &peer->uid);
+	uint32_t size = core_lane_mtu(mtu, peer->vtep_len, lane);
 
+	/* WireGuard pads to a multiple of 16, up to the MTU of the sender's device. */
+	if (lane_is_wg(lane) && peer->mtu != core->underlay.mtu)
+		size -= size % 16;
 	return size > DATAGRAM_SIZE_MIN ? (uint16_t)size : DATAGRAM_SIZE_MIN;
 }
 
@@ -20,7 +24,8 @@ bool path_ends_find(const struct core *core, const struct uid *uid, struct path_
 
 	if (!core->settings.probe_port || !member || uid_eq(uid, &core->settings.uid) ||
 	    !core->underlay.have || member->vtep_len != core->underlay.ip.len ||
-	    !core_own_row(core) || !core_owns_address(core, &core->settings.uid, own_ip))
+	    lanes_lane_to(core, uid) == LANE_NONE || !core_own_row(core) ||
+	    !core_owns_address(core, &core->settings.uid, own_ip))
 		return false;
 	gossip_body(core, member, &body);
 	*ret = (struct path_ends){ .member = member,
@@ -60,7 +65,8 @@ void path_ends_send(struct core *core, const struct path_ends *ends, struct data
 	sent->key = ends->peer_key;
 	/* A direct route has its own probes. Pods' IPv6 and the way back still need the tunnel. */
 	sent->leaves_by = datagram.via == VIA_ROUTE &&
-					  direct_find(&core->direct, &ends->member->uid)
+					  direct_find(&core->direct, &ends->member->uid) &&
+					  lanes_lane_to(core, &ends->member->uid) == LANE_TUNNEL
 				  ? VIA_TUNNEL
 				  : datagram.via;
 	out_add(&core->out, ACTION_DATAGRAM)->datagram = sent;

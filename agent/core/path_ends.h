@@ -12,7 +12,7 @@ struct path_ends {
 
 struct core;
 
-/* False: one of the two has no node address or answers no probes, or no tunnel joins them. */
+/* False: one of the two has no node address or answers no probes, or no lane joins them. */
 bool path_ends_find(const struct core *core, const struct uid *uid, struct path_ends *ret);
 /* False: the datagram is not for this process, or not from the node that it names. */
 bool path_ends_of_datagram(const struct core *core, const struct datagram *datagram,

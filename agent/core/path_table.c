@@ -40,7 +40,8 @@ void paths_resume(struct core *core, const struct uid *uid, const struct member_
 		return;
 	mtu = paths->found[block];
 	paths->found[block] = 0;
-	if (mtu == 0 || mtu >= core_tunnel_mtu(body->mtu, body->vtep_ip.len) ||
+	if (mtu == 0 ||
+	    mtu >= core_lane_mtu(body->mtu, body->vtep_ip.len, lanes_lane_to(core, uid)) ||
 	    paths->n == PATHS_MAX || paths_find(paths, uid))
 		return;
 	path = paths_add(paths, uid);

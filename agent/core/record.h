@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * State that survives a restart, as records of five append-only logs. wire/records.c turns them
+ * State that survives a restart, as records of six append-only logs. wire/records.c turns them
  * into bytes with a length, a type and a CRC, and back; io/store.c appends, syncs and replaces
  * whole files. At start every record read back becomes one EVENT_SAVED, oldest first, before
  * EVENT_START.
@@ -17,6 +17,7 @@ enum store_file {
 	STORE_PODS,   /* /run, never synced: pod records and the continuity token */
 	STORE_POLICY, /* disk; only `policy load` waits for it: namespaces and policies */
 	STORE_EXTRAS, /* /run, never synced: what runtimes have asked for their pods (extras.h) */
+	STORE_WG,     /* /run, never synced: the WireGuard keys (lane_keys.h) */
 	STORE_FILE_COUNT,
 };
 
@@ -25,16 +26,16 @@ static inline const char *store_name(enum store_file file)
 	static const char *const names[STORE_FILE_COUNT] = {
 		[STORE_NODE] = "node.log",     [STORE_KEEPER] = "keeper.log",
 		[STORE_PODS] = "pods.log",     [STORE_POLICY] = "policy.log",
-		[STORE_EXTRAS] = "extras.log",
+		[STORE_EXTRAS] = "extras.log", [STORE_WG] = "wg.log",
 	};
 
 	return names[file];
 }
 
-/* Pods vanish with the kernel, and so must their records. */
+/* Pods and devices vanish with the kernel, and so must their records. */
 static inline bool store_is_in_run(enum store_file file)
 {
-	return file == STORE_PODS || file == STORE_EXTRAS;
+	return file == STORE_PODS || file == STORE_EXTRAS || file == STORE_WG;
 }
 
 enum record_type {
@@ -48,6 +49,7 @@ enum record_type {
 	RECORD_POLICY = 8,      /* the last one counts */
 	RECORD_POLICY_MARK = 9, /* the same in /run, where a full disk does not stop it */
 	RECORD_EXTRAS = 10,
+	RECORD_WG = 11, /* the last one counts */
 };
 
 struct record_node {
@@ -122,6 +124,7 @@ struct record {
 		struct record_pod pod; /* ALLOC; FREE uses container_id, ifname, ip and
 					  freed_at; EXTRAS the first three, number and uid */
 		struct record_token token;
+		struct record_wg wg;
 		const struct object *object; /* borrowed */
 		struct record_policy policy;
 		struct {

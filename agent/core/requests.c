@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "core/requests.h"
 
-#include "core/answers.h"
 #include "core/catalog.h"
 #include "core/commands.h"
 #include "core/enforce.h"
 #include "core/explain.h"
 #include "core/labels.h"
+#include "core/lane_keys.h"
 #include "core/range.h"
 #include "core/report.h"
 #include "core/state.h"
@@ -79,8 +79,7 @@ void requests_dispatch(struct core *core, const struct request *request)
 		trace_requested(core, request);
 		break;
 	case REQUEST_ROTATE:
-		answer_refuse(core, request->client, ANSWER_FAILED, "",
-			      "this node encrypts nothing, so it has no key to replace");
+		lane_keys_rotate(core, request);
 		break;
 	}
 }
@@ -96,5 +95,6 @@ void requests_client_gone(struct core *core, uint32_t client)
 	take_client_gone(core, client);
 	trace_client_gone(core, client);
 	survey_client_gone(core, client);
+	lane_keys_client_gone(core, client);
 	session_client_gone(&core->session, client);
 }

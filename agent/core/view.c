@@ -31,6 +31,7 @@ void view_changed(struct core *core)
 	gossip_view_changed(core);
 	detector_view_changed(core);
 	forward_view_changed(core);
+	lanes_view_changed(core);
 	sheets_view_changed(core);
 	session_view_changed(core);
 	feeds_view_changed(core);

@@ -22,6 +22,7 @@ void ways_init(struct ways *ways, const struct uid *self, struct prefix range)
 void ways_done(struct ways *ways)
 {
 	free(ways->changes);
+	free(ways->lanes);
 	free(ways->macs);
 	free(ways->peers);
 	free(ways->blocks);
@@ -75,8 +76,22 @@ static bool is_listed(const struct ways *ways, const struct way *way)
 	return way && way->first != WAYS_NO_BLOCK && !uid_eq(&way->uid, &ways->self);
 }
 
+static size_t place_of_lane(const struct ways *ways, const struct uid *uid)
+{
+	return VEC_LOWER_BOUND(ways->n_lanes, i, uid_cmp(&ways->lanes[i].uid, uid) < 0);
+}
+
+static const struct way_lane *lane_of_way(const struct ways *ways, const struct way *way)
+{
+	static const struct way_lane tunnel;
+
+	return way->has_lane ? &ways->lanes[place_of_lane(ways, &way->uid)].lane : &tunnel;
+}
+
 static bool describe_way(const struct ways *ways, const struct way *way, struct want_way *ret)
 {
+	const struct way_lane *lane;
+
 	if (!is_listed(ways, way))
 		return false;
 	*ret = (struct want_way){ .number = (uint32_t)(way - ways->peers),
@@ -86,6 +101,14 @@ static bool describe_way(const struct ways *ways, const struct way *way, struct 
 				  .card = way->card,
 				  .direct = way->direct,
 				  .mtu = way->mtu };
+	if (!way->has_lane)
+		return true;
+	lane = lane_of_way(ways, way);
+	ret->lane = lane->lane;
+	ret->sealed = lane->sealed;
+	ret->standby = lane->standby;
+	ret->keepalive = ways->keepalive;
+	memcpy(ret->wg, lane->wg, sizeof(ret->wg));
 	return true;
 }
 
@@ -318,10 +341,14 @@ void ways_set_peer(struct ways *ways, const struct uid *uid, struct ip dst)
 	struct way *way = find_way(ways, uid);
 
 	if (!way) {
-		insert_way(ways, (struct way){ .uid = *uid, .dst = dst, .first = WAYS_NO_BLOCK });
+		insert_way(ways, (struct way){ .uid = *uid,
+					       .dst = dst,
+					       .routed = dst.len > 0,
+					       .first = WAYS_NO_BLOCK });
 	} else if (!ip_eq(&way->dst, &dst)) {
 		note_way(ways, way, true);
 		way->dst = dst;
+		way->routed |= dst.len > 0;
 		note_way(ways, way, false);
 	}
 }
@@ -351,12 +378,54 @@ void ways_set_direct(struct ways *ways, const struct uid *uid, struct mac card, 
 	note_way(ways, way, false);
 }
 
+bool way_lane_eq(const struct way_lane *a, const struct way_lane *b)
+{
+	return a->lane == b->lane && a->sealed == b->sealed && a->standby == b->standby &&
+	       memcmp(a->wg, b->wg, sizeof(a->wg)) == 0;
+}
+
+void ways_set_lane(struct ways *ways, const struct uid *uid, const struct way_lane *lane)
+{
+	struct way *way = find_way(ways, uid);
+	size_t at = place_of_lane(ways, uid);
+
+	assert(way);
+	if (way_lane_eq(lane_of_way(ways, way), lane))
+		return;
+	note_way(ways, way, true);
+	if (!way->has_lane)
+		ways->lanes = vec_open_gap(ways->lanes, &ways->cap_lanes, ways->n_lanes++, at,
+					   sizeof(*ways->lanes));
+	ways->lanes[at] = (struct ways_lane){ *uid, *lane };
+	way->has_lane = !way_lane_eq(lane, &(struct way_lane){ 0 });
+	if (!way->has_lane)
+		vec_close_gap(ways->lanes, ways->n_lanes--, at, sizeof(*ways->lanes));
+	note_way(ways, way, false);
+}
+
+void ways_note_routed(struct ways *ways, const struct uid *uid)
+{
+	struct way *way = find_way(ways, uid);
+
+	if (way)
+		way->routed = true;
+}
+
+bool ways_was_routed(const struct ways *ways, const struct uid *uid)
+{
+	const struct way *way = find_way(ways, uid);
+
+	return way && way->routed;
+}
+
 void ways_remove_peer(struct ways *ways, const struct uid *uid)
 {
 	const struct way *way = find_way(ways, uid);
 
 	assert(way);
-	(void)extract_way(ways, way);
+	if (extract_way(ways, way).has_lane)
+		vec_close_gap(ways->lanes, ways->n_lanes--, place_of_lane(ways, uid),
+			      sizeof(*ways->lanes));
 	while ((way = find_misplaced(ways)))
 		insert_way(ways, extract_way(ways, way));
 }
@@ -414,7 +483,8 @@ bool ways_equal(const struct ways *a, const struct ways *b)
 		if (a->blocks[i].hop != b->blocks[i].hop)
 			return false;
 	for (size_t i = 0; a->n == b->n && i < a->n; i++)
-		if (!way_equal(&a->peers[i], &b->peers[i]) || a->macs[i] != b->macs[i])
+		if (!way_equal(&a->peers[i], &b->peers[i]) || a->macs[i] != b->macs[i] ||
+		    !way_lane_eq(lane_of_way(a, &a->peers[i]), lane_of_way(b, &b->peers[i])))
 			return false;
 	return a->n == b->n;
 }

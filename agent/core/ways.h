@@ -9,10 +9,19 @@
 
 enum { WAYS_NO_BLOCK = UINT16_MAX, WAYS_CHANGES_MAX = 2048 };
 
+/* As in struct want_way. All zero for a peer in the tunnel. */
+struct way_lane {
+	enum lane lane;
+	bool sealed, standby;
+	struct want_wg_peer wg[WG_DEVICES];
+};
+
 struct way {
 	struct uid uid;
-	struct ip dst; /* its underlay address; none: not known, the kernel may know more */
-	bool direct;   /* as in struct want_way, like `card` */
+	struct ip dst;     /* its underlay address; none: not known, the kernel may know more */
+	bool direct : 1;   /* as in struct want_way, like `card` */
+	bool has_lane : 1; /* in ways.lanes */
+	bool routed : 1;   /* the kernel has, or had, routes to it */
 	struct mac card;
 	uint16_t hop;   /* the last 16 bits of its next hop, never 0 */
 	uint16_t first; /* of its blocks, the lowest */
@@ -23,9 +32,15 @@ struct ways {
 	struct uid self;
 	struct prefix range;
 	uint8_t dst_len; /* of the tunnel's family, 4 at first. Its change is not listed. */
+	bool keepalive;  /* for all WireGuard peers. Its change is not listed either. */
 	size_t n, cap, cap_macs;
 	struct way *peers; /* owned; in order of hop */
 	uint64_t *macs;    /* owned; ascending: of each peer its MAC, then 16 bits of hop */
+	size_t n_lanes, cap_lanes;
+	struct ways_lane {
+		struct uid uid;
+		struct way_lane lane;
+	} * lanes; /* owned; in order of uid */
 	uint32_t n_blocks;
 	struct ways_block {
 		uint16_t hop;          /* of its owner; 0: none */
@@ -44,6 +59,11 @@ void ways_set_peer(struct ways *ways, const struct uid *uid, struct ip dst);
 /* Of a peer that was added. */
 void ways_set_mtu(struct ways *ways, const struct uid *uid, uint16_t mtu);
 void ways_set_direct(struct ways *ways, const struct uid *uid, struct mac card, bool direct);
+void ways_set_lane(struct ways *ways, const struct uid *uid, const struct way_lane *lane);
+bool way_lane_eq(const struct way_lane *a, const struct way_lane *b);
+/* An address implies it. Only a peer that was routed may stay readable for a while (lanes.h). */
+void ways_note_routed(struct ways *ways, const struct uid *uid);
+bool ways_was_routed(const struct ways *ways, const struct uid *uid);
 /* Reads all peers: one of them may have wanted the next hop that becomes free. */
 void ways_remove_peer(struct ways *ways, const struct uid *uid);
 /* An owner that is NULL, or no peer, is none. */

@@ -14,7 +14,7 @@ size_t datagram_encode(const struct datagram *datagram, uint8_t ret[static DATAG
 	writer_be32(&w, datagram->stamp_us);
 	writer_be64(&w, datagram->token);
 	writer_put(&w, datagram->sender.b, sizeof(datagram->sender.b));
-	writer_be32(&w, 0);
+	writer_be32(&w, datagram->lane);
 	return datagram->type == DATAGRAM_PROBE ? (size_t)datagram->size - IP_AND_UDP
 						: DATAGRAM_HEAD_LEN;
 }
@@ -23,6 +23,7 @@ bool datagram_decode(struct bytes head, size_t len, struct datagram *ret)
 {
 	struct reader r = reader_of(head);
 	uint8_t type, via;
+	uint32_t lane;
 
 	if (head.len < DATAGRAM_HEAD_LEN)
 		return false;
@@ -33,6 +34,8 @@ bool datagram_decode(struct bytes head, size_t len, struct datagram *ret)
 	ret->stamp_us = reader_be32(&r);
 	ret->token = reader_be64(&r);
 	reader_copy(&r, ret->sender.b, sizeof(ret->sender.b));
+	lane = reader_be32(&r);
+	ret->lane = lane < LANE_NONE ? (enum lane)lane : LANE_NONE;
 	if (type < DATAGRAM_PROBE || type > DATAGRAM_BEACON || via >= DATAGRAM_VIAS)
 		return false;
 	ret->type = (enum datagram_type)type;

@@ -4,6 +4,7 @@
 #include <errno.h>
 
 #include "wire/fields.h"
+#include "wire/wg_codec.h"
 
 #define FACT(name)                                                                 \
 #name, offsetof(struct facts, name), sizeof(((struct facts *)NULL)->name), \
@@ -131,8 +132,8 @@ static void give_faults(const struct member_body *body, Weft__Peer__MemberBody *
 static bool decode_body(struct bytes raw, struct arena *arena, struct member_body *ret,
 			struct err *err)
 {
-	/* Version 0.2 closes the link above 64 unknown fields, and 20 of ours are unknown to it. */
-	enum { UNKNOWN_MAX = 44 };
+	/* Version 0.2 closes the link above 64 unknown fields, and 21 of ours are unknown to it. */
+	enum { UNKNOWN_MAX = 43 };
 	struct unpack_limits limits = peer_limits;
 	const Weft__Peer__MemberBody *from;
 
@@ -152,6 +153,7 @@ static bool decode_body(struct bytes raw, struct arena *arena, struct member_bod
 	for (size_t i = 0; i < from->n_key_ids; i++)
 		ret->keys.id[i] = from->key_ids[i];
 	take_facts(from, &ret->facts);
+	ret->wg = wg_part_decode((struct bytes){ from->wg.data, from->wg.len });
 	return take_endpoint(from->control, "MemberBody.control", &ret->control, err) &&
 	       take_addresses(from, ret, err) && take_mtu(from->mtu, err) &&
 	       take_card(&from->card, &ret->card, err) && take_faults(from, arena, ret, err);
@@ -163,7 +165,7 @@ static struct bytes encode_body(const struct member_body *body, struct arena *ar
 	Weft__Peer__Endpoint control;
 	struct key_ids keys = body->keys;
 	struct ip node_ip = ip_from4(body->node_ip);
-	uint8_t *packed;
+	uint8_t wg[WG_PART_MAX], *packed;
 
 	to.epoch = body->epoch;
 	to.nonce = body->nonce;
@@ -175,6 +177,7 @@ static struct bytes encode_body(const struct member_body *body, struct arena *ar
 	to.node_ip4 = give_bytes_or_none(node_ip.b, node_ip.len);
 	to.mtu = body->mtu;
 	to.card = give_bytes_or_none(body->card.b, sizeof(body->card.b));
+	to.wg = give_bytes(wg, wg_part_encode(&body->wg, wg));
 	to.takes = body->takes;
 	to.answers_probes = body->answers_probes;
 	to.ipv6 = body->ipv6;

@@ -9,6 +9,7 @@
 #include "wire/ledger_codec.h"
 #include "wire/objects.h"
 #include "wire/peer_codec.h"
+#include "wire/wg_codec.h"
 
 enum {
 	FORMAT = 4,             /* the next one must still read this one (protocol.md 2.9) */
@@ -26,7 +27,7 @@ enum {
 
 static const char file_letters[STORE_FILE_COUNT] = {
 	[STORE_NODE] = 'n',   [STORE_KEEPER] = 'k', [STORE_PODS] = 'p',
-	[STORE_POLICY] = 'o', [STORE_EXTRAS] = 'x',
+	[STORE_POLICY] = 'o', [STORE_EXTRAS] = 'x', [STORE_WG] = 'w',
 };
 
 static bool belongs(enum store_file file, uint8_t type)
@@ -47,6 +48,8 @@ static bool belongs(enum store_file file, uint8_t type)
 		return file == STORE_POLICY;
 	case RECORD_EXTRAS:
 		return file == STORE_EXTRAS;
+	case RECORD_WG:
+		return file == STORE_WG;
 	default: /* a byte of a file, not yet our enum */
 		return false;
 	}
@@ -336,6 +339,9 @@ static void put_body(struct writer *w, const struct record *record)
 	case RECORD_TOKEN:
 		put_token(w, &record->token);
 		break;
+	case RECORD_WG:
+		wg_record_encode(w, &record->wg);
+		break;
 	case RECORD_OBJECT:
 		put_object(w, record->object);
 		break;
@@ -370,6 +376,8 @@ static bool get_body(struct reader *r, struct arena *arena, struct record *ret, 
 	case RECORD_TOKEN:
 		get_token(r, &ret->token);
 		return true;
+	case RECORD_WG:
+		return wg_record_decode(r, &ret->wg);
 	case RECORD_OBJECT:
 		return get_object(r, arena, &ret->object, err);
 	case RECORD_POLICY:

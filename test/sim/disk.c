@@ -55,6 +55,7 @@ static const char *file_name(enum store_file file)
 		[STORE_PODS] = "/run's pods.log",
 		[STORE_POLICY] = "policy.log",
 		[STORE_EXTRAS] = "/run's extras.log",
+		[STORE_WG] = "/run's wg.log",
 	};
 
 	return names[file];
@@ -379,8 +380,9 @@ void disk_host_died(struct world *world, struct node *node)
 
 void disk_run_lost(struct node *node)
 {
-	file_clear(&node->disk.file[STORE_PODS]);
-	file_clear(&node->disk.file[STORE_EXTRAS]);
+	for (enum store_file at = 0; at < STORE_FILE_COUNT; at++)
+		if (store_is_in_run(at))
+			file_clear(&node->disk.file[at]);
 }
 
 void disk_copy_file(struct disk *to, const struct disk *from, enum store_file at)

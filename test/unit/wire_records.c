@@ -114,6 +114,8 @@ static enum record_type random_type(struct prng *prng, enum store_file file)
 		return (enum record_type)(RECORD_ALLOC + prng_below(prng, 4));
 	case STORE_EXTRAS:
 		return RECORD_EXTRAS;
+	case STORE_WG:
+		return RECORD_WG;
 	case STORE_FILE_COUNT:
 		break;
 	}
@@ -138,6 +140,12 @@ static void random_record(struct prng *prng, struct arena *arena, enum store_fil
 		break;
 	case RECORD_EXTRAS:
 		random_extras(prng, arena, &record->pod);
+		break;
+	case RECORD_WG:
+		random_bytes(prng, &record->wg, offsetof(struct record_wg, leaving));
+		record->wg.leaving = random_bool(prng);
+		record->wg.force = random_bool(prng);
+		record->wg.returning = random_bool(prng);
 		break;
 	case RECORD_VIEW:
 		record->view_version = random_u64(prng);
@@ -207,6 +215,8 @@ static bool same_record(const struct record *a, const struct record *b)
 		return same_pod(&a->pod, &b->pod);
 	case RECORD_EXTRAS:
 		return same_pod(&a->pod, &b->pod) && same_extras(&a->pod.extras, &b->pod.extras);
+	case RECORD_WG:
+		return SAME_BYTES(wg);
 	case RECORD_VIEW:
 		return SAME(view_version) && SAME_BYTES(view_prefix6);
 	case RECORD_OBJECT:

@@ -12,8 +12,9 @@
 #include "node.h"
 #include "plan.h"
 #include "wire/datagram.h"
+#include "wireguard.h"
 
-enum { POLL_MS = 250, TUNNEL_HEADERS = 50 };
+enum { POLL_MS = 250, TUNNEL_HEADERS = 50, WG_HEADERS = 60 };
 
 struct datagrams *datagrams_new(const struct world *world)
 {
@@ -104,7 +105,9 @@ void datagrams_send(struct world *world, struct node *node, const struct datagra
 	if (world->failed || !to || !net_passes(world, node->index, to->index))
 		return;
 	pair = node->index * world->n_nodes + to->index;
-	if (size > datagrams->largest[pair] || size + TUNNEL_HEADERS > to->mtu ||
+	decoded.came_by = wireguard_carries(world, node, to, datagram->leaves_by);
+	if (decoded.came_by == LANE_NONE || size > datagrams->largest[pair] ||
+	    size + (decoded.came_by == LANE_TUNNEL ? TUNNEL_HEADERS : WG_HEADERS) > to->mtu ||
 	    world_chance(world, RNG_NET, datagrams->loss_percent))
 		return;
 	decoded.from_ip = datagram->from_ip;

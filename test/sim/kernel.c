@@ -12,6 +12,7 @@
 #include "mutant.h"
 #include "node.h"
 #include "tenants.h"
+#include "wireguard.h"
 #include "work.h"
 
 enum { KERNEL_PASS_MS = 60000 };
@@ -206,6 +207,7 @@ static void pass_task(struct world *world, struct node *node, bool own_accord)
 	if (node->kernel.want_waits)
 		install_want(world, node);
 	node->kernel.pass_wanted = false;
+	wireguard_pass(world, node, &report);
 	event.kernel = &report;
 	node_feed(world, node, &event);
 	if (!own_accord || node->life != life || !node->core)
@@ -364,6 +366,7 @@ void kernel_forward(struct world *world, struct node *node, const struct forward
 		world_violation(world, "routes", "n%u isolates a pod, and has lost no block",
 				node->index + 1);
 	kernel->want = *forward;
+	kernel->has_want = true;
 	kernel->want_waits = forward->peers_only && world->n_nodes > WORLD_SMALL;
 	if (!kernel->want_waits)
 		install_want(world, node);
@@ -371,6 +374,8 @@ void kernel_forward(struct world *world, struct node *node, const struct forward
 		return;
 	kernel->pass_wanted = true;
 	delay_ms = world->options.story ? 1 : (int64_t)world_choose(world, RNG_KERNEL, 20);
+	if (world->wireguard)
+		delay_ms += (int64_t)world_choose(world, RNG_KERNEL, world->wireguard->pass_ms);
 	world_push(
 		world, kernel->want_waits ? world->n_nodes : delay_ms,
 		(struct task){ .kind = TASK_KERNEL_PASS, .node = node->index, .life = node->life });
@@ -426,7 +431,7 @@ void kernel_process_died(struct world *world, struct node *node)
 		end->seen.ip = 0;
 	}
 	kernel->n_ops = 0;
-	kernel->pass_wanted = kernel->want_waits = kernel->want_moved = false;
+	kernel->pass_wanted = kernel->want_waits = kernel->want_moved = kernel->has_want = false;
 }
 
 void kernel_host_died(struct node *node)

@@ -34,6 +34,7 @@ struct kernel {
 	size_t n_isolated; /* pods */
 	struct sieve sieve;
 	bool pass_wanted, want_waits;
+	bool has_want;       /* of the running process */
 	struct forward want; /* the last; its ways are the core's */
 
 	/* as the passes so far have made it */

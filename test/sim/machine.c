@@ -9,6 +9,7 @@
 #include "checker.h"
 #include "network.h"
 #include "node.h"
+#include "wireguard.h"
 
 /* ---- the host's life */
 
@@ -128,6 +129,7 @@ void node_crash(struct world *world, struct node *node, bool keep_run)
 		disk_run_lost(node);
 	}
 	kernel_host_died(node);
+	wireguard_host_died(world, node);
 	work_host_died(node);
 	new_kernel(world, node); /* what was meant for the old one is void from here on */
 	node->host_up = false;

@@ -30,6 +30,7 @@ extern const struct story failures[];
 extern const struct story upgrades[];
 extern const struct story commands[];
 extern const struct story path_stories[];
+extern const struct story lane_stories[];
 extern const struct story survey_stories[];
 
 struct node *nth(struct world *world, uint32_t n);

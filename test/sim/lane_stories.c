@@ -1,0 +1,404 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Stories of encryption (protocol.md 3.13). wireguard.h has the rules that hold in all of them. */
+#include <string.h>
+
+#include "core/state.h"
+#include "datagrams.h"
+#include "script.h"
+#include "wireguard.h"
+
+enum { POLL_MS = 250, MOVE_MS = 10000, PATIENCE_MS = 32000 };
+
+static struct wg_host *host_of(struct world *world, uint32_t n)
+{
+	return wireguard_host(world, nth(world, n));
+}
+
+static struct wg_way *way_of(struct world *world, uint32_t from, uint32_t to)
+{
+	return wireguard_way(world, nth(world, from), nth(world, to));
+}
+
+static struct lane_facts facts_of(struct world *world, uint32_t from, uint32_t to)
+{
+	struct lane_facts facts = { 0 };
+
+	if (nth(world, from)->core)
+		lanes_facts(nth(world, from)->core, &nth(world, to)->uid, &facts);
+	return facts;
+}
+
+static void restart_with(struct world *world, uint32_t n, enum encrypt_rule rule)
+{
+	host_of(world, n)->rule = rule;
+	node_kill(world, nth(world, n), "killed with -9");
+	pass(world, 300);
+	start(world, n);
+}
+
+/* The kernel of `from` has this lane for `to`, and no other. */
+static bool has_only(struct world *world, uint32_t from, uint32_t to, enum lane lane)
+{
+	const struct wg_way *way = way_of(world, from, to);
+
+	return wireguard_carries(world, nth(world, from), nth(world, to), VIA_ROUTE) == lane &&
+	       way->routed == (lane != LANE_NONE) && way->sealed == (lane != LANE_TUNNEL) &&
+	       !way->standby && !way->wg[0].port == (lane != LANE_WG) && !way->wg[1].port;
+}
+
+static void expect_pair(struct world *world, uint32_t a, uint32_t b, enum lane lane,
+			int64_t within_ms)
+{
+	for (; !has_only(world, a, b, lane) || !has_only(world, b, a, lane); within_ms -= POLL_MS) {
+		if (within_ms <= 0)
+			world_violation(world, "story", "n%u and n%u have not settled on lane %d",
+					a, b, lane);
+		if (world->failed)
+			return;
+		pass(world, POLL_MS);
+	}
+}
+
+static void expect_all(struct world *world, enum lane lane, int64_t within_ms)
+{
+	for (uint32_t a = 1; a <= world->n_nodes; a++)
+		for (uint32_t b = 1; b < a; b++)
+			expect_pair(world, a, b, lane, within_ms);
+}
+
+static void pass_faultless(struct world *world, int64_t ms)
+{
+	for (; ms > 0 && !world->failed; ms -= POLL_MS) {
+		pass(world, POLL_MS);
+		datagrams_expect_no_fault(world, 0);
+	}
+}
+
+static void start_with(struct world *world, enum encrypt_rule rule)
+{
+	if (!world->wireguard)
+		wireguard_begin(world);
+	world->same_peers = true;
+	for (uint32_t n = 1; n <= world->n_nodes; n++)
+		host_of(world, n)->rule = rule;
+	start_all(world);
+}
+
+static void start_lossless(struct world *world, enum encrypt_rule rule)
+{
+	start_with(world, rule);
+	expect_all(world, rule == ENCRYPT_OFF ? LANE_TUNNEL : LANE_WG, MOVE_MS);
+	world->wireguard->lossless = true;
+}
+
+/* ---- rules */
+
+static void expect_no_trace(struct world *world, uint32_t n)
+{
+	const struct core *core = nth(world, n)->core;
+	struct member_body body;
+
+	gossip_body(core, members_by_uid(&core->members, &core->settings.uid), &body);
+	expect(world, !host_of(world, n)->up[0] && !host_of(world, n)->up[1], "a device stays");
+	expect(world, !body.wg.rule && !body.wg.keys[0].port, "keys stay in the record");
+	expect(world, !core->lanes.pairs && !core->forwarding.ways.n_lanes, "pairs stay in memory");
+}
+
+static void tell_on_off(struct world *world)
+{
+	start_lossless(world, ENCRYPT_OFF);
+	restart_with(world, 1, ENCRYPT_ALL);
+	pass_faultless(world, MOVE_MS);
+	expect_pair(world, 1, 2, LANE_WG, 0);
+	expect_pair(world, 2, 3, LANE_TUNNEL, 0);
+	expect(world, facts_of(world, 2, 1).by_peer && !facts_of(world, 1, 2).by_peer,
+	       "the wrong node's rule is named");
+	for (uint32_t n = 2; n <= world->n_nodes; n++)
+		restart_with(world, n, ENCRYPT_ALL);
+	pass_faultless(world, 2 * MOVE_MS);
+	expect_all(world, LANE_WG, 0);
+	for (uint32_t n = 1; n <= world->n_nodes; n++)
+		restart_with(world, n, ENCRYPT_OFF);
+	pass_faultless(world, MOVE_MS);
+	expect_all(world, LANE_TUNNEL, 0);
+	for (uint32_t n = 1; n <= world->n_nodes && !world->failed; n++)
+		expect_no_trace(world, n);
+}
+
+static void tell_untrusted(struct world *world)
+{
+	wireguard_begin(world);
+	node_move(world, nth(world, 3), 0xc6336403);
+	host_of(world, 1)->trusted = (struct ip_prefix){ ip_from4(nth(world, 1)->ip), 16 };
+	start_lossless(world, ENCRYPT_OFF);
+	restart_with(world, 1, ENCRYPT_UNTRUSTED);
+	expect_pair(world, 1, 3, LANE_WG, MOVE_MS);
+	expect_pair(world, 1, 2, LANE_TUNNEL, 0);
+	expect(world, !host_of(world, 2)->up[0], "a trusted peer makes a device");
+	world->wireguard->lossless = false;
+	node_move(world, nth(world, 2), 0xc6336402);
+	expect_pair(world, 1, 2, LANE_WG, 2 * MOVE_MS);
+	expect_pair(world, 2, 3, LANE_TUNNEL, 0);
+}
+
+static void tell_no_module(struct world *world)
+{
+	wireguard_begin(world);
+	host_of(world, 3)->no_module = true;
+	start_with(world, ENCRYPT_PREFER);
+	expect_pair(world, 1, 2, LANE_WG, MOVE_MS);
+	expect_pair(world, 1, 3, LANE_TUNNEL, 0);
+	expect(world, facts_of(world, 1, 3).hitch == HITCH_PEER_TROUBLE, "the peer is not blamed");
+	expect(world, facts_of(world, 3, 1).hitch == HITCH_OWN_TROUBLE, "it does not blame itself");
+	restart_with(world, 1, ENCRYPT_ALL);
+	expect_pair(world, 1, 3, LANE_NONE, 2000);
+	pass_faultless(world, 2 * MOVE_MS);
+	restart_with(world, 1, ENCRYPT_OFF);
+	expect_pair(world, 1, 3, LANE_TUNNEL, 2000);
+	restart_with(world, 1, ENCRYPT_ALL);
+	host_of(world, 3)->no_module = false;
+	kernel_pass_later(world, nth(world, 3), 1000);
+	expect_all(world, LANE_WG, MOVE_MS);
+}
+
+static void tell_blocked(struct world *world)
+{
+	start_lossless(world, ENCRYPT_OFF);
+	host_of(world, 2)->blocked[0] = true;
+	restart_with(world, 1, ENCRYPT_PREFER);
+	pass(world, PATIENCE_MS + MOVE_MS);
+	expect(world, facts_of(world, 1, 2).hitch == HITCH_NO_ANSWER, "the silence is not named");
+	restart_with(world, 1, ENCRYPT_ALL);
+	pass(world, PATIENCE_MS - 4000);
+	world->wireguard->lossless = false;
+	pass(world, 4000);
+	expect(world, way_of(world, 1, 2)->sealed && way_of(world, 2, 1)->sealed,
+	       "a blocked port keeps the pair readable");
+	host_of(world, 2)->blocked[0] = false;
+	expect_all(world, LANE_WG, 0);
+}
+
+static void tell_away(struct world *world)
+{
+	start_lossless(world, ENCRYPT_OFF);
+	node_kill(world, nth(world, 2), "killed with -9");
+	restart_with(world, 1, ENCRYPT_ALL);
+	pass(world, PATIENCE_MS - 4000);
+	world->wireguard->lossless = false;
+	pass(world, 4000);
+	expect(world, has_only(world, 1, 2, LANE_NONE), "an unheard peer keeps its readable route");
+	start(world, 2);
+	expect_all(world, LANE_WG, MOVE_MS);
+}
+
+static void tell_restarts(struct world *world)
+{
+	struct wg_way before;
+	struct wg_pk pk;
+
+	start_lossless(world, ENCRYPT_OFF);
+	restart_with(world, 1, ENCRYPT_ALL);
+	expect_pair(world, 1, 2, LANE_WG, MOVE_MS);
+	expect_pair(world, 1, 3, LANE_WG, MOVE_MS);
+	before = *way_of(world, 1, 2);
+	node_kill(world, nth(world, 2), "killed with -9");
+	node_kill(world, nth(world, 3), "killed with -9");
+	restart_with(world, 1, ENCRYPT_ALL);
+	pass(world, PATIENCE_MS);
+	start(world, 2);
+	start(world, 3);
+	pass(world, MOVE_MS);
+	expect(world, memcmp(before.wg, way_of(world, 1, 2)->wg, sizeof(before.wg)) == 0,
+	       "a restart changes the key");
+	world->wireguard->lossless = false;
+	pk = host_of(world, 2)->pk[0];
+	node_crash(world, nth(world, 2), false);
+	node_boot(world, nth(world, 2));
+	start(world, 2);
+	expect_pair(world, 1, 2, LANE_WG, MOVE_MS);
+	expect(world, memcmp(&pk, host_of(world, 2)->pk, sizeof(pk)) != 0, "a key outlives a boot");
+	node_kill(world, nth(world, 1), "killed with -9");
+	disk_run_lost(nth(world, 1));
+	start(world, 1);
+	pass(world, MOVE_MS);
+	expect_pair(world, 1, 2, LANE_WG, 0);
+}
+
+/* ---- rotation */
+
+static void keep_answer(const struct answer *answer, void *context)
+{
+	*(struct answer *)context = *answer;
+}
+
+static void rotate(struct world *world, uint32_t n, bool force)
+{
+	static struct answer answer;
+	struct request request = { .type = REQUEST_ROTATE, .client = STORY_CLIENT, .force = force };
+
+	answer = (struct answer){ 0 };
+	world->story_answered = keep_answer;
+	world->story_context = &answer;
+	world_say(world, n - 1, "weftctl rotate-key");
+	node_feed(world, nth(world, n),
+		  &(struct event){ .type = EVENT_REQUEST, .request = &request });
+}
+
+static void expect_answer(struct world *world, enum answer_code code, const char *words,
+			  int64_t within_ms)
+{
+	const struct answer *answer = world->story_context;
+
+	for (; within_ms > 0 && !answer->client; within_ms -= POLL_MS)
+		pass(world, POLL_MS);
+	if (answer->code != code || !strstr(answer->text, words))
+		world_violation(world, "story", "rotate-key says '%s', not '%s'", answer->text,
+				words);
+}
+
+static bool has_key(struct world *world, uint32_t n, const struct wg_host *old, size_t device)
+{
+	return memcmp(&nth(world, n)->core->lanes.devices[device].pk, &old->pk[device],
+		      sizeof(struct wg_pk)) == 0;
+}
+
+static void tell_rotation(struct world *world)
+{
+	struct wg_host old;
+
+	start_lossless(world, ENCRYPT_ALL);
+	old = *host_of(world, 1);
+	old.pk[1] = nth(world, 1)->core->lanes.devices[1].pk;
+	rotate(world, 1, false);
+	expect_answer(world, ANSWER_OK, "no node accepts the old one", MOVE_MS);
+	expect(world, !has_key(world, 1, &old, 0) && !has_key(world, 1, &old, 1),
+	       "an old key stays");
+	expect_all(world, LANE_WG, 2000);
+	for (uint32_t n = 1; n <= world->n_nodes; n++) {
+		rotate(world, n, false);
+		pass(world, 1200);
+	}
+	pass_faultless(world, 3 * MOVE_MS);
+	expect_all(world, LANE_WG, 0);
+	for (uint32_t n = 1; n <= world->n_nodes; n++)
+		expect(world, !host_of(world, n)->up[1], "the second device stays");
+	old = *host_of(world, 2);
+	rotate(world, 2, false);
+	pass(world, 200);
+	restart_with(world, 2, ENCRYPT_ALL);
+	pass(world, 2 * MOVE_MS);
+	expect(world, !has_key(world, 2, &old, 0), "a restart ends the rotation");
+	expect_all(world, LANE_WG, 0);
+}
+
+static void tell_forced(struct world *world)
+{
+	struct wg_host old;
+
+	start_lossless(world, ENCRYPT_ALL);
+	old = *host_of(world, 1);
+	node_kill(world, nth(world, 3), "killed with -9");
+	rotate(world, 1, false);
+	expect_answer(world, ANSWER_FAILED, "did not follow: n3", PATIENCE_MS);
+	expect_all(world, LANE_WG, MOVE_MS);
+	expect(world, has_key(world, 1, &old, 0), "a refused rotation changes the key");
+	world->wireguard->lossless = false;
+	rotate(world, 1, true);
+	expect_answer(world, ANSWER_OK, "learn the new one: n3", PATIENCE_MS + MOVE_MS);
+	expect_pair(world, 1, 2, LANE_WG, MOVE_MS);
+	start(world, 3);
+	expect_all(world, LANE_WG, MOVE_MS);
+}
+
+/* ---- a liar */
+
+static void tell_stolen_key(struct world *world)
+{
+	struct member_update update = { .version = 1000 };
+	struct node *liar = nth(world, 3);
+
+	start_lossless(world, ENCRYPT_ALL);
+	world->wireguard->lossless = false;
+	update.uid = liar->uid;
+	update.incarnation = liar->incarnation;
+	gossip_own_body(liar->core, &update.body);
+	update.body.wg = lanes_own_part(&nth(world, 2)->core->lanes);
+	(void)liar_send_record(world, liar, NULL, update);
+	liar_rewrite(liar, liar_withhold_records, NULL);
+	for (int i = 0; i < 2 && !world->failed; i++) {
+		pass(world, 3000);
+		expect_pair(world, 1, 2, LANE_WG, 0);
+		expect(world, has_only(world, 1, 3, LANE_NONE), "a stolen key is used");
+		expect(world, facts_of(world, 1, 3).hitch == HITCH_FALSE_KEY,
+		       "the liar is not named");
+		restart_with(world, 1, ENCRYPT_ALL);
+	}
+}
+
+/* ---- all at once */
+
+static void strike(struct world *world)
+{
+	static const enum encrypt_rule rules[] = { ENCRYPT_OFF, ENCRYPT_OFF, ENCRYPT_OFF,
+						   ENCRYPT_PREFER, ENCRYPT_ALL };
+	uint32_t n = 1 + (uint32_t)world_choose(world, RNG_HOST, world->n_nodes);
+	uint64_t what = world_choose(world, RNG_HOST, 4);
+
+	if (what == 0)
+		restart_with(world, n, rules[world_choose(world, RNG_HOST, 5)]);
+	else if (what == 1)
+		rotate(world, n, false);
+	else
+		nth(world, n)->kill_after = 1 + (uint32_t)world_choose(world, RNG_HOST, 30);
+}
+
+static void pass_supervised(struct world *world, int64_t ms)
+{
+	for (; ms > 0 && !world->failed; ms -= POLL_MS) {
+		pass(world, POLL_MS);
+		for (uint32_t n = 1; n <= world->n_nodes; n++)
+			if (!nth(world, n)->core)
+				start(world, n);
+	}
+}
+
+/* The storms are short: a pair that must be encrypted is cut if it cannot move for 30 s. */
+static void tell_storms(struct world *world)
+{
+	start_lossless(world, ENCRYPT_OFF);
+	for (int round = 0; round < 8 && !world->failed; round++) {
+		world->wireguard->pass_ms = (uint32_t)world_choose(world, RNG_KERNEL, 1500);
+		world->datagrams->delay_ms = (uint32_t)world_choose(world, RNG_NET, 700);
+		world->datagrams->loss_percent = 10;
+		for (int i = 0; i < 8; i++) {
+			strike(world);
+			pass_supervised(world, 1 + (int64_t)world_choose(world, RNG_HOST, 2500));
+		}
+		world->wireguard->pass_ms = 0;
+		world->datagrams->delay_ms = world->datagrams->loss_percent = 0;
+		for (uint32_t n = 1; n <= world->n_nodes; n++)
+			nth(world, n)->kill_after = 0;
+		pass_supervised(world, PATIENCE_MS);
+		for (uint32_t a = 1; a <= world->n_nodes; a++)
+			for (uint32_t b = 1; b < a; b++)
+				expect_pair(world, a, b,
+					    host_of(world, a)->rule || host_of(world, b)->rule
+						    ? LANE_WG
+						    : LANE_TUNNEL,
+					    MOVE_MS);
+	}
+}
+
+const struct story lane_stories[] = {
+	{ "encrypt-on-off", "encryption begins and ends without a lost packet", 3, tell_on_off },
+	{ "encrypt-untrusted", "only pairs across networks are encrypted", 3, tell_untrusted },
+	{ "encrypt-no-module", "without WireGuard a pair is plain, or cut", 3, tell_no_module },
+	{ "encrypt-blocked", "a firewall stops prefer, and cuts all", 2, tell_blocked },
+	{ "encrypt-away", "a peer without an agent is cut at the deadline", 2, tell_away },
+	{ "encrypt-restarts", "keys outlive a process, but no boot", 3, tell_restarts },
+	{ "encrypt-rotation", "new keys, on one node and on all at once", 3, tell_rotation },
+	{ "encrypt-forced", "a peer cannot follow a new key", 3, tell_forced },
+	{ "encrypt-stolen-key", "a liar publishes another node's key", 3, tell_stolen_key },
+	{ "encrypt-storms", "rules, rotations and kills at random lose no packet", 3, tell_storms },
+	{ 0 },
+};

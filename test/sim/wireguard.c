@@ -1,0 +1,225 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "wireguard.h"
+
+#include <sodium/crypto_scalarmult.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/xalloc.h"
+#include "network.h"
+#include "node.h"
+
+enum { HEARD_MS = 10000 }; /* by then all nodes know a new rule */
+
+void wireguard_begin(struct world *world)
+{
+	size_t n = world->n_nodes;
+
+	world->climate.probes = 1;
+	world->wireguard = xcalloc(1, sizeof(*world->wireguard));
+	world->wireguard->hosts = xcalloc(n, sizeof(struct wg_host));
+	world->wireguard->ways = xcalloc(n * n, sizeof(struct wg_way));
+}
+
+void wireguard_free(struct wireguard *wireguard)
+{
+	if (!wireguard)
+		return;
+	free(wireguard->hosts);
+	free(wireguard->ways);
+	free(wireguard);
+}
+
+struct wg_host *wireguard_host(const struct world *world, const struct node *node)
+{
+	return &world->wireguard->hosts[node->index];
+}
+
+struct wg_way *wireguard_way(const struct world *world, const struct node *from,
+			     const struct node *to)
+{
+	return &world->wireguard->ways[from->index * world->n_nodes + to->index];
+}
+
+void wireguard_agent_starts(struct world *world, const struct node *node, struct settings *settings,
+			    struct start *start)
+{
+	struct found_route *routes;
+	struct wg_host *host;
+
+	if (!world->wireguard)
+		return;
+	host = wireguard_host(world, node);
+	if (host->running != host->rule)
+		host->running_since_ms = world->now_ms;
+	settings->encrypt = host->running = host->rule;
+	settings->wg_ports[0] = NET_PORT + 1;
+	settings->wg_ports[1] = NET_PORT + 3;
+	settings->n_trusted = host->trusted.ip.len > 0;
+	settings->trusted[0] = host->trusted;
+	start->routes = routes = xcalloc(world->n_nodes, sizeof(*routes));
+	for (uint32_t i = 0; i < world->n_nodes; i++) {
+		const struct wg_way *way = wireguard_way(world, node, &world->nodes[i]);
+
+		if (way->routed)
+			routes[start->n_routes++] =
+				(struct found_route){ .dst = way->run,
+						      .lane = way->lane,
+						      .sealed = way->sealed,
+						      .wg = { way->wg[0].port, way->wg[1].port } };
+	}
+}
+
+void wireguard_host_died(struct world *world, const struct node *node)
+{
+	if (!world->wireguard)
+		return;
+	memset(wireguard_host(world, node)->up, 0, sizeof(bool[WG_DEVICES]));
+	memset(wireguard_way(world, node, world->nodes), 0, world->n_nodes * sizeof(struct wg_way));
+}
+
+/* ---- packets */
+
+static bool is_readable(const struct wg_way *way)
+{
+	return way->standby || (way->routed && way->lane == LANE_TUNNEL);
+}
+
+static bool knows_key(const struct world *world, const struct node *node, const struct node *of,
+		      size_t device)
+{
+	const struct want_wg_peer *peer = &wireguard_way(world, node, of)->wg[device];
+	const struct wg_host *host = wireguard_host(world, of);
+
+	return host->up[device] && !host->blocked[device] && peer->port &&
+	       memcmp(&peer->pk, &host->pk[device], sizeof(peer->pk)) == 0;
+}
+
+enum lane wireguard_carries(const struct world *world, const struct node *from,
+			    const struct node *to, enum datagram_via leaves_by)
+{
+	const struct wg_way *way;
+	enum lane lane;
+
+	if (!world->wireguard)
+		return LANE_TUNNEL;
+	way = wireguard_way(world, from, to);
+	if (leaves_by == VIA_ROUTE)
+		lane = way->routed ? way->lane : way->standby ? LANE_TUNNEL : LANE_NONE;
+	else
+		lane = leaves_by == VIA_WG       ? LANE_WG
+		       : leaves_by == VIA_DETOUR ? LANE_DETOUR
+						 : LANE_TUNNEL;
+	if (lane == LANE_TUNNEL)
+		return is_readable(way) && !way->sealed && !wireguard_way(world, to, from)->sealed
+			       ? lane
+			       : LANE_NONE;
+	return lane != LANE_NONE && knows_key(world, from, to, lane - LANE_WG) &&
+			       knows_key(world, to, from, lane - LANE_WG)
+		       ? lane
+		       : LANE_NONE;
+}
+
+/* ---- a pass */
+
+static void install_devices(struct wg_host *host, const struct forward *want)
+{
+	for (size_t i = 0; i < WG_DEVICES; i++) {
+		if (!want->wg[i].wanted) {
+			host->up[i] &= !want->peers_known;
+		} else {
+			host->up[i] = !host->no_module;
+			if (crypto_scalarmult_base(host->pk[i].b, want->wg[i].secret_key) != 0)
+				abort();
+		}
+	}
+}
+
+static bool find_run(const struct forward *want, const struct node *peer, struct want_way *ret)
+{
+	struct mac mac = uid_mac(&peer->uid);
+
+	for (size_t cursor = 0; want->ways.next(want->ways.ways, &cursor, ret);)
+		if (ret->run.len && mac_eq(&ret->mac, &mac))
+			return true;
+	return false;
+}
+
+static void install_way(struct wg_way *way, const struct wg_host *host, const struct forward *want,
+			const struct node *peer)
+{
+	struct want_way run;
+
+	if (!find_run(want, peer, &run)) {
+		if (want->peers_known)
+			*way = (struct wg_way){ 0 };
+	} else if (run.dst.len) {
+		*way = (struct wg_way){
+			run.lane != LANE_NONE,   run.sealed, run.standby, run.lane, run.run,
+			{ run.wg[0], run.wg[1] }
+		};
+	} else {
+		way->sealed = run.sealed;
+		way->standby &= !run.sealed;
+		way->routed &= !run.sealed || way->lane != LANE_TUNNEL;
+	}
+	for (size_t i = 0; i < WG_DEVICES; i++)
+		if (!host->up[i]) {
+			way->wg[i] = (struct want_wg_peer){ 0 };
+			way->routed &= way->lane != LANE_WG + i;
+		}
+}
+
+static void check_sealing(struct world *world, const struct node *node, const struct node *peer,
+			  const struct wg_way *was)
+{
+	const struct wg_way *way = wireguard_way(world, node, peer);
+	const struct wg_host *theirs = wireguard_host(world, peer);
+	bool must = wireguard_host(world, node)->running == ENCRYPT_ALL ||
+		    (theirs->running == ENCRYPT_ALL &&
+		     world->now_ms - theirs->running_since_ms > HEARD_MS);
+
+	if (must && is_readable(way) && !is_readable(was))
+		world_violation(world, "E1", "n%u gets a readable route to n%u", node->index + 1,
+				peer->index + 1);
+	if (must && was->sealed && !way->sealed && way->routed)
+		world_violation(world, "E1", "n%u accepts readable packets of n%u again",
+				node->index + 1, peer->index + 1);
+}
+
+static void check_passage(struct world *world, const struct node *from, const struct node *to)
+{
+	if (world->wireguard->lossless &&
+	    wireguard_carries(world, from, to, VIA_ROUTE) == LANE_NONE)
+		world_violation(world, "E2", "packets from n%u to n%u are lost on lane %d",
+				from->index + 1, to->index + 1,
+				wireguard_way(world, from, to)->lane);
+}
+
+void wireguard_pass(struct world *world, const struct node *node, struct kernel_report *report)
+{
+	const struct forward *want = &node->kernel.want;
+	struct wg_host *host;
+
+	if (!world->wireguard || !node->kernel.has_want)
+		return;
+	host = wireguard_host(world, node);
+	install_devices(host, want);
+	for (const struct node *peer = world->nodes; peer < world->nodes + world->n_nodes; peer++) {
+		struct wg_way *way = wireguard_way(world, node, peer), was = *way;
+
+		if (peer == node)
+			continue;
+		install_way(way, host, want, peer);
+		check_sealing(world, node, peer, &was);
+		check_passage(world, node, peer);
+		check_passage(world, peer, node);
+	}
+	report->serial = want->serial;
+	for (size_t i = 0; i < WG_DEVICES; i++)
+		report->wg_up[i] = host->up[i] && want->wg[i].wanted;
+	if (want->wg[0].wanted && host->no_module) {
+		report->wg_trouble = WG_NO_MODULE;
+		snprintf(report->no_wg, sizeof(report->no_wg), "the kernel has no WireGuard");
+	}
+}

@@ -186,7 +186,7 @@ static void answer_rotated(struct core *core)
 			  " follows when these nodes no longer use it: %s",
 			  names);
 	else
-		text_line(answer->text, "the key is replaced, and no node accepts the old one");
+		text_line(answer->text, "the key is replaced, and no pair uses the old one");
 	lanes->client = 0;
 }
 

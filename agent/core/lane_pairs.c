@@ -213,7 +213,7 @@ static void log_pair(struct core *core, const struct pair *pair, const struct pa
 	enum trace_level level = core->view.n_peers > PATHS_ALL_MAX ? TRACE_DEBUG : TRACE_INFO;
 	const char *name = core_name_of(core, &pair->uid);
 
-	if (pair_is_encrypted(pair) && !pair_is_encrypted(was))
+	if (pair_is_encrypted(pair) && !pair_is_encrypted(was) && pair->heard)
 		out_trace(&core->out, level,
 			  "%s is reached by WireGuard -> readable packets refused", name);
 	else if (pair->lane == LANE_TUNNEL && lane_is_wg(was->lane))
@@ -435,18 +435,19 @@ void pair_probed(struct core *core, struct pair *pair)
 	commit_pair(core, pair, &was);
 }
 
+/* The other lanes close only when both kernels have left them. */
 void pair_answered(struct core *core, struct pair *pair, enum lane theirs)
 {
 	struct pair was = *pair;
 
-	if (!pair_needs_answer(pair))
+	if (!pair_needs_answer(pair) || !GUARD(wg_answer_agrees, theirs != LANE_NONE))
 		return;
 	if (pair->lane != pair->wanted) {
 		pair->lane = pair->wanted;
 		pair->n_probes = 0;
 		probe_within(core, pair, NEXT_STEP_MS);
-	}
-	if (GUARD(wg_peer_has_left, theirs == pair->wanted)) {
+	} else if (GUARD(wg_peer_has_left, theirs == pair->wanted) &&
+		   GUARD(wg_we_have_left, core->kernel.serial >= pair->serial)) {
 		pair->closes = instant_add_ms(core->out.now, CLOSE_MS);
 		pair->due = instant_never();
 		pair->n_probes = 0;

@@ -16,7 +16,8 @@ void pairs_follow(struct core *core, const struct uid *uid, const struct member_
 void pairs_resume(struct core *core, const struct uid *uid, const struct found_route *route);
 /* A probe has come on the wanted lane, and gets an answer. */
 void pair_probed(struct core *core, struct pair *pair);
-/* Ours was answered. `theirs` is the lane of the peer's routes to us. */
+/* Ours was answered. `theirs` is the lane of the peer's routes to us; NONE: it does not
+ * want the lane of the probe. */
 void pair_answered(struct core *core, struct pair *pair, enum lane theirs);
 /* Only an answer can settle this pair. */
 bool pair_needs_answer(const struct pair *pair);

@@ -140,21 +140,6 @@ void lanes_facts(const struct core *core, const struct uid *uid, struct lane_fac
 	*ret = pair ? facts_of(&core->lanes, pair) : (struct lane_facts){ 0 };
 }
 
-void lanes_totals(const struct core *core, struct lane_totals *ret)
-{
-	*ret = (struct lane_totals){ 0 };
-	for (size_t i = 0; i < core->lanes.n; i++) {
-		struct lane_facts facts = facts_of(&core->lanes, &core->lanes.pairs[i]);
-		bool encrypted = pair_is_encrypted(&core->lanes.pairs[i]);
-
-		ret->encrypted += encrypted;
-		ret->encrypted_by[facts.by] += encrypted;
-		ret->readable += facts.rule != PAIR_PLAIN && !facts.sealed;
-		ret->cut += facts.rule == PAIR_MUST && facts.lane == LANE_NONE;
-		ret->hitches[facts.hitch]++;
-	}
-}
-
 void lanes_self(const struct core *core, struct lane_self *ret)
 {
 	const struct lanes *lanes = &core->lanes;

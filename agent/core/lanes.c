@@ -106,16 +106,13 @@ void lanes_view_changed(struct core *core)
 	struct lanes *lanes = &core->lanes;
 	bool is_same = lanes->view_generation == core->view.generation;
 	struct ledger_walk walk = ledger_walk_after(&core->view, is_same ? lanes->view_version : 0);
-	bool has_rows = false;
 
 	resume_routes(core);
-	while (ledger_walk_next(&core->view, &walk)) {
-		has_rows |= walk.peer != NULL;
+	while (ledger_walk_next(&core->view, &walk))
 		if (walk.peer)
 			follow_peer(core, walk.peer->uid);
-	}
 	/* A name went to another uid. The view does not say which uid had it, but the ways knew. */
-	if (has_rows && lanes->n_rowless != core->forwarding.n_rowless)
+	if (lanes->n_rowless != core->forwarding.n_rowless)
 		for (size_t i = lanes->n; i-- > 0;)
 			if (!ledger_peer_by_uid(&core->view, &lanes->pairs[i].uid))
 				follow_peer(core, lanes->pairs[i].uid);
@@ -155,31 +152,41 @@ static void probe_pair(struct core *core, struct pair *pair)
 						  .size = DATAGRAM_SIZE_MIN });
 }
 
+static void answer_probe(struct core *core, struct pair *pair, const struct path_ends *ends,
+			 const struct datagram *probe)
+{
+	bool agrees = pair->heard && !pair->stale && pair->wanted != LANE_NONE &&
+		      GUARD(wg_wanted_lane_only, probe->via == via_of(pair->wanted)) &&
+		      is_in_kernel(core, pair);
+	struct datagram answer = *probe;
+
+	/* The peer's direct.c needs an answer through the tunnel whatever we want. */
+	if (!agrees && (probe->via != VIA_TUNNEL || pair->lane != LANE_TUNNEL))
+		return;
+	answer.type = DATAGRAM_ANSWER;
+	answer.lane = agrees ? pair->lane : LANE_NONE;
+	path_ends_send(core, ends, answer);
+	if (agrees)
+		pair_probed(core, pair);
+}
+
 bool lanes_datagram(struct core *core, const struct datagram *datagram)
 {
 	struct pair *pair = lanes_find(&core->lanes, &datagram->sender);
-	struct datagram answer = *datagram;
 	struct path_ends ends;
 
 	if (datagram->via == VIA_ROUTE || datagram->via == VIA_LINK)
 		return false;
-	if (!pair)
+	if (!pair || (datagram->type == DATAGRAM_ANSWER && datagram->token != pair->token))
 		return datagram->via != VIA_TUNNEL;
-	if (datagram->type == DATAGRAM_ANSWER && datagram->token != pair->token)
-		return datagram->via != VIA_TUNNEL;
-	if (!pair->heard || pair->stale ||
-	    !GUARD(wg_wanted_lane_only, datagram->via == via_of(pair->wanted)) ||
-	    !GUARD(wg_came_by, via_of(datagram->came_by) == datagram->via) ||
-	    pair->wanted == LANE_NONE || !path_ends_of_datagram(core, datagram, &ends))
+	if (!GUARD(wg_came_by, via_of(datagram->came_by) == datagram->via) ||
+	    !path_ends_of_datagram(core, datagram, &ends))
 		return true;
-	if (datagram->type == DATAGRAM_ANSWER) {
+	if (datagram->type == DATAGRAM_PROBE)
+		answer_probe(core, pair, &ends, datagram);
+	else if (datagram->type == DATAGRAM_ANSWER && !pair->stale &&
+		 datagram->via == via_of(pair->wanted))
 		pair_answered(core, pair, datagram->lane);
-	} else if (datagram->type == DATAGRAM_PROBE && is_in_kernel(core, pair)) {
-		answer.type = DATAGRAM_ANSWER;
-		answer.lane = pair->lane;
-		path_ends_send(core, &ends, answer);
-		pair_probed(core, pair);
-	}
 	return true;
 }
 

@@ -48,15 +48,6 @@ struct lane_facts {
 	struct wg_pk pk;         /* the peer's, on weft-wg; zero: none */
 };
 
-/* Of the pairs with an entry. All other pairs are plain by rule. */
-struct lane_totals {
-	uint32_t encrypted;                     /* sealed, on WireGuard */
-	uint32_t encrypted_by[ENCRYPT_ALL + 1]; /* the same by `lane_facts.by` */
-	uint32_t readable;                      /* MAY or MUST, but not sealed */
-	uint32_t cut;                           /* MUST, and without a route */
-	uint32_t hitches[HITCH_FALSE_KEY + 1];
-};
-
 enum rotation {
 	ROTATION_NONE,
 	ROTATION_LEAVING,   /* the pairs move to the detour */
@@ -154,9 +145,8 @@ bool lanes_datagram(struct core *core, const struct datagram *datagram);
 void lanes_run(struct core *core);
 struct instant lanes_deadline(const struct lanes *lanes);
 
-/* lane_table.c: questions. None decodes a record; only totals and self read all pairs. */
+/* lane_table.c: questions. None decodes a record; only lanes_self() reads all pairs. */
 void lanes_facts(const struct core *core, const struct uid *uid, struct lane_facts *ret);
-void lanes_totals(const struct core *core, struct lane_totals *ret);
 void lanes_self(const struct core *core, struct lane_self *ret);
 enum lane lanes_lane_to(const struct core *core, const struct uid *uid);
 /* NULL: it has no entry. The pointer lasts until the table changes. */

@@ -2,8 +2,8 @@
 #pragma once
 /*
  * The bytes of encryption: its part of a member's record (protocol.md 3.13), and the record of
- * wg.log. member_codec.c and records.c call it. The part is never refused: an older relay passes on
- * any bytes, and must not lose its link for that.
+ * wg.log. member_codec.c and records.c call it. The part is never refused, because the record's
+ * rule would be lost with it. A later version may append bytes.
  */
 #include "base/bytes.h"
 #include "core/record.h"

@@ -128,9 +128,10 @@ static void tell_on_off(struct world *world)
 static void tell_untrusted(struct world *world)
 {
 	wireguard_begin(world);
-	node_move(world, nth(world, 3), 0xc6336403);
 	host_of(world, 1)->trusted = (struct ip_prefix){ ip_from4(nth(world, 1)->ip), 16 };
 	start_lossless(world, ENCRYPT_OFF);
+	node_move(world, nth(world, 3), 0xc6336403);
+	pass(world, MOVE_MS);
 	restart_with(world, 1, ENCRYPT_UNTRUSTED);
 	expect_pair(world, 1, 3, LANE_WG, MOVE_MS);
 	expect_pair(world, 1, 2, LANE_TUNNEL, 0);
@@ -270,7 +271,7 @@ static void tell_rotation(struct world *world)
 	old = *host_of(world, 1);
 	old.pk[1] = nth(world, 1)->core->lanes.devices[1].pk;
 	rotate(world, 1, false);
-	expect_answer(world, ANSWER_OK, "no node accepts the old one", MOVE_MS);
+	expect_answer(world, ANSWER_OK, "no pair uses the old one", MOVE_MS);
 	expect(world, !has_key(world, 1, &old, 0) && !has_key(world, 1, &old, 1),
 	       "an old key stays");
 	expect_all(world, LANE_WG, 2000);

@@ -102,13 +102,30 @@ static void survey_body(struct arena *arena)
 {
 	struct survey_path path = { 0x0a200001, 200, 1450, SURVEY_PATH_WHOLE, true };
 	struct survey_event event = { 5000, 2, DIARY_WARN, "torn -> shown" };
-	struct survey_facts facts = { "ready", "deaf", "waits", "full", 1,      2,   3,
-				      4,       1,      &path,   1,      &event, 6000 };
+	struct survey_facts facts = { "ready", "deaf",       "waits", "full", 1,      2,   3,
+				      4,       .n_paths = 1, &path,   1,      &event, 6000 };
 	struct bytes packed = survey_codec.encode(&facts, arena);
 	uint8_t body[SEED_MAX] = { 0 };
 
 	memcpy(body + 1, packed.data, packed.len);
 	save("peer_decode", "survey-body", body, packed.len + 1);
+}
+
+static void member_with_keys(struct arena *arena)
+{
+	struct member_update update = { .uid = { { 1 } }, .incarnation = 1, .version = 1 };
+	struct message message = { .type = MESSAGE_DELTA, .delta = { 1, &update } };
+	uint8_t body[SEED_MAX] = { 0 };
+	struct bytes packed;
+
+	update.body.wg = (struct member_wg){ ENCRYPT_UNTRUSTED, 24,
+					     .keys = { { .port = 6786 }, { .port = 6788 } } };
+	update.raw = member_codec.encode(&update.body, arena);
+	packed = peer_encode(&message, arena);
+	while (all_types[body[0]] != MESSAGE_DELTA)
+		body[0]++;
+	memcpy(body + 1, packed.data, packed.len);
+	save("peer_decode", "member-with-keys", body, packed.len + 1);
 }
 
 static void peers(struct prng *prng)
@@ -137,6 +154,7 @@ static void peers(struct prng *prng)
 		writer_put(&w, packed.data, packed.len);
 	}
 	survey_body(&arena);
+	member_with_keys(&arena);
 	save("conn", "from-the-preamble", stream, w.len);
 	memmove(stream + 2, stream + 2 + WIRE_PREAMBLE_LEN, w.len - 2 - WIRE_PREAMBLE_LEN);
 	stream[0] = 1;
@@ -161,6 +179,7 @@ static void records(struct prng *prng)
 		{ "token", STORE_PODS, RECORD_TOKEN },
 		{ "object", STORE_POLICY, RECORD_OBJECT },
 		{ "extras", STORE_EXTRAS, RECORD_EXTRAS },
+		{ "wg", STORE_WG, RECORD_WG },
 	};
 
 	for (size_t i = 0; i < sizeof(kinds) / sizeof(kinds[0]); i++) {
@@ -169,7 +188,7 @@ static void records(struct prng *prng)
 		struct rows *rows = &record.keeper.rows;
 		struct object object = { OBJECT_NAMESPACE, "", "a" };
 		struct host_port port = { ip_from4(1), 6, 80, 8080 };
-		uint8_t file = kinds[i].file == STORE_EXTRAS ? 8 : (uint8_t)kinds[i].file;
+		uint8_t file = (uint8_t)(kinds[i].file + (kinds[i].file >= STORE_EXTRAS ? 4 : 0));
 		struct arena arena;
 		char name[64];
 		size_t len = 1;
@@ -183,7 +202,8 @@ static void records(struct prng *prng)
 			object.source =
 				bytes_of("{\"kind\":\"Namespace\",\"metadata\":{\"name\":\"a\"}}");
 			record.object = &object;
-		} else if (kinds[i].type != RECORD_NODE && kinds[i].type != RECORD_TOKEN) {
+		} else if (store_is_in_run(kinds[i].file) && kinds[i].type != RECORD_TOKEN &&
+			   kinds[i].type != RECORD_WG) {
 			strcpy(record.pod.container_id, "0123abcd");
 			strcpy(record.pod.ifname, "eth0");
 			strcpy(record.pod.pod, "default/web-0");

@@ -35,6 +35,7 @@ struct door {
 	struct settings settings;
 	struct ledger ledger;    /* what the peers show */
 	uint32_t accepted;       /* the last link that a peer dialled */
+	uint64_t key_id;         /* of the peers' handshakes */
 	unsigned refused_stores; /* a bit for each store_file whose disk is full */
 	unsigned lost_stores;    /* likewise for each that cannot be read at the start */
 	bool refuse_wires, refuse_unwires;
@@ -429,10 +430,10 @@ static inline struct hello door_hello_of(const struct door *door, unsigned numbe
 
 static inline void door_greet(struct door *door, uint32_t link, struct hello hello)
 {
-	struct message message = { .type = MESSAGE_HELLO, .hello = hello };
+	struct event event = { EVENT_LINK_SECURED, .link = { link, .key_id = door->key_id } };
 
-	door_step(door, (struct event){ .type = EVENT_LINK_SECURED, .link.link = link });
-	door_hear(door, link, &message);
+	door_step(door, event);
+	door_hear(door, link, &(struct message){ .type = MESSAGE_HELLO, .hello = hello });
 }
 
 /* A peer dials; returns the link. */

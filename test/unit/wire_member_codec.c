@@ -28,6 +28,8 @@ static void put_some_value(struct writer *writer, const ProtobufCFieldDescriptor
 		pb_string(writer, field->id, "\x0a\x04wxyz\x10\x07");
 	else if (strcmp(field->name, "card") == 0)
 		pb_string(writer, field->id, "tuvwxy");
+	else if (strcmp(field->name, "wg") == 0)
+		pb_string(writer, field->id, "\x02\x18\x01\x01");
 	else if (strcmp(field->name, "vtep_ip6") == 0)
 		pb_string(writer, field->id, "klmnopqrstuvwxyz");
 	else if (field->type == PROTOBUF_C_TYPE_STRING || field->type == PROTOBUF_C_TYPE_BYTES)
@@ -82,10 +84,34 @@ static void faults_are_bounded(void)
 	arena_done(&arena);
 }
 
+static void the_largest_body_fits(void)
+{
+	struct path_fault faults[PATH_FAULTS_MAX];
+	struct member_body body;
+	struct arena arena;
+
+	memset(&body, 0x7e, sizeof(body));
+	body.takes = body.ipv6 = body.answers_probes = body.wg.detour = true;
+	body.control.ip_len = body.vtep_ip.len = 16;
+	body.keys.n = KEY_IDS_MAX;
+	body.wg.rule = ENCRYPT_ALL;
+	body.wg.trouble = WG_REFUSED;
+	body.facts.agent_version[sizeof(body.facts.agent_version) - 1] = '\0';
+	body.facts.kernel_version[sizeof(body.facts.kernel_version) - 1] = '\0';
+	for (size_t i = 0; i < PATH_FAULTS_MAX; i++)
+		faults[i] = (struct path_fault){ { { 1 } }, UINT32_MAX, UINT16_MAX, TORN_BOTH };
+	body.n_faults = PATH_FAULTS_MAX;
+	body.faults = faults;
+	arena_init(&arena, ARENA_UNLIMITED);
+	CHECK(member_codec.encode(&body, &arena).len <= MEMBER_BODY_MAX);
+	arena_done(&arena);
+}
+
 int main(void)
 {
 	RUN(the_table_covers_struct_facts);
 	RUN(each_field_of_the_proto_comes_back);
 	RUN(faults_are_bounded);
+	RUN(the_largest_body_fits);
 	return check_report();
 }

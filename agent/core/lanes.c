@@ -84,33 +84,60 @@ static void follow_peer(struct core *core, struct uid uid)
 	pairs_follow(core, &uid, member ? &body : NULL);
 }
 
+struct owned_route {
+	struct uid owner;
+	const struct found_route *route;
+};
+
+static int owned_route_cmp(const void *a, const void *b)
+{
+	const struct owned_route *left = a, *right = b;
+	int order = uid_cmp(&left->owner, &right->owner);
+
+	return order ? order : (left->route > right->route) - (left->route < right->route);
+}
+
 static void resume_routes(struct core *core)
 {
 	const struct ledger *view = &core->view;
 	struct lanes *lanes = &core->lanes;
+	struct owned_route *routes = xcalloc(lanes->n_found, sizeof(*routes));
+	size_t n = 0;
 
 	for (size_t i = 0; i < lanes->n_found; i++) {
 		uint32_t block = (lanes->found[i].dst.ip - view->config.range.ip) / BLOCK_SIZE;
 
 		if (block < view->n_blocks && view->blocks[block].state == BLOCK_OWNED &&
 		    !uid_eq(&view->blocks[block].owner, &core->settings.uid))
-			pairs_resume(core, &view->blocks[block].owner, &lanes->found[i]);
+			routes[n++] =
+				(struct owned_route){ view->blocks[block].owner, &lanes->found[i] };
 	}
+	qsort(routes, n, sizeof(*routes), owned_route_cmp);
+	for (size_t i = 0; i < n; i++)
+		pairs_resume(core, &routes[i].owner, routes[i].route);
+	free(routes);
 	free(lanes->found);
 	lanes->found = NULL;
 	lanes->n_found = 0;
 }
 
+/* A whole ledger is followed in order of uid, so that the tables grow at their ends. */
 void lanes_view_changed(struct core *core)
 {
+	const struct ledger *view = &core->view;
 	struct lanes *lanes = &core->lanes;
-	bool is_same = lanes->view_generation == core->view.generation;
-	struct ledger_walk walk = ledger_walk_after(&core->view, is_same ? lanes->view_version : 0);
 
-	resume_routes(core);
-	while (ledger_walk_next(&core->view, &walk))
-		if (walk.peer)
-			follow_peer(core, walk.peer->uid);
+	if (lanes->n_found > 0)
+		resume_routes(core);
+	if (lanes->view_version == 0 || lanes->view_generation != view->generation) {
+		for (size_t i = 0; i < view->n_peers; i++)
+			follow_peer(core, view->peers[view->by_uid[i]].uid);
+	} else {
+		for (struct ledger_walk walk = ledger_walk_after(view, lanes->view_version);
+		     ledger_walk_next(view, &walk);)
+			if (walk.peer)
+				follow_peer(core, walk.peer->uid);
+	}
 	/* A name went to another uid. The view does not say which uid had it, but the ways knew. */
 	if (lanes->n_rowless != core->forwarding.n_rowless)
 		for (size_t i = lanes->n; i-- > 0;)

@@ -62,14 +62,43 @@ static void judge_unheard(const struct core *core, struct pair *pair, const stru
 
 /* ---- the peer's keys */
 
-/* The kernel knows a peer by its key. Two members that share a secret key would displace each
- * other without end. This costs less than the signature, also with 10,000 pairs. */
-static bool is_key_taken(const struct lanes *lanes, size_t device, const struct wg_pk *pk)
+static uint64_t sum_of_key(const struct core *core, size_t device, const struct wg_pk *pk)
 {
-	for (size_t i = 0; i < lanes->n; i++)
-		if (memcmp(&lanes->pairs[i].keys[device].peer.pk, pk, sizeof(*pk)) == 0)
-			return true;
-	return memcmp(&lanes->devices[device].pk, pk, sizeof(*pk)) == 0;
+	return siphash24(core->settings.term_seed, pk, sizeof(*pk)) + device;
+}
+
+static size_t place_of_key(const struct lanes *lanes, uint64_t sum)
+{
+	return VEC_LOWER_BOUND(lanes->n_keys, i, lanes->key_sums[i] < sum);
+}
+
+/* The kernel knows a peer by its key. Two members that share a secret key would displace each
+ * other without end, so the first one keeps it. */
+static bool reserve_key(struct core *core, size_t device, const struct wg_pk *pk)
+{
+	struct lanes *lanes = &core->lanes;
+	uint64_t sum = sum_of_key(core, device, pk);
+	size_t at = place_of_key(lanes, sum);
+
+	if (!GUARD(wg_key_unique, at == lanes->n_keys || lanes->key_sums[at] != sum))
+		return false;
+	lanes->key_sums =
+		vec_open_gap(lanes->key_sums, &lanes->cap_keys, lanes->n_keys++, at, sizeof(sum));
+	lanes->key_sums[at] = sum;
+	return true;
+}
+
+static void forget_key(struct core *core, struct pair *pair, size_t device)
+{
+	struct pair_key *key = &pair->keys[device];
+	struct lanes *lanes = &core->lanes;
+
+	if (key->peer.port) {
+		size_t at = place_of_key(lanes, sum_of_key(core, device, &key->peer.pk));
+
+		vec_close_gap(lanes->key_sums, lanes->n_keys--, at, sizeof(*lanes->key_sums));
+	}
+	*key = (struct pair_key){ 0 };
 }
 
 static bool is_key_proven(const struct uid *uid, const struct wg_claim *claim)
@@ -96,10 +125,11 @@ static bool check_key(struct core *core, struct pair *pair, size_t device,
 	sum = siphash_final(&hash);
 	if (key->claim == sum)
 		return key->peer.port != 0;
-	*key = (struct pair_key){ .claim = sum };
+	forget_key(core, pair, device);
+	key->claim = sum;
 	if (claim->port && GUARD(wg_key_proven, is_key_proven(&pair->uid, claim)) &&
 	    crypto_sign_ed25519_pk_to_curve25519(pk.b, claim->pk.b) == 0 &&
-	    GUARD(wg_key_unique, !is_key_taken(&core->lanes, device, &pk)))
+	    reserve_key(core, device, &pk))
 		key->peer = (struct want_wg_peer){ claim->port, pk };
 	return key->peer.port != 0;
 }
@@ -113,7 +143,7 @@ static unsigned check_keys(struct core *core, struct pair *pair, const struct me
 
 	for (size_t i = 0; i < WG_DEVICES; i++) {
 		if (!(asked & lane_bit(lane_of_device(i))))
-			pair->keys[i] = (struct pair_key){ 0 };
+			forget_key(core, pair, i);
 		else if (check_key(core, pair, i, &body->wg.keys[i]))
 			keyed |= lane_bit(lane_of_device(i));
 		else
@@ -309,6 +339,8 @@ static void remove_pair(struct core *core, const struct uid *uid)
 	size_t at = lanes_place_of(lanes, uid);
 
 	count_pair(lanes, &lanes->pairs[at], (uint32_t)-1);
+	for (size_t i = 0; i < WG_DEVICES; i++)
+		forget_key(core, &lanes->pairs[at], i);
 	vec_close_gap(lanes->pairs, lanes->n--, at, sizeof(*lanes->pairs));
 	if (lanes->n == 0) {
 		free(lanes->pairs);

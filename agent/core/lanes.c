@@ -19,6 +19,7 @@ enum {
 void lanes_done(struct lanes *lanes)
 {
 	free(lanes->pairs);
+	free(lanes->key_sums);
 	free(lanes->found);
 }
 

@@ -112,6 +112,8 @@ struct lanes {
 	struct instant due; /* the earliest of all pairs */
 	struct instant rests_until;
 	uint32_t n_asking; /* pairs that are not PLAIN */
+	size_t n_keys, cap_keys;
+	uint64_t *key_sums; /* owned; ascending: a secret hash of each valid key of a peer */
 	uint64_t n_tokens;
 	uint64_t view_version, view_generation, n_rowless;
 	size_t n_found;

@@ -421,11 +421,11 @@ bool ways_was_routed(const struct ways *ways, const struct uid *uid)
 void ways_remove_peer(struct ways *ways, const struct uid *uid)
 {
 	const struct way *way = find_way(ways, uid);
+	size_t at = place_of_lane(ways, uid);
 
 	assert(way);
 	if (extract_way(ways, way).has_lane)
-		vec_close_gap(ways->lanes, ways->n_lanes--, place_of_lane(ways, uid),
-			      sizeof(*ways->lanes));
+		vec_close_gap(ways->lanes, ways->n_lanes--, at, sizeof(*ways->lanes));
 	while ((way = find_misplaced(ways)))
 		insert_way(ways, extract_way(ways, way));
 }

@@ -301,6 +301,10 @@ static void a_key_counts_for_one_member(void)
 	tell(OTHER, part_of(OTHER, ENCRYPT_ALL, 100));
 	CHECK(way_of(OTHER).lane == LANE_NONE && way_of(PEER).wg[0].port);
 	CHECK(!door_said(&door, "not its own"));
+	tell(PEER, part_of(PEER, ENCRYPT_ALL, 200));
+	tell(OTHER, part_of(OTHER, ENCRYPT_ALL, 0));
+	tell(OTHER, part_of(OTHER, ENCRYPT_ALL, 100));
+	CHECK_INT(way_of(OTHER).lane, LANE_WG);
 	door_done(&door);
 }
 

@@ -225,6 +225,36 @@ static void tell_restarts(struct world *world)
 	expect_pair(world, 1, 2, LANE_WG, 0);
 }
 
+static void tell_replaced(struct world *world)
+{
+	struct uid old = nth(world, 3)->uid;
+	struct machine_proof proof;
+
+	start_with(world, ENCRYPT_ALL);
+	expect_all(world, LANE_WG, MOVE_MS);
+	node_crash(world, nth(world, 3), false);
+	pass(world, 4 * MOVE_MS);
+	forget(world, 3);
+	pass(world, MOVE_MS);
+	expect(world,
+	       !way_of(world, 2, 3)->wg[0].port && !lanes_find(&nth(world, 2)->core->lanes, &old),
+	       "a forgotten node keeps its session");
+	node_install_anew(world, nth(world, 3));
+	node_boot(world, nth(world, 3));
+	start(world, 3);
+	expect_joined(world, 3);
+	expect_all(world, LANE_WG, MOVE_MS);
+	node_crash(world, nth(world, 3), false);
+	proof = nth(world, 3)->proof;
+	node_install_anew(world, nth(world, 3));
+	nth(world, 3)->proof = proof;
+	node_boot(world, nth(world, 3));
+	start(world, 3);
+	expect_joined(world, 3);
+	expect_all(world, LANE_WG, MOVE_MS);
+	expect(world, nth(world, 2)->core->lanes.n == 2, "a replaced node keeps its entry");
+}
+
 /* ---- rotation */
 
 static void keep_answer(const struct answer *answer, void *context)
@@ -397,6 +427,7 @@ const struct story lane_stories[] = {
 	{ "encrypt-blocked", "a firewall stops prefer, and cuts all", 2, tell_blocked },
 	{ "encrypt-away", "a peer without an agent is cut at the deadline", 2, tell_away },
 	{ "encrypt-restarts", "keys outlive a process, but no boot", 3, tell_restarts },
+	{ "encrypt-replaced", "a node is forgotten, and one is installed anew", 3, tell_replaced },
 	{ "encrypt-rotation", "new keys, on one node and on all at once", 3, tell_rotation },
 	{ "encrypt-forced", "a peer cannot follow a new key", 3, tell_forced },
 	{ "encrypt-stolen-key", "a liar publishes another node's key", 3, tell_stolen_key },

@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "io/attr.h"
+#include "io/tc.h"
 #include "weft/host_end.h"
 #include "weft/net.h"
 
@@ -27,7 +28,6 @@ enum {
 };
 
 #define TBF_HANDLE     TC_H_MAKE(1u << 16, 0)
-#define CLSACT_HANDLE  TC_H_MAKE(TC_H_CLSACT, 0)
 #define FILTER_PARENT  TC_H_MAKE(TC_H_CLSACT, TC_H_MIN_INGRESS)
 #define FILTER_INFO    TC_H_MAKE((uint32_t)FILTER_PRIORITY << 16, htobe16(ETH_P_ALL))
 
@@ -56,18 +56,6 @@ static struct bucket bucket_of(const struct rate_limit *limit, uint32_t mtu)
 		.burst = at_most(burst > least ? burst : least, BURST_MAX),
 		.queue = at_most(per_s / (1000 / QUEUE_MS) + QUEUE_GSO, QUEUE_MAX),
 	};
-}
-
-static struct nlmsghdr *address_tc(struct nlmsghdr *message, uint32_t ifindex, uint32_t parent,
-				   uint32_t handle, uint32_t info)
-{
-	*(struct tcmsg *)mnl_nlmsg_get_payload(message) = (struct tcmsg){
-		.tcm_ifindex = (int)ifindex,
-		.tcm_parent = parent,
-		.tcm_handle = handle,
-		.tcm_info = info,
-	};
-	return message;
 }
 
 /* ---- the ifb */
@@ -165,7 +153,7 @@ static void put_tbf(struct netlink_batch *batch, uint32_t ifindex, struct bucket
 	};
 	struct nlattr *options;
 
-	address_tc(message, ifindex, TC_H_ROOT, TBF_HANDLE, 0);
+	tc_address(message, ifindex, TC_H_ROOT, TBF_HANDLE, 0);
 	mnl_attr_put_strz(message, TCA_KIND, "tbf");
 	options = mnl_attr_nest_start(message, TCA_OPTIONS);
 	mnl_attr_put(message, TCA_TBF_PARMS, sizeof(parameters), &parameters);
@@ -173,19 +161,6 @@ static void put_tbf(struct netlink_batch *batch, uint32_t ifindex, struct bucket
 	mnl_attr_put_u32(message, TCA_TBF_BURST, bucket.burst);
 	mnl_attr_nest_end(message, options);
 	netlink_batch_explain(batch, ENOENT, LACKS("sch_tbf"));
-}
-
-/* Unlike the qdisc `ingress`, clsact has room for other programs' filters in both directions. */
-static void put_clsact(struct netlink_batch *batch, uint32_t host_ifindex)
-{
-	struct nlmsghdr *message = netlink_batch_add(batch, RTM_NEWQDISC, NLM_F_CREATE | NLM_F_EXCL,
-						     sizeof(struct tcmsg), netlink_name_text,
-						     "qdisc clsact");
-
-	address_tc(message, host_ifindex, TC_H_CLSACT, CLSACT_HANDLE, 0);
-	mnl_attr_put_strz(message, TCA_KIND, "clsact");
-	netlink_batch_forgive(batch, EEXIST);
-	netlink_batch_explain(batch, ENOENT, LACKS("sch_ingress"));
 }
 
 /* u32 without a key matches every frame, and more kernels have it than matchall. */
@@ -200,7 +175,7 @@ static void put_redirect(struct netlink_batch *batch, uint32_t host_ifindex, uin
 				    .ifindex = ifb };
 	struct nlattr *nests[4];
 
-	address_tc(message, host_ifindex, FILTER_PARENT, 0, FILTER_INFO);
+	tc_address(message, host_ifindex, FILTER_PARENT, 0, FILTER_INFO);
 	mnl_attr_put_strz(message, TCA_KIND, "u32");
 	nests[0] = mnl_attr_nest_start(message, TCA_OPTIONS);
 	mnl_attr_put(message, TCA_U32_SEL, sizeof(all), &all);
@@ -252,7 +227,7 @@ static int read_filters(struct netlink *route, uint32_t host_ifindex, struct fil
 	char buffer[64];
 	struct nlmsghdr *request = netlink_request(buffer, RTM_GETTFILTER, sizeof(struct tcmsg));
 
-	address_tc(request, host_ifindex, FILTER_PARENT, 0, 0);
+	tc_address(request, host_ifindex, FILTER_PARENT, 0, 0);
 	return netlink_dump(route, request, take_filter, NULL, filters, err);
 }
 
@@ -296,7 +271,7 @@ static int check_tbf(struct netlink *route, uint32_t ifindex, const char *name,
 	int result;
 
 	request->nlmsg_flags |= NLM_F_ECHO; /* else the kernel answers only its listeners */
-	result = netlink_ask(route, address_tc(request, ifindex, TC_H_ROOT, 0, 0), compare_tbf, &c,
+	result = netlink_ask(route, tc_address(request, ifindex, TC_H_ROOT, 0, 0), compare_tbf, &c,
 			     NULL);
 	if (result < 0 && result != -ENOENT && result != -EINVAL) /* these: there is none */
 		return err_set(err, -result, "read the qdisc of %s", name);
@@ -359,9 +334,9 @@ static int limit_egress(struct netlink *route, const struct want_pod *pod, uint3
 		return result;
 	netlink_batch_init(&batch, route);
 	put_tbf(&batch, filters.ifb, bucket_of(&pod->egress, pod->mtu));
-	put_clsact(&batch, host_ifindex);
+	tc_put_clsact(&batch, host_ifindex);
 	if (filters.any && !filters.redirects)
-		address_tc(netlink_batch_add(&batch, RTM_DELTFILTER, 0, sizeof(struct tcmsg),
+		tc_address(netlink_batch_add(&batch, RTM_DELTFILTER, 0, sizeof(struct tcmsg),
 					     netlink_name_text, "the old filter"),
 			   host_ifindex, FILTER_PARENT, 0, FILTER_PRIORITY << 16);
 	if (!filters.redirects)

@@ -350,6 +350,8 @@ static int open_parts(struct agent *agent, struct err *err)
 	agent->has_tcp = true;
 	result = agent_kernel_watch(agent, err);
 	if (result == 0)
+		result = agent_fast_open(agent, err);
+	if (result == 0)
 		result = agent_reload_open(agent, err);
 	agent->core = core_new();
 	agent->frame = xmalloc(WIRE_ENCODED_MAX);
@@ -408,6 +410,7 @@ void agent_done(struct agent *agent)
 		tcp_done(&agent->tcp);
 	if (agent->settings.probe_port)
 		udp_close(&agent->udp);
+	agent_fast_close(agent);
 	agent_kernel_close(agent);
 	if (agent->has_claim_watch)
 		loop_watch_close(&agent->claim_watch);

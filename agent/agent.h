@@ -26,6 +26,7 @@
  *   agent_filter.c  network policy: refused packets, and refused flows in the flowtable
  *   agent_probes.c  the probe socket: io/udp's bytes <-> the core's datagrams
  *   agent_watch.c   `weftctl trace`: the kernel's reports about a flow's packets
+ *   agent_fast.c    the eBPF programs of weft-fast
  *
  * main.c makes one, runs it and takes it apart.
  */
@@ -39,6 +40,7 @@
 #include "io/names.h"
 #include "io/nft_watch.h"
 #include "io/notify.h"
+#include "io/shortcuts.h"
 #include "io/store.h"
 #include "io/tcp.h"
 #include "io/udp.h"
@@ -265,6 +267,17 @@ struct agent {
 		struct err err;               /* likewise */
 	} filter;
 
+	/* agent_fast.c */
+	struct agent_fast {
+		struct shortcut_counts earlier; /* by programs that are gone */
+		enum fast_path state;           /* UNKNOWN: eBPF is not asked for */
+		int listener, connection;
+		bool has_offer;
+		struct shortcuts *shortcuts; /* owned; or NULL */
+		struct loop_timer timer;
+		struct err said;
+	} fast;
+
 	/* agent_watch.c */
 	struct agent_watch {
 		struct want_watch want;
@@ -431,6 +444,14 @@ void agent_purge_cancel(struct agent *agent, uint32_t ip);
 /* Sets settings.probe_port. Without that port the agent still serves its pods. */
 void agent_probes_open(struct agent *agent);
 void agent_datagram(struct agent *agent, const struct datagram *datagram);
+
+/* agent_fast.c */
+int agent_fast_open(struct agent *agent, struct err *err);
+void agent_fast_close(struct agent *agent);
+/* Call the first before routes or rules change, and the second afterwards. */
+void agent_fast_hold(struct agent *agent);
+void agent_fast_resume(struct agent *agent);
+struct shortcut_counts agent_fast_counts(const struct agent *agent);
 
 /* agent_watch.c */
 void agent_watch_open(struct agent *agent);

@@ -75,7 +75,11 @@ static void run_pass(struct agent *agent)
 	if (agent->end >= AGENT_STOPPED)
 		return; /* the last want was not delivered: the ways may be ahead of it */
 	k->pass_due = false;
+	agent_fast_hold(agent);
 	audited = kernel_pass(k->kernel, &report);
+	agent_fast_resume(agent);
+	if (report.fast_path == FAST_PATH_FLOWTABLE && agent->fast.state != FAST_PATH_UNKNOWN)
+		report.fast_path = agent->fast.state;
 	report.ipvs = agent->options->kube &&
 		      pods_link_number(kernel_route_socket(k->kernel), "kube-ipvs0") != 0;
 	k->passed_at = loop_now();

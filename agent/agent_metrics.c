@@ -25,9 +25,13 @@ const char *agent_metrics_text(struct agent *agent, const struct answer *policie
 	uint32_t tunnel = kernel_lane_index(kernel, LANE_TUNNEL);
 	uint32_t wg = kernel_lane_index(kernel, LANE_WG);
 	struct host_usage usage = host_usage();
+	struct shortcut_counts ebpf = agent_fast_counts(agent);
 	struct metrics_scrape scrape = {
 		.policies = policies->policies,
 		.each_path = agent->options->path_metrics,
+		.has_ebpf = agent->options->ebpf,
+		.ebpf_received = ebpf.packets[SHORTCUT_IN],
+		.ebpf_sent = ebpf.packets[SHORTCUT_OUT],
 		.cpu_us = usage.cpu_us,
 		.resident_bytes = usage.resident_bytes,
 		.n_levels = LOG_LEVEL_COUNT,
@@ -38,6 +42,8 @@ const char *agent_metrics_text(struct agent *agent, const struct answer *policie
 						       &scrape.received_bytes, &scrape.sent_bytes);
 	scrape.has_wg = wg && rtnl_count_bytes(kernel_route_socket(kernel), wg,
 					       &scrape.wg_received_bytes, &scrape.wg_sent_bytes);
+	scrape.received_bytes += ebpf.bytes[SHORTCUT_IN];
+	scrape.sent_bytes += ebpf.bytes[SHORTCUT_OUT];
 	for (enum log_level level = 0; level < LOG_LEVEL_COUNT; level++)
 		scrape.levels[level] =
 			(struct metrics_level){ log_level_name(level), agent->log->lines[level] };

@@ -14,9 +14,11 @@
 #include "core/ledger/keeper.h"
 #include "io/cni_host.h"
 #include "io/kernel_reset.h"
+#include "io/shortcuts.h"
 #include "io/store.h"
 #include "io/sweep.h"
 #include "weft/migration.h"
+#include "weft/paths.h"
 #include "wire/records.h"
 
 enum { WATCH_S = 2 };
@@ -28,8 +30,9 @@ enum { WATCH_S = 2 };
 static const char *const state_files[] = { "identity",      "node.log", "keeper.log",
 					   "policy.log",    "cache",    "kube-secret",
 					   "ledger-backup", "adopting", "adopted" };
-static const char *const run_files[] = { "weft.sock",  "kube.sock", "pods.log",
-					 "extras.log", "wg.log",    "boot" };
+static const char *const run_files[] = { "weft.sock",          "kube.sock", "pods.log",
+					 "extras.log",         "wg.log",    "boot",
+					 WEFT_FAST_SOCKET_NAME };
 static const char *const conf_files[] = { CNI_CONF_NAME };
 static const char *const switch_files[] = { MIGRATION_CONF_NAME };
 static const char *const bin_files[] = { "weft" };
@@ -173,6 +176,25 @@ static void give_up(struct directory *dir)
 	(void)rmdir(dir->path);
 }
 
+/* An agent that was killed has left them on the underlay's device. */
+static void reset_shortcuts(struct reset *reset)
+{
+	char words[LOG_WORDS_MAX];
+	struct netlink route = NETLINK_CLOSED;
+	struct err err = { 0 };
+	int result = netlink_open(&route, NETLINK_ROUTE, &err);
+
+	if (result == 0)
+		result = shortcuts_sweep(&route, &err);
+	netlink_close(&route);
+	if (result > 0)
+		log_line(reset->log, LOG_INFO, "the tc filters of weft-fast -> removed");
+	if (result < 0)
+		log_line(reset->log, LOG_ERR, "%s -> run the reset again", log_words(words, &err));
+	reset->found = reset->found || result > 0;
+	reset->failed = reset->failed || result < 0;
+}
+
 static void reset_kernel(struct reset *reset)
 {
 	struct kernel_reset kernel;
@@ -180,6 +202,8 @@ static void reset_kernel(struct reset *reset)
 	kernel_reset(reset->log, &kernel);
 	reset->found = reset->found || kernel.found;
 	reset->failed = reset->failed || kernel.failed;
+	if (!kernel.failed)
+		reset_shortcuts(reset);
 	if (kernel.pods > 0)
 		log_line(reset->log, LOG_WARN,
 			 "%u pod%s without a network now -> delete %s, or restart %s when another "

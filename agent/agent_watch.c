@@ -100,6 +100,7 @@ static void on_watch_timer(void *arg)
 void agent_watch(struct agent *agent, const struct want_watch *want)
 {
 	agent->watch.want = *want;
+	agent_fast_resume(agent);
 	loop_timer_start(&agent->watch.timer, 0);
 }
 

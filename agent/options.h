@@ -67,7 +67,7 @@ struct options {
 	bool allow_overlap;
 	bool keep_lost;
 	bool policy_off;
-	bool fast_path;
+	bool fast_path, ebpf;
 	enum encrypt_rule encrypt;
 	uint16_t wg_ports[WG_DEVICES];
 	size_t n_trusted;

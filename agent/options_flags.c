@@ -216,10 +216,11 @@ static int set_open_forward(struct options *o, const char *text, struct err *err
 
 static int set_fast_path(struct options *o, const char *text, struct err *err)
 {
-	o->fast_path = strcmp(text, "auto") == 0;
+	o->ebpf = strcmp(text, "ebpf") == 0;
+	o->fast_path = o->ebpf || strcmp(text, "auto") == 0;
 	if (o->fast_path || strcmp(text, "off") == 0)
 		return 0;
-	return err_refuse(err, EINVAL, "'%.40s' is neither 'auto' nor 'off'", text);
+	return err_refuse(err, EINVAL, "'%.40s' is not 'auto', 'ebpf' or 'off'", text);
 }
 
 static int set_policy(struct options *o, const char *text, struct err *err)
@@ -463,9 +464,10 @@ static const struct flag all_flags[] = {
 	  "but reach other nodes with their own address" },
 	{ "open-forward", "WHEN", set_open_forward,
 	  "'auto' or 'never' open FORWARD for pods (auto)" },
-	{ "fast-path", "auto|off", set_fast_path,
-	  "pods' established connections bypass all firewall" NEXT_LINE
-	  "rules of the host, if the kernel can do it (auto)" },
+	{ "fast-path", "MODE", set_fast_path,
+	  "auto: pods' established connections bypass all" NEXT_LINE
+	  "firewall rules of the host, if the kernel can do it;" NEXT_LINE
+	  "ebpf: with weft-fast too; or off (auto)" },
 	{ "policy", "on|off", set_policy, "enforce network policies for this node's pods (on)" },
 	{ "allow-overlap", "[]", set_allow_overlap,
 	  "start even if the host has routes in the range" },

@@ -185,6 +185,16 @@ static void print_fast_path(const char *state)
 		{ "off", "no: --fast-path=off" },
 		{ "no_flowtable", "no: the kernel has no flowtable (module nft_flow_offload)" },
 		{ "old_kernel", "no: it needs Linux 5.14" },
+		{ "ebpf", "yes: eBPF (weft-fast) and the kernel's flowtable" },
+		{ "ebpf_absent", "the flowtable only: weft-fast does not run; start it" },
+		{ "ebpf_not_permitted", "the flowtable only: weft-fast needs CAP_BPF, "
+					"CAP_PERFMON and CAP_NET_ADMIN; see its log" },
+		{ "ebpf_refused", "the flowtable only: the programs of weft-fast were "
+				  "rejected; see 'weftctl events'" },
+		{ "ebpf_underlay",
+		  "the flowtable only: eBPF needs an underlay with IPv4 on Ethernet" },
+		{ "ebpf_sysctl", "the flowtable only: eBPF needs the sysctl "
+				 "net.ipv4.ip_forward_update_priority=1" },
 	};
 
 	for (size_t i = 0; i < sizeof(words) / sizeof(words[0]); i++)

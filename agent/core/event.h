@@ -173,6 +173,7 @@ struct underlay {
 	char dev[IFNAME_LEN_MAX + 1];
 	uint32_t mtu;
 	struct mac card;             /* of the device; zero: it has no Ethernet, or there is NAT */
+	bool ethernet;               /* also behind NAT */
 	uint8_t link_len;            /* of the prefix that `ip` has on it */
 	char text[TEXT_LEN_MAX + 1]; /* why this one */
 };
@@ -391,6 +392,12 @@ enum fast_path {
 	FAST_PATH_OFF,
 	FAST_PATH_NO_FLOWTABLE,
 	FAST_PATH_OLD_KERNEL, /* its flows do not follow routes */
+	FAST_PATH_EBPF,       /* and the flowtable. With the rest, the flowtable serves alone. */
+	FAST_PATH_EBPF_ABSENT,
+	FAST_PATH_EBPF_NOT_PERMITTED,
+	FAST_PATH_EBPF_REFUSED,
+	FAST_PATH_EBPF_UNDERLAY,
+	FAST_PATH_EBPF_SYSCTL,
 };
 
 struct kernel_report {

@@ -198,7 +198,8 @@ static bool choose_address(struct choice *choice, const struct rtnl_address *add
 				  .ifindex = link->ifindex,
 				  .mtu = link->mtu,
 				  .link_len = address->len };
-	if (link->hardware == ARPHRD_ETHER && ret->advertised.len == 0)
+	ret->ethernet = link->hardware == ARPHRD_ETHER;
+	if (ret->ethernet && ret->advertised.len == 0)
 		ret->card = link->mac;
 	if (ret->ip.len == 16 && link->mtu6 > 0 && link->mtu6 < link->mtu)
 		ret->mtu = link->mtu6;

@@ -102,6 +102,11 @@ uint32_t kernel_lane_index(const struct kernel *kernel, enum lane lane);
 /* LANE_TUNNEL for any link but the WireGuard devices. */
 enum lane kernel_lane_of(const struct kernel *kernel, uint32_t ifindex);
 
+/* NULL: there is no underlay yet. */
+const struct want_tunnel *kernel_wanted_tunnel(const struct kernel *kernel);
+/* Of the wanted pods' host ends, ascending. The caller frees the array. */
+uint32_t *kernel_end_numbers(const struct kernel *kernel, size_t *ret_n);
+
 /* The socket for requests by host.h and pods.h on the loop's thread. */
 struct netlink *kernel_route_socket(struct kernel *kernel);
 struct nft *kernel_nft(struct kernel *kernel);

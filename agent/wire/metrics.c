@@ -245,6 +245,12 @@ static void add_kernel(struct body *body, const struct metrics_scrape *scrape)
 	add_family(body, "weft_tunnel_bytes_total", "counter", "Bytes through the tunnel.");
 	add_labelled(body, "direction", "in", scrape->received_bytes);
 	add_labelled(body, "direction", "out", scrape->sent_bytes);
+	if (!scrape->has_ebpf)
+		return;
+	add_family(body, "weft_ebpf_packets_total", "counter",
+		   "Packets of the tunnel that weft-fast carried.");
+	add_labelled(body, "direction", "in", scrape->ebpf_received);
+	add_labelled(body, "direction", "out", scrape->ebpf_sent);
 }
 
 static void add_encryption(struct body *body, const struct metrics_scrape *scrape)

@@ -29,7 +29,9 @@ struct metrics_scrape {
 	uint64_t received_bytes, sent_bytes;
 	bool has_wg;
 	uint64_t wg_received_bytes, wg_sent_bytes;
-	uint64_t cpu_us, resident_bytes; /* the second: 0 if not known */
+	bool has_ebpf;
+	uint64_t ebpf_received, ebpf_sent; /* packets */
+	uint64_t cpu_us, resident_bytes;   /* the second: 0 if not known */
 	size_t n_levels;
 	struct metrics_level {
 		const char *name;

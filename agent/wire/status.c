@@ -333,6 +333,12 @@ static Weft__Local__Kernel *give_kernel(const struct status_report *report, stru
 		[FAST_PATH_OFF] = "off",
 		[FAST_PATH_NO_FLOWTABLE] = "no_flowtable",
 		[FAST_PATH_OLD_KERNEL] = "old_kernel",
+		[FAST_PATH_EBPF] = "ebpf",
+		[FAST_PATH_EBPF_ABSENT] = "ebpf_absent",
+		[FAST_PATH_EBPF_NOT_PERMITTED] = "ebpf_not_permitted",
+		[FAST_PATH_EBPF_REFUSED] = "ebpf_refused",
+		[FAST_PATH_EBPF_UNDERLAY] = "ebpf_underlay",
+		[FAST_PATH_EBPF_SYSCTL] = "ebpf_sysctl",
 	};
 	Weft__Local__Kernel *to = give_room(arena, 1, sizeof(*to));
 

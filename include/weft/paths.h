@@ -11,3 +11,7 @@
 
 /* weft-kube's own (its group's, 0660): the agent accepts its reports only there */
 #define WEFT_KUBE_SOCKET_PATH "/run/weft/kube.sock"
+
+/* weft-fast's own (0600), with --fast-path=ebpf only */
+#define WEFT_FAST_SOCKET_NAME "fast.sock"
+#define WEFT_FAST_SOCKET_PATH "/run/weft/" WEFT_FAST_SOCKET_NAME

@@ -1,0 +1,35 @@
+# SPDX-License-Identifier: Apache-2.0
+# weft-fast loads the eBPF programs for the agent. It is the only program that calls bpf().
+libbpf = dependency('libbpf', version: '>= 1.0', required: get_option('ebpf'))
+clang = find_program('clang', native: true, required: get_option('ebpf'))
+has_fast = libbpf.found() and clang.found()
+if not has_fast
+	subdir_done()
+endif
+
+# One object serves all processors of one byte order. libbpf needs -g for the maps' types; the
+# prefix maps keep this machine's directories out of it.
+libbpf_include = libbpf.get_variable(pkgconfig: 'includedir')
+fast_object = custom_target('shortcut.bpf.o',
+	input: 'shortcut.bpf.c',
+	output: 'shortcut.bpf.o',
+	depfile: 'shortcut.bpf.d',
+	command: [clang, '-target', host_machine.endian() == 'little' ? 'bpfel' : 'bpfeb',
+		'-mcpu=v3', '-O2', '-g', '-fno-strict-aliasing', '-Wall', '-Wextra', '-Werror',
+		'-Irooms/fast', '-idirafter', libbpf_include,
+		'-idirafter', '/usr/include/@0@-linux-gnu'.format(build_machine.cpu_family()),
+		'-fdebug-compilation-dir=.', '-fdebug-prefix-map=@0@/='.format(relative_source),
+		'-fdebug-prefix-map=@0@=/usr/include'.format(libbpf_include),
+		'-MD', '-MF', '@DEPFILE@', '-c', '@INPUT@', '-o', '@OUTPUT@'])
+fast_bytes = custom_target('shortcut_bytes.c',
+	input: fast_object,
+	output: 'shortcut_bytes.c',
+	command: [files('embed.py'), '@INPUT@', '@OUTPUT@'])
+
+executable('weft-fast', files('main.c', 'load.c'), fast_bytes,
+	include_directories: include_directories('../../rooms/fast'),
+	link_with: version_lib,
+	dependencies: [log_dep, base_dep, libbpf],
+	implicit_include_directories: false,
+	install: true,
+	install_dir: get_option('sbindir'))

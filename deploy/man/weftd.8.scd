@@ -71,4 +71,4 @@ _/run/weft_
 
 # SEE ALSO
 
-*weftctl*(8), *weftd.conf*(5)
+*weftctl*(8), *weftd.conf*(5), *weft-fast*(8)

@@ -42,7 +42,7 @@ def block(beginning):
 
 def site(checkout, text):
     """A user's own overlay, beside a copy of deploy/: kustomize takes no absolute path."""
-    for name in ("kubernetes", "encryption", "monitoring", "overlays"):
+    for name in ("kubernetes", "ebpf", "encryption", "monitoring", "overlays"):
         shutil.copytree(os.path.join(DEPLOY, name), os.path.join(checkout, "deploy", name),
                         dirs_exist_ok=True)
     directory = os.path.join(checkout, "site")

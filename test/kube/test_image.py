@@ -21,7 +21,8 @@ from check import build_directory, must, must_equal, step
 BUILD_IMAGE = os.path.join(rigpath.SOURCE, "deploy", "image", "build")
 AGENT_LIMIT, ALL_LIMIT = 8_000_000, 25_000_000
 OURS = {"usr/sbin/weftd": "agent/weftd", "usr/bin/weftctl": "agent/cli/weftctl",
-        "usr/lib/weft/weft": "cni-shim/weft", "usr/sbin/weft-kube": "agent/kube/weft-kube"}
+        "usr/lib/weft/weft": "cni-shim/weft", "usr/sbin/weft-kube": "agent/kube/weft-kube",
+        "usr/sbin/weft-fast": "agent/fast/weft-fast"}
 TEXTS = ("etc/passwd", "etc/group")
 LICENCES = ("usr/share/doc/", "usr/share/common-licenses/")
 LINE = re.compile(r"^ *([0-9,]+)  (agent|weft-kube) +(/\S+)", re.M)
@@ -229,8 +230,8 @@ def check_starts(tree, programs):
     must_say(tree, "status", "/usr/bin/weftctl", "--help")
     must_say(tree, '"supportedVersions"', "/usr/lib/weft/weft", stdin=VERSION_CONFIG,
              CNI_COMMAND="VERSION")
-    if "usr/sbin/weft-kube" in programs:
-        must_say(tree, r"\b0\.\d+\.\d+", "/usr/sbin/weft-kube", "--version")
+    for name in {"usr/sbin/weft-kube", "usr/sbin/weft-fast"} & set(programs):
+        must_say(tree, r"\b0\.\d+\.\d+", f"/{name}", "--version")
 
 
 def compile_program(source, out, *options):

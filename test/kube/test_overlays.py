@@ -114,14 +114,27 @@ def check_example(base, checkout):
     step("the manual's own overlay adds monitoring, and sets the image and the range")
 
 
+def check_ebpf(base):
+    """One more container, of the same image; only that one has more rights."""
+    found = parse(kubectl("kustomize", overlays.path("ebpf")))
+    containers = pod_of(found)["containers"]
+    (fast,) = [container for container in containers if container["name"] == "weft-fast"]
+    containers.remove(fast)
+    must_equal(found, with_variable(base, "WEFT_FAST_PATH", "ebpf"), "the rest of overlay ebpf")
+    must_equal((fast["image"], fast["securityContext"]["capabilities"]),
+               (containers[0]["image"], {"drop": ["ALL"], "add": ["BPF", "PERFMON", "NET_ADMIN"]}),
+               "weft-fast's image and capabilities")
+
+
 def test():
     base = parse(read("kubernetes", "weft.yaml"))
     must_equal(sorted(os.listdir(overlays.OVERLAYS)),
-               sorted([*DISTRIBUTIONS, "encryption", "monitoring"]), "the overlays")
+               sorted([*DISTRIBUTIONS, "ebpf", "encryption", "monitoring"]), "the overlays")
     must_render(base, "kustomize", os.path.join(DEPLOY, "kubernetes"))
     must_render(with_monitoring(base), "kustomize", overlays.path("monitoring"))
     must_render(with_variable(base, "WEFT_ENCRYPT", "all"), "kustomize",
                 overlays.path("encryption"))
+    check_ebpf(base)
     must_render(with_directories(parse(read("kubernetes", "reset.yaml")), "microk8s"),
                 *overlays.RENDER_RESET)
     with tempfile.TemporaryDirectory() as checkout:

@@ -1,0 +1,47 @@
+weft-fast(8) "Weft @VERSION@"
+
+; SPDX-License-Identifier: Apache-2.0
+
+# NAME
+
+weft-fast - load the eBPF programs of Weft's fast path
+
+# SYNOPSIS
+
+*weft-fast* [*--socket* _FILE_] [*--log-level* _LEVEL_]
+
+# DESCRIPTION
+
+weft-fast loads four eBPF programs and gives them to the agent of this node. They
+carry established TCP and UDP connections between pods and the underlay's device,
+past the flowtable and the tunnel's device. Packets on the wire stay VXLAN, so
+other nodes need not run it.
+
+To use it, set *WEFT_FAST_PATH=ebpf* in *weftd.conf*(5), restart weftd, and run
+*systemctl enable --now weft-fast*. The line "fast path" of *weftctl status* says
+whether it works, or why not.
+
+It needs CAP_BPF, CAP_PERFMON and CAP_NET_ADMIN, a kernel with a flowtable, and an
+underlay with IPv4 on Ethernet. When it ends or cannot load the programs, pods
+work as without it.
+
+# FLAGS
+
+*--socket* _FILE_
+	Where the agent listens: _fast.sock_ in its directory *--run*. The variable
+	is WEFT_FAST_SOCKET. Default: _/run/weft/fast.sock_.
+
+*--log-level* _LEVEL_
+	err, warn, info or debug. With debug it prints why the kernel rejects a
+	program. The variable is WEFT_LOG_LEVEL. Default: info.
+
+*--help*, *--version*
+	Print that, and exit.
+
+# EXIT STATUS
+
+*0* after SIGTERM or SIGINT. *2* when a flag or a variable is wrong.
+
+# SEE ALSO
+
+*weftd*(8), *weftd.conf*(5), *weftctl*(8)

@@ -1,0 +1,5 @@
+# Weft with weft-fast. docs/kubernetes.md shows how to add that to another overlay.
+apiVersion: kustomize.config.k8s.io/v1beta1
+kind: Kustomization
+resources: [../../kubernetes]
+components: [../../ebpf]

@@ -5,6 +5,7 @@ one veth, so no network's rules see another's packets. None has kube-proxy's rul
 import dataclasses
 
 import bench  # noqa: F401: test/rig's modules
+import ebpf
 from rig import Rig
 from space import NotYet, wait_until
 
@@ -80,6 +81,14 @@ class Pairs(Rig):
             wait_until(lambda: node.route_to(pod.address) or NotYet("no route"), 30,
                        f"{node.name}'s route to the other node")
         return pod_paths(*pods)
+
+    def add_ebpf(self, build, fake):
+        paths = self.add_weft("--fast-path=ebpf")
+        for loader in [ebpf.Loader(node, build).start() for node in self.nodes[-2:]]:
+            if fake:
+                ebpf.fake_flowtable(loader.node)
+            loader.wait_attached()
+        return paths
 
     def add_flannel(self):
         first, second = self.add_pair()

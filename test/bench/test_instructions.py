@@ -10,6 +10,7 @@ import sys
 
 import bench
 import check
+import ebpf
 from test_dataplane import run_bench
 
 sys.path.append(os.path.join(bench.ROOT, "test", "vm"))
@@ -22,6 +23,7 @@ GOALS = {("round_trips", "across nodes"): (0.52, 0.36),
          ("packets", "across nodes"): (0.32, 0.225),
          ("packets", "on one node"): (0.76, 0.50)}
 ROUND_TRIP_MAX = 54000  # across nodes, with the flowtable
+EBPF_GOALS = {"round_trips": 0.71, "packets": 0.56}  # across nodes, if weft-fast is built
 CONNECTIONS_GOAL = 0.98  # of the rate with --fast-path=off: adding a flow has its price
 
 
@@ -39,6 +41,9 @@ def test():
             ratio = rows[key]["bare"] / rows[key][name]
             check.must(ratio >= goal, f"{key}: bare / {name} is {ratio:.3f}, the goal {goal}")
         check.must(rows[key]["beats_flannel"], f"{key}: flannel's shape takes fewer instructions")
+    for load, goal in EBPF_GOALS.items() if ebpf.is_built(check.build_directory()) else ():
+        ratio = rows[load, "across nodes"]["weft_ebpf_to_bare"]["ratio"]
+        check.must(ratio >= goal, f"{load}: bare / weft_ebpf is {ratio}, the goal {goal}")
     for place in ("across nodes", "on one node"):
         ratio = rows["connections", place]["weft_to_weft_off"]["ratio"]
         check.must(ratio >= CONNECTIONS_GOAL, f"connections {place}: {ratio} of the slow path's")

@@ -360,9 +360,9 @@ void lane_keys_run(struct core *core)
 	struct lanes *lanes = &core->lanes;
 	struct lane_device *devices = lanes->devices;
 	/* Before the first view nobody knows which pairs use which key. */
-	bool knows_pairs = GUARD(wg_knows_pairs, lanes->view_version > 0);
-	bool rotates = knows_pairs &&
-		       (lanes->asked || lanes->keys.leaving || lanes->keys.returning);
+	bool knows_pairs = lanes->view_version > 0;
+	bool rotates = (lanes->asked || lanes->keys.leaving || lanes->keys.returning) &&
+		       GUARD(wg_knows_pairs, knows_pairs);
 	bool needed = lanes->stance.rule != ENCRYPT_OFF || lanes->n_asking > 0 ||
 		      devices[0].n_open > 0 || devices[1].n_open > 0 ||
 		      (!knows_pairs && devices[0].wanted);

@@ -79,8 +79,14 @@ def install_and_reboot(m1, m2):
     step("ready after a reboot, with the CNI program where runtimes look")
 
 
+def must_not_be_fast(machine):
+    must_equal(machine.run("systemctl", "show", "-p", "UnitFileState,ActiveState", "weft-fast")
+               .split(), ["ActiveState=inactive", "UnitFileState=disabled"], "weft-fast's unit")
+
+
 def upgrade(machine):
     machine.type(f"{REPACK}\n{INSTALL}")
+    must_not_be_fast(machine)
     must_be_ready([machine], links=1)
     pid, = unit(machine, "MainPID")
     machine.type(f"""dpkg-query -W weft | grep '+1$'; cmp /proc/{pid}/exe /usr/sbin/weftd

@@ -14,6 +14,7 @@ fast_object = custom_target('shortcut.bpf.o',
 	input: 'shortcut.bpf.c',
 	output: 'shortcut.bpf.o',
 	depfile: 'shortcut.bpf.d',
+	env: {'CCACHE_DISABLE': '1'}, # it ignores comments, and the object has their checksum
 	command: [clang, '-target', host_machine.endian() == 'little' ? 'bpfel' : 'bpfeb',
 		'-mcpu=v3', '-O2', '-g', '-fno-strict-aliasing', '-Wall', '-Wextra', '-Werror',
 		'-Irooms/fast', '-idirafter', libbpf_include,

@@ -83,6 +83,22 @@ def check_closing(client, far):
     step("conntrack sees connections end")
 
 
+def check_ingress_qdisc(loader, client):
+    """As the bandwidth plugin leaves it. It takes a filter for egress as one for ingress."""
+    node = loader.node
+    loader.stop()
+    wait_until(lambda: not programs(node, "eth0") or NotYet("still there"), WAIT_S,
+               "the filters going with weft-fast")
+    pod = node.pod("chained").attach()
+    node.run("tc", "qdisc", "add", "dev", pod.host_end, "ingress")
+    loader.start().wait_attached()
+    with Pair(client, pod) as pair:
+        ebpf.wait_carried([client.node], pair.echo, "to a pod with the qdisc ingress")
+    must("host end" not in node.agent.log_text(), "the agent complains of a host end")
+    pod.remove()
+    step("a host end with the qdisc ingress works")
+
+
 def check_pass(client, far):
     node = far.node
     for _ in range(3):
@@ -191,6 +207,7 @@ def test():
         check_permit(nodes, client, far)
         check_closing(client, far)
         ebpf.check_packets(cluster, client, near, far, loaders)
+        check_ingress_qdisc(loaders[1], client)
         check_pass(client, far)
         check_trace(client, far)
         check_stopped(client, far)

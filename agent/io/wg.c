@@ -11,8 +11,24 @@
 enum {
 	/* Each new peer costs an X25519, 0.1 ms, under the lock that a pod's ADD needs too. */
 	PEERS_PER_MESSAGE = 20,
-	ENTRIES_PER_MESSAGE = 1024, /* of 40 bytes: they fit NETLINK_MESSAGE_MAX */
+	ENTRIES_PER_MESSAGE = 512,
 };
+
+#define ATTR_BYTES(payload) (sizeof(struct nlattr) + ((payload) + 3) / 4 * 4)
+
+/* At most. A prefix may be the only one of its key, and a peer that is greeted is put twice. */
+enum {
+	HEAD_BYTES = NLMSG_HDRLEN + GENL_HDRLEN + ATTR_BYTES(4) + ATTR_BYTES(0),
+	KEY_BYTES = ATTR_BYTES(0) + ATTR_BYTES(WG_KEY_LEN),
+	PREFIX_BYTES =
+		KEY_BYTES + 2 * ATTR_BYTES(0) + ATTR_BYTES(2) + ATTR_BYTES(16) + ATTR_BYTES(1),
+	PEER_BYTES = 2 * (KEY_BYTES + ATTR_BYTES(sizeof(struct sockaddr_in6)) +
+			  ATTR_BYTES(WG_KEY_LEN) + ATTR_BYTES(2)),
+};
+
+_Static_assert(HEAD_BYTES + PEERS_PER_MESSAGE * PEER_BYTES + ENTRIES_PER_MESSAGE * PREFIX_BYTES <
+		       NETLINK_MESSAGE_MAX,
+	       "libmnl does not check the room");
 
 static const uint8_t no_key[WG_KEY_LEN];
 

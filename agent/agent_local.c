@@ -228,6 +228,8 @@ static void ask_core(struct agent *agent, struct agent_client *client)
 	if (client->request.request.type == REQUEST_SURVEY &&
 	    client->request.request.survey->scope != SURVEY_CACHED)
 		agent_cni_refresh(agent, 0);
+	if (client->request.request.type == REQUEST_ROTATE)
+		agent_random(client->request.request.random, sizeof(event.request->random));
 	if (client->request.request.type == REQUEST_POLICIES)
 		client->request.request.counts =
 			read_counts(agent, door_of(agent, client->id), &arena);

@@ -268,6 +268,7 @@ static void draw_secrets(struct settings *settings)
 	agent_random(&settings->seed, sizeof(settings->seed));
 	agent_random(settings->new_cluster.b, sizeof(settings->new_cluster.b));
 	agent_random(settings->term_seed, sizeof(settings->term_seed));
+	agent_random(settings->wg_seed, sizeof(settings->wg_seed));
 	/* 0 means none in both; a random uuid says so itself (RFC 9562 section 5.4). */
 	settings->nonce |= settings->nonce == 0;
 	settings->new_cluster.b[6] = (settings->new_cluster.b[6] & 0x0f) | 0x40;

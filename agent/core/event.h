@@ -103,6 +103,7 @@ struct settings {
 	struct uuid new_cluster; /* random; used if this agent founds a cluster */
 	struct uuid adopted;     /* the only cluster that this node may join; zero: any */
 	uint8_t term_seed[32];   /* random, secret: the source of term keys */
+	uint8_t wg_seed[32];     /* the same of WireGuard's keys; unlike that, never on a disk */
 	struct machine_proof machine_proof;
 	struct boot_id boot;
 	struct mac vtep_mac;
@@ -348,6 +349,7 @@ struct request {
 	struct ip address6;     /* STATUS: it was named so; or none */
 	bool brief;             /* STATUS: without the lists of peers and blocks */
 	bool force;             /* ROTATE: also if some peers cannot follow */
+	uint8_t random[32];     /* ROTATE: secret, and drawn for this request */
 	struct prefix range;
 	struct uuid cluster;                   /* ADOPT; not zero */
 	const struct gc_request *gc;           /* borrowed for the step */

@@ -38,14 +38,16 @@ static void device_changed(struct core *core, struct lane_device *device)
 
 /* ---- keys */
 
+/* Who has read this process once must not know the keys of a later rotation. */
 static void draw_seed(struct core *core, uint8_t ret[static 32])
 {
 	struct statement input;
 
 	statement_begin(&input, "weft wireguard seed", &(struct uuid){ 0 });
 	statement_add_u64(&input, ++core->lanes.n_seeds);
-	(void)crypto_generichash(ret, 32, input.b, input.len, core->settings.term_seed,
-				 sizeof(core->settings.term_seed));
+	statement_add_bytes(&input, core->lanes.stirred, sizeof(core->lanes.stirred));
+	(void)crypto_generichash(ret, 32, input.b, input.len, core->settings.wg_seed,
+				 sizeof(core->settings.wg_seed));
 }
 
 static void use_key(struct core *core, size_t index)
@@ -156,6 +158,7 @@ void lane_keys_rotate(struct core *core, const struct request *request)
 		lanes->client = request->client;
 		lanes->asked = true;
 		lanes->force = request->force;
+		memcpy(lanes->stirred, request->random, sizeof(lanes->stirred));
 	}
 }
 

@@ -125,6 +125,7 @@ struct lanes {
 	struct record_wg storing; /* uid zero: no write is under way */
 	bool store_failed;
 	uint64_t n_seeds;
+	uint8_t stirred[32]; /* the randomness of the last request for a rotation */
 	struct lane_device devices[WG_DEVICES];
 	bool shown;              /* our record has the keys */
 	enum wg_trouble trouble; /* in our record */

@@ -268,6 +268,7 @@ static void rotate(struct world *world, uint32_t n, bool force)
 	struct request request = { .type = REQUEST_ROTATE, .client = STORY_CLIENT, .force = force };
 
 	answer = (struct answer){ 0 };
+	memcpy(request.random, &world->now_ms, sizeof(world->now_ms));
 	world->story_answered = keep_answer;
 	world->story_context = &answer;
 	world_say(world, n - 1, "weftctl rotate-key");

@@ -386,7 +386,7 @@ static void a_restart_wants_what_the_kernel_has(void)
 	door.routes = &route;
 	door.n_routes = 1;
 	door.settings.init = door.settings.init_alone = false;
-	door.settings.term_seed[0]++;
+	door.settings.wg_seed[0]++;
 	door_again(&door);
 	part = lanes_own_part(&door.core->lanes);
 	CHECK(part.keys[0].port && door.forward.wg[0].wanted);
@@ -398,6 +398,33 @@ static void a_restart_wants_what_the_kernel_has(void)
 	door_again(&door);
 	CHECK(!lanes_own_part(&door.core->lanes).keys[0].port);
 	door_done(&door);
+}
+
+/* Of a node alone. With `random`, after a rotation. */
+static struct wg_pk key_from(uint8_t term_seed, uint8_t wg_seed, uint8_t random)
+{
+	struct request request = { .type = REQUEST_ROTATE, .client = 1, .random = { random } };
+	struct wg_pk pk;
+
+	door_init_alone(&door);
+	door.settings.encrypt = ENCRYPT_ALL;
+	door.settings.term_seed[0] ^= term_seed;
+	door.settings.wg_seed[0] = wg_seed;
+	door_start(&door);
+	pass_with_kernel(100);
+	if (random)
+		door_step(&door, (struct event){ .type = EVENT_REQUEST, .request = &request });
+	pass_with_kernel(500);
+	pk = door.core->lanes.devices[0].pk;
+	door_done(&door);
+	return pk;
+}
+
+static void no_stored_or_earlier_secret_gives_a_key(void)
+{
+	CHECK(memcmp(key_from(0, 1, 0).b, key_from(1, 1, 0).b, 32) == 0);
+	CHECK(memcmp(key_from(0, 1, 0).b, key_from(0, 2, 0).b, 32) != 0);
+	CHECK(memcmp(key_from(0, 1, 1).b, key_from(0, 1, 2).b, 32) != 0);
 }
 
 int main(void)
@@ -415,5 +442,6 @@ int main(void)
 	RUN(a_flapping_rule_costs_few_records);
 	RUN(a_key_is_stored_before_it_is_used);
 	RUN(a_restart_wants_what_the_kernel_has);
+	RUN(no_stored_or_earlier_secret_gives_a_key);
 	return check_report();
 }

@@ -360,7 +360,7 @@ static void add_bundle(struct verdict *verdict, struct bundle bundle)
 				      .node = node,
 				      .witness = sum.witness,
 				      .since_s = (uint64_t)sum.minute * 60 };
-	uint32_t carried = sum.mtu + core->underlay.mtu - verdict->report->mtu;
+	uint32_t carried = sum.mtu + core->underlay.mtu - core_pod_mtu(&core->underlay);
 
 	verdict->hearsay = !sum.ours;
 	if (sum.kind != ARROW_SMALL) { /* the packet of a trace is small */

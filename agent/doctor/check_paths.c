@@ -494,6 +494,10 @@ const char *check_mtu(struct exam *exam)
 	if (worst) {
 		uint32_t carried = worst->path_mtu + own - status->mtu;
 
+		/* Pods have WireGuard's MTU, but this pair may use the tunnel. */
+		if (status->encryption && *status->encryption->key &&
+		    !is_word(worst->encryption, "encrypted"))
+			carried -= WEFT_WG_OVERHEAD - WEFT_TUNNEL_OVERHEAD;
 		for (size_t i = 0; i < status->n_faults; i++)
 			if (is_word(status->faults[i]->kind, "small packets only"))
 				exam_claim(exam, status->faults[i]);

@@ -29,6 +29,8 @@ NOT_TYPED = {  # how the block begins, and why not
     "deploy/try\n": "the test 'try' does, with Ctrl-C at the end",
     "test/run\n": "it runs this test",
     "scp -p": "these machines have no sshd: copy_secret() does the same",
+    "echo WEFT_ENCRYPT": "the test 'encrypt-readme' does, on a kernel with WireGuard",
+    "weftctl rotate-key": "likewise",
     "ufw allow": "which firewall there is, and whether, is the reader's affair",
 }
 # Of the Kubernetes section: without a cluster only the files can be looked at that they name.

@@ -80,6 +80,8 @@ class Pairs(Rig):
         for node, pod in ((first, pods[2]), (second, pods[0])):
             wait_until(lambda: node.route_to(pod.address) or NotYet("no route"), 30,
                        f"{node.name}'s route to the other node")
+        if "--encrypt=all" in flags:  # the first packet waits for a handshake
+            first.run("weftctl", "status", "--wait", "50")
         return pod_paths(*pods)
 
     def add_ebpf(self, build, fake):
@@ -96,6 +98,11 @@ class Pairs(Rig):
             make_flannel_node(node, peer)
         return pod_paths(make_flannel_pod(first, 2), make_flannel_pod(first, 3),
                          make_flannel_pod(second, 2))
+
+
+def has_wireguard(node):
+    return not node.run("unshare", "-n", "ip", "link", "add", "w", "type", "wireguard",
+                        check=False).returncode
 
 
 def subnet(node):

@@ -24,6 +24,7 @@ GOALS = {("round_trips", "across nodes"): (0.52, 0.36),
          ("packets", "on one node"): (0.76, 0.50)}
 ROUND_TRIP_MAX = 54000  # across nodes, with the flowtable
 EBPF_GOALS = {"round_trips": 0.71, "packets": 0.56}  # across nodes, if weft-fast is built
+WIREGUARD_GOAL = 0.22  # bare link to a round trip with --encrypt=all
 CONNECTIONS_GOAL = 0.98  # of the rate with --fast-path=off: adding a flow has its price
 
 
@@ -36,6 +37,8 @@ def test():
     check.must(trip["weft"] < ROUND_TRIP_MAX,
                f"a round trip takes {trip['weft']} instructions, the goal is under "
                f"{ROUND_TRIP_MAX}. The bare link takes {trip['bare']}, and took 29100 at first")
+    check.must(trip["bare"] / trip["weft_wireguard"] >= WIREGUARD_GOAL,
+               f"an encrypted round trip takes {trip['weft_wireguard']} instructions")
     for key, goals in GOALS.items():
         for name, goal in zip(("weft", "weft_off"), goals):
             ratio = rows[key]["bare"] / rows[key][name]

@@ -197,6 +197,18 @@ static int run_changes(struct netlink_batch *batch, struct err *err)
 	return result;
 }
 
+/* This only saves time, so a failure does not matter. */
+static void empty_wireguard(const struct kernel_have *have)
+{
+	struct wg wg = { NETLINK_CLOSED };
+
+	for (size_t i = 0; i < have->n; i++)
+		if (rtnl_lane_of(&have->links[i]) != LANE_TUNNEL &&
+		    wg_connect(&wg, &(struct err){ 0 }) == 0)
+			(void)wg_remove_peers(&wg, have->links[i].ifindex, &(struct err){ 0 });
+	netlink_close(&wg.nl);
+}
+
 /* Success means that nothing is left afterwards, whatever single answers said. */
 static void remove_links_and_routes(struct reset *reset, struct census *removed)
 {
@@ -209,6 +221,7 @@ static void remove_links_and_routes(struct reset *reset, struct census *removed)
 		log_failure(reset, "the host's links and routes", &err);
 		return;
 	}
+	empty_wireguard(&reset->have);
 	netlink_batch_init(&batch, &reset->route);
 	*removed = take_census(&reset->have, &batch);
 	reset->ret->found = describe_census(list, removed)[0] != '\0';

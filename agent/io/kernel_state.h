@@ -375,6 +375,9 @@ void kernel_wg_note_ways(struct kernel *kernel, size_t n, const struct way_chang
 int kernel_wg_read(struct kernel *kernel, size_t which, struct wg_device *ret, struct err *err);
 /* Compares what was read with all ways. The routes must have been read. */
 void kernel_wg_audit_peers(struct kernel_pass *pass);
+/* Queues the removal of all peers of a device that must go (see wg_remove_peers()). False: it has
+ * none. An audit follows the last of them. */
+bool kernel_wg_drain(struct kernel_pass *pass, size_t which);
 /* Sends one message for each device, at most. */
 void kernel_wg_send_peers(struct kernel_pass *pass);
 /* More messages wait for the next pass. */

@@ -55,6 +55,12 @@ void kernel_wg_note_want(struct kernel *kernel, const struct forward *forward)
 		kernel_owe(kernel, KERNEL_DUE_CHANGES);
 }
 
+/* Without an underlay a device stays as it is, like the tunnel. */
+static uint32_t wanted_mtu(const struct kernel *kernel, size_t which, const struct rtnl_link *link)
+{
+	return kernel->want.have_tunnel ? kernel->want.wg[which].mtu : link->mtu;
+}
+
 bool kernel_wg_is_drift(const struct kernel *kernel, const struct rtnl_link *link, bool gone)
 {
 	for (size_t which = 0; which < WG_DEVICES; which++) {
@@ -64,7 +70,8 @@ bool kernel_wg_is_drift(const struct kernel *kernel, const struct rtnl_link *lin
 
 		if (want->wanted && (named || link->ifindex == device->ifindex) &&
 		    (gone || !named || link->ifindex != device->ifindex || link->master != 0 ||
-		     link->mtu != want->mtu || !(link->flags & IFF_UP) == device->up))
+		     link->mtu != wanted_mtu(kernel, which, link) ||
+		     !(link->flags & IFF_UP) == device->up))
 			return true;
 	}
 	return false;
@@ -126,17 +133,19 @@ static int create_link(struct repair *r, struct rtnl_link *ret)
 
 static int repair_link(struct repair *r, const struct rtnl_link *link)
 {
-	if (link->mtu != r->want->mtu || link->master != 0) {
+	uint32_t mtu = wanted_mtu(r->pass->kernel, r->which, link);
+
+	if (link->mtu != mtu || link->master != 0) {
 		struct nlmsghdr *message = put_link(r, RTM_SETLINK, link->ifindex, 0);
 
-		mnl_attr_put_u32(message, IFLA_MTU, r->want->mtu);
+		mnl_attr_put_u32(message, IFLA_MTU, mtu);
 		mnl_attr_put_u32(message, IFLA_MASTER, 0);
 		if (send_change(r, link->master ? "master" : "MTU") < 0)
 			return -r->err.code;
 	} else if (!kernel_tunnel_settings_differ(link)) {
 		return 0;
 	}
-	kernel_put_tunnel_settings(put_link(r, RTM_SETLINK, link->ifindex, 0), r->want->mtu);
+	kernel_put_tunnel_settings(put_link(r, RTM_SETLINK, link->ifindex, 0), mtu);
 	return send_change(r, "forwarding or source check");
 }
 
@@ -221,7 +230,8 @@ bool kernel_wg_repair(struct kernel_pass *pass)
 	for (size_t which = WG_DEVICES; which-- > 0;) { /* the first one's trouble is told */
 		struct repair r = { pass, which, kernel_wg_name(which), &kernel->want.wg[which],
 				    &kernel->wg.devices[which] };
-		bool wanted = r.want->wanted && kernel->want.have_tunnel;
+		bool wanted = r.want->wanted &&
+			      (kernel->want.have_tunnel || r.device->ifindex != 0);
 
 		r.device->is_new = false;
 		netlink_batch_init(&r.batch, &kernel->route);
@@ -252,7 +262,8 @@ void kernel_wg_remove_unwanted(struct kernel_pass *pass)
 		const char *name = kernel_wg_name(which);
 
 		if (kernel->want.wg[which].wanted || device->ifindex == 0 ||
-		    !kernel->want.peers_known || pass->have.spares_wg[which])
+		    !kernel->want.peers_known || pass->have.spares_wg[which] ||
+		    kernel_wg_drain(pass, which))
 			continue;
 		log_line(kernel->log, LOG_INFO, "WireGuard device %s is not needed -> removed",
 			 name);

@@ -306,6 +306,25 @@ void kernel_wg_audit_peers(struct kernel_pass *pass)
 	}
 }
 
+bool kernel_wg_drain(struct kernel_pass *pass, size_t which)
+{
+	struct kernel *kernel = pass->kernel;
+	struct kernel_wg_device *device = &kernel->wg.devices[which];
+	struct err err = { 0 };
+
+	if (wg_connect(&kernel->wg.socket, &err) == 0)
+		(void)kernel_wg_read(kernel, which, &(struct wg_device){ 0 }, &err);
+	for (size_t i = 0; i < device->n_mentions; i++) {
+		const struct wg_entry *entry = &device->mentions[i].entry;
+
+		if (!entry->allowed.ip.len)
+			queue_entry(&(struct comparison){ pass, which },
+				    (struct wg_entry){ entry->pk, .remove = true });
+	}
+	forget_mentions(device);
+	return device->n_queued > 0;
+}
+
 void kernel_wg_send_peers(struct kernel_pass *pass)
 {
 	struct kernel *kernel = pass->kernel;
@@ -326,8 +345,10 @@ void kernel_wg_send_peers(struct kernel_pass *pass)
 			kernel_fail(pass, &err);
 		}
 		device->n_sent += n;
-		if (device->n_sent == device->n_queued || err.code != 0)
-			forget_queue(device);
+		if (device->n_sent < device->n_queued && err.code == 0)
+			continue;
+		forget_queue(device);
+		pass->again |= !device->up; /* it is drained */
 	}
 }
 

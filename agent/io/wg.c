@@ -197,6 +197,15 @@ int wg_write_device(struct wg *wg, uint32_t ifindex, const struct want_wg_device
 
 /* ---- peers */
 
+int wg_remove_peers(struct wg *wg, uint32_t ifindex, struct err *err)
+{
+	struct netlink_batch batch;
+
+	mnl_attr_put_u32(begin_change(wg, &batch, ifindex, "remove the peers"), WGDEVICE_A_FLAGS,
+			 WGDEVICE_F_REPLACE_PEERS);
+	return run_change(&batch, err);
+}
+
 static void put_endpoint(struct nlmsghdr *message, const struct wg_entry *entry)
 {
 	struct sockaddr_in four = { .sin_family = AF_INET, .sin_port = htons(entry->port) };

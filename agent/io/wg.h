@@ -43,6 +43,10 @@ bool wg_device_is(const struct wg_device *have, const struct want_wg_device *wan
 int wg_write_device(struct wg *wg, uint32_t ifindex, const struct want_wg_device *want,
 		    struct err *err);
 
+/* Deleting a device waits for an RCU grace period for each of its peers: minutes for 10,000. The
+ * removal of peers holds the RTNL lock, under which these waits are short. */
+int wg_remove_peers(struct wg *wg, uint32_t ifindex, struct err *err);
+
 /* Sends the first entries in one message, and says how many that were, after a failure too. A
  * prefix is taken from the peer that had it. */
 int wg_write_peers(struct wg *wg, uint32_t ifindex, size_t n, const struct wg_entry *entries,

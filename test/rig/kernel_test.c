@@ -201,7 +201,40 @@ static void run_free(struct test *test, struct order *order)
 	ways_set_block(&test->want.ways, number(order, 1), NULL);
 }
 
-/* peers N: that many with one /26 each, from the second block of the range on. */
+/* Number 0 is none. */
+static struct want_wg_peer wg_peer(uint32_t key, uint16_t port)
+{
+	struct want_wg_peer peer = { .port = key ? port : 0 };
+
+	for (size_t i = 0; key && i < sizeof(peer.pk.b); i++)
+		peer.pk.b[i] = i < 4 ? (uint8_t)(key >> 8 * i) : 1;
+	return peer;
+}
+
+/* wg DEVICE PORT MTU KEY */
+static void run_wg(struct test *test, struct order *order)
+{
+	struct want_wg_device *device = &test->want.forward.wg[number(order, 1)];
+
+	*device = (struct want_wg_device){ true, .port = (uint16_t)number(order, 2),
+					   .mtu = number(order, 3) };
+	memset(device->secret_key, (int)number(order, 4), sizeof(device->secret_key));
+}
+
+/* lane UID LANE SEALED STANDBY KEY KEY */
+static void run_lane(struct test *test, struct order *order)
+{
+	struct uid peer = uid(order, 1);
+	struct way_lane lane = { (enum lane)number(order, 2),
+				 number(order, 3),
+				 number(order, 4),
+				 { wg_peer(number(order, 5), 6786),
+				   wg_peer(number(order, 6), 6788) } };
+
+	ways_set_lane(&test->want.ways, &peer, &lane);
+}
+
+/* peers N [encrypted]: that many with one /26 each, from the second block of the range on. */
 static void run_peers(struct test *test, struct order *order)
 {
 	for (uint32_t i = 1; i <= number(order, 1); i++) {
@@ -209,6 +242,10 @@ static void run_peers(struct test *test, struct order *order)
 
 		ways_set_peer(&test->want.ways, &peer, ip_from4(UINT32_C(0xac100000) + i));
 		ways_set_block(&test->want.ways, i, &peer);
+		if (order->n > 2)
+			ways_set_lane(&test->want.ways, &peer,
+				      &(struct way_lane){ LANE_WG, true,
+							  .wg[0] = wg_peer(i, 6786) });
 	}
 }
 
@@ -367,6 +404,19 @@ static void run_pods(struct test *test, struct order *order)
 	answer(order, "]");
 }
 
+static void run_found(struct test *test, struct order *order)
+{
+	struct found_route *routes;
+	size_t n;
+
+	if (kernel_found_routes(test->kernel, &routes, &n, &(struct err){ 0 }) < 0)
+		abort();
+	for (const struct found_route *r = routes; n-- > 0; r++)
+		answer(order, "%s/%u %d %d %d %d;", text_ip4(TEXT_BUF(IP4), r->dst.ip), r->dst.len,
+		       (int)r->lane, r->sealed, r->wg[0], r->wg[1]);
+	free(routes);
+}
+
 /* ---- the host */
 
 /* underlay NODE_IP IFACE RANGE PEER... */
@@ -442,7 +492,8 @@ static const struct {
 	{ "wire", run_wire },       { "unwire", run_unwire },
 	{ "pods", run_pods },       { "underlay", run_underlay },
 	{ "overlap", run_overlap }, { "facts", run_facts },
-	{ "memory", run_memory },
+	{ "memory", run_memory },   { "wg", run_wg },
+	{ "lane", run_lane },       { "found", run_found },
 };
 
 static void run(struct test *test, struct order *order)

@@ -373,7 +373,7 @@ def kernel_state(place):
     links = {}
     for link in place.json("ip", "-j", "addr", "show"):
         if link:
-            links[link["ifname"]] = (link["ifindex"], link["address"], link["mtu"], sorted(
+            links[link["ifname"]] = (link["ifindex"], link.get("address"), link["mtu"], sorted(
                 (a["local"], a["prefixlen"]) for a in link["addr_info"] if a["family"] == "inet"))
     routes = sorted(json.dumps(r, sort_keys=True) for r in
                     place.json("ip", "-j", "route", "show", "table", "all", "proto", "87"))

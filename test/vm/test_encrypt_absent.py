@@ -1,0 +1,78 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+# weft-test: name=encrypt-absent time=1500 needs=root tier=long build=gcc
+"""A node that cannot encrypt is named with the reason. With --encrypt=all its pods' packets stay
+at home; with prefer they travel in clear, and the status says so. All nodes of a guest have one
+kernel, so both lack the module; afterwards one alone has its port taken."""
+
+import os
+import subprocess
+
+import rigpath  # noqa: F401: test/rig's modules
+import check
+import encrypted
+import guest
+import probe
+from check import Cluster, must, must_equal, step
+from encrypted import WAIT_S, Capture, restart, wait_sealed
+from space import NotYet, wait_until
+
+RETRY_S = 90  # an agent asks for the module once a minute, at least
+HOLD_PORT = ("import socket, sys; s = socket.socket(type=socket.SOCK_DGRAM); s.bind(('', 6786)); "
+             "print(flush=True); sys.stdin.read()")
+
+
+def wait_pair(node, other, state, why):
+    def named():
+        peer, = (p for p in node.agent.status("peers")["peers"] if p["name"] == other.name)
+        return (peer["encryption"] == state and why in peer["encryption_why"]
+                or NotYet(f"{peer['encryption']}: {peer['encryption_why']}"))
+    wait_until(named, WAIT_S, f"{node.name} to call {other.name} {state}", poll_s=1)
+    must_equal(encrypted.pairs(node), {state: 1}, "pairs in the status")
+
+
+def check_cut(nodes, pods, why):
+    wait_pair(*nodes, "cut", why)
+    for source, target in (pods, pods[::-1]):
+        wait_until(lambda s=source, t=target: not s.node.route_to(t.address), WAIT_S, "no route")
+        must(probe.ping(source, target.address, 2), f"{source.name} reaches {target.name}")
+
+
+def test():
+    encrypted.enter(without=["wireguard"])
+    with Cluster(2) as cluster:
+        n1, n2 = nodes = cluster.nodes
+        for node in nodes:
+            restart(node, "prefer")
+        pods = cluster.attach_pods(1)
+        wait_pair(n1, n2, "fallback", "WireGuard")
+        must_equal(n1.agent.status()["encryption"]["trouble"], "no module", "the trouble")
+        with Capture(n1) as capture:
+            probe.must_all_answer([(pods[0], pods[1].address, pods[1].name)])
+            capture.must_see("readable packet with prefer")
+        step("prefer: without the module the pair is plain, and counted so")
+
+        restart(n1, "all")
+        check_cut(nodes, pods, "WireGuard")
+        with Capture(n1) as capture:
+            restart(n2, "all", kill=True)
+            check_cut(nodes, pods, "WireGuard")
+            step("all: without the module the pair has no route")
+            holder = n2.popen("python3", "-c", HOLD_PORT, stdin=subprocess.PIPE,
+                              stdout=subprocess.PIPE)
+            probe.wait_line(holder, WAIT_S, "the program with the port")
+            os.unlink(guest.WITHHELD)
+            n2.agent.wait_log("cannot use UDP port 6786", RETRY_S)
+            wait_until(lambda: not n1.agent.status()["encryption"]["trouble"], RETRY_S,
+                       "n1's device", poll_s=1)
+            check_cut(nodes, pods, "port")
+            step("all: a taken port is named on the other node")
+            probe.stop(holder)
+            wait_sealed(nodes, pods)
+            wait_until(lambda: probe.ping(pods[0], pods[1].address, 1) is None, WAIT_S, "an answer")
+            capture.must_be_empty("with --encrypt=all")
+        step("with module and port the pair encrypts, without a restart")
+
+
+if __name__ == "__main__":
+    check.main(test)

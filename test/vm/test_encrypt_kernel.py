@@ -1,0 +1,174 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+# weft-test: name=encrypt-kernel time=1800 needs=root tier=long build=gcc
+"""The kernel's side of encryption, driven by test/rig/kernel_test.c in the place of an agent: drift
+is repaired, changes leave what an audit wants, unheard peers keep their entries, and 10,000 peers
+are added in passes so short that a pod need not wait. The peers are made up."""
+
+import base64
+import random
+import secrets
+
+import rigpath  # noqa: F401: test/rig's modules
+import check
+import encrypted
+from check import must, must_equal, step
+from kernel_node import KernelNode
+from rig import Rig
+
+TUNNEL, WG, DETOUR, NONE = range(4)
+DEVICES = ("wg 0 6786 1440 1", "wg 1 6788 1440 2")
+# A core of 3 GHz does at least 6 of these in a nanosecond: X25519 is nearly all of them.
+INSTRUCTIONS_PER_US = 6000
+A, B = "98:00:00:00:0a:00", "98:00:00:00:0b:00"
+
+
+def key(number):
+    return base64.b64encode(number.to_bytes(4, "little").ljust(32, b"\x01")).decode()
+
+
+def lane(uid, which=WG, sealed=1, standby=0, keys=(7, 0)):
+    return f"lane {uid} {which} {sealed} {standby} {keys[0]} {keys[1]}"
+
+
+def settle(kernel):
+    while (report := kernel.driver.ask("due"))["sent"] or report["audited"]:
+        must(report["us"] < 5e6, f"a long pass: {report}")
+        must_equal(report["text"], "", "the failure")
+
+
+def routes(node, block):
+    return [route["dev"] for route in node.json("ip", "-j", "route", "show", "match",
+                                                f"10.32.{block // 4}.{block % 4 * 64}")
+            if "169.254" in route.get("gateway", "")]
+
+
+def check_drift(kernel):
+    node = kernel.node
+    kernel.want(*DEVICES, f"peer {A} 192.168.56.100 4 5", lane(A))
+    kernel.good_pass()
+    kernel.quiet_pass("with a peer")
+    must_equal(encrypted.allowed(node), {key(7): ["10.32.1.0/25", "fd00:0:0:4::/63"]}, "the peers")
+    before = encrypted.settings(node)
+    for change in ("link del weft-wg", "link set weft-wg down", "link set weft-wg mtu 1200",
+                   "link set weft-wg down\nlink set weft-wg name mine", "link del weft-wg1",
+                   "addr flush dev weft-wg", "route flush dev weft-wg"):
+        kernel.must_mend(change, lambda c=change: node.ip(c), "by another program -> ")
+        must_equal((encrypted.settings(node), routes(node, 4)), (before, ["weft-wg"]), change)
+    for change in (f"peer {key(7)} remove", f"peer {key(7)} allowed-ips 0.0.0.0/0",
+                   f"peer {key(7)} preshared-key /dev/fd/0", "private-key /dev/fd/0",
+                   f"peer {key(9)} allowed-ips 10.32.1.0/25", "listen-port 7"):
+        node.run("wg", "set", "weft-wg", *change.split(), stdin=key(5))
+        must(kernel.good_pass()["repaired"], f"no repair after 'wg set {change}'")
+        must_equal(encrypted.settings(node), before, f"after 'wg set {change}'")
+        kernel.quiet_pass(f"after 'wg set {change}'")
+    step("drift of devices and peers is repaired")
+
+
+def check_sealed(kernel):
+    node = kernel.node
+    kernel.change(lane(A, sealed=0, standby=1))
+    must_equal((routes(node, 4), encrypted.sealed(node)), (["weft-wg", "weft-vx"], 0), "standby")
+    kernel.change(lane(A, standby=1))
+    must_equal((routes(node, 4), encrypted.sealed(node)), (["weft-wg"], 2), "sealed")
+    node.ip("route add 10.32.1.9 via 192.168.56.1")
+    done = node.run("bash", "-c", "echo >/dev/udp/10.32.1.9/9", check=False)
+    must("not permitted" in done.stderr, f"a foreign route carries a sealed block: {done.stderr}")
+    node.ip("route del 10.32.1.9")
+    for which in (TUNNEL, NONE):
+        kernel.change(lane(A, which))
+        must_equal(routes(node, 4), [], f"routes of a sealed peer on lane {which}")
+    step("a sealed peer has no readable way")
+
+
+def check_unheard(kernel):
+    node = kernel.node
+    kernel.want(*DEVICES, f"peer {A} 192.168.56.100 4 5", lane(A), f"peer {B} 192.168.56.101 8",
+                lane(B, TUNNEL, 0, keys=(8, 0)))
+    kernel.good_pass()
+    before = encrypted.settings(node), node.state()
+    kernel.restart()
+    must_equal(kernel.driver.call("found"), "10.32.1.0/25 1 1 1 0;10.32.2.0/26 0 0 1 0;",
+               "the routes found, with lane, seal and devices")
+    for known, lines in ((0, ()), (1, (*DEVICES, f"peer {A} - 4 5", f"peer {B} - 8"))):
+        kernel.settings["peers_known"] = known
+        kernel.want(*lines)
+        kernel.good_pass()
+        must_equal((encrypted.settings(node), node.state()), before, f"with {lines}")
+    kernel.want(*DEVICES, f"peer {A} - 4 5", f"peer {B} - 8", lane(B, TUNNEL))
+    kernel.good_pass()
+    must_equal((routes(node, 4), routes(node, 8)), (["weft-wg"], []), "routes when B is sealed")
+    kernel.want(*DEVICES)
+    kernel.good_pass()
+    must_equal(encrypted.allowed(node), {}, "peers without a row")
+    step("unheard peers keep their entries, but no readable route once they are sealed")
+
+
+def check_random_changes(kernel):
+    seed = secrets.randbits(32)
+    print(f"seed {seed}")
+    dice = random.Random(seed)
+    uids = [f"98:00:00:00:{n:02x}:00" for n in range(1, 5)]
+
+    def some_change():
+        n = dice.randrange(len(uids))
+        peer = f"peer {uids[n]} 192.168.{dice.choice((56, 57))}.{100 + n}"
+        keys = [dice.choice((0, 10 * n + 10, 10 * n + 11)) for _ in range(2)]
+        return dice.choice((
+            f"{peer} {dice.randrange(4, 12)}", f"{peer} {dice.randrange(4, 12)}",
+            f"free {dice.randrange(4, 12)}", f"{peer}\nleave {uids[n]}",
+            f"{peer}\n" + lane(uids[n], dice.randrange(4), dice.randrange(2), dice.randrange(2),
+                               keys)))
+    for _ in range(100):
+        lines = [some_change() for _ in range(dice.randint(1, 4))]
+        report = kernel.change(*lines)
+        must_equal((report["audited"], report["text"]), (False, ""), f"the pass for {lines}")
+        kernel.quiet_pass(f"after {lines}")
+    step("100 random changes leave nothing to an audit")
+
+
+def check_many(kernel):
+    kernel.settings["ipv6"] = 0
+    kernel.want("peers 10000", DEVICES[0])
+    kernel.good_pass()
+    kernel.driver.call("peers 10000 encrypted\nchange")
+    reports = [kernel.driver.ask("due")]
+    pod = kernel.add_pod("a")
+    answer, wire_us = kernel.wire(pod).split()[:2]
+    must_equal(answer, "ok", "a pod among the passes")
+    while reports[-1]["sent"]:
+        reports.append(kernel.driver.ask("due"))
+    must_equal(len(encrypted.allowed(kernel.node)), 10000, "peers")
+    all_ms, longest_ms = (f(r["us"] for r in reports[start:]) / INSTRUCTIONS_PER_US
+                          for f, start in ((sum, 0), (max, 1)))
+    wait_ms = longest_ms + int(wire_us) / INSTRUCTIONS_PER_US
+    step(f"10,000 peers: {all_ms:.0f} ms in {len(reports)} passes, a pod in {wait_ms:.1f} ms "
+         f"after the first pass, an audit of {reports[0]['us'] / INSTRUCTIONS_PER_US:.0f} ms; "
+         "reckoned from instructions")
+    must(all_ms <= 1500 and wait_ms <= 5, "that is above 1,500 ms or 5 ms")
+    kernel.want()
+    kernel.good_pass()
+    settle(kernel)
+    must_equal((encrypted.devices(kernel.node), "weft-wg" in str(kernel.node.weft_table())),
+               ([], False), "devices and rules when nothing is wanted")
+
+
+def test():
+    encrypted.enter()
+    with Rig(1) as rig:
+        kernel = KernelNode(rig.nodes[0], rig.logs)
+        kernel.settings["ipv6"] = 1
+        try:
+            check_drift(kernel)
+            check_sealed(kernel)
+            check_unheard(kernel)
+            check_random_changes(kernel)
+            check_many(kernel)
+        except BaseException:
+            print(*kernel.driver.lines()[-30:], sep="\n")
+            raise
+        kernel.driver.end()
+
+
+if __name__ == "__main__":
+    check.main(test, agents=False)

@@ -2,8 +2,8 @@
 /* The readers of netlink dumps and notifications, against a kernel that says anything. The linker
  * diverts send() and recv() here, so the real kernel sees nothing.
  *
- * Input: four bytes, of which the first chooses the reader and the second is the errno for
- * transactions; then netlink messages. A request is answered with all messages of its kind. The
+ * Input: four bytes, of which the first and the last choose the reader and the second is the errno
+ * for transactions; then netlink messages. A request is answered with all messages of its kind. The
  * reader of iptables-legacy takes its table instead. netlink_seeds.py records the seeds. */
 #include <netinet/in.h> /* before the kernel's own */
 
@@ -178,6 +178,24 @@ static void read_rtnetlink(struct netlink *nl)
 	(void)host_range_overlap(nl, ip_prefix_from4(range), &(struct err){ 0 });
 }
 
+static void check_entry(void *arg, const struct wg_entry *entry)
+{
+	(void)arg;
+	free(xmemdup(entry->allowed.ip.b, entry->allowed.ip.len + 1u));
+}
+
+static void keep_entries(void *arg)
+{
+	(void)arg;
+}
+
+/* Messages of type 100 answer. */
+static void read_wireguard(const struct netlink *nl)
+{
+	(void)wg_read(&(struct wg){ *nl, 102 }, 1, &(struct wg_device){ 0 }, check_entry,
+		      keep_entries, NULL, &(struct err){ 0 });
+}
+
 static void read_legacy(size_t family, uint32_t first)
 {
 	struct firewall_legacy table = { fake.size, xmemdup(fake.messages, fake.size), first,
@@ -204,6 +222,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	nl.buffer = xmalloc(BUFFER_SIZE);
 	if (data[0] % 5 < 2)
 		read_nftables(&nl, data[0] % 5);
+	else if (data[0] % 5 == 2 && data[3] % 2)
+		read_wireguard(&nl);
 	else if (data[0] % 5 == 2)
 		read_rtnetlink(&nl);
 	else

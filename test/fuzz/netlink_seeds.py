@@ -39,6 +39,18 @@ def nftables():
     return b"\1\0\0\0" + found
 
 
+def wireguard():
+    """Made by hand, because the rig's kernel may lack it: a device with one peer."""
+    def put(kind, *parts):
+        value = b"".join(parts)
+        return struct.pack("HH", 4 + len(value), kind) + value + bytes(-len(value) % 4)
+    prefixes = (put(0, put(2, bytes(size)), put(3, b"\x1a")) for size in (4, 16))
+    peer = put(0, put(1, bytes(32)), put(2, bytes(32)), put(4, bytes(16)), put(5, bytes(2)),
+               put(9, *prefixes))
+    body = bytes(4) + put(3, bytes(32)) + put(6, bytes(2)) + put(8, peer)
+    return b"\2\0\0\1" + struct.pack("IHHII", 16 + len(body), 100, 2, 0, 0) + body
+
+
 def trace():
     """The kernel's reports about a packet that a rule drops, and that rule."""
     subprocess.run(["nft", "-f", "-"], check=True, text=True, input="""
@@ -110,6 +122,7 @@ def record():
             save(name, "legacy" if name == "legacy" else "nftables")
         node.nft("flush ruleset")
         save("trace", "trace")
+        save("wireguard", "wireguard")
 
 
 if __name__ == "__main__":

@@ -274,19 +274,24 @@ static void run_want(struct test *test, struct order *order)
 
 /* ---- what the kernel side does */
 
-static int64_t now_us(void)
+static int64_t clock_us(clockid_t clock)
 {
 	struct timespec now;
 
-	clock_gettime(CLOCK_MONOTONIC, &now);
+	clock_gettime(clock, &now);
 	return (int64_t)now.tv_sec * 1000000 + now.tv_nsec / 1000;
+}
+
+static int64_t now_us(void)
+{
+	return clock_us(CLOCK_MONOTONIC);
 }
 
 /* "pass" is an audit; "due" does what is due. */
 static void run_pass(struct test *test, struct order *order)
 {
 	struct kernel_report report;
-	int64_t begin = now_us();
+	int64_t begin = now_us(), cpu = clock_us(CLOCK_THREAD_CPUTIME_ID);
 	uint32_t repaired = 0;
 	bool audited;
 
@@ -295,7 +300,8 @@ static void run_pass(struct test *test, struct order *order)
 	audited = kernel_pass(test->kernel, &report);
 	for (size_t i = 0; i < DRIFT_KINDS; i++)
 		repaired += report.repaired[i];
-	answer(order, "{\"audited\":%s,", audited ? "true" : "false");
+	answer(order, "{\"audited\":%s,\"cpu_us\":%lld,", audited ? "true" : "false",
+	       (long long)(clock_us(CLOCK_THREAD_CPUTIME_ID) - cpu));
 	answer(order,
 	       "\"wanted\":%u,\"repaired\":%u,\"failed\":%u,\"sent\":%u,\"spoofed\":%llu,"
 	       "\"us\":%lld,\"text\":\"%s\",\"no_table\":\"%s\"}",

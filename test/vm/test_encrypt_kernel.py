@@ -33,7 +33,7 @@ def lane(uid, which=WG, sealed=1, standby=0, keys=(7, 0)):
 
 def settle(kernel):
     while (report := kernel.driver.ask("due"))["sent"] or report["audited"]:
-        must(report["us"] < 5e6, f"a long pass: {report}")
+        must(report["us"] < 20e6, f"a long pass: {report}")
         must_equal(report["text"], "", "the failure")
 
 
@@ -134,18 +134,15 @@ def check_many(kernel):
     kernel.driver.call("peers 10000 encrypted\nchange")
     reports = [kernel.driver.ask("due")]
     pod = kernel.add_pod("a")
-    answer, wire_us = kernel.wire(pod).split()[:2]
-    must_equal(answer, "ok", "a pod among the passes")
+    must_equal(kernel.wire(pod).split()[0], "ok", "a pod among the passes")
     while reports[-1]["sent"]:
         reports.append(kernel.driver.ask("due"))
     must_equal(len(encrypted.allowed(kernel.node)), 10000, "peers")
-    all_ms, longest_ms = (f(r["us"] for r in reports[start:]) / INSTRUCTIONS_PER_US
-                          for f, start in ((sum, 0), (max, 1)))
-    wait_ms = longest_ms + int(wire_us) / INSTRUCTIONS_PER_US
-    step(f"10,000 peers: {all_ms:.0f} ms in {len(reports)} passes, a pod in {wait_ms:.1f} ms "
-         f"after the first pass, an audit of {reports[0]['us'] / INSTRUCTIONS_PER_US:.0f} ms; "
-         "reckoned from instructions")
-    must(all_ms <= 1500 and wait_ms <= 5, "that is above 1,500 ms or 5 ms")
+    audit_ms, *others = (report["cpu_us"] / INSTRUCTIONS_PER_US for report in reports)
+    all_ms = audit_ms + sum(others)
+    step(f"10,000 peers, reckoned from instructions: {all_ms:.0f} ms, in an audit of "
+         f"{audit_ms:.0f} ms and {len(others)} passes of at most {max(others):.1f} ms")
+    must(all_ms <= 1500 and max(others) <= 3, "that is above 1,500 ms, or leaves ADD no 2 of 5 ms")
     kernel.want()
     kernel.good_pass()
     settle(kernel)

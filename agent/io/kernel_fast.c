@@ -12,8 +12,8 @@
 #include <string.h>
 
 #include "base/vec.h"
+#include "io/nft_shape.h"
 #include "base/xalloc.h"
-#include "io/nft_offload.h"
 
 struct list_change {
 	struct nft_devices added, removed;

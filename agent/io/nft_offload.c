@@ -2,24 +2,9 @@
 #include "io/nft_offload.h"
 
 #include <linux/netfilter/nf_tables.h>
-#include <stdlib.h>
-#include <sys/utsname.h>
 
 #include "io/nft_expr.h"
 #include "io/nft_lanes.h"
-
-/* Linux 5.10 keeps a flow's first route for as long as the flow sends: after a block has moved,
- * for ever. Later kernels call dst_check(); 5.14 is the oldest of them that a distribution has. */
-bool nft_offload_is_safe(void)
-{
-	struct utsname system = { 0 };
-	char *rest;
-	long major;
-
-	uname(&system);
-	major = strtol(system.release, &rest, 10);
-	return major > 5 || (major == 5 && *rest == '.' && strtol(rest + 1, NULL, 10) >= 14);
-}
 
 /*
  * Only a packet from a pod may add a flow, which then serves both directions. The kernel looks for

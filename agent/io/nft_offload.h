@@ -8,8 +8,5 @@
 
 #include "io/nft_shape.h"
 
-/* Does this kernel end an offloaded flow when its route changes? */
-bool nft_offload_is_safe(void);
-
 bool nft_offload_to_tunnel(struct nftnl_rule *rule, const struct nft_settings *settings);
 bool nft_offload_to_pods(struct nftnl_rule *rule, const struct nft_settings *settings);

@@ -112,3 +112,5 @@ void nft_settings_fill(struct nft_settings *settings, const struct forward *forw
 struct ip nft_twin(const struct nft_settings *settings, uint32_t ip);
 bool nft_has_card(const struct nft_settings *settings);
 bool nft_has_flowtable(const struct nft_settings *settings);
+/* Does this kernel end an offloaded flow when its route changes? */
+bool nft_offload_is_safe(void);

@@ -189,6 +189,8 @@ struct want_ways {
 	bool (*run_of)(const void *ways, uint32_t ip, struct want_way *ret);
 	/* Reads all peers. An index would cost more than it saves: peers seldom leave or move. */
 	bool (*has_dst)(const void *ways, const struct ip *dst);
+	/* Likewise: some peer has this address, and all that have it are sealed. */
+	bool (*is_muted)(const void *ways, const struct ip *dst);
 };
 
 /* Each way that changes is listed as it was and as it is. The first entry that mentions a kernel

@@ -185,10 +185,25 @@ static bool has_dst(const void *arg, const struct ip *dst)
 	return false;
 }
 
+static bool is_muted(const void *arg, const struct ip *dst)
+{
+	const struct ways *ways = arg;
+	bool found = false;
+
+	for (size_t i = 0; i < ways->n; i++) {
+		if (memcmp(&ways->peers[i].dst, dst, sizeof(*dst)) != 0)
+			continue;
+		if (!lane_of_way(ways, &ways->peers[i])->sealed)
+			return false;
+		found = true;
+	}
+	return found;
+}
+
 void ways_lend(struct ways *ways, struct forward *ret)
 {
-	ret->ways =
-		(struct want_ways){ ways, find_next, find_by_hop, find_by_mac, find_run, has_dst };
+	ret->ways = (struct want_ways){ ways,     find_next, find_by_hop, find_by_mac,
+					find_run, has_dst,   is_muted };
 	ret->n_changes = ways->n_changes;
 	ret->changes = ways->changes;
 	ret->too_many = ways->changed && ways->n_changes == 0;

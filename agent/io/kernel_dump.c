@@ -171,7 +171,8 @@ static bool spare_item(struct kernel_have *have, const struct kernel_item *item)
 	if (item->kind == KERNEL_FDB && item->neigh.dst.len) {
 		have->spared = vec_reserve(have->spared, &have->cap_spared, have->n_spared + 1,
 					   sizeof(*have->spared));
-		have->spared[have->n_spared++] = item->neigh.dst;
+		have->spared[have->n_spared++] =
+			(struct kernel_spared){ item->neigh.dst, way.sealed };
 	}
 	return true;
 }

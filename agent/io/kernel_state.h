@@ -148,7 +148,10 @@ struct kernel_have {
 	struct bitmap as_wanted[KERNEL_KINDS];
 	enum kernel_kind reading;
 	size_t n_spared, cap_spared;
-	struct ip *spared; /* addresses of peers whose entries stay */
+	struct kernel_spared {
+		struct ip dst;
+		bool sealed;
+	} * spared; /* peers whose entries stay */
 	size_t n_cards, cap_cards;
 	struct mac *cards;          /* and their MACs on our link */
 	bool spares_wg[WG_DEVICES]; /* routes into it stay */

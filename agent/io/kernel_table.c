@@ -14,7 +14,20 @@ static void note_left(struct kernel *kernel, const struct want_way *was)
 	if (bitmap_any(&kernel->spared))
 		kernel_doubt(kernel);
 	else
-		nft_want_member(kernel->nft, was->dst, false);
+		nft_want_member(kernel->nft, NFT_MEMBERS, was->dst, false);
+}
+
+static void note_muted(struct kernel *kernel, const struct way_change *change)
+{
+	const struct want_ways *ways = &kernel->want.ways;
+	const struct want_way *way = &change->way;
+	struct want_way now;
+
+	if (change->before && ways->by_hop(ways->ways, way->hop, &now) &&
+	    ip_eq(&now.dst, &way->dst))
+		return; /* a later change has it */
+	nft_want_member(kernel->nft, NFT_MUTED, way->dst,
+			(change->before || way->sealed) && ways->is_muted(ways->ways, &way->dst));
 }
 
 void kernel_table_note_ways(struct kernel *kernel, size_t n, const struct way_change *changes)
@@ -29,10 +42,12 @@ void kernel_table_note_ways(struct kernel *kernel, size_t n, const struct way_ch
 		if (way->run.len || !way->dst.len)
 			continue;
 		nft_want_card(kernel->nft, &way->card, !changes[i].before);
+		if (kernel->wg.in_use)
+			note_muted(kernel, &changes[i]);
 		if (changes[i].before)
 			note_left(kernel, way);
 		else
-			nft_want_member(kernel->nft, way->dst, true);
+			nft_want_member(kernel->nft, NFT_MEMBERS, way->dst, true);
 	}
 }
 
@@ -52,6 +67,21 @@ static void want_settings(struct kernel *kernel)
 	nft_want(kernel->nft, &want);
 }
 
+/* The sealed peers come first: another one may have the same address, and need the tunnel. */
+static void want_muted(struct kernel_pass *pass, bool sealed)
+{
+	const struct want_ways *ways = &pass->kernel->want.ways;
+	struct nft *nft = pass->kernel->nft;
+	struct want_way way;
+
+	for (size_t cursor = 0; ways->next(ways->ways, &cursor, &way) && !way.run.len;)
+		if (way.dst.len && way.sealed == sealed)
+			nft_want_member(nft, NFT_MUTED, way.dst, sealed);
+	for (size_t i = 0; i < pass->have.n_spared; i++)
+		if (pass->have.spared[i].sealed == sealed)
+			nft_want_member(nft, NFT_MUTED, pass->have.spared[i].dst, sealed);
+}
+
 void kernel_table_want_all(struct kernel_pass *pass)
 {
 	struct kernel *kernel = pass->kernel;
@@ -62,7 +92,7 @@ void kernel_table_want_all(struct kernel_pass *pass)
 	nft_forget_members(kernel->nft);
 	for (size_t cursor = 0; ways->next(ways->ways, &cursor, &way) && !way.run.len;)
 		if (way.dst.len) {
-			nft_want_member(kernel->nft, way.dst, true);
+			nft_want_member(kernel->nft, NFT_MEMBERS, way.dst, true);
 			nft_want_card(kernel->nft, &way.card, true);
 		}
 	for (size_t cursor = 0; kernel->wg.in_use && ways->next(ways->ways, &cursor, &way);)
@@ -71,7 +101,11 @@ void kernel_table_want_all(struct kernel_pass *pass)
 	for (size_t i = 0; i < pass->have.n_cards; i++)
 		nft_want_card(kernel->nft, &pass->have.cards[i], true);
 	for (size_t i = 0; i < pass->have.n_spared; i++)
-		nft_want_member(kernel->nft, pass->have.spared[i], true);
+		nft_want_member(kernel->nft, NFT_MEMBERS, pass->have.spared[i].dst, true);
+	if (kernel->wg.in_use) {
+		want_muted(pass, true);
+		want_muted(pass, false);
+	}
 	kernel->ports.knows_ips = false;
 	nft_forget_pods(kernel->nft);
 	for (size_t i = 0; i < kernel->pods.n; i++) {

@@ -110,9 +110,9 @@ void nft_want(struct nft *nft, const struct forward *forward)
 		follow_settings(nft);
 }
 
-void nft_want_member(struct nft *nft, struct ip ip, bool wanted)
+void nft_want_member(struct nft *nft, enum nft_set set, struct ip ip, bool wanted)
 {
-	nft_elements_want(&nft->sets[ip.len == 16 ? NFT_MEMBERS6 : NFT_MEMBERS], ip.b, wanted);
+	nft_elements_want(&nft->sets[set + (ip.len == 16)], ip.b, wanted);
 }
 
 void nft_want_card(struct nft *nft, const struct mac *card, bool wanted)

@@ -19,6 +19,7 @@
 #include "core/event.h"
 #include "base/err.h"
 #include "io/netlink.h"
+#include "io/nft_shape.h"
 
 struct log;
 struct nft;
@@ -44,8 +45,8 @@ void nft_free(struct nft *nft);
 /* Takes the settings; neither pods nor peers. Cheap if they are as before. */
 void nft_want(struct nft *nft, const struct forward *forward);
 
-/* An address that may use the tunnel. While the peers are not known, no address is removed. */
-void nft_want_member(struct nft *nft, struct ip ip, bool wanted);
+/* An address for NFT_MEMBERS or NFT_MUTED. While the peers are not known, none is removed. */
+void nft_want_member(struct nft *nft, enum nft_set set, struct ip ip, bool wanted);
 /* Likewise a MAC that may send pods' packets without the tunnel; zero is ignored. */
 void nft_want_card(struct nft *nft, const struct mac *card, bool wanted);
 /* Likewise blocks that only WireGuard may carry. */

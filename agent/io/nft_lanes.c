@@ -98,6 +98,28 @@ bool nft_lanes_drop_arriving(struct nftnl_rule *rule, const struct nft_settings 
 	return settings->lanes;
 }
 
+/* By the outer source too: the inner one may be outside the range, and so in no sealed block. */
+static bool drop_muted(struct nftnl_rule *rule, const struct nft_settings *settings,
+		       enum nft_set set)
+{
+	nft_match_udp_dport(rule, settings->port);
+	nft_load_ip(rule, IP_SADDR, (uint8_t)nft_sets[set].key_len);
+	nft_look_up(rule, nft_sets[set].name, false);
+	nft_count(rule, nft_counters[DROP_STRANGER]);
+	nft_verdict(rule, NF_DROP, NULL);
+	return settings->lanes && settings->port != 0;
+}
+
+bool nft_lanes_drop_muted(struct nftnl_rule *rule, const struct nft_settings *settings)
+{
+	return drop_muted(rule, settings, NFT_MUTED);
+}
+
+bool nft_lanes_drop_muted6(struct nftnl_rule *rule, const struct nft_settings *settings)
+{
+	return drop_muted(rule, settings, NFT_MUTED6);
+}
+
 /* Another program's route may win against ours. And with --allow-overlap the default route takes
  * the place of one that is gone. */
 bool nft_lanes_drop_leaving(struct nftnl_rule *rule, const struct nft_settings *settings)

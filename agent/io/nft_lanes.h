@@ -17,6 +17,8 @@ bool nft_lanes_untrack_in1(struct nftnl_rule *rule, const struct nft_settings *s
 bool nft_lanes_untrack_out(struct nftnl_rule *rule, const struct nft_settings *settings);
 bool nft_lanes_untrack_out1(struct nftnl_rule *rule, const struct nft_settings *settings);
 bool nft_lanes_drop_arriving(struct nftnl_rule *rule, const struct nft_settings *settings);
+bool nft_lanes_drop_muted(struct nftnl_rule *rule, const struct nft_settings *settings);
+bool nft_lanes_drop_muted6(struct nftnl_rule *rule, const struct nft_settings *settings);
 bool nft_lanes_drop_leaving(struct nftnl_rule *rule, const struct nft_settings *settings);
 bool nft_lanes_translate_marked(struct nftnl_rule *rule, const struct nft_settings *settings);
 bool nft_lanes_translate_foreign(struct nftnl_rule *rule, const struct nft_settings *settings);

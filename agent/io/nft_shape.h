@@ -14,8 +14,10 @@
 enum nft_set {
 	NFT_MEMBERS,  /* underlay addresses that may send VXLAN */
 	NFT_MEMBERS6, /* the same of IPv6 */
-	NFT_CARDS,    /* MACs that may send pods' packets without the tunnel */
-	NFT_SEALED,   /* blocks that only WireGuard may carry */
+	NFT_MUTED,    /* those of them that only sealed peers have: they may not */
+	NFT_MUTED6,
+	NFT_CARDS,  /* MACs that may send pods' packets without the tunnel */
+	NFT_SEALED, /* blocks that only WireGuard may carry */
 	NFT_SEALED6,
 	NFT_PODS,   /* host end . address that it may send from */
 	NFT_OPENED, /* devices whose forwarding we switched on */

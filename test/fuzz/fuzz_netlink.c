@@ -150,7 +150,7 @@ static void read_nftables(struct netlink *nl, bool open)
 	log_init(&log, -1, LOG_ERR, LOG_PLAIN);
 	nft = nft_new(&log, nl, &monitor);
 	nft_want(nft, &forward);
-	nft_want_member(nft, ip_from4(0xc0a8380b), true);
+	nft_want_member(nft, NFT_MEMBERS, ip_from4(0xc0a8380b), true);
 	for (int round = 0; round < 2; round++) {
 		struct err err = { 0 };
 

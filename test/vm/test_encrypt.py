@@ -79,8 +79,9 @@ def check_injection(nodes, pods):
     n1, n2 = nodes
     mac, = (link["address"] for link in n1.json("ip", "-j", "link", "show", "weft-vx"))
     before = n1.drop_counters()["vxlan_not_member"], arrived(pods[0])
-    n2.run(*probe.python("spoof"), "vxlan", n1.address, 6785, 6785, mac, pods[1].address,
-           pods[0].address, 9, 10)
+    for source in (pods[1].address, "198.51.100.7"):
+        n2.run(*probe.python("spoof"), "vxlan", n1.address, 6785, 6785, mac, source,
+               pods[0].address, 9, 5)
     must_equal((n1.drop_counters()["vxlan_not_member"] - 10, arrived(pods[0])), before,
                "the counter less 10, and datagrams at the pod")
     step("plain VXLAN from a peer that encrypts is dropped and counted")

@@ -1,0 +1,54 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+# weft-test: name=kernel-sealed time=60 needs=root tier=normal build=gcc
+"""What the kernel side does for a sealed peer (protocol.md 3.13), as far as that needs no
+WireGuard. test/rig/kernel_test.c stands in for the agent."""
+
+import check
+from check import must, must_equal, step
+from kernel_node import KernelNode, Peer
+from rig import Rig
+
+TUNNEL, WG, DETOUR, NONE = range(4)
+TWIN = "98:00:00:00:0a:00"
+
+
+def lane(uid, which, sealed):
+    return f"lane {uid} {which} {sealed} 0 0 0"
+
+
+def check_muted(kernel, peer):
+    def expect(refused, why):
+        before = kernel.node.drop_counters()["vxlan_not_member"]
+        peer.node.run("bash", "-c", f"echo >/dev/udp/{kernel.address}/6785")
+        peer.node.run("ping", "-c1", "-W10", kernel.address)  # it comes behind that packet
+        must_equal(kernel.node.drop_counters()["vxlan_not_member"] - before, refused,
+                   f"refused VXLAN packets {why}")
+        kernel.quiet_pass(why)
+
+    kernel.want()
+    kernel.good_pass()
+    must("muted" not in str(kernel.node.weft_table()), "a plain node's table knows of seals")
+    kernel.change(lane(peer.uid, NONE, 1))
+    expect(1, "of a sealed peer")
+    kernel.change(f"peer {TWIN} {peer.address} 4")
+    expect(0, "while a plain peer has the same address")
+    kernel.change(lane(TWIN, NONE, 1))
+    expect(1, "when both are sealed")
+    kernel.change(lane(TWIN, TUNNEL, 0))
+    expect(0, "when one is unsealed")
+    kernel.change(f"leave {TWIN}")
+    expect(1, "when that one has left")
+    step("a sealed peer's address sends no VXLAN")
+
+
+def test():
+    with Rig(2) as rig:
+        kernel, peer = KernelNode(rig.nodes[0], rig.logs), Peer(rig.nodes[1])
+        kernel.peers = [peer]
+        check_muted(kernel, peer)
+        kernel.driver.end()
+
+
+if __name__ == "__main__":
+    check.main(test, agents=False)

@@ -182,6 +182,7 @@ struct underlay {
 /* A route to a peer that the last process left: a direct one in use, or one with an MTU. */
 struct found_route {
 	struct prefix dst;
+	uint32_t hop; /* names the peer that it was made for */
 	uint16_t mtu; /* or 0 */
 	bool direct;
 	enum lane lane;

@@ -98,6 +98,7 @@ static int owned_route_cmp(const void *a, const void *b)
 	return order ? order : (left->route > right->route) - (left->route < right->route);
 }
 
+/* A block may have changed hands meanwhile. Its old route says nothing about the new owner. */
 static void resume_routes(struct core *core)
 {
 	const struct ledger *view = &core->view;
@@ -109,7 +110,9 @@ static void resume_routes(struct core *core)
 		uint32_t block = (lanes->found[i].dst.ip - view->config.range.ip) / BLOCK_SIZE;
 
 		if (block < view->n_blocks && view->blocks[block].state == BLOCK_OWNED &&
-		    !uid_eq(&view->blocks[block].owner, &core->settings.uid))
+		    !uid_eq(&view->blocks[block].owner, &core->settings.uid) &&
+		    lanes->found[i].hop ==
+			    ways_hop_of(&core->forwarding.ways, &view->blocks[block].owner))
 			routes[n++] =
 				(struct owned_route){ view->blocks[block].owner, &lanes->found[i] };
 	}

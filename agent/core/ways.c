@@ -433,6 +433,13 @@ bool ways_was_routed(const struct ways *ways, const struct uid *uid)
 	return way && way->routed;
 }
 
+uint32_t ways_hop_of(const struct ways *ways, const struct uid *uid)
+{
+	const struct way *way = find_way(ways, uid);
+
+	return way ? HOPS | way->hop : 0;
+}
+
 void ways_remove_peer(struct ways *ways, const struct uid *uid)
 {
 	const struct way *way = find_way(ways, uid);

@@ -69,6 +69,8 @@ void ways_remove_peer(struct ways *ways, const struct uid *uid);
 /* An owner that is NULL, or no peer, is none. */
 void ways_set_block(struct ways *ways, uint32_t block, const struct uid *owner);
 
+/* As in `struct want_way`; 0: it is no peer. */
+uint32_t ways_hop_of(const struct ways *ways, const struct uid *uid);
 /* Its lowest block, or WAYS_NO_BLOCK; blocks[].next leads to the others. */
 uint32_t ways_first_of(const struct ways *ways, const struct uid *uid);
 /* Of one range: the same peers, with the same addresses, next hops and blocks. */

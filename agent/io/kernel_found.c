@@ -91,6 +91,7 @@ static void take_route(void *arg, const struct nlmsghdr *message)
 		return;
 	marks = nft_keys_get(&listing->marks, route.dst.ip.b);
 	found = (struct found_route){ .dst = { ip_to4(&route.dst.ip), route.dst.len },
+				      .hop = ip_last4(&route.via),
 				      .mtu = (uint16_t)route.mtu,
 				      .direct = kernel_direct_is_in_use(&route),
 				      .lane = find_lane(listing, &route),

@@ -64,6 +64,7 @@ void wireguard_agent_starts(struct world *world, const struct node *node, struct
 		if (way->routed)
 			routes[start->n_routes++] =
 				(struct found_route){ .dst = way->run,
+						      .hop = way->hop,
 						      .lane = way->lane,
 						      .sealed = way->sealed,
 						      .wg = { way->wg[0].port, way->wg[1].port } };
@@ -155,8 +156,8 @@ static void install_way(struct wg_way *way, const struct wg_host *host, const st
 			*way = (struct wg_way){ 0 };
 	} else if (run.dst.len) {
 		*way = (struct wg_way){
-			run.lane != LANE_NONE,   run.sealed, run.standby, run.lane, run.run,
-			{ run.wg[0], run.wg[1] }
+			run.lane != LANE_NONE,    run.sealed, run.standby, run.lane, run.run,
+			{ run.wg[0], run.wg[1] }, run.hop
 		};
 	} else {
 		way->sealed = run.sealed;

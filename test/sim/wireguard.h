@@ -19,6 +19,7 @@ struct wg_way {
 	enum lane lane;
 	struct prefix run;
 	struct want_wg_peer wg[WG_DEVICES];
+	uint32_t hop;
 };
 
 struct wg_host {

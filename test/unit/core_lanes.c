@@ -368,26 +368,35 @@ static void a_key_is_stored_before_it_is_used(void)
 	door_done(&door);
 }
 
+/* The route leads to PEER's block, and was made for this member. */
+static void restart_with_route(struct found_route *route, unsigned number)
+{
+	struct uid uid = uid_of(number);
+	struct ledger view;
+
+	route->hop = ways_hop_of(&door.core->forwarding.ways, &uid);
+	route->dst = (struct prefix){ node_ip_of(PEER) - 1, BLOCK_LEN };
+	ledger_init(&view);
+	ledger_copy(&view, &door.core->view);
+	ledger_done(&door.ledger);
+	door.ledger = view;
+	door.routes = route;
+	door.n_routes = 1;
+	door.settings.init = door.settings.init_alone = false;
+	door.settings.wg_seed[0]++;
+	door_again(&door);
+}
+
 static void a_restart_wants_what_the_kernel_has(void)
 {
 	struct found_route route = { .lane = LANE_WG, .sealed = true, .wg = { true, true } };
 	struct want_wg_device before;
 	struct member_wg part;
-	struct ledger view;
 
 	begin_move();
 	move_to(LANE_WG);
 	before = door.forward.wg[0];
-	route.dst = (struct prefix){ node_ip_of(PEER) - 1, BLOCK_LEN };
-	ledger_init(&view);
-	ledger_copy(&view, &door.core->view);
-	ledger_done(&door.ledger);
-	door.ledger = view;
-	door.routes = &route;
-	door.n_routes = 1;
-	door.settings.init = door.settings.init_alone = false;
-	door.settings.wg_seed[0]++;
-	door_again(&door);
+	restart_with_route(&route, PEER);
 	part = lanes_own_part(&door.core->lanes);
 	CHECK(part.keys[0].port && door.forward.wg[0].wanted);
 	CHECK(memcmp(before.secret_key, door.forward.wg[0].secret_key, 32) == 0);
@@ -427,6 +436,19 @@ static void no_stored_or_earlier_secret_gives_a_key(void)
 	CHECK(memcmp(key_from(0, 1, 1).b, key_from(0, 1, 2).b, 32) != 0);
 }
 
+static void a_route_of_the_last_owner_counts_for_nothing(void)
+{
+	for (unsigned owner = PEER; owner <= OTHER; owner++) {
+		struct found_route route = { .lane = LANE_TUNNEL };
+
+		begin(ENCRYPT_ALL, 1);
+		restart_with_route(&route, owner);
+		door_show(&door, door_accept(&door, door_hello_of(&door, OTHER)), 0);
+		CHECK_INT(pair_of(PEER)->lane, owner == PEER ? LANE_TUNNEL : LANE_NONE);
+		door_done(&door);
+	}
+}
+
 int main(void)
 {
 	RUN(the_stricter_rule_wins);
@@ -443,5 +465,6 @@ int main(void)
 	RUN(a_key_is_stored_before_it_is_used);
 	RUN(a_restart_wants_what_the_kernel_has);
 	RUN(no_stored_or_earlier_secret_gives_a_key);
+	RUN(a_route_of_the_last_owner_counts_for_nothing);
 	return check_report();
 }

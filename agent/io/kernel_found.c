@@ -2,13 +2,14 @@
 /* Lists the routes to peers that an earlier agent has left, for the core: once, at the start. */
 #include "io/kernel_state.h"
 
+#include <errno.h>
+#include <linux/if_link.h>
 #include <stdlib.h>
 #include <sys/socket.h>
 
 #include "base/vec.h"
 #include "io/nft_keys.h"
 #include "io/nft_read.h"
-#include "io/pods.h"
 
 enum { MARK_SEALED = 1 << WG_DEVICES }; /* the bits below: allowed on that device */
 
@@ -40,25 +41,55 @@ static void keep_marks(void *arg)
 	(void)arg;
 }
 
-/* Without a device, no sealed peer has a route. */
+static void take_link(void *arg, const struct nlmsghdr *message)
+{
+	struct rtnl_link link;
+
+	/* A link of another kind may have the name. The first pass reports that. */
+	if (rtnl_read_link(message, &link) && rtnl_lane_of(&link) != LANE_TUNNEL)
+		*(uint32_t *)arg = link.ifindex;
+}
+
+static int read_device(struct kernel *kernel, struct listing *listing, size_t which,
+		       struct err *err)
+{
+	uint32_t buffer[16] = { 0 };
+	struct nlmsghdr *request = netlink_request(buffer, RTM_GETLINK, sizeof(struct ifinfomsg));
+	struct err refused = { 0 };
+	int result;
+
+	mnl_attr_put_strz(request, IFLA_IFNAME, kernel_wg_name(which));
+	result = netlink_ask(&kernel->route, request, take_link, &listing->wg[which], &refused);
+	if (result < 0 && result != -ENODEV) {
+		*err = refused;
+		return result;
+	}
+	if (listing->wg[which] == 0)
+		return 0;
+	listing->marking = (uint8_t)(1 << which);
+	result = wg_connect(&kernel->wg.socket, err);
+	return result < 0
+		       ? result
+		       : wg_read(&kernel->wg.socket, listing->wg[which], &(struct wg_device){ 0 },
+				 mark_allowed, keep_marks, listing, err);
+}
+
+/* A guess would unseal pairs, so a failure ends the start. But a kernel without nftables has no
+ * seals, and its agent must live to say what is missing. */
 static int read_marks(struct kernel *kernel, struct listing *listing, struct err *err)
 {
-	struct wg_device device;
+	bool has_device = false;
+	int result;
 
 	for (size_t which = 0; which < WG_DEVICES; which++) {
-		uint32_t ifindex = pods_link_number(&kernel->route, kernel_wg_name(which));
-
-		listing->marking = (uint8_t)(1 << which);
-		/* A link of another kind may have the name. The first pass reports that. */
-		if (ifindex != 0 && wg_connect(&kernel->wg.socket, &(struct err){ 0 }) == 0 &&
-		    wg_read(&kernel->wg.socket, ifindex, &device, mark_allowed, keep_marks, listing,
-			    &(struct err){ 0 }) == 0)
-			listing->wg[which] = ifindex;
+		if (read_device(kernel, listing, which, err) < 0)
+			return err_wrap(err, "find what %s carries", kernel_wg_name(which));
+		has_device |= listing->wg[which] != 0;
 	}
 	listing->marking = MARK_SEALED;
-	if (listing->wg[0] == 0 && listing->wg[1] == 0)
-		return 0;
-	return nft_read_elements(&kernel->filter, &nft_sets[NFT_SEALED], mark_block, listing, err);
+	result = nft_read_elements(&kernel->filter, &nft_sets[NFT_SEALED], mark_block, listing,
+				   has_device ? err : &(struct err){ 0 });
+	return has_device ? result : 0;
 }
 
 /* The kernel lists the routes of one prefix together, the winner first. */

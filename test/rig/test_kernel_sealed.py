@@ -42,11 +42,22 @@ def check_muted(kernel, peer):
     step("a sealed peer's address sends no VXLAN")
 
 
+def check_found(kernel, peer):
+    """As after a kill between the table and the routes."""
+    kernel.want(lane(peer.uid, NONE, 1))
+    kernel.good_pass()
+    kernel.node.ip("route add 10.32.0.64/26 via 169.254.1.1 dev weft-vx onlink proto 87")
+    must_equal(kernel.driver.call("found"), f"10.32.0.64/26 {TUNNEL} 1 0 0;", "the route found")
+    kernel.good_pass()
+    step("a seal is found without a device")
+
+
 def test():
     with Rig(2) as rig:
         kernel, peer = KernelNode(rig.nodes[0], rig.logs), Peer(rig.nodes[1])
         kernel.peers = [peer]
         check_muted(kernel, peer)
+        check_found(kernel, peer)
         kernel.driver.end()
 
 

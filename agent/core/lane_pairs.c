@@ -203,6 +203,23 @@ static void move_unasked(const struct core *core, struct pair *pair, const struc
 	}
 }
 
+/* A key changes under a pair only if the peer has lost its own, or gave up waiting. After a reboot
+ * it begins in the tunnel, and a firewall may keep it there. */
+static void follow_new_keys(const struct core *core, struct pair *pair)
+{
+	for (size_t i = 0; i < WG_DEVICES; i++) {
+		uint64_t sum;
+
+		if (!pair->keys[i].peer.port)
+			continue;
+		sum = sum_of_key(core, i, &pair->keys[i].peer.pk);
+		if (pair->rule == PAIR_MAY && pair->lane == lane_of_device(i) &&
+		    pair->last_keys[i] && pair->last_keys[i] != sum)
+			pair->lane = LANE_TUNNEL;
+		pair->last_keys[i] = sum;
+	}
+}
+
 static void seal_when_due(struct core *core, struct pair *pair)
 {
 	if (pair->rule != PAIR_MUST || !(pair_open_lanes(pair) & lane_bit(LANE_TUNNEL))) {
@@ -246,6 +263,10 @@ static void log_pair(struct core *core, const struct pair *pair, const struct pa
 	if (pair_is_encrypted(pair) && !pair_is_encrypted(was) && pair->heard)
 		out_trace(&core->out, level,
 			  "%s is reached by WireGuard -> readable packets refused", name);
+	else if (pair->lane == LANE_TUNNEL && lane_is_wg(was->lane) && lane_is_wg(pair->wanted))
+		out_trace(&core->out, level,
+			  "%s has new WireGuard keys -> unencrypted until it answers with them",
+			  name);
 	else if (pair->lane == LANE_TUNNEL && lane_is_wg(was->lane))
 		out_trace(&core->out, pair->rule == PAIR_PLAIN ? level : TRACE_WARN,
 			  "%s %s -> back to the tunnel, unencrypted", name,
@@ -374,6 +395,7 @@ static void follow_pair(struct core *core, struct pair *pair, const struct pair 
 	if (pair->heard) {
 		judge_rule(core, pair, body);
 		choose_lane(core, pair, body);
+		follow_new_keys(core, pair);
 	} else {
 		judge_unheard(core, pair, row);
 		pair->wanted = pair->lane;

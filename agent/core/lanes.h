@@ -86,12 +86,13 @@ struct pair {
 	bool is_new;      /* only within one call */
 	uint8_t n_probes; /* since the last progress */
 	struct pair_key keys[WG_DEVICES];
-	uint64_t nonce;        /* of the peer's process */
-	uint64_t token;        /* of our probes; a new one with each wanted lane and key */
-	uint64_t serial;       /* of the `struct forward` with its last change */
-	struct instant due;    /* of the next probe */
-	struct instant closes; /* the peer has left the other lanes: they close then */
-	struct instant seals;  /* of a MUST pair that is still readable */
+	uint64_t last_keys[WG_DEVICES]; /* a hash of its last valid key there; 0: none yet */
+	uint64_t nonce;                 /* of the peer's process */
+	uint64_t token;                 /* of our probes; a new one with each wanted lane and key */
+	uint64_t serial;                /* of the `struct forward` with its last change */
+	struct instant due;             /* of the next probe */
+	struct instant closes;          /* the peer has left the other lanes: they close then */
+	struct instant seals;           /* of a MUST pair that is still readable */
 };
 
 struct lane_device {

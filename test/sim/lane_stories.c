@@ -179,6 +179,23 @@ static void tell_blocked(struct world *world)
 	expect_all(world, LANE_WG, 0);
 }
 
+static void tell_prefer_reboot(struct world *world)
+{
+	start_with(world, ENCRYPT_PREFER);
+	expect_all(world, LANE_WG, MOVE_MS);
+	node_crash(world, nth(world, 2), false);
+	host_of(world, 2)->blocked[0] = true;
+	node_boot(world, nth(world, 2));
+	start(world, 2);
+	pass(world, MOVE_MS);
+	world->wireguard->lossless = true;
+	expect(world,
+	       wireguard_carries(world, nth(world, 1), nth(world, 2), VIA_ROUTE) == LANE_TUNNEL,
+	       "a firewall cuts a pair that need not be encrypted");
+	host_of(world, 2)->blocked[0] = false;
+	expect_all(world, LANE_WG, MOVE_MS);
+}
+
 static void tell_away(struct world *world)
 {
 	start_lossless(world, ENCRYPT_OFF);
@@ -426,6 +443,7 @@ const struct story lane_stories[] = {
 	{ "encrypt-untrusted", "only pairs across networks are encrypted", 3, tell_untrusted },
 	{ "encrypt-no-module", "without WireGuard a pair is plain, or cut", 3, tell_no_module },
 	{ "encrypt-blocked", "a firewall stops prefer, and cuts all", 2, tell_blocked },
+	{ "encrypt-prefer-reboot", "a node boots behind a firewall", 2, tell_prefer_reboot },
 	{ "encrypt-away", "a peer without an agent is cut at the deadline", 2, tell_away },
 	{ "encrypt-restarts", "keys outlive a process, but no boot", 3, tell_restarts },
 	{ "encrypt-replaced", "a node is forgotten, and one is installed anew", 3, tell_replaced },

@@ -449,6 +449,23 @@ static void a_route_of_the_last_owner_counts_for_nothing(void)
 	}
 }
 
+static void a_may_pair_begins_anew_when_the_peer_has_rebooted(void)
+{
+	for (enum encrypt_rule rule = ENCRYPT_PREFER; rule <= ENCRYPT_ALL; rule += 2) {
+		begin(ENCRYPT_OFF, 1);
+		tell(PEER, part_of(PEER, rule, 100));
+		move_to(LANE_WG);
+		tell(PEER, part_of(PEER, rule, 100));
+		CHECK(way_of(PEER).sealed);
+		tell(PEER, part_of(PEER, rule, 200));
+		CHECK_INT(way_of(PEER).lane, rule == ENCRYPT_ALL ? LANE_WG : LANE_TUNNEL);
+		CHECK_INT(way_of(PEER).sealed, rule == ENCRYPT_ALL);
+		move_to(LANE_WG);
+		CHECK(way_of(PEER).lane == LANE_WG && way_of(PEER).sealed);
+		door_done(&door);
+	}
+}
+
 int main(void)
 {
 	RUN(the_stricter_rule_wins);
@@ -466,5 +483,6 @@ int main(void)
 	RUN(a_restart_wants_what_the_kernel_has);
 	RUN(no_stored_or_earlier_secret_gives_a_key);
 	RUN(a_route_of_the_last_owner_counts_for_nothing);
+	RUN(a_may_pair_begins_anew_when_the_peer_has_rebooted);
 	return check_report();
 }

@@ -416,8 +416,9 @@ struct kernel_report {
 	uint32_t table_reads;            /* of our nftables table, since the start */
 	bool no_tunnel;                  /* it is wanted, and `text` says why none is up */
 	bool ipvs;                       /* kube-proxy's device kube-ipvs0 exists */
-	uint64_t serial;                 /* of the last `struct forward` that a pass has sent */
-	bool wg_up[WG_DEVICES];          /* as wanted, with its key */
+	uint64_t serial;                 /* of the last `struct forward` that the kernel has, */
+	uint32_t refused_hops[REFUSED_HOPS_MAX]; /* but for these peers; the rest is 0 */
+	bool wg_up[WG_DEVICES];                  /* as wanted, with its key */
 	enum wg_trouble wg_trouble;
 	char no_wg[TEXT_LEN_MAX + 1]; /* the same in words, with the cure */
 };

@@ -16,6 +16,7 @@ enum lane {
 
 /* Arrays of this length have LANE_WG, then LANE_DETOUR. */
 enum { WG_DEVICES = 2 };
+enum { REFUSED_HOPS_MAX = 16 }; /* in a kernel_report */
 enum { TRUSTED_NETWORKS_MAX = 16 };
 
 /* --encrypt. The protocol's numbers. */

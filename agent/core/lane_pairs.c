@@ -379,7 +379,7 @@ static void remove_if_plain(struct core *core, struct pair *pair)
 	if (core->lanes.stance.rule != ENCRYPT_OFF || pair->has_rule ||
 	    pair_open_lanes(pair) != lane_bit(LANE_TUNNEL))
 		return;
-	if (core->kernel.serial >= pair->serial) {
+	if (pair_is_installed(core, pair)) {
 		remove_pair(core, &uid);
 		return;
 	}
@@ -501,7 +501,7 @@ void pair_answered(struct core *core, struct pair *pair, enum lane theirs)
 		pair->n_probes = 0;
 		probe_within(core, pair, NEXT_STEP_MS);
 	} else if (GUARD(wg_peer_has_left, theirs == pair->wanted) &&
-		   GUARD(wg_we_have_left, core->kernel.serial >= pair->serial)) {
+		   GUARD(wg_we_have_left, pair_is_installed(core, pair))) {
 		pair->closes = instant_add_ms(core->out.now, CLOSE_MS);
 		pair->due = instant_never();
 		pair->n_probes = 0;

@@ -35,6 +35,16 @@ bool pair_is_encrypted(const struct pair *pair)
 	return lane_is_wg(pair->lane) && !(pair_open_lanes(pair) & lane_bit(LANE_TUNNEL));
 }
 
+bool pair_is_installed(const struct core *core, const struct pair *pair)
+{
+	const uint32_t *refused = core->kernel.refused_hops;
+
+	for (size_t i = 0; i < REFUSED_HOPS_MAX && refused[i]; i++)
+		if (refused[i] == ways_hop_of(&core->forwarding.ways, &pair->uid))
+			return false;
+	return core->kernel.serial >= pair->serial;
+}
+
 struct way_lane pair_way(const struct pair *pair)
 {
 	struct way_lane way = { 0 };
@@ -138,6 +148,9 @@ void lanes_facts(const struct core *core, const struct uid *uid, struct lane_fac
 	const struct pair *pair = lanes_find(&core->lanes, uid);
 
 	*ret = pair ? facts_of(&core->lanes, pair) : (struct lane_facts){ 0 };
+	/* The seal is in the table. */
+	if (pair && core->kernel.no_table[0] && !pair_is_installed(core, pair))
+		ret->sealed = false;
 }
 
 void lanes_self(const struct core *core, struct lane_self *ret)

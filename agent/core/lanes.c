@@ -162,7 +162,7 @@ static enum datagram_via via_of(enum lane lane)
 /* The kernel has the pair as the entry says, so that an answer can speak for it. */
 static bool is_in_kernel(const struct core *core, const struct pair *pair)
 {
-	return GUARD(wg_kernel_first, core->kernel.serial >= pair->serial) &&
+	return GUARD(wg_kernel_first, pair_is_installed(core, pair)) &&
 	       !lane_keys_unsettled(core, pair->wanted);
 }
 

@@ -168,6 +168,8 @@ void lanes_key_statement(const struct uid *uid, struct statement *ret);
 struct way_lane pair_way(const struct pair *pair);
 struct instant pair_deadline(const struct pair *pair);
 bool pair_is_encrypted(const struct pair *pair); /* in both directions */
+/* The kernel has all that was decided for it. */
+bool pair_is_installed(const struct core *core, const struct pair *pair);
 /* A bit for each lane that accepts the peer's packets. */
 unsigned pair_open_lanes(const struct pair *pair);
 /* The rotation cannot take its next step because of this pair. */

@@ -402,8 +402,7 @@ bool kernel_pass(struct kernel *kernel, struct kernel_report *ret)
 		run_audit(&pass);
 	kernel_fast_pass(&pass, audit);
 	forget_changes(kernel);
-	if (kernel->is_known && !kernel_wg_is_behind(kernel))
-		kernel->wg.serial = kernel->want.serial;
+	kernel_wg_confirm(&pass);
 	kernel->due = pass.again && pass.failed == 0 ? KERNEL_DUE_AUDIT : KERNEL_DUE_NOTHING;
 	netlink_batch_done(&pass.batch);
 	free(pass.notes);

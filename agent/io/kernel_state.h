@@ -205,9 +205,10 @@ struct kernel_wg_device {
 	uint32_t lost;    /* the number that it had last; it may be renamed */
 	bool up;          /* as wanted, with its key */
 	bool has_ipv6;
-	bool is_rewanted; /* its want has changed since the last audit */
-	bool is_new;      /* the last audit made it */
-	bool was_settled; /* it had the wanted peers, as far as we knew, before that audit */
+	bool is_rewanted;   /* its want has changed since the last audit */
+	bool is_new;        /* the last audit made it */
+	bool refused_peers; /* since they were last read */
+	bool was_settled;   /* it had the wanted peers, as far as we knew, before that audit */
 	size_t n_mentions, cap_mentions;
 	struct kernel_mention *mentions; /* owned */
 	size_t n_queued, cap_queued, n_sent;
@@ -218,7 +219,8 @@ struct kernel_wg {
 	struct wg socket;
 	struct kernel_wg_device devices[WG_DEVICES];
 	bool in_use;     /* a device is wanted or exists, or a peer is sealed */
-	uint64_t serial; /* these three as in kernel_report */
+	uint64_t serial; /* these four as in kernel_report */
+	uint32_t refused_hops[REFUSED_HOPS_MAX];
 	enum wg_trouble trouble;
 	char no_wg[TEXT_LEN_MAX + 1];
 };
@@ -370,6 +372,8 @@ void kernel_wg_find(struct kernel_pass *pass);
 bool kernel_wg_repair(struct kernel_pass *pass);
 /* Call it when the routes have left them. */
 void kernel_wg_remove_unwanted(struct kernel_pass *pass);
+/* At the end of a pass: advances the serial if the kernel has that want. */
+void kernel_wg_confirm(const struct kernel_pass *pass);
 void kernel_wg_report(const struct kernel *kernel, struct kernel_report *ret);
 
 /* ---- their peers (kernel_wg_peers.c) */

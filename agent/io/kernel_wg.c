@@ -277,11 +277,46 @@ void kernel_wg_remove_unwanted(struct kernel_pass *pass)
 	}
 }
 
+/* The peers of which the kernel has refused a route or an entry. False: there are too many. */
+static bool list_refused(const struct kernel *kernel, uint32_t ret[static REFUSED_HOPS_MAX])
+{
+	struct want_way way;
+
+	for (size_t i = 0; i < kernel->refused.n; i++) {
+		size_t at = 0;
+
+		if (!kernel_way_of(kernel, &kernel->refused.items[i], &way))
+			continue;
+		while (at < REFUSED_HOPS_MAX && ret[at] != 0 && ret[at] != way.hop)
+			at++;
+		if (at == REFUSED_HOPS_MAX)
+			return false;
+		ret[at] = way.hop;
+	}
+	return true;
+}
+
+/* The table and a message of peers fail as a whole, so they hold up all pairs. */
+void kernel_wg_confirm(const struct kernel_pass *pass)
+{
+	struct kernel *kernel = pass->kernel;
+	struct kernel_wg *wg = &kernel->wg;
+	uint32_t hops[REFUSED_HOPS_MAX] = { 0 };
+
+	if (!kernel->is_known || kernel_wg_is_behind(kernel) || pass->table.code != 0 ||
+	    wg->devices[0].refused_peers || wg->devices[1].refused_peers ||
+	    !list_refused(kernel, hops))
+		return;
+	wg->serial = kernel->want.serial;
+	memcpy(wg->refused_hops, hops, sizeof(hops));
+}
+
 void kernel_wg_report(const struct kernel *kernel, struct kernel_report *ret)
 {
 	for (size_t which = 0; which < WG_DEVICES; which++)
 		ret->wg_up[which] = kernel->wg.devices[which].up;
 	ret->serial = kernel->wg.serial;
+	memcpy(ret->refused_hops, kernel->wg.refused_hops, sizeof(ret->refused_hops));
 	ret->wg_trouble = kernel->wg.trouble;
 	memcpy(ret->no_wg, kernel->wg.no_wg, sizeof(ret->no_wg));
 }

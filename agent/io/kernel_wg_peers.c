@@ -55,6 +55,7 @@ void kernel_wg_forget_peers(struct kernel_wg_device *device)
 {
 	forget_mentions(device);
 	forget_queue(device);
+	device->refused_peers = false;
 }
 
 /* ---- what a way wants */
@@ -341,6 +342,7 @@ void kernel_wg_send_peers(struct kernel_pass *pass)
 		if (wg_write_peers(&kernel->wg.socket, device->ifindex,
 				   device->n_queued - device->n_sent,
 				   device->queue + device->n_sent, &n, &err) < 0) {
+			device->refused_peers = true;
 			err_wrap(&err, "%s", kernel_wg_name(which));
 			kernel_fail(pass, &err);
 		}

@@ -52,6 +52,7 @@ struct test {
 	struct log log;
 	struct kernel *kernel;
 	struct want want;
+	uint64_t serial; /* of the last want */
 };
 
 static void answer(struct order *order, const char *format, ...)
@@ -268,6 +269,7 @@ static void run_want(struct test *test, struct order *order)
 
 	want->forward.peers_only = strcmp(word(order, 0), "change") == 0;
 	want->forward.pods = want->pods;
+	want->forward.serial = ++test->serial;
 	ways_lend(&want->ways, &want->forward);
 	kernel_want(test->kernel, &want->forward);
 }
@@ -302,6 +304,9 @@ static void run_pass(struct test *test, struct order *order)
 		repaired += report.repaired[i];
 	answer(order, "{\"audited\":%s,\"cpu_us\":%lld,", audited ? "true" : "false",
 	       (long long)(clock_us(CLOCK_THREAD_CPUTIME_ID) - cpu));
+	answer(order, "\"confirmed\":%s,\"refused_hop\":\"%s\",",
+	       report.serial == test->serial ? "true" : "false",
+	       text_ip4(TEXT_BUF(IP4), report.refused_hops[0]));
 	answer(order,
 	       "\"wanted\":%u,\"repaired\":%u,\"failed\":%u,\"sent\":%u,\"spoofed\":%llu,"
 	       "\"us\":%lld,\"text\":\"%s\",\"no_table\":\"%s\"}",

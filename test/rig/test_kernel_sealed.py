@@ -4,10 +4,13 @@
 """What the kernel side does for a sealed peer (protocol.md 3.13), as far as that needs no
 WireGuard. test/rig/kernel_test.c stands in for the agent."""
 
+import subprocess
+
 import check
 from check import must, must_equal, step
 from kernel_node import KernelNode, Peer
 from rig import Rig
+from space import wait_until
 
 TUNNEL, WG, DETOUR, NONE = range(4)
 TWIN = "98:00:00:00:0a:00"
@@ -52,12 +55,34 @@ def check_found(kernel, peer):
     step("a seal is found without a device")
 
 
+def check_confirmed(kernel, peer):
+    owner = kernel.node.popen("nft", "-i", stdin=subprocess.PIPE, stdout=subprocess.DEVNULL)
+    owner.stdin.write(b"delete table inet weft; add table inet weft { flags owner; }\n")
+    owner.stdin.flush()
+    wait_until(lambda: kernel.make_pass()["no_table"], 30, "a refused table", [owner])
+    kernel.want(lane(peer.uid, NONE, 1))
+    must(not kernel.make_pass()["confirmed"], "a want is confirmed without its table")
+    owner.stdin.close()
+    owner.wait()
+    must(kernel.good_pass()["confirmed"], "a good pass confirms nothing")
+    kernel.want()
+    kernel.good_pass()
+    metric = kernel.node.json("ip", "-j", "route", "show", "10.32.0.64/26")[0]["metric"]
+    kernel.change(lane(peer.uid, NONE, 0))
+    kernel.node.ip(f"route add blackhole 10.32.0.64/26 metric {metric}")
+    report = kernel.change(lane(peer.uid, TUNNEL, 0))
+    must_equal((report["confirmed"], report["refused_hop"]), (True, kernel.next_hop(peer)),
+               f"the report of a refused route, {report}")
+    step("only what the kernel has is confirmed")
+
+
 def test():
     with Rig(2) as rig:
         kernel, peer = KernelNode(rig.nodes[0], rig.logs), Peer(rig.nodes[1])
         kernel.peers = [peer]
         check_muted(kernel, peer)
         check_found(kernel, peer)
+        check_confirmed(kernel, peer)
         kernel.driver.end()
 
 

@@ -466,6 +466,29 @@ static void a_may_pair_begins_anew_when_the_peer_has_rebooted(void)
 	}
 }
 
+static void what_the_kernel_refused_is_not_claimed(void)
+{
+	struct kernel_report kernel = { .wg_up = { true } };
+	struct event event = { .type = EVENT_KERNEL, .kernel = &kernel };
+	struct uid peer = uid_of(PEER), other = uid_of(OTHER);
+	struct lane_facts facts;
+
+	begin_move();
+	kernel.serial = door.forward.serial;
+	kernel.refused_hops[0] = ways_hop_of(&door.core->forwarding.ways, &other);
+	door_step(&door, event);
+	CHECK_INT(probe(LANE_WG).type, DATAGRAM_ANSWER);
+	kernel.refused_hops[1] = way_of(PEER).hop;
+	door_step(&door, event);
+	CHECK_INT(probe(LANE_WG).type, 0);
+	door_wait(&door, PATIENCE);
+	strcpy(kernel.no_table, "refused");
+	door_step(&door, event);
+	lanes_facts(door.core, &peer, &facts);
+	CHECK(way_of(PEER).sealed && !facts.sealed);
+	door_done(&door);
+}
+
 int main(void)
 {
 	RUN(the_stricter_rule_wins);
@@ -484,5 +507,6 @@ int main(void)
 	RUN(no_stored_or_earlier_secret_gives_a_key);
 	RUN(a_route_of_the_last_owner_counts_for_nothing);
 	RUN(a_may_pair_begins_anew_when_the_peer_has_rebooted);
+	RUN(what_the_kernel_refused_is_not_claimed);
 	return check_report();
 }

@@ -13,8 +13,9 @@ enum {
 	 * one at the same moment: either mistake costs 5 s. */
 	FIRST_PROBE_MS = 500,
 	SECOND_PROBER_MS = 1000,
-	NEXT_STEP_MS = 100, /* for a pass of the kernel */
-	CLOSE_MS = 1000,    /* for packets that are under way */
+	NEXT_STEP_MS = 100,  /* for a pass of the kernel */
+	CLOSE_MS = 1000,     /* for packets that are under way */
+	PROBES_IN_VAIN = 15, /* 30 s */
 };
 
 /* ---- the rule */
@@ -174,13 +175,16 @@ static void choose_lane(struct core *core, struct pair *pair, const struct membe
 
 /* ---- moves that need no answer */
 
-/* No probe can pass between the two. */
+/* No probe can pass between the two. The record that says so may be an old one, so the way back to
+ * the tunnel waits for a newer one, or for an answer. */
 static bool is_blind(const struct core *core, const struct pair *pair,
 		     const struct member_body *body)
 {
 	const struct ways *ways = &core->forwarding.ways;
+	bool returns = pair->was_on_wg && pair->wanted == LANE_TUNNEL;
 
-	return !core->settings.probe_port || !body->answers_probes ||
+	return !core->settings.probe_port ||
+	       (!body->answers_probes && (!returns || pair->n_probes >= PROBES_IN_VAIN)) ||
 	       ways_first_of(ways, &pair->uid) == WAYS_NO_BLOCK ||
 	       ways_first_of(ways, &core->settings.uid) == WAYS_NO_BLOCK;
 }
@@ -191,6 +195,9 @@ static void move_unasked(const struct core *core, struct pair *pair, const struc
 {
 	bool readable = pair->lane == LANE_TUNNEL;
 
+	/* Without a route, the standby route of the probes would carry pods' packets too. */
+	if (pair->lane == LANE_NONE && pair->was_on_wg && pair->wanted == LANE_TUNNEL)
+		pair->lane = LANE_WG;
 	if (pair->lane == LANE_NONE) {
 		pair->lane = GUARD(wg_no_new_plain_route, pair->rule != PAIR_MUST) ? LANE_TUNNEL
 										   : pair->wanted;
@@ -286,6 +293,8 @@ static void commit_pair(struct core *core, struct pair *pair, const struct pair 
 	struct lanes *lanes = &core->lanes;
 
 	pair->used |= lane_bit(pair->lane);
+	if (pair->lane != LANE_NONE)
+		pair->was_on_wg = lane_is_wg(pair->lane);
 	pair->is_new = false;
 	count_pair(lanes, was, (uint32_t)-1);
 	count_pair(lanes, pair, 1);

@@ -10,6 +10,7 @@ enum { PEER = 2, OTHER = 3, FIRST_PROBE = 2000, PATIENCE = 31000 };
 static struct door door;
 static uint32_t last_link;
 static uint64_t version;
+static bool peers_are_deaf;
 
 static struct pair *pair_of(unsigned number)
 {
@@ -79,7 +80,7 @@ static void tell(unsigned number, struct member_wg part)
 	struct arena arena;
 
 	update.body.node_ip = node_ip_of(number);
-	update.body.answers_probes = true;
+	update.body.answers_probes = !peers_are_deaf;
 	update.body.card = (struct mac){ { 2, 0, 0, 0, 1, (uint8_t)number } };
 	update.body.wg = part;
 	arena_init(&arena, ARENA_UNLIMITED);
@@ -489,6 +490,34 @@ static void what_the_kernel_refused_is_not_claimed(void)
 	door_done(&door);
 }
 
+static void a_cut_pair_returns_only_after_an_answer(void)
+{
+	begin_move();
+	move_to(LANE_WG);
+	tell(PEER, part_of(PEER, ENCRYPT_ALL, 0));
+	CHECK_INT(way_of(PEER).lane, LANE_NONE);
+	tell(PEER, part_of(PEER, ENCRYPT_OFF, 0));
+	pass_with_kernel(2 * PATIENCE);
+	CHECK(way_of(PEER).lane == LANE_WG && way_of(PEER).standby && door.forward.wg[0].wanted);
+	answer(LANE_TUNNEL, LANE_TUNNEL);
+	CHECK_INT(way_of(PEER).lane, LANE_TUNNEL);
+	door_done(&door);
+}
+
+static void a_record_without_probes_must_last(void)
+{
+	begin_move();
+	move_to(LANE_WG);
+	peers_are_deaf = true;
+	tell(PEER, part_of(PEER, ENCRYPT_OFF, 0));
+	peers_are_deaf = false;
+	pass_with_kernel(25000);
+	CHECK_INT(way_of(PEER).lane, LANE_WG);
+	pass_with_kernel(10000);
+	CHECK_INT(way_of(PEER).lane, LANE_TUNNEL);
+	door_done(&door);
+}
+
 int main(void)
 {
 	RUN(the_stricter_rule_wins);
@@ -508,5 +537,7 @@ int main(void)
 	RUN(a_route_of_the_last_owner_counts_for_nothing);
 	RUN(a_may_pair_begins_anew_when_the_peer_has_rebooted);
 	RUN(what_the_kernel_refused_is_not_claimed);
+	RUN(a_cut_pair_returns_only_after_an_answer);
+	RUN(a_record_without_probes_must_last);
 	return check_report();
 }

@@ -13,7 +13,6 @@
 #include "io/firewall.h"
 #include "io/nft_elements.h"
 #include "io/nft_filter.h"
-#include "io/nft_lanes.h"
 #include "io/nft_names.h"
 #include "io/nft_parts.h"
 #include "io/nft_ports.h"
@@ -123,7 +122,7 @@ void nft_want_card(struct nft *nft, const struct mac *card, bool wanted)
 
 void nft_want_sealed(struct nft *nft, struct prefix run, bool wanted)
 {
-	nft_lanes_seal(&nft->sets[NFT_SEALED], &nft->settings, run, wanted);
+	nft_elements_want_blocks(&nft->sets[NFT_SEALED], &nft->settings, run, wanted);
 }
 
 void nft_forget_members(struct nft *nft)

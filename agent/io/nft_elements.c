@@ -69,6 +69,20 @@ bool nft_elements_want(struct nft_elements *elements, const void *key, bool want
 	return true;
 }
 
+void nft_elements_want_blocks(struct nft_elements *sets, const struct nft_settings *settings,
+			      struct prefix run, bool wanted)
+{
+	for (uint32_t i = 0; i < UINT32_C(1) << (BLOCK_LEN - run.len); i++) {
+		struct ip four = ip_from4(run.ip + i * BLOCK_SIZE);
+		struct ip six = nft_twin(settings, run.ip + i * BLOCK_SIZE);
+
+		nft_elements_want(&sets[0], four.b, wanted);
+		memset(six.b + 8, 0, 8);
+		if (six.len > 0)
+			nft_elements_want(&sets[1], six.b, wanted);
+	}
+}
+
 void nft_elements_want_none(struct nft_elements *elements)
 {
 	clear_in_all(elements, NFT_KEY_WANTED);

@@ -22,6 +22,9 @@ void nft_elements_done(struct nft_elements *elements);
 
 /* Returns true if the want has changed. */
 bool nft_elements_want(struct nft_elements *elements, const void *key, bool wanted);
+/* One element for each block. `sets`: one of IPv4, and its twin. */
+void nft_elements_want_blocks(struct nft_elements *sets, const struct nft_settings *settings,
+			      struct prefix run, bool wanted);
 void nft_elements_want_none(struct nft_elements *elements);
 /* Makes the next transaction look at each key, also at those that were kept. */
 void nft_elements_review(struct nft_elements *elements);

@@ -6,6 +6,7 @@
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_nat.h>
 #include <linux/netfilter/nf_tables.h>
+#include <string.h>
 
 #include "weft/net.h"
 
@@ -128,20 +129,6 @@ bool nft_lanes_drop_leaving(struct nftnl_rule *rule, const struct nft_settings *
 	match_sealed(rule, settings, IP_DADDR);
 	nft_verdict(rule, NF_DROP, NULL);
 	return settings->lanes;
-}
-
-void nft_lanes_seal(struct nft_elements *sets, const struct nft_settings *settings,
-		    struct prefix run, bool wanted)
-{
-	for (uint32_t i = 0; i < UINT32_C(1) << (BLOCK_LEN - run.len); i++) {
-		struct ip four = ip_from4(run.ip + i * BLOCK_SIZE);
-		struct ip six = nft_twin(settings, run.ip + i * BLOCK_SIZE);
-
-		nft_elements_want(&sets[0], four.b, wanted);
-		memset(six.b + 8, 0, 8);
-		if (six.len > 0)
-			nft_elements_want(&sets[1], six.b, wanted);
-	}
 }
 
 /* ---- sources */

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * What the table has more while this node takes part in encryption (protocol.md 3.13): rules for
- * nft_rules.c, and the sets of sealed blocks for nft.c.
+ * What the table has more while this node takes part in encryption (protocol.md 3.13): rows of
+ * nft_rules.c.
  */
-#include "io/nft_elements.h"
+#include "io/nft_shape.h"
 
 /* The tunnel, or one of the WireGuard devices. */
 void nft_match_lane(struct nftnl_rule *rule, uint32_t key, uint32_t op,
@@ -23,7 +23,3 @@ bool nft_lanes_drop_leaving(struct nftnl_rule *rule, const struct nft_settings *
 bool nft_lanes_translate_marked(struct nftnl_rule *rule, const struct nft_settings *settings);
 bool nft_lanes_translate_foreign(struct nftnl_rule *rule, const struct nft_settings *settings);
 bool nft_lanes_masquerade(struct nftnl_rule *rule, const struct nft_settings *settings);
-
-/* `sets`: NFT_SEALED and its twin. */
-void nft_lanes_seal(struct nft_elements *sets, const struct nft_settings *settings,
-		    struct prefix run, bool wanted);

@@ -22,7 +22,8 @@ and rules as they should be. The kernel carries the packets, so pods keep their
 traffic while the agent is stopped, killed or replaced.
 
 Give *--init* to exactly one node. All nodes need the same secret, and must reach
-each other on TCP and UDP 6785. weftd stays in the foreground and logs to
+each other on TCP and UDP 6785, and with *--encrypt* on UDP 6786 and 6788.
+weftd stays in the foreground and logs to
 standard error.
 
 # FLAGS
@@ -67,7 +68,8 @@ _/var/lib/weft_
 	This node's identity and ledger. Never copy it to another node.
 
 _/run/weft_
-	The socket of *weftctl*(8) and of the CNI program, and the records of pods.
+	The socket of *weftctl*(8) and of the CNI program, the records of pods, and
+	WireGuard's keys.
 
 # SEE ALSO
 

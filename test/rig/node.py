@@ -377,6 +377,8 @@ def kernel_state(place):
                 (a["local"], a["prefixlen"]) for a in link["addr_info"] if a["family"] == "inet"))
     routes = sorted(json.dumps(r, sort_keys=True) for r in
                     place.json("ip", "-j", "route", "show", "table", "all", "proto", "87"))
-    neighbours = sorted(json.dumps(n, sort_keys=True) for n in
-                        place.json("ip", "-j", "neigh", "show", "nud", "permanent"))
+    # ip also lists a pod's entry here, whose state follows the pod's packets.
+    neighbours = sorted(json.dumps(n | {"state": None} if "extern_learn" in n else n,
+                                   sort_keys=True)
+                        for n in place.json("ip", "-j", "neigh", "show", "nud", "permanent"))
     return {"links": links, "routes": routes, "neighbours": neighbours}

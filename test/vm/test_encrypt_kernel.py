@@ -130,7 +130,7 @@ def check_random_changes(kernel):
 def check_many(kernel):
     kernel.settings["ipv6"] = 0
     kernel.want("peers 10000", DEVICES[0])
-    kernel.good_pass()
+    settle(kernel)  # weft-wg1 goes, with audits
     kernel.driver.call("peers 10000 encrypted\nchange")
     reports = [kernel.driver.ask("due")]
     pod = kernel.add_pod("a")

@@ -6,7 +6,7 @@
  *   from_pod      --tag-->  flowtable, weft-vx  -->  to_underlay   learns the outer headers
  *   from_underlay --tag-->  weft-vx, flowtable  -->  to_pod        learns the host end and the MACs
  *
- * The tag is a random skb->priority. ip_forward() overwrites it, so only a packet that took the
+ * The tag is in skb->priority. ip_forward() overwrites that, so only a packet that took the
  * flowtable arrives with it. Conntrack does not check the TCP window of such a flow. A packet that
  * was dropped, translated, encrypted, fragmented or routed elsewhere teaches nothing.
  *
@@ -30,9 +30,18 @@
 #define SECOND_NS 1000000000ull
 #define REPEAT_NS (SECOND_NS / 10)
 
-/* Qdiscs with bands read the lowest four bits, which stay 0. */
-#define TAG        0xd7000000u
-#define TAG_RANDOM 0x00fffff0u
+/*
+ * A slot is armed before any verdict, also by a stranger. So a packet names the slot that it armed
+ * in skb->priority, and the turn in skb->tc_index, and it can open no other. Qdiscs with bands read
+ * the lowest four bits of both, which stay 0.
+ */
+#define TAG       0xd7000000u
+#define TAG_SLOT  0x00fffff0u
+#define TAG_STEP  0x10u
+#define LAST_TURN 0xfff0u
+
+_Static_assert(TAG_SLOT / TAG_STEP + 1 == SHORTCUT_CPUS * SHORTCUT_BUCKETS * SHORTCUT_DIRECTIONS,
+	       "each slot has a tag of its own");
 
 enum {
 	OUTER_LEN = ETH_HLEN + WEFT_TUNNEL_OVERHEAD, /* all before the inner IP header */
@@ -70,7 +79,7 @@ struct slot {
 	struct flow flow;
 	__u32 sender; /* the host end's number, or the outer source address */
 	__u32 size;   /* the kernel has passed a packet of this size */
-	__u32 generation, endings, tag;
+	__u32 generation, endings, turn;
 	__u32 ifindex;
 };
 
@@ -161,6 +170,14 @@ static __always_inline struct slot *slot_of(__u32 bucket, enum shortcut_directio
 	return bpf_map_lookup_elem(&weft_slots, &index);
 }
 
+static __always_inline __u32 tag_of(__u32 bucket, enum shortcut_direction direction)
+{
+	__u32 cpu = bpf_get_smp_processor_id() % SHORTCUT_CPUS;
+
+	return TAG |
+	       ((cpu * SHORTCUT_BUCKETS + bucket) * SHORTCUT_DIRECTIONS + direction) * TAG_STEP;
+}
+
 static __always_inline bool is_same_flow(const struct flow *a, const struct flow *b)
 {
 	return a->from == b->from && a->to == b->to && a->ports == b->ports &&
@@ -169,7 +186,7 @@ static __always_inline bool is_same_flow(const struct flow *a, const struct flow
 
 /*
  * Returns the slot if the packet may take its shortcut. Else it tags the packet, unless another
- * flow is using the slot. Each packet gets a new tag: a shortcut opens only when the last one has
+ * flow is using the slot. Each packet gets a new turn: a shortcut opens only when the last one has
  * come out, so that no packet overtakes another. After a FIN, conntrack sees both directions again.
  */
 static __always_inline struct slot *find_shortcut(struct __sk_buff *skb,
@@ -196,7 +213,7 @@ static __always_inline struct slot *find_shortcut(struct __sk_buff *skb,
 		if (packet->size <= slot->size)
 			return slot;
 	}
-	if (skb->priority != 0)
+	if (skb->priority != 0 || skb->tc_index != 0)
 		return NULL;
 	slot->until_ns = 0;
 	slot->flow = packet->flow;
@@ -204,35 +221,44 @@ static __always_inline struct slot *find_shortcut(struct __sk_buff *skb,
 	slot->size = packet->size;
 	slot->generation = generation;
 	slot->endings = endings;
-	skb->priority = slot->tag = TAG | (bpf_get_prandom_u32() & TAG_RANDOM);
+	slot->turn = slot->turn % LAST_TURN + TAG_STEP;
+	skb->tc_index = slot->turn;
+	skb->priority = tag_of(bucket, direction);
 	return NULL;
 }
 
-/* Removes the tag and returns it; 0: there is none. */
-static __always_inline __u32 take_tag(struct __sk_buff *skb)
-{
-	__u32 tag = skb->priority;
+struct tag {
+	__u32 slot, turn;
+};
 
-	if ((tag & ~TAG_RANDOM) != TAG)
-		return 0;
+/* Removes it from the packet. False: there is none. */
+static __always_inline bool take_tag(struct __sk_buff *skb, struct tag *ret)
+{
+	*ret = (struct tag){ skb->priority, skb->tc_index };
+	if ((ret->slot & ~TAG_SLOT) != TAG)
+		return false;
 	skb->priority = 0;
-	return tag;
+	skb->tc_index = 0;
+	return true;
 }
 
 /* Opens the shortcut if its slot waits for this packet, whose first bytes it will repeat. */
-static __always_inline void learn_way(struct __sk_buff *skb, __u32 tag, __u32 headers_len,
+static __always_inline void learn_way(struct __sk_buff *skb, struct tag tag, __u32 headers_len,
 				      enum shortcut_direction direction)
 {
 	struct packet packet;
 	struct slot *slot;
+	__u32 bucket;
 
 	if (!read_packet(skb, headers_len, &packet))
 		return;
-	slot = slot_of(bucket_of(&packet.flow), direction);
-	if (!slot || slot->tag != tag || !is_same_flow(&slot->flow, &packet.flow) ||
-	    bpf_skb_load_bytes(skb, 0, slot->headers, headers_len) != 0)
+	bucket = bucket_of(&packet.flow);
+	slot = slot_of(bucket, direction);
+	if (!slot || tag.slot != tag_of(bucket, direction) || tag.turn != slot->turn ||
+	    slot->until_ns != 0 || !is_same_flow(&slot->flow, &packet.flow))
 		return;
-	slot->tag = 0;
+	if (bpf_skb_load_bytes(skb, 0, slot->headers, headers_len) != 0)
+		return;
 	slot->ifindex = skb->ifindex;
 	slot->until_ns = bpf_ktime_get_coarse_ns() + REPEAT_NS;
 }
@@ -316,9 +342,9 @@ SEC("tc") int weft_from_pod(struct __sk_buff *skb)
 
 SEC("tc") int weft_to_underlay(struct __sk_buff *skb)
 {
-	__u32 tag = take_tag(skb);
+	struct tag tag;
 
-	if (tag && outer_begin(skb) && outer_whole(skb))
+	if (take_tag(skb, &tag) && outer_begin(skb) && outer_whole(skb))
 		learn_way(skb, tag, OUTER_LEN, SHORTCUT_OUT);
 	return TC_ACT_UNSPEC;
 }
@@ -372,9 +398,9 @@ SEC("tc") int weft_from_underlay(struct __sk_buff *skb)
 
 SEC("tc") int weft_to_pod(struct __sk_buff *skb)
 {
-	__u32 tag = take_tag(skb);
+	struct tag tag;
 
-	if (tag)
+	if (take_tag(skb, &tag))
 		learn_way(skb, tag, ETH_HLEN, SHORTCUT_IN);
 	return TC_ACT_UNSPEC;
 }

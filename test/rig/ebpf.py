@@ -208,6 +208,16 @@ def check_forgeries(cluster, client, near, far):
                            "a pod with its neighbour's address")
         pair.must_not_pass(lambda: stranger.sendto(forged, (far.node.address, 6785)),
                            "a host that is no member")
+    with Pair(client, near) as pair, one_processor(), \
+            talk.new_socket(cluster.router, False, socket.SOCK_DGRAM) as stranger:
+        forged = pair.tunnel_packet(b"forged")
+        pair.echo()
+        for _ in range(100):  # the genuine packets go through all 4,095 turns of a slot
+            stranger.sendto(forged, (near.node.address, 6785))
+            for _ in range(50):
+                pair.client.send(b"genuine")
+                must_equal(pair.server.recv(2048), b"genuine", "the next datagram")
+    step("a flow within a node opens no shortcut for a stranger")
 
 
 def check_headers(client, far):

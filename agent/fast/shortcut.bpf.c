@@ -257,7 +257,8 @@ static __always_inline void learn_way(struct __sk_buff *skb, struct tag tag, __u
 	if (!slot || tag.slot != tag_of(bucket, direction) || tag.turn != slot->turn ||
 	    slot->until_ns != 0 || !is_same_flow(&slot->flow, &packet.flow))
 		return;
-	if (bpf_skb_load_bytes(skb, 0, slot->headers, headers_len) != 0)
+	/* The short last segment of a packet with GSO says nothing about the full ones. */
+	if (packet.size < slot->size || bpf_skb_load_bytes(skb, 0, slot->headers, headers_len) != 0)
 		return;
 	slot->ifindex = skb->ifindex;
 	slot->until_ns = bpf_ktime_get_coarse_ns() + REPEAT_NS;

@@ -10,15 +10,27 @@ endif
 # One object serves all processors of one byte order. libbpf needs -g for the maps' types; the
 # prefix maps keep this machine's directories out of it.
 libbpf_include = libbpf.get_variable(pkgconfig: 'includedir')
+# The kernel's asm/ is in a directory that only the native compiler can name.
+multiarch = run_command(meson.get_compiler('c', native: true).cmd_array(), '-print-multiarch',
+	check: false).stdout().strip()
+bpf_compile = [clang, '-target', host_machine.endian() == 'little' ? 'bpfel' : 'bpfeb',
+	'-mcpu=v3', '-O2', '-g', '-fno-strict-aliasing', '-Wall', '-Wextra',
+	'-idirafter', libbpf_include, '-idirafter', '/usr/include' / multiarch]
+trial = run_command(bpf_compile, '-include', 'linux/bpf.h', '-include', 'bpf/bpf_helpers.h',
+	'-c', '-x', 'c', '/dev/null', '-o', '/dev/null', check: false)
+has_fast = get_option('ebpf').require(trial.returncode() == 0,
+	error_message: 'clang cannot compile for eBPF: ' + trial.stderr()).allowed()
+if not has_fast
+	warning('clang cannot compile for eBPF, so weft-fast is not built:', trial.stderr())
+	subdir_done()
+endif
+
 fast_object = custom_target('shortcut.bpf.o',
 	input: 'shortcut.bpf.c',
 	output: 'shortcut.bpf.o',
 	depfile: 'shortcut.bpf.d',
 	env: {'CCACHE_DISABLE': '1'}, # it ignores comments, and the object has their checksum
-	command: [clang, '-target', host_machine.endian() == 'little' ? 'bpfel' : 'bpfeb',
-		'-mcpu=v3', '-O2', '-g', '-fno-strict-aliasing', '-Wall', '-Wextra', '-Werror',
-		'-Irooms/fast', '-idirafter', libbpf_include,
-		'-idirafter', '/usr/include/@0@-linux-gnu'.format(build_machine.cpu_family()),
+	command: [bpf_compile, '-Werror', '-Irooms/fast',
 		'-fdebug-compilation-dir=.', '-fdebug-prefix-map=@0@/='.format(relative_source),
 		'-fdebug-prefix-map=@0@=/usr/include'.format(libbpf_include),
 		'-MD', '-MF', '@DEPFILE@', '-c', '@INPUT@', '-o', '@OUTPUT@'])

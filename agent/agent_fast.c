@@ -136,17 +136,27 @@ static void follow_ends(struct agent *agent)
 	free(ends);
 }
 
+/* Without a flowtable the filters would only cost. A test that fakes one says so with a file. */
+static bool has_flowtable(const struct agent *agent)
+{
+	return kernel_has_flowtable(agent->kernel.kernel) ||
+	       faccessat(agent->claim.run.fd, "fake-flowtable", F_OK, 0) == 0;
+}
+
 static void follow_links(struct agent *agent)
 {
 	struct agent_fast *fast = &agent->fast;
 	const struct want_tunnel *tunnel = kernel_wanted_tunnel(agent->kernel.kernel);
+	bool of_use = has_flowtable(agent);
 	struct err err = { 0 };
 
-	if (tunnel && (tunnel->local_ip.len != 4 || !agent->underlay.ethernet))
+	if (tunnel && (!of_use || tunnel->local_ip.len != 4 || !agent->underlay.ethernet))
 		tunnel = NULL;
 	if (shortcuts_follow_tunnel(fast->shortcuts, tunnel, agent->range, &err) < 0) {
 		err_wrap(&err, "add weft-fast to %s", agent->underlay.dev);
 		refuse_programs(agent, FAST_PATH_EBPF_REFUSED, &err);
+	} else if (!of_use) {
+		fast->state = FAST_PATH_FLOWTABLE; /* shown only once there is one */
 	} else if (!tunnel) {
 		fast->state = FAST_PATH_EBPF_UNDERLAY;
 	} else if (!shortcuts_host_fits()) {

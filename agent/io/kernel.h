@@ -102,6 +102,7 @@ uint32_t kernel_lane_index(const struct kernel *kernel, enum lane lane);
 /* LANE_TUNNEL for any link but the WireGuard devices. */
 enum lane kernel_lane_of(const struct kernel *kernel, uint32_t ifindex);
 
+bool kernel_has_flowtable(const struct kernel *kernel);
 /* NULL: there is no underlay yet. */
 const struct want_tunnel *kernel_wanted_tunnel(const struct kernel *kernel);
 /* Of the wanted pods' host ends, ascending. The caller frees the array. */

@@ -178,6 +178,11 @@ void kernel_fast_pass(struct kernel_pass *pass, bool audited)
 
 /* ---- for weft-fast */
 
+bool kernel_has_flowtable(const struct kernel *kernel)
+{
+	return kernel->fast.state == FAST_PATH_FLOWTABLE;
+}
+
 const struct want_tunnel *kernel_wanted_tunnel(const struct kernel *kernel)
 {
 	return kernel->want.have_tunnel ? &kernel->want.tunnel : NULL;

@@ -335,11 +335,18 @@ def check_packets(cluster, client, near, far, loaders):
 # ---- without a flowtable
 
 UPDATES_PRIORITY = "net/ipv4/ip_forward_update_priority"
+FAKE_MARK = "/run/weft/fake-flowtable"
+
+
+def claim_flowtable(node):
+    """The agent adds its filters although the kernel may have none."""
+    node.run("touch", FAKE_MARK)
 
 
 def fake_flowtable(node):
     """A FAKE for kernels without one. The programs take each forwarded packet for the flowtable's,
-    the agent is not told, and conntrack is as lenient as for offloaded flows."""
+    the agent does not see the setting, and conntrack is as lenient as for offloaded flows."""
+    claim_flowtable(node)
     node.run("sh", "-ec", f"echo 1 >/tmp/one; mount --bind /tmp/one /proc/sys/{UPDATES_PRIORITY}")
     node.sysctl(UPDATES_PRIORITY, 0)
     node.sysctl("net/netfilter/nf_conntrack_tcp_be_liberal", 1)

@@ -41,6 +41,22 @@ def check_refusals(node, loader):
     step("missing capabilities and wrong offers are named")
 
 
+def check_no_flowtable(loader):
+    node = loader.node
+    if node.agent.status()["kernel"]["fast_path"] != "no_flowtable":
+        return
+    loader.start()
+
+    def maps_table():
+        with open(f"/proc/{node.agent.pid}/maps", encoding="utf-8") as f:
+            return "bpf-map" in f.read() or NotYet(loader.said()[-3000:])
+    wait_until(maps_table, WAIT_S, "the agent taking the programs")
+    node.agent.status()  # it has finished that turn
+    must("clsact" not in node.run("tc", "qdisc", "show"), "a qdisc without a flowtable")
+    loader.stop()
+    step("a node without a flowtable gets no filters")
+
+
 def check_permit(nodes, client, far):
     """Without a flowtable, or with the setting that hides it."""
     with Pair(client, far) as pair:
@@ -181,6 +197,7 @@ def check_ends(loader, client, far):
     numbers = programs(node, "eth0") + programs(node, far.host_end)
     must_equal([is_loaded(number) for number in numbers], [True] * 4, "loaded programs")
     node.agent.kill()
+    node.run("rm", ebpf.FAKE_MARK)
     node.run(*CONFINE, "weftd", "--reset=force")
     wait_until(lambda: not any(map(is_loaded, numbers)) or NotYet("still loaded"), WAIT_S,
                "the programs going with a reset")
@@ -202,7 +219,9 @@ def test():
         cluster.wait_connected()
         loaders = [Loader(node) for node in nodes]
         check_refusals(n1, loaders[0])
+        check_no_flowtable(loaders[0])
         for loader in [loader.start() for loader in loaders]:
+            ebpf.claim_flowtable(loader.node)
             loader.wait_attached()
         check_permit(nodes, client, far)
         check_closing(client, far)

@@ -156,6 +156,7 @@ def check_stopped(client, far):
 
 def check_moved(loader, client, far):
     node = loader.node
+    node.sysctl("net/ipv4/conf/eth0/arp_ignore", 1)  # else packets may still come in by eth0
     node.ip(f"""link add moved link eth0 type macvlan mode bridge
                 addr del {node.address}/24 dev eth0
                 addr add {node.address}/24 dev moved

@@ -288,6 +288,7 @@ static __always_inline void finish_outer(struct outer *outer, __u32 len, __u8 in
 	__u32 sum = 0;
 
 	outer->ip.tos = (outer->ip.tos & ~ECN_CE) | (ecn == ECN_CE ? ECN_ECT0 : ecn);
+	outer->ip.id = (__be16)bpf_get_prandom_u32(); /* routers may fragment it */
 	outer->ip.tot_len = bpf_htons(len);
 	outer->ip.check = 0;
 	for (unsigned i = 0; i < sizeof(outer->ip) / 2; i++)
@@ -318,7 +319,6 @@ SEC("tc") int weft_from_pod(struct __sk_buff *skb)
 	__u32 len = skb->len;
 	struct packet packet;
 	struct slot *slot;
-	__be16 *id;
 	__u64 *head;
 
 	if (!ip || (ip->daddr & table.range_mask) != table.range || ip->ttl <= 1 ||
@@ -330,9 +330,6 @@ SEC("tc") int weft_from_pod(struct __sk_buff *skb)
 	head = bytes_at(skb, 0, OUTER_LEN + sizeof(*ip));
 	if (!head)
 		return TC_ACT_SHOT;
-	/* Routers may fragment the outer packet. With GSO, each segment takes a number. */
-	id = (void *)slot->headers + ETH_HLEN + __builtin_offsetof(struct iphdr, id);
-	*id = bpf_htons(bpf_ntohs(*id) + (skb->gso_size ? 64 : 1));
 	__builtin_memcpy(head, slot->headers, OUTER_LEN);
 	ip = (void *)head + OUTER_LEN;
 	lower_ttl(ip, 0);

@@ -24,6 +24,7 @@ WAIT_S = 30
 IP_MTU_DISCOVER, IP_PMTUDISC_DO, IP_RECVTTL = 10, 2, 12
 SIOCETHTOOL, ETHTOOL_STXCSUM, ETHTOOL_SGRO = 0x8946, 0x17, 0x2c
 ECT0, CE = 2, 3
+ETH_P_ALL = 3
 
 
 def is_built(build):
@@ -245,6 +246,23 @@ def check_headers(client, far):
                                     for ttl in (1, 2)], "a TTL that ends on the way")
 
 
+def check_numbers(client, far):
+    """Flows that each count their outer packets would meet, and their fragments be mixed."""
+    with talk.inside(far.node):
+        wire = socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM)
+        wire.bind(("eth0", ETH_P_ALL))
+    with wire, Pair(client, far) as pair, one_processor():
+        wire.setsockopt(socket.SOL_SOCKET, talk.SO_RCVBUFFORCE, 16 << 20)
+        wait_carried(pair.nodes, lambda: pair.echo(50, b"numbered"), "of numbered packets")
+        source, numbers = socket.inet_aton(client.node.address), []
+        while select.select([wire], [], [], 0)[0]:
+            packet = wire.recv(2048)
+            if packet.endswith(b"numbered") and packet[12:16] == source:
+                numbers.append(int.from_bytes(packet[4:6], "big"))
+    jumps = sum((b - a) % 65536 > 4096 for a, b in zip(numbers, numbers[1:]))
+    must(jumps > 0, f"the outer packets are counted: {numbers}")
+
+
 def transfer(client, server, data):
     """Over TCP. Returns when both ends have closed."""
     with talk.inside(server):
@@ -327,6 +345,7 @@ def check_mtu(client, far):
 
 def check_packets(cluster, client, near, far, loaders):
     check_headers(client, far)
+    check_numbers(client, far)
     check_forgeries(cluster, client, near, far)
     check_streams(client, far)
     check_limits(client, loaders[1])

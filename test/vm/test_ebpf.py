@@ -21,11 +21,11 @@ import test_fast
 import test_fast_routes
 from check import must, must_equal, step
 from dual import DualCluster
-from ebpf import WAIT_S, Loader, Pair
+from ebpf import ETH_P_ALL, WAIT_S, Loader, Pair
 from policy_objects import policy
 from space import NotYet, wait_until
 
-RTMGRP_IPV4_ROUTE, ETH_P_ALL = 0x40, 3
+RTMGRP_IPV4_ROUTE = 0x40
 
 
 class Flows(fast.Flows):

@@ -184,6 +184,14 @@ static __always_inline bool is_same_flow(const struct flow *a, const struct flow
 	       a->protocol == b->protocol;
 }
 
+/* The kernel lets it in by a policy of IPsec, which a shortcut would not apply to a forgery. */
+static __always_inline bool was_decrypted(struct __sk_buff *skb)
+{
+	struct bpf_xfrm_state state;
+
+	return bpf_skb_get_xfrm_state(skb, 0, &state, sizeof(state), 0) == 0;
+}
+
 /*
  * Returns the slot if the packet may take its shortcut. Else it tags the packet, unless another
  * flow is using the slot. Each packet gets a new turn: a shortcut opens only when the last one has
@@ -213,7 +221,7 @@ static __always_inline struct slot *find_shortcut(struct __sk_buff *skb,
 		if (packet->size <= slot->size)
 			return slot;
 	}
-	if (skb->priority != 0 || skb->tc_index != 0)
+	if (skb->priority != 0 || skb->tc_index != 0 || was_decrypted(skb))
 		return NULL;
 	slot->until_ns = 0;
 	slot->flow = packet->flow;

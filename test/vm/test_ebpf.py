@@ -75,6 +75,23 @@ def check_permit(client, far):
     step("only the flowtable's flows get shortcuts")
 
 
+def check_ipsec(client, far):
+    """Of the hosts, for the tunnel. A shortcut would also take a forgery in clear."""
+    nodes = [client.node, far.node]
+    for node in nodes:
+        for here, there in (nodes, nodes[::-1]):
+            ends = f"src {here.address} dst {there.address}"
+            node.ip(f"xfrm state add {ends} proto esp spi 256 mode tunnel "
+                    f"aead rfc4106(gcm(aes)) 0x{'5a' * 20} 128\n"
+                    f"xfrm policy add {ends} proto udp dport 6785 "
+                    f"dir {'out' if here is node else 'in'} tmpl {ends} proto esp mode tunnel")
+    with Pair(client, far) as pair:
+        ebpf.must_carry_none(nodes, lambda: pair.echo(100), "under the hosts' IPsec")
+    for node in nodes:
+        node.ip("xfrm policy flush\nxfrm state flush")
+    step("a packet that IPsec has decrypted opens no shortcut")
+
+
 def check_policy(client, far):
     with Pair(client, far) as pair:
         def is_cut():
@@ -175,6 +192,7 @@ def test():
         check_states(loaders, client, far)
         check_permit(client, far)
         ebpf.check_packets(cluster, client, near, far, loaders)
+        check_ipsec(client, far)
         check_policy(client, far)
         check_flows(cluster, loaders, pods)
         ebpf.check_mtu(client, far)

@@ -56,8 +56,8 @@ static void drop_connection(struct agent_fast *fast)
 	fast->state = FAST_PATH_EBPF_ABSENT;
 }
 
-/* Takes the descriptors. */
-static void take_offer(struct agent *agent, struct shortcut_offer offer, size_t n, const int *fds)
+/* Takes the descriptors. False: a new offer may fare better. */
+static bool take_offer(struct agent *agent, struct shortcut_offer offer, size_t n, const int *fds)
 {
 	bool understood = offer.version == SHORTCUT_VERSION &&
 			  n == (offer.error ? 0 : SHORTCUT_FDS);
@@ -73,13 +73,14 @@ static void take_offer(struct agent *agent, struct shortcut_offer offer, size_t 
 			   offer.error == EPERM ? "is not permitted to" : "cannot");
 	else if (shortcuts_new(kernel_route_socket(agent->kernel.kernel), fds,
 			       &agent->fast.shortcuts, &err) == 0)
-		return;
+		return true;
 	refuse_programs(agent,
 			err.code == EPERM ? FAST_PATH_EBPF_NOT_PERMITTED : FAST_PATH_EBPF_REFUSED,
 			&err);
+	return err.code != ENOMEM;
 }
 
-/* False: the connection has ended, or it carries more than one offer. */
+/* False: the connection has ended, carries more than one offer, or should be made again. */
 static bool read_connection(struct agent *agent)
 {
 	struct agent_fast *fast = &agent->fast;
@@ -102,8 +103,27 @@ static bool read_connection(struct agent *agent)
 		memcpy(fds, CMSG_DATA(rights), n * sizeof(int));
 	}
 	fast->has_offer = true;
-	take_offer(agent, len == sizeof(offer) ? offer : (struct shortcut_offer){ 0 }, n, fds);
-	return true;
+	if ((message.msg_flags & MSG_CTRUNC) && n < SHORTCUT_FDS) {
+		struct err err = { 0 };
+
+		while (n > 0)
+			close(fds[--n]);
+		err_set(&err, EMFILE, "take the programs of weft-fast");
+		say_trouble(agent, &err, "trying again");
+		return false;
+	}
+	return take_offer(agent, len == sizeof(offer) ? offer : (struct shortcut_offer){ 0 }, n,
+			  fds);
+}
+
+/* Its programs would see and steer all packets of the node. */
+static bool is_trusted(int connection)
+{
+	struct ucred peer;
+	socklen_t len = sizeof(peer);
+
+	return getsockopt(connection, SOL_SOCKET, SO_PEERCRED, &peer, &len) == 0 &&
+	       (peer.uid == 0 || peer.uid == geteuid());
 }
 
 /* A second weft-fast waits in the socket's queue until the first has gone. */
@@ -117,7 +137,7 @@ static void follow_connection(struct agent *agent)
 		log_line(agent->log, LOG_INFO, "weft-fast has gone -> its programs are removed");
 	drop_connection(fast);
 	fast->connection = accept4(fast->listener, NULL, NULL, SOCK_CLOEXEC | SOCK_NONBLOCK);
-	if (fast->connection >= 0 && !read_connection(agent))
+	if (fast->connection >= 0 && !(is_trusted(fast->connection) && read_connection(agent)))
 		drop_connection(fast);
 }
 

@@ -21,7 +21,7 @@
 #include "weft/paths.h"
 #include "weft/version.h"
 
-enum { EXIT_USAGE = 2, RETRY_MS = 1000 };
+enum { EXIT_USAGE = 2, RETRY_MS = 1000, SHORTAGE_MS = 30000 };
 
 struct options {
 	struct sockaddr_un agent;
@@ -122,21 +122,25 @@ static void send_offer(int agent, struct shortcut_offer offer, const int fds[sta
 		close(fds[i]);
 }
 
+static bool is_shortage(int error)
+{
+	return error == ENOMEM || error == EMFILE || error == ENFILE || error == EAGAIN;
+}
+
 static void serve_agent(const struct options *options, struct log *log)
 {
 	int agent = wait_for_agent(options, log), fds[SHORTCUT_FDS] = { 0 };
 	struct err err = { 0 };
-	char byte;
 
 	if (load_programs(fds, options->log_level == LOG_DEBUG, &err) < 0)
 		log_line(log, LOG_ERR, "%s -> pods work without eBPF", err.text);
 	else
 		log_line(log, LOG_INFO, "the eBPF programs are loaded -> given to the agent");
 	send_offer(agent, (struct shortcut_offer){ SHORTCUT_VERSION, (__u32)err.code }, fds);
-	while (read(agent, &byte, 1) < 0 && errno == EINTR)
-		;
+	if (poll(&(struct pollfd){ agent, POLLIN }, 1, is_shortage(err.code) ? SHORTAGE_MS : -1) >
+	    0)
+		log_line(log, LOG_INFO, "the agent has closed the connection -> connecting again");
 	close(agent);
-	log_line(log, LOG_INFO, "the agent has closed the connection -> connecting again");
 	poll(NULL, 0, RETRY_MS);
 }
 

@@ -4,11 +4,13 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/if_ether.h>
+#include <linux/magic.h>
 #include <linux/pkt_cls.h>
 #include <linux/pkt_sched.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <sys/mman.h>
+#include <sys/vfs.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -197,11 +199,22 @@ int shortcuts_follow_ends(struct shortcuts *shortcuts, size_t n, const uint32_t 
 
 /* ---- the table */
 
+/* Like mmap(). The kernel checks the size of an eBPF map, but a short file would bring SIGBUS. */
+static void *map_table(int fd)
+{
+	struct statfs system;
+
+	if (fstatfs(fd, &system) < 0 || system.f_type != ANON_INODE_FS_MAGIC) {
+		errno = EBADF;
+		return MAP_FAILED;
+	}
+	return mmap(NULL, sizeof(struct shortcut_table), PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
+}
+
 int shortcuts_new(struct netlink *route, const int fds[static SHORTCUT_FDS], struct shortcuts **ret,
 		  struct err *err)
 {
-	void *table = mmap(NULL, sizeof(struct shortcut_table), PROT_READ | PROT_WRITE, MAP_SHARED,
-			   fds[SHORTCUT_FD_TABLE], 0);
+	void *table = map_table(fds[SHORTCUT_FD_TABLE]);
 
 	if (table == MAP_FAILED) {
 		int result = err_set(err, errno, "map the table of weft-fast");

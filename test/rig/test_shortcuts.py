@@ -5,6 +5,7 @@
 lets nothing pass that the kernel would stop, and outlives no change, no agent and no reset."""
 
 import os
+import resource
 import select
 import socket
 import struct
@@ -39,6 +40,40 @@ def check_refusals(node, loader):
     node.agent.wait_log("of another version")
     must_equal(programs(node, "eth0"), [], "filters after refused offers")
     step("missing capabilities and wrong offers are named")
+
+
+def check_offers(node):
+    path = node.root("/run/weft/fast.sock")
+
+    def offer(sock):
+        socket.send_fds(sock, [struct.pack("II", 1, 0)], [empty.fileno()] * 5)
+
+    def must_be_dropped(sock, what):
+        must(select.select([sock], [], [], WAIT_S)[0], f"the agent keeps {what}")
+    with open(os.memfd_create("empty"), "rb") as empty, socket.socket(socket.AF_UNIX) as liar, \
+            socket.socket(socket.AF_UNIX) as unlucky:
+        liar.connect(path)
+        offer(liar)
+        node.agent.wait_log("map the table of weft-fast")
+        liar.close()
+        limits = resource.prlimit(node.agent.pid, resource.RLIMIT_NOFILE)
+        highest = max(map(int, os.listdir(f"/proc/{node.agent.pid}/fd")))
+        resource.prlimit(node.agent.pid, resource.RLIMIT_NOFILE, (highest + 1, limits[1]))
+        unlucky.connect(path)
+        offer(unlucky)
+        must_be_dropped(unlucky, "a connection whose descriptors it could not take")
+        resource.prlimit(node.agent.pid, resource.RLIMIT_NOFILE, limits)
+    handle = os.open(path, os.O_PATH)
+    os.chmod(path, 0o666)
+    with socket.socket(socket.AF_UNIX) as user:
+        os.seteuid(65534)
+        try:
+            user.connect(f"/proc/self/fd/{handle}")
+        finally:
+            os.seteuid(0)
+            os.close(handle)
+        must_be_dropped(user, "the connection of another user")
+    step("an empty table, a lack of descriptors and another user do no harm")
 
 
 def check_no_flowtable(loader):
@@ -220,6 +255,7 @@ def test():
         cluster.wait_connected()
         loaders = [Loader(node) for node in nodes]
         check_refusals(n1, loaders[0])
+        check_offers(n1)
         check_no_flowtable(loaders[0])
         for loader in [loader.start() for loader in loaders]:
             ebpf.claim_flowtable(loader.node)

@@ -188,7 +188,9 @@ static void reset_shortcuts(struct reset *reset)
 		result = shortcuts_sweep(&route, &err);
 	netlink_close(&route);
 	if (result > 0)
-		log_line(reset->log, LOG_INFO, "the tc filters of weft-fast -> removed");
+		log_line(reset->log, LOG_INFO,
+			 "the tc filters of weft-fast -> removed; the qdisc clsact stays on the "
+			 "underlay, since other programs may use it");
 	if (result < 0)
 		log_line(reset->log, LOG_ERR, "%s -> run the reset again", log_words(words, &err));
 	reset->found = reset->found || result > 0;

@@ -137,6 +137,26 @@ static bool is_due(struct filtered_link *link)
 	return link->due_in_s == 0;
 }
 
+/* The qdisc `ingress` would take our filter for egress as one for ingress. A change that changes
+ * nothing fails if the kind is another. */
+static int require_clsact(struct netlink *route, uint32_t ifindex, struct err *err)
+{
+	struct netlink_batch batch;
+	struct nlmsghdr *change;
+	int result;
+
+	netlink_batch_init(&batch, route);
+	tc_put_clsact(&batch, ifindex);
+	change = netlink_batch_add(&batch, RTM_NEWQDISC, 0, sizeof(struct tcmsg), netlink_name_text,
+				   "qdisc clsact");
+	tc_address(change, ifindex, TC_H_CLSACT, TC_H_MAKE(TC_H_CLSACT, 0), 0);
+	mnl_attr_put_strz(change, TCA_KIND, "clsact");
+	netlink_batch_explain(&batch, EINVAL, "the qdisc ingress is in its place: replace that");
+	result = netlink_batch_run(&batch, err);
+	netlink_batch_done(&batch);
+	return result;
+}
+
 int shortcuts_follow_tunnel(struct shortcuts *shortcuts, const struct want_tunnel *tunnel,
 			    struct prefix range, struct err *err)
 {
@@ -159,7 +179,9 @@ int shortcuts_follow_tunnel(struct shortcuts *shortcuts, const struct want_tunne
 	table->port = htobe16(tunnel->port);
 	if (!is_due(underlay))
 		return 0;
-	result = install_filters(shortcuts, underlay, SHORTCUT_FD_FROM_UNDERLAY, err);
+	result = require_clsact(shortcuts->route, ifindex, err);
+	if (result >= 0)
+		result = install_filters(shortcuts, underlay, SHORTCUT_FD_FROM_UNDERLAY, err);
 	if (result < 0)
 		underlay->due_in_s = 0;
 	return result;

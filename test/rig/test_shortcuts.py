@@ -150,6 +150,18 @@ def check_ingress_qdisc(loader, client):
     step("a host end with the qdisc ingress works")
 
 
+def check_ingress_card(loader):
+    node = loader.node
+    loader.stop()
+    node.run("tc", "-batch", "-", stdin="qdisc del dev eth0 clsact\nqdisc add dev eth0 ingress\n")
+    loader.start()
+    node.agent.wait_log("the qdisc ingress is in its place")
+    must_equal(programs(node, "eth0"), [], "filters on a card with the qdisc ingress")
+    node.run("tc", "qdisc", "del", "dev", "eth0", "ingress")
+    loader.wait_attached()
+    step("a card with the qdisc ingress is named, and used once that is gone")
+
+
 def check_pass(client, far):
     node = far.node
     for _ in range(3):
@@ -264,6 +276,7 @@ def test():
         check_closing(client, far)
         ebpf.check_packets(cluster, client, near, far, loaders)
         check_ingress_qdisc(loaders[1], client)
+        check_ingress_card(loaders[0])
         check_pass(client, far)
         check_trace(client, far)
         check_stopped(client, far)

@@ -211,7 +211,7 @@ static void move_unasked(const struct core *core, struct pair *pair, const struc
 }
 
 /* A key changes under a pair only if the peer has lost its own, or gave up waiting. After a reboot
- * it begins in the tunnel, and a firewall may keep it there. */
+ * it begins in the tunnel, and a firewall may keep it there. Only silence shows that. */
 static void follow_new_keys(const struct core *core, struct pair *pair)
 {
 	for (size_t i = 0; i < WG_DEVICES; i++) {
@@ -221,9 +221,16 @@ static void follow_new_keys(const struct core *core, struct pair *pair)
 			continue;
 		sum = sum_of_key(core, i, &pair->keys[i].peer.pk);
 		if (pair->rule == PAIR_MAY && pair->lane == lane_of_device(i) &&
-		    pair->last_keys[i] && pair->last_keys[i] != sum)
-			pair->lane = LANE_TUNNEL;
+		    pair->last_keys[i] && pair->last_keys[i] != sum) {
+			pair->rekeyed = true;
+			pair->n_probes = 0;
+		}
 		pair->last_keys[i] = sum;
+	}
+	pair->rekeyed &= pair->rule == PAIR_MAY && lane_is_wg(pair->wanted);
+	if (pair->rekeyed && pair->n_probes >= PROBES_IN_VAIN) {
+		pair->rekeyed = false;
+		pair->lane = LANE_TUNNEL;
 	}
 }
 
@@ -251,7 +258,8 @@ static void seal_when_due(struct core *core, struct pair *pair)
 bool pair_needs_answer(const struct pair *pair)
 {
 	return pair->heard && pair->wanted != LANE_NONE && instant_is_never(pair->closes) &&
-	       (pair->lane != pair->wanted || pair_open_lanes(pair) != lane_bit(pair->wanted));
+	       (pair->rekeyed || pair->lane != pair->wanted ||
+		pair_open_lanes(pair) != lane_bit(pair->wanted));
 }
 
 static void count_pair(struct lanes *lanes, const struct pair *pair, uint32_t step)
@@ -272,7 +280,7 @@ static void log_pair(struct core *core, const struct pair *pair, const struct pa
 			  "%s is reached by WireGuard -> readable packets refused", name);
 	else if (pair->lane == LANE_TUNNEL && lane_is_wg(was->lane) && lane_is_wg(pair->wanted))
 		out_trace(&core->out, level,
-			  "%s has new WireGuard keys -> unencrypted until it answers with them",
+			  "%s does not answer with its new keys -> unencrypted until it does",
 			  name);
 	else if (pair->lane == LANE_TUNNEL && lane_is_wg(was->lane))
 		out_trace(&core->out, pair->rule == PAIR_PLAIN ? level : TRACE_WARN,
@@ -505,6 +513,7 @@ void pair_answered(struct core *core, struct pair *pair, enum lane theirs)
 
 	if (!pair_needs_answer(pair) || !GUARD(wg_answer_agrees, theirs != LANE_NONE))
 		return;
+	pair->rekeyed = false;
 	if (pair->lane != pair->wanted) {
 		pair->lane = pair->wanted;
 		pair->n_probes = 0;

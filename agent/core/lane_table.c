@@ -123,7 +123,7 @@ static enum lane_hitch hitch_of(const struct lanes *lanes, const struct pair *pa
 			return HITCH_FALSE_KEY;
 		return lanes->shown ? HITCH_NO_KEY : HITCH_MOVING;
 	}
-	if (pair_open_lanes(pair) == lane_bit(pair->wanted))
+	if (pair_open_lanes(pair) == lane_bit(pair->wanted) && !pair->rekeyed)
 		return HITCH_NONE;
 	return pair->n_probes > PROBES_UNANSWERED ? HITCH_NO_ANSWER : HITCH_MOVING;
 }

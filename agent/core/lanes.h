@@ -82,6 +82,7 @@ struct pair {
 	unsigned used; /* a bit for each lane on which the peer may send */
 	bool by_peer, heard, false_key, warned;
 	bool was_on_wg;   /* since its routes last used the tunnel */
+	bool rekeyed;     /* a MAY pair: the key of its lane is new, and has not answered */
 	bool has_rule;    /* the peer's --encrypt is not off */
 	bool stale;       /* this node has changed since the pair was last followed */
 	bool is_new;      /* only within one call */

@@ -188,12 +188,14 @@ static void tell_prefer_reboot(struct world *world)
 	node_boot(world, nth(world, 2));
 	start(world, 2);
 	pass(world, MOVE_MS);
+	expect(world, way_of(world, 1, 2)->sealed, "a new key alone makes a pair readable");
+	pass(world, PATIENCE_MS);
 	world->wireguard->lossless = true;
 	expect(world,
 	       wireguard_carries(world, nth(world, 1), nth(world, 2), VIA_ROUTE) == LANE_TUNNEL,
 	       "a firewall cuts a pair that need not be encrypted");
 	host_of(world, 2)->blocked[0] = false;
-	expect_all(world, LANE_WG, MOVE_MS);
+	expect_all(world, LANE_WG, PATIENCE_MS + MOVE_MS);
 }
 
 static void tell_away(struct world *world)

@@ -459,6 +459,13 @@ static void a_may_pair_begins_anew_when_the_peer_has_rebooted(void)
 		tell(PEER, part_of(PEER, rule, 100));
 		CHECK(way_of(PEER).sealed);
 		tell(PEER, part_of(PEER, rule, 200));
+		pass_with_kernel(FIRST_PROBE);
+		answer(LANE_WG, LANE_TUNNEL);
+		CHECK(way_of(PEER).sealed && !pair_needs_answer(pair_of(PEER)));
+		tell(PEER, part_of(PEER, rule, 300));
+		pass_with_kernel(25000);
+		CHECK(way_of(PEER).lane == LANE_WG && way_of(PEER).sealed);
+		pass_with_kernel(15000);
 		CHECK_INT(way_of(PEER).lane, rule == ENCRYPT_ALL ? LANE_WG : LANE_TUNNEL);
 		CHECK_INT(way_of(PEER).sealed, rule == ENCRYPT_ALL);
 		move_to(LANE_WG);

@@ -144,7 +144,7 @@ void lane_keys_rotate(struct core *core, const struct request *request)
 	struct lanes *lanes = &core->lanes;
 
 	if (lanes->trouble)
-		answer_refuse(core, request->client, ANSWER_FAILED, core->kernel.no_wg,
+		answer_refuse(core, request->client, ANSWER_FAILED, lanes_no_wg(core),
 			      "this node has no WireGuard device, so it has no key to replace");
 	else if (!lanes->shown)
 		answer_refuse(core, request->client, ANSWER_FAILED,
@@ -332,11 +332,11 @@ static void show_keys(struct core *core, bool shown, enum wg_trouble trouble)
 	lanes->troubled_until = instant_never();
 	if (shown == lanes->shown && trouble == lanes->trouble)
 		return;
-	if (trouble)
-		out_event(&core->out, TRACE_WARN, "%s -> this node cannot encrypt",
-			  core->kernel.no_wg);
 	lanes->shown = shown;
 	lanes->trouble = trouble;
+	if (trouble)
+		out_event(&core->out, TRACE_WARN, "%s -> this node cannot encrypt",
+			  lanes_no_wg(core));
 	self_changed(core);
 }
 
@@ -375,6 +375,8 @@ void lane_keys_run(struct core *core)
 		keep_device(core, &devices[0], needed);
 		keep_device(core, &devices[1], devices[1].n_open > 0);
 		follow_kernel(core);
+	} else {
+		show_keys(core, false, needed && lanes->store_failed ? WG_REFUSED : WG_NO_TROUBLE);
 	}
 	if (has_keys(&lanes->storing) || !(has_keys(&lanes->keys) ? rotates : needed))
 		return;

@@ -81,6 +81,13 @@ uint32_t lanes_pod_mtu(const struct core *core)
 		       : core_pod_mtu(underlay);
 }
 
+const char *lanes_no_wg(const struct core *core)
+{
+	return core->lanes.trouble && uid_is_zero(&core->lanes.keys.uid)
+		       ? "WireGuard's keys cannot be stored in /run/weft: make room in /run"
+		       : core->kernel.no_wg;
+}
+
 struct member_wg lanes_own_part(const struct lanes *lanes)
 {
 	struct member_wg part = { .rule = lanes->stance.rule,

@@ -30,7 +30,7 @@ enum lane_hitch {
 	HITCH_MOVING,       /* for a few seconds */
 	HITCH_NO_ANSWER,    /* on `wanted`: its agent is away, or that UDP port is blocked */
 	HITCH_UNHEARD,      /* no record of the peer; its routes stay as they are */
-	HITCH_OWN_TROUBLE,  /* kernel_report.no_wg has the words */
+	HITCH_OWN_TROUBLE,  /* lanes_no_wg() has the words */
 	HITCH_PEER_TROUBLE, /* see `trouble` */
 	HITCH_NO_KEY,       /* its agent is away, or too old for encryption */
 	HITCH_FALSE_KEY,    /* it has not proved that the key is its own */
@@ -162,6 +162,8 @@ size_t lanes_place_of(const struct lanes *lanes, const struct uid *uid);
 int64_t lanes_patience_ms(const struct core *core);
 /* Of a new pod: WireGuard's while this node takes part. */
 uint32_t lanes_pod_mtu(const struct core *core);
+/* Why this node has no device, with the cure; or empty. */
+const char *lanes_no_wg(const struct core *core);
 /* For our record. */
 struct member_wg lanes_own_part(const struct lanes *lanes);
 /* The string that a key signs (protocol.md 3.13). */

@@ -98,8 +98,8 @@ static const char *cure_of(struct core *core, const struct lane_facts *facts, co
 {
 	struct out *out = &core->out;
 
-	if (facts->hitch == HITCH_OWN_TROUBLE && core->kernel.no_wg[0])
-		return out_text(out, "%s", core->kernel.no_wg);
+	if (facts->hitch == HITCH_OWN_TROUBLE && lanes_no_wg(core)[0])
+		return out_text(out, "%s", lanes_no_wg(core));
 	if (facts->hitch == HITCH_NO_KEY)
 		return out_text(out, "start the agent on %s, or upgrade it if it runs", name);
 	if (facts->hitch == HITCH_FALSE_KEY)
@@ -172,8 +172,8 @@ void report_pairs(struct core *core, struct status_encryption *ret,
 		.pk = self.pk,
 		.rotates = self.rotation != ROTATION_NONE,
 		.n_awaited = self.n_awaited,
-		.trouble = core->kernel.wg_trouble,
-		.no_wg = core->kernel.no_wg,
+		.trouble = core->kernel.wg_trouble ? core->kernel.wg_trouble : core->lanes.trouble,
+		.no_wg = lanes_no_wg(core),
 	};
 	if (!report_pairs_count(core, &ret->pairs))
 		ret->pairs.in_state[PAIR_IS_PLAIN] = count_others(core);

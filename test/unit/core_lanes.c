@@ -2,6 +2,7 @@
 /* Each step of a move between lanes (protocol.md 3.13). The test plays the peers and the kernel. */
 #include "core/lane_pairs.h"
 #include "core/path_ends.h"
+#include "core/report_pairs.h"
 #include "core/state.h"
 #include "doors.h"
 
@@ -158,6 +159,20 @@ static void move_to(enum lane lane)
 	pass_with_kernel(100);
 	answer(lane, lane);
 	pass_with_kernel(1200);
+}
+
+static struct status_encryption status(void)
+{
+	const char *warnings[PAIRS_WARNINGS];
+	struct status_encryption encryption;
+
+	report_pairs(door.core, &encryption, warnings);
+	return encryption;
+}
+
+static bool cure_has(struct status_fault fault, const char *words)
+{
+	return fault.what && strstr(fault.next, words);
 }
 
 static void begin_move(void)
@@ -357,8 +372,11 @@ static void a_key_is_stored_before_it_is_used(void)
 	tell(OTHER, part_of(OTHER, ENCRYPT_ALL, 100));
 	pass_with_kernel(6000);
 	CHECK(!door.forward.wg[0].wanted && way_of(OTHER).lane == LANE_NONE && door.n_errors == 1);
+	CHECK(cure_has(status().faults[1], "make room in /run"));
+	CHECK_INT(lanes_own_part(&door.core->lanes).trouble, WG_REFUSED);
 	door.refused_stores = 0;
 	pass_with_kernel(5000);
+	CHECK(!status().trouble && !status().no_wg[0]);
 	CHECK_INT(way_of(OTHER).lane, LANE_WG);
 	before = door.forward.wg[0];
 	door.refused_stores = 1u << STORE_WG;

@@ -314,6 +314,8 @@ static void commit_pair(struct core *core, struct pair *pair, const struct pair 
 		direct->on = direct->in_round = false;
 	log_pair(core, pair, was);
 	pair->serial = forward_next_serial(core);
+	if (after.sealed && !before.sealed)
+		pair->seal_serial = pair->serial;
 	forward_member_changed(core, &pair->uid);
 }
 
@@ -484,6 +486,7 @@ void pairs_resume(struct core *core, const struct uid *uid, const struct found_r
 	pair->wanted = pair->lane;
 	pair->used |= open;
 	commit_pair(core, pair, &was);
+	pair->seal_serial = 0;
 }
 
 void pairs_review(struct core *core)

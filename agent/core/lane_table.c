@@ -155,9 +155,15 @@ void lanes_facts(const struct core *core, const struct uid *uid, struct lane_fac
 	const struct pair *pair = lanes_find(&core->lanes, uid);
 
 	*ret = pair ? facts_of(&core->lanes, pair) : (struct lane_facts){ 0 };
+	if (!pair || pair_is_installed(core, pair))
+		return;
 	/* The seal is in the table. */
-	if (pair && core->kernel.no_table[0] && !pair_is_installed(core, pair))
+	if (core->kernel.no_table[0] && core->kernel.serial < pair->seal_serial)
 		ret->sealed = false;
+	if ((core->kernel.no_table[0] || core->kernel.failed) &&
+	    (ret->hitch == HITCH_MOVING || ret->hitch == HITCH_NO_ANSWER ||
+	     (ret->hitch == HITCH_NONE && ret->sealed != pair_way(pair).sealed)))
+		ret->hitch = HITCH_OWN_KERNEL;
 }
 
 void lanes_self(const struct core *core, struct lane_self *ret)

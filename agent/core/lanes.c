@@ -172,10 +172,12 @@ static void probe_pair(struct core *core, struct pair *pair)
 							: lanes_patience_ms(core);
 	struct path_ends ends;
 
+	pair->due = instant_add_ms(core->out.now, wait_ms);
+	if (!is_in_kernel(core, pair))
+		return;
 	if (pair->n_probes < PROBES_EAGER)
 		pair->n_probes++;
-	pair->due = instant_add_ms(core->out.now, wait_ms);
-	if (is_in_kernel(core, pair) && path_ends_find(core, &pair->uid, &ends))
+	if (path_ends_find(core, &pair->uid, &ends))
 		path_ends_send(core, &ends,
 			       (struct datagram){ .type = DATAGRAM_PROBE,
 						  .via = via_of(pair->wanted),

@@ -31,6 +31,7 @@ enum lane_hitch {
 	HITCH_NO_ANSWER,    /* on `wanted`: its agent is away, or that UDP port is blocked */
 	HITCH_UNHEARD,      /* no record of the peer; its routes stay as they are */
 	HITCH_OWN_TROUBLE,  /* lanes_no_wg() has the words */
+	HITCH_OWN_KERNEL,   /* it refuses what was decided for the pair */
 	HITCH_PEER_TROUBLE, /* see `trouble` */
 	HITCH_NO_KEY,       /* its agent is away, or too old for encryption */
 	HITCH_FALSE_KEY,    /* it has not proved that the key is its own */
@@ -92,6 +93,7 @@ struct pair {
 	uint64_t nonce;                 /* of the peer's process */
 	uint64_t token;                 /* of our probes; a new one with each wanted lane and key */
 	uint64_t serial;                /* of the `struct forward` with its last change */
+	uint64_t seal_serial;           /* of the one that sealed it; 0: it was found so */
 	struct instant due;             /* of the next probe */
 	struct instant closes;          /* the peer has left the other lanes: they close then */
 	struct instant seals;           /* of a MUST pair that is still readable */

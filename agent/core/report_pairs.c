@@ -84,6 +84,8 @@ static const char *reason_of(struct core *core, const struct lane_facts *facts, 
 		return out_text(out, "%s has not been heard of", name);
 	case HITCH_OWN_TROUBLE:
 		return out_text(out, "%s %s", core->settings.name, troubles[core->lanes.trouble]);
+	case HITCH_OWN_KERNEL:
+		return out_text(out, "the kernel of %s refuses the change", core->settings.name);
 	case HITCH_PEER_TROUBLE:
 		return out_text(out, "%s %s", name, troubles[facts->trouble]);
 	case HITCH_NO_KEY:
@@ -92,6 +94,11 @@ static const char *reason_of(struct core *core, const struct lane_facts *facts, 
 		return out_text(out, "%s shows a key that is not its own", name);
 	}
 	return NULL;
+}
+
+static bool is_own(enum lane_hitch hitch)
+{
+	return hitch == HITCH_OWN_TROUBLE || hitch == HITCH_OWN_KERNEL;
 }
 
 static const char *cure_of(struct core *core, const struct lane_facts *facts, const char *name)
@@ -109,7 +116,7 @@ static const char *cure_of(struct core *core, const struct lane_facts *facts, co
 				"check that its agent runs, and allow UDP %u between %s and %s",
 				port_of(core, facts->wanted), core->settings.name, name);
 	return out_text(out, "run 'weftctl doctor' on %s",
-			facts->hitch == HITCH_OWN_TROUBLE ? core->settings.name : name);
+			is_own(facts->hitch) ? core->settings.name : name);
 }
 
 /* `what` is NULL for an empty group. The reason is that of its first pair. */
@@ -126,7 +133,7 @@ static struct status_fault fault_of(struct core *core, struct group group, const
 	more = group.n > 1 ? out_text(&core->out, " (and %u more)", group.n - 1) : "";
 	return (struct status_fault){
 		.kind = kind,
-		.node = facts.hitch == HITCH_OWN_TROUBLE ? self : name,
+		.node = is_own(facts.hitch) ? self : name,
 		.what = out_text(&core->out, "%s and %s%s %s: %s", self, name, more, effect,
 				 reason_of(core, &facts, name)),
 		.next = cure_of(core, &facts, name),

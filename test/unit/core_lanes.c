@@ -511,7 +511,7 @@ static void what_the_kernel_refused_is_not_claimed(void)
 	strcpy(kernel.no_table, "refused");
 	door_step(&door, event);
 	lanes_facts(door.core, &peer, &facts);
-	CHECK(way_of(PEER).sealed && !facts.sealed);
+	CHECK(way_of(PEER).sealed && !facts.sealed && facts.hitch == HITCH_OWN_KERNEL);
 	door_done(&door);
 }
 
@@ -543,6 +543,26 @@ static void a_record_without_probes_must_last(void)
 	door_done(&door);
 }
 
+static void a_refused_table_blames_no_peer_and_breaks_no_seal(void)
+{
+	struct found_route route = { .lane = LANE_WG, .sealed = true, .wg = { true } };
+	struct kernel_report kernel = { .wg_up = { true }, .no_table = "refused" };
+	struct event event = { .type = EVENT_KERNEL, .kernel = &kernel };
+
+	begin_move();
+	door_step(&door, event);
+	door_wait(&door, 20000);
+	CHECK(pair_of(PEER)->n_probes <= 3);
+	CHECK(cure_has(status().faults[0], door.settings.name));
+	CHECK(cure_has(status().faults[0], "weftctl doctor"));
+	move_to(LANE_WG);
+	restart_with_route(&route, PEER);
+	door_show(&door, door_accept(&door, door_hello_of(&door, OTHER)), 0);
+	door_step(&door, event);
+	CHECK_UINT(status().pairs.in_state[PAIR_IS_ENCRYPTED], 1);
+	door_done(&door);
+}
+
 int main(void)
 {
 	RUN(the_stricter_rule_wins);
@@ -564,5 +584,6 @@ int main(void)
 	RUN(what_the_kernel_refused_is_not_claimed);
 	RUN(a_cut_pair_returns_only_after_an_answer);
 	RUN(a_record_without_probes_must_last);
+	RUN(a_refused_table_blames_no_peer_and_breaks_no_seal);
 	return check_report();
 }

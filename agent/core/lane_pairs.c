@@ -176,14 +176,16 @@ static void choose_lane(struct core *core, struct pair *pair, const struct membe
 /* ---- moves that need no answer */
 
 /* No probe can pass between the two. The record that says so may be an old one, so the way back to
- * the tunnel waits for a newer one, or for an answer. */
+ * the tunnel waits for a newer one, or for an answer. Without its device a lane has no standby. */
 static bool is_blind(const struct core *core, const struct pair *pair,
 		     const struct member_body *body)
 {
 	const struct ways *ways = &core->forwarding.ways;
 	bool returns = pair->was_on_wg && pair->wanted == LANE_TUNNEL;
+	bool is_down = lane_is_wg(pair->lane) && !core->kernel.wg_up[pair->lane - LANE_WG];
 
 	return !core->settings.probe_port ||
+	       (returns && is_down && pair->n_probes >= PROBES_IN_VAIN) ||
 	       (!body->answers_probes && (!returns || pair->n_probes >= PROBES_IN_VAIN)) ||
 	       ways_first_of(ways, &pair->uid) == WAYS_NO_BLOCK ||
 	       ways_first_of(ways, &core->settings.uid) == WAYS_NO_BLOCK;

@@ -211,10 +211,12 @@ static void give_run(struct giving *to, const struct kernel *kernel, const struc
 	give_route(to, route);
 }
 
-/* Behind the lane's route, where only a probe that names the tunnel finds it. */
+/* Behind the lane's route, where only a probe that names the tunnel finds it. Without the lane's
+ * device it would be the only route, and carry pods' packets. */
 static void give_standby(struct giving *to, const struct kernel *kernel, const struct want_way *way)
 {
-	if (way->standby && !way->sealed && way->lane != LANE_TUNNEL)
+	if (way->standby && !way->sealed && kernel_wg_of_lane(kernel, way->lane) &&
+	    kernel_lane_index(kernel, way->lane) != 0)
 		give_route(to, (struct rtnl_route){ .dst = ip_prefix_from4(way->run),
 						    .metric = way->metric + 1,
 						    .oif = kernel->tunnel,

@@ -55,6 +55,13 @@ def check_found(kernel, peer):
     step("a seal is found without a device")
 
 
+def check_standby(kernel, peer):
+    kernel.want(f"lane {peer.uid} {WG} 0 1 0 0")
+    kernel.good_pass()
+    must_equal(kernel.node.json("ip", "-j", "route", "show", "10.32.0.64/26"), [], "the routes")
+    step("a lane without its device has no standby route")
+
+
 def check_confirmed(kernel, peer):
     owner = kernel.node.popen("nft", "-i", stdin=subprocess.PIPE, stdout=subprocess.DEVNULL)
     owner.stdin.write(b"delete table inet weft; add table inet weft { flags owner; }\n")
@@ -82,6 +89,7 @@ def test():
         kernel.peers = [peer]
         check_muted(kernel, peer)
         check_found(kernel, peer)
+        check_standby(kernel, peer)
         check_confirmed(kernel, peer)
         kernel.driver.end()
 

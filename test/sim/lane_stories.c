@@ -162,6 +162,22 @@ static void tell_no_module(struct world *world)
 	expect_all(world, LANE_WG, MOVE_MS);
 }
 
+static void tell_lost_device(struct world *world)
+{
+	start_with(world, ENCRYPT_OFF);
+	restart_with(world, 1, ENCRYPT_ALL);
+	expect_all(world, LANE_WG, 2 * MOVE_MS);
+	host_of(world, 2)->no_module = true;
+	kernel_pass_later(world, nth(world, 2), 1000);
+	expect_all(world, LANE_NONE, PATIENCE_MS + MOVE_MS);
+	restart_with(world, 1, ENCRYPT_OFF);
+	pass(world, MOVE_MS);
+	expect(world,
+	       wireguard_carries(world, nth(world, 2), nth(world, 1), VIA_ROUTE) == LANE_NONE,
+	       "a record alone makes a pair readable");
+	expect_all(world, LANE_TUNNEL, PATIENCE_MS);
+}
+
 static void tell_blocked(struct world *world)
 {
 	start_lossless(world, ENCRYPT_OFF);
@@ -444,6 +460,7 @@ const struct story lane_stories[] = {
 	{ "encrypt-on-off", "encryption begins and ends without a lost packet", 3, tell_on_off },
 	{ "encrypt-untrusted", "only pairs across networks are encrypted", 3, tell_untrusted },
 	{ "encrypt-no-module", "without WireGuard a pair is plain, or cut", 3, tell_no_module },
+	{ "encrypt-lost-device", "a pair without a device goes back to off", 2, tell_lost_device },
 	{ "encrypt-blocked", "a firewall stops prefer, and cuts all", 2, tell_blocked },
 	{ "encrypt-prefer-reboot", "a node boots behind a firewall", 2, tell_prefer_reboot },
 	{ "encrypt-away", "a peer without an agent is cut at the deadline", 2, tell_away },

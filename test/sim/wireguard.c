@@ -168,6 +168,7 @@ static void install_way(struct wg_way *way, const struct wg_host *host, const st
 		if (!host->up[i]) {
 			way->wg[i] = (struct want_wg_peer){ 0 };
 			way->routed &= way->lane != LANE_WG + i;
+			way->standby &= way->lane != LANE_WG + i;
 		}
 }
 

@@ -6,7 +6,6 @@
 #include "io/kernel_state.h"
 
 #include <errno.h>
-#include <net/if.h>
 #include <stdlib.h>
 #include <sys/socket.h>
 
@@ -45,11 +44,11 @@ static void forget_addresses(void *arg)
 
 static int read_addresses(struct kernel *kernel, struct err *err)
 {
-	struct listing listing = { &kernel->ports, if_nametoindex("kube-ipvs0") };
-	int result;
+	struct listing listing = { &kernel->ports };
+	int result = rtnl_find_link(&kernel->route, "kube-ipvs0", &listing.services, err);
 
-	if (!listing.services && errno != ENODEV) /* else a port would take each Service's */
-		return err_set(err, errno, "look for the link kube-ipvs0");
+	if (result < 0) /* else a port would take each Service's */
+		return result;
 	forget_addresses(&listing);
 	result = rtnl_dump_addresses(&kernel->route, AF_UNSPEC, take_address, forget_addresses,
 				     &listing, err);

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "io/migration.h"
 
-#include <errno.h>
-#include <net/if.h>
 #include <string.h>
 #include <sys/socket.h>
 
@@ -70,12 +68,12 @@ static enum migration_stage read_stage(const char *conf_dir, bool bridge)
 
 int migration_read(struct netlink *nl, const char *conf_dir, struct migration *ret, struct err *err)
 {
-	struct bridge bridge = { if_nametoindex(WEAVE_BRIDGE), ret };
-	int result;
+	struct bridge bridge = { .found = ret };
+	int result = rtnl_find_link(nl, WEAVE_BRIDGE, &bridge.ifindex, err);
 
 	*ret = (struct migration){ MIGRATION_UNKNOWN };
-	if (!bridge.ifindex && errno != ENODEV)
-		return err_set(err, errno, "look for the link " WEAVE_BRIDGE);
+	if (result < 0)
+		return result;
 	ret->stage = read_stage(conf_dir, bridge.ifindex != 0);
 	if (!bridge.ifindex)
 		return 0;

@@ -57,22 +57,11 @@ static uint32_t ifindex_of(int fd, const char *name)
 	return ioctl(fd, SIOCGIFINDEX, &request) < 0 ? 0 : (uint32_t)request.ifr_ifindex;
 }
 
-static void take_number(void *arg, const struct nlmsghdr *message)
-{
-	struct rtnl_link link;
-
-	if (rtnl_read_link(message, &link))
-		*(uint32_t *)arg = link.ifindex;
-}
-
 uint32_t pods_link_number(struct netlink *route, const char *name)
 {
-	_Alignas(struct nlmsghdr) char buffer[128];
-	struct nlmsghdr *request = netlink_request(buffer, RTM_GETLINK, sizeof(struct ifinfomsg));
-	uint32_t ifindex = 0;
+	uint32_t ifindex;
 
-	mnl_attr_put_strz(request, IFLA_IFNAME, name);
-	(void)netlink_ask(route, request, take_number, &ifindex, &(struct err){ 0 });
+	(void)rtnl_find_link(route, name, &ifindex, NULL);
 	return ifindex;
 }
 

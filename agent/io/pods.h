@@ -44,8 +44,7 @@ struct pods_sockets {
 int pods_wire(const struct pods_sockets *sockets, const struct wire_pod *pod, int netns_fd,
 	      int route_fd, struct err *err);
 
-/* 0: no link has this name. SIOCGIFINDEX and if_nametoindex() would then make the kernel run
- * modprobe, and wait for it (dev_load). */
+/* 0: rtnl_find_link finds none, or fails. */
 uint32_t pods_link_number(struct netlink *route, const char *name);
 /* The number of a host end, also after another program renamed it; 0: there is none. The kernel
  * does not reuse numbers, unlike names. */

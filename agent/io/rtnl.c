@@ -201,6 +201,27 @@ bool rtnl_count_bytes(struct netlink *nl, uint32_t ifindex, uint64_t *ret_receiv
 	return true;
 }
 
+static void take_ifindex(void *arg, const struct nlmsghdr *message)
+{
+	struct rtnl_link link;
+
+	if (rtnl_read_link(message, &link))
+		*(uint32_t *)arg = link.ifindex;
+}
+
+int rtnl_find_link(struct netlink *nl, const char *name, uint32_t *ret, struct err *err)
+{
+	_Alignas(struct nlmsghdr) char buffer[128];
+	struct nlmsghdr *request = netlink_request(buffer, RTM_GETLINK, sizeof(struct ifinfomsg));
+	struct err refused = { 0 };
+
+	*ret = 0;
+	mnl_attr_put_strz(request, IFLA_IFNAME, name);
+	if (netlink_ask(nl, request, take_ifindex, ret, &refused) >= 0 || refused.code == ENODEV)
+		return 0;
+	return err_set(err, refused.code, "look for the link %s", name);
+}
+
 int rtnl_dump_links(struct netlink *nl, netlink_visit visit, void (*restart)(void *), void *arg,
 		    struct err *err)
 {

@@ -125,6 +125,9 @@ int rtnl_match_route(struct netlink *nl, struct ip ip, struct rtnl_route *ret, s
 int rtnl_route_flow(struct netlink *nl, const struct flow *flow, uint32_t iif,
 		    struct rtnl_route *ret, struct err *err);
 
+/* *ret is 0 if no link has this name. SIOCGIFINDEX and if_nametoindex() would then make the kernel
+ * run modprobe, and wait for it (dev_load). */
+int rtnl_find_link(struct netlink *nl, const char *name, uint32_t *ret, struct err *err);
 /* False: there is no such link. */
 bool rtnl_count_bytes(struct netlink *nl, uint32_t ifindex, uint64_t *ret_received,
 		      uint64_t *ret_sent);

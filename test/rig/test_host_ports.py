@@ -3,7 +3,7 @@
 # weft-test: name=host-ports time=180 needs=root tier=normal build=gcc
 """hostPorts lead to their pod from everywhere and at the right addresses only, follow the node's
 addresses, are repaired, outlive the agent and its records, and leave nothing behind.
-Faked: kube-ipvs0 is a bridge without IPVS, and SCTP is one packet from a raw socket."""
+Faked: kube-ipvs0 is a bridge without IPVS. test/vm/test_fast_extras.py has SCTP's traffic."""
 
 import json
 import os
@@ -34,15 +34,6 @@ def handles(node):
     """They change when the maps or the whole table are made anew."""
     return [item["handle"] for entry in node.weft_table() for kind, item in entry.items()
             if kind in ("table", "map")]
-
-
-def crc32c(data):
-    crc = 0xffffffff
-    for byte in data:
-        crc ^= byte
-        for _ in range(8):
-            crc = crc >> 1 ^ (0x82f63b78 if crc & 1 else 0)
-    return crc ^ 0xffffffff
 
 
 class Scene:
@@ -97,18 +88,11 @@ class Scene:
                            struct.pack("!4H", 9, 9, 8, 0), ("eth0", 0x800, 0, 0, mac))
         wait_until(lambda: dropped() > before, 20, "the packet to be dropped")
 
-    def udp_and_sctp(self):
+    def udp_is_answered(self):
         with talk.listen(self.web, False, "udp", 53) as server, \
                 talk.new_socket(self.outside, False, socket.SOCK_DGRAM) as client:
             server.sendto(b"y", wait_datagram(client, (self.address, 5353), server))
             must_equal(receive(client, "the answer")[1], (self.address, 5353), "its source")
-        init = struct.pack("!BBHIIHHI", 1, 0, 20, 7, 65535, 1, 1, 1)  # RFC 9260, 3.3.2
-        head = struct.pack("!HHI", 4000, 3868, 0)
-        with talk.new_socket(self.web, False, socket.SOCK_RAW, 132) as server, \
-                talk.new_socket(self.outside, False, socket.SOCK_RAW, 132) as client:
-            client.sendto(head + struct.pack("<I", crc32c(head + bytes(4) + init)) + init,
-                          (self.address, 0))
-            must_equal(receive(server, "SCTP's INIT")[0][22:24], struct.pack("!H", 38), "its port")
 
     def addresses_come_and_go(self):
         self.node.agent.wait_log(f"hostIP {VIRTUAL} of the pod")
@@ -246,10 +230,10 @@ def test():
         scene = Scene(cluster)
         dual.reach(scene.far, scene.web.address)
         for part in (scene.from_everywhere, scene.only_where_asked, scene.loopback_stays_closed,
-                     scene.udp_and_sctp, scene.addresses_come_and_go, scene.refusals, scene.repairs,
-                     scene.behind_a_firewall, scene.udp_follows_the_port, scene.restarts,
-                     scene.under_a_policy, scene.check_looks_at_the_maps, scene.as_many_as_allowed,
-                     scene.nothing_stays):
+                     scene.udp_is_answered, scene.addresses_come_and_go, scene.refusals,
+                     scene.repairs, scene.behind_a_firewall, scene.udp_follows_the_port,
+                     scene.restarts, scene.under_a_policy, scene.check_looks_at_the_maps,
+                     scene.as_many_as_allowed, scene.nothing_stays):
             part()
             step(part.__name__.replace("_", " "))
 

@@ -21,6 +21,7 @@ COMMAND = "test/runtimes/build"
 # A part is a module and its version. Our own sources for a part are in the directory of its name.
 MODULES = {"cnitool": ("github.com/containernetworking/cni", "v1.3.0"),
            "ocicni": ("github.com/cri-o/ocicni", "v0.5.1"),
+           "multus": ("gopkg.in/k8snetworkplumbingwg/multus-cni.v4", "v4.2.2"),
            "containerd": ("github.com/containerd/containerd/v2", "v2.4.2")}
 
 

@@ -29,6 +29,16 @@ network_backend = "cni"
 cni_plugin_dirs = ["{engine.BIN_DIR}"]
 network_config_dir = "{engine.CONF_DIR}"
 """
+NAMES = """#!/usr/bin/env python3
+import json, os, sys
+config = json.load(sys.stdin)
+if os.environ["CNI_COMMAND"] == "VERSION":
+    print(json.dumps({"cniVersion": "1.0.0", "supportedVersions": ["0.4.0", "1.0.0"]}))
+elif os.environ["CNI_COMMAND"] == "ADD":
+    with open("/run/aliases", "w") as f:
+        json.dump(config["runtimeConfig"]["aliases"], f)
+    print(json.dumps(config["prevResult"]))
+"""
 
 
 def podman(node, *argv, **options):
@@ -64,6 +74,28 @@ def must_work(cluster, pods, wanted):
     for source, address in ((cluster.outside, node.address), (node, "127.0.0.1")):
         must_equal(who_answers(source, address, HOST_PORT), chosen.name, f"-p at {address}")
     books.must_agree(node, pods)
+
+
+def check_aliases(node):
+    """The runtime gives them to each plugin that declares them. A script plays a DNS plugin."""
+    installed = json.loads(engine.read(node, engine.CONFLIST))
+    weft, declared = installed["plugins"][0], {"capabilities": {"aliases": True}}
+    engine.write(node, f"{engine.BIN_DIR}/names", NAMES)
+    node.run("chmod", "+x", f"{engine.BIN_DIR}/names")
+    for name, plugins in (("chained", [weft, {"type": "names", **declared}]),
+                          ("declared", [{**weft, **declared}])):
+        engine.write(node, f"{engine.CONF_DIR}/{name}.conflist",
+                     json.dumps({**installed, "name": name, "plugins": plugins}))
+    argv = ("create", "--network-alias", "db", "--name")
+    for name in ("chained", "declared"):
+        podman(node, *argv, name, "--network", name, IMAGE)
+    podman(node, "start", "chained")
+    must("db" in json.loads(engine.read(node, "/run/aliases"))["chained"], "the alias is lost")
+    done = podman(node, "start", "declared", check=False)
+    must(done.returncode and "runtimeConfig.aliases cannot be" in done.stderr, done.stderr)
+    podman(node, "rm", "-f", "-t", "0", "chained", "declared")
+    books.must_agree(node, [])
+    step("aliases reach a plugin behind Weft, and Weft refuses them by name")
 
 
 def test():
@@ -104,6 +136,7 @@ def test():
         podman(node, "rm", "-f", "-t", "0", "plain")
         books.must_agree(node, [])
         step("rm works with and without the agent, and leaves nothing")
+        check_aliases(node)
 
 
 if __name__ == "__main__":

@@ -197,6 +197,18 @@ def check_ends(node):
     must_equal(node.agent.count("kernel", "repaired"), before, "repairs after pods ended")
 
 
+def check_verb(node):
+    pod = node.pod("checked").attach()
+    must_equal(pod.check(), (0, None), "CHECK")
+    for damage, words in (("-6 route flush dev eth0", "has no IPv6 route"),
+                          (f"addr del {pod.address6} dev eth0", "has lost its IPv6 address")):
+        pod.run("ip", *damage.split())
+        must(words in str(answer := pod.check()), f"CHECK after 'ip {damage}': {answer}")
+    pod.sysctl("net/ipv6/conf/eth0/disable_ipv6", 1)
+    must_equal(pod.check(), (0, None), "CHECK of a pod that has switched IPv6 off")
+    pod.remove()
+
+
 def check_freed(pod, far):
     """Its connections go, and podman's reload asks for both addresses again."""
     def entries():
@@ -233,6 +245,7 @@ def run_all(cluster):
     check_arp_flood(near.node.pod("flood").attach(), fresh)
     check_second(near, far)
     check_ends(near.node)
+    check_verb(near.node)
     check_docker(near, far)
     check_freed(fresh, far)
     check_reset(near.node)

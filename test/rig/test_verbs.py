@@ -26,24 +26,46 @@ def must_fail(answer, code, words):
          f"expected {code} and {words!r}: {answer}")
 
 
+def check_from_the_node(node, pod):
+    """The agent would repair a changed route at once, but leaves rules alone."""
+    node.ip("route add default dev eth0 table 100")
+    for action in ("prohibit", "table 100"):
+        node.ip(f"rule add to {pod.address} {action}")
+        must_fail(pod.check(), 100, f"the node does not route {pod.address}")
+        node.ip(f"rule del to {pod.address} {action}")
+    robbed = node.pod("robbed").attach()
+    robbed.ip(f"link set eth0 down\nlink set eth0 name robbed\n"
+              f"link set robbed netns {node.holder.pid}")
+    must_fail(robbed.check(CNI_NETNS=node.pod("empty").path), 100, "another network namespace")
+
+
 def check_check(node):
     for number, (damage, words) in enumerate((
             ("link set eth0 down", "has its link down"),
             ("addr flush dev eth0", "has lost its IPv4 address"),
+            ("addr flush dev eth0\naddr add {} dev lo\naddr add 192.0.2.9 dev eth0",
+             "has lost its IPv4 address"),
             ("route del default", "has no IPv4 route"),
+            ("route del default\nlink add other up type veth\nlink set veth0 up\n"
+             "route add 192.0.2.0/24 via 192.0.2.1 dev other onlink", "has no IPv4 route"),
             (f"link set eth0 address {MAC}", f"has the MAC {MAC}"),
             ("link set eth0 down\nlink set eth0 name eth7", "was renamed to eth7"))):
         pod = node.pod(f"sick{number}").attach()
         must_equal(pod.check(), (0, None), "CHECK of a new pod")
-        pod.ip(damage)
+        pod.ip(damage.format(pod.address))
         must_fail(pod.check(), 100, words)
     pod, other = node.pod("sound").attach(), node.pod("other").attach()
     must_fail(pod.check(CNI_NETNS=other.path), 100, "another network namespace")
     must_fail(pod.cni("CHECK", {**CONFIG, "prevResult": other.result}), 100, "does not list")
-    other.ip("addr flush dev eth0")
+    check_from_the_node(node, pod)
     guest = other.popen("python3", "-c", HOLD_PACKET_SOCKET, stdin=PIPE, stdout=PIPE)
     guest.stdout.readline()
+    other.ip("route del default")
+    must_fail(other.check(), 100, "has no IPv4 route")  # tcpdump is no guest
+    other.ip("addr flush dev eth0")
     must_equal(other.check(), (0, None), "CHECK of a pod that serves a guest")
+    other.ip("link set eth0 down")
+    must_fail(other.check(), 100, "has its link down")
     guest.communicate()
     other = node.pod("kubevirt").attach()
     other.ip(f"""link set eth0 down
@@ -56,6 +78,10 @@ def check_check(node):
     other = node.pod("sbr").attach()
     other.ip("route del default\nroute add default via 169.254.1.1 dev eth0 table 100")
     must_equal(other.check(), (0, None), "CHECK of a pod whose routes are in another table")
+    other.ip("route flush table 100\nroute add default dev eth0")
+    for interface in other.result["interfaces"]:
+        del interface["mac"]
+    must_equal(other.check(), (0, None), "CHECK without a gateway, and without a MAC in prevResult")
     step("CHECK looks into the pod")
 
     node.agent.process.send_signal(signal.SIGSTOP)

@@ -39,8 +39,9 @@ struct door {
 	unsigned refused_stores; /* a bit for each store_file whose disk is full */
 	unsigned lost_stores;    /* likewise for each that cannot be read at the start */
 	bool refuse_wires, refuse_unwires;
-	bool no_address; /* yet, at the next start */
-	size_t n_routes; /* that the kernel has at the next start */
+	bool slow_kernel; /* the test answers wires and unwires itself */
+	bool no_address;  /* yet, at the next start */
+	size_t n_routes;  /* that the kernel has at the next start */
 	const struct found_route *routes;
 	uint32_t slow; /* the link whose peer reads nothing; all others read at once */
 	const struct call_answer *(*serve)(const struct store_call *call); /* NULL: no answer */
@@ -231,12 +232,12 @@ static inline struct event door_answer(const struct door *door, const struct act
 		};
 	if (action->type == ACTION_CALL)
 		return (struct event){ .type = EVENT_CALLED, .called = door->serve(action->call) };
-	if (action->type == ACTION_WIRE)
+	if (action->type == ACTION_WIRE && !door->slow_kernel)
 		return (struct event){ .type = EVENT_POD_WIRED,
 				       .pod = { .job = action->wire->job,
 						.error = door->refuse_wires ? 17 : 0,
 						.text = "eth0 exists" } };
-	if (action->type == ACTION_UNWIRE)
+	if (action->type == ACTION_UNWIRE && !door->slow_kernel)
 		return (struct event){ .type = EVENT_POD_UNWIRED,
 				       .pod = { .job = action->unwire.job,
 						.error = door->refuse_unwires ? 1 : 0,

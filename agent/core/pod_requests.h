@@ -21,6 +21,9 @@ struct pod_requests {
 		struct request request;
 		struct instant until;
 	} * hungry; /* owned */
+
+	uint32_t short_with; /* so many blocks have no address for one more pod; else 0 */
+	struct instant short_since;
 };
 
 struct core;

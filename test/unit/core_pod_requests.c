@@ -148,6 +148,28 @@ static void the_last_block_is_waited_for(void)
 	door_done(&door);
 }
 
+/* No block can be confirmed while node.log cannot be written. */
+static void a_node_is_ready_while_a_block_may_come_in_time(void)
+{
+	struct door door;
+	char id[16];
+
+	door_init_alone(&door);
+	door_start(&door);
+	door_wait(&door, 60000);
+	door.refused_stores = 1u << STORE_NODE;
+	for (unsigned n = 0; blocks_count(&door.core->blocks).free > 0; n++) {
+		snprintf(id, sizeof(id), "pod-%u", n);
+		REQUIRE(n < BLOCK_SIZE && door_ask(&door, REQUEST_ADD, id).code == ANSWER_OK);
+	}
+	door_wait(&door, POD_WAIT_MS - 1);
+	CHECK(is_ready(&door));
+	door_wait(&door, 1);
+	CHECK(!is_ready(&door));
+	CHECK(strstr(door.answer.text, "no free address"));
+	door_done(&door);
+}
+
 int main(void)
 {
 	RUN(the_last_block_is_waited_for);
@@ -155,5 +177,6 @@ int main(void)
 	RUN(what_rests_is_waited_for);
 	RUN(detached_without_an_agent_and_attached_again);
 	RUN(what_cannot_be_removed_is_not_tried_without_end);
+	RUN(a_node_is_ready_while_a_block_may_come_in_time);
 	return check_report();
 }

@@ -2,11 +2,17 @@
 #include "hung.h"
 
 #include <fcntl.h>
+#include <limits.h>
 #include <poll.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
+#include <time.h>
 #include <unistd.h>
+
+#include "weft/paths.h"
 
 enum { LOOKS = 4 };
 
@@ -41,4 +47,15 @@ bool hung_agent(int fd, int wait_ms)
 		if (poll(&answer, 1, wait_ms / LOOKS) != 0 || is_working(fd))
 			return false;
 	return poll(&answer, 1, 0) == 0; /* it may have answered, and gone to sleep since */
+}
+
+bool hung_agent_serves_others(const char *socket_path)
+{
+	const char *slash = strrchr(socket_path, '/');
+	char path[PATH_MAX];
+	struct stat log;
+
+	snprintf(path, sizeof(path), "%.*s" WEFT_PODS_LOG,
+		 slash ? (int)(slash + 1 - socket_path) : 0, socket_path);
+	return stat(path, &log) == 0 && labs(time(NULL) - log.st_mtime) <= 1;
 }

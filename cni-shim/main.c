@@ -315,6 +315,10 @@ static int run_status(const struct env *env, struct problem *problem)
 	request.what_case = WEFT__LOCAL__REQUEST__WHAT_STATUS;
 	request.status = &ask;
 	end = ask_status(&talk, &request, &answer, &error);
+	/* The question waits behind a burst. That must not make the node NotReady. */
+	if (end == TALK_SILENT && talk.total_ms == STATUS_TOTAL_MS &&
+	    hung_agent_serves_others(talk.socket))
+		return EXIT_SUCCESS;
 	if (end != TALK_ANSWERED) {
 		tell_end(end, &talk, error, CNI_NOT_READY, problem);
 		return EXIT_FAILURE;

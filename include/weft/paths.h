@@ -9,6 +9,9 @@
  * root can set a container runtime's environment, so this is no risk. */
 #define WEFT_SOCKET_ENV "WEFT_SOCKET"
 
+/* Beside the socket. The agent writes it at each ADD and DEL. */
+#define WEFT_PODS_LOG "pods.log"
+
 /* weft-kube's own (its group's, 0660): the agent accepts its reports only there */
 #define WEFT_KUBE_SOCKET_PATH "/run/weft/kube.sock"
 

@@ -245,11 +245,12 @@ void labels_start(struct core *core)
 /* A further interface must not open a pod that its labels isolate. */
 static struct bytes kind_without_wish(struct core *core, const struct pod_request *asked)
 {
-	for (size_t i = 0; i < core->pods.n; i++) {
+	for (size_t i = pods_first_of(&core->pods, asked->container_id); i < core->pods.n; i++) {
 		const struct pod *pod = core->pods.items[i];
 
-		if (pod->kind && pod->state != POD_FREEING &&
-		    strcmp(pod->container_id, asked->container_id) == 0)
+		if (strcmp(pod->container_id, asked->container_id) != 0)
+			break;
+		if (pod->kind && pod->state != POD_FREEING)
 			return kind_bytes(pod->kind, &core->out.arena);
 	}
 	return pack_plain(core, asked->pod);

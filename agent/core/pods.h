@@ -123,6 +123,8 @@ struct pod *pods_insert(struct pods *pods, const struct record_pod *record, enum
 			struct instant now);
 void pods_remove(struct pods *pods, struct pod *pod);
 struct pod *pods_find(const struct pods *pods, const char *container_id, const char *ifname);
+/* The place in `items` where this container's interfaces begin, if it has any. */
+size_t pods_first_of(const struct pods *pods, const char *container_id);
 struct pod *pods_by_ip(const struct pods *pods, uint32_t ip);
 struct pod *pods_by_job(const struct pods *pods, uint32_t job);
 struct pod *pods_by_host_if(const struct pods *pods, const char *host_if);

@@ -126,6 +126,8 @@ static struct local *add_local(struct policies *policies, const char *host_if, u
 	memcpy(local->pod.host_if, host_if, strlen(host_if));
 	local->pod.ip = ip;
 	local->outdated = true;
+	if (!policies->newcomer)
+		policies->newcomer = local;
 	sorted_insert(&policies->locals, local_index(policies, host_if), local);
 	sorted_insert(&policies->locals_by_ip, local_index_by_ip(policies, ip, host_if), local);
 	return local;
@@ -149,7 +151,7 @@ void policies_set_local(struct policies *policies, const struct local_pod *pod)
 		filter_note_pod(policies, local);
 	old = local->kind;
 	local->outdated |= old != kind || local->open != pod->open;
-	policies->outdated |= local->outdated;
+	policies->outdated |= local->outdated && local != policies->newcomer;
 	local->kind = kind;
 	local->open = pod->open;
 	local->pod.held = pod->held;
@@ -171,5 +173,7 @@ void policies_remove_local(struct policies *policies, const char *host_if)
 	local_drop_chains(policies, local);
 	hand_over_address(policies, local->pod.ip, before);
 	kind_release(policies, local->kind);
+	if (policies->newcomer == local)
+		policies->newcomer = NULL;
 	free(local);
 }

@@ -406,10 +406,8 @@ static void share_budget(struct local *first)
 				local->fits = add_pod_demands(&sum, first, local);
 }
 
-void chains_settle(struct policies *policies)
+static void settle_namespaces(struct policies *policies, struct sorted *known)
 {
-	struct sorted known = { 0 };
-
 	locals_group(policies);
 	for (size_t i = 0; i < policies->locals.n; i++) {
 		struct local *first = policies->locals.at[i];
@@ -418,11 +416,32 @@ void chains_settle(struct policies *policies)
 			continue;
 		for (struct local *local = first; local; local = local->sibling)
 			if (local->outdated)
-				make_chains(policies, &known, local, false);
+				make_chains(policies, known, local, false);
 		share_budget(first);
 		for (struct local *local = first; local; local = local->sibling)
 			if (local->muted == local->fits)
-				make_chains(policies, &known, local, !local->fits);
+				make_chains(policies, known, local, !local->fits);
 	}
+}
+
+/* True: one new pod is the only change, and it needs no chain. So no budget has changed. */
+static bool settle_newcomer(struct policies *policies, struct sorted *known)
+{
+	struct local *local = policies->newcomer;
+
+	if (!local || policies->outdated || policies->too_many || policies->n_changes > 0)
+		return false;
+	make_chains(policies, known, local, false);
+	local->fits = !local->chains[INGRESS] && !local->chains[EGRESS];
+	return local->fits;
+}
+
+void chains_settle(struct policies *policies)
+{
+	struct sorted known = { 0 };
+
+	if (!settle_newcomer(policies, &known))
+		settle_namespaces(policies, &known);
+	policies->newcomer = NULL;
 	sorted_free(&known);
 }

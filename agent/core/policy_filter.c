@@ -146,7 +146,8 @@ static bool refuses_flow(const void *state, const struct flow *flow)
 
 bool policies_changed(const struct policies *policies)
 {
-	return policies->outdated || policies->too_many || policies->n_changes > 0;
+	return policies->outdated || policies->newcomer || policies->too_many ||
+	       policies->n_changes > 0;
 }
 
 void policies_lend(struct policies *policies, struct arena *arena, struct filter *ret)

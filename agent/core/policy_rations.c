@@ -74,9 +74,8 @@ static void ration_namespace(const struct policies *policies, const struct local
 			feed_chain(local->chains[d], is_affordable(&spent, 0));
 }
 
-void sets_settle(struct policies *policies)
+static void ration_namespaces(struct policies *policies)
 {
-	sets_remove_unused(policies);
 	locals_group(policies);
 	for (size_t i = 0; i < policies->locals.n; i++) {
 		const struct local *local = policies->locals.at[i];
@@ -84,6 +83,13 @@ void sets_settle(struct policies *policies)
 		if (local->leads)
 			ration_namespace(policies, local);
 	}
+}
+
+void sets_settle(struct policies *policies)
+{
+	sets_remove_unused(policies);
+	if (policies->sets.n > 0)
+		ration_namespaces(policies);
 	policies->rationed = false;
 	for (size_t i = 0; i < policies->sets.n; i++) {
 		struct set *set = policies->sets.at[i];

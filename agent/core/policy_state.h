@@ -203,6 +203,7 @@ struct policies {
 	size_t n_inhabited;         /* namespaces with pods */
 	bool rationed;              /* some set is starved */
 	bool outdated;              /* some pod or set, or a fact that filter.knows tells */
+	struct local *newcomer;     /* a pod that is outdated, and has not set `outdated` */
 	struct filter_change *changes;
 	size_t n_changes, cap_changes;
 	bool too_many;

@@ -417,6 +417,7 @@ void agent_unwire(struct agent *agent, uint32_t job, const char *host_if)
 {
 	struct unwiring *unwiring = xcalloc(1, sizeof(*unwiring));
 
+	unwiring->ifindex = kernel_end_of(agent->kernel.kernel, host_if);
 	unwiring->ifb = kernel_ifb_of(agent->kernel.kernel, host_if);
 	kernel_forget_pod(agent->kernel.kernel, host_if);
 	if (!loop_timer_runs(&agent->kernel.news_timer))
@@ -425,7 +426,6 @@ void agent_unwire(struct agent *agent, uint32_t job, const char *host_if)
 	unwiring->next = agent->kernel.unwirings;
 	agent->kernel.unwirings = unwiring;
 	unwiring->job = job;
-	unwiring->ifindex = pods_ifindex(kernel_route_socket(agent->kernel.kernel), host_if);
 	memcpy(unwiring->host_if, host_if, sizeof(unwiring->host_if));
 	loop_work(&agent->loop, unwire_run, unwire_done, unwiring);
 }

@@ -81,6 +81,9 @@ void kernel_events(struct kernel *kernel, struct kernel_news *ret);
 /* Lists each wf* link with its alias, route and MTU. The arrays are valid until the next call. */
 int kernel_pods(struct kernel *kernel, struct host_ends *ret, struct err *err);
 
+/* The number of a host end, or 0. Ask before kernel_forget_pod(): a question to the kernel would
+ * wait for the removal of the last pod, which holds the lock of all links (RTNL). */
+uint32_t kernel_end_of(struct kernel *kernel, const char *host_if);
 /* The number of the pod's ifb (shaping.h), or 0. Ask before kernel_forget_pod(): that saves a pod
  * without limits the system call. */
 uint32_t kernel_ifb_of(struct kernel *kernel, const char *host_if);

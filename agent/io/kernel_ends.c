@@ -8,6 +8,7 @@
 
 #include "base/vec.h"
 #include "base/xalloc.h"
+#include "io/pods.h"
 
 /* Splits "container id/ifname"; leaves both empty if the alias looks different. */
 static void split_alias(const char *alias, struct host_end *end)
@@ -82,4 +83,13 @@ int kernel_pods(struct kernel *kernel, struct host_ends *ret, struct err *err)
 	*ret = (struct host_ends){ .n = have.n_ours, .ends = listing.ends };
 	kernel_have_done(&have);
 	return result < 0 ? err_wrap(err, "read the pods' interfaces") : 0;
+}
+
+uint32_t kernel_end_of(struct kernel *kernel, const char *host_if)
+{
+	const struct kernel_pod *pod = kernel_pod_named(&kernel->pods, host_if);
+
+	if (pod && pod->ifindex != 0 && kernel->due < KERNEL_DUE_AUDIT)
+		return pod->ifindex;
+	return pods_ifindex(&kernel->route, host_if);
 }

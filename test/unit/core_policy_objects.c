@@ -191,6 +191,38 @@ static void the_rules_of_a_namespace_on_a_node_are_bounded(void)
 	check_excess(NULL);
 }
 
+/* As last lent; chain_of() would lend again. */
+static size_t rules_lent_for(const char *host_if)
+{
+	struct filter_chain chain = { 0 };
+	struct filter_pod pod = { 0 };
+
+	CHECK(filter.pod(filter.state, host_if, &pod) &&
+	      filter.chain(filter.state, pod.chains[INGRESS], &chain));
+	return chain.n_rules;
+}
+
+/* No set lists these pods, so a new one is the only change. */
+static void a_pod_that_comes_alone_meets_the_budget(void)
+{
+	begin_world();
+	put_policy("tenant", "p",
+		   TEXT("'podSelector':{},'ingress':[{'ports':[%s]}]",
+			many(1023, "{'port':", "}")));
+	for (unsigned i = 0; i < 5; i++)
+		put_policy("tenant", TEXT("own%u", i),
+			   TEXT("'podSelector':{'matchLabels':{'n':'%u'}}", i));
+	for (unsigned i = 0; i < 5; i++) {
+		put_local(i, "tenant", TEXT("'n':'%u'", i), "");
+		lend();
+	}
+	CHECK(rules_lent_for("we3") > 1 && rules_lent_for("we4") == 1);
+	policies_remove_local(policies, "we0");
+	put_local(9, "other", "", "");
+	lend();
+	CHECK(rules_lent_for("we4") > 1);
+}
+
 static void the_sets_of_a_namespace_on_a_node_are_bounded(void)
 {
 	begin();
@@ -325,6 +357,7 @@ int main(void)
 	RUN(the_networks_of_a_namespace_are_bounded_together);
 	RUN(sets_that_grow_too_large_together_are_empty);
 	RUN(the_rules_of_a_namespace_on_a_node_are_bounded);
+	RUN(a_pod_that_comes_alone_meets_the_budget);
 	RUN(the_sets_of_a_namespace_on_a_node_are_bounded);
 	RUN(a_policy_with_too_large_a_subject_isolates_its_namespace);
 	RUN(a_search_that_grows_too_long_finds_nobody);

@@ -170,6 +170,7 @@ void policies_remove_local(struct policies *policies, const char *host_if)
 	sorted_remove(&policies->locals, local_index(policies, host_if));
 	sorted_remove(&policies->locals_by_ip, local_index_by_ip(policies, local->pod.ip, host_if));
 	filter_note_pod(policies, local);
+	policies->outdated |= local->chains[INGRESS] || local->chains[EGRESS]; /* frees budget */
 	local_drop_chains(policies, local);
 	hand_over_address(policies, local->pod.ip, before);
 	kind_release(policies, local->kind);

@@ -424,13 +424,15 @@ static void settle_namespaces(struct policies *policies, struct sorted *known)
 	}
 }
 
-/* True: one new pod is the only change, and it needs no chain. So no budget has changed. */
+/* True: only pods without chains have come or gone, so no budget has changed. */
 static bool settle_newcomer(struct policies *policies, struct sorted *known)
 {
 	struct local *local = policies->newcomer;
 
-	if (!local || policies->outdated || policies->too_many || policies->n_changes > 0)
+	if (policies->outdated || policies->too_many)
 		return false;
+	if (!local)
+		return true;
 	make_chains(policies, known, local, false);
 	local->fits = !local->chains[INGRESS] && !local->chains[EGRESS];
 	return local->fits;

@@ -373,16 +373,19 @@ static void *unwire(void *arg)
 	return NULL;
 }
 
-/* unwire HOST_IF...: all at once, each by a worker of its own. */
+/* unwire HOST_IF...: all at once, each by a worker of its own. Answers with the time, and the
+ * number of questions to the kernel. */
 static void run_unwire(struct test *test, struct order *order)
 {
 	struct unwiring *all = xcalloc(order->n, sizeof(*all));
+	const struct netlink *route = kernel_route_socket(test->kernel);
+	uint32_t seq = route->seq;
 	int64_t begin = now_us();
 	size_t failed = 0;
 
 	for (size_t i = 1; i < order->n; i++) {
 		all[i].host_if = order->words[i];
-		all[i].ifindex = pods_ifindex(kernel_route_socket(test->kernel), all[i].host_if);
+		all[i].ifindex = kernel_end_of(test->kernel, all[i].host_if);
 		if (pthread_create(&all[i].thread, NULL, unwire, &all[i]) != 0)
 			abort();
 	}
@@ -392,7 +395,7 @@ static void run_unwire(struct test *test, struct order *order)
 			answer_error(order, &all[i].err);
 	}
 	if (failed == 0)
-		answer(order, "ok %lld", (long long)(now_us() - begin));
+		answer(order, "ok %lld %u", (long long)(now_us() - begin), route->seq - seq);
 	free(all);
 }
 

@@ -271,7 +271,10 @@ def check_small(kernel):
     must(kernel.wire(pod, mtu=1200).startswith("ok"), "a pod with a small MTU")
     kernel.want()
     kernel.quiet_pass("with a small MTU")
-    must(kernel.driver.call(f"unwire {pod.host_if}").startswith("ok"), "unwire")
+    kernel.drain()
+    kernel.good_pass()
+    outcome, _, asked = kernel.driver.call(f"unwire {pod.host_if}").split()
+    must_equal((outcome, asked), ("ok", "0"), "unwire, and its questions that wait for RTNL")
     kernel.pods.remove(pod)
     kernel.tunnel["mtu"] = MTU
     kernel.want()

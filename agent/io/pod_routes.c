@@ -140,7 +140,7 @@ void pod_routes_put(struct netlink_batch *batch, const struct pod_routes *there,
 		return;
 	if (!default_route && there->ours && range.len > 0)
 		keep_first_way(batch, there, pods);
-	if ((!default_route || (there->any && !there->ours)) && range.len > 0)
+	if ((!default_route || !there->ours) && range.len > 0)
 		put_route(batch, &pods, "the route to all pods");
 	put_way_back(batch, ip, all);
 }

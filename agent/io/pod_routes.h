@@ -14,7 +14,7 @@
  *     one interface only, so an answer that left by the default route would be dropped as spoofed.
  *
  * An interface that asks for no default route gets the way to all pods and the rule. Its metric
- * is high, so a default route of Weft still carries what goes to pods.
+ * is high, so an interface of Weft with a default route still carries what goes to pods.
  *
  * With the interface the kernel removes its routes, not its rule, whose table is then empty and
  * lets pass. DEL has no way into the namespace, so the rule stays until another interface takes its

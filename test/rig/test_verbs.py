@@ -160,7 +160,7 @@ def check_secondary(cluster, far):
     must_equal(pod.run("ip", "route", "show", "default").strip(), "", "default routes")
     must(probe.ping(pod, far.address) is None, "no answer over net1")
     pod.attach()
-    must_equal(way_to(pod, OUTSIDE), "eth0", "the way out")
+    must_equal([way_to(pod, to) for to in (OUTSIDE, far.address)], ["eth0"] * 2, "the ways out")
     for name in ("net1", "net2"):
         must(probe.ping(far, address_of(pod, name)) is None, f"{name} does not answer")
     must_reach(cluster, far, pod, "eth0")

@@ -178,6 +178,19 @@ static int limit_rates(const struct wiring *wiring, struct err *err)
 	return shaping_install(route, &want, ifindex_of(route->fd, want.host_if), err);
 }
 
+/* A server that is bound to no address answers with that of the default route's interface. */
+static int refuse_udp_ports(const struct wire_pod *pod, struct err *err)
+{
+	for (size_t i = 0; i < pod->extras.n_ports; i++)
+		if (pod->extras.ports[i].protocol == PROTOCOL_UDP)
+			return err_refuse(
+				err, EINVAL,
+				"hostPort %u/udp needs the default route for its answers, "
+				"and %s is not the pod's first network: map it there",
+				pod->extras.ports[i].port, pod->pod_if);
+	return 0;
+}
+
 static int set_up_inside(struct wiring *wiring, struct err *err)
 {
 	const struct wire_pod *pod = wiring->pod;
@@ -201,6 +214,8 @@ static int set_up_inside(struct wiring *wiring, struct err *err)
 		return err_set(err, ENODEV, "%s vanished from the pod's network namespace",
 			       pod->pod_if);
 	result = pod_routes_read(&wiring->inside, AF_INET, &there, err);
+	if (result == 0 && there.any)
+		result = refuse_udp_ports(pod, err);
 	if (result < 0)
 		return result;
 	address.ifindex = gateway.ifindex = wiring->pod_ifindex;

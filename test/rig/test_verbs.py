@@ -168,6 +168,9 @@ def check_secondary(cluster, far):
     must_equal(pod.cni("ADD", config, CNI_IFNAME="net1")[0], 0, "ADD beside Weft's eth0")
     for name in ("eth0", "net1"):
         must_reach(cluster, far, pod, name)
+    ports = {"portMappings": [{"hostPort": 9091, "containerPort": 53, "protocol": "udp"}]}
+    code, error = pod.cni("ADD", {**CONFIG, "runtimeConfig": ports}, CNI_IFNAME="net2")
+    must(code and "9091/udp needs the default route" in error["msg"], f"UDP on net2: {error}")
     before = rules(pod)
     must_equal(pod.cni("DEL", config, CNI_IFNAME="net1")[0], 0, "DEL")
     must_equal(pod.cni("ADD", config, CNI_IFNAME="net1")[0], 0, "ADD again")

@@ -102,15 +102,21 @@ static void take_way_out(void *arg, const struct nlmsghdr *message)
 		way->found = true;
 }
 
-/* Any route to another pod will do. The plugins sbr and vrf move ours into another table. */
+/* Any route to another pod will do, except that of another interface of Weft: the node drops this
+ * address there. The plugins sbr and vrf move ours into another table. */
 static bool has_way_out(struct pod_view *view, struct ip other)
 {
 	struct way_out way = { view->ifindex };
 	struct rtnl_route route;
+	int result;
 
 	other.b[other.len - 1] ^= 1;
-	return rtnl_find_route(&view->inside, other, &route, NULL) != -ENETUNREACH ||
-	       rtnl_dump_routes(&view->inside, other.len == 4 ? AF_INET : AF_INET6, 0, take_way_out,
+	result = rtnl_match_route(&view->inside, other, &route, NULL);
+	if (result < 0 ? result != -ENETUNREACH
+		       : route.type != RTN_LOCAL && (route.protocol != RTNL_PROTOCOL_WEFT ||
+						     route.oif == view->ifindex))
+		return true;
+	return rtnl_dump_routes(&view->inside, other.len == 4 ? AF_INET : AF_INET6, 0, take_way_out,
 				NULL, &way, NULL) < 0 ||
 	       way.found;
 }

@@ -173,10 +173,15 @@ def check_secondary(cluster, far):
     must(code and "9091/udp needs the default route" in error["msg"], f"UDP on net2: {error}")
     before = rules(pod)
     must_equal(pod.cni("DEL", config, CNI_IFNAME="net1")[0], 0, "DEL")
-    must_equal(pod.cni("ADD", config, CNI_IFNAME="net1")[0], 0, "ADD again")
+    code, result = pod.cni("ADD", config, CNI_IFNAME="net1")
+    must_equal(code, 0, "ADD again")
     must_equal((len(rules(pod)), way_to(pod, far.address)), (len(before), "eth0"), "rules and way")
     pod.detach()
     must(probe.ping(pod, far.address) is None, "no answer without eth0")
+    pod.attach()
+    pod.ip("route flush table all dev net1 proto 87")
+    code, error = pod.cni("CHECK", {**config, "prevResult": result}, CNI_IFNAME="net1")
+    must(code and "no IPv4 route" in error["msg"], f"CHECK of net1 without routes: {error}")
     step("second networks without a default route")
 
 

@@ -4,6 +4,7 @@
 #include "base/text.h"
 
 #define ONE_RANGE "a cluster has one range (weftd --range), and several are not supported yet"
+#define NO_ROUTES "remove it; \"defaultRoute\": false leaves out the default route"
 
 /* Aliases are a list, or with podman a map of lists. */
 static bool is_empty(const cJSON *value)
@@ -29,10 +30,18 @@ static bool refuse_unsupported(const cJSON *config, struct cni_problem *problem)
 	static const struct {
 		const char *parent, *key, *why;
 	} keys[] = {
+		{ NULL, "mtu", "remove it: the MTU follows that of the node's network" },
+		{ NULL, "ipMasq", "remove it: weftd --masquerade decides for all pods" },
+		{ NULL, "routes", NO_ROUTES },
+		{ "ipam", "addresses", "name the address in runtimeConfig.ips or args.cni.ips" },
+		{ "ipam", "gateway", "remove it: every pod has the gateway 169.254.1.1" },
+		{ "ipam", "dns", "move it to the top level" },
+		{ "ipam", "resolvConf", "name the servers in \"dns\" at the top level" },
+		{ "ipam", "rangeStart", ONE_RANGE },
+		{ "ipam", "rangeEnd", ONE_RANGE },
 		{ "ipam", "subnet", ONE_RANGE },
 		{ "ipam", "ranges", ONE_RANGE },
-		{ "ipam", "routes",
-		  "remove it; \"defaultRoute\": false leaves out the default route" },
+		{ "ipam", "routes", NO_ROUTES },
 		{ "runtimeConfig", "ipRanges", ONE_RANGE },
 		{ "runtimeConfig", "aliases",
 		  "weft has no DNS server: give this capability to a plugin that has one" },
@@ -40,11 +49,15 @@ static bool refuse_unsupported(const cJSON *config, struct cni_problem *problem)
 		{ "runtimeConfig", "infinibandGUID", "a pod of weft gets a veth, and no device" },
 	};
 
-	for (size_t i = 0; i < sizeof(keys) / sizeof(keys[0]); i++)
-		if (!is_empty(json_member_in_any_case(json_member(config, keys[i].parent),
+	for (size_t i = 0; i < sizeof(keys) / sizeof(keys[0]); i++) {
+		const char *parent = keys[i].parent;
+
+		if (!is_empty(json_member_in_any_case(parent ? json_member(config, parent) : config,
 						      keys[i].key)))
 			return cni_fail(problem, CNI_UNSUPPORTED_FIELD, keys[i].why,
-					"%s.%s cannot be honoured", keys[i].parent, keys[i].key);
+					"%s%s%s cannot be honoured", parent ? parent : "",
+					parent ? "." : "", keys[i].key);
+	}
 	return true;
 }
 

@@ -133,6 +133,8 @@ def check_wishes(node, far):
     probe.must_all_answer([(far, pod.address, pod.name)])
     for more, code, words in (({"runtimeConfig": {"aliases": ["db"]}}, 2, "runtimeConfig.aliases"),
                               ({"ipam": {"subnet": "10.9.0.0/16"}}, 2, "ipam.subnet"),
+                              ({"mtu": 1200}, 2, "mtu cannot"),
+                              ({"ipam": {"addresses": [{"address": "a"}]}}, 2, "ipam.addresses"),
                               ({"dns": {"nameservers": ["dns.example"]}}, 7, "not an address")):
         must_fail(pod.cni("ADD", {**CONFIG, **more}, CNI_IFNAME="net1"), code, words)
     step("a MAC, DNS, and what is refused")

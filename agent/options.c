@@ -24,7 +24,7 @@ static int check_advertise(const struct options *o, struct err *err)
 }
 
 /* Checks that involve several flags. */
-static int check_whole(struct options *o, const char *hostname, struct err *err)
+static int check_whole(struct options *o, const char *hostname, bool has_rule, struct err *err)
 {
 	int result;
 
@@ -60,8 +60,14 @@ static int check_whole(struct options *o, const char *hostname, struct err *err)
 			err, EINVAL,
 			"--name: the host name '%.80s' is not a valid node name: choose one",
 			hostname);
-	result = options_check_encrypt(o, err);
+	result = options_check_encrypt(o, has_rule, err);
 	return result < 0 ? result : check_advertise(o, err);
+}
+
+static bool has_encrypt_rule(char *const *argv, char *const *environment)
+{
+	return flags_argument(&options_flags, argv, "encrypt") ||
+	       *flags_look_up(environment, "WEFT_ENCRYPT");
 }
 
 int options_parse(struct options *ret, char *const *argv, char *const *environment,
@@ -88,7 +94,7 @@ int options_parse(struct options *ret, char *const *argv, char *const *environme
 	int result = flags_parse(&options_flags, &o, argv, environment, err);
 
 	if (result == 0)
-		result = check_whole(&o, hostname, err);
+		result = check_whole(&o, hostname, has_encrypt_rule(argv, environment), err);
 	if (result < 0) {
 		free(o.peers);
 		return result;

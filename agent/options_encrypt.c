@@ -87,7 +87,7 @@ static int check_ports(struct options *o, struct err *err)
 	return 0;
 }
 
-int options_check_encrypt(struct options *o, struct err *err)
+int options_check_encrypt(struct options *o, bool has_rule, struct err *err)
 {
 	if (o->encrypt && o->auth_none)
 		return err_refuse(err, EINVAL,
@@ -101,7 +101,8 @@ int options_check_encrypt(struct options *o, struct err *err)
 		return err_refuse(err, EINVAL,
 				  "--encrypt=untrusted without a trusted network: add "
 				  "--trusted-network PREFIX, or use --encrypt=all");
-	if (o->encrypt != ENCRYPT_UNTRUSTED && o->n_trusted > 0)
+	/* With a rule, the networks may stay while people change it. */
+	if (!has_rule && o->n_trusted > 0)
 		return err_refuse(err, EINVAL,
 				  "--trusted-network has no effect with --encrypt=%s: use "
 				  "--encrypt=untrusted, or remove the network",

@@ -16,7 +16,7 @@ int options_set_encrypt(struct options *o, const char *text, struct err *err);
 int options_add_trusted(struct options *o, const char *text, struct err *err);
 int options_set_wireguard_port(struct options *o, const char *text, struct err *err);
 /* Also sets the ports, if they were not given. */
-int options_check_encrypt(struct options *o, struct err *err);
+int options_check_encrypt(struct options *o, bool has_rule, struct err *err);
 
 /* During options_gather(). */
 struct gathering {

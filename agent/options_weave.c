@@ -161,6 +161,8 @@ static const char *keep_encryption(struct gathering *g)
 				    own, rule);
 	if (strcmp(own_value(g, "auth", &own), "none") == 0)
 		return "Pods' traffic is in CLEAR, which Weave encrypted: that needs a secret";
+	if (strcmp(own_value(g, "data-plane", &own), "off") == 0)
+		return "This node has no pods' traffic to encrypt";
 	rule = *own_value(g, "trusted-network", &own) ? "untrusted" : "all";
 	*--g->variables = arena_printf(g->arena, "WEFT_ENCRYPT=%s", rule);
 	return arena_printf(g->arena,

@@ -127,6 +127,7 @@ static void encryption(void)
 	refused("--encrypt=untrusted", "",
 		"--encrypt=untrusted without a trusted network: add --trusted-network PREFIX, or "
 		"use --encrypt=all");
+	CHECK(accepted("--trusted-network=10.0.0.0/8", "WEFT_ENCRYPT=off").encrypt == ENCRYPT_OFF);
 	refused("--trusted-network=10.0.0.0/8", "",
 		"--trusted-network has no effect with --encrypt=off: use --encrypt=untrusted, or "
 		"remove the network");

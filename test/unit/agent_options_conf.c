@@ -182,6 +182,7 @@ static void password(void)
 	translates("EXTRA_ARGS=--password=p", "WEFT_ENCRYPT=all", LOG_WARN,
 		   "not the agents' secret");
 	translates("EXTRA_ARGS=--trusted-subnets=10.0.0.0/8", "", LOG_WARN, "WEFT_TRUSTED_NETWORK");
+	CHECK_INT(good("--data-plane=off", "WEAVE_PASSWORD=p", "").encrypt, ENCRYPT_OFF);
 	CHECK(!good("--kube", "WEAVE_PASSWORD=p", "").weave_password);
 	CHECK(!good("--auth=none", "WEAVE_PASSWORD=p", "").weave_password);
 	CHECK(!good("", "WEAVE_PASSWORD=p|WEFT_SECRET_FILE=/s", "").weave_password);

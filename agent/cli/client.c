@@ -118,7 +118,7 @@ Weft__Local__Answer *client_ask(const struct call *call, Weft__Local__Request *r
 	end = talk_ask(&talk, request, fds, n_fds, &answer, &error);
 	if (end != TALK_ANSWERED) {
 		explain_no_answer(end, &talk, error);
-		if (reached && total_ms == CLIENT_CHANGE_MS)
+		if (reached && (total_ms == CLIENT_CHANGE_MS || total_ms == CLIENT_ROTATE_MS))
 			say_outcome_unknown(request);
 		return NULL;
 	}

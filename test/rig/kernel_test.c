@@ -208,7 +208,7 @@ static struct want_wg_peer wg_peer(uint32_t key, uint16_t port)
 	struct want_wg_peer peer = { .port = key ? port : 0 };
 
 	for (size_t i = 0; key && i < sizeof(peer.pk.b); i++)
-		peer.pk.b[i] = i < 4 ? (uint8_t)(key >> 8 * i) : 1;
+		peer.pk.b[i] = (uint8_t)(i < 4 ? key >> 8 * i : 1);
 	return peer;
 }
 

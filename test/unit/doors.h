@@ -583,11 +583,10 @@ static inline struct answer door_ask_numbered(struct door *door, enum request_ty
 					      const char *id, uint64_t number)
 {
 	static uint32_t client;
-	struct request request = { .type = type, .client = ++client };
+	struct request request = { .type = type, .client = ++client, .pod.number = number };
 
 	snprintf(request.pod.container_id, sizeof(request.pod.container_id), "%s", id);
 	snprintf(request.pod.ifname, sizeof(request.pod.ifname), "eth0");
-	request.pod.number = number;
 	door->n_answers = 0;
 	door_step(door, (struct event){ .type = EVENT_REQUEST, .request = &request });
 	return door->answer;

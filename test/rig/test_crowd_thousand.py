@@ -16,7 +16,7 @@ import check
 from test_crowd import test
 
 AGENTS = 1000
-SIGNATURES_S = 45  # of all processors
+SIGNATURES_S = 40  # of all processors
 
 
 def verifying_s():

@@ -23,15 +23,16 @@ PROGRAMS = ("all",)
 EVERYTHING = ("all", "test_programs")
 
 
-def builds_in(directory):
-    """`directory` is the release build; the others stand beside it."""
+def builds_in(directory, tier="normal"):
+    """`directory` is the release build; the others stand beside it. No test runs what clang has
+    built, so its opinion of the tests' own code waits for the long tier."""
     return {build.name: build for build in (
         Build("gcc", directory, "gcc", (RELEASE,), EVERYTHING,
               "release build with gcc, hardened"),
         Build("sanitized", directory + "-sanitized", "gcc", (SANITIZE,), EVERYTHING,
               "gcc with AddressSanitizer and UBSan"),
-        Build("clang", directory + "-clang", "clang", (RELEASE,), EVERYTHING,
-              "release build with clang"),
+        Build("clang", directory + "-clang", "clang", (RELEASE,),
+              EVERYTHING if tier == "long" else PROGRAMS, "release build with clang"),
         Build("fuzz", directory + "-fuzz", "clang",
               (SANITIZE, "-Dfuzz=true", "-Db_lundef=false"), ("fuzz",), "clang with libFuzzer"),
     )}

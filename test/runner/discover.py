@@ -43,8 +43,8 @@ SIM_RUNS = [
     ("quick", 3, 9, 10),
     ("normal", 4, 3, 240),
     ("normal", 5, 7, 60),
-    ("normal", 6, 12, 30),
     ("normal", 7, 30, 5),
+    ("long", 6, 12, 30),
 ] + [("long", seed, 3 + seed % 10, 30) for seed in range(100, 140)]
 
 FUZZ_SECONDS = {"quick": 2, "normal": 5, "long": 60}

@@ -234,7 +234,7 @@ def main(argv):
 
 
 def find_and_run(options):
-    all_builds = builds.builds_in(options.build_dir)
+    all_builds = builds.builds_in(options.build_dir, options.tier)
     try:
         tests = discover.discover(options.root, all_builds, options.tier)
     except discover.RegistrationError as error:

@@ -1,0 +1,91 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+# weft-test: name=kube-components time=600 needs=root tier=long build=gcc
+"""The components for encryption and eBPF come to a running cluster and go again, with the rights
+that their manifests give. On a kernel without WireGuard the pair must be cut off; without a
+flowtable, ebpf.py's fake stands in. test/vm has the kernels with both, but no Kubernetes."""
+
+import rigpath  # noqa: F401: test/rig's modules
+import ebpf
+import kubetest
+import overlays
+import probe
+import shop
+import weft
+from check import build_directory, must, must_equal, step
+from cluster import Cluster
+from space import NotYet, wait_until
+
+WAIT_S = 90
+
+
+def roll_out(cluster, *components):
+    names = ", ".join(f"../deploy/{name}" for name in components)
+    cluster.kubectl("apply", "-k", overlays.site(
+        cluster.path("checkout"), f"resources: [../deploy/kubernetes]\ncomponents: [{names}]\n"))
+    weft.wait_rolled_out(cluster)
+
+
+def wait_pairs(cluster, state):
+    def all_are():
+        found = [weft.ask(node, "status")["encryption"]["pairs"] for node in cluster.nodes]
+        return all(pairs[state] == 1 for pairs in found) or NotYet(str(found))
+    wait_until(all_are, WAIT_S, f"the pair to be {state}", poll_s=1)
+
+
+def wait_filters(cluster, count):
+    def all_have():
+        found = [len(ebpf.programs(node, "eth0")) for node in cluster.nodes]
+        return found == [count] * len(found) or NotYet(str(found))
+    wait_until(all_have, WAIT_S, f"{count} filters on each underlay", poll_s=1)
+
+
+def check_ebpf(cluster, web, db):
+    for node in cluster.nodes:
+        ebpf.claim_flowtable(node)
+    roll_out(cluster, "ebpf")
+    wait_filters(cluster, 2)
+    shop.wait_served(web, db.address)
+    step("weft-fast loads its programs in a container, and the agent attaches them")
+
+
+def check_encryption(cluster, web, db):
+    n1 = cluster.nodes[0]
+    can = not n1.run("sh", "-c", "ip link add w type wireguard && ip link del w",
+                     check=False).returncode
+    roll_out(cluster, "ebpf", "encryption")
+    wait_pairs(cluster, "encrypted" if can else "cut")
+    if can:
+        shop.wait_served(web, db.address)
+    else:
+        must(probe.ping(web, db.address, 1), "the pods reach each other in clear")
+        verdict = weft.ask(n1, "status")["verdict"]
+        must("has no WireGuard in its kernel" in verdict, f"the verdict: {verdict}")
+    step("the pair is encrypted" if can else "without WireGuard the pair is cut off")
+
+
+def check_removal(cluster, web, db):
+    weft.install(cluster)
+    weft.wait_rolled_out(cluster)
+    wait_pairs(cluster, "plain")
+    wait_filters(cluster, 0)
+    shop.wait_served(web, db.address)
+    for pod in weft.agent_pods(cluster).values():
+        must_equal([c["name"] for c in pod["spec"]["containers"]], ["weftd", "weft-kube"],
+                   "the containers")
+    step("weft.yaml takes both away, and the pods talk again")
+
+
+def test():
+    with kubetest.told(Cluster(2, "iptables", build_directory())) as cluster:
+        weft.load_image(cluster)
+        weft.install(cluster)
+        shop.apply(cluster, *shop.namespace(shop.SHOP), *shop.database("n2"),
+                   shop.pod("web", "n1", {}))
+        places = shop.places(cluster)
+        for check in (check_ebpf, check_encryption, check_removal):
+            check(cluster, places["web"], places["db"])
+
+
+if __name__ == "__main__":
+    kubetest.main(test)

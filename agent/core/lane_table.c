@@ -88,6 +88,11 @@ const char *lanes_no_wg(const struct core *core)
 		       : core->kernel.no_wg;
 }
 
+bool lanes_cut_off(const struct lanes *lanes)
+{
+	return lanes->trouble && lanes->stance.rule == ENCRYPT_ALL;
+}
+
 struct member_wg lanes_own_part(const struct lanes *lanes)
 {
 	struct member_wg part = { .rule = lanes->stance.rule,

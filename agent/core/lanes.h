@@ -166,6 +166,8 @@ int64_t lanes_patience_ms(const struct core *core);
 uint32_t lanes_pod_mtu(const struct core *core);
 /* Why this node has no device, with the cure; or empty. */
 const char *lanes_no_wg(const struct core *core);
+/* This node must encrypt with every peer, and has no device. */
+bool lanes_cut_off(const struct lanes *lanes);
 /* For our record. */
 struct member_wg lanes_own_part(const struct lanes *lanes);
 /* The string that a key signs (protocol.md 3.13). */

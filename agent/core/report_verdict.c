@@ -330,13 +330,20 @@ static struct status_fault verdict_of_well(struct core *core, const struct statu
 	return well;
 }
 
+/* This fault is the likely reason why the node is not ready, and says more. */
+static bool explains_unready(const struct core *core, const struct status_report *report,
+			     const struct status_fault *fault)
+{
+	if (strcmp(fault->kind, "no encryption") == 0)
+		return lanes_cut_off(&core->lanes);
+	return strcmp(fault->kind, "kernel") == 0 && strcmp(fault->node, report->name) == 0;
+}
+
 void report_verdict(struct core *core, struct status_report *report)
 {
 	struct group groups[ABSENCES] = { 0 };
 	size_t n_others = group_nodes(core, groups);
-	/* A fault of this node's kernel is the likely reason why it is not ready. */
-	bool explained = report->n_faults && strcmp(report->faults[0].kind, "kernel") == 0 &&
-			 strcmp(report->faults[0].node, report->name) == 0;
+	bool explained = report->n_faults && explains_unready(core, report, &report->faults[0]);
 
 	add_absences(core, report, groups, n_others);
 	report->health = "broken";

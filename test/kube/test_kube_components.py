@@ -2,11 +2,12 @@
 # SPDX-License-Identifier: Apache-2.0
 # weft-test: name=kube-components time=600 needs=root tier=long build=gcc
 """The components for encryption and eBPF come to a running cluster and go again, with the rights
-that their manifests give. On a kernel without WireGuard the pair must be cut off; without a
+that their manifests give. On a kernel without WireGuard the rollout must stop; without a
 flowtable, ebpf.py's fake stands in. test/vm has the kernels with both, but no Kubernetes."""
 
 import rigpath  # noqa: F401: test/rig's modules
 import ebpf
+import kubectl
 import kubetest
 import overlays
 import probe
@@ -17,13 +18,13 @@ from cluster import Cluster
 from space import NotYet, wait_until
 
 WAIT_S = 90
+STOPPED_S = 15  # a node's pod is replaced in five
 
 
-def roll_out(cluster, *components):
+def apply(cluster, *components):
     names = ", ".join(f"../deploy/{name}" for name in components)
     cluster.kubectl("apply", "-k", overlays.site(
         cluster.path("checkout"), f"resources: [../deploy/kubernetes]\ncomponents: [{names}]\n"))
-    weft.wait_rolled_out(cluster)
 
 
 def wait_pairs(cluster, state):
@@ -43,25 +44,40 @@ def wait_filters(cluster, count):
 def check_ebpf(cluster, web, db):
     for node in cluster.nodes:
         ebpf.claim_flowtable(node)
-    roll_out(cluster, "ebpf")
+    apply(cluster, "ebpf")
+    weft.wait_rolled_out(cluster)
     wait_filters(cluster, 2)
     shop.wait_served(web, db.address)
     step("weft-fast loads its programs in a container, and the agent attaches them")
 
 
+def check_rollout_stops(cluster, web, db):
+    def first_to_encrypt():
+        done = [(node, node.run("curl", "-s", "127.0.0.1:6786/readyz", check=False).stdout)
+                for node in cluster.nodes]
+        return [node for node, said in done if "must encrypt" in said] or NotYet(str(done))
+    first, = wait_until(first_to_encrypt, WAIT_S, "a node that is not ready", poll_s=1)
+    wait_pairs(cluster, "cut")
+    must(probe.ping(web, db.address, 1), "the pods reach each other in clear")
+    done = kubectl.run(cluster, ("-n", weft.NAMESPACE, "rollout", "status", "ds/weft",
+                                 f"--timeout={STOPPED_S}s"), check=False)
+    must(done.returncode, "the rollout has ended")
+    must_equal([node for node in cluster.nodes
+                if weft.ask(node, "status")["encryption"]["rule"] == "all"], [first], "new agents")
+    step("without WireGuard the first node is cut off, and the rollout stops there")
+
+
 def check_encryption(cluster, web, db):
-    n1 = cluster.nodes[0]
-    can = not n1.run("sh", "-c", "ip link add w type wireguard && ip link del w",
-                     check=False).returncode
-    roll_out(cluster, "ebpf", "encryption")
-    wait_pairs(cluster, "encrypted" if can else "cut")
-    if can:
-        shop.wait_served(web, db.address)
-    else:
-        must(probe.ping(web, db.address, 1), "the pods reach each other in clear")
-        verdict = weft.ask(n1, "status")["verdict"]
-        must("has no WireGuard in its kernel" in verdict, f"the verdict: {verdict}")
-    step("the pair is encrypted" if can else "without WireGuard the pair is cut off")
+    tried = cluster.nodes[0].run("sh", "-c", "ip link add w type wireguard && ip link del w",
+                                 check=False)
+    apply(cluster, "ebpf", "encryption")
+    if tried.returncode:
+        check_rollout_stops(cluster, web, db)
+        return
+    weft.wait_rolled_out(cluster)
+    wait_pairs(cluster, "encrypted")
+    shop.wait_served(web, db.address)
+    step("the pair is encrypted")
 
 
 def check_removal(cluster, web, db):

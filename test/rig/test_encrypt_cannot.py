@@ -27,7 +27,7 @@ def restart(node, *flags, **env):
     node.agent.stop()
     node.agent.env = env
     node.agent.start(*(word for word in node.agent.options if "--encrypt" not in word), *flags)
-    node.agent.wait_ready()
+    node.agent.wait_listening()
 
 
 def wait_pair(node, state, why=""):
@@ -47,12 +47,13 @@ def check_off(cluster, node):
     must("encrypt" in said(node, "rotate-key", 1), "rotate-key does not say why it refuses")
 
 
-def check_prefer(node, pods):
+def check_prefer(cluster, node, pods):
     restart(node, "--encrypt=prefer")
     status = wait_pair(node, "fallback", WHY)
     must_equal((status["faults"], status["warnings"]),
                ([], [f"n1 and n2 talk in clear: {WHY}; the kernel has no WireGuard: run "
                      "'modprobe wireguard'"]), "faults and warnings")
+    must_equal(scrape(cluster, node)["weft_ready"], 1, "weft_ready")
     must("1 in CLEAR" in said(node, "status", 0), "status hides the clear pair")
     probe.must_all_answer([(pods[0], pods[1].address, pods[1].name)])
     step("prefer: the pair works in clear, with a warning")
@@ -66,6 +67,7 @@ def check_cut(cluster, node, pods):
     must("encrypted 0 of 1 pair with this node 1 CUT OFF" in said(node, "status", 3), "status")
     must(f"cut {WHY}" in said(node, "peers", 0), "peers does not say why")
     must_equal(scrape(cluster, node)["weft_encryption_pairs{state=cut}"], 1, "/metrics")
+    must_equal(scrape(cluster, node)["weft_ready"], 0, "weft_ready")
     must(probe.ping(pods[0], pods[1].address, 1), "the pods reach each other")
     finding, = (f for f in doctors.troubles(node) if "WireGuard" in json.dumps(f)
                 or "wireguard" in f["fact"])
@@ -86,7 +88,7 @@ def test():
         pods = cluster.attach_pods(1)
         cluster.wait_connected()
         check_off(cluster, n1)
-        check_prefer(n1, pods)
+        check_prefer(cluster, n1, pods)
         check_cut(cluster, n1, pods)
 
 

@@ -65,11 +65,11 @@ def wait_sealed(nodes, pods):
                poll_s=1)
 
 
-def restart(node, rule, kill=False):
+def restart(node, rule, kill=False, ready=True):
     node.agent.kill() if kill else node.agent.stop()
     node.agent.start(*(word for word in node.agent.options if "--encrypt" not in word),
                      f"--encrypt={rule}")
-    return node.agent.wait_ready()
+    return node.agent.wait_ready() if ready else node.agent.wait_listening()
 
 
 class Capture(contextlib.AbstractContextManager):

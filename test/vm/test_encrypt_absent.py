@@ -52,10 +52,10 @@ def test():
             capture.must_see("readable packet with prefer")
         step("prefer: without the module the pair is plain, and counted so")
 
-        restart(n1, "all")
+        restart(n1, "all", ready=False)
         check_cut(nodes, pods, "WireGuard")
         with Capture(n1) as capture:
-            restart(n2, "all", kill=True)
+            restart(n2, "all", kill=True, ready=False)
             check_cut(nodes, pods, "WireGuard")
             step("all: without the module the pair has no route")
             holder = n2.popen("python3", "-c", HOLD_PORT, stdin=subprocess.PIPE,
@@ -69,6 +69,7 @@ def test():
             step("all: a taken port is named on the other node")
             probe.stop(holder)
             wait_sealed(nodes, pods)
+            n2.agent.wait_ready()
             wait_until(lambda: probe.ping(pods[0], pods[1].address, 1) is None, WAIT_S, "an answer")
             capture.must_be_empty("with --encrypt=all")
         step("with module and port the pair encrypts, without a restart")

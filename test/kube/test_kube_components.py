@@ -7,7 +7,6 @@ flowtable, ebpf.py's fake stands in. test/vm has the kernels with both, but no K
 
 import rigpath  # noqa: F401: test/rig's modules
 import ebpf
-import kubectl
 import kubetest
 import overlays
 import probe
@@ -18,7 +17,6 @@ from cluster import Cluster
 from space import NotYet, wait_until
 
 WAIT_S = 90
-STOPPED_S = 15  # a node's pod is replaced in five
 
 
 def apply(cluster, *components):
@@ -51,6 +49,11 @@ def check_ebpf(cluster, web, db):
     step("weft-fast loads its programs in a container, and the agent attaches them")
 
 
+def probes_of(cluster, node):
+    name = weft.agent_pods(cluster)[node.name]["metadata"]["name"]
+    return f"reason=Unhealthy,involvedObject.name={name}"
+
+
 def check_rollout_stops(cluster, web, db):
     def first_to_encrypt():
         done = [(node, node.run("curl", "-s", "127.0.0.1:6786/readyz", check=False).stdout)
@@ -59,9 +62,9 @@ def check_rollout_stops(cluster, web, db):
     first, = wait_until(first_to_encrypt, WAIT_S, "a node that is not ready", poll_s=1)
     wait_pairs(cluster, "cut")
     must(probe.ping(web, db.address, 1), "the pods reach each other in clear")
-    done = kubectl.run(cluster, ("-n", weft.NAMESPACE, "rollout", "status", "ds/weft",
-                                 f"--timeout={STOPPED_S}s"), check=False)
-    must(done.returncode, "the rollout has ended")
+    wait_until(lambda: "503" in cluster.kubectl("-n", weft.NAMESPACE, "get", "events",
+                                                "--field-selector=" + probes_of(cluster, first)),
+               WAIT_S, "the kubelet's probe to be refused", poll_s=1)
     must_equal([node for node in cluster.nodes
                 if weft.ask(node, "status")["encryption"]["rule"] == "all"], [first], "new agents")
     step("without WireGuard the first node is cut off, and the rollout stops there")

@@ -197,14 +197,23 @@ static void refuse_rotation(struct core *core)
 {
 	struct lanes *lanes = &core->lanes;
 
-	out_event(&core->out, TRACE_WARN,
-		  "%s did not follow the change of key -> the old key stays", lanes->left_behind);
-	answer_refuse(core, lanes->client, ANSWER_FAILED,
-		      out_text(&core->out,
-			       "check that their agents run and that UDP %u may pass, or cut them "
-			       "off until then with 'weftctl rotate-key --force'",
-			       core->settings.wg_ports[1]),
-		      "the key stays, because these nodes did not follow: %s", lanes->left_behind);
+	if (core->kernel.wg_trouble && !core->kernel.wg_up[1]) {
+		out_event(&core->out, TRACE_WARN, "%s -> the old key stays", lanes_no_wg(core));
+		answer_refuse(core, lanes->client, ANSWER_FAILED, lanes_no_wg(core),
+			      "the key stays, because this node cannot make " WEFT_DETOUR_NAME);
+	} else {
+		out_event(&core->out, TRACE_WARN,
+			  "%s did not follow the change of key -> the old key stays",
+			  lanes->left_behind);
+		answer_refuse(
+			core, lanes->client, ANSWER_FAILED,
+			out_text(&core->out,
+				 "check that their agents run and that UDP %u may pass, or cut "
+				 "them off until then with 'weftctl rotate-key --force'",
+				 core->settings.wg_ports[1]),
+			"the key stays, because these nodes did not follow: %s",
+			lanes->left_behind);
+	}
 	lanes->client = 0;
 	lanes->left_behind[0] = '\0';
 }

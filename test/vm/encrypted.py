@@ -72,6 +72,15 @@ def restart(node, rule, kill=False, ready=True):
     return node.agent.wait_ready() if ready else node.agent.wait_listening()
 
 
+def hold_port(node, port):
+    """Returns the program that has this UDP port."""
+    code = ("import socket, sys; s = socket.socket(type=socket.SOCK_DGRAM); "
+            f"s.bind(('', {port})); print(flush=True); sys.stdin.read()")
+    holder = node.popen("python3", "-c", code, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+    probe.wait_line(holder, WAIT_S, "the program with the port")
+    return holder
+
+
 class Capture(contextlib.AbstractContextManager):
     """The first packets on the node's card that match."""
 

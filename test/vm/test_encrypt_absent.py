@@ -6,7 +6,6 @@ at home; with prefer they travel in clear, and the status says so. All nodes of 
 kernel, so both lack the module; afterwards one alone has its port taken."""
 
 import os
-import subprocess
 
 import rigpath  # noqa: F401: test/rig's modules
 import check
@@ -18,8 +17,6 @@ from encrypted import WAIT_S, Capture, restart, wait_sealed
 from space import NotYet, wait_until
 
 RETRY_S = 90  # an agent asks for the module once a minute, at least
-HOLD_PORT = ("import socket, sys; s = socket.socket(type=socket.SOCK_DGRAM); s.bind(('', 6786)); "
-             "print(flush=True); sys.stdin.read()")
 
 
 def wait_pair(node, other, state, why):
@@ -58,9 +55,7 @@ def test():
             restart(n2, "all", kill=True, ready=False)
             check_cut(nodes, pods, "WireGuard")
             step("all: without the module the pair has no route")
-            holder = n2.popen("python3", "-c", HOLD_PORT, stdin=subprocess.PIPE,
-                              stdout=subprocess.PIPE)
-            probe.wait_line(holder, WAIT_S, "the program with the port")
+            holder = encrypted.hold_port(n2, 6786)
             os.unlink(guest.WITHHELD)
             n2.agent.wait_log("cannot use UDP port 6786", RETRY_S)
             wait_until(lambda: not n1.agent.status()["encryption"]["trouble"], RETRY_S,

@@ -242,9 +242,10 @@ struct agent {
 			size_t n, cap;
 			struct conntrack_address *items; /* owned */
 			struct prefix48 prefix6;         /* of the last one that had any */
-			bool has_own;
+			bool has_own, has_moves;
 		} waiting, running;
-		struct port_ways ports; /* of the running reading */
+		struct port_ways ports;       /* of the running reading */
+		struct conntrack_moves moves; /* likewise */
 		struct loop_timer timer;
 		struct instant began_at; /* the last reading */
 		int64_t took_ms;
@@ -434,8 +435,9 @@ void agent_filter_tick(struct agent *agent);
 
 /* agent_purge.c */
 void agent_purge_open(struct agent *agent);
-/* Plans the purge of flows that miss a new hostPort. Cheap if there is none. */
-void agent_purge_ports(struct agent *agent);
+/* Plans the purge of flows that miss a new hostPort, or that a move to WireGuard has stranded.
+ * Cheap if there is neither. */
+void agent_purge_after_pass(struct agent *agent);
 void agent_purge(struct agent *agent, uint32_t ip, struct prefix48 prefix6, bool remote);
 /* A new pod has the address: a late purge would cut its connections. */
 void agent_purge_cancel(struct agent *agent, uint32_t ip);

@@ -124,7 +124,7 @@ void agent_kernel_turn(struct agent *agent)
 	    kernel_due(k->kernel) != KERNEL_DUE_NOTHING && agent->end == AGENT_GOES_ON)
 		run_pass(agent);
 	if (agent->end == AGENT_GOES_ON)
-		agent_purge_ports(agent);
+		agent_purge_after_pass(agent);
 }
 
 void agent_kernel_refresh(struct agent *agent)

@@ -37,7 +37,7 @@ static void purge_run(void *arg)
 	struct agent_purge *purge = &((struct agent *)arg)->purge;
 
 	(void)conntrack_purge(purge->running.n, purge->running.items, purge->running.prefix6,
-			      &purge->ports, &purge->err);
+			      &purge->ports, &purge->moves, &purge->err);
 }
 
 static void purge_done(void *arg)
@@ -54,8 +54,15 @@ static void purge_done(void *arg)
 	purge->took_ms = instant_diff_ms(loop_now(), purge->began_at);
 	purge->failing = purge->err.code != 0;
 	port_ways_done(&purge->ports);
+	free(purge->moves.runs);
+	purge->moves = (struct conntrack_moves){ 0 };
 	free(purge->running.items);
 	purge->running = (struct agent_freed){ 0 };
+}
+
+static bool has_work(const struct agent_purge *purge)
+{
+	return purge->running.n > 0 || purge->ports.n > 0 || purge->moves.n > 0;
 }
 
 static void on_purge_timer(void *arg)
@@ -63,14 +70,15 @@ static void on_purge_timer(void *arg)
 	struct agent *agent = arg;
 	struct agent_purge *purge = &agent->purge;
 
-	if (purge->running.n > 0 || purge->ports.n > 0) {
+	if (has_work(purge)) {
 		loop_timer_start(&purge->timer, GATHER_MS);
 		return;
 	}
 	purge->running = purge->waiting;
 	purge->waiting = (struct agent_freed){ 0 };
 	kernel_take_new_ports(agent->kernel.kernel, &purge->ports);
-	if (purge->running.n == 0 && purge->ports.n == 0)
+	kernel_take_moves(agent->kernel.kernel, &purge->moves);
+	if (!has_work(purge))
 		return;
 	purge->began_at = loop_now();
 	loop_work(&agent->loop, purge_run, purge_done, agent);
@@ -101,11 +109,18 @@ void agent_purge(struct agent *agent, uint32_t ip, struct prefix48 prefix6, bool
 	waiting->items[at].remote = remote;
 }
 
-void agent_purge_ports(struct agent *agent)
+void agent_purge_after_pass(struct agent *agent)
 {
-	if (agent->purge.waiting.has_own || !kernel_has_new_ports(agent->kernel.kernel))
+	struct agent_freed *waiting = &agent->purge.waiting;
+
+	if (waiting->has_own)
 		return;
-	agent->purge.waiting.has_own = true;
+	if (kernel_has_new_ports(agent->kernel.kernel))
+		waiting->has_own = true;
+	else if (waiting->n == 0 && !waiting->has_moves && kernel_has_moves(agent->kernel.kernel))
+		waiting->has_moves = true;
+	else
+		return;
 	start_gathering(&agent->purge);
 }
 

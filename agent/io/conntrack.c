@@ -18,20 +18,27 @@ struct purge {
 	const struct conntrack_address *addresses;
 	struct prefix48 prefix6;
 	const struct port_ways *ports;
+	const struct conntrack_moves *moves;
 	uint8_t family; /* of the running dump */
 	struct netlink_batch deletions;
 	struct err failure;
 };
 
+/* The IPv4 address, or that of which it is the twin; else 0. */
+static uint32_t ip4_of(struct ip address, struct prefix48 prefix6)
+{
+	if (address.len == 16 &&
+	    (prefix48_is_none(prefix6) || memcmp(address.b, prefix6.b, sizeof(prefix6.b)) != 0))
+		return 0;
+	return address.len ? ip_last4(&address) : 0;
+}
+
 /* `answers`: the address is the server of a flow without a handshake. */
 static bool is_freed(const struct purge *purge, const struct nlattr *attr, bool answers)
 {
-	struct ip address = attr_ip(attr);
-	uint32_t ip = address.len ? ip_last4(&address) : 0;
+	uint32_t ip = ip4_of(attr_ip(attr), purge->prefix6);
 	size_t at = VEC_LOWER_BOUND(purge->n, i, purge->addresses[i].ip < ip);
 
-	if (address.len == 16 && memcmp(address.b, purge->prefix6.b, sizeof(purge->prefix6.b)) != 0)
-		return false;
 	return at < purge->n && purge->addresses[at].ip == ip && !purge->addresses[at].reused &&
 	       (answers || !purge->addresses[at].remote);
 }
@@ -89,6 +96,16 @@ static bool misses_pod(const struct port_ways *ports, const struct nlattr *const
 	       port_ways_find(ports, &way);
 }
 
+static bool is_stranded(const struct conntrack_moves *moves, const struct nlattr *reply)
+{
+	struct sender server = sender_of(reply);
+	uint32_t pod = ip4_of(server.ip, moves->prefix6);
+	size_t behind = VEC_LOWER_BOUND(moves->n, i, moves->runs[i].ip <= pod);
+
+	return behind > 0 && prefix_has(moves->runs[behind - 1], pod) &&
+	       !prefix_has(moves->range, ip4_of(server.to_ip, moves->prefix6));
+}
+
 static struct nlmsghdr *set_family(uint8_t family, struct nlmsghdr *message)
 {
 	((struct nfgenmsg *)mnl_nlmsg_get_payload(message))->nfgen_family = family;
@@ -113,7 +130,8 @@ static void visit_entry(void *arg, const struct nlmsghdr *entry)
 		return;
 	if (!tuple_has_freed(purge, attrs[CTA_TUPLE_ORIG], false) &&
 	    !tuple_has_freed(purge, attrs[CTA_TUPLE_REPLY], true) &&
-	    (purge->ports->n == 0 || !misses_pod(purge->ports, attrs)))
+	    (purge->ports->n == 0 || !misses_pod(purge->ports, attrs)) &&
+	    (purge->moves->n == 0 || !is_stranded(purge->moves, attrs[CTA_TUPLE_REPLY])))
 		return;
 	message = set_family(purge->family,
 			     netlink_batch_add(&purge->deletions, CTNETLINK | IPCTNL_MSG_CT_DELETE,
@@ -141,11 +159,14 @@ static int purge_family(struct purge *purge, struct netlink *reader, uint8_t fam
 }
 
 int conntrack_purge(size_t n, const struct conntrack_address *addresses, struct prefix48 prefix6,
-		    const struct port_ways *ports, struct err *err)
+		    const struct port_ways *ports, const struct conntrack_moves *moves,
+		    struct err *err)
 {
 	struct netlink reader = NETLINK_CLOSED, writer = NETLINK_CLOSED;
-	struct purge purge = { .n = n, .addresses = addresses, .prefix6 = prefix6, .ports = ports };
-	bool ipv6 = !prefix48_is_none(prefix6);
+	struct purge purge = {
+		.n = n, .addresses = addresses, .prefix6 = prefix6, .ports = ports, .moves = moves
+	};
+	bool ipv6 = !prefix48_is_none(prefix6) || !prefix48_is_none(moves->prefix6);
 
 	for (size_t i = 0; i < ports->n; i++)
 		ipv6 |= ports->items[i].ip.len == 16;

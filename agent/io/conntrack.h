@@ -21,10 +21,21 @@ struct conntrack_address {
 	atomic_bool reused; /* by a new pod, whose connections stay; another thread may set it */
 };
 
+/* Runs of other nodes' blocks whose routes have gone to WireGuard. The peer drops a source outside
+ * the range there, and only a new connection can be translated: an older one would hang. */
+struct conntrack_moves {
+	size_t n, cap;
+	struct prefix *runs; /* owned; ascending */
+	struct prefix range;
+	struct prefix48 prefix6;
+};
+
 /* The addresses are in ascending order. With a prefix, their IPv6 twins go too. So do flows to
- * one of the sorted `ports` that end at the node. Returns 0 or a negative errno. */
+ * one of the sorted `ports` that end at the node, and those that `moves` has stranded. Returns 0 or
+ * a negative errno. */
 int conntrack_purge(size_t n, const struct conntrack_address *addresses, struct prefix48 prefix6,
-		    const struct port_ways *ports, struct err *err);
+		    const struct port_ways *ports, const struct conntrack_moves *moves,
+		    struct err *err);
 
 struct conntrack_flows {
 	size_t n, cap;

@@ -93,6 +93,7 @@ void kernel_free(struct kernel *kernel)
 	netlink_close(&kernel->wg.socket.nl);
 	for (size_t which = 0; which < WG_DEVICES; which++)
 		kernel_wg_forget_peers(&kernel->wg.devices[which]);
+	free(kernel->wg.moves.runs);
 	nft_free(kernel->nft);
 	nft_devices_done(&kernel->fast.new_ends);
 	kernel_pods_replace(&kernel->pods, 0, NULL);

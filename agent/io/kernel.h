@@ -18,6 +18,7 @@
 #include "core/action.h"
 #include "core/event.h"
 #include "base/err.h"
+#include "io/conntrack.h"
 #include "io/netlink.h"
 
 struct kernel;
@@ -96,6 +97,9 @@ int kernel_check_ports(struct kernel *kernel, const char *host_if, struct err *e
  * their flows elsewhere. The second function adds them to *ret, sorted. */
 bool kernel_has_new_ports(const struct kernel *kernel);
 void kernel_take_new_ports(struct kernel *kernel, struct port_ways *ret);
+/* The same for routes that have gone to WireGuard. The caller owns *ret. */
+bool kernel_has_moves(const struct kernel *kernel);
+void kernel_take_moves(struct kernel *kernel, struct conntrack_moves *ret);
 
 /* The caller frees the array. */
 int kernel_found_routes(struct kernel *kernel, struct found_route **ret, size_t *ret_n,

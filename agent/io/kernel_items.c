@@ -145,6 +145,8 @@ static void put_item(struct kernel_pass *pass, enum put how, const struct kernel
 	item = &pass->items[batch->n];
 	*item = *original;
 	bitmap_set(&pass->has_item, batch->n);
+	if (item->kind == KERNEL_ROUTES && how != PUT_REMOVE)
+		kernel_wg_note_route(pass->kernel, &item->route);
 	if (item->kind == KERNEL_ROUTES)
 		put_route(batch, how, item);
 	else if (item->kind == KERNEL_ADDRESSES)

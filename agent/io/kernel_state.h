@@ -223,6 +223,7 @@ struct kernel_wg {
 	uint32_t refused_hops[REFUSED_HOPS_MAX];
 	enum wg_trouble trouble;
 	char no_wg[TEXT_LEN_MAX + 1];
+	struct conntrack_moves moves; /* only its runs, in any order */
 };
 
 struct kernel {
@@ -366,6 +367,8 @@ void kernel_repair_changes(struct kernel_pass *pass);
 /* Call it before kernel->want changes. */
 void kernel_wg_note_want(struct kernel *kernel, const struct forward *forward);
 bool kernel_wg_is_drift(const struct kernel *kernel, const struct rtnl_link *link, bool gone);
+/* Of each route that a pass adds or replaces. */
+void kernel_wg_note_route(struct kernel *kernel, const struct rtnl_route *route);
 /* Takes their numbers from the dump of links. */
 void kernel_wg_find(struct kernel_pass *pass);
 /* Sends its changes at once, and reads the peers. True: links and items must be read again. */

@@ -10,6 +10,9 @@
 #include <linux/if.h>
 #include <linux/if_link.h>
 #include <stdio.h>
+#include <stdlib.h>
+
+#include "base/vec.h"
 
 static const struct rtnl_link *find_device(const struct kernel_have *have, size_t which)
 {
@@ -53,6 +56,41 @@ void kernel_wg_note_want(struct kernel *kernel, const struct forward *forward)
 	}
 	if (kernel->wg.in_use) /* the core waits for the report of this serial */
 		kernel_owe(kernel, KERNEL_DUE_CHANGES);
+}
+
+void kernel_wg_note_route(struct kernel *kernel, const struct rtnl_route *route)
+{
+	struct conntrack_moves *moves = &kernel->wg.moves;
+
+	if (route->oif == 0 || route->dst.ip.len != 4 ||
+	    (route->oif != kernel_lane_index(kernel, LANE_WG) &&
+	     route->oif != kernel_lane_index(kernel, LANE_DETOUR)))
+		return;
+	moves->runs = vec_reserve(moves->runs, &moves->cap, moves->n + 1, sizeof(*moves->runs));
+	moves->runs[moves->n++] = (struct prefix){ ip_last4(&route->dst.ip), route->dst.len };
+}
+
+bool kernel_has_moves(const struct kernel *kernel)
+{
+	return kernel->wg.moves.n > 0;
+}
+
+static int compare_runs(const void *left, const void *right)
+{
+	const struct prefix *a = left, *b = right;
+
+	return (a->ip > b->ip) - (a->ip < b->ip);
+}
+
+void kernel_take_moves(struct kernel *kernel, struct conntrack_moves *ret)
+{
+	*ret = kernel->wg.moves;
+	kernel->wg.moves = (struct conntrack_moves){ 0 };
+	if (ret->n == 0)
+		return;
+	ret->range = kernel->want.range;
+	ret->prefix6 = kernel->want.prefix6;
+	qsort(ret->runs, ret->n, sizeof(*ret->runs), compare_runs);
 }
 
 /* Without an underlay a device stays as it is, like the tunnel. */

@@ -19,13 +19,19 @@ from space import NotYet, wait_until
 from test_direct import wait_device
 
 NODE_PORT, TCP_PORT = 30080, 7200
+SERVICE = "10.96.0.9"
 
-# As kube-proxy's: port 7300 for fast.Flows, and one for single connections.
+# As kube-proxy's: port 7300 for fast.Flows, and one for single connections. Without a clusterCIDR
+# it does not masquerade the node's own connections to a Service.
 NODE_PORTS = """table ip ports {{
     chain in_ {{
         type nat hook prerouting priority dstnat
         iifname "eth0" tcp dport {flows} meta mark set 0x4000 dnat to {pod}
         iifname "eth0" tcp dport {port} meta mark set 0x4000 dnat to {pod}:{target}
+    }}
+    chain own {{
+        type nat hook output priority -100
+        ip daddr {service} dnat to {pod}
     }}
     chain out {{
         type nat hook postrouting priority srcnat
@@ -53,6 +59,15 @@ def check_on(nodes, pods):
         must("weft-wg" in fast.listed(node), "weft-wg is not in the flowtable")
         must_equal(node.agent.confinement()["CapEff"], f"{1 << 12:016x}", "capabilities")
     step("on: no packet is lost, and none is readable afterwards")
+
+
+def check_older_flows(node, flows):
+    """Their source is the node's card, which the peer's WireGuard would drop for ever."""
+    wait_until(lambda: SERVICE not in node.run("ss", "-tn"), WAIT_S, "TCP's reset", poll_s=1)
+    flows.order("close tcp")
+    flows.wait_more()
+    flows.stop()
+    step("of the node's older flows to a Service, TCP is reset and UDP goes on")
 
 
 def check_ways(cluster, pods):
@@ -126,6 +141,15 @@ def check_rotation(nodes, pods):
     step("rotate-key loses no packet, and the old key is gone")
 
 
+def check_taken_detour(node):
+    holder = encrypted.hold_port(node, 6788)
+    done = node.run("weftctl", "rotate-key", check=False, timeout_s=2 * WAIT_S)
+    probe.stop(holder)
+    must(done.returncode == 1 and "this node cannot" in done.stderr and "6788" in done.stderr,
+         f"rotate-key: {done}")
+    step("rotate-key names a port that is taken on its own node")
+
+
 def check_secrecy(node):
     key = node.run("wg", "show", "weft-wg", "private-key").strip()
     said = node.agent.log_text() + node.run("weftctl", "status", "-o", "json")
@@ -166,11 +190,16 @@ def test():
         step("the pods have a direct route")
         tables = list(map(rules, nodes))
         nodes[0].nft(NODE_PORTS.format(pod=pods[1].address, flows=fast.PORT, port=NODE_PORT,
-                                       target=TCP_PORT))
+                                       target=TCP_PORT, service=SERVICE))
+        nodes[0].ip(f"route add {SERVICE} dev eth0")
         probe.start_server(pods[1], "tcp", "far", TCP_PORT)
+        client, own, _ = map(fast.Flows, (cluster.router, nodes[0], pods[1]))
+        for protocol in ("tcp", "udp"):
+            own.order(f"open {protocol} {protocol} {SERVICE}")
+        own.wait_more()
         check_on(nodes, pods)
+        check_older_flows(nodes[0], own)
         check_injection(nodes, pods)
-        client, _ = fast.Flows(cluster.router), fast.Flows(pods[1])
         with Capture(nodes[0]) as capture:
             check_ways(cluster, pods)
             client.order(f"open port tcp {nodes[0].address}")
@@ -181,6 +210,7 @@ def test():
             check_rotation(nodes, pods)
             capture.must_be_empty("while encryption was on")
         check_secrecy(nodes[0])
+        check_taken_detour(nodes[0])
         check_off(nodes, pods, tables)
         client.order("resume")
         client.wait_more()

@@ -82,6 +82,8 @@ class Flow:
         try:
             self.sock.shutdown(socket.SHUT_WR if self.sock.type == socket.SOCK_STREAM else
                                socket.SHUT_RDWR)
+        except OSError:
+            pass  # it was reset
         finally:
             self.receiver.join()
             self.sock.close()

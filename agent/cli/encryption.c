@@ -39,13 +39,18 @@ static void print_others(const Weft__Local__Encryption *encryption)
 		show_paragraph("", "'weftctl peers' names these nodes");
 }
 
+bool encryption_is_on(const Weft__Local__Encryption *encryption)
+{
+	return encryption && (strcmp(encryption->rule, "off") != 0 ||
+			      count_of(encryption, "plain") != count_of(encryption, NULL));
+}
+
 void encryption_print(const Weft__Local__Encryption *encryption)
 {
 	_cleanup_(freep) char *rules = NULL;
 	uint64_t all = encryption ? count_of(encryption, NULL) : 0;
 
-	if (!encryption ||
-	    (strcmp(encryption->rule, "off") == 0 && count_of(encryption, "plain") == all))
+	if (!encryption_is_on(encryption))
 		return;
 	for (size_t i = 0; i < encryption->n_encrypted_by; i++)
 		if (encryption->encrypted_by[i]->value)

@@ -219,8 +219,11 @@ static void print_kernel(const Weft__Local__Status *status)
 	print_dropped(kernel->forged_packets, "from outside, with a source address in the range");
 	print_dropped(kernel->not_node_packets,
 		      "to Weft's ports from pods, other containers or by a Service");
-	print_dropped(kernel->stranger_packets,
-		      "to the tunnel from unknown hosts: a NAT between nodes, a new address?");
+	print_dropped(
+		kernel->stranger_packets,
+		encryption_is_on(status->encryption)
+			? "in clear from encrypted peers, or to the tunnel from unknown hosts"
+			: "to the tunnel from unknown hosts: a NAT between nodes, a new address?");
 	print_dropped(kernel->loopback_packets, "from outside to 127.0.0.0/8");
 }
 

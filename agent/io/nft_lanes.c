@@ -149,9 +149,11 @@ bool nft_lanes_translate_marked(struct nftnl_rule *rule, const struct nft_settin
 	return translate_source(rule, settings);
 }
 
-/* The peer's WireGuard accepts only sources in our blocks. */
-bool nft_lanes_translate_foreign(struct nftnl_rule *rule, const struct nft_settings *settings)
+/* The peer's WireGuard accepts only sources in our blocks. What the node merely forwards is left
+ * to that fate: with the node's address it would pass a policy that admits the node. */
+bool nft_lanes_translate_own(struct nftnl_rule *rule, const struct nft_settings *settings)
 {
+	nft_match_meta_u32(rule, NFT_META_IIF, 0);
 	nft_match_prefix(rule, IP_SADDR, NFT_CMP_NEQ, settings->range);
 	match_beginning(rule, NFT_META_OIFNAME, NFT_CMP_EQ, WEFT_WG_NAME);
 	return translate_source(rule, settings);

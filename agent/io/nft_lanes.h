@@ -21,5 +21,5 @@ bool nft_lanes_drop_muted(struct nftnl_rule *rule, const struct nft_settings *se
 bool nft_lanes_drop_muted6(struct nftnl_rule *rule, const struct nft_settings *settings);
 bool nft_lanes_drop_leaving(struct nftnl_rule *rule, const struct nft_settings *settings);
 bool nft_lanes_translate_marked(struct nftnl_rule *rule, const struct nft_settings *settings);
-bool nft_lanes_translate_foreign(struct nftnl_rule *rule, const struct nft_settings *settings);
+bool nft_lanes_translate_own(struct nftnl_rule *rule, const struct nft_settings *settings);
 bool nft_lanes_masquerade(struct nftnl_rule *rule, const struct nft_settings *settings);

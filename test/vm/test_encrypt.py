@@ -85,6 +85,19 @@ def check_ways(cluster, pods):
     step("pods, nodes and a NodePort answer; WireGuard's ports are closed to pods")
 
 
+def check_gateway(cluster, far):
+    """With the node's address, a stranger would pass a policy that admits the node."""
+    n1, router = cluster.nodes[0], cluster.router
+    router.ip(f"route add {far.address} via {n1.address}")
+    must(probe.ping(router, far.address, 2), "a stranger speaks in the node's name")
+    n1.nft(f"""table ip gateway {{ chain out {{ type nat hook postrouting priority srcnat
+                                               ip daddr {far.address} masquerade; }}; }}""")
+    must_equal(probe.ping(router, far.address, 5), None, "through a gateway that masquerades")
+    n1.nft("delete table ip gateway")
+    router.ip(f"route del {far.address}")
+    step("a stranger's packets are forwarded only if the node's owner masquerades them")
+
+
 def arrived(pod):
     counters = pod.json("nstat", "-asjz", "UdpNoPorts")["kernel"]
     return counters["UdpNoPorts"]
@@ -200,6 +213,7 @@ def test():
         check_on(nodes, pods)
         check_older_flows(nodes[0], own)
         check_injection(nodes, pods)
+        check_gateway(cluster, pods[1])
         with Capture(nodes[0]) as capture:
             check_ways(cluster, pods)
             client.order(f"open port tcp {nodes[0].address}")

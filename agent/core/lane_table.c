@@ -70,15 +70,20 @@ int64_t lanes_patience_ms(const struct core *core)
 	return 30000 + 10 * (int64_t)core->view.n_peers;
 }
 
-uint32_t lanes_pod_mtu(const struct core *core)
+uint32_t lanes_device_mtu(const struct core *core)
 {
 	const struct underlay *underlay = &core->underlay;
 	uint32_t mtu = core_lane_mtu(underlay->mtu, underlay->ip.len, LANE_WG);
+	bool has_ipv6 = core->settings.ipv6 && core_pod_mtu(underlay) >= IP6_MTU_MIN;
 
-	/* Below its minimum the pod would lose IPv6 altogether. */
-	return core->lanes.devices[0].wanted && (mtu >= IP6_MTU_MIN || !core->settings.ipv6)
-		       ? mtu
-		       : core_pod_mtu(underlay);
+	/* Below its minimum a link loses IPv6. Rather the outer packets are fragmented. */
+	return has_ipv6 && mtu < IP6_MTU_MIN ? IP6_MTU_MIN : mtu;
+}
+
+uint32_t lanes_pod_mtu(const struct core *core)
+{
+	return core->lanes.devices[0].wanted ? lanes_device_mtu(core)
+					     : core_pod_mtu(&core->underlay);
 }
 
 const char *lanes_no_wg(const struct core *core)

@@ -162,6 +162,7 @@ struct pair *lanes_find(const struct lanes *lanes, const struct uid *uid);
 size_t lanes_place_of(const struct lanes *lanes, const struct uid *uid);
 /* For a move of all pairs: 30 s, and more in a large cluster. */
 int64_t lanes_patience_ms(const struct core *core);
+uint32_t lanes_device_mtu(const struct core *core);
 /* Of a new pod: WireGuard's while this node takes part. */
 uint32_t lanes_pod_mtu(const struct core *core);
 /* Why this node has no device, with the cure; or empty. */

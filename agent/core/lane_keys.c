@@ -284,6 +284,8 @@ void lane_keys_stored(struct core *core, int error, const char *text)
 			use_key(core, i);
 	if (!has_keys(&was))
 		return;
+	if (seeds_differ(&was, &is, 0))
+		pairs_forsake(lanes);
 	self_changed(core);
 	if (is.leaving)
 		out_event(

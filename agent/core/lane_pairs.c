@@ -209,6 +209,7 @@ static void move_unasked(const struct core *core, struct pair *pair, const struc
 		   (is_blind(core, pair, body) || MUTANT(wg_move_without_answer))) {
 		pair->lane = pair->wanted;
 		pair->used = 0;
+		pair->forsaken = false;
 	}
 }
 
@@ -260,7 +261,7 @@ static void seal_when_due(struct core *core, struct pair *pair)
 bool pair_needs_answer(const struct pair *pair)
 {
 	return pair->heard && pair->wanted != LANE_NONE && instant_is_never(pair->closes) &&
-	       (pair->rekeyed || pair->lane != pair->wanted ||
+	       (pair->rekeyed || pair->forsaken || pair->lane != pair->wanted ||
 		pair_open_lanes(pair) != lane_bit(pair->wanted));
 }
 
@@ -303,6 +304,7 @@ static void commit_pair(struct core *core, struct pair *pair, const struct pair 
 	struct lanes *lanes = &core->lanes;
 
 	pair->used |= lane_bit(pair->lane);
+	pair->forsaken &= pair->lane == LANE_WG;
 	if (pair->lane != LANE_NONE)
 		pair->was_on_wg = lane_is_wg(pair->lane);
 	pair->is_new = false;
@@ -499,6 +501,12 @@ void pairs_review(struct core *core)
 		core->lanes.due = core->out.now;
 }
 
+void pairs_forsake(struct lanes *lanes)
+{
+	for (size_t i = 0; i < lanes->n; i++)
+		lanes->pairs[i].forsaken = lanes->pairs[i].lane == LANE_WG;
+}
+
 /* ---- probes */
 
 void pair_probed(struct core *core, struct pair *pair)
@@ -518,7 +526,7 @@ void pair_answered(struct core *core, struct pair *pair, enum lane theirs)
 
 	if (!pair_needs_answer(pair) || !GUARD(wg_answer_agrees, theirs != LANE_NONE))
 		return;
-	pair->rekeyed = false;
+	pair->rekeyed = pair->forsaken = false;
 	if (pair->lane != pair->wanted) {
 		pair->lane = pair->wanted;
 		pair->n_probes = 0;

@@ -23,3 +23,5 @@ void pair_answered(struct core *core, struct pair *pair, enum lane theirs);
 bool pair_needs_answer(const struct pair *pair);
 /* After a change of this node. The next ticks follow all pairs. */
 void pairs_review(struct core *core);
+/* weft-wg has a new key: a pair that still uses it is cut off until the peer answers. */
+void pairs_forsake(struct lanes *lanes);

@@ -140,6 +140,8 @@ static enum lane_hitch hitch_of(const struct lanes *lanes, const struct pair *pa
 			return HITCH_FALSE_KEY;
 		return lanes->shown ? HITCH_NO_KEY : HITCH_MOVING;
 	}
+	if (pair->forsaken)
+		return HITCH_NO_ANSWER;
 	if (pair_open_lanes(pair) == lane_bit(pair->wanted) && !pair->rekeyed)
 		return HITCH_NONE;
 	return pair->n_probes > PROBES_UNANSWERED ? HITCH_NO_ANSWER : HITCH_MOVING;
@@ -154,6 +156,7 @@ static struct lane_facts facts_of(const struct lanes *lanes, const struct pair *
 		.rule = pair->rule,
 		.by = pair->by,
 		.by_peer = pair->by_peer,
+		.forsaken = pair->forsaken,
 		.hitch = hitch_of(lanes, pair),
 		.trouble = pair->trouble,
 		.pk = pair->keys[0].peer.pk,

@@ -44,6 +44,7 @@ struct lane_facts {
 	enum pair_rule rule;
 	enum encrypt_rule by; /* the --encrypt that decides; OFF for a plain pair */
 	bool by_peer;         /* it is the peer's, and ours asks for less */
+	bool forsaken;        /* it has not shown that it knows our key */
 	enum lane_hitch hitch;
 	enum wg_trouble trouble; /* the peer's */
 	struct wg_pk pk;         /* the peer's, on weft-wg; zero: none */
@@ -84,6 +85,7 @@ struct pair {
 	bool by_peer, heard, false_key, warned;
 	bool was_on_wg;   /* since its routes last used the tunnel */
 	bool rekeyed;     /* a MAY pair: the key of its lane is new, and has not answered */
+	bool forsaken;    /* our key was replaced by force, and it has not answered since */
 	bool has_rule;    /* the peer's --encrypt is not off */
 	bool stale;       /* this node has changed since the pair was last followed */
 	bool is_new;      /* only within one call */

@@ -12,6 +12,8 @@ struct group {
 
 static enum pair_state state_of(const struct lane_facts *facts)
 {
+	if (facts->forsaken)
+		return PAIR_IS_CUT;
 	if (facts->sealed && lane_is_wg(facts->lane))
 		return facts->wanted == LANE_TUNNEL ? PAIR_IS_CHANGING : PAIR_IS_ENCRYPTED;
 	if (facts->hitch == HITCH_MOVING)

@@ -373,8 +373,12 @@ static void tell_forced(struct world *world)
 	rotate(world, 1, true);
 	expect_answer(world, ANSWER_OK, "learn the new one: n3", PATIENCE_MS + MOVE_MS);
 	expect_pair(world, 1, 2, LANE_WG, MOVE_MS);
+	expect(world, facts_of(world, 1, 3).forsaken && !facts_of(world, 1, 2).forsaken,
+	       "n1 does not know who lacks its key");
 	start(world, 3);
 	expect_all(world, LANE_WG, MOVE_MS);
+	pass(world, MOVE_MS);
+	expect(world, facts_of(world, 1, 3).hitch == HITCH_NONE, "n3 still counts as cut off");
 }
 
 /* ---- a liar */

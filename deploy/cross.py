@@ -133,7 +133,8 @@ def versions(apt_get, names):
 
 def libraries_to_link():
     with open(os.path.join(HERE, "packages"), encoding="ascii") as f:
-        return ["libc6-dev", "musl-dev", *re.findall(r"(?m)^build +(\S+-dev)$", f.read())]
+        return ["libc6-dev", "musl-dev",
+                *re.findall(r"(?m)^(?:build|ebpf) +(\S+-dev)$", f.read())]
 
 
 def append(path, text):

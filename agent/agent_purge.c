@@ -48,7 +48,7 @@ static void purge_done(void *arg)
 
 	if (purge->err.code && !purge->failing)
 		log_line(agent->log, LOG_WARN,
-			 "conntrack entries of deleted pods cannot be removed: %s -> they stay "
+			 "stale conntrack entries cannot be removed: %s -> they stay "
 			 "until they expire; try 'modprobe nf_conntrack_netlink'",
 			 log_words(words, &purge->err));
 	purge->took_ms = instant_diff_ms(loop_now(), purge->began_at);

@@ -25,7 +25,7 @@ struct conntrack_address {
  * the range there, and only a new connection can be translated: an older one would hang. */
 struct conntrack_moves {
 	size_t n, cap;
-	struct prefix *runs; /* owned; ascending */
+	struct prefix *runs; /* owned; ascending and disjoint */
 	struct prefix range;
 	struct prefix48 prefix6;
 };

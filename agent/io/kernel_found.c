@@ -150,6 +150,10 @@ int kernel_found_routes(struct kernel *kernel, struct found_route **ret, size_t 
 		free(listing.routes);
 		return result;
 	}
+	/* The last agent may have ended between a move and its purge. */
+	for (size_t i = 0; i < listing.n; i++)
+		if (listing.routes[i].lane != LANE_TUNNEL)
+			kernel_wg_note_move(kernel, listing.routes[i].dst);
 	*ret = listing.routes;
 	*ret_n = listing.n;
 	return 0;

@@ -367,7 +367,8 @@ void kernel_repair_changes(struct kernel_pass *pass);
 /* Call it before kernel->want changes. */
 void kernel_wg_note_want(struct kernel *kernel, const struct forward *forward);
 bool kernel_wg_is_drift(const struct kernel *kernel, const struct rtnl_link *link, bool gone);
-/* Of each route that a pass adds or replaces. */
+/* The run's route uses WireGuard now. The second is for each route that a pass adds or replaces. */
+void kernel_wg_note_move(struct kernel *kernel, struct prefix run);
 void kernel_wg_note_route(struct kernel *kernel, const struct rtnl_route *route);
 /* Takes their numbers from the dump of links. */
 void kernel_wg_find(struct kernel_pass *pass);

@@ -58,16 +58,21 @@ void kernel_wg_note_want(struct kernel *kernel, const struct forward *forward)
 		kernel_owe(kernel, KERNEL_DUE_CHANGES);
 }
 
-void kernel_wg_note_route(struct kernel *kernel, const struct rtnl_route *route)
+void kernel_wg_note_move(struct kernel *kernel, struct prefix run)
 {
 	struct conntrack_moves *moves = &kernel->wg.moves;
 
-	if (route->oif == 0 || route->dst.ip.len != 4 ||
-	    (route->oif != kernel_lane_index(kernel, LANE_WG) &&
-	     route->oif != kernel_lane_index(kernel, LANE_DETOUR)))
-		return;
 	moves->runs = vec_reserve(moves->runs, &moves->cap, moves->n + 1, sizeof(*moves->runs));
-	moves->runs[moves->n++] = (struct prefix){ ip_last4(&route->dst.ip), route->dst.len };
+	moves->runs[moves->n++] = run;
+}
+
+void kernel_wg_note_route(struct kernel *kernel, const struct rtnl_route *route)
+{
+	if (route->oif != 0 && route->dst.ip.len == 4 &&
+	    (route->oif == kernel_lane_index(kernel, LANE_WG) ||
+	     route->oif == kernel_lane_index(kernel, LANE_DETOUR)))
+		kernel_wg_note_move(kernel,
+				    (struct prefix){ ip_to4(&route->dst.ip), route->dst.len });
 }
 
 bool kernel_has_moves(const struct kernel *kernel)
@@ -79,11 +84,13 @@ static int compare_runs(const void *left, const void *right)
 {
 	const struct prefix *a = left, *b = right;
 
-	return (a->ip > b->ip) - (a->ip < b->ip);
+	return a->ip != b->ip ? (a->ip > b->ip) - (a->ip < b->ip) : a->len - b->len;
 }
 
 void kernel_take_moves(struct kernel *kernel, struct conntrack_moves *ret)
 {
+	size_t kept = 0;
+
 	*ret = kernel->wg.moves;
 	kernel->wg.moves = (struct conntrack_moves){ 0 };
 	if (ret->n == 0)
@@ -91,6 +98,11 @@ void kernel_take_moves(struct kernel *kernel, struct conntrack_moves *ret)
 	ret->range = kernel->want.range;
 	ret->prefix6 = kernel->want.prefix6;
 	qsort(ret->runs, ret->n, sizeof(*ret->runs), compare_runs);
+	/* A run of one pass may lie within that of another. */
+	for (size_t i = 1; i < ret->n; i++)
+		if (!prefix_has(ret->runs[kept], ret->runs[i].ip))
+			ret->runs[++kept] = ret->runs[i];
+	ret->n = kept + 1;
 }
 
 /* Without an underlay a device stays as it is, like the tunnel. */

@@ -95,7 +95,7 @@ const char *lanes_no_wg(const struct core *core)
 
 bool lanes_cut_off(const struct lanes *lanes)
 {
-	return lanes->trouble && lanes->stance.rule == ENCRYPT_ALL;
+	return !lanes->shown && lanes->stance.rule == ENCRYPT_ALL;
 }
 
 struct member_wg lanes_own_part(const struct lanes *lanes)

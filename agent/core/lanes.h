@@ -169,7 +169,7 @@ uint32_t lanes_device_mtu(const struct core *core);
 uint32_t lanes_pod_mtu(const struct core *core);
 /* Why this node has no device, with the cure; or empty. */
 const char *lanes_no_wg(const struct core *core);
-/* This node must encrypt with every peer, and has no device. */
+/* This node must encrypt with every peer, and has no device, or none yet. */
 bool lanes_cut_off(const struct lanes *lanes);
 /* For our record. */
 struct member_wg lanes_own_part(const struct lanes *lanes);

@@ -10,6 +10,8 @@
 #include "base/guess.h"
 #include "options_flags.h"
 
+#define HEAD "WEFT_"
+
 enum { STRAYS_NAMED = 5 };
 
 /* Wrong settings must not hide the help. */
@@ -74,31 +76,75 @@ static const char *name_in_list(const void *table, size_t i)
 	return ((const char *const *)table)[i];
 }
 
-/* A name that nothing reads is a warning, no error: the file may be meant for a later version. */
-static void note_strays(struct gathering *g, const struct envfile *file, const char *path)
+static const char *name_after_head(const void *table, size_t i)
 {
-	const char *known[FLAGS_MAX];
-	size_t n_known = 0, named = 0;
+	const char *name = name_in_list(table, i);
 
+	return name + (begins_with(name, HEAD) ? strlen(HEAD) : 0);
+}
+
+struct names {
+	const char *all[FLAGS_MAX];
+	size_t n;
+};
+
+static void list_names(struct names *ret, struct arena *arena)
+{
+	ret->n = 0;
 	for (size_t i = 0; i < options_flags.n; i++) {
 		const char *name = flags_variable(&options_flags.all[i],
-						  arena_alloc(g->arena, FLAGS_VARIABLE_SIZE));
+						  arena_alloc(arena, FLAGS_VARIABLE_SIZE));
 
 		if (*name)
-			known[n_known++] = name;
+			ret->all[ret->n++] = name;
 	}
-	for (size_t i = file->n; i-- > 0 && named < STRAYS_NAMED;) {
-		size_t len = strcspn(file->variables[i], "="), near = 0;
-		const char *name = arena_printf(g->arena, "%.*s", (int)len, file->variables[i]);
+}
 
-		while (near < n_known && strcmp(known[near], name) != 0)
-			near++;
-		if (near < n_known || options_weave_knows(name))
+/* The name in "NAME=value"; NULL if it is a setting's. */
+static const char *stray_name(const struct names *known, const char *variable, struct arena *arena)
+{
+	const char *name = arena_printf(arena, "%.*s", (int)strcspn(variable, "="), variable);
+
+	for (size_t i = 0; i < known->n; i++)
+		if (strcmp(known->all[i], name) == 0)
+			return NULL;
+	return options_weave_knows(name) ? NULL : name;
+}
+
+/* Other programs have variables that begin like ours, so only a near miss is named. */
+static void note_typing_errors(struct gathering *g, const struct names *known,
+			       char *const *environment)
+{
+	for (size_t named = 0; *environment && named < STRAYS_NAMED; environment++) {
+		const char *name = begins_with(*environment, HEAD)
+					   ? stray_name(known, *environment, g->arena)
+					   : NULL;
+		size_t near = name ? guess_name(name + strlen(HEAD), strlen(name) - strlen(HEAD),
+						known->all, known->n, name_after_head)
+				   : known->n;
+
+		if (near == known->n)
 			continue;
-		near = guess_name(name, len, known, n_known, name_in_list);
+		NOTE(g, LOG_WARN, "%.60s is no setting of weftd -> ignored; did you mean %s?", name,
+		     known->all[near]);
+		named++;
+	}
+}
+
+/* A name that nothing reads is a warning, no error: the file may be meant for a later version. */
+static void note_strays(struct gathering *g, const struct names *known, const struct envfile *file,
+			const char *path)
+{
+	for (size_t i = file->n, named = 0; i-- > 0 && named < STRAYS_NAMED;) {
+		const char *name = stray_name(known, file->variables[i], g->arena);
+		size_t near;
+
+		if (!name)
+			continue;
+		near = guess_name(name, strlen(name), known->all, known->n, name_in_list);
 		NOTE(g, LOG_WARN, "%s: %.60s is no setting of weftd -> ignored; %s", path, name,
-		     near < n_known ? arena_printf(g->arena, "did you mean %s?", known[near])
-				    : "weftd.conf(5) lists them");
+		     near < known->n ? arena_printf(g->arena, "did you mean %s?", known->all[near])
+				     : "weftd.conf(5) lists them");
 		named++;
 	}
 	if (*flags_look_up(file->variables, "WEFT_RESET"))
@@ -134,13 +180,16 @@ int options_gather(struct options *ret, const struct options_sources *sources, s
 	struct gathering g = { .argv = sources->argv, .arena = arena };
 	const char *path = options_conf_path(sources);
 	struct envfile file;
+	struct names known;
 	int result = envfile_decode(content, arena, &file, err);
 
 	if (result < 0)
 		return err_wrap(err, "%s", path);
 	g.variables = join_variables(&file, sources, arena);
 	g.last_note = &g.notes;
-	note_strays(&g, &file, path);
+	list_names(&known, arena);
+	note_strays(&g, &known, &file, path);
+	note_typing_errors(&g, &known, sources->environment);
 	result = only_prints(sources) ? 0 : options_weave_translate(&g, err);
 	if (result == 0)
 		result = options_parse(ret, sources->argv, g.variables, sources->hostname, err);

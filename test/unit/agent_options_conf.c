@@ -111,6 +111,18 @@ static void lines_that_set_nothing_are_named(void)
 		     "/c: line 2 is not NAME=value");
 }
 
+static void a_typing_error_in_the_environment_is_named(void)
+{
+	static const char *const typed[] = { "WEFT_ENCRYPTION=all", "WEFT_ENCRPYT=all" };
+	static const char *const others[] = { "WEFT_ENCRYPT=off", "WEFT_BUILD=b", "WEFT_=1",
+					      "WEFT_SERVICE_HOST=10.96.0.9", "ENCRYPT=all" };
+
+	for (size_t i = 0; i < sizeof(typed) / sizeof(typed[0]); i++)
+		has_one_note(good("", typed[i], ""), LOG_WARN, "did you mean WEFT_ENCRYPT?");
+	for (size_t i = 0; i < sizeof(others) / sizeof(others[0]); i++)
+		CHECK(!good("", others[i], "").notes);
+}
+
 static void translates(const char *environment, const char *variables, enum log_level level,
 		       const char *words)
 {
@@ -246,6 +258,7 @@ int main(void)
 	RUN(a_reset_takes_only_directories_from_the_file);
 	RUN(a_bare_reset_reads_the_file_of_the_service);
 	RUN(lines_that_set_nothing_are_named);
+	RUN(a_typing_error_in_the_environment_is_named);
 	RUN(aliases);
 	RUN(own_name_wins);
 	RUN(wrong_values_are_refused_under_their_name);

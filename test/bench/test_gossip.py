@@ -10,8 +10,7 @@ import subprocess
 import bench
 import check
 
-# The goal is 10. Network policy's sheets take 1 (protocol.md 2.14), and runs differ by 0.4.
-RSS_MIB = 11.5
+RSS_MIB = 11  # the goal of 10, and 1 for the sheets of network policy (protocol.md 2.14)
 HEAP_MIB = {"core_heap_mib": 6.4, "keeper_heap_mib": 6.8}  # with 10,000 peers; equal in all runs
 GOALS = {"idle_bytes_per_s": 700, "change_reaches_all_s": 0.3, "crash_shows_s": 35,
          "statement_kernel_wants": 0, "move_kernel_wants": 1, "version_kernel_wants": 1}

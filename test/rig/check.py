@@ -23,6 +23,14 @@ def step(text):
     print(f"[{time.monotonic() - BEGUN:6.1f} s] {text}", flush=True)
 
 
+def seed():
+    """The seed of a test's random choices. It is fixed, so that a commit always gets the same
+    test. test/hunt tries others."""
+    number = int(os.environ.get("WEFT_SEED") or 1)
+    step(f"WEFT_SEED={number}")
+    return number
+
+
 def must(condition, what):
     if not condition:
         raise RigError(what)
@@ -82,14 +90,11 @@ def fail_on_difference(before, after, what):
                            f"  after  {after.get(part)}")
 
 
-def main(test, agents=True):
-    """`agents`: the test starts weftd."""
+def main(test):
     if os.geteuid() != 0:
         print("needs root: it makes namespaces")
         sys.exit(SKIP)
     try:
-        if agents and not os.path.exists(os.path.join(source_directory(), "agent", "main.c")):
-            raise Skip("there is no agent/main.c yet")
         test()
     except Skip as reason:
         print(reason)

@@ -3,16 +3,15 @@
 
 import random
 
-from check import must, must_equal, step
+from check import must, must_equal, seed, step
 from test_path import has_ipv6
 
 
 def check_random_changes(kernel, rounds=150):
     """Changes need no audit, and leave none anything to do. Some of these peers share a next hop's
     first choice, a MAC or an address."""
-    seed = random.randrange(1 << 32)
-    step(f"random changes, seed {seed}")
-    dice, present = random.Random(seed), set()
+    step("random changes")
+    dice, present = random.Random(seed()), set()
     uids = [f"98:00:00:{i // 512:02x}:{i // 2 % 256:02x}:{i % 2:02x}" for i in range(1500)]
 
     def peer(uid):

@@ -9,7 +9,6 @@ import datetime
 import json
 import os
 import subprocess
-import sys
 from dataclasses import dataclass
 
 import check
@@ -193,8 +192,7 @@ def check_flood(cluster, peers, connections):
 
 
 def test(sizes):
-    seed = int(sys.argv[1]) if len(sys.argv) > 1 else int.from_bytes(os.urandom(3), "big")
-    step(f"seed {seed} (run it again: {sys.argv[0]} {seed})")
+    seed = check.seed()
     # With a secret no damaged frame would get as far as the decoder.
     with Cluster(3, ["--auth=none"], default_via="eth0") as cluster:
         pods = [node.pod(f"{node.name}-a").attach() for node in cluster.nodes[:2]]

@@ -557,4 +557,4 @@ def run(r, kernels):
 
 
 if __name__ == "__main__":
-    check.main(test, agents=False)
+    check.main(test)

@@ -9,11 +9,9 @@ owned."""
 import concurrent.futures
 import ipaddress
 import json
-import os
 import random
 import signal
 import subprocess
-import sys
 import threading
 
 import check
@@ -268,9 +266,7 @@ def inside(address, prefix):
 
 
 def test():
-    seed = int(sys.argv[1]) if len(sys.argv) > 1 else int.from_bytes(os.urandom(3), "big")
-    step(f"seed {seed} (run it again: {sys.argv[0]} {seed})")
-    dice = random.Random(seed)
+    dice = random.Random(check.seed())
     with Cluster(3) as cluster:
         pods = cluster.attach_pods(2)
         cluster.wait_connected()

@@ -4,7 +4,7 @@
 """Many agents start one after another with the same three --peer, as README advises. In each round
 some are cut off, some stopped and some killed, while others replace their pods. Afterwards all are
 ready and agree, no address is given twice, and no agent has grown or leaked a descriptor.
-WEFT_SEED=N repeats the choice of victims. Ten minutes of this are test_many_long.py."""
+WEFT_SEED=N chooses other victims. Ten minutes of this are test_many_long.py."""
 
 import os
 import random
@@ -134,8 +134,7 @@ def check_descriptors(cluster, usual):
 
 
 def test(nodes=50, seconds=0):
-    seed = int(os.environ.get("WEFT_SEED") or random.getrandbits(32))
-    step(f"WEFT_SEED={seed}")
+    seed = check.seed()
     chance = random.Random(seed)
     with Many(nodes) as cluster:
         cluster.attach_pods(1)

@@ -3,7 +3,7 @@
 # weft-test: name=paths-long time=1200 needs=root tier=long build=gcc lane=waits
 """60 agents are stopped, killed and restarted at random, and none ever names a path as torn or
 small. Then one node goes deaf, and all name it.
-WEFT_SECONDS=3600 runs it for an hour, WEFT_SEED=N repeats the choice of victims."""
+WEFT_SECONDS=3600 runs it for an hour, WEFT_SEED=N chooses other victims."""
 
 import os
 import random
@@ -56,8 +56,7 @@ def wait_all_whole(node):
 
 
 def test():
-    seed = int(os.environ.get("WEFT_SEED") or random.getrandbits(32))
-    step(f"WEFT_SEED={seed}")
+    seed = check.seed()
     with Many(NODES) as cluster:
         first, last = cluster.nodes[0], cluster.nodes[-1]
         wait_all_whole(last)

@@ -5,7 +5,6 @@
 as one made from scratch, and nft can load its own listing. Other programs' changes are repaired.
 A new process keeps what it cannot know yet. 110,000 elements fit into one transaction."""
 
-import argparse
 import contextlib
 import json
 import os
@@ -348,9 +347,8 @@ def check_size():
          f"to read them, {one['cpu_us']} for a peer, {new['cpu_us']} for an ADD")
 
 
-def test(seed):
-    step(f"seed {seed}")
-    check_random(random.Random(seed), 200 if os.environ.get("WEFT_TIER") == "long" else 5)
+def test():
+    check_random(random.Random(check.seed()), 200 if os.environ.get("WEFT_TIER") == "long" else 5)
     with Table() as table:
         table.do(ALL_KNOWN, *POLICIES, *REMOTE, *own(0), "lend", "pass")
         whole = table.listing()
@@ -364,7 +362,4 @@ def test(seed):
 
 
 if __name__ == "__main__":
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--seed", type=int, default=random.randrange(1 << 32))
-    arguments = parser.parse_args()
-    check.main(lambda: test(arguments.seed))
+    check.main(test)

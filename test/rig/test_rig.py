@@ -245,4 +245,4 @@ def test():
 
 
 if __name__ == "__main__":
-    check.main(test, agents=False)
+    check.main(test)

@@ -5,12 +5,11 @@
 both. Then the runtime does what runtimes do, and the node must be exactly as after an undisturbed
 ADD or DEL. A pod beside it loses no packet. This is a sample; test_sweep_long.py has every call.
 
-    test_sweep.py [SEED]
+    [WEFT_SEED=N] test_sweep.py
     test_sweep.py plain ADD agent:sendto:3 agent-returns     one trial, as a failure names it
 """
 
 import collections
-import os
 import random
 import sys
 import threading
@@ -249,9 +248,7 @@ def main():
         party, call, n = point.split(":")
         test(name, lambda _: [Trial(name, command, Point(party, call, int(n)), ending)], 1)
         return
-    seed = int(sys.argv[1]) if len(sys.argv) > 1 else int.from_bytes(os.urandom(3), "big")
-    step(f"seed {seed} (run it again: {sys.argv[0]} {seed})")
-    dice = random.Random(seed)
+    dice = random.Random(check.seed())
     for name in CONFIGS:
         test(name, lambda trials: sample(dice, trials))
 

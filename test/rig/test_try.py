@@ -18,7 +18,7 @@ import check
 import probe
 import rig
 import space
-from check import Skip, build_directory, must, must_equal, source_directory, step
+from check import build_directory, must, must_equal, source_directory, step
 from test_rig import host_state
 
 TRY = os.path.join(source_directory(), "deploy", "try")
@@ -115,8 +115,6 @@ def check_without_root():
 
 
 def test():
-    if not os.access(TRY, os.X_OK):
-        raise Skip(f"{TRY} is not there")
     before = host_state()
     check_without_root()
     check_two_at_once()

@@ -10,7 +10,6 @@ The seed decides what each thread does, but not how the threads interleave.
 import argparse
 import collections
 import concurrent.futures
-import os
 import random
 import select
 import signal
@@ -20,7 +19,7 @@ import time
 
 import books
 import cri
-from check import must_equal, step
+from check import must_equal, seed, step
 from cri import Refused, Wish
 from engine import who_answers
 from space import NotYet, wait_until
@@ -205,7 +204,6 @@ def check_node(cluster, node, pods):
 
 def parse(pods, seconds, rest, life):
     parser = argparse.ArgumentParser(description=__doc__.split("\n\n")[0])
-    parser.add_argument("--seed", type=int, default=int.from_bytes(os.urandom(3), "big"))
     parser.add_argument("--pods", type=int, default=pods, help="seats on each node")
     parser.add_argument("--seconds", type=int, default=seconds)
     parser.add_argument("--rest", type=float, default=rest, help="mean seconds between two calls")
@@ -216,7 +214,7 @@ def parse(pods, seconds, rest, life):
 
 def play(**defaults):
     options = parse(**defaults)
-    step(f"seed {options.seed} (run it again with --seed {options.seed})")
+    options.seed = seed()
     churn = Churn(options)
     threads = max(1, min(AT_ONCE, options.pods // SEATS_OF_A_THREAD))
     with cri.Cluster(3, options.containerd) as cluster:

@@ -1,10 +1,9 @@
 #!/bin/sh
 # SPDX-License-Identifier: Apache-2.0
 # weft-test: name=sim/crowds time=400 tier=long build=gcc
-# Fresh random plans with enough nodes for the rules of protocol.md 2.12.
+# Random plans with enough nodes for the rules of protocol.md 2.12.
 set -eu
 : "${WEFT_BUILD:=$(dirname "$0")/../../build}"
-first=$(od -An -N3 -tu4 /dev/urandom)
-for seed in $(seq $((first)) $((first + 23))); do
+for seed in $(seq 24); do
 	"$WEFT_BUILD/test/sim/sim" --seed "$seed" --nodes 40 --minutes 3
 done

@@ -168,4 +168,4 @@ def test():
 
 
 if __name__ == "__main__":
-    check.main(test, agents=False)
+    check.main(test)

@@ -60,7 +60,8 @@ def build(say, with_peers, with_suites):
 def main(argv):
     parser = argparse.ArgumentParser(
         prog=cache.COMMAND, epilog="WEFT_KUBE_VERSION=v1.36.3 asks for another Kubernetes, "
-        "WEFT_KUBE_CACHE=DIR for another place.",
+        "WEFT_KUBE_BINARIES=DIR for the one in that directory, WEFT_KUBE_CACHE=DIR for another "
+        "place.",
         description=f"Build Kubernetes {cache.KUBERNETES} and what its tests need.")
     parser.add_argument("--peers", action="store_true",
                         help="also the networks that test/bench/kube holds Weft against")

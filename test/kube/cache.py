@@ -10,6 +10,9 @@ it once, outside the checkout; this module says where it is, and whether it is c
     judge-VERSION-KEY      another engine for network policy, for test/policy; the same
     cache                  Go's modules and objects
 
+With WEFT_KUBE_BINARIES=DIR the programs of that directory are copied and not built, as from a
+release's archive. Go then builds only what the directory lacks: agnhost, and perhaps CoreDNS.
+
 A key is a hash of the files that made the directory, so another checkout makes its own. A
 directory appears under its name when it is complete.
 """
@@ -17,12 +20,28 @@ directory appears under its name when it is complete.
 import functools
 import glob
 import os
+import re
 import shutil
+import subprocess
+import sys
 
 from rigpath import HERE
 import kept
 
-KUBERNETES = os.environ.get("WEFT_KUBE_VERSION", "v1.35.4")
+
+def version():
+    if not BINARIES:
+        return os.environ.get("WEFT_KUBE_VERSION", "v1.35.4")
+    kubelet = os.path.join(BINARIES, "kubelet")
+    if not os.access(kubelet, os.X_OK):
+        sys.exit(f"WEFT_KUBE_BINARIES must name a directory with Kubernetes' programs, and there "
+                 f"is no {kubelet}")
+    said = subprocess.check_output([kubelet, "--version"], text=True)
+    return re.search(r"v\d+\.\d+\.\d+", said)[0]
+
+
+BINARIES = os.environ.get("WEFT_KUBE_BINARIES")
+KUBERNETES = version()
 COREDNS = "v1.15.0"
 FLANNEL = "v0.28.4"
 CYCLONUS = "v0.5.6"

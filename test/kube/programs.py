@@ -5,6 +5,7 @@ pause with the C compiler. Called by test/kube/build alone."""
 import json
 import os
 import re
+import shutil
 import subprocess
 import sys
 
@@ -112,17 +113,26 @@ def coredns_module(directory):
 def build(out, work, say):
     """Everything into `out`; `work` is an empty directory for what is not kept."""
     kubernetes, coredns = os.path.join(work, "k8s"), os.path.join(work, "coredns")
-    say(f"Kubernetes {cache.KUBERNETES}: modules")
-    kubernetes_module(kubernetes)
-    say(f"Kubernetes {cache.KUBERNETES}: one binary of all six programs (7 minutes at first)")
-    go_build(kubernetes, "./hyperkube", os.path.join(out, "hyperkube"), version_flags())
-    for name in cache.KUBERNETES_NAMES:
+    given = [name for name in (*cache.KUBERNETES_NAMES, "agnhost", "coredns")
+             if cache.BINARIES and os.path.isfile(os.path.join(cache.BINARIES, name))]
+    for name in given:
+        shutil.copy(os.path.join(cache.BINARIES, name), out)
+    lacking = [name for name in cache.KUBERNETES_NAMES if name not in given]
+    if lacking or "agnhost" not in given:
+        say(f"Kubernetes {cache.KUBERNETES}: modules")
+        kubernetes_module(kubernetes)
+    if lacking:
+        say(f"{', '.join(lacking)} as one binary (7 minutes at first)")
+        go_build(kubernetes, "./hyperkube", os.path.join(out, "hyperkube"), version_flags())
+    for name in lacking:
         os.symlink("hyperkube", os.path.join(out, name))
-    say("agnhost, Kubernetes' own test server")
-    go_build(kubernetes, AGNHOST, os.path.join(out, "agnhost"))
-    say(f"CoreDNS {cache.COREDNS} (2 minutes at first)")
-    coredns_module(coredns)
-    go_build(coredns, ".", os.path.join(out, "coredns"))
+    if "agnhost" not in given:
+        say("agnhost, Kubernetes' own test server")
+        go_build(kubernetes, AGNHOST, os.path.join(out, "agnhost"))
+    if "coredns" not in given:
+        say(f"CoreDNS {cache.COREDNS} (2 minutes at first)")
+        coredns_module(coredns)
+        go_build(coredns, ".", os.path.join(out, "coredns"))
     say("pause")
     run("gcc", "-Os", "-static", "-s", "-o", os.path.join(out, "pause"),
         os.path.join(HERE, "src", "pause.c"))

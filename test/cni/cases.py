@@ -11,6 +11,7 @@ import termios
 import traceback
 
 SKIP = 77
+LACKING = []  # programs without which some cases cannot run
 CASES = []
 
 
@@ -40,7 +41,7 @@ def contains(have, part, what):
 
 def source_directory():
     here = os.path.dirname(os.path.abspath(__file__))
-    return os.environ.get("WEFT_SOURCE") or os.path.realpath(os.path.join(here, "..", ".."))
+    return os.path.realpath(os.path.join(here, "..", ".."))
 
 
 def builds(*variables):
@@ -106,4 +107,8 @@ def main():
             failed.append(name)
             print(f"FAILED {name}\n{traceback.format_exc(limit=-2)}", flush=True)
     print(f"{len(CASES)} cases, {len(failed)} failed")
-    sys.exit(1 if failed or not CASES else 0)
+    if failed or not CASES:
+        sys.exit(1)
+    if LACKING:
+        print(f"{', '.join(LACKING)} not installed")
+        sys.exit(77)

@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=manuals time=120 needs=root tier=normal build=gcc
+# weft-test: name=manuals time=120 needs=root
 """What `ninja install` brings besides the programs: completion in the real shells, and the manual
-pages in the real man. Also weftctl's answers to Weave's commands. zsh, fish and man are used where
-they are installed; `test/run --long` installs them."""
+pages in the real man. Also weftctl's answers to Weave's commands. Without zsh, fish or man it runs
+the other cases, and counts as skipped."""
 
 import os
 import pty
@@ -32,7 +32,7 @@ def here(*programs):
         if shutil.which(program):
             yield program, program
         else:
-            print(f"NOT TESTED: {program} is not installed")
+            cases.LACKING.append(program)
 
 
 def output(*command):

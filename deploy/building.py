@@ -1,21 +1,20 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Makes the release build and shows its progress. deploy/try and deploy/image/build share this
-module; test/run uses the same build directory."""
+"""Configures and compiles Weft, and shows the progress. The scripts in deploy/, test/run and the
+benches share this module."""
 
-import dataclasses
+import contextlib
 import fcntl
 import os
+import pathlib
 import re
+import shutil
 import subprocess
 import sys
 import textwrap
 import time
 
 ROOT = os.path.realpath(os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
-sys.path.append(os.path.join(ROOT, "test", "runner"))
-
-import builds  # noqa: E402
-
+RELEASE = ("--buildtype=release", "-Dwerror=false")
 WIDTH = 90
 
 
@@ -78,28 +77,48 @@ def run_build_command(screen, argv, env, log):
     return process.returncode
 
 
-def build(screen, directory=None, target=None):
-    """Returns the directory of the programs. WEFT_BUILD may name one that is already built for
-    this machine. `target` is from cross.py."""
+def make(screen, directory, options=RELEASE, targets=("all",), env=None, inputs=""):
+    """Configures the directory if needed, and builds the targets. `inputs` is what meson reads but
+    cannot watch: a change of it configures again."""
+    def run(*argv):
+        log = []
+        if run_build_command(screen, argv, env, log):
+            screen.say("".join(log[-30:]))
+            raise BuildError("Weft does not build on this machine; the lines above say why")
+
+    env = {**os.environ, **(env or {})}
+    path = pathlib.Path(directory)
+    stamp, wanted = path / "weft-stamp", [f"{ROOT} {env.get('CC', 'cc')}", f"{options} {inputs}"]
+    screen.step(f"building in {os.path.relpath(directory)}")
+    with contextlib.ExitStack() as stack:
+        # Two runs share the directory: one builds, the other waits for it.
+        stack.callback(os.close, lock := os.open(ROOT, os.O_RDONLY | os.O_DIRECTORY))
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        with contextlib.suppress(OSError):
+            path.mkdir(parents=True)
+        if not os.access(path, os.W_OK):
+            raise BuildError(f"cannot write to {directory}: run this as its owner, or as root")
+        if any(path.iterdir()) and not (path / "meson-private").is_dir():
+            raise BuildError(f"{directory} is not a build directory of meson: move it away")
+        have = stamp.read_text().split("\n", 1) if stamp.exists() else [""]
+        if have[0] != wanted[0]:  # meson cannot change these in a directory that it has configured
+            shutil.rmtree(path)
+            run("meson", "setup", *options, directory, ROOT)
+        elif have != wanted:
+            run("meson", "setup", "--reconfigure", *options, directory, ROOT)
+        stamp.write_text("\n".join(wanted))
+        jobs = os.environ.get("WEFT_JOBS") or str(len(os.sched_getaffinity(0)))
+        run("ninja", "-C", directory, "-j", jobs, *targets)
+
+
+def build(screen, directory=None, target=None, targets=("all",)):
+    """Returns the directory of the release build. WEFT_BUILD may name one that is already built
+    for this machine. `target` is from cross.py."""
     foreign = target.foreign if target else ""
     ready = os.environ.get("WEFT_BUILD")
     if ready and directory is None and not foreign:
         return ready
     directory = directory or os.path.join(ROOT, f"build-{foreign}" if foreign else "build")
-    wanted = dataclasses.replace(builds.builds_in(directory)["gcc"], targets=builds.PROGRAMS)
-    if foreign:
-        wanted.options += (f"--cross-file={target.meson_file}",)
-    log = []
-    screen.step("building (half a minute the first time)")
-    # Two runs share the directory: one builds, the other waits for it.
-    lock = os.open(ROOT, os.O_RDONLY | os.O_DIRECTORY)
-    try:
-        fcntl.flock(lock, fcntl.LOCK_EX)
-        built = builds.build(ROOT, wanted, lambda argv, env:
-                             run_build_command(screen, argv, env, log))
-    finally:
-        os.close(lock)
-    if not built:
-        screen.say("".join(log[-30:]))
-        raise BuildError("Weft does not build on this machine; the lines above say why")
-    return wanted.directory
+    cross = [f"--cross-file={target.meson_file}"] if foreign else []
+    make(screen, directory, (*RELEASE, *cross), targets)
+    return directory

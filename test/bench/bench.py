@@ -4,14 +4,13 @@
 import argparse
 import os
 import statistics
-import subprocess
 import sys
 import time
 
 ROOT = os.path.realpath(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", ".."))
-sys.path[:0] = [os.path.join(ROOT, "test", part) for part in ("rig", "runner", "kube")]
+sys.path[:0] = [os.path.join(ROOT, "test", part) for part in ("rig", "kube", "../deploy")]
 
-import builds  # noqa: E402
+import building  # noqa: E402
 from space import RigError  # noqa: E402
 
 BEGUN = time.monotonic()
@@ -53,20 +52,8 @@ def build(options):
     """The directory of the release build, made if need be."""
     if os.environ.get("WEFT_BUILD"):
         return os.environ["WEFT_BUILD"]
-    directory = os.path.abspath(options.build_dir)
-    say(f"building in {directory}")
-    wanted = builds.builds_in(directory)["gcc"]
-    lines = []
-
-    def run(argv, env):
-        done = subprocess.run(argv, env={**os.environ, **env}, cwd=ROOT, text=True,
-                              stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
-                              stderr=subprocess.STDOUT)
-        lines.extend(done.stdout.splitlines())
-        return done.returncode
-    if not builds.build(ROOT, wanted, run):
-        raise RigError("Weft does not build: " + "\n  ".join(lines[-20:]))
-    return directory
+    return building.build(building.Screen(sys.stderr), os.path.abspath(options.build_dir),
+                          targets=("all", "test_programs"))
 
 
 def main(prog, run, options):
@@ -75,7 +62,7 @@ def main(prog, run, options):
         sys.exit(f"{prog} makes network namespaces, and only root may do that")
     try:
         run(options)
-    except RigError as error:
+    except (RigError, building.BuildError) as error:
         say(f"FAILED: {error}")
         return 1
     except KeyboardInterrupt:

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=bench-dataplane time=60 needs=root tier=normal build=gcc
+# weft-test: name=bench-dataplane time=60 needs=root
 """test/bench/dataplane runs, and each load gets through each network."""
 
 import json

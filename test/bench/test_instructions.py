@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=bench-instructions time=900 needs=root tier=long build=gcc lane=guests
+# weft-test: name=bench-instructions time=900 needs=root tier=long
 """The way from pod to pod does not get longer. Counts of instructions on Debian's Linux 6.12 repeat
 to 1 % under any load. All but one are compared with the bare link's, which an update of the kernel
 moves as well."""

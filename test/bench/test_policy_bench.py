@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=bench-policy time=120 needs=root tier=long build=gcc
+# weft-test: name=bench-policy time=120 needs=root tier=long
 """test/bench/policy runs: each network refuses a stranger, and each load gets through."""
 
 import os

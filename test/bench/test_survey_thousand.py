@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=survey-thousand time=600 needs=root tier=long build=gcc
+# weft-test: name=survey-thousand time=600 needs=root tier=long
 """The page, status --all, events --all and test on one real agent among 1,000 nodes.
 
 The keeper is a real core. The 998 others are played (stage_surveys.c): their answers are signed

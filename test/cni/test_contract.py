@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=contract time=240 needs=root tier=normal build=gcc
+# weft-test: name=contract time=240 needs=root
 """Weft and Debian's bridge go through the table of `contract` side by side. The bridge shows that
 the rows are fair. Weft has a real agent, and the configuration that this agent installs.
 

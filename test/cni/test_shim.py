@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=shim time=120 needs=root tier=quick build=gcc
+# weft-test: name=shim time=120 needs=root
 """The real shim, as a runtime executes it, against a FAKE agent (fakeagent.py): what the shim
 itself answers for. What the agent answers for (the configuration's content, results, the pod's
 interface) is tested with a real agent elsewhere."""
@@ -504,7 +504,7 @@ def silent_agent_STATUS():
 
 @case
 def silent_agent_ADD():
-    if os.environ.get("WEFT_TIER", "quick") == "quick":
+    if "WEFT_TIER" not in os.environ:
         return  # takes the whole half minute that the shim waits
     with FakeAgent(new_path(), fakeagent.says_nothing) as agent:
         process = start("ADD", agent.path)

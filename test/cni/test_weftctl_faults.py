@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=weftctl-faults time=60 tier=quick build=gcc,sanitized
+# weft-test: name=weftctl-faults time=60
 """The verdict at the head of `weftctl status`, its colour, and --wait, with a fake agent."""
 
 import contextlib

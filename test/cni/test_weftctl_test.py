@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=weftctl-test time=60 tier=quick build=gcc,sanitized
+# weft-test: name=weftctl-test time=60
 """How `weftctl test` judges a survey, with a fake agent. Its first survey has one node, which
 spares the wait for new probes."""
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=image-anywhere time=900 needs=root tier=long build=gcc
+# weft-test: name=image-anywhere time=900 needs=root tier=long
 """The container image is the same to the last bit when it is built from two copies of the sources,
 in directories of other names and depths, each with a build of its own."""
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=image-push time=240 needs=root tier=long build=gcc
+# weft-test: name=image-push time=240 needs=root tier=long
 """deploy/image/push against Debian's registry, with TLS and a password; containerd then pulls by
 the printed name. The arm64 archive is a stand-in with one text file: test/vm has the real one.
 The same for deploy/release --push, with fake builders."""

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=kube-clean time=600 needs=root tier=long build=gcc
+# weft-test: name=kube-clean time=600 needs=root tier=long
 """clean-weave.yaml on a cluster, against the stand-in for Weave with iptables-legacy: it fails and
 says why while Weave runs, then leaves nothing of Weave, and is not Ready once Weave is back."""
 

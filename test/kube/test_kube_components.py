@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=kube-components time=600 needs=root tier=long build=gcc
+# weft-test: name=kube-components time=600 needs=root tier=long
 """The components for encryption and eBPF come to a running cluster and go again, with the rights
 that their manifests give. On a kernel without WireGuard the rollout must stop; without a
 flowtable, ebpf.py's fake stands in. test/vm has the kernels with both, but no Kubernetes."""

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=kube-cyclonus-nftables time=1500 needs=root tier=long build=gcc lane=waits
+# weft-test: name=kube-cyclonus-nftables time=1500 needs=root tier=long
 """The generated policies of cyclonus (cyclonus.py), with kube-proxy in nftables mode."""
 
 import cyclonus

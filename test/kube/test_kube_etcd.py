@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=kube-etcd time=1800 needs=root tier=long build=gcc lane=waits
+# weft-test: name=kube-etcd time=1800 needs=root tier=long
 """The store of a real cluster fails under a stream: the ledger is deleted or damaged by hand, etcd
 is put back to an old backup, and the API server is away for ten minutes. No time is shortened."""
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=kube-faults time=400 needs=root tier=normal build=gcc lane=waits
+# weft-test: name=kube-faults time=400 needs=root tier=long
 """Weft on a real cluster when things go wrong: agents killed and replaced under a stream, 60 pods
 deleted and made at once, a node deleted and registered again, the API server away."""
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=kube-install time=300 needs=root tier=normal build=gcc
+# weft-test: name=kube-install time=300 needs=root tier=long
 """Weft's life on a cluster: what it may do, what it says, delete and apply again under a stream,
 and removal for good, after which every node is as before."""
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=kube-lives time=1500 needs=root tier=long build=gcc
+# weft-test: name=kube-lives time=1500 needs=root tier=long
 """What operators do to the nodes of a real cluster, and how each step must end."""
 
 import contextlib

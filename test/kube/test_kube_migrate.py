@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=kube-migrate time=900 needs=root tier=long build=gcc
+# weft-test: name=kube-migrate time=900 needs=root tier=long
 """From the real Weave Net that WEAVER names to Weft, with the commands that Weft prints, under load
 through a Service. A DaemonSet's pods have a hostPort, as an ingress controller's do.
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=kube-netpol time=3000 needs=root tier=long build=gcc
+# weft-test: name=kube-netpol time=3000 needs=root tier=long
 """Kubernetes' own tests of NetworkPolicy (netpol.py). They take 20 minutes of two cores, so --long
 runs them with kube-proxy in one mode; WEFT_PROXY=nftables chooses the other."""
 

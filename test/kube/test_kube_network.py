@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=kube-network time=300 needs=root tier=normal build=gcc
+# weft-test: name=kube-network time=300 needs=root tier=long
 """Checks all that Kubernetes wants of a network with Weft on a real cluster, kube-proxy in both of
 its modes. In the second it is also told of a pod range that is not Weft's, as on a cluster that
 was made for another network."""

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=kube-overlays time=900 needs=root tier=long build=gcc
+# weft-test: name=kube-overlays time=900 needs=root tier=long
 """The API server accepts each overlay. Then those for k3s and MicroK8s run, and are removed. To
 save a cluster, the first of them also serves operating.py.
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=kube-policy-iptables time=1200 needs=root tier=long build=gcc
+# weft-test: name=kube-policy-iptables time=1200 needs=root tier=long
 """Network policy on a real cluster (enforcement.py), with kube-proxy in iptables mode."""
 
 import kubetest

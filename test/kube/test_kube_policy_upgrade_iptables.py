@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=kube-policy-upgrade-iptables time=1200 needs=root tier=long build=gcc
+# weft-test: name=kube-policy-upgrade-iptables time=1200 needs=root tier=long
 """The upgrade to network policy (enforcement_upgrade.py), with kube-proxy in iptables mode."""
 
 import kubetest

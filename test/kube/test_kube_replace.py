@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=kube-replace time=2700 needs=root tier=long build=gcc lane=waits
+# weft-test: name=kube-replace time=2700 needs=root tier=long
 """Both nodes of a real cluster are replaced one after the other, the founder first, under a stream
 and with pods coming and going. Then their blocks come back by themselves. No time of Weft's is
 shortened: 5 min of silence, one row in 10 min, 10 min of cooling (protocol.md 3.5)."""

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=kube-store time=600 needs=root tier=long build=gcc
+# weft-test: name=kube-store time=600 needs=root tier=long
 """weft-kube and the manifests against a real API server (bare.py): compare-and-set, the admission
 policies, the reviews of tokens, the read of a Node, the Event. Then a real weftd moves its file
 there."""

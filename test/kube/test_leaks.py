@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=leaks time=600 needs=root tier=long build=gcc lane=waits
+# weft-test: name=leaks time=600 needs=root tier=long
 """The agent finds lost DELs by its own clock: no runtime sends GC, and the test only reads the log
 while it waits. Real weftd and weft-kube on a rig node; the API server is the FAKE of fakeapi.py."""
 

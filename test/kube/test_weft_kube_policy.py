@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=weft-kube-policy time=200 tier=normal build=gcc,sanitized lane=waits
+# weft-test: name=weft-kube-policy time=200
 """The real weft-kube between a FAKE API server and a FAKE agent (weftkube.py): namespaces, policies
 and pods. What it requests, what it passes on and in which order, and what tenants can do to it."""
 

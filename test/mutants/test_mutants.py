@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=mutants time=900 tier=normal build=gcc
+# weft-test: name=mutants time=900 tier=long
 """Each refusal of the ledger and its stores has a named guard (core/mutants.h), and some test fails
 without that guard. With arguments: only the rules of these names.
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=page time=600 needs=root tier=long build=gcc
+# weft-test: name=page time=600 needs=root tier=long
 """Chromium watches the page during deploy/try, and then clusters that are made up: 1,000 nodes by
 keyboard and pointer, a phone, and nodes that lie. WEFT_SHOTS=DIR keeps screenshots."""
 

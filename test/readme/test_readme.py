@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=readme time=600 needs=root tier=normal build=gcc
+# weft-test: name=readme time=600 needs=root tier=long
 """Types what README says, as it stands, on three machines that boot (boot.py): a stranger who does
 no more than that has a network, also after a reboot, an upgrade and kill -9 of the agent, and can
 take it off again. A block that is neither typed nor named here with the reason fails."""

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=under-systemd time=300 needs=root tier=long build=gcc
+# weft-test: name=under-systemd time=300 needs=root tier=long
 """The build's unit and programs on two machines that boot (boot.py): the verdict in `systemctl
 status`, reload, the watchdog, and that weftd reads its file as systemd would."""
 

@@ -3,15 +3,18 @@
 agents' logs when it fails, and exits 0, 1 or 77 (skipped, with the reason as the last line)."""
 
 import os
+import re
+import signal
 import sys
 import time
 import traceback
 
 from rig import Rig
-from space import RigError
+from space import RigError, wait_until
 
 SKIP = 77
 TAIL_LINES = 40
+SANITIZER_REPORT = re.compile(r"(ERROR: \w+Sanitizer|.*: runtime error: ).*(\n.*){0,40}")
 BEGUN = time.monotonic()
 
 
@@ -43,11 +46,15 @@ def must_equal(have, want, what):
 
 def source_directory():
     here = os.path.dirname(os.path.abspath(__file__))
-    return os.environ.get("WEFT_SOURCE") or os.path.realpath(os.path.join(here, "..", ".."))
+    return os.path.realpath(os.path.join(here, "..", ".."))
 
 
 def build_directory():
     return os.environ.get("WEFT_BUILD") or os.path.join(source_directory(), "build")
+
+
+def is_sanitized():
+    return build_directory() == os.environ.get("WEFT_BUILD_SANITIZED")
 
 
 class Cluster(Rig):
@@ -70,9 +77,27 @@ class Cluster(Rig):
         return self
 
     def __exit__(self, kind, *rest):
-        if kind is not None and kind is not SystemExit:
-            self.show_logs()
-        super().__exit__(kind, *rest)
+        try:
+            if kind is None and is_sanitized():
+                self.check_sanitizers()
+        except RigError as error:
+            kind = type(error)
+            raise
+        finally:
+            if kind not in (None, SystemExit):
+                self.show_logs()
+            super().__exit__(kind, *rest)
+
+    def check_sanitizers(self):
+        """An agent looks for leaks, and writes its coverage counters, only when it exits."""
+        for node in self.nodes:
+            if node.agent.alive:
+                node.agent.process.send_signal(signal.SIGCONT)
+                node.agent.process.terminate()
+        for node in self.nodes:
+            wait_until(lambda node=node: not node.agent.alive, 20, f"end of {node.name}'s agent")
+            report = SANITIZER_REPORT.search(node.agent.log_text())
+            must(not report, f"agent of {node.name}: {report and report[0]}")
 
     def show_logs(self):
         for node in self.nodes:

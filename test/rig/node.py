@@ -29,15 +29,17 @@ CONFIG = {"cniVersion": "1.0.0", "name": "weft", "type": "weft"}
 READY_S = 90  # a keeper may wait 30 s for witnesses, and a denied node 30 s to ask again
 ANSWER_S = 5
 
-# $1 name, $2 disk, $3 tools, $4 machine id, $0 tag. A new network inherits the host's IPv4
-# settings, hence ip_forward=0 by hand: forwarding is the agent's job. The root is read-only so
-# that nothing of the host can change; tmpfs comes after everything that is bound from there.
+# $0 tag, $1 name, $2 disk, $3 tools, $4 machine id, $5 a build that stays writable for its coverage
+# counters. A new network inherits the host's IPv4 settings, hence ip_forward=0 by hand: forwarding
+# is the agent's job. The root is read-only so that nothing of the host can change; tmpfs comes
+# after everything that is bound from there.
 SETUP = f"""
 hostname "$1"
 echo 0 >/proc/sys/net/ipv4/ip_forward
 echo 0 >/proc/sys/net/ipv4/conf/all/rp_filter
 echo 0 >/proc/sys/net/ipv4/conf/default/rp_filter
 ip link set lo up
+[ -z "$5" ] || mount --bind "$5" "$5"
 mount --bind "$2" /var/lib
 mount --bind "$3" {TOOLS}
 if [ ! -e /etc/machine-id ]; then
@@ -294,7 +296,7 @@ class Node(Space):
         self.pods = {}
         super().__init__(self.name, self.tag, SETUP,
                          [self.name, os.path.join(self.directory, "var-lib"), self.tools,
-                          self.machine_id])
+                          self.machine_id, os.environ.get("WEFT_COVERAGE", "")])
 
     def forget_disk(self):
         """Replaces the disk by a new one; only while the node is down."""

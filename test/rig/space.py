@@ -27,7 +27,7 @@ from patience import Patience, communicate  # noqa: E402
 POLL_S = 0.02
 CLOSE_CALL = 0.7  # a wait that needs more of its limit is logged: it may race with a timer
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
-PASSED_ON = ("ASAN_OPTIONS", "UBSAN_OPTIONS", "LSAN_OPTIONS", "LLVM_PROFILE_FILE")
+PASSED_ON = ("ASAN_OPTIONS", "UBSAN_OPTIONS", "LSAN_OPTIONS", "GCOV_ERROR_FILE")
 
 
 class RigError(Exception):

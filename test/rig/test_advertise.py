@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=advertise time=180 needs=root tier=normal build=gcc
+# weft-test: name=advertise time=180 needs=root
 """n1 and n2 are each behind a one-to-one NAT, with the same inner address; n3 is outside."""
 
 import check

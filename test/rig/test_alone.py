@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=alone time=150 needs=root tier=normal build=gcc
+# weft-test: name=alone time=150 needs=root
 """An agent that reaches nobody says whom it misses and why: the port is closed, the range or the
 cluster's name is another, a name has no address. Nothing that it says leads into a second cluster,
 and with --init it founds none. A member that loses everybody says so in its log, too."""

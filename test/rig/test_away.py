@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=away time=240 needs=root tier=normal build=gcc lane=waits
+# weft-test: name=away time=240 needs=root
 """What each CNI command answers when the agent cannot serve: it is away, hangs, has no cluster yet
 or no free address. Afterwards runtime, agent and kernel name the same pods. test_kill.py has the
 kills at random moments, test_verbs.py CHECK with a hung agent, and test/cni/contract the healthy

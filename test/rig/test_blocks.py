@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=blocks time=200 needs=root build=gcc
+# weft-test: name=blocks time=200 needs=root
 """Blocks and addresses on the real kernel (protocol.md 3.4)."""
 
 import shutil

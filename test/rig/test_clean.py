@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=clean time=180 needs=root tier=normal build=gcc lane=waits
+# weft-test: name=clean time=180 needs=root
 """weftd --clean=weave, against the stand-in for Weave: refused while Weave runs or has pods; else
 kernel and files are as before Weave, with all that only looks like Weave's and with the counters of
 others' rules. Both kinds of iptables."""

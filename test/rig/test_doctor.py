@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=doctor time=300 needs=root tier=normal build=gcc lane=waits
+# weft-test: name=doctor time=300 needs=root
 """`weftctl doctor` finds nothing on a healthy node, changes nothing, says what it cannot see, and
 writes a bundle without the secret. The tests test_doctor_*.py break each row of its table."""
 

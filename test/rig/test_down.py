@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=down time=300 needs=root tier=long build=gcc lane=waits
+# weft-test: name=down time=300 needs=root tier=long
 """A dead agent shows as down, and that changes no route: its pods stay reachable. The test is long
 because an agent accuses nobody in its first minute."""
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=dual time=180 needs=root tier=normal build=gcc lane=waits
+# weft-test: name=dual time=180 needs=root
 """Pods with IPv6 (protocol.md 3.9): every path works from the first packet, behind a Service too;
 a restart loses nothing; the agent repairs each IPv6 object; a reset leaves none."""
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=dual-attacks time=180 needs=root tier=normal build=gcc
+# weft-test: name=dual-attacks time=180 needs=root
 """A pod, a member and a stranger attack by IPv6: false sources, router advertisements, redirects,
 false neighbours, Weft's ports. The nodes accept advertisements on every new link (accept_ra=2),
 so only the table protects them. Without the table each attack must work, or this test is blind."""

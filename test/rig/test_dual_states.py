@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=dual-states time=300 needs=root tier=normal build=gcc lane=waits
+# weft-test: name=dual-states time=300 needs=root
 """IPv6 is switched on in a running cluster, node by node, gets another prefix, and is switched off.
 Each host that cannot serve it says why, and the cure that it names works. IPv4 loses no packet."""
 

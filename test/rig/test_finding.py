@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=finding time=150 needs=root tier=normal build=gcc
+# weft-test: name=finding time=150 needs=root
 """Agents find each other without --peer: by a file that changes, and after a power cut by their
 caches. A damaged cache stops no agent; another version's log does. A node changes its cluster."""
 

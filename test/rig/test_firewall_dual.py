@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=firewall-dual time=180 needs=root tier=normal build=gcc lane=waits
+# weft-test: name=firewall-dual time=180 needs=root
 """Pods' IPv6 passes a policy of drop as their IPv4 does, and a chain that drops it is named."""
 
 import check

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=firewall-named time=240 needs=root tier=normal build=gcc lane=waits
+# weft-test: name=firewall-named time=240 needs=root
 """A chain that drops pods' packets is named with its cure, and no other chain is. Real connections
 confirm each judgement, and the commands in the agent's sentences are run."""
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=firewall-open time=180 needs=root tier=normal build=gcc lane=waits
+# weft-test: name=firewall-open time=180 needs=root
 """--open-forward=auto: pods pass a policy of drop that appears, strangers do not, the admin's own
 rules win, iptables can still read its table, and the rules leave when they should."""
 

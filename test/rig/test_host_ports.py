@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=host-ports time=180 needs=root tier=normal build=gcc
+# weft-test: name=host-ports time=180 needs=root
 """hostPorts lead to their pod from everywhere and at the right addresses only, follow the node's
 addresses, are repaired, outlive the agent and its records, and leave nothing behind.
 Faked: kube-ipvs0 is a bridge without IPVS. test/vm/test_fast_extras.py has SCTP's traffic."""

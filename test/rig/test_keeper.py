@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=keeper time=200 needs=root build=gcc
+# weft-test: name=keeper time=200 needs=root
 """The keeper changes under a stream (protocol.md 3.2): it is moved, its log is put back, and it
 leaves. test_keeper_lost.py adds the ten minutes after which it can be taken."""
 

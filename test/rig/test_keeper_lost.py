@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=keeper-lost time=1000 needs=root tier=long build=gcc lane=waits
+# weft-test: name=keeper-lost time=1000 needs=root tier=long
 """`weftctl keeper take` after a power cut (protocol.md 3.8), and the return of the old keeper."""
 
 from pathlib import Path

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=kernel time=120 needs=root tier=normal build=gcc
+# weft-test: name=kernel time=120 needs=root
 """The kernel side of io/ on real namespaces, without core and agent: test/rig/kernel_test.c
 programs two nodes and their pods with CAP_NET_ADMIN alone, no_new_privs and a read-only /proc/sys,
 from ip_forward=0. The result works, and a second pass sends nothing. Changes by other programs are

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=kernel-sealed time=60 needs=root tier=normal build=gcc
+# weft-test: name=kernel-sealed time=60 needs=root
 """What the kernel side does for a sealed peer (protocol.md 3.13), as far as that needs no
 WireGuard. test/rig/kernel_test.c stands in for the agent."""
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=kill time=240 needs=root tier=normal build=gcc
+# weft-test: name=kill time=240 needs=root
 """kill -9 of any agent at any time: no packet is lost, addresses, links and routes stay as they
 were; also in the middle of ADD and DEL. Pods end while there is no agent, and an agent that comes
 back knows. Without the --init node pods keep their addresses and new pods start in blocks that are

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=leave-portmap time=90 needs=root tier=normal build=gcc
+# weft-test: name=leave-portmap time=90 needs=root
 """The installed configuration keeps portmap while a pod may have its rules, and no longer.
 Faked: portmap is an empty file, because only the runtime would run it."""
 

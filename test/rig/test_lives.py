@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=lives time=400 needs=root tier=long build=gcc lane=waits
+# weft-test: name=lives time=400 needs=root tier=long
 """One name through the lives of its machine (protocol.md 3.3, 3.5): the disk is lost under a pod,
 the address changes at a reboot, and the operator gives the name to another machine."""
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=mac time=120 needs=root tier=normal build=gcc
+# weft-test: name=mac time=120 needs=root
 """A pod may change its MAC, whoever does it and whether an agent runs or not: both ways go on at
 once. So it is for pods that an earlier version made, on a host without a default route, and for
 each interface of a pod; a pod that answers no ARP is reached at the MAC that it was made with."""

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=many-long time=1200 needs=root tier=long build=gcc lane=waits
+# weft-test: name=many-long time=1200 needs=root tier=long
 """60 agents and ten minutes of faults: test_many.py at full size."""
 
 import check

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=migrate time=300 needs=root tier=normal build=gcc lane=waits
+# weft-test: name=migrate time=300 needs=root
 """Three nodes move under load from the STAND-IN for Weave Net (migration.py)."""
 
 import check

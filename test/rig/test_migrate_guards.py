@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=migrate-guards time=120 needs=root tier=long build=gcc
+# weft-test: name=migrate-guards time=120 needs=root tier=long
 """What must not happen during a move from Weave Net, which is its stand-in here."""
 
 import os

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=migrate-weaver time=400 needs=root tier=long build=gcc
+# weft-test: name=migrate-weaver time=400 needs=root tier=long
 """Three nodes move under load from the real Weave Net that WEAVER names (migration.py)."""
 
 import check

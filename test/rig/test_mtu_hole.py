@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=mtu_hole time=400 needs=root tier=normal build=gcc lane=waits
+# weft-test: name=mtu_hole time=400 needs=root
 """Weave's test 105: the way to n2 silently drops large outer packets, while every card says 1500.
 Probes find the size that passes, and routes get it until the hole is closed."""
 

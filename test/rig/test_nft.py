@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=nft time=180 needs=root tier=normal build=gcc
+# weft-test: name=nft time=180 needs=root
 """Whatever another program does to table inet weft is repaired, logged and counted; only the
 damaged part is written; and other programs' tables are neither touched nor a reason to read."""
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=nft-quiet time=120 needs=root tier=normal build=gcc
+# weft-test: name=nft-quiet time=120 needs=root
 """The agent does not listen while it commits a large change of the table. Still it repairs what
 another program changes at any moment of that pass."""
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=path time=180 needs=root tier=normal build=gcc
+# weft-test: name=path time=180 needs=root
 """Three nodes, two pods on each: everything that should reach something does, with the source
 address that it should have, at full MTU; whichever card the default route uses."""
 

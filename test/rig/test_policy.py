@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=policy time=400 needs=root tier=normal build=gcc lane=waits
+# weft-test: name=policy time=400 needs=root
 """Packets are judged as policy.md 2 says: both directions and families, on one node, through the
 tunnel and over direct routes. A change ends running flows, and harms no allowed one."""
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=policy_disk time=200 needs=root tier=normal build=gcc lane=waits
+# weft-test: name=policy_disk time=200 needs=root
 """Policies and labels outlive kill -9. A full disk or a damaged policy.log opens no pod.
 --policy=off opens all, and a reset leaves no file."""
 

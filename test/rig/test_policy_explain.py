@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=policy-explain time=180 needs=root tier=normal build=gcc
+# weft-test: name=policy-explain time=180 needs=root
 """A person without Kubernetes loads policies, labels namespaces, and learns why a connection is
 refused: from the log, from `weftctl policy explain` and from the counters (policy.md 6)."""
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=policy_start time=400 needs=root tier=normal build=gcc lane=waits
+# weft-test: name=policy_start time=400 needs=root
 """A new pod is closed from its first instant, and its first allowed connection works. Agents that
 are killed and started lose no allowed packet, and let no refused one through."""
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=policy_table time=300 needs=root tier=normal build=gcc,sanitized
+# weft-test: name=policy_table time=300 needs=root
 """The filter in table inet weft, without an agent (filter_test.c). After any changes the table is
 as one made from scratch, and nft can load its own listing. Other programs' changes are repaired.
 A new process keeps what it cannot know yet. 110,000 elements fit into one transaction."""

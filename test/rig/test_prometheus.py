@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=prometheus time=500 needs=root tier=long build=gcc lane=waits
+# weft-test: name=prometheus time=500 needs=root tier=long
 """Debian's Prometheus scrapes three agents with the files of deploy/monitoring. A firewall rule on
 one node fires PathTorn for that node alone within two minutes, and the cure ends it. promtool
 accepts each agent's metrics, and each query of the dashboard has data."""

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=reboot time=120 needs=root tier=normal build=gcc
+# weft-test: name=reboot time=120 needs=root
 """A node with pods loses power: new namespaces, an empty /run, the same disk. It is then exactly as
 it was before its first pod. The runtime's DELs of the old pods succeed before the agent runs, after
 that, and when new pods have their addresses and namespaces' paths. test_restart.py watches the

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=reload time=180 needs=root tier=long build=gcc
+# weft-test: name=reload time=180 needs=root tier=long
 """weftd.conf while the agent runs: `weftctl reload` and SIGHUP apply all changes or none. And a
 cluster that has only Weave Net's variables. test/readme/test_systemd.py has the real systemd."""
 

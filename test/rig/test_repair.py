@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=repair time=180 needs=root tier=normal build=gcc
+# weft-test: name=repair time=180 needs=root
 """A real agent repairs what another program changes of links, addresses, neighbours, forwarding
 entries and routes, and counts it by kind. It names what is in its way, touches nothing of that, and
 heals when it is gone. Pods, peers and status requests cause no audit. While nothing changes, a

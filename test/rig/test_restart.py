@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=restart time=240 needs=root tier=normal build=gcc
+# weft-test: name=restart time=240 needs=root
 """The data plane outlives an agent's restart and stop, a node's reboot, a lost disk, a DEL while
 the agent is away, and deletions by another program."""
 

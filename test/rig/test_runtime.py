@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=runtime time=60 needs=root tier=normal build=gcc
+# weft-test: name=runtime time=60 needs=root
 """Status warns as long as the container runtime cannot use Weft: another network sorts before ours,
 or the configuration cannot be written. Without the CNI program the node is not ready."""
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=second time=120 needs=root tier=normal build=gcc
+# weft-test: name=second time=120 needs=root
 """An interface that comes to a namespace which has a way out already, as multus and
 `weftctl attach --ifname` make them: the way out stays, both addresses are reached and answer, and
 when the first interface goes the second takes over."""

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=secret time=200 needs=root tier=normal build=gcc
+# weft-test: name=secret time=200 needs=root
 """Real agents with a secret, and a host in their network without it: it reads nothing, and each of
 its attacks is refused and counted. A node joins during its flood. Then an operator replaces the
 key, makes mistakes on the way, and shuts one node out."""

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=service time=120 needs=root tier=normal build=gcc
+# weft-test: name=service time=120 needs=root
 """Services as kube-proxy makes them: DNAT with a mark for what must be masqueraded, in nft, on
 every node, with bridge-nf-call-iptables 0 and 1 (kubeadm's guides set it to 1, and a bridged pod
 network then loses pod -> ClusterIP -> pod on the same node)."""

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=shortcuts time=400 needs=root tier=long build=gcc
+# weft-test: name=shortcuts time=400 needs=root tier=long
 """weft-fast on this machine's kernel, with a FAKE flowtable (test/vm has the real one). A shortcut
 lets nothing pass that the kernel would stop, and outlives no change, no agent and no reset."""
 

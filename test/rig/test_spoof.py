@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=spoof time=120 needs=root tier=normal build=gcc
+# weft-test: name=spoof time=120 needs=root
 """A hostile pod sends with another pod's address and MAC, claims others' addresses by ARP, and
 sends VXLAN to the nodes' port. The victims lose nothing, nothing arrives, the sender receives
 nothing, and a counter in `inet weft` says so. At the end the guards are taken away and the same

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=spoof-early time=120 needs=root tier=normal build=gcc
+# weft-test: name=spoof-early time=120 needs=root
 """A spoofer and a pinger are in the pod's namespace before ADD is called. No forged packet arrives,
 and no ping is answered before the pod's record is in pods.log.
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=start time=120 needs=root tier=normal build=gcc
+# weft-test: name=start time=120 needs=root
 """The agent refuses wrong settings, and a second agent, in one sentence each. It recognises a
 cloned disk. People who ask a missing agent get a clear answer."""
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=survey-faults time=500 needs=root tier=long build=gcc lane=waits
+# weft-test: name=survey-faults time=500 needs=root tier=long
 """A node is deaf, loses large packets, goes down and comes back, as status --all, events, ping and
 test show it. Agents suspect nobody in their first minute, so this takes two."""
 

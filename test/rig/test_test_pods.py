@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=test-pods time=600 needs=root tier=long build=gcc lane=waits
+# weft-test: name=test-pods time=600 needs=root tier=long
 """`weftctl test --pods` reaches nodes and pods from a pod, finds what probes cannot see, and leaves
 no address behind. test/kube/test_kube_dual.py has the part for Kubernetes, and IPv6."""
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=trace time=300 needs=root tier=normal build=gcc lane=waits
+# weft-test: name=trace time=300 needs=root
 """`weftctl trace` follows a packet through the kernels of both nodes, names the rule or policy
 that drops it with a cure that works, and leaves nothing behind (protocol.md 2.15)."""
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=trace-cures time=400 needs=root tier=long build=gcc lane=waits
+# weft-test: name=trace-cures time=400 needs=root tier=long
 """`weftctl trace` words the rules of nft and iptables, and names what the kernel's tables lack. Its
 cures work with iptables and with the real ufw. They admit the nodes, and no other host."""
 

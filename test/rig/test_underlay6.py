@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=underlay6 time=240 needs=root tier=normal build=gcc
+# weft-test: name=underlay6 time=240 needs=root
 """The nodes share a lan that has IPv6 only; the way outside is IPv4, through each node's NAT."""
 
 import os

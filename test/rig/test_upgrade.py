@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=upgrade time=180 needs=root tier=normal build=gcc
+# weft-test: name=upgrade time=180 needs=root
 """Agents come and go under traffic: kill -9, SIGTERM, a replaced program, one node after the other
 and all at once. No packet is lost, no connection is reset, and the kernel reports no change.
 test_previous.py upgrades from the previous version."""

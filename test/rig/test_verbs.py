@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=verbs time=120 needs=root tier=normal build=gcc
+# weft-test: name=verbs time=120 needs=root
 """CHECK and GC where Weft goes beyond the specification, and what an ADD may ask for: a MAC, DNS,
 no default route. The rules that hold for every plugin are in test/cni/contract."""
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=weave time=1300 needs=root tier=long build=gcc lane=waits
+# weft-test: name=weave time=1300 needs=root tier=long
 """The promises of Weave Net's tests of address management, by their numbers there. The range has
 four blocks and all are owned, so nothing that leaks goes unnoticed. A forgotten node's block cools
 for ten minutes, and the other cases run meanwhile."""

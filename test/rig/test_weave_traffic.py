@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=weave-traffic time=120 needs=root tier=normal build=gcc lane=waits
+# weft-test: name=weave-traffic time=120 needs=root
 """The promises of Weave Net's tests of the data plane, by their numbers there. Number 105, large
 packets, is in test_mtu.py."""
 

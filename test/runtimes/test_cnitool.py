@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=cnitool time=120 needs=root tier=long build=gcc lane=waits
+# weft-test: name=cnitool time=120 needs=root tier=long
 """cnitool, and so the reference libcni, sends ADD, CHECK, DEL, STATUS and GC with the configuration
 that the agent installs. It cannot send VERSION: the tests `ocicni` and `podman` do."""
 

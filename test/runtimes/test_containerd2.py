@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=containerd2 time=300 needs=root tier=long build=gcc lane=waits
+# weft-test: name=containerd2 time=300 needs=root tier=long
 """The test `containerd` with containerd 2, which also sends STATUS if --cni-status offers 1.1.0."""
 
 import parts  # noqa: F401

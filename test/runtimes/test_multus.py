@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=multus time=120 needs=root tier=long build=gcc lane=waits
+# weft-test: name=multus time=120 needs=root tier=long
 """Multus' thin plugin attaches Weft as a second network, beside Debian's ptp and beside Weft. There
 is no API server: the networks are `delegates` of its configuration, and cnitool is the runtime."""
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=ocicni time=120 needs=root tier=long build=gcc lane=waits
+# weft-test: name=ocicni time=120 needs=root tier=long
 """CRI-O's library is the only real caller of CHECK, and of GC with a list. When CRI-O starts, it
 checks every pod and drops the address of each that fails; then it collects garbage in every
 network. Neither may harm a sound pod. CRI-O itself does not run here."""

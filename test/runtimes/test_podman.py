@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=podman time=300 needs=root tier=long build=gcc lane=waits
+# weft-test: name=podman time=300 needs=root tier=long
 """Debian's podman with its CNI backend, on the network that the agent installs: run, --ip,
 --mac-address, -p, network reload, restart, and the agent killed."""
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=sim/cases time=300 tier=quick build=gcc
+# weft-test: name=sim/cases time=300
 """Each plan in cases/ once failed and must hold now, with its own seed and the next ones: a change
 of the agent moves the timing. A case that names a mutant must still catch it. And the shrinker
 must make a short case of a mutant's long run."""

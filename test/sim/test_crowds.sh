@@ -1,6 +1,6 @@
 #!/bin/sh
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=sim/crowds time=400 tier=long build=gcc
+# weft-test: name=sim/crowds time=400 tier=long
 # Random plans with enough nodes for the rules of protocol.md 2.12.
 set -eu
 : "${WEFT_BUILD:=$(dirname "$0")/../../build}"

@@ -1,6 +1,6 @@
 #!/bin/sh
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=sim/policies time=300 tier=normal build=gcc,sanitized
+# weft-test: name=sim/policies time=300
 # Random policies, labels, partitions and restarts, judged by the rules of tenants.h. A run that
 # fails is repeated by: sim --story random-policies --seed N --verbose
 set -eu

@@ -1,6 +1,6 @@
 #!/bin/sh
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=unit/million-guests time=600 tier=long build=gcc
+# weft-test: name=unit/million-guests time=600 tier=long
 # core_guests.c with all of its million guests.
 set -eu
 : "${WEFT_BUILD:=$(dirname "$0")/../../build}"

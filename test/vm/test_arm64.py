@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=arm64 time=1500 needs=root tier=long build=gcc
+# weft-test: name=arm64 time=1500 needs=root tier=long
 """The arm64 image runs on Debian's arm64 kernel, in one cluster with amd64 agents. The emulated
 machine has the image's files, busybox and the kernel's modules. Each architecture reads a ledger
 that the other has signed; `char` is unsigned on one and signed on the other."""

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=clean-fastdp time=900 needs=root tier=long build=gcc
+# weft-test: name=clean-fastdp time=900 needs=root tier=long
 """weftd --clean=weave on Debian's kernel, which has Open vSwitch and ESP. No Weave runs here: the
 test makes a datapath and IPsec states as Weave's source does. Those of others stay."""
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=ebpf-vm time=2400 needs=root tier=long build=gcc
+# weft-test: name=ebpf-vm time=2400 needs=root tier=long
 """weft-fast behind the real flowtable of Debian's kernel. The flowtable's own checks hold with it,
 the status names each state, a policy ends a flow, and encryption leaves no readable packet.
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=encrypt time=2400 needs=root tier=long build=gcc
+# weft-test: name=encrypt time=2400 needs=root tier=long
 """Encryption goes on, gets new keys and goes off without a lost packet, and while it is on no
 packet is readable, whatever happens to device or agents. On Debian's kernel, with both families,
 from and to direct routes. The agents have CAP_NET_ADMIN alone, as in every test."""

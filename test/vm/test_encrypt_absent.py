@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=encrypt-absent time=1500 needs=root tier=long build=gcc
+# weft-test: name=encrypt-absent time=1500 needs=root tier=long
 """A node that cannot encrypt is named with the reason. With --encrypt=all its pods' packets stay
 at home; with prefer they travel in clear, and the status says so. All nodes of a guest have one
 kernel, so both lack the module; afterwards one alone has its port taken."""

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=encrypt-kernel time=1800 needs=root tier=long build=gcc
+# weft-test: name=encrypt-kernel time=1800 needs=root tier=long
 """The kernel's side of encryption, driven by test/rig/kernel_test.c in the place of an agent: drift
 is repaired, changes leave what an audit wants, unheard peers keep their entries, and 10,000 peers
 are added in passes so short that a pod need not wait. The peers are made up."""

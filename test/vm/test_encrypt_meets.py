@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=encrypt-meets time=2400 needs=root tier=long build=gcc
+# weft-test: name=encrypt-meets time=2400 needs=root tier=long
 """Encryption on Linux 6.1 and an IPv6 underlay meets a stopped agent, a small MTU, a new address
 and a reinstalled machine."""
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=encrypt-nat time=1800 needs=root tier=long build=gcc
+# weft-test: name=encrypt-nat time=1800 needs=root tier=long
 """Encryption between two nodes behind one-to-one NATs, with one inner address, and one outside."""
 
 import rigpath  # noqa: F401: test/rig's modules

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=encrypt-readme time=2400 needs=root tier=long build=gcc
+# weft-test: name=encrypt-readme time=2400 needs=root tier=long
 """Types README's section "Encryption" on Debian's kernel. Then status, peers, doctor, trace,
 /metrics and a network policy must see through WireGuard. `systemctl` is doctors.py's fake."""
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=fast time=1500 needs=root tier=long build=gcc
+# weft-test: name=fast time=1500 needs=root tier=long
 """The fast path on Debian's kernel. Established connections of pods bypass the rules: to a pod of
 the same node, of another, and behind a Service. They lose no packet when the flowtable, an agent
 or its version changes, and conntrack calls none invalid. The list of devices is repaired."""

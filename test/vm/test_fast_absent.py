@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=fast-absent time=900 needs=root tier=long build=gcc
+# weft-test: name=fast-absent time=900 needs=root tier=long
 """A kernel without the flowtable's modules, or too old to use them safely, is no fault: the status
 names it, pods work, and the agent does not ask for the module again and again."""
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=fast_extras time=1500 needs=root tier=long build=gcc
+# weft-test: name=fast_extras time=1500 needs=root tier=long
 """hostPorts and bandwidth on Debian's kernel, which has modules, a flowtable and SCTP. A missing
 module is named, no request makes the kernel run modprobe, a limit holds for an offloaded flow, and
 such a flow follows its hostPort to the next pod."""

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=fast-many time=1500 needs=root tier=long build=gcc
+# weft-test: name=fast-many time=1500 needs=root tier=long
 """More pods than the kernel takes devices in one message: all are on the fast path, also in a new
 table, and a restart leaves the flowtable alone.
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=fast_policy time=1500 needs=root tier=long build=gcc
+# weft-test: name=fast_policy time=1500 needs=root tier=long
 """Policies on Debian's kernel, which has a flowtable, and here no log module. Allowed flows bypass
 the rules. A change ends those that it refuses, for good, and harms no other."""
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=fast-routes time=1500 needs=root tier=long build=gcc
+# weft-test: name=fast-routes time=1500 needs=root tier=long
 """An offloaded flow keeps nothing alive that has changed: a pod's MAC, a route's MTU, its device,
 the route itself, or the pod that has an address. On Debian's kernel, with both families."""
 

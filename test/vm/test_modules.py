@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=modules time=900 needs=root tier=long build=gcc
+# weft-test: name=modules time=900 needs=root tier=long
 """On a kernel that cannot load conntrack, NAT or fib: pods reach each other and cannot lie about
 their address, status names the modules, and the rest begins to work when they are loaded."""
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=no-ipv6 time=900 needs=root tier=long build=gcc
+# weft-test: name=no-ipv6 time=900 needs=root tier=long
 """On a kernel that was booted without IPv6, --families v4,v6 is a named state, and IPv4 works."""
 
 import rigpath  # noqa: F401: test/rig's modules

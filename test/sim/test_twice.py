@@ -1,16 +1,20 @@
+#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""The simulator as tests: a seed twice.
-
-  sim.py seed SIM OTHER_SIM SEED NODES MINUTES
-      Once with each of two builds (release and sanitized): no violation, and the same trace. A
-      trace that depends on addresses, on uninitialised memory or on the compiler differs."""
+# weft-test: name=sim/twice time=900
+"""Each seed runs in the release build and in the sanitized one: no violation, and the same trace. A
+trace that depends on addresses, on uninitialised memory or on the compiler differs."""
 
 import json
+import os
+import pathlib
 import shlex
 import subprocess
 import sys
 
 FIELDS = ("seed", "nodes", "events", "violations", "simulated_s", "real_s", "trace")
+# (seed, nodes, simulated minutes): three nodes, thirty, and a long life are all there.
+RUNS = [(1, 3, 30), (2, 5, 30), (3, 9, 10)]
+LONG_RUNS = [(4, 3, 240), (5, 7, 60), (6, 12, 30), (7, 30, 5)]
 
 
 def run(argv):
@@ -44,7 +48,7 @@ def content(argv):
 
 
 def seed(fast, careful, number, nodes, minutes):
-    arguments = ["--seed", number, "--nodes", nodes, "--minutes", minutes]
+    arguments = ["--seed", str(number), "--nodes", str(nodes), "--minutes", str(minutes)]
     first = content([fast, *arguments])
     second = content([careful, *arguments]) if first else None
     if not first or not second:
@@ -56,12 +60,13 @@ def seed(fast, careful, number, nodes, minutes):
     return 0
 
 
-def main(argv):
-    if len(argv) == 6 and argv[0] == "seed":
-        return seed(*argv[1:])
-    print(__doc__)
-    return 2
+def main():
+    release = os.environ.get("WEFT_BUILD", pathlib.Path(__file__).resolve().parents[2] / "build")
+    programs = [f"{build}/test/sim/sim"
+                for build in (release, os.environ.get("WEFT_BUILD_SANITIZED", release))]
+    runs = RUNS + LONG_RUNS * (os.environ.get("WEFT_TIER") == "long")
+    return max(seed(*programs, *one) for one in runs)
 
 
 if __name__ == "__main__":
-    sys.exit(main(sys.argv[1:]))
+    sys.exit(main())

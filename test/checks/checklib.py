@@ -4,10 +4,17 @@ project, and self_test(), which returns complaints about the check itself after 
 against something bad. main() calls both: a check that cannot fail does not pass."""
 
 import os
+import re
+import shutil
 import subprocess
 import sys
 
 SOURCE = os.path.realpath(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", ".."))
+sys.path.append(os.path.join(SOURCE, "test", "rig"))
+
+import kept  # noqa: E402
+
+kept.use_tools()
 
 
 def command(*argv, cwd=SOURCE, text_in=None):
@@ -22,6 +29,17 @@ def must(*argv, cwd=SOURCE):
     if code != 0:
         sys.exit(f"{' '.join(argv)}: exit code {code}\n{output}")
     return output
+
+
+def pinned(program):
+    """The path of the version that deploy/packages names. Without it, the check is skipped: another
+    version would judge the same files differently."""
+    wanted = re.search(rf"(?m) {program}==(\S+)", read("deploy/packages"))[1]
+    path = shutil.which(program)
+    if not path or wanted not in must(path, "--version").split():
+        print(f"{program} {wanted} is not installed: run deploy/install-packages test")
+        sys.exit(77)
+    return path
 
 
 def project_files(*endings):

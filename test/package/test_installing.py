@@ -24,7 +24,7 @@ from person import (SECRET, attach, clone, copy_secret, must_be_clean, must_be_r
 
 TARBALL, SOURCE = "The tarball", "From source"
 PACKAGE = "apt install -o Dpkg::Options::=--force-confold ./weft.deb"
-BUSYBOX = "/bin/busybox"
+BUSYBOX = shutil.which("busybox") or "/bin/busybox"
 # Its /usr/local is too small at first. Its peer has a name, and NSS modules that are not there.
 ON_BUSYBOX = f"""
 mkdir -p /srv/bare && cd /srv/bare && mkdir -p bin dev etc proc run sys usr/local var/lib opt
@@ -92,7 +92,7 @@ def start(m1, m2):
 
 def on_busybox(cable, founder, tarball, address):
     if not os.path.exists(BUSYBOX):
-        raise Skip("all else passed, but there is no busybox here: install busybox-static")
+        raise Skip("all else passed, but there is no busybox here: deploy/install-packages test")
     machine = boot.Machine(cable, "m3")
     machine.power_on()
     plug_in(machine)

@@ -18,6 +18,15 @@ def root(name):
                            os.path.join(base, f"weft-{name}"))
 
 
+def use_tools():
+    """Puts the programs that deploy/install-packages has unpacked first in this process's PATH, and
+    returns their directory."""
+    tools, path = os.path.join(root("tools"), "bin"), os.environ.get("PATH", os.defpath)
+    if tools not in path.split(":"):
+        os.environ["PATH"] = f"{tools}:{path}"
+    return tools
+
+
 def key(text, paths):
     """Of a text and of files: of their names in the checkout and what is in them."""
     digest = hashlib.sha256(text.encode())

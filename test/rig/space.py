@@ -22,11 +22,12 @@ import time
 
 sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "runner"))
 
+import kept  # noqa: E402
 from patience import Patience, communicate  # noqa: E402
 
 POLL_S = 0.02
 CLOSE_CALL = 0.7  # a wait that needs more of its limit is logged: it may race with a timer
-PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+PATH = f"/usr/local/sbin:{kept.use_tools()}:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 PASSED_ON = ("ASAN_OPTIONS", "UBSAN_OPTIONS", "LSAN_OPTIONS", "LLVM_PROFILE_FILE")
 
 

@@ -97,7 +97,7 @@ class Installed(check.Cluster):
     """Its agents install the CNI program and its configuration, as they do on a real machine."""
 
     def __init__(self, nodes, flags=()):
-        parts.installed("cri", f"{DEBIAN_PLUGINS}/loopback")
+        parts.installed("test", f"{DEBIAN_PLUGINS}/loopback")
         super().__init__(nodes, ("--cni-conf-dir", CONF_DIR, "--cni-bin-dir", BIN_DIR,
                                  "--cni-shim", f"{TOOLS}/weft", *flags), default_via="eth0")
 
@@ -120,7 +120,7 @@ class WithEngines(Installed):
     """Every node has an `engine`, and the archive of the image `image`."""
 
     def __init__(self, nodes, image, flags=()):
-        parts.installed("cri", "runc", "busybox")
+        parts.installed("test", "runc", "busybox")
         if reason := groups.unsupported():
             raise Skip(reason)
         super().__init__(nodes, flags)

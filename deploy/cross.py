@@ -1,13 +1,15 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The architecture to build for: this machine's own, or arm64.
+"""The architecture to build for, this machine's own or arm64, and its sysroot.
 
-A build for arm64 uses Debian's cross compiler and a sysroot: a directory into which Debian's arm64
-packages are unpacked. That needs no root and no chroot, and dpkg gets no second architecture. apt
-reads this machine's sources and keys, and keeps its lists beside the sysroots:
+A sysroot is a directory into which Debian's packages are unpacked. The image and the tarball take
+their libraries from it, so the state of this machine's own does not matter. A build for arm64 is
+also compiled against it. That needs no root and no chroot, and dpkg gets no second architecture.
+apt reads this machine's sources and keys, and keeps its lists beside the sysroots:
 
   $WEFT_CROSS_CACHE, else $XDG_CACHE_HOME/weft-cross, else ~/.cache/weft-cross
-    apt-arm64/       apt's lists, updated at each use
-    arm64-KEY/       a sysroot; KEY changes when Debian updates one of its packages
+    apt-ARCH/        apt's lists
+    ARCH-KEY/        a sysroot; KEY changes when Debian updates one of its packages
+    latest-ARCH-KEY  a link to the sysroot that was current at the link's time
 """
 
 import contextlib
@@ -16,10 +18,13 @@ import email
 import functools
 import glob
 import os
+import platform
 import re
+import shutil
 import subprocess
 import sys
 import tempfile
+import time
 
 HERE = os.path.dirname(os.path.realpath(__file__))
 sys.path.append(os.path.join(HERE, "..", "test", "rig"))
@@ -28,6 +33,7 @@ import kept  # noqa: E402
 from building import BuildError  # noqa: E402
 
 FOREIGN = {"arm64": "aarch64"}  # Debian's name, and the processor's
+CURRENT_S = 24 * 3600  # for so long, a sysroot is used without a look for newer packages
 
 # The hooks would act on this machine's own packages.
 APT_CONF = """#clear APT::Update;
@@ -72,12 +78,15 @@ def output(*argv, **how):
 
 @functools.cache
 def own_arch():
+    if not shutil.which("dpkg"):
+        raise BuildError("this is made of Debian's packages, and this machine has no dpkg: run the "
+                         "command in the container of deploy/Containerfile")
     return output("dpkg", "--print-architecture").strip()
 
 
 @dataclasses.dataclass(frozen=True)
 class Target:
-    """Target() is this machine."""
+    """Target() is this machine, with its own libraries."""
 
     foreign: str = ""  # a key of FOREIGN
     root: str = ""  # to put before an absolute path
@@ -132,9 +141,12 @@ def versions(apt_get, names):
 
 
 def libraries_to_link():
+    """Of "a|b", the one that this machine compiles with."""
     with open(os.path.join(HERE, "packages"), encoding="ascii") as f:
-        return ["libc6-dev", "musl-dev",
-                *re.findall(r"(?m)^(?:build|ebpf) +(\S+-dev)$", f.read())]
+        entries = re.findall(r"(?m)^(?:build|ebpf) +(\S+-dev)$", f.read())
+    return ["libc6-dev", "musl-dev",
+            *(max(entry.split("|"), key=lambda name: os.path.isdir(f"/usr/share/doc/{name}"))
+              for entry in entries)]
 
 
 def append(path, text):
@@ -192,32 +204,47 @@ def write_compiler_files(out, target):
 def make_sysroot(target, apt_get, packages):
     with kept.appearing(target.root) as out, tempfile.TemporaryDirectory() as scratch:
         output(*apt_get, "download", *packages, cwd=scratch)
-        for name in ("bin", "lib", "sbin"):
+        for name in ("bin", "lib", "lib64", "sbin"):
             os.makedirs(f"{out}/usr/{name}")
             os.symlink(f"usr/{name}", f"{out}/{name}")
         append(f"{out}/var/lib/dpkg/info/format", "1\n")
         for package in sorted(glob.glob(f"{glob.escape(scratch)}/*.deb")):
             unpack(package, out)
         keep_links_inside(os.path.realpath(out))
-        write_compiler_files(out, target)
+        if target.foreign:
+            write_compiler_files(out, target)
+
+
+def with_sysroot(screen, target, max_age_s=CURRENT_S):
+    """The target with a sysroot, which is downloaded if it is missing or Debian has updated it."""
+    top, names = os.path.realpath(kept.root("cross")), libraries_to_link()
+
+    def key(*words):
+        return f"{target.arch}-{kept.key(' '.join(words), [os.path.realpath(__file__)])}"
+
+    release = platform.freedesktop_os_release()["PRETTY_NAME"]
+    latest = f"{top}/latest-{key(release, *names)}"
+    if os.path.isdir(latest) and time.time() - os.lstat(latest).st_mtime < max_age_s:
+        return Target(target.foreign, os.path.realpath(latest))
+    with apt(target.arch) as apt_get:
+        packages = versions(apt_get, names)
+        target = Target(target.foreign, f"{top}/{key(*packages)}")
+        if not os.path.isdir(target.root):
+            screen.step(f"unpacking {len(packages)} {target.arch} packages into {target.root}")
+            make_sysroot(target, apt_get, packages)
+        output("ln", "-sfn", os.path.basename(target.root), latest)
+    return target
 
 
 def target_of(screen, arch):
-    """Installs the cross compiler and makes the sysroot, if they are needed and missing."""
+    """What is needed to compile: for another architecture, the cross compiler and the sysroot."""
     if arch in (None, own_arch()):
         return NATIVE
     if arch not in FOREIGN:
         raise BuildError(f"this machine cannot build for {arch}: name one of "
                          + ", ".join(sorted({own_arch(), *FOREIGN})))
     subprocess.run([os.path.join(HERE, "install-packages"), "cross"], stdout=sys.stderr, check=True)
-    with apt(arch) as apt_get:
-        packages = versions(apt_get, libraries_to_link())
-        name = f"{arch}-{kept.key(' '.join(packages), [os.path.realpath(__file__)])}"
-        target = Target(arch, os.path.realpath(os.path.join(kept.root("cross"), name)))
-        if not os.path.isdir(target.root):
-            screen.step(f"unpacking {len(packages)} {arch} packages into {target.root}")
-            make_sysroot(target, apt_get, packages)
-    return target
+    return with_sysroot(screen, Target(arch))
 
 
 def add_option(parser):

@@ -55,28 +55,32 @@ def dpkg_query(target, *argv):
 
 
 def ldd(program, target):
-    if not target.foreign:
+    if not target.root:
         return ask("ldd", program)[1]
-    loader, = glob.glob(glob.escape(target.root) + "/lib/ld-linux-*.so.*")
-    _, said = ask(*target.emulator, "-E", "LD_TRACE_LOADED_OBJECTS=1", loader, "--inhibit-cache",
-                  program)
+    loader, = glob.glob(glob.escape(target.root) + "/lib*/ld-linux-*.so.*")
+    triplet = os.path.basename(os.path.dirname(os.path.realpath(loader)))
+    start = [*target.emulator, "-E"] if target.foreign else ["env"]
+    _, said = ask(*start, "LD_TRACE_LOADED_OBJECTS=1", loader, "--inhibit-cache",
+                  "--library-path", f"{target.root}/lib/{triplet}", program)
     return said.replace(target.root, "")
+
+
+def is_dynamic(program):
+    return " INTERP " in ask("readelf", "--program-headers", program)[1]
 
 
 def needed_by(programs, target=NATIVE):
     """Paths of all libraries, the loader included, as the loader spells them. A static program
     needs none."""
     found = set()
-    for program in programs:
-        if " INTERP " not in ask("readelf", "--program-headers", program)[1]:
-            continue
+    for program in filter(is_dynamic, programs):
         said = ldd(program, target)
         if "libc.so" not in said:
             raise ImageError(f"{program} is no program for {target.arch}: name its architecture "
                              "with --arch")
         missing = MISSING.findall(said)
         if missing:
-            raise ImageError(f"{program} needs {', '.join(missing)}, missing on this machine")
+            raise ImageError(f"{program} needs {', '.join(missing)}, which deploy/packages lacks")
         found.update(match[1] for match in map(FOUND.match, said.splitlines()) if match)
     return sorted(found)
 
@@ -99,7 +103,8 @@ def owners(paths, target=NATIVE):
              for path in paths}
     for path, owner in found.items():
         if owner is None:
-            raise ImageError(f"{path} belongs to no Debian package; the image takes no other files")
+            raise ImageError(f"{path} belongs to no Debian package that deploy/packages leads to; "
+                             "the image takes no other files")
         must_be_unchanged(path, owner, target)
     packages = installed(set(found.values()), target)
     return {path: packages[owner] for path, owner in found.items()}
@@ -119,7 +124,7 @@ def must_be_unchanged(path, owner, target):
     with open(target.root + path, "rb") as f:
         have = hashlib.md5(f.read(), usedforsecurity=False).hexdigest()
     if have not in [checksums(owner, target).get(s[1:]) for s in spellings(path, target)]:
-        cure = f"rm -r {target.root}" if target.foreign else f"apt-get install --reinstall {owner}"
+        cure = f"rm -r {target.root}" if target.root else f"apt-get install --reinstall {owner}"
         raise ImageError(f"{path} differs from the file in the package {owner}: run '{cure}'")
 
 
@@ -134,12 +139,17 @@ def installed(names, target=NATIVE):
     return found
 
 
+def compiled_with(target):
+    """Only a build for another architecture is compiled against the sysroot."""
+    return target if target.foreign else NATIVE
+
+
 @functools.cache
 def embedded(target=NATIVE):
     """{Package: names of the programs that have its code inside}"""
     found = {}
     for name, programs in EMBEDDED.items():
-        whose = NATIVE if name.startswith("node-") else target
+        whose = NATIVE if name.startswith("node-") else compiled_with(target)
         found[installed([name], whose)[name]] = programs
     return found
 
@@ -147,7 +157,7 @@ def embedded(target=NATIVE):
 def startup_code(target=NATIVE):
     """(the C library's, the compiler's): the packages whose objects the linker adds by itself."""
     libgcc = ask(target.tool("gcc"), "-print-libgcc-file-name")[1].strip()
-    return installed(["libc6-dev"], target)["libc6-dev"], owners([libgcc])[libgcc]
+    return installed(["libc6-dev"], compiled_with(target))["libc6-dev"], owners([libgcc])[libgcc]
 
 
 def licences(packages, own, target=NATIVE):

@@ -16,6 +16,7 @@ import tempfile
 
 import rigpath
 import check
+import kept
 from check import build_directory, must, must_equal, step
 
 BUILD_IMAGE = os.path.join(rigpath.SOURCE, "deploy", "image", "build")
@@ -97,7 +98,8 @@ def check_same(tmp):
     listed = must_build(first, "--sbom", first + ".json")
     os.mkdir(os.path.join(tmp, "elsewhere"))
     again = must_build(second, "--sbom", second + ".json", umask=0o077, TZ="Asia/Kathmandu",
-                       HOME="/", LC_ALL="C", TMPDIR=os.path.join(tmp, "elsewhere"))
+                       HOME="/", WEFT_CROSS_CACHE=kept.root("cross"), LC_ALL="C",
+                       TMPDIR=os.path.join(tmp, "elsewhere"))
     must_equal(listed.splitlines()[:-1], again.splitlines()[:-1], "the second list")
     must(content(first) == content(second), "the second archive differs from the first")
     must(content(first + ".json") == content(second + ".json"), "the second SBOM differs")
@@ -288,9 +290,24 @@ def check_refusals(tmp):
     must_refuse(tmp, other_build(tmp, "private", "agent/weftd",
                                  "int private(void); int main(void) { return private(); }",
                                  private, f"-Wl,-rpath,{tmp}"), "belongs to no Debian package")
+    must_refuse(tmp, other_build(tmp, "dynamic", "cni-shim/weft", "int main(void) { return 0; }"),
+                "is not static")
     lacking = other_build(tmp, "lacking", "agent/weftd", "int main(void) { return 0; }")
     os.unlink(os.path.join(lacking, "agent/cli/weftctl"))
     must_refuse(tmp, lacking, "weftctl is not built")
+
+
+def check_changed_machine(tmp):
+    """A library of this machine that differs from its package does not reach the image."""
+    changed, out = os.path.join(tmp, "changed.so"), os.path.join(tmp, "changed.tar")
+    library = os.path.realpath(subprocess.check_output(["gcc", "-print-file-name=libuv.so"],
+                                                       text=True).strip())
+    with open(changed, "wb") as f:
+        f.write(content(library) + b"changed")
+    subprocess.run(["unshare", "--mount", "sh", "-ec", 'mount --bind "$0" "$1"; shift; "$@"',
+                    changed, library, BUILD_IMAGE, "--out", out], stdout=subprocess.DEVNULL,
+                   env={**os.environ, "WEFT_BUILD": build_directory()}, check=True)
+    must(content(out) == content(os.path.join(tmp, "first.tar")), f"{library} changes the image")
 
 
 def check_parts(tmp):
@@ -322,6 +339,8 @@ def test():
         check_names(tree)
         check_alone(tree, held)
         step("its programs start with nothing around them")
+        check_changed_machine(tmp)
+        step("this machine's own libraries do not matter")
         check_refusals(tmp)
         check_parts(tmp)
         step("what is too big, foreign or missing is refused")

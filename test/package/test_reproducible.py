@@ -38,7 +38,8 @@ def copy_sources(to):
 
 
 def build_as_another(scratch, *command):
-    return subprocess.run(command, cwd=scratch, env={**OTHER, "TMPDIR": f"{scratch}/tmp"},
+    env = {**OTHER, "TMPDIR": f"{scratch}/tmp", "XDG_CACHE_HOME": f"{scratch}/cache"}
+    return subprocess.run(command, cwd=scratch, env=env,
                           user=NOBODY, group=NOBODY, extra_groups=[], umask=0o077, text=True,
                           stdout=subprocess.PIPE, check=True).stdout.strip()
 

@@ -18,6 +18,7 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path += [os.path.join(HERE, "..", "rig"), os.path.join(HERE, "..", "kube")]
 
 import groups  # noqa: E402
+import kept  # noqa: E402
 import rig  # noqa: E402
 import runs  # noqa: E402
 import space  # noqa: E402
@@ -160,4 +161,5 @@ class Machine(Place):
     def type(self, text, check=True):
         """Types lines as a person does, until one fails."""
         shell = ("bash", "-e", "-o", "pipefail", "-c", f"cd {self.directory}\n{text}")
-        return self.run(*shell, check=check, timeout_s=TYPED_S, env={"HOME": "/root", "PATH": PATH})
+        env = {"HOME": "/root", "PATH": PATH, "WEFT_CROSS_CACHE": kept.root("cross")}
+        return self.run(*shell, check=check, timeout_s=TYPED_S, env=env)

@@ -7,6 +7,7 @@ take it off again. A block that is neither typed nor named here with the reason 
 
 import os
 import shlex
+import subprocess
 import sys
 
 HERE = os.path.dirname(os.path.abspath(__file__))
@@ -143,6 +144,8 @@ def test():
     if reason := boot.why_not():
         raise Skip(reason)
     readme = Readme()
+    # The machines have no network, but they see this one's cache.
+    subprocess.run([os.path.join(HERE, "../../deploy/image/build"), "--download"], check=True)
     with boot.Cable() as cable:
         image = build(cable, readme)
         machines = [boot.Machine(cable, f"m{number}", image) for number in (1, 2, 3)]

@@ -8,7 +8,7 @@
 #include <stdbool.h>
 #include <string.h>
 
-static const char hex_digits[16] = "0123456789abcdef";
+static const char hex_digits[] = "0123456789abcdef";
 
 static char *put_decimal(char *at, uint32_t value)
 {

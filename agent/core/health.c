@@ -6,7 +6,7 @@
 #include "core/state.h"
 #include "core/targets.h"
 
-static const uint8_t sentence_key[16] = "weft health said";
+static const uint8_t sentence_key[] = "weft health said";
 
 /* A banned agent gets no ledger, so this is only a peer's word. It changes nothing but status. */
 static bool seems_banned(const struct core *core)

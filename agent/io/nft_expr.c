@@ -81,7 +81,7 @@ static int hash_expressions(const struct nlattr *attr, void *arg)
 
 static uint32_t hash_rule(struct nftnl_rule *rule)
 {
-	static const uint8_t key[16] = "weft nft rules 1";
+	static const uint8_t key[] = "weft nft rules 1";
 	uint8_t buffer[4096] = { 0 }; /* the longest rule takes an eighth */
 	struct nlmsghdr *message = mnl_nlmsg_put_header(buffer);
 	struct siphash hash;

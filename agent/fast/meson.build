@@ -10,9 +10,8 @@ endif
 # One object serves all processors of one byte order. libbpf needs -g for the maps' types; the
 # prefix maps keep this machine's directories out of it.
 libbpf_include = libbpf.get_variable(pkgconfig: 'includedir')
-# The kernel's asm/ is in a directory that only the native compiler can name.
-multiarch = run_command(meson.get_compiler('c', native: true).cmd_array(), '-print-multiarch',
-	check: false).stdout().strip()
+# On Debian, the kernel's asm/ is in a directory that only the system's own gcc can name.
+multiarch = run_command('sh', '-c', 'gcc -print-multiarch', check: false).stdout().strip()
 bpf_compile = [clang, '-target', host_machine.endian() == 'little' ? 'bpfel' : 'bpfeb',
 	'-mcpu=v3', '-O2', '-g', '-fno-strict-aliasing', '-Wall', '-Wextra',
 	'-idirafter', libbpf_include, '-idirafter', '/usr/include' / multiarch]
@@ -30,7 +29,7 @@ fast_object = custom_target('shortcut.bpf.o',
 	output: 'shortcut.bpf.o',
 	depfile: 'shortcut.bpf.d',
 	env: {'CCACHE_DISABLE': '1'}, # it ignores comments, and the object has their checksum
-	command: [bpf_compile, '-Werror', '-Irooms/fast',
+	command: [bpf_compile, werror, '-Irooms/fast',
 		'-fdebug-compilation-dir=.', '-fdebug-prefix-map=@0@/='.format(relative_source),
 		'-fdebug-prefix-map=@0@=/usr/include'.format(libbpf_include),
 		'-MD', '-MF', '@DEPFILE@', '-c', '@INPUT@', '-o', '@OUTPUT@'])

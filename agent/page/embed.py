@@ -1,16 +1,17 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Writes the page's files, compressed, as a C source: embed.py OUTPUT NODE_MODULES FILE...
+"""Writes the page's files, compressed, as a C source: embed.py OUTPUT [FILE...]
 
-The same input gives the same bytes. d3 comes as the four modules that the page calls: Debian's
-whole node-d3 would install Node.js. Each module keeps its copyright line."""
+The same input gives the same bytes. The modules of d3 become one file, in which each keeps its
+copyright line. Without a FILE, the page is one sentence that says so."""
 
 import gzip
 import os
 import sys
 import zlib
 
-D3_MODULES = ("d3-array", "d3-color", "d3-interpolate", "d3-selection")
+NO_PAGE = (b"This weftd was built without its page. Use 'weftctl status', or install d3 and build "
+           b"with -Dpage=enabled.\n")
 TYPES = {".html": "text/html", ".css": "text/css", ".js": "text/javascript",
          ".svg": "image/svg+xml"}
 
@@ -20,11 +21,12 @@ def read(path):
         return f.read()
 
 
-def served(node_modules, sources):
+def served(sources):
     """{path in a URL: (content type, bytes)}"""
+    if not sources:
+        return {"/": ("text/plain", NO_PAGE)}
     files = {os.path.basename(source): read(source) for source in sources}
-    files["d3.js"] = b"\n".join(read(os.path.join(node_modules, name, "dist", f"{name}.min.js"))
-                                for name in D3_MODULES)
+    files["d3.js"] = b"\n".join([files.pop(name) for name in list(files) if name.startswith("d3-")])
     return {"/" + name.removesuffix("index.html"): (TYPES[os.path.splitext(name)[1]], content)
             for name, content in sorted(files.items())}
 
@@ -40,12 +42,8 @@ def c_source(files):
                       "const struct page_file page_files[] = {", *rows, "\t{ 0 },", "};", ""])
 
 
-def main(output, node_modules, *sources):
-    try:
-        files = served(node_modules, sources)
-    except FileNotFoundError as error:
-        sys.exit(f"{error.filename} is missing: run 'deploy/install-packages build', or name the "
-                 "directory with d3's modules: meson configure -Dnode_modules=DIR")
+def main(output, *sources):
+    files = served(sources)
     with open(output, "w", encoding="ascii") as f:
         f.write(c_source(files))
 

@@ -1,8 +1,19 @@
 # SPDX-License-Identifier: Apache-2.0
 # The page that weftd serves. These files run in the browser; weftd holds them as compressed bytes.
+# d3 comes as the four modules that the page calls: Debian's whole node-d3 would install Node.js.
+page_feature = get_option('page')
+d3_files = []
+foreach name : ['d3-array', 'd3-color', 'd3-interpolate', 'd3-selection']
+	d3_file = get_option('node_modules') / name / 'dist' / name + '.min.js'
+	page_feature = page_feature.require(fs.is_file(d3_file),
+		error_message: d3_file + ' is missing: install it, or set -Dnode_modules=DIR')
+	d3_files += d3_file
+endforeach
+has_page = page_feature.allowed()
+
+page_sources = ['index.html', 'mark.svg', 'page.css', 'main.js', 'words.js', 'cluster.js',
+	'verdict.js', 'cloth.js', 'view.js', 'threads.js', 'trace.js', 'addresses.js', 'events.js']
 page_files = custom_target('page_files',
-	input: ['index.html', 'mark.svg', 'page.css', 'main.js', 'words.js', 'cluster.js',
-		'verdict.js', 'cloth.js', 'view.js', 'threads.js', 'trace.js', 'addresses.js',
-		'events.js'],
+	input: has_page ? page_sources + d3_files : [],
 	output: 'page_files.c',
-	command: [find_program('embed.py'), '@OUTPUT@', get_option('node_modules'), '@INPUT@'])
+	command: [find_program('embed.py'), '@OUTPUT@', has_page ? '@INPUT@' : []])

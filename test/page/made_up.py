@@ -84,7 +84,9 @@ def serve():
     """Returns the server: set its `documents`, and open its `url`."""
     server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler)
     sources = [path for ending in embed.TYPES for path in glob.glob(f"{SOURCES}/*{ending}")]
-    server.files = embed.served("/usr/share/nodejs", sources)
+    server.files = embed.served(sources + [
+        f"/usr/share/nodejs/d3-{name}/dist/d3-{name}.min.js"
+        for name in ("array", "color", "interpolate", "selection")])
     server.url = f"http://127.0.0.1:{server.server_port}/"
     threading.Thread(target=server.serve_forever, daemon=True).start()
     return server

@@ -11,6 +11,7 @@ later one, finds every process of a run and no other. A pid or an inode number o
 in use again by then; a random tag is not.
 """
 
+import ctypes
 import json
 import os
 import select
@@ -19,6 +20,7 @@ import subprocess
 import sys
 import tempfile
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "runner"))
 
@@ -28,6 +30,9 @@ POLL_S = 0.02
 CLOSE_CALL = 0.7  # a wait that needs more of its limit is logged: it may race with a timer
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 PASSED_ON = ("ASAN_OPTIONS", "UBSAN_OPTIONS", "LSAN_OPTIONS", "LLVM_PROFILE_FILE")
+# In a guest of test/vm each start of a program costs the host a tenth of a CPU second.
+EMULATED = "WEFT_GUEST" in os.environ
+CLONE_FS = 0x200
 
 
 class RigError(Exception):
@@ -66,6 +71,8 @@ def wait_until(condition, seconds, what, processes=(), poll_s=POLL_S):
             if patience.is_over():
                 reason = f" ({value})" if isinstance(value, str) and len(value) else ""
                 raise RigError(f"{what}: not within {seconds} s{reason}")
+            if EMULATED:
+                poll_s = max(poll_s, 0.1, min((time.monotonic() - begun) / 2, seconds / 20, 2))
             select.select(fds, [], [], poll_s)
     finally:
         for fd in fds:
@@ -85,12 +92,29 @@ def environment(extra=None):
     return env
 
 
+def call_inside(namespaces, function):
+    """Calls it in a thread that has entered these namespaces, which are paths."""
+    def enter_and_call():
+        libc = ctypes.CDLL(None, use_errno=True)
+        fds = [os.open(path, os.O_RDONLY) for path in namespaces]
+        try:
+            if libc.unshare(CLONE_FS) or any(libc.setns(fd, 0) for fd in fds):
+                raise OSError(ctypes.get_errno(), f"cannot enter {namespaces}")
+        finally:
+            for fd in fds:
+                os.close(fd)
+        return function()
+    with ThreadPoolExecutor(1) as thread:
+        return thread.submit(enter_and_call).result()
+
+
 class Place:
     """Somewhere a command can run. Subclasses give `enter`, the argv that leads there, and
     `enter_net_only`: its network with the host's mounts, for sysctls that are read-only inside."""
 
     name = "?"
     enter = enter_net_only = ()
+    namespaces = ()  # those that `enter` leads into, if it does nothing else
 
     def entering(self, argv):
         """What to execute here so that argv runs there."""
@@ -99,8 +123,11 @@ class Place:
     def popen(self, *argv, env=None, **kwargs):
         """Start a process here, in a session of its own: Ctrl-C is for the rig's owner alone."""
         kwargs.setdefault("stdin", subprocess.DEVNULL)
-        return subprocess.Popen(self.entering(list(map(str, argv))), env=environment(env),
-                                start_new_session=True, cwd="/", **kwargs)
+        kwargs.update(env=environment(env), start_new_session=True, cwd="/")
+        argv = list(map(str, argv))
+        if EMULATED and self.namespaces:  # nsenter would double the cost
+            return call_inside(self.namespaces, lambda: subprocess.Popen(argv, **kwargs))
+        return subprocess.Popen(self.entering(argv), **kwargs)
 
     def run(self, *argv, check=True, stdin=None, timeout_s=60, env=None):
         """Run to the end. Returns the output; with check=False the CompletedProcess."""
@@ -171,6 +198,10 @@ class Space(Place):
     def enter_net_only(self):
         return ("nsenter", "-t", str(self.holder.pid), "-n", "--")
 
+    @property
+    def namespaces(self):
+        return [f"/proc/{self.holder.pid}/ns/{kind}" for kind in ("net", "uts", "mnt")]
+
     def root(self, path):
         """A path of this mount namespace as the host can open it."""
         return f"/proc/{self.holder.pid}/root{path}"
@@ -202,6 +233,10 @@ class Netns(Place):
     @property
     def enter_net_only(self):
         return ("nsenter", f"--net={self.space.root(self.path)}", "--")
+
+    @property
+    def namespaces(self):
+        return [self.space.root(self.path), *self.space.namespaces[1:]]
 
     def remove(self):
         self.space.run("ip", "netns", "del", self.name)

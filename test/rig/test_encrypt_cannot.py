@@ -2,17 +2,23 @@
 # SPDX-License-Identifier: Apache-2.0
 # weft-test: name=encrypt-cannot time=120 needs=root tier=normal build=gcc lane=waits
 """On a kernel without WireGuard, status, peers, doctor and /metrics say which pairs are in clear
-or cut off, and why. test/vm has the kernels with it."""
+or cut off, and why. If this machine's kernel has WireGuard, a virtual machine withholds it."""
 
 import json
+import os
+import sys
 
 import check
 import doctors
 import probe
 import talk
-from check import Cluster, Skip, must, must_equal, step
+from check import Cluster, must, must_equal, step
 from space import NotYet, wait_until
 from test_metrics import OPEN, scrape
+
+sys.path.append(os.path.join(check.source_directory(), "test", "vm"))
+
+import guest  # noqa: E402
 
 WHY = "n1 has no WireGuard in its kernel"
 
@@ -81,10 +87,10 @@ def check_cut(cluster, node, pods):
 
 
 def test():
+    if guest.host_has("wireguard"):
+        guest.enter(without=["wireguard"])
     with Cluster(2, flags=(OPEN,)) as cluster:
         n1, _ = cluster.nodes
-        if not n1.run("ip", "link", "add", "w", "type", "wireguard", check=False).returncode:
-            raise Skip("this kernel has WireGuard: the test encrypt-absent withholds it")
         pods = cluster.attach_pods(1)
         cluster.wait_connected()
         check_off(cluster, n1)

@@ -8,7 +8,6 @@ import shutil
 import subprocess
 
 import rigpath  # noqa: F401: test/rig's modules
-import guest
 import probe
 from check import Skip, must, must_equal
 from node import RANGE
@@ -20,10 +19,9 @@ VXLAN = "udp port 6785"
 READABLE = f"{VXLAN} or (ip and net {RANGE}) or (ip6 and (tcp or udp))"
 
 
-def enter(**options):
+def must_have_wg():
     if not shutil.which("wg", path=PATH):
         raise Skip("there is no wg: install wireguard-tools")
-    guest.enter(icount=True, **options)
 
 
 def devices(node):

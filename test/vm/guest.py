@@ -3,15 +3,16 @@
 lack. QEMU needs no hardware help and no privilege. The guest sees this machine's files, so it runs
 the very same build; what it writes stays in its memory. It has no network card.
 
-A test that needs such a kernel calls `guest.enter()` first. By hand: test/vm/run.
+A test first calls `guest.need()` with the features that it needs, or `guest.enter()` if it needs a
+special kernel. By hand: test/vm/run.
 
-With `icount` a nanosecond of the guest is one instruction while it works, and a real nanosecond
-while it idles. So the time of work that never waits is a count of instructions, and no wait for
-such work runs out, whatever the load of this machine.
+A nanosecond of the guest is one instruction while it works, and a real nanosecond while it idles.
+So the time of work that never waits is a count of instructions, and no wait for such work runs
+out, whatever the load of this machine.
 """
 
-import lzma
 import os
+import re
 import secrets
 import select
 import shlex
@@ -20,14 +21,36 @@ import socket
 import subprocess
 import sys
 
-import rigpath  # noqa: F401: test/rig's modules
-from kernels import DEFAULT, Kernel
-from space import PATH, RigError
+import rigpath
+from check import Skip
+from kernels import DEFAULT, Kernel, read_file
+from space import EMULATED, PATH, Place, RigError
 
 WITHHELD = "/etc/modprobe.d/withheld.conf"  # in the guest; remove it, and the modules load
 FIRST_MODULES = ("virtio_pci", "virtio_console", "virtio_rng", "9pnet_virtio", "9p", "overlay")
 PASSED_ON = ("WEFT_", "ASAN_", "UBSAN_", "LSAN_", "PYTHON", "LANG", "HOME")
 MEMORY_MIB = 2048
+# With fixed addresses QEMU can use again what it has translated for another process. The settings
+# of the clocks spare their calibration: a busy wait is the slowest thing to emulate.
+BOOT = ("console=ttyS0 quiet panic=-1 oops=panic mitigations=off cryptomgr.notests norandmaps "
+        "nokaslr no_timer_check nolapic_timer tsc=reliable tsc_early_khz=1000000")
+# (processor, more boot options): those for which the tests' counts of instructions hold, and
+# those that are emulated fastest.
+COUNTING = ("max", "")
+QUICK = ("Nehalem", "init_on_alloc=0 rodata=off audit=0 transparent_hugepage=never")
+
+# Shell commands that succeed in a new network namespace if the kernel has the feature.
+PROBES = {
+    "wireguard": "ip link add probe type wireguard",
+    "flowtable": "nft 'table inet t { flowtable f { hook ingress priority 0; }; "
+                 "chain c { type filter hook forward priority 0; flow add @f; }; }'",
+    "ebpf": "tc qdisc add dev lo clsact && test -e /proc/sys/net/ipv4/ip_forward_update_priority",
+    "esp": "ip xfrm state add src 192.0.2.1 dst 192.0.2.2 proto esp spi 256 "
+           f"aead 'rfc4106(gcm(aes))' 0x{'5a' * 20} 128",
+    "tftp": "nft 'table inet t { ct helper h { type \"tftp\" protocol udp; }; }'",
+    "openvswitch": "genl ctrl get name ovs_datapath",
+}
+OLDEST = (6, 1)  # no test has run on an older kernel
 
 INIT = """#!/busybox sh
 set -e
@@ -53,6 +76,7 @@ JOB = """export PATH={path}
 ln -s /proc/self/fd /dev/fd
 mkdir -p /lib/modules /etc/modprobe.d
 mount --bind {modules} /lib/modules
+mount -t tmpfs no-locales /usr/lib/locale  # each program would read a dozen files there
 printf %s {withheld} >{withheld_file}
 ip link set lo up
 for port in /sys/class/virtio-ports/*; do ln -s "${{port##*/}}" "/dev/$(cat "$port/name")"; done
@@ -65,24 +89,15 @@ exec sleep infinity
 """
 
 
-def is_inside():
-    return "WEFT_GUEST" in os.environ
-
-
-def job(kernel, argv, without, icount, token):
+def job(kernel, argv, without, token):
     env = {name: value for name, value in os.environ.items() if name.startswith(PASSED_ON)}
-    env["WEFT_GUEST"] = "icount" if icount else "plain"
+    env["WEFT_GUEST"] = "yes"
     return JOB.format(
         path=PATH,
         modules=shlex.quote(os.path.join(kernel.top, "lib", "modules")),
         withheld=shlex.quote("".join(f"install {name} /bin/false\n" for name in without)),
         withheld_file=WITHHELD, directory=shlex.quote(os.getcwd()), token=token,
         command=shlex.join([*(f"{name}={value}" for name, value in env.items()), *argv]))
-
-
-def read_file(path):
-    with (lzma.open if path.endswith(".xz") else open)(path, "rb") as f:
-        return f.read()
 
 
 def write_initramfs(out, kernel, script):
@@ -103,12 +118,12 @@ def write_cpio(out, files):
     out.flush()
 
 
-def qemu_command(kernel, initramfs, console, ports, icount, boot):
+def qemu_command(kernel, initramfs, console, ports, counting, boot):
+    cpu, tuning = COUNTING if counting else QUICK
     argv = ["setpriv", "--pdeathsig", "KILL", "qemu-system-x86_64", "-M", "q35", "-accel", "tcg",
-            "-cpu", "max", "-m", str(MEMORY_MIB), "-nodefaults", "-display", "none", "-no-reboot",
-            "-kernel", kernel.image, "-initrd", f"/dev/fd/{initramfs}",
-            "-append", f"{boot} console=ttyS0 quiet panic=-1 oops=panic mitigations=off "
-                       "no_timer_check cryptomgr.notests",
+            "-cpu", cpu, "-icount", "shift=0,sleep=on", "-m", str(MEMORY_MIB), "-nodefaults",
+            "-display", "none", "-no-reboot", "-kernel", kernel.image,
+            "-initrd", f"/dev/fd/{initramfs}", "-append", f"{BOOT} {tuning} {boot}",
             "-serial", f"file:/dev/fd/{console}",
             "-fsdev", "local,id=host,path=/,security_model=none,readonly=on,multidevs=remap",
             "-device", "virtio-9p-pci,fsdev=host,mount_tag=host",
@@ -116,7 +131,7 @@ def qemu_command(kernel, initramfs, console, ports, icount, boot):
     for name, fd in zip(("out", "err"), ports):
         argv += ["-chardev", f"socket,id={name},fd={fd}",
                  "-device", f"virtserialport,chardev={name},name={name}"]
-    return argv + (["-icount", "shift=0,sleep=on"] if icount else [])
+    return argv
 
 
 def relay(targets, token):
@@ -137,19 +152,19 @@ def relay(targets, token):
     return code
 
 
-def run(argv, kernel=DEFAULT, without=(), icount=False, stdout=None, boot=""):
+def run(argv, kernel=DEFAULT, without=(), counting=False, stdout=None, boot=""):
     """Returns the program's exit code. `without`: modules that do not load. `stdout`: a binary file
-    in place of ours. `boot`: more of the kernel's command line. Raises Skip if this machine cannot
-    start a guest."""
+    in place of ours. `boot`: more of the kernel's command line. `counting`: the program counts
+    instructions. Raises Skip if this machine cannot start a guest."""
     kernel, token = Kernel(kernel), secrets.token_hex(16)
     (out, guest_out), (err, guest_err) = socket.socketpair(), socket.socketpair()
     sys.stdout.flush()
     with out, err, open(os.memfd_create("initramfs"), "wb") as initramfs, \
             open(os.memfd_create("console"), errors="replace") as console:
-        write_initramfs(initramfs, kernel, job(kernel, argv, without, icount, token))
+        write_initramfs(initramfs, kernel, job(kernel, argv, without, token))
         with guest_out, guest_err:
             fds = [f.fileno() for f in (initramfs, console, guest_out, guest_err)]
-            qemu = subprocess.Popen(qemu_command(kernel, *fds[:2], fds[2:], icount, boot),
+            qemu = subprocess.Popen(qemu_command(kernel, *fds[:2], fds[2:], counting, boot),
                                     pass_fds=fds, stdin=subprocess.DEVNULL)
         try:
             code = relay({out: stdout or sys.stdout.buffer, err: sys.stderr.buffer}, token)
@@ -162,8 +177,32 @@ def run(argv, kernel=DEFAULT, without=(), icount=False, stdout=None, boot=""):
     return code
 
 
+def compile_imports():
+    """The guest's Python would take seconds to compile the modules of the tests."""
+    paths = [os.path.realpath(getattr(module, "__file__", None) or "/")
+             for module in sys.modules.values()]
+    Place().run("python3", "-m", "compileall", "-qq",
+                *(path for path in paths if path.startswith(rigpath.SOURCE + os.sep)), check=False)
+
+
 def enter(**options):
     """Returns only in a guest. Outside it starts this script again in one, with the options of
     `run`, and exits with its code."""
-    if not is_inside():
+    if not EMULATED:
+        compile_imports()
         sys.exit(run(["python3", "-B", *sys.argv], **options))
+
+
+def host_has(feature):
+    version = tuple(map(int, re.findall(r"\d+", os.uname().release)[:2]))
+    return version >= OLDEST and not Place().run("unshare", "--net", "sh", "-c", PROBES[feature],
+                                                 check=False).returncode
+
+
+def need(*features):
+    """Returns on this machine if its kernel has all of them, else as `enter` does."""
+    if not EMULATED and (lacking := [name for name in features if not host_has(name)]):
+        try:
+            enter()
+        except Skip as reason:
+            raise Skip(f"this kernel lacks {', '.join(lacking)}, and {reason}") from None

@@ -25,7 +25,7 @@ import kept
 import probe
 import talk
 from check import Skip, build_directory, must, must_equal, step
-from kernels import Kernel
+from kernels import Kernel, read_file
 from node import CONFIG, UNDERLAY
 from policy_objects import pods, policy, rule
 from space import NotYet, wait_until
@@ -88,9 +88,9 @@ class Arm:
         kernel, busybox = debian_parts()
         with open(os.path.join(tmp, "initramfs"), "wb") as out:
             guest.write_cpio(out, {
-                "init": INIT.encode(), "busybox": guest.read_file(busybox), "image.tar": layer,
+                "init": INIT.encode(), "busybox": read_file(busybox), "image.tar": layer,
                 "modules.tar": modules_archive(kernel),
-                "secret": guest.read_file(os.path.join(rig.tools, "secret"))})
+                "secret": read_file(os.path.join(rig.tools, "secret"))})
         rig.underlay.ip("tuntap add arm mode tap\nlink set arm master lan up")
         self.qemu = rig.underlay.popen(
             "qemu-system-aarch64", "-M", "virt", "-accel", "tcg", "-cpu", "cortex-a72", "-m", 512,

@@ -179,7 +179,9 @@ def check_flows(cluster, loaders, pods):
 def test():
     ebpf.must_be_built()
     os.environ["WEFT_PREVIOUS"] = ""  # it would reject the setting
-    guest.enter(icount=True, **{"kernel": name for name in sys.argv[1:]})
+    if sys.argv[1:]:
+        guest.enter(kernel=sys.argv[1])
+    guest.need("ebpf", "flowtable", "wireguard", "esp", "tftp")
     with DualCluster(2) as cluster:
         n1, n2 = cluster.nodes
         for node in cluster.nodes:

@@ -11,6 +11,7 @@ import rigpath  # noqa: F401: test/rig's modules
 import check
 import encrypted
 import fast
+import guest
 import probe
 from check import must, must_equal, step
 from dual import FLAGS, DualCluster
@@ -195,7 +196,8 @@ def check_reset(nodes, pods):
 
 
 def test():
-    encrypted.enter()
+    encrypted.must_have_wg()
+    guest.need("wireguard", "flowtable")
     with DualCluster(2, (*FLAGS, "--direct=auto", "--no-masquerade-nodes")) as cluster:
         nodes = cluster.nodes
         pods = cluster.attach_pods(1)

@@ -36,7 +36,8 @@ def check_cut(nodes, pods, why):
 
 
 def test():
-    encrypted.enter(without=["wireguard"])
+    encrypted.must_have_wg()
+    guest.enter(without=["wireguard"])
     with Cluster(2) as cluster:
         n1, n2 = nodes = cluster.nodes
         for node in nodes:

@@ -12,6 +12,7 @@ import secrets
 import rigpath  # noqa: F401: test/rig's modules
 import check
 import encrypted
+import guest
 from check import must, must_equal, step
 from kernel_node import KernelNode
 from rig import Rig
@@ -151,7 +152,8 @@ def check_many(kernel):
 
 
 def test():
-    encrypted.enter()
+    encrypted.must_have_wg()
+    guest.enter(counting=True)
     with Rig(1) as rig:
         kernel = KernelNode(rig.nodes[0], rig.logs)
         kernel.settings["ipv6"] = 1

@@ -7,6 +7,7 @@ and a reinstalled machine."""
 import rigpath  # noqa: F401: test/rig's modules
 import check
 import encrypted
+import guest
 import probe
 from check import must, must_equal, step
 from dual import FLAGS, DualCluster
@@ -78,7 +79,8 @@ def check_reinstall(cluster, near, node):
 
 
 def test():
-    encrypted.enter(kernel="6.1")
+    encrypted.must_have_wg()
+    guest.enter(kernel="6.1")
     with DualCluster(2, (*FLAGS, "--encrypt=all"), ipv6_lan=True) as cluster:
         near, far = cluster.attach_pods(1)
         for address in (far.address, far.address6):

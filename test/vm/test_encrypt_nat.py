@@ -6,6 +6,7 @@
 import rigpath  # noqa: F401: test/rig's modules
 import check
 import encrypted
+import guest
 import probe
 from check import must, must_equal, step
 from test_advertise import Natted, all_answer
@@ -24,7 +25,8 @@ def check_peers(cluster):
 
 
 def test():
-    encrypted.enter()
+    encrypted.must_have_wg()
+    guest.need("wireguard")
     with Natted(3) as cluster:
         pods = cluster.attach_pods(1)
         cluster.wait_connected()

@@ -8,6 +8,7 @@ import rigpath  # noqa: F401: test/rig's modules
 import check
 import doctors
 import encrypted
+import guest
 import probe
 import talk
 from blocks import Readme
@@ -121,7 +122,8 @@ def check_untrusted(rig):
 
 
 def test():
-    encrypted.enter()
+    encrypted.must_have_wg()
+    guest.need("wireguard")
     with Rig(3, check.build_directory()) as rig:
         n1, n2, _ = rig.nodes
         doctors.start_all(rig, METRICS_ADDRESS="0.0.0.0:6786")

@@ -101,7 +101,7 @@ def test():
             os.environ["WEFT_PREVIOUS"] = build_previous()
         except Skip:
             os.environ["WEFT_PREVIOUS"] = ""
-    guest.enter(icount=True)
+    guest.need("flowtable")
     with Cluster(2) as cluster:
         n1, n2 = nodes = cluster.nodes
         pods = [n1.pod("client").attach(), n1.pod("near").attach(), n2.pod("far").attach()]

@@ -39,7 +39,7 @@ def check_without(cluster, module):
 
 
 def test():
-    guest.enter(icount=True, without=["nf_flow_table"])
+    guest.enter(without=["nf_flow_table"])
     with Cluster(1) as cluster:
         node, = cluster.nodes
         check_without(cluster, "nf_flow_table")

@@ -203,7 +203,7 @@ def check_sctp(node, sources):
 
 
 def test():
-    guest.enter(without=MODULES, icount=True)
+    guest.enter(without=MODULES)
     with dual.DualCluster(2, default_via="eth0") as cluster:
         node = cluster.nodes[0]
         near, far = node.pod("near").attach(), cluster.nodes[1].pod("far").attach()

@@ -31,7 +31,7 @@ def add_pods(node, number):
 
 
 def test():
-    guest.enter(icount=True)
+    guest.need("flowtable")
     number = int(sys.argv[1]) if sys.argv[1:] else 300
     with Cluster(1) as cluster:
         node, = cluster.nodes

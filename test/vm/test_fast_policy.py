@@ -44,7 +44,7 @@ def must_end(flows, node, doors, staying, what):
 
 
 def test():
-    guest.enter(without=["nft_log"], icount=True)
+    guest.enter(without=["nft_log"])
     with Cluster(2) as cluster, talk.Flows(rate=20) as flows:
         n1, n2 = cluster.nodes
         db = talk.attach(n1, "db", app="db")

@@ -138,7 +138,7 @@ def check_lost_block(cluster, client, far):
 
 
 def test():
-    guest.enter(icount=True)
+    guest.need("flowtable")
     with DualCluster(2) as cluster:
         n1, n2 = nodes = cluster.nodes
         pods = [n1.pod("client").attach(), n1.pod("near").attach(), n2.pod("far").attach()]

@@ -12,7 +12,7 @@ import rigpath  # noqa: F401: test/rig's modules
 import check
 import guest
 from check import must, must_equal, step
-from kernels import PACKAGES
+from kernels import NAMES
 from space import RigError
 
 SCRIPT = """uname -r | cut -d. -f1,2
@@ -23,7 +23,7 @@ exit 3"""
 
 
 def test():
-    for name in PACKAGES:
+    for name in NAMES:
         with tempfile.NamedTemporaryFile() as ours:
             output = io.BytesIO()
             code = guest.run(["sh", "-c", SCRIPT, ours.name], name, ["vxlan"], stdout=output)

@@ -57,7 +57,7 @@ def check_without(near, far):
 
 
 def test():
-    guest.enter(without=["nf_conntrack", "nft_fib"], icount=True)
+    guest.enter(without=["nf_conntrack", "nft_fib"])
     with PlainCluster(2, default_via="eth0") as cluster:
         far, near = cluster.attach_pods(1)
         cluster.wait_connected(120)

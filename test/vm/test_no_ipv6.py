@@ -13,7 +13,7 @@ from node import CONFINE, OUTSIDE, TOOLS
 
 
 def test():
-    guest.enter(icount=True, boot="ipv6.disable=1")
+    guest.enter(boot="ipv6.disable=1")
     with Cluster(1, dual.FLAGS) as cluster:
         node, = cluster.nodes
         dual.wait_warning(node, "boot without ipv6.disable=1")

@@ -1,0 +1,103 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+# weft-test: name=data-paths time=600 needs=root tier=normal build=gcc
+"""Packets between the pods of two nodes take the flowtable, then eBPF, then WireGuard. These are
+the gate's short tests of the three. They share one cluster, and so at most one boot of QEMU."""
+
+import socket
+
+import rigpath  # noqa: F401: test/rig's modules
+import check
+import ebpf
+import fast
+import guest
+import talk
+from check import Cluster, must, must_equal, step
+from ebpf import ETH_P_ALL, WAIT_S, Loader, Pair
+from space import NotYet, wait_until
+
+# Counts the packets of pods that pass the rules.
+COUNTER = """table inet proxy {
+    counter slow {}
+    chain forward { type filter hook forward priority filter; counter name slow; }
+}
+"""
+
+
+class SmallCluster(Cluster):
+    """Without the second card, whose NAT would take QEMU seconds to set up."""
+
+    def make_nat(self, node):
+        pass
+
+    def plug_node(self, node):
+        self.underlay.ip(f"link add {node.name} up master lan type veth peer name eth0 "
+                         f"netns {node.holder.pid}")
+        node.ip(f"addr add {node.address}/24 dev eth0\nlink set eth0 up")
+
+
+def check_flowtable(pair):
+    def counts():
+        return [fast.count(node, "slow") for node in pair.nodes]
+
+    def bypassing():
+        nonlocal now
+        pair.echo()
+        before, now = now, counts()
+        return now == before or NotYet(f"the rules have seen {before} packets, and then {now}")
+    for node in pair.nodes:
+        node.nft(COUNTER)
+    pair.echo(1)
+    must(all(now := counts()), "the rules did not see the first packets: is this test blind?")
+    wait_until(bypassing, WAIT_S, "the flow bypassing the rules")
+    step("flowtable: an established flow bypasses the rules of both nodes")
+
+
+def check_ebpf(pair):
+    ebpf.must_carry_none(pair.nodes, pair.echo, "without weft-fast")
+    for loader in [Loader(node).start() for node in pair.nodes]:
+        loader.wait_attached()
+    pair.warm()
+    step("eBPF: both nodes carry the flow, in and out")
+
+
+def frames_of_echoes(pair):
+    """What the first node's card sees of 20 echoes."""
+    with talk.inside(pair.nodes[0]):
+        wire = socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM)
+        wire.bind(("eth0", ETH_P_ALL))
+    with wire:
+        pair.echo(20, b"readable")
+        return list(ebpf.drain(wire))
+
+
+def check_wireguard(pair):
+    must_equal(sum(b"readable" in frame for frame in frames_of_echoes(pair)), 40,
+               "readable packets before encryption")
+    fast.restart(pair.nodes[1], "--encrypt=all")
+    for near, far in (pair.pods, pair.pods[::-1]):
+        wait_until(lambda a=near, b=far: (way := a.node.route_to(b.address)) and way[0] == "weft-wg"
+                   or NotYet(str(way)), WAIT_S, f"{near.node.name}'s route over WireGuard")
+    frames = frames_of_echoes(pair)
+    must_equal([frame for frame in frames if b"readable" in frame], [], "readable packets")
+    # Behind IP and UDP, WireGuard's messages with data begin with their type, 4.
+    must(sum(frame[28:32] == b"\4\0\0\0" for frame in frames) >= 40, "too few WireGuard packets")
+    step("WireGuard: the flow goes on, and none of its packets is readable")
+
+
+def test():
+    guest.need("flowtable", "ebpf", "wireguard")
+    has_ebpf = ebpf.is_built(check.build_directory())
+    with SmallCluster(2, ["--fast-path=ebpf"] if has_ebpf else []) as cluster:
+        pods = cluster.attach_pods(1)
+        cluster.wait_connected()
+        with Pair(*pods) as pair:
+            check_flowtable(pair)
+            if has_ebpf:
+                check_ebpf(pair)
+            check_wireguard(pair)
+    ebpf.must_be_built()
+
+
+if __name__ == "__main__":
+    check.main(test)

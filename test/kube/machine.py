@@ -190,6 +190,8 @@ class Machine(Space):
             raise RigError(f"machine {self.name} not made: {reason}")
         self.init = child_of(self.holder.pid)
 
+    namespaces = ()  # `enter` leads into more than those of a Space
+
     @property
     def enter(self):
         return ("nsenter", "-t", str(self.init), "-n", "-m", "-u", "-i", "-p", "--")

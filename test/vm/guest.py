@@ -22,6 +22,7 @@ import subprocess
 import sys
 
 import rigpath
+import initramfs
 from check import Skip
 from kernels import DEFAULT, Kernel, read_file
 from space import EMULATED, PATH, Place, RigError
@@ -57,10 +58,10 @@ set -e
 b=/busybox
 $b mkdir -p /host /own /new
 for module in /*.ko; do $b insmod $module; done
-$b mount -t 9p -o trans=virtio,version=9p2000.L,msize=262144,cache=loose,ro host /host
+$b mount -t 9p -o trans=virtio,version=9p2000.L,msize=262144,cache=loose,noxattr,ro host /host
 $b mount -t tmpfs own /own
 $b mkdir /own/files /own/work
-$b mount -t overlay -o lowerdir=/host,upperdir=/own/files,workdir=/own/work root /new
+$b mount -t overlay -o lowerdir=/copies:/host,upperdir=/own/files,workdir=/own/work root /new
 $b mount -t proc proc /new/proc
 $b mount -t sysfs sys /new/sys
 $b mount -t devtmpfs dev /new/dev
@@ -68,7 +69,9 @@ $b mkdir -p /new/dev/shm /new/dev/pts
 $b mount -t devpts pts /new/dev/pts
 for place in dev/shm run; do $b mount -t tmpfs tmpfs /new/$place; done
 $b cp /job /new/run/job
-exec $b switch_root /new /bin/sh /run/job
+cd /new
+$b mount --move . /  # switch_root would delete the copies
+exec $b chroot . /bin/sh /run/job
 """
 
 # The last line of each output is the token and the exit code.
@@ -105,25 +108,15 @@ def write_initramfs(out, kernel, script):
              "busybox": read_file(shutil.which("busybox"))}
     for number, path in enumerate(kernel.module_files(FIRST_MODULES)):
         files[f"{number:02}.ko"] = read_file(path)
-    write_cpio(out, files)
+    initramfs.write(out, {**files, **initramfs.often_used("copies")})
 
 
-def write_cpio(out, files):
-    """The format: Documentation/driver-api/early-userspace/buffer-format.rst of Linux."""
-    for inode, (name, data) in enumerate({**files, "TRAILER!!!": b""}.items(), 1):
-        fields = (inode, 0o100755, 0, 0, 1, 0, len(data), 0, 0, 0, 0, len(name) + 1, 0)
-        head = f"070701{''.join(f'{field:08x}' for field in fields)}{name}\0".encode()
-        for part in (head, data):
-            out.write(part + bytes(-len(part) % 4))
-    out.flush()
-
-
-def qemu_command(kernel, initramfs, console, ports, counting, boot):
+def qemu_command(kernel, archive, console, ports, counting, boot):
     cpu, tuning = COUNTING if counting else QUICK
     argv = ["setpriv", "--pdeathsig", "KILL", "qemu-system-x86_64", "-M", "q35", "-accel", "tcg",
             "-cpu", cpu, "-icount", "shift=0,sleep=on", "-m", str(MEMORY_MIB), "-nodefaults",
             "-display", "none", "-no-reboot", "-kernel", kernel.image,
-            "-initrd", f"/dev/fd/{initramfs}", "-append", f"{BOOT} {tuning} {boot}",
+            "-initrd", f"/dev/fd/{archive}", "-append", f"{BOOT} {tuning} {boot}",
             "-serial", f"file:/dev/fd/{console}",
             "-fsdev", "local,id=host,path=/,security_model=none,readonly=on,multidevs=remap",
             "-device", "virtio-9p-pci,fsdev=host,mount_tag=host",
@@ -159,11 +152,11 @@ def run(argv, kernel=DEFAULT, without=(), counting=False, stdout=None, boot=""):
     kernel, token = Kernel(kernel), secrets.token_hex(16)
     (out, guest_out), (err, guest_err) = socket.socketpair(), socket.socketpair()
     sys.stdout.flush()
-    with out, err, open(os.memfd_create("initramfs"), "wb") as initramfs, \
+    with out, err, open(os.memfd_create("initramfs"), "wb") as archive, \
             open(os.memfd_create("console"), errors="replace") as console:
-        write_initramfs(initramfs, kernel, job(kernel, argv, without, token))
+        write_initramfs(archive, kernel, job(kernel, argv, without, token))
         with guest_out, guest_err:
-            fds = [f.fileno() for f in (initramfs, console, guest_out, guest_err)]
+            fds = [f.fileno() for f in (archive, console, guest_out, guest_err)]
             qemu = subprocess.Popen(qemu_command(kernel, *fds[:2], fds[2:], counting, boot),
                                     pass_fds=fds, stdin=subprocess.DEVNULL)
         try:

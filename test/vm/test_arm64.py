@@ -20,7 +20,7 @@ import time
 
 import rigpath
 import check
-import guest
+import initramfs
 import kept
 import probe
 import talk
@@ -87,7 +87,7 @@ class Arm:
     def __init__(self, rig, layer, tmp):
         kernel, busybox = debian_parts()
         with open(os.path.join(tmp, "initramfs"), "wb") as out:
-            guest.write_cpio(out, {
+            initramfs.write(out, {
                 "init": INIT.encode(), "busybox": read_file(busybox), "image.tar": layer,
                 "modules.tar": modules_archive(kernel),
                 "secret": read_file(os.path.join(rig.tools, "secret"))})

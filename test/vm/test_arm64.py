@@ -20,12 +20,12 @@ import time
 
 import rigpath
 import check
-import guest
+import initramfs
 import kept
 import probe
 import talk
 from check import Skip, build_directory, must, must_equal, step
-from kernels import Kernel
+from kernels import Kernel, read_file
 from node import CONFIG, UNDERLAY
 from policy_objects import pods, policy, rule
 from space import NotYet, wait_until
@@ -87,10 +87,10 @@ class Arm:
     def __init__(self, rig, layer, tmp):
         kernel, busybox = debian_parts()
         with open(os.path.join(tmp, "initramfs"), "wb") as out:
-            guest.write_cpio(out, {
-                "init": INIT.encode(), "busybox": guest.read_file(busybox), "image.tar": layer,
+            initramfs.write(out, {
+                "init": INIT.encode(), "busybox": read_file(busybox), "image.tar": layer,
                 "modules.tar": modules_archive(kernel),
-                "secret": guest.read_file(os.path.join(rig.tools, "secret"))})
+                "secret": read_file(os.path.join(rig.tools, "secret"))})
         rig.underlay.ip("tuntap add arm mode tap\nlink set arm master lan up")
         self.qemu = rig.underlay.popen(
             "qemu-system-aarch64", "-M", "virt", "-accel", "tcg", "-cpu", "cortex-a72", "-m", 512,

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=overlays time=120
+# weft-test: name=overlays time=120 tier=long
 """Each overlay renders as the manifest with exactly the changes that its distribution needs.
 Neither k3s nor MicroK8s nor kind is run, here or in any other test.
 

@@ -1,7 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
+if get_option('mutants')
+	mutants_dep = declare_dependency(
+		include_directories: include_directories('.'),
+		dependencies: [wire_dep, core_dep])
+	subdir_done()
+endif
+
 # The core a second time, with its mutants. Whole archives are linked before all others, so a test
 # gets this core and not the one that wire/ depends on.
-core_mutants = static_library('core_mutants', core_sources, ledger_sources, 'mutant.c',
+core_mutants = static_library('core_mutants', core_sources, ledger_sources, mutant_source,
 	include_directories: include_directories('../../rooms/core'),
 	dependencies: [base_dep, sodium],
 	c_args: '-DWEFT_MUTANTS',

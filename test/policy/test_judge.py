@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=policy-judge time=120
+# weft-test: name=policy-judge time=120 tier=long
 """Our judge (judge.c) and the engine of kube-network-policies agree about every flow of 500 random
 worlds. The argument is the first world's seed."""
 

@@ -25,7 +25,20 @@ JOBS = {"gate": min(8 * CPUS, 48), "long": min(5 * CPUS, 32)}
 EVERYTHING = ("all", "test_programs", "unit_tests")
 RELEASE = ("--buildtype=release", "-Dwerror=true")
 SANITIZED = ("-Db_sanitize=address,undefined", "-Db_lundef=false", "-Doptimization=0",
-             "-Dwerror=true")
+             "-Dwerror=true", "-Dmutants=true")
+# What the long tests of a suite need: purposes of deploy/packages, and commands that fill a cache.
+KUBERNETES = "test/kube/build --peers --suites"
+NEEDS = {
+    "bench": ("vm", KUBERNETES),
+    "checks": ("metrics",),
+    "kube": ("push registry", KUBERNETES),
+    "package": ("cross tarball lintian podman",),
+    "page": ("page",),
+    "policy": ("kube", KUBERNETES),
+    "rig": ("metrics ufw",),
+    "runtimes": ("podman", "test/runtimes/build"),
+    "vm": ("vm cross vagrantfile",),
+}
 
 
 def parse_arguments():
@@ -66,6 +79,16 @@ def select(tests, options):
         chosen += found
     return sorted(set(chosen)) or [test for test in tests
                                    if options.long or options.list or test[2] == "gate"]
+
+
+def fetch(tests):
+    """If one of these commands fails, it says why, and the tests that need it are skipped."""
+    needs = [NEEDS.get(suite, ("",)) for _, suite, tier in tests if tier == "long"]
+    purposes = sorted({purpose for need in needs for purpose in need[0].split()})
+    commands = [f"deploy/install-packages {' '.join(purposes)}"] * bool(purposes)
+    commands += sorted({command for need in needs for command in need[1:]})
+    for command in commands:
+        subprocess.run(command.split(), cwd=ROOT, check=False)
 
 
 def build(screen, options, names):
@@ -131,6 +154,8 @@ def report(names, results, options):
 
 def run(screen, options, tests):
     names = [name for name, _, _ in tests]
+    fetch(tests)
+    screen.restart()
     sanitized = build(screen, options, names)
     screen.step(f"running {len(names)} tests")
     results = meson_test(sanitized, names, options.jobs or JOBS[options.tier], {

@@ -286,7 +286,7 @@ const struct verb verb_migrate = {
 		"(Weave has no pod there), and 'done' (Weave is removed). Weave must stay on all\n"
 		"nodes until all have moved. The exit status is 3 while something must be\n"
 		"repaired first, such as a 'blocked' node: Weft cannot choose the network of\n"
-		"its new pods. docs/from-weave.md has the procedure and its limits.\n\n"
+		"its new pods. docs/migrate/weave.md has the procedure and its limits.\n\n"
 		"  --yes  accept the cautions, and kube-proxy's clusterCIDR as it is\n",
 	.run = run_migrate,
 };

@@ -81,14 +81,14 @@ static void add_cautions(const struct migrate_facts *facts, const struct census 
 		plan->cautions[plan->n_cautions++] = SAY(
 			"there %s %u network %s. Until all nodes have moved, an isolated pod "
 			"loses its allowed connections with pods of the other network, also DNS. "
-			"docs/from-weave.md shows how to keep them",
+			"docs/migrate/weave.md shows how to keep them",
 			policies == 1 ? "is" : "are", policies,
 			policies == 1 ? "policy" : "policies");
 	if (facts->here.weave_encrypts && strcmp(rule, "all") != 0 &&
 	    strcmp(rule, "untrusted") != 0)
 		plan->cautions[plan->n_cautions++] =
 			"Weave Net encrypts pods' traffic between nodes. To keep that, first set "
-			"WEFT_ENCRYPT=all on all nodes: see docs/encryption.md";
+			"WEFT_ENCRYPT=all on all nodes: see docs/guides/encryption.md";
 	if (census->without_weave.n)
 		plan->cautions[plan->n_cautions++] =
 			SAY("Weave Net is missing on %s: pods there do not reach Weave's pods",

@@ -5,55 +5,7 @@
  * (action.h). The event and all it points to are borrowed for the step: the core copies what it
  * keeps.
  *
- * GLOSSARY: each word has one meaning, in code, in logs and in everything else that people read.
- *
- *   node         a machine (or namespace) that runs an agent; its name is unique in the cluster
- *   agent        weftd, the process
- *   peer         another node's agent
- *   uid          16 bytes: hash of an agent's static key; outlives restarts, not its disk
- *   incarnation  counts process starts of a uid
- *   version      counts the statements of an incarnation; (incarnation, version) orders them
- *   boot         the life of one kernel (with network namespace and /run); no pod outlives it
- *   member       an agent as gossip knows it: one record, made by the agent itself
- *   link         one TCP connection between two agents, from dial to close
- *   secret       the file that lets an agent link with the cluster's agents; holds up to four keys
- *   host end     the veth's end outside the pod
- *   range        all pod addresses of the cluster (10.32.0.0/12)
- *   block        an aligned part of it (/26), owned by one node
- *   ledger       the one value that says who owns which block; has a version
- *   keeper       the one agent that writes the ledger; no other changes it
- *   store        of the ledger: keeper.log, or an object of the API server (shared). io/store is
- *                another thing: it keeps the agent's five logs
- *   head         the shared store's note on its value: cluster, keeper, term, version
- *   Lease        the object of the API server that says which node should be the keeper
- *   term         the versions that one keeper signs with one key; a new keeper begins a new term
- *   view         the version of the ledger that an agent shows and acts on
- *   backup       a member's copy of an earlier view, on its disk
- *   session      (uid, epoch): the right of one process to send commands; issued at ATTACH
- *   confirmed    a block that this process knows to be ours; only these give new addresses
- *   rest         how long a freed address waits before it is given again
- *   cool         the same for a whole block
- *   record       what /run keeps of a pod: (container id, interface) -> address
- *   extras       what a runtime asks for a pod besides an address: MAC, hostPorts, rates
- *   orphan       a pod that is attached, although Kubernetes no longer has it
- *   wire         make a pod's veth, address and routes
- *   tunnel       the VXLAN device weft-vx
- *   direct       a route to a peer over the link that both share, without the tunnel
- *   lane         the device of a peer's routes: the tunnel, or one of two WireGuard devices
- *   sealed       a pair of nodes that neither sends nor accepts readable packets of pods
- *   underlay     the network that carries it
- *   node address an address in the range for the node itself: offset 1 of its earliest block
- *   want, have   what the kernel should hold, what it holds
- *   path         the route of pods' packets between this node and a peer; probes measure it
- *   torn         a path that carries nothing in one direction or both, while both agents run
- *   trial        three seconds in which two agents watch which of their datagrams arrive
- *   kind         a pod's namespace, labels and named ports: all that a policy can ask of it
- *   sheet        the names and kinds of the pods in one block, signed by its owner
- *   filter       the chains and sets that enforce policies for this node's pods
- *   held         a pod that keeps the chains that the kernel has, until all facts are known
- *   watch        a few seconds in which one kernel reports what it does with a flow's packets
- *   survey       one node's question to all members, and their signed answers
- *   diary        an agent's last warnings and recoveries, which people call its events
+ * docs/reference/glossary.md explains the words.
  */
 #include "core/action.h"
 #include "core/message.h"

@@ -172,7 +172,7 @@ struct accusation {
 };
 
 /* Texts about a node for people. The core carries them from its settings to every `weftctl peers`.
- * A new one: docs/house.md, "What an ordinary change touches". */
+ * A new one: docs/internals/house.md, "What an ordinary change touches". */
 struct facts {
 	char agent_version[AGENT_VERSION_MAX + 1];
 	char kernel_version[65]; /* uname -r */

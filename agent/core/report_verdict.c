@@ -15,7 +15,7 @@
 
 enum {
 	SILENT_LASTS_MS = 30000, /* longer than a trial, or an agent's restart */
-	ALONE_LASTS_MS = 10000,  /* a link ends after 15 s of silence, and README promises 30 s */
+	ALONE_LASTS_MS = 10000,  /* a link ends after 15 s of silence; README promises 30 s */
 	MEASURING_MS = 30000,    /* a new member without a path by then cannot be probed */
 	FIRST_NEWS_MS = 5000,    /* what we hear so soon after our start is older than we are */
 	AWAY_FAULTS = 2,

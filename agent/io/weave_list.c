@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The facts are those of Weave Net 2.8.1: net/bridge.go, net/ipsec, npc/, prog/weave-npc and the
- * script `weave`. docs/from-weave.md repeats them for operators. */
+ * script `weave`. */
 #include "io/weave_list.h"
 
 #include <fnmatch.h>

@@ -2,7 +2,7 @@
 #pragma once
 /*
  * The body of /metrics, in Prometheus' text format 0.0.4. agent_metrics.c gathers the numbers, and
- * docs/operating.md lists the families. A number that is not known is left out: as 0 it would look
+ * The manual lists the families. A number that is not known is left out: as 0 it would look
  * like a counter that has begun anew.
  */
 #include "base/arena.h"

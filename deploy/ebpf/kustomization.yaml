@@ -1,6 +1,6 @@
-# A component for any overlay (docs/kubernetes.md): it adds weft-fast, which loads eBPF programs for
-# the agent. Its capabilities let it read the kernel's memory, so it is as trusted as root. On a
-# node where it cannot load them, pods work as without it. See "The fast path" in README.
+# A component for any overlay (docs/install/overlays.md): it adds weft-fast, which loads eBPF
+# programs for the agent. Its capabilities let it read the kernel's memory, so it is as trusted as
+# root. On a node where it cannot load them, pods work as without it. See docs/guides/fast-path.md.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:

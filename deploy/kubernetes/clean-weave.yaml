@@ -1,5 +1,5 @@
 # Removes from every node what Weave Net left there when it was deleted: links, rules, ipsets, IPsec
-# policies, its CNI programs and configuration, and its database. docs/from-weave.md has the list.
+# policies, its CNI programs and configuration, and its database. See docs/migrate/weave.md.
 # Weft and its pods are not touched.
 #
 #   kubectl -n kube-system delete ds weave-net

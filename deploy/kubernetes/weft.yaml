@@ -1,6 +1,6 @@
 # Weft for Kubernetes 1.30 or later: kubectl apply -f weft.yaml. Nothing to edit if the nodes have
 # their CNI directories at /etc/cni/net.d and /opt/cni/bin (volumes cni-conf and cni-bin below).
-# For k3s, MicroK8s and kind, use an overlay instead: see docs/kubernetes.md.
+# For k3s, MicroK8s and kind, use an overlay instead: see docs/install/overlays.md.
 # Removal: kubectl delete -f weft.yaml, then follow the steps at the top of reset.yaml.
 apiVersion: v1
 kind: Namespace
@@ -397,10 +397,11 @@ spec:
         # The agent gets the cluster's secret from weft-kube; only a host that has it can join. The
         # tunnel is not authenticated: a host that forges a node's address and sends to UDP port
         # 6785 reaches pods. Use a firewall that opens that port to the nodes only, or set
-        # WEFT_ENCRYPT to "all": see docs/encryption.md.
-        # "v4,v6" in a dual-stack cluster: see "IPv6" in README.
+        # WEFT_ENCRYPT to "all": see docs/guides/encryption.md.
+        # "v4,v6" in a dual-stack cluster: see docs/guides/ipv6.md.
         - {name: WEFT_FAMILIES, value: "v4"}
-        # "never": add no rules to a FORWARD chain with policy drop. See "Firewalls" in README.
+        # "never": add no rules to a FORWARD chain with policy drop.
+        # See "Firewalls" in docs/install/requirements.md.
         - {name: WEFT_OPEN_FORWARD, value: "auto"}
         # "off" if firewall rules of the nodes must see each packet of pods, not only the first.
         - {name: WEFT_FAST_PATH, value: "auto"}

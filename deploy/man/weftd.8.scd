@@ -44,7 +44,7 @@ does the same as *weftctl reload*, and never stops it.
 each object: its links, its chains and rules in iptables-nft and
 iptables-legacy, its ipsets, its IPsec policies and states, its CNI programs and
 configuration, and _/var/lib/weave_. Objects of other programs stay, with their
-counters. _docs/from-weave.md_ has the exact list.
+counters.
 
 It removes nothing while Weave runs, or while a pod is in Weave's network. It
 may run beside the agent, and again after an interruption. Run it when no node

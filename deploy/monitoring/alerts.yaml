@@ -1,4 +1,4 @@
-# Weft's alerts, as a rule file of Prometheus: see "Metrics and alerts" in docs/operating.md.
+# Weft's alerts, as a rule file of Prometheus: see docs/operate/monitoring.md.
 # They expect one job for each cluster, whose name begins with "weft", and the node's name as the
 # label `instance`. A scrape interval of one minute at most is enough.
 groups:

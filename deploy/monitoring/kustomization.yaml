@@ -1,6 +1,6 @@
-# A component for any overlay (docs/kubernetes.md): it opens the metrics, and adds the dashboard.
-# The objects of the Prometheus operator are not here, because a cluster without the operator
-# rejects them: ./for-operator prints them.
+# A component for any overlay (docs/install/overlays.md): it opens the metrics, and adds the
+# dashboard. The objects of the Prometheus operator are not here, because a cluster without the
+# operator rejects them: ./for-operator prints them.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:

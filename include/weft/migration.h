@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What weftd and weftctl share about the move from Weave Net (docs/from-weave.md). */
+/* What weftd and weftctl share about the move from Weave Net (docs/migrate/weave.md). */
 #pragma once
 
 /* The protocol's numbers. */

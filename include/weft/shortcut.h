@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the agent, weft-fast and its eBPF programs share (docs/decisions.md 2). */
+/* What the agent, weft-fast and its eBPF programs share (docs/internals/decisions.md 2). */
 #pragma once
 
 #include <linux/types.h>

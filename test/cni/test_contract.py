@@ -37,7 +37,7 @@ BRIDGE_CONF = {"cniVersion": "1.0.0", "name": "contract", "type": "bridge", "isG
                "ipam": {"type": "host-local", "ranges": [[{"subnet": "10.88.0.0/16"}]],
                         "routes": [{"dst": "0.0.0.0/0"}]}}
 
-# row: (words of the failure, quotation from docs/decisions.md)
+# row: (words of the failure, quotation from docs/internals/decisions.md)
 WEFT_FAILS = {
     "long_container_ids": ("at most 200", "200 characters, because"),
     "errors_repeat_the_version": ("[CNI_IFNAME] missing", "It parses no JSON"),
@@ -84,7 +84,7 @@ def check_lists():
         path, function = test.split()
         must(re.search(rf"^(def|static void) {function}\(", read("..", path), re.M),
              f"contract_elsewhere.py names {test}, which does not exist")
-    decisions = " ".join(read("..", "..", "docs", "decisions.md").split())
+    decisions = " ".join(read("..", "..", "docs", "internals", "decisions.md").split())
     for row, (_, quotation) in WEFT_FAILS.items():
         must(quotation in decisions, f"Weft fails {row}, and decisions.md lacks '{quotation}'")
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What docs/operating.md tells an operator to type into kubectl, on a cluster that has the pods
+"""What docs/operate tells an operator to type into kubectl, on a cluster that has the pods
 shop/web and shop/db on different nodes, and db's Service."""
 
 import json

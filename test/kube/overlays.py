@@ -29,7 +29,7 @@ def path(name):
 
 
 def manual():
-    with open(os.path.join(rigpath.SOURCE, "docs", "kubernetes.md"), encoding="utf-8") as f:
+    with open(os.path.join(rigpath.SOURCE, "docs/install/overlays.md"), encoding="utf-8") as f:
         return f.read()
 
 

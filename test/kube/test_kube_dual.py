@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 # weft-test: name=kube-dual time=400 needs=root tier=long
-"""A dual-stack cluster, with the one change to the manifest that README names: pods have two
+"""A dual-stack cluster, with the one change to the manifest that the manual names: pods have two
 addresses, and IPv6 and dual-stack Services work across nodes, with kube-proxy in both modes.
 `weftctl test --pods` agrees."""
 

@@ -15,7 +15,7 @@ from space import wait_until
 from test_metrics import scrape
 from weftkube import CERTIFICATE, PROGRAMS, Kube
 
-ORPHAN_S, FREED_S = (110, 180), 300  # docs/cni.md, "Leaks"
+ORPHAN_S, FREED_S = (110, 180), 300  # docs/guides/containers.md, "Leaks"
 SLACK_S = 60
 
 

@@ -98,7 +98,7 @@ def check_distribution(base, name, checkout):
     must(not ipaddress.ip_network(facts.pods).overlaps(ipaddress.ip_network(facts.services)),
          f"{name} has Services among its pods")
     must(f"| `{name}` | {facts.pods} | {facts.services} |" in overlays.manual(),
-         f"docs/kubernetes.md has other ranges for {name}")
+         f"docs/install/overlays.md has other ranges for {name}")
     wanted = with_variable(with_directories(base, name), "WEFT_RANGE", facts.pods)
     must_render(wanted, "kustomize", overlays.path(name))
     if os.environ.get("WEFT_TIER") == "long":  # check_example() always has one combination

@@ -44,7 +44,7 @@ def load_image(cluster):
 
 
 def manifest_for_plain_nodes(cluster):
-    """A copy with the one change that README names for hosts outside Kubernetes."""
+    """A copy with the one change that the manual names for hosts outside Kubernetes."""
     with open(MANIFEST, encoding="ascii") as f, open(cluster.path("weft.yaml"), "w",
                                                      encoding="ascii") as copy:
         copy.write(f.read().replace('PLAIN_NODES, value: "off"', 'PLAIN_NODES, value: "on"'))

@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 # weft-test: name=installing time=1500 needs=root tier=long
-"""Types docs/installing.md on two machines that boot: one with the tarball, one from source. Both
-change to the package and back under a stream of 1 kHz. The tarball also runs on a root that has
-nothing but busybox: no libc, no systemd."""
+"""Types docs/install/other-linux.md on two machines that boot: one with the tarball, one from
+source. Both change to the package and back under a stream of 1 kHz. The tarball also runs on a root
+that has nothing but busybox: no libc, no systemd."""
 
 import os
 import shutil
@@ -16,13 +16,13 @@ sys.path += [os.path.join(HERE, "..", name) for name in ("readme", "rig")]
 import boot  # noqa: E402
 import built  # noqa: E402
 import check  # noqa: E402
-from blocks import Readme  # noqa: E402
+from blocks import Manual  # noqa: E402
 from built import packing  # noqa: E402
 from check import Skip, must, must_equal, step  # noqa: E402
 from person import (SECRET, attach, clone, copy_secret, must_be_clean, must_be_ready,  # noqa: E402
                     must_lose_nothing, plug_in)
 
-TARBALL, SOURCE = "The tarball", "From source"
+PAGE = "docs/install/other-linux.md"
 PACKAGE = "apt install -o Dpkg::Options::=--force-confold ./weft.deb"
 BUSYBOX = shutil.which("busybox") or "/bin/busybox"
 # Its /usr/local is too small at first. Its peer has a name, and NSS modules that are not there.
@@ -104,24 +104,24 @@ def on_busybox(cable, founder, tarball, address):
     step("installed, joined, reached and purged on a root of busybox")
 
 
-def play(cable, page, deb, tarball):
+def play(cable, manual, deb, tarball):
     m1, m2 = (boot.Machine(cable, name) for name in ("m1", "m2"))
     for machine in (m1, m2):
         machine.power_on()
         plug_in(machine)
     clone(m2)
     m1.put(tarball, "weft.tar.gz")
-    unpack = page.take(TARBALL, "mkdir")
+    unpack = manual.take(PAGE, "mkdir")
     m1.type(unpack)
-    m2.type(page.take(SOURCE, "deploy/install-packages"))
+    m2.type(manual.take(PAGE, "deploy/install-packages"))
     start(m1, m2)
     pods = [attach(m1), attach(m2)]
     for machine in (m1, m2):
         machine.put(deb, "weft.deb")
-    purge = page.take(TARBALL, "/usr/local/lib/weft/uninstall")
+    purge = manual.take(PAGE, "/usr/local/lib/weft/uninstall")
     for what, act in {
         "an upgrade of the tarball": lambda: m1.type(unpack),
-        "an upgrade from source": lambda: m2.type(page.take(SOURCE, "git pull")),
+        "an upgrade from source": lambda: m2.type(manual.take(PAGE, "git pull")),
         "the tarball's purge on the keeper": lambda: must_refuse(m1, purge, "alone keeps"),
         "tarball, package, tarball": lambda: to_the_package_and_back(
             m1, "/usr/local/lib/weft/uninstall", "weft-tarball/install"),
@@ -133,7 +133,7 @@ def play(cable, page, deb, tarball):
     }.items():
         must_lose_nothing(pods, what, act)
     m2.type("weftctl detach /run/netns/pod; weftctl leave --yes")
-    m2.type(page.take(SOURCE, "systemctl disable"))
+    m2.type(manual.take(PAGE, "systemctl disable"))
     must_be_clean(m2)
     on_busybox(cable, m1, tarball, pods[0].address)
     m1.type(purge)
@@ -143,14 +143,14 @@ def play(cable, page, deb, tarball):
 def test():
     if reason := boot.why_not():
         raise Skip(reason)
-    page, deb = Readme(os.path.join(packing.ROOT, "docs/installing.md")), built.deb()
+    manual, deb = Manual(), built.deb()
     # With --deb, which spares a second build of the package.
-    build = page.take(TARBALL, "cp").replace("deploy/", f"{packing.ROOT}/deploy/").replace(
+    build = manual.take(PAGE, "cp").replace("deploy/", f"{packing.ROOT}/deploy/").replace(
         '/build)"', f'/build --deb {deb} --out .)"')
     with tempfile.TemporaryDirectory() as scratch, boot.Cable() as cable:
         packing.output("env", "-C", scratch, shutil.which("sh"), "-ec", build)
-        play(cable, page, deb, os.path.join(scratch, "weft.tar.gz"))
-    must_equal([str(block) for block in page.left()], [], "blocks that nobody types")
+        play(cable, manual, deb, os.path.join(scratch, "weft.tar.gz"))
+    must_equal(manual.left(PAGE), [], "blocks that nobody types")
 
 
 if __name__ == "__main__":

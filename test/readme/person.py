@@ -40,7 +40,7 @@ def plug_in(machine, net=10):
 
 
 def copy_secret(machines):
-    """In the place of README's scp."""
+    """In the place of the manual's scp."""
     secret = machines[0].run("cat", SECRET)
     for machine in machines[1:]:
         machine.type(f"umask 077; echo '{secret}' >{SECRET}")

@@ -1,9 +1,10 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 # weft-test: name=readme time=600 needs=root tier=long
-"""Types what README says, as it stands, on three machines that boot (boot.py): a stranger who does
-no more than that has a network, also after a reboot, an upgrade and kill -9 of the agent, and can
-take it off again. A block that is neither typed nor named here with the reason fails."""
+"""Types what the manual says, as it stands, on three machines that boot (boot.py): a stranger who
+does no more than that has a network, also after a reboot, an upgrade and kill -9 of the agent, and
+can take it off again. A block of these pages that is neither typed nor named here with the reason
+fails, and so does a command of README that they do not have."""
 
 import os
 import shlex
@@ -15,7 +16,7 @@ sys.path += [HERE, os.path.join(HERE, "..", "rig")]
 
 import boot  # noqa: E402
 import check  # noqa: E402
-from blocks import Readme  # noqa: E402
+from blocks import ENCRYPTION, INSTALL, UNINSTALL, Manual, blocks_of  # noqa: E402
 from check import Skip, must, must_equal, step  # noqa: E402
 from person import (CLONE, READY_S, attach, clone, copy_secret, must_be_clean,  # noqa: E402
                     must_be_ready, must_lose_nothing, plug_in)
@@ -23,39 +24,44 @@ from space import NotYet, wait_until  # noqa: E402
 
 NOT_READY = 3  # what weftctl status ends with until the cluster is there
 TIMED_OUT = 124  # timeout(1)
-REAL = "On real machines"
+KUBERNETES, POLICY = "docs/install/kubernetes.md", "docs/guides/network-policy.md"
+SECRETS, UPGRADE = "docs/operate/secrets.md", "docs/operate/upgrade.md"
+TROUBLE = "docs/operate/troubleshooting.md"
+PAGES = (INSTALL, KUBERNETES, ENCRYPTION, POLICY, SECRETS, UPGRADE, TROUBLE, UNINSTALL,
+         "docs/install/requirements.md")
 PROGRAMS = ("agent/weftd", "agent/cli/weftctl", "agent/kube/weft-kube", "cni-shim/weft")
 NOT_TYPED = {  # how the block begins, and why not
-    "  node 1": "a picture",
-    "deploy/try\n": "the test 'try' does, with Ctrl-C at the end",
-    "test/run\n": "it runs this test",
+    "deploy/try": "the test 'try' does, with Ctrl-C at the end",
+    "test/run": "it runs this test",
+    "podman": "these machines have no registry to get a base image from",
     "scp -p": "these machines have no sshd: copy_secret() does the same",
     "echo WEFT_ENCRYPT": "the test 'encrypt-readme' does, on a kernel with WireGuard",
     "weftctl rotate-key": "likewise",
     "ufw allow": "which firewall there is, and whether, is the reader's affair",
+    "firewall-cmd": "likewise",
 }
-# Of the Kubernetes section: without a cluster only the files can be looked at that they name.
+# Of the Kubernetes page: without a cluster only the files can be looked at that they name.
 NEED_A_CLUSTER = ("ctr", "kubectl")
 
 
-def build(cable, readme):
+def build(cable, manual):
     """The disk of a machine where a stranger has cloned, and built the package."""
     image = boot.Machine(cable, "image")
     image.power_on()
     clone(image)
-    image.type(readme.take(REAL, "deploy/install-packages"))
+    image.type(manual.take(INSTALL, "deploy/install-packages"))
     step("built from a fresh clone")
-    check_kubernetes(image, readme)
+    check_kubernetes(image, manual)
     image.power_off()
     return image
 
 
-def check_kubernetes(image, readme):
+def check_kubernetes(image, manual):
     """The image is made of the programs that test/run has built: a second build takes a minute."""
     for name in PROGRAMS:
         image.put(os.path.join(check.build_directory(), name), f"build/{name}")
     for words in ("deploy/image/build", "kubectl -n weft logs"):
-        for line in readme.take("In Kubernetes", words).splitlines():
+        for line in manual.take(KUBERNETES, words).splitlines():
             if line.startswith(NEED_A_CLUSTER):
                 files = [word for word in shlex.split(line, comments=True) if "deploy/" in word]
                 image.type("\n".join(f"test -f {path}" for path in files))
@@ -63,25 +69,26 @@ def check_kubernetes(image, readme):
                 image.type(f"export WEFT_BUILD=build\n{line}")
 
 
-def rotate(machines, readme):
+def rotate(machines, manual):
     def all_have(n_keys):
         keys = [machine.json("weftctl", "status", "-o", "json")["keys"] for machine in machines]
         return all([key["nodes_with"] for key in one] == [3] * n_keys for one in keys) or \
             NotYet(str(keys))
     for words, n_keys in (("weftctl secret", 2), ("sed", 1)):
-        machines[0].type(readme.take("Replacing the secret", words))
+        machines[0].type(manual.take(SECRETS, words))
         copy_secret(machines)
         wait_until(lambda: all_have(n_keys), READY_S, f"{n_keys} keys on all nodes")
 
 
-def start(machines, readme):
-    settings, founder = readme.take(REAL, "cat >>/etc/weft"), readme.take(REAL, "echo WEFT_INIT")
+def start(machines, manual):
+    settings = manual.take(INSTALL, "echo WEFT_PEER")
+    founder = manual.take(INSTALL, "echo WEFT_INIT")
     for machine in machines:
-        machine.type(readme.take(REAL, "apt install ./"))
+        machine.type(manual.take(INSTALL, "apt install ./"))
         machine.type(settings)
     machines[0].type(founder)
     copy_secret(machines)
-    begin = readme.take(REAL, "systemctl start")
+    begin = manual.take(INSTALL, "systemctl start")
     for machine in machines:
         done = machine.type(begin, check=False)
         must(done.returncode in (0, NOT_READY) and "auth=secret" in done.stdout, f"{begin}: {done}")
@@ -97,10 +104,10 @@ def kill_agent(machine):
     must_be_ready([machine], links=2)
 
 
-def try_policy(machine, readme):
+def try_policy(machine, manual):
     """The block fails unless its last line says "allowed". No port is open, so a connection that
     gets through is reset at once."""
-    machine.type(readme.take("Network policy", "cat >policies.yaml"))
+    machine.type(manual.take(POLICY, "cat >policies.yaml"))
     link, = machine.json("ip", "-n", "db", "-j", "-4", "addr", "show", "eth0")
     connect = f"bash -c '</dev/tcp/{link['addr_info'][0]['local']}/5432'"
     said = machine.type(f"ip netns exec web timeout {READY_S} {connect}", check=False)
@@ -126,9 +133,9 @@ def reboot(machines):
     step("ready after a reboot, with addresses that came late")
 
 
-def uninstall(machines, readme):
-    """The last node cannot leave, as README says."""
-    leave, remove = readme.take("Uninstall", "weftctl leave"), readme.take("Uninstall", "apt purge")
+def uninstall(machines, manual):
+    """The last node cannot leave, as the manual says."""
+    leave, remove = manual.take(UNINSTALL, "weftctl leave"), manual.take(UNINSTALL, "apt purge")
     for machine in reversed(machines):
         machine.type("weftctl detach /run/netns/pod")
         if machine is machines[0]:
@@ -140,35 +147,44 @@ def uninstall(machines, readme):
         must_be_clean(machine)
 
 
+def check_readme():
+    """README shortens the manual, so its commands are typed where the manual has them."""
+    known = {line for page in PAGES for text in blocks_of(page) for line in text.splitlines()}
+    must_equal([line for text in blocks_of("README.md") for line in text.splitlines()
+                if line not in known and not line.startswith(("#", *NOT_TYPED))],
+               [], "commands of README that the manual lacks")
+
+
 def test():
+    check_readme()
     if reason := boot.why_not():
         raise Skip(reason)
-    readme = Readme()
+    manual = Manual()
     # The machines have no network, but they see this one's cache.
     subprocess.run([os.path.join(HERE, "../../deploy/image/build"), "--download"], check=True)
     with boot.Cable() as cable:
-        image = build(cable, readme)
+        image = build(cable, manual)
         machines = [boot.Machine(cable, f"m{number}", image) for number in (1, 2, 3)]
         for machine in machines:
             machine.directory = CLONE
             machine.power_on()
             plug_in(machine)
-        start(machines, readme)
+        start(machines, manual)
         step("three machines are ready")
         pods = [attach(machine) for machine in machines[:2]]
-        machines[0].type(readme.take("When something is wrong", "systemctl status"))
-        upgrade = readme.take(REAL, "apt install --reinstall")
+        machines[0].type(manual.take(TROUBLE, "systemctl status"))
+        upgrade = manual.take(UPGRADE, "apt install --reinstall")
         must_lose_nothing(pods, "an upgrade", lambda: machines[1].type(upgrade))
         must_lose_nothing(pods, "kill -9", lambda: kill_agent(machines[1]))
-        must_lose_nothing(pods, "a new key", lambda: rotate(machines, readme))
-        try_policy(machines[2], readme)
+        must_lose_nothing(pods, "a new key", lambda: rotate(machines, manual))
+        try_policy(machines[2], manual)
         reboot(machines)
         pods = [attach(machine) for machine in machines]
         pods[2].run("ping", "-c", "1", pods[0].address)
-        uninstall(machines, readme)
+        uninstall(machines, manual)
         step("uninstalled")
-    unknown = [str(block) for block in readme.left() if not block.text.startswith(tuple(NOT_TYPED))]
-    must_equal(unknown, [], "blocks of README that nobody types")
+    unknown = [text for text in manual.left(*PAGES) if not text.startswith(tuple(NOT_TYPED))]
+    must_equal(unknown, [], "blocks of the manual that nobody types")
 
 
 if __name__ == "__main__":

@@ -223,7 +223,7 @@ def load_policies(node, *objects):
 
 
 def check_policies(shop):
-    """n1 has moved. A selector admits no pod of Weave's; the policy of docs/from-weave.md does."""
+    """n1 has moved. A selector admits no pod of Weave's; the manual's policy does."""
     n1, n2, _ = shop.rig.nodes
     vault = shop.add_pod(n1, "vault")
     strict = policy("strict", {"app": "vault"}, ingress=[rule([pods(app="client")])])

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 # weft-test: name=many time=300 needs=root
-"""Many agents start one after another with the same three --peer, as README advises. In each round
+"""Many agents start one after another with the same three --peer, as README shows. In each round
 some are cut off, some stopped and some killed, while others replace their pods. Afterwards all are
 ready and agree, no address is given twice, and no agent has grown or leaked a descriptor.
 WEFT_SEED=N chooses other victims. Ten minutes of this are test_many_long.py."""

@@ -64,10 +64,13 @@ def check_at_rest(cluster, node):
         "process_resident_memory_bytes": lambda n: 0.5 < n / 1024 / node.agent.rss_kib() < 2})
     must(f"weft_build_info{{version={status['agent_version']}}}" in have, "the version")
     must(not [series for series in have if "peer=" in series], "a series names a peer")
-    with open(os.path.join(check.source_directory(), "docs/operating.md"), encoding="utf-8") as f:
-        documented = set(re.findall(r"`(\w+)[`{]", f.read()))
-    names = {re.sub(r"(_bucket|_sum|_count)?({.*)?$", "", series) for series in have}
-    must_equal(names - documented, set(), "families that docs/operating.md lacks")
+    page = "docs/reference/metrics.md"
+    with open(os.path.join(check.source_directory(), page), encoding="utf-8") as f:
+        rows = [re.findall(r"`(\w+)`", line) for line in f if line.startswith("| `")]
+    scraped = {(re.sub(r"(_bucket|_sum|_count)?({.*)?$", "", series),
+                frozenset(re.findall(r"(\w+)=", series)) - {"le"}) for series in have}
+    must_equal(scraped - {(name, frozenset(labels)) for name, *labels in rows}, set(),
+               f"families with their labels that {page} lacks")
     step(f"{len(have)} series at rest")
     return have
 

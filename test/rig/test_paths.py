@@ -183,7 +183,7 @@ def check_flood(node, pods):
 
 
 class Walled(Cluster):
-    """As ufw and firewalld leave a host on which README's ports were opened."""
+    """As ufw and firewalld leave a host on which the manual's ports were opened."""
 
     def start_agents(self, extra=()):
         for node in self.nodes:

@@ -27,13 +27,12 @@ import node
 import probe
 import rig
 import source
-from blocks import Readme
+from blocks import INSTALL, Manual
 from check import step
 from node import UNDERLAY
 from space import NotYet, Place, wait_until
 
-REAL = "On real machines"  # a section of README
-README_ADDRESSES = "192.0.2."
+MANUAL_ADDRESSES = "192.0.2."
 SLOW_S = 600  # whatever a machine does that has two cores with others, and no instruction itself
 MEMORY_MB = 512
 CPU = "Nehalem"  # a newer one has instructions that take QEMU half as long again
@@ -62,9 +61,9 @@ def package():
     return os.path.abspath(os.environ.get("WEFT_DEB") or built.deb())
 
 
-def told(words, section=REAL):
-    """A block of README, with the addresses that there are here."""
-    return Readme().take(section, words).replace(README_ADDRESSES, f"{UNDERLAY}.")
+def told(words, page=INSTALL):
+    """A block of the manual, with the addresses that there are here."""
+    return Manual().take(page, words).replace(MANUAL_ADDRESSES, f"{UNDERLAY}.")
 
 
 def at_once(function, machines):
@@ -192,10 +191,10 @@ class Emulated(Machine):
         self.type(f"cat >/etc/network/interfaces.d/eth1 <<END\n{CARD} {self.address}/24\nEND\n"
                   f"ifup eth1\ntar -C / -xf {ARCHIVE}\napt-get update")
         self.fresh_state = self.kernel_state()
-        self.type(told("apt install ./") + told("cat >>/etc/weft"))
+        self.type(told("apt install ./") + told("echo WEFT_PEER"))
 
     def found(self, others):
-        """README's scp needs a key to the others' doors."""
+        """The manual's scp needs a key to the others' doors."""
         with open(disk.path("key"), encoding="ascii") as key:
             self.run("sh", "-ec", "umask 077; cat >.ssh/id_ed25519\n"
                      "echo StrictHostKeyChecking accept-new >.ssh/config", stdin=key.read())
@@ -229,7 +228,7 @@ class Cluster(check.Cluster):
                             self.archive, *content], check=True)
 
     def start_agents(self, extra=()):
-        """Installed and set as README says. Nobody starts an agent: the next boot does."""
+        """Installed and set as the manual says. Nobody starts an agent: the next boot does."""
         at_once(Emulated.install, self.nodes)
         self.nodes[0].found(self.nodes[1:])
         step("the package is installed")

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Imported first: the machines stand on the rig's underlay (test/rig), and get the package
-(test/package) as README says (test/readme)."""
+(test/package) as the manual says (test/readme)."""
 
 import os
 import sys

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 # weft-test: name=encrypt-readme time=2400 needs=root tier=long
-"""Types README's section "Encryption" on Debian's kernel. Then status, peers, doctor, trace,
+"""Types docs/guides/encryption.md on Debian's kernel. Then status, peers, doctor, trace,
 /metrics and a network policy must see through WireGuard. `systemctl` is doctors.py's fake."""
 
 import rigpath  # noqa: F401: test/rig's modules
@@ -11,7 +11,7 @@ import encrypted
 import guest
 import probe
 import talk
-from blocks import Readme
+from blocks import ENCRYPTION, Manual
 from check import must, must_equal, step
 from encrypted import WAIT_S
 from policy_objects import policy
@@ -36,16 +36,16 @@ def wait_pairs(node, **states):
 
 def check_switch(nodes):
     n1, n2, n3 = nodes
-    switch = Readme().take("Encryption", "echo WEFT_ENCRYPT")
+    switch = Manual().take(ENCRYPTION, "echo WEFT_ENCRYPT")
     doctors.run_command(n1, switch)
     must_equal(encrypted.pairs(n1), {"encrypted": 2}, "pairs when 'status --wait' has returned")
     wait_pairs(n2, encrypted=1, plain=1)
     must("1 of 2 pairs with this node: 1 by 'all' 1 in clear" in said(n2, "status"), "n2's status")
     for node in (n2, n3):
         doctors.run_command(node, switch)
-    must("encrypted 2 of 2 pairs with this node" in said(n3, "status"), "README's sentence")
+    must("encrypted 2 of 2 pairs with this node" in said(n3, "status"), "the manual's sentence")
     must_equal(said(n3, "peers").count(" encrypted"), 2, "encrypted peers")
-    step("README's commands encrypt all pairs")
+    step("the manual's commands encrypt all pairs")
 
 
 def check_keys(n1, n2):
@@ -53,7 +53,7 @@ def check_keys(n1, n2):
         return next(p["wireguard_key"] for p in n2.agent.status("peers")["peers"]
                     if p["name"] == n1.name)
     old = n1.agent.status()["encryption"]["key"]
-    print(n1.run("sh", "-c", Readme().take("Encryption", "weftctl rotate-key"), timeout_s=300))
+    print(n1.run("sh", "-c", Manual().take(ENCRYPTION, "weftctl rotate-key"), timeout_s=300))
     new, private = (n1.run("wg", "show", "weft-wg", part).strip()
                     for part in ("public-key", "private-key"))
     must(old != new, "the key has stayed")

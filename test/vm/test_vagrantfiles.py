@@ -33,8 +33,10 @@ def check_vagrant(scratch):
     """In a copy: the Vagrantfile writes a secret beside itself."""
     top = shutil.copytree(os.path.join(source_directory(), "deploy/vagrant"),
                           f"{scratch}/deploy/vagrant", ignore=shutil.ignore_patterns(".vagrant"))
-    readme = read(source_directory(), "README.md")
-    write(f"{scratch}/README.md", readme)
+    name = "docs/install/linux.md"
+    page = read(source_directory(), name)
+    os.makedirs(os.path.dirname(f"{scratch}/{name}"))
+    write(f"{scratch}/{name}", page)
     write(f"{scratch}/VBoxManage", "#!/bin/sh\necho 7.0.0r1\n", 0o755)
 
     def validate(directory, **settings):
@@ -46,8 +48,8 @@ def check_vagrant(scratch):
     for directory in (top, f"{top}/kubernetes"):
         must_equal(validate(directory), "", f"Vagrant's complaints in {directory}")
     must("/no.deb" in validate(top, WEFT_DEB="no.deb"), "a package that is missing is not named")
-    write(f"{scratch}/README.md", readme.replace("\napt install ./", "\ndpkg -i "))
-    must("README.md has no block" in validate(top), "a change of README goes unnoticed")
+    write(f"{scratch}/{name}", page.replace("\napt install ./", "\ndpkg -i "))
+    must(f"{name} has no block" in validate(top), "a change of the manual goes unnoticed")
     step("Vagrant accepts both files for VirtualBox")
 
 

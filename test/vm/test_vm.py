@@ -2,8 +2,8 @@
 # SPDX-License-Identifier: Apache-2.0
 # weft-test: name=vm time=1800 needs=root tier=long
 """Weft's package on fresh machines with a kernel, a systemd and a power switch of their own, all of
-which have 10.0.2.15 on their first card. They get README's lines and a reboot. Then one is rebooted
-again, one loses power, one boots with the tunnel's module forbidden, and one is purged.
+which have 10.0.2.15 on their first card. They get the manual's lines and a reboot. Then one is
+rebooted again, one loses power, one boots with the tunnel's module forbidden, and one is purged.
 
 The seconds from the login prompt to the first pings are printed, not judged: every instruction is
 emulated, on a host with other work."""
@@ -14,6 +14,7 @@ import rigpath  # noqa: F401: test/rig's modules
 import check
 import disk
 import doctors
+from blocks import UNINSTALL
 from check import Skip, must, must_equal, step
 from machines import BESIDE, SLOW_S, Cluster, Pod, at_once, must_reach, package, told
 from node import NAT_ADDRESS
@@ -23,7 +24,7 @@ NO_TUNNEL = "/etc/modprobe.d/hardening.conf"
 FORBIDDEN = "install vxlan /bin/false\nblacklist vxlan\n"  # as hardening guides say it
 FOREIGN = "blacklist vxlan_other\n"
 CATCH_ALL = "[Match]\nName=!lo\nDriver=!virtio_net\n[Network]\nDHCP=yes\n"  # all but the cards
-# docs/installing.md: without this, networkd removes Weft's two routes that have no link.
+# docs/install/linux.md: without this, networkd removes Weft's two routes that have no link.
 KEEP_ROUTES = "[Network]\nManageForeignRoutes=no\n"
 # $0: a link. Both print "unmanaged" among other words, or a state in which they manage it.
 MANAGERS = {"systemd-networkd": 'networkctl list --no-legend "$0"',
@@ -104,8 +105,8 @@ def check_managers(machine, pods):
 
 def check_purge(machine):
     """Not restored, and not compared: the modules that the kernel has loaded."""
-    machine.type("weftctl detach pod\nip netns del pod\n" + told("weftctl leave", "Uninstall") +
-                 told("apt purge", "Uninstall"))
+    machine.type("weftctl detach pod\nip netns del pod\n" + told("weftctl leave", UNINSTALL) +
+                 told("apt purge", UNINSTALL))
     must_equal(sorted(machine.kernel_state() ^ machine.fresh_state), [], "changes in the kernel")
     files = machine.type("find /etc /opt /run /usr /var -xdev -name '*weft*'")
     must_equal(files, "", "files that are left")

@@ -1,4 +1,5 @@
-# Weft with pods' traffic encrypted. docs/kubernetes.md shows how to add that to another overlay.
+# Weft with pods' traffic encrypted. docs/install/overlays.md shows how to add that to another
+# overlay.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources: [../../kubernetes]

@@ -1,4 +1,5 @@
-# Weft for k3s. Prepare the nodes as docs/kubernetes.md says. This was never run on k3s itself.
+# Weft for k3s. Prepare the nodes as docs/install/overlays.md says. This was never run on k3s
+# itself.
 #
 # The CNI directories are the usual ones. k3s names its own, below /var/lib/rancher, to containerd
 # only while it runs flannel (CNIBinDir and CNIConfDir in github.com/k3s-io/k3s; "Custom CNI" in

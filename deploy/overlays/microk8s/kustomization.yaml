@@ -1,5 +1,5 @@
-# Weft for MicroK8s. Prepare the nodes as docs/kubernetes.md says. This was never run on MicroK8s
-# itself. Paths in comments are those of github.com/canonical/microk8s.
+# Weft for MicroK8s. Prepare the nodes as docs/install/overlays.md says. This was never run on
+# MicroK8s itself. Paths in comments are those of github.com/canonical/microk8s.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources: [../../kubernetes]

@@ -1,0 +1,52 @@
+# The manual as a site, in build-site: mkdocs build --strict -f deploy/mkdocs.yml
+site_name: Weft
+docs_dir: ../docs
+site_dir: ../build-site
+use_directory_urls: false # The site also works from a disk.
+theme:
+  name: readthedocs
+  highlightjs: false # It would be loaded from another site.
+nav:
+- index.md
+- Install:
+  - install/requirements.md
+  - install/kubernetes.md
+  - install/overlays.md
+  - install/linux.md
+  - install/other-linux.md
+- Guides:
+  - guides/addresses.md
+  - guides/underlay.md
+  - guides/ipv6.md
+  - guides/fast-path.md
+  - guides/encryption.md
+  - guides/network-policy.md
+  - guides/containers.md
+- Operate:
+  - operate/troubleshooting.md
+  - operate/monitoring.md
+  - operate/configure.md
+  - operate/secrets.md
+  - operate/upgrade.md
+  - operate/uninstall.md
+- Migrate:
+  - migrate/weave.md
+  - migrate/flannel.md
+- Reference:
+  - Settings: reference/settings.md
+  - weftctl: reference/weftctl.md
+  - Metrics: reference/metrics.md
+  - reference/cni.md
+  - reference/limits.md
+  - reference/glossary.md
+  - reference/benchmarks.md
+- Internals:
+  - internals/architecture.md
+  - internals/protocol.md
+  - internals/policy.md
+  - internals/decisions.md
+  - internals/house.md
+  - internals/releasing.md
+- Project:
+  - SECURITY.md
+  - CONTRIBUTING.md

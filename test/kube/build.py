@@ -4,7 +4,6 @@
 import argparse
 import glob
 import os
-import shutil
 import sys
 import tempfile
 import time
@@ -28,9 +27,6 @@ def working():
 
 
 def build(say, with_peers, with_suites):
-    if not shutil.which("go"):
-        raise programs.BuildError("there is no `go` in PATH, and Debian's is too old for "
-                                  "Kubernetes: install one from go.dev")
     with locked(cache.root()):
         if not os.path.isdir(cache.programs()):
             with appearing(cache.programs()) as out, working() as work:

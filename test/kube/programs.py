@@ -35,6 +35,9 @@ def environment():
 
 def run(*argv, cwd=None):
     """Standard output; what else the command says goes to the person."""
+    if "go" in argv and not shutil.which("go"):
+        raise BuildError("there is no `go` in PATH, and Debian's is too old: install one from "
+                         "go.dev")
     done = subprocess.run(argv, cwd=cwd, env=environment(), stdin=subprocess.DEVNULL,
                           stdout=subprocess.PIPE, stderr=sys.stderr, text=True, check=False)
     if done.returncode:

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=many time=300 needs=root
+# weft-test: name=many time=300 needs=root tier=long agents=release
 """Many agents start one after another with the same three --peer, as README shows. In each round
 some are cut off, some stopped and some killed, while others replace their pods. Afterwards all are
 ready and agree, no address is given twice, and no agent has grown or leaked a descriptor.

@@ -48,10 +48,12 @@ class Monitor:
         for process in self.processes:
             process.kill()
             process.wait()
-        # The kernel's own work: ARP, and IPv6 on the cards.
+        # The kernel's own work: ARP, and IPv6 on the cards. It also collects the entries of
+        # multicast addresses when other namespaces fill the neighbour table that all share.
         return [line for line in text[self.begin:].splitlines()[1:]
                 if "proto 87" in line or not any(word in line for word in (
-                    "192.0.2.", " mark", "(nft)", " eth0", " eth1", "REACHABLE", "STALE"))]
+                    "192.0.2.", " mark", "(nft)", " eth0", " eth1", "REACHABLE", "STALE",
+                    "Deleted ff02::"))]
 
 
 def replace_program(cluster, node):

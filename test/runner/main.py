@@ -21,7 +21,7 @@ import building  # noqa: E402
 
 CPUS = len(os.sched_getaffinity(0))
 # Most tests wait for the agent's timers, so many of them share a CPU.
-JOBS = {"gate": min(8 * CPUS, 48), "long": min(5 * CPUS, 32)}
+JOBS = {"gate": min(6 * CPUS, 32), "long": min(5 * CPUS, 32)}
 EVERYTHING = ("all", "test_programs", "unit_tests")
 RELEASE = ("--buildtype=release", "-Dwerror=true")
 SANITIZED = ("-Db_sanitize=address,undefined", "-Db_lundef=false", "-Doptimization=0",

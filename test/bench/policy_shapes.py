@@ -6,7 +6,7 @@ of these apps, spread evenly; the measured pod is the one in the middle. The sha
 imitate their rules, without comments and Services, for test/bench/policy. They were not compared
 with a running kube-router or Weave Net."""
 
-import bench  # noqa: F401: test/rig's modules
+import bench  # noqa: F401 - test/rig's modules
 from policy_objects import pods, policy, port, rule
 
 PEERS = 10  # addresses of each client's app

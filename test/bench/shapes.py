@@ -4,7 +4,7 @@ one veth, so no network's rules see another's packets. None has kube-proxy's rul
 
 import dataclasses
 
-import bench  # noqa: F401: test/rig's modules
+import bench  # noqa: F401 - test/rig's modules
 import ebpf
 from rig import Rig
 from space import NotYet, wait_until

@@ -9,7 +9,7 @@ import sys
 import tempfile
 import time
 
-import rigpath  # noqa: F401: images.py uses test/rig
+import rigpath  # noqa: F401 - images.py uses test/rig
 import cache
 import foreign
 import images

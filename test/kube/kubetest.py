@@ -4,7 +4,7 @@ Weft have to say when the test fails."""
 
 import contextlib
 
-import rigpath  # noqa: F401: test/rig's modules
+import rigpath  # noqa: F401 - test/rig's modules
 import cache
 import check
 import groups

@@ -5,7 +5,7 @@
 that their manifests give. On a kernel without WireGuard the rollout must stop; without a
 flowtable, ebpf.py's fake stands in. test/vm has the kernels with both, but no Kubernetes."""
 
-import rigpath  # noqa: F401: test/rig's modules
+import rigpath  # noqa: F401 - test/rig's modules
 import ebpf
 import kubetest
 import overlays

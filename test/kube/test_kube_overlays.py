@@ -9,7 +9,7 @@ The Services have k3s' range throughout. Kubernetes, containerd and the plugins 
 
 import ipaddress
 
-import rigpath  # noqa: F401: test/rig's modules
+import rigpath  # noqa: F401 - test/rig's modules
 import containerd
 import kubetest
 import networks

@@ -6,7 +6,7 @@ while it waits. Real weftd and weft-kube on a rig node; the API server is the FA
 
 import time
 
-import rigpath  # noqa: F401: test/rig's modules
+import rigpath  # noqa: F401 - test/rig's modules
 import check
 import probe
 from check import must, must_equal, step

@@ -16,7 +16,7 @@ import subprocess
 import sys
 import tempfile
 
-import rigpath  # noqa: F401: test/rig's modules
+import rigpath  # noqa: F401 - test/rig's modules
 import cache
 import overlays
 from check import SKIP, must, must_equal, step

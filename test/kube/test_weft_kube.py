@@ -360,7 +360,7 @@ def no_token(program, text, words):
     if text is not None:
         write(path, text)
     agent = Agent(new_path("kube"))
-    with FakeApi(CERTIFICATE, THREE) as api, Kube(program, api, agent, token=path) as kube:
+    with FakeApi(CERTIFICATE, THREE) as api, Kube(program, api, agent, token=path):
         agent.wait_trouble("there is no token for")
         contains(agent.told["trouble"], words, "trouble")
         equal(len(api.requests), 0, "requests")
@@ -386,7 +386,7 @@ def an_api_server_that_is_not_ours(program, certificate, ca):
 def the_ca_is_replaced(program):
     agent = Agent(new_path("kube"))
     path = new_path("ca")
-    with FakeApi(CERTIFICATE, THREE) as api, Kube(program, api, agent, ca=path) as kube:
+    with FakeApi(CERTIFICATE, THREE) as api, Kube(program, api, agent, ca=path):
         agent.wait_trouble("has no certificate to check")
         shutil.copy(OTHER_CA, path)
         agent.wait_trouble("does not verify")

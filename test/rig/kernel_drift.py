@@ -18,7 +18,7 @@ def check_drift_of_routes(kernel, peer):
             (f"route to {block} deleted by another program", f"route del {block}"),
             (f"route to {block} changed", f"route replace {block} metric {metric} "
              f"{tunnel} proto 87"),
-            (f"route to 10.40.0.0/16 added", f"route add 10.40.0.0/16 {tunnel} proto 87"),
+            ("route to 10.40.0.0/16 added", f"route add 10.40.0.0/16 {tunnel} proto 87"),
             (f"unreachable route {RANGE} deleted", f"route del unreachable {RANGE} metric "
              f"{METRIC_LAST}"),
             (f"route to {pod.address}/32 deleted", f"route del {pod.address}"),
@@ -27,11 +27,11 @@ def check_drift_of_routes(kernel, peer):
             (f"neighbour {hop}", f"neigh del {hop} {tunnel}"),
             (f"neighbour {hop}", f"neigh replace {hop} lladdr "
              f"02:00:00:00:00:77 {tunnel} nud permanent"),
-            (f"neighbour 169.254.9.9", f"neigh add 169.254.9.9 lladdr 02:00:00:00:00:77 {tunnel} "
+            ("neighbour 169.254.9.9", f"neigh add 169.254.9.9 lladdr 02:00:00:00:00:77 {tunnel} "
              "nud permanent"),
             (f"address {kernel.overlay}/32 deleted", f"addr del {kernel.overlay}/32 {tunnel}"),
-            (f"address 10.99.0.1/32 added", f"addr add 10.99.0.1/32 {tunnel}"),
-            (f"address 10.99.0.2/32 added", f"addr add 10.99.0.2/32 dev {pod.host_if}")):
+            ("address 10.99.0.1/32 added", f"addr add 10.99.0.1/32 {tunnel}"),
+            ("address 10.99.0.2/32 added", f"addr add 10.99.0.2/32 dev {pod.host_if}")):
         kernel.must_mend(what, lambda: node.ip(command))
     for what, command in (
             (f"forwarding entry {peer.vtep}", f"fdb del {peer.vtep} {tunnel}"),

@@ -7,7 +7,6 @@ from ip_forward=0. The result works, and a second pass sends nothing. Changes by
 noticed, repaired and logged. Replacing objects loses no packet."""
 
 import json
-import os
 import subprocess
 
 import check
@@ -394,7 +393,7 @@ def check_ends_in_pass(kernel, number):
     anything, nothing is refused. False: the pass was over before."""
     pod = kernel.attach("e")
     kernel.good_pass()
-    said, process = len(kernel.driver.lines()), kernel.driver.process
+    said = len(kernel.driver.lines())
     with kernel.driver.stopped_after(number, "pass") as stopped:
         if stopped:
             pod.remove_netns()

@@ -15,7 +15,6 @@ import tempfile
 import urllib.request
 
 import check
-import probe
 import rig
 import space
 from check import Skip, build_directory, must, must_equal, source_directory, step

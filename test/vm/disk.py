@@ -15,7 +15,7 @@ import os
 import shutil
 import subprocess
 
-import rigpath  # noqa: F401: test/rig's modules
+import rigpath  # noqa: F401 - test/rig's modules
 import kept
 from space import RigError
 

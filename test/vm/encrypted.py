@@ -7,7 +7,7 @@ import re
 import shutil
 import subprocess
 
-import rigpath  # noqa: F401: test/rig's modules
+import rigpath  # noqa: F401 - test/rig's modules
 import guest
 import probe
 from check import Skip, must, must_equal

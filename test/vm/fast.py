@@ -5,7 +5,7 @@ busy and must bypass the forward hook."""
 import json
 import subprocess
 
-import rigpath  # noqa: F401: test/rig's modules
+import rigpath  # noqa: F401 - test/rig's modules
 import probe
 from check import must_equal
 from space import NotYet, wait_until

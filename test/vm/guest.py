@@ -20,7 +20,7 @@ import socket
 import subprocess
 import sys
 
-import rigpath  # noqa: F401: test/rig's modules
+import rigpath  # noqa: F401 - test/rig's modules
 from kernels import DEFAULT, Kernel
 from space import PATH, RigError
 

@@ -11,7 +11,7 @@ import re
 import shutil
 import subprocess
 
-import rigpath  # noqa: F401: test/rig's modules
+import rigpath  # noqa: F401 - test/rig's modules
 import kept
 from check import Skip
 

@@ -9,7 +9,7 @@ lacks. Apt in the machine picks from it, so a dependency that the package forget
 import os
 import shutil
 
-import rigpath  # noqa: F401: test/rig's modules
+import rigpath  # noqa: F401 - test/rig's modules
 import disk
 import kept
 from space import Place

@@ -6,7 +6,7 @@ test makes a datapath and IPsec states as Weave's source does. Those of others s
 
 import os
 
-import rigpath  # noqa: F401: test/rig's modules
+import rigpath  # noqa: F401 - test/rig's modules
 import check
 import guest
 import ovs

@@ -11,7 +11,7 @@ import select
 import socket
 import sys
 
-import rigpath  # noqa: F401: test/rig's modules
+import rigpath  # noqa: F401 - test/rig's modules
 import check
 import ebpf
 import fast

@@ -7,7 +7,7 @@ from and to direct routes. The agents have CAP_NET_ADMIN alone, as in every test
 
 import base64
 
-import rigpath  # noqa: F401: test/rig's modules
+import rigpath  # noqa: F401 - test/rig's modules
 import check
 import encrypted
 import fast

@@ -7,7 +7,7 @@ kernel, so both lack the module; afterwards one alone has its port taken."""
 
 import os
 
-import rigpath  # noqa: F401: test/rig's modules
+import rigpath  # noqa: F401 - test/rig's modules
 import check
 import encrypted
 import guest

@@ -9,7 +9,7 @@ import base64
 import random
 import secrets
 
-import rigpath  # noqa: F401: test/rig's modules
+import rigpath  # noqa: F401 - test/rig's modules
 import check
 import encrypted
 from check import must, must_equal, step

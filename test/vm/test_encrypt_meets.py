@@ -4,7 +4,7 @@
 """Encryption on Linux 6.1 and an IPv6 underlay meets a stopped agent, a small MTU, a new address
 and a reinstalled machine."""
 
-import rigpath  # noqa: F401: test/rig's modules
+import rigpath  # noqa: F401 - test/rig's modules
 import check
 import encrypted
 import probe

@@ -3,7 +3,7 @@
 # weft-test: name=encrypt-nat time=1800 needs=root tier=long build=gcc
 """Encryption between two nodes behind one-to-one NATs, with one inner address, and one outside."""
 
-import rigpath  # noqa: F401: test/rig's modules
+import rigpath  # noqa: F401 - test/rig's modules
 import check
 import encrypted
 import probe

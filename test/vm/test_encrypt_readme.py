@@ -4,7 +4,7 @@
 """Types README's section "Encryption" on Debian's kernel. Then status, peers, doctor, trace,
 /metrics and a network policy must see through WireGuard. `systemctl` is doctors.py's fake."""
 
-import rigpath  # noqa: F401: test/rig's modules
+import rigpath  # noqa: F401 - test/rig's modules
 import check
 import doctors
 import encrypted

@@ -9,7 +9,7 @@ import os
 import shutil
 import time
 
-import rigpath  # noqa: F401: test/rig's modules
+import rigpath  # noqa: F401 - test/rig's modules
 import check
 import fast
 import guest

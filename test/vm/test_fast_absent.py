@@ -6,7 +6,7 @@ names it, pods work, and the agent does not ask for the module again and again."
 
 import os
 
-import rigpath  # noqa: F401: test/rig's modules
+import rigpath  # noqa: F401 - test/rig's modules
 import check
 import fast
 import guest

@@ -12,7 +12,7 @@ import socket
 import threading
 import time
 
-import rigpath  # noqa: F401: test/rig's modules
+import rigpath  # noqa: F401 - test/rig's modules
 import check
 import dual
 import fast

@@ -10,7 +10,7 @@ import json
 import shutil
 import sys
 
-import rigpath  # noqa: F401: test/rig's modules
+import rigpath  # noqa: F401 - test/rig's modules
 import check
 import fast
 import guest

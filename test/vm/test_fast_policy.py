@@ -6,7 +6,7 @@ the rules. A change ends those that it refuses, for good, and harms no other."""
 
 import os
 
-import rigpath  # noqa: F401: test/rig's modules
+import rigpath  # noqa: F401 - test/rig's modules
 import check
 import fast
 import guest

@@ -4,7 +4,7 @@
 """An offloaded flow keeps nothing alive that has changed: a pod's MAC, a route's MTU, its device,
 the route itself, or the pod that has an address. On Debian's kernel, with both families."""
 
-import rigpath  # noqa: F401: test/rig's modules
+import rigpath  # noqa: F401 - test/rig's modules
 import check
 import fast
 import guest

@@ -8,7 +8,7 @@ import io
 import os
 import tempfile
 
-import rigpath  # noqa: F401: test/rig's modules
+import rigpath  # noqa: F401 - test/rig's modules
 import check
 import guest
 from check import must, must_equal, step

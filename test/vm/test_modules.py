@@ -7,7 +7,7 @@ their address, status names the modules, and the rest begins to work when they a
 import os
 import re
 
-import rigpath  # noqa: F401: test/rig's modules
+import rigpath  # noqa: F401 - test/rig's modules
 import check
 import guest
 import probe

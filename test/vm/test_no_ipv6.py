@@ -3,7 +3,7 @@
 # weft-test: name=no-ipv6 time=900 needs=root tier=long build=gcc
 """On a kernel that was booted without IPv6, --families v4,v6 is a named state, and IPv4 works."""
 
-import rigpath  # noqa: F401: test/rig's modules
+import rigpath  # noqa: F401 - test/rig's modules
 import check
 import dual
 import guest

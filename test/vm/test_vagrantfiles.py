@@ -14,7 +14,7 @@ import tempfile
 import textwrap
 import tomllib
 
-import rigpath  # noqa: F401: test/rig's modules
+import rigpath  # noqa: F401 - test/rig's modules
 from check import SKIP, must, must_equal, source_directory, step
 from node import RANGE
 

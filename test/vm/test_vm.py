@@ -10,7 +10,7 @@ emulated, on a host with other work."""
 
 import time
 
-import rigpath  # noqa: F401: test/rig's modules
+import rigpath  # noqa: F401 - test/rig's modules
 import check
 import disk
 import doctors

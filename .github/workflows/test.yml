@@ -1,0 +1,58 @@
+# test/run on several distributions and compilers.
+# Checked with actionlint only: this workflow has not run yet.
+name: test
+on:
+  push:
+    branches: [main]
+  pull_request:
+permissions:
+  contents: read
+
+jobs:
+  gate:
+    name: ${{ matrix.image }} ${{ matrix.cc }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 40
+    strategy:
+      fail-fast: false
+      matrix:
+        image: ["debian:12", "debian:13", "ubuntu:24.04"]
+        cc: [gcc, clang]
+    container:
+      image: ${{ matrix.image }}
+      # The tests make namespaces, and overlay mounts, which cannot write to the container's own.
+      options: --privileged --init --volume /tmp --volume /var/tmp
+    env:
+      CC: ${{ matrix.cc }}
+    steps:
+      - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git
+      - uses: actions/checkout@v4
+      - run: test/run
+      - if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: logs-${{ strategy.job-index }}
+          path: build*/meson-logs
+
+  # Without dpkg, the user installs the libraries.
+  fedora:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    container:
+      image: fedora:latest
+      options: --privileged --init
+    steps:
+      - run: >-
+          dnf install -y git gawk gcc meson util-linux iproute iputils nftables libuv-devel
+          libmnl-devel libnftnl-devel protobuf-c-devel protobuf-c-compiler cjson-devel
+          libsodium-devel libyaml-devel libcurl-devel zlib-devel
+      - uses: actions/checkout@v4
+      - run: deploy/try --once
+
+  compilers:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 40
+    steps:
+      - uses: actions/checkout@v4
+      - uses: mamba-org/setup-micromamba@v2
+      - run: sudo env "PATH=$PATH" test/run --suite compilers --no-skips

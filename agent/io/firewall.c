@@ -102,7 +102,8 @@ bool firewall_heard(struct firewall *firewall, const struct nlmsghdr *message)
 	firewall->tables_changed = true;
 	if (of_table)
 		return firewall->chains_changed = true;
-	attr_text(at[of_chain ? NFTA_CHAIN_NAME : NFTA_RULE_CHAIN], about.name, sizeof(about.name));
+	attr_text(of_chain ? at[NFTA_CHAIN_NAME] : at[NFTA_RULE_CHAIN], about.name,
+		  sizeof(about.name));
 	if (!(of_chain || of_rule) ||
 	    !find_chain(&firewall->chains, nft_family(message), about.table, about.name))
 		return false;

@@ -55,7 +55,7 @@ static bool read_refusal(const struct nlmsghdr *message, struct nflog_refusal *r
 		return false;
 	*ret = (struct nflog_refusal){
 		.chain = name.id,
-		.direction = (enum direction)(name.role % DIRECTIONS),
+		.direction = (enum direction)((int)name.role % DIRECTIONS),
 		.answer = name.role >= NFT_ROLE_INGRESS_BACK,
 		.packet = { mnl_attr_get_payload(at[NFULA_PAYLOAD]),
 			    mnl_attr_get_payload_len(at[NFULA_PAYLOAD]) },

@@ -126,7 +126,7 @@ static void follow_pod(struct nft_filter *filter, const char *host_if)
 		end->found[map] = end->held && keeps_chain(filter, end, map);
 		if (!end->found[map])
 			set_chain(filter, end, map,
-				  exists ? pod.chains[map % DIRECTIONS] : NFT_CHAIN_NONE);
+				  exists ? pod.chains[(size_t)map % DIRECTIONS] : NFT_CHAIN_NONE);
 	}
 	if (exists)
 		return;

@@ -157,7 +157,7 @@ static void note_drop(struct nft_watch *watch, const struct report *report,
 	if (nft_is_ours(report->message) && nft_name_parse(report->chain, &name) &&
 	    name.role < NFT_ROLE_PEERS) {
 		followed->chain = name.id;
-		followed->direction = (enum direction)(name.role % DIRECTIONS);
+		followed->direction = (enum direction)((int)name.role % DIRECTIONS);
 	}
 }
 

@@ -499,8 +499,8 @@ const char *kube_lease_encode(const char *namespace, const char *replaces, const
 {
 	cJSON *json = begin_object("coordination.k8s.io/v1", "Lease");
 	cJSON *spec = add_object(json, "spec");
-	cJSON *added =
-		cJSON_AddNumberToObject(spec, "leaseDurationSeconds", LEASE_DURATION_MS / 1e3);
+	cJSON *added = cJSON_AddNumberToObject(spec, "leaseDurationSeconds",
+					       (double)LEASE_DURATION_MS / 1e3);
 
 	assert(added);
 	add_metadata(json, namespace, KUBE_LEASE, replaces);

@@ -63,11 +63,11 @@ static void measure_event(struct stage *stage, const char *name, unsigned what, 
 		sum.forwards += stage->costs[i].forwards;
 		sum.bytes_out += stage->costs[i].bytes_out / (double)stage->cores[i]->links.n;
 	}
-	print_figure(name, "cpu_ms", sum.news_ms / n / OBSERVERS);
-	print_figure(name, "all_steps_cpu_ms", sum.all_ms / n / OBSERVERS);
-	print_figure(name, "signatures_ms", sum.signatures_ms / n / OBSERVERS);
-	print_figure(name, "kernel_wants", sum.forwards / n / OBSERVERS);
-	print_figure(name, "bytes_per_link", sum.bytes_out / n / OBSERVERS);
+	print_figure(name, "cpu_ms", sum.news_ms / n / (double)OBSERVERS);
+	print_figure(name, "all_steps_cpu_ms", sum.all_ms / n / (double)OBSERVERS);
+	print_figure(name, "signatures_ms", sum.signatures_ms / n / (double)OBSERVERS);
+	print_figure(name, "kernel_wants", sum.forwards / n / (double)OBSERVERS);
+	print_figure(name, "bytes_per_link", sum.bytes_out / n / (double)OBSERVERS);
 	print_figure(name, "keeper_with_signatures_ms",
 		     (stage->costs[0].all_ms + stage->costs[0].signatures_ms) / n);
 }
@@ -128,7 +128,7 @@ static void measure_handshake(const struct stage *stage)
 		wire_conn_done(&ends[0]);
 		wire_conn_done(&ends[1]);
 	}
-	print_figure("handshake", "cpu_ms", (stage_cpu_ms() - began_ms) / EVENTS / 2);
+	print_figure("handshake", "cpu_ms", (stage_cpu_ms() - began_ms) / (double)EVENTS / 2);
 }
 
 /* A failure shows at the next read. */

@@ -56,7 +56,7 @@ static bool measure_change(struct stage *stage)
 	memset(stage->costs, 0, sizeof(stage->costs));
 	stage->round++;
 	play_pods(stage, STAGE_CORES + EVENTS);
-	printf("change_cpu_ms %.3f\n", (cost->all_ms + cost->signatures_ms) / EVENTS);
+	printf("change_cpu_ms %.3f\n", (cost->all_ms + cost->signatures_ms) / (double)EVENTS);
 	return report("change_bytes_per_copy", cost->sheet_bytes_in / cost->entries_in, 256);
 }
 

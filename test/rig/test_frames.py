@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=frames time=300 needs=root tier=normal build=gcc
+# weft-test: name=frames time=300 needs=root
 """Random and damaged frames at the peers' TCP port, read by the agent and not only sent, and as
 many at the local socket: the agent lives, its memory does not grow, its log does not flood, and it
 goes on serving. A share of them; the million at each is test_frames_million.py."""
@@ -9,7 +9,6 @@ import datetime
 import json
 import os
 import subprocess
-import sys
 from dataclasses import dataclass
 
 import check
@@ -193,8 +192,7 @@ def check_flood(cluster, peers, connections):
 
 
 def test(sizes):
-    seed = int(sys.argv[1]) if len(sys.argv) > 1 else int.from_bytes(os.urandom(3), "big")
-    step(f"seed {seed} (run it again: {sys.argv[0]} {seed})")
+    seed = check.seed()
     # With a secret no damaged frame would get as far as the decoder.
     with Cluster(3, ["--auth=none"], default_via="eth0") as cluster:
         pods = [node.pod(f"{node.name}-a").attach() for node in cluster.nodes[:2]]

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=kill time=240 needs=root tier=normal build=gcc
+# weft-test: name=kill time=240 needs=root
 """kill -9 of any agent at any time: no packet is lost, addresses, links and routes stay as they
 were; also in the middle of ADD and DEL. Pods end while there is no agent, and an agent that comes
 back knows. Without the --init node pods keep their addresses and new pods start in blocks that are
@@ -9,11 +9,9 @@ owned."""
 import concurrent.futures
 import ipaddress
 import json
-import os
 import random
 import signal
 import subprocess
-import sys
 import threading
 
 import check
@@ -268,9 +266,7 @@ def inside(address, prefix):
 
 
 def test():
-    seed = int(sys.argv[1]) if len(sys.argv) > 1 else int.from_bytes(os.urandom(3), "big")
-    step(f"seed {seed} (run it again: {sys.argv[0]} {seed})")
-    dice = random.Random(seed)
+    dice = random.Random(check.seed())
     with Cluster(3) as cluster:
         pods = cluster.attach_pods(2)
         cluster.wait_connected()

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=try time=300 needs=root tier=normal build=gcc
+# weft-test: name=try time=300 needs=root
 """deploy/try as people run it: two side by side, --once --json, Ctrl-C, without root, and after a
 run that was killed. The host is as before each time."""
 
@@ -17,7 +17,7 @@ import urllib.request
 import check
 import rig
 import space
-from check import Skip, build_directory, must, must_equal, source_directory, step
+from check import build_directory, must, must_equal, source_directory, step
 from test_rig import host_state
 
 TRY = os.path.join(source_directory(), "deploy", "try")
@@ -114,8 +114,6 @@ def check_without_root():
 
 
 def test():
-    if not os.access(TRY, os.X_OK):
-        raise Skip(f"{TRY} is not there")
     before = host_state()
     check_without_root()
     check_two_at_once()

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=ebpf-vm time=2400 needs=root tier=long build=gcc
+# weft-test: name=ebpf-vm time=2400 needs=root tier=long
 """weft-fast behind the real flowtable of Debian's kernel. The flowtable's own checks hold with it,
 the status names each state, a policy ends a flow, and encryption leaves no readable packet.
 
@@ -179,7 +179,9 @@ def check_flows(cluster, loaders, pods):
 def test():
     ebpf.must_be_built()
     os.environ["WEFT_PREVIOUS"] = ""  # it would reject the setting
-    guest.enter(icount=True, **{"kernel": name for name in sys.argv[1:]})
+    if sys.argv[1:]:
+        guest.enter(kernel=sys.argv[1])
+    guest.need("ebpf", "flowtable", "wireguard", "esp", "tftp")
     with DualCluster(2) as cluster:
         n1, n2 = cluster.nodes
         for node in cluster.nodes:

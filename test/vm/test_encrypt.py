@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=encrypt time=2400 needs=root tier=long build=gcc
+# weft-test: name=encrypt time=2400 needs=root tier=long
 """Encryption goes on, gets new keys and goes off without a lost packet, and while it is on no
 packet is readable, whatever happens to device or agents. On Debian's kernel, with both families,
 from and to direct routes. The agents have CAP_NET_ADMIN alone, as in every test."""
@@ -11,6 +11,7 @@ import rigpath  # noqa: F401 - test/rig's modules
 import check
 import encrypted
 import fast
+import guest
 import probe
 from check import must, must_equal, step
 from dual import FLAGS, DualCluster
@@ -195,7 +196,8 @@ def check_reset(nodes, pods):
 
 
 def test():
-    encrypted.enter()
+    encrypted.must_have_wg()
+    guest.need("wireguard", "flowtable")
     with DualCluster(2, (*FLAGS, "--direct=auto", "--no-masquerade-nodes")) as cluster:
         nodes = cluster.nodes
         pods = cluster.attach_pods(1)

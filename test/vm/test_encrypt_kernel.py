@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=encrypt-kernel time=1800 needs=root tier=long build=gcc
+# weft-test: name=encrypt-kernel time=1800 needs=root tier=long
 """The kernel's side of encryption, driven by test/rig/kernel_test.c in the place of an agent: drift
 is repaired, changes leave what an audit wants, unheard peers keep their entries, and 10,000 peers
 are added in passes so short that a pod need not wait. The peers are made up."""
@@ -12,6 +12,7 @@ import secrets
 import rigpath  # noqa: F401 - test/rig's modules
 import check
 import encrypted
+import guest
 from check import must, must_equal, step
 from kernel_node import KernelNode
 from rig import Rig
@@ -151,7 +152,8 @@ def check_many(kernel):
 
 
 def test():
-    encrypted.enter()
+    encrypted.must_have_wg()
+    guest.enter(counting=True)
     with Rig(1) as rig:
         kernel = KernelNode(rig.nodes[0], rig.logs)
         kernel.settings["ipv6"] = 1
@@ -168,4 +170,4 @@ def test():
 
 
 if __name__ == "__main__":
-    check.main(test, agents=False)
+    check.main(test)

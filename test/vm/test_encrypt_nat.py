@@ -1,11 +1,12 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=encrypt-nat time=1800 needs=root tier=long build=gcc
+# weft-test: name=encrypt-nat time=1800 needs=root tier=long
 """Encryption between two nodes behind one-to-one NATs, with one inner address, and one outside."""
 
 import rigpath  # noqa: F401 - test/rig's modules
 import check
 import encrypted
+import guest
 import probe
 from check import must, must_equal, step
 from test_advertise import Natted, all_answer
@@ -24,7 +25,8 @@ def check_peers(cluster):
 
 
 def test():
-    encrypted.enter()
+    encrypted.must_have_wg()
+    guest.need("wireguard")
     with Natted(3) as cluster:
         pods = cluster.attach_pods(1)
         cluster.wait_connected()

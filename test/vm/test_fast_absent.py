@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=fast-absent time=900 needs=root tier=long build=gcc
+# weft-test: name=fast-absent time=900 needs=root tier=long
 """A kernel without the flowtable's modules, or too old to use them safely, is no fault: the status
 names it, pods work, and the agent does not ask for the module again and again."""
 
@@ -39,7 +39,7 @@ def check_without(cluster, module):
 
 
 def test():
-    guest.enter(icount=True, without=["nf_flow_table"])
+    guest.enter(without=["nf_flow_table"])
     with Cluster(1) as cluster:
         node, = cluster.nodes
         check_without(cluster, "nf_flow_table")

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=fast-many time=1500 needs=root tier=long build=gcc
+# weft-test: name=fast-many time=1500 needs=root tier=long
 """More pods than the kernel takes devices in one message: all are on the fast path, also in a new
 table, and a restart leaves the flowtable alone.
 
@@ -31,7 +31,7 @@ def add_pods(node, number):
 
 
 def test():
-    guest.enter(icount=True)
+    guest.need("flowtable")
     number = int(sys.argv[1]) if sys.argv[1:] else 300
     with Cluster(1) as cluster:
         node, = cluster.nodes

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=fast-routes time=1500 needs=root tier=long build=gcc
+# weft-test: name=fast-routes time=1500 needs=root tier=long
 """An offloaded flow keeps nothing alive that has changed: a pod's MAC, a route's MTU, its device,
 the route itself, or the pod that has an address. On Debian's kernel, with both families."""
 
@@ -138,7 +138,7 @@ def check_lost_block(cluster, client, far):
 
 
 def test():
-    guest.enter(icount=True)
+    guest.need("flowtable")
     with DualCluster(2) as cluster:
         n1, n2 = nodes = cluster.nodes
         pods = [n1.pod("client").attach(), n1.pod("near").attach(), n2.pod("far").attach()]

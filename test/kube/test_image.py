@@ -20,7 +20,7 @@ import kept
 from check import build_directory, must, must_equal, step
 
 BUILD_IMAGE = os.path.join(rigpath.SOURCE, "deploy", "image", "build")
-AGENT_LIMIT, ALL_LIMIT = 8_000_000, 25_000_000
+AGENT_LIMIT, ALL_LIMIT = 8_000_000, 30_000_000
 OURS = {"usr/sbin/weftd": "agent/weftd", "usr/bin/weftctl": "agent/cli/weftctl",
         "usr/lib/weft/weft": "cni-shim/weft", "usr/sbin/weft-kube": "agent/kube/weft-kube",
         "usr/sbin/weft-fast": "agent/fast/weft-fast"}

@@ -1,0 +1,80 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+# weft-test: name=container time=1800 needs=root tier=long
+"""podman builds deploy/Containerfile and runs deploy/try in it. So this also shows that deploy/try
+works on a fresh Debian 13.
+
+No image registry is used: mmdebstrap makes the base image, which is kept in
+$XDG_CACHE_HOME/weft-container. podman has a storage of its own, in a mount namespace."""
+
+import json
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+
+sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "rig"))
+
+import check  # noqa: E402
+import kept  # noqa: E402
+from check import Skip, must, must_equal, step  # noqa: E402
+
+RELEASE = "trixie"
+# crun refuses hybrid control groups. The default limits need CAP_SYS_RESOURCE.
+CONFIG = """
+[containers]
+default_ulimits = ["nofile=1024:1024", "nproc=1024:1024"]
+[engine]
+runtime = "runc"
+cgroup_manager = "cgroupfs"
+events_logger = "none"
+"""
+# $0: a directory for the storage. The rest of what podman writes ends with the namespace.
+SCRIPT = """
+mkdir "$0/lib" "$0/tmp"
+mount --bind "$0/lib" /var/lib
+mount --bind "$0/tmp" /var/tmp
+mount -t tmpfs podman /run
+mount -t tmpfs podman /dev/shm
+{
+	podman import --quiet "$1" localhost/base
+	podman build --network=host --build-arg BASE=localhost/base \\
+		--build-arg PURPOSES="build try" -t weft-dev -f deploy/Containerfile .
+} >&2
+podman run --rm --privileged --network=none weft-dev deploy/try --once --json
+"""
+
+
+def base_image():
+    """It reaches Debian's packages as this machine does, for example through a proxy."""
+    top = os.path.join(kept.root("container"), RELEASE)
+    with kept.locked(kept.root("container")):
+        if not os.path.isdir(top):
+            with kept.appearing(top) as out:
+                settings = subprocess.check_output(["apt-config", "dump", "--no-empty", "Acquire"],
+                                                   text=True)
+                subprocess.run(["mmdebstrap", "--variant=minbase", f"--aptopt={settings}", RELEASE,
+                                f"{out}/base.tar"], stdin=subprocess.DEVNULL, check=True)
+    return f"{top}/base.tar"
+
+
+def test():
+    if lacking := [name for name in ("podman", "runc", "mmdebstrap") if not shutil.which(name)]:
+        raise Skip(f"{', '.join(lacking)} not installed: run deploy/install-packages test podman")
+    base = base_image()
+    step("the base image is there")
+    with tempfile.TemporaryDirectory(dir=os.environ.get("WEFT_TMP")) as tmp:
+        with open(f"{tmp}/containers.conf", "w", encoding="ascii") as f:
+            f.write(CONFIG)
+        done = subprocess.run(["unshare", "--mount", "sh", "-ec", SCRIPT, tmp, base], text=True,
+                              cwd=kept.SOURCE, env={**os.environ, "CONTAINERS_CONF": f.name},
+                              stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, check=False)
+    must_equal(done.returncode, 0, "exit code of podman")
+    outcome = json.loads(done.stdout)
+    must(outcome["pings_ok"] >= 100 and outcome["pings_failed"] == 0, f"deploy/try: {outcome}")
+    step(f"deploy/try in the container: {outcome}")
+
+
+if __name__ == "__main__":
+    check.main(test)

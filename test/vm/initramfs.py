@@ -8,7 +8,7 @@ import shutil
 import stat
 import subprocess
 
-import rigpath  # noqa: F401: test/rig's modules
+import rigpath  # noqa: F401 - test/rig's modules
 from space import PATH
 
 # What the tests start again and again, and what those programs read at each start.

@@ -14,7 +14,7 @@ import struct
 import subprocess
 import tempfile
 
-import rigpath  # noqa: F401: test/rig's modules
+import rigpath  # noqa: F401 - test/rig's modules
 import kept
 from check import Skip
 

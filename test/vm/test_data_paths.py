@@ -6,7 +6,7 @@ the gate's short tests of the three. They share one cluster, and so at most one 
 
 import socket
 
-import rigpath  # noqa: F401: test/rig's modules
+import rigpath  # noqa: F401 - test/rig's modules
 import check
 import ebpf
 import fast

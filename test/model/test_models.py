@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=model time=300
+# weft-test: name=model time=300 tier=long
 """The rules of the ledger, by exhaustive search: no model finds a duplicate address block, and with
 any one rule taken out it finds one. A rule in small letters is the GUARD or MUTANT of that name in
 agent/core. --long searches further. With arguments: only the models of these names."""

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=busy time=300 needs=root tier=long
+# weft-test: name=busy time=300 needs=root tier=long agents=release
 """STATUS never says "not ready" while 500 pods come and go, 100 at once: containerd 2 would report
 the node as NotReady. On the way the node runs out of addresses seven times, and gets a block."""
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=crowd-thousand time=600 needs=root tier=long parallel=no
+# weft-test: name=crowd-thousand time=600 needs=root tier=long parallel=no agents=release
 """test_crowd.py with 1,000 agents. It prints their time: the goal is two minutes when idle.
 
 Each agent verifies a record and a sheet of every other. A machine that is too slow for that stalls

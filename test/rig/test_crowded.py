@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=crowded time=900 needs=root tier=long
+# weft-test: name=crowded time=900 needs=root tier=long agents=release
 """More than 16 blocks on one node (protocol.md 3.4). The node fills up, and the refusal names the
 cure. The keeper gets --max-blocks, and the node goes on to 1,100 pods. They outlive its agent."""
 

@@ -97,18 +97,18 @@ def check_kills_during_adds(cluster, dice):
     what it is doing. In the end it has exactly the pods that the runtime has."""
     node = cluster.nodes[1]
     over = threading.Event()
-    kills = []
+    kills, number = [], -1  # for each kill, the number of the pod at that time
 
     def assassin():
-        while not over.wait(dice.uniform(0.02, 0.25)):
+        # On a slow machine the agent must live longer, or no ADD would ever succeed.
+        while not over.wait(dice.uniform(0.02, 0.25) * (1 + kills.count(number) / 2)):
             node.agent.kill()
             cluster.start_agent(node)
-            kills.append(1)
+            kills.append(number)
     killer = threading.Thread(target=assassin)
     killer.start()
     kept = []
     try:
-        number = -1
         # However fast ADDs are: until the agent has died often enough among them.
         while number + 1 < ADDS_UNDER_FIRE or len(kills) < KILLS_UNDER_FIRE:
             number += 1

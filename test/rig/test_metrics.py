@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=metrics time=120 needs=root
+# weft-test: name=metrics time=120 needs=root agents=release
 """Each number of /metrics moves with what it counts, and another host can read them but not the
 page. test_prometheus.py has the faults that take long, and the judgement of promtool."""
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=page-http time=180 needs=root
+# weft-test: name=page-http time=180 needs=root agents=release
 """The page without a browser: its files and documents are true, only this host gets them, and
 greedy or slow clients neither starve the probes nor grow the agent."""
 

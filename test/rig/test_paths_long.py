@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=paths-long time=1200 needs=root tier=long
+# weft-test: name=paths-long time=1200 needs=root tier=long agents=release
 """60 agents are stopped, killed and restarted at random, and none ever names a path as torn or
 small. Then one node goes deaf, and all name it.
 WEFT_SECONDS=3600 runs it for an hour, WEFT_SEED=N chooses other victims."""

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=previous time=900 needs=root tier=long
+# weft-test: name=previous time=900 needs=root tier=long agents=release
 """Versions N and N-1 work together (protocol.md 2.9). Each keeps a ledger that the other follows,
 and hands it over. Then the old agents are upgraded under a stream, and read their files.
 

@@ -198,7 +198,8 @@ def check_records():
             run.stdout.readline()
         for run in runs:
             run.stdin.close()
-        must_equal([run.wait(60) for run in runs], [0] * len(runs), "exit codes")
+        space.wait_until(lambda: all(run.poll() is not None for run in runs), 60, "the end of the runs")
+        must_equal([run.returncode for run in runs], [0] * len(runs), "exit codes")
         for run in runs:
             run.stdout.close()
         records.wait_tidy()

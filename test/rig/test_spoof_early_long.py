@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=spoof-early-long time=600 needs=root tier=long
+# weft-test: name=spoof-early-long time=600 needs=root tier=long agents=release
 """A pinger and a spoofer against 1,000 ADDs: test_spoof_early.py at full size."""
 
 import check

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=sweep time=180 needs=root
+# weft-test: name=sweep time=180 needs=root agents=release
 """kill -9 at the entry of a system call during ADD or DEL: of the CNI program, of the agent, or of
 both. Then the runtime does what runtimes do, and the node must be exactly as after an undisturbed
 ADD or DEL. A pod beside it loses no packet. This is a sample; test_sweep_long.py has every call.

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=sweep-long time=1500 needs=root tier=long
+# weft-test: name=sweep-long time=1500 needs=root tier=long agents=release
 """Every system call of ADD and DEL with every ending: test_sweep.py at full size."""
 
 import check

@@ -24,7 +24,7 @@ CPUS = len(os.sched_getaffinity(0))
 JOBS = {"gate": min(6 * CPUS, 32), "long": min(5 * CPUS, 32)}
 EVERYTHING = ("all", "test_programs", "unit_tests")
 RELEASE = ("--buildtype=release", "-Dwerror=true")
-SANITIZED = ("-Db_sanitize=address,undefined", "-Db_lundef=false", "-Doptimization=0",
+SANITIZED = ("-Db_sanitize=address,undefined", "-Db_lundef=false", "-Doptimization=1",
              "-Dwerror=true", "-Dmutants=true")
 # What the long tests of a suite need: purposes of deploy/packages, and commands that fill a cache.
 KUBERNETES = "test/kube/build --peers --suites"

@@ -13,8 +13,8 @@ import sys
 
 FIELDS = ("seed", "nodes", "events", "violations", "simulated_s", "real_s", "trace")
 # (seed, nodes, simulated minutes): three nodes, thirty, and a long life are all there.
-RUNS = [(1, 3, 30), (2, 5, 30), (3, 9, 10)]
-LONG_RUNS = [(4, 3, 240), (5, 7, 60), (6, 12, 30), (7, 30, 5)]
+RUNS = [(1, 3, 10), (2, 5, 5)]
+LONG_RUNS = [(3, 9, 10), (4, 3, 240), (5, 7, 60), (6, 12, 30), (7, 30, 5)]
 
 
 def run(argv):

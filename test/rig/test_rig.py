@@ -198,7 +198,7 @@ def check_records():
             run.stdout.readline()
         for run in runs:
             run.stdin.close()
-        space.wait_until(lambda: all(run.poll() is not None for run in runs), 60, "the end of the runs")
+        space.wait_until(lambda: all(run.poll() is not None for run in runs), 60, "the runs")
         must_equal([run.returncode for run in runs], [0] * len(runs), "exit codes")
         for run in runs:
             run.stdout.close()

@@ -2,7 +2,7 @@
 """Debian's kernels for guest.py. The package is unpacked once and never installed.
 
   $WEFT_VM_CACHE, else $XDG_CACHE_HOME/weft-vm, else ~/.cache/weft-vm
-    kernel-NAME-KEY    the kernel as `image`, and lib/modules/VERSION
+    kernels/NAME-KEY    the kernel as `image`, and lib/modules/VERSION
 """
 
 import glob
@@ -104,10 +104,9 @@ class Kernel:
             raise Skip(f"{', '.join(lacking)} not installed: run deploy/install-packages qemu once")
         if name not in NAMES and not os.path.isfile(name):
             raise Skip(f"kernel {name} is unknown: name {', '.join(NAMES)} or a .deb file")
-        cache = kept.root("vm")
-        self.top = os.path.join(cache,
-                                f"kernel-{os.path.basename(name)}-{kept.key('', [__file__])}")
-        with kept.locked(cache):
+        cache = os.path.join(kept.root("vm"), "kernels")
+        self.top = os.path.join(cache, f"{os.path.basename(name)}-{kept.key('', [__file__])}")
+        with kept.locked(cache):  # not the lock of the disk, which takes minutes to make
             if not os.path.isdir(self.top):
                 with kept.appearing(self.top) as out, \
                         tempfile.TemporaryDirectory(dir=out) as scratch:

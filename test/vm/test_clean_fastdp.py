@@ -1,21 +1,19 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 # weft-test: name=clean-fastdp time=900 needs=root tier=long
-"""weftd --clean=weave on Debian's kernel, which has Open vSwitch and ESP. No Weave runs here: the
+"""weftd --clean=weave on a kernel that has Open vSwitch and ESP. No Weave runs here: the
 test makes a datapath and IPsec states as Weave's source does. Those of others stay."""
-
-import os
 
 import rigpath  # noqa: F401 - test/rig's modules
 import check
 import guest
 import ovs
+import talk
 from check import must, must_equal, step
 from node import CONFINE
-from space import Place
+from rig import Rig
 
 HERE, PEER, OTHER = "192.0.2.1", "192.0.2.2", "192.0.2.9"
-GUEST = Place()
 
 
 def state(source, destination, spi, more=""):
@@ -23,36 +21,40 @@ def state(source, destination, spi, more=""):
             f"replay-window 256 flag esn aead rfc4106(gcm(aes)) 0x{'ab' * 36} 128 {more}\n")
 
 
-def world():
-    return GUEST.run("ip", "-batch", "-", stdin="link\nxfrm state\nxfrm policy\n")
+def world(node):
+    return node.run("ip", "-batch", "-", stdin="link\nxfrm state\nxfrm policy\n")
 
 
-def must_restore(before, *removed):
-    done = GUEST.run(*CONFINE, os.path.join(check.build_directory(), "agent", "weftd"),
-                     "--clean=weave", check=False)
+def must_restore(node, before, *removed):
+    done = node.run(*CONFINE, "weftd", "--clean=weave", check=False)
     must(done.returncode == 0 and all(f"{words} -> removed" in done.stderr for words in removed),
          f"--clean ends with {done.returncode} after\n{done.stderr}")
-    must_equal(world(), before, "links and IPsec")
+    must_equal(world(node), before, "links and IPsec")
     step(f"removed: {', '.join(removed)}")
 
 
-def test():
-    guest.enter()
-    GUEST.ip(state(HERE, PEER, 1, "reqid 7") + state(HERE, OTHER, 2))
-    before = world()
-    GUEST.ip(f"""link add weave type bridge
+def play(node):
+    node.ip(state(HERE, PEER, 1, "reqid 7") + state(HERE, OTHER, 2))
+    before = world(node)
+    node.ip(f"""link add weave type bridge
         link add vethwe-bridge master weave type veth peer name vethwe-datapath
         xfrm policy add src {HERE} dst {PEER} proto udp dir out mark 0x20000 mask 0x20000 \
             tmpl src {HERE} dst {PEER} proto esp spi 16 mode transport
         """ + state(HERE, PEER, 16) + state(PEER, HERE, 32))
     ovs.add_datapath("datapath", "netdev:vethwe-datapath", "vxlan:vxlan-6784")
-    must_restore(before, "Open vSwitch datapath datapath", f"0x00000010 from {HERE} to {PEER}",
+    must_restore(node, before, "Open vSwitch datapath datapath", f"0x00000010 from {HERE} to {PEER}",
                  f"0x00000020 from {PEER} to {HERE}")
 
     ovs.add_datapath("ovs-system", "internal:datapath")  # as `ovs-vsctl add-br datapath` does
-    before = world()
+    before = world(node)
     ovs.add_datapath("weave", "vxlan:vxlan-6784")  # weaver --no-bridged-fastdp
-    must_restore(before, "Open vSwitch datapath weave")
+    must_restore(node, before, "Open vSwitch datapath weave")
+
+
+def test():
+    guest.need("openvswitch", "esp")
+    with Rig(1, check.build_directory()) as rig, talk.inside(rig.nodes[0]):
+        play(rig.nodes[0])
 
 
 if __name__ == "__main__":

@@ -33,8 +33,8 @@ PASSED_ON = ("WEFT_", "ASAN_", "UBSAN_", "LSAN_", "PYTHON", "LANG", "HOME")
 MEMORY_MIB = 2048
 # With fixed addresses QEMU can use again what it has translated for another process. The settings
 # of the clocks spare their calibration: a busy wait is the slowest thing to emulate.
-BOOT = ("console=ttyS0 quiet panic=-1 oops=panic mitigations=off cryptomgr.notests norandmaps "
-        "nokaslr no_timer_check nolapic_timer tsc=reliable tsc_early_khz=1000000")
+BOOT = ("console=ttyS0 quiet mitigations=off cryptomgr.notests norandmaps nokaslr "
+        "no_timer_check nolapic_timer tsc=reliable tsc_early_khz=1000000")
 # (processor, more boot options): those for which the tests' counts of instructions hold, and
 # those that are emulated fastest.
 COUNTING = ("max", "")
@@ -116,7 +116,8 @@ def qemu_command(kernel, archive, console, ports, counting, boot):
     argv = ["setpriv", "--pdeathsig", "KILL", "qemu-system-x86_64", "-M", "q35", "-accel", "tcg",
             "-cpu", cpu, "-icount", "shift=0,sleep=on", "-m", str(MEMORY_MIB), "-nodefaults",
             "-display", "none", "-no-reboot", "-kernel", kernel.image,
-            "-initrd", f"/dev/fd/{archive}", "-append", f"{BOOT} {tuning} {boot}",
+            "-initrd", f"/dev/fd/{archive}",
+            "-append", f"{BOOT} {tuning} panic=-1 oops=panic {boot}",
             "-serial", f"file:/dev/fd/{console}",
             "-fsdev", "local,id=host,path=/,security_model=none,readonly=on,multidevs=remap",
             "-device", "virtio-9p-pci,fsdev=host,mount_tag=host",

@@ -23,6 +23,7 @@ import rigpath  # noqa: F401 - test/rig's modules
 import built
 import check
 import disk
+import guest
 import node
 import probe
 import rig
@@ -35,13 +36,12 @@ from space import NotYet, Place, wait_until
 MANUAL_ADDRESSES = "192.0.2."
 SLOW_S = 600  # whatever a machine does that has two cores with others, and no instruction itself
 MEMORY_MB = 512
-CPU = "Nehalem"  # a newer one has instructions that take QEMU half as long again
+CPU, TUNING = guest.QUICK
 # They cost seconds at each boot or login, and have nothing to do with a network.
 MASKED = ("systemd-logind.service", "getty@tty1.service", "e2scrub_reap.service", "timers.target",
           "modprobe@.service")
-# norandmaps: QEMU can use again what it has translated for another process.
-KERNEL = " ".join(("rw net.ifnames=0 console=ttyS0 quiet mitigations=off norandmaps no_timer_check",
-                   "cryptomgr.notests systemd.show_status=0 systemd.journald.forward_to_console=1",
+KERNEL = " ".join((guest.BOOT, TUNING, "rw net.ifnames=0 systemd.show_status=0",
+                   "systemd.journald.forward_to_console=1",
                    *(f"systemd.mask={unit}" for unit in MASKED)))
 CARD = "auto eth1\niface eth1 inet static\n  address"
 ARCHIVE = "/dev/vda"

@@ -42,8 +42,8 @@ def play(node):
             tmpl src {HERE} dst {PEER} proto esp spi 16 mode transport
         """ + state(HERE, PEER, 16) + state(PEER, HERE, 32))
     ovs.add_datapath("datapath", "netdev:vethwe-datapath", "vxlan:vxlan-6784")
-    must_restore(node, before, "Open vSwitch datapath datapath", f"0x00000010 from {HERE} to {PEER}",
-                 f"0x00000020 from {PEER} to {HERE}")
+    must_restore(node, before, "Open vSwitch datapath datapath",
+                 f"0x00000010 from {HERE} to {PEER}", f"0x00000020 from {PEER} to {HERE}")
 
     ovs.add_datapath("ovs-system", "internal:datapath")  # as `ovs-vsctl add-br datapath` does
     before = world(node)

@@ -42,6 +42,14 @@ def pinned(program):
     return path
 
 
+def global_symbols(objects):
+    """(module, nm's letter, name) of each symbol. nm starts slowly, so one call reads all."""
+    for line in must("nm", "-g", "--portability", "--print-file-name", *objects).splitlines():
+        path, _, rest = line.partition(": ")
+        name, kind = rest.split()[:2]
+        yield os.path.basename(path).split(".")[0], kind, name
+
+
 def project_files(*endings):
     """Files of the project with one of these endings ("" for files without any), by name."""
     # safe.directory: a checkout of somebody else's, tested by root, is still only read.

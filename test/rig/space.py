@@ -50,11 +50,12 @@ class NotYet(str):
         raise RigError(f"no '{key}': {self}")
 
 
-def wait_until(condition, seconds, what, processes=(), poll_s=POLL_S):
+def wait_until(condition, seconds, what, processes=(), poll_s=None):
     """Poll until condition() is truthy and return its value.
 
     A process among `processes` that ends meanwhile ends the wait at once: what we wait for
-    will not come any more. The reason of the last NotYet is told on time-out.
+    will not come any more. Most conditions start programs, so a long wait asks less often, unless
+    `poll_s` is given. The reason of the last NotYet is told on time-out.
     """
     patience, begun = Patience(seconds), time.monotonic()
     fds = [os.pidfd_open(p.pid) for p in processes if p.poll() is None]
@@ -72,9 +73,11 @@ def wait_until(condition, seconds, what, processes=(), poll_s=POLL_S):
             if patience.is_over():
                 reason = f" ({value})" if isinstance(value, str) and len(value) else ""
                 raise RigError(f"{what}: not within {seconds} s{reason}")
+            waited_s = time.monotonic() - begun
+            pause_s = poll_s or min(POLL_S + waited_s / 5, seconds / 20, 0.5)
             if EMULATED:
-                poll_s = max(poll_s, 0.1, min((time.monotonic() - begun) / 2, seconds / 20, 2))
-            select.select(fds, [], [], poll_s)
+                pause_s = max(pause_s, 0.1, min(waited_s / 2, seconds / 20, 2))
+            select.select(fds, [], [], pause_s)
     finally:
         for fd in fds:
             os.close(fd)

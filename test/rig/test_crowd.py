@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=crowd time=240 needs=root agents=release
+# weft-test: name=crowd time=240 needs=root agents=release tier=long
 """Many agents with --data-plane=off, a secret and the same three --peer agree on members and
 ledger. Such an agent refuses ADD and leaves the kernel alone, even beside another agent's pods.
 

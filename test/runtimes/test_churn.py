@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=churn time=600 needs=root
+# weft-test: name=churn time=600 needs=root tier=long
 """Two minutes of pods that containerd makes and removes on three nodes while agents are killed.
 Afterwards links, records, addresses and rules agree exactly."""
 

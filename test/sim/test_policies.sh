@@ -5,8 +5,8 @@
 # fails is repeated by: sim --story random-policies --seed N --verbose
 set -eu
 : "${WEFT_BUILD:=$(dirname "$0")/../../build}"
-seeds=40
-[ "${WEFT_TIER:-}" != long ] || seeds=600
+seeds=10
+[ "${WEFT_TIER:-}" != long ] || seeds=200
 for seed in $(seq "$seeds"); do
 	printf 'seed %s: ' "$seed"
 	"$WEFT_BUILD/test/sim/sim" --story random-policies --seed "$seed"

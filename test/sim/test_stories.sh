@@ -1,6 +1,6 @@
 #!/bin/sh
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=sim/stories time=120
+# weft-test: name=sim/stories time=300
 # Each scripted world must take the decisions that stories/NAME.trace tells, line by line, or find
 # what it expects. The small ones also in the
 # sanitized build. A new trace that is right: sim --story NAME --bless

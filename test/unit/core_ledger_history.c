@@ -4,7 +4,7 @@
  */
 #include "ledgers.h"
 
-enum { COMMANDS = 3000, SEEDS = 12 };
+enum { COMMANDS = 3000, GATE_SEEDS = 3, LONG_SEEDS = 12 };
 
 struct sent {
 	struct command command;
@@ -161,8 +161,10 @@ static void send_again(struct watch *watch)
 static void commands_act_once_in_any_order(void)
 {
 	static struct watch watch;
+	const char *tier = getenv("WEFT_TIER");
+	uint64_t seeds = tier && strcmp(tier, "long") == 0 ? LONG_SEEDS : GATE_SEEDS;
 
-	for (uint64_t seed = 1; seed <= SEEDS; seed++) {
+	for (uint64_t seed = 1; seed <= seeds; seed++) {
 		memset(&watch, 0, sizeof(watch));
 		history_init(&watch.history, seed, seed % 3 ? 22 : 20);
 		while (watch.n < COMMANDS) {

@@ -431,6 +431,10 @@ class DeafThrower(Thrower):
             if sock := self.connect(socket.AF_INET, tuple(order["tcp"])):
                 sock.sendall(own[:order["preamble"]] + LENGTH.pack(len(hello)) + hello)
                 due[sock] = (LENGTH.pack(len(command)) + command) * 100
+        # On a slow machine the flood would delay the last greetings beyond their time limit.
+        for sock in due:
+            sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVLOWAT, order["preamble"] + 1)
+            select.select([sock], [], [])
         while due:
             for sock in select.select([], list(due), [])[1]:
                 try:

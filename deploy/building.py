@@ -14,7 +14,7 @@ import textwrap
 import time
 
 ROOT = os.path.realpath(os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
-RELEASE = ("--buildtype=release", "-Dwerror=false")
+RELEASE = ("--buildtype=release", "-Dtests=false", "-Dwerror=false")
 WIDTH = 90
 
 
@@ -100,12 +100,13 @@ def make(screen, directory, options=RELEASE, targets=("all",), env=None, inputs=
             raise BuildError(f"cannot write to {directory}: run this as its owner, or as root")
         if any(path.iterdir()) and not (path / "meson-private").is_dir():
             raise BuildError(f"{directory} is not a build directory of meson: move it away")
-        have = stamp.read_text().split("\n", 1) if stamp.exists() else [""]
-        if have[0] != wanted[0]:  # meson cannot change these in a directory that it has configured
-            shutil.rmtree(path)
-            run("meson", "setup", *options, directory, ROOT)
-        elif have != wanted:
-            run("meson", "setup", "--reconfigure", *options, directory, ROOT)
+        have = stamp.read_text().split("\n", 1) if stamp.exists() else []
+        if have and have[0] != wanted[0]:  # meson cannot change these in a configured directory
+            for entry in path.iterdir():
+                (shutil.rmtree if entry.is_dir() else os.unlink)(entry)
+        if have != wanted:  # A directory that the user has set up keeps its other options.
+            again = ["--reconfigure"] * (path / "build.ninja").exists()
+            run("meson", "setup", *again, *options, directory, ROOT)
         stamp.write_text("\n".join(wanted))
         jobs = os.environ.get("WEFT_JOBS") or str(len(os.sched_getaffinity(0)))
         run("ninja", "-C", directory, "-j", jobs, *targets)

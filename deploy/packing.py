@@ -89,4 +89,6 @@ def main(make, options):
     except (OSError, subprocess.CalledProcessError, building.BuildError) as error:
         screen.failed(str(error))
         return 1
+    except KeyboardInterrupt:
+        return 130
     return 0

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=bench-gossip time=240 needs=root
+# weft-test: name=bench-gossip time=240 needs=root tier=long
 """test/bench/gossip runs, and the figures that no load can change meet their goals."""
 
 import json

@@ -18,7 +18,10 @@ kept.use_tools()
 
 
 def command(*argv, cwd=SOURCE, text_in=None):
-    """(exit code, output and errors together)"""
+    """(exit code, output and errors together). Without the program, the check is skipped."""
+    if "/" not in str(argv[0]) and not shutil.which(argv[0]):
+        print(f"{argv[0]} is not installed: run deploy/install-packages test")
+        sys.exit(77)
     done = subprocess.run(argv, cwd=cwd, input=text_in, stdout=subprocess.PIPE,
                           stderr=subprocess.STDOUT, text=True, errors="replace", check=False)
     return done.returncode, done.stdout
@@ -53,7 +56,7 @@ def global_symbols(objects):
 def project_files(*endings):
     """Files of the project with one of these endings ("" for files without any), by name."""
     # safe.directory: a checkout of somebody else's, tested by root, is still only read.
-    code, listed = command("git", "-c", "safe.directory=*", "ls-files", "-z")
+    code, listed = command("env", "git", "-c", "safe.directory=*", "ls-files", "-z")
     if code == 0:
         names = listed.split("\0")
     else:  # an unpacked archive

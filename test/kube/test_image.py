@@ -48,6 +48,8 @@ def build_image(out, *argv, build=None, umask=0o022, **env):
 
 
 def must_build(out, *argv, **how):
+    if not shutil.which("apt-get"):
+        raise check.Skip("the image is made of Debian's packages, and there is no apt-get here")
     code, listed, said = build_image(out, *argv, **how)
     must(code == 0, f"deploy/image/build ended with {code}: {said}")
     return listed

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=direct time=400 needs=root
+# weft-test: name=direct time=400 needs=root tier=long
 """Direct routes (protocol.md 3.12). n1 and n2 get them; n3 does not want them; n4 wants them, but
 its strict source check drops such packets. They are switched on and off and outlive restarts
 without a lost packet, let no stranger in, are repaired, and give way to the tunnel when a switch

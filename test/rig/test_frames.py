@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=frames time=300 needs=root agents=release
+# weft-test: name=frames time=300 needs=root agents=release tier=long
 """Random and damaged frames at the peers' TCP port, read by the agent and not only sent, and as
 many at the local socket: the agent lives, its memory does not grow, its log does not flood, and it
 goes on serving. A share of them; the million at each is test_frames_million.py."""

@@ -54,6 +54,8 @@ def rows(top):
         if path.suffix == ".c":
             if path.parent.name == "unit" or path.name.startswith("fuzz_"):
                 yield path.parent.name, path.stem
+        elif path.suffix not in ("", ".py", ".sh") or path.name.endswith("~"):
+            continue
         elif path.parent.name != "runner" and (test := header(path)):
             if test["name"] in names:
                 sys.exit(f"{path}: another test has the name {test['name']}")

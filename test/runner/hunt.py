@@ -120,6 +120,8 @@ def main():
     parser.add_argument("--jobs", type=int, default=CPUS, metavar="N")
     options, screen = parser.parse_args(), building.Screen(sys.stdout)
     kinds = options.only or [kind for kind in KINDS if kind != "rig" or os.geteuid() == 0]
+    if "rig" in kinds and os.geteuid() != 0:
+        parser.error("rig makes network namespaces, which only root may do")
     try:
         tries = {kind: prepare(kind, screen, str(TESTS.parent / "build")) for kind in kinds}
         screen.step(f"hunting for {options.minutes:g} minutes")
@@ -128,6 +130,8 @@ def main():
     except (building.BuildError, OSError) as error:
         print(error)
         return 2
+    except KeyboardInterrupt:
+        return 130
     print(", ".join(f"{runs[kind]} runs of {kind}" for kind in kinds) + f": {found} found")
     return int(found > 0)
 

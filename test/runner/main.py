@@ -7,6 +7,7 @@ import contextlib
 import glob
 import json
 import os
+import shlex
 import signal
 import subprocess
 import sys
@@ -23,21 +24,23 @@ CPUS = len(os.sched_getaffinity(0))
 # Most tests wait for the agent's timers, so many of them share a CPU.
 JOBS = {"gate": min(6 * CPUS, 32), "long": min(5 * CPUS, 32)}
 EVERYTHING = ("all", "test_programs", "unit_tests")
-RELEASE = ("--buildtype=release", "-Dwerror=true")
+RELEASE = ("--buildtype=release", "-Dtests=false", "-Dwerror=true")
 SANITIZED = ("-Db_sanitize=address,undefined", "-Db_lundef=false", "-Doptimization=1",
-             "-Dwerror=true", "-Dmutants=true")
+             "-Dwerror=true", "-Dmutants=true", "-Dc_args=-g1")  # reports need only line numbers
 # What the long tests of a suite need: purposes of deploy/packages, and commands that fill a cache.
 KUBERNETES = "test/kube/build --peers --suites"
 NEEDS = {
     "bench": ("vm", KUBERNETES),
     "checks": ("metrics",),
     "kube": ("push registry", KUBERNETES),
-    "package": ("cross tarball lintian podman",),
+    "model": ("model",),
+    "package": ("deb boot cross tarball lintian podman",),
     "page": ("page",),
     "policy": ("kube", KUBERNETES),
+    "readme": ("deb boot",),
     "rig": ("metrics ufw",),
     "runtimes": ("podman", "test/runtimes/build"),
-    "vm": ("vm cross vagrantfile",),
+    "vm": ("vm deb cross vagrantfile",),
 }
 
 
@@ -81,9 +84,10 @@ def select(tests, options):
                                    if options.long or options.list or test[2] == "gate"]
 
 
-def fetch(tests):
+def fetch(tests, options):
     """If one of these commands fails, it says why, and the tests that need it are skipped."""
     needs = [NEEDS.get(suite, ("",)) for _, suite, tier in tests if tier == "long"]
+    needs += [("coverage",)] * (options.tier == "long")
     purposes = sorted({purpose for need in needs for purpose in need[0].split()})
     commands = [f"deploy/install-packages {' '.join(purposes)}"] * bool(purposes)
     commands += sorted({command for need in needs for command in need[1:]})
@@ -142,10 +146,12 @@ def report(names, results, options):
         reasons.setdefault(results[name]["stdout"].strip().split("\n")[-1], []).append(name)
     for reason, some in reasons.items():
         print(f"skipped {', '.join(some)}: {reason}")
-    seed = f"WEFT_SEED={os.environ['WEFT_SEED']} " if "WEFT_SEED" in os.environ else ""
+    again = ["sudo"] * ("SUDO_UID" in os.environ)
+    again += [f"{name}={shlex.quote(os.environ[name])}" for name in ("WEFT_SEED", "CC")
+              if name in os.environ]
+    again += ["test/run", *["--long"] * (options.tier == "long"), "--only"]
     for name in sorted(set(results) - {*passed, *skipped}):
-        print(f"failed {name}; repeat it with: {seed}test/run "
-              f"{'--long ' * (options.tier == 'long')}--only {name}")
+        print(f"failed {name}; repeat it with: {' '.join(again)} {name}")
     if len(results) < len(names):
         print(f"{len(names) - len(results)} tests did not run to their end, and count as failed")
     n_skipped = 0 if options.no_skips else len(skipped)
@@ -154,7 +160,7 @@ def report(names, results, options):
 
 def run(screen, options, tests):
     names = [name for name, _, _ in tests]
-    fetch(tests)
+    fetch(tests, options)
     screen.restart()
     sanitized = build(screen, options, names)
     screen.step(f"running {len(names)} tests")
@@ -185,7 +191,7 @@ def main():
         counts = run(screen, options, tests)
     except KeyboardInterrupt:
         print("interrupted before the first test")
-    except (building.BuildError, SystemExit) as error:
+    except (building.BuildError, OSError, SystemExit) as error:
         print(error)
     print(f"{screen.seconds:.0f} s\n" + "{} passed, {} failed, {} skipped".format(*counts))
     return int(counts[1] > 0 or counts[0] == 0)

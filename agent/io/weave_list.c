@@ -89,9 +89,9 @@ static const struct {
 	{ "FORWARD", " -i weave ! -o weave", "ACCEPT" },
 	{ "FORWARD", " -o weave --ctstate RELATED,ESTABLISHED", "ACCEPT" },
 	{ "FORWARD", " -i docker0 -o weave", "DROP" },
-	{ "INPUT", " -i docker0 -p tcp -d ADDRESS --dport 6783", "DROP" },
-	{ "INPUT", " -i docker0 -p udp -d ADDRESS --dport 6783", "DROP" },
-	{ "INPUT", " -i docker0 -p udp -d ADDRESS --dport 6784", "DROP" },
+	{ "INPUT", " -d ADDRESS -i docker0 -p tcp --dport 6783", "DROP" },
+	{ "INPUT", " -d ADDRESS -i docker0 -p udp --dport 6783", "DROP" },
+	{ "INPUT", " -d ADDRESS -i docker0 -p udp --dport 6784", "DROP" },
 	{ "OUTPUT", " ! -p esp --dir out --pol none --mark 0x20000/0x20000", "DROP" },
 };
 

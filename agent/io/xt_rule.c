@@ -68,9 +68,17 @@ static void say_protocol(struct xt_rule *rule, bool inverted, unsigned protocol)
 	say(rule, inverted, "-p %s", name);
 }
 
+/* It always comes first, because the versions of iptables-nft compare it at different places. */
 static void say_destination(struct xt_rule *rule, bool inverted, uint32_t mask)
 {
+	char others[sizeof(rule->conditions)];
+	size_t len;
+
+	memcpy(others, rule->conditions, sizeof(others));
+	rule->conditions[0] = '\0';
 	say(rule, inverted, "-d %s", mask == UINT32_MAX ? "ADDRESS" : "NETWORK");
+	len = strlen(rule->conditions);
+	memcpy(rule->conditions + len, others, sizeof(others) - len - 1);
 }
 
 const char *xt_rule_text(char text[static XT_RULE_TEXT_MAX], const char *chain,

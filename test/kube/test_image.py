@@ -183,13 +183,13 @@ def check_licence(tree):
 def check_sizes(tree, held, programs, listed):
     agent = reachable(tree, held, [name for name in programs if name != "usr/sbin/weft-kube"])
     texts = [name for name in held if name in TEXTS or name.startswith(LICENCES)]
-    # All licences are counted as the agent's: more than it is told to have, never less.
+    # This counts the licences of weft-kube's libraries too, so it is an upper bound.
     agent_bytes = sum(held[name] for name in agent | set(texts))
-    must(agent_bytes < AGENT_LIMIT, f"the agent's part has {agent_bytes} bytes")
     must(sum(held.values()) < ALL_LIMIT, f"the image has {sum(held.values())} bytes")
     told = int(re.search(r"^ *([0-9,]+)  agent  of", listed, re.M)[1].replace(",", ""))
     must(sum(held[name] for name in agent) <= told <= agent_bytes,
          f"the agent's part is told to have {told} bytes, and has up to {agent_bytes}")
+    must(told < AGENT_LIMIT, f"the agent's part has {told} bytes")
 
 
 def check_sbom(path, archive, tree, held):

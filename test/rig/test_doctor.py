@@ -86,7 +86,7 @@ def check_blind(node):
 def check_bogons(node):
     node.run(*"iptables-nft -t raw -A PREROUTING -s 10.0.0.0/8 -i weft-vx -j DROP".split())
     cure(node, "tunnel", f"PREROUTING drops packets from {RANGE} that enter by weft-vx",
-         f'"weft-vx" ip saddr {RANGE} .*accept')
+         f'("weft-vx" ip saddr {RANGE}|saddr {RANGE} iifname "weft-vx") .*accept')
     node.nft("delete table ip raw")
 
 

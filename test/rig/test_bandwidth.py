@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=bandwidth time=240 needs=root
+# weft-test: name=bandwidth time=240 needs=root agents=release
 """The capability `bandwidth`: bytes never pass faster than the limit, the limits come before the
 pod's address and are repaired, and no way to end a pod leaves its ifb behind. A busy machine only
 makes transfers slower, so a lower bound is asked of `tc`, not of the clock."""

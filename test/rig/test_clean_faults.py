@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=clean-faults time=900 needs=root tier=long
+# weft-test: name=clean-faults time=900 needs=root tier=long agents=release
 """weftd --clean=weave, against the stand-in for Weave, when things go wrong: it is killed, runs
 twice at once beside a busy firewall and a stream between Weft's pods, meets what others have tied
 to Weave's objects, and lacks rights or sight. Arguments name single cases."""

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=reset time=300 needs=root
+# weft-test: name=reset time=300 needs=root agents=release
 """weftd --reset: refused while an agent runs; otherwise it removes everything of Weft's and nothing
 else, and restores forwarding. It works with CAP_NET_ADMIN alone, and completes a reset that was
 killed. A node that left first gets its name back; one that did not is told. The only keeper of a

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=snapshots time=500 needs=root tier=long
+# weft-test: name=snapshots time=500 needs=root tier=long agents=release
 """Machines that go back in time or exist twice (protocol.md 3.6, 3.11). After each event no
 address exists twice in any namespace, and all pods are reached."""
 

@@ -1,6 +1,6 @@
 #!/bin/sh
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=bench-sheets time=120
+# weft-test: name=bench-sheets time=120 tier=long
 # 1,000 nodes with 30,000 pods, ten of a kind: memory, a joiner's bytes, and those of one change.
 set -eu
 : "${WEFT_BUILD:=$(dirname "$0")/../../build}"

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=mtu time=300 needs=root
+# weft-test: name=mtu time=300 needs=root tier=long
 """A card's MTU is lowered and raised under traffic, also while no agent runs; jumbo nodes beside
 others. No agent can change a running pod's interface, so ICMP and the MSS clamp tell the pod."""
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=paths time=400 needs=root
+# weft-test: name=paths time=400 needs=root tier=long
 """UDP is blocked, or large packets are lost: into one node, out of it, and on both ends of a path.
 Or a FORWARD chain drops. Every node names the fault within 30 s, and no longer 30 s after the cure.
 Firewalls that pods do not notice, stopped agents and a pod's flood are no fault. Each scene mostly

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=ports time=180 needs=root
+# weft-test: name=ports time=180 needs=root tier=long
 """Nobody but nodes reaches the agents' and the tunnels' ports, and nothing gets into pods beside
 the tunnel. A pod (as nobody), a container of another engine, which its host masquerades, and a
 host of the nodes' network try every address of every node, and Services that lead there, made by

@@ -117,6 +117,8 @@ def the_condition_is_set_again(program):
     """Somebody takes it away; the node is registered again under its name."""
     with World(program, ready=True) as (api, agent, kube):
         api.wait(lambda a: a.count(PATCHED) == 1, "for a patch")
+        # A patch that is counted but not applied yet would undo the next change.
+        api.wait(lambda a: "WeftIsUp" in str(a.nodes["n1"]), "for the condition")
         api.happens("MODIFIED", node("n1", address="192.0.2.1", conditions=[
             {**NETWORK_UP, "status": "True"}]))
         api.wait(lambda a: a.count(PATCHED) == 2, "for a second patch")

@@ -115,17 +115,18 @@ def the_condition_is_there_already(program):
 @each_program
 def the_condition_is_set_again(program):
     """Somebody takes it away; the node is registered again under its name."""
+    def wait_applied(patches):
+        """A patch that is counted but not applied yet would undo the next change."""
+        api.wait(lambda a: a.count(PATCHED) == patches and "WeftIsUp" in str(a.nodes["n1"]),
+                 f"for patch {patches}")
     with World(program, ready=True) as (api, agent, kube):
-        api.wait(lambda a: a.count(PATCHED) == 1, "for a patch")
-        # A patch that is counted but not applied yet would undo the next change.
-        api.wait(lambda a: "WeftIsUp" in str(a.nodes["n1"]), "for the condition")
+        wait_applied(1)
         api.happens("MODIFIED", node("n1", address="192.0.2.1", conditions=[
-            {**NETWORK_UP, "status": "True"}]))
-        api.wait(lambda a: a.count(PATCHED) == 2, "for a second patch")
+            {**NETWORK_UP, "status": "True", "reason": "OtherIsDown"}]))
+        wait_applied(2)
         api.happens("DELETED", node("n1"))
         api.happens("ADDED", node("n1", uid="new", address="192.0.2.1"))
-        api.wait(lambda a: a.count(PATCHED) == 3, "for a third patch")
-        api.wait(lambda a: "WeftIsUp" in str(a.nodes["n1"]), "for the condition")
+        wait_applied(3)
 
 
 @case

@@ -51,7 +51,7 @@ def enforces(node):
 
 
 def run(mode):
-    source = previous.build("all")
+    source = previous.build()
     with kubetest.told(Cluster(3, mode, build_directory())) as cluster:
         install_previous(cluster, source)
         shop.apply(cluster, *shop.namespace(SHOP), policy("closed", {}),

@@ -52,7 +52,7 @@ KUBERNETES_NAMES = ("kube-apiserver", "kube-controller-manager", "kube-scheduler
 PROGRAM_SOURCES = ("programs.py", "src/*")
 IMAGE_SOURCES = (*PROGRAM_SOURCES, "images.py", "containerd.py")
 PEER_SOURCES = ("peers.py",)
-SUITE_SOURCES = ("programs.py", "judges.py", "src/netpol/*", "src/cyclonus/*")
+SUITE_SOURCES = ("programs.py", "judges.py", "src/*/*")
 JUDGE_SOURCES = ("programs.py", "foreign.py", "../policy/foreign/*")
 # Programs that a cluster needs and a minimal Debian has not; deploy/packages, group kube.
 NEEDED = ("etcd", "containerd", "ctr", "runc", "iptables", "nft", "conntrack", "curl", "openssl")

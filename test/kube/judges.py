@@ -3,6 +3,7 @@
 cyclonus. Called by test/kube/build --suites alone."""
 
 import os
+import pathlib
 import shutil
 
 import cache
@@ -10,6 +11,20 @@ import programs
 from rigpath import HERE
 
 CYCLONUS = "github.com/mattfenwick/cyclonus"
+EXEC = "e2epod.ExecWithOptions(k.framework, "
+
+
+def copy_source(name, module):
+    return shutil.copytree(os.path.join(HERE, "src", name), os.path.join(module, name))
+
+
+def copy_netpol(package):
+    """The suite's call that starts a probe is private, so its files join our program."""
+    said = programs.run("go", "list", "-f", "{{.Dir}}", "k8s.io/kubernetes/test/e2e/network/netpol",
+                        cwd=package)
+    for path in pathlib.Path(said.strip()).glob("*.go"):
+        text = path.read_text(encoding="utf-8").replace("package netpol", "package main", 1)
+        programs.write(os.path.join(package, path.name), text.replace(EXEC, "k.connect("))
 
 
 def build(out, work, say):
@@ -17,10 +32,12 @@ def build(out, work, say):
     kubernetes, cyclonus = os.path.join(work, "k8s"), os.path.join(work, "cyclonus")
     say("Kubernetes' tests of NetworkPolicy (2 minutes at first)")
     programs.kubernetes_module(kubernetes)
-    shutil.copytree(os.path.join(HERE, "src", "netpol"), os.path.join(kubernetes, "netpol"))
+    copy_source("prober", kubernetes)
+    copy_netpol(copy_source("netpol", kubernetes))
     programs.go_build(kubernetes, "./netpol", os.path.join(out, "netpol"), programs.version_flags())
     say(f"cyclonus {cache.CYCLONUS} (3 minutes at first)")
     shutil.copytree(os.path.join(HERE, "src", "cyclonus"), cyclonus)
+    copy_source("prober", cyclonus)
     programs.write(os.path.join(cyclonus, "go.mod"),
                    f"module weft.test/cyclonus\n\nrequire {CYCLONUS} {cache.CYCLONUS}\n")
     programs.go_build(cyclonus, ".", os.path.join(out, "cyclonus"))

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Kubernetes' own tests of NetworkPolicy, unchanged, without the rest of its e2e suite.
+// Kubernetes' own tests of NetworkPolicy, without the rest of its e2e suite. judges.py copies them
+// into this package, and changes one call: they probe through connect.go.
 package main
 
 import (
@@ -9,8 +10,6 @@ import (
 	"github.com/onsi/ginkgo/v2"
 	"github.com/onsi/gomega"
 	"k8s.io/kubernetes/test/e2e/framework"
-
-	_ "k8s.io/kubernetes/test/e2e/network/netpol"
 )
 
 type verdict struct{}

@@ -6,7 +6,6 @@ import shutil
 import subprocess
 
 import check
-import kept
 from check import must, step
 
 MARKER = "test/rig/previous-version"
@@ -17,24 +16,17 @@ def git(*argv):
     return done.stdout if done.returncode == 0 else b""
 
 
-def compile_commit(commit, source):
-    subprocess.run(["tar", "-x"], input=git("archive", commit), cwd=source, check=True)
-    for argv in ("meson setup build -Doptimization=0 -Ddebug=false", "ninja -C build"):
-        done = subprocess.run(argv.split(), cwd=source, capture_output=True, text=True)
-        must(done.returncode == 0, f"{argv}: {done.stdout[-2000:]}{done.stderr}")
-
-
-def build():
-    """Returns the directory of its sources; the programs are in build/ there. It is built once."""
+def build(target):
+    """Returns the directory of its sources; the programs are in build/ there."""
     # The first commit of a shallow clone seems to change every file, and has no parent.
     found = shutil.which("git") and git("log", "-1", "--format=%H %P", "--", MARKER).split()
     if not found or len(found) < 2:
         raise check.Skip(f"no git history back to the last change of {MARKER}")
-    commit = found[0].decode()
-    source = os.path.join(kept.root("previous"), commit)
-    with kept.locked(kept.root("previous")):
-        if not os.path.isdir(source):
-            with kept.appearing(source) as fresh:
-                compile_commit(commit, fresh)
-    step(f"the previous version is {commit}")
+    commit, source = found[0].decode(), os.path.join(os.environ["WEFT_TMP"], "previous")
+    os.mkdir(source)
+    subprocess.run(["tar", "-x"], input=git("archive", commit), cwd=source, check=True)
+    for argv in ("meson setup build -Doptimization=0 -Ddebug=false", f"ninja -C build {target}"):
+        done = subprocess.run(argv.split(), cwd=source, capture_output=True, text=True)
+        must(done.returncode == 0, f"{argv}: {done.stdout[-2000:]}{done.stderr}")
+    step(f"built {target} of {commit}")
     return source

@@ -25,7 +25,7 @@ IPV6 = ("--families", "v4,v6", "--v6-prefix", "fd12:3456:789a::/48")
 
 
 def build_previous():
-    return os.path.join(build(), "build/agent/weftd")
+    return os.path.join(build("agent/weftd"), "build/agent/weftd")
 
 
 class Mixed(Cluster):

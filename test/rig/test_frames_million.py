@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=frames-million time=1500 needs=root tier=long agents=release
+# weft-test: name=frames-million time=1500 needs=root tier=soak agents=release
 """The million frames at each door that the agent is held against: test_frames.py at full size."""
 
 import check

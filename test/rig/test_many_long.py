@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=many-long time=1200 needs=root tier=long agents=release
+# weft-test: name=many-long time=1200 needs=root tier=soak agents=release
 """60 agents and ten minutes of faults: test_many.py at full size."""
 
 import check

@@ -10,6 +10,7 @@ first ten lines:
                   Tests with a higher limit start earlier.
   needs=root      It is skipped for other users.
   tier=long       It is not part of the gate.
+  tier=soak       It repeats a random test for ten minutes or more: `test/hunt --only soak` runs it.
   suite=NAME      The default is the name of its folder.
   parallel=no     It measures, and runs last, with the machine for itself.
   agents=release  In the long tier, the suite `rig` runs sanitized agents. This test does not.
@@ -23,7 +24,7 @@ import sys
 
 TESTS = pathlib.Path(__file__).resolve().parents[1]
 HEADER = re.compile(r"^# weft-test:(.*)$", re.M)
-FIELDS = {"name": r"[\w./-]+", "time": r"[1-9]\d*", "needs": "root", "tier": "long",
+FIELDS = {"name": r"[\w./-]+", "time": r"[1-9]\d*", "needs": "root", "tier": "long|soak",
           "suite": r"[a-z]+", "parallel": "no", "agents": "release"}
 
 

@@ -10,6 +10,7 @@ import concurrent.futures
 import functools
 import itertools
 import os
+import pathlib
 import secrets
 import subprocess
 import sys
@@ -25,7 +26,7 @@ sys.path += [str(TESTS / "sim"), str(TESTS / "fuzz")]
 import fuzzer  # noqa: E402
 import worlds  # noqa: E402
 
-KINDS = ("sim", "fuzz", "rig")
+KINDS = ("sim", "fuzz", "rig", "soak")
 FUZZ = ("-Db_sanitize=address,undefined", "-Db_lundef=false", "-Dfuzz=true", "-Doptimization=1")
 FUZZ_S = 20
 # The tests that call check.seed().
@@ -76,6 +77,9 @@ def prepare(kind, screen, build):
     building.make(screen, build, RELEASE, ["all", "test_programs"], inputs=discover.listing())
     if kind == "rig":
         return [functools.partial(try_rig, build, TESTS / script) for script in SEEDED]
+    if kind == "soak":
+        return [functools.partial(try_rig, build, pathlib.Path(row[1]))
+                for row in discover.rows(TESTS) if row[0] == "script" and row[4] == "soak"]
     sim = f"{build}/test/sim/sim"
     return [functools.partial(try_command, sim, "--story", "random-policies"),
             functools.partial(try_command, sim, "--nodes", "40", "--minutes", "3"),
@@ -116,12 +120,14 @@ def hunt(tries, seeds, seconds, jobs):
 def main():
     parser = argparse.ArgumentParser(prog="test/hunt", description=__doc__)
     parser.add_argument("--minutes", type=float, default=10, help="after the build (10)")
-    parser.add_argument("--only", choices=KINDS, action="append", help="rig needs root")
+    parser.add_argument("--only", choices=KINDS, action="append",
+                        help="rig and soak need root. soak runs only if it is named: each of its "
+                             "tests takes 10 to 30 minutes")
     parser.add_argument("--jobs", type=int, default=CPUS, metavar="N")
     options, screen = parser.parse_args(), building.Screen(sys.stdout)
-    kinds = options.only or [kind for kind in KINDS if kind != "rig" or os.geteuid() == 0]
-    if "rig" in kinds and os.geteuid() != 0:
-        parser.error("rig makes network namespaces, which only root may do")
+    kinds = options.only or ["sim", "fuzz", *["rig"] * (os.geteuid() == 0)]
+    if {"rig", "soak"} & set(kinds) and os.geteuid() != 0:
+        parser.error("rig and soak make network namespaces, which only root may do")
     try:
         tries = {kind: prepare(kind, screen, str(TESTS.parent / "build")) for kind in kinds}
         screen.step(f"hunting for {options.minutes:g} minutes")

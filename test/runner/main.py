@@ -46,7 +46,8 @@ NEEDS = {
 
 def parse_arguments():
     parser = argparse.ArgumentParser(prog="test/run", description=__doc__, allow_abbrev=False)
-    parser.add_argument("--long", action="store_true", help="all tests, each at its full size")
+    parser.add_argument("--long", action="store_true",
+                        help="also the slow tests, and each at its full size")
     parser.add_argument("--suite", metavar="NAME", action="append", default=[],
                         help="one suite of --long; may be repeated")
     parser.add_argument("--only", metavar="NAME", action="append", default=[],
@@ -73,7 +74,7 @@ def select(tests, options):
     if unknown := set(options.suite) - (suites := {suite for _, suite, _ in tests}):
         raise building.BuildError(f"there is no suite {min(unknown)}; the suites are "
                                   f"{', '.join(sorted(suites))}")
-    chosen = [test for test in tests if test[1] in options.suite]
+    chosen = [test for test in tests if test[1] in options.suite and test[2] != "soak"]
     for wanted in options.only:
         found = ([test for test in tests if test[0] == wanted] or
                  [test for test in tests if test[0].startswith(wanted)])
@@ -81,12 +82,12 @@ def select(tests, options):
             raise building.BuildError(f"no test's name begins with {wanted}: see test/run --list")
         chosen += found
     return sorted(set(chosen)) or [test for test in tests
-                                   if options.long or options.list or test[2] == "gate"]
+                                   if options.list or test[2] in ("gate", options.tier)]
 
 
 def fetch(tests, options):
     """If one of these commands fails, it says why, and the tests that need it are skipped."""
-    needs = [NEEDS.get(suite, ("",)) for _, suite, tier in tests if tier == "long"]
+    needs = [NEEDS.get(suite, ("",)) for _, suite, tier in tests if tier != "gate"]
     needs += [("coverage",)] * (options.tier == "long")
     purposes = sorted({purpose for need in needs for purpose in need[0].split()})
     commands = [f"deploy/install-packages {' '.join(purposes)}"] * bool(purposes)

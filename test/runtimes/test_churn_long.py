@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=churn-long time=3000 needs=root tier=long
+# weft-test: name=churn-long time=3000 needs=root tier=soak
 """The test `churn` with 200 pods on each node, for 20 minutes."""
 
 import parts  # noqa: F401

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 # weft-test: name=kube-netpol time=3000 needs=root tier=long
-"""Kubernetes' own tests of NetworkPolicy (netpol.py). They take 20 minutes of two cores, so --long
-runs them with kube-proxy in one mode; WEFT_PROXY=nftables chooses the other."""
+"""Kubernetes' own tests of NetworkPolicy (netpol.py). kube-proxy is in iptables mode, because
+kube-cyclonus has the other; WEFT_PROXY=nftables changes that."""
 
 import os
 

@@ -160,6 +160,15 @@ def is_reset(sock):
     return NotYet("it is open")
 
 
+def lose_link(node, pod):
+    """Until the agent has noticed, it tells the next pod to try again later."""
+    def has_rule():
+        return " . 5353 " in node.run("nft", "list", "ruleset")
+    must(has_rule(), "no rule has the port")
+    node.ip(f"link del {pod.host_end}")
+    wait_until(lambda: not has_rule(), WAIT_S, "the end of the port's rule")
+
+
 def check_port_moves(node, source, address):
     """One UDP socket keeps sending while three pods have the port, one after the other. The first
     gets a DEL, and the second only loses its link."""
@@ -184,7 +193,10 @@ def check_port_moves(node, source, address):
                     exchange(client, server)
                     exchange(old, accepted)
                     must_equal(fast.count(node, "slow"), slow, "packets on the slow path")
-                    node.ip(f"link del {pod.host_end}") if name == "vanished" else pod.detach()
+                    if name == "vanished":
+                        lose_link(node, pod)
+                    else:
+                        pod.detach()
         old.close()
     for name in ("deleted", "vanished", "last"):
         node.pods[name].remove()

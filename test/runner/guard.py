@@ -10,6 +10,7 @@ from another session or namespace. So it never touches a process of another test
 
 import contextlib
 import ctypes
+import fcntl
 import os
 import pathlib
 import re
@@ -23,12 +24,13 @@ import time
 sys.dont_write_bytecode = True
 
 import discover  # noqa: E402
-from patience import Patience  # noqa: E402
+from patience import Patience, runnable  # noqa: E402
 
 SKIP = 77
 INTERRUPTS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 PR_SET_PDEATHSIG, PR_SET_CHILD_SUBREAPER = 1, 36
 CLEANUP_S = 10  # for a test that is told to end
+QUEUE_MAX, QUEUE_WAIT_S = 2, 120  # threads that want each CPU; the longest wait for fewer
 NAMESPACES, LINKS = "/run/netns", "/sys/class/net"
 WEFT_LINK = re.compile(r"weft-vx6?|w[fb][0-9a-f]{12}")
 
@@ -109,6 +111,23 @@ def run(script, env, seconds):
     return code
 
 
+def wait_for_cpu():
+    """Holds a long test back while the CPUs have enough work, as `make -l` does. No number of jobs
+    could do that: one test waits for timers for half an hour, and the next fills every CPU. One
+    guard at a time measures, so it sees the load of the test before. False if a signal came."""
+    with open(__file__, "rb") as turn:
+        fcntl.flock(turn, fcntl.LOCK_EX)
+        for _ in range(QUEUE_WAIT_S):
+            others = 0
+            for _ in range(10):
+                if signal.sigtimedwait(INTERRUPTS, 0.1):
+                    return False
+                others += (runnable() - 1) / 10
+            if others <= QUEUE_MAX * os.cpu_count():
+                break
+    return True
+
+
 def environment(build, test):
     env = {"WEFT_BUILD": build, "WEFT_TIER": "gate", **os.environ, "PYTHONHASHSEED": "0",
            "WEFT_RUN_ID": secrets.token_hex(4), "PYTHONDONTWRITEBYTECODE": "1"}
@@ -122,6 +141,8 @@ def guard(build, script):
     if "needs" in test and os.geteuid() != 0:
         print("needs root")
         return SKIP
+    if os.environ.get("WEFT_PACED") and not wait_for_cpu():
+        return 1
     env, links, begun = environment(build, test), names_in(LINKS), time.monotonic()
     with tempfile.TemporaryDirectory(prefix="weft-test-", ignore_cleanup_errors=True) as tmp:
         code = run(script, {**env, "WEFT_TMP": tmp}, int(test["time"]))

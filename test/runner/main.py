@@ -21,8 +21,9 @@ sys.path.append(os.path.join(ROOT, "deploy"))
 import building  # noqa: E402
 
 CPUS = len(os.sched_getaffinity(0))
-# Most tests wait for the agent's timers, so many of them share a CPU.
-JOBS = {"gate": min(6 * CPUS, 32), "long": min(5 * CPUS, 32)}
+# Most tests wait for the agent's timers, so many of them share a CPU. In the long tier, guard.py
+# also starts none while the CPUs are busy.
+JOBS = {"gate": min(6 * CPUS, 32), "long": min(8 * CPUS, 32)}
 EVERYTHING = ("all", "test_programs", "unit_tests")
 RELEASE = ("--buildtype=release", "-Dtests=false", "-Dwerror=true")
 SANITIZED = ("-Db_sanitize=address,undefined", "-Db_lundef=false", "-Doptimization=1",
@@ -167,7 +168,8 @@ def run(screen, options, tests):
     screen.step(f"running {len(names)} tests")
     results = meson_test(sanitized, names, options.jobs or JOBS[options.tier], {
         "WEFT_BUILD": options.build_dir, "WEFT_BUILD_SANITIZED": sanitized,
-        "WEFT_TIER": options.tier})
+        "WEFT_TIER": options.tier,
+        "WEFT_PACED": "yes" * (options.tier == "long" and len(names) > 1)})
     return report(names, results, options)
 
 

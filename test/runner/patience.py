@@ -19,9 +19,14 @@ def share(cpus, wanting):
     return min(1.0, max(LEAST_SHARE, cpus / max(1, wanting)))
 
 
-def share_now():
+def runnable():
+    """The number of threads that want a CPU now, including ours."""
     with open("/proc/loadavg", encoding="ascii") as f:
-        return share(os.cpu_count(), int(f.read().split()[3].split("/")[0]))
+        return int(f.read().split()[3].split("/")[0])
+
+
+def share_now():
+    return share(os.cpu_count(), runnable())
 
 
 class Patience:

@@ -11,7 +11,7 @@ permissions:
 jobs:
   hunt:
     runs-on: ubuntu-24.04
-    timeout-minutes: 150
+    timeout-minutes: 240
     container:
       image: debian:13
       options: --privileged --init --volume /tmp --volume /var/tmp
@@ -19,6 +19,8 @@ jobs:
       - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git
       - uses: actions/checkout@v4
       - run: test/hunt --minutes 120
+      - if: ${{ !cancelled() }}
+        run: test/hunt --only soak --minutes 60
       - name: Collect the new cases, for git apply
         if: ${{ !cancelled() }}
         run: |

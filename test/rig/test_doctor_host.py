@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=doctor-host time=600 needs=root tier=long
+# weft-test: name=doctor-host time=600 needs=root tier=long agents=release
 """Breaks each row of `weftctl doctor` that concerns one machine, and runs the printed command. A
 function's text says which breakage is faked; doctors.py says which programs are."""
 

@@ -14,7 +14,8 @@ import textwrap
 import time
 
 ROOT = os.path.realpath(os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
-RELEASE = ("--buildtype=release", "-Dtests=false", "-Dwerror=false")
+# As in the packages. -O3 would add 100 KB to the memory of each agent.
+RELEASE = ("-Doptimization=2", "-Ddebug=false", "-Dtests=false", "-Dwerror=false")
 WIDTH = 90
 
 

@@ -25,7 +25,7 @@ CPUS = len(os.sched_getaffinity(0))
 # also starts none while the CPUs are busy.
 JOBS = {"gate": min(6 * CPUS, 32), "long": min(8 * CPUS, 32)}
 EVERYTHING = ("all", "test_programs", "unit_tests")
-RELEASE = ("--buildtype=release", "-Dtests=false", "-Dwerror=true")
+RELEASE = ("-Doptimization=2", "-Ddebug=false", "-Dtests=false", "-Dwerror=true")
 SANITIZED = ("-Db_sanitize=address,undefined", "-Db_lundef=false", "-Doptimization=1",
              "-Dwerror=true", "-Dmutants=true", "-Dc_args=-g1")  # reports need only line numbers
 # What the long tests of a suite need: purposes of deploy/packages, and commands that fill a cache.

@@ -12,7 +12,8 @@ first ten lines:
   tier=long       It is not part of the gate.
   tier=soak       It repeats a random test for ten minutes or more: `test/hunt --only soak` runs it.
   suite=NAME      The default is the name of its folder.
-  parallel=no     It measures, and runs last, with the machine for itself.
+  parallel=no     It runs last, with the machine for itself.
+  args=A,B        Its arguments. They make a benchmark small: as a test, it only has to work.
   agents=release  In the long tier, the suite `rig` runs sanitized agents. This test does not.
 
 docs/CONTRIBUTING.md says what a script finds in its environment.
@@ -25,7 +26,7 @@ import sys
 TESTS = pathlib.Path(__file__).resolve().parents[1]
 HEADER = re.compile(r"^# weft-test:(.*)$", re.M)
 FIELDS = {"name": r"[\w./-]+", "time": r"[1-9]\d*", "needs": "root", "tier": "long|soak",
-          "suite": r"[a-z]+", "parallel": "no", "agents": "release"}
+          "suite": r"[a-z]+", "parallel": "no", "agents": "release", "args": r"\S+"}
 
 
 def header(path):

@@ -94,7 +94,7 @@ def remove_leftovers(run_id, links_before):
                     if WEFT_LINK.fullmatch(name)]
 
 
-def run(script, env, seconds):
+def run(argv, env, seconds):
     def prepare():
         # A shell ignores these for "&" and nohup, but tests send them to their own children.
         for number in INTERRUPTS:
@@ -102,7 +102,7 @@ def run(script, env, seconds):
         signal.pthread_sigmask(signal.SIG_SETMASK, [])
         prctl(PR_SET_PDEATHSIG, signal.SIGTERM)
 
-    test = subprocess.Popen([script], env=env, cwd=discover.TESTS.parent, start_new_session=True,
+    test = subprocess.Popen(argv, env=env, cwd=discover.TESTS.parent, start_new_session=True,
                             stdin=subprocess.DEVNULL, stderr=subprocess.STDOUT, preexec_fn=prepare)
     code = wait(test.pid, seconds, INTERRUPTS)
     if code is None:
@@ -145,7 +145,8 @@ def guard(build, script):
         return 1
     env, links, begun = environment(build, test), names_in(LINKS), time.monotonic()
     with tempfile.TemporaryDirectory(prefix="weft-test-", ignore_cleanup_errors=True) as tmp:
-        code = run(script, {**env, "WEFT_TMP": tmp}, int(test["time"]))
+        argv = [script, *filter(None, test.get("args", "").split(","))]
+        code = run(argv, {**env, "WEFT_TMP": tmp}, int(test["time"]))
         left = remove_leftovers(env["WEFT_RUN_ID"], links)
     print(f"{time.monotonic() - begun:.0f} s, {sum(os.times()[2:4]):.0f} s of CPU", file=sys.stderr)
     if code is None:

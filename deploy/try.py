@@ -172,6 +172,8 @@ def show_commands(screen, rig, pods, url):
     pid = rig.nodes[0].holder.pid
     enter = f"nsenter -t {pid} -n -m -u"
     screen.say("\nIt keeps running. Three commands to copy into another terminal, as root:\n")
+    if any(map(os.path.exists, ("/run/.containerenv", "/.dockerenv"))):
+        screen.say(f"  podman exec -it {os.uname().nodename} bash     # first; or docker exec")
     screen.say(f"  {enter} weftctl status")
     screen.say(f"  {enter} ip netns exec {pods[0].name} ping {pods[-1].address}")
     screen.say(f"  {enter} bash          # a shell on n1: weftctl peers, ipam, pods; ip route")

@@ -48,7 +48,7 @@ NEEDS = {
 def parse_arguments():
     parser = argparse.ArgumentParser(prog="test/run", description=__doc__, allow_abbrev=False)
     parser.add_argument("--long", action="store_true",
-                        help="also the slow tests, and each at its full size")
+                        help="also the slow tests, and more rounds of the others")
     parser.add_argument("--suite", metavar="NAME", action="append", default=[],
                         help="one suite of --long; may be repeated")
     parser.add_argument("--only", metavar="NAME", action="append", default=[],

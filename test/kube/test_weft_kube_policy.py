@@ -170,7 +170,8 @@ def a_tenant_with_too_many_policies_closes_only_itself(program):
         kube.wait_line("no room for the network policy bad/p4096")
         # The watch must have begun: libcurl silently repeats a request that got no answer at all.
         api.happens("MODIFIED", policy("shop/db", RULES * 2))
-        agent.wait(changes, "for a change through the watch")
+        agent.wait(lambda a: len(a.held["policies"].items["shop/db"]["spec"]["ingress"]) >
+                   len(RULES), "for a change through the watch")
         api.happens("DELETED", many[-1])
         api.stop()
         api.start()

@@ -499,12 +499,12 @@ def no_agent(program, path, errno):
 def not_root(program):
     # A copy that nobody can reach, wherever the build directory is.
     with tempfile.TemporaryDirectory(prefix="weft-s-") as directory:
-        os.chmod(directory, 0o755)
+        os.chmod(directory, 0o777)  # A build for coverage writes its counters there.
         copy = shutil.copy(program, directory)
         with FakeAgent(os.path.join(directory, "s"), answers(status=NODE)) as agent:
             os.chmod(agent.path, 0o600)
-            done = weftctl(copy, agent.path, "status",
-                           become=("setpriv", "--reuid=65534", "--clear-groups"))
+            done = weftctl(copy, agent.path, "status", become=(
+                "setpriv", "--reuid=65534", "--clear-groups", "env", f"GCOV_PREFIX={directory}"))
             told(done, FAILED, "",
                  f"weftctl: only root may talk to the agent ({agent.path})\n  next: use sudo\n")
 

@@ -8,7 +8,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/guess.h"
+#include "base/suggest.h"
 
 enum { USAGE_SIZE = 64, SHOWN_MAX = 80 };
 

@@ -6,7 +6,7 @@
 #include "cli/client.h"
 #include "cli/json.h"
 #include "cli/pods.h"
-#include "cli/show.h"
+#include "cli/print.h"
 
 enum { POLL_MS = 200 };
 

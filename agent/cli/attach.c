@@ -6,10 +6,10 @@
 
 #include "cli/client.h"
 #include "cli/json.h"
-#include "cli/place.h"
+#include "cli/pod_netns.h"
 #include "cli/pods.h"
 #include "cli/policy.h"
-#include "cli/show.h"
+#include "cli/print.h"
 #include "cni-shim/netns.h"
 #include "cni-shim/talk.h"
 

@@ -4,9 +4,9 @@
 
 #include "cli/client.h"
 #include "cli/json.h"
-#include "cli/place.h"
+#include "cli/pod_netns.h"
 #include "cli/pods.h"
-#include "cli/show.h"
+#include "cli/print.h"
 #include "cni-shim/talk.h"
 
 static bool is_meant(const Weft__Local__Pod *pod, const struct call *call, const char *path,

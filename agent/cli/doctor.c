@@ -7,7 +7,7 @@
 
 #include "cli/bundle.h"
 #include "cli/client.h"
-#include "cli/show.h"
+#include "cli/print.h"
 #include "weft/limits.h"
 
 static const struct {

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "base/xalloc.h"
-#include "cli/show.h"
+#include "cli/print.h"
 
 static uint64_t count_of(const Weft__Local__Encryption *encryption, const char *state)
 {

@@ -6,8 +6,8 @@
 
 #include "base/vec.h"
 #include "cli/json.h"
-#include "cli/show.h"
-#include "cli/survey.h"
+#include "cli/print.h"
+#include "cli/query.h"
 
 enum { NODE_COLUMNS_MAX = 24, TIME_SIZE = 40 };
 

@@ -5,7 +5,7 @@
 #include <string.h>
 #include <time.h>
 
-#include "cli/show.h"
+#include "cli/print.h"
 
 enum { SENTENCE_SIZE = 2048, TODAY_S = 20 * 3600 };
 

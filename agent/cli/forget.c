@@ -5,7 +5,7 @@
 #include "base/text.h"
 #include "cli/client.h"
 #include "cli/json.h"
-#include "cli/show.h"
+#include "cli/print.h"
 
 /* NULL: this node cannot be forgotten here, and the reason has been printed. */
 static const Weft__Local__Peer *find_peer(const char *name, bool stolen,

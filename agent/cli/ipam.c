@@ -5,7 +5,7 @@
 
 #include "cli/client.h"
 #include "cli/json.h"
-#include "cli/show.h"
+#include "cli/print.h"
 
 enum { BAR_CELLS = 64, OWNERS_SHOWN = 10 };
 

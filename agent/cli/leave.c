@@ -3,7 +3,7 @@
 
 #include "cli/client.h"
 #include "cli/json.h"
-#include "cli/show.h"
+#include "cli/print.h"
 
 static bool operator_agrees(const struct call *call)
 {

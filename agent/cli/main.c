@@ -7,11 +7,11 @@
 
 #include <cJSON.h>
 
-#include "base/guess.h"
+#include "base/suggest.h"
 #include "base/xalloc.h"
 #include "cli/complete.h"
 #include "cli/options.h"
-#include "cli/show.h"
+#include "cli/print.h"
 #include "cli/verb.h"
 #include "cli/weave.h"
 #include "cni-shim/talk.h"

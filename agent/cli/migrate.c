@@ -10,7 +10,7 @@
 
 #include "cli/json.h"
 #include "cli/migrate_plan.h"
-#include "cli/show.h"
+#include "cli/print.h"
 #include "weft/migration.h"
 
 enum { ROWS_MAX = 10 };

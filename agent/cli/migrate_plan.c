@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#include "base/cure.h"
+#include "base/firewall_hint.h"
 #include "weft/migration.h"
 
 #define SAY(...) arena_printf(arena, __VA_ARGS__)

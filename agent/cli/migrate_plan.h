@@ -3,7 +3,7 @@
  * stored, so a step that was interrupted is simply offered again. */
 #pragma once
 
-#include "cli/survey.h"
+#include "cli/query.h"
 #include "doctor/doctor.h"
 
 enum { PLAN_ITEMS_MAX = 6 };

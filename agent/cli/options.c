@@ -7,7 +7,7 @@
 #include <string.h>
 #include <time.h>
 
-#include "base/guess.h"
+#include "base/suggest.h"
 #include "weft/paths.h"
 
 #define STORED(kind, field) OPTION_##kind, offsetof(struct call, field)

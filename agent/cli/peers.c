@@ -4,8 +4,8 @@
 
 #include "cli/client.h"
 #include "cli/json.h"
-#include "cli/show.h"
-#include "cli/survey.h"
+#include "cli/print.h"
+#include "cli/query.h"
 
 static const Weft__Local__Peer *find_self(const Weft__Local__Status *status)
 {

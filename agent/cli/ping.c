@@ -2,8 +2,8 @@
 #include <stdio.h>
 
 #include "cli/json.h"
-#include "cli/show.h"
-#include "cli/survey.h"
+#include "cli/print.h"
+#include "cli/query.h"
 
 enum passing { PASSING_UNKNOWN, PASSING_TORN, PASSING_SMALL, PASSING_WHOLE, PASSING_SOME };
 

@@ -6,7 +6,7 @@
 
 #include "cli/client.h"
 #include "cli/json.h"
-#include "cli/show.h"
+#include "cli/print.h"
 
 static bool any_has_ipv6(const Weft__Local__Status *status)
 {

@@ -9,7 +9,7 @@
 #include "base/text.h"
 #include "cli/client.h"
 #include "cli/json.h"
-#include "cli/show.h"
+#include "cli/print.h"
 
 static bool parse_protocol(const char *text, struct port *ret)
 {

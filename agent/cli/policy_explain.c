@@ -2,11 +2,11 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/cure.h"
+#include "base/firewall_hint.h"
 #include "cli/client.h"
 #include "cli/json.h"
 #include "cli/policy.h"
-#include "cli/show.h"
+#include "cli/print.h"
 
 const char *policy_end_name(const Weft__Local__FlowEnd *end)
 {

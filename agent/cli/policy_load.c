@@ -9,7 +9,7 @@
 #include "cli/client.h"
 #include "cli/json.h"
 #include "cli/policy.h"
-#include "cli/show.h"
+#include "cli/print.h"
 #include "cli/yaml.h"
 #include "weft/limits.h"
 

@@ -4,7 +4,7 @@
 #include "base/text.h"
 #include "cli/client.h"
 #include "cli/json.h"
-#include "cli/show.h"
+#include "cli/print.h"
 
 static bool is_larger(const char *range, const char *old)
 {

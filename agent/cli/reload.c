@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "cli/client.h"
 #include "cli/json.h"
-#include "cli/show.h"
+#include "cli/print.h"
 
 static enum exit_status run_reload(const struct call *call)
 {

@@ -8,9 +8,9 @@
 #include "cli/encryption.h"
 #include "cli/faults.h"
 #include "cli/json.h"
-#include "cli/show.h"
+#include "cli/print.h"
+#include "cli/query.h"
 #include "cni-shim/talk.h"
-#include "cli/survey.h"
 
 enum { UUID_LEN = 16, UUID_TEXT_SIZE = 37, TARGETS_SHOWN = 5, WAIT_POLL_MS = 250 };
 

@@ -5,8 +5,8 @@
 #include <string.h>
 
 #include "cli/faults.h"
-#include "cli/show.h"
-#include "cli/survey.h"
+#include "cli/print.h"
+#include "cli/query.h"
 
 enum { SENTENCE_SIZE = SURVEY_NAMES_SIZE + 100, SCREEN_ROWS = 20 };
 

@@ -5,7 +5,7 @@
 #include <stdio.h>
 
 #include "cli/json.h"
-#include "cli/show.h"
+#include "cli/print.h"
 
 enum { SENTENCE_SIZE = 2048 };
 

@@ -7,8 +7,8 @@
 #include <unistd.h>
 
 #include "base/vec.h"
-#include "cli/show.h"
-#include "cli/survey.h"
+#include "cli/print.h"
+#include "cli/query.h"
 #include "cli/test.h"
 
 enum {

@@ -15,7 +15,7 @@
 #include "base/text.h"
 #include "cli/echo.h"
 #include "cli/test.h"
-#include "cli/test_place.h"
+#include "cli/test_netns.h"
 #include "weft/test.h"
 
 /* Kubernetes sets these in every container. */

@@ -5,7 +5,7 @@
 #include "cli/client.h"
 #include "cli/json.h"
 #include "cli/policy.h"
-#include "cli/show.h"
+#include "cli/print.h"
 
 enum { NODE_COLUMNS_MAX = 24 };
 

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "cli/json.h"
-#include "cli/show.h"
+#include "cli/print.h"
 #include "cli/verb.h"
 
 #define NO_DNS    "nothing; Weft has no DNS. 'weftctl who POD' finds a pod's address"

@@ -9,7 +9,7 @@
 #include "cli/client.h"
 #include "cli/json.h"
 #include "cli/pods.h"
-#include "cli/show.h"
+#include "cli/print.h"
 
 static const struct {
 	const char *state, *words;

@@ -2,10 +2,10 @@
 #pragma once
 /*
  * The only way into the core. Given the same seed, settings and events, a core takes the same
- * decisions: it has no clock, socket, file or log. The agent's loop (agent.c) drives one core; the
- * simulator drives many in one process.
+ * decisions: it has no clock, socket, file or log. The agent's loop (daemon/daemon.c) drives one
+ * core; the simulator drives many in one process.
  */
-#include "core/event.h"
+#include "core/api/event.h"
 
 struct core;
 struct ledger;
@@ -26,8 +26,9 @@ bool core_ready(const struct core *core);
 /* For the next EVENT_START. The caller saves it when convenient, or never. */
 const struct peer_cache *core_peer_cache(const struct core *core);
 
-/* The backup of the ledger (backup.h). After each rest the caller passes the file's frames as
- * EVENT_BACKUP while they are wanted. Then it saves core_backup(), unless that is NULL. */
+/* The backup of the ledger (replica/snapshot.h). After each rest the caller passes the file's
+ * frames as EVENT_BACKUP while they are wanted. Then it saves core_backup(), unless that is
+ * NULL. */
 int64_t core_backup_rest_ms(const struct core *core);
 bool core_wants_backup(const struct core *core, struct instant now);
 const struct ledger *core_backup(const struct core *core);

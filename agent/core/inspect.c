@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "core/inspect.h"
 
-#include "core/sheets.h"
-#include "core/state.h"
+#include "core/node/node.h"
+#include "core/policy/endpoints.h"
 
 const struct ledger *core_inspect_view(const struct core *core)
 {

@@ -4,9 +4,9 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "base/cure.h"
+#include "base/firewall_hint.h"
 #include "doctor/checks.h"
-#include "io/host.h"
+#include "io/netlink/host.h"
 #include "weft/version.h"
 
 enum {

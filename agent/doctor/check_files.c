@@ -6,8 +6,8 @@
 #include <unistd.h>
 
 #include "doctor/checks.h"
-#include "io/cni_host.h"
-#include "io/files.h"
+#include "io/os/cni_install.h"
+#include "io/os/files.h"
 
 enum { DISK_FREE_MIN = 8 << 20, PROGRAM_MAX = 16 << 20, REPAIRS_MANY = 50 };
 

@@ -10,11 +10,11 @@
 #include <sys/utsname.h>
 #include <unistd.h>
 
-#include "base/cure.h"
+#include "base/firewall_hint.h"
 #include "doctor/checks.h"
 #include "doctor/sysctls.h"
-#include "io/firewall.h"
-#include "io/ipv6.h"
+#include "io/firewall/firewall.h"
+#include "io/netlink/ipv6_sysctl.h"
 #include "weft/net.h"
 
 enum { FULL_PERCENT = 80, GROWTH_MS = 500, REPAIRS_MANY = 10 };

@@ -6,9 +6,9 @@
 #include <linux/netfilter.h>
 
 #include "doctor/checks.h"
-#include "doctor/sight.h"
-#include "io/firewall_ports.h"
-#include "io/firewall_walk.h"
+#include "doctor/collect.h"
+#include "io/firewall/eval.h"
+#include "io/firewall/ports.h"
 #include "weft/net.h"
 
 enum {

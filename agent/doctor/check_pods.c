@@ -9,11 +9,11 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "base/cure.h"
+#include "base/firewall_hint.h"
 #include "cni-shim/netns.h"
 #include "doctor/checks.h"
-#include "io/pod_check.h"
-#include "io/pod_routes.h"
+#include "io/dataplane/veth_check.h"
+#include "io/dataplane/veth_routes.h"
 #include "weft/net.h"
 
 enum { PODS_SHOWN = 5 };
@@ -89,7 +89,8 @@ static bool is_simple(const struct exam *exam, struct visit *visit)
 	       (!there.any || (there.ours && there.worst == 0));
 }
 
-/* What io/pods.c has set up. All of it, since routes go with the address and with the link. */
+/* What io/dataplane/veth.c has set up. All of it, since routes go with the address and with the
+ * link. */
 static const char *rewire_command(struct exam *exam, const struct visit *visit)
 {
 	const char *dev = visit->pod->ifname, *steps = SAY("ip link set dev %s up", dev);

@@ -3,9 +3,9 @@
 #include <string.h>
 
 #include "doctor/checks.h"
-#include "io/cni_host.h"
-#include "io/migration.h"
-#include "io/weave.h"
+#include "io/os/cni_install.h"
+#include "io/weave/stage.h"
+#include "io/weave/weave.h"
 
 struct doctor_migration check_weave_describe(struct exam *exam)
 {

@@ -4,7 +4,7 @@
  * The checks, which doctor.c runs. Each adds its findings, and returns what is so if it added none.
  * The test of each is a function of the same name in test/rig/test_doctor_*.py.
  */
-#include "doctor/exam.h"
+#include "doctor/context.h"
 
 /* check_agent.c */
 const char *check_agent(struct exam *exam);
@@ -40,7 +40,7 @@ const char *check_routing(struct exam *exam);
 /* check_pods.c */
 const char *check_pods(struct exam *exam);
 
-/* check_others.c */
+/* check_other_cni.c */
 const char *check_overlap(struct exam *exam);
 const char *check_kube_proxy(struct exam *exam);
 const char *check_networks(struct exam *exam);

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "doctor/checks.h"
-#include "doctor/sight.h"
+#include "doctor/collect.h"
 
 /* A check that lacks one of these is reported as unseen. */
 enum need {

@@ -1,11 +1,21 @@
 # SPDX-License-Identifier: Apache-2.0
 # Examines this machine, for weftctl. It reads through io/, with the agent's settings.
-doctor_sources = []
-foreach module : ['doctor', 'exam', 'sight', 'others', 'sysctls', 'check_agent', 'check_files',
-	'check_kernel', 'check_others', 'check_paths', 'check_pods', 'check_routing', 'check_weave',
-	'check_encryption']
-	doctor_sources += files(module + '.c')
-endforeach
+doctor_sources = files(
+	'check_agent.c',
+	'check_encryption.c',
+	'check_files.c',
+	'check_kernel.c',
+	'check_other_cni.c',
+	'check_paths.c',
+	'check_pods.c',
+	'check_routing.c',
+	'check_weave.c',
+	'collect.c',
+	'context.c',
+	'doctor.c',
+	'kube_proxy.c',
+	'sysctls.c',
+)
 # The cure for a network manager writes the lines that the package installs, as words of a shell.
 manager_lines = []
 foreach name, file : {'NETWORKMANAGER': 'weft.conf', 'NETWORKD': '00-weft.network'}
@@ -21,6 +31,6 @@ endforeach
 doctor_lib = static_library('doctor', doctor_sources,
 	include_directories: include_directories('../../rooms/doctor'),
 	c_args: manager_lines,
-	link_with: [options_lib, io_lib],
+	link_with: [config_lib, io_lib],
 	dependencies: [log_dep, base_dep, proto_local, libmnl, libnftnl],
 	implicit_include_directories: false)

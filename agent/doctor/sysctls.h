@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /* Finds the line of a file that gives a kernel setting its value at boot (sysctl.d(5)). */
-#include "doctor/exam.h"
+#include "doctor/context.h"
 
 struct sysctl_line {
 	const char *path; /* NULL: no file sets it */

@@ -4,11 +4,11 @@
  * Tells the scheduler that pods of this node have a network. Sets the Node's condition
  * NetworkUnavailable to False when the agent is ready, and again whenever the condition is missing,
  * for example after the Node was deleted and registered again. This module decides when; the list
- * and the watch of nodes (follow.h) show whether it worked.
+ * and the watch of nodes (informer.h) show whether it worked.
  */
 #include "base/prng.h"
 #include "kube/backoff.h"
-#include "kube/items.h"
+#include "kube/cache.h"
 #include "kube/reply.h"
 #include "log/log.h"
 

@@ -356,7 +356,7 @@ static void start_due_reset(struct kube *kube, struct arena *arena)
 	kube->tick = instant_add_ms(now(), KUBE_TICK_SOON_MS);
 }
 
-/* Only follow.h has a deadline of its own; the others wait for the tick. */
+/* Only informer.h has a deadline of its own; the others wait for the tick. */
 static int64_t wait_ms(const struct kube *kube)
 {
 	struct instant next = kube->tick;

@@ -2,23 +2,23 @@
 #pragma once
 /*
  * The main loop of weft-kube: one thread that connects the modules' decisions with sockets. Sends
- * its own requests to the API server (follow.h, secret.h, condition.h, audit.h) and those of the
- * agent (call.h, question.h, notice.h). Each has its own place, so none waits for another.
- * Updates the agent (tell.h) after each change and once a second, and more often until the agent is
+ * its own requests to the API server (informer.h, secret.h, condition.h, lease_check.h) and those
+ * of the agent (call.h, review.h, event.h). Each has its own place, so none waits for another.
+ * Updates the agent (push.h) after each change and once a second, and more often until the agent is
  * ready, because a starting node waits for this. Nothing that the API server or the agent does can
  * end the loop. With --reset only reset.h runs, without the agent, until it is done.
  */
 #include "kube/api.h"
-#include "kube/audit.h"
 #include "kube/call.h"
 #include "kube/condition.h"
-#include "kube/follow.h"
-#include "kube/notice.h"
+#include "kube/event.h"
+#include "kube/informer.h"
+#include "kube/lease_check.h"
 #include "kube/options.h"
-#include "kube/question.h"
+#include "kube/push.h"
 #include "kube/reset.h"
+#include "kube/review.h"
 #include "kube/secret.h"
-#include "kube/tell.h"
 
 enum { KUBE_TICK_MS = 1000, KUBE_TICK_SOON_MS = 200 };
 

@@ -3,7 +3,7 @@
 /* weft-kube's side of the local protocol (proto/local.proto): encodes our facts as a Request, and
  * decodes the agent's state from the Answer. */
 #include "base/arena.h"
-#include "kube/items.h"
+#include "kube/cache.h"
 #include "proto/local.pb-c.h"
 
 enum { MESSAGE_ITEMS_MAX = 256 };
@@ -18,7 +18,7 @@ struct message {
 	struct bytes secret; /* the key file; empty: not known */
 	const char *trouble, *token;
 	uint64_t stale_ms; /* for so long the objects of network policy were not followed */
-	bool unguarded;    /* audit.h */
+	bool unguarded;    /* lease_check.h */
 	size_t n_findings;
 	Weft__Local__Finding **findings;
 };

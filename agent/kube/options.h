@@ -12,7 +12,7 @@
 #include "base/err.h"
 #include "base/flags.h"
 #include "log/log.h"
-#include "wire/kube_api.h"
+#include "wire/k8s/api.h"
 
 enum {
 	OPTIONS_URL_MAX = 300,

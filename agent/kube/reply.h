@@ -6,7 +6,7 @@
  * trouble always reads the same.
  */
 #include "base/bytes.h"
-#include "wire/kube_api.h"
+#include "wire/k8s/api.h"
 
 struct request {
 	const char *method;

@@ -3,7 +3,7 @@
 
 #include <stdio.h>
 
-#include "base/moves.h"
+#include "base/fsm.h"
 #include "base/text.h"
 
 #define NAME "weft"

@@ -10,8 +10,8 @@
 #include <stdarg.h>
 #include <stdint.h>
 
-#include "base/diary.h"
 #include "base/err.h"
+#include "base/event_ring.h"
 
 enum log_level {
 	LOG_BUG,  /* us, now */

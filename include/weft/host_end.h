@@ -33,7 +33,8 @@ static inline void host_end_name(const char *container_id, const char *ifname,
 
 enum { IFB_LETTER = 'b' };
 
-/* wb + the same digits: the link that limits what the pod sends, if it has one (io/shaping.h). */
+/* wb + the same digits: the link that limits what the pod sends, if it has one
+ * (io/dataplane/bandwidth.h). */
 static inline void host_end_ifb_name(const char *host_end, char ret[static HOST_END_SIZE])
 {
 	memcpy(ret, host_end, HOST_END_SIZE);

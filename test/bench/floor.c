@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * What the kernel alone takes to attach a pod and to detach it: the agent's own messages
- * (io/pods.h), sent by one process, without the shim, the local socket and the core. test/bench/cni
- * starts this in a network namespace that is no agent's, so that nobody else answers for its links.
+ * (io/dataplane/veth.h), sent by one process, without the shim, the local socket and the core.
+ * test/bench/cni starts this in a network namespace that is no agent's, so that nobody else answers
+ * for its links.
  *
  *   floor <LIST
  *
@@ -24,8 +25,8 @@
 
 #include "base/vec.h"
 #include "base/xalloc.h"
-#include "io/nft.h"
-#include "io/pods.h"
+#include "io/dataplane/veth.h"
+#include "io/ruleset/ruleset.h"
 #include "log/log.h"
 
 #define RANGE UINT32_C(0x0a200000) /* 10.32.0.0 */

@@ -9,8 +9,8 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "io/loop.h"
-#include "wire/conn.h"
+#include "io/os/loop.h"
+#include "wire/peer/framing.h"
 
 #define KEEPER_IP UINT32_C(0xc6138001) /* for benchmarks (RFC 2544) */
 

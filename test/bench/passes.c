@@ -18,9 +18,9 @@
 #include <unistd.h>
 
 #include "base/prng.h"
-#include "core/ways.h"
-#include "io/kernel.h"
-#include "io/rtnl.h"
+#include "core/route/nexthop.h"
+#include "io/dataplane/dataplane.h"
+#include "io/netlink/rtnl.h"
 #include "log/log.h"
 
 enum { RANGE = 0x0a200000, UNDERLAY = 0x64400000, MOVES = 101 };

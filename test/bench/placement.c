@@ -3,7 +3,7 @@
  * placement PEERS MOST: counts the routes to each peer in the default range (protocol.md 3.4).
  * The peers join one by one, with two blocks; one in five then needs up to MOST. In each round of
  * churn every peer is replaced or changes its need, on average. Blocks come from ledger_apply(),
- * routes from core/ways.
+ * routes from core/route/nexthop.
  */
 #include <assert.h>
 #include <stdio.h>
@@ -11,7 +11,7 @@
 #include "base/prng.h"
 #include "base/xalloc.h"
 #include "core/ledger/ledger.h"
-#include "core/ways.h"
+#include "core/route/nexthop.h"
 
 enum { FIRST_GRANT = 2, ROUNDS = 4, THAW_STEPS = 32 };
 

@@ -16,11 +16,11 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "core/diag/private.h"
 #include "core/inspect.h"
-#include "core/survey_state.h"
 #include "heap.h"
-#include "io/address.h"
-#include "io/loop.h"
+#include "io/os/loop.h"
+#include "io/os/sockaddr.h"
 #include "stage.h"
 
 enum { EVENTS = 100, OBSERVERS = STAGE_CORES - 1 };

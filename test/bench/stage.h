@@ -7,10 +7,10 @@
  * others are played: they attach at the keeper and sign records and sheets, answer when they are
  * dialled, and agree with every PING. Messages take no time, and stores never fail.
  */
-#include "core/state.h"
-#include "wire/conn.h"
-#include "wire/identity.h"
-#include "wire/keyring.h"
+#include "core/node/node.h"
+#include "wire/peer/framing.h"
+#include "wire/peer/identity.h"
+#include "wire/peer/keyring.h"
 
 enum { STAGE_CORES = 5, STAGE_PORT = 6785, STAGE_OUTSIDE = MEMBERS_MAX };
 

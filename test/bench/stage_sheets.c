@@ -2,7 +2,7 @@
 /* The sheets of played members. Names and labels are those of a Deployment from a Helm chart. */
 #include <sodium.h>
 
-#include "core/sheet.h"
+#include "core/policy/endpoint_slice.h"
 #include "stage.h"
 
 static struct bytes pack_kind(struct arena *arena, uint32_t kind)

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Played members in a survey. Each has measured a full sample, and has more events than fit. The
  * member DEAF hears nobody. */
-#include "core/survey_state.h"
+#include "core/diag/private.h"
 #include "stage.h"
-#include "wire/survey_codec.h"
+#include "wire/peer/query.h"
 
 enum { DEAF = 400, EVENTS = 20, STRIDE = 7919 /* a prime: scatters the samples evenly */ };
 

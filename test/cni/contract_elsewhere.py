@@ -15,7 +15,8 @@ def note(rules, text, *tests):
 ELSEWHERE = [
     note("ENV19", "The installer replaces the program by rename, with mode 0755. The program is "
          "static, so that the node's libc does not matter.",
-         "unit/io_cni_host.c program_is_copied_once", "unit/io_cni_host.c files_come_by_rename",
+         "unit/io/os/cni_install.c program_is_copied_once",
+         "unit/io/os/cni_install.c files_come_by_rename",
          "cni/test_shim.py nothing_is_forked_or_linked_at_run_time"),
     note("ADD6", "An ADD that cannot be served fails within seconds, with code 11. This needs a "
          "daemon that is away or hangs.",
@@ -23,13 +24,13 @@ ELSEWHERE = [
     note("RES14", "An IPAM plugin's result has no interfaces. The table is for interface plugins."),
     note("ERR6", "containerd treats a DEL as done if its error says 'not found' or 'no such file "
          "or directory'. No DEL fails in that way on a healthy node.",
-         "cni/test_shim.py no_agent_DEL", "unit/wire_local.c del_is_careful_with_words"),
+         "cni/test_shim.py no_agent_DEL", "unit/wire/ctl/ctl.c del_is_careful_with_words"),
     note("DEL9", "A DEL while the daemon is away succeeds and is made up for, or gets code 11.",
          "rig/test_away.py check_away", "rig/test_kill.py check_pods_end_without_agent"),
     note("DEL11 DEL12 GC9", "Some DELs never come: libcni's cache is damaged, or containerd died "
          "after ADD. A plugin must free such pods by itself, which takes minutes.",
-         "unit/core_pod_steps.c a_thousand_pods_vanish_at_once",
-         "unit/core_pod_steps.c host_ends_are_held_against_records"),
+         "unit/core/pod/lifecycle.c a_thousand_pods_vanish_at_once",
+         "unit/core/pod/lifecycle.c host_ends_are_held_against_records"),
     note("CHK5", "CRI-O, Multus and cnitool send CHECK; containerd and podman do not. That is the "
          "runtime's choice."),
     note("CHK6", "CHECK without the daemon is an error by convention. Weft decides otherwise, "
@@ -46,7 +47,7 @@ ELSEWHERE = [
          "Weft's configuration stays at 1.0.0 (decisions.md 4)."),
     note("ORD1", "The runtime calls a chain in order, and in reverse for DEL."),
     note("CAP2", "The installer writes the configuration under another name in the same directory, "
-         "and renames it.", "unit/io_cni_host.c files_come_by_rename"),
+         "and renames it.", "unit/io/os/cni_install.c files_come_by_rename"),
     note("CAP3", "The configuration stays when the daemon stops, or containerd cannot send DEL.",
          "rig/test_away.py check_away"),
     note("CAP4", "The runtime uses the first file of the directory. The installer warns if that is "
@@ -62,17 +63,17 @@ ELSEWHERE = [
          "away.", "rig/test_away.py check_stranger", "cni/test_shim.py no_agent_ADD"),
     note("SA4 SA5", "The daemon does not finish an ADD whose caller has left, and an ADD that it "
          "has answered survives kill -9.", "rig/test_kill.py check_hung_agent",
-         "unit/core_pod_steps.c an_add_whose_client_left_is_undone",
+         "unit/core/pod/lifecycle.c an_add_whose_client_left_is_undone",
          "rig/test_kill.py check_kills_during_adds"),
     note("SA6", "The daemon orders the calls for one attachment, and serves different ones side by "
          "side.", "rig/test_away.py check_del_overtakes_add", "rig/test_away.py check_crowd"),
     note("SA7", "The host end's name follows from container id and interface name, and its alias "
-         "has both.", "cni/test_shim.py no_agent_DEL", "unit/core_core.c founds_and_serves"),
+         "has both.", "cni/test_shim.py no_agent_DEL", "unit/core/core.c founds_and_serves"),
     note("SA8", "A DEL without the daemon is queued in a file. Weft needs no queue: the program "
          "removes the host end, and the agent notices that.",
          "rig/test_kill.py check_pods_end_without_agent"),
     note("SA9", "Program and daemon work together if one is a version ahead.",
-         "cni/test_shim.py odd_answer", "unit/wire_local.c newer_clients_are_understood"),
+         "cni/test_shim.py odd_answer", "unit/wire/ctl/ctl.c newer_clients_are_understood"),
     note("SA10", "The program outlives the daemon, and is removed only with the configuration.",
          "rig/test_away.py check_away", "rig/test_reset.py check_reset"),
 ]

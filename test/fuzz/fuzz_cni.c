@@ -3,12 +3,12 @@
  *
  * Input: the configuration, or with a first byte below 4 (no JSON begins so) three strings that end
  * with a 0 byte: container id, interface and CNI_ARGS. */
-#include "wire/cni.h"
+#include "wire/cni/cni.h"
 
 #include <stdlib.h>
 
 #include "base/xalloc.h"
-#include "wire/json.h"
+#include "wire/util/json.h"
 
 static void must(bool held)
 {

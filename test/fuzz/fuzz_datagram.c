@@ -3,7 +3,7 @@
  * larger.
  *
  * Input: the whole payload. */
-#include "wire/datagram.h"
+#include "wire/peer/probe.h"
 
 #include <stdlib.h>
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Any file gives a sentence, or addresses that survive being written and read again. */
-#include "wire/endpoints.h"
+#include "wire/peer/peers_file.h"
 
 enum { MAX = 4 };
 

@@ -2,12 +2,12 @@
 /* What is asked over HTTP: every request gets one whole answer.
  *
  * Input: a request's head. */
-#include "wire/http.h"
+#include "wire/util/http.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-#include "wire/page_http.h"
+#include "wire/ctl/page_http.h"
 
 static void must_be_whole(struct bytes answer)
 {

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Whatever the API server, or who stands in its place, says: read, or refused with a reason. Input:
  * one text, which each decoder gets. */
-#include "wire/kube_api.h"
+#include "wire/k8s/api.h"
 
 #include <stdlib.h>
 
 #include "base/text.h"
-#include "wire/json_cut.h"
+#include "wire/util/json_split.h"
 
 static void must(bool held)
 {

@@ -11,11 +11,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "core/state.h"
-#include "core/survey_report.h"
+#include "core/api/query_result.h"
+#include "core/node/node.h"
 #include "network.h"
 #include "script.h"
-#include "wire/peer_codec.h"
+#include "wire/peer/codec.h"
 
 enum { LIAR = 3, LIES_MAX = 32, TYPES = MESSAGE_SURVEY_ANSWERS + 1, KEPT = 8, CHANGES = 2 };
 enum { TO_MEMBER = 1, AS_OWN = 2, LONG_PAUSE = 4 | 8 | 16 };

@@ -2,12 +2,12 @@
 /* The local conversation: any question gets a readable answer, whatever the core will say to it.
  *
  * Input: one framed request without its length. */
-#include "wire/local.h"
+#include "wire/ctl/ctl.h"
 
 #include <stdlib.h>
 
 #include "proto/local.pb-c.h"
-#include "wire/json.h"
+#include "wire/util/json.h"
 
 static void must(bool held)
 {

@@ -3,8 +3,8 @@
  * ledger that was read can be written, and is then the same.
  *
  * Input: one framed request without its length. */
-#include "wire/local.h"
-#include "wire/shared_codec.h"
+#include "wire/ctl/ctl.h"
+#include "wire/disk/configmap.h"
 
 #include "wire_messages.h"
 

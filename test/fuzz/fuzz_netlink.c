@@ -13,13 +13,13 @@
 #include <string.h>
 
 #include "base/xalloc.h"
-#include "io/attr.h"
-#include "io/firewall_walk.h"
-#include "io/host.h"
-#include "io/kernel_state.h"
-#include "io/nflog.h"
-#include "io/nft_put.h"
-#include "io/nft_watch.h"
+#include "io/dataplane/private.h"
+#include "io/firewall/eval.h"
+#include "io/netlink/attr.h"
+#include "io/netlink/host.h"
+#include "io/nft/batch.h"
+#include "io/nft/nflog.h"
+#include "io/trace/nftrace.h"
 
 enum { BUFFER_SIZE = 64 * 1024, REQUESTS_MAX = 300, MONITOR_FD = -2 };
 

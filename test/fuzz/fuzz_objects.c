@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A namespace, policy or pod is read within the bounds of core/objects.h, or refused with a reason.
- * Input: one text, which is read strictly and not. */
-#include "wire/objects.h"
+/* A namespace, policy or pod is read within the bounds of core/api/k8s_objects.h, or refused with a
+ * reason. Input: one text, which is read strictly and not. */
+#include "wire/k8s/objects.h"
 
 #include "base/text.h"
 

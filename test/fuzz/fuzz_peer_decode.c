@@ -2,11 +2,11 @@
 /* The body of every type of message: what is taken is within bounds and survives being passed on.
  *
  * Input: u8 which type | body. */
-#include "wire/peer_codec.h"
+#include "wire/peer/codec.h"
 
 #include <stdlib.h>
 
-#include "wire/survey_codec.h"
+#include "wire/peer/query.h"
 #include "wire_messages.h"
 
 static void must(bool held)

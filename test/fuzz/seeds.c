@@ -7,13 +7,13 @@
 #include <string.h>
 
 #include "proto/local.pb-c.h"
-#include "wire/conn.h"
-#include "wire/datagram.h"
-#include "wire/identity.h"
-#include "wire/peer_codec.h"
-#include "wire/records.h"
-#include "wire/shared_codec.h"
-#include "wire/survey_codec.h"
+#include "wire/disk/configmap.h"
+#include "wire/disk/records.h"
+#include "wire/peer/codec.h"
+#include "wire/peer/framing.h"
+#include "wire/peer/identity.h"
+#include "wire/peer/probe.h"
+#include "wire/peer/query.h"
 
 #include "cni_configs.h"
 #include "conns.h"

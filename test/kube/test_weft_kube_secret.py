@@ -3,7 +3,7 @@
 # weft-test: name=weft-kube-secret time=200
 """The real weft-kube between a FAKE API server and a FAKE agent (weftkube.py): the Secret with the
 cluster's key file. Every case logs at the level debug, and ends with a search for the keys. A
-changed or deleted Secret shows only after a minute: test/unit/kube_secret.c has those cases."""
+changed or deleted Secret shows only after a minute: test/unit/kube/secret.c has those cases."""
 
 import base64
 import contextlib

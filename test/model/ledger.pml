@@ -7,17 +7,17 @@
  * confirmed it, or where pods of an earlier life live in it.
  *
  * What stands for what, by the same names:
- *   ledger()              ledger_apply.c, a branch for each command
- *   session_is_current()  the same in ledger_apply.c; ATTACH compares the epoch that it read
- *   session_is_shown()    the same in session.c, and confirm(), which alone confirms a block
- *   attach(), begin()     orders.c, with durable.c: the last seq and "not mine" are on disk, or the
+ *   ledger()              core/ledger/apply.c, a branch for each command
+ *   session_is_current()  the same in core/ledger/apply.c; ATTACH compares the epoch that it read
+ *   session_is_shown()    the same in core/ipam/session.c, and confirm(), which alone confirms a block
+ *   attach(), begin()     core/ipam/client.c, with core/ipam/persist.c: the last seq and "not mine" are on disk, or the
  *                         token is gone, before the command leaves
  *   killed, rebooted      session_start() without continuity, on the same boot and on another
  *
  * What is left out, and why nothing is lost by it:
  *   - A machine has one row for its name; epochs live in the row and survive a new uid, so a uid
  *     adds nothing. Epochs are counted here: only their order matters.
- *   - *away* and `holds` (ledger_attach.c) are RECLAIM, ATTACH and ACQUIRE in one step. An *away*
+ *   - *away* and `holds` (core/ledger/apply_attach.c) are RECLAIM, ATTACH and ACQUIRE in one step. An *away*
  *     of a living machine is BADEVID, which only the long cooling softens.
  *   - kill -9 and a restart with continuity change nothing. A host that stays down is a rebooted
  *     one that does nothing. The disk is not read after a reboot, so it may as well be old or lost.

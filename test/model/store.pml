@@ -14,7 +14,7 @@
  *
  * PROPERTY: no two agents use the block.
  *
- * This is agent/core/shared.c without its Lease, which only saves writes. A keeper that does not
+ * This is agent/core/leader/k8s_store.c without its Lease, which only saves writes. A keeper that does not
  * read its own last version begins a term. terms.pml has the other store.
  *
  * Beside the named rules, each of these must give a duplicate:

@@ -11,7 +11,7 @@
  * take reaches all members before the old keeper is back. Each assumption is needed:
  *   UNHEARD  the wait for witnesses ends by its timer
  *   PARTED   the lost keeper runs, and some members still follow it
- * How single members count votes is left to test/unit/core_terms.c and the simulator.
+ * How single members count votes is left to test/unit/core/leader/election.c and the simulator.
  * REACH must fail: the block is granted in a third term.
  */
 #include "rules.inc"

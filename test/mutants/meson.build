@@ -8,7 +8,7 @@ endif
 
 # The core a second time, with its mutants. Whole archives are linked before all others, so a test
 # gets this core and not the one that wire/ depends on.
-core_mutants = static_library('core_mutants', core_sources, ledger_sources, mutant_source,
+core_mutants = static_library('core_mutants', core_sources, mutant_source,
 	include_directories: include_directories('../../rooms/core'),
 	dependencies: [base_dep, sodium],
 	c_args: '-DWEFT_MUTANTS',

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/mutants.h"
+#include "core/api/mutants.h"
 
 enum { RULES_MAX = 1024 };
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * The switch behind core/mutants.h, for the whole process. WEFT_MUTANT=NAME removes that rule.
+ * The switch behind core/api/mutants.h, for the whole process. WEFT_MUTANT=NAME removes that rule.
  * With WEFT_MUTANT=? each rule prints its name when it first decides something: only then can this
  * program notice its mutant.
  */

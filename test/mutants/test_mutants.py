@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 # weft-test: name=mutants time=900 tier=long
-"""Each refusal of the ledger and its stores has a named guard (core/mutants.h), and some test fails
-without that guard. With arguments: only the rules of these names.
+"""Each refusal of the ledger and its stores has a named guard (core/api/mutants.h), and some test
+fails without that guard. With arguments: only the rules of these names.
 
 A test first runs with all rules and prints those that it reaches. Then it runs without each of
 these that no earlier test has missed."""
@@ -110,8 +110,9 @@ def hunt(names, tests, say=print):
 
 
 def units():
-    names = sorted(path.stem for path in SOURCE.glob("test/unit/core_*.c"))
-    names.sort(key=lambda name: not re.search("ledger|keeper", name))
+    names = sorted("_".join(path.relative_to(SOURCE / "test/unit").with_suffix("").parts)
+                   for path in SOURCE.glob("test/unit/core/**/*.c"))
+    names.sort(key=lambda name: "ledger" not in name)
     names.remove("core_ledger_history")  # takes longer than all others together
     return [[BUILD / f"test/unit/unit_{name}"] for name in names]
 

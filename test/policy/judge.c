@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * judge < world.json: prints "allow" or "deny" for each flow, by core/policy and its decoder alone.
+ * judge < world.json: prints "allow" or "deny" for each flow, by core/acl/acl and its decoder
+ * alone.
  *
  *	{"namespaces": [...], "pods": [...], "policies": [...],
  *	 "flows": [{"from": "ns/pod", "to": "ns/pod or address", "protocol": "TCP", "port": 80}]}
@@ -13,9 +14,9 @@
 
 #include "base/text.h"
 #include "base/vec.h"
-#include "core/policy.h"
-#include "wire/json.h"
-#include "wire/objects.h"
+#include "core/acl/acl.h"
+#include "wire/k8s/objects.h"
+#include "wire/util/json.h"
 
 struct court {
 	struct arena arena;

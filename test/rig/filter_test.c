@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The policy engine and io/nft without an agent, for test_policy_table.py. It makes table inet weft
- * in its network namespace. Each line of stdin is an order; `pass` and `allow` answer in JSON.
+ * The policy engine and io/ruleset/ruleset without an agent, for test_policy_table.py. It makes
+ * table inet weft in its network namespace. Each line of stdin is an order; `pass` and `allow`
+ * answer in JSON.
  *
  *   put JSON, gone JSON          a namespace or a policy
  *   outer TIER ACTION JSON       the policy in another tier, with one action for all its rules
@@ -22,11 +23,11 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "core/policy.h"
-#include "io/nft.h"
-#include "io/nft_parts.h"
+#include "core/acl/acl.h"
+#include "io/ruleset/features.h"
+#include "io/ruleset/ruleset.h"
 #include "log/log.h"
-#include "wire/objects.h"
+#include "wire/k8s/objects.h"
 
 static struct policies *policies;
 static struct arena arena;

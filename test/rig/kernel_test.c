@@ -23,10 +23,10 @@
 #include "base/text.h"
 #include "base/vec.h"
 #include "base/xalloc.h"
-#include "core/ways.h"
-#include "io/host.h"
-#include "io/kernel.h"
-#include "io/pods.h"
+#include "core/route/nexthop.h"
+#include "io/dataplane/dataplane.h"
+#include "io/dataplane/veth.h"
+#include "io/netlink/host.h"
 #include "log/log.h"
 
 enum { MESSAGE_MAX = 65536, WORDS_MAX = 300, CHANNEL = STDIN_FILENO };

@@ -4,7 +4,7 @@
  * addresses are freed. A new pod gets the first while the purge waits, and the second when the
  * worker has it already. The third gets a pod and is freed again. test_blocks.py counts what stays.
  */
-#include "agent.h"
+#include "daemon/daemon.h"
 
 #include <semaphore.h>
 #include <stdlib.h>

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Lists the tests for test/meson.build, so that no test is registered by hand. A test is
-test/unit/ROOM_MODULE.c, test/fuzz/fuzz_MODULE.c, or a script in test/*/ with this header in its
+a C file below test/unit, test/fuzz/fuzz_MODULE.c, or a script in test/*/ with this header in its
 first ten lines:
 
     # weft-test: name=service time=60 needs=root
@@ -52,9 +52,11 @@ def must_be_test(path):
 
 def rows(top):
     names = set()
+    for path in sorted(top.glob("unit/**/*.c")):
+        yield "unit", str(path.relative_to(top / "unit").with_suffix(""))
     for path in sorted(filter(pathlib.Path.is_file, top.glob("*/*"))):
         if path.suffix == ".c":
-            if path.parent.name == "unit" or path.name.startswith("fuzz_"):
+            if path.name.startswith("fuzz_"):
                 yield path.parent.name, path.stem
         elif path.suffix not in ("", ".py", ".sh") or path.name.endswith("~"):
             continue

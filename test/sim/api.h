@@ -5,7 +5,7 @@
  * object and the Lease, and the twin of each node's weft-kube. A call acts when it arrives, also if
  * its sender has died since. No admission policy helps: safety must not need one.
  */
-#include "core/event.h"
+#include "core/api/event.h"
 #include "core/ledger/ledger.h"
 #include "world.h"
 

@@ -4,7 +4,7 @@
 #include <stdio.h>
 
 #include "api.h"
-#include "core/state.h"
+#include "core/node/node.h"
 #include "node.h"
 
 enum { POLL_MS = 250, SERVES_MS = 30000 };

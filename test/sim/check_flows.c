@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The rules of tenants.h. P1 and P2 read the policies by themselves, without core/policy. */
-#include "core/sheets.h"
-#include "core/state.h"
+/* The rules of tenants.h. P1 and P2 read the policies by themselves, without core/acl/acl. */
+#include "core/node/node.h"
+#include "core/policy/endpoints.h"
 #include "node.h"
 #include "tenants.h"
 

@@ -29,7 +29,7 @@
  *   quiet who has nothing to say hardly dials or sends (told in stories)
  */
 #include "chosen.h"
-#include "core/action.h"
+#include "core/api/action.h"
 #include "world.h"
 
 struct checker;

@@ -6,7 +6,7 @@
 
 #include "base/vec.h"
 #include "base/xalloc.h"
-#include "core/sign.h"
+#include "core/api/sign.h"
 
 enum { COOL_LEAST_MS = 27000 /* 30 s after RELEASE, less the jitter */ };
 

@@ -10,7 +10,7 @@
 
 #include "base/vec.h"
 #include "checker.h"
-#include "core/state.h"
+#include "core/node/node.h"
 #include "keeper_faults.h"
 #include "script.h"
 

@@ -5,13 +5,13 @@
 
 #include "base/vec.h"
 #include "base/xalloc.h"
-#include "core/report.h"
-#include "core/state.h"
-#include "core/status.h"
+#include "core/api/status.h"
+#include "core/node/node.h"
+#include "core/status/report.h"
 #include "net_conn.h"
 #include "node.h"
 #include "plan.h"
-#include "wire/datagram.h"
+#include "wire/peer/probe.h"
 #include "wireguard.h"
 
 enum { POLL_MS = 250, TUNNEL_HEADERS = 50, WG_HEADERS = 60 };

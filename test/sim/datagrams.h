@@ -4,7 +4,7 @@
  * Probes as an agent meets them. They follow the sender's routes, pass the real codec, share the
  * cuts of TCP and have faults of their own. A stopped agent finds them in its socket.
  */
-#include "core/message.h"
+#include "core/api/message.h"
 #include "world.h"
 
 enum {

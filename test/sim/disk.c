@@ -9,7 +9,7 @@
 #include "base/xalloc.h"
 #include "checker.h"
 #include "node.h"
-#include "wire/records.h"
+#include "wire/disk/records.h"
 
 static void file_clear(struct disk_file *file)
 {
@@ -151,7 +151,7 @@ static void op_merge(struct disk_op *op, struct disk_op *next)
 	op_done(next);
 }
 
-/* As io/store does: whatever appends wait when the worker begins go to disk together. */
+/* As io/os/wal does: whatever appends wait when the worker begins go to disk together. */
 static void take_batch(struct disk_queue *queue)
 {
 	while (!queue->ops[0].replace && queue->n > 1 && !queue->ops[1].replace) {

@@ -2,11 +2,11 @@
 #pragma once
 /*
  * One host's files: three logs on disk and one in /run, as bytes that really go through
- * wire/records. A store takes its stages over time (written, synced, told), one at a time per file;
- * kill -9 stops between any two of them, a host's crash takes back what was not synced, torn
+ * wire/disk/records. A store takes its stages over time (written, synced, told), one at a time per
+ * file; kill -9 stops between any two of them, a host's crash takes back what was not synced, torn
  * anywhere.
  */
-#include "core/action.h"
+#include "core/api/action.h"
 #include "core/ledger/ledger.h"
 #include "world.h"
 
@@ -49,7 +49,7 @@ struct node;
 void disk_done(struct disk *disk);
 void disk_submit(struct world *world, struct node *node, const struct action *store);
 void disk_task(struct world *world, const struct task *task);
-/* As agent_backup.c does, but at once. Large worlds save none: it would double their memory. */
+/* As daemon/snapshot.c does, but at once. Large worlds save none: it would double their memory. */
 void disk_tend_backup(struct world *world, struct node *node);
 /* The process is gone: what was under way may have happened, in part or not at all. */
 void disk_process_died(struct world *world, struct node *node);
@@ -60,7 +60,7 @@ void disk_run_lost(struct node *node);
 /* Copy all that is synced on one disk to the other, except /run. */
 void disk_copy(struct disk *to, const struct disk *from);
 void disk_copy_file(struct disk *to, const struct disk *from, enum store_file at);
-/* Read the logs as a starting agent does: cut torn tails like io/store, and sync what it is going
+/* Read the logs as a starting agent does: cut torn tails like io/os/wal, and sync what it is going
  * to believe. Calls back for each record in order; returns a mask of files that are unusable (and
  * are now empty). */
 typedef void disk_record_fn(struct world *world, struct node *node, enum store_file file,

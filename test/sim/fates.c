@@ -2,7 +2,7 @@
 #include "fates.h"
 
 #include "checker.h"
-#include "core/state.h"
+#include "core/node/node.h"
 #include "keeper_faults.h"
 #include "network.h"
 #include "script.h"

@@ -3,8 +3,8 @@
 
 #include <stdio.h>
 
-#include "core/sheets.h"
-#include "core/state.h"
+#include "core/node/node.h"
+#include "core/policy/endpoints.h"
 #include "script.h"
 
 static bool agrees(const struct world *world, const struct node *node)

@@ -2,10 +2,10 @@
 #include "keeper_faults.h"
 
 #include "checker.h"
-#include "core/state.h"
+#include "core/node/node.h"
 #include "faults.h"
 #include "script.h"
-#include "wire/records.h"
+#include "wire/disk/records.h"
 
 enum { NODES_MAX = 20 }; /* for the faults that take minutes */
 

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A keeper with a file changes (protocol.md 2.11, 3.2, 3.8). n1 is the first keeper. */
 #include "api.h"
-#include "core/state.h"
+#include "core/node/node.h"
 #include "keeper_faults.h"
 #include "network.h"
 #include "random.h"
 #include "script.h"
 #include "watch.h"
-#include "wire/records.h"
+#include "wire/disk/records.h"
 
 enum { LOST_MS = 680000 }; /* nobody accuses in its first minute */
 

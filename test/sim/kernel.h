@@ -4,8 +4,8 @@
  * One host's kernel as far as an agent can tell: the pods' host ends, and what the last pass of
  * want against have left behind. Survives the agent, not the host.
  */
-#include "core/action.h"
-#include "core/event.h"
+#include "core/api/action.h"
+#include "core/api/event.h"
 #include "sieve.h"
 #include "want_lists.h"
 #include "world.h"

@@ -2,7 +2,7 @@
 /* Stories of encryption (protocol.md 3.13). wireguard.h has the rules that hold in all of them. */
 #include <string.h>
 
-#include "core/state.h"
+#include "core/node/node.h"
 #include "datagrams.h"
 #include "script.h"
 #include "wireguard.h"

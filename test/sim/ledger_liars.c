@@ -5,9 +5,9 @@
  */
 #include <stdio.h>
 
-#include "network.h"
 #include "core/inspect.h"
-#include "core/ledger/ledger_rows.h"
+#include "core/ledger/rows.h"
+#include "network.h"
 #include "script.h"
 
 struct forgery {

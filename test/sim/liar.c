@@ -4,7 +4,7 @@
 #include "core/inspect.h"
 #include "net_conn.h"
 #include "node.h"
-#include "wire/member_codec.h"
+#include "wire/peer/member.h"
 
 void liar_rewrite(struct node *liar, liar_rewrite_fn *rewrite, void *context)
 {

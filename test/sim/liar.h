@@ -6,7 +6,7 @@
  * checker does not judge what a liar sends, and a frame of a liar that wire/ refuses only closes
  * the link. Each function that takes a liar makes that node one.
  */
-#include "core/message.h"
+#include "core/api/message.h"
 #include "world.h"
 
 /* Gets a shallow copy of each message that the liar's core sends. Arrays belong to the core: to

@@ -3,7 +3,7 @@
 /* Shared by the parts of the network alone: net_table.c (connections, cuts), net_bytes.c (streams),
  * network.c (actions of a core). */
 #include "network.h"
-#include "wire/conn.h"
+#include "wire/peer/framing.h"
 
 enum end_state { END_NONE, END_CONNECTING, END_OPEN, END_GONE };
 

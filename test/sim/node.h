@@ -1,17 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * A host and the twin of agent.c in it: feeds one core what its world reports, carries out what the
- * core asks for, in order, and can be killed between any two of these actions. The host outlives
- * the process, the disk outlives the host.
+ * A host and the twin of daemon/daemon.c in it: feeds one core what its world reports, carries out
+ * what the core asks for, in order, and can be killed between any two of these actions. The host
+ * outlives the process, the disk outlives the host.
  */
 #include "core/core.h"
 #include "disk.h"
 #include "fates.h"
 #include "kernel.h"
 #include "liar.h"
-#include "wire/identity.h"
-#include "wire/keyring.h"
+#include "wire/peer/identity.h"
+#include "wire/peer/keyring.h"
 #include "work.h"
 #include "world.h"
 

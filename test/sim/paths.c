@@ -5,11 +5,11 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "core/api/status.h"
 #include "core/inspect.h"
-#include "core/path_ends.h"
-#include "core/report.h"
-#include "core/state.h"
-#include "core/status.h"
+#include "core/node/node.h"
+#include "core/route/probe_packet.h"
+#include "core/status/report.h"
 #include "datagrams.h"
 #include "network.h"
 #include "random.h"

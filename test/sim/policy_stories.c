@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Network policy in a whole cluster. The rules of tenants.h judge these stories. */
 #include "api.h"
-#include "core/enforce.h"
-#include "core/sheets.h"
-#include "core/state.h"
+#include "core/node/node.h"
+#include "core/policy/endpoints.h"
+#include "core/policy/enforce.h"
 #include "network.h"
 #include "script.h"
 #include "tenants.h"

@@ -5,7 +5,7 @@
  */
 #include <stdio.h>
 
-#include "core/sheets_state.h"
+#include "core/policy/endpoints_private.h"
 #include "network.h"
 #include "script.h"
 

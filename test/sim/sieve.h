@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * What one host's kernel has of the filter: the twin of io/nft_filter, for sets of addresses. It
- * keeps the chains of held pods and the elements in unknown blocks, and survives the agent.
+ * What one host's kernel has of the filter: the twin of io/ruleset/policy, for sets of addresses.
+ * It keeps the chains of held pods and the elements in unknown blocks, and survives the agent.
  */
 #include "base/arena.h"
-#include "core/filter.h"
+#include "core/api/ruleset.h"
 
 struct sieve {
 	struct arena arena; /* has all below */

@@ -4,7 +4,7 @@
  * the snapshot of a machine is that machine, frozen, while the spare n4 lives on in its place.
  */
 #include "checker.h"
-#include "core/state.h"
+#include "core/node/node.h"
 #include "keeper_faults.h"
 #include "network.h"
 #include "script.h"

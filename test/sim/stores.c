@@ -5,7 +5,7 @@
 #include "api.h"
 #include "checker.h"
 #include "core/inspect.h"
-#include "core/state.h"
+#include "core/node/node.h"
 #include "network.h"
 #include "random.h"
 #include "script.h"

@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "core/survey_state.h"
+#include "core/diag/private.h"
 #include "datagrams.h"
 #include "script.h"
 

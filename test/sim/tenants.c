@@ -6,7 +6,7 @@
 #include "api.h"
 #include "base/xalloc.h"
 #include "node.h"
-#include "wire/objects.h"
+#include "wire/k8s/objects.h"
 
 enum { WATCH_MS = 200 }; /* from the API server to an agent, at most */
 

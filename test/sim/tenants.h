@@ -18,8 +18,8 @@
  * policy.md 5.1 lists with their reasons. P2 has one exception: other nodes may refuse the pods of
  * a node that has lost /run.
  */
-#include "core/event.h"
-#include "core/policy.h"
+#include "core/acl/acl.h"
+#include "core/api/event.h"
 #include "world.h"
 
 enum {
@@ -84,7 +84,7 @@ void tenants_delete_pod(struct world *world, struct tenant_pod *pod);
 /* Forgets all but the present. */
 void tenants_rest(struct tenants *tenants);
 
-/* The objects, as wire/objects decodes them. */
+/* The objects, as wire/k8s/objects decodes them. */
 struct object tenants_namespace(const struct tenant_state *state, uint32_t i, struct arena *arena);
 struct object tenants_policy(const struct tenant_state *state, uint32_t i, struct arena *arena);
 struct object tenants_pod(const struct tenant_pod *pod, struct arena *arena);

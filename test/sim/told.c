@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "told.h"
 
-#include "core/sheets.h"
+#include "core/policy/endpoints.h"
 
 void tell_really(struct core *core, uint32_t ip, const char *name,
 		 const struct held_kind *kind) __asm__("__real_sheets_set_own");

@@ -6,7 +6,7 @@
 
 #include "checker.h"
 #include "core/inspect.h"
-#include "core/state.h"
+#include "core/node/node.h"
 #include "network.h"
 #include "script.h"
 

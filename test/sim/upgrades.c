@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Stories of agents with different feature levels (protocol.md 2.9). */
 #include "core/inspect.h"
-#include "core/levels.h"
+#include "core/replica/protocol_version.h"
 #include "script.h"
 
 enum { OLD = FEATURE_LEVEL, NEW };

@@ -9,8 +9,8 @@
  *   E1  a pair that must be encrypted gets no new readable route, and is not unsealed
  *   E2  while `lossless` is set, pods' packets pass between all nodes
  */
-#include "core/action.h"
-#include "core/event.h"
+#include "core/api/action.h"
+#include "core/api/event.h"
 #include "world.h"
 
 /* What one kernel has for one peer. */

@@ -9,8 +9,8 @@
  *                      |                                 ^
  *                      +-- refused, or lost patience ----+
  */
-#include "core/action.h"
-#include "core/event.h"
+#include "core/api/action.h"
+#include "core/api/event.h"
 #include "world.h"
 
 enum sandbox_state { SANDBOX_WAITING, SANDBOX_ADDING, SANDBOX_UP, SANDBOX_DELETING };

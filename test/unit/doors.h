@@ -7,12 +7,12 @@
 #include "base/xalloc.h"
 #include "core/core.h"
 #include "core/inspect.h"
-#include "core/members.h"
+#include "core/member/table.h"
 #include "ledgers.h"
 #include "record_copy.h"
 #include "want_lists.h"
-#include "wire/member_codec.h"
-#include "wire/survey_codec.h"
+#include "wire/peer/member.h"
+#include "wire/peer/query.h"
 
 enum { DOOR_SELF = 5, DOOR_MEMBERS_MAX = 16, DOOR_ALL_STORES = (1 << STORE_FILE_COUNT) - 1 };
 

@@ -7,8 +7,8 @@
 #include <ftw.h>
 #include <unistd.h>
 
-#include "io/loop.h"
 #include "check.h"
+#include "io/os/loop.h"
 
 enum { PATIENCE_MS = 20000 };
 

@@ -2,7 +2,7 @@
 /* A core between two neighbours, in a cluster where the numbers 2 to 9 have rows. */
 #pragma once
 
-#include "core/status.h"
+#include "core/api/status.h"
 #include "doors.h"
 
 static inline uint32_t linked(struct door *door, unsigned number)

@@ -3,8 +3,8 @@
  * one and others from number 11 on, and its shared store. */
 #pragma once
 
-#include "core/platform.h"
-#include "core/status.h"
+#include "core/api/status.h"
+#include "core/node/k8s_nodes.h"
 #include "doors.h"
 
 static const struct uuid cluster = { { 7 } };

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Facts for core/policy, written as JSON with single quotes, and questions to it. */
+/* Facts for core/acl/acl, written as JSON with single quotes, and questions to it. */
 #pragma once
 
 #include "base/text.h"
 #include "check.h"
-#include "core/policy.h"
-#include "wire/objects.h"
+#include "core/acl/acl.h"
+#include "wire/k8s/objects.h"
 
 #define RANGE     ((struct prefix){ 0x0a200000, 12 })
 #define PREFIX6   ((struct prefix48){ { 0xfd, 0x77 } })

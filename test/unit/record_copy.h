@@ -2,9 +2,9 @@
 /* Keeps a record beyond its step, with all that it borrows. */
 #pragma once
 
-#include "core/extras.h"
-#include "core/record.h"
-#include "wire/objects.h"
+#include "core/api/record.h"
+#include "core/pod/capabilities.h"
+#include "wire/k8s/objects.h"
 
 #include "check.h"
 

@@ -3,9 +3,9 @@
  * records; 2 has 16 blocks, and 3, 4 and the core have one each. */
 #pragma once
 
-#include "core/sheets_state.h"
+#include "core/policy/endpoints_private.h"
 #include "neighbours.h"
-#include "wire/peer_codec.h"
+#include "wire/peer/codec.h"
 
 static struct door door;
 static struct arena scratch;
@@ -188,7 +188,7 @@ static inline bool holds_kind(struct bytes bytes)
 	return kind != NULL;
 }
 
-/* What core/policy knows of this address; "-": nothing. */
+/* What core/acl/acl knows of this address; "-": nothing. */
 static inline const char *app_at(uint32_t block, uint32_t offset)
 {
 	const struct held_kind *kind = policies_kind_at(door.core->policies, ip_in(block, offset));

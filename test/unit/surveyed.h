@@ -2,7 +2,7 @@
 /* A core between two neighbours, in a cluster whose members 2 to 9 ask and answer surveys. */
 #pragma once
 
-#include "core/survey_state.h"
+#include "core/diag/private.h"
 #include "neighbours.h"
 
 enum { SPREAD_MS = 224 }; /* of eight rows */

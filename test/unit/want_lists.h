@@ -5,7 +5,7 @@
 
 #include "base/vec.h"
 #include "base/xalloc.h"
-#include "core/action.h"
+#include "core/api/action.h"
 
 struct want_fdb { /* VTEP MAC -> underlay address, which is IPv4 in these tests */
 	struct mac mac;

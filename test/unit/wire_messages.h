@@ -6,8 +6,8 @@
 
 #include "base/arena.h"
 #include "base/prng.h"
-#include "core/message.h"
-#include "wire/member_codec.h"
+#include "core/api/message.h"
+#include "wire/peer/member.h"
 #include "wire_random.h"
 #include "wire_sheets.h"
 #include "wire_surveys.h"

@@ -3,7 +3,7 @@
 #pragma once
 
 #include "base/prng.h"
-#include "core/types.h"
+#include "core/api/types.h"
 
 static inline void random_bytes(struct prng *prng, void *to, size_t len)
 {

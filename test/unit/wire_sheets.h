@@ -2,7 +2,7 @@
 /* The part of wire_messages.h that is about sheets. */
 #pragma once
 
-#include "core/message.h"
+#include "core/api/message.h"
 #include "wire_random.h"
 
 static inline void random_sheet(struct prng *prng, struct arena *arena, struct sheet_update *ret)

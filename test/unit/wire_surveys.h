@@ -2,7 +2,7 @@
 /* The part of wire_messages.h that is about surveys. */
 #pragma once
 
-#include "core/message.h"
+#include "core/api/message.h"
 #include "wire_random.h"
 
 static inline void random_survey_id(struct prng *prng, struct survey_id *id)

@@ -2,7 +2,7 @@
 /* The part of wire_messages.h that is about watches. */
 #pragma once
 
-#include "core/message.h"
+#include "core/api/message.h"
 #include "wire_random.h"
 
 static inline void random_flow(struct prng *prng, struct flow *flow)

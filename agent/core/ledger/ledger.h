@@ -4,19 +4,19 @@
  * The ledger: one value that says who is in the cluster and who owns which block.
  * Pure value: every change is ledger_apply(), every copy is brought up to date by the change feed,
  * and both give the same rows and the same root on every agent. Who may change it is the keeper's
- * business (keeper.h); what we do about it is blocks.h's.
+ * business (writer.h); what we do about it is ipam/blocks.h's.
  *
  *   ledger.c         the value: rows and their indexes
- *   ledger_root.c    its hash tree and its signature
- *   ledger_apply.c   the law: what each command does
- *   ledger_attach.c  ... and ATTACH
- *   ledger_term.c    ... and KEEPER, with the signatures that tie terms together
- *   ledger_choose.c  which blocks an ACQUIRE gets
- *   ledger_feed.c    rows in order of change, out of one copy
- *   ledger_intake.c  ... and into another
+ *   merkle.c    its hash tree and its signature
+ *   apply.c   the law: what each command does
+ *   apply_attach.c  ... and ATTACH
+ *   apply_term.c    ... and KEEPER, with the signatures that tie terms together
+ *   allocate.c  which blocks an ACQUIRE gets
+ *   delta_send.c    rows in order of change, out of one copy
+ *   delta_receive.c  ... and into another
  */
 #include "base/arena.h"
-#include "core/message.h"
+#include "core/api/message.h"
 
 enum {
 	LEDGER_DENIED_RETRY_MS = 30000,
@@ -45,7 +45,7 @@ struct ledger {
 	uint32_t n_blocks;
 	uint32_t n_taken;         /* of them are not FREE */
 	struct block_row *blocks; /* owned; n_blocks of them, dense; NULL until there is a config */
-	struct ledger_undo *undo; /* owned; NULL between the core's steps (ledger_rows.h) */
+	struct ledger_undo *undo; /* owned; NULL between the core's steps (rows.h) */
 };
 
 void ledger_init(struct ledger *ledger);

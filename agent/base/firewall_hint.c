@@ -1,0 +1,238 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "base/firewall_hint.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/text.h"
+
+enum {
+	NAME_LEN_MAX = 63, /* a longer one may have been cut on its way here */
+	WIDEST_4 = 16,
+	WIDEST_6 = 48,
+};
+
+struct command {
+	char *text;
+	size_t len; /* CURE_MAX or more: it does not fit */
+	const struct cure_chain *chain;
+	const char *six; /* "6" or "", as in ip6tables */
+	char net[CURE_MAX];
+};
+
+static bool is_among(const char *word, const char *const *words)
+{
+	while (*words && strcmp(word, *words) != 0)
+		words++;
+	return *words != NULL;
+}
+
+static bool is_of_iptables(const char *table, const char *name)
+{
+	return is_among(table,
+			(const char *[]){ "filter", "mangle", "raw", "security", "nat", NULL }) &&
+	       is_among(name, (const char *[]){ "PREROUTING", "INPUT", "FORWARD", "OUTPUT",
+						"POSTROUTING", NULL });
+}
+
+enum cure_tool cure_tool_of(const char *family, const char *table, const char *name, bool met_ufw)
+{
+	if (strcmp(table, "firewalld") == 0)
+		return CURE_FIREWALLD;
+	if (strcmp(family, "inet") == 0 || !is_of_iptables(table, name))
+		return CURE_NFT;
+	return met_ufw ? CURE_UFW : CURE_IPTABLES;
+}
+
+bool cure_is_plain(const char *name)
+{
+	size_t len = strspn(name, TEXT_ALNUM "_-.");
+
+	return len > 0 && len <= NAME_LEN_MAX && !name[len] && name[0] != '-';
+}
+
+/* ---- nets */
+
+static unsigned bit_at(const uint8_t *ip, unsigned bit)
+{
+	return ((unsigned)ip[bit / 8] >> (7 - bit % 8)) & 1u;
+}
+
+bool cure_net_widen(struct cure_net *net, const uint8_t *ip, size_t ip_len)
+{
+	uint8_t bits = 0;
+
+	if (net->ip_len == 0 && (ip_len == 4 || ip_len == 16)) {
+		*net = (struct cure_net){ .ip_len = (uint8_t)ip_len,
+					  .bits = (uint8_t)(ip_len * 8) };
+		memcpy(net->ip, ip, ip_len);
+	}
+	while (net->ip_len == ip_len && bits < net->bits &&
+	       bit_at(net->ip, bits) == bit_at(ip, bits))
+		bits++;
+	if (bits < (ip_len == 4 ? WIDEST_4 : WIDEST_6))
+		return false;
+	net->bits = bits;
+	return true;
+}
+
+/* ---- commands */
+
+__attribute__((format(printf, 2, 3))) static void add_words(struct command *command,
+							    const char *format, ...)
+{
+	va_list args;
+
+	if (command->len >= CURE_MAX)
+		return;
+	va_start(args, format);
+	command->len += (size_t)vsnprintf(command->text + command->len, CURE_MAX - command->len,
+					  format, args);
+	va_end(args);
+}
+
+static bool can_name_chain(const struct cure_chain *chain, bool six)
+{
+	if (chain->tool == CURE_IPTABLES || chain->tool == CURE_IPTABLES_LEGACY)
+		return is_of_iptables(chain->table, chain->name);
+	if (chain->tool == CURE_NFT)
+		return is_among(chain->family,
+				(const char *[]){ "inet", six ? "ip6" : "ip", NULL }) &&
+		       cure_is_plain(chain->table) && cure_is_plain(chain->name);
+	return chain->tool == CURE_UFW || chain->tool == CURE_FIREWALLD;
+}
+
+static bool begin_command(struct command *command, char *text, const struct cure_chain *chain,
+			  const struct cure_net *net)
+{
+	struct command spelt = { .text = command->net };
+	uint8_t first[16] = { 0 };
+
+	*command = (struct command){ .text = text,
+				     .chain = chain,
+				     .six = net->ip_len == 16 ? "6" : "" };
+	text[0] = '\0';
+	if ((net->ip_len != 4 && net->ip_len != 16) || net->bits == 0 ||
+	    net->bits > net->ip_len * 8)
+		return false;
+	for (unsigned bit = 0; bit < net->bits; bit++)
+		first[bit / 8] |= (uint8_t)(bit_at(net->ip, bit) << (7 - bit % 8));
+	add_words(&spelt, "%s/%u", text_ip(TEXT_BUF(IP), first, net->ip_len), net->bits);
+	return can_name_chain(chain, net->ip_len == 16);
+}
+
+/* All that comes before a rule's conditions. */
+static void begin_rule(struct command *command)
+{
+	const struct cure_chain *chain = command->chain;
+
+	add_words(command, "%s", command->len ? " && " : "");
+	if (chain->tool == CURE_UFW) {
+		add_words(command, "ufw");
+	} else if (chain->tool == CURE_FIREWALLD) {
+		add_words(command, "firewall-cmd --permanent");
+	} else if (chain->tool == CURE_NFT) {
+		add_words(command, "nft insert rule %s %s %s ip%s", chain->family, chain->table,
+			  chain->name, command->six);
+	} else {
+		add_words(command, "ip%stables-%s", command->six,
+			  chain->tool == CURE_IPTABLES ? "nft" : "legacy");
+		if (strcmp(chain->table, "filter") != 0)
+			add_words(command, " -t %s", chain->table);
+		add_words(command, " -I %s", chain->name);
+	}
+}
+
+static bool end_command(struct command *command)
+{
+	if (command->len > 0 && command->chain->tool == CURE_FIREWALLD)
+		add_words(command, " && firewall-cmd --reload");
+	if (command->len >= CURE_MAX)
+		command->text[0] = '\0';
+	return command->text[0] != '\0';
+}
+
+static void add_port_rule(struct command *command, const struct cure_port *port,
+			  const char *protocol)
+{
+	enum cure_tool tool = command->chain->tool;
+	const char *net = command->net;
+
+	begin_rule(command);
+	if (tool == CURE_UFW)
+		add_words(command, " prepend allow %s proto %s from %s to %s port %u",
+			  port->outbound ? "out" : "in", protocol, port->outbound ? "any" : net,
+			  port->outbound ? net : "any", port->number);
+	else if (tool == CURE_FIREWALLD) /* these quotes let the line be continued inside them */
+		add_words(command,
+			  " --add-rich-rule=\"rule family=ipv%s source address=%s port port=%u "
+			  "protocol=%s accept\"",
+			  *command->six ? "6" : "4", net, port->number, protocol);
+	else if (tool == CURE_NFT)
+		add_words(command, " %s %s %s dport %u accept", port->outbound ? "daddr" : "saddr",
+			  net, protocol, port->number);
+	else
+		add_words(command, " -%c %s -p %s --dport %u -j ACCEPT", port->outbound ? 'd' : 's',
+			  net, protocol, port->number);
+}
+
+bool cure_open_port(char ret[static CURE_MAX], const struct cure_chain *chain,
+		    const struct cure_port *port)
+{
+	struct command command;
+
+	/* firewalld filters outbound packets only by a policy object, whose name we lack. */
+	if (!begin_command(&command, ret, chain, &port->peers) || port->number == 0 ||
+	    (port->outbound && chain->tool == CURE_FIREWALLD))
+		return false;
+	if (port->tcp)
+		add_port_rule(&command, port, "tcp");
+	if (port->udp)
+		add_port_rule(&command, port, "udp");
+	return end_command(&command);
+}
+
+/* ufw and firewalld let answers pass by themselves. */
+bool cure_open_range(char ret[static CURE_MAX], const struct cure_chain *chain,
+		     const struct cure_net *range)
+{
+	struct command command;
+
+	if (!begin_command(&command, ret, chain, range))
+		return false;
+	begin_rule(&command);
+	if (chain->tool == CURE_UFW) {
+		add_words(&command, " route prepend allow from %s", command.net);
+	} else if (chain->tool == CURE_FIREWALLD) {
+		add_words(&command, " --zone=trusted --add-source=%s", command.net);
+	} else if (chain->tool == CURE_NFT) {
+		add_words(&command, " saddr %s accept", command.net);
+		begin_rule(&command);
+		add_words(&command, " daddr %s ct status confirmed,dnat accept", command.net);
+	} else {
+		add_words(&command, " -s %s -j ACCEPT", command.net);
+		begin_rule(&command);
+		add_words(&command,
+			  " -d %s -m conntrack --ctstate RELATED,ESTABLISHED,DNAT -j ACCEPT",
+			  command.net);
+	}
+	return end_command(&command);
+}
+
+/* ufw and firewalld have no command for a rule before routing. */
+bool cure_open_device(char ret[static CURE_MAX], const struct cure_chain *chain,
+		      const struct cure_net *range, const char *device)
+{
+	struct command command;
+
+	if (!begin_command(&command, ret, chain, range) || !cure_is_plain(device) ||
+	    chain->tool == CURE_UFW || chain->tool == CURE_FIREWALLD)
+		return false;
+	begin_rule(&command);
+	if (chain->tool == CURE_NFT)
+		add_words(&command, " saddr %s iifname %s accept", command.net, device);
+	else
+		add_words(&command, " -i %s -s %s -j ACCEPT", device, command.net);
+	return end_command(&command);
+}

@@ -1,0 +1,150 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include <stdio.h>
+
+#include "cli/client.h"
+#include "cli/json.h"
+#include "cli/print.h"
+
+/* An older agent sends none. */
+static const Weft__Local__Keeping *keeping_of(const Weft__Local__Status *status)
+{
+	static const Weft__Local__Keeping none = WEFT__LOCAL__KEEPING__INIT;
+
+	return status->keeping ? status->keeping : &none;
+}
+
+static void print_text(const Weft__Local__Status *status)
+{
+	const Weft__Local__Keeping *keeping = keeping_of(status);
+	char age[SHOW_AGE_SIZE];
+
+	if (status->ledger_version == 0) {
+		show_paragraph("keeper", "not known: the ledger has not arrived here");
+	} else {
+		show_paragraph("keeper", "%s (%s)", status->keeper, status->keeper_path);
+		show_paragraph("state", "%s%s%s", keeping->state,
+			       keeping->missing_ms ? " for " : "",
+			       keeping->missing_ms ? show_age(age, keeping->missing_ms) : "");
+		show_paragraph("ledger", "term %ju, version %ju, store: %s",
+			       (uintmax_t)keeping->term, (uintmax_t)status->ledger_version,
+			       keeping->store);
+	}
+	if (keeping->advice[0])
+		show_paragraph("warning", "%s", keeping->advice);
+}
+
+static void print_json(const Weft__Local__Status *status)
+{
+	const Weft__Local__Keeping *keeping = keeping_of(status);
+	cJSON *json = cJSON_CreateObject();
+
+	json_text(json, "keeper", status->keeper);
+	cJSON_AddBoolToObject(json, "is_keeper", status->is_keeper);
+	json_u64(json, "ledger_version", status->ledger_version);
+	json_u64(json, "term", keeping->term);
+	json_text(json, "store", keeping->store);
+	json_text(json, "state", keeping->state);
+	json_u64(json, "missing_ms", keeping->missing_ms);
+	json_u64(json, "refused_term", keeping->refused_term);
+	json_text(json, "refused_keeper", keeping->refused_keeper);
+	json_text(json, "refused_shown_by", keeping->refused_shown_by);
+	json_text(json, "advice", keeping->advice);
+	json_end(json);
+}
+
+static enum exit_status run_keeper(const struct call *call)
+{
+	Weft__Local__StatusAsk what = WEFT__LOCAL__STATUS_ASK__INIT;
+
+	return client_show_status(call, &what, print_text, print_json);
+}
+
+static bool ask_change(const struct call *call, Weft__Local__KeeperChange *change)
+{
+	Weft__Local__Request request = WEFT__LOCAL__REQUEST__INIT;
+	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = NULL;
+
+	request.what_case = WEFT__LOCAL__REQUEST__WHAT_KEEPER;
+	request.keeper = change;
+	answer = client_ask(call, &request, NULL, 0, CLIENT_CHANGE_MS);
+	return answer != NULL;
+}
+
+static enum exit_status run_move(const struct call *call)
+{
+	Weft__Local__KeeperChange change = WEFT__LOCAL__KEEPER_CHANGE__INIT;
+
+	change.heir = (char *)(uintptr_t)call->arg;
+	return ask_change(call, &change) ? run_keeper(call) : EXIT_FAILED;
+}
+
+static bool operator_agrees(const struct call *call)
+{
+	Weft__Local__StatusAsk what = WEFT__LOCAL__STATUS_ASK__INIT;
+	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = client_ask_status(call, &what);
+
+	if (!answer)
+		return false;
+	if (answer->status->is_keeper) {
+		fputs("This node is the keeper already. Go on only if 'weftctl status' says so.\n"
+		      "In 10 s it begins a new term, and gives up versions that no node shows.\n"
+		      "If it is a copy of a machine that runs, addresses can be given twice.\n",
+		      stderr);
+		return client_agrees("Begin a new term?");
+	}
+	fprintf(stderr,
+		"In 10 s this node becomes the keeper, with the newest ledger that it can get.\n"
+		"Make sure that the old keeper%s is off.\n"
+		"If it is only cut off, there are two ledgers, and addresses can be given twice.\n"
+		"When both sides meet, the smaller one loses its new blocks, and their pods\n"
+		"may lose their network.\n",
+		call->without.n ? ", and each node of --without," : "");
+	return client_agrees("Take the ledger?");
+}
+
+static enum exit_status run_take(const struct call *call)
+{
+	Weft__Local__KeeperChange change = WEFT__LOCAL__KEEPER_CHANGE__INIT;
+
+	change.take = change.dry_run = true;
+	change.n_without = call->without.n;
+	change.without = (char **)(uintptr_t)call->without.items;
+	if (!call->yes && !(ask_change(call, &change) && operator_agrees(call)))
+		return EXIT_FAILED;
+	change.dry_run = false;
+	return ask_change(call, &change) ? run_keeper(call) : EXIT_FAILED;
+}
+
+const struct verb verb_keeper = {
+	.name = "keeper",
+	.summary = "show which node keeps the ledger",
+	.help = "The keeper writes the ledger, which says which node owns which addresses.\n"
+		"While it is missing, no node gets a new block; owned blocks keep serving.\n"
+		"See also 'weftctl help keeper move' and 'weftctl help keeper take'.\n",
+	.run = run_keeper,
+};
+
+const struct verb verb_keeper_move = {
+	.name = "keeper move",
+	.arg = "NODE",
+	.summary = "hand the ledger over to another node",
+	.help = "Run it on the keeper. NODE is asked first. No pod notices the move.\n"
+		"'weftctl leave' on the keeper does this by itself.\n"
+		"With 'store:kubernetes' for NODE, on a keeper that is a Kubernetes node, the\n"
+		"ledger moves into the API server for good; its keeper then changes by itself.\n",
+	.run = run_move,
+};
+
+const struct verb verb_keeper_take = {
+	.name = "keeper take",
+	.options = VERB_YES | VERB_WITHOUT,
+	.summary = "replace a keeper that is gone for good",
+	.help = "Run it on one node, which becomes the keeper. It is refused unless the keeper\n"
+		"has been missing for 10 minutes, and more than half of the remaining nodes are\n"
+		"alive. After a power cut the ledger comes from their backups: start all first.\n"
+		"Afterwards 'weftctl forget NODE' frees the old keeper's blocks.\n"
+		"On the keeper itself it continues with the newest ledger that can be found.\n\n"
+		"  --without NODE  this node is off and does not count; may be repeated\n"
+		"  --yes           do not ask\n",
+	.run = run_take,
+};

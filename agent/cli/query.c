@@ -1,0 +1,125 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "cli/query.h"
+
+#include <stdio.h>
+#include <string.h>
+
+static bool has_whole_columns(const Weft__Local__Survey *survey)
+{
+	for (size_t i = 0; i < survey->n_nodes; i++) {
+		const Weft__Local__SurveyNode *node = survey->nodes[i];
+		size_t n = node->n_path_peer;
+
+		if (node->n_path_state != n || node->n_path_size != n || node->n_path_rtt_us != n ||
+		    node->n_path_unsettled != n)
+			return false;
+		while (n-- > 0)
+			if (node->path_peer[n] >= survey->n_nodes ||
+			    (unsigned)node->path_state[n] > WEFT__LOCAL__PATH_STATE__WHOLE)
+				return false;
+	}
+	return survey->n_nodes > 0;
+}
+
+/* A survey is slow by nature, so a quick question shows first whether the agent hangs. */
+static bool agent_answers(const struct call *call)
+{
+	Weft__Local__StatusAsk ask = WEFT__LOCAL__STATUS_ASK__INIT;
+	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = client_ask_status(call, &ask);
+
+	return answer != NULL;
+}
+
+Weft__Local__Answer *survey_ask(const struct call *call, Weft__Local__SurveyAsk__Topic topic,
+				bool here, const char *node)
+{
+	Weft__Local__Request request = WEFT__LOCAL__REQUEST__INIT;
+	Weft__Local__SurveyAsk ask = WEFT__LOCAL__SURVEY_ASK__INIT;
+	Weft__Local__Answer *answer;
+
+	if (!agent_answers(call))
+		return NULL;
+	ask.topic = topic;
+	ask.here = here;
+	if (node)
+		ask.node = (char *)(uintptr_t)node;
+	request.what_case = WEFT__LOCAL__REQUEST__WHAT_SURVEY;
+	request.survey = &ask;
+	answer = client_ask(call, &request, NULL, 0, CLIENT_SURVEY_MS);
+	if (!answer || (answer->survey && has_whole_columns(answer->survey)))
+		return answer;
+	fprintf(stderr, "weftctl: the agent's answer lacks the survey\n"
+			"  next: compare weftctl --version with weftd --version\n");
+	client_answer_freep(&answer);
+	return NULL;
+}
+
+bool survey_is_down(const Weft__Local__SurveyNode *node)
+{
+	return !node->answered && strcmp(node->liveness, "down") == 0;
+}
+
+bool survey_is_broken(const Weft__Local__SurveyNode *node)
+{
+	return node->answered && (*node->fault || strcmp(node->state, "ready") != 0);
+}
+
+struct survey_names survey_silent(const Weft__Local__Survey *survey)
+{
+	struct survey_names names = { 0 };
+
+	for (size_t i = 0; i < survey->n_nodes; i++)
+		if (!survey->nodes[i]->answered && !survey_is_down(survey->nodes[i]))
+			survey_names_add(&names, survey->nodes[i]->name);
+	return names;
+}
+
+const char *survey_path_word(Weft__Local__PathState state)
+{
+	static const char *const words[] = { "not measured", "torn in", "torn out", "torn",
+					     "silent",       "small",   "slow",     "whole" };
+
+	return words[state];
+}
+
+bool survey_path_is_torn(Weft__Local__PathState state)
+{
+	return state >= WEFT__LOCAL__PATH_STATE__TORN_IN && state <= WEFT__LOCAL__PATH_STATE__TORN;
+}
+
+const char *survey_rtt(char text[static SURVEY_RTT_SIZE], uint32_t rtt_us)
+{
+	if (rtt_us < 10000)
+		snprintf(text, SURVEY_RTT_SIZE, "%u.%02u ms", rtt_us / 1000, rtt_us % 1000 / 10);
+	else
+		snprintf(text, SURVEY_RTT_SIZE, "%u ms", rtt_us / 1000);
+	return text;
+}
+
+void survey_names_add(struct survey_names *names, const char *name)
+{
+	for (size_t i = 0; i <= names->n && i < sizeof(names->first) / sizeof(*names->first); i++)
+		if (i == names->n || strverscmp(name, names->first[i]) < 0) {
+			const char *later = names->first[i];
+
+			names->first[i] = name;
+			name = later;
+		}
+	names->n++;
+}
+
+const char *survey_names_text(char text[static SURVEY_NAMES_SIZE], const struct survey_names *names)
+{
+	const char *const *first = names->first;
+
+	if (names->n <= 1)
+		snprintf(text, SURVEY_NAMES_SIZE, "%s", names->n ? first[0] : "no node");
+	else if (names->n == 2)
+		snprintf(text, SURVEY_NAMES_SIZE, "%s and %s", first[0], first[1]);
+	else if (names->n == 3)
+		snprintf(text, SURVEY_NAMES_SIZE, "%s, %s and %s", first[0], first[1], first[2]);
+	else
+		snprintf(text, SURVEY_NAMES_SIZE, "%s, %s, %s and %zu more", first[0], first[1],
+			 first[2], names->n - 3);
+	return text;
+}

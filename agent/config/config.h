@@ -1,0 +1,136 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * The operator's settings: flags, and for each an environment variable of the same name (--node-ip,
+ * WEFT_NODE_IP). The flag wins, then the file of --conf, the environment, and Weave Net's name of
+ * the setting. Pure: it turns these into a struct, or into an error that names the wrong setting.
+ */
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "base/arena.h"
+#include "base/bytes.h"
+#include "base/err.h"
+#include "base/flags.h"
+#include "core/api/transport.h"
+#include "core/api/types.h"
+#include "log/log.h"
+
+#define OPTIONS_CONF "/etc/weft/weftd.conf"
+
+enum {
+	OPTIONS_PEERS_MAX = 256,
+	OPTIONS_CLUSTER_MAX = 63,
+	OPTIONS_PATH_MAX = 200,
+	OPTIONS_METRICS_PORT = 6786,
+	OPTIONS_BLOCKS_DEFAULT = 1, /* plain Linux; a kubelet with 110 pods wants 2 */
+};
+
+#define SECRET_FILE "/etc/weft/secret"
+
+/* As given: an address or a name still to be resolved. */
+struct peer_name {
+	char host[NAME_LEN_MAX + 1];
+	uint16_t port; /* 0: the same as ours */
+};
+
+/* A line for the log about a variable of Weave's, or a line of the file that sets nothing. */
+struct options_note {
+	const struct options_note *next;
+	enum log_level level;
+	const char *text;
+};
+
+struct options {
+	char conf[OPTIONS_PATH_MAX + 1]; /* empty: none */
+	char name[NAME_LEN_MAX + 1];
+	char cluster[OPTIONS_CLUSTER_MAX + 1];
+	bool init, init_alone;
+	bool auth_none;
+	char secret_file[OPTIONS_PATH_MAX + 1]; /* empty: --auth=none, or weft-kube brings it */
+	size_t n_peers, cap_peers;
+	struct peer_name *peers;               /* owned */
+	char peers_file[OPTIONS_PATH_MAX + 1]; /* empty: none */
+	struct prefix range;
+	bool direct;
+	bool ipv6;                 /* --families has it */
+	struct prefix48 v6_prefix; /* none: not given */
+	uint32_t blocks;           /* of the first grant */
+	uint32_t max_blocks;       /* 0: not given */
+	uint16_t port, vxlan_port;
+	uint32_t vni;
+	struct ip node_ip, advertise; /* none: not given */
+	char iface[IFNAME_LEN_MAX + 1];
+	bool masquerade, masquerade_nodes;
+	bool open_forward; /* add rules for pods to other programs' chains with policy drop */
+	bool allow_overlap;
+	bool keep_lost;
+	bool policy_off;
+	bool fast_path, ebpf;
+	enum encrypt_rule encrypt;
+	uint16_t wg_ports[WG_DEVICES];
+	size_t n_trusted;
+	struct ip_prefix trusted[TRUSTED_NETWORKS_MAX];
+	bool bandwidth;
+	bool plain_nodes, reclaim_manual;
+	bool gossip_only; /* --data-plane=off */
+	char node_ref[NODE_REF_MAX + 1];
+	bool kube;               /* weft-kube reports nodes and stores the ledger */
+	uint32_t kube_group;     /* weft-kube's group; 0: root's */
+	struct endpoint metrics; /* ip_len 0: no HTTP */
+	bool path_metrics;
+	/* The directories of the container runtime; empty: write nothing there. */
+	bool cni_status, pod_annotations;
+	char cni_bin_dir[OPTIONS_PATH_MAX + 1], cni_conf_dir[OPTIONS_PATH_MAX + 1];
+	char cni_bin_also[OPTIONS_PATH_MAX + 1]; /* like cni_bin_dir, but is never created */
+	char cni_shim[OPTIONS_PATH_MAX + 1];     /* the program that goes to cni_bin_dir */
+	bool portmap;                            /* --host-ports=portmap */
+	enum { RESET_NO, RESET_ALL, RESET_FORCE, RESET_WATCH } reset;
+	enum { CLEAN_NO, CLEAN_WEAVE, CLEAN_FORCE, CLEAN_WATCH } clean;
+	char host_root[OPTIONS_PATH_MAX + 1]; /* empty: this is the host */
+	char state[OPTIONS_PATH_MAX + 1], run[OPTIONS_PATH_MAX + 1];
+	enum log_level log_level;
+	enum { LOG_TIME_AUTO, LOG_TIME_ON, LOG_TIME_OFF } log_time;
+	bool help, help_weave, version; /* print this and exit */
+
+	/* options_gather() sets the rest. It is borrowed from the sources and the arena. */
+	const struct options_note *notes;
+	const char *weave_password; /* the secret while secret_file does not exist; or NULL */
+	bool weave_password_in_conf;
+	/* What all this was read from, for `weftctl doctor`; only under Weft's names. */
+	size_t n_arguments, n_variables;
+	const char *const *arguments;
+	const char *variables[FLAGS_MAX];
+};
+
+/* hostname: the default for the name. On failure the caller has nothing to free. */
+int options_parse(struct options *ret, char *const *argv, char *const *environment,
+		  const char *hostname, struct err *err);
+void options_done(struct options *options);
+
+/* What a process has from its start. The lists end with NULL. */
+struct options_sources {
+	char *const *argv, *const *environment;
+	const char *hostname;
+};
+
+/* The file that the caller reads for options_gather(); "": none. */
+const char *options_conf_path(const struct options_sources *sources);
+/* options_parse() with that file's content and Weave's variables. The arena has no limit. */
+int options_gather(struct options *ret, const struct options_sources *sources, struct bytes content,
+		   struct arena *arena, struct err *err);
+
+/* The variables that differ in their effect, as "WEFT_A, WEFT_B" in the arena; or "". */
+struct options_changes {
+	const char *live, *for_restart;
+};
+
+/* Both were gathered from the same sources. */
+struct options_changes options_compare(const struct options *running, const struct options *fresh,
+				       struct arena *arena);
+
+/* The name of Weave's i-th variable, and what it means here; NULL after the last. */
+const char *options_weave_help(size_t i, const char **ret_text);
+
+extern const struct flags options_flags;

@@ -1,0 +1,278 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Puts the settings together from flags, the file of --conf, the environment and Weave's variables,
+ * and compares two such results for a reload. weftd and doctor call it; they read the file.
+ */
+#include <errno.h>
+#include <string.h>
+
+#include "base/envfile.h"
+#include "base/suggest.h"
+#include "config/table.h"
+
+#define HEAD "WEFT_"
+
+enum { STRAYS_NAMED = 5 };
+
+/* Wrong settings must not hide the help. */
+static bool only_prints(const struct options_sources *sources)
+{
+	return flags_argument(&options_flags, sources->argv, "help") ||
+	       flags_argument(&options_flags, sources->argv, "version");
+}
+
+/* What the command line or the environment says of a flag, unchecked; or NULL. */
+static const char *value_given(const struct options_sources *sources, const char *flag)
+{
+	char buf[FLAGS_VARIABLE_SIZE];
+	const char *value = flags_argument(&options_flags, sources->argv, flag);
+
+	if (value)
+		return value;
+	value = flags_look_up(sources->environment,
+			      flags_variable(flags_find(&options_flags, flag), buf));
+	return *value ? value : NULL;
+}
+
+static bool is_reset(const struct options_sources *sources)
+{
+	const char *value = value_given(sources, "reset");
+	bool yes;
+
+	return value && (text_parse_switch(value, &yes, NULL) < 0 || yes);
+}
+
+/* People type a bare `weftd --reset`, and it must find the service's directories. With --state it
+ * is meant for another agent. */
+const char *options_conf_path(const struct options_sources *sources)
+{
+	const char *path = value_given(sources, "conf");
+
+	if (only_prints(sources))
+		return "";
+	if (path)
+		return path;
+	return is_reset(sources) && !value_given(sources, "state") ? OPTIONS_CONF : "";
+}
+
+static bool begins_with(const char *text, const char *head)
+{
+	return strncmp(text, head, strlen(head)) == 0;
+}
+
+/* A reset needs only the directories: a wrong value of another setting must not stop it. And no
+ * file can order a reset, which would be repeated at each start. */
+static bool is_used(const char *variable, bool reset)
+{
+	if (reset)
+		return begins_with(variable, "WEFT_STATE=") || begins_with(variable, "WEFT_RUN=") ||
+		       begins_with(variable, "WEFT_CNI_") ||
+		       begins_with(variable, "WEFT_DATA_PLANE=");
+	return !begins_with(variable, "WEFT_CONF=") && !begins_with(variable, "WEFT_RESET=");
+}
+
+static const char *name_in_list(const void *table, size_t i)
+{
+	return ((const char *const *)table)[i];
+}
+
+static const char *name_after_head(const void *table, size_t i)
+{
+	const char *name = name_in_list(table, i);
+
+	return name + (begins_with(name, HEAD) ? strlen(HEAD) : 0);
+}
+
+struct names {
+	const char *all[FLAGS_MAX];
+	size_t n;
+};
+
+static void list_names(struct names *ret, struct arena *arena)
+{
+	ret->n = 0;
+	for (size_t i = 0; i < options_flags.n; i++) {
+		const char *name = flags_variable(&options_flags.all[i],
+						  arena_alloc(arena, FLAGS_VARIABLE_SIZE));
+
+		if (*name)
+			ret->all[ret->n++] = name;
+	}
+}
+
+/* The name in "NAME=value"; NULL if it is a setting's. */
+static const char *stray_name(const struct names *known, const char *variable, struct arena *arena)
+{
+	const char *name = arena_printf(arena, "%.*s", (int)strcspn(variable, "="), variable);
+
+	for (size_t i = 0; i < known->n; i++)
+		if (strcmp(known->all[i], name) == 0)
+			return NULL;
+	return options_weave_knows(name) ? NULL : name;
+}
+
+/* Other programs have variables that begin like ours, so only a near miss is named. */
+static void note_typing_errors(struct gathering *g, const struct names *known,
+			       char *const *environment)
+{
+	for (size_t named = 0; *environment && named < STRAYS_NAMED; environment++) {
+		const char *name = begins_with(*environment, HEAD)
+					   ? stray_name(known, *environment, g->arena)
+					   : NULL;
+		size_t near = name ? guess_name(name + strlen(HEAD), strlen(name) - strlen(HEAD),
+						known->all, known->n, name_after_head)
+				   : known->n;
+
+		if (near == known->n)
+			continue;
+		NOTE(g, LOG_WARN, "%.60s is no setting of weftd -> ignored; did you mean %s?", name,
+		     known->all[near]);
+		named++;
+	}
+}
+
+/* A name that nothing reads is a warning, no error: the file may be meant for a later version. */
+static void note_strays(struct gathering *g, const struct names *known, const struct envfile *file,
+			const char *path)
+{
+	for (size_t i = file->n, named = 0; i-- > 0 && named < STRAYS_NAMED;) {
+		const char *name = stray_name(known, file->variables[i], g->arena);
+		size_t near;
+
+		if (!name)
+			continue;
+		near = guess_name(name, strlen(name), known->all, known->n, name_in_list);
+		NOTE(g, LOG_WARN, "%s: %.60s is no setting of weftd -> ignored; %s", path, name,
+		     near < known->n ? arena_printf(g->arena, "did you mean %s?", known->all[near])
+				     : "weftd.conf(5) lists them");
+		named++;
+	}
+	if (*flags_look_up(file->variables, "WEFT_RESET"))
+		NOTE(g, LOG_WARN, "%s: WEFT_RESET is a command, no setting -> ignored; remove it",
+		     path);
+	if (file->odd_line)
+		NOTE(g, LOG_WARN, "%s: line %u is not NAME=value -> ignored", path, file->odd_line);
+}
+
+/* The first entry of a name counts. The places in front are for the aliases. */
+static char **join_variables(const struct envfile *file, const struct options_sources *sources,
+			     struct arena *arena)
+{
+	char *const *environment = sources->environment;
+	bool reset = is_reset(sources);
+	size_t n = 0, at = FLAGS_MAX;
+	char **all;
+
+	while (environment[n])
+		n++;
+	all = arena_array(arena, FLAGS_MAX + file->n + n + 1, sizeof(*all));
+	for (size_t i = 0; i < file->n; i++)
+		if (is_used(file->variables[i], reset))
+			all[at++] = file->variables[i];
+	for (size_t i = 0; i < n; i++)
+		all[at++] = environment[i];
+	return all + FLAGS_MAX;
+}
+
+int options_gather(struct options *ret, const struct options_sources *sources, struct bytes content,
+		   struct arena *arena, struct err *err)
+{
+	struct gathering g = { .argv = sources->argv, .arena = arena };
+	const char *path = options_conf_path(sources);
+	struct envfile file;
+	struct names known;
+	int result = envfile_decode(content, arena, &file, err);
+
+	if (result < 0)
+		return err_wrap(err, "%s", path);
+	g.variables = join_variables(&file, sources, arena);
+	g.last_note = &g.notes;
+	list_names(&known, arena);
+	note_strays(&g, &known, &file, path);
+	note_typing_errors(&g, &known, sources->environment);
+	result = only_prints(sources) ? 0 : options_weave_translate(&g, err);
+	if (result == 0)
+		result = options_parse(ret, sources->argv, g.variables, sources->hostname, err);
+	if (result < 0)
+		return result;
+	ret->arguments = (const char *const *)sources->argv;
+	while (ret->arguments[ret->n_arguments])
+		ret->n_arguments++;
+	ret->n_variables = flags_variables(&options_flags, g.variables, ret->variables);
+	ret->notes = g.notes;
+	ret->weave_password = g.password;
+	ret->weave_password_in_conf = *flags_look_up(file.variables, WEAVE_PASSWORD) != '\0';
+	return 0;
+}
+
+/* ---- a reload */
+
+static bool is_live(const char *flag, const struct options *running, const struct options *fresh)
+{
+	static const char *const live[] = { "peer", "peers-file", "log-level", "path-metrics" };
+
+	if (strcmp(flag, "secret-file") == 0)
+		return running->secret_file[0] && fresh->secret_file[0];
+	for (size_t i = 0; i < sizeof(live) / sizeof(live[0]); i++)
+		if (strcmp(flag, live[i]) == 0)
+			return true;
+	return false;
+}
+
+static const char *value_of(const struct options *options, const char *variable)
+{
+	size_t len = strlen(variable);
+
+	for (size_t i = 0; i < options->n_variables; i++)
+		if (strncmp(options->variables[i], variable, len) == 0 &&
+		    options->variables[i][len] == '=')
+			return options->variables[i] + len + 1;
+	return "";
+}
+
+/* "on" means the same as "yes", and a line may state the default. */
+static bool changes_nothing(const struct options *options, const struct flag *flag,
+			    const char *value)
+{
+	struct err ignored = { 0 };
+	struct options before, after;
+	bool same;
+
+	memcpy(&before, options, sizeof(before));
+	before.peers = NULL; /* a setter may add to them */
+	before.n_peers = before.cap_peers = 0;
+	memcpy(&after, &before, sizeof(after));
+	same = flag->set(&after, value, &ignored) == 0 &&
+	       bytes_equal((struct bytes){ (const uint8_t *)&before, sizeof(before) },
+			   (struct bytes){ (const uint8_t *)&after, sizeof(after) });
+	options_done(&after);
+	return same;
+}
+
+struct options_changes options_compare(const struct options *running, const struct options *fresh,
+				       struct arena *arena)
+{
+	struct options_changes changes = { "", "" };
+
+	for (size_t i = 0; i < options_flags.n; i++) {
+		const struct flag *flag = &options_flags.all[i];
+		char buf[FLAGS_VARIABLE_SIZE];
+		const char *name = flags_variable(flag, buf), **list;
+		const char *was = value_of(running, name), *now = value_of(fresh, name);
+
+		if (strcmp(was, now) == 0 ||
+		    flags_argument(&options_flags, (char *const *)running->arguments, flag->name) ||
+		    (*now ? changes_nothing(running, flag, now)
+			  : changes_nothing(fresh, flag, was)))
+			continue;
+		list = is_live(flag->name, running, fresh) ? &changes.live : &changes.for_restart;
+		*list = arena_printf(arena, "%s%s%s", *list, **list ? ", " : "", name);
+	}
+	/* A new key at once would end all links. A secret file may take over, with both keys. */
+	if (running->weave_password && fresh->weave_password &&
+	    strcmp(running->weave_password, fresh->weave_password) != 0)
+		changes.for_restart = arena_printf(arena, "%s%s" WEAVE_PASSWORD,
+						   changes.for_restart,
+						   *changes.for_restart ? ", " : "");
+	return changes;
+}

@@ -1,0 +1,43 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/* What the files options*.c share. Other modules use config.h. */
+#include "base/text.h"
+#include "config/config.h"
+
+#define WEAVE_PASSWORD "WEAVE_PASSWORD"
+#define NAME_LETTERS   TEXT_ALNUM "-_."
+
+int options_set_name(struct options *o, const char *text, struct err *err);
+/* text: addresses or names, each with or without a port, and commas between them. */
+int options_add_peers(struct options *o, const char *text, struct err *err);
+
+int options_set_encrypt(struct options *o, const char *text, struct err *err);
+/* text: prefixes, and commas between them. */
+int options_add_trusted(struct options *o, const char *text, struct err *err);
+int options_set_wireguard_port(struct options *o, const char *text, struct err *err);
+/* Also sets the ports, if they were not given. */
+int options_check_encrypt(struct options *o, bool has_rule, struct err *err);
+
+/* During options_gather(). */
+struct gathering {
+	char *const *argv;
+	char **variables; /* with FLAGS_MAX free places in front */
+	struct arena *arena;
+	const struct options_note *notes, **last_note;
+	const char *password;
+};
+
+static inline void add_note(struct gathering *g, enum log_level level, const char *text)
+{
+	struct options_note *note = arena_alloc(g->arena, sizeof(*note));
+
+	*note = (struct options_note){ .level = level, .text = text };
+	*g->last_note = note;
+	g->last_note = &note->next;
+}
+
+#define NOTE(g, level, ...) add_note(g, level, arena_printf((g)->arena, __VA_ARGS__))
+
+/* Adds Weft's variable for each of Weave's that stands for one. */
+int options_weave_translate(struct gathering *g, struct err *err);
+bool options_weave_knows(const char *name);

@@ -1,0 +1,180 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Holds who has which address: pods of this node, pods of others, and nodes. If several claim one
+ * address, they count in this order. Each change of a holder goes to the sets at once.
+ */
+#include "base/xalloc.h"
+#include "core/acl/private.h"
+
+struct policies *policies_new(void)
+{
+	struct policies *policies = xcalloc(1, sizeof(*policies));
+
+	bitmap_init(&policies->known);
+	policies->too_many = true;
+	return policies;
+}
+
+void policies_free(struct policies *policies)
+{
+	if (!policies)
+		return;
+	for (size_t i = 0; i < policies->locals.n; i++)
+		local_drop_chains(policies, policies->locals.at[i]);
+	free(policies->chains.at);
+	sets_done(policies);
+	sorted_free(&policies->locals);
+	free(policies->locals_by_ip.at);
+	sorted_free(&policies->remotes);
+	for (size_t table = 0; table < NODE_TABLES; table++)
+		free(policies->nodes[table].words);
+	for (size_t type = 0; type < OBJECT_TYPES; type++)
+		sorted_free(&policies->objects[type]);
+	kinds_done(policies);
+	bitmap_done(&policies->known);
+	free(policies->changes);
+	free(policies);
+}
+
+/* The order of kinds is that of their places in memory: the sets sort what they read here. */
+static size_t resident_index(const struct space *space, const struct held_kind *kind, uint32_t ip)
+{
+	const struct resident *at = space->residents;
+
+	return VEC_LOWER_BOUND(space->n_residents, i,
+			       at[i].kind != kind ? (uintptr_t)at[i].kind < (uintptr_t)kind
+						  : at[i].ip < ip);
+}
+
+/* Call it after a change, while the former holder still exists. */
+static void hand_over_address(struct policies *policies, uint32_t ip, struct holder before)
+{
+	struct holder after = holder_at(policies, ip);
+
+	if (before.kind == after.kind && ip_eq(&before.node, &after.node))
+		return;
+	if (before.kind) {
+		struct space *space = kind_space(before.kind);
+		size_t i = resident_index(space, before.kind, ip);
+
+		vec_close_gap(space->residents, space->n_residents--, i, sizeof(struct resident));
+		policies->n_inhabited -= space->n_residents == 0;
+	}
+	if (after.kind) {
+		struct space *space = kind_space(after.kind);
+		size_t i = resident_index(space, after.kind, ip);
+
+		space->residents = vec_open_gap(space->residents, &space->cap_residents,
+						space->n_residents++, i, sizeof(struct resident));
+		space->residents[i] = (struct resident){ after.kind, kind_sketch(after.kind), ip };
+		policies->n_inhabited += space->n_residents == 1;
+	}
+	sets_update(policies, ip, before, after);
+}
+
+void policies_set_range(struct policies *policies, struct prefix range, struct prefix48 prefix6)
+{
+	if (range.ip == policies->range.ip && range.len == policies->range.len &&
+	    prefix48_eq(prefix6, policies->prefix6))
+		return;
+	policies->range = range;
+	policies->prefix6 = prefix6;
+	sets_outdate(policies);
+}
+
+void policies_set_remote(struct policies *policies, uint32_t ip, const struct held_kind *kind)
+{
+	uint32_t offset = ip % BLOCK_SIZE, base = ip - offset;
+	size_t i = remote_index(policies, base);
+	struct remote_block *block = sorted_at(&policies->remotes, i);
+	struct holder before = holder_at(policies, ip);
+	const struct held_kind *old;
+
+	if (!block || block->base != base) {
+		if (!kind)
+			return;
+		block = xcalloc(1, sizeof(*block));
+		block->base = base;
+		sorted_insert(&policies->remotes, i, block);
+	}
+	old = block->kinds[offset];
+	block->kinds[offset] = kind_share(kind);
+	block->n_pods = block->n_pods + (kind != NULL) - (old != NULL);
+	hand_over_address(policies, ip, before);
+	kind_release(policies, old);
+	if (block->n_pods == 0) {
+		sorted_remove(&policies->remotes, i);
+		free(block);
+	}
+}
+
+void policies_set_node(struct policies *policies, uint32_t ip, struct ip outside)
+{
+	struct holder before = holder_at(policies, ip);
+
+	if (outside.len > 0 && ip_eq(&before.node, &outside))
+		return;
+	node_put(policies, ip, outside);
+	hand_over_address(policies, ip, before);
+}
+
+static struct local *add_local(struct policies *policies, const char *host_if, uint32_t ip)
+{
+	struct local *local = xcalloc(1, sizeof(*local));
+
+	assert(strlen(host_if) <= IFNAME_LEN_MAX);
+	memcpy(local->pod.host_if, host_if, strlen(host_if));
+	local->pod.ip = ip;
+	local->outdated = true;
+	if (!policies->newcomer)
+		policies->newcomer = local;
+	sorted_insert(&policies->locals, local_index(policies, host_if), local);
+	sorted_insert(&policies->locals_by_ip, local_index_by_ip(policies, ip, host_if), local);
+	return local;
+}
+
+void policies_set_local(struct policies *policies, const struct local_pod *pod)
+{
+	const struct held_kind *old,
+		*kind = pod->kind ? kind_share(pod->kind) : kind_hold_unlabelled(policies, pod->ns);
+	struct local *local = local_named(policies, pod->host_if);
+	struct holder before;
+
+	if (local && local->pod.ip != pod->ip) {
+		policies_remove_local(policies, pod->host_if);
+		local = NULL;
+	}
+	before = holder_at(policies, pod->ip);
+	if (!local)
+		local = add_local(policies, pod->host_if, pod->ip);
+	if (local->pod.held != pod->held)
+		filter_note_pod(policies, local);
+	old = local->kind;
+	local->outdated |= old != kind || local->open != pod->open;
+	policies->outdated |= local->outdated && local != policies->newcomer;
+	local->kind = kind;
+	local->open = pod->open;
+	local->pod.held = pod->held;
+	hand_over_address(policies, pod->ip, before);
+	kind_release(policies, old);
+}
+
+void policies_remove_local(struct policies *policies, const char *host_if)
+{
+	struct local *local = local_named(policies, host_if);
+	struct holder before;
+
+	if (!local)
+		return;
+	before = holder_at(policies, local->pod.ip);
+	sorted_remove(&policies->locals, local_index(policies, host_if));
+	sorted_remove(&policies->locals_by_ip, local_index_by_ip(policies, local->pod.ip, host_if));
+	filter_note_pod(policies, local);
+	policies->outdated |= local->chains[INGRESS] || local->chains[EGRESS]; /* frees budget */
+	local_drop_chains(policies, local);
+	hand_over_address(policies, local->pod.ip, before);
+	kind_release(policies, local->kind);
+	if (policies->newcomer == local)
+		policies->newcomer = NULL;
+	free(local);
+}

@@ -1,0 +1,101 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Decides which sets get their elements. The sets of one namespace's pods share a budget of
+ * elements, and one of the effort to find them (policy.md 2.1). A set starves if all namespaces
+ * that use it are beyond a budget. The sums are made set by set, and end with the budget: the other
+ * sets are never looked at, so the budget also bounds the work of noticing that it is spent.
+ */
+#include "core/acl/private.h"
+#include "core/api/mutants.h"
+
+struct spending {
+	uint64_t effort;
+	size_t elements;
+};
+
+static bool is_affordable(const struct spending *spent, uint64_t effort)
+{
+	return GUARD(policy_effort, spent->effort + effort <= SPACE_EFFORT_MAX) &&
+	       GUARD(policy_elements, spent->elements <= SPACE_ELEMENTS_MAX);
+}
+
+static void pay_for_set(const struct policies *policies, struct set *set, struct spending *spent)
+{
+	if (is_affordable(spent, set_effort(policies, set)))
+		set_weigh(policies, set);
+	spent->effort += set_effort(policies, set);
+	if (is_affordable(spent, 0) && set->knowledge != SET_MEASURED)
+		set_measure(policies, set);
+	spent->elements += set->size;
+}
+
+/* Sets `counted`, so that each chain and set counts once. */
+static void pay_for_chain(const struct policies *policies, struct chain *chain,
+			  struct spending *spent)
+{
+	if (!chain || chain->counted)
+		return;
+	chain->counted = true;
+	for (size_t i = 0; i < chain->n_rules; i++) {
+		struct set *set = chain->sets[i];
+
+		if (!set || set->counted)
+			continue;
+		set->counted = true;
+		pay_for_set(policies, set, spent);
+	}
+}
+
+/* Clears `counted`. An empty set must only ever allow less. */
+static void feed_chain(struct chain *chain, bool affordable)
+{
+	if (!chain || !chain->counted)
+		return;
+	chain->counted = false;
+	for (size_t i = 0; i < chain->n_rules; i++) {
+		struct set *set = chain->sets[i];
+
+		if (!set)
+			continue;
+		set->counted = false;
+		set->fed |= affordable || chain->rules[i].action != RULE_ALLOW;
+	}
+}
+
+static void ration_namespace(const struct policies *policies, const struct local *first)
+{
+	struct spending spent = { 0 };
+
+	for (const struct local *local = first; local; local = local->sibling)
+		for (size_t d = 0; d < DIRECTIONS; d++)
+			pay_for_chain(policies, local->chains[d], &spent);
+	for (const struct local *local = first; local; local = local->sibling)
+		for (size_t d = 0; d < DIRECTIONS; d++)
+			feed_chain(local->chains[d], is_affordable(&spent, 0));
+}
+
+static void ration_namespaces(struct policies *policies)
+{
+	locals_group(policies);
+	for (size_t i = 0; i < policies->locals.n; i++) {
+		const struct local *local = policies->locals.at[i];
+
+		if (local->leads)
+			ration_namespace(policies, local);
+	}
+}
+
+void sets_settle(struct policies *policies)
+{
+	sets_remove_unused(policies);
+	if (policies->sets.n > 0)
+		ration_namespaces(policies);
+	policies->rationed = false;
+	for (size_t i = 0; i < policies->sets.n; i++) {
+		struct set *set = policies->sets.at[i];
+
+		set_feed(policies, set, set->fed);
+		set->fed = false;
+		policies->rationed |= set->starved;
+	}
+}

@@ -1,0 +1,449 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Compiles the policies of each local pod into one chain for each direction, and knows beforehand
+ * what that will cost. Pods with the same policies and port numbers share their chains.
+ */
+#include "base/xalloc.h"
+#include "core/acl/private.h"
+#include "core/api/mutants.h"
+
+/* The sets of a rule, or of one of its ports. Naming a set hashes all its peers, so
+ * chains_settle() does that once, however many pods have the rule. */
+struct rule_sets {
+	const void *of;
+	size_t n; /* without peers 1, and the set is NULL: everybody */
+	struct set *at[RECIPES_MAX];
+};
+
+struct draft {
+	struct policies *policies;
+	struct sorted *known; /* struct rule_sets, by `of` */
+	const struct held_kind *kind;
+	struct chain chain;
+	size_t cap_rules, cap_sets;
+};
+
+/* The sender's chain needs a set of what the receivers call so. */
+static bool is_named_by_peers(const struct policy_port *port, enum direction direction)
+{
+	return direction == EGRESS && port->name[0];
+}
+
+/* The sets that together are a rule's peers. `port`: one that is named by peers, or NULL. */
+static size_t list_recipes(const struct policy_rule *rule, enum direction direction,
+			   const struct policy_port *port, struct recipe ret[static RECIPES_MAX])
+{
+	static const struct policy_peer all_pods = { .type = PEER_PODS };
+	static const struct recipe sorts[] = {
+		{ FILTER_ADDRESSES, 0 }, { FILTER_RANGES, 4 },     { FILTER_RANGES, 16 },
+		{ FILTER_ADDRESSES, 4 }, { FILTER_ADDRESSES, 16 }, /* nodes, as senders */
+	};
+	size_t n = 0;
+
+	for (size_t i = 0; i < (direction == INGRESS ? RECIPES_MAX : 3); i++) {
+		struct recipe recipe = { .type = port ? FILTER_NAMED_PORT : sorts[i].type,
+					 .family = sorts[i].family,
+					 .n_peers = rule->n_peers,
+					 .peers = rule->peers,
+					 .port = port ? *port
+						      : (struct policy_port){ .name = "" } };
+		bool used = false;
+
+		if (port && rule->n_peers == 0) {
+			recipe.n_peers = 1;
+			recipe.peers = &all_pods;
+		}
+		for (size_t p = 0; !used && p < recipe.n_peers; p++)
+			used = recipe_takes(&recipe, &recipe.peers[p]);
+		if (used)
+			ret[n++] = recipe;
+	}
+	return n;
+}
+
+/* ---- cost */
+
+/* Returns the number of sets. */
+static size_t add_sets_cost(struct policy_cost *cost, const struct policy_rule *rule,
+			    enum direction direction, const struct policy_port *port, size_t times)
+{
+	struct recipe recipes[RECIPES_MAX];
+	size_t n = list_recipes(rule, direction, port, recipes);
+
+	for (size_t i = 0; i < n; i++) {
+		cost->terms += times;
+		for (size_t p = 0; p < recipes[i].n_peers; p++) {
+			const struct policy_peer *peer = &recipes[i].peers[p];
+
+			if (!recipe_takes(&recipes[i], peer))
+				continue;
+			if (peer->type == PEER_PODS)
+				cost->terms += times * peer_terms(peer);
+			else if (recipes[i].type != FILTER_ADDRESSES)
+				cost->networks += times * (1 + peer->n_except);
+		}
+	}
+	return n;
+}
+
+static void add_rule_cost(struct policy_cost *cost, const struct policy_rule *rule,
+			  enum direction direction)
+{
+	const struct policy_port *named = NULL;
+	size_t n_named = 0, n_plain;
+
+	for (size_t i = 0; i < rule->n_ports; i++)
+		if (is_named_by_peers(&rule->ports[i], direction)) {
+			named = &rule->ports[i];
+			n_named++;
+		}
+	n_plain = rule->n_ports ? rule->n_ports - n_named : 1;
+	if (named)
+		cost->rules[direction] +=
+			n_named * add_sets_cost(cost, rule, direction, named, n_named);
+	if (n_plain > 0)
+		cost->rules[direction] +=
+			n_plain *
+			(rule->n_peers ? add_sets_cost(cost, rule, direction, NULL, 1) : 1);
+}
+
+struct policy_cost policy_cost_of(const struct policy *policy)
+{
+	struct policy_cost cost = { .subject_terms = selector_terms(&policy->subject.pods) };
+
+	for (enum direction d = 0; d < DIRECTIONS; d++)
+		for (size_t i = 0; policy->sides[d].applies && i < policy->sides[d].n_rules; i++)
+			add_rule_cost(&cost, &policy->sides[d].rules[i], d);
+	return cost;
+}
+
+/* ---- compiling */
+
+static void add_rule(struct draft *draft, struct filter_rule rule, struct set *set)
+{
+	struct chain *chain = &draft->chain;
+	size_t n = chain->n_rules++;
+
+	chain->rules = vec_reserve(chain->rules, &draft->cap_rules, n + 1, sizeof(rule));
+	chain->sets = vec_reserve(chain->sets, &draft->cap_sets, n + 1, sizeof(void *));
+	rule.set = set ? set->id : 0;
+	chain->rules[n] = rule;
+	chain->sets[n] = set;
+	if (set)
+		set->refs++;
+}
+
+static const struct rule_sets *make_sets(struct draft *draft, const struct stored_object *stored,
+					 const struct policy_rule *rule,
+					 const struct policy_port *port)
+{
+	const void *of = port ? (const void *)port : rule;
+	size_t place =
+		SORTED_INDEX(draft->known, struct rule_sets, it, (uintptr_t)it->of < (uintptr_t)of);
+	struct rule_sets *sets = sorted_at(draft->known, place);
+	struct recipe recipes[RECIPES_MAX];
+	size_t n;
+
+	if (sets && sets->of == of)
+		return sets;
+	n = list_recipes(rule, draft->chain.direction, port, recipes);
+	sets = xmalloc(sizeof(*sets));
+	*sets = (struct rule_sets){ .of = of, .n = rule->n_peers == 0 ? 1 : n };
+	for (size_t i = 0; i < n; i++) {
+		recipes[i].home = stored->space;
+		sets->at[i] = set_make(draft->policies, &recipes[i]);
+	}
+	sorted_insert(draft->known, place, sets);
+	return sets;
+}
+
+static void compile_rule(struct draft *draft, const struct stored_object *stored,
+			 const struct policy_rule *rule)
+{
+	static const struct policy_port any = { .name = "", .last = UINT16_MAX };
+	struct filter_rule made = { .action = rule->action,
+				    .tier = stored->object.policy.tier,
+				    .policy = stored->id };
+
+	for (size_t i = 0; i < (rule->n_ports ? rule->n_ports : 1); i++) {
+		const struct policy_port *port = rule->n_ports ? &rule->ports[i] : &any;
+		bool by_peers = is_named_by_peers(port, draft->chain.direction);
+		const struct rule_sets *sets;
+
+		made.protocol = port->protocol;
+		made.first = port->name[0] ? 0 : port->first;
+		made.last = port->name[0] ? UINT16_MAX : port->last;
+		if (port != &any && (port->protocol == 0 || made.first > made.last))
+			continue; /* it matches nothing, but the filter would read "any" */
+		if (port->name[0] && !by_peers) {
+			made.first = made.last = kind_port(draft->kind, port);
+			if (made.first == 0)
+				continue;
+		}
+		sets = make_sets(draft, stored, rule, by_peers ? port : NULL);
+		for (size_t s = 0; s < sets->n; s++)
+			add_rule(draft, made, sets->at[s]);
+	}
+}
+
+static void add_denial(struct draft *draft, enum tier tier, uint64_t policy)
+{
+	add_rule(draft,
+		 (struct filter_rule){
+			 .action = RULE_DENY, .tier = tier, .last = UINT16_MAX, .policy = policy },
+		 NULL);
+}
+
+static void compile_policy(struct draft *draft, const struct choice *choice)
+{
+	const struct policy *policy = &choice->stored->object.policy;
+	const struct policy_side *side = &policy->sides[draft->chain.direction];
+
+	draft->chain.excess |= choice->excess;
+	for (size_t i = 0; i < side->n_rules; i++) {
+		enum rule_effect effect = choice_effect(choice, &side->rules[i]);
+
+		if (effect == EFFECT_AS_WRITTEN)
+			compile_rule(draft, choice->stored, &side->rules[i]);
+		if (effect == EFFECT_DENY_ALL) {
+			add_denial(draft, policy->tier, choice->stored->id);
+			return;
+		}
+	}
+}
+
+/* It covers the policies too: a refusal names those of its chain. */
+static uint64_t chain_id(const struct chain *chain, const struct choices *choices)
+{
+	crypto_generichash_state state;
+
+	id_begin(&state);
+	id_add_number(&state, chain->n_rules << 1 | chain->excess);
+	for (size_t i = 0; i < chain->n_rules; i++) {
+		const struct filter_rule *it = &chain->rules[i];
+
+		id_add_number(&state, it->set);
+		id_add_number(&state, it->policy);
+		id_add_number(&state, (uint64_t)it->action << 48 | (uint64_t)it->tier << 40 |
+					      (uint64_t)it->protocol << 32 |
+					      (uint64_t)it->first << 16 | it->last);
+	}
+	for (size_t i = 0; i < choices->n && !MUTANT(policy_chain_without_names); i++)
+		id_add_number(&state, choices->items[i].stored->id);
+	return id_end(&state, 1 + chain->direction);
+}
+
+/* ---- a chain's life */
+
+static size_t chain_index(const struct policies *policies, uint64_t id)
+{
+	return SORTED_INDEX(&policies->chains, struct chain, it, it->id < id);
+}
+
+struct chain *chain_find(const struct policies *policies, uint64_t id)
+{
+	struct chain *chain = sorted_at(&policies->chains, chain_index(policies, id));
+
+	return chain && chain->id == id ? chain : NULL;
+}
+
+static void free_rules(struct chain *chain)
+{
+	for (size_t i = 0; i < chain->n_rules; i++)
+		if (chain->sets[i])
+			chain->sets[i]->refs--;
+	free(chain->rules);
+	free(chain->sets);
+}
+
+static void release_chain(struct policies *policies, struct chain *chain)
+{
+	if (!chain || --chain->refs > 0)
+		return;
+	filter_note(policies, (struct filter_change){ .what = FILTER_CHAIN, .id = chain->id });
+	sorted_remove(&policies->chains, chain_index(policies, chain->id));
+	free_rules(chain);
+	free(chain);
+}
+
+void local_drop_chains(struct policies *policies, struct local *local)
+{
+	for (size_t d = 0; d < DIRECTIONS; d++) {
+		release_chain(policies, local->chains[d]);
+		free(local->demands[d].sets);
+	}
+}
+
+/* Takes a reference. NULL: all is allowed. */
+static struct chain *hold_chain(struct policies *policies, struct sorted *known,
+				const struct local *local, enum direction direction)
+{
+	struct draft draft = { policies, known, local->kind, .chain.direction = direction };
+	struct choices choices = policies_choose(policies, local->kind, direction);
+	struct chain *chain;
+
+	for (size_t i = 0; i < choices.n; i++)
+		choices.items[i].mute |= local->muted;
+	for (size_t i = 0; i < choices.n; i++)
+		if (!choices.isolated ||
+		    choices.items[i].stored->object.policy.tier != TIER_BASELINE)
+			compile_policy(&draft, &choices.items[i]);
+	if (choices.isolated)
+		add_denial(&draft, TIER_NAMESPACE, 0);
+	draft.chain.id = draft.chain.n_rules > 0 ? chain_id(&draft.chain, &choices) : 0;
+	free(choices.items);
+	if (draft.chain.id == 0)
+		return NULL;
+	chain = chain_find(policies, draft.chain.id);
+	if (chain) {
+		free_rules(&draft.chain);
+	} else {
+		chain = xmemdup(&draft.chain, sizeof(*chain));
+		sorted_insert(&policies->chains, chain_index(policies, chain->id), chain);
+		filter_note(policies,
+			    (struct filter_change){ .what = FILTER_CHAIN, .id = chain->id });
+	}
+	chain->refs++;
+	return chain;
+}
+
+/* ---- the budget of a namespace on this node */
+
+static void note_demand(struct demand *demand, const struct chain *chain)
+{
+	free(demand->sets);
+	*demand = (struct demand){ 0 };
+	if (!chain)
+		return;
+	*demand = (struct demand){ chain->id, chain->n_rules,
+				   xcalloc(chain->n_rules, sizeof(*demand->sets)) };
+	for (size_t i = 0; i < chain->n_rules; i++)
+		demand->sets[i] = chain->rules[i].set;
+}
+
+static void make_chains(struct policies *policies, struct sorted *known, struct local *local,
+			bool muted)
+{
+	bool changed = !local->lent;
+
+	local->muted = muted;
+	for (enum direction d = 0; d < DIRECTIONS; d++) {
+		struct chain *chain = local->open ? NULL : hold_chain(policies, known, local, d);
+
+		changed |= chain != local->chains[d];
+		release_chain(policies, local->chains[d]);
+		local->chains[d] = chain;
+		local->pod.chains[d] = chain ? chain->id : 0;
+		if (!muted)
+			note_demand(&local->demands[d], chain);
+	}
+	if (changed)
+		filter_note_pod(policies, local);
+	local->outdated = false;
+	local->lent = true;
+}
+
+struct demand_sum {
+	size_t n_rules, n_sets;
+	uint64_t sets[SPACE_SETS_MAX + 1]; /* ascending */
+};
+
+/* False: the sum is beyond the budget. */
+static bool add_demand(struct demand_sum *sum, const struct demand *demand)
+{
+	for (size_t r = 0; r < demand->n_rules && sum->n_sets <= SPACE_SETS_MAX; r++) {
+		uint64_t id = demand->sets[r];
+		size_t at = VEC_LOWER_BOUND(sum->n_sets, i, sum->sets[i] < id);
+
+		if (id == 0 || (at < sum->n_sets && sum->sets[at] == id))
+			continue;
+		memmove(&sum->sets[at + 1], &sum->sets[at], (sum->n_sets++ - at) * sizeof(id));
+		sum->sets[at] = id;
+	}
+	sum->n_rules += demand->n_rules;
+	return GUARD(policy_space_rules, sum->n_rules <= SPACE_RULES_MAX) &&
+	       GUARD(policy_space_sets, sum->n_sets <= SPACE_SETS_MAX);
+}
+
+static bool is_counted(const struct local *first, const struct local *local, size_t direction)
+{
+	for (const struct local *other = first; other; other = other->sibling)
+		if (other->fits &&
+		    other->demands[direction].chain == local->demands[direction].chain)
+			return true;
+	return false;
+}
+
+/* A shared chain or set counts once. False: this pod does not fit, and adds nothing. */
+static bool add_pod_demands(struct demand_sum *sum, const struct local *first,
+			    const struct local *local)
+{
+	struct demand_sum with;
+
+	/* Most pods add nothing, and each ADD comes here for all pods: do not copy the sum. */
+	if (is_counted(first, local, INGRESS) && is_counted(first, local, EGRESS))
+		return true;
+	with = *sum;
+	for (size_t d = 0; d < DIRECTIONS; d++)
+		if (!is_counted(first, local, d) && !add_demand(&with, &local->demands[d]))
+			return false;
+	*sum = with;
+	return true;
+}
+
+/* Pods that have their rules come first, so a new pod closes only itself. */
+static void share_budget(struct local *first)
+{
+	struct demand_sum sum = { 0 };
+
+	for (struct local *local = first; local; local = local->sibling) {
+		local->senior = local->fits;
+		local->fits = false;
+	}
+	for (int senior = 1; senior >= 0; senior--)
+		for (struct local *local = first; local; local = local->sibling)
+			if (local->senior == senior)
+				local->fits = add_pod_demands(&sum, first, local);
+}
+
+static void settle_namespaces(struct policies *policies, struct sorted *known)
+{
+	locals_group(policies);
+	for (size_t i = 0; i < policies->locals.n; i++) {
+		struct local *first = policies->locals.at[i];
+
+		if (!first->leads)
+			continue;
+		for (struct local *local = first; local; local = local->sibling)
+			if (local->outdated)
+				make_chains(policies, known, local, false);
+		share_budget(first);
+		for (struct local *local = first; local; local = local->sibling)
+			if (local->muted == local->fits)
+				make_chains(policies, known, local, !local->fits);
+	}
+}
+
+/* True: only pods without chains have come or gone, so no budget has changed. */
+static bool settle_newcomer(struct policies *policies, struct sorted *known)
+{
+	struct local *local = policies->newcomer;
+
+	if (policies->outdated || policies->too_many)
+		return false;
+	if (!local)
+		return true;
+	make_chains(policies, known, local, false);
+	local->fits = !local->chains[INGRESS] && !local->chains[EGRESS];
+	return local->fits;
+}
+
+void chains_settle(struct policies *policies)
+{
+	struct sorted known = { 0 };
+
+	if (!settle_newcomer(policies, &known))
+		settle_namespaces(policies, &known);
+	policies->newcomer = NULL;
+	sorted_free(&known);
+}

@@ -1,0 +1,168 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "core/acl/format.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+
+#include "base/text.h"
+
+struct phrase {
+	size_t len; /* above WORDING_MAX: it is cut, and takes no more */
+	char text[WORDING_MAX + 1];
+};
+
+static bool has_room(const struct phrase *phrase)
+{
+	return phrase->len <= WORDING_MAX;
+}
+
+__attribute__((format(printf, 2, 3))) static void add_words(struct phrase *phrase, const char *fmt,
+							    ...)
+{
+	va_list args;
+
+	if (!has_room(phrase))
+		return;
+	va_start(args, fmt);
+	phrase->len += (size_t)vsnprintf(phrase->text + phrase->len,
+					 sizeof(phrase->text) - phrase->len, fmt, args);
+	va_end(args);
+}
+
+static const char *end_phrase(struct out *out, const struct phrase *phrase)
+{
+	return has_room(phrase) ? out_text(out, "%s", phrase->text)
+				: out_text(out, "%.*s...", WORDING_MAX - 3, phrase->text);
+}
+
+static void add_requirement(struct phrase *phrase, const struct requirement *item)
+{
+	bool in = item->op == SELECT_IN;
+
+	add_words(phrase, "%s%s", item->op == SELECT_DOES_NOT_EXIST ? "!" : "", item->key);
+	if (item->n_values == 1)
+		add_words(phrase, "%s%s", in ? "=" : "!=", item->values[0]);
+	if (item->n_values <= 1)
+		return;
+	add_words(phrase, " %s (", in ? "in" : "notin");
+	for (size_t i = 0; i < item->n_values && has_room(phrase); i++)
+		add_words(phrase, "%s%s", i ? "," : "", item->values[i]);
+	add_words(phrase, ")");
+}
+
+static void add_selector(struct phrase *phrase, const struct selector *selector)
+{
+	for (size_t i = 0; i < selector->n && has_room(phrase); i++) {
+		add_words(phrase, "%s", i ? "," : "");
+		add_requirement(phrase, &selector->items[i]);
+	}
+}
+
+static void add_network(struct phrase *phrase, const char *before, const struct ip_prefix *prefix)
+{
+	add_words(phrase, "%s%s/%u", before, text_ip(TEXT_BUF(IP), prefix->ip.b, prefix->ip.len),
+		  prefix->len);
+}
+
+static void add_peer(struct phrase *phrase, const struct policy_peer *peer)
+{
+	switch (peer->type) {
+	case PEER_NOBODY:
+		add_words(phrase, "nobody (not understood)");
+		break;
+	case PEER_BLOCK:
+		add_network(phrase, "", &peer->block);
+		for (size_t i = 0; i < peer->n_except && has_room(phrase); i++)
+			add_network(phrase, i ? "," : " except ", &peer->except[i]);
+		break;
+	case PEER_PODS:
+		add_words(phrase, "%s", peer->pods.n ? "" : "all pods");
+		add_selector(phrase, &peer->pods);
+		add_words(phrase, "%s",
+			  peer->own_namespace  ? " in its namespace"
+			  : peer->namespaces.n ? " in namespaces with "
+					       : " in all namespaces");
+		add_selector(phrase, &peer->namespaces);
+		break;
+	}
+}
+
+static void add_port(struct phrase *phrase, const struct policy_port *port)
+{
+	const char *protocol = protocol_name(port->protocol);
+
+	add_words(phrase, "%s", protocol ? protocol : "?");
+	if (*port->name)
+		add_words(phrase, "/%s", port->name);
+	else if (port->first == port->last)
+		add_words(phrase, "/%u", port->first);
+	else if (port->first > 0)
+		add_words(phrase, "/%u-%u", port->first, port->last);
+}
+
+static void add_rule(struct phrase *phrase, const struct policy_rule *rule)
+{
+	if (rule->n_peers == 0)
+		add_words(phrase, "%s", rule->n_ports ? "anybody" : "everything");
+	for (size_t i = 0; i < rule->n_peers && has_room(phrase); i++) {
+		add_words(phrase, "%s", i ? " or " : "");
+		add_peer(phrase, &rule->peers[i]);
+	}
+	for (size_t i = 0; i < rule->n_ports && has_room(phrase); i++) {
+		add_words(phrase, "%s", i ? "," : " on ");
+		add_port(phrase, &rule->ports[i]);
+	}
+}
+
+const char *wording_labels(struct out *out, const struct labels *labels)
+{
+	struct phrase phrase = { 0 };
+
+	for (size_t i = 0; i < labels->n; i++)
+		add_words(&phrase, "%s%s=%s", i ? "," : "", labels->items[i].key,
+			  labels->items[i].value);
+	return end_phrase(out, &phrase);
+}
+
+const char *wording_selector(struct out *out, const struct selector *selector)
+{
+	struct phrase phrase = { 0 };
+
+	add_selector(&phrase, selector);
+	return end_phrase(out, &phrase);
+}
+
+const char *wording_rule(struct out *out, const struct policy_rule *rule)
+{
+	struct phrase phrase = { 0 };
+
+	add_rule(&phrase, rule);
+	return end_phrase(out, &phrase);
+}
+
+const char *wording_side(struct out *out, const struct policy_side *side)
+{
+	struct phrase phrase = { 0 };
+
+	for (size_t i = 0; i < side->n_rules && has_room(&phrase); i++) {
+		add_words(&phrase, "%s", i ? "; " : "");
+		add_rule(&phrase, &side->rules[i]);
+	}
+	return side->n_rules ? end_phrase(out, &phrase) : "nothing";
+}
+
+const char *wording_port(struct out *out, const struct flow *flow)
+{
+	const char *name = protocol_name(flow->protocol);
+
+	if (name)
+		return out_text(out, "%s/%u", name, flow->port);
+	if (flow->protocol == PROTOCOL_ICMP || flow->protocol == PROTOCOL_ICMP6)
+		return "icmp";
+	return out_text(out, "protocol %u", flow->protocol);
+}
+
+const char *wording_direction(enum direction direction)
+{
+	return direction == INGRESS ? "ingress" : "egress";
+}

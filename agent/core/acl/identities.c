@@ -1,0 +1,435 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Holds each kind and each namespace once, and counts references. A kind's bytes come from peers
+ * and from /run, so only the one form that kind_pack() makes is accepted. Each text ends in a zero:
+ *
+ *	namespace, be16 n, n * (key, value) by key, be16 m, m * (name, protocol, be16 number)
+ *
+ * The pods of a StatefulSet each have a kind, and differ in a label or two. So a kind borrows the
+ * texts that it has in common with a *pattern*: an earlier kind of its namespace.
+ */
+#include "base/crc32c.h"
+#include "base/text.h"
+#include "base/xalloc.h"
+#include "core/acl/private.h"
+
+enum { UNLABELLED = 0xffff }; /* as n; nothing follows */
+
+enum { BORROWED = 0x8000 };
+
+/* One allocation. Its pieces are each label's key and value, then the ports as they travel. */
+struct stored_kind {
+	struct held_kind held;
+	struct space *space;
+	struct stored_kind *pattern; /* or NULL */
+	uint64_t sketch;
+	uint32_t refs;
+	uint32_t users;    /* of this memory: its borrowers, and itself while it has references */
+	uint16_t pieces[]; /* offsets from this struct; with BORROWED, from the pattern */
+};
+
+void sorted_insert(struct sorted *sorted, size_t i, void *item)
+{
+	sorted->at = vec_open_gap(sorted->at, &sorted->cap, sorted->n++, i, sizeof(void *));
+	sorted->at[i] = item;
+}
+
+void sorted_remove(struct sorted *sorted, size_t i)
+{
+	vec_close_gap(sorted->at, sorted->n--, i, sizeof(void *));
+}
+
+void sorted_free(struct sorted *sorted)
+{
+	for (size_t i = 0; i < sorted->n; i++)
+		free(sorted->at[i]);
+	free(sorted->at);
+}
+
+static size_t space_index(const struct policies *policies, const char *name)
+{
+	return SORTED_INDEX(&policies->spaces, struct space, it, strcmp(it->name, name) < 0);
+}
+
+struct space *space_hold(struct policies *policies, const char *name)
+{
+	size_t i = space_index(policies, name), size = strlen(name) + 1;
+	struct space *space = sorted_at(&policies->spaces, i);
+
+	if (!space || strcmp(space->name, name) != 0) {
+		space = xcalloc(1, sizeof(*space) + size);
+		memcpy(space->name, name, size);
+		sorted_insert(&policies->spaces, i, space);
+	}
+	space->refs++;
+	return space;
+}
+
+static void space_free(struct space *space)
+{
+	free(space->residents);
+	free(space);
+}
+
+void space_release(struct policies *policies, struct space *space)
+{
+	if (!space || --space->refs > 0)
+		return;
+	sorted_remove(&policies->spaces, space_index(policies, space->name));
+	space_free(space);
+}
+
+static void write_text(struct writer *w, const char *text)
+{
+	writer_put(w, text, strlen(text) + 1);
+}
+
+static void write_port(struct writer *w, struct named_port port)
+{
+	write_text(w, port.name);
+	writer_u8(w, port.protocol);
+	writer_be16(w, port.number);
+}
+
+static int compare_labels(const void *a, const void *b)
+{
+	return strcmp(((const struct label *)a)->key, ((const struct label *)b)->key);
+}
+
+struct bytes kind_pack(const struct kind *kind, struct arena *arena)
+{
+	uint8_t buffer[KIND_BYTES_MAX];
+	struct writer w = writer_to(buffer, sizeof(buffer));
+	size_t n = kind->labels.n;
+	_cleanup_(freep) struct label *labels = xcalloc(n + 1, sizeof(*labels));
+	const uint8_t *copy;
+
+	for (size_t i = 0; i < n; i++)
+		labels[i] = kind->labels.items[i];
+	qsort(labels, n, sizeof(*labels), compare_labels);
+	write_text(&w, kind->ns);
+	writer_be16(&w, (uint16_t)n);
+	for (size_t i = 0; i < n; i++) {
+		write_text(&w, labels[i].key);
+		write_text(&w, labels[i].value);
+	}
+	writer_be16(&w, (uint16_t)kind->n_ports);
+	for (size_t i = 0; i < kind->n_ports; i++)
+		write_port(&w, kind->ports[i]);
+	copy = w.broken ? NULL : arena_memdup(arena, buffer, w.len);
+	return (struct bytes){ copy, copy ? w.len : 0 };
+}
+
+/* Printable ASCII, since it may reach a terminal. */
+static const char *read_text(struct reader *r, size_t min, size_t max)
+{
+	size_t left = r->left;
+	struct bytes text = reader_until(r, '\0');
+	bool good = text.len < left && text.len >= min && text.len <= max;
+
+	for (size_t i = 0; i < text.len; i++)
+		good &= text.data[i] >= ' ' && text.data[i] <= '~';
+	r->broken |= !good;
+	return good ? (const char *)text.data : "";
+}
+
+/* Without arrays it only checks and counts. */
+static bool read_kind(struct bytes bytes, struct label *labels, struct named_port *ports,
+		      struct kind *ret, bool *ret_unlabelled)
+{
+	struct reader r = reader_of(bytes);
+	const char *last = "";
+
+	*ret = (struct kind){ .labels.items = labels, .ports = ports };
+	ret->ns = read_text(&r, 1, NAMESPACE_LEN_MAX);
+	ret->labels.n = reader_be16(&r);
+	*ret_unlabelled = ret->labels.n == UNLABELLED;
+	if (*ret_unlabelled)
+		ret->labels.n = 0;
+	for (size_t i = 0; i < ret->labels.n && !r.broken; i++) {
+		struct label label = { .key = read_text(&r, 1, KIND_BYTES_MAX) };
+
+		label.value = read_text(&r, 0, KIND_BYTES_MAX);
+		r.broken |= strcmp(last, label.key) >= 0;
+		last = label.key;
+		if (labels)
+			labels[i] = label;
+	}
+	ret->n_ports = *ret_unlabelled ? 0 : reader_be16(&r);
+	for (size_t i = 0; i < ret->n_ports && !r.broken; i++) {
+		struct named_port port = { .name = read_text(&r, 1, PORT_NAME_MAX) };
+
+		port.protocol = reader_u8(&r);
+		port.number = reader_be16(&r);
+		if (ports)
+			ports[i] = port;
+	}
+	return reader_done(&r) && text_is_name(ret->ns, NAMESPACE_LEN_MAX);
+}
+
+uint64_t label_sketch(const char *key, const char *value)
+{
+	uint32_t sum = crc32c(crc32c(0, key, strlen(key) + 1), value, strlen(value));
+
+	return UINT64_C(1) << sum % 64 | UINT64_C(1) << sum / 64 % 64;
+}
+
+static struct stored_kind *stored_kind_of(const struct held_kind *kind)
+{
+	return (struct stored_kind *)(uintptr_t)kind;
+}
+
+/* ---- pieces */
+
+static const char *piece_at(const struct stored_kind *stored, size_t i)
+{
+	uint16_t at = stored->pieces[i];
+
+	return (const char *)(at & BORROWED ? stored->pattern : stored) + at % BORROWED;
+}
+
+/* The piece that is this key; SIZE_MAX: none. */
+static size_t find_key(const struct stored_kind *stored, const char *key)
+{
+	size_t low = 0, high = stored->held.n_labels;
+
+	while (low < high) {
+		size_t i = low + (high - low) / 2;
+		int order = strcmp(piece_at(stored, 2 * i), key);
+
+		if (order == 0)
+			return 2 * i;
+		*(order < 0 ? &low : &high) = i + (order < 0);
+	}
+	return SIZE_MAX;
+}
+
+const char *kind_label(const struct held_kind *kind, const char *key)
+{
+	size_t i = find_key(stored_kind_of(kind), key);
+
+	return i == SIZE_MAX ? NULL : piece_at(stored_kind_of(kind), i + 1);
+}
+
+struct named_port kind_port_at(const struct held_kind *kind, size_t i)
+{
+	const char *name = piece_at(stored_kind_of(kind), 2 * (size_t)kind->n_labels + i);
+	const uint8_t *rest = (const uint8_t *)name + strlen(name) + 1;
+
+	return (struct named_port){ name, rest[0], (uint16_t)(rest[1] << 8 | rest[2]) };
+}
+
+const struct kind *kind_unpack(const struct held_kind *kind, struct arena *arena)
+{
+	struct label *labels = arena_array(arena, kind->n_labels, sizeof(*labels));
+	struct named_port *ports = arena_array(arena, kind->n_ports, sizeof(*ports));
+	struct kind whole = { kind->ns, { kind->n_labels, labels }, kind->n_ports, ports };
+
+	assert(labels && ports);
+	for (size_t i = 0; i < kind->n_labels; i++)
+		labels[i] = (struct label){ piece_at(stored_kind_of(kind), 2 * i),
+					    piece_at(stored_kind_of(kind), 2 * i + 1) };
+	for (size_t i = 0; i < kind->n_ports; i++)
+		ports[i] = kind_port_at(kind, i);
+	return arena_memdup(arena, &whole, sizeof(whole));
+}
+
+struct bytes kind_bytes(const struct held_kind *kind, struct arena *arena)
+{
+	uint8_t *room = arena_alloc(arena, kind->len);
+	struct writer w = writer_to(room, kind->len);
+
+	assert(room);
+	write_text(&w, kind->ns);
+	writer_be16(&w, kind->unlabelled ? UNLABELLED : kind->n_labels);
+	for (size_t i = 0; i < 2 * (size_t)kind->n_labels; i++)
+		write_text(&w, piece_at(stored_kind_of(kind), i));
+	if (!kind->unlabelled)
+		writer_be16(&w, kind->n_ports);
+	for (size_t i = 0; i < kind->n_ports; i++)
+		write_port(&w, kind_port_at(kind, i));
+	return writer_bytes(&w);
+}
+
+size_t kind_weight(const struct held_kind *kind)
+{
+	enum { ITEM_WEIGHT = 16 };
+
+	return kind->len + ITEM_WEIGHT * ((size_t)kind->n_labels + kind->n_ports);
+}
+
+/* A kind in the making. */
+struct kind_layout {
+	struct stored_kind *stored; /* NULL while it measures */
+	const struct stored_kind *pattern;
+	size_t n_pieces, size;
+};
+
+/* A piece is a text and `extra` bytes. It is borrowed if the pattern's piece `like` is the same. */
+static void add_piece(struct kind_layout *layout, const char *text, size_t extra, size_t like)
+{
+	const char *other = like == SIZE_MAX ? NULL : piece_at(layout->pattern, like);
+	size_t len = strlen(text) + 1 + extra, at = layout->size;
+
+	if (other && strcmp(other, text) == 0 && memcmp(other, text, len) == 0) {
+		at = BORROWED | layout->pattern->pieces[like];
+	} else {
+		if (layout->stored)
+			memcpy((char *)layout->stored + at, text, len);
+		layout->size += len;
+	}
+	if (layout->stored)
+		layout->stored->pieces[layout->n_pieces++] = (uint16_t)at;
+}
+
+/* `kind` is from read_kind(). Returns the size of the allocation. */
+static size_t lay_out_kind(const struct kind *kind, const struct stored_kind *pattern,
+			   struct stored_kind *stored)
+{
+	size_t n_pieces = 2 * kind->labels.n + kind->n_ports;
+	struct kind_layout layout = { stored, pattern, 0,
+				      sizeof(*stored) + n_pieces * sizeof(*stored->pieces) };
+
+	for (size_t i = 0; i < kind->labels.n; i++) {
+		const struct label *label = &kind->labels.items[i];
+		size_t like = pattern ? find_key(pattern, label->key) : SIZE_MAX;
+
+		add_piece(&layout, label->key, 0, like);
+		add_piece(&layout, label->value, 0, like == SIZE_MAX ? like : like + 1);
+	}
+	for (size_t i = 0; i < kind->n_ports; i++)
+		add_piece(&layout, kind->ports[i].name, 3,
+			  pattern && i < pattern->held.n_ports
+				  ? 2 * (size_t)pattern->held.n_labels + i
+				  : SIZE_MAX);
+	return layout.size;
+}
+
+/* A borrower may be the last to keep its pattern in memory. So the two together must not exceed
+ * the borrower's weight, which bounds what a liar costs. */
+static bool should_borrow(const struct held_kind *held, const struct kind *kind,
+			  const struct stored_kind *pattern)
+{
+	size_t own = lay_out_kind(kind, pattern, NULL) - sizeof(*pattern);
+
+	return own <= held->len / 2U && own + pattern->held.len <= kind_weight(held);
+}
+
+static struct stored_kind *store_kind(struct held_kind held, const struct kind *kind,
+				      struct space *space)
+{
+	struct stored_kind *pattern = space->pattern, *stored;
+
+	if (pattern && !should_borrow(&held, kind, pattern))
+		pattern = NULL;
+	stored = xmalloc(lay_out_kind(kind, pattern, NULL));
+	*stored = (struct stored_kind){ held, space, pattern, .refs = 1, .users = 1 };
+	stored->held.ns = space->name;
+	(void)lay_out_kind(kind, pattern, stored);
+	for (size_t i = 0; i < kind->labels.n; i++)
+		stored->sketch |=
+			label_sketch(kind->labels.items[i].key, kind->labels.items[i].value);
+	if (pattern)
+		pattern->users++;
+	else
+		space->pattern = stored;
+	return stored;
+}
+
+static void free_kind(struct stored_kind *stored)
+{
+	if (stored->pattern && --stored->pattern->users == 0)
+		free(stored->pattern);
+	if (--stored->users == 0)
+		free(stored);
+}
+
+/* ---- the table */
+
+static size_t kind_index(const struct policies *policies, const struct kind_id *id)
+{
+	return SORTED_INDEX(&policies->kinds, struct held_kind, it,
+			    memcmp(&it->id, id, sizeof(*id)) < 0);
+}
+
+const struct held_kind *kind_share(const struct held_kind *kind)
+{
+	if (kind)
+		stored_kind_of(kind)->refs++;
+	return kind;
+}
+
+const struct held_kind *kind_hold_id(struct policies *policies, const struct kind_id *id)
+{
+	const struct held_kind *kind = sorted_at(&policies->kinds, kind_index(policies, id));
+
+	return kind && memcmp(&kind->id, id, sizeof(*id)) == 0 ? kind_share(kind) : NULL;
+}
+
+const struct held_kind *kind_hold(struct policies *policies, struct bytes bytes)
+{
+	_cleanup_(freep) struct named_port *ports = NULL;
+	_cleanup_(freep) struct label *labels = NULL;
+	struct held_kind held = { .len = (uint16_t)bytes.len };
+	const struct held_kind *known;
+	struct stored_kind *stored;
+	struct kind kind;
+
+	if (bytes.len > KIND_BYTES_MAX || !read_kind(bytes, NULL, NULL, &kind, &held.unlabelled))
+		return NULL;
+	(void)crypto_generichash(held.id.b, sizeof(held.id.b), bytes.data, bytes.len, NULL, 0);
+	known = kind_hold_id(policies, &held.id);
+	if (known)
+		return known;
+	held.n_labels = (uint16_t)kind.labels.n;
+	held.n_ports = (uint16_t)kind.n_ports;
+	labels = xcalloc(kind.labels.n + 1, sizeof(*labels));
+	ports = xcalloc(kind.n_ports + 1, sizeof(*ports));
+	(void)read_kind(bytes, labels, ports, &kind, &held.unlabelled);
+	stored = store_kind(held, &kind, space_hold(policies, kind.ns));
+	sorted_insert(&policies->kinds, kind_index(policies, &held.id), stored);
+	return &stored->held;
+}
+
+const struct held_kind *kind_hold_unlabelled(struct policies *policies, const char *ns)
+{
+	uint8_t buffer[NAMESPACE_LEN_MAX + 3];
+	struct writer w = writer_to(buffer, sizeof(buffer));
+
+	write_text(&w, ns);
+	writer_be16(&w, UNLABELLED);
+	return w.broken ? NULL : kind_hold(policies, writer_bytes(&w));
+}
+
+void kind_release(struct policies *policies, const struct held_kind *kind)
+{
+	struct stored_kind *stored = stored_kind_of(kind);
+
+	if (!stored || --stored->refs > 0)
+		return;
+	sorted_remove(&policies->kinds, kind_index(policies, &kind->id));
+	if (stored->space->pattern == stored)
+		stored->space->pattern = NULL;
+	space_release(policies, stored->space);
+	free_kind(stored);
+}
+
+struct space *kind_space(const struct held_kind *kind)
+{
+	return stored_kind_of(kind)->space;
+}
+
+uint64_t kind_sketch(const struct held_kind *kind)
+{
+	return kind ? stored_kind_of(kind)->sketch : 0;
+}
+
+void kinds_done(struct policies *policies)
+{
+	for (size_t i = 0; i < policies->kinds.n; i++)
+		free_kind(policies->kinds.at[i]);
+	free(policies->kinds.at);
+	for (size_t i = 0; i < policies->spaces.n; i++)
+		space_free(policies->spaces.at[i]);
+	free(policies->spaces.at);
+}

@@ -1,0 +1,509 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Holds the sets that local pods' chains use. A set is the union of one rule's peers, so a rule
+ * costs its peers plus its ports, not their product. A changed address asks each set once; a new
+ * set asks each kind of the namespaces that it selects once.
+ */
+#include "base/xalloc.h"
+#include "core/acl/private.h"
+#include "core/api/mutants.h"
+
+/* ---- ids */
+
+void id_begin(crypto_generichash_state *state)
+{
+	(void)crypto_generichash_init(state, NULL, 0, crypto_generichash_BYTES_MIN);
+}
+
+void id_add_number(crypto_generichash_state *state, uint64_t number)
+{
+	uint8_t bytes[8];
+	struct writer w = writer_to(bytes, sizeof(bytes));
+
+	writer_le64(&w, number);
+	(void)crypto_generichash_update(state, bytes, sizeof(bytes));
+}
+
+void id_add_text(crypto_generichash_state *state, const char *text)
+{
+	(void)crypto_generichash_update(state, (const uint8_t *)text, strlen(text) + 1);
+}
+
+uint64_t id_end(crypto_generichash_state *state, unsigned sort)
+{
+	uint8_t hash[crypto_generichash_BYTES_MIN];
+	struct reader r = reader_of((struct bytes){ hash, sizeof(hash) });
+
+	(void)crypto_generichash_final(state, hash, sizeof(hash));
+	return reader_be64(&r) << 4 | sort;
+}
+
+static void id_add_selector(crypto_generichash_state *state, const struct selector *selector)
+{
+	id_add_number(state, selector->n);
+	for (size_t i = 0; i < selector->n; i++) {
+		const struct requirement *it = &selector->items[i];
+
+		id_add_text(state, it->key);
+		id_add_number(state, it->n_values << 2 | it->op);
+		for (size_t v = 0; v < it->n_values; v++)
+			id_add_text(state, it->values[v]);
+	}
+}
+
+static void id_add_network(crypto_generichash_state *state, const struct ip_prefix *prefix)
+{
+	id_add_number(state, (uint64_t)prefix->ip.len << 8 | prefix->len);
+	(void)crypto_generichash_update(state, prefix->ip.b, prefix->ip.len);
+}
+
+bool recipe_takes(const struct recipe *recipe, const struct policy_peer *peer)
+{
+	if (recipe->family == 0)
+		return peer->type == PEER_PODS;
+	return peer->type == PEER_BLOCK &&
+	       (recipe->type == FILTER_ADDRESSES || peer->block.ip.len == recipe->family);
+}
+
+static uint64_t recipe_id(const struct recipe *recipe)
+{
+	crypto_generichash_state state;
+
+	id_begin(&state);
+	id_add_number(&state, recipe->port.protocol);
+	id_add_text(&state, recipe->port.name);
+	for (size_t i = 0; i < recipe->n_peers; i++) {
+		const struct policy_peer *peer = &recipe->peers[i];
+
+		if (!recipe_takes(recipe, peer))
+			continue;
+		if (peer->type == PEER_BLOCK) {
+			id_add_network(&state, &peer->block);
+			id_add_number(&state, peer->n_except);
+			for (size_t e = 0; e < peer->n_except; e++)
+				id_add_network(&state, &peer->except[e]);
+			continue;
+		}
+		id_add_number(&state, peer->own_namespace);
+		if (!peer->own_namespace)
+			id_add_selector(&state, &peer->namespaces);
+		else if (!MUTANT(policy_set_without_home))
+			id_add_text(&state, recipe->home->name);
+		id_add_selector(&state, &peer->pods);
+	}
+	return id_end(&state, 1 + recipe->type * 3 + (recipe->family + 4U) / 8);
+}
+
+/* ---- a set's life */
+
+static size_t set_index(const struct policies *policies, uint64_t id)
+{
+	return SORTED_INDEX(&policies->sets, struct set, it, it->id < id);
+}
+
+struct set *set_find(const struct policies *policies, uint64_t id)
+{
+	struct set *set = sorted_at(&policies->sets, set_index(policies, id));
+
+	return set && set->id == id ? set : NULL;
+}
+
+/* The bits that every pod has which this selects. */
+static uint64_t selector_sketch(const struct selector *selector)
+{
+	uint64_t sketch = 0;
+
+	for (size_t i = 0; i < selector->n; i++)
+		if (selector->items[i].op == SELECT_IN && selector->items[i].n_values == 1)
+			sketch |=
+				label_sketch(selector->items[i].key, selector->items[i].values[0]);
+	return sketch;
+}
+
+static bool set_may_have(const struct set *set, uint64_t sketch)
+{
+	bool possible = false;
+
+	for (size_t i = 0; i < NEEDS_MAX; i++)
+		possible |= (set->needs[i] & ~sketch) == 0;
+	return possible;
+}
+
+static struct set *new_set(struct policies *policies, const struct recipe *recipe, uint64_t id)
+{
+	_cleanup_(freep) struct policy_peer *taken = xcalloc(recipe->n_peers, sizeof(*taken));
+	size_t n = 0, n_home = 0, name_size = strlen(recipe->port.name) + 1;
+	const struct policy_peer *peers;
+	struct set *set;
+
+	for (size_t i = 0; i < recipe->n_peers; i++)
+		if (recipe_takes(recipe, &recipe->peers[i])) {
+			taken[n++] = recipe->peers[i];
+			n_home += recipe->peers[i].type == PEER_PODS &&
+				  recipe->peers[i].own_namespace;
+		}
+	set = peers_copy(taken, recipe->family ? 0 : n, sizeof(*set) + name_size, &peers);
+	*set = (struct set){ .id = id, .recipe = *recipe, .at_home = n_home == n };
+	set->recipe.peers = peers;
+	set->recipe.n_peers = recipe->family ? 0 : n;
+	set->recipe.home = n_home > 0 ? space_hold(policies, recipe->home->name) : NULL;
+	set->recipe.port.name = memcpy(set + 1, recipe->port.name, name_size);
+	memset(set->needs, recipe->family ? 0 : 0xff, sizeof(set->needs));
+	for (size_t i = 0; i < n; i++)
+		set->needs[i % NEEDS_MAX] &= selector_sketch(&taken[i].pods);
+	set->terms = recipe->type == FILTER_NAMED_PORT;
+	for (size_t i = 0; i < set->recipe.n_peers; i++)
+		set->terms += peer_terms(&peers[i]);
+	set->ranges = ranges_make(taken, n, &set->n_ranges);
+	return set;
+}
+
+struct set *set_make(struct policies *policies, const struct recipe *recipe)
+{
+	uint64_t id = recipe_id(recipe);
+	struct set *set = set_find(policies, id);
+
+	if (!set) {
+		set = new_set(policies, recipe, id);
+		sorted_insert(&policies->sets, set_index(policies, id), set);
+	}
+	return set;
+}
+
+static void free_set(struct policies *policies, struct set *set)
+{
+	space_release(policies, set->recipe.home);
+	free(set->elements);
+	free(set->ranges);
+	free(set);
+}
+
+void sets_remove_unused(struct policies *policies)
+{
+	struct sorted *sets = &policies->sets;
+	size_t n = 0;
+
+	for (size_t i = 0; i < sets->n; i++) {
+		struct set *set = sets->at[i];
+
+		if (set->refs > 0) {
+			sets->at[n++] = set;
+			continue;
+		}
+		filter_note(policies, (struct filter_change){ .what = FILTER_SET, .id = set->id });
+		free_set(policies, set);
+	}
+	sets->n = n;
+}
+
+void sets_done(struct policies *policies)
+{
+	for (size_t i = 0; i < policies->sets.n; i++)
+		free_set(policies, policies->sets.at[i]);
+	free(policies->sets.at);
+}
+
+/* ---- effort */
+
+/* The comparisons for one pod of this namespace, at most; 0: none of its pods can be in the set. */
+static size_t terms_in(const struct policies *policies, const struct set *set,
+		       const struct space *space)
+{
+	const struct recipe *recipe = &set->recipe;
+	size_t terms = 0, named = recipe->type == FILTER_NAMED_PORT;
+
+	if (set->at_home)
+		return space == recipe->home ? set->terms : 0;
+	for (size_t i = 0; i < recipe->n_peers; i++)
+		if (peer_has_space(policies, &recipe->peers[i], recipe->home, space))
+			terms += peer_terms(&recipe->peers[i]);
+	return terms > 0 || recipe->family != 0 ? terms + named : 0;
+}
+
+static uint64_t pod_effort(const struct set *set, size_t terms, uint64_t sketch)
+{
+	return 1 + (set_may_have(set, sketch) ? terms * TERM_EFFORT : 0);
+}
+
+static uint64_t holder_effort(const struct policies *policies, const struct set *set,
+			      struct holder holder)
+{
+	size_t terms = holder.kind ? terms_in(policies, set, kind_space(holder.kind)) : 0;
+
+	return terms > 0 ? pod_effort(set, terms, kind_sketch(holder.kind)) : 0;
+}
+
+uint64_t set_effort(const struct policies *policies, const struct set *set)
+{
+	return (set->knowledge == SET_OUTDATED ? 0 : set->effort) +
+	       (set->at_home ? 0 : (uint64_t)policies->n_inhabited * set->terms * TERM_EFFORT);
+}
+
+void set_weigh(const struct policies *policies, struct set *set)
+{
+	size_t n = set->at_home ? 1 : policies->spaces.n;
+	uint64_t effort = 0;
+
+	if (set->knowledge != SET_OUTDATED)
+		return;
+	for (size_t s = 0; set->terms > 0 && s < n; s++) {
+		const struct space *space = set->at_home ? set->recipe.home
+							 : policies->spaces.at[s];
+		size_t terms = space->n_residents > 0 ? terms_in(policies, set, space) : 0;
+
+		for (size_t i = 0; terms > 0 && i < space->n_residents; i++)
+			effort += pod_effort(set, terms, space->residents[i].sketch);
+	}
+	set->effort = effort;
+	set->knowledge = SET_WEIGHED;
+}
+
+/* ---- elements */
+
+static bool set_has_node(const struct set *set, const struct ip *outside)
+{
+	return outside->len > 0 && ranges_have(set->ranges, set->n_ranges, outside);
+}
+
+/* The element that this holder of the address should have; its address is 0 if there is none. */
+static struct filter_element wanted_element(const struct policies *policies, const struct set *set,
+					    uint32_t ip, struct holder holder)
+{
+	const struct recipe *recipe = &set->recipe;
+	bool named = recipe->type == FILTER_NAMED_PORT, wanted = false;
+	uint16_t port = named ? kind_port(holder.kind, &recipe->port) : 0;
+
+	if (recipe->type == FILTER_RANGES || (named && port == 0))
+		return (struct filter_element){ 0 };
+	if (recipe->family == 0) {
+		for (size_t i = 0; holder.kind && !wanted && i < recipe->n_peers; i++)
+			wanted = peer_has_kind(policies, &recipe->peers[i], recipe->home,
+					       holder.kind);
+	} else if (named) {
+		struct ip own = recipe->family == 4
+					? ip_from4(ip)
+					: ip6_of(policies->prefix6, policies->range, ip);
+
+		wanted = ranges_have(set->ranges, set->n_ranges, &own);
+	} else {
+		wanted = set_has_node(set, &holder.node);
+	}
+	return wanted ? (struct filter_element){ ip, port } : (struct filter_element){ 0 };
+}
+
+static size_t element_index(const struct set *set, uint32_t ip)
+{
+	return VEC_LOWER_BOUND(set->n_elements, i, set->elements[i].ip < ip);
+}
+
+bool set_has(const struct set *set, struct filter_element element)
+{
+	size_t i = element_index(set, element.ip);
+
+	return i < set->n_elements && set->elements[i].ip == element.ip &&
+	       set->elements[i].port == element.port;
+}
+
+static void note_element(struct policies *policies, const struct set *set,
+			 struct filter_element element)
+{
+	filter_note(policies, (struct filter_change){
+				      .what = FILTER_ELEMENT, .id = set->id, .element = element });
+}
+
+static void replace_element(struct policies *policies, struct set *set, struct filter_element old,
+			    struct filter_element new)
+{
+	size_t i = element_index(set, old.ip ? old.ip : new.ip);
+
+	set->size = set->size + (new.ip != 0) - (old.ip != 0);
+	policies->outdated = true;
+	if (set->starved)
+		return;
+	if (old.ip) {
+		vec_close_gap(set->elements, set->n_elements--, i, sizeof(old));
+		if (!MUTANT(policy_removal_unlisted))
+			note_element(policies, set, old);
+	}
+	if (new.ip) {
+		set->elements = vec_open_gap(set->elements, &set->cap_elements, set->n_elements++,
+					     i, sizeof(new));
+		set->elements[i] = new;
+		note_element(policies, set, new);
+	}
+}
+
+void sets_update(struct policies *policies, uint32_t ip, struct holder before, struct holder after)
+{
+	const struct space *from = before.kind ? kind_space(before.kind) : NULL;
+	const struct space *to = after.kind ? kind_space(after.kind) : NULL;
+	uint64_t sketch = kind_sketch(before.kind) | kind_sketch(after.kind), effort = 0;
+
+	for (size_t i = 0; i < policies->sets.n; i++) {
+		struct set *set = policies->sets.at[i];
+		struct filter_element old, new;
+		bool concerned = !set->at_home || set->recipe.home == from ||
+				 set->recipe.home == to;
+
+		if (concerned && set->knowledge != SET_OUTDATED)
+			set->effort = set->effort + holder_effort(policies, set, after) -
+				      holder_effort(policies, set, before);
+		effort += set_effort(policies, set);
+		if (!concerned || set->knowledge != SET_MEASURED || !set_may_have(set, sketch))
+			continue;
+		old = wanted_element(policies, set, ip, before);
+		new = wanted_element(policies, set, ip, after);
+		if (old.ip != new.ip || old.port != new.port)
+			replace_element(policies, set, old, new);
+	}
+	policies->outdated |= policies->rationed || effort > SPACE_EFFORT_MAX;
+}
+
+void sets_relabel(struct policies *policies, struct space *space, const struct labels *labels)
+{
+	const struct labels *old = space->labels;
+
+	for (size_t i = 0; space->n_residents > 0 && i < policies->sets.n; i++) {
+		struct set *set = policies->sets.at[i];
+
+		for (size_t p = 0; set->knowledge != SET_OUTDATED && p < set->recipe.n_peers; p++) {
+			const struct policy_peer *peer = &set->recipe.peers[p];
+			bool had;
+
+			space->labels = old;
+			had = peer_has_space(policies, peer, set->recipe.home, space);
+			space->labels = labels;
+			if (had != peer_has_space(policies, peer, set->recipe.home, space) &&
+			    !MUTANT(policy_relabel_ignored)) {
+				set->knowledge = SET_OUTDATED;
+				policies->outdated = true;
+			}
+		}
+	}
+	space->labels = labels;
+}
+
+void sets_outdate(struct policies *policies)
+{
+	for (size_t i = 0; i < policies->sets.n; i++)
+		((struct set *)policies->sets.at[i])->knowledge = SET_OUTDATED;
+	policies->outdated = true;
+}
+
+/* ---- a set made anew */
+
+static void add_element(struct element_list *list, struct filter_element element)
+{
+	if (element.ip == 0)
+		return;
+	if (list->n == list->cap)
+		list->items = vec_reserve(list->items, &list->cap, list->n + 1, sizeof(element));
+	list->items[list->n++] = element;
+}
+
+/* Each pod is compared only with the peers that select its namespace. */
+static void collect_residents(const struct policies *policies, const struct set *set,
+			      const struct space *space, struct element_list *list)
+{
+	const struct recipe *recipe = &set->recipe;
+	const struct resident *at = space->residents;
+	_cleanup_(freep) struct policy_peer *peers = NULL;
+	struct filter_element element = { 0 };
+	struct set narrow;
+
+	if (space->n_residents == 0 || terms_in(policies, set, space) == 0)
+		return;
+	narrow = *set;
+	narrow.recipe.peers = peers = xcalloc(recipe->n_peers, sizeof(*peers));
+	narrow.recipe.n_peers = 0;
+	for (size_t i = 0; i < recipe->n_peers; i++)
+		if (peer_has_space(policies, &recipe->peers[i], recipe->home, space))
+			peers[narrow.recipe.n_peers++] = recipe->peers[i];
+	for (size_t i = 0; i < space->n_residents; i++) {
+		if (!set_may_have(set, at[i].sketch))
+			continue;
+		if (i == 0 || at[i].kind != at[i - 1].kind || recipe->family != 0)
+			element = wanted_element(policies, &narrow, at[i].ip,
+						 (struct holder){ .kind = at[i].kind });
+		else if (element.ip)
+			element.ip = at[i].ip;
+		add_element(list, element);
+	}
+}
+
+static struct element_list collect_elements(const struct policies *policies, const struct set *set)
+{
+	struct element_list list = { 0 };
+
+	if (set->at_home) {
+		collect_residents(policies, set, set->recipe.home, &list);
+	} else if (set->recipe.type == FILTER_ADDRESSES && set->recipe.family != 0) {
+		struct ip outside;
+		uint32_t ip;
+
+		for (size_t i = 0; (ip = node_at(policies, i, &outside)) != 0; i++)
+			if (set_has_node(set, &outside) && holder_at(policies, ip).node.len > 0)
+				add_element(&list, (struct filter_element){ .ip = ip });
+	} else if (set->recipe.type != FILTER_RANGES) {
+		for (size_t i = 0; i < policies->spaces.n; i++)
+			collect_residents(policies, set, policies->spaces.at[i], &list);
+	}
+	return list;
+}
+
+static int compare_elements(const void *a, const void *b)
+{
+	uint32_t x = ((const struct filter_element *)a)->ip,
+		 y = ((const struct filter_element *)b)->ip;
+
+	return (x > y) - (x < y);
+}
+
+static void note_missing(struct policies *policies, const struct set *from, const struct set *in)
+{
+	for (size_t i = 0; i < from->n_elements && !policies->too_many; i++)
+		if (!set_has(in, from->elements[i]))
+			note_element(policies, from, from->elements[i]);
+}
+
+static void store_elements(struct policies *policies, struct set *set, struct element_list list)
+{
+	struct set old = *set;
+
+	if (list.n > 1)
+		qsort(list.items, list.n, sizeof(*list.items), compare_elements);
+	set->elements = list.items;
+	set->n_elements = list.n;
+	set->cap_elements = list.cap;
+	if (set->lent) {
+		note_missing(policies, &old, set);
+		note_missing(policies, set, &old);
+	} else {
+		filter_note(policies, (struct filter_change){ .what = FILTER_SET, .id = set->id });
+	}
+	free(old.elements);
+	set->lent = true;
+}
+
+void set_measure(const struct policies *policies, struct set *set)
+{
+	set_weigh(policies, set);
+	set->fresh = collect_elements(policies, set);
+	set->has_fresh = true;
+	set->size = set->fresh.n;
+	set->knowledge = SET_MEASURED;
+}
+
+void set_feed(struct policies *policies, struct set *set, bool fed)
+{
+	if (fed && !set->has_fresh && (set->starved || set->knowledge != SET_MEASURED))
+		set_measure(policies, set);
+	if (fed && set->has_fresh)
+		store_elements(policies, set, set->fresh);
+	else if (set->has_fresh)
+		free(set->fresh.items);
+	if (!fed && !set->starved)
+		store_elements(policies, set, (struct element_list){ 0 });
+	set->has_fresh = false;
+	set->starved = !fed;
+}

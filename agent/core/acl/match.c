@@ -1,0 +1,374 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Says what the facts mean (policy.md 2): whom a selector selects, which policies have a say about
+ * a pod, and whether a flow is allowed. Sets and chains are made with the same functions. Where a
+ * fact is missing, only what holds for every value of it allows.
+ */
+#include "core/acl/private.h"
+#include "core/api/mutants.h"
+
+#define NAME_LABEL "kubernetes.io/metadata.name"
+
+static const char *label_value(const struct labels *labels, const char *key)
+{
+	size_t low = 0, high = labels->n;
+
+	while (low < high) {
+		size_t i = low + (high - low) / 2;
+		int order = strcmp(labels->items[i].key, key);
+
+		if (order == 0)
+			return labels->items[i].value;
+		*(order < 0 ? &low : &high) = i + (order < 0);
+	}
+	return NULL;
+}
+
+/* value: NULL without the key. */
+static bool requirement_holds(const struct requirement *requirement, const char *value)
+{
+	bool listed = false;
+
+	if (requirement->op == SELECT_EXISTS || requirement->op == SELECT_DOES_NOT_EXIST)
+		return (value != NULL) == (requirement->op == SELECT_EXISTS);
+	for (size_t i = 0; value && !listed && i < requirement->n_values; i++)
+		listed = strcmp(requirement->values[i], value) == 0;
+	return listed == (requirement->op == SELECT_IN);
+}
+
+static bool selects_kind(const struct selector *selector, const struct held_kind *kind)
+{
+	if (!GUARD(policy_unlabelled, !kind->unlabelled))
+		return selector->n == 0;
+	for (size_t i = 0; i < selector->n; i++) {
+		const struct requirement *it = &selector->items[i];
+
+		if (!requirement_holds(it, kind_label(kind, it->key)))
+			return false;
+	}
+	return true;
+}
+
+size_t selector_terms(const struct selector *selector)
+{
+	size_t terms = 0;
+
+	for (size_t i = 0; i < selector->n; i++)
+		terms += selector->items[i].n_values ? selector->items[i].n_values : 1;
+	return terms;
+}
+
+size_t peer_terms(const struct policy_peer *peer)
+{
+	return 1 + selector_terms(&peer->namespaces) + selector_terms(&peer->pods);
+}
+
+bool peer_has_space(const struct policies *policies, const struct policy_peer *peer,
+		    const struct space *home, const struct space *space)
+{
+	if (peer->type != PEER_PODS)
+		return false;
+	if (peer->own_namespace)
+		return space == home;
+	for (size_t i = 0; i < peer->namespaces.n; i++) {
+		const struct requirement *it = &peer->namespaces.items[i];
+		const char *value = NULL;
+
+		if (strcmp(it->key, NAME_LABEL) == 0)
+			value = space->name;
+		else if (space->labels)
+			value = label_value(space->labels, it->key);
+		else if (!GUARD(policy_unheard_namespace, !policies->namespaces_expected))
+			return false;
+		if (!requirement_holds(it, value))
+			return false;
+	}
+	return true;
+}
+
+bool peer_has_kind(const struct policies *policies, const struct policy_peer *peer,
+		   const struct space *home, const struct held_kind *kind)
+{
+	return peer_has_space(policies, peer, home, kind_space(kind)) &&
+	       selects_kind(&peer->pods, kind);
+}
+
+uint16_t kind_port(const struct held_kind *kind, const struct policy_port *port)
+{
+	for (size_t i = 0; kind && i < kind->n_ports; i++) {
+		struct named_port it = kind_port_at(kind, i);
+
+		if (it.protocol == port->protocol && strcmp(it.name, port->name) == 0)
+			return it.number;
+	}
+	return 0;
+}
+
+/* ---- the policies of a pod */
+
+enum selected { SELECTED_NOT, SELECTED_PERHAPS, SELECTED };
+
+static enum selected policy_selects(const struct policies *policies,
+				    const struct stored_object *stored,
+				    const struct held_kind *kind)
+{
+	const struct policy *policy = &stored->object.policy;
+	const struct space *space;
+
+	if (!kind)
+		return SELECTED_PERHAPS;
+	space = kind_space(kind);
+	if (policy->tier != TIER_NAMESPACE &&
+	    !peer_has_space(policies, &policy->subject, stored->space, space))
+		return !space->labels && policies->namespaces_expected ? SELECTED_PERHAPS
+								       : SELECTED_NOT;
+	if (selects_kind(&policy->subject.pods, kind))
+		return SELECTED;
+	return kind->unlabelled ? SELECTED_PERHAPS : SELECTED_NOT;
+}
+
+/* Policies spend their namespace's budget in the order of their names. One that does not fit spends
+ * nothing, so the small ones behind it still count. */
+static void choose_among(const struct policies *policies, size_t first, size_t end,
+			 const struct held_kind *kind, enum direction direction,
+			 struct choices *ret)
+{
+	size_t subject_terms = 0, terms = 0, networks = 0, rules = 0;
+
+	for (size_t i = first; i < end; i++) {
+		const struct stored_object *stored = policies->objects[OBJECT_POLICY].at[i];
+		const struct policy *policy = &stored->object.policy;
+		const struct policy_cost *cost = &stored->cost;
+		bool asked = GUARD(policy_subject_terms,
+				   subject_terms + cost->subject_terms <= SPACE_SUBJECT_TERMS_MAX);
+		bool fits = asked && GUARD(policy_terms, terms + cost->terms <= SPACE_TERMS_MAX) &&
+			    GUARD(policy_networks, networks + cost->networks <= SPACE_NETWORKS_MAX);
+		enum selected selected;
+
+		subject_terms += asked ? cost->subject_terms : 0;
+		terms += fits ? cost->terms : 0;
+		networks += fits ? cost->networks : 0;
+		if (!policy->sides[direction].applies)
+			continue;
+		selected = asked ? policy_selects(policies, stored, kind) : SELECTED;
+		if (selected == SELECTED_NOT)
+			continue;
+		if (selected == SELECTED && fits) {
+			fits = GUARD(policy_rules,
+				     rules + cost->rules[direction] <= CHAIN_RULES_MAX);
+			rules += fits ? cost->rules[direction] : 0;
+		}
+		ret->items = vec_reserve(ret->items, &ret->cap, ret->n + 1, sizeof(*ret->items));
+		ret->items[ret->n++] = (struct choice){ stored,
+							.excess = selected == SELECTED && !fits,
+							.mute = selected != SELECTED || !fits };
+		ret->isolated |= policy->tier == TIER_NAMESPACE;
+	}
+}
+
+static int compare_choices(const void *a, const void *b)
+{
+	const struct object *x = &((const struct choice *)a)->stored->object;
+	const struct object *y = &((const struct choice *)b)->stored->object;
+	int order = strcmp(x->ns, y->ns);
+
+	if (x->policy.tier != y->policy.tier)
+		return x->policy.tier < y->policy.tier ? -1 : 1;
+	if (x->policy.priority != y->policy.priority)
+		return x->policy.priority < y->policy.priority ? -1 : 1;
+	return order ? order : strcmp(x->name, y->name);
+}
+
+static size_t first_policy_of(const struct sorted *all, const char *ns)
+{
+	return SORTED_INDEX(all, struct object, it, strcmp(it->ns, ns) < 0);
+}
+
+struct choices policies_choose(const struct policies *policies, const struct held_kind *kind,
+			       enum direction direction)
+{
+	const struct sorted *all = &policies->objects[OBJECT_POLICY];
+	const struct stored_object *head = sorted_at(all, 0);
+	size_t n_outer = head && !head->object.ns[0] ? head->space->n_policies : 0;
+	size_t first = kind ? first_policy_of(all, kind->ns) : n_outer;
+	size_t end = kind ? first + kind_space(kind)->n_policies : all->n;
+	struct choices choices = { 0 };
+
+	choose_among(policies, 0, n_outer, kind, direction, &choices);
+	choose_among(policies, first, end, kind, direction, &choices);
+	if (n_outer > 0 && choices.n > 1)
+		qsort(choices.items, choices.n, sizeof(*choices.items), compare_choices);
+	return choices;
+}
+
+enum rule_effect choice_effect(const struct choice *choice, const struct policy_rule *rule)
+{
+	if (rule->action == RULE_ALLOW)
+		return choice->mute ? EFFECT_NONE : EFFECT_AS_WRITTEN;
+	for (size_t i = 0; i < rule->n_peers; i++)
+		if (rule->peers[i].type == PEER_NOBODY)
+			return EFFECT_DENY_ALL;
+	return choice->mute ? EFFECT_DENY_ALL : EFFECT_AS_WRITTEN;
+}
+
+size_t choices_isolating(const struct choices *choices, struct arena *arena,
+			 const struct object *const **ret)
+{
+	const struct object **isolating = arena_array(arena, choices->n, sizeof(void *));
+	size_t n = 0;
+
+	for (size_t i = 0; i < choices->n; i++)
+		if (choices->items[i].stored->object.policy.tier == TIER_NAMESPACE)
+			isolating[n++] = &choices->items[i].stored->object;
+	*ret = isolating;
+	return n;
+}
+
+/* ---- one flow */
+
+struct end {
+	const struct ip *ip;
+	uint32_t ip4;
+	struct holder holder;
+	const struct local *local;
+};
+
+struct question {
+	const struct policies *policies;
+	const struct flow *flow;
+	struct end ends[DIRECTIONS]; /* INGRESS: the receiver */
+};
+
+static bool block_has(const struct policy_peer *peer, const struct ip *ip)
+{
+	for (size_t i = 0; i < peer->n_except; i++)
+		if (ip_prefix_has(peer->except[i], ip))
+			return false;
+	return ip_prefix_has(peer->block, ip);
+}
+
+static bool peer_matches(const struct question *q, const struct policy_peer *peer,
+			 const struct space *home, enum direction direction)
+{
+	const struct end *other = &q->ends[direction == INGRESS ? EGRESS : INGRESS];
+	const struct ip *node = &other->holder.node;
+
+	if (peer->type != PEER_BLOCK)
+		return other->holder.kind &&
+		       peer_has_kind(q->policies, peer, home, other->holder.kind);
+	if (direction == INGRESS && node->len > 0 && block_has(peer, node))
+		return true;
+	return block_has(peer, other->ip);
+}
+
+static bool port_matches(const struct question *q, const struct policy_port *port)
+{
+	uint16_t number = q->flow->port;
+
+	if (port->protocol != q->flow->protocol)
+		return false;
+	if (port->name[0])
+		return number != 0 && number == kind_port(q->ends[INGRESS].holder.kind, port);
+	return port->first <= number && number <= port->last;
+}
+
+static bool rule_matches(const struct question *q, const struct policy_rule *rule,
+			 const struct space *home, enum direction direction)
+{
+	bool peer = rule->n_peers == 0, port = rule->n_ports == 0;
+
+	for (size_t i = 0; !port && i < rule->n_ports; i++)
+		port = port_matches(q, &rule->ports[i]);
+	for (size_t i = 0; port && !peer && i < rule->n_peers; i++)
+		peer = peer_matches(q, &rule->peers[i], home, direction);
+	return peer && port;
+}
+
+/* False: none of its rules matches. */
+static bool ask_policy(const struct question *q, const struct choice *choice,
+		       enum direction direction, size_t *ret_rule, enum rule_action *ret_action)
+{
+	const struct policy_side *side = &choice->stored->object.policy.sides[direction];
+
+	for (size_t i = 0; i < side->n_rules; i++) {
+		const struct policy_rule *rule = &side->rules[i];
+		enum rule_effect effect = choice_effect(choice, rule);
+
+		if (effect == EFFECT_DENY_ALL ||
+		    (effect == EFFECT_AS_WRITTEN &&
+		     rule_matches(q, rule, choice->stored->space, direction))) {
+			*ret_rule = i;
+			*ret_action = effect == EFFECT_DENY_ALL ? RULE_DENY : rule->action;
+			return true;
+		}
+	}
+	return false;
+}
+
+static struct ruling judge_side(const struct question *q, enum direction direction,
+				struct arena *arena)
+{
+	const struct end *end = &q->ends[direction];
+	struct ruling ruling = { .allowed = true, .reason = RULING_NOT_ISOLATED };
+	enum tier from = TIER_ADMIN;
+	struct choices choices;
+
+	if (!end->holder.kind && !end->local)
+		return (struct ruling){ .allowed = true, .reason = RULING_NO_POD };
+	if (end->local && end->local->open)
+		return ruling;
+	choices = policies_choose(q->policies, end->holder.kind, direction);
+	ruling.n_isolating = choices_isolating(&choices, arena, &ruling.isolating);
+	if (choices.isolated) {
+		ruling.allowed = false;
+		ruling.reason = RULING_ISOLATED;
+	}
+	for (size_t i = 0; i < choices.n && !ruling.by; i++) {
+		const struct object *object = &choices.items[i].stored->object;
+		enum tier tier = object->policy.tier;
+		enum rule_action action;
+
+		if (choices.items[i].excess && !ruling.excess)
+			ruling.excess = object;
+		if (tier < from || (tier == TIER_BASELINE && choices.isolated) ||
+		    !ask_policy(q, &choices.items[i], direction, &ruling.rule, &action))
+			continue;
+		if (action == RULE_PASS) {
+			from = tier + 1;
+			continue;
+		}
+		ruling.allowed = action == RULE_ALLOW;
+		ruling.reason = RULING_RULE;
+		ruling.by = object;
+	}
+	free(choices.items);
+	return ruling;
+}
+
+static struct end end_at(const struct policies *policies, const struct ip *ip)
+{
+	uint32_t ip4 = policies_ip4(policies, ip);
+
+	return (struct end){ ip, ip4, holder_at(policies, ip4), local_at(policies, ip4) };
+}
+
+void policies_judge(const struct policies *policies, const struct flow *flow, bool same_node,
+		    struct arena *arena, struct judgement *ret)
+{
+	struct question q = { policies,
+			      flow,
+			      { [INGRESS] = end_at(policies, &flow->to),
+				[EGRESS] = end_at(policies, &flow->from) } };
+
+	ret->sides[EGRESS] = judge_side(&q, EGRESS, arena);
+	ret->sides[INGRESS] = judge_side(&q, INGRESS, arena);
+	if (ret->sides[INGRESS].reason != RULING_NO_POD) {
+		if (q.ends[INGRESS].ip4 == q.ends[EGRESS].ip4)
+			ret->sides[INGRESS] = ret->sides[EGRESS] =
+				(struct ruling){ .allowed = true, .reason = RULING_ITSELF };
+		else if (same_node)
+			ret->sides[INGRESS] =
+				(struct ruling){ .allowed = true, .reason = RULING_OWN_NODE };
+	}
+	ret->allowed = ret->sides[EGRESS].allowed && ret->sides[INGRESS].allowed;
+}

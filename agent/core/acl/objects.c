@@ -1,0 +1,207 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Holds policies and namespaces. Tenants write them, so their number and size are bounded for each
+ * namespace. A policy that is dropped would leave pods open: a stub takes its place, which isolates
+ * the whole namespace and allows nothing (policy.md 2.1).
+ */
+#include "core/acl/private.h"
+#include "core/api/mutants.h"
+
+#define TOO_MANY "too-many-policies.weft"
+
+static int compare_names(const struct object *object, const char *ns, const char *name)
+{
+	int order = strcmp(object->ns, ns);
+
+	return order ? order : strcmp(object->name, name);
+}
+
+static size_t object_index(const struct sorted *objects, const char *ns, const char *name)
+{
+	return SORTED_INDEX(objects, struct object, it, compare_names(it, ns, name) < 0);
+}
+
+static struct stored_object *find_stored(const struct sorted *objects, const char *ns,
+					 const char *name)
+{
+	struct stored_object *stored = sorted_at(objects, object_index(objects, ns, name));
+
+	return stored && compare_names(&stored->object, ns, name) == 0 ? stored : NULL;
+}
+
+const struct object *policies_find(const struct policies *policies, enum object_type type,
+				   const char *ns, const char *name)
+{
+	const struct stored_object *stored = find_stored(&policies->objects[type], ns, name);
+
+	return stored ? &stored->object : NULL;
+}
+
+const struct object *policies_at(const struct policies *policies, enum object_type type, size_t i)
+{
+	return sorted_at(&policies->objects[type], i);
+}
+
+size_t policies_count(const struct policies *policies, enum object_type type)
+{
+	return policies->objects[type].n;
+}
+
+uint64_t policy_id(const struct object *policy)
+{
+	crypto_generichash_state state;
+
+	id_begin(&state);
+	id_add_text(&state, policy->ns);
+	id_add_text(&state, policy->name);
+	return id_end(&state, 1);
+}
+
+static struct stored_object *make_stored(const struct object *object)
+{
+	struct object copy;
+	size_t size;
+	struct stored_object *stored = object_copy(object, sizeof(*stored), &copy, &size);
+
+	stored->object = copy;
+	stored->size = size;
+	if (copy.type == OBJECT_POLICY) {
+		stored->id = policy_id(&copy);
+		stored->cost = policy_cost_of(&copy.policy);
+	}
+	return stored;
+}
+
+/* Its source is what wire/k8s/objects makes of a policy that is too large. */
+static struct stored_object *make_stub(const char *ns, const char *name, const char *trouble)
+{
+	struct object stub = { .type = OBJECT_POLICY, .ns = ns, .name = name, .trouble = trouble };
+	struct stored_object *stored;
+	struct arena arena;
+
+	stub.policy = (struct policy){ .tier = TIER_NAMESPACE,
+				       .subject = { .type = PEER_PODS, .own_namespace = true },
+				       .sides = { { .applies = true }, { .applies = true } } };
+	arena_init(&arena, ARENA_UNLIMITED);
+	stub.source = bytes_of(arena_printf(&arena,
+					    "{\"kind\":\"NetworkPolicy\",\"weftShortened\":true,"
+					    "\"metadata\":{\"namespace\":\"%s\",\"name\":\"%s\"}}",
+					    ns, name));
+	stored = make_stored(&stub);
+	arena_done(&arena);
+	return stored;
+}
+
+static void remove_policy(struct policies *policies, const char *ns, const char *name)
+{
+	struct sorted *objects = &policies->objects[OBJECT_POLICY];
+	struct stored_object *old = find_stored(objects, ns, name);
+
+	if (!old)
+		return;
+	sorted_remove(objects, object_index(objects, ns, name));
+	old->space->n_policies--;
+	old->space->policy_bytes -= old->size;
+	policies->policy_bytes -= old->size;
+	space_release(policies, old->space);
+	free(old);
+}
+
+static void add_policy(struct policies *policies, struct stored_object *stored)
+{
+	struct sorted *objects = &policies->objects[OBJECT_POLICY];
+	const struct object *object = &stored->object;
+
+	remove_policy(policies, object->ns, object->name);
+	sorted_insert(objects, object_index(objects, object->ns, object->name), stored);
+	stored->space = space_hold(policies, object->ns);
+	stored->space->n_policies++;
+	stored->space->policy_bytes += stored->size;
+	policies->policy_bytes += stored->size;
+}
+
+static bool put_policy(struct policies *policies, const struct space *space,
+		       const struct object *object)
+{
+	const struct sorted *objects = &policies->objects[OBJECT_POLICY];
+	const struct stored_object *old = find_stored(objects, object->ns, object->name);
+	size_t most = objects->n < POLICIES_MAX ? SPACE_POLICIES_MAX : SPACE_POLICIES_MIN;
+	size_t freed = old ? old->size : 0;
+	struct stored_object *stored;
+
+	if (!old && !GUARD(policy_count, space->n_policies < most)) {
+		add_policy(policies,
+			   make_stub(space->name, TOO_MANY, "its namespace has too many policies"));
+		return strcmp(object->name, TOO_MANY) == 0;
+	}
+	stored = make_stored(object);
+	most = policies->policy_bytes - freed + stored->size <= POLICY_BYTES_MAX ? SPACE_BYTES_MAX
+										 : SPACE_BYTES_MIN;
+	if (!GUARD(policy_bytes, space->policy_bytes - freed + stored->size <= most)) {
+		free(stored);
+		stored = make_stub(space->name, object->name,
+				   "the policies of its namespace are too large");
+	}
+	add_policy(policies, stored);
+	return true;
+}
+
+static bool put_namespace(struct policies *policies, struct space *space,
+			  const struct object *object)
+{
+	struct sorted *objects = &policies->objects[OBJECT_NAMESPACE];
+	size_t i = object_index(objects, object->ns, object->name);
+	struct stored_object *old = find_stored(objects, object->ns, object->name), *stored = NULL;
+
+	if (!old && !object->gone && objects->n >= NAMESPACES_MAX)
+		return false;
+	if (old)
+		sorted_remove(objects, i);
+	if (!object->gone) {
+		stored = make_stored(object);
+		stored->space = space_hold(policies, space->name);
+		sorted_insert(objects, i, stored);
+	}
+	/* With a part of its labels, a namespace would match more than it should. */
+	sets_relabel(policies, space,
+		     stored && !object->trouble[0] ? &stored->object.labels : NULL);
+	if (old)
+		space_release(policies, space);
+	free(old);
+	return true;
+}
+
+bool policies_put(struct policies *policies, const struct object *object)
+{
+	bool is_policy = object->type == OBJECT_POLICY, done = true;
+	struct space *space = space_hold(policies, is_policy ? object->ns : object->name);
+
+	assert(object->type != OBJECT_POD);
+	if (!is_policy)
+		done = put_namespace(policies, space, object);
+	else if (object->gone)
+		remove_policy(policies, object->ns, object->name);
+	else
+		done = put_policy(policies, space, object);
+	locals_outdate(policies, space->name[0] ? space : NULL);
+	space_release(policies, space);
+	return done;
+}
+
+void policies_expect_namespaces(struct policies *policies, bool expected)
+{
+	if (policies->namespaces_expected == expected)
+		return;
+	policies->namespaces_expected = expected;
+	locals_outdate(policies, NULL);
+	sets_outdate(policies);
+}
+
+bool policy_can_fit(const struct object *policy)
+{
+	struct policy_cost cost = policy_cost_of(&policy->policy);
+
+	return cost.subject_terms <= SPACE_SUBJECT_TERMS_MAX && cost.terms <= SPACE_TERMS_MAX &&
+	       cost.networks <= SPACE_NETWORKS_MAX && cost.rules[INGRESS] <= CHAIN_RULES_MAX &&
+	       cost.rules[EGRESS] <= CHAIN_RULES_MAX;
+}

@@ -1,0 +1,136 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What all files of core/acl/acl need: finds who has an address, and notes what has changed. */
+#include "core/acl/private.h"
+
+enum { CHANGES_MAX = 4096 };
+
+size_t local_index(const struct policies *policies, const char *host_if)
+{
+	return SORTED_INDEX(&policies->locals, struct local, it,
+			    strcmp(it->pod.host_if, host_if) < 0);
+}
+
+size_t local_index_by_ip(const struct policies *policies, uint32_t ip, const char *host_if)
+{
+	return SORTED_INDEX(&policies->locals_by_ip, struct local, it,
+			    it->pod.ip != ip ? it->pod.ip < ip
+					     : strcmp(it->pod.host_if, host_if) < 0);
+}
+
+size_t remote_index(const struct policies *policies, uint32_t base)
+{
+	return SORTED_INDEX(&policies->remotes, struct remote_block, it, it->base < base);
+}
+
+struct local *local_named(const struct policies *policies, const char *host_if)
+{
+	struct local *local = sorted_at(&policies->locals, local_index(policies, host_if));
+
+	return local && strcmp(local->pod.host_if, host_if) == 0 ? local : NULL;
+}
+
+struct local *local_at(const struct policies *policies, uint32_t ip)
+{
+	struct local *local =
+		sorted_at(&policies->locals_by_ip, local_index_by_ip(policies, ip, ""));
+
+	return local && local->pod.ip == ip ? local : NULL;
+}
+
+struct holder holder_at(const struct policies *policies, uint32_t ip)
+{
+	uint32_t offset = ip % BLOCK_SIZE, base = ip - offset;
+	const struct local *local = local_at(policies, ip);
+	const struct remote_block *block =
+		sorted_at(&policies->remotes, remote_index(policies, base));
+
+	if (local)
+		return (struct holder){ .kind = local->kind };
+	if (block && block->base == base && block->kinds[offset])
+		return (struct holder){ .kind = block->kinds[offset] };
+	return (struct holder){ .node = node_outside(policies, ip) };
+}
+
+const struct held_kind *policies_kind_at(const struct policies *policies, uint32_t ip)
+{
+	const struct held_kind *kind = holder_at(policies, ip).kind;
+
+	return kind && !kind->unlabelled ? kind : NULL;
+}
+
+uint32_t policies_ip4(const struct policies *policies, const struct ip *ip)
+{
+	uint32_t end = ip_last4(ip);
+	struct ip twin = ip6_of(policies->prefix6, policies->range, end);
+
+	return ip->len == 4 || ip_eq(ip, &twin) ? end : 0;
+}
+
+static size_t block_number(uint32_t ip)
+{
+	return ip / BLOCK_SIZE % BLOCKS_MAX;
+}
+
+void policies_set_known(struct policies *policies, uint32_t block_base, bool known)
+{
+	size_t number = block_number(block_base);
+
+	if (bitmap_test(&policies->known, number) == known)
+		return;
+	(known ? bitmap_set : bitmap_clear)(&policies->known, number);
+	policies->outdated = true;
+}
+
+bool policies_know(const struct policies *policies, uint32_t ip)
+{
+	return !prefix_has(policies->range, ip) || bitmap_test(&policies->known, block_number(ip));
+}
+
+void locals_outdate(struct policies *policies, const struct space *space)
+{
+	for (size_t i = 0; i < policies->locals.n; i++) {
+		struct local *local = policies->locals.at[i];
+
+		if (!space || !local->kind || kind_space(local->kind) == space)
+			local->outdated = policies->outdated = true;
+	}
+}
+
+void locals_group(struct policies *policies)
+{
+	for (size_t i = 0; i < policies->locals.n; i++) {
+		struct local *local = policies->locals.at[i];
+
+		local->sibling = NULL;
+		if (local->kind)
+			kind_space(local->kind)->last_grouped = NULL;
+	}
+	for (size_t i = 0; i < policies->locals.n; i++) {
+		struct local *local = policies->locals.at[i];
+		struct space *space = local->kind ? kind_space(local->kind) : NULL;
+
+		local->leads = !space || !space->last_grouped;
+		if (space && space->last_grouped)
+			space->last_grouped->sibling = local;
+		if (space)
+			space->last_grouped = local;
+	}
+}
+
+void filter_note(struct policies *policies, struct filter_change change)
+{
+	policies->too_many |= policies->n_changes == CHANGES_MAX;
+	if (policies->too_many)
+		return;
+	policies->changes = vec_reserve(policies->changes, &policies->cap_changes,
+					policies->n_changes + 1, sizeof(change));
+	policies->changes[policies->n_changes++] = change;
+}
+
+void filter_note_pod(struct policies *policies, const struct local *local)
+{
+	struct filter_change change = { .what = FILTER_POD };
+
+	memcpy(change.host_if, local->pod.host_if, sizeof(change.host_if));
+	filter_note(policies, change);
+}

@@ -1,0 +1,247 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Shows the sets and chains as a struct filter, and lists what changed since it was last lent. */
+#include "core/acl/private.h"
+#include "core/api/mutants.h"
+
+static bool show_set(const struct set *set, struct filter_set *ret)
+{
+	if (!set)
+		return false;
+	*ret = (struct filter_set){ .id = set->id,
+				    .type = set->recipe.type,
+				    .family = set->recipe.family };
+	if (ret->type == FILTER_RANGES) {
+		ret->n_ranges = set->n_ranges;
+		ret->ranges = set->ranges;
+	}
+	return true;
+}
+
+static bool show_chain(const struct chain *chain, struct filter_chain *ret)
+{
+	if (chain)
+		*ret = (struct filter_chain){ chain->id, chain->direction, chain->n_rules,
+					      chain->rules };
+	return chain != NULL;
+}
+
+static bool show_pod(const struct local *local, struct filter_pod *ret)
+{
+	if (!local || !local->lent)
+		return false;
+	*ret = local->pod;
+	return true;
+}
+
+static bool get_set(const void *state, uint64_t id, struct filter_set *ret)
+{
+	return show_set(set_find(state, id), ret);
+}
+
+static bool get_chain(const void *state, uint64_t id, struct filter_chain *ret)
+{
+	return show_chain(chain_find(state, id), ret);
+}
+
+static bool get_pod(const void *state, const char *host_if, struct filter_pod *ret)
+{
+	return show_pod(local_named(state, host_if), ret);
+}
+
+static bool has_element(const void *state, uint64_t id, struct filter_element element)
+{
+	const struct set *set = set_find(state, id);
+
+	return set && set_has(set, element);
+}
+
+static bool next_set(const void *state, size_t *cursor, struct filter_set *ret)
+{
+	return show_set(sorted_at(&((const struct policies *)state)->sets, (*cursor)++), ret);
+}
+
+static bool next_chain(const void *state, size_t *cursor, struct filter_chain *ret)
+{
+	return show_chain(sorted_at(&((const struct policies *)state)->chains, (*cursor)++), ret);
+}
+
+static bool next_pod(const void *state, size_t *cursor, struct filter_pod *ret)
+{
+	const struct sorted *locals = &((const struct policies *)state)->locals;
+
+	while (*cursor < locals->n)
+		if (show_pod(locals->at[(*cursor)++], ret))
+			return true;
+	return false;
+}
+
+static bool next_element(const void *state, uint64_t id, size_t *cursor, struct filter_element *ret)
+{
+	const struct set *set = set_find(state, id);
+
+	if (!set || *cursor >= set->n_elements)
+		return false;
+	*ret = set->elements[(*cursor)++];
+	return true;
+}
+
+static bool knows_block(const void *state, uint32_t ip)
+{
+	return policies_know(state, ip);
+}
+
+enum match { MATCH_NOT, MATCH_UNKNOWN, MATCH };
+
+static enum match match_set(const struct policies *policies, const struct set *set,
+			    const struct ip *ip, uint16_t port)
+{
+	struct filter_element element = { policies_ip4(policies, ip),
+					  set->recipe.type == FILTER_NAMED_PORT ? port : 0 };
+
+	if (set->recipe.family != 0 && set->recipe.family != ip->len)
+		return MATCH_NOT;
+	if (set->recipe.type == FILTER_RANGES)
+		return ranges_have(set->ranges, set->n_ranges, ip) ? MATCH : MATCH_NOT;
+	if (set_has(set, element))
+		return MATCH;
+	return element.ip == 0 || GUARD(policy_refuses_known, policies_know(policies, element.ip))
+		       ? MATCH_NOT
+		       : MATCH_UNKNOWN;
+}
+
+bool policies_refuse(const struct policies *policies, const struct flow *flow,
+		     enum direction direction)
+{
+	const struct ip *own = direction == INGRESS ? &flow->to : &flow->from;
+	const struct ip *other = direction == INGRESS ? &flow->from : &flow->to;
+	const struct local *local = local_at(policies, policies_ip4(policies, own));
+	const struct chain *chain = local && GUARD(policy_refuses_held, !local->pod.held)
+					    ? local->chains[direction]
+					    : NULL;
+	enum tier from = TIER_ADMIN;
+
+	for (size_t i = 0; chain && i < chain->n_rules; i++) {
+		const struct filter_rule *rule = &chain->rules[i];
+		enum match match;
+
+		if (rule->tier < from ||
+		    (rule->protocol != 0 && rule->protocol != flow->protocol) ||
+		    flow->port < rule->first || flow->port > rule->last)
+			continue;
+		match = chain->sets[i] ? match_set(policies, chain->sets[i], other, flow->port)
+				       : MATCH;
+		if (match == MATCH && rule->action == RULE_PASS)
+			from = rule->tier + 1;
+		else if (match != MATCH_NOT)
+			return match == MATCH && rule->action == RULE_DENY;
+	}
+	return false;
+}
+
+static bool refuses_flow(const void *state, const struct flow *flow)
+{
+	return !ip_eq(&flow->from, &flow->to) &&
+	       (policies_refuse(state, flow, EGRESS) || policies_refuse(state, flow, INGRESS));
+}
+
+bool policies_changed(const struct policies *policies)
+{
+	return policies->outdated || policies->newcomer || policies->too_many ||
+	       policies->n_changes > 0;
+}
+
+void policies_lend(struct policies *policies, struct arena *arena, struct filter *ret)
+{
+	chains_settle(policies);
+	sets_settle(policies);
+	*ret = (struct filter){
+		.state = policies,
+		.needed = policies->chains.n > 0,
+		.set = get_set,
+		.chain = get_chain,
+		.pod = get_pod,
+		.has = has_element,
+		.next_set = next_set,
+		.next_chain = next_chain,
+		.next_pod = next_pod,
+		.next_element = next_element,
+		.knows = knows_block,
+		.refuses = refuses_flow,
+		.n_changes = policies->too_many ? 0 : policies->n_changes,
+		.too_many = policies->too_many,
+	};
+	ret->changes =
+		arena_memdup(arena, policies->changes, ret->n_changes * sizeof(*ret->changes));
+	for (size_t i = 0; i < policies->locals.n; i++)
+		ret->needed |= ((const struct local *)policies->locals.at[i])->pod.held;
+	policies->n_changes = 0;
+	policies->outdated = policies->too_many = false;
+}
+
+size_t policies_of_chain(const struct policies *policies, uint64_t chain, struct arena *arena,
+			 const struct object *const **ret)
+{
+	const struct chain *found = chain_find(policies, chain);
+
+	*ret = NULL;
+	for (size_t i = 0; found && i < policies->locals.n; i++) {
+		const struct local *local = policies->locals.at[i];
+
+		if (local->chains[found->direction] == found) {
+			struct choices choices =
+				policies_choose(policies, local->kind, found->direction);
+			size_t n = choices_isolating(&choices, arena, ret);
+
+			free(choices.items);
+			return n;
+		}
+	}
+	return 0;
+}
+
+static const char *describe_excess(const struct policies *policies, const struct local *local,
+				   const struct chain *chain, struct arena *arena)
+{
+	struct choices choices = { 0 };
+	const struct object *excess = NULL;
+
+	if (local->muted)
+		return arena_printf(
+			arena,
+			"namespace %s needs more than %d rules or %d sets on this node, and "
+			"some of its pods are closed: use fewer rules or ports",
+			local->kind->ns, SPACE_RULES_MAX, SPACE_SETS_MAX);
+	if (chain->excess)
+		choices = policies_choose(policies, local->kind, chain->direction);
+	for (size_t i = 0; i < choices.n && !excess; i++)
+		if (choices.items[i].excess)
+			excess = &choices.items[i].stored->object;
+	free(choices.items);
+	if (excess)
+		return arena_printf(arena,
+				    "policy %s/%s has too many selectors, peers or ports, and "
+				    "allows nothing: shorten it or other policies of its namespace",
+				    excess->ns, excess->name);
+	for (size_t i = 0; i < chain->n_rules; i++)
+		if (chain->sets[i] && chain->sets[i]->starved)
+			return arena_printf(
+				arena,
+				"the rules of namespace %s select or search too many pods, "
+				"and admit none: use fewer or narrower selectors",
+				local->kind->ns);
+	return NULL;
+}
+
+const char *policies_excess(const struct policies *policies, struct arena *arena)
+{
+	const char *text = NULL;
+
+	for (size_t i = 0; i < policies->locals.n && !text; i++) {
+		const struct local *local = policies->locals.at[i];
+
+		for (size_t d = 0; d < DIRECTIONS && !text; d++)
+			if (local->kind && local->chains[d])
+				text = describe_excess(policies, local, local->chains[d], arena);
+	}
+	return text;
+}

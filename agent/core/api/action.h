@@ -1,0 +1,343 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * Everything the core can ask for. Actions are carried out in order, after the step, never while
+ * the core is on the stack; whatever they point to lives in the step's arena until the next step.
+ */
+#include "core/api/message.h"
+#include "core/api/record.h"
+#include "core/api/ruleset.h"
+
+enum action_type {
+	ACTION_DIAL,
+	ACTION_SEND,
+	ACTION_DATAGRAM, /* from the probe socket; no event follows, also if it fails */
+	ACTION_HANGUP,   /* flush what is queued for at most `drain_ms`, then close */
+	ACTION_STORE,
+	ACTION_CALL,   /* of the shared store or its Lease */
+	ACTION_WIRE,   /* the pod is wanted from now on */
+	ACTION_UNWIRE, /* and no more */
+	ACTION_PURGE,  /* the conntrack entries of a freed address; no event follows */
+	ACTION_ANSWER,
+	ACTION_FORWARD,
+	ACTION_FILTER, /* comes before the WIRE of a pod that it names; no event follows */
+	ACTION_WATCH,  /* replaces the last one; EVENT_WATCHED follows, in a later turn */
+	ACTION_TRACE,
+	ACTION_DIE,          /* cannot go on: print, exit non-zero; the data plane stays */
+	ACTION_NEW_IDENTITY, /* replace the identity on disk; ACTION_DIE follows */
+	ACTION_ADOPT,        /* answer the client, and start anew as a newcomer to that cluster */
+	ACTION_TYPE_COUNT,
+};
+
+/* ---- the shared store and its Lease (protocol.md 3.2) */
+
+enum {
+	CALL_PATIENCE_MS = 5000, /* then the core takes a call as unanswered */
+	LEASE_RENEW_MS = 5000,
+	LEASE_DURATION_MS = 15000,
+	SHARED_BYTES_MAX = 1 << 20, /* of the value, as the store counts them */
+};
+
+/* The store's own name for one state of an object. Only equality means anything. */
+struct revision {
+	char text[64]; /* empty: the object does not exist */
+};
+
+/* Stands beside the value, so that a member need not read the rows. */
+struct ledger_head {
+	struct uuid cluster;
+	struct uid keeper;
+	char node[NAME_LEN_MAX + 1]; /* the keeper's */
+	uint64_t term, version;
+	struct sign_pk term_pk;
+	struct hash root;
+};
+
+enum call_type {
+	CALL_READ_HEAD, /* a cache may answer; the other reads are consistent */
+	CALL_READ_LEDGER,
+	CALL_WRITE_LEDGER,
+	CALL_READ_LEASE,
+	CALL_WRITE_LEASE, /* takes or renews it for this node; always makes a new revision */
+};
+
+/* One request, never retried. One call for the ledger and one for the Lease are open at most: the
+ * next one replaces it. */
+struct store_call {
+	uint64_t id; /* differs between processes, too */
+	enum call_type type;
+	struct revision replaces; /* writes */
+	struct ledger_head head;  /* WRITE_LEDGER */
+	struct rows rows;         /* WRITE_LEDGER: all, in order of `changed` */
+};
+
+/* ---- wiring of pods */
+
+struct wire_pod {
+	uint32_t job;
+	uint32_t client; /* whose descriptors to use */
+	char host_if[IFNAME_LEN_MAX + 1];
+	char pod_if[IFNAME_LEN_MAX + 1];
+	char alias[256]; /* "container id/ifname" in full */
+	uint32_t ip;
+	uint32_t node_ip; /* preferred source of the host's route to the pod; 0: none */
+	uint32_t mtu;
+	struct mac host_mac, pod_mac;
+	struct ip ip6, node_ip6; /* or none */
+	struct ip_prefix range6; /* with ip6: of all pods */
+	bool replace; /* the same request may have left a half-made one: remove it first */
+	struct pod_extras extras;
+};
+
+/* ---- answers to local clients */
+
+struct status_report; /* status.h */
+struct policy_report;
+struct explanation;
+struct trace_report;
+struct survey_report;
+
+/* Why a request failed, in CNI's numbers where CNI has them. */
+enum answer_code {
+	ANSWER_OK = 0,
+	ANSWER_BAD_ENV = 4,
+	ANSWER_IO = 5,
+	ANSWER_BAD_CONFIG = 7,
+	ANSWER_TRY_LATER = 11,
+	ANSWER_NOT_READY = 50,
+	ANSWER_FAILED = 100,
+	ANSWER_DUPLICATE = 101,
+};
+
+/* For the API server. It is given out once; without a finding (event.h) the core asks anew. */
+struct platform_question {
+	uint64_t id;
+	struct bytes token; /* secret. Not empty: on which node does this token's pod run? */
+	const char *node;   /* else: does this Node exist, in a consistent read that begins now? */
+};
+
+/* The answer to weft-kube. */
+struct platform_answer {
+	struct uid uid;
+	char name[NAME_LEN_MAX + 1];
+	struct uuid cluster;                 /* zero: none yet */
+	uint64_t list;                       /* held whole; 0: none */
+	uint64_t object_lists[OBJECT_TYPES]; /* the same, of each type */
+	bool ready;
+	char detail[TEXT_LEN_MAX + 1]; /* why not ready */
+	char lost[TEXT_LEN_MAX + 1];   /* names the pods in lost blocks; or empty */
+	size_t n_questions;            /* at most QUESTIONS_MAX */
+	const struct platform_question *questions;
+};
+
+struct answer {
+	uint32_t client;
+	enum answer_code code;
+	char text[TEXT_LEN_MAX + 1];    /* what and where */
+	char details[TEXT_LEN_MAX + 1]; /* what to do */
+	/* ADD that went well */
+	char host_if[IFNAME_LEN_MAX + 1];
+	struct ip ip6; /* or none */
+	uint32_t ip;
+	uint32_t mtu;
+	struct mac host_mac, pod_mac;
+	struct ip_prefix range,
+		range6;               /* without a default route: all that the pod has a route to */
+	const struct wire_pod *check; /* CHECK: the record is good, and the kernel must have this */
+	const struct status_report *status;     /* STATUS */
+	const struct platform_answer *platform; /* PLATFORM */
+	const struct policy_report *policies;   /* POLICIES */
+	const struct explanation *explanation;  /* EXPLAIN */
+	const struct trace_report *trace;       /* TRACE */
+	const struct survey_report *survey;     /* SURVEY; for the page with `status` */
+};
+
+/* ---- the kernel state we want */
+
+enum { WAY_METRIC_STEP = 32 }; /* a run's metric is a multiple of this, plus its length */
+
+/* A peer, or one aligned run of its blocks. */
+struct want_way {
+	uint32_t number; /* small, and no other's until the ways change */
+	uint32_t hop;    /* stands for the peer on the tunnel */
+	struct mac mac;  /* of its tunnel */
+	/* Its underlay address. None: it was not heard of since we started, and the kernel may know
+	 * more. Routes inside its runs over its hop then stay, with the entries that they need. */
+	struct ip dst;
+	uint16_t mtu;      /* no larger packet reaches it; 0: not known */
+	struct mac card;   /* of its device on our link; zero: it has only the tunnel */
+	bool direct;       /* its packets go there; else that route serves probes only */
+	struct prefix run; /* length 0: this is the peer itself */
+	uint32_t metric;   /* of the run's route */
+	enum lane lane;    /* of its routes */
+	bool sealed;       /* nothing readable may go to it, or come in its name */
+	bool standby;      /* beside another lane, routes into the tunnel serve probes */
+	bool keepalive;    /* one of the two is behind NAT */
+	/* A way without `dst` keeps the entries that the kernel has for its runs. */
+	struct want_wg_peer wg[WG_DEVICES];
+};
+
+/* The core's ways, lent: a copy for 10,000 peers would take half a megabyte. They change only in a
+ * step that ends with ACTION_FORWARD. Each function returns false if there is no such way. */
+struct want_ways {
+	const void *ways;
+	/* All peers, then all runs in order of address. *cursor begins at 0. */
+	bool (*next)(const void *ways, size_t *cursor, struct want_way *ret);
+	bool (*by_hop)(const void *ways, uint32_t hop, struct want_way *ret);
+	/* Only a broken keeper gives two peers one MAC. One of the two is found then. */
+	bool (*by_mac)(const void *ways, const struct mac *mac, struct want_way *ret);
+	bool (*run_of)(const void *ways, uint32_t ip, struct want_way *ret);
+	/* Reads all peers. An index would cost more than it saves: peers seldom leave or move. */
+	bool (*has_dst)(const void *ways, const struct ip *dst);
+	/* Likewise: some peer has this address, and all that have it are sealed. */
+	bool (*is_muted)(const void *ways, const struct ip *dst);
+};
+
+/* Each way that changes is listed as it was and as it is. The first entry that mentions a kernel
+ * object says whether the object was wanted before, and how. */
+struct way_change {
+	bool before;
+	struct want_way way;
+};
+
+struct want_pod {
+	char host_if[IFNAME_LEN_MAX + 1];
+	uint32_t ip;
+	bool isolated; /* no route: nothing reaches it, and the source check drops what it sends */
+	bool ipv6;     /* it has an address under forward.prefix6 */
+	uint32_t mtu;  /* of both ends; 0: not known */
+	struct mac pod_mac;
+	char alias[256];
+	struct rate_limit ingress, egress; /* none: the kernel's limits stay as they are */
+	size_t n_ports;
+	const struct host_port *ports;
+};
+
+static inline struct want_pod wire_pod_want(const struct wire_pod *pod)
+{
+	struct want_pod want = {
+		.ip = pod->ip, .ipv6 = pod->ip6.len > 0, .mtu = pod->mtu, .pod_mac = pod->pod_mac
+	};
+
+	memcpy(want.host_if, pod->host_if, sizeof(want.host_if));
+	memcpy(want.alias, pod->alias, sizeof(want.alias));
+	want.ingress = pod->extras.ingress;
+	want.egress = pod->extras.egress;
+	want.n_ports = pod->extras.n_ports;
+	want.ports = pod->extras.ports;
+	return want;
+}
+
+struct want_tunnel {
+	char name[IFNAME_LEN_MAX + 1];
+	uint32_t vni;
+	uint16_t port;
+	struct mac mac;
+	uint32_t mtu;
+	struct ip local_ip;   /* underlay address */
+	uint32_t dev_ifindex; /* underlay device */
+};
+
+struct forward {
+	bool peers_only;  /* only ways and `unreachable` have changed; `pods` is not set */
+	bool peers_known; /* false (no ledger yet): remove nothing of what peers need */
+	bool have_tunnel; /* false: no underlay yet, leave the tunnel as it is */
+	struct want_tunnel tunnel;
+	/* Rises with each of these; kernel_report repeats it. */
+	uint64_t serial;
+	/* Before `peers_known`, a device that is not wanted stays. */
+	struct want_wg_device wg[WG_DEVICES];
+	uint32_t node_ip;  /* /32 on the tunnel; 0: not known yet, leave what is there */
+	bool node_ip_lost; /* there is none: remove what is there */
+	struct prefix range;
+	struct prefix48 prefix6; /* every address and route has an IPv6 twin; or none */
+	bool masquerade, masquerade_nodes;
+	bool open_forward;
+	bool fast_path;                    /* if the kernel has one */
+	bool accepts_direct, sends_direct; /* over the underlay's device */
+	uint16_t port;                     /* TCP of peers; the tunnel's is its own */
+	size_t n_unreachable;
+	struct prefix unreachable[OWN_BLOCKS_MAX + 1];
+	size_t n_pods;
+	const struct want_pod
+		*pods; /* each: route, neighbour, sysctls, source rule, if its host end exists */
+	struct want_ways ways;
+	size_t n_changes; /* since the last ACTION_FORWARD */
+	const struct way_change *changes;
+	bool too_many; /* to list: any way may have changed */
+};
+
+/* The packets that the kernel should report on. */
+struct want_watch {
+	uint32_t number;  /* another number is another watch; 0: none */
+	struct flow flow; /* protocol 0: any */
+	uint16_t tunnel_port;
+	bool send; /* one packet of the flow, as soon as the rules are in place */
+	/* WireGuard hides the flow, so any of its packets to or from that node stands for it. */
+	uint16_t wg_port; /* ours; 0: the pair is not encrypted */
+	struct ip wg_peer;
+	bool wg_sends; /* this node has the flow's sender */
+};
+
+enum trace_level { TRACE_DEBUG, TRACE_INFO, TRACE_WARN, TRACE_ERR, TRACE_PEER };
+
+struct action {
+	enum action_type type;
+	union {
+		struct {
+			uint32_t link; /* chosen by the core, below LINK_ACCEPTED_BIT */
+			struct endpoint to;
+		} dial;
+		struct {
+			uint32_t link;
+			const struct message *message;
+		} send;
+		struct {
+			uint32_t link;
+			uint32_t drain_ms; /* 0: at once */
+			const char *reason;
+		} hangup;
+		struct {
+			enum store_file file;
+			uint64_t tag;
+			bool replace; /* these records become the whole file, atomically */
+			size_t n;
+			const struct record *records;
+		} store;
+		const struct store_call *call;
+		const struct datagram *datagram;
+		const struct wire_pod *wire;
+		struct {
+			uint32_t job;
+			char host_if[IFNAME_LEN_MAX + 1];
+		} unwire;
+		struct {
+			uint32_t client;
+			struct uuid cluster;
+		} adopt;
+		struct {
+			uint32_t purge_ip;
+			struct prefix48 purge_prefix6; /* of its twin, or none */
+			bool purge_remote;             /* as in struct conntrack_address */
+		};
+		const struct answer *answer;
+		const struct forward *forward;
+		const struct filter *filter;
+		struct want_watch watch;
+		struct {
+			enum trace_level level;
+			const char *text; /* "fact -> decision" */
+			bool of_nodes;    /* see out_event() */
+		} trace;
+		const char *die;
+	};
+};
+
+/* Links that others dialled to us are numbered by the agent with this bit set; ours by the core
+ * without it. */
+#define LINK_ACCEPTED_BIT UINT32_C(0x80000000)
+
+struct actions {
+	size_t n, cap;
+	struct action *items;
+};

@@ -1,0 +1,74 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/* The part of message.h for `weftctl trace` (protocol.md 2.15). Its enums have the protocol's
+ * numbers. */
+#include "core/api/k8s_objects.h"
+
+enum { WATCH_NAME_MAX = 64, WATCH_RULE_MAX = 120, WATCH_TEXT_MAX = 250 };
+
+enum fate {
+	FATE_UNSEEN,
+	FATE_SEEN,  /* at the first hook, and at no last one so far */
+	FATE_LEFT,  /* it has passed all rules on its way to a device */
+	FATE_LOCAL, /* ... or to a socket of the node */
+	FATE_DROPPED,
+	FATE_COUNT,
+};
+
+/* What one kernel did with one packet. Other programs and other nodes choose the texts. */
+struct sighting {
+	enum fate fate;
+	struct flow first, last;     /* its header at these hooks; NAT makes them differ */
+	char in[IFNAME_LEN_MAX + 1]; /* empty: the node sent it */
+	char out[IFNAME_LEN_MAX + 1];
+	/* DROPPED */
+	char family[8], table[WATCH_NAME_MAX + 1], chain[WATCH_NAME_MAX + 1];
+	uint64_t handle;                  /* of the rule; 0: the chain's policy */
+	char comment[WATCH_TEXT_MAX + 1]; /* the rule's; or the policies, if `by_policy` */
+	bool by_policy;
+	char rule[WATCH_RULE_MAX + 1]; /* for people; "..." stands for parts that are not worded */
+	char base_chain[WATCH_NAME_MAX + 1]; /* the chain with a hook that has led to `chain` */
+	bool met_ufw;                        /* ... by way of ufw's rules */
+};
+
+enum passage_state {
+	PASSAGE_NONE, /* the address is the node's own, or nothing is known */
+	PASSAGE_WHOLE,
+	PASSAGE_NO_ROUTE,
+	PASSAGE_REFUSED, /* there is a route, but not for packets of this sender */
+	PASSAGE_DOWN,
+	PASSAGE_NO_NEIGHBOUR,
+	PASSAGE_NO_ENTRY,    /* the tunnel's forwarding entry */
+	PASSAGE_NO_UNDERLAY, /* the route of the tunnel packet */
+	PASSAGE_STATE_COUNT,
+};
+
+/* How one kernel's tables lead to an address, as far as they do. */
+struct passage {
+	enum passage_state state;
+	char device[IFNAME_LEN_MAX + 1];
+	struct ip neighbour, remote; /* remote: the tunnel's other end */
+	uint32_t mtu;
+};
+
+enum watch_step {
+	WATCH_UNKNOWN,
+	WATCH_ASK,
+	WATCH_STOP,
+	WATCH_RUNS,  /* the rules are in place; sent again for each new fate */
+	WATCH_ENDED, /* the answer to STOP */
+	WATCH_REFUSED,
+	WATCH_STEP_COUNT,
+};
+
+struct watch_message {
+	uint32_t number; /* the asker's */
+	enum watch_step step;
+	struct flow flow;               /* ASK; protocol 0: any */
+	struct sighting packet, tunnel; /* one of the flow; a tunnel packet with one inside */
+	bool legacy;                    /* iptables-legacy has tables, whose verdicts are unseen */
+	bool lossy;                     /* some of the kernel's reports were lost */
+	char text[WATCH_TEXT_MAX + 1];  /* REFUSED: one clause */
+	struct passage onward, back;    /* to the flow's receiver, to its sender */
+	bool yields;                    /* ASK: no operator waits for this watch */
+};

@@ -1,0 +1,440 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * Everything that can happen to an agent. One event goes in (core.h: core_step), actions come out
+ * (action.h). The event and all it points to are borrowed for the step: the core copies what it
+ * keeps.
+ *
+ * docs/reference/glossary.md explains the words.
+ */
+#include "core/api/action.h"
+#include "core/api/message.h"
+#include "core/api/record.h"
+
+enum event_type {
+	EVENT_SAVED,          /* one record read back from a log, before START */
+	EVENT_START,          /* the world as found; after it the core acts */
+	EVENT_TIME,           /* the deadline has come, or nothing but time passed */
+	EVENT_LINK_ACCEPTED,  /* a peer dialled us */
+	EVENT_LINK_CONNECTED, /* our dial succeeded at TCP */
+	EVENT_LINK_SECURED,   /* the handshake is done; messages may flow */
+	EVENT_LINK_MESSAGE,
+	EVENT_LINK_WRITABLE, /* after a SEND: less than 64 KiB are queued */
+	EVENT_LINK_CLOSED,   /* gone, for whatever reason; the id is never used again */
+	EVENT_STORED,        /* a STORE finished */
+	EVENT_BACKUP,        /* the next frame of the backup, while core_wants_backup() */
+	EVENT_CALLED,        /* a CALL was answered: perhaps late, twice or never */
+	EVENT_REQUEST,       /* a local client asks */
+	EVENT_REQUEST_GONE,  /* ... and left before it was answered */
+	EVENT_POD_WIRED,     /* a WIRE finished */
+	EVENT_POD_UNWIRED,   /* an UNWIRE finished: the name is free again */
+	EVENT_PEERS,         /* addresses of --peer became known */
+	EVENT_KEYS,          /* the secret has other keys, or cannot be read */
+	EVENT_RUNTIME,       /* what may keep a container runtime from calling us */
+	EVENT_UNDERLAY,      /* the underlay's address, device or MTU changed */
+	EVENT_KERNEL,        /* a pass of want against have finished */
+	EVENT_HOST_ENDS,     /* host ends that exist now (after a dump) */
+	EVENT_DATAGRAM,      /* came to the probe socket */
+	EVENT_REFUSED,       /* the filter dropped a packet; only some are reported */
+	EVENT_WATCHED,       /* a watch has begun, failed, seen more or ended */
+	EVENT_STOP,          /* SIGTERM: say goodbye, leave the data plane */
+	EVENT_TYPE_COUNT,
+};
+
+/* Fixed at start, from flags, environment and identity file. Strings are borrowed for the step. */
+struct settings {
+	struct uid uid;
+	const struct member_codec *member_codec; /* static */
+	const struct survey_codec *survey_codec; /* the same */
+	const struct diary
+		*diary; /* lent for good, or NULL; quoted in answers, and decides nothing */
+	struct sign_key sign_key;
+	uint64_t incarnation;
+	uint64_t nonce;          /* random per start */
+	uint64_t seed;           /* for choices that may be predicted */
+	struct uuid new_cluster; /* random; used if this agent founds a cluster */
+	struct uuid adopted;     /* the only cluster that this node may join; zero: any */
+	uint8_t term_seed[32];   /* random, secret: the source of term keys */
+	uint8_t wg_seed[32];     /* the same of WireGuard's keys; unlike that, never on a disk */
+	struct machine_proof machine_proof;
+	struct boot_id boot;
+	struct mac vtep_mac;
+	char name[NAME_LEN_MAX + 1];
+	char cluster_name[64]; /* for people; links are greeted by it (wire/peer/framing.h) */
+	char node_ref[NODE_REF_MAX + 1];
+	struct facts facts;
+	uint32_t feature_level; /* the highest that this agent can follow */
+	struct prefix range;
+	bool direct;               /* --direct=auto */
+	bool ipv6;                 /* --families v4,v6 */
+	struct prefix48 v6_prefix; /* none: whichever the cluster has */
+	uint8_t block_len;
+	uint32_t pid;  /* for people */
+	uint16_t port; /* TCP of peers */
+	uint16_t vxlan_port;
+	uint16_t probe_port;   /* UDP; 0: this agent has no such socket, and measures no path */
+	uint16_t metrics_port; /* TCP; 0: none */
+	uint32_t vni;
+	uint32_t first_blocks; /* blocks of the first grant */
+	uint32_t max_blocks;   /* for the ledger's config, if this agent is the keeper */
+	struct key_ids keys;   /* at start; none: weft-kube has not brought the secret yet */
+	bool init, init_alone;
+	bool platform;       /* Kubernetes says who founds and where nodes are, through weft-kube */
+	bool gossip_only;    /* --data-plane=off: no pods; the agent ignores ACTION_FORWARD */
+	bool keep_lost;      /* --on-lost=keep: pods in a lost block keep their routes */
+	bool plain_nodes;    /* hosts that Kubernetes does not list may join */
+	bool reclaim_manual; /* a deleted Node keeps its blocks */
+	bool probe_port_refused;
+	bool left_portmap; /* this start has removed it from the runtime's configuration */
+	bool masquerade, masquerade_nodes;
+	bool open_forward; /* add rules for pods to other programs' chains with policy drop */
+	bool fast_path;
+	enum encrypt_rule encrypt;
+	uint16_t wg_ports[WG_DEVICES]; /* UDP */
+	size_t n_trusted;
+	struct ip_prefix trusted[TRUSTED_NETWORKS_MAX];
+	bool policy_off;    /* --policy=off */
+	bool allow_overlap; /* the host has routes inside the range: unreachable routes per own
+			       block only */
+	size_t n_peers, n_missing;
+	const struct endpoint *peers; /* --peer, as far as known at start */
+	const char *const *missing;   /* names among them without address yet */
+};
+
+/* A host end found in the kernel. */
+struct host_end {
+	char host_if[IFNAME_LEN_MAX + 1];
+	char container_id[CONTAINER_ID_MAX + 1]; /* from its alias; empty: it has none */
+	char ifname[IFNAME_LEN_MAX + 1];
+	uint32_t ip;             /* of its host route; 0: none */
+	struct prefix48 prefix6; /* of its IPv6 route, or none */
+	uint32_t mtu;
+	size_t n_ports; /* only at the start: those that lead to it in the kernel */
+	const struct host_port *ports;
+};
+
+struct host_ends {
+	size_t n;
+	const struct host_end *ends;
+};
+
+struct underlay {
+	bool have; /* false: no usable address now; `text` says why */
+	struct ip ip;
+	struct ip advertised; /* --advertise, of the same family; none: other nodes use `ip` */
+	uint32_t ifindex;
+	char dev[IFNAME_LEN_MAX + 1];
+	uint32_t mtu;
+	struct mac card;             /* of the device; zero: it has no Ethernet, or there is NAT */
+	bool ethernet;               /* also behind NAT */
+	uint8_t link_len;            /* of the prefix that `ip` has on it */
+	char text[TEXT_LEN_MAX + 1]; /* why this one */
+};
+
+/* A route to a peer that the last process left: a direct one in use, or one with an MTU. */
+struct found_route {
+	struct prefix dst;
+	uint32_t hop; /* names the peer that it was made for */
+	uint16_t mtu; /* or 0 */
+	bool direct;
+	enum lane lane;
+	bool sealed;         /* our table refuses readable packets from `dst` */
+	bool wg[WG_DEVICES]; /* a peer of this device may send from `dst` */
+};
+
+struct start {
+	const struct settings *settings;
+	struct peer_cache cache;
+	struct host_ends host_ends;
+	struct underlay underlay;
+	size_t n_routes;
+	const struct found_route *routes;
+	bool store_lost[STORE_FILE_COUNT]; /* unusable, not merely absent: treated as lost, and
+					      logged as an error */
+};
+
+enum request_type {
+	REQUEST_ADD,
+	REQUEST_DEL,
+	REQUEST_CHECK,
+	REQUEST_GC,
+	REQUEST_STATUS,
+	REQUEST_RANGE,
+	REQUEST_LEAVE,
+	REQUEST_KEEPER,
+	REQUEST_FORGET,
+	REQUEST_ADOPT,
+	REQUEST_READY,    /* would an ADD succeed? Answered with its refusal if not */
+	REQUEST_PLATFORM, /* news from weft-kube; the answer says how this node is */
+	REQUEST_LOAD,     /* replaces all namespaces and policies */
+	REQUEST_POLICIES, /* lists them */
+	REQUEST_EXPLAIN,
+	REQUEST_TRACE,
+	REQUEST_SURVEY,
+	REQUEST_ROTATE, /* new WireGuard keys; answered when they are in use, with a sentence */
+};
+
+struct pod_request {
+	char container_id[CONTAINER_ID_MAX + 1];
+	char ifname[IFNAME_LEN_MAX + 1];
+	char netns[NETNS_PATH_MAX + 1];
+	char pod[POD_NAME_MAX + 1]; /* "namespace/name", or empty */
+	uint64_t number;            /* the same number again is the same request again */
+	uint32_t ip;                /* of an ADD: this address or none; 0: any */
+	struct ip ip6;              /* of an ADD: ends in `ip`; or none */
+	uint64_t wall_s;            /* for people */
+	char uid[POD_UID_MAX + 1];  /* K8S_POD_UID, or empty */
+	const struct kind *kind;    /* of an ADD, or NULL; borrowed for the step, also in a copy */
+	struct pod_extras extras;   /* of an ADD; borrowed for the step */
+	bool declares_ports;        /* of an ADD: its configuration gives portMappings to Weft */
+};
+
+/* A node that Kubernetes lists. */
+struct platform_node {
+	char name[NAME_LEN_MAX + 1];
+	char ref[NODE_REF_MAX + 1]; /* tells machines of one name apart */
+	uint32_t ip;                /* 0: none yet */
+	uint8_t ip6[16];            /* all zero: none */
+	bool gone;
+};
+
+enum finding_result {
+	FINDING_FAILED, /* the API server gave no clear answer */
+	FINDING_YES,    /* the token is that of an agent's pod; the Node exists */
+	FINDING_NO,
+};
+
+struct platform_finding {
+	uint64_t id; /* of the question */
+	enum finding_result result;
+	char node[NAME_LEN_MAX + 1]; /* YES to a token: where its pod runs */
+	char ref[NODE_REF_MAX + 1];  /* ... and that Node's UID, or empty */
+};
+
+enum call_result {
+	CALL_FAILED,     /* nothing is known: a write may have arrived, or may still */
+	CALL_DONE,       /* read, also if the object does not exist; or stored */
+	CALL_CHANGED,    /* a write: the object is not at `replaces` */
+	CALL_UNREADABLE, /* a read: the object exists at `revision`, but cannot be decoded */
+};
+
+struct call_answer {
+	uint64_t id;
+	enum call_result result;
+	struct revision revision;      /* as read, or as written */
+	struct ledger_head head;       /* READ_HEAD, READ_LEDGER */
+	struct rows rows;              /* READ_LEDGER */
+	uint32_t bytes;                /* WRITE_LEDGER: the size of the value */
+	char holder[NAME_LEN_MAX + 1]; /* READ_LEASE: a node; or empty */
+	char text[TEXT_LEN_MAX + 1];   /* FAILED, UNREADABLE: one clause */
+};
+
+/* A part of the list of one type, or changes to it; as with nodes. */
+struct object_list {
+	enum object_type type;
+	uint64_t list;
+	bool first, last;
+	size_t n;
+	const struct object *objects;
+};
+
+struct platform_news {
+	bool takes_calls; /* weft-kube carries out ACTION_CALL */
+	uint64_t list;    /* the nodes are of this list; 0: nothing about nodes */
+	bool first, last; /* it begins with them, it is whole with them; else they changed */
+	size_t n;
+	const struct platform_node *nodes;
+	char trouble[TEXT_LEN_MAX + 1]; /* what keeps the news away; or empty */
+	bool unguarded;                 /* nodes without the Lease may write the ledger */
+	struct bytes token;             /* secret: this pod's; empty: not read yet */
+	size_t n_findings;              /* at most QUESTIONS_MAX */
+	const struct platform_finding *findings;
+	size_t n_lists;
+	const struct object_list *lists;
+	uint64_t stale_ms; /* for so long the objects could not be followed; 0: they are current */
+};
+
+enum { KEEPER_WITHOUT_MAX = 128 };
+
+struct keeper_request { /* `weftctl keeper move` or `take` */
+	bool take;
+	bool dry_run;     /* take: only say whether it would be refused */
+	const char *heir; /* move: a name; empty: any node */
+	size_t n_without;
+	const char *const *without; /* take: names that do not count */
+};
+
+struct load_request { /* `weftctl policy load` */
+	size_t n;
+	const struct object *objects; /* namespaces and policies */
+};
+
+struct explain_request {       /* `weftctl policy explain`, `weftctl trace` */
+	const char *from, *to; /* a pod's name, or an address */
+	uint8_t protocol;
+	uint16_t port;
+	const char *port_name; /* instead of `port`, and of a protocol that is 0; or empty */
+	bool send;             /* TRACE: this node sends a packet in place of `from` */
+	bool any_pod;          /* EXPLAIN: a pod on the node of `to` replaces it, if one is known */
+};
+
+struct attachment {
+	const char *container_id, *ifname;
+};
+
+struct gc_request {
+	const char *network;
+	struct instant began; /* the CNI program was started then */
+	bool has_list;        /* false: it is null, and only records without a host end go */
+	size_t n;
+	const struct attachment *valid;
+};
+
+struct filter_counts;
+struct survey_request;
+
+struct request {
+	enum request_type type;
+	uint32_t
+		client; /* names the connection; every request gets exactly one ANSWER or is GONE */
+	struct pod_request pod; /* ADD, DEL, CHECK */
+	uint32_t address;       /* STATUS: the one to explain */
+	struct ip address6;     /* STATUS: it was named so; or none */
+	bool brief;             /* STATUS: without the lists of peers and blocks */
+	bool force;             /* ROTATE: also if some peers cannot follow */
+	uint8_t random[32];     /* ROTATE: secret, and drawn for this request */
+	struct prefix range;
+	struct uuid cluster;                   /* ADOPT; not zero */
+	const struct gc_request *gc;           /* borrowed for the step */
+	const struct reclaim *forget;          /* borrowed for the step */
+	const struct keeper_request *keeper;   /* borrowed for the step */
+	const struct platform_news *platform;  /* borrowed for the step */
+	const struct load_request *load;       /* borrowed for the step */
+	const struct explain_request *explain; /* borrowed for the step */
+	const struct survey_request *survey;   /* borrowed for the step */
+	const struct filter_counts *counts;    /* POLICIES: the kernel's, borrowed; or NULL */
+};
+
+/* Reasons to drop packets that mean an attack or a misconfigured network. */
+enum drop_reason {
+	DROP_SPOOFED,  /* a pod sent from an address that is not its own */
+	DROP_FORGED,   /* from outside, with an address of the range */
+	DROP_NOT_NODE, /* for an agent or a tunnel, from a pod, a container or through a Service */
+	DROP_STRANGER, /* for our tunnel, from an address that is no member's */
+	DROP_LOOPBACK, /* from outside, for 127.0.0.0/8 */
+	DROP_REASONS,
+};
+
+/* What another program changed, and a pass repaired. */
+enum drift_kind {
+	DRIFT_TUNNEL,   /* deleted, down, renamed; its MAC, MTU or modes */
+	DRIFT_UNDERLAY, /* the tunnel followed another device or address */
+	DRIFT_ADDRESS,
+	DRIFT_ROUTE,
+	DRIFT_NEIGHBOUR,
+	DRIFT_FDB,
+	DRIFT_HOST_END,
+	DRIFT_SYSCTL,
+	DRIFT_TABLE,
+	DRIFT_FIREWALL, /* our rules in another program's chain */
+	DRIFT_KINDS,
+};
+
+/* None of these is a fault. */
+enum fast_path {
+	FAST_PATH_UNKNOWN, /* there is no table yet */
+	FAST_PATH_FLOWTABLE,
+	FAST_PATH_OFF,
+	FAST_PATH_NO_FLOWTABLE,
+	FAST_PATH_OLD_KERNEL, /* its flows do not follow routes */
+	FAST_PATH_EBPF,       /* and the flowtable. With the rest, the flowtable serves alone. */
+	FAST_PATH_EBPF_ABSENT,
+	FAST_PATH_EBPF_NOT_PERMITTED,
+	FAST_PATH_EBPF_REFUSED,
+	FAST_PATH_EBPF_UNDERLAY,
+	FAST_PATH_EBPF_SYSCTL,
+};
+
+struct kernel_report {
+	uint32_t wanted, failed;
+	uint32_t repaired[DRIFT_KINDS];
+	enum fast_path fast_path;
+	uint64_t dropped[DROP_REASONS];  /* packets */
+	char text[TEXT_LEN_MAX + 1];     /* the first failure, or empty */
+	char no_table[TEXT_LEN_MAX + 1]; /* why the nftables table is not as wanted, or empty */
+	char no_ipv6[TEXT_LEN_MAX + 1];  /* it is wanted: why it cannot work, and the cure */
+	char firewall[TEXT_LEN_MAX + 1]; /* which chain drops pods' packets, and the cure */
+	char lacks[TEXT_LEN_MAX + 1];    /* which modules the kernel lacks, and the cure */
+	uint32_t table_reads;            /* of our nftables table, since the start */
+	bool no_tunnel;                  /* it is wanted, and `text` says why none is up */
+	bool ipvs;                       /* kube-proxy's device kube-ipvs0 exists */
+	uint64_t serial;                 /* of the last `struct forward` that the kernel has, */
+	uint32_t refused_hops[REFUSED_HOPS_MAX]; /* but for these peers; the rest is 0 */
+	bool wg_up[WG_DEVICES];                  /* as wanted, with its key */
+	enum wg_trouble wg_trouble;
+	char no_wg[TEXT_LEN_MAX + 1]; /* the same in words, with the cure */
+};
+
+struct event {
+	enum event_type type;
+	struct instant now;     /* CLOCK_BOOTTIME */
+	int64_t wall_offset_ms; /* CLOCK_REALTIME minus that */
+	union {
+		const struct record *saved;
+		const struct feed *backup; /* NULL: there is no more */
+		const struct start *start;
+		struct {
+			uint32_t link;
+			struct endpoint from; /* ACCEPTED: the other side's address */
+			const struct message *message;
+			const char *reason;        /* CLOSED: one clause, never NULL */
+			enum link_fault fault;     /* CLOSED */
+			uint32_t curve_operations; /* CLOSED: of an unfinished handshake */
+			uint64_t key_id;           /* SECURED */
+		} link;
+		struct {
+			const struct key_ids *ids; /* in use now */
+			const char *trouble;       /* why they are not those of the secret; or "" */
+		} keys;
+		struct {
+			uint64_t tag;
+			int error;        /* 0 or errno */
+			const char *text; /* on error: one clause naming the file */
+		} stored;
+		const struct call_answer *called;
+		const struct request *request;
+		uint32_t client; /* REQUEST_GONE */
+		struct {
+			uint32_t job;     /* of the WIRE or UNWIRE */
+			bool ipv4_only;   /* WIRED: IPv6 is disabled at one end */
+			int error;        /* 0 or errno */
+			const char *text; /* on error: what the kernel refused, for the person who
+					     reads the pod's event */
+		} pod;
+		struct {
+			size_t n, n_missing;
+			const struct endpoint *peers; /* all that are known */
+			const char *const *missing;   /* names that have no address now */
+			const char *trouble;          /* a reload or --peers-file failed; or "" */
+		} peers;
+		/* One sentence each, or "": why no ADD can arrive; another warning. */
+		struct {
+			const char *trouble, *warning;
+			uint32_t weave_stage, weave_pods; /* for surveys */
+		} runtime;
+		const struct underlay *underlay;
+		const struct kernel_report *kernel;
+		const struct datagram *datagram;
+		struct {
+			struct flow flow;
+			enum direction direction;
+			uint64_t chain; /* that refused it; 0: not known */
+		} refused;
+		struct {
+			const struct watch_message *news; /* with the number of the ACTION_WATCH */
+			enum direction direction;
+			uint64_t chain; /* of the filter, if one has dropped the packet; else 0 */
+		} watched;
+		struct host_ends host_ends;
+	};
+};

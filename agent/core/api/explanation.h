@@ -1,0 +1,78 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * What `weftctl policy`, `weftctl trace` and /metrics show (policy.md 6). The core puts it into the
+ * step's arena, and wire/ turns it into local.proto, which lists the words for programs. No text is
+ * NULL.
+ */
+#include "core/api/k8s_objects.h"
+
+/* The kernel's counters. One exists only while a chain uses it. */
+struct filter_counts {
+	size_t n;
+	const struct filter_count {
+		bool refused;
+		uint64_t id; /* of the chain that has refused, or of the policy that has allowed */
+		uint64_t packets;
+	} * items;
+};
+
+struct policy_row {
+	const struct object *object;
+	const char *selects;
+	uint64_t allowed, refused; /* packets */
+};
+
+struct policy_report {
+	size_t n_policies;
+	size_t n_rows; /* after a brief request only of the policies that have a counter */
+	const struct policy_row *rows;
+	uint64_t refused; /* packets, each once */
+};
+
+enum end_type { END_POD, END_NODE, END_OUTSIDE, END_UNUSED, END_UNKNOWN };
+
+struct flow_end {
+	enum end_type type;
+	struct ip ip;
+	const char *name, *node, *ns, *labels;
+	bool labels_known;
+};
+
+/* The verdict on a flow is the highest of its two directions. */
+enum verdict { VERDICT_ALLOWED, VERDICT_UNKNOWN, VERDICT_REFUSED };
+
+struct explained_side {
+	enum verdict verdict;
+	const char *reason, *text;
+	size_t n_policies, n_details;
+	const char **policies, **details;
+};
+
+struct explanation {
+	enum verdict verdict;
+	struct flow_end from, to;
+	const char *port;
+	struct explained_side sides[DIRECTIONS];
+	bool kubernetes; /* the policies come from there */
+};
+
+enum hop_result { HOP_OK, HOP_UNKNOWN, HOP_DROPPED };
+
+struct hop {
+	enum hop_result result;
+	const char *node, *text, *detail;
+};
+
+enum { TRACE_HOPS_MAX = 20, TRACE_NOTES_MAX = 12 };
+
+struct trace_report {
+	enum hop_result verdict; /* OK: it arrives */
+	const char *summary;
+	struct flow_end from, to;
+	const char *port;
+	size_t n_hops, n_notes;
+	struct hop hops[TRACE_HOPS_MAX];
+	const char *notes[TRACE_NOTES_MAX];
+	const char *next, *next_node; /* a command, and where to run it; or empty */
+};

@@ -1,0 +1,544 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * Messages between peers as the core sees them: decoded, bounded, in host order. wire/ fills them
+ * from untrusted bytes (arrays then live in the frame's arena) and encodes them again; nothing here
+ * is trusted beyond its bounds. The ledger's rows are here too, because they are sent unchanged.
+ */
+#include "base/arena.h"
+#include "base/err.h"
+#include "core/api/capture_message.h"
+#include "core/api/k8s_objects.h"
+#include "core/api/query_message.h"
+#include "core/api/transport.h"
+#include "core/api/types.h"
+
+/* The u8 stream type of the frame. Numbers are the protocol: never reused. */
+enum message_type {
+	MESSAGE_HELLO = 1,
+	MESSAGE_BYE = 2,
+	MESSAGE_PING = 3,
+	MESSAGE_HELPER = 4,
+	MESSAGE_DELTA = 5,
+	MESSAGE_DIGEST = 6,
+	MESSAGE_WANT_MEMBERS = 8,
+	MESSAGE_FEED = 9,
+	MESSAGE_COMMAND = 10,
+	MESSAGE_REPLY = 11,
+	MESSAGE_TRIAL = 12,
+	MESSAGE_SHEETS = 13,
+	MESSAGE_SHEET_DIGEST = 14,
+	MESSAGE_WANT_SHEETS = 15,
+	MESSAGE_WATCH = 16,
+	MESSAGE_SURVEY = 17,
+	MESSAGE_SURVEY_ANSWERS = 18,
+};
+
+/* ---- link */
+
+enum link_want { LINK_WANT_UNKNOWN, LINK_WANT_LOW, LINK_WANT_HIGH, LINK_WANT_COMMAND };
+
+struct hello {
+	struct uuid cluster;    /* zero: belongs to none yet */
+	struct sign_pk term_pk; /* of that cluster's keeper */
+	struct uid uid;
+	char name[NAME_LEN_MAX + 1];
+	uint64_t incarnation;
+	uint64_t nonce;
+	struct boot_id boot;
+	uint64_t epoch;
+	uint32_t feature_level, ledger_level; /* of the agent, and of the ledger that it shows */
+	bool will_found;                      /* it has --init, and no cluster yet */
+	struct endpoint listen;               /* where others can dial the sender */
+	uint16_t tunnel_port;                 /* 0: it does not say */
+	struct prefix range;
+	uint8_t block_len;
+	enum link_want want;
+	char agent_version[AGENT_VERSION_MAX + 1];
+	uint64_t ledger_version;
+};
+
+/* The numbers are the protocol's. SLOW is only received: this agent does not send it yet. */
+enum bye_reason {
+	BYE_UNKNOWN,
+	BYE_LEAVING,
+	BYE_FULL,
+	BYE_DUPLICATE,
+	BYE_REBALANCE,
+	BYE_CLUSTER_MISMATCH,
+	BYE_TOO_OLD,
+	BYE_SELF,
+	BYE_PROTOCOL,
+	BYE_SLOW,
+	BYE_SUPERSEDED,
+	BYE_TWIN, /* another machine with the receiver's uid has the link */
+	BYE_REASON_COUNT,
+};
+
+struct bye {
+	enum bye_reason reason;
+	char text[TEXT_LEN_MAX + 1];
+	size_t n_try_instead;
+	struct endpoint try_instead[TRY_INSTEAD_MAX];
+};
+
+struct ping {
+	uint32_t seq;
+	uint64_t members_digest, sheets_digest;
+	uint64_t ledger_version;
+	uint64_t ledger_digest;
+	bool want_low;   /* from the dialler: this link may be displaced */
+	uint32_t wall_s; /* the sender's Unix time, for people only; 0: it does not say */
+};
+
+/* "Can you reach the target?", and its answer. */
+struct helper {
+	struct uid target;
+	bool answer, reachable;
+};
+
+/* ---- paths (protocol.md 2.13) */
+
+enum { PATH_FAULTS_MAX = 16 }; /* in one record */
+
+enum trial_result { TRIAL_VOID, TRIAL_HEARD, TRIAL_NOT_HEARD }; /* the protocol's numbers */
+
+/* "Do my probes reach you in the next seconds?", and its answer. */
+struct trial_message {
+	uint32_t number;
+	bool answer;
+	enum trial_result result;
+	uint64_t token; /* of the asker's probes */
+	uint64_t ends;  /* a hash of both processes and node addresses, as the asker knows them */
+};
+
+enum { DATAGRAM_SIZE_MIN = 72 }; /* with the headers of IPv4 and UDP */
+
+enum datagram_type { DATAGRAM_PROBE = 1, DATAGRAM_ANSWER = 2, DATAGRAM_BEACON = 3 };
+
+/* ROUTE: as pods' packets go. The others name the device (route/direct.h). The protocol's
+ * numbers. */
+enum datagram_via { VIA_ROUTE, VIA_LINK, VIA_TUNNEL, VIA_WG, VIA_DETOUR, DATAGRAM_VIAS };
+
+/* Travels by UDP between node addresses, not over a link. */
+struct datagram {
+	enum datagram_type type;
+	enum datagram_via via;
+	enum datagram_via leaves_by; /* for our agent; not sent */
+	enum lane came_by;           /* by our agent; LANE_TUNNEL for any readable way */
+	enum lane lane;              /* in an answer on a lane: of the sender's routes to us */
+	uint32_t from_ip, to_ip;
+	struct uid sender;
+	uint64_t key;      /* the nonce in the receiver's record: no pod knows it */
+	uint64_t token;    /* chosen by the prober, repeated in answers and beacons */
+	uint16_t size;     /* of the probe's IP packet; its answer repeats this, and is small */
+	uint32_t stamp_us; /* the prober's clock, set by its agent; an answer repeats it */
+	uint32_t rtt_us;   /* of a received answer */
+};
+
+/* The same on all nodes. The port in between is kept for encryption (decisions.md 1). */
+static inline uint16_t probe_port_beside(uint16_t vxlan_port)
+{
+	return vxlan_port < UINT16_MAX - 1 ? vxlan_port + 2 : vxlan_port - 2;
+}
+
+enum torn { TORN_IN = 1, TORN_OUT = 2, TORN_BOTH = 3 }; /* bits; the protocol's numbers */
+
+/* The protocol's numbers, the worst first. */
+enum kernel_trouble {
+	KERNEL_FINE,
+	KERNEL_NO_TUNNEL,
+	KERNEL_FIREWALL,
+	KERNEL_LACKS,
+	KERNEL_REFUSES,
+	KERNEL_TROUBLE_COUNT,
+};
+
+/* As the origin of a record has measured it. */
+struct path_fault {
+	struct uid peer; /* zero: all peers */
+	uint32_t minute; /* of its beginning, since 1970; for people only */
+	uint16_t mtu;    /* no larger packet reaches the peer; 0: the path is torn */
+	uint8_t torn;
+	uint8_t kernel; /* enum kernel_trouble; then only `minute` is set besides */
+};
+
+/* ---- members */
+
+/* Of the very record that it travels with. */
+struct accusation {
+	struct uid accuser;
+	struct sign_pk key; /* counts only if the accuser's row has it */
+	struct signature signature;
+};
+
+/* Texts about a node for people. The core carries them from its settings to every `weftctl peers`.
+ * A new one: docs/internals/house.md, "What an ordinary change touches". */
+struct facts {
+	char agent_version[AGENT_VERSION_MAX + 1];
+	char kernel_version[65]; /* uname -r */
+};
+
+/* Name, boot and signing key stand in the ledger's row. The tunnel's MAC is uid_mac(). */
+struct member_body {
+	uint64_t epoch; /* of the row: the record ends with this session */
+	uint64_t nonce;
+	struct endpoint control; /* TCP, where it listens */
+	struct ip vtep_ip;       /* where its tunnel is reached; or none yet */
+	uint32_t node_ip;        /* its node address in the range; 0: none yet */
+	uint32_t mtu;            /* of its underlay; 0: none yet */
+	uint32_t feature_level;
+	struct key_ids keys; /* of its secret */
+	bool takes;          /* the ledger of a lost keeper (protocol.md 3.8) */
+	struct mac card;     /* it wants direct routes to this MAC; zero: none */
+	bool ipv6;           /* it serves the ledger's IPv6 prefix */
+	bool answers_probes;
+	struct member_wg wg;
+	struct facts facts;
+	size_t n_faults;
+	const struct path_fault *faults; /* borrowed; of a decoded body: in that arena */
+};
+
+/* Pure functions of wire/: the core signs and keeps a body as bytes. */
+struct member_codec {
+	struct bytes (*encode)(const struct member_body *body, struct arena *arena);
+	bool (*decode)(struct bytes raw, struct arena *arena, struct member_body *ret,
+		       struct err *err);
+};
+
+/* One origin's statement about itself. (incarnation, version) orders statements of one origin. */
+struct member_update {
+	struct uid uid;
+	uint64_t incarnation;
+	uint64_t version;
+	struct bytes raw; /* the body as signed: relays pass it on, so unknown fields survive */
+	struct signature signature;
+	struct member_body body;             /* of a received update: `raw`, decoded */
+	const struct accusation *accusation; /* NULL: none */
+};
+
+struct delta {
+	size_t n_members;
+	const struct member_update *members;
+	bool page;         /* the answer to WANT_MEMBERS */
+	struct uid cursor; /* of a page: ask again after this uid; zero: it is the last */
+};
+
+struct digest {
+	size_t n; /* the buckets beyond are empty */
+	const uint64_t *sums;
+};
+
+struct bucket_set {
+	uint8_t b[MEMBER_BUCKETS / 8];
+};
+
+/* Asks for the records of these buckets with after < uid <= upto whose leaves are not listed. */
+struct want_members {
+	struct bucket_set buckets;
+	struct uid after, upto; /* zero: no limit */
+	size_t n_leaves;
+	const uint64_t *leaves;
+};
+
+/* ---- sheets (protocol.md 2.14). Bit i of a mask is address i of the block. */
+
+enum { FRAME_SHEETS_MAX = 64, FRAME_KINDS_MAX = 128 }; /* also in one request */
+
+/* What the owner of a block signs. (incarnation, version) orders the sheets of one block. */
+struct sheet_head {
+	uint32_t block;
+	struct uid owner;
+	struct boot_id boot;
+	uint64_t granted; /* `changed` of the block's row */
+	uint64_t incarnation, version;
+	uint64_t used;    /* by pods */
+	uint64_t pending; /* pods from before the agent's start, whose labels are still to come */
+	struct hash hash; /* of all entries */
+	struct signature signature;
+};
+
+struct sheet_entry {
+	const char *name;
+	struct kind_id kind;
+};
+
+struct sheet_update {
+	struct sheet_head head;
+	uint64_t given;                    /* the other entries are as in the receiver's sheet */
+	const struct sheet_entry *entries; /* one for each bit of `given`, ascending */
+};
+
+struct sheet_batch {
+	size_t n_sheets, n_kinds;
+	const struct sheet_update *sheets;
+	const struct bytes *kinds; /* not checked yet */
+	bool page;                 /* the answer to WANT_SHEETS */
+	uint32_t n_done;           /* so many of the blocks in that request are answered */
+};
+
+/* Asks for these kinds, and for the sheet of each block unless it has this leaf. */
+struct want_sheets {
+	size_t n_blocks, n_kinds;
+	const uint32_t *blocks;
+	const uint64_t *leaves;
+	const struct kind_id *kinds;
+};
+
+/* ---- the ledger's rows */
+
+/* Ties a term to the one before, so that a member needs no version in between (protocol.md
+ * 2.11). */
+struct term_proof {
+	struct sign_pk node_pk;   /* of the node that began the term */
+	struct signature claim;   /* by that node, of the term and its key */
+	struct signature mandate; /* by a term key that handed over, of its heir; or zero */
+};
+
+/* The root covers all of it, so an agent that drops a field cannot hold the ledger. */
+struct ledger_config {
+	uint32_t number; /* for people */
+	struct uuid cluster;
+	struct uid keeper;
+	uint64_t term;
+	struct sign_pk term_pk; /* signs every version of this term */
+	struct term_proof proof;
+	bool shared; /* the store is the API server, not a file */
+	bool ended;  /* the last version of its term: `keeper` begins the next */
+	uint32_t feature_level;
+	struct prefix range;
+	uint8_t block_len;
+	uint8_t ula48[6];    /* see ledger_prefix6() */
+	uint32_t max_blocks; /* that ACQUIRE gives one node: see ledger_max_blocks() */
+	uint32_t n_banned;
+	const struct uid *banned; /* belongs to the ledger or arena that holds the config */
+	uint64_t changed;
+};
+
+enum peer_status { PEER_STATUS_UNKNOWN, PEER_ATTACHED, PEER_LEFT, PEER_FENCED };
+
+enum outcome {
+	OUTCOME_UNKNOWN,
+	OUTCOME_OK,
+	OUTCOME_DENIED,
+	OUTCOME_NO_SPACE,
+	OUTCOME_FENCED,
+	OUTCOME_OLD,
+	OUTCOME_REDIRECT,
+	OUTCOME_NO_KEEPER,
+	OUTCOME_BUSY,
+	OUTCOME_COUNT,
+};
+
+/* The part of a reply that the ledger keeps, to say it again when the command comes again. */
+struct stored_reply {
+	enum outcome outcome;
+	uint8_t n_blocks;
+	const uint16_t *blocks;
+};
+
+/* Texts and blocks belong to the ledger or arena that holds the row: see ledger_row_copy(). */
+struct peer_row {
+	struct uid uid;
+	const char *name; /* the key: one row per name */
+	uint64_t epoch;   /* the version that its ATTACH made */
+	struct boot_id boot;
+	struct machine machine;
+	struct sign_pk sign_pk;
+	const char *node_ref;
+	uint64_t last_seq;
+	struct stored_reply last_reply;
+	uint64_t nonce;
+	uint64_t changed;
+	struct endpoint endpoint;
+	enum peer_status status;
+};
+
+enum __attribute__((packed)) block_state { BLOCK_FREE, BLOCK_OWNED, BLOCK_COOLING, BLOCK_HELD };
+
+/* Why a block has its owner, or has lost it (protocol.md 3.5). Numbers are the protocol. */
+enum evidence {
+	EVIDENCE_NONE,
+	EVIDENCE_GRANTED,
+	EVIDENCE_INHERITED,
+	EVIDENCE_HELD,
+	EVIDENCE_RELEASED,
+	EVIDENCE_LEFT,
+	EVIDENCE_FORGOTTEN,
+	EVIDENCE_DISPLACED,
+	EVIDENCE_NODE_GONE,
+	EVIDENCE_COUNT,
+};
+
+/* Packed: each agent holds one for every block of the range. */
+struct __attribute__((packed)) block_row {
+	struct uid owner; /* zero unless OWNED, or COOLING and weak */
+	enum block_state state;
+	bool weak : 1; /* reclaimed without its owner's word: cools long, granted last */
+	enum evidence evidence : 7;
+	uint32_t minute;  /* of the change, since 1970 by the keeper's clock; for people only */
+	uint64_t changed; /* ledger version that last changed it; 0: never touched */
+};
+
+struct block_change {
+	uint32_t block; /* index in the range */
+	struct block_row row;
+};
+
+struct rows {
+	const struct ledger_config *config; /* NULL: not among these */
+	size_t n_peers, n_blocks;
+	const struct peer_row *peers;
+	const struct block_change *blocks;
+};
+
+/* The change feed: rows with changed > after, in ascending order of `changed`. `want` asks for it.
+ */
+struct feed {
+	uint64_t after;
+	uint64_t upto;   /* the version that the sender shows */
+	uint64_t cursor; /* every row with changed <= cursor has now been sent in this transfer */
+	struct rows rows;
+	bool complete;
+	bool want;
+	struct hash root; /* of the ledger at `upto` */
+	struct signature signature;
+};
+
+/* ---- commands to a keeper */
+
+enum command_op {
+	COMMAND_UNKNOWN,
+	COMMAND_ATTACH,
+	COMMAND_ACQUIRE,
+	COMMAND_RELEASE,
+	COMMAND_LEAVE,
+	COMMAND_THAW,
+	COMMAND_KEEPER,  /* on the wire only a question: would you keep the ledger? */
+	COMMAND_RANGE,   /* never on the wire */
+	COMMAND_LIMIT,   /* the same */
+	COMMAND_RAISE,   /* never on the wire */
+	COMMAND_RECLAIM, /* the same */
+	COMMAND_PREFIX,  /* the same */
+};
+
+struct attach {
+	char name[NAME_LEN_MAX + 1];
+	uint64_t seen; /* the version in which the sender read its row */
+	uint64_t nonce;
+	struct machine_proof proof;       /* the machine's public key */
+	struct signature proof_signature; /* of the sender's uid */
+	struct sign_pk sign_pk;
+	struct boot_id boot;
+	char node_ref[NODE_REF_MAX + 1];
+	struct bytes token; /* secret, borrowed; the keeper removes it when it stamps */
+	size_t n_holds;
+	uint32_t holds[OWN_BLOCKS_MAX]; /* blocks in which pods of the sender live */
+};
+
+struct acquire {
+	uint32_t count;
+	bool exact; /* this block or none */
+	uint32_t block;
+};
+
+struct raise {
+	uint32_t feature_level;
+	uint64_t seen; /* the keeper has judged the members of this version */
+};
+
+struct reclaim {
+	char name[NAME_LEN_MAX + 1];
+	uint64_t epoch; /* this session is dead, and so are all earlier ones */
+	bool node_gone; /* the evidence; else the operator's word */
+	bool stolen;    /* ban its uid */
+};
+
+/* KEEPER ends a term in favour of `keeper`, or begins the sender's. */
+struct term_change {
+	struct uid keeper;
+	uint64_t term; /* that begins; 0: the ledger's ends */
+	bool shared;   /* at the end: the next term is in the shared store */
+	struct sign_pk term_pk;
+	struct term_proof proof;
+};
+
+struct block_list {
+	size_t n;
+	uint32_t block[COMMAND_BLOCKS_MAX];
+};
+
+/* The result of the keeper's search for the session that an ATTACH would end (protocol.md 3.3). */
+enum found {
+	FOUND_NOTHING,
+	FOUND_ITSELF,
+	FOUND_ALIVE,
+	FOUND_AWAY,
+	FOUND_RIVALLED, /* silent, but it once ran beside an agent that claimed its row */
+};
+
+/* Stamped by the keeper; what a sender put here is discarded. apply reads the ledger and
+ * this, nothing else. */
+struct observed {
+	enum found found;
+	bool name_proven; /* the platform says that the sender runs on the node of this name */
+	struct endpoint endpoint; /* the sender's address as seen, the port of its HELLO */
+	uint32_t members;
+	uint32_t feature_level; /* of the sender's link */
+	uint64_t cooled;        /* THAW: the version in which the keeper saw these blocks cooled */
+	uint32_t minute;
+};
+
+struct command {
+	struct uid uid;
+	uint64_t epoch;
+	uint64_t seq;
+	enum command_op op;
+	union {
+		struct attach attach;
+		struct acquire acquire;
+		struct prefix range;
+		struct prefix48 prefix6;
+		uint32_t max_blocks;
+		struct raise raise;
+		struct term_change term;
+		struct reclaim reclaim;
+		struct block_list blocks; /* RELEASE, THAW */
+	};
+	struct observed observed;
+};
+
+struct reply {
+	uint64_t seq; /* of the command; for ATTACH the nonce */
+	enum outcome outcome;
+	uint64_t epoch;
+	uint64_t ledger_version;
+	size_t n_blocks;
+	uint32_t blocks[GRANT_BLOCKS_MAX];
+	bool has_redirect;
+	struct uid redirect;
+	char text[TEXT_LEN_MAX + 1];
+	uint32_t retry_ms;
+};
+
+struct message {
+	enum message_type type;
+	union {
+		struct hello hello;
+		struct bye bye;
+		struct ping ping;
+		struct helper helper;
+		struct trial_message trial;
+		struct watch_message watch;
+		struct survey_question survey;
+		struct survey_answers survey_answers;
+		struct delta delta;
+		struct digest digest; /* also of SHEET_DIGEST */
+		struct want_members want_members;
+		struct sheet_batch sheets;
+		struct want_sheets want_sheets;
+		struct feed feed;
+		struct command command;
+		struct reply reply;
+	};
+};

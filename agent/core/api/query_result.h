@@ -1,0 +1,118 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * What a survey asks and finds (protocol.md 2.16). wire/ translates these structs for other agents
+ * and for weftctl. A node speaks only for itself: its texts are plain ASCII, and may be lies.
+ */
+#include "base/event_ring.h"
+#include "core/api/message.h"
+
+enum {
+	SURVEY_PATHS_MAX = 128,
+	SURVEY_WORD_MAX = 15,
+	SURVEY_TEXT_MAX = 180,
+	SURVEY_RTT_MAX_US = 100000000,
+};
+
+/* The protocol's numbers. IN: the node that measures does not hear its peer. */
+enum __attribute__((packed)) survey_path_state {
+	SURVEY_PATH_UNKNOWN,
+	SURVEY_PATH_TORN_IN = TORN_IN,
+	SURVEY_PATH_TORN_OUT = TORN_OUT,
+	SURVEY_PATH_TORN = TORN_BOTH,
+	SURVEY_PATH_SILENT,
+	SURVEY_PATH_SMALL,
+	SURVEY_PATH_SLOW,
+	SURVEY_PATH_WHOLE,
+	SURVEY_PATH_STATES,
+};
+
+struct survey_path {
+	uint32_t peer;   /* between agents its node address; in a report the index of its row */
+	uint32_t rtt_us; /* 0 unless the path is small, slow or whole */
+	uint16_t size;   /* the largest packet that reaches the peer; 0 likewise */
+	enum survey_path_state state;
+	bool unsettled; /* the node is probing it again, and the state may change in seconds */
+};
+
+/* What one node says of itself. Texts are never NULL. */
+struct survey_facts {
+	const char *state;   /* as in its status: "ready" ... */
+	const char *fault;   /* the first of its status that blames itself; or "" */
+	const char *detail;  /* why it is not ready; or "". May name a pod */
+	const char *warning; /* its first; or "". May name a pod */
+	uint32_t n_warnings, pods, blocks, addresses_free;
+	uint32_t weave_stage, weave_pods; /* weft/migration.h; the stage may be any number */
+	size_t n_paths; /* the worst first; a peer without an entry is not measured */
+	struct survey_path *paths;
+	size_t n_events; /* the newest first */
+	struct survey_event *events;
+	uint64_t more_events_age_ms; /* of the newest that did not fit; 0: all did */
+};
+
+struct survey_event {
+	uint64_t age_ms; /* of its last time */
+	uint32_t count;
+	enum diary_level level;
+	const char *text;
+};
+
+static inline struct survey_facts survey_no_facts(void)
+{
+	return (struct survey_facts){ .state = "", .fault = "", .detail = "", .warning = "" };
+}
+
+/* Pure functions of wire/: the core signs and keeps an answer's body as bytes. */
+struct survey_codec {
+	struct bytes (*encode)(const struct survey_facts *facts, struct arena *arena);
+	bool (*decode)(struct bytes body, struct arena *arena, struct survey_facts *ret,
+		       struct err *err);
+};
+
+/* ---- local clients */
+
+enum survey_scope {
+	SURVEY_ALL,    /* asks all nodes, and waits for them */
+	SURVEY_CACHED, /* STATE, for the page: answered at once; a survey may follow */
+	SURVEY_HERE,   /* this node alone, at once */
+};
+
+struct survey_request {
+	enum survey_topic topic;
+	enum survey_scope scope;
+	const char *node; /* PATH: its other end */
+	/* CACHED: other peers' rows have only a name. 0 rows: all are whole. */
+	size_t first_row, n_rows;
+};
+
+struct survey_row {
+	const char *name;     /* from the ledger */
+	const char *liveness; /* from gossip: this node, alive, suspect, down, not heard of */
+	uint64_t liveness_ms; /* for so long this agent has known that */
+	const char *version;  /* from its record; or "" */
+	struct ip underlay;   /* the same; or none */
+	const struct survey_facts *facts; /* NULL: it did not answer, which proves nothing */
+	uint64_t age_ms;                  /* of the facts */
+};
+
+/* In the step's arena. */
+struct survey_report {
+	size_t n_rows; /* each ATTACHED row of the ledger and this node; for PATH the two ends */
+	struct survey_row *rows;
+	size_t self;    /* 0: this node's row is the first, and always has current facts */
+	bool sampled;   /* each node measures only some of its paths (2.13) */
+	bool pending;   /* CACHED: the first survey is not over yet */
+	bool too_large; /* CACHED: the page causes no survey of so many nodes */
+	bool isolated;  /* this node is no member, or has no link with one */
+	const struct overview *overview; /* CACHED */
+};
+
+/* As `weftctl peers` calls it. */
+static inline const char *survey_path_word(enum survey_path_state state)
+{
+	static const char *const words[SURVEY_PATH_STATES] = {
+		"not measured", "torn in", "torn out", "torn", "silent", "small", "slow", "whole",
+	};
+
+	return words[state];
+}

@@ -1,0 +1,174 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * The facts that `weftctl` shows: the core puts them into the step's arena, wire/ctl/status.c turns
+ * them into local.proto. Pointers live until the next step.
+ */
+#include "core/api/event.h"
+
+struct status_counter {
+	const char *name; /* a key for programs */
+	uint64_t value;
+};
+
+enum pair_state {
+	PAIR_IS_PLAIN, /* as both rules allow */
+	PAIR_IS_ENCRYPTED,
+	PAIR_IS_CHANGING,
+	PAIR_IS_FALLBACK, /* in clear: a node prefers encryption, but it does not work */
+	PAIR_IS_EXPOSED,  /* it must be encrypted, but is still in clear */
+	PAIR_IS_CUT,
+	PAIR_STATES,
+};
+
+struct status_pairs {
+	uint32_t in_state[PAIR_STATES];
+	uint32_t encrypted_by[ENCRYPT_ALL + 1];
+};
+
+struct status_peer {
+	struct uid uid;
+	const char *name, *state, *link, *why;
+	struct facts facts;
+	struct endpoint endpoint;
+	struct ip vtep_ip;
+	uint32_t node_ip, mtu, n_blocks;
+	bool ipv6, direct;
+	uint64_t epoch;
+	struct mac vtep_mac;
+	uint64_t since_ms, incarnation;
+	const char *path; /* a word that programs can compare (local.proto) */
+	uint64_t path_since_ms;
+	uint32_t rtt_us, path_mtu;
+	bool clock_known;
+	int32_t clock_ahead_s;
+	bool is_pair; /* it is another node, and has not left */
+	enum pair_state pair;
+	enum encrypt_rule pair_by;
+	const char *pair_why; /* or NULL */
+	struct wg_pk wg_pk;
+};
+
+struct status_fault {
+	const char *kind; /* a word that programs can compare (local.proto) */
+	const char *node, *what, *next;
+	const char *check;     /* the commands that show more; or NULL */
+	const char *from, *to; /* packets between them are lost; one NULL: any other node */
+	const char *witness;   /* the one other node that says so; or NULL */
+	uint64_t since_s;      /* Unix time, to the minute; 0: not known */
+};
+
+/* A peer that this node should be linked to, and is not. */
+struct status_target {
+	const char *target, *state, *why; /* state: a word that programs can compare */
+	uint64_t since_ms;
+};
+
+struct status_key {
+	uint64_t id;
+	bool here;
+	uint32_t nodes_with, nodes_without;
+	const char *differs_on; /* one node where it is not as here; NULL: there is none */
+};
+
+struct status_block { /* a run of blocks alike */
+	struct prefix prefix;
+	const char *state, *owner;
+	bool own, confirmed;
+	uint32_t used, resting, free, count;
+};
+
+struct status_address {
+	const char *state, *owner; /* state: a word that programs can compare (local.proto) */
+	struct prefix block;
+	uint64_t since_version, since_s;
+	const char *evidence;
+	const char *pod; /* on any node; or NULL */
+};
+
+struct status_pod {
+	const char *container_id, *ifname, *pod, *netns, *state;
+	char host_if[IFNAME_LEN_MAX + 1];
+	struct ip ip6; /* or none */
+	bool no_default_route;
+	bool ip6_dead; /* it is not routed any more */
+	uint32_t ip, mtu;
+	struct mac mac;
+	uint64_t ingress_bits_per_s, egress_bits_per_s; /* 0: no limit */
+	uint64_t since_ms;
+	size_t n_ports;
+	const struct host_port *ports;
+};
+
+struct status_keeper {
+	const char *state; /* a word that programs can compare (local.proto) */
+	const char *store;
+	uint64_t term, missing_ms;
+	uint64_t refused_term; /* 0: none */
+	const char *refused_keeper, *refused_shown_by;
+	const char *advice; /* NULL: nothing is to be done */
+};
+
+struct status_enforcing {
+	const char *state;    /* a word that programs can compare (local.proto) */
+	const char *obstacle; /* why there are policies that are not enforced; or NULL */
+	uint32_t policies, unknown_pods;
+	uint64_t stale_ms;
+};
+
+struct status_encryption {
+	enum encrypt_rule rule;
+	struct status_pairs pairs;
+	uint16_t port;
+	struct wg_pk pk; /* zero: none */
+	bool rotates;
+	uint32_t n_awaited;
+	enum wg_trouble trouble;
+	const char *no_wg;
+	struct status_fault faults[2]; /* for status/faults.c; `what` may be NULL */
+};
+
+struct status_report {
+	const char *agent_version, *name, *cluster_name, *state, *detail, *underlay_dev,
+		*underlay_reason, *keeper_path;
+	struct uid uid;
+	bool auth_none, is_keeper;
+	uint32_t pid;
+	uint16_t port; /* TCP, of the peers' links */
+	struct uuid cluster;
+	uint64_t uptime_ms;
+	struct prefix range;
+	bool ipv6;                /* --families has it */
+	struct prefix48 prefix6;  /* that this node serves, or none */
+	const char *ipv6_trouble; /* or NULL */
+	uint8_t block_len;
+	uint64_t epoch;
+	struct ip underlay_ip;
+	uint32_t node_ip, mtu;
+	uint64_t ledger_version;
+	size_t n_warnings, n_counters, n_keys, n_targets, n_peers, n_blocks, n_pods;
+	const char *keeper; /* its name; NULL: not known yet */
+	const char **warnings;
+	size_t n_faults;
+	const struct status_fault *faults;
+	bool more_faults;
+	const char *health;          /* well, unsure or broken */
+	struct status_fault verdict; /* the sentence that matters most, also if all is well */
+	const struct status_counter *counters;
+	const struct status_key *keys;
+	const struct status_target *targets;
+	const struct status_peer *peers;
+	const struct status_block *blocks;
+	const struct status_pod *pods;
+	struct status_address address;
+	struct status_keeper keeping;
+	struct status_enforcing enforcing;
+	struct status_encryption encryption;
+	uint32_t members, links_up, pods_up, blocks_own, addresses_free, addresses_resting,
+		blocks_free, blocks_total;
+	uint64_t kernel_passes, kernel_repaired[DRIFT_KINDS];
+	uint64_t dropped[DROP_REASONS]; /* packets */
+	enum fast_path fast_path;
+	uint32_t kernel_wanted, kernel_failed;
+	const char *kernel_text;
+};

@@ -1,0 +1,95 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "core/api/token_bucket.h"
+
+#include <stdlib.h>
+
+#include "base/vec.h"
+
+void quota_done(struct quota *quota)
+{
+	free(quota->entries);
+	*quota = (struct quota){ 0 };
+}
+
+static size_t find_sender(const struct quota *quota, const struct uid *sender)
+{
+	return VEC_LOWER_BOUND(quota->n, i, uid_cmp(&quota->entries[i].sender, sender) < 0);
+}
+
+static void forget_paid(struct quota *quota, struct instant now)
+{
+	size_t n = 0;
+
+	for (size_t i = 0; i < quota->n; i++)
+		if (instant_after(quota->entries[i].paid_at, now))
+			quota->entries[n++] = quota->entries[i];
+	quota->n = n;
+}
+
+/* NULL: the table is full. */
+static struct quota_entry *entry_of(struct quota *quota, const struct uid *sender,
+				    struct instant now)
+{
+	size_t at = find_sender(quota, sender);
+
+	if (at < quota->n && uid_eq(&quota->entries[at].sender, sender))
+		return &quota->entries[at];
+	if (quota->n == quota->cap || quota->n == QUOTA_SENDERS_MAX)
+		forget_paid(quota, now);
+	if (quota->n == QUOTA_SENDERS_MAX)
+		return NULL;
+	at = find_sender(quota, sender);
+	quota->entries =
+		vec_open_gap(quota->entries, &quota->cap, quota->n++, at, sizeof(*quota->entries));
+	quota->entries[at] = (struct quota_entry){ .sender = *sender, .paid_at = now };
+	return &quota->entries[at];
+}
+
+static const struct quota_entry *find_entry(const struct quota *quota, const struct uid *sender)
+{
+	size_t at = find_sender(quota, sender);
+
+	return at < quota->n && uid_eq(&quota->entries[at].sender, sender) ? &quota->entries[at]
+									   : NULL;
+}
+
+bool quota_is_repeat(const struct quota *quota, const struct uid *sender, uint64_t deed)
+{
+	const struct quota_entry *entry = find_entry(quota, sender);
+
+	return entry && deed != 0 && deed == entry->deed;
+}
+
+int64_t quota_wait_ms(const struct quota *quota, const struct uid *sender, int64_t burst,
+		      int64_t interval_ms, struct instant now)
+{
+	const struct quota_entry *entry = find_entry(quota, sender);
+	int64_t wait_ms = entry ? instant_diff_ms(entry->paid_at, now) - (burst - 1) * interval_ms
+				: 0;
+
+	return wait_ms > 0 ? wait_ms : 0;
+}
+
+bool quota_count(struct quota *quota, const struct uid *sender, uint64_t deed, int64_t interval_ms,
+		 struct instant now)
+{
+	struct quota_entry *entry = entry_of(quota, sender, now);
+
+	if (!entry)
+		return false;
+	entry->paid_at = instant_add_ms(instant_max(entry->paid_at, now), interval_ms);
+	entry->deed = deed;
+	return true;
+}
+
+int64_t quota_spend(struct quota *quota, const struct uid *sender, uint64_t deed,
+		    int64_t interval_ms, struct instant now)
+{
+	int64_t wait_ms = quota_wait_ms(quota, sender, QUOTA_BURST, interval_ms, now);
+
+	if (quota_is_repeat(quota, sender, deed))
+		return 0;
+	if (wait_ms > 0)
+		return wait_ms;
+	return quota_count(quota, sender, deed, interval_ms, now) ? 0 : interval_ms;
+}

@@ -1,0 +1,462 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * The nouns that every room shares: identities, addresses, limits. Plain values, no behaviour
+ * beyond comparing them; the room that decides, the one that translates and the one that does all
+ * use these.
+ */
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <string.h>
+
+#include "base/bytes.h"
+#include "base/instant.h"
+
+enum {
+	NAME_LEN_MAX = 253,     /* node names: a DNS subdomain, as Kubernetes allows */
+	CONTAINER_ID_MAX = 200, /* with "/" and the interface it must fit a 255-byte alias */
+	IFNAME_LEN_MAX = 15,    /* IFNAMSIZ - 1 */
+	POD_NAME_MAX = 320,     /* "namespace/name" as the runtime tells it */
+	NETNS_PATH_MAX = 255,   /* echoed in the result, never opened by the agent */
+	NODE_REF_MAX = 64,      /* a Kubernetes Node UID is 36 bytes */
+	AGENT_VERSION_MAX = 31,
+	TEXT_LEN_MAX = 255,      /* a sentence for a person */
+	MEMBERS_MAX = 10240,     /* design point 10,000 peers */
+	MEMBER_BUCKETS = 256,    /* by the first byte of the uid */
+	MEMBER_BODY_MAX = 1024,  /* bytes of one gossiped body */
+	DELTA_MEMBERS_MAX = 256, /* member records in one frame */
+	WANT_LEAVES_MAX = 256,   /* leaves in one request for a page */
+	FEED_PEERS_MAX = 128,    /* ledger rows of peers in one frame */
+	FEED_BLOCKS_MAX = 1024,  /* ledger rows of blocks in one frame */
+	COMMAND_BLOCKS_MAX = 64, /* blocks that one RELEASE or THAW may name */
+	BLOCKS_MAX = 16384,      /* a /12 in /26 */
+	BLOCK_LEN = 26, /* every cluster's; carried by messages and logs, refused if other */
+	BLOCK_SIZE = 64,
+	RANGE_LEN_MIN = 12,
+	IP6_MTU_MIN = 1280,    /* RFC 8200 section 5; below it a link has no IPv6 at all */
+	OWN_BLOCKS_MAX = 64,   /* of one name: 4,032 pods. The keeper enforces it */
+	OWN_BLOCKS_USUAL = 16, /* the default, and the most below LEVEL_MANY_BLOCKS */
+	GRANT_BLOCKS_MAX = 16, /* in one reply, which each peer's row may keep */
+	PODS_MAX = 16384,
+	PEER_CACHE_MAX = 64,
+	TRY_INSTEAD_MAX = 8,
+	KEY_IDS_MAX = 4,
+	BANNED_MAX = 256,
+	POD_TOKEN_MAX = 4096,
+	QUESTIONS_MAX = 32,    /* that weft-kube works on at once */
+	FEATURE_LEVEL = 3,     /* of this version (protocol.md 2.9) */
+	LEVEL_SHEETS = 2,      /* sheets, and with them network policy */
+	LEVEL_MANY_BLOCKS = 3, /* more than OWN_BLOCKS_USUAL; only if --max-blocks asks for it */
+};
+
+struct uid {
+	uint8_t b[16]; /* BLAKE2b-128 of the static public key */
+};
+
+/* Ed25519 (sign.h) */
+struct sign_pk {
+	uint8_t b[32];
+};
+
+struct sign_key {
+	uint8_t seed[32]; /* secret */
+	struct sign_pk pk;
+};
+
+struct signature {
+	uint8_t b[64];
+};
+
+struct hash {
+	uint8_t b[32]; /* BLAKE2b-256 */
+};
+
+struct kind_id {
+	uint8_t b
+		/* BLAKE2b-128 of a kind's bytes (acl/acl.h); zero: the labels are not known */
+		[16];
+};
+
+struct mac {
+	uint8_t b[6];
+};
+
+/* The life of one kernel's network namespace: pods and /run live exactly as long. */
+struct boot_id {
+	uint8_t b[16];
+};
+
+/* A machine's secret, or the public key derived from it (protocol.md 2.1). All zero: none. */
+struct machine_proof {
+	uint8_t b[32];
+};
+
+/* What the public ledger keeps of a proof. All zero: none. */
+struct machine {
+	uint8_t b[16];
+};
+
+struct uuid {
+	uint8_t b[16]; /* all zero: none */
+};
+
+/* An address of either family, in network order. The bytes behind `len` are zero. */
+struct ip {
+	uint8_t b[16];
+	uint8_t len; /* 0: none; 4 or 16 */
+};
+
+struct ip_prefix {
+	struct ip ip;
+	uint8_t len; /* bits */
+};
+
+struct endpoint {
+	uint8_t ip[16];
+	uint8_t ip_len; /* 0: none; 4 or 16 */
+	uint16_t port;
+};
+
+/* Where the agents of our last links listen, the newest first. A hint only (protocol.md 2.8). */
+struct peer_cache {
+	size_t n;
+	struct endpoint at[PEER_CACHE_MAX];
+};
+
+/* IPv4 in host order, so that ranges are arithmetic; only wire/ and io/ know network order. */
+struct prefix {
+	uint32_t ip;
+	uint8_t len;
+};
+
+/* The IPv6 prefix of all pods. Its first byte is zero if there is none. */
+struct prefix48 {
+	uint8_t b[6];
+};
+
+enum { POD_PORTS_MAX = 1024 };
+
+/* A port of the node that leads to a pod. */
+struct host_port {
+	struct ip host_ip; /* none: all addresses of the node; zero bytes: all of that family */
+	uint8_t protocol;  /* IANA's number */
+	uint16_t port, pod_port;
+};
+
+static inline int host_port_cmp(const struct host_port *a, const struct host_port *b)
+{
+	return a->port != b->port ? a->port - b->port : a->protocol - b->protocol;
+}
+
+struct rate_limit {
+	uint64_t bits_per_s; /* 0: no limit */
+	uint64_t burst_bits; /* 0: Weft chooses */
+};
+
+/* What a runtime asks for a pod besides an address (pod/capabilities.h). All zero: nothing, or not
+ * known. */
+struct pod_extras {
+	const char *network; /* its name in the configuration. NULL: the rest is zero, too */
+	struct mac mac;      /* zero: it is made from the address */
+	bool no_default_route;
+	struct rate_limit ingress, egress; /* as the pod sees them */
+	size_t n_ports;
+	const struct host_port *ports; /* in the order of host_port_cmp() */
+};
+
+/* The public names of the keys in a secret file, the preferred one first. */
+struct key_ids {
+	size_t n;
+	uint64_t id[KEY_IDS_MAX];
+};
+
+#define KEY_ID_NONE UINT64_C(0) /* links without authentication */
+
+/* Why a connection was refused or cut; status counts each. */
+enum link_fault {
+	LINK_FAULT_NONE,
+	LINK_FAULT_FOREIGN, /* another protocol, version or cluster name */
+	LINK_FAULT_WRONG_KEY,
+	LINK_FAULT_HANDSHAKE, /* replayed, downgraded or changed on its way */
+	LINK_FAULT_FORGED,    /* the same of a frame; or HELLO in another's name */
+	LINK_FAULT_LENGTH,
+	LINK_FAULT_MALFORMED,
+	LINK_FAULT_TRUNCATED,
+	LINK_FAULT_SLOW,
+	LINK_FAULT_DISPLACED,
+	LINK_FAULT_COUNT,
+};
+
+static inline int uid_cmp(const struct uid *a, const struct uid *b)
+{
+	return memcmp(a->b, b->b, sizeof(a->b));
+}
+
+static inline bool uid_eq(const struct uid *a, const struct uid *b)
+{
+	return uid_cmp(a, b) == 0;
+}
+
+static inline bool uid_is_zero(const struct uid *a)
+{
+	static const struct uid zero;
+
+	return uid_eq(a, &zero);
+}
+
+/* The tunnel's MAC address: unicast, locally administered, and the first 46 bits of the uid. So
+ * uids with one MAC are neighbours in the order of uids. */
+static inline struct mac uid_mac(const struct uid *uid)
+{
+	struct mac mac = { { (uint8_t)((uid->b[5] & 0xfc) | 2) } };
+
+	memcpy(mac.b + 1, uid->b, 5);
+	return mac;
+}
+
+static inline bool mac_eq(const struct mac *a, const struct mac *b)
+{
+	return memcmp(a->b, b->b, sizeof(a->b)) == 0;
+}
+
+static inline bool mac_is_zero(const struct mac *a)
+{
+	return mac_eq(a, &(struct mac){ 0 });
+}
+
+static inline bool uuid_eq(const struct uuid *a, const struct uuid *b)
+{
+	return memcmp(a->b, b->b, sizeof(a->b)) == 0;
+}
+
+static inline bool uuid_is_zero(const struct uuid *a)
+{
+	static const struct uuid zero;
+
+	return uuid_eq(a, &zero);
+}
+
+static inline bool hash_eq(const struct hash *a, const struct hash *b)
+{
+	return memcmp(a->b, b->b, sizeof(a->b)) == 0;
+}
+
+static inline bool sign_pk_eq(const struct sign_pk *a, const struct sign_pk *b)
+{
+	return memcmp(a->b, b->b, sizeof(a->b)) == 0;
+}
+
+static inline bool sign_pk_is_zero(const struct sign_pk *a)
+{
+	return sign_pk_eq(a, &(struct sign_pk){ 0 });
+}
+
+static inline bool boot_eq(const struct boot_id *a, const struct boot_id *b)
+{
+	return memcmp(a->b, b->b, sizeof(a->b)) == 0;
+}
+
+static inline struct ip ip_from4(uint32_t ip)
+{
+	return (struct ip){
+		{ (uint8_t)(ip >> 24), (uint8_t)(ip >> 16), (uint8_t)(ip >> 8), (uint8_t)ip }, 4
+	};
+}
+
+/* For addresses where 0 means none. */
+static inline struct ip ip_from4_or_none(uint32_t ip)
+{
+	return ip != 0 ? ip_from4(ip) : (struct ip){ 0 };
+}
+
+/* 0 unless it is IPv4. */
+static inline uint32_t ip_to4(const struct ip *ip)
+{
+	const uint8_t *b = ip->b;
+
+	return ip->len != 4
+		       ? 0
+		       : (uint32_t)b[0] << 24 | (uint32_t)b[1] << 16 | (uint32_t)b[2] << 8 | b[3];
+}
+
+/* None, then IPv4, then IPv6; each by number. */
+static inline int ip_cmp(const struct ip *a, const struct ip *b)
+{
+	return a->len != b->len ? a->len - b->len : memcmp(a->b, b->b, sizeof(a->b));
+}
+
+static inline bool ip_eq(const struct ip *a, const struct ip *b)
+{
+	return ip_cmp(a, b) == 0;
+}
+
+static inline bool ip_prefix_has(struct ip_prefix prefix, const struct ip *ip)
+{
+	size_t whole = prefix.len / 8, bits = prefix.len % 8;
+
+	return prefix.ip.len == ip->len && memcmp(prefix.ip.b, ip->b, whole) == 0 &&
+	       (bits == 0 || (prefix.ip.b[whole] ^ ip->b[whole]) >> (8 - bits) == 0);
+}
+
+static inline struct ip_prefix ip_prefix_from4(struct prefix prefix)
+{
+	return (struct ip_prefix){ ip_from4(prefix.ip), prefix.len };
+}
+
+static inline struct ip_prefix ip_prefix_of_host(struct ip ip)
+{
+	return (struct ip_prefix){ ip, (uint8_t)(ip.len * 8) };
+}
+
+/* None, 0.0.0.0 or :: */
+static inline bool ip_is_any(const struct ip *ip)
+{
+	return ip_eq(ip, &(struct ip){ .len = ip->len });
+}
+
+static inline bool ip_is_loopback4(const struct ip *ip)
+{
+	return ip->len == 4 && ip->b[0] == 127;
+}
+
+/* Other hosts can send to it: no loopback, multicast or IPv6 link-local address, no IPv4 in
+ * IPv6. */
+static inline bool ip_is_host(const struct ip *ip)
+{
+	const uint8_t *b = ip->b;
+
+	if (ip->len == 4)
+		return b[0] != 0 && b[0] != 127 && b[0] < 224;
+	return (b[0] != 0 || b[1] != 0) && b[0] != 0xff && (b[0] != 0xfe || (b[1] & 0xc0) != 0x80);
+}
+
+/* len: that of an address. */
+static inline const char *ip_family_name(uint8_t len)
+{
+	return len == 16 ? "IPv6" : "IPv4";
+}
+
+static inline struct ip endpoint_ip(const struct endpoint *endpoint)
+{
+	struct ip ip = { .len = endpoint->ip_len };
+
+	memcpy(ip.b, endpoint->ip, ip.len);
+	return ip;
+}
+
+static inline struct endpoint endpoint_at(struct ip ip, uint16_t port)
+{
+	struct endpoint endpoint = { .ip_len = ip.len, .port = port };
+
+	memcpy(endpoint.ip, ip.b, sizeof(ip.b));
+	return endpoint;
+}
+
+static inline int endpoint_cmp(const struct endpoint *a, const struct endpoint *b)
+{
+	if (a->ip_len != b->ip_len)
+		return a->ip_len < b->ip_len ? -1 : 1;
+	if (a->port != b->port)
+		return a->port < b->port ? -1 : 1;
+	return memcmp(a->ip, b->ip, a->ip_len);
+}
+
+static inline bool endpoint_eq(const struct endpoint *a, const struct endpoint *b)
+{
+	return a->ip_len == b->ip_len && a->port == b->port && memcmp(a->ip, b->ip, a->ip_len) == 0;
+}
+
+/* ids->n if the id is not among them. */
+static inline size_t key_ids_find(const struct key_ids *ids, uint64_t id)
+{
+	size_t i = 0;
+
+	while (i < ids->n && ids->id[i] != id)
+		i++;
+	return i;
+}
+
+static inline bool key_ids_have(const struct key_ids *ids, uint64_t id)
+{
+	return key_ids_find(ids, id) < ids->n;
+}
+
+static inline uint32_t prefix_mask(uint8_t len)
+{
+	return len == 0 ? 0 : ~UINT32_C(0) << (32 - len);
+}
+
+static inline uint32_t prefix_last(struct prefix p)
+{
+	return p.ip | ~prefix_mask(p.len);
+}
+
+static inline bool prefix_has(struct prefix p, uint32_t ip)
+{
+	return (ip & prefix_mask(p.len)) == p.ip;
+}
+
+/* ---- pods' IPv6 follows from their IPv4 (protocol.md 3.9) */
+
+static inline bool prefix48_is_none(struct prefix48 prefix)
+{
+	return prefix.b[0] == 0;
+}
+
+static inline bool prefix48_eq(struct prefix48 a, struct prefix48 b)
+{
+	return memcmp(a.b, b.b, sizeof(a.b)) == 0;
+}
+
+static inline struct ip_prefix prefix48_whole(struct prefix48 prefix)
+{
+	struct ip_prefix whole = { .ip.len = 16, .len = 48 };
+
+	memcpy(whole.ip.b, prefix.b, sizeof(prefix.b));
+	return whole;
+}
+
+/* Whole blocks of the range. Block i is the /64 number i. */
+static inline struct ip_prefix ip6_of_blocks(struct prefix48 prefix, struct prefix range,
+					     struct prefix blocks)
+{
+	struct ip_prefix ret = prefix48_whole(prefix);
+	uint32_t block = (blocks.ip - range.ip) / BLOCK_SIZE;
+
+	ret.ip.b[6] = (uint8_t)(block >> 8);
+	ret.ip.b[7] = (uint8_t)block;
+	ret.len = (uint8_t)(blocks.len + 64 - BLOCK_LEN);
+	return ret;
+}
+
+static inline struct ip ip6_ending_in(struct ip ip6, uint32_t ip)
+{
+	struct ip end = ip_from4(ip);
+
+	memcpy(ip6.b + 12, end.b, 4);
+	return ip6;
+}
+
+/* None without a prefix, and for an address outside the range. */
+static inline struct ip ip6_of(struct prefix48 prefix, struct prefix range, uint32_t ip)
+{
+	if (prefix48_is_none(prefix) || !prefix_has(range, ip))
+		return (struct ip){ 0 };
+	return ip6_ending_in(ip6_of_blocks(prefix, range, (struct prefix){ ip, BLOCK_LEN }).ip, ip);
+}
+
+/* Of a pod, of its gateway, or of a next hop on the tunnel. */
+static inline struct ip ip6_link_local(uint32_t ip)
+{
+	return ip6_ending_in((struct ip){ { 0xfe, 0x80 }, 16 }, ip);
+}
+
+/* The IPv4 address that an address of either family ends in. */
+static inline uint32_t ip_last4(const struct ip *ip)
+{
+	struct ip end = { .len = 4 };
+
+	memcpy(end.b, ip->b + (ip->len == 16 ? 12 : 0), 4);
+	return ip_to4(&end);
+}

@@ -1,0 +1,239 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "core/diag/explain.h"
+
+#include "core/acl/format.h"
+#include "core/node/node.h"
+#include "core/node/reply.h"
+#include "core/policy/endpoints.h"
+#include "core/policy/enforce.h"
+#include "core/policy/flow.h"
+#include "weft/test.h"
+
+enum { POLICIES_SHOWN = 20, DETAILS_MAX = 2 * POLICIES_SHOWN + 4, PODS_TRIED_MAX = 256 };
+
+static void add_detail(struct explained_side *side, const char *line)
+{
+	assert(side->n_details < DETAILS_MAX);
+	side->details[side->n_details++] = line;
+}
+
+static const char *add_policy(struct core *core, struct explained_side *side,
+			      const struct object *policy)
+{
+	return side->policies[side->n_policies++] =
+		       out_text(&core->out, "%s/%s", policy->ns, policy->name);
+}
+
+static void word_isolation(struct core *core, const struct ruling *ruling, enum direction direction,
+			   struct explained_side *side)
+{
+	struct out *out = &core->out;
+
+	side->text = "the pod is isolated, and no rule matches";
+	for (size_t i = 0; i < ruling->n_isolating && i < POLICIES_SHOWN; i++) {
+		const struct object *policy = ruling->isolating[i];
+		const char *name = add_policy(core, side, policy);
+
+		add_detail(side, out_text(out, "%s allows %s", name,
+					  wording_side(out, &policy->policy.sides[direction])));
+		if (*policy->trouble)
+			add_detail(side, out_text(out, "%s: %s", name, policy->trouble));
+	}
+	if (ruling->n_isolating > POLICIES_SHOWN)
+		add_detail(side, out_text(out, "%zu more policies isolate it",
+					  ruling->n_isolating - POLICIES_SHOWN));
+	if (ruling->excess)
+		add_detail(side, out_text(out, "%s/%s exceeds a limit, and so allows nothing",
+					  ruling->excess->ns, ruling->excess->name));
+}
+
+static void word_ruling(struct core *core, const struct ruling *ruling, enum direction direction,
+			struct explained_side *side)
+{
+	static const struct {
+		const char *reason, *text;
+	} words[] = {
+		[RULING_NO_POD] = { "no pod", "policies isolate only pods" },
+		[RULING_ITSELF] = { "itself", "a pod always reaches itself" },
+		[RULING_OWN_NODE] = { "own node", "a node always reaches its own pods" },
+		[RULING_NOT_ISOLATED] = { "not isolated", "no policy isolates the pod" },
+		[RULING_RULE] = { "rule" },
+		[RULING_ISOLATED] = { "isolated" },
+	};
+
+	side->verdict = ruling->allowed ? VERDICT_ALLOWED : VERDICT_REFUSED;
+	side->reason = words[ruling->reason].reason;
+	side->text = words[ruling->reason].text;
+	if (ruling->reason == RULING_ISOLATED)
+		word_isolation(core, ruling, direction, side);
+	if (ruling->reason != RULING_RULE)
+		return;
+	side->text = out_text(&core->out, "by %s, spec.%s[%zu]", add_policy(core, side, ruling->by),
+			      wording_direction(direction), ruling->rule);
+	add_detail(
+		side,
+		out_text(&core->out, "which allows %s",
+			 wording_rule(&core->out,
+				      &ruling->by->policy.sides[direction].rules[ruling->rule])));
+}
+
+/* The node of `end` enforces this side. This node knows all only of its own pods. */
+static void explain_side(struct core *core, const struct ruling *ruling, enum direction direction,
+			 const struct flow_end *end, struct explained_side *side)
+{
+	const struct pod *own = end->type == END_POD ? pods_by_ip(&core->pods, ip_last4(&end->ip))
+						     : NULL;
+	bool remote = (end->type == END_POD && !own) || end->type == END_UNKNOWN;
+	bool has_policies = policies_count(core->policies, OBJECT_POLICY) > 0;
+
+	side->policies = out_alloc(&core->out, POLICIES_SHOWN * sizeof(*side->policies));
+	side->details = out_alloc(&core->out, DETAILS_MAX * sizeof(*side->details));
+	if (remote && ruling->reason == RULING_NO_POD && has_policies) {
+		side->verdict = VERDICT_UNKNOWN;
+		side->reason = "unknown";
+		side->text = "this node has not heard of the pod's labels; ask on its node";
+		return;
+	}
+	if (has_policies &&
+	    (own ? enforce_is_open(core, own) : remote && core->enforcing->mode == ENFORCE_WAITS)) {
+		side->reason = "not enforced";
+		side->text = "policies do not act on this pod";
+		return;
+	}
+	word_ruling(core, ruling, direction, side);
+	if (remote && ruling->reason == RULING_NO_POD)
+		word_ruling(core, &(struct ruling){ true, RULING_NOT_ISOLATED }, direction, side);
+	if (own && own->kept && has_policies)
+		add_detail(side, "(the kernel still has the pod's earlier rules)");
+	if (remote && !core->settings.platform && *end->node)
+		add_detail(side,
+			   out_text(&core->out, "(if %s has loaded the same policies)", end->node));
+}
+
+/* The rule allows it, and the filter has no room for that rule's pods or ports. */
+static void word_spent_budget(struct core *core, struct explained_side *side)
+{
+	add_detail(side, "run 'weftctl status' to see what to shorten");
+	side->verdict = VERDICT_REFUSED;
+	side->reason = "budget";
+	side->text = out_text(&core->out,
+			      "the namespace exceeds a limit on this node; it would be allowed %s",
+			      side->text);
+}
+
+/* False: the receiver has no port of this name. */
+static bool find_port(const struct kind *kind, const char *name, struct flow *flow)
+{
+	for (size_t i = 0; kind && i < kind->n_ports; i++) {
+		const struct named_port *port = &kind->ports[i];
+
+		if (strcmp(port->name, name) == 0 &&
+		    (flow->protocol == 0 || flow->protocol == port->protocol)) {
+			flow->protocol = port->protocol;
+			flow->port = port->number;
+			return true;
+		}
+	}
+	return false;
+}
+
+/* A name stands for an IPv4 address, unless the other end is an IPv6 address. */
+static bool find_addresses(struct core *core, const struct request *request, struct flow *flow)
+{
+	const char *why_not = flow_end_find(core, request->explain->from, &flow->from);
+	uint8_t len;
+
+	if (!why_not)
+		why_not = flow_end_find(core, request->explain->to, &flow->to);
+	if (why_not) {
+		answer_refuse(core, request->client, ANSWER_FAILED,
+			      "give namespace/name or an address ('weftctl pods' lists them)", "%s",
+			      why_not);
+		return false;
+	}
+	len = flow->from.len > flow->to.len ? flow->from.len : flow->to.len;
+	flow->from = flow_end_twin(core, &flow->from, len);
+	flow->to = flow_end_twin(core, &flow->to, len);
+	if (flow->from.len && flow->to.len)
+		return true;
+	answer_refuse(core, request->client, ANSWER_FAILED, "give two addresses of one family",
+		      "only one of the ends has an IPv6 address");
+	return false;
+}
+
+bool explain_find_flow(struct core *core, const struct request *request, struct flow *ret)
+{
+	const struct explain_request *asked = request->explain;
+	struct flow_end to;
+
+	*ret = (struct flow){ .protocol = asked->protocol, .port = asked->port };
+	if (!find_addresses(core, request, ret))
+		return false;
+	to = flow_end_at(core, &ret->to);
+	if (!*asked->port_name || find_port(flow_end_kind(core, &to), asked->port_name, ret))
+		return true;
+	answer_refuse(core, request->client, ANSWER_FAILED, "give the port's number",
+		      "%.100s has no port called '%s'", asked->to, asked->port_name);
+	return false;
+}
+
+static struct explanation *explain_flow(struct core *core, const struct flow *flow)
+{
+	struct explanation *ret = out_alloc(&core->out, sizeof(*ret));
+	struct judgement judgement;
+
+	ret->kubernetes = core->settings.platform;
+	ret->from = flow_end_at(core, &flow->from);
+	ret->to = flow_end_at(core, &flow->to);
+	ret->port = wording_port(&core->out, flow);
+	policies_judge(core->policies, flow,
+		       ret->from.type == END_NODE && strcmp(ret->from.node, ret->to.node) == 0,
+		       &core->out.arena, &judgement);
+	for (enum direction d = INGRESS; d < DIRECTIONS; d++) {
+		explain_side(core, &judgement.sides[d], d, d == INGRESS ? &ret->to : &ret->from,
+			     &ret->sides[d]);
+		if (judgement.sides[d].allowed && judgement.sides[d].reason == RULING_RULE &&
+		    policies_refuse(core->policies, flow, d))
+			word_spent_budget(core, &ret->sides[d]);
+		if (ret->sides[d].verdict > ret->verdict)
+			ret->verdict = ret->sides[d].verdict;
+	}
+	return ret;
+}
+
+/* For `weftctl test --pods`. The namespace of another such test is about to vanish. */
+static struct explanation *explain_any_pod(struct core *core, struct flow flow)
+{
+	struct explanation *ret = explain_flow(core, &flow);
+	const struct peer_row *node = ledger_peer(&core->view, ret->to.node);
+	size_t tries = PODS_TRIED_MAX;
+
+	for (uint32_t block = 0; node && block < core->view.n_blocks; block++) {
+		if (core->view.blocks[block].state != BLOCK_OWNED ||
+		    !uid_eq(&core->view.blocks[block].owner, &node->uid))
+			continue;
+		for (uint32_t i = 0; i < BLOCK_SIZE; i++) {
+			uint32_t ip4 = core->settings.range.ip + block * BLOCK_SIZE + i;
+			const char *name = sheets_name_of(core, ip4);
+			struct ip ip = ip_from4(ip4);
+
+			if (!name || strstr(name, WEFT_TEST_NAME))
+				continue;
+			flow.to = flow_end_twin(core, &ip, flow.from.len);
+			ret = explain_flow(core, &flow);
+			if (ret->verdict == VERDICT_ALLOWED || --tries == 0)
+				return ret;
+		}
+	}
+	return ret;
+}
+
+void explain_requested(struct core *core, const struct request *request)
+{
+	struct flow flow;
+
+	if (explain_find_flow(core, request, &flow))
+		answer_new(core, request->client)->explanation =
+			request->explain->any_pod ? explain_any_pod(core, flow)
+						  : explain_flow(core, &flow);
+}

@@ -1,0 +1,97 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "core/diag/page.h"
+
+#include <assert.h>
+
+#include "core/api/query_result.h"
+#include "core/diag/trace.h"
+#include "core/policy/endpoints_private.h"
+
+static struct overview_block read_block(const struct core *core, uint32_t index)
+{
+	const struct own_block *own = blocks_find(&core->blocks, index);
+	const struct sheet *sheet = sheets_at(core, index);
+
+	return (struct overview_block){
+		.ip = core->view.config.range.ip + index * BLOCK_SIZE,
+		.known = own || sheet,
+		.used = own     ? own->used
+			: sheet ? sheet->head.used
+				: 0,
+		.resting = own ? own->resting : 0,
+	};
+}
+
+static void add_block(struct overview_node *node, struct overview_block block)
+{
+	int pods = __builtin_popcountll(block.used);
+	size_t at = node->n_blocks < OVERVIEW_BLOCKS ? node->n_blocks : OVERVIEW_BLOCKS;
+
+	node->n_blocks++;
+	node->pods += (uint32_t)pods;
+	for (; at > 0 && __builtin_popcountll(node->blocks[at - 1].used) < pods; at--)
+		if (at < OVERVIEW_BLOCKS)
+			node->blocks[at] = node->blocks[at - 1];
+	if (at < OVERVIEW_BLOCKS)
+		node->blocks[at] = block;
+}
+
+static bool is_among_fullest(const uint32_t *pods, size_t n, size_t at)
+{
+	size_t n_fuller = 0;
+
+	for (size_t i = 0; i < n && n_fuller < OVERVIEW_FULLEST; i++)
+		n_fuller += pods[i] > pods[at] || (pods[i] == pods[at] && i < at);
+	return n_fuller < OVERVIEW_FULLEST;
+}
+
+static void add_blocks(struct core *core, const struct survey_row *rows, struct overview *overview)
+{
+	const struct ledger *view = &core->view;
+	/* By position in the ledger: 1 + the place in the overview, or 0. */
+	uint8_t *places = out_alloc(&core->out, view->n_peers + 1);
+	uint32_t *pods = out_alloc(&core->out, (view->n_peers + 1) * sizeof(*pods));
+
+	for (size_t i = 0; i < overview->n_rows; i++) {
+		const struct peer_row *row = ledger_peer(view, rows[i].name);
+
+		if (row)
+			places[row - view->peers] = (uint8_t)(i + 1);
+	}
+	for (uint32_t index = 0; index < view->n_blocks; index++) {
+		const struct block_row *block = &view->blocks[index];
+		const struct peer_row *owner = block->state == BLOCK_OWNED
+						       ? ledger_peer_by_uid(view, &block->owner)
+						       : NULL;
+		struct overview_block read;
+
+		if (!owner)
+			continue;
+		read = read_block(core, index);
+		pods[owner - view->peers] += (uint32_t)__builtin_popcountll(read.used);
+		if (places[owner - view->peers])
+			add_block(&overview->nodes[places[owner - view->peers] - 1], read);
+	}
+	for (size_t i = 0; i < view->n_peers; i++)
+		if (places[i])
+			overview->nodes[places[i] - 1].among_fullest =
+				is_among_fullest(pods, view->n_peers, i);
+}
+
+const struct overview *overview_gather(struct core *core, const struct survey_request *asked,
+				       const struct survey_report *survey)
+{
+	struct overview *overview = out_alloc(&core->out, sizeof(*overview));
+	size_t first_row = asked->first_row, n_rows = asked->n_rows;
+	size_t left = first_row < survey->n_rows ? survey->n_rows - first_row : 0;
+	int64_t age_ms = 0;
+
+	assert(n_rows <= OVERVIEW_ROWS);
+	overview->trace = trace_kept(core, &age_ms);
+	overview->traced_s = (core->out.now.ms - age_ms + core->clock.offset_ms) / 1000;
+	overview->first_row = first_row;
+	overview->n_rows = n_rows < left ? n_rows : left;
+	if (overview->n_rows > 0)
+		add_blocks(core, &survey->rows[first_row], overview);
+	return overview;
+}

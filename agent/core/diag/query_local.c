@@ -1,0 +1,270 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What this node says in a survey, and the rules that askers and relays share. */
+#include <sodium/crypto_generichash.h>
+
+#include "core/api/status.h"
+#include "core/diag/private.h"
+#include "core/route/probe_packet.h"
+#include "core/status/report.h"
+
+enum {
+	ALL_BYTES = 192 << 10, /* of all answers, as long as each gets BUDGET_MIN */
+	BUDGET_MIN = 1024,
+	BUDGET_MAX = SURVEY_BODY_MAX / 8 * 7, /* relays allow an eighth more */
+	BYTES_PER_MS = 256,
+	SPREAD_MIN_MS = 200,
+	/* The most that wire/ needs, without the texts. */
+	FACTS_BYTES = 93,
+	PATH_BYTES = 13,
+	EVENT_BYTES = 24,
+};
+
+size_t survey_budget(const struct core *core)
+{
+	size_t share = ALL_BYTES / (core->view.n_attached + 1);
+
+	return share < BUDGET_MIN ? BUDGET_MIN : share > BUDGET_MAX ? BUDGET_MAX : share;
+}
+
+int64_t survey_spread_ms(const struct core *core)
+{
+	int64_t ms = (int64_t)(core->view.n_attached * survey_budget(core) / BYTES_PER_MS);
+
+	return ms > SPREAD_MIN_MS ? ms : SPREAD_MIN_MS;
+}
+
+void survey_trim(struct survey_facts *facts, size_t budget)
+{
+	size_t used = FACTS_BYTES + strlen(facts->state) + strlen(facts->fault) +
+		      strlen(facts->detail) + strlen(facts->warning);
+	size_t room = (budget - used) / PATH_BYTES;
+
+	if (facts->n_paths > room)
+		facts->n_paths = room;
+	used += facts->n_paths * PATH_BYTES;
+	for (size_t i = 0; i < facts->n_events; i++) {
+		used += EVENT_BYTES + strlen(facts->events[i].text);
+		if (used > budget) {
+			facts->more_events_age_ms = facts->events[i].age_ms + 1;
+			facts->n_events = i;
+		}
+	}
+}
+
+/* ---- facts */
+
+struct survey_path survey_path_to(const struct core *core, const struct uid *peer)
+{
+	static const enum survey_path_state states[] = {
+		[PATH_UNKNOWN] = SURVEY_PATH_UNKNOWN, [PATH_WHOLE] = SURVEY_PATH_WHOLE,
+		[PATH_SLOW] = SURVEY_PATH_SLOW,       [PATH_SMALL] = SURVEY_PATH_SMALL,
+		[PATH_SILENT] = SURVEY_PATH_SILENT,   [PATH_TORN] = SURVEY_PATH_TORN,
+	};
+	const struct path *path = paths_find(&core->paths, peer);
+	struct survey_path ret = { 0 };
+	struct path_ends ends;
+
+	if (!path || !path_ends_find(core, peer, &ends))
+		return ret;
+	ret.peer = ends.peer_ip;
+	ret.state = path->torn ? (enum survey_path_state)path->torn : states[path->state];
+	ret.unsettled = path->state == PATH_UNKNOWN || path->wanted || path_is_in_doubt(path);
+	if (ret.state > SURVEY_PATH_SILENT) {
+		ret.size = path->mtu ? path->mtu : path->full;
+		ret.rtt_us = path->rtt_us < SURVEY_RTT_MAX_US ? path->rtt_us : SURVEY_RTT_MAX_US;
+	}
+	return ret;
+}
+
+static void add_paths(struct core *core, struct survey_facts *facts)
+{
+	struct survey_path all[PATHS_MAX];
+	size_t n = core->paths.n;
+
+	_Static_assert((int)PATHS_MAX == (int)SURVEY_PATHS_MAX, "the decoder's bound");
+	facts->paths = out_alloc(&core->out, n * sizeof(*facts->paths));
+	for (size_t i = 0; i < n; i++)
+		all[i] = survey_path_to(core, &core->paths.items[i].uid);
+	for (unsigned state = 1; state <= SURVEY_PATH_STATES; state++)
+		for (size_t i = 0; i < n; i++)
+			if (all[i].peer && all[i].state == state % SURVEY_PATH_STATES)
+				facts->paths[facts->n_paths++] = all[i];
+}
+
+static const char *cut_text(struct core *core, const char *text)
+{
+	if (strlen(text) <= SURVEY_TEXT_MAX)
+		return text;
+	return out_text(&core->out, "%.*s..", SURVEY_TEXT_MAX - 2, text);
+}
+
+struct survey_facts survey_own_state(struct core *core, const struct status_report *status)
+{
+	struct survey_facts facts = survey_no_facts();
+
+	facts.state = status->state;
+	facts.detail = cut_text(core, status->detail);
+	facts.n_warnings = (uint32_t)status->n_warnings;
+	facts.pods = status->pods_up;
+	facts.blocks = status->blocks_own;
+	facts.addresses_free = status->addresses_free;
+	facts.weave_stage = core->weave_stage;
+	facts.weave_pods = core->weave_pods;
+	if (status->n_warnings)
+		facts.warning = cut_text(core, status->warnings[0]);
+	for (size_t i = status->n_faults; i-- > 0;) {
+		const struct status_fault *fault = &status->faults[i];
+
+		if (fault->node && !fault->witness && strcmp(fault->node, status->name) == 0)
+			facts.fault = cut_text(core, fault->what);
+	}
+	add_paths(core, &facts);
+	return facts;
+}
+
+struct survey_facts survey_own_events(struct core *core, bool with_news)
+{
+	const struct diary *diary = core->settings.diary;
+	struct survey_facts facts = survey_no_facts();
+	size_t n = diary ? diary->n : 0;
+
+	facts.events = out_alloc(&core->out, n * sizeof(*facts.events));
+	while (n-- > 0) {
+		const struct diary_line *line = diary->lines[n];
+		int64_t age_ms = instant_diff_ms(core->out.now, line->at);
+
+		/* Copied: the lines of this step may displace it before the answer is sent. */
+		if (with_news || line->level != DIARY_NEWS)
+			facts.events[facts.n_events++] = (struct survey_event){
+				.age_ms = age_ms > 0 ? (uint64_t)age_ms : 0,
+				.count = line->count,
+				.level = line->level,
+				.text = out_text(&core->out, "%s", line->text),
+			};
+	}
+	return facts;
+}
+
+/* ---- signed strings */
+
+static void add_id(struct statement *statement, const struct survey_id *id)
+{
+	statement_add_bytes(statement, id->asker.b, sizeof(id->asker.b));
+	statement_add_u64(statement, id->nonce);
+	statement_add_u64(statement, id->number);
+}
+
+void survey_question_statement(const struct survey_question *question, const struct uuid *cluster,
+			       struct statement *ret)
+{
+	statement_begin(ret, "weft survey 1", cluster);
+	add_id(ret, &question->id);
+	statement_add_u64(ret, question->epoch);
+	statement_add_u64(ret, question->topic);
+	statement_add_u64(ret, question->routine);
+}
+
+void survey_answer_statement(const struct survey_id *id, const struct survey_answer *answer,
+			     const struct uuid *cluster, struct statement *ret)
+{
+	struct hash hash;
+
+	(void)crypto_generichash(hash.b, sizeof(hash.b), answer->body.data, answer->body.len, NULL,
+				 0);
+	statement_begin(ret, "weft answer 1", cluster);
+	add_id(ret, id);
+	statement_add_bytes(ret, answer->uid.b, sizeof(answer->uid.b));
+	statement_add_u64(ret, answer->epoch);
+	statement_add_bytes(ret, hash.b, sizeof(hash.b));
+}
+
+bool survey_own_answer(struct core *core, const struct survey_question *question,
+		       struct survey_answer *ret)
+{
+	const struct peer_row *row = gossip_row(core, &core->settings.uid);
+	struct survey_facts facts = survey_no_facts();
+	struct statement statement;
+	struct survey_path path;
+
+	if (!row || !core_own_row(core))
+		return false;
+	if (question->topic == SURVEY_OF_STATE) {
+		facts = survey_own_state(core,
+					 report_gather(core, &(struct request){ .brief = true }));
+	} else if (question->topic == SURVEY_OF_EVENTS) {
+		facts = survey_own_events(core, false);
+	} else if (question->topic == SURVEY_OF_PATH) {
+		path = survey_path_to(core, &question->id.asker);
+		facts.paths = &path;
+		facts.n_paths = path.peer != 0;
+	} else {
+		return false;
+	}
+	survey_trim(&facts, survey_budget(core));
+	*ret = (struct survey_answer){
+		.uid = core->settings.uid,
+		.epoch = row->epoch,
+		.body = core->settings.survey_codec->encode(&facts, &core->out.arena),
+	};
+	survey_answer_statement(&question->id, ret, &core->cluster, &statement);
+	ret->signature = sign_statement(&core->settings.sign_key, &statement);
+	return true;
+}
+
+/* A relay with another ledger may know another row, or have a somewhat larger budget. */
+bool survey_verify_answer(struct core *core, struct link *link, const struct survey_id *id,
+			  const struct survey_answer *answer)
+{
+	const struct peer_row *row = gossip_row(core, &answer->uid);
+	struct statement statement;
+
+	if (link->state != LINK_UP || !row || row->epoch != answer->epoch ||
+	    answer->body.len > survey_budget(core) / 8 * 9)
+		return false;
+	survey_answer_statement(id, answer, &core->cluster, &statement);
+	if (sign_verify(&row->sign_pk, &statement, &answer->signature))
+		return true;
+	link_shun(&core->links, link, "a forged answer to a survey", &core->out);
+	return false;
+}
+
+/* ---- questions */
+
+struct survey_id survey_own_id(const struct core *core, uint64_t number)
+{
+	return (struct survey_id){ core->settings.uid, core->settings.nonce, number };
+}
+
+bool survey_id_eq(const struct survey_id *a, const struct survey_id *b)
+{
+	return uid_eq(&a->asker, &b->asker) && a->nonce == b->nonce && a->number == b->number;
+}
+
+void survey_send_question(struct core *core, struct link *link,
+			  const struct survey_question *question)
+{
+	struct message *message = out_alloc(&core->out, sizeof(*message));
+
+	message->type = MESSAGE_SURVEY;
+	message->survey = *question;
+	if (question->direct)
+		link->commanded_at = core->out.now; /* a link that was dialled for this must last */
+	link_send(link, message, &core->out);
+}
+
+size_t survey_flood(struct core *core, const struct survey_question *question,
+		    const struct link *except)
+{
+	size_t n = 0;
+
+	for (size_t i = 0; i < core->links.n; i++) {
+		struct link *link = core->links.items[i];
+
+		if (link == except || !link_is_lasting(link) || !gossip_row(core, &link->uid) ||
+		    uid_eq(&link->uid, &question->id.asker))
+			continue;
+		survey_send_question(core, link, question);
+		n++;
+	}
+	return n;
+}

@@ -1,0 +1,284 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Other nodes' surveys. A flood gets a route: the link that brought it first, and a queue of
+ * verified answers for that link. Each route has its own queue, so an asker that does not read
+ * loses only its own answers.
+ */
+#include <stdlib.h>
+
+#include "base/vec.h"
+#include "base/xalloc.h"
+#include "core/api/ratelimit.h"
+#include "core/diag/private.h"
+
+enum { AROUND_BODY = 104 }; /* uid, epoch, signature and their tags */
+
+static void send_answers(struct core *core, struct link *link, const struct survey_id *id,
+			 const struct survey_answer *answers, size_t n)
+{
+	struct message *message = out_alloc(&core->out, sizeof(*message));
+
+	message->type = MESSAGE_SURVEY_ANSWERS;
+	message->survey_answers = (struct survey_answers){ *id, n, answers };
+	link_send(link, message, &core->out);
+}
+
+/* ---- askers */
+
+static size_t place_of_asker(const struct surveys *surveys, const struct uid *uid)
+{
+	return VEC_LOWER_BOUND(surveys->n_askers, i, uid_cmp(&surveys->askers[i].uid, uid) < 0);
+}
+
+static struct survey_asker *find_asker(const struct surveys *surveys, const struct uid *uid)
+{
+	size_t at = place_of_asker(surveys, uid);
+
+	if (at == surveys->n_askers || !uid_eq(&surveys->askers[at].uid, uid))
+		return NULL;
+	return &surveys->askers[at];
+}
+
+static struct survey_asker *keep_asker(struct core *core, const struct uid *uid)
+{
+	struct surveys *surveys = core->surveys;
+	struct survey_asker *known = find_asker(surveys, uid);
+	size_t n = 0, at;
+
+	if (known)
+		return known;
+	for (size_t i = 0; i < surveys->n_askers; i++)
+		if (gossip_row(core, &surveys->askers[i].uid))
+			surveys->askers[n++] = surveys->askers[i];
+	surveys->n_askers = n;
+	at = place_of_asker(surveys, uid);
+	surveys->askers = vec_open_gap(surveys->askers, &surveys->cap_askers, surveys->n_askers++,
+				       at, sizeof(*surveys->askers));
+	surveys->askers[at] = (struct survey_asker){ .uid = *uid };
+	return &surveys->askers[at];
+}
+
+/* The link proves who asks, and nothing is passed on: such a question has no signature. */
+static void answer_directly(struct core *core, struct link *link,
+			    const struct survey_question *question)
+{
+	struct instant fast = { core->out.now.ms * SURVEY_DIRECT_PER_SECOND };
+	struct survey_answer *answer;
+
+	if (!uid_eq(&question->id.asker, &link->uid) ||
+	    !pace_admit(&keep_asker(core, &link->uid)->directs_paced, SURVEY_DIRECT_BURST, fast))
+		return;
+	if (question->topic == SURVEY_OF_PATH &&
+	    (question->begin || !paths_find(&core->paths, &link->uid)))
+		(void)paths_measure(core, &link->uid);
+	answer = out_alloc(&core->out, sizeof(*answer));
+	if (survey_own_answer(core, question, answer))
+		send_answers(core, link, &question->id, answer, 1);
+}
+
+/* ---- routes */
+
+static void end_route(struct survey_route *route)
+{
+	for (size_t i = 0; i < route->n; i++)
+		bytes_free(route->queue[i].body);
+	free(route->queue);
+	bitmap_done(&route->answered);
+	*route = (struct survey_route){ 0 };
+}
+
+/* An asker has one route. NULL: all places are taken that such a question may have. */
+static struct survey_route *choose_route(struct core *core, const struct survey_question *question)
+{
+	struct survey_route *own = NULL, *spare = NULL;
+	size_t n_routine = 0;
+
+	for (size_t i = 0; i < SURVEY_ROUTES; i++) {
+		struct survey_route *route = &core->surveys->routes[i];
+
+		if (route->live && uid_eq(&route->question.id.asker, &question->id.asker))
+			own = route;
+		else if (route->live && !instant_reached(core->out.now, route->spent_at))
+			n_routine += route->question.routine;
+		else if (!spare || !route->live)
+			spare = route;
+	}
+	if (question->routine && n_routine >= SURVEY_ROUTINE_ROUTES)
+		return NULL;
+	return own ? own : spare;
+}
+
+static bool admit_flood(struct core *core, struct survey_asker *asker)
+{
+	int64_t spread_ms = survey_spread_ms(core);
+	struct instant now = core->out.now;
+
+	if (instant_diff_ms(asker->floods_paced, now) > (SURVEY_ASKER_BURST - 1) * spread_ms)
+		return false;
+	asker->floods_paced = instant_add_ms(instant_max(asker->floods_paced, now), spread_ms);
+	return true;
+}
+
+/* Of the asker's present process, newer than its last, and signed. */
+static bool verify_flood(struct core *core, struct link *link,
+			 const struct survey_question *question)
+{
+	const struct survey_id *id = &question->id;
+	const struct member *member = members_by_uid(&core->members, &id->asker);
+	const struct survey_asker *asker = find_asker(core->surveys, &id->asker);
+	struct statement statement;
+	struct member_body body;
+
+	if (!member || uid_eq(&id->asker, &core->settings.uid) ||
+	    (asker && asker->nonce == id->nonce && asker->number >= id->number))
+		return false;
+	gossip_body(core, member, &body);
+	if (body.nonce != id->nonce || body.epoch != question->epoch)
+		return false;
+	survey_question_statement(question, &core->cluster, &statement);
+	if (sign_verify(&gossip_row(core, &id->asker)->sign_pk, &statement, &question->signature))
+		return true;
+	link_shun(&core->links, link, "a forged survey", &core->out);
+	return false;
+}
+
+void survey_relay_question(struct core *core, struct link *link,
+			   const struct survey_question *question)
+{
+	int64_t spread_ms = survey_spread_ms(core);
+	struct instant spread = instant_add_ms(core->out.now, spread_ms);
+	struct survey_route *route;
+	struct survey_asker *asker;
+
+	if (question->direct) {
+		answer_directly(core, link, question);
+		return;
+	}
+	if (!verify_flood(core, link, question))
+		return;
+	asker = keep_asker(core, &question->id.asker);
+	asker->nonce = question->id.nonce;
+	asker->number = question->id.number;
+	route = choose_route(core, question);
+	if (!route || !admit_flood(core, asker))
+		return;
+	end_route(route);
+	*route = (struct survey_route){
+		.live = true,
+		.question = *question,
+		.link = link->id,
+		.answer_at = instant_add_ms(core->out.now,
+					    (int64_t)prng_below(&core->prng, (uint64_t)spread_ms)),
+		.spent_at = instant_add_ms(spread, SURVEY_GRACE_MS),
+		.until = instant_add_ms(spread, SURVEY_ROUTE_MS),
+	};
+	(void)survey_flood(core, question, link);
+}
+
+/* ---- answers */
+
+static bool has_room(const struct survey_route *route, const struct survey_answer *answer)
+{
+	return route->bytes + AROUND_BODY + answer->body.len <= SURVEY_QUEUE_BYTES;
+}
+
+static void queue_answer(struct survey_route *route, struct survey_answer answer)
+{
+	answer.body.data = answer.body.len ? xmemdup(answer.body.data, answer.body.len) : NULL;
+	route->queue = vec_reserve(route->queue, &route->cap, route->n + 1, sizeof(answer));
+	route->queue[route->n++] = answer;
+	route->bytes += AROUND_BODY + answer.body.len;
+}
+
+void survey_relay_answers(struct core *core, struct link *link,
+			  const struct survey_answers *answers)
+{
+	struct survey_route *route = NULL;
+
+	for (size_t i = 0; i < SURVEY_ROUTES; i++)
+		if (core->surveys->routes[i].live &&
+		    survey_id_eq(&core->surveys->routes[i].question.id, &answers->id))
+			route = &core->surveys->routes[i];
+	for (size_t i = 0; route && route->link != link->id && i < answers->n; i++) {
+		const struct survey_answer *answer = &answers->items[i];
+		uint32_t slot = members_find(&core->members, &answer->uid);
+
+		if (slot == MEMBER_NONE || bitmap_test(&route->answered, slot) ||
+		    !has_room(route, answer) ||
+		    !survey_verify_answer(core, link, &answers->id, answer))
+			continue;
+		bitmap_set(&route->answered, slot);
+		queue_answer(route, *answer);
+	}
+}
+
+static void send_batch(struct core *core, struct survey_route *route, struct link *link)
+{
+	struct survey_answer *batch = out_alloc(&core->out, SURVEY_ANSWERS_MAX * sizeof(*batch));
+	size_t n = 0, bytes = 0;
+
+	for (; n < route->n && n < SURVEY_ANSWERS_MAX && bytes < SURVEY_BATCH_BYTES; n++) {
+		struct bytes body = route->queue[n].body;
+
+		batch[n] = route->queue[n];
+		if (body.len)
+			batch[n].body.data =
+				memcpy(out_alloc(&core->out, body.len), body.data, body.len);
+		bytes += AROUND_BODY + body.len;
+		bytes_free(body);
+	}
+	route->n -= n;
+	route->bytes -= bytes;
+	memmove(route->queue, route->queue + n, route->n * sizeof(*route->queue));
+	route->send_at = instant_add_ms(core->out.now, LINK_FLUSH_MS);
+	send_answers(core, link, &route->question.id, batch, n);
+}
+
+void survey_relay_run(struct core *core)
+{
+	for (size_t i = 0; i < SURVEY_ROUTES; i++) {
+		struct survey_route *route = &core->surveys->routes[i];
+		struct link *link = route->live ? links_find(&core->links, route->link) : NULL;
+		struct survey_answer own;
+
+		if (!route->live)
+			continue;
+		if (!link || link->state != LINK_UP ||
+		    instant_reached(core->out.now, route->until)) {
+			end_route(route);
+			continue;
+		}
+		if (instant_reached(core->out.now, route->answer_at)) {
+			route->answer_at = instant_never();
+			if (survey_own_answer(core, &route->question, &own))
+				queue_answer(route, own);
+		}
+		if (route->n && instant_is_never(link->blocked_since) &&
+		    instant_reached(core->out.now, route->send_at))
+			send_batch(core, route, link);
+	}
+}
+
+struct instant survey_relay_deadline(const struct core *core)
+{
+	struct instant at = instant_never();
+
+	for (size_t i = 0; i < SURVEY_ROUTES; i++) {
+		const struct survey_route *route = &core->surveys->routes[i];
+		const struct link *link = route->live ? links_find(&core->links, route->link)
+						      : NULL;
+
+		if (route->live)
+			at = instant_min(at, instant_min(route->until, route->answer_at));
+		if (link && route->n && instant_is_never(link->blocked_since))
+			at = instant_min(at, route->send_at);
+	}
+	return at;
+}
+
+void survey_relay_done(struct surveys *surveys)
+{
+	for (size_t i = 0; i < SURVEY_ROUTES; i++)
+		end_route(&surveys->routes[i]);
+	free(surveys->askers);
+}

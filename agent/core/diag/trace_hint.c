@@ -1,0 +1,94 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "core/diag/trace_hint.h"
+
+#include "core/node/node.h"
+#include "core/policy/flow.h"
+#include "weft/net.h"
+
+/* kube-proxy drops for a reason, such as a Service without pods, and rewrites its chains. */
+static struct cure_chain chain_of(const struct sighting *seen, struct trace_cure *cure)
+{
+	bool proxy = strncmp(seen->chain, "KUBE-", 5) == 0 ||
+		     strcmp(seen->table, "kube-proxy") == 0;
+
+	*cure = (struct trace_cure){ proxy ? CURE_UNKNOWN
+					   : cure_tool_of(seen->family, seen->table,
+							  seen->base_chain, seen->met_ufw) };
+	return (struct cure_chain){ cure->tool, seen->family, seen->table, seen->base_chain };
+}
+
+uint16_t trace_cure_port(const struct core *core, const struct sighting *seen)
+{
+	const struct settings *settings = &core->settings;
+
+	if (!seen->first.port || seen->first.port == settings->vxlan_port)
+		return settings->vxlan_port;
+	return settings->wg_ports[seen->first.port == settings->wg_ports[1]];
+}
+
+const char *trace_cure_device(const char *name)
+{
+	static const char *const devices[] = { WEFT_TUNNEL_NAME, WEFT_WG_NAME, WEFT_DETOUR_NAME };
+
+	for (size_t i = 0; i < sizeof(devices) / sizeof(devices[0]); i++)
+		if (strcmp(name, devices[i]) == 0)
+			return devices[i];
+	return NULL;
+}
+
+bool trace_cure_tunnel(const struct core *core, const struct sighting *seen, const struct uid *node,
+		       const struct uid *other, struct trace_cure *ret)
+{
+	struct cure_chain chain = chain_of(seen, ret);
+	struct cure_port port = { !*seen->in, .udp = true, .number = trace_cure_port(core, seen) };
+	struct ip first = members_underlay_ip(&core->members, other);
+
+	(void)cure_net_widen(&port.peers, first.b, first.len);
+	for (size_t i = 0; i < core->members.n; i++) {
+		const struct member *member = core->members.slots[i];
+		struct ip ip = members_vtep(member);
+
+		if (ip.len > 0 && !uid_eq(&member->uid, node) &&
+		    !cure_net_widen(&port.peers, ip.b, ip.len))
+			ret->partial = true;
+	}
+	return cure_open_port(ret->command, &chain, &port);
+}
+
+/* A sighting names no hook. But a packet for a pod meets no input chain, and iptables' chains are
+ * named after their hooks. */
+static bool is_dropped_before_routing(struct core *core, const struct sighting *seen)
+{
+	return flow_end_at(core, &seen->last.to).type != END_NODE ||
+	       (strcmp(seen->base_chain, "PREROUTING") == 0 && !strstr(seen->rule, "dport"));
+}
+
+bool trace_cure_packet(struct core *core, const struct sighting *seen, struct trace_cure *ret)
+{
+	const struct flow *flow = &seen->last;
+	struct ip_prefix range = ip_prefix_from4(core->settings.range);
+	struct cure_chain chain = chain_of(seen, ret);
+	struct cure_port port = { !*seen->in, .udp = true, .number = core->settings.probe_port };
+
+	if (flow->from.len == 16 && !prefix48_is_none(core->ipv6.prefix))
+		range = ip6_of_blocks(core->ipv6.prefix, core->settings.range,
+				      core->settings.range);
+	if (!ip_prefix_has(range, &flow->from))
+		return false;
+	port.peers = (struct cure_net){ .ip_len = range.ip.len, .bits = range.len };
+	memcpy(port.peers.ip, range.ip.b, sizeof(port.peers.ip));
+	/* A rule that keeps pods from an address outside is somebody's will. */
+	if (*seen->in && *seen->out) {
+		ret->whole = true;
+		return (seen->handle == 0 || ip_prefix_has(range, &flow->to)) &&
+		       cure_open_range(ret->command, &chain, &port.peers);
+	}
+	if (trace_cure_device(seen->in) && ip_prefix_has(range, &flow->to) &&
+	    is_dropped_before_routing(core, seen)) {
+		ret->whole = true;
+		return cure_open_device(ret->command, &chain, &port.peers,
+					trace_cure_device(seen->in));
+	}
+	return flow->protocol == PROTOCOL_UDP && flow->port == port.number &&
+	       ip_prefix_has(range, &flow->to) && cure_open_port(ret->command, &chain, &port);
+}

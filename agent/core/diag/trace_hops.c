@@ -1,0 +1,560 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "core/diag/trace_hops.h"
+
+#include "base/text.h"
+#include "core/acl/format.h"
+#include "core/diag/trace_hint.h"
+#include "core/node/node.h"
+#include "core/policy/flow.h"
+
+struct telling {
+	struct core *core;
+	struct out *out;
+	const struct trace_facts *facts;
+	struct trace_report *report;
+	const char *node;      /* whose hops are being added */
+	bool silent;           /* no node has seen a packet so far */
+	size_t which;          /* the side of that node */
+	uint32_t mtu;          /* the least so far; 0: none */
+	const char *narrowest; /* where it is */
+};
+
+static bool is_final(const struct sighting *seen)
+{
+	return seen->fate > FATE_SEEN;
+}
+
+static bool enters_tunnel(const struct sighting *seen)
+{
+	return seen->fate == FATE_LEFT && trace_cure_device(seen->out);
+}
+
+static bool is_delivered(const struct sighting *seen)
+{
+	return seen->fate == FATE_LOCAL ||
+	       (seen->fate == FATE_LEFT && strncmp(seen->out, "wf", 2) == 0);
+}
+
+static bool is_translated(const struct sighting *seen)
+{
+	return is_final(seen) && seen->last.to.len > 0 &&
+	       (!ip_eq(&seen->first.from, &seen->last.from) ||
+		!ip_eq(&seen->first.to, &seen->last.to));
+}
+
+/* The watch finds a tunnel packet by the addresses that were asked for. */
+static bool awaits_tunnel(const struct sighting *seen)
+{
+	return enters_tunnel(seen) && !is_translated(seen);
+}
+
+bool trace_hops_are_whole(const struct watch_message *news)
+{
+	if (awaits_tunnel(&news->packet))
+		return is_final(&news->tunnel);
+	return is_final(&news->packet) || news->tunnel.fate == FATE_DROPPED;
+}
+
+/* ---- words */
+
+static bool is_wireguard(const struct telling *t, const struct sighting *outer)
+{
+	return trace_cure_port(t->core, outer) != t->core->settings.vxlan_port;
+}
+
+static const char *address_text(struct telling *t, const struct ip *ip)
+{
+	return out_text(t->out, "%s", text_ip(TEXT_BUF(IP), ip->b, ip->len));
+}
+
+static const char *flow_text(struct telling *t, const struct flow *flow)
+{
+	return out_text(t->out, "%s from %s to %s", wording_port(t->out, flow),
+			address_text(t, &flow->from), address_text(t, &flow->to));
+}
+
+/* Addresses, because they mean the same on every node and need no quotes. */
+static const char *trace_command(struct telling *t, const struct flow *flow, const char *more)
+{
+	const char *port = flow->protocol ? wording_port(t->out, flow) : "";
+
+	if (strchr(port, ' '))
+		port = "";
+	return out_text(t->out, "weftctl trace %s %s%s%s%s", address_text(t, &flow->from),
+			address_text(t, &flow->to), *port ? " " : "", port, more);
+}
+
+static void add_hop(struct telling *t, enum hop_result result, const char *text, const char *detail)
+{
+	assert(t->report->n_hops < TRACE_HOPS_MAX);
+	t->report->hops[t->report->n_hops++] = (struct hop){ result, t->node, text, detail };
+}
+
+static void add_note(struct telling *t, const char *text)
+{
+	assert(t->report->n_notes < TRACE_NOTES_MAX);
+	t->report->notes[t->report->n_notes++] = text;
+}
+
+/* The first doubt stands, until a later hop knows the packet's end. */
+static void conclude(struct telling *t, enum hop_result verdict, const char *summary,
+		     const char *next)
+{
+	if (verdict == HOP_UNKNOWN && t->report->summary)
+		return;
+	t->report->verdict = verdict;
+	t->report->summary = summary;
+	t->report->next = next;
+	t->report->next_node = *next ? t->node : "";
+}
+
+/* ---- drops */
+
+static void tell_refusal(struct telling *t, const struct sighting *seen)
+{
+	add_hop(t, HOP_DROPPED, "refused by network policy", out_text(t->out, "%s", seen->comment));
+	conclude(t, HOP_DROPPED, out_text(t->out, "refused by a policy on %s", t->node),
+		 seen->last.protocol == PROTOCOL_ICMP || seen->last.port
+			 ? out_text(t->out, "weftctl policy explain %s %s %s",
+				    address_text(t, &seen->last.from),
+				    address_text(t, &seen->last.to),
+				    wording_port(t->out, &seen->last))
+			 : "weftctl policy");
+}
+
+/* NULL: there is none. */
+static const char *find_cure(struct telling *t, const struct sighting *seen)
+{
+	const struct trace_side *side = &t->facts->sides[t->which];
+	const struct trace_side *other = &t->facts->sides[t->which == SENDER ? RECEIVER : SENDER];
+	struct trace_cure *cure = out_alloc(t->out, sizeof(*cure));
+	bool tunnel = seen == &side->news.tunnel;
+
+	if (tunnel ? !trace_cure_tunnel(t->core, seen, &side->uid, &other->uid, cure)
+		   : !trace_cure_packet(t->core, seen, cure))
+		return NULL;
+	if (tunnel)
+		add_note(t, out_text(t->out,
+				     "the command opens only the tunnel. Afterwards run "
+				     "'weftctl doctor' on %s: the firewall may also "
+				     "drop Weft's links or probes",
+				     t->node));
+	if (cure->whole)
+		add_note(t, "the command accepts the pods' whole range, on all ports, before "
+			    "this firewall's other rules. If somebody meant those for pods, "
+			    "change only the rule that drops. Network policies still act");
+	if (cure->partial)
+		add_note(t, "some nodes are in other networks: repeat the command for them");
+	if (cure->tool == CURE_NFT || cure->tool == CURE_IPTABLES)
+		add_note(t,
+			 "the command lasts until the firewall is reloaded: add its rules to the "
+			 "firewall's configuration, too");
+	return cure->command;
+}
+
+/* A rule that names no port may be all that closes the machine. Other tools own their rules. */
+static bool may_be_deleted(const struct sighting *seen)
+{
+	return seen->handle && strstr(seen->rule, "dport") && !strstr(seen->rule, "dport !=") &&
+	       *seen->base_chain && strcmp(seen->table, "kube-proxy") != 0 &&
+	       cure_tool_of(seen->family, seen->table, seen->base_chain, seen->met_ufw) == CURE_NFT;
+}
+
+static void tell_drop(struct telling *t, const struct sighting *seen)
+{
+	const char *chain = out_text(t->out, "%s %s %s", seen->family, seen->table, seen->chain);
+	bool ours = strcmp(seen->family, "inet") == 0 && strcmp(seen->table, "weft") == 0;
+	bool plain = cure_is_plain(seen->family) && cure_is_plain(seen->table) &&
+		     cure_is_plain(seen->chain);
+	const char *list = plain ? out_text(t->out, "nft -a list chain %s", chain)
+				 : "nft -a list ruleset";
+	const char *rule = seen->handle ? out_text(t->out, "the rule with handle %llu in",
+						   (unsigned long long)seen->handle)
+					: "the policy of";
+	const char *cure = ours ? NULL : find_cure(t, seen);
+
+	add_hop(t, HOP_DROPPED,
+		out_text(t->out, "by %s chain %s (%s)", rule, chain,
+			 ours ? "Weft's" : "not Weft's"),
+		*seen->comment ? out_text(t->out, "%s%scomment \"%.120s\"", seen->rule,
+					  *seen->rule ? " " : "", seen->comment)
+			       : out_text(t->out, "%s", seen->rule));
+	if (cure && seen->handle && (!*seen->rule || strstr(seen->rule, "...")))
+		add_note(t, out_text(t->out, "'%s' on %s shows the whole rule", list, t->node));
+	if (!cure && !ours && plain && may_be_deleted(seen))
+		add_note(t,
+			 out_text(t->out,
+				  "if nobody meant this rule, 'nft delete rule %s handle %llu' on "
+				  "%s removes it",
+				  chain, (unsigned long long)seen->handle, t->node));
+	conclude(t, HOP_DROPPED, out_text(t->out, "dropped on %s", t->node), cure ? cure : list);
+}
+
+/* ---- one kernel's tables */
+
+static const char *route_command(struct telling *t, const struct ip *to)
+{
+	return out_text(t->out, "ip route get %s", address_text(t, to));
+}
+
+static const char *passage_text(struct telling *t, const struct passage *passage,
+				const struct ip *to)
+{
+	const char *text = out_text(t->out, "%s by %s", address_text(t, to), passage->device);
+
+	if (!*passage->device)
+		return address_text(t, to);
+	if (passage->neighbour.len > 0 && !ip_eq(&passage->neighbour, to))
+		text = out_text(t->out, "%s, neighbour %s", text,
+				address_text(t, &passage->neighbour));
+	if (passage->remote.len > 0)
+		text = out_text(t->out, "%s, tunnel to %s", text,
+				address_text(t, &passage->remote));
+	return out_text(t->out, "%s, MTU %u", text, passage->mtu);
+}
+
+/* Returns the command to go on with if the passage is broken, and else NULL. */
+static const char *tell_passage(struct telling *t, bool onward, enum hop_result if_broken)
+{
+	static const char *const faults[PASSAGE_STATE_COUNT] = {
+		[PASSAGE_NO_ROUTE] = "there is none, or it is a black hole",
+		[PASSAGE_REFUSED] = "not for this sender: forwarding is off, or rp_filter or an "
+				    "'ip rule' forbids it",
+		[PASSAGE_DOWN] = "the link is down, here or at its other end",
+		[PASSAGE_NO_NEIGHBOUR] = "the neighbour is unknown, or does not answer",
+		[PASSAGE_NO_ENTRY] = "the tunnel has no forwarding entry for the neighbour",
+		[PASSAGE_NO_UNDERLAY] = "the tunnel's other end has no route",
+	};
+	const struct watch_message *news = &t->facts->sides[t->which].news;
+	const struct passage *passage = onward ? &news->onward : &news->back;
+	const struct ip *to = onward ? &t->facts->flow.to : &t->facts->flow.from;
+	const char *fault = faults[passage->state];
+
+	if (passage->state == PASSAGE_NONE)
+		return NULL;
+	add_hop(t, fault ? if_broken : HOP_OK,
+		out_text(t->out, "route %sto %s", onward ? "" : "back ",
+			 passage_text(t, passage, to)),
+		fault ? fault : "");
+	if (!fault && (onward || t->which == SENDER) && (!t->mtu || passage->mtu < t->mtu)) {
+		t->mtu = passage->mtu;
+		t->narrowest = out_text(t->out, "%s on %s", passage->device, t->node);
+	}
+	if (passage->state == PASSAGE_NO_UNDERLAY && passage->remote.len > 0)
+		return route_command(t, &passage->remote);
+	if (passage->state == PASSAGE_DOWN && cure_is_plain(passage->device))
+		return out_text(t->out, "ip link show dev %s", passage->device);
+	return fault ? "weftctl doctor" : NULL;
+}
+
+/* The tables were read after the packet, and for the address that was asked for. So they count
+ * only if they agree with what was seen. False: they explain the packet's end. */
+static bool tell_onward(struct telling *t, const struct watch_message *news)
+{
+	const struct sighting *seen = &news->packet;
+	bool diverted = seen->last.to.len > 0 && !ip_eq(&seen->last.to, &t->facts->flow.to);
+	bool went_on = t->which == SENDER && news->tunnel.fate != FATE_UNSEEN;
+	enum hop_result result = seen->fate == FATE_UNSEEN ? HOP_UNKNOWN : HOP_DROPPED;
+	const char *next;
+
+	if (diverted || seen->fate == FATE_LOCAL ||
+	    (went_on && news->onward.state != PASSAGE_WHOLE) ||
+	    (seen->fate == FATE_LEFT && strcmp(seen->out, news->onward.device) != 0))
+		return true;
+	next = tell_passage(t, true, result);
+	if (next)
+		conclude(t, result, out_text(t->out, "%s cannot pass it on", t->node), next);
+	return !next || result == HOP_UNKNOWN;
+}
+
+static void tell_back(struct telling *t)
+{
+	const char *next = tell_passage(t, false, HOP_UNKNOWN);
+
+	if (next)
+		add_note(t, out_text(t->out, "%s cannot pass answers on: run '%s' there", t->node,
+				     next));
+}
+
+/* ---- one packet's hooks */
+
+static void tell_vanishing(struct telling *t, const struct sighting *seen)
+{
+	bool legacy = t->facts->sides[t->which].news.legacy, plain = cure_is_plain(seen->in);
+
+	add_hop(t, HOP_UNKNOWN, "no nftables rule drops it, and it does not go on",
+		out_text(t->out, "possible causes: %sits size, its TTL, rp_filter, IPVS, a queue",
+			 legacy ? "iptables-legacy, " : ""));
+	conclude(t, HOP_UNKNOWN, out_text(t->out, "last seen on %s", t->node),
+		 legacy ? "weftctl doctor"
+			: out_text(t->out, "%s from %s%s%s", route_command(t, &seen->first.to),
+				   address_text(t, &seen->first.from), plain ? " iif " : "",
+				   plain ? seen->in : ""));
+}
+
+/* False: the packet is dropped. */
+static bool tell_sighting(struct telling *t, const struct sighting *seen)
+{
+	const struct watch_message *news = &t->facts->sides[t->which].news;
+	bool inner = seen == &news->packet;
+	const char *as = is_translated(seen)
+				 ? out_text(t->out, "translated to %s", flow_text(t, &seen->last))
+				 : "";
+	const char *outer = is_wireguard(t, seen) ? "WireGuard packet " : "tunnel packet ";
+
+	if (seen->fate != FATE_UNSEEN) {
+		t->silent = t->silent && !inner && is_wireguard(t, seen);
+		add_hop(t, HOP_OK,
+			out_text(t->out, "%s%s %s%s", inner ? "" : outer,
+				 flow_text(t, &seen->first),
+				 *seen->in ? "enters by " : "is sent by the node", seen->in),
+			"");
+	}
+	if (seen->fate == FATE_DROPPED) {
+		(seen->by_policy ? tell_refusal : tell_drop)(t, seen);
+		return false;
+	}
+	if (inner && !tell_onward(t, news))
+		return false;
+	if (seen->fate == FATE_SEEN)
+		tell_vanishing(t, seen);
+	else if (seen->fate == FATE_LOCAL)
+		add_hop(t, HOP_OK, "passes all rules, and is handed to the node", as);
+	else if (seen->fate == FATE_LEFT)
+		add_hop(t, HOP_OK,
+			out_text(t->out, "passes all rules, and leaves by %s", seen->out), as);
+	return true;
+}
+
+/* ---- one node */
+
+/* A watch that has not ended properly proves no silence. */
+static bool has_watched(const struct trace_side *side)
+{
+	const struct watch_message *news = &side->news;
+
+	return news->step == WATCH_ENDED ||
+	       (news->step == WATCH_RUNS &&
+		(news->packet.fate != FATE_UNSEEN || news->tunnel.fate != FATE_UNSEEN));
+}
+
+static void tell_absence(struct telling *t, const struct trace_side *side)
+{
+	const char *why = out_text(t->out,
+				   "its agent %s, or behind a firewall. Run 'weftctl doctor' there",
+				   side->asked ? "does not answer: it may be stopped, older"
+					       : "cannot be reached: it may be stopped");
+
+	if (side->news.step == WATCH_REFUSED)
+		why = side->news.text;
+	add_hop(t, HOP_UNKNOWN, "this node was not watched", out_text(t->out, "%s", why));
+	conclude(t, HOP_UNKNOWN, out_text(t->out, "%s was not watched", t->node),
+		 trace_command(t, &t->facts->flow, ""));
+}
+
+/* Only a tunnel packet passes the hooks whatever the flowtable has, and keeps its inner header. */
+static bool is_lost_between(const struct trace_facts *facts)
+{
+	const struct watch_message *receiver = &facts->sides[RECEIVER].news;
+
+	return facts->had_time && receiver->step == WATCH_ENDED && !receiver->lossy &&
+	       receiver->tunnel.fate == FATE_UNSEEN && receiver->packet.fate == FATE_UNSEEN;
+}
+
+static void tell_loss(struct telling *t)
+{
+	const struct trace_side *sender = &t->facts->sides[SENDER];
+	const struct flow *outer = &sender->news.tunnel.last;
+	bool wg = is_wireguard(t, &sender->news.tunnel);
+	unsigned port = wg ? outer->port : t->core->settings.vxlan_port;
+
+	add_hop(t, HOP_DROPPED, "the tunnel packet does not reach this node's rules",
+		out_text(t->out,
+			 "allow UDP %u from %s to %s in the security groups, ACLs and firewalls "
+			 "between the machines",
+			 port, address_text(t, &outer->from), address_text(t, &outer->to)));
+	add_note(t,
+		 out_text(t->out,
+			  "if that port cannot be opened, give all nodes another --%s-port. If the "
+			  "next command shows packets, a filter at the node's interface (tc, XDP, "
+			  "netdev) drops them",
+			  wg ? "wireguard" : "vxlan"));
+	conclude(t, HOP_DROPPED, out_text(t->out, "lost between %s and %s", sender->name, t->node),
+		 out_text(t->out, "tcpdump -ni any udp port %u and src host %s", port,
+			  address_text(t, &outer->from)));
+}
+
+static void tell_no_packet(struct telling *t, const struct watch_message *news, size_t which)
+{
+	if (news->tunnel.fate == FATE_UNSEEN || is_wireguard(t, &news->tunnel))
+		add_hop(t, HOP_UNKNOWN, "no such packet was seen", "");
+	else if (news->tunnel.fate != FATE_SEEN)
+		add_hop(t, HOP_UNKNOWN,
+			which == SENDER ? "the packet in the next tunnel packet passed no rule"
+					: "the packet inside passed no rule",
+			"established connections take the fast path; open a new one");
+}
+
+static void tell_no_tunnel_packet(struct telling *t)
+{
+	add_hop(t, HOP_UNKNOWN, "no tunnel packet follows",
+		"possible causes: the tunnel lacks the peer, or the underlay a route to it");
+	conclude(t, HOP_UNKNOWN, out_text(t->out, "last seen on %s", t->node), "weftctl peers");
+}
+
+/* The sender's node knows the end only if no other node is to receive the packet. */
+static void tell_end(struct telling *t, const struct sighting *seen, size_t which)
+{
+	bool last = which == RECEIVER || uid_is_zero(&t->facts->sides[RECEIVER].uid);
+	bool diverted = t->report->to.type != END_OUTSIDE && is_translated(seen) &&
+			!ip_eq(&seen->last.to, &t->facts->flow.to);
+
+	if (last && is_delivered(seen) && !diverted)
+		conclude(t, HOP_OK, "arrives", "");
+	else if (is_translated(seen) && *flow_end_at(t->core, &seen->last.to).node)
+		conclude(t, HOP_UNKNOWN, out_text(t->out, "%s changes its addresses", t->node),
+			 trace_command(t, &seen->last, ""));
+	else if (last && seen->fate == FATE_LEFT)
+		conclude(t, HOP_UNKNOWN,
+			 out_text(t->out, "leaves %s, and Weft sees no further", t->node), "");
+}
+
+/* False: the packet's way has ended. */
+static bool tell_side(struct telling *t, size_t which)
+{
+	const struct trace_side *side = &t->facts->sides[which];
+	const struct watch_message *news = &side->news;
+
+	t->node = out_text(t->out, "%s", side->name);
+	t->which = which;
+	if (!has_watched(side)) {
+		tell_absence(t, side);
+		return true;
+	}
+	if (news->legacy)
+		add_note(t, out_text(t->out,
+				     "%s has iptables-legacy, whose rules are not seen: "
+				     "read 'iptables-legacy-save -c' there",
+				     t->node));
+	if (news->lossy)
+		add_note(t, out_text(t->out, "%s has lost some of its kernel's reports", t->node));
+	if (which == RECEIVER && is_lost_between(t->facts)) {
+		tell_loss(t);
+		return false;
+	}
+	if (which == RECEIVER && !tell_sighting(t, &news->tunnel))
+		return false;
+	if (which == SENDER)
+		tell_back(t);
+	if (news->packet.fate == FATE_UNSEEN)
+		tell_no_packet(t, news, which);
+	if (!tell_sighting(t, &news->packet) ||
+	    (which == SENDER && !tell_sighting(t, &news->tunnel)))
+		return false;
+	if (which == SENDER && awaits_tunnel(&news->packet) && news->tunnel.fate == FATE_UNSEEN)
+		tell_no_tunnel_packet(t);
+	if (which == RECEIVER)
+		tell_back(t);
+	tell_end(t, &news->packet, which);
+	return true;
+}
+
+/* ---- the whole */
+
+static void tell_silence(struct telling *t)
+{
+	const struct trace_facts *facts = t->facts;
+	const struct flow *flow = &facts->flow;
+	bool can_send = !facts->sent && (flow->protocol == 0 || flow->protocol == PROTOCOL_TCP ||
+					 flow->protocol == PROTOCOL_UDP);
+	const char *next = can_send ? trace_command(t, flow, " --send") : "";
+
+	t->node = *t->report->from.node ? t->report->from.node : t->core->settings.name;
+	add_note(t, "a trace needs a new packet to a pod's or node's address: established "
+		    "connections may take the fast path, which passes no rule");
+	if (t->report->from.type == END_POD) {
+		add_note(t,
+			 "if the pod did send, the fault may be inside it: 'weftctl doctor' looks "
+			 "there, and --send does not");
+		next = out_text(t->out, "weftctl doctor%s%s", can_send ? " && " : "", next);
+	}
+	conclude(t, HOP_UNKNOWN, "no packet was seen", next);
+}
+
+/* A packet that is due for the tunnel misses it by a route or rule of another program. */
+static void tell_stray(struct telling *t)
+{
+	const struct trace_side *from = &t->facts->sides[SENDER];
+	const struct sighting *seen = &from->news.packet;
+	const struct ip *to = &t->facts->flow.to;
+	bool due = !t->core->settings.direct &&
+		   (t->report->to.type == END_POD ||
+		    (to->len == 4 && prefix_has(t->core->settings.range, ip_last4(to))));
+
+	if (!due || seen->fate != FATE_LEFT || enters_tunnel(seen) || is_delivered(seen))
+		return;
+	t->node = out_text(t->out, "%s", from->name);
+	conclude(t, HOP_UNKNOWN,
+		 out_text(t->out, "leaves %s by %s, not by the tunnel", t->node, seen->out),
+		 "weftctl doctor");
+}
+
+/* The sender holds packets back until its handshake is answered. */
+static void tell_no_session(struct telling *t)
+{
+	const struct trace_side *from = &t->facts->sides[SENDER], *to = &t->facts->sides[RECEIVER];
+
+	if (!enters_tunnel(&from->news.packet) || !is_wireguard(t, &to->news.tunnel) ||
+	    to->news.packet.fate != FATE_UNSEEN)
+		return;
+	t->node = out_text(t->out, "%s", from->name);
+	add_note(t, "the answer to WireGuard's handshake may be lost: trace the other direction");
+	conclude(t, HOP_UNKNOWN, out_text(t->out, "WireGuard does not deliver it on %s", to->name),
+		 "weftctl doctor");
+}
+
+/* The routes only claim their sizes, and the packet that was seen is mostly a small one. */
+static void tell_size(struct telling *t)
+{
+	const struct trace_side *from = &t->facts->sides[SENDER], *to = &t->facts->sides[RECEIVER];
+	const char *test = "";
+
+	if (!uid_is_zero(&from->uid) && !uid_is_zero(&to->uid))
+		test = out_text(t->out, ". 'weftctl ping %s' on %s tests the path",
+				cure_is_plain(to->name) ? to->name : "NODE", from->name);
+	add_note(t, out_text(t->out,
+			     "the routes allow packets of up to %u bytes (%s sets the limit), "
+			     "but that size was not tested%s",
+			     t->mtu, t->narrowest, test));
+}
+
+const struct trace_report *trace_hops_report(struct core *core, const struct trace_facts *facts)
+{
+	struct trace_report *report = out_alloc(&core->out, sizeof(*report));
+	struct telling t = { core, &core->out, facts, report, "", true };
+
+	report->from = flow_end_at(core, &facts->flow.from);
+	report->to = flow_end_at(core, &facts->flow.to);
+	report->port = facts->flow.protocol ? wording_port(t.out, &facts->flow) : "any port";
+	for (size_t i = 0; i < TRACE_SIDES; i++)
+		if (!uid_is_zero(&facts->sides[i].uid) && !tell_side(&t, i))
+			break;
+	if (t.silent && !report->summary)
+		tell_silence(&t);
+	tell_stray(&t);
+	if (!report->summary)
+		tell_no_session(&t);
+	conclude(&t, HOP_UNKNOWN, "its end was not seen", "");
+	if (t.mtu && report->verdict != HOP_DROPPED)
+		tell_size(&t);
+	if (report->verdict == HOP_OK && report->to.type == END_POD)
+		add_note(&t, out_text(t.out,
+				      "if the pod does not answer, 'weftctl doctor' on %s looks "
+				      "into it",
+				      report->to.node));
+	if (facts->sent)
+		add_note(&t, "the node sent this packet from its own address. That proves nothing "
+			     "about the forward rules on this node or a pod's egress, and the "
+			     "receiver's policies judged the node");
+	return report;
+}

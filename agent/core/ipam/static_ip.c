@@ -1,0 +1,92 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "core/ipam/static_ip.h"
+
+#include "base/text.h"
+#include "core/node/node.h"
+#include "core/node/reply.h"
+
+static const char advice[] = "request another address; 'weftctl who ADDRESS' explains each";
+
+static uint32_t block_of(const struct core *core, uint32_t ip)
+{
+	return (ip - core->settings.range.ip) / BLOCK_SIZE;
+}
+
+static bool block_may_be_ours(const struct core *core, uint32_t block, const char *ip,
+			      struct answer *ret_why)
+{
+	const struct block_row *row = &core->view.blocks[block];
+	const struct peer_row *owner = ledger_peer_by_uid(&core->view, &row->owner);
+	char limit[TEXT_LEN_MAX + 1];
+
+	if (row->state == BLOCK_COOLING)
+		answer_say(ret_why, ANSWER_TRY_LATER, "retry later; it takes 10 minutes at most",
+			   "%s is in a block that cools", ip);
+	else if (owner && strcmp(owner->name, core->settings.name) != 0)
+		answer_say(ret_why, ANSWER_TRY_LATER, advice, "%s is in a block of the node %s", ip,
+			   owner->name);
+	else if (!owner && core->blocks.n >= ledger_max_blocks(&core->view))
+		answer_say(ret_why, ANSWER_TRY_LATER, advice, "%s needs another block, but %s", ip,
+			   answer_limit_words(core, limit));
+	else
+		return true;
+	return false;
+}
+
+bool exact_may_come(const struct core *core, uint32_t ip, struct answer *ret_why)
+{
+	const struct pod *pod = pods_by_ip(&core->pods, ip);
+	struct prefix range = core->view.config.range;
+	char text[TEXT_IP4_MAX];
+
+	text_ip4(text, ip);
+	if (pod) /* in Kubernetes a tenant reads this, who may not know other tenants' pods */
+		answer_say(ret_why, ANSWER_TRY_LATER, advice, "%s is in use by %s", text,
+			   core->settings.platform ? "another pod" : pod_title(pod));
+	else if (core->view.version == 0)
+		return true;
+	else if (!prefix_has(range, ip))
+		answer_say(ret_why, ANSWER_BAD_CONFIG, advice, "%s is outside the range %s", text,
+			   text_prefix(TEXT_BUF(PREFIX), range.ip, range.len));
+	else if (blocks_is_reserved(range, ip))
+		answer_say(ret_why, ANSWER_BAD_CONFIG, advice, "%s is reserved", text);
+	else
+		return block_may_be_ours(core, block_of(core, ip), text, ret_why);
+	return false;
+}
+
+bool exact_ip6_fits(const struct core *core, const struct pod_request *asked,
+		    struct answer *ret_why)
+{
+	struct prefix48 prefix = ipv6_for_new_pod(core);
+	struct ip given = ip6_of(prefix, core->settings.range, asked->ip);
+	char text[TEXT_IP_MAX];
+
+	if (asked->ip6.len == 0 || ip_eq(&asked->ip6, &given))
+		return true;
+	text_ip(text, asked->ip6.b, asked->ip6.len);
+	if (prefix48_is_none(prefix))
+		answer_say(ret_why, core->settings.ipv6 ? ANSWER_TRY_LATER : ANSWER_BAD_CONFIG,
+			   "request an IPv4 address, or run 'weftctl status' on this node",
+			   "%s cannot be served: this node gives no IPv6 addresses", text);
+	else
+		answer_say(ret_why, ANSWER_BAD_CONFIG,
+			   "request an IPv4 address alone: the IPv6 address follows from it",
+			   "%s is not an address that Weft gives", text);
+	return false;
+}
+
+bool exact_wanted_block(const struct core *core, uint32_t *ret)
+{
+	for (size_t i = 0; i < core->pod_requests.n_hungry; i++) {
+		uint32_t ip = core->pod_requests.hungry[i].request.pod.ip;
+		uint32_t block = block_of(core, ip);
+
+		if (ip && block < core->view.n_blocks &&
+		    core->view.blocks[block].state == BLOCK_FREE) {
+			*ret = block;
+			return true;
+		}
+	}
+	return false;
+}

@@ -1,0 +1,193 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "core/leader/session_check.h"
+
+#include "base/vec.h"
+#include "core/node/node.h"
+
+static bool is_behind(const struct inquiry_agent *agent, const struct link *link)
+{
+	return uid_eq(&agent->uid, &link->uid) && boot_eq(&agent->boot, &link->boot);
+}
+
+static void end_idle_inquiries(struct inquiries *all, struct instant now)
+{
+	for (size_t i = all->n; i-- > 0;)
+		if (instant_diff_ms(now, all->items[i].asked_at) > INQUIRY_IDLE_MS)
+			all->items[i] = all->items[--all->n];
+}
+
+static bool had_rival(const struct inquiries *all, uint64_t epoch)
+{
+	for (size_t i = 0; i < all->n_rivalries; i++)
+		if (all->rivalries[i].epoch == epoch)
+			return true;
+	return false;
+}
+
+static void note_alive(struct core *core, struct inquiry *inquiry)
+{
+	struct inquiries *all = &core->inquiries;
+
+	inquiry->alive = true;
+	if (had_rival(all, inquiry->epoch))
+		return;
+	for (size_t i = all->n_rivalries; i-- > 0;) {
+		const struct peer_row *row = gossip_row(core, &all->rivalries[i].uid);
+
+		if (!row || row->epoch != all->rivalries[i].epoch)
+			all->rivalries[i] = all->rivalries[--all->n_rivalries];
+	}
+	all->rivalries = vec_reserve(all->rivalries, &all->cap_rivalries, all->n_rivalries + 1,
+				     sizeof(*all->rivalries));
+	all->rivalries[all->n_rivalries++] =
+		(struct rivalry){ inquiry->sought.uid, inquiry->epoch };
+}
+
+void inquiries_heard(struct core *core, const struct link *link)
+{
+	end_idle_inquiries(&core->inquiries, core->out.now);
+	for (size_t i = 0; i < core->inquiries.n; i++) {
+		struct inquiry *inquiry = &core->inquiries.items[i];
+
+		if (is_behind(&inquiry->sought, link))
+			note_alive(core, inquiry);
+		if (link->dialled && endpoint_eq(&link->remote, &inquiry->place))
+			inquiry->answers = (struct inquiry_agent){ link->uid, link->boot };
+	}
+}
+
+/* NULL: there are too many. */
+static struct inquiry *inquiry_of(struct core *core, const struct peer_row *row)
+{
+	struct inquiries *all = &core->inquiries;
+
+	end_idle_inquiries(all, core->out.now);
+	for (size_t i = 0; i < all->n; i++)
+		if (all->items[i].epoch == row->epoch)
+			return &all->items[i];
+	if (all->n == INQUIRIES_MAX)
+		return NULL;
+	all->items = vec_reserve(all->items, &all->cap, all->n + 1, sizeof(*all->items));
+	all->items[all->n] = (struct inquiry){
+		.epoch = row->epoch,
+		.sought = { row->uid, row->boot },
+		.asked_at = core->out.now,
+		.dial_at = core->out.now,
+	};
+	return &all->items[all->n++];
+}
+
+void inquiries_twin_refused(struct core *core, const struct link *link)
+{
+	const struct peer_row *row = gossip_row(core, &link->uid);
+
+	if (keeper_is_active(core->keeper) && row && !boot_eq(&row->boot, &link->boot))
+		(void)inquiry_of(core, row);
+}
+
+/* A record may be late, and may name another place: the search begins again. */
+static void read_record(struct core *core, struct inquiry *inquiry, const struct member *member)
+{
+	if (inquiry->n_records > 0 && member->incarnation == inquiry->incarnation &&
+	    member->version == inquiry->version)
+		return;
+	if (++inquiry->n_records == INQUIRY_RECORDS_ALIVE)
+		note_alive(core, inquiry);
+	inquiry->incarnation = member->incarnation;
+	inquiry->version = member->version;
+	inquiry->answers = (struct inquiry_agent){ 0 };
+	inquiry->silent_ms = 0;
+}
+
+/* Silence counts only while the accusation stands. The dial has one turn before that. */
+static void search_session(struct core *core, struct inquiry *inquiry, bool proven,
+			   int64_t passed_ms)
+{
+	uint32_t slot = members_find(&core->members, &inquiry->sought.uid);
+
+	if (instant_reached(core->out.now, inquiry->dial_at)) {
+		inquiry->dial_at = instant_add_ms(core->out.now, INQUIRY_DIAL_MS);
+		(void)dial_probe_at(core, &inquiry->place);
+	}
+	/* When all nodes are replaced there is no third member; the API server stands for one. */
+	if (!proven && core_may_be_cut_off(core, &inquiry->sought.uid))
+		inquiry->silent_ms = 0;
+	else if (slot == MEMBER_NONE || core->members.slots[slot]->accusation ||
+		 MUTANT(no_accusation))
+		inquiry->silent_ms += passed_ms < INQUIRY_STEP_MS ? passed_ms : INQUIRY_STEP_MS;
+	else if (passed_ms > 0 && accusations_make(core, slot))
+		gossip_spread(core, slot, NULL);
+}
+
+static struct endpoint place_of(const struct core *core, const struct peer_row *row)
+{
+	const struct member *member = members_by_uid(&core->members, &row->uid);
+
+	return member && member->control_ip_len ? members_control(member) : row->endpoint;
+}
+
+/* A machine may run on after its Node was replaced. A replayed token has the old Node. */
+static bool has_new_node(const struct peer_row *row, const struct command *command)
+{
+	return command->observed.name_proven &&
+	       GUARD(rival_has_new_node, strcmp(row->node_ref, command->attach.node_ref) != 0);
+}
+
+static enum found find_session(struct core *core, const struct link *link,
+			       const struct peer_row *row, const struct command *command)
+{
+	const struct member *member = members_by_uid(&core->members, &row->uid);
+	struct endpoint place = place_of(core, row);
+	bool proven = command->observed.name_proven;
+	bool same_node = proven || uid_eq(&row->uid, &link->uid);
+	struct inquiry *inquiry;
+	int64_t passed_ms;
+
+	if (uid_eq(&row->uid, &core->settings.uid))
+		return FOUND_ALIVE;
+	/* The link is as good as a dial, so a power cut costs the keeper none. */
+	if (same_node && endpoint_eq(&link->listens, &place) &&
+	    (link->dialled || link->from_listener))
+		return FOUND_ITSELF;
+	inquiry = inquiry_of(core, row);
+	if (!inquiry)
+		return FOUND_NOTHING;
+	passed_ms = instant_diff_ms(core->out.now, inquiry->asked_at);
+	inquiry->asked_at = core->out.now;
+	inquiry->place = place;
+	if (member)
+		read_record(core, inquiry, member);
+	if (inquiry->alive)
+		return FOUND_ALIVE;
+	/* Another uid also waits for silence: two machines of one image may share an address. */
+	if (same_node && is_behind(&inquiry->answers, link))
+		return FOUND_ITSELF;
+	search_session(core, inquiry, proven, passed_ms);
+	if (inquiry->silent_ms < INQUIRY_SILENCE_MS)
+		return FOUND_NOTHING;
+	if (had_rival(&core->inquiries, row->epoch) && !has_new_node(row, command))
+		return FOUND_RIVALLED;
+	return is_behind(&inquiry->answers, link) ? FOUND_ITSELF : FOUND_AWAY;
+}
+
+bool inquiries_stamp(struct core *core, const struct link *link, struct command *command)
+{
+	const struct peer_row *row = ledger_contested_row(&core->view, command);
+
+	if (!row)
+		return true;
+	command->observed.found = find_session(core, link, row, command);
+	return command->observed.found != FOUND_NOTHING;
+}
+
+/* readdress.c has searched for a file's keeper. */
+void inquiries_stamp_own(const struct core *core, struct command *command)
+{
+	const struct peer_row *row = ledger_contested_row(&core->view, command);
+	struct endpoint place = row ? place_of(core, row) : command->observed.endpoint;
+
+	if (GUARD(keeper_in_place, endpoint_eq(&place, &command->observed.endpoint)))
+		command->observed.found = FOUND_ITSELF;
+	else
+		command->observed.found = FOUND_AWAY;
+}

@@ -1,0 +1,253 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "core/leader/token_review.h"
+
+#include <sodium/crypto_generichash.h>
+
+#include "base/vec.h"
+#include "base/xalloc.h"
+#include "core/node/node.h"
+
+void reviews_done(struct reviews *reviews)
+{
+	for (size_t i = 0; i < reviews->n; i++)
+		free(reviews->items[i].token);
+	free(reviews->items);
+	free(reviews->own_token);
+	quota_done(&reviews->quota);
+}
+
+static struct hash hash_name(const char *name)
+{
+	struct hash hash;
+
+	(void)crypto_generichash(hash.b, sizeof(hash.b), (const uint8_t *)name, strlen(name), NULL,
+				 0);
+	return hash;
+}
+
+static struct hash review_key(const struct command *command, struct bytes token)
+{
+	const char *name = command->attach.name;
+	crypto_generichash_state state;
+	struct hash key;
+
+	(void)crypto_generichash_init(&state, command->uid.b, sizeof(command->uid.b),
+				      sizeof(key.b));
+	(void)crypto_generichash_update(&state, (const uint8_t *)name, strlen(name) + 1);
+	(void)crypto_generichash_update(&state, token.data, token.len);
+	(void)crypto_generichash_final(&state, key.b, sizeof(key.b));
+	return key;
+}
+
+static struct bytes copy_token(struct core *core, const uint8_t *token, size_t len)
+{
+	return (struct bytes){ memcpy(out_alloc(&core->out, len), token, len), len };
+}
+
+static void end_old_reviews(struct reviews *all, struct instant now)
+{
+	size_t n = 0;
+
+	for (size_t i = 0; i < all->n; i++)
+		if (GUARD(review_is_fresh, !instant_reached(now, all->items[i].until)))
+			all->items[n++] = all->items[i];
+		else
+			free(all->items[i].token);
+	all->n = n;
+}
+
+static size_t count_reviews(const struct reviews *all, enum review_state state)
+{
+	size_t n = 0;
+
+	for (size_t i = 0; i < all->n; i++)
+		n += all->items[i].state == state;
+	return n;
+}
+
+/* ---- weft-kube */
+
+static void settle_review(struct review *review, const struct platform_finding *finding,
+			  struct instant now)
+{
+	struct hash node = hash_name(finding->node);
+
+	if (finding->result == FINDING_FAILED)
+		review->state = REVIEW_FAILED;
+	else if (GUARD(token_is_valid, finding->result == FINDING_YES) &&
+		 GUARD(token_is_of_node, hash_eq(&node, &review->name)))
+		review->state = REVIEW_PROVEN;
+	else
+		review->state = REVIEW_REJECTED;
+	review->until = instant_add_ms(now, review->state == REVIEW_FAILED ? REVIEW_RETRY_MS
+									   : REVIEW_VALID_MS);
+	memcpy(review->ref, finding->ref, sizeof(review->ref));
+}
+
+void reviews_told(struct core *core, const struct platform_news *news)
+{
+	struct reviews *all = &core->reviews;
+
+	if (news->token.len) {
+		free(all->own_token);
+		all->own_token = xmemdup(news->token.data, news->token.len);
+		all->own_len = news->token.len;
+	}
+	end_old_reviews(all, core->out.now);
+	for (size_t f = 0; f < news->n_findings; f++)
+		for (size_t i = 0; i < all->n; i++)
+			if (all->items[i].state == REVIEW_ASKED &&
+			    all->items[i].question == news->findings[f].id)
+				settle_review(&all->items[i], &news->findings[f], core->out.now);
+}
+
+size_t reviews_ask(struct core *core, size_t room, struct platform_question *ret)
+{
+	struct reviews *all = &core->reviews;
+	size_t n = 0, n_asked = count_reviews(all, REVIEW_ASKED);
+
+	for (size_t i = 0; i < all->n && n_asked + n < room; i++) {
+		struct review *review = &all->items[i];
+
+		if (review->state != REVIEW_WAITING)
+			continue;
+		review->state = REVIEW_ASKED;
+		review->until = instant_add_ms(core->out.now, PLATFORM_QUESTION_MS);
+		review->question = platform_question_id(core);
+		ret[n++] = (struct platform_question){
+			review->question, copy_token(core, review->token, review->token_len), ""
+		};
+		free(review->token);
+		review->token = NULL;
+	}
+	return n;
+}
+
+/* ---- ATTACH */
+
+bool reviews_own_token(struct core *core, const struct uid *to, struct bytes *ret)
+{
+	const struct reviews *all = &core->reviews;
+
+	*ret = (struct bytes){ 0 };
+	if (!core->settings.platform ||
+	    !GUARD(token_if_needed, !gossip_row(core, &core->settings.uid)) ||
+	    !GUARD(token_for_keeper, ledger_is_keeper(&core->view, to)))
+		return true;
+	if (all->own_len)
+		*ret = copy_token(core, all->own_token, all->own_len);
+	return ret->len > 0;
+}
+
+/* The oldest result gives way: its ATTACH has had the most time. */
+static bool make_room(struct reviews *all)
+{
+	size_t at = 0;
+
+	if (count_reviews(all, REVIEW_WAITING) + count_reviews(all, REVIEW_ASKED) ==
+	    REVIEWS_OPEN_MAX)
+		return false;
+	if (all->n < REVIEWS_MAX)
+		return true;
+	while (all->items[at].state <= REVIEW_ASKED)
+		at++;
+	vec_close_gap(all->items, all->n--, at, sizeof(*all->items));
+	return true;
+}
+
+/* NULL: too many. */
+static const struct review *review_of(struct core *core, const struct uid *source,
+				      const struct command *command, struct bytes token)
+{
+	struct reviews *all = &core->reviews;
+	struct hash key = review_key(command, token);
+
+	end_old_reviews(all, core->out.now);
+	for (size_t i = 0; i < all->n; i++)
+		if (hash_eq(&all->items[i].key, &key))
+			return &all->items[i];
+	if (!make_room(all) ||
+	    !GUARD(reviews_are_paced,
+		   quota_spend(&all->quota, source, 0, REVIEW_INTERVAL_MS, core->out.now) == 0))
+		return NULL;
+	all->items = vec_reserve(all->items, &all->cap, all->n + 1, sizeof(*all->items));
+	all->items[all->n] = (struct review){
+		.key = key,
+		.name = hash_name(command->attach.name),
+		.until = instant_add_ms(core->out.now, REVIEW_VALID_MS),
+		.token = xmemdup(token.data, token.len),
+		.token_len = token.len,
+	};
+	return &all->items[all->n++];
+}
+
+static void stamp_ref(struct command *command, const char *ref)
+{
+	memcpy(command->attach.node_ref, ref, strlen(ref) + 1);
+}
+
+/* Only a row with a reference is reclaimed when its Node is gone. */
+static void stamp_proven(struct command *command, const char *ref)
+{
+	command->observed.name_proven = true;
+	stamp_ref(command, ref[0] ? ref : "?");
+}
+
+void reviews_stamp_own(const struct core *core, struct command *command)
+{
+	if (core->settings.platform)
+		stamp_proven(command, platform_node_ref(core));
+}
+
+static bool may_be_plain(const struct core *core, const char *name)
+{
+	const struct peer_row *row = ledger_peer(&core->view, name);
+
+	return GUARD(plain_nodes_allowed, core->settings.plain_nodes) &&
+	       GUARD(plain_is_unlisted,
+		     core->platform.whole.number && !platform_lists(core, name)) &&
+	       GUARD(plain_has_no_node, !row || row->status != PEER_ATTACHED || !row->node_ref[0]);
+}
+
+enum outcome reviews_stamp(struct core *core, const struct uid *source, struct command *command,
+			   const char **ret_why)
+{
+	const struct peer_row *own = gossip_row(core, &command->uid);
+	struct bytes token = command->attach.token;
+	const struct review *review;
+
+	command->attach.token = (struct bytes){ 0 };
+	if (!core->settings.platform)
+		return OUTCOME_OK;
+	stamp_ref(command, own ? own->node_ref : "");
+	if (own && GUARD(row_proves_its_name, strcmp(own->name, command->attach.name) == 0))
+		return OUTCOME_OK;
+	/* The ledger may not refuse this: a command that waits can take the row away first. */
+	if (own) {
+		*ret_why = out_text(&core->out,
+				    "this node's identity belongs to the name %.64s -> remove its "
+				    "identity file to join as a new node",
+				    own->name);
+		return OUTCOME_DENIED;
+	}
+	/* Not DENIED: a fenced agent shows its token as soon as it has the ledger. */
+	*ret_why =
+		"in Kubernetes a node joins with the token of Weft's pod; a host that is no Node "
+		"needs a name of its own, and --plain-nodes in Weft's DaemonSet";
+	if (token.len == 0)
+		return may_be_plain(core, command->attach.name) ? OUTCOME_OK : OUTCOME_BUSY;
+	review = review_of(core, source, command, token);
+	if (review && review->state == REVIEW_PROVEN) {
+		stamp_proven(command, review->ref);
+		return OUTCOME_OK;
+	}
+	if (review && review->state == REVIEW_REJECTED) {
+		*ret_why =
+			"the API server does not confirm that this agent's pod runs on the Node of "
+			"this name: check --name, and recreate Weft's pod on this node";
+		return OUTCOME_DENIED;
+	}
+	*ret_why = "the keeper waits for the API server to review this node's token; if this "
+		   "lasts, read the log of weft-kube on the keeper's node";
+	return OUTCOME_BUSY;
+}

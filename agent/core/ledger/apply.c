@@ -1,0 +1,458 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The law (protocol.md 3.3). One function changes the ledger, and it reads nothing but the ledger
+ * and the command with the keeper's stamp. test/model/ledger.pml abstracts this file: its
+ * ledger() has a branch for each command that moves a block or a session.
+ *
+ * A command acts once, however often it comes and whatever its outcome: its seq and its reply stay
+ * in the row, and a smaller seq or another epoch is OLD. The exceptions carry their own guard:
+ * ATTACH and RAISE name the version that they read, RECLAIM an epoch, THAW asks for the keeper's
+ * own observation.
+ */
+#include <assert.h>
+
+#include "core/api/mutants.h"
+#include "core/ledger/allocate.h"
+#include "core/ledger/apply_common.h"
+#include "core/ledger/ledger.h"
+#include "core/ledger/rows.h"
+
+/* ---- commands of a session: the ledger's version is raised, `row` is the session's next row */
+
+static uint32_t count_blocks(const struct ledger *ledger, enum block_state state)
+{
+	uint32_t n = 0;
+
+	for (uint32_t i = 0; i < ledger->n_blocks; i++)
+		n += ledger->blocks[i].state == state;
+	return n;
+}
+
+/* How many blocks this ACQUIRE may give at most; the sentence says which bound it was. */
+static size_t acquire_bound(const struct ledger_chooser *chooser, uint32_t count,
+			    struct reply *reply)
+{
+	size_t most = count;
+	uint32_t limit = ledger_max_blocks(chooser->ledger);
+	size_t room = limit > chooser->n_own ? limit - chooser->n_own : 0;
+	uint32_t share = ledger_fair_share(chooser->ledger, chooser->members);
+
+	/* No refusal: after a restart an honest agent may ask before its view shows a grant. */
+	if (!GUARD(acquire_room, most <= room)) {
+		most = room;
+		ledger_say(reply, OUTCOME_OK, "%u blocks requested -> %zu: one node may own %u",
+			   count, most, limit);
+	}
+	if (most > GRANT_BLOCKS_MAX) {
+		most = GRANT_BLOCKS_MAX;
+		ledger_say(reply, OUTCOME_OK, "%u blocks requested -> %zu, the most at once", count,
+			   most);
+	}
+	if (chooser->n_own == 0 && !GUARD(acquire_share, most <= share)) {
+		most = share;
+		ledger_say(reply, OUTCOME_OK,
+			   "%u blocks requested -> %zu, the fair share of %u nodes", count, most,
+			   chooser->members);
+	}
+	return most;
+}
+
+static void say_no_space(const struct ledger *ledger, struct reply *reply)
+{
+	ledger_say(reply, OUTCOME_NO_SPACE,
+		   "no free block: %u of %u are owned, %u cool -> wait for a node to release "
+		   "one, or see 'weftctl range --help'",
+		   count_blocks(ledger, BLOCK_OWNED), ledger->n_blocks,
+		   count_blocks(ledger, BLOCK_COOLING));
+	reply->retry_ms = LEDGER_NO_SPACE_RETRY_MS;
+}
+
+static void grant(struct ledger *ledger, const struct uid *uid, uint32_t block, struct reply *reply)
+{
+	ledger_set_block(ledger, block, BLOCK_OWNED, uid, EVIDENCE_GRANTED);
+	reply->blocks[reply->n_blocks++] = block;
+	reply->outcome = OUTCOME_OK;
+}
+
+/* No refusal: the sender's view was old, and this version shows it the reason. */
+static void acquire_exact(struct ledger *ledger, const struct command *command, struct reply *reply)
+{
+	uint32_t block = command->acquire.block;
+
+	if (block < ledger->n_blocks &&
+	    GUARD(exact_free, ledger->blocks[block].state == BLOCK_FREE))
+		grant(ledger, &command->uid, block, reply);
+	else
+		ledger_say(reply, OUTCOME_OK, "block %u is not free -> none granted", block);
+}
+
+static void acquire(struct ledger *ledger, const struct command *command, struct reply *reply)
+{
+	const struct acquire *acquire = &command->acquire;
+	struct ledger_chooser chooser;
+	size_t most;
+	uint32_t block;
+
+	ledger_chooser_init(&chooser, ledger, &command->uid, command->observed.members);
+	most = acquire_bound(&chooser, acquire->count, reply);
+	if (acquire->exact && GUARD(exact_room, most > 0)) {
+		acquire_exact(ledger, command, reply);
+		return;
+	}
+	while (reply->n_blocks < most && ledger_choose(&chooser, most - reply->n_blocks, &block))
+		grant(ledger, &command->uid, block, reply);
+	if (!GUARD(acquire_some, acquire->count > 0))
+		ledger_say(reply, OUTCOME_DENIED, "no block requested -> none granted");
+	else if (most > 0 && reply->n_blocks == 0)
+		say_no_space(ledger, reply);
+	else if (reply->n_blocks < most)
+		ledger_say(reply, OUTCOME_OK, "%u blocks requested -> %zu, no more are free",
+			   acquire->count, reply->n_blocks);
+}
+
+/* What is not the sender's is passed over: "not mine any more" holds for it already. */
+static void release(struct ledger *ledger, const struct command *command, struct reply *reply)
+{
+	size_t released = 0;
+
+	for (size_t i = 0; i < command->blocks.n; i++) {
+		uint32_t block = command->blocks.block[i];
+
+		if (block >= ledger->n_blocks ||
+		    !GUARD(release_own, ledger_block_is_of(&ledger->blocks[block], &command->uid)))
+			continue;
+		ledger_set_block(ledger, block, BLOCK_COOLING, NULL, EVIDENCE_RELEASED);
+		released++;
+	}
+	reply->outcome = OUTCOME_OK;
+	if (released < command->blocks.n)
+		ledger_say(reply, OUTCOME_OK, "%zu blocks named, %zu of them its own -> these cool",
+			   command->blocks.n, released);
+}
+
+static void leave(struct ledger *ledger, const struct uid *uid, struct peer_row *row,
+		  struct reply *reply)
+{
+	row->status = PEER_LEFT;
+	for (uint32_t i = 0; i < ledger->n_blocks; i++)
+		if (GUARD(leave_own, ledger_block_is_of(&ledger->blocks[i], uid)))
+			ledger_set_block(ledger, i, BLOCK_COOLING, NULL, EVIDENCE_LEFT);
+	reply->outcome = OUTCOME_OK;
+}
+
+static void act(struct ledger *ledger, const struct command *command, struct peer_row *row,
+		struct reply *reply)
+{
+	switch (command->op) {
+	case COMMAND_ACQUIRE:
+		acquire(ledger, command, reply);
+		break;
+	case COMMAND_RELEASE:
+		release(ledger, command, reply);
+		break;
+	case COMMAND_LEAVE:
+		leave(ledger, &command->uid, row, reply);
+		break;
+	case COMMAND_UNKNOWN:
+	case COMMAND_RANGE:
+	case COMMAND_PREFIX:
+	case COMMAND_LIMIT:
+	case COMMAND_ATTACH:
+	case COMMAND_KEEPER:
+	case COMMAND_THAW:
+	case COMMAND_RAISE:
+	case COMMAND_RECLAIM:
+		assert(false && "not a command of a session");
+	}
+}
+
+/* What it was answered then, in words that are true now: a pod may wait for it. */
+static void repeat_reply(const struct stored_reply *stored, struct reply *reply)
+{
+	if (stored->outcome == OUTCOME_OK) {
+		ledger_say(reply, OUTCOME_OK, "done already -> the ledger shows it");
+	} else if (stored->outcome == OUTCOME_NO_SPACE) {
+		ledger_say(reply, OUTCOME_NO_SPACE,
+			   "no block was free when it was requested -> request it again");
+		reply->retry_ms = LEDGER_NO_SPACE_RETRY_MS;
+	} else {
+		ledger_say(reply, stored->outcome,
+			   "denied when it was requested -> nothing granted");
+	}
+	reply->n_blocks = stored->n_blocks;
+	for (size_t i = 0; i < stored->n_blocks; i++)
+		reply->blocks[i] = stored->blocks[i];
+}
+
+/* Seq 0 is none: last_seq is 0 after ATTACH, whose reply must not answer another command. */
+static bool session_is_current(const struct peer_row *row, const struct command *command,
+			       struct reply *reply)
+{
+	if (!row) {
+		ledger_say(reply, OUTCOME_DENIED,
+			   "the ledger does not know this node -> attach first");
+		return false;
+	}
+	reply->epoch = row->epoch;
+	if (!GUARD(session_epoch, command->epoch == row->epoch))
+		ledger_say(reply, OUTCOME_OLD,
+			   "session %llu of %.*s is over, the ledger has %llu -> nothing done",
+			   (unsigned long long)command->epoch, NAME_SHOWN, row->name,
+			   (unsigned long long)row->epoch);
+	else if (!GUARD(seq_given, command->seq > 0) ||
+		 !GUARD(seq_order, command->seq >= row->last_seq))
+		ledger_say(reply, OUTCOME_OLD,
+			   "command %llu came after command %llu -> nothing done",
+			   (unsigned long long)command->seq, (unsigned long long)row->last_seq);
+	else if (!GUARD(seq_once, command->seq != row->last_seq))
+		repeat_reply(&row->last_reply, reply);
+	else if (!GUARD(session_attached, row->status == PEER_ATTACHED))
+		ledger_say(reply, OUTCOME_FENCED, "%.*s %s -> attach again", NAME_SHOWN, row->name,
+			   row->status == PEER_LEFT ? "has left the cluster"
+						    : "was declared dead and its session ended");
+	else
+		return true;
+	return false;
+}
+
+static bool apply_in_session(struct ledger *ledger, const struct command *command,
+			     struct reply *reply)
+{
+	const struct peer_row *row = ledger_peer_by_uid(ledger, &command->uid);
+	uint16_t granted[GRANT_BLOCKS_MAX];
+	struct peer_row next;
+
+	if (!session_is_current(row, command, reply))
+		return false;
+	next = *row;
+	next.changed = ++ledger->version;
+	act(ledger, command, &next, reply);
+	next.last_seq = command->seq;
+	next.last_reply = (struct stored_reply){
+		.outcome = reply->outcome,
+		.n_blocks = (uint8_t)reply->n_blocks,
+		.blocks = granted,
+	};
+	for (size_t i = 0; i < reply->n_blocks; i++)
+		granted[i] = (uint16_t)reply->blocks[i];
+	ledger_put_peer(ledger, &next);
+	return true;
+}
+
+/* ---- THAW, RAISE and RECLAIM: a keeper's own, outside every session */
+
+static bool may_thaw(const struct ledger *ledger, uint32_t block, uint64_t cooled)
+{
+	return block < ledger->n_blocks &&
+	       GUARD(thaw_cooling, ledger->blocks[block].state == BLOCK_COOLING) &&
+	       GUARD(thaw_same_cooling, ledger->blocks[block].changed <= cooled);
+}
+
+static bool apply_thaw(struct ledger *ledger, const struct command *command, struct reply *reply)
+{
+	const struct block_list *list = &command->blocks;
+	bool any = false;
+
+	if (!GUARD(thaw_by_keeper, ledger_is_keeper(ledger, &command->uid)) ||
+	    !GUARD(thaw_cooled, command->observed.cooled)) {
+		ledger_say(reply, OUTCOME_DENIED,
+			   "only a keeper that saw a block cool may free it");
+		return false;
+	}
+	reply->outcome = OUTCOME_OK;
+	for (size_t i = 0; i < list->n; i++)
+		any = any || may_thaw(ledger, list->block[i], command->observed.cooled);
+	if (!any)
+		return false;
+	ledger->version++;
+	for (size_t i = 0; i < list->n; i++)
+		if (may_thaw(ledger, list->block[i], command->observed.cooled))
+			ledger_set_block(ledger, list->block[i], BLOCK_FREE, NULL,
+					 ledger->blocks[list->block[i]].evidence);
+	return true;
+}
+
+static bool has_session_after(const struct ledger *ledger, uint64_t version)
+{
+	struct ledger_walk walk = ledger_walk_after(ledger, version);
+
+	while (ledger_walk_next(ledger, &walk))
+		if (walk.peer && walk.peer->epoch > version)
+			return true;
+	return false;
+}
+
+static bool apply_raise(struct ledger *ledger, const struct command *command, struct reply *reply)
+{
+	struct ledger_config config = ledger->config;
+
+	if (!GUARD(raise_by_keeper, ledger_is_keeper(ledger, &command->uid))) {
+		ledger_say(reply, OUTCOME_DENIED, "only the keeper may raise the feature level");
+		return false;
+	}
+	if (!GUARD(raise_higher, command->raise.feature_level > config.feature_level) ||
+	    !GUARD(raise_seen, !has_session_after(ledger, command->raise.seen))) {
+		ledger_say(reply, OUTCOME_OLD,
+			   "the level or the members have changed -> nothing done");
+		return false;
+	}
+	config.feature_level = command->raise.feature_level;
+	config.changed = ++ledger->version;
+	ledger_put_config(ledger, &config);
+	reply->outcome = OUTCOME_OK;
+	return true;
+}
+
+/* Blocks cool for 10 min, so the ledger itself has the count, for any keeper. */
+size_t ledger_reclaim_room(const struct ledger *ledger)
+{
+	struct ledger_walk walk = ledger_walk_after(ledger, 0);
+	size_t n_cooling = 0, most;
+	uint64_t last = 0;
+
+	while (ledger_walk_next(ledger, &walk)) {
+		const struct block_row *row = walk.peer ? NULL : &ledger->blocks[walk.block];
+
+		if (row && row->state == BLOCK_COOLING && row->evidence == EVIDENCE_NODE_GONE) {
+			n_cooling += row->changed != last;
+			last = row->changed;
+		}
+	}
+	most = (ledger->n_attached + n_cooling) / 5;
+	most = most < 1 ? 1 : most > LEDGER_RECLAIMS_MAX ? LEDGER_RECLAIMS_MAX : most;
+	return most > n_cooling ? most - n_cooling : 0;
+}
+
+static bool is_new_ban(const struct ledger *ledger, const struct peer_row *row,
+		       const struct command *command)
+{
+	return command->reclaim.stolen && GUARD(ban_once, !ledger_bans(ledger, &row->uid));
+}
+
+static bool may_reclaim(const struct ledger *ledger, const struct peer_row *row,
+			const struct command *command, struct reply *reply)
+{
+	if (!GUARD(reclaim_by_keeper, ledger_is_keeper(ledger, &command->uid)))
+		ledger_say(reply, OUTCOME_DENIED, "only the keeper may forget a node");
+	else if (!row)
+		ledger_say(reply, OUTCOME_DENIED, "the ledger has no node of this name");
+	else if (!GUARD(reclaim_not_keeper, !ledger_is_keeper(ledger, &row->uid)))
+		ledger_say(reply, OUTCOME_DENIED, "the keeper cannot forget itself");
+	else if (!GUARD(reclaim_epoch, row->epoch <= command->reclaim.epoch))
+		ledger_say(reply, OUTCOME_OLD,
+			   "%.*s has joined again in the meantime -> not forgotten", NAME_SHOWN,
+			   row->name);
+	else if (command->reclaim.node_gone &&
+		 !GUARD(reclaim_rate, ledger_reclaim_room(ledger) > 0))
+		ledger_say(reply, OUTCOME_BUSY, "too many nodes were reclaimed in the last 10 min");
+	else if (is_new_ban(ledger, row, command) &&
+		 !GUARD(ban_room, ledger->config.n_banned < BANNED_MAX))
+		ledger_say(reply, OUTCOME_DENIED,
+			   "%d identities are banned, which is the limit -> forget this node "
+			   "without --stolen, and change the cluster's secret",
+			   BANNED_MAX);
+	else
+		return true;
+	return false;
+}
+
+static void ban_uid(struct ledger *ledger, const struct uid *uid)
+{
+	struct ledger_config config = ledger->config;
+	struct uid banned[BANNED_MAX];
+
+	for (size_t i = 0; i < config.n_banned; i++)
+		banned[i] = config.banned[i];
+	banned[config.n_banned++] = *uid;
+	config.banned = banned;
+	config.changed = ledger->version;
+	ledger_put_config(ledger, &config);
+}
+
+static bool apply_reclaim(struct ledger *ledger, const struct command *command, struct reply *reply)
+{
+	const struct peer_row *row = ledger_peer(ledger, command->reclaim.name);
+	enum evidence evidence = command->reclaim.node_gone ? EVIDENCE_NODE_GONE
+							    : EVIDENCE_FORGOTTEN;
+	struct peer_row next;
+
+	if (!may_reclaim(ledger, row, command, reply))
+		return false;
+	reply->outcome = OUTCOME_OK;
+	if (!GUARD(reclaim_once, row->status == PEER_ATTACHED) && !is_new_ban(ledger, row, command))
+		return false;
+	next = *row;
+	next.status = PEER_FENCED;
+	next.changed = ++ledger->version;
+	for (uint32_t i = 0; i < ledger->n_blocks; i++)
+		if (GUARD(reclaim_own, ledger_block_is_of(&ledger->blocks[i], &next.uid)))
+			ledger_reclaim_block(ledger, i, evidence);
+	if (is_new_ban(ledger, row, command))
+		ban_uid(ledger, &next.uid);
+	ledger_put_peer(ledger, &next);
+	return true;
+}
+
+/* Before the rehash: their leaves are still marked. */
+static void date_blocks(struct ledger *ledger, uint32_t minute)
+{
+	struct ledger_walk walk = ledger_walk_after(ledger, ledger->version - 1);
+
+	while (ledger_walk_next(ledger, &walk))
+		if (!walk.peer)
+			ledger->blocks[walk.block].minute = minute;
+}
+
+bool ledger_apply(struct ledger *ledger, const struct command *command, struct reply *reply)
+{
+	uint64_t before = ledger->version;
+	bool changed = false;
+
+	assert(ledger->version > 0);
+	*reply = (struct reply){
+		.seq = command->op == COMMAND_ATTACH ? command->attach.nonce : command->seq,
+		.ledger_version = ledger->version,
+	};
+	if (!ledger_term_admits(ledger, command, reply))
+		return false;
+	switch (command->op) {
+	case COMMAND_KEEPER:
+		changed = ledger_change_term(ledger, command, reply);
+		break;
+	case COMMAND_ATTACH:
+		changed = ledger_attach(ledger, command, reply);
+		break;
+	case COMMAND_ACQUIRE:
+	case COMMAND_RELEASE:
+	case COMMAND_LEAVE:
+		changed = apply_in_session(ledger, command, reply);
+		break;
+	case COMMAND_RANGE:
+		changed = ledger_grow_range(ledger, command, reply);
+		break;
+	case COMMAND_PREFIX:
+		changed = ledger_set_prefix6(ledger, command, reply);
+		break;
+	case COMMAND_LIMIT:
+		changed = ledger_set_limit(ledger, command, reply);
+		break;
+	case COMMAND_THAW:
+		changed = apply_thaw(ledger, command, reply);
+		break;
+	case COMMAND_RAISE:
+		changed = apply_raise(ledger, command, reply);
+		break;
+	case COMMAND_RECLAIM:
+		changed = apply_reclaim(ledger, command, reply);
+		break;
+	case COMMAND_UNKNOWN:
+		ledger_say(reply, OUTCOME_DENIED, "an unknown command -> rejected");
+		break;
+	}
+	if (changed)
+		date_blocks(ledger, command->observed.minute);
+	ledger_expire_rows(ledger, before, ledger->version);
+	ledger_rehash(ledger);
+	reply->ledger_version = ledger->version;
+	return changed;
+}

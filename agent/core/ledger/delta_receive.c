@@ -1,0 +1,358 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The change feed, receiving side: rows on their way into a copy of the ledger.
+ * replica/sync.c receives them, writer.c reads them back from its log. A peer may send anything:
+ * rows that break the law are refused, rows that do not give the signed root are not taken.
+ *
+ * Why frames may come in any order, from several senders, again and again: a row's `changed` only
+ * rises. Once every frame up to `cursor` has come, each row whose newest change is at or below it
+ * is here in that newest form, whatever version it was sent from; and whatever changed later comes
+ * later in the order. Only the last frame must come from a version that none of those held here is
+ * above: an older one would leave out rows that had already moved on when they were sent.
+ */
+#include <assert.h>
+
+#include "core/api/mutants.h"
+#include "core/ledger/ledger.h"
+#include "core/ledger/rows.h"
+
+/* ---- the law of rows that come from outside */
+
+static bool range_is_lawful(const struct ledger_config *config)
+{
+	int bits = config->block_len - config->range.len;
+
+	return bits >= 0 && config->block_len <= 30 && (UINT32_C(1) << bits) <= BLOCKS_MAX &&
+	       (config->range.ip & ~prefix_mask(config->range.len)) == 0;
+}
+
+static bool config_is_lawful(const struct ledger *ledger, const struct ledger_config *config)
+{
+	const struct ledger_config *ours = &ledger->config;
+
+	if (uid_is_zero(&config->keeper) || uuid_is_zero(&config->cluster) ||
+	    !range_is_lawful(config))
+		return false;
+	return !ledger->blocks ||
+	       (uuid_eq(&ours->cluster, &config->cluster) && ours->range.ip == config->range.ip &&
+		ours->block_len == config->block_len);
+}
+
+static bool peer_is_lawful(const struct peer_row *row)
+{
+	return row->name[0] != '\0' && !uid_is_zero(&row->uid) && row->epoch > 0 &&
+	       row->status > PEER_STATUS_UNKNOWN && row->status <= PEER_FENCED &&
+	       row->last_reply.n_blocks <= GRANT_BLOCKS_MAX && row->endpoint.ip_len <= 16;
+}
+
+static bool block_is_lawful(const struct block_change *change, uint32_t n_blocks)
+{
+	bool owned = change->row.state == BLOCK_OWNED || change->row.state == BLOCK_HELD;
+	bool reclaimed = change->row.state == BLOCK_COOLING && change->row.weak;
+
+	return change->block < n_blocks && change->row.state <= BLOCK_HELD &&
+	       (reclaimed || owned != uid_is_zero(&change->row.owner));
+}
+
+static bool rises(uint64_t *last, uint64_t changed)
+{
+	bool rising = changed >= *last;
+
+	*last = changed;
+	return rising;
+}
+
+/* Each row by itself, and the order: after < changed <= upto, ascending. */
+static bool rows_are_lawful(const struct ledger *ledger, const struct rows *rows, uint64_t after,
+			    uint64_t upto)
+{
+	uint32_t n_blocks = ledger->n_blocks;
+	uint64_t last = after + 1;
+
+	if (rows->config) {
+		if (!config_is_lawful(ledger, rows->config) || rows->config->changed <= after)
+			return false;
+		n_blocks = ledger_block_count(rows->config);
+	}
+	if (n_blocks == 0)
+		return false;
+	for (size_t i = 0; i < rows->n_peers; i++)
+		if (!peer_is_lawful(&rows->peers[i]) || !rises(&last, rows->peers[i].changed))
+			return false;
+	if (last > upto && rows->n_peers > 0)
+		return false;
+	last = after + 1;
+	for (size_t i = 0; i < rows->n_blocks; i++)
+		if (!block_is_lawful(&rows->blocks[i], n_blocks) ||
+		    !rises(&last, rows->blocks[i].row.changed))
+			return false;
+	return last <= upto || rows->n_blocks == 0;
+}
+
+static bool numbers_are_lawful(const struct feed *feed)
+{
+	return feed->after <= feed->cursor && feed->cursor <= feed->upto &&
+	       feed->complete == (feed->cursor == feed->upto) &&
+	       (feed->complete || feed->cursor > feed->after);
+}
+
+static bool uids_come_once(const struct ledger *ledger, uint64_t after)
+{
+	struct ledger_walk walk = ledger_walk_after(ledger, after);
+
+	while (ledger_walk_next(ledger, &walk))
+		if (walk.peer && ledger_has_twin(ledger, walk.peer))
+			return false;
+	return true;
+}
+
+/* ---- rows on trial: put in, judged, and taken out again if they are false */
+
+struct trial {
+	struct ledger *ledger;
+	bool stale; /* a row was not newer than the ledger's, and was left out */
+};
+
+static void try_config(struct trial *trial, const struct ledger_config *config)
+{
+	if (!config || config->changed <= trial->ledger->config.changed)
+		return;
+	if (GUARD(feed_range_grows, ledger_block_count(config) >= trial->ledger->n_blocks))
+		ledger_put_config(trial->ledger, config);
+	else
+		trial->stale = true;
+}
+
+static void try_peer(struct trial *trial, const struct peer_row *row)
+{
+	const struct peer_row *old = ledger_peer(trial->ledger, row->name);
+
+	if (old && old->changed >= row->changed) {
+		trial->stale = true;
+		return;
+	}
+	ledger_put_peer(trial->ledger, row);
+}
+
+static void try_block(struct trial *trial, uint32_t block, const struct block_row *row)
+{
+	const struct ledger *ledger = trial->ledger;
+
+	/* The config that made this block lawful may have been left out. */
+	if (block >= ledger->n_blocks || ledger->blocks[block].changed >= row->changed) {
+		trial->stale = true;
+		return;
+	}
+	ledger_put_block(trial->ledger, block, row);
+}
+
+static void try_rows(struct trial *trial, const struct rows *rows)
+{
+	try_config(trial, rows->config);
+	for (size_t i = 0; i < rows->n_peers; i++)
+		try_peer(trial, &rows->peers[i]);
+	for (size_t i = 0; i < rows->n_blocks; i++)
+		try_block(trial, rows->blocks[i].block, &rows->blocks[i].row);
+}
+
+static void try_held(struct trial *trial, const struct ledger *held)
+{
+	struct ledger_walk walk = ledger_walk_after(held, 0);
+
+	try_config(trial, &held->config);
+	while (ledger_walk_next(held, &walk))
+		if (walk.peer)
+			try_peer(trial, walk.peer);
+		else
+			try_block(trial, walk.block, &held->blocks[walk.block]);
+}
+
+static void trial_end(struct trial *trial, bool keep)
+{
+	if (keep)
+		ledger_commit(trial->ledger);
+	else
+		ledger_roll_back(trial->ledger);
+}
+
+/* ---- in */
+
+void intake_init(struct ledger_intake *intake)
+{
+	*intake = (struct ledger_intake){ 0 };
+}
+
+void intake_done(struct ledger_intake *intake)
+{
+	ledger_done(&intake->held);
+}
+
+void intake_restart(struct ledger_intake *intake, uint64_t after)
+{
+	ledger_done(&intake->held);
+	intake->full = after == 0;
+	intake->oldest = 0;
+	intake->cursor = intake->upto = after;
+}
+
+uint64_t intake_wants(const struct ledger_intake *intake, const struct ledger *ledger)
+{
+	if (!intake->full && intake->cursor < ledger->version)
+		return ledger->version;
+	return intake->cursor;
+}
+
+/* Each name and each block once, so that a peer cannot make us hold more than a ledger. False: it
+ * tries to. */
+static bool hold_rows(struct ledger_intake *intake, const struct ledger *ledger,
+		      const struct feed *feed)
+{
+	struct trial trial = { &intake->held };
+
+	try_config(&trial, feed->rows.config ? feed->rows.config : &ledger->config);
+	try_rows(&trial, &feed->rows);
+	if (feed->cursor > intake->cursor)
+		intake->cursor = feed->cursor;
+	if (feed->upto > intake->upto)
+		intake->upto = feed->upto;
+	if (!intake->oldest || feed->upto < intake->oldest)
+		intake->oldest = feed->upto;
+	return intake->held.n_peers <= MEMBERS_MAX;
+}
+
+/* All rows up to feed->upto are in: the root judges them. */
+static enum intake_result seal_version(struct ledger *ledger, const struct feed *feed)
+{
+	ledger_rehash(ledger);
+	if (!hash_eq(&ledger->root, &feed->root))
+		return INTAKE_FALSE;
+	if (ledger->n_peers > MEMBERS_MAX || !uids_come_once(ledger, ledger->version))
+		return INTAKE_REFUSED;
+	ledger->version = feed->upto;
+	ledger->signature = feed->signature;
+	return INTAKE_SHOWN;
+}
+
+static enum intake_result finish_changes(const struct ledger *held, struct ledger *ledger,
+					 const struct feed *feed)
+{
+	enum intake_result result;
+	struct trial trial = { ledger };
+
+	ledger_begin(ledger);
+	try_held(&trial, held);
+	try_rows(&trial, &feed->rows);
+	ledger_expire_rows(ledger, ledger->version, feed->upto);
+	result = seal_version(ledger, feed);
+	trial_end(&trial, result == INTAKE_SHOWN);
+	return result;
+}
+
+static enum intake_result finish_copy(struct ledger *held, struct ledger *ledger,
+				      const struct feed *feed)
+{
+	enum intake_result result;
+
+	ledger_expire_rows(held, 0, feed->upto);
+	result = seal_version(held, feed);
+	if (result != INTAKE_SHOWN)
+		return result == INTAKE_FALSE ? INTAKE_FORGED : result;
+	ledger_move(ledger, held);
+	return INTAKE_SHOWN;
+}
+
+/* A later term need not descend from the ledger, so it comes as a full copy only. */
+static bool copies_later_term(const struct ledger_intake *intake, const struct ledger *ledger,
+			      const struct feed *feed)
+{
+	const struct ledger_config *config = intake->held.blocks ? &intake->held.config
+								 : feed->rows.config;
+
+	return intake->full && config && config->term > ledger->config.term;
+}
+
+/* A session that we hold as ATTACHED may have ended and lost its row, which no frame says. */
+static bool is_behind_horizon(const struct ledger_intake *intake, const struct ledger *ledger,
+			      const struct feed *feed)
+{
+	uint64_t oldest = intake->full ? intake->oldest : ledger->version;
+
+	return oldest > 0 && !GUARD(feed_in_reach, oldest >= ledger_horizon(feed->upto));
+}
+
+static enum intake_result take_frame(struct ledger_intake *intake, struct ledger *ledger,
+				     const struct feed *feed)
+{
+	const struct ledger *known = ledger->version > 0 && !copies_later_term(intake, ledger, feed)
+					     ? ledger
+					     : &intake->held;
+	/* An earlier frame may have brought a larger range. */
+	const struct ledger *widest = intake->held.n_blocks > known->n_blocks ? &intake->held
+									      : known;
+	const struct ledger_config *signer = known->blocks ? &known->config : feed->rows.config;
+
+	/* Another link may have shown us a ledger since the held config came. */
+	if (!rows_are_lawful(widest, &feed->rows, feed->after, feed->cursor) ||
+	    (intake->held.blocks && !config_is_lawful(known, &intake->held.config)))
+		return INTAKE_REFUSED;
+	if (!ledger_verify(signer, feed))
+		return INTAKE_FORGED;
+	if (!GUARD(version_of_term, ledger_term_of(feed->upto) == signer->term))
+		return INTAKE_REFUSED;
+	if (is_behind_horizon(intake, ledger, feed))
+		return INTAKE_BEHIND;
+	if (feed->complete && feed->upto < intake->upto)
+		return INTAKE_GAP;
+	if (feed->complete && !intake->full)
+		return finish_changes(&intake->held, ledger, feed);
+	if (!hold_rows(intake, ledger, feed))
+		return INTAKE_REFUSED;
+	return feed->complete ? finish_copy(&intake->held, ledger, feed) : INTAKE_MORE;
+}
+
+enum intake_result intake_feed(struct ledger_intake *intake, struct ledger *ledger,
+			       const struct feed *feed)
+{
+	enum intake_result result = INTAKE_REFUSED;
+
+	assert(!feed->want);
+	intake->full |= ledger->version == 0;
+	if (numbers_are_lawful(feed)) {
+		if (feed->upto < ledger->version ||
+		    (feed->upto == ledger->version &&
+		     (!intake->full || hash_eq(&feed->root, &ledger->root))))
+			return INTAKE_OLD;
+		intake->cursor = intake_wants(intake, ledger);
+		if (feed->after > intake->cursor)
+			return INTAKE_GAP;
+		result = take_frame(intake, ledger, feed);
+	}
+	if (result != INTAKE_MORE)
+		intake_restart(intake, result == INTAKE_FALSE || result == INTAKE_BEHIND
+					       ? 0
+					       : ledger->version);
+	return result;
+}
+
+/* ---- from a log */
+
+bool ledger_overlay(struct ledger *ledger, uint64_t after, uint64_t version,
+		    const struct rows *rows)
+{
+	struct trial trial = { ledger };
+	bool lawful;
+
+	if (version < after || version < ledger->version ||
+	    !rows_are_lawful(ledger, rows, after, version) ||
+	    (rows->config && rows->config->changed > version))
+		return false;
+	ledger_begin(ledger);
+	try_rows(&trial, rows);
+	ledger_expire_rows(ledger, ledger->version, version);
+	lawful = !trial.stale && ledger->n_peers <= MEMBERS_MAX && uids_come_once(ledger, after);
+	trial_end(&trial, lawful);
+	ledger_rehash(ledger);
+	if (lawful)
+		ledger->version = version;
+	return lawful;
+}

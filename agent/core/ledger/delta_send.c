@@ -1,0 +1,123 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The change feed (protocol.md 2.5), sending side: the rows of one copy of the ledger in ascending
+ * order of the version that last changed them. replica/sync.c sends them, writer.c writes them to
+ * its log.
+ */
+#include <assert.h>
+
+#include "core/ledger/ledger.h"
+#include "core/ledger/rows.h"
+
+/* Upper bounds of peer.proto's encoding and the log's. */
+static size_t peer_bytes(const struct peer_row *row)
+{
+	return 223 + strlen(row->name) + strlen(row->node_ref) + 6 * row->last_reply.n_blocks;
+}
+
+enum { CONFIG_BYTES = 512, BLOCK_BYTES = 48 };
+
+static size_t config_bytes(const struct ledger_config *config)
+{
+	return config ? CONFIG_BYTES + config->n_banned * sizeof(struct uid) : 0;
+}
+
+size_t ledger_rows_bytes(const struct rows *rows)
+{
+	size_t bytes = 64 + BLOCK_BYTES * rows->n_blocks;
+
+	bytes += config_bytes(rows->config);
+	for (size_t i = 0; i < rows->n_peers; i++)
+		bytes += peer_bytes(&rows->peers[i]);
+	return bytes;
+}
+
+/* Counts the rows of one frame: whole versions, so that the returned cursor says what was sent. */
+static uint64_t count_rows(const struct ledger *ledger, uint64_t after, size_t max_bytes,
+			   struct rows *ret)
+{
+	struct ledger_walk walk = ledger_walk_after(ledger, after);
+	struct rows counted = *ret;
+	size_t bytes = config_bytes(ret->config);
+	uint64_t cursor = after, version = after;
+
+	while (ledger_walk_next(ledger, &walk)) {
+		if (walk.changed != version) {
+			*ret = counted;
+			cursor = version;
+			version = walk.changed;
+		}
+		counted.n_peers += walk.peer != NULL;
+		counted.n_blocks += walk.peer == NULL;
+		bytes += walk.peer ? peer_bytes(walk.peer) : BLOCK_BYTES;
+		if (cursor > after && bytes > max_bytes)
+			return cursor;
+		/* Only a broken keeper signs one version of that size. Its rows are left out. */
+		if (counted.n_peers > FEED_PEERS_MAX || counted.n_blocks > FEED_BLOCKS_MAX)
+			return cursor > after ? cursor : version;
+	}
+	*ret = counted;
+	return ledger->version;
+}
+
+static void copy_rows(const struct ledger *ledger, uint64_t after, struct arena *arena,
+		      struct rows *rows)
+{
+	struct ledger_walk walk = ledger_walk_after(ledger, after);
+	struct peer_row *peers = arena_array(arena, rows->n_peers, sizeof(*peers));
+	struct block_change *blocks = arena_array(arena, rows->n_blocks, sizeof(*blocks));
+
+	assert(peers && blocks);
+	rows->peers = peers;
+	rows->blocks = blocks;
+	for (size_t n = rows->n_peers + rows->n_blocks; n && ledger_walk_next(ledger, &walk); n--)
+		if (walk.peer)
+			*peers++ = ledger_row_copy(walk.peer, arena);
+		else
+			*blocks++ = (struct block_change){ walk.block, ledger->blocks[walk.block] };
+}
+
+uint64_t ledger_rows_after(const struct ledger *ledger, uint64_t after, size_t max_bytes,
+			   struct arena *arena, struct rows *ret)
+{
+	uint64_t cursor;
+
+	*ret = (struct rows){ 0 };
+	/* The config goes ahead of its turn: blocks and signature mean nothing without it. */
+	if (ledger->config.changed > after)
+		ret->config = ledger_config_copy(&ledger->config, arena);
+	cursor = count_rows(ledger, after, max_bytes, ret);
+	copy_rows(ledger, after, arena, ret);
+	return cursor;
+}
+
+void ledger_all_rows(const struct ledger *ledger, struct arena *arena, struct rows *ret)
+{
+	struct ledger_walk walk = ledger_walk_after(ledger, 0);
+
+	/* One frame brings the config, but has limits that the whole value must not have. */
+	(void)ledger_rows_after(ledger, 0, 0, arena, ret);
+	ret->n_peers = ret->n_blocks = 0;
+	while (ledger_walk_next(ledger, &walk)) {
+		ret->n_peers += walk.peer != NULL;
+		ret->n_blocks += walk.peer == NULL;
+	}
+	copy_rows(ledger, 0, arena, ret);
+}
+
+void ledger_feed_next(const struct ledger *ledger, uint64_t after, uint64_t cursor,
+		      size_t max_bytes, struct arena *arena, struct feed *ret)
+{
+	uint64_t start = after > cursor ? after : cursor;
+
+	if (start > ledger->version) /* said by a neighbour: not to be believed */
+		start = ledger->version;
+	*ret = (struct feed){
+		.after = start,
+		.upto = ledger->version,
+		.root = ledger->root,
+		.signature = ledger->signature,
+	};
+	ret->cursor = ledger_rows_after(ledger, start, max_bytes, arena, &ret->rows);
+	ret->complete = ret->cursor == ledger->version;
+}

@@ -1,0 +1,271 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The ledger's root and its signature (protocol.md 2.11). ledger.c marks the leaf of each row that
+ * it puts in; a rehash visits only the marked paths. The layout of the rows below is protocol.
+ */
+#include <sodium/crypto_generichash.h>
+#include <stdlib.h>
+
+#include "base/vec.h"
+#include "base/xalloc.h"
+#include "core/api/sign.h"
+#include "core/ledger/rows.h"
+
+enum { FAN = 16, INNER = 1 + FAN + FAN * FAN, LEAVES = FAN * FAN * FAN };
+enum row_kind { ROW_CONFIG = 1, ROW_PEER, ROW_BLOCK };
+
+struct leaf_entry {
+	uint16_t leaf, position;
+};
+
+struct ledger_tree {
+	size_t n, cap;
+	struct leaf_entry *peers; /* owned; in order of leaf, then of name */
+	bool marked[INNER + LEAVES];
+	/* The children of node i begin at FAN * i + 1. A node without rows below it is zero. */
+	struct hash nodes[INNER + LEAVES];
+};
+
+struct ledger_tree *ledger_tree_new(void)
+{
+	return xcalloc(1, sizeof(struct ledger_tree));
+}
+
+void ledger_tree_free(struct ledger_tree *tree)
+{
+	if (tree)
+		free(tree->peers);
+	free(tree);
+}
+
+static struct hash hash_of(const void *data, size_t len)
+{
+	struct hash hash;
+
+	(void)crypto_generichash(hash.b, sizeof(hash.b), data, len, NULL, 0);
+	return hash;
+}
+
+/* ---- marks */
+
+static void mark_leaf(struct ledger_tree *tree, size_t leaf)
+{
+	for (size_t node = INNER + leaf; node > 0; node = (node - 1) / FAN)
+		tree->marked[node] = true;
+	tree->marked[0] = true;
+}
+
+void ledger_tree_mark_block(struct ledger *ledger, uint32_t block)
+{
+	mark_leaf(ledger->tree, block % LEAVES);
+}
+
+static uint16_t leaf_of(const char *name)
+{
+	struct hash hash = hash_of(name, strlen(name));
+
+	return (uint16_t)(hash.b[0] << 4 | hash.b[1] >> 4);
+}
+
+static size_t find_entry(const struct ledger *ledger, uint32_t leaf, const char *name)
+{
+	const struct leaf_entry *index = ledger->tree->peers;
+
+	return VEC_LOWER_BOUND(ledger->tree->n, i,
+			       index[i].leaf == leaf
+				       ? strcmp(ledger->peers[index[i].position].name, name) < 0
+				       : index[i].leaf < leaf);
+}
+
+void ledger_tree_mark_peer(struct ledger *ledger, uint16_t position)
+{
+	struct ledger_tree *tree = ledger->tree;
+	const char *name = ledger->peers[position].name;
+	uint16_t leaf = leaf_of(name);
+
+	mark_leaf(tree, leaf);
+	if (tree->n < ledger->n_peers) {
+		size_t at = find_entry(ledger, leaf, name);
+
+		tree->peers =
+			vec_open_gap(tree->peers, &tree->cap, tree->n++, at, sizeof(*tree->peers));
+		tree->peers[at] = (struct leaf_entry){ leaf, position };
+	}
+}
+
+void ledger_tree_drop_peer(struct ledger *ledger, uint16_t position)
+{
+	struct ledger_tree *tree = ledger->tree;
+	const char *name = ledger->peers[position].name;
+	size_t at = find_entry(ledger, leaf_of(name), name);
+
+	mark_leaf(tree, tree->peers[at].leaf);
+	vec_close_gap(tree->peers, tree->n--, at, sizeof(*tree->peers));
+}
+
+/* ---- rows */
+
+struct hasher {
+	crypto_generichash_state state;
+	bool used;
+};
+
+static void hash_bytes(struct hasher *hash, const void *data, size_t len)
+{
+	hash->used = true;
+	(void)crypto_generichash_update(&hash->state, data, len);
+}
+
+static void hash_u64(struct hasher *hash, uint64_t number)
+{
+	uint8_t bytes[8];
+	struct writer writer = writer_to(bytes, sizeof(bytes));
+
+	writer_be64(&writer, number);
+	hash_bytes(hash, bytes, sizeof(bytes));
+}
+
+static void hash_text(struct hasher *hash, const char *text)
+{
+	size_t len = strlen(text);
+
+	hash_u64(hash, len);
+	hash_bytes(hash, text, len);
+}
+
+static void hash_config(struct hasher *hash, const struct ledger_config *config)
+{
+	hash_u64(hash, ROW_CONFIG);
+	hash_u64(hash, config->changed);
+	hash_u64(hash, config->number);
+	hash_bytes(hash, config->cluster.b, sizeof(config->cluster.b));
+	hash_bytes(hash, config->keeper.b, sizeof(config->keeper.b));
+	hash_u64(hash, config->term);
+	hash_bytes(hash, config->term_pk.b, sizeof(config->term_pk.b));
+	hash_bytes(hash, config->proof.node_pk.b, sizeof(config->proof.node_pk.b));
+	hash_bytes(hash, config->proof.claim.b, sizeof(config->proof.claim.b));
+	hash_bytes(hash, config->proof.mandate.b, sizeof(config->proof.mandate.b));
+	hash_u64(hash, (uint64_t)config->shared << 1 | config->ended);
+	hash_u64(hash, config->feature_level);
+	hash_u64(hash, config->range.ip);
+	hash_u64(hash, config->range.len);
+	hash_u64(hash, (uint64_t)config->max_blocks << 32 | config->block_len);
+	hash_bytes(hash, config->ula48, sizeof(config->ula48));
+	hash_u64(hash, config->n_banned);
+	for (size_t i = 0; i < config->n_banned; i++)
+		hash_bytes(hash, config->banned[i].b, sizeof(config->banned[i].b));
+}
+
+static void hash_peer(struct hasher *hash, const struct peer_row *row)
+{
+	hash_u64(hash, ROW_PEER);
+	hash_u64(hash, row->changed);
+	hash_bytes(hash, row->uid.b, sizeof(row->uid.b));
+	hash_text(hash, row->name);
+	hash_u64(hash, row->epoch);
+	hash_u64(hash, row->status);
+	hash_bytes(hash, row->boot.b, sizeof(row->boot.b));
+	hash_bytes(hash, row->machine.b, sizeof(row->machine.b));
+	hash_bytes(hash, row->sign_pk.b, sizeof(row->sign_pk.b));
+	hash_text(hash, row->node_ref);
+	hash_u64(hash, row->last_seq);
+	hash_u64(hash, row->last_reply.outcome);
+	hash_u64(hash, row->last_reply.n_blocks);
+	for (size_t i = 0; i < row->last_reply.n_blocks; i++)
+		hash_u64(hash, row->last_reply.blocks[i]);
+	hash_u64(hash, row->nonce);
+	hash_u64(hash, row->endpoint.ip_len);
+	hash_bytes(hash, row->endpoint.ip, row->endpoint.ip_len);
+	hash_u64(hash, row->endpoint.port);
+}
+
+static void hash_block(struct hasher *hash, uint32_t block, const struct block_row *row)
+{
+	hash_u64(hash, ROW_BLOCK);
+	hash_u64(hash, row->changed);
+	hash_u64(hash, block);
+	hash_u64(hash, row->state);
+	hash_bytes(hash, row->owner.b, sizeof(row->owner.b));
+	hash_u64(hash, row->weak);
+	hash_u64(hash, row->evidence);
+	hash_u64(hash, row->minute);
+}
+
+/* ---- the tree */
+
+static struct hash hash_leaf(const struct ledger *ledger, uint32_t leaf)
+{
+	const struct ledger_tree *tree = ledger->tree;
+	struct hasher hash = { .used = false };
+	struct hash result = { 0 };
+
+	(void)crypto_generichash_init(&hash.state, NULL, 0, sizeof(result.b));
+	if (leaf == 0)
+		hash_config(&hash, &ledger->config);
+	for (uint32_t block = leaf; block < ledger->n_blocks; block += LEAVES)
+		if (ledger->blocks[block].changed > 0)
+			hash_block(&hash, block, &ledger->blocks[block]);
+	for (size_t i = find_entry(ledger, leaf, ""); i < tree->n && tree->peers[i].leaf == leaf;
+	     i++)
+		hash_peer(&hash, &ledger->peers[tree->peers[i].position]);
+	if (hash.used)
+		(void)crypto_generichash_final(&hash.state, result.b, sizeof(result.b));
+	return result;
+}
+
+static void rehash_node(struct ledger *ledger, uint32_t node)
+{
+	static const struct hash empty[FAN];
+	struct ledger_tree *tree = ledger->tree;
+	uint32_t first = FAN * node + 1;
+
+	tree->marked[node] = false;
+	if (node >= INNER) {
+		tree->nodes[node] = hash_leaf(ledger, node - INNER);
+		return;
+	}
+	for (uint32_t child = first; child < first + FAN; child++)
+		if (tree->marked[child])
+			rehash_node(ledger, child);
+	if (memcmp(&tree->nodes[first], empty, sizeof(empty)) == 0)
+		tree->nodes[node] = empty[0];
+	else
+		tree->nodes[node] = hash_of(&tree->nodes[first], sizeof(empty));
+}
+
+void ledger_rehash(struct ledger *ledger)
+{
+	if (!ledger->tree || !ledger->tree->marked[0])
+		return;
+	rehash_node(ledger, 0);
+	ledger->root = ledger->tree->nodes[0];
+	for (size_t i = 0; i < sizeof(ledger->digest); i++)
+		ledger->digest = ledger->digest << 8 | ledger->root.b[i];
+}
+
+/* ---- the signature */
+
+static void state_version(const struct ledger_config *config, uint64_t version,
+			  const struct hash *root, struct statement *ret)
+{
+	statement_begin(ret, "weft ledger 1", &config->cluster);
+	statement_add_u64(ret, config->term);
+	statement_add_u64(ret, version);
+	statement_add_bytes(ret, root->b, sizeof(root->b));
+}
+
+void ledger_sign(struct ledger *ledger, const struct sign_key *term_key)
+{
+	struct statement statement;
+
+	state_version(&ledger->config, ledger->version, &ledger->root, &statement);
+	ledger->signature = sign_statement(term_key, &statement);
+}
+
+bool ledger_verify(const struct ledger_config *config, const struct feed *feed)
+{
+	struct statement statement;
+
+	state_version(config, feed->upto, &feed->root, &statement);
+	return sign_verify(&config->term_pk, &statement, &feed->signature);
+}

@@ -1,0 +1,129 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "core/ledger/writer_format.h"
+
+#include "base/text.h"
+
+static const char *plural(size_t n)
+{
+	return n == 1 ? "" : "s";
+}
+
+static const char *name_of(const struct ledger *ledger, const struct command *command)
+{
+	const struct peer_row *row = ledger_peer_by_uid(ledger, &command->uid);
+
+	if (command->op == COMMAND_ATTACH)
+		return command->attach.name;
+	return row ? row->name : "a node unknown to the ledger";
+}
+
+static void tell_attach(struct out *out, const struct command *command, const struct reply *reply)
+{
+	char at[TEXT_ENDPOINT_MAX];
+
+	text_endpoint(at, command->observed.endpoint.ip, command->observed.endpoint.ip_len,
+		      command->observed.endpoint.port);
+	if (reply->outcome == OUTCOME_OK && command->observed.found == FOUND_AWAY)
+		out_trace(out, TRACE_WARN,
+			  "%s is at %s now, and silent at its old address -> attached, "
+			  "session %llu; its unused blocks cool for 10 min",
+			  command->attach.name, at, (unsigned long long)reply->epoch);
+	else if (reply->outcome == OUTCOME_OK)
+		out_trace(out, TRACE_INFO, "%s at %s wants to join -> attached, session %llu",
+			  command->attach.name, at, (unsigned long long)reply->epoch);
+	else
+		out_trace(out, TRACE_PEER, "%s at %s wants to join -> denied: %s",
+			  command->attach.name, at, reply->text);
+}
+
+static void tell_acquire(struct out *out, const struct ledger *ledger, const char *name,
+			 const struct command *command, const struct reply *reply)
+{
+	uint32_t count = command->acquire.count;
+	char first[TEXT_PREFIX_MAX];
+	struct prefix prefix;
+
+	if (reply->n_blocks == 0) {
+		out_trace(out, TRACE_WARN, "%s wants %u block%s -> none: %s", name, count,
+			  plural(count), reply->text);
+		return;
+	}
+	prefix = ledger_block_prefix(ledger, reply->blocks[0]);
+	text_prefix(first, prefix.ip, prefix.len);
+	if (reply->n_blocks == 1)
+		out_trace(out, TRACE_INFO, "%s wants %u block%s -> %s", name, count, plural(count),
+			  first);
+	else
+		out_trace(out, TRACE_INFO, "%s wants %u blocks -> %s and %zu more", name, count,
+			  first, reply->n_blocks - 1);
+}
+
+void keeper_tell(struct out *out, const struct ledger *ledger, const struct command *command,
+		 const struct reply *reply)
+{
+	const char *name = name_of(ledger, command);
+
+	switch (command->op) {
+	case COMMAND_ATTACH:
+		tell_attach(out, command, reply);
+		break;
+	case COMMAND_ACQUIRE:
+		tell_acquire(out, ledger, name, command, reply);
+		break;
+	case COMMAND_PREFIX:
+		out_trace(out, TRACE_INFO,
+			  "no node uses the cluster's IPv6 prefix -> the keeper's --v6-prefix "
+			  "replaces it");
+		break;
+	case COMMAND_LIMIT:
+		out_trace(out, TRACE_INFO,
+			  "the keeper has another --max-blocks -> a node gets at most %u%s",
+			  ledger_max_blocks(ledger),
+			  ledger_limit_waits(ledger) ? ", and more once the feature level has risen"
+						     : "");
+		break;
+	case COMMAND_RELEASE:
+		out_trace(out, TRACE_INFO, "%s releases %zu block%s -> cooling", name,
+			  command->blocks.n, plural(command->blocks.n));
+		break;
+	case COMMAND_KEEPER:
+		out_trace(out, TRACE_INFO,
+			  "the ledger is handed over -> term %llu ends with version %llu",
+			  (unsigned long long)ledger->config.term,
+			  (unsigned long long)ledger->version);
+		break;
+	case COMMAND_LEAVE:
+		out_trace(out, TRACE_INFO, "%s leaves -> its blocks cool", name);
+		break;
+	case COMMAND_RECLAIM:
+		out_trace(out, TRACE_WARN,
+			  "%s %s -> its name is free, its blocks cool for 10 min%s",
+			  command->reclaim.name,
+			  command->reclaim.node_gone
+				  ? "has no Node in Kubernetes, and was silent for 5 min"
+				  : "is gone, says the operator",
+			  command->reclaim.stolen ? ", its identity is banned" : "");
+		break;
+	case COMMAND_RAISE:
+		out_trace(out, TRACE_INFO,
+			  "the members can follow feature level %u -> older agents are refused",
+			  command->raise.feature_level);
+		break;
+	case COMMAND_RANGE: /* each agent logs it */
+	case COMMAND_THAW:
+	case COMMAND_UNKNOWN:
+		break;
+	}
+}
+
+void keeper_tell_thawed(struct out *out, const struct ledger *ledger, uint32_t first, size_t n)
+{
+	struct prefix prefix = ledger_block_prefix(ledger, first);
+	char text[TEXT_PREFIX_MAX];
+
+	text_prefix(text, prefix.ip, prefix.len);
+	if (n == 1)
+		out_trace(out, TRACE_INFO, "%s has cooled -> free", text);
+	else
+		out_trace(out, TRACE_INFO, "%s and %zu more have cooled -> free", text, n - 1);
+}

@@ -1,0 +1,269 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Reading is strict: this agent alone writes keeper.log, so anything that it would not have written
+ * means that somebody else did, or that the disk went back; then it must not write. What a crash
+ * leaves is lawful: a value without its last record never counted, and the one after it builds on
+ * the value before.
+ */
+#include "core/ledger/writer_log.h"
+
+#include <assert.h>
+#include <stdlib.h>
+
+#include "base/vec.h"
+#include "base/xalloc.h"
+#include "core/api/mutants.h"
+#include "core/ledger/rows.h"
+#include "core/ledger/writer.h"
+
+enum { RECORD_BYTES = 64 << 10, ERASE_RETRY_MS = 60000 };
+
+void keeper_log_init(struct keeper_log *log)
+{
+	*log = (struct keeper_log){ .value = &log->own };
+}
+
+void keeper_log_done(struct keeper_log *log)
+{
+	ledger_done(&log->own);
+	ledger_done(&log->parts.value);
+	*log = (struct keeper_log){ 0 };
+}
+
+void keeper_log_move_value(struct keeper_log *log, struct ledger *to)
+{
+	if (log->value == to)
+		return;
+	ledger_move(to, log->value);
+	log->value = to;
+}
+
+/* ---- reading */
+
+static bool continues(const struct keeper_log *log, const struct record_keeper *record)
+{
+	const struct keeper_log_parts *parts = &log->parts;
+
+	return parts->open && record->write == log->last_write && record->whole == parts->whole &&
+	       record->version == parts->version && record->base_version == parts->base_version;
+}
+
+/* The first record of a value: a write of its own, on the value that this log holds. */
+static bool begin_value(struct keeper_log *log, const struct record_keeper *record)
+{
+	const struct ledger *value = log->value;
+
+	if (!GUARD(log_write_order, record->write > log->last_write))
+		return false;
+	if (record->whole && !GUARD(log_whole_newer, record->version >= value->version))
+		return false;
+	if (!record->whole && (!GUARD(log_begins_whole, value->version > 0) ||
+			       !GUARD(log_change_base, record->base_version == value->version) ||
+			       !GUARD(log_change_newer, record->version > value->version)))
+		return false;
+	log->last_write = record->write;
+	if (record->whole)
+		memcpy(log->term_seed, record->term_seed, sizeof(log->term_seed));
+	log->parts.open = true;
+	log->parts.whole = record->whole;
+	log->parts.base_version = record->base_version;
+	log->parts.version = record->version;
+	log->parts.after = record->whole ? 0 : record->base_version;
+	log->parts.bytes = 0;
+	if (record->whole)
+		ledger_done(&log->parts.value);
+	else if (!record->last)
+		ledger_copy(&log->parts.value, value);
+	return true;
+}
+
+static uint64_t newest_change(const struct rows *rows, uint64_t newest)
+{
+	if (rows->n_peers > 0 && rows->peers[rows->n_peers - 1].changed > newest)
+		newest = rows->peers[rows->n_peers - 1].changed;
+	if (rows->n_blocks > 0 && rows->blocks[rows->n_blocks - 1].row.changed > newest)
+		newest = rows->blocks[rows->n_blocks - 1].row.changed;
+	return newest;
+}
+
+static bool same_cluster(const struct ledger *a, const struct ledger *b)
+{
+	return a->version == 0 || uuid_eq(&a->config.cluster, &b->config.cluster);
+}
+
+static void count_bytes(struct keeper_log *log, bool whole, size_t bytes)
+{
+	if (whole) {
+		log->whole_bytes = bytes;
+		log->change_bytes = 0;
+	} else {
+		log->change_bytes += bytes;
+	}
+}
+
+/* The last record has come: the value counts. */
+static bool end_value(struct keeper_log *log, const struct ledger *complete)
+{
+	struct keeper_log_parts *parts = &log->parts;
+
+	parts->open = false;
+	if (complete == &parts->value) {
+		if (!GUARD(log_one_cluster, same_cluster(log->value, complete)))
+			return false;
+		ledger_move(log->value, &parts->value);
+	}
+	count_bytes(log, parts->whole, parts->bytes);
+	log->term_pk = log->value->config.term_pk;
+	return true;
+}
+
+static bool read_record(struct keeper_log *log, const struct record_keeper *record)
+{
+	struct keeper_log_parts *parts = &log->parts;
+	bool begins = !continues(log, record);
+	struct ledger *onto = &parts->value;
+
+	if (begins && !begin_value(log, record))
+		return false;
+	/* The usual change is one record, and replaying thousands must not copy the whole. */
+	if (begins && record->last && !record->whole)
+		onto = log->value;
+	if (!ledger_overlay(onto, parts->after, record->version, &record->rows))
+		return false;
+	parts->after = newest_change(&record->rows, parts->after);
+	parts->bytes += ledger_rows_bytes(&record->rows);
+	return !record->last || end_value(log, onto);
+}
+
+bool keeper_log_read(struct keeper_log *log, const struct record_keeper *record)
+{
+	if (!log->contradictory && !read_record(log, record))
+		log->contradictory = true;
+	return !log->contradictory;
+}
+
+/* ---- writing */
+
+static bool begins_term(const struct keeper_log *log, const struct ledger *next)
+{
+	return next->config.term != log->value->config.term;
+}
+
+const struct ledger *keeper_log_preview(struct keeper_log *log, const struct ledger *next)
+{
+	if (begins_term(log, next))
+		return next;
+	ledger_begin(log->value);
+	ledger_catch_up(log->value, next);
+	return log->value;
+}
+
+void keeper_log_end_preview(struct keeper_log *log)
+{
+	if (log->value->undo)
+		ledger_roll_back(log->value);
+}
+
+static bool wants_whole(const struct keeper_log *log)
+{
+	return log->rewrite || (log->change_bytes > KEEPER_LOG_MIN &&
+				log->change_bytes > KEEPER_LOG_FACTOR * log->whole_bytes);
+}
+
+/* The value as records, in an array that grows; rows are in the arena. */
+static struct record *value_records(struct keeper_log *log, struct record_keeper *shape,
+				    const struct ledger *next, struct out *out, size_t *ret_n)
+{
+	uint64_t cursor = shape->whole ? 0 : shape->base_version;
+	struct record *records = NULL;
+	size_t n = 0, cap = 0;
+
+	log->written_bytes = 0;
+	for (bool last = false; !last;) {
+		cursor = ledger_rows_after(next, cursor, RECORD_BYTES, &out->arena, &shape->rows);
+		last = cursor == next->version;
+		shape->last = last;
+		log->written_bytes += ledger_rows_bytes(&shape->rows);
+		records = vec_reserve(records, &cap, n + 1, sizeof(*records));
+		memset(&records[n], 0, sizeof(records[n]));
+		records[n].type = RECORD_KEEPER;
+		records[n++].keeper = *shape;
+	}
+	*ret_n = n;
+	return records;
+}
+
+void keeper_log_write(struct keeper_log *log, const struct ledger *next, uint64_t tag,
+		      struct out *out)
+{
+	struct record_keeper shape = {
+		.write = ++log->last_write,
+		.whole = wants_whole(log) || begins_term(log, next),
+		.version = next->version,
+	};
+	_cleanup_(freep) struct record *records = NULL;
+	struct record *kept;
+	struct action *action;
+	size_t n;
+
+	assert(next->version > log->value->version);
+	if (shape.whole)
+		memcpy(shape.term_seed, log->term_seed, sizeof(shape.term_seed));
+	else
+		shape.base_version = log->value->version;
+	log->written_whole = shape.whole;
+	log->term_pk = next->config.term_pk;
+	log->erase_at = out->now;
+	if (shape.whole)
+		next = keeper_log_preview(log, next);
+	records = value_records(log, &shape, next, out, &n);
+	keeper_log_end_preview(log);
+	kept = out_alloc(out, n * sizeof(*kept));
+	memcpy(kept, records, n * sizeof(*kept));
+	action = out_add(out, ACTION_STORE);
+	action->store.file = STORE_KEEPER;
+	action->store.tag = tag;
+	action->store.replace = shape.whole;
+	action->store.n = n;
+	action->store.records = kept;
+}
+
+void keeper_log_written(struct keeper_log *log, struct ledger *next)
+{
+	if (begins_term(log, next))
+		ledger_move(log->value, next);
+	else
+		ledger_catch_up(log->value, next);
+	ledger_done(next);
+	count_bytes(log, log->written_whole, log->written_bytes);
+	if (log->written_whole)
+		log->rewrite = false;
+}
+
+void keeper_log_not_written(struct keeper_log *log)
+{
+	log->rewrite = !MUTANT(append_after_refusal);
+}
+
+void keeper_log_erase(struct keeper_log *log, uint64_t tag, struct out *out)
+{
+	struct action *action;
+
+	if (sign_pk_is_zero(&log->term_pk) || !instant_reached(out->now, log->erase_at))
+		return;
+	log->erase_at = instant_never();
+	ledger_done(&log->own);
+	action = out_add(out, ACTION_STORE);
+	action->store.file = STORE_KEEPER;
+	action->store.tag = tag;
+	action->store.replace = true;
+}
+
+void keeper_log_erased(struct keeper_log *log, int error, const char *text, struct out *out)
+{
+	if (!error)
+		return;
+	log->erase_at = instant_add_ms(out->now, ERASE_RETRY_MS);
+	out_trace(out, TRACE_WARN, "the key of an ended term is still on disk: %s -> retrying",
+		  text);
+}

@@ -1,0 +1,586 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "core/member/dial.h"
+
+#include "core/node/node.h"
+
+enum { PLATFORM_DRAWS = 16 }; /* per step */
+
+/* Probes do not count: a neighbour could use up our dials with its questions. */
+static size_t in_flight(const struct links *links)
+{
+	size_t n = 0;
+
+	for (size_t i = 0; i < links->n; i++) {
+		const struct link *link = links->items[i];
+
+		n += link->dialled && !link->probe && link->state < LINK_UP;
+	}
+	return n;
+}
+
+static bool due(const struct core *core, const struct endpoint *endpoint)
+{
+	const struct dial_target *target = dial_find(&core->dial, endpoint);
+
+	if (target && !instant_reached(core->out.now, target->next_at))
+		return false;
+	return endpoint->ip_len > 0 && !links_to(&core->links, endpoint);
+}
+
+static struct link *open_link(struct core *core, const struct endpoint *endpoint,
+			      enum link_want want)
+{
+	struct link *link =
+		links_add(&core->links, core->links.next_id++, true, endpoint, core->out.now);
+	struct action *action = out_add(&core->out, ACTION_DIAL);
+
+	link->want = want;
+	action->dial.link = link->id;
+	action->dial.to = *endpoint;
+	return link;
+}
+
+static struct link *dial(struct core *core, const struct endpoint *endpoint, enum link_want want)
+{
+	struct dial_target *target = dial_target(&core->dial, endpoint);
+
+	target->dialled_since = true;
+	if (want != LINK_WANT_COMMAND)
+		target->full = false;
+	/* Until it is greeted this dial counts as failed: one rule for every way in which it can
+	 * end. */
+	dial_failed(core, endpoint);
+	return open_link(core, endpoint, want);
+}
+
+static void dial_member(struct core *core, const struct member *member, enum link_want want)
+{
+	struct endpoint control = members_control(member);
+
+	dial(core, &control, want)->meant = member->uid;
+}
+
+bool dial_is_candidate(const struct core *core, const struct member *member)
+{
+	return !uid_eq(&member->uid, &core->settings.uid) &&
+	       !links_shuns(&core->links, &member->uid, core->out.now);
+}
+
+/* As a command link: every agent has places for these, and it ends by itself. */
+struct link *dial_probe_at(struct core *core, const struct endpoint *endpoint)
+{
+	struct link *link;
+
+	if (endpoint->ip_len == 0 || links_to(&core->links, endpoint))
+		return NULL;
+	link = open_link(core, endpoint, LINK_WANT_COMMAND);
+	link->probe = true;
+	return link;
+}
+
+bool dial_probe(struct core *core, const struct member *member)
+{
+	struct endpoint control = members_control(member);
+	struct link *link = dial_probe_at(core, &control);
+
+	if (link)
+		link->meant = member->uid;
+	return link != NULL;
+}
+
+const struct uid *dial_missed(const struct core *core, const struct link *link)
+{
+	const struct dial_target *target = dial_find(&core->dial, &link->remote);
+	const struct uid *uid = &link->meant;
+
+	if (!link->dialled || link->probe)
+		return NULL;
+	/* Dials of a --peer may use every turn of a member's address. */
+	if (uid_is_zero(uid) && target)
+		uid = &target->uid;
+	return uid_eq(uid, &link->uid) || links_with(&core->links, uid) ? NULL : uid;
+}
+
+/* Dials for an old record would use every turn of the address, and lock out the agent there. */
+static bool has_lost_address(const struct core *core, const struct member *member,
+			     const struct endpoint *control)
+{
+	const struct dial_target *target = dial_find(&core->dial, control);
+
+	return target && target->taken_over && !uid_eq(&target->uid, &member->uid) &&
+	       (instant_after(target->taken_over_until, core->out.now) ||
+		links_with(&core->links, &target->uid));
+}
+
+static bool worth_dialling(const struct core *core, const struct member *member,
+			   const struct endpoint *control)
+{
+	return dial_is_candidate(core, member) && !links_with(&core->links, &member->uid) &&
+	       !has_lost_address(core, member, control);
+}
+
+/* The ring leads to a member. Any other agent may be our only way to the rest of the cluster. */
+static bool is_in_ring(const struct core *core, const struct dial_target *target)
+{
+	const struct member *member = target->known ? members_by_uid(&core->members, &target->uid)
+						    : NULL;
+
+	return member && dial_is_candidate(core, member);
+}
+
+static bool is_spared(const struct core *core, const struct dial_target *target)
+{
+	return target->full && links_count_lasting(&core->links) >= LINK_ENOUGH &&
+	       is_in_ring(core, target);
+}
+
+/* For a lasting link. The end of a skip needs no deadline: the PINGs of our links wake us. */
+static bool member_is_due(const struct core *core, const struct member *member)
+{
+	struct endpoint control = members_control(member);
+	const struct dial_target *target = dial_find(&core->dial, &control);
+
+	if (target && is_spared(core, target) &&
+	    instant_diff_ms(core->out.now, target->full_at) < DIAL_SKIP_MS)
+		return false;
+	return due(core, &control) && worth_dialling(core, member, &control);
+}
+
+/* The former agent of a reinstalled machine. */
+static bool has_our_address(const struct core *core, const struct member *member,
+			    const struct endpoint *control)
+{
+	const struct member *self = members_by_uid(&core->members, &core->settings.uid);
+	struct endpoint own = self ? members_control(self) : (struct endpoint){ 0 };
+
+	return member != self && own.ip_len > 0 && endpoint_eq(&own, control);
+}
+
+/* We do not dial such a member, so no dial of it can fail. */
+static bool another_answers_for(const struct core *core, const struct member *member)
+{
+	struct endpoint control = members_control(member);
+	const struct link *link = links_to(&core->links, &control);
+
+	return (link && link->state == LINK_UP) || has_lost_address(core, member, &control) ||
+	       has_our_address(core, member, &control);
+}
+
+/* The nearest successor we hold no link to, walking over those whose time has not come: a dead one
+ * hides nobody. */
+static void dial_successor(struct core *core)
+{
+	const struct members *members = &core->members;
+	size_t at = members_ring_after(members, &core->settings.uid);
+
+	for (size_t i = 0; at != MEMBER_NONE && i < members->n; i++) {
+		const struct member *member = members->slots[members->ring[(at + i) % members->n]];
+		struct link *link = links_with(&core->links, &member->uid);
+
+		if (link && link->state == LINK_UP)
+			return;
+		if (!member->accusation && another_answers_for(core, member))
+			core->dial.supplanted = member->uid;
+		if (!member->accusation && member_is_due(core, member)) {
+			dial_member(core, member, LINK_WANT_HIGH);
+			return;
+		}
+	}
+}
+
+/* Of the accused members between us and our linked successor, the one that is due for longest. */
+static const struct member *next_accused(const struct core *core)
+{
+	const struct members *members = &core->members;
+	size_t at = members_ring_after(members, &core->settings.uid);
+	struct instant first_at = instant_never();
+	const struct member *first = NULL;
+
+	for (size_t i = 0; i < members->n; i++) {
+		const struct member *member = members->slots[members->ring[(at + i) % members->n]];
+		struct endpoint control = members_control(member);
+		const struct dial_target *target = dial_find(&core->dial, &control);
+
+		if (links_up_with(&core->links, &member->uid))
+			break;
+		if (!member->accusation || !member_is_due(core, member))
+			continue;
+		if (!target)
+			return member;
+		if (instant_after(first_at, target->next_at)) {
+			first_at = target->next_at;
+			first = member;
+		}
+	}
+	return first;
+}
+
+/* One dial stays free: a dead rack must not keep us from the living. */
+static void dial_accused(struct core *core)
+{
+	const struct member *member;
+
+	if (!bitmap_any(&core->members.accused))
+		return;
+	while (in_flight(&core->links) < DIAL_IN_FLIGHT_MAX - 1 && (member = next_accused(core)))
+		dial_member(core, member, LINK_WANT_HIGH);
+}
+
+/* Our link with the nearest successor that has one; or NULL. */
+static const struct link *successor_link(const struct core *core)
+{
+	const struct members *members = &core->members;
+	size_t at = members_ring_after(members, &core->settings.uid);
+	const struct link *link = NULL;
+
+	for (size_t i = 0; at != MEMBER_NONE && i < members->n && !link; i++)
+		link = links_up_with(&core->links,
+				     &members->slots[members->ring[(at + i) % members->n]]->uid);
+	return link;
+}
+
+bool dial_wants_low(const struct core *core, const struct link *link)
+{
+	return link->dialled && link->want == LINK_WANT_HIGH &&
+	       links_count_lasting(&core->links) >= LINK_ENOUGH && link != successor_link(core);
+}
+
+static void dial_random(struct core *core, enum link_want want)
+{
+	const struct members *members = &core->members;
+	size_t start = members->n ? (size_t)prng_below(&core->prng, members->n) : 0;
+
+	for (size_t i = 0; i < members->n; i++) {
+		const struct member *member = members->slots[(start + i) % members->n];
+
+		if (!member->accusation && member_is_due(core, member)) {
+			dial_member(core, member, want);
+			return;
+		}
+	}
+}
+
+/* Before we are of a cluster its own claim is not enough: the word of each --peer counts, so each
+ * is asked. */
+bool dial_is_reached(const struct core *core, const struct dial_target *target)
+{
+	return target->known && links_with(&core->links, &target->uid) &&
+	       (target->answered || core_in_cluster(core));
+}
+
+/* All agents may have the same --peer, so a full one is spared without a time limit. */
+static void dial_peers(struct core *core, enum link_want want)
+{
+	bool all_full = crowd_is_here(core) && links_count_lasting(&core->links) > 0;
+
+	for (size_t i = 0; i < core->dial.n && in_flight(&core->links) < DIAL_IN_FLIGHT_MAX; i++) {
+		struct dial_target target = core->dial.targets[i];
+
+		/* Status lists a failed --peer until it has answered. */
+		if (!target.configured || (all_full && !target.why && is_in_ring(core, &target)))
+			continue;
+		if (!dial_is_reached(core, &target) && !is_spared(core, &target) &&
+		    due(core, &target.endpoint))
+			dial(core, &target.endpoint,
+			     is_in_ring(core, &target) ? want : LINK_WANT_HIGH);
+	}
+}
+
+/* Until the members are known again. Half of the dials stay for other sources, so that a stale
+ * cache delays none of them. */
+static void dial_cached(struct core *core)
+{
+	struct dial *state = &core->dial;
+
+	if (!core_in_cluster(core) ||
+	    (core->view.version > 0 && (core->members.n > 1 || core->view.n_attached <= 1)))
+		return;
+	/* A new link brings the members within a moment. */
+	for (size_t i = 0; i < core->links.n; i++)
+		if (core->links.items[i]->state == LINK_UP &&
+		    instant_diff_ms(core->out.now, core->links.items[i]->since) < DIAL_REVIEW_MS)
+			return;
+	for (size_t i = 0; i < state->cache.n && in_flight(&core->links) < DIAL_IN_FLIGHT_MAX / 2;
+	     i++) {
+		const struct endpoint *endpoint =
+			&state->cache.at[state->cache_next++ % state->cache.n];
+		const struct dial_target *target = dial_find(state, endpoint);
+
+		if (due(core, endpoint) && !(target && dial_is_reached(core, target)))
+			dial(core, endpoint, LINK_WANT_HIGH);
+	}
+}
+
+const struct dial_target *dial_platform_target(const struct core *core, size_t i)
+{
+	struct ip ip = platform_node_ip(core, i);
+	struct endpoint endpoint = endpoint_at(ip, core->settings.port);
+
+	return ip.len ? dial_find(&core->dial, &endpoint) : NULL;
+}
+
+/* All say that there is no cluster; or those that do not answer had time to. What was heard from
+ * nodes that are listed no more says nothing of those that are. */
+bool dial_platform_asked(const struct core *core)
+{
+	size_t n = 0, none = 0, ended = 0, nodes = platform_nodes(core);
+
+	for (size_t i = 0; i < nodes; i++) {
+		const struct dial_target *target = dial_platform_target(core, i);
+
+		n += platform_node_ip(core, i).len && n < PLATFORM_ASK;
+		none += target && target->says_none;
+		ended += target && target->ended;
+	}
+	return none >= n || (ended >= n && instant_reached(core->out.now, platform_patience(core)));
+}
+
+/* A few of the platform's nodes, drawn by lot: who has some links, or found the cluster, has better
+ * knowledge of where others are. */
+static void dial_platform(struct core *core)
+{
+	size_t nodes = platform_nodes(core);
+
+	for (int i = 0; nodes && i < PLATFORM_DRAWS; i++) {
+		size_t up = links_count(&core->links, LINK_UP, true) +
+			    links_count(&core->links, LINK_UP, false);
+		struct ip ip = platform_node_ip(core, (size_t)prng_below(&core->prng, nodes));
+		struct endpoint endpoint = endpoint_at(ip, core->settings.port);
+		const struct dial_target *target;
+
+		if (in_flight(&core->links) >= DIAL_IN_FLIGHT_MAX ||
+		    (up >= 2 && (!core_is_offered_cluster(core) || shared_term_is_shown(core)) &&
+		     (!shared_searches(core) || up >= PLATFORM_ASK)))
+			return;
+		target = dial_find(&core->dial, &endpoint);
+		if (ip.len && !(target && dial_is_reached(core, target)) && due(core, &endpoint))
+			dial(core, &endpoint, LINK_WANT_HIGH);
+	}
+}
+
+/* New nodes may know only each other, and a new keeper none of the old ones. */
+static void dial_named_keeper(struct core *core)
+{
+	const char *node = shared_node_to_dial(core);
+	struct ip ip = node && !shared_term_is_shown(core) ? platform_ip_of(core, node)
+							   : (struct ip){ 0 };
+	struct endpoint endpoint = endpoint_at(ip, core->settings.port);
+
+	if (ip.len && in_flight(&core->links) < DIAL_IN_FLIGHT_MAX &&
+	    !links_with(&core->links, &core->shared.head.keeper) && due(core, &endpoint))
+		dial(core, &endpoint, LINK_WANT_HIGH);
+}
+
+/* Each once: what a peer names need not be an agent at all. */
+static void dial_offers(struct core *core, enum link_want want)
+{
+	for (size_t i = 0; i < core->dial.n; i++) {
+		struct dial_target *target = &core->dial.targets[i];
+		struct endpoint endpoint = target->endpoint;
+
+		if (!target->offered || !due(core, &endpoint))
+			continue;
+		target->offered = false;
+		dial(core, &endpoint, want);
+		return;
+	}
+}
+
+/* Commands have their own places, so the refusal of a lasting link is no reason to wait. */
+static bool due_for_command(const struct core *core, const struct endpoint *endpoint)
+{
+	const struct dial_target *target = dial_find(&core->dial, endpoint);
+
+	if (target && target->full && !target->dialled_since)
+		return !links_to(&core->links, endpoint);
+	return due(core, endpoint);
+}
+
+/* The row has the address of the keeper's last ATTACH; its record has a newer one. */
+static void dial_keeper(struct core *core)
+{
+	const struct orders *orders = &core->orders;
+	const struct uid *uid = orders->has_redirect ? &orders->redirect
+						     : ledger_keeper(&core->view);
+	bool needed = orders->state == ORDERS_OUT ||
+		      (core->session.leave_wanted && core->session.state == SESSION_ATTACHED);
+	const struct peer_row *row = needed ? ledger_peer_by_uid(&core->view, uid) : NULL;
+	const struct member *member;
+	struct endpoint control;
+
+	if (!row)
+		return;
+	member = members_by_uid(&core->members, uid);
+	control = member ? members_control(member) : row->endpoint;
+	crowd_queue_at_keeper(core, links_to(&core->links, &control));
+	if (in_flight(&core->links) >= DIAL_IN_FLIGHT_MAX)
+		return;
+	if (worth_dialling(core, &(struct member){ .uid = *uid }, &control) &&
+	    due_for_command(core, &control))
+		dial(core, &control, LINK_WANT_COMMAND)->meant = *uid;
+}
+
+static size_t wanted(const struct core *core)
+{
+	return links_count(&core->links, LINK_UP, true) + in_flight(&core->links);
+}
+
+static bool done_commanding(const struct core *core, const struct link *link)
+{
+	return link->dialled && link->state == LINK_UP && link->want == LINK_WANT_COMMAND &&
+	       core->orders.state == ORDERS_NONE;
+}
+
+/* A keeper has places for many short links, none for links that are kept. */
+static void free_places(struct core *core)
+{
+	for (size_t i = 0; i < core->links.n; i++) {
+		struct link *link = core->links.items[i];
+
+		if (done_commanding(core, link) &&
+		    instant_reached(core->out.now,
+				    instant_add_ms(link->commanded_at, LINK_COMMAND_IDLE_MS)))
+			link_bye(&core->links, link, BYE_REBALANCE, "no more commands", &core->out);
+	}
+}
+
+/* A link that reaches far around the ring spreads news fastest. A --peer needs its places for
+ * newcomers. */
+static size_t worth_of_link(const struct core *core, const struct link *link)
+{
+	const struct dial_target *target = dial_find(&core->dial, &link->remote);
+	const struct members *members = &core->members;
+
+	if (target && target->configured)
+		return 0;
+	return (members_count_upto(members, &link->uid) + members->n -
+		members_count_upto(members, &core->settings.uid)) %
+	       members->n;
+}
+
+/* Each --peer and each former successor leaves a link behind (protocol.md 2.2). */
+static void close_surplus_link(struct core *core)
+{
+	const struct link *successor;
+	struct link *least = NULL;
+	size_t n = 0;
+
+	if (core->members.n < DIAL_MESH_BELOW || wanted(core) <= LINK_DIALLED_WANTED)
+		return;
+	successor = successor_link(core);
+	for (size_t i = 0; i < core->links.n; i++) {
+		struct link *link = core->links.items[i];
+
+		if (!link->dialled || link->state != LINK_UP || link->want == LINK_WANT_COMMAND ||
+		    instant_diff_ms(core->out.now, link->since) < DIAL_SETTLED_MS ||
+		    !members_by_uid(&core->members, &link->uid))
+			continue;
+		n++;
+		if (link != successor &&
+		    (!least || worth_of_link(core, link) < worth_of_link(core, least)))
+			least = link;
+	}
+	if (n <= LINK_DIALLED_WANTED || !least)
+		return;
+	dial_full(core, &least->remote);
+	link_bye(&core->links, least, BYE_REBALANCE, "it has enough links", &core->out);
+}
+
+/* An evicted address is due again at once. If all dials fail at once, a large cluster would be
+ * dialled in an endless loop: so the evicted back-off holds for all members. */
+static bool may_dial_members(const struct core *core)
+{
+	struct instant until = core->dial.evicted_until;
+
+	return instant_reached(core->out.now, until) ||
+	       instant_diff_ms(until, core->out.now) > 2 * DIAL_BACKOFF_MAX_MS;
+}
+
+static void choose_dials(struct core *core, size_t up)
+{
+	enum link_want want = up < 2 ? LINK_WANT_HIGH : LINK_WANT_LOW;
+	bool members = may_dial_members(core);
+
+	close_surplus_link(core);
+	dial_forget(core);
+	if (crowd_awaits_admission(core))
+		return;
+	dial_cached(core);
+	if (members && in_flight(&core->links) < DIAL_IN_FLIGHT_MAX)
+		dial_successor(core);
+	for (int i = 0; members && i < LINK_DIALLED_WANTED; i++)
+		if (wanted(core) < LINK_DIALLED_WANTED &&
+		    in_flight(&core->links) < DIAL_IN_FLIGHT_MAX)
+			dial_random(core, want);
+	for (int i = 0; i < LINK_DIALLED_WANTED; i++)
+		if (wanted(core) < LINK_DIALLED_WANTED &&
+		    in_flight(&core->links) < DIAL_IN_FLIGHT_MAX)
+			dial_offers(core, want);
+	dial_peers(core, want);
+	dial_named_keeper(core);
+	dial_platform(core);
+	if (members)
+		dial_accused(core);
+}
+
+/* The earliest time at which somebody becomes due; links that open or close wake us anyway. */
+static struct instant next_due(const struct core *core)
+{
+	struct instant at = instant_never();
+
+	if (in_flight(&core->links) >= DIAL_IN_FLIGHT_MAX)
+		return at;
+	if (!may_dial_members(core))
+		at = core->dial.evicted_until;
+	for (size_t i = 0; i < core->dial.n; i++) {
+		const struct dial_target *target = &core->dial.targets[i];
+
+		if (target->taken_over && instant_after(target->taken_over_until, core->out.now))
+			at = instant_min(at, target->taken_over_until);
+		if (!instant_after(target->next_at, core->out.now) ||
+		    !instant_after(at, target->next_at))
+			continue;
+		if (links_to(&core->links, &target->endpoint) || dial_is_reached(core, target))
+			continue;
+		at = target->next_at;
+	}
+	return at;
+}
+
+/* Most steps handle a message that changes no input: they read no target and no member. */
+void dial_run(struct core *core)
+{
+	struct dial *state = &core->dial;
+	struct dial_inputs inputs;
+
+	free_places(core);
+	dial_keeper(core);
+	inputs = (struct dial_inputs){
+		.up = links_count(&core->links, LINK_UP, true) +
+		      links_count(&core->links, LINK_UP, false),
+		.lasting = links_count_lasting(&core->links),
+		.in_flight = in_flight(&core->links),
+		.members = core->members.n,
+		.rows = core->view.n_attached,
+	};
+	if (!state->changed && memcmp(&inputs, &state->inputs, sizeof(inputs)) == 0 &&
+	    !instant_reached(core->out.now, state->due_at) &&
+	    instant_diff_ms(core->out.now, state->chosen_at) < DIAL_REVIEW_MS)
+		return;
+	state->changed = false;
+	state->inputs = inputs;
+	state->chosen_at = core->out.now;
+	choose_dials(core, inputs.up);
+	state->due_at = next_due(core);
+}
+
+struct instant dial_deadline(const struct core *core)
+{
+	struct instant at = core->dial.due_at;
+
+	for (size_t i = 0; i < core->links.n; i++)
+		if (done_commanding(core, core->links.items[i]))
+			at = instant_min(at, instant_add_ms(core->links.items[i]->commanded_at,
+							    LINK_COMMAND_IDLE_MS));
+	return at;
+}

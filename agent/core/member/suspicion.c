@@ -1,0 +1,147 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "core/member/suspicion.h"
+
+#include "base/vec.h"
+#include "core/api/ratelimit.h"
+#include "core/node/node.h"
+
+void accusations_statement(const struct member_update *accused, const struct uuid *cluster,
+			   struct statement *ret)
+{
+	statement_begin(ret, "weft accusation 1", cluster);
+	statement_add_bytes(ret, accused->uid.b, sizeof(accused->uid.b));
+	statement_add_u64(ret, accused->incarnation);
+	statement_add_u64(ret, accused->version);
+	statement_add_bytes(ret, accused->accusation->accuser.b, sizeof(accused->uid.b));
+}
+
+static const struct peer_row *attached_row(const struct core *core, const struct uid *uid)
+{
+	const struct peer_row *row = ledger_peer_by_uid(&core->view, uid);
+
+	return row && row->status == PEER_ATTACHED ? row : NULL;
+}
+
+/* NULL: the accusation is void. An honest relay with another ledger may know another key. */
+static const struct peer_row *accuser_row(const struct core *core,
+					  const struct accusation *accusation)
+{
+	const struct peer_row *row = attached_row(core, &accusation->accuser);
+
+	return row && memcmp(&row->sign_pk, &accusation->key, sizeof(row->sign_pk)) == 0 ? row
+											 : NULL;
+}
+
+static size_t accuser_position(const struct accusations *all, const struct uid *uid)
+{
+	return VEC_LOWER_BOUND(all->n, i, uid_cmp(&all->accusers[i].uid, uid) < 0);
+}
+
+static struct instant *accuser_pace(struct core *core, const struct peer_row *row)
+{
+	struct accusations *all = &core->accusations;
+	size_t at = accuser_position(all, &row->uid);
+
+	if (at == all->n || !uid_eq(&all->accusers[at].uid, &row->uid)) {
+		all->accusers = vec_open_gap(all->accusers, &all->cap, all->n++, at,
+					     sizeof(*all->accusers));
+		all->accusers[at] = (struct accuser){ row->uid, row->epoch, core->out.now };
+	}
+	return &all->accusers[at].paced;
+}
+
+bool accusations_make(struct core *core, uint32_t slot)
+{
+	const struct peer_row *row = attached_row(core, &core->settings.uid);
+	struct accusation accusation = { .accuser = core->settings.uid };
+	struct member_update accused;
+	struct statement statement;
+
+	if (!row || !pace_admit(accuser_pace(core, row), ACCUSATIONS_BURST, core->out.now))
+		return false;
+	members_update_of(core->members.slots[slot], &accused);
+	accused.accusation = &accusation;
+	accusations_statement(&accused, &core->cluster, &statement);
+	accusation.key = row->sign_pk;
+	accusation.signature = sign_statement(&core->settings.sign_key, &statement);
+	members_accuse(&core->members, slot, &accusation, core->out.now);
+	core->accusations.made++;
+	out_event(&core->out, TRACE_WARN,
+		  "%s cannot be reached -> reported as suspect; its routes stay",
+		  attached_row(core, &accused.uid)->name);
+	return true;
+}
+
+enum accusation_result accusations_receive(struct core *core, struct link *link, uint32_t slot,
+					   const struct member_update *update)
+{
+	const struct accusation *accusation = update->accusation;
+	const struct peer_row *row = accusation ? accuser_row(core, accusation) : NULL;
+	bool of_us = uid_eq(&update->uid, &core->settings.uid) &&
+		     update->body.nonce == core->settings.nonce;
+	struct statement statement;
+	struct instant paced;
+
+	if (!row || core->members.slots[slot]->accusation)
+		return ACCUSATION_IGNORED;
+	paced = *accuser_pace(core, row);
+	if (!of_us && !pace_admit(&paced, ACCUSATIONS_BURST, core->out.now)) {
+		core->accusations.ignored++; /* the digests differ, so repair brings it again */
+		return ACCUSATION_IGNORED;
+	}
+	accusations_statement(update, &core->cluster, &statement);
+	if (!sign_verify(&row->sign_pk, &statement, &accusation->signature)) {
+		link_shun(&core->links, link, "a forged accusation", &core->out);
+		return ACCUSATION_IGNORED;
+	}
+	if (of_us) {
+		core->accusations.answered++;
+		out_event(&core->out, TRACE_WARN,
+			  "%s reports this node as suspect -> answered with a newer record",
+			  row->name);
+		return ACCUSATION_OF_US;
+	}
+	*accuser_pace(core, row) = paced; /* a forger must not use up its turns */
+	members_accuse(&core->members, slot, accusation, core->out.now);
+	return ACCUSATION_KEPT;
+}
+
+/* True: its session has ended. */
+static bool review_accuser(struct core *core, size_t at)
+{
+	struct accusations *all = &core->accusations;
+	const struct peer_row *row = attached_row(core, &all->accusers[at].uid);
+
+	if (row && row->epoch == all->accusers[at].epoch)
+		return false;
+	if (row)
+		all->accusers[at].epoch = row->epoch;
+	else
+		vec_close_gap(all->accusers, all->n--, at, sizeof(*all->accusers));
+	return true;
+}
+
+void accusations_row_changed(struct core *core, const struct uid *uid)
+{
+	size_t n = core->accusations.n, from = uid ? accuser_position(&core->accusations, uid) : 0;
+	const struct bitmap *accused = &core->members.accused;
+	bool ended = false;
+
+	for (size_t at = uid && from < n ? from + 1 : n; at-- > from;)
+		ended |= review_accuser(core, at);
+	for (size_t slot = 0; ended && (slot = bitmap_next(accused, slot)) != BITMAP_NONE; slot++)
+		if (!accuser_row(core, core->members.slots[slot]->accusation))
+			members_accuse(&core->members, (uint32_t)slot, NULL, core->out.now);
+}
+
+enum liveness accusations_liveness(const struct core *core, const struct member *member,
+				   struct instant now)
+{
+	int64_t stands_ms = ACCUSATIONS_DIGIT_MS;
+
+	if (!member->accusation)
+		return LIVENESS_ALIVE;
+	for (size_t others = core->view.n_attached - 1; others >= 10; others /= 10)
+		stands_ms += ACCUSATIONS_DIGIT_MS;
+	return instant_diff_ms(now, member->since) < stands_ms ? LIVENESS_SUSPECT : LIVENESS_DOWN;
+}

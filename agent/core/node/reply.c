@@ -1,0 +1,105 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "core/node/reply.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+
+#include "base/text.h"
+#include "core/node/node.h"
+
+struct answer *answer_new(struct core *core, uint32_t client)
+{
+	struct answer *answer = out_alloc(&core->out, sizeof(*answer));
+
+	answer->client = client;
+	out_add(&core->out, ACTION_ANSWER)->answer = answer;
+	return answer;
+}
+
+void answer_pod(struct core *core, const struct pod *pod, uint32_t client)
+{
+	struct answer *ok = answer_new(core, client);
+
+	memcpy(ok->host_if, pod->host_if, sizeof(ok->host_if));
+	ok->ip = pod->ip;
+	ok->ip6 = ip6_of(pod->prefix6, core->settings.range, pod->ip);
+	ok->mtu = pod->mtu;
+	ok->host_mac = pod_host_mac();
+	ok->pod_mac = pod_mac(pod);
+	if (!pod->extras.no_default_route)
+		return;
+	ok->range = ip_prefix_from4(core->settings.range);
+	ok->range6 = ip6_of_blocks(pod->prefix6, core->settings.range, core->settings.range);
+}
+
+void answer_done(struct core *core, uint32_t client)
+{
+	if (client)
+		(void)answer_new(core, client);
+}
+
+__attribute__((format(printf, 4, 0))) static void fill_answer(struct answer *ret,
+							      enum answer_code code,
+							      const char *details, const char *fmt,
+							      va_list args)
+{
+	*ret = (struct answer){ .code = code };
+	(void)vsnprintf(ret->text, sizeof(ret->text), fmt, args);
+	text_line(ret->details, "%s", details);
+}
+
+void answer_say(struct answer *ret, enum answer_code code, const char *details, const char *fmt,
+		...)
+{
+	va_list args;
+
+	va_start(args, fmt);
+	fill_answer(ret, code, details, fmt, args);
+	va_end(args);
+}
+
+void answer_refuse_as(struct core *core, uint32_t client, const struct answer *why)
+{
+	struct answer *no;
+
+	if (!client)
+		return;
+	no = answer_new(core, client);
+	*no = *why;
+	no->client = client;
+	core->pods.refused++;
+}
+
+void answer_refuse(struct core *core, uint32_t client, enum answer_code code, const char *details,
+		   const char *fmt, ...)
+{
+	struct answer why;
+	va_list args;
+
+	va_start(args, fmt);
+	fill_answer(&why, code, details, fmt, args);
+	va_end(args);
+	answer_refuse_as(core, client, &why);
+}
+
+const char *answer_limit_words(const struct core *core, char text[static TEXT_LEN_MAX + 1])
+{
+	uint32_t limit = ledger_max_blocks(&core->view);
+
+	if (ledger_limit_waits(&core->view))
+		text_line(text,
+			  "a node may own %u until the cluster has feature level %d; 'weftctl "
+			  "status' on the keeper names a node that must be upgraded",
+			  limit, LEVEL_MANY_BLOCKS);
+	else if (limit < OWN_BLOCKS_MAX)
+		text_line(text,
+			  "a node may own %u; restart the keeper with a higher --max-blocks (up to "
+			  "%d)",
+			  limit, OWN_BLOCKS_MAX);
+	else
+		text_line(text,
+			  "a node may own %u, the highest --max-blocks; run further pods on "
+			  "another node",
+			  limit);
+	return text;
+}

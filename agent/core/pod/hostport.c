@@ -1,0 +1,226 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "core/pod/hostport.h"
+
+#include <stdlib.h>
+
+#include "base/text.h"
+#include "base/vec.h"
+#include "base/xalloc.h"
+#include "core/node/node.h"
+#include "core/node/reply.h"
+#include "core/route/desired.h"
+
+static const char *word_port(struct core *core, const struct host_port *port)
+{
+	return out_text(&core->out, "hostPort %u/%s", port->port, protocol_name(port->protocol));
+}
+
+/* The flag that has made this port Weft's own; or NULL. */
+static const char *flag_of(const struct core *core, const struct host_port *port)
+{
+	const struct settings *settings = &core->settings;
+
+	if (port->protocol == PROTOCOL_TCP && port->port == settings->port)
+		return "--port";
+	if (port->protocol == PROTOCOL_TCP && port->port == settings->metrics_port)
+		return "--metrics-address";
+	if (port->protocol == PROTOCOL_UDP &&
+	    (port->port == settings->vxlan_port || port->port == settings->probe_port))
+		return "--vxlan-port";
+	if (port->protocol == PROTOCOL_UDP && core->lanes.devices[0].wanted &&
+	    (port->port == settings->wg_ports[0] || port->port == settings->wg_ports[1]))
+		return "--wireguard-port";
+	return NULL;
+}
+
+static bool has_lost_end(const struct pod *pod)
+{
+	return pod->state == POD_UP && !pod->has_end;
+}
+
+static void replace_ports(struct pod *pod, size_t n, const struct host_port *ports)
+{
+	struct host_port *copy = n > 0 ? xmemdup(ports, n * sizeof(*ports)) : NULL;
+
+	free((void *)(uintptr_t)pod->extras.ports);
+	pod->extras.ports = copy;
+	pod->extras.n_ports = n;
+}
+
+/* ---- ADD */
+
+bool ports_are_settled(const struct core *core, const struct pod_request *asked,
+		       struct answer *ret_why)
+{
+	if (!core->settings.left_portmap || !asked->extras.network || asked->declares_ports ||
+	    instant_diff_ms(core->out.now, core->started_at) >= PORTS_SWITCH_MS)
+		return true;
+	answer_say(ret_why, ANSWER_TRY_LATER, "the runtime will retry",
+		   "the network's configuration has just changed: Weft now maps hostPorts itself");
+	return false;
+}
+
+const struct host_port *ports_find_ipv6(const struct pod_extras *extras)
+{
+	for (size_t i = 0; i < extras->n_ports; i++)
+		if (extras->ports[i].host_ip.len == 16)
+			return &extras->ports[i];
+	return NULL;
+}
+
+static bool can_serve(struct core *core, const struct pod_extras *extras, struct answer *ret_why)
+{
+	const struct host_port *six = ports_find_ipv6(extras);
+
+	for (size_t i = 0; i < extras->n_ports; i++) {
+		const char *flag = flag_of(core, &extras->ports[i]);
+
+		if (!flag)
+			continue;
+		answer_say(ret_why, ANSWER_BAD_CONFIG, "choose another hostPort",
+			   "%s is Weft's own (weftd %s)", word_port(core, &extras->ports[i]), flag);
+		return false;
+	}
+	if (six && prefix48_is_none(ipv6_for_new_pod(core)))
+		answer_say(ret_why, ANSWER_BAD_CONFIG,
+			   "remove that hostIP, or start weftd with --families v4,v6",
+			   "%s has the hostIP %s, and pods on this node get no IPv6",
+			   word_port(core, six), text_ip(TEXT_BUF(IP), six->host_ip.b, 16));
+	else if (extras->no_default_route)
+		answer_say(ret_why, ANSWER_BAD_CONFIG, "map the port on the pod's first network",
+			   "%s needs the default route for its answers, and defaultRoute is false",
+			   word_port(core, extras->ports));
+	else
+		return true;
+	return false;
+}
+
+static bool addresses_overlap(const struct ip *a, const struct ip *b)
+{
+	return a->len == 0 || b->len == 0 ||
+	       (a->len == b->len && (ip_is_any(a) || ip_is_any(b) || ip_eq(a, b)));
+}
+
+/* The first of the held ports that is also asked for; or NULL. */
+static const struct host_port *find_overlap(const struct pod_extras *held,
+					    const struct pod_extras *asked)
+{
+	for (size_t i = 0; i < held->n_ports; i++) {
+		const struct host_port *port = &held->ports[i];
+		size_t at = VEC_LOWER_BOUND(asked->n_ports, k,
+					    host_port_cmp(&asked->ports[k], port) < 0);
+
+		for (; at < asked->n_ports && host_port_cmp(&asked->ports[at], port) == 0; at++)
+			if (addresses_overlap(&asked->ports[at].host_ip, &port->host_ip))
+				return port;
+	}
+	return NULL;
+}
+
+/* kubelet makes a pod's next sandbox only when it has given up the last one. */
+static bool must_yield(const struct pod *holder, const struct pod_request *asked)
+{
+	return has_lost_end(holder) || holder->state == POD_UNWIRING ||
+	       holder->state == POD_FREEING ||
+	       (holder->uid[0] && strcmp(holder->uid, asked->uid) == 0 &&
+		strcmp(holder->container_id, asked->container_id) != 0);
+}
+
+static void yield_ports(struct core *core, struct pod *holder, const struct host_port *port)
+{
+	out_trace(&core->out, TRACE_INFO,
+		  "a new pod asks for %s of %s, which has ended -> that pod loses its hostPorts",
+		  word_port(core, port), pod_title(holder));
+	replace_ports(holder, 0, NULL);
+	if (core_may_own(core, holder->ip))
+		pods_purge_address(core, holder->ip, false);
+	if (holder->extras.network)
+		(void)pods_log_extras(core, holder);
+	forward_node_changed(core);
+}
+
+bool ports_claim(struct core *core, const struct pod_request *asked, struct answer *ret_why)
+{
+	size_t n_ports = asked->extras.n_ports;
+	const struct host_port *port;
+
+	if (n_ports == 0)
+		return true;
+	if (!can_serve(core, &asked->extras, ret_why))
+		return false;
+	for (size_t i = 0; i < core->pods.n; i++) {
+		const struct pod *holder = core->pods.items[i];
+
+		n_ports += holder->extras.n_ports;
+		port = find_overlap(&holder->extras, &asked->extras);
+		if (!port || must_yield(holder, asked))
+			continue;
+		answer_say(ret_why, ANSWER_TRY_LATER, "delete that pod, or choose another hostPort",
+			   "%s is in use by %s", word_port(core, port), pod_title(holder));
+		return false;
+	}
+	if (n_ports > PORTS_MAX) {
+		answer_say(ret_why, ANSWER_TRY_LATER, "use another node, or hostNetwork",
+			   "this node would have more than %d hostPorts", PORTS_MAX);
+		return false;
+	}
+	for (size_t i = 0; i < core->pods.n; i++)
+		if ((port = find_overlap(&core->pods.items[i]->extras, &asked->extras)))
+			yield_ports(core, core->pods.items[i], port);
+	return true;
+}
+
+/* ---- pods that exist */
+
+/* They are not recorded again, because the network's name stays unknown. */
+static void recover_ports(struct core *core, const struct host_end *end)
+{
+	struct pod *pod = pods_by_host_if(&core->pods, end->host_if);
+
+	if (!pod || pod->extras.network)
+		return;
+	replace_ports(pod, end->n_ports, end->ports);
+	out_trace(&core->out, TRACE_WARN,
+		  "%s has hostPorts but no record of them -> kept at the node's present addresses",
+		  pod_title(pod));
+}
+
+/* An earlier agent may have run with other flags. */
+static void drop_own_ports(struct core *core, struct pod *pod)
+{
+	struct host_port *kept = out_alloc(&core->out, pod->extras.n_ports * sizeof(*kept));
+	size_t n = 0;
+
+	for (size_t i = 0; i < pod->extras.n_ports; i++) {
+		const struct host_port *port = &pod->extras.ports[i];
+		const char *flag = flag_of(core, port);
+
+		if (flag)
+			out_trace(&core->out, TRACE_WARN,
+				  "%s of %s is now Weft's own (%s) -> no longer mapped",
+				  word_port(core, port), pod_title(pod), flag);
+		else
+			kept[n++] = *port;
+	}
+	replace_ports(pod, n, kept);
+}
+
+void ports_review(struct core *core, const struct host_ends *found)
+{
+	bool idle = false;
+
+	for (size_t i = 0; i < found->n; i++)
+		if (found->ends[i].n_ports > 0)
+			recover_ports(core, &found->ends[i]);
+	for (size_t i = 0; i < core->pods.n; i++) {
+		struct pod *pod = core->pods.items[i];
+
+		if (pod->extras.n_ports == 0)
+			continue;
+		drop_own_ports(core, pod);
+		idle |= has_lost_end(pod);
+	}
+	if (idle || core->pods.has_idle_ports)
+		forward_node_changed(core);
+	core->pods.has_idle_ports = idle;
+}

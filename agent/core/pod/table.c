@@ -1,0 +1,510 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "core/pod/table.h"
+
+#include <assert.h>
+#include <stdlib.h>
+
+#include "base/err.h"
+#include "base/fsm.h"
+#include "base/text.h"
+#include "base/vec.h"
+#include "base/xalloc.h"
+#include "core/node/node.h"
+#include "core/pod/capabilities.h"
+#include "core/policy/enforce.h"
+#include "core/policy/labels.h"
+#include "core/policy/store.h"
+#include "weft/host_end.h"
+#include "weft/net.h"
+
+enum { LOG_SLACK = 1024 };
+
+static const unsigned may_become[POD_STATE_COUNT] = {
+	[POD_NONE] = MAY(POD_RECORDING) | MAY(POD_UP),
+	[POD_RECORDING] = MAY(POD_WIRING),
+	[POD_WIRING] = MAY(POD_UP) | MAY(POD_UNWIRING),
+	[POD_UP] = MAY(POD_UNWIRING) | MAY(POD_WIRING),
+	[POD_UNWIRING] = MAY(POD_FREEING) | MAY(POD_UP),
+	[POD_FREEING] = 0,
+};
+
+void pods_init(struct pods *pods)
+{
+	*pods = (struct pods){ .next_job = 1,
+			       .rewrite_at = instant_never(),
+			       .no_end_until = instant_never() };
+}
+
+static void pod_free(struct pods *pods, struct pod *pod)
+{
+	kind_release(pods->policies, pod->kind);
+	extras_free(&pod->extras);
+	free(pod->failure);
+	free(pod);
+}
+
+void pods_done(struct pods *pods)
+{
+	for (size_t i = 0; i < pods->n; i++)
+		pod_free(pods, pods->items[i]);
+	free(pods->items);
+	free(pods->freed);
+	free(pods->left);
+	*pods = (struct pods){ 0 };
+}
+
+/* ---- names */
+
+void pod_alias(const struct pod *pod, char ret[static 256])
+{
+	size_t id = strlen(pod->container_id), name = strlen(pod->ifname);
+
+	assert(id + 1 + name < 256);
+	memcpy(ret, pod->container_id, id);
+	ret[id] = '/';
+	memcpy(ret + id + 1, pod->ifname, name + 1);
+}
+
+/* From the address, so that both ends of a conversation can be told apart in a capture. */
+struct mac pod_mac_of(uint32_t ip)
+{
+	return (struct mac){ .b = { WEFT_MAC_BEGIN, (uint8_t)(ip >> 24), (uint8_t)(ip >> 16),
+				    (uint8_t)(ip >> 8), (uint8_t)ip } };
+}
+
+struct mac pod_mac(const struct pod *pod)
+{
+	return mac_is_zero(&pod->extras.mac) ? pod_mac_of(pod->ip) : pod->extras.mac;
+}
+
+struct mac pod_host_mac(void)
+{
+	return (struct mac){ .b = { WEFT_HOST_MAC } };
+}
+
+const char *pod_state_name(const struct pod *pod)
+{
+	static const char *const names[POD_STATE_COUNT] = {
+		[POD_NONE] = "new", [POD_RECORDING] = "recording", [POD_WIRING] = "attaching",
+		[POD_UP] = "up",    [POD_UNWIRING] = "detaching",  [POD_FREEING] = "detaching",
+	};
+
+	if (pod->state == POD_UP && !pod->has_end)
+		return "no interface";
+	return pod->state == POD_UP && pod->orphan ? "orphan" : names[pod->state];
+}
+
+bool pod_is_wanted(const struct pod *pod)
+{
+	return pod->state == POD_WIRING || pod->state == POD_UP;
+}
+
+void pod_give_up_at(struct pods *pods, struct pod *pod, struct instant at)
+{
+	pod->no_end_until = at;
+	pods->no_end_until = instant_min(pods->no_end_until, at);
+}
+
+static void mark_busy(struct pods *pods, struct pod *pod, bool busy)
+{
+	struct pod **at = &pods->busy;
+
+	while (*at && *at != pod)
+		at = &(*at)->next_busy;
+	if (busy && !*at) {
+		pod->next_busy = pods->busy;
+		pods->busy = pod;
+	} else if (!busy && *at) {
+		*at = pod->next_busy;
+	}
+}
+
+void pod_become(struct pods *pods, struct pod *pod, enum pod_state next, struct instant now)
+{
+	STATE_MOVE(may_become, pod->state, next);
+	mark_busy(pods, pod, next != POD_UP);
+	pod->since = now;
+	pod->job = 0;
+	pod->tag = 0;
+	pod_give_up_at(pods, pod,
+		       next == POD_UP && !pod->has_end ? instant_add_ms(now, POD_NO_END_MS)
+						       : instant_never());
+}
+
+/* ---- the table */
+
+static int key_cmp(const struct pod *pod, const char *container_id, const char *ifname)
+{
+	int order = strcmp(pod->container_id, container_id);
+
+	return order ? order : strcmp(pod->ifname, ifname);
+}
+
+static size_t pod_position(const struct pods *pods, const char *container_id, const char *ifname)
+{
+	return VEC_LOWER_BOUND(pods->n, i, key_cmp(pods->items[i], container_id, ifname) < 0);
+}
+
+struct pod *pods_find(const struct pods *pods, const char *container_id, const char *ifname)
+{
+	size_t at = pod_position(pods, container_id, ifname);
+
+	return at < pods->n && key_cmp(pods->items[at], container_id, ifname) == 0 ? pods->items[at]
+										   : NULL;
+}
+
+size_t pods_first_of(const struct pods *pods, const char *container_id)
+{
+	return pod_position(pods, container_id, "");
+}
+
+struct pod *pods_by_ip(const struct pods *pods, uint32_t ip)
+{
+	for (size_t i = 0; i < pods->n; i++)
+		if (pods->items[i]->ip == ip)
+			return pods->items[i];
+	return NULL;
+}
+
+struct pod *pods_by_job(const struct pods *pods, uint32_t job)
+{
+	for (struct pod *pod = pods->busy; pod; pod = pod->next_busy)
+		if (pod->job == job)
+			return pod;
+	return NULL;
+}
+
+struct pod *pods_by_host_if(const struct pods *pods, const char *host_if)
+{
+	for (size_t i = 0; i < pods->n; i++)
+		if (strcmp(pods->items[i]->host_if, host_if) == 0)
+			return pods->items[i];
+	return NULL;
+}
+
+struct left_end *pods_find_left(const struct pods *pods, const char *host_if)
+{
+	for (size_t i = 0; i < pods->n_left; i++)
+		if (strcmp(pods->left[i].end.host_if, host_if) == 0)
+			return &pods->left[i];
+	return NULL;
+}
+
+/* `*at` is where the next string goes. */
+static const char *put_string(char **at, const char *text)
+{
+	size_t size = strlen(text) + 1;
+	char *put = memcpy(*at, text, size);
+
+	*at += size;
+	return put;
+}
+
+static struct pod *pod_of(const struct record_pod *record)
+{
+	size_t size = strlen(record->container_id) + strlen(record->ifname) + strlen(record->pod) +
+		      strlen(record->netns) + 4;
+	struct pod *pod = xcalloc(1, sizeof(*pod) + size);
+	char *at = pod->strings;
+
+	pod->container_id = put_string(&at, record->container_id);
+	pod->ifname = put_string(&at, record->ifname);
+	pod->name = put_string(&at, record->pod);
+	pod->netns = put_string(&at, record->netns);
+	pod->extras = extras_copy(&record->extras);
+	pod->number = record->number;
+	pod->made_at_s = record->made_at_s;
+	pod->ip = record->ip;
+	pod->prefix6 = record->prefix6;
+	pod->mtu = record->mtu;
+	memcpy(pod->uid, record->uid, sizeof(pod->uid));
+	return pod;
+}
+
+struct pod *pods_insert(struct pods *pods, const struct record_pod *record, enum pod_state first,
+			struct instant now)
+{
+	size_t at = pod_position(pods, record->container_id, record->ifname);
+	struct pod *pod = pod_of(record);
+
+	host_end_name(record->container_id, record->ifname, pod->host_if);
+	if (record->kind.len > 0)
+		pod->kind = kind_hold(pods->policies, record->kind);
+	pod_become(pods, pod, first, now);
+	pods->items = vec_open_gap(pods->items, &pods->cap, pods->n, at, sizeof(struct pod *));
+	pods->items[at] = pod;
+	pods->n++;
+	return pod;
+}
+
+void pods_remove(struct pods *pods, struct pod *pod)
+{
+	size_t at = pod_position(pods, pod->container_id, pod->ifname);
+
+	assert(at < pods->n && pods->items[at] == pod);
+	vec_close_gap(pods->items, pods->n, at, sizeof(struct pod *));
+	pods->n--;
+	mark_busy(pods, pod, false);
+	pod_free(pods, pod);
+}
+
+/* ---- addresses that rest */
+
+/* And whatever has rested. */
+static void forget_freed(struct pods *pods, uint32_t ip, struct instant now)
+{
+	for (size_t i = pods->n_freed; i-- > 0;)
+		if (pods->freed[i].ip == ip ||
+		    instant_reached(now, instant_add_ms(pods->freed[i].at, REST_MS)))
+			pods->freed[i] = pods->freed[--pods->n_freed];
+}
+
+static void note_freed(struct pods *pods, uint32_t ip, struct instant at)
+{
+	forget_freed(pods, ip, at);
+	pods->freed =
+		vec_reserve(pods->freed, &pods->cap_freed, pods->n_freed + 1, sizeof(*pods->freed));
+	pods->freed[pods->n_freed++] = (struct freed_address){ .ip = ip, .at = at };
+}
+
+void pods_rest_address(struct pods *pods, struct blocks *blocks, uint32_t ip, struct instant at)
+{
+	if (blocks_of_ip(blocks, ip))
+		blocks_free(blocks, ip, at);
+	else
+		note_freed(pods, ip, at);
+}
+
+/* ---- the log in /run */
+
+static struct record *log_append(struct core *core, enum record_type type, uint64_t tag)
+{
+	struct action *action = out_add(&core->out, ACTION_STORE);
+	struct record *record = out_alloc(&core->out, sizeof(*record));
+
+	record->type = type;
+	action->store.file = STORE_PODS;
+	action->store.tag = tag;
+	action->store.n = 1;
+	action->store.records = record;
+	core->pods.log_records++;
+	return record;
+}
+
+/* Its name alone gives the same kind. */
+static bool has_plain_kind(const struct pod *pod)
+{
+	const struct held_kind *kind = pod->kind;
+	const char *slash = strchr(pod->name, '/');
+	struct bytes ns = { (const uint8_t *)pod->name, slash ? (size_t)(slash - pod->name) : 0 };
+
+	return kind->n_labels == 0 && kind->n_ports == 0 &&
+	       bytes_are(slash ? ns : bytes_of(DEFAULT_NAMESPACE), kind->ns);
+}
+
+/* The previous version refuses a record with them. So they are left out while that version may
+ * come back, unless they cannot be had again. */
+static bool must_record_labels(const struct core *core, const struct pod *pod)
+{
+	if (core->settings.platform)
+		return core->enforcing->agreed;
+	return pod->kind && !has_plain_kind(pod);
+}
+
+/* A record of the step's arena is zeroed. */
+static void fill_record(struct core *core, const struct pod *pod, struct record *record)
+{
+	struct record_pod *ret = &record->pod;
+
+	if (record->type == RECORD_FREE)
+		ret->freed_at = core->out.now;
+	memcpy(ret->container_id, pod->container_id, strlen(pod->container_id));
+	memcpy(ret->ifname, pod->ifname, strlen(pod->ifname));
+	memcpy(ret->pod, pod->name, strlen(pod->name));
+	memcpy(ret->netns, pod->netns, strlen(pod->netns));
+	ret->ip = pod->ip;
+	ret->prefix6 = pod->prefix6;
+	ret->number = pod->number;
+	ret->mtu = pod->mtu;
+	ret->made_at_s = pod->made_at_s;
+	if (record->type != RECORD_ALLOC || !must_record_labels(core, pod))
+		return;
+	memcpy(ret->uid, pod->uid, sizeof(ret->uid));
+	if (pod->kind) /* which the same step may replace */
+		ret->kind = kind_bytes(pod->kind, &core->out.arena);
+}
+
+uint64_t pods_log(struct core *core, enum record_type type, const struct pod *pod)
+{
+	uint64_t tag = PODS_TAG | ++core->pods.next_tag;
+
+	fill_record(core, pod, log_append(core, type, tag));
+	return tag;
+}
+
+uint64_t pods_log_extras(struct core *core, const struct pod *pod)
+{
+	uint64_t tag = EXTRAS_TAG | ++core->pods.next_tag;
+
+	extras_log(core, pod, tag);
+	return tag;
+}
+
+void pods_log_token(struct core *core, const struct record_token *token, uint64_t tag)
+{
+	log_append(core, RECORD_TOKEN, tag)->token = *token;
+}
+
+void pods_log_mark(struct core *core)
+{
+	pods_log_token(core, &core->durable.token, PODS_TAG | ++core->pods.next_tag);
+}
+
+void pods_log_other(struct core *core, const struct record *record)
+{
+	*log_append(core, record->type, PODS_TAG | ++core->pods.next_tag) = *record;
+}
+
+void pods_log_view(struct core *core)
+{
+	struct record *record = log_append(core, RECORD_VIEW, PODS_TAG | ++core->pods.next_tag);
+
+	record->view_version = core->trust.least_version;
+	record->view_prefix6 = core->ipv6.prefix;
+}
+
+static size_t count_resting(const struct core *core)
+{
+	size_t n = core->pods.n_freed;
+
+	for (size_t i = 0; i < core->blocks.n; i++)
+		n += (size_t)__builtin_popcountll(core->blocks.own[i]->resting);
+	return n;
+}
+
+static struct record freed_record(uint32_t ip, struct instant at)
+{
+	return (struct record){ .type = RECORD_FREE, .pod = { .ip = ip, .freed_at = at } };
+}
+
+/* Resting addresses are written as freed, so that they still rest after a restart. */
+static size_t rewrite_resting(const struct core *core, struct record *records)
+{
+	const struct pods *pods = &core->pods;
+	size_t n = 0;
+
+	for (size_t i = 0; i < pods->n_freed; i++)
+		records[n++] = freed_record(pods->freed[i].ip, pods->freed[i].at);
+	for (size_t i = 0; i < core->blocks.n; i++) {
+		const struct own_block *block = core->blocks.own[i];
+
+		for (uint64_t map = block->resting; map; map &= map - 1) {
+			uint32_t offset = (uint32_t)__builtin_ctzll(map);
+
+			records[n++] = freed_record(block->base + offset, block->freed_at[offset]);
+		}
+	}
+	return n;
+}
+
+static void rewrite_log(struct core *core)
+{
+	struct pods *pods = &core->pods;
+	size_t room = 3 + pods->n + count_resting(core), n = 0;
+	struct record *records = out_alloc(&core->out, room * sizeof(*records));
+	struct action *action = out_add(&core->out, ACTION_STORE);
+
+	records[n].type = RECORD_TOKEN;
+	records[n++].token = core->durable.token;
+	records[n].type = RECORD_VIEW;
+	records[n].view_prefix6 = core->ipv6.prefix;
+	records[n++].view_version = core->trust.least_version;
+	n += catalog_log_mark(&core->catalog->log, &records[n]);
+	n += rewrite_resting(core, records + n);
+	for (size_t i = 0; i < pods->n; i++) {
+		/* A pod's FREE may be on its way to the file that this one replaces: it must not
+		 * come back. */
+		bool going = pods->items[i]->state == POD_FREEING;
+
+		records[n].type = going ? RECORD_FREE : RECORD_ALLOC;
+		fill_record(core, pods->items[i], &records[n++]);
+	}
+	action->store.file = STORE_PODS;
+	pods->rewrite_at = instant_never();
+	action->store.tag = PODS_TAG | ++pods->next_tag;
+	action->store.replace = true;
+	action->store.n = n;
+	action->store.records = records;
+	pods->log_records = n;
+}
+
+void pods_run(struct core *core)
+{
+	struct pods *pods = &core->pods;
+	bool repair = instant_reached(core->out.now, pods->rewrite_at);
+
+	if (repair || pods->extras_records > 2 * pods->n + LOG_SLACK)
+		extras_rewrite(core, EXTRAS_TAG | ++pods->next_tag);
+	if (repair || pods->log_records > 4 * pods->n + LOG_SLACK)
+		rewrite_log(core);
+}
+
+struct instant pods_deadline(const struct core *core)
+{
+	return core->pods.rewrite_at;
+}
+
+/* ---- start */
+
+static void read_free(struct pods *pods, const struct record_pod *record, struct instant now)
+{
+	bool known = record->freed_at.ms != 0 && !instant_after(record->freed_at, now);
+
+	note_freed(pods, record->ip, known ? record->freed_at : now);
+}
+
+void pods_saved(struct pods *pods, const struct record *record, struct instant now)
+{
+	struct pod *old = pods_find(pods, record->pod.container_id, record->pod.ifname);
+
+	pods->log_records++;
+	if (record->type == RECORD_FREE) {
+		read_free(pods, &record->pod, now);
+		if (old)
+			pods_remove(pods, old);
+		return;
+	}
+	if (old)
+		pods_remove(pods, old);
+	/* A FREE that could not be written (full /run) is implied by the next owner of the address.
+	 */
+	old = pods_by_ip(pods, record->pod.ip);
+	if (old)
+		pods_remove(pods, old);
+	forget_freed(pods, record->pod.ip, now);
+	pods_insert(pods, &record->pod, POD_UP, now)->earlier = true;
+}
+
+void pods_take_addresses(struct pods *pods, struct blocks *blocks, const struct own_block *block)
+{
+	for (size_t i = pods->n_freed; i-- > 0;) {
+		struct freed_address freed = pods->freed[i];
+
+		if (blocks_of_ip(blocks, freed.ip) != block)
+			continue;
+		blocks_free(blocks, freed.ip, freed.at);
+		pods->freed[i] = pods->freed[--pods->n_freed];
+	}
+	for (size_t i = 0; i < pods->n; i++)
+		if (blocks_of_ip(blocks, pods->items[i]->ip) == block)
+			blocks_use(blocks, pods->items[i]->ip);
+}
+
+void pods_purge_address(struct core *core, uint32_t ip, bool remote)
+{
+	struct action *action = out_add(&core->out, ACTION_PURGE);
+
+	action->purge_ip = ip;
+	action->purge_prefix6 = core->ipv6.prefix;
+	action->purge_remote = remote;
+}

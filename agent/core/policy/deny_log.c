@@ -1,0 +1,114 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "core/policy/deny_log.h"
+
+#include "base/text.h"
+#include "base/xalloc.h"
+#include "core/acl/format.h"
+#include "core/api/ratelimit.h"
+#include "core/node/node.h"
+#include "core/policy/flow.h"
+
+struct sender {
+	struct flow flow;     /* of its last line */
+	uint64_t chain;       /* the same */
+	struct instant said;  /* the same */
+	struct instant paced; /* its budget is full from then on */
+	bool left_out;        /* another flow, since then */
+};
+
+struct refusals {
+	struct instant paced;
+	struct sender senders[REFUSALS_BURST];
+};
+
+/* Its entry, or else the one whose budget is fullest. */
+static struct sender *find_sender(struct refusals *refusals, const struct ip *ip)
+{
+	struct sender *oldest = refusals->senders;
+
+	for (struct sender *s = refusals->senders; s < refusals->senders + REFUSALS_BURST; s++) {
+		if (ip_eq(&s->flow.from, ip))
+			return s;
+		if (instant_after(oldest->paced, s->paced))
+			oldest = s;
+	}
+	return oldest;
+}
+
+/* A retransmitted packet is no news, and costs its sender nothing. */
+static bool is_repeated(const struct sender *sender, const struct flow *flow, uint64_t chain,
+			struct instant now)
+{
+	return ip_eq(&sender->flow.to, &flow->to) && sender->flow.protocol == flow->protocol &&
+	       sender->flow.port == flow->port && sender->chain == chain &&
+	       instant_diff_ms(now, sender->said) < REFUSALS_SENDER_MS;
+}
+
+static bool may_be_logged(struct core *core, const struct flow *flow, uint64_t chain,
+			  bool *ret_left_out)
+{
+	struct sender *entry = find_sender(core->refusals, &flow->from);
+	bool known = ip_eq(&entry->flow.from, &flow->from);
+	struct instant now = core->out.now;
+	struct instant paced = known && instant_after(entry->paced, now) ? entry->paced : now;
+
+	if (known && is_repeated(entry, flow, chain, now))
+		return false;
+	if (instant_diff_ms(paced, now) > (REFUSALS_SENDER_BURST - 1) * REFUSALS_SENDER_MS ||
+	    !pace_admit(&core->refusals->paced, REFUSALS_BURST, now)) {
+		entry->left_out |= known;
+		return false;
+	}
+	*ret_left_out = known && entry->left_out;
+	*entry = (struct sender){ *flow, chain, now, instant_add_ms(paced, REFUSALS_SENDER_MS) };
+	return true;
+}
+
+static const char *end_text(struct core *core, const struct ip *ip)
+{
+	struct flow_end end = flow_end_at(core, ip);
+	const char *address = out_text(&core->out, "%s", text_ip(TEXT_BUF(IP), ip->b, ip->len));
+
+	if (!*end.name)
+		return address;
+	return out_text(&core->out, "%s%.200s (%s)", end.type == END_NODE ? "node " : "", end.name,
+			address);
+}
+
+const char *refusals_cause(struct core *core, enum direction direction, uint64_t chain)
+{
+	struct out *out = &core->out;
+	const struct object *const *by;
+	size_t n = policies_of_chain(core->policies, chain, &out->arena, &by);
+	const char *side = wording_direction(direction), *first;
+
+	if (chain == 0)
+		return "the kernel has no rules for this pod";
+	if (n == 0)
+		return out_text(out, "%s isolated by earlier policies", side);
+	first = out_text(out, "%s isolated by %s/%.120s", side, by[0]->ns, by[0]->name);
+	if (n == 1)
+		return out_text(out, "%s, which allows %s", first,
+				wording_side(out, &by[0]->policy.sides[direction]));
+	return out_text(out, "%s%s %s/%.120s%s", first, n == 2 ? " and" : ",", by[1]->ns,
+			by[1]->name, n == 2 ? "" : out_text(out, " and %zu more", n - 2));
+}
+
+void refusals_log(struct core *core, const struct event *event)
+{
+	const struct flow *flow = &event->refused.flow;
+	uint64_t chain = event->refused.chain;
+	struct out *out = &core->out;
+	bool left_out;
+
+	if (!core->refusals)
+		core->refusals = xcalloc(1, sizeof(*core->refusals));
+	if (!may_be_logged(core, flow, chain, &left_out))
+		return;
+	/* A line has 511 bytes, and the decision must fit. */
+	out_trace(out, TRACE_INFO, "%.450s -> refused%s",
+		  out_text(out, "%s to %s, %s: %s", end_text(core, &flow->from),
+			   end_text(core, &flow->to), wording_port(out, flow),
+			   refusals_cause(core, event->refused.direction, chain)),
+		  left_out ? ", like more of its flows that are not logged" : "");
+}

@@ -1,0 +1,306 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "core/policy/endpoints_private.h"
+
+#include <stdlib.h>
+
+#include "base/text.h"
+#include "base/vec.h"
+#include "base/xalloc.h"
+
+/* ---- pods */
+
+static void pod_changed(struct core *core, uint32_t ip)
+{
+	size_t block = (ip - core->settings.range.ip) / BLOCK_SIZE;
+
+	if (block < BLOCKS_MAX)
+		sheets_own_changed(core, block);
+}
+
+/* Neighbours hang up at any other name. */
+static char *copy_name(const char *name)
+{
+	char *copy = xstrdup(*name ? name : "?");
+
+	for (size_t i = 0; copy[i]; i++)
+		if (i == POD_NAME_MAX) {
+			copy[i] = '\0';
+			break;
+		} else if (copy[i] <= ' ' || copy[i] > '~') {
+			copy[i] = '?';
+		}
+	return copy;
+}
+
+void sheets_set_own(struct core *core, uint32_t ip, const char *name, const struct held_kind *kind)
+{
+	struct sheets *sheets = core->sheets;
+	struct own_pod pod = { .ip = ip, .early = !sheets->begun };
+	size_t at = sheets_own_place(sheets, ip);
+
+	if (name) {
+		pod.name = copy_name(name);
+		pod.kind = kind ? kind_hold_id(core->policies, &kind->id) : NULL;
+	}
+	if (sheets_own_pod(core, ip)) {
+		pod.early = sheets->pods[at].early;
+		kind_release(core->policies, sheets->pods[at].kind);
+		free(sheets->pods[at].name);
+		vec_close_gap(sheets->pods, sheets->n_pods--, at, sizeof(pod));
+	}
+	if (name) {
+		sheets->pods = vec_open_gap(sheets->pods, &sheets->cap_pods, sheets->n_pods++, at,
+					    sizeof(pod));
+		sheets->pods[at] = pod;
+	}
+	pod_changed(core, ip);
+}
+
+static bool is_pending(const struct sheets *sheets, const struct own_pod *pod)
+{
+	return !sheets->complete && GUARD(pending_only_early, pod->early) &&
+	       (!pod->kind || pod->kind->unlabelled);
+}
+
+void sheets_own_complete(struct core *core)
+{
+	struct sheets *sheets = core->sheets;
+
+	for (size_t i = 0; !sheets->complete && i < sheets->n_pods; i++)
+		if (is_pending(sheets, &sheets->pods[i]))
+			pod_changed(core, sheets->pods[i].ip);
+	sheets->complete = true;
+}
+
+/* ---- sheets */
+
+/* The pods of one block. */
+struct own_span {
+	const struct own_pod *at[BLOCK_SIZE];
+	uint64_t used, pending;
+};
+
+static struct own_span span_of(const struct core *core, size_t block)
+{
+	const struct sheets *sheets = core->sheets;
+	uint32_t base = sheets_base(core, block);
+	struct own_span span = { 0 };
+
+	for (size_t i = sheets_own_place(sheets, base);
+	     i < sheets->n_pods && sheets->pods[i].ip - base < BLOCK_SIZE; i++) {
+		uint32_t offset = sheets->pods[i].ip - base;
+
+		span.at[offset] = &sheets->pods[i];
+		span.used |= offset_bit(offset);
+		if (is_pending(sheets, &sheets->pods[i]))
+			span.pending |= offset_bit(offset);
+	}
+	return span;
+}
+
+/* The kinds that a sheet will name: references, or NULL. */
+struct told_kinds {
+	const struct held_kind *at[BLOCK_SIZE];
+};
+
+/* One offset for each kind. */
+static uint64_t distinct_kinds(const struct told_kinds *told)
+{
+	uint64_t distinct = 0;
+
+	for (size_t i = 0; i < BLOCK_SIZE; i++) {
+		bool is_new = told->at[i] != NULL;
+
+		FOR_EACH_OFFSET (offset, is_new ? distinct : 0)
+			is_new &= told->at[offset] != told->at[i];
+		distinct |= is_new ? offset_bit(i) : 0;
+	}
+	return distinct;
+}
+
+/* `ns` NULL: of all namespaces. */
+static size_t weigh_kinds(const struct told_kinds *told, uint64_t offsets, const char *ns)
+{
+	size_t weight = 0;
+
+	FOR_EACH_OFFSET (offset, offsets)
+		if (!ns || strcmp(told->at[offset]->ns, ns) == 0)
+			weight += kind_weight(told->at[offset]);
+	return weight;
+}
+
+/* The heaviest kind of the heaviest namespace; NULL: all fit. An ordinary kind of a namespace with
+ * at most half the budget is spared: else a tenant with many small namespaces could displace it. */
+static const struct held_kind *kind_to_leave_out(const struct told_kinds *told)
+{
+	uint64_t distinct = distinct_kinds(told);
+	const struct held_kind *worst = NULL;
+	size_t worst_share = 0, worst_weight = 0;
+
+	if (weigh_kinds(told, distinct, NULL) <= SHEET_WEIGHT_MAX)
+		return NULL;
+	FOR_EACH_OFFSET (offset, distinct) {
+		const struct held_kind *kind = told->at[offset];
+		size_t share = weigh_kinds(told, distinct, kind->ns);
+		size_t weight = kind_weight(kind);
+
+		if (weight <= SHEET_WEIGHT_MAX / BLOCK_SIZE && share <= SHEET_WEIGHT_MAX / 2)
+			continue;
+		if (share > worst_share || (share == worst_share && weight > worst_weight)) {
+			worst = kind;
+			worst_share = share;
+			worst_weight = weight;
+		}
+	}
+	return worst;
+}
+
+static void warn_too_heavy(struct core *core, size_t block, const char *ns)
+{
+	if (bitmap_test(&core->sheets->too_heavy, block))
+		return;
+	bitmap_set(&core->sheets->too_heavy, block);
+	out_trace(&core->out, TRACE_WARN,
+		  "the labels of the pods in %s take more than %d KiB -> other nodes know only the "
+		  "namespace of the largest pods in %s; give these pods fewer labels",
+		  text_prefix(TEXT_BUF(PREFIX), sheets_base(core, block), BLOCK_LEN),
+		  SHEET_WEIGHT_MAX >> 10, ns);
+}
+
+/* A pod whose labels are left out keeps its namespace. */
+static struct told_kinds choose_kinds(struct core *core, size_t block, const struct own_span *span)
+{
+	struct told_kinds told = { 0 };
+	const struct held_kind *heavy;
+
+	FOR_EACH_OFFSET (offset, span->used & ~span->pending)
+		if (span->at[offset]->kind)
+			told.at[offset] = kind_hold_id(core->policies, &span->at[offset]->kind->id);
+	heavy = kind_to_leave_out(&told);
+	if (heavy)
+		warn_too_heavy(core, block, heavy->ns);
+	else
+		bitmap_clear(&core->sheets->too_heavy, block);
+	for (; heavy; heavy = kind_to_leave_out(&told))
+		FOR_EACH_OFFSET (offset, span->used)
+			if (told.at[offset] == heavy) {
+				told.at[offset] = kind_hold_unlabelled(core->policies, heavy->ns);
+				kind_release(core->policies, heavy); /* the pod still holds it */
+			}
+	return told;
+}
+
+static bool names_kind(const struct sheet *sheet, const struct held_kind *kind)
+{
+	for (int i = 0; sheet && i < __builtin_popcountll(sheet->head.used); i++)
+		if (sheet->pods[i].kind == kind)
+			return true;
+	return false;
+}
+
+static void sign_head(struct core *core, uint32_t block, struct sheet_head *head)
+{
+	struct statement statement;
+
+	head->block = block;
+	head->owner = core->settings.uid;
+	head->boot = core->settings.boot;
+	head->granted = core->view.blocks[block].changed;
+	head->incarnation = core->sheets->incarnation;
+	head->version = ++core->sheets->own_version;
+	sheet_statement(head, &core->cluster, &statement);
+	head->signature = sign_statement(&core->settings.sign_key, &statement);
+}
+
+static void say_kinds(struct core *core, uint32_t block, const struct own_span *span,
+		      const struct told_kinds *told)
+{
+	const struct sheet *old = sheets_at(core, block);
+	struct sheet_head head = { .used = span->used, .pending = span->pending };
+	struct sheet_draft draft = { 0 };
+	struct sheet *sheet;
+	uint64_t novel = 0;
+
+	FOR_EACH_OFFSET (offset, span->used) {
+		const struct held_kind *kind = told->at[offset];
+
+		draft.at[offset].name = span->at[offset]->name;
+		if (!kind)
+			continue;
+		draft.at[offset].kind = kind->id;
+		if (!names_kind(old, kind))
+			novel |= offset_bit(offset);
+	}
+	head.hash = sheet_hash(head.used, &draft);
+	if (old && old->head.used == head.used && old->head.pending == head.pending &&
+	    hash_eq(&old->head.hash, &head.hash) && !bitmap_test(&core->sheets->outbid, block))
+		return;
+	bitmap_clear(&core->sheets->outbid, block);
+	sign_head(core, block, &head);
+	sheet = sheet_new(core->policies, &head, &draft, old);
+	sheet->novel = novel;
+	sheets_replace(core, sheet);
+	sheets_spread(core, block, NULL);
+}
+
+static void say_block(struct core *core, uint32_t block)
+{
+	struct own_span span = span_of(core, block);
+	struct told_kinds told = choose_kinds(core, block, &span);
+
+	say_kinds(core, block, &span, &told);
+	FOR_EACH_OFFSET (offset, span.used)
+		kind_release(core->policies, told.at[offset]);
+}
+
+/* A restored disk has an old incarnation. A living clone answers in kind, so this is paced like
+ * the same case of a record, which raises the alarm (protocol.md 2.7). */
+void sheets_outbid(struct core *core, const struct link *link, const struct sheet_head *head)
+{
+	struct sheets *sheets = core->sheets;
+
+	if (head->incarnation > sheets->incarnation ||
+	    (head->incarnation == sheets->incarnation && head->version > sheets->own_version)) {
+		sheets->incarnation = head->incarnation;
+		sheets->own_version = head->version;
+	}
+	if (bitmap_test(&sheets->outbid, head->block))
+		return;
+	out_trace(&core->out, TRACE_DEBUG,
+		  "%s has a newer sheet of this node than the node itself -> sent again with a "
+		  "higher version",
+		  link->name);
+	bitmap_set(&sheets->outbid, head->block);
+	bitmap_set(&sheets->unsaid, head->block);
+	sheets->say_at = instant_min(sheets->say_at, instant_max(sheets->outbid_at, core->out.now));
+}
+
+/* This needs no ledger: a restarted agent gives addresses without one. */
+static void know_own_blocks(struct core *core)
+{
+	for (size_t i = 0; i < core->blocks.n; i++) {
+		uint32_t block = core->blocks.own[i]->index;
+
+		if (!bitmap_test(&core->sheets->known, block) && !span_of(core, block).pending)
+			sheets_set_known(core, block, true);
+	}
+}
+
+void sheets_say(struct core *core)
+{
+	struct sheets *sheets = core->sheets;
+
+	sheets->begun = true;
+	know_own_blocks(core);
+	if (!instant_reached(core->out.now, sheets->say_at))
+		return;
+	sheets->say_at = instant_never();
+	for (size_t block = 0; (block = bitmap_next(&sheets->unsaid, block)) != BITMAP_NONE;
+	     block++) {
+		if (bitmap_test(&sheets->outbid, block))
+			sheets->outbid_at = instant_add_ms(core->out.now, GOSSIP_OUTDO_MS);
+		if (sheets_speaks_for(core, sheets_owner(core, block)))
+			say_block(core, (uint32_t)block);
+		bitmap_clear(&sheets->unsaid, block);
+	}
+}

@@ -1,0 +1,40 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * Sheets and kinds that the flood did not bring (protocol.md 2.14). Each side of a link fetches
+ * for itself, from one neighbour at a time, so nothing comes twice:
+ *
+ *   PING         -->  the digests differ
+ *                <--  SHEET_DIGEST: 256 sums
+ *   WANT_SHEETS  -->  blocks of the buckets that differ, with our leaves; ids of lacking kinds
+ *                <--  SHEETS: one page
+ *
+ * A change that does not fit our sheet, or names a kind that we lack, begins at the third line.
+ */
+#include "base/bitmap.h"
+#include "core/api/message.h"
+
+struct link_sheets {
+	bool compared; /* a PING has come */
+	bool digest_due;
+	struct instant differ_since; /* never: the digests agree */
+
+	bool differs, wants;      /* the next two may have a bit */
+	struct bucket_set differ; /* they become wanted blocks once we have its ledger */
+	struct bitmap wanted;     /* blocks */
+	size_t n_asked;           /* 0: no page is awaited */
+	uint16_t asked[FRAME_SHEETS_MAX];
+	struct instant asked_at, rests_until;
+
+	struct sheets_request *request; /* the neighbour's, unanswered; owned */
+	struct instant served_at;
+};
+
+struct core;
+struct link;
+
+void sheets_repair_ping(struct core *core, struct link *link, const struct ping *ping);
+void sheets_repair_digest(struct core *core, struct link *link, const struct digest *digest);
+void sheets_repair_request(struct core *core, struct link *link, const struct want_sheets *request);
+void sheets_repair_run(struct core *core);
+struct instant sheets_repair_deadline(const struct core *core);

@@ -1,0 +1,275 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "core/policy/labels.h"
+
+#include <stdlib.h>
+
+#include "base/vec.h"
+#include "base/xalloc.h"
+#include "core/node/node.h"
+#include "core/node/reply.h"
+#include "core/policy/endpoints.h"
+#include "core/policy/enforce.h"
+#include "core/policy/store.h"
+
+static void remove_announced(struct labelling *all, struct policies *policies, size_t at)
+{
+	free(all->announced[at].name);
+	kind_release(policies, all->announced[at].kind);
+	vec_close_gap(all->announced, all->n_announced--, at, sizeof(*all->announced));
+}
+
+static void remove_wish(struct labelling *all, struct policies *policies, size_t at)
+{
+	kind_release(policies, all->wishes[at].kind);
+	all->wishes[at] = all->wishes[--all->n_wishes];
+}
+
+void labels_free(struct labelling *labelling, struct policies *policies)
+{
+	while (labelling->n_announced)
+		remove_announced(labelling, policies, labelling->n_announced - 1);
+	while (labelling->n_wishes)
+		remove_wish(labelling, policies, 0);
+	free(labelling->announced);
+	free(labelling->wishes);
+	free(labelling);
+}
+
+/* NULL: it is too large. */
+static const struct held_kind *hold_kind(struct core *core, const struct kind *kind)
+{
+	struct bytes bytes = kind_pack(kind, &core->out.arena);
+
+	return bytes.len ? kind_hold(core->policies, bytes) : NULL;
+}
+
+/* Its host end is all that was left of it, so it has no name. */
+static bool was_adopted(const struct pod *pod)
+{
+	return pod->number == 0 && pod->made_at_s == 0 && !pod->name[0];
+}
+
+/* ---- without Kubernetes */
+
+static struct bytes pack_plain(struct core *core, const char *name)
+{
+	const char *ns = enforce_namespace_in(core, name);
+
+	return kind_pack(&(struct kind){ .ns = *ns ? ns : DEFAULT_NAMESPACE }, &core->out.arena);
+}
+
+static size_t find_wish(const struct labelling *all, uint32_t client)
+{
+	size_t at = 0;
+
+	while (at < all->n_wishes && all->wishes[at].client != client)
+		at++;
+	return at;
+}
+
+bool labels_asked(struct core *core, const struct request *request)
+{
+	struct labelling *all = core->labelling;
+	const struct held_kind *kind;
+
+	if (!request->pod.kind || core->settings.platform)
+		return true;
+	kind = hold_kind(core, request->pod.kind);
+	if (!kind) {
+		answer_refuse(core, request->client, ANSWER_BAD_CONFIG, "use fewer or shorter ones",
+			      "the pod's labels and named ports take more than %d bytes",
+			      KIND_BYTES_MAX);
+		return false;
+	}
+	all->wishes =
+		vec_reserve(all->wishes, &all->cap_wishes, all->n_wishes + 1, sizeof(*all->wishes));
+	all->wishes[all->n_wishes++] = (struct label_wish){ request->client, kind };
+	return true;
+}
+
+static bool is_waiting(const struct pod_requests *requests, uint32_t client)
+{
+	for (size_t i = 0; i < requests->n_waiting; i++)
+		if (requests->waiting[i].client == client)
+			return true;
+	for (size_t i = 0; i < requests->n_hungry; i++)
+		if (requests->hungry[i].request.client == client)
+			return true;
+	return false;
+}
+
+static void relabel_pods(struct core *core, const struct announced_pod *announced);
+
+void labels_run(struct core *core)
+{
+	struct labelling *all = core->labelling;
+
+	for (size_t i = 0; core->forwarding.node_changed && i < all->n_announced; i++)
+		relabel_pods(core, &all->announced[i]); /* a pod may have been adopted */
+	if (all->n_wishes <= core->pod_requests.n_waiting + core->pod_requests.n_hungry)
+		return;
+	for (size_t i = all->n_wishes; i-- > 0;)
+		if (!is_waiting(&core->pod_requests, all->wishes[i].client))
+			remove_wish(all, core->policies, i);
+}
+
+/* ---- in Kubernetes */
+
+static size_t announced_position(const struct labelling *all, const char *name)
+{
+	return VEC_LOWER_BOUND(all->n_announced, i, strcmp(all->announced[i].name, name) < 0);
+}
+
+/* A StatefulSet gives the next pod the same name. Some runtimes name no uid. */
+static bool has_uid(const struct announced_pod *announced, const char *uid)
+{
+	return GUARD(labels_by_uid, !*uid || strcmp(announced->uid, uid) == 0);
+}
+
+static const struct announced_pod *find_announced(const struct labelling *all, const char *name,
+						  const char *uid)
+{
+	size_t at = announced_position(all, name);
+
+	if (at == all->n_announced || strcmp(all->announced[at].name, name) != 0)
+		return NULL;
+	return has_uid(&all->announced[at], uid) ? &all->announced[at] : NULL;
+}
+
+static bool describes(const struct announced_pod *announced, const struct pod *pod)
+{
+	if (!was_adopted(pod))
+		return strcmp(announced->name, pod->name) == 0 && has_uid(announced, pod->uid);
+	return pod->uid[0] ? has_uid(announced, pod->uid) : announced->ip == pod->ip;
+}
+
+static void relabel_pods(struct core *core, const struct announced_pod *announced)
+{
+	for (size_t i = 0; i < core->pods.n; i++) {
+		struct pod *pod = core->pods.items[i];
+
+		if (pod->state == POD_FREEING || !describes(announced, pod) ||
+		    (pod->kind == announced->kind && strcmp(pod->uid, announced->uid) == 0))
+			continue;
+		memcpy(pod->uid, announced->uid, sizeof(pod->uid));
+		kind_release(core->policies, pod->kind);
+		pod->kind = announced->kind ? kind_hold_id(core->policies, &announced->kind->id)
+					    : NULL;
+		(void)pods_log(core, RECORD_ALLOC, pod);
+		enforce_pod(core, pod);
+	}
+}
+
+static void announce_pod(struct core *core, const struct object *object)
+{
+	struct labelling *all = core->labelling;
+	const char *name = out_text(&core->out, "%s/%s", object->ns, object->name);
+	struct announced_pod announced = { .ip = object->pod.ip, .listed = true };
+	size_t at = announced_position(all, name);
+
+	if (find_announced(all, name, object->gone ? object->pod.uid : ""))
+		remove_announced(all, core->policies, at);
+	if (object->gone || all->n_announced == PODS_MAX)
+		return;
+	announced.name = xstrdup(name);
+	memcpy(announced.uid, object->pod.uid, strnlen(object->pod.uid, POD_UID_MAX));
+	announced.kind = object->pod.kind ? hold_kind(core, object->pod.kind) : NULL;
+	all->announced = vec_open_gap(all->announced, &all->cap_announced, all->n_announced++, at,
+				      sizeof(*all->announced));
+	all->announced[at] = announced;
+	relabel_pods(core, &announced);
+}
+
+/* Each pod is a fact of its own, so it acts before its list is whole. */
+static void follow_list(struct core *core, const struct object_list *news)
+{
+	struct labelling *all = core->labelling;
+
+	if (news->first)
+		all->arriving = news->list;
+	for (size_t i = 0; news->first && i < all->n_announced; i++)
+		all->announced[i].listed = false;
+	if (news->list != all->arriving && news->list != all->whole)
+		return;
+	for (size_t i = 0; i < news->n; i++)
+		announce_pod(core, &news->objects[i]);
+	if (!news->last || news->list != all->arriving)
+		return;
+	for (size_t i = all->n_announced; i-- > 0;)
+		if (!all->announced[i].listed)
+			remove_announced(all, core->policies, i);
+	all->whole = all->arriving;
+	all->arriving = 0;
+	enforce_all_pods(core);
+	sheets_own_complete(core);
+}
+
+void labels_told(struct core *core, const struct platform_news *news)
+{
+	for (size_t i = 0; i < news->n_lists; i++)
+		if (news->lists[i].type == OBJECT_POD && news->lists[i].list != 0)
+			follow_list(core, &news->lists[i]);
+}
+
+bool labels_may_come(const struct core *core, const struct pod_request *asked)
+{
+	return core->settings.platform && enforce_has_work(core) && asked->pod[0] &&
+	       catalog_away_ms(core) == 0 &&
+	       !find_announced(core->labelling, asked->pod, asked->uid);
+}
+
+bool labels_is_unlisted(const struct core *core, const char *name)
+{
+	return core->labelling->whole != 0 && catalog_away_ms(core) == 0 &&
+	       !find_announced(core->labelling, name, "");
+}
+
+/* ---- both */
+
+void labels_start(struct core *core)
+{
+	bool all_known = true;
+
+	for (size_t i = 0; i < core->pods.n; i++) {
+		struct pod *pod = core->pods.items[i];
+
+		if (!pod->kind && !core->settings.platform && !was_adopted(pod))
+			pod->kind = kind_hold(core->policies, pack_plain(core, pod->name));
+		all_known &= pod->kind != NULL;
+		enforce_pod(core, pod);
+	}
+	if (all_known || !core->settings.platform)
+		sheets_own_complete(core);
+}
+
+/* A further interface must not open a pod that its labels isolate. */
+static struct bytes kind_without_wish(struct core *core, const struct pod_request *asked)
+{
+	for (size_t i = pods_first_of(&core->pods, asked->container_id); i < core->pods.n; i++) {
+		const struct pod *pod = core->pods.items[i];
+
+		if (strcmp(pod->container_id, asked->container_id) != 0)
+			break;
+		if (pod->kind && pod->state != POD_FREEING)
+			return kind_bytes(pod->kind, &core->out.arena);
+	}
+	return pack_plain(core, asked->pod);
+}
+
+void labels_of_new_pod(struct core *core, const struct request *request, struct record_pod *ret)
+{
+	const struct labelling *all = core->labelling;
+	const struct pod_request *asked = &request->pod;
+	const struct announced_pod *announced = find_announced(all, asked->pod, asked->uid);
+	size_t wish = find_wish(all, request->client);
+
+	if (!core->settings.platform) {
+		ret->kind = wish < all->n_wishes
+				    ? kind_bytes(all->wishes[wish].kind, &core->out.arena)
+				    : kind_without_wish(core, asked);
+		return;
+	}
+	memcpy(ret->uid, announced ? announced->uid : asked->uid, sizeof(ret->uid));
+	if (announced && announced->kind)
+		ret->kind = kind_bytes(announced->kind, &core->out.arena);
+}

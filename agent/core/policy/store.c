@@ -1,0 +1,208 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "core/policy/store.h"
+
+#include <stdlib.h>
+
+#include "core/node/node.h"
+
+static void drop_arriving(struct catalog_list *list)
+{
+	policies_free(list->aside);
+	list->aside = NULL;
+	list->arriving = 0;
+}
+
+void catalog_free(struct catalog *catalog)
+{
+	drop_arriving(&catalog->lists[OBJECT_NAMESPACE]);
+	drop_arriving(&catalog->lists[OBJECT_POLICY]);
+	free(catalog);
+}
+
+/* Without Kubernetes an empty log is complete, unless there is a sign that it had more. */
+void catalog_start(struct core *core, bool log_lost)
+{
+	struct catalog *catalog = core->catalog;
+
+	policies_expect_namespaces(core->policies, core->settings.platform);
+	if (!core->settings.platform && !log_lost && !catalog->log.enforces)
+		catalog->complete = true;
+	if (catalog->log.stale && !MUTANT(stale_log_counts))
+		catalog->complete = false;
+}
+
+static const char *name_of(struct core *core, const struct object *object)
+{
+	return out_text(&core->out, "%s%s%s", object->ns, *object->ns ? "/" : "namespace ",
+			object->name);
+}
+
+const char *catalog_trouble(struct core *core, const struct policies *policies)
+{
+	for (enum object_type type = OBJECT_NAMESPACE; type <= OBJECT_POLICY; type++)
+		for (size_t i = 0; i < policies_count(policies, type); i++) {
+			const struct object *object = policies_at(policies, type, i);
+
+			if (object->trouble[0])
+				return out_text(&core->out, "%s: %s", name_of(core, object),
+						object->trouble);
+		}
+	return NULL;
+}
+
+/* ---- changes */
+
+/* False: it was so before. */
+static bool put_object(struct core *core, const struct object *object)
+{
+	const struct object *old =
+		policies_find(core->policies, object->type, object->ns, object->name);
+
+	if (object->gone ? !old : old && bytes_equal(old->source, object->source))
+		return false;
+	if (!object->gone && object->trouble[0])
+		out_trace(&core->out, TRACE_WARN, "%s: %s -> that part allows nothing",
+			  name_of(core, object), object->trouble);
+	if (!policies_put(core->policies, object))
+		core->catalog->log.due = true; /* for the stub, which has another name */
+	return true;
+}
+
+/* Removals come first: they make room. */
+static void copy_list(struct core *core, const struct policies *from, enum object_type type)
+{
+	bool *due = &core->catalog->log.due;
+
+	for (size_t i = policies_count(core->policies, type); i-- > 0;) {
+		const struct object *old = policies_at(core->policies, type, i);
+
+		if (!policies_find(from, type, old->ns, old->name))
+			*due |= put_object(core,
+					   &(struct object){
+						   .type = type,
+						   .ns = out_text(&core->out, "%s", old->ns),
+						   .name = out_text(&core->out, "%s", old->name),
+						   .gone = true,
+					   });
+	}
+	for (size_t i = 0; i < policies_count(from, type); i++)
+		*due |= put_object(core, policies_at(from, type, i));
+}
+
+/* ---- from weft-kube */
+
+static void complete_list(struct core *core, enum object_type type)
+{
+	struct catalog *catalog = core->catalog;
+	struct catalog_list *list = &catalog->lists[type];
+
+	copy_list(core, list->aside, type);
+	list->whole = list->arriving;
+	drop_arriving(list);
+	if (catalog_is_fresh(core) && !catalog->complete)
+		catalog->complete = catalog->log.due = true;
+}
+
+static void change_list(struct core *core, const struct object_list *news)
+{
+	struct object *changed = out_alloc(&core->out, news->n * sizeof(*changed));
+	size_t n = 0;
+
+	for (size_t i = 0; i < news->n; i++)
+		if (put_object(core, &news->objects[i]))
+			changed[n++] = news->objects[i];
+	catalog_log_changes(core, n, changed);
+}
+
+/* A list whose beginning went to an earlier process is ignored; weft-kube then sends it anew. */
+static void follow_list(struct core *core, const struct object_list *news)
+{
+	struct catalog_list *list = &core->catalog->lists[news->type];
+
+	if (news->first) {
+		drop_arriving(list);
+		list->arriving = news->list;
+		list->aside = policies_new();
+	}
+	if (news->list == list->arriving) {
+		for (size_t i = 0; i < news->n; i++)
+			(void)policies_put(list->aside, &news->objects[i]);
+		if (news->last || MUTANT(half_a_list_acts))
+			complete_list(core, news->type);
+	} else if (news->list == list->whole) {
+		change_list(core, news);
+	}
+}
+
+void catalog_told(struct core *core, const struct platform_news *news)
+{
+	core->catalog->stale = news->stale_ms > 0;
+	core->catalog->stale_since = instant_add_ms(core->out.now, -(int64_t)news->stale_ms);
+	for (size_t i = 0; i < news->n_lists; i++)
+		if (news->lists[i].type != OBJECT_POD && news->lists[i].list != 0)
+			follow_list(core, &news->lists[i]);
+}
+
+/* ---- from a file */
+
+static const char *collect_load(struct core *core, const struct load_request *load,
+				struct policies *aside)
+{
+	for (size_t i = 0; i < load->n; i++) {
+		const struct object *object = &load->objects[i];
+
+		if (policies_find(aside, object->type, object->ns, object->name))
+			return out_text(&core->out, "%s is defined twice", name_of(core, object));
+		if (!policies_put(aside, object))
+			return "there are too many namespaces or policies";
+		if (object->type == OBJECT_POLICY && !policy_can_fit(object))
+			return out_text(&core->out, "%s has too many peers or ports",
+					name_of(core, object));
+	}
+	return catalog_trouble(core, aside);
+}
+
+const char *catalog_replace(struct core *core, const struct load_request *load)
+{
+	struct catalog *catalog = core->catalog;
+	struct policies *aside = policies_new();
+	const char *why_not = collect_load(core, load, aside);
+
+	if (!why_not) {
+		copy_list(core, aside, OBJECT_NAMESPACE);
+		copy_list(core, aside, OBJECT_POLICY);
+		catalog->complete = catalog->log.due = true;
+		catalog->log.retry_at = core->out.now;
+	}
+	policies_free(aside);
+	return why_not;
+}
+
+/* ---- how far it can be trusted */
+
+bool catalog_is_fresh(const struct core *core)
+{
+	const struct catalog *catalog = core->catalog;
+
+	if (!core->settings.platform)
+		return catalog->complete;
+	return catalog->lists[OBJECT_NAMESPACE].whole && catalog->lists[OBJECT_POLICY].whole;
+}
+
+bool catalog_is_usable(const struct core *core)
+{
+	return catalog_is_fresh(core) ||
+	       (core->catalog->complete && GUARD(disk_is_last_resort, catalog_away_ms(core) > 0));
+}
+
+int64_t catalog_away_ms(const struct core *core)
+{
+	const struct catalog *catalog = core->catalog;
+	int64_t stale_ms = catalog->stale ? instant_diff_ms(core->out.now, catalog->stale_since)
+					  : 0;
+	int64_t silent_ms = platform_silent_ms(core);
+
+	if (stale_ms >= CATALOG_AWAY_MS)
+		return stale_ms;
+	return core->settings.platform && silent_ms >= PLATFORM_SILENCE_MS ? silent_ms : 0;
+}

@@ -1,0 +1,183 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "core/route/direct.h"
+
+#include <stdlib.h>
+
+#include "base/vec.h"
+#include "core/node/node.h"
+#include "core/route/probe_packet.h"
+
+enum {
+	ROUNDS_AT_ONCE = 32, /* their answers must fit into the socket */
+	FALLS_MAX = 8,       /* then a try waits 43 min */
+};
+
+void direct_done(struct direct *direct)
+{
+	free(direct->peers);
+	free(direct->found);
+}
+
+void direct_start(struct core *core, const struct start *start)
+{
+	struct direct *direct = &core->direct;
+
+	for (size_t i = 0, cap = 0; i < start->n_routes; i++) {
+		if (!start->routes[i].direct)
+			continue;
+		direct->found = vec_reserve(direct->found, &cap, direct->n_found + 1,
+					    sizeof(*direct->found));
+		direct->found[direct->n_found++] = start->routes[i].dst.ip;
+	}
+	direct->accepts = core->settings.direct || direct->n_found > 0;
+	direct->closes = direct->accepts && !core->settings.direct
+				 ? instant_add_ms(core->out.now, DIRECT_CLOSING_MS)
+				 : instant_never();
+	direct->due = direct->closes;
+}
+
+void direct_underlay_changed(struct core *core)
+{
+	for (size_t i = 0; core->direct.accepts && i < core->members.n; i++) {
+		const struct member *member = core->members.slots[i];
+		struct member_body body;
+
+		gossip_body(core, member, &body);
+		direct_follow_record(core, &member->uid, &body);
+		forward_member_changed(core, &member->uid);
+	}
+}
+
+static void remove_peer(struct core *core, size_t at)
+{
+	struct direct *direct = &core->direct;
+	struct uid uid = direct->peers[at].uid;
+
+	vec_close_gap(direct->peers, direct->n--, at, sizeof(*direct->peers));
+	forward_member_changed(core, &uid);
+}
+
+/* By now the peers have our record, and send through the tunnel. */
+static void close_link(struct core *core)
+{
+	while (core->direct.n > 0)
+		remove_peer(core, core->direct.n - 1);
+	core->direct.accepts = false;
+	core->direct.closes = instant_never();
+	forward_node_changed(core);
+}
+
+/* ---- rounds */
+
+static int64_t period_ms(const struct direct *direct)
+{
+	return direct->n > DIRECT_PERIOD_MS / 100 ? (int64_t)direct->n * 100 : DIRECT_PERIOD_MS;
+}
+
+static void send_probe(struct core *core, const struct path_ends *ends, enum datagram_via via)
+{
+	path_ends_send(core, ends,
+		       (struct datagram){ .type = DATAGRAM_PROBE,
+					  .via = via,
+					  .token = path_ends_token(core, &ends->member->uid),
+					  .size = via == VIA_LINK ? ends->full
+								  : DATAGRAM_SIZE_MIN });
+}
+
+static void begin_round(struct core *core, struct direct_peer *peer)
+{
+	struct path_ends ends;
+
+	peer->answered[VIA_LINK] = peer->answered[VIA_TUNNEL] = false;
+	peer->in_round = core->settings.direct && lanes_lane_to(core, &peer->uid) == LANE_TUNNEL &&
+			 path_ends_find(core, &peer->uid, &ends);
+	peer->due = instant_add_ms(core->out.now,
+				   peer->in_round ? DIRECT_ROUND_MS : period_ms(&core->direct));
+	if (!peer->in_round)
+		return;
+	send_probe(core, &ends, VIA_LINK);
+	if (peer->on)
+		send_probe(core, &ends, VIA_TUNNEL);
+}
+
+static void move_peer(struct core *core, struct direct_peer *peer)
+{
+	const char *name = gossip_row(core, &peer->uid)->name;
+
+	peer->on = !peer->on;
+	peer->n_against = 0;
+	forward_member_changed(core, &peer->uid);
+	if (peer->on) {
+		out_trace(&core->out, TRACE_INFO,
+			  "%s answers on %s without the tunnel -> direct route", name,
+			  core->underlay.dev);
+		return;
+	}
+	if (peer->n_falls < FALLS_MAX)
+		peer->n_falls++;
+	peer->due = instant_add_ms(core->out.now, DIRECT_PERIOD_MS << peer->n_falls);
+	out_trace(
+		&core->out, TRACE_WARN,
+		"%s answers through the tunnel, but no longer directly on %s -> back to the tunnel",
+		name, core->underlay.dev);
+}
+
+static void end_round(struct core *core, struct direct_peer *peer)
+{
+	bool link = peer->answered[VIA_LINK], tunnel = peer->answered[VIA_TUNNEL];
+
+	peer->in_round = false;
+	peer->n_against = (peer->on ? tunnel && !link : link) ? peer->n_against + 1 : 0;
+	if (peer->n_against == 0)
+		peer->due =
+			instant_add_ms(core->out.now, period_ms(&core->direct) - DIRECT_ROUND_MS);
+	else if (peer->n_against == DIRECT_ROUNDS)
+		move_peer(core, peer);
+}
+
+void direct_run(struct core *core)
+{
+	struct direct *direct = &core->direct;
+	unsigned n_begun = 0;
+
+	if (!instant_reached(core->out.now, direct->due))
+		return;
+	if (instant_reached(core->out.now, direct->closes))
+		close_link(core);
+	direct->due = direct->closes;
+	for (size_t i = direct->n; i-- > 0;) {
+		struct direct_peer *peer = &direct->peers[i];
+
+		if (instant_reached(core->out.now, peer->due) && !gossip_row(core, &peer->uid)) {
+			remove_peer(core, i);
+			continue;
+		}
+		if (instant_reached(core->out.now, peer->due) && peer->in_round)
+			end_round(core, peer);
+		if (instant_reached(core->out.now, peer->due)) {
+			if (n_begun++ < ROUNDS_AT_ONCE)
+				begin_round(core, peer);
+			else
+				peer->due = instant_add_ms(core->out.now, DIRECT_ROUND_MS);
+		}
+		direct->due = instant_min(direct->due, peer->due);
+	}
+}
+
+/* An answer takes the way of its probe, so a round tries both directions. */
+void direct_datagram(struct core *core, const struct datagram *datagram)
+{
+	struct direct_peer *peer = direct_find(&core->direct, &datagram->sender);
+	struct datagram answer = *datagram;
+	struct path_ends ends;
+
+	if (!path_ends_of_datagram(core, datagram, &ends))
+		return;
+	answer.type = DATAGRAM_ANSWER;
+	answer.lane = LANE_TUNNEL;
+	if (datagram->type == DATAGRAM_PROBE && (peer || datagram->via == VIA_TUNNEL))
+		path_ends_send(core, &ends, answer);
+	else if (datagram->type == DATAGRAM_ANSWER && peer &&
+		 datagram->token == path_ends_token(core, &peer->uid))
+		peer->answered[datagram->via] = true;
+}

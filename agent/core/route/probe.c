@@ -1,0 +1,436 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "core/route/probe.h"
+
+#include <stdlib.h>
+
+#include "base/vec.h"
+#include "base/xalloc.h"
+#include "core/node/node.h"
+#include "core/route/probe_direction.h"
+#include "core/route/probe_faults.h"
+
+enum { SEARCH_PARTS = 8 }; /* four rounds find one size among 4,096 */
+
+void paths_init(struct paths *paths)
+{
+	paths->due = paths->review_at = paths->tell_at = instant_never();
+}
+
+void paths_done(struct paths *paths)
+{
+	free(paths->items);
+	free(paths->watches);
+	free(paths->found);
+}
+
+void paths_start(struct core *core, const struct start *start)
+{
+	struct prefix range = core->settings.range;
+	struct paths *paths = &core->paths;
+
+	for (size_t i = 0; i < start->n_routes; i++) {
+		struct prefix dst = start->routes[i].dst;
+		uint16_t mtu = start->routes[i].mtu;
+
+		if (mtu == 0 || mtu == core_pod_mtu(&core->underlay) || dst.len < range.len ||
+		    dst.len > BLOCK_LEN || !prefix_has(range, dst.ip))
+			continue;
+		if (!paths->found) {
+			paths->n_found = UINT32_C(1) << (BLOCK_LEN - range.len);
+			paths->found = xcalloc(paths->n_found, sizeof(*paths->found));
+		}
+		for (uint32_t block = 0; block < UINT32_C(1) << (BLOCK_LEN - dst.len); block++)
+			paths->found[(dst.ip - range.ip) / BLOCK_SIZE + block] = mtu;
+	}
+}
+
+/* ---- the state */
+
+static enum path_state state_of(const struct path *path)
+{
+	if (path->torn)
+		return PATH_TORN;
+	if (path->n_lost == PATH_ROUNDS)
+		return PATH_SILENT;
+	if (!path->measured)
+		return PATH_UNKNOWN;
+	if (path->mtu)
+		return PATH_SMALL;
+	return path->n_slow == PATH_ROUNDS ? PATH_SLOW : PATH_WHOLE;
+}
+
+static void log_path(struct core *core, const struct path *path, const struct path *was)
+{
+	static const char *const lost[] = { [TORN_IN] = "its packets do not reach this node",
+					    [TORN_OUT] = "this node's packets do not reach it",
+					    [TORN_BOTH] = "packets pass in neither direction" };
+	const char *name = gossip_row(core, &path->uid)->name;
+	struct out *out = &core->out;
+
+	if (path->state == PATH_TORN)
+		out_event(out, TRACE_WARN, "path to %s is torn: %s -> run 'weftctl status'", name,
+			  lost[path->torn]);
+	else if (path->state == PATH_SMALL)
+		out_event(out, TRACE_WARN,
+			  "path to %s carries %u bytes, not %u -> run 'weftctl status'", name,
+			  path->mtu, path->full);
+	else if (path->state == PATH_SLOW)
+		out_event(out, TRACE_INFO, "path to %s is slow (%u ms) -> shown by 'weftctl peers'",
+			  name, path->rtt_us / 1000);
+	else if (path->state == PATH_SILENT)
+		(was->torn ? out_event : out_trace)(
+			out, was->torn ? TRACE_INFO : TRACE_DEBUG,
+			"%s answers no probe, and its agent may be away -> its path is not judged",
+			name);
+	else if (was->torn || (was->mtu && !path->mtu) || was->state == PATH_SLOW)
+		out_event(out, TRACE_INFO, "path to %s works again -> its fault is withdrawn",
+			  name);
+}
+
+static void judge_path(struct core *core, struct path *path, const struct path *was)
+{
+	path->state = state_of(path);
+	if (path->state != was->state) {
+		path->since = core->out.now;
+		path->minute = core->out.minute;
+	}
+	if (path->state != was->state || path->torn != was->torn || path->mtu != was->mtu) {
+		log_path(core, path, was);
+		forward_member_changed(core, &path->uid);
+	}
+	path_faults_measured(core, path);
+}
+
+static void remove_path(struct core *core, size_t at)
+{
+	struct paths *paths = &core->paths;
+	struct uid uid = paths->items[at].uid;
+
+	vec_close_gap(paths->items, paths->n--, at, sizeof(*paths->items));
+	forward_member_changed(core, &uid);
+	path_faults_measured(core, NULL);
+}
+
+/* ---- rounds */
+
+static uint16_t search_step(const struct path *path, unsigned part)
+{
+	return (uint16_t)(path->passes +
+			  (unsigned)(path->fails - path->passes) * part / SEARCH_PARTS);
+}
+
+static void send_probe(struct core *core, const struct path_ends *ends, uint16_t size)
+{
+	path_ends_send(core, ends,
+		       (struct datagram){ .type = DATAGRAM_PROBE,
+					  .token = path_ends_token(core, &ends->member->uid),
+					  .size = size });
+}
+
+/* The largest goes first: when the peer answers a small one, it has had the larger ones. */
+static void begin_round(struct core *core, struct path *path, const struct path_ends *ends)
+{
+	path->full = ends->full;
+	path->in_round = true;
+	path->due = instant_add_ms(core->out.now, PATH_ROUND_MS);
+	if (path->fails > path->full)
+		path->fails = 0;
+	if (path->n_lost < PATH_ROUNDS) {
+		send_probe(core, ends, path->full);
+		for (unsigned part = SEARCH_PARTS - 1; path->fails && part > 0; part--)
+			if (search_step(path, part) > search_step(path, part - 1))
+				send_probe(core, ends, search_step(path, part));
+		if (!path->fails && path->mtu && path->mtu < path->full) {
+			send_probe(core, ends, path->mtu + 1);
+			send_probe(core, ends, path->mtu);
+		}
+	}
+	if (path->n_lost || path->n_odd || path->mtu)
+		send_probe(core, ends, DATAGRAM_SIZE_MIN);
+	if (path->n_lost)
+		send_probe(core, ends, DATAGRAM_SIZE_MIN);
+}
+
+static void narrow_search(struct path *path)
+{
+	uint16_t passes = path->best > path->passes ? path->best : path->passes;
+	uint16_t fails = path->fails > passes ? path->fails : path->full;
+
+	for (unsigned part = SEARCH_PARTS - 1; part > 0; part--)
+		if (search_step(path, part) > passes)
+			fails = search_step(path, part);
+	path->passes = passes;
+	path->fails = fails;
+	if (fails - passes > 1)
+		return;
+	path->mtu = passes;
+	path->measured = true;
+	path->fails = 0;
+	path->n_odd = 0;
+}
+
+static uint8_t count_round(uint8_t n)
+{
+	return n < PATH_ROUNDS ? n + 1 : n;
+}
+
+static void count_answered(struct path *path)
+{
+	path->n_lost = path->torn = 0;
+	path->trial = (struct path_trial){ 0 };
+	path->rtt_us = path->best_rtt_us;
+	path->n_slow = path->rtt_us >= PATH_SLOW_US ? count_round(path->n_slow) : 0;
+	if (path->best >= path->full) {
+		path->mtu = path->fails = 0;
+		path->n_odd = 0;
+		path->measured = true;
+	} else if (path->fails) {
+		narrow_search(path);
+	} else {
+		path->n_odd = path->best == path->mtu ? 0 : count_round(path->n_odd);
+		path->measured |= path->best == path->mtu;
+		if (path->n_odd == PATH_ROUNDS) {
+			path->passes = path->best;
+			path->fails = path->full;
+		}
+	}
+}
+
+static void count_lost(struct core *core, struct path *path, const struct path_ends *ends)
+{
+	path->n_lost = count_round(path->n_lost);
+	if (path->n_lost < PATH_ROUNDS)
+		return;
+	path->fails = 0;
+	path->n_odd = path->n_slow = 0;
+	if (ends->member->accusation)
+		path->torn = 0;
+	path_trials_advance(core, path, ends);
+}
+
+/* A fault stays until its cure is seen, unless its node says the same of itself. */
+static bool stays_in_sample(const struct core *core, const struct path *path)
+{
+	if (path->wanted)
+		return true;
+	if (path->torn)
+		return core->paths.torn_from_all || path_faults_unexplained(core, path);
+	return path->mtu || path_is_in_doubt(path);
+}
+
+/* Paths share their seconds, so that one wake-up serves ten. */
+static struct instant next_round(const struct core *core, const struct path *path)
+{
+	int64_t period_ms = path->torn || path->mtu ? PATH_TROUBLED_PERIOD_MS : PATH_PERIOD_MS;
+	int64_t at_ms = instant_diff_ms(core->out.now, core->started_at) + PATH_PERIOD_MS -
+			path->second * 1000;
+
+	if (path_is_in_doubt(path))
+		return core->out.now;
+	if (path->n_slow % PATH_ROUNDS)
+		return instant_add_ms(core->out.now, PATH_ROUND_MS);
+	if (paths_are_sampled(core) && !stays_in_sample(core, path))
+		return instant_add_ms(core->out.now, PATH_PERIOD_MS);
+	return instant_add_ms(core->out.now, period_ms - at_ms % period_ms);
+}
+
+static void end_round(struct core *core, struct path *path, const struct path_ends *ends)
+{
+	struct path was = *path;
+
+	if (path->best)
+		count_answered(path);
+	else
+		count_lost(core, path, ends);
+	path->in_round = false;
+	path->best = 0;
+	path->wanted = path->wanted && path_is_in_doubt(path);
+	path->due = next_round(core, path);
+	judge_path(core, path, &was);
+}
+
+/* Its time has come. False: it cannot be probed any more. */
+static bool advance_path(struct core *core, struct path *path)
+{
+	struct path_ends ends;
+
+	if (!path_ends_find(core, &path->uid, &ends))
+		return false;
+	/* After our own stall the answers may still wait in the socket: the round is repeated. */
+	if (instant_diff_ms(core->out.now, path->due) > PATH_LATE_MS)
+		path_trials_void(core, path);
+	else if (path->in_round)
+		end_round(core, path, &ends);
+	if (instant_reached(core->out.now, path->due))
+		begin_round(core, path, &ends);
+	return true;
+}
+
+/* ---- which peers */
+
+static void add_path(struct core *core, size_t ring_at, size_t *n_added)
+{
+	const struct members *members = &core->members;
+	const struct uid *uid = &members->slots[members->ring[ring_at]]->uid;
+	struct paths *paths = &core->paths;
+	int64_t wait_ms = PATH_FIRST_MS + (int64_t)(*n_added / PATHS_PER_SECOND) * 1000;
+	struct path_ends ends;
+	struct path *path;
+
+	if (paths->n == PATHS_MAX || paths_find(paths, uid) || !path_ends_find(core, uid, &ends))
+		return;
+	path = paths_add(paths, uid);
+	path->since = core->out.now;
+	path->due = instant_add_ms(core->out.now, wait_ms);
+	++*n_added;
+}
+
+/* Our successor is always in it, so every node is probed. Uids are hashes: the neighbours of a
+ * random place in the ring have nothing else in common. */
+static void draw_sample(struct core *core)
+{
+	const struct members *members = &core->members;
+	size_t start = (size_t)prng_below(&core->prng, members->n), n_added = 0;
+
+	for (size_t i = core->paths.n; i-- > 0;)
+		if (!stays_in_sample(core, &core->paths.items[i]))
+			remove_path(core, i);
+	add_path(core, members_ring_after(members, &core->settings.uid), &n_added);
+	for (size_t i = 1; i < PATHS_SAMPLE; i++)
+		add_path(core, (start + i) % members->n, &n_added);
+}
+
+/* A new peer keeps its first pause: its kernel may lack the route back. */
+bool paths_measure(struct core *core, const struct uid *uid)
+{
+	struct paths *paths = &core->paths;
+	struct path *path = paths_find(paths, uid);
+	struct path_ends ends;
+
+	if (!path_ends_find(core, uid, &ends) || (!path && paths->n == PATHS_MAX))
+		return false;
+	if (!path) {
+		path = paths_add(paths, uid);
+		path->since = path->due = core->out.now;
+	} else if (!path->in_round && path->state != PATH_UNKNOWN) {
+		path->due = core->out.now;
+	}
+	if (path->trial.state == TRIAL_NONE)
+		path->trial.at = core->out.now;
+	path->wanted = true;
+	paths->due = instant_min(paths->due, path->due);
+	return true;
+}
+
+static void review_paths(struct core *core)
+{
+	struct paths *paths = &core->paths;
+	size_t n_added = 0;
+
+	paths->reviewed_at = core->out.now;
+	paths->review_at = instant_never();
+	if (paths_are_sampled(core)) {
+		draw_sample(core);
+		paths->review_at = instant_add_ms(core->out.now, PATH_PERIOD_MS);
+		return;
+	}
+	for (size_t i = 0; i < core->members.n; i++)
+		add_path(core, i, &n_added);
+}
+
+static void plan_review(struct core *core)
+{
+	struct paths *paths = &core->paths;
+
+	if (paths->members_digest == core->members.digest &&
+	    paths->view_version == core->view.version)
+		return;
+	paths->members_digest = core->members.digest;
+	paths->view_version = core->view.version;
+	if (instant_is_never(paths->review_at))
+		paths->review_at = instant_add_ms(paths->reviewed_at, PATH_ROUND_MS);
+	paths->due = instant_min(paths->due, paths->review_at);
+}
+
+void paths_run(struct core *core)
+{
+	struct paths *paths = &core->paths;
+
+	if (core->settings.probe_port)
+		plan_review(core);
+	if (!instant_reached(core->out.now, paths->due))
+		return;
+	if (instant_reached(core->out.now, paths->review_at))
+		review_paths(core);
+	for (size_t i = paths->n; i-- > 0;)
+		if (instant_reached(core->out.now, paths->items[i].due) &&
+		    !advance_path(core, &paths->items[i]))
+			remove_path(core, i);
+	path_trials_watch(core);
+	path_faults_run(core);
+	paths->due = instant_min(paths->review_at, paths->tell_at);
+	for (size_t i = 0; i < paths->n; i++)
+		paths->due = instant_min(paths->due, paths->items[i].due);
+	for (size_t i = 0; i < paths->n_watches; i++)
+		paths->due = instant_min(paths->due, paths->watches[i].due);
+}
+
+/* ---- what arrives */
+
+static void answer_probe(struct core *core, const struct path_ends *ends,
+			 const struct datagram *probe)
+{
+	struct datagram answer = *probe;
+
+	answer.type = DATAGRAM_ANSWER;
+	path_ends_send(core, ends, answer);
+	path_trials_probed(core, probe);
+}
+
+/* A late answer counts too, because a round trip may take longer than a round. */
+static void count_answer(struct core *core, struct path *path, const struct path_ends *ends,
+			 const struct datagram *answer)
+{
+	if (!path->in_round && !path->n_lost)
+		return;
+	if (!path->best || answer->rtt_us < path->best_rtt_us)
+		path->best_rtt_us = answer->rtt_us;
+	if (answer->size > path->best)
+		path->best = answer->size;
+	if (!path->in_round)
+		path->due = core->out.now;
+	else if (path->best >= path->full)
+		end_round(core, path, ends);
+	core->paths.due = core->out.now;
+}
+
+void paths_datagram(struct core *core, const struct datagram *datagram)
+{
+	struct path *path = paths_find(&core->paths, &datagram->sender);
+	struct path_ends ends;
+
+	if (!path_ends_of_datagram(core, datagram, &ends))
+		return;
+	if (datagram->type == DATAGRAM_PROBE)
+		answer_probe(core, &ends, datagram);
+	else if (!path || datagram->token != path_ends_token(core, &path->uid))
+		return;
+	else if (datagram->type == DATAGRAM_ANSWER)
+		count_answer(core, path, &ends, datagram);
+	else
+		path->trial.heard = true;
+}
+
+void paths_trial(struct core *core, struct link *link, const struct trial_message *trial)
+{
+	struct path *path = paths_find(&core->paths, &link->uid);
+
+	if (!trial->answer) {
+		path_trials_asked(core, link, trial);
+		/* Its agent is back, so our own trial need not wait. */
+		if (path && path->state == PATH_SILENT && path->trial.state == TRIAL_NONE)
+			path->trial.at = core->out.now;
+	} else if (path) {
+		path_trials_answered(core, path, trial);
+	}
+}

@@ -1,0 +1,180 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "core/route/probe_faults.h"
+
+#include "core/node/node.h"
+
+uint8_t path_faults_unexplained(const struct core *core, const struct path *path)
+{
+	const struct member *member = members_by_uid(&core->members, &path->uid);
+	unsigned known = core->paths.torn_from_all;
+
+	if (member && member->torn_from_all & TORN_IN)
+		known |= TORN_OUT;
+	if (member && member->torn_from_all & TORN_OUT)
+		known |= TORN_IN;
+	return (uint8_t)(path->torn & ~known);
+}
+
+/* One torn path has two suspects. A silent peer is no witness for either side. A path that was
+ * just drawn may be whole, so it delays the accusation, but does not end it. */
+static bool is_torn_from_all(const struct paths *paths, enum torn direction)
+{
+	bool stands = paths->torn_from_all & direction;
+	size_t n = 0;
+
+	for (size_t i = 0; i < paths->n; i++) {
+		const struct path *path = &paths->items[i];
+
+		if (path->torn & direction)
+			n++;
+		else if (path->state != PATH_SILENT && !(path->state == PATH_UNKNOWN && stands))
+			return false;
+	}
+	return n >= 2;
+}
+
+static void judge_self(struct core *core)
+{
+	static const char *const facts[] = {
+		[TORN_IN] = "this node hears no other node",
+		[TORN_OUT] = "no other node hears this node",
+		[TORN_BOTH] = "this node and the others do not hear each other",
+	};
+	struct paths *paths = &core->paths;
+	uint8_t torn = (is_torn_from_all(paths, TORN_IN) ? TORN_IN : 0) |
+		       (is_torn_from_all(paths, TORN_OUT) ? TORN_OUT : 0);
+
+	if (torn == paths->torn_from_all)
+		return;
+	if (!paths->torn_from_all)
+		paths->torn_minute = core->out.minute;
+	paths->torn_from_all = torn;
+	if (torn)
+		out_event(&core->out, TRACE_WARN,
+			  "%s -> reported as this node's fault; check that UDP %u may pass here",
+			  facts[torn], core->settings.vxlan_port);
+	else
+		out_event(&core->out, TRACE_INFO,
+			  "not all paths of this node are torn any more -> its fault is withdrawn");
+}
+
+static void plan_record(struct core *core, struct instant at)
+{
+	struct paths *paths = &core->paths;
+
+	at = instant_max(at, instant_add_ms(paths->told_at, PATH_FAULTS_PAUSE_MS));
+	paths->tell_at = instant_min(paths->tell_at, at);
+	paths->due = instant_min(paths->due, at);
+}
+
+const char *path_faults_kernel_text(const struct core *core, enum kernel_trouble trouble)
+{
+	const struct kernel_report *kernel = &core->kernel;
+
+	if (trouble == KERNEL_NO_TUNNEL)
+		return kernel->no_tunnel ? kernel->text : "";
+	if (trouble == KERNEL_FIREWALL)
+		return kernel->firewall;
+	if (trouble == KERNEL_LACKS)
+		return kernel->lacks;
+	if (kernel->no_table[0])
+		return kernel->no_table;
+	return kernel->failed && !kernel->no_tunnel ? kernel->text : "";
+}
+
+void path_faults_kernel_reported(struct core *core)
+{
+	struct paths *paths = &core->paths;
+	enum kernel_trouble worst = KERNEL_FINE;
+
+	for (enum kernel_trouble trouble = KERNEL_REFUSES; trouble != KERNEL_FINE; trouble--)
+		if (*path_faults_kernel_text(core, trouble))
+			worst = trouble;
+	if (worst == paths->kernel)
+		return;
+	if (paths->kernel == KERNEL_FINE) {
+		paths->kernel_since = core->out.now;
+		paths->kernel_minute = core->out.minute;
+		paths->kernel_told = false;
+	}
+	paths->kernel = worst;
+	plan_record(core, core->out.now);
+}
+
+/* Only a trouble that lasts is worth a flood. */
+static bool tells_kernel(struct core *core)
+{
+	struct paths *paths = &core->paths;
+	struct instant lasted = instant_add_ms(paths->kernel_since, PATH_FAULTS_KERNEL_MS);
+
+	if (paths->kernel == KERNEL_FINE)
+		return false;
+	if (instant_reached(core->out.now, lasted))
+		paths->kernel_told |= core->members.n_with_faults < PATH_FAULTS_RECORDS_MAX;
+	else
+		plan_record(core, lasted);
+	return paths->kernel_told;
+}
+
+void path_faults_measured(struct core *core, struct path *path)
+{
+	struct paths *paths = &core->paths;
+
+	if (path || paths->torn_from_all)
+		judge_self(core);
+	if (path && path->state != PATH_TORN && path->state != PATH_SMALL)
+		path->told = false;
+	else if (path && core->members.n_with_faults < PATH_FAULTS_RECORDS_MAX)
+		path->told |= path->state == PATH_SMALL || path_faults_unexplained(core, path);
+	if (paths->n_told || paths->torn_from_all || (path && path->told))
+		plan_record(core, core->out.now);
+}
+
+static bool faults_equal(const struct path_fault *a, const struct path_fault *b)
+{
+	return uid_eq(&a->peer, &b->peer) && a->torn == b->torn && a->mtu == b->mtu &&
+	       a->kernel == b->kernel;
+}
+
+/* True: the record had another fault in this place. */
+static bool put_fault(struct paths *paths, size_t at, struct path_fault fault)
+{
+	bool differs = at >= paths->n_told || !faults_equal(&paths->told[at], &fault);
+
+	paths->told[at] = fault;
+	return differs;
+}
+
+void path_faults_run(struct core *core)
+{
+	struct paths *paths = &core->paths;
+	bool changed = false;
+	size_t n = 0;
+
+	if (!instant_reached(core->out.now, paths->tell_at))
+		return;
+	paths->tell_at = instant_never();
+	if (tells_kernel(core))
+		changed = put_fault(paths, n++,
+				    (struct path_fault){ .kernel = (uint8_t)paths->kernel,
+							 .minute = paths->kernel_minute });
+	if (paths->torn_from_all)
+		changed |= put_fault(paths, n++,
+				     (struct path_fault){ .torn = paths->torn_from_all,
+							  .minute = paths->torn_minute });
+	for (size_t i = 0; i < paths->n && n < PATH_FAULTS_MAX; i++) {
+		const struct path *path = &paths->items[i];
+		struct path_fault fault = { .peer = path->uid,
+					    .minute = path->minute,
+					    .mtu = path->torn ? 0 : path->mtu,
+					    .torn = (uint8_t)(path->torn & ~paths->torn_from_all) };
+
+		if (path->told && (fault.torn || fault.mtu))
+			changed |= put_fault(paths, n++, fault);
+	}
+	if (!changed && n == paths->n_told)
+		return;
+	paths->n_told = n;
+	paths->told_at = core->out.now;
+	gossip_self_changed(core);
+}

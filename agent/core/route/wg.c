@@ -1,0 +1,274 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "core/route/wg.h"
+
+#include <stdlib.h>
+
+#include "base/xalloc.h"
+#include "core/node/node.h"
+#include "core/route/probe_packet.h"
+#include "core/route/wg_keys.h"
+#include "core/route/wg_peer.h"
+
+enum {
+	TICK_MS = 50,
+	PAIRS_PER_TICK = 32, /* their answers must fit into the socket */
+	PROBE_AGAIN_MS = 500,
+	PROBES_EAGER = 20, /* 55 s */
+};
+
+void lanes_done(struct lanes *lanes)
+{
+	free(lanes->pairs);
+	free(lanes->key_sums);
+	free(lanes->found);
+}
+
+/* ---- this node */
+
+/* Prefixes around one address nest, so the widest says all. */
+static struct ip_prefix trusted_around(const struct settings *settings, struct ip address)
+{
+	struct ip_prefix widest = ip_prefix_of_host(address);
+
+	for (size_t i = 0; i < settings->n_trusted; i++)
+		if (settings->trusted[i].len < widest.len &&
+		    ip_prefix_has(settings->trusted[i], &address))
+			widest.len = settings->trusted[i].len;
+	return widest;
+}
+
+/* Without authentication any host could switch encryption on, with keys of its choice. */
+static void follow_self(struct core *core)
+{
+	bool deaf = core->settings.gossip_only || key_ids_have(&core->keys.ids, KEY_ID_NONE);
+	struct lanes *lanes = &core->lanes;
+	struct ip address = core_address(core);
+
+	if (address.len > 0 && !ip_eq(&address, &lanes->stance.trusted.ip)) {
+		lanes->stance.trusted = trusted_around(&core->settings, address);
+		pairs_review(core);
+	}
+	if (deaf != lanes->deaf)
+		pairs_review(core);
+	lanes->deaf = deaf;
+}
+
+void lanes_start(struct core *core, const struct start *start)
+{
+	struct lanes *lanes = &core->lanes;
+	bool in_use = false;
+
+	lanes->due = instant_never();
+	lanes->stance.rule = core->settings.gossip_only ? ENCRYPT_OFF : core->settings.encrypt;
+	follow_self(core);
+	lanes->n_found = start->n_routes;
+	if (start->n_routes > 0)
+		lanes->found = xmemdup(start->routes, start->n_routes * sizeof(*start->routes));
+	for (size_t i = 0; i < start->n_routes; i++)
+		in_use |= lane_is_wg(start->routes[i].lane) || start->routes[i].wg[0] ||
+			  start->routes[i].wg[1];
+	lane_keys_start(core, in_use);
+}
+
+/* ---- the ledger's rows */
+
+static void follow_peer(struct core *core, struct uid uid)
+{
+	const struct member *member;
+	struct member_body body;
+
+	if (core->lanes.stance.rule == ENCRYPT_OFF && !lanes_find(&core->lanes, &uid))
+		return;
+	member = members_by_uid(&core->members, &uid);
+	if (member)
+		gossip_body(core, member, &body);
+	pairs_follow(core, &uid, member ? &body : NULL);
+}
+
+struct owned_route {
+	struct uid owner;
+	const struct found_route *route;
+};
+
+static int owned_route_cmp(const void *a, const void *b)
+{
+	const struct owned_route *left = a, *right = b;
+	int order = uid_cmp(&left->owner, &right->owner);
+
+	return order ? order : (left->route > right->route) - (left->route < right->route);
+}
+
+/* A block may have changed hands meanwhile. Its old route says nothing about the new owner. */
+static void resume_routes(struct core *core)
+{
+	const struct ledger *view = &core->view;
+	struct lanes *lanes = &core->lanes;
+	struct owned_route *routes = xcalloc(lanes->n_found, sizeof(*routes));
+	size_t n = 0;
+
+	for (size_t i = 0; i < lanes->n_found; i++) {
+		uint32_t block = (lanes->found[i].dst.ip - view->config.range.ip) / BLOCK_SIZE;
+
+		if (block < view->n_blocks && view->blocks[block].state == BLOCK_OWNED &&
+		    !uid_eq(&view->blocks[block].owner, &core->settings.uid) &&
+		    lanes->found[i].hop ==
+			    ways_hop_of(&core->forwarding.ways, &view->blocks[block].owner))
+			routes[n++] =
+				(struct owned_route){ view->blocks[block].owner, &lanes->found[i] };
+	}
+	qsort(routes, n, sizeof(*routes), owned_route_cmp);
+	for (size_t i = 0; i < n; i++)
+		pairs_resume(core, &routes[i].owner, routes[i].route);
+	free(routes);
+	free(lanes->found);
+	lanes->found = NULL;
+	lanes->n_found = 0;
+}
+
+/* A whole ledger is followed in order of uid, so that the tables grow at their ends. */
+void lanes_view_changed(struct core *core)
+{
+	const struct ledger *view = &core->view;
+	struct lanes *lanes = &core->lanes;
+
+	if (lanes->n_found > 0)
+		resume_routes(core);
+	if (lanes->view_version == 0 || lanes->view_generation != view->generation) {
+		for (size_t i = 0; i < view->n_peers; i++)
+			follow_peer(core, view->peers[view->by_uid[i]].uid);
+	} else {
+		for (struct ledger_walk walk = ledger_walk_after(view, lanes->view_version);
+		     ledger_walk_next(view, &walk);)
+			if (walk.peer)
+				follow_peer(core, walk.peer->uid);
+	}
+	/* A name went to another uid. The view does not say which uid had it, but the ways knew. */
+	if (lanes->n_rowless != core->forwarding.n_rowless)
+		for (size_t i = lanes->n; i-- > 0;)
+			if (!ledger_peer_by_uid(&core->view, &lanes->pairs[i].uid))
+				follow_peer(core, lanes->pairs[i].uid);
+	lanes->n_rowless = core->forwarding.n_rowless;
+	lanes->view_version = core->view.version;
+	lanes->view_generation = core->view.generation;
+}
+
+/* ---- probes */
+
+static enum datagram_via via_of(enum lane lane)
+{
+	return lane == LANE_WG ? VIA_WG : lane == LANE_DETOUR ? VIA_DETOUR : VIA_TUNNEL;
+}
+
+/* The kernel has the pair as the entry says, so that an answer can speak for it. */
+static bool is_in_kernel(const struct core *core, const struct pair *pair)
+{
+	return GUARD(wg_kernel_first, pair_is_installed(core, pair)) &&
+	       !lane_keys_unsettled(core, pair->wanted);
+}
+
+static void probe_pair(struct core *core, struct pair *pair)
+{
+	int64_t wait_ms = pair->n_probes < PROBES_EAGER ? PROBE_AGAIN_MS * (1 + pair->n_probes / 2)
+							: lanes_patience_ms(core);
+	struct path_ends ends;
+
+	pair->due = instant_add_ms(core->out.now, wait_ms);
+	if (!is_in_kernel(core, pair))
+		return;
+	if (pair->n_probes < PROBES_EAGER)
+		pair->n_probes++;
+	if (path_ends_find(core, &pair->uid, &ends))
+		path_ends_send(core, &ends,
+			       (struct datagram){ .type = DATAGRAM_PROBE,
+						  .via = via_of(pair->wanted),
+						  .token = pair->token,
+						  .size = DATAGRAM_SIZE_MIN });
+}
+
+static void answer_probe(struct core *core, struct pair *pair, const struct path_ends *ends,
+			 const struct datagram *probe)
+{
+	bool agrees = pair->heard && !pair->stale && pair->wanted != LANE_NONE &&
+		      GUARD(wg_wanted_lane_only, probe->via == via_of(pair->wanted)) &&
+		      is_in_kernel(core, pair);
+	struct datagram answer = *probe;
+
+	/* The peer's direct.c needs an answer through the tunnel whatever we want. */
+	if (!agrees && (probe->via != VIA_TUNNEL || pair->lane != LANE_TUNNEL))
+		return;
+	answer.type = DATAGRAM_ANSWER;
+	answer.lane = agrees ? pair->lane : LANE_NONE;
+	path_ends_send(core, ends, answer);
+	if (agrees)
+		pair_probed(core, pair);
+}
+
+bool lanes_datagram(struct core *core, const struct datagram *datagram)
+{
+	struct pair *pair = lanes_find(&core->lanes, &datagram->sender);
+	struct path_ends ends;
+
+	if (datagram->via == VIA_ROUTE || datagram->via == VIA_LINK)
+		return false;
+	if (!pair || (datagram->type == DATAGRAM_ANSWER && datagram->token != pair->token))
+		return datagram->via != VIA_TUNNEL;
+	if (!GUARD(wg_came_by, via_of(datagram->came_by) == datagram->via) ||
+	    !path_ends_of_datagram(core, datagram, &ends))
+		return true;
+	if (datagram->type == DATAGRAM_PROBE)
+		answer_probe(core, pair, &ends, datagram);
+	else if (datagram->type == DATAGRAM_ANSWER && !pair->stale &&
+		 datagram->via == via_of(pair->wanted))
+		pair_answered(core, pair, datagram->lane);
+	return true;
+}
+
+static void visit_pair(struct core *core, struct uid uid)
+{
+	struct pair *pair;
+
+	follow_peer(core, uid);
+	pair = lanes_find(&core->lanes, &uid);
+	if (pair && pair_needs_answer(pair) && instant_reached(core->out.now, pair->due))
+		probe_pair(core, pair);
+}
+
+/* A tick compares one time for each pair, and does more for a few. A settled table has no tick. */
+static void run_tick(struct core *core)
+{
+	struct lanes *lanes = &core->lanes;
+	struct uid due[PAIRS_PER_TICK];
+	size_t n_due = 0, first = lanes->cursor;
+
+	lanes->due = instant_never();
+	lanes->rests_until = instant_add_ms(core->out.now, TICK_MS);
+	for (size_t i = 0; i < lanes->n && n_due < PAIRS_PER_TICK; i++) {
+		size_t at = (first + i) % lanes->n;
+		const struct pair *pair = &lanes->pairs[at];
+
+		lanes->cursor = at + 1;
+		if (pair->stale || instant_reached(core->out.now, pair_deadline(pair)))
+			due[n_due++] = pair->uid;
+		else
+			lanes->due = instant_min(lanes->due, pair_deadline(pair));
+	}
+	for (size_t i = 0; i < n_due; i++)
+		visit_pair(core, due[i]);
+	if (n_due > 0)
+		lanes->due = core->out.now;
+}
+
+void lanes_run(struct core *core)
+{
+	struct lanes *lanes = &core->lanes;
+
+	follow_self(core);
+	if (instant_reached(core->out.now, instant_max(lanes->due, lanes->rests_until)))
+		run_tick(core);
+	lane_keys_run(core);
+}
+
+struct instant lanes_deadline(const struct lanes *lanes)
+{
+	return instant_min(lanes->keys_due, instant_max(lanes->due, lanes->rests_until));
+}

@@ -1,0 +1,405 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "core/route/wg_keys.h"
+
+#include <sodium/crypto_generichash.h>
+#include <sodium/crypto_sign_ed25519.h>
+#include <stdlib.h>
+
+#include "core/node/node.h"
+#include "core/node/reply.h"
+#include "core/route/wg_peer.h"
+#include "weft/net.h"
+
+enum {
+	STORE_AGAIN_MS = 5000,
+	TROUBLE_MS = 30000, /* a device that worked gets this long to come back */
+	LINGER_MIN_MS = 1000,
+	LINGER_MAX_MS = 600000,
+	NAMES_MAX = 3,
+};
+
+static bool has_keys(const struct record_wg *record)
+{
+	return !uid_is_zero(&record->uid);
+}
+
+/* Our record and all pairs depend on it. */
+static void self_changed(struct core *core)
+{
+	gossip_self_changed(core);
+	pairs_review(core);
+}
+
+static void device_changed(struct core *core, struct lane_device *device)
+{
+	device->serial = forward_next_serial(core);
+	forward_node_changed(core);
+}
+
+/* ---- keys */
+
+/* Who has read this process once must not know the keys of a later rotation. */
+static void draw_seed(struct core *core, uint8_t ret[static 32])
+{
+	struct statement input;
+
+	statement_begin(&input, "weft wireguard seed", &(struct uuid){ 0 });
+	statement_add_u64(&input, ++core->lanes.n_seeds);
+	statement_add_bytes(&input, core->lanes.stirred, sizeof(core->lanes.stirred));
+	(void)crypto_generichash(ret, 32, input.b, input.len, core->settings.wg_seed,
+				 sizeof(core->settings.wg_seed));
+}
+
+static void use_key(struct core *core, size_t index)
+{
+	struct sign_key key = sign_key_from_seed(core->lanes.keys.seeds[index]);
+	struct lane_device *device = &core->lanes.devices[index];
+	struct statement statement;
+
+	lanes_key_statement(&core->settings.uid, &statement);
+	device->claim = (struct wg_claim){ key.pk, sign_statement(&key, &statement),
+					   core->settings.wg_ports[index] };
+	/* They refuse only points that no seed gives. */
+	if (crypto_sign_ed25519_sk_to_curve25519(device->secret_key, (const uint8_t *)&key) != 0 ||
+	    crypto_sign_ed25519_pk_to_curve25519(device->pk.b, key.pk.b) != 0)
+		abort();
+	if (device->wanted)
+		device_changed(core, device);
+}
+
+static void store_keys(struct core *core, const struct record_wg *keys)
+{
+	struct record *record = out_alloc(&core->out, sizeof(*record));
+	struct action *action = out_add(&core->out, ACTION_STORE);
+
+	core->lanes.storing = *keys;
+	*record = (struct record){ .type = RECORD_WG, .wg = *keys };
+	action->store.file = STORE_WG;
+	action->store.tag = LANE_KEYS_TAG;
+	action->store.replace = true;
+	action->store.n = 1;
+	action->store.records = record;
+}
+
+static bool seeds_differ(const struct record_wg *a, const struct record_wg *b, size_t index)
+{
+	return memcmp(a->seeds[index], b->seeds[index], sizeof(a->seeds[index])) != 0;
+}
+
+bool lane_keys_unsettled(const struct core *core, enum lane lane)
+{
+	const struct lanes *lanes = &core->lanes;
+	size_t index = lane - LANE_WG;
+
+	return lane_is_wg(lane) &&
+	       (core->kernel.serial < lanes->devices[index].serial ||
+		(has_keys(&lanes->storing) && seeds_differ(&lanes->storing, &lanes->keys, index)));
+}
+
+void lane_keys_start(struct core *core, bool in_use)
+{
+	struct lanes *lanes = &core->lanes;
+
+	lanes->troubled_until = lanes->keys_due = instant_never();
+	lanes->store_at = core->out.now;
+	if (!uid_eq(&lanes->keys.uid, &core->settings.uid) ||
+	    !boot_eq(&lanes->keys.boot, &core->settings.boot)) {
+		lanes->keys = (struct record_wg){ 0 };
+		return;
+	}
+	for (size_t i = 0; i < WG_DEVICES; i++)
+		use_key(core, i);
+	if (!in_use)
+		return;
+	/* A first record without the keys would make the peers remove us. */
+	lanes->shown = !MUTANT(wg_restart_hides_keys);
+	lanes->devices[0].wanted = true;
+	lanes->devices[0].until = instant_never();
+	lanes->devices[0].linger_ms = LINGER_MIN_MS;
+}
+
+/* ---- rotation */
+
+static void name_awaited(const struct core *core, char ret[static TEXT_LEN_MAX + 1])
+{
+	const struct lanes *lanes = &core->lanes;
+	char names[TEXT_LEN_MAX + 1] = "";
+	unsigned n = 0;
+
+	for (size_t i = 0; i < lanes->n; i++) {
+		if (!lanes_rotation_awaits(lanes, &lanes->pairs[i]) || ++n > NAMES_MAX)
+			continue;
+		text_line(ret, "%s%s%.40s", names, n > 1 ? ", " : "",
+			  core_name_of(core, &lanes->pairs[i].uid));
+		text_line(names, "%s", ret);
+	}
+	if (n > NAMES_MAX)
+		text_line(ret, "%s and %u more", names, n - NAMES_MAX);
+	else
+		text_line(ret, "%s", names);
+}
+
+void lane_keys_rotate(struct core *core, const struct request *request)
+{
+	struct lanes *lanes = &core->lanes;
+
+	if (lanes->trouble)
+		answer_refuse(core, request->client, ANSWER_FAILED, lanes_no_wg(core),
+			      "this node has no WireGuard device, so it has no key to replace");
+	else if (!lanes->shown)
+		answer_refuse(core, request->client, ANSWER_FAILED,
+			      "start weftd with --encrypt=all to encrypt",
+			      "this node encrypts nothing, so it has no key to replace");
+	else if (lanes->client || lanes->asked || lanes->keys.leaving || has_keys(&lanes->storing))
+		answer_refuse(core, request->client, ANSWER_TRY_LATER,
+			      "run 'weftctl status' to see how far it is",
+			      "the key is being replaced already");
+	else {
+		lanes->client = request->client;
+		lanes->asked = true;
+		lanes->force = request->force;
+		memcpy(lanes->stirred, request->random, sizeof(lanes->stirred));
+	}
+}
+
+void lane_keys_client_gone(struct core *core, uint32_t client)
+{
+	if (core->lanes.client == client)
+		core->lanes.client = 0;
+}
+
+static void answer_rotated(struct core *core)
+{
+	struct lanes *lanes = &core->lanes;
+	char names[TEXT_LEN_MAX + 1];
+	struct answer *answer;
+
+	if (!lanes->client)
+		return;
+	name_awaited(core, names);
+	answer = answer_new(core, lanes->client);
+	if (lanes->left_behind[0])
+		text_line(answer->text,
+			  "the key is replaced, but these nodes still accept the old key, and are "
+			  "cut off from this node until they learn the new one: %s",
+			  lanes->left_behind);
+	else if (names[0])
+		text_line(answer->text,
+			  "the key is replaced; the key of " WEFT_DETOUR_NAME
+			  " follows when these nodes no longer use it: %s",
+			  names);
+	else
+		text_line(answer->text, "the key is replaced, and no pair uses the old one");
+	lanes->client = 0;
+}
+
+static void refuse_rotation(struct core *core)
+{
+	struct lanes *lanes = &core->lanes;
+
+	if (core->kernel.wg_trouble && !core->kernel.wg_up[1]) {
+		out_event(&core->out, TRACE_WARN, "%s -> the old key stays", lanes_no_wg(core));
+		answer_refuse(core, lanes->client, ANSWER_FAILED, lanes_no_wg(core),
+			      "the key stays, because this node cannot make " WEFT_DETOUR_NAME);
+	} else {
+		out_event(&core->out, TRACE_WARN,
+			  "%s did not follow the change of key -> the old key stays",
+			  lanes->left_behind);
+		answer_refuse(
+			core, lanes->client, ANSWER_FAILED,
+			out_text(&core->out,
+				 "check that their agents run and that UDP %u may pass, or cut "
+				 "them off until then with 'weftctl rotate-key --force'",
+				 core->settings.wg_ports[1]),
+			"the key stays, because these nodes did not follow: %s",
+			lanes->left_behind);
+	}
+	lanes->client = 0;
+	lanes->left_behind[0] = '\0';
+}
+
+static void advance_rotation(struct core *core)
+{
+	struct lanes *lanes = &core->lanes;
+	struct record_wg next = lanes->keys;
+	bool is_over, all_left = GUARD(wg_all_have_left, lanes->devices[0].n_open == 0);
+
+	if (!lanes->has_patience)
+		lanes->patience = instant_add_ms(core->out.now, lanes_patience_ms(core));
+	lanes->has_patience = true;
+	is_over = instant_reached(core->out.now, lanes->patience);
+	if (lanes->asked) {
+		next.leaving = true;
+		next.force = lanes->force;
+	} else if (next.leaving && (all_left || is_over)) {
+		name_awaited(core, lanes->left_behind);
+		if (all_left || next.force) {
+			draw_seed(core, next.seeds[0]);
+			next.returning = true;
+		}
+		next.leaving = next.force = false;
+	} else if (!next.leaving && lanes->devices[1].n_open == 0) {
+		draw_seed(core, next.seeds[1]);
+		next.returning = false;
+	} else {
+		if (is_over)
+			answer_rotated(core);
+		else
+			lanes->keys_due = instant_min(lanes->keys_due, lanes->patience);
+		return;
+	}
+	store_keys(core, &next);
+}
+
+static void store_failed(struct core *core, const char *text)
+{
+	struct lanes *lanes = &core->lanes;
+
+	if (!lanes->store_failed)
+		out_trace(&core->out, TRACE_ERR, "%s -> no new WireGuard key is used; retrying",
+			  text);
+	answer_refuse(core, lanes->client, ANSWER_IO,
+		      "make room in /run, and run the command again", "cannot store the key: %s",
+		      text);
+	lanes->client = 0;
+	lanes->store_at = instant_add_ms(core->out.now, STORE_AGAIN_MS);
+}
+
+void lane_keys_stored(struct core *core, int error, const char *text)
+{
+	struct lanes *lanes = &core->lanes;
+	struct record_wg was = lanes->keys, is = lanes->storing;
+
+	lanes->storing = (struct record_wg){ 0 };
+	lanes->asked = false;
+	if (error)
+		store_failed(core, text);
+	lanes->store_failed = error != 0;
+	if (error)
+		return;
+	lanes->keys = is;
+	lanes->has_patience = false;
+	for (size_t i = 0; i < WG_DEVICES; i++)
+		if (seeds_differ(&was, &is, i))
+			use_key(core, i);
+	if (!has_keys(&was))
+		return;
+	if (seeds_differ(&was, &is, 0))
+		pairs_forsake(lanes);
+	self_changed(core);
+	if (is.leaving)
+		out_event(
+			&core->out, TRACE_INFO,
+			"a new WireGuard key was asked for -> all pairs move to " WEFT_DETOUR_NAME);
+	else if (!was.leaving)
+		answer_rotated(core);
+	else if (!seeds_differ(&was, &is, 0))
+		refuse_rotation(core);
+	else if (lanes->left_behind[0])
+		out_event(&core->out, TRACE_WARN,
+			  "%s did not follow the change of key -> replaced by force",
+			  lanes->left_behind);
+	else
+		out_event(&core->out, TRACE_INFO,
+			  "no pair uses the old WireGuard key -> replaced; all pairs move back");
+}
+
+/* ---- devices */
+
+/* A member can change its rule every second. A device that is needed again soon therefore stays
+ * twice as long the next time, and with it the keys in our record. */
+static void keep_device(struct core *core, struct lane_device *device, bool needed)
+{
+	struct instant now = core->out.now;
+
+	if (needed && !device->wanted) {
+		bool soon = device->linger_ms &&
+			    instant_diff_ms(now, device->until) < LINGER_MAX_MS;
+
+		device->linger_ms = soon ? device->linger_ms * 2 : LINGER_MIN_MS;
+		if (device->linger_ms > LINGER_MAX_MS)
+			device->linger_ms = LINGER_MAX_MS;
+		device->wanted = true;
+		device_changed(core, device);
+	}
+	if (needed)
+		device->until = instant_never();
+	if (needed || !device->wanted)
+		return;
+	if (instant_is_never(device->until))
+		device->until = instant_add_ms(now, device->linger_ms);
+	if (instant_reached(now, device->until)) {
+		device->wanted = false;
+		device_changed(core, device);
+	} else {
+		core->lanes.keys_due = instant_min(core->lanes.keys_due, device->until);
+	}
+}
+
+static void show_keys(struct core *core, bool shown, enum wg_trouble trouble)
+{
+	struct lanes *lanes = &core->lanes;
+
+	lanes->troubled_until = instant_never();
+	if (shown == lanes->shown && trouble == lanes->trouble)
+		return;
+	lanes->shown = shown;
+	lanes->trouble = trouble;
+	if (trouble)
+		out_event(&core->out, TRACE_WARN, "%s -> this node cannot encrypt",
+			  lanes_no_wg(core));
+	self_changed(core);
+}
+
+static void follow_kernel(struct core *core)
+{
+	const struct kernel_report *kernel = &core->kernel;
+	struct lanes *lanes = &core->lanes;
+
+	if (!lanes->devices[0].wanted) {
+		show_keys(core, false, WG_NO_TROUBLE);
+	} else if (kernel->wg_up[0]) {
+		show_keys(core, true, WG_NO_TROUBLE);
+	} else if (kernel->wg_trouble) {
+		if (instant_is_never(lanes->troubled_until))
+			lanes->troubled_until = instant_add_ms(core->out.now, TROUBLE_MS);
+		if (!lanes->shown || instant_reached(core->out.now, lanes->troubled_until))
+			show_keys(core, false, kernel->wg_trouble);
+		lanes->keys_due = instant_min(lanes->keys_due, lanes->troubled_until);
+	}
+}
+
+void lane_keys_run(struct core *core)
+{
+	struct lanes *lanes = &core->lanes;
+	struct lane_device *devices = lanes->devices;
+	/* Before the first view nobody knows which pairs use which key. */
+	bool knows_pairs = lanes->view_version > 0;
+	bool rotates = (lanes->asked || lanes->keys.leaving || lanes->keys.returning) &&
+		       GUARD(wg_knows_pairs, knows_pairs);
+	bool needed = lanes->stance.rule != ENCRYPT_OFF || lanes->n_asking > 0 ||
+		      devices[0].n_open > 0 || devices[1].n_open > 0 ||
+		      (!knows_pairs && devices[0].wanted);
+
+	lanes->keys_due = instant_never();
+	if (has_keys(&lanes->keys)) {
+		keep_device(core, &devices[0], needed);
+		keep_device(core, &devices[1], devices[1].n_open > 0);
+		follow_kernel(core);
+	} else {
+		show_keys(core, false, needed && lanes->store_failed ? WG_REFUSED : WG_NO_TROUBLE);
+	}
+	if (has_keys(&lanes->storing) || !(has_keys(&lanes->keys) ? rotates : needed))
+		return;
+	if (!instant_reached(core->out.now, lanes->store_at)) {
+		lanes->keys_due = instant_min(lanes->keys_due, lanes->store_at);
+	} else if (has_keys(&lanes->keys)) {
+		advance_rotation(core);
+	} else {
+		struct record_wg first = { .boot = core->settings.boot, .uid = core->settings.uid };
+
+		for (size_t i = 0; i < WG_DEVICES; i++)
+			draw_seed(core, first.seeds[i]);
+		store_keys(core, &first);
+	}
+}

@@ -1,0 +1,541 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "core/route/wg_peer.h"
+
+#include <sodium/crypto_sign_ed25519.h>
+#include <stdlib.h>
+
+#include "base/siphash.h"
+#include "base/vec.h"
+#include "core/node/node.h"
+
+enum {
+	/* Both kernels should know the other's key by the first handshake, and should not begin
+	 * one at the same moment: either mistake costs 5 s. */
+	FIRST_PROBE_MS = 500,
+	SECOND_PROBER_MS = 1000,
+	NEXT_STEP_MS = 100,  /* for a pass of the kernel */
+	CLOSE_MS = 1000,     /* for packets that are under way */
+	PROBES_IN_VAIN = 15, /* 30 s */
+};
+
+/* ---- the rule */
+
+static enum pair_rule rule_asked(const struct stance *by, const struct stance *of)
+{
+	if (by->rule == ENCRYPT_ALL ||
+	    (by->rule == ENCRYPT_UNTRUSTED && !ip_prefix_has(by->trusted, &of->trusted.ip)))
+		return PAIR_MUST;
+	return by->rule == ENCRYPT_PREFER ? PAIR_MAY : PAIR_PLAIN;
+}
+
+enum pair_rule pair_rule_of(const struct stance *a, const struct stance *b)
+{
+	enum pair_rule by_a = rule_asked(a, b), by_b = rule_asked(b, a);
+
+	return by_a > by_b ? by_a : by_b;
+}
+
+static void judge_rule(const struct core *core, struct pair *pair, const struct member_body *body)
+{
+	const struct stance *own = &core->lanes.stance;
+	struct stance peer = { core->lanes.deaf ? ENCRYPT_OFF : body->wg.rule,
+			       { body->vtep_ip, body->wg.trusted_len } };
+
+	pair->rule = pair_rule_of(own, &peer);
+	pair->by_peer = rule_asked(own, &peer) != pair->rule;
+	pair->by = pair->rule == PAIR_PLAIN ? ENCRYPT_OFF : pair->by_peer ? peer.rule : own->rule;
+	pair->has_rule = body->wg.rule != ENCRYPT_OFF;
+	pair->trouble = body->wg.trouble;
+}
+
+/* Without a record the rule only gets stricter. The row has the address of the peer's agent. */
+static void judge_unheard(const struct core *core, struct pair *pair, const struct peer_row *row)
+{
+	const struct stance *own = &core->lanes.stance;
+	struct stance peer = { .trusted.ip = endpoint_ip(&row->endpoint) };
+
+	if (rule_asked(own, &peer) <= pair->rule)
+		return;
+	pair->rule = rule_asked(own, &peer);
+	pair->by = own->rule;
+	pair->by_peer = false;
+}
+
+/* ---- the peer's keys */
+
+static uint64_t sum_of_key(const struct core *core, size_t device, const struct wg_pk *pk)
+{
+	return siphash24(core->settings.term_seed, pk, sizeof(*pk)) + device;
+}
+
+static size_t place_of_key(const struct lanes *lanes, uint64_t sum)
+{
+	return VEC_LOWER_BOUND(lanes->n_keys, i, lanes->key_sums[i] < sum);
+}
+
+/* The kernel knows a peer by its key. Two members that share a secret key would displace each
+ * other without end, so the first one keeps it. */
+static bool reserve_key(struct core *core, size_t device, const struct wg_pk *pk)
+{
+	struct lanes *lanes = &core->lanes;
+	uint64_t sum = sum_of_key(core, device, pk);
+	size_t at = place_of_key(lanes, sum);
+
+	if (!GUARD(wg_key_unique, at == lanes->n_keys || lanes->key_sums[at] != sum))
+		return false;
+	lanes->key_sums =
+		vec_open_gap(lanes->key_sums, &lanes->cap_keys, lanes->n_keys++, at, sizeof(sum));
+	lanes->key_sums[at] = sum;
+	return true;
+}
+
+static void forget_key(struct core *core, struct pair *pair, size_t device)
+{
+	struct pair_key *key = &pair->keys[device];
+	struct lanes *lanes = &core->lanes;
+
+	if (key->peer.port) {
+		size_t at = place_of_key(lanes, sum_of_key(core, device, &key->peer.pk));
+
+		vec_close_gap(lanes->key_sums, lanes->n_keys--, at, sizeof(*lanes->key_sums));
+	}
+	*key = (struct pair_key){ 0 };
+}
+
+static bool is_key_proven(const struct uid *uid, const struct wg_claim *claim)
+{
+	struct statement statement;
+
+	lanes_key_statement(uid, &statement);
+	return sign_verify(&claim->pk, &statement, &claim->proof);
+}
+
+/* A key is checked when it is first needed, and once. False: the peer has no valid one. */
+static bool check_key(struct core *core, struct pair *pair, size_t device,
+		      const struct wg_claim *claim)
+{
+	struct pair_key *key = &pair->keys[device];
+	struct siphash hash;
+	struct wg_pk pk;
+	uint64_t sum;
+
+	siphash_init(&hash, core->settings.term_seed);
+	siphash_update(&hash, &claim->pk, sizeof(claim->pk));
+	siphash_update(&hash, &claim->proof, sizeof(claim->proof));
+	siphash_u64(&hash, claim->port);
+	sum = siphash_final(&hash);
+	if (key->claim == sum)
+		return key->peer.port != 0;
+	forget_key(core, pair, device);
+	key->claim = sum;
+	if (claim->port && GUARD(wg_key_proven, is_key_proven(&pair->uid, claim)) &&
+	    crypto_sign_ed25519_pk_to_curve25519(pk.b, claim->pk.b) == 0 &&
+	    reserve_key(core, device, &pk))
+		key->peer = (struct want_wg_peer){ claim->port, pk };
+	return key->peer.port != 0;
+}
+
+/* Returns the lanes for which both nodes have a key, of those that the pair wants or has. */
+static unsigned check_keys(struct core *core, struct pair *pair, const struct member_body *body,
+			   unsigned asked)
+{
+	unsigned keyed = 0;
+	bool false_key = false;
+
+	for (size_t i = 0; i < WG_DEVICES; i++) {
+		if (!(asked & lane_bit(lane_of_device(i))))
+			forget_key(core, pair, i);
+		else if (check_key(core, pair, i, &body->wg.keys[i]))
+			keyed |= lane_bit(lane_of_device(i));
+		else
+			false_key |= body->wg.keys[i].port != 0;
+	}
+	if (false_key && !pair->warned)
+		out_event(&core->out, TRACE_WARN,
+			  "%s publishes a WireGuard key that is not its own -> key ignored; if you "
+			  "do not trust that node, run 'weftctl forget'",
+			  core_name_of(core, &pair->uid));
+	pair->warned |= false_key;
+	pair->false_key = false_key;
+	return core->lanes.shown ? keyed : 0;
+}
+
+static void choose_lane(struct core *core, struct pair *pair, const struct member_body *body)
+{
+	enum lane lane = core->lanes.keys.leaving || body->wg.detour ? LANE_DETOUR : LANE_WG;
+	unsigned asked = pair->rule == PAIR_PLAIN ? 0 : lane_bit(LANE_WG) | lane_bit(lane);
+	unsigned keyed = check_keys(core, pair, body, asked | pair->used);
+
+	pair->used &= keyed | lane_bit(LANE_TUNNEL);
+	if (asked & keyed & lane_bit(lane))
+		pair->wanted = lane;
+	else
+		pair->wanted = pair->rule == PAIR_MUST ? LANE_NONE : LANE_TUNNEL;
+}
+
+/* ---- moves that need no answer */
+
+/* No probe can pass between the two. The record that says so may be an old one, so the way back to
+ * the tunnel waits for a newer one, or for an answer. Without its device a lane has no standby. */
+static bool is_blind(const struct core *core, const struct pair *pair,
+		     const struct member_body *body)
+{
+	const struct ways *ways = &core->forwarding.ways;
+	bool returns = pair->was_on_wg && pair->wanted == LANE_TUNNEL;
+	bool is_down = lane_is_wg(pair->lane) && !core->kernel.wg_up[pair->lane - LANE_WG];
+
+	return !core->settings.probe_port ||
+	       (returns && is_down && pair->n_probes >= PROBES_IN_VAIN) ||
+	       (!body->answers_probes && (!returns || pair->n_probes >= PROBES_IN_VAIN)) ||
+	       ways_first_of(ways, &pair->uid) == WAYS_NO_BLOCK ||
+	       ways_first_of(ways, &core->settings.uid) == WAYS_NO_BLOCK;
+}
+
+/* A MAY pair leaves the tunnel only after an answer: a firewall must not cut it. A pair returns to
+ * the tunnel only after one, too: a liar can show us an old record without a rule. */
+static void move_unasked(const struct core *core, struct pair *pair, const struct member_body *body)
+{
+	bool readable = pair->lane == LANE_TUNNEL;
+
+	/* Without a route, the standby route of the probes would carry pods' packets too. */
+	if (pair->lane == LANE_NONE && pair->was_on_wg && pair->wanted == LANE_TUNNEL)
+		pair->lane = LANE_WG;
+	if (pair->lane == LANE_NONE) {
+		pair->lane = GUARD(wg_no_new_plain_route, pair->rule != PAIR_MUST) ? LANE_TUNNEL
+										   : pair->wanted;
+	} else if (!readable && pair->wanted == LANE_NONE) {
+		pair->lane = LANE_NONE;
+	} else if (!(readable && pair->rule == PAIR_MAY) &&
+		   (is_blind(core, pair, body) || MUTANT(wg_move_without_answer))) {
+		pair->lane = pair->wanted;
+		pair->used = 0;
+		pair->forsaken = false;
+	}
+}
+
+/* A key changes under a pair only if the peer has lost its own, or gave up waiting. After a reboot
+ * it begins in the tunnel, and a firewall may keep it there. Only silence shows that. */
+static void follow_new_keys(const struct core *core, struct pair *pair)
+{
+	for (size_t i = 0; i < WG_DEVICES; i++) {
+		uint64_t sum;
+
+		if (!pair->keys[i].peer.port)
+			continue;
+		sum = sum_of_key(core, i, &pair->keys[i].peer.pk);
+		if (pair->rule == PAIR_MAY && pair->lane == lane_of_device(i) &&
+		    pair->last_keys[i] && pair->last_keys[i] != sum) {
+			pair->rekeyed = true;
+			pair->n_probes = 0;
+		}
+		pair->last_keys[i] = sum;
+	}
+	pair->rekeyed &= pair->rule == PAIR_MAY && lane_is_wg(pair->wanted);
+	if (pair->rekeyed && pair->n_probes >= PROBES_IN_VAIN) {
+		pair->rekeyed = false;
+		pair->lane = LANE_TUNNEL;
+	}
+}
+
+static void seal_when_due(struct core *core, struct pair *pair)
+{
+	if (pair->rule != PAIR_MUST || !(pair_open_lanes(pair) & lane_bit(LANE_TUNNEL))) {
+		pair->seals = instant_never();
+		return;
+	}
+	if (instant_is_never(pair->seals))
+		pair->seals = instant_add_ms(core->out.now, lanes_patience_ms(core));
+	if (MUTANT(wg_no_deadline) || (!instant_reached(core->out.now, pair->seals) &&
+				       !pair->trouble && !core->lanes.trouble))
+		return;
+	if (pair->wanted == LANE_TUNNEL)
+		pair->wanted = LANE_NONE;
+	if (pair->lane == LANE_TUNNEL)
+		pair->lane = pair->wanted;
+	pair->used &= ~lane_bit(LANE_TUNNEL);
+	pair->seals = instant_never();
+}
+
+/* ---- a change becomes known */
+
+bool pair_needs_answer(const struct pair *pair)
+{
+	return pair->heard && pair->wanted != LANE_NONE && instant_is_never(pair->closes) &&
+	       (pair->rekeyed || pair->forsaken || pair->lane != pair->wanted ||
+		pair_open_lanes(pair) != lane_bit(pair->wanted));
+}
+
+static void count_pair(struct lanes *lanes, const struct pair *pair, uint32_t step)
+{
+	lanes->n_asking += pair->rule != PAIR_PLAIN ? step : 0;
+	for (size_t i = 0; i < WG_DEVICES; i++)
+		if (pair_open_lanes(pair) & lane_bit(lane_of_device(i)))
+			lanes->devices[i].n_open += step;
+}
+
+static void log_pair(struct core *core, const struct pair *pair, const struct pair *was)
+{
+	enum trace_level level = core->view.n_peers > PATHS_ALL_MAX ? TRACE_DEBUG : TRACE_INFO;
+	const char *name = core_name_of(core, &pair->uid);
+
+	if (pair_is_encrypted(pair) && !pair_is_encrypted(was) && pair->heard)
+		out_trace(&core->out, level,
+			  "%s is reached by WireGuard -> readable packets refused", name);
+	else if (pair->lane == LANE_TUNNEL && lane_is_wg(was->lane) && lane_is_wg(pair->wanted))
+		out_trace(&core->out, level,
+			  "%s does not answer with its new keys -> unencrypted until it does",
+			  name);
+	else if (pair->lane == LANE_TUNNEL && lane_is_wg(was->lane))
+		out_trace(&core->out, pair->rule == PAIR_PLAIN ? level : TRACE_WARN,
+			  "%s %s -> back to the tunnel, unencrypted", name,
+			  pair->rule == PAIR_PLAIN ? "needs no encryption any more"
+						   : "and this node cannot both encrypt");
+	else if (pair->lane == LANE_NONE && was->lane != LANE_NONE && !was->is_new)
+		out_event(&core->out, level == TRACE_INFO ? TRACE_WARN : level,
+			  "packets to %s must be encrypted, and cannot be -> route removed; run "
+			  "'weftctl status'",
+			  name);
+}
+
+static void commit_pair(struct core *core, struct pair *pair, const struct pair *was)
+{
+	struct way_lane before = pair_way(was), after;
+	struct direct_peer *direct = direct_find(&core->direct, &pair->uid);
+	struct lanes *lanes = &core->lanes;
+
+	pair->used |= lane_bit(pair->lane);
+	pair->forsaken &= pair->lane == LANE_WG;
+	if (pair->lane != LANE_NONE)
+		pair->was_on_wg = lane_is_wg(pair->lane);
+	pair->is_new = false;
+	count_pair(lanes, was, (uint32_t)-1);
+	count_pair(lanes, pair, 1);
+	lanes->due = instant_min(lanes->due, pair_deadline(pair));
+	after = pair_way(pair);
+	if (way_lane_eq(&before, &after))
+		return;
+	if (direct && pair->lane != LANE_TUNNEL)
+		direct->on = direct->in_round = false;
+	log_pair(core, pair, was);
+	pair->serial = forward_next_serial(core);
+	if (after.sealed && !before.sealed)
+		pair->seal_serial = pair->serial;
+	forward_member_changed(core, &pair->uid);
+}
+
+static void probe_within(const struct core *core, struct pair *pair, int64_t wait_ms)
+{
+	if (pair_needs_answer(pair))
+		pair->due = instant_min(pair->due, instant_add_ms(core->out.now, wait_ms));
+}
+
+/* Earlier answers count no more. One record can make all nodes probe its origin, so they spread. */
+static void begin_attempt(struct core *core, struct pair *pair)
+{
+	struct lanes *lanes = &core->lanes;
+	int64_t wait_ms = FIRST_PROBE_MS + (int64_t)prng_below(&core->prng, 2 * lanes->n);
+
+	lanes->n_tokens += !MUTANT(wg_same_token);
+	pair->token =
+		siphash24(core->settings.term_seed, &lanes->n_tokens, sizeof(lanes->n_tokens));
+	pair->n_probes = 0;
+	pair->closes = instant_never();
+	if (lane_is_wg(pair->wanted) && uid_cmp(&core->settings.uid, &pair->uid) > 0)
+		wait_ms += SECOND_PROBER_MS;
+	pair->due = instant_add_ms(core->out.now, wait_ms);
+}
+
+/* ---- the table */
+
+static struct pair plain_pair(const struct uid *uid)
+{
+	return (struct pair){ .uid = *uid,
+			      .used = lane_bit(LANE_TUNNEL),
+			      .due = instant_never(),
+			      .closes = instant_never(),
+			      .seals = instant_never() };
+}
+
+/* *ret_was is the pair as the ways have it. */
+static struct pair *find_or_add_pair(struct core *core, const struct uid *uid, struct pair *ret_was)
+{
+	struct lanes *lanes = &core->lanes;
+	struct pair *pair = lanes_find(lanes, uid);
+	size_t at = lanes_place_of(lanes, uid);
+
+	*ret_was = pair ? *pair : plain_pair(uid);
+	if (pair)
+		return pair;
+	ret_was->is_new = true;
+	lanes->pairs = vec_open_gap(lanes->pairs, &lanes->cap, lanes->n++, at, sizeof(*pair));
+	pair = &lanes->pairs[at];
+	*pair = *ret_was;
+	if (!ways_was_routed(&core->forwarding.ways, uid)) {
+		pair->lane = pair->wanted = LANE_NONE;
+		pair->used = 0;
+	}
+	return pair;
+}
+
+static void remove_pair(struct core *core, const struct uid *uid)
+{
+	struct lanes *lanes = &core->lanes;
+	size_t at = lanes_place_of(lanes, uid);
+
+	count_pair(lanes, &lanes->pairs[at], (uint32_t)-1);
+	for (size_t i = 0; i < WG_DEVICES; i++)
+		forget_key(core, &lanes->pairs[at], i);
+	vec_close_gap(lanes->pairs, lanes->n--, at, sizeof(*lanes->pairs));
+	if (lanes->n == 0) {
+		free(lanes->pairs);
+		lanes->pairs = NULL;
+		lanes->cap = 0;
+	}
+	forward_member_changed(core, uid);
+}
+
+/* Without an entry, direct.c tells the peer that our routes use the tunnel. */
+static void remove_if_plain(struct core *core, struct pair *pair)
+{
+	struct uid uid = pair->uid;
+
+	if (core->lanes.stance.rule != ENCRYPT_OFF || pair->has_rule ||
+	    pair_open_lanes(pair) != lane_bit(LANE_TUNNEL))
+		return;
+	if (pair_is_installed(core, pair)) {
+		remove_pair(core, &uid);
+		return;
+	}
+	pair->due = instant_add_ms(core->out.now, CLOSE_MS);
+	core->lanes.due = instant_min(core->lanes.due, pair->due);
+}
+
+static void follow_pair(struct core *core, struct pair *pair, const struct pair *was,
+			const struct peer_row *row, const struct member_body *body)
+{
+	pair->stale = false;
+	pair->heard = body && body->vtep_ip.len > 0;
+	if (pair->heard) {
+		judge_rule(core, pair, body);
+		choose_lane(core, pair, body);
+		follow_new_keys(core, pair);
+	} else {
+		judge_unheard(core, pair, row);
+		pair->wanted = pair->lane;
+	}
+	if (pair->wanted != was->wanted || pair->heard != was->heard ||
+	    (lane_is_wg(pair->wanted) &&
+	     pair->keys[pair->wanted - LANE_WG].claim != was->keys[pair->wanted - LANE_WG].claim))
+		begin_attempt(core, pair);
+	if (instant_reached(core->out.now, pair->closes)) {
+		pair->closes = instant_never();
+		pair->used = 0;
+	}
+	if (pair->heard)
+		move_unasked(core, pair, body);
+	seal_when_due(core, pair);
+	if (!pair_needs_answer(pair))
+		pair->due = instant_never();
+	probe_within(core, pair, lanes_patience_ms(core));
+	/* No row changes when the last block of a node that has gone is freed. */
+	if (row->status != PEER_ATTACHED)
+		pair->due = instant_add_ms(core->out.now, lanes_patience_ms(core));
+}
+
+void pairs_follow(struct core *core, const struct uid *uid, const struct member_body *body)
+{
+	struct pair *pair = lanes_find(&core->lanes, uid), was;
+	const struct peer_row *row;
+
+	if ((!pair && core->lanes.stance.rule == ENCRYPT_OFF &&
+	     (!body || body->wg.rule == ENCRYPT_OFF)) ||
+	    uid_eq(uid, &core->settings.uid))
+		return;
+	row = ledger_peer_by_uid(&core->view, uid);
+	if (!row || (row->status != PEER_ATTACHED &&
+		     ways_first_of(&core->forwarding.ways, uid) == WAYS_NO_BLOCK)) {
+		if (pair)
+			remove_pair(core, uid);
+		return;
+	}
+	pair = find_or_add_pair(core, uid, &was);
+	follow_pair(core, pair, &was, row, body);
+	/* Its agent is back: the pause between probes may have grown long. */
+	if (pair->heard && pair->nonce != body->nonce) {
+		pair->nonce = body->nonce;
+		probe_within(core, pair,
+			     FIRST_PROBE_MS + SECOND_PROBER_MS + 2 * (int64_t)core->lanes.n);
+	}
+	commit_pair(core, pair, &was);
+	remove_if_plain(core, pair);
+}
+
+/* A kill within a pass can leave routes on two lanes. Both are open, so the safer one counts. */
+void pairs_resume(struct core *core, const struct uid *uid, const struct found_route *route)
+{
+	unsigned open = route->sealed ? 0 : lane_bit(LANE_TUNNEL);
+	struct pair *pair, was;
+
+	for (size_t i = 0; i < WG_DEVICES; i++)
+		open |= route->wg[i] ? lane_bit(lane_of_device(i)) : 0;
+	if (route->lane == LANE_TUNNEL && open == lane_bit(LANE_TUNNEL)) {
+		ways_note_routed(&core->forwarding.ways, uid);
+		return;
+	}
+	pair = find_or_add_pair(core, uid, &was);
+	if (was.is_new)
+		pair->used = 0;
+	if (was.is_new || lane_is_wg(route->lane))
+		pair->lane = route->sealed && route->lane == LANE_TUNNEL ? LANE_NONE : route->lane;
+	pair->wanted = pair->lane;
+	pair->used |= open;
+	commit_pair(core, pair, &was);
+	pair->seal_serial = 0;
+}
+
+void pairs_review(struct core *core)
+{
+	for (size_t i = 0; i < core->lanes.n; i++)
+		core->lanes.pairs[i].stale = true;
+	if (core->lanes.n > 0)
+		core->lanes.due = core->out.now;
+}
+
+void pairs_forsake(struct lanes *lanes)
+{
+	for (size_t i = 0; i < lanes->n; i++)
+		lanes->pairs[i].forsaken = lanes->pairs[i].lane == LANE_WG;
+}
+
+/* ---- probes */
+
+void pair_probed(struct core *core, struct pair *pair)
+{
+	struct pair was = *pair;
+
+	if (!MUTANT(wg_answer_binds_not))
+		pair->used |= lane_bit(pair->wanted);
+	probe_within(core, pair, NEXT_STEP_MS);
+	commit_pair(core, pair, &was);
+}
+
+/* The other lanes close only when both kernels have left them. */
+void pair_answered(struct core *core, struct pair *pair, enum lane theirs)
+{
+	struct pair was = *pair;
+
+	if (!pair_needs_answer(pair) || !GUARD(wg_answer_agrees, theirs != LANE_NONE))
+		return;
+	pair->rekeyed = pair->forsaken = false;
+	if (pair->lane != pair->wanted) {
+		pair->lane = pair->wanted;
+		pair->n_probes = 0;
+		probe_within(core, pair, NEXT_STEP_MS);
+	} else if (GUARD(wg_peer_has_left, theirs == pair->wanted) &&
+		   GUARD(wg_we_have_left, pair_is_installed(core, pair))) {
+		pair->closes = instant_add_ms(core->out.now, CLOSE_MS);
+		pair->due = instant_never();
+		pair->n_probes = 0;
+	}
+	commit_pair(core, pair, &was);
+}

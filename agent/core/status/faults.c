@@ -1,0 +1,484 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The verdict of `weftctl status`: what is broken, the nearest trouble first. It is worked out
+ * from our own kernel and paths, and from the faults in the members' records. A record speaks of
+ * its own paths alone, so a sentence about "the others" comes from the node that it blames.
+ */
+#include <string.h>
+
+#include "base/text.h"
+#include "core/api/status.h"
+#include "core/node/node.h"
+#include "core/route/probe_faults.h"
+#include "core/status/report.h"
+#include "core/status/wg.h"
+
+enum { FAULTS_SHOWN = 8, ARROWS_MAX = 256 };
+
+/* One direction of one path. Names are the ledger's, so equal names are equal pointers. */
+struct arrow {
+	const char *from, *to;
+	const char *witness; /* NULL: both ends, or this node */
+	enum { ARROW_TORN, ARROW_TORN_BOTH, ARROW_SMALL, ARROW_SHOWN } kind;
+	uint32_t minute;
+	uint16_t mtu;
+	bool ours;
+};
+
+struct verdict {
+	struct core *core;
+	struct status_report *report;
+	struct status_fault *faults;
+	size_t n_arrows;
+	struct arrow *arrows;
+	size_t n_deaf, n_mute;
+	bool said_all_torn;
+	bool hearsay;                  /* of the faults that are added now */
+	bool is_hearsay[FAULTS_SHOWN]; /* nothing that this node measures confirms it */
+};
+
+/* On a full screen our own measurements displace hearsay, so that no liars can hide them. */
+static void add_fault(struct verdict *verdict, struct status_fault fault)
+{
+	uint64_t now_s = (uint64_t)verdict->core->out.minute * 60;
+	size_t at = verdict->report->n_faults;
+
+	if (fault.since_s > now_s)
+		fault.since_s = now_s;
+	if (at < FAULTS_SHOWN) {
+		verdict->report->n_faults++;
+	} else {
+		verdict->report->more_faults = true;
+		while (at > 0 && !verdict->is_hearsay[at - 1])
+			at--;
+		if (verdict->hearsay || at-- == 0)
+			return;
+	}
+	verdict->faults[at] = fault;
+	verdict->is_hearsay[at] = verdict->hearsay;
+}
+
+/* Probes end in the host's INPUT chain, which pods' packets do not pass. */
+static const char *advise_udp(struct core *core, const char *where)
+{
+	return out_text(&core->out,
+			"allow UDP %s %s (host firewalls, security groups). If pods do reach each "
+			"other, only Weft's probes are dropped: allow UDP %u between the nodes' "
+			"addresses in the range",
+			report_pairs_ports(core), where,
+			probe_port_beside(core->settings.vxlan_port));
+}
+
+/* A link to this node (NULL: any) that ends elsewhere than its tunnel is said to. */
+static const char *doubt_peers_address(struct core *core, const char *name)
+{
+	for (size_t i = 0; i < core->links.n; i++) {
+		const struct link *link = core->links.items[i];
+		struct ip seen = endpoint_ip(&link->remote), told;
+
+		if (link->state != LINK_UP || (name && strcmp(link->name, name) != 0))
+			continue;
+		told = members_underlay_ip(&core->members, &link->uid);
+		if (told.len == seen.len && !ip_eq(&told, &seen))
+			return out_text(&core->out,
+					"%s names the address %s, but this node sees it at %s: "
+					"correct --advertise (behind NAT) or --node-ip there. "
+					"If the address is right",
+					link->name, text_ip(TEXT_BUF(IP), told.b, told.len),
+					text_ip(TEXT_BUF(IP), seen.b, seen.len));
+	}
+	return NULL;
+}
+
+static const char *doubt_address(struct core *core, const char *name)
+{
+	const struct ip *outer = &core->underlay.advertised;
+	const char *doubt = doubt_peers_address(core, name);
+
+	if (doubt || outer->len == 0 || (name && strcmp(name, core->settings.name) != 0))
+		return doubt;
+	return out_text(&core->out,
+			"check --advertise %s: other nodes must reach this node there, and see its "
+			"packets come from there. If they do",
+			text_ip(TEXT_BUF(IP), outer->b, outer->len));
+}
+
+/* A node that names a wrong address gets no packets, and peers drop its own as a stranger's. Its
+ * links still work. `doubt` may be NULL. */
+static const char *advise_both_ways(struct core *core, const char *doubt, const char *where)
+{
+	const char *udp = advise_udp(core, where);
+
+	return doubt ? out_text(&core->out, "%s, %s", doubt, udp)
+		     : out_text(&core->out, "%s. Behind NAT, check --advertise, too", udp);
+}
+
+/* ---- nodes that accuse themselves */
+
+static void add_kernel_fault(struct verdict *verdict, const char *name, enum kernel_trouble trouble,
+			     uint32_t minute, const char *next)
+{
+	static const char *const facts[] = {
+		[KERNEL_NO_TUNNEL] = "has no tunnel",
+		[KERNEL_FIREWALL] = "drops pods' packets in its firewall",
+		[KERNEL_LACKS] = "lacks a kernel module",
+		[KERNEL_REFUSES] = "cannot set up all that pods need in its kernel",
+	};
+	struct out *out = &verdict->core->out;
+
+	add_fault(verdict,
+		  (struct status_fault){
+			  .kind = "kernel",
+			  .node = name,
+			  .what = out_text(out, "%s %s", name, facts[trouble]),
+			  .next = next ? next : out_text(out, "run 'weftctl status' on %s", name),
+			  .since_s = (uint64_t)minute * 60 });
+}
+
+/* A node that waits for its ledger says so in its state. */
+static void add_ipv6_fault(struct verdict *verdict)
+{
+	struct core *core = verdict->core;
+	const char *fact = ipv6_exceeds_mtu(core)
+				   ? "has no IPv6 to other nodes, also for running pods"
+				   : "gives new pods no IPv6 address";
+
+	if (verdict->report->ipv6_trouble && core->view.version > 0)
+		add_fault(verdict,
+			  (struct status_fault){
+				  .kind = "no ipv6",
+				  .node = core->settings.name,
+				  .what = out_text(&core->out, "%s %s", core->settings.name, fact),
+				  .next = verdict->report->ipv6_trouble });
+}
+
+static void add_policy_fault(struct verdict *verdict)
+{
+	struct core *core = verdict->core;
+	const char *obstacle = verdict->report->enforcing.obstacle;
+
+	if (obstacle)
+		add_fault(verdict,
+			  (struct status_fault){
+				  .kind = "no policy",
+				  .node = core->settings.name,
+				  .what = out_text(&core->out,
+						   "%s does not enforce its network policies yet",
+						   core->settings.name),
+				  .next = out_text(&core->out,
+						   "it begins by itself when this is over: %s",
+						   obstacle) });
+}
+
+static void add_pair_faults(struct verdict *verdict)
+{
+	const struct status_encryption *encryption = &verdict->report->encryption;
+
+	for (size_t i = 0; i < sizeof(encryption->faults) / sizeof(encryption->faults[0]); i++)
+		if (encryption->faults[i].what)
+			add_fault(verdict, encryption->faults[i]);
+}
+
+/* The record of an agent that is away may be old. */
+static const struct member *witness_of(const struct core *core, const struct uid *uid)
+{
+	const struct member *member = members_by_uid(&core->members, uid);
+
+	return member && !member->accusation ? member : NULL;
+}
+
+static uint8_t torn_from_all(const struct core *core, const struct member *member)
+{
+	if (uid_eq(&member->uid, &core->settings.uid))
+		return core->paths.torn_from_all;
+	return member->accusation ? 0 : member->torn_from_all;
+}
+
+static void add_node_fault(struct verdict *verdict, const char *name, uint8_t torn, uint32_t minute)
+{
+	struct core *core = verdict->core;
+	struct status_fault fault = { .node = name, .since_s = (uint64_t)minute * 60 };
+	size_t n = core->members.n;
+
+	/* The one healthy node among deaf ones is heard by nobody, too. */
+	if (!torn || (torn == TORN_IN && verdict->n_mute == n - 1) ||
+	    (torn == TORN_OUT && verdict->n_deaf == n - 1))
+		return;
+	if (verdict->n_deaf == n) {
+		if (verdict->said_all_torn)
+			return;
+		verdict->said_all_torn = true;
+		fault.kind = "all torn";
+		fault.node = NULL;
+		fault.what = "no node hears another";
+		fault.next = advise_both_ways(core, doubt_address(core, NULL), "between all nodes");
+	} else if (torn == TORN_IN) {
+		fault.kind = "deaf";
+		fault.to = name;
+		fault.what = out_text(&core->out, "%s does not hear the others", name);
+		fault.next = advise_udp(core, out_text(&core->out, "into %s", name));
+	} else if (torn == TORN_OUT) {
+		fault.kind = "mute";
+		fault.from = name;
+		fault.what = out_text(&core->out, "%s is not heard by the others", name);
+		fault.next = advise_udp(core, out_text(&core->out, "out of %s", name));
+	} else {
+		fault.kind = "cut off";
+		fault.to = name;
+		fault.what = out_text(&core->out, "%s and the others do not hear each other", name);
+		fault.next = advise_both_ways(core, doubt_address(core, name),
+					      out_text(&core->out, "into and out of %s", name));
+	}
+	add_fault(verdict, fault);
+}
+
+/* ---- single paths */
+
+static void add_arrow(struct verdict *verdict, struct arrow arrow)
+{
+	for (size_t i = 0; i < verdict->n_arrows; i++) {
+		struct arrow *known = &verdict->arrows[i];
+
+		if (known->kind == ARROW_SMALL || arrow.kind == ARROW_SMALL)
+			continue;
+		if (known->from == arrow.from && known->to == arrow.to) {
+			known->witness = known->witness == arrow.witness ? arrow.witness : NULL;
+			return;
+		}
+		if (known->from == arrow.to && known->to == arrow.from)
+			known->kind = arrow.kind = ARROW_TORN_BOTH;
+	}
+	if (verdict->n_arrows < ARROWS_MAX)
+		verdict->arrows[verdict->n_arrows++] = arrow;
+	else
+		verdict->report->more_faults = true;
+}
+
+static void add_path_fault(struct verdict *verdict, const struct member *origin,
+			   const struct path_fault *fault)
+{
+	const struct core *core = verdict->core;
+	const struct member *peer = witness_of(core, &fault->peer);
+	bool ours = uid_eq(&origin->uid, &core->settings.uid);
+	const char *name = core_name_of(core, &origin->uid);
+	struct arrow out = {
+		.from = name, .witness = ours ? NULL : name, .minute = fault->minute, .ours = ours
+	};
+	struct arrow in = out;
+	uint8_t near = torn_from_all(core, origin), far;
+
+	if (!peer || peer == origin)
+		return;
+	far = torn_from_all(core, peer);
+	in.from = out.to = core_name_of(core, &peer->uid);
+	in.to = name;
+	if (fault->torn & TORN_IN && !(near & TORN_IN) && !(far & TORN_OUT))
+		add_arrow(verdict, in);
+	if (!fault->torn) {
+		out.kind = ARROW_SMALL;
+		out.mtu = fault->mtu;
+	}
+	if ((fault->torn & TORN_OUT || out.mtu) && !(near & TORN_OUT) && !(far & TORN_IN))
+		add_arrow(verdict, out);
+}
+
+/* The arrows of one kind that end at one node, or begin there. */
+struct bundle {
+	const struct arrow *first;
+	bool inward;
+};
+
+static bool is_in_bundle(struct bundle bundle, const struct arrow *arrow)
+{
+	return arrow->kind == bundle.first->kind &&
+	       (bundle.inward ? arrow->to == bundle.first->to : arrow->from == bundle.first->from);
+}
+
+/* Our own measurements come first. */
+static struct bundle largest_bundle(const struct verdict *verdict)
+{
+	struct bundle largest = { 0 };
+	size_t most = 0;
+
+	for (size_t i = 0; i < 2 * verdict->n_arrows; i++) {
+		struct bundle bundle = { &verdict->arrows[i / 2], i % 2 == 0 };
+		size_t n = bundle.first->ours ? ARROWS_MAX : 0;
+
+		if (bundle.first->kind == ARROW_SHOWN)
+			continue;
+		for (size_t j = 0; j < verdict->n_arrows; j++)
+			n += is_in_bundle(bundle, &verdict->arrows[j]);
+		if (n > most) {
+			most = n;
+			largest = bundle;
+		}
+	}
+	return largest;
+}
+
+/* Sums the bundle up as one arrow between its node and a list of names. */
+static struct arrow take_bundle(struct verdict *verdict, struct bundle bundle)
+{
+	struct out *out = &verdict->core->out;
+	struct arrow first = *bundle.first, sum = first;
+	const char *names[3] = { "", "", "" }, **list = bundle.inward ? &sum.from : &sum.to;
+	size_t n = 0;
+
+	bundle.first = &first;
+	for (size_t i = 0; i < verdict->n_arrows; i++) {
+		struct arrow *arrow = &verdict->arrows[i];
+
+		if (is_in_bundle(bundle, arrow)) {
+			if (n++ < 3)
+				names[n - 1] = bundle.inward ? arrow->from : arrow->to;
+			sum.minute = arrow->minute < sum.minute ? arrow->minute : sum.minute;
+			sum.mtu = arrow->mtu < sum.mtu ? arrow->mtu : sum.mtu;
+			sum.witness = arrow->witness == sum.witness ? sum.witness : NULL;
+			arrow->kind = ARROW_SHOWN;
+		} else if (first.kind == ARROW_TORN_BOTH && arrow->kind == ARROW_TORN_BOTH &&
+			   (bundle.inward ? arrow->from == first.to : arrow->to == first.from)) {
+			arrow->kind = ARROW_SHOWN;
+		}
+	}
+	if (n == 2)
+		*list = out_text(out, "%s and %s", names[0], names[1]);
+	else if (n == 3)
+		*list = out_text(out, "%s, %s and %s", names[0], names[1], names[2]);
+	else if (n > 3)
+		*list = out_text(out, "%s, %s and %zu others", names[0], names[1], n - 2);
+	return sum;
+}
+
+static void add_bundle(struct verdict *verdict, struct bundle bundle)
+{
+	struct core *core = verdict->core;
+	struct out *out = &core->out;
+	struct arrow sum = take_bundle(verdict, bundle);
+	const char *node = bundle.inward ? sum.to : sum.from;
+	const char *others = bundle.inward ? sum.from : sum.to;
+	struct status_fault fault = { .kind = "torn",
+				      .node = node,
+				      .witness = sum.witness,
+				      .since_s = (uint64_t)sum.minute * 60 };
+	uint32_t carried = sum.mtu + core->underlay.mtu - core_pod_mtu(&core->underlay);
+
+	verdict->hearsay = !sum.ours;
+	if (sum.kind != ARROW_SMALL) { /* the packet of a trace is small */
+		fault.from = bundle.first->from;
+		fault.to = bundle.first->to;
+	}
+	if (sum.kind == ARROW_SMALL) {
+		fault.kind = "small packets only";
+		fault.what = out_text(out, "packets above %u bytes from %s do not reach %s",
+				      sum.mtu, sum.from, sum.to);
+		fault.next = out_text(out,
+				      "the network carries %u bytes there, less than the nodes' "
+				      "interfaces claim: repair it, or set the MTU of the underlay "
+				      "interface on %s to %u",
+				      carried, node, carried);
+	} else if (sum.kind == ARROW_TORN_BOTH) {
+		const char *doubt = doubt_address(core, node);
+
+		fault.what = out_text(out, "%s neither hears nor is heard by %s", node, others);
+		fault.next = advise_both_ways(core, doubt ? doubt : doubt_address(core, others),
+					      out_text(out, "between %s and %s", node, others));
+	} else {
+		fault.what = out_text(out, "%s %s %s", node,
+				      bundle.inward ? "does not hear" : "is not heard by", others);
+		fault.next = advise_udp(core, out_text(out, "from %s to %s", sum.from, sum.to));
+	}
+	add_fault(verdict, fault);
+}
+
+/* ---- the sources */
+
+static void add_own_paths(struct verdict *verdict)
+{
+	const struct core *core = verdict->core;
+	const struct member *self = members_by_uid(&core->members, &core->settings.uid);
+	const struct paths *paths = &core->paths;
+
+	if (!self)
+		return;
+	add_node_fault(verdict, core_name_of(core, &self->uid), paths->torn_from_all,
+		       paths->torn_minute);
+	for (size_t i = 0; i < paths->n; i++) {
+		const struct path *path = &paths->items[i];
+
+		if (path->state == PATH_TORN || path->state == PATH_SMALL)
+			add_path_fault(verdict, self,
+				       &(struct path_fault){ .peer = path->uid,
+							     .minute = path->minute,
+							     .mtu = path->mtu,
+							     .torn = path->torn });
+	}
+}
+
+static void add_record(struct verdict *verdict, const struct member *member)
+{
+	const char *name = core_name_of(verdict->core, &member->uid);
+	const struct path *path = paths_find(&verdict->core->paths, &member->uid);
+	struct path_fault kernel = { 0 };
+	struct member_body body;
+	struct arena arena;
+	uint32_t minute = 0;
+
+	arena_init(&arena, ARENA_UNLIMITED);
+	gossip_whole_body(verdict->core, member, &arena, &body);
+	for (size_t i = 0; i < body.n_faults; i++)
+		if (body.faults[i].kernel)
+			kernel = body.faults[i];
+		else if (uid_is_zero(&body.faults[i].peer))
+			minute = body.faults[i].minute;
+		else
+			add_path_fault(verdict, member, &body.faults[i]);
+	arena_done(&arena);
+	/* A peer's word about itself stands for our torn path to it. */
+	verdict->hearsay = !path || path->state != PATH_TORN;
+	if (verdict->hearsay && verdict->report->more_faults &&
+	    verdict->report->n_faults == FAULTS_SHOWN)
+		return;
+	if (kernel.kernel)
+		add_kernel_fault(verdict, name, kernel.kernel, kernel.minute, NULL);
+	add_node_fault(verdict, name, member->torn_from_all, minute);
+}
+
+void report_faults(struct core *core, struct status_report *report)
+{
+	const struct members *members = &core->members;
+	struct verdict verdict = {
+		.core = core,
+		.report = report,
+		.faults = out_alloc(&core->out, FAULTS_SHOWN * sizeof(struct status_fault)),
+		.arrows = out_alloc(&core->out, ARROWS_MAX * sizeof(struct arrow)),
+	};
+
+	report->faults = verdict.faults;
+	for (size_t i = 0; i < members->n; i++) {
+		verdict.n_deaf += (torn_from_all(core, members->slots[i]) & TORN_IN) != 0;
+		verdict.n_mute += (torn_from_all(core, members->slots[i]) & TORN_OUT) != 0;
+	}
+	for (enum kernel_trouble trouble = KERNEL_NO_TUNNEL; trouble <= KERNEL_REFUSES; trouble++)
+		if (*path_faults_kernel_text(core, trouble))
+			add_kernel_fault(&verdict, core->settings.name, trouble,
+					 core->paths.kernel_minute,
+					 path_faults_kernel_text(core, trouble));
+	add_pair_faults(&verdict);
+	add_ipv6_fault(&verdict);
+	add_policy_fault(&verdict);
+	add_own_paths(&verdict);
+	for (size_t i = 0; i < members->n; i++) {
+		const struct member *member = members->slots[members->ring[i]];
+
+		if (member->has_faults && !member->accusation &&
+		    !uid_eq(&member->uid, &core->settings.uid))
+			add_record(&verdict, member);
+	}
+	for (size_t i = 0; i <= FAULTS_SHOWN; i++) {
+		struct bundle bundle = largest_bundle(&verdict);
+
+		if (!bundle.first)
+			break;
+		add_bundle(&verdict, bundle);
+	}
+}

@@ -1,0 +1,115 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Warnings about the platform. They are worked out when report.c asks for them, so a warning ends
+ * with its reason. None of them makes the node less ready.
+ */
+#include <stdlib.h>
+
+#include "core/node/k8s_nodes.h"
+#include "core/node/node.h"
+
+static const char *warn_of_silence(struct core *core)
+{
+	int64_t silent_s = platform_silent_ms(core) / 1000;
+
+	if (silent_s < PLATFORM_SILENCE_MS / 1000)
+		return NULL;
+	return out_text(&core->out,
+			"weft-kube, which runs beside this agent, has been silent for %lld %s: "
+			"traffic continues, new nodes are not noticed; check that it runs, and "
+			"read its log",
+			(long long)(silent_s < 120 ? silent_s : silent_s / 60),
+			silent_s < 120 ? "s" : "min");
+}
+
+static const char *warn_of_trouble(struct core *core)
+{
+	if (!core->platform.trouble[0])
+		return NULL;
+	return out_text(&core->out,
+			"weft-kube: %s (traffic continues; new nodes may not be noticed)",
+			core->platform.trouble);
+}
+
+static int name_cmp(const void *a, const void *b)
+{
+	return strcmp(*(const char *const *)a, *(const char *const *)b);
+}
+
+/* Sorted. */
+static const char **member_names(struct core *core, size_t *ret_n)
+{
+	const struct members *members = &core->members;
+	const char **names = out_alloc(&core->out, (members->n + 1) * sizeof(*names));
+	size_t n = 0;
+
+	for (size_t i = 0; i < members->n; i++)
+		names[n++] = gossip_row(core, &members->slots[i]->uid)->name;
+	qsort(names, n, sizeof(*names), name_cmp);
+	*ret_n = n;
+	return names;
+}
+
+static const char *warn_of_nodes(struct core *core)
+{
+	const struct platform_list *list = &core->platform.whole;
+	struct instant old = instant_add_ms(core->out.now, -PLATFORM_NEW_MS);
+	size_t n_members, n = 0, total = list->n + list->has_self;
+	const char **members = member_names(core, &n_members);
+	const char *names = "";
+
+	for (size_t i = 0; i < list->n; i++) {
+		const struct platform_place *place = &list->nodes[i];
+
+		if (instant_after(place->since, old) ||
+		    bsearch(&place->name, members, n_members, sizeof(*members), name_cmp))
+			continue;
+		if (n++ < PLATFORM_NAMED)
+			names = out_text(&core->out, "%s%s%s", names, *names ? ", " : "",
+					 place->name);
+	}
+	if (!n)
+		return NULL;
+	if (n > PLATFORM_NAMED)
+		names = out_text(&core->out, "%s and %zu more", names, n - PLATFORM_NAMED);
+	return out_text(&core->out,
+			"Kubernetes lists %zu node%s; no agent is known on: %s; pods there get "
+			"no address: check that Weft's own pod runs there, and that its TCP port "
+			"%u can be reached",
+			total, total == 1 ? "" : "s", names, core->settings.port);
+}
+
+static const char *warn_of_length(struct core *core)
+{
+	if (!core->platform.whole.overfull)
+		return NULL;
+	return out_text(&core->out,
+			"Kubernetes lists more than %d other nodes, which is more than Weft can "
+			"serve: the rest is ignored; delete Nodes that no longer exist",
+			PLATFORM_NODES_MAX);
+}
+
+size_t platform_warnings(struct core *core, const char *ret[static PLATFORM_WARNINGS_MAX])
+{
+	size_t n = 0;
+
+	if (!core->settings.platform)
+		return 0;
+	ret[n] = warn_of_silence(core);
+	if (!ret[n]) /* what it said last may be over since */
+		ret[n] = warn_of_trouble(core);
+	n += ret[n] != NULL;
+	ret[n] = shared_warning(core);
+	n += ret[n] != NULL;
+	if (core->platform.unguarded)
+		ret[n++] = "the API server lets nodes without the Lease write the ledger, as it "
+			   "does after Weft was deleted and applied again (Kubernetes bug "
+			   "130887): restart the API server, or apply keepers.yaml; else check "
+			   "the policy weft-ledger and this node's clock";
+	ret[n] = warn_of_nodes(core);
+	n += ret[n] != NULL;
+	ret[n] = reclaims_warning(core);
+	n += ret[n] != NULL;
+	ret[n] = warn_of_length(core);
+	return n + (ret[n] != NULL);
+}

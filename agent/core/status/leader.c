@@ -1,0 +1,111 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The facts of `weftctl keeper`. Its advice is also a warning in `weftctl status`. */
+#include "core/api/status.h"
+#include "core/node/node.h"
+#include "core/status/report.h"
+
+enum { MISSING_SHOWN_MS = 5000, MOVING_SHOWN_MS = 15000, MINUTE_MS = 60000 };
+
+static const char *name_of_keeper(const struct core *core, const struct uid *uid)
+{
+	const struct peer_row *row = ledger_peer_by_uid(&core->view, uid);
+
+	return row ? row->name : "an unknown node";
+}
+
+static void report_missing(struct core *core, struct status_keeper *ret)
+{
+	int64_t missing_ms = instant_diff_ms(core->out.now, core->trust.missing_since);
+	bool lost = trust_keeper_is_lost(core);
+	const char *when = lost ? "now"
+				: out_text(&core->out, "in %lld min",
+					   (long long)(TRUST_LOST_MS - missing_ms + MINUTE_MS - 1) /
+						   MINUTE_MS);
+
+	ret->missing_ms = (uint64_t)missing_ms;
+	if (missing_ms >= MISSING_SHOWN_MS)
+		ret->advice =
+			out_text(&core->out,
+				 "the keeper %.64s has been missing for %lld min: no node gets a "
+				 "new block. If it is gone for good, run 'weftctl keeper take' on "
+				 "one node %s",
+				 name_of_keeper(core, ledger_keeper(&core->view)),
+				 (long long)missing_ms / MINUTE_MS, when);
+}
+
+static void report_moving(struct core *core, struct status_keeper *ret)
+{
+	if (instant_diff_ms(core->out.now, core->terms.changed_at) >= MOVING_SHOWN_MS)
+		ret->advice = out_text(
+			&core->out,
+			"the new keeper %.40s has not stored the ledger: no node gets a new block. "
+			"Check its disk, or stop it and run 'weftctl keeper take' 10 min later",
+			name_of_keeper(core, ledger_keeper(&core->view)));
+}
+
+static void report_refused(struct core *core, const struct link *rival, struct status_keeper *ret)
+{
+	ret->refused_term = rival->term.number;
+	ret->refused_keeper = name_of_keeper(core, &rival->term.keeper);
+	ret->refused_shown_by = rival->name;
+	ret->advice = out_text(
+		&core->out, "%.40s shows term %llu with %.40s as keeper: refused%s", rival->name,
+		(unsigned long long)rival->term.number, ret->refused_keeper,
+		trust_obeys_store(core) ? " until this node reads it in the ConfigMap weft-ledger"
+		: trust_outnumbers(core, rival) && instant_is_never(core->trust.missing_since)
+			? ". If this lasts, remove that node ('weftd --reset=force' there): "
+			  "it may give addresses twice"
+			: " until a second node confirms it, or 10 min have passed");
+}
+
+static const struct ledger *newest_value(const struct core *core)
+{
+	return core->view.version ? &core->view : keeper_value(core->keeper);
+}
+
+const char *report_keeper_state(const struct core *core)
+{
+	if (keeper_is_active(core->keeper))
+		return witness_heard(core) && !witness_lacks_followers(core) ? "alive" : "asking";
+	if (ledger_is_keeper(newest_value(core), &core->settings.uid))
+		return "restoring";
+	if (core->view.version == 0)
+		return "unknown";
+	if (!instant_is_never(core->trust.missing_since))
+		return trust_keeper_is_lost(core) ? "lost" : "missing";
+	return core->view.config.ended ? "moving" : "alive";
+}
+
+void report_keeper(struct core *core, struct status_keeper *ret)
+{
+	const struct ledger *value = newest_value(core);
+	const struct link *rival = trust_rival(core);
+	bool shared = value->version ? value->config.shared : core->settings.platform;
+
+	*ret = (struct status_keeper){ .state = report_keeper_state(core),
+				       .store = shared ? "kubernetes" : "file",
+				       .term = core->trust.term };
+	if (keeper_is_active(core->keeper)) {
+		if (witness_lacks_followers(core))
+			ret->advice = "this node has taken the ledger, and writes nothing until "
+				      "most nodes follow it; a restarted node may need 10 min";
+	} else if (ledger_is_keeper(value, &core->settings.uid)) {
+		ret->advice = "this node is the keeper, but its keeper.log lacks the newest "
+			      "ledger: no node "
+			      "gets a new block. If this lasts although the disk has room and the "
+			      "other nodes run, run 'weftctl keeper take' here, unless this "
+			      "machine is a copy";
+	} else if (core->view.version && !instant_is_never(core->trust.missing_since)) {
+		report_missing(core, ret);
+	} else if (core->view.version && value->config.ended) {
+		report_moving(core, ret);
+	}
+	if (keeper_disk_is_full(core->keeper))
+		ret->advice = "this node is the keeper, and its disk is full: no node gets a new "
+			      "block. Make room for keeper.log; this warning ends with the next "
+			      "change of the ledger";
+	if (shared)
+		ret->advice = NULL; /* the Lease finds the next keeper */
+	if (rival && !trust_follows_term(core, rival))
+		report_refused(core, rival, ret);
+}

@@ -1,0 +1,422 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "core/status/report.h"
+
+#include <assert.h>
+
+#include "base/err.h"
+#include "base/text.h"
+#include "core/api/status.h"
+#include "core/node/node.h"
+#include "core/node/underlay.h"
+#include "core/pod/capabilities.h"
+#include "core/policy/labels.h"
+#include "core/policy/orphans.h"
+#include "core/policy/store.h"
+#include "core/status/dial.h"
+#include "core/status/health.h"
+#include "core/status/wg.h"
+
+enum { WARNINGS_MAX = 51 }; /* more than there are kinds */
+
+/* A pod is older than this process; its record's wall clock is good enough for people. */
+static uint64_t pod_age_ms(const struct core *core, const struct pod *pod, uint64_t wall_s)
+{
+	uint64_t made_at_s = pod->made_at_s;
+
+	if (made_at_s && wall_s >= made_at_s)
+		return (wall_s - made_at_s) * 1000;
+	return (uint64_t)instant_diff_ms(core->out.now, pod->since);
+}
+
+static void warn(struct core *core, struct status_report *report, const char *text)
+{
+	assert(report->n_warnings < WARNINGS_MAX);
+	report->warnings[report->n_warnings++] = out_text(&core->out, "%s", text);
+}
+
+/* Kept because it runs, but isolated: the owner of the block may give its address. */
+static bool is_foreign(const struct core *core, const struct pod *pod)
+{
+	return pod->state == POD_UP && !core_may_own(core, pod->ip);
+}
+
+static void warn_of_foreign(struct core *core, struct status_report *report)
+{
+	const char *them;
+	unsigned n = 0;
+
+	for (size_t i = 0; i < core->pods.n; i++)
+		n += is_foreign(core, core->pods.items[i]);
+	them = n == 1 ? "it" : "them";
+	if (n)
+		warn(core, report,
+		     out_text(&core->out,
+			      "%u pod%s here with an address outside this node's blocks: nothing "
+			      "can reach %s; recreate %s ('weftctl pods' says which)",
+			      n, n == 1 ? "" : "s", them, them));
+}
+
+/* Two machines behind NATs of one kind, say: the kernel would send tunnel packets to itself. */
+static void warn_of_same_address(struct core *core, struct status_report *report)
+{
+	struct ip own = core_address(core);
+
+	for (size_t i = 0; i < core->members.n; i++) {
+		const struct member *member = core->members.slots[core->members.ring[i]];
+		struct ip theirs = members_vtep(member);
+
+		if (!core->underlay.have || !ip_eq(&theirs, &own) ||
+		    !links_up_with(&core->links, &member->uid))
+			continue;
+		warn(core, report,
+		     out_text(&core->out,
+			      "%s has this node's own address %s, so no packet reaches its pods: "
+			      "start both nodes with --node-ip and an address of their own",
+			      gossip_row(core, &member->uid)->name,
+			      text_ip(TEXT_BUF(IP), own.b, own.len)));
+		return;
+	}
+}
+
+static void warn_of_underlay(struct core *core, struct status_report *report)
+{
+	const char *family = underlay_warn_of_family(core), *pods = underlay_warn_of_pods(core);
+
+	if (family)
+		warn(core, report, family);
+	if (pods)
+		warn(core, report, pods);
+}
+
+static void fill_pods(struct core *core, struct status_report *report, uint64_t wall_s)
+{
+	struct status_pod *pods = out_alloc(&core->out, (core->pods.n + 1) * sizeof(*pods));
+
+	for (size_t i = 0; i < core->pods.n; i++) {
+		const struct pod *pod = core->pods.items[i];
+		struct status_pod *ret = &pods[report->n_pods++];
+
+		*ret = (struct status_pod){
+			.container_id = pod->container_id,
+			.ifname = pod->ifname,
+			.pod = pod->name,
+			.netns = pod->netns,
+			.state = is_foreign(core, pod) ? "foreign block" : pod_state_name(pod),
+			.ip = pod->ip,
+			.ip6 = ipv6_of_pod(core, pod),
+			.no_default_route = pod->extras.no_default_route,
+			.ip6_dead = !prefix48_is_none(pod->prefix6) &&
+				    !pod_is_under(pod, core->ipv6.prefix),
+			.mtu = pod->mtu,
+			.mac = pod_mac(pod),
+			.ingress_bits_per_s = pod->extras.ingress.bits_per_s,
+			.egress_bits_per_s = pod->extras.egress.bits_per_s,
+			.n_ports = pod->extras.n_ports,
+			.ports = extras_copy_into(&core->out.arena, &pod->extras).ports,
+			.since_ms = pod_age_ms(core, pod, wall_s),
+		};
+		memcpy(ret->host_if, pod->host_if, sizeof(ret->host_if));
+		report->pods_up += pod->state == POD_UP && pod->has_end;
+	}
+	report->pods = pods;
+}
+
+static void warn_of_platform(struct core *core, struct status_report *report)
+{
+	const char *texts[PLATFORM_WARNINGS_MAX];
+	size_t n = platform_warnings(core, texts);
+
+	for (size_t i = 0; i < n; i++)
+		warn(core, report, texts[i]);
+}
+
+static void warn_of_ipv6(struct core *core, struct status_report *report)
+{
+	const char *texts[IPV6_WARNINGS_MAX];
+	size_t n = ipv6_warnings(core, texts);
+
+	for (size_t i = 0; i < n; i++)
+		warn(core, report, texts[i]);
+}
+
+static void warn_of_policies(struct core *core, struct status_report *report)
+{
+	const char *texts[REPORT_ENFORCE_WARNINGS];
+
+	report_enforce(core, &report->enforcing, texts);
+	for (size_t i = 0; i < REPORT_ENFORCE_WARNINGS; i++)
+		if (texts[i])
+			warn(core, report, texts[i]);
+}
+
+static void warn_of_pairs(struct core *core, struct status_report *report)
+{
+	const char *texts[PAIRS_WARNINGS];
+
+	report_pairs(core, &report->encryption, texts);
+	for (size_t i = 0; i < PAIRS_WARNINGS; i++)
+		if (texts[i])
+			warn(core, report, texts[i]);
+}
+
+static void warn_of_keys(struct core *core, struct status_report *report)
+{
+	if (core->keys.trouble[0])
+		warn(core, report, core->keys.trouble);
+	else if (core->keys.ids.n == 0)
+		warn(core, report,
+		     "weft-kube has not read the Secret weft yet: this node links with no other");
+	for (size_t i = 0; i < report->n_keys; i++)
+		if (report->keys[i].id == KEY_ID_NONE && !report->keys[i].here)
+			warn(core, report,
+			     out_text(&core->out,
+				      "%s accepts links without authentication, so any host can "
+				      "join there: remove the line 'none' from its secret",
+				      report->keys[i].differs_on));
+}
+
+static void fill_warnings(struct core *core, struct status_report *report)
+{
+	const char *level_waits = levels_warning(core);
+	const char *lost_keeper = health_lost_keeper(core);
+	const char *other_cluster = adopt_warning(core);
+	const char *orphans = orphans_warning(core);
+
+	report->warnings = out_alloc(&core->out, WARNINGS_MAX * sizeof(*report->warnings));
+	if (clone_alarm(core))
+		warn(core, report,
+		     "another agent runs with this node's identity: this node gives no new "
+		     "addresses");
+	if (core->trouble[0])
+		warn(core, report, core->trouble);
+	if (core->peers_trouble[0])
+		warn(core, report, core->peers_trouble);
+	if (core->runtime_trouble[0])
+		warn(core, report, core->runtime_trouble);
+	if (core->runtime_warning[0])
+		warn(core, report, core->runtime_warning);
+	if (platform_is_another(core))
+		warn(core, report,
+		     "the ConfigMap names another cluster than this node's: no new pods here "
+		     "until one of the two is removed");
+	warn_of_keys(core, report);
+	warn_of_pairs(core, report);
+	warn_of_platform(core, report);
+	if (other_cluster)
+		warn(core, report, other_cluster);
+	if (lost_keeper)
+		warn(core, report, lost_keeper);
+	report_keeper(core, &report->keeping);
+	if (report->keeping.advice)
+		warn(core, report, report->keeping.advice);
+	if (level_waits)
+		warn(core, report, level_waits);
+	warn_of_policies(core, report);
+	warn_of_foreign(core, report);
+	if (orphans)
+		warn(core, report, orphans);
+	warn_of_ipv6(core, report);
+	warn_of_same_address(core, report);
+	warn_of_underlay(core, report);
+	if (core->settings.probe_port_refused)
+		warn(core, report,
+		     out_text(&core->out,
+			      "UDP port %u could not be opened, so this node's paths are not "
+			      "measured: free it ('ss -uap' names its user) and restart weftd",
+			      probe_port_beside(core->settings.vxlan_port)));
+	if (core->kernel.failed)
+		warn(core, report, core->kernel.text);
+	if (core->feeds_false)
+		warn(core, report, "a peer sent a false copy of the ledger; it was ignored");
+	if (core->kernel.dropped[DROP_SPOOFED])
+		warn(core, report,
+		     "pods sent packets from addresses that are not theirs; the packets were "
+		     "dropped");
+}
+
+static void fill_ledger(struct core *core, struct status_report *report)
+{
+	const struct ledger *view = &core->view;
+
+	report->cluster = core->cluster;
+	report->cluster_name = core->settings.cluster_name;
+	report->ledger_version = view->version;
+	report->keeper = view->version ? core_name_of(core, ledger_keeper(view)) : NULL;
+	report->is_keeper = keeper_is_active(core->keeper);
+	report->keeper_path = report->is_keeper    ? "this node"
+			      : view->version == 0 ? "not known yet"
+			      : links_up_with(&core->links, ledger_keeper(view))
+				      ? "linked"
+				      : "no link now; dialled when needed";
+	report->blocks_total = view->version ? ledger_block_count(&view->config) : 0;
+	report->blocks_free = view->n_blocks - view->n_taken;
+}
+
+static void fill_counters(struct core *core, struct status_report *report)
+{
+	const struct status_counter counters[] = {
+		{ "pods_attached", core->pods.added },
+		{ "nft_table_reads", core->kernel.table_reads },
+		{ "pods_detached", core->pods.deleted },
+		{ "requests_refused", core->pods.refused },
+		{ "mtu_changes", core->mtu_changes },
+		{ "links_opened", core->links.opened },
+		{ "links_closed", core->links.closed },
+		{ "links_refused", core->links.refused },
+		{ "foreign_connections", core->links.faults[LINK_FAULT_FOREIGN] },
+		{ "wrong_secrets", core->links.faults[LINK_FAULT_WRONG_KEY] },
+		{ "false_handshakes", core->links.faults[LINK_FAULT_HANDSHAKE] },
+		{ "false_frames", core->links.faults[LINK_FAULT_FORGED] },
+		{ "wrong_frame_lengths", core->links.faults[LINK_FAULT_LENGTH] },
+		{ "malformed_frames", core->links.faults[LINK_FAULT_MALFORMED] },
+		{ "truncated_connections", core->links.faults[LINK_FAULT_TRUNCATED] },
+		{ "slow_greetings", core->links.faults[LINK_FAULT_SLOW] },
+		{ "displaced_connections", core->links.faults[LINK_FAULT_DISPLACED] },
+		{ "curve_operations_wasted", core->links.curve_operations_wasted },
+		{ "accusations_made", core->accusations.made },
+		{ "accusations_answered", core->accusations.answered },
+		{ "accusations_over_the_rate", core->accusations.ignored },
+		{ "messages_received", core->frames_in },
+		{ "news_sent", core->out.news_sent },
+		{ "disk_syncs", core->out.disk_syncs },
+		{ "records_verified", core->gossip.verified },
+		{ "false_records", core->gossip.forged },
+		{ "false_ledger_copies", core->feeds_false },
+		{ "ledger_rows_refused", core->feeds_refused },
+		{ "agents_with_this_identity_met", core->clones_seen },
+	};
+	struct status_counter *copy = out_alloc(&core->out, sizeof(counters));
+
+	memcpy(copy, counters, sizeof(counters));
+	report->counters = copy;
+	report->n_counters = sizeof(counters) / sizeof(counters[0]);
+}
+
+static void fill_node(struct core *core, struct status_report *report)
+{
+	struct blocks_counts counts = blocks_count(&core->blocks);
+
+	report->agent_version = core->settings.facts.agent_version;
+	report->name = core->settings.name;
+	report->uid = core->settings.uid;
+	report->auth_none = key_ids_have(&core->keys.ids, KEY_ID_NONE);
+	report->n_keys = keys_report(core, &report->keys);
+	report->port = core->settings.port;
+	report->pid = core->settings.pid;
+	report->state = health_word(core);
+	report->detail = health_detail(core);
+	report->uptime_ms = (uint64_t)instant_diff_ms(core->out.now, core->started_at);
+	report->range = core->view.version ? core->view.config.range : core->settings.range;
+	report->block_len = core->settings.block_len;
+	report->ipv6 = core->settings.ipv6;
+	report->prefix6 = core->ipv6.prefix;
+	report->ipv6_trouble = ipv6_trouble(core);
+	report->epoch = core->session.epoch;
+	report->node_ip = blocks_node_ip(&core->blocks);
+	report->underlay_dev = core->underlay.dev;
+	report->underlay_reason = core->underlay.text;
+	report->underlay_ip = core_address(core);
+	report->mtu = lanes_pod_mtu(core);
+	report->members =
+		(uint32_t)core->members.n + !members_by_uid(&core->members, &core->settings.uid);
+	report->links_up = (uint32_t)(links_count(&core->links, LINK_UP, true) +
+				      links_count(&core->links, LINK_UP, false));
+	report->blocks_own = (uint32_t)core->blocks.n;
+	report->addresses_free = counts.free;
+	report->addresses_resting = counts.resting;
+	report->kernel_passes = core->kernel_passes;
+	memcpy(report->kernel_repaired, core->kernel_repaired, sizeof(report->kernel_repaired));
+	memcpy(report->dropped, core->kernel.dropped, sizeof(report->dropped));
+	report->fast_path = core->kernel.fast_path;
+	report->kernel_wanted = core->kernel.wanted;
+	report->kernel_failed = core->kernel.failed;
+	report->kernel_text = core->kernel.text;
+}
+
+const struct status_report *report_gather(struct core *core, const struct request *request)
+{
+	struct status_report *report = out_alloc(&core->out, sizeof(*report));
+
+	fill_node(core, report);
+	fill_ledger(core, report);
+	fill_warnings(core, report);
+	report_faults(core, report);
+	report_verdict(core, report);
+	fill_counters(core, report);
+	report->n_targets = targets_missed(core, &report->targets);
+	if (!request->brief) {
+		report_peers(core, report);
+		report_blocks(core, report);
+	}
+	report->address = report_address(core, report, report_address_asked(core, request));
+	fill_pods(core, report, request->pod.wall_s);
+	return report;
+}
+
+void report_status(struct core *core, const struct request *request)
+{
+	struct answer *answer = out_alloc(&core->out, sizeof(*answer));
+
+	answer->client = request->client;
+	answer->status = report_gather(core, request);
+	out_add(&core->out, ACTION_ANSWER)->answer = answer;
+}
+
+static void fill_questions(struct core *core, struct platform_answer *answer)
+{
+	struct platform_question *asked = out_alloc(&core->out, QUESTIONS_MAX * sizeof(*asked));
+	size_t n = reclaims_ask(core, asked);
+
+	answer->n_questions = n + reviews_ask(core, QUESTIONS_MAX - RECLAIM_QUESTIONS, asked + n);
+	answer->questions = asked;
+}
+
+static void fill_lost(struct core *core, struct platform_answer *answer)
+{
+	const char *names = "";
+	unsigned n = 0;
+
+	for (size_t i = 0; i < core->pods.n; i++) {
+		const struct pod *pod = core->pods.items[i];
+
+		if (is_foreign(core, pod) && n++ < PLATFORM_NAMED)
+			names = out_text(&core->out, "%s %s", names,
+					 *pod->name ? pod->name : pod->container_id);
+	}
+	if (n)
+		text_line(answer->lost,
+			  "recreate %u pod%s whose address this node has lost "
+			  "('weftctl pods' lists all):%s",
+			  n, n == 1 ? "" : "s", names);
+}
+
+void report_platform(struct core *core, uint32_t client)
+{
+	struct platform_answer *platform = out_alloc(&core->out, sizeof(*platform));
+	struct answer *answer = out_alloc(&core->out, sizeof(*answer)), why;
+
+	platform->uid = core->settings.uid;
+	memcpy(platform->name, core->settings.name, sizeof(platform->name));
+	platform->cluster = core->cluster;
+	platform->list = platform_list_held(core);
+	platform->object_lists[OBJECT_NAMESPACE] = core->catalog->lists[OBJECT_NAMESPACE].whole;
+	platform->object_lists[OBJECT_POLICY] = core->catalog->lists[OBJECT_POLICY].whole;
+	platform->object_lists[OBJECT_POD] = core->labelling->whole;
+	platform->ready = pod_requests_ready(core, &why);
+	if (!platform->ready)
+		text_line(platform->detail, "%s", why.text);
+	answer->client = client;
+	fill_questions(core, platform);
+	fill_lost(core, platform);
+	answer->platform = platform;
+	out_add(&core->out, ACTION_ANSWER)->answer = answer;
+}
+
+void report_ready(struct core *core, uint32_t client)
+{
+	struct answer *answer = out_alloc(&core->out, sizeof(*answer));
+
+	(void)pod_requests_ready(core, answer);
+	answer->client = client;
+	out_add(&core->out, ACTION_ANSWER)->answer = answer;
+}

@@ -1,0 +1,38 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/* Answers for weftctl: facts from the whole state, gathered into one report (api/status.h). */
+#include <stdint.h>
+
+struct core;
+struct status_enforcing;
+struct status_keeper;
+struct request;
+struct status_address;
+struct status_report;
+
+/* In the step's arena. */
+const struct status_report *report_gather(struct core *core, const struct request *request);
+void report_status(struct core *core, const struct request *request);
+/* For report_status(), once the report has its peers and blocks. */
+struct status_address report_address(struct core *core, const struct status_report *report,
+				     uint32_t ip);
+/* Success, or the refusal that an ADD would get. */
+void report_ready(struct core *core, uint32_t client);
+/* The answer to weft-kube. */
+void report_platform(struct core *core, uint32_t client);
+/* leader.c */
+void report_keeper(struct core *core, struct status_keeper *ret);
+const char *report_keeper_state(const struct core *core);
+/* policy.c; a warning that does not apply is NULL */
+enum { REPORT_ENFORCE_WARNINGS = 7 };
+void report_enforce(struct core *core, struct status_enforcing *ret,
+		    const char *ret_warnings[static REPORT_ENFORCE_WARNINGS]);
+/* peers.c, blocks.c */
+void report_peers(struct core *core, struct status_report *report);
+void report_blocks(struct core *core, struct status_report *report);
+/* The IPv4 address that `weftctl who` means; 0 for an IPv6 address that is none of ours. */
+uint32_t report_address_asked(const struct core *core, const struct request *request);
+/* faults.c; once the report has this node's facts */
+void report_faults(struct core *core, struct status_report *report);
+/* summary.c; once the report has its state, warnings and faults */
+void report_verdict(struct core *core, struct status_report *report);

@@ -1,0 +1,226 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "core/status/wg.h"
+
+#include "base/text.h"
+#include "core/node/node.h"
+
+/* The pairs in one state. */
+struct group {
+	uint32_t n;
+	const struct uid *first;
+};
+
+static enum pair_state state_of(const struct lane_facts *facts)
+{
+	if (facts->forsaken)
+		return PAIR_IS_CUT;
+	if (facts->sealed && lane_is_wg(facts->lane))
+		return facts->wanted == LANE_TUNNEL ? PAIR_IS_CHANGING : PAIR_IS_ENCRYPTED;
+	if (facts->hitch == HITCH_MOVING)
+		return PAIR_IS_CHANGING;
+	if (facts->lane == LANE_NONE)
+		return PAIR_IS_CUT;
+	if (facts->rule == PAIR_PLAIN)
+		return facts->hitch == HITCH_NO_ANSWER ? PAIR_IS_CHANGING : PAIR_IS_PLAIN;
+	return facts->rule == PAIR_MAY ? PAIR_IS_FALLBACK : PAIR_IS_EXPOSED;
+}
+
+static uint32_t count_others(const struct core *core)
+{
+	uint32_t n = 0;
+
+	for (size_t i = 0; i < core->view.n_peers; i++)
+		n += core->view.peers[i].status == PEER_ATTACHED &&
+		     !uid_eq(&core->view.peers[i].uid, &core->settings.uid);
+	return n;
+}
+
+bool report_pairs_count(const struct core *core, struct status_pairs *ret)
+{
+	const struct lanes *lanes = &core->lanes;
+	uint32_t others;
+
+	*ret = (struct status_pairs){ 0 };
+	if (lanes->n == 0 && core->settings.encrypt == ENCRYPT_OFF)
+		return false;
+	for (size_t i = 0; i < lanes->n; i++) {
+		struct lane_facts facts;
+
+		lanes_facts(core, &lanes->pairs[i].uid, &facts);
+		ret->in_state[state_of(&facts)]++;
+		ret->encrypted_by[facts.by] += state_of(&facts) == PAIR_IS_ENCRYPTED;
+	}
+	others = count_others(core);
+	if (others > lanes->n)
+		ret->in_state[PAIR_IS_PLAIN] += others - (uint32_t)lanes->n;
+	return true;
+}
+
+/* ---- reasons and cures */
+
+static unsigned port_of(const struct core *core, enum lane lane)
+{
+	return lane_is_wg(lane) ? core->settings.wg_ports[lane - LANE_WG]
+				: core->settings.vxlan_port;
+}
+
+/* NULL: nothing is wrong. */
+static const char *reason_of(struct core *core, const struct lane_facts *facts, const char *name)
+{
+	static const char *const troubles[] = {
+		[WG_NO_TROUBLE] = "cannot set up WireGuard",
+		[WG_NO_MODULE] = "has no WireGuard in its kernel",
+		[WG_PORT_TAKEN] = "cannot open WireGuard's port",
+		[WG_REFUSED] = "cannot set up WireGuard",
+	};
+	struct out *out = &core->out;
+
+	switch (facts->hitch) {
+	case HITCH_NONE:
+	case HITCH_MOVING:
+		break;
+	case HITCH_NO_ANSWER:
+		return out_text(out, "%s does not answer on UDP %u", name,
+				port_of(core, facts->wanted));
+	case HITCH_UNHEARD:
+		return out_text(out, "%s has not been heard of", name);
+	case HITCH_OWN_TROUBLE:
+		return out_text(out, "%s %s", core->settings.name, troubles[core->lanes.trouble]);
+	case HITCH_OWN_KERNEL:
+		return out_text(out, "the kernel of %s refuses the change", core->settings.name);
+	case HITCH_PEER_TROUBLE:
+		return out_text(out, "%s %s", name, troubles[facts->trouble]);
+	case HITCH_NO_KEY:
+		return out_text(out, "%s shows no key, and still sends in clear", name);
+	case HITCH_FALSE_KEY:
+		return out_text(out, "%s shows a key that is not its own", name);
+	}
+	return NULL;
+}
+
+static bool is_own(enum lane_hitch hitch)
+{
+	return hitch == HITCH_OWN_TROUBLE || hitch == HITCH_OWN_KERNEL;
+}
+
+static const char *cure_of(struct core *core, const struct lane_facts *facts, const char *name)
+{
+	struct out *out = &core->out;
+
+	if (facts->hitch == HITCH_OWN_TROUBLE && lanes_no_wg(core)[0])
+		return out_text(out, "%s", lanes_no_wg(core));
+	if (facts->hitch == HITCH_NO_KEY)
+		return out_text(out, "start the agent on %s, or upgrade it if it runs", name);
+	if (facts->hitch == HITCH_FALSE_KEY)
+		return out_text(out, "treat %s as stolen: see 'weftctl help forget'", name);
+	if (facts->hitch == HITCH_NO_ANSWER)
+		return out_text(out,
+				"check that its agent runs, and allow UDP %u between %s and %s",
+				port_of(core, facts->wanted), core->settings.name, name);
+	return out_text(out, "run 'weftctl doctor' on %s",
+			is_own(facts->hitch) ? core->settings.name : name);
+}
+
+/* `what` is NULL for an empty group. The reason is that of its first pair. */
+static struct status_fault fault_of(struct core *core, struct group group, const char *kind,
+				    const char *effect)
+{
+	const char *self = core->settings.name, *name, *more;
+	struct lane_facts facts;
+
+	if (group.n == 0)
+		return (struct status_fault){ 0 };
+	lanes_facts(core, group.first, &facts);
+	name = core_name_of(core, group.first);
+	more = group.n > 1 ? out_text(&core->out, " (and %u more)", group.n - 1) : "";
+	return (struct status_fault){
+		.kind = kind,
+		.node = is_own(facts.hitch) ? self : name,
+		.what = out_text(&core->out, "%s and %s%s %s: %s", self, name, more, effect,
+				 reason_of(core, &facts, name)),
+		.next = cure_of(core, &facts, name),
+	};
+}
+
+static const char *warning_of(struct core *core, struct group group, const char *effect)
+{
+	struct status_fault fault = fault_of(core, group, "", effect);
+
+	return fault.what ? out_text(&core->out, "%s; %s", fault.what, fault.next) : NULL;
+}
+
+/* The verdict speaks of peers that were not heard of. */
+static void group_hitches(const struct core *core, struct group groups[static PAIR_STATES])
+{
+	for (size_t i = 0; i < core->lanes.n; i++) {
+		const struct uid *uid = &core->lanes.pairs[i].uid;
+		struct lane_facts facts;
+		struct group *group;
+
+		lanes_facts(core, uid, &facts);
+		if (facts.hitch == HITCH_NONE || facts.hitch == HITCH_MOVING ||
+		    facts.hitch == HITCH_UNHEARD)
+			continue;
+		group = &groups[state_of(&facts) == PAIR_IS_ENCRYPTED ? PAIR_IS_CHANGING
+								      : state_of(&facts)];
+		if (group->n++ == 0)
+			group->first = uid;
+	}
+}
+
+void report_pairs(struct core *core, struct status_encryption *ret,
+		  const char *ret_warnings[static PAIRS_WARNINGS])
+{
+	struct group groups[PAIR_STATES] = { 0 };
+	struct lane_self self;
+
+	lanes_self(core, &self);
+	*ret = (struct status_encryption){
+		.rule = core->settings.encrypt,
+		.port = core->settings.wg_ports[0],
+		.pk = self.pk,
+		.rotates = self.rotation != ROTATION_NONE,
+		.n_awaited = self.n_awaited,
+		.trouble = core->kernel.wg_trouble ? core->kernel.wg_trouble : core->lanes.trouble,
+		.no_wg = lanes_no_wg(core),
+	};
+	if (!report_pairs_count(core, &ret->pairs))
+		ret->pairs.in_state[PAIR_IS_PLAIN] = count_others(core);
+	group_hitches(core, groups);
+	ret->faults[0] = fault_of(core, groups[PAIR_IS_EXPOSED], "in clear",
+				  "must encrypt, but still talk in clear");
+	ret->faults[1] = fault_of(core, groups[PAIR_IS_CUT], "no encryption",
+				  "must encrypt, and are cut off");
+	ret_warnings[0] = warning_of(core, groups[PAIR_IS_FALLBACK], "talk in clear");
+	ret_warnings[1] = warning_of(core, groups[PAIR_IS_CHANGING], "cannot finish a change");
+	/* With peers, the sentences above have it. */
+	ret_warnings[2] =
+		ret->no_wg[0] && !(core->lanes.trouble && core->lanes.n_asking) ? ret->no_wg : NULL;
+}
+
+void report_pair(struct core *core, struct status_peer *peer)
+{
+	struct lane_facts facts;
+
+	lanes_facts(core, &peer->uid, &facts);
+	peer->is_pair = true;
+	peer->pair = state_of(&facts);
+	peer->pair_by = facts.by;
+	peer->wg_pk = facts.pk;
+	peer->pair_why = reason_of(core, &facts, peer->name);
+}
+
+const char *report_pairs_ports(struct core *core)
+{
+	const struct settings *settings = &core->settings;
+	struct status_pairs pairs;
+	uint32_t *in_state = pairs.in_state;
+
+	if (!report_pairs_count(core, &pairs) || !in_state[PAIR_IS_ENCRYPTED])
+		return out_text(&core->out, "%u", settings->vxlan_port);
+	if (in_state[PAIR_IS_PLAIN] + in_state[PAIR_IS_FALLBACK] + in_state[PAIR_IS_CHANGING] == 0)
+		return out_text(&core->out, "%u and %u", settings->wg_ports[0],
+				settings->wg_ports[1]);
+	return out_text(&core->out, "%u, %u and %u", settings->vxlan_port, settings->wg_ports[0],
+			settings->wg_ports[1]);
+}

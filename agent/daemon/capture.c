@@ -1,0 +1,124 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Brings the kernel's watch to what the core wants, and reports its news. All this happens in a
+ * timer: an action may not cause such an event, and the kernel's reports can be read in bounded
+ * portions, however many another program's trace causes.
+ */
+#include "daemon/daemon.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/xalloc.h"
+#include "io/trace/nftrace_rules.h"
+#include "io/trace/route_get.h"
+#include "io/trace/send_probe.h"
+#include "wire/ctl/nflog.h"
+
+enum { READ_MS = 20 };
+
+static struct sighting sighting_of(const struct nft_followed *followed)
+{
+	struct sighting seen = followed->sighting;
+
+	(void)packet_flow((struct bytes){ followed->first.data, followed->first.len }, false,
+			  &seen.first);
+	(void)packet_flow((struct bytes){ followed->last.data, followed->last.len }, false,
+			  &seen.last);
+	return seen;
+}
+
+static void remove_watch(struct agent_watch *w)
+{
+	if (w->kernel)
+		nft_watch_close(w->kernel);
+	free(w->kernel);
+	w->kernel = NULL;
+}
+
+static void begin_watch(struct agent *agent)
+{
+	struct agent_watch *w = &agent->watch;
+	char words[LOG_WORDS_MAX];
+	struct nft_watch kernel;
+	struct err err = { 0 };
+
+	w->news = (struct watch_message){ w->want.number, WATCH_RUNS };
+	w->flow = w->want.flow;
+	if (agent->options->gossip_only)
+		err_refuse(&err, EOPNOTSUPP, "it runs with --data-plane=off");
+	else if (nft_watch_open(&kernel, &w->want, &err) == 0)
+		w->kernel = xmemdup(&kernel, sizeof(kernel));
+	if (w->kernel && w->want.send && knock_send(&w->want.flow, &err) < 0)
+		remove_watch(w);
+	if (!w->kernel) {
+		w->news.step = WATCH_REFUSED;
+		snprintf(w->news.text, sizeof(w->news.text), "%.*s", WATCH_TEXT_MAX,
+			 log_words(words, &err));
+	}
+	agent_event(agent, &(struct event){ .type = EVENT_WATCHED, .watched.news = &w->news });
+}
+
+static void read_watch(struct agent *agent, bool ends)
+{
+	struct agent_watch *w = &agent->watch;
+	struct nft_watch *kernel = w->kernel;
+	bool emptied = nft_watch_read(kernel);
+	struct event event = { .type = EVENT_WATCHED,
+			       .watched = { &w->news, kernel->packet.direction,
+					    kernel->packet.chain } };
+
+	if (!ends && kernel->packet.sighting.fate == w->news.packet.fate &&
+	    kernel->tunnel.sighting.fate == w->news.tunnel.fate)
+		return;
+	w->news.step = ends ? WATCH_ENDED : WATCH_RUNS;
+	w->news.packet = sighting_of(&kernel->packet);
+	w->news.tunnel = sighting_of(&kernel->tunnel);
+	w->news.legacy = kernel->legacy;
+	w->news.lossy = kernel->lossy || (ends && !emptied);
+	if (ends) {
+		passage_check(&w->flow, &w->news.onward, &w->news.back);
+		remove_watch(w);
+	}
+	agent_event(agent, &event);
+}
+
+static void on_watch_timer(void *arg)
+{
+	struct agent *agent = arg;
+	struct agent_watch *w = &agent->watch;
+
+	if (w->kernel)
+		read_watch(agent, w->want.number != w->news.number);
+	if (!w->kernel && w->want.number != 0 && w->want.number != w->news.number)
+		begin_watch(agent);
+	if (w->kernel)
+		loop_timer_start(&w->timer, READ_MS);
+}
+
+void agent_watch(struct agent *agent, const struct want_watch *want)
+{
+	agent->watch.want = *want;
+	agent_fast_resume(agent);
+	loop_timer_start(&agent->watch.timer, 0);
+}
+
+/* Before Linux 5.12, an agent that was killed during a watch has left its table. */
+void agent_watch_open(struct agent *agent)
+{
+	struct netlink nl;
+
+	loop_timer_init(&agent->loop, &agent->watch.timer, on_watch_timer, agent);
+	if (agent->options->gossip_only ||
+	    netlink_open(&nl, NETLINK_NETFILTER, &(struct err){ 0 }) < 0)
+		return;
+	nft_watch_sweep(&nl);
+	netlink_close(&nl);
+}
+
+void agent_watch_close(struct agent *agent)
+{
+	loop_timer_close(&agent->watch.timer);
+	remove_watch(&agent->watch);
+}

@@ -1,0 +1,126 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "daemon/clean_weave.h"
+
+#include <errno.h>
+#include <net/if.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "io/weave/weave.h"
+
+enum { WATCH_S = 2 };
+
+static bool refuses(const struct options *options, const struct weave_places *places,
+		    struct log *log)
+{
+	struct weave_census census;
+	char path[OPTIONS_PATH_MAX + sizeof("/var/lib")], words[LOG_WORDS_MAX];
+
+	snprintf(path, sizeof(path), "%s/var/lib", places->root);
+	if (*places->root && access(path, F_OK) < 0) {
+		log_line(log, LOG_ERR,
+			 "--host-root: %s does not exist -> nothing was removed; mount the "
+			 "host's /var/lib there",
+			 path);
+		return true;
+	}
+	/* It would restore its rules within 10 s. */
+	if (weave_runs(places)) {
+		log_line(log, LOG_ERR,
+			 "Weave Net runs here -> nothing was removed; when 'weftctl migrate' shows "
+			 "no pod in it on any node, stop it: 'kubectl -n kube-system delete ds "
+			 "weave-net', or without Kubernetes 'weave stop'");
+		return true;
+	}
+	weave_count(places, &census);
+	if (census.unseen.code == EPERM) {
+		log_line(
+			log, LOG_ERR,
+			"only root may change links and rules -> nothing was removed; use sudo, or "
+			"give the container CAP_NET_ADMIN");
+		return true;
+	}
+	if (census.pods_unknown) {
+		log_line(
+			log, LOG_ERR,
+			"Weave's pods cannot be counted (%s) -> nothing was removed; fix this, and "
+			"clean again",
+			log_words(words, &census.unseen));
+		return true;
+	}
+	if (census.pods == 0)
+		return false;
+	if (options->clean == CLEAN_FORCE) {
+		log_line(log, LOG_WARN, "%u pod%s the network of Weave -> delete or restart %s",
+			 census.pods, census.pods == 1 ? " loses" : "s lose",
+			 census.pods == 1 ? "it" : "them");
+		return false;
+	}
+	log_line(log, LOG_ERR,
+		 "%u pod%s still in Weave's network (link %s) -> nothing was removed; recreate %s "
+		 "in Weft ('weftctl migrate' shows how), or cut %s off with 'weftd "
+		 "--clean=weave,force'",
+		 census.pods, census.pods == 1 ? " is" : "s are", census.pod,
+		 census.pods == 1 ? "it" : "them", census.pods == 1 ? "it" : "them");
+	return true;
+}
+
+static void conclude(const struct options *options, const struct weave_census *census,
+		     struct log *log)
+{
+	if (census->unseen.code != 0)
+		log_line(log, LOG_ERR, "some parts of Weave Net are still here -> see above");
+	else if (options->kube && !options->host_root[0])
+		log_line(log, LOG_WARN,
+			 "%u objects of Weave Net removed, but this container cannot see the "
+			 "host's " WEAVE_STATE_DIR " -> remove it there, or apply clean-weave.yaml",
+			 census->total);
+	else if (census->total == 0)
+		log_line(log, LOG_INFO, "nothing of Weave Net was found -> nothing removed");
+	else
+		log_line(log, LOG_INFO, "%u object%s of Weave Net removed -> this node is clean",
+			 census->total, census->total == 1 ? "" : "s");
+}
+
+/* A DaemonSet's pod must not end, and its being Ready says that the node is clean. */
+static int watch_bridge(struct log *log)
+{
+	struct timespec pause = { .tv_sec = WATCH_S };
+	sigset_t ends;
+
+	sigemptyset(&ends);
+	sigaddset(&ends, SIGTERM);
+	sigaddset(&ends, SIGINT);
+	sigprocmask(SIG_BLOCK, &ends, NULL);
+	for (bool told = false; if_nametoindex(WEAVE_BRIDGE) == 0; told = true) {
+		if (!told)
+			log_line(log, LOG_INFO,
+				 "the link " WEAVE_BRIDGE " does not exist -> watching for it to "
+				 "appear");
+		if (sigtimedwait(&ends, NULL, &pause) > 0)
+			return EXIT_SUCCESS;
+	}
+	log_line(log, LOG_ERR,
+		 "the link " WEAVE_BRIDGE " exists: Weave Net was started here after the cleaning "
+		 "-> nothing is removed; stop it, and clean again");
+	return EXIT_FAILURE;
+}
+
+int agent_clean(const struct options *options, struct log *log)
+{
+	struct weave_places places = { .root = options->host_root,
+				       .cni_conf_dir = options->cni_conf_dir,
+				       .cni_bin_dir = options->cni_bin_dir };
+	struct weave_census census;
+
+	if (options->clean == CLEAN_WATCH)
+		return watch_bridge(log);
+	if (refuses(options, &places, log))
+		return EXIT_FAILURE;
+	weave_remove(&places, options->clean == CLEAN_FORCE, log, &census);
+	conclude(options, &census, log);
+	return census.unseen.code == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+}

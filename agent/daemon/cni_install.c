@@ -1,0 +1,247 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "daemon/daemon.h"
+
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "io/os/cni_install.h"
+#include "io/weave/stage.h"
+#include "wire/cni/cni.h"
+#include "wire/cni/conflist.h"
+
+enum { LOOK_AGAIN_MS = 60000 };
+
+/* Logs a problem when it changes, and notes it for the core. */
+static void note_problem(struct agent *agent, char text[static TEXT_LEN_MAX + 1], const char *now,
+			 enum log_level level, const char *decision)
+{
+	if (strcmp(text, now) == 0)
+		return;
+	snprintf(text, TEXT_LEN_MAX + 1, "%s", now);
+	agent->cni_news = true;
+	if (now[0])
+		log_line(agent->log, level, "%s -> %s", now, decision);
+}
+
+static int copy_program(struct agent *agent, const char *dir, struct err *err)
+{
+	int result = cni_host_install(agent->options->cni_shim, dir, err);
+
+	if (result > 0)
+		log_line(agent->log, LOG_INFO,
+			 "CNI program missing or different -> installed as %s/weft", dir);
+	return result;
+}
+
+/* The second directory is a guess, so a read-only /opt must not keep the node from being ready. */
+static void install_program(struct agent *agent)
+{
+	const struct options *options = agent->options;
+	char words[LOG_WORDS_MAX], trouble[TEXT_LEN_MAX + 1] = "";
+	struct err err = { 0 }, second = { 0 };
+	int result = copy_program(agent, options->cni_bin_dir, &err);
+
+	if (access(options->cni_bin_also, F_OK) == 0 &&
+	    copy_program(agent, options->cni_bin_also, &second) < 0 && !agent->cni_told)
+		log_line(agent->log, LOG_WARN,
+			 "%s -> a container runtime that looks there cannot use Weft",
+			 log_words(words, &second));
+	if (result < 0)
+		snprintf(trouble, sizeof(trouble), "the CNI program cannot be installed (%s)",
+			 log_words(words, &err));
+	note_problem(agent, agent->cni_trouble, trouble, LOG_ERR,
+		     "not ready, retrying every minute");
+}
+
+/* Warn of surprises: another network that comes first. */
+static void look_at_others(struct agent *agent)
+{
+	const char *dir = agent->options->cni_conf_dir;
+	char other[CNI_NAME_MAX + 1], warning[TEXT_LEN_MAX + 1] = "";
+	const char *decision = "remove it if it is no longer needed";
+
+	if (agent->weave_stage == MIGRATION_WEAVE) {
+		strcpy(warning, "new pods here still go to Weave Net: 'weftctl migrate' shows the "
+				"next step");
+		decision = "waiting";
+	} else if (cni_host_outsorted(dir, CNI_CONF_NAME, other) &&
+		   strcmp(other, MIGRATION_CONF_NAME) != 0) {
+		snprintf(warning, sizeof(warning),
+			 "%.80s/%.80s sorts before Weft's " CNI_CONF_NAME
+			 ": container runtimes give new "
+			 "pods to that network",
+			 dir, other);
+	}
+	note_problem(agent, agent->cni_warning, warning, LOG_WARN, decision);
+}
+
+static int write_conflist(struct agent *agent, const char *name, const char *network, bool portmap,
+			  struct err *err)
+{
+	struct cni_conflist list = { .network = network,
+				     .newest = agent->options->cni_status,
+				     .portmap = portmap };
+	struct arena arena;
+	const char *text;
+	int result;
+
+	if (agent->options->bandwidth)
+		cni_conflist_declare(&list, "bandwidth");
+	cni_conflist_declare(&list, "ips");
+	cni_conflist_declare(&list, "mac");
+	if (agent->options->pod_annotations)
+		cni_conflist_declare(&list, CNI_ANNOTATIONS);
+	if (!portmap)
+		cni_conflist_declare(&list, "portMappings");
+	arena_init(&arena, ARENA_UNLIMITED);
+	text = cni_conflist(&list, &arena);
+	result = cni_host_configure(agent->options->cni_conf_dir, name,
+				    (struct bytes){ (const uint8_t *)text, strlen(text) }, err);
+	arena_done(&arena);
+	return result;
+}
+
+/* `weftctl migrate` makes and removes the second file; we only keep it up to date. */
+static int write_conflists(struct agent *agent, bool portmap, struct err *err)
+{
+	char path[OPTIONS_PATH_MAX + sizeof("/" MIGRATION_CONF_NAME)];
+	int result = 0;
+
+	snprintf(path, sizeof(path), "%s/" MIGRATION_CONF_NAME, agent->options->cni_conf_dir);
+	if (access(path, F_OK) == 0)
+		result =
+			write_conflist(agent, MIGRATION_CONF_NAME, MIGRATION_NETWORK, portmap, err);
+	return result < 0 ? result : write_conflist(agent, CNI_CONF_NAME, "weft", portmap, err);
+}
+
+/* containerd deletes a pod with the configuration of that moment. Without portmap in it, the pod's
+ * rules would stay, and win against Weft's. That also goes for the pods of Weave Net. */
+static bool wants_portmap(struct agent *agent)
+{
+	agent->cni_keeps_portmap |= agent->options->portmap || agent->weave_pods > 0 ||
+				    agent->weave_stage == MIGRATION_WEAVE;
+	return agent->cni_keeps_portmap;
+}
+
+/* Write the configuration, also when another program removed it. An agent that cannot serve pods
+ * does not write it. */
+static void tell_runtime(struct agent *agent)
+{
+	const struct options *options = agent->options;
+	const char *lacking = cni_host_lacking(options->cni_bin_dir, options->cni_bin_also,
+					       "portmap", options->kube);
+	char words[LOG_WORDS_MAX], warning[TEXT_LEN_MAX + 1];
+	struct err err = { 0 };
+	int result = write_conflists(agent, wants_portmap(agent) && !lacking, &err);
+
+	if (result < 0) {
+		snprintf(
+			warning, sizeof(warning),
+			"the CNI configuration cannot be written (%s): the container runtime gives "
+			"Weft no new pods",
+			log_words(words, &err));
+		note_problem(agent, agent->cni_warning, warning, LOG_ERR, "retrying every minute");
+		return;
+	}
+	if (result > 0)
+		log_line(agent->log, LOG_INFO,
+			 "pods can be attached -> %s/" CNI_CONF_NAME " written",
+			 options->cni_conf_dir);
+	look_at_others(agent);
+	if (lacking && agent->cni_keeps_portmap && (result > 0 || !agent->cni_told))
+		log_line(agent->log, LOG_WARN,
+			 "the CNI plugin 'portmap' is missing in %s -> Weft maps hostPorts itself",
+			 lacking);
+	agent->cni_told = true;
+}
+
+/* Returns true if the stage has changed. A node that cannot count its pods must not look done. */
+static bool read_migration(struct agent *agent)
+{
+	uint32_t stage = agent->weave_stage, pods = agent->weave_pods;
+	struct migration now = { MIGRATION_NONE };
+
+	if (!agent->options->gossip_only &&
+	    migration_read(kernel_route_socket(agent->kernel.kernel), agent->options->cni_conf_dir,
+			   &now, &(struct err){ 0 }) < 0)
+		now = (struct migration){ MIGRATION_UNKNOWN };
+	agent->weave_stage = now.stage;
+	agent->weave_pods = now.pods;
+	agent->weave_read_at = loop_now();
+	agent->cni_news = agent->cni_news || stage != now.stage || pods != now.pods;
+	return stage != now.stage;
+}
+
+static void on_look(void *arg)
+{
+	struct agent *agent = arg;
+
+	read_migration(agent);
+	if (agent->options->cni_bin_dir[0])
+		install_program(agent);
+	if (agent->options->cni_conf_dir[0] && core_ready(agent->core))
+		tell_runtime(agent);
+	loop_timer_start(&agent->cni_timer, LOOK_AGAIN_MS);
+}
+
+void agent_cni_open(struct agent *agent)
+{
+	loop_timer_init(&agent->loop, &agent->cni_timer, on_look, agent);
+	if (agent->options->cni_bin_dir[0])
+		install_program(agent);
+	if (agent->options->cni_bin_dir[0] || agent->options->cni_conf_dir[0])
+		loop_timer_start(&agent->cni_timer, LOOK_AGAIN_MS);
+}
+
+/* The file is replaced before the agent is ready, because by then pods may wait already. */
+void agent_cni_start(struct agent *agent, size_t n_pods)
+{
+	const char *dir = agent->options->cni_conf_dir;
+
+	if (!dir[0] || agent->options->portmap ||
+	    !cni_host_mentions(dir, CNI_CONF_NAME, "\"portmap\""))
+		return;
+	read_migration(agent);
+	agent->cni_keeps_portmap = n_pods > 0 || agent->weave_stage == MIGRATION_UNKNOWN;
+	if (wants_portmap(agent) || write_conflists(agent, false, &(struct err){ 0 }) < 0) {
+		agent->cni_keeps_portmap = true;
+		log_line(agent->log, LOG_INFO,
+			 "pods here may have rules of portmap -> portmap maps hostPorts until the "
+			 "agent starts without pods, as at a boot");
+		return;
+	}
+	agent->settings.left_portmap = true;
+	log_line(agent->log, LOG_INFO, "no pod has rules of portmap -> Weft maps hostPorts itself");
+}
+
+static void tell_core(struct agent *agent)
+{
+	if (!agent->cni_news)
+		return;
+	agent->cni_news = false;
+	agent_event(agent, &(struct event){ .type = EVENT_RUNTIME,
+					    .runtime = { .trouble = agent->cni_trouble,
+							 .warning = agent->cni_warning,
+							 .weave_stage = agent->weave_stage,
+							 .weave_pods = agent->weave_pods } });
+}
+
+void agent_cni_turn(struct agent *agent)
+{
+	if (agent->options->cni_conf_dir[0] && !agent->cni_told && !agent->cni_warning[0] &&
+	    core_ready(agent->core)) {
+		read_migration(agent);
+		tell_runtime(agent);
+	}
+	tell_core(agent);
+}
+
+void agent_cni_refresh(struct agent *agent, int64_t fresh_ms)
+{
+	if (instant_diff_ms(loop_now(), agent->weave_read_at) < fresh_ms)
+		return;
+	if (read_migration(agent) && agent->cni_told)
+		tell_runtime(agent);
+	tell_core(agent);
+}

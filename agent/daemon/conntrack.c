@@ -1,0 +1,131 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "daemon/daemon.h"
+
+#include <stdlib.h>
+
+#include "base/vec.h"
+
+/* One reading of conntrack's table serves all addresses of this time. Each rests much longer. Pods
+ * of other nodes end all the time, so for them a large table is read less often. */
+enum { GATHER_MS = 1000, GATHER_MAX_MS = 4000, GATHER_PER_READING = 30 };
+
+static void start_gathering(struct agent_purge *purge)
+{
+	int64_t ms = GATHER_MS + (purge->waiting.has_own ? 0 : GATHER_PER_READING * purge->took_ms);
+
+	loop_timer_start(&purge->timer, (uint64_t)(ms < GATHER_MAX_MS ? ms : GATHER_MAX_MS));
+}
+
+static size_t place_of_address(const struct agent_freed *freed, uint32_t ip)
+{
+	return VEC_LOWER_BOUND(freed->n, i, freed->items[i].ip < ip);
+}
+
+/* False: the address is not listed. */
+static bool set_reused(struct agent_freed *freed, uint32_t ip, bool reused)
+{
+	size_t at = place_of_address(freed, ip);
+
+	if (at == freed->n || freed->items[at].ip != ip)
+		return false;
+	freed->items[at].reused = reused;
+	return true;
+}
+
+static void purge_run(void *arg)
+{
+	struct agent_purge *purge = &((struct agent *)arg)->purge;
+
+	(void)conntrack_purge(purge->running.n, purge->running.items, purge->running.prefix6,
+			      &purge->ports, &purge->moves, &purge->err);
+}
+
+static void purge_done(void *arg)
+{
+	struct agent *agent = arg;
+	struct agent_purge *purge = &agent->purge;
+	char words[LOG_WORDS_MAX];
+
+	if (purge->err.code && !purge->failing)
+		log_line(agent->log, LOG_WARN,
+			 "stale conntrack entries cannot be removed: %s -> they stay "
+			 "until they expire; try 'modprobe nf_conntrack_netlink'",
+			 log_words(words, &purge->err));
+	purge->took_ms = instant_diff_ms(loop_now(), purge->began_at);
+	purge->failing = purge->err.code != 0;
+	port_ways_done(&purge->ports);
+	free(purge->moves.runs);
+	purge->moves = (struct conntrack_moves){ 0 };
+	free(purge->running.items);
+	purge->running = (struct agent_freed){ 0 };
+}
+
+static bool has_work(const struct agent_purge *purge)
+{
+	return purge->running.n > 0 || purge->ports.n > 0 || purge->moves.n > 0;
+}
+
+static void on_purge_timer(void *arg)
+{
+	struct agent *agent = arg;
+	struct agent_purge *purge = &agent->purge;
+
+	if (has_work(purge)) {
+		loop_timer_start(&purge->timer, GATHER_MS);
+		return;
+	}
+	purge->running = purge->waiting;
+	purge->waiting = (struct agent_freed){ 0 };
+	kernel_take_new_ports(agent->kernel.kernel, &purge->ports);
+	kernel_take_moves(agent->kernel.kernel, &purge->moves);
+	if (!has_work(purge))
+		return;
+	purge->began_at = loop_now();
+	loop_work(&agent->loop, purge_run, purge_done, agent);
+}
+
+void agent_purge_open(struct agent *agent)
+{
+	loop_timer_init(&agent->loop, &agent->purge.timer, on_purge_timer, agent);
+}
+
+void agent_purge(struct agent *agent, uint32_t ip, struct prefix48 prefix6, bool remote)
+{
+	struct agent_freed *waiting = &agent->purge.waiting;
+	size_t at = place_of_address(waiting, ip);
+	bool first = remote ? waiting->n == 0 : !waiting->has_own;
+
+	if (!prefix48_is_none(prefix6))
+		waiting->prefix6 = prefix6;
+	waiting->has_own |= !remote;
+	if (first)
+		start_gathering(&agent->purge);
+	if (!set_reused(waiting, ip, false)) {
+		waiting->items = vec_open_gap(waiting->items, &waiting->cap, waiting->n++, at,
+					      sizeof(*waiting->items));
+		waiting->items[at].ip = ip;
+		waiting->items[at].reused = false;
+	}
+	waiting->items[at].remote = remote;
+}
+
+void agent_purge_after_pass(struct agent *agent)
+{
+	struct agent_freed *waiting = &agent->purge.waiting;
+
+	if (waiting->has_own)
+		return;
+	if (kernel_has_new_ports(agent->kernel.kernel))
+		waiting->has_own = true;
+	else if (waiting->n == 0 && !waiting->has_moves && kernel_has_moves(agent->kernel.kernel))
+		waiting->has_moves = true;
+	else
+		return;
+	start_gathering(&agent->purge);
+}
+
+void agent_purge_cancel(struct agent *agent, uint32_t ip)
+{
+	(void)set_reused(&agent->purge.waiting, ip, true);
+	(void)set_reused(&agent->purge.running, ip, true);
+}

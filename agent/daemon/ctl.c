@@ -1,0 +1,472 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "daemon/daemon.h"
+
+#include <errno.h>
+#include <malloc.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <time.h>
+
+#include "base/arena.h"
+#include "base/vec.h"
+#include "base/xalloc.h"
+#include "core/api/explanation.h"
+#include "core/api/query_result.h"
+#include "core/diag/page.h"
+#include "io/netlink/host.h"
+#include "io/netlink/netlink.h"
+#include "io/ruleset/ruleset.h"
+
+/* Anybody who reaches the port may ask for /metrics, and the kernel's counters are many. */
+enum { METRICS_FRESH_MS = 500 };
+
+/* ---- the table */
+
+static size_t client_index(const struct agent *agent, uint32_t id)
+{
+	size_t i = 0;
+
+	while (i < agent->n_clients && agent->clients[i]->id != id)
+		i++;
+	return i;
+}
+
+static void add_client(struct agent *agent, const struct agent_client *asked)
+{
+	struct agent_client *client = xmemdup(asked, sizeof(*asked));
+
+	agent->clients = vec_reserve(agent->clients, &agent->cap_clients, agent->n_clients + 1,
+				     sizeof(struct agent_client *));
+	agent->clients[agent->n_clients++] = client;
+}
+
+static void drop_client(struct agent *agent, size_t i)
+{
+	free(agent->clients[i]);
+	vec_close_gap(agent->clients, agent->n_clients--, i, sizeof(struct agent_client *));
+}
+
+void agent_clients_free(struct agent *agent)
+{
+	for (size_t i = 0; i < agent->n_clients; i++)
+		free(agent->clients[i]);
+	free(agent->clients);
+	agent->n_clients = 0;
+	bytes_free(agent->calls[0].framed);
+	bytes_free(agent->calls[1].framed);
+}
+
+/* ---- doors */
+
+/* Each server has its own client numbers; the core needs one number for all. */
+static uint32_t number_of(const struct agent_door *door, uint32_t id)
+{
+	return id * DOOR_COUNT + door->type;
+}
+
+static struct agent_door *door_of(struct agent *agent, uint32_t number)
+{
+	return &agent->doors[number % DOOR_COUNT];
+}
+
+static void send_reply(struct agent *agent, uint32_t number, struct bytes answer)
+{
+	local_server_answer(&door_of(agent, number)->server, number / DOOR_COUNT, answer);
+}
+
+/* ---- calls of the shared store */
+
+/* A call that the core has given up is dropped: a late write of the Lease would name a node that
+ * no longer wants it. */
+static void hand_out_call(struct agent *agent)
+{
+	for (size_t i = 0; i < 2 && agent->kube_waiter; i++) {
+		struct agent_call *call = &agent->calls[i];
+
+		if (call->framed.len > 0 && !instant_reached(loop_now(), call->until)) {
+			send_reply(agent, agent->kube_waiter, call->framed);
+			agent->kube_waiter = 0;
+		}
+		bytes_free(call->framed);
+		*call = (struct agent_call){ 0 };
+	}
+}
+
+void agent_call(struct agent *agent, const struct store_call *call)
+{
+	bool of_lease = call->type == CALL_READ_LEASE || call->type == CALL_WRITE_LEASE;
+	struct agent_call *kept = &agent->calls[!of_lease];
+	struct arena arena;
+
+	bytes_free(kept->framed);
+	arena_init(&arena, ARENA_UNLIMITED);
+	kept->framed = local_call_encode(call, &arena);
+	kept->framed.data = xmemdup(kept->framed.data, kept->framed.len);
+	kept->until = instant_add_ms(loop_now(), CALL_PATIENCE_MS);
+	arena_done(&arena);
+	hand_out_call(agent);
+}
+
+static void keep_waiter(struct agent *agent, uint32_t number)
+{
+	if (agent->kube_waiter)
+		send_reply(agent, agent->kube_waiter, (struct bytes){ 0 });
+	agent->kube_waiter = number;
+	hand_out_call(agent);
+}
+
+/* ---- questions */
+
+static struct bytes http_answer(struct agent *agent, const struct agent_client *client,
+				const struct answer *what, struct arena *arena)
+{
+	bool good = what->code == ANSWER_OK;
+	const char *text = !good                          ? what->text
+			   : client->http == HTTP_METRICS ? agent_metrics_text(agent, what, arena)
+							  : "ok";
+
+	if (client->page.asked != PAGE_NOTHING)
+		return agent_page_answer(agent, client, what, arena);
+	return http_encode(client->http, good, text, client->http_body, arena);
+}
+
+static void answer_client(struct agent *agent, const struct agent_client *client,
+			  const struct answer *what)
+{
+	bool http = door_of(agent, client->id)->type == DOOR_HTTP;
+	struct arena arena;
+
+	agent_metrics_count(agent, client, what->code == ANSWER_OK);
+	arena_init(&arena, ARENA_UNLIMITED); /* we make this data ourselves */
+	send_reply(agent, client->id,
+		   http ? http_answer(agent, client, what, &arena)
+			: local_answer_encode(&client->request, what, &arena));
+	arena_done(&arena);
+	if (what->survey && !http)
+		malloc_trim(0); /* the answers of 1,000 nodes leave a megabyte of holes */
+}
+
+static bool range_fits_host(struct agent *agent, const struct agent_client *client)
+{
+	struct answer no = { .code = ANSWER_FAILED, .details = "choose a smaller range" };
+	struct err overlap = { 0 };
+
+	if (agent->options->allow_overlap ||
+	    host_range_overlap(kernel_route_socket(agent->kernel.kernel),
+			       ip_prefix_from4(client->request.request.range), &overlap) == 0)
+		return true;
+	snprintf(no.text, sizeof(no.text), "%.*s", TEXT_LEN_MAX, overlap.text);
+	answer_client(agent, client, &no);
+	return false;
+}
+
+/* Checks what the core cannot see: is the client still there, and did it send the descriptors that
+ * wiring needs?
+ */
+static bool may_be_served(struct agent *agent, const struct agent_client *client)
+{
+	struct answer no = { .code = ANSWER_BAD_ENV };
+	int fds[LOCAL_FDS_MAX];
+	size_t n;
+
+	/* A DEL counts even if the runtime is gone, because it may not repeat it. */
+	if (client->request.request.type == REQUEST_DEL)
+		return true;
+	if (!agent_client_fds(agent, client->id, fds, &n)) {
+		/* The client has hung up: free its place. */
+		send_reply(agent, client->id, (struct bytes){ 0 });
+		return false;
+	}
+	if (client->request.request.type == REQUEST_RANGE)
+		return range_fits_host(agent, client);
+	/* Answer before the core allocates an address for a pod that cannot be wired. */
+	if (!client->request.wants_fds || (n == LOCAL_FDS_MAX && netlink_is_route(fds[1])))
+		return true;
+	snprintf(no.text, sizeof(no.text),
+		 "the request came without the pod's network namespace and its route socket");
+	snprintf(no.details, sizeof(no.details),
+		 "use the CNI program and the agent of the same version");
+	answer_client(agent, client, &no);
+	return false;
+}
+
+/* In the arena. NULL: the core answers with what it has counted before. */
+static const struct filter_counts *read_counts(struct agent *agent, struct agent_door *door,
+					       struct arena *arena)
+{
+	_cleanup_(freep) struct nft_tally *tallies = NULL;
+	struct filter_counts counts = { 0 };
+	struct filter_count *items;
+
+	if (agent->options->gossip_only ||
+	    (door->type == DOOR_HTTP && !instant_reached(loop_now(), door->count_at)))
+		return NULL;
+	door->count_at = instant_add_ms(loop_now(), METRICS_FRESH_MS);
+	if (nft_tallies(kernel_nft(agent->kernel.kernel), &tallies, &counts.n, NULL) < 0)
+		return NULL;
+	counts.items = items = arena_array(arena, counts.n, sizeof(*items));
+	for (size_t i = 0; i < counts.n; i++)
+		items[i] = (struct filter_count){ tallies[i].refused, tallies[i].id,
+						  tallies[i].packets };
+	return arena_memdup(arena, &counts, sizeof(counts));
+}
+
+static void ask_core(struct agent *agent, struct agent_client *client)
+{
+	struct event event = { .type = EVENT_REQUEST, .request = &client->request.request };
+	struct arena arena;
+
+	client->asked_ns = uv_hrtime();
+	if (!may_be_served(agent, client))
+		return;
+	arena_init(&arena, ARENA_UNLIMITED);
+	client->request.request.client = client->id;
+	client->request.request.pod.wall_s = (uint64_t)time(NULL);
+	add_client(agent, client);
+	if (client->request.request.type == REQUEST_STATUS)
+		agent_kernel_refresh(agent);
+	if (client->request.request.type == REQUEST_SURVEY &&
+	    client->request.request.survey->scope != SURVEY_CACHED)
+		agent_cni_refresh(agent, 0);
+	if (client->request.request.type == REQUEST_ROTATE)
+		agent_random(client->request.request.random, sizeof(event.request->random));
+	if (client->request.request.type == REQUEST_POLICIES)
+		client->request.request.counts =
+			read_counts(agent, door_of(agent, client->id), &arena);
+	agent_event(agent, &event);
+	arena_done(&arena);
+}
+
+static enum local_door local_door_of(const struct agent_door *door)
+{
+	if (door->type == DOOR_KUBE)
+		return LOCAL_DOOR_KUBE;
+	return door->agent->options->kube ? LOCAL_DOOR_ROOT_IN_KUBE : LOCAL_DOOR_ROOT;
+}
+
+static void on_asked(void *arg, uint32_t id, struct bytes question)
+{
+	struct agent_door *door = arg;
+	struct agent *agent = door->agent;
+	struct agent_client *client = xcalloc(1, sizeof(*client));
+	struct bytes answer = { 0 };
+	struct err err = { 0 };
+	struct arena arena;
+
+	client->id = number_of(door, id);
+	arena_init(&arena, door->server.question_max * LOCAL_DECODED_FACTOR);
+	if (local_request_decode(local_door_of(door), question, &arena, &client->request, &answer,
+				 &err) < 0) {
+		if (err.code) /* 0: the answer is known without the core */
+			log_limited(agent->log, LOG_OUTSIDER, LOG_PEER,
+				    "local client: %s -> rejected", err.text);
+		send_reply(agent, client->id, answer);
+	} else if (client->request.waits) {
+		keep_waiter(agent, client->id);
+	} else if (client->request.reloads) {
+		struct answer outcome = { 0 };
+
+		agent_reload(agent, &outcome);
+		answer_client(agent, client, &outcome);
+	} else if (client->request.called) {
+		send_reply(agent, client->id, answer);
+		agent_event(agent, &(struct event){ .type = EVENT_CALLED,
+						    .called = client->request.called });
+	} else {
+		const struct options *o = agent->options;
+
+		if (client->request.asked.peers)
+			client->request.asked.start =
+				(struct status_start){ o->n_arguments, o->n_variables, o->arguments,
+						       o->variables };
+		agent_secret_told(agent, client->request.secret);
+		ask_core(agent, client);
+	}
+	arena_done(&arena);
+	free(client);
+}
+
+static void ask_for_page(struct agent *agent, struct agent_client *client)
+{
+	struct survey_request survey = { .topic = SURVEY_OF_STATE, .scope = SURVEY_CACHED };
+
+	survey.first_row = client->page.first_row;
+	survey.n_rows = client->page.asked == PAGE_NODES ? OVERVIEW_ROWS : 1;
+	client->request.request.type = REQUEST_SURVEY;
+	client->request.request.survey = &survey;
+	ask_core(agent, client);
+	client->request.request.survey = NULL;
+}
+
+static void on_http_asked(void *arg, uint32_t id, struct bytes head)
+{
+	struct agent_door *door = arg;
+	struct agent_client client = { .id = number_of(door, id) };
+
+	client.http = http_decode(head, &client.http_body);
+	client.request.request.type = client.http == HTTP_METRICS ? REQUEST_POLICIES
+								  : REQUEST_READY;
+	client.request.request.brief = true;
+	if (client.http == HTTP_UNKNOWN)
+		client.page = agent_page_admit(door, id, head);
+	if (client.page.asked == PAGE_STATUS || client.page.asked == PAGE_NODES)
+		ask_for_page(door->agent, &client);
+	else if (client.http == HTTP_READYZ || client.http == HTTP_METRICS)
+		ask_core(door->agent, &client);
+	else
+		answer_client(door->agent, &client, &(struct answer){ .code = ANSWER_OK });
+}
+
+static void on_gone(void *arg, uint32_t id)
+{
+	struct agent_door *door = arg;
+	uint32_t number = number_of(door, id);
+	size_t i = client_index(door->agent, number);
+
+	if (number == door->agent->kube_waiter)
+		door->agent->kube_waiter = 0;
+	if (i == door->agent->n_clients)
+		return;
+	agent_metrics_count(door->agent, door->agent->clients[i], false);
+	drop_client(door->agent, i);
+	agent_event(door->agent, &(struct event){ .type = EVENT_REQUEST_GONE, .client = number });
+}
+
+static void on_refused(void *arg, const char *why)
+{
+	struct agent_door *door = arg;
+
+	log_limited(door->agent->log, LOG_OUTSIDER, LOG_PEER,
+		    "local client: %s -> connection closed", why);
+}
+
+static const struct local_owner asked_framed = {
+	.asked = on_asked,
+	.gone = on_gone,
+	.refused = on_refused,
+};
+static const struct local_owner asked_over_http = {
+	.asked = on_http_asked,
+	.gone = on_gone,
+	.refused = on_refused,
+};
+
+/* ---- answers */
+
+static void answer_check(struct agent *agent, const struct agent_client *client,
+			 const struct wire_pod *pod)
+{
+	struct answer answer = { .code = ANSWER_OK };
+	struct err err = { 0 };
+
+	if (agent_check_pod(agent, client, pod, &err) < 0) {
+		answer = (struct answer){ .code = ANSWER_FAILED,
+					  .details = "run 'weftctl doctor', or recreate the pod" };
+		snprintf(answer.text, sizeof(answer.text), "%.*s", TEXT_LEN_MAX, err.text);
+	}
+	answer_client(agent, client, &answer);
+}
+
+void agent_answer(struct agent *agent, const struct answer *what)
+{
+	size_t i = client_index(agent, what->client);
+
+	if (what->client == AGENT_OWN_CLIENT && what->status)
+		agent_notify_verdict(agent, what->status);
+	if (i == agent->n_clients)
+		return; /* the client is gone */
+	if (what->check)
+		answer_check(agent, agent->clients[i], what->check);
+	else
+		answer_client(agent, agent->clients[i], what);
+	drop_client(agent, i);
+}
+
+bool agent_client_fds(struct agent *agent, uint32_t client, int fds[LOCAL_FDS_MAX], size_t *ret_n)
+{
+	return local_server_fds(&door_of(agent, client)->server, client / DOOR_COUNT, fds, ret_n);
+}
+
+/* ---- all doors together */
+
+static int open_door(struct agent *agent, enum agent_door_type type,
+		     const struct local_place *place, struct err *err)
+{
+	static const size_t question_max[DOOR_COUNT] = {
+		[DOOR_ROOT] = LOCAL_REQUEST_MAX,
+		[DOOR_KUBE] = LOCAL_KUBE_MAX,
+		[DOOR_HTTP] = HTTP_HEAD_MAX,
+	};
+	struct agent_door *door = &agent->doors[type];
+	bool http = type == DOOR_HTTP;
+	int result;
+
+	*door = (struct agent_door){ .agent = agent, .type = type };
+	result = local_server_open(&door->server, &agent->loop, place, question_max[type],
+				   http ? &asked_over_http : &asked_framed, door, err);
+	door->open = result == 0;
+	return result;
+}
+
+static int open_socket(struct agent *agent, enum agent_door_type type, const char *name,
+		       uint32_t group, struct err *err)
+{
+	char path[FILES_PATH_MAX + FILES_NAME_MAX];
+
+	snprintf(path, sizeof(path), "%s/%s", agent->claim.run.path, name);
+	return open_door(agent, type, &(struct local_place){ .path = path, .group = group }, err);
+}
+
+/* Pods work without the probes, so a port in use must not stop the agent. In Kubernetes, however,
+ * the probes would ask the program that has the port, and restart the agent again and again: fail
+ * now, with an explanation. */
+static int open_http(struct agent *agent, struct err *err)
+{
+	struct local_place http = { .http = agent->options->metrics };
+	char words[LOG_WORDS_MAX];
+	struct err why = { 0 };
+	int result = open_door(agent, DOOR_HTTP, &http, &why);
+
+	if (result == 0)
+		return 0;
+	(void)log_words(words, &why);
+	if (agent->options->kube)
+		return err_refuse(
+			err, EINVAL,
+			"%s, and the probes would reach another program: set WEFT_METRICS_ADDRESS "
+			"and both probes to another port",
+			words);
+	log_line(agent->log, LOG_WARN,
+		 "%s -> started without /healthz and /readyz; set --metrics-address to another "
+		 "address, or to 'off'",
+		 words);
+	return 0;
+}
+
+int agent_local_open(struct agent *agent, struct err *err)
+{
+	const struct options *options = agent->options;
+	int result = open_socket(agent, DOOR_ROOT, "weft.sock", 0, err);
+
+	if (result == 0 && options->kube && options->kube_group)
+		result = directory_let_pass(&agent->claim.run, err);
+	if (result == 0 && options->kube)
+		result = open_socket(agent, DOOR_KUBE, "kube.sock", options->kube_group, err);
+	if (result == 0 && options->metrics.ip_len)
+		result = open_http(agent, err);
+	return result;
+}
+
+void agent_local_close_listeners(struct agent *agent)
+{
+	for (int i = 0; i < DOOR_COUNT; i++)
+		if (agent->doors[i].open)
+			local_server_close_listener(&agent->doors[i].server);
+}
+
+void agent_local_done(struct agent *agent)
+{
+	for (int i = 0; i < DOOR_COUNT; i++)
+		if (agent->doors[i].open)
+			local_server_done(&agent->doors[i].server);
+}

@@ -1,0 +1,431 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "daemon/daemon.h"
+
+#include <errno.h>
+#include <malloc.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/text.h"
+#include "base/xalloc.h"
+#include "io/dataplane/veth.h"
+#include "io/dataplane/veth_check.h"
+#include "io/netlink/host.h"
+#include "io/ruleset/ruleset.h"
+
+enum {
+	NEWS_MS = 50, /* one change is seldom alone: read once for all of them */
+	AUDIT_MS = 60000,
+	RETRY_FIRST_MS = 1000,
+	RETRY_TUNNEL_MS = 4000, /* at most: nothing reports that a program has freed the port */
+	FRESH_MS = 1000, /* a loop of status requests reads the table's counters once a second */
+	/* Drift makes audits take about a tenth of the time, and is repaired within a second. */
+	REST_PER_AUDIT = 9,
+	REST_MAX_MS = 300,
+};
+
+int agent_kernel_open(struct agent *agent, struct err *err)
+{
+	agent->kernel.timed_at = loop_now();
+	return kernel_new(agent->log, &agent->kernel.kernel, err);
+}
+
+/* ---- passes */
+
+static void plan_pass(struct agent *agent)
+{
+	struct agent_kernel *k = &agent->kernel;
+	enum kernel_due due = kernel_due(k->kernel);
+	int64_t wait_ms = instant_diff_ms(k->rests_until, loop_now());
+
+	if (due == KERNEL_DUE_AUDIT && wait_ms > 0) {
+		loop_timer_start(&k->rest_timer, (uint64_t)wait_ms);
+	} else if (due != KERNEL_DUE_NOTHING) {
+		k->pass_due = true;
+		loop_soon(&agent->loop);
+	}
+}
+
+static void plan_audit(struct agent_kernel *k, const struct kernel_report *report)
+{
+	uint64_t most_ms = report->no_tunnel || report->wg_trouble == WG_PORT_TAKEN
+				   ? RETRY_TUNNEL_MS
+				   : AUDIT_MS;
+	bool fine = report->failed == 0 && report->wg_trouble == WG_NO_TROUBLE;
+	/* A timed audit does more than one for drift, which therefore must not postpone it. */
+	int64_t left_ms = AUDIT_MS - instant_diff_ms(loop_now(), k->timed_at);
+
+	k->retry_ms = fine ? 0 : k->retry_ms ? k->retry_ms * 2 : RETRY_FIRST_MS;
+	if (k->retry_ms > most_ms)
+		k->retry_ms = most_ms;
+	loop_timer_start(&k->audit_timer,
+			 k->retry_ms ? k->retry_ms : (uint64_t)(left_ms > 0 ? left_ms : 0));
+}
+
+static void run_pass(struct agent *agent)
+{
+	struct agent_kernel *k = &agent->kernel;
+	struct kernel_report report = { 0 };
+	struct instant begin = loop_now();
+	bool audited;
+
+	/* A tunnel that went with its device was not deleted by another program. */
+	if (k->news.underlay && agent->end == AGENT_GOES_ON)
+		agent_kernel_look_at_underlay(agent);
+	if (agent->end >= AGENT_STOPPED)
+		return; /* the last want was not delivered: the ways may be ahead of it */
+	k->pass_due = false;
+	agent_fast_hold(agent);
+	audited = kernel_pass(k->kernel, &report);
+	agent_fast_resume(agent);
+	if (report.fast_path == FAST_PATH_FLOWTABLE && agent->fast.state != FAST_PATH_UNKNOWN)
+		report.fast_path = agent->fast.state;
+	report.ipvs = agent->options->kube &&
+		      pods_link_number(kernel_route_socket(k->kernel), "kube-ipvs0") != 0;
+	k->passed_at = loop_now();
+	agent_filter_written(agent);
+	if (audited) {
+		int64_t rest_ms = instant_diff_ms(k->passed_at, begin) * REST_PER_AUDIT;
+
+		k->rests_until =
+			instant_add_ms(k->passed_at, rest_ms < REST_MAX_MS ? rest_ms : REST_MAX_MS);
+		malloc_trim(0); /* its arrays leave holes between the members' records */
+	}
+	if (audited || (report.failed > 0 && k->retry_ms == 0))
+		plan_audit(k, &report);
+	plan_pass(agent);
+	agent_event(agent, &(struct event){ .type = EVENT_KERNEL, .kernel = &report });
+}
+
+static void on_rest_timer(void *arg)
+{
+	plan_pass(arg);
+}
+
+static void look_at_pods(struct agent *agent);
+
+static void on_audit_timer(void *arg)
+{
+	struct agent *agent = arg;
+
+	if (!agent->options->gossip_only && agent->end == AGENT_GOES_ON)
+		look_at_pods(agent);
+	agent->kernel.timed_at = loop_now();
+	kernel_audit(agent->kernel.kernel);
+	run_pass(agent);
+}
+
+/* One pass a turn, however often the core changed its mind. An ADD may have made it needless. */
+void agent_kernel_turn(struct agent *agent)
+{
+	struct agent_kernel *k = &agent->kernel;
+
+	if ((k->pass_due || nft_filter_is_due(kernel_nft(k->kernel))) &&
+	    kernel_due(k->kernel) != KERNEL_DUE_NOTHING && agent->end == AGENT_GOES_ON)
+		run_pass(agent);
+	if (agent->end == AGENT_GOES_ON)
+		agent_purge_after_pass(agent);
+}
+
+void agent_kernel_refresh(struct agent *agent)
+{
+	if (!agent->options->gossip_only &&
+	    instant_diff_ms(loop_now(), agent->kernel.passed_at) >= FRESH_MS)
+		run_pass(agent);
+}
+
+/* The cluster has decided, so an overlap no longer stops this agent. */
+static void follow_range(struct agent *agent, struct prefix range)
+{
+	struct err overlap = { 0 };
+
+	agent->range = range;
+	if (host_range_overlap(kernel_route_socket(agent->kernel.kernel), ip_prefix_from4(range),
+			       &overlap) == -EEXIST)
+		log_line(agent->log, LOG_WARN,
+			 "%s -> pods and hosts with such addresses may be unreachable from here",
+			 overlap.text);
+	agent->kernel.news.underlay = true;
+	loop_timer_start(&agent->kernel.news_timer, NEWS_MS);
+}
+
+void agent_forward(struct agent *agent, const struct forward *forward)
+{
+	if (agent->options->gossip_only)
+		return; /* without a want, a pass does nothing */
+	if (forward->range.len != agent->range.len)
+		follow_range(agent, forward->range);
+	kernel_want(agent->kernel.kernel, forward);
+	plan_pass(agent);
+}
+
+static bool tell_gone(struct agent *agent, uint32_t ifindex);
+
+/* ---- what others did */
+
+void agent_kernel_look_at_underlay(struct agent *agent)
+{
+	struct underlay *was = &agent->underlay, is;
+	struct host_wish wish = agent_wish(agent);
+
+	agent->kernel.news.underlay = false;
+	host_underlay(kernel_route_socket(agent->kernel.kernel), &wish, &is);
+	if (is.have == was->have && ip_eq(&is.ip, &was->ip) && is.ifindex == was->ifindex &&
+	    is.mtu == was->mtu && mac_eq(&is.card, &was->card) && is.link_len == was->link_len &&
+	    strcmp(is.dev, was->dev) == 0)
+		return;
+	*was = is;
+	agent_event(agent, &(struct event){ .type = EVENT_UNDERLAY, .underlay = was });
+}
+
+static void look_at_pods(struct agent *agent)
+{
+	struct event event = { .type = EVENT_HOST_ENDS };
+	char words[LOG_WORDS_MAX];
+	struct err err = { 0 };
+
+	if (kernel_pods(agent->kernel.kernel, &event.host_ends, &err) < 0)
+		log_line(agent->log, LOG_WARN,
+			 "the pods' interfaces cannot be read: %s -> retrying at the next change",
+			 log_words(words, &err));
+	else
+		agent_event(agent, &event);
+}
+
+static void on_kernel_events(void *arg);
+
+static void on_news_timer(void *arg)
+{
+	struct agent *agent = arg;
+	struct kernel_news news;
+
+	on_kernel_events(agent); /* the number of a host end that was made in this turn */
+	news = agent->kernel.news;
+	agent->kernel.news = (struct kernel_news){ 0 };
+	if (agent->end != AGENT_GOES_ON)
+		return;
+	if (news.underlay)
+		agent_kernel_look_at_underlay(agent);
+	if (news.pods && !agent->options->gossip_only)
+		look_at_pods(agent);
+	kernel_list_new_ends(agent->kernel.kernel);
+	plan_pass(agent);
+}
+
+static void on_kernel_events(void *arg)
+{
+	struct agent *agent = arg;
+	struct kernel_news *all = &agent->kernel.news, news;
+
+	if (agent->end >= AGENT_STOPPED)
+		return;
+	kernel_events(agent->kernel.kernel, &news);
+	for (size_t i = 0; i < news.n_gone; i++)
+		news.pods |= !tell_gone(agent, news.gone[i]);
+	all->drift = all->drift || news.drift;
+	all->underlay = all->underlay || news.underlay;
+	all->pods = all->pods || news.pods;
+	if ((all->drift || all->underlay || all->pods) &&
+	    !loop_timer_runs(&agent->kernel.news_timer))
+		loop_timer_start(&agent->kernel.news_timer, NEWS_MS);
+}
+
+static void on_tick_timer(void *arg)
+{
+	struct agent *agent = arg;
+
+	loop_timer_start(&agent->kernel.tick_timer, NFT_TICK_MS);
+	agent_filter_tick(agent);
+	if (agent->end == AGENT_GOES_ON && nft_tick(kernel_nft(agent->kernel.kernel)))
+		run_pass(agent);
+}
+
+int agent_kernel_watch(struct agent *agent, struct err *err)
+{
+	struct agent_kernel *k = &agent->kernel;
+	int result = loop_watch_init(&agent->loop, &k->watch, kernel_events_fd(k->kernel),
+				     on_kernel_events, agent, err);
+
+	if (result < 0)
+		return result;
+	loop_timer_init(&agent->loop, &k->news_timer, on_news_timer, agent);
+	loop_timer_init(&agent->loop, &k->rest_timer, on_rest_timer, agent);
+	loop_timer_init(&agent->loop, &k->audit_timer, on_audit_timer, agent);
+	loop_timer_init(&agent->loop, &k->tick_timer, on_tick_timer, agent);
+	loop_timer_start(&k->tick_timer, NFT_TICK_MS);
+	agent->has_kernel_watch = true;
+	return 0;
+}
+
+void agent_kernel_close(struct agent *agent)
+{
+	if (!agent->has_kernel_watch)
+		return;
+	loop_timer_close(&agent->kernel.tick_timer);
+	loop_watch_close(&agent->kernel.watch);
+	loop_timer_close(&agent->kernel.news_timer);
+	loop_timer_close(&agent->kernel.rest_timer);
+	loop_timer_close(&agent->kernel.audit_timer);
+	agent->has_kernel_watch = false;
+}
+
+/* ---- pods */
+
+static void wired(struct agent *agent, uint32_t job, bool ipv4_only, const struct err *err)
+{
+	struct event event = { .type = EVENT_POD_WIRED };
+	char words[LOG_WORDS_MAX];
+
+	event.pod.job = job;
+	event.pod.ipv4_only = ipv4_only;
+	event.pod.error = err->code;
+	event.pod.text = log_words(words, err);
+	agent_event(agent, &event);
+}
+
+static struct pods_sockets sockets_of(struct agent *agent)
+{
+	return (struct pods_sockets){
+		.route = kernel_route_socket(agent->kernel.kernel),
+		.nft = kernel_nft(agent->kernel.kernel),
+		.range = agent->range,
+	};
+}
+
+static bool previous_lacks(const struct cni_previous *previous, uint32_t ip)
+{
+	for (size_t i = 0; i < previous->n_ips; i++)
+		if (previous->ips[i] == ip)
+			return false;
+	return previous->n_ips > 0;
+}
+
+int agent_check_pod(struct agent *agent, const struct agent_client *client,
+		    const struct wire_pod *pod, struct err *err)
+{
+	const struct local_request *asked = &client->request;
+	struct pods_sockets sockets = sockets_of(agent);
+	struct pod_check check = { pod, -1, -1, asked->previous.mac, asked->has_packet_socket };
+	int fds[LOCAL_FDS_MAX];
+	size_t n;
+
+	if (previous_lacks(&asked->previous, pod->ip))
+		return err_refuse(err, EINVAL,
+				  "%s of the pod has %s, which prevResult does not list",
+				  pod->pod_if, text_ip4(TEXT_BUF(IP4), pod->ip));
+	if (agent_client_fds(agent, client->id, fds, &n) && n == LOCAL_FDS_MAX &&
+	    netlink_is_route(fds[1])) {
+		check.netns_fd = fds[0];
+		check.route_fd = fds[1];
+	}
+	if (kernel_check_ports(agent->kernel.kernel, pod->host_if, err) < 0)
+		return -err->code;
+	return pod_check(&sockets, &check, err);
+}
+
+/* Not on a worker: handing it over would take longer than the work. */
+void agent_wire(struct agent *agent, const struct wire_pod *pod)
+{
+	struct pods_sockets sockets = sockets_of(agent);
+	struct err err = { 0 };
+	int fds[LOCAL_FDS_MAX];
+	int result = 0;
+	size_t n;
+
+	kernel_want_pod(agent->kernel.kernel, pod);
+	if (!agent_client_fds(agent, pod->client, fds, &n) || n != LOCAL_FDS_MAX)
+		err_set(&err, ECANCELED, "the runtime closed the connection");
+	else if ((result = pods_wire(&sockets, pod, fds[0], fds[1], &err)) >= 0 &&
+		 !agent_client_fds(agent, pod->client, fds, &n))
+		err_set(&err, ECANCELED,
+			"the runtime closed the connection too early"); /* nobody would use it */
+	if (err.code == 0 && pod->extras.n_ports > 0)
+		(void)kernel_open_ports(agent->kernel.kernel, pod, &err);
+	if (!loop_timer_runs(&agent->kernel.news_timer))
+		loop_timer_start(&agent->kernel.news_timer, NEWS_MS); /* for the fast path */
+	agent_filter_written(agent);
+	wired(agent, pod->job, result == PODS_IPV4_ONLY, &err);
+}
+
+struct unwiring {
+	struct unwiring *next;
+	struct agent *agent;
+	uint32_t job;
+	/* The host end's number at the time of the request; 0: there was none. By the time a worker
+	 * runs, the name may belong to another link. */
+	uint32_t ifindex;
+	uint32_t ifb; /* the same of its ifb */
+	char host_if[IFNAME_LEN_MAX + 1];
+	bool told;      /* the core knows that the host end is gone */
+	struct err err; /* the worker's */
+};
+
+static void unwire_run(void *arg)
+{
+	struct unwiring *unwiring = arg;
+
+	if (unwiring->ifindex != 0)
+		(void)pods_unwire_link(unwiring->ifindex, unwiring->host_if, &unwiring->err);
+	if (unwiring->ifb != 0 && unwiring->err.code == 0)
+		(void)pods_unwire_link(unwiring->ifb, "its ifb", &unwiring->err);
+}
+
+static void unwired(struct unwiring *unwiring)
+{
+	struct event event = { .type = EVENT_POD_UNWIRED };
+	char words[LOG_WORDS_MAX];
+
+	if (unwiring->told)
+		return;
+	unwiring->told = true;
+	event.pod.job = unwiring->job;
+	event.pod.error = unwiring->err.code;
+	event.pod.text = log_words(words, &unwiring->err);
+	agent_event(unwiring->agent, &event);
+}
+
+/* The kernel reports a deleted host end, whose name is then free, some 20 ms before the deleting
+ * call returns (it waits for RCU). The runtime need not wait that long: the address is not reused
+ * for far longer. It does wait for an ifb, which the next ADD of this name would use again. False:
+ * we did not remove this one. */
+static bool tell_gone(struct agent *agent, uint32_t ifindex)
+{
+	bool ours = false;
+
+	for (struct unwiring *u = agent->kernel.unwirings; u; u = u->next)
+		if (u->ifindex == ifindex) {
+			if (u->ifb == 0)
+				unwired(u);
+			ours = true;
+		}
+	return ours;
+}
+
+static void unwire_done(void *arg)
+{
+	struct unwiring *unwiring = arg, **at = &unwiring->agent->kernel.unwirings;
+
+	on_kernel_events(unwiring->agent); /* while its notification is still known as ours */
+	while (*at != unwiring)
+		at = &(*at)->next;
+	*at = unwiring->next;
+	unwired(unwiring);
+	free(unwiring);
+}
+
+void agent_unwire(struct agent *agent, uint32_t job, const char *host_if)
+{
+	struct unwiring *unwiring = xcalloc(1, sizeof(*unwiring));
+
+	unwiring->ifindex = kernel_end_of(agent->kernel.kernel, host_if);
+	unwiring->ifb = kernel_ifb_of(agent->kernel.kernel, host_if);
+	kernel_forget_pod(agent->kernel.kernel, host_if);
+	if (!loop_timer_runs(&agent->kernel.news_timer))
+		loop_timer_start(&agent->kernel.news_timer, NEWS_MS); /* one pass for many DELs */
+	unwiring->agent = agent;
+	unwiring->next = agent->kernel.unwirings;
+	agent->kernel.unwirings = unwiring;
+	unwiring->job = job;
+	memcpy(unwiring->host_if, host_if, sizeof(unwiring->host_if));
+	loop_work(&agent->loop, unwire_run, unwire_done, unwiring);
+}

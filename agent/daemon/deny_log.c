@@ -1,0 +1,160 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The rules judge every packet, except for those of flows in the flowtable. If a change refuses one
+ * of these, the flowtable is replaced, and the rules see all its flows again. Deleting the flow's
+ * conntrack entry would not end it: the server's next packet would begin a flow in the other
+ * direction, which may be allowed (policy.md 3).
+ */
+#include "daemon/daemon.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include "io/nft/nflog.h"
+#include "io/ruleset/ruleset.h"
+#include "wire/ctl/nflog.h"
+
+enum {
+	REFUSALS_PER_SECOND = 200, /* of all chains together */
+	GATHER_MS = 300, /* one reading of conntrack's table serves the changes of this time */
+};
+
+/* ---- refused packets */
+
+static void tell_refusal(void *arg, const struct nflog_refusal *refusal)
+{
+	struct agent *agent = arg;
+	struct agent_filter *f = &agent->filter;
+	struct event event = { .type = EVENT_REFUSED };
+
+	if (instant_diff_ms(loop_now(), f->second) >= 0) {
+		f->second = instant_add_ms(loop_now(), 1000);
+		f->refusals = 0;
+	}
+	event.refused.direction = refusal->direction;
+	event.refused.chain = refusal->chain;
+	if (agent->end == AGENT_GOES_ON && f->refusals++ < REFUSALS_PER_SECOND &&
+	    packet_flow(refusal->packet, refusal->answer, &event.refused.flow))
+		agent_event(agent, &event);
+}
+
+static void on_refusals(void *arg)
+{
+	nflog_receive(&((struct agent *)arg)->filter.log, tell_refusal, arg);
+}
+
+/* A missing module is reported with the table's (io/ruleset/features.h). */
+static void listen_to_refusals(struct agent *agent)
+{
+	struct agent_filter *f = &agent->filter;
+	char words[LOG_WORDS_MAX];
+	struct err err = { 0 };
+
+	f->listens =
+		nflog_open(&f->log, &err) == 0 &&
+		loop_watch_init(&agent->loop, &f->watch, f->log.fd, on_refusals, agent, &err) == 0;
+	if (!f->listens)
+		netlink_close(&f->log);
+	if (err.code == EPERM && !f->failed)
+		log_line(agent->log, LOG_WARN,
+			 "%s -> refused flows are not logged while another program has this group",
+			 log_words(words, &err));
+	f->failed = !f->listens;
+}
+
+void agent_filter_tick(struct agent *agent)
+{
+	if (agent->filter.failed && agent->filter.lent.needed)
+		listen_to_refusals(agent);
+}
+
+/* ---- refused flows in the flowtable */
+
+static void read_flows(void *arg)
+{
+	struct agent_filter *f = &((struct agent *)arg)->filter;
+
+	f->err = (struct err){ 0 };
+	(void)conntrack_offloaded(&f->flows, &f->err);
+}
+
+static bool is_unknown(const struct agent *agent, const struct ip *end)
+{
+	const struct filter *lent = &agent->filter.lent;
+
+	return prefix_has(agent->range, ip_last4(end)) && !lent->knows(lent->state, ip_last4(end));
+}
+
+/* If conntrack's table cannot be read, any flow may be refused. */
+static void judge_flows(void *arg)
+{
+	struct agent *agent = arg;
+	struct agent_filter *f = &agent->filter;
+	bool refused = f->err.code != 0;
+
+	f->unsure = false;
+	for (size_t i = 0; i < f->flows.n && !refused && agent->end == AGENT_GOES_ON; i++) {
+		const struct flow *flow = &f->flows.items[i];
+
+		refused = f->lent.refuses(f->lent.state, flow);
+		f->unsure |= is_unknown(agent, &flow->from) || is_unknown(agent, &flow->to);
+	}
+	free(f->flows.items);
+	f->flows = (struct conntrack_flows){ 0 };
+	f->reading = false;
+	if (!refused)
+		return;
+	nft_renew_flowtable(kernel_nft(agent->kernel.kernel));
+	loop_soon(&agent->loop);
+}
+
+static void on_gather_timer(void *arg)
+{
+	struct agent *agent = arg;
+
+	if (agent->filter.reading) {
+		loop_timer_start(&agent->filter.timer, GATHER_MS);
+		return;
+	}
+	agent->filter.reading = true;
+	loop_work(&agent->loop, read_flows, judge_flows, agent);
+}
+
+void agent_filter_written(struct agent *agent)
+{
+	if (agent->filter.lent.state && nft_has_narrowed(kernel_nft(agent->kernel.kernel)) &&
+	    !loop_timer_runs(&agent->filter.timer))
+		loop_timer_start(&agent->filter.timer, GATHER_MS);
+}
+
+/* ---- the filter */
+
+void agent_filter(struct agent *agent, const struct filter *filter)
+{
+	struct agent_filter *f = &agent->filter;
+
+	if (agent->options->gossip_only)
+		return;
+	f->lent = *filter;
+	if (filter->needed && !f->listens && !f->failed)
+		listen_to_refusals(agent);
+	if (f->unsure && !loop_timer_runs(&f->timer))
+		loop_timer_start(&f->timer, GATHER_MS);
+	nft_want_filter(kernel_nft(agent->kernel.kernel), filter);
+	if (nft_filter_is_due(kernel_nft(agent->kernel.kernel)))
+		loop_soon(&agent->loop);
+}
+
+void agent_filter_open(struct agent *agent)
+{
+	loop_timer_init(&agent->loop, &agent->filter.timer, on_gather_timer, agent);
+}
+
+void agent_filter_close(struct agent *agent)
+{
+	loop_timer_close(&agent->filter.timer);
+	if (!agent->filter.listens)
+		return;
+	loop_watch_close(&agent->filter.watch);
+	netlink_close(&agent->filter.log);
+}

@@ -1,0 +1,205 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* weftd, the agent: reads the flags, builds the parts, runs them, and takes them apart. */
+#include <errno.h>
+#include <malloc.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "config/config.h"
+#include "daemon/clean_weave.h"
+#include "daemon/daemon.h"
+#include "daemon/reset.h"
+#include "io/os/sd_notify.h"
+#include "log/log.h"
+#include "weft/version.h"
+
+enum { EXIT_USAGE = 2, EXIT_UNSET = 78 }; /* the second is EX_CONFIG; weftd.service knows both */
+enum { HELP_WIDTH = 75 };
+
+static void print_help(void)
+{
+	char line[320];
+
+	puts("weftd: the agent of Weft, one on every node. Its pods, routes and interfaces\n"
+	     "outlive it: stop, kill or replace it at any time.\n"
+	     "\n"
+	     "  weftd --peer ADDR [--peer ADDR ...]          on every node\n"
+	     "  weftd --peer ADDR [--peer ADDR ...] --init   on one of them\n"
+	     "  weftd --reset                                removes Weft\n"
+	     "  weftd --clean=weave                          removes what Weave Net has left\n"
+	     "\n"
+	     "Each flag is an environment variable too (--node-ip, WEFT_NODE_IP); the flag\n"
+	     "wins. Defaults are in parentheses.\n");
+	for (size_t i = 0; flags_help(&options_flags, i, line, sizeof(line)); i++)
+		puts(line);
+}
+
+static void print_weave_help(void)
+{
+	const char *name, *text;
+
+	puts("Weave Net's variables, in weftd's environment or in its --conf. Weft's own name\n"
+	     "wins. weftd logs one line for each that is set.");
+	for (size_t i = 0; (name = options_weave_help(i, &text)); i++) {
+		printf("\n%s\n", name);
+		while (*text) {
+			size_t len = strlen(text);
+
+			if (len > HELP_WIDTH)
+				for (len = HELP_WIDTH; text[len] != ' ';)
+					len--;
+			printf("    %.*s\n", (int)len, text);
+			text += len + (text[len] == ' ');
+		}
+	}
+}
+
+/* Must run before the first thread starts. */
+static void prepare_process(const struct options *options)
+{
+	/* Chooses the fastest code for this processor. */
+	if (sodium_init() < 0)
+		abort();
+	/* Our files are for root only. */
+	umask(077);
+	/* Workers allocate little, and heaps of their own would keep pages for nothing. */
+	mallopt(M_ARENA_MAX, 1);
+	/* Return large arrays to the system. A pod's netlink batch, 96 KiB, stays in the heap. */
+	mallopt(M_MMAP_THRESHOLD, 100 << 10);
+	mallopt(M_TRIM_THRESHOLD, 512 << 10);
+	/* Removing a pod's interface waits 15 to 30 ms for the kernel. These waits overlap, so
+	 * libuv's four workers would slow down a node that drains. Without pods, one for the
+	 * disk and one for DNS are enough: 1,000 agents must fit into pid_max. */
+	setenv("UV_THREADPOOL_SIZE", options->gossip_only ? "2" : "32", 0);
+}
+
+static enum log_style style_of(const struct options *options)
+{
+	switch (options->log_time) {
+	case LOG_TIME_ON:
+		return LOG_STAMPED;
+	case LOG_TIME_OFF:
+		return LOG_PLAIN;
+	case LOG_TIME_AUTO:
+		break;
+	}
+	return log_style_for(STDERR_FILENO, getenv("JOURNAL_STREAM"));
+}
+
+/* `systemctl start` returns as soon as weftctl gets an answer. */
+static void tell_ready(struct log *log)
+{
+	char words[LOG_WORDS_MAX];
+	struct err err = { 0 };
+
+	if (notify_send(getenv("NOTIFY_SOCKET"), "READY=1", NULL, &err) < 0)
+		log_line(log, LOG_WARN, "%s -> the service manager may think that weftd hangs",
+			 log_words(words, &err));
+}
+
+/* `systemctl status` shows it. */
+static void tell_failure(const char *words)
+{
+	(void)notify_send(getenv("NOTIFY_SOCKET"), "", words, NULL);
+}
+
+static bool is_missing(const char *path)
+{
+	return access(path, F_OK) < 0 && errno == ENOENT;
+}
+
+/* As the package leaves it. With a peer, or on a node that has run before, a missing secret is a
+ * fault, and systemd retries. */
+static bool is_unset(const struct options *options)
+{
+	char node_log[OPTIONS_PATH_MAX + sizeof("/node.log")];
+
+	snprintf(node_log, sizeof(node_log), "%s/node.log", options->state);
+	return options->n_peers == 0 && !options->peers_file[0] && !options->init &&
+	       strcmp(options->secret_file, SECRET_FILE) == 0 && is_missing(SECRET_FILE) &&
+	       !options->weave_password && is_missing(node_log);
+}
+
+/* Reports "ready" first: else systemd counts the start, and with it the boot, as failed. */
+static int stay_unset(const struct setup *setup, struct log *log)
+{
+	setup_log_notes(setup, log);
+	log_line(log, LOG_WARN,
+		 "no peer is set, and the cluster's secret " SECRET_FILE " does not exist "
+		 "-> not started; set WEFT_PEER in /etc/weft/weftd.conf, and see 'weftctl help "
+		 "secret'");
+	tell_failure("not started: set WEFT_PEER in " OPTIONS_CONF
+		     ", and see 'weftctl help secret'");
+	tell_ready(log);
+	return EXIT_UNSET;
+}
+
+static int run_agent(struct setup *setup)
+{
+	const struct options *options = &setup->options;
+	char words[LOG_WORDS_MAX];
+	struct agent agent;
+	struct err err = { 0 };
+	struct diary diary = { 0 };
+	struct log log;
+	int code;
+
+	log_init(&log, STDERR_FILENO, options->log_level, style_of(options));
+	if (options->reset)
+		return agent_reset(options, &log);
+	if (options->clean)
+		return agent_clean(options, &log);
+	if (is_unset(options))
+		return stay_unset(setup, &log);
+	log.diary = &diary;
+	log_notice(&log, "weftd " WEFT_VERSION " on %s", options->name);
+	setup_log_notes(setup, &log);
+	do {
+		code = EXIT_FAILURE;
+		if (agent_start(&agent, setup, &log, &err) == 0) {
+			tell_ready(&log);
+			code = agent_run(&agent);
+		} else {
+			log_line(&log, LOG_ERR, "%s -> %snot started", log_words(words, &err),
+				 err.code == EWOULDBLOCK ? "stop it first; " : "");
+			if (agent.end != AGENT_DIED) /* else it has sent a better reason */
+				tell_failure(words);
+		}
+		agent_done(&agent);
+	} while (agent.starts_again);
+	diary_done(&diary);
+	return code;
+}
+
+int main(int argc, char **argv)
+{
+	char hostname[NAME_LEN_MAX + 1] = "", words[LOG_WORDS_MAX];
+	struct options_sources sources = { argv, environ, hostname };
+	struct setup setup;
+	struct err err = { 0 };
+	int code = EXIT_SUCCESS;
+
+	(void)argc;
+	agent_reload_hold_signal();
+	(void)gethostname(hostname, sizeof(hostname) - 1);
+	if (setup_read(&setup, &sources, &err) < 0) {
+		fprintf(stderr, "weftd: %s\n", log_words(words, &err));
+		tell_failure(words);
+		setup_done(&setup);
+		return EXIT_USAGE;
+	}
+	prepare_process(&setup.options);
+	if (setup.options.help)
+		print_help();
+	else if (setup.options.help_weave)
+		print_weave_help();
+	else if (setup.options.version)
+		printf("weftd %s\n", weft_version_text);
+	else
+		code = run_agent(&setup);
+	setup_done(&setup);
+	return code;
+}

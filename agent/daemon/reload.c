@@ -1,0 +1,185 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Reads the settings: at the start, and again for `weftctl reload` and SIGHUP. A reload applies all
+ * changes or none. Settings depend on each other: new peers with an old --init could found a second
+ * cluster. So the agent always runs with one whole version of the file.
+ */
+#include "daemon/daemon.h"
+
+#include <errno.h>
+#include <signal.h>
+#include <stdio.h>
+#include <sys/signalfd.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/envfile.h"
+
+/* Only the usual file may be missing, and not as a link whose target is out of our sight. */
+static int read_conf(const char *path, struct bytes *ret, struct err *err)
+{
+	struct stat link;
+
+	if (!*path ||
+	    (strcmp(path, OPTIONS_CONF) == 0 && lstat(path, &link) < 0 && errno == ENOENT))
+		return 0;
+	return file_read_public(path, ENVFILE_MAX, ret, err);
+}
+
+int setup_read(struct setup *ret, const struct options_sources *sources, struct err *err)
+{
+	struct bytes content = { 0 };
+	int result = read_conf(options_conf_path(sources), &content, err);
+
+	*ret = (struct setup){ .sources = *sources };
+	arena_init(&ret->arena, ARENA_UNLIMITED);
+	if (result == 0)
+		result = options_gather(&ret->options, sources, content, &ret->arena, err);
+	bytes_free(content);
+	return result;
+}
+
+void setup_log_notes(const struct setup *setup, struct log *log)
+{
+	for (const struct options_note *note = setup->options.notes; note; note = note->next)
+		log_line(log, note->level, "%s", note->text);
+}
+
+void setup_done(struct setup *setup)
+{
+	options_done(&setup->options);
+	arena_done(&setup->arena);
+}
+
+/* On success *fresh has the old settings. */
+static int apply_setup(struct agent *agent, struct setup *fresh, struct err *err)
+{
+	struct options_changes changes =
+		options_compare(agent->options, &fresh->options, &fresh->arena);
+	struct setup old = *agent->setup;
+	int result;
+
+	if (fresh->options.range.ip != agent->options->range.ip)
+		return err_refuse(
+			err, EINVAL,
+			"WEFT_RANGE cannot move in a cluster: restore it, and see "
+			"'weftctl help range'. If this node has never joined, restart it");
+	if (*changes.for_restart)
+		return err_refuse(err, EINVAL,
+				  "only a restart changes %.100s: run 'systemctl restart weftd'",
+				  changes.for_restart);
+	result = agent_peers_check(&fresh->options, err);
+	if (result == 0)
+		result = agent_secret_reload(agent, &fresh->options,
+					     err); /* the last that may fail */
+	if (result < 0)
+		return result;
+	if (!agent->options->weave_password) /* it stays retired */
+		fresh->options.weave_password = NULL;
+	*agent->setup = *fresh;
+	*fresh = old;
+	agent->log->level = agent->options->log_level;
+	agent_peers_reload(agent, &old.options);
+	log_notice(agent->log, "%s was read again -> %s%s", agent->options->conf,
+		   *changes.live ? "applied " : "no setting has changed", changes.live);
+	setup_log_notes(agent->setup, agent->log);
+	return 0;
+}
+
+static const char *first_warning(const struct options *options)
+{
+	for (const struct options_note *note = options->notes; note; note = note->next)
+		if (note->level == LOG_WARN)
+			return note->text;
+	return "";
+}
+
+static void reload_setup(struct agent *agent, struct answer *ret)
+{
+	char words[LOG_WORDS_MAX];
+	struct err err = { 0 };
+	struct setup fresh;
+
+	agent_notify_reloading(agent);
+	agent->reload.refusal[0] = '\0';
+	if (setup_read(&fresh, &agent->setup->sources, &err) < 0 ||
+	    apply_setup(agent, &fresh, &err) < 0) {
+		ret->code = ANSWER_FAILED;
+		snprintf(ret->text, sizeof(ret->text), "%.*s", TEXT_LEN_MAX,
+			 log_words(words, &err));
+		strcpy(ret->details, "nothing was changed");
+		log_line(agent->log, LOG_ERR, "%s -> reload refused, the old settings stay", words);
+		snprintf(agent->reload.refusal, sizeof(agent->reload.refusal),
+			 "the last reload was refused, and the old settings stay: %.190s", words);
+	} else {
+		snprintf(ret->text, sizeof(ret->text), "%s", first_warning(agent->options));
+	}
+	setup_done(&fresh);
+	agent_peers_report(agent);
+	agent_notify_reloaded(agent);
+}
+
+void agent_reload(struct agent *agent, struct answer *ret)
+{
+	if (agent->options->conf[0] && agent->end == AGENT_GOES_ON) {
+		reload_setup(agent, ret);
+		return;
+	}
+	ret->code = ANSWER_FAILED;
+	strcpy(ret->text,
+	       agent->end == AGENT_GOES_ON
+		       ? "weftd was started without --conf, and has no file to read again"
+		       : "the agent is stopping");
+	strcpy(ret->details, "restart it with the new settings");
+	log_line(agent->log, LOG_WARN, "%s -> reload refused", ret->text);
+}
+
+/* ---- SIGHUP */
+
+static sigset_t hangup_set(void)
+{
+	sigset_t set;
+
+	sigemptyset(&set);
+	sigaddset(&set, SIGHUP);
+	return set;
+}
+
+void agent_reload_hold_signal(void)
+{
+	sigset_t set = hangup_set();
+
+	sigprocmask(SIG_BLOCK, &set, NULL);
+}
+
+static void on_hangup(void *arg)
+{
+	struct agent *agent = arg;
+	struct signalfd_siginfo info;
+
+	if (read(agent->reload.signal_fd, &info, sizeof(info)) > 0)
+		agent_reload(agent, &(struct answer){ 0 });
+}
+
+int agent_reload_open(struct agent *agent, struct err *err)
+{
+	sigset_t set = hangup_set();
+	int fd = signalfd(-1, &set, SFD_NONBLOCK | SFD_CLOEXEC), result;
+
+	if (fd < 0)
+		return err_set(err, errno, "listen to SIGHUP");
+	result = loop_watch_init(&agent->loop, &agent->reload.watch, fd, on_hangup, agent, err);
+	if (result < 0)
+		close(fd);
+	agent->reload.signal_fd = fd;
+	agent->reload.listens = result == 0;
+	return result;
+}
+
+void agent_reload_close(struct agent *agent)
+{
+	if (!agent->reload.listens)
+		return;
+	loop_watch_close(&agent->reload.watch);
+	close(agent->reload.signal_fd);
+}

@@ -1,0 +1,291 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "daemon/reset.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "core/ledger/writer.h"
+#include "daemon/lock.h"
+#include "io/dataplane/ebpf.h"
+#include "io/dataplane/reset.h"
+#include "io/os/cni_install.h"
+#include "io/os/unlink.h"
+#include "io/os/wal.h"
+#include "weft/migration.h"
+#include "weft/paths.h"
+#include "wire/disk/records.h"
+
+enum { WATCH_S = 2 };
+
+#define COUNT(array) (sizeof(array) / sizeof((array)[0]))
+
+/* The identity goes first: without it this node can never act as its old self again, even if the
+ * reset is interrupted. */
+static const char *const state_files[] = { "identity",      "node.log", "keeper.log",
+					   "policy.log",    "cache",    "kube-secret",
+					   "ledger-backup", "adopting", "adopted" };
+static const char *const run_files[] = { "weft.sock",          "kube.sock", "pods.log",
+					 "extras.log",         "wg.log",    "boot",
+					 WEFT_FAST_SOCKET_NAME };
+static const char *const conf_files[] = { CNI_CONF_NAME };
+static const char *const switch_files[] = { MIGRATION_CONF_NAME };
+static const char *const bin_files[] = { "weft" };
+static const char *const lock_files[] = { "lock" };
+
+struct reset {
+	const struct options *options;
+	struct log *log;
+	struct claim claim;
+	size_t n_blocks;  /* that the ledger may still reserve for this node */
+	size_t n_orphans; /* other nodes that need the ledger, if only this node keeps it */
+	bool kept_ledger;
+	bool found, failed;
+};
+
+/* ---- what this node is to the others */
+
+static size_t count_others(const struct ledger *ledger)
+{
+	size_t n = 0;
+
+	for (size_t i = 0; i < ledger->n_peers; i++)
+		n += ledger->peers[i].status == PEER_ATTACHED &&
+		     !ledger_is_keeper(ledger, &ledger->peers[i].uid);
+	return n;
+}
+
+/* A log that cannot be read is ignored here, and removed like the others. */
+static void read_log(struct reset *reset, enum store_file file)
+{
+	struct keeper *keeper;
+	struct wire_records reader;
+	struct bytes content = { 0 };
+	struct record record;
+
+	if (file_read(&reset->claim.state, store_name(file), STORE_FILE_BYTES_MAX, &content, NULL) <
+	    0)
+		return;
+	keeper = keeper_new();
+	wire_records_init(&reader, file, content);
+	while (wire_records_next(&reader, &record) == WIRE_RECORDS_ONE) {
+		if (record.type == RECORD_NODE)
+			reset->n_blocks = record.node.n_blocks; /* none once it has left */
+		else if (record.type == RECORD_KEEPER)
+			(void)keeper_saved(keeper, &record.keeper);
+	}
+	reset->n_orphans += count_others(keeper_value(keeper));
+	reset->kept_ledger = reset->kept_ledger || keeper_value(keeper)->version > 0;
+	keeper_free(keeper);
+	wire_records_done(&reader);
+	bytes_free(content);
+}
+
+/* Do other nodes need this one, without --reset=force? */
+static bool is_needed(struct reset *reset)
+{
+	read_log(reset, STORE_NODE);
+	read_log(reset, STORE_KEEPER);
+	if (reset->n_orphans == 0 || reset->options->reset == RESET_FORCE)
+		return false;
+	log_line(reset->log, LOG_ERR,
+		 "this node alone keeps its cluster's ledger: without it the %zu other node%s can "
+		 "get no new blocks, and no node can join -> nothing was removed; start "
+		 "weftd and run 'weftctl leave', "
+		 "which hands the ledger over, or "
+		 "give up the cluster with 'weftd --reset=force'",
+		 reset->n_orphans, reset->n_orphans == 1 ? "" : "s");
+	log_line(reset->log, LOG_ERR,
+		 "if this machine is a copy of the keeper -> do not leave; run 'weftd "
+		 "--reset=force', which does not affect the original");
+	return true;
+}
+
+static void say_membership(const struct reset *reset)
+{
+	if (reset->n_orphans > 0)
+		log_line(reset->log, LOG_WARN,
+			 "this node kept its cluster's ledger -> other nodes keep the blocks that "
+			 "they have, and get no new ones");
+	else if (reset->n_blocks > 0 && !reset->kept_ledger)
+		log_line(reset->log, LOG_WARN,
+			 "this node had not left its cluster -> %zu block%s of addresses and its "
+			 "name stay reserved there until you run 'weftctl forget NODE' on "
+			 "the keeper",
+			 reset->n_blocks, reset->n_blocks == 1 ? "" : "s");
+}
+
+/* ---- files */
+
+static void sweep_files(struct reset *reset, const struct directory *dir, size_t n,
+			const char *const names[], const char *then)
+{
+	char words[LOG_WORDS_MAX];
+	struct err err = { 0 };
+	uint32_t removed = 0;
+	int result = sweep_directory(dir, n, names, &removed, &err);
+
+	if (removed > 0 && n == 1)
+		log_line(reset->log, LOG_INFO, "%s/%s -> removed%s", dir->path, names[0], then);
+	else if (removed > 0)
+		log_line(reset->log, LOG_INFO, "%u file%s in %s -> removed%s", removed,
+			 removed == 1 ? "" : "s", dir->path, then);
+	if (result < 0)
+		log_line(reset->log, LOG_ERR, "%s -> fix this and run the reset again",
+			 log_words(words, &err));
+	reset->found = reset->found || removed > 0;
+	reset->failed = reset->failed || result < 0;
+}
+
+/* In a directory that others share. It may be missing. */
+static void sweep_runtime(struct reset *reset, const char *path, size_t n,
+			  const char *const names[], const char *then)
+{
+	struct directory dir = DIRECTORY_CLOSED;
+
+	if (!path[0])
+		return;
+	dir.fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	if (dir.fd < 0) {
+		if (errno == ENOENT)
+			return;
+		log_line(reset->log, LOG_ERR,
+			 "open directory '%s': %s -> fix this and run the reset again", path,
+			 strerror(errno));
+		reset->failed = true;
+		return;
+	}
+	strcpy(dir.path, path);
+	sweep_files(reset, &dir, n, names, then);
+	directory_close(&dir);
+}
+
+/* Not counted as removed: each run of weftd creates the lock. The directory itself stays if it is a
+ * mount or holds other files. */
+static void give_up(struct directory *dir)
+{
+	uint32_t removed;
+
+	(void)sweep_directory(dir, COUNT(lock_files), lock_files, &removed, NULL);
+	directory_close(dir);
+	(void)rmdir(dir->path);
+}
+
+/* An agent that was killed has left them on the underlay's device. */
+static void reset_shortcuts(struct reset *reset)
+{
+	char words[LOG_WORDS_MAX];
+	struct netlink route = NETLINK_CLOSED;
+	struct err err = { 0 };
+	int result = netlink_open(&route, NETLINK_ROUTE, &err);
+
+	if (result == 0)
+		result = shortcuts_sweep(&route, &err);
+	netlink_close(&route);
+	if (result > 0)
+		log_line(reset->log, LOG_INFO,
+			 "the tc filters of weft-fast -> removed; the qdisc clsact stays on the "
+			 "underlay, since other programs may use it");
+	if (result < 0)
+		log_line(reset->log, LOG_ERR, "%s -> run the reset again", log_words(words, &err));
+	reset->found = reset->found || result > 0;
+	reset->failed = reset->failed || result < 0;
+}
+
+static void reset_kernel(struct reset *reset)
+{
+	struct kernel_reset kernel;
+
+	kernel_reset(reset->log, &kernel);
+	reset->found = reset->found || kernel.found;
+	reset->failed = reset->failed || kernel.failed;
+	if (!kernel.failed)
+		reset_shortcuts(reset);
+	if (kernel.pods > 0)
+		log_line(reset->log, LOG_WARN,
+			 "%u pod%s without a network now -> delete %s, or restart %s when another "
+			 "network is installed",
+			 kernel.pods, kernel.pods == 1 ? " is" : "s are",
+			 kernel.pods == 1 ? "it" : "them", kernel.pods == 1 ? "it" : "them");
+}
+
+/* ---- the whole */
+
+static void remove_all(struct reset *reset)
+{
+	const struct options *options = reset->options;
+
+	sweep_runtime(reset, options->cni_conf_dir, COUNT(switch_files), switch_files, "");
+	sweep_runtime(reset, options->cni_conf_dir, COUNT(conf_files), conf_files,
+		      ": no new pods in this network");
+	reset_kernel(reset);
+	sweep_runtime(reset, options->cni_bin_dir, COUNT(bin_files), bin_files, "");
+	sweep_runtime(reset, options->cni_bin_also, COUNT(bin_files), bin_files, "");
+	sweep_files(reset, &reset->claim.state, COUNT(state_files), state_files, "");
+	sweep_files(reset, &reset->claim.run, COUNT(run_files), run_files, "");
+}
+
+static void conclude(struct reset *reset)
+{
+	give_up(&reset->claim.run);
+	give_up(&reset->claim.state);
+	say_membership(reset);
+	if (reset->failed)
+		log_line(reset->log, LOG_ERR,
+			 "some parts of Weft could not be removed -> see above");
+	else if (!reset->found)
+		log_line(reset->log, LOG_INFO, "nothing of Weft was found -> nothing removed");
+}
+
+/* Others rely on this node being clean, so report when it no longer is. */
+static int watch_identity(const struct options *options, struct log *log)
+{
+	struct timespec pause = { .tv_sec = WATCH_S };
+	char path[OPTIONS_PATH_MAX + sizeof("/identity")];
+	sigset_t ends;
+
+	snprintf(path, sizeof(path), "%s/%s", options->state, state_files[0]);
+	sigemptyset(&ends);
+	sigaddset(&ends, SIGTERM);
+	sigaddset(&ends, SIGINT);
+	sigprocmask(SIG_BLOCK, &ends, NULL);
+	for (bool told = false; access(path, F_OK) < 0; told = true) {
+		if (!told)
+			log_line(log, LOG_INFO, "%s does not exist -> watching for it to appear",
+				 path);
+		if (sigtimedwait(&ends, NULL, &pause) > 0)
+			return EXIT_SUCCESS;
+	}
+	log_line(log, LOG_ERR,
+		 "%s exists: Weft was started here after the reset -> nothing is removed; run "
+		 "another reset",
+		 path);
+	return EXIT_FAILURE;
+}
+
+int agent_reset(const struct options *options, struct log *log)
+{
+	struct reset reset = { .options = options, .log = log, .claim = CLAIM_NONE };
+	char words[LOG_WORDS_MAX];
+	struct err err = { 0 };
+	int code = EXIT_FAILURE;
+
+	if (options->reset == RESET_WATCH)
+		return watch_identity(options, log);
+	if (claim_take(&reset.claim, options, log, &err) < 0) {
+		log_line(reset.log, LOG_ERR, "%s -> %s", log_words(words, &err),
+			 err.code == EWOULDBLOCK ? "stop it first; nothing was removed"
+						 : "nothing was removed");
+	} else if (!is_needed(&reset)) {
+		remove_all(&reset);
+		conclude(&reset);
+		code = reset.failed ? EXIT_FAILURE : EXIT_SUCCESS;
+	}
+	claim_release(&reset.claim);
+	return code;
+}

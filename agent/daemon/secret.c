@@ -1,0 +1,210 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "daemon/daemon.h"
+
+#include <errno.h>
+#include <stdio.h>
+
+#include "base/envfile.h"
+#include "base/xalloc.h"
+#include "weft/limits.h"
+
+/* Polling sees every way to replace a file: an editor, a rename, a new link, a mount. */
+enum { LOOK_MS = 1000 };
+
+/* In the state directory: what weft-kube brought last, for a start without the API server. */
+#define SAVED      "kube-secret"
+
+#define PASSWORD   "WEAVE_PASSWORD"
+#define REPLACE_IT "give all nodes a secret file instead, see 'weftctl help secret'"
+
+static void wipe_file(struct bytes file)
+{
+	if (file.data)
+		sodium_memzero((void *)(uintptr_t)file.data, file.len);
+	bytes_free(file);
+}
+
+/* Returns true if the last look saw the same. */
+static bool see_secret(struct agent_secret *secret, struct bytes content)
+{
+	uint8_t before[sizeof(secret->seen)];
+
+	memcpy(before, secret->seen, sizeof(before));
+	(void)crypto_generichash(secret->seen, sizeof(before), content.data, content.len, NULL, 0);
+	return memcmp(before, secret->seen, sizeof(before)) == 0;
+}
+
+/* Returns true once for what was seen last: a password is costly, and an error is logged once. */
+static bool is_news(struct agent_secret *secret)
+{
+	bool news = memcmp(secret->handled, secret->seen, sizeof(secret->seen)) != 0;
+
+	memcpy(secret->handled, secret->seen, sizeof(secret->seen));
+	return news;
+}
+
+/* name NULL: the file is Weave's password. Any other secret retires the password for good. */
+static int use_secret(struct agent *agent, struct bytes file, const char *name, struct err *err)
+{
+	if (keyring_decode(file, agent->options->cluster, &agent->secret.keyring, err) == 0) {
+		if (name)
+			agent->setup->options.weave_password = NULL;
+		return 0;
+	}
+	if (!name && err->code == EINVAL)
+		return err_refuse(err, EINVAL,
+				  PASSWORD " is shorter than 12 characters: " REPLACE_IT);
+	return err_wrap(err, "%s", name ? name : PASSWORD);
+}
+
+static void report_keys(struct agent *agent, const struct err *err, const char *decision)
+{
+	char words[LOG_WORDS_MAX], trouble[2 * LOG_WORDS_MAX] = "";
+
+	if (err->code)
+		snprintf(trouble, sizeof(trouble), "%s -> %s", log_words(words, err), decision);
+	agent_event(agent, &(struct event){ .type = EVENT_KEYS,
+					    .keys = { &agent->secret.keyring.ids, trouble } });
+}
+
+/* As the one line of a secret file. The file of settings is then as private as that one. */
+static int read_password(const struct options *options, struct bytes *ret, struct err *err)
+{
+	static const char mark[] = "password:";
+	const char *password = options->weave_password;
+	size_t len = strcspn(password, "\n");
+	struct bytes conf = { 0 };
+	uint8_t *line;
+
+	if (password[len + strspn(password + len, "\n")])
+		return err_refuse(err, EINVAL, PASSWORD " has several lines: " REPLACE_IT);
+	if (options->weave_password_in_conf &&
+	    file_read_private(options->conf, ENVFILE_MAX, &conf, err) < 0)
+		return err_wrap(err, PASSWORD);
+	wipe_file(conf);
+	line = xmalloc(strlen(mark) + len);
+	memcpy(mempcpy(line, mark, strlen(mark)), password, len);
+	*ret = (struct bytes){ line, strlen(mark) + len };
+	return 0;
+}
+
+/* *path becomes NULL if Weave's password stands in for the file. */
+static int read_secret(const struct agent *agent, const struct options *options, const char **path,
+		       struct bytes *ret, struct err *err)
+{
+	int result = file_read_private(*path, WEFT_SECRET_FILE_MAX, ret, err);
+
+	if (result != -ENOENT || !options->weave_password || !agent->options->weave_password)
+		return result;
+	*err = (struct err){ 0 };
+	*path = NULL;
+	return read_password(options, ret, err);
+}
+
+static int load_secret(struct agent *agent, const struct options *options, const char *path,
+		       struct err *err)
+{
+	struct bytes file = { 0 };
+	int result = read_secret(agent, options, &path, &file, err);
+
+	if (result == 0)
+		result = use_secret(agent, file, path, err);
+	if (result == 0) {
+		(void)see_secret(&agent->secret, file);
+		(void)is_news(&agent->secret);
+	}
+	wipe_file(file);
+	return result;
+}
+
+static void load_saved_secret(struct agent *agent)
+{
+	char path[OPTIONS_PATH_MAX + sizeof("/" SAVED)], words[LOG_WORDS_MAX];
+	struct err err = { 0 };
+
+	snprintf(path, sizeof(path), "%s/" SAVED, agent->options->state);
+	if (load_secret(agent, agent->options, path, &err) < 0 && err.code != ENOENT)
+		log_line(agent->log, LOG_WARN, "%s -> waiting for weft-kube",
+			 log_words(words, &err));
+}
+
+int agent_secret_read(struct agent *agent, struct err *err)
+{
+	const struct options *options = agent->options;
+	int result;
+
+	if (options->auth_none)
+		return use_secret(agent, bytes_of(KEYRING_NONE), "--auth", err);
+	if (!options->secret_file[0]) {
+		load_saved_secret(agent);
+		return 0;
+	}
+	result = load_secret(agent, options, options->secret_file, err);
+	if (result != -ENOENT)
+		return result;
+	return err_refuse(
+		err, ENOENT,
+		"the cluster's secret %s does not exist: copy it from another node, or for "
+		"a new cluster run '(umask 077; weftctl secret >>%s)'",
+		options->secret_file, options->secret_file);
+}
+
+int agent_secret_reload(struct agent *agent, const struct options *options, struct err *err)
+{
+	int result;
+
+	if (!options->secret_file[0])
+		return 0;
+	result = load_secret(agent, options, options->secret_file, err);
+	if (result == 0)
+		report_keys(agent, &(struct err){ 0 }, "");
+	return result;
+}
+
+void agent_secret_told(struct agent *agent, struct bytes file)
+{
+	struct agent_secret *secret = &agent->secret;
+	struct err err = { 0 };
+	bool news;
+
+	if (file.len == 0 || agent->options->auth_none || agent->options->secret_file[0])
+		return;
+	(void)see_secret(secret, file);
+	news = is_news(secret);
+	if (news && use_secret(agent, file, "the Secret weft", &err) < 0) {
+		secret->unsaved = false;
+		report_keys(agent, &err, "ignored; repair it with 'kubectl edit secret'");
+	} else if (news || secret->unsaved) {
+		secret->unsaved = file_replace(&agent->claim.state, SAVED, file, &err) < 0;
+		if (news || !secret->unsaved)
+			report_keys(agent, &err,
+				    "retrying; until then a restart needs the API server");
+	}
+}
+
+static void look_at_file(void *arg)
+{
+	struct agent *agent = arg;
+	const char *path = agent->options->secret_file;
+	struct bytes file = { 0 };
+	struct err err = { 0 };
+	int result = read_secret(agent, agent->options, &path, &file, &err);
+
+	/* Two equal looks: a file that is half written would lose a key. */
+	if (see_secret(&agent->secret, result < 0 ? bytes_of(err.text) : file) &&
+	    is_news(&agent->secret)) {
+		if (result == 0)
+			(void)use_secret(agent, file, path, &err);
+		report_keys(agent, &err,
+			    "the old keys stay in use, but weftd would not start again with them");
+	}
+	wipe_file(file);
+	loop_timer_start(&agent->secret.timer, LOOK_MS);
+}
+
+void agent_secret_watch(struct agent *agent)
+{
+	loop_timer_init(&agent->loop, &agent->secret.timer, look_at_file, agent);
+	if (agent->options->secret_file[0])
+		loop_timer_start(&agent->secret.timer, LOOK_MS);
+}

@@ -1,0 +1,333 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "daemon/daemon.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/crc32c.h"
+#include "base/text.h"
+#include "base/xalloc.h"
+#include "io/netlink/host.h"
+#include "io/os/resolver.h"
+#include "wire/peer/peers_file.h"
+
+enum { MISSING_AGAIN_MS = 5000, NAMES_AGAIN_MS = 30000, FILE_AGAIN_MS = 1000 };
+
+static struct endpoint endpoint_of(const struct agent *agent, struct ip ip, uint16_t port)
+{
+	return endpoint_at(ip, port ? port : agent->options->port);
+}
+
+/* Returns true if the address is new. */
+static bool add_address(struct agent *agent, const struct endpoint *peer)
+{
+	struct endpoint outer = endpoint_of(agent, agent->options->advertise, 0);
+
+	/* Many NATs send nothing back inside, and --init would wait for this node's own answer. */
+	if (endpoint_eq(peer, &outer))
+		return false;
+	for (size_t i = 0; i < agent->n_peers; i++)
+		if (endpoint_eq(&agent->peers[i], peer))
+			return false;
+	if (agent->n_peers == AGENT_PEERS_MAX)
+		return false;
+	agent->peers[agent->n_peers++] = *peer;
+	return true;
+}
+
+/* Logs each change: the name cannot be resolved, or it can. */
+static void log_name(struct agent *agent, struct agent_name *name, bool is_new)
+{
+	const struct names_asked *asked = &name->asked;
+
+	if (asked->n == 0 && !name->missing)
+		log_line(agent->log, LOG_WARN,
+			 "--peer %s: %s -> retrying every %d s, going on without it", asked->host,
+			 asked->why, MISSING_AGAIN_MS / 1000);
+	else if (asked->n > 0 && (name->missing || is_new))
+		log_line(agent->log, LOG_INFO, "--peer %s is at %s%s", asked->host,
+			 text_ip(TEXT_BUF(IP), asked->ip[0].b, asked->ip[0].len),
+			 asked->n > 1 ? " and others" : "");
+	name->missing = asked->n == 0;
+}
+
+static bool take_addresses(struct agent *agent, struct agent_name *name)
+{
+	bool any = false;
+
+	for (size_t i = 0; i < name->asked.n; i++) {
+		struct endpoint peer = endpoint_of(agent, name->asked.ip[i], name->given.port);
+
+		any = add_address(agent, &peer) || any;
+	}
+	log_name(agent, name, any);
+	return any;
+}
+
+static size_t list_missing_names(struct agent *agent)
+{
+	size_t n = 0;
+
+	for (size_t i = 0; i < agent->n_names; i++)
+		if (agent->names[i].asked.n == 0)
+			agent->missing[n++] = agent->names[i].asked.host;
+	agent->n_missing = n;
+	return n;
+}
+
+/* An empty file counts like a name without address: --init must not think that it is alone. */
+size_t agent_peers_missing(struct agent *agent)
+{
+	const char *file = agent->options->peers_file;
+
+	agent->missing[agent->n_missing] = file;
+	return agent->n_missing + (file[0] && agent->peers_file.n == 0);
+}
+
+static void append_file_peers(struct agent *agent)
+{
+	agent->n_peers = agent->n_given;
+	for (size_t i = 0; i < agent->peers_file.n; i++)
+		(void)add_address(agent, &agent->peers_file.peers[i]);
+}
+
+static void report_peers(struct agent *agent, bool news)
+{
+	struct event event = { .type = EVENT_PEERS };
+
+	event.peers.n = agent->n_peers;
+	event.peers.peers = agent->peers;
+	event.peers.n_missing = agent_peers_missing(agent);
+	event.peers.missing = agent->missing;
+	event.peers.trouble = agent->reload.refusal[0] ? agent->reload.refusal
+						       : agent->peers_file.trouble;
+	agent_event(agent, &event);
+	if (news)
+		agent_kernel_look_at_underlay(agent);
+}
+
+void agent_peers_report(struct agent *agent)
+{
+	report_peers(agent, true);
+}
+
+static int use_file(struct agent *agent, struct bytes content, struct err *err)
+{
+	struct endpoint peers[OPTIONS_PEERS_MAX + 1];
+	int n = endpoints_decode(content, agent->options->port, peers, OPTIONS_PEERS_MAX + 1, err);
+
+	if (n < 0)
+		return err_wrap(err, "%s", agent->options->peers_file);
+	if (n > OPTIONS_PEERS_MAX) {
+		n = OPTIONS_PEERS_MAX;
+		log_line(agent->log, LOG_WARN,
+			 "%s has more than %d addresses -> the rest is ignored",
+			 agent->options->peers_file, n);
+	}
+	agent->peers_file.n = (size_t)n;
+	memcpy(agent->peers_file.peers, peers, (size_t)n * sizeof(*peers));
+	append_file_peers(agent);
+	return 0;
+}
+
+/* Returns 1 for a new list, 0 for no news. A change counts after two equal looks: with a file that
+ * is half written, --init would ask too few agents. */
+static int read_file(struct agent *agent, bool at_start, struct err *err)
+{
+	struct agent_peers_file *file = &agent->peers_file;
+	struct bytes content = { 0 };
+	int result =
+		file_read_public(agent->options->peers_file, ENDPOINTS_FILE_MAX, &content, err);
+	uint32_t sum = result < 0 ? (uint32_t)result : crc32c(0, content.data, content.len);
+	bool news = at_start || (sum == file->seen && sum != file->handled);
+
+	file->seen = sum;
+	if (news && result == 0)
+		result = use_file(agent, content, err);
+	bytes_free(content);
+	if (!news)
+		return 0;
+	file->handled = sum;
+	return result < 0 ? err_wrap(err, "--peers-file") : 1;
+}
+
+static void look_at_file(void *arg)
+{
+	struct agent *agent = arg;
+	char words[LOG_WORDS_MAX];
+	struct err err = { 0 };
+	int result;
+
+	if (!agent->options->peers_file[0])
+		return; /* since a reload */
+	result = read_file(agent, false, &err);
+	if (result < 0) {
+		snprintf(agent->peers_file.trouble, sizeof(agent->peers_file.trouble),
+			 "%s -> the old list stays in use, but weftd would not start again",
+			 log_words(words, &err));
+		log_line(agent->log, LOG_WARN, "%s", agent->peers_file.trouble);
+	} else if (result > 0) {
+		agent->peers_file.trouble[0] = '\0';
+	}
+	if (result != 0)
+		report_peers(agent, result > 0);
+	loop_timer_start(&agent->peers_file.timer, FILE_AGAIN_MS);
+}
+
+static void free_old_names(struct agent *agent)
+{
+	free(agent->old_names);
+	free(agent->old_asked);
+	agent->old_names = NULL;
+	agent->old_asked = NULL;
+}
+
+static void on_told(void *arg)
+{
+	struct agent *agent = arg;
+	bool news = false;
+
+	agent->resolving = false;
+	if (agent->end != AGENT_GOES_ON)
+		return;
+	if (agent->old_names) {
+		free_old_names(agent);
+		loop_timer_start(&agent->names_timer, 0);
+		return;
+	}
+	agent->n_peers = agent->n_given;
+	for (size_t i = 0; i < agent->n_names; i++)
+		news = take_addresses(agent, &agent->names[i]) || news;
+	agent->n_given = agent->n_peers;
+	append_file_peers(agent);
+	loop_timer_start(&agent->names_timer,
+			 list_missing_names(agent) ? MISSING_AGAIN_MS : NAMES_AGAIN_MS);
+	report_peers(agent, news);
+}
+
+static void resolve_names(struct agent *agent)
+{
+	struct host_wish wish = agent_wish(agent);
+
+	if (agent->resolving || agent->n_names == 0)
+		return;
+	agent->resolving = true;
+	wish.n_peers = 0; /* the names' own addresses are among them */
+	for (size_t i = 0; i < agent->n_names; i++) {
+		agent->asked[i] = &agent->names[i].asked;
+		agent->asked[i]->prefer_ipv6 = host_family(&wish) == 16;
+	}
+	names_resolve(&agent->loop, agent->asked, agent->n_names, on_told, agent);
+}
+
+static void on_timer(void *arg)
+{
+	resolve_names(arg);
+}
+
+static void take_given_peers(struct agent *agent)
+{
+	const struct options *options = agent->options;
+
+	agent->n_peers = agent->n_names = 0;
+	agent->names = xcalloc(options->n_peers + 1, sizeof(*agent->names));
+	agent->asked = xcalloc(options->n_peers + 1, sizeof(struct names_asked *));
+	agent->missing = xcalloc(options->n_peers + 1, sizeof(const char *));
+	for (size_t i = 0; i < options->n_peers; i++) {
+		const struct peer_name *given = &options->peers[i];
+		struct agent_name *name = &agent->names[agent->n_names];
+		struct endpoint peer;
+		struct ip ip;
+
+		if (names_is_address(given->host, &ip)) {
+			peer = endpoint_of(agent, ip, given->port);
+			(void)add_address(agent, &peer);
+			continue;
+		}
+		name->given = *given;
+		name->asked.host = name->given.host;
+		agent->n_names++;
+	}
+	agent->n_given = agent->n_peers;
+	(void)list_missing_names(agent);
+}
+
+int agent_peers_read(struct agent *agent, struct err *err)
+{
+	agent->peers = xcalloc(AGENT_PEERS_MAX, sizeof(*agent->peers));
+	take_given_peers(agent);
+	return agent->options->peers_file[0] && read_file(agent, true, err) < 0 ? -err->code : 0;
+}
+
+int agent_peers_check(const struct options *options, struct err *err)
+{
+	struct endpoint peers[OPTIONS_PEERS_MAX + 1];
+	struct bytes content = { 0 };
+	int result;
+
+	if (!options->peers_file[0])
+		return 0;
+	result = file_read_public(options->peers_file, ENDPOINTS_FILE_MAX, &content, err);
+	if (result == 0 &&
+	    endpoints_decode(content, options->port, peers, OPTIONS_PEERS_MAX + 1, err) < 0)
+		result = err_wrap(err, "%s", options->peers_file);
+	bytes_free(content);
+	return result < 0 ? err_wrap(err, "--peers-file") : 0;
+}
+
+static bool have_same_peers(const struct options *a, const struct options *b)
+{
+	for (size_t i = 0; i < a->n_peers && i < b->n_peers; i++)
+		if (strcmp(a->peers[i].host, b->peers[i].host) != 0 ||
+		    a->peers[i].port != b->peers[i].port)
+			return false;
+	return a->n_peers == b->n_peers;
+}
+
+void agent_peers_reload(struct agent *agent, const struct options *old)
+{
+	struct agent_peers_file *file = &agent->peers_file;
+	struct err err = { 0 };
+
+	/* Otherwise names keep their addresses, also while DNS is away. */
+	if (!have_same_peers(agent->options, old)) {
+		if (agent->resolving && !agent->old_names) {
+			agent->old_names = agent->names;
+			agent->old_asked = agent->asked;
+		} else {
+			free(agent->names);
+			free(agent->asked);
+		}
+		free(agent->missing);
+		take_given_peers(agent);
+	}
+	file->n = 0;
+	file->trouble[0] = '\0';
+	if (agent->options->peers_file[0] && read_file(agent, true, &err) < 0)
+		file->handled = ~file->seen; /* it broke after the check: a later look says so */
+	append_file_peers(agent);
+	agent_peers_start(agent);
+}
+
+void agent_peers_open(struct agent *agent)
+{
+	loop_timer_init(&agent->loop, &agent->names_timer, on_timer, agent);
+	loop_timer_init(&agent->loop, &agent->peers_file.timer, look_at_file, agent);
+}
+
+void agent_peers_start(struct agent *agent)
+{
+	if (agent->options->peers_file[0])
+		loop_timer_start(&agent->peers_file.timer, FILE_AGAIN_MS);
+	resolve_names(agent);
+}
+
+void agent_peers_free(struct agent *agent)
+{
+	free_old_names(agent);
+	free(agent->peers);
+	free(agent->names);
+	free(agent->asked);
+	free(agent->missing);
+}

@@ -1,0 +1,164 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The file holds the frames of one full copy of the ledger, each after its length. It needs no CRC:
+ * the core checks signature and root. One frame is in memory at a time, and a worker writes it. The
+ * view may move on between two frames, as it may on a link.
+ */
+#include "daemon/daemon.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <unistd.h>
+
+#include "core/ledger/ledger.h"
+#include "wire/peer/codec.h"
+
+#define BACKUP "ledger-backup"
+#define FRESH  BACKUP ".new"
+
+enum { FRAME_BYTES = 32 << 10, DECODED_MAX = 1 << 20 };
+
+/* ---- reading */
+
+static bool read_frame(int fd, struct arena *arena, struct message *ret)
+{
+	uint8_t head[4] = { 0 }, *body;
+	struct reader r = reader_of((struct bytes){ head, sizeof(head) });
+	struct err err = { 0 };
+	uint32_t len;
+
+	if (read(fd, head, sizeof(head)) != sizeof(head))
+		return false;
+	len = reader_be32(&r);
+	body = arena_alloc(arena, len);
+	return body && read(fd, body, len) == (ssize_t)len &&
+	       peer_decode(MESSAGE_FEED, (struct bytes){ body, len }, arena, ret, &err);
+}
+
+static void read_backup(struct agent *agent)
+{
+	int fd = openat(agent->claim.state.fd, BACKUP, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
+	struct message message;
+	struct arena arena;
+	bool good = fd >= 0;
+
+	do {
+		arena_init(&arena, DECODED_MAX);
+		good = good && read_frame(fd, &arena, &message);
+		agent_event(agent, &(struct event){ .type = EVENT_BACKUP,
+						    .backup = good ? &message.feed : NULL });
+		arena_done(&arena);
+	} while (good && core_wants_backup(agent->core, loop_now()));
+	if (fd < 0)
+		return;
+	close(fd);
+	if (!good)
+		log_line(agent->log, LOG_WARN,
+			 "the backup of the ledger cannot be read -> ignored");
+}
+
+/* ---- writing */
+
+static int append_frame(int dir_fd, const struct agent_backup *backup)
+{
+	int how = backup->first ? O_CREAT | O_TRUNC : O_APPEND;
+	int fd = openat(dir_fd, FRESH, O_WRONLY | O_CLOEXEC | O_NOFOLLOW | how, 0600), result;
+	uint8_t head[4] = { 0 };
+	struct writer w = writer_to(head, sizeof(head));
+
+	if (fd < 0)
+		return -errno;
+	writer_be32(&w, (uint32_t)backup->frame.len);
+	result = fd_write_all(fd, (struct bytes){ head, sizeof(head) });
+	if (result == 0)
+		result = fd_write_all(fd, backup->frame);
+	if (result == 0 && backup->last && fdatasync(fd) < 0)
+		result = -errno;
+	close(fd);
+	return result;
+}
+
+/* On a worker. */
+static void write_frame(void *arg)
+{
+	struct agent *agent = arg;
+	struct agent_backup *backup = &agent->backup;
+	const struct directory *dir = &agent->claim.state;
+	int result = append_frame(dir->fd, backup);
+
+	if (result < 0) {
+		err_set(&backup->err, -result, "write '%s/" FRESH "'", dir->path);
+		unlinkat(dir->fd, FRESH, 0); /* node.log needs the room more */
+	} else if (backup->last && file_rename(dir, FRESH, BACKUP, &backup->err) == 0) {
+		(void)directory_sync(dir, &backup->err);
+	}
+}
+
+static void rest_backup(struct agent *agent)
+{
+	loop_timer_start(&agent->backup.timer, (uint64_t)core_backup_rest_ms(agent->core));
+}
+
+static void frame_written(void *arg);
+
+static void begin_frame(struct agent *agent, const struct ledger *view, uint64_t after)
+{
+	struct agent_backup *backup = &agent->backup;
+	struct message message = { .type = MESSAGE_FEED };
+
+	arena_init(&backup->arena, ARENA_UNLIMITED);
+	ledger_feed_next(view, after, 0, FRAME_BYTES, &backup->arena, &message.feed);
+	backup->frame = peer_encode(&message, &backup->arena);
+	backup->cursor = message.feed.cursor;
+	backup->first = after == 0;
+	backup->last = message.feed.complete;
+	backup->err = (struct err){ 0 };
+	loop_work(&agent->loop, write_frame, frame_written, agent);
+}
+
+static void frame_written(void *arg)
+{
+	struct agent *agent = arg;
+	struct agent_backup *backup = &agent->backup;
+	const struct ledger *view = core_backup(agent->core);
+	char words[LOG_WORDS_MAX];
+
+	arena_done(&backup->arena);
+	if (agent->end != AGENT_GOES_ON)
+		return;
+	if (!backup->err.code && !backup->last && view && view->generation == backup->generation &&
+	    ledger_horizon(view->version) <= backup->version) {
+		begin_frame(agent, view, backup->cursor);
+		return;
+	}
+	if (backup->err.code && !backup->failing)
+		log_line(agent->log, LOG_WARN, "%s -> the older backup stays; retrying",
+			 log_words(words, &backup->err));
+	backup->failing = backup->err.code != 0;
+	if (backup->failing || !backup->last)
+		backup->version = 0;
+	rest_backup(agent);
+}
+
+static void on_rested(void *arg)
+{
+	struct agent *agent = arg;
+	struct agent_backup *backup = &agent->backup;
+	const struct ledger *view = core_backup(agent->core);
+
+	if (view && (view->version != backup->version || view->generation != backup->generation)) {
+		backup->version = view->version;
+		backup->generation = view->generation;
+		begin_frame(agent, view, 0);
+		return;
+	}
+	if (core_wants_backup(agent->core, loop_now()))
+		read_backup(agent);
+	rest_backup(agent);
+}
+
+void agent_backup_open(struct agent *agent)
+{
+	loop_timer_init(&agent->loop, &agent->backup.timer, on_rested, agent);
+	loop_timer_start(&agent->backup.timer, 0);
+}

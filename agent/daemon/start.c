@@ -1,0 +1,360 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "daemon/daemon.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <net/if.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/random.h>
+#include <sys/socket.h>
+#include <sys/utsname.h>
+#include <unistd.h>
+
+#include "base/text.h"
+#include "base/xalloc.h"
+#include "io/netlink/host.h"
+#include "io/os/sockaddr.h"
+#include "io/weave/stage.h"
+#include "weft/version.h"
+#include "wire/peer/member.h"
+#include "wire/peer/query.h"
+
+void agent_random(void *ret, size_t len)
+{
+	/* Short reads and EINTR do not happen below 256 bytes (getrandom(2)). */
+	assert(len <= 256);
+	if (getrandom(ret, len, 0) != (ssize_t)len)
+		abort();
+}
+
+/* ---- directories */
+
+static int check_run(const struct agent *agent, struct err *err)
+{
+	const char *run = agent->options->run;
+	bool in_memory;
+	int result = host_is_memory(run, &in_memory, err);
+
+	if (result < 0 || in_memory)
+		return result;
+	return err_refuse(
+		err, EINVAL,
+		"%s is on a disk, but its files must not survive a reboot: mount a tmpfs, or name "
+		"another directory with --run",
+		run);
+}
+
+/* Check first: a refused start must leave no files. */
+int agent_claim(struct agent *agent, struct err *err)
+{
+	int result = check_run(agent, err);
+
+	return result < 0 ? result : claim_take(&agent->claim, agent->options, agent->log, err);
+}
+
+/* ---- the underlay, the range */
+
+struct host_wish agent_wish(const struct agent *agent)
+{
+	return (struct host_wish){
+		.node_ip = agent->options->node_ip,
+		.advertise = agent->options->advertise,
+		.iface = agent->options->iface,
+		.n_peers = agent->n_peers,
+		.peers = agent->peers,
+		.last_ip_len = agent->cache_ip_len,
+		.present = agent->underlay.ip,
+		.range = agent->range,
+	};
+}
+
+static bool has_joined(const struct options *options)
+{
+	char path[OPTIONS_PATH_MAX + sizeof("/node.log")];
+
+	snprintf(path, sizeof(path), "%s/node.log", options->state);
+	return access(path, F_OK) == 0;
+}
+
+/* Both would give the same addresses, and a cluster keeps its range: so --allow-overlap does not
+ * count. After a boot Weave's bridge may come later than we do; its configuration is there. */
+static int check_weave(struct agent *agent, struct err *err)
+{
+	struct netlink *nl = kernel_route_socket(agent->kernel.kernel);
+	const struct options *o = agent->options;
+	struct prefix theirs, beside;
+	struct migration weave;
+	int result = migration_read(nl, o->cni_conf_dir, &weave, err);
+
+	if (result < 0 || has_joined(o) || (!weave.range.len && weave.stage != MIGRATION_WEAVE))
+		return result;
+	theirs = weave.range.len ? weave.range : MIGRATION_WEAVE_RANGE;
+	if (!prefix_has(theirs, o->range.ip) && !prefix_has(o->range, theirs.ip))
+		return 0;
+	beside = migration_range_beside(nl, theirs);
+	return err_refuse(
+		err, EEXIST,
+		"Weave Net %s %s here: to move from it, %sWEFT_RANGE=%s%s; if it is "
+		"deleted, %s",
+		weave.range.len ? "has" : "may have",
+		text_prefix(TEXT_BUF(PREFIX), theirs.ip, theirs.len),
+		o->kube ? "run 'kubectl -n weft set env daemonset/weft -c weftd " : "set ",
+		beside.len ? text_prefix(TEXT_BUF(PREFIX), beside.ip, beside.len) : "A_FREE_RANGE",
+		o->kube ? "'" : " on all nodes",
+		o->kube ? "apply clean-weave.yaml" : "run 'weftd --clean=weave'");
+}
+
+static int check_overlap(struct agent *agent, struct err *err)
+{
+	struct err overlap = { 0 };
+	int result = host_range_overlap(kernel_route_socket(agent->kernel.kernel),
+					ip_prefix_from4(agent->options->range), &overlap);
+
+	if (result == 0)
+		return 0;
+	if (result == -EEXIST && !agent->options->allow_overlap)
+		return err_refuse(err, EEXIST,
+				  "%s: choose another --range, the same on all nodes, or share it "
+				  "with --allow-overlap",
+				  overlap.text);
+	if (result != -EEXIST) {
+		*err = overlap;
+		return result;
+	}
+	log_line(agent->log, LOG_WARN, "%s -> shared", overlap.text);
+	return 0;
+}
+
+/* Our table would take the hosts of that network for pods, and close Weft's ports to them. */
+static int check_overlap6(struct agent *agent, struct err *err)
+{
+	const struct options *o = agent->options;
+	struct err overlap = { 0 };
+
+	if (prefix48_is_none(o->v6_prefix) ||
+	    host_range_overlap(kernel_route_socket(agent->kernel.kernel),
+			       ip6_of_blocks(o->v6_prefix, o->range, o->range),
+			       &overlap) != -EEXIST)
+		return 0;
+	return err_refuse(err, EEXIST,
+			  "%s: give --v6-prefix a /48 that only pods use, or remove the flag",
+			  overlap.text);
+}
+
+int agent_look(struct agent *agent, struct err *err)
+{
+	struct host_wish wish;
+	int result;
+
+	agent->range = agent->options->range;
+	result = agent_peers_read(agent, err);
+	if (result == 0)
+		result = check_weave(agent, err);
+	if (result == 0)
+		result = check_overlap(agent, err);
+	if (result == 0)
+		result = check_overlap6(agent, err);
+	if (result < 0)
+		return result;
+	/* An interface without an address is worth waiting for; a name that does not exist is a
+	 * mistake. */
+	if (agent->options->iface[0] && if_nametoindex(agent->options->iface) == 0)
+		return err_refuse(err, EINVAL, "--iface: there is no network interface '%s'",
+				  agent->options->iface);
+	wish = agent_wish(agent);
+	host_underlay(kernel_route_socket(agent->kernel.kernel), &wish, &agent->underlay);
+	return 0;
+}
+
+/* ---- identity */
+
+/* -ENOENT: no agent ever ran on this node. */
+static int read_identity(struct agent *agent, struct err *err)
+{
+	struct bytes file;
+	int result = file_read(&agent->claim.state, "identity", IDENTITY_FILE_MAX, &file, err);
+
+	if (result < 0)
+		return result;
+	result = identity_decode(file, &agent->identity, err);
+	bytes_free(file);
+	/* Never replace a damaged identity automatically: under a new one a keeper could not write
+	 * the ledger any more. */
+	return result < 0
+		       ? err_wrap(err,
+				  "%s/identity is damaged (restore it, or move it away to start as "
+				  "a new agent)",
+				  agent->claim.state.path)
+		       : 0;
+}
+
+static void new_identity(struct agent *agent, const struct binding *binding)
+{
+	uint8_t random[32];
+
+	agent_random(random, sizeof(random));
+	identity_make(&agent->identity, random, binding);
+}
+
+static int write_identity(struct agent *agent, struct err *err)
+{
+	uint8_t buf[IDENTITY_FILE_MAX];
+
+	return file_replace_sector(
+		&agent->claim.state, "identity",
+		(struct bytes){ .data = buf, .len = identity_encode(&agent->identity, buf) }, err);
+}
+
+void agent_renew_identity(struct agent *agent)
+{
+	struct binding binding = agent->identity.binding;
+	struct err err = { 0 };
+
+	new_identity(agent, &binding);
+	if (write_identity(agent, &err) < 0)
+		log_line(agent->log, LOG_ERR, "%s -> the old identity stays", err.text);
+}
+
+/* Reads or creates our identity and saves it with a higher start count, by which peers tell our
+ * restarts apart. */
+static int take_identity(struct agent *agent, const struct binding *binding, struct err *err)
+{
+	struct err absent = { 0 };
+	int result = read_identity(agent, &absent);
+
+	if (result == -ENOENT) {
+		new_identity(agent, binding);
+	} else if (result < 0) {
+		*err = absent;
+		return result;
+	} else if (identity_is_clone(&agent->identity.binding, binding)) {
+		log_line(agent->log, LOG_ERR,
+			 "%s comes from another machine (at least two of machine id, product uuid "
+			 "and MAC differ) -> this node is a copy, and gets a new identity",
+			 agent->claim.state.path);
+		new_identity(agent, binding);
+	}
+	agent->identity.binding = *binding;
+	agent->identity.incarnation++;
+	return write_identity(agent, err);
+}
+
+enum { BOOT_RANDOM = 16 };
+
+/* Random bytes that live as long as this /run; created if missing. */
+static int read_boot(struct agent *agent, uint8_t ret[BOOT_RANDOM], struct err *err)
+{
+	struct bytes file;
+
+	if (file_read(&agent->claim.run, "boot", BOOT_RANDOM, &file, NULL) == 0) {
+		bool whole = file.len == BOOT_RANDOM;
+
+		if (whole)
+			memcpy(ret, file.data, BOOT_RANDOM);
+		bytes_free(file);
+		if (whole)
+			return 0;
+	}
+	agent_random(ret, BOOT_RANDOM);
+	return file_swap(&agent->claim.run, "boot",
+			 (struct bytes){ .data = ret, .len = BOOT_RANDOM }, false, err);
+}
+
+static void draw_secrets(struct settings *settings)
+{
+	agent_random(&settings->nonce, sizeof(settings->nonce));
+	agent_random(&settings->seed, sizeof(settings->seed));
+	agent_random(settings->new_cluster.b, sizeof(settings->new_cluster.b));
+	agent_random(settings->term_seed, sizeof(settings->term_seed));
+	agent_random(settings->wg_seed, sizeof(settings->wg_seed));
+	/* 0 means none in both; a random uuid says so itself (RFC 9562 section 5.4). */
+	settings->nonce |= settings->nonce == 0;
+	settings->new_cluster.b[6] = (settings->new_cluster.b[6] & 0x0f) | 0x40;
+	settings->new_cluster.b[8] = (settings->new_cluster.b[8] & 0x3f) | 0x80;
+}
+
+static void fill_settings(struct agent *agent)
+{
+	const struct options *options = agent->options;
+	struct settings *settings = &agent->settings;
+	struct utsname host;
+
+	settings->uid = identity_uid(agent->identity.public_key);
+	settings->member_codec = &member_codec;
+	settings->survey_codec = &survey_codec;
+	settings->diary = agent->log->diary;
+	settings->sign_key = identity_sign_key(&agent->identity);
+	settings->incarnation = agent->identity.incarnation;
+	settings->vtep_mac = uid_mac(&settings->uid);
+	strcpy(settings->name, options->name);
+	strcpy(settings->cluster_name, options->cluster);
+	strcpy(settings->node_ref, options->node_ref);
+	strcpy(settings->facts.agent_version, WEFT_VERSION);
+	if (uname(&host) == 0)
+		strcpy(settings->facts.kernel_version, host.release);
+	settings->feature_level = FEATURE_LEVEL;
+	settings->range = options->range;
+	settings->block_len = BLOCK_LEN;
+	settings->ipv6 = options->ipv6;
+	settings->direct = options->direct && !options->gossip_only;
+	settings->v6_prefix = options->v6_prefix;
+	settings->pid = (uint32_t)getpid();
+	settings->port = options->port;
+	settings->vxlan_port = options->vxlan_port;
+	settings->metrics_port = options->metrics.ip_len ? options->metrics.port : 0;
+	settings->vni = options->vni;
+	settings->first_blocks = options->blocks;
+	settings->max_blocks = options->max_blocks;
+	settings->keys = agent->secret.keyring.ids;
+	settings->init = options->init;
+	settings->init_alone = options->init_alone;
+	settings->platform = options->kube;
+	settings->masquerade = options->masquerade;
+	settings->open_forward = options->open_forward;
+	settings->masquerade_nodes = options->masquerade_nodes;
+	settings->allow_overlap = options->allow_overlap;
+	settings->keep_lost = options->keep_lost;
+	settings->fast_path = options->fast_path;
+	settings->encrypt = options->encrypt;
+	memcpy(settings->wg_ports, options->wg_ports, sizeof(settings->wg_ports));
+	settings->n_trusted = options->n_trusted;
+	memcpy(settings->trusted, options->trusted, sizeof(settings->trusted));
+	settings->policy_off = options->policy_off;
+	settings->plain_nodes = options->plain_nodes;
+	settings->reclaim_manual = options->reclaim_manual;
+	settings->gossip_only = options->gossip_only;
+	settings->n_peers = agent->n_peers;
+	settings->peers = agent->peers;
+	settings->n_missing = agent_peers_missing(agent);
+	settings->missing = agent->missing;
+	draw_secrets(settings);
+}
+
+int agent_identify(struct agent *agent, struct err *err)
+{
+	uint8_t run_random[BOOT_RANDOM];
+	struct host_facts facts;
+	struct binding binding;
+	int result;
+
+	host_facts(kernel_route_socket(agent->kernel.kernel), agent->underlay.ifindex, &facts);
+	binding =
+		identity_binding(bytes_of(facts.machine_id), bytes_of(facts.product_uuid),
+				 (struct bytes){ .data = facts.mac.b,
+						 .len = facts.have_mac ? sizeof(facts.mac.b) : 0 });
+	result = take_identity(agent, &binding, err);
+	if (result == 0)
+		result = read_boot(agent, run_random, err);
+	if (result < 0)
+		return result;
+	fill_settings(agent);
+	/* A container's machine id is not its node's. */
+	if (!agent->options->kube)
+		agent->settings.machine_proof =
+			identity_machine_proof(facts.machine_id, facts.product_uuid);
+	agent->settings.boot =
+		identity_boot(bytes_of(facts.boot_id), facts.netns_cookie, run_random);
+	return 0;
+}

@@ -1,0 +1,84 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * What systemd hears while the agent runs: the verdict for `systemctl status`, and that the loop
+ * still turns. The watchdog asks for nothing more. An agent without peers, or one whose worker
+ * waits for a slow disk, gains nothing by a restart. Both sides count with a clock that stands
+ * still while the machine sleeps.
+ */
+#include "daemon/daemon.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "core/api/status.h"
+#include "io/os/sd_notify.h"
+
+/* The verdict changes most while something is wrong. */
+enum { TICK_WELL_MS = 5000, TICK_UNWELL_MS = 1000, FEEDS_PER_PERIOD = 4 };
+
+static void tell_manager(const struct agent *agent, const char *state, const char *status)
+{
+	(void)notify_send(agent->notify.socket, state, status, NULL);
+}
+
+void agent_notify_verdict(struct agent *agent, const struct status_report *report)
+{
+	const struct status_fault *verdict = &report->verdict;
+	bool explained = verdict->next && *verdict->next && strcmp(verdict->kind, "not ready") == 0;
+
+	agent->notify.well = strcmp(report->health, "well") == 0;
+	snprintf(agent->notify.status, sizeof(agent->notify.status), "%s%s%s", verdict->what,
+		 explained ? ": " : "", explained ? verdict->next : "");
+}
+
+static void on_tick(void *arg)
+{
+	struct agent *agent = arg;
+	struct agent_notify *notify = &agent->notify;
+	struct request request = { .type = REQUEST_STATUS, .client = AGENT_OWN_CLIENT };
+	uint64_t tick_ms, feed_ms = notify->watchdog_ms / FEEDS_PER_PERIOD;
+
+	if (agent->end != AGENT_GOES_ON)
+		return;
+	request.brief = true;
+	agent_event(agent, &(struct event){ .type = EVENT_REQUEST, .request = &request });
+	notify_offer(notify->socket, notify->watchdog_ms ? "WATCHDOG=1" : "", notify->status);
+	tick_ms = notify->well ? TICK_WELL_MS : TICK_UNWELL_MS;
+	loop_timer_start(&notify->timer,
+			 notify->watchdog_ms && feed_ms < tick_ms ? feed_ms + 1 : tick_ms);
+}
+
+void agent_notify_open(struct agent *agent)
+{
+	struct agent_notify *notify = &agent->notify;
+
+	loop_timer_init(&agent->loop, &notify->timer, on_tick, agent);
+	notify->socket = getenv("NOTIFY_SOCKET");
+	notify->watchdog_ms =
+		notify_watchdog_ms(getenv("WATCHDOG_USEC"), getenv("WATCHDOG_PID"), getpid());
+	if (notify->socket)
+		loop_timer_start(&notify->timer, 0);
+}
+
+/* The time lets Type=notify-reload of systemd 253 tell this reload from an earlier one. */
+void agent_notify_reloading(struct agent *agent)
+{
+	char state[64];
+
+	snprintf(state, sizeof(state), "RELOADING=1\nMONOTONIC_USEC=%llu",
+		 (unsigned long long)uv_hrtime() / 1000);
+	tell_manager(agent, state, NULL);
+}
+
+void agent_notify_reloaded(struct agent *agent)
+{
+	tell_manager(agent, "READY=1", NULL);
+	if (agent->notify.socket)
+		loop_timer_start(&agent->notify.timer, 0);
+}
+
+void agent_notify_stopping(struct agent *agent, const char *why)
+{
+	tell_manager(agent, "STOPPING=1", why);
+}

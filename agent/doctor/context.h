@@ -1,0 +1,112 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * What all checks share: the agent's status, its settings, the host's links, and ways to report. A
+ * check that needs more reads it itself.
+ */
+#include <stdio.h>
+#include <string.h>
+
+#include "base/text.h"
+#include "config/config.h"
+#include "core/api/event.h"
+#include "doctor/doctor.h"
+#include "io/netlink/rtnl.h"
+
+#define EXAM_CONF OPTIONS_CONF
+
+/* Why a check is unseen. */
+#define EXAM_NO_AGENT "only the agent knows it"
+#define EXAM_NO_FILES "the host's files cannot be seen from a container"
+
+/* Where a plain `weftd --clean=weave` looks (io/weave/weave.h). */
+#define EXAM_WEAVE_PLACES ((struct weave_places){ "", "", "" })
+
+/* Both need a variable `exam`. The text lives as long as the report. */
+#define SAY(...)   arena_printf(&exam->report->arena, __VA_ARGS__)
+#define SAY_IP(ip) SAY("%s", text_ip(TEXT_BUF(IP), (ip).b, (ip).len))
+
+enum { EXAM_NODES_MAX = 32, EXAM_CLAIMS_MAX = 128 };
+
+/* Another node, as an end of packets. */
+struct exam_node {
+	struct ip ip;
+	const Weft__Local__Peer *peer; /* NULL: only its address is known */
+};
+
+struct exam {
+	struct doctor_report *report;
+	const char *check; /* the one that runs */
+	const struct doctor_agent *agent;
+	const Weft__Local__Status *status; /* NULL: no agent answers */
+	size_t n_claims;
+	const void *claims[EXAM_CLAIMS_MAX]; /* faults and sentences that a check has reported */
+
+	struct options options;    /* the agent's, or those that it would start with */
+	struct err options_error;  /* then they are the defaults */
+	const char *options_blind; /* the same: why they cannot be read; or NULL */
+	struct prefix range;
+	bool in_container; /* the host's /etc, /run and /lib are out of sight */
+
+	struct netlink route, netfilter;
+	const char *links_blind, *rules_blind; /* why they cannot be read; or NULL */
+	size_t n_links, cap_links, n_addresses, cap_addresses;
+	struct rtnl_link *links;
+	struct rtnl_address *addresses;
+	struct underlay underlay;
+	size_t n_nodes;
+	struct exam_node nodes[EXAM_NODES_MAX]; /* those in trouble first */
+
+	struct others *others;     /* NULL until a check has read them */
+	bool weave_runs;           /* known after the check `weave` */
+	struct prefix weave_range; /* likewise, of a Weave in use; length 0: there is none */
+};
+
+static inline bool is_word(const char *text, const char *word)
+{
+	return strcmp(text, word) == 0;
+}
+
+static inline bool begins_with(const char *text, const char *head)
+{
+	return strncmp(text, head, strlen(head)) == 0;
+}
+
+void exam_add(struct exam *exam, struct finding finding);
+/* Returns NULL, so that a check can end with it. */
+const char *exam_unseen(struct exam *exam, const char *why);
+/* For one of io/'s sentences, which may end in ": run 'COMMAND'". Never for a peer's text. */
+void exam_add_sentence(struct exam *exam, const char *sentence, const char *effect);
+
+/* The agent may well run, but only root can ask it. */
+bool exam_agent_is_closed(const struct exam *exam);
+
+/* A check claims the parts of the status that it reports. The last check reports the others. */
+void exam_claim(struct exam *exam, const void *part);
+bool exam_is_claimed(const struct exam *exam, const void *part);
+/* Claims the detail and the warnings that have these words. Returns the first, or NULL. */
+const char *exam_claim_words(struct exam *exam, const char *words);
+/* Claims the fault of this node whose `what` has these words. Returns its `next`, or NULL. */
+const char *exam_claim_fault(struct exam *exam, const char *words);
+
+/* By its own rule, or by that of a peer. */
+bool exam_encrypts(const struct exam *exam);
+
+/* Commands for systemd or for Kubernetes, whichever runs the agent. */
+const char *exam_restart_command(struct exam *exam);
+const char *exam_set_command(struct exam *exam, const char *flag, const char *value);
+
+const struct rtnl_link *exam_link_named(const struct exam *exam, const char *name);
+bool exam_link_is_ours(const struct rtnl_link *link);
+/* May it stand in a command? */
+bool exam_is_plain_path(const char *path);
+bool exam_parse_ip(const char *text, struct ip *ret);
+const char *exam_prefix(struct exam *exam, struct prefix prefix);
+uint64_t exam_repairs(const struct exam *exam, const char *kind);
+
+/* A text file, also of /proc, up to its first 4 MiB. NULL, and errno: it cannot be read. */
+char *exam_read(struct exam *exam, const char *path);
+/* The number in such a file; -1: there is none. */
+long long exam_read_number(struct exam *exam, const char *path);
+/* Cuts the next line off *rest, without blanks at its ends. NULL after the last. */
+char *exam_next_line(char **rest);

@@ -1,0 +1,357 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "io/dataplane/bandwidth.h"
+
+#include <errno.h>
+#include <linux/if.h>
+#include <linux/if_ether.h>
+#include <linux/pkt_cls.h>
+#include <linux/pkt_sched.h>
+#include <linux/tc_act/tc_mirred.h>
+#include <string.h>
+
+#include "io/netlink/attr.h"
+#include "io/netlink/tc.h"
+#include "weft/host_end.h"
+#include "weft/net.h"
+
+enum {
+	BURST_MS = 100,   /* unless the runtime names a burst */
+	BURST_FRAMES = 4, /* at least: tbf drops a frame that is larger than its bucket */
+	BURST_MAX = 1 << 28,
+	QUEUE_MS = 25,
+	QUEUE_GSO = 80 << 10, /* and one GSO packet of 64 KiB, with the headers of its segments */
+	QUEUE_MAX = 32 << 20,
+	TICK_NS = 64, /* PSCHED_SHIFT */
+	/* An ifb passes packets of any size. With this MTU the kernel gives it no IPv6 address. */
+	IFB_MTU = IP6_MTU_MIN - 1,
+	FILTER_PRIORITY = 1, /* the first: no other filter can let a packet pass before it */
+};
+
+#define TBF_HANDLE     TC_H_MAKE(1u << 16, 0)
+#define FILTER_PARENT  TC_H_MAKE(TC_H_CLSACT, TC_H_MIN_INGRESS)
+#define FILTER_INFO    TC_H_MAKE((uint32_t)FILTER_PRIORITY << 16, htobe16(ETH_P_ALL))
+
+#define LACKS(modules) "the kernel lacks it: run 'modprobe " modules "' on this node"
+
+/* A token bucket filter, in bytes. */
+struct bucket {
+	uint64_t per_s;
+	uint32_t burst, queue;
+};
+
+static uint32_t at_most(uint64_t value, uint32_t most)
+{
+	return value < most ? (uint32_t)value : most;
+}
+
+static struct bucket bucket_of(const struct rate_limit *limit, uint32_t mtu)
+{
+	uint64_t per_s = limit->bits_per_s / 8;
+	uint64_t burst = limit->burst_bits ? limit->burst_bits / 8 : per_s / (1000 / BURST_MS);
+	uint64_t least =
+		BURST_FRAMES * (uint64_t)((mtu > ETH_DATA_LEN ? mtu : ETH_DATA_LEN) + ETH_HLEN);
+
+	return (struct bucket){
+		.per_s = per_s,
+		.burst = at_most(burst > least ? burst : least, BURST_MAX),
+		.queue = at_most(per_s / (1000 / QUEUE_MS) + QUEUE_GSO, QUEUE_MAX),
+	};
+}
+
+/* ---- the ifb */
+
+bool shaping_is_ifb(const struct rtnl_link *link, char ret_host_if[static IFNAME_LEN_MAX + 1])
+{
+	if (strcmp(link->kind, "ifb") != 0 || link->name[1] != IFB_LETTER)
+		return false;
+	memcpy(ret_host_if, link->name, sizeof(link->name));
+	ret_host_if[1] = 'f';
+	return rtnl_is_host_end(ret_host_if);
+}
+
+static void take_ifb(void *arg, const struct nlmsghdr *message)
+{
+	struct rtnl_link link;
+
+	if (rtnl_read_link(message, &link) && strcmp(link.kind, "ifb") == 0)
+		*(struct rtnl_link *)arg = link;
+}
+
+/* Its number is 0 if there is none. */
+static struct rtnl_link read_ifb(struct netlink *route, const char *host_if)
+{
+	char buffer[128], name[HOST_END_SIZE];
+	struct nlmsghdr *request = netlink_request(buffer, RTM_GETLINK, sizeof(struct ifinfomsg));
+	struct rtnl_link ifb = { 0 };
+
+	host_end_ifb_name(host_if, name);
+	mnl_attr_put_strz(request, IFLA_IFNAME, name);
+	(void)netlink_ask(route, request, take_ifb, &ifb, NULL);
+	return ifb;
+}
+
+uint32_t shaping_find_ifb(struct netlink *route, const char *host_if)
+{
+	return read_ifb(route, host_if).ifindex;
+}
+
+/* ---- installing */
+
+static int run_batch(struct netlink_batch *batch, struct err *err)
+{
+	int result = netlink_batch_run(batch, err);
+
+	if (result == -ENOENT || result == -EOPNOTSUPP)
+		err->whole = true; /* it is explained */
+	netlink_batch_done(batch);
+	return result;
+}
+
+/* An ifb that exists is used again, and set up. */
+static int make_ifb(struct netlink *route, const char *host_if, uint32_t *ret_ifindex,
+		    struct err *err)
+{
+	static const uint8_t mac[] = { WEFT_HOST_MAC }; /* udev replaces a random one */
+	char name[HOST_END_SIZE];
+	struct netlink_batch batch;
+	struct nlmsghdr *message;
+	struct nlattr *info;
+	int result;
+
+	host_end_ifb_name(host_if, name);
+	*ret_ifindex = shaping_find_ifb(route, host_if);
+	netlink_batch_init(&batch, route);
+	message = rtnl_put_link(&batch, RTM_NEWLINK, *ret_ifindex, name, IFF_UP, IFF_UP,
+				netlink_name_text, "ifb");
+	if (*ret_ifindex == 0) {
+		message->nlmsg_flags |= NLM_F_CREATE | NLM_F_EXCL;
+		mnl_attr_put(message, IFLA_ADDRESS, sizeof(mac), mac);
+		mnl_attr_put_u32(message, IFLA_MTU, IFB_MTU);
+		info = mnl_attr_nest_start(message, IFLA_LINKINFO);
+		mnl_attr_put_strz(message, IFLA_INFO_KIND, "ifb");
+		mnl_attr_nest_end(message, info);
+		netlink_batch_explain(&batch, EOPNOTSUPP, LACKS("ifb"));
+	}
+	result = run_batch(&batch, err);
+	if (result == -EEXIST)
+		return err_refuse(err, EEXIST, "%s exists and is no ifb: run 'ip link del %s'",
+				  name, name);
+	if (result == 0 && (*ret_ifindex = shaping_find_ifb(route, host_if)) == 0)
+		return err_set(err, ENODEV, "%s vanished from the node", name);
+	return result;
+}
+
+static void put_tbf(struct netlink_batch *batch, uint32_t ifindex, struct bucket bucket)
+{
+	struct nlmsghdr *message =
+		netlink_batch_add(batch, RTM_NEWQDISC, NLM_F_CREATE | NLM_F_REPLACE,
+				  sizeof(struct tcmsg), netlink_name_text, "qdisc tbf");
+	struct tc_tbf_qopt parameters = {
+		.rate = { .rate = at_most(bucket.per_s, UINT32_MAX),
+			  .linklayer = TC_LINKLAYER_ETHERNET },
+		.limit = bucket.queue,
+	};
+	struct nlattr *options;
+
+	tc_address(message, ifindex, TC_H_ROOT, TBF_HANDLE, 0);
+	mnl_attr_put_strz(message, TCA_KIND, "tbf");
+	options = mnl_attr_nest_start(message, TCA_OPTIONS);
+	mnl_attr_put(message, TCA_TBF_PARMS, sizeof(parameters), &parameters);
+	mnl_attr_put_u64(message, TCA_TBF_RATE64, bucket.per_s);
+	mnl_attr_put_u32(message, TCA_TBF_BURST, bucket.burst);
+	mnl_attr_nest_end(message, options);
+	netlink_batch_explain(batch, ENOENT, LACKS("sch_tbf"));
+}
+
+/* u32 without a key matches every frame, and more kernels have it than matchall. */
+static void put_redirect(struct netlink_batch *batch, uint32_t host_ifindex, uint32_t ifb)
+{
+	struct nlmsghdr *message =
+		netlink_batch_add(batch, RTM_NEWTFILTER, NLM_F_CREATE | NLM_F_EXCL,
+				  sizeof(struct tcmsg), netlink_name_text, "filter u32 or mirred");
+	struct tc_u32_sel all = { .flags = TC_U32_TERMINAL };
+	struct tc_mirred mirred = { .action = TC_ACT_STOLEN,
+				    .eaction = TCA_EGRESS_REDIR,
+				    .ifindex = ifb };
+	struct nlattr *nests[4];
+
+	tc_address(message, host_ifindex, FILTER_PARENT, 0, FILTER_INFO);
+	mnl_attr_put_strz(message, TCA_KIND, "u32");
+	nests[0] = mnl_attr_nest_start(message, TCA_OPTIONS);
+	mnl_attr_put(message, TCA_U32_SEL, sizeof(all), &all);
+	nests[1] = mnl_attr_nest_start(message, TCA_U32_ACT);
+	nests[2] = mnl_attr_nest_start(message, 1); /* the first action */
+	mnl_attr_put_strz(message, TCA_ACT_KIND, "mirred");
+	nests[3] = mnl_attr_nest_start(message, TCA_ACT_OPTIONS);
+	mnl_attr_put(message, TCA_MIRRED_PARMS, sizeof(mirred), &mirred);
+	for (size_t i = 4; i-- > 0;)
+		mnl_attr_nest_end(message, nests[i]);
+	netlink_batch_explain(batch, ENOENT, LACKS("-a cls_u32 act_mirred"));
+}
+
+/* ---- reading */
+
+struct filters {
+	uint32_t ifb;
+	bool any; /* at our priority */
+	bool redirects;
+};
+
+static void take_filter(void *arg, const struct nlmsghdr *message)
+{
+	const struct tcmsg *header = mnl_nlmsg_get_payload(message);
+	const struct nlattr *at[TCA_OPTIONS + 1], *u32[TCA_U32_ACT + 1], *actions[2],
+		*action[TCA_ACT_OPTIONS + 1], *options[TCA_MIRRED_PARMS + 1];
+	struct filters *filters = arg;
+	struct tc_mirred mirred;
+	struct tc_u32_sel all;
+
+	if (mnl_nlmsg_get_payload_len(message) < sizeof(*header) ||
+	    header->tcm_info >> 16 != FILTER_PRIORITY)
+		return;
+	filters->any = true;
+	attr_table(message, sizeof(*header), at, TCA_OPTIONS + 1);
+	attr_nested(at[TCA_OPTIONS], u32, TCA_U32_ACT + 1);
+	attr_nested(u32[TCA_U32_ACT], actions, 2);
+	attr_nested(actions[1], action, TCA_ACT_OPTIONS + 1);
+	attr_nested(action[TCA_ACT_OPTIONS], options, TCA_MIRRED_PARMS + 1);
+	filters->redirects |= header->tcm_info == FILTER_INFO &&
+			      attr_copy(u32[TCA_U32_SEL], &all, sizeof(all)) &&
+			      attr_copy(options[TCA_MIRRED_PARMS], &mirred, sizeof(mirred)) &&
+			      mirred.eaction == TCA_EGRESS_REDIR && mirred.ifindex == filters->ifb;
+}
+
+static int read_filters(struct netlink *route, uint32_t host_ifindex, struct filters *filters,
+			struct err *err)
+{
+	char buffer[64];
+	struct nlmsghdr *request = netlink_request(buffer, RTM_GETTFILTER, sizeof(struct tcmsg));
+
+	tc_address(request, host_ifindex, FILTER_PARENT, 0, 0);
+	return netlink_dump(route, request, take_filter, NULL, filters, err);
+}
+
+struct comparison {
+	struct bucket wanted;
+	bool same;
+};
+
+/* The kernel reports the burst as the time that it takes, rounded, and cut to 32 bits. */
+static bool is_burst_of(const struct bucket *bucket, uint32_t ticks)
+{
+	uint64_t exact = bucket->burst * UINT64_C(1000000000) / bucket->per_s / TICK_NS;
+	uint64_t slack = (exact >> 20) + 2;
+
+	return (uint32_t)(ticks - exact + slack) <= 2 * slack;
+}
+
+static void compare_tbf(void *arg, const struct nlmsghdr *message)
+{
+	const struct nlattr *at[TCA_OPTIONS + 1], *options[TCA_TBF_RATE64 + 1];
+	struct comparison *c = arg;
+	struct tc_tbf_qopt have;
+	char kind[IFNAMSIZ];
+
+	attr_table(message, sizeof(struct tcmsg), at, TCA_OPTIONS + 1);
+	attr_text(at[TCA_KIND], kind, sizeof(kind));
+	attr_nested(at[TCA_OPTIONS], options, TCA_TBF_RATE64 + 1);
+	c->same = strcmp(kind, "tbf") == 0 &&
+		  attr_copy(options[TCA_TBF_PARMS], &have, sizeof(have)) &&
+		  attr_u64(options[TCA_TBF_RATE64], have.rate.rate) == c->wanted.per_s &&
+		  have.limit == c->wanted.queue && is_burst_of(&c->wanted, have.buffer);
+}
+
+/* Asks for one qdisc, because a dump has those of all links. */
+static int check_tbf(struct netlink *route, uint32_t ifindex, const char *name,
+		     struct bucket wanted, struct err *err)
+{
+	char buffer[64];
+	struct nlmsghdr *request = netlink_request(buffer, RTM_GETQDISC, sizeof(struct tcmsg));
+	struct comparison c = { .wanted = wanted };
+	int result;
+
+	request->nlmsg_flags |= NLM_F_ECHO; /* else the kernel answers only its listeners */
+	result = netlink_ask(route, tc_address(request, ifindex, TC_H_ROOT, 0, 0), compare_tbf, &c,
+			     NULL);
+	if (result < 0 && result != -ENOENT && result != -EINVAL) /* these: there is none */
+		return err_set(err, -result, "read the qdisc of %s", name);
+	return c.same ? 0 : err_refuse(err, ESTALE, "qdisc tbf of %s is missing or changed", name);
+}
+
+static int check_egress(struct netlink *route, const struct want_pod *pod, uint32_t host_ifindex,
+			struct err *err)
+{
+	struct rtnl_link ifb = read_ifb(route, pod->host_if);
+	struct filters filters = { .ifb = ifb.ifindex };
+	int result;
+
+	if (!(ifb.flags & IFF_UP))
+		return err_refuse(err, ESTALE, "the ifb of %s is missing or down", pod->host_if);
+	result = read_filters(route, host_ifindex, &filters, err);
+	if (result < 0)
+		return result;
+	if (!filters.redirects)
+		return err_refuse(err, ESTALE, "the filter from %s to %s is missing or changed",
+				  pod->host_if, ifb.name);
+	return check_tbf(route, ifb.ifindex, ifb.name, bucket_of(&pod->egress, pod->mtu), err);
+}
+
+/* ---- both directions */
+
+int shaping_check(struct netlink *route, const struct want_pod *pod, uint32_t host_ifindex,
+		  struct err *err)
+{
+	int result = 0;
+
+	if (pod->ingress.bits_per_s > 0)
+		result = check_tbf(route, host_ifindex, pod->host_if,
+				   bucket_of(&pod->ingress, pod->mtu), err);
+	if (result == 0 && pod->egress.bits_per_s > 0)
+		result = check_egress(route, pod, host_ifindex, err);
+	return result;
+}
+
+static int limit_ingress(struct netlink *route, const struct want_pod *pod, uint32_t host_ifindex,
+			 struct err *err)
+{
+	struct netlink_batch batch;
+
+	netlink_batch_init(&batch, route);
+	put_tbf(&batch, host_ifindex, bucket_of(&pod->ingress, pod->mtu));
+	return run_batch(&batch, err);
+}
+
+static int limit_egress(struct netlink *route, const struct want_pod *pod, uint32_t host_ifindex,
+			struct err *err)
+{
+	struct filters filters = { 0 };
+	struct netlink_batch batch;
+	int result = make_ifb(route, pod->host_if, &filters.ifb, err);
+
+	if (result == 0)
+		result = read_filters(route, host_ifindex, &filters, err);
+	if (result < 0)
+		return result;
+	netlink_batch_init(&batch, route);
+	put_tbf(&batch, filters.ifb, bucket_of(&pod->egress, pod->mtu));
+	tc_put_clsact(&batch, host_ifindex);
+	if (filters.any && !filters.redirects)
+		tc_address(netlink_batch_add(&batch, RTM_DELTFILTER, 0, sizeof(struct tcmsg),
+					     netlink_name_text, "the old filter"),
+			   host_ifindex, FILTER_PARENT, 0, FILTER_PRIORITY << 16);
+	if (!filters.redirects)
+		put_redirect(&batch, host_ifindex, filters.ifb);
+	return run_batch(&batch, err);
+}
+
+int shaping_install(struct netlink *route, const struct want_pod *pod, uint32_t host_ifindex,
+		    struct err *err)
+{
+	int result = 0;
+
+	if (pod->ingress.bits_per_s > 0)
+		result = limit_ingress(route, pod, host_ifindex, err);
+	if (result == 0 && pod->egress.bits_per_s > 0)
+		result = limit_egress(route, pod, host_ifindex, err);
+	return result < 0 ? err_wrap(err, "limit the bandwidth of %s", pod->host_if) : 0;
+}

@@ -1,0 +1,100 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The audit's part of bandwidth.h: restores the limits of pods, and removes ifbs that belong to no
+ * pod. Limits that the want does not name stay: their record may be lost, or they may be another
+ * plugin's.
+ */
+#include "io/dataplane/private.h"
+
+#include <errno.h>
+#include <linux/if.h>
+
+#include "io/dataplane/bandwidth.h"
+
+enum { REMOVALS_MAX = 8 }; /* in one audit: each blocks the loop for some 20 ms */
+
+uint32_t kernel_ifb_of(struct kernel *kernel, const char *host_if)
+{
+	const struct kernel_pod *pod = kernel_pod_named(&kernel->pods, host_if);
+
+	if (pod && kernel->audited && pod->want.egress.bits_per_s == 0 && !pod->had_ifb)
+		return 0;
+	return shaping_find_ifb(&kernel->route, host_if);
+}
+
+void kernel_heard_ifb(struct kernel *kernel, const struct rtnl_link *link, bool gone)
+{
+	char host_if[IFNAME_LEN_MAX + 1];
+	struct kernel_pod *pod;
+
+	if (shaping_is_ifb(link, host_if) && (gone || !(link->flags & IFF_UP)) &&
+	    (pod = kernel_pod_named(&kernel->pods, host_if)))
+		kernel_pods_suspect(&kernel->pods, pod, true);
+}
+
+static void report_repair(struct kernel_pass *pass, const struct err *difference)
+{
+	if (!pass->kernel->audited) { /* the last agent may have died in this pod's ADD */
+		pass->changed++;
+		return;
+	}
+	pass->repaired[DRIFT_HOST_END]++;
+	if (pass->told++ < KERNEL_REPAIRS_LOGGED)
+		log_line(pass->kernel->log, LOG_WARN, "%s -> bandwidth limit restored",
+			 difference->text);
+	else
+		pass->untold++;
+}
+
+static void repair_limits(struct kernel_pass *pass, const struct kernel_pod *pod)
+{
+	struct netlink *route = &pass->kernel->route;
+	struct err difference = { 0 }, err = { 0 };
+	int result = shaping_check(route, &pod->want, pod->ifindex, &difference);
+
+	if (result == 0)
+		return;
+	result = shaping_install(route, &pod->want, pod->ifindex, &err);
+	pass->kernel->sent++;
+	if (result == 0)
+		report_repair(pass, &difference);
+	else if (result != -ENODEV) /* else its pod has just ended */
+		kernel_fail(pass, &err);
+}
+
+void kernel_repair_limits(struct kernel_pass *pass)
+{
+	const struct kernel_pods *pods = &pass->kernel->pods;
+
+	for (size_t i = 0; i < pods->n; i++)
+		if (pods->by[KERNEL_BY_NAME].items[i]->ifindex != 0)
+			repair_limits(pass, pods->by[KERNEL_BY_NAME].items[i]);
+}
+
+/* A worker removes the ifb of a known pod, at its DEL or when its record expires. */
+void kernel_remove_stray_ifbs(struct kernel_pass *pass)
+{
+	size_t removals = 0;
+
+	for (size_t i = 0; i < pass->have.n; i++) {
+		const struct rtnl_link *link = &pass->have.links[i];
+		char host_if[IFNAME_LEN_MAX + 1];
+		struct kernel_pod *pod;
+
+		if (!shaping_is_ifb(link, host_if))
+			continue;
+		pod = kernel_pod_named(&pass->kernel->pods, host_if);
+		if (pod)
+			pod->had_ifb = true;
+		if (pod || kernel_link_named(&pass->have, host_if) || ++removals > REMOVALS_MAX)
+			continue;
+		log_line(pass->kernel->log, LOG_INFO, "ifb %s has no pod -> removing it",
+			 link->name);
+		kernel_send_if_full(pass);
+		rtnl_put_link(&pass->batch, RTM_DELLINK, link->ifindex, NULL, 0, 0,
+			      netlink_name_text, link->name);
+		netlink_batch_forgive(&pass->batch, ENODEV);
+		pass->removed++;
+	}
+	pass->again |= removals > REMOVALS_MAX;
+}

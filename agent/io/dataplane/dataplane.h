@@ -1,0 +1,120 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * Keeps the kernel's part of the data plane as the core wants it (struct forward).
+ *
+ * That is the tunnel, its FDB, neighbours and routes, the node's address, pods' host ends with
+ * routes and neighbours, forwarding per device, and the nftables table (ruleset/ruleset.h). A pass
+ * sends the difference between the want and what the kernel has. For changes of peers, it takes the
+ * want before them as what the kernel has, and costs what changed. An audit is a pass that reads
+ * everything: start, repair, restart and upgrade all use it. A pass adds and replaces before it
+ * removes, and never deletes an object to add it again. It touches only Weft's objects: routes of
+ * protocol 87, everything on weft-vx, weft-wg and weft-wg1 and on wf* and wb* links, and table inet
+ * weft. A pass without differences sends nothing.
+ *
+ * Runs on the loop's thread and needs CAP_NET_ADMIN only. A failed pass is reported, not returned
+ * as an error: the caller informs the core and tries again.
+ */
+#include "base/err.h"
+#include "core/api/action.h"
+#include "core/api/event.h"
+#include "io/netlink/conntrack.h"
+#include "io/netlink/netlink.h"
+
+struct kernel;
+struct log;
+struct nft;
+struct port_ways;
+
+/* Opens its sockets in the current network namespace. The log stays the caller's. */
+int kernel_new(struct log *log, struct kernel **ret, struct err *err);
+void kernel_free(struct kernel *kernel);
+
+/* Sets the wanted state. Copies the pods and borrows the ways, which passes and kernel_events()
+ * read. */
+void kernel_want(struct kernel *kernel, const struct forward *forward);
+/* Call these before a pod is wired or unwired. Only the second makes a pass due, which may
+ * wait until the runtime has its answer. */
+void kernel_want_pod(struct kernel *kernel, const struct wire_pod *pod);
+void kernel_forget_pod(struct kernel *kernel, const char *host_if);
+/* Puts the host ends of pods that were wired since the last call on the fast path, in one
+ * transaction. Pods work without it, so call this when their runtimes have their answers. */
+void kernel_list_new_ends(struct kernel *kernel);
+
+enum kernel_due {
+	KERNEL_DUE_NOTHING,
+	KERNEL_DUE_CHANGES,
+	KERNEL_DUE_AUDIT, /* after drift or many changes; the caller may let it wait for more */
+	KERNEL_DUE_NODE,  /* an audit, for a want that is not `peers_only` */
+};
+
+/* What the next pass will do. Ask after kernel_want(), after `drift`, and after a pass. */
+enum kernel_due kernel_due(const struct kernel *kernel);
+/* Makes the next pass an audit. Call it every 60 s, and to retry after a failure. */
+void kernel_audit(struct kernel *kernel);
+/* Returns true if it was an audit. With nothing due it only reads the table's counters; before the
+ * first kernel_want() it does nothing. */
+bool kernel_pass(struct kernel *kernel, struct kernel_report *ret);
+
+/* The number of changes that the last pass sent: 0 if all was as wanted. */
+uint32_t kernel_sent(const struct kernel *kernel);
+
+/* ---- what others did */
+
+/* Readable when the kernel reports something (an epoll descriptor over the monitors). */
+int kernel_events_fd(const struct kernel *kernel);
+
+struct kernel_news {
+	bool drift;    /* another program changed an object of ours: kernel_due() */
+	bool underlay; /* an address, link or route changed that may move it: host_underlay() */
+	bool pods;     /* notifications were lost, so any host end may have vanished */
+	/* The numbers of host ends that vanished; their names may be used again from now on. Valid
+	 * until the next call. */
+	size_t n_gone;
+	const uint32_t *gone;
+};
+
+/* Reads pending notifications without waiting. If more are left, the descriptor stays readable. */
+void kernel_events(struct kernel *kernel, struct kernel_news *ret);
+
+/* ---- pods */
+
+/* Lists each wf* link with its alias, route and MTU. The arrays are valid until the next call. */
+int kernel_pods(struct kernel *kernel, struct host_ends *ret, struct err *err);
+
+/* The number of a host end, or 0. Ask before kernel_forget_pod(): a question to the kernel would
+ * wait for the removal of the last pod, which holds the lock of all links (RTNL). */
+uint32_t kernel_end_of(struct kernel *kernel, const char *host_if);
+/* The number of the pod's ifb (bandwidth.h), or 0. Ask before kernel_forget_pod(): that saves a pod
+ * without limits the system call. */
+uint32_t kernel_ifb_of(struct kernel *kernel, const char *host_if);
+
+/* Installs the hostPorts of a pod that was just wired. */
+int kernel_open_ports(struct kernel *kernel, const struct wire_pod *pod, struct err *err);
+/* For CHECK: fails if the kernel's maps lack a hostPort of this pod. */
+int kernel_check_ports(struct kernel *kernel, const char *host_if, struct err *err);
+/* Ports of UDP and SCTP that were installed since they were last taken. Conntrack may still send
+ * their flows elsewhere. The second function adds them to *ret, sorted. */
+bool kernel_has_new_ports(const struct kernel *kernel);
+void kernel_take_new_ports(struct kernel *kernel, struct port_ways *ret);
+/* The same for routes that have gone to WireGuard. The caller owns *ret. */
+bool kernel_has_moves(const struct kernel *kernel);
+void kernel_take_moves(struct kernel *kernel, struct conntrack_moves *ret);
+
+/* The caller frees the array. */
+int kernel_found_routes(struct kernel *kernel, struct found_route **ret, size_t *ret_n,
+			struct err *err);
+/* The lane's device as of the last audit; 0: there is none. */
+uint32_t kernel_lane_index(const struct kernel *kernel, enum lane lane);
+/* LANE_TUNNEL for any link but the WireGuard devices. */
+enum lane kernel_lane_of(const struct kernel *kernel, uint32_t ifindex);
+
+bool kernel_has_flowtable(const struct kernel *kernel);
+/* NULL: there is no underlay yet. */
+const struct want_tunnel *kernel_wanted_tunnel(const struct kernel *kernel);
+/* Of the wanted pods' host ends, ascending. The caller frees the array. */
+uint32_t *kernel_end_numbers(const struct kernel *kernel, size_t *ret_n);
+
+/* The socket for requests by netlink/host.h and veth.h on the loop's thread. */
+struct netlink *kernel_route_socket(struct kernel *kernel);
+struct nft *kernel_nft(struct kernel *kernel);

@@ -1,0 +1,364 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Says which items the node, a way and a pod should have. A difference, an audit and the judging of
+ * a notification all ask here. Nothing is stored: the items of 10,000 peers would take 2.5 MB.
+ */
+#include "io/dataplane/private.h"
+
+#include <assert.h>
+#include <sys/socket.h>
+
+#include "io/dataplane/veth.h"
+#include "weft/net.h"
+
+#define METRIC_LAST   UINT32_MAX
+#define METRIC_USUAL6 1024 /* IPv6 makes this of 0 */
+
+enum source { OF_NODE, OF_UNREACHABLE, OF_WAY, OF_POD, SOURCES };
+enum { ITEMS_MAX = 5 }; /* of one source, or of one kind */
+enum { WG_PADDING = 16 };
+
+struct giving {
+	kernel_visit visit;
+	void *arg;
+	size_t slot, end;
+};
+
+static struct giving giving_of(enum source source, size_t number, kernel_visit visit, void *arg)
+{
+	size_t slot = (number * SOURCES + source) * ITEMS_MAX;
+
+	return (struct giving){ visit, arg, slot, slot + ITEMS_MAX };
+}
+
+static void give_item(struct giving *to, struct kernel_item item)
+{
+	assert(to->slot < to->end);
+	to->visit(to->arg, &item, to->slot++);
+}
+
+static void give_route(struct giving *to, struct rtnl_route route)
+{
+	route.type = route.type ? route.type : RTN_UNICAST;
+	route.protocol = RTNL_PROTOCOL_WEFT;
+	route.table = RT_TABLE_MAIN;
+	give_item(to, (struct kernel_item){ KERNEL_ROUTES, .route = route });
+}
+
+static void give_neigh(struct giving *to, struct rtnl_neigh neigh)
+{
+	give_item(to, (struct kernel_item){ neigh.family == AF_BRIDGE ? KERNEL_FDB : KERNEL_NEIGHS,
+					    .neigh = neigh });
+}
+
+/* The preferred source of routes. The kernel rejects an address that it does not have. */
+static struct ip source_of(const struct kernel *kernel)
+{
+	return ip_from4_or_none(kernel->tunnel ? kernel->want.node_ip : 0);
+}
+
+/* A route's MTU must never be above its device's: the kernel would believe it. */
+static uint32_t route_mtu(const struct kernel *kernel, const struct want_way *way)
+{
+	return way->mtu < kernel->tunnel_mtu ? way->mtu : 0;
+}
+
+/* ---- IPv6: a twin of each item, where the link can have it (protocol.md 3.9) */
+
+bool kernel_wants_ipv6(const struct kernel *kernel)
+{
+	return kernel->host_has_ipv6 && !prefix48_is_none(kernel->want.prefix6);
+}
+
+static bool tunnel_wants_ipv6(const struct kernel *kernel)
+{
+	return kernel_wants_ipv6(kernel) && kernel->tunnel_is_up && kernel->tunnel_has_ipv6;
+}
+
+static struct ip source6_of(const struct kernel *kernel)
+{
+	const struct forward *want = &kernel->want;
+
+	return ip6_of(want->prefix6, want->range, tunnel_wants_ipv6(kernel) ? want->node_ip : 0);
+}
+
+static struct ip_prefix twin_of_blocks(const struct kernel *kernel, struct prefix blocks)
+{
+	return ip6_of_blocks(kernel->want.prefix6, kernel->want.range, blocks);
+}
+
+static void give_hop6(struct giving *to, const struct kernel *kernel, const struct want_way *way)
+{
+	if (tunnel_wants_ipv6(kernel))
+		give_neigh(to, (struct rtnl_neigh){ .family = AF_INET6,
+						    .state = NUD_PERMANENT,
+						    .ifindex = kernel->tunnel,
+						    .ip = ip6_link_local(way->hop),
+						    .mac = way->mac });
+}
+
+static void give_pod6(struct giving *to, const struct kernel *kernel, const struct kernel_pod *pod)
+{
+	struct ip ip = ip6_of(kernel->want.prefix6, kernel->want.range, pod->want.ip);
+	struct giving addresses = *to;
+
+	if (!pod->want.ipv6 || pod->lacks_ipv6 || ip.len == 0)
+		return;
+	give_item(&addresses,
+		  (struct kernel_item){ KERNEL_ADDRESSES, .address = pods_gateway6(pod->ifindex) });
+	give_neigh(to, pods_neigh(pod->ifindex, ip, &pod->mac));
+	give_route(to, (struct rtnl_route){ .dst = ip_prefix_of_host(ip),
+					    .metric = METRIC_USUAL6,
+					    .oif = pod->ifindex,
+					    .src = source6_of(kernel) });
+}
+
+/* ---- the items */
+
+void kernel_wanted_of_node(const struct kernel *kernel, kernel_visit visit, void *arg)
+{
+	struct giving to = giving_of(OF_NODE, 0, visit, arg);
+	struct rtnl_address address = { .ifindex = kernel->tunnel,
+					.ip = source_of(kernel),
+					.len = 32 };
+
+	if (address.ip.len)
+		give_item(&to, (struct kernel_item){ KERNEL_ADDRESSES, .address = address });
+	/* A device without an address has a strict source check, whatever its setting says. */
+	for (enum lane lane = LANE_WG; address.ip.len && lane <= LANE_DETOUR; lane++)
+		if ((address.ifindex = kernel_lane_index(kernel, lane)) != 0)
+			give_item(&to,
+				  (struct kernel_item){ KERNEL_ADDRESSES, .address = address });
+	address = (struct rtnl_address){ .ifindex = kernel->tunnel,
+					 .ip = source6_of(kernel),
+					 .len = 128 };
+	if (address.ip.len)
+		give_item(&to, (struct kernel_item){ KERNEL_ADDRESSES, .address = address });
+	/* A host end answers ARP only for addresses whose route leads elsewhere. The pods' gateway
+	 * address exists nowhere, and the host may have no other route to it. If it has one, to a
+	 * device with that address, that route wins. */
+	if (kernel->tunnel_is_up && !kernel->leads_to_gateway)
+		give_route(&to, (struct rtnl_route){ .dst = { ip_from4(WEFT_POD_GATEWAY), 32 },
+						     .metric = METRIC_LAST,
+						     .scope = RT_SCOPE_LINK,
+						     .oif = kernel->tunnel });
+	for (size_t i = 0; i < kernel->want.n_unreachable; i++) {
+		to = giving_of(OF_UNREACHABLE, i, visit, arg);
+		give_route(&to,
+			   (struct rtnl_route){ .dst = ip_prefix_from4(kernel->want.unreachable[i]),
+						.metric = METRIC_LAST,
+						.type = RTN_UNREACHABLE });
+		if (kernel_wants_ipv6(kernel))
+			give_route(&to, (struct rtnl_route){
+						.dst = twin_of_blocks(kernel,
+								      kernel->want.unreachable[i]),
+						.metric = METRIC_LAST,
+						.type = RTN_UNREACHABLE });
+	}
+}
+
+/* Like the tunnel's, with the peer's card in place of its tunnel. Pods keep the tunnel's MTU. */
+static void give_direct(const struct kernel *kernel, const struct want_way *way, struct giving *to)
+{
+	uint32_t card = kernel_direct_card(kernel), mtu = route_mtu(kernel, way);
+
+	if (card == 0 || mac_is_zero(&way->card) || way->lane != LANE_TUNNEL || way->sealed)
+		return;
+	if (way->run.len)
+		give_route(to, (struct rtnl_route){ .dst = ip_prefix_from4(way->run),
+						    .metric = kernel_direct_metric(way),
+						    .oif = card,
+						    .via = ip_from4(way->hop),
+						    .src = source_of(kernel),
+						    .mtu = mtu ? mtu : kernel->tunnel_mtu,
+						    .onlink = true });
+	else
+		give_neigh(to, (struct rtnl_neigh){ .family = AF_INET,
+						    .state = NUD_PERMANENT,
+						    .protocol = RTNL_PROTOCOL_WEFT,
+						    .ifindex = card,
+						    .ip = ip_from4(way->hop),
+						    .mac = way->card });
+}
+
+/* WireGuard ignores the hop. It tells a restarted agent whose route this is. */
+static void give_run(struct giving *to, const struct kernel *kernel, const struct want_way *way)
+{
+	const struct kernel_wg_device *wg = kernel_wg_of_lane(kernel, way->lane);
+	struct rtnl_route route = { .dst = ip_prefix_from4(way->run),
+				    .metric = way->metric,
+				    .oif = kernel_lane_index(kernel, way->lane),
+				    .via = ip_from4(way->hop),
+				    .src = source_of(kernel),
+				    .mtu = route_mtu(kernel, way),
+				    .onlink = true };
+
+	if (way->lane == LANE_NONE || route.oif == 0 || (way->sealed && !wg))
+		return;
+	if (wg) /* it pads packets, but never beyond its device's MTU */
+		route.mtu = way->mtu < kernel->want.wg[way->lane - LANE_WG].mtu
+				    ? way->mtu / WG_PADDING * WG_PADDING
+				    : 0;
+	give_route(to, route);
+	if (!tunnel_wants_ipv6(kernel) || (wg && !wg->has_ipv6))
+		return;
+	if (route.mtu > 0 && route.mtu < IP6_MTU_MIN)
+		route.mtu = IP6_MTU_MIN; /* no sender goes lower; outer packets are fragmented */
+	route.dst = twin_of_blocks(kernel, way->run);
+	route.via = ip6_link_local(way->hop);
+	route.src = source6_of(kernel);
+	route.onlink = false;
+	give_route(to, route);
+}
+
+/* Behind the lane's route, where only a probe that names the tunnel finds it. Without the lane's
+ * device it would be the only route, and carry pods' packets. */
+static void give_standby(struct giving *to, const struct kernel *kernel, const struct want_way *way)
+{
+	if (way->standby && !way->sealed && kernel_wg_of_lane(kernel, way->lane) &&
+	    kernel_lane_index(kernel, way->lane) != 0)
+		give_route(to, (struct rtnl_route){ .dst = ip_prefix_from4(way->run),
+						    .metric = way->metric + 1,
+						    .oif = kernel->tunnel,
+						    .via = ip_from4(way->hop),
+						    .src = source_of(kernel),
+						    .onlink = true });
+}
+
+void kernel_wanted_of_way(const struct kernel *kernel, const struct want_way *way,
+			  kernel_visit visit, void *arg)
+{
+	struct giving to = giving_of(OF_WAY, way->number, visit, arg);
+
+	if (!way->dst.len || !kernel->tunnel_is_up)
+		return;
+	give_direct(kernel, way, &to);
+	if (way->run.len) {
+		give_run(&to, kernel, way);
+		give_standby(&to, kernel, way);
+		return;
+	}
+	give_hop6(&to, kernel, way);
+	give_neigh(&to, (struct rtnl_neigh){ .family = AF_BRIDGE,
+					     .state = NUD_PERMANENT,
+					     .flags = NTF_SELF,
+					     .ifindex = kernel->tunnel,
+					     .dst = way->dst,
+					     .mac = way->mac });
+	give_neigh(&to, (struct rtnl_neigh){ .family = AF_INET,
+					     .state = NUD_PERMANENT,
+					     .ifindex = kernel->tunnel,
+					     .ip = ip_from4(way->hop),
+					     .mac = way->mac });
+}
+
+static void items_of_pod(const struct kernel *kernel, size_t place, kernel_visit visit, void *arg)
+{
+	const struct kernel_pod *pod = kernel->pods.by[KERNEL_BY_IP].items[place];
+	struct giving to = giving_of(OF_POD, place, visit, arg);
+
+	if (pod->ifindex == 0 || pod->want.isolated)
+		return;
+	give_neigh(&to, pods_neigh(pod->ifindex, ip_from4(pod->want.ip), &pod->mac));
+	give_route(&to, (struct rtnl_route){ .dst = { ip_from4(pod->want.ip), 32 },
+					     .scope = RT_SCOPE_LINK,
+					     .oif = pod->ifindex,
+					     .src = source_of(kernel) });
+	give_pod6(&to, kernel, pod);
+}
+
+void kernel_wanted_each(const struct kernel *kernel, kernel_visit visit, void *arg)
+{
+	const struct want_ways *ways = &kernel->want.ways;
+	struct want_way way;
+
+	kernel_wanted_of_node(kernel, visit, arg);
+	for (size_t i = 0; i < kernel->pods.n; i++)
+		items_of_pod(kernel, i, visit, arg);
+	for (size_t cursor = 0; ways->next(ways->ways, &cursor, &way);)
+		kernel_wanted_of_way(kernel, &way, visit, arg);
+}
+
+/* ---- from a key to its source */
+
+struct prefix kernel_dst4(const struct kernel *kernel, const struct rtnl_route *route)
+{
+	const struct forward *want = &kernel->want;
+	const uint8_t *b = route->dst.ip.b;
+	unsigned len = route->dst.len <= 64 ? route->dst.len : 65;
+
+	if (route->dst.ip.len == 4)
+		return (struct prefix){ ip_to4(&route->dst.ip), route->dst.len };
+	if (!kernel_wants_ipv6(kernel) || len < 48 ||
+	    memcmp(b, &want->prefix6, sizeof(want->prefix6)) != 0)
+		return (struct prefix){ 0 };
+	return (struct prefix){ want->range.ip + (uint32_t)(b[6] << 8 | b[7]) * BLOCK_SIZE,
+				(uint8_t)(len + BLOCK_LEN - 64) };
+}
+
+/* The place of the pod that an item with this key may belong to. */
+static size_t place_of_pod(const struct kernel *kernel, const struct kernel_item *key)
+{
+	const struct kernel_pod *pod;
+
+	if (key->kind != KERNEL_ADDRESSES)
+		return kernel_pod_place(&kernel->pods,
+					ip_last4(key->kind == KERNEL_ROUTES ? &key->route.dst.ip
+									    : &key->neigh.ip));
+	pod = kernel_pod_on(&kernel->pods, key->address.ifindex);
+	return pod ? kernel_pod_place(&kernel->pods, pod->want.ip) : kernel->pods.n;
+}
+
+bool kernel_way_of(const struct kernel *kernel, const struct kernel_item *key, struct want_way *ret)
+{
+	const struct want_ways *ways = &kernel->want.ways;
+
+	if (key->kind == KERNEL_FDB)
+		return ways->by_mac(ways->ways, &key->neigh.mac, ret);
+	if (key->kind == KERNEL_NEIGHS)
+		return ways->by_hop(ways->ways, ip_last4(&key->neigh.ip), ret);
+	return key->kind == KERNEL_ROUTES &&
+	       ways->run_of(ways->ways, kernel_dst4(kernel, &key->route).ip, ret);
+}
+
+bool kernel_in_range(const struct kernel *kernel, const struct rtnl_route *route)
+{
+	struct prefix dst = kernel_dst4(kernel, route);
+
+	return dst.len >= kernel->want.range.len && prefix_has(kernel->want.range, dst.ip);
+}
+
+struct search {
+	const struct kernel_item *key;
+	struct kernel_wanted *ret;
+	bool found;
+};
+
+static void match_item(void *arg, const struct kernel_item *item, size_t slot)
+{
+	struct search *search = arg;
+
+	if (search->found || kernel_item_cmp(item, search->key) != 0)
+		return;
+	*search->ret = (struct kernel_wanted){ *item, slot };
+	search->found = true;
+}
+
+bool kernel_wanted_find(const struct kernel *kernel, const struct kernel_item *key,
+			struct kernel_wanted *ret)
+{
+	struct search search = { key, ret, false };
+	struct want_way way;
+	size_t place;
+
+	if (kernel_way_of(kernel, key, &way))
+		kernel_wanted_of_way(kernel, &way, match_item, &search);
+	if (search.found)
+		return true;
+	place = place_of_pod(kernel, key);
+	if (place < kernel->pods.n)
+		items_of_pod(kernel, place, match_item, &search);
+	if (!search.found && (key->kind == KERNEL_ROUTES || key->kind == KERNEL_ADDRESSES))
+		kernel_wanted_of_node(kernel, match_item, &search);
+	return search.found;
+}

@@ -1,0 +1,321 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Sends the difference between wanted and present items. An audit knows what is present from a
+ * dump. A pass for changes knows it from what was wanted before them.
+ */
+#include "io/dataplane/private.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include "base/vec.h"
+#include "io/dataplane/veth.h"
+
+enum put { PUT_REMOVE, PUT_ADD, PUT_REPLACE };
+
+static const struct {
+	enum drift_kind drift;
+	int gone; /* the errno when the item to remove is missing */
+} kinds[KERNEL_KINDS] = {
+	[KERNEL_ADDRESSES] = { DRIFT_ADDRESS, EADDRNOTAVAIL },
+	[KERNEL_FDB] = { DRIFT_FDB, ENOENT },
+	[KERNEL_NEIGHS] = { DRIFT_NEIGHBOUR, ENOENT },
+	[KERNEL_ROUTES] = { DRIFT_ROUTE, ESRCH },
+};
+
+/* ---- changes of the want */
+
+void kernel_note_change(struct kernel *kernel, struct kernel_change change)
+{
+	if (kernel->n_changes == KERNEL_CHANGES_MAX) {
+		kernel->is_known = false;
+		kernel_doubt(kernel);
+		return;
+	}
+	change.order = (uint32_t)kernel->n_changes;
+	kernel->changes = vec_reserve(kernel->changes, &kernel->cap_changes, kernel->n_changes + 1,
+				      sizeof(change));
+	kernel->changes[kernel->n_changes++] = change;
+	kernel_owe(kernel, KERNEL_DUE_CHANGES);
+}
+
+static void note_before(void *kernel, const struct kernel_item *item, size_t slot)
+{
+	(void)slot;
+	kernel_note_change(kernel, (struct kernel_change){ .item = *item, .had = true });
+}
+
+static void note_after(void *kernel, const struct kernel_item *item, size_t slot)
+{
+	(void)slot;
+	kernel_note_change(kernel, (struct kernel_change){ .item = *item });
+}
+
+void kernel_note_node(struct kernel *kernel, bool before)
+{
+	kernel_wanted_of_node(kernel, before ? note_before : note_after, kernel);
+}
+
+void kernel_note_mac(struct kernel *kernel, const struct kernel_pod *pod)
+{
+	struct ip ip = ip6_of(kernel->want.prefix6, kernel->want.range, pod->want.ip);
+	struct kernel_item twin = { KERNEL_NEIGHS,
+				    .neigh = pods_neigh(pod->ifindex, ip, &pod->mac) };
+
+	kernel_note_change(kernel, (struct kernel_change){ .item = twin });
+}
+
+/* Only a dump shows what the kernel has of a peer that is not heard of. */
+static bool needs_dump(const struct kernel *kernel, const struct way_change *change)
+{
+	const struct want_ways *ways = &kernel->want.ways;
+	struct want_way now;
+
+	return bitmap_test(&kernel->spared, change->way.hop & UINT16_MAX) ||
+	       (change->way.dst.len && ways->by_hop(ways->ways, change->way.hop, &now) &&
+		!now.dst.len);
+}
+
+void kernel_note_ways(struct kernel *kernel, const struct forward *forward)
+{
+	const struct way_change *changes = forward->changes;
+
+	for (size_t i = 0; i < forward->n_changes; i++) {
+		kernel->spared_changed |= needs_dump(kernel, &changes[i]);
+		kernel_wanted_of_way(kernel, &changes[i].way,
+				     changes[i].before ? note_before : note_after, kernel);
+	}
+	kernel->is_known &= !forward->too_many;
+	if (!kernel->is_known || kernel->spared_changed)
+		kernel_doubt(kernel);
+	kernel_wg_note_ways(kernel, forward->n_changes, changes);
+	kernel_table_note_ways(kernel, forward->n_changes, changes);
+}
+
+static int compare_changes(const void *a, const void *b)
+{
+	const struct kernel_change *x = a, *y = b;
+	int result = kernel_item_cmp(&x->item, &y->item);
+
+	return result ? result : (int)x->order - (int)y->order;
+}
+
+void kernel_sort_changes(struct kernel *kernel)
+{
+	struct kernel_change *changes = kernel->changes;
+	size_t kept = 0;
+
+	if (kernel->n_changes == 0)
+		return;
+	qsort(changes, kernel->n_changes, sizeof(*changes), compare_changes);
+	for (size_t i = 1; i < kernel->n_changes; i++)
+		if (kernel_item_cmp(&changes[kept].item, &changes[i].item) != 0)
+			changes[++kept] = changes[i];
+	kernel->n_changes = kept + 1;
+}
+
+static const struct kernel_change *find_change(const struct kernel *kernel,
+					       const struct kernel_item *key)
+{
+	return kernel->n_changes ? bsearch(key, kernel->changes, kernel->n_changes,
+					   sizeof(*kernel->changes), kernel_item_cmp)
+				 : NULL;
+}
+
+/* ---- one item */
+
+static void put_route(struct netlink_batch *batch, enum put how, const struct kernel_item *item)
+{
+	static const uint16_t flags[] = {
+		[PUT_ADD] = NLM_F_CREATE | NLM_F_EXCL,
+		[PUT_REPLACE] = NLM_F_CREATE | NLM_F_REPLACE,
+	};
+
+	rtnl_put_route(batch, how ? RTM_NEWROUTE : RTM_DELROUTE, flags[how], &item->route,
+		       kernel_item_name, item);
+	netlink_batch_explain(batch, EEXIST, RTNL_ROUTE_IN_THE_WAY);
+}
+
+static void put_item(struct kernel_pass *pass, enum put how, const struct kernel_item *original)
+{
+	struct netlink_batch *batch = &pass->batch;
+	struct kernel_item *item;
+
+	kernel_send_if_full(pass);
+	item = &pass->items[batch->n];
+	*item = *original;
+	bitmap_set(&pass->has_item, batch->n);
+	if (item->kind == KERNEL_ROUTES && how != PUT_REMOVE)
+		kernel_wg_note_route(pass->kernel, &item->route);
+	if (item->kind == KERNEL_ROUTES)
+		put_route(batch, how, item);
+	else if (item->kind == KERNEL_ADDRESSES)
+		rtnl_put_address(batch, how ? RTM_NEWADDR : RTM_DELADDR, &item->address,
+				 kernel_item_name, item);
+	else if (how && kernel_item_returns(item))
+		pods_put_neigh(batch, &item->neigh, kernel_item_name, item);
+	else
+		rtnl_put_neigh(batch, how ? RTM_NEWNEIGH : RTM_DELNEIGH, &item->neigh,
+			       kernel_item_name, item);
+	if (how == PUT_REMOVE)
+		netlink_batch_forgive(batch, kinds[item->kind].gone);
+	else if (kernel_pod_on(&pass->kernel->pods, kernel_item_link(item)))
+		netlink_batch_forgive(batch, ENODEV); /* the pod may have ended meanwhile */
+}
+
+/* Counts the last message as a repair if another program caused the difference. */
+static bool note_drift(struct kernel_pass *pass, const struct kernel_item *item, const char *story)
+{
+	const struct kernel_change *change;
+	char name[128] = "";
+
+	if (!pass->judging || kernel_state_find(&pass->kernel->refused, item))
+		return false;
+	change = find_change(pass->kernel, item);
+	if (change && !change->drift)
+		return false;
+	if (pass->told < KERNEL_REPAIRS_LOGGED)
+		kernel_item_name(item, name, sizeof(name));
+	kernel_note_repair(pass, kinds[item->kind].drift, "%s %s", name, story);
+	return true;
+}
+
+static void install_item(struct kernel_pass *pass, const struct kernel_item *want,
+			 const struct kernel_item *have)
+{
+	/* The kernel gives no destination to an entry that names a group of next hops. */
+	if (have && have->kind == KERNEL_FDB && !have->neigh.dst.len)
+		put_item(pass, PUT_REMOVE, have);
+	put_item(pass, have ? PUT_REPLACE : PUT_ADD, want);
+	if (have && !note_drift(pass, want, "changed by another program -> restored"))
+		pass->changed++;
+	if (!have && !note_drift(pass, want, "deleted by another program -> restored"))
+		pass->added++;
+	if (want->kind == KERNEL_ADDRESSES)
+		pass->judging = false; /* the routes that prefer it went with it */
+}
+
+static bool is_on_host_end(const struct kernel_pass *pass, const struct kernel_item *item)
+{
+	uint32_t link = kernel_item_link(item);
+
+	return link != pass->have.tunnel && kernel_lane_of(pass->kernel, link) == LANE_TUNNEL &&
+	       kernel_is_ours(&pass->have, link);
+}
+
+static void remove_item(struct kernel_pass *pass, const struct kernel_item *item)
+{
+	/* What is on a host end comes and goes with the pod. But it never has an IPv4 address. */
+	bool of_pod = (item->kind != KERNEL_ADDRESSES || item->address.ip.len == 16) &&
+		      is_on_host_end(pass, item);
+
+	put_item(pass, PUT_REMOVE, item);
+	if (of_pod || pass->kernel->spared_changed ||
+	    !note_drift(pass, item, "added by another program -> removed"))
+		pass->removed++;
+}
+
+/* ---- a pass for changes */
+
+static const struct kernel_item *presumed_item(const struct kernel *kernel,
+					       const struct kernel_change *change)
+{
+	return change->had && !kernel_state_find(&kernel->refused, &change->item) ? &change->item
+										  : NULL;
+}
+
+/* Add before removing, in the order of kinds, and remove in the opposite order: new routes stand
+ * before old ones go, and no route lacks its neighbour. */
+void kernel_repair_changes(struct kernel_pass *pass)
+{
+	struct kernel *kernel = pass->kernel;
+	struct kernel_wanted wanted;
+
+	for (size_t i = 0; i < kernel->n_changes; i++) {
+		const struct kernel_change *change = &kernel->changes[i];
+		const struct kernel_item *have = presumed_item(kernel, change);
+
+		if (!kernel_wanted_find(kernel, &change->item, &wanted))
+			continue;
+		pass->wanted += !change->had && !kernel_item_returns(&wanted.item);
+		/* Two peers may have one MAC, and the kernel the other one's entry. */
+		if (!have || have->kind == KERNEL_FDB || !kernel_item_same(&wanted.item, have))
+			install_item(pass, &wanted.item, have);
+	}
+	for (size_t i = kernel->n_changes; i-- > 0;) {
+		const struct kernel_change *change = &kernel->changes[i];
+
+		if ((change->had || change->item.kind == KERNEL_FDB) &&
+		    !kernel_wanted_find(kernel, &change->item, &wanted)) {
+			pass->wanted -= change->had;
+			remove_item(pass, &change->item);
+		}
+	}
+}
+
+/* ---- an audit */
+
+/* With its last IPv4 address a link loses its routes and neighbours (fib_disable_ip). So these
+ * addresses go first, and the rest of the pass installs the others again. */
+void kernel_remove_last_addresses(struct kernel_pass *pass)
+{
+	const struct kernel_state *have = &pass->have.state;
+	bool any = false;
+
+	for (size_t i = 0; i < have->n && have->items[i].kind == KERNEL_ADDRESSES; i++) {
+		const struct kernel_item *item = &have->items[i];
+		bool on_host_end = is_on_host_end(pass, item);
+
+		if (item->address.ip.len == 16 ||
+		    (!on_host_end && !pass->kernel->want.node_ip_lost))
+			continue;
+		if (item->address.ifindex == pass->have.tunnel)
+			log_line(pass->kernel->log, LOG_INFO,
+				 "this node owns no block -> its node address is removed");
+		remove_item(pass, item);
+		any = true;
+	}
+	pass->judging &= !any;
+}
+
+static void repair_wanted(void *arg, const struct kernel_item *want, size_t slot)
+{
+	struct kernel_pass *pass = arg;
+	const struct kernel_item *have;
+	struct kernel_wanted first;
+
+	pass->wanted++;
+	if (bitmap_test(&pass->have.as_wanted[want->kind], slot))
+		return;
+	/* Two peers may have one MAC. */
+	if (want->kind == KERNEL_FDB && kernel_wanted_find(pass->kernel, want, &first) &&
+	    first.slot != slot)
+		return;
+	have = kernel_state_find(&pass->have.state, want);
+	if (have || !kernel_item_returns(want) || find_change(pass->kernel, want))
+		install_item(pass, want, have);
+}
+
+/* Old addresses go last, because routes that still prefer them go too. */
+void kernel_repair_all(struct kernel_pass *pass)
+{
+	const struct kernel_state *have = &pass->have.state;
+	struct kernel_wanted wanted;
+
+	kernel_wanted_each(pass->kernel, repair_wanted, pass);
+	for (size_t i = have->n; i-- > 0;) {
+		const struct kernel_item *item = &have->items[i];
+
+		if (!kernel_wanted_find(pass->kernel, item, &wanted)) {
+			remove_item(pass, item);
+		} else if (item->kind != KERNEL_ROUTES) {
+			continue;
+		} else if (bitmap_test(&pass->have.as_wanted[item->kind], wanted.slot)) {
+			/* A second route with our key. The kernel may delete the wrong one. */
+			remove_item(pass, item);
+			pass->again = true;
+		} else if (i > 0 && kernel_item_cmp(item, item - 1) == 0) {
+			pass->again = true;
+		}
+	}
+}

@@ -1,0 +1,332 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "io/dataplane/private.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+
+#include "base/text.h"
+#include "base/vec.h"
+#include "weft/net.h"
+
+static int compare_names(const void *a, const void *b)
+{
+	return strcmp(((const struct rtnl_link *)a)->name, ((const struct rtnl_link *)b)->name);
+}
+
+static int compare_indices(const void *a, const void *b)
+{
+	uint32_t x = *(const uint32_t *)a, y = *(const uint32_t *)b;
+
+	return x < y ? -1 : x > y;
+}
+
+const struct rtnl_link *kernel_link_named(const struct kernel_have *have, const char *name)
+{
+	struct rtnl_link key;
+
+	if (have->n == 0)
+		return NULL;
+	memset(key.name, 0, sizeof(key.name));
+	memcpy(key.name, name, strnlen(name, IFNAME_LEN_MAX));
+	return bsearch(&key, have->links, have->n, sizeof(key), compare_names);
+}
+
+const struct rtnl_link *kernel_link_indexed(const struct kernel_have *have, uint32_t ifindex)
+{
+	for (size_t i = 0; i < have->n; i++)
+		if (have->links[i].ifindex == ifindex)
+			return &have->links[i];
+	return NULL;
+}
+
+bool kernel_is_ours(const struct kernel_have *have, uint32_t ifindex)
+{
+	return have->n_ours > 0 &&
+	       bsearch(&ifindex, have->ours, have->n_ours, sizeof(ifindex), compare_indices);
+}
+
+static void take_link(void *arg, const struct nlmsghdr *message)
+{
+	struct kernel_have *have = arg;
+
+	have->links = vec_reserve(have->links, &have->cap, have->n + 1, sizeof(*have->links));
+	if (rtnl_read_link(message, &have->links[have->n]))
+		have->n++;
+}
+
+/* A renamed tunnel is still the tunnel, and holds its VNI and port. Its number or MAC tells. */
+static void find_renamed_tunnel(struct kernel_have *have, const struct kernel *kernel)
+{
+	const struct want_tunnel *want = &kernel->want.tunnel;
+	struct rtnl_link *found = NULL;
+
+	for (size_t i = 0; i < have->n; i++) {
+		struct rtnl_link *link = &have->links[i];
+
+		if (strcmp(link->name, want->name) == 0)
+			return;
+		if (strcmp(link->kind, "vxlan") == 0 &&
+		    (link->ifindex == kernel->tunnel ||
+		     memcmp(&link->mac, &want->mac, sizeof(want->mac)) == 0))
+			found = link;
+	}
+	if (!found)
+		return;
+	memcpy(found->name, want->name, sizeof(found->name));
+	found->renamed = true;
+}
+
+/* A host end that has lost both its name and its alias is known by its number alone. */
+static void find_renamed_ends(struct kernel_have *have, const struct kernel *kernel)
+{
+	for (size_t i = 0; i < have->n; i++) {
+		struct rtnl_link *link = &have->links[i];
+		const struct kernel_pod *pod = kernel_pod_on(&kernel->pods, link->ifindex);
+
+		if (!pod || strcmp(link->name, pod->want.host_if) == 0)
+			continue;
+		memcpy(link->name, pod->want.host_if, sizeof(link->name));
+		link->renamed = true;
+	}
+}
+
+static void forget_links(void *arg)
+{
+	((struct kernel_have *)arg)->n = 0;
+}
+
+int kernel_dump_links(struct netlink *nl, const char *tunnel, struct kernel_have *have,
+		      struct err *err)
+{
+	struct rtnl_route out;
+	struct err no_route = { 0 };
+	const struct rtnl_link *link;
+	int result;
+
+	have->n = have->n_ours = 0;
+	result = rtnl_dump_links(nl, take_link, forget_links, have, err);
+	if (result < 0)
+		return result;
+	if (have->expected) {
+		find_renamed_tunnel(have, have->expected);
+		find_renamed_ends(have, have->expected);
+	}
+	if (have->n > 0)
+		qsort(have->links, have->n, sizeof(*have->links), compare_names);
+	have->ours = vec_reserve(have->ours, &have->cap_ours, have->n + 1, sizeof(*have->ours));
+	link = kernel_link_named(have, tunnel);
+	have->tunnel = link && strcmp(link->kind, "vxlan") == 0 ? link->ifindex : 0;
+	for (size_t i = 0; i < have->n; i++)
+		if (have->links[i].ifindex == have->tunnel ||
+		    rtnl_is_host_end(have->links[i].name) ||
+		    (have->expected && rtnl_lane_of(&have->links[i]) != LANE_TUNNEL))
+			have->ours[have->n_ours++] = have->links[i].ifindex;
+	if (have->n_ours > 0)
+		qsort(have->ours, have->n_ours, sizeof(*have->ours), compare_indices);
+	/* Asking for one route is cheaper than reading a table of unknown size. */
+	have->way_out = rtnl_find_route(nl, ip_from4(RTNL_SOMEWHERE_OUTSIDE), &out, &no_route) == 0
+				? out.oif
+				: 0;
+	/* Asked for the address beside it: to the very one there may be a route of ours. */
+	have->leads_to_gateway = rtnl_match_route(nl, ip_from4(WEFT_POD_GATEWAY ^ 1), &out, NULL) ==
+					 0 &&
+				 out.dst.len > 0;
+	return 0;
+}
+
+/* ---- items */
+
+/* Spares the routes of peers that we have not heard of yet, with their neighbours and forwarding
+ * entries. Routes are read first. */
+static bool spare_item(struct kernel_have *have, const struct kernel_item *item)
+{
+	struct bitmap *hops = &have->expected->spared;
+	struct want_way way;
+
+	if (!kernel_way_of(have->expected, item, &way) || way.dst.len)
+		return false;
+	if (item->kind == KERNEL_ROUTES) {
+		enum lane lane = kernel_lane_of(have->expected, item->route.oif);
+
+		if (ip_last4(&item->route.via) != way.hop || (way.sealed && lane == LANE_TUNNEL) ||
+		    kernel_dst4(have->expected, &item->route).len < way.run.len)
+			return false;
+		if (lane != LANE_TUNNEL)
+			have->spares_wg[lane - LANE_WG] = true;
+		bitmap_set(hops, way.hop & UINT16_MAX);
+		return true;
+	}
+	if (item->neigh.protocol == RTNL_PROTOCOL_WEFT) {
+		have->cards = vec_reserve(have->cards, &have->cap_cards, have->n_cards + 1,
+					  sizeof(*have->cards));
+		have->cards[have->n_cards++] = item->neigh.mac;
+		bitmap_set(hops, way.hop & UINT16_MAX);
+		return true;
+	}
+	if (!bitmap_test(hops, way.hop & UINT16_MAX) ||
+	    memcmp(&item->neigh.mac, &way.mac, sizeof(way.mac)) != 0)
+		return false;
+	if (item->kind == KERNEL_FDB && item->neigh.dst.len) {
+		have->spared = vec_reserve(have->spared, &have->cap_spared, have->n_spared + 1,
+					   sizeof(*have->spared));
+		have->spared[have->n_spared++] =
+			(struct kernel_spared){ item->neigh.dst, way.sealed };
+	}
+	return true;
+}
+
+/* Keeps the node's address while we do not know it, and the peers' objects while we have no ledger
+ * or the tunnel is down. A WireGuard device that is not in order keeps its address. */
+static bool keep_item(struct kernel_have *have, const struct kernel_item *item)
+{
+	const struct kernel *kernel = have->expected;
+	const struct kernel_wg_device *wg =
+		kernel_wg_of_lane(kernel, kernel_lane_of(kernel, kernel_item_link(item)));
+
+	if (!wg && (have->tunnel == 0 || (kernel_item_link(item) != have->tunnel &&
+					  !kernel_direct_may_stay(kernel, item))))
+		return false;
+	if (item->kind == KERNEL_ADDRESSES)
+		return (kernel->want.node_ip == 0 || (wg && !wg->up)) && !kernel->want.node_ip_lost;
+	return !kernel->want.peers_known || !kernel->tunnel_is_up || spare_item(have, item);
+}
+
+static void note_item(struct kernel_have *have, const struct kernel_item *item)
+{
+	struct kernel_wanted wanted;
+	bool is_wanted = have->expected && kernel_wanted_find(have->expected, item, &wanted);
+
+	if (is_wanted && kernel_item_same(&wanted.item, item))
+		bitmap_set(&have->as_wanted[item->kind], wanted.slot);
+	else if (is_wanted || !have->expected || !keep_item(have, item))
+		kernel_state_add(&have->state, item);
+}
+
+/* A longer prefix wins against our route, and so does a metric that is not higher. */
+static void note_foreign_route(struct kernel_have *have, const struct kernel_item *item)
+{
+	struct kernel *kernel = have->expected;
+	const struct rtnl_route *route = &item->route;
+	struct kernel_wanted wanted;
+	struct kernel_item ours = *item;
+	struct want_way way;
+	char name[128], theirs[TEXT_IP_MAX + sizeof("/128")];
+	uint8_t len;
+
+	if (!kernel || !kernel_in_range(kernel, route))
+		return;
+	kernel->has_foreign_routes = true;
+	len = kernel_dst4(kernel, route).len;
+	if (kernel_way_of(kernel, item, &way) &&
+	    (len > way.run.len || (len == way.run.len && route->metric <= way.metric)))
+		ours.route = (struct rtnl_route){
+			.dst = route->dst.ip.len == 4 ? ip_prefix_from4(way.run)
+						      : ip6_of_blocks(kernel->want.prefix6,
+								      kernel->want.range, way.run),
+			.metric = way.metric,
+		};
+	if (have->shadowing.code || !kernel_wanted_find(kernel, &ours, &wanted) ||
+	    wanted.item.route.type != RTN_UNICAST)
+		return;
+	kernel_item_name(&wanted.item, name, sizeof(name));
+	snprintf(theirs, sizeof(theirs), "%s/%u",
+		 text_ip(TEXT_BUF(IP), route->dst.ip.b, route->dst.ip.len), route->dst.len);
+	/* The kernel's own route serves a link that the machine may need. */
+	if (route->protocol == RTPROT_KERNEL)
+		err_refuse(&have->shadowing, EEXIST,
+			   "%s: a link of this host is in %s: give it a network outside the range",
+			   name, theirs);
+	else
+		err_refuse(&have->shadowing, EEXIST,
+			   "%s: another program's route to %s is in the way: run 'ip route del "
+			   "%s proto %u'",
+			   name, theirs, theirs, route->protocol);
+}
+
+static void take_item(void *arg, const struct nlmsghdr *message)
+{
+	struct kernel_have *have = arg;
+	struct kernel_item item;
+
+	if (!kernel_item_read(message, &item) || !kernel_item_is_managed(&item))
+		return;
+	if (item.kind == KERNEL_ROUTES && item.route.protocol != RTNL_PROTOCOL_WEFT) {
+		note_foreign_route(have, &item);
+	} else if (kernel_item_returns(&item)) {
+		/* The kernel creates these by itself: a wanted entry simply replaces them. */
+		if (have->expected)
+			kernel_pods_learn(&have->expected->pods, &item.neigh);
+	} else if (item.kind == KERNEL_ROUTES || kernel_is_ours(have, kernel_item_link(&item)) ||
+		   (item.kind == KERNEL_NEIGHS && item.neigh.protocol == RTNL_PROTOCOL_WEFT)) {
+		note_item(have, &item);
+	}
+}
+
+/* Kinds are read one after the other. */
+static void forget_kind(void *arg)
+{
+	struct kernel_have *have = arg;
+
+	while (have->state.n > 0 && have->state.items[have->state.n - 1].kind == have->reading)
+		have->state.n--;
+	bitmap_done(&have->as_wanted[have->reading]);
+	if (have->reading == KERNEL_FDB)
+		have->n_spared = 0;
+	if (have->reading == KERNEL_NEIGHS)
+		have->n_cards = 0;
+}
+
+static int dump_kind(struct netlink *nl, struct kernel_have *have, enum kernel_kind kind,
+		     struct err *err)
+{
+	struct kernel *kernel = have->expected;
+	/* The host may have a million routes, so the kernel filters them if that is enough. */
+	uint8_t protocol = kernel && kernel->has_foreign_routes ? 0 : RTNL_PROTOCOL_WEFT;
+	int result;
+
+	have->reading = kind;
+	forget_kind(have);
+	if (kind == KERNEL_ADDRESSES)
+		return rtnl_dump_addresses(nl, AF_UNSPEC, take_item, forget_kind, have, err);
+	if (kind == KERNEL_NEIGHS)
+		return rtnl_dump_neighs(nl, AF_UNSPEC, 0, take_item, forget_kind, have, err);
+	if (kind == KERNEL_FDB)
+		return have->tunnel ? rtnl_dump_neighs(nl, AF_BRIDGE, have->tunnel, take_item,
+						       forget_kind, have, err)
+				    : 0;
+	if (kernel)
+		kernel->has_foreign_routes = false;
+	result = rtnl_dump_routes(nl, AF_UNSPEC, protocol, take_item, forget_kind, have, err);
+	if (kernel && result < 0)
+		kernel->has_foreign_routes = true;
+	return result;
+}
+
+int kernel_dump_state(struct netlink *nl, struct kernel_have *have, struct err *err)
+{
+	int result = 0;
+
+	have->state.n = 0;
+	have->shadowing.code = 0;
+	memset(have->spares_wg, 0, sizeof(have->spares_wg));
+	if (have->expected)
+		bitmap_done(&have->expected->spared);
+	for (int kind = KERNEL_KINDS; result == 0 && kind-- > 0;)
+		result = dump_kind(nl, have, (enum kernel_kind)kind, err);
+	kernel_state_sort(&have->state);
+	return result;
+}
+
+void kernel_have_done(struct kernel_have *have)
+{
+	for (int kind = 0; kind < KERNEL_KINDS; kind++)
+		bitmap_done(&have->as_wanted[kind]);
+	free(have->links);
+	free(have->ours);
+	free(have->spared);
+	free(have->cards);
+	kernel_state_done(&have->state);
+	*have = (struct kernel_have){ 0 };
+}

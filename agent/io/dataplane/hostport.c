@@ -1,0 +1,324 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Turns the pods' hostPorts and the node's addresses into the elements of ruleset/hostport.h. Each
+ * change makes the whole list anew. Nothing here runs on a node where no pod has a port.
+ */
+#include "io/dataplane/private.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/socket.h>
+
+#include "base/text.h"
+#include "base/vec.h"
+#include "base/xalloc.h"
+#include "io/dataplane/veth.h"
+#include "io/ruleset/hostport.h"
+
+enum { LOOPBACK = 0x7f000001 };
+
+/* ---- the node's addresses */
+
+struct listing {
+	struct kernel_ports *ports;
+	uint32_t services; /* the device with the addresses of all Services; or 0 */
+};
+
+static void take_address(void *arg, const struct nlmsghdr *message)
+{
+	const struct listing *listing = arg;
+	struct kernel_ports *ports = listing->ports;
+	struct rtnl_address address;
+
+	if (!rtnl_read_address(message, &address) || address.ifindex == listing->services ||
+	    !ip_is_host(&address.ip))
+		return;
+	ports->ips = vec_reserve(ports->ips, &ports->cap_ips, ports->n_ips + 1, sizeof(address.ip));
+	ports->ips[ports->n_ips++] = address.ip;
+}
+
+static void forget_addresses(void *arg)
+{
+	((struct listing *)arg)->ports->n_ips = 0;
+}
+
+static int read_addresses(struct kernel *kernel, struct err *err)
+{
+	struct listing listing = { &kernel->ports };
+	int result = rtnl_find_link(&kernel->route, "kube-ipvs0", &listing.services, err);
+
+	if (result < 0) /* else a port would take each Service's */
+		return result;
+	forget_addresses(&listing);
+	result = rtnl_dump_addresses(&kernel->route, AF_UNSPEC, take_address, forget_addresses,
+				     &listing, err);
+	kernel->ports.knows_ips = result == 0;
+	return result < 0 ? err_wrap(err, "read the node's addresses for hostPorts") : 0;
+}
+
+bool kernel_ports_heard(struct kernel *kernel, const struct rtnl_address *address)
+{
+	if (!ip_is_host(&address->ip))
+		return false;
+	kernel->ports.knows_ips = false;
+	if (kernel->pods.n_with_ports > 0)
+		kernel_owe(kernel, KERNEL_DUE_CHANGES);
+	return kernel->pods.n_with_ports > 0;
+}
+
+/* ---- the want */
+
+static void add_way(struct port_ways *ways, const struct kernel *kernel, const struct want_pod *pod,
+		    const struct host_port *port, struct ip ip)
+{
+	const struct ip *named = &port->host_ip;
+	struct port_way way = {
+		.ip = ip,
+		.pod_ip = ip.len == 4 ? ip_from4(pod->ip)
+				      : ip6_of(kernel->want.prefix6, kernel->want.range, pod->ip),
+		.protocol = port->protocol,
+		.port = port->port,
+		.pod_port = port->pod_port,
+		.rank = (uint8_t)(ip_is_any(named) + (named->len == 0)),
+	};
+
+	if (ip.len == 0 || (ip.len == 16 && (!pod->ipv6 || way.pod_ip.len == 0)))
+		return;
+	if (named->len == 0 || (named->len == ip.len && (ip_is_any(named) || ip_eq(named, &ip))))
+		port_ways_add(ways, &way);
+}
+
+/* An audit gives the tunnel its addresses only after the table. Other addresses of the loopback
+ * belong to programs such as systemd-resolved, unless a port names one. */
+static void add_ways(struct port_ways *ways, const struct kernel *kernel,
+		     const struct want_pod *pod, const struct host_port *port)
+{
+	const struct forward *want = &kernel->want;
+
+	for (size_t i = 0; i < kernel->ports.n_ips; i++)
+		add_way(ways, kernel, pod, port, kernel->ports.ips[i]);
+	add_way(ways, kernel, pod, port, ip_from4_or_none(want->node_ip));
+	add_way(ways, kernel, pod, port, ip6_of(want->prefix6, want->range, want->node_ip));
+	add_way(ways, kernel, pod, port,
+		ip_is_loopback4(&port->host_ip) ? port->host_ip : ip_from4(LOOPBACK));
+}
+
+/* The client of a TCP connection begins a new one by itself. */
+static void note_new(struct kernel_ports *ports, struct port_way *way)
+{
+	way->is_new = way->protocol != PROTOCOL_TCP;
+	ports->has_new |= way->is_new;
+}
+
+static void replace_ways(struct kernel *kernel, struct port_ways ways)
+{
+	struct kernel_ports *ports = &kernel->ports;
+	bool changed = ways.n != ports->ways.n;
+
+	for (size_t i = 0; i < ways.n; i++) {
+		const struct port_way *old = port_ways_find_same(&ports->ways, &ways.items[i]);
+
+		changed |= !old;
+		if (!old || old->is_new)
+			note_new(ports, &ways.items[i]);
+	}
+	port_ways_done(&ports->ways);
+	ports->ways = ways;
+	if (changed)
+		nft_want_ports(kernel->nft, &ways);
+}
+
+int kernel_ports_follow(struct kernel *kernel, struct err *err)
+{
+	struct kernel_pods *pods = &kernel->pods;
+	bool reading = pods->n_with_ports > 0 && !kernel->ports.knows_ips;
+	struct port_ways ways = { 0 };
+
+	if (!pods->ports_changed && !reading)
+		return 0;
+	if (reading && read_addresses(kernel, err) < 0)
+		return -err->code;
+	pods->ports_changed = false;
+	for (size_t i = 0; i < pods->n; i++) {
+		const struct want_pod *pod = &pods->by[KERNEL_BY_NAME].items[i]->want;
+
+		/* The address of an isolated pod may be another node's by now. */
+		for (size_t k = 0; k < pod->n_ports && !pod->isolated; k++)
+			add_ways(&ways, kernel, pod, &pod->ports[k]);
+	}
+	port_ways_sort(&ways);
+	replace_ways(kernel, ways);
+	return 0;
+}
+
+void kernel_ports_done(struct kernel_ports *ports)
+{
+	port_ways_done(&ports->ways);
+	free(ports->ips);
+	free(ports->found);
+}
+
+/* ---- from the node's loopback */
+
+static bool serves_loopback(const struct want_pod *pod)
+{
+	for (size_t i = 0; i < pod->n_ports; i++) {
+		const struct ip *named = &pod->ports[i].host_ip;
+
+		if (named->len != 16 && (ip_is_any(named) || ip_is_loopback4(named)))
+			return true;
+	}
+	return false;
+}
+
+/* Without this setting no packet from 127.0.0.1 leaves by the host end. With it, only our table
+ * keeps the pod from the node's loopback (CVE-2020-8558), so the table must be in place. */
+static void put_localnet(struct netlink_batch *batch, const char *host_if)
+{
+	static const struct rtnl_setting on = { IPV4_DEVCONF_ROUTE_LOCALNET, 1 };
+
+	rtnl_put_settings(rtnl_put_link(batch, RTM_SETLINK, 0, host_if, 0, 0, netlink_name_text,
+					host_if),
+			  1, &on, false);
+	netlink_batch_forgive(batch, ENODEV); /* its pod may have ended */
+}
+
+void kernel_ports_repair_ends(struct kernel_pass *pass)
+{
+	const struct kernel_pods *pods = &pass->kernel->pods;
+
+	for (size_t i = 0; pods->n_with_ports > 0 && pass->table.code == 0 && i < pods->n; i++) {
+		const struct want_pod *pod = &pods->by[KERNEL_BY_NAME].items[i]->want;
+		const struct rtnl_link *end = kernel_link_named(&pass->have, pod->host_if);
+
+		if (!end || end->inet[IPV4_DEVCONF_ROUTE_LOCALNET] || !serves_loopback(pod))
+			continue;
+		kernel_send_if_full(pass);
+		put_localnet(&pass->batch, pod->host_if);
+		if (pass->kernel->audited)
+			kernel_note_repair(pass, DRIFT_SYSCTL,
+					   "host end %s: route_localnet changed by another program "
+					   "-> restored",
+					   pod->host_if);
+	}
+}
+
+/* ---- ADD and CHECK */
+
+/* A virtual address may come to this node later. */
+static void warn_of_absent_ip(struct kernel *kernel, const struct want_pod *pod)
+{
+	for (size_t i = 0; i < pod->n_ports; i++) {
+		const struct host_port *port = &pod->ports[i];
+		struct port_way key = { .ip = port->host_ip,
+					.protocol = port->protocol,
+					.port = port->port };
+
+		if (ip_is_any(&key.ip) || port_ways_find(&kernel->ports.ways, &key))
+			continue;
+		log_line(kernel->log, LOG_WARN,
+			 "hostIP %s of the pod on %s is no address of this node -> its hostPort "
+			 "works when the node has that address",
+			 text_ip(TEXT_BUF(IP), key.ip.b, key.ip.len), pod->host_if);
+		return;
+	}
+}
+
+int kernel_open_ports(struct kernel *kernel, const struct wire_pod *pod, struct err *err)
+{
+	struct want_pod want = wire_pod_want(pod);
+	struct netlink_batch batch;
+	int result = kernel_ports_follow(kernel, err);
+
+	if (result == 0)
+		result = nft_open_ports(kernel->nft, want.host_if, err);
+	if (result < 0)
+		return result;
+	warn_of_absent_ip(kernel, &want);
+	if (!serves_loopback(&want))
+		return 0;
+	netlink_batch_init(&batch, &kernel->route);
+	put_localnet(&batch, want.host_if);
+	result = netlink_batch_run(&batch, err);
+	netlink_batch_done(&batch);
+	return result < 0 ? err_wrap(err, "open the pod's hostPorts on 127.0.0.1") : 0;
+}
+
+int kernel_check_ports(struct kernel *kernel, const char *host_if, struct err *err)
+{
+	const struct kernel_pod *pod = kernel_pod_named(&kernel->pods, host_if);
+	struct port_ways have = { 0 };
+	int result;
+
+	if (!pod || pod->want.n_ports == 0)
+		return 0;
+	result = nft_ports_read(&kernel->filter, &have, err);
+	for (size_t i = 0; result == 0 && i < kernel->ports.ways.n; i++) {
+		const struct port_way *way = &kernel->ports.ways.items[i];
+
+		if (ip_last4(&way->pod_ip) == pod->want.ip && !port_ways_find_same(&have, way))
+			result = err_refuse(err, ENOENT,
+					    "hostPort %u/%s at %s is missing in table inet weft",
+					    way->port, protocol_name(way->protocol),
+					    text_ip(TEXT_BUF(IP), way->ip.b, way->ip.len));
+	}
+	port_ways_done(&have);
+	return result;
+}
+
+/* ---- conntrack */
+
+void kernel_ports_note_pass(const struct kernel_pass *pass)
+{
+	struct kernel_ports *ports = &pass->kernel->ports;
+
+	ports->failing = pass->table.code != 0;
+	for (size_t i = 0; (ports->failing || pass->nft.repaired > 0) && i < ports->ways.n; i++)
+		note_new(ports, &ports->ways.items[i]);
+}
+
+bool kernel_has_new_ports(const struct kernel *kernel)
+{
+	return kernel->ports.has_new && !kernel->ports.failing && !nft_filter_is_due(kernel->nft);
+}
+
+void kernel_take_new_ports(struct kernel *kernel, struct port_ways *ret)
+{
+	struct kernel_ports *ports = &kernel->ports;
+
+	if (!kernel_has_new_ports(kernel))
+		return;
+	ports->has_new = false;
+	for (size_t i = 0; i < ports->ways.n; i++) {
+		if (ports->ways.items[i].is_new)
+			port_ways_add(ret, &ports->ways.items[i]);
+		ports->ways.items[i].is_new = false;
+	}
+}
+
+/* ---- at the start */
+
+void kernel_ports_find(struct kernel *kernel, size_t n, struct host_end *ends)
+{
+	struct port_ways have = { 0 };
+	struct host_port *next, *last;
+
+	/* The first pass reports a fault of nftables. */
+	(void)nft_ports_read(&kernel->filter, &have, &(struct err){ 0 });
+	next = xcalloc(have.n + 1, sizeof(*next));
+	last = next + have.n;
+	free(kernel->ports.found);
+	kernel->ports.found = next;
+	for (struct host_end *end = ends; end < ends + n; end++) {
+		end->ports = next;
+		for (size_t i = 0; i < have.n && next < last; i++) {
+			const struct port_way *way = &have.items[i];
+
+			if (ip_last4(&way->pod_ip) == end->ip && protocol_name(way->protocol))
+				*next++ = (struct host_port){ way->ip, way->protocol, way->port,
+							      way->pod_port };
+		}
+		end->n_ports = (size_t)(next - end->ports);
+	}
+	port_ways_done(&have);
+}

@@ -1,0 +1,478 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "io/dataplane/private.h"
+
+#include <errno.h>
+#include <linux/if.h>
+#include <linux/if_link.h>
+#include <string.h>
+
+#include "base/text.h"
+#include "base/vec.h"
+#include "io/dataplane/veth.h"
+#include "io/netlink/attr.h"
+#include "io/netlink/host.h"
+#include "weft/net.h"
+
+/* The source check of the tunnel is loose (2): packets need some route back, which excludes unowned
+ * addresses of the range. Strict (1) would drop packets while a peer changes its route a moment
+ * before we do. With 0 the host's value for all devices could make it strict, since the larger
+ * value counts. */
+enum { TUNNEL_SETTINGS = 2 };
+static const struct rtnl_setting tunnel_settings[TUNNEL_SETTINGS] = {
+	{ IPV4_DEVCONF_FORWARDING, 1 },
+	{ IPV4_DEVCONF_RP_FILTER, 2 },
+};
+
+bool kernel_setting_differs(const struct kernel *kernel, uint32_t ifindex, uint32_t number,
+			    uint32_t value)
+{
+	bool tunnel = ifindex == kernel->tunnel || kernel_lane_of(kernel, ifindex) != LANE_TUNNEL;
+	const struct rtnl_setting *settings = tunnel ? tunnel_settings : pods_settings;
+
+	for (int i = 0; i < (tunnel ? TUNNEL_SETTINGS : PODS_SETTINGS); i++)
+		if (settings[i].number == number)
+			return settings[i].value != value;
+	return false;
+}
+
+/* ---- the tunnel */
+
+void kernel_put_tunnel_settings(struct nlmsghdr *message, uint32_t mtu)
+{
+	rtnl_put_settings(message, TUNNEL_SETTINGS, tunnel_settings,
+			  mtu >= IP6_MTU_MIN && host_has_ipv6());
+}
+
+static void name_tunnel(const void *object, char *text, size_t size)
+{
+	netlink_name_text(((const struct want_tunnel *)object)->name, text, size);
+}
+
+static void put_vxlan(struct nlmsghdr *message, const struct want_tunnel *want, bool create)
+{
+	struct nlattr *info = mnl_attr_nest_start(message, IFLA_LINKINFO), *data;
+
+	mnl_attr_put_strz(message, IFLA_INFO_KIND, "vxlan");
+	data = mnl_attr_nest_start(message, IFLA_INFO_DATA);
+	mnl_attr_put_u32(message, IFLA_VXLAN_ID, want->vni);
+	attr_put_ip(message, want->local_ip.len == 16 ? IFLA_VXLAN_LOCAL6 : IFLA_VXLAN_LOCAL,
+		    &want->local_ip);
+	mnl_attr_put_u32(message, IFLA_VXLAN_LINK, want->dev_ifindex);
+	mnl_attr_put_u8(message, IFLA_VXLAN_LEARNING, 0);
+	if (create)
+		attr_put_be16(message, IFLA_VXLAN_PORT, want->port);
+	mnl_attr_nest_end(message, data);
+	mnl_attr_nest_end(message, info);
+}
+
+/* Create the link down: if it were up, it would get an IPv6 address before we can switch that
+ * off. */
+static void create_tunnel(struct kernel_pass *pass)
+{
+	const struct want_tunnel *want = &pass->kernel->want.tunnel;
+	struct nlmsghdr *message = netlink_batch_add(&pass->batch, RTM_NEWLINK,
+						     NLM_F_CREATE | NLM_F_EXCL,
+						     sizeof(struct ifinfomsg), name_tunnel, want);
+
+	netlink_batch_explain(&pass->batch, EOPNOTSUPP,
+			      "the kernel has no VXLAN; try 'modprobe vxlan'");
+	mnl_attr_put_strz(message, IFLA_IFNAME, want->name);
+	mnl_attr_put(message, IFLA_ADDRESS, sizeof(want->mac.b), want->mac.b);
+	mnl_attr_put_u32(message, IFLA_MTU, want->mtu);
+	put_vxlan(message, want, true);
+	message = rtnl_put_link(&pass->batch, RTM_SETLINK, 0, want->name, 0, 0, name_tunnel, want);
+	kernel_put_tunnel_settings(message, want->mtu);
+	rtnl_put_link(&pass->batch, RTM_SETLINK, 0, want->name, IFF_UP, IFF_UP, name_tunnel, want);
+}
+
+static void delete_tunnel(struct kernel_pass *pass, const struct rtnl_link *have)
+{
+	rtnl_put_link(&pass->batch, RTM_DELLINK, have->ifindex, NULL, 0, 0, name_tunnel,
+		      &pass->kernel->want.tunnel);
+}
+
+/* An earlier pass left the tunnel exactly so: another program caused any difference. */
+static bool is_tunnel_settled(const struct kernel *kernel)
+{
+	const struct want_tunnel *want = &kernel->want.tunnel, *settled = &kernel->settled_tunnel;
+
+	return strcmp(want->name, settled->name) == 0 && want->vni == settled->vni &&
+	       want->port == settled->port && want->mtu == settled->mtu &&
+	       memcmp(want->mac.b, settled->mac.b, sizeof(want->mac.b)) == 0 &&
+	       ip_eq(&want->local_ip, &settled->local_ip) &&
+	       want->dev_ifindex == settled->dev_ifindex;
+}
+
+/* The tunnel was in place, and now belongs on another device or address. */
+static bool has_underlay_moved(const struct kernel *kernel)
+{
+	const struct want_tunnel *want = &kernel->want.tunnel, *settled = &kernel->settled_tunnel;
+
+	return settled->name[0] && (!ip_eq(&want->local_ip, &settled->local_ip) ||
+				    want->dev_ifindex != settled->dev_ifindex);
+}
+
+/* One thing about an existing link differs: change it in place. */
+static struct nlmsghdr *put_change(struct kernel_pass *pass, const struct rtnl_link *have,
+				   uint32_t flags, enum drift_kind kind, const char *what)
+{
+	struct nlmsghdr *message = rtnl_put_link(&pass->batch, RTM_NEWLINK, have->ifindex, NULL,
+						 flags, flags, name_tunnel,
+						 &pass->kernel->want.tunnel);
+
+	if (is_tunnel_settled(pass->kernel))
+		kernel_note_repair(pass, kind, "%s of %s changed by another program -> restored",
+				   what, have->name);
+	else
+		pass->changed++;
+	return message;
+}
+
+static bool settings_differ(const struct rtnl_link *link, size_t n,
+			    const struct rtnl_setting *settings)
+{
+	for (size_t i = 0; i < n; i++)
+		if (link->inet[settings[i].number] != settings[i].value)
+			return true;
+	return link->has_inet6 && link->addr_gen_mode != IN6_ADDR_GEN_MODE_NONE;
+}
+
+bool kernel_tunnel_settings_differ(const struct rtnl_link *link)
+{
+	return settings_differ(link, TUNNEL_SETTINGS, tunnel_settings);
+}
+
+static bool underlay_differs(const struct rtnl_link *have, const struct want_tunnel *want)
+{
+	return !ip_eq(&have->vxlan.local, &want->local_ip) ||
+	       have->vxlan.link != want->dev_ifindex || have->vxlan.learning;
+}
+
+/* From 1280 on the kernel gives a link IPv6 again, with the host's default settings. */
+static void change_mtu(struct kernel_pass *pass, const struct rtnl_link *have)
+{
+	const struct want_tunnel *want = &pass->kernel->want.tunnel;
+
+	mnl_attr_put_u32(put_change(pass, have, 0, DRIFT_TUNNEL, "MTU"), IFLA_MTU, want->mtu);
+	if (have->mtu < IP6_MTU_MIN && want->mtu >= IP6_MTU_MIN && host_has_ipv6())
+		rtnl_put_settings(rtnl_put_link(&pass->batch, RTM_SETLINK, have->ifindex, NULL, 0,
+						0, name_tunnel, want),
+				  TUNNEL_SETTINGS, tunnel_settings, true);
+}
+
+/* The device comes before the MTU, which it limits. With a new name or MAC, the tunnel loses its
+ * neighbours. */
+static void change_tunnel(struct kernel_pass *pass, const struct rtnl_link *have)
+{
+	const struct want_tunnel *want = &pass->kernel->want.tunnel;
+	struct nlmsghdr *message;
+
+	if (have->renamed) {
+		/* Kernels before 6.2 give no name to a link that is up. */
+		rtnl_put_link(&pass->batch, RTM_SETLINK, have->ifindex, NULL, 0, IFF_UP,
+			      name_tunnel, want);
+		message = put_change(pass, have, 0, DRIFT_TUNNEL, "name");
+		mnl_attr_put_strz(message, IFLA_IFNAME, want->name);
+		pass->judging = false;
+	}
+	if (underlay_differs(have, want))
+		put_vxlan(put_change(pass, have, 0, DRIFT_TUNNEL, "underlay"), want, false);
+	if (memcmp(have->mac.b, want->mac.b, sizeof(have->mac.b)) != 0) {
+		message = put_change(pass, have, 0, DRIFT_TUNNEL, "MAC");
+		mnl_attr_put(message, IFLA_ADDRESS, sizeof(want->mac.b), want->mac.b);
+		pass->judging = false;
+	}
+	if (have->master != 0)
+		mnl_attr_put_u32(put_change(pass, have, 0, DRIFT_TUNNEL, "master"), IFLA_MASTER, 0);
+	if (have->mtu != want->mtu)
+		change_mtu(pass, have);
+	if (kernel_tunnel_settings_differ(have))
+		rtnl_put_settings(put_change(pass, have, 0, DRIFT_SYSCTL,
+					     "forwarding or source check"),
+				  TUNNEL_SETTINGS, tunnel_settings, have->has_inet6);
+	if (have->renamed)
+		rtnl_put_link(&pass->batch, RTM_SETLINK, have->ifindex, NULL, IFF_UP, IFF_UP,
+			      name_tunnel, want);
+	else if (!(have->flags & IFF_UP))
+		put_change(pass, have, IFF_UP, DRIFT_TUNNEL, "state 'up'");
+}
+
+static bool must_be_another(const struct rtnl_link *have, const struct want_tunnel *want)
+{
+	return have->vxlan.vni != want->vni || have->vxlan.port != want->port ||
+	       have->vxlan.foreign || (have->vxlan.local.len == 16) != (want->local_ip.len == 16);
+}
+
+bool kernel_tunnel_differs(const struct kernel *kernel, const struct rtnl_link *link)
+{
+	const struct want_tunnel *want = &kernel->want.tunnel;
+
+	return kernel->want.have_tunnel &&
+	       (link->mtu != want->mtu || link->master != 0 ||
+		strcmp(link->name, want->name) != 0 ||
+		memcmp(link->mac.b, want->mac.b, sizeof(link->mac.b)) != 0 ||
+		underlay_differs(link, want) || must_be_another(link, want));
+}
+
+static void renew_tunnel(struct kernel_pass *pass, const struct rtnl_link *have)
+{
+	struct kernel *kernel = pass->kernel;
+	const struct want_tunnel *want = &kernel->want.tunnel;
+
+	if (have) {
+		log_line(kernel->log, LOG_WARN,
+			 "tunnel %s has VNI %u and port %u, not VNI %u and port %u, or a family or "
+			 "modes that Weft does not use -> recreated",
+			 want->name, have->vxlan.vni, have->vxlan.port, want->vni, want->port);
+		delete_tunnel(pass, have);
+	} else if (!kernel->settled_tunnel.name[0] && kernel->failed == 0) {
+		log_line(kernel->log, LOG_INFO,
+			 "tunnel %s does not exist -> created: VNI %u, UDP port %u, from %s",
+			 want->name, want->vni, want->port,
+			 text_ip(TEXT_BUF(IP), want->local_ip.b, want->local_ip.len));
+	}
+	create_tunnel(pass);
+	if (is_tunnel_settled(kernel))
+		kernel_note_repair(pass, DRIFT_TUNNEL,
+				   "tunnel %s %s by another program -> recreated", want->name,
+				   have ? "changed" : "deleted");
+	else if (have)
+		pass->changed++;
+	else
+		pass->added++;
+}
+
+void kernel_repair_tunnel(struct kernel_pass *pass)
+{
+	struct kernel *kernel = pass->kernel;
+	const struct want_tunnel *want = &kernel->want.tunnel;
+	const struct rtnl_link *have = kernel_link_named(&pass->have, want->name);
+
+	if (!kernel->want.have_tunnel)
+		return;
+	pass->wanted++;
+	if (have && strcmp(have->kind, "vxlan") != 0) {
+		struct err err = { 0 };
+
+		err_set(&err, EEXIST,
+			"link %s exists, but is no VXLAN tunnel (its kind is '%s'): rename or "
+			"remove it",
+			want->name, have->kind);
+		kernel_fail(pass, &err);
+		return;
+	}
+	if (have && !must_be_another(have, want))
+		change_tunnel(pass, have);
+	else
+		renew_tunnel(pass, have);
+	if (pass->batch.n > 0 && has_underlay_moved(kernel))
+		kernel_note_repair(pass, DRIFT_UNDERLAY,
+				   "the underlay has another device or address -> %s sends from %s",
+				   want->name,
+				   text_ip(TEXT_BUF(IP), want->local_ip.b, want->local_ip.len));
+}
+
+static const struct rtnl_link *find_rival(const struct kernel_have *have, uint16_t port)
+{
+	const struct rtnl_link *found = NULL;
+
+	for (size_t i = 0; i < have->n; i++)
+		if (have->links[i].vxlan.port == port && have->links[i].ifindex != have->tunnel &&
+		    (!found || (have->links[i].flags & IFF_UP)))
+			found = &have->links[i];
+	return found;
+}
+
+/* The kernel creates no second VXLAN with the same VNI, and sets none up on a port that a socket or
+ * a VXLAN with other modes has. With another VNI both work, but our table guards the port. */
+void kernel_check_port(struct kernel_pass *pass)
+{
+	const struct want_tunnel *want = &pass->kernel->want.tunnel;
+	const struct rtnl_link *rival = find_rival(&pass->have, want->port);
+	int code = pass->failed > 0 ? pass->first.code : 0;
+	bool up = rival && (rival->flags & IFF_UP);
+
+	if (!pass->kernel->want.have_tunnel)
+		return;
+	if ((rival && code == EEXIST) || (up && code == EADDRINUSE))
+		err_refuse(
+			&pass->first, code,
+			"tunnel %s cannot use UDP port %u, which the VXLAN device %s has: remove "
+			"that device, or give all nodes another --vxlan-port",
+			want->name, want->port, rival->name);
+	else if (code == EADDRINUSE)
+		err_refuse(&pass->first, code,
+			   "tunnel %s cannot use UDP port %u, which another program has: stop the "
+			   "one that 'ss -ulpn sport = %u' shows, or give all nodes another "
+			   "--vxlan-port",
+			   want->name, want->port, want->port);
+	else if (up && pass->failed++ == 0)
+		err_refuse(&pass->first, EADDRINUSE,
+			   "the VXLAN device %s shares UDP port %u with %s, so it receives from "
+			   "Weft's nodes only: give it another port, or all nodes another "
+			   "--vxlan-port",
+			   rival->name, want->port, want->name);
+}
+
+/* ---- host ends */
+
+static void name_end(const void *object, char *text, size_t size)
+{
+	netlink_name_text(((const struct want_pod *)object)->host_if, text, size);
+}
+
+static const struct mac host_mac = { { WEFT_HOST_MAC } };
+
+/* A pod sends to this MAC alone. An interface without an alias may be no pod's. */
+static bool has_other_mac(const struct want_pod *pod, const struct rtnl_link *end)
+{
+	return pod->alias[0] && !mac_eq(&end->mac, &host_mac);
+}
+
+static bool has_other_alias(const struct want_pod *pod, const struct rtnl_link *end)
+{
+	return pod->alias[0] && strcmp(pod->alias, end->alias) != 0;
+}
+
+static bool has_other_mtu(const struct want_pod *pod, const struct rtnl_link *end)
+{
+	return pod->mtu != 0 && pod->mtu != end->mtu;
+}
+
+const char *kernel_end_difference(const struct want_pod *pod, const struct rtnl_link *end)
+{
+	return end->renamed                ? "name"
+	       : !(end->flags & IFF_UP)    ? "state 'up'"
+	       : has_other_mac(pod, end)   ? "MAC"
+	       : has_other_mtu(pod, end)   ? "MTU"
+	       : end->master != 0          ? "master"
+	       : has_other_alias(pod, end) ? "alias"
+					   : NULL;
+}
+
+static void repair_end(struct kernel_pass *pass, const struct want_pod *pod,
+		       const struct rtnl_link *end)
+{
+	const char *difference = kernel_end_difference(pod, end);
+	bool settings = settings_differ(end, PODS_SETTINGS, pods_settings);
+	bool down = end->renamed || !(end->flags & IFF_UP);
+	struct nlmsghdr *message;
+
+	pass->wanted++;
+	if (!difference && !settings)
+		return;
+	kernel_send_if_full(pass);
+	if (end->renamed) {
+		/* Kernels before 6.2 give no name to a link that is up. Its routes go with that. */
+		rtnl_put_link(&pass->batch, RTM_SETLINK, end->ifindex, NULL, 0, IFF_UP, name_end,
+			      pod);
+		netlink_batch_forgive(&pass->batch, ENODEV);
+		pass->judging = false;
+	}
+	message = rtnl_put_link(&pass->batch, RTM_SETLINK, end->ifindex, NULL, down ? IFF_UP : 0,
+				down ? IFF_UP : 0, name_end, pod);
+	netlink_batch_forgive(&pass->batch, ENODEV); /* its pod may have ended */
+	if (pass->kernel->audited)
+		kernel_note_repair(
+			pass, settings && !down ? DRIFT_SYSCTL : DRIFT_HOST_END,
+			"host end %s: %s changed by another program -> restored", end->name,
+			settings && !down ? "forwarding, source check or ARP" : difference);
+	else /* an earlier version may have created it */
+		pass->changed++;
+	if (end->renamed)
+		mnl_attr_put_strz(message, IFLA_IFNAME, end->name);
+	if (has_other_mac(pod, end))
+		mnl_attr_put(message, IFLA_ADDRESS, sizeof(host_mac.b), host_mac.b);
+	if (has_other_mtu(pod, end))
+		mnl_attr_put_u32(message, IFLA_MTU, pod->mtu);
+	if (end->master != 0)
+		mnl_attr_put_u32(message, IFLA_MASTER, 0);
+	if (has_other_alias(pod, end))
+		mnl_attr_put_strz(message, IFLA_IFALIAS, pod->alias);
+	if (settings)
+		rtnl_put_settings(message, PODS_SETTINGS, pods_settings, end->has_inet6);
+}
+
+void kernel_repair_ends(struct kernel_pass *pass)
+{
+	const struct kernel_pods *pods = &pass->kernel->pods;
+
+	for (size_t i = 0; i < pods->n; i++) {
+		const struct want_pod *pod = &pods->by[KERNEL_BY_NAME].items[i]->want;
+		const struct rtnl_link *end = kernel_link_named(&pass->have, pod->host_if);
+
+		if (end && strcmp(end->kind, "veth") == 0)
+			repair_end(pass, pod, end);
+	}
+}
+
+/* ---- devices of the host */
+
+static void name_link(const void *object, char *text, size_t size)
+{
+	netlink_name_text(((const struct rtnl_link *)object)->name, text, size);
+}
+
+static bool was_opened(struct kernel *kernel, uint32_t ifindex)
+{
+	for (size_t i = 0; i < kernel->n_opened; i++)
+		if (kernel->opened[i] == ifindex)
+			return true;
+	return false;
+}
+
+static void note_opened(struct kernel *kernel, uint32_t ifindex)
+{
+	if (was_opened(kernel, ifindex))
+		return;
+	kernel->opened = vec_reserve(kernel->opened, &kernel->cap_opened, kernel->n_opened + 1,
+				     sizeof(*kernel->opened));
+	kernel->opened[kernel->n_opened++] = ifindex;
+}
+
+/* Answers to pods from outside arrive on these devices. Linux checks forwarding on the device where
+ * a packet arrives, so the host's other devices keep their settings. */
+static void repair_device(struct kernel_pass *pass, uint32_t ifindex)
+{
+	struct kernel *kernel = pass->kernel;
+	const struct rtnl_link *link = kernel_link_indexed(&pass->have, ifindex);
+	static const struct rtnl_setting on = { IPV4_DEVCONF_FORWARDING, 1 };
+	struct nlmsghdr *message;
+
+	if (!link || !link->has_inet || (link->flags & IFF_LOOPBACK) ||
+	    kernel_is_ours(&pass->have, ifindex))
+		return;
+	pass->wanted++;
+	if (!link->inet[IPV4_DEVCONF_FORWARDING]) {
+		nft_remember_opened(kernel->nft, link->name);
+		message = rtnl_put_link(&pass->batch, RTM_SETLINK, ifindex, NULL, 0, 0, name_link,
+					link);
+		rtnl_put_settings(message, 1, &on, false);
+		if (was_opened(kernel, ifindex)) {
+			kernel_note_repair(
+				pass, DRIFT_SYSCTL,
+				"forwarding of %s switched off by another program -> switched on "
+				"again",
+				link->name);
+		} else {
+			log_line(kernel->log, LOG_INFO,
+				 "forwarding of %s is off, but answers to pods arrive there -> "
+				 "switched on",
+				 link->name);
+			pass->changed++;
+		}
+	}
+	note_opened(kernel, ifindex);
+}
+
+void kernel_repair_devices(struct kernel_pass *pass)
+{
+	const struct kernel *kernel = pass->kernel;
+	uint32_t underlay = kernel->want.have_tunnel ? kernel->want.tunnel.dev_ifindex : 0;
+	uint32_t way_out = pass->have.way_out;
+
+	if (underlay != 0)
+		repair_device(pass, underlay);
+	if (way_out != 0 && way_out != underlay)
+		repair_device(pass, way_out);
+}

@@ -1,0 +1,281 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Judges notifications against the want. The kernel removes routes and neighbours silently, when
+ * their link goes down or their source address goes. So drift is repaired by an audit, also if a
+ * later notification looks right. A pod's neighbour is restored alone, without an audit.
+ */
+#include "io/dataplane/private.h"
+
+#include <errno.h>
+#include <linux/if.h>
+#include <linux/netconf.h>
+#include <string.h>
+#include <sys/socket.h>
+
+#include "base/vec.h"
+#include "io/dataplane/veth.h"
+#include "io/netlink/attr.h"
+
+/* At most so many datagrams in one call, so that a flood of notifications cannot block the loop. */
+enum { DATAGRAMS_MAX = 512 };
+
+int kernel_events_fd(const struct kernel *kernel)
+{
+	return kernel->epoll;
+}
+
+static void note_drift(struct kernel *kernel, struct kernel_news *news)
+{
+	kernel_doubt(kernel);
+	news->drift = true;
+}
+
+static bool is_our_link(const struct kernel *kernel, uint32_t ifindex)
+{
+	return ifindex != 0 &&
+	       (ifindex == kernel->tunnel || kernel_pod_on(&kernel->pods, ifindex) ||
+		kernel_lane_of(kernel, ifindex) != LANE_TUNNEL);
+}
+
+/* The underlay's device, or the default route's. */
+static bool is_card(const struct kernel *kernel, uint32_t ifindex)
+{
+	return ifindex == kernel->way_out ||
+	       (kernel->want.have_tunnel && ifindex == kernel->want.tunnel.dev_ifindex);
+}
+
+/* ---- links */
+
+/* A host end that ends goes down first, so it is only a suspect until the next pass. */
+static void heard_host_end(struct kernel *kernel, const struct rtnl_link *link, bool gone)
+{
+	struct kernel_pod *pod = kernel_pod_named(&kernel->pods, link->name);
+
+	if (gone) {
+		kernel->gone = vec_reserve(kernel->gone, &kernel->cap_gone, kernel->n_gone + 1,
+					   sizeof(*kernel->gone));
+		kernel->gone[kernel->n_gone++] = link->ifindex;
+	}
+	if (!pod)
+		return;
+	if (gone || pod->ifindex != link->ifindex)
+		kernel_pods_set_link(&kernel->pods, pod, gone ? 0 : link->ifindex);
+	else if (kernel_end_difference(&pod->want, link))
+		kernel_pods_suspect(&kernel->pods, pod, true);
+}
+
+static void heard_link(struct kernel *kernel, const struct nlmsghdr *message,
+		       struct kernel_news *news)
+{
+	const struct want_tunnel *tunnel = &kernel->want.tunnel;
+	bool gone = message->nlmsg_type == RTM_DELLINK;
+	struct rtnl_link link;
+
+	if (!rtnl_read_link(message, &link)) {
+		/* IPv6 has such a message of its own when it is enabled on a link. */
+		if (kernel->ipv6_disabled_on[0] && !prefix48_is_none(kernel->want.prefix6))
+			note_drift(kernel, news);
+		return;
+	}
+	if (rtnl_is_host_end(link.name)) {
+		heard_host_end(kernel, &link, gone);
+	} else if (link.ifindex == kernel->tunnel) {
+		if (gone || !(link.flags & IFF_UP) == kernel->tunnel_is_up ||
+		    kernel_tunnel_differs(kernel, &link))
+			note_drift(kernel, news);
+	} else if (kernel_wg_is_drift(kernel, &link, gone)) {
+		note_drift(kernel, news);
+	} else {
+		kernel_heard_ifb(kernel, &link, gone);
+		news->underlay |= !kernel->want.have_tunnel || is_card(kernel, link.ifindex);
+		if (is_card(kernel, link.ifindex) || strcmp(link.name, tunnel->name) == 0 ||
+		    link.vxlan.port == tunnel->port)
+			note_drift(kernel, news);
+	}
+}
+
+/* ---- addresses, routes, neighbours */
+
+/* A pod announces a new MAC by ARP alone: ndisc_notify cannot be set by netlink. */
+static void learn_mac(struct kernel *kernel, const struct rtnl_neigh *neigh,
+		      struct kernel_news *news)
+{
+	const struct kernel_pod *pod = kernel_pod_on(&kernel->pods, neigh->ifindex);
+	struct mac before;
+
+	if (!pod)
+		return;
+	before = pod->mac;
+	kernel_pods_learn(&kernel->pods, neigh);
+	if (!pod->want.ipv6 || memcmp(&before, &pod->mac, sizeof(before)) == 0)
+		return;
+	kernel_note_mac(kernel, pod);
+	news->drift = true;
+}
+
+/* ARP changes a pod's neighbour, and the kernel drops it with the pod's carrier: all that is right.
+ * It is restored if the pod does not answer, or if a program deletes or changes it. */
+static void heard_pod_neigh(struct kernel *kernel, const struct nlmsghdr *message,
+			    const struct kernel_item *item, const struct kernel_item *wanted,
+			    struct kernel_news *news)
+{
+	bool by_program = message->nlmsg_pid != 0, failed = item->neigh.state & NUD_FAILED;
+
+	if (message->nlmsg_type == RTM_DELNEIGH)
+		return;
+	if (!failed && !by_program) {
+		learn_mac(kernel, &item->neigh, news);
+	} else if (failed ||
+		   memcmp(&item->neigh.mac, &wanted->neigh.mac, sizeof(struct mac)) != 0) {
+		kernel_note_change(kernel,
+				   (struct kernel_change){ .item = *item, .drift = by_program });
+		news->drift = true;
+	}
+}
+
+static bool is_drift(struct kernel *kernel, const struct kernel_item *item, bool gone)
+{
+	if (item->kind == KERNEL_ROUTES && item->route.protocol != RTNL_PROTOCOL_WEFT) {
+		kernel->has_foreign_routes |= kernel_in_range(kernel, &item->route);
+		return kernel_in_range(kernel, &item->route);
+	}
+	if (gone || kernel_item_returns(item))
+		return false; /* the kernel adds and removes such neighbours by itself */
+	return item->kind == KERNEL_ROUTES || is_our_link(kernel, kernel_item_link(item));
+}
+
+static void heard_item(struct kernel *kernel, const struct nlmsghdr *message,
+		       struct kernel_news *news)
+{
+	uint16_t type = message->nlmsg_type;
+	bool gone = type == RTM_DELADDR || type == RTM_DELROUTE || type == RTM_DELNEIGH, drift;
+	struct kernel_wanted wanted;
+	struct kernel_pod *pod;
+	struct kernel_item item;
+
+	if (!kernel_item_read(message, &item))
+		return;
+	if (item.kind == KERNEL_NEIGHS && message->nlmsg_pid == 0 &&
+	    kernel_filter_drops(kernel, &item.neigh))
+		return;
+	if (item.kind == KERNEL_ADDRESSES && !is_our_link(kernel, item.address.ifindex) &&
+	    item.address.scope == RT_SCOPE_UNIVERSE)
+		news->underlay = true;
+	if (item.kind == KERNEL_ADDRESSES)
+		news->drift |= kernel_ports_heard(kernel, &item.address);
+	if (item.kind == KERNEL_ROUTES && item.route.dst.len == 0)
+		news->underlay = true;
+	if (type == RTM_DELADDR && item.address.ip.len == 4 &&
+	    item.address.ifindex == kernel_direct_card(kernel)) {
+		kernel->is_known = false; /* with its last one, the card loses our direct routes */
+		note_drift(kernel, news);
+	}
+	if (!kernel_item_is_managed(&item))
+		return;
+	if (item.kind == KERNEL_ROUTES && item.route.dst.len == 0) {
+		drift = item.route.dst.ip.len == 4; /* its card needs forwarding */
+	} else if (!kernel_wanted_find(kernel, &item, &wanted)) {
+		drift = is_drift(kernel, &item, gone);
+	} else if (kernel_item_returns(&wanted.item) && kernel_item_returns(&item)) {
+		heard_pod_neigh(kernel, message, &item, &wanted.item, news);
+		return;
+	} else if (gone && (pod = kernel_pod_on(&kernel->pods, kernel_item_link(&item)))) {
+		kernel_pods_suspect(&kernel->pods, pod, true); /* IPv6 tells when a host end goes */
+		return;
+	} else {
+		drift = is_drift(kernel, &item, true) || gone ||
+			!kernel_item_same(&wanted.item, &item);
+	}
+	if (drift)
+		note_drift(kernel, news);
+}
+
+/* ---- settings of devices */
+
+static void heard_setting(struct kernel *kernel, const struct nlmsghdr *message,
+			  struct kernel_news *news)
+{
+	const struct nlattr *at[NETCONFA_PROXY_NEIGH + 1];
+	uint32_t ifindex;
+
+	if (mnl_nlmsg_get_payload_len(message) < sizeof(struct netconfmsg))
+		return;
+	attr_table(message, sizeof(struct netconfmsg), at, NETCONFA_PROXY_NEIGH + 1);
+	if (((const struct netconfmsg *)mnl_nlmsg_get_payload(message))->ncm_family == AF_INET6) {
+		if (attr_u32(at[NETCONFA_IFINDEX], 0) == (uint32_t)NETCONFA_IFINDEX_ALL &&
+		    !prefix48_is_none(kernel->want.prefix6))
+			note_drift(kernel, news); /* the pass reads whether forwarding is on */
+		return;
+	}
+	if (at[NETCONFA_FORWARDING] && at[NETCONFA_RP_FILTER])
+		return; /* all settings at once: the device is new */
+	ifindex = attr_u32(at[NETCONFA_IFINDEX], 0);
+	if (attr_u32(at[NETCONFA_FORWARDING], 1) == 0 &&
+	    (is_our_link(kernel, ifindex) || is_card(kernel, ifindex)))
+		note_drift(kernel, news);
+	/* New kernels also report what we set ourselves, without saying who did. */
+	if (!is_our_link(kernel, ifindex))
+		return;
+	if (at[NETCONFA_RP_FILTER] &&
+	    kernel_setting_differs(kernel, ifindex, IPV4_DEVCONF_RP_FILTER,
+				   attr_u32(at[NETCONFA_RP_FILTER], 0)))
+		note_drift(kernel, news);
+	if (at[NETCONFA_PROXY_NEIGH] &&
+	    kernel_setting_differs(kernel, ifindex, IPV4_DEVCONF_PROXY_ARP,
+				   attr_u32(at[NETCONFA_PROXY_NEIGH], 0)))
+		note_drift(kernel, news);
+}
+
+/* ---- the monitor */
+
+static void heard_rtnetlink(struct kernel *kernel, const struct nlmsghdr *message,
+			    struct kernel_news *news)
+{
+	uint16_t type = message->nlmsg_type;
+
+	if (type == RTM_NEWLINK || type == RTM_DELLINK)
+		heard_link(kernel, message, news);
+	else if (message->nlmsg_pid == kernel->route.portid)
+		return;
+	else if (!kernel->wanting)
+		news->underlay = true;
+	else if (type == RTM_NEWNETCONF)
+		heard_setting(kernel, message, news);
+	else
+		heard_item(kernel, message, news);
+}
+
+static void listen_to_routes(struct kernel *kernel, struct kernel_news *news)
+{
+	for (int i = 0; i < DATAGRAMS_MAX; i++) {
+		const struct nlmsghdr *message = (const void *)kernel->route_monitor.buffer;
+		ssize_t got = netlink_receive(&kernel->route_monitor);
+		int left = (int)got;
+
+		if (got == 0)
+			return;
+		if (got < 0) { /* notifications were lost: anything may have changed */
+			note_drift(kernel, news);
+			news->underlay = news->pods = kernel->has_foreign_routes = true;
+			if (got != -ENOBUFS)
+				return;
+			continue;
+		}
+		for (; mnl_nlmsg_ok(message, left); message = mnl_nlmsg_next(message, &left))
+			heard_rtnetlink(kernel, message, news);
+	}
+}
+
+void kernel_events(struct kernel *kernel, struct kernel_news *ret)
+{
+	*ret = (struct kernel_news){ 0 };
+	kernel->n_gone = 0;
+	listen_to_routes(kernel, ret);
+	if (nft_listen(kernel->nft)) {
+		kernel_owe(kernel, KERNEL_DUE_CHANGES);
+		ret->drift = true;
+	}
+	ret->drift |= kernel->pods.n_suspects > 0;
+	ret->n_gone = kernel->n_gone;
+	ret->gone = kernel->gone;
+}

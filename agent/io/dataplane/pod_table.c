@@ -1,0 +1,167 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The wanted pods, sorted three ways: the core names a pod's host end, a route names its address,
+ * and other notifications name its link's number.
+ */
+#include "io/dataplane/private.h"
+
+#include <assert.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/vec.h"
+#include "base/xalloc.h"
+
+static uint32_t number_of(const struct kernel_pod *pod, enum kernel_pods_order order)
+{
+	return order == KERNEL_BY_IP ? pod->want.ip : order == KERNEL_BY_LINK ? pod->ifindex : 0;
+}
+
+static bool is_before(const struct kernel_pod *pod, enum kernel_pods_order order, uint32_t number,
+		      const char *host_if)
+{
+	uint32_t own = number_of(pod, order);
+
+	return own != number ? own < number : strcmp(pod->want.host_if, host_if) < 0;
+}
+
+/* Among the first n. */
+static size_t place_in(const struct kernel_pods *pods, size_t n, enum kernel_pods_order order,
+		       uint32_t number, const char *host_if)
+{
+	return VEC_LOWER_BOUND(n, i, is_before(pods->by[order].items[i], order, number, host_if));
+}
+
+/* pods->n includes the pod, for both of these. */
+static void enter_pod(struct kernel_pods *pods, enum kernel_pods_order order,
+		      struct kernel_pod *pod)
+{
+	struct kernel_pods_index *index = &pods->by[order];
+	size_t at = place_in(pods, pods->n - 1, order, number_of(pod, order), pod->want.host_if);
+
+	index->items = vec_open_gap(index->items, &index->cap, pods->n - 1, at,
+				    sizeof(struct kernel_pod *));
+	index->items[at] = pod;
+}
+
+static void withdraw_pod(struct kernel_pods *pods, enum kernel_pods_order order,
+			 const struct kernel_pod *pod)
+{
+	size_t at = place_in(pods, pods->n, order, number_of(pod, order), pod->want.host_if);
+
+	assert(at < pods->n && pods->by[order].items[at] == pod);
+	vec_close_gap(pods->by[order].items, pods->n, at, sizeof(struct kernel_pod *));
+}
+
+static size_t find_number(const struct kernel_pods *pods, enum kernel_pods_order order,
+			  uint32_t number)
+{
+	size_t at = place_in(pods, pods->n, order, number, "");
+
+	return number && at < pods->n && number_of(pods->by[order].items[at], order) == number
+		       ? at
+		       : pods->n;
+}
+
+size_t kernel_pod_place(const struct kernel_pods *pods, uint32_t ip)
+{
+	return find_number(pods, KERNEL_BY_IP, ip);
+}
+
+struct kernel_pod *kernel_pod_on(const struct kernel_pods *pods, uint32_t ifindex)
+{
+	size_t at = find_number(pods, KERNEL_BY_LINK, ifindex);
+
+	return at < pods->n ? pods->by[KERNEL_BY_LINK].items[at] : NULL;
+}
+
+struct kernel_pod *kernel_pod_named(const struct kernel_pods *pods, const char *host_if)
+{
+	struct kernel_pod **items = pods->by[KERNEL_BY_NAME].items;
+	size_t at = place_in(pods, pods->n, KERNEL_BY_NAME, 0, host_if);
+
+	return at < pods->n && strcmp(items[at]->want.host_if, host_if) == 0 ? items[at] : NULL;
+}
+
+void kernel_pods_suspect(struct kernel_pods *pods, struct kernel_pod *pod, bool suspect)
+{
+	pods->n_suspects = pods->n_suspects + suspect - pod->suspect;
+	pod->suspect = suspect;
+}
+
+void kernel_pods_set_link(struct kernel_pods *pods, struct kernel_pod *pod, uint32_t ifindex)
+{
+	kernel_pods_suspect(pods, pod, false);
+	if (pod->ifindex == ifindex)
+		return;
+	withdraw_pod(pods, KERNEL_BY_LINK, pod);
+	pod->ifindex = ifindex;
+	pod->mac = pod->want.pod_mac;
+	pod->n_arp = 0;
+	enter_pod(pods, KERNEL_BY_LINK, pod);
+}
+
+static void set_want(struct kernel_pods *pods, struct kernel_pod *pod, const struct want_pod *want)
+{
+	bool had = pod->want.n_ports > 0, has = want->n_ports > 0;
+
+	free((void *)(uintptr_t)pod->want.ports);
+	pod->want = *want;
+	pod->want.ports = has ? xmemdup(want->ports, want->n_ports * sizeof(*want->ports)) : NULL;
+	pods->n_with_ports = pods->n_with_ports + has - had;
+	pods->ports_changed |= had || has;
+}
+
+void kernel_pods_remove(struct kernel_pods *pods, struct kernel_pod *pod)
+{
+	kernel_pods_suspect(pods, pod, false);
+	for (enum kernel_pods_order order = 0; order < KERNEL_ORDERS; order++)
+		withdraw_pod(pods, order, pod);
+	pods->n--;
+	set_want(pods, pod, &(struct want_pod){ 0 });
+	free(pod);
+}
+
+struct kernel_pod *kernel_pods_put(struct kernel_pods *pods, const struct want_pod *want)
+{
+	struct kernel_pod *pod = kernel_pod_named(pods, want->host_if);
+
+	if (pod && pod->want.ip == want->ip) {
+		set_want(pods, pod, want);
+		return pod;
+	}
+	if (pod)
+		kernel_pods_remove(pods, pod);
+	pod = xcalloc(1, sizeof(*pod));
+	set_want(pods, pod, want);
+	pods->n++;
+	for (enum kernel_pods_order order = 0; order < KERNEL_ORDERS; order++)
+		enter_pod(pods, order, pod);
+	return pod;
+}
+
+void kernel_pods_replace(struct kernel_pods *pods, size_t n, const struct want_pod *list)
+{
+	const struct kernel_pods_index *all = &pods->by[KERNEL_BY_NAME];
+
+	for (size_t i = 0; i < pods->n; i++)
+		all->items[i]->stale = true;
+	for (size_t i = 0; i < n; i++)
+		kernel_pods_put(pods, &list[i])->stale = false;
+	for (size_t i = pods->n; i-- > 0;)
+		if (all->items[i]->stale)
+			kernel_pods_remove(pods, all->items[i]);
+	for (size_t i = 0; pods->n == 0 && i < KERNEL_ORDERS; i++) {
+		free(pods->by[i].items);
+		pods->by[i] = (struct kernel_pods_index){ 0 };
+	}
+}
+
+void kernel_pods_learn(struct kernel_pods *pods, const struct rtnl_neigh *neigh)
+{
+	struct kernel_pod *pod = kernel_pod_on(pods, neigh->ifindex);
+
+	if (pod && ip_to4(&neigh->ip) == pod->want.ip &&
+	    (neigh->state & (NUD_REACHABLE | NUD_STALE | NUD_DELAY | NUD_PROBE)))
+		pod->mac = neigh->mac;
+}

@@ -1,0 +1,431 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include <netinet/in.h> /* before the kernel's own */
+
+#include "io/dataplane/reset.h"
+
+#include <errno.h>
+#include <linux/netconf.h>
+#include <linux/netfilter.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/text.h"
+#include "io/dataplane/bandwidth.h"
+#include "io/dataplane/private.h"
+#include "io/firewall/firewall.h"
+#include "io/netlink/attr.h"
+#include "io/nft/batch.h"
+#include "io/nft/dump.h"
+#include "io/ruleset/element_hash.h"
+#include "io/trace/nftrace_rules.h"
+#include "log/log.h"
+#include "weft/net.h"
+
+/* No agent makes the second one yet, but a later version may have. */
+static const char *const tunnels[] = { "weft-vx", "weft-vx6", WEFT_WG_NAME, WEFT_DETOUR_NAME };
+
+enum { TUNNELS = sizeof(tunnels) / sizeof(tunnels[0]), PARTS_MAX = 600 };
+
+/* Counts of Weft's objects. */
+struct census {
+	uint32_t pods, ifbs, routes;
+	bool tunnel[TUNNELS];
+	bool table;
+};
+
+struct reset {
+	struct log *log;
+	struct kernel_reset *ret;
+	struct netlink route, filter;
+	struct kernel_have have;
+};
+
+/* ---- words */
+
+/* Appends an item to a list with commas. */
+static void add_part(char list[static PARTS_MAX], const char *format, ...)
+	__attribute__((format(printf, 2, 3)));
+
+static void add_part(char list[static PARTS_MAX], const char *format, ...)
+{
+	size_t len = strlen(list);
+	va_list args;
+
+	if (len > 0 && len < PARTS_MAX - 3)
+		len += (size_t)snprintf(list + len, PARTS_MAX - len, ", ");
+	va_start(args, format);
+	vsnprintf(list + len, PARTS_MAX - len, format, args);
+	va_end(args);
+}
+
+static const char *describe_census(char list[static PARTS_MAX], const struct census *census)
+{
+	list[0] = '\0';
+	if (census->pods > 0)
+		add_part(list, "%u pod%s", census->pods,
+			 census->pods == 1 ? "'s interface" : "s' interfaces");
+	if (census->ifbs > 0)
+		add_part(list, "%u ifb link%s", census->ifbs, census->ifbs == 1 ? "" : "s");
+	for (size_t i = 0; i < TUNNELS; i++)
+		if (census->tunnel[i])
+			add_part(list, "tunnel %s", tunnels[i]);
+	if (census->routes > 0)
+		add_part(list, "%u route%s", census->routes, census->routes == 1 ? "" : "s");
+	if (census->table)
+		add_part(list, "nftables table inet weft");
+	return list;
+}
+
+static void log_failure(struct reset *reset, const char *what, const struct err *err)
+{
+	char words[LOG_WORDS_MAX];
+	bool not_allowed = err->code == EPERM || err->code == EACCES;
+
+	reset->ret->failed = true;
+	log_line(reset->log, LOG_ERR, "%s: %s -> %s", what, log_words(words, err),
+		 not_allowed ? "run the reset again with CAP_NET_ADMIN in the host's network"
+			     : "run the reset again");
+}
+
+static void name_link(const void *object, char *text, size_t size)
+{
+	netlink_name_text(((const struct rtnl_link *)object)->name, text, size);
+}
+
+static void name_route(const void *object, char *text, size_t size)
+{
+	const struct rtnl_route *route = object;
+
+	snprintf(text, size, "route to %s/%u",
+		 text_ip(TEXT_BUF(IP), route->dst.ip.b, route->dst.ip.len), route->dst.len);
+}
+
+/* ---- links and routes */
+
+static bool has_route(const struct kernel_have *have, uint32_t ifindex)
+{
+	for (size_t i = 0; i < have->state.n; i++)
+		if (have->state.items[i].kind == KERNEL_ROUTES &&
+		    have->state.items[i].route.oif == ifindex)
+			return true;
+	return false;
+}
+
+/* The alias of a host end is "container id/interface name". */
+static bool has_mark(const struct rtnl_link *link)
+{
+	const char *slash = strrchr(link->alias, '/');
+
+	return slash && slash > link->alias && slash[1];
+}
+
+/* The name alone is no proof, and the alias may be lost: check for either alias or route. */
+static bool is_pods(const struct kernel_have *have, const struct rtnl_link *link)
+{
+	return rtnl_is_host_end(link->name) && strcmp(link->kind, "veth") == 0 &&
+	       (has_mark(link) || has_route(have, link->ifindex));
+}
+
+static bool *tunnel_of(struct census *census, const struct rtnl_link *link)
+{
+	for (size_t i = 0; i < TUNNELS; i++)
+		if (strcmp(link->name, tunnels[i]) == 0 &&
+		    strcmp(link->kind, strstr(link->name, "-vx") ? "vxlan" : "wireguard") == 0)
+			return &census->tunnel[i];
+	return NULL;
+}
+
+static void put_link(struct netlink_batch *batch, const struct rtnl_link *link)
+{
+	rtnl_put_link(batch, RTM_DELLINK, link->ifindex, NULL, 0, 0, name_link, link);
+	/* The pod may end at this moment, and the link with it. */
+	netlink_batch_forgive(batch, ENODEV);
+}
+
+static void put_route(struct netlink_batch *batch, const struct rtnl_route *route)
+{
+	rtnl_put_route(batch, RTM_DELROUTE, 0, route, name_route, route);
+	/* Most routes vanish together with their links. */
+	netlink_batch_forgive(batch, ESRCH);
+}
+
+/* Counts Weft's links and routes, and adds their removal to the batch if there is one. */
+static struct census take_census(const struct kernel_have *have, struct netlink_batch *batch)
+{
+	struct census census = { 0 };
+
+	for (size_t i = 0; i < have->n; i++) {
+		bool *tunnel = tunnel_of(&census, &have->links[i]);
+		bool pods = is_pods(have, &have->links[i]);
+		bool ifb = shaping_is_ifb(&have->links[i], (char[IFNAME_LEN_MAX + 1]){ 0 });
+
+		if (tunnel)
+			*tunnel = true;
+		census.pods += pods;
+		census.ifbs += ifb;
+		if (batch && (tunnel || pods || ifb))
+			put_link(batch, &have->links[i]);
+	}
+	for (size_t i = 0; i < have->state.n; i++) {
+		const struct rtnl_neigh *neigh = &have->state.items[i].neigh;
+
+		if (batch && have->state.items[i].kind == KERNEL_NEIGHS && neigh->protocol)
+			rtnl_put_neigh(batch, RTM_DELNEIGH, neigh, netlink_name_text,
+				       "the neighbour of a direct route");
+		if (have->state.items[i].kind != KERNEL_ROUTES)
+			continue;
+		census.routes++;
+		if (batch)
+			put_route(batch, &have->state.items[i].route);
+	}
+	return census;
+}
+
+static int read_kernel(struct reset *reset, struct err *err)
+{
+	int result = kernel_dump_links(&reset->route, tunnels[0], &reset->have, err);
+
+	return result < 0 ? result : kernel_dump_state(&reset->route, &reset->have, err);
+}
+
+static int run_changes(struct netlink_batch *batch, struct err *err)
+{
+	int result = batch->n > 0 ? netlink_batch_run(batch, err) : 0;
+
+	netlink_batch_done(batch);
+	return result;
+}
+
+/* This only saves time, so a failure does not matter. */
+static void empty_wireguard(const struct kernel_have *have)
+{
+	struct wg wg = { NETLINK_CLOSED };
+
+	for (size_t i = 0; i < have->n; i++)
+		if (rtnl_lane_of(&have->links[i]) != LANE_TUNNEL &&
+		    wg_connect(&wg, &(struct err){ 0 }) == 0)
+			(void)wg_remove_peers(&wg, have->links[i].ifindex, &(struct err){ 0 });
+	netlink_close(&wg.nl);
+}
+
+/* Success means that nothing is left afterwards, whatever single answers said. */
+static void remove_links_and_routes(struct reset *reset, struct census *removed)
+{
+	struct err refused = { 0 }, err = { 0 };
+	struct netlink_batch batch;
+	struct census left;
+	char list[PARTS_MAX];
+
+	if (read_kernel(reset, &err) < 0) {
+		log_failure(reset, "the host's links and routes", &err);
+		return;
+	}
+	empty_wireguard(&reset->have);
+	netlink_batch_init(&batch, &reset->route);
+	*removed = take_census(&reset->have, &batch);
+	reset->ret->found = describe_census(list, removed)[0] != '\0';
+	(void)run_changes(&batch, &refused);
+	if (read_kernel(reset, &err) < 0) {
+		log_failure(reset, "the host's links and routes after the removal", &err);
+		return;
+	}
+	left = take_census(&reset->have, NULL);
+	for (size_t i = 0; i < TUNNELS; i++)
+		removed->tunnel[i] = removed->tunnel[i] && !left.tunnel[i];
+	removed->pods -= left.pods < removed->pods ? left.pods : removed->pods;
+	removed->ifbs -= left.ifbs < removed->ifbs ? left.ifbs : removed->ifbs;
+	removed->routes -= left.routes < removed->routes ? left.routes : removed->routes;
+	if (!describe_census(list, &left)[0])
+		return;
+	if (refused.code == 0)
+		err_set(&refused, EBUSY, "they came back after their removal");
+	log_failure(reset, list, &refused);
+}
+
+/* Links that only look like Weft's are reported, not removed. */
+static void say_strangers(const struct reset *reset)
+{
+	char list[PARTS_MAX] = "";
+
+	for (size_t i = 0; i < reset->have.n; i++) {
+		const struct rtnl_link *link = &reset->have.links[i];
+
+		if (rtnl_is_host_end(link->name) && !is_pods(&reset->have, link))
+			add_part(list, "%s", link->name);
+	}
+	if (list[0])
+		log_line(reset->log, LOG_WARN,
+			 "%s: named like a pod's interface, but without Weft's alias and route -> "
+			 "not Weft's, not removed",
+			 list);
+}
+
+/* ---- forwarding */
+
+static void take_forwarding(void *arg, const struct nlmsghdr *message)
+{
+	const struct nlattr *at[NETCONFA_FORWARDING + 1];
+
+	if (message->nlmsg_type != RTM_NEWNETCONF)
+		return;
+	attr_table(message, sizeof(struct netconfmsg), at, NETCONFA_FORWARDING + 1);
+	*(bool *)arg = attr_u32(at[NETCONFA_FORWARDING], 0) != 0;
+}
+
+/* Is net.ipv4.ip_forward on? Weft never changes it, so another program, such as a container engine,
+ * needs forwarding. */
+static int host_forwards(struct reset *reset, bool *ret, struct err *err)
+{
+	char buffer[64];
+	struct nlmsghdr *request =
+		netlink_request(buffer, RTM_GETNETCONF, sizeof(struct netconfmsg));
+	struct netconfmsg *header = mnl_nlmsg_get_payload(request);
+
+	header->ncm_family = AF_INET;
+	mnl_attr_put_u32(request, NETCONFA_IFINDEX, (uint32_t)NETCONFA_IFINDEX_ALL);
+	*ret = false;
+	return netlink_ask(&reset->route, request, take_forwarding, ret, err);
+}
+
+static void note_opened(void *arg, const uint8_t *key)
+{
+	if (key)
+		nft_keys_set(arg, key, NFT_KEY_PRESENT);
+}
+
+/* Adds to the batch the devices on which forwarding is still on since Weft switched it on; their
+ * names go to `list`. */
+static int take_opened(struct reset *reset, struct netlink_batch *batch,
+		       char list[static PARTS_MAX], struct err *err)
+{
+	static const struct rtnl_setting off = { IPV4_DEVCONF_FORWARDING, 0 };
+	struct nft_keys names;
+	int result;
+
+	list[0] = '\0';
+	nft_keys_init(&names, nft_sets[NFT_OPENED].key_len);
+	result = nft_read_elements(&reset->filter, &nft_sets[NFT_OPENED], note_opened, &names, err);
+	for (size_t i = 0; i < reset->have.n; i++) {
+		const struct rtnl_link *link = &reset->have.links[i];
+
+		if (!nft_keys_get(&names, link->name) || !link->inet[IPV4_DEVCONF_FORWARDING])
+			continue;
+		rtnl_put_settings(rtnl_put_link(batch, RTM_SETLINK, link->ifindex, NULL, 0, 0,
+						name_link, link),
+				  1, &off, false);
+		netlink_batch_forgive(batch, ENODEV);
+		add_part(list, "%s", link->name);
+	}
+	nft_keys_done(&names);
+	return result;
+}
+
+/* Returns false if devices remain that only the table lists. */
+static bool switch_forwarding_off(struct reset *reset)
+{
+	struct netlink_batch batch;
+	char list[PARTS_MAX];
+	struct err err = { 0 };
+	bool wanted = false;
+	int result;
+
+	netlink_batch_init(&batch, &reset->route);
+	result = take_opened(reset, &batch, list, &err);
+	if (result == 0 && list[0])
+		result = host_forwards(reset, &wanted, &err);
+	if (result == 0 && !wanted)
+		result = run_changes(&batch, &err);
+	else
+		netlink_batch_done(&batch);
+	if (result < 0) {
+		log_failure(reset, "forwarding that Weft had switched on", &err);
+		return false;
+	}
+	if (list[0])
+		log_line(reset->log, LOG_INFO, "forwarding of %s, which Weft had switched on -> %s",
+			 list,
+			 wanted ? "left on, since net.ipv4.ip_forward is on"
+				: "switched off again");
+	return true;
+}
+
+/* ---- the table */
+
+static int delete_table(struct reset *reset, struct err *err)
+{
+	struct netlink_batch batch;
+
+	nft_begin(&batch, &reset->filter);
+	nft_put_table(&batch, NFT_MSG_DELTABLE, 0);
+	netlink_batch_forgive(&batch, ENOENT);
+	return nft_commit(&batch, err);
+}
+
+static void remove_table(struct reset *reset, struct census *removed)
+{
+	struct nft_items items = { 0 };
+	struct err err = { 0 };
+	int result = nft_read_items(&reset->filter, &items, &err);
+	bool exists = nft_items_find(&items, NFT_ITEM_TABLE, NFT_TABLE) != NULL;
+
+	nft_items_done(&items);
+	if (result < 0)
+		log_failure(reset, "nftables", &err);
+	if (result < 0 || !exists)
+		return;
+	reset->ret->found = true;
+	if (!switch_forwarding_off(reset))
+		log_line(reset->log, LOG_ERR,
+			 "nftables table inet weft lists these devices -> not removed");
+	else if (delete_table(reset, &err) < 0)
+		log_failure(reset, "nftables table inet weft", &err);
+	else
+		removed->table = true;
+}
+
+static void close_firewalls(struct reset *reset)
+{
+	struct err err = { 0 };
+	int result = firewall_reset(reset->log, &reset->filter, &err);
+
+	if (result < 0)
+		log_failure(reset, "the rules of --open-forward", &err);
+	reset->ret->found = reset->ret->found || result > 0;
+}
+
+/* ---- the whole */
+
+static int open_sockets(struct reset *reset, struct err *err)
+{
+	int result = netlink_open(&reset->route, NETLINK_ROUTE, err);
+
+	return result < 0 ? result : netlink_open(&reset->filter, NETLINK_NETFILTER, err);
+}
+
+void kernel_reset(struct log *log, struct kernel_reset *ret)
+{
+	struct reset reset = {
+		.log = log, .ret = ret, .route = NETLINK_CLOSED, .filter = NETLINK_CLOSED
+	};
+	struct census removed = { 0 };
+	struct err err = { 0 };
+	char list[PARTS_MAX];
+
+	*ret = (struct kernel_reset){ 0 };
+	if (open_sockets(&reset, &err) < 0) {
+		log_failure(&reset, "the kernel", &err);
+	} else {
+		remove_links_and_routes(&reset, &removed);
+		say_strangers(&reset);
+		close_firewalls(&reset);
+		nft_watch_sweep(&reset.filter);
+		remove_table(&reset, &removed);
+	}
+	ret->pods = removed.pods;
+	if (describe_census(list, &removed)[0])
+		log_line(log, LOG_INFO, "%s -> removed", list);
+	kernel_have_done(&reset.have);
+	netlink_close(&reset.route);
+	netlink_close(&reset.filter);
+}

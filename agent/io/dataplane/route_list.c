@@ -1,0 +1,160 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Lists the routes to peers that an earlier agent has left, for the core: once, at the start. */
+#include "io/dataplane/private.h"
+
+#include <errno.h>
+#include <linux/if_link.h>
+#include <stdlib.h>
+#include <sys/socket.h>
+
+#include "base/vec.h"
+#include "io/nft/dump.h"
+#include "io/ruleset/element_hash.h"
+
+enum { MARK_SEALED = 1 << WG_DEVICES }; /* the bits below: allowed on that device */
+
+struct listing {
+	size_t n, cap;
+	struct found_route *routes;
+	uint32_t wg[WG_DEVICES]; /* their numbers */
+	struct nft_keys marks;   /* by the first address of a block */
+	uint8_t marking;
+};
+
+static void mark_block(void *arg, const uint8_t *key)
+{
+	struct listing *listing = arg;
+
+	if (key)
+		nft_keys_set(&listing->marks, key,
+			     nft_keys_get(&listing->marks, key) | listing->marking);
+}
+
+static void mark_allowed(void *arg, const struct wg_entry *entry)
+{
+	if (entry->allowed.ip.len == 4)
+		mark_block(arg, entry->allowed.ip.b);
+}
+
+static void keep_marks(void *arg)
+{
+	(void)arg;
+}
+
+static void take_link(void *arg, const struct nlmsghdr *message)
+{
+	struct rtnl_link link;
+
+	/* A link of another kind may have the name. The first pass reports that. */
+	if (rtnl_read_link(message, &link) && rtnl_lane_of(&link) != LANE_TUNNEL)
+		*(uint32_t *)arg = link.ifindex;
+}
+
+static int read_device(struct kernel *kernel, struct listing *listing, size_t which,
+		       struct err *err)
+{
+	uint32_t buffer[16] = { 0 };
+	struct nlmsghdr *request = netlink_request(buffer, RTM_GETLINK, sizeof(struct ifinfomsg));
+	struct err refused = { 0 };
+	int result;
+
+	mnl_attr_put_strz(request, IFLA_IFNAME, kernel_wg_name(which));
+	result = netlink_ask(&kernel->route, request, take_link, &listing->wg[which], &refused);
+	if (result < 0 && result != -ENODEV) {
+		*err = refused;
+		return result;
+	}
+	if (listing->wg[which] == 0)
+		return 0;
+	listing->marking = (uint8_t)(1 << which);
+	result = wg_connect(&kernel->wg.socket, err);
+	return result < 0
+		       ? result
+		       : wg_read(&kernel->wg.socket, listing->wg[which], &(struct wg_device){ 0 },
+				 mark_allowed, keep_marks, listing, err);
+}
+
+/* A guess would unseal pairs, so a failure ends the start. But a kernel without nftables has no
+ * seals, and its agent must live to say what is missing. */
+static int read_marks(struct kernel *kernel, struct listing *listing, struct err *err)
+{
+	bool has_device = false;
+	int result;
+
+	for (size_t which = 0; which < WG_DEVICES; which++) {
+		if (read_device(kernel, listing, which, err) < 0)
+			return err_wrap(err, "find what %s carries", kernel_wg_name(which));
+		has_device |= listing->wg[which] != 0;
+	}
+	listing->marking = MARK_SEALED;
+	result = nft_read_elements(&kernel->filter, &nft_sets[NFT_SEALED], mark_block, listing,
+				   has_device ? err : &(struct err){ 0 });
+	return has_device ? result : 0;
+}
+
+/* The kernel lists the routes of one prefix together, the winner first. */
+static enum lane find_lane(const struct listing *listing, const struct rtnl_route *route)
+{
+	const struct found_route *before = listing->n ? &listing->routes[listing->n - 1] : NULL;
+
+	if (before && before->dst.ip == ip_to4(&route->dst.ip) && before->dst.len == route->dst.len)
+		return before->lane;
+	for (size_t which = 0; which < WG_DEVICES; which++)
+		if (route->oif == listing->wg[which])
+			return (enum lane)(LANE_WG + which);
+	return LANE_TUNNEL;
+}
+
+static bool is_standby(const struct rtnl_route *route)
+{
+	return route->mtu == 0 && route->metric % WAY_METRIC_STEP > route->dst.len;
+}
+
+static void take_route(void *arg, const struct nlmsghdr *message)
+{
+	struct listing *listing = arg;
+	struct found_route found;
+	struct rtnl_route route;
+	uint8_t marks;
+
+	if (!rtnl_read_route(message, &route) || route.protocol != RTNL_PROTOCOL_WEFT ||
+	    route.via.len == 0 || is_standby(&route))
+		return;
+	marks = nft_keys_get(&listing->marks, route.dst.ip.b);
+	found = (struct found_route){ .dst = { ip_to4(&route.dst.ip), route.dst.len },
+				      .hop = ip_last4(&route.via),
+				      .mtu = (uint16_t)route.mtu,
+				      .direct = kernel_direct_is_in_use(&route),
+				      .lane = find_lane(listing, &route),
+				      .sealed = marks & MARK_SEALED };
+	for (size_t which = 0; which < WG_DEVICES; which++)
+		found.wg[which] = marks >> which & 1;
+	listing->routes =
+		vec_reserve(listing->routes, &listing->cap, listing->n + 1, sizeof(found));
+	listing->routes[listing->n++] = found;
+}
+
+int kernel_found_routes(struct kernel *kernel, struct found_route **ret, size_t *ret_n,
+			struct err *err)
+{
+	struct listing listing = { 0 };
+	int result;
+
+	nft_keys_init(&listing.marks, nft_sets[NFT_SEALED].key_len);
+	result = read_marks(kernel, &listing, err);
+	if (result == 0)
+		result = rtnl_dump_routes(&kernel->route, AF_INET, RTNL_PROTOCOL_WEFT, take_route,
+					  NULL, &listing, err);
+	nft_keys_done(&listing.marks);
+	if (result < 0) {
+		free(listing.routes);
+		return result;
+	}
+	/* The last agent may have ended between a move and its purge. */
+	for (size_t i = 0; i < listing.n; i++)
+		if (listing.routes[i].lane != LANE_TUNNEL)
+			kernel_wg_note_move(kernel, listing.routes[i].dst);
+	*ret = listing.routes;
+	*ret_n = listing.n;
+	return 0;
+}

@@ -1,0 +1,132 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Keeps the elements that ruleset/ruleset.h wants in step with ways and pods, and runs its part of
+ * a pass. */
+#include "io/dataplane/private.h"
+
+/* Two peers may have one address, and only a dump shows that of a spared peer. */
+static void note_left(struct kernel *kernel, const struct want_way *was)
+{
+	const struct want_ways *ways = &kernel->want.ways;
+	struct want_way now;
+
+	if ((ways->by_hop(ways->ways, was->hop, &now) && ip_eq(&now.dst, &was->dst)) ||
+	    ways->has_dst(ways->ways, &was->dst))
+		return;
+	if (bitmap_any(&kernel->spared))
+		kernel_doubt(kernel);
+	else
+		nft_want_member(kernel->nft, NFT_MEMBERS, was->dst, false);
+}
+
+static void note_muted(struct kernel *kernel, const struct way_change *change)
+{
+	const struct want_ways *ways = &kernel->want.ways;
+	const struct want_way *way = &change->way;
+	struct want_way now;
+
+	if (change->before && ways->by_hop(ways->ways, way->hop, &now) &&
+	    ip_eq(&now.dst, &way->dst))
+		return; /* a later change has it */
+	nft_want_member(kernel->nft, NFT_MUTED, way->dst,
+			(change->before || way->sealed) && ways->is_muted(ways->ways, &way->dst));
+}
+
+void kernel_table_note_ways(struct kernel *kernel, size_t n, const struct way_change *changes)
+{
+	for (size_t i = 0; i < n && kernel->due < KERNEL_DUE_AUDIT; i++) {
+		const struct want_way *way = &changes[i].way;
+
+		if (way->sealed && !kernel->wg.in_use)
+			kernel_doubt(kernel);
+		if (way->sealed && way->run.len)
+			nft_want_sealed(kernel->nft, way->run, !changes[i].before);
+		if (way->run.len || !way->dst.len)
+			continue;
+		nft_want_card(kernel->nft, &way->card, !changes[i].before);
+		if (kernel->wg.in_use)
+			note_muted(kernel, &changes[i]);
+		if (changes[i].before)
+			note_left(kernel, way);
+		else
+			nft_want_member(kernel->nft, NFT_MEMBERS, way->dst, true);
+	}
+}
+
+/* The table guards a WireGuard device for as long as it exists. */
+static void want_settings(struct kernel *kernel)
+{
+	const struct want_ways *ways = &kernel->want.ways;
+	struct forward want = kernel->want;
+	struct want_way way;
+	bool in_use = false;
+
+	for (size_t which = 0; which < WG_DEVICES; which++)
+		in_use |= want.wg[which].wanted || kernel->wg.devices[which].ifindex != 0;
+	for (size_t cursor = 0; !in_use && ways->next(ways->ways, &cursor, &way) && !way.run.len;)
+		in_use = way.sealed;
+	kernel->wg.in_use = want.wg[0].wanted = in_use;
+	nft_want(kernel->nft, &want);
+}
+
+/* The sealed peers come first: another one may have the same address, and need the tunnel. */
+static void want_muted(struct kernel_pass *pass, bool sealed)
+{
+	const struct want_ways *ways = &pass->kernel->want.ways;
+	struct nft *nft = pass->kernel->nft;
+	struct want_way way;
+
+	for (size_t cursor = 0; ways->next(ways->ways, &cursor, &way) && !way.run.len;)
+		if (way.dst.len && way.sealed == sealed)
+			nft_want_member(nft, NFT_MUTED, way.dst, sealed);
+	for (size_t i = 0; i < pass->have.n_spared; i++)
+		if (pass->have.spared[i].sealed == sealed)
+			nft_want_member(nft, NFT_MUTED, pass->have.spared[i].dst, sealed);
+}
+
+void kernel_table_want_all(struct kernel_pass *pass)
+{
+	struct kernel *kernel = pass->kernel;
+	const struct want_ways *ways = &kernel->want.ways;
+	struct want_way way;
+
+	want_settings(kernel);
+	nft_forget_members(kernel->nft);
+	for (size_t cursor = 0; ways->next(ways->ways, &cursor, &way) && !way.run.len;)
+		if (way.dst.len) {
+			nft_want_member(kernel->nft, NFT_MEMBERS, way.dst, true);
+			nft_want_card(kernel->nft, &way.card, true);
+		}
+	for (size_t cursor = 0; kernel->wg.in_use && ways->next(ways->ways, &cursor, &way);)
+		if (way.sealed && way.run.len)
+			nft_want_sealed(kernel->nft, way.run, true);
+	for (size_t i = 0; i < pass->have.n_cards; i++)
+		nft_want_card(kernel->nft, &pass->have.cards[i], true);
+	for (size_t i = 0; i < pass->have.n_spared; i++)
+		nft_want_member(kernel->nft, NFT_MEMBERS, pass->have.spared[i].dst, true);
+	if (kernel->wg.in_use) {
+		want_muted(pass, true);
+		want_muted(pass, false);
+	}
+	kernel->ports.knows_ips = false;
+	nft_forget_pods(kernel->nft);
+	for (size_t i = 0; i < kernel->pods.n; i++) {
+		const struct want_pod *pod = &kernel->pods.by[KERNEL_BY_NAME].items[i]->want;
+
+		nft_want_pod(kernel->nft, pod->host_if, pod->ip, true);
+	}
+}
+
+void kernel_table_pass(struct kernel_pass *pass)
+{
+	struct err err = { 0 };
+
+	if (kernel_ports_follow(pass->kernel, &err) < 0)
+		kernel_fail(pass, &err);
+	pass->table.code = 0;
+	(void)nft_pass(pass->kernel->nft, &pass->nft, &pass->table);
+	kernel_ports_note_pass(pass);
+	pass->kernel->sent += pass->nft.sent;
+	pass->repaired[DRIFT_TABLE] += pass->nft.repaired;
+	pass->repaired[DRIFT_FIREWALL] += pass->nft.reopened;
+	pass->added += pass->nft.added;
+}

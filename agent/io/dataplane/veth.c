@@ -1,0 +1,484 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "io/dataplane/veth.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <linux/if.h>
+#include <linux/if_link.h>
+#include <linux/veth.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/ioctl.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+
+#include "base/text.h"
+#include "io/dataplane/bandwidth.h"
+#include "io/dataplane/veth_routes.h"
+#include "io/netlink/attr.h"
+#include "io/netlink/host.h"
+#include "io/netlink/rtnl.h"
+#include "io/ruleset/ruleset.h"
+#include "weft/net.h"
+
+/* How long an unconfirmed neighbour is trusted. */
+enum { TRUST_MS = 24 * 60 * 60 * 1000 };
+
+/* Links are created with 1000. */
+enum { OTHER_QUEUE_LENGTH = 1001 };
+
+/* Forwarding is on. The source check is strict: packets need a route back through this very link.
+ * Proxy ARP answers for addresses elsewhere, such as the gateway, which no host has. A proxy entry
+ * for the gateway alone would not do: kernels before 6.17 silently drop it when the pod's end goes
+ * down. */
+const struct rtnl_setting pods_settings[PODS_SETTINGS] = {
+	{ IPV4_DEVCONF_FORWARDING, 1 },
+	{ IPV4_DEVCONF_RP_FILTER, 1 },
+	{ IPV4_DEVCONF_PROXY_ARP, 1 },
+};
+
+/* The state of one wiring. */
+struct wiring {
+	const struct pods_sockets *host;
+	const struct wire_pod *pod;
+	int netns_fd;
+	struct netlink inside; /* borrowed from the shim: the pod's rtnetlink */
+	uint32_t host_ifindex, pod_ifindex;
+	char ip[TEXT_IP4_MAX];
+	bool free_name; /* from now on a link named pod->host_if is ours */
+};
+
+/* For a link that should exist; see pods_link_number. */
+static uint32_t ifindex_of(int fd, const char *name)
+{
+	struct ifreq request = { 0 };
+
+	snprintf(request.ifr_name, sizeof(request.ifr_name), "%s", name);
+	return ioctl(fd, SIOCGIFINDEX, &request) < 0 ? 0 : (uint32_t)request.ifr_ifindex;
+}
+
+uint32_t pods_link_number(struct netlink *route, const char *name)
+{
+	uint32_t ifindex;
+
+	(void)rtnl_find_link(route, name, &ifindex, NULL);
+	return ifindex;
+}
+
+/* Checks that the descriptors are a namespace and a route socket in it, and that it is not the
+ * node's own: a pod's default route must not become the node's. */
+static int check_descriptors(struct wiring *wiring, struct err *err)
+{
+	uint64_t ours, theirs;
+	struct stat netns;
+	int result = netlink_namespace(wiring->host->route, &ours, err);
+
+	if (result == 0)
+		result = netlink_namespace(&wiring->inside, &theirs, err);
+	if (result < 0)
+		return result;
+	if (fstat(wiring->netns_fd, &netns) < 0)
+		return err_set(err, errno, "check the pod's network namespace");
+	if (netns.st_ino != theirs)
+		return err_refuse(err, EINVAL,
+				  "the route socket is not in the pod's network namespace");
+	if (ours == theirs)
+		return err_refuse(err, EINVAL, "the pod's network namespace is the node's own");
+	return 0;
+}
+
+static void put_queues(struct nlmsghdr *message)
+{
+	/* One queue: by default there is one for every possible CPU, which triples the time. */
+	mnl_attr_put_u32(message, IFLA_NUM_TX_QUEUES, 1);
+	mnl_attr_put_u32(message, IFLA_NUM_RX_QUEUES, 1);
+}
+
+/* Creates both ends at once, both down. */
+static void put_pair(struct netlink_batch *batch, const struct wiring *wiring)
+{
+	const struct wire_pod *pod = wiring->pod;
+	struct nlmsghdr *message = netlink_batch_add(batch, RTM_NEWLINK, NLM_F_CREATE | NLM_F_EXCL,
+						     sizeof(struct ifinfomsg), netlink_name_text,
+						     "the pair of links");
+	struct nlattr *info, *data, *peer;
+
+	mnl_attr_put_strz(message, IFLA_IFNAME, pod->host_if);
+	mnl_attr_put(message, IFLA_ADDRESS, sizeof(pod->host_mac.b), pod->host_mac.b);
+	mnl_attr_put_u32(message, IFLA_MTU, pod->mtu);
+	put_queues(message);
+	info = mnl_attr_nest_start(message, IFLA_LINKINFO);
+	mnl_attr_put_strz(message, IFLA_INFO_KIND, "veth");
+	data = mnl_attr_nest_start(message, IFLA_INFO_DATA);
+	peer = mnl_attr_nest_start(message, VETH_INFO_PEER);
+	mnl_nlmsg_put_extra_header(message, sizeof(struct ifinfomsg));
+	mnl_attr_put_strz(message, IFLA_IFNAME, pod->pod_if);
+	mnl_attr_put(message, IFLA_ADDRESS, sizeof(pod->pod_mac.b), pod->pod_mac.b);
+	mnl_attr_put_u32(message, IFLA_MTU, pod->mtu);
+	mnl_attr_put_u32(message, IFLA_NET_NS_FD, (uint32_t)wiring->netns_fd);
+	put_queues(message);
+	mnl_attr_nest_end(message, peer);
+	mnl_attr_nest_end(message, data);
+	mnl_attr_nest_end(message, info);
+}
+
+/* Settings that the kernel ignores in the message that creates the link. They come first: on a link
+ * that is up without a carrier they make it read all IPv6 routes, one for each pod. */
+static void put_host_settings(struct netlink_batch *batch, const struct wiring *wiring)
+{
+	const struct wire_pod *pod = wiring->pod;
+	struct nlmsghdr *message = rtnl_put_link(batch, RTM_SETLINK, 0, pod->host_if, 0, 0,
+						 netlink_name_text, "settings of the host end");
+
+	if (pod->alias[0])
+		mnl_attr_put_strz(message, IFLA_IFALIAS, pod->alias);
+	rtnl_put_settings(message, PODS_SETTINGS, pods_settings,
+			  pod->mtu >= IP6_MTU_MIN && host_has_ipv6());
+	rtnl_put_link(batch, RTM_SETLINK, 0, pod->host_if, IFF_UP, IFF_UP, netlink_name_text,
+		      "the host end");
+}
+
+static int make_pair(struct wiring *wiring, struct err *err)
+{
+	const struct wire_pod *pod = wiring->pod;
+	struct netlink_batch batch;
+	struct err refused = { 0 };
+	int result;
+
+	if (pods_link_number(wiring->host->route, pod->host_if) != 0) {
+		if (!pod->replace)
+			return err_refuse(err, EEXIST, "%s already exists on the node",
+					  pod->host_if);
+		result = pods_unwire(pod->host_if, err);
+		if (result < 0)
+			return result;
+	}
+	wiring->free_name = true;
+	netlink_batch_init(&batch, wiring->host->route);
+	put_pair(&batch, wiring);
+	put_host_settings(&batch, wiring);
+	result = netlink_batch_run(&batch, &refused);
+	netlink_batch_done(&batch);
+	if (result == -EEXIST)
+		return err_refuse(err, EEXIST, "%s already exists in the pod's network namespace",
+				  pod->pod_if);
+	if (result < 0)
+		return err_set(err, -result, "create %s and the pod's %s: %s", pod->host_if,
+			       pod->pod_if, refused.text);
+	return 0;
+}
+
+static int limit_rates(const struct wiring *wiring, struct err *err)
+{
+	struct want_pod want = wire_pod_want(wiring->pod);
+	struct netlink *route = wiring->host->route;
+
+	if (!shaping_is_wanted(&want))
+		return 0;
+	return shaping_install(route, &want, ifindex_of(route->fd, want.host_if), err);
+}
+
+/* A server that is bound to no address answers with that of the default route's interface. */
+static int refuse_udp_ports(const struct wire_pod *pod, struct err *err)
+{
+	for (size_t i = 0; i < pod->extras.n_ports; i++)
+		if (pod->extras.ports[i].protocol == PROTOCOL_UDP)
+			return err_refuse(
+				err, EINVAL,
+				"hostPort %u/udp needs the default route for its answers, "
+				"and %s is not the pod's first network: map it there",
+				pod->extras.ports[i].port, pod->pod_if);
+	return 0;
+}
+
+static int set_up_inside(struct wiring *wiring, struct err *err)
+{
+	const struct wire_pod *pod = wiring->pod;
+	struct rtnl_address address = { .ip = ip_from4(pod->ip),
+					.len = 32,
+					.scope = RT_SCOPE_UNIVERSE };
+	struct rtnl_neigh gateway = {
+		.family = AF_INET,
+		.state = NUD_PERMANENT,
+		.ip = ip_from4(WEFT_POD_GATEWAY),
+		.mac = pod->host_mac,
+	};
+	/* The pod announces a new MAC to the node. */
+	static const struct rtnl_setting tells = { IPV4_DEVCONF_ARP_NOTIFY, 1 };
+	struct netlink_batch batch;
+	struct pod_routes there;
+	int result;
+
+	wiring->pod_ifindex = ifindex_of(wiring->inside.fd, pod->pod_if);
+	if (wiring->pod_ifindex == 0)
+		return err_set(err, ENODEV, "%s vanished from the pod's network namespace",
+			       pod->pod_if);
+	result = pod_routes_read(&wiring->inside, AF_INET, &there, err);
+	if (result == 0 && there.any)
+		result = refuse_udp_ports(pod, err);
+	if (result < 0)
+		return result;
+	address.ifindex = gateway.ifindex = wiring->pod_ifindex;
+	netlink_batch_init(&batch, &wiring->inside);
+	if (pod->ip6.len > 0) /* before it is up: the kernel's own address would wait for DAD */
+		rtnl_put_settings(rtnl_put_link(&batch, RTM_SETLINK, wiring->pod_ifindex, NULL, 0,
+						0, netlink_name_text, "the link"),
+				  1, &tells, true);
+	rtnl_put_settings(rtnl_put_link(&batch, RTM_SETLINK, wiring->pod_ifindex, pod->pod_if,
+					IFF_UP, IFF_UP, netlink_name_text, "the link"),
+			  1, &tells, false);
+	rtnl_put_address(&batch, RTM_NEWADDR, &address, netlink_name_text, wiring->ip);
+	rtnl_put_neigh(&batch, RTM_NEWNEIGH, &gateway, netlink_name_text,
+		       "the gateway's neighbour");
+	pod_routes_put(&batch, &there, wiring->pod_ifindex, address.ip,
+		       ip_prefix_from4(wiring->host->range), pod);
+	result = netlink_batch_run(&batch, err);
+	netlink_batch_done(&batch);
+	if (result < 0)
+		err_wrap(err, "set up %s in the pod's network namespace", pod->pod_if);
+	return result;
+}
+
+/* EXT_LEARNED protects the entry from garbage collection, like a permanent one, but lets ARP
+ * correct it. */
+struct rtnl_neigh pods_neigh(uint32_t host_ifindex, struct ip ip, const struct mac *pod_mac)
+{
+	return (struct rtnl_neigh){ .family = ip.len == 4 ? AF_INET : AF_INET6,
+				    .state = NUD_REACHABLE,
+				    .flags = NTF_EXT_LEARNED,
+				    .ifindex = host_ifindex,
+				    .ip = ip,
+				    .mac = *pod_mac };
+}
+
+void pods_put_neigh(struct netlink_batch *batch, const struct rtnl_neigh *neigh, netlink_name name,
+		    const void *object)
+{
+	if (neigh->family == AF_INET)
+		rtnl_put_arp(batch, neigh->ifindex, TRUST_MS, name, object);
+	else
+		rtnl_put_ndisc(batch, neigh->ifindex, name, object);
+	netlink_batch_forgive(batch, ENOENT); /* the next message reports the missing link */
+	rtnl_put_neigh(batch, RTM_NEWNEIGH, neigh, name, object);
+}
+
+struct rtnl_address pods_gateway6(uint32_t host_ifindex)
+{
+	return (struct rtnl_address){ .ifindex = host_ifindex,
+				      .ip = ip6_link_local(WEFT_POD_GATEWAY),
+				      .len = 64,
+				      .scope = RT_SCOPE_LINK };
+}
+
+/* Lets the host end send at once. It came up before its peer, so the kernel silently drops what it
+ * sends until a worker (linkwatch) has seen the new carrier: late on a busy machine. A new queue
+ * length makes the kernel look now (dev_qdisc_change_tx_queue_len); a veth does not use it. */
+static void put_host_start(struct netlink_batch *batch, const struct wiring *wiring)
+{
+	struct nlmsghdr *message = rtnl_put_link(batch, RTM_SETLINK, wiring->host_ifindex, NULL, 0,
+						 0, netlink_name_text, "the start of the host end");
+
+	mnl_attr_put_u32(message, IFLA_TXQLEN, OTHER_QUEUE_LENGTH);
+}
+
+static int put_host(const struct wiring *wiring, const struct rtnl_route *route, struct err *err)
+{
+	const struct wire_pod *pod = wiring->pod;
+	struct rtnl_neigh neigh = pods_neigh(wiring->host_ifindex, route->dst.ip, &pod->pod_mac);
+	struct rtnl_address gateway = pods_gateway6(wiring->host_ifindex);
+	struct netlink_batch batch;
+	int result;
+
+	netlink_batch_init(&batch, wiring->host->route);
+	if (neigh.family == AF_INET)
+		put_host_start(&batch, wiring);
+	else
+		rtnl_put_address(&batch, RTM_NEWADDR, &gateway, netlink_name_text, "the gateway");
+	pods_put_neigh(&batch, &neigh, netlink_name_text, "the pod's neighbour");
+	rtnl_put_route(&batch, RTM_NEWROUTE, NLM_F_CREATE | NLM_F_EXCL, route, netlink_name_text,
+		       "the pod's route");
+	netlink_batch_explain(&batch, EEXIST, RTNL_ROUTE_IN_THE_WAY);
+	result = netlink_batch_run(&batch, err);
+	netlink_batch_done(&batch);
+	return result;
+}
+
+/* The host end must never have an IPv4 address. Without one, both strict and loose source checks
+ * drop packets that have no route back through this very link. */
+static int set_up_host(struct wiring *wiring, struct ip ip, struct ip node_ip, struct err *err)
+{
+	const struct wire_pod *pod = wiring->pod;
+	struct rtnl_route route = {
+		.dst = ip_prefix_of_host(ip),
+		.type = RTN_UNICAST,
+		.scope = RT_SCOPE_LINK,
+		.protocol = RTNL_PROTOCOL_WEFT,
+		.src = node_ip,
+	};
+	struct err refused = { 0 };
+	int result;
+
+	wiring->host_ifindex = ifindex_of(wiring->host->route->fd, pod->host_if);
+	if (wiring->host_ifindex == 0)
+		return err_set(err, ENODEV, "%s vanished from the node", pod->host_if);
+	route.oif = wiring->host_ifindex;
+	result = put_host(wiring, &route, &refused);
+	if (result == -EINVAL && route.src.len > 0) {
+		/* The node's address is about to change: the next pass sets it. */
+		route.src = (struct ip){ 0 };
+		result = put_host(wiring, &route, &refused);
+	}
+	if (result < 0)
+		err_set(err, -result, "%s", refused.text);
+	if (result < 0)
+		err_wrap(err, "route the node's traffic for %s to %s",
+			 text_ip(TEXT_BUF(IP), ip.b, ip.len), pod->host_if);
+	return result;
+}
+
+static int set_up_inside6(struct wiring *wiring, struct err *err)
+{
+	const struct wire_pod *pod = wiring->pod;
+	uint32_t ifindex = wiring->pod_ifindex;
+	struct rtnl_address own = { .ifindex = ifindex, .ip = pod->ip6, .len = 128 };
+	struct rtnl_address local = { .ifindex = ifindex,
+				      .ip = ip6_link_local(WEFT_POD_LINK_LOCAL),
+				      .len = 64 };
+	struct rtnl_neigh gateway = { .family = AF_INET6,
+				      .state = NUD_PERMANENT,
+				      .ifindex = ifindex,
+				      .ip = ip6_link_local(WEFT_POD_GATEWAY),
+				      .mac = pod->host_mac };
+	/* The kernel leaves its own such route to a worker (addrconf_dad_work), even without DAD.
+	 * Until then the pod would receive nothing. */
+	struct rtnl_route to_itself = { .dst = ip_prefix_of_host(pod->ip6),
+					.type = RTN_LOCAL,
+					.protocol = RTNL_PROTOCOL_WEFT,
+					.table = RT_TABLE_LOCAL,
+					.oif = ifindex };
+	struct netlink_batch batch;
+	struct pod_routes there;
+	int result = pod_routes_read(&wiring->inside, AF_INET6, &there, err);
+
+	if (result < 0)
+		return result;
+	netlink_batch_init(&batch, &wiring->inside);
+	rtnl_put_address(&batch, RTM_NEWADDR, &own, netlink_name_text, "the address");
+	rtnl_put_address(&batch, RTM_NEWADDR, &local, netlink_name_text, "the link-local address");
+	rtnl_put_route(&batch, RTM_NEWROUTE, NLM_F_CREATE, &to_itself, netlink_name_text,
+		       "the local route");
+	pod_routes_put(&batch, &there, ifindex, pod->ip6, pod->range6, pod);
+	rtnl_put_neigh(&batch, RTM_NEWNEIGH, &gateway, netlink_name_text,
+		       "the gateway's neighbour");
+	result = netlink_batch_run(&batch, err);
+	netlink_batch_done(&batch);
+	if (result < 0)
+		err_wrap(err, "set up IPv6 on %s in the pod's network namespace", pod->pod_if);
+	return result;
+}
+
+/* The host comes first: the next pass removes what is left there, and cannot reach the pod. */
+static int add_ipv6(struct wiring *wiring, struct err *err)
+{
+	struct err refused = { 0 };
+	int result = set_up_host(wiring, wiring->pod->ip6, wiring->pod->node_ip6, &refused);
+
+	if (result == 0)
+		result = set_up_inside6(wiring, &refused);
+	if (result == -EACCES)
+		return PODS_IPV4_ONLY;
+	if (result < 0)
+		err_set(err, -result, "%s", refused.text);
+	return result;
+}
+
+static int wire_ends(struct wiring *wiring, struct err *err)
+{
+	const struct wire_pod *pod = wiring->pod;
+	struct err ignored = { 0 };
+	int result = check_descriptors(wiring, err);
+
+	if (result == 0)
+		result = make_pair(wiring, err);
+	if (result == 0) /* before the pod can send */
+		result = limit_rates(wiring, err);
+	if (result == 0)
+		result = set_up_inside(wiring, err);
+	if (result == 0) /* before the route: no packet may reach a pod without its chains */
+		result = nft_allow_pod(wiring->host->nft, pod->host_if, pod->ip, err);
+	if (result == 0)
+		result =
+			set_up_host(wiring, ip_from4(pod->ip), ip_from4_or_none(pod->node_ip), err);
+	if (result == 0 && pod->ip6.len > 0)
+		result = add_ipv6(wiring, err);
+	if (result < 0 && wiring->free_name && pods_unwire(pod->host_if, &ignored) < 0)
+		err_wrap(err, "%s could not be removed (%s)", pod->host_if, ignored.text);
+	return result;
+}
+
+int pods_wire(const struct pods_sockets *sockets, const struct wire_pod *pod, int netns_fd,
+	      int route_fd, struct err *err)
+{
+	struct wiring wiring = { .host = sockets, .pod = pod, .netns_fd = netns_fd };
+	int result = netlink_borrow(&wiring.inside, route_fd, err);
+
+	text_ip4(wiring.ip, pod->ip);
+	if (result == 0)
+		result = wire_ends(&wiring, err);
+	netlink_close(&wiring.inside);
+	return result;
+}
+
+struct search {
+	const char *host_if;
+	uint32_t ifindex;
+};
+
+static void compare_link(void *arg, const struct nlmsghdr *message)
+{
+	struct search *search = arg;
+	struct rtnl_link link;
+
+	if (rtnl_read_link(message, &link) && strcmp(link.name, search->host_if) == 0)
+		search->ifindex = link.ifindex;
+}
+
+uint32_t pods_ifindex(struct netlink *route, const char *host_if)
+{
+	struct search search = { host_if, pods_link_number(route, host_if) };
+
+	if (search.ifindex == 0)
+		(void)rtnl_dump_links(route, compare_link, NULL, &search, NULL);
+	return search.ifindex;
+}
+
+/* Finds the link by name if the number is 0. */
+static int unwire_link(uint32_t ifindex, const char *host_if, struct err *err)
+{
+	struct netlink nl;
+	struct netlink_batch batch;
+	int result = netlink_open(&nl, NETLINK_ROUTE, err);
+
+	if (result < 0)
+		return result;
+	netlink_batch_init(&batch, &nl);
+	rtnl_put_link(&batch, RTM_DELLINK, ifindex, host_if, 0, 0, netlink_name_text, host_if);
+	netlink_batch_forgive(&batch, ENODEV);
+	result = netlink_batch_run(&batch, err);
+	netlink_batch_done(&batch);
+	netlink_close(&nl);
+	if (result < 0)
+		err_wrap(err, "remove the host end");
+	return result;
+}
+
+int pods_unwire(const char *host_if, struct err *err)
+{
+	return unwire_link(0, host_if, err);
+}
+
+int pods_unwire_link(uint32_t ifindex, const char *host_if, struct err *err)
+{
+	assert(ifindex != 0);
+	return unwire_link(ifindex, host_if, err);
+}

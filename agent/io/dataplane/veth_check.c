@@ -1,0 +1,207 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "io/dataplane/veth_check.h"
+
+#include <errno.h>
+#include <linux/if.h>
+#include <linux/net_namespace.h>
+#include <sys/socket.h>
+
+#include "base/text.h"
+#include "io/dataplane/bandwidth.h"
+#include "io/netlink/attr.h"
+
+#define NO_NSID UINT32_MAX
+
+static bool ask_link(struct netlink *nl, uint32_t ifindex, netlink_visit take, void *arg)
+{
+	_Alignas(struct nlmsghdr) char buffer[64];
+	struct nlmsghdr *request = netlink_request(buffer, RTM_GETLINK, sizeof(struct ifinfomsg));
+
+	((struct ifinfomsg *)mnl_nlmsg_get_payload(request))->ifi_index = (int)ifindex;
+	return netlink_ask(nl, request, take, arg, &(struct err){ 0 }) >= 0;
+}
+
+static void take_link(void *arg, const struct nlmsghdr *message)
+{
+	rtnl_read_link(message, arg);
+}
+
+/* ---- the way in */
+
+struct peer {
+	uint32_t ifindex, nsid;
+};
+
+/* The kernel leaves out a peer's number that equals the link's own. */
+static void take_peer(void *arg, const struct nlmsghdr *message)
+{
+	const struct nlattr *at[IFLA_LINK_NETNSID + 1];
+	struct peer *peer = arg;
+
+	attr_table(message, sizeof(struct ifinfomsg), at, IFLA_LINK_NETNSID + 1);
+	peer->ifindex = attr_u32(at[IFLA_LINK], peer->ifindex);
+	peer->nsid = attr_u32(at[IFLA_LINK_NETNSID], NO_NSID);
+}
+
+static void take_nsid(void *arg, const struct nlmsghdr *message)
+{
+	const struct nlattr *at[NETNSA_NSID + 1];
+
+	attr_table(message, sizeof(struct rtgenmsg), at, NETNSA_NSID + 1);
+	*(uint32_t *)arg = attr_u32(at[NETNSA_NSID], NO_NSID);
+}
+
+uint32_t pod_check_peer(struct netlink *host, uint32_t host_ifindex, int netns_fd)
+{
+	_Alignas(struct nlmsghdr) char buffer[64];
+	struct nlmsghdr *request = netlink_request(buffer, RTM_GETNSID, sizeof(struct rtgenmsg));
+	struct peer peer = { host_ifindex, NO_NSID };
+	uint32_t nsid = NO_NSID;
+
+	mnl_attr_put_u32(request, NETNSA_FD, (uint32_t)netns_fd);
+	if (!ask_link(host, host_ifindex, take_peer, &peer) ||
+	    netlink_ask(host, request, take_nsid, &nsid, &(struct err){ 0 }) < 0)
+		return 0;
+	return nsid != NO_NSID && nsid == peer.nsid ? peer.ifindex : 0;
+}
+
+/* ---- inside */
+
+static void take_address(void *arg, const struct nlmsghdr *message)
+{
+	struct pod_view *view = arg;
+	struct rtnl_address address;
+
+	if (!rtnl_read_address(message, &address) || address.ifindex != view->ifindex)
+		return;
+	for (size_t i = 0; i < 2; i++)
+		view->has[i] = view->has[i] || ip_eq(&address.ip, &view->ips[i]);
+}
+
+bool pod_check_read(struct pod_view *view)
+{
+	if (!ask_link(&view->inside, view->ifindex, take_link, &view->link))
+		return false;
+	if (!view->link.ipv6_is_on && (view->link.flags & IFF_UP))
+		view->ips[1] = (struct ip){ 0 };
+	return rtnl_dump_addresses(&view->inside, AF_UNSPEC, take_address, NULL, view,
+				   &(struct err){ 0 }) >= 0;
+}
+
+struct way_out {
+	uint32_t ifindex;
+	bool found;
+};
+
+static void take_way_out(void *arg, const struct nlmsghdr *message)
+{
+	struct way_out *way = arg;
+	struct rtnl_route route;
+
+	if (rtnl_read_route(message, &route) && route.oif == way->ifindex && route.via.len > 0)
+		way->found = true;
+}
+
+/* Any route to another pod will do, except that of another interface of Weft: the node drops this
+ * address there. The plugins sbr and vrf move ours into another table. */
+static bool has_way_out(struct pod_view *view, struct ip other)
+{
+	struct way_out way = { view->ifindex };
+	struct rtnl_route route;
+	int result;
+
+	other.b[other.len - 1] ^= 1;
+	result = rtnl_match_route(&view->inside, other, &route, NULL);
+	if (result < 0 ? result != -ENETUNREACH
+		       : route.type != RTN_LOCAL && (route.protocol != RTNL_PROTOCOL_WEFT ||
+						     route.oif == view->ifindex))
+		return true;
+	return rtnl_dump_routes(&view->inside, other.len == 4 ? AF_INET : AF_INET6, 0, take_way_out,
+				NULL, &way, NULL) < 0 ||
+	       way.found;
+}
+
+const char *pod_check_trouble(struct pod_view *view)
+{
+	if (!(view->link.flags & IFF_UP))
+		return "has its link down";
+	for (size_t i = 0; i < 2 && view->ips[i].len > 0; i++) {
+		if (!view->has[i])
+			return i ? "has lost its IPv6 address" : "has lost its IPv4 address";
+		if (!has_way_out(view, view->ips[i]))
+			return i ? "has no IPv6 route to other pods"
+				 : "has no IPv4 route to other pods";
+	}
+	return NULL;
+}
+
+bool pod_check_serves_guest(const struct pod_view *view, bool has_packet_socket)
+{
+	return (view->link.flags & IFF_UP) && !view->has[0] &&
+	       (view->link.master || has_packet_socket);
+}
+
+/* ---- CHECK */
+
+static int judge_inside(struct pod_view *view, const struct pod_check *check, struct err *err)
+{
+	const char *name = check->pod->pod_if, *trouble;
+	char mac[TEXT_MAC_MAX];
+
+	if (!pod_check_read(view))
+		return err_refuse(err, EIO, "%s cannot be read in the pod", name);
+	if (pod_check_serves_guest(view, check->has_packet_socket))
+		return 0;
+	if (strcmp(view->link.name, name) != 0)
+		return err_refuse(err, ENODEV, "%s of the pod was renamed to %s", name,
+				  view->link.name);
+	trouble = pod_check_trouble(view);
+	if (trouble)
+		return err_refuse(err, ENETDOWN, "%s of the pod %s", name, trouble);
+	if (!mac_is_zero(&check->mac) && !mac_eq(&check->mac, &view->link.mac))
+		return err_refuse(err, EINVAL, "%s of the pod has the MAC %s, not %s", name,
+				  text_mac(mac, view->link.mac.b),
+				  text_mac(TEXT_BUF(MAC), check->mac.b));
+	return 0;
+}
+
+static int check_inside(struct netlink *host, uint32_t host_ifindex, const struct pod_check *check,
+			struct err *err)
+{
+	const struct wire_pod *pod = check->pod;
+	struct pod_view view = { .ifindex = pod_check_peer(host, host_ifindex, check->netns_fd),
+				 .ips = { ip_from4(pod->ip), pod->ip6 } };
+	int result;
+
+	if (view.ifindex == 0)
+		return err_refuse(err, ENODEV, "%s of the pod is in another network namespace",
+				  pod->pod_if);
+	result = netlink_borrow(&view.inside, check->route_fd, err);
+	if (result == 0)
+		result = judge_inside(&view, check, err);
+	netlink_close(&view.inside);
+	return result;
+}
+
+int pod_check(const struct pods_sockets *host, const struct pod_check *check, struct err *err)
+{
+	const struct wire_pod *pod = check->pod;
+	uint32_t ifindex = pods_ifindex(host->route, pod->host_if);
+	struct want_pod want = wire_pod_want(pod);
+	struct rtnl_route route;
+	struct rtnl_link link;
+	int result;
+
+	if (ifindex == 0 || !ask_link(host->route, ifindex, take_link, &link))
+		return err_refuse(err, ENODEV, "the host end %s is missing", pod->host_if);
+	if (!(link.flags & IFF_UP))
+		return err_refuse(err, ENETDOWN, "the host end %s is down", pod->host_if);
+	if (rtnl_find_route(host->route, ip_from4(pod->ip), &route, NULL) < 0 ||
+	    route.oif != ifindex)
+		return err_refuse(err, ENETUNREACH, "the node does not route %s to the host end %s",
+				  text_ip4(TEXT_BUF(IP4), pod->ip), pod->host_if);
+	result = shaping_check(host->route, &want, ifindex, err);
+	if (result < 0 || check->route_fd < 0)
+		return result;
+	return check_inside(host->route, ifindex, check, err);
+}

@@ -1,0 +1,95 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Lists the host ends that exist, for the core: at the start, and after one has vanished. */
+#include "io/dataplane/private.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/vec.h"
+#include "base/xalloc.h"
+#include "io/dataplane/veth.h"
+
+/* Splits "container id/ifname"; leaves both empty if the alias looks different. */
+static void split_alias(const char *alias, struct host_end *end)
+{
+	const char *slash = strrchr(alias, '/');
+	size_t id_len = slash ? (size_t)(slash - alias) : 0;
+
+	if (id_len == 0 || id_len > CONTAINER_ID_MAX || strlen(slash + 1) == 0 ||
+	    strlen(slash + 1) > IFNAME_LEN_MAX)
+		return;
+	memcpy(end->container_id, alias, id_len);
+	snprintf(end->ifname, sizeof(end->ifname), "%s", slash + 1);
+}
+
+struct listing {
+	const struct kernel_have *have;
+	struct host_end *ends; /* in the order of have->ours */
+};
+
+static struct host_end *end_on(const struct listing *listing, uint32_t ifindex)
+{
+	const struct kernel_have *have = listing->have;
+
+	return &listing->ends[VEC_LOWER_BOUND(have->n_ours, i, have->ours[i] < ifindex)];
+}
+
+static void take_pod_route(void *arg, const struct nlmsghdr *message)
+{
+	const struct listing *listing = arg;
+	struct rtnl_route route;
+
+	if (!rtnl_read_route(message, &route) || route.protocol != RTNL_PROTOCOL_WEFT ||
+	    route.table != RT_TABLE_MAIN || route.dst.len != 8 * route.dst.ip.len ||
+	    !kernel_is_ours(listing->have, route.oif))
+		return;
+	if (route.dst.ip.len == 4)
+		end_on(listing, route.oif)->ip = ip_to4(&route.dst.ip);
+	else
+		memcpy(&end_on(listing, route.oif)->prefix6, route.dst.ip.b,
+		       sizeof(struct prefix48));
+}
+
+static int compare_ends(const void *a, const void *b)
+{
+	return strcmp(((const struct host_end *)a)->host_if, ((const struct host_end *)b)->host_if);
+}
+
+int kernel_pods(struct kernel *kernel, struct host_ends *ret, struct err *err)
+{
+	struct kernel_have have = { 0 };
+	struct listing listing = { &have, NULL };
+	int result = kernel_dump_links(&kernel->route, "", &have, err);
+
+	free(kernel->ends);
+	kernel->ends = listing.ends = xcalloc(have.n_ours + 1, sizeof(*listing.ends));
+	for (size_t i = 0; result == 0 && i < have.n; i++) {
+		const struct rtnl_link *link = &have.links[i];
+		struct host_end *end = end_on(&listing, link->ifindex);
+
+		if (!rtnl_is_host_end(link->name))
+			continue;
+		end->mtu = link->mtu;
+		memcpy(end->host_if, link->name, sizeof(end->host_if));
+		split_alias(link->alias, end);
+	}
+	if (result == 0)
+		result = rtnl_dump_routes(&kernel->route, AF_UNSPEC, RTNL_PROTOCOL_WEFT,
+					  take_pod_route, NULL, &listing, err);
+	if (result == 0 && !kernel->wanting)
+		kernel_ports_find(kernel, have.n_ours, listing.ends);
+	qsort(listing.ends, have.n_ours, sizeof(*listing.ends), compare_ends);
+	*ret = (struct host_ends){ .n = have.n_ours, .ends = listing.ends };
+	kernel_have_done(&have);
+	return result < 0 ? err_wrap(err, "read the pods' interfaces") : 0;
+}
+
+uint32_t kernel_end_of(struct kernel *kernel, const char *host_if)
+{
+	const struct kernel_pod *pod = kernel_pod_named(&kernel->pods, host_if);
+
+	if (pod && pod->ifindex != 0 && kernel->due < KERNEL_DUE_AUDIT)
+		return pod->ifindex;
+	return pods_ifindex(&kernel->route, host_if);
+}

@@ -1,0 +1,246 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Our rules in another program's chain. They stand at its end, so they overrule its policy and none
+ * of its rules. One rule would need a bit of the packet's mark, and no bit is free on every host.
+ * The range alone would not do either: it would open pods to a network that the policy kept out.
+ *
+ * A comment marks them and says all that they depend on, so they are compared by their comments.
+ */
+#include <netinet/in.h> /* before the kernel's own */
+
+#include "io/firewall/chain.h"
+
+#include <linux/netfilter.h>
+#include <linux/netfilter/nf_conntrack_common.h>
+#include <linux/netfilter/nf_tables_compat.h>
+#include <linux/netfilter/x_tables.h>
+#include <linux/netfilter/xt_conntrack.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/vec.h"
+#include "base/xalloc.h"
+#include "io/firewall/eval.h"
+#include "io/netlink/attr.h"
+#include "io/nft/batch.h"
+#include "io/nft/dump.h"
+#include "io/nft/expr.h"
+
+#define MARK "weftd --open-forward: "
+
+enum row { FROM_PODS, BETWEEN_PODS, ANSWERS, SERVICES, ROWS };
+
+static const char *const row_words[ROWS] = {
+	[FROM_PODS] = "from pods", /* their sources are checked in our table */
+	[BETWEEN_PODS] = "inside", /* our table drops such packets from strangers */
+	[ANSWERS] = "answers to",
+	[SERVICES] = "DNAT to", /* both directions */
+};
+
+struct line {
+	enum row row;
+	size_t family;
+	char comment[NFT_COMMENT_MAX + 1];
+};
+
+struct opening {
+	const struct firewall_chain *chain;
+	const struct firewall_want *want;
+	size_t n_lines;
+	struct line lines[ROWS * FIREWALL_FAMILIES];
+	/* Ours in the chain. */
+	size_t n_handles, cap_handles;
+	uint64_t *handles;
+	bool differs;
+};
+
+static void list_lines(struct opening *opening)
+{
+	const struct firewall_want *want = opening->want;
+
+	for (size_t family = 0; family < FIREWALL_FAMILIES; family++) {
+		char range[FIREWALL_RANGE_MAX];
+
+		if (want->ranges[family].len == 0 || !firewall_chain_sees(opening->chain, family))
+			continue;
+		firewall_range_text(range, want, family);
+		for (enum row row = opening->n_lines > 0 ? BETWEEN_PODS : FROM_PODS;
+		     row < (want->conntrack ? ROWS : ANSWERS); row++) {
+			struct line *line = &opening->lines[opening->n_lines++];
+
+			*line = (struct line){ .row = row, .family = family };
+			snprintf(line->comment, sizeof(line->comment), MARK "%s%s%s",
+				 row_words[row], row == FROM_PODS ? "" : " ",
+				 row == FROM_PODS ? "" : range);
+		}
+	}
+}
+
+/* ---- the rules */
+
+static void compare_range(struct nftnl_rule *rule, const struct firewall_range *range)
+{
+	nft_mask(rule, range->mask, range->len);
+	nft_compare(rule, NFT_CMP_EQ, range->first, range->len);
+}
+
+static void match_range(struct nftnl_rule *rule, const struct firewall_range *range, bool source)
+{
+	nft_load_payload(rule, NFT_PAYLOAD_NETWORK_HEADER,
+			 range->source_at + (source ? 0 : range->len), range->len, NFT_REG_1);
+	compare_range(rule, range);
+}
+
+/* As `iptables -m conntrack` writes it. */
+static void match_as_iptables(struct nftnl_rule *rule, enum row row,
+			      const struct firewall_range *range)
+{
+	uint32_t size = XT_ALIGN(sizeof(struct xt_conntrack_mtinfo3));
+	struct xt_conntrack_mtinfo3 *info = xcalloc(1, size); /* the expression's */
+	struct nftnl_expr *expr = nft_add_expr(rule, "match");
+
+	info->match_flags = XT_CONNTRACK_STATE;
+	info->state_mask = NF_CT_STATE_BIT(IP_CT_ESTABLISHED) | NF_CT_STATE_BIT(IP_CT_RELATED);
+	if (row == SERVICES) {
+		info->match_flags |= XT_CONNTRACK_REPLSRC;
+		info->state_mask = XT_CONNTRACK_STATE_DNAT;
+		memcpy(&info->replsrc_addr, range->first, range->len);
+		memcpy(&info->replsrc_mask, range->mask, range->len);
+	}
+	nftnl_expr_set_str(expr, NFTNL_EXPR_MT_NAME, "conntrack");
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_MT_REV, 3);
+	nftnl_expr_set(expr, NFTNL_EXPR_MT_INFO, info, size);
+}
+
+static void match_as_nft(struct nftnl_rule *rule, enum row row, const struct firewall_range *range)
+{
+	uint32_t known = NF_CT_STATE_BIT(IP_CT_ESTABLISHED) | NF_CT_STATE_BIT(IP_CT_RELATED),
+		 none = 0;
+	struct nftnl_expr *expr;
+
+	if (row == SERVICES)
+		nft_match_translated(rule, NFT_CMP_NEQ, IPS_DST_NAT);
+	expr = nft_add_expr(rule, "ct");
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_CT_DREG, NFT_REG_1);
+	if (row == SERVICES) {
+		nftnl_expr_set_u32(expr, NFTNL_EXPR_CT_KEY,
+				   range->len == 4 ? NFT_CT_SRC_IP : NFT_CT_SRC_IP6);
+		nftnl_expr_set_u8(expr, NFTNL_EXPR_CT_DIR, 1); /* of answers */
+		compare_range(rule, range);
+	} else {
+		nftnl_expr_set_u32(expr, NFTNL_EXPR_CT_KEY, NFT_CT_STATE);
+		nft_mask(rule, &known, sizeof(known));
+		nft_compare(rule, NFT_CMP_NEQ, &none, sizeof(none));
+	}
+}
+
+static void put_line(struct netlink_batch *batch, const struct opening *opening,
+		     const struct line *line)
+{
+	const struct firewall_chain *chain = opening->chain;
+	struct firewall_range range = firewall_range_of(opening->want, line->family);
+	struct nftnl_rule *rule = nft_new_rule(chain->family, chain->table, chain->name);
+
+	if (line->row == FROM_PODS)
+		nft_match_host_end(rule, NFT_META_IIFNAME, NFT_CMP_EQ);
+	else if (chain->family == NFPROTO_INET)
+		nft_match_meta_u8(rule, NFT_META_NFPROTO, NFT_CMP_EQ, range.nfproto);
+	if (line->row == BETWEEN_PODS)
+		match_range(rule, &range, true);
+	if (line->row == BETWEEN_PODS || line->row == ANSWERS)
+		match_range(rule, &range, false);
+	if (line->row >= ANSWERS && firewall_chain_is_iptables(chain))
+		match_as_iptables(rule, line->row, &range);
+	else if (line->row >= ANSWERS)
+		match_as_nft(rule, line->row, &range);
+	nft_add_expr(rule, "counter");
+	nft_verdict(rule, NF_ACCEPT, NULL);
+	nft_set_comment(rule, line->comment);
+	nft_put_rule(batch, rule, "a rule");
+	nftnl_rule_free(rule);
+}
+
+/* ---- the chain */
+
+/* iptables-restore turns a comment into a match. */
+static void read_comment(const struct nlattr *const *rule, char *text, size_t size)
+{
+	struct firewall_expr expr = { 0 };
+
+	nft_read_comment(rule[NFTA_RULE_USERDATA], text, size);
+	while (!text[0] && firewall_expr_next(rule[NFTA_RULE_EXPRESSIONS], &expr)) {
+		char match[16];
+
+		attr_text(expr.at[NFTA_MATCH_NAME], match, sizeof(match));
+		if (strcmp(expr.name, "match") == 0 && strcmp(match, "comment") == 0)
+			attr_text(expr.at[NFTA_MATCH_INFO], text, size);
+	}
+}
+
+static void take_rule(void *arg, const struct nlmsghdr *message)
+{
+	const struct nlattr *at[NFTA_RULE_USERDATA + 1];
+	struct opening *opening = arg;
+	char comment[NFT_COMMENT_MAX + 1];
+	size_t n = opening->n_handles;
+
+	attr_table(message, sizeof(struct nfgenmsg), at, NFTA_RULE_USERDATA + 1);
+	read_comment(at, comment, sizeof(comment));
+	if (strncmp(comment, MARK, strlen(MARK)) != 0) {
+		opening->differs = opening->differs || n > 0;
+		return;
+	}
+	if (n >= opening->n_lines || strcmp(comment, opening->lines[n].comment) != 0)
+		opening->differs = true;
+	opening->handles =
+		vec_reserve(opening->handles, &opening->cap_handles, n + 1, sizeof(uint64_t));
+	opening->handles[opening->n_handles++] = attr_be64(at[NFTA_RULE_HANDLE], 0);
+}
+
+static void forget_rules(void *arg)
+{
+	struct opening *opening = arg;
+
+	opening->n_handles = 0;
+	opening->differs = false;
+}
+
+static void put_removal(struct netlink_batch *batch, const struct firewall_chain *chain,
+			uint64_t handle)
+{
+	struct nlmsghdr *message =
+		nft_put_message(batch, NFT_MSG_DELRULE, 0, chain->family, "a rule");
+
+	mnl_attr_put_strz(message, NFTA_RULE_TABLE, chain->table);
+	mnl_attr_put_strz(message, NFTA_RULE_CHAIN, chain->name);
+	attr_put_be64(message, NFTA_RULE_HANDLE, handle);
+}
+
+int firewall_open(struct netlink *nl, const struct firewall_chain *chain,
+		  const struct firewall_want *want, struct firewall_opening *ret, struct err *err)
+{
+	struct opening opening = { .chain = chain, .want = want };
+	struct netlink_batch batch;
+	int result;
+
+	*ret = (struct firewall_opening){ 0 };
+	if (chain->owned)
+		return 0;
+	if (want->open && chain->drops)
+		list_lines(&opening);
+	result =
+		firewall_rules_dump(nl, chain, chain->name, take_rule, forget_rules, &opening, err);
+	ret->had = (uint32_t)opening.n_handles;
+	ret->wanted = (uint32_t)opening.n_lines;
+	if (result == 0 && (opening.differs || ret->had != ret->wanted)) {
+		nft_begin(&batch, nl);
+		for (size_t i = 0; i < opening.n_handles; i++)
+			put_removal(&batch, chain, opening.handles[i]);
+		for (size_t i = 0; i < opening.n_lines; i++)
+			put_line(&batch, &opening, &opening.lines[i]);
+		result = nft_commit(&batch, err);
+		ret->sent = result == 0 ? ret->had + ret->wanted : 0;
+	}
+	free(opening.handles);
+	return result;
+}

@@ -1,0 +1,83 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * Follows an imagined packet through another program's rules: the first of a TCP connection between
+ * pods of two nodes, or one to a port of Weft (ports.h). Counters would need traffic to
+ * show a fault and its cure, and would cost every packet some time.
+ *
+ * We understand what Docker, ufw, firewalld and kube-proxy write, and not everything. A condition
+ * that we do not understand counts in the packet's favour, so that a drop is certain.
+ */
+#include <netinet/in.h>
+
+#include "io/firewall/chain.h"
+
+/* A range of pods, in network order. */
+struct firewall_range {
+	uint8_t nfproto;
+	uint32_t len;       /* of an address */
+	uint32_t source_at; /* in the IP header; the destination follows */
+	uint8_t first[16], mask[16];
+};
+
+enum { FIREWALL_RANGE_MAX = INET6_ADDRSTRLEN + 4 };
+
+struct firewall_range firewall_range_of(const struct firewall_want *want, size_t family);
+void firewall_range_text(char text[static FIREWALL_RANGE_MAX], const struct firewall_want *want,
+			 size_t family);
+
+enum { FIREWALL_PORT = 47111 }; /* of a sender or a pod; no service is known for it */
+
+struct firewall_walk {
+	struct firewall_range range;
+	char in[IFNAME_LEN_MAX + 1], out[IFNAME_LEN_MAX + 1];
+	uint32_t in_index, out_index;
+	uint8_t protocol;
+	bool untracked;                         /* by conntrack; else it is new */
+	uint16_t port;                          /* at the receiver */
+	uint16_t source_type, destination_type; /* XT_ADDRTYPE_...; 0: not known */
+	uint8_t addresses[32];                  /* source, then destination */
+	uint32_t rules_left;                    /* then the walk gives up */
+	bool met_ufw;
+};
+
+/* `leaving`: from a pod into the tunnel; else the other way. */
+void firewall_walk_init(struct firewall_walk *walk, const struct firewall_want *want, size_t family,
+			bool leaving);
+
+enum {
+	FIREWALL_DEPTH_MAX = 16, /* of jumps, as in nftables */
+	FIREWALL_RULES_MAX = 10000,
+};
+
+enum firewall_truth { FIREWALL_NO, FIREWALL_MAYBE, FIREWALL_YES };
+enum firewall_fate { FIREWALL_NEXT, FIREWALL_RETURN, FIREWALL_PASS, FIREWALL_DROP };
+
+/* The fate after a rule that has this verdict, and whose conditions are so true. */
+enum firewall_fate firewall_weigh(enum firewall_truth truth, enum firewall_fate verdict);
+
+/* iptables' extensions, which both kinds of iptables use. */
+enum firewall_truth firewall_xt_match(const struct firewall_walk *walk, const char *name,
+				      uint32_t revision, const void *info, size_t len);
+enum firewall_fate firewall_xt_target(const char *name);
+
+/* ---- eval_nft.c */
+
+bool firewall_nft_drops(struct netlink *nl, const struct firewall_chain *chain,
+			struct firewall_walk *walk);
+
+/* ---- eval_legacy.c */
+
+/* A table of iptables-legacy, as the kernel gives it. */
+struct firewall_legacy {
+	size_t size;
+	uint8_t *entries;       /* the caller frees them; NULL: no table */
+	uint32_t first, policy; /* offsets of the chain at one hook */
+};
+
+/* Is a table in use whose name begins so? */
+bool firewall_legacy_has(size_t family, const char *prefix);
+/* Neither loads a module nor creates the table. */
+void firewall_legacy_read(size_t family, const char *name, unsigned hook,
+			  struct firewall_legacy *ret);
+bool firewall_legacy_drops(const struct firewall_legacy *table, struct firewall_walk *walk);

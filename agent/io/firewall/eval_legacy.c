@@ -1,0 +1,232 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "io/firewall/eval.h"
+
+#include <net/if.h> /* before the kernel's own */
+#include <linux/netfilter_ipv4/ip_tables.h>
+#include <linux/netfilter_ipv6/ip6_tables.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "base/xalloc.h"
+
+enum { TABLE_BYTES_MAX = 4 * 1024 * 1024 };
+
+/* ---- reading */
+
+/* A request for a table that does not exist would create it. */
+bool firewall_legacy_has(size_t family, const char *prefix)
+{
+	FILE *names = fopen(family == FIREWALL_V4 ? "/proc/self/net/ip_tables_names"
+						  : "/proc/self/net/ip6_tables_names",
+			    "re");
+	char line[XT_TABLE_MAXNAMELEN + 2];
+	bool found = false;
+
+	if (!names)
+		return false;
+	while (!found && fgets(line, sizeof(line), names))
+		found = strncmp(line, prefix, strlen(prefix)) == 0;
+	fclose(names);
+	return found;
+}
+
+/* Both families have the same numbers and the same heads. */
+static void ask_for_table(int fd, int level, const char *name, unsigned hook,
+			  struct firewall_legacy *ret)
+{
+	struct ipt_getinfo info = { 0 };
+	struct ipt_get_entries head = { 0 };
+	socklen_t len = sizeof(info);
+	uint8_t *data;
+
+	snprintf(info.name, sizeof(info.name), "%s", name);
+	memcpy(head.name, info.name, sizeof(head.name));
+	if (getsockopt(fd, level, IPT_SO_GET_INFO, &info, &len) < 0 || info.size > TABLE_BYTES_MAX)
+		return;
+	head.size = info.size;
+	len = (socklen_t)sizeof(head) + info.size;
+	data = memcpy(xcalloc(1, len), &head, sizeof(head));
+	if (getsockopt(fd, level, IPT_SO_GET_ENTRIES, data, &len) < 0) {
+		free(data);
+		return;
+	}
+	*ret = (struct firewall_legacy){
+		.size = info.size,
+		.entries = memmove(data, data + sizeof(head), info.size),
+		.first = info.hook_entry[hook],
+		.policy = info.underflow[hook],
+	};
+}
+
+void firewall_legacy_read(size_t family, const char *name, unsigned hook,
+			  struct firewall_legacy *ret)
+{
+	int fd;
+
+	*ret = (struct firewall_legacy){ 0 };
+	if (!firewall_legacy_has(family, name))
+		return;
+	fd = socket(family == FIREWALL_V4 ? AF_INET : AF_INET6, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+	if (fd < 0)
+		return;
+	ask_for_table(fd, family == FIREWALL_V4 ? IPPROTO_IP : IPPROTO_IPV6, name, hook, ret);
+	close(fd);
+}
+
+/* ---- one rule */
+
+struct rule {
+	bool applies; /* by its addresses, devices and protocol */
+	bool is_goto;
+	size_t matches, target, next; /* offsets in the table */
+};
+
+static bool copy_at(const struct firewall_legacy *table, size_t at, void *out, size_t size)
+{
+	if (at > table->size || size > table->size - at)
+		return false;
+	memcpy(out, table->entries + at, size);
+	return true;
+}
+
+static bool fits(const void *value, const void *pattern, const void *mask, size_t len,
+		 bool inverted)
+{
+	const uint8_t *v = value, *p = pattern, *m = mask;
+	uint8_t difference = 0;
+
+	for (size_t i = 0; i < len; i++)
+		difference |= (v[i] ^ p[i]) & m[i];
+	return (difference == 0) != inverted;
+}
+
+/* Both families' heads have these fields, and the same flags. */
+#define HEAD_FITS(walk, ip)                                                                  \
+	(fits((walk)->addresses, &(ip).src, &(ip).smsk, sizeof((ip).src),                    \
+	      (ip).invflags & IPT_INV_SRCIP) &&                                              \
+	 fits((walk)->addresses + sizeof((ip).src), &(ip).dst, &(ip).dmsk, sizeof((ip).dst), \
+	      (ip).invflags & IPT_INV_DSTIP) &&                                              \
+	 fits((walk)->in, (ip).iniface, (ip).iniface_mask, IFNAMSIZ,                         \
+	      (ip).invflags & IPT_INV_VIA_IN) &&                                             \
+	 fits((walk)->out, (ip).outiface, (ip).outiface_mask, IFNAMSIZ,                      \
+	      (ip).invflags & IPT_INV_VIA_OUT) &&                                            \
+	 ((ip).proto == 0 ||                                                                 \
+	  ((ip).proto == (walk)->protocol) != !!((ip).invflags & XT_INV_PROTO)))
+
+static bool read_rule(const struct firewall_legacy *table, const struct firewall_walk *walk,
+		      size_t at, struct rule *ret)
+{
+	struct ip6t_entry six;
+	struct ipt_entry four;
+
+	if (walk->range.len == 4 && copy_at(table, at, &four, sizeof(four)))
+		*ret = (struct rule){ HEAD_FITS(walk, four.ip) &&
+					      (!(four.ip.flags & IPT_F_FRAG) ||
+					       (four.ip.invflags & IPT_INV_FRAG)),
+				      four.ip.flags & IPT_F_GOTO, at + sizeof(four),
+				      at + four.target_offset, at + four.next_offset };
+	else if (walk->range.len != 4 && copy_at(table, at, &six, sizeof(six)))
+		*ret = (struct rule){ HEAD_FITS(walk, six.ipv6), six.ipv6.flags & IP6T_F_GOTO,
+				      at + sizeof(six), at + six.target_offset,
+				      at + six.next_offset };
+	else
+		return false;
+	return ret->matches <= ret->target && ret->target < ret->next && ret->next <= table->size;
+}
+
+/* The head of a match or a target, which ends before `end`; returns its size with data, or 0. */
+static size_t read_extension(const struct firewall_legacy *table, size_t at, size_t end,
+			     struct xt_entry_match *ret)
+{
+	if (!copy_at(table, at, ret, sizeof(*ret)) || ret->u.match_size < sizeof(*ret) ||
+	    at + ret->u.match_size > end)
+		return 0;
+	ret->u.user.name[sizeof(ret->u.user.name) - 1] = '\0';
+	return ret->u.match_size;
+}
+
+static enum firewall_truth match_rule(const struct firewall_legacy *table,
+				      const struct firewall_walk *walk, const struct rule *rule)
+{
+	enum firewall_truth truth = rule->applies ? FIREWALL_YES : FIREWALL_NO;
+
+	for (size_t at = rule->matches, size; at < rule->target && truth != FIREWALL_NO;
+	     at += size) {
+		struct xt_entry_match match;
+		enum firewall_truth one;
+
+		size = read_extension(table, at, rule->target, &match);
+		if (size == 0)
+			return FIREWALL_MAYBE;
+		one = firewall_xt_match(walk, match.u.user.name, match.u.user.revision,
+					table->entries + at + sizeof(match), size - sizeof(match));
+		truth = one < truth ? one : truth;
+	}
+	return truth;
+}
+
+/* ---- chains */
+
+static enum firewall_fate walk_chain(const struct firewall_legacy *table,
+				     struct firewall_walk *walk, size_t at, int depth);
+
+static enum firewall_fate follow_target(const struct firewall_legacy *table,
+					struct firewall_walk *walk, const struct rule *rule,
+					int depth)
+{
+	struct xt_entry_match target;
+	enum firewall_fate fate;
+	int32_t verdict;
+
+	if (read_extension(table, rule->target, rule->next, &target) == 0)
+		return FIREWALL_PASS;
+	if (target.u.user.name[0])
+		return firewall_xt_target(target.u.user.name);
+	if (!copy_at(table, rule->target + sizeof(target), &verdict, sizeof(verdict)))
+		return FIREWALL_PASS;
+	if (verdict == XT_RETURN)
+		return FIREWALL_RETURN;
+	if (verdict < 0)
+		return verdict == -NF_DROP - 1 ? FIREWALL_DROP : FIREWALL_PASS;
+	if ((size_t)verdict == rule->next) /* a rule without a target */
+		return FIREWALL_NEXT;
+	fate = walk_chain(table, walk, (size_t)verdict, depth + 1);
+	return fate == FIREWALL_RETURN && !rule->is_goto ? FIREWALL_NEXT : fate;
+}
+
+/* A built-in chain ends with its policy, and any other with a rule that returns. */
+static enum firewall_fate walk_chain(const struct firewall_legacy *table,
+				     struct firewall_walk *walk, size_t at, int depth)
+{
+	enum firewall_fate fate = FIREWALL_NEXT;
+	struct rule rule;
+
+	for (; fate == FIREWALL_NEXT; at = rule.next) {
+		enum firewall_truth truth;
+
+		if (depth > FIREWALL_DEPTH_MAX || walk->rules_left == 0 ||
+		    !read_rule(table, walk, at, &rule))
+			return FIREWALL_PASS;
+		walk->rules_left--;
+		truth = match_rule(table, walk, &rule);
+		if (truth != FIREWALL_NO)
+			fate = firewall_weigh(truth, follow_target(table, walk, &rule, depth));
+	}
+	return fate;
+}
+
+bool firewall_legacy_drops(const struct firewall_legacy *table, struct firewall_walk *walk)
+{
+	enum firewall_fate fate;
+
+	if (!table->entries)
+		return false;
+	walk->met_ufw = memmem(table->entries, table->size, "-user-forward", 14) != NULL;
+	fate = walk_chain(table, walk, table->first, 0);
+	if (fate == FIREWALL_RETURN)
+		fate = walk_chain(table, walk, table->policy, 0);
+	return fate == FIREWALL_DROP;
+}

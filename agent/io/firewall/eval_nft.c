@@ -1,0 +1,426 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A small copy of the kernel's machine for nftables rules (net/netfilter/nf_tables_core.c), in
+ * which a register's value may be unknown. */
+#include "io/firewall/eval.h"
+
+#include <errno.h>
+#include <linux/if_ether.h>
+#include <linux/netfilter.h>
+#include <linux/netfilter/nf_conntrack_common.h>
+#include <linux/netfilter/nf_tables_compat.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "io/netlink/attr.h"
+#include "io/nft/batch.h"
+
+enum { REGISTER_BYTES = 80, QUESTION_COST = 20 }; /* a request to the kernel, counted in rules */
+
+/* One rule while it runs. */
+struct run {
+	struct netlink *nl;
+	const struct firewall_chain *base;
+	struct firewall_walk *walk;
+	uint8_t registers[REGISTER_BYTES];
+	bool known[REGISTER_BYTES];
+	enum firewall_truth truth;
+	int32_t verdict; /* NFT_CONTINUE: none yet */
+	char target[FIREWALL_NAME_MAX + 1];
+};
+
+static void narrow(struct run *run, enum firewall_truth truth)
+{
+	run->truth = truth < run->truth ? truth : run->truth;
+}
+
+static void require(struct run *run, bool condition)
+{
+	narrow(run, condition ? FIREWALL_YES : FIREWALL_NO);
+}
+
+static bool spend(struct firewall_walk *walk, uint32_t cost)
+{
+	walk->rules_left -= cost < walk->rules_left ? cost : walk->rules_left;
+	return walk->rules_left > 0;
+}
+
+/* ---- registers */
+
+static size_t register_at(const struct nlattr *attr)
+{
+	uint32_t reg = attr_be32(attr, UINT32_MAX);
+
+	if (reg <= NFT_REG_4)
+		return reg * NFT_REG_SIZE;
+	return reg >= NFT_REG32_00 && reg <= NFT_REG32_15
+		       ? NFT_REG_SIZE + (reg - NFT_REG32_00) * NFT_REG32_SIZE
+		       : REGISTER_BYTES;
+}
+
+/* value NULL: unknown, and so is its length. */
+static void store(struct run *run, const struct nlattr *reg, const void *value, size_t len)
+{
+	size_t at = register_at(reg), padded = (len + 3) / 4 * 4;
+
+	if (!value || padded > REGISTER_BYTES - at) {
+		memset(run->known + at, false, REGISTER_BYTES - at);
+		return;
+	}
+	memset(run->registers + at, 0, padded);
+	memcpy(run->registers + at, value, len);
+	memset(run->known + at, true, padded);
+}
+
+/* NULL: unknown. */
+static const uint8_t *fetch(const struct run *run, const struct nlattr *reg, size_t len)
+{
+	size_t at = register_at(reg);
+
+	if (len == 0 || len > REGISTER_BYTES - at || memchr(run->known + at, false, len))
+		return NULL;
+	return run->registers + at;
+}
+
+/* A constant; its length is 0 if there is none. */
+static const uint8_t *constant_of(const struct nlattr *nest, size_t *ret_len)
+{
+	const struct nlattr *at[NFTA_DATA_VALUE + 1];
+
+	attr_nested(nest, at, NFTA_DATA_VALUE + 1);
+	*ret_len = at[NFTA_DATA_VALUE] ? mnl_attr_get_payload_len(at[NFTA_DATA_VALUE]) : 0;
+	return at[NFTA_DATA_VALUE] ? mnl_attr_get_payload(at[NFTA_DATA_VALUE]) : NULL;
+}
+
+static bool take_verdict(struct run *run, const struct nlattr *nest)
+{
+	const struct nlattr *at[NFTA_DATA_VERDICT + 1], *verdict[NFTA_VERDICT_CHAIN + 1];
+
+	attr_nested(nest, at, NFTA_DATA_VERDICT + 1);
+	if (!at[NFTA_DATA_VERDICT])
+		return false;
+	attr_nested(at[NFTA_DATA_VERDICT], verdict, NFTA_VERDICT_CHAIN + 1);
+	run->verdict = (int32_t)attr_be32(verdict[NFTA_VERDICT_CODE], NF_ACCEPT);
+	attr_text(verdict[NFTA_VERDICT_CHAIN], run->target, sizeof(run->target));
+	return true;
+}
+
+/* ---- expressions that load */
+
+static void run_meta(struct run *run, const struct nlattr *const *at)
+{
+	const struct firewall_walk *walk = run->walk;
+	const struct nlattr *reg = at[NFTA_META_DREG];
+	uint32_t key = attr_be32(at[NFTA_META_KEY], UINT32_MAX);
+	uint16_t protocol = htons(walk->range.len == 4 ? ETH_P_IP : ETH_P_IPV6);
+
+	if (!reg && key == NFT_META_MARK) /* set: we cannot tell what follows */
+		run->verdict = NF_ACCEPT;
+	else if (key == NFT_META_IIFNAME || key == NFT_META_OIFNAME)
+		store(run, reg, key == NFT_META_IIFNAME ? walk->in : walk->out, sizeof(walk->in));
+	else if (key == NFT_META_NFPROTO)
+		store(run, reg, &walk->range.nfproto, 1);
+	else if (key == NFT_META_PROTOCOL)
+		store(run, reg, &protocol, sizeof(protocol));
+	else if (key == NFT_META_L4PROTO)
+		store(run, reg, &walk->protocol, 1);
+	else if (key == NFT_META_MARK)
+		store(run, reg, &(uint32_t){ 0 }, 4);
+	else if (key == NFT_META_IIF || key == NFT_META_OIF)
+		store(run, reg, key == NFT_META_IIF ? &walk->in_index : &walk->out_index, 4);
+	else
+		store(run, reg, NULL, 0);
+}
+
+static void run_payload(struct run *run, const struct nlattr *const *at)
+{
+	const struct firewall_range *range = &run->walk->range;
+	const uint16_t ports[2] = { htons(FIREWALL_PORT), htons(run->walk->port) };
+	uint32_t base = attr_be32(at[NFTA_PAYLOAD_BASE], UINT32_MAX);
+	uint64_t offset = attr_be32(at[NFTA_PAYLOAD_OFFSET], 0);
+	uint32_t len = attr_be32(at[NFTA_PAYLOAD_LEN], 0);
+	const uint8_t *value = NULL;
+
+	if (base == NFT_PAYLOAD_TRANSPORT_HEADER && offset + len <= sizeof(ports))
+		value = (const uint8_t *)ports + offset;
+	else if (base == NFT_PAYLOAD_NETWORK_HEADER && offset >= range->source_at &&
+		 offset + len <= range->source_at + 2 * range->len)
+		value = run->walk->addresses + (offset - range->source_at);
+	else if (base == NFT_PAYLOAD_NETWORK_HEADER && offset == (range->len == 4 ? 9 : 6) &&
+		 len == 1)
+		value = &run->walk->protocol;
+	store(run, at[NFTA_PAYLOAD_DREG], value, len);
+}
+
+static void run_ct(struct run *run, const struct nlattr *const *at)
+{
+	uint32_t key = attr_be32(at[NFTA_CT_KEY], UINT32_MAX);
+	uint32_t state = run->walk->untracked ? NF_CT_STATE_UNTRACKED_BIT
+					      : NF_CT_STATE_BIT(IP_CT_NEW);
+	uint32_t value = key == NFT_CT_STATE ? state : 0;
+
+	store(run, at[NFTA_CT_DREG], key == NFT_CT_STATE || key == NFT_CT_STATUS ? &value : NULL,
+	      4);
+}
+
+static void run_immediate(struct run *run, const struct nlattr *const *at)
+{
+	size_t len;
+	const uint8_t *value = constant_of(at[NFTA_IMMEDIATE_DATA], &len);
+
+	if (!take_verdict(run, at[NFTA_IMMEDIATE_DATA]))
+		store(run, at[NFTA_IMMEDIATE_DREG], value, len);
+}
+
+static void run_bitwise(struct run *run, const struct nlattr *const *at)
+{
+	size_t len, len_flip;
+	const uint8_t *mask = constant_of(at[NFTA_BITWISE_MASK], &len);
+	const uint8_t *flip = constant_of(at[NFTA_BITWISE_XOR], &len_flip);
+	const uint8_t *value = fetch(run, at[NFTA_BITWISE_SREG], len);
+	bool known = value && mask && flip && len == len_flip;
+	uint8_t result[REGISTER_BYTES];
+
+	for (size_t i = 0; known && i < len; i++)
+		result[i] = (value[i] & mask[i]) ^ flip[i];
+	store(run, at[NFTA_BITWISE_DREG], known ? result : NULL, len);
+}
+
+/* ---- conditions */
+
+/* Compares a register with a constant; false if that is impossible. */
+static bool order_of(struct run *run, const struct nlattr *reg, const struct nlattr *nest, int *ret)
+{
+	size_t len;
+	const uint8_t *constant = constant_of(nest, &len), *value = fetch(run, reg, len);
+
+	if (value && constant)
+		*ret = memcmp(value, constant, len);
+	else
+		narrow(run, FIREWALL_MAYBE);
+	return value && constant;
+}
+
+static void run_cmp(struct run *run, const struct nlattr *const *at)
+{
+	uint32_t op = attr_be32(at[NFTA_CMP_OP], NFT_CMP_EQ);
+	int order;
+
+	if (!order_of(run, at[NFTA_CMP_SREG], at[NFTA_CMP_DATA], &order))
+		return;
+	if (order == 0)
+		require(run, op == NFT_CMP_EQ || op == NFT_CMP_LTE || op == NFT_CMP_GTE);
+	else if (order < 0)
+		require(run, op == NFT_CMP_NEQ || op == NFT_CMP_LTE || op == NFT_CMP_LT);
+	else
+		require(run, op == NFT_CMP_NEQ || op == NFT_CMP_GTE || op == NFT_CMP_GT);
+}
+
+static void run_range(struct run *run, const struct nlattr *const *at)
+{
+	int from, to;
+
+	if (order_of(run, at[NFTA_RANGE_SREG], at[NFTA_RANGE_FROM_DATA], &from) &&
+	    order_of(run, at[NFTA_RANGE_SREG], at[NFTA_RANGE_TO_DATA], &to))
+		require(run, (from >= 0 && to <= 0) ==
+				     (attr_be32(at[NFTA_RANGE_OP], NFT_RANGE_EQ) == NFT_RANGE_EQ));
+}
+
+static void take_key_len(void *arg, const struct nlmsghdr *message)
+{
+	const struct nlattr *at[NFTA_SET_KEY_LEN + 1];
+
+	attr_table(message, sizeof(struct nfgenmsg), at, NFTA_SET_KEY_LEN + 1);
+	*(uint32_t *)arg = attr_be32(at[NFTA_SET_KEY_LEN], 0);
+}
+
+static void take_element(void *arg, const struct nlmsghdr *message)
+{
+	const struct nlattr *at[NFTA_SET_ELEM_LIST_ELEMENTS + 1], *list[NFTA_LIST_ELEM + 1];
+	const struct nlattr *element[NFTA_SET_ELEM_DATA + 1];
+
+	attr_table(message, sizeof(struct nfgenmsg), at, NFTA_SET_ELEM_LIST_ELEMENTS + 1);
+	attr_nested(at[NFTA_SET_ELEM_LIST_ELEMENTS], list, NFTA_LIST_ELEM + 1);
+	attr_nested(list[NFTA_LIST_ELEM], element, NFTA_SET_ELEM_DATA + 1);
+	take_verdict(arg, element[NFTA_SET_ELEM_DATA]);
+}
+
+/* Requests about a set and about its elements name them by the same attributes. */
+static struct nlmsghdr *request_set(void *buffer, const struct run *run, uint16_t what,
+				    const char *set)
+{
+	struct nlmsghdr *request = nft_request(buffer, what, run->base->family);
+
+	mnl_attr_put_strz(request, NFTA_SET_TABLE, run->base->table);
+	mnl_attr_put_strz(request, NFTA_SET_NAME, set);
+	return request;
+}
+
+/* The kernel searches, also in intervals. key NULL: asks for the element `*`. */
+static int ask_for_element(struct run *run, const char *set, const uint8_t *key, size_t len)
+{
+	char buffer[2 * FIREWALL_NAME_MAX + 256];
+	struct nlmsghdr *request = request_set(buffer, run, NFT_MSG_GETSETELEM, set);
+	struct nlattr *list = mnl_attr_nest_start(request, NFTA_SET_ELEM_LIST_ELEMENTS);
+	struct nlattr *element = mnl_attr_nest_start(request, NFTA_LIST_ELEM);
+	struct err err = { 0 };
+
+	if (key) {
+		struct nlattr *data = mnl_attr_nest_start(request, NFTA_SET_ELEM_KEY);
+
+		mnl_attr_put(request, NFTA_DATA_VALUE, len, key);
+		mnl_attr_nest_end(request, data);
+	} else {
+		attr_put_be32(request, NFTA_SET_ELEM_FLAGS,
+			      2); /* NFT_SET_ELEM_CATCHALL, Linux 5.13 */
+	}
+	mnl_attr_nest_end(request, element);
+	mnl_attr_nest_end(request, list);
+	return netlink_ask(run->nl, request, take_element, run, &err);
+}
+
+static void run_lookup(struct run *run, const struct nlattr *const *at)
+{
+	bool inverted = attr_be32(at[NFTA_LOOKUP_FLAGS], 0) & NFT_LOOKUP_F_INV;
+	char set[FIREWALL_NAME_MAX + 1], buffer[2 * FIREWALL_NAME_MAX + 128];
+	const uint8_t *key = NULL;
+	struct err err = { 0 };
+	uint32_t len = 0;
+	int result;
+
+	attr_text(at[NFTA_LOOKUP_SET], set, sizeof(set));
+	if (spend(run->walk, QUESTION_COST) &&
+	    netlink_ask(run->nl, request_set(buffer, run, NFT_MSG_GETSET, set), take_key_len, &len,
+			&err) == 0)
+		key = fetch(run, at[NFTA_LOOKUP_SREG], len);
+	result = key ? ask_for_element(run, set, key, len) : -EINVAL;
+	if (result == -ENOENT && ask_for_element(run, set, NULL, 0) == 0)
+		result = 0;
+	if (result == 0 || result == -ENOENT)
+		require(run, (result == 0) != inverted);
+	else if (attr_be32(at[NFTA_LOOKUP_DREG], UINT32_MAX) == NFT_REG_VERDICT)
+		run->verdict = NF_ACCEPT;
+	else
+		narrow(run, FIREWALL_MAYBE);
+	store(run, at[NFTA_LOOKUP_DREG], NULL, 0);
+}
+
+static void run_match(struct run *run, const struct nlattr *const *at)
+{
+	const struct nlattr *info = at[NFTA_MATCH_INFO];
+	char name[32];
+
+	attr_text(at[NFTA_MATCH_NAME], name, sizeof(name));
+	narrow(run, firewall_xt_match(run->walk, name, attr_be32(at[NFTA_MATCH_REV], 0),
+				      info ? mnl_attr_get_payload(info) : NULL,
+				      info ? mnl_attr_get_payload_len(info) : 0));
+}
+
+/* ---- verdicts */
+
+static void run_target(struct run *run, const struct nlattr *const *at)
+{
+	enum firewall_fate fate;
+	char name[32];
+
+	attr_text(at[NFTA_TARGET_NAME], name, sizeof(name));
+	fate = firewall_xt_target(name);
+	if (fate != FIREWALL_NEXT)
+		run->verdict = fate == FIREWALL_DROP ? NF_DROP : NF_ACCEPT;
+}
+
+static void run_expression(struct run *run, const struct firewall_expr *expr)
+{
+	static const struct {
+		const char *name;
+		void (*run)(struct run *run, const struct nlattr *const *at);
+		int32_t verdict;
+	} kinds[] = {
+		{ "meta", run_meta, 0 },
+		{ "payload", run_payload, 0 },
+		{ "ct", run_ct, 0 },
+		{ "immediate", run_immediate, 0 },
+		{ "bitwise", run_bitwise, 0 },
+		{ "cmp", run_cmp, 0 },
+		{ "range", run_range, 0 },
+		{ "lookup", run_lookup, 0 },
+		{ "match", run_match, 0 },
+		{ "target", run_target, 0 },
+		{ "reject", NULL, NF_DROP },
+		{ "queue", NULL, NF_ACCEPT },
+		{ "counter", NULL, NFT_CONTINUE },
+		{ "log", NULL, NFT_CONTINUE },
+	};
+
+	for (size_t i = 0; i < sizeof(kinds) / sizeof(kinds[0]); i++) {
+		if (strcmp(expr->name, kinds[i].name) != 0)
+			continue;
+		if (kinds[i].run)
+			kinds[i].run(run, expr->at);
+		else
+			run->verdict = kinds[i].verdict;
+		return;
+	}
+	narrow(run, FIREWALL_MAYBE);
+	memset(run->known, false, sizeof(run->known));
+}
+
+/* ---- chains */
+
+static enum firewall_fate walk_chain(struct netlink *nl, const struct firewall_chain *base,
+				     struct firewall_walk *walk, const char *name, int depth);
+
+static enum firewall_fate run_rule(struct run *run, const struct nlmsghdr *rule, int depth)
+{
+	const struct nlattr *at[NFTA_RULE_EXPRESSIONS + 1];
+	struct firewall_expr expr = { 0 };
+	enum firewall_fate fate;
+
+	attr_table(rule, sizeof(struct nfgenmsg), at, NFTA_RULE_EXPRESSIONS + 1);
+	while (run->truth != FIREWALL_NO && run->verdict == NFT_CONTINUE &&
+	       firewall_expr_next(at[NFTA_RULE_EXPRESSIONS], &expr))
+		run_expression(run, &expr);
+	if (run->truth == FIREWALL_NO || run->verdict == NFT_CONTINUE)
+		return FIREWALL_NEXT;
+	if (run->verdict == NFT_RETURN)
+		return FIREWALL_RETURN;
+	if (run->verdict != NFT_JUMP && run->verdict != NFT_GOTO)
+		return run->verdict == NF_DROP ? FIREWALL_DROP : FIREWALL_PASS;
+	fate = walk_chain(run->nl, run->base, run->walk, run->target, depth + 1);
+	return fate == FIREWALL_RETURN && run->verdict == NFT_JUMP ? FIREWALL_NEXT : fate;
+}
+
+static enum firewall_fate walk_chain(struct netlink *nl, const struct firewall_chain *base,
+				     struct firewall_walk *walk, const char *name, int depth)
+{
+	enum firewall_fate fate = FIREWALL_NEXT;
+	const struct nlmsghdr *rule = NULL;
+	struct firewall_rules rules = { 0 };
+	struct err err = { 0 };
+
+	walk->met_ufw = walk->met_ufw || strncmp(name, "ufw", 3) == 0;
+	if (depth > FIREWALL_DEPTH_MAX || !spend(walk, QUESTION_COST) ||
+	    firewall_rules_read(nl, base, name, &rules, &err) < 0)
+		fate = FIREWALL_PASS;
+	while (fate == FIREWALL_NEXT && (rule = firewall_rules_next(&rules, rule)) != NULL) {
+		struct run run = { .nl = nl,
+				   .base = base,
+				   .walk = walk,
+				   .truth = FIREWALL_YES,
+				   .verdict = NFT_CONTINUE };
+
+		fate = spend(walk, 1) ? run_rule(&run, rule, depth) : FIREWALL_PASS;
+		fate = firewall_weigh(run.truth, fate);
+	}
+	free(rules.data);
+	if (fate == FIREWALL_NEXT)
+		return rules.cut ? FIREWALL_PASS : FIREWALL_RETURN;
+	return fate;
+}
+
+bool firewall_nft_drops(struct netlink *nl, const struct firewall_chain *chain,
+			struct firewall_walk *walk)
+{
+	enum firewall_fate fate = walk_chain(nl, chain, walk, chain->name, 0);
+
+	return fate == FIREWALL_DROP || (fate == FIREWALL_RETURN && chain->drops);
+}

@@ -1,0 +1,351 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include <netinet/in.h> /* before the kernel's own */
+
+#include "io/firewall/firewall.h"
+
+#include <errno.h>
+#include <linux/netfilter.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/firewall_hint.h"
+#include "base/vec.h"
+#include "base/xalloc.h"
+#include "io/firewall/eval.h"
+#include "io/netlink/attr.h"
+#include "io/nft/batch.h"
+#include "io/nft/dump.h"
+#include "log/log.h"
+#include "weft/net.h"
+
+/* Between two ticks. Another program may insist on its chain as we do on our rules. */
+enum { WRITES_MAX = 16 };
+
+struct firewall {
+	struct log *log;
+	struct netlink *nl;
+	struct firewall_want want;
+	struct firewall_chains chains;
+	struct firewall_chains opened; /* by us, for this want; remembered while a chain is gone */
+	bool chains_changed;           /* read their list */
+	bool rules_changed;            /* in one of them: check our rules */
+	bool tables_changed;           /* anywhere in their tables: walk at the next tick */
+	bool postponed;                /* read their list after the next tick */
+	int writes_left;
+	int failure; /* the one that was logged last */
+	char nft_trouble[TEXT_LEN_MAX + 1], legacy_trouble[TEXT_LEN_MAX + 1];
+	char told[TEXT_LEN_MAX + 1];
+};
+
+struct firewall *firewall_new(struct log *log, struct netlink *nl)
+{
+	struct firewall *firewall = xcalloc(1, sizeof(*firewall));
+
+	firewall->log = log;
+	firewall->nl = nl;
+	firewall->writes_left = WRITES_MAX;
+	firewall->chains.hook = NF_INET_FORWARD;
+	firewall->chains_changed = true;
+	return firewall;
+}
+
+void firewall_free(struct firewall *firewall)
+{
+	if (!firewall)
+		return;
+	free(firewall->chains.items);
+	free(firewall->opened.items);
+	free(firewall);
+}
+
+void firewall_want(struct firewall *firewall, const struct firewall_want *want)
+{
+	if (memcmp(&firewall->want, want, sizeof(*want)) == 0)
+		return;
+	firewall->want = *want;
+	firewall->opened.n = 0;
+	firewall->rules_changed = true;
+}
+
+/* ---- notifications */
+
+/* name NULL: any chain of the table. */
+static struct firewall_chain *find_chain(const struct firewall_chains *chains, uint8_t family,
+					 const char *table, const char *name)
+{
+	for (size_t i = 0; i < chains->n; i++) {
+		struct firewall_chain *chain = &chains->items[i];
+
+		if (chain->family == family && strcmp(chain->table, table) == 0 &&
+		    (!name || strcmp(chain->name, name) == 0))
+			return chain;
+	}
+	return NULL;
+}
+
+bool firewall_heard(struct firewall *firewall, const struct nlmsghdr *message)
+{
+	uint16_t what = NFNL_MSG_TYPE(message->nlmsg_type);
+	bool of_table = what == NFT_MSG_NEWTABLE || what == NFT_MSG_DELTABLE;
+	bool of_chain = what == NFT_MSG_NEWCHAIN || what == NFT_MSG_DELCHAIN;
+	bool of_rule = what == NFT_MSG_NEWRULE || what == NFT_MSG_DELRULE;
+	const struct nlattr *at[NFTA_CHAIN_NAME + 1];
+	struct firewall_chain about;
+
+	if (of_chain && firewall_chain_parse(message, NF_INET_FORWARD, &about))
+		return firewall->chains_changed = true;
+	attr_table(message, sizeof(struct nfgenmsg), at, NFTA_CHAIN_NAME + 1);
+	attr_text(at[NFTA_TABLE_NAME], about.table, sizeof(about.table));
+	if (!find_chain(&firewall->chains, nft_family(message), about.table, NULL))
+		return false;
+	firewall->tables_changed = true;
+	if (of_table)
+		return firewall->chains_changed = true;
+	attr_text(of_chain ? at[NFTA_CHAIN_NAME] : at[NFTA_RULE_CHAIN], about.name,
+		  sizeof(about.name));
+	if (!(of_chain || of_rule) ||
+	    !find_chain(&firewall->chains, nft_family(message), about.table, about.name))
+		return false;
+	firewall->chains_changed = firewall->chains_changed || of_chain;
+	return firewall->rules_changed = true;
+}
+
+void firewall_doubt(struct firewall *firewall)
+{
+	/* The list of chains is costly, and kube-proxy may overrun the monitor with each commit. */
+	firewall->rules_changed = firewall->postponed = true;
+}
+
+/* ---- does a chain drop pods' packets? */
+
+static bool find_cure(char command[static CURE_MAX], const struct ip_prefix *range,
+		      const struct firewall_chain *chain, bool ufw)
+{
+	struct cure_chain named = { ufw ? CURE_UFW : CURE_IPTABLES_LEGACY, "", "filter",
+				    "FORWARD" };
+	struct cure_net net = { .ip_len = range->ip.len, .bits = range->len };
+
+	memcpy(net.ip, range->ip.b, sizeof(net.ip));
+	if (chain) {
+		const char *family = firewall_chain_family(chain);
+
+		named = (struct cure_chain){ cure_tool_of(family, chain->table, chain->name, ufw),
+					     family, chain->table, chain->name };
+	}
+	return cure_open_range(command, &named, &net);
+}
+
+/* chain NULL: of iptables-legacy. A command is never cut: it names the chain, too. */
+static void describe_drop(char text[static TEXT_LEN_MAX + 1], const struct firewall *firewall,
+			  const struct firewall_chain *chain, size_t family, bool ufw)
+{
+	char title[FIREWALL_TITLE_MAX], range[FIREWALL_RANGE_MAX], command[CURE_MAX];
+	bool cured = find_cure(command, &firewall->want.ranges[family], chain, ufw);
+	enum { ROOM = TEXT_LEN_MAX + 1 };
+
+	firewall_range_text(range, &firewall->want, family);
+	if (chain)
+		firewall_chain_title(title, chain);
+	else
+		snprintf(title, sizeof(title), "FORWARD of ip%stables-legacy",
+			 family == FIREWALL_V6 ? "6" : "");
+	if (cured &&
+	    (snprintf(text, ROOM, "chain %s drops pods' packets: run '%s'", title, command) <
+		     ROOM ||
+	     snprintf(text, ROOM, "a chain drops pods' packets: run '%s'", command) < ROOM))
+		return;
+	snprintf(text, ROOM, "chain %s drops pods' packets: accept those from %s, and the answers",
+		 title, range);
+}
+
+/* Walks both ways through a chain, or else a legacy table. Leaves an earlier text as it is. */
+static void look_for_drop(char text[static TEXT_LEN_MAX + 1], const struct firewall *firewall,
+			  const struct firewall_chain *chain, const struct firewall_legacy *legacy,
+			  size_t family)
+{
+	struct firewall_want want = firewall->want;
+
+	for (int way = 0; way < (want.lanes ? 4 : 2) && !text[0]; way++) {
+		struct firewall_walk walk;
+
+		if (way == 2)
+			memcpy(want.tunnel, WEFT_WG_NAME, sizeof(WEFT_WG_NAME));
+		firewall_walk_init(&walk, &want, family, way % 2);
+		if (chain ? firewall_nft_drops(firewall->nl, chain, &walk)
+			  : firewall_legacy_drops(legacy, &walk))
+			describe_drop(text, firewall, chain, family, walk.met_ufw);
+	}
+}
+
+static void walk_nft(struct firewall *firewall)
+{
+	firewall->tables_changed = false;
+	firewall->nft_trouble[0] = '\0';
+	for (size_t family = 0; family < FIREWALL_FAMILIES; family++)
+		for (size_t i = 0; i < firewall->chains.n && firewall->want.ranges[family].len; i++)
+			if (firewall_chain_sees(&firewall->chains.items[i], family))
+				look_for_drop(firewall->nft_trouble, firewall,
+					      &firewall->chains.items[i], NULL, family);
+}
+
+static void walk_legacy(struct firewall *firewall)
+{
+	firewall->legacy_trouble[0] = '\0';
+	for (size_t family = 0; family < FIREWALL_FAMILIES; family++) {
+		struct firewall_legacy table;
+
+		if (firewall->want.ranges[family].len == 0)
+			continue;
+		firewall_legacy_read(family, "filter", NF_INET_FORWARD, &table);
+		look_for_drop(firewall->legacy_trouble, firewall, NULL, &table, family);
+		free(table.entries);
+	}
+}
+
+const char *firewall_trouble(const struct firewall *firewall)
+{
+	return firewall->nft_trouble[0] ? firewall->nft_trouble : firewall->legacy_trouble;
+}
+
+bool firewall_tick(struct firewall *firewall)
+{
+	firewall->writes_left = WRITES_MAX;
+	firewall->chains_changed = firewall->chains_changed || firewall->postponed;
+	firewall->postponed = false;
+	/* The kernel removes an owned table with its owner, and says nothing. */
+	for (size_t i = 0; i < firewall->chains.n && firewall->nft_trouble[0]; i++)
+		firewall->chains_changed = firewall->chains_changed ||
+					   firewall->chains.items[i].owned;
+	if (firewall->chains_changed || firewall->rules_changed)
+		return true;
+	if (firewall->tables_changed)
+		walk_nft(firewall);
+	walk_legacy(firewall);
+	return strcmp(firewall_trouble(firewall), firewall->told) != 0;
+}
+
+static void tell_trouble(struct firewall *firewall)
+{
+	const char *trouble = firewall_trouble(firewall);
+
+	if (strcmp(trouble, firewall->told) == 0)
+		return;
+	snprintf(firewall->told, sizeof(firewall->told), "%s", trouble);
+	if (trouble[0])
+		log_line(firewall->log, LOG_WARN, "%s -> pods are cut off until then", trouble);
+	else
+		log_notice(firewall->log,
+			   "no chain drops pods' packets any more -> pods are reachable again");
+}
+
+/* ---- our rules */
+
+static void note_opening(struct firewall *firewall, const struct firewall_chain *chain,
+			 const struct firewall_opening *opening, struct firewall_report *report)
+{
+	struct firewall_chains *opened = &firewall->opened;
+	struct firewall_chain *known = find_chain(opened, chain->family, chain->table, chain->name);
+	char title[FIREWALL_TITLE_MAX];
+
+	if (known && opening->wanted == 0) {
+		*known = opened->items[--opened->n];
+	} else if (!known && opening->wanted > 0 && opened->n < FIREWALL_CHAINS_MAX) {
+		opened->items =
+			vec_reserve(opened->items, &opened->cap, opened->n + 1, sizeof(*chain));
+		opened->items[opened->n++] = *chain;
+	}
+	if (opening->sent == 0)
+		return;
+	firewall->writes_left--;
+	report->sent += opening->sent;
+	report->repaired += known && opening->wanted > 0;
+	firewall_chain_title(title, chain);
+	if (opening->wanted == 0)
+		log_line(firewall->log, LOG_INFO, "chain %s %s -> Weft's rules removed from it",
+			 title,
+			 firewall->want.open ? "needs no rules for pods any more"
+					     : "is to stay closed");
+	else if (known)
+		log_line(firewall->log, LOG_WARN,
+			 "chain %s: changed by another program -> Weft's rules restored at its end",
+			 title);
+	else
+		log_line(firewall->log, LOG_INFO,
+			 "chain %s has policy drop -> %u rules for pods appended "
+			 "(--open-forward=auto)",
+			 title, opening->wanted);
+}
+
+static int open_chains(struct firewall *firewall, struct firewall_report *report, struct err *err)
+{
+	int result = firewall->chains_changed
+			     ? firewall_chains_read(firewall->nl, &firewall->chains, err)
+			     : 0;
+
+	firewall->chains_changed = firewall->rules_changed = false;
+	for (size_t i = 0; i < firewall->chains.n; i++) {
+		const struct firewall_chain *chain = &firewall->chains.items[i];
+		struct firewall_opening opening;
+		char title[FIREWALL_TITLE_MAX];
+		struct err refused = { 0 };
+
+		if (firewall->writes_left == 0)
+			firewall->postponed = true;
+		else if (firewall_open(firewall->nl, chain, &firewall->want, &opening, &refused) ==
+			 0)
+			note_opening(firewall, chain, &opening, report);
+		else if (result == 0)
+			result = err_set(err, refused.code, "chain %s: %s",
+					 firewall_chain_title(title, chain), refused.text);
+	}
+	return result;
+}
+
+void firewall_pass(struct firewall *firewall, struct firewall_report *ret)
+{
+	char words[LOG_WORDS_MAX];
+	struct err err = { 0 };
+
+	*ret = (struct firewall_report){ 0 };
+	if (firewall->chains_changed || firewall->rules_changed) {
+		int result = open_chains(firewall, ret, &err);
+
+		if (result < 0 && result != firewall->failure)
+			log_line(firewall->log, LOG_WARN, "--open-forward: %s -> retrying",
+				 log_words(words, &err));
+		firewall->failure = result;
+		firewall->postponed = firewall->postponed || result < 0;
+		walk_nft(firewall);
+		walk_legacy(firewall);
+	}
+	tell_trouble(firewall);
+}
+
+int firewall_inspect(struct netlink *nl, const struct firewall_want *want,
+		     char ret[static TEXT_LEN_MAX + 1], struct err *err)
+{
+	struct firewall *firewall = firewall_new(NULL, nl);
+	int result = firewall_chains_read(nl, &firewall->chains, err);
+
+	firewall->want = *want;
+	for (size_t i = 0; want->open && i < firewall->chains.n; i++)
+		firewall->chains.items[i].drops &= firewall->chains.items[i].owned;
+	walk_nft(firewall);
+	walk_legacy(firewall);
+	snprintf(ret, TEXT_LEN_MAX + 1, "%s", firewall_trouble(firewall));
+	firewall_free(firewall);
+	return result;
+}
+
+int firewall_reset(struct log *log, struct netlink *nl, struct err *err)
+{
+	struct firewall *firewall = firewall_new(log, nl);
+	struct firewall_report report = { 0 };
+	int result;
+
+	firewall->writes_left = FIREWALL_CHAINS_MAX;
+	result = open_chains(firewall, &report, err);
+	firewall_free(firewall);
+	return result < 0 ? result : report.sent > 0;
+}

@@ -1,0 +1,56 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * Deals with other programs' chains at the forward hook. An accept in our table cannot overrule a
+ * drop in theirs, and Docker and ufw set the policy to drop. ruleset/ruleset.c calls this.
+ *
+ * allow.c appends rules for pods to such chains (--open-forward). eval.h finds out
+ * whether pods' packets are dropped all the same, which becomes a sentence with the cure.
+ */
+#include "base/err.h"
+#include "core/api/types.h"
+#include "io/netlink/netlink.h"
+
+struct firewall;
+struct log;
+
+enum { FIREWALL_V4, FIREWALL_V6, FIREWALL_FAMILIES };
+
+struct firewall_want {
+	bool open;      /* false: remove our rules */
+	bool conntrack; /* the kernel has it */
+	char tunnel[IFNAME_LEN_MAX + 1];
+	bool lanes;                                 /* pods' packets take weft-wg too */
+	struct ip_prefix ranges[FIREWALL_FAMILIES]; /* of pods; length 0: not this family */
+};
+
+struct firewall_report {
+	uint32_t sent;     /* messages that changed something */
+	uint32_t repaired; /* chains in which another program removed or passed our rules */
+};
+
+/* Borrows both. */
+struct firewall *firewall_new(struct log *log, struct netlink *nl);
+void firewall_free(struct firewall *firewall);
+
+void firewall_want(struct firewall *firewall, const struct firewall_want *want);
+
+/* Takes a notification about another program's table. True: a pass is needed. */
+bool firewall_heard(struct firewall *firewall, const struct nlmsghdr *message);
+/* Notifications may have been lost. */
+void firewall_doubt(struct firewall *firewall);
+/* Looks at what comes without notifications, or with too many. True: a pass is needed. */
+bool firewall_tick(struct firewall *firewall);
+
+/* Costs nothing if nothing was heard. A failure is logged, and retried after the next tick. */
+void firewall_pass(struct firewall *firewall, struct firewall_report *ret);
+
+/* Which chain drops pods' packets and how to open it, or "". */
+const char *firewall_trouble(const struct firewall *firewall);
+
+/* The same without an agent; it only reads. A policy that the agent would open is no trouble. */
+int firewall_inspect(struct netlink *nl, const struct firewall_want *want,
+		     char ret[static TEXT_LEN_MAX + 1], struct err *err);
+
+/* Removes our rules from all chains, for a reset. Returns 1 if there were any. */
+int firewall_reset(struct log *log, struct netlink *nl, struct err *err);

@@ -1,0 +1,103 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include <netinet/in.h> /* before the kernel's own */
+
+#include "io/firewall/ports.h"
+
+#include <linux/netfilter.h>
+#include <linux/netfilter/xt_addrtype.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "io/firewall/eval.h"
+
+static size_t family_of(const struct firewall_packet *packet)
+{
+	return packet->here.len == 4 ? FIREWALL_V4 : FIREWALL_V6;
+}
+
+static struct firewall_walk walk_of(const struct firewall_packet *packet)
+{
+	bool out = packet->outbound;
+	struct firewall_walk walk = {
+		.range = firewall_range_of(&(struct firewall_want){ 0 }, family_of(packet)),
+		.in_index = out ? 0 : packet->ifindex,
+		.out_index = out ? packet->ifindex : 0,
+		.protocol = packet->protocol,
+		.untracked = packet->untracked,
+		.port = packet->port,
+		.source_type = out ? XT_ADDRTYPE_LOCAL : XT_ADDRTYPE_UNICAST,
+		.destination_type = out || packet->forwarded ? XT_ADDRTYPE_UNICAST
+							     : XT_ADDRTYPE_LOCAL,
+		.rules_left = FIREWALL_RULES_MAX,
+	};
+
+	snprintf(out ? walk.out : walk.in, sizeof(walk.in), "%s", packet->dev);
+	memcpy(walk.addresses, out ? packet->here.b : packet->there.b, walk.range.len);
+	memcpy(walk.addresses + walk.range.len, out ? packet->there.b : packet->here.b,
+	       walk.range.len);
+	return walk;
+}
+
+static bool meets_hook(const struct firewall_packet *packet, uint32_t hook)
+{
+	if (packet->forwarded && hook != NF_INET_PRE_ROUTING)
+		return false;
+	return packet->tool == CURE_UNKNOWN && packet->outbound == (hook == NF_INET_LOCAL_OUT);
+}
+
+static void judge_by_chain(struct netlink *nl, const struct firewall_chain *chain,
+			   struct firewall_packet *packet)
+{
+	struct firewall_walk walk = walk_of(packet);
+
+	if (!firewall_chain_sees(chain, family_of(packet)) || !firewall_nft_drops(nl, chain, &walk))
+		return;
+	packet->chain = *chain;
+	packet->tool =
+		cure_tool_of(firewall_chain_family(chain), chain->table, chain->name, walk.met_ufw);
+}
+
+static void judge_by_legacy(size_t family, uint32_t hook, struct firewall_packet *packets, size_t n)
+{
+	struct firewall_chain chain = { .family = family == FIREWALL_V4 ? NFPROTO_IPV4
+									: NFPROTO_IPV6,
+					.table = "filter" };
+	struct firewall_legacy table;
+
+	strcpy(chain.name, hook == NF_INET_LOCAL_IN ? "INPUT" : "OUTPUT");
+	firewall_legacy_read(family, chain.table, hook, &table);
+	for (size_t i = 0; i < n; i++) {
+		struct firewall_walk walk = walk_of(&packets[i]);
+
+		if (family_of(&packets[i]) != family || !meets_hook(&packets[i], hook) ||
+		    !firewall_legacy_drops(&table, &walk))
+			continue;
+		packets[i].chain = chain;
+		packets[i].tool = walk.met_ufw ? CURE_UFW : CURE_IPTABLES_LEGACY;
+	}
+	free(table.entries);
+}
+
+int firewall_ports_judge(struct netlink *nl, struct firewall_packet *packets, size_t n,
+			 struct err *err)
+{
+	static const uint32_t hooks[] = { NF_INET_PRE_ROUTING, NF_INET_LOCAL_IN,
+					  NF_INET_LOCAL_OUT };
+	struct firewall_chains chains = { 0 };
+	int result = 0;
+
+	for (size_t h = 0; h < sizeof(hooks) / sizeof(hooks[0]) && result == 0; h++) {
+		chains.hook = hooks[h];
+		result = firewall_chains_read(nl, &chains, err);
+		for (size_t c = 0; c < chains.n; c++)
+			for (size_t i = 0; i < n; i++)
+				if (meets_hook(&packets[i], hooks[h]))
+					judge_by_chain(nl, &chains.items[c], &packets[i]);
+		for (size_t family = 0; family < FIREWALL_FAMILIES; family++)
+			if (hooks[h] != NF_INET_PRE_ROUTING)
+				judge_by_legacy(family, hooks[h], packets, n);
+	}
+	free(chains.items);
+	return result;
+}

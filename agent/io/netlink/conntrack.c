@@ -1,0 +1,218 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "io/netlink/conntrack.h"
+
+#include <errno.h>
+#include <linux/netfilter/nf_conntrack_common.h>
+#include <linux/netfilter/nfnetlink.h>
+#include <linux/netfilter/nfnetlink_conntrack.h>
+#include <sys/socket.h>
+
+#include "base/vec.h"
+#include "io/netlink/attr.h"
+#include "io/netlink/netlink.h"
+
+enum { CTNETLINK = NFNL_SUBSYS_CTNETLINK << 8, DELETIONS_MAX = 64 /* in one batch */ };
+
+struct purge {
+	size_t n;
+	const struct conntrack_address *addresses;
+	struct prefix48 prefix6;
+	const struct port_ways *ports;
+	const struct conntrack_moves *moves;
+	uint8_t family; /* of the running dump */
+	struct netlink_batch deletions;
+	struct err failure;
+};
+
+/* The IPv4 address, or that of which it is the twin; else 0. */
+static uint32_t ip4_of(struct ip address, struct prefix48 prefix6)
+{
+	if (address.len == 16 &&
+	    (prefix48_is_none(prefix6) || memcmp(address.b, prefix6.b, sizeof(prefix6.b)) != 0))
+		return 0;
+	return address.len ? ip_last4(&address) : 0;
+}
+
+/* `answers`: the address is the server of a flow without a handshake. */
+static bool is_freed(const struct purge *purge, const struct nlattr *attr, bool answers)
+{
+	uint32_t ip = ip4_of(attr_ip(attr), purge->prefix6);
+	size_t at = VEC_LOWER_BOUND(purge->n, i, purge->addresses[i].ip < ip);
+
+	return at < purge->n && purge->addresses[at].ip == ip && !purge->addresses[at].reused &&
+	       (answers || !purge->addresses[at].remote);
+}
+
+static bool tuple_has_freed(const struct purge *purge, const struct nlattr *tuple, bool reply)
+{
+	const struct nlattr *parts[CTA_TUPLE_MAX + 1], *ips[CTA_IP_MAX + 1];
+	const struct nlattr *ports[CTA_PROTO_MAX + 1];
+	bool six = purge->family == AF_INET6;
+	uint8_t protocol;
+
+	attr_nested(tuple, parts, CTA_TUPLE_MAX + 1);
+	attr_nested(parts[CTA_TUPLE_IP], ips, CTA_IP_MAX + 1);
+	attr_nested(parts[CTA_TUPLE_PROTO], ports, CTA_PROTO_MAX + 1);
+	protocol = attr_u8(ports[CTA_PROTO_NUM], 0);
+	return is_freed(purge, ips[six ? CTA_IP_V6_SRC : CTA_IP_V4_SRC],
+			reply && protocol != PROTOCOL_TCP && protocol != PROTOCOL_SCTP) ||
+	       is_freed(purge, ips[six ? CTA_IP_V6_DST : CTA_IP_V4_DST], false);
+}
+
+struct sender {
+	struct ip ip;
+	uint8_t protocol;
+	uint16_t port;
+	struct ip to_ip;
+	uint16_t to_port;
+};
+
+static struct sender sender_of(const struct nlattr *tuple)
+{
+	const struct nlattr *parts[CTA_TUPLE_MAX + 1], *ips[CTA_IP_MAX + 1];
+	const struct nlattr *ports[CTA_PROTO_MAX + 1];
+
+	attr_nested(tuple, parts, CTA_TUPLE_MAX + 1);
+	attr_nested(parts[CTA_TUPLE_IP], ips, CTA_IP_MAX + 1);
+	attr_nested(parts[CTA_TUPLE_PROTO], ports, CTA_PROTO_MAX + 1);
+	return (struct sender){ attr_ip(ips[ips[CTA_IP_V4_SRC] ? CTA_IP_V4_SRC : CTA_IP_V6_SRC]),
+				attr_u8(ports[CTA_PROTO_NUM], 0),
+				attr_be16(ports[CTA_PROTO_SRC_PORT], 0),
+				attr_ip(ips[ips[CTA_IP_V4_DST] ? CTA_IP_V4_DST : CTA_IP_V6_DST]),
+				attr_be16(ports[CTA_PROTO_DST_PORT], 0) };
+}
+
+/* The flow goes to a hostPort, and ends at the node. A translated one may be a Service's; those to
+ * the port's last pod go with that pod's address. */
+static bool misses_pod(const struct port_ways *ports, const struct nlattr *const *attrs)
+{
+	struct sender client = sender_of(attrs[CTA_TUPLE_ORIG]);
+	struct sender server = sender_of(attrs[CTA_TUPLE_REPLY]);
+	struct port_way way = { .ip = client.to_ip,
+				.protocol = client.protocol,
+				.port = client.to_port };
+
+	return ip_eq(&server.ip, &client.to_ip) && server.port == client.to_port &&
+	       port_ways_find(ports, &way);
+}
+
+static bool is_stranded(const struct conntrack_moves *moves, const struct nlattr *reply)
+{
+	struct sender server = sender_of(reply);
+	uint32_t pod = ip4_of(server.ip, moves->prefix6);
+	size_t behind = VEC_LOWER_BOUND(moves->n, i, moves->runs[i].ip <= pod);
+
+	return behind > 0 && prefix_has(moves->runs[behind - 1], pod) &&
+	       !prefix_has(moves->range, ip4_of(server.to_ip, moves->prefix6));
+}
+
+static struct nlmsghdr *set_family(uint8_t family, struct nlmsghdr *message)
+{
+	((struct nfgenmsg *)mnl_nlmsg_get_payload(message))->nfgen_family = family;
+	return message;
+}
+
+static void copy_attr(struct nlmsghdr *message, const struct nlattr *attr)
+{
+	if (attr)
+		mnl_attr_put(message, attr->nla_type, mnl_attr_get_payload_len(attr),
+			     mnl_attr_get_payload(attr));
+}
+
+static void visit_entry(void *arg, const struct nlmsghdr *entry)
+{
+	struct purge *purge = arg;
+	const struct nlattr *attrs[CTA_MAX + 1];
+	struct nlmsghdr *message;
+
+	attr_table(entry, sizeof(struct nfgenmsg), attrs, CTA_MAX + 1);
+	if (!attrs[CTA_TUPLE_ORIG]) /* a deletion without it empties the table */
+		return;
+	if (!tuple_has_freed(purge, attrs[CTA_TUPLE_ORIG], false) &&
+	    !tuple_has_freed(purge, attrs[CTA_TUPLE_REPLY], true) &&
+	    (purge->ports->n == 0 || !misses_pod(purge->ports, attrs)) &&
+	    (purge->moves->n == 0 || !is_stranded(purge->moves, attrs[CTA_TUPLE_REPLY])))
+		return;
+	message = set_family(purge->family,
+			     netlink_batch_add(&purge->deletions, CTNETLINK | IPCTNL_MSG_CT_DELETE,
+					       0, sizeof(struct nfgenmsg), netlink_name_text,
+					       "a connection"));
+	copy_attr(message, attrs[CTA_TUPLE_ORIG]);
+	copy_attr(message, attrs[CTA_ZONE]);
+	copy_attr(message, attrs[CTA_ID]);
+	netlink_batch_forgive(&purge->deletions, ENOENT);
+	if (purge->deletions.n == DELETIONS_MAX)
+		(void)netlink_batch_run(&purge->deletions, &purge->failure);
+}
+
+static int purge_family(struct purge *purge, struct netlink *reader, uint8_t family)
+{
+	uint32_t buffer[16];
+	struct nlmsghdr *request =
+		netlink_request(buffer, CTNETLINK | IPCTNL_MSG_CT_GET, sizeof(struct nfgenmsg));
+	int result;
+
+	purge->family = family;
+	result = netlink_dump(reader, set_family(family, request), visit_entry, NULL, purge,
+			      &purge->failure);
+	return result < 0 ? result : netlink_batch_run(&purge->deletions, &purge->failure);
+}
+
+int conntrack_purge(size_t n, const struct conntrack_address *addresses, struct prefix48 prefix6,
+		    const struct port_ways *ports, const struct conntrack_moves *moves,
+		    struct err *err)
+{
+	struct netlink reader = NETLINK_CLOSED, writer = NETLINK_CLOSED;
+	struct purge purge = {
+		.n = n, .addresses = addresses, .prefix6 = prefix6, .ports = ports, .moves = moves
+	};
+	bool ipv6 = !prefix48_is_none(prefix6) || !prefix48_is_none(moves->prefix6);
+
+	for (size_t i = 0; i < ports->n; i++)
+		ipv6 |= ports->items[i].ip.len == 16;
+	netlink_batch_init(&purge.deletions, &writer);
+	if (netlink_open(&reader, NETLINK_NETFILTER, &purge.failure) == 0 &&
+	    netlink_open(&writer, NETLINK_NETFILTER, &purge.failure) == 0 &&
+	    purge_family(&purge, &reader, AF_INET) == 0 && ipv6)
+		(void)purge_family(&purge, &reader, AF_INET6);
+	netlink_batch_done(&purge.deletions);
+	netlink_close(&writer);
+	netlink_close(&reader);
+	*err = purge.failure;
+	return -err->code;
+}
+
+/* ---- flows in a flowtable */
+
+/* The two senders have the addresses that the rules see: after DNAT and before SNAT. */
+static void take_offloaded(void *arg, const struct nlmsghdr *entry)
+{
+	struct conntrack_flows *flows = arg;
+	const struct nlattr *attrs[CTA_MAX + 1];
+	struct sender client, server;
+
+	attr_table(entry, sizeof(struct nfgenmsg), attrs, CTA_MAX + 1);
+	if (!(attr_be32(attrs[CTA_STATUS], 0) & IPS_OFFLOAD))
+		return;
+	client = sender_of(attrs[CTA_TUPLE_ORIG]);
+	server = sender_of(attrs[CTA_TUPLE_REPLY]);
+	flows->items = vec_reserve(flows->items, &flows->cap, flows->n + 1, sizeof(*flows->items));
+	flows->items[flows->n++] =
+		(struct flow){ client.ip, server.ip, server.protocol, server.port };
+}
+
+int conntrack_offloaded(struct conntrack_flows *flows, struct err *err)
+{
+	struct netlink reader = NETLINK_CLOSED;
+	uint32_t buffer[16];
+	struct nlmsghdr *request =
+		netlink_request(buffer, CTNETLINK | IPCTNL_MSG_CT_GET, sizeof(struct nfgenmsg));
+	int result = netlink_open(&reader, NETLINK_NETFILTER, err);
+
+	attr_put_be32(request, CTA_STATUS,
+		      IPS_OFFLOAD); /* kernels before 5.15 ignore this filter */
+	if (result == 0)
+		result = netlink_dump(&reader, request, take_offloaded, NULL, flows, err);
+	netlink_close(&reader);
+	return result;
+}

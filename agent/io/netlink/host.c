@@ -1,0 +1,515 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "io/netlink/host.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <linux/if.h>
+#include <linux/if_addr.h>
+#include <linux/if_arp.h>
+#include <linux/magic.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/resource.h>
+#include <sys/socket.h>
+#include <sys/vfs.h>
+#include <unistd.h>
+
+#include "base/text.h"
+#include "base/vec.h"
+#include "io/netlink/rtnl.h"
+
+#ifndef SO_NETNS_COOKIE
+#define SO_NETNS_COOKIE 71 /* Linux 5.14 */
+#endif
+
+/* ---- links and addresses as they are now */
+
+struct host {
+	size_t n_links, cap_links, n_addresses, cap_addresses;
+	struct rtnl_link *links;
+	struct rtnl_address *addresses;
+};
+
+static void take_link(void *arg, const struct nlmsghdr *message)
+{
+	struct host *host = arg;
+
+	host->links =
+		vec_reserve(host->links, &host->cap_links, host->n_links + 1, sizeof(*host->links));
+	if (rtnl_read_link(message, &host->links[host->n_links]))
+		host->n_links++;
+}
+
+static void forget_links(void *arg)
+{
+	((struct host *)arg)->n_links = 0;
+}
+
+static void take_address(void *arg, const struct nlmsghdr *message)
+{
+	struct host *host = arg;
+
+	host->addresses = vec_reserve(host->addresses, &host->cap_addresses, host->n_addresses + 1,
+				      sizeof(*host->addresses));
+	if (rtnl_read_address(message, &host->addresses[host->n_addresses]))
+		host->n_addresses++;
+}
+
+static void forget_addresses(void *arg)
+{
+	((struct host *)arg)->n_addresses = 0;
+}
+
+static int host_read(struct netlink *nl, struct host *host, struct err *err)
+{
+	int result = rtnl_dump_links(nl, take_link, forget_links, host, err);
+
+	if (result == 0)
+		result = rtnl_dump_addresses(nl, AF_UNSPEC, take_address, forget_addresses, host,
+					     err);
+	return result;
+}
+
+static void host_done(struct host *host)
+{
+	free(host->links);
+	free(host->addresses);
+}
+
+static const struct rtnl_link *link_indexed(const struct host *host, uint32_t ifindex)
+{
+	for (size_t i = 0; i < host->n_links; i++)
+		if (host->links[i].ifindex == ifindex)
+			return &host->links[i];
+	return NULL;
+}
+
+static const struct rtnl_link *link_named(const struct host *host, const char *name)
+{
+	for (size_t i = 0; i < host->n_links; i++)
+		if (strcmp(host->links[i].name, name) == 0)
+			return &host->links[i];
+	return NULL;
+}
+
+static const struct rtnl_address *address_of(const struct host *host, const struct ip *ip)
+{
+	for (size_t i = 0; i < host->n_addresses; i++)
+		if (ip_eq(&host->addresses[i].ip, ip))
+			return &host->addresses[i];
+	return NULL;
+}
+
+static bool is_tunnel(const struct rtnl_link *link)
+{
+	return strncmp(link->name, "weft-vx", 7) == 0 || rtnl_lane_of(link) != LANE_TUNNEL;
+}
+
+/* ---- the underlay */
+
+struct choice {
+	const struct host_wish *wish;
+	struct host host;
+	uint8_t ip_len; /* of the family that is tried */
+	struct underlay *ret;
+};
+
+static bool refuse_underlay(struct choice *choice, const char *format, ...)
+	__attribute__((format(printf, 2, 3)));
+
+static bool refuse_underlay(struct choice *choice, const char *format, ...)
+{
+	va_list args;
+
+	*choice->ret = (struct underlay){ 0 };
+	va_start(args, format);
+	vsnprintf(choice->ret->text, sizeof(choice->ret->text), format, args);
+	va_end(args);
+	return false;
+}
+
+#define IP_TEXT(ip) text_ip(TEXT_BUF(IP), (ip).b, (ip).len)
+
+uint8_t host_family(const struct host_wish *wish)
+{
+	if (wish->node_ip.len > 0 || wish->advertise.len > 0)
+		return wish->node_ip.len > 0 ? wish->node_ip.len : wish->advertise.len;
+	for (size_t i = 0; i < wish->n_peers; i++)
+		if (wish->peers[i].ip_len == 4)
+			return 4;
+	return wish->n_peers > 0 ? 16 : wish->last_ip_len;
+}
+
+static bool in_range(const struct choice *choice, const struct ip *ip)
+{
+	return choice->wish->range.len > 0 && prefix_has(choice->wish->range, ip_to4(ip));
+}
+
+/* Excludes addresses of the loopback, of pods and of the tunnel, link-local ones, and those of IPv6
+ * that will not last or do not work yet. */
+static bool is_usable(const struct choice *choice, const struct rtnl_address *address)
+{
+	const struct rtnl_link *link = link_indexed(&choice->host, address->ifindex);
+
+	if (address->ip.len == 16 &&
+	    (address->flags & (IFA_F_TEMPORARY | IFA_F_DEPRECATED | IFA_F_TENTATIVE)))
+		return false;
+	return link && !(link->flags & IFF_LOOPBACK) && (link->flags & IFF_UP) &&
+	       address->ip.len == choice->ip_len && address->scope == RT_SCOPE_UNIVERSE &&
+	       !is_tunnel(link) && !in_range(choice, &address->ip);
+}
+
+/* ifindex 0: of any device. The kernel lists a new IPv6 address first, so the present one stays. */
+static const struct rtnl_address *first_usable(const struct choice *choice, uint32_t ifindex)
+{
+	const struct rtnl_address *first = NULL;
+
+	for (size_t i = 0; i < choice->host.n_addresses; i++) {
+		const struct rtnl_address *address = &choice->host.addresses[i];
+
+		if ((ifindex == 0 || address->ifindex == ifindex) && is_usable(choice, address) &&
+		    (!first ||
+		     (address->ip.len == 16 && ip_eq(&address->ip, &choice->wish->present))))
+			first = address;
+	}
+	return first;
+}
+
+static const char *family_sought(const struct choice *choice)
+{
+	return host_family(choice->wish) ? ip_family_name(choice->ip_len) : "IPv4 or IPv6";
+}
+
+static bool choose_address(struct choice *choice, const struct rtnl_address *address,
+			   const char *reason)
+{
+	struct underlay *ret = choice->ret;
+	const struct rtnl_link *link = link_indexed(&choice->host, address->ifindex);
+	char outer[sizeof(", advertised as ") + TEXT_IP_MAX] = "";
+
+	if (!link)
+		return refuse_underlay(choice, "the device of %s vanished", IP_TEXT(address->ip));
+	*ret = (struct underlay){ .have = true,
+				  .ip = address->ip,
+				  .advertised = choice->wish->advertise,
+				  .ifindex = link->ifindex,
+				  .mtu = link->mtu,
+				  .link_len = address->len };
+	ret->ethernet = link->hardware == ARPHRD_ETHER;
+	if (ret->ethernet && ret->advertised.len == 0)
+		ret->card = link->mac;
+	if (ret->ip.len == 16 && link->mtu6 > 0 && link->mtu6 < link->mtu)
+		ret->mtu = link->mtu6;
+	memcpy(ret->dev, link->name, sizeof(ret->dev));
+	if (ret->advertised.len > 0)
+		snprintf(outer, sizeof(outer), ", advertised as %s", IP_TEXT(ret->advertised));
+	snprintf(ret->text, sizeof(ret->text), "%s on %s%s: %s", IP_TEXT(ret->ip), ret->dev, outer,
+		 reason);
+	return true;
+}
+
+static bool choose_node_ip(struct choice *choice)
+{
+	struct ip ip = choice->wish->node_ip;
+	const struct rtnl_address *address = address_of(&choice->host, &ip);
+
+	if (!address)
+		return refuse_underlay(choice,
+				       "no device of this host has the address %s (--node-ip)",
+				       IP_TEXT(ip));
+	if (in_range(choice, &ip))
+		return refuse_underlay(choice, "--node-ip %s is inside the pods' range %s",
+				       IP_TEXT(ip),
+				       text_prefix(TEXT_BUF(PREFIX), choice->wish->range.ip,
+						   choice->wish->range.len));
+	if (address->flags & IFA_F_TENTATIVE)
+		return refuse_underlay(choice, "--node-ip %s %s", IP_TEXT(ip),
+				       address->flags & IFA_F_DADFAILED
+					       ? "is in use by another host"
+					       : "is still checked for duplicates");
+	return choose_address(choice, address, "given with --node-ip");
+}
+
+static bool choose_iface(struct choice *choice)
+{
+	const char *name = choice->wish->iface;
+	const struct rtnl_link *link = link_named(&choice->host, name);
+	const struct rtnl_address *address = link ? first_usable(choice, link->ifindex) : NULL;
+
+	if (!link)
+		return refuse_underlay(choice, "device %s does not exist (--iface)", name);
+	if (address)
+		return choose_address(choice, address,
+				      "the first address of the device given with --iface");
+	if (!(link->flags & IFF_UP))
+		return refuse_underlay(choice, "%s (--iface) is down", name);
+	return refuse_underlay(choice, "%s (--iface) is without a usable %s address", name,
+			       family_sought(choice));
+}
+
+/* Our address from which the kernel would send to `to`, or NULL. With IPv6 it may prefer a
+ * temporary or new one (RFC 6724 section 5), and then another of that device counts. */
+static const struct rtnl_address *way_to(struct choice *choice, struct netlink *nl, struct ip to)
+{
+	struct rtnl_route route;
+	struct err err = { 0 };
+	const struct rtnl_address *address, *other;
+
+	if (to.len != choice->ip_len || rtnl_find_route(nl, to, &route, &err) < 0 ||
+	    route.type == RTN_LOCAL)
+		return NULL;
+	address = address_of(&choice->host, &route.src);
+	if (!address || to.len == 4)
+		return address && is_usable(choice, address) ? address : NULL;
+	other = first_usable(choice, address->ifindex);
+	if (!other || ip_eq(&other->ip, &choice->wish->present) || !is_usable(choice, address))
+		return other;
+	return address;
+}
+
+/* All nodes may share one address, as Vagrant's machines do on their first device. If the peers are
+ * not behind that device, mention it, so that the choice can be understood. */
+static void say_passed_over(struct choice *choice, const struct rtnl_address *out)
+{
+	struct underlay *ret = choice->ret;
+	size_t len = strlen(ret->text);
+	const struct rtnl_link *link = out ? link_indexed(&choice->host, out->ifindex) : NULL;
+
+	if (link && !ip_eq(&out->ip, &ret->ip))
+		snprintf(ret->text + len, sizeof(ret->text) - len,
+			 "; %s on %s has the default route and is not used", IP_TEXT(out->ip),
+			 link->name);
+}
+
+static bool choose_by_routes(struct choice *choice, struct netlink *nl)
+{
+	/* For documentation, like RTNL_SOMEWHERE_OUTSIDE (RFC 9637). */
+	static const struct ip outside6 = { { 0x3f, 0xff, [15] = 1 }, 16 };
+	const struct rtnl_address *out = way_to(
+		choice, nl, choice->ip_len == 16 ? outside6 : ip_from4(RTNL_SOMEWHERE_OUTSIDE));
+	const struct rtnl_address *first = first_usable(choice, 0);
+
+	for (size_t i = 0; i < choice->wish->n_peers; i++) {
+		struct ip peer = endpoint_ip(&choice->wish->peers[i]);
+		const struct rtnl_address *address = way_to(choice, nl, peer);
+		char reason[64];
+
+		if (!address)
+			continue;
+		snprintf(reason, sizeof(reason), "the route to peer %s", IP_TEXT(peer));
+		if (!choose_address(choice, address, reason))
+			return false;
+		say_passed_over(choice, out);
+		return true;
+	}
+	if (out)
+		return choose_address(choice, out,
+				      choice->wish->n_peers > 0
+					      ? "the default route's, since no peer can be reached"
+					      : "the default route's, since no peers are given");
+	if (first)
+		return choose_address(choice, first,
+				      "the host's first, since there is no default route");
+	return refuse_underlay(choice, "this host has no usable %s address yet",
+			       family_sought(choice));
+}
+
+static bool choose_in_family(struct choice *choice, struct netlink *nl, uint8_t ip_len)
+{
+	const struct host_wish *wish = choice->wish;
+
+	choice->ip_len = ip_len;
+	if (wish->node_ip.len > 0)
+		return choose_node_ip(choice);
+	if (wish->iface && wish->iface[0])
+		return choose_iface(choice);
+	return choose_by_routes(choice, nl);
+}
+
+void host_underlay(struct netlink *nl, const struct host_wish *wish, struct underlay *ret)
+{
+	struct choice choice = { .wish = wish, .ret = ret };
+	uint8_t ip_len = host_family(wish);
+	struct err err = { 0 };
+
+	*ret = (struct underlay){ 0 };
+	if (host_read(nl, &choice.host, &err) < 0)
+		refuse_underlay(&choice, "%.200s", err.text);
+	else if (!choose_in_family(&choice, nl, ip_len ? ip_len : 4) && ip_len == 0)
+		choose_in_family(&choice, nl, 16);
+	host_done(&choice.host);
+}
+
+/* ---- routes in the way */
+
+struct overlap {
+	struct ip_prefix range;
+	const struct host *host;
+	bool found;
+	struct rtnl_route route;
+};
+
+static void look_for_overlap(void *arg, const struct nlmsghdr *message)
+{
+	struct overlap *overlap = arg;
+	const struct rtnl_link *link;
+	struct rtnl_route route;
+
+	if (overlap->found || !rtnl_read_route(message, &route) || route.dst.len == 0 ||
+	    route.protocol == RTNL_PROTOCOL_WEFT || route.type == RTN_BROADCAST ||
+	    route.type == RTN_MULTICAST || route.type == RTN_ANYCAST || route.type == RTN_THROW)
+		return;
+	/* With IPv6 a wider route is usual: fc00::/7, or the prefix that was delegated. */
+	if (route.dst.len >= overlap->range.len
+		    ? !ip_prefix_has(overlap->range, &route.dst.ip)
+		    : route.dst.ip.len == 16 || !ip_prefix_has(route.dst, &overlap->range.ip))
+		return;
+	link = link_indexed(overlap->host, route.oif);
+	if (link && (is_tunnel(link) || rtnl_is_host_end(link->name)))
+		return;
+	overlap->found = true;
+	overlap->route = route;
+}
+
+static void forget_overlap(void *arg)
+{
+	((struct overlap *)arg)->found = false;
+}
+
+int host_range_overlap(struct netlink *nl, struct ip_prefix range, struct err *err)
+{
+	struct host host = { 0 };
+	struct overlap overlap = { .range = range, .host = &host };
+	const struct rtnl_link *link;
+	int result = host_read(nl, &host, err);
+
+	if (result == 0)
+		result = rtnl_dump_routes(nl, range.ip.len == 16 ? AF_INET6 : AF_INET, 0,
+					  look_for_overlap, forget_overlap, &overlap, err);
+	if (result == 0 && overlap.found) {
+		link = link_indexed(&host, overlap.route.oif);
+		result = err_refuse(err, EEXIST,
+				    "the range %s/%u overlaps the route %s/%u%s%s of this host",
+				    IP_TEXT(range.ip), range.len, IP_TEXT(overlap.route.dst.ip),
+				    overlap.route.dst.len, link ? " on " : "",
+				    link ? link->name : "");
+	}
+	host_done(&host);
+	return result;
+}
+
+/* ---- who it is */
+
+/* The first line of a small file, or "" */
+static void read_line(const char *path, char *out, size_t size)
+{
+	int fd = open(path, O_RDONLY | O_CLOEXEC);
+	ssize_t got;
+
+	memset(out, 0, size);
+	if (fd < 0)
+		return;
+	got = read(fd, out, size - 1);
+	close(fd);
+	out[got > 0 ? strcspn(out, "\n") : 0] = 0;
+}
+
+static bool is_hardware(const struct rtnl_link *link)
+{
+	static const struct mac none;
+
+	return link->hardware == ARPHRD_ETHER && !is_tunnel(link) &&
+	       !rtnl_is_host_end(link->name) && memcmp(link->mac.b, none.b, sizeof(none.b)) != 0;
+}
+
+static void find_mac(const struct host *host, uint32_t underlay, struct host_facts *ret)
+{
+	const struct rtnl_link *best = NULL;
+
+	for (size_t i = 0; i < host->n_links; i++) {
+		const struct rtnl_link *link = &host->links[i];
+
+		if (!is_hardware(link))
+			continue;
+		if (!best || link->ifindex == underlay ||
+		    (best->ifindex != underlay && link->ifindex < best->ifindex))
+			best = link;
+	}
+	ret->have_mac = best;
+	if (best)
+		ret->mac = best->mac;
+}
+
+void host_facts(struct netlink *nl, uint32_t underlay_ifindex, struct host_facts *ret)
+{
+	struct host host = { 0 };
+	struct err err = { 0 };
+	socklen_t size = sizeof(ret->netns_cookie);
+
+	*ret = (struct host_facts){ 0 };
+	if (host_read(nl, &host, &err) == 0)
+		find_mac(&host, underlay_ifindex, ret);
+	host_done(&host);
+	if (getsockopt(nl->fd, SOL_SOCKET, SO_NETNS_COOKIE, &ret->netns_cookie, &size) < 0)
+		ret->netns_cookie = 0;
+	read_line("/proc/sys/kernel/random/boot_id", ret->boot_id, sizeof(ret->boot_id));
+	read_line("/etc/machine-id", ret->machine_id, sizeof(ret->machine_id));
+	read_line("/sys/class/dmi/id/product_uuid", ret->product_uuid, sizeof(ret->product_uuid));
+}
+
+struct host_usage host_usage(void)
+{
+	struct rusage used = { 0 };
+	char line[64];
+	const char *pages;
+
+	(void)getrusage(RUSAGE_SELF, &used);
+	read_line("/proc/self/statm", line, sizeof(line));
+	pages = line + strcspn(line, " "); /* the second number */
+	return (struct host_usage){
+		.cpu_us = (uint64_t)(used.ru_utime.tv_sec + used.ru_stime.tv_sec) * 1000000 +
+			  (uint64_t)(used.ru_utime.tv_usec + used.ru_stime.tv_usec),
+		.resident_bytes = strtoull(pages, NULL, 10) * (uint64_t)sysconf(_SC_PAGESIZE),
+	};
+}
+
+/* Cuts `path` to its parent directory. Returns false if it has none. */
+static bool go_up(char *path)
+{
+	char *slash = strrchr(path, '/');
+
+	if (slash == path)
+		slash++; /* keep the slash of "/" */
+	if (!slash || *slash == '\0')
+		return false;
+	*slash = '\0';
+	return true;
+}
+
+int host_is_memory(const char *path, bool *ret, struct err *err)
+{
+	char where[PATH_MAX];
+	struct statfs about;
+	int result;
+
+	snprintf(where, sizeof(where), "%s", path);
+	while ((result = statfs(where, &about)) < 0 && errno == ENOENT && go_up(where))
+		;
+	if (result < 0)
+		return err_set(err, errno, "check the file system of %s", path);
+	*ret = about.f_type == TMPFS_MAGIC || about.f_type == RAMFS_MAGIC;
+	return 0;
+}
+
+bool host_has_ipv6(void)
+{
+	int fd = socket(AF_INET6, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+
+	if (fd < 0)
+		return false;
+	close(fd);
+	return true;
+}

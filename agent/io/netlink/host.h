@@ -1,0 +1,62 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * Reads facts about the host: which address and device carry the tunnel, whether its routes leave
+ * room for the range, and the host's identity. Called at start, and when addresses or links change.
+ * It only reads. Any fact may be missing, and the caller decides what that means.
+ */
+#include "base/err.h"
+#include "core/api/event.h"
+#include "io/netlink/netlink.h"
+
+struct host_wish {
+	struct ip node_ip, advertise; /* the flags; none: not given */
+	const char *iface;            /* --iface; NULL or "": not given */
+	size_t n_peers;
+	const struct endpoint *peers; /* as far as known */
+	uint8_t last_ip_len;          /* of the addresses of the last links; 0: there were none */
+	struct ip present;            /* the underlay's address until now; or none */
+	struct prefix range; /* no address inside carries the tunnel; length 0: not known yet */
+};
+
+/* The length of the underlay's addresses: by the flags, else by the peers (IPv4 if any has it),
+ * else by the last links. So a node waits for a lost address instead of changing its family. 0:
+ * open. */
+uint8_t host_family(const struct host_wish *wish);
+
+/* Chooses the underlay and always fills *ret. `text` explains the choice and names the address that
+ * was not used; without a usable address `have` is false and `text` says why. */
+void host_underlay(struct netlink *nl, const struct host_wish *wish, struct underlay *ret);
+
+/* -EEXIST and a complete sentence with advice if a route of the host overlaps the range and is
+ * neither a default route nor ours. */
+int host_range_overlap(struct netlink *nl, struct ip_prefix range, struct err *err);
+
+struct host_facts {
+	bool have_mac;
+	struct mac mac; /* of the underlay's device, else of the first Ethernet device not ours */
+	/* Unique until the next boot, when the kernel counts from the start again; 0: the kernel
+	 * has none (before 5.14). */
+	uint64_t netns_cookie;
+	/* Texts as the system gives them, without the final newline; empty: missing. */
+	char boot_id[40];
+	char machine_id[40];
+	char product_uuid[40];
+};
+
+void host_facts(struct netlink *nl, uint32_t underlay_ifindex, struct host_facts *ret);
+
+/* Of this process. */
+struct host_usage {
+	uint64_t cpu_us;
+	uint64_t resident_bytes; /* 0: /proc cannot be read */
+};
+
+struct host_usage host_usage(void);
+
+/* Is `path`, or the nearest existing directory above it, in memory (tmpfs or ramfs)? Pod records
+ * must vanish with the kernel. */
+int host_is_memory(const char *path, bool *ret, struct err *err);
+
+/* Does this kernel speak IPv6 at all? */
+bool host_has_ipv6(void);

@@ -1,0 +1,560 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "io/netlink/rtnl.h"
+
+#include <ctype.h>
+#include <errno.h>
+#include <linux/if.h>
+#include <linux/if_addr.h>
+#include <linux/if_link.h>
+#include <linux/ip.h>
+#include <linux/ipv6.h>
+#include <linux/neighbour.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/socket.h>
+
+#include "io/netlink/attr.h"
+#include "weft/host_end.h"
+#include "weft/net.h"
+
+/* ---- links */
+
+bool rtnl_is_host_end(const char *name)
+{
+	if (strlen(name) != 14 || strncmp(name, "wf", 2) != 0)
+		return false;
+	for (const char *c = name + 2; *c; c++)
+		if (!isdigit((unsigned char)*c) && (*c < 'a' || *c > 'f'))
+			return false;
+	return true;
+}
+
+enum lane rtnl_lane_of(const struct rtnl_link *link)
+{
+	if (strcmp(link->kind, "wireguard") != 0)
+		return LANE_TUNNEL;
+	return strcmp(link->name, WEFT_WG_NAME) == 0       ? LANE_WG
+	       : strcmp(link->name, WEFT_DETOUR_NAME) == 0 ? LANE_DETOUR
+							   : LANE_TUNNEL;
+}
+
+static void read_vxlan(const struct nlattr *data, struct rtnl_vxlan *ret)
+{
+	const struct nlattr *at[IFLA_VXLAN_GPE + 1];
+
+	attr_nested(data, at, IFLA_VXLAN_GPE + 1);
+	ret->vni = attr_u32(at[IFLA_VXLAN_ID], 0);
+	ret->local = attr_ip(at[IFLA_VXLAN_LOCAL6] ? at[IFLA_VXLAN_LOCAL6] : at[IFLA_VXLAN_LOCAL]);
+	ret->link = attr_u32(at[IFLA_VXLAN_LINK], 0);
+	ret->port = attr_be16(at[IFLA_VXLAN_PORT], 0);
+	ret->learning = attr_u8(at[IFLA_VXLAN_LEARNING], 0);
+	ret->foreign = attr_u8(at[IFLA_VXLAN_COLLECT_METADATA], 0) || at[IFLA_VXLAN_GBP] ||
+		       at[IFLA_VXLAN_GPE] || at[IFLA_VXLAN_GROUP] || at[IFLA_VXLAN_GROUP6];
+}
+
+/* The kernel gives a device's IPv4 settings as an array that starts with number 1. */
+static void read_inet(const struct nlattr *conf, struct rtnl_link *ret)
+{
+	size_t len = sizeof(ret->inet) - sizeof(ret->inet[0]);
+
+	ret->has_inet = conf;
+	if (conf && mnl_attr_get_payload_len(conf) >= len)
+		memcpy(&ret->inet[1], mnl_attr_get_payload(conf), len);
+}
+
+static void read_inet6(const struct nlattr *conf, struct rtnl_link *ret)
+{
+	uint32_t values[DEVCONF_DISABLE_IPV6 + 1];
+
+	if (!conf || mnl_attr_get_payload_len(conf) < sizeof(values))
+		return;
+	memcpy(values, mnl_attr_get_payload(conf), sizeof(values));
+	ret->mtu6 = values[DEVCONF_MTU6];
+	ret->ipv6_is_on = !values[DEVCONF_DISABLE_IPV6];
+}
+
+static void read_settings(const struct nlattr *spec, struct rtnl_link *ret)
+{
+	const struct nlattr *family[AF_INET6 + 1], *inet[IFLA_INET_CONF + 1],
+		*inet6[IFLA_INET6_ADDR_GEN_MODE + 1];
+
+	attr_nested(spec, family, AF_INET6 + 1);
+	attr_nested(family[AF_INET], inet, IFLA_INET_CONF + 1);
+	attr_nested(family[AF_INET6], inet6, IFLA_INET6_ADDR_GEN_MODE + 1);
+	read_inet(inet[IFLA_INET_CONF], ret);
+	read_inet6(inet6[IFLA_INET6_CONF], ret);
+	ret->has_inet6 = inet6[IFLA_INET6_ADDR_GEN_MODE];
+	ret->addr_gen_mode = attr_u8(inet6[IFLA_INET6_ADDR_GEN_MODE], 0);
+}
+
+/* A renamed host end is still a host end, and its pod lives. Its MAC and its alias ("container
+ * id/ifname") give its right name. */
+static void find_right_name(struct rtnl_link *link)
+{
+	static const uint8_t mac[] = { WEFT_HOST_MAC };
+	const char *slash = strrchr(link->alias, '/');
+	char container_id[sizeof(link->alias)];
+
+	if (rtnl_is_host_end(link->name) || !slash || slash == link->alias ||
+	    strcmp(link->kind, "veth") != 0 || memcmp(link->mac.b, mac, sizeof(mac)) != 0)
+		return;
+	snprintf(container_id, sizeof(container_id), "%.*s", (int)(slash - link->alias),
+		 link->alias);
+	host_end_name(container_id, slash + 1, link->name);
+	link->renamed = true;
+}
+
+bool rtnl_read_link(const struct nlmsghdr *message, struct rtnl_link *ret)
+{
+	const struct ifinfomsg *header = mnl_nlmsg_get_payload(message);
+	const struct nlattr *at[IFLA_EXT_MASK + 1], *info[IFLA_INFO_DATA + 1];
+
+	if ((message->nlmsg_type != RTM_NEWLINK && message->nlmsg_type != RTM_DELLINK) ||
+	    mnl_nlmsg_get_payload_len(message) < sizeof(*header) ||
+	    header->ifi_family != AF_UNSPEC) /* a bridge speaks of its ports likewise */
+		return false;
+	attr_table(message, sizeof(*header), at, IFLA_EXT_MASK + 1);
+	attr_nested(at[IFLA_LINKINFO], info, IFLA_INFO_DATA + 1);
+	*ret = (struct rtnl_link){
+		.ifindex = (uint32_t)header->ifi_index,
+		.flags = header->ifi_flags,
+		.hardware = header->ifi_type,
+		.mtu = attr_u32(at[IFLA_MTU], 0),
+		.master = attr_u32(at[IFLA_MASTER], 0),
+	};
+	attr_copy(at[IFLA_ADDRESS], ret->mac.b, sizeof(ret->mac.b));
+	attr_text(at[IFLA_IFNAME], ret->name, sizeof(ret->name));
+	attr_text(at[IFLA_IFALIAS], ret->alias, sizeof(ret->alias));
+	attr_text(info[IFLA_INFO_KIND], ret->kind, sizeof(ret->kind));
+	read_settings(at[IFLA_AF_SPEC], ret);
+	if (strcmp(ret->kind, "vxlan") == 0)
+		read_vxlan(info[IFLA_INFO_DATA], &ret->vxlan);
+	find_right_name(ret);
+	return true;
+}
+
+struct nlmsghdr *rtnl_put_link(struct netlink_batch *batch, uint16_t type, uint32_t ifindex,
+			       const char *name, uint32_t flags, uint32_t change, netlink_name say,
+			       const void *object)
+{
+	struct nlmsghdr *message =
+		netlink_batch_add(batch, type, 0, sizeof(struct ifinfomsg), say, object);
+	struct ifinfomsg *header = mnl_nlmsg_get_payload(message);
+
+	header->ifi_index = (int)ifindex;
+	header->ifi_flags = flags;
+	header->ifi_change = change;
+	if (ifindex == 0)
+		mnl_attr_put_strz(message, IFLA_IFNAME, name);
+	return message;
+}
+
+void rtnl_put_settings(struct nlmsghdr *message, size_t n, const struct rtnl_setting *settings,
+		       bool quiet)
+{
+	struct nlattr *spec = mnl_attr_nest_start(message, IFLA_AF_SPEC);
+	struct nlattr *inet = mnl_attr_nest_start(message, AF_INET);
+	struct nlattr *conf = mnl_attr_nest_start(message, IFLA_INET_CONF);
+
+	for (size_t i = 0; i < n; i++)
+		mnl_attr_put_u32(message, (uint16_t)settings[i].number, settings[i].value);
+	mnl_attr_nest_end(message, conf);
+	mnl_attr_nest_end(message, inet);
+	if (quiet) {
+		struct nlattr *inet6 = mnl_attr_nest_start(message, AF_INET6);
+
+		mnl_attr_put_u8(message, IFLA_INET6_ADDR_GEN_MODE, IN6_ADDR_GEN_MODE_NONE);
+		mnl_attr_nest_end(message, inet6);
+	}
+	mnl_attr_nest_end(message, spec);
+}
+
+static void take_stats(void *arg, const struct nlmsghdr *message)
+{
+	const struct nlattr *at[IFLA_STATS_LINK_64 + 1], *stats;
+
+	attr_table(message, sizeof(struct if_stats_msg), at, IFLA_STATS_LINK_64 + 1);
+	stats = at[IFLA_STATS_LINK_64];
+	if (stats) { /* the struct grows with the kernel's version */
+		size_t len = mnl_attr_get_payload_len(stats),
+		       room = sizeof(struct rtnl_link_stats64);
+
+		memcpy(arg, mnl_attr_get_payload(stats), len < room ? len : room);
+	}
+}
+
+bool rtnl_count_bytes(struct netlink *nl, uint32_t ifindex, uint64_t *ret_received,
+		      uint64_t *ret_sent)
+{
+	char buffer[64];
+	struct nlmsghdr *request =
+		netlink_request(buffer, RTM_GETSTATS, sizeof(struct if_stats_msg));
+	struct if_stats_msg *header = mnl_nlmsg_get_payload(request);
+	struct rtnl_link_stats64 stats = { 0 };
+
+	header->ifindex = ifindex;
+	header->filter_mask = IFLA_STATS_FILTER_BIT(IFLA_STATS_LINK_64);
+	if (netlink_ask(nl, request, take_stats, &stats, NULL) < 0)
+		return false;
+	*ret_received = stats.rx_bytes;
+	*ret_sent = stats.tx_bytes;
+	return true;
+}
+
+static void take_ifindex(void *arg, const struct nlmsghdr *message)
+{
+	struct rtnl_link link;
+
+	if (rtnl_read_link(message, &link))
+		*(uint32_t *)arg = link.ifindex;
+}
+
+int rtnl_find_link(struct netlink *nl, const char *name, uint32_t *ret, struct err *err)
+{
+	_Alignas(struct nlmsghdr) char buffer[128];
+	struct nlmsghdr *request = netlink_request(buffer, RTM_GETLINK, sizeof(struct ifinfomsg));
+	struct err refused = { 0 };
+
+	*ret = 0;
+	mnl_attr_put_strz(request, IFLA_IFNAME, name);
+	if (netlink_ask(nl, request, take_ifindex, ret, &refused) >= 0 || refused.code == ENODEV)
+		return 0;
+	return err_set(err, refused.code, "look for the link %s", name);
+}
+
+int rtnl_dump_links(struct netlink *nl, netlink_visit visit, void (*restart)(void *), void *arg,
+		    struct err *err)
+{
+	char buffer[64];
+	struct nlmsghdr *request = netlink_request(buffer, RTM_GETLINK, sizeof(struct ifinfomsg));
+	int result;
+
+	mnl_attr_put_u32(request, IFLA_EXT_MASK, RTEXT_FILTER_SKIP_STATS);
+	result = netlink_dump(nl, request, visit, restart, arg, err);
+	if (result < 0)
+		err_wrap(err, "read links");
+	return result;
+}
+
+/* ---- addresses */
+
+static bool is_ip(uint8_t family)
+{
+	return family == AF_INET || family == AF_INET6;
+}
+
+static uint8_t family_of(const struct ip *ip)
+{
+	return ip->len == 16 ? AF_INET6 : AF_INET;
+}
+
+bool rtnl_read_address(const struct nlmsghdr *message, struct rtnl_address *ret)
+{
+	const struct ifaddrmsg *header = mnl_nlmsg_get_payload(message);
+	const struct nlattr *at[IFA_LABEL + 1];
+
+	if ((message->nlmsg_type != RTM_NEWADDR && message->nlmsg_type != RTM_DELADDR) ||
+	    mnl_nlmsg_get_payload_len(message) < sizeof(*header) || !is_ip(header->ifa_family))
+		return false;
+	attr_table(message, sizeof(*header), at, IFA_LABEL + 1);
+	*ret = (struct rtnl_address){
+		.ifindex = header->ifa_index,
+		/* IFA_ADDRESS is the other side's address on a point-to-point link. */
+		.ip = attr_ip(at[IFA_LOCAL] ? at[IFA_LOCAL] : at[IFA_ADDRESS]),
+		.len = header->ifa_prefixlen,
+		.scope = header->ifa_scope,
+		.flags = header->ifa_flags,
+	};
+	attr_text(at[IFA_LABEL], ret->label, sizeof(ret->label));
+	return true;
+}
+
+void rtnl_put_address(struct netlink_batch *batch, uint16_t type,
+		      const struct rtnl_address *address, netlink_name name, const void *object)
+{
+	uint16_t flags = type == RTM_NEWADDR ? NLM_F_CREATE | NLM_F_REPLACE : 0;
+	struct nlmsghdr *message =
+		netlink_batch_add(batch, type, flags, sizeof(struct ifaddrmsg), name, object);
+	struct ifaddrmsg *header = mnl_nlmsg_get_payload(message);
+
+	*header = (struct ifaddrmsg){
+		.ifa_family = family_of(&address->ip),
+		.ifa_prefixlen = address->len,
+		.ifa_scope = address->scope,
+		.ifa_index = address->ifindex,
+	};
+	attr_put_ip(message, IFA_LOCAL, &address->ip);
+	attr_put_ip(message, IFA_ADDRESS, &address->ip);
+	/* No duplicate can exist, so it is usable at once. Routes are made one by one. */
+	if (address->ip.len == 16)
+		mnl_attr_put_u32(message, IFA_FLAGS, IFA_F_NODAD | IFA_F_NOPREFIXROUTE);
+}
+
+int rtnl_dump_addresses(struct netlink *nl, uint8_t family, netlink_visit visit,
+			void (*restart)(void *), void *arg, struct err *err)
+{
+	char buffer[64];
+	struct nlmsghdr *request = netlink_request(buffer, RTM_GETADDR, sizeof(struct ifaddrmsg));
+	struct ifaddrmsg *header = mnl_nlmsg_get_payload(request);
+	int result;
+
+	header->ifa_family = family;
+	result = netlink_dump(nl, request, visit, restart, arg, err);
+	if (result < 0)
+		err_wrap(err, "read addresses");
+	return result;
+}
+
+/* ---- routes */
+
+/* Linux 5.10 forwards IPv6 by a route's MTU only if that is locked. With IPv4 a lock would clear
+ * DF in the node's own packets. */
+static uint32_t locks_of(const struct rtnl_route *route)
+{
+	return route->dst.ip.len == 16 && route->mtu != 0 ? 1u << RTAX_MTU : 0;
+}
+
+static void read_metrics(const struct nlattr *metrics, struct rtnl_route *ret)
+{
+	const struct nlattr *at[RTAX_MAX + 1];
+
+	attr_nested(metrics, at, RTAX_MAX + 1);
+	ret->mtu = attr_u32(at[RTAX_MTU], 0);
+	ret->more |= attr_u32(at[RTAX_LOCK], 0) != locks_of(ret);
+	for (size_t i = RTAX_MTU + 1; i <= RTAX_MAX; i++)
+		ret->more |= at[i] != NULL;
+}
+
+static void put_metrics(struct nlmsghdr *message, const struct rtnl_route *route)
+{
+	struct nlattr *metrics = mnl_attr_nest_start(message, RTA_METRICS);
+
+	mnl_attr_put_u32(message, RTAX_MTU, route->mtu);
+	mnl_attr_put_u32(message, RTAX_LOCK, locks_of(route));
+	mnl_attr_nest_end(message, metrics);
+}
+
+bool rtnl_read_route(const struct nlmsghdr *message, struct rtnl_route *ret)
+{
+	const struct rtmsg *header = mnl_nlmsg_get_payload(message);
+	const struct nlattr *at[RTA_ENCAP + 1];
+
+	if ((message->nlmsg_type != RTM_NEWROUTE && message->nlmsg_type != RTM_DELROUTE) ||
+	    mnl_nlmsg_get_payload_len(message) < sizeof(*header) || !is_ip(header->rtm_family))
+		return false;
+	attr_table(message, sizeof(*header), at, RTA_ENCAP + 1);
+	*ret = (struct rtnl_route){
+		.dst = { .ip = attr_ip(at[RTA_DST]), .len = header->rtm_dst_len },
+		.metric = attr_u32(at[RTA_PRIORITY], 0),
+		.type = header->rtm_type,
+		.scope = header->rtm_scope,
+		.protocol = header->rtm_protocol,
+		.tos = header->rtm_tos,
+		.table = attr_u32(at[RTA_TABLE], header->rtm_table),
+		.oif = attr_u32(at[RTA_OIF], 0),
+		.via = attr_ip(at[RTA_GATEWAY]),
+		.src = attr_ip(at[RTA_PREFSRC]),
+		.onlink = header->rtm_flags & RTNH_F_ONLINK,
+		.more = at[RTA_MULTIPATH] || at[RTA_ENCAP] || at[RTA_VIA],
+	};
+	ret->dst.ip.len = header->rtm_family == AF_INET ? 4 : 16; /* also without RTA_DST */
+	read_metrics(at[RTA_METRICS], ret);
+	if (ret->type == RTN_UNREACHABLE)
+		ret->oif = 0; /* IPv6 names the loopback device */
+	return true;
+}
+
+void rtnl_put_route(struct netlink_batch *batch, uint16_t type, uint16_t flags,
+		    const struct rtnl_route *route, netlink_name name, const void *object)
+{
+	struct nlmsghdr *message =
+		netlink_batch_add(batch, type, flags, sizeof(struct rtmsg), name, object);
+	struct rtmsg *header = mnl_nlmsg_get_payload(message);
+
+	*header = (struct rtmsg){
+		.rtm_family = family_of(&route->dst.ip),
+		.rtm_dst_len = route->dst.len,
+		.rtm_tos = route->tos,
+		.rtm_table = RT_TABLE_MAIN,
+		.rtm_protocol = route->protocol,
+		.rtm_scope = type == RTM_DELROUTE ? RT_SCOPE_NOWHERE : route->scope,
+		.rtm_type = route->type,
+		.rtm_flags = route->onlink ? RTNH_F_ONLINK : 0,
+	};
+	if (route->dst.len > 0)
+		attr_put_ip(message, RTA_DST, &route->dst.ip);
+	if (route->table != 0 && route->table != RT_TABLE_MAIN)
+		mnl_attr_put_u32(message, RTA_TABLE, route->table);
+	if (route->metric != 0)
+		mnl_attr_put_u32(message, RTA_PRIORITY, route->metric);
+	if (route->oif != 0)
+		mnl_attr_put_u32(message, RTA_OIF, route->oif);
+	attr_put_ip(message, RTA_GATEWAY, &route->via);
+	attr_put_ip(message, RTA_PREFSRC, &route->src);
+	if (route->mtu != 0 && type == RTM_NEWROUTE)
+		put_metrics(message, route);
+}
+
+static void take_route(void *arg, const struct nlmsghdr *message)
+{
+	(void)rtnl_read_route(message, arg);
+}
+
+/* iif 0: of the host's own packet, and flow->from does not count. */
+static int ask_route(struct netlink *nl, const struct flow *flow, uint32_t iif, uint32_t flags,
+		     struct rtnl_route *ret, struct err *err)
+{
+	char buffer[128];
+	struct nlmsghdr *request = netlink_request(buffer, RTM_GETROUTE, sizeof(struct rtmsg));
+	struct rtmsg *header = mnl_nlmsg_get_payload(request);
+
+	header->rtm_family = family_of(&flow->to);
+	header->rtm_dst_len = ip_prefix_of_host(flow->to).len;
+	header->rtm_flags = flags;
+	attr_put_ip(request, RTA_DST, &flow->to);
+	if (iif != 0) {
+		header->rtm_src_len = header->rtm_dst_len;
+		attr_put_ip(request, RTA_SRC, &flow->from);
+		mnl_attr_put_u32(request, RTA_IIF, iif);
+	}
+	*ret = (struct rtnl_route){ 0 };
+	return netlink_ask(nl, request, take_route, ret, err);
+}
+
+int rtnl_find_route(struct netlink *nl, struct ip ip, struct rtnl_route *ret, struct err *err)
+{
+	return ask_route(nl, &(struct flow){ .to = ip }, 0, 0, ret, err);
+}
+
+int rtnl_match_route(struct netlink *nl, struct ip ip, struct rtnl_route *ret, struct err *err)
+{
+	return ask_route(nl, &(struct flow){ .to = ip }, 0, RTM_F_FIB_MATCH, ret, err);
+}
+
+int rtnl_route_flow(struct netlink *nl, const struct flow *flow, uint32_t iif,
+		    struct rtnl_route *ret, struct err *err)
+{
+	return ask_route(nl, flow, iif, 0, ret, err);
+}
+
+int rtnl_dump_routes(struct netlink *nl, uint8_t family, uint8_t protocol, netlink_visit visit,
+		     void (*restart)(void *), void *arg, struct err *err)
+{
+	char buffer[64];
+	struct nlmsghdr *request = netlink_request(buffer, RTM_GETROUTE, sizeof(struct rtmsg));
+	struct rtmsg *header = mnl_nlmsg_get_payload(request);
+	int result;
+
+	header->rtm_family = family;
+	header->rtm_protocol = protocol;
+	result = netlink_dump(nl, request, visit, restart, arg, err);
+	if (result < 0)
+		err_wrap(err, "read routes");
+	return result;
+}
+
+/* ---- neighbours and forwarding entries */
+
+bool rtnl_read_neigh(const struct nlmsghdr *message, struct rtnl_neigh *ret)
+{
+	const struct ndmsg *header = mnl_nlmsg_get_payload(message);
+	const struct nlattr *at[NDA_PROTOCOL + 1];
+
+	if ((message->nlmsg_type != RTM_NEWNEIGH && message->nlmsg_type != RTM_DELNEIGH) ||
+	    mnl_nlmsg_get_payload_len(message) < sizeof(*header) ||
+	    (!is_ip(header->ndm_family) && header->ndm_family != AF_BRIDGE))
+		return false;
+	attr_table(message, sizeof(*header), at, NDA_PROTOCOL + 1);
+	*ret = (struct rtnl_neigh){
+		.family = header->ndm_family,
+		.flags = header->ndm_flags,
+		.state = header->ndm_state,
+		.protocol = attr_u8(at[NDA_PROTOCOL], 0),
+		.ifindex = (uint32_t)header->ndm_ifindex,
+		.more = at[NDA_PORT] || at[NDA_VNI] || at[NDA_IFINDEX],
+	};
+	*(header->ndm_family == AF_BRIDGE ? &ret->dst : &ret->ip) = attr_ip(at[NDA_DST]);
+	attr_copy(at[NDA_LLADDR], ret->mac.b, sizeof(ret->mac.b));
+	return true;
+}
+
+void rtnl_put_neigh(struct netlink_batch *batch, uint16_t type, const struct rtnl_neigh *neigh,
+		    netlink_name name, const void *object)
+{
+	uint16_t flags = type == RTM_NEWNEIGH ? NLM_F_CREATE | NLM_F_REPLACE : 0;
+	struct nlmsghdr *message =
+		netlink_batch_add(batch, type, flags, sizeof(struct ndmsg), name, object);
+	struct ndmsg *header = mnl_nlmsg_get_payload(message);
+	bool bridge = neigh->family == AF_BRIDGE;
+
+	*header = (struct ndmsg){
+		.ndm_family = neigh->family,
+		.ndm_ifindex = (int)neigh->ifindex,
+		.ndm_state = neigh->state,
+		.ndm_flags = neigh->flags,
+	};
+	/* A forwarding entry that is removed without a destination goes with all that it has. */
+	if (!bridge || type == RTM_NEWNEIGH)
+		attr_put_ip(message, NDA_DST, bridge ? &neigh->dst : &neigh->ip);
+	if (bridge || type == RTM_NEWNEIGH)
+		mnl_attr_put(message, NDA_LLADDR, sizeof(neigh->mac.b), neigh->mac.b);
+	if (neigh->protocol)
+		mnl_attr_put_u8(message, NDA_PROTOCOL, neigh->protocol);
+}
+
+static struct nlmsghdr *put_table(struct netlink_batch *batch, uint8_t family, netlink_name name,
+				  const void *object)
+{
+	struct nlmsghdr *message =
+		netlink_batch_add(batch, RTM_SETNEIGHTBL, 0, sizeof(struct ndtmsg), name, object);
+	struct ndtmsg *header = mnl_nlmsg_get_payload(message);
+
+	header->ndtm_family = family;
+	mnl_attr_put_strz(message, NDTA_NAME, family == AF_INET ? "arp_cache" : "ndisc_cache");
+	return message;
+}
+
+static struct nlattr *start_parameters(struct nlmsghdr *message, uint32_t ifindex)
+{
+	struct nlattr *parms = mnl_attr_nest_start(message, NDTA_PARMS);
+
+	mnl_attr_put_u32(message, NDTPA_IFINDEX, ifindex);
+	mnl_attr_put_u32(message, NDTPA_MCAST_REPROBES, 3); /* as often as for an unknown one */
+	return parms;
+}
+
+void rtnl_put_arp(struct netlink_batch *batch, uint32_t ifindex, uint64_t trust_ms,
+		  netlink_name name, const void *object)
+{
+	struct nlmsghdr *message = put_table(batch, AF_INET, name, object);
+	struct nlattr *parms = start_parameters(message, ifindex);
+
+	mnl_attr_put_u64(message, NDTPA_BASE_REACHABLE_TIME, trust_ms);
+	mnl_attr_put_u64(message, NDTPA_PROXY_DELAY, 0);
+	mnl_attr_nest_end(message, parms);
+}
+
+void rtnl_put_ndisc(struct netlink_batch *batch, uint32_t ifindex, netlink_name name,
+		    const void *object)
+{
+	struct nlmsghdr *message = put_table(batch, AF_INET6, name, object);
+
+	mnl_attr_nest_end(message, start_parameters(message, ifindex));
+}
+
+int rtnl_dump_neighs(struct netlink *nl, uint8_t family, uint32_t ifindex, netlink_visit visit,
+		     void (*restart)(void *), void *arg, struct err *err)
+{
+	char buffer[64];
+	struct nlmsghdr *request = netlink_request(buffer, RTM_GETNEIGH, sizeof(struct ndmsg));
+	struct ndmsg *header = mnl_nlmsg_get_payload(request);
+	int result;
+
+	header->ndm_family = family;
+	if (family == AF_BRIDGE)
+		header->ndm_ifindex = (int)ifindex;
+	result = netlink_dump(nl, request, visit, restart, arg, err);
+	if (result < 0)
+		err_wrap(err, family == AF_BRIDGE ? "read forwarding entries" : "read neighbours");
+	return result;
+}

@@ -1,0 +1,146 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * Converts rtnetlink messages to plain structs and back: links, addresses, routes, neighbours and
+ * forwarding entries, as far as Weft uses them. All code that reads or
+ * changes these in the kernel uses this module, so that each format has one place.
+ */
+#include <linux/ip.h>
+#include <linux/rtnetlink.h>
+
+#include "core/api/action.h"
+#include "io/netlink/netlink.h"
+
+#define RTNL_PROTOCOL_WEFT 87 /* routes with it are ours */
+/* The kernel replaces any program's route, so a route of ours is added with NLM_F_EXCL. */
+#define RTNL_ROUTE_IN_THE_WAY "another program's route to the same destination is in the way"
+/* An address for documentation (RFC 5737): its route is the default route. */
+#define RTNL_SOMEWHERE_OUTSIDE 0xc6336401u /* 198.51.100.1 */
+
+struct rtnl_vxlan {
+	uint32_t vni, link;
+	struct ip local;
+	uint16_t port;
+	bool learning;
+	bool foreign; /* modes that we never set and cannot change */
+};
+
+struct rtnl_link {
+	uint32_t ifindex, flags, mtu;
+	uint32_t master;   /* a bridge or the like that has taken it; 0: none */
+	uint16_t hardware; /* ARPHRD_... */
+	struct mac mac;
+	char name[IFNAME_LEN_MAX + 1]; /* of a link of ours: its right name */
+	bool renamed;                  /* it has another name now */
+	char kind[IFNAME_LEN_MAX + 1]; /* "vxlan", "veth"; "" for hardware */
+	char alias[256];
+	bool has_inet;
+	uint32_t inet[IPV4_DEVCONF_ROUTE_LOCALNET + 1]; /* the first of its settings, by number */
+	bool has_inet6, ipv6_is_on;                     /* on: it can have addresses and routes */
+	uint8_t addr_gen_mode;
+	uint32_t mtu6; /* a router's advertisement may set it below `mtu`; 0: no IPv6 */
+	struct rtnl_vxlan vxlan;
+};
+
+struct rtnl_address {
+	uint32_t ifindex;
+	struct ip ip;
+	uint8_t len, scope;
+	uint8_t flags; /* IFA_F_... */
+	char label[IFNAME_LEN_MAX + 1];
+};
+
+struct rtnl_route {
+	struct ip_prefix dst; /* its address has a family, also in a default route */
+	uint32_t metric;
+	uint8_t type, scope, protocol, tos;
+	uint32_t table; /* written: 0 is the main one */
+	uint32_t oif;
+	struct ip via, src; /* or none */
+	uint32_t mtu;       /* 0: its device's */
+	bool onlink;
+	bool more; /* when read: it has attributes that we never set */
+};
+
+/* A neighbour (family AF_INET or AF_INET6: ip) or a forwarding entry (AF_BRIDGE: dst). */
+struct rtnl_neigh {
+	uint8_t family, flags;
+	uint8_t protocol; /* marks ours on a link that is not ours; else 0 */
+	uint16_t state;
+	uint32_t ifindex;
+	struct ip ip, dst;
+	struct mac mac;
+	bool more; /* when read: it has attributes that we never set */
+};
+
+/* Each reads one message; false: not of this kind, or of another family than IP. */
+bool rtnl_read_link(const struct nlmsghdr *message, struct rtnl_link *ret);
+bool rtnl_read_address(const struct nlmsghdr *message, struct rtnl_address *ret);
+bool rtnl_read_route(const struct nlmsghdr *message, struct rtnl_route *ret);
+bool rtnl_read_neigh(const struct nlmsghdr *message, struct rtnl_neigh *ret);
+
+/* Is it the name of a host end: "wf" and 12 hex digits? */
+bool rtnl_is_host_end(const char *name);
+/* LANE_TUNNEL for any link but Weft's two WireGuard devices. */
+enum lane rtnl_lane_of(const struct rtnl_link *link);
+
+/* Each appends one message. type: RTM_NEW... or RTM_DEL... */
+void rtnl_put_address(struct netlink_batch *batch, uint16_t type,
+		      const struct rtnl_address *address, netlink_name name, const void *object);
+void rtnl_put_route(struct netlink_batch *batch, uint16_t type, uint16_t flags,
+		    const struct rtnl_route *route, netlink_name name, const void *object);
+void rtnl_put_neigh(struct netlink_batch *batch, uint16_t type, const struct rtnl_neigh *neigh,
+		    netlink_name name, const void *object);
+
+/* Sets ARP on this link: trust a neighbour for about `trust_ms`, ask all hosts on the link before
+ * giving it up, and answer for other addresses at once. */
+void rtnl_put_arp(struct netlink_batch *batch, uint32_t ifindex, uint64_t trust_ms,
+		  netlink_name name, const void *object);
+/* For IPv6 on this link: ask all hosts before giving a neighbour up. */
+void rtnl_put_ndisc(struct netlink_batch *batch, uint32_t ifindex, netlink_name name,
+		    const void *object);
+
+/* Changes an existing link; the caller adds attributes. By name if ifindex is 0. change: the flags
+ * (IFF_UP) to set as in `flags`. */
+struct nlmsghdr *rtnl_put_link(struct netlink_batch *batch, uint16_t type, uint32_t ifindex,
+			       const char *name, uint32_t flags, uint32_t change, netlink_name say,
+			       const void *object);
+
+/* IPv4's of one device. */
+struct rtnl_setting {
+	uint32_t number; /* IPV4_DEVCONF_... */
+	uint32_t value;
+};
+
+/* Over netlink, because /proc/sys is read-only in a container. quiet: the kernel creates no IPv6
+ * address on the link. */
+void rtnl_put_settings(struct nlmsghdr *message, size_t n, const struct rtnl_setting *settings,
+		       bool quiet);
+
+/* The host's route to ip. -ENETUNREACH, -EHOSTUNREACH: there is none. */
+int rtnl_find_route(struct netlink *nl, struct ip ip, struct rtnl_route *ret, struct err *err);
+/* The route that this is by, as it is in its table. */
+int rtnl_match_route(struct netlink *nl, struct ip ip, struct rtnl_route *ret, struct err *err);
+/* The route of a packet of this flow that has entered by `iif`. It fails as the packet would. */
+int rtnl_route_flow(struct netlink *nl, const struct flow *flow, uint32_t iif,
+		    struct rtnl_route *ret, struct err *err);
+
+/* *ret is 0 if no link has this name. SIOCGIFINDEX and if_nametoindex() would then make the kernel
+ * run modprobe, and wait for it (dev_load). */
+int rtnl_find_link(struct netlink *nl, const char *name, uint32_t *ret, struct err *err);
+/* False: there is no such link. */
+bool rtnl_count_bytes(struct netlink *nl, uint32_t ifindex, uint64_t *ret_received,
+		      uint64_t *ret_sent);
+
+int rtnl_dump_links(struct netlink *nl, netlink_visit visit, void (*restart)(void *), void *arg,
+		    struct err *err);
+/* family: AF_INET, AF_INET6, or AF_UNSPEC for both. */
+int rtnl_dump_addresses(struct netlink *nl, uint8_t family, netlink_visit visit,
+			void (*restart)(void *), void *arg, struct err *err);
+/* protocol 0: of all. */
+int rtnl_dump_routes(struct netlink *nl, uint8_t family, uint8_t protocol, netlink_visit visit,
+		     void (*restart)(void *), void *arg, struct err *err);
+/* family AF_INET, AF_INET6, AF_UNSPEC: all neighbours; AF_BRIDGE: the forwarding entries of
+ * ifindex. */
+int rtnl_dump_neighs(struct netlink *nl, uint8_t family, uint32_t ifindex, netlink_visit visit,
+		     void (*restart)(void *), void *arg, struct err *err);

@@ -1,0 +1,298 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include <netinet/in.h> /* before the kernel's own */
+
+#include "io/netlink/wireguard.h"
+
+#include <linux/genetlink.h>
+#include <linux/wireguard.h>
+
+#include "io/netlink/attr.h"
+
+enum {
+	/* Each new peer costs an X25519, 0.1 ms, under the lock that a pod's ADD needs too. */
+	PEERS_PER_MESSAGE = 20,
+	ENTRIES_PER_MESSAGE = 512,
+};
+
+#define ATTR_BYTES(payload) (sizeof(struct nlattr) + ((payload) + 3) / 4 * 4)
+
+/* At most. A prefix may be the only one of its key, and a peer that is greeted is put twice. */
+enum {
+	HEAD_BYTES = NLMSG_HDRLEN + GENL_HDRLEN + ATTR_BYTES(4) + ATTR_BYTES(0),
+	KEY_BYTES = ATTR_BYTES(0) + ATTR_BYTES(WG_KEY_LEN),
+	PREFIX_BYTES =
+		KEY_BYTES + 2 * ATTR_BYTES(0) + ATTR_BYTES(2) + ATTR_BYTES(16) + ATTR_BYTES(1),
+	PEER_BYTES = 2 * (KEY_BYTES + ATTR_BYTES(sizeof(struct sockaddr_in6)) +
+			  ATTR_BYTES(WG_KEY_LEN) + ATTR_BYTES(2)),
+};
+
+_Static_assert(HEAD_BYTES + PEERS_PER_MESSAGE * PEER_BYTES + ENTRIES_PER_MESSAGE * PREFIX_BYTES <
+		       NETLINK_MESSAGE_MAX,
+	       "libmnl does not check the room");
+
+static const uint8_t no_key[WG_KEY_LEN];
+
+static void put_command(struct nlmsghdr *message, uint8_t command)
+{
+	*(struct genlmsghdr *)mnl_nlmsg_get_payload(message) =
+		(struct genlmsghdr){ .cmd = command, .version = WG_GENL_VERSION };
+}
+
+static void take_family(void *arg, const struct nlmsghdr *message)
+{
+	const struct nlattr *at[CTRL_ATTR_FAMILY_ID + 1];
+
+	attr_table(message, sizeof(struct genlmsghdr), at, CTRL_ATTR_FAMILY_ID + 1);
+	((struct wg *)arg)->family = attr_u16(at[CTRL_ATTR_FAMILY_ID], 0);
+}
+
+int wg_connect(struct wg *wg, struct err *err)
+{
+	uint32_t buffer[16] = { 0 };
+	struct nlmsghdr *request = netlink_request(buffer, GENL_ID_CTRL, sizeof(struct genlmsghdr));
+	int result = wg->nl.fd < 0 ? netlink_open(&wg->nl, NETLINK_GENERIC, err) : 0;
+
+	put_command(request, CTRL_CMD_GETFAMILY);
+	mnl_attr_put_strz(request, CTRL_ATTR_FAMILY_NAME, WG_GENL_NAME);
+	if (result == 0)
+		result = netlink_ask(&wg->nl, request, take_family, wg, err);
+	return result < 0 ? err_wrap(err, "find WireGuard in generic netlink") : 0;
+}
+
+/* ---- reading */
+
+struct reading {
+	struct wg_device *device;
+	wg_visit visit;
+	void (*restart)(void *);
+	void *arg;
+};
+
+static void read_endpoint(const struct nlattr *attr, struct wg_entry *ret)
+{
+	struct sockaddr_in four;
+	struct sockaddr_in6 six;
+
+	if (attr_copy(attr, &four, sizeof(four))) {
+		ret->dst = ip_from4(ntohl(four.sin_addr.s_addr));
+		ret->port = ntohs(four.sin_port);
+	} else if (attr_copy(attr, &six, sizeof(six))) {
+		ret->dst.len = sizeof(six.sin6_addr);
+		memcpy(ret->dst.b, &six.sin6_addr, sizeof(six.sin6_addr));
+		ret->port = ntohs(six.sin6_port);
+	}
+}
+
+/* A peer whose prefixes go on in the next message has only these and its key there. */
+static void read_peer(const struct reading *reading, const struct nlattr *nest)
+{
+	const struct nlattr *at[WGPEER_A_ALLOWEDIPS + 1], *in[WGALLOWEDIP_A_CIDR_MASK + 1];
+	const struct nlattr *prefix = NULL;
+	struct wg_entry entry = { 0 };
+	uint8_t preshared[WG_KEY_LEN];
+
+	attr_nested(nest, at, WGPEER_A_ALLOWEDIPS + 1);
+	attr_copy(at[WGPEER_A_PUBLIC_KEY], entry.pk.b, sizeof(entry.pk.b));
+	attr_copy(at[WGPEER_A_PRESHARED_KEY], preshared, sizeof(preshared));
+	entry.preshared = memcmp(preshared, no_key, sizeof(no_key)) != 0;
+	entry.keepalive_s = attr_u16(at[WGPEER_A_PERSISTENT_KEEPALIVE_INTERVAL], 0);
+	read_endpoint(at[WGPEER_A_ENDPOINT], &entry);
+	if (at[WGPEER_A_PERSISTENT_KEEPALIVE_INTERVAL])
+		reading->visit(reading->arg, &entry);
+	while (at[WGPEER_A_ALLOWEDIPS] && (prefix = attr_next(at[WGPEER_A_ALLOWEDIPS], prefix))) {
+		attr_nested(prefix, in, WGALLOWEDIP_A_CIDR_MASK + 1);
+		entry.allowed = (struct ip_prefix){ attr_ip(in[WGALLOWEDIP_A_IPADDR]),
+						    attr_u8(in[WGALLOWEDIP_A_CIDR_MASK], 0) };
+		reading->visit(reading->arg, &entry);
+	}
+}
+
+static void take_device(void *arg, const struct nlmsghdr *message)
+{
+	const struct nlattr *at[WGDEVICE_A_PEERS + 1], *peer = NULL;
+	const struct reading *reading = arg;
+
+	attr_table(message, sizeof(struct genlmsghdr), at, WGDEVICE_A_PEERS + 1);
+	if (at[WGDEVICE_A_LISTEN_PORT]) { /* in the first message only */
+		reading->device->port = attr_u16(at[WGDEVICE_A_LISTEN_PORT], 0);
+		attr_copy(at[WGDEVICE_A_PRIVATE_KEY], reading->device->secret_key, WG_KEY_LEN);
+	}
+	while (at[WGDEVICE_A_PEERS] && (peer = attr_next(at[WGDEVICE_A_PEERS], peer)))
+		read_peer(reading, peer);
+}
+
+static void restart_reading(void *arg)
+{
+	const struct reading *reading = arg;
+
+	reading->restart(reading->arg);
+}
+
+int wg_read(struct wg *wg, uint32_t ifindex, struct wg_device *ret, wg_visit visit,
+	    void (*restart)(void *), void *arg, struct err *err)
+{
+	uint32_t buffer[16] = { 0 };
+	struct nlmsghdr *request = netlink_request(buffer, wg->family, sizeof(struct genlmsghdr));
+
+	*ret = (struct wg_device){ 0 };
+	put_command(request, WG_CMD_GET_DEVICE);
+	mnl_attr_put_u32(request, WGDEVICE_A_IFINDEX, ifindex);
+	if (netlink_dump(&wg->nl, request, take_device, restart_reading,
+			 &(struct reading){ ret, visit, restart, arg }, err) < 0)
+		return err_wrap(err, "read the peers");
+	return 0;
+}
+
+/* ---- the device */
+
+/* As the kernel stores a key (RFC 7748 section 5). */
+static void clamp_key(uint8_t ret[static WG_KEY_LEN], const uint8_t *key)
+{
+	memcpy(ret, key, WG_KEY_LEN);
+	ret[0] &= 248;
+	ret[31] = (ret[31] & 127) | 64;
+}
+
+bool wg_device_is(const struct wg_device *have, const struct want_wg_device *want)
+{
+	uint8_t key[WG_KEY_LEN];
+
+	clamp_key(key, want->secret_key);
+	return have->port == want->port && memcmp(have->secret_key, key, sizeof(key)) == 0;
+}
+
+static struct nlmsghdr *begin_change(struct wg *wg, struct netlink_batch *batch, uint32_t ifindex,
+				     const char *what)
+{
+	struct nlmsghdr *message;
+
+	netlink_batch_init(batch, &wg->nl);
+	message = netlink_batch_add(batch, wg->family, 0, sizeof(struct genlmsghdr),
+				    netlink_name_text, what);
+	put_command(message, WG_CMD_SET_DEVICE);
+	mnl_attr_put_u32(message, WGDEVICE_A_IFINDEX, ifindex);
+	return message;
+}
+
+static int run_change(struct netlink_batch *batch, struct err *err)
+{
+	int result = netlink_batch_run(batch, err);
+
+	netlink_batch_done(batch);
+	return result;
+}
+
+int wg_write_device(struct wg *wg, uint32_t ifindex, const struct want_wg_device *want,
+		    struct err *err)
+{
+	struct netlink_batch batch;
+	struct nlmsghdr *message = begin_change(wg, &batch, ifindex, "set key and port");
+	uint8_t key[WG_KEY_LEN];
+
+	clamp_key(key, want->secret_key);
+	mnl_attr_put(message, WGDEVICE_A_PRIVATE_KEY, sizeof(key), key);
+	mnl_attr_put_u16(message, WGDEVICE_A_LISTEN_PORT, want->port);
+	return run_change(&batch, err);
+}
+
+/* ---- peers */
+
+int wg_remove_peers(struct wg *wg, uint32_t ifindex, struct err *err)
+{
+	struct netlink_batch batch;
+
+	mnl_attr_put_u32(begin_change(wg, &batch, ifindex, "remove the peers"), WGDEVICE_A_FLAGS,
+			 WGDEVICE_F_REPLACE_PEERS);
+	return run_change(&batch, err);
+}
+
+static void put_endpoint(struct nlmsghdr *message, const struct wg_entry *entry)
+{
+	struct sockaddr_in four = { .sin_family = AF_INET, .sin_port = htons(entry->port) };
+	struct sockaddr_in6 six = { .sin6_family = AF_INET6, .sin6_port = htons(entry->port) };
+
+	memcpy(&four.sin_addr, entry->dst.b, sizeof(four.sin_addr));
+	memcpy(&six.sin6_addr, entry->dst.b, sizeof(six.sin6_addr));
+	if (entry->dst.len == 4)
+		mnl_attr_put(message, WGPEER_A_ENDPOINT, sizeof(four), &four);
+	else
+		mnl_attr_put(message, WGPEER_A_ENDPOINT, sizeof(six), &six);
+}
+
+static struct nlattr *start_peer(struct nlmsghdr *message, const struct wg_entry *entry)
+{
+	struct nlattr *peer = mnl_attr_nest_start(message, 0);
+
+	mnl_attr_put(message, WGPEER_A_PUBLIC_KEY, sizeof(entry->pk.b), entry->pk.b);
+	return peer;
+}
+
+static void put_peer(struct nlmsghdr *message, const struct wg_entry *entry, uint16_t keepalive_s)
+{
+	struct nlattr *peer = start_peer(message, entry);
+
+	if (entry->remove) {
+		mnl_attr_put_u32(message, WGPEER_A_FLAGS, WGPEER_F_REMOVE_ME);
+	} else {
+		put_endpoint(message, entry);
+		mnl_attr_put(message, WGPEER_A_PRESHARED_KEY, sizeof(no_key), no_key);
+		mnl_attr_put_u16(message, WGPEER_A_PERSISTENT_KEEPALIVE_INTERVAL, keepalive_s);
+	}
+	mnl_attr_nest_end(message, peer);
+}
+
+static bool has_same_key(const struct wg_entry *a, const struct wg_entry *b)
+{
+	return memcmp(&a->pk, &b->pk, sizeof(a->pk)) == 0;
+}
+
+/* Puts the prefixes that follow each other with one key, and returns their number. */
+static size_t put_prefixes(struct nlmsghdr *message, size_t n, const struct wg_entry *entries)
+{
+	struct nlattr *peer = start_peer(message, entries);
+	struct nlattr *list = mnl_attr_nest_start(message, WGPEER_A_ALLOWEDIPS);
+	size_t i = 0;
+
+	for (; i < n && entries[i].allowed.ip.len && has_same_key(&entries[i], entries); i++) {
+		const struct ip_prefix *allowed = &entries[i].allowed;
+		struct nlattr *prefix = mnl_attr_nest_start(message, 0);
+
+		mnl_attr_put_u16(message, WGALLOWEDIP_A_FAMILY,
+				 allowed->ip.len == 4 ? AF_INET : AF_INET6);
+		attr_put_ip(message, WGALLOWEDIP_A_IPADDR, &allowed->ip);
+		mnl_attr_put_u8(message, WGALLOWEDIP_A_CIDR_MASK, allowed->len);
+		mnl_attr_nest_end(message, prefix);
+	}
+	mnl_attr_nest_end(message, list);
+	mnl_attr_nest_end(message, peer);
+	return i;
+}
+
+int wg_write_peers(struct wg *wg, uint32_t ifindex, size_t n, const struct wg_entry *entries,
+		   size_t *ret_n, struct err *err)
+{
+	struct netlink_batch batch;
+	struct nlmsghdr *message = begin_change(wg, &batch, ifindex, "change the peers");
+	struct nlattr *list = mnl_attr_nest_start(message, WGDEVICE_A_PEERS);
+	size_t i = 0, peers = 0;
+
+	n = n < ENTRIES_PER_MESSAGE ? n : ENTRIES_PER_MESSAGE;
+	while (i < n) {
+		const struct wg_entry *entry = &entries[i];
+
+		if (entry->allowed.ip.len) {
+			i += put_prefixes(message, n - i, entry);
+			continue;
+		}
+		if (peers++ == PEERS_PER_MESSAGE)
+			break;
+		/* The kernel sends a keepalive when they are switched on. */
+		if (entry->greet)
+			put_peer(message, entry, 1);
+		put_peer(message, entry, entry->keepalive_s);
+		i++;
+	}
+	mnl_attr_nest_end(message, list);
+	*ret_n = i;
+	return run_change(&batch, err);
+}

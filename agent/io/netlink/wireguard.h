@@ -1,0 +1,54 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * Reads and changes WireGuard devices by generic netlink (linux/wireguard.h), for
+ * dataplane/wg_device.c and dataplane/wg_peers.c. The link itself is rtnetlink's. No error text
+ * holds a key.
+ */
+#include "core/api/transport.h"
+#include "io/netlink/netlink.h"
+
+struct wg {
+	struct netlink nl;
+	uint16_t family;
+};
+
+/* A peer, or one of its allowed prefixes. */
+struct wg_entry {
+	struct wg_pk pk;
+	struct ip_prefix allowed; /* without an address: this is the peer itself */
+	struct ip dst;
+	uint16_t port;
+	uint16_t keepalive_s;
+	bool preshared; /* when read: it has such a key, which we never set */
+	bool greet;     /* when written: begin a handshake now */
+	bool remove;    /* when written: the peer, with its prefixes */
+};
+
+struct wg_device {
+	uint8_t secret_key[32];
+	uint16_t port;
+};
+
+/* Opens the socket if it is closed, and asks for the family's number. That exists while the module
+ * is loaded, and changes when it is loaded again. */
+int wg_connect(struct wg *wg, struct err *err);
+
+typedef void (*wg_visit)(void *arg, const struct wg_entry *entry);
+
+/* `restart` as in netlink_dump(). */
+int wg_read(struct wg *wg, uint32_t ifindex, struct wg_device *ret, wg_visit visit,
+	    void (*restart)(void *), void *arg, struct err *err);
+bool wg_device_is(const struct wg_device *have, const struct want_wg_device *want);
+/* The kernel keeps its sessions if the key is the one that it has. */
+int wg_write_device(struct wg *wg, uint32_t ifindex, const struct want_wg_device *want,
+		    struct err *err);
+
+/* Deleting a device waits for an RCU grace period for each of its peers: minutes for 10,000. The
+ * removal of peers holds the RTNL lock, under which these waits are short. */
+int wg_remove_peers(struct wg *wg, uint32_t ifindex, struct err *err);
+
+/* Sends the first entries in one message, and says how many that were, after a failure too. A
+ * prefix is taken from the peer that had it. */
+int wg_write_peers(struct wg *wg, uint32_t ifindex, size_t n, const struct wg_entry *entries,
+		   size_t *ret_n, struct err *err);

@@ -1,0 +1,413 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "io/nft/expr.h"
+
+#include <netinet/in.h> /* before the kernel's own */
+#include <libmnl/libmnl.h>
+#include <libnftnl/udata.h>
+#include <linux/netfilter.h>
+#include <linux/netfilter/nf_conntrack_common.h>
+#include <linux/netfilter/nf_nat.h>
+#include <linux/netfilter/nf_tables.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/siphash.h"
+
+enum { LOGS_PER_SECOND = 10, LOGS_AT_ONCE = 50, LOGGED_BYTES = 128 };
+
+/* ---- expressions */
+
+struct nftnl_rule *nft_new_rule(uint8_t family, const char *table, const char *chain)
+{
+	struct nftnl_rule *rule = nftnl_rule_alloc();
+
+	if (!rule)
+		abort();
+	nftnl_rule_set_u32(rule, NFTNL_RULE_FAMILY, family);
+	nftnl_rule_set_str(rule, NFTNL_RULE_TABLE, table);
+	nftnl_rule_set_str(rule, NFTNL_RULE_CHAIN, chain);
+	return rule;
+}
+
+void nft_set_comment(struct nftnl_rule *rule, const char *comment)
+{
+	struct nftnl_udata_buf *data = nftnl_udata_buf_alloc(NFT_USERDATA_MAXLEN);
+
+	if (!data || !nftnl_udata_put_strz(data, NFTNL_UDATA_RULE_COMMENT, comment))
+		abort();
+	nftnl_rule_set_data(rule, NFTNL_RULE_USERDATA, nftnl_udata_buf_data(data),
+			    nftnl_udata_buf_len(data));
+	nftnl_udata_buf_free(data);
+}
+
+static const struct {
+	const char *expression;
+	enum nft_part part;
+} uses[] = {
+	{ "flow_offload", NFT_PART_FLOWTABLE },
+	{ "ct", NFT_PART_CONNTRACK },
+	{ "notrack", NFT_PART_CONNTRACK },
+	{ "masq", NFT_PART_NAT },
+	{ "nat", NFT_PART_NAT },
+	{ "nat", NFT_PART_ADDRESS_NAT },
+	{ "fib", NFT_PART_FIB },
+	{ "log", NFT_PART_LOG },
+};
+
+static int check_expression(struct nftnl_expr *expr, void *arg)
+{
+	const char *name = nftnl_expr_get_str(expr, NFTNL_EXPR_NAME);
+	const bool *lacks = *(const bool **)arg;
+
+	for (size_t i = 0; i < sizeof(uses) / sizeof(uses[0]); i++)
+		if (lacks[uses[i].part] && strcmp(name, uses[i].expression) == 0)
+			return -1;
+	return 0;
+}
+
+bool nft_parts_suffice(struct nftnl_rule *rule, const bool lacks[NFT_PARTS])
+{
+	return nftnl_expr_foreach(rule, check_expression, &lacks) == 0;
+}
+
+static int hash_expressions(const struct nlattr *attr, void *arg)
+{
+	struct siphash *hash = arg;
+
+	if (mnl_attr_get_type(attr) == NFTA_RULE_EXPRESSIONS)
+		siphash_update(hash, mnl_attr_get_payload(attr), mnl_attr_get_payload_len(attr));
+	return MNL_CB_OK;
+}
+
+static uint32_t hash_rule(struct nftnl_rule *rule)
+{
+	static const uint8_t key[] = "weft nft rules 1";
+	uint8_t buffer[4096] = { 0 }; /* the longest rule takes an eighth */
+	struct nlmsghdr *message = mnl_nlmsg_put_header(buffer);
+	struct siphash hash;
+
+	nftnl_rule_nlmsg_build_payload(message, rule);
+	siphash_init(&hash, key);
+	mnl_attr_parse(message, 0, hash_expressions, &hash);
+	return (uint32_t)siphash_final(&hash);
+}
+
+void nft_offer_rule(struct nftnl_rule *rule, const char *words, const bool lacks[NFT_PARTS],
+		    nft_rule_visit visit, void *arg)
+{
+	char comment[NFT_COMMENT_MAX + 1];
+
+	if (!nft_parts_suffice(rule, lacks))
+		return;
+	snprintf(comment, sizeof(comment), "%s [%08x]", words, hash_rule(rule));
+	nft_set_comment(rule, comment);
+	visit(arg, nftnl_rule_get_str(rule, NFTNL_RULE_CHAIN), comment, rule);
+}
+
+struct nftnl_expr *nft_add_expr(struct nftnl_rule *rule, const char *name)
+{
+	struct nftnl_expr *expr = nftnl_expr_alloc(name);
+
+	if (!expr)
+		abort();
+	nftnl_rule_add_expr(rule, expr);
+	return expr;
+}
+
+void nft_load_meta(struct nftnl_rule *rule, uint32_t key, uint32_t reg)
+{
+	struct nftnl_expr *expr = nft_add_expr(rule, "meta");
+
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_META_KEY, key);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_META_DREG, reg);
+}
+
+void nft_load_payload(struct nftnl_rule *rule, uint32_t base, uint32_t offset, uint32_t len,
+		      uint32_t reg)
+{
+	struct nftnl_expr *expr = nft_add_expr(rule, "payload");
+
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_PAYLOAD_BASE, base);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_PAYLOAD_OFFSET, offset);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_PAYLOAD_LEN, len);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_PAYLOAD_DREG, reg);
+}
+
+void nft_compare(struct nftnl_rule *rule, uint32_t op, const void *data, uint32_t len)
+{
+	struct nftnl_expr *expr = nft_add_expr(rule, "cmp");
+
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_CMP_SREG, NFT_REG_1);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_CMP_OP, op);
+	nftnl_expr_set(expr, NFTNL_EXPR_CMP_DATA, data, len);
+}
+
+void nft_mask(struct nftnl_rule *rule, const void *bits, uint32_t len)
+{
+	static const uint8_t zero[16];
+	struct nftnl_expr *expr = nft_add_expr(rule, "bitwise");
+
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_BITWISE_SREG, NFT_REG_1);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_BITWISE_DREG, NFT_REG_1);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_BITWISE_LEN, len);
+	nftnl_expr_set(expr, NFTNL_EXPR_BITWISE_MASK, bits, len);
+	nftnl_expr_set(expr, NFTNL_EXPR_BITWISE_XOR, zero, len);
+}
+
+void nft_look_up(struct nftnl_rule *rule, const char *set, bool inverted)
+{
+	struct nftnl_expr *expr = nft_add_expr(rule, "lookup");
+
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_LOOKUP_SREG, NFT_REG_1);
+	nftnl_expr_set_str(expr, NFTNL_EXPR_LOOKUP_SET, set);
+	if (inverted)
+		nftnl_expr_set_u32(expr, NFTNL_EXPR_LOOKUP_FLAGS, NFT_LOOKUP_F_INV);
+}
+
+void nft_verdict(struct nftnl_rule *rule, int code, const char *chain)
+{
+	struct nftnl_expr *expr = nft_add_expr(rule, "immediate");
+
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_IMM_DREG, NFT_REG_VERDICT);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_IMM_VERDICT, (uint32_t)code);
+	if (chain)
+		nftnl_expr_set_str(expr, NFTNL_EXPR_IMM_CHAIN, chain);
+}
+
+void nft_count(struct nftnl_rule *rule, const char *counter)
+{
+	struct nftnl_expr *expr = nft_add_expr(rule, "objref");
+
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_OBJREF_IMM_TYPE, NFT_OBJECT_COUNTER);
+	nftnl_expr_set_str(expr, NFTNL_EXPR_OBJREF_IMM_NAME, counter);
+}
+
+void nft_limit(struct nftnl_rule *rule, uint64_t per_second, uint32_t burst)
+{
+	struct nftnl_expr *expr = nft_add_expr(rule, "limit");
+
+	nftnl_expr_set_u64(expr, NFTNL_EXPR_LIMIT_RATE, per_second);
+	nftnl_expr_set_u64(expr, NFTNL_EXPR_LIMIT_UNIT, 1);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_LIMIT_BURST, burst);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_LIMIT_TYPE, NFT_LIMIT_PKTS);
+}
+
+void nft_log(struct nftnl_rule *rule, const char *prefix)
+{
+	struct nftnl_expr *expr;
+
+	nft_limit(rule, LOGS_PER_SECOND, LOGS_AT_ONCE);
+	expr = nft_add_expr(rule, "log");
+	nftnl_expr_set_str(expr, NFTNL_EXPR_LOG_PREFIX, prefix);
+	nftnl_expr_set_u16(expr, NFTNL_EXPR_LOG_GROUP, NFT_LOG_GROUP);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_LOG_SNAPLEN, LOGGED_BYTES);
+	nftnl_expr_set_u16(expr, NFTNL_EXPR_LOG_QTHRESHOLD, 1); /* else it waits for a second */
+}
+
+/* ---- matches */
+
+void nft_match_meta_u8(struct nftnl_rule *rule, uint32_t key, uint32_t op, uint8_t value)
+{
+	nft_load_meta(rule, key, NFT_REG_1);
+	nft_compare(rule, op, &value, sizeof(value));
+}
+
+void nft_match_ipv4(struct nftnl_rule *rule)
+{
+	nft_match_meta_u8(rule, NFT_META_NFPROTO, NFT_CMP_EQ, NFPROTO_IPV4);
+}
+
+void nft_match_link(struct nftnl_rule *rule, uint32_t key, uint32_t op, const char *name)
+{
+	char whole[IFNAME_LEN_MAX + 1] = { 0 };
+
+	snprintf(whole, sizeof(whole), "%s", name);
+	nft_load_meta(rule, key, NFT_REG_1);
+	nft_compare(rule, op, whole, sizeof(whole));
+}
+
+void nft_match_host_end(struct nftnl_rule *rule, uint32_t key, uint32_t op)
+{
+	nft_load_meta(rule, key, NFT_REG_1);
+	nft_compare(rule, op, "wf", 2);
+}
+
+static void match_way_back(struct nftnl_rule *rule, uint32_t op)
+{
+	struct nftnl_expr *expr = nft_add_expr(rule, "fib");
+	uint32_t none = 0;
+
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_FIB_DREG, NFT_REG_1);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_FIB_RESULT, NFT_FIB_RESULT_OIF);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_FIB_FLAGS, NFTA_FIB_F_SADDR | NFTA_FIB_F_IIF);
+	nft_compare(rule, op, &none, sizeof(none));
+}
+
+void nft_match_off_way(struct nftnl_rule *rule)
+{
+	match_way_back(rule, NFT_CMP_EQ);
+}
+
+void nft_match_on_way(struct nftnl_rule *rule)
+{
+	match_way_back(rule, NFT_CMP_NEQ);
+}
+
+void nft_match_icmp6(struct nftnl_rule *rule, uint8_t first, uint8_t last)
+{
+	nft_match_meta_u8(rule, NFT_META_L4PROTO, NFT_CMP_EQ, IPPROTO_ICMPV6);
+	nft_load_payload(rule, NFT_PAYLOAD_TRANSPORT_HEADER, 0, 1, NFT_REG_1);
+	nft_compare(rule, NFT_CMP_GTE, &first, 1);
+	nft_compare(rule, NFT_CMP_LTE, &last, 1);
+}
+
+static void match_ct_bits(struct nftnl_rule *rule, uint32_t key, uint32_t op, uint32_t bits)
+{
+	struct nftnl_expr *expr = nft_add_expr(rule, "ct");
+	uint32_t none = 0;
+
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_CT_KEY, key);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_CT_DREG, NFT_REG_1);
+	nft_mask(rule, &bits, sizeof(bits));
+	nft_compare(rule, op, &none, sizeof(none));
+}
+
+void nft_match_translated(struct nftnl_rule *rule, uint32_t op, uint32_t bits)
+{
+	match_ct_bits(rule, NFT_CT_STATUS, op, bits);
+}
+
+void nft_match_established(struct nftnl_rule *rule)
+{
+	match_ct_bits(rule, NFT_CT_STATE, NFT_CMP_NEQ, NF_CT_STATE_BIT(IP_CT_ESTABLISHED));
+}
+
+void nft_match_related(struct nftnl_rule *rule)
+{
+	match_ct_bits(rule, NFT_CT_STATE, NFT_CMP_NEQ, NF_CT_STATE_BIT(IP_CT_RELATED));
+}
+
+void nft_match_direction(struct nftnl_rule *rule, uint8_t direction)
+{
+	struct nftnl_expr *expr = nft_add_expr(rule, "ct");
+
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_CT_KEY, NFT_CT_DIRECTION);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_CT_DREG, NFT_REG_1);
+	nft_compare(rule, NFT_CMP_EQ, &direction, sizeof(direction));
+}
+
+void nft_match_udp_dport(struct nftnl_rule *rule, uint16_t port)
+{
+	uint16_t be = htons(port);
+
+	nft_match_meta_u8(rule, NFT_META_L4PROTO, NFT_CMP_EQ, IPPROTO_UDP);
+	nft_load_payload(rule, NFT_PAYLOAD_TRANSPORT_HEADER, DPORT, sizeof(be), NFT_REG_1);
+	nft_compare(rule, NFT_CMP_EQ, &be, sizeof(be));
+}
+
+void nft_match_prefix(struct nftnl_rule *rule, uint32_t field, uint32_t op, struct ip_prefix prefix)
+{
+	uint8_t bits[sizeof(prefix.ip.b)] = { 0 };
+
+	for (unsigned i = 0; i < prefix.len; i++)
+		bits[i / 8] |= (uint8_t)(0x80 >> i % 8);
+	nft_load_ip(rule, field, prefix.ip.len);
+	if (prefix.len < 8 * prefix.ip.len)
+		nft_mask(rule, bits, prefix.ip.len);
+	nft_compare(rule, op, prefix.ip.b, prefix.ip.len);
+}
+
+void nft_load_ip(struct nftnl_rule *rule, uint32_t field, uint8_t len)
+{
+	if (len == 16)
+		field = field == IP_SADDR ? IP6_SADDR : IP6_DADDR;
+	nft_match_meta_u8(rule, NFT_META_NFPROTO, NFT_CMP_EQ,
+			  len == 16 ? NFPROTO_IPV6 : NFPROTO_IPV4);
+	nft_load_payload(rule, NFT_PAYLOAD_NETWORK_HEADER, field, len, NFT_REG_1);
+}
+
+void nft_match_ip(struct nftnl_rule *rule, uint32_t field, const struct ip *ip)
+{
+	nft_load_ip(rule, field, ip->len);
+	nft_compare(rule, NFT_CMP_EQ, ip->b, ip->len);
+}
+
+void nft_match_whole(struct nftnl_rule *rule, uint8_t len)
+{
+	enum { IP_FRAGMENT = 6, MORE_AND_OFFSET = 0x3fff };
+	uint16_t bits = htons(MORE_AND_OFFSET), none = 0;
+	struct nftnl_expr *expr;
+
+	if (len == 4) {
+		nft_load_payload(rule, NFT_PAYLOAD_NETWORK_HEADER, IP_FRAGMENT, 2, NFT_REG_1);
+		nft_mask(rule, &bits, 2);
+		nft_compare(rule, NFT_CMP_EQ, &none, 2);
+		return;
+	}
+	expr = nft_add_expr(rule, "exthdr");
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_EXTHDR_DREG, NFT_REG_1);
+	nftnl_expr_set_u8(expr, NFTNL_EXPR_EXTHDR_TYPE, IPPROTO_FRAGMENT);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_EXTHDR_OFFSET, 0);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_EXTHDR_LEN, 1);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_EXTHDR_FLAGS, NFT_EXTHDR_F_PRESENT);
+	nft_compare(rule, NFT_CMP_EQ, &none, 1);
+}
+
+void nft_match_meta_u32(struct nftnl_rule *rule, uint32_t key, uint32_t value)
+{
+	nft_load_meta(rule, key, NFT_REG_1);
+	nft_compare(rule, NFT_CMP_EQ, &value, sizeof(value));
+}
+
+void nft_match_marked(struct nftnl_rule *rule)
+{
+	uint32_t bit = 0x4000; /* in all its modes */
+
+	nft_load_meta(rule, NFT_META_MARK, NFT_REG_1);
+	nft_mask(rule, &bit, sizeof(bit));
+	nft_compare(rule, NFT_CMP_EQ, &bit, sizeof(bit));
+}
+
+void nft_match_syn(struct nftnl_rule *rule)
+{
+	uint8_t syn = 2, syn_rst = 2 | 4;
+
+	nft_match_meta_u8(rule, NFT_META_L4PROTO, NFT_CMP_EQ, IPPROTO_TCP);
+	nft_load_payload(rule, NFT_PAYLOAD_TRANSPORT_HEADER, TCP_FLAGS, 1, NFT_REG_1);
+	nft_mask(rule, &syn_rst, 1);
+	nft_compare(rule, NFT_CMP_EQ, &syn, 1);
+}
+
+void nft_clamp_mss(struct nftnl_rule *rule)
+{
+	struct nftnl_expr *expr;
+
+	expr = nft_add_expr(rule, "rt");
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_RT_KEY, NFT_RT_TCPMSS);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_RT_DREG, NFT_REG_1);
+	expr = nft_add_expr(rule, "byteorder");
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_BYTEORDER_SREG, NFT_REG_1);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_BYTEORDER_DREG, NFT_REG_1);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_BYTEORDER_OP, NFT_BYTEORDER_HTON);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_BYTEORDER_LEN, 2);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_BYTEORDER_SIZE, 2);
+	expr = nft_add_expr(rule, "exthdr");
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_EXTHDR_SREG, NFT_REG_1);
+	nftnl_expr_set_u8(expr, NFTNL_EXPR_EXTHDR_TYPE, 2); /* maximum segment size, RFC 9293 3.2 */
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_EXTHDR_OFFSET, 2);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_EXTHDR_LEN, 2);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_EXTHDR_OP, NFT_EXTHDR_OP_TCPOPT);
+}
+
+void nft_translate_source(struct nftnl_rule *rule, struct ip ip)
+{
+	struct nftnl_expr *expr = nft_add_expr(rule, "immediate");
+
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_IMM_DREG, NFT_REG_1);
+	nftnl_expr_set(expr, NFTNL_EXPR_IMM_DATA, ip.b, ip.len);
+	expr = nft_add_expr(rule, "nat");
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_NAT_TYPE, NFT_NAT_SNAT);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_NAT_FAMILY, ip.len == 4 ? NFPROTO_IPV4 : NFPROTO_IPV6);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_NAT_REG_ADDR_MIN, NFT_REG_1);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_NAT_FLAGS, NF_NAT_RANGE_PROTO_RANDOM_FULLY);
+}

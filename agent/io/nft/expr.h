@@ -1,0 +1,94 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * The words that nftables rules are made of. Each function appends to a rule, which then owns the
+ * expressions; running out of memory aborts. Comparisons and lookups read register 1.
+ */
+#include <stdio.h> /* libnftnl needs it */
+#include <libnftnl/expr.h>
+#include <libnftnl/rule.h>
+
+#include "core/api/types.h"
+
+enum { IP6_SADDR = 8, IP6_DADDR = 24 };
+enum { IP_SADDR = 12, IP_DADDR = 16, DPORT = 2, TCP_FLAGS = 13 }; /* DPORT: TCP's and UDP's */
+
+enum { ETHER_SADDR = 6, SPORT = 0 };
+enum { NFT_COMMENT_MAX = 127 }; /* as nft itself has it */
+enum { NFT_LOG_GROUP = 6785 };
+
+/* Parts that a kernel may lack. A rule that uses a missing part is left out. */
+enum nft_part {
+	NFT_PART_FLOWTABLE,
+	NFT_PART_CONNTRACK,
+	NFT_PART_NAT,
+	NFT_PART_ADDRESS_NAT, /* to a given address: nft_nat */
+	NFT_PART_FIB,
+	NFT_PART_LOG,
+	NFT_PARTS
+};
+
+/* The caller frees it with nftnl_rule_free(). */
+struct nftnl_rule *nft_new_rule(uint8_t family, const char *table, const char *chain);
+void nft_set_comment(struct nftnl_rule *rule, const char *comment);
+/* The visitor borrows the rule, which is complete with its comment. */
+typedef void (*nft_rule_visit)(void *arg, const char *chain, const char *comment,
+			       const struct nftnl_rule *rule);
+/* Visits the rule unless it needs a missing part. Its comment is the words and a hash of its
+ * expressions. */
+void nft_offer_rule(struct nftnl_rule *rule, const char *words, const bool lacks[NFT_PARTS],
+		    nft_rule_visit visit, void *arg);
+/* Does the rule do without the missing parts? */
+bool nft_parts_suffice(struct nftnl_rule *rule, const bool lacks[NFT_PARTS]);
+
+/* ---- expressions */
+
+struct nftnl_expr *nft_add_expr(struct nftnl_rule *rule, const char *name);
+void nft_load_meta(struct nftnl_rule *rule, uint32_t key, uint32_t reg);
+void nft_load_payload(struct nftnl_rule *rule, uint32_t base, uint32_t offset, uint32_t len,
+		      uint32_t reg);
+void nft_compare(struct nftnl_rule *rule, uint32_t op, const void *data, uint32_t len);
+void nft_mask(struct nftnl_rule *rule, const void *bits, uint32_t len);
+void nft_look_up(struct nftnl_rule *rule, const char *set, bool inverted);
+void nft_verdict(struct nftnl_rule *rule, int code, const char *chain);
+void nft_count(struct nftnl_rule *rule, const char *counter);
+/* Beyond this rate of packets the rule ends here. */
+void nft_limit(struct nftnl_rule *rule, uint64_t per_second, uint32_t burst);
+/* Sends the packet's head to NFT_LOG_GROUP. Beyond a rate the rule ends here instead. */
+void nft_log(struct nftnl_rule *rule, const char *prefix);
+
+/* ---- matches */
+
+void nft_match_meta_u8(struct nftnl_rule *rule, uint32_t key, uint32_t op, uint8_t value);
+void nft_match_ipv4(struct nftnl_rule *rule);
+void nft_match_link(struct nftnl_rule *rule, uint32_t key, uint32_t op, const char *name);
+/* wf* */
+void nft_match_host_end(struct nftnl_rule *rule, uint32_t key, uint32_t op);
+/* The route back to the packet's source does not use the device where it arrived. Only for
+ * prerouting: kernels before 5.19 reject it in other hooks, and with it the whole table (their
+ * commit be8be04e5ddb). */
+void nft_match_off_way(struct nftnl_rule *rule);
+void nft_match_on_way(struct nftnl_rule *rule);
+/* Of one of these types. */
+void nft_match_icmp6(struct nftnl_rule *rule, uint8_t first, uint8_t last);
+/* Were addresses of the connection translated? NEQ: one of these; EQ: none of them. */
+void nft_match_translated(struct nftnl_rule *rule, uint32_t op, uint32_t bits);
+void nft_match_established(struct nftnl_rule *rule);
+void nft_match_related(struct nftnl_rule *rule);
+void nft_match_direction(struct nftnl_rule *rule, uint8_t direction);
+void nft_match_udp_dport(struct nftnl_rule *rule, uint16_t port);
+void nft_match_prefix(struct nftnl_rule *rule, uint32_t field, uint32_t op,
+		      struct ip_prefix prefix);
+/* Matches the family of this length, and loads the address. field: IP_SADDR or IP_DADDR. */
+void nft_load_ip(struct nftnl_rule *rule, uint32_t field, uint8_t len);
+void nft_match_ip(struct nftnl_rule *rule, uint32_t field, const struct ip *ip);
+/* No fragment. An earlier match must have found the family, whose addresses have `len` bytes. */
+void nft_match_whole(struct nftnl_rule *rule, uint8_t len);
+void nft_match_meta_u32(struct nftnl_rule *rule, uint32_t key, uint32_t value);
+/* kube-proxy will masquerade the packet. */
+void nft_match_marked(struct nftnl_rule *rule);
+void nft_match_syn(struct nftnl_rule *rule);
+/* Lowers the segment size of a SYN to what its route carries. */
+void nft_clamp_mss(struct nftnl_rule *rule);
+/* SNAT with fully random ports. */
+void nft_translate_source(struct nftnl_rule *rule, struct ip ip);

@@ -1,0 +1,81 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include <netinet/in.h> /* before the kernel's own */
+
+#include "io/nft/nflog.h"
+
+#include <errno.h>
+#include <linux/netfilter/nfnetlink.h>
+#include <linux/netfilter/nfnetlink_log.h>
+#include <sys/socket.h>
+
+#include "io/netlink/attr.h"
+#include "io/nft/names.h"
+
+enum { NFLOG = NFNL_SUBSYS_ULOG << 8, DATAGRAMS_MAX = 64 /* in one call */ };
+
+static void ignore_message(void *arg, const struct nlmsghdr *message)
+{
+	(void)arg;
+	(void)message;
+}
+
+int nflog_open(struct netlink *nl, struct err *err)
+{
+	struct nfulnl_msg_config_cmd bind = { NFULNL_CFG_CMD_BIND };
+	uint32_t buffer[16] = { 0 };
+	struct nlmsghdr *request =
+		netlink_request(buffer, NFLOG | NFULNL_MSG_CONFIG, sizeof(struct nfgenmsg));
+	int result = netlink_open(nl, NETLINK_NETFILTER, err);
+	int on = 1;
+
+	((struct nfgenmsg *)mnl_nlmsg_get_payload(request))->res_id = htons(NFT_LOG_GROUP);
+	mnl_attr_put(request, NFULA_CFG_CMD, sizeof(bind), &bind);
+	if (result == 0)
+		result = netlink_ask(nl, request, ignore_message, NULL, err);
+	/* An overflow would be an error of the socket, which ends libuv's watch. */
+	if (result == 0 && setsockopt(nl->fd, SOL_NETLINK, NETLINK_NO_ENOBUFS, &on, sizeof(on)) < 0)
+		result = err_set(err, errno, "set NETLINK_NO_ENOBUFS");
+	if (result == 0)
+		return 0;
+	netlink_close(nl);
+	return err_wrap(err, "listen to nflog group %d", NFT_LOG_GROUP);
+}
+
+/* The prefix is the chain's name. */
+static bool read_refusal(const struct nlmsghdr *message, struct nflog_refusal *ret)
+{
+	const struct nlattr *at[NFULA_PREFIX + 1];
+	char prefix[NFT_NAME_SIZE];
+	struct nft_name name;
+
+	attr_table(message, sizeof(struct nfgenmsg), at, NFULA_PREFIX + 1);
+	attr_text(at[NFULA_PREFIX], prefix, sizeof(prefix));
+	if (message->nlmsg_type != (NFLOG | NFULNL_MSG_PACKET) || !at[NFULA_PAYLOAD] ||
+	    !nft_name_parse(prefix, &name) || name.role > NFT_ROLE_EGRESS_BACK)
+		return false;
+	*ret = (struct nflog_refusal){
+		.chain = name.id,
+		.direction = (enum direction)((int)name.role % DIRECTIONS),
+		.answer = name.role >= NFT_ROLE_INGRESS_BACK,
+		.packet = { mnl_attr_get_payload(at[NFULA_PAYLOAD]),
+			    mnl_attr_get_payload_len(at[NFULA_PAYLOAD]) },
+	};
+	return true;
+}
+
+void nflog_receive(struct netlink *nl,
+		   void (*visit)(void *arg, const struct nflog_refusal *refusal), void *arg)
+{
+	for (int i = 0; i < DATAGRAMS_MAX; i++) {
+		const struct nlmsghdr *message = (const void *)nl->buffer;
+		ssize_t got = netlink_receive(nl);
+		int left = got > 0 ? (int)got : 0;
+		struct nflog_refusal refusal;
+
+		if (got <= 0)
+			return;
+		for (; mnl_nlmsg_ok(message, left); message = mnl_nlmsg_next(message, &left))
+			if (read_refusal(message, &refusal))
+				visit(arg, &refusal);
+	}
+}

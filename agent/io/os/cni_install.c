@@ -1,0 +1,164 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "io/os/cni_install.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "io/os/files.h"
+
+enum { PROGRAM_MAX = 16 << 20 };
+
+/* Reads a file by its path; files.h reads files by directory and name. */
+static int read_path(const char *path, struct bytes *ret, struct err *err)
+{
+	const char *slash = strrchr(path, '/');
+	char parent[FILES_PATH_MAX];
+	struct directory dir = DIRECTORY_CLOSED;
+	int result;
+
+	if (!slash || slash == path || (size_t)(slash - path) >= sizeof(parent))
+		return err_refuse(err, EINVAL, "'%s' is not the path of a program", path);
+	memcpy(parent, path, (size_t)(slash - path));
+	parent[slash - path] = '\0';
+	dir.fd = open(parent, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	if (dir.fd < 0)
+		return err_set(err, errno, "open directory '%s'", parent);
+	strcpy(dir.path, parent);
+	result = file_read(&dir, slash + 1, PROGRAM_MAX, ret, err);
+	directory_close(&dir);
+	return result;
+}
+
+static int publish(const char *path, const char *name, struct bytes content, unsigned mode,
+		   struct err *err)
+{
+	struct directory dir;
+	int result = directory_share(&dir, path, err);
+
+	if (result == 0)
+		result = file_publish(&dir, name, content, mode, err);
+	directory_close(&dir);
+	return result;
+}
+
+int cni_host_install(const char *from, const char *bin_dir, struct err *err)
+{
+	struct bytes program;
+	int result = read_path(from, &program, err);
+
+	if (result < 0)
+		return result;
+	result = publish(bin_dir, "weft", program, 0755, err);
+	bytes_free(program);
+	return result;
+}
+
+int cni_host_configure(const char *conf_dir, const char *name, struct bytes text, struct err *err)
+{
+	return publish(conf_dir, name, text, 0644, err);
+}
+
+bool cni_host_mentions(const char *conf_dir, const char *name, const char *word)
+{
+	char path[FILES_PATH_MAX + 1 + CNI_NAME_MAX];
+	struct bytes text;
+	bool found;
+
+	snprintf(path, sizeof(path), "%s/%s", conf_dir, name);
+	if (read_path(path, &text, &(struct err){ 0 }) < 0)
+		return false;
+	found = text.len > 0 && memmem(text.data, text.len, word, strlen(word));
+	bytes_free(text);
+	return found;
+}
+
+bool cni_host_has_plugin(const char *bin_dir, const char *name, bool in_container)
+{
+	int fd = open(bin_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	bool has = fd >= 0 && faccessat(fd, name, X_OK, 0) == 0;
+	char target;
+
+	if (fd >= 0 && !has && in_container)
+		has = readlinkat(fd, name, &target, 1) > 0;
+	if (fd >= 0)
+		close(fd);
+	return has;
+}
+
+/* Skips weft and its temporary file. */
+static bool may_have_others(const char *bin_dir, bool in_container)
+{
+	DIR *dir = opendir(bin_dir);
+	const struct dirent *entry;
+	bool has = false;
+
+	if (!dir)
+		return errno != ENOENT && errno != ENOTDIR;
+	while (!has && (entry = readdir(dir)))
+		has = entry->d_name[0] != '.' && strcmp(entry->d_name, "weft") != 0 &&
+		      strncmp(entry->d_name, "weft.", strlen("weft.")) != 0 &&
+		      cni_host_has_plugin(bin_dir, entry->d_name, in_container);
+	closedir(dir);
+	return has;
+}
+
+const char *cni_host_lacking(const char *bin_dir, const char *bin_also, const char *name,
+			     bool in_container)
+{
+	bool first = cni_host_has_plugin(bin_dir, name, in_container);
+	bool second = cni_host_has_plugin(bin_also, name, in_container);
+
+	if (!first && may_have_others(bin_dir, in_container))
+		return bin_dir;
+	if (!second && may_have_others(bin_also, in_container))
+		return bin_also;
+	return first || second ? NULL : bin_dir;
+}
+
+static bool is_network(const char *name)
+{
+	const char *dot = strrchr(name, '.');
+
+	return dot && (strcmp(dot, ".conf") == 0 || strcmp(dot, ".conflist") == 0 ||
+		       strcmp(dot, ".json") == 0);
+}
+
+bool cni_host_first(const char *conf_dir, char ret[static CNI_NAME_MAX + 1])
+{
+	DIR *dir = opendir(conf_dir);
+	const struct dirent *entry;
+	bool whole;
+
+	ret[0] = '\0';
+	if (!dir)
+		return errno == ENOENT;
+	for (errno = 0; (entry = readdir(dir)); errno = 0)
+		if (is_network(entry->d_name) && (!ret[0] || strcmp(entry->d_name, ret) < 0))
+			strcpy(ret, entry->d_name);
+	whole = errno == 0;
+	closedir(dir);
+	return whole;
+}
+
+bool cni_host_outsorted(const char *conf_dir, const char *name, char ret[static CNI_NAME_MAX + 1])
+{
+	return cni_host_first(conf_dir, ret) && ret[0] && strcmp(ret, name) < 0;
+}
+
+bool cni_host_has_like(const char *conf_dir, const char *word)
+{
+	DIR *dir = opendir(conf_dir);
+	const struct dirent *entry;
+	bool has = false;
+
+	while (dir && !has && (entry = readdir(dir)))
+		has = is_network(entry->d_name) && strstr(entry->d_name, word);
+	if (dir)
+		closedir(dir);
+	return has;
+}

@@ -1,0 +1,405 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "io/os/files.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/xalloc.h"
+
+#define LOCK_NAME "lock"
+
+/* ---- directories */
+
+/* Other users must be able to enter the parents, such as /opt. Hence chmod, because the umask
+ * limits mkdir(). */
+static int make_with_parents(const char *path, mode_t mode)
+{
+	char part[FILES_PATH_MAX];
+
+	for (size_t i = 1; i <= strlen(path); i++) {
+		if (path[i] != '/' && path[i] != '\0')
+			continue;
+		memcpy(part, path, i);
+		part[i] = '\0';
+		if (mkdir(part, 0700) == 0 ? chmod(part, path[i] ? 0755 : mode) < 0
+					   : errno != EEXIST)
+			return -errno;
+	}
+	return 0;
+}
+
+/* Only we may write here: another user could replace our files. A platform's volumes often come
+ * with mode 0777. */
+static int keep_others_out(const struct directory *dir, struct err *err)
+{
+	struct stat stat;
+
+	if (fstat(dir->fd, &stat) < 0)
+		return err_set(err, errno, "check directory '%s'", dir->path);
+	if (stat.st_uid != geteuid())
+		return err_set(err, EPERM, "use directory '%s', which belongs to user %u",
+			       dir->path, stat.st_uid);
+	/* The sticky bit, as on /tmp: the directory is meant for all users. */
+	if (stat.st_mode & S_ISVTX)
+		return err_refuse(err, EINVAL,
+				  "'%s' is a shared directory: name one for Weft alone", dir->path);
+	if ((stat.st_mode & (S_IWGRP | S_IWOTH)) != 0 &&
+	    fchmod(dir->fd, stat.st_mode & ~(mode_t)(S_IFMT | S_IWGRP | S_IWOTH)) < 0)
+		return err_set(err, errno, "remove others' write permission from '%s'", dir->path);
+	return 0;
+}
+
+static int make_and_open(struct directory *dir, const char *path, mode_t mode, struct err *err)
+{
+	int result;
+
+	*dir = DIRECTORY_CLOSED;
+	if (strlen(path) >= sizeof(dir->path))
+		return err_set(err, ENAMETOOLONG, "create directory '%s'", path);
+	strcpy(dir->path, path);
+	result = make_with_parents(path, mode);
+	if (result < 0)
+		return err_set(err, -result, "create directory '%s'", path);
+	dir->fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	return dir->fd < 0 ? err_set(err, errno, "open directory '%s'", path) : 0;
+}
+
+int directory_share(struct directory *dir, const char *path, struct err *err)
+{
+	return make_and_open(dir, path, 0755, err);
+}
+
+int directory_open(struct directory *dir, const char *path, struct err *err)
+{
+	int result = make_and_open(dir, path, 0700, err);
+
+	return result < 0 ? result : keep_others_out(dir, err);
+}
+
+static int say_who_holds_it(const struct directory *dir, struct err *err)
+{
+	struct bytes content = { 0 };
+	char pid[16] = "";
+
+	/* The holder's pid, unless it has not written it yet. */
+	if (file_read(dir, LOCK_NAME, sizeof(pid), &content, NULL) == 0) {
+		size_t len = 0;
+
+		while (len < content.len && len < sizeof(pid) - 1 && content.data[len] >= '0' &&
+		       content.data[len] <= '9')
+			len++;
+		if (len > 0)
+			memcpy(pid, content.data, len);
+		bytes_free(content);
+	}
+	return err_refuse(err, EWOULDBLOCK, "another weftd (pid %s) uses %s",
+			  pid[0] ? pid : "unknown", dir->path);
+}
+
+/* Opens the lock file again if a reset removed it between opening and locking: that lock would
+ * protect nothing. */
+static int open_lock(struct directory *dir)
+{
+	struct stat stat = { 0 };
+
+	do {
+		if (dir->lock_fd >= 0)
+			close(dir->lock_fd);
+		dir->lock_fd =
+			openat(dir->fd, LOCK_NAME, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
+		if (dir->lock_fd < 0 || flock(dir->lock_fd, LOCK_EX | LOCK_NB) < 0 ||
+		    fstat(dir->lock_fd, &stat) < 0)
+			return -errno;
+	} while (stat.st_nlink == 0);
+	return 0;
+}
+
+int directory_lock(struct directory *dir, struct err *err)
+{
+	int result = open_lock(dir), len;
+	char pid[16];
+
+	if (result < 0) {
+		if (dir->lock_fd >= 0)
+			close(dir->lock_fd);
+		dir->lock_fd = -1;
+		return result == -EWOULDBLOCK
+			       ? say_who_holds_it(dir, err)
+			       : err_set(err, -result, "lock '%s/" LOCK_NAME "'", dir->path);
+	}
+	/* The pid is for people only, so a full disk does not matter here. */
+	len = snprintf(pid, sizeof(pid), "%d\n", (int)getpid());
+	if (ftruncate(dir->lock_fd, 0) < 0 || write(dir->lock_fd, pid, (size_t)len) != len)
+		return 0;
+	return 0;
+}
+
+int directory_let_pass(const struct directory *dir, struct err *err)
+{
+	struct stat stat;
+
+	if (fstat(dir->fd, &stat) < 0 ||
+	    fchmod(dir->fd, (stat.st_mode & 07777) | S_IXGRP | S_IXOTH) < 0)
+		return err_set(err, errno, "allow others to enter '%s'", dir->path);
+	return 0;
+}
+
+void directory_close(struct directory *dir)
+{
+	if (dir->fd >= 0)
+		close(dir->fd);
+	if (dir->lock_fd >= 0)
+		close(dir->lock_fd);
+	dir->fd = dir->lock_fd = -1;
+}
+
+int directory_sync(const struct directory *dir, struct err *err)
+{
+	return fsync(dir->fd) < 0 ? err_set(err, errno, "sync directory '%s'", dir->path) : 0;
+}
+
+/* ---- files */
+
+int fd_write_all(int fd, struct bytes bytes)
+{
+	while (bytes.len > 0) {
+		ssize_t n = write(fd, bytes.data, bytes.len);
+
+		if (n < 0 && errno == EINTR)
+			continue;
+		if (n < 0)
+			return -errno;
+		bytes.data += n;
+		bytes.len -= (size_t)n;
+	}
+	return 0;
+}
+
+/* Returns how many bytes came before the end, or -errno. */
+static ssize_t read_all(int fd, uint8_t *buffer, size_t size)
+{
+	size_t len = 0;
+
+	while (len < size) {
+		ssize_t n = read(fd, buffer + len, size - len);
+
+		if (n < 0 && errno == EINTR)
+			continue;
+		if (n < 0)
+			return -errno;
+		if (n == 0)
+			break;
+		len += (size_t)n;
+	}
+	return (ssize_t)len;
+}
+
+static int read_open(int fd, size_t max, struct bytes *ret)
+{
+	struct stat stat;
+	uint8_t *buffer;
+	ssize_t len;
+
+	if (fstat(fd, &stat) < 0)
+		return -errno;
+	if (!S_ISREG(stat.st_mode))
+		return -EINVAL;
+	if ((uint64_t)stat.st_size > max)
+		return -EFBIG;
+	buffer = xmalloc((size_t)stat.st_size + 1);
+	len = read_all(fd, buffer, (size_t)stat.st_size);
+	if (len < 0) {
+		free(buffer);
+		return (int)len;
+	}
+	*ret = (struct bytes){ .data = buffer, .len = (size_t)len };
+	return 0;
+}
+
+int file_read(const struct directory *dir, const char *name, size_t max, struct bytes *ret,
+	      struct err *err)
+{
+	int fd = openat(dir->fd, name, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK), result;
+
+	if (fd < 0)
+		return err_set(err, errno, "open '%s/%s'", dir->path, name);
+	result = read_open(fd, max, ret);
+	close(fd);
+	return result < 0 ? err_set(err, -result, "read '%s/%s'", dir->path, name) : 0;
+}
+
+static int read_path(const char *path, mode_t forbidden, size_t max, struct bytes *ret,
+		     struct err *err)
+{
+	int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY | O_NONBLOCK), result;
+	struct stat stat;
+
+	if (fd < 0 && errno == EACCES)
+		return err_refuse(err, EACCES, "%s may not be read: run 'chown root %s'", path,
+				  path);
+	if (fd < 0)
+		return err_set(err, errno, "open '%s'", path);
+	if (fstat(fd, &stat) < 0 || !S_ISREG(stat.st_mode))
+		result = err_refuse(err, EINVAL, "%s is not a regular file", path);
+	else if (stat.st_mode & forbidden)
+		result = err_refuse(err, EPERM, "%s is open to other users: run 'chmod 600 %s'",
+				    path, path);
+	else if ((result = read_open(fd, max, ret)) < 0)
+		err_set(err, -result, "read '%s'", path);
+	close(fd);
+	return result;
+}
+
+int file_read_private(const char *path, size_t max, struct bytes *ret, struct err *err)
+{
+	return read_path(path, S_IROTH | S_IWOTH | S_IWGRP, max, ret, err);
+}
+
+int file_read_public(const char *path, size_t max, struct bytes *ret, struct err *err)
+{
+	return read_path(path, 0, max, ret, err);
+}
+
+/* Returns the descriptor, or -errno. */
+static int write_new(const struct directory *dir, const char *name, struct bytes content,
+		     unsigned mode, bool sync)
+{
+	int fd = openat(dir->fd, name, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0600);
+	int result;
+
+	if (fd < 0)
+		return -errno;
+	result = fd_write_all(fd, content);
+	/* chmod, because the umask limits the mode of open(). */
+	if (result == 0 && mode != 0600 && fchmod(fd, mode) < 0)
+		result = -errno;
+	if (result == 0 && sync && fdatasync(fd) < 0)
+		result = -errno;
+	if (result == 0)
+		return fd;
+	close(fd);
+	return result;
+}
+
+static int swap_open(const struct directory *dir, const char *name, struct bytes content,
+		     unsigned mode, bool sync, struct err *err)
+{
+	char fresh[FILES_NAME_MAX + sizeof(".new")];
+	int fd, result;
+
+	snprintf(fresh, sizeof(fresh), "%s.new", name);
+	fd = write_new(dir, fresh, content, mode, sync);
+	if (fd < 0) {
+		unlinkat(dir->fd, fresh, 0);
+		return err_set(err, -fd, "write '%s/%s'", dir->path, fresh);
+	}
+	result = file_rename(dir, fresh, name, err);
+	if (result == 0)
+		return fd;
+	unlinkat(dir->fd, fresh, 0);
+	close(fd);
+	return result;
+}
+
+int file_swap_open(const struct directory *dir, const char *name, struct bytes content, bool sync,
+		   struct err *err)
+{
+	return swap_open(dir, name, content, 0600, sync, err);
+}
+
+static int swap_file(const struct directory *dir, const char *name, struct bytes content,
+		     unsigned mode, bool sync, struct err *err)
+{
+	int fd = swap_open(dir, name, content, mode, sync, err);
+
+	if (fd < 0)
+		return fd;
+	close(fd);
+	return 0;
+}
+
+int file_swap(const struct directory *dir, const char *name, struct bytes content, bool sync,
+	      struct err *err)
+{
+	return swap_file(dir, name, content, 0600, sync, err);
+}
+
+int file_replace(const struct directory *dir, const char *name, struct bytes content,
+		 struct err *err)
+{
+	int result = file_swap(dir, name, content, true, err);
+
+	return result < 0 ? result : directory_sync(dir, err);
+}
+
+static bool overwrite_sector(const struct directory *dir, const char *name, struct bytes content)
+{
+	int fd = openat(dir->fd, name, O_WRONLY | O_CLOEXEC | O_NOFOLLOW);
+	struct stat stat;
+	bool done;
+
+	if (fd < 0)
+		return false;
+	done = fstat(fd, &stat) == 0 && (uint64_t)stat.st_size == content.len &&
+	       fd_write_all(fd, content) == 0 && fdatasync(fd) == 0;
+	close(fd);
+	return done;
+}
+
+int file_replace_sector(const struct directory *dir, const char *name, struct bytes content,
+			struct err *err)
+{
+	struct err refused = { 0 };
+	int result;
+
+	assert(content.len <= FILES_SECTOR);
+	result = file_swap(dir, name, content, true, &refused);
+	if ((result == -ENOSPC || result == -EDQUOT) && overwrite_sector(dir, name, content))
+		result = 0;
+	/* Also in place: the last process may have died between its rename and its sync. */
+	return result < 0 ? err_set(err, refused.code, "%s", refused.text)
+			  : directory_sync(dir, err);
+}
+
+static bool is_there(const struct directory *dir, const char *name, struct bytes content,
+		     unsigned mode)
+{
+	struct bytes have = { 0 };
+	struct stat stat;
+	bool same;
+
+	if (fstatat(dir->fd, name, &stat, AT_SYMLINK_NOFOLLOW) < 0 || !S_ISREG(stat.st_mode) ||
+	    (stat.st_mode & 07777) != mode || (uint64_t)stat.st_size != content.len ||
+	    file_read(dir, name, content.len, &have, NULL) < 0)
+		return false;
+	same = have.len == content.len && memcmp(have.data, content.data, content.len) == 0;
+	bytes_free(have);
+	return same;
+}
+
+int file_publish(const struct directory *dir, const char *name, struct bytes content, unsigned mode,
+		 struct err *err)
+{
+	int result;
+
+	if (is_there(dir, name, content, mode))
+		return 0;
+	result = swap_file(dir, name, content, mode, true, err);
+	if (result == 0)
+		result = directory_sync(dir, err);
+	return result < 0 ? result : 1;
+}
+
+int file_rename(const struct directory *dir, const char *from, const char *to, struct err *err)
+{
+	if (renameat(dir->fd, from, dir->fd, to) < 0)
+		return err_set(err, errno, "rename '%s/%s' to '%s'", dir->path, from, to);
+	return 0;
+}

@@ -1,0 +1,70 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * Small files in a directory of Weft's own: read, replaced and locked as a whole. The directory
+ * stays open, and its path is kept so that every error names the file. Used at start (identity,
+ * boot) and by wal.c for the logs.
+ */
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "base/bytes.h"
+#include "base/err.h"
+
+enum { FILES_PATH_MAX = 240, FILES_NAME_MAX = 64, FILES_SECTOR = 512 };
+
+struct directory {
+	int fd;      /* -1: closed */
+	int lock_fd; /* -1: not locked */
+	char path[FILES_PATH_MAX];
+};
+
+#define DIRECTORY_CLOSED ((struct directory){ .fd = -1, .lock_fd = -1 })
+
+/* Creates the directory and its parents if missing, with mode 0700. An existing one must belong to
+ * us; other users lose write permission. On failure the caller must still call
+ * directory_close(). */
+int directory_open(struct directory *dir, const char *path, struct err *err);
+/* A directory that others use, too: created with mode 0755 if missing, else left unchanged. */
+int directory_share(struct directory *dir, const char *path, struct err *err);
+/* Locks the directory until it is closed. -EWOULDBLOCK and "another weftd (pid N) uses PATH" if it
+ * is locked. */
+int directory_lock(struct directory *dir, struct err *err);
+/* Other users may open files in it that are open to them, but not list it. */
+int directory_let_pass(const struct directory *dir, struct err *err);
+void directory_close(struct directory *dir);
+/* Makes renames, new files and removals in it durable. */
+int directory_sync(const struct directory *dir, struct err *err);
+
+/* Reads a whole file of at most `max` bytes; the caller frees *ret. -ENOENT: no such file; -EFBIG:
+ * it is larger. */
+int file_read(const struct directory *dir, const char *name, size_t max, struct bytes *ret,
+	      struct err *err);
+/* The same for a file that the operator keeps, maybe behind a symbolic link. -EPERM: every user may
+ * read it, or others may write it. */
+int file_read_private(const char *path, size_t max, struct bytes *ret, struct err *err);
+/* The same for one that holds no secret. */
+int file_read_public(const char *path, size_t max, struct bytes *ret, struct err *err);
+/* Writes a new file (0600) and renames it, so that a reader sees the old content or the new.
+ * `sync`: the content is on disk before the rename; the rename itself is durable after
+ * directory_sync(). */
+int file_swap(const struct directory *dir, const char *name, struct bytes content, bool sync,
+	      struct err *err);
+/* The same, but returns the new file's descriptor for writing, which the caller closes. Opening the
+ * file by name afterwards might fail, when the old one is already replaced. */
+int file_swap_open(const struct directory *dir, const char *name, struct bytes content, bool sync,
+		   struct err *err);
+/* Like file_swap(), but everything is on disk when this returns. */
+int file_replace(const struct directory *dir, const char *name, struct bytes content,
+		 struct err *err);
+/* The same, but on a full disk a file of equal length, FILES_SECTOR at most, is overwritten in
+ * place. A disk writes one sector whole or not at all; PostgreSQL's pg_control relies on that. */
+int file_replace_sector(const struct directory *dir, const char *name, struct bytes content,
+			struct err *err);
+/* A file for other users, with that mode. Returns 1 if it was written and is on disk, 0 if it was
+ * the same already. */
+int file_publish(const struct directory *dir, const char *name, struct bytes content, unsigned mode,
+		 struct err *err);
+int file_rename(const struct directory *dir, const char *from, const char *to, struct err *err);
+/* Writes all bytes. Returns 0 or -errno. */
+int fd_write_all(int fd, struct bytes bytes);

@@ -1,0 +1,80 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "io/os/resolver.h"
+
+#include <arpa/inet.h>
+#include <netdb.h>
+#include <stdlib.h>
+#include <sys/socket.h>
+
+#include "base/xalloc.h"
+#include "io/os/sockaddr.h"
+
+struct names {
+	struct names_asked **asked; /* the caller's */
+	size_t n;
+	void (*told)(void *arg);
+	void *arg;
+};
+
+static void copy_addresses(struct names_asked *asked, const struct addrinfo *found, uint8_t len)
+{
+	for (; found && asked->n < NAMES_ADDRESSES_MAX; found = found->ai_next) {
+		struct endpoint at = endpoint_of_sockaddr(found->ai_addr);
+
+		if (at.ip_len == len)
+			asked->ip[asked->n++] = endpoint_ip(&at);
+	}
+}
+
+static void resolve_name(struct names_asked *asked)
+{
+	struct addrinfo hints = { .ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM };
+	struct addrinfo *found = NULL;
+	int result = getaddrinfo(asked->host, NULL, &hints, &found);
+
+	asked->n = 0;
+	if (result != 0) {
+		asked->why = gai_strerror(result);
+		return;
+	}
+	copy_addresses(asked, found, asked->prefer_ipv6 ? 16 : 4);
+	if (asked->n == 0)
+		copy_addresses(asked, found, asked->prefer_ipv6 ? 4 : 16);
+	asked->why = "it has no address";
+	freeaddrinfo(found);
+}
+
+static void resolve_all(void *arg)
+{
+	struct names *names = arg;
+
+	for (size_t i = 0; i < names->n; i++)
+		resolve_name(names->asked[i]);
+}
+
+static void names_resolved(void *arg)
+{
+	struct names *names = arg;
+
+	names->told(names->arg);
+	free(names);
+}
+
+void names_resolve(struct loop *loop, struct names_asked **asked, size_t n, void (*told)(void *arg),
+		   void *arg)
+{
+	struct names *names = xcalloc(1, sizeof(*names));
+
+	*names = (struct names){ asked, n, told, arg };
+	loop_work(loop, resolve_all, names_resolved, names);
+}
+
+bool names_is_address(const char *host, struct ip *ret_ip)
+{
+	*ret_ip = (struct ip){ 0 };
+	if (inet_pton(AF_INET, host, ret_ip->b) == 1)
+		ret_ip->len = 4;
+	else if (inet_pton(AF_INET6, host, ret_ip->b) == 1)
+		ret_ip->len = 16;
+	return ret_ip->len > 0;
+}

@@ -1,0 +1,565 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "io/os/tcp.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "base/fsm.h"
+#include "base/vec.h"
+#include "base/xalloc.h"
+#include "io/os/sockaddr.h"
+#include "io/os/tcp_socket.h"
+
+enum { BACKLOG = 1024, REASON_MAX = 160 };
+
+enum conn_state { CONN_DIALLING, CONN_OPEN, CONN_DRAINING, CONN_CLOSING, CONN_STATE_COUNT };
+
+static const unsigned may_become[CONN_STATE_COUNT] = {
+	[CONN_DIALLING] = MAY(CONN_OPEN) | MAY(CONN_CLOSING),
+	[CONN_OPEN] = MAY(CONN_DRAINING) | MAY(CONN_CLOSING),
+	[CONN_DRAINING] = MAY(CONN_CLOSING),
+	[CONN_CLOSING] = 0,
+};
+
+struct queue {
+	uint8_t *data; /* owned */
+	size_t len, cap;
+};
+
+struct tcp_conn {
+	struct tcp *tcp;
+	struct tcp_conn *next, **link; /* in tcp->conns */
+	void *user;
+	enum conn_state state;
+	bool accepted;
+	bool reported;      /* the owner knows it, and must get closed() */
+	bool owes_writable; /* a send is not yet answered by owner->writable() */
+	bool paused;        /* it used up its share of this turn */
+	bool flagged;       /* either of the two may be settled by tcp_turn() */
+	struct tcp_share reading;
+	struct queue waiting; /* until libuv has written what it has */
+	size_t queued;        /* bytes there and with libuv */
+	uint8_t handles;      /* not closed yet */
+	uv_tcp_t tcp_handle;
+	uv_timer_t drain;
+	uv_connect_t connect;
+	uv_shutdown_t shutdown;
+	char reason[REASON_MAX];
+};
+
+struct sending {
+	uv_write_t request;
+	struct queue bytes;
+};
+
+static struct endpoint remote_of(const uv_tcp_t *handle)
+{
+	struct sockaddr_storage address = { 0 };
+	int len = sizeof(address);
+
+	if (uv_tcp_getpeername(handle, (struct sockaddr *)&address, &len) < 0)
+		return (struct endpoint){ 0 };
+	return endpoint_of_sockaddr((struct sockaddr *)&address);
+}
+
+/* The first call in a turn begins the share. */
+static bool share_is_spent(struct tcp_share *share, const struct loop *loop, int64_t length_ms)
+{
+	struct instant now = loop_now();
+
+	if (share->turn != loop->turns || share->until.ms == 0)
+		*share = (struct tcp_share){ loop->turns, instant_add_ms(now, length_ms) };
+	return instant_reached(now, share->until);
+}
+
+/* ---- the life of a conn */
+
+static void conn_become(struct tcp_conn *conn, enum conn_state next)
+{
+	STATE_MOVE(may_become, conn->state, next);
+}
+
+static void note_reason(struct tcp_conn *conn, const char *reason)
+{
+	size_t len = strlen(reason);
+
+	if (conn->reason[0])
+		return; /* the first one is the cause */
+	if (len > REASON_MAX - 1)
+		len = REASON_MAX - 1;
+	memcpy(conn->reason, reason, len);
+}
+
+static void set_flag(struct tcp_conn *conn)
+{
+	if (!conn->flagged)
+		conn->tcp->n_flagged++;
+	conn->flagged = true;
+	loop_soon(conn->tcp->loop);
+}
+
+static void clear_flag(struct tcp_conn *conn)
+{
+	if (conn->flagged)
+		conn->tcp->n_flagged--;
+	conn->flagged = false;
+}
+
+static void conn_free(struct tcp_conn *conn)
+{
+	*conn->link = conn->next;
+	if (conn->next)
+		conn->next->link = conn->link;
+	free(conn);
+}
+
+static void on_closed(uv_handle_t *handle)
+{
+	struct tcp_conn *conn = handle->data;
+	struct tcp *tcp = conn->tcp;
+
+	if (--conn->handles > 0)
+		return;
+	if (!tcp->done && conn->reported)
+		tcp->owner->closed(tcp->arg, conn, conn->reason);
+	conn_free(conn);
+}
+
+static void conn_close(struct tcp_conn *conn, const char *reason)
+{
+	if (conn->state == CONN_CLOSING)
+		return;
+	note_reason(conn, reason);
+	conn_become(conn, CONN_CLOSING);
+	clear_flag(conn);
+	tcp_greeted(conn);
+	conn->tcp->queued -= conn->queued;
+	conn->queued = 0;
+	free(conn->waiting.data);
+	conn->waiting = (struct queue){ 0 };
+	if (conn->accepted)
+		conn->tcp->n_accepted--;
+	uv_close((uv_handle_t *)&conn->tcp_handle, on_closed);
+	uv_close((uv_handle_t *)&conn->drain, on_closed);
+}
+
+static struct tcp_conn *conn_new(struct tcp *tcp, enum conn_state state)
+{
+	struct tcp_conn *conn = xcalloc(1, sizeof(*conn));
+
+	conn->tcp = tcp;
+	conn->state = state;
+	conn->next = tcp->conns;
+	conn->link = &tcp->conns;
+	if (conn->next)
+		conn->next->link = &conn->next;
+	tcp->conns = conn;
+	uv_tcp_init(&tcp->loop->uv, &conn->tcp_handle);
+	uv_timer_init(&tcp->loop->uv, &conn->drain);
+	conn->tcp_handle.data = conn->drain.data = conn;
+	conn->handles = 2;
+	return conn;
+}
+
+static void set_options(struct tcp_conn *conn)
+{
+	unsigned timeout_ms = TCP_USER_TIMEOUT_MS, unsent = TCP_UNSENT_MAX;
+	uv_os_fd_t fd;
+
+	uv_tcp_nodelay(&conn->tcp_handle, 1);
+	if (uv_fileno((uv_handle_t *)&conn->tcp_handle, &fd) != 0)
+		return;
+	/* The core judges silence; this timeout is for data of ours that is never acknowledged. A
+	 * kernel without the option only notices later. */
+	(void)setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &timeout_ms, sizeof(timeout_ms));
+	/* Else the kernel keeps megabytes for a peer that does not read, on our account. */
+	(void)setsockopt(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &unsent, sizeof(unsent));
+}
+
+/* ---- reading */
+
+static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *ret)
+{
+	struct tcp_conn *conn = handle->data;
+
+	/* One buffer for all: libuv reads into it and calls on_read() before anything else. */
+	(void)suggested;
+	*ret = uv_buf_init((char *)conn->tcp->buffer, TCP_READ_MAX);
+}
+
+static void on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *buf)
+{
+	struct tcp_conn *conn = stream->data;
+	struct tcp *tcp = conn->tcp;
+
+	if (n < 0) {
+		conn_close(conn, n == UV_EOF ? "closed by the other side" : uv_strerror((int)n));
+		return;
+	}
+	if (conn->state != CONN_OPEN || n == 0)
+		return;
+	(void)share_is_spent(&conn->reading, tcp->loop, TCP_TURN_MS);
+	tcp->owner->received(tcp->arg, conn,
+			     (struct bytes){ .data = (const uint8_t *)buf->base,
+					     .len = (size_t)n });
+	if (conn->state == CONN_OPEN && share_is_spent(&conn->reading, tcp->loop, TCP_TURN_MS)) {
+		uv_read_stop(stream);
+		conn->paused = true;
+		set_flag(conn);
+	}
+}
+
+static void conn_read(struct tcp_conn *conn)
+{
+	int result = uv_read_start((uv_stream_t *)&conn->tcp_handle, on_alloc, on_read);
+
+	if (result < 0)
+		conn_close(conn, uv_strerror(result));
+}
+
+/* ---- writing */
+
+static void write_waiting(struct tcp_conn *conn);
+
+static void on_written(uv_write_t *request, int status)
+{
+	struct sending *sending = request->data;
+	struct tcp_conn *conn = request->handle->data;
+	size_t len = sending->bytes.len;
+
+	free(sending->bytes.data);
+	free(sending);
+	if (status < 0)
+		conn_close(conn, uv_strerror(status));
+	if (conn->state == CONN_CLOSING)
+		return;
+	conn->queued -= len;
+	conn->tcp->queued -= len;
+	if (conn->queued == 0)
+		set_flag(conn);
+	write_waiting(conn);
+}
+
+/* One request for all that waits: a request takes more memory than a small message. */
+static void write_waiting(struct tcp_conn *conn)
+{
+	uv_buf_t buf = uv_buf_init((char *)conn->waiting.data, (unsigned)conn->waiting.len);
+	struct sending *sending;
+	int result;
+
+	if (buf.len == 0)
+		return;
+	sending = xmalloc(sizeof(*sending));
+	sending->bytes = conn->waiting;
+	sending->request.data = sending;
+	result = uv_write(&sending->request, (uv_stream_t *)&conn->tcp_handle, &buf, 1, on_written);
+	if (result < 0) {
+		free(sending);
+		conn_close(conn, uv_strerror(result));
+	}
+	conn->waiting = (struct queue){ 0 };
+}
+
+static void close_slowest(struct tcp *tcp)
+{
+	struct tcp_conn *slowest = tcp->conns;
+
+	for (struct tcp_conn *conn = slowest->next; conn; conn = conn->next)
+		if (conn->queued > slowest->queued)
+			slowest = conn;
+	conn_close(slowest, "it does not read what we send");
+}
+
+static void queue_bytes(struct tcp_conn *conn, struct bytes rest)
+{
+	struct queue *waiting = &conn->waiting;
+
+	waiting->data = vec_reserve(waiting->data, &waiting->cap, waiting->len + rest.len, 1);
+	memcpy(waiting->data + waiting->len, rest.data, rest.len);
+	waiting->len += rest.len;
+	conn->queued += rest.len;
+	conn->tcp->queued += rest.len;
+	if (conn->queued == rest.len)
+		write_waiting(conn);
+	while (conn->tcp->queued > TCP_QUEUES_MAX)
+		close_slowest(conn->tcp);
+}
+
+void tcp_send(struct tcp_conn *conn, struct bytes bytes)
+{
+	uv_buf_t buf = uv_buf_init((char *)(uintptr_t)bytes.data, (unsigned)bytes.len);
+	int sent;
+
+	if (conn->state != CONN_OPEN || bytes.len == 0)
+		return;
+	sent = conn->queued ? 0 : uv_try_write((uv_stream_t *)&conn->tcp_handle, &buf, 1);
+	if (sent < 0 && sent != UV_EAGAIN) {
+		conn_close(conn, uv_strerror(sent));
+		return;
+	}
+	if (sent < 0)
+		sent = 0;
+	if ((size_t)sent < bytes.len)
+		queue_bytes(conn, (struct bytes){ .data = bytes.data + sent,
+						  .len = bytes.len - (size_t)sent });
+	if (conn->state != CONN_OPEN)
+		return;
+	conn->owes_writable = true;
+	if (conn->queued == 0)
+		set_flag(conn);
+}
+
+/* ---- hanging up */
+
+static void on_drained(uv_timer_t *timer)
+{
+	conn_close(timer->data, "");
+}
+
+static void on_shut(uv_shutdown_t *request, int status)
+{
+	struct tcp_conn *conn = request->handle->data;
+
+	/* All data is sent. The end of the other side's stream, or the timer, closes the conn. */
+	if (status < 0 && status != UV_ECANCELED)
+		conn_close(conn, uv_strerror(status));
+}
+
+void tcp_hangup(struct tcp_conn *conn, uint32_t drain_ms, const char *reason)
+{
+	note_reason(conn, reason);
+	if (drain_ms == 0 || conn->state == CONN_DIALLING) {
+		conn_close(conn, reason);
+		return;
+	}
+	if (conn->state != CONN_OPEN)
+		return;
+	conn_become(conn, CONN_DRAINING);
+	uv_update_time(&conn->tcp->loop->uv);
+	uv_timer_start(&conn->drain, on_drained, drain_ms, 0);
+	if (conn->paused)
+		conn_read(conn);
+	conn->paused = conn->owes_writable = false;
+	write_waiting(conn);
+	if (conn->state == CONN_DRAINING &&
+	    uv_shutdown(&conn->shutdown, (uv_stream_t *)&conn->tcp_handle, on_shut) < 0)
+		conn_close(conn, reason);
+}
+
+/* ---- dialling */
+
+static void on_connected(uv_connect_t *request, int status)
+{
+	struct tcp_conn *conn = request->handle->data;
+
+	if (conn->state != CONN_DIALLING)
+		return;
+	if (status < 0) {
+		conn_close(conn, uv_strerror(status));
+		return;
+	}
+	conn_become(conn, CONN_OPEN);
+	set_options(conn);
+	conn_read(conn);
+	if (conn->state == CONN_OPEN)
+		conn->tcp->owner->connected(conn->tcp->arg, conn);
+}
+
+struct tcp_conn *tcp_dial(struct tcp *tcp, const struct endpoint *to, void *user)
+{
+	struct tcp_conn *conn = conn_new(tcp, CONN_DIALLING);
+	struct sockaddr_storage address;
+	int result = tcp_socket_dialler(tcp->only_ip, to);
+
+	conn->user = user;
+	conn->reported = true;
+	sockaddr_of_endpoint(to, &address);
+	if (result >= 0)
+		result = uv_tcp_open(&conn->tcp_handle, result);
+	if (result == 0)
+		result = uv_tcp_connect(&conn->connect, &conn->tcp_handle,
+					(const struct sockaddr *)&address, on_connected);
+	if (result < 0)
+		conn_close(conn, uv_strerror(result));
+	return conn;
+}
+
+/* ---- accepting */
+
+/* A conn that was refused after HELLO is outside the lobby, and its peer may never close it. */
+static void close_oldest_draining(struct tcp *tcp)
+{
+	struct tcp_conn *oldest = NULL;
+
+	for (struct tcp_conn *conn = tcp->conns; conn; conn = conn->next)
+		if (conn->accepted && conn->state == CONN_DRAINING)
+			oldest = conn;
+	if (oldest)
+		conn_close(oldest, "");
+}
+
+static void take_newcomer(struct tcp *tcp)
+{
+	struct tcp_conn *conn = conn_new(tcp, CONN_OPEN), *displaced;
+	struct endpoint from = { 0 };
+
+	conn->accepted = true;
+	tcp->n_accepted++;
+	if (uv_accept((uv_stream_t *)&tcp->listener, (uv_stream_t *)&conn->tcp_handle) == 0)
+		from = remote_of(&conn->tcp_handle);
+	if (from.ip_len == 0) {
+		conn_close(conn, "");
+		return;
+	}
+	set_options(conn);
+	conn->reported = true;
+	tcp->owner->accepted(tcp->arg, conn, &from);
+	if (conn->state != CONN_OPEN)
+		return;
+	if (tcp->n_accepted > TCP_ACCEPTED_MAX)
+		close_oldest_draining(tcp);
+	displaced = tcp->n_accepted > TCP_ACCEPTED_MAX ? conn
+						       : lobby_enter(&tcp->lobby, conn, &from);
+	if (displaced) {
+		tcp->owner->displaced(tcp->arg, displaced);
+		conn_close(displaced, "too many connections");
+	}
+	if (conn->state == CONN_OPEN)
+		conn_read(conn);
+}
+
+static void on_connection(uv_stream_t *stream, int status)
+{
+	struct tcp *tcp = stream->data;
+
+	if (status < 0)
+		return; /* closed before we accepted it */
+	/* libuv accepts as long as connections arrive, and would do nothing else. It stops when we
+	 * leave one with it. */
+	if (share_is_spent(&tcp->accepting, tcp->loop, TCP_ACCEPT_MS)) {
+		tcp->newcomer_waits = true;
+		loop_soon(tcp->loop);
+		return;
+	}
+	take_newcomer(tcp);
+}
+
+int tcp_init(struct tcp *tcp, struct loop *loop, struct ip only_ip, uint16_t port,
+	     const struct tcp_owner *owner, void *arg, struct err *err)
+{
+	int fd = tcp_socket_listener(only_ip, port);
+
+	if (fd < 0)
+		return err_set(err, -fd, "bind TCP port %u for peers", port);
+	*tcp = (struct tcp){ .loop = loop, .owner = owner, .arg = arg, .only_ip = only_ip };
+	tcp->buffer = xmalloc(TCP_READ_MAX);
+	uv_tcp_init(&loop->uv, &tcp->listener);
+	tcp->listener.data = tcp;
+	tcp->listening = true;
+	if (uv_tcp_open(&tcp->listener, fd) < 0)
+		abort(); /* a fresh socket, and a handle without one */
+	return 0;
+}
+
+int tcp_listen(struct tcp *tcp, struct err *err)
+{
+	int result = uv_listen((uv_stream_t *)&tcp->listener, BACKLOG, on_connection);
+
+	return result < 0 ? err_set(err, -result, "listen on TCP port %u for peers", tcp_port(tcp))
+			  : 0;
+}
+
+uint16_t tcp_port(const struct tcp *tcp)
+{
+	struct sockaddr_storage address = { 0 };
+	int len = sizeof(address);
+
+	if (uv_tcp_getsockname(&tcp->listener, (struct sockaddr *)&address, &len) < 0)
+		return 0;
+	return endpoint_of_sockaddr((struct sockaddr *)&address).port;
+}
+
+void tcp_close_listener(struct tcp *tcp)
+{
+	if (tcp->listening)
+		uv_close((uv_handle_t *)&tcp->listener, NULL);
+	tcp->listening = tcp->newcomer_waits = false;
+}
+
+void tcp_done(struct tcp *tcp)
+{
+	tcp->done = true;
+	tcp_close_listener(tcp);
+	for (struct tcp_conn *conn = tcp->conns; conn; conn = conn->next)
+		conn_close(conn, "the agent stops");
+}
+
+void tcp_free(struct tcp *tcp)
+{
+	assert(!tcp->conns);
+	free(tcp->buffer);
+	tcp->buffer = NULL;
+}
+
+/* ---- once per turn */
+
+static void settle_conn(struct tcp_conn *conn)
+{
+	struct tcp *tcp = conn->tcp;
+
+	clear_flag(conn);
+	if (conn->paused) {
+		conn->paused = false;
+		conn_read(conn);
+	}
+	if (conn->state == CONN_OPEN && conn->owes_writable && conn->queued == 0) {
+		conn->owes_writable = false;
+		tcp->owner->writable(tcp->arg, conn);
+	}
+}
+
+void tcp_turn(struct tcp *tcp)
+{
+	if (tcp->newcomer_waits) {
+		tcp->newcomer_waits = false;
+		take_newcomer(tcp);
+	}
+	/* The owner may dial and hang up meanwhile: new conns come in front, and none is freed
+	 * before libuv's own turn. */
+	for (struct tcp_conn *conn = tcp->conns; conn && tcp->n_flagged > 0; conn = conn->next)
+		if (conn->flagged)
+			settle_conn(conn);
+}
+
+/* ---- what the owner asks */
+
+void tcp_set_user(struct tcp_conn *conn, void *user)
+{
+	conn->user = user;
+}
+
+void *tcp_user(const struct tcp_conn *conn)
+{
+	return conn->user;
+}
+
+void tcp_trust(struct tcp_conn *conn)
+{
+	lobby_trust(&conn->tcp->lobby, conn);
+}
+
+void tcp_greeted(struct tcp_conn *conn)
+{
+	lobby_leave(&conn->tcp->lobby, conn);
+}
+
+bool tcp_is_open(const struct tcp_conn *conn)
+{
+	return conn->state == CONN_OPEN;
+}

@@ -1,0 +1,107 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * Connections between agents, as bytes. Accepts within limits, dials, queues data that the socket
+ * cannot take yet, and reports to its owner, who interprets the bytes.
+ *
+ *   DIALLING --connected--> OPEN --hangup, to be flushed--> DRAINING
+ *      |                     |                                 |
+ *      +---------------------+------------ (any end) ----------+--> CLOSING --> (freed)
+ *
+ * DRAINING: queued data is sent, then our side is shut down. Incoming data is discarded, because
+ * closing with unread bytes makes the kernel send a reset, which could overtake our last message.
+ *
+ * A conn belongs to this module and lives until owner->closed() has returned. closed() is called
+ * exactly once for each, and never from within another call.
+ */
+#include "base/bytes.h"
+#include "base/err.h"
+#include "core/api/types.h"
+#include "io/os/loop.h"
+#include "io/os/tcp_pending.h"
+
+enum {
+	TCP_ACCEPTED_MAX = LOBBY_PLACES + 320, /* the core's places, and some that drain */
+	TCP_USER_TIMEOUT_MS = 10000,
+	TCP_UNSENT_MAX = 64 << 10,  /* in the kernel, for one conn; the rest is queued here */
+	TCP_QUEUES_MAX = 640 << 10, /* of all conns; then the one with most is closed */
+	TCP_TURN_MS = 5,            /* of work for one conn before the others' turn */
+	TCP_ACCEPT_MS = 2,          /* of accepting in one turn */
+	/* The clock is asked after each read: 64 of the shortest sealed frames. */
+	TCP_READ_MAX = 64 * 23,
+};
+
+struct tcp_conn;
+
+struct tcp_owner {
+	void (*accepted)(void *arg, struct tcp_conn *conn, const struct endpoint *from);
+	void (*connected)(void *arg, struct tcp_conn *conn);
+	/* Valid during the call. */
+	void (*received)(void *arg, struct tcp_conn *conn, struct bytes bytes);
+	/* Once after one or more tcp_send(), when the kernel has taken all bytes. */
+	void (*writable)(void *arg, struct tcp_conn *conn);
+	/* reason: one clause, never NULL. */
+	void (*closed)(void *arg, struct tcp_conn *conn, const char *reason);
+	/* An accepted conn loses its place; closed() follows. */
+	void (*displaced)(void *arg, struct tcp_conn *conn);
+};
+
+/* A part of one turn of the loop. */
+struct tcp_share {
+	uint32_t turn;
+	struct instant until;
+};
+
+struct tcp {
+	struct loop *loop;
+	const struct tcp_owner *owner;
+	void *arg;
+	uv_tcp_t listener;
+	struct ip only_ip;
+	struct tcp_conn *conns; /* owned, each until it is closed */
+	uint8_t *buffer;        /* owned; the bytes just read, of any conn */
+	uint32_t n_flagged;     /* conns for which tcp_turn() has something to do */
+	uint32_t n_accepted;
+	size_t queued; /* bytes, of all conns */
+	struct lobby lobby;
+	struct tcp_share accepting;
+	bool newcomer_waits; /* libuv holds one that tcp_turn() will take */
+	bool listening;      /* the listener's handle is not closed */
+	bool done;
+};
+
+/* Binds the port at once, but listens later: errors show before peers can connect. Listens on
+ * and dials from `only_ip`; none: all addresses. */
+int tcp_init(struct tcp *tcp, struct loop *loop, struct ip only_ip, uint16_t port,
+	     const struct tcp_owner *owner, void *arg, struct err *err);
+int tcp_listen(struct tcp *tcp, struct err *err);
+/* The port in use, if it was given as 0. */
+uint16_t tcp_port(const struct tcp *tcp);
+/* Accepts no more connections; existing ones stay. */
+void tcp_close_listener(struct tcp *tcp);
+/* Begins to close everything; owner->closed() is not called any more. The struct must live until
+ * loop_done() has returned, then tcp_free(). */
+void tcp_done(struct tcp *tcp);
+void tcp_free(struct tcp *tcp);
+
+/* Once per turn of the loop. */
+void tcp_turn(struct tcp *tcp);
+
+/* Never returns NULL: an immediate failure calls closed(), like a later one. */
+struct tcp_conn *tcp_dial(struct tcp *tcp, const struct endpoint *to, void *user);
+
+/* The owner's, untouched. */
+void tcp_set_user(struct tcp_conn *conn, void *user);
+void *tcp_user(const struct tcp_conn *conn);
+/* The peer has shown the secret: strangers lose their places in the lobby first. */
+void tcp_trust(struct tcp_conn *conn);
+/* The peer is identified: the conn leaves the lobby. */
+void tcp_greeted(struct tcp_conn *conn);
+/* Neither draining nor closing. */
+bool tcp_is_open(const struct tcp_conn *conn);
+
+/* Copies the data that the socket cannot take at once. Does nothing on a conn that is not open. */
+void tcp_send(struct tcp_conn *conn, struct bytes bytes);
+/* Sends queued data for at most drain_ms, then closes; 0: closes at once. May be called again with
+ * a shorter time. closed() gets a copy of the reason. */
+void tcp_hangup(struct tcp_conn *conn, uint32_t drain_ms, const char *reason);

@@ -1,0 +1,83 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * Keeps the four logs of core/api/record.h in files: appended to, replaced whole, and read whole at
+ * start. The content is bytes here; wire/disk/records encodes and decodes it.
+ *
+ * A worker writes and syncs the logs on disk, one batch of a file at a time, strictly in the order
+ * of the calls. Requests that arrive meanwhile share the next batch and its one fdatasync. The log
+ * in /run is written at once and never synced: it must only last as long as the kernel.
+ *
+ * A failed write leaves the file unchanged, as far as the file system allows. If not even that
+ * works, the log accepts only a replacement from then on.
+ */
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "base/bytes.h"
+#include "base/err.h"
+#include "core/api/record.h"
+#include "io/os/files.h"
+#include "io/os/loop.h"
+
+enum {
+	STORE_FILE_BYTES_MAX = 64 << 20, /* a larger file is not one of ours */
+	STORE_HEADER_MAX = 16,
+};
+
+struct store_job;
+
+struct store_log {
+	struct store *store;
+	const struct directory *dir;
+	const char *name;
+	bool on_disk;
+	uint8_t header[STORE_HEADER_MAX]; /* what a file begins with */
+	size_t header_len;
+	int fd;                          /* the worker's while `busy`, like the next two */
+	uint64_t size;                   /* everything before it is whole */
+	bool unclean;                    /* the damaged end after `size` could not be removed */
+	bool busy;                       /* a worker has a batch */
+	struct store_job *first, **last; /* owned; waiting, in order */
+};
+
+struct store_owner {
+	/* text: on error, one clause that names the file; valid during the call. May be called
+	 * before store_append() or store_replace() returns. */
+	void (*stored)(void *arg, uint64_t tag, int error, const char *text);
+};
+
+struct store {
+	struct loop *loop;
+	const struct store_owner *owner;
+	void *arg;
+	struct store_log logs[STORE_FILE_COUNT];
+};
+
+/* The directories are the caller's, open and locked until store_done(); header: what an empty log
+ * begins with. */
+struct store_settings {
+	const struct directory *disk, *run;
+	struct bytes headers[STORE_FILE_COUNT];
+};
+
+void store_init(struct store *store, struct loop *loop, const struct store_settings *settings,
+		const struct store_owner *owner, void *arg);
+void store_done(struct store *store); /* nothing may be under way */
+
+/* Reads the whole file; the caller frees *ret. A missing file is an empty one. -EFBIG: more than
+ * STORE_FILE_BYTES_MAX. */
+int store_read(struct store *store, enum store_file file, struct bytes *ret, struct err *err);
+/* Prepares appending after the first good_len bytes and removes the rest; 0: starts a new file. */
+int store_begin(struct store *store, enum store_file file, uint64_t good_len, struct err *err);
+/* An earlier process called store_lose(), and that file is still there. */
+bool store_was_lost(const struct store *store, enum store_file file);
+/* Renames the file to NAME.lost-NUMBER; store_begin() creates a new one. */
+int store_lose(struct store *store, enum store_file file, uint64_t number, struct err *err);
+
+/* Appends complete records; copies the bytes. */
+void store_append(struct store *store, enum store_file file, uint64_t tag, struct bytes records);
+/* Replaces the whole file atomically, its header too. */
+void store_replace(struct store *store, enum store_file file, uint64_t tag, struct bytes header,
+		   struct bytes records);

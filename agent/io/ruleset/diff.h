@@ -1,0 +1,73 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * The table without its elements, as a sorted list that can be compared. nft/dump.c makes one from
+ * the kernel, nft_items_want() makes one from rules.h, and nft_items_put() turns their
+ * difference into messages.
+ *
+ * Each rule's comment ends with a hash of its expressions, so rules are compared by their comments.
+ * If one rule differs, all rules of its chain are replaced, and other chains stay as they are.
+ */
+#include "io/netlink/netlink.h"
+#include "io/ruleset/rules.h"
+
+/* In the order of their removal. */
+enum nft_item_kind {
+	NFT_ITEM_SET,
+	NFT_ITEM_CHAIN,
+	NFT_ITEM_FLOWTABLE,
+	NFT_ITEM_OBJECT,
+	NFT_ITEM_TABLE,
+	NFT_ITEM_KINDS
+};
+
+struct nft_item {
+	enum nft_item_kind kind;
+	uint32_t place; /* a rule's, which follows its chain and has its kind and name; else 0 */
+	uint32_t object_type; /* NFT_OBJECT_COUNTER, for example */
+	bool touched; /* of a chain: another program wrote a rule, whatever its comment says */
+	char name[64];
+	char shape[NFT_COMMENT_MAX + 1]; /* its definition in words; a rule's comment */
+};
+
+struct nft_items {
+	size_t n, cap;
+	struct nft_item *items;
+};
+
+struct nft_counts {
+	uint64_t packets[DROP_REASONS], bytes[DROP_REASONS];
+};
+
+/* Sort the list after the last of these. */
+void nft_items_add_table(struct nft_items *items, uint32_t flags);
+void nft_items_add_object(struct nft_items *items, const char *name, uint32_t type);
+void nft_items_add_set(struct nft_items *items, const struct nft_set_kind *set);
+void nft_items_add_chain(struct nft_items *items, const struct nft_chain_kind *chain,
+			 uint32_t policy);
+void nft_items_add_rule(struct nft_items *items, const char *chain, const char *comment);
+void nft_items_add_flowtable(struct nft_items *items, const char *name, uint32_t priority,
+			     uint32_t flags);
+void nft_items_sort(struct nft_items *items);
+
+void nft_items_want(struct nft_items *items, const struct nft_settings *settings);
+void nft_items_copy(struct nft_items *to, const struct nft_items *from);
+void nft_items_done(struct nft_items *items);
+
+struct nft_item *nft_items_find(const struct nft_items *items, enum nft_item_kind kind,
+				const char *name);
+/* Do both lists have this item, with one shape? A chain's rules do not count. */
+bool nft_items_agree(const struct nft_items *a, const struct nft_items *b, enum nft_item_kind kind,
+		     const char *name);
+
+/* Reports how `is` differs from `was`, once for each chain, set and so on, unless `want` is served
+ * by it: "chain mine added", "removed". */
+typedef void (*nft_items_report)(void *arg, const char *fact, const char *decision);
+void nft_items_compare(const struct nft_items *was, const struct nft_items *is,
+		       const struct nft_items *want, nft_items_report report, void *arg);
+
+/* The messages that make `want`, which is of these settings, from `have`. New sets are empty, and
+ * new counters begin with `counts`. Both lists must live until the batch has run. */
+void nft_items_put(struct netlink_batch *batch, const struct nft_items *have,
+		   const struct nft_items *want, const struct nft_settings *settings,
+		   const struct nft_counts *counts);

@@ -1,0 +1,122 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include <netinet/in.h> /* before the kernel's own */
+
+#include "io/ruleset/features.h"
+
+#include <errno.h>
+#include <linux/netfilter.h>
+#include <linux/netfilter_ipv4.h>
+
+#include "io/nft/batch.h"
+#include "io/nft/expr.h"
+
+static void put_sample(struct netlink_batch *batch, enum nft_part part)
+{
+	static const struct nft_chain_kind chains[NFT_PARTS] = {
+		[NFT_PART_FLOWTABLE] = { "sample", "filter", NF_INET_FORWARD, 0, NULL },
+		[NFT_PART_CONNTRACK] = { "sample", "filter", NF_INET_FORWARD, 0, NULL },
+		[NFT_PART_NAT] = { "sample", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC, NULL },
+		[NFT_PART_ADDRESS_NAT] = { "sample", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC,
+					   NULL },
+		[NFT_PART_FIB] = { "sample", "filter", NF_INET_PRE_ROUTING, 0, NULL },
+		[NFT_PART_LOG] = { "sample", "filter", NF_INET_FORWARD, 0, NULL },
+	};
+	struct nftnl_rule *rule = nft_new_rule(NFPROTO_INET, NFT_TABLE, chains[part].name);
+
+	if (part == NFT_PART_FLOWTABLE) {
+		nft_put_flowtable(batch);
+		netlink_batch_forgive(batch, EEXIST);
+		nftnl_expr_set_str(nft_add_expr(rule, "flow_offload"), NFTNL_EXPR_FLOW_TABLE_NAME,
+				   NFT_FLOWTABLE);
+	} else if (part == NFT_PART_CONNTRACK) {
+		nft_match_direction(rule, 0);
+	} else if (part == NFT_PART_NAT) {
+		nft_add_expr(rule, "masq");
+	} else if (part == NFT_PART_ADDRESS_NAT) {
+		nft_translate_source(rule, ip_from4(INADDR_LOOPBACK));
+	} else if (part == NFT_PART_LOG) {
+		nft_log(rule, "sample");
+	} else {
+		nft_match_off_way(rule);
+	}
+	nft_put_chain(batch, &chains[part]);
+	nft_put_rule(batch, rule, "a sample");
+	nftnl_rule_free(rule);
+}
+
+/* Rehearses a rule that uses the part: the kernel loads its modules if it can, and keeps nothing.
+ * False, too, if the kernel rejects the rule for another reason. */
+static bool part_is_missing(struct netlink *nl, enum nft_part part)
+{
+	struct netlink_batch batch;
+	struct err err = { 0 };
+	int result;
+
+	nft_begin(&batch, nl);
+	nft_put_table(&batch, NFT_MSG_NEWTABLE, NLM_F_CREATE);
+	netlink_batch_forgive(&batch, EOPNOTSUPP); /* another program gave it flags */
+	put_sample(&batch, part);
+	result = nft_rehearse(&batch, &err);
+	return result == -ENOENT || result == -EOPNOTSUPP;
+}
+
+/* Most often the flowtable is the only one. Without conntrack's
+ * rules, masquerading would let pods pass for their node, so it is given up with them. */
+bool nft_parts_find_missing(struct netlink *nl, struct nft_settings *settings)
+{
+	bool *lacks = settings->lacks, found = false;
+
+	for (enum nft_part part = 0; part < NFT_PARTS; part++) {
+		if (lacks[part] || (part == NFT_PART_FLOWTABLE && !settings->flowtable) ||
+		    (part == NFT_PART_LOG && !settings->filtering) ||
+		    (part == NFT_PART_ADDRESS_NAT && !settings->host_ports && !settings->lanes) ||
+		    !part_is_missing(nl, part))
+			continue;
+		lacks[part] = found = true;
+		lacks[NFT_PART_NAT] = lacks[NFT_PART_NAT] || lacks[NFT_PART_CONNTRACK];
+		if (part == NFT_PART_FLOWTABLE)
+			break;
+	}
+	return found;
+}
+
+/* Loading a module causes no notification. Nothing is broken without a flowtable, so that one is
+ * not worth the rehearsals. */
+bool nft_parts_find_new(struct netlink *nl, struct nft_settings *settings)
+{
+	bool *lacks = settings->lacks, found = false;
+
+	for (enum nft_part part = NFT_PART_CONNTRACK; part < NFT_PARTS; part++) {
+		if (!lacks[part] || (part == NFT_PART_NAT && lacks[NFT_PART_CONNTRACK]) ||
+		    part_is_missing(nl, part))
+			continue;
+		lacks[part] = false;
+		found = true;
+	}
+	return found;
+}
+
+void nft_parts_describe(const bool lacks[NFT_PARTS], char *text, size_t size)
+{
+	bool nat = lacks[NFT_PART_NAT], fib = lacks[NFT_PART_FIB];
+	bool conntrack = lacks[NFT_PART_CONNTRACK];
+
+	text[0] = '\0';
+	if (nat || fib)
+		snprintf(text, size, "the kernel lacks %s%s%s, so %s%s%s: run 'modprobe -a%s%s%s'",
+			 conntrack ? "nf_conntrack"
+			 : nat     ? "NAT"
+				   : "",
+			 nat && fib ? " and " : "", fib ? "nft_fib" : "",
+			 nat ? "pods are not masqueraded" : "", nat && fib ? " and " : "",
+			 fib ? "outsiders can forge pods' addresses" : "",
+			 conntrack ? " nf_conntrack nft_ct" : "",
+			 nat ? " nft_chain_nat nft_masq" : "", fib ? " nft_fib_inet" : "");
+	else if (lacks[NFT_PART_ADDRESS_NAT])
+		snprintf(text, size,
+			 "the kernel lacks nft_nat, so hostPorts fail: run 'modprobe nft_nat'");
+	else if (lacks[NFT_PART_LOG])
+		snprintf(text, size,
+			 "the kernel lacks nft_log or nft_limit, so flows that a policy refuses "
+			 "are not logged: run 'modprobe -a nft_log nfnetlink_log nft_limit'");
+}

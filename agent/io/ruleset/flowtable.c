@@ -1,0 +1,104 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include <netinet/in.h> /* before the kernel's own */
+
+#include "io/ruleset/flowtable.h"
+
+#include <linux/netfilter.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/vec.h"
+#include "io/netlink/attr.h"
+#include "io/nft/batch.h"
+#include "io/nft/dump.h"
+
+/* The kernel takes 255 in a message. But its notification must fit into a page, or each listener
+ * is told that it has lost notifications. */
+enum { DEVICES_PER_MESSAGE = 128 };
+
+void nft_devices_add(struct nft_devices *devices, const char *name)
+{
+	devices->names =
+		vec_reserve(devices->names, &devices->cap, devices->n + 1, sizeof(*devices->names));
+	snprintf(devices->names[devices->n++], sizeof(*devices->names), "%.*s", IFNAME_LEN_MAX,
+		 name);
+}
+
+void nft_devices_done(struct nft_devices *devices)
+{
+	free(devices->names);
+	*devices = (struct nft_devices){ 0 };
+}
+
+static void take_devices(void *arg, const struct nlmsghdr *message)
+{
+	const struct nlattr *at[NFTA_FLOWTABLE_HOOK + 1], *hook[NFTA_FLOWTABLE_HOOK_DEVS + 1];
+	const struct nlattr *device = NULL;
+	char name[IFNAME_LEN_MAX + 1];
+
+	attr_table(message, sizeof(struct nfgenmsg), at, NFTA_FLOWTABLE_HOOK + 1);
+	attr_nested(at[NFTA_FLOWTABLE_HOOK], hook, NFTA_FLOWTABLE_HOOK_DEVS + 1);
+	attr_text(at[NFTA_FLOWTABLE_NAME], name, sizeof(name));
+	if (!nft_is_ours(message) || strcmp(name, NFT_FLOWTABLE) != 0 ||
+	    !hook[NFTA_FLOWTABLE_HOOK_DEVS])
+		return;
+	while ((device = attr_next(hook[NFTA_FLOWTABLE_HOOK_DEVS], device)) != NULL) {
+		attr_text(device, name, sizeof(name));
+		nft_devices_add(arg, name);
+	}
+}
+
+static void forget_devices(void *arg)
+{
+	nft_devices_done(arg);
+}
+
+static int compare_names(const void *a, const void *b)
+{
+	return strcmp(a, b);
+}
+
+int nft_flow_read(struct netlink *nl, struct nft_devices *ret, struct err *err)
+{
+	char buffer[128];
+	struct nlmsghdr *request = nft_request(buffer, NFT_MSG_GETFLOWTABLE, NFPROTO_INET);
+	int result;
+
+	mnl_attr_put_strz(request, NFTA_FLOWTABLE_TABLE, NFT_TABLE);
+	result = nft_dump(nl, request, take_devices, forget_devices, ret, err);
+	if (ret->n > 0)
+		qsort(ret->names, ret->n, sizeof(*ret->names), compare_names);
+	return result;
+}
+
+/* Without the hook's number and priority, so that this cannot make a flowtable. */
+static void put_devices(struct netlink_batch *batch, uint16_t what,
+			const struct nft_devices *devices)
+{
+	for (size_t i = 0; i < devices->n;) {
+		struct nlmsghdr *message = nft_put_message(batch, what, 0, NFPROTO_INET,
+							   "devices of flowtable " NFT_FLOWTABLE);
+		struct nlattr *hook, *list;
+
+		mnl_attr_put_strz(message, NFTA_FLOWTABLE_TABLE, NFT_TABLE);
+		mnl_attr_put_strz(message, NFTA_FLOWTABLE_NAME, NFT_FLOWTABLE);
+		hook = mnl_attr_nest_start(message, NFTA_FLOWTABLE_HOOK);
+		list = mnl_attr_nest_start(message, NFTA_FLOWTABLE_HOOK_DEVS);
+		do
+			mnl_attr_put_strz(message, NFTA_DEVICE_NAME, devices->names[i++]);
+		while (i < devices->n && i % DEVICES_PER_MESSAGE != 0);
+		mnl_attr_nest_end(message, list);
+		mnl_attr_nest_end(message, hook);
+	}
+}
+
+int nft_flow_change(struct netlink *nl, const struct nft_devices *added,
+		    const struct nft_devices *removed, struct err *err)
+{
+	struct netlink_batch batch;
+
+	nft_begin(&batch, nl);
+	put_devices(&batch, NFT_MSG_DELFLOWTABLE, removed);
+	put_devices(&batch, NFT_MSG_NEWFLOWTABLE, added);
+	return nft_commit(&batch, err);
+}

@@ -1,0 +1,99 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include <netinet/in.h> /* before the kernel's own */
+
+#include "io/ruleset/hostport.h"
+
+#include <errno.h>
+
+#include "io/nft/dump.h"
+
+/* ---- elements: address . protocol . port : address . port, each padded to 4 bytes */
+
+static void put_port(uint8_t *at, uint16_t port)
+{
+	at[0] = (uint8_t)(port >> 8);
+	at[1] = (uint8_t)port;
+}
+
+static uint16_t get_port(const uint8_t *at)
+{
+	return (uint16_t)(at[0] << 8 | at[1]);
+}
+
+void nft_ports_want(struct nft_elements *maps, const struct port_ways *ways)
+{
+	nft_elements_want_none(&maps[0]);
+	nft_elements_want_none(&maps[1]);
+	for (size_t i = 0; i < ways->n; i++) {
+		const struct port_way *way = &ways->items[i];
+		uint8_t key[NFT_KEY_MAX] = { 0 };
+		size_t len = way->ip.len;
+
+		memcpy(key, way->ip.b, len);
+		key[len] = way->protocol;
+		put_port(key + len + 4, way->port);
+		memcpy(key + len + 8, way->pod_ip.b, len);
+		put_port(key + 2 * len + 8, way->pod_port);
+		nft_elements_want(&maps[len == 16], key, true);
+	}
+}
+
+static void want_own(struct nft_elements *set, uint8_t protocol, uint16_t port)
+{
+	uint8_t key[8] = { protocol };
+
+	put_port(key + 4, port);
+	nft_elements_want(set, key, true);
+}
+
+void nft_ports_want_own(struct nft_elements *set, const struct nft_settings *settings)
+{
+	nft_elements_want_none(set);
+	want_own(set, IPPROTO_TCP, settings->peer_port);
+	want_own(set, IPPROTO_UDP, settings->port);
+	for (size_t which = 0; which < WG_DEVICES; which++)
+		if (settings->wg_ports[which] != 0)
+			want_own(set, IPPROTO_UDP, settings->wg_ports[which]);
+}
+
+struct reading {
+	struct port_ways *ways;
+	uint8_t len;
+};
+
+static void take_element(void *arg, const uint8_t *key)
+{
+	const struct reading *reading = arg;
+	struct port_way way = { .ip.len = reading->len, .pod_ip.len = reading->len };
+	size_t len = reading->len;
+
+	if (!key)
+		return;
+	memcpy(way.ip.b, key, len);
+	way.protocol = key[len];
+	way.port = get_port(key + len + 4);
+	memcpy(way.pod_ip.b, key + len + 8, len);
+	way.pod_port = get_port(key + 2 * len + 8);
+	port_ways_add(reading->ways, &way);
+}
+
+int nft_ports_read(struct netlink *nl, struct port_ways *ret, struct err *err)
+{
+	int result = nft_read_elements(nl, &nft_sets[NFT_HOST_PORTS], take_element,
+				       &(struct reading){ ret, 4 }, err);
+
+	if (result == 0)
+		result = nft_read_elements(nl, &nft_sets[NFT_HOST_PORTS6], take_element,
+					   &(struct reading){ ret, 16 }, err);
+	port_ways_sort(ret);
+	return result;
+}
+
+int nft_ports_check_parts(const struct nft_settings *settings, struct err *err)
+{
+	if (!settings->lacks[NFT_PART_NAT] && !settings->lacks[NFT_PART_ADDRESS_NAT])
+		return 0;
+	return err_refuse(err, EOPNOTSUPP,
+			  "the pod has a hostPort, and the kernel lacks NAT: run 'modprobe -a "
+			  "nf_conntrack nft_ct nft_chain_nat nft_masq nft_nat'");
+}

@@ -1,0 +1,26 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * The part of table inet weft that maps hostPorts: one map for each family, and the rules that use
+ * it. All of it exists only while a pod has a port. A connection's first packet pays one lookup.
+ *
+ * A key names an address, so a port without hostIP has an element for each address of the node.
+ * `fib daddr type local` would be shorter, but with IPVS every Service is local.
+ */
+#include "io/netlink/hostport.h"
+#include "io/netlink/netlink.h"
+#include "io/ruleset/elements.h"
+
+/* `maps`: NFT_HOST_PORTS and the set behind it. */
+void nft_ports_want(struct nft_elements *maps, const struct port_ways *ways);
+/* For NFT_PORTS, which always exists: the ports of agents and tunnels. */
+void nft_ports_want_own(struct nft_elements *set, const struct nft_settings *settings);
+/* The kernel's elements, sorted. The caller frees them, after a failure too. */
+int nft_ports_read(struct netlink *nl, struct port_ways *ret, struct err *err);
+/* Fails if the kernel lacks a module that the rules need. */
+int nft_ports_check_parts(const struct nft_settings *settings, struct err *err);
+
+/* Rules for rules.c, each for the family of settings->range. */
+bool nft_ports_translate(struct nftnl_rule *rule, const struct nft_settings *settings);
+bool nft_ports_from_itself(struct nftnl_rule *rule, const struct nft_settings *settings);
+bool nft_ports_from_loopback(struct nftnl_rule *rule, const struct nft_settings *settings);

@@ -1,0 +1,281 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "io/ruleset/policy.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/vec.h"
+
+/* It is also the beginning of a map's key. */
+struct end_name {
+	char text[IFNAME_LEN_MAX + 1];
+};
+
+struct nft_end {
+	struct end_name name;
+	uint64_t chains[NFT_MAPS]; /* or NFT_CHAIN_OPEN, NFT_CHAIN_NONE */
+	bool found[NFT_MAPS];      /* the former agent has left this chain */
+	bool held;
+};
+
+void nft_filter_init(struct nft_filter *filter, const struct nft_settings *settings,
+		     struct nft_elements *maps)
+{
+	*filter = (struct nft_filter){ .maps = maps };
+	nft_objects_init(&filter->objects, settings);
+}
+
+void nft_filter_done(struct nft_filter *filter)
+{
+	nft_objects_done(&filter->objects);
+	free(filter->ends);
+}
+
+/* ---- host ends */
+
+static size_t place_of(const struct nft_filter *filter, const char *host_if)
+{
+	return VEC_LOWER_BOUND(filter->n_ends, i, strcmp(filter->ends[i].name.text, host_if) < 0);
+}
+
+static struct nft_end *find_end(const struct nft_filter *filter, const char *host_if)
+{
+	size_t at = place_of(filter, host_if);
+
+	return at < filter->n_ends && strcmp(filter->ends[at].name.text, host_if) == 0
+		       ? &filter->ends[at]
+		       : NULL;
+}
+
+/* A new one is in no map. */
+static struct nft_end *get_end(struct nft_filter *filter, const char *host_if)
+{
+	struct nft_end *end = find_end(filter, host_if);
+	size_t at = place_of(filter, host_if);
+
+	if (end)
+		return end;
+	filter->ends =
+		vec_open_gap(filter->ends, &filter->cap_ends, filter->n_ends++, at, sizeof(*end));
+	end = &filter->ends[at];
+	*end = (struct nft_end){ 0 };
+	memcpy(end->name.text, host_if, strnlen(host_if, IFNAME_LEN_MAX));
+	for (size_t map = 0; map < NFT_MAPS; map++)
+		end->chains[map] = NFT_CHAIN_NONE;
+	filter->n_closed += NFT_MAPS;
+	return end;
+}
+
+static void want_chain(struct nft_filter *filter, const struct nft_end *end, enum nft_role map,
+		       bool wanted)
+{
+	uint64_t chain = end->chains[map];
+	uint8_t key[NFT_KEY_MAX];
+
+	if (chain != NFT_CHAIN_OPEN)
+		filter->n_closed = wanted ? filter->n_closed + 1 : filter->n_closed - 1;
+	if (chain == NFT_CHAIN_NONE)
+		return;
+	memcpy(key, &end->name, sizeof(end->name));
+	memcpy(key + sizeof(end->name), &chain, sizeof(chain));
+	nft_elements_want(&filter->maps[map], key, wanted);
+	if (chain != NFT_CHAIN_OPEN)
+		nft_objects_use(&filter->objects, (struct nft_name){ map, chain }, wanted);
+}
+
+static void set_chain(struct nft_filter *filter, struct nft_end *end, enum nft_role map,
+		      uint64_t chain)
+{
+	if (end->chains[map] == chain)
+		return;
+	filter->narrowed |= end->chains[map] != NFT_CHAIN_NONE && chain != NFT_CHAIN_NONE;
+	want_chain(filter, end, map, false);
+	end->chains[map] = chain;
+	want_chain(filter, end, map, true);
+}
+
+static bool keeps_chain(const struct nft_filter *filter, const struct nft_end *end,
+			enum nft_role map)
+{
+	struct nft_name chain = { map, end->chains[map] };
+
+	return end->found[map] &&
+	       (chain.id == NFT_CHAIN_OPEN || nft_objects_intact(&filter->objects, chain));
+}
+
+/* Before the first filter. A host end whose chain is lost is closed. */
+static void keep_end(struct nft_filter *filter, struct nft_end *end)
+{
+	for (enum nft_role map = 0; map < (enum nft_role)NFT_MAPS; map++) {
+		end->found[map] = keeps_chain(filter, end, map);
+		if (!end->found[map] && end->chains[map] != NFT_CHAIN_OPEN)
+			set_chain(filter, end, map, NFT_CHAIN_NONE);
+	}
+}
+
+static void follow_pod(struct nft_filter *filter, const char *host_if)
+{
+	const struct filter *want = &filter->objects.filter;
+	struct filter_pod pod;
+	bool exists = want->pod(want->state, host_if, &pod);
+	struct nft_end *end = get_end(filter, host_if);
+
+	filter->narrowed |= end->held && exists && !pod.held; /* `refuses` has spared it so far */
+	end->held = exists && pod.held;
+	for (enum nft_role map = 0; map < (enum nft_role)NFT_MAPS; map++) {
+		end->found[map] = end->held && keeps_chain(filter, end, map);
+		if (!end->found[map])
+			set_chain(filter, end, map,
+				  exists ? pod.chains[(size_t)map % DIRECTIONS] : NFT_CHAIN_NONE);
+	}
+	if (exists)
+		return;
+	vec_close_gap(filter->ends, filter->n_ends--, (size_t)(end - filter->ends), sizeof(*end));
+	filter->n_closed -= NFT_MAPS;
+}
+
+bool nft_filter_isolates(const struct nft_filter *filter, const char *host_if)
+{
+	const struct nft_end *end = find_end(filter, host_if);
+
+	return end &&
+	       (end->chains[INGRESS] != NFT_CHAIN_OPEN || end->chains[EGRESS] != NFT_CHAIN_OPEN);
+}
+
+bool nft_filter_holds(const struct nft_filter *filter)
+{
+	for (size_t i = 0; i < filter->n_ends; i++)
+		for (size_t d = 0; d < DIRECTIONS; d++)
+			if (filter->ends[i].found[d] && filter->ends[i].chains[d] != NFT_CHAIN_OPEN)
+				return true;
+	return false;
+}
+
+/* ---- the want */
+
+bool nft_filter_want(struct nft_filter *filter, const struct filter *want)
+{
+	struct nft_objects *objects = &filter->objects;
+	bool pods = false;
+
+	filter->review |= want->too_many || !filter->adopted || !objects->filter.state;
+	objects->filter = *want;
+	objects->filter.changes = NULL;
+	objects->filter.n_changes = 0;
+	filter->review |= nft_objects_learnt(objects);
+	filter->narrowed |= filter->review; /* `refuses` may know more than before */
+	for (size_t i = 0; i < want->n_changes && !filter->review; i++) {
+		const struct filter_change *change = &want->changes[i];
+
+		pods |= change->what == FILTER_POD;
+		if (change->what == FILTER_POD)
+			follow_pod(filter, change->host_if);
+		else if (change->what != FILTER_CHAIN)
+			nft_objects_follow(objects, change);
+	}
+	if (!objects->settings->filtering && !want->needed)
+		return false;
+	return filter->review || filter->narrowed || pods || objects->due.n > 0;
+}
+
+struct adopting {
+	struct nft_filter *filter;
+	enum nft_role map;
+};
+
+static uint8_t adopt_element(void *arg, const uint8_t *key, uint8_t state)
+{
+	const struct adopting *a = arg;
+	struct end_name name = { 0 };
+	struct nft_end *end;
+
+	memcpy(name.text, key, IFNAME_LEN_MAX);
+	end = get_end(a->filter, name.text);
+	memcpy(&end->chains[a->map], key + sizeof(name), sizeof(*end->chains));
+	end->found[a->map] = true;
+	return state;
+}
+
+/* A pod enters this set in the transaction that gives it its chains, so it needed none. */
+static uint8_t adopt_open_pod(void *filter, const uint8_t *key, uint8_t state)
+{
+	struct end_name name = { 0 };
+	struct nft_end *end;
+
+	if (!(state & NFT_KEY_PRESENT))
+		return state;
+	memcpy(name.text, key, IFNAME_LEN_MAX);
+	end = get_end(filter, name.text);
+	for (size_t map = 0; map < NFT_MAPS; map++) {
+		end->chains[map] = NFT_CHAIN_OPEN;
+		end->found[map] = true;
+	}
+	return state;
+}
+
+void nft_filter_note_read(struct nft_filter *filter, struct nft_elements *pods)
+{
+	filter->review = true;
+	if (filter->adopted)
+		return;
+	filter->adopted = true;
+	for (enum nft_role map = 0; map < (enum nft_role)NFT_MAPS; map++)
+		nft_keys_map(&filter->maps[map].keys, adopt_element,
+			     &(struct adopting){ filter, map });
+	if (filter->n_ends == 0)
+		nft_keys_map(&pods->keys, adopt_open_pod, filter);
+	filter->n_closed = 0;
+	for (size_t i = 0; i < filter->n_ends * NFT_MAPS; i++)
+		want_chain(filter, &filter->ends[i / NFT_MAPS], (enum nft_role)(i % NFT_MAPS),
+			   true);
+}
+
+static void review_all(struct nft_filter *filter)
+{
+	const struct filter *want = &filter->objects.filter;
+	struct filter_pod pod;
+
+	for (size_t i = filter->n_ends; i-- > 0;) {
+		struct end_name name = filter->ends[i].name;
+
+		if (want->state)
+			follow_pod(filter, name.text);
+		else
+			keep_end(filter, &filter->ends[i]);
+	}
+	for (size_t cursor = 0; want->state && want->next_pod(want->state, &cursor, &pod);)
+		follow_pod(filter, pod.host_if);
+	nft_objects_review(&filter->objects);
+}
+
+void nft_filter_note_add(struct nft_filter *filter, const char *host_if)
+{
+	const struct filter *want = &filter->objects.filter;
+	struct filter_pod pod;
+
+	if (want->state && want->pod(want->state, host_if, &pod) && !pod.held)
+		filter->new_ip = pod.ip;
+}
+
+/* Elements may have stayed for a former pod at the new pod's address. */
+static void forget_former_pod(struct nft_filter *filter)
+{
+	const struct filter *want = &filter->objects.filter;
+
+	if (filter->new_ip &&
+	    (!want->knows(want->state, filter->new_ip) || nft_filter_holds(filter)))
+		nft_objects_forget(&filter->objects, filter->new_ip);
+	filter->new_ip = 0;
+}
+
+bool nft_filter_plan(struct nft_filter *filter)
+{
+	if (filter->review)
+		review_all(filter);
+	filter->review = false;
+	forget_former_pod(filter);
+	nft_objects_plan(&filter->objects);
+	filter->narrowed |= filter->objects.shrunk;
+	filter->objects.shrunk = false;
+	return filter->n_closed > 0;
+}

@@ -1,0 +1,597 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include <netinet/in.h> /* before the kernel's own */
+
+#include "io/ruleset/policy_objects.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/siphash.h"
+#include "base/vec.h"
+#include "base/xalloc.h"
+#include "io/netlink/attr.h"
+#include "io/nft/batch.h"
+#include "io/ruleset/intervals.h"
+#include "io/ruleset/rules_policy.h"
+
+/* The content of a chain or of ranges is fixed, and is compared by a digest. */
+enum form { CHAIN, ELEMENTS, RANGES, COUNTER };
+
+struct nft_object {
+	struct nft_name name;
+	char text[NFT_NAME_SIZE];
+	uint32_t users;
+	bool present, due;
+	bool seen;    /* by the running reading */
+	bool review;  /* its content may differ from the filter's */
+	bool damaged; /* another program has changed its fixed content */
+	bool rewrite; /* the running transaction replaces its fixed content */
+	uint64_t digest, wanted_digest;
+	struct nft_object_list uses; /* of a chain */
+	struct nft_set_kind set;
+	struct nft_elements elements;
+};
+
+static enum form form_of(enum nft_role role)
+{
+	if (role < NFT_ROLE_RANGES)
+		return role < NFT_ROLE_PEERS ? CHAIN : ELEMENTS;
+	return role < NFT_ROLE_ALLOWED ? RANGES : COUNTER;
+}
+
+static const struct {
+	const char *word;
+	enum nft_item_kind kind;
+	uint16_t removal, name_attr;
+} forms[] = {
+	[CHAIN] = { "chain", NFT_ITEM_CHAIN, NFT_MSG_DELCHAIN, NFTA_CHAIN_NAME },
+	[ELEMENTS] = { "set", NFT_ITEM_SET, NFT_MSG_DELSET, NFTA_SET_NAME },
+	[RANGES] = { "set", NFT_ITEM_SET, NFT_MSG_DELSET, NFTA_SET_NAME },
+	[COUNTER] = { "counter", NFT_ITEM_OBJECT, NFT_MSG_DELOBJ, NFTA_OBJ_NAME },
+};
+
+/* ---- objects and their users */
+
+static void append_object(struct nft_object_list *list, struct nft_object *object)
+{
+	list->items = vec_reserve(list->items, &list->cap, list->n + 1, sizeof(object));
+	list->items[list->n++] = object;
+}
+
+static size_t place_of(const struct nft_objects *objects, struct nft_name name)
+{
+	return VEC_LOWER_BOUND(objects->all.n, i, nft_name_less(objects->all.items[i]->name, name));
+}
+
+static struct nft_object *find_object(const struct nft_objects *objects, struct nft_name name)
+{
+	size_t at = place_of(objects, name);
+
+	return at < objects->all.n && !nft_name_less(name, objects->all.items[at]->name)
+		       ? objects->all.items[at]
+		       : NULL;
+}
+
+static void make_due(struct nft_objects *objects, struct nft_object *object, bool review)
+{
+	if (!object->due)
+		append_object(&objects->due, object);
+	object->due = true;
+	object->review |= review;
+}
+
+static struct nft_object *get_object(struct nft_objects *objects, struct nft_name name)
+{
+	struct nft_object_list *all = &objects->all;
+	struct nft_object *object = find_object(objects, name);
+	size_t at = place_of(objects, name);
+
+	if (object)
+		return object;
+	object = xcalloc(1, sizeof(*object));
+	object->name = name;
+	object->set = nft_set_of_role(name.role);
+	object->set.name = nft_name_text(object->text, name);
+	if (form_of(name.role) == ELEMENTS)
+		nft_elements_init(&object->elements, &object->set);
+	all->items = vec_open_gap(all->items, &all->cap, all->n++, at, sizeof(object));
+	all->items[at] = object;
+	return object;
+}
+
+static void free_object(struct nft_object *object)
+{
+	nft_elements_done(&object->elements);
+	free(object->uses.items);
+	free(object);
+}
+
+static void use_object(struct nft_objects *objects, struct nft_object *object, bool used)
+{
+	if (used ? object->users++ == 0 : --object->users == 0)
+		make_due(objects, object, !object->present);
+}
+
+static void drop_uses(struct nft_objects *objects, struct nft_object_list *uses)
+{
+	for (size_t i = 0; i < uses->n; i++)
+		use_object(objects, uses->items[i], false);
+	free(uses->items);
+	*uses = (struct nft_object_list){ 0 };
+}
+
+/* A rule's comment names them (rules_policy.h). */
+static void add_uses(struct nft_objects *objects, struct nft_object *chain, const char *comment)
+{
+	char words[NFT_COMMENT_MAX + 1], *rest = words;
+	struct nft_name name;
+
+	snprintf(words, sizeof(words), "%s", comment);
+	while (rest)
+		if (nft_name_parse(strsep(&rest, " "), &name) &&
+		    nft_role_rank(name.role) > nft_role_rank(chain->name.role)) {
+			append_object(&chain->uses, get_object(objects, name));
+			use_object(objects, chain->uses.items[chain->uses.n - 1], true);
+		}
+}
+
+static uint64_t mix_digest(uint64_t digest, const void *data, size_t len)
+{
+	uint8_t key[16] = { 0 };
+
+	memcpy(key, &digest, sizeof(digest));
+	return siphash24(key, data, len);
+}
+
+void nft_objects_init(struct nft_objects *objects, const struct nft_settings *settings)
+{
+	*objects = (struct nft_objects){ .settings = settings };
+	nft_keys_init(&objects->unknown, sizeof(uint32_t));
+}
+
+void nft_objects_done(struct nft_objects *objects)
+{
+	for (size_t i = 0; i < objects->all.n; i++)
+		free_object(objects->all.items[i]);
+	free(objects->all.items);
+	free(objects->due.items);
+	nft_keys_done(&objects->unknown);
+}
+
+void nft_objects_use(struct nft_objects *objects, struct nft_name name, bool used)
+{
+	use_object(objects, get_object(objects, name), used);
+}
+
+bool nft_objects_intact(const struct nft_objects *objects, struct nft_name chain)
+{
+	const struct nft_object *object = find_object(objects, chain);
+
+	for (size_t i = 0; object && i < object->uses.n; i++)
+		if (nft_role_rank(object->uses.items[i]->name.role) == 1 &&
+		    !nft_objects_intact(objects, object->uses.items[i]->name))
+			return false;
+	return object && object->present && !object->damaged;
+}
+
+void nft_objects_review(struct nft_objects *objects)
+{
+	for (size_t i = 0; i < objects->all.n; i++)
+		make_due(objects, objects->all.items[i], true);
+}
+
+void nft_objects_note_touched(struct nft_objects *objects, const char *chain)
+{
+	struct nft_name name;
+	struct nft_object *object = nft_name_parse(chain, &name) ? find_object(objects, name)
+								 : NULL;
+
+	if (object)
+		object->damaged = true;
+}
+
+static void note_absent(struct nft_object *object)
+{
+	object->present = false;
+	if (form_of(object->name.role) == ELEMENTS)
+		nft_elements_note_empty(&object->elements, false);
+}
+
+void nft_objects_note_empty(struct nft_objects *objects)
+{
+	for (size_t i = 0; i < objects->all.n; i++)
+		note_absent(objects->all.items[i]);
+}
+
+/* ---- elements */
+
+static size_t address_len(const struct nft_object *set)
+{
+	return set->set.key_len < 16 ? 4 : 16;
+}
+
+/* False: the element has no key in this set's family. */
+static bool make_key(const struct nft_objects *objects, const struct nft_object *set,
+		     struct filter_element element, uint8_t key[static NFT_KEY_MAX])
+{
+	struct ip ip = address_len(set) == 4 ? ip_from4(element.ip)
+					     : nft_twin(objects->settings, element.ip);
+
+	memset(key, 0, NFT_KEY_MAX);
+	memcpy(key, ip.b, ip.len);
+	key[ip.len] = (uint8_t)(element.port >> 8);
+	key[ip.len + 1] = (uint8_t)element.port;
+	return ip.len > 0;
+}
+
+/* If so, notes the block for nft_objects_learnt(). */
+static bool must_stay(struct nft_objects *objects, uint32_t ip)
+{
+	uint32_t block = ip & prefix_mask(BLOCK_LEN);
+
+	if (objects->filter.knows(objects->filter.state, ip))
+		return false;
+	nft_keys_set(&objects->unknown, &block, NFT_KEY_WANTED);
+	return true;
+}
+
+static void follow_element(struct nft_objects *objects, struct nft_object *set,
+			   struct filter_element element)
+{
+	const struct filter *filter = &objects->filter;
+	bool wanted = filter->has(filter->state, set->name.id, element);
+	uint8_t key[NFT_KEY_MAX];
+
+	if (!make_key(objects, set, element, key) || (!wanted && must_stay(objects, element.ip)) ||
+	    !nft_elements_want(&set->elements, key, wanted))
+		return;
+	objects->shrunk |= !wanted;
+	make_due(objects, set, false);
+}
+
+void nft_objects_follow(struct nft_objects *objects, const struct filter_change *change)
+{
+	struct filter_set wanted;
+
+	if (!objects->filter.set(objects->filter.state, change->id, &wanted) ||
+	    wanted.type == FILTER_RANGES)
+		return;
+	for (unsigned six = 0; six < 2; six++) {
+		struct nft_name name = { nft_policy_role(wanted.type) + six, change->id };
+		struct nft_object *set = find_object(objects, name);
+
+		if (set && change->what == FILTER_SET)
+			make_due(objects, set, true);
+		else if (set)
+			follow_element(objects, set, change->element);
+	}
+}
+
+static uint8_t forget_if_known(void *arg, const uint8_t *key, uint8_t state)
+{
+	const struct filter *filter = arg;
+	uint32_t block;
+
+	memcpy(&block, key, sizeof(block));
+	return filter->knows(filter->state, block) ? 0 : state;
+}
+
+bool nft_objects_learnt(struct nft_objects *objects)
+{
+	size_t before = objects->unknown.n;
+
+	nft_keys_map(&objects->unknown, forget_if_known, &objects->filter);
+	return objects->unknown.n < before;
+}
+
+struct reviewing {
+	struct nft_objects *objects;
+	const struct nft_object *set;
+	uint32_t only; /* 0: all addresses; else this one, which has no reason to stay */
+};
+
+static uint8_t review_key(void *arg, const uint8_t *key, uint8_t state)
+{
+	const struct reviewing *r = arg;
+	const struct filter *filter = &r->objects->filter;
+	size_t len = address_len(r->set);
+	struct filter_element element = { 0 };
+	uint8_t now[NFT_KEY_MAX];
+
+	memcpy(&element.ip, key + len - 4, 4);
+	element.ip = ntohl(element.ip);
+	if (len < r->set->set.key_len)
+		element.port = (uint16_t)(key[len] << 8 | key[len + 1]);
+	if (!(state & NFT_KEY_WANTED) || (r->only && element.ip != r->only))
+		return state;
+	if (make_key(r->objects, r->set, element, now) &&
+	    memcmp(now, key, r->set->set.key_len) == 0 &&
+	    (filter->has(filter->state, r->set->name.id, element) ||
+	     (!r->only && must_stay(r->objects, element.ip))))
+		return state;
+	r->objects->shrunk = true;
+	return state & (uint8_t)~NFT_KEY_WANTED;
+}
+
+void nft_objects_forget(struct nft_objects *objects, uint32_t ip)
+{
+	for (size_t i = 0; i < objects->all.n; i++) {
+		struct nft_object *set = objects->all.items[i];
+
+		if (form_of(set->name.role) != ELEMENTS)
+			continue;
+		nft_keys_map(&set->elements.keys, review_key,
+			     &(struct reviewing){ objects, set, ip });
+		nft_elements_review(&set->elements);
+		make_due(objects, set, false);
+	}
+}
+
+static void review_elements(struct nft_objects *objects, struct nft_object *set)
+{
+	const struct filter *filter = &objects->filter;
+	struct filter_element element;
+	uint8_t key[NFT_KEY_MAX];
+
+	nft_elements_review(&set->elements);
+	nft_keys_map(&set->elements.keys, review_key, &(struct reviewing){ objects, set, 0 });
+	for (size_t cursor = 0;
+	     filter->next_element(filter->state, set->name.id, &cursor, &element);)
+		if (make_key(objects, set, element, key))
+			nft_elements_want(&set->elements, key, true);
+}
+
+static bool find_set(const struct nft_objects *objects, const struct nft_object *set,
+		     struct filter_set *ret)
+{
+	return objects->filter.state &&
+	       objects->filter.set(objects->filter.state, set->name.id, ret);
+}
+
+/* ---- reading */
+
+static void report_object(const struct nft_reading *reading, const struct nft_object *object,
+			  const char *deed)
+{
+	char fact[NFT_NAME_SIZE + 32];
+
+	snprintf(fact, sizeof(fact), "%s %s %s", forms[form_of(object->name.role)].word,
+		 object->text, deed);
+	reading->report(reading->arg, fact, object->users > 0 ? "restored" : "removed");
+}
+
+static bool has_our_shape(const struct nft_object *object, const struct nft_item *item)
+{
+	struct nft_items ours = { 0 };
+	bool same;
+
+	if (item->kind == NFT_ITEM_CHAIN)
+		nft_items_add_chain(&ours, &(struct nft_chain_kind){ .name = object->text }, 0);
+	else if (item->kind == NFT_ITEM_SET)
+		nft_items_add_set(&ours, &object->set);
+	else
+		nft_items_add_object(&ours, object->text, NFT_OBJECT_COUNTER);
+	same = strcmp(ours.items[0].shape, item->shape) == 0;
+	nft_items_done(&ours);
+	return same;
+}
+
+/* items[0] is the object, and a chain's rules follow it. Returns as nft_objects_read(). */
+static int read_object(struct nft_objects *objects, struct nft_object *object, size_t n,
+		       const struct nft_item *items, const struct nft_reading *reading,
+		       struct err *err)
+{
+	enum form form = form_of(object->name.role);
+	int result = !has_our_shape(object, items);
+	uint64_t digest = 0;
+
+	for (size_t i = 1; i < n; i++) {
+		digest = mix_digest(digest, items[i].shape, strlen(items[i].shape));
+		if (reading->first)
+			add_uses(objects, object, items[i].shape);
+	}
+	object->set.extra = reading->first ? NFT_EXTRA_ADOPTED : NFT_EXTRA_REMOVED;
+	if (form == ELEMENTS && result == 0)
+		result = nft_elements_read(&object->elements, reading->nl, reading->report,
+					   reading->arg, err);
+	if (form == RANGES && result == 0)
+		result = nft_ranges_read(reading->nl, &object->set, &digest, err);
+	if (result < 0)
+		return result;
+	object->damaged |= object->present && digest != object->digest;
+	if (object->present ? object->damaged || result > 0 : object->users == 0)
+		report_object(reading, object, object->present ? "changed" : "added");
+	object->digest = digest;
+	object->present = object->seen = true;
+	return result;
+}
+
+int nft_objects_read(struct nft_objects *objects, struct nft_items *items,
+		     const struct nft_reading *reading, struct err *err)
+{
+	size_t left = 0, end;
+	int result = 0, anew = 0;
+
+	for (size_t i = 0; i < items->n && result >= 0; i = end) {
+		struct nft_item *item = &items->items[i];
+		struct nft_name name;
+
+		end = i + 1;
+		if (item->place != 0 || !nft_name_parse(item->name, &name) ||
+		    forms[form_of(name.role)].kind != item->kind) {
+			items->items[left++] = *item;
+			continue;
+		}
+		while (end < items->n && items->items[end].place != 0)
+			end++;
+		result = read_object(objects, get_object(objects, name), end - i, item, reading,
+				     err);
+		anew |= result > 0;
+	}
+	items->n = left;
+	for (size_t i = 0; i < objects->all.n; i++) {
+		struct nft_object *object = objects->all.items[i];
+
+		if (object->present && !object->seen && result >= 0) {
+			if (left > 0 && object->users > 0) /* else the caller reports the table */
+				report_object(reading, object, "deleted");
+			note_absent(object);
+		}
+		object->seen = false;
+	}
+	return result < 0 ? result : anew;
+}
+
+/* ---- a transaction */
+
+struct planning {
+	struct nft_objects *objects;
+	struct nft_object *chain;
+};
+
+static void plan_rule(void *arg, const char *chain, const char *comment,
+		      const struct nftnl_rule *rule)
+{
+	const struct planning *p = arg;
+
+	(void)chain;
+	(void)rule;
+	p->chain->wanted_digest = mix_digest(p->chain->wanted_digest, comment, strlen(comment));
+	add_uses(p->objects, p->chain, comment);
+}
+
+/* False: the filter does not have it. */
+static bool plan_content(struct nft_objects *objects, struct nft_object *object)
+{
+	enum form form = form_of(object->name.role);
+	struct nft_object_list used = object->uses;
+	struct filter_set set;
+
+	object->wanted_digest = 0;
+	if (form == CHAIN) {
+		object->uses = (struct nft_object_list){ 0 };
+		if (!nft_policy_each(&objects->filter, object->name, objects->settings, plan_rule,
+				     &(struct planning){ objects, object })) {
+			object->uses = used;
+			return false;
+		}
+		drop_uses(objects, &used);
+	} else if (form == COUNTER || !find_set(objects, object, &set)) {
+		return false;
+	} else if (form == ELEMENTS) {
+		review_elements(objects, object);
+	} else {
+		object->wanted_digest = nft_ranges_digest(&object->set, &set);
+	}
+	return form != ELEMENTS;
+}
+
+/* Chains come first: they decide which other objects have users. */
+void nft_objects_plan(struct nft_objects *objects)
+{
+	for (unsigned rank = 0; rank < NFT_RANKS; rank++)
+		for (size_t i = 0; i < objects->due.n; i++) {
+			struct nft_object *object = objects->due.items[i];
+
+			if (nft_role_rank(object->name.role) != rank)
+				continue;
+			if (object->users == 0)
+				drop_uses(objects, &object->uses);
+			object->rewrite = object->users > 0 && object->review &&
+					  plan_content(objects, object) &&
+					  (!object->present || object->damaged ||
+					   object->digest != object->wanted_digest);
+		}
+}
+
+static void put_removal(struct nft_object *object, struct netlink_batch *batch)
+{
+	enum form form = form_of(object->name.role);
+	struct nlmsghdr *message;
+
+	if (object->users == 0) {
+		message = nft_put_removal(batch, forms[form].removal, forms[form].name_attr,
+					  object->text);
+		if (form == COUNTER)
+			attr_put_be32(message, NFTA_OBJ_TYPE, NFT_OBJECT_COUNTER);
+	} else if (form == ELEMENTS) {
+		nft_elements_put_removals(&object->elements, batch);
+	} else if (object->rewrite && form == CHAIN) {
+		nft_put_removal(batch, NFT_MSG_DELRULE, NFTA_RULE_CHAIN, object->text);
+	} else if (object->rewrite) {
+		nft_put_removal(batch, NFT_MSG_DELSETELEM, NFTA_SET_ELEM_LIST_SET, object->text);
+	}
+}
+
+void nft_objects_put_removals(struct nft_objects *objects, struct netlink_batch *batch)
+{
+	for (unsigned rank = 0; rank < NFT_RANKS; rank++)
+		for (size_t i = 0; i < objects->due.n; i++) {
+			struct nft_object *object = objects->due.items[i];
+
+			if (object->present && nft_role_rank(object->name.role) == rank)
+				put_removal(object, batch);
+		}
+}
+
+static void put_rule(void *arg, const char *chain, const char *comment,
+		     const struct nftnl_rule *rule)
+{
+	(void)chain;
+	(void)comment;
+	nft_put_rule(arg, rule, "a rule of a policy");
+}
+
+static void put_object(struct nft_objects *objects, struct nft_object *object,
+		       struct netlink_batch *batch)
+{
+	enum form form = form_of(object->name.role);
+	struct filter_set set;
+
+	if (!object->present && form == CHAIN)
+		nft_put_chain(batch, &(struct nft_chain_kind){ .name = object->text });
+	else if (!object->present && form == COUNTER)
+		nft_put_counter(batch, object->text, 0, 0);
+	else if (!object->present)
+		nft_put_set(batch, &object->set);
+	if (form == ELEMENTS)
+		nft_elements_put_new(&object->elements, batch);
+	else if (object->rewrite && form == CHAIN)
+		nft_policy_each(&objects->filter, object->name, objects->settings, put_rule, batch);
+	else if (object->rewrite && find_set(objects, object, &set))
+		nft_ranges_put(batch, &object->set, &set);
+}
+
+void nft_objects_put_new(struct nft_objects *objects, struct netlink_batch *batch)
+{
+	for (unsigned rank = NFT_RANKS; rank-- > 0;)
+		for (size_t i = 0; i < objects->due.n; i++) {
+			struct nft_object *object = objects->due.items[i];
+
+			if (object->users > 0 && nft_role_rank(object->name.role) == rank)
+				put_object(objects, object, batch);
+		}
+}
+
+void nft_objects_settle(struct nft_objects *objects, bool committed)
+{
+	for (size_t i = 0; i < objects->due.n; i++) {
+		struct nft_object *object = objects->due.items[i];
+
+		if (form_of(object->name.role) == ELEMENTS)
+			nft_elements_settle(&object->elements, committed);
+		if (!committed)
+			continue;
+		object->digest = object->rewrite ? object->wanted_digest : object->digest;
+		object->present = true;
+		object->due = object->review = object->damaged = false;
+		if (object->users > 0)
+			continue;
+		vec_close_gap(objects->all.items, objects->all.n, place_of(objects, object->name),
+			      sizeof(object));
+		objects->all.n--;
+		free_object(object);
+	}
+	if (committed)
+		objects->due.n = 0;
+}

@@ -1,0 +1,158 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include <netinet/in.h> /* before the kernel's own */
+
+#include "io/ruleset/rules_policy.h"
+
+#include <linux/netfilter.h>
+#include <linux/netfilter/nf_tables.h>
+
+/* One rule of the filter, for one family. */
+struct making {
+	const struct nft_settings *settings;
+	nft_rule_visit visit;
+	void *arg;
+	struct nft_name chain;          /* the one in a map, also for the rules behind a Pass */
+	char chain_text[NFT_NAME_SIZE]; /* the one that gets the rules */
+	bool back;
+	const struct filter_rule *rule;
+	char set[NFT_NAME_SIZE]; /* empty: any address */
+	bool six, named;
+};
+
+enum nft_role nft_policy_role(enum filter_set_type type)
+{
+	if (type == FILTER_RANGES)
+		return NFT_ROLE_RANGES;
+	return type == FILTER_NAMED_PORT ? NFT_ROLE_NAMED : NFT_ROLE_PEERS;
+}
+
+static void load_port(struct nftnl_rule *rule, const struct making *m, uint32_t reg)
+{
+	nft_load_payload(rule, NFT_PAYLOAD_TRANSPORT_HEADER, m->back ? SPORT : DPORT, 2, reg);
+}
+
+/* The cheap tests come first. */
+static struct nftnl_rule *begin_rule(const struct making *m)
+{
+	struct nftnl_rule *rule = nft_new_rule(NFPROTO_INET, NFT_TABLE, m->chain_text);
+	bool by_source = m->chain.role == NFT_ROLE_INGRESS || m->chain.role == NFT_ROLE_EGRESS_BACK;
+	uint16_t first = htons(m->rule->first), last = htons(m->rule->last);
+
+	if (m->rule->protocol != 0)
+		nft_match_meta_u8(rule, NFT_META_L4PROTO, NFT_CMP_EQ, m->rule->protocol);
+	if (m->rule->protocol != 0 && (first != 0 || last != UINT16_MAX)) {
+		load_port(rule, m, NFT_REG_1);
+		nft_compare(rule, first == last ? NFT_CMP_EQ : NFT_CMP_GTE, &first, sizeof(first));
+		if (first != last)
+			nft_compare(rule, NFT_CMP_LTE, &last, sizeof(last));
+	}
+	if (!m->set[0])
+		return rule;
+	nft_load_ip(rule, by_source ? IP_SADDR : IP_DADDR, m->six ? 16 : 4);
+	if (m->named)
+		load_port(rule, m, m->six ? NFT_REG_2 : NFT_REG32_01);
+	nft_look_up(rule, m->set, false);
+	return rule;
+}
+
+static void end_rule(const struct making *m, struct nftnl_rule *rule, const char *words)
+{
+	char comment[2 * NFT_NAME_SIZE];
+
+	snprintf(comment, sizeof(comment), "%s%s%.31s", m->set, m->set[0] ? " " : "", words);
+	nft_offer_rule(rule, comment, m->settings->lacks, m->visit, m->arg);
+	nftnl_rule_free(rule);
+}
+
+/* It returns, because `accept` would skip the receiver's chain. */
+static void make_allowing(const struct making *m)
+{
+	struct nftnl_rule *rule = begin_rule(m);
+	char counter[NFT_NAME_SIZE] = "answers";
+
+	if (!m->back)
+		nft_count(rule, nft_name_text(counter, (struct nft_name){ NFT_ROLE_ALLOWED,
+									  m->rule->policy }));
+	nft_verdict(rule, NFT_RETURN, NULL);
+	end_rule(m, rule, counter);
+}
+
+/* The log has a rule of its own: a kernel may lack it, and its limit ends the rule. */
+static void make_refusing(const struct making *m)
+{
+	struct nftnl_rule *rule = begin_rule(m);
+	char counter[NFT_NAME_SIZE], prefix[NFT_NAME_SIZE];
+
+	nft_verdict(rule, NFT_JUMP, "exempt");
+	end_rule(m, rule, "exceptions");
+	rule = begin_rule(m);
+	nft_log(rule, nft_name_text(prefix, m->chain));
+	end_rule(m, rule, "for the agent's log");
+	rule = begin_rule(m);
+	nft_count(rule, nft_name_text(counter, (struct nft_name){ NFT_ROLE_REFUSED, m->chain.id }));
+	nft_verdict(rule, NF_DROP, NULL);
+	end_rule(m, rule, counter);
+}
+
+/* No rule can skip others, so the later tiers stand in a chain of their own once more. Behind the
+ * last tier all is allowed. */
+static void make_passing(const struct making *m)
+{
+	struct nftnl_rule *rule = begin_rule(m);
+	struct nft_name passed = { NFT_ROLE_PASSED + m->chain.role, m->chain.id };
+	char target[NFT_NAME_SIZE] = "passed";
+
+	if (m->rule->tier == TIER_ADMIN)
+		nft_verdict(rule, NFT_GOTO, nft_name_text(target, passed));
+	else
+		nft_verdict(rule, NFT_RETURN, NULL);
+	end_rule(m, rule, target);
+}
+
+static void make_rules(const struct making *m)
+{
+	if (m->rule->action == RULE_ALLOW)
+		make_allowing(m);
+	else if (m->rule->action == RULE_PASS)
+		make_passing(m);
+	else
+		make_refusing(m);
+}
+
+static void make_for_set(struct making *m, const struct filter_set *set)
+{
+	m->named = set->type == FILTER_NAMED_PORT;
+	for (unsigned six = 0; six < (m->settings->range6.len > 0 ? 2 : 1); six++) {
+		if (set->family == (six ? 4 : 16))
+			continue;
+		m->six = six;
+		nft_name_text(m->set,
+			      (struct nft_name){ nft_policy_role(set->type) + six, set->id });
+		make_rules(m);
+	}
+}
+
+bool nft_policy_each(const struct filter *filter, struct nft_name name,
+		     const struct nft_settings *settings, nft_rule_visit visit, void *arg)
+{
+	struct making m = { .settings = settings, .visit = visit, .arg = arg, .chain = name };
+	struct filter_chain chain;
+	struct filter_set set;
+
+	if (!filter->state || !filter->chain(filter->state, name.id, &chain))
+		return false;
+	nft_name_text(m.chain_text, name);
+	m.chain.role %= NFT_ROLE_PASSED;
+	m.back = m.chain.role >= NFT_ROLE_INGRESS_BACK;
+	for (size_t i = 0; i < chain.n_rules; i++) {
+		m.rule = &chain.rules[i];
+		m.set[0] = '\0';
+		if (name.role >= NFT_ROLE_PASSED && m.rule->tier == TIER_ADMIN)
+			continue;
+		if (m.rule->set == 0)
+			make_rules(&m);
+		else if (filter->set(filter->state, m.rule->set, &set))
+			make_for_set(&m, &set);
+	}
+	return true;
+}

@@ -1,0 +1,597 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include <netinet/in.h> /* before the kernel's own */
+
+#include "io/ruleset/ruleset.h"
+
+#include <errno.h>
+#include <linux/netfilter.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/xalloc.h"
+#include "io/firewall/firewall.h"
+#include "io/netlink/attr.h"
+#include "io/nft/batch.h"
+#include "io/nft/dump.h"
+#include "io/nft/names.h"
+#include "io/ruleset/commit.h"
+#include "io/ruleset/elements.h"
+#include "io/ruleset/features.h"
+#include "io/ruleset/hostport.h"
+#include "io/ruleset/policy.h"
+#include "log/log.h"
+
+enum {
+	REPAIRS_LOGGED = 10, /* of one reading; the rest are counted in one line */
+	DATAGRAMS_MAX =
+		512, /* in one call, so that a flood of notifications cannot block the loop */
+};
+
+struct nft {
+	struct log *log;
+	struct netlink *nl, *monitor;
+	struct firewall *firewall;
+	struct nft_settings settings;
+	struct nft_items want;
+	struct nft_items have; /* as last read or written */
+	struct nft_elements sets[NFT_SETS];
+	struct nft_filter filter;
+	struct nft_counts counts;
+	bool filter_due, renew, narrowed; /* see the functions of these names */
+	bool read;                        /* as in the report */
+	bool settled;        /* a pass has succeeded: from then on, others cause all surprises */
+	bool differs;        /* `want` may differ from `have` */
+	bool doubted;        /* `have` may differ from the kernel */
+	bool missed;         /* notifications, during our own commit */
+	bool audit;          /* the caller asks for a reading */
+	uint32_t generation; /* of the ruleset, before the last reading */
+	uint32_t reads;
+	uint32_t found;               /* changes by others, in the last reading */
+	uint32_t repairs;             /* likewise, since the last good pass */
+	char lacks[TEXT_LEN_MAX + 1]; /* as of the last good pass */
+};
+
+struct nft *nft_new(struct log *log, struct netlink *nl, struct netlink *monitor)
+{
+	struct nft *nft = xcalloc(1, sizeof(*nft));
+
+	nft->log = log;
+	nft->nl = nl;
+	nft->monitor = monitor;
+	nft->firewall = firewall_new(log, nl);
+	nft->doubted = true;
+	for (enum nft_set set = 0; set < NFT_SETS; set++)
+		nft_elements_init(&nft->sets[set], &nft_sets[set]);
+	nft_filter_init(&nft->filter, &nft->settings, &nft->sets[NFT_INGRESS]);
+	return nft;
+}
+
+void nft_free(struct nft *nft)
+{
+	if (!nft)
+		return;
+	firewall_free(nft->firewall);
+	nft_filter_done(&nft->filter);
+	nft_items_done(&nft->want);
+	nft_items_done(&nft->have);
+	for (enum nft_set set = 0; set < NFT_SETS; set++)
+		nft_elements_done(&nft->sets[set]);
+	free(nft);
+}
+
+/* ---- the want */
+
+static void follow_settings(struct nft *nft)
+{
+	struct firewall_want firewall = {
+		.open = nft->settings.open_forward,
+		.lanes = nft->settings.lanes,
+		.conntrack = !nft->settings.lacks[NFT_PART_CONNTRACK],
+		.ranges = { nft->settings.range, nft->settings.range6 },
+	};
+
+	memcpy(firewall.tunnel, nft->settings.tunnel, sizeof(firewall.tunnel));
+	firewall_want(nft->firewall, &firewall);
+	nft_items_want(&nft->want, &nft->settings);
+	nft->differs = nft->filter.review = true;
+	nft_ports_want_own(&nft->sets[NFT_PORTS], &nft->settings);
+	for (enum nft_set set = 0; set < NFT_SETS; set++)
+		nft_elements_review(&nft->sets[set]);
+}
+
+void nft_want(struct nft *nft, const struct forward *forward)
+{
+	unsigned char before[sizeof(nft->settings)];
+
+	memcpy(before, &nft->settings, sizeof(before));
+	nft_settings_fill(&nft->settings, forward);
+	if (nft->want.n == 0 || memcmp(before, (const void *)&nft->settings, sizeof(before)) != 0)
+		follow_settings(nft);
+}
+
+void nft_want_member(struct nft *nft, enum nft_set set, struct ip ip, bool wanted)
+{
+	nft_elements_want(&nft->sets[set + (ip.len == 16)], ip.b, wanted);
+}
+
+void nft_want_card(struct nft *nft, const struct mac *card, bool wanted)
+{
+	if (!mac_is_zero(card))
+		nft_elements_want(&nft->sets[NFT_CARDS], card->b, wanted);
+}
+
+void nft_want_sealed(struct nft *nft, struct prefix run, bool wanted)
+{
+	nft_elements_want_blocks(&nft->sets[NFT_SEALED], &nft->settings, run, wanted);
+}
+
+void nft_forget_members(struct nft *nft)
+{
+	for (enum nft_set set = NFT_MEMBERS; set <= NFT_SEALED6; set++)
+		nft_elements_want_none(&nft->sets[set]);
+}
+
+void nft_want_pod(struct nft *nft, const char *host_if, uint32_t ip, bool wanted)
+{
+	struct ip twin = nft_twin(&nft->settings, ip);
+	uint8_t key[NFT_KEY_MAX];
+
+	nft_key_of_pod(key, host_if, ip_from4(ip));
+	nft_elements_want(&nft->sets[NFT_PODS], key, wanted);
+	nft_key_of_pod(key, host_if, twin);
+	if (twin.len > 0)
+		nft_elements_want(&nft->sets[NFT_PODS6], key, wanted);
+}
+
+void nft_forget_pods(struct nft *nft)
+{
+	nft_elements_want_none(&nft->sets[NFT_PODS]);
+	nft_elements_want_none(&nft->sets[NFT_PODS6]);
+}
+
+void nft_want_ports(struct nft *nft, const struct port_ways *ways)
+{
+	bool had = nft->settings.host_ports;
+
+	nft_ports_want(&nft->sets[NFT_HOST_PORTS], ways);
+	nft->settings.host_ports = ways->n > 0;
+	nft->filter_due = true;
+	if (had != nft->settings.host_ports && nft->want.n > 0)
+		follow_settings(nft);
+}
+
+void nft_remember_opened(struct nft *nft, const char *dev)
+{
+	uint8_t key[NFT_KEY_MAX];
+
+	nft_key_of_link(key, dev);
+	nft_elements_want(&nft->sets[NFT_OPENED], key, true);
+}
+
+void nft_want_filter(struct nft *nft, const struct filter *filter)
+{
+	nft->filter_due |= nft_filter_want(&nft->filter, filter);
+}
+
+bool nft_filter_is_due(const struct nft *nft)
+{
+	return nft->filter_due;
+}
+
+void nft_renew_flowtable(struct nft *nft)
+{
+	nft->renew = nft->filter_due = true;
+}
+
+/* ---- what others did */
+
+/* A rule that was written with our comment looks like ours in a dump. */
+static void note_touched(struct nft *nft, const struct nlmsghdr *message)
+{
+	const struct nlattr *at[NFTA_RULE_CHAIN + 1];
+	struct nft_item *chain;
+	char name[sizeof(chain->name)];
+
+	attr_table(message, sizeof(struct nfgenmsg), at, NFTA_RULE_CHAIN + 1);
+	attr_text(at[NFTA_RULE_CHAIN], name, sizeof(name));
+	chain = nft_items_find(&nft->have, NFT_ITEM_CHAIN, name);
+	if (chain)
+		chain->touched = true;
+	nft_objects_note_touched(&nft->filter.objects, name);
+}
+
+/* True: a pass is needed. */
+static bool heard_message(struct nft *nft, const struct nlmsghdr *message)
+{
+	if (message->nlmsg_pid == nft->nl->portid ||
+	    NFNL_SUBSYS_ID(message->nlmsg_type) != NFNL_SUBSYS_NFTABLES ||
+	    message->nlmsg_type == NFT_TYPE(NFT_MSG_NEWGEN))
+		return false;
+	if (!nft_is_ours(message))
+		return firewall_heard(nft->firewall, message);
+	if (message->nlmsg_type == NFT_TYPE(NFT_MSG_NEWRULE))
+		note_touched(nft, message);
+	nft->doubted = true;
+	return true;
+}
+
+static void doubt_everything(struct nft *nft)
+{
+	nft->doubted = true;
+	firewall_doubt(nft->firewall);
+}
+
+bool nft_listen(struct nft *nft)
+{
+	bool heard = false;
+
+	for (int i = 0; i < DATAGRAMS_MAX && nft->monitor; i++) {
+		const struct nlmsghdr *message = (const void *)nft->monitor->buffer;
+		ssize_t got = netlink_receive(nft->monitor);
+		int left = got > 0 ? (int)got : 0;
+
+		if (got < 0) { /* notifications were lost */
+			doubt_everything(nft);
+			heard = true;
+		}
+		if (got <= 0 && got != -ENOBUFS)
+			break;
+		for (; mnl_nlmsg_ok(message, left); message = mnl_nlmsg_next(message, &left))
+			heard = heard_message(nft, message) || heard;
+	}
+	return heard;
+}
+
+void nft_audit(struct nft *nft)
+{
+	nft->audit = true;
+}
+
+static void report_change(void *arg, const char *fact, const char *decision)
+{
+	struct nft *nft = arg;
+
+	if (nft->settled && nft->found++ < REPAIRS_LOGGED)
+		log_line(nft->log, LOG_WARN, "table inet weft: %s by another program -> %s", fact,
+			 decision);
+}
+
+/* Replaces `have` by the kernel's items. Returns 1 if only a new table helps. */
+static int read_items(struct nft *nft, struct err *err)
+{
+	struct nft_items is = { 0 };
+	struct nft_reading reading = { nft->nl, !nft->filter.adopted, report_change, nft };
+	int result = nft_read_items(nft->nl, &is, err);
+
+	if (result == 0)
+		result = nft_objects_read(&nft->filter.objects, &is, &reading, err);
+	if (result < 0) {
+		nft_items_done(&is);
+		return result;
+	}
+	for (size_t i = 0; i < nft->have.n; i++) {
+		struct nft_item *chain =
+			nft_items_find(&is, NFT_ITEM_CHAIN, nft->have.items[i].name);
+
+		if (chain && nft->have.items[i].touched)
+			chain->touched = true;
+	}
+	if (is.n > 0) {
+		nft_items_compare(&nft->have, &is, &nft->want, report_change, nft);
+	} else if (nft->settled && nft->have.n > 0) {
+		nft->found++;
+		log_line(nft->log, LOG_WARN,
+			 "table inet weft deleted by another program -> restored");
+	}
+	nft_items_done(&nft->have);
+	nft->have = is;
+	return result;
+}
+
+static bool set_stays(const struct nft *nft, enum nft_set set)
+{
+	return nft_items_agree(&nft->have, &nft->want, NFT_ITEM_SET, nft_sets[set].name);
+}
+
+/* Returns 1 if only a new table helps. */
+static int read_table(struct nft *nft, struct err *err)
+{
+	int result = nft_read_generation(nft->nl, &nft->generation, err);
+	bool anew = false;
+
+	nft->found = 0;
+	nft->differs = true;
+	if (result == 0)
+		result = read_items(nft, err);
+	anew = result > 0;
+	if (result >= 0)
+		result = nft_read_counters(nft->nl, false, &nft->counts, err);
+	for (enum nft_set set = 0; set < NFT_SETS && result >= 0; set++)
+		if (nft_items_find(&nft->have, NFT_ITEM_SET, nft_sets[set].name)) {
+			result = nft_elements_read(&nft->sets[set], nft->nl, report_change, nft,
+						   err);
+			anew = anew || result > 0;
+		}
+	if (nft->found > REPAIRS_LOGGED)
+		log_line(nft->log, LOG_WARN,
+			 "table inet weft: %u more changes like these -> repaired",
+			 nft->found - REPAIRS_LOGGED);
+	nft->repairs += nft->found;
+	if (result < 0)
+		return result;
+	nft_filter_note_read(&nft->filter, &nft->sets[NFT_PODS]);
+	return anew || (nft->have.n > 0 &&
+			!nft_items_agree(&nft->have, &nft->want, NFT_ITEM_TABLE, NFT_TABLE));
+}
+
+/* ---- the pass */
+
+/* Completes the want. */
+static void plan_table(struct nft *nft, bool anew)
+{
+	struct nft_item *flowtable = nft_items_find(&nft->have, NFT_ITEM_FLOWTABLE, NFT_FLOWTABLE);
+
+	if (anew)
+		nft_objects_note_empty(&nft->filter.objects);
+	if (nft_filter_plan(&nft->filter) != nft->settings.filtering) {
+		nft->settings.filtering = !nft->settings.filtering;
+		nft_items_want(&nft->want, &nft->settings);
+		nft->differs = true;
+	}
+	if (nft->renew && flowtable) {
+		flowtable->shape[0] = '\0';
+		nft->differs = nft->read = true;
+	}
+}
+
+/* A map's elements hold chains, and these hold sets and chain `exempt`. */
+static void put_policy_removals(struct nft *nft, struct netlink_batch *batch)
+{
+	for (enum nft_set map = NFT_INGRESS; map < NFT_SETS; map++)
+		if (nft_items_find(&nft->have, NFT_ITEM_SET, nft_sets[map].name))
+			nft_elements_put_removals(&nft->sets[map], batch);
+	nft_objects_put_removals(&nft->filter.objects, batch);
+}
+
+static void put_elements(struct nft *nft, enum nft_set set, bool anew, struct netlink_batch *batch)
+{
+	bool keep = nft_sets[set].extra == NFT_EXTRA_WAITS && !nft->settings.peers_known;
+
+	if (nft->differs && (anew || !set_stays(nft, set)))
+		nft_elements_note_empty(&nft->sets[set], keep);
+	if (!nft_items_find(&nft->want, NFT_ITEM_SET, nft_sets[set].name))
+		return;
+	if (nft_sets[set].data_len > 0) /* a key may come again, with other data */
+		nft_elements_put_removals(&nft->sets[set], batch);
+	nft_elements_put_new(&nft->sets[set], batch);
+	if (!keep)
+		nft_elements_put_removals(&nft->sets[set], batch);
+}
+
+/* `anew`: replace the whole table. That loses no packet either, but each object's handle. */
+static int write_table(struct nft *nft, bool anew, struct nft_report *report, struct err *err)
+{
+	static const struct nft_items nothing;
+	struct netlink_batch batch;
+	int result;
+
+	plan_table(nft, anew);
+	nft_begin(&batch, nft->nl);
+	if (!anew)
+		put_policy_removals(nft, &batch);
+	else if (nft->have.n > 0)
+		nft_put_table(&batch, NFT_MSG_DELTABLE, 0);
+	if (nft->differs)
+		nft_items_put(&batch, anew ? &nothing : &nft->have, &nft->want, &nft->settings,
+			      &nft->counts);
+	nft_objects_put_new(&nft->filter.objects, &batch);
+	for (enum nft_set set = 0; set < NFT_SETS; set++)
+		put_elements(nft, set, anew, &batch);
+	report->sent = (uint32_t)batch.n - 1;
+	result = nft_quiet_commit(&batch, nft->monitor, &nft->missed, err);
+	for (enum nft_set set = 0; set < NFT_SETS; set++)
+		nft_elements_settle(&nft->sets[set], result == 0);
+	nft_objects_settle(&nft->filter.objects, result == 0);
+	if (result < 0)
+		return result;
+	if (nft->differs)
+		nft_items_copy(&nft->have, &nft->want);
+	/* Flows may have entered the flowtable while another program's change was in force. */
+	nft->narrowed |= nft->filter.narrowed || (nft->doubted && report->sent > 0);
+	nft->differs = nft->doubted = nft->renew = nft->filter.narrowed = false;
+	return 0;
+}
+
+static int read_and_write(struct nft *nft, bool anew, struct nft_report *report, struct err *err)
+{
+	int result;
+
+	*err = (struct err){ 0 };
+	nft->read = true;
+	nft->reads++;
+	result = read_table(nft, err);
+	report->added = !nft->settled && nft->have.n == 0;
+	return result < 0 ? result : write_table(nft, anew || result > 0, report, err);
+}
+
+static bool follow_parts(struct nft *nft, bool changed)
+{
+	if (changed)
+		follow_settings(nft);
+	return changed;
+}
+
+bool nft_tick(struct nft *nft)
+{
+	bool found = nft->settled && follow_parts(nft, nft_parts_find_new(nft->nl, &nft->settings));
+
+	return (nft->settled && firewall_tick(nft->firewall)) || found;
+}
+
+/* Logs missing parts when they change, not at each pass. */
+static void tell_lacks(struct nft *nft)
+{
+	char lacks[sizeof(nft->lacks)];
+
+	nft_parts_describe(nft->settings.lacks, lacks, sizeof(lacks));
+	if (strcmp(lacks, nft->lacks) == 0)
+		return;
+	memcpy(nft->lacks, lacks, strlen(lacks) + 1);
+	if (lacks[0])
+		log_line(nft->log, LOG_WARN, "%s -> the other rules are installed", lacks);
+	else
+		log_notice(nft->log,
+			   "the kernel has the missing modules now -> all rules are installed");
+}
+
+/* Only with our table in place: our rules in other chains rely on its checks. */
+static void pass_firewall(struct nft *nft, struct nft_report *report)
+{
+	struct firewall_report firewall;
+
+	firewall_pass(nft->firewall, &firewall);
+	report->sent += firewall.sent;
+	report->reopened = firewall.repaired;
+}
+
+/* From the cheapest way to the surest. Only a new table removes foreign objects that hold each
+ * other, such as a map and the chain that it jumps to. */
+static int change_table(struct nft *nft, struct nft_report *report, struct err *err)
+{
+	int result;
+
+	nft->filter_due = false;
+	if (!nft->doubted && write_table(nft, false, report, err) == 0 && !nft->missed)
+		return 0;
+	if (nft->missed)
+		firewall_doubt(nft->firewall);
+	nft->missed = false;
+	nft->doubted = true;
+	do {
+		result = read_and_write(nft, false, report, err);
+	} while ((result == -ENOENT || result == -EOPNOTSUPP) &&
+		 follow_parts(nft, nft_parts_find_missing(nft->nl, &nft->settings)));
+	/* -EPERM: another program owns the table */
+	if (result < 0 && result != -EPERM && !nft_filter_holds(&nft->filter))
+		result = read_and_write(nft, true, report, err);
+	if (nft->missed)
+		nft->doubted = nft->filter_due = true;
+	return result;
+}
+
+int nft_pass(struct nft *nft, struct nft_report *ret, struct err *err)
+{
+	struct err refused = { 0 };
+	uint32_t generation = 0, reads = nft->reads;
+	int result;
+
+	*ret = (struct nft_report){ 0 };
+	nft->filter_due = false;
+	if (nft->want.n == 0)
+		return 0;
+	nft_listen(nft);
+	if (nft->audit && (nft_read_generation(nft->nl, &generation, &refused) < 0 ||
+			   generation != nft->generation))
+		doubt_everything(nft);
+	nft->audit = false;
+	result = change_table(nft, ret, &refused);
+	if (result == 0 && nft->reads == reads)
+		result =
+			nft_read_counters(nft->nl, nft->settings.filtering, &nft->counts, &refused);
+	memcpy(ret->dropped, nft->counts.packets, sizeof(ret->dropped));
+	ret->wanted = (uint32_t)nft->want.n;
+	for (enum nft_set set = 0; set < (nft->settings.filtering ? NFT_SETS : NFT_PODS6); set++)
+		ret->wanted += (uint32_t)nft->sets[set].keys.n;
+	ret->wanted += (uint32_t)nft->filter.objects.all.n;
+	if (result < 0) {
+		ret->sent = ret->added = 0;
+		return err_set(err, refused.code, "table inet weft: %s", refused.text);
+	}
+	ret->added = ret->added ? ret->wanted : 0;
+	ret->flowtable = nft_items_find(&nft->have, NFT_ITEM_FLOWTABLE, NFT_FLOWTABLE) != NULL;
+	ret->repaired = nft->repairs;
+	ret->read = nft->read;
+	nft->read = false;
+	nft->repairs = 0;
+	nft->settled = true;
+	tell_lacks(nft);
+	pass_firewall(nft, ret);
+	return 0;
+}
+
+void nft_troubles(const struct nft *nft, struct kernel_report *report)
+{
+	memcpy(report->lacks, nft->lacks, sizeof(report->lacks));
+	snprintf(report->firewall, sizeof(report->firewall), "%s", firewall_trouble(nft->firewall));
+	report->table_reads = nft->reads;
+}
+
+bool nft_has_narrowed(struct nft *nft)
+{
+	bool narrowed = nft->narrowed;
+
+	nft->narrowed = false;
+	return narrowed && nft->settings.filtering && nft_has_flowtable(&nft->settings);
+}
+
+int nft_tallies(struct nft *nft, struct nft_tally **ret, size_t *ret_n, struct err *err)
+{
+	return nft_read_tallies(nft->nl, ret, ret_n, err);
+}
+
+static int change_for_add(struct nft *nft, const char *what, const char *host_if, struct err *err)
+{
+	struct err refused = { 0 };
+
+	if (nft->want.n == 0)
+		return err_refuse(err, EAGAIN, "table inet weft is not set up yet: try again");
+	if (change_table(nft, &(struct nft_report){ 0 }, &refused) < 0)
+		return err_set(err, refused.code, "install the %s of %s: %s", what, host_if,
+			       refused.text);
+	nft->filter_due |= nft->read; /* a new flowtable needs a pass for its devices */
+	return 0;
+}
+
+int nft_open_ports(struct nft *nft, const char *host_if, struct err *err)
+{
+	if (change_for_add(nft, "hostPorts", host_if, err) < 0)
+		return -err->code;
+	return nft_ports_check_parts(&nft->settings, err);
+}
+
+/* Any failure counts: a host end that is in no map is closed. */
+static int allow_with_filter(struct nft *nft, const char *host_if, uint32_t ip, struct err *err)
+{
+	nft_want_pod(nft, host_if, ip, true);
+	nft_filter_note_add(&nft->filter, host_if);
+	if (change_for_add(nft, "policies", host_if, err) < 0)
+		return -err->code;
+	if (nft->settings.lacks[NFT_PART_CONNTRACK] && nft_filter_isolates(&nft->filter, host_if))
+		return err_refuse(err, EOPNOTSUPP,
+				  "a policy selects this pod, and the kernel lacks nf_conntrack: "
+				  "run 'modprobe -a nf_conntrack nft_ct'");
+	return 0;
+}
+
+int nft_allow_pod(struct nft *nft, const char *host_if, uint32_t ip, struct err *err)
+{
+	struct netlink_batch batch;
+	struct nft_list list = { .batch = &batch,
+				 .what = NFT_MSG_NEWSETELEM,
+				 .set = &nft_sets[NFT_PODS] };
+	struct err refused = { 0 };
+	uint8_t key[NFT_KEY_MAX];
+	int result;
+
+	if (nft->settings.filtering || nft->filter.objects.filter.needed)
+		return allow_with_filter(nft, host_if, ip, err);
+	nft_key_of_pod(key, host_if, ip_from4(ip));
+	nft_begin(&batch, nft->nl);
+	nft_put_element(&list, key);
+	result = nft_commit(&batch, &refused);
+	if (result == 0)
+		nft_elements_note_added(&nft->sets[NFT_PODS], key);
+	if (result == 0 || result == -ENOENT)
+		return 0;
+	return err_set(err, refused.code, "allow %s to use its address: %s", host_if, refused.text);
+}

@@ -1,0 +1,111 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * Maintains the nftables table `inet weft` over netlink. dataplane/dataplane.c states what it wants
+ * and runs the passes; dataplane/veth.c allows a new pod's address.
+ *
+ * This module remembers what it wants and what it wrote. A pass sends the difference as one
+ * transaction, so no packet meets half of it, and costs what changed. The table is read only at the
+ * start, after a notification about it, after lost notifications or a rejected transaction, and for
+ * an audit. Other programs' commits to their own tables cost no reading.
+ *
+ * rules.c defines the table. diff.c compares its chains, sets and counters, elements.c
+ * the elements. nft/dump.c and nft/batch.c speak netlink, and features.c finds missing modules.
+ * policy.c adds the chains and sets of network policy, which come and go.
+ * hostport.c has the maps and rules for hostPorts.
+ * A pass also attends to other programs' forward chains (firewall/firewall.h).
+ */
+#include "base/err.h"
+#include "core/api/action.h"
+#include "core/api/event.h"
+#include "io/netlink/netlink.h"
+#include "io/ruleset/schema.h"
+
+struct log;
+struct nft;
+struct port_ways;
+
+struct nft_report {
+	uint32_t wanted;   /* chains, rules, sets, counters and elements */
+	uint32_t added;    /* of them, when the table is new */
+	uint32_t sent;     /* messages that changed something */
+	uint32_t repaired; /* changes by other programs, all logged */
+	uint32_t reopened; /* other programs' chains in which our rules were restored */
+	bool read;         /* the table was read, or got a new flowtable, since the last pass */
+	bool flowtable;    /* NFT_FLOWTABLE exists; it may be new if `sent` > 0 */
+	uint64_t dropped[DROP_REASONS]; /* packets, since the table was first made */
+};
+
+/* Borrows all three. `monitor` listens to NFNLGRP_NFTABLES; NULL: only audits notice changes. */
+struct nft *nft_new(struct log *log, struct netlink *nl, struct netlink *monitor);
+void nft_free(struct nft *nft);
+
+/* ---- the want, for the next pass */
+
+/* Takes the settings; neither pods nor peers. Cheap if they are as before. */
+void nft_want(struct nft *nft, const struct forward *forward);
+
+/* An address for NFT_MEMBERS or NFT_MUTED. While the peers are not known, none is removed. */
+void nft_want_member(struct nft *nft, enum nft_set set, struct ip ip, bool wanted);
+/* Likewise a MAC that may send pods' packets without the tunnel; zero is ignored. */
+void nft_want_card(struct nft *nft, const struct mac *card, bool wanted);
+/* Likewise blocks that only WireGuard may carry. */
+void nft_want_sealed(struct nft *nft, struct prefix run, bool wanted);
+void nft_forget_members(struct nft *nft); /* and cards, and sealed blocks */
+
+/* A host end and the address that it may send from. */
+void nft_want_pod(struct nft *nft, const char *host_if, uint32_t ip, bool wanted);
+void nft_forget_pods(struct nft *nft);
+
+/* All hostPorts. This makes nft_filter_is_due(), too. */
+void nft_want_ports(struct nft *nft, const struct port_ways *ways);
+
+/* Notes a device whose forwarding we switch on, in the table's set `opened`, where a later reset
+ * finds it. */
+void nft_remember_opened(struct nft *nft, const char *dev);
+
+/* Follows the filter's changes, and keeps its functions for later passes. */
+void nft_want_filter(struct nft *nft, const struct filter *filter);
+/* True until a transaction has tried to bring these changes into the kernel. */
+bool nft_filter_is_due(const struct nft *nft);
+
+/* Makes the next pass replace the flowtable, so that the rules judge its flows again. */
+void nft_renew_flowtable(struct nft *nft);
+
+/* ---- the kernel */
+
+/* Reads pending notifications without waiting. True: a pass is needed. */
+bool nft_listen(struct nft *nft);
+
+/* Makes the next pass read the table, if any program has committed since the last reading. */
+void nft_audit(struct nft *nft);
+
+/* Call every NFT_TICK_MS: looks for new modules, and at firewalls. True: a pass is needed. */
+enum { NFT_TICK_MS = 10000 };
+bool nft_tick(struct nft *nft);
+
+/* On failure, and before the first nft_want(), the table stays as it is. */
+int nft_pass(struct nft *nft, struct nft_report *ret, struct err *err);
+
+/* True once after the rules have changed so that they may refuse a flow in the flowtable. */
+bool nft_has_narrowed(struct nft *nft);
+
+/* Packets that the rules have judged, while some chain uses the counter. */
+struct nft_tally {
+	bool refused;
+	uint64_t id; /* of the chain that has refused, or of the policy that has allowed */
+	uint64_t packets, bytes;
+};
+
+/* The caller frees the array, after a failure too. */
+int nft_tallies(struct nft *nft, struct nft_tally **ret, size_t *ret_n, struct err *err);
+
+/* Sets the report's `lacks`, `firewall` and `table_reads`. */
+void nft_troubles(const struct nft *nft, struct kernel_report *report);
+
+/* Allows a pod's address at once; the next pass removes it unless it is wanted by then. While the
+ * filter is needed, the same transaction has all pending changes. Else this succeeds without a
+ * table, too: then nothing is blocked, and the next pass restores everything. */
+int nft_allow_pod(struct nft *nft, const char *host_if, uint32_t ip, struct err *err);
+/* Brings all pending changes into the kernel, for the ADD of a pod with hostPorts. */
+int nft_open_ports(struct nft *nft, const char *host_if, struct err *err);

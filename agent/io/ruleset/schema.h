@@ -1,0 +1,118 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * Defines the fixed chains, sets and counters of the table. Each is a row of a table, and may
+ * depend on the settings. rules.h has their rules, policy.h the objects that come and go.
+ */
+#include "core/api/action.h"
+#include "core/api/event.h"
+#include "io/nft/expr.h"
+
+#define NFT_TABLE     "weft"
+#define NFT_FLOWTABLE "fast"
+
+enum nft_set {
+	NFT_MEMBERS,  /* underlay addresses that may send VXLAN */
+	NFT_MEMBERS6, /* the same of IPv6 */
+	NFT_MUTED,    /* those of them that only sealed peers have: they may not */
+	NFT_MUTED6,
+	NFT_CARDS,  /* MACs that may send pods' packets without the tunnel */
+	NFT_SEALED, /* blocks that only WireGuard may carry */
+	NFT_SEALED6,
+	NFT_PODS,   /* host end . address that it may send from */
+	NFT_OPENED, /* devices whose forwarding we switched on */
+	NFT_PORTS,  /* protocol . port where agents and tunnels listen */
+	/* Maps from the node's address . protocol . port to a pod's address . port. */
+	NFT_HOST_PORTS,
+	NFT_HOST_PORTS6,
+	NFT_PODS6, /* host end . its pod's IPv6 address */
+	/* Maps from a host end to its chain (rules_policy.h), for packets of the side that began a
+	 * flow and for answers. */
+	NFT_INGRESS,
+	NFT_EGRESS,
+	NFT_INGRESS_BACK,
+	NFT_EGRESS_BACK,
+	NFT_SETS
+};
+
+enum { NFT_MAPS = NFT_SETS - NFT_INGRESS };
+
+enum {
+	NFT_KEY_MAX = 44, /* with a map's data */
+};
+
+/* nft's numbers of types and of byte orders (its include/datatype.h); a concatenation has six bits
+ * for the type of each part. */
+enum {
+	TYPE_IPADDR = 7,
+	TYPE_IP6ADDR = 8,
+	TYPE_ETHER = 9,
+	TYPE_PROTO = 12,
+	TYPE_PORT = 13,
+	TYPE_IFNAME = 41,
+	TYPE_BITS = 6,
+};
+enum { ORDER_MIXED, ORDER_HOST, ORDER_NETWORK };
+
+/* The settings that rows depend on. */
+struct nft_settings {
+	char tunnel[IFNAME_LEN_MAX + 1];
+	uint16_t port;                  /* VXLAN's; 0: not known yet */
+	uint16_t peer_port;             /* TCP */
+	struct ip local_ip;             /* the underlay's; none: not known yet */
+	uint32_t underlay;              /* index of its device; 0: not known yet */
+	uint32_t node_ip;               /* in the range; 0: not known */
+	struct ip node_ip6;             /* or none */
+	struct ip_prefix range, range6; /* the second has length 0 without IPv6 */
+	struct prefix48 prefix6;
+	bool masquerade, masquerade_nodes;
+	bool peers_known, open_forward;
+	uint32_t card; /* index of the device with direct routes; 0: none */
+	bool lanes;    /* there are WireGuard devices beside the tunnel, or should be */
+	uint16_t wg_ports[WG_DEVICES]; /* 0 without them */
+	bool flowtable;                /* make NFT_FLOWTABLE, without devices */
+	bool filtering;                /* some pod has a chain; ruleset.c finds this out */
+	bool host_ports;               /* some pod has one; likewise */
+	bool lacks[NFT_PARTS];         /* likewise */
+};
+
+/* What happens to an element that the kernel has and nobody wants. */
+enum nft_extra {
+	NFT_EXTRA_REMOVED,
+	NFT_EXTRA_WAITS,   /* it stays until the peers are known */
+	NFT_EXTRA_ADOPTED, /* it is wanted from then on: the set is our memory across restarts */
+};
+
+struct nft_set_kind {
+	const char *name;
+	/* nft's own numbers, so that `nft list` can print it */
+	uint32_t key_type, key_len, key_order;
+	enum nft_extra extra;
+	bool (*wanted)(const struct nft_settings *settings); /* NULL: always */
+	uint32_t size;  /* at most so many elements; 0: the kernel lets the set grow */
+	uint32_t flags; /* NFT_SET_MAP: to verdicts, unless it has data */
+	uint32_t data_type, data_len;
+};
+
+struct nft_chain_kind {
+	const char *name;
+	const char *type; /* NULL: only jumped to */
+	uint32_t hook;
+	int32_t priority;
+	/* NULL: always. The rules of an unwanted chain are left out. */
+	bool (*wanted)(const struct nft_settings *settings);
+};
+
+extern const struct nft_set_kind nft_sets[NFT_SETS];
+extern const struct nft_chain_kind nft_chains[]; /* ends with a row without a name */
+extern const char *const nft_counters[DROP_REASONS];
+
+/* Sets all but `filtering`, `host_ports` and `lacks`. */
+void nft_settings_fill(struct nft_settings *settings, const struct forward *forward);
+
+/* The IPv6 address of a pod or node in the range; none without IPv6. */
+struct ip nft_twin(const struct nft_settings *settings, uint32_t ip);
+bool nft_has_card(const struct nft_settings *settings);
+bool nft_has_flowtable(const struct nft_settings *settings);
+/* Does this kernel end an offloaded flow when its route changes? */
+bool nft_offload_is_safe(void);

@@ -1,0 +1,258 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include <netinet/in.h> /* before the kernel's own */
+
+#include "io/trace/nftrace.h"
+
+#include <linux/netfilter.h>
+#include <linux/netfilter/nf_tables_compat.h>
+#include <net/if.h>
+#include <stdio.h>
+
+#include "io/firewall/eval.h"
+#include "io/netlink/attr.h"
+#include "io/nft/batch.h"
+#include "io/nft/dump.h"
+#include "io/nft/names.h"
+#include "io/trace/nftrace_rules.h"
+#include "io/trace/print.h"
+
+enum { DATAGRAMS_MAX = 2048 }; /* in one call */
+
+struct report {
+	const struct nlmsghdr *message;
+	const struct nlattr *at[NFTA_TRACE_POLICY + 1];
+	char table[FIREWALL_NAME_MAX + 1], chain[FIREWALL_NAME_MAX + 1];
+};
+
+int nft_watch_open(struct nft_watch *watch, const struct want_watch *want, struct err *err)
+{
+	static const int group = NFNLGRP_NFTRACE;
+	int result;
+
+	*watch = (struct nft_watch){ .nl = NETLINK_CLOSED, .reports = NETLINK_CLOSED };
+	watch->legacy = firewall_legacy_has(FIREWALL_V4, "") ||
+			firewall_legacy_has(FIREWALL_V6, "");
+	result = netlink_open(&watch->reports, NETLINK_NETFILTER, err);
+	if (result == 0)
+		result = netlink_subscribe(&watch->reports, 1, &group, err);
+	if (result == 0)
+		result = netlink_open(&watch->nl, NETLINK_NETFILTER, err);
+	if (result == 0)
+		result = nft_watch_install(&watch->nl, want, err);
+	if (result < 0) {
+		netlink_close(&watch->nl);
+		netlink_close(&watch->reports);
+	}
+	return result;
+}
+
+void nft_watch_close(struct nft_watch *watch)
+{
+	nft_watch_sweep(&watch->nl);
+	netlink_close(&watch->nl);
+	netlink_close(&watch->reports);
+}
+
+/* ---- parts of a report */
+
+static void append_header(struct nft_watch_header *header, const struct nlattr *attr)
+{
+	size_t len = attr ? mnl_attr_get_payload_len(attr) : 0;
+
+	if (len == 0 || len > sizeof(header->data) - header->len)
+		return;
+	memcpy(header->data + header->len, mnl_attr_get_payload(attr), len);
+	header->len += len;
+}
+
+/* Only the first report from each base chain has the headers. */
+static void read_header(const struct report *report, struct nft_watch_header *header)
+{
+	if (!report->at[NFTA_TRACE_NETWORK_HEADER])
+		return;
+	header->len = 0;
+	append_header(header, report->at[NFTA_TRACE_NETWORK_HEADER]);
+	append_header(header, report->at[NFTA_TRACE_TRANSPORT_HEADER]);
+}
+
+static void read_device(const struct nlattr *attr, char name[static IF_NAMESIZE])
+{
+	uint32_t index = attr_be32(attr, 0);
+
+	if (index && !if_indextoname(index, name))
+		snprintf(name, IF_NAMESIZE, "#%u", index);
+}
+
+/* Some kernels report the end of a chain as a rule without a handle. */
+static bool is_rule(const struct report *report)
+{
+	return attr_be32(report->at[NFTA_TRACE_TYPE], 0) == NFT_TRACETYPE_RULE &&
+	       report->at[NFTA_TRACE_RULE_HANDLE];
+}
+
+static bool is_drop(const struct report *report)
+{
+	const struct nlattr *verdict[NFTA_VERDICT_CODE + 1];
+	uint32_t code;
+
+	attr_nested(report->at[NFTA_TRACE_VERDICT], verdict, NFTA_VERDICT_CODE + 1);
+	code = attr_be32(report->at[NFTA_TRACE_POLICY],
+			 attr_be32(verdict[NFTA_VERDICT_CODE], NF_ACCEPT));
+	return (code & NF_VERDICT_MASK) == NF_DROP;
+}
+
+/* iptables-nft has its comments in a match. */
+static void take_rule(void *arg, const struct nlmsghdr *message)
+{
+	const struct nlattr *at[NFTA_RULE_USERDATA + 1];
+	struct firewall_expr expr = { 0 };
+	struct nft_followed *followed = arg;
+	struct sighting *seen = &followed->sighting;
+	char match[16];
+
+	attr_table(message, sizeof(struct nfgenmsg), at, NFTA_RULE_USERDATA + 1);
+	nft_words_of_rule(seen->rule, at[NFTA_RULE_EXPRESSIONS], followed->last.data[0] >> 4 == 6);
+	nft_read_comment(at[NFTA_RULE_USERDATA], seen->comment, sizeof(seen->comment));
+	while (firewall_expr_next(at[NFTA_RULE_EXPRESSIONS], &expr)) {
+		attr_text(expr.at[NFTA_MATCH_NAME], match, sizeof(match));
+		if (strcmp(expr.name, "match") == 0 && strcmp(match, "comment") == 0)
+			attr_text(expr.at[NFTA_MATCH_INFO], seen->comment, sizeof(seen->comment));
+	}
+}
+
+static void ask_for_rule(struct netlink *nl, const struct report *report,
+			 struct nft_followed *followed)
+{
+	uint32_t buffer[FIREWALL_NAME_MAX] = { 0 };
+	struct nlmsghdr *request =
+		nft_request(buffer, NFT_MSG_GETRULE, nft_family(report->message));
+
+	mnl_attr_put_strz(request, NFTA_RULE_TABLE, report->table);
+	mnl_attr_put_strz(request, NFTA_RULE_CHAIN, report->chain);
+	attr_put_be64(request, NFTA_RULE_HANDLE, followed->sighting.handle);
+	(void)netlink_ask(nl, request, take_rule, followed, &(struct err){ 0 });
+}
+
+static void note_drop(struct nft_watch *watch, const struct report *report,
+		      struct nft_followed *followed)
+{
+	static const char *const families[] = {
+		[NFPROTO_INET] = "inet",     [NFPROTO_IPV4] = "ip",  [NFPROTO_NETDEV] = "netdev",
+		[NFPROTO_BRIDGE] = "bridge", [NFPROTO_IPV6] = "ip6",
+	};
+	struct sighting *seen = &followed->sighting;
+	uint8_t family = nft_family(report->message);
+	struct nft_name name;
+
+	seen->fate = FATE_DROPPED;
+	memcpy(seen->out, followed->out, sizeof(seen->out));
+	if (family <= NFPROTO_IPV6 && families[family])
+		snprintf(seen->family, sizeof(seen->family), "%s", families[family]);
+	attr_text(report->at[NFTA_TRACE_TABLE], seen->table, sizeof(seen->table));
+	attr_text(report->at[NFTA_TRACE_CHAIN], seen->chain, sizeof(seen->chain));
+	if (!report->at[NFTA_TRACE_POLICY])
+		seen->handle = attr_be64(report->at[NFTA_TRACE_RULE_HANDLE], 0);
+	if (seen->handle)
+		ask_for_rule(&watch->nl, report, followed);
+	if (nft_is_ours(report->message) && nft_name_parse(report->chain, &name) &&
+	    name.role < NFT_ROLE_PEERS) {
+		followed->chain = name.id;
+		followed->direction = (enum direction)((int)name.role % DIRECTIONS);
+	}
+}
+
+/* A disabled ufw leaves its chains behind, but no longer jumps to those of the user. */
+static void note_chain(const struct report *report, struct nft_followed *followed)
+{
+	const struct nlattr *verdict[NFTA_VERDICT_CHAIN + 1];
+	struct sighting *seen = &followed->sighting;
+	char target[sizeof("ufw6-user-")];
+
+	if (report->at[NFTA_TRACE_NETWORK_HEADER]) {
+		attr_text(report->at[NFTA_TRACE_CHAIN], seen->base_chain, sizeof(seen->base_chain));
+		seen->met_ufw = false;
+		followed->out[0] = '\0';
+		read_device(report->at[NFTA_TRACE_OIF], followed->out);
+	}
+	attr_nested(report->at[NFTA_TRACE_VERDICT], verdict, NFTA_VERDICT_CHAIN + 1);
+	attr_text(verdict[NFTA_VERDICT_CHAIN], target, sizeof(target));
+	seen->met_ufw |= strncmp(target, "ufw", 3) == 0 && strstr(target, "-user-");
+}
+
+/* ---- packets */
+
+/* A packet without an end so far gives way to the next one. A packet may keep its id inside the
+ * tunnel packet. */
+static void note_mark(const struct report *report, uint32_t id, struct nft_followed *followed,
+		      struct nft_followed *other)
+{
+	if (other->id == id)
+		other->id = 0;
+	if (followed->sighting.fate > FATE_SEEN || followed->id == id)
+		return;
+	*followed = (struct nft_followed){ .id = id, .sighting.fate = FATE_SEEN };
+	read_device(report->at[NFTA_TRACE_IIF], followed->sighting.in);
+	read_header(report, &followed->first);
+	followed->last = followed->first;
+}
+
+/* The only rule of a last chain matches answers, which say nothing about a new connection. A packet
+ * that leaves by lo has prerouting and input before it. */
+static void note_last_chain(const struct report *report, enum nft_watch_role role,
+			    struct nft_followed *followed)
+{
+	char out[IF_NAMESIZE] = "";
+
+	read_device(report->at[NFTA_TRACE_OIF], out);
+	if (is_rule(report)) {
+		*followed = (struct nft_followed){ 0 };
+	} else if (role == NFT_WATCH_LOCAL || (*out && strcmp(out, "lo") != 0)) {
+		followed->sighting.fate = role == NFT_WATCH_LEFT ? FATE_LEFT : FATE_LOCAL;
+		memcpy(followed->sighting.out, out, sizeof(out));
+	}
+}
+
+static void take_report(struct nft_watch *watch, const struct nlmsghdr *message)
+{
+	struct report report = { message };
+	enum nft_watch_role role = NFT_WATCH_NONE;
+	struct nft_followed *followed;
+	uint32_t id;
+
+	attr_table(message, sizeof(struct nfgenmsg), report.at, NFTA_TRACE_POLICY + 1);
+	attr_text(report.at[NFTA_TRACE_TABLE], report.table, sizeof(report.table));
+	attr_text(report.at[NFTA_TRACE_CHAIN], report.chain, sizeof(report.chain));
+	id = attr_u32(report.at[NFTA_TRACE_ID], 0);
+	if (nft_family(message) == NFPROTO_INET && strcmp(report.table, NFT_WATCH_TABLE) == 0)
+		role = nft_watch_role_of(report.chain);
+	if (is_rule(&report) && role == NFT_WATCH_PACKET)
+		note_mark(&report, id, &watch->packet, &watch->tunnel);
+	if (is_rule(&report) && role == NFT_WATCH_TUNNEL)
+		note_mark(&report, id, &watch->tunnel, &watch->packet);
+	followed = id == watch->tunnel.id ? &watch->tunnel : &watch->packet;
+	if (id != followed->id || followed->sighting.fate != FATE_SEEN)
+		return;
+	read_header(&report, &followed->last);
+	note_chain(&report, followed);
+	if (is_drop(&report))
+		note_drop(watch, &report, followed);
+	else if (role == NFT_WATCH_LEFT || role == NFT_WATCH_LOCAL)
+		note_last_chain(&report, role, followed);
+}
+
+bool nft_watch_read(struct nft_watch *watch)
+{
+	for (int i = 0; i < DATAGRAMS_MAX; i++) {
+		const struct nlmsghdr *message = (const void *)watch->reports.buffer;
+		ssize_t got = netlink_receive(&watch->reports);
+		int left = got > 0 ? (int)got : 0;
+
+		if (got == 0)
+			return true;
+		watch->lossy |= got < 0;
+		for (; mnl_nlmsg_ok(message, left); message = mnl_nlmsg_next(message, &left))
+			if (message->nlmsg_type == NFT_TYPE(NFT_MSG_TRACE))
+				take_report(watch, message);
+	}
+	return false;
+}

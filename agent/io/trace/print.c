@@ -1,0 +1,374 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* nft and iptables-nft write each condition as a load, perhaps a mask, and a comparison. So one
+ * loaded value is remembered, whatever its register. */
+#include <netinet/in.h> /* before the kernel's own */
+
+#include "io/trace/print.h"
+
+#include <linux/netfilter.h>
+#include <linux/netfilter/nf_tables.h>
+#include <linux/netfilter/nf_tables_compat.h>
+#include <linux/netfilter/xt_tcpudp.h>
+#include <stdarg.h>
+#include <stdio.h>
+
+#include "base/text.h"
+#include "io/firewall/chain.h"
+#include "io/netlink/attr.h"
+
+#define UNKNOWN "..."
+
+enum type {
+	TYPE_UNKNOWN,
+	TYPE_FAMILY,
+	TYPE_DEVICE,
+	TYPE_PROTOCOL,
+	TYPE_IP,
+	TYPE_PORT,
+	TYPE_STATE,
+	TYPE_LENGTH,
+	TYPE_LENGTH_BE,
+};
+
+struct value {
+	size_t len;    /* 0: none, or too long */
+	uint8_t b[17]; /* zero behind `len` */
+};
+
+struct wording {
+	char *text;
+	bool six;
+	/* What was loaded last. */
+	enum type type;
+	const char *name;
+	struct value mask;
+	const char *protocol; /* that the rule has required, or NULL */
+	bool protocol_due;    /* no word has said so yet */
+};
+
+__attribute__((format(printf, 2, 3))) static void add_word(struct wording *w, const char *format,
+							   ...)
+{
+	size_t len = strlen(w->text), room = WATCH_RULE_MAX + 1 - len;
+	char word[WATCH_RULE_MAX + 1];
+	va_list args;
+
+	va_start(args, format);
+	vsnprintf(word, sizeof(word), format, args);
+	va_end(args);
+	if ((size_t)snprintf(w->text + len, room, "%s%s", len ? " " : "", word) >= room)
+		strcpy(w->text + WATCH_RULE_MAX - strlen(UNKNOWN), UNKNOWN);
+}
+
+static void add_unknown(struct wording *w)
+{
+	size_t len = strlen(w->text);
+
+	w->type = TYPE_UNKNOWN;
+	if (len < strlen(UNKNOWN) || strcmp(w->text + len - strlen(UNKNOWN), UNKNOWN) != 0)
+		add_word(w, UNKNOWN);
+}
+
+static struct value value_of(const struct nlattr *nest)
+{
+	const struct nlattr *at[NFTA_DATA_VALUE + 1];
+	struct value value = { 0 };
+	size_t len;
+
+	attr_nested(nest, at, NFTA_DATA_VALUE + 1);
+	len = at[NFTA_DATA_VALUE] ? mnl_attr_get_payload_len(at[NFTA_DATA_VALUE]) : 0;
+	if (len < sizeof(value.b) && attr_copy(at[NFTA_DATA_VALUE], value.b, len))
+		value.len = len;
+	return value;
+}
+
+static unsigned port_of(const struct value *value)
+{
+	return value->b[0] * 256u + value->b[1];
+}
+
+/* ---- loads */
+
+static void note_load(struct wording *w, enum type type, const char *name)
+{
+	w->type = type;
+	w->name = name;
+	w->mask.len = 0;
+	if (type == TYPE_UNKNOWN)
+		add_unknown(w);
+}
+
+static void word_meta(struct wording *w, const struct nlattr *const *at)
+{
+	uint32_t key = attr_be32(at[NFTA_META_KEY], UINT32_MAX);
+
+	if (key == NFT_META_IIFNAME || key == NFT_META_OIFNAME)
+		note_load(w, TYPE_DEVICE, key == NFT_META_IIFNAME ? "iifname" : "oifname");
+	else if (key == NFT_META_L4PROTO)
+		note_load(w, TYPE_PROTOCOL, "meta l4proto");
+	else if (key == NFT_META_LEN)
+		note_load(w, TYPE_LENGTH, "meta length");
+	else
+		note_load(w, key == NFT_META_NFPROTO ? TYPE_FAMILY : TYPE_UNKNOWN, "meta nfproto");
+}
+
+static void word_payload(struct wording *w, const struct nlattr *const *at)
+{
+	uint32_t base = attr_be32(at[NFTA_PAYLOAD_BASE], UINT32_MAX);
+	uint32_t offset = attr_be32(at[NFTA_PAYLOAD_OFFSET], 0);
+	uint32_t len = attr_be32(at[NFTA_PAYLOAD_LEN], 0);
+	bool network = base == NFT_PAYLOAD_NETWORK_HEADER && len <= (w->six ? 16 : 4);
+
+	if (base == NFT_PAYLOAD_TRANSPORT_HEADER && len == 2 && (offset == 0 || offset == 2))
+		note_load(w, TYPE_PORT, offset ? "dport" : "sport");
+	else if (network && offset == (w->six ? 8 : 12))
+		note_load(w, TYPE_IP, w->six ? "ip6 saddr" : "ip saddr");
+	else if (network && offset == (w->six ? 24 : 16))
+		note_load(w, TYPE_IP, w->six ? "ip6 daddr" : "ip daddr");
+	else if (network && offset == (w->six ? 6 : 9) && len == 1)
+		note_load(w, TYPE_PROTOCOL, "meta l4proto");
+	else
+		note_load(w, TYPE_UNKNOWN, "");
+}
+
+static void word_ct(struct wording *w, const struct nlattr *const *at)
+{
+	note_load(w,
+		  attr_be32(at[NFTA_CT_KEY], UINT32_MAX) == NFT_CT_STATE ? TYPE_STATE
+									 : TYPE_UNKNOWN,
+		  "ct state");
+}
+
+static void word_bitwise(struct wording *w, const struct nlattr *const *at)
+{
+	w->mask = value_of(at[NFTA_BITWISE_MASK]);
+	if (w->mask.len == 0 || (w->type != TYPE_IP && w->type != TYPE_STATE))
+		add_unknown(w);
+}
+
+/* It precedes an ordered comparison of a number in the host's order. */
+static void word_byteorder(struct wording *w, const struct nlattr *const *at)
+{
+	(void)at;
+	note_load(w, w->type == TYPE_LENGTH ? TYPE_LENGTH_BE : TYPE_UNKNOWN, w->name);
+}
+
+/* ---- conditions */
+
+static void add_subject(struct wording *w)
+{
+	if (w->type == TYPE_PORT) {
+		add_word(w, "%s", w->protocol ? w->protocol : "th");
+		w->protocol_due = false;
+	}
+	add_word(w, "%s", w->name);
+}
+
+/* A prefix of whole bytes is a shorter load. */
+static void add_address(struct wording *w, const struct value *value)
+{
+	size_t ip_len = w->six ? 16 : 4, bits = w->mask.len ? 0 : value->len * 8;
+	const char *ip = text_ip(TEXT_BUF(IP), value->b, ip_len);
+
+	for (size_t i = 0; i < w->mask.len; i++)
+		bits += (size_t)__builtin_popcount(w->mask.b[i]);
+	if (bits == ip_len * 8)
+		add_word(w, "%s", ip);
+	else
+		add_word(w, "%s/%zu", ip, bits);
+}
+
+static void add_states(struct wording *w, const struct value *value)
+{
+	static const char *const names[] = { "invalid", "established", "related",
+					     "new", [6] = "untracked" };
+	char list[64] = "";
+	uint32_t states;
+
+	memcpy(&states, w->mask.len ? w->mask.b : value->b, sizeof(states));
+	for (size_t bit = 0; bit < sizeof(names) / sizeof(names[0]); bit++)
+		if (names[bit] && (states >> bit & 1))
+			strcat(strcat(list, *list ? "," : ""), names[bit]);
+	add_word(w, "%s", list);
+}
+
+static void add_length(struct wording *w, const struct value *value)
+{
+	uint32_t length;
+
+	memcpy(&length, value->b, sizeof(length));
+	add_word(w, "%u", w->type == TYPE_LENGTH_BE ? ntohl(length) : length);
+}
+
+static const char *protocol_word(uint8_t number)
+{
+	return number == IPPROTO_TCP    ? "tcp"
+	       : number == IPPROTO_UDP  ? "udp"
+	       : number == IPPROTO_ICMP ? "icmp"
+					: NULL;
+}
+
+static void word_cmp(struct wording *w, const struct nlattr *const *at)
+{
+	static const char *const signs[] = { "==", "!=", "<", "<=", ">", ">=" };
+	uint32_t op = attr_be32(at[NFTA_CMP_OP], UINT32_MAX);
+	struct value value = value_of(at[NFTA_CMP_DATA]);
+
+	if (w->type == TYPE_FAMILY)
+		return;
+	if (w->type == TYPE_PROTOCOL && op == NFT_CMP_EQ && protocol_word(value.b[0])) {
+		w->protocol = protocol_word(value.b[0]);
+		w->protocol_due = true;
+		return;
+	}
+	if (w->type == TYPE_UNKNOWN || value.len == 0 || op > NFT_CMP_GTE) {
+		add_unknown(w);
+		return;
+	}
+	add_subject(w);
+	if (w->type == TYPE_STATE && w->mask.len > 0) /* the masked bits are compared with 0 */
+		op = op == NFT_CMP_NEQ ? NFT_CMP_EQ : NFT_CMP_NEQ;
+	if (op != NFT_CMP_EQ)
+		add_word(w, "%s", signs[op]);
+	if (w->type == TYPE_DEVICE)
+		add_word(w, "\"%s%s\"", (const char *)value.b, value.b[value.len - 1] ? "*" : "");
+	else if (w->type == TYPE_IP)
+		add_address(w, &value);
+	else if (w->type == TYPE_STATE)
+		add_states(w, &value);
+	else if (w->type == TYPE_LENGTH || w->type == TYPE_LENGTH_BE)
+		add_length(w, &value);
+	else
+		add_word(w, "%u", w->type == TYPE_PORT ? port_of(&value) : value.b[0]);
+}
+
+static void word_range(struct wording *w, const struct nlattr *const *at)
+{
+	struct value from = value_of(at[NFTA_RANGE_FROM_DATA]),
+		     to = value_of(at[NFTA_RANGE_TO_DATA]);
+
+	if (w->type != TYPE_PORT) {
+		add_unknown(w);
+		return;
+	}
+	add_subject(w);
+	add_word(w, "%s%u-%u", attr_be32(at[NFTA_RANGE_OP], 0) == NFT_RANGE_NEQ ? "!= " : "",
+		 port_of(&from), port_of(&to));
+}
+
+static void word_lookup(struct wording *w, const struct nlattr *const *at)
+{
+	char set[WATCH_NAME_MAX + 1];
+
+	attr_text(at[NFTA_LOOKUP_SET], set, sizeof(set));
+	if (w->type != TYPE_UNKNOWN)
+		add_subject(w);
+	if (attr_be32(at[NFTA_LOOKUP_FLAGS], 0) & NFT_LOOKUP_F_INV)
+		add_word(w, "!=");
+	if (at[NFTA_LOOKUP_DREG])
+		add_word(w, "vmap");
+	if (strncmp(set, "__", 2) == 0)
+		add_word(w, "{ " UNKNOWN " }");
+	else
+		add_word(w, "@%s", set);
+}
+
+/* ---- iptables' extensions */
+
+static void add_ports(struct wording *w, const char *name, const uint16_t ports[2], bool inverted)
+{
+	if (ports[0] == 0 && ports[1] == UINT16_MAX)
+		return;
+	note_load(w, TYPE_PORT, name);
+	add_subject(w);
+	if (ports[0] == ports[1])
+		add_word(w, "%s%u", inverted ? "!= " : "", ports[0]);
+	else
+		add_word(w, "%s%u-%u", inverted ? "!= " : "", ports[0], ports[1]);
+}
+
+static void word_match(struct wording *w, const struct nlattr *const *at)
+{
+	const struct nlattr *info = at[NFTA_MATCH_INFO];
+	struct xt_udp udp;
+	char name[32];
+
+	attr_text(at[NFTA_MATCH_NAME], name, sizeof(name));
+	if (strcmp(name, "udp") == 0 && info && mnl_attr_get_payload_len(info) >= sizeof(udp)) {
+		memcpy(&udp, mnl_attr_get_payload(info), sizeof(udp));
+		add_ports(w, "sport", udp.spts, udp.invflags & XT_UDP_INV_SRCPT);
+		add_ports(w, "dport", udp.dpts, udp.invflags & XT_UDP_INV_DSTPT);
+	} else if (strcmp(name, "comment") != 0) {
+		add_word(w, "-m %s " UNKNOWN, name);
+	}
+}
+
+/* ---- verdicts */
+
+static void add_verdict(struct wording *w, const char *verdict)
+{
+	if (w->protocol_due)
+		add_word(w, "meta l4proto %s", w->protocol);
+	w->protocol_due = false;
+	add_word(w, "%s", verdict);
+}
+
+static void word_immediate(struct wording *w, const struct nlattr *const *at)
+{
+	const struct nlattr *data[NFTA_DATA_VERDICT + 1], *verdict[NFTA_VERDICT_CODE + 1];
+
+	attr_nested(at[NFTA_IMMEDIATE_DATA], data, NFTA_DATA_VERDICT + 1);
+	attr_nested(data[NFTA_DATA_VERDICT], verdict, NFTA_VERDICT_CODE + 1);
+	if (attr_be32(verdict[NFTA_VERDICT_CODE], NF_ACCEPT) == NF_DROP)
+		add_verdict(w, "drop");
+	else
+		add_unknown(w);
+}
+
+static void word_reject(struct wording *w, const struct nlattr *const *at)
+{
+	(void)at;
+	add_verdict(w, "reject");
+}
+
+static void word_target(struct wording *w, const struct nlattr *const *at)
+{
+	char name[32];
+
+	attr_text(at[NFTA_TARGET_NAME], name, sizeof(name));
+	add_verdict(w, name);
+}
+
+static const struct {
+	const char *name;
+	void (*word)(struct wording *w, const struct nlattr *const *at); /* NULL: it is left out */
+} kinds[] = {
+	{ "meta", word_meta },     { "payload", word_payload },
+	{ "ct", word_ct },         { "bitwise", word_bitwise },
+	{ "cmp", word_cmp },       { "range", word_range },
+	{ "lookup", word_lookup }, { "match", word_match },
+	{ "reject", word_reject }, { "immediate", word_immediate },
+	{ "target", word_target }, { "counter", NULL },
+	{ "log", NULL },           { "byteorder", word_byteorder },
+};
+
+enum { N_KINDS = sizeof(kinds) / sizeof(kinds[0]) };
+
+void nft_words_of_rule(char ret[static WATCH_RULE_MAX + 1], const struct nlattr *expressions,
+		       bool six)
+{
+	struct wording wording = { .text = ret, .six = six };
+	struct firewall_expr expr = { 0 };
+
+	ret[0] = '\0';
+	while (firewall_expr_next(expressions, &expr)) {
+		size_t i = 0;
+
+		while (i < N_KINDS && strcmp(kinds[i].name, expr.name) != 0)
+			i++;
+		if (i == N_KINDS)
+			add_unknown(&wording);
+		else if (kinds[i].word)
+			kinds[i].word(&wording, expr.at);
+	}
+}

@@ -1,0 +1,142 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Weave's files. A symbolic link is removed, or left, but never followed. */
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "io/weave/pass.h"
+#include "log/log.h"
+
+static void report_failure(struct weave_sweep *sweep, const char *verb, const char *path,
+			   const char *name)
+{
+	struct err err;
+
+	err_set(&err, errno, "%s '%s%s%s'", verb, path, *name ? "/" : "", name);
+	weave_sweep_fail(sweep, &err, NULL);
+}
+
+static void sweep_file(struct weave_sweep *sweep, const struct weave_files *files, int dir,
+		       const char *path, const char *name)
+{
+	struct stat about;
+
+	if (fstatat(dir, name, &about, AT_SYMLINK_NOFOLLOW) < 0) {
+		if (errno != ENOENT)
+			report_failure(sweep, "check", path, name);
+	} else if (!S_ISREG(about.st_mode) && !(files->symlinks && S_ISLNK(about.st_mode))) {
+		if (sweep->removes)
+			log_line(sweep->log, LOG_WARN,
+				 "%s/%s is no regular file, so Weave has not made it -> it stays",
+				 path, name);
+	} else if (!sweep->removes || unlinkat(dir, name, 0) == 0) {
+		weave_sweep_note(sweep, "%s/%s", path, name);
+	} else if (errno != ENOENT) {
+		report_failure(sweep, "remove", path, name);
+	}
+}
+
+/* The runtime's directories are often symbolic links. Weave's own never is. */
+static int open_place(const struct weave_files *files, const char *path)
+{
+	return open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC |
+				  (files == &weave_databases ? O_NOFOLLOW : 0));
+}
+
+static void sweep_place(struct weave_sweep *sweep, const struct weave_files *files,
+			const char *path)
+{
+	int fd = open_place(files, path);
+	DIR *dir = fd < 0 ? NULL : fdopendir(fd);
+	const struct dirent *entry;
+
+	if (!dir) {
+		if (errno != ENOENT && errno != ENOTDIR && errno != ELOOP)
+			report_failure(sweep, "list", path, "");
+		if (fd >= 0)
+			close(fd);
+		return;
+	}
+	while ((entry = readdir(dir)))
+		if (weave_list_has_file(files, entry->d_name))
+			sweep_file(sweep, files, fd, path, entry->d_name);
+	closedir(dir);
+}
+
+static bool is_same_place(const char *one, const char *other)
+{
+	struct stat a, b;
+
+	return stat(one, &a) == 0 && stat(other, &b) == 0 && a.st_dev == b.st_dev &&
+	       a.st_ino == b.st_ino;
+}
+
+static void sweep_places(struct weave_sweep *sweep, const struct weave_files *files,
+			 const char *also)
+{
+	char path[PATH_MAX];
+
+	for (const char *const *dir = files->dirs; *dir; dir++) {
+		snprintf(path, sizeof(path), "%s%s", sweep->places->root, *dir);
+		if (!is_same_place(path, also))
+			sweep_place(sweep, files, path);
+	}
+	if (*also)
+		sweep_place(sweep, files, also);
+}
+
+void weave_sweep_conflists(struct weave_sweep *sweep)
+{
+	sweep_places(sweep, &weave_conflists, sweep->places->cni_conf_dir);
+}
+
+static void remove_state_dir(struct weave_sweep *sweep)
+{
+	char path[PATH_MAX];
+
+	snprintf(path, sizeof(path), "%s" WEAVE_STATE_DIR, sweep->places->root);
+	if (access(path, F_OK) < 0) /* rmdir() says EROFS before it looks */
+		return;
+	if (rmdir(path) == 0)
+		weave_sweep_note(sweep, "%s", path);
+	else if (errno == ENOTEMPTY || errno == EBUSY || errno == ENOTDIR)
+		log_line(sweep->log, LOG_WARN, "%s %s -> it stays", path,
+			 errno == ENOTEMPTY ? "holds files that are not Weave's"
+			 : errno == EBUSY   ? "is a mount"
+					    : "is a symbolic link or a file");
+	else if (errno != ENOENT)
+		report_failure(sweep, "remove", path, "");
+}
+
+void weave_sweep_files(struct weave_sweep *sweep)
+{
+	sweep_places(sweep, &weave_programs, sweep->places->cni_bin_dir);
+	sweep_places(sweep, &weave_databases, "");
+	if (sweep->removes)
+		remove_state_dir(sweep);
+}
+
+/* BoltDB holds flock() on its file. This shows a weaver with another WEAVE_HTTP_ADDR, and one that
+ * does not listen yet. */
+bool weave_database_is_locked(const struct weave_places *places)
+{
+	char path[PATH_MAX];
+	bool locked = false;
+
+	for (const char *const *name = weave_databases.names; *name && !locked; name++) {
+		int fd;
+
+		snprintf(path, sizeof(path), "%s" WEAVE_STATE_DIR "/%s", places->root, *name);
+		fd = open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+		if (fd < 0)
+			continue;
+		locked = flock(fd, LOCK_SH | LOCK_NB) < 0 && errno == EWOULDBLOCK;
+		close(fd);
+	}
+	return locked;
+}

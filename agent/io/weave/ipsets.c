@@ -1,0 +1,114 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Weave's ipsets. A set is never flushed: if another program's rule uses it, it stays whole. */
+#include <netinet/in.h> /* before the kernel's own */
+
+#include <errno.h>
+#include <linux/netfilter.h>
+#include <linux/netfilter/ipset/ip_set.h>
+#include <linux/netfilter/nfnetlink.h>
+#include <stdlib.h>
+
+#include "base/vec.h"
+#include "io/netlink/attr.h"
+#include "io/weave/pass.h"
+
+struct sets {
+	size_t n, cap;
+	char (*names)[IPSET_MAXNAMELEN];
+};
+
+#define SET_TYPE(command) ((uint16_t)(NFNL_SUBSYS_IPSET << 8 | (command)))
+
+static struct nlmsghdr *begin_request(struct nlmsghdr *request)
+{
+	((struct nfgenmsg *)mnl_nlmsg_get_payload(request))->nfgen_family = NFPROTO_IPV4;
+	mnl_attr_put_u8(request, IPSET_ATTR_PROTOCOL, IPSET_PROTOCOL_MIN);
+	return request;
+}
+
+static void take_set(void *arg, const struct nlmsghdr *message)
+{
+	const struct nlattr *at[IPSET_ATTR_SETNAME + 1];
+	struct sets *sets = arg;
+
+	sets->names = vec_reserve(sets->names, &sets->cap, sets->n + 1, sizeof(*sets->names));
+	attr_table(message, sizeof(struct nfgenmsg), at, IPSET_ATTR_SETNAME + 1);
+	attr_text(at[IPSET_ATTR_SETNAME], sets->names[sets->n], sizeof(*sets->names));
+	sets->n += weave_list_has_set(sets->names[sets->n]);
+}
+
+static void forget_sets(void *arg)
+{
+	((struct sets *)arg)->n = 0;
+}
+
+static int read_sets(struct netlink *nl, struct sets *sets, struct err *err)
+{
+	char buffer[64];
+	struct nlmsghdr *request = begin_request(
+		netlink_request(buffer, SET_TYPE(IPSET_CMD_LIST), sizeof(struct nfgenmsg)));
+	int result;
+
+	attr_put_be32(request, IPSET_ATTR_FLAGS | NLA_F_NET_BYTEORDER, IPSET_FLAG_LIST_SETNAME);
+	result = netlink_dump(nl, request, take_set, forget_sets, sets, err);
+	return result == -EINVAL ? 0 : result; /* this kernel has no ipsets */
+}
+
+/* Without NLM_F_EXCL the kernel would not say that another process was faster. */
+static int destroy_set(struct netlink *nl, const char *name)
+{
+	struct netlink_batch batch;
+	int result;
+
+	netlink_batch_init(&batch, nl);
+	mnl_attr_put_strz(begin_request(netlink_batch_add(&batch, SET_TYPE(IPSET_CMD_DESTROY),
+							  NLM_F_EXCL, sizeof(struct nfgenmsg),
+							  netlink_name_text, name)),
+			  IPSET_ATTR_SETNAME, name);
+	result = netlink_batch_run(&batch, NULL);
+	netlink_batch_done(&batch);
+	return result;
+}
+
+/* Keeps those that the kernel refuses. Its own error numbers lie beyond errno's. */
+static void destroy_sets(struct weave_sweep *sweep, struct netlink *nl, struct sets *sets)
+{
+	size_t n_left = 0;
+
+	for (size_t i = 0; i < sets->n; i++) {
+		int result = destroy_set(nl, sets->names[i]);
+
+		if (result == 0)
+			weave_sweep_note(sweep, "ipset %s", sets->names[i]);
+		else if (result != -ENOENT)
+			memmove(sets->names[n_left++], sets->names[i], sizeof(*sets->names));
+	}
+	sets->n = n_left;
+}
+
+/* A removed rule, or list of sets, lets go of its sets after an RCU grace period. */
+void weave_sweep_sets(struct weave_sweep *sweep)
+{
+	struct sets sets = { 0 };
+	struct err err = { 0 };
+	struct netlink nl;
+
+	if (netlink_open(&nl, NETLINK_NETFILTER, &err) < 0 || read_sets(&nl, &sets, &err) < 0) {
+		err_wrap(&err, "list ipsets");
+		weave_sweep_fail(sweep, &err, NULL);
+		sets.n = 0;
+	}
+	for (int tries = 0; tries < WEAVE_TRIES && sets.n > 0; tries++) {
+		if (tries > 0)
+			weave_sweep_pause();
+		destroy_sets(sweep, &nl, &sets);
+	}
+	for (size_t i = 0; i < sets.n; i++) {
+		err_refuse(&err, EBUSY, "ipset %s is in use by a rule or a set that is not Weave's",
+			   sets.names[i]);
+		weave_sweep_fail(sweep, &err,
+				 "find that with iptables-save and 'ipset list', remove it");
+	}
+	free(sets.names);
+	netlink_close(&nl);
+}

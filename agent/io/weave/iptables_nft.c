@@ -1,0 +1,183 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Weave's rules and chains in iptables-nft: one transaction for each table, which names single
+ * rules and leaves all others with their counters. It asks for chains by name, since kube-proxy
+ * may have many thousands.
+ */
+#include <netinet/in.h> /* before the kernel's own */
+
+#include <errno.h>
+#include <linux/netfilter.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/vec.h"
+#include "io/netlink/attr.h"
+#include "io/nft/batch.h"
+#include "io/nft/dump.h"
+#include "io/weave/pass.h"
+
+struct rule {
+	const char *chain;
+	uint64_t handle;
+	struct xt_rule words;
+};
+
+/* What is to go from one table. */
+struct plan {
+	const char *table;
+	const char *home; /* the chain that is being read, */
+	size_t n_before;  /* and the number of rules before it */
+	size_t n_rules, cap_rules, n_chains, cap_chains;
+	struct rule *rules;
+	char (*chains)[XT_NAME_MAX + 1];
+};
+
+/* ---- reading */
+
+static void take_chain(void *arg, const struct nlmsghdr *message)
+{
+	const struct nlattr *at[NFTA_CHAIN_NAME + 1];
+	struct plan *plan = arg;
+
+	plan->chains = vec_reserve(plan->chains, &plan->cap_chains, plan->n_chains + 1,
+				   sizeof(*plan->chains));
+	attr_table(message, sizeof(struct nfgenmsg), at, NFTA_CHAIN_NAME + 1);
+	attr_text(at[NFTA_CHAIN_NAME], plan->chains[plan->n_chains++], sizeof(*plan->chains));
+}
+
+static void take_rule(void *arg, const struct nlmsghdr *message)
+{
+	const struct nlattr *at[NFTA_RULE_HANDLE + 1];
+	struct plan *plan = arg;
+	struct rule rule = { .chain = plan->home };
+
+	attr_table(message, sizeof(struct nfgenmsg), at, NFTA_RULE_HANDLE + 1);
+	rule.handle = attr_be64(at[NFTA_RULE_HANDLE], 0);
+	xt_rule_read_nft(message, &rule.words);
+	if (!weave_list_has_rule(plan->table, plan->home, &rule.words))
+		return;
+	plan->rules =
+		vec_reserve(plan->rules, &plan->cap_rules, plan->n_rules + 1, sizeof(*plan->rules));
+	plan->rules[plan->n_rules++] = rule;
+}
+
+static void forget_home(void *arg)
+{
+	struct plan *plan = arg;
+
+	plan->n_rules = plan->n_before;
+}
+
+static int read_plan(struct netlink *nl, struct plan *plan, struct err *err)
+{
+	char buffer[128];
+	int result = 0;
+
+	plan->n_rules = plan->n_chains = 0;
+	for (const char *const *home = weave_homes; *home && result == 0; home++) {
+		struct nlmsghdr *request = nft_request(buffer, NFT_MSG_GETRULE, NFPROTO_IPV4);
+
+		mnl_attr_put_strz(request, NFTA_RULE_TABLE, plan->table);
+		mnl_attr_put_strz(request, NFTA_RULE_CHAIN, *home);
+		plan->home = *home;
+		plan->n_before = plan->n_rules;
+		result = nft_dump(nl, request, take_rule, forget_home, plan, err);
+	}
+	for (const char *const *name = weave_chains; *name && (result == 0 || result == -ENOENT);
+	     name++) {
+		struct nlmsghdr *request = nft_request(buffer, NFT_MSG_GETCHAIN, NFPROTO_IPV4);
+
+		mnl_attr_put_strz(request, NFTA_CHAIN_TABLE, plan->table);
+		mnl_attr_put_strz(request, NFTA_CHAIN_NAME, *name);
+		result = netlink_ask(nl, request, take_chain, plan, err);
+	}
+	return result == -ENOENT ? 0 : result;
+}
+
+/* ---- removing */
+
+static struct nlmsghdr *put_flush(struct netlink_batch *batch, const char *table, const char *chain)
+{
+	struct nlmsghdr *message = nft_put_message(batch, NFT_MSG_DELRULE, 0, NFPROTO_IPV4, chain);
+
+	mnl_attr_put_strz(message, NFTA_RULE_TABLE, table);
+	mnl_attr_put_strz(message, NFTA_RULE_CHAIN, chain);
+	return message;
+}
+
+/* -ERESTART: a program has changed nftables since `generation`. After iptables-restore the same
+ * handles name other rules. */
+static int run_plan(struct netlink *nl, const struct plan *plan, uint32_t generation,
+		    struct err *err)
+{
+	struct netlink_batch batch;
+
+	nft_begin_at(&batch, nl, generation);
+	for (size_t i = 0; i < plan->n_rules; i++)
+		attr_put_be64(put_flush(&batch, plan->table, plan->rules[i].chain),
+			      NFTA_RULE_HANDLE, plan->rules[i].handle);
+	for (size_t i = 0; i < plan->n_chains; i++)
+		put_flush(&batch, plan->table, plan->chains[i]);
+	for (size_t i = 0; i < plan->n_chains; i++) {
+		struct nlmsghdr *message =
+			nft_put_message(&batch, NFT_MSG_DELCHAIN, 0, NFPROTO_IPV4, plan->chains[i]);
+
+		mnl_attr_put_strz(message, NFTA_CHAIN_TABLE, plan->table);
+		mnl_attr_put_strz(message, NFTA_CHAIN_NAME, plan->chains[i]);
+		netlink_batch_explain(&batch, EBUSY, "a chain that is not Weave's jumps to it");
+	}
+	return nft_commit(&batch, err);
+}
+
+static int try_table(struct weave_sweep *sweep, struct netlink *nl, struct plan *plan,
+		     struct err *err)
+{
+	uint32_t generation = 0;
+	int result = nft_read_generation(nl, &generation, err);
+
+	if (result == 0)
+		result = read_plan(nl, plan, err);
+	return result < 0 || !sweep->removes ? result : run_plan(nl, plan, generation, err);
+}
+
+static void sweep_table(struct weave_sweep *sweep, struct netlink *nl, const char *table)
+{
+	struct plan plan = { .table = table };
+	char text[XT_RULE_TEXT_MAX];
+	struct err err = { 0 };
+	int result = try_table(sweep, nl, &plan, &err);
+
+	for (int tries = 1; result == -ERESTART && tries < WEAVE_TRIES; tries++) {
+		weave_sweep_pause();
+		result = try_table(sweep, nl, &plan, &err);
+	}
+	for (size_t i = 0; i < plan.n_rules && result == 0; i++)
+		weave_sweep_note(sweep, "iptables-nft -t %s %s", table,
+				 xt_rule_text(text, plan.rules[i].chain, &plan.rules[i].words));
+	for (size_t i = 0; i < plan.n_chains && result == 0; i++)
+		weave_sweep_note(sweep, "iptables-nft -t %s, chain %s", table, plan.chains[i]);
+	if (result < 0) {
+		err_wrap(&err, "iptables-nft -t %s", table);
+		weave_sweep_fail(sweep, &err,
+				 result == -EBUSY
+					 ? "find that rule with iptables-nft-save, remove it"
+					 : NULL);
+	}
+	free(plan.rules);
+	free(plan.chains);
+}
+
+void weave_sweep_nft(struct weave_sweep *sweep)
+{
+	struct err err = { 0 };
+	struct netlink nl;
+
+	if (netlink_open(&nl, NETLINK_NETFILTER, &err) < 0) {
+		weave_sweep_fail(sweep, &err, NULL);
+		return;
+	}
+	for (const char *const *table = weave_tables; *table; table++)
+		sweep_table(sweep, &nl, *table);
+	netlink_close(&nl);
+}

@@ -1,0 +1,41 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "io/weave/pass.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#include "log/log.h"
+
+enum { PAUSE_MS = 50 };
+
+void weave_sweep_note(struct weave_sweep *sweep, const char *format, ...)
+{
+	char text[XT_RULE_TEXT_MAX + 100];
+	va_list args;
+
+	sweep->census->n[sweep->part]++;
+	sweep->census->total++;
+	if (!sweep->removes)
+		return;
+	va_start(args, format);
+	vsnprintf(text, sizeof(text), format, args);
+	va_end(args);
+	log_line(sweep->log, LOG_INFO, "%s -> removed", text);
+}
+
+void weave_sweep_fail(struct weave_sweep *sweep, const struct err *err, const char *cure)
+{
+	char words[LOG_WORDS_MAX];
+
+	if (sweep->census->unseen.code == 0)
+		sweep->census->unseen = *err;
+	if (sweep->removes)
+		log_line(sweep->log, LOG_ERR, "%s -> %s, and clean again", log_words(words, err),
+			 cure ? cure : "fix this");
+}
+
+void weave_sweep_pause(void)
+{
+	usleep(PAUSE_MS * 1000); /* weft-tidy: the kernel sends no event when a set is free */
+}

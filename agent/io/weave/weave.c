@@ -1,0 +1,105 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "io/weave/weave.h"
+
+#include <errno.h>
+#include <netinet/in.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <sys/time.h>
+#include <unistd.h>
+
+#include "io/weave/pass.h"
+
+enum { CONTROL_PORT = 6784, STATUS_SIZE = 1024 };
+
+/* ---- the router */
+
+/* Returns false for a weaver that is stopped or swapped out: it accepts the connection, and is
+ * silent. Without a weaver the answer is empty. */
+static bool ask_weaver(char answer[static STATUS_SIZE])
+{
+	static const char request[] = "GET /status HTTP/1.0\r\n\r\n";
+	struct sockaddr_in to = { .sin_family = AF_INET,
+				  .sin_port = htons(CONTROL_PORT),
+				  .sin_addr = { htonl(INADDR_LOOPBACK) } };
+	struct timeval patience = { .tv_sec = 2 };
+	int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+	bool silent = false;
+
+	memset(answer, 0, STATUS_SIZE);
+	if (fd < 0)
+		return true;
+	if (setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &patience, sizeof(patience)) == 0 &&
+	    setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof(patience)) == 0 &&
+	    connect(fd, (struct sockaddr *)&to, sizeof(to)) == 0 &&
+	    send(fd, request, strlen(request), MSG_NOSIGNAL) > 0 &&
+	    recv(fd, answer, STATUS_SIZE - 1, MSG_WAITALL) < 0)
+		silent = errno == EAGAIN;
+	close(fd);
+	return !silent;
+}
+
+static bool weaver_may_say(const char *words)
+{
+	char answer[STATUS_SIZE];
+
+	return !ask_weaver(answer) || strstr(answer, words) != NULL;
+}
+
+bool weave_runs(const struct weave_places *places)
+{
+	return weave_database_is_locked(places) || weaver_may_say("Service: router");
+}
+
+bool weave_may_encrypt(void)
+{
+	return weaver_may_say("Encryption: enabled");
+}
+
+size_t weave_peers(void)
+{
+	char answer[STATUS_SIZE];
+	const char *line = ask_weaver(answer) ? strstr(answer, " Peers: ") : NULL;
+
+	return line ? strtoul(line + strlen(" Peers: "), NULL, 10) : 0;
+}
+
+/* ---- the whole */
+
+/* The runtime starts no new pod there; no pod outlives its policies; rules hold on to sets. */
+static void (*const sweeps[WEAVE_PARTS])(struct weave_sweep *) = {
+	[WEAVE_CONF] = weave_sweep_conflists, [WEAVE_LINKS] = weave_sweep_links,
+	[WEAVE_XFRM] = weave_sweep_xfrm,      [WEAVE_NFT] = weave_sweep_nft,
+	[WEAVE_LEGACY] = weave_sweep_legacy,  [WEAVE_SETS] = weave_sweep_sets,
+	[WEAVE_FILES] = weave_sweep_files,
+};
+
+void weave_count(const struct weave_places *places, struct weave_census *ret)
+{
+	struct weave_sweep sweep = { .places = places, .census = ret };
+
+	*ret = (struct weave_census){ 0 };
+	for (; sweep.part < WEAVE_PARTS; sweep.part++)
+		if (sweep.part != WEAVE_XFRM && sweep.part != WEAVE_SETS)
+			sweeps[sweep.part](&sweep);
+}
+
+void weave_remove(const struct weave_places *places, bool force, struct log *log,
+		  struct weave_census *ret)
+{
+	struct weave_sweep sweep = {
+		.places = places, .removes = true, .force = force, .log = log, .census = ret
+	};
+
+	*ret = (struct weave_census){ 0 };
+	for (; sweep.part < WEAVE_PARTS; sweep.part++) {
+		/* The rules that use the sets may be what has failed. */
+		if (sweep.part >= WEAVE_SETS && ret->unseen.code != 0)
+			return;
+		if (!force && (ret->pods || ret->pods_unknown))
+			return;
+		sweeps[sweep.part](&sweep);
+	}
+}

@@ -1,0 +1,66 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * What Weave Net leaves on a node. list.c is the one list of it: `weftctl doctor` and
+ * `weftctl migrate` count by that list, and `weftd --clean=weave` removes by it.
+ *
+ * Each step looks for what is left to do, and takes an object that another process has just removed
+ * as done. So a cleaning may be killed and repeated, or run twice at once. Nothing here touches an
+ * object of Weft's, and a running agent need not know of it.
+ *
+ * Works in the current network namespace. Rules can be read with CAP_NET_ADMIN only.
+ */
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "base/err.h"
+
+struct log;
+
+#define WEAVE_BRIDGE    "weave"
+#define WEAVE_STATE_DIR "/var/lib/weave"
+
+/* Borrowed, and none is NULL. */
+struct weave_places {
+	const char *root; /* stands before Weave's usual paths; "" on the host itself */
+	/* Searched besides the usual ones; "": none. */
+	const char *cni_conf_dir, *cni_bin_dir;
+};
+
+/* In the order of removal. */
+enum weave_part {
+	WEAVE_CONF,
+	WEAVE_LINKS,
+	WEAVE_XFRM,
+	WEAVE_NFT,
+	WEAVE_LEGACY,
+	WEAVE_SETS,
+	WEAVE_FILES, /* CNI programs and database */
+	WEAVE_PARTS,
+};
+
+struct weave_census {
+	uint32_t n[WEAVE_PARTS], total;
+	uint32_t pods;     /* links of pods, and any other port of the bridge */
+	char pod[16];      /* the name of one of those links */
+	bool pods_unknown; /* the links cannot be read */
+	struct err unseen; /* the first failure; code 0: none */
+};
+
+/* Does a weaver answer on 127.0.0.1:6784, hang there, or hold its database? Takes 2 s at most. */
+bool weave_runs(const struct weave_places *places);
+/* Does that weaver have a password, or hang? Takes as long. */
+bool weave_may_encrypt(void);
+/* The hosts in its network, with this one; 0: it does not say. Takes as long. */
+size_t weave_peers(void);
+
+/* Changes nothing. Leaves out WEAVE_XFRM and WEAVE_SETS: asking for them would load kernel modules,
+ * and without Weave's rules they meet no packet. */
+void weave_count(const struct weave_places *places, struct weave_census *ret);
+
+/* Logs each object that it has removed, and each failure. Goes on after a failure, but then keeps
+ * WEAVE_FILES, so that weave_count() does not take the node for clean. The caller has checked that
+ * Weave does not run. Without `force` it stops before the links if a pod may need them. */
+void weave_remove(const struct weave_places *places, bool force, struct log *log,
+		  struct weave_census *ret);

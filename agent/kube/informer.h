@@ -1,0 +1,78 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * Keeps the list of one resource up to date: decides what to request from the API server next, and
+ * reads the answers. Of pods, it requests only those of this node.
+ *
+ *   LISTING --last page--> WATCHING --ended, cut, silent--> WATCHING, from where it was
+ *      ^  |410, nonsense:     |
+ *      +--+ from page one     | 410, nonsense
+ *      +----------------------+
+ *
+ * While a new list arrives, the last complete list stays in force, with the changes from the watch.
+ * This module has no socket and no clock.
+ *
+ * Cost: a Node has 5 to 50 KB as JSON, most of it names of images, and an API server cannot select
+ * fields. So a list of 5,000 nodes has 25 to 250 MB. We read it once per start, usually in pages of
+ * 5 MB. Each kubelet writes its Node every five minutes even when nothing happens, so the watch
+ * brings 17 of them a second: 0.1 to 0.8 MB/s for each node that runs weft-kube.
+ */
+#include "base/prng.h"
+#include "kube/backoff.h"
+#include "kube/cache.h"
+#include "kube/lines.h"
+#include "kube/reply.h"
+#include "log/log.h"
+
+enum {
+	FOLLOW_PAGE = 100, /* items: 5 MB of the largest Nodes that are common; fewer when larger */
+	FOLLOW_WATCH_S = 300,
+	/* After its first event, a watch brings at least a bookmark every minute (the API server's
+	 * cacher.go and cache_watcher.go), so it is dead when two are missing. Before that, a good
+	 * watch may be silent until it ends; there TCP notices a machine that is gone. */
+	FOLLOW_SILENCE_MS = 150 * 1000,
+};
+
+enum follow_state { FOLLOW_LISTING, FOLLOW_WATCHING };
+
+struct follow {
+	enum kube_resource resource;
+	enum follow_state state;
+	struct items held;     /* in force */
+	uint64_t list;         /* random number of the list in `held`; 0: there is none yet */
+	unsigned page;         /* items per request */
+	struct items arriving; /* pages so far */
+	char next[KUBE_NEXT_MAX + 1];
+	char version[KUBE_VERSION_MAX + 1]; /* the watch continues from here */
+	struct lines lines;
+	bool asking;
+	struct instant began_at, heard_at;                             /* this watch */
+	bool bookmarks;                                                /* it has brought some */
+	enum { FOLLOW_GOOD, FOLLOW_EXPIRED, FOLLOW_NONSENSE } verdict; /* on it */
+	struct backoff away;    /* the API server does not answer, or refuses */
+	struct backoff unsound; /* it answers, but its content is bad or its watches end at once */
+	struct trouble trouble; /* now */
+	bool trouble_stays;     /* until a watch brings an event that can be read */
+	const struct place *place;
+	struct prng *prng;
+	struct log *log;
+};
+
+/* The last three are borrowed for good. */
+void follow_init(struct follow *follow, enum kube_resource resource, const struct place *place,
+		 struct prng *prng, struct log *log);
+void follow_done(struct follow *follow);
+
+/* When to call follow_request, or follow_is_silent, next. */
+struct instant follow_deadline(const struct follow *follow);
+/* True: send *ret now; it is in the arena. */
+bool follow_request(struct follow *follow, struct instant now, struct arena *arena,
+		    struct request *ret);
+/* True: the watch hangs. Stop it, then call follow_ended. */
+bool follow_is_silent(const struct follow *follow, struct instant now);
+
+/* The API server accepted the watch: all is well, even if no event ever comes. */
+void follow_began(struct follow *follow, struct instant now);
+/* A piece of the watch. False: stop the watch. */
+bool follow_piece(struct follow *follow, struct instant now, struct bytes piece);
+void follow_ended(struct follow *follow, struct instant now, const struct reply *reply);

@@ -1,0 +1,515 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "wire/cni/cni.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <stdio.h>
+
+#include "base/text.h"
+#include "weft/limits.h"
+#include "weft/net.h"
+#include "wire/cni/bandwidth.h"
+#include "wire/cni/check_gc.h"
+#include "wire/cni/network.h"
+#include "wire/cni/portmap.h"
+#include "wire/util/json.h"
+
+#define COMMA ,
+static const char *const versions[] = { CNI_VERSIONS(COMMA) };
+
+_Static_assert((int)CNI_IFNAME_LEN_MAX == (int)IFNAME_LEN_MAX, "what CNI lets pass has room");
+
+enum { N_VERSIONS = sizeof(versions) / sizeof(versions[0]) };
+
+/* ---- environment */
+
+struct wording {
+	const char *container_id, *netns, *ifname;
+};
+
+static const struct wording *wording_of(const struct cni_env *env)
+{
+	static const struct wording cni = { "CNI_CONTAINERID", "CNI_NETNS", "CNI_IFNAME" };
+	static const struct wording weftctl = { "--id", "NETNS", "--ifname" };
+
+	return env->plain ? &weftctl : &cni;
+}
+
+static void add_missing(char *missing, size_t cap, const char *value, const char *label)
+{
+	size_t len = strlen(missing);
+
+	if (*value == '\0')
+		(void)snprintf(missing + len, cap - len, "%s%s", len ? "," : "", label);
+}
+
+/* Name all that are missing at once, so that nobody finds them one by one. */
+static bool check_present(const struct cni_env *env, bool add, struct cni_problem *problem)
+{
+	const struct wording *wording = wording_of(env);
+	char missing[64] = "";
+
+	add_missing(missing, sizeof(missing), env->container_id, wording->container_id);
+	if (add)
+		add_missing(missing, sizeof(missing), env->netns, wording->netns);
+	add_missing(missing, sizeof(missing), env->ifname, wording->ifname);
+	return !*missing || cni_fail(problem, CNI_BAD_ENVIRONMENT, "", "required %s [%s] missing",
+				     env->plain ? "options" : "env variables", missing);
+}
+
+bool cni_check_env(const struct cni_env *env, struct cni_problem *ret_problem)
+{
+	const struct wording *wording = wording_of(env);
+	bool add = strcmp(env->command, "ADD") == 0 || strcmp(env->command, "CHECK") == 0;
+	const char *fault;
+
+	if (!env->plain && strcmp(env->command, "GC") == 0)
+		return true;
+	if (!add && strcmp(env->command, "DEL") != 0)
+		return cni_fail(ret_problem, CNI_BAD_ENVIRONMENT,
+				"this agent does ADD, DEL, CHECK and GC",
+				"unknown CNI_COMMAND: %.40s", env->command);
+	if (!check_present(env, add, ret_problem))
+		return false;
+	if (!cni_is_name(env->container_id))
+		return cni_fail(
+			ret_problem, CNI_BAD_ENVIRONMENT,
+			"it begins with a letter or digit and goes on with letters, digits, "
+			"'_', '.' or '-'",
+			"%s '%.150s' is not a container id", wording->container_id,
+			env->container_id);
+	fault = cni_ifname_fault(env->ifname);
+	if (fault)
+		return cni_fail(ret_problem, CNI_BAD_ENVIRONMENT,
+				"choose another name for the interface", "%s '%.100s' %s",
+				wording->ifname, env->ifname, fault);
+	/* ADD only: for names that ADD always refuses, DEL succeeds at once (ctl/ctl.c). */
+	if (add && strlen(env->container_id) > CONTAINER_ID_MAX)
+		return cni_fail(ret_problem, CNI_BAD_ENVIRONMENT, "",
+				"%s has %zu characters, at most %d are allowed",
+				wording->container_id, strlen(env->container_id), CONTAINER_ID_MAX);
+	if (add && strlen(env->netns) > NETNS_PATH_MAX)
+		return cni_fail(ret_problem, CNI_BAD_ENVIRONMENT, "",
+				"%s is a path of %zu characters, at most %d are allowed",
+				wording->netns, strlen(env->netns), NETNS_PATH_MAX);
+	return true;
+}
+
+/* ---- configuration */
+
+/* Exactly one of ours: "1.0" is not "1.0.0". */
+static bool take_version(const cJSON *config, struct cni_config *ret, struct cni_problem *problem)
+{
+	const cJSON *member = json_member(config, "cniVersion");
+	const char *said = "0.1.0"; /* what absent and empty mean */
+	char details[TEXT_LEN_MAX + 1];
+
+	if (member && !cJSON_IsString(member))
+		return cni_fail(problem, CNI_BAD_JSON, "", "cniVersion is not a string");
+	if (member && *member->valuestring)
+		said = member->valuestring;
+	for (size_t i = 0; i < N_VERSIONS; i++)
+		if (strcmp(said, versions[i]) == 0) {
+			(void)snprintf(ret->version, sizeof(ret->version), "%s", said);
+			return true;
+		}
+	(void)snprintf(details, sizeof(details),
+		       "config is \"%.32s\", plugin supports [\"" CNI_VERSIONS("\" \"") "\"]",
+		       said);
+	return cni_fail(problem, CNI_INCOMPATIBLE, details, "incompatible CNI versions");
+}
+
+static bool take_name(const cJSON *config, struct cni_config *ret, struct cni_problem *problem)
+{
+	const cJSON *name = json_member(config, "name");
+
+	if (name && !cJSON_IsString(name))
+		return cni_fail(problem, CNI_BAD_JSON, "", "name is not a string");
+	if (!name || !*name->valuestring)
+		return cni_fail(problem, CNI_BAD_CONFIG, "name the network in its configuration",
+				"missing network name");
+	if (!cni_is_name(name->valuestring) || strlen(name->valuestring) > NAME_LEN_MAX)
+		return cni_fail(
+			problem, CNI_BAD_CONFIG,
+			"it begins with a letter or digit and goes on with letters, digits, "
+			"'_', '.' or '-', 253 at most",
+			"invalid network name '%.100s'", name->valuestring);
+	strcpy(ret->name, name->valuestring);
+	return true;
+}
+
+/* Refuse what we cannot do, rather than ignore it: its author relies on it. */
+static bool check_add(const cJSON *config, struct cni_problem *problem)
+{
+	const cJSON *ipam = json_member(json_member(config, "ipam"), "type");
+
+	if (json_member(config, "prevResult"))
+		return cni_fail(problem, CNI_BAD_CONFIG,
+				"make weft the first plugin of the network's list",
+				"another plugin has already made an interface (prevResult)");
+	if (!ipam || (cJSON_IsString(ipam) &&
+		      (!*ipam->valuestring || strcmp(ipam->valuestring, "weft") == 0)))
+		return true;
+	return cni_fail(problem, CNI_BAD_CONFIG, "remove ipam from the network's configuration",
+			"weft assigns addresses itself and does not use '%.60s'",
+			cJSON_IsString(ipam) ? ipam->valuestring : "ipam.type");
+}
+
+static bool lists_wish(const char *list, const char *text)
+{
+	size_t len = strlen(text);
+
+	for (const char *at = list; at; at = strchr(at, ',')) {
+		at += *at == ',';
+		if (strncmp(at, text, len) == 0 && (!at[len] || at[len] == ','))
+			return true;
+	}
+	return false;
+}
+
+/* 'podman network reload' names one address twice. */
+static void note_wish(const cJSON *asked, char ret[static CNI_WISH_MAX + 1])
+{
+	bool is_list = cJSON_IsArray(asked);
+	size_t len = 0;
+
+	for (const cJSON *value = is_list ? asked->child : asked; value;
+	     value = is_list ? value->next : NULL) {
+		const char *text = cJSON_IsString(value) ? value->valuestring : "(not a string)";
+
+		if (!*text || (len > 0 && lists_wish(ret, text)))
+			continue;
+		(void)snprintf(ret + len, CNI_WISH_MAX + 1 - len, "%s%s", len > 0 ? "," : "", text);
+		len = strlen(ret);
+	}
+}
+
+static void note_wishes(const cJSON *object, struct cni_wishes *ret)
+{
+	note_wish(json_member_in_any_case(object, "ips"), ret->ip);
+	note_wish(json_member_in_any_case(object, "mac"), ret->mac);
+}
+
+/* The keys are exact, as an admission policy would name them. */
+static void take_wishes(const cJSON *config, struct cni_config *ret)
+{
+	const cJSON *runtime = json_member(config, "runtimeConfig");
+	const cJSON *annotations = json_member(runtime, CNI_ANNOTATIONS);
+
+	note_wishes(json_member(json_member(config, "args"), "cni"), &ret->wishes);
+	note_wishes(runtime, &ret->wishes);
+	note_wish(json_member(annotations, "weft/ip"), ret->annotated.ip);
+	note_wish(json_member(annotations, "weft/mac"), ret->annotated.mac);
+}
+
+static bool take_extras(const cJSON *config, struct arena *arena, struct cni_config *ret,
+			struct cni_problem *problem)
+{
+	ret->extras.network = arena_strdup(arena, ret->name);
+	return check_add(config, problem) && cni_rates_decode(config, &ret->extras, problem) &&
+	       cni_ports_decode(config, arena, &ret->extras, problem);
+}
+
+static bool take_for_verb(const cJSON *config, enum cni_verb verb, const char *ifname,
+			  struct arena *arena, struct cni_config *ret, struct cni_problem *problem)
+{
+	switch (verb) {
+	case CNI_ADD:
+		take_wishes(config, ret);
+		ret->declares_ports = cJSON_IsTrue(
+			json_member(json_member(config, "capabilities"), "portMappings"));
+		return take_extras(config, arena, ret, problem) &&
+		       cni_take_network(config, ret, problem);
+	case CNI_CHECK:
+		return cni_take_previous(config, ifname, &ret->previous, problem);
+	case CNI_GC:
+		ret->gc.network = arena_strdup(arena, ret->name);
+		return cni_take_attachments(config, arena, &ret->gc, problem);
+	case CNI_DEL:
+	case CNI_STATUS:
+		break;
+	}
+	return true;
+}
+
+bool cni_config_decode(struct bytes json, enum cni_verb verb, const char *ifname,
+		       struct arena *arena, struct cni_config *ret, struct cni_problem *ret_problem)
+{
+	struct err why = { 0 };
+	cJSON *config;
+	bool good;
+
+	*ret = (struct cni_config){ 0 };
+	strcpy(ret->version, CNI_VERSION_NEWEST);
+	if (json.len > WEFT_CONFIG_MAX)
+		return cni_fail(ret_problem, CNI_BAD_CONFIG, "",
+				"the configuration has %zu bytes, at most %d are allowed", json.len,
+				WEFT_CONFIG_MAX);
+	config = json_parse(json, &why);
+	if (!config && verb == CNI_DEL && why.code == E2BIG)
+		return true;
+	if (!config)
+		return cni_fail(ret_problem, CNI_BAD_JSON, "",
+				"error parsing the configuration on stdin: %.150s", why.text);
+	if (cJSON_IsObject(config))
+		good = take_name(config, ret, ret_problem) &&
+		       take_version(config, ret, ret_problem) &&
+		       cni_version_allows(ret->version, verb, ret_problem) &&
+		       take_for_verb(config, verb, ifname, arena, ret, ret_problem);
+	else
+		good = cni_fail(ret_problem, CNI_BAD_JSON, "",
+				"the configuration on stdin is not a JSON object");
+	cJSON_Delete(config);
+	return good;
+}
+
+/* ---- CNI_ARGS */
+
+static void copy_printable(char *to, size_t cap, const char *from, size_t len)
+{
+	size_t n = 0;
+
+	for (size_t i = 0; i < len && n + 1 < cap; i++)
+		to[n++] = from[i] > ' ' && from[i] <= '~' ? from[i] : '?';
+	to[n] = '\0';
+}
+
+/* Of several the last counts. */
+static void find_arg(const char *args, const char *key, char *ret, size_t cap)
+{
+	size_t key_len = strlen(key);
+
+	*ret = '\0';
+	while (*args) {
+		size_t len = strcspn(args, ";");
+
+		if (len > key_len && memcmp(args, key, key_len) == 0 && args[key_len] == '=')
+			copy_printable(ret, cap, args + key_len + 1, len - key_len - 1);
+		args += len + (args[len] == ';');
+	}
+}
+
+void cni_args_pod(const char *args, char *ret, size_t cap)
+{
+	char namespace[POD_NAME_MAX + 1], name[POD_NAME_MAX + 1];
+
+	find_arg(args, "K8S_POD_NAMESPACE", namespace, sizeof(namespace));
+	find_arg(args, "K8S_POD_NAME", name, sizeof(name));
+	(void)snprintf(ret, cap, "%s%s%s", namespace, *namespace && *name ? "/" : "", name);
+}
+
+void cni_args_uid(const char *args, char *ret, size_t cap)
+{
+	find_arg(args, "K8S_POD_UID", ret, cap);
+}
+
+/* "ADDRESS[/LENGTH]", which it changes. The length means nothing: a pod has one address. */
+static bool parse_wished_ip(char *wish, uint32_t *ret, struct ip *ret_ip6)
+{
+	char *slash = strchr(wish, '/');
+	bool is_6 = strchr(wish, ':');
+	uint64_t length;
+
+	if (slash) {
+		*slash = '\0';
+		if (text_parse_number(slash + 1, 0, is_6 ? 128 : 32, &length, NULL) < 0)
+			return false;
+	}
+	if (!is_6)
+		return text_parse_ip4(wish, ret, NULL) == 0;
+	if (ret_ip6->len > 0 || text_parse_ip6(wish, ret_ip6->b, NULL) < 0)
+		return false;
+	ret_ip6->len = 16;
+	*ret = ip_last4(ret_ip6);
+	return *ret >> 24 != 0; /* no range has such addresses */
+}
+
+/* All of them must name one IPv4 address. */
+static bool parse_wished_ips(const char *list, uint32_t *ret, struct ip *ret_ip6)
+{
+	for (const char *at = list; at; at = strchr(at, ',')) {
+		char wish[CNI_WISH_MAX + 1];
+		uint32_t ip = 0;
+
+		at += *at == ',';
+		copy_printable(wish, sizeof(wish), at, strcspn(at, ","));
+		if (!parse_wished_ip(wish, &ip, ret_ip6) || ip == 0 || (*ret && ip != *ret))
+			return false;
+		*ret = ip;
+	}
+	return true;
+}
+
+static bool parse_wished_mac(const char *text, struct mac *ret)
+{
+	return cni_parse_mac(text, ret) && !(ret->b[0] & 1) && !mac_is_zero(ret) &&
+	       !mac_eq(ret, &(struct mac){ { WEFT_HOST_MAC } });
+}
+
+static void choose_wish(char wish[static CNI_WISH_MAX + 1], const char *args, const char *key,
+			const char *annotated)
+{
+	if (!*wish)
+		find_arg(args, key, wish, CNI_WISH_MAX + 1);
+	if (!*wish)
+		copy_printable(wish, CNI_WISH_MAX + 1, annotated, strlen(annotated));
+}
+
+bool cni_read_wishes(const struct cni_config *config, const char *args, struct pod_request *ret,
+		     struct cni_problem *ret_problem)
+{
+	struct cni_wishes wish = config->wishes;
+
+	ret->extras = config->extras;
+	ret->declares_ports = config->declares_ports;
+	choose_wish(wish.ip, args, "IP", config->annotated.ip);
+	choose_wish(wish.mac, args, "MAC", config->annotated.mac);
+	if (*wish.ip && !parse_wished_ips(wish.ip, &ret->ip, &ret->ip6))
+		return cni_fail(ret_problem, CNI_UNSUPPORTED_FIELD,
+				"request one IPv4 address, or none",
+				"the address %s cannot be served", wish.ip);
+	return !*wish.mac ||
+	       (ret->extras.network && parse_wished_mac(wish.mac, &ret->extras.mac)) ||
+	       cni_fail(ret_problem, CNI_UNSUPPORTED_FIELD,
+			"request one unicast MAC such as 02:00:00:00:00:01, or none",
+			"the MAC %s cannot be served", wish.mac);
+}
+
+/* ---- result and error */
+
+static void add_member(cJSON *object, const char *name, cJSON *value)
+{
+	bool added = cJSON_AddItemToObject(object, name, value);
+
+	assert(added); /* out of memory otherwise */
+}
+
+static void append(cJSON *array, cJSON *value)
+{
+	bool added = cJSON_AddItemToArray(array, value);
+
+	assert(added);
+}
+
+static void add_string(cJSON *object, const char *name, const char *text)
+{
+	add_member(object, name, cJSON_CreateString(text));
+}
+
+static cJSON *interface(const struct cni_result *result, const char *name, const struct mac *mac,
+			const char *sandbox)
+{
+	cJSON *json = cJSON_CreateObject();
+
+	add_string(json, "name", name);
+	add_string(json, "mac", text_mac(TEXT_BUF(MAC), mac->b));
+	if (strcmp(result->version, "1.1.0") == 0)
+		add_member(json, "mtu", cJSON_CreateNumber(result->mtu));
+	if (sandbox)
+		add_string(json, "sandbox", sandbox);
+	return json;
+}
+
+enum { POD_INTERFACE = 1 }; /* its place below; one that is not there ends containerd */
+
+static cJSON *interfaces(const struct cni_result *result)
+{
+	cJSON *list = cJSON_CreateArray();
+
+	append(list, interface(result, result->host_if, &result->host_mac, NULL));
+	append(list, interface(result, result->pod_if, &result->pod_mac, result->netns));
+	return list;
+}
+
+static void add_ip(cJSON *list, const struct cni_result *result, struct ip ip, struct ip gateway)
+{
+	cJSON *json = cJSON_CreateObject();
+	char address[TEXT_IP_MAX + sizeof("/128")];
+
+	(void)snprintf(address, sizeof(address), "%s/%s", text_ip(TEXT_BUF(IP), ip.b, ip.len),
+		       ip.len == 4 ? "32" : "128");
+	if (*result->version == '0') /* from 1.0.0 on the address itself says so */
+		add_string(json, "version", ip.len == 4 ? "4" : "6");
+	add_string(json, "address", address);
+	add_string(json, "gateway", text_ip(TEXT_BUF(IP), gateway.b, gateway.len));
+	add_member(json, "interface", cJSON_CreateNumber(POD_INTERFACE));
+	append(list, json);
+}
+
+/* IPv4 comes first: runtimes take the first address as the pod's primary one. */
+static cJSON *ips(const struct cni_result *result)
+{
+	cJSON *list = cJSON_CreateArray();
+
+	add_ip(list, result, ip_from4(result->ip), ip_from4(result->gateway));
+	if (result->ip6.len)
+		add_ip(list, result, result->ip6, ip6_link_local(result->gateway));
+	return list;
+}
+
+static void add_route(cJSON *list, struct ip_prefix to, struct ip gateway)
+{
+	cJSON *route = cJSON_CreateObject();
+	char dst[TEXT_IP_MAX + sizeof("/128")];
+
+	(void)snprintf(dst, sizeof(dst), "%s/%u", text_ip(TEXT_BUF(IP), to.ip.b, gateway.len),
+		       to.len);
+	add_string(route, "dst", dst);
+	add_string(route, "gw", text_ip(TEXT_BUF(IP), gateway.b, gateway.len));
+	append(list, route);
+}
+
+static cJSON *routes(const struct cni_result *result)
+{
+	cJSON *list = cJSON_CreateArray();
+
+	add_route(list, result->range, ip_from4(result->gateway));
+	if (result->ip6.len)
+		add_route(list, result->range6, ip6_link_local(result->gateway));
+	return list;
+}
+
+const char *cni_result_encode(const struct cni_result *result, struct arena *arena)
+{
+	cJSON *json = cJSON_CreateObject();
+
+	add_string(json, "cniVersion", result->version);
+	add_member(json, "interfaces", interfaces(result));
+	add_member(json, "ips", ips(result));
+	add_member(json, "routes", routes(result));
+	add_member(json, "dns", cJSON_CreateRaw(result->dns && *result->dns ? result->dns : "{}"));
+	return json_print(json, arena);
+}
+
+const char *cni_error_encode(const char *version, unsigned code, const char *text,
+			     const char *details, struct arena *arena)
+{
+	cJSON *json = cJSON_CreateObject();
+
+	add_string(json, "cniVersion", *version ? version : CNI_VERSION_NEWEST);
+	add_member(json, "code", cJSON_CreateNumber(code));
+	add_string(json, "msg", text);
+	if (*details)
+		add_string(json, "details", details);
+	return json_print(json, arena);
+}
+
+void cni_avoid_swallowed_words(char *text)
+{
+	static const struct {
+		const char *say, *instead;
+	} words[] = {
+		{ "not found", "missing" },
+		{ "no such file or directory", "the path is missing" },
+	};
+
+	for (size_t i = 0; i < sizeof(words) / sizeof(words[0]); i++) {
+		size_t len = strlen(words[i].say), new_len = strlen(words[i].instead);
+		char *at;
+
+		while ((at = strcasestr(text, words[i].say))) {
+			memcpy(at, words[i].instead, new_len);
+			memmove(at + new_len, at + len, strlen(at + len) + 1);
+		}
+	}
+}

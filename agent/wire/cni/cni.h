@@ -1,0 +1,93 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * The texts of the CNI specification: reads environment and configuration, writes results and
+ * errors as JSON, each in the version that the configuration names. ctl/ctl.c calls this module;
+ * the core never sees JSON.
+ */
+#include "base/arena.h"
+#include "core/api/event.h"
+#include "weft/cni.h"
+
+/* Why a call is refused; runtimes show "text; details" to people. */
+struct cni_problem {
+	enum cni_code code;
+	char text[TEXT_LEN_MAX + 1];
+	char details[TEXT_LEN_MAX + 1];
+};
+
+/* Fills the problem, and returns false. */
+bool cni_fail(struct cni_problem *problem, enum cni_code code, const char *details,
+	      const char *format, ...) __attribute__((format(printf, 4, 5)));
+
+/* The capability with which a runtime passes on a pod's annotations. */
+#define CNI_ANNOTATIONS "io.kubernetes.cri.pod-annotations"
+
+enum cni_verb { CNI_ADD, CNI_DEL, CNI_CHECK, CNI_GC, CNI_STATUS };
+
+enum { CNI_VERSION_MAX = 15, CNI_WISH_MAX = 127, CNI_DNS_MAX = 3072, CNI_PREVIOUS_IPS_MAX = 8 };
+
+/* Commas separate different values; "": nothing. */
+struct cni_wishes {
+	char ip[CNI_WISH_MAX + 1], mac[CNI_WISH_MAX + 1];
+};
+
+/* What the runtime has recorded of an interface: CHECK's prevResult. */
+struct cni_previous {
+	struct mac mac; /* or zero */
+	size_t n_ips;
+	uint32_t ips[CNI_PREVIOUS_IPS_MAX];
+};
+
+struct cni_config {
+	char version[CNI_VERSION_MAX + 1]; /* one of ours */
+	char name[NAME_LEN_MAX + 1];
+	struct cni_wishes wishes, annotated;
+	struct pod_extras extras; /* of an ADD, in its arena */
+	bool declares_ports;
+	char dns[CNI_DNS_MAX];        /* of an ADD: the result's, as JSON; or "" */
+	struct cni_previous previous; /* of a CHECK */
+	struct gc_request gc;         /* of a GC, in its arena */
+};
+
+/* The runtime's environment; "" is unset. */
+struct cni_env {
+	const char *command, *container_id, *netns, *ifname;
+	bool plain; /* from weftctl: errors name its options, not the variables */
+};
+
+struct cni_result {
+	const char *version, *host_if, *pod_if, *netns;
+	struct mac host_mac, pod_mac;
+	uint32_t ip, gateway, mtu;
+	struct ip ip6;                  /* or none */
+	struct ip_prefix range, range6; /* instead of the default routes; length 0: those */
+	const char *dns;                /* JSON, "" or NULL */
+};
+
+/* True: this is a GC, a DEL, or an ADD or CHECK, which need the same; and all of that is valid. */
+bool cni_check_env(const struct cni_env *env, struct cni_problem *ret_problem);
+/* Reads the network's configuration, as far as the verb needs it. On failure ret->version is the
+ * version for the error. DEL accepts a text that is beyond our limits: else a tenant's annotation
+ * could make a pod that cannot be deleted. */
+bool cni_config_decode(struct bytes json, enum cni_verb verb, const char *ifname,
+		       struct arena *arena, struct cni_config *ret,
+		       struct cni_problem *ret_problem);
+/* Fills in the addresses and the extras of an ADD. Address and MAC come from its configuration,
+ * else from CNI_ARGS, else from the pod's annotations. An IPv6 address also names the IPv4 address
+ * that it ends in. False: it requests what Weft cannot give, and must not ignore. */
+bool cni_read_wishes(const struct cni_config *config, const char *args, struct pod_request *ret,
+		     struct cni_problem *ret_problem);
+/* Six pairs of digits with ':' or '-' between them. */
+bool cni_parse_mac(const char *text, struct mac *ret);
+/* "K8S_POD_NAMESPACE=..;K8S_POD_NAME=.." -> "namespace/name", or what there is of it; cut to fit,
+ * unknown keys are ignored, of equal ones the last counts. */
+void cni_args_pod(const char *args, char *ret, size_t cap);
+void cni_args_uid(const char *args, char *ret, size_t cap); /* K8S_POD_UID */
+/* JSON in the arena. */
+const char *cni_result_encode(const struct cni_result *result, struct arena *arena);
+const char *cni_error_encode(const char *version, unsigned code, const char *text,
+			     const char *details, struct arena *arena);
+/* containerd treats a failed DEL as done if the error contains "not found" or "no such file or
+ * directory", and the address would leak. This replaces those words, in place. */
+void cni_avoid_swallowed_words(char *text);

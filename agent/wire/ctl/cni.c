@@ -1,0 +1,76 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "wire/ctl/cni.h"
+
+#include "wire/ctl/objects.h"
+
+_Static_assert((int)CNI_ADD == (int)REQUEST_ADD && (int)CNI_DEL == (int)REQUEST_DEL &&
+		       (int)CNI_CHECK == (int)REQUEST_CHECK && (int)CNI_GC == (int)REQUEST_GC,
+	       "a verb is its request");
+
+/* cni_check_env refuses an unknown command. */
+static enum cni_verb verb_of(const char *command)
+{
+	if (strcmp(command, "ADD") == 0)
+		return CNI_ADD;
+	if (strcmp(command, "CHECK") == 0)
+		return CNI_CHECK;
+	return strcmp(command, "GC") == 0 ? CNI_GC : CNI_DEL;
+}
+
+static void fill_pod(const Weft__Local__Cni *cni, struct pod_request *ret)
+{
+	/* DEL needs no path, and ADD accepts neither of them if it is too long. */
+	if (strlen(cni->container_id) <= CONTAINER_ID_MAX)
+		strcpy(ret->container_id, cni->container_id);
+	if (strlen(cni->netns) <= NETNS_PATH_MAX)
+		strcpy(ret->netns, cni->netns);
+	strcpy(ret->ifname, cni->ifname);
+	cni_args_pod(cni->args, ret->pod, sizeof(ret->pod));
+	cni_args_uid(cni->args, ret->uid, sizeof(ret->uid));
+	ret->number = cni->number;
+}
+
+static bool take_labels(struct bytes config, struct arena *arena, struct pod_request *pod,
+			struct cni_problem *problem)
+{
+	struct err why = { 0 };
+
+	return local_take_kind(config, pod->pod, arena, &pod->kind, &why) ||
+	       cni_fail(problem, CNI_BAD_CONFIG, "correct the pod's labels or ports", "%s",
+			why.text);
+}
+
+bool local_cni_take(const Weft__Local__Cni *cni, bool labels, struct arena *arena,
+		    struct local_request *ret, struct cni_problem *ret_problem)
+{
+	struct cni_env env = { cni->command, cni->container_id, cni->netns, cni->ifname,
+			       cni->plain };
+	struct bytes json = { cni->config.data, cni->config.len };
+	struct pod_request *pod = &ret->request.pod;
+	enum cni_verb verb = verb_of(cni->command);
+	struct cni_config config = { 0 };
+	bool good;
+
+	ret->plain = cni->plain;
+	ret->request.type = (enum request_type)verb;
+	good = cni_check_env(&env, ret_problem) &&
+	       (cni->plain || (verb == CNI_DEL && cni->config_too_long) ||
+		cni_config_decode(json, verb, cni->ifname, arena, &config, ret_problem));
+	strcpy(ret->cni_version, config.version);
+	if (!good)
+		return false;
+	if (verb == CNI_GC) {
+		config.gc.began.ms = cni->began_ms;
+		ret->request.gc = arena_memdup(arena, &config.gc, sizeof(config.gc));
+		return true;
+	}
+	fill_pod(cni, pod);
+	ret->previous = config.previous;
+	ret->has_packet_socket = cni->has_packet_socket;
+	if (verb != CNI_ADD)
+		return true;
+	ret->wants_fds = true;
+	strcpy(ret->dns, config.dns);
+	return cni_read_wishes(&config, cni->args, pod, ret_problem) &&
+	       (!labels || take_labels(json, arena, pod, ret_problem));
+}

@@ -1,0 +1,536 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "wire/ctl/ctl.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <stdio.h>
+
+#include "base/text.h"
+#include "proto/local.pb-c.h"
+#include "weft/net.h"
+#include "wire/ctl/cni.h"
+#include "wire/ctl/explanation.h"
+#include "wire/ctl/k8s.h"
+#include "wire/ctl/objects.h"
+#include "wire/ctl/query.h"
+#include "wire/util/pb_check.h"
+#include "wire/util/pb_fields.h"
+
+enum {
+	LENGTH_LEN = 4,
+	KUBE_NODES_MAX = 256, /* in one message */
+};
+
+static const struct unpack_count counts[] = {
+	{ &weft__local__keeper_change__descriptor, 4, KEEPER_WITHOUT_MAX },
+	{ &weft__local__kube__descriptor, 4, KUBE_NODES_MAX },
+	{ &weft__local__kube__descriptor, 9, QUESTIONS_MAX },
+	{ &weft__local__kube__descriptor, 11, LOCAL_LISTS_MAX },
+	{ &weft__local__object_list__descriptor, 5, LOCAL_LIST_OBJECTS_MAX },
+	{ &weft__local__load__descriptor, 1, POLICIES_MAX },
+};
+
+/* Only root's programs connect, but the shim passes on text that users of the runtime wrote. */
+static const struct unpack_limits limits = {
+	.n_counts = sizeof(counts) / sizeof(counts[0]),
+	.counts = counts,
+	.nesting = 4,
+	.string_len = LOCAL_STRING_MAX,
+	.controls = true,
+	.unknown = 64,
+};
+
+/* ---- answers */
+
+static struct bytes frame_answer(const Weft__Local__Answer *answer, struct arena *arena)
+{
+	size_t len = weft__local__answer__get_packed_size(answer);
+	uint8_t *framed = give_room(arena, LENGTH_LEN + len, 1);
+	struct writer w = writer_to(framed, LENGTH_LEN);
+
+	assert(len <= WEFT_ANSWER_MAX);
+	writer_be32(&w, (uint32_t)len);
+	weft__local__answer__pack(answer, framed + LENGTH_LEN);
+	return (struct bytes){ framed, LENGTH_LEN + len };
+}
+
+static struct bytes refuse_plainly(const char *text, const char *details, struct arena *arena)
+{
+	Weft__Local__Answer to = WEFT__LOCAL__ANSWER__INIT;
+
+	to.version = LOCAL_VERSION;
+	to.exit_code = 1;
+	to.error = arena_printf(arena, "%s%s%s", text, *details ? "; " : "", details);
+	assert(to.error);
+	return frame_answer(&to, arena);
+}
+
+static struct bytes answer_output(const char *json, int exit_code, struct arena *arena)
+{
+	Weft__Local__Answer to = WEFT__LOCAL__ANSWER__INIT;
+	char *line = arena_printf(arena, "%s\n", json);
+
+	assert(line);
+	to.version = LOCAL_VERSION;
+	to.exit_code = exit_code;
+	to.output = give_bytes(line, strlen(line));
+	return frame_answer(&to, arena);
+}
+
+static struct bytes refuse_cni(const struct local_request *request, unsigned code, const char *text,
+			       const char *details, struct arena *arena)
+{
+	char *say = arena_strdup(arena, text), *do_what = arena_strdup(arena, details);
+
+	assert(say && do_what);
+	if (request->request.type == REQUEST_DEL) {
+		cni_avoid_swallowed_words(say);
+		cni_avoid_swallowed_words(do_what);
+	}
+	return answer_output(cni_error_encode(request->cni_version, code, say, do_what, arena), 1,
+			     arena);
+}
+
+static bool is_cni(const struct local_request *request)
+{
+	return !request->plain && request->request.type <= REQUEST_GC;
+}
+
+static struct bytes refuse_request(const struct local_request *request, unsigned code,
+				   const char *text, const char *details, struct arena *arena)
+{
+	if (is_cni(request))
+		return refuse_cni(request, code, text, details, arena);
+	return refuse_plainly(text, details, arena);
+}
+
+/* Success, with nothing to print but a warning, which may be empty. */
+static struct bytes answer_done(const char *warning, struct arena *arena)
+{
+	Weft__Local__Answer to = WEFT__LOCAL__ANSWER__INIT;
+
+	to.version = LOCAL_VERSION;
+	to.error = arena_strdup(arena, warning);
+	return frame_answer(&to, arena);
+}
+
+static struct bytes answer_result(const struct local_request *request, const struct answer *answer,
+				  struct arena *arena)
+{
+	struct cni_result result = {
+		.version = request->cni_version,
+		.host_if = answer->host_if,
+		.pod_if = request->request.pod.ifname,
+		.netns = request->request.pod.netns,
+		.host_mac = answer->host_mac,
+		.pod_mac = answer->pod_mac,
+		.ip = answer->ip,
+		.ip6 = answer->ip6,
+		.gateway = WEFT_POD_GATEWAY,
+		.mtu = answer->mtu,
+		.range = answer->range,
+		.range6 = answer->range6,
+		.dns = request->dns,
+	};
+
+	return answer_output(cni_result_encode(&result, arena), 0, arena);
+}
+
+static struct bytes answer_pod(const struct local_request *request, const struct answer *answer,
+			       struct arena *arena)
+{
+	Weft__Local__Answer to = WEFT__LOCAL__ANSWER__INIT;
+	Weft__Local__Pod pod = WEFT__LOCAL__POD__INIT;
+	char ip6[TEXT_IP_MAX];
+	const struct pod_request *asked = &request->request.pod;
+
+	to.version = LOCAL_VERSION;
+	to.pod = &pod;
+	pod.container_id = give_string(asked->container_id);
+	pod.ifname = give_string(asked->ifname);
+	pod.netns = give_string(asked->netns);
+	pod.pod = give_string(asked->pod);
+	pod.ip = give_string(text_ip4(TEXT_BUF(IP4), answer->ip));
+	if (answer->ip6.len)
+		pod.ip6 = give_string(text_ip(ip6, answer->ip6.b, answer->ip6.len));
+	pod.host_if = give_string(answer->host_if);
+	pod.mac = give_string(text_mac(TEXT_BUF(MAC), answer->pod_mac.b));
+	pod.mtu = answer->mtu;
+	pod.state = give_string("up");
+	return frame_answer(&to, arena);
+}
+
+static struct bytes answer_status(const struct local_request *request, const struct answer *answer,
+				  struct arena *arena)
+{
+	Weft__Local__Answer to = WEFT__LOCAL__ANSWER__INIT;
+
+	assert(answer->status);
+	to.version = LOCAL_VERSION;
+	to.status = status_give(answer->status, &request->asked, arena);
+	return frame_answer(&to, arena);
+}
+
+static struct bytes answer_report(const struct answer *from, struct arena *arena)
+{
+	Weft__Local__Answer to = WEFT__LOCAL__ANSWER__INIT;
+
+	to.version = LOCAL_VERSION;
+	if (from->policies)
+		to.policies = explanation_give_policies(from->policies, arena);
+	if (from->explanation)
+		to.explanation = explanation_give(from->explanation, arena);
+	if (from->trace)
+		to.trace = explanation_give_trace(from->trace, arena);
+	if (from->survey)
+		to.survey = local_survey_give(from->survey, arena);
+	return frame_answer(&to, arena);
+}
+
+static struct bytes answer_kube(const struct platform_answer *from, struct arena *arena)
+{
+	Weft__Local__Answer to = WEFT__LOCAL__ANSWER__INIT;
+
+	assert(from);
+	to.version = LOCAL_VERSION;
+	to.kube = local_kube_give_answer(from, arena);
+	return frame_answer(&to, arena);
+}
+
+struct bytes local_call_encode(const struct store_call *call, struct arena *arena)
+{
+	Weft__Local__Answer to = WEFT__LOCAL__ANSWER__INIT;
+
+	to.version = LOCAL_VERSION;
+	to.call = local_kube_give_call(call, arena);
+	return frame_answer(&to, arena);
+}
+
+/* The core's advice is for runtimes; people need the weftctl command. */
+static struct bytes refuse_duplicate(const struct local_request *request,
+				     const struct answer *answer, struct arena *arena)
+{
+	const struct pod_request *asked = &request->request.pod;
+	const char *advice = arena_printf(
+		arena, "'weftctl detach %s --ifname %s' removes it, --ifname adds another",
+		asked->container_id, asked->ifname);
+
+	assert(advice);
+	return refuse_plainly(answer->text, advice, arena);
+}
+
+struct bytes local_answer_encode(const struct local_request *request, const struct answer *answer,
+				 struct arena *arena)
+{
+	if (answer->code == ANSWER_DUPLICATE && request->plain)
+		return refuse_duplicate(request, answer, arena);
+	if (answer->code != ANSWER_OK)
+		return refuse_request(request, answer->code, answer->text, answer->details, arena);
+	if (request->reloads)
+		return answer_done(answer->text, arena);
+	switch (request->request.type) {
+	case REQUEST_ADD:
+		return request->plain ? answer_pod(request, answer, arena)
+				      : answer_result(request, answer, arena);
+	case REQUEST_STATUS:
+		return answer_status(request, answer, arena);
+	case REQUEST_PLATFORM:
+		return answer_kube(answer->platform, arena);
+	case REQUEST_POLICIES:
+	case REQUEST_EXPLAIN:
+	case REQUEST_TRACE:
+	case REQUEST_SURVEY:
+		return answer_report(answer, arena);
+	case REQUEST_ROTATE:
+		return answer_done(answer->text, arena);
+	case REQUEST_DEL:
+	case REQUEST_RANGE:
+	case REQUEST_CHECK:
+	case REQUEST_GC:
+	case REQUEST_LEAVE:
+	case REQUEST_KEEPER:
+	case REQUEST_FORGET:
+	case REQUEST_ADOPT:
+	case REQUEST_READY:
+	case REQUEST_LOAD:
+		break;
+	}
+	return answer_done("", arena);
+}
+
+/* ---- requests */
+
+/* A request being decoded: where its parts go, and where an error goes. */
+struct decoding {
+	enum local_door door;
+	struct local_request *ret;
+	struct arena *arena; /* of the answer */
+	struct bytes *ret_answer;
+	struct err *err;
+};
+
+static int reject_request(struct decoding *d, const struct cni_problem *problem)
+{
+	*d->ret_answer =
+		refuse_request(d->ret, problem->code, problem->text, problem->details, d->arena);
+	return err_refuse(d->err, EINVAL, "%s%s%s", problem->text, *problem->details ? "; " : "",
+			  problem->details);
+}
+
+/* For requests whose client is not known yet. */
+static int reject_unknown_client(struct decoding *d, const char *text, const char *details)
+{
+	*d->ret_answer = refuse_plainly(text, details, d->arena);
+	return err_refuse(d->err, EINVAL, "%s; %s", text, details);
+}
+
+static int decode_cni(struct decoding *d, const Weft__Local__Cni *cni)
+{
+	struct cni_problem problem = { 0 };
+
+	if (!local_cni_take(cni, d->door == LOCAL_DOOR_ROOT, d->arena, d->ret, &problem))
+		return reject_request(d, &problem);
+	if (d->ret->request.type != REQUEST_DEL || d->ret->request.pod.container_id[0])
+		return 0;
+	*d->ret_answer = answer_done("", d->arena);
+	return -EALREADY;
+}
+
+static int decode_status(struct decoding *d, const Weft__Local__StatusAsk *from)
+{
+	struct bytes json = { from->config.data, from->config.len };
+	struct cni_problem problem = { 0 };
+	struct cni_config config;
+
+	d->ret->request.type = REQUEST_STATUS;
+	d->ret->request.address = from->address;
+	if (from->address6.len == 16) {
+		memcpy(d->ret->request.address6.b, from->address6.data, 16);
+		d->ret->request.address6.len = 16;
+	}
+	d->ret->request.brief = !from->peers && !from->blocks && !from->address;
+	d->ret->asked = (struct status_asked){ from->peers, from->blocks, from->pods };
+	if (json.len == 0 || cni_config_decode(json, CNI_STATUS, "", d->arena, &config, &problem))
+		return 0;
+	strcpy(d->ret->cni_version, config.version);
+	*d->ret_answer = refuse_cni(d->ret, problem.code, problem.text, problem.details, d->arena);
+	return err_refuse(d->err, EINVAL, "%s", problem.text);
+}
+
+static int decode_range(struct decoding *d, const char *text)
+{
+	struct prefix *range = &d->ret->request.range;
+	struct err why = { 0 };
+
+	d->ret->request.type = REQUEST_RANGE;
+	if (text_parse_prefix(text, &range->ip, &range->len, &why) == 0)
+		return 0;
+	return reject_unknown_client(d, "this is not a range", why.text);
+}
+
+static int decode_adopt(struct decoding *d, const char *text)
+{
+	struct uuid *cluster = &d->ret->request.cluster;
+	char digits[TEXT_UUID_MAX] = "";
+
+	d->ret->request.type = REQUEST_ADOPT;
+	for (size_t n = 0; *text && n < sizeof(digits) - 1; text++)
+		if (*text != '-')
+			digits[n++] = *text;
+	if (text_parse_hex(digits, cluster->b, sizeof(cluster->b), NULL) == 0 &&
+	    !uuid_is_zero(cluster))
+		return 0;
+	return reject_unknown_client(d, "this is not a cluster's uuid", "run 'weftctl status'");
+}
+
+static bool take_secret(struct decoding *d, const ProtobufCBinaryData *from, struct err *err)
+{
+	uint8_t *copy;
+
+	if (from->len > WEFT_SECRET_FILE_MAX)
+		return err_refuse(err, EINVAL, "Kube.secret is too long"), false;
+	if (from->len == 0)
+		return true;
+	copy = give_room(d->arena, from->len, 1);
+	memcpy(copy, from->data, from->len);
+	d->ret->secret = (struct bytes){ copy, from->len };
+	return true;
+}
+
+static int decode_kube(struct decoding *d, const Weft__Local__Request *from)
+{
+	struct platform_news *news = give_room(d->arena, 1, sizeof(*news));
+	struct err why = { 0 };
+	bool good = true;
+
+	if (from->what_case == WEFT__LOCAL__REQUEST__WHAT_WAIT) {
+		d->ret->waits = true;
+	} else if (from->what_case == WEFT__LOCAL__REQUEST__WHAT_CALLED) {
+		*d->ret_answer = answer_done("", d->arena);
+		d->ret->called = give_room(d->arena, 1, sizeof(*d->ret->called));
+		good = local_kube_take_called(from->called, d->arena, d->ret->called, &why);
+	} else if (from->what_case == WEFT__LOCAL__REQUEST__WHAT_KUBE) {
+		d->ret->request.type = REQUEST_PLATFORM;
+		d->ret->request.platform = news;
+		good = local_kube_take_news(from->kube, d->arena, news, &why) &&
+		       take_secret(d, &from->kube->secret, &why);
+	} else {
+		return reject_unknown_client(d, "this socket serves weft-kube only",
+					     "use weft.sock as root");
+	}
+	if (good)
+		return 0;
+	return reject_unknown_client(d, "the update from weft-kube cannot be read", why.text);
+}
+
+static int decode_forget(struct decoding *d, const Weft__Local__Forget *from)
+{
+	struct reclaim *reclaim = give_room(d->arena, 1, sizeof(*reclaim));
+	struct err why = { 0 };
+
+	d->ret->request.type = REQUEST_FORGET;
+	d->ret->request.forget = reclaim;
+	reclaim->epoch = from->epoch;
+	reclaim->stolen = from->stolen;
+	if (take_name(from->name, "Forget.name", reclaim->name, &why))
+		return 0;
+	return reject_unknown_client(d, "this is not the name of a node", why.text);
+}
+
+static int decode_load(struct decoding *d, const Weft__Local__Load *from)
+{
+	struct load_request *load = give_room(d->arena, 1, sizeof(*load));
+	struct err why = { 0 };
+
+	d->ret->request.type = REQUEST_LOAD;
+	d->ret->request.load = load;
+	if (local_take_load(from, d->arena, load, &why))
+		return 0;
+	return reject_unknown_client(d, why.text, "nothing was changed");
+}
+
+/* One that is too long stays too long, so no node has it. */
+static const char *copy_name(const char *name, struct arena *arena)
+{
+	size_t len = strnlen(name, NAME_LEN_MAX + 1);
+
+	return memcpy(give_room(arena, len + 1, 1), name, len);
+}
+
+static int decode_keeper(struct decoding *d, const Weft__Local__KeeperChange *from)
+{
+	struct keeper_request *request = give_room(d->arena, 1, sizeof(*request));
+	const char **without = give_room(d->arena, KEEPER_WITHOUT_MAX, sizeof(*without));
+
+	for (size_t i = 0; i < from->n_without; i++)
+		without[i] = copy_name(from->without[i], d->arena);
+	*request = (struct keeper_request){
+		.take = from->take,
+		.dry_run = from->dry_run,
+		.heir = copy_name(from->heir, d->arena),
+		.n_without = from->n_without,
+		.without = without,
+	};
+	d->ret->request.type = REQUEST_KEEPER;
+	d->ret->request.keeper = request;
+	return 0;
+}
+
+static int decode_explain(struct decoding *d, enum request_type type,
+			  const Weft__Local__Explain *from)
+{
+	struct err why = { 0 };
+
+	d->ret->request.type = type;
+	d->ret->request.explain = explanation_take_request(from, d->arena, &why);
+	if (d->ret->request.explain)
+		return 0;
+	return reject_unknown_client(d, why.text,
+				     type == REQUEST_TRACE ? "run 'weftctl help trace'"
+							   : "run 'weftctl help policy explain'");
+}
+
+static int decode_survey(struct decoding *d, const Weft__Local__SurveyAsk *from)
+{
+	struct err why = { 0 };
+
+	d->ret->request.type = REQUEST_SURVEY;
+	d->ret->request.brief = true;
+	d->ret->request.survey = local_survey_take(from, d->arena, &why);
+	return d->ret->request.survey ? 0
+				      : reject_unknown_client(d, why.text, "run 'weftctl help'");
+}
+
+static int decode_what(struct decoding *d, const Weft__Local__Request *from)
+{
+	if (d->door == LOCAL_DOOR_KUBE)
+		return decode_kube(d, from);
+	switch (from->what_case) {
+	case WEFT__LOCAL__REQUEST__WHAT_CNI:
+		return decode_cni(d, from->cni);
+	case WEFT__LOCAL__REQUEST__WHAT_RANGE:
+		return decode_range(d, from->range);
+	case WEFT__LOCAL__REQUEST__WHAT_STATUS:
+		return decode_status(d, from->status);
+	case WEFT__LOCAL__REQUEST__WHAT_POLICIES:
+		d->ret->request.type = REQUEST_POLICIES;
+		return 0;
+	case WEFT__LOCAL__REQUEST__WHAT_RELOAD:
+		d->ret->request.type = REQUEST_READY; /* its answer has the same form */
+		d->ret->reloads = true;
+		return 0;
+	case WEFT__LOCAL__REQUEST__WHAT_ROTATE_KEY:
+		d->ret->request.type = REQUEST_ROTATE;
+		d->ret->request.force = from->rotate_key->force;
+		return 0;
+	case WEFT__LOCAL__REQUEST__WHAT_EXPLAIN:
+		return decode_explain(d, REQUEST_EXPLAIN, from->explain);
+	case WEFT__LOCAL__REQUEST__WHAT_TRACE:
+		return decode_explain(d, REQUEST_TRACE, from->trace);
+	case WEFT__LOCAL__REQUEST__WHAT_SURVEY:
+		return decode_survey(d, from->survey);
+	case WEFT__LOCAL__REQUEST__WHAT_ADOPT:
+		return decode_adopt(d, from->adopt);
+	case WEFT__LOCAL__REQUEST__WHAT_FORGET:
+		return decode_forget(d, from->forget);
+	case WEFT__LOCAL__REQUEST__WHAT_KEEPER:
+		return decode_keeper(d, from->keeper);
+	case WEFT__LOCAL__REQUEST__WHAT_LOAD:
+		return decode_load(d, from->load);
+	case WEFT__LOCAL__REQUEST__WHAT_LEAVE:
+		d->ret->request.type = REQUEST_LEAVE;
+		if (from->leave->confirmed)
+			return 0;
+		return reject_unknown_client(d, "leaving was not confirmed",
+					     "it gives up this node's addresses for good");
+	default: /* generated enum: none, or one from the future */
+		return reject_unknown_client(d, "this agent does not know the request",
+					     "agent and client should have the same version");
+	}
+}
+
+int local_request_decode(enum local_door door, struct bytes frame, struct arena *arena,
+			 struct local_request *ret, struct bytes *ret_answer, struct err *err)
+{
+	struct decoding d = { door, ret, arena, ret_answer, err };
+	const Weft__Local__Request *from = NULL;
+	size_t max = door == LOCAL_DOOR_KUBE ? LOCAL_KUBE_MAX : LOCAL_REQUEST_MAX;
+	struct arena unpacked;
+	struct err why = { 0 };
+	int result;
+
+	memset(ret, 0, sizeof(*ret));
+	*err = (struct err){ 0 };
+	arena_init(&unpacked, 2 * max);
+	if (frame.len > max)
+		err_refuse(&why, EMSGSIZE, "it has %zu bytes, at most %zu are allowed", frame.len,
+			   max);
+	else
+		from = unpack(&weft__local__request__descriptor, &limits, frame, &unpacked, &why);
+	if (from)
+		result = decode_what(&d, from);
+	else
+		result = reject_unknown_client(&d, "the request cannot be read", why.text);
+	arena_done(&unpacked);
+	return result;
+}

@@ -1,0 +1,69 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "wire/ctl/nflog.h"
+
+enum { HOP_BY_HOP = 0, ROUTING = 43, FRAGMENT = 44, OPTIONS = 60 }; /* RFC 8200 section 4 */
+
+static void read_addresses(struct reader *r, uint8_t len, struct flow *flow)
+{
+	flow->from.len = flow->to.len = len;
+	reader_copy(r, flow->from.b, len);
+	reader_copy(r, flow->to.b, len);
+}
+
+/* Each of these two leaves the reader at the ports, or empty. */
+static bool read_ipv4(struct reader *r, struct flow *flow)
+{
+	size_t len = (size_t)(reader_u8(r) & 15) * 4;
+	bool first;
+
+	(void)reader_bytes(r, 5);
+	first = (reader_be16(r) & 0x1fff) == 0;
+	flow->protocol = (uint8_t)reader_be16(r);
+	(void)reader_be16(r);
+	read_addresses(r, 4, flow);
+	if (r->broken || len < 20)
+		return false;
+	(void)reader_bytes(r, first ? len - 20 : r->left);
+	return true;
+}
+
+static bool read_ipv6(struct reader *r, struct flow *flow)
+{
+	(void)reader_bytes(r, 6);
+	flow->protocol = (uint8_t)(reader_be16(r) >> 8);
+	read_addresses(r, 16, flow);
+	if (r->broken)
+		return false;
+	while (r->left >= 8 && (flow->protocol == HOP_BY_HOP || flow->protocol == ROUTING ||
+				flow->protocol == FRAGMENT || flow->protocol == OPTIONS)) {
+		bool fragment = flow->protocol == FRAGMENT;
+		size_t len;
+
+		flow->protocol = reader_u8(r);
+		len = (size_t)reader_u8(r) * 8;
+		if (fragment)
+			(void)reader_bytes(r, reader_be16(r) >> 3 == 0 ? 4 : SIZE_MAX);
+		else
+			(void)reader_bytes(r, len + 6);
+	}
+	return true;
+}
+
+bool packet_flow(struct bytes packet, bool answer, struct flow *ret)
+{
+	struct reader r = reader_of(packet);
+	int version = packet.len > 0 ? packet.data[0] >> 4 : 0;
+	struct flow flow = { 0 };
+	uint16_t source, destination;
+
+	if (!(version == 4 && read_ipv4(&r, &flow)) && !(version == 6 && read_ipv6(&r, &flow)))
+		return false;
+	source = reader_be16(&r);
+	destination = reader_be16(&r);
+	if (flow.protocol != PROTOCOL_TCP && flow.protocol != PROTOCOL_UDP &&
+	    flow.protocol != PROTOCOL_SCTP)
+		source = destination = 0;
+	*ret = answer ? (struct flow){ flow.to, flow.from, flow.protocol, source }
+		      : (struct flow){ flow.from, flow.to, flow.protocol, destination };
+	return true;
+}

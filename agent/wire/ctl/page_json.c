@@ -1,0 +1,264 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "wire/ctl/page_json.h"
+
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+
+#include "base/crc32c.h"
+#include "base/text.h"
+#include "core/api/explanation.h"
+#include "core/api/query_result.h"
+#include "core/api/status.h"
+#include "core/diag/page.h"
+
+/* No list's item, and no status, comes near these sizes. */
+enum { PIECE_MAX = 128, STRING_MAX = 600, ITEM_MAX = 12 << 10 };
+enum { OUTLINE_PATHS = 4096 }; /* whole ones: four for each thread of a cloth of 32 by 32 groups */
+
+__attribute__((format(printf, 2, 3))) static void add_raw(struct writer *json, const char *format,
+							  ...)
+{
+	char piece[PIECE_MAX];
+	va_list args;
+
+	va_start(args, format);
+	vsnprintf(piece, sizeof(piece), format, args);
+	va_end(args);
+	writer_put(json, piece, strlen(piece));
+}
+
+/* `before` is the JSON that leads to the string. NULL is "". */
+static void add_string(struct writer *json, const char *before, const char *text)
+{
+	add_raw(json, "%s\"", before);
+	for (size_t i = 0; text && text[i] && i < STRING_MAX; i++) {
+		if (text[i] == '"' || text[i] == '\\')
+			writer_u8(json, '\\');
+		writer_u8(json, text[i] >= ' ' && text[i] <= '~' ? (uint8_t)text[i] : '?');
+	}
+	writer_u8(json, '"');
+}
+
+static const char *comma(size_t n_before)
+{
+	return n_before ? "," : "";
+}
+
+static const char *truth(bool value)
+{
+	return value ? "true" : "false";
+}
+
+static bool item_fits(const struct writer *json)
+{
+	return json->room - json->len >= ITEM_MAX;
+}
+
+/* ---- the status */
+
+static void add_fault(struct writer *json, const struct status_fault *fault)
+{
+	add_string(json, "{\"what\":", fault->what);
+	add_string(json, ",\"node\":", fault->node);
+	add_string(json, ",\"next\":", fault->next);
+	add_string(json, ",\"check\":", fault->check);
+	add_string(json, ",\"witness\":", fault->witness);
+	add_raw(json, ",\"since_s\":%" PRIu64 "}", fault->since_s);
+}
+
+static void add_trace(struct writer *json, const struct overview *overview)
+{
+	static const char *const results[] = {
+		[HOP_OK] = "ok", [HOP_UNKNOWN] = "unknown", [HOP_DROPPED] = "dropped"
+	};
+	const struct trace_report *trace = overview->trace;
+
+	add_string(json, ",\"trace\":{\"from\":", trace->from.node);
+	add_string(json, ",\"to\":", trace->to.node);
+	add_string(json, ",\"next\":", trace->next);
+	add_string(json, ",\"next_node\":", trace->next_node);
+	add_raw(json, ",\"at_s\":%" PRId64 ",\"hops\":[", overview->traced_s);
+	for (size_t i = 0; i < trace->n_hops && item_fits(json); i++) {
+		add_raw(json, "%s{\"result\":\"%s\"", comma(i), results[trace->hops[i].result]);
+		add_string(json, ",\"node\":", trace->hops[i].node);
+		add_string(json, ",\"text\":", trace->hops[i].text);
+		add_string(json, ",\"detail\":", trace->hops[i].detail);
+		add_raw(json, "}");
+	}
+	add_raw(json, "]}");
+}
+
+void page_json_status(struct writer *json, const struct answer *answer)
+{
+	const struct status_report *status = answer->status;
+	const struct survey_report *survey = answer->survey;
+
+	add_string(json, "{\"node\":", status->name);
+	add_string(json, ",\"cluster\":", status->cluster_name);
+	add_string(json, ",\"version\":", status->agent_version);
+	add_string(json, ",\"health\":", status->health);
+	add_string(json, ",\"survey\":",
+		   survey->too_large  ? "too large"
+		   : survey->isolated ? "isolated"
+		   : survey->pending  ? "pending"
+				      : "done");
+	add_raw(json, ",\"warnings\":%zu,\"more_faults\":%s,\"verdict\":", status->n_warnings,
+		truth(status->more_faults));
+	add_fault(json, &status->verdict);
+	if (survey->overview->trace)
+		add_trace(json, survey->overview);
+	add_raw(json, ",\"faults\":[");
+	for (size_t i = 0; i < status->n_faults && item_fits(json); i++) {
+		add_raw(json, "%s", comma(i));
+		add_fault(json, &status->faults[i]);
+	}
+	add_raw(json, "]}\n");
+}
+
+/* ---- the nodes */
+
+/* [prefix, used, resting]: masks in hex, or null if the block's pods are not known. */
+static void add_blocks(struct writer *json, const struct overview_node *node)
+{
+	add_raw(json, ",\"pods\":%u,\"n_blocks\":%u,\"blocks\":[", node->pods, node->n_blocks);
+	for (size_t i = 0; i < node->n_blocks && i < OVERVIEW_BLOCKS; i++) {
+		const struct overview_block *block = &node->blocks[i];
+
+		add_raw(json, "%s[\"%s\",", comma(i),
+			text_prefix(TEXT_BUF(PREFIX), block->ip, BLOCK_LEN));
+		if (block->known)
+			add_raw(json, "\"%" PRIx64 "\",\"%" PRIx64 "\"]", block->used,
+				block->resting);
+		else
+			add_raw(json, "null]");
+	}
+	add_raw(json, "]");
+}
+
+struct outline {
+	size_t whole_max;                  /* paths of each node */
+	const struct survey_path *slowest; /* of the whole ones in this part; it is added to them */
+};
+
+static struct outline plan_outline(const struct survey_report *survey)
+{
+	struct outline outline = { OUTLINE_PATHS / survey->n_rows + 1 };
+
+	for (size_t i = 0; i < survey->overview->n_rows; i++) {
+		const struct survey_facts *facts =
+			survey->rows[survey->overview->first_row + i].facts;
+
+		for (size_t p = 0; facts && p < facts->n_paths; p++)
+			if (facts->paths[p].state == SURVEY_PATH_WHOLE &&
+			    (!outline.slowest || facts->paths[p].rtt_us > outline.slowest->rtt_us))
+				outline.slowest = &facts->paths[p];
+	}
+	return outline;
+}
+
+/* [peer's row, microseconds], and unless the path is whole also its state and size. Returns the
+ * number of whole paths that an outline leaves out. All nodes list their peers in one order, so
+ * each `row` keeps other ones. */
+static size_t add_paths(struct writer *json, const struct survey_facts *facts, size_t row,
+			const struct outline *outline)
+{
+	size_t n_whole = 0, n_added = 0, n_left_out = 0;
+
+	for (size_t i = 0; facts && i < facts->n_paths; i++)
+		n_whole += facts->paths[i].state == SURVEY_PATH_WHOLE;
+	add_raw(json, "[");
+	for (size_t i = 0; facts && i < facts->n_paths && i < SURVEY_PATHS_MAX; i++) {
+		const struct survey_path *path = &facts->paths[i];
+		bool whole = path->state == SURVEY_PATH_WHOLE;
+
+		if (outline && path->state == SURVEY_PATH_UNKNOWN)
+			continue;
+		if (outline && whole && path != outline->slowest &&
+		    (row + i) * outline->whole_max % n_whole >= outline->whole_max) {
+			n_left_out++;
+			continue;
+		}
+		add_raw(json, "%s[%u,%u", comma(n_added++), path->peer, path->rtt_us);
+		if (!whole)
+			add_raw(json, ",\"%s\",%u", survey_path_word(path->state), path->size);
+		add_raw(json, "]");
+	}
+	add_raw(json, "]");
+	return n_left_out;
+}
+
+/* In an outline most nodes are [name, pods], and with an answer [name, pods, paths, left out]. */
+static void add_node(struct writer *json, const struct survey_report *survey, size_t at,
+		     const struct outline *outline)
+{
+	const struct overview_node *node =
+		&survey->overview->nodes[at - survey->overview->first_row];
+	const struct survey_row *row = &survey->rows[at];
+	const struct ip *ip = &row->underlay;
+
+	if (outline && !node->among_fullest && strcmp(row->liveness, "alive") == 0) {
+		add_string(json, "[", row->name);
+		add_raw(json, ",%u%s", node->pods, row->facts ? "," : "");
+		if (row->facts)
+			add_raw(json, ",%zu", add_paths(json, row->facts, at, outline));
+		add_raw(json, "]");
+		return;
+	}
+	add_string(json, "{\"name\":", row->name);
+	add_string(json, ",\"state\":", row->liveness);
+	add_string(json, ",\"address\":", ip->len ? text_ip(TEXT_BUF(IP), ip->b, ip->len) : "");
+	add_blocks(json, node);
+	add_raw(json, ",\"answered\":%s,\"paths\":", truth(row->facts));
+	add_raw(json, ",\"left_out\":%zu}", add_paths(json, row->facts, at, outline));
+}
+
+/* Parts with equal sums mean the same nodes by their rows. */
+static uint32_t sum_of_rows(const struct survey_report *survey)
+{
+	uint32_t sum = 0;
+
+	for (size_t i = 0; i < survey->n_rows; i++)
+		sum = crc32c(sum, survey->rows[i].name, strlen(survey->rows[i].name) + 1);
+	return sum;
+}
+
+void page_json_nodes(struct writer *json, const struct answer *answer, bool outline)
+{
+	const struct status_report *status = answer->status;
+	const struct overview *overview = answer->survey->overview;
+	struct outline plan = plan_outline(answer->survey);
+
+	outline &= answer->survey->n_rows > OVERVIEW_ROWS;
+	add_raw(json, "{\"count\":%zu,\"rows\":%u,\"range\":\"%s\"", answer->survey->n_rows,
+		sum_of_rows(answer->survey),
+		text_prefix(TEXT_BUF(PREFIX), status->range.ip, status->range.len));
+	add_raw(json, ",\"blocks_total\":%u,\"blocks_free\":%u,\"outline\":%s,\"nodes\":[",
+		status->blocks_total, status->blocks_free, truth(outline));
+	for (size_t i = 0; i < overview->n_rows && item_fits(json); i++) {
+		add_raw(json, "%s", comma(i));
+		add_node(json, answer->survey, overview->first_row + i, outline ? &plan : NULL);
+	}
+	add_raw(json, "]}\n");
+}
+
+/* ---- the events */
+
+void page_json_events(struct writer *json, const struct diary *diary, int64_t offset_ms)
+{
+	size_t n = 0;
+
+	add_raw(json, "{\"events\":[");
+	for (size_t i = diary ? diary->n : 0; i-- > 0 && n < PAGE_EVENTS_MAX;) {
+		const struct diary_line *line = diary->lines[i];
+
+		if (!line->of_nodes)
+			continue;
+		add_raw(json, "%s{\"at_s\":%" PRId64 ",\"times\":%u,\"warning\":%s", comma(n++),
+			(line->at.ms + offset_ms) / 1000, line->count,
+			truth(line->level == DIARY_WARN || line->level == DIARY_ERR));
+		add_string(json, ",\"text\":", line->text);
+		add_raw(json, "}");
+	}
+	add_raw(json, "]}\n");
+}

@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * The three documents that the page reads; agent/page/ is their only reader. Every local user may
+ * ask for them, so they name no pod. They hold no age and no counter: a document stays the same
+ * while the cluster does, and the browser need not load it again.
+ *
+ * Each is written into a buffer of PAGE_JSON_MAX. Lists end with the last item that fits.
+ */
+#include "base/bytes.h"
+#include "base/event_ring.h"
+#include "core/api/action.h"
+
+enum { PAGE_JSON_MAX = 64 << 10, PAGE_EVENTS_MAX = 40 };
+
+/* Of an answer to SURVEY_CACHED. */
+void page_json_status(struct writer *json, const struct answer *answer);
+/* The outline of more than OVERVIEW_ROWS nodes has what the page shows until a group is opened: all
+ * faults, some of the whole paths, and the blocks of the fullest nodes. */
+void page_json_nodes(struct writer *json, const struct answer *answer, bool outline);
+/* `diary` may be NULL. `offset_ms` turns its instants into Unix time. */
+void page_json_events(struct writer *json, const struct diary *diary, int64_t offset_ms);

@@ -1,0 +1,178 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "wire/disk/configmap.h"
+
+#include <errno.h>
+#include <inttypes.h>
+
+#include "base/text.h"
+#include "base/vec.h"
+#include "wire/peer/ledger.h"
+
+enum {
+	FORMAT = 1,
+	/* A piece fits into the window of weft-kube's compression, which then stores the uid of a
+	 * row and of its blocks once. */
+	PIECE_PEERS_MAX = 64,
+};
+
+/* ---- the head */
+
+#define HEX(field) text_hex((char[2 *sizeof(field) + 1]){ 0 }, &(field), sizeof(field))
+
+char *shared_head_encode(const struct ledger_head *head, struct arena *arena)
+{
+	return arena_printf(arena,
+			    "format=%d node=%s term=%" PRIu64 " version=%" PRIu64
+			    " cluster=%s keeper=%s key=%s root=%s",
+			    FORMAT, head->node, head->term, head->version, HEX(head->cluster),
+			    HEX(head->keeper), HEX(head->term_pk), HEX(head->root));
+}
+
+/* The value of the next word, which must begin with `label`. */
+static bool take_word(const char **text, const char *label, char ret[static NAME_LEN_MAX + 1])
+{
+	size_t len;
+
+	if (strncmp(*text, label, strlen(label)) != 0)
+		return false;
+	*text += strlen(label);
+	len = strcspn(*text, " ");
+	if (len > NAME_LEN_MAX)
+		return false;
+	memcpy(ret, *text, len);
+	ret[len] = '\0';
+	*text += len;
+	return text_is_name(ret, NAME_LEN_MAX);
+}
+
+static bool take_number(const char **text, const char *label, uint64_t *ret)
+{
+	char word[NAME_LEN_MAX + 1];
+
+	return take_word(text, label, word) &&
+	       text_parse_number(word, 0, UINT64_MAX, ret, NULL) == 0;
+}
+
+static bool take_hex(const char **text, const char *label, void *ret, size_t len)
+{
+	char word[NAME_LEN_MAX + 1];
+
+	return take_word(text, label, word) && text_parse_hex(word, ret, len, NULL) == 0;
+}
+
+int shared_head_decode(const char *text, struct ledger_head *ret, struct err *err)
+{
+	uint64_t format = 0;
+
+	*ret = (struct ledger_head){ 0 };
+	if (take_number(&text, "format=", &format) && format != FORMAT)
+		return err_refuse(err, EPROTONOSUPPORT,
+				  "the stored ledger has format %" PRIu64 ", this agent reads %d",
+				  format, FORMAT);
+	if (format == FORMAT && take_word(&text, " node=", ret->node) &&
+	    take_number(&text, " term=", &ret->term) &&
+	    take_number(&text, " version=", &ret->version) &&
+	    take_hex(&text, " cluster=", &ret->cluster, sizeof(ret->cluster)) &&
+	    take_hex(&text, " keeper=", &ret->keeper, sizeof(ret->keeper)) &&
+	    take_hex(&text, " key=", &ret->term_pk, sizeof(ret->term_pk)) &&
+	    take_hex(&text, " root=", &ret->root, sizeof(ret->root)))
+		return 0;
+	return err_refuse(err, EBADMSG, "the head of the stored ledger is damaged");
+}
+
+/* ---- the value */
+
+/* Cuts off the rows that changed first. */
+static struct rows cut_piece(struct rows *rest)
+{
+	struct rows piece = { .config = rest->config,
+			      .peers = rest->peers,
+			      .blocks = rest->blocks };
+
+	rest->config = NULL;
+	while (rest->n_peers + rest->n_blocks > 0 && piece.n_peers < PIECE_PEERS_MAX &&
+	       piece.n_blocks < FEED_BLOCKS_MAX) {
+		if (rest->n_blocks == 0 ||
+		    (rest->n_peers > 0 && rest->peers->changed < rest->blocks->row.changed)) {
+			piece.n_peers++;
+			rest->n_peers--;
+			rest->peers++;
+		} else {
+			piece.n_blocks++;
+			rest->n_blocks--;
+			rest->blocks++;
+		}
+	}
+	return piece;
+}
+
+struct bytes shared_value_encode(const struct rows *rows, struct arena *arena)
+{
+	size_t len = 2 * sizeof(uint32_t), cap = 0;
+	uint8_t *data = vec_reserve(NULL, &cap, len, 1);
+	struct writer w = writer_to(data, len);
+	struct rows rest = *rows;
+	struct arena scratch;
+	struct bytes value;
+
+	writer_be32(&w, (uint32_t)rows->n_peers);
+	writer_be32(&w, (uint32_t)rows->n_blocks);
+	arena_init(&scratch, ARENA_UNLIMITED);
+	while (rest.config || rest.n_peers + rest.n_blocks > 0) {
+		struct rows piece = cut_piece(&rest);
+		const Weft__Peer__Rows *given = rows_give(&piece, &scratch);
+		size_t size = weft__peer__rows__get_packed_size(given);
+
+		data = vec_reserve(data, &cap, len + sizeof(uint32_t) + size, 1);
+		w = writer_to(data + len, cap - len);
+		writer_be32(&w, (uint32_t)size);
+		weft__peer__rows__pack(given, writer_reserve(&w, size));
+		len += w.len;
+		arena_reset(&scratch);
+	}
+	arena_done(&scratch);
+	value = (struct bytes){ arena_memdup(arena, data, len), len };
+	free(data);
+	return value;
+}
+
+static bool take_piece(struct reader *r, struct arena *arena, struct rows *ret, struct err *err)
+{
+	struct bytes packed = reader_bytes(r, reader_be32(r));
+	const Weft__Peer__Rows *rows =
+		unpack(&weft__peer__rows__descriptor, &peer_limits, packed, arena, err);
+
+	return rows && rows_take(rows, arena, ret, err);
+}
+
+int shared_value_decode(struct bytes value, struct arena *arena, struct rows *ret, struct err *err)
+{
+	struct reader r = reader_of(value);
+	uint32_t n_peers = reader_be32(&r), n_blocks = reader_be32(&r);
+	struct block_change *blocks;
+	struct peer_row *peers;
+	struct rows piece;
+
+	if (n_peers > MEMBERS_MAX || n_blocks > BLOCKS_MAX)
+		return err_refuse(err, EBADMSG, "the stored ledger has too many rows");
+	if (!take_room(arena, n_peers, sizeof(*peers), &peers, err) ||
+	    !take_room(arena, n_blocks, sizeof(*blocks), &blocks, err))
+		return -EBADMSG;
+	*ret = (struct rows){ .peers = peers, .blocks = blocks };
+	while (r.left > 0 && !r.broken) {
+		if (!take_piece(&r, arena, &piece, err))
+			return -EBADMSG;
+		if (piece.n_peers > n_peers - ret->n_peers ||
+		    piece.n_blocks > n_blocks - ret->n_blocks || (piece.config && ret->config))
+			return err_refuse(err, EBADMSG, "the stored ledger has surplus rows");
+		if (piece.config)
+			ret->config = piece.config;
+		for (size_t i = 0; i < piece.n_peers; i++)
+			peers[ret->n_peers++] = piece.peers[i];
+		for (size_t i = 0; i < piece.n_blocks; i++)
+			blocks[ret->n_blocks++] = piece.blocks[i];
+	}
+	if (r.broken || !ret->config || ret->n_peers < n_peers || ret->n_blocks < n_blocks)
+		return err_refuse(err, EBADMSG, "the stored ledger is incomplete");
+	return 0;
+}

@@ -1,0 +1,595 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "wire/k8s/api.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <sodium.h>
+#include <stdio.h>
+#include <time.h>
+
+#include "base/text.h"
+#include "core/api/action.h"
+#include "wire/k8s/trim.h"
+#include "wire/util/json.h"
+#include "wire/util/json_split.h"
+
+/* The condition that says of a Node whether its pods have a network, and our reason for it. */
+#define NETWORK_TYPE    "NetworkUnavailable"
+#define NETWORK_REASON  "WeftIsUp"
+
+#define HEAD_ANNOTATION "weft/head"
+#define AUDIENCE        "weft"
+
+enum { BASE64 = sodium_base64_VARIANT_ORIGINAL };
+
+/* ---- single fields */
+
+static int refuse_field(struct err *err, const char *field, const char *expected)
+{
+	return err_refuse(err, EBADMSG, "%s: expected %s", field, expected);
+}
+
+/* NULL: it is not there, or cannot be read. */
+static cJSON *parse(struct bytes value)
+{
+	return value.len > 0 ? json_parse(value, NULL) : NULL;
+}
+
+static const char *string_of(const cJSON *json)
+{
+	return cJSON_IsString(json) ? json->valuestring : "";
+}
+
+/* 1..max printable characters without a blank: it becomes a key, a part of a URL, a word in a log
+ * line. */
+static int take_word(struct bytes value, const char *field, char *ret, size_t max, struct err *err)
+{
+	cJSON *json = parse(value);
+	const char *text = string_of(json);
+	bool good = text_is_name(text, max);
+
+	if (good)
+		memcpy(ret, text, strlen(text) + 1);
+	cJSON_Delete(json);
+	return good ? 0
+		    : err_refuse(err, EBADMSG, "%s: expected 1 to %zu printable characters", field,
+				 max);
+}
+
+/* For people to read; what is too long is cut. */
+static void take_text(struct bytes value, char *ret, size_t max)
+{
+	cJSON *json = parse(value);
+	const char *text = string_of(json);
+	size_t len = strnlen(text, max);
+
+	for (size_t i = 0; i < len; i++)
+		ret[i] = text[i] >= ' ' && text[i] <= '~' ? text[i] : '?';
+	ret[len] = '\0';
+	cJSON_Delete(json);
+}
+
+/* Parts of 'what' as text, which is an object of an allowed size. */
+static int cut_object(struct bytes json, const char *what, struct json_field *fields, size_t n,
+		      struct err *err)
+{
+	if (json.len > KUBE_ANSWER_MAX)
+		return err_refuse(err, EBADMSG, "%s: it has %zu bytes, at most %d are allowed",
+				  what, json.len, KUBE_ANSWER_MAX);
+	return json_cut_fields(json, fields, n) ? 0
+						: refuse_field(err, what, "a whole JSON object");
+}
+
+static int expect_kind(struct bytes value, const char *field, enum kube_resource resource,
+		       const char *suffix, struct err *err)
+{
+	char kind[32];
+
+	snprintf(kind, sizeof(kind), "\"%s%s\"", kube_names[resource].kind, suffix);
+	return bytes_are(value, kind) ? 0
+				      : err_refuse(err, EBADMSG, "%s: expected %s%s", field,
+						   kube_names[resource].kind, suffix);
+}
+
+/* Empty if there is none. */
+static struct bytes first_of(struct bytes array)
+{
+	struct json_cut cut;
+	struct bytes first;
+
+	if (json_cut_begin(&cut, array, '[') && json_cut_element(&cut, &first))
+		return first;
+	return (struct bytes){ 0 };
+}
+
+/* ---- an item */
+
+static void find_addresses(struct bytes addresses, struct kube_item *ret)
+{
+	struct bytes one;
+	struct json_cut cut;
+	bool has_six = false;
+
+	if (!json_cut_begin(&cut, addresses, '['))
+		return;
+	while (json_cut_element(&cut, &one)) {
+		struct json_field fields[] = { { .name = "type" }, { .name = "address" } };
+		cJSON *address;
+
+		if (!json_cut_fields(one, fields, 2) ||
+		    !bytes_are(fields[0].value, "\"InternalIP\""))
+			continue;
+		address = parse(fields[1].value);
+		if (ret->address == 0)
+			(void)text_parse_ip4(string_of(address), &ret->address, NULL);
+		has_six = has_six || text_parse_ip6(string_of(address), ret->address6, NULL) == 0;
+		cJSON_Delete(address);
+	}
+}
+
+static void find_network(struct bytes conditions, struct kube_item *ret)
+{
+	struct bytes one;
+	struct json_cut cut;
+
+	ret->network_up = ret->network_ours = false;
+	if (!json_cut_begin(&cut, conditions, '['))
+		return;
+	while (json_cut_element(&cut, &one)) {
+		struct json_field fields[] = { { .name = "type" },
+					       { .name = "status" },
+					       { .name = "reason" } };
+
+		if (!json_cut_fields(one, fields, 3) ||
+		    !bytes_are(fields[0].value, "\"" NETWORK_TYPE "\""))
+			continue;
+		ret->network_up = bytes_are(fields[1].value, "\"False\"");
+		ret->network_ours = bytes_are(fields[2].value, "\"" NETWORK_REASON "\"");
+	}
+}
+
+static void take_node(struct bytes metadata, struct bytes status, struct kube_item *ret)
+{
+	struct bytes os = json_cut_field(json_cut_field(metadata, "labels"), "kubernetes.io/os");
+	struct json_field fields[] = { { .name = "addresses" }, { .name = "conditions" } };
+
+	ret->ignored = os.len > 0 && !bytes_are(os, "\"linux\"");
+	(void)json_cut_fields(status, fields, 2);
+	find_addresses(fields[0].value, ret);
+	find_network(fields[1].value, ret);
+}
+
+static int take_identity(enum kube_resource resource, struct bytes metadata, struct kube_item *ret,
+			 struct err *err)
+{
+	struct json_field fields[] = { { .name = "namespace" },
+				       { .name = "name" },
+				       { .name = "uid" },
+				       { .name = "resourceVersion" } };
+	char *name = ret->name;
+	int result = 0;
+
+	(void)json_cut_fields(metadata, fields, 4);
+	if (resource == KUBE_POLICIES || resource == KUBE_PODS) {
+		result = take_word(fields[0].value, "metadata.namespace", name, KUBE_NAME_MAX, err);
+		name += strlen(name);
+		*name++ = '/';
+	}
+	if (result == 0)
+		result = take_word(fields[1].value, "metadata.name", name, KUBE_NAME_MAX, err);
+	if (result == 0)
+		result = take_word(fields[2].value, "metadata.uid", ret->uid, KUBE_UID_MAX, err);
+	if (result == 0)
+		result = take_word(fields[3].value, "metadata.resourceVersion", ret->version,
+				   KUBE_VERSION_MAX, err);
+	return result;
+}
+
+static int take_item(enum kube_resource resource, struct bytes json, struct arena *arena,
+		     struct kube_item *ret, struct err *err)
+{
+	struct json_field fields[] = { { .name = "metadata" },
+				       { .name = "spec" },
+				       { .name = "status" } };
+	struct kube_parts parts;
+	char what[32];
+	int result;
+
+	snprintf(what, sizeof(what), "the %s", kube_names[resource].kind);
+	*ret = (struct kube_item){ 0 };
+	result = cut_object(json, what, fields, 3, err);
+	parts = (struct kube_parts){ fields[0].value, fields[1].value, fields[2].value };
+	if (result == 0)
+		result = take_identity(resource, parts.metadata, ret, err);
+	if (result == 0 && resource == KUBE_NODES)
+		take_node(parts.metadata, parts.status, ret);
+	else if (result == 0)
+		kube_cut(resource, &parts, arena, ret);
+	return result;
+}
+
+int kube_node_decode(struct bytes json, struct kube_item *ret, struct err *err)
+{
+	return take_item(KUBE_NODES, json, NULL, ret, err);
+}
+
+/* ---- a page of a list */
+
+static int take_page_metadata(struct bytes json, struct kube_page *ret, struct err *err)
+{
+	struct json_field metadata[] = { { .name = "resourceVersion" }, { .name = "continue" } };
+	struct bytes next;
+	int result = cut_object(json, "metadata", metadata, 2, err);
+
+	if (result == 0)
+		result = take_word(metadata[0].value, "metadata.resourceVersion", ret->version,
+				   KUBE_VERSION_MAX, err);
+	next = metadata[1].value;
+	if (result == 0 && next.len > 0 && !bytes_are(next, "\"\""))
+		result = take_word(next, "metadata.continue", ret->next, KUBE_NEXT_MAX, err);
+	return result;
+}
+
+static int count_items(enum kube_resource resource, struct bytes items, size_t *ret,
+		       struct err *err)
+{
+	struct bytes item;
+	struct json_cut cut;
+	size_t n = 0;
+
+	if (!json_cut_begin(&cut, items, '['))
+		return refuse_field(err, "items", "an array");
+	while (json_cut_element(&cut, &item))
+		if (++n > KUBE_LIST_MAX)
+			return err_refuse(err, EBADMSG, "items: more than %d %s", KUBE_LIST_MAX,
+					  kube_names[resource].many);
+	*ret = n;
+	return cut.whole ? 0 : refuse_field(err, "items", "a whole array");
+}
+
+static int take_items(enum kube_resource resource, struct bytes items, struct arena *arena,
+		      struct kube_page *ret, struct err *err)
+{
+	struct json_cut cut;
+	struct bytes item;
+	int result = count_items(resource, items, &ret->n, err);
+
+	if (result < 0)
+		return result;
+	ret->items = arena_array(arena, ret->n, sizeof(*ret->items));
+	(void)json_cut_begin(&cut, items, '[');
+	for (size_t i = 0; i < ret->n && result == 0; i++) {
+		(void)json_cut_element(&cut, &item);
+		result = take_item(resource, item, arena, &ret->items[i], err);
+		if (result < 0)
+			err_wrap(err, "item %zu", i + 1);
+	}
+	return result;
+}
+
+int kube_page_decode(enum kube_resource resource, struct bytes json, struct arena *arena,
+		     struct kube_page *ret, struct err *err)
+{
+	struct json_field page[] = { { .name = "kind" },
+				     { .name = "metadata" },
+				     { .name = "items" } };
+	int result = cut_object(json, "the list", page, 3, err);
+
+	*ret = (struct kube_page){ 0 };
+	if (result == 0)
+		result = expect_kind(page[0].value, "kind", resource, "List", err);
+	if (result == 0)
+		result = take_page_metadata(page[1].value, ret, err);
+	/* Go prints an empty list as null. */
+	if (result == 0 && !bytes_are(page[2].value, "null"))
+		result = take_items(resource, page[2].value, arena, ret, err);
+	return result;
+}
+
+/* ---- Status */
+
+int kube_status_decode(struct bytes json, struct kube_status *ret, struct err *err)
+{
+	struct json_field status[] = {
+		{ .name = "kind" }, { .name = "code" }, { .name = "reason" }, { .name = "message" }
+	};
+	int result = cut_object(json, "the answer", status, 4, err);
+	cJSON *code;
+
+	*ret = (struct kube_status){ 0 };
+	if (result < 0)
+		return result;
+	if (!bytes_are(status[0].value, "\"Status\""))
+		return refuse_field(err, "kind", "Status");
+	code = parse(status[1].value);
+	if (cJSON_IsNumber(code) && code->valueint >= 100 && code->valueint < 600)
+		ret->code = (unsigned)code->valueint;
+	cJSON_Delete(code);
+	take_text(status[2].value, ret->reason, KUBE_TEXT_MAX);
+	take_text(status[3].value, ret->message, KUBE_TEXT_MAX);
+	take_text(json_cut_field(json_cut_field(json, "details"), "name"), ret->name,
+		  KUBE_TEXT_MAX);
+	return 0;
+}
+
+/* ---- a watch */
+
+static int take_bookmark(struct bytes metadata, struct kube_event *ret, struct err *err)
+{
+	struct json_field version = { .name = "resourceVersion" };
+
+	ret->type = KUBE_EVENT_BOOKMARK;
+	(void)json_cut_fields(metadata, &version, 1);
+	return take_word(version.value, "metadata.resourceVersion", ret->item.version,
+			 KUBE_VERSION_MAX, err);
+}
+
+static int take_event(enum kube_resource resource, struct bytes type, struct bytes json,
+		      struct arena *arena, struct kube_event *ret, struct err *err)
+{
+	struct json_field object[] = { { .name = "kind" }, { .name = "metadata" } };
+
+	if (bytes_are(type, "\"ERROR\"")) {
+		ret->type = KUBE_EVENT_ERROR;
+		return kube_status_decode(json, &ret->status, err);
+	}
+	(void)json_cut_fields(json, object, 2);
+	if (expect_kind(object[0].value, "object.kind", resource, "", err) < 0)
+		return -EBADMSG;
+	if (bytes_are(type, "\"BOOKMARK\""))
+		return take_bookmark(object[1].value, ret, err);
+	if (bytes_are(type, "\"DELETED\""))
+		ret->type = KUBE_EVENT_DELETED;
+	else if (!bytes_are(type, "\"ADDED\"") && !bytes_are(type, "\"MODIFIED\""))
+		return refuse_field(err, "type", "ADDED, MODIFIED, DELETED, BOOKMARK or ERROR");
+	return take_item(resource, json, arena, &ret->item, err);
+}
+
+int kube_event_decode(enum kube_resource resource, struct bytes line, struct arena *arena,
+		      struct kube_event *ret, struct err *err)
+{
+	struct json_field event[] = { { .name = "type" }, { .name = "object" } };
+	int result = cut_object(line, "the event", event, 2, err);
+
+	*ret = (struct kube_event){ .type = KUBE_EVENT_THERE };
+	return result < 0 ? result
+			  : take_event(resource, event[0].value, event[1].value, arena, ret, err);
+}
+
+/* ---- the ledger and its Lease */
+
+static struct bytes take_base64(struct bytes value, struct arena *arena)
+{
+	cJSON *json = parse(value);
+	const char *text = string_of(json);
+	size_t max = strlen(text), len;
+	uint8_t *data = arena_alloc(arena, max);
+
+	if (sodium_base642bin(data, max, text, max, NULL, &len, NULL, BASE64) < 0)
+		len = 0;
+	cJSON_Delete(json);
+	return (struct bytes){ data, len };
+}
+
+int kube_stored_decode(struct bytes json, struct arena *arena, struct kube_stored *ret,
+		       struct err *err)
+{
+	struct json_field object[] = { { .name = "metadata" },
+				       { .name = "binaryData" },
+				       { .name = "spec" } };
+	int result = cut_object(json, "the answer", object, 3, err);
+
+	if (result < 0)
+		return result;
+	take_text(json_cut_field(json_cut_field(object[0].value, "annotations"), HEAD_ANNOTATION),
+		  ret->head, KUBE_HEAD_MAX);
+	ret->value = take_base64(json_cut_field(object[1].value, "ledger"), arena);
+	take_text(json_cut_field(object[2].value, "holderIdentity"), ret->holder, KUBE_NAME_MAX);
+	return take_word(json_cut_field(object[0].value, "resourceVersion"),
+			 "metadata.resourceVersion", ret->version, KUBE_VERSION_MAX, err);
+}
+
+/* ---- a TokenReview */
+
+int kube_review_decode(struct bytes json, struct kube_review *ret, struct err *err)
+{
+	struct bytes status = json_cut_field(json, "status"), user = json_cut_field(status, "user");
+	struct bytes extra = json_cut_field(user, "extra");
+
+	*ret = (struct kube_review){ 0 };
+	if (!bytes_are(json_cut_field(json, "kind"), "\"TokenReview\""))
+		return refuse_field(err, "kind", "TokenReview");
+	if (!bytes_are(json_cut_field(status, "authenticated"), "true") ||
+	    !bytes_are(first_of(json_cut_field(status, "audiences")), "\"" AUDIENCE "\""))
+		return 0;
+	(void)take_word(json_cut_field(user, "username"), "", ret->user, KUBE_TEXT_MAX, NULL);
+	(void)take_word(first_of(json_cut_field(extra, "authentication.kubernetes.io/node-name")),
+			"", ret->node, KUBE_NAME_MAX, NULL);
+	(void)take_word(first_of(json_cut_field(extra, "authentication.kubernetes.io/node-uid")),
+			"", ret->node_uid, KUBE_UID_MAX, NULL);
+	return 0;
+}
+
+/* ---- the Secret */
+
+enum { SECRET_BASE64_MAX = (WEFT_SECRET_FILE_MAX + 2) / 3 * 4 };
+
+static bool take_key_file(struct bytes value, struct kube_secret *ret)
+{
+	char text[SECRET_BASE64_MAX + 1];
+
+	return take_word(value, "data.secret", text, SECRET_BASE64_MAX, NULL) == 0 &&
+	       sodium_base642bin(ret->data, sizeof(ret->data), text, strlen(text), NULL, &ret->len,
+				 NULL, BASE64) == 0;
+}
+
+int kube_secret_decode(struct bytes json, struct kube_secret *ret, struct err *err)
+{
+	struct json_field secret[] = { { .name = "kind" }, { .name = "data" } };
+	struct json_field file = { .name = "secret" };
+	int result = cut_object(json, "the Secret", secret, 2, err);
+
+	if (result < 0)
+		return result;
+	if (!bytes_are(secret[0].value, "\"Secret\""))
+		return refuse_field(err, "kind", "Secret");
+	(void)json_cut_fields(secret[1].value, &file, 1);
+	if (file.value.len == 0 || bytes_are(file.value, "\"\"") || bytes_are(file.value, "null"))
+		return err_refuse(err, EBADMSG, "data.secret is missing or empty");
+	if (!take_key_file(file.value, ret))
+		return err_refuse(err, EBADMSG, "data.secret: expected base64 of at most %d bytes",
+				  WEFT_SECRET_FILE_MAX);
+	return 0;
+}
+
+/* ---- what is written */
+
+static cJSON *add_object(cJSON *to, const char *name)
+{
+	cJSON *object = cJSON_AddObjectToObject(to, name);
+
+	assert(object); /* out of memory otherwise */
+	return object;
+}
+
+static void add_string(cJSON *to, const char *name, const char *text)
+{
+	cJSON *added = cJSON_AddStringToObject(to, name, text);
+
+	assert(added);
+}
+
+static cJSON *begin_object(const char *api, const char *kind)
+{
+	cJSON *json = cJSON_CreateObject();
+
+	add_string(json, "apiVersion", api);
+	add_string(json, "kind", kind);
+	return json;
+}
+
+static cJSON *add_metadata(cJSON *to, const char *namespace, const char *name, const char *replaces)
+{
+	cJSON *metadata = add_object(to, "metadata");
+
+	add_string(metadata, "name", name);
+	add_string(metadata, "namespace", namespace);
+	if (*replaces)
+		add_string(metadata, "resourceVersion", replaces);
+	add_string(add_object(metadata, "labels"), "app.kubernetes.io/name", "weft");
+	return metadata;
+}
+
+const char *kube_ledger_encode(const char *namespace, const char *replaces, const char *head,
+			       struct bytes value, struct arena *arena)
+{
+	cJSON *json = begin_object("v1", "ConfigMap");
+	cJSON *metadata = add_metadata(json, namespace, KUBE_LEDGER, replaces);
+	size_t size = sodium_base64_encoded_len(value.len, BASE64);
+	char *text = arena_alloc(arena, size);
+
+	add_string(add_object(metadata, "annotations"), HEAD_ANNOTATION, head);
+	sodium_bin2base64(text, size, value.data, value.len, BASE64);
+	add_string(add_object(json, "binaryData"), "ledger", text);
+	return json_print(json, arena);
+}
+
+const char *kube_lease_encode(const char *namespace, const char *replaces, const char *holder,
+			      const char *now, struct arena *arena)
+{
+	cJSON *json = begin_object("coordination.k8s.io/v1", "Lease");
+	cJSON *spec = add_object(json, "spec");
+	cJSON *added = cJSON_AddNumberToObject(spec, "leaseDurationSeconds",
+					       (double)LEASE_DURATION_MS / 1e3);
+
+	assert(added);
+	add_metadata(json, namespace, KUBE_LEASE, replaces);
+	add_string(spec, "holderIdentity", holder);
+	add_string(spec, "renewTime", now);
+	return json_print(json, arena);
+}
+
+const char *kube_review_encode(const char *token, struct arena *arena)
+{
+	cJSON *json = begin_object("authentication.k8s.io/v1", "TokenReview");
+	cJSON *spec = add_object(json, "spec");
+	cJSON *added = cJSON_AddRawToObject(spec, "audiences", "[\"" AUDIENCE "\"]");
+
+	assert(added);
+	add_string(spec, "token", token);
+	return json_print(json, arena);
+}
+
+const char *kube_secret_encode(const char *namespace, const char *name,
+			       const struct kube_secret *secret, struct arena *arena)
+{
+	cJSON *json = begin_object("v1", "Secret");
+	char text[SECRET_BASE64_MAX + 1];
+
+	sodium_bin2base64(text, sizeof(text), secret->data, secret->len, BASE64);
+	add_metadata(json, namespace, name, "");
+	add_string(json, "type", "Opaque");
+	add_string(add_object(json, "data"), "secret", text);
+	return json_print(json, arena);
+}
+
+const char *kube_time_encode(int64_t wall_s, char buf[static 32])
+{
+	time_t at = (time_t)wall_s;
+	struct tm utc;
+
+	gmtime_r(&at, &utc);
+	strftime(buf, 32, "%Y-%m-%dT%H:%M:%SZ", &utc);
+	return buf;
+}
+
+const char *kube_notice_encode(const char *name, const char *node, const char *uid,
+			       const char *text, const char *now, struct arena *arena)
+{
+	cJSON *json = begin_object("v1", "Event"), *about = add_object(json, "involvedObject");
+
+	add_metadata(json, "default", name, "");
+	add_string(about, "apiVersion", "v1");
+	add_string(about, "kind", "Node");
+	add_string(about, "name", node);
+	add_string(about, "uid", uid);
+	add_string(add_object(json, "source"), "component", "weft");
+	add_string(json, "type", "Warning");
+	add_string(json, "reason", "PodAddressLost");
+	add_string(json, "message", text);
+	add_string(json, "firstTimestamp", now);
+	add_string(json, "lastTimestamp", now);
+	return json_print(json, arena);
+}
+
+static cJSON *add_condition(cJSON *patch)
+{
+	cJSON *conditions = cJSON_AddArrayToObject(add_object(patch, "status"), "conditions"),
+	      *condition = cJSON_CreateObject();
+	bool added = cJSON_AddItemToArray(conditions, condition);
+
+	assert(added);
+	add_string(condition, "type", NETWORK_TYPE);
+	return condition;
+}
+
+const char *kube_network_up_encode(const char *now, struct arena *arena)
+{
+	cJSON *json = cJSON_CreateObject(), *condition = add_condition(json);
+
+	add_string(condition, "status", "False");
+	add_string(condition, "reason", NETWORK_REASON);
+	add_string(condition, "message", "Weft gives pods of this node their addresses");
+	add_string(condition, "lastHeartbeatTime", now);
+	add_string(condition, "lastTransitionTime", now);
+	return json_print(json, arena);
+}
+
+const char *kube_network_gone_encode(const char *version, struct arena *arena)
+{
+	cJSON *json = cJSON_CreateObject();
+
+	add_string(add_object(json, "metadata"), "resourceVersion", version);
+	add_string(add_condition(json), "$patch", "delete");
+	return json_print(json, arena);
+}

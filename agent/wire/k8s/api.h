@@ -1,0 +1,149 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * Decodes the API server's answers into plain structs, and encodes the objects that weft-kube
+ * writes. Bounded in bytes and number.
+ *
+ * Reads only the fields that Weft needs, and skips all others unread. Otherwise anybody who may
+ * annotate one Node could blind every node of the cluster, with text that Kubernetes accepts and
+ * our parser does not.
+ *
+ * If a needed field cannot be read, the whole answer is refused. Leaving out just that Node would
+ * look as if it had been deleted.
+ */
+#include "base/arena.h"
+#include "base/bytes.h"
+#include "base/err.h"
+#include "weft/limits.h"
+
+enum {
+	KUBE_NAME_MAX = 253,   /* a DNS subdomain */
+	KUBE_UID_MAX = 64,     /* 36 of them are used */
+	KUBE_VERSION_MAX = 63, /* a resourceVersion: opaque, 20 digits today */
+	KUBE_NEXT_MAX = 4095,  /* the token of a list's next page */
+	KUBE_TEXT_MAX = 255,   /* a sentence of the API server's */
+	/* Bytes of an answer, and of a watch's line. etcd takes objects of 1.5 MiB, and a control
+	 * character is one byte there and six here. */
+	KUBE_ANSWER_MAX = 16 << 20,
+	KUBE_HEAD_MAX = 1023,  /* the annotation of the ledger's ConfigMap */
+	KUBE_LIST_MAX = 16384, /* items of one resource */
+	KUBE_BRIEF_MAX = 2048,
+};
+
+/* The resources that weft-kube follows, in the order in which the agent gets their changes. */
+enum kube_resource { KUBE_NODES, KUBE_NAMESPACES, KUBE_POLICIES, KUBE_PODS, KUBE_RESOURCES };
+
+extern const struct kube_names {
+	const char *api, *kind, *path;
+	const char *one, *many; /* for people */
+} kube_names[KUBE_RESOURCES];
+
+struct kube_item {
+	char name[2 * KUBE_NAME_MAX + 2]; /* NAMESPACE/NAME for a policy and a pod */
+	char uid[KUBE_UID_MAX + 1];
+	char version[KUBE_VERSION_MAX + 1];
+	bool ignored; /* a Node that does not run Linux; a pod on the host's network */
+	/* Of all but a Node, in the arena (wire/k8s/trim.h). `brief` has at most KUBE_BRIEF_MAX
+	 * bytes: it lacks rules, labels and ports if it must. */
+	struct bytes json, brief;
+	/* Of a Node. */
+	uint32_t address;     /* its first InternalIP that is IPv4; 0: none */
+	uint8_t address6[16]; /* the same of IPv6; all zero: none */
+	bool network_up;      /* its condition NetworkUnavailable is False */
+	bool network_ours;    /* ... and Weft's */
+};
+
+/* One page of a list. */
+struct kube_page {
+	char version[KUBE_VERSION_MAX + 1]; /* of the whole list: a watch begins there */
+	char next[KUBE_NEXT_MAX + 1];       /* asks for the next page; empty: this was the last */
+	size_t n;
+	struct kube_item *items; /* in the arena */
+};
+
+/* An error of the API server. */
+struct kube_status {
+	unsigned code; /* as in HTTP; 0: it did not say */
+	char reason[KUBE_TEXT_MAX + 1], message[KUBE_TEXT_MAX + 1]; /* printable */
+	char name[KUBE_TEXT_MAX + 1]; /* of the object that it is about; or empty */
+};
+
+enum kube_event_type {
+	KUBE_EVENT_THERE, /* added or changed */
+	KUBE_EVENT_DELETED,
+	KUBE_EVENT_BOOKMARK, /* only item.version is set: nothing else happened so far */
+	KUBE_EVENT_ERROR,    /* the watch ends, `status` says why */
+};
+
+struct kube_event {
+	enum kube_event_type type;
+	struct kube_item item;
+	struct kube_status status;
+};
+
+#define KUBE_LEDGER "weft-ledger" /* the ConfigMap */
+#define KUBE_LEASE  "weft-keeper"
+
+/* Either of them, or its metadata. All but `version` is empty if it is missing or damaged: the
+ * agent judges the content. */
+struct kube_stored {
+	char version[KUBE_VERSION_MAX + 1];
+	char head[KUBE_HEAD_MAX + 1];
+	struct bytes value;
+	char holder[KUBE_NAME_MAX + 1];
+};
+
+/* The verdict on a pod's token. All is empty unless it is valid for the audience weft. */
+struct kube_review {
+	char user[KUBE_TEXT_MAX + 1];
+	char node[KUBE_NAME_MAX + 1], node_uid[KUBE_UID_MAX + 1];
+};
+
+/* The cluster's key file: the content of the Secret. */
+struct kube_secret {
+	size_t len;
+	uint8_t data[WEFT_SECRET_FILE_MAX];
+};
+
+/* Each returns 0, or -EBADMSG with err saying what was expected where; then *ret is undefined.
+ * The arenas have no limit. */
+int kube_page_decode(enum kube_resource resource, struct bytes json, struct arena *arena,
+		     struct kube_page *ret, struct err *err);
+int kube_node_decode(struct bytes json, struct kube_item *ret, struct err *err);
+/* One line of a watch, with or without its end. */
+int kube_event_decode(enum kube_resource resource, struct bytes line, struct arena *arena,
+		      struct kube_event *ret, struct err *err);
+/* The value is in the arena. */
+int kube_stored_decode(struct bytes json, struct arena *arena, struct kube_stored *ret,
+		       struct err *err);
+int kube_review_decode(struct bytes json, struct kube_review *ret, struct err *err);
+/* An empty file is refused. err quotes nothing of the input. */
+int kube_secret_decode(struct bytes json, struct kube_secret *ret, struct err *err);
+int kube_status_decode(struct bytes json, struct kube_status *ret, struct err *err);
+
+/* Stands for the policies that were left out of the namespace of `name`, which is NAMESPACE/NAME.
+ * It isolates all pods there, so nothing is more open than the real policies would leave it. */
+#define KUBE_CLOSING "too-many-policies.weft"
+void kube_closing_policy(const char *name, struct arena *arena, struct kube_item *ret);
+
+/* `replaces` is a resourceVersion, or empty for a create. `now`: RFC 3339 with microseconds. */
+const char *kube_ledger_encode(const char *namespace, const char *replaces, const char *head,
+			       struct bytes value, struct arena *arena);
+const char *kube_lease_encode(const char *namespace, const char *replaces, const char *holder,
+			      const char *now, struct arena *arena);
+const char *kube_review_encode(const char *token, struct arena *arena);
+/* The Secret. It is not immutable, because operators edit it to rotate keys. */
+const char *kube_secret_encode(const char *namespace, const char *name,
+			       const struct kube_secret *secret, struct arena *arena);
+
+/* Seconds since 1970 as RFC 3339. Returns buf. */
+const char *kube_time_encode(int64_t wall_s, char buf[static 32]);
+/* The Event `name` about the Node with this name and uid. */
+const char *kube_notice_encode(const char *name, const char *node, const char *uid,
+			       const char *text, const char *now, struct arena *arena);
+
+/* Patches of a Node's status. The first sets NetworkUnavailable to False since `now` (RFC 3339).
+ * The second removes that condition, if the Node still has this version. */
+#define KUBE_PATCH_TYPE "application/strategic-merge-patch+json"
+const char *kube_network_up_encode(const char *now, struct arena *arena);
+const char *kube_network_gone_encode(const char *version, struct arena *arena);

@@ -1,0 +1,291 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A frame carries one message (protocol.md 2.4): u32 length of the rest, big-endian | u8 type | u8
+ * flags | protobuf. Flag 1 is "critical"; the others are sent as 0 and ignored. With a key the rest
+ * is one message of a secretstream, and the length is its associated data. */
+#include "wire/peer/framing.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <stdlib.h>
+
+#include "base/vec.h"
+#include "wire/peer/codec.h"
+
+enum {
+	LENGTH_LEN = 4,
+	FRAME_HEAD_LEN = 2, /* type and flags */
+	FLAG_CRITICAL = 1,
+	IN_KEPT = 8192, /* memory worth keeping from one frame to the next */
+};
+
+static_assert((int)NOISE_OVERHEAD_MAX <= (int)WIRE_PREAMBLE_LEN, "`out` holds one step");
+
+void wire_conn_init(struct wire_conn *conn, const struct handshake_settings *settings)
+{
+	struct writer w = writer_to(conn->out, sizeof(conn->out));
+
+	*conn = (struct wire_conn){ .state = WIRE_HANDSHAKE };
+	arena_init(&conn->arena, WIRE_FRAME_ARENA_MAX);
+	handshake_begin(&conn->handshake, settings, &w);
+	conn->out_len = w.len;
+}
+
+void wire_conn_done(struct wire_conn *conn)
+{
+	free(conn->in);
+	arena_done(&conn->arena);
+	sodium_memzero(conn, sizeof(*conn));
+}
+
+struct bytes wire_conn_output(struct wire_conn *conn)
+{
+	struct bytes output = { conn->out, conn->out_len };
+
+	conn->out_len = 0;
+	return output;
+}
+
+enum link_fault wire_conn_fault(const struct wire_conn *conn)
+{
+	return conn->in_len > 0 ? LINK_FAULT_TRUNCATED : conn->fault;
+}
+
+static size_t seal_len(const struct wire_conn *conn)
+{
+	return conn->key_id == KEY_ID_NONE ? 0 : WIRE_SEAL_LEN;
+}
+
+/* ---- bytes in */
+
+static size_t frame_len(const struct wire_conn *conn)
+{
+	struct reader r = reader_of((struct bytes){ conn->in, LENGTH_LEN });
+
+	return reader_be32(&r);
+}
+
+static size_t frame_len_max(const struct wire_conn *conn)
+{
+	return (size_t)(conn->greeted ? WIRE_FRAME_MAX : WIRE_GREETING_MAX) + seal_len(conn);
+}
+
+static bool frame_len_is_good(const struct wire_conn *conn)
+{
+	return frame_len(conn) >= FRAME_HEAD_LEN + seal_len(conn) &&
+	       frame_len(conn) <= frame_len_max(conn);
+}
+
+/* Up to which length `in` may fill: a step of the handshake, or a frame as far as it is known. */
+static size_t in_wanted(const struct wire_conn *conn)
+{
+	if (conn->state == WIRE_HANDSHAKE)
+		return handshake_wanted(&conn->handshake);
+	if (conn->in_len < LENGTH_LEN || !frame_len_is_good(conn))
+		return LENGTH_LEN;
+	return LENGTH_LEN + frame_len(conn);
+}
+
+size_t wire_conn_feed(struct wire_conn *conn, struct bytes bytes)
+{
+	size_t taken = 0;
+
+	if (conn->state == WIRE_FAILED)
+		return bytes.len;
+	while (taken < bytes.len) {
+		size_t room = in_wanted(conn) - conn->in_len;
+		size_t n = bytes.len - taken < room ? bytes.len - taken : room;
+
+		if (n == 0)
+			break;
+		/* Memory follows what has arrived, never what a length promises. */
+		conn->in = vec_reserve(conn->in, &conn->in_cap, conn->in_len + n, 1);
+		memcpy(conn->in + conn->in_len, bytes.data + taken, n);
+		conn->in_len += n;
+		taken += n;
+	}
+	return taken;
+}
+
+void wire_conn_drop_input(struct wire_conn *conn)
+{
+	conn->in_len = 0;
+	if (conn->in_cap <= IN_KEPT)
+		return;
+	free(conn->in);
+	conn->in = NULL;
+	conn->in_cap = 0;
+}
+
+static enum wire_conn_result fail_conn(struct wire_conn *conn, enum link_fault fault)
+{
+	assert(conn->err.code);
+	conn->state = WIRE_FAILED;
+	conn->fault = fault;
+	wire_conn_drop_input(conn);
+	arena_reset(&conn->arena);
+	return WIRE_CONN_BROKEN;
+}
+
+/* ---- the handshake */
+
+/* Each key serves one stream, so its header need not be random or sent: the handshake's hash is the
+ * header. libsodium has one state for both ends of a stream, and only `pull` accepts a header. */
+static void begin_streams(struct wire_conn *conn)
+{
+	const struct noise *noise = &conn->handshake.noise;
+	uint8_t keys[2][NOISE_KEY_LEN];
+
+	noise_split(noise, keys[0], keys[1]);
+	(void)crypto_secretstream_xchacha20poly1305_init_pull(&conn->send, noise->hash, keys[0]);
+	(void)crypto_secretstream_xchacha20poly1305_init_pull(&conn->receive, noise->hash, keys[1]);
+	sodium_memzero(keys, sizeof(keys));
+	conn->proven = identity_uid(noise->their_static);
+}
+
+static enum wire_conn_result next_handshake(struct wire_conn *conn)
+{
+	struct writer w = writer_to(conn->out, sizeof(conn->out));
+	bool whole = conn->in_len == in_wanted(conn);
+	enum link_fault fault;
+
+	assert(conn->out_len == 0);
+	fault = handshake_read(&conn->handshake, (struct bytes){ conn->in, conn->in_len }, &w,
+			       &conn->err);
+	if (fault)
+		return fail_conn(conn, fault);
+	conn->out_len = w.len;
+	if (whole)
+		wire_conn_drop_input(conn);
+	if (!conn->handshake.done)
+		return WIRE_CONN_MORE;
+	conn->key_id = conn->handshake.key_id;
+	if (seal_len(conn))
+		begin_streams(conn);
+	sodium_memzero(&conn->handshake, sizeof(conn->handshake));
+	conn->state = WIRE_OPEN;
+	return WIRE_CONN_SECURED;
+}
+
+/* ---- frames */
+
+/* Ignore messages of unknown types, unless the sender marked them as critical. */
+static enum wire_conn_result skip_message(struct wire_conn *conn, uint8_t type, uint8_t flags)
+{
+	if (flags & FLAG_CRITICAL) {
+		err_refuse(&conn->err, EPROTO,
+			   "a critical message of type %u, which this agent does not know", type);
+		return fail_conn(conn, LINK_FAULT_MALFORMED);
+	}
+	wire_conn_drop_input(conn);
+	return WIRE_CONN_MORE;
+}
+
+static bool open_frame(struct wire_conn *conn, struct bytes *frame)
+{
+	struct bytes sealed = *frame;
+	uint8_t *plain = arena_alloc(&conn->arena, sealed.len - WIRE_SEAL_LEN);
+
+	assert(plain);
+	*frame = (struct bytes){ plain, sealed.len - WIRE_SEAL_LEN };
+	return crypto_secretstream_xchacha20poly1305_pull(&conn->receive, plain, NULL, NULL,
+							  sealed.data, sealed.len, conn->in,
+							  LENGTH_LEN) == 0;
+}
+
+static enum wire_conn_result decode_frame(struct wire_conn *conn, struct bytes frame,
+					  struct message *ret)
+{
+	struct reader r = reader_of(frame);
+	uint8_t type = reader_u8(&r), flags = reader_u8(&r);
+
+	if (!peer_knows(type))
+		return skip_message(conn, type, flags);
+	if (!peer_decode((enum message_type)type, reader_bytes(&r, r.left), &conn->arena, ret,
+			 &conn->err))
+		return fail_conn(conn, LINK_FAULT_MALFORMED);
+	if (type == MESSAGE_HELLO && seal_len(conn) && !uid_eq(&ret->hello.uid, &conn->proven)) {
+		err_refuse(&conn->err, EACCES,
+			   "it greets with an identity whose key it does not have");
+		return fail_conn(conn, LINK_FAULT_FORGED);
+	}
+	conn->greeted |= type == MESSAGE_HELLO;
+	wire_conn_drop_input(conn);
+	return WIRE_CONN_MESSAGE;
+}
+
+static enum wire_conn_result next_frame(struct wire_conn *conn, struct message *ret)
+{
+	struct bytes frame;
+
+	if (conn->in_len < LENGTH_LEN)
+		return WIRE_CONN_MORE;
+	if (!frame_len_is_good(conn)) {
+		err_refuse(&conn->err, EMSGSIZE, "a frame of %zu bytes, expected %zu to %zu",
+			   frame_len(conn), FRAME_HEAD_LEN + seal_len(conn), frame_len_max(conn));
+		return fail_conn(conn, LINK_FAULT_LENGTH);
+	}
+	if (conn->in_len < LENGTH_LEN + frame_len(conn))
+		return WIRE_CONN_MORE;
+	frame = (struct bytes){ conn->in + LENGTH_LEN, frame_len(conn) };
+	if (seal_len(conn) && !open_frame(conn, &frame)) {
+		err_refuse(&conn->err, EBADMSG,
+			   "a frame is not authentic: replayed, or changed on its way");
+		return fail_conn(conn, LINK_FAULT_FORGED);
+	}
+	return decode_frame(conn, frame, ret);
+}
+
+enum wire_conn_result wire_conn_next(struct wire_conn *conn, struct message *ret)
+{
+	arena_reset(&conn->arena);
+	switch (conn->state) {
+	case WIRE_HANDSHAKE:
+		return next_handshake(conn);
+	case WIRE_OPEN:
+		return next_frame(conn, ret);
+	case WIRE_FAILED:
+		break;
+	}
+	return WIRE_CONN_BROKEN;
+}
+
+/* ---- bytes out */
+
+/* `w` holds the frame's length. */
+static void seal_frame(struct wire_conn *conn, struct bytes frame, struct writer *w)
+{
+	uint8_t *sealed = writer_reserve(w, frame.len + WIRE_SEAL_LEN);
+	uint8_t tag = ++conn->n_sent % WIRE_REKEY_FRAMES
+			      ? crypto_secretstream_xchacha20poly1305_TAG_MESSAGE
+			      : crypto_secretstream_xchacha20poly1305_TAG_REKEY;
+
+	assert(sealed);
+	(void)crypto_secretstream_xchacha20poly1305_push(&conn->send, sealed, NULL, frame.data,
+							 frame.len, w->data, LENGTH_LEN, tag);
+}
+
+size_t wire_conn_encode(struct wire_conn *conn, const struct message *message, uint8_t *buf,
+			size_t cap)
+{
+	struct writer w = writer_to(buf, cap), frame;
+	struct arena arena;
+	struct bytes body;
+
+	assert(conn->state == WIRE_OPEN);
+	arena_init(&arena, ARENA_UNLIMITED);
+	body = peer_encode(message, &arena);
+	assert(body.len <= WIRE_FRAME_MAX - FRAME_HEAD_LEN);
+	frame = writer_to(arena_alloc(&arena, FRAME_HEAD_LEN + body.len),
+			  FRAME_HEAD_LEN + body.len);
+	writer_u8(&frame, (uint8_t)message->type);
+	writer_u8(&frame, peer_is_critical(message->type) ? FLAG_CRITICAL : 0);
+	writer_put(&frame, body.data, body.len);
+	writer_be32(&w, (uint32_t)(frame.len + seal_len(conn)));
+	if (seal_len(conn))
+		seal_frame(conn, writer_bytes(&frame), &w);
+	else
+		writer_put(&w, frame.data, frame.len);
+	assert(!w.broken);
+	arena_done(&arena);
+	return w.len;
+}

@@ -1,0 +1,599 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* `weftctl trace` among members that are silent, greedy or false. test/rig has the kernel. */
+#include "base/firewall_hint.h"
+#include "base/text.h"
+#include "core/api/explanation.h"
+#include "core/diag/capture.h"
+#include "core/diag/trace.h"
+#include "core/diag/trace_hops.h"
+#include "core/node/node.h"
+#include "neighbours.h"
+
+enum { CLIENT = 77 };
+
+static struct door door;
+static uint32_t link_a, link_b;
+
+static struct ip underlay_of(unsigned number)
+{
+	return door_member_of(number, 1, 1).body.vtep_ip;
+}
+
+static void begin(void)
+{
+	between_two(&door, &link_a, &link_b);
+	for (unsigned i = 2; i <= 4; i++)
+		door_tell(&door, link_a, door_member_of(i, 1, 1));
+	door_forget(&door);
+}
+
+static void request_trace(uint32_t client, struct ip from, struct ip to)
+{
+	struct explain_request asked = { text_ip(TEXT_BUF(IP), from.b, from.len),
+					 text_ip(TEXT_BUF(IP), to.b, to.len), 0, 0, "" };
+	struct request request = { REQUEST_TRACE, client, .explain = &asked };
+
+	door.n_answers = 0;
+	door_step(&door, (struct event){ .type = EVENT_REQUEST, .request = &request });
+}
+
+/* The last one over this link. */
+static struct watch_message sent(uint32_t link)
+{
+	const struct door_sent *last = door_sent(&door, link, MESSAGE_WATCH);
+
+	return last ? last->message.watch : (struct watch_message){ 0 };
+}
+
+static void hear(uint32_t link, struct watch_message watch)
+{
+	door_hear(&door, link, &(struct message){ .type = MESSAGE_WATCH, .watch = watch });
+}
+
+/* The report lives until the next step. */
+static const struct trace_report *await_report(void)
+{
+	while (door.n_answers == 0) {
+		door.now = instant_add_ms(door.now, 100);
+		door_step(&door, (struct event){ .type = EVENT_TIME });
+	}
+	REQUIRE(door.answer.trace);
+	return door.answer.trace;
+}
+
+static struct watch_message left_by_tunnel(uint32_t number, enum watch_step step)
+{
+	return (struct watch_message){ number, step, .packet = { FATE_LEFT, .out = "weft-vx" },
+				       .tunnel = { FATE_LEFT, .out = "eth0" } };
+}
+
+static void a_silent_node_is_not_blamed(void)
+{
+	const struct trace_report *report;
+	uint32_t number;
+
+	begin();
+	request_trace(CLIENT, underlay_of(2), underlay_of(3));
+	number = sent(link_b).number;
+	CHECK(sent(link_b).step == WATCH_ASK && sent(link_a).step == WATCH_UNKNOWN);
+	door_wait(&door, TRACE_ASK_MS);
+	hear(link_a, left_by_tunnel(number, WATCH_RUNS));
+	hear(link_a, left_by_tunnel(number, WATCH_ENDED));
+	report = await_report();
+	CHECK(report->verdict == HOP_UNKNOWN && strstr(report->summary, "was not watched"));
+	CHECK(strstr(report->next, "weftctl trace"));
+	CHECK(strstr(report->hops[report->n_hops - 1].detail, "firewall. Run 'weftctl doctor'"));
+	CHECK_UINT(links_find(&door.core->links, link_b)->state, LINK_UP);
+	door_done(&door);
+}
+
+static enum hop_result verdict_of_no_arrival(int64_t late_ms, bool lossy)
+{
+	enum hop_result verdict;
+	uint32_t number;
+
+	begin();
+	request_trace(CLIENT, underlay_of(2), underlay_of(3));
+	number = sent(link_b).number;
+	door_wait(&door, late_ms);
+	hear(link_b, (struct watch_message){ number, WATCH_RUNS });
+	hear(link_a, left_by_tunnel(number, WATCH_RUNS));
+	door_wait(&door, TRACE_FLIGHT_MS);
+	CHECK_UINT(sent(link_b).step, WATCH_STOP);
+	hear(link_a, left_by_tunnel(number, WATCH_ENDED));
+	hear(link_b, (struct watch_message){ number, WATCH_ENDED, .lossy = lossy });
+	verdict = await_report()->verdict;
+	door_done(&door);
+	return verdict;
+}
+
+static void only_an_unbroken_watch_proves_a_loss(void)
+{
+	CHECK_UINT(verdict_of_no_arrival(0, false), HOP_DROPPED);
+	CHECK_UINT(verdict_of_no_arrival(0, true), HOP_UNKNOWN);
+	CHECK_UINT(verdict_of_no_arrival(TRACE_ASK_MS, false), HOP_UNKNOWN);
+}
+
+/* Only its tunnel packets pass a hook. */
+static void a_flow_on_the_fast_path_has_no_verdict(void)
+{
+	struct watch_message news = { .step = WATCH_ENDED, .tunnel = { FATE_LOCAL, .in = "eth0" } };
+	const struct trace_report *report;
+
+	begin();
+	request_trace(CLIENT, ip_from4(0xcb007109), underlay_of(3));
+	news.number = sent(link_b).number;
+	hear(link_b, news);
+	report = await_report();
+	CHECK(report->verdict == HOP_UNKNOWN && strstr(report->hops[2].detail, "fast path"));
+	door_done(&door);
+}
+
+static void a_liar_speaks_only_for_itself(void)
+{
+	struct watch_message lie = { .step = WATCH_ENDED,
+				     .packet = { FATE_DROPPED, .family = "ip", .table = "a; reboot",
+						 .chain = "b" } };
+	const struct trace_report *report;
+
+	begin();
+	request_trace(CLIENT, ip_from4(0xcb007109), underlay_of(3));
+	lie.number = sent(link_b).number;
+	hear(link_a, lie);
+	CHECK_UINT(door.n_answers, 0);
+	hear(link_b, lie);
+	report = await_report();
+	CHECK(strcmp(report->next, "nft -a list ruleset") == 0);
+	CHECK(strcmp(report->next_node, door_hello_of(&door, 3).name) == 0);
+	door_done(&door);
+}
+
+static void a_refusal_is_shown_with_its_reason(void)
+{
+	begin();
+	request_trace(CLIENT, ip_from4(0xcb007109), underlay_of(3));
+	hear(link_b, (struct watch_message){ sent(link_b).number, WATCH_REFUSED, .text = "no" });
+	CHECK(strcmp(await_report()->hops[0].detail, "no") == 0);
+	door_done(&door);
+}
+
+static void a_node_without_a_link_is_dialled(void)
+{
+	struct endpoint control = endpoint_of(4);
+
+	begin();
+	request_trace(CLIENT, ip_from4(0xcb007109), underlay_of(9));
+	CHECK_UINT(door.answer.code, ANSWER_FAILED);
+	request_trace(CLIENT, ip_from4(0xcb007109), underlay_of(4));
+	CHECK(links_to(&door.core->links, &control));
+	CHECK(strstr(await_report()->hops[0].detail, "cannot be reached"));
+	door_done(&door);
+}
+
+static void one_trace_runs_until_its_client_leaves(void)
+{
+	begin();
+	request_trace(CLIENT, underlay_of(2), underlay_of(3));
+	request_trace(CLIENT + 1, underlay_of(2), underlay_of(3));
+	CHECK_UINT(door.answer.code, ANSWER_TRY_LATER);
+	door_step(&door, (struct event){ .type = EVENT_REQUEST_GONE, .client = CLIENT });
+	CHECK(sent(link_b).step == WATCH_STOP && !door.core->trace);
+	door_done(&door);
+}
+
+static void members_get_few_watches(void)
+{
+	struct watch_message ask = { 1, WATCH_ASK };
+
+	begin();
+	ask.flow = (struct flow){ underlay_of(2), underlay_of(3) };
+	hear(link_a, ask);
+	CHECK(strstr(sent(link_a).text, "neither"));
+	ask.flow.to = core_address(door.core);
+	for (int i = 0; i < 2 * WATCH_BURST; i++)
+		hear(link_a, ask);
+	CHECK_UINT(door.core->watch->serial, WATCH_BURST - 1);
+	hear(link_b, ask);
+	CHECK(strstr(sent(link_b).text, "another trace"));
+	hear(link_b, (struct watch_message){ 1, WATCH_STOP });
+	CHECK(door.core->watch->wanted);
+	request_trace(CLIENT, ask.flow.from, ask.flow.to);
+	CHECK(strstr(sent(link_a).text, "of its own"));
+	CHECK_UINT(door.core->watch->serial, WATCH_BURST);
+	door_done(&door);
+}
+
+static void a_watch_ends_with_its_link(void)
+{
+	begin();
+	hear(link_a,
+	     (struct watch_message){ 1, WATCH_ASK, { underlay_of(2), core_address(door.core) } });
+	CHECK(door.core->watch->wanted);
+	door_close(&door, link_a);
+	CHECK(!door.core->watch->wanted);
+	door_done(&door);
+}
+
+/* door_step() would follow with further steps, and they end the report's life. */
+static const struct trace_report *report_of(struct watch_message news)
+{
+	struct message message = { .type = MESSAGE_WATCH, .watch = news };
+	struct event event = { .type = EVENT_LINK_MESSAGE };
+	const struct actions *actions;
+
+	begin();
+	request_trace(CLIENT, ip_from4(0xcb007109), underlay_of(3));
+	message.watch.number = sent(link_b).number;
+	message.watch.step = WATCH_ENDED;
+	event.now = door.now;
+	event.link.link = link_b;
+	event.link.message = &message;
+	actions = core_step(door.core, &event);
+	for (size_t i = 0; i < actions->n; i++)
+		door_keep(&door, &actions->items[i]);
+	return await_report();
+}
+
+static const struct trace_report *report_after(struct sighting packet, struct sighting tunnel)
+{
+	return report_of((struct watch_message){ .packet = packet, .tunnel = tunnel });
+}
+
+static bool next_names_device(const char *device, enum passage_state onward)
+{
+	struct watch_message news = { .packet = { FATE_SEEN }, .onward = { onward } };
+	bool named;
+
+	news.packet.first = (struct flow){ ip_from4(0xcb007109), ip_from4(0xcb00710a) };
+	strcpy(news.packet.in, device);
+	strcpy(news.onward.device, device);
+	named = strstr(report_of(news)->next, device) != NULL;
+	door_done(&door);
+	return named;
+}
+
+/* Another node chooses the name, and root pastes the command. */
+static void only_a_plain_device_gets_into_a_command(void)
+{
+	CHECK(next_names_device("eth7", PASSAGE_DOWN));
+	CHECK(!next_names_device("e;reboot", PASSAGE_DOWN));
+	CHECK(next_names_device("eth7", PASSAGE_WHOLE));
+	CHECK(!next_names_device("e;reboot", PASSAGE_WHOLE));
+}
+
+static const char *next_after(struct sighting packet, struct sighting tunnel)
+{
+	static char next[CURE_MAX];
+
+	strcpy(next, report_after(packet, tunnel)->next);
+	door_done(&door);
+	return next;
+}
+
+static void only_what_weft_needs_has_a_cure(void)
+{
+	struct sighting none = { 0 }, drop = { FATE_DROPPED, .in = "eth0", .family = "ip",
+					       .table = "t", .chain = "c", .base_chain = "b" };
+	struct ip pod, outside = ip_from4(0xcb007109);
+
+	begin();
+	pod = ip_from4(door.core->settings.range.ip + 2);
+	door_done(&door);
+	drop.last = (struct flow){ outside, outside, PROTOCOL_UDP, 22 };
+	CHECK(strstr(next_after(none, drop), "insert") && !strstr(next_after(none, drop), "203.") &&
+	      !strstr(next_after(none, drop), "dport 22"));
+	drop.last = (struct flow){ pod, pod, PROTOCOL_UDP, 22 };
+	CHECK_STR(next_after(drop, none), "nft -a list chain ip t c"); /* at the input hook */
+	strcpy(drop.out, "weft-vx");
+	CHECK(strstr(next_after(drop, none), "nft insert rule ip t b"));
+	drop.last.to = outside;
+	CHECK(strstr(next_after(drop, none), "nft insert rule ip t b"));
+	drop.handle = 7;
+	CHECK_STR(next_after(drop, none), "nft -a list chain ip t c");
+	drop.last = (struct flow){ outside, pod };
+	CHECK_STR(next_after(drop, none), "nft -a list chain ip t c");
+	drop.last.from = pod;
+	strcpy(drop.base_chain, "b; reboot");
+	CHECK_STR(next_after(drop, none), "nft -a list chain ip t c");
+	strcpy(drop.base_chain, "b");
+	strcpy(drop.chain, "KUBE-SERVICES");
+	CHECK_STR(next_after(drop, none), "nft -a list chain ip t KUBE-SERVICES");
+}
+
+static bool advises_deletion(const char *table, const char *base_chain, const char *rule)
+{
+	struct sighting drop = { FATE_DROPPED, .in = "eth0", .family = "ip", .chain = "c",
+				 .handle = 7 };
+	const struct trace_report *report;
+	bool advised = false;
+
+	strcpy(drop.table, table);
+	strcpy(drop.base_chain, base_chain);
+	strcpy(drop.rule, rule);
+	drop.last = (struct flow){ ip_from4(0xcb007109), ip_from4(0xcb007109), PROTOCOL_UDP, 22 };
+	report = report_after(drop, (struct sighting){ 0 });
+	for (size_t i = 0; i < report->n_notes; i++)
+		advised |= strstr(report->notes[i], "nft delete rule") != NULL;
+	door_done(&door);
+	return advised;
+}
+
+static void only_nfts_rule_for_a_port_is_to_be_deleted(void)
+{
+	CHECK(advises_deletion("t", "b", "udp dport 22 drop"));
+	CHECK(!advises_deletion("t", "b", "drop"));
+	CHECK(!advises_deletion("t", "b", "udp dport != 53 drop"));
+	CHECK(!advises_deletion("t; reboot", "b", "udp dport 22 drop"));
+	CHECK(!advises_deletion("filter", "INPUT", "udp dport 22 drop"));
+	CHECK(!advises_deletion("kube-proxy", "b", "udp dport 22 drop"));
+}
+
+/* Of a pod's packet to another pod. */
+static struct sighting drop_in(const char *table, const char *chain, const char *in,
+			       const char *out)
+{
+	struct sighting drop = { FATE_DROPPED, .family = "ip", .handle = 2, .rule = "drop" };
+	struct ip pod;
+
+	begin();
+	pod = ip_from4(door.core->settings.range.ip + 2);
+	door_done(&door);
+	drop.last = (struct flow){ pod, pod, PROTOCOL_TCP, 5432 };
+	strcpy(drop.table, table);
+	strcpy(drop.chain, chain);
+	strcpy(drop.base_chain, chain);
+	strcpy(drop.in, in);
+	strcpy(drop.out, out);
+	return drop;
+}
+
+static void a_drop_before_routing_has_a_cure(void)
+{
+	struct sighting none = { 0 }, drop = drop_in("raw", "PREROUTING", "weft-vx", "");
+
+	CHECK_STR(next_after(drop, none),
+		  "iptables-nft -t raw -I PREROUTING -i weft-vx -s 10.32.0.0/20 -j ACCEPT");
+	CHECK_STR(next_after(drop_in("t", "c", "weft-vx", ""), none),
+		  "nft insert rule ip t c ip saddr 10.32.0.0/20 iifname weft-vx accept");
+	drop.last.to = ip_from4(0xcb007109);
+	CHECK_STR(next_after(drop, none), "nft -a list chain ip raw PREROUTING");
+}
+
+/* It ends the report's life. */
+static bool has_note(const struct trace_report *report, const char *words)
+{
+	bool found = false;
+
+	for (size_t i = 0; i < report->n_notes; i++)
+		found |= strstr(report->notes[i], words) != NULL;
+	door_done(&door);
+	return found;
+}
+
+static void the_tunnels_cure_leads_to_doctor(void)
+{
+	struct sighting none = { 0 }, drop = drop_in("filter", "INPUT", "eth0", "");
+
+	CHECK(has_note(report_after(none, drop), "'weftctl doctor' on node-3"));
+}
+
+/* Without the core's part of a trace: node-2 and node-3 have watched. */
+static const struct trace_report *report_between(struct ip from, struct watch_message sender)
+{
+	struct trace_facts facts = {
+		.flow = { from, underlay_of(3) },
+		.sides = { { uid_of(2), "node-2", true, sender },
+			   { uid_of(3), "node-3", true, { .step = WATCH_ENDED } } }
+	};
+
+	return trace_hops_report(door.core, &facts);
+}
+
+static void the_size_is_called_untested(void)
+{
+	struct watch_message news = { .step = WATCH_ENDED,
+				      .onward = { PASSAGE_WHOLE, .mtu = 1450 } };
+
+	begin();
+	CHECK(has_note(report_between(underlay_of(2), news),
+		       "not tested. 'weftctl ping node-3' on node-2"));
+}
+
+static void a_cure_for_the_whole_range_says_so(void)
+{
+	struct sighting none = { 0 }, drop = drop_in("filter", "FORWARD", "weft-vx", "wf1");
+
+	CHECK(has_note(report_after(drop, none), "whole range"));
+	CHECK(has_note(report_after(drop_in("raw", "PREROUTING", "weft-vx", ""), none),
+		       "whole range"));
+	CHECK(!has_note(report_after(none, drop), "whole range"));
+}
+
+/* ---- for the page */
+
+static uint32_t join_with_probes(unsigned number)
+{
+	struct member_update update = door_member_of(number, 1, 1);
+	const struct ledger *view = &door.core->view;
+	uint32_t link = door_join(&door, number), block = 0;
+	struct arena arena;
+
+	door_hear(&door, link,
+		  &(struct message){ .type = MESSAGE_COMMAND,
+				     .command = acquire_of(number, epoch_of(view, number), 1, 1) });
+	while (!uid_eq(&view->blocks[block].owner, &update.uid))
+		block++;
+	update.body.node_ip = view->config.range.ip + block * BLOCK_SIZE + 1;
+	update.body.answers_probes = true;
+	arena_init(&arena, ARENA_UNLIMITED);
+	door_sign(&door, &update, &arena);
+	door_tell(&door, link, door_decoded(update));
+	arena_done(&arena);
+	return link;
+}
+
+/* It stays so: no round ends. */
+static void set_path(unsigned number, uint8_t torn)
+{
+	struct uid uid = uid_of(number);
+	struct path *path = paths_find(&door.core->paths, &uid);
+
+	REQUIRE(path);
+	*path = (struct path){ uid, torn ? PATH_TORN : PATH_WHOLE, door.now, .torn = torn,
+			       .due = instant_never() };
+}
+
+static void begin_torn(void)
+{
+	door_init_alone(&door);
+	door.settings.probe_port = 6787;
+	door_start(&door);
+	door_wait(&door, 100);
+	link_a = join_with_probes(2);
+	link_b = join_with_probes(3);
+	door_wait(&door, PATH_ROUND_MS);
+	set_path(2, TORN_IN);
+	set_path(3, TORN_BOTH);
+}
+
+/* True: a trace runs after somebody has looked. */
+static bool look(void)
+{
+	door_forget(&door);
+	(void)trace_kept(door.core, &(int64_t){ 0 });
+	door_step(&door, (struct event){ .type = EVENT_TIME });
+	return door.core->trace;
+}
+
+/* Without the links' timers. */
+static void pass_pause(void)
+{
+	door.core->out.now = instant_add_ms(door.now, TRACE_PAUSE_MS);
+	(void)trace_kept(door.core, &(int64_t){ 0 });
+}
+
+static const struct trace_report *kept_after(enum watch_step step)
+{
+	hear(link_b,
+	     (struct watch_message){ sent(link_b).number, step,
+				     .tunnel = { FATE_DROPPED, .handle = 1, .rule = "private",
+						 .comment = "private" } });
+	door_wait(&door, TRACE_ASK_MS + TRACE_PROBE_WAIT_MS);
+	return trace_kept(door.core, &(int64_t){ 0 });
+}
+
+static void the_page_traces_the_worst_path_after_each_pause(void)
+{
+	const struct trace_report *report;
+
+	begin_torn();
+	CHECK(!door.core->trace && look());
+	CHECK(sent(link_b).yields && sent(link_b).flow.port == 6787);
+	report = kept_after(WATCH_ENDED);
+	REQUIRE(report && report->verdict == HOP_DROPPED);
+	CHECK_STR(report->hops[report->n_hops - 1].detail, "");
+	CHECK(!look() && trace_kept(door.core, &(int64_t){ 0 }));
+	pass_pause();
+	CHECK(door.core->trace);
+	door_done(&door);
+}
+
+static void a_cure_is_not_shown_after_it_has_worked(void)
+{
+	struct uid uid = uid_of(3);
+
+	begin_torn();
+	CHECK(look() && kept_after(WATCH_ENDED));
+	paths_find(&door.core->paths, &uid)->torn = TORN_IN;
+	CHECK(!trace_kept(door.core, &(int64_t){ 0 }));
+	door_done(&door);
+}
+
+static void another_fault_waits_for_the_pause(void)
+{
+	begin_torn();
+	CHECK(look() && kept_after(WATCH_ENDED));
+	set_path(3, TORN_OUT);
+	CHECK(!look() && !trace_kept(door.core, &(int64_t){ 0 }));
+	pass_pause();
+	CHECK(door.core->trace);
+	door_done(&door);
+}
+
+static void a_refused_attempt_is_repeated_after_the_pause(void)
+{
+	begin_torn();
+	CHECK(look() && kept_after(WATCH_REFUSED));
+	CHECK(!look());
+	pass_pause();
+	CHECK(door.core->trace);
+	door_done(&door);
+}
+
+static void the_page_yields_to_operators(void)
+{
+	struct watch_message ask = { 1, WATCH_ASK };
+
+	begin_torn();
+	ask.flow = (struct flow){ underlay_of(2), core_address(door.core) };
+	hear(link_a, ask);
+	CHECK(!look());
+	hear(link_a, (struct watch_message){ 1, WATCH_STOP });
+	CHECK(look());
+	hear(link_a, ask);
+	CHECK(!door.core->trace && sent(link_b).step == WATCH_STOP && watch_is_lent(door.core));
+	hear(link_a, (struct watch_message){ 1, WATCH_STOP });
+	CHECK(!look());
+	door_done(&door);
+
+	begin_torn();
+	CHECK(look());
+	request_trace(CLIENT, underlay_of(3), underlay_of(2));
+	CHECK(sent(link_b).step == WATCH_STOP && sent(link_a).step == WATCH_ASK);
+	CHECK(!sent(link_a).yields && door.n_answers == 0);
+	door_done(&door);
+}
+
+static void the_pages_of_members_yield_too(void)
+{
+	struct watch_message page = { 1, WATCH_ASK, .yields = true }, ask;
+
+	begin();
+	page.flow = (struct flow){ underlay_of(2), core_address(door.core) };
+	ask = (struct watch_message){ 2, WATCH_ASK, page.flow };
+	for (int i = 0; i < WATCH_BURST; i++)
+		hear(link_a, page);
+	CHECK_UINT(door.core->watch->serial, WATCH_BURST / 2);
+	hear(link_b, ask);
+	CHECK(strstr(sent(link_a).text, "an operator") && door.core->watch->number == 2);
+	hear(link_a, page);
+	CHECK(strstr(sent(link_a).text, "another trace"));
+	door_done(&door);
+}
+
+int main(void)
+{
+	RUN(a_silent_node_is_not_blamed);
+	RUN(only_an_unbroken_watch_proves_a_loss);
+	RUN(a_flow_on_the_fast_path_has_no_verdict);
+	RUN(a_liar_speaks_only_for_itself);
+	RUN(a_refusal_is_shown_with_its_reason);
+	RUN(a_node_without_a_link_is_dialled);
+	RUN(one_trace_runs_until_its_client_leaves);
+	RUN(members_get_few_watches);
+	RUN(a_watch_ends_with_its_link);
+	RUN(only_a_plain_device_gets_into_a_command);
+	RUN(only_what_weft_needs_has_a_cure);
+	RUN(only_nfts_rule_for_a_port_is_to_be_deleted);
+	RUN(a_drop_before_routing_has_a_cure);
+	RUN(the_tunnels_cure_leads_to_doctor);
+	RUN(the_size_is_called_untested);
+	RUN(a_cure_for_the_whole_range_says_so);
+	RUN(the_page_traces_the_worst_path_after_each_pause);
+	RUN(a_cure_is_not_shown_after_it_has_worked);
+	RUN(another_fault_waits_for_the_pause);
+	RUN(a_refused_attempt_is_repeated_after_the_pause);
+	RUN(the_page_yields_to_operators);
+	RUN(the_pages_of_members_yield_too);
+	return check_report();
+}

@@ -1,0 +1,357 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* When an agent stops trusting its blocks, and what becomes of their pods (protocol.md 3.5). */
+#include "core/ipam/session.h"
+#include "core/ledger/apply_common.h"
+#include "core/ledger/rows.h"
+#include "sessions.h"
+
+static uint32_t ready_with_pod(struct cluster *cluster)
+{
+	uint32_t block = ready(cluster);
+
+	CHECK_INT(door_ask(&cluster->door, REQUEST_ADD, "pod-a").code, ANSWER_OK);
+	return block;
+}
+
+/* Network policy then forgets the pod: the next owner of its address must not get its rights. */
+static bool is_isolated(const struct door *door)
+{
+	struct filter_pod pod;
+
+	REQUIRE(door->pods.n_pods == 1);
+	CHECK(!door->pods.pods[0].isolated ||
+	      !door->filter.pod(door->filter.state, door->pods.pods[0].host_if, &pod));
+	return door->pods.pods[0].isolated;
+}
+
+static void take_row(struct door *door, unsigned number, struct boot_id boot, enum found found)
+{
+	struct command command = attach_of(number, "node-5", door->ledger.version, 4711, 1);
+
+	command.attach.boot = boot;
+	command.attach.proof = proof_of(DOOR_SELF);
+	command.observed.found = found;
+	must(&door->ledger, command);
+}
+
+static void restart_after(struct door *door, int64_t ms)
+{
+	door->now = instant_add_ms(door->now, ms);
+	door_again(door);
+}
+
+static void continuity_needs_a_mark_younger_than_eight_minutes(void)
+{
+	struct cluster cluster;
+	struct door *door = &cluster.door;
+	uint32_t block = ready(&cluster);
+
+	door_wait(door, 600000);
+	restart_after(door, 479000);
+	CHECK_UINT(own_block(door), block);
+	for (int life = 0; life < 2; life++) {
+		restart_after(door, life ? 0 : 480000);
+		CHECK_UINT(own_block(door), UINT32_MAX);
+	}
+	door_done(door);
+}
+
+static void a_restart_does_not_lift_the_isolation(void)
+{
+	for (int stopped = 0; stopped < 2; stopped++) {
+		struct cluster cluster;
+		struct door *door = &cluster.door;
+
+		ready_with_pod(&cluster);
+		take_row(door, DOOR_SELF, boot_of(77), FOUND_AWAY);
+		restart_after(door, stopped ? 480000 : 0);
+		meet_keeper(&cluster);
+		CHECK(is_isolated(door));
+		door_again(door);
+		CHECK(is_isolated(door));
+		door_done(door);
+	}
+}
+
+static void another_uid_displaces_even_with_our_boot(void)
+{
+	struct cluster cluster;
+	struct door *door = &cluster.door;
+
+	ready_with_pod(&cluster);
+	take_row(door, DOOR_SELF, door->settings.boot, FOUND_ITSELF); /* the row gets a machine */
+	take_row(door, 9, door->settings.boot, FOUND_ITSELF);
+	show(&cluster);
+	CHECK_UINT(door->forward.node_ip, 0);
+	door_again(door);
+	CHECK(is_isolated(door));
+	door_done(door);
+}
+
+static void the_node_address_goes_with_its_block(void)
+{
+	for (int stopped = 0; stopped < 2; stopped++) {
+		struct cluster cluster;
+		struct door *door = &cluster.door;
+
+		ready(&cluster);
+		take_row(door, DOOR_SELF, boot_of(77), FOUND_AWAY);
+		restart_after(door, stopped ? 480000 : 0);
+		CHECK(!door->forward.node_ip_lost);
+		meet_keeper(&cluster);
+		CHECK(door->forward.node_ip_lost);
+		carry_out(&cluster);
+		CHECK(door->forward.node_ip_lost);
+		carry_out(&cluster);
+		CHECK(door->forward.node_ip && !door->forward.node_ip_lost);
+		door_done(door);
+	}
+}
+
+static void without_a_disk_the_node_address_follows_the_boot_in_the_row(void)
+{
+	struct message denial = { .type = MESSAGE_REPLY, .reply.outcome = OUTCOME_DENIED };
+	struct cluster cluster;
+	struct door *door = &cluster.door;
+
+	cluster_found(&cluster);
+	take_row(door, 9, door->settings.boot, FOUND_ITSELF);
+	door_start(door);
+	meet_keeper(&cluster);
+	denial.reply.seq = commanded(&cluster).attach.nonce;
+	door_hear(door, cluster.keeper, &denial);
+	CHECK(!door->forward.node_ip_lost);
+	take_row(door, 9, boot_of(77), FOUND_AWAY);
+	show(&cluster);
+	CHECK(door->forward.node_ip_lost);
+	door_done(door);
+}
+
+static void a_view_from_before_the_grant_isolates_nothing(void)
+{
+	struct cluster cluster;
+	struct door *door = &cluster.door;
+	struct ledger before;
+
+	cluster_init(&cluster);
+	carry_out(&cluster);
+	ledger_init(&before);
+	ledger_copy(&before, &door->ledger);
+	carry_out(&cluster);
+	CHECK_INT(door_ask(door, REQUEST_ADD, "pod-a").code, ANSWER_OK);
+	for (size_t i = 0; i < door->n_saved; i++) /* as if /run were lost */
+		if (door->saved[i].type == RECORD_VIEW)
+			door->saved[i].view_version = 0;
+	door->settings.boot = boot_of(77);
+	door_again(door);
+	ledger_done(&door->ledger);
+	door->ledger = before;
+	meet_keeper(&cluster);
+	REQUIRE(core_inspect_view(door->core)->version == before.version);
+	CHECK(!is_isolated(door));
+	CHECK_INT(commanded(&cluster).op, COMMAND_UNKNOWN);
+	door_done(door);
+}
+
+static void a_block_granted_after_the_sender_looked_is_not_held(void)
+{
+	struct cluster cluster;
+	struct ledger *ledger = &cluster.door.ledger;
+	uint32_t block = ready(&cluster);
+	struct command command = attach_of(DOOR_SELF, "node-5", ledger->version - 1, 4711, 77);
+
+	command.attach.holds[command.attach.n_holds++] = block;
+	command.observed.found = FOUND_AWAY;
+	must(ledger, command);
+	CHECK_INT(ledger->blocks[block].state, BLOCK_COOLING);
+	door_done(&cluster.door);
+}
+
+static void an_interface_that_was_left_alone_is_isolated_and_held(void)
+{
+	struct host_end end = { .host_if = "other", .container_id = "old", .ifname = "eth0" };
+	struct cluster cluster;
+	struct door *door = &cluster.door;
+	uint32_t block = ready(&cluster);
+
+	end.ip = door->settings.range.ip + block * BLOCK_SIZE + 9;
+	door_step(door,
+		  (struct event){ .type = EVENT_HOST_ENDS, .host_ends = { .n = 1, .ends = &end } });
+	CHECK(!is_isolated(door));
+	take_row(door, DOOR_SELF, boot_of(77), FOUND_AWAY);
+	show(&cluster);
+	CHECK(is_isolated(door));
+	carry_out(&cluster);
+	CHECK(!is_isolated(door));
+	door_done(door);
+}
+
+static void a_waiting_leave_does_not_wake_a_stopping_agent(void)
+{
+	struct request request = { .type = REQUEST_LEAVE, .client = 1 };
+	struct cluster cluster;
+	struct door *door = &cluster.door;
+
+	ready(&cluster);
+	door_step(door, (struct event){ .type = EVENT_REQUEST, .request = &request });
+	REQUIRE(commanded(&cluster).op == COMMAND_LEAVE);
+	door->now = instant_add_ms(door->now, SESSION_LEAVE_WAIT_MS);
+	door_step(door, (struct event){ .type = EVENT_STOP });
+	CHECK(instant_after(core_deadline(door->core), door->now));
+	door_done(door);
+}
+
+/* The store has lost our last `n_lost` commands, and has gone on. */
+static void lose_commands(size_t n_lost)
+{
+	struct cluster cluster;
+	struct door *door = &cluster.door;
+	struct ledger before;
+	uint32_t block;
+
+	cluster_init(&cluster);
+	ledger_init(&before);
+	for (size_t left = 2; left > 0; left--) {
+		if (left == n_lost)
+			ledger_copy(&before, &door->ledger);
+		carry_out(&cluster);
+	}
+	block = own_block(door);
+	CHECK_INT(door_ask(door, REQUEST_ADD, "pod-a").code, ANSWER_OK);
+	ledger_done(&door->ledger);
+	door->ledger = before;
+	for (unsigned number = 6; number <= 8; number++)
+		must(&door->ledger,
+		     attach_of(number, door_hello_of(door, number).name, 0, 1, number));
+	door_again(door);
+	meet_keeper(&cluster);
+	CHECK_UINT(own_block(door), UINT32_MAX);
+	REQUIRE(commanded(&cluster).op == COMMAND_ATTACH);
+	carry_out(&cluster);
+	CHECK_UINT(own_block(door), block);
+	CHECK(!is_isolated(door));
+	door_done(door);
+}
+
+static void a_lost_grant_or_row_comes_back_with_holds(void)
+{
+	lose_commands(1);
+	lose_commands(2);
+}
+
+static void a_command_that_we_never_sent_ends_the_session(void)
+{
+	struct cluster cluster;
+	struct command command;
+
+	cluster_init(&cluster);
+	carry_out(&cluster);
+	command = commanded(&cluster);
+	carry_out(&cluster);
+	command.seq++;
+	must(&cluster.door.ledger, command);
+	show(&cluster);
+	CHECK_INT(commanded(&cluster).op, COMMAND_ATTACH);
+	door_done(&cluster.door);
+}
+
+static void a_lost_command_or_block_alone_ends_the_session(void)
+{
+	for (int lose_block = 0; lose_block < 2; lose_block++) {
+		struct cluster cluster;
+		struct ledger *ledger = &cluster.door.ledger;
+		uint32_t block = ready(&cluster);
+		struct peer_row row = *row_by_number(ledger, DOOR_SELF);
+
+		row.changed = ++ledger->version;
+		if (lose_block)
+			ledger_set_block(ledger, block, BLOCK_FREE, NULL, EVIDENCE_NONE);
+		else
+			row.last_seq--;
+		ledger_put_peer(ledger, &row);
+		ledger_rehash(ledger);
+		show(&cluster);
+		CHECK_INT(commanded(&cluster).op, COMMAND_ATTACH);
+		door_done(&cluster.door);
+	}
+}
+
+static void a_full_disk_does_not_keep_a_lost_block_serving(void)
+{
+	struct cluster cluster;
+	struct door *door = &cluster.door;
+	uint32_t block = ready(&cluster);
+
+	door->refused_stores = 1 << STORE_NODE;
+	door->settings.first_blocks = 2;
+	door_again(door);
+	meet_keeper(&cluster);
+	REQUIRE(door_said(door, "no space left") && own_block(door) == block);
+	take_row(door, DOOR_SELF, boot_of(77), FOUND_AWAY);
+	show(&cluster);
+	CHECK_UINT(own_block(door), UINT32_MAX);
+	door_done(door);
+}
+
+static struct record_node *last_node_record(struct door *door)
+{
+	size_t at = door->n_saved;
+
+	while (door->saved[--at].type != RECORD_NODE)
+		REQUIRE(at > 0);
+	return &door->saved[at].node;
+}
+
+static void an_older_node_log_isolates_no_pod_of_ours(void)
+{
+	struct cluster cluster;
+	struct door *door = &cluster.door;
+	uint32_t block = ready_with_pod(&cluster);
+
+	last_node_record(door)->confirmed_in--;
+	last_node_record(door)->blocks[0] ^= 1;
+	door_again(door);
+	CHECK_UINT(own_block(door), UINT32_MAX);
+	meet_keeper(&cluster);
+	CHECK(!is_isolated(door));
+	carry_out(&cluster);
+	CHECK_UINT(own_block(door), block);
+	door_done(door);
+}
+
+static void a_pod_in_a_lost_block_fails_check_and_may_be_kept(void)
+{
+	struct cluster cluster;
+	struct door *door = &cluster.door;
+
+	ready_with_pod(&cluster);
+	CHECK_INT(door_ask(door, REQUEST_CHECK, "pod-a").code, ANSWER_OK);
+	CHECK_INT(door_ask(door, REQUEST_CHECK, "pod-b").code, ANSWER_FAILED);
+	take_row(door, DOOR_SELF, boot_of(77), FOUND_AWAY);
+	show(&cluster);
+	CHECK(strstr(door_ask(door, REQUEST_CHECK, "pod-a").text, "lost the block") != NULL);
+	door->settings.keep_lost = true;
+	door_again(door);
+	CHECK(!is_isolated(door));
+	door_done(door);
+}
+
+int main(void)
+{
+	RUN(continuity_needs_a_mark_younger_than_eight_minutes);
+	RUN(a_restart_does_not_lift_the_isolation);
+	RUN(another_uid_displaces_even_with_our_boot);
+	RUN(the_node_address_goes_with_its_block);
+	RUN(without_a_disk_the_node_address_follows_the_boot_in_the_row);
+	RUN(a_view_from_before_the_grant_isolates_nothing);
+	RUN(a_block_granted_after_the_sender_looked_is_not_held);
+	RUN(an_interface_that_was_left_alone_is_isolated_and_held);
+	RUN(a_waiting_leave_does_not_wake_a_stopping_agent);
+	RUN(a_lost_grant_or_row_comes_back_with_holds);
+	RUN(a_command_that_we_never_sent_ends_the_session);
+	RUN(a_lost_command_or_block_alone_ends_the_session);
+	RUN(a_full_disk_does_not_keep_a_lost_block_serving);
+	RUN(an_older_node_log_isolates_no_pod_of_ours);
+	RUN(a_pod_in_a_lost_block_fails_check_and_may_be_kept);
+	return check_report();
+}

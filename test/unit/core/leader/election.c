@@ -1,0 +1,576 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Which later term a core follows, and when it begins one. test/sim/keepers.c has whole
+ * clusters. */
+#include "core/ledger/rows.h"
+#include "core/node/node.h"
+#include "neighbours.h"
+
+enum { LAST = 9, NEW_KEY = 77 };
+
+static struct door door;
+static struct ledger later, boast;
+static uint32_t links[32]; /* by number; 0: none */
+static const struct ledger *shows[32];
+
+static const struct ledger *view(void)
+{
+	return core_inspect_view(door.core);
+}
+
+static void ping(unsigned number)
+{
+	struct message message = { .type = MESSAGE_PING,
+				   .ping = { .ledger_version = shows[number]->version,
+					     .ledger_digest = shows[number]->digest } };
+
+	door_hear(&door, links[number], &message);
+}
+
+static void send_rows(unsigned number, uint64_t after, size_t bytes)
+{
+	struct message message = { .type = MESSAGE_FEED };
+	struct arena arena;
+
+	arena_init(&arena, ARENA_UNLIMITED);
+	ledger_feed_next(shows[number], after, 0, bytes, &arena, &message.feed);
+	door_hear(&door, links[number], &message);
+	arena_done(&arena);
+}
+
+static void meet_at(unsigned number, unsigned address, const struct ledger *ledger)
+{
+	struct hello hello = door_hello_of(&door, number);
+
+	hello.listen = endpoint_of(address);
+	hello.ledger_version = ledger->version;
+	if (!links[number])
+		links[number] = door_accept(&door, hello);
+	shows[number] = ledger;
+	ping(number);
+}
+
+static void meet(unsigned number, const struct ledger *ledger)
+{
+	meet_at(number, number, ledger);
+}
+
+static void part(unsigned number)
+{
+	door_close(&door, links[number]);
+	links[number] = 0;
+}
+
+/* Each neighbour shows its ledger every two seconds. */
+static uint64_t term_after(int seconds)
+{
+	for (;; seconds -= 2) {
+		for (unsigned number = 0; number < 32; number++) {
+			if (!links[number])
+				continue;
+			ping(number);
+			if (shows[number] != view())
+				send_rows(number, 0, 16384);
+		}
+		if (seconds <= 0)
+			return view()->config.term;
+		door_forget(&door);
+		door_wait(&door, 2000);
+	}
+}
+
+static void make_term(unsigned keeper, uint64_t term)
+{
+	struct sign_key key = sign_key_of(NEW_KEY + (unsigned)term), node = sign_key_of(keeper);
+	struct command command = { .uid = uid_of(keeper), .op = COMMAND_KEEPER };
+	struct reply reply;
+
+	ledger_copy(&later, &door.ledger);
+	command.term =
+		(struct term_change){ .term = term, .term_pk = key.pk, .proof.node_pk = node.pk };
+	command.term.proof.claim = ledger_sign_claim(&later.config.cluster, term, &key.pk, &node);
+	CHECK(ledger_apply(&later, &command, &reply));
+	ledger_sign(&later, &key);
+}
+
+static void start_member(unsigned last)
+{
+	door_init(&door);
+	door_was_member(&door);
+	door_start(&door);
+	meet(1, view());
+	door_attach(&door, links[1], 1, last);
+	ping(1);
+	make_term(2, 2);
+}
+
+/* With rows for 2 up to `last`, all linked. */
+static void start_keeper(unsigned last)
+{
+	door_init_alone(&door);
+	door_start(&door);
+	for (unsigned number = 2; number <= last; number++) {
+		links[number] = door_join(&door, number);
+		meet(number, view());
+	}
+	ledger_copy(&door.ledger, view());
+	make_term(2, 2);
+}
+
+static void end(void)
+{
+	memset(links, 0, sizeof(links));
+	ledger_done(&later);
+	ledger_done(&boast);
+	door_done(&door);
+}
+
+/* ---- following */
+
+static void votes_count_by_address_and_row(void)
+{
+	start_member(LAST);
+	meet(2, &later);
+	meet_at(3, 2, &later);
+	meet(20, &later);
+	CHECK_UINT(term_after(10), 1);
+	CHECK(warns(&door, "node-2 shows term 2 with node-2 as keeper: refused"));
+	meet(6, view());
+	meet(4, &later);
+	CHECK_UINT(term_after(10), 1);
+	part(6);
+	CHECK_UINT(term_after(0), 2);
+	end();
+}
+
+static void the_first_two_voices_do_not_decide(void)
+{
+	start_member(LAST);
+	meet(2, &later);
+	meet(3, &later);
+	CHECK_UINT(term_after(2), 1);
+	CHECK_UINT(term_after(2), 2);
+	end();
+}
+
+static void a_patient_liar_gains_nothing_by_a_restart_of_the_keeper(void)
+{
+	start_member(LAST);
+	meet(2, &later);
+	CHECK_UINT(term_after(620), 1);
+	part(1);
+	CHECK_UINT(term_after(590), 1);
+	CHECK_UINT(term_after(12), 2);
+	end();
+}
+
+static void a_claim_must_be_signed_by_the_node_that_it_names(void)
+{
+	start_member(LAST);
+	later.config.proof.node_pk = sign_key_of(1).pk;
+	meet(2, &later);
+	CHECK_UINT(term_after(0), 1);
+	CHECK(door_said(&door, "node-2 sent a forged ledger"));
+	end();
+}
+
+static void a_second_first_term_is_a_forgery(void)
+{
+	start_member(LAST);
+	later.config.term = 1;
+	meet(2, &later);
+	CHECK_UINT(term_after(0), 1);
+	CHECK(door_said(&door, "node-2 sent a forged ledger"));
+	end();
+}
+
+static void a_version_must_be_of_its_term(void)
+{
+	struct sign_key key = sign_key_of(NEW_KEY + 2);
+
+	start_member(LAST);
+	later.version = UINT64_C(1) << 50;
+	ledger_sign(&later, &key);
+	meet(1, &later);
+	CHECK_UINT(term_after(0), 1);
+	end();
+}
+
+static void no_restart_leads_back_or_sideways(void)
+{
+	start_member(LAST);
+	meet(1, &later);
+	CHECK_UINT(term_after(0), 2);
+	part(1);
+	door.saved[door.n_saved++] = (struct record){ .type = RECORD_VIEW }; /* a reboot */
+	memset(links, 0, sizeof(links));
+	door_again(&door);
+	meet(2, &door.ledger);
+	meet(3, &door.ledger);
+	CHECK_UINT(term_after(10), 0);
+	CHECK_UINT(door.core->links.n_shunned, 0);
+	end();
+}
+
+/* A limit of protocol.md 2.11. */
+static void without_a_ledger_guests_count(void)
+{
+	start_member(LAST);
+	part(1);
+	door_again(&door);
+	meet(20, &later);
+	CHECK_UINT(term_after(10), 0);
+	meet(21, &later);
+	CHECK_UINT(term_after(4), 2);
+	end();
+}
+
+static void a_dialled_guest_counts_only_for_a_node_that_is_left_alone(void)
+{
+	start_member(LAST);
+	part(1);
+	meet(20, &later);
+	meet(21, &later);
+	for (size_t i = 0; i < door.core->links.n; i++)
+		door.core->links.items[i]->dialled = true;
+	CHECK_UINT(term_after(590), 1);
+	CHECK_UINT(term_after(12), 2);
+	end();
+}
+
+static void a_keeper_cannot_use_up_the_terms(void)
+{
+	start_member(LAST);
+	make_term(1, LEDGER_TERM_MAX);
+	meet(1, &later);
+	CHECK_UINT(term_after(10), 1);
+	make_term(1, 1 + TRUST_TERMS_BURST);
+	CHECK_UINT(term_after(0), 1 + TRUST_TERMS_BURST);
+	make_term(1, 11 + TRUST_TERMS_BURST);
+	CHECK_UINT(term_after(40), 1 + TRUST_TERMS_BURST);
+	CHECK_UINT(term_after(12), 11 + TRUST_TERMS_BURST);
+	end();
+}
+
+static void a_term_key_signs_no_other_term(void)
+{
+	struct sign_key node = sign_key_of(2);
+	struct ledger_config config;
+
+	start_member(LAST);
+	config = later.config;
+	config.term_pk = view()->config.term_pk;
+	config.proof.claim = ledger_sign_claim(&config.cluster, 2, &config.term_pk, &node);
+	ledger_put_config(&later, &config);
+	ledger_rehash(&later);
+	sign_as_keeper(&later);
+	part(1);
+	door_again(&door); /* so that it accepts a full copy */
+	meet(2, &later);
+	CHECK(term_after(0) < 2);
+	CHECK(door_said(&door, "node-2 sent a forged ledger"));
+	end();
+}
+
+static void a_relay_may_change_its_term_in_a_transfer(void)
+{
+	start_member(LAST);
+	meet(1, &later);
+	send_rows(1, 0, 1);
+	make_term(3, 3);
+	CHECK_UINT(term_after(0), 3);
+	end();
+}
+
+static void the_keeper_gives_way_at_a_fork(void)
+{
+	const struct door_sent *sent;
+
+	start_member(LAST);
+	door_wait(&door, 100);
+	door_forget(&door);
+	door.ledger.digest++;
+	meet(1, &door.ledger);
+	sent = door_sent(&door, links[1], MESSAGE_FEED);
+	CHECK(!sent || !sent->message.feed.want);
+	end();
+}
+
+/* ---- the keeper */
+
+static void a_liar_costs_one_term_in_ten_minutes(void)
+{
+	start_keeper(4);
+	make_term(2, 1000);
+	meet(2, &later);
+	CHECK_UINT(term_after(40), 1);
+	make_term(2, 5);
+	CHECK_UINT(term_after(40), 6);
+	make_term(2, 7);
+	CHECK_UINT(term_after(560), 6);
+	CHECK(keeper_is_active(door.core->keeper));
+	end();
+}
+
+static void meet_boasting_guest(void)
+{
+	make_term(20, 1000);
+	ledger_copy(&boast, &later);
+	meet(20, &boast);
+	make_term(2, 2);
+}
+
+static void a_higher_claim_does_not_prevent_outbidding(void)
+{
+	start_keeper(4);
+	meet_boasting_guest();
+	meet(2, &later);
+	CHECK_UINT(term_after(40), 3);
+	end();
+}
+
+static void a_higher_claim_does_not_free_an_outvoted_keeper(void)
+{
+	start_keeper(3);
+	part(2);
+	part(3);
+	meet_boasting_guest();
+	meet(2, &later);
+	CHECK_UINT(term_after(40), 1);
+	CHECK(!witness_heard(door.core));
+	end();
+}
+
+static void a_keeper_alone_does_not_outbid(void)
+{
+	start_keeper(3);
+	part(3);
+	meet(2, &later);
+	CHECK_UINT(term_after(590), 1);
+	CHECK_UINT(term_after(12), 2);
+	CHECK(!keeper_is_active(door.core->keeper));
+	CHECK_UINT(door.n_records[STORE_KEEPER], 0);
+	end();
+}
+
+static void without_its_last_link_the_keeper_asks_again(void)
+{
+	start_keeper(2);
+	part(2);
+	(void)door_join(&door, 7);
+	meet(20, &later);
+	meet(2, view());
+	door_wait(&door, WITNESS_LINKED_MS - 1);
+	CHECK(!row_by_number(view(), 7));
+	door_wait(&door, 1);
+	CHECK(row_by_number(view(), 7));
+	end();
+}
+
+static void a_witness_of_another_value_is_waited_for(void)
+{
+	start_keeper(2);
+	part(2);
+	door.ledger.digest++;
+	meet(2, &door.ledger);
+	CHECK(!witness_heard(door.core));
+	meet(2, view());
+	CHECK(witness_heard(door.core));
+	end();
+}
+
+static void a_returning_keeper_waits_among_rivals(void)
+{
+	struct hello hello;
+
+	start_keeper(2);
+	terms_begin(door.core, view(), 0);
+	door_step(&door,
+		  door_answer(&door, &door.core->out.actions.items[door.core->out.actions.n - 1]));
+	door_close(&door, door_join(&door, 7));
+	CHECK(view()->version > later.version);
+	part(2);
+	meet(7, view());
+	hello = door_hello_of(&door, 2);
+	hello.term_pk = later.config.term_pk;
+	hello.ledger_version = later.version;
+	links[2] = door_accept(&door, hello);
+	meet(2, &later);
+	CHECK(!witness_heard(door.core));
+	part(7);
+	CHECK_UINT(term_after(60), 2);
+	CHECK(!witness_heard(door.core));
+	end();
+}
+
+static void a_restarted_neighbour_seconds_a_term(void)
+{
+	struct hello hello;
+
+	start_member(LAST);
+	part(1);
+	meet(2, &later);
+	CHECK_UINT(term_after(6), 1);
+	hello = door_hello_of(&door, 3);
+	hello.term_pk = later.config.term_pk;
+	hello.ledger_version = 0;
+	(void)door_accept(&door, hello);
+	CHECK_UINT(term_after(4), 2);
+	end();
+}
+
+static void a_late_heir_asks_first(void)
+{
+	start_member(LAST);
+	must(&door.ledger, (struct command){ .uid = uid_of(1),
+					     .op = COMMAND_KEEPER,
+					     .term.keeper = uid_of(DOOR_SELF) });
+	door_show(&door, links[1], 0);
+	CHECK_UINT(term_after(8), 1);
+	CHECK_UINT(term_after(4), 2);
+	end();
+}
+
+static void write_elsewhere(unsigned number)
+{
+	must(&door.ledger, attach_of(number, door_hello_of(&door, number).name, 0, 1, number));
+	sign_as_keeper(&door.ledger);
+}
+
+static void a_keeper_that_went_back_begins_on_the_newest(void)
+{
+	start_keeper(3);
+	write_elsewhere(7);
+	meet(2, &door.ledger);
+	send_rows(2, 0, 1);
+	part(2);
+	CHECK_UINT(term_after(60), 1);
+	CHECK(warns(&door, "lacks the newest ledger"));
+	meet(2, &door.ledger);
+	CHECK_UINT(term_after(4), 1);
+	write_elsewhere(8);
+	CHECK_UINT(term_after(10), 2);
+	CHECK(row_by_number(view(), 8));
+	make_term(DOOR_SELF, 3); /* a clone answers in kind */
+	meet(2, &later);
+	CHECK_UINT(term_after(60), 3);
+	end();
+}
+
+static void type(struct keeper_request typed)
+{
+	struct request request = { .type = REQUEST_KEEPER, .client = 9, .keeper = &typed };
+
+	door_step(&door, (struct event){ .type = EVENT_REQUEST, .request = &request });
+}
+
+static void only_the_node_that_was_asked_can_agree(void)
+{
+	struct message yes = { .type = MESSAGE_REPLY, .reply.outcome = OUTCOME_OK };
+
+	start_keeper(3);
+	type((struct keeper_request){ .heir = "node-2" });
+	REQUIRE(door_sent(&door, links[2], MESSAGE_COMMAND));
+	yes.reply.seq = door_sent(&door, links[2], MESSAGE_COMMAND)->message.command.seq;
+	door_hear(&door, links[3], &yes);
+	CHECK_UINT(term_after(26), 1);
+	CHECK_STR(door.answer.text, "the ledger has not moved: no answer from node-2");
+	door_hear(&door, links[2], &yes);
+	CHECK(keeper_is_active(door.core->keeper));
+	end();
+}
+
+static void a_keeper_leaves_only_to_a_willing_heir(void)
+{
+	struct message no = { .type = MESSAGE_REPLY, .reply.outcome = OUTCOME_DENIED };
+	struct message question = { .type = MESSAGE_COMMAND,
+				    .command = { .uid = uid_of(2), .op = COMMAND_KEEPER } };
+
+	start_keeper(2);
+	(void)door_ask(&door, REQUEST_LEAVE, "");
+	door_wait(&door, 1);
+	REQUIRE(door_sent(&door, links[2], MESSAGE_COMMAND));
+	no.reply.seq = door_sent(&door, links[2], MESSAGE_COMMAND)->message.command.seq;
+	door_hear(&door, links[2], &no);
+	door_hear(&door, links[2], &question);
+	CHECK_STR(door_sent(&door, links[2], MESSAGE_REPLY)->message.reply.text,
+		  "it leaves the cluster");
+	CHECK_UINT(term_after(12), 1);
+	CHECK(keeper_is_active(door.core->keeper));
+	CHECK_STR(door.answer.text,
+		  "this node stays in the cluster: no other node has taken over the ledger yet");
+	end();
+}
+
+static void a_keeper_that_returns_in_time_stays(void)
+{
+	start_member(DOOR_SELF);
+	part(1);
+	meet(2, view());
+	meet(3, view());
+	CHECK_UINT(term_after(600), 1);
+	CHECK(warns(&door, "run 'weftctl keeper take' on one node now"));
+	type((struct keeper_request){ .take = true, .dry_run = true });
+	CHECK_INT(door.answer.code, ANSWER_OK);
+	CHECK_UINT(term_after(20), 1);
+	type((struct keeper_request){ .take = true });
+	meet(1, view());
+	CHECK_UINT(term_after(20), 1);
+	CHECK_STR(door.answer.text, "the keeper has not been missing for 10 min");
+	end();
+}
+
+static void an_interrupted_take_is_cancelled(void)
+{
+	start_keeper(3);
+	type((struct keeper_request){ .take = true });
+	CHECK_INT(door.core->take.state, TAKE_ANNOUNCED);
+	door_step(&door,
+		  (struct event){ .type = EVENT_REQUEST_GONE, .client = door.core->take.client });
+	CHECK_UINT(term_after(20), 1);
+	end();
+}
+
+static void a_take_without_followers_is_no_success(void)
+{
+	start_keeper(3);
+	type((struct keeper_request){ .take = true });
+	CHECK_UINT(term_after(30), 2);
+	CHECK_STR(door.answer.text, "this node has begun a term, but too few nodes follow it yet");
+	CHECK(warns(&door, "writes nothing"));
+	send_rows(2, 0, 16384);
+	CHECK(!warns(&door, "writes nothing"));
+	end();
+}
+
+int main(void)
+{
+	RUN(votes_count_by_address_and_row);
+	RUN(the_first_two_voices_do_not_decide);
+	RUN(a_patient_liar_gains_nothing_by_a_restart_of_the_keeper);
+	RUN(a_claim_must_be_signed_by_the_node_that_it_names);
+	RUN(a_version_must_be_of_its_term);
+	RUN(no_restart_leads_back_or_sideways);
+	RUN(without_a_ledger_guests_count);
+	RUN(a_dialled_guest_counts_only_for_a_node_that_is_left_alone);
+	RUN(a_keeper_cannot_use_up_the_terms);
+	RUN(a_term_key_signs_no_other_term);
+	RUN(a_relay_may_change_its_term_in_a_transfer);
+	RUN(the_keeper_gives_way_at_a_fork);
+	RUN(a_liar_costs_one_term_in_ten_minutes);
+	RUN(a_higher_claim_does_not_prevent_outbidding);
+	RUN(a_higher_claim_does_not_free_an_outvoted_keeper);
+	RUN(a_keeper_alone_does_not_outbid);
+	RUN(without_its_last_link_the_keeper_asks_again);
+	RUN(a_witness_of_another_value_is_waited_for);
+	RUN(a_keeper_that_went_back_begins_on_the_newest);
+	RUN(only_the_node_that_was_asked_can_agree);
+	RUN(a_keeper_that_returns_in_time_stays);
+	RUN(an_interrupted_take_is_cancelled);
+	RUN(a_take_without_followers_is_no_success);
+	RUN(a_returning_keeper_waits_among_rivals);
+	RUN(a_restarted_neighbour_seconds_a_term);
+	RUN(a_late_heir_asks_first);
+	RUN(a_second_first_term_is_a_forgery);
+	RUN(a_keeper_leaves_only_to_a_willing_heir);
+	return check_report();
+}

@@ -1,0 +1,157 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* When the keeper frees the blocks of a deleted Node, and when it must not (protocol.md 3.5). */
+#include "core/leader/node_gc.h"
+
+#include "core/node/node.h"
+#include "tokens.h"
+
+/* Waits for a question, at most so many seconds. The peer behind `link` stays alive. */
+static uint64_t question_within(struct door *door, int seconds, uint32_t link)
+{
+	uint64_t id = 0;
+
+	for (int s = 0; s < seconds && !id; s++) {
+		door_hear(door, link, &(struct message){ .type = MESSAGE_PING });
+		door_wait(door, 1000);
+		id = next_question(door);
+	}
+	return id;
+}
+
+static void delete_eleven(struct door *door, bool manual)
+{
+	start_keeper(door, false, manual);
+	join_proven(door, 11);
+	join_proven(door, 12);
+	tell_gone(door, 6, "node-11");
+}
+
+static void attach_again(struct door *door)
+{
+	CHECK_INT(command_from(door, 11, attach_with(door, 11, "node-11", "")), OUTCOME_OK);
+}
+
+static void only_a_fresh_no_frees_blocks(void)
+{
+	enum { GONE, EXISTS, FAILED, LATE, LISTED_AGAIN, LINKED, HELD, CASES };
+
+	for (int i = 0; i < CASES; i++) {
+		struct platform_finding finding = { .result = i == EXISTS   ? FINDING_YES
+							      : i == FAILED ? FINDING_FAILED
+									    : FINDING_NO };
+		struct door door;
+		uint32_t link;
+
+		delete_eleven(&door, false);
+		link = linked(&door, 12);
+		CHECK(!question_within(&door, 299, link));
+		finding.id = question_within(&door, 31, link);
+		REQUIRE(finding.id);
+		if (i == LATE)
+			door_wait(&door, PLATFORM_QUESTION_MS + 1);
+		else if (i == LISTED_AGAIN)
+			tell_nodes(&door, 7, 11, 2);
+		else if (i == LINKED)
+			linked(&door, 11);
+		else if (i == HELD) /* the keeper loses its last link, and waits for witnesses */
+			door_close(&door, link);
+		tell_finding(&door, finding);
+		door_wait(&door, 40000);
+		CHECK_INT(row_at(&door, "node-11")->status,
+			  i == GONE ? PEER_FENCED : PEER_ATTACHED);
+		door_done(&door);
+	}
+}
+
+static void the_count_begins_anew(void)
+{
+	enum { NEW_SESSION, NEW_RECORD, NOT_WATCHED, CASES };
+
+	for (int i = 0; i < CASES; i++) {
+		struct door door;
+		uint32_t link;
+
+		delete_eleven(&door, false);
+		CHECK(!question_within(&door, 200, 0));
+		if (i == NOT_WATCHED)
+			door_wait(&door, RECLAIM_GAP_MS + 1);
+		link = linked(&door, 12);
+		if (i == NEW_SESSION)
+			attach_again(&door);
+		else if (i == NEW_RECORD)
+			door_tell(&door, link, door_member_of(11, 1, 1));
+		CHECK(!question_within(&door, 299, link));
+		CHECK(question_within(&door, 400, link));
+		door_done(&door);
+	}
+}
+
+static void a_node_with_a_record_must_be_down(void)
+{
+	struct uid uid = uid_of(11);
+	struct door door;
+	uint32_t link;
+
+	delete_eleven(&door, false);
+	link = linked(&door, 12);
+	door_tell(&door, link, door_member_of(11, 1, 1));
+	CHECK(question_within(&door, 700, link));
+	CHECK_INT(core_inspect_liveness(door.core, &uid, door.core->out.now), LIVENESS_DOWN);
+	door_done(&door);
+}
+
+static void a_keeper_at_another_address_does_not_inherit(void)
+{
+	struct command command = { .op = COMMAND_ATTACH, .observed.endpoint = endpoint_of(99) };
+	struct door door;
+
+	start_keeper(&door, false, false);
+	command.uid = door.settings.uid;
+	command.attach.seen = door.core->view.version;
+	memcpy(command.attach.name, door.settings.name, sizeof(command.attach.name));
+	inquiries_stamp_own(door.core, &command);
+	CHECK_INT(command.observed.found, FOUND_AWAY);
+	door_done(&door);
+}
+
+static void never_in_manual_mode_and_never_a_plain_host(void)
+{
+	struct command command;
+	struct door door;
+
+	delete_eleven(&door, true);
+	CHECK(!question_within(&door, 400, 0));
+	door_done(&door);
+
+	start_keeper(&door, true, false);
+	command = attach_with(&door, 2, "host", "");
+	memcpy(command.attach.node_ref, "its own", 8);
+	CHECK_INT(command_from(&door, 2, command), OUTCOME_OK);
+	CHECK(!question_within(&door, 400, 0));
+	door_done(&door);
+}
+
+static void status_names_a_node_that_waits(void)
+{
+	struct door door;
+
+	delete_eleven(&door, false);
+	tell_gone(&door, 6, "node-12");
+	tell_finding(&door,
+		     (struct platform_finding){ question_within(&door, 330, 0), FINDING_NO });
+	CHECK(warns(&door, "1 deleted Node wait"));
+	CHECK(!question_within(&door, 599, 0));
+	CHECK(question_within(&door, 20, 0));
+	door_done(&door);
+}
+
+int main(void)
+{
+	RUN(only_a_fresh_no_frees_blocks);
+	RUN(the_count_begins_anew);
+	RUN(a_node_with_a_record_must_be_down);
+	RUN(a_keeper_at_another_address_does_not_inherit);
+	RUN(never_in_manual_mode_and_never_a_plain_host);
+	RUN(status_names_a_node_that_waits);
+	return check_report();
+}

@@ -1,0 +1,206 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The pod's token as proof (protocol.md 2.1). Honest lives are in test/sim/deletions.c. */
+#include "core/leader/token_review.h"
+
+#include "tokens.h"
+
+static void only_a_yes_for_this_node_admits(void)
+{
+	static const struct {
+		struct platform_finding finding;
+		int64_t late_ms;
+		enum outcome outcome;
+	} rows[] = {
+		{ { 0, FINDING_YES, "node-11" }, 0, OUTCOME_OK },
+		{ { 1, FINDING_YES, "node-11" }, 0, OUTCOME_BUSY },
+		{ { 0, FINDING_YES, "node-11" }, PLATFORM_QUESTION_MS, OUTCOME_BUSY },
+		{ { 0, FINDING_YES, "node-12" }, 0, OUTCOME_DENIED },
+		{ { 0, FINDING_NO, "node-11" }, 0, OUTCOME_DENIED },
+		{ { 0, FINDING_FAILED, "node-11" }, 0, OUTCOME_BUSY },
+	};
+
+	for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+		struct platform_finding finding = rows[i].finding;
+		struct command command;
+		struct door door;
+
+		start_keeper(&door, false, false);
+		command = attach_with(&door, 11, "node-11", "eyJ");
+		CHECK_INT(command_from(&door, 11, command), OUTCOME_BUSY);
+		finding.id += next_question(&door);
+		door_wait(&door, rows[i].late_ms);
+		tell_finding(&door, finding);
+		CHECK_INT(command_from(&door, 11, command), rows[i].outcome);
+		/* The result serves no other uid and no other name. */
+		CHECK_INT(command_from(&door, 11, attach_with(&door, 21, "node-11", "eyJ")),
+			  OUTCOME_BUSY);
+		CHECK(command_from(&door, 11, attach_with(&door, 11, "node-12", "eyJ")) !=
+		      OUTCOME_OK);
+		door_done(&door);
+	}
+}
+
+static void a_plain_host_needs_the_flag_and_a_name_of_its_own(void)
+{
+	for (int allowed = 0; allowed < 2; allowed++) {
+		struct door door;
+
+		start_keeper(&door, allowed, false);
+		join_proven(&door, 13);
+		CHECK_INT(command_from(&door, 2, attach_with(&door, 2, "node-11", "")),
+			  OUTCOME_BUSY);
+		CHECK_INT(command_from(&door, 2, attach_with(&door, 2, "node-13", "")),
+			  OUTCOME_BUSY);
+		CHECK_INT(command_from(&door, 2, attach_with(&door, 2, "host", "")),
+			  allowed ? OUTCOME_OK : OUTCOME_BUSY);
+		door_done(&door);
+	}
+}
+
+static void bad_tokens_cost_few_reviews(void)
+{
+	struct door door;
+	size_t n = 0;
+
+	start_keeper(&door, false, false);
+	for (unsigned s = 0; s < 60; s++) {
+		CHECK_INT(command_from(&door, 2, attach_with(&door, 100 + s, "node-11", "bad")),
+			  OUTCOME_BUSY);
+		n += next_question(&door) != 0;
+		door_wait(&door, 1000);
+	}
+	CHECK(n <= QUOTA_BURST + 6);
+	join_proven(&door, 11);
+	door_done(&door);
+}
+
+static void many_addresses_fill_no_table(void)
+{
+	struct door door;
+
+	start_keeper(&door, false, false);
+	for (unsigned i = 0; i < REVIEWS_MAX + 2 * REVIEWS_OPEN_MAX; i++) {
+		command_from(&door, 20 + i / 8, attach_with(&door, 100 + i, "node-11", "bad"));
+		if (i < REVIEWS_MAX)
+			tell_finding(&door,
+				     (struct platform_finding){ next_question(&door), FINDING_NO });
+	}
+	CHECK(next_question(&door) && door.platform.n_questions <= QUESTIONS_MAX);
+	CHECK(!next_question(&door));
+	door_wait(&door, REVIEW_VALID_MS);
+	join_proven(&door, 11);
+	door_done(&door);
+}
+
+static enum outcome claim_eleven(struct door *door, const char *ref, uint32_t living)
+{
+	enum outcome outcome = OUTCOME_BUSY;
+
+	for (int s = 0; s < 25 && outcome == OUTCOME_BUSY; s++) {
+		outcome = attach_proven(door, 21, attach_with(door, 21, "node-11", ref), ref);
+		door_hear(door, living, &(struct message){ .type = MESSAGE_PING });
+		door_wait(door, 1000);
+	}
+	return outcome;
+}
+
+/* A former keeper has seen the token. */
+static void a_replayed_token_beats_no_running_agent(void)
+{
+	struct hello hello;
+	struct door door;
+	uint32_t link;
+
+	start_keeper(&door, false, false);
+	join_proven(&door, 11);
+	hello = door_hello_of(&door, 11);
+	hello.boot = boot_of(11);
+	link = door_accept(&door, hello);
+	CHECK_INT(claim_eleven(&door, "first", link), OUTCOME_DENIED);
+	door_close(&door, link);
+	door_wait(&door, 30000);
+	CHECK_INT(claim_eleven(&door, "first", 0), OUTCOME_DENIED);
+	CHECK_INT(claim_eleven(&door, "a new Node", 0), OUTCOME_OK);
+	CHECK_UINT(owned_by(core_inspect_view(door.core), 21), 0);
+	door_done(&door);
+}
+
+static void send_unanswered(struct door *door, struct command command)
+{
+	struct hello hello = door_hello_of(door, 11);
+
+	hello.uid = command.uid;
+	hello.boot = command.attach.boot;
+	door_hear(door, door_accept(door, hello),
+		  &(struct message){ .type = MESSAGE_COMMAND, .command = command });
+}
+
+/* An insider gives its row to a second uid. During that write the view still shows the first. */
+static void a_row_replaces_the_token_for_its_own_name_only(void)
+{
+	struct door door;
+
+	start_keeper(&door, false, false);
+	join_proven(&door, 11);
+	command_from(&door, 11, attach_with(&door, 21, "node-11", "eyJ"));
+	tell_finding(&door,
+		     (struct platform_finding){ next_question(&door), FINDING_YES, "node-11" });
+	api.silent = 1 << CALL_WRITE_LEDGER;
+	send_unanswered(&door, attach_with(&door, 21, "node-11", "eyJ"));
+	send_unanswered(&door, attach_with(&door, 11, "node-12", ""));
+	api.silent = 0;
+	door_step(&door, (struct event){ .type = EVENT_CALLED, .called = &api.answers[0] });
+	door_wait(&door, 11000);
+	CHECK_UINT(owned_by(core_inspect_view(door.core), 21), 1);
+	CHECK(!row_at(&door, "node-12"));
+	door_done(&door);
+}
+
+static size_t token_sent(struct door *door, uint32_t link)
+{
+	const struct door_sent *sent;
+
+	door_forget(door);
+	door_wait(door, 1500);
+	sent = door_sent(door, link, MESSAGE_COMMAND);
+	return sent ? sent->message.command.attach.token.len : SIZE_MAX;
+}
+
+static void the_token_goes_to_the_keeper_alone_and_only_for_a_row(void)
+{
+	for (unsigned has_row = 0; has_row < 2; has_row++) {
+		struct reply redirect = { .seq = 7,
+					  .outcome = OUTCOME_REDIRECT,
+					  .has_redirect = true,
+					  .redirect = uid_of(2) };
+		uint32_t keeper, other;
+		struct door door;
+
+		door_init(&door);
+		door.settings.platform = true;
+		door_was_member(&door);
+		door_start(&door);
+		keeper = linked(&door, 1);
+		other = linked(&door, 2);
+		door_attach(&door, keeper, 1, DOOR_SELF - 1 + has_row);
+		CHECK_UINT(token_sent(&door, keeper), has_row ? 0 : SIZE_MAX);
+		tell(&door, &(struct platform_news){ .token = bytes_of("eyJ") });
+		CHECK_UINT(token_sent(&door, keeper), has_row ? 0 : 3);
+		door_hear(&door, keeper,
+			  &(struct message){ .type = MESSAGE_REPLY, .reply = redirect });
+		CHECK_UINT(token_sent(&door, other), 0);
+		door_done(&door);
+	}
+}
+
+int main(void)
+{
+	RUN(only_a_yes_for_this_node_admits);
+	RUN(a_plain_host_needs_the_flag_and_a_name_of_its_own);
+	RUN(bad_tokens_cost_few_reviews);
+	RUN(many_addresses_fill_no_table);
+	RUN(a_replayed_token_beats_no_running_agent);
+	RUN(a_row_replaces_the_token_for_its_own_name_only);
+	RUN(the_token_goes_to_the_keeper_alone_and_only_for_a_row);
+	return check_report();
+}

@@ -1,0 +1,123 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What keeper, heir and members say when a disk is full (protocol.md 3.2). */
+#include "core/node/node.h"
+#include "neighbours.h"
+
+static struct door door;
+static uint32_t other; /* the link to the keeper, or to the heir */
+
+static void pass_seconds(int seconds)
+{
+	for (; seconds > 0; seconds--) {
+		struct message ping = { .type = MESSAGE_PING,
+					.ping = { .ledger_version = door.core->view.version,
+						  .ledger_digest = door.core->view.digest } };
+
+		door_forget(&door);
+		door_hear(&door, other, &ping);
+		door_wait(&door, 1000);
+	}
+}
+
+static void start_member(void)
+{
+	struct message granted = { .type = MESSAGE_REPLY };
+
+	door_init(&door);
+	door_was_member(&door);
+	door_start(&door);
+	other = door_accept(&door, door_hello_of(&door, 1));
+	door_attach(&door, other, 1, 2);
+	REQUIRE(door_sent(&door, other, MESSAGE_COMMAND));
+	granted.reply =
+		must(&door.ledger, door_sent(&door, other, MESSAGE_COMMAND)->message.command);
+	door_hear(&door, other, &granted);
+	door_show(&door, other, 0);
+}
+
+static struct reply ask_as(unsigned number, uint32_t link)
+{
+	struct message question = { .type = MESSAGE_COMMAND,
+				    .command = { .uid = uid_of(number), .op = COMMAND_KEEPER } };
+
+	door_forget(&door);
+	door_hear(&door, link, &question);
+	return door_sent(&door, link, MESSAGE_REPLY)->message.reply;
+}
+
+static void end_term(unsigned heir)
+{
+	must(&door.ledger, (struct command){ .uid = uid_of(1),
+					     .op = COMMAND_KEEPER,
+					     .term.keeper = uid_of(heir) });
+	door_show(&door, other, 0);
+}
+
+static void an_heir_writes_before_it_agrees(void)
+{
+	start_member();
+	CHECK_INT(ask_as(2, door_accept(&door, door_hello_of(&door, 2))).outcome, OUTCOME_DENIED);
+	door.refused_stores = 1u << STORE_NODE;
+	CHECK_INT(ask_as(1, other).outcome, OUTCOME_DENIED);
+	door.refused_stores = 0;
+	CHECK_INT(ask_as(1, other).outcome, OUTCOME_OK);
+	door.refused_stores = 1u << STORE_KEEPER;
+	end_term(DOOR_SELF);
+	CHECK(warns(&door, "its disk is full"));
+	door.refused_stores = 0;
+	pass_seconds(6);
+	CHECK(keeper_is_active(door.core->keeper) && !warns(&door, "its disk is full"));
+	door_done(&door);
+}
+
+static void members_warn_of_a_move_that_lasts(void)
+{
+	start_member();
+	pass_seconds(20);
+	end_term(2);
+	other = door_accept(&door, door_hello_of(&door, 2));
+	pass_seconds(12);
+	CHECK(!warns(&door, "has not stored the ledger"));
+	pass_seconds(4);
+	CHECK(warns(&door, "the new keeper node-2 has not stored the ledger"));
+	door_done(&door);
+}
+
+static void move_to(const char *heir)
+{
+	struct keeper_request typed = { .heir = heir };
+	struct request request = { .type = REQUEST_KEEPER, .client = 9, .keeper = &typed };
+
+	door_step(&door, (struct event){ .type = EVENT_REQUEST, .request = &request });
+}
+
+static void a_keeper_says_how_far_the_move_is(void)
+{
+	struct message yes = { .type = MESSAGE_REPLY, .reply.outcome = OUTCOME_OK };
+
+	door_init_alone(&door);
+	door_start(&door);
+	other = door_join(&door, 2);
+	pass_seconds(1);
+	move_to("node-2");
+	REQUIRE(door_sent(&door, other, MESSAGE_COMMAND));
+	yes.reply.seq = door_sent(&door, other, MESSAGE_COMMAND)->message.command.seq;
+	door.refused_stores = 1u << STORE_KEEPER;
+	door_hear(&door, other, &yes);
+	CHECK(keeper_is_active(door.core->keeper) && warns(&door, "its disk is full"));
+	door.refused_stores = 0;
+	door_hear(&door, other, &yes);
+	pass_seconds(26);
+	CHECK(strstr(door.answer.text, "handed over, but not yet stored: node-2 has agreed"));
+	move_to("node-2");
+	CHECK_STR(door.answer.text, "the ledger is handed over, but not yet stored");
+	door_done(&door);
+}
+
+int main(void)
+{
+	RUN(an_heir_writes_before_it_agrees);
+	RUN(members_warn_of_a_move_that_lasts);
+	RUN(a_keeper_says_how_far_the_move_is);
+	return check_report();
+}

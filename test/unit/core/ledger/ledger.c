@@ -1,0 +1,304 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "core/ledger/ledger.h"
+
+#include "core/ledger/rows.h"
+#include "ledgers.h"
+
+/* Its name lasts until the next call. */
+static struct peer_row row_of(unsigned number, uint64_t changed)
+{
+	static char name[16];
+	struct peer_row row = {
+		.name = name,
+		.node_ref = "",
+		.uid = uid_of(number),
+		.epoch = 1,
+		.status = PEER_ATTACHED,
+		.changed = changed,
+	};
+
+	/* Names in another order than numbers. */
+	snprintf(name, sizeof(name), "node-%05u", number * 7919 % 10007);
+	return row;
+}
+
+static void founded_with_everything_free(void)
+{
+	struct ledger ledger = ledger_of(20);
+	struct uid keeper = uid_of(1), other = uid_of(2);
+
+	CHECK_UINT(ledger.version, 1);
+	CHECK_UINT(ledger.n_blocks, 64);
+	CHECK_UINT(ledger.config.changed, 1);
+	for (uint32_t i = 0; i < ledger.n_blocks; i++)
+		CHECK(ledger.blocks[i].state == BLOCK_FREE && ledger.blocks[i].changed == 0);
+	CHECK(ledger_is_keeper(&ledger, &keeper));
+	CHECK(!ledger_is_keeper(&ledger, &other));
+	check_ledger(&ledger);
+	ledger_done(&ledger);
+}
+
+static void blocks_are_prefixes_of_the_range(void)
+{
+	struct ledger ledger = ledger_of(12);
+	struct prefix last = ledger_block_prefix(&ledger, 16383);
+
+	CHECK_UINT(ledger.n_blocks, BLOCKS_MAX);
+	CHECK_UINT(ledger_block_prefix(&ledger, 0).ip, 0x0a200000);
+	CHECK_UINT(ledger_block_prefix(&ledger, 5).ip, 0x0a200140);
+	CHECK_UINT(ledger_block_prefix(&ledger, 5).len, 26);
+	CHECK_UINT(prefix_last(last), 0x0a2fffff);
+	ledger_done(&ledger);
+}
+
+static void one_block_is_a_range(void)
+{
+	struct ledger ledger = ledger_of(26);
+
+	CHECK_UINT(ledger.n_blocks, 1);
+	CHECK_UINT(ledger_block_prefix(&ledger, 0).ip, 0x0a200000);
+	check_ledger(&ledger);
+	ledger_done(&ledger);
+}
+
+static void an_empty_ledger_answers(void)
+{
+	struct ledger ledger, copy;
+
+	ledger_init(&ledger);
+	ledger_init(&copy);
+	CHECK(!ledger_peer(&ledger, "node"));
+	CHECK(!row_by_number(&ledger, 1));
+	CHECK_UINT(digest_from_scratch(&ledger), 0);
+	ledger_copy(&copy, &ledger);
+	CHECK_UINT(copy.version, 0);
+	ledger_done(&copy);
+	ledger_done(&ledger);
+}
+
+/* Of 600 rows about 80 share a leaf. */
+static void the_order_of_arrival_does_not_matter(void)
+{
+	enum { ROWS = 600 };
+	struct ledger up = ledger_of(20), down = ledger_of(20);
+
+	up.version = down.version = ROWS;
+	for (unsigned i = 0; i < ROWS; i++) {
+		struct peer_row row = row_of(i, i + 1);
+
+		ledger_put_peer(&up, &row);
+		ledger_rehash(&up);
+		row = row_of(ROWS - 1 - i, ROWS - i);
+		ledger_put_peer(&down, &row);
+	}
+	ledger_rehash(&down);
+	CHECK(same_ledger(&up, &down));
+	check_ledger(&up);
+	check_ledger(&down);
+	ledger_done(&up);
+	ledger_done(&down);
+}
+
+static void rows_that_change_uid_are_found(void)
+{
+	struct ledger ledger = ledger_of(20);
+	struct peer_row row;
+
+	ledger.version = 1000;
+	for (unsigned i = 0; i < 50; i++) {
+		row = row_of(i, i + 2);
+		ledger_put_peer(&ledger, &row);
+	}
+	for (unsigned i = 0; i < 50; i += 2) {
+		row = row_of(i, 100 + i);
+		row.uid = uid_of(500 + i);
+		ledger_put_peer(&ledger, &row);
+		CHECK(!row_by_number(&ledger, i));
+	}
+	ledger_rehash(&ledger);
+	CHECK_UINT(ledger.generation, 25);
+	CHECK_UINT(ledger.n_peers, 50);
+	check_ledger(&ledger);
+	ledger_done(&ledger);
+}
+
+static uint64_t digest_and_done(struct ledger *ledger)
+{
+	uint64_t digest;
+
+	ledger_rehash(ledger);
+	digest = ledger->digest;
+	ledger_done(ledger);
+	return digest;
+}
+
+static uint64_t digest_of_peer(const struct peer_row *row)
+{
+	struct ledger ledger = ledger_of(20);
+
+	ledger_put_peer(&ledger, row);
+	return digest_and_done(&ledger);
+}
+
+static uint64_t digest_of_block(uint32_t block, const struct block_row *row)
+{
+	struct ledger ledger = ledger_of(12);
+
+	ledger_put_block(&ledger, block, row);
+	return digest_and_done(&ledger);
+}
+
+static uint64_t digest_of_config(const struct ledger_config *config)
+{
+	struct ledger ledger = { 0 };
+
+	ledger_put_config(&ledger, config);
+	return digest_and_done(&ledger);
+}
+
+/* Every field counts: a copy that lost one would otherwise be believed. */
+static void every_field_is_in_the_digest(void)
+{
+	struct peer_row base = row_of(1, 1), row;
+	struct block_row block = { .state = BLOCK_OWNED, .owner = uid_of(1), .changed = 1 }, other;
+	struct ledger_config config = config_of(12), next;
+	uint64_t hash = digest_of_peer(&base), block_hash = digest_of_block(3, &block);
+	uint64_t config_hash = digest_of_config(&config);
+	const struct stored_reply one_block = { .n_blocks = 1, .blocks = (const uint16_t[]){ 0 } };
+
+#define PEER_WITH(change) (row = base, row.change, CHECK(digest_of_peer(&row) != hash))
+	PEER_WITH(uid.b[15] ^= 1);
+	PEER_WITH(name = "other");
+	PEER_WITH(sign_pk.b[31]++);
+	PEER_WITH(epoch++);
+	PEER_WITH(status = PEER_LEFT);
+	PEER_WITH(boot.b[0] ^= 1);
+	PEER_WITH(machine.b[15] ^= 1);
+	PEER_WITH(node_ref = "x");
+	PEER_WITH(last_seq++);
+	PEER_WITH(last_reply.outcome = OUTCOME_DENIED);
+	PEER_WITH(last_reply = one_block);
+	PEER_WITH(nonce++);
+	PEER_WITH(changed++);
+	PEER_WITH(endpoint.ip_len = 4);
+	PEER_WITH(endpoint.port++);
+#undef PEER_WITH
+#define BLOCK_WITH(change) \
+	(other = block, other.change, CHECK(digest_of_block(3, &other) != block_hash))
+	BLOCK_WITH(state = BLOCK_HELD);
+	BLOCK_WITH(owner.b[0] ^= 1);
+	BLOCK_WITH(weak = true);
+	BLOCK_WITH(changed++);
+#undef BLOCK_WITH
+	CHECK(digest_of_block(4, &block) != block_hash);
+	CHECK(digest_of_block(3 + 4096, &block) != digest_of_block(3 + 8192, &block));
+#define CONFIG_WITH(change) \
+	(next = config, next.change, CHECK(digest_of_config(&next) != config_hash))
+	CONFIG_WITH(term++);
+	CONFIG_WITH(term_pk.b[31]++);
+	CONFIG_WITH(proof.node_pk.b[31]++);
+	CONFIG_WITH(proof.claim.b[63]++);
+	CONFIG_WITH(proof.mandate.b[63]++);
+	CONFIG_WITH(ended = true);
+	CONFIG_WITH(number++);
+	CONFIG_WITH(cluster.b[0] ^= 1);
+	CONFIG_WITH(keeper.b[0] ^= 1);
+	CONFIG_WITH(feature_level++);
+	CONFIG_WITH(range.ip++);
+	CONFIG_WITH(range.len++);
+	CONFIG_WITH(block_len--);
+	CONFIG_WITH(ula48[5]++);
+	CONFIG_WITH(max_blocks++);
+	CONFIG_WITH(changed++);
+#undef CONFIG_WITH
+}
+
+/* A copy is its own: what happens to one does not show in the other, also when memory is used
+ * again for a ledger of another size. */
+static void copies_are_independent(void)
+{
+	struct history large, small;
+	struct ledger copy;
+
+	history_init(&large, 5, 18);
+	history_init(&small, 6, 22);
+	history_run(&large, 300);
+	history_run(&small, 40);
+	ledger_init(&copy);
+	for (int i = 0; i < 6; i++) {
+		struct history *from = i % 2 ? &large : &small;
+		uint64_t digest = from->ledger.digest;
+
+		ledger_copy(&copy, &from->ledger);
+		CHECK(same_ledger(&copy, &from->ledger));
+		check_ledger(&copy);
+		history_run(from, 5);
+		CHECK_UINT(copy.digest, digest);
+		CHECK_UINT(digest_from_scratch(&copy), digest);
+	}
+	ledger_done(&copy);
+	ledger_done(&large.ledger);
+	ledger_done(&small.ledger);
+}
+
+static void a_row_keeps_its_signing_key(void)
+{
+	struct ledger ledger = ledger_of(20);
+	struct command again = attach_of(2, "node-2", 2, 2, 1);
+
+	must(&ledger, attach_of(2, "node-2", 0, 1, 1));
+	again.attach.sign_pk = sign_key_of(3).pk;
+	CHECK_INT(apply(&ledger, again, false).outcome, OUTCOME_DENIED);
+	must(&ledger, command_of(2, 2, 1, COMMAND_LEAVE));
+	CHECK_INT(apply(&ledger, again, false).outcome, OUTCOME_DENIED);
+	must(&ledger, attach_of(2, "node-2", 2, 2, 1));
+	ledger_done(&ledger);
+}
+
+static void a_mac_is_in_one_row(void)
+{
+	struct ledger ledger = ledger_of(20);
+	struct command first = attach_of(2, "node-2", 0, 1, 1),
+		       rival = attach_of(2, "rival", 0, 1, 1);
+
+	first.uid.b[5] = 1;
+	must(&ledger, first);
+	CHECK_INT(apply(&ledger, rival, false).outcome, OUTCOME_DENIED);
+	rival.uid.b[5] = 3;
+	CHECK_INT(apply(&ledger, rival, false).outcome, OUTCOME_DENIED);
+	rival.uid.b[5] = 4;
+	must(&ledger, rival);
+	ledger_done(&ledger);
+}
+
+/* The number is from a second implementation, in Python. It changes only with a feature level. */
+static void the_layout_of_the_root_is_fixed(void)
+{
+	struct ledger_config config = { .term = 7, .range = { 0x0a200000, 12 }, .block_len = 26 };
+	struct peer_row row = {
+		.name = "a", .node_ref = "bc", .epoch = 4, .status = PEER_ATTACHED, .changed = 3
+	};
+	struct ledger ledger = { 0 };
+
+	ledger_found(&ledger, &config);
+	ledger_put_block(&ledger, 4101,
+			 &(struct block_row){ .state = BLOCK_COOLING, .changed = 2 });
+	ledger_put_peer(&ledger, &row);
+	CHECK_UINT(digest_and_done(&ledger), UINT64_C(0x9bc476b60f80d95e));
+}
+
+int main(void)
+{
+	RUN(the_layout_of_the_root_is_fixed);
+	RUN(a_row_keeps_its_signing_key);
+	RUN(a_mac_is_in_one_row);
+	RUN(founded_with_everything_free);
+	RUN(blocks_are_prefixes_of_the_range);
+	RUN(one_block_is_a_range);
+	RUN(an_empty_ledger_answers);
+	RUN(the_order_of_arrival_does_not_matter);
+	RUN(rows_that_change_uid_are_found);
+	RUN(every_field_is_in_the_digest);
+	RUN(copies_are_independent);
+	return check_report();
+}

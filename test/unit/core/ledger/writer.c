@@ -1,0 +1,492 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Rounds, answers, thawing and refusals. Logs are in core/ledger/writer_log.c. */
+#include "keepers.h"
+
+static struct desk *founded(struct disk *disk, uint8_t range_len)
+{
+	struct desk *desk;
+
+	disk_init(disk);
+	desk = desk_new(disk);
+	desk_found(desk, range_len);
+	desk_stored(desk, 0);
+	CHECK(desk->done.chosen);
+	return desk;
+}
+
+static void end(struct desk *desk)
+{
+	arena_done(&desk->disk->arena);
+	desk_free(desk);
+}
+
+/* ---- rounds */
+
+static void founding(void)
+{
+	static struct disk disk;
+	struct desk *desk;
+
+	disk_init(&disk);
+	desk = desk_new(&disk);
+	desk_found(desk, 20);
+	CHECK(desk->storing && desk->replace);
+	CHECK(!keeper_is_active(desk->keeper));
+	CHECK_UINT(keeper_value(desk->keeper)->version, 0);
+	desk_stored(desk, 0);
+	CHECK(desk->done.chosen && keeper_is_active(desk->keeper));
+	CHECK_UINT(keeper_value(desk->keeper)->version, 1);
+	check_ledger(keeper_value(desk->keeper));
+	end(desk);
+}
+
+static void answers_wait_for_the_disk(void)
+{
+	static struct disk disk;
+	struct desk *desk = founded(&disk, 20);
+	struct uid keeper = uid_of(1);
+
+	CHECK(desk_submit(desk, 7, attach_of(2, "node-b", 0, 21, 1)));
+	CHECK(desk->storing && !desk->replace);
+	CHECK_UINT(desk->done.n_replies, 0);
+	CHECK_UINT(keeper_value(desk->keeper)->version, 1);
+	desk_stored(desk, 0);
+	CHECK(desk->done.chosen);
+	REQUIRE(desk->done.n_replies == 1);
+	CHECK_UINT(desk->done.replies[0].link, 7);
+	CHECK_INT(desk->done.replies[0].reply.outcome, OUTCOME_OK);
+	CHECK_UINT(desk->done.replies[0].reply.seq, 21);
+	CHECK_UINT(keeper_value(desk->keeper)->version, 2);
+	CHECK(uid_eq(ledger_keeper(keeper_value(desk->keeper)), &keeper));
+	CHECK(desk_said(desk, "node-b at 192.0.2.2:6785 wants to join -> attached, session 2"));
+	end(desk);
+}
+
+/* V12. After a refusal the whole value is written, which puts the changes in a second time. */
+static void a_round_leaves_no_trace_until_it_is_stored(void)
+{
+	static struct disk disk;
+	static struct history history;
+	struct desk *desk = founded(&disk, 20);
+	const struct ledger *value = keeper_value(desk->keeper);
+
+	history_init(&history, 1, 20);
+	for (int i = 0; i < 200; i++) {
+		const char *name = value->n_peers ? value->peers[0].name : NULL;
+		uint64_t generation = value->generation;
+
+		ledger_copy(&history.ledger, value);
+		desk_submit(desk, 1, history_next(&history));
+		CHECK(same_ledger(value, &history.ledger));
+		CHECK_MEM(&value->signature, &history.ledger.signature, sizeof(value->signature));
+		CHECK_UINT(value->generation, generation);
+		CHECK(!name || name == value->peers[0].name);
+		check_ledger(value);
+		if (desk->storing)
+			desk_stored(desk, i % 3 ? 0 : ENOSPC);
+	}
+	CHECK(value->version > 30);
+	ledger_done(&history.ledger);
+	end(desk);
+}
+
+static void what_waits_is_one_round(void)
+{
+	static struct disk disk;
+	struct desk *desk = founded(&disk, 20);
+	char name[16];
+
+	desk_submit(desk, 1, attach_of(1, "node-01", 0, 1, 1));
+	for (unsigned i = 2; i <= 20; i++) {
+		snprintf(name, sizeof(name), "node-%02u", i);
+		desk_submit(desk, i, attach_of(i, name, 0, i, 1));
+		CHECK_UINT(desk->done.n_replies, 0);
+	}
+	CHECK_UINT(desk->stores, 2);
+	desk_stored(desk, 0);
+	CHECK_UINT(desk->done.n_replies, 1);
+	CHECK(desk->storing);
+	desk_stored(desk, 0);
+	CHECK_UINT(desk->done.n_replies, 19);
+	for (uint32_t i = 0; i < 19; i++) {
+		CHECK_UINT(desk->done.replies[i].link, i + 2);
+		CHECK_UINT(desk->done.replies[i].reply.seq, i + 2);
+	}
+	CHECK(!desk->storing);
+	CHECK_UINT(desk->stores, 3);
+	CHECK_UINT(keeper_value(desk->keeper)->version, 21);
+	check_ledger(keeper_value(desk->keeper));
+	end(desk);
+}
+
+static void what_changes_nothing_needs_no_disk(void)
+{
+	static struct disk disk;
+	struct desk *desk = founded(&disk, 20);
+	struct command acquire = acquire_of(1, 2, 1, 2);
+	struct reply first, again;
+	unsigned stores;
+
+	desk_do(desk, attach_of(1, "node-a", 0, 1, 1));
+	first = desk_do(desk, acquire);
+	stores = desk->stores;
+	again = desk_do(desk, acquire);
+	CHECK_MEM(again.blocks, first.blocks, sizeof(first.blocks));
+	CHECK_INT(desk_do(desk, attach_of(2, "node-a", 2, 2, 1)).outcome, OUTCOME_DENIED);
+	CHECK(desk_said(desk, "node-a at 192.0.2.2:6785 wants to join -> denied: this name"));
+	CHECK_INT(desk_do(desk, acquire_of(2, 1, 1, 1)).outcome, OUTCOME_DENIED);
+	CHECK_UINT(desk->stores, stores);
+	/* Behind a store under way it waits for its turn, not for another store. */
+	desk_submit(desk, 3, acquire_of(1, 2, 2, 1));
+	desk_submit(desk, 4, acquire_of(1, 2, 2, 1));
+	desk_stored(desk, 0);
+	CHECK_UINT(desk->done.n_replies, 2);
+	CHECK_UINT(desk->done.replies[0].reply.blocks[0], desk->done.replies[1].reply.blocks[0]);
+	CHECK_UINT(desk->stores, stores + 1);
+	end(desk);
+}
+
+static void the_queue_is_bounded(void)
+{
+	static struct disk disk;
+	struct desk *desk = founded(&disk, 20);
+
+	desk_submit(desk, 1, attach_of(1, "node-a", 0, 1, 1));
+	for (unsigned i = 0; i < KEEPER_WAITING_MAX; i++)
+		CHECK(desk_submit(desk, 2, acquire_of(1, 2, i + 1, 1)));
+	CHECK(!desk_submit(desk, 2, acquire_of(1, 2, 999, 1)));
+	desk_stored(desk, 0);
+	CHECK(desk_submit(desk, 2, acquire_of(1, 2, 999, 1)));
+	desk_stored(desk, 0);
+	CHECK_UINT(desk->done.n_replies, KEEPER_WAITING_MAX);
+	CHECK_UINT(keeper_value(desk->keeper)->version, 2 + KEEPER_WAITING_MAX);
+	desk_stored(desk, 0);
+	end(desk);
+}
+
+static void a_closed_link_gets_nothing_but_its_commands_act(void)
+{
+	static struct disk disk;
+	struct desk *desk = founded(&disk, 20);
+
+	desk_submit(desk, 5, attach_of(1, "node-a", 0, 1, 1));
+	desk_submit(desk, 5, attach_of(2, "node-b", 0, 2, 1));
+	desk_submit(desk, 0, attach_of(3, "node-c", 0, 3, 1)); /* our own */
+	keeper_link_closed(desk->keeper, 5);
+	desk_stored(desk, 0);
+	CHECK_UINT(desk->done.n_replies, 0);
+	desk_stored(desk, 0);
+	REQUIRE(desk->done.n_replies == 1);
+	CHECK_UINT(desk->done.replies[0].link, 0);
+	CHECK_UINT(keeper_value(desk->keeper)->n_peers, 3);
+	end(desk);
+}
+
+static void other_stores_are_not_ours(void)
+{
+	static struct disk disk;
+	struct desk *desk = founded(&disk, 20);
+	struct keeper_chosen chosen;
+
+	CHECK(!keeper_stored(desk->keeper, (UINT64_C(2) << 56) | 1, 0, NULL, &desk->out, &chosen));
+	CHECK(!chosen.chosen && chosen.n_replies == 0);
+	end(desk);
+}
+
+/* ---- disks that refuse, and disks that fail */
+
+static void a_full_disk_refuses(int error)
+{
+	static struct disk disk;
+	struct desk *desk = founded(&disk, 20);
+	uint64_t before;
+
+	desk_do(desk, attach_of(1, "node-a", 0, 1, 1));
+	desk_submit(desk, 3, acquire_of(1, 2, 1, 2));
+	before = desk->records[0].write;
+	desk_submit(desk, 4, attach_of(2, "node-b", 0, 77, 1));
+	desk_stored(desk, error);
+	CHECK(!desk->done.chosen && !desk->died && !desk->storing);
+	REQUIRE(desk->done.n_replies == 2);
+	for (int i = 0; i < 2; i++) {
+		CHECK_INT(desk->done.replies[i].reply.outcome, OUTCOME_BUSY);
+		CHECK(strstr(desk->done.replies[i].reply.text, "something about the disk"));
+		CHECK(desk->done.replies[i].reply.retry_ms > 0);
+	}
+	CHECK_UINT(desk->done.replies[1].reply.seq, 77);
+	CHECK_UINT(keeper_value(desk->keeper)->version, 2);
+	CHECK(desk_said(desk, "the ledger cannot be changed: keeper.log: something"));
+	CHECK(keeper_is_active(desk->keeper));
+	/* The same command again: it has not acted. The whole file is written anew, as its end is
+	 * in doubt, under a number of its own. */
+	desk_submit(desk, 3, acquire_of(1, 2, 1, 2));
+	CHECK(desk->replace && desk->records[0].whole);
+	CHECK(desk->records[0].write > before);
+	desk_stored(desk, 0);
+	CHECK_INT(desk->done.replies[0].reply.outcome, OUTCOME_OK);
+	CHECK_UINT(owned_by(keeper_value(desk->keeper), 1), 2);
+	desk_do(desk, acquire_of(1, 2, 2, 1));
+	CHECK(!desk->replace);
+	end(desk);
+}
+
+static void no_space_and_quota_refuse(void)
+{
+	a_full_disk_refuses(ENOSPC);
+	a_full_disk_refuses(EDQUOT);
+}
+
+static void any_other_failure_ends_the_process(void)
+{
+	static const int errors[] = { EIO, EROFS, EBADF, EINVAL };
+	static struct disk disk;
+
+	for (size_t i = 0; i < sizeof(errors) / sizeof(errors[0]); i++) {
+		struct desk *desk = founded(&disk, 20);
+
+		desk_submit(desk, 3, attach_of(1, "node-a", 0, 1, 1));
+		desk_stored(desk, errors[i]);
+		CHECK(desk->died && !keeper_is_active(desk->keeper));
+		CHECK_UINT(desk->done.n_replies, 0);
+		CHECK_UINT(keeper_value(desk->keeper)->version, 1);
+		desk_submit(desk, 3, attach_of(1, "node-a", 0, 1, 1));
+		CHECK(!desk->storing);
+		end(desk);
+	}
+}
+
+static void founding_on_a_full_disk_is_tried_again(void)
+{
+	static struct disk disk;
+	struct desk *desk;
+
+	disk_init(&disk);
+	desk = desk_new(&disk);
+	desk_found(desk, 20);
+	desk_stored(desk, ENOSPC);
+	CHECK(!desk->done.chosen && !desk->died && !keeper_is_active(desk->keeper));
+	CHECK(desk_said(desk, "the cluster cannot be founded"));
+	CHECK_INT(keeper_deadline(desk->keeper).ms, KEEPER_RETRY_MS);
+	desk_thaw(desk);
+	CHECK(!desk->storing);
+	desk->now.ms = KEEPER_RETRY_MS;
+	desk_thaw(desk);
+	CHECK(desk->storing && desk->replace);
+	CHECK(instant_is_never(keeper_deadline(desk->keeper)));
+	desk_stored(desk, 0);
+	CHECK(desk->done.chosen && keeper_is_active(desk->keeper));
+	end(desk);
+}
+
+/* ---- cooling */
+
+static enum block_state state_of(const struct desk *desk, uint32_t block)
+{
+	return keeper_value(desk->keeper)->blocks[block].state;
+}
+
+static void blocks_cool_for_thirty_seconds(void)
+{
+	static struct disk disk;
+	struct desk *desk = founded(&disk, 20);
+	uint32_t block;
+
+	desk->now.ms = 1000;
+	desk_do(desk, attach_of(1, "node-a", 0, 1, 1));
+	block = desk_do(desk, acquire_of(1, 2, 1, 1)).blocks[0];
+	CHECK(instant_is_never(keeper_deadline(desk->keeper)));
+	desk_do(desk, release_of(1, 2, 2, block));
+	CHECK_INT(keeper_deadline(desk->keeper).ms, 31000);
+	desk->now.ms = 30999;
+	desk_thaw(desk);
+	CHECK(!desk->storing);
+	desk->now.ms = 31000;
+	desk_thaw(desk);
+	CHECK(desk->storing);
+	CHECK(instant_is_never(keeper_deadline(desk->keeper)));
+	desk_stored(desk, 0);
+	CHECK_INT(state_of(desk, block), BLOCK_FREE);
+	CHECK(desk_said(desk, "/26 has cooled -> free"));
+	CHECK(instant_is_never(keeper_deadline(desk->keeper)));
+	desk_thaw(desk);
+	CHECK(!desk->storing);
+	end(desk);
+}
+
+/* A block that node-a had and gave back. */
+static uint32_t cooling(struct desk *desk)
+{
+	uint32_t block;
+
+	desk_do(desk, attach_of(1, "node-a", 0, 1, 1));
+	block = desk_do(desk, acquire_of(1, 2, 1, 1)).blocks[0];
+	desk_do(desk, release_of(1, 2, 2, block));
+	return block;
+}
+
+/* The clock is this keeper's own, from when it saw the change: after a restart from the start. */
+static void a_new_process_cools_anew(void)
+{
+	static struct disk disk;
+	struct desk *desk = founded(&disk, 20), *next;
+
+	(void)cooling(desk);
+	next = desk_new(&disk);
+	next->now.ms = 29000;
+	CHECK(desk_start(next, 1));
+	CHECK_INT(keeper_deadline(next->keeper).ms, 59000);
+	desk_free(desk);
+	end(next);
+}
+
+static void leaving_cools_all_and_thaws_all(void)
+{
+	static struct disk disk;
+	struct desk *desk = founded(&disk, 14);
+
+	for (uint64_t life = 1, epoch = 0; life <= 10; life++) {
+		epoch = desk_do(desk, attach_of(1, "node-a", epoch, life, 1)).epoch;
+		desk_do(desk, acquire_of(1, epoch, 1, 16));
+		desk_do(desk, command_of(1, epoch, 2, COMMAND_LEAVE));
+	}
+	desk->now.ms = KEEPER_COOL_MS;
+	desk_thaw(desk);
+	desk_stored(desk, 0);
+	CHECK(desk_said(desk, "159 more have cooled -> free"));
+	for (uint32_t i = 0; i < 1024; i++)
+		CHECK_INT(state_of(desk, i), BLOCK_FREE);
+	CHECK(instant_is_never(keeper_deadline(desk->keeper)));
+	end(desk);
+}
+
+static void a_command_may_have_what_cooled_at_that_moment(void)
+{
+	static struct disk disk;
+	struct desk *desk = founded(&disk, 26); /* one block */
+
+	(void)cooling(desk);
+	desk_do(desk, attach_of(2, "node-b", 0, 2, 1));
+	CHECK_INT(desk_do(desk, acquire_of(2, 5, 1, 1)).outcome, OUTCOME_NO_SPACE);
+	desk->now.ms = KEEPER_COOL_MS;
+	CHECK_INT(desk_do(desk, acquire_of(2, 5, 2, 1)).outcome, OUTCOME_OK);
+	CHECK_UINT(owned_by(keeper_value(desk->keeper), 2), 1);
+	/* Released again: it cools again, in full. */
+	desk->now.ms += 10;
+	desk_do(desk, release_of(2, 5, 3, 0));
+	CHECK_INT(keeper_deadline(desk->keeper).ms, 2 * KEEPER_COOL_MS + 10);
+	desk->now.ms += KEEPER_COOL_MS - 1;
+	desk_thaw(desk);
+	CHECK(!desk->storing);
+	end(desk);
+}
+
+/* Thawed, granted and released again within one round: that it cooled once is over. */
+static void one_cooling_is_not_another(void)
+{
+	static struct disk disk;
+	struct desk *desk = founded(&disk, 26);
+
+	(void)cooling(desk);
+	desk_submit(desk, 3, attach_of(2, "node-b", 0, 2, 1));
+	desk_submit(desk, 3, acquire_of(1, 2, 3, 1));
+	desk_submit(desk, 3, release_of(1, 2, 4, 0));
+	desk->now.ms = KEEPER_COOL_MS;
+	desk_stored(desk, 0);
+	desk_stored(desk, 0);
+	CHECK_INT(state_of(desk, 0), BLOCK_COOLING);
+	CHECK_UINT(keeper_value(desk->keeper)->version, 8);
+	CHECK_INT(keeper_deadline(desk->keeper).ms, 2 * KEEPER_COOL_MS);
+	desk_thaw(desk);
+	CHECK(!desk->storing);
+	end(desk);
+}
+
+static void a_full_disk_delays_thawing(void)
+{
+	static struct disk disk;
+	struct desk *desk = founded(&disk, 20);
+	uint32_t block = cooling(desk);
+
+	desk->now.ms = KEEPER_COOL_MS;
+	desk_thaw(desk);
+	desk_stored(desk, ENOSPC);
+	CHECK(!desk->storing); /* not again at once: that would spin */
+	CHECK_INT(keeper_deadline(desk->keeper).ms, KEEPER_COOL_MS + KEEPER_RETRY_MS);
+	desk->now.ms += KEEPER_RETRY_MS;
+	desk_thaw(desk);
+	desk_stored(desk, 0);
+	CHECK_INT(state_of(desk, block), BLOCK_FREE);
+	end(desk);
+}
+
+/* "Cooled" is what this keeper saw, not what a command says. */
+static void nobody_else_thaws(void)
+{
+	static struct disk disk;
+	struct desk *desk = founded(&disk, 20);
+	uint32_t block = cooling(desk);
+
+	CHECK_INT(desk_do(desk, thaw_of(1, block)).outcome, OUTCOME_DENIED);
+	CHECK_INT(state_of(desk, block), BLOCK_COOLING);
+	end(desk);
+}
+
+/* ---- not the keeper */
+
+static void a_node_that_is_no_keeper_says_so(void)
+{
+	static struct disk disk;
+	struct desk *desk;
+
+	disk_init(&disk);
+	desk = desk_new(&disk);
+	CHECK(!desk_start(desk, 1));
+	CHECK_STR(desk->said, ""); /* most nodes are no keepers: nothing to say */
+	CHECK_INT(desk_do(desk, attach_of(1, "node-a", 0, 1, 1)).outcome, OUTCOME_NO_KEEPER);
+	CHECK(instant_is_never(keeper_deadline(desk->keeper)));
+	end(desk);
+}
+
+static void a_distrusted_keeper_is_silent(void)
+{
+	static struct disk disk;
+	struct desk *desk = founded(&disk, 20);
+
+	desk_submit(desk, 3, attach_of(1, "node-a", 0, 1, 1));
+	desk_submit(desk, 4, attach_of(2, "node-b", 0, 2, 1));
+	desk_step(desk);
+	keeper_stop(desk->keeper, &desk->out);
+	keeper_answered(desk->keeper, &desk->out, &desk->done);
+	CHECK_UINT(desk->done.n_replies, 2);
+	CHECK_INT(desk->done.replies[0].reply.outcome, OUTCOME_NO_KEEPER);
+	desk_stored(desk, 0); /* too late: nobody shows it */
+	CHECK(!desk->done.chosen && !keeper_is_active(desk->keeper));
+	CHECK_UINT(keeper_value(desk->keeper)->version, 1);
+	CHECK_INT(desk_do(desk, attach_of(3, "node-c", 0, 3, 1)).outcome, OUTCOME_NO_KEEPER);
+	end(desk);
+}
+
+int main(void)
+{
+	RUN(founding);
+	RUN(answers_wait_for_the_disk);
+	RUN(a_round_leaves_no_trace_until_it_is_stored);
+	RUN(what_waits_is_one_round);
+	RUN(what_changes_nothing_needs_no_disk);
+	RUN(the_queue_is_bounded);
+	RUN(a_closed_link_gets_nothing_but_its_commands_act);
+	RUN(other_stores_are_not_ours);
+	RUN(no_space_and_quota_refuse);
+	RUN(any_other_failure_ends_the_process);
+	RUN(founding_on_a_full_disk_is_tried_again);
+	RUN(blocks_cool_for_thirty_seconds);
+	RUN(a_new_process_cools_anew);
+	RUN(leaving_cools_all_and_thaws_all);
+	RUN(a_command_may_have_what_cooled_at_that_moment);
+	RUN(one_cooling_is_not_another);
+	RUN(a_full_disk_delays_thawing);
+	RUN(nobody_else_thaws);
+	RUN(a_node_that_is_no_keeper_says_so);
+	RUN(a_distrusted_keeper_is_silent);
+	return check_report();
+}

@@ -1,0 +1,302 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Digests, lists and pages: first with played neighbours, then between two real cores. */
+#include "core/member/anti_entropy.h"
+
+#include "core/member/backpressure.h"
+#include "core/member/conn.h"
+#include "neighbours.h"
+#include "wire/peer/codec.h"
+
+static void ping(struct door *door, uint32_t link, uint64_t version)
+{
+	struct message message = { .type = MESSAGE_PING,
+				   .ping = { .members_digest = 12345, .ledger_version = version } };
+
+	door_hear(door, link, &message);
+}
+
+static void show_sum(struct door *door, uint32_t link, uint64_t sum)
+{
+	uint64_t sums[MEMBER_BUCKETS] = { [0xee] = sum };
+
+	door_hear(door, link,
+		  &(struct message){ .type = MESSAGE_DIGEST, .digest = { MEMBER_BUCKETS, sums } });
+}
+
+static void a_new_link_gets_a_digest_and_no_records(void)
+{
+	struct door door;
+	uint32_t a, b, link;
+
+	between_two(&door, &a, &b);
+	link = linked(&door, 4);
+	ping(&door, link, 0);
+	door_wait(&door, 100);
+	REQUIRE(door_sent(&door, link, MESSAGE_DIGEST) != NULL);
+	CHECK(door_sent(&door, link, MESSAGE_FEED) < door_sent(&door, link, MESSAGE_DIGEST));
+	CHECK_UINT(door_count_sent(&door, MESSAGE_DELTA), 0);
+	door_done(&door);
+}
+
+static void false_pings_cost_a_digest_in_two_seconds(void)
+{
+	for (unsigned behind = 0; behind < 2; behind++) {
+		struct door door;
+		uint32_t a, b;
+
+		between_two(&door, &a, &b);
+		for (int i = 0; i < 50; i++) {
+			ping(&door, a, door.ledger.version - behind);
+			door_wait(&door, 100);
+		}
+		CHECK_UINT(door_count_sent(&door, MESSAGE_DIGEST), behind ? 1 : 3);
+		CHECK_UINT(door_count_sent(&door, MESSAGE_DELTA), 0);
+		door_done(&door);
+	}
+}
+
+static void a_digest_is_forced_within_90_seconds(void)
+{
+	struct door door;
+	uint32_t a, b;
+
+	between_two(&door, &a, &b);
+	door_close(&door, b);
+	for (int s = 0; s < 95; s += 5) {
+		CHECK(s >= 30 || door_count_sent(&door, MESSAGE_DIGEST) == 0);
+		show_sum(&door, a, 0);
+		door_wait(&door, 5000);
+	}
+	CHECK(door_count_sent(&door, MESSAGE_DIGEST) > 0);
+	CHECK_UINT(door_count_sent(&door, MESSAGE_WANT_MEMBERS), 0);
+	door_done(&door);
+}
+
+static void a_silent_neighbour_is_asked_once_and_stops_no_other(void)
+{
+	struct door door;
+	uint32_t a, b;
+
+	between_two(&door, &a, &b);
+	show_sum(&door, a, 1);
+	show_sum(&door, a, 2);
+	show_sum(&door, b, 1);
+	CHECK(door_sent(&door, b, MESSAGE_WANT_MEMBERS) == NULL);
+	door_wait(&door, 5 * REPAIR_PATIENCE_MS);
+	CHECK(door_sent(&door, b, MESSAGE_WANT_MEMBERS) != NULL);
+	CHECK_UINT(door_count_sent(&door, MESSAGE_WANT_MEMBERS), 2);
+	door_done(&door);
+}
+
+static void pages_are_paced_and_wait_for_the_reader(void)
+{
+	struct message want = { .type = MESSAGE_WANT_MEMBERS };
+	struct door door;
+	uint32_t a, b;
+
+	between_two(&door, &a, &b);
+	for (unsigned number = 10; number < 20; number++)
+		linked(&door, number);
+	door_wait(&door, 100);
+	door.slow = b;
+	for (uint32_t i = 0; i < 36; i++)
+		door_hear(&door, a + i / 3, &want);
+	CHECK_UINT(door_count_sent(&door, MESSAGE_DELTA), 8);
+	door_wait(&door, LINK_FLUSH_MS);
+	CHECK(door_sent(&door, a + 11, MESSAGE_DELTA) != NULL);
+	door_wait(&door, 100);
+	CHECK_UINT(door_count_sent(&door, MESSAGE_DELTA), 8 + 11);
+	door_done(&door);
+}
+
+/* ---- two cores */
+
+enum { FIRST = 10, LAST = 709 };
+
+struct pair {
+	struct door doors[2];
+	uint32_t links[2], third[2];
+	size_t n_records, n_requests, n_third_records, n_third_digests;
+};
+
+/* One step; what it sends to the other core passes the codec and becomes that core's steps. */
+static void step_pair(struct pair *pair, int side, struct event event)
+{
+	const struct actions *actions;
+	struct event *events;
+	struct arena arena;
+	size_t n = 0;
+
+	event.now = pair->doors[side].now;
+	actions = core_step(pair->doors[side].core, &event);
+	arena_init(&arena, ARENA_UNLIMITED);
+	events = arena_array(&arena, actions->n + 1, sizeof(*events));
+	for (size_t i = 0; i < actions->n; i++) {
+		const struct action *action = &actions->items[i];
+		struct message *copy = arena_array(&arena, 1, sizeof(*copy));
+
+		if (action->type != ACTION_SEND)
+			continue;
+		REQUIRE(peer_decode(action->send.message->type,
+				    peer_encode(action->send.message, &arena), &arena, copy, NULL));
+		events[n++] =
+			(struct event){ .type = EVENT_LINK_WRITABLE,
+					.link = { .link = action->send.link, .message = copy } };
+	}
+	for (size_t i = 0; i < n; i++) {
+		const struct message *message = events[i].link.message;
+		size_t n_records = message->type == MESSAGE_DELTA ? message->delta.n_members : 0;
+
+		if (events[i].link.link == pair->links[side]) {
+			pair->n_records += n_records;
+			pair->n_requests += message->type == MESSAGE_WANT_MEMBERS;
+			step_pair(pair, !side,
+				  (struct event){ .type = EVENT_LINK_MESSAGE,
+						  .link = { .link = pair->links[!side],
+							    .message = message } });
+		} else {
+			pair->n_third_records += n_records;
+			pair->n_third_digests += message->type == MESSAGE_DIGEST;
+		}
+		step_pair(pair, side, events[i]);
+	}
+	arena_done(&arena);
+}
+
+/* Number 5 has all records; number 6 lacks each `gap`th. Each has a third neighbour. */
+static void repair_between(struct pair *pair, unsigned gap)
+{
+	for (unsigned side = 0; side < 2; side++) {
+		struct door *door = &pair->doors[side];
+		struct hello hello;
+
+		door_init(door);
+		door->settings.uid = uid_of(5 + side);
+		door->settings.sign_key = sign_key_of(5 + side);
+		door->settings.boot = boot_of(5 + side);
+		door_start(door);
+		pair->third[side] = linked(door, 2);
+		door_attach(door, pair->third[side], 2, LAST);
+		door_wait(door, CROWD_BLOCK_WAIT_MS);
+		door_hear(door, pair->third[side], &(struct message){ .type = MESSAGE_DELTA });
+		for (unsigned number = FIRST; number <= LAST; number++)
+			if (side == 0 || number % gap != 0)
+				door_tell(door, pair->third[side], door_member_of(number, 1, 1));
+		door_wait(door, 100);
+		hello = door_hello_of(door, 6 - side);
+		hello.ledger_version = door->ledger.version;
+		pair->links[side] = door_accept(door, hello);
+	}
+	for (int i = 0; i < 1000; i++) {
+		pair->doors[i % 2].now.ms += 10;
+		step_pair(pair, i % 2, (struct event){ .type = EVENT_TIME });
+	}
+	for (int side = 0; side < 2; side++) {
+		CHECK_UINT(door_ask(&pair->doors[side], REQUEST_STATUS, "").status->members, 702);
+		door_done(&pair->doors[side]);
+	}
+}
+
+static void only_the_missing_records_travel(void)
+{
+	static struct pair pair;
+
+	repair_between(&pair, 100);
+	CHECK_UINT(pair.n_records, 7 + 2);
+	CHECK_UINT(pair.n_third_records, 7 + 2);
+}
+
+static void all_records_come_once_and_are_not_flooded(void)
+{
+	static struct pair pair;
+
+	repair_between(&pair, 1);
+	CHECK_UINT(pair.n_records, 700 + 2);
+	CHECK(pair.n_requests <= 12);
+	CHECK(pair.n_third_records <= REPAIR_FLOOD_MAX + 1);
+	CHECK_UINT(pair.n_third_digests, 1);
+}
+
+static void records_that_came_before_the_ledger_are_fetched(void)
+{
+	struct door door;
+	uint32_t link;
+
+	door_init(&door);
+	door_start(&door);
+	link = linked(&door, 2);
+	door_tell(&door, link, door_member_of(2, 1, 1));
+	CHECK_UINT(door_count_sent(&door, MESSAGE_WANT_MEMBERS), 0);
+	door_attach(&door, link, 2, 2);
+	door_wait(&door, 100);
+	CHECK_UINT(door_count_sent(&door, MESSAGE_WANT_MEMBERS), 1);
+	door_done(&door);
+}
+
+static void a_large_page_is_no_way_around_the_pace(void)
+{
+	struct member_update updates[REPAIR_FLOOD_MAX + 1] = { door_member_of(9, 1, 2) };
+	struct message page = { .type = MESSAGE_DELTA,
+				.delta = { REPAIR_FLOOD_MAX + 1, updates, .page = true } };
+	struct arena arena;
+	struct door door;
+	uint32_t a, b;
+
+	between_two(&door, &a, &b);
+	arena_init(&arena, ARENA_UNLIMITED);
+	door_tell(&door, a, door_member_of(9, 1, 1));
+	show_sum(&door, a, 1);
+	door_sign(&door, &updates[0], &arena);
+	door_hear(&door, a, &page);
+	door_wait(&door, 100);
+	CHECK_UINT(said_of(&door, b, 9)->version, 2);
+	CHECK_UINT(door_count_sent(&door, MESSAGE_DIGEST), 0);
+	arena_done(&arena);
+	door_done(&door);
+}
+
+static void a_page_has_only_the_wanted_buckets(void)
+{
+	struct message want = { .type = MESSAGE_WANT_MEMBERS };
+	struct door door;
+	uint32_t a, b;
+
+	between_two(&door, &a, &b);
+	memset(&want.want_members.buckets, 0xff, sizeof(struct bucket_set));
+	door_hear(&door, a, &want);
+	want.want_members.buckets.b[0xee / 8] ^= 1 << 0xee % 8;
+	door_hear(&door, b, &want);
+	CHECK_UINT(door_count_sent(&door, MESSAGE_DELTA), 2);
+	CHECK(said_of(&door, a, DOOR_SELF) && !said_of(&door, b, DOOR_SELF));
+	door_done(&door);
+}
+
+static void a_page_waits_for_a_paused_feed(void)
+{
+	struct door door;
+	uint32_t a, b, link;
+
+	between_two(&door, &a, &b);
+	door_attach(&door, a, 10, 10 + 2 * FEED_PEERS_MAX);
+	link = linked(&door, 4);
+	door_hear(&door, link, &(struct message){ .type = MESSAGE_WANT_MEMBERS });
+	door_wait(&door, 100);
+	CHECK(door_sent(&door, link, MESSAGE_FEED) && !door_sent(&door, link, MESSAGE_DELTA));
+	door_done(&door);
+}
+
+int main(void)
+{
+	RUN(a_new_link_gets_a_digest_and_no_records);
+	RUN(false_pings_cost_a_digest_in_two_seconds);
+	RUN(a_digest_is_forced_within_90_seconds);
+	RUN(a_silent_neighbour_is_asked_once_and_stops_no_other);
+	RUN(pages_are_paced_and_wait_for_the_reader);
+	RUN(only_the_missing_records_travel);
+	RUN(all_records_come_once_and_are_not_flooded);
+	RUN(records_that_came_before_the_ledger_are_fetched);
+	RUN(a_large_page_is_no_way_around_the_pace);
+	RUN(a_page_has_only_the_wanted_buckets);
+	RUN(a_page_waits_for_a_paused_feed);
+	return check_report();
+}

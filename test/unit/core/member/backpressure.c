@@ -1,0 +1,333 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What a core does differently among many (protocol.md 2.12). */
+#include "core/member/backpressure.h"
+
+#include "core/member/dial.h"
+#include "neighbours.h"
+
+enum { KEEPER = 1, FIRST = 10, LAST = 49 };
+
+static void ping(struct door *door, uint32_t link)
+{
+	door_hear(door, link, &(struct message){ .type = MESSAGE_PING });
+}
+
+static void wait_linked(struct door *door, uint32_t link, int64_t ms)
+{
+	for (; ms > 0; ms -= 1000) {
+		ping(door, link);
+		door_wait(door, 1000);
+	}
+}
+
+static size_t dials_to(const struct door *door, unsigned number)
+{
+	size_t n = 0;
+
+	for (size_t i = 0; i < door->n_dials; i++)
+		n += door->dials[i].to.ip[3] == number;
+	return n;
+}
+
+/* Its --peer are a member, which has told it everything, and the keeper, which has not greeted. */
+static uint32_t arrive(struct door *door, uint32_t *ret_to_keeper)
+{
+	struct endpoint peers[] = { endpoint_of(FIRST), endpoint_of(KEEPER) };
+	uint32_t link;
+
+	door_init(door);
+	door->settings.peers = peers;
+	door->settings.n_peers = 2;
+	door_was_member(door);
+	door_start(door);
+	link = door->dials[0].link;
+	*ret_to_keeper = door->dials[1].link;
+	door_forget(door);
+	door_step(door,
+		  (struct event){ .type = EVENT_LINK_CONNECTED, .link.link = *ret_to_keeper });
+	door_reach(door, link, door_hello_of(door, FIRST));
+	ping(door, link);
+	door_attach(door, link, KEEPER, KEEPER);
+	door_attach(door, link, FIRST, LAST);
+	door_tell(door, link, door_member_of(KEEPER, 1, 1));
+	for (unsigned number = FIRST; number <= LAST; number++)
+		door_tell(door, link, door_member_of(number, 1, 1));
+	return link;
+}
+
+/* The keeper applies the last command, and the neighbour shows the result. */
+static void grant(struct door *door, uint32_t to_keeper, uint32_t link)
+{
+	const struct door_sent *sent = door_sent(door, to_keeper, MESSAGE_COMMAND);
+
+	REQUIRE(sent != NULL);
+	must(&door->ledger, sent->message.command);
+	door_forget(door);
+	door_show(door, link, core_inspect_view(door->core)->version);
+	door_wait(door, 100);
+}
+
+static uint32_t attach(struct door *door, uint32_t *ret_to_keeper)
+{
+	uint32_t link = arrive(door, ret_to_keeper);
+
+	door_greet(door, *ret_to_keeper, door_hello_of(door, KEEPER));
+	grant(door, *ret_to_keeper, link);
+	return link;
+}
+
+static void a_newcomer_relies_on_one_link_for_a_minute(void)
+{
+	struct door door;
+	uint32_t to_keeper, link = arrive(&door, &to_keeper);
+
+	wait_linked(&door, link, CROWD_ADMISSION_MS - 2000);
+	CHECK_UINT(door.n_dials, dials_to(&door, KEEPER));
+	wait_linked(&door, link, 4000);
+	CHECK(door.n_dials > dials_to(&door, KEEPER));
+	door_done(&door);
+}
+
+static void a_dial_keeps_its_place_in_the_keepers_queue(void)
+{
+	struct door door;
+	uint32_t to_keeper, link = arrive(&door, &to_keeper);
+
+	wait_linked(&door, link, CROWD_QUEUE_MS - 1000);
+	door_greet(&door, to_keeper, door_hello_of(&door, KEEPER));
+	REQUIRE(door_sent(&door, to_keeper, MESSAGE_COMMAND) != NULL);
+	CHECK_INT(door_sent(&door, to_keeper, MESSAGE_HELLO)->message.hello.want,
+		  LINK_WANT_COMMAND);
+	door_done(&door);
+}
+
+static void a_newcomer_sends_no_helper_to_the_keeper(void)
+{
+	struct door door;
+	uint32_t to_keeper, link = arrive(&door, &to_keeper);
+
+	door_close(&door, to_keeper);
+	for (int i = 0; i < 90; i++) {
+		for (size_t d = 0; d < door.n_dials; d++)
+			door_close(&door, door.dials[d].link);
+		REQUIRE(door_count_sent(&door, MESSAGE_HELPER) == 0);
+		door_forget(&door);
+		wait_linked(&door, link, 1000);
+	}
+	door_done(&door);
+}
+
+static void a_join_makes_one_record(void)
+{
+	struct door door;
+	uint32_t to_keeper, link = attach(&door, &to_keeper);
+
+	CHECK(!said_of(&door, link, DOOR_SELF));
+	grant(&door, to_keeper, link);
+	REQUIRE(said_of(&door, link, DOOR_SELF) != NULL);
+	CHECK_UINT(said_of(&door, link, DOOR_SELF)->version, 1);
+	CHECK(said_of(&door, link, DOOR_SELF)->body.node_ip != 0);
+	CHECK(door.n_dials > 0);
+	door_done(&door);
+}
+
+static void a_record_comes_without_a_block_too(void)
+{
+	struct door door;
+	uint32_t to_keeper, link = attach(&door, &to_keeper);
+
+	wait_linked(&door, link, CROWD_BLOCK_WAIT_MS + 1000);
+	CHECK(said_of(&door, link, DOOR_SELF) != NULL);
+	door_done(&door);
+}
+
+static void a_peer_is_a_member_like_any_other(void)
+{
+	struct door door;
+	uint32_t to_keeper, link = attach(&door, &to_keeper);
+
+	grant(&door, to_keeper, link);
+	door_close(&door, to_keeper);
+	for (size_t i = 0; i < door.n_dials; i++)
+		door_reach(&door, door.dials[i].link, door_hello_of(&door, door.dials[i].to.ip[3]));
+	wait_linked(&door, link, 5000);
+	CHECK_UINT(dials_to(&door, KEEPER), 0);
+	door_done(&door);
+}
+
+static void a_command_link_carries_only_what_a_command_needs(void)
+{
+	struct message command = { .type = MESSAGE_COMMAND };
+	uint64_t sums[MEMBER_BUCKETS] = { 1 };
+	struct hello hello;
+	uint32_t lasting, link;
+	struct door door;
+
+	door_init_alone(&door);
+	door_start(&door);
+	for (unsigned number = FIRST; number <= LAST; number++)
+		door_close(&door, door_join(&door, number));
+	lasting = linked(&door, FIRST);
+	ping(&door, lasting);
+	hello = door_hello_of(&door, LAST);
+	hello.want = LINK_WANT_COMMAND;
+	hello.ledger_version = core_inspect_view(door.core)->version;
+	link = door_accept(&door, hello);
+	door_wait(&door, 100);
+	door_forget(&door);
+	door_hear(&door, link,
+		  &(struct message){ .type = MESSAGE_DIGEST, .digest = { MEMBER_BUCKETS, sums } });
+	door_tell(&door, lasting, door_member_of(FIRST, 1, 1));
+	(void)door_join(&door, LAST + 1);
+	door_wait(&door, 100);
+	for (size_t i = 0; i < door.n_sent; i++)
+		CHECK(door.sent[i].link != link);
+	command.command = acquire_of(LAST, epoch_of(core_inspect_view(door.core), LAST), 1, 1);
+	door_hear(&door, link, &command);
+	CHECK(door_sent(&door, link, MESSAGE_FEED) != NULL);
+	door_close(&door, lasting);
+	door_tell(&door, linked(&door, FIRST + 1), door_member_of(FIRST + 1, 1, 1));
+	door_wait(&door, 100);
+	CHECK(said_of(&door, link, FIRST + 1) != NULL);
+	door_done(&door);
+}
+
+/* News every 100 ms for 4 s, with timers that fire or do not. Returns the frames that relay it. */
+static size_t relay(struct door *door, uint32_t from, uint32_t to, bool punctual)
+{
+	door_forget(door);
+	ping(door, to);
+	for (unsigned number = FIRST; number <= LAST; number++) {
+		uint64_t version = (uint64_t)door->now.ms;
+
+		door_tell(door, from, door_member_of(number, 1, version));
+		door_tell(door, from, door_member_of(number, 1, version + 1));
+		if (punctual)
+			door_wait(door, 100);
+		else
+			door->now = instant_add_ms(door->now, 100);
+	}
+	return door_count_sent(door, MESSAGE_DELTA);
+}
+
+static void a_late_agent_sends_fuller_frames_and_recovers(void)
+{
+	struct door door;
+	uint32_t to_keeper, from = arrive(&door, &to_keeper), to = linked(&door, LAST);
+	struct message differs = { .type = MESSAGE_PING };
+	size_t frames;
+
+	CHECK(relay(&door, from, to, true) >= 70);
+	door_attach(&door, from, 50, 99);
+	(void)relay(&door, from, to, false);
+	frames = relay(&door, from, to, false);
+	CHECK(frames >= 2 && frames <= 3); /* 91 rows: a tick of 1.84 s */
+	/* News that is on its way is no reason for repair. */
+	differs.ping.ledger_version = door.ledger.version;
+	door_forget(&door);
+	door_hear(&door, to, &differs);
+	door_wait(&door, LINK_DIFFER_MS);
+	door_hear(&door, to, &differs);
+	CHECK(!door_sent(&door, to, MESSAGE_DIGEST));
+	for (unsigned i = 0; i < 8; i++) { /* the rush goes on */
+		door_attach(&door, from, 100 + 10 * i, 109 + 10 * i);
+		frames = relay(&door, from, to, true);
+	}
+	CHECK(frames >= 70);
+	for (int i = 0; i < 8; i++) /* it ends */
+		frames = relay(&door, from, to, false);
+	CHECK(frames >= 39);
+	door_done(&door);
+}
+
+static void all_links_get_their_ping_in_one_step(void)
+{
+	struct door door;
+	uint32_t a, b;
+
+	between_two(&door, &a, &b);
+	(void)linked(&door, 4);
+	door_forget(&door);
+	while (door_count_sent(&door, MESSAGE_PING) == 0)
+		door_wait(&door, 1);
+	CHECK_UINT(door_count_sent(&door, MESSAGE_PING), 3);
+	door_done(&door);
+}
+
+static void a_full_peer_is_asked_less_and_less(void)
+{
+	struct message full = { .type = MESSAGE_BYE, .bye.reason = BYE_FULL };
+	struct endpoint peer = endpoint_of(FIRST);
+	struct door door;
+	size_t dials = 0;
+
+	door_init(&door);
+	door.settings.peers = &peer;
+	door.settings.n_peers = 1;
+	door_start(&door);
+	for (int i = 0; i < 600; i++, door_wait(&door, 100)) {
+		uint32_t link = door.dials[0].link;
+
+		if (door.n_dials == 0)
+			continue;
+		dials++;
+		door_forget(&door);
+		door_reach(&door, link, door_hello_of(&door, FIRST));
+		door_hear(&door, link, &full);
+		door_close(&door, link);
+	}
+	CHECK(dials >= 5 && dials <= 20);
+	door_done(&door);
+}
+
+static void refuse(struct door *door, uint32_t to_keeper)
+{
+	door_forget(door);
+	door_reach(door, to_keeper, door_hello_of(door, KEEPER));
+	door_hear(door, to_keeper,
+		  &(struct message){ .type = MESSAGE_BYE, .bye.reason = BYE_FULL });
+	door_close(door, to_keeper);
+}
+
+static void a_full_keeper_is_asked_for_a_command_place_at_once(void)
+{
+	struct endpoint peers[] = { endpoint_of(FIRST), endpoint_of(KEEPER) };
+	struct door door;
+	uint32_t link;
+
+	door_init(&door);
+	door.settings.peers = peers;
+	door.settings.n_peers = 2;
+	door_was_member(&door);
+	door_start(&door);
+	link = door.dials[0].link;
+	refuse(&door, door.dials[1].link);
+	door_reach(&door, link, door_hello_of(&door, FIRST));
+	ping(&door, link);
+	door_attach(&door, link, KEEPER, KEEPER);
+	door_tell(&door, link, door_member_of(KEEPER, 1, 1));
+	REQUIRE(door.n_dials == 1 && dials_to(&door, KEEPER) == 1);
+	link = door.dials[0].link;
+	refuse(&door, link);
+	CHECK_INT(door_sent(&door, link, MESSAGE_HELLO)->message.hello.want, LINK_WANT_COMMAND);
+	/* This refusal counts. */
+	door_wait(&door, DIAL_BACKOFF_FIRST_MS / 2);
+	CHECK_UINT(door.n_dials, 0);
+	door_done(&door);
+}
+
+int main(void)
+{
+	RUN(a_newcomer_relies_on_one_link_for_a_minute);
+	RUN(a_dial_keeps_its_place_in_the_keepers_queue);
+	RUN(a_newcomer_sends_no_helper_to_the_keeper);
+	RUN(a_join_makes_one_record);
+	RUN(a_record_comes_without_a_block_too);
+	RUN(a_peer_is_a_member_like_any_other);
+	RUN(a_command_link_carries_only_what_a_command_needs);
+	RUN(a_late_agent_sends_fuller_frames_and_recovers);
+	RUN(all_links_get_their_ping_in_one_step);
+	RUN(a_full_peer_is_asked_less_and_less);
+	RUN(a_full_keeper_is_asked_for_a_command_place_at_once);
+	return check_report();
+}

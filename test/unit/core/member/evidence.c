@@ -1,0 +1,156 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The ledger's part of protocol.md 3.5: evidence, the rate of reclaims, and bans. */
+#include "core/status/health.h"
+#include "neighbours.h"
+
+static struct command reclaim_of(const struct ledger *ledger, unsigned number, struct reclaim how)
+{
+	struct command command = command_of(1, 0, 0, COMMAND_RECLAIM);
+
+	command.reclaim = how;
+	command.reclaim.epoch = epoch_of(ledger, number);
+	snprintf(command.reclaim.name, sizeof(how.name), "node-%u", number);
+	return command;
+}
+
+static const struct reclaim by_operator, gone = { .node_gone = true }, stolen = { .stolen = true };
+
+static struct ledger with_owners(unsigned n)
+{
+	struct ledger ledger = ledger_of(15);
+	char name[16];
+
+	for (unsigned number = 1; number <= n; number++) {
+		snprintf(name, sizeof(name), "node-%u", number);
+		must(&ledger, attach_of(number, name, 0, 1, 1));
+		must(&ledger, acquire_of(number, ledger.version, 1, 2));
+	}
+	return ledger;
+}
+
+static uint32_t block_of(const struct ledger *ledger, unsigned number, size_t i)
+{
+	return row_by_number(ledger, number)->last_reply.blocks[i];
+}
+
+static void a_block_says_since_when_and_why(void)
+{
+	struct ledger ledger = with_owners(3);
+	uint32_t block = block_of(&ledger, 2, 0);
+	struct command command = reclaim_of(&ledger, 2, gone);
+
+	CHECK(ledger.blocks[block].evidence == EVIDENCE_GRANTED);
+	command.observed.minute = 77;
+	must(&ledger, command);
+	CHECK_UINT(ledger.blocks[block].minute, 77);
+	CHECK_UINT(ledger.blocks[block_of(&ledger, 3, 0)].minute, 0);
+	check_ledger(&ledger);
+	must(&ledger, thaw_of(1, block));
+	CHECK(ledger.blocks[block].evidence == EVIDENCE_NODE_GONE && ledger.blocks[block].weak);
+	ledger_done(&ledger);
+}
+
+static void a_late_thaw_ends_no_later_cooling(void)
+{
+	struct ledger ledger = with_owners(2);
+	struct command thaw = thaw_of(1, block_of(&ledger, 2, 0));
+
+	thaw.observed.cooled = ledger.version;
+	must(&ledger, reclaim_of(&ledger, 2, by_operator));
+	apply(&ledger, thaw, false);
+	thaw.observed.cooled++;
+	must(&ledger, thaw);
+	ledger_done(&ledger);
+}
+
+static void a_fifth_of_the_rows_cools_at_once(void)
+{
+	static const unsigned rows_and_most[][2] = { { 4, 1 }, { 15, 3 }, { 510, 100 } };
+
+	for (size_t i = 0; i < 3; i++) {
+		struct ledger ledger = with_owners(rows_and_most[i][0]);
+		unsigned next = 3;
+
+		while (next < 3 + rows_and_most[i][1])
+			must(&ledger, reclaim_of(&ledger, next++, gone));
+		apply(&ledger, reclaim_of(&ledger, next, gone), false);
+		must(&ledger, reclaim_of(&ledger, 2, by_operator));
+		for (unsigned number = 3; number < next; number++)
+			for (size_t b = 0; b < 2; b++)
+				must(&ledger, thaw_of(1, block_of(&ledger, number, b)));
+		must(&ledger, reclaim_of(&ledger, next, gone));
+		ledger_done(&ledger);
+	}
+}
+
+static void a_ban_is_for_ever(void)
+{
+	struct ledger ledger = with_owners(BANNED_MAX + 2);
+
+	must(&ledger, reclaim_of(&ledger, 2, by_operator));
+	must(&ledger, reclaim_of(&ledger, 2, stolen));
+	apply(&ledger, reclaim_of(&ledger, 2, stolen), false);
+	apply(&ledger, reclaim_of(&ledger, 1, stolen), false);
+	for (unsigned number = 3; number < BANNED_MAX + 2; number++)
+		must(&ledger, reclaim_of(&ledger, number, stolen));
+	apply(&ledger, reclaim_of(&ledger, BANNED_MAX + 2, stolen), false);
+	must(&ledger, attach_of(999, "node-2", ledger.version, 1, 1));
+	apply(&ledger, attach_of(2, "other", ledger.version, 2, 1), false);
+	check_ledger(&ledger);
+	ledger_done(&ledger);
+}
+
+static void no_link_with_a_banned_agent(void)
+{
+	struct door door;
+	uint32_t two, three;
+
+	between_two(&door, &two, &three);
+	must(&door.ledger, reclaim_of(&door.ledger, 3, stolen));
+	door_show(&door, two, door.ledger.version - 1);
+	CHECK(strstr(door_bye_text(&door, three), "stolen"));
+	CHECK(strstr(door_bye_text(&door, linked(&door, 3)), "stolen"));
+
+	/* A relay lifts that ban. */
+	must(&door.ledger, reclaim_of(&door.ledger, 4, stolen));
+	door.ledger.banned[0] = uid_of(9);
+	door_show(&door, two, door.ledger.version - 1);
+	CHECK_UINT(core_inspect_view(door.core)->version, door.ledger.version - 1);
+	CHECK(strstr(door_bye_text(&door, linked(&door, 3)), "stolen"));
+	door_done(&door);
+}
+
+static void a_ban_by_hearsay_changes_only_the_status(void)
+{
+	struct message bye = { .type = MESSAGE_BYE, .bye.reason = BYE_CLUSTER_MISMATCH };
+	struct message ping = { .type = MESSAGE_PING };
+	struct door door;
+	uint32_t link;
+
+	strcpy(bye.bye.text, "its identity was reported stolen: run 'weftd --reset' there");
+	door_init_alone(&door);
+	door_start(&door);
+	link = linked(&door, 2);
+	door_hear(&door, link, &ping);
+	door_hear(&door, linked(&door, 3), &bye);
+	CHECK(strcmp(health_word(door.core), "ready") == 0);
+	door_hear(&door, link, &bye);
+	CHECK(strcmp(health_word(door.core), "banned") == 0);
+	CHECK(core_ready(door.core));
+	link = linked(&door, 4);
+	door_hear(&door, link, &ping);
+	door_close(&door, link);
+	CHECK(strcmp(health_word(door.core), "ready") == 0);
+	door_done(&door);
+}
+
+int main(void)
+{
+	RUN(a_block_says_since_when_and_why);
+	RUN(a_late_thaw_ends_no_later_cooling);
+	RUN(a_fifth_of_the_rows_cools_at_once);
+	RUN(a_ban_is_for_ever);
+	RUN(no_link_with_a_banned_agent);
+	RUN(a_ban_by_hearsay_changes_only_the_status);
+	return check_report();
+}

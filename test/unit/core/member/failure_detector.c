@@ -1,0 +1,494 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Doubts, help and accusations of one core, seen through its door (protocol.md 2.6). */
+#include "core/member/failure_detector.h"
+
+#include "core/api/status.h"
+#include "doors.h"
+
+/* The core has a link with X and with the members after it, and none with FAR. */
+enum { X = 10, A, B, C, D, FAR };
+
+static struct door door;
+static unsigned n_linked, n_silent; /* both from X on */
+
+static uint32_t link_of(unsigned number)
+{
+	return LINK_ACCEPTED_BIT | (number - X + 1);
+}
+
+/* The core's dials never end, so they open no doubts. */
+static void wait_s(int seconds)
+{
+	for (int i = 0; i < seconds; i++) {
+		door_wait(&door, 1000);
+		for (unsigned number = X + n_silent; number < X + n_linked; number++)
+			door_hear(&door, link_of(number),
+				  &(struct message){ .type = MESSAGE_PING });
+	}
+}
+
+static void start_among(unsigned links, unsigned last, int seconds)
+{
+	n_linked = links;
+	n_silent = 0;
+	door_init(&door);
+	door_start(&door);
+	for (unsigned number = X; number < X + links; number++) {
+		(void)door_accept(&door, door_hello_of(&door, number));
+		if (number == X)
+			door_attach(&door, link_of(X), X, last);
+	}
+	door_attach(&door, link_of(X), DOOR_SELF, DOOR_SELF);
+	for (unsigned number = X; number < X + links; number++)
+		door_tell(&door, link_of(X), door_member_of(number, 1, 1));
+	wait_s(seconds);
+	door_forget(&door);
+}
+
+static struct status_peer shown(unsigned number)
+{
+	const struct status_report *report = door_ask(&door, REQUEST_STATUS, "").status;
+	struct uid uid = uid_of(number);
+	size_t i = 0;
+
+	while (!uid_eq(&report->peers[i].uid, &uid))
+		REQUIRE(++i < report->n_peers);
+	return report->peers[i];
+}
+
+static size_t n_helper_messages(void)
+{
+	return door_count_sent(&door, MESSAGE_HELPER);
+}
+
+static void hear_helper(uint32_t link, unsigned target, bool answer, bool reachable)
+{
+	door_hear(&door, link,
+		  &(struct message){ .type = MESSAGE_HELPER,
+				     .helper = { uid_of(target), answer, reachable } });
+}
+
+static void hear_accusation(unsigned from, unsigned target, uint64_t version, unsigned accuser,
+			    unsigned signer)
+{
+	struct member_update update = door_member_of(target, 1, version);
+	struct accusation accusation = { uid_of(accuser),
+					 row_by_number(&door.ledger, accuser)->sign_pk,
+					 { { 0 } } };
+	struct sign_key key = sign_key_of(signer);
+	struct statement statement;
+
+	update.accusation = &accusation;
+	accusations_statement(&update, &door.ledger.config.cluster, &statement);
+	accusation.signature = sign_statement(&key, &statement);
+	door_tell(&door, link_of(from), update);
+}
+
+static void lose_x(void)
+{
+	door_close(&door, link_of(X));
+	wait_s(2);
+}
+
+/* In the first minute, when the lost link raises no doubt. No dial can fail afterwards. */
+static void a_member_whose_address_is_taken_goes_down(void)
+{
+	struct endpoint peer = endpoint_of(X);
+	uint32_t link;
+
+	start_among(1, X, 5);
+	door_step(&door, (struct event){ .type = EVENT_PEERS,
+					 .peers = { .n = 1, .peers = &peer, .trouble = "" } });
+	door_close(&door, link_of(X));
+	REQUIRE(door.n_dials == 1);
+	door_reach(&door, door.dials[0].link, door_hello_of(&door, FAR));
+	door_close(&door, door.dials[0].link);
+	while (door.n_dials == 1)
+		door_wait(&door, 100);
+	link = door.dials[1].link;
+	door_reach(&door, link, door_hello_of(&door, FAR));
+	for (int i = 0; i < 75; i++) {
+		door_hear(&door, link, &(struct message){ .type = MESSAGE_PING });
+		door_wait(&door, 1000);
+	}
+	CHECK_STR(shown(X).state, "down");
+	door_done(&door);
+}
+
+/* This machine was reinstalled under another name, and X is its former agent. */
+static void a_member_at_our_own_address_goes_down(void)
+{
+	struct member_update former = door_member_of(X, 1, 2);
+
+	start_among(1, X, 5);
+	former.body.control = endpoint_of(DOOR_SELF);
+	door_tell(&door, link_of(X), former);
+	door_close(&door, link_of(X));
+	for (int i = 0; i < 75; i++) {
+		door_wait(&door, 1000);
+		if (door.n_dials) /* it reaches ourselves */
+			door_reach(&door, door.dials[0].link, door_hello_of(&door, DOOR_SELF));
+		door_forget(&door);
+	}
+	CHECK_STR(shown(X).state, "down");
+	door_done(&door);
+}
+
+static void silence_becomes_suspect_then_down(void)
+{
+	start_among(5, D, 60);
+	n_silent = 1;
+	wait_s(8);
+	CHECK_UINT(n_helper_messages(), 0);
+	wait_s(1);
+	CHECK_UINT(n_helper_messages(), 3);
+	for (unsigned number = A; number <= D; number++) /* the fourth has no say */
+		if (!door_sent(&door, link_of(number), MESSAGE_HELPER))
+			hear_helper(link_of(number), X, true, true);
+	for (unsigned number = A; number <= D; number++)
+		hear_helper(link_of(number), X, true, false);
+	wait_s(4);
+	CHECK_STR(shown(X).state, "suspect");
+	wait_s(1);
+	CHECK_STR(shown(X).state, "down");
+	CHECK_UINT(shown(X).since_ms, 5000);
+	CHECK_UINT(door.n_forwards, 0);
+	door_done(&door);
+}
+
+static void one_yes_is_a_path_fault(void)
+{
+	start_among(4, C, 60);
+	lose_x();
+	for (int i = 0; i < 3; i++)
+		hear_helper(link_of(A), X, true, false);
+	hear_helper(link_of(B), X, true, true);
+	for (int second = 1; second < 30; second++) {
+		wait_s(1);
+		for (size_t i = 0; i < door.n_dials; i++)
+			door_close(&door, door.dials[i].link);
+	}
+	CHECK_UINT(n_helper_messages(), 3);
+	CHECK_STR(shown(X).state, "alive");
+	CHECK(strstr(shown(X).why, "but node-12 can"));
+	(void)door_accept(&door, door_hello_of(&door, X));
+	CHECK_STR(shown(X).why, "");
+	door_done(&door);
+}
+
+static void silent_helpers_prove_nothing(void)
+{
+	for (int says_no = 0; says_no < 2; says_no++) {
+		start_among(4, C, 60);
+		lose_x();
+		if (says_no)
+			hear_helper(link_of(A), X, true, false);
+		wait_s(3);
+		CHECK_STR(shown(X).state, says_no ? "suspect" : "alive");
+		door_done(&door);
+	}
+}
+
+static void a_newer_record_ends_the_doubt(void)
+{
+	start_among(2, A, 60);
+	lose_x();
+	door_tell(&door, link_of(A), door_member_of(X, 2, 1));
+	hear_helper(link_of(A), X, true, false);
+	CHECK_STR(shown(X).state, "alive");
+	door_done(&door);
+}
+
+static void alone_only_in_a_small_cluster_and_after_a_minute(void)
+{
+	static const struct {
+		unsigned last;
+		int seconds;
+		const char *state;
+	} cases[] = { { X, 60, "suspect" }, { X, 50, "alive" }, { X + 7, 60, "alive" } };
+
+	for (size_t i = 0; i < 3; i++) {
+		start_among(1, cases[i].last, cases[i].seconds);
+		door_hear(&door, link_of(X),
+			  &(struct message){ .type = MESSAGE_BYE, .bye.reason = BYE_LEAVING });
+		lose_x();
+		wait_s(3);
+		CHECK_STR(shown(X).state, cases[i].state);
+		door_done(&door);
+	}
+}
+
+static void the_loss_of_most_links_mutes(void)
+{
+	for (unsigned lost = 2; lost <= 3; lost++) {
+		start_among(4, C, 60);
+		n_silent = lost;
+		wait_s(10);
+		CHECK_UINT(n_helper_messages(), lost == 2 ? 4 : 0);
+		door_done(&door);
+	}
+}
+
+static void a_lagging_loop_waits_longer_for_a_while(void)
+{
+	for (int rested = 0; rested < 2; rested++) {
+		start_among(4, C, 60);
+		door.now.ms += 4000;
+		wait_s(rested ? 11 : 1);
+		lose_x();
+		CHECK_UINT(n_helper_messages(), rested ? 3 : 0);
+		wait_s(2);
+		CHECK_UINT(n_helper_messages(), 3);
+		door_done(&door);
+	}
+}
+
+static void a_helper_needs_a_fresh_word(void)
+{
+	start_among(2, A, 1);
+	for (int speaks = 0; speaks < 2; speaks++) {
+		hear_helper(link_of(A), X, false, false);
+		CHECK(door_sent(&door, link_of(X), MESSAGE_HELPER));
+		if (speaks)
+			hear_helper(link_of(X), X, true, true);
+		door_wait(&door, 2000);
+		REQUIRE(n_helper_messages() == 2);
+		CHECK_INT(door_sent(&door, link_of(A), MESSAGE_HELPER)->message.helper.reachable,
+			  speaks);
+		door_forget(&door);
+	}
+	hear_helper(link_of(A), DOOR_SELF, false, false);
+	CHECK_UINT(n_helper_messages(), 1);
+	door_done(&door);
+}
+
+static void a_helper_dials_once_in_ten_seconds(void)
+{
+	start_among(5, FAR, 1);
+	hear_accusation(A, FAR, 1, A, A); /* so that the core does not dial it for itself */
+	door_forget(&door);
+	for (unsigned second = 0; second <= 10; second++) {
+		hear_helper(link_of(X + second % 5), FAR, false, false);
+		CHECK_UINT(door.n_dials, second < 10 ? 1 : 2);
+		wait_s(1);
+	}
+	door_reach(&door, door.dials[1].link, door_hello_of(&door, FAR));
+	CHECK(door_sent(&door, link_of(X), MESSAGE_HELPER)->message.helper.reachable);
+	door_done(&door);
+}
+
+static void questions_are_limited(void)
+{
+	start_among(2, A, 1);
+	hear_helper(door_accept(&door, door_hello_of(&door, 99)), X, false, false);
+	CHECK_UINT(n_helper_messages(), 0);
+	wait_s(8);
+	for (int i = 0; i < 100; i++)
+		hear_helper(link_of(A), X, false, false);
+	CHECK_UINT(n_helper_messages(), 8);
+	door_done(&door);
+}
+
+static void only_the_target_withdraws(void)
+{
+	start_among(3, B, 1);
+	hear_accusation(A, X, 1, A, A);
+	hear_accusation(B, X, 1, B, B);
+	door_wait(&door, 100);
+	CHECK(door_sent(&door, link_of(X), MESSAGE_DELTA));
+	door_forget(&door);
+	door_tell(&door, link_of(A), door_member_of(X, 1, 1));
+	CHECK(door_sent(&door, link_of(A), MESSAGE_DELTA));
+	CHECK(strstr(shown(X).why, "node-11 could not reach"));
+	door_tell(&door, link_of(X), door_member_of(X, 1, 2));
+	hear_accusation(A, X, 1, A, A);
+	CHECK_STR(shown(X).state, "alive");
+	CHECK_UINT(shown(X).since_ms, 0);
+	hear_accusation(B, X, 2, A, B);
+	CHECK_STR(shown(X).state, "alive");
+	CHECK(strstr(door_bye_text(&door, link_of(B)), "forged accusation"));
+	door_done(&door);
+}
+
+static void one_accusation_a_second(void)
+{
+	start_among(2, 40, 1);
+	for (unsigned last = 27; last < 30; last++) {
+		for (unsigned number = 20; number <= 40; number++)
+			hear_accusation(X, number, 1, A, A);
+		hear_accusation(X, 40, 1, A, X); /* not even verified */
+		CHECK(!door_sent(&door, link_of(X), MESSAGE_BYE));
+		CHECK_STR(shown(last).state, "suspect");
+		CHECK_STR(shown(last + 1).state, "alive");
+		wait_s(1);
+	}
+	wait_s(6);
+	CHECK_STR(shown(20).state, "suspect"); /* two digits: 10 s */
+	wait_s(1);
+	CHECK_STR(shown(20).state, "down");
+	door_done(&door);
+}
+
+static void an_accusation_ends_with_its_accusers_row(void)
+{
+	uint64_t before;
+
+	start_among(3, B, 1);
+	before = door.ledger.version;
+	hear_accusation(X, B, 1, A, A);
+	must(&door.ledger, (struct command){ .op = COMMAND_LEAVE,
+					     .uid = uid_of(A),
+					     .seq = 1,
+					     .epoch = row_by_number(&door.ledger, A)->epoch });
+	door_show(&door, link_of(X), before);
+	hear_accusation(X, B, 1, A, A);
+	wait_s(2);
+	CHECK_STR(shown(B).state, "alive");
+	CHECK(!door_sent(&door, link_of(X), MESSAGE_BYE));
+	CHECK_STR(shown(A).state, "left");
+	CHECK_UINT(shown(A).since_ms, 2000);
+	door_done(&door);
+}
+
+static void doubts_are_paced(void)
+{
+	start_among(12, X + 11, 60);
+	n_silent = 6;
+	wait_s(9);
+	CHECK_UINT(n_helper_messages(), 4 * 3);
+	wait_s(1);
+	CHECK_UINT(n_helper_messages(), 5 * 3);
+	door_done(&door);
+}
+
+static void a_relay_that_knows_another_key_is_no_forger(void)
+{
+	struct accusation accusation = { .accuser = uid_of(A) };
+	struct member_update update = door_member_of(X, 1, 1);
+
+	start_among(3, B, 1);
+	update.accusation = &accusation;
+	door_tell(&door, link_of(B), update);
+	CHECK_STR(shown(X).state, "alive");
+	CHECK(!door_sent(&door, link_of(B), MESSAGE_BYE));
+	door_done(&door);
+}
+
+static void the_digest_covers_accusations(void)
+{
+	uint64_t before;
+
+	start_among(2, A, 1);
+	wait_s(4);
+	before = door_sent(&door, link_of(A), MESSAGE_PING)->message.ping.members_digest;
+	hear_accusation(A, X, 1, A, A);
+	wait_s(4);
+	CHECK(door_sent(&door, link_of(A), MESSAGE_PING)->message.ping.members_digest != before);
+	door_done(&door);
+}
+
+/* The liar repeats the numbers and the signature of our record, with another nonce in the body. */
+static void a_false_body_does_not_make_us_keep_our_own_accusation(void)
+{
+	struct member_update own;
+	struct message message = { .type = MESSAGE_DELTA, .delta = { 1, &own } };
+	struct sign_key key = sign_key_of(A);
+	struct accusation accusation = { .accuser = uid_of(A), .key = key.pk };
+	const struct door_sent *answer;
+	struct statement statement;
+	struct arena arena;
+
+	arena_init(&arena, ARENA_UNLIMITED);
+	start_among(3, B, 1);
+	door_tell(&door, link_of(A), door_member_of(DOOR_SELF, 1, 1));
+	own = door_sent(&door, link_of(A), MESSAGE_DELTA)->members[0];
+	own.accusation = &accusation;
+	accusations_statement(&own, &door.ledger.config.cluster, &statement);
+	accusation.signature = sign_statement(&key, &statement);
+	own.body.nonce++;
+	own.raw = member_codec.encode(&own.body, &arena);
+	door_hear(&door, link_of(A), &message);
+	CHECK(door_said(&door, "node-11 sent a forged record"));
+	own.body.nonce--; /* as an honest relay brings it */
+	own.raw = member_codec.encode(&own.body, &arena);
+	door_hear(&door, link_of(B), &message);
+	wait_s(30);
+	answer = door_sent(&door, link_of(X), MESSAGE_DELTA);
+	REQUIRE(answer != NULL);
+	CHECK_UINT(answer->members[0].version, own.version + 1);
+	CHECK(answer->members[0].accusation == NULL);
+	arena_done(&arena);
+	door_done(&door);
+}
+
+static void dials_for_others_leave_us_our_own(void)
+{
+	start_among(5, FAR + 3, 1);
+	for (unsigned number = FAR; number <= FAR + 3; number++) {
+		hear_accusation(A, number, 1, A, A);
+		hear_helper(link_of(A), number, false, false);
+	}
+	CHECK_UINT(door.n_dials, 4);
+	door_forget(&door);
+	door_attach(&door, link_of(A), 1, 1); /* the keeper, for which a command waits */
+	CHECK(door.n_dials == 1 && door.dials[0].to.ip[3] == 1);
+	door_done(&door);
+}
+
+static void a_beaten_record_does_not_return(void)
+{
+	start_among(2, A, 1);
+	for (uint64_t i = 1; i <= 3; i++) {
+		door_tell(&door, link_of(X), door_member_of(X, 1, 1 + i % 3 * (UINT64_MAX / 3)));
+		wait_s(1);
+	}
+	CHECK(door_sent(&door, link_of(A), MESSAGE_DELTA)->members[0].version != 1);
+	door_done(&door);
+}
+
+static void links_of_one_address_do_not_mute_us(void)
+{
+	uint32_t links[5];
+
+	start_among(4, 30, 60);
+	for (unsigned i = 0; i < 5; i++) {
+		struct hello hello = door_hello_of(&door, 20 + i);
+
+		hello.listen = endpoint_of(20);
+		links[i] = door_accept(&door, hello);
+	}
+	for (unsigned i = 0; i < 5; i++)
+		door_close(&door, links[i]);
+	wait_s(20);
+	lose_x();
+	wait_s(20);
+	CHECK(n_helper_messages() > 0);
+	door_done(&door);
+}
+
+int main(void)
+{
+	RUN(a_member_whose_address_is_taken_goes_down);
+	RUN(a_member_at_our_own_address_goes_down);
+	RUN(silence_becomes_suspect_then_down);
+	RUN(one_yes_is_a_path_fault);
+	RUN(silent_helpers_prove_nothing);
+	RUN(a_newer_record_ends_the_doubt);
+	RUN(alone_only_in_a_small_cluster_and_after_a_minute);
+	RUN(the_loss_of_most_links_mutes);
+	RUN(a_lagging_loop_waits_longer_for_a_while);
+	RUN(a_helper_needs_a_fresh_word);
+	RUN(a_helper_dials_once_in_ten_seconds);
+	RUN(questions_are_limited);
+	RUN(only_the_target_withdraws);
+	RUN(one_accusation_a_second);
+	RUN(an_accusation_ends_with_its_accusers_row);
+	RUN(doubts_are_paced);
+	RUN(a_relay_that_knows_another_key_is_no_forger);
+	RUN(the_digest_covers_accusations);
+	RUN(a_false_body_does_not_make_us_keep_our_own_accusation);
+	RUN(dials_for_others_leave_us_our_own);
+	RUN(a_beaten_record_does_not_return);
+	RUN(links_of_one_address_do_not_mute_us);
+	return check_report();
+}

@@ -1,0 +1,351 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Which records gossip keeps and passes on, seen through the door of a core that is number 5. */
+#include "core/member/gossip.h"
+
+#include "neighbours.h"
+
+static void news_go_to_all_but_who_brought_them(void)
+{
+	uint32_t a, b;
+	struct door door;
+
+	between_two(&door, &a, &b);
+	door_tell(&door, a, door_member_of(9, 1, 1));
+	door_wait(&door, 100);
+	REQUIRE(said_of(&door, b, 9) != NULL);
+	CHECK_UINT(said_of(&door, b, 9)->version, 1);
+	CHECK(said_of(&door, a, 9) == NULL);
+	/* From the other one it is no news: nothing is said again. */
+	door_forget(&door);
+	door_tell(&door, b, door_member_of(9, 1, 1));
+	door_wait(&door, 100);
+	CHECK_UINT(door_count_sent(&door, MESSAGE_DELTA), 0);
+	door_done(&door);
+}
+
+static void the_newer_statement_wins(void)
+{
+	uint32_t a, b;
+	struct door door;
+
+	between_two(&door, &a, &b);
+	door_tell(&door, a, door_member_of(9, 2, 5));
+	door_tell(&door, a, door_member_of(9, 3, 1)); /* a later life says less and counts more */
+	door_wait(&door, 100);
+	CHECK_UINT(said_of(&door, b, 9)->incarnation, 3);
+	/* Who is behind is told, and nobody else. */
+	door_forget(&door);
+	door_tell(&door, b, door_member_of(9, 2, 99));
+	door_wait(&door, 100);
+	REQUIRE(said_of(&door, b, 9) != NULL);
+	CHECK_UINT(said_of(&door, b, 9)->incarnation, 3);
+	CHECK_UINT(said_of(&door, b, 9)->version, 1);
+	CHECK(said_of(&door, a, 9) == NULL);
+	door_done(&door);
+}
+
+/* A mark means "the newest", not one statement: what changes often is said once. */
+static void a_burst_travels_as_its_last(void)
+{
+	uint32_t a, b;
+	struct door door;
+
+	between_two(&door, &a, &b);
+	for (uint64_t version = 1; version <= 50; version++)
+		door_tell(&door, a, door_member_of(9, 1, version));
+	door_wait(&door, 100);
+	CHECK_UINT(said_of(&door, b, 9)->version, 50);
+	CHECK(door_count_sent(&door, MESSAGE_DELTA) <= 3);
+	door_done(&door);
+}
+
+static void nobody_speaks_for_us(void)
+{
+	struct member_update lie = door_member_of(DOOR_SELF, 4, 70);
+	const struct member_update *ours;
+	uint32_t a, b;
+	struct door door;
+
+	between_two(&door, &a, &b);
+	lie.body.vtep_ip = ip_from4(0x01020304);
+	door_tell(&door, a, lie);
+	door_wait(&door, 100);
+	for (int i = 0; i < 2; i++) {
+		ours = said_of(&door, i ? a : b, DOOR_SELF);
+		REQUIRE(ours != NULL);
+		CHECK_UINT(ours->incarnation, 4);
+		CHECK_UINT(ours->version, 71);
+		CHECK_UINT(ip_to4(&ours->body.vtep_ip), 0xc0000200 + DOOR_SELF);
+	}
+	CHECK(door_said(&door, "node-2 has a newer record of this node than the node itself"));
+	door_done(&door);
+}
+
+/* No number is the last word about us: neither that of a life that cannot be, nor the next that is
+ * said in its place. */
+static void no_number_is_too_high_to_be_outdone(void)
+{
+	static const struct {
+		uint64_t incarnation, version;
+	} lies[] = { { UINT64_C(1) << 40, UINT64_MAX },
+		     { UINT64_C(1) << 63, UINT64_MAX },
+		     { UINT64_MAX, UINT64_MAX } };
+	const struct member_update *ours;
+	uint32_t a, b;
+	struct door door;
+
+	between_two(&door, &a, &b);
+	for (size_t i = 0; i < sizeof(lies) / sizeof(lies[0]); i++) {
+		struct member_update lie =
+			door_member_of(DOOR_SELF, lies[i].incarnation, lies[i].version);
+
+		lie.body.vtep_ip = ip_from4(0x01020304);
+		door_forget(&door);
+		door_tell(&door, a, lie);
+		door_wait(&door, GOSSIP_OUTDO_MS);
+		ours = said_of(&door, a, DOOR_SELF);
+		REQUIRE(ours != NULL);
+		CHECK_UINT(ours->incarnation, lies[i].incarnation);
+		CHECK_UINT(ours->version, 0); /* one more than the highest */
+		CHECK_UINT(ip_to4(&ours->body.vtep_ip), 0xc0000200 + DOOR_SELF);
+	}
+	door_done(&door);
+}
+
+/* A statement with the highest numbers does not stay: the node's own is newer. */
+static void a_lie_about_another_does_not_last(void)
+{
+	struct member_update lie = door_member_of(9, UINT64_MAX, UINT64_MAX);
+	uint32_t a, b;
+	struct door door;
+
+	between_two(&door, &a, &b);
+	lie.body.vtep_ip = ip_from4(0x01020304);
+	door_tell(&door, a, door_member_of(9, 1, 1));
+	door_tell(&door, b, lie);
+	door_tell(&door, a, door_member_of(9, 1, 2));
+	door_wait(&door, 100);
+	REQUIRE(said_of(&door, b, 9) != NULL);
+	CHECK_UINT(said_of(&door, b, 9)->incarnation, 1);
+	CHECK_UINT(ip_to4(&said_of(&door, b, 9)->body.vtep_ip), 0xc0000200 + 9);
+	door_done(&door);
+}
+
+static void a_record_needs_the_session_of_its_row(void)
+{
+	struct member_update stale = door_member_of(9, 1, 1);
+	uint32_t a, b;
+	struct door door;
+
+	between_two(&door, &a, &b);
+	stale.body.epoch = epoch_of(&door.ledger, 9) + 1;
+	door_tell(&door, a, stale);
+	door_tell(&door, a, door_member_of(100, 1, 1));
+	door_wait(&door, 100);
+	CHECK_UINT(door_count_sent(&door, MESSAGE_DELTA), 0);
+	CHECK_UINT(counter(&door, "records_verified"), 0);
+	CHECK_UINT(door.n_hung_up, 0);
+	door_done(&door);
+}
+
+/* The last slot moves into the gap, and its mark must follow. */
+static void a_record_goes_with_its_row(void)
+{
+	uint32_t a, b;
+	struct door door;
+
+	between_two(&door, &a, &b);
+	door.slow = b;
+	door_tell(&door, a, door_member_of(8, 1, 1));
+	door_tell(&door, a, door_member_of(9, 1, 1));
+	must(&door.ledger, command_of(8, epoch_of(&door.ledger, 8), 1, COMMAND_LEAVE));
+	door_show(&door, a, door.ledger.version - 1);
+	door_forget(&door);
+	door_tell(&door, a, door_member_of(8, 1, 2));
+	door_step(&door, (struct event){ .type = EVENT_LINK_WRITABLE, .link.link = b });
+	door_wait(&door, 100);
+	CHECK(said_of(&door, b, 8) == NULL);
+	CHECK(said_of(&door, b, 9) != NULL);
+	CHECK_STR(shown(&door, 8)->state, "left");
+	door_done(&door);
+}
+
+static void the_ledger_goes_first(void)
+{
+	uint32_t a, b;
+	struct door door;
+
+	between_two(&door, &a, &b);
+	door_tell(&door, a, door_member_of(9, 1, 1)); /* the next flush waits for its tick */
+	door_attach(&door, a, 10, 10 + 2 * FEED_PEERS_MAX);
+	door_tell(&door, a, door_member_of(10, 1, 1));
+	door_forget(&door);
+	door_wait(&door, 100);
+	CHECK(said_of(&door, b, 10) == NULL);
+	door_hear(&door, b, &(struct message){ .type = MESSAGE_FEED, .feed.want = true });
+	REQUIRE(said_of(&door, b, 10) != NULL);
+	CHECK(door_count_sent(&door, MESSAGE_FEED) > 1);
+	CHECK(door_sent(&door, b, MESSAGE_FEED) < door_sent(&door, b, MESSAGE_DELTA));
+	door_done(&door);
+}
+
+static void each_signed_part_is_checked(void)
+{
+	for (int part = 0; part < 4; part++) {
+		struct member_update update = door_member_of(9, 1, 1);
+		struct message message = { .type = MESSAGE_DELTA, .delta = { 1, &update } };
+		struct arena arena;
+		struct door door;
+		uint32_t a, b;
+
+		between_two(&door, &a, &b);
+		arena_init(&arena, ARENA_UNLIMITED);
+		door_sign(&door, &update, &arena);
+		update.incarnation += part == 0;
+		update.version += part == 1;
+		update.body.vtep_ip.b[3] ^= part == 2 ? 1 : 0;
+		update.signature.b[0] ^= part == 3;
+		update.raw = member_codec.encode(&update.body, &arena);
+		door_hear(&door, a, &message);
+		door_wait(&door, 100);
+		CHECK(door_said(&door, "node-2 sent a forged record of node-9"));
+		CHECK(door_sent(&door, a, MESSAGE_BYE) != NULL);
+		CHECK(said_of(&door, b, 9) == NULL);
+		CHECK_UINT(counter(&door, "false_records"), 1);
+		arena_done(&arena);
+		door_done(&door);
+	}
+}
+
+static void a_record_is_checked_once_and_relayed_as_it_came(void)
+{
+	uint8_t raw[] = { 0xf8, 0x07, 42 /* field 127 */, 0x18, 0 /* epoch */ };
+	struct member_update update = door_member_of(9, 1, 1);
+	uint32_t a, b;
+	struct door door;
+
+	between_two(&door, &a, &b);
+	raw[4] = (uint8_t)epoch_of(&door.ledger, 9);
+	update.raw = (struct bytes){ raw, sizeof(raw) };
+	door_tell(&door, a, update);
+	REQUIRE(said_of(&door, b, 9) != NULL);
+	CHECK(bytes_equal(said_of(&door, b, 9)->raw, update.raw));
+	door_tell(&door, b, update);
+	CHECK_UINT(counter(&door, "records_verified"), 1);
+	door_done(&door);
+}
+
+static void an_origin_speaks_once_a_second(void)
+{
+	uint32_t a, b;
+	struct door door;
+	size_t n = 0;
+
+	between_two(&door, &a, &b);
+	for (uint64_t version = 1; version <= 100; version++) {
+		door_forget(&door);
+		door_tell(&door, a, door_member_of(9, 1, version));
+		door_wait(&door, 50);
+		n += said_of(&door, b, 9) != NULL;
+	}
+	CHECK_UINT(n, 8 + 5);
+	door_tell(&door, a, door_member_of(8, 1, 1));
+	door_wait(&door, LINK_FLUSH_MS);
+	CHECK(said_of(&door, b, 8) != NULL);
+	door_done(&door);
+}
+
+static void a_node_address_counts_in_an_own_block(void)
+{
+	struct member_update owner = door_member_of(8, 1, 1), liar = door_member_of(9, 1, 1);
+	struct reply grant;
+	uint32_t a, b;
+	struct door door;
+
+	between_two(&door, &a, &b);
+	grant = apply(&door.ledger, acquire_of(8, epoch_of(&door.ledger, 8), 1, 1), true);
+	door_show(&door, a, door.ledger.version - 1);
+	owner.body.node_ip = liar.body.node_ip = 0x0a200001 + grant.blocks[0] * BLOCK_SIZE;
+	door_tell(&door, a, owner);
+	door_tell(&door, a, liar);
+	CHECK_UINT(shown(&door, 8)->node_ip, owner.body.node_ip);
+	CHECK_UINT(shown(&door, 9)->node_ip, 0);
+	door_done(&door);
+}
+
+static void a_copy_with_another_boot_only_relays(void)
+{
+	struct door door;
+	uint32_t a, b;
+
+	door_init(&door);
+	door.settings.boot = boot_of(77);
+	door_start(&door);
+	a = linked(&door, 2);
+	b = linked(&door, 3);
+	door_attach(&door, a, 2, 9);
+	door_wait(&door, 100);
+	CHECK_UINT(door_count_sent(&door, MESSAGE_DELTA), 0);
+	door_tell(&door, a, door_member_of(DOOR_SELF, 1, 1));
+	door_wait(&door, 100);
+	REQUIRE(said_of(&door, b, DOOR_SELF) != NULL);
+	CHECK_UINT(said_of(&door, b, DOOR_SELF)->version, 1);
+	door_done(&door);
+}
+
+/* What a slow neighbour has not read yet is not sent after: it gets the newest when it reads. */
+static void nothing_queues_behind_a_slow_reader(void)
+{
+	uint32_t a, b;
+	struct door door;
+
+	between_two(&door, &a, &b);
+	door.slow = b;
+	door_tell(&door, a, door_member_of(9, 1, 1));
+	door_wait(&door, 100);
+	CHECK_UINT(said_of(&door, b, 9)->version, 1);
+	door_forget(&door);
+	door_tell(&door, a, door_member_of(9, 1, 2));
+	door_tell(&door, a, door_member_of(9, 1, 3));
+	door_wait(&door, 1000);
+	CHECK(said_of(&door, b, 9) == NULL);
+	door_step(&door, (struct event){ .type = EVENT_LINK_WRITABLE, .link.link = b });
+	REQUIRE(said_of(&door, b, 9) != NULL);
+	CHECK_UINT(said_of(&door, b, 9)->version, 3);
+	door_done(&door);
+}
+
+static void a_new_session_begins_with_any_number(void)
+{
+	uint32_t a, b;
+	struct door door;
+
+	between_two(&door, &a, &b);
+	door_tell(&door, a, door_member_of(9, 7, 1));
+	must(&door.ledger, attach_of(9, "node-9", epoch_of(&door.ledger, 9), 2, 10));
+	door_show(&door, a, door.ledger.version - 1);
+	door_tell(&door, a, door_member_of(9, 2, 1));
+	CHECK_UINT(shown(&door, 9)->incarnation, 2);
+	door_done(&door);
+}
+
+int main(void)
+{
+	RUN(news_go_to_all_but_who_brought_them);
+	RUN(the_newer_statement_wins);
+	RUN(a_burst_travels_as_its_last);
+	RUN(nobody_speaks_for_us);
+	RUN(no_number_is_too_high_to_be_outdone);
+	RUN(a_lie_about_another_does_not_last);
+	RUN(a_record_needs_the_session_of_its_row);
+	RUN(a_record_goes_with_its_row);
+	RUN(the_ledger_goes_first);
+	RUN(each_signed_part_is_checked);
+	RUN(a_record_is_checked_once_and_relayed_as_it_came);
+	RUN(an_origin_speaks_once_a_second);
+	RUN(a_node_address_counts_in_an_own_block);
+	RUN(a_copy_with_another_boot_only_relays);
+	RUN(nothing_queues_behind_a_slow_reader);
+	RUN(a_new_session_begins_with_any_number);
+	return check_report();
+}

@@ -1,0 +1,349 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* News from the platform, through a core's door: which node may found, and which are asked first.
+ */
+#include "core/node/k8s_nodes.h"
+
+#include "core/member/dial.h"
+#include "platforms.h"
+
+static const char *detail(struct door *door)
+{
+	return door_ask(door, REQUEST_STATUS, "").status->detail;
+}
+
+static void dials_fail(struct door *door, size_t n)
+{
+	for (size_t i = 0; i < n && i < door->n_dials; i++)
+		door_close(door, door->dials[i].link);
+}
+
+/* It dialled that node, where an agent in no cluster answers, which then goes. */
+static void says_none(struct door *door, unsigned number)
+{
+	size_t at = 0;
+
+	while (at < door->n_dials && door->dials[at].to.ip[3] != number)
+		at++;
+	REQUIRE(at < door->n_dials);
+	door_reach(door, door->dials[at].link, door_hello_of(door, number));
+	door_close(door, door->dials[at].link);
+}
+
+static void alone_it_founds_at_once(void)
+{
+	struct uid self = uid_of(DOOR_SELF);
+	struct door door;
+
+	start(&door, 0);
+	tell(&door, &(struct platform_news){ .trouble = "the API server is away" });
+	CHECK_UINT(door.platform.list, 0);
+	CHECK_STR(detail(&door), "the API server is away");
+	tell_nodes(&door, 5, 11, 0);
+	CHECK_UINT(door.platform.list, 5);
+	CHECK(!door.platform.ready && door.platform.detail[0]);
+	CHECK_MEM(&door.platform.uid, &self, sizeof(self));
+	CHECK(!founded(&door));
+	offer_store(&door);
+	CHECK(founded(&door));
+	REQUIRE(core_inspect_view(door.core)->n_peers == 1);
+	CHECK_STR(core_inspect_view(door.core)->peers[0].node_ref, "ref-of-5");
+	wait(&door, 0);
+	CHECK(uuid_eq(&door.platform.cluster, &cluster));
+	CHECK(door.platform.ready);
+	door_done(&door);
+}
+
+static void others_are_asked_first(void)
+{
+	struct door door;
+
+	start_among(&door, 2);
+	CHECK_UINT(door.n_dials, 2);
+	CHECK(!dial_platform_asked(door.core));
+	offer_store(&door);
+	CHECK(!founded(&door));
+	/* Nobody is there yet: agents that start may have a cluster on their disks. */
+	dials_fail(&door, SIZE_MAX);
+	wait(&door, PLATFORM_WAIT_MS - 1000);
+	CHECK(!founded(&door));
+	wait(&door, 1000);
+	CHECK(founded(&door));
+	door_done(&door);
+}
+
+/* Two clusters on one range: what one gives may be in use in the other. */
+static void another_cluster_stops_new_pods(void)
+{
+	struct answer refused;
+	struct door door;
+
+	start_alone(&door);
+	wait(&door, 0);
+	CHECK(door.platform.ready);
+	api.ledger.head.cluster.b[0]++;
+	door_wait(&door, LEASE_RENEW_MS);
+	api.n_calls[CALL_WRITE_LEASE] = 0;
+	door_wait(&door, LEASE_DURATION_MS);
+	CHECK_UINT(api.n_calls[CALL_WRITE_LEASE], 0);
+	wait(&door, 0);
+	CHECK(!door.platform.ready);
+	CHECK(strstr(door.platform.detail, "another cluster") != NULL);
+	refused = door_ask(&door, REQUEST_ADD, "a");
+	CHECK_INT(refused.code, ANSWER_TRY_LATER);
+	CHECK(strstr(refused.text, "another cluster") != NULL);
+	api.ledger.head.cluster = cluster;
+	door_wait(&door, LEASE_RENEW_MS);
+	wait(&door, 0);
+	CHECK(door.platform.ready);
+	door_done(&door);
+}
+
+/* An old agent that was forgotten would otherwise take each new node into its own cluster. */
+static void joins_the_cluster_that_is_named(void)
+{
+	struct hello old, right;
+	struct door door;
+	uint32_t link;
+
+	start_among(&door, 2);
+	offer_kept_store(&door, cluster);
+	old = door_hello_of(&door, 11);
+	old.cluster = (struct uuid){ { 0x77 } };
+	link = door_accept(&door, old);
+	CHECK_STR(door_bye_text(&door, link), "it belongs to another cluster than the ConfigMap "
+					      "names");
+	right = door_hello_of(&door, 12);
+	right.cluster = cluster;
+	link = door_accept(&door, right);
+	CHECK(!door_sent(&door, link, MESSAGE_BYE));
+	door_done(&door);
+}
+
+/* No ADD can come: it is not ready, and says why. */
+static void an_unfit_host_is_not_ready(void)
+{
+	struct door door;
+
+	start_alone(&door);
+	door_step(&door, (struct event){ .type = EVENT_RUNTIME,
+					 .runtime = { .trouble = "no room in /opt/cni/bin",
+						      .warning = "" } });
+	wait(&door, 0);
+	CHECK(!door.platform.ready);
+	CHECK_STR(door.platform.detail, "no room in /opt/cni/bin");
+	door_step(&door, (struct event){ .type = EVENT_RUNTIME, .runtime = { "", "another" } });
+	wait(&door, 0);
+	CHECK(door.platform.ready);
+	door_done(&door);
+}
+
+static void without_the_lease_it_waits(void)
+{
+	struct door door;
+
+	start_among(&door, 1);
+	says_none(&door, 11);
+	snprintf(api.lease.holder, sizeof(api.lease.holder), "node-11");
+	api_touch(&api.lease);
+	offer_store(&door);
+	door_wait(&door, LEASE_DURATION_MS - 1);
+	CHECK(strstr(detail(&door), "node-11 founds the cluster") != NULL);
+	door_wait(&door, 2000);
+	CHECK(founded(&door));
+	door_done(&door);
+}
+
+static void lost_logs_found_nothing(void)
+{
+	static const enum store_file logs[] = { STORE_NODE, STORE_KEEPER };
+	struct door door;
+
+	for (size_t i = 0; i < 2; i++) {
+		start(&door, 1u << logs[i]);
+		tell_nodes(&door, 5, 11, 0);
+		offer_store(&door);
+		CHECK(!founded(&door) && strstr(detail(&door), "cannot be read"));
+		door_done(&door);
+	}
+}
+
+static void lists_are_kept_apart(void)
+{
+	struct platform_node late = node_of(19);
+	struct platform_news part = { .list = 6, .first = true, .n = 1, .nodes = &late };
+	struct door door;
+
+	start(&door, 0);
+	tell_gone(&door, 5, "node-11"); /* of a list whose beginning went to an earlier life */
+	CHECK_UINT(door.platform.list, 0);
+	tell_nodes(&door, 5, 11, 1);
+	CHECK_UINT(door.platform.list, 5);
+	tell_gone(&door, 5, "node-11");
+	CHECK_UINT(door.platform.list, 5);
+	CHECK(dial_platform_asked(door.core)); /* nobody is left to be asked */
+	dials_fail(&door, SIZE_MAX);
+	tell(&door, &part);
+	CHECK_UINT(door.platform.list, 5);
+	part.first = false;
+	part.last = true;
+	part.n = 0;
+	tell(&door, &part);
+	CHECK_UINT(door.platform.list, 6);
+	door_done(&door);
+}
+
+/* weft-kube ended in the middle of a list; the next one begins another. */
+static void a_list_that_was_cut_off_is_forgotten(void)
+{
+	struct platform_node late = node_of(19);
+	struct platform_news part = { .list = 6, .first = true, .n = 1, .nodes = &late };
+	struct door door;
+
+	start(&door, 0);
+	tell(&door, &part);
+	tell_nodes(&door, 7, 11, 0);
+	CHECK_UINT(door.platform.list, 7);
+	CHECK(dial_platform_asked(door.core)); /* nobody is there to be asked */
+	CHECK_UINT(door.n_dials, 0);
+	door_done(&door);
+}
+
+/* Without the Lease two links are enough: gossip tells of the rest. */
+static void only_the_founder_asks_all(void)
+{
+	struct door door;
+	size_t n = 0;
+
+	start_among(&door, 20);
+	for (int holds = 0; holds < 2; holds++) {
+		for (int i = 0; i < 40; i++, wait(&door, 1))
+			for (; n < door.n_dials; n++) {
+				CHECK(!founded(&door));
+				door_reach(&door, door.dials[n].link,
+					   door_hello_of(&door, door.dials[n].to.ip[3]));
+			}
+		CHECK(holds ? n == 20 : n <= DIAL_IN_FLIGHT_MAX + 1);
+		offer_store(&door);
+	}
+	CHECK(founded(&door));
+	door_done(&door);
+}
+
+/* Number 11 dials us, after we had dialled it in vain: it is reached, and left in peace. */
+static void who_dialled_us_is_not_dialled_for_ever(void)
+{
+	struct hello hello;
+	struct door door;
+	size_t dials;
+
+	start(&door, 0);
+	offer_store(&door);
+	tell_nodes(&door, 5, 11, 1);
+	dials_fail(&door, SIZE_MAX);
+	wait(&door, PLATFORM_WAIT_MS);
+	CHECK(founded(&door));
+	dials_fail(&door, SIZE_MAX);
+	hello = door_hello_of(&door, 11);
+	hello.cluster = cluster;
+	door_accept(&door, hello);
+	dials_fail(&door, SIZE_MAX);
+	dials = door.n_dials;
+	for (int i = 0; i < 8; i++) {
+		wait(&door, 1000);
+		dials_fail(&door, SIZE_MAX);
+	}
+	CHECK_UINT(door.n_dials, dials);
+	door_done(&door);
+}
+
+/* Number 11 said that there is no cluster and is listed no more: that is no word of number 12's. */
+static void who_is_listed_no_more_does_not_count(void)
+{
+	struct door door;
+
+	start_among(&door, 2);
+	says_none(&door, 11);
+	tell_nodes(&door, 6, 12, 1);
+	CHECK(!dial_platform_asked(door.core));
+	offer_store(&door);
+	CHECK(!founded(&door));
+	says_none(&door, 12);
+	CHECK(founded(&door));
+	door_done(&door);
+}
+
+/* Nor does a dial to 11 that failed: 12 has just come, and may be starting. */
+static void who_failed_and_is_listed_no_more_does_not_count(void)
+{
+	struct door door;
+
+	start_among(&door, 1);
+	dials_fail(&door, SIZE_MAX);
+	wait(&door, PLATFORM_WAIT_MS - 1);
+	dials_fail(&door, SIZE_MAX);
+	door_forget(&door);
+	tell_nodes(&door, 6, 12, 1);
+	wait(&door, 1);
+	CHECK(!dial_platform_asked(door.core));
+	dials_fail(&door, SIZE_MAX);
+	wait(&door, 0);
+	CHECK(dial_platform_asked(door.core));
+	door_done(&door);
+}
+
+/* An answer from an address minutes ago is forgotten when no Node has that address. */
+static void who_comes_back_late_is_asked_anew(void)
+{
+	struct door door;
+
+	start_among(&door, 2);
+	says_none(&door, 11);
+	tell_gone(&door, 5, "node-11");
+	for (int i = 0; i < 2; i++)
+		wait(&door, DIAL_FORGET_MS);
+	door_forget(&door);
+	tell_nodes(&door, 6, 11, 1);
+	CHECK(!dial_platform_asked(door.core));
+	says_none(&door, 11);
+	wait(&door, 0);
+	CHECK(dial_platform_asked(door.core));
+	door_done(&door);
+}
+
+static void a_node_is_dialled_in_our_family(void)
+{
+	struct platform_node nodes[] = { node_of(DOOR_SELF), node_of(11), node_of(12) };
+	struct underlay six = { .have = true, .ip = { { 0xfd, [15] = 5 }, 16 }, .mtu = 1500 };
+	struct door door;
+
+	nodes[1].ip6[0] = nodes[2].ip6[0] = 0xfd;
+	nodes[2].ip = 0;
+	start(&door, 0);
+	tell(&door, &(struct platform_news){
+			    .list = 1, .first = true, .last = true, .n = 3, .nodes = nodes });
+	CHECK_UINT(platform_ip_of(door.core, "node-11").len, 4);
+	CHECK_UINT(platform_ip_of(door.core, "node-12").len, 16);
+	door_step(&door, (struct event){ .type = EVENT_UNDERLAY, .underlay = &six });
+	CHECK_UINT(platform_ip_of(door.core, "node-11").len, 16);
+	door_done(&door);
+}
+
+int main(void)
+{
+	RUN(a_node_is_dialled_in_our_family);
+	RUN(who_is_listed_no_more_does_not_count);
+	RUN(who_failed_and_is_listed_no_more_does_not_count);
+	RUN(who_comes_back_late_is_asked_anew);
+	RUN(who_dialled_us_is_not_dialled_for_ever);
+	RUN(alone_it_founds_at_once);
+	RUN(others_are_asked_first);
+	RUN(another_cluster_stops_new_pods);
+	RUN(joins_the_cluster_that_is_named);
+	RUN(an_unfit_host_is_not_ready);
+	RUN(without_the_lease_it_waits);
+	RUN(lost_logs_found_nothing);
+	RUN(lists_are_kept_apart);
+	RUN(a_list_that_was_cut_off_is_forgotten);
+	RUN(only_the_founder_asks_all);
+	return check_report();
+}

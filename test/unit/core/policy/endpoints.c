@@ -1,0 +1,349 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Whose sheet counts, and what core/acl/acl is told (protocol.md 2.14). */
+#include "sheeted.h"
+
+static void a_sheet_names_pods(void)
+{
+	struct paper paper;
+	uint32_t block;
+
+	begin();
+	block = block_of(4, 0);
+	CHECK(!knows(block));
+	paper = with_web();
+	CHECK(knows(block));
+	write_pod(&paper, 9, "shop/web", NO_KIND);
+	tell(link_a, signed_by(4, &paper, WHOLE), NO_KIND);
+	CHECK_STR(app_at(block, 9), "-");
+	CHECK_STR(sheets_name_of(door.core, ip_in(block, 9)), "shop/web");
+	CHECK(!sheets_name_of(door.core, ip_in(block, 3)) && !sheets_name_of(door.core, 1));
+	CHECK_UINT(sheets_find(door.core, "shop/web", 0), ip_in(block, 2));
+	CHECK_UINT(sheets_find(door.core, "shop/web", ip_in(block, 2)), ip_in(block, 9));
+	CHECK_UINT(sheets_find(door.core, "shop/web", ip_in(block, 9)), 0);
+	paper.head.used = 0;
+	tell(link_a, signed_by(4, &paper, 0), NO_KIND);
+	CHECK_STR(app_at(block, 2), "-");
+	CHECK(!holds_kind(kind_of("web")));
+	end();
+}
+
+static void nobody_speaks_for_a_foreign_block(void)
+{
+	struct paper paper;
+
+	begin();
+	paper = paper_of(2, block_of(4, 0));
+	write_pod(&paper, 2, "shop/admin", kind_of("admin"));
+	tell(link_a, signed_by(2, &paper, WHOLE), kind_of("admin"));
+	CHECK_STR(app_at(paper.head.block, 2), "-");
+	paper.head.block = BLOCKS_MAX - 1;
+	tell(link_a, signed_by(2, &paper, WHOLE), kind_of("admin"));
+	CHECK(!holds_kind(kind_of("admin")));
+	CHECK_UINT(heard.n, 0);
+	end();
+}
+
+static void a_forger_loses_its_link(void)
+{
+	struct sheet_update update;
+	struct paper paper;
+
+	begin();
+	paper = with_web();
+	write_pod(&paper, 2, "shop/web", kind_of("admin"));
+	tell(link_a, signed_by(2, &paper, WHOLE), kind_of("admin"));
+	CHECK(is_shunned(link_a));
+
+	/* A true head over other entries. */
+	update = signed_by(4, &paper, WHOLE);
+	update.entries = &(struct sheet_entry){ "shop/web", id_of(kind_of("root")) };
+	tell(link_b, update, kind_of("root"));
+	CHECK(is_shunned(link_b));
+	CHECK_STR(app_at(paper.head.block, 2), "web");
+	end();
+}
+
+static void a_guest_is_not_heard(void)
+{
+	struct paper paper;
+
+	begin();
+	paper = paper_of(4, block_of(4, 0));
+	tell(link_of_level(20, LEVEL_SHEETS), signed_by(4, &paper, WHOLE), NO_KIND);
+	CHECK(!knows(paper.head.block));
+	end();
+}
+
+static void an_old_sheet_is_answered_with_the_new_one(void)
+{
+	struct sheet_update old;
+	struct paper paper;
+
+	begin();
+	paper = with_web();
+	old = signed_by(4, &paper, WHOLE);
+	paper.head.incarnation++;
+	paper.head.version = 0;
+	write_pod(&paper, 2, "shop/job", kind_of("job"));
+	tell(link_a, signed_by(4, &paper, WHOLE), kind_of("job"));
+	heard.n = 0;
+	tell(link_b, old, kind_of("web"));
+	door_wait(&door, LINK_FLUSH_MS);
+	CHECK_STR(app_at(paper.head.block, 2), "job");
+	CHECK_UINT(last_sheet(link_b)->head.incarnation, 2);
+	CHECK_UINT(count_heard(link_a, MESSAGE_SHEETS), 0);
+	end();
+}
+
+static void two_sheets_of_one_version_end_as_one(void)
+{
+	const char *winner[2];
+
+	for (int first = 0; first < 2; first++) {
+		struct sheet_update updates[2];
+		const char *apps[] = { "web", "job" };
+
+		begin();
+		for (int i = 0; i < 2; i++) {
+			struct paper paper = paper_of(4, block_of(4, 0));
+
+			write_pod(&paper, 2, "shop/pod", kind_of(apps[i]));
+			updates[i] = signed_by(4, &paper, WHOLE);
+		}
+		tell(link_a, updates[first], kind_of(apps[first]));
+		tell(link_b, updates[!first], kind_of(apps[!first]));
+		winner[first] = apps[strcmp(app_at(block_of(4, 0), 2), "job") == 0];
+		end();
+	}
+	CHECK_STR(winner[0], winner[1]);
+}
+
+static void attach_again(unsigned number, unsigned boot)
+{
+	must(&door.ledger,
+	     attach_of(number, door_hello_of(&door, number).name, door.ledger.version, 2, boot));
+	show_news();
+}
+
+static void a_sheet_outlasts_a_session_but_no_boot(void)
+{
+	struct paper paper;
+
+	begin();
+	paper = with_web();
+	attach_again(4, 4);
+	CHECK_STR(app_at(paper.head.block, 2), "web");
+	attach_again(4, 44);
+	CHECK_UINT(block_of(4, 0), paper.head.block);
+	CHECK_STR(app_at(paper.head.block, 2), "-");
+	CHECK(knows(paper.head.block)); /* so the kernel forgets the pod, too */
+	tell(link_b, signed_by(4, &paper, WHOLE), kind_of("web"));
+	CHECK_STR(app_at(paper.head.block, 2), "-");
+	end();
+}
+
+/* It is stored without most of its head. The last version does not fit that form. */
+static void an_empty_sheet_is_passed_on_as_signed_until_its_boot_ends(void)
+{
+	const uint64_t versions[] = { 0, UINT32_MAX - 1, UINT32_MAX };
+
+	for (size_t i = 0; i < sizeof(versions) / sizeof(*versions); i++) {
+		struct statement got;
+		struct paper paper;
+		uint64_t digest;
+
+		begin();
+		digest = sheets_digest(door.core);
+		paper = paper_of(4, block_of(4, 0));
+		paper.head.version = versions[i];
+		tell(link_a, signed_by(4, &paper, WHOLE), NO_KIND);
+		CHECK_UINT(door.core->sheets->table.n_whole, versions[i] == UINT32_MAX);
+		door_wait(&door, LINK_FLUSH_MS);
+		sheet_statement(&last_sheet(link_b)->head, &door.ledger.config.cluster, &got);
+		CHECK(sign_verify(&row_by_number(&door.ledger, 4)->sign_pk, &got,
+				  &last_sheet(link_b)->head.signature));
+		attach_again(4, 4);
+		CHECK_UINT(sheets_digest(door.core), digest + sheet_leaf(&paper.head));
+		attach_again(4, 44);
+		CHECK_UINT(sheets_digest(door.core), digest);
+		CHECK(knows(paper.head.block));
+		end();
+	}
+}
+
+static void a_sheet_ends_with_its_grant(void)
+{
+	struct command again;
+	struct paper paper;
+	uint64_t epoch;
+
+	begin();
+	paper = with_web();
+	epoch = epoch_of(&door.ledger, 4);
+	must(&door.ledger, release_of(4, epoch, 2, paper.head.block));
+	must(&door.ledger, thaw_of(1, paper.head.block));
+	again = acquire_of(4, epoch, 3, 1);
+	again.acquire = (struct acquire){ 1, true, paper.head.block };
+	must(&door.ledger, again);
+	show_news();
+	CHECK_UINT(block_of(4, 0), paper.head.block);
+	CHECK_STR(app_at(paper.head.block, 2), "-");
+	tell(link_b, signed_by(4, &paper, WHOLE), kind_of("web"));
+	CHECK_STR(app_at(paper.head.block, 2), "-");
+	end();
+}
+
+static void the_last_kind_stands_in_for_a_while(void)
+{
+	struct paper paper;
+	uint32_t block;
+
+	begin();
+	paper = with_web();
+	block = paper.head.block;
+	write_pod(&paper, 3, "shop/old", kind_of("web"));
+	write_pod(&paper, 4, "shop/gone", kind_of("web"));
+	tell(link_a, signed_by(4, &paper, WHOLE), NO_KIND);
+	write_pod(&paper, 2, "shop/web", kind_of("db"));
+	write_pod(&paper, 3, "shop/new", kind_of("db"));
+	paper.head.used &= ~offset_bit(4);
+	tell(link_a, signed_by(4, &paper, WHOLE), NO_KIND);
+	CHECK_STR(app_at(block, 2), "web");
+	CHECK_STR(app_at(block, 3), "-");
+	CHECK_STR(app_at(block, 4), "-");
+	CHECK(knows(block));
+	door_wait(&door, SHEETS_STAND_IN_MS);
+	CHECK_STR(app_at(block, 2), "-");
+	tell_page_of_kind(link_a, kind_of("db"));
+	CHECK_STR(app_at(block, 2), "db");
+	CHECK_STR(app_at(block, 3), "db");
+	end();
+}
+
+static void a_pending_pod_keeps_its_kind(void)
+{
+	struct paper paper;
+
+	begin();
+	paper = with_web();
+	write_pod(&paper, 2, "0123abcd", NO_KIND);
+	paper.head.pending = offset_bit(2);
+	tell(link_a, signed_by(4, &paper, WHOLE), NO_KIND);
+	door_wait(&door, SHEETS_STAND_IN_MS);
+	CHECK_STR(app_at(paper.head.block, 2), "web");
+	paper.head.pending = 0;
+	tell(link_a, signed_by(4, &paper, 0), NO_KIND);
+	CHECK_STR(app_at(paper.head.block, 2), "-");
+	end();
+}
+
+static void tell_empty_sheets(unsigned number, unsigned n)
+{
+	while (n-- > 0) {
+		struct paper paper = paper_of(number, block_of(number, n));
+
+		tell(link_a, signed_by(number, &paper, WHOLE), NO_KIND);
+	}
+}
+
+static void knowledge_needs_ledger_record_labels_and_kinds(void)
+{
+	struct paper paper;
+	uint32_t block, free_block = 0;
+
+	begin_alone();
+	CHECK(sheets_missing(door.core) && !knows(0));
+	meet_neighbours(3);
+	while (door.ledger.blocks[free_block].state != BLOCK_FREE)
+		free_block++;
+	CHECK(knows(free_block) && knows(block_of(DOOR_SELF, 0)));
+	tell_empty_sheets(2, OWN_BLOCKS_USUAL);
+	tell_empty_sheets(3, 1);
+	CHECK(knows(block_of(2, 0)) && !knows(block_of(3, 0)));
+	door_tell(&door, link_a, door_member_of(3, 1, 1));
+	CHECK(knows(block_of(3, 0)));
+
+	paper = paper_of(4, block = block_of(4, 0));
+	write_pod(&paper, 2, "shop/web", NO_KIND);
+	paper.head.pending = offset_bit(2);
+	tell(link_a, signed_by(4, &paper, WHOLE), NO_KIND);
+	CHECK(!knows(block));
+	write_pod(&paper, 2, "shop/web", kind_of("web"));
+	paper.head.pending = 0;
+	tell(link_a, signed_by(4, &paper, WHOLE), NO_KIND);
+	CHECK(!knows(block));
+	CHECK_STR(sheets_missing(door.core), "node-4");
+	tell_page_of_kind(link_a, kind_of("web"));
+	CHECK(knows(block) && !sheets_missing(door.core));
+	end();
+}
+
+static void only_a_member_that_is_down_is_excused(void)
+{
+	struct uid uid = uid_of(4);
+
+	begin();
+	tell_empty_sheets(2, OWN_BLOCKS_USUAL);
+	tell_empty_sheets(3, 1);
+	members_accuse(&door.core->members, members_find(&door.core->members, &uid),
+		       &(struct accusation){ uid_of(2), sign_key_of(2).pk, { { 0 } } }, door.now);
+	CHECK_STR(sheets_missing(door.core), "node-4");
+	door_wait(&door, ACCUSATIONS_DIGIT_MS);
+	CHECK(!sheets_missing(door.core) && !knows(block_of(4, 0)));
+	end();
+}
+
+static size_t count_held(const struct bytes *kinds, size_t n)
+{
+	size_t held = 0;
+
+	while (n-- > 0)
+		held += holds_kind(kinds[n]);
+	return held;
+}
+
+/* The liar fills its block with large kinds, then calls those pods pending and adds more. */
+static void a_liars_kinds_are_bounded(void)
+{
+	enum { FIT = SHEET_WEIGHT_MAX / 4000 };
+	struct bytes kinds[BLOCK_SIZE];
+	struct sheet_update update;
+	struct paper paper;
+
+	begin();
+	paper = paper_of(2, block_of(2, 0));
+	for (uint32_t i = 0; i < BLOCK_SIZE; i++)
+		kinds[i] = kind_sized(arena_printf(&scratch, "a%u", i), 3950);
+	tell_batch(link_a, (struct sheet_batch){ .n_kinds = BLOCK_SIZE, .kinds = kinds });
+	CHECK_UINT(count_held(kinds, BLOCK_SIZE), 0);
+	for (uint32_t i = 0; i < BLOCK_SIZE; i++)
+		write_pod(&paper, i, "shop/fat", kinds[i]);
+	for (uint32_t n = 0; n < BLOCK_SIZE; n += FIT) {
+		paper.head.pending = offset_bit(n) - 1;
+		update = signed_by(2, &paper, WHOLE);
+		tell_batch(link_a, (struct sheet_batch){ 1, BLOCK_SIZE, &update, kinds, false, 0 });
+		CHECK_UINT(count_held(kinds, BLOCK_SIZE), n == 0 ? FIT : 2 * FIT);
+		if (n == 0)
+			CHECK_UINT(count_heard(link_b, MESSAGE_SHEETS), 0);
+	}
+	end();
+}
+
+int main(void)
+{
+	RUN(a_sheet_names_pods);
+	RUN(nobody_speaks_for_a_foreign_block);
+	RUN(a_forger_loses_its_link);
+	RUN(a_guest_is_not_heard);
+	RUN(an_old_sheet_is_answered_with_the_new_one);
+	RUN(two_sheets_of_one_version_end_as_one);
+	RUN(a_sheet_outlasts_a_session_but_no_boot);
+	RUN(an_empty_sheet_is_passed_on_as_signed_until_its_boot_ends);
+	RUN(a_sheet_ends_with_its_grant);
+	RUN(the_last_kind_stands_in_for_a_while);
+	RUN(a_pending_pod_keeps_its_kind);
+	RUN(knowledge_needs_ledger_record_labels_and_kinds);
+	RUN(only_a_member_that_is_down_is_excused);
+	RUN(a_liars_kinds_are_bounded);
+	return check_report();
+}

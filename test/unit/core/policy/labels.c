@@ -1,0 +1,170 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Which labels a pod of this node has (policy.md 4). Under ALLOW_WEB only app=web is admitted. */
+#include "core/policy/labels.h"
+
+#include "base/text.h"
+#include "enforcers.h"
+#include "weft/host_end.h"
+
+static struct wire_pod start_with_db(struct door *door)
+{
+	start_kube_with(door, OBJECTS(ALLOW_WEB));
+	tell_pod(door, POD("db", "0", "db"));
+	return add(door, "db", "0", NULL);
+}
+
+static void an_add_waits_for_its_labels(void)
+{
+	struct door door;
+	struct wire_pod db = start_with_db(&door);
+
+	CHECK_UINT(door.n_wires, 1);
+	add(&door, "a", "1", NULL);
+	door_wait(&door, LABELS_WAIT_MS - 1);
+	CHECK_UINT(door.n_wires, 0);
+	tell_pod(&door, POD("a", "1", "web"));
+	CHECK(door.n_wires == 1 && !refuses(&door, door.wire, db) && !door.wired_unfiltered);
+	door_done(&door);
+}
+
+static void without_labels_it_starts_closed(void)
+{
+	struct door door;
+	struct wire_pod db = start_with_db(&door);
+
+	door_wait(&door, 10);
+	add(&door, "a", "1", "web"); /* which Kubernetes does not confirm */
+	door_wait(&door, LABELS_WAIT_MS);
+	CHECK(door.n_wires == 1 && refuses(&door, door.wire, db) && !is_open(&door, door.wire));
+	CHECK_UINT(status_of(&door)->enforcing.unknown_pods, 1);
+	CHECK(warns(&door, "the labels of default/a are not known"));
+	tell_pod(&door, POD("a", "1", "web"));
+	CHECK(!refuses(&door, door.wire, db));
+	tell_away(&door);
+	add(&door, "b", "2", NULL);
+	CHECK_UINT(door.n_wires, 1);
+	door_done(&door);
+}
+
+static void a_del_ends_the_wait(void)
+{
+	struct door door;
+
+	start_with_db(&door);
+	add(&door, "a", "1", NULL);
+	door_ask(&door, REQUEST_DEL, "a1");
+	tell_pod(&door, POD("a", "1", "web"));
+	CHECK_UINT(door.n_wires, 0);
+	door_done(&door);
+}
+
+static void labels_last_from_add_to_del(void)
+{
+	struct door door;
+	struct wire_pod db = start_with_db(&door), a;
+
+	tell_pod(&door, POD("a", "1", "job"));
+	a = add(&door, "a", "", NULL); /* this runtime names no uid */
+	CHECK(refuses(&door, a, db));
+	tell_pod(&door, POD("a", "1", "web"));
+	tell_pod(&door, "-" POD("a", "1", "web"));
+	tell_pod(&door, POD("a", "2", "other"));
+	CHECK(!refuses(&door, a, db));
+	restart_kube(&door);
+	tell_policies(&door, OBJECTS(ALLOW_WEB));
+	tell_list(&door, OBJECT_POD, 1, WHOLE, OBJECTS(POD("a", "2", "other")));
+	CHECK(!filtered(&door, db).held && !refuses(&door, a, db));
+	door_ask(&door, REQUEST_DEL, "a");
+	CHECK(refuses(&door, a, db));
+	door_done(&door);
+}
+
+static void a_new_list_ends_old_announcements(void)
+{
+	struct door door;
+
+	start_with_db(&door);
+	tell_pod(&door, POD("a", "1", "web"));
+	tell_list(&door, OBJECT_POD, 2, WHOLE, NO_OBJECTS);
+	CHECK_UINT(door.platform.object_lists[OBJECT_POD], 2);
+	add(&door, "a", "", NULL);
+	CHECK_UINT(door.n_wires, 0);
+	door_done(&door);
+}
+
+#define POD_AT                                                                    \
+	"{'kind':'Pod','metadata':{'name':'a','uid':'1','labels':{'app':'web'}}," \
+	"'status':{'phase':'%s','podIP':'%s'}}"
+
+static void an_adopted_pod_is_found_by_its_address(void)
+{
+	struct door door;
+	struct wire_pod db = start_with_db(&door), a = { .ip = db.ip + 1 };
+	struct host_end end = { .container_id = "a", .ifname = "eth0", .ip = a.ip };
+	char json[256];
+
+	host_end_name("a", "eth0", end.host_if);
+	memcpy(a.host_if, end.host_if, sizeof(a.host_if));
+	door_step(&door, (struct event){ .type = EVENT_HOST_ENDS, .host_ends = { 1, &end } });
+	CHECK(refuses(&door, a, db) && !is_open(&door, a));
+	snprintf(json, sizeof(json), POD_AT, "Succeeded", text_ip4(TEXT_BUF(IP4), a.ip));
+	tell_pod(&door, json);
+	CHECK(refuses(&door, a, db));
+	snprintf(json, sizeof(json), POD_AT, "Running", text_ip4(TEXT_BUF(IP4), a.ip));
+	tell_pod(&door, json);
+	CHECK(!refuses(&door, a, db));
+	door_done(&door);
+}
+
+static void also_if_its_announcement_came_first(void)
+{
+	struct door door;
+	struct wire_pod db = start_with_db(&door), a = { .ip = db.ip + 1 };
+	struct host_end end = { .container_id = "a", .ifname = "eth0", .ip = a.ip };
+	char json[256];
+
+	snprintf(json, sizeof(json), POD_AT, "Running", text_ip4(TEXT_BUF(IP4), a.ip));
+	tell_pod(&door, json);
+	host_end_name("a", "eth0", end.host_if);
+	door_step(&door, (struct event){ .type = EVENT_HOST_ENDS, .host_ends = { 1, &end } });
+	CHECK(!refuses(&door, a, db));
+	door_done(&door);
+}
+
+static void without_kubernetes_the_add_has_them(void)
+{
+	static char long_value[KIND_BYTES_MAX + 1];
+	struct wire_pod db, web;
+	struct door door;
+
+	start_plain(&door, ENFORCE_LEVEL);
+	load(&door, OBJECTS(ALLOW_WEB));
+	db = add(&door, "db", "", NULL);
+	web = add(&door, "web", "", "web");
+	CHECK(!refuses(&door, web, db) && refuses(&door, db, web));
+	memset(long_value, 'x', KIND_BYTES_MAX);
+	add(&door, "big", "", long_value);
+	CHECK_INT(door.answer.code, ANSWER_BAD_CONFIG);
+
+	/* Its host end is gone, so the same name waits until the old pod is removed. */
+	door_again(&door);
+	web = add(&door, "web", "", "web");
+	find_ends(&door, db, web);
+	door_wait(&door, ENFORCE_SHEETS_MS);
+	CHECK(!filtered(&door, db).held && !refuses(&door, web, db) && refuses(&door, db, web));
+	CHECK_UINT(status_of(&door)->enforcing.unknown_pods, 0);
+	door_done(&door);
+}
+
+int main(void)
+{
+	RUN(an_add_waits_for_its_labels);
+	RUN(without_labels_it_starts_closed);
+	RUN(a_del_ends_the_wait);
+	RUN(labels_last_from_add_to_del);
+	RUN(a_new_list_ends_old_announcements);
+	RUN(an_adopted_pod_is_found_by_its_address);
+	RUN(also_if_its_announcement_came_first);
+	RUN(without_kubernetes_the_add_has_them);
+	return check_report();
+}

@@ -1,0 +1,156 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Rows that go by themselves (protocol.md 3.1), in each way in which a ledger is copied. */
+#include "core/ledger/rows.h"
+#include "neighbours.h"
+
+enum { FIRST_GONE = LEDGER_ROW_AGE + LEDGER_ROW_BATCH };
+
+static void join(struct ledger *ledger, unsigned number)
+{
+	char name[16];
+
+	snprintf(name, sizeof(name), "node-%u", number);
+	must(ledger, attach_of(number, name, ledger->version, ledger->version, number));
+}
+
+static void leave(struct ledger *ledger, unsigned number)
+{
+	must(ledger, command_of(number, epoch_of(ledger, number), 1, COMMAND_LEAVE));
+}
+
+/* As if number 1 had attached again and again. No row may go before that version. */
+static void age_to(struct ledger *ledger, uint64_t version)
+{
+	ledger->version = version - 1;
+	join(ledger, 1);
+}
+
+static enum intake_result feed_all(struct ledger_intake *intake, struct ledger *to,
+				   const struct ledger *from, size_t frames)
+{
+	enum intake_result result = INTAKE_MORE;
+	struct arena arena;
+	struct feed feed;
+
+	arena_init(&arena, ARENA_UNLIMITED);
+	while (result == INTAKE_MORE && frames-- > 0) {
+		ledger_feed_next(from, intake_wants(intake, to), 0, 1, &arena, &feed);
+		result = intake_feed(intake, to, &feed);
+	}
+	arena_done(&arena);
+	return result;
+}
+
+static void all_copies_drop_the_same_rows(void)
+{
+	enum { FED, BEGUN, CAUGHT_UP, FAR_BEHIND, LOGGED, COPIES };
+	struct ledger ledger = ledger_of(20), before = { 0 }, copies[COPIES] = { 0 };
+	struct ledger_intake intake = { 0 }, begun = { 0 };
+	struct arena arena;
+	struct rows rows;
+
+	for (unsigned number = 1; number <= 40; number++)
+		join(&ledger, number);
+	ledger_copy(&copies[FAR_BEHIND], &ledger);
+	for (unsigned number = 2; number <= 40; number += 2)
+		leave(&ledger, number);
+	age_to(&ledger, LEDGER_ROW_BATCH - 1);
+	leave(&ledger, 3);
+	age_to(&ledger, FIRST_GONE - 1);
+	CHECK_UINT(ledger.n_peers, 40);
+	ledger_copy(&before, &ledger);
+	ledger_copy(&copies[FED], &ledger);
+	ledger_copy(&copies[CAUGHT_UP], &ledger);
+	ledger_copy(&copies[LOGGED], &ledger);
+	CHECK_INT(feed_all(&begun, &copies[BEGUN], &ledger, 30), INTAKE_MORE);
+	join(&ledger, 41);
+	CHECK(ledger.n_peers == 21 && row_by_number(&ledger, 3));
+	must(&ledger, attach_of(2, "renamed", ledger.version, 1, 2));
+	join(&ledger, 4);
+
+	/* A false frame leaves the rows where they are. */
+	ledger.peers[ledger.n_peers - 1].nonce++;
+	CHECK_INT(feed_all(&intake, &copies[FED], &ledger, 99), INTAKE_FALSE);
+	ledger.peers[ledger.n_peers - 1].nonce--;
+	CHECK(same_ledger(&copies[FED], &before));
+
+	intake_restart(&intake, before.version);
+	CHECK_INT(feed_all(&intake, &copies[FED], &ledger, 99), INTAKE_SHOWN);
+	CHECK_INT(feed_all(&begun, &copies[BEGUN], &ledger, 99), INTAKE_SHOWN);
+	ledger_catch_up(&copies[CAUGHT_UP], &ledger);
+	ledger_catch_up(&copies[FAR_BEHIND], &ledger);
+	arena_init(&arena, ARENA_UNLIMITED);
+	ledger_rows_after(&ledger, before.version, SIZE_MAX, &arena, &rows);
+	CHECK(ledger_overlay(&copies[LOGGED], before.version, ledger.version, &rows));
+	for (size_t i = 0; i < COPIES; i++) {
+		CHECK(same_ledger(&copies[i], &ledger));
+		check_ledger(&copies[i]);
+		ledger_done(&copies[i]);
+	}
+	arena_done(&arena);
+	ledger_done(&before);
+	ledger_done(&ledger);
+}
+
+static void a_slow_copy_is_no_forgery(void)
+{
+	struct ledger ledger = ledger_of(20), copy = { 0 };
+	struct ledger_intake intake = { 0 };
+
+	join(&ledger, 2);
+	join(&ledger, 3);
+	CHECK_INT(feed_all(&intake, &copy, &ledger, 1), INTAKE_MORE);
+	leave(&ledger, 2);
+	age_to(&ledger, FIRST_GONE);
+	CHECK_INT(feed_all(&intake, &copy, &ledger, 99), INTAKE_BEHIND);
+	CHECK_INT(feed_all(&intake, &copy, &ledger, 99), INTAKE_SHOWN);
+	ledger_done(&copy);
+	ledger_done(&ledger);
+}
+
+static void a_late_attach_brings_no_row_back(void)
+{
+	struct ledger ledger = ledger_of(20);
+	struct command late = attach_of(2, "node-2", 1, 1, 2);
+
+	must(&ledger, late);
+	CHECK_INT(apply(&ledger, attach_of(2, "other", 1, 2, 2), false).outcome, OUTCOME_OLD);
+	leave(&ledger, 2);
+	age_to(&ledger, FIRST_GONE);
+	CHECK_INT(apply(&ledger, late, false).outcome, OUTCOME_OLD);
+	ledger_done(&ledger);
+}
+
+static void an_agent_far_behind_copies_and_reads_again(void)
+{
+	const struct door_sent *sent;
+	struct door door;
+	uint32_t two, three, keeper;
+	uint64_t shown_version;
+
+	between_two(&door, &two, &three);
+	door_tell(&door, two, door_member_of(9, 1, 1));
+	shown_version = door.ledger.version;
+	leave(&door.ledger, 9);
+	age_to(&door.ledger, FIRST_GONE);
+	door_show(&door, two, shown_version);
+	sent = door_sent(&door, two, MESSAGE_FEED);
+	CHECK(sent && sent->message.feed.want && sent->message.feed.after == 0);
+	CHECK(!door_said(&door, "root"));
+	door_show(&door, two, 0);
+	CHECK(same_ledger(core_inspect_view(door.core), &door.ledger));
+	keeper = linked(&door, 1);
+	door_wait(&door, 1500);
+	sent = door_sent(&door, keeper, MESSAGE_COMMAND);
+	CHECK(sent && sent->message.command.attach.seen == FIRST_GONE);
+	door_done(&door);
+}
+
+int main(void)
+{
+	RUN(all_copies_drop_the_same_rows);
+	RUN(a_slow_copy_is_no_forgery);
+	RUN(a_late_attach_brings_no_row_back);
+	RUN(an_agent_far_behind_copies_and_reads_again);
+	return check_report();
+}

@@ -1,0 +1,313 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Neighbours that forge, spoil or delay the ledger. */
+#include "core/replica/sync.h"
+
+#include "doors.h"
+
+static struct door door;
+static struct arena arena;
+
+static uint32_t linked(unsigned number)
+{
+	return door_accept(&door, door_hello_of(&door, number));
+}
+
+static uint64_t version_shown(void)
+{
+	return core_inspect_view(door.core)->version;
+}
+
+static void add_rows(unsigned first, unsigned n)
+{
+	for (unsigned i = first; i < first + n; i++)
+		must(&door.ledger, attach_of(i, door_hello_of(&door, i).name, 0, 1, 1));
+}
+
+static void begin(void (*init)(struct door *door))
+{
+	arena_init(&arena, ARENA_UNLIMITED);
+	init(&door);
+	door_start(&door);
+	door_wait(&door, 100);
+}
+
+static void end(void)
+{
+	door_done(&door);
+	arena_done(&arena);
+}
+
+static struct feed frame_after(uint64_t after)
+{
+	struct feed feed;
+
+	ledger_feed_next(&door.ledger, after, 0, 16384, &arena, &feed);
+	return feed;
+}
+
+static void hear(uint32_t link, struct feed feed)
+{
+	door_hear(&door, link, &(struct message){ .type = MESSAGE_FEED, .feed = feed });
+}
+
+static bool is_asked(uint32_t link, uint64_t after)
+{
+	const struct door_sent *sent = door_sent(&door, link, MESSAGE_FEED);
+
+	return sent && sent->message.feed.want && sent->message.feed.after == after;
+}
+
+static void a_forger_is_shunned_for_ten_minutes(void)
+{
+	struct feed feed;
+	uint32_t link;
+
+	begin(door_init);
+	link = linked(2);
+	feed = frame_after(0);
+	feed.signature.b[0]++;
+	hear(link, feed);
+	CHECK_UINT(version_shown(), 0);
+	CHECK_STR(door_bye_text(&door, link), "a forged ledger");
+	door_close(&door, link);
+	door_wait(&door, LINK_SHUN_MS - 1);
+	CHECK(door_sent(&door, linked(2), MESSAGE_BYE));
+	CHECK(!door_sent(&door, linked(3), MESSAGE_BYE));
+	door_wait(&door, 1);
+	CHECK(!door_sent(&door, linked(2), MESSAGE_BYE));
+	end();
+}
+
+static void false_rows_cost_their_sender_a_full_copy(void)
+{
+	uint32_t liar, other;
+	struct feed feed;
+
+	begin(door_init);
+	liar = linked(2);
+	other = linked(3);
+	hear(other, frame_after(0));
+	add_rows(10, 2);
+	feed = frame_after(1);
+	feed.rows.n_peers--;
+	hear(liar, feed);
+	CHECK(is_asked(liar, 0) && !is_asked(other, 0));
+	feed = frame_after(0);
+	feed.rows.n_peers--;
+	hear(liar, feed);
+	CHECK_STR(door_bye_text(&door, liar), "a forged ledger");
+	CHECK_UINT(version_shown(), 1);
+	end();
+}
+
+static void copies_are_requested_ever_more_rarely(void)
+{
+	struct message ping = { .type = MESSAGE_PING, .ping.ledger_version = 1 };
+	unsigned n = 0;
+	uint32_t link;
+
+	begin(door_init);
+	link = linked(2);
+	hear(link, frame_after(0));
+	for (int second = 0; second < 1200; second++) {
+		door_forget(&door);
+		door_hear(&door, link, &ping);
+		door_wait(&door, 1000);
+		n += is_asked(link, 0);
+		hear(link, frame_after(0));
+	}
+	CHECK_UINT(n, 12); /* at 0, 1, 3 ... 511, 811 and 1111 s */
+	end();
+}
+
+static void a_joiner_asks_one_neighbour_at_a_time(void)
+{
+	uint32_t slow, second, third;
+	struct feed first;
+
+	begin(door_init);
+	slow = linked(2);
+	second = linked(3);
+	third = linked(4);
+	add_rows(10, 200);
+	first = frame_after(0);
+	hear(slow, first);
+	hear(second, first);
+	door_wait(&door, FEEDS_TURN_MS - 1);
+	hear(third, first);
+	CHECK(is_asked(slow, first.cursor));
+	CHECK_UINT(door_count_sent(&door, MESSAGE_FEED), 1);
+	door_wait(&door, 1);
+	CHECK(is_asked(second, 0) && !is_asked(third, 0));
+	door_show(&door, slow, first.cursor);
+	CHECK_UINT(version_shown(), 0);
+	door_close(&door, second);
+	CHECK(is_asked(third, 0));
+	door_show(&door, third, 0);
+	CHECK(same_ledger(core_inspect_view(door.core), &door.ledger));
+	CHECK(is_asked(slow, door.ledger.version));
+	end();
+}
+
+static void init_with_peer(struct door *ret)
+{
+	static struct endpoint peer;
+
+	peer = endpoint_of(4);
+	door_init(ret);
+	ret->settings.n_peers = 1;
+	ret->settings.peers = &peer;
+	door_was_member(ret);
+}
+
+static void a_dialled_link_goes_first_and_gets_more_time(void)
+{
+	uint32_t first, second, dialled;
+
+	begin(init_with_peer);
+	add_rows(10, 200);
+	hear(first = linked(2), frame_after(0));
+	hear(second = linked(3), frame_after(0));
+	door_wait(&door, 100);
+	door_reach(&door, dialled = door.dials[0].link, door_hello_of(&door, 4));
+	hear(dialled, frame_after(0));
+	door_close(&door, first);
+	CHECK(is_asked(dialled, 0) && !is_asked(second, 0));
+	door_wait(&door, 2 * FEEDS_TURN_MS); /* each has lost a turn */
+	door_forget(&door);
+	hear(dialled, frame_after(0));
+	hear(second, frame_after(0));
+	door_wait(&door, 2 * FEEDS_TURN_MS - 1);
+	CHECK(!is_asked(second, 0));
+	door_wait(&door, 1);
+	CHECK(is_asked(second, 0));
+	end();
+}
+
+static void only_its_own_signature_stops_the_keeper(void)
+{
+	for (uint64_t ahead = 0; ahead < 2; ahead++) {
+		struct sign_key key = sign_key_of(2);
+
+		begin(door_init_alone);
+		ledger_copy(&door.ledger, core_inspect_view(door.core));
+		hear(linked(2), frame_after(0));
+		door.ledger.version += ahead;
+		door.ledger.root.b[0]++;
+		ledger_sign(&door.ledger, &key);
+		hear(linked(3), frame_after(1));
+		CHECK(door_said(&door, "node-3 sent a forged ledger"));
+		CHECK(!door_said(&door, "it was rolled back"));
+		sign_as_keeper(&door.ledger);
+		hear(linked(4), frame_after(1));
+		CHECK(door_said(&door, "it was rolled back"));
+		end();
+	}
+}
+
+static void an_old_version_does_not_end_a_continued_session(void)
+{
+	struct feed old;
+	uint32_t keeper;
+
+	begin(door_init);
+	add_rows(1, 1);
+	must(&door.ledger, attach_of(9, "node-5", 0, 1, 1));
+	must(&door.ledger, command_of(9, epoch_of(&door.ledger, 9), 1, COMMAND_LEAVE));
+	hear(keeper = linked(1), old = frame_after(0));
+	for (int i = 0; i < 2; i++) { /* ATTACH and ACQUIRE */
+		must(&door.ledger, door_sent(&door, keeper, MESSAGE_COMMAND)->message.command);
+		hear(keeper, frame_after(0));
+	}
+	door_again(&door);
+	CHECK(core_ready(door.core));
+	hear(linked(100), old);
+	hear(linked(2), frame_after(0));
+	CHECK(!door_said(&door, "attaching again"));
+	CHECK(core_ready(door.core));
+	end();
+}
+
+static void a_dialled_liar_costs_one_turn(void)
+{
+	uint32_t liar, honest;
+	int seconds = 0;
+
+	begin(init_with_peer);
+	add_rows(10, 200);
+	door_reach(&door, liar = door.dials[0].link, door_hello_of(&door, 4));
+	hear(liar, frame_after(0));
+	honest = linked(2);
+	for (; seconds < 200 && !is_asked(honest, 0); seconds++) {
+		door_forget(&door);
+		hear(honest, frame_after(0));
+		hear(liar, frame_after(190));
+		door_wait(&door, 1000);
+	}
+	CHECK_INT(seconds, 5);
+	end();
+}
+
+static void a_guest_gets_few_full_copies(void)
+{
+	uint32_t guest;
+
+	begin(door_init);
+	add_rows(10, 40);
+	hear(linked(10), frame_after(0));
+	guest = linked(100);
+	door_forget(&door);
+	for (int i = 0; i < 50; i++) {
+		hear(guest, (struct feed){ .want = true });
+		door_wait(&door, 20);
+	}
+	CHECK_UINT(door_count_sent(&door, MESSAGE_FEED), 4);
+	end();
+}
+
+static void a_restart_does_not_go_back_to_an_old_ledger(void)
+{
+	for (int empty = 0; empty < 2; empty++) {
+		struct feed first, old;
+		uint32_t keeper, liar, block;
+
+		begin(door_init);
+		first = frame_after(0);
+		add_rows(1, 3);
+		block = must(&door.ledger, acquire_of(2, epoch_of(&door.ledger, 2), 1, 1))
+				.blocks[0];
+		old = frame_after(0);
+		must(&door.ledger, release_of(2, epoch_of(&door.ledger, 2), 2, block));
+		must(&door.ledger, acquire_of(3, epoch_of(&door.ledger, 3), 1, 1));
+		hear(keeper = linked(1), frame_after(0));
+		for (int i = 0; i < 2; i++) {
+			must(&door.ledger,
+			     door_sent(&door, keeper, MESSAGE_COMMAND)->message.command);
+			hear(keeper, frame_after(0));
+		}
+		door_again(&door);
+		hear(liar = linked(empty ? 100 : 2), empty ? first : old);
+		door_tell(&door, liar, door_member_of(2, 1, 1));
+		CHECK(!door.forward.peers_known || door.listed.n_keep > 0); /* the route to 3 */
+		for (size_t i = 0; i < door.listed.n_routes; i++)
+			CHECK_UINT(door.listed.routes[i].via, 0); /* 2 owns nothing */
+		hear(liar, frame_after(0));
+		CHECK(door.forward.peers_known);
+		end();
+	}
+}
+
+int main(void)
+{
+	RUN(a_forger_is_shunned_for_ten_minutes);
+	RUN(false_rows_cost_their_sender_a_full_copy);
+	RUN(copies_are_requested_ever_more_rarely);
+	RUN(a_joiner_asks_one_neighbour_at_a_time);
+	RUN(a_dialled_link_goes_first_and_gets_more_time);
+	RUN(only_its_own_signature_stops_the_keeper);
+	RUN(an_old_version_does_not_end_a_continued_session);
+	RUN(a_dialled_liar_costs_one_turn);
+	RUN(a_guest_gets_few_full_copies);
+	RUN(a_restart_does_not_go_back_to_an_old_ledger);
+	return check_report();
+}

@@ -1,0 +1,200 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* When a route becomes direct, and when it goes back to the tunnel (protocol.md 3.12). */
+#include "core/node/node.h"
+#include "core/route/probe_packet.h"
+#include "doors.h"
+
+enum { PEER = 2, OTHER = 3, ROUND = DIRECT_ROUND_MS };
+
+struct scene {
+	struct door door;
+	uint32_t link;
+	uint64_t version;
+};
+
+static struct mac card_of(unsigned number)
+{
+	return (struct mac){ { 2, 0, 0, 0, 1, (uint8_t)number } };
+}
+
+static struct want_way way_of(const struct scene *scene, unsigned number)
+{
+	const struct want_ways *ways = &scene->door.forward.ways;
+	struct uid uid = uid_of(number);
+	struct mac mac = uid_mac(&uid);
+	struct want_way way;
+
+	CHECK(ways->by_mac(ways->ways, &mac, &way));
+	return way;
+}
+
+static bool is_accepted(const struct scene *scene, unsigned number)
+{
+	struct want_way way = way_of(scene, number);
+
+	return !mac_is_zero(&way.card);
+}
+
+static uint32_t node_ip_of(const struct scene *scene, unsigned number)
+{
+	const struct ledger *view = core_inspect_view(scene->door.core);
+	struct uid uid = uid_of(number);
+	uint32_t block = 0;
+
+	while (!uid_eq(&view->blocks[block].owner, &uid))
+		block++;
+	return view->config.range.ip + block * BLOCK_SIZE + 1;
+}
+
+static void tell_card(struct scene *scene, unsigned number, struct mac card, uint32_t ip)
+{
+	struct member_update update = door_member_of(number, 1, ++scene->version);
+	struct arena arena;
+
+	update.body.card = card;
+	update.body.vtep_ip = ip_from4(ip);
+	update.body.node_ip = node_ip_of(scene, number);
+	update.body.answers_probes = true;
+	arena_init(&arena, ARENA_UNLIMITED);
+	door_sign(&scene->door, &update, &arena);
+	door_tell(&scene->door, scene->link, door_decoded(update));
+	arena_done(&arena);
+}
+
+static void set_link(struct scene *scene, uint8_t len)
+{
+	struct underlay underlay = scene->door.core->underlay;
+
+	underlay.card = card_of(DOOR_SELF);
+	underlay.link_len = len;
+	door_step(&scene->door, (struct event){ .type = EVENT_UNDERLAY, .underlay = &underlay });
+}
+
+static uint32_t join(struct door *door, unsigned number)
+{
+	uint32_t link = door_join(door, number);
+	uint64_t epoch = epoch_of(core_inspect_view(door->core), number);
+
+	door_hear(door, link,
+		  &(struct message){ .type = MESSAGE_COMMAND,
+				     .command = acquire_of(number, epoch, 1, 1) });
+	return link;
+}
+
+static void begin_scene(struct scene *scene, bool direct)
+{
+	*scene = (struct scene){ 0 };
+	door_init_alone(&scene->door);
+	scene->door.settings.direct = direct;
+	scene->door.settings.probe_port = 6787;
+	door_start(&scene->door);
+	door_wait(&scene->door, 100);
+	set_link(scene, 25);
+	join(&scene->door, OTHER);
+	scene->link = join(&scene->door, PEER);
+	tell_card(scene, PEER, card_of(PEER), 0xc0000202);
+}
+
+static void answer_with(struct scene *scene, enum datagram_via via, uint64_t token)
+{
+	struct datagram answer = { .type = DATAGRAM_ANSWER,
+				   .via = via,
+				   .from_ip = node_ip_of(scene, PEER),
+				   .to_ip = node_ip_of(scene, DOOR_SELF),
+				   .sender = uid_of(PEER),
+				   .key = scene->door.settings.nonce,
+				   .token = token };
+
+	door_step(&scene->door, (struct event){ .type = EVENT_DATAGRAM, .datagram = &answer });
+}
+
+/* A letter for each round: the link answers, the tunnel alone, nothing, or a forger. Returns the
+ * milliseconds that this took. */
+static int64_t play(struct scene *scene, const char *rounds)
+{
+	struct uid uid = uid_of(PEER);
+	struct instant begun = scene->door.now;
+	uint64_t token = path_ends_token(scene->door.core, &uid);
+
+	for (; *rounds; rounds++) {
+		const struct direct_peer *peer = direct_find(&scene->door.core->direct, &uid);
+
+		if (!peer->in_round)
+			door_wait(&scene->door, instant_diff_ms(peer->due, scene->door.now));
+		CHECK(peer->in_round);
+		if (*rounds == 'L' || *rounds == 'F')
+			answer_with(scene, VIA_LINK, token + (*rounds == 'F'));
+		if (*rounds == 'L' || *rounds == 'T')
+			answer_with(scene, VIA_TUNNEL, token);
+		door_wait(&scene->door, ROUND);
+	}
+	return instant_diff_ms(scene->door.now, begun);
+}
+
+static void three_answers_in_a_row_make_it_direct(void)
+{
+	struct scene scene;
+
+	begin_scene(&scene, true);
+	CHECK(is_accepted(&scene, PEER));
+	play(&scene, "LL-LLTFFFLL");
+	CHECK(!way_of(&scene, PEER).direct);
+	play(&scene, "L");
+	CHECK(way_of(&scene, PEER).direct);
+	door_done(&scene.door);
+}
+
+static void silence_moves_nothing_and_each_fall_waits_longer(void)
+{
+	struct scene scene;
+
+	begin_scene(&scene, true);
+	play(&scene, "LLL-----TTLTT-TT");
+	CHECK(way_of(&scene, PEER).direct);
+	play(&scene, "T");
+	CHECK(!way_of(&scene, PEER).direct);
+	CHECK(is_accepted(&scene, PEER));
+	CHECK_INT(play(&scene, "LLL"), 20000 + 3 * ROUND);
+	play(&scene, "TTT");
+	CHECK_INT(play(&scene, "LLL"), 40000 + 3 * ROUND);
+	door_done(&scene.door);
+}
+
+static void only_a_peer_on_the_link_is_accepted(void)
+{
+	struct scene scene;
+
+	begin_scene(&scene, true);
+	tell_card(&scene, PEER, card_of(PEER), 0xc0000282);
+	CHECK(!is_accepted(&scene, PEER));
+	set_link(&scene, 24);
+	CHECK(is_accepted(&scene, PEER));
+	tell_card(&scene, PEER, (struct mac){ { 0xff, 0xff, 0xff, 0xff, 0xff, 0xff } }, 0xc0000202);
+	CHECK(!is_accepted(&scene, PEER));
+	door_done(&scene.door);
+	begin_scene(&scene, false);
+	CHECK(!is_accepted(&scene, PEER));
+	door_done(&scene.door);
+}
+
+static void a_liar_gets_no_other_peers_mac(void)
+{
+	struct scene scene;
+
+	begin_scene(&scene, true);
+	tell_card(&scene, OTHER, card_of(OTHER), 0xc0000203);
+	CHECK(is_accepted(&scene, OTHER));
+	tell_card(&scene, OTHER, card_of(PEER), 0xc0000203);
+	CHECK(!is_accepted(&scene, OTHER));
+	CHECK(is_accepted(&scene, PEER));
+	door_done(&scene.door);
+}
+
+int main(void)
+{
+	RUN(three_answers_in_a_row_make_it_direct);
+	RUN(silence_moves_nothing_and_each_fall_waits_longer);
+	RUN(only_a_peer_on_the_link_is_accepted);
+	RUN(a_liar_gets_no_other_peers_mac);
+	return check_report();
+}

@@ -1,0 +1,96 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What the core says about one address. */
+#include "core/api/status.h"
+#include "doors.h"
+
+enum { RANGE = 0x0a200000, RANGE_SIZE = 4096 };
+
+static struct status_address who(struct door *door, uint32_t ip)
+{
+	struct request request = { .type = REQUEST_STATUS, .client = 1, .address = ip };
+
+	door_step(door, (struct event){ .type = EVENT_REQUEST, .request = &request });
+	return door->answer.status->address;
+}
+
+static void an_address_of_this_node(void)
+{
+	struct door door;
+	uint32_t ip;
+
+	door_init_alone(&door);
+	door.settings.first_blocks = 2;
+	door_start(&door);
+	door_wait(&door, 10000);
+	door_ask(&door, REQUEST_ADD, "pod");
+	ip = door.wire.ip;
+	CHECK_STR(who(&door, ip).state, "used");
+	CHECK_STR(who(&door, ip).owner, "node-5");
+	CHECK_STR(who(&door, ip - ip % 64 + 1).state, "node");
+	CHECK_STR(who(&door, (ip - ip % 64 + 1) ^ 64).state, "reserved");
+	door_ask(&door, REQUEST_DEL, "pod");
+	CHECK_STR(who(&door, ip).state, "resting");
+	door_wait(&door, 120000);
+	CHECK_STR(who(&door, ip).state, "unused");
+	CHECK_STR(who(&door, RANGE - 1).state, "outside");
+	CHECK_STR(who(&door, ip ^ RANGE_SIZE / 2).state, "free");
+	CHECK_STR(who(&door, RANGE + RANGE_SIZE).state, "outside");
+	door_done(&door);
+}
+
+/* Returns the block's first address. */
+static uint32_t acquire_block(struct door *door, unsigned number, uint64_t seq)
+{
+	struct command command = acquire_of(number, epoch_of(&door->ledger, number), seq, 1);
+
+	return RANGE + must(&door->ledger, command).blocks[0] * BLOCK_SIZE;
+}
+
+static void each_block_of_another_node_has_its_own_version(void)
+{
+	struct door door;
+	uint32_t link, first, second;
+
+	door_init(&door);
+	must(&door.ledger, attach_of(1, "node-1", 0, 1, 1));
+	first = acquire_block(&door, 1, 1);
+	second = acquire_block(&door, 1, 2);
+	door_start(&door);
+	CHECK_STR(who(&door, second + 6).state, "unknown");
+	link = door_accept(&door, door_hello_of(&door, 1));
+	door_show(&door, link, 0);
+	CHECK_STR(who(&door, second + 6).state, "elsewhere");
+	CHECK_STR(who(&door, second + 1).state, "reserved");
+	CHECK_STR(who(&door, second + 6).owner, "node-1");
+	CHECK_UINT(who(&door, second + 6).block.ip, second);
+	CHECK_UINT(who(&door, first + 63).since_version, 3);
+	CHECK_UINT(who(&door, second).since_version, 4);
+	must(&door.ledger, release_of(1, 2, 3, (second - RANGE) / BLOCK_SIZE));
+	door_show(&door, link, 4);
+	CHECK_STR(who(&door, second + 6).state, "cooling");
+	CHECK_STR(who(&door, second + 6).owner, "");
+	door_done(&door);
+}
+
+static void a_block_of_an_earlier_session_is_not_elsewhere(void)
+{
+	struct door door;
+	uint32_t ip;
+
+	door_init(&door);
+	must(&door.ledger, attach_of(1, "node-1", 0, 1, 1));
+	must(&door.ledger, attach_of(DOOR_SELF, "node-5", 0, 1, 1));
+	ip = acquire_block(&door, DOOR_SELF, 1);
+	door_start(&door);
+	door_show(&door, door_accept(&door, door_hello_of(&door, 1)), 0);
+	CHECK_STR(who(&door, ip + 9).state, "unconfirmed");
+	door_done(&door);
+}
+
+int main(void)
+{
+	RUN(an_address_of_this_node);
+	RUN(each_block_of_another_node_has_its_own_version);
+	RUN(a_block_of_an_earlier_session_is_not_elsewhere);
+	return check_report();
+}

@@ -1,0 +1,202 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The first sentence of `weftctl status`. The core is the keeper, and 6 and 7 join it. */
+#include "core/status/report.h"
+
+#include "core/node/node.h"
+#include "neighbours.h"
+
+static struct door door;
+static uint32_t links[2];
+
+static void wait_s(int seconds)
+{
+	for (int i = 0; i < seconds; i++) {
+		door_wait(&door, 1000);
+		door_hear(&door, links[0], &(struct message){ .type = MESSAGE_PING });
+		door_hear(&door, links[1], &(struct message){ .type = MESSAGE_PING });
+	}
+}
+
+static void start_alone(void)
+{
+	door_init_alone(&door);
+	door_start(&door);
+	door_wait(&door, 10000);
+}
+
+static void start_three(void)
+{
+	start_alone();
+	for (unsigned i = 0; i < 2; i++) {
+		links[i] = door_join(&door, 6 + i);
+		door_tell(&door, links[i], door_member_of(6 + i, 1, 1));
+	}
+}
+
+static const struct status_report *status(void)
+{
+	return door_ask(&door, REQUEST_STATUS, "").status;
+}
+
+static void check_verdict(const char *health, const char *sentence)
+{
+	CHECK_STR(status()->health, health);
+	CHECK_STR(status()->verdict.what, sentence);
+}
+
+static void accuse(unsigned number)
+{
+	struct uid uid = uid_of(number);
+
+	REQUIRE(accusations_make(door.core, members_find(&door.core->members, &uid)));
+}
+
+/* As if probes had found this. */
+static struct path *set_path(unsigned number, enum path_state state, int64_t age_ms)
+{
+	struct uid uid = uid_of(number);
+	struct path *path = paths_find(&door.core->paths, &uid);
+
+	path = path ? path : paths_add(&door.core->paths, &uid);
+	path->state = state;
+	path->since = (struct instant){ door.now.ms - age_ms };
+	path->due = instant_never();
+	return path;
+}
+
+static void a_node_without_a_cluster_says_so_first(void)
+{
+	door_init(&door);
+	door_start(&door);
+	check_verdict("broken", "node-5 cannot serve new pods");
+	CHECK(door.answer.status->detail[0]);
+	CHECK_STR(door.answer.status->verdict.next, door.answer.status->detail);
+	door_done(&door);
+}
+
+static void all_is_well_only_after_the_paths_are_measured(void)
+{
+	start_three();
+	check_verdict("unsure", "node-5 is ready, and still measures 2 paths");
+	(void)set_path(6, PATH_WHOLE, 0);
+	(void)set_path(7, PATH_UNKNOWN, 0);
+	check_verdict("unsure", "node-5 is ready, and still measures 1 path");
+	wait_s(30);
+	check_verdict("well", "nothing is broken on 3 nodes, but any host can join (auth=NONE)");
+	(void)door_join(&door, 8);
+	check_verdict("unsure", "node-8 has not been heard of");
+	door_done(&door);
+}
+
+static void a_node_that_is_down_is_named_with_its_time(void)
+{
+	uint64_t since_s;
+
+	start_three();
+	wait_s(120);
+	since_s = (uint64_t)door.core->out.minute * 60;
+	accuse(7);
+	check_verdict("unsure", "node-7 does not answer");
+	CHECK(strstr(status()->verdict.next, "firewall"));
+	CHECK_STR(status()->verdict.check, "run 'weftctl doctor' here and on node-7");
+	wait_s(120);
+	check_verdict("broken", "node-7 is down");
+	CHECK(since_s > 0);
+	CHECK_UINT(status()->verdict.since_s, since_s);
+	CHECK(strstr(status()->verdict.next, "'weftctl forget node-7'"));
+	CHECK_STR(status()->verdict.check, "run 'weftctl doctor' on node-7");
+	accuse(6);
+	wait_s(5);
+	check_verdict("broken", "node-5 reaches none of the 2 other nodes");
+	door_tell(&door, links[0], door_member_of(6, 1, 2));
+	door_tell(&door, links[1], door_member_of(7, 1, 2));
+	CHECK_UINT(status()->n_faults, 0);
+	door_done(&door);
+}
+
+static void silence_that_lasts_is_a_fault(void)
+{
+	start_three();
+	wait_s(60);
+	(void)set_path(6, PATH_SILENT, 29000);
+	check_verdict("unsure", "node-6 does not answer");
+	(void)set_path(6, PATH_SILENT, 30000);
+	check_verdict("broken", "node-6 does not answer");
+	door_done(&door);
+}
+
+static void a_node_without_links_is_not_well_though_its_probes_pass(void)
+{
+	start_three();
+	wait_s(60);
+	door_close(&door, links[0]);
+	door_close(&door, links[1]);
+	check_verdict("unsure", "node-5 has no link to another node");
+	door_wait(&door, 9000);
+	CHECK_STR(status()->health, "unsure");
+	door_wait(&door, 1000);
+	check_verdict("broken", "node-5 reaches none of the 2 other nodes");
+	door_done(&door);
+}
+
+static void a_torn_path_comes_before_a_node_that_is_down(void)
+{
+	start_three();
+	accuse(7);
+	wait_s(60);
+	set_path(6, PATH_TORN, 0)->torn = TORN_IN;
+	check_verdict("broken", "node-5 does not hear node-6");
+	CHECK_STR(status()->verdict.check, "run 'weftctl doctor'. To see where a packet stops, run "
+					   "'weftctl trace node-6 node-5 --send' on node-6");
+	REQUIRE(status()->n_faults == 2);
+	CHECK_STR(status()->faults[1].kind, "down");
+	door_done(&door);
+}
+
+static void a_node_that_its_peers_refuse_is_not_well(void)
+{
+	struct endpoint peers[] = { endpoint_of(6), endpoint_of(7) }, stranger = endpoint_of(8);
+
+	start_alone();
+	dial_configured(&door.core->dial, 2, peers);
+	dial_mismatched(door.core, &stranger, true, "its --range differs");
+	CHECK_STR(status()->health, "well");
+	dial_mismatched(door.core, &peers[0], true, "its secret differs");
+	check_verdict("broken", "node-5 is refused by 192.0.2.6");
+	CHECK_STR(status()->verdict.next, "192.0.2.6 refuses: its secret differs");
+	CHECK_STR(status()->verdict.check, "run 'weftctl doctor'");
+	dial_mismatched(door.core, &peers[1], true, "its secret differs");
+	check_verdict("broken", "node-5 is refused by 192.0.2.6 and 1 more");
+	(void)door_join(&door, 9);
+	CHECK_UINT(status()->n_faults, 0);
+	door_done(&door);
+}
+
+static void no_command_has_a_name_that_a_shell_would_obey(void)
+{
+	struct message message = { .type = MESSAGE_COMMAND,
+				   .command = attach_of(6, "a;reboot", 0, 1, 6) };
+	struct hello hello;
+
+	start_alone();
+	hello = door_hello_of(&door, 6);
+	strcpy(hello.name, "a;reboot");
+	message.command.attach.seen = door.core->view.version;
+	door_hear(&door, door_accept(&door, hello), &message);
+	check_verdict("unsure", "a;reboot has not been heard of");
+	CHECK(strstr(status()->verdict.next, "'weftctl forget NODE'"));
+	door_done(&door);
+}
+
+int main(void)
+{
+	RUN(a_node_without_a_cluster_says_so_first);
+	RUN(all_is_well_only_after_the_paths_are_measured);
+	RUN(a_node_that_is_down_is_named_with_its_time);
+	RUN(silence_that_lasts_is_a_fault);
+	RUN(a_node_without_links_is_not_well_though_its_probes_pass);
+	RUN(a_torn_path_comes_before_a_node_that_is_down);
+	RUN(a_node_that_its_peers_refuse_is_not_well);
+	RUN(no_command_has_a_name_that_a_shell_would_obey);
+	return check_report();
+}

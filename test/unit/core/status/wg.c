@@ -1,0 +1,83 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What status says of each state of a pair. The pair is planted, and the core takes no step. */
+#include "core/status/wg.h"
+
+#include "core/node/node.h"
+#include "core/status/report.h"
+#include "neighbours.h"
+
+enum { LONG_UNANSWERED = 100 };
+
+static struct door door;
+
+static void check_pair(struct pair pair, enum pair_state state, const char *health,
+		       const char *words)
+{
+	const struct status_report *report;
+	struct lanes before;
+
+	door_init_alone(&door);
+	door_start(&door);
+	door_wait(&door, 10000);
+	door_tell(&door, door_join(&door, 6), door_member_of(6, 1, 1));
+	before = door.core->lanes;
+	pair.uid = uid_of(6);
+	pair.heard = true;
+	paths_add(&door.core->paths, &pair.uid)->state = PATH_WHOLE;
+	door.core->settings.wg_ports[0] = 6786;
+	door.core->settings.wg_ports[1] = 6788;
+	door.core->lanes = (struct lanes){ .n = 1, .pairs = &pair, .shown = true };
+	report = report_gather(door.core, &(struct request){ .type = REQUEST_STATUS });
+	CHECK_UINT(report->encryption.pairs.in_state[state], 1);
+	CHECK_STR(report->health, health);
+	if (!CHECK(strstr(report->verdict.what, words) ||
+		   (report->n_warnings && strstr(report->warnings[report->n_warnings - 1], words))))
+		printf("  '%s' is not in: %s\n", words, report->verdict.what);
+	door.core->lanes = before;
+	door_done(&door);
+}
+
+static void a_pair_is_encrypted_only_when_the_tunnel_is_closed(void)
+{
+	struct pair pair = { .rule = PAIR_MUST, .lane = LANE_WG, .wanted = LANE_WG };
+
+	check_pair(pair, PAIR_IS_ENCRYPTED, "well", "on 2 nodes");
+	pair.used = (uint8_t)lane_bit(LANE_TUNNEL);
+	check_pair(pair, PAIR_IS_CHANGING, "unsure", "still changes the encryption of 1 pair");
+	pair.n_probes = LONG_UNANSWERED;
+	check_pair(pair, PAIR_IS_EXPOSED, "broken", "still talk in clear");
+	pair.rule = PAIR_MAY;
+	check_pair(pair, PAIR_IS_FALLBACK, "well", "does not answer on UDP 6786");
+}
+
+static void a_cut_pair_is_a_fault_with_its_reason(void)
+{
+	struct pair pair = { .rule = PAIR_MUST, .lane = LANE_NONE, .wanted = LANE_NONE };
+
+	check_pair(pair, PAIR_IS_CUT, "broken", "shows no key, and still sends in clear");
+	pair.false_key = true;
+	check_pair(pair, PAIR_IS_CUT, "broken", "a key that is not its own");
+	pair.trouble = WG_PORT_TAKEN;
+	check_pair(pair, PAIR_IS_CUT, "broken", "cannot open WireGuard's port");
+}
+
+static void a_change_that_hangs_names_its_port(void)
+{
+	struct pair pair = { .rule = PAIR_MUST,
+			     .lane = LANE_WG,
+			     .wanted = LANE_DETOUR,
+			     .n_probes = LONG_UNANSWERED };
+
+	check_pair(pair, PAIR_IS_ENCRYPTED, "well", "does not answer on UDP 6788");
+	pair.rule = PAIR_PLAIN;
+	pair.wanted = LANE_TUNNEL;
+	check_pair(pair, PAIR_IS_CHANGING, "unsure", "cannot finish a change");
+}
+
+int main(void)
+{
+	RUN(a_pair_is_encrypted_only_when_the_tunnel_is_closed);
+	RUN(a_cut_pair_is_a_fault_with_its_reason);
+	RUN(a_change_that_hangs_names_its_port);
+	return check_report();
+}

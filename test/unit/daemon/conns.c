@@ -1,0 +1,142 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Sockets and handshake together: an agent without a core dials itself. */
+#include "daemon/daemon.h"
+
+#include "conns.h"
+#include "io_fixture.h"
+
+static struct world {
+	struct agent agent;
+	struct fixture fixture;
+	struct log log;
+	uint8_t frame[WIRE_ENCODED_MAX];
+	enum event_type awaited; /* on an accepted link */
+} world;
+
+void agent_random(void *ret, size_t len)
+{
+	randombytes_buf(ret, len);
+}
+
+void agent_cni_refresh(struct agent *agent, int64_t fresh_ms)
+{
+	(void)agent;
+	(void)fresh_ms;
+}
+
+void agent_event(struct agent *agent, const struct event *event)
+{
+	if (event->type == EVENT_LINK_MESSAGE && event->link.message->type == MESSAGE_BYE)
+		agent_hangup(agent, event->link.link, PATIENCE_MS, "refused");
+	if (event->type != world.awaited || !(event->link.link & LINK_ACCEPTED_BIT))
+		return;
+	fixture_satisfy(&world.fixture);
+}
+
+static void on_turn(void *arg)
+{
+	tcp_turn(arg);
+}
+
+static struct agent *world_init(void)
+{
+	struct agent *agent = &world.agent;
+
+	world = (struct world){ .agent = { .log = &world.log, .frame = world.frame } };
+	log_init(&world.log, STDOUT_FILENO, LOG_INFO, LOG_PLAIN);
+	fixture_init(&world.fixture);
+	world.fixture.turn = on_turn;
+	world.fixture.arg = &agent->tcp;
+	identity_make(&agent->identity, (uint8_t[32]){ 0, 1 }, &(struct binding){ 0 });
+	REQUIRE(keyring_decode(bytes_of(KEY_A), "weft", &agent->secret.keyring, NULL) == 0);
+	REQUIRE(tcp_init(&agent->tcp, &world.fixture.loop, (struct ip){ 0 }, 0, &agent_tcp_owner,
+			 agent, NULL) == 0);
+	REQUIRE(tcp_listen(&agent->tcp, NULL) == 0);
+	return agent;
+}
+
+static void world_done(void)
+{
+	tcp_done(&world.agent.tcp);
+	fixture_done(&world.fixture);
+	tcp_free(&world.agent.tcp);
+	agent_links_free(&world.agent);
+}
+
+static void await_event(enum event_type type)
+{
+	world.awaited = type;
+	REQUIRE(fixture_wait(&world.fixture));
+}
+
+/* Returns the accepted end. */
+static struct agent_link *dial_self(struct agent *agent, uint32_t id)
+{
+	struct endpoint to = { .ip = { 127, 0, 0, 1 }, .ip_len = 4, .port = tcp_port(&agent->tcp) };
+
+	agent_dial(agent, id, &to);
+	await_event(EVENT_LINK_SECURED);
+	return agent->links[agent->n_links - 1];
+}
+
+static void the_number_of_a_living_link_is_not_used_again(void)
+{
+	struct agent *agent = world_init();
+	uint32_t first = dial_self(agent, 1)->id;
+
+	agent->next_link += LINK_ACCEPTED_BIT - 1;
+	CHECK(dial_self(agent, 2)->id != first);
+	world_done();
+}
+
+static void each_connection_has_keys_of_its_own(void)
+{
+	struct agent *agent = world_init();
+	const struct agent_link *first = dial_self(agent, 1), *second = dial_self(agent, 2);
+
+	CHECK(memcmp(first->wire.send.k, second->wire.send.k, sizeof(first->wire.send.k)) != 0);
+	world_done();
+}
+
+static void the_lobby_learns_of_secret_and_greeting(void)
+{
+	struct agent *agent = world_init();
+	struct message hello = {
+		.type = MESSAGE_HELLO,
+		.hello = { .name = "n1", .range = { 0x0a200000, 12 }, .block_len = BLOCK_LEN },
+	};
+
+	hello.hello.uid = dial_self(agent, 1)->wire.proven;
+	CHECK(agent->tcp.lobby.n == 1 && agent->tcp.lobby.places[0].trusted);
+	agent_send(agent, 1, &hello);
+	await_event(EVENT_LINK_MESSAGE);
+	CHECK_UINT(agent->tcp.lobby.n, 0);
+	world_done();
+}
+
+static void a_link_that_we_close_holds_no_input(void)
+{
+	struct agent *agent = world_init();
+	struct agent_link *link = dial_self(agent, 1);
+	size_t len = wire_conn_encode(&agent->links[0]->wire,
+				      &(struct message){ .type = MESSAGE_BYE }, world.frame,
+				      sizeof(world.frame));
+
+	agent_tcp_owner.received(agent, link->conn, (struct bytes){ world.frame, len });
+	CHECK(!tcp_is_open(link->conn));
+	CHECK_UINT(link->wire.arena.used, 0);
+	link = dial_self(agent, 2);
+	agent_tcp_owner.received(agent, link->conn, (struct bytes){ world.frame, len - 1 });
+	agent_hangup(agent, link->id, PATIENCE_MS, "replaced");
+	CHECK_INT(wire_conn_fault(&link->wire), LINK_FAULT_NONE);
+	world_done();
+}
+
+int main(void)
+{
+	RUN(the_number_of_a_living_link_is_not_used_again);
+	RUN(each_connection_has_keys_of_its_own);
+	RUN(the_lobby_learns_of_secret_and_greeting);
+	RUN(a_link_that_we_close_holds_no_input);
+	return check_report();
+}

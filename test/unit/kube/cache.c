@@ -1,0 +1,297 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The items of a resource: sorted, and what the agent must still be told. */
+#include "kube/cache.h"
+
+#include "base/prng.h"
+
+#include "check.h"
+
+static struct kube_item made(const char *name, const char *uid, uint32_t address)
+{
+	struct kube_item node = { .address = address };
+
+	strcpy(node.name, name);
+	strcpy(node.uid, uid);
+	return node;
+}
+
+static enum items_change put(struct items *nodes, const char *name, const char *uid,
+			     uint32_t address)
+{
+	struct kube_item node = made(name, uid, address);
+
+	return items_put(nodes, &node);
+}
+
+/* All of one kind as text: "a1 b2-": name and address, a minus for what is gone. */
+static const char *list(const struct items *nodes, bool untold)
+{
+	static char text[200];
+	const struct item *page[2];
+	size_t at = 0, n;
+
+	text[0] = '\0';
+	while ((n = items_next(nodes, untold, &at, page, 2)) > 0)
+		for (size_t i = 0; i < n; i++)
+			snprintf(text + strlen(text), sizeof(text) - strlen(text), "%s%s%u%s",
+				 *text ? " " : "", page[i]->name, page[i]->address,
+				 page[i]->gone ? "-" : "");
+	return text;
+}
+
+static void tells_what_changes(void)
+{
+	struct items nodes;
+
+	items_init(&nodes);
+	CHECK_INT(put(&nodes, "b", "ub", 2), ITEMS_NEW);
+	CHECK_INT(put(&nodes, "a", "ua", 1), ITEMS_NEW);
+	CHECK_INT(put(&nodes, "c", "uc", 3), ITEMS_NEW);
+	CHECK_STR(list(&nodes, false), "a1 b2 c3");
+	CHECK_STR(list(&nodes, true), "a1 b2 c3");
+	items_told(&nodes, nodes.n);
+	CHECK_STR(list(&nodes, true), "");
+	CHECK_INT(put(&nodes, "b", "ub", 2), ITEMS_SAME);
+	CHECK_STR(list(&nodes, true), "");
+	CHECK_INT(put(&nodes, "b", "ub", 22), ITEMS_CHANGED);
+	CHECK_STR(list(&nodes, true), "b22");
+	CHECK_UINT(nodes.n_untold, 1);
+	CHECK(items_remove(&nodes, "a", "ua"));
+	CHECK_STR(list(&nodes, true), "a1- b22");
+	CHECK_STR(list(&nodes, false), "b22 c3");
+	CHECK_UINT(items_count(&nodes), 2);
+	items_told(&nodes, nodes.n);
+	CHECK_UINT(nodes.n, 2);
+	CHECK_UINT(nodes.n_gone, 0);
+	items_done(&nodes);
+}
+
+static void removes_only_whom_it_knows(void)
+{
+	struct items nodes;
+
+	items_init(&nodes);
+	CHECK(!items_remove(&nodes, "a", "ua"));
+	put(&nodes, "a", "ua", 1);
+	CHECK(!items_remove(&nodes, "a", "another"));
+	CHECK(!items_remove(&nodes, "b", "ua"));
+	CHECK(items_remove(&nodes, "a", "ua"));
+	CHECK(!items_remove(&nodes, "a", "ua"));
+	CHECK(!items_find(&nodes, "a"));
+	CHECK_UINT(items_count(&nodes), 0);
+	items_done(&nodes);
+}
+
+static void another_machine_under_the_same_name(void)
+{
+	struct items nodes;
+
+	items_init(&nodes);
+	put(&nodes, "a", "first", 1);
+	items_told(&nodes, nodes.n);
+	CHECK_INT(put(&nodes, "a", "second", 1), ITEMS_NEW);
+	CHECK_STR(list(&nodes, true), "a1");
+	CHECK_STR(items_find(&nodes, "a")->uid, "second");
+	items_told(&nodes, nodes.n);
+	/* deleted and back before anybody was told */
+	CHECK(items_remove(&nodes, "a", "second"));
+	CHECK_INT(put(&nodes, "a", "second", 1), ITEMS_NEW);
+	CHECK_STR(list(&nodes, true), "a1");
+	CHECK_UINT(nodes.n_untold, 1);
+	CHECK_UINT(nodes.n_gone, 0);
+	items_done(&nodes);
+}
+
+static void keeps_the_condition_to_itself(void)
+{
+	struct kube_item node = made("a", "ua", 1);
+	struct items nodes;
+
+	items_init(&nodes);
+	items_put(&nodes, &node);
+	items_told(&nodes, nodes.n);
+	node.network_up = true;
+	CHECK_INT(items_put(&nodes, &node), ITEMS_SAME);
+	CHECK(items_find(&nodes, "a")->network_up);
+	items_done(&nodes);
+}
+
+static void tells_page_by_page(void)
+{
+	const struct item *page[3];
+	struct items nodes;
+	size_t at = 0;
+
+	items_init(&nodes);
+	for (char name[] = "a"; *name < 'f'; name[0]++)
+		put(&nodes, name, "u", 1);
+	items_remove(&nodes, "b", "u");
+	CHECK_UINT(items_next(&nodes, true, &at, page, 3), 3);
+	items_told(&nodes, at);
+	CHECK_STR(list(&nodes, true), "d1 e1");
+	CHECK_STR(list(&nodes, false), "a1 c1 d1 e1");
+	CHECK_UINT(nodes.n, 4);
+	items_done(&nodes);
+}
+
+static void takes_no_more_than_it_may(void)
+{
+	struct items nodes;
+	char name[16];
+
+	items_init(&nodes);
+	for (unsigned i = 0; i < KUBE_LIST_MAX; i++) {
+		snprintf(name, sizeof(name), "n%u", i);
+		put(&nodes, name, "u", i);
+	}
+	CHECK_UINT(items_count(&nodes), KUBE_LIST_MAX);
+	CHECK_INT(put(&nodes, "one more", "u", 1), ITEMS_TOO_MANY);
+	CHECK_INT(put(&nodes, "n7", "u", 1), ITEMS_CHANGED);
+	CHECK_UINT(items_count(&nodes), KUBE_LIST_MAX);
+	items_done(&nodes);
+}
+
+/* Held against a model that is too simple to be wrong. */
+static void does_what_a_simple_table_does(void)
+{
+	struct {
+		uint32_t address; /* 0: not there */
+	} model[20] = { 0 };
+	struct items nodes;
+	struct prng prng;
+
+	items_init(&nodes);
+	prng_seed(&prng, 11);
+	for (int step = 0; step < 20000; step++) {
+		uint32_t i = (uint32_t)prng_below(&prng, 20);
+		uint32_t address = (uint32_t)prng_below(&prng, 3) + 1;
+		const struct item *found;
+		char name[8];
+
+		snprintf(name, sizeof(name), "n%02u", i);
+		switch (prng_below(&prng, 4)) {
+		case 0:
+			CHECK(items_remove(&nodes, name, "u") == (model[i].address != 0));
+			model[i].address = 0;
+			break;
+		case 1:
+			items_told(&nodes, prng_below(&prng, nodes.n + 1));
+			break;
+		default:
+			CHECK(put(&nodes, name, "u", address) != ITEMS_TOO_MANY);
+			model[i].address = address;
+		}
+		found = items_find(&nodes, name);
+		CHECK_UINT(found ? found->address : 0, model[i].address);
+	}
+	items_done(&nodes);
+}
+
+static void leaves_out_what_is_no_linux(void)
+{
+	struct kube_item node = { .name = "w", .uid = "u", .ignored = true };
+	struct items nodes;
+
+	items_init(&nodes);
+	CHECK_INT(items_put(&nodes, &node), ITEMS_SAME);
+	CHECK_UINT(nodes.n, 0);
+	node.ignored = false; /* its label comes later */
+	CHECK_INT(items_put(&nodes, &node), ITEMS_NEW);
+	items_told(&nodes, nodes.n);
+	node.ignored = true;
+	CHECK_INT(items_put(&nodes, &node), ITEMS_SAME);
+	CHECK_UINT(items_count(&nodes), 0);
+	CHECK_UINT(nodes.n_untold, 1);
+	items_done(&nodes);
+}
+
+static struct bytes json_of(size_t len)
+{
+	static const uint8_t filler[WEFT_OBJECTS_BYTES_MAX / 2];
+
+	return (struct bytes){ filler, len };
+}
+
+static enum items_change put_json(struct items *items, const char *ns, size_t number, size_t len)
+{
+	struct kube_item item = { .uid = "u", .json = json_of(len) };
+
+	item.brief = json_of(len <= KUBE_BRIEF_MAX ? len : 100);
+	snprintf(item.name, sizeof(item.name), "%s/%05zu", ns, number);
+	return items_put(items, &item);
+}
+
+static void bounds_the_bytes(void)
+{
+	enum { LARGE = WEFT_OBJECTS_BYTES_MAX / 2, FIT = ITEMS_NAMESPACE_BYTES_MAX / LARGE };
+	const struct item *page[10];
+	struct items items;
+	size_t at = 0;
+
+	items_init(&items);
+	for (size_t i = 0; i <= FIT; i++)
+		CHECK_INT(put_json(&items, "hog", i, LARGE), ITEMS_NEW);
+	CHECK_UINT(items.bytes, ITEMS_NAMESPACE_BYTES_MAX + 100);
+	CHECK_INT(put_json(&items, "hog", 0, LARGE), ITEMS_SAME);
+	CHECK_INT(put_json(&items, "other", 0, KUBE_BRIEF_MAX), ITEMS_NEW);
+	CHECK_UINT(items_find(&items, "other/00000")->json.len, KUBE_BRIEF_MAX);
+	CHECK_UINT(items_next(&items, false, &at, page, 10), 2);
+	CHECK_UINT(at, 2);
+	CHECK(items_remove(&items, "hog/00000", "u") && items_remove(&items, "hog/00001", "u"));
+	items_told(&items, items.n);
+	CHECK_INT(put_json(&items, "hog", FIT, LARGE), ITEMS_CHANGED);
+	items_done(&items);
+}
+
+static void four_hogs_leave_room_for_others(void)
+{
+	enum { EACH = ITEMS_NAMESPACE_BYTES_MAX / ITEMS_NAMESPACE_MAX };
+	static const char *const hogs[] = { "a", "b", "c", "d" };
+	struct items items;
+
+	items_init(&items);
+	for (size_t i = 0; i < KUBE_LIST_MAX; i++)
+		put_json(&items, hogs[i / ITEMS_NAMESPACE_MAX], i, EACH);
+	CHECK_UINT(items.bytes, ITEMS_BYTES_MAX);
+	REQUIRE(put_json(&items, "other", 0, ITEMS_NAMESPACE_BYTES_MIN) == ITEMS_NEW);
+	CHECK_UINT(items_find(&items, "other/00000")->json.len, ITEMS_NAMESPACE_BYTES_MIN);
+	for (size_t i = 1; i < ITEMS_NAMESPACE_MIN; i++)
+		CHECK_INT(put_json(&items, "other", i, KUBE_BRIEF_MAX + 1), ITEMS_NEW);
+	CHECK_UINT(items_find(&items, "other/00001")->json.len, 100);
+	CHECK_INT(put_json(&items, "other", ITEMS_NAMESPACE_MIN, 10), ITEMS_TOO_MANY);
+	items_done(&items);
+}
+
+static void bounds_each_namespace(void)
+{
+	struct items items;
+
+	items_init(&items);
+	for (size_t i = 0; i < ITEMS_NAMESPACE_MAX; i++)
+		CHECK_INT(put_json(&items, "hog", i, 10), ITEMS_NEW);
+	CHECK_INT(put_json(&items, "hog", ITEMS_NAMESPACE_MAX, 10), ITEMS_TOO_MANY);
+	CHECK_INT(put_json(&items, "hog", 0, 11), ITEMS_CHANGED);
+	CHECK_INT(put_json(&items, "ho", 0, 10), ITEMS_NEW);
+	CHECK_INT(put_json(&items, "hogs", 0, 10), ITEMS_NEW);
+	CHECK(items_leave_out(&items, KUBE_PODS, "hog/more") && items.crowded);
+	CHECK(!items_find(&items, "hog/" KUBE_CLOSING));
+	CHECK(items_leave_out(&items, KUBE_POLICIES, "hog/more"));
+	CHECK(items_find(&items, "hog/" KUBE_CLOSING));
+	items_done(&items);
+}
+
+int main(void)
+{
+	RUN(bounds_the_bytes);
+	RUN(four_hogs_leave_room_for_others);
+	RUN(bounds_each_namespace);
+	RUN(tells_what_changes);
+	RUN(removes_only_whom_it_knows);
+	RUN(another_machine_under_the_same_name);
+	RUN(keeps_the_condition_to_itself);
+	RUN(tells_page_by_page);
+	RUN(takes_no_more_than_it_may);
+	RUN(does_what_a_simple_table_does);
+	RUN(leaves_out_what_is_no_linux);
+	return check_report();
+}

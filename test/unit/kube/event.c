@@ -1,0 +1,43 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* How often the Event about lost pods is written. test/kube/test_kube_store.py reads a real one. */
+#include "kube/event.h"
+
+#include "kube_world.h"
+
+static struct world world;
+static struct notice notice = { .place = &world_place, .log = &world.log };
+
+static bool writes_after(int64_t ms, const char *text, unsigned code)
+{
+	struct item node = { .name = (char *)"n1", .uid = "u1" };
+	struct reply reply = world_answer(code, "{}");
+
+	world_wait(&world, ms);
+	if (!notice_request(&notice, world.now, 0, text, &node, &world.arena, &world.request))
+		return false;
+	notice_ended(&notice, &reply);
+	return true;
+}
+
+static void one_event_is_written_once_a_minute_at_most(void)
+{
+	CHECK(!notice_request(&notice, world.now, 0, "a", NULL, &world.arena, &world.request));
+	CHECK(!writes_after(0, "", 201));
+	REQUIRE(writes_after(0, "a", 201));
+	CHECK_STR(world.request.path, "/api/v1/namespaces/default/events/n1.weft");
+	CHECK(!writes_after(NOTICE_PAUSE_MS - 1, "b", 200));
+	CHECK(writes_after(1, "b", 403));
+	CHECK(!writes_after(NOTICE_PAUSE_MS - 1, "b", 200));
+	CHECK(writes_after(1, "b", 200));
+	CHECK(!writes_after(NOTICE_REFRESH_MS - 1, "b", 200));
+	CHECK(writes_after(1, "b", 200));
+	CHECK(!writes_after(NOTICE_REFRESH_MS, "", 200));
+}
+
+int main(void)
+{
+	world_init(&world, 1);
+	RUN(one_event_is_written_once_a_minute_at_most);
+	world_done(&world);
+	return check_report();
+}

@@ -1,0 +1,111 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "wire/cni/bandwidth.h"
+
+#include "base/xalloc.h"
+
+#include "check.h"
+#include "cni_configs.h"
+
+static struct pod_extras extras;
+static struct cni_problem problem;
+
+static bool decode(const char *json, enum cni_verb verb)
+{
+	_cleanup_(arena_done) struct arena arena = { .limit = ARENA_UNLIMITED };
+	struct cni_config config;
+	bool good = cni_config_decode((struct bytes){ (const uint8_t *)json, strlen(json) }, verb,
+				      "eth0", &arena, &config, &problem);
+
+	extras = config.extras;
+	return good;
+}
+
+static const char *with(const char *bandwidth)
+{
+	static char json[512];
+
+	snprintf(
+		json, sizeof(json),
+		"{\"cniVersion\":\"1.0.0\",\"name\":\"weft\",\"runtimeConfig\":{\"bandwidth\":%s}}",
+		bandwidth);
+	return json;
+}
+
+static bool gives(const char *json, struct rate_limit ingress, struct rate_limit egress)
+{
+	return decode(json, CNI_ADD) && memcmp(&extras.ingress, &ingress, sizeof(ingress)) == 0 &&
+	       memcmp(&extras.egress, &egress, sizeof(egress)) == 0;
+}
+
+#define LIMIT(rate, burst) ((struct rate_limit){ rate, burst })
+#define NONE               LIMIT(0, 0)
+
+static void limits(void)
+{
+	CHECK(gives(containerd_add, LIMIT(1000000, 0), LIMIT(1000000, 0)));
+	CHECK(gives(with("{\"ingressRate\":8,\"ingressBurst\":1,\"EGRESSRATE\":9007199254740991,"
+			 "\"egressburst\":2147483646}"),
+		    LIMIT(8, 1), LIMIT(9007199254740991, 2147483646)));
+	CHECK(gives(with("{\"egressRate\":1e6,\"unshapedSubnets\":[]}"), NONE, LIMIT(1000000, 0)));
+}
+
+static void no_limits(void)
+{
+	CHECK(gives(podman_add, NONE, NONE));
+	CHECK(gives(with("null"), NONE, NONE));
+	CHECK(gives(with("{\"ingressRate\":0,\"ingressBurst\":0,\"egressBurst\":4294967295}"), NONE,
+		    NONE));
+	CHECK(gives("{\"cniVersion\":\"1.0.0\",\"name\":\"weft\","
+		    "\"args\":{\"cni\":{\"bandwidth\":{\"egressRate\":1000}}}}",
+		    NONE, NONE));
+}
+
+static void unlimited_bursts(void)
+{
+	static const char *const bursts[] = { "2147483647", "4294967295", "34359738359",
+					      "34359738360", "18446744073709551615" };
+	char text[100];
+
+	for (size_t i = 0; i < sizeof(bursts) / sizeof(bursts[0]); i++) {
+		snprintf(text, sizeof(text), "{\"egressRate\":1000,\"egressBurst\":%s}", bursts[i]);
+		CHECK(gives(with(text), NONE, LIMIT(1000, 0)));
+	}
+}
+
+static void refusals(void)
+{
+	static const struct {
+		const char *bandwidth;
+		int code;
+		const char *words;
+	} rows[] = {
+		{ "7", 6, "bandwidth is not an object" },
+		{ "{\"ingressRate\":\"10M\"}", 6, "ingressRate is not a number" },
+		{ "{\"ingressRate\":9007199254740993}", 7, "ingressRate is out of range" },
+		{ "{\"egressRate\":1e999}", 7, "egressRate is out of range" },
+		{ "{\"egressRate\":-8}", 7, "egressRate is out of range: -8" },
+		{ "{\"egressRate\":1000.5}", 7, "egressRate is out of range: 1000.5" },
+		{ "{\"egressRate\":8,\"egressBurst\":-1}", 7, "egressBurst is out of range" },
+		{ "{\"egressRate\":7}", 7, "egressRate is less than a byte" },
+		{ "{\"ingressBurst\":8000}", 7, "ingressBurst without ingressRate" },
+		{ "{\"ShapedSubnets\":[\"10.0.0.0/8\"]}", 2, ".shapedSubnets cannot" },
+		{ "{\"unshapedSubnets\":[\"10.0.0.0/8\"]}", 2, "unshapedSubnets cannot" },
+	};
+
+	for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+		if (!CHECK(!decode(with(rows[i].bandwidth), CNI_ADD) &&
+			   strstr(problem.text, rows[i].words)))
+			printf("  %s: %s\n", rows[i].bandwidth, problem.text);
+		CHECK_INT(problem.code, rows[i].code);
+		CHECK(decode(with(rows[i].bandwidth), CNI_DEL));
+	}
+}
+
+int main(void)
+{
+	RUN(limits);
+	RUN(no_limits);
+	RUN(unlimited_bursts);
+	RUN(refusals);
+	return check_report();
+}

@@ -1,0 +1,153 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "wire/ctl/page_json.h"
+
+#include <stdlib.h>
+
+#include "base/xalloc.h"
+#include "check.h"
+#include "core/api/explanation.h"
+#include "core/api/query_result.h"
+#include "core/api/status.h"
+#include "core/diag/page.h"
+#include "wire/util/json.h"
+
+enum { ROWS = 1000, FAULTS = 10 };
+
+/* The most that lying peers can make of each document. */
+struct worst {
+	char text[2000];
+	struct survey_path paths[SURVEY_PATHS_MAX];
+	struct survey_facts facts;
+	struct survey_row rows[ROWS];
+	struct survey_report survey;
+	struct status_fault faults[FAULTS];
+	struct status_report status;
+	struct trace_report trace;
+	struct overview overview;
+	struct answer answer;
+	uint8_t room[PAGE_JSON_MAX];
+	struct writer json;
+};
+
+static struct worst *worst_new(void)
+{
+	struct worst *w = xcalloc(1, sizeof(*w));
+	const char *t = memset(w->text, '"', sizeof(w->text) - 1);
+
+	for (size_t i = 0; i < SURVEY_PATHS_MAX; i++)
+		w->paths[i] = (struct survey_path){ ROWS - 1, UINT32_MAX, UINT16_MAX,
+						    SURVEY_PATH_UNKNOWN };
+	w->facts = (struct survey_facts){ .n_paths = SURVEY_PATHS_MAX, .paths = w->paths };
+	for (size_t i = 0; i < ROWS; i++)
+		w->rows[i] = (struct survey_row){ .name = t, .liveness = t, .facts = &w->facts };
+	for (size_t i = 0; i < FAULTS; i++)
+		w->faults[i] = (struct status_fault){
+			.node = t, .what = t, .next = t, .check = t, .witness = t
+		};
+	for (size_t i = 0; i < TRACE_HOPS_MAX; i++)
+		w->trace.hops[w->trace.n_hops++] = (struct hop){ HOP_DROPPED, t, t, t };
+	w->survey =
+		(struct survey_report){ .n_rows = ROWS, .rows = w->rows, .overview = &w->overview };
+	w->status = (struct status_report){ .name = "a\\\"\n\xff",
+					    .verdict = w->faults[0],
+					    .n_faults = FAULTS,
+					    .faults = w->faults };
+	w->overview = (struct overview){ .trace = &w->trace, .n_rows = OVERVIEW_ROWS };
+	w->answer = (struct answer){ .status = &w->status, .survey = &w->survey };
+	w->json = writer_to(w->room, sizeof(w->room));
+	return w;
+}
+
+static cJSON *parse_written(const struct writer *json)
+{
+	cJSON *tree = json_parse(writer_bytes(json), NULL);
+
+	REQUIRE(tree && !json->broken);
+	return tree;
+}
+
+static void the_status_stays_json(void)
+{
+	_cleanup_(freep) struct worst *w = worst_new();
+	cJSON *tree;
+
+	page_json_status(&w->json, &w->answer);
+	tree = parse_written(&w->json);
+	CHECK_STR(cJSON_GetStringValue(json_member(tree, "node")), "a\\\"??");
+	cJSON_Delete(tree);
+}
+
+static void a_part_ends_with_a_whole_node(void)
+{
+	_cleanup_(freep) struct worst *w = worst_new();
+	cJSON *tree;
+	int n;
+
+	page_json_nodes(&w->json, &w->answer, false);
+	tree = parse_written(&w->json);
+	n = cJSON_GetArraySize(json_member(tree, "nodes"));
+	CHECK(n > 0 && n < OVERVIEW_ROWS);
+	cJSON_Delete(tree);
+}
+
+static void an_outline_keeps_faults_and_the_slowest_path(void)
+{
+	_cleanup_(freep) struct worst *w = worst_new();
+	const cJSON *nodes, *node, *path;
+	uint64_t peers = 0;
+	cJSON *tree;
+
+	w->facts.n_paths = 31;
+	for (uint32_t i = 1; i <= 30; i++)
+		w->paths[i] = (struct survey_path){ i, i == 9 ? 900 : 100, 0, SURVEY_PATH_WHOLE };
+	w->paths[0] = (struct survey_path){ .state = SURVEY_PATH_TORN };
+	for (size_t i = 0; i < ROWS; i++)
+		w->rows[i] = (struct survey_row){ "n", i ? "alive" : "down", .facts = &w->facts };
+	w->overview.nodes[1].among_fullest = true;
+	page_json_nodes(&w->json, &w->answer, true);
+	tree = parse_written(&w->json);
+	nodes = json_member(tree, "nodes");
+	REQUIRE(cJSON_GetArraySize(nodes) == OVERVIEW_ROWS);
+	CHECK(cJSON_IsObject(nodes->child) && cJSON_IsObject(nodes->child->next));
+	for (node = nodes->child->next->next; node; node = node->next) {
+		const cJSON *paths = cJSON_GetArrayItem(node, 2);
+		uint64_t own = 0;
+
+		for (path = paths->child; path; path = path->next)
+			own |= UINT64_C(1) << path->child->valueint;
+		CHECK((own & 1) && (own & 1 << 9) && cJSON_GetArraySize(paths) <= 7);
+		CHECK_INT(cJSON_GetArraySize(paths) + paths->next->valueint, 31);
+		peers |= own;
+	}
+	CHECK_INT(__builtin_popcountll(peers), 31);
+	cJSON_Delete(tree);
+}
+
+static void events_name_no_pod(void)
+{
+	_cleanup_(freep) struct worst *w = worst_new();
+	struct diary diary = { 0 };
+	const cJSON *events;
+	cJSON *tree;
+
+	diary_add(&diary, (struct instant){ 1000 }, DIARY_INFO, true, "n2 joined");
+	diary_add(&diary, (struct instant){ 2000 }, DIARY_WARN, true, "n3 is down");
+	diary_add(&diary, (struct instant){ 3000 }, DIARY_WARN, false, "pod shop/db is gone");
+	page_json_events(&w->json, &diary, 40000);
+	tree = parse_written(&w->json);
+	events = json_member(tree, "events");
+	CHECK_INT(cJSON_GetArraySize(events), 2);
+	CHECK_STR(cJSON_GetStringValue(json_member(events->child, "text")), "n3 is down");
+	CHECK_INT(json_member(events->child, "at_s")->valueint, 42);
+	cJSON_Delete(tree);
+	diary_done(&diary);
+}
+
+int main(void)
+{
+	RUN(the_status_stays_json);
+	RUN(a_part_ends_with_a_whole_node);
+	RUN(an_outline_keeps_faults_and_the_slowest_path);
+	RUN(events_name_no_pod);
+	return check_report();
+}

@@ -1,0 +1,98 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The ledger in the shared store: it comes back whole, or not at all. */
+#include "wire/disk/configmap.h"
+
+#include <errno.h>
+
+#include "wire/ctl/ctl.h"
+
+#include "check.h"
+#include "wire_messages.h"
+
+static struct prng prng;
+static struct arena arena;
+
+static struct rows many_rows(size_t n_peers, size_t n_blocks)
+{
+	struct ledger_config *config = arena_alloc(&arena, sizeof(*config));
+	struct peer_row *peers = arena_array(&arena, n_peers, sizeof(*peers));
+	struct block_change *blocks = arena_array(&arena, n_blocks, sizeof(*blocks));
+
+	random_config(&prng, config);
+	for (size_t i = 0; i < n_peers; i++)
+		random_peer_row(&prng, &arena, &peers[i]);
+	for (size_t i = 0; i < n_blocks; i++)
+		random_block_change(&prng, &blocks[i]);
+	return (struct rows){ config, n_peers, n_blocks, peers, blocks };
+}
+
+static void the_largest_value_fits_the_agents_arena(void)
+{
+	struct rows rows = many_rows(MEMBERS_MAX, BLOCKS_MAX), back;
+	struct arena limited;
+
+	arena_init(&limited, (size_t)LOCAL_KUBE_MAX * LOCAL_DECODED_FACTOR);
+	REQUIRE(shared_value_decode(shared_value_encode(&rows, &arena), &limited, &back, NULL) ==
+		0);
+	CHECK(same_rows(&rows, &back));
+	arena_done(&limited);
+}
+
+static void a_cut_value_is_refused(void)
+{
+	struct rows rows = many_rows(65, 3), back;
+	struct bytes value = shared_value_encode(&rows, &arena);
+	struct reader r = reader_of(value);
+
+	reader_be64(&r);
+	reader_bytes(&r, reader_be32(&r));
+	REQUIRE(r.left > 0);
+	for (size_t less = 1; less <= value.len; less += less <= r.left ? 1 : 97) {
+		struct bytes cut = { value.data, value.len - less };
+		struct arena scratch;
+
+		arena_init(&scratch, ARENA_UNLIMITED);
+		CHECK_INT(shared_value_decode(cut, &scratch, &back, NULL), -EBADMSG);
+		arena_done(&scratch);
+	}
+}
+
+static void surplus_rows_are_refused(void)
+{
+	struct rows rows = many_rows(2, 2), back;
+
+	for (size_t count_at = 3; count_at < 8; count_at += 4) {
+		struct bytes value = shared_value_encode(&rows, &arena);
+
+		((uint8_t *)(uintptr_t)value.data)[count_at]--;
+		CHECK_INT(shared_value_decode(value, &arena, &back, NULL), -EBADMSG);
+	}
+}
+
+static void the_head_may_grow_but_not_shrink(void)
+{
+	struct ledger_head head, back;
+	char *text;
+
+	random_bytes(&prng, &head, sizeof(head));
+	random_name(&prng, head.node);
+	text = shared_head_encode(&head, &arena);
+	REQUIRE(shared_head_decode(arena_printf(&arena, "%s more=1", text), &back, NULL) == 0);
+	CHECK_STR(shared_head_encode(&back, &arena), text);
+	for (size_t len = strlen(text); len-- > 0;) {
+		text[len] = '\0';
+		CHECK_INT(shared_head_decode(text, &back, NULL), -EBADMSG);
+	}
+}
+
+int main(void)
+{
+	prng_seed(&prng, 1);
+	arena_init(&arena, ARENA_UNLIMITED);
+	RUN(the_largest_value_fits_the_agents_arena);
+	RUN(a_cut_value_is_refused);
+	RUN(surplus_rows_are_refused);
+	RUN(the_head_may_grow_but_not_shrink);
+	arena_done(&arena);
+	return check_report();
+}

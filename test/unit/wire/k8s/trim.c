@@ -1,0 +1,89 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A cut object means to the agent's decoder what the whole one meant; a brief one is closed. */
+#include "wire/k8s/trim.h"
+
+#include "wire/k8s/objects.h"
+
+#include "check.h"
+
+#define METADATA "{\"name\":\"a\",\"namespace\":\"shop\",\"uid\":\"u\",\"labels\":{\"k\":\"v\"}}"
+
+static struct arena arena;
+
+static struct object decoded(struct bytes json)
+{
+	struct object object;
+	struct err err = { 0 };
+
+	REQUIRE(objects_decode(json, false, &arena, &object, &err));
+	return object;
+}
+
+/* With so many bytes that it has a brief form. */
+static struct kube_item cut(enum kube_resource resource, const char *before, const char *after)
+{
+	struct kube_parts parts = {
+		.metadata = bytes_of(METADATA),
+		.spec = bytes_of(
+			arena_printf(&arena, "%s%*s%s", before, KUBE_BRIEF_MAX, "", after)),
+		.status = bytes_of("{\"phase\":\"Running\",\"podIP\":\"10.32.0.2\"}"),
+	};
+	struct kube_item item = { 0 };
+
+	kube_cut(resource, &parts, &arena, &item);
+	return item;
+}
+
+static void a_pod(void)
+{
+	struct kube_item item = cut(KUBE_PODS, "{\"containers\":[{\"ports\":[{\"name\":\"http\",",
+				    "\"containerPort\":80},{\"containerPort\":81}]}]}");
+	struct object pod = decoded(item.json);
+
+	REQUIRE(pod.pod.kind && pod.pod.kind->n_ports == 1);
+	CHECK_UINT(pod.pod.kind->labels.n, 1);
+	CHECK_UINT(pod.pod.ip, 0x0a200002);
+	pod = decoded(item.brief);
+	CHECK(!pod.pod.kind && *pod.trouble);
+	CHECK_STR(pod.pod.uid, "u");
+}
+
+static void a_policy(void)
+{
+	struct kube_item item = cut(KUBE_POLICIES,
+				    "{\"podSelector\":{\"matchLabels\":{\"a\":\"b\"}},",
+				    "\"policyTypes\":[\"Egress\"],\"egress\":[{}]}");
+	struct object object = decoded(item.json);
+
+	CHECK_UINT(object.policy.sides[EGRESS].n_rules, 1);
+	object = decoded(item.brief);
+	CHECK(*object.trouble);
+	CHECK_UINT(object.policy.subject.pods.n, 1);
+	CHECK(object.policy.sides[EGRESS].applies && !object.policy.sides[INGRESS].applies);
+	CHECK_UINT(object.policy.sides[EGRESS].n_rules, 0);
+}
+
+static void the_closing_policy(void)
+{
+	struct kube_item item;
+	struct object object;
+
+	kube_closing_policy("shop/one-more", &arena, &item);
+	object = decoded(item.json);
+	CHECK_STR(object.ns, "shop");
+	CHECK_STR(object.name, KUBE_CLOSING);
+	CHECK_UINT(object.policy.subject.pods.n, 0);
+	for (enum direction direction = 0; direction < DIRECTIONS; direction++)
+		CHECK(object.policy.sides[direction].applies &&
+		      object.policy.sides[direction].n_rules == 0);
+}
+
+int main(void)
+{
+	arena_init(&arena, ARENA_UNLIMITED);
+	RUN(a_pod);
+	RUN(a_policy);
+	RUN(the_closing_policy);
+	arena_done(&arena);
+	return check_report();
+}

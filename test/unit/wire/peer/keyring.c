@@ -1,0 +1,51 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "wire/peer/keyring.h"
+
+#include "check.h"
+#include "conns.h"
+
+#define EXPECTED "expected 64 hex digits from 'weftctl secret', password:TEXT or none"
+
+/* The numbers come from Python's hashlib and Argon2's reference implementation. */
+static void keys_are_derived_as_the_protocol_says(void)
+{
+	struct keyring ring;
+
+	REQUIRE(keyring_decode(bytes_of("# ours\n\n  " KEY_A "password:twelve chars \r\n" KEY_A
+					"none"),
+			       "weft", &ring, NULL) == 0);
+	CHECK_UINT(ring.ids.n, 3);
+	CHECK_UINT(ring.ids.id[0], 0x614fda3dec4d0f1e);
+	CHECK_UINT(ring.keys[0].cluster_tag, 0xe563178f2e19385e);
+	CHECK_UINT(ring.ids.id[1], 0x89bc87702a6dbe87);
+	CHECK_UINT(ring.ids.id[2], KEY_ID_NONE);
+}
+
+static void refused(const char *file, const char *why)
+{
+	struct keyring ring = { .ids = { 1, { 7 } } };
+	struct err err = { 0 };
+
+	CHECK(keyring_decode(bytes_of(file), "weft", &ring, &err) < 0);
+	CHECK_STR(err.text, why);
+	CHECK(ring.ids.n == 1 && ring.ids.id[0] == 7);
+}
+
+static void errors_name_the_line_and_quote_nothing(void)
+{
+	refused("", "it has no key: 'weftctl secret' prints one");
+	refused("#" KEY_A, "it has no key: 'weftctl secret' prints one");
+	refused(&KEY_A[2], "line 1: " EXPECTED);
+	refused(KEY_A "\na" KEY_B, "line 3: " EXPECTED);
+	refused(KEY_OF("aaaaaaaaaaaaaaaabbbbbbbbbbbbbbbb"), "line 1: " EXPECTED);
+	refused("a long and very secret sentence", "line 1: " EXPECTED);
+	refused("password:elev\xc3\xa9n char", "line 1: a password needs 12 characters or more");
+	refused(KEY_A KEY_B KEY_C "none\n" KEY_A, "it has more than 4 keys: remove old ones");
+}
+
+int main(void)
+{
+	RUN(keys_are_derived_as_the_protocol_says);
+	RUN(errors_name_the_line_and_quote_nothing);
+	return check_report();
+}

@@ -1,0 +1,50 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "wire/peer/probe.h"
+
+#include "check.h"
+
+static const struct datagram probe = { .type = DATAGRAM_PROBE,
+				       .sender = { { 1, 2, 3 } },
+				       .key = 0x1122334455667788,
+				       .token = 77,
+				       .size = 1450,
+				       .stamp_us = 99 };
+
+static void a_probe_has_its_size(void)
+{
+	uint8_t head[DATAGRAM_HEAD_LEN];
+	struct bytes bytes = { head, sizeof(head) };
+	struct datagram back;
+
+	CHECK_UINT(datagram_encode(&probe, head), 1450 - 28);
+	CHECK(memcmp(head, "\x11\x22\x33\x44\x55\x66\x77\x88", 8) == 0);
+	REQUIRE(datagram_decode(bytes, 1450 - 28, &back));
+	CHECK(back.type == probe.type && uid_eq(&back.sender, &probe.sender) &&
+	      back.key == probe.key && back.token == 77 && back.size == 1450 &&
+	      back.stamp_us == 99);
+	CHECK(!datagram_decode(bytes, 1450 - 29, &back));
+}
+
+static void an_answer_is_small(void)
+{
+	uint8_t head[DATAGRAM_HEAD_LEN];
+	struct datagram answer = probe, back;
+
+	answer.type = DATAGRAM_ANSWER;
+	CHECK_UINT(datagram_encode(&answer, head), sizeof(head));
+	CHECK(datagram_decode((struct bytes){ head, sizeof(head) }, sizeof(head), &back));
+	CHECK(!datagram_decode((struct bytes){ head, sizeof(head) - 1 }, sizeof(head) - 1, &back));
+	answer.size = DATAGRAM_SIZE_MIN - 1;
+	(void)datagram_encode(&answer, head);
+	CHECK(!datagram_decode((struct bytes){ head, sizeof(head) }, sizeof(head), &back));
+	(void)datagram_encode(&probe, head);
+	head[8] = DATAGRAM_BEACON + 1;
+	CHECK(!datagram_decode((struct bytes){ head, sizeof(head) }, sizeof(head), &back));
+}
+
+int main(void)
+{
+	RUN(a_probe_has_its_size);
+	RUN(an_answer_is_small);
+	return check_report();
+}

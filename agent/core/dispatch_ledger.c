@@ -4,6 +4,7 @@
 #include "core/ipam/range.h"
 #include "core/member/hello.h"
 #include "core/node/node.h"
+#include "core/pod/lifecycle.h"
 #include "core/policy/endpoints.h"
 
 void view_changed(struct core *core)
@@ -25,7 +26,11 @@ void view_changed(struct core *core)
 		orders_keeper_changed(core);
 		levels_start(core);
 	}
-	range_view_changed(core);
+	if (range_view_changed(core)) {
+		forward_range_changed(core);
+		if (!MUTANT(range_adopts_none))
+			pod_steps_adopt_left(core);
+	}
 	levels_view_changed(core);
 	greet_view_changed(core);
 	gossip_view_changed(core);

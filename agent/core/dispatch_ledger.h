@@ -5,3 +5,4 @@
 struct core;
 
 void view_changed(struct core *core);
+void hooks_install(struct core *core);

@@ -36,6 +36,8 @@ static void dispatch_message(struct core *core, struct link *link, const struct 
 		break;
 	case MESSAGE_PING:
 		gossip_ping(core, link, &message->ping);
+		feeds_ping(core, link, &message->ping);
+		witness_ping(core, link, &message->ping);
 		clock_ping(core, link, &message->ping);
 		repair_ping(core, link, &message->ping);
 		sheets_repair_ping(core, link, &message->ping);
@@ -84,6 +86,25 @@ static void dispatch_message(struct core *core, struct link *link, const struct 
 	}
 }
 
+static void hello_received(struct core *core, struct link *link, const struct hello *hello)
+{
+	if (!greet_check(core, link, hello))
+		return;
+	trust_greeted(core, link, hello);
+	take_greeted(core, hello);
+	/* After a power cut most members get BYE(FULL) here, and send no PING. */
+	witness_ping(core, link, &(struct ping){ .ledger_version = hello->ledger_version });
+	/* Both sides judge: a reset may overtake the BYE with the reason. */
+	if (!levels_admit(core, link, core->view.config.feature_level) ||
+	    !levels_admit(core, link, hello->ledger_level))
+		return;
+	if (!greet_accept(core, link, hello))
+		return;
+	feeds_link_up(core, link);
+	gossip_link_up(core, link);
+	orders_link_up(core, link);
+}
+
 static void message_received(struct core *core, struct link *link, const struct message *message)
 {
 	link->heard = core->out.now;
@@ -91,7 +112,7 @@ static void message_received(struct core *core, struct link *link, const struct 
 	if (link->state == LINK_DRAIN)
 		return;
 	if (message->type == MESSAGE_HELLO)
-		greet_hello(core, link, &message->hello);
+		hello_received(core, link, &message->hello);
 	else if (message->type == MESSAGE_BYE)
 		greet_bye(core, link, &message->bye);
 	else if (link->state != LINK_UP)
@@ -129,6 +150,6 @@ void link_events_fold(struct core *core, const struct event *event)
 	} else if (event->type == EVENT_LINK_SECURED && link->state == LINK_HANDSHAKE) {
 		link->heard = core->out.now;
 		if (keys_admit(core, link, event->link.key_id))
-			greet_secured(core, link);
+			greet_secured(core, link, &core->trust.term_pk, core->session.epoch);
 	}
 }

@@ -3,7 +3,7 @@
 #pragma once
 
 #include "core/api/record.h"
-#include "core/pod/capabilities.h"
+#include "core/ipam/capabilities.h"
 #include "wire/k8s/objects.h"
 
 #include "check.h"

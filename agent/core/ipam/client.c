@@ -2,7 +2,6 @@
 #include "core/ipam/client.h"
 
 #include "base/fsm.h"
-#include "core/ipam/static_ip.h"
 #include "core/ledger/allocate.h"
 #include "core/node/machine_id.h"
 #include "core/node/node.h"
@@ -228,7 +227,7 @@ static void begin_due(struct core *core)
 	struct command command = { 0 };
 	struct own_block *back;
 	uint32_t block = 0;
-	bool exact = exact_wanted_block(core, &block);
+	bool exact = core->ipam_hooks->wanted_block(core->top, &block);
 	uint32_t count = hunger(core, exact);
 
 	if (core->session.leave_wanted && core->pods.n)
@@ -285,9 +284,9 @@ static void send_command(struct core *core)
 
 	orders->asked = orders->has_redirect ? orders->redirect : *ledger_keeper(&core->view);
 	why = reach_keeper(core, &orders->asked, orders->command.op, &link);
-	if (moved_holds(core))
+	if (core->ipam_hooks->leader_may_be_copy(core->top))
 		why = "the keeper on this node checks that it is no copy";
-	if (keeper_is_active(core->keeper) && !witness_heard(core))
+	if (core->ipam_hooks->leader_catches_up(core->top))
 		text_line(core->session.why,
 			  "the keeper waits up to 30 s for the other nodes to show their ledger");
 	orders->send_at =
@@ -302,12 +301,7 @@ static void send_command(struct core *core)
 		command.observed = (struct observed){ .endpoint = core_listen(core),
 						      .feature_level = core->settings.feature_level,
 						      .members = (uint32_t)core->members.n };
-		if (command.op == COMMAND_ATTACH) {
-			reviews_stamp_own(core, &command);
-			inquiries_stamp_own(core, &command);
-		}
-		if (shared_defers(core, &command) ||
-		    !keeper_submit(core->keeper, 0, &command, &core->out))
+		if (!core->ipam_hooks->submit(core->top, &command))
 			text_line(core->session.why, "%s", "the keeper on this node is busy");
 		return;
 	}
@@ -318,7 +312,7 @@ static void send_command(struct core *core)
 	if (orders->command.op == COMMAND_ATTACH && link->key_id == KEY_ID_NONE)
 		message->command.attach.proof = (struct machine_proof){ 0 };
 	if (orders->command.op == COMMAND_ATTACH &&
-	    !reviews_own_token(core, &link->uid, &message->command.attach.token)) {
+	    !core->ipam_hooks->own_token(core->top, &link->uid, &message->command.attach.token)) {
 		text_line(core->session.why, "waiting for weft-kube to read this pod's token");
 		return;
 	}
@@ -430,4 +424,14 @@ void orders_reply(struct core *core, const struct uid *from, const struct reply 
 	case OUTCOME_COUNT:
 		break;
 	}
+}
+
+const struct uid *orders_leader_to_reach(const struct core *core)
+{
+	const struct orders *orders = &core->orders;
+
+	if (orders->state != ORDERS_OUT &&
+	    !(core->session.leave_wanted && core->session.state == SESSION_ATTACHED))
+		return NULL;
+	return orders->has_redirect ? &orders->redirect : ledger_keeper(&core->view);
 }

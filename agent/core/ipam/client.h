@@ -51,3 +51,5 @@ void orders_reply(struct core *core, const struct uid *from, const struct reply 
 /* A link that was dialled for a command carries it at once: the keeper reclaims idle places. */
 void orders_link_up(struct core *core, const struct link *link);
 void orders_keeper_changed(struct core *core);
+/* NULL while no command waits for a leader. */
+const struct uid *orders_leader_to_reach(const struct core *core);

@@ -21,8 +21,7 @@ static void clock_jumped(struct core *core, int64_t offset_ms)
 		link_bye(&core->links, core->links.items[i], BYE_SUPERSEDED, "the clock jumped",
 			 &core->out);
 	dial_at_once(core);
-	if (keeper_is_active(core->keeper) || !witness_heard(core))
-		witness_ask(core);
+	core->ipam_hooks->clock_jumped(core->top);
 }
 
 void clock_read(struct core *core, int64_t offset_ms)

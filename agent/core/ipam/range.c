@@ -4,7 +4,6 @@
 #include "base/text.h"
 #include "core/node/node.h"
 #include "core/node/reply.h"
-#include "core/pod/lifecycle.h"
 
 static const char *range_text(struct core *core, struct prefix range)
 {
@@ -41,23 +40,21 @@ const char *range_start(struct core *core)
 	return NULL;
 }
 
-void range_view_changed(struct core *core)
+bool range_view_changed(struct core *core)
 {
 	struct prefix range = core->view.config.range;
 
 	if (range.len == core->settings.range.len)
-		return;
+		return false;
 	/* The view is old, or its store went back. Pods beyond its end must count as lost. */
 	if (range.len > core->settings.range.len &&
 	    !GUARD(range_stays, core->durable.node.confirmed_in == 0))
-		return;
+		return false;
 	out_trace(&core->out, TRACE_INFO, "ipalloc: the ledger has the range %s -> it replaces %s",
 		  range_text(core, range), range_text(core, core->settings.range));
 	core->settings.range = range;
 	blocks_set_range(&core->blocks, range);
-	forward_range_changed(core);
-	if (!MUTANT(range_adopts_none))
-		pod_steps_adopt_left(core);
+	return true;
 }
 
 /* Each node drops the links and tunnel packets of an address in the range. */

@@ -11,7 +11,8 @@ struct core;
 
 /* NULL, or why this agent cannot run on its disk. */
 const char *range_start(struct core *core);
-void range_view_changed(struct core *core);
+/* True: the range is another one now. */
+bool range_view_changed(struct core *core);
 /* `weftctl range`; leader/commands.c brings the keeper's reply to the client. */
 void range_request(struct core *core, uint32_t client, struct prefix range);
 void range_client_gone(struct core *core, uint32_t client);

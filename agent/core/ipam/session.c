@@ -32,7 +32,7 @@ const struct peer_row *session_my_row(const struct core *core)
 /* Our blocks show in the kernel's routes, and the node address in our own member record. */
 static void blocks_changed(struct core *core)
 {
-	forward_blocks_changed(core);
+	core->ipam_hooks->blocks_changed(core->top);
 	gossip_self_changed(core);
 }
 
@@ -193,15 +193,13 @@ static bool drop_unowned_blocks(struct core *core)
  * then by index. */
 static bool adopt_blocks(struct core *core)
 {
-	const struct ways *ways = &core->forwarding.ways;
 	bool lost = drop_unowned_blocks(core);
 	size_t before = core->blocks.n;
 
 	for (size_t i = 0; i < core->durable.node.n_blocks; i++)
 		if (owns_block(core, core->durable.node.blocks[i]))
 			adopt_block(core, core->durable.node.blocks[i]);
-	for (uint32_t i = ways_first_of(ways, &ways->self); i != WAYS_NO_BLOCK;
-	     i = ways->blocks[i].next)
+	for (uint32_t i = UINT32_MAX; core->ipam_hooks->next_own_block(core->top, &i);)
 		if (owns_block(core, i))
 			adopt_block(core, i);
 	for (size_t i = 0; i < core->blocks.n; i++)
@@ -231,7 +229,7 @@ static void judge_old_blocks(struct core *core)
 {
 	const struct record_node *node = &core->durable.node;
 
-	forward_node_changed(core);
+	core->ipam_hooks->ownership_changed(core->top);
 	/* An old node.log may name none of the blocks that we have. */
 	if (!GUARD(displaced_by_another, !core_own_row(core)))
 		return;
@@ -520,11 +518,12 @@ void session_not_durable(struct core *core)
 
 static bool may_leave(const struct core *core, char text[static TEXT_LEN_MAX + 1])
 {
+	size_t n_adds = core->ipam_hooks->waiting_adds(core->top);
+
 	text[0] = '\0';
-	if (core->pod_requests.n_hungry)
+	if (n_adds)
 		text_line(text, "%zu pod%s being attached here: try again when this is done",
-			  core->pod_requests.n_hungry,
-			  core->pod_requests.n_hungry == 1 ? " is" : "s are");
+			  n_adds, n_adds == 1 ? " is" : "s are");
 	else if (core->pods.n)
 		text_line(text,
 			  "%zu pod%s still attached here: detach them first (weftctl pods lists "
@@ -587,4 +586,39 @@ struct instant session_deadline(const struct core *core)
 	struct instant at = next_command_at(core);
 
 	return core->session.leave_client ? instant_min(at, core->session.leave_until) : at;
+}
+
+bool core_kept_block(const struct core *core, uint32_t index)
+{
+	const struct peer_row *row = ledger_peer(&core->view, core->settings.name);
+	const struct block_row *block;
+
+	if (!row || index >= core->view.n_blocks)
+		return false;
+	block = &core->view.blocks[index];
+	if (block->state != BLOCK_OWNED || !uid_eq(&block->owner, &row->uid))
+		return false;
+	/* The owner alone says too little: a copy has our uid. */
+	return block->changed <= core->durable.node.confirmed_in ||
+	       (uid_eq(&row->uid, &core->settings.uid) &&
+		boot_eq(&row->boot, &core->settings.boot));
+}
+
+bool core_lost_block(const struct core *core, uint32_t index)
+{
+	uint64_t confirmed_in = core->durable.node.confirmed_in;
+
+	return confirmed_in > 0 && core->view.version >= confirmed_in &&
+	       !core_kept_block(core, index);
+}
+
+bool core_may_own(const struct core *core, uint32_t ip)
+{
+	uint32_t index = (ip - core->settings.range.ip) / BLOCK_SIZE;
+
+	if (!prefix_has(core->settings.range, ip))
+		return true;
+	if (core->session.state == SESSION_ATTACHED || core->session.displaced)
+		return blocks_find(&core->blocks, index) != NULL;
+	return !core_lost_block(core, index);
 }

@@ -48,6 +48,28 @@ struct session {
 
 struct core;
 
+/* What this folder tells the subsystems above it, or asks of them. See core/hooks.c. */
+struct ipam_hooks {
+	void (*blocks_changed)(struct core *top);
+	/* core_may_own() may give another answer now. */
+	void (*ownership_changed)(struct core *top);
+	/* Steps through our blocks in the ledger by the routes' index. Begin with UINT32_MAX. */
+	bool (*next_own_block)(const struct core *top, uint32_t *block);
+	size_t (*waiting_adds)(const struct core *top);
+	/* A waiting ADD names an address in this free block. */
+	bool (*wanted_block)(const struct core *top, uint32_t *ret);
+	/* Fills the record that network policy keeps in pods.log. Returns 1, or 0 for none. */
+	size_t (*policy_mark)(const struct core *top, struct record *ret);
+
+	/* The leader may run on this node. submit() is false while it is busy. */
+	bool (*submit)(struct core *top, struct command *command);
+	bool (*leader_may_be_copy)(const struct core *top);
+	bool (*leader_catches_up)(const struct core *top);
+	void (*clock_jumped)(struct core *top);
+	/* In Kubernetes an ATTACH carries the token of our pod. False: it has not come yet. */
+	bool (*own_token)(struct core *top, const struct uid *to, struct bytes *ret);
+};
+
 /* Decide from the records that were read back whether the last session continues. */
 void session_start(struct core *core);
 void session_run(struct core *core); /* what is due: attach, ask for blocks, give back */
@@ -67,3 +89,9 @@ const struct peer_row *session_my_row(const struct core *core);
 bool session_is_shown(const struct core *core);
 /* Fills in `holds`. */
 void session_prepare_attach(struct core *core, struct attach *attach);
+/* Without a session: the view shows that no other machine has got this block since we had it. */
+bool core_kept_block(const struct core *core, uint32_t index);
+/* It does not, and is not older than our blocks: a liar can show any old version. */
+bool core_lost_block(const struct core *core, uint32_t index);
+/* False: the block of this address is lost, and a pod there is isolated (protocol.md 3.5). */
+bool core_may_own(const struct core *core, uint32_t ip);

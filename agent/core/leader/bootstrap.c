@@ -21,11 +21,11 @@ static void platform_waiting_for(const struct core *core, char text[static TEXT_
 						: "waiting for weft-kube to read the Secret weft");
 	else if (!platform->whole.number)
 		text_line(text, "waiting for the API server's list of nodes");
-	else if (core->shared.head.term)
+	else if (core->platform.head.term)
 		text_line(text,
 			  "%s keeps the ledger: waiting to reach it or another node of the "
 			  "cluster, or for the next keeper",
-			  core->shared.head.node);
+			  core->platform.head.node);
 	else if (core->lease.held)
 		text_line(text, "asking the other nodes whether a Weft cluster exists; waiting "
 				"up to 30 s for those that do not answer");
@@ -78,7 +78,7 @@ void founding_waiting_for(const struct core *core, char text[static TEXT_LEN_MAX
 	text[0] = '\0';
 	if (core_in_cluster(core))
 		return;
-	if (core_is_offered_cluster(core) && core->shared.head.term) {
+	if (core_is_offered_cluster(core) && core->platform.head.term) {
 		text_line(text, "a cluster exists already: waiting for the ledger that the "
 				"ConfigMap weft-ledger names");
 		return;

@@ -30,7 +30,7 @@ static void move_shared(struct core *core, enum shared_state next)
 /* Kubernetes nodes may have joined a cluster whose ledger is a file. */
 static bool is_in_use(const struct core *core)
 {
-	return core->shared.offered && core->platform.whole.number &&
+	return core->platform.has_store && core->platform.whole.number &&
 	       (core->view.version == 0 || core->view.config.shared || trust_obeys_store(core));
 }
 
@@ -41,15 +41,15 @@ static void learn_head(struct core *core, const struct ledger_head *head)
 	struct shared *shared = &core->shared;
 	bool was_another = platform_is_another(core);
 
-	if (!sign_pk_eq(&shared->head.term_pk, &head->term_pk)) {
+	if (!sign_pk_eq(&core->platform.head.term_pk, &head->term_pk)) {
 		shared->head_since = core->out.now;
 		shared->unfit[0] = '\0';
 		core->dial.changed = true;
 	}
 	if (!shared_is_behind(core))
 		shared->behind_since = core->out.now;
-	shared->head = *head;
-	shared->head_read = true;
+	core->platform.head = *head;
+	core->platform.head_read = true;
 	if (!MUTANT(store_names_nobody))
 		core->trust.store_pk = head->term_pk;
 	if (platform_is_another(core) && !was_another)
@@ -84,10 +84,11 @@ static int64_t head_pause_ms(const struct core *core)
 	int64_t factor = 1 + (int64_t)platform_nodes(core) / SHARED_HEAD_NODES;
 	uint64_t claim = highest_claim(core);
 
-	if (claim > shared->head.term && claim != shared->claimed)
+	if (claim > core->platform.head.term && claim != shared->claimed)
 		return SHARED_RETRY_MS;
-	if (claim > shared->head.term || core->view.version == 0 || platform_is_another(core) ||
-	    (strcmp(shared->head.node, core->lease.holder) != 0 &&
+	if (claim > core->platform.head.term || core->view.version == 0 ||
+	    platform_is_another(core) ||
+	    (strcmp(core->platform.head.node, core->lease.holder) != 0 &&
 	     instant_after(core->lease.answered_at, shared->answered_at)))
 		return retry_ms(shared) * factor;
 	return SHARED_HEAD_MS * factor;
@@ -247,7 +248,7 @@ static bool start_keeping(struct core *core)
 	}
 	/* A new term costs each node a full copy. */
 	if (keeper_is_active(core->keeper) &&
-	    GUARD(resume_unchanged, head_describes(&core->shared.head, &core->view)))
+	    GUARD(resume_unchanged, head_describes(&core->platform.head, &core->view)))
 		out_event(&core->out, TRACE_INFO,
 			  "the API server has the newest ledger -> accepting commands again");
 	else
@@ -394,7 +395,7 @@ void shared_run(struct core *core)
 		return;
 	}
 	shared_answered(core, NULL);
-	if (shared->head_read)
+	if (core->platform.head_read)
 		lease_run(core);
 	follow_lease(core);
 	if (shared->state == SHARED_ASKING && start_keeping(core)) {
@@ -426,7 +427,7 @@ struct instant shared_deadline(const struct core *core)
 	if (!is_in_use(core))
 		return instant_never();
 	return instant_min(shared->call.id ? shared->call.until : next_read_at(core),
-			   shared->head_read ? lease_deadline(core) : instant_never());
+			   core->platform.head_read ? lease_deadline(core) : instant_never());
 }
 
 const char *shared_warning(struct core *core)
@@ -447,7 +448,7 @@ const char *shared_warning(struct core *core)
 				"the ledger's store fails, so new blocks may wait; owned blocks "
 				"keep serving: %s",
 				trouble);
-	if (shared->head_read && shared->head.term == 0 && core->view.version == 0 &&
+	if (core->platform.head_read && core->platform.head.term == 0 && core->view.version == 0 &&
 	    core_in_cluster(core))
 		return "the ConfigMap weft-ledger is gone, and no linked node has the "
 		       "ledger: start the node that kept it last, or restore the "

@@ -37,16 +37,13 @@ enum shared_state {
 };
 
 struct shared {
-	bool offered; /* by weft-kube */
 	enum shared_state state;
 	struct instant since; /* of the state */
 	struct open_call call;
 	struct instant answered_at;
-	uint32_t n_tries;    /* calls since the last progress */
-	uint32_t n_failures; /* of this holder, while its Lease works */
-	bool head_read;
-	struct ledger_head head;      /* term 0: there is no object */
-	struct instant head_since;    /* it has named this key; 0: there never was one */
+	uint32_t n_tries;             /* calls since the last progress */
+	uint32_t n_failures;          /* of this holder, while its Lease works */
+	struct instant head_since;    /* the head has named its key; 0: there never was one */
 	struct instant behind_since;  /* shared_is_behind() */
 	struct instant grants_at;     /* no new block before */
 	uint64_t claimed;             /* the neighbours' highest term, at the last read */
@@ -89,7 +86,5 @@ bool shared_awaits_stranded(const struct core *core, uint64_t term);
 bool shared_defers(const struct core *core, const struct command *command);
 /* The value that was read has a change which this node's later ledger cannot descend from. */
 bool shared_has_forked(const struct core *core);
-/* A neighbour has a ledger of the term that the shared store names. */
-bool shared_term_is_shown(const struct core *core);
 /* A node rests up to so long between two watches of the Lease. */
 int64_t shared_rest_span_ms(const struct core *core);

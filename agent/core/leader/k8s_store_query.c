@@ -4,7 +4,7 @@
 
 bool shared_may_keep(const struct core *core)
 {
-	return core->shared.head_read && core->platform.whole.has_self && core->underlay.have &&
+	return core->platform.head_read && core->platform.whole.has_self && core->underlay.have &&
 	       core->keys.ids.n > 0 && core->session.state != SESSION_LEFT && !clone_alarm(core) &&
 	       GUARD(keep_own_cluster, !platform_is_another(core));
 }
@@ -23,16 +23,14 @@ bool shared_searches(const struct core *core)
 
 static bool head_has_stood(const struct core *core, int64_t ms)
 {
-	return core->shared.head.term > 0 &&
+	return core->platform.head.term > 0 &&
 	       instant_diff_ms(core->out.now, core->shared.head_since) >= ms;
 }
 
 bool shared_is_behind(const struct core *core)
 {
-	const struct shared *shared = &core->shared;
-
-	return shared->head_read && shared->head.term <= core->trust.term &&
-	       !sign_pk_eq(&shared->head.term_pk, &core->trust.term_pk);
+	return core->platform.head_read && core->platform.head.term <= core->trust.term &&
+	       !sign_pk_eq(&core->platform.head.term_pk, &core->trust.term_pk);
 }
 
 /* A node without a ledger can restore nothing. It only needs a later term than its own. */
@@ -43,7 +41,7 @@ bool shared_is_stranded(const struct core *core)
 	if (!shared_is_behind(core))
 		return false;
 	if (core->view.version == 0)
-		return strcmp(core->shared.head.node, core->lease.holder) == 0 &&
+		return strcmp(core->platform.head.node, core->lease.holder) == 0 &&
 		       head_has_stood(core, TERMS_RIVAL_MS);
 	return links_count(&core->links, LINK_UP, true) +
 			       links_count(&core->links, LINK_UP, false) >
@@ -100,7 +98,7 @@ bool shared_defers(const struct core *core, const struct command *command)
 
 const char *shared_node_to_dial(const struct core *core)
 {
-	const struct ledger_head *head = &core->shared.head;
+	const struct ledger_head *head = &core->platform.head;
 
 	if (head->version <= core->view.version || platform_is_another(core) ||
 	    !head_has_stood(core, core->view.version ? SHARED_GOSSIP_MS : SHARED_RETRY_MS))
@@ -135,15 +133,6 @@ bool shared_has_forked(const struct core *core)
 
 	for (uint32_t i = 0; i < stored->n_blocks; i++)
 		if (i >= core->view.n_blocks || block_has_forked(core, i))
-			return true;
-	return false;
-}
-
-bool shared_term_is_shown(const struct core *core)
-{
-	for (size_t i = 0; i < core->links.n; i++)
-		if (core->links.items[i]->has_version > 0 &&
-		    sign_pk_eq(&core->links.items[i]->feed.shows, &core->trust.store_pk))
 			return true;
 	return false;
 }

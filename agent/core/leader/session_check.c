@@ -191,3 +191,35 @@ void inquiries_stamp_own(const struct core *core, struct command *command)
 	else
 		command->observed.found = FOUND_AWAY;
 }
+
+static bool is_third(const struct core *core, const struct peer_row *row, const struct uid *sought)
+{
+	return row && row->status == PEER_ATTACHED && !uid_eq(&row->uid, sought) &&
+	       !uid_eq(&row->uid, &core->settings.uid);
+}
+
+/* All nodes may have lost their disks: a new uid with a member's name and address counts for it. */
+static const struct peer_row *row_behind(const struct core *core, const struct link *link)
+{
+	const struct peer_row *row = ledger_peer(&core->view, link->name);
+
+	return row && endpoint_eq(&row->endpoint, &link->listens)
+		       ? row
+		       : ledger_member(&core->view, &link->uid);
+}
+
+/* A member counts with any boot: all nodes may have come back with new addresses. */
+bool core_may_be_cut_off(const struct core *core, const struct uid *sought)
+{
+	for (size_t i = 0; i < core->links.n; i++) {
+		const struct link *link = core->links.items[i];
+
+		if (link->state == LINK_UP && is_third(core, row_behind(core, link), sought) &&
+		    instant_diff_ms(core->out.now, link->heard) <= INQUIRY_WITNESS_MS)
+			return false;
+	}
+	for (size_t i = 0; i < core->view.n_peers; i++)
+		if (is_third(core, &core->view.peers[i], sought))
+			return true;
+	return false;
+}

@@ -56,3 +56,5 @@ void inquiries_stamp_own(const struct core *core, struct command *command);
 void inquiries_twin_refused(struct core *core, const struct link *link);
 /* A message came over this greeted link. */
 void inquiries_heard(struct core *core, const struct link *link);
+/* The ledger has a third member, and this node hears none. */
+bool core_may_be_cut_off(const struct core *core, const struct uid *sought);

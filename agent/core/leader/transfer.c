@@ -35,7 +35,7 @@ static void move_to_shared_store(struct core *core, uint32_t client)
 {
 	const struct peer_row *own = ledger_member(&core->view, &core->settings.uid);
 
-	if (!GUARD(share_with_api, core->shared.offered && core->platform.whole.has_self) ||
+	if (!GUARD(share_with_api, core->platform.has_store && core->platform.whole.has_self) ||
 	    core->platform.trouble[0] || platform_is_another(core)) {
 		answer_refuse(core, client, ANSWER_FAILED,
 			      "move the ledger to a Kubernetes node without warnings first",

@@ -6,7 +6,6 @@
 #include "base/xalloc.h"
 #include "core/member/unjoined.h"
 #include "core/node/node.h"
-#include "core/replica/sync.h"
 
 static struct instant later_of(struct instant a, struct instant b)
 {

@@ -33,7 +33,7 @@ bool crowd_awaits_block(struct core *core, const struct peer_row *row)
 {
 	struct instant *until = &core->crowd.block_until;
 
-	if (!is_newcomer(core) || core->blocks.n > 0 || row->last_seq > 0)
+	if (!is_newcomer(core) || row->last_seq > 0)
 		return false;
 	if (until->ms == 0)
 		*until = instant_add_ms(core->out.now, CROWD_BLOCK_WAIT_MS);

@@ -19,7 +19,6 @@
 #include "core/api/out.h"
 #include "core/ledger/ledger.h"
 #include "core/member/anti_entropy.h"
-#include "core/policy/endpoints_sync.h"
 
 enum link_state { LINK_CONNECT, LINK_HANDSHAKE, LINK_HELLO, LINK_UP, LINK_DRAIN, LINK_STATE_COUNT };
 
@@ -67,6 +66,23 @@ struct link_term {
 	struct term_proof proof;
 	struct instant since;
 	bool vouched; /* by the keeper of our term */
+};
+
+/* Anti-entropy for the pods of other nodes (policy/endpoints_sync.c). */
+struct link_sheets {
+	bool compared; /* a PING has come */
+	bool digest_due;
+	struct instant differ_since; /* never: the digests agree */
+
+	bool differs, wants;      /* the next two may have a bit */
+	struct bucket_set differ; /* they become wanted blocks once we have its ledger */
+	struct bitmap wanted;     /* blocks */
+	size_t n_asked;           /* 0: no page is awaited */
+	uint16_t asked[FRAME_SHEETS_MAX];
+	struct instant asked_at, rests_until;
+
+	struct sheets_request *request; /* the neighbour's, unanswered; owned */
+	struct instant served_at;
 };
 
 struct link {
@@ -131,6 +147,7 @@ struct links {
 	size_t n, cap;
 	struct link **items; /* owned; in order of creation */
 	uint32_t next_id;
+	bool called_stolen; /* a peer has said so of our identity, and no PING has come since */
 	uint64_t opened, closed, refused; /* closed: of those that were opened */
 	struct instant closed_at;         /* the last of them */
 	uint64_t faults[LINK_FAULT_COUNT], curve_operations_wasted;

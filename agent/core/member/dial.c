@@ -335,6 +335,16 @@ bool dial_platform_asked(const struct core *core)
 	return none >= n || (ended >= n && instant_reached(core->out.now, platform_patience(core)));
 }
 
+/* A neighbour has a ledger of the term that the API server names. */
+static bool stored_term_is_shown(const struct core *core)
+{
+	for (size_t i = 0; i < core->links.n; i++)
+		if (core->links.items[i]->has_version > 0 &&
+		    sign_pk_eq(&core->links.items[i]->feed.shows, core->dial.needs.store_pk))
+			return true;
+	return false;
+}
+
 /* A few of the platform's nodes, drawn by lot: who has some links, or found the cluster, has better
  * knowledge of where others are. */
 static void dial_platform(struct core *core)
@@ -349,8 +359,8 @@ static void dial_platform(struct core *core)
 		const struct dial_target *target;
 
 		if (in_flight(&core->links) >= DIAL_IN_FLIGHT_MAX ||
-		    (up >= 2 && (!core_is_offered_cluster(core) || shared_term_is_shown(core)) &&
-		     (!shared_searches(core) || up >= PLATFORM_ASK)))
+		    (up >= 2 && (!core_is_offered_cluster(core) || stored_term_is_shown(core)) &&
+		     (!core->dial.needs.searches || up >= PLATFORM_ASK)))
 			return;
 		target = dial_find(&core->dial, &endpoint);
 		if (ip.len && !(target && dial_is_reached(core, target)) && due(core, &endpoint))
@@ -361,13 +371,13 @@ static void dial_platform(struct core *core)
 /* New nodes may know only each other, and a new keeper none of the old ones. */
 static void dial_named_keeper(struct core *core)
 {
-	const char *node = shared_node_to_dial(core);
-	struct ip ip = node && !shared_term_is_shown(core) ? platform_ip_of(core, node)
+	const char *node = core->dial.needs.leader_node;
+	struct ip ip = node && !stored_term_is_shown(core) ? platform_ip_of(core, node)
 							   : (struct ip){ 0 };
 	struct endpoint endpoint = endpoint_at(ip, core->settings.port);
 
 	if (ip.len && in_flight(&core->links) < DIAL_IN_FLIGHT_MAX &&
-	    !links_with(&core->links, &core->shared.head.keeper) && due(core, &endpoint))
+	    !links_with(&core->links, &core->platform.head.keeper) && due(core, &endpoint))
 		dial(core, &endpoint, LINK_WANT_HIGH);
 }
 
@@ -399,12 +409,8 @@ static bool due_for_command(const struct core *core, const struct endpoint *endp
 /* The row has the address of the keeper's last ATTACH; its record has a newer one. */
 static void dial_keeper(struct core *core)
 {
-	const struct orders *orders = &core->orders;
-	const struct uid *uid = orders->has_redirect ? &orders->redirect
-						     : ledger_keeper(&core->view);
-	bool needed = orders->state == ORDERS_OUT ||
-		      (core->session.leave_wanted && core->session.state == SESSION_ATTACHED);
-	const struct peer_row *row = needed ? ledger_peer_by_uid(&core->view, uid) : NULL;
+	const struct uid *uid = core->dial.needs.leader;
+	const struct peer_row *row = uid ? ledger_peer_by_uid(&core->view, uid) : NULL;
 	const struct member *member;
 	struct endpoint control;
 
@@ -428,7 +434,7 @@ static size_t wanted(const struct core *core)
 static bool done_commanding(const struct core *core, const struct link *link)
 {
 	return link->dialled && link->state == LINK_UP && link->want == LINK_WANT_COMMAND &&
-	       core->orders.state == ORDERS_NONE;
+	       !core->dial.needs.has_command;
 }
 
 /* A keeper has places for many short links, none for links that are kept. */
@@ -548,11 +554,12 @@ static struct instant next_due(const struct core *core)
 }
 
 /* Most steps handle a message that changes no input: they read no target and no member. */
-void dial_run(struct core *core)
+void dial_run(struct core *core, const struct dial_needs *needs)
 {
 	struct dial *state = &core->dial;
 	struct dial_inputs inputs;
 
+	state->needs = *needs;
 	free_places(core);
 	dial_keeper(core);
 	inputs = (struct dial_inputs){

@@ -53,7 +53,17 @@ struct dial_inputs {
 	size_t up, lasting, in_flight, members, rows;
 };
 
+/* Whom the other subsystems need to reach. The pointers are valid for one step. */
+struct dial_needs {
+	const struct uid *leader;       /* a command must go to it now; or NULL */
+	bool has_command;               /* connections for commands must stay open */
+	const char *leader_node;        /* gossip does not bring the term of this Node; or NULL */
+	const struct sign_pk *store_pk; /* the term key that the API server names */
+	bool searches; /* this node asks the listed nodes whether they have a ledger */
+};
+
 struct dial {
+	struct dial_needs needs;
 	bool changed;              /* a target or the platform's list, since the last choice */
 	struct dial_inputs inputs; /* of the last choice */
 	struct instant chosen_at;
@@ -118,5 +128,7 @@ void dial_offered(struct core *core, const struct endpoint *endpoint);
 /* The world changed: every back-off begins anew. */
 void dial_at_once(struct core *core);
 /* Start what is due. */
-void dial_run(struct core *core);
+void dial_run(struct core *core, const struct dial_needs *needs);
 struct instant dial_deadline(const struct core *core);
+/* This node is a newcomer, and a neighbour is in a cluster. */
+bool core_is_offered_cluster(const struct core *core);

@@ -301,3 +301,11 @@ void dial_forget(struct core *core)
 			free(target.why);
 	}
 }
+
+bool core_is_offered_cluster(const struct core *core)
+{
+	for (size_t i = 0; i < core->links.n && !core_in_cluster(core); i++)
+		if (!sign_pk_is_zero(&core->links.items[i]->feed.shows))
+			return true;
+	return false;
+}

@@ -3,9 +3,6 @@
 
 #include "core/api/ratelimit.h"
 #include "core/node/node.h"
-#include "core/policy/endpoints.h"
-#include "core/replica/sync.h"
-#include "core/route/wg_peer.h"
 
 const struct peer_row *gossip_row(const struct core *core, const struct uid *uid)
 {
@@ -91,11 +88,7 @@ static uint32_t keep_record(struct core *core, const struct member_update *updat
 {
 	uint32_t slot = members_put(&core->members, update, core->out.now);
 
-	direct_follow_record(core, &update->uid, &update->body);
-	pairs_follow(core, &update->uid, &update->body);
-	paths_resume(core, &update->uid, &update->body);
-	forward_member_changed(core, &update->uid);
-	sheets_member_changed(core, &update->uid);
+	core->member_hooks->record_changed(core->top, &update->uid, &update->body);
 	return slot;
 }
 
@@ -110,19 +103,13 @@ void gossip_own_body(const struct core *core, struct member_body *ret)
 		.nonce = core->settings.nonce,
 		.control = core_listen(core),
 		.vtep_ip = core_address(core),
-		.node_ip = blocks_node_ip(&core->blocks),
 		.mtu = core->underlay.mtu,
-		.card = direct_own_card(core),
 		.feature_level = core->settings.feature_level,
 		.keys = core->keys.ids,
-		.takes = core->take.state != TAKE_NONE,
-		.ipv6 = !prefix48_is_none(core->ipv6.prefix),
 		.facts = core->settings.facts,
 		.answers_probes = core->settings.probe_port != 0,
-		.wg = lanes_own_part(&core->lanes),
-		.n_faults = core->paths.n_told,
-		.faults = core->paths.told,
 	};
+	core->member_hooks->complete_record(core->top, ret);
 }
 
 void gossip_self_changed(struct core *core)
@@ -130,7 +117,7 @@ void gossip_self_changed(struct core *core)
 	core->gossip.say_again = true;
 }
 
-void gossip_say(struct core *core)
+void gossip_say(struct core *core, bool has_block)
 {
 	struct gossip *gossip = &core->gossip;
 	struct member_update update;
@@ -142,7 +129,7 @@ void gossip_say(struct core *core)
 		gossip->say_again = true;
 	}
 	if (!gossip->say_again || !core_own_row(core) ||
-	    crowd_awaits_block(core, core_own_row(core)))
+	    (!has_block && crowd_awaits_block(core, core_own_row(core))))
 		return;
 	gossip->say_again = false;
 	update = (struct member_update){ .uid = core->settings.uid,
@@ -165,7 +152,7 @@ static void send_ping(struct core *core, struct link *link)
 	message->ping = (struct ping){
 		.seq = ++link->ping_seq,
 		.members_digest = core->members.digest,
-		.sheets_digest = sheets_digest(core),
+		.sheets_digest = core->member_hooks->endpoints_digest(core->top),
 		.ledger_version = core->view.version,
 		.ledger_digest = core->view.digest,
 		.want_low = dial_wants_low(core, link),
@@ -181,7 +168,6 @@ static void send_ping(struct core *core, struct link *link)
 void gossip_link_up(struct core *core, struct link *link)
 {
 	link->heard = core->out.now;
-	feeds_link_up(core, link);
 	link_touch(link, core->out.now);
 	send_ping(core, link);
 }
@@ -265,11 +251,10 @@ void gossip_delta(struct core *core, struct link *link, const struct delta *delt
 
 void gossip_ping(struct core *core, struct link *link, const struct ping *ping)
 {
-	core->health.called_stolen = false;
+	core->links.called_stolen = false;
 	link->placed = true;
 	if (ping->want_low && !link->dialled && link->want == LINK_WANT_HIGH)
 		link->want = LINK_WANT_LOW;
-	feeds_ping(core, link, ping);
 }
 
 /* ---- a record ends with its session */
@@ -295,7 +280,7 @@ static void remove_if_ended(struct core *core, struct uid uid)
 	move_mark(&core->gossip.held, core->members.n, slot);
 	for (size_t i = 0; i < core->links.n; i++)
 		move_mark(&core->links.items[i]->dirty, core->members.n, slot);
-	forward_member_changed(core, &uid);
+	core->member_hooks->record_removed(core->top, &uid);
 }
 
 void gossip_view_changed(struct core *core)
@@ -376,11 +361,11 @@ static void flush(struct core *core, struct link *link)
 {
 	link->flush_at = instant_never();
 	link->rests_until = instant_add_ms(core->out.now, LINK_FLUSH_MS + core->crowd.slack_ms);
-	feeds_send(core, link);
+	core->member_hooks->send_ledger(core->top, link);
 	/* The neighbour ignores a record or a sheet whose row it lacks. */
 	if (!feeds_pending(core, link) && !link->feed.paused) {
 		send_dirty(core, link);
-		sheets_send(core, link);
+		core->member_hooks->send_endpoints(core->top, link);
 	}
 	if (has_more(core, link))
 		link->flush_at = core->out.now;
@@ -408,4 +393,11 @@ struct instant gossip_deadline(const struct core *core)
 
 	return instant_min(gossip->release_at,
 			   gossip->outdone ? gossip->outdo_at : instant_never());
+}
+
+bool feeds_pending(const struct core *core, const struct link *link)
+{
+	if (link->feed.offer)
+		return core->view.version > 0;
+	return !link->feed.paused && link->feed.cursor < core->view.version;
 }

@@ -36,6 +36,25 @@ struct gossip_batch {
 
 struct core;
 
+/* What this folder tells the subsystems above it, or asks of them. See core/hooks.c. */
+struct member_hooks {
+	void (*record_changed)(struct core *top, const struct uid *uid,
+			       const struct member_body *body);
+	void (*record_removed)(struct core *top, const struct uid *uid);
+	/* Adds what the other subsystems announce in this node's record. */
+	void (*complete_record)(const struct core *top, struct member_body *body);
+
+	/* A connection sends the ledger first, then member records, then endpoints. */
+	void (*send_ledger)(struct core *top, struct link *link);
+	void (*send_endpoints)(struct core *top, struct link *link);
+	uint64_t (*endpoints_digest)(const struct core *top);
+
+	/* These are the signs that two machines have one uid. */
+	void (*met_own_uid)(struct core *top, const struct link *link, const struct hello *hello);
+	void (*refused_twin)(struct core *top, const struct link *link);
+	void (*refused_as_twin)(struct core *top, const struct link *link);
+};
+
 /* False: the batch is full now. */
 bool gossip_batch_add(const struct core *core, struct gossip_batch *batch, uint32_t slot);
 /* Clears the link's marks of these records. The table must not change in the rest of the step. */
@@ -55,7 +74,7 @@ uint64_t gossip_epoch(const struct core *core, const struct member *member);
 void gossip_own_body(const struct core *core, struct member_body *ret);
 
 void gossip_self_changed(struct core *core); /* what our own record says: said at the step's end */
-void gossip_say(struct core *core);          /* our own record, if it changed */
+void gossip_say(struct core *core, bool has_block); /* our own record, if it changed */
 void gossip_link_up(struct core *core, struct link *link);
 /* bulk: new members are not flooded; repair announces them. */
 void gossip_delta(struct core *core, struct link *link, const struct delta *delta, bool bulk);
@@ -63,3 +82,4 @@ void gossip_ping(struct core *core, struct link *link, const struct ping *ping);
 void gossip_view_changed(struct core *core); /* removes the records of ended sessions */
 void gossip_flush(struct core *core);        /* what is due on writable links */
 struct instant gossip_deadline(const struct core *core);
+bool feeds_pending(const struct core *core, const struct link *link);

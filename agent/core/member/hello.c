@@ -6,20 +6,21 @@
 #include "core/member/unjoined.h"
 #include "core/node/node.h"
 
-void greet_secured(struct core *core, struct link *link)
+void greet_secured(struct core *core, struct link *link, const struct sign_pk *term_pk,
+		   uint64_t epoch)
 {
 	struct message *message = out_alloc(&core->out, sizeof(*message));
 	struct hello *hello = &message->hello;
 
 	message->type = MESSAGE_HELLO;
 	hello->cluster = adopt_is_pending(core) ? core->settings.adopted : core->cluster;
-	hello->term_pk = core->trust.term_pk;
+	hello->term_pk = *term_pk;
 	hello->uid = core->settings.uid;
 	memcpy(hello->name, core->settings.name, sizeof(hello->name));
 	hello->boot = core->settings.boot;
 	hello->incarnation = core->gossip.incarnation;
 	hello->nonce = core->settings.nonce;
-	hello->epoch = core->session.epoch;
+	hello->epoch = epoch;
 	hello->feature_level = core->settings.feature_level;
 	hello->will_found = core->settings.init && !core_in_cluster(core);
 	hello->listen = core_listen(core);
@@ -265,7 +266,7 @@ static bool keep_one(struct core *core, struct link *link)
 	if (are_two_machines(old, link))
 		reason = BYE_TWIN;
 	if (!newcomer_stays(core, old, link)) {
-		inquiries_twin_refused(core, link);
+		core->member_hooks->refused_twin(core->top, link);
 		link_bye(&core->links, link, reason, "there is another link already", &core->out);
 		return false;
 	}
@@ -338,16 +339,16 @@ static bool keep_if_meant(struct core *core, struct link *link)
 	return false;
 }
 
-void greet_hello(struct core *core, struct link *link, const struct hello *hello)
+bool greet_check(struct core *core, struct link *link, const struct hello *hello)
 {
 	const char *why;
 
 	if (link->state != LINK_HELLO || link->greeted) {
 		link_bye(&core->links, link, BYE_PROTOCOL, "an unexpected greeting", &core->out);
-		return;
+		return false;
 	}
 	if (uid_eq(&hello->uid, &core->settings.uid)) {
-		moved_met(core, link, hello);
+		core->member_hooks->met_own_uid(core->top, link, hello);
 		if (hello->nonce != core->settings.nonce)
 			clone_met(core, hello->nonce);
 		else if (link->dialled)
@@ -356,38 +357,34 @@ void greet_hello(struct core *core, struct link *link, const struct hello *hello
 		link_bye(&core->links, link, BYE_SELF,
 			 link->refused ? "the agent dialled itself" : "a copy of this node answers",
 			 &core->out);
-		return;
+		return false;
 	}
 	if (links_shuns(&core->links, &hello->uid, core->out.now)) {
 		link_bye(&core->links, link, BYE_PROTOCOL, "a forgery less than 10 min ago",
 			 &core->out);
-		return;
+		return false;
 	}
 	why = mismatch(core, link, hello);
 	if (why) {
 		refuse(core, link, hello, why);
-		return;
+		return false;
 	}
 	learn(core, link, hello);
-	trust_greeted(core, link, hello);
-	take_greeted(core, hello);
-	/* After a power cut most members get BYE(FULL) here, and send no PING. */
-	witness_ping(core, link, &(struct ping){ .ledger_version = hello->ledger_version });
-	/* Both sides judge: a reset may overtake the BYE with the reason. */
-	if (!levels_admit(core, link, core->view.config.feature_level) ||
-	    !levels_admit(core, link, hello->ledger_level))
-		return;
+	return true;
+}
+
+bool greet_accept(struct core *core, struct link *link, const struct hello *hello)
+{
 	link->greeted = true;
 	dial_greeted(core, link, hello, uuid_is_zero(&hello->cluster) && !yields_to(core, hello));
-	if (keep_if_meant(core, link) && keep_one(core, link)) {
-		link_move(link, LINK_UP, core->out.now);
-		core->links.opened++;
-		(link->want == LINK_WANT_COMMAND ? out_trace : out_event)(
-			&core->out, TRACE_INFO, "link to %s up (%s)", link->name,
-			link->dialled ? "we dialled" : "it dialled");
-		gossip_link_up(core, link);
-		orders_link_up(core, link);
-	}
+	if (!keep_if_meant(core, link) || !keep_one(core, link))
+		return false;
+	link_move(link, LINK_UP, core->out.now);
+	core->links.opened++;
+	(link->want == LINK_WANT_COMMAND ? out_trace : out_event)(
+		&core->out, TRACE_INFO, "link to %s up (%s)", link->name,
+		link->dialled ? "we dialled" : "it dialled");
+	return true;
 }
 
 void greet_bye(struct core *core, struct link *link, const struct bye *bye)
@@ -406,9 +403,9 @@ void greet_bye(struct core *core, struct link *link, const struct bye *bye)
 	out_trace(&core->out, bye->reason < BYE_REASON_COUNT ? level[bye->reason] : TRACE_DEBUG,
 		  "%s closed the link: %s", link_label(link, &core->out),
 		  bye->text[0] ? bye->text : "no reason given");
-	core->health.called_stolen |= strcmp(bye->text, banned) == 0;
+	core->links.called_stolen |= strcmp(bye->text, banned) == 0;
 	if (bye->reason == BYE_TWIN)
-		moved_refused(core, link);
+		core->member_hooks->refused_as_twin(core->top, link);
 	if (bye->reason == BYE_CLUSTER_MISMATCH && link->dialled)
 		dial_mismatched(core, &link->remote, true,
 				out_text(&core->out, "it says of this node: %s", bye->text));

@@ -188,7 +188,7 @@ void platform_told(struct core *core, const struct request *request)
 	platform->unguarded = news->unguarded;
 	take_trouble(core, news->trouble);
 	take_nodes(core, news);
-	core->shared.offered |= news->takes_calls;
+	core->platform.has_store |= news->takes_calls;
 }
 
 int64_t platform_silent_ms(const struct core *core)
@@ -212,7 +212,7 @@ const char *platform_node_ref(const struct core *core)
 
 const struct uuid *platform_cluster(const struct core *core)
 {
-	return core->shared.head.term ? &core->shared.head.cluster : NULL;
+	return core->platform.head.term ? &core->platform.head.cluster : NULL;
 }
 
 bool platform_is_another(const struct core *core)

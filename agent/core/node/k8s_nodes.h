@@ -49,6 +49,10 @@ struct platform {
 	char own_ref[NODE_REF_MAX + 1]; /* this node's; empty: not known */
 	char trouble[TEXT_LEN_MAX + 1]; /* between weft-kube and the API server */
 	bool unguarded;                 /* as in the last news */
+
+	bool has_store; /* weft-kube can reach a ledger in the API server */
+	bool head_read;
+	struct ledger_head head; /* of that ledger; term 0: there is none */
 };
 
 struct core;

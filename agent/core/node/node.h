@@ -17,6 +17,7 @@
 #include "core/ipam/clock_jump.h"
 #include "core/ipam/ipv6.h"
 #include "core/ipam/persist.h"
+#include "core/ipam/pods.h"
 #include "core/ipam/session.h"
 #include "core/leader/catch_up.h"
 #include "core/leader/election.h"
@@ -30,6 +31,7 @@
 #include "core/leader/transfer.h"
 #include "core/ledger/ledger.h"
 #include "core/ledger/writer.h"
+#include "core/member/adopt.h"
 #include "core/member/backpressure.h"
 #include "core/member/conn.h"
 #include "core/member/dial.h"
@@ -42,8 +44,6 @@
 #include "core/node/k8s_nodes.h"
 #include "core/pod/cni.h"
 #include "core/pod/gc.h"
-#include "core/pod/table.h"
-#include "core/replica/adopt.h"
 #include "core/replica/protocol_version.h"
 #include "core/replica/snapshot.h"
 #include "core/replica/sync.h"
@@ -55,6 +55,11 @@
 #include "core/status/health.h"
 
 struct core {
+	struct core *top; /* the first argument of each hook */
+	const struct member_hooks *member_hooks;
+	const struct replica_hooks *replica_hooks;
+	const struct ipam_hooks *ipam_hooks;
+	const struct pod_hooks *pod_hooks;
 	struct out out;
 	bool started, stopping;
 	struct instant started_at;
@@ -132,6 +137,7 @@ struct core {
 	struct forwarding forwarding;
 	struct kernel_report kernel;
 	uint64_t kernel_passes, kernel_repaired[DRIFT_KINDS];
+	uint64_t requests_refused;
 	uint64_t frames_in, feeds_false, feeds_refused, clones_seen;
 	struct {                /* another agent that runs with our identity (duplicate_id.c) */
 		uint64_t nonce; /* the one met last */
@@ -154,8 +160,6 @@ bool clone_alarm(const struct core *core); /* no new address or block until it e
 /* node.c: questions about the whole state that several modules ask */
 void core_trouble_over(struct core *core, enum store_file file);
 bool core_in_cluster(const struct core *core);
-/* This node is a newcomer, and a neighbour is in a cluster. */
-bool core_is_offered_cluster(const struct core *core);
 struct endpoint core_listen(const struct core *core);
 /* This node's address as other nodes see it; or none. */
 struct ip core_address(const struct core *core);
@@ -166,17 +170,7 @@ uint32_t core_lane_mtu(uint32_t underlay_mtu, uint8_t ip_len, enum lane lane);
 uint32_t core_pod_mtu(const struct underlay *underlay);
 /* NULL unless it has our boot: only one of two agents with a uid speaks (protocol.md 2.7). */
 const struct peer_row *core_own_row(const struct core *core);
-/* Without a session: the view shows that no other machine has got this block since we had it. */
-bool core_kept_block(const struct core *core, uint32_t index);
-/* It does not, and is not older than our blocks: a liar can show any old version. */
-bool core_lost_block(const struct core *core, uint32_t index);
 /* Of any row, ATTACHED or not. */
 const char *core_name_of(const struct core *core, const struct uid *uid);
 /* A node address counts only in a block of that node (protocol.md 2.7). */
 bool core_owns_address(const struct core *core, const struct uid *uid, uint32_t ip);
-/* False: the block of this address is lost, and a pod there is isolated (protocol.md 3.5). */
-bool core_may_own(const struct core *core, uint32_t ip);
-/* The view came late, so it may be a backup, and other nodes may be about to show newer ones. */
-bool core_backups_may_follow(const struct core *core);
-/* The ledger has a third member, and this node hears none. */
-bool core_may_be_cut_off(const struct core *core, const struct uid *sought);

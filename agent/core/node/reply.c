@@ -16,22 +16,6 @@ struct answer *answer_new(struct core *core, uint32_t client)
 	return answer;
 }
 
-void answer_pod(struct core *core, const struct pod *pod, uint32_t client)
-{
-	struct answer *ok = answer_new(core, client);
-
-	memcpy(ok->host_if, pod->host_if, sizeof(ok->host_if));
-	ok->ip = pod->ip;
-	ok->ip6 = ip6_of(pod->prefix6, core->settings.range, pod->ip);
-	ok->mtu = pod->mtu;
-	ok->host_mac = pod_host_mac();
-	ok->pod_mac = pod_mac(pod);
-	if (!pod->extras.no_default_route)
-		return;
-	ok->range = ip_prefix_from4(core->settings.range);
-	ok->range6 = ip6_of_blocks(pod->prefix6, core->settings.range, core->settings.range);
-}
-
 void answer_done(struct core *core, uint32_t client)
 {
 	if (client)
@@ -67,7 +51,7 @@ void answer_refuse_as(struct core *core, uint32_t client, const struct answer *w
 	no = answer_new(core, client);
 	*no = *why;
 	no->client = client;
-	core->pods.refused++;
+	core->requests_refused++;
 }
 
 void answer_refuse(struct core *core, uint32_t client, enum answer_code code, const char *details,

@@ -4,11 +4,9 @@
 #include "core/api/action.h"
 
 struct core;
-struct pod;
 
 /* Success; the caller adds what was asked for. */
 struct answer *answer_new(struct core *core, uint32_t client);
-void answer_pod(struct core *core, const struct pod *pod, uint32_t client);
 /* Client 0 means that nobody waits: these then do nothing. */
 void answer_done(struct core *core, uint32_t client);
 void answer_refuse_as(struct core *core, uint32_t client, const struct answer *why);

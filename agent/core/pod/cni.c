@@ -5,14 +5,12 @@
 
 #include "base/text.h"
 #include "base/vec.h"
-#include "core/ipam/static_ip.h"
+#include "core/ipam/capabilities.h"
 #include "core/node/node.h"
 #include "core/node/reply.h"
-#include "core/pod/capabilities.h"
 #include "core/pod/hostport.h"
 #include "core/pod/lifecycle.h"
-#include "core/policy/enforce.h"
-#include "core/policy/labels.h"
+#include "core/pod/static_ip.h"
 
 void pod_requests_done(struct pod_requests *requests)
 {
@@ -266,7 +264,7 @@ bool pod_requests_ready(const struct core *core, struct answer *ret_why)
 		return false;
 	}
 	if ((has_address(core) || awaits_block(core)) && !core->clock.holds)
-		return enforce_admits(core, ret_why);
+		return core->pod_hooks->admits(core->top, ret_why);
 	say_no_address(core, ret_why);
 	return false;
 }
@@ -284,7 +282,7 @@ static void refuse_no_address(struct core *core, const struct request *request)
 	char text[TEXT_LEN_MAX + 1];
 	struct answer why;
 
-	if (has_address(core) && !enforce_admits(core, &why)) {
+	if (has_address(core) && !core->pod_hooks->admits(core->top, &why)) {
 		answer_refuse_as(core, request->client, &why);
 		return;
 	}
@@ -303,8 +301,9 @@ static bool lacks_facts(const struct core *core, const struct request *request, 
 {
 	struct answer why;
 
-	return !enforce_admits(core, &why) ||
-	       (patient && !MUTANT(no_wait_for_labels) && labels_may_come(core, &request->pod));
+	return !core->pod_hooks->admits(core->top, &why) ||
+	       (patient && !MUTANT(no_wait_for_labels) &&
+		core->pod_hooks->labels_may_come(core->top, &request->pod));
 }
 
 static struct instant labels_deadline(const struct hungry *hungry)
@@ -394,7 +393,7 @@ static void add_new(struct core *core, const struct request *request, uint32_t i
 	memcpy(record.ifname, asked->ifname, sizeof(record.ifname));
 	memcpy(record.pod, asked->pod, sizeof(record.pod));
 	memcpy(record.netns, asked->netns, sizeof(record.netns));
-	labels_of_new_pod(core, request, &record);
+	core->pod_hooks->add_labels(core->top, request, &record);
 	pod_steps_record(core, &record, request->client);
 }
 

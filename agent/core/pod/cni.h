@@ -10,7 +10,8 @@
 
 enum {
 	POD_WAIT_MS = 5000,
-	POD_WAITERS_MAX = 8, /* for one pod */
+	LABELS_WAIT_MS = 1000, /* of an ADD, for its pod's announcement */
+	POD_WAITERS_MAX = 8,   /* for one pod */
 };
 
 struct pod_requests {
@@ -28,6 +29,16 @@ struct pod_requests {
 
 struct core;
 struct pod;
+
+/* Network policy takes part in a pod's life through these. See core/hooks.c. */
+struct pod_hooks {
+	bool (*admits)(const struct core *top, struct answer *ret_why);
+	bool (*labels_may_come)(const struct core *top, const struct pod_request *asked);
+	void (*add_labels)(struct core *top, const struct request *request,
+			   struct record_pod *record);
+	void (*added)(struct core *top, struct pod *pod); /* before it gets its veth */
+	void (*removed)(struct core *top, struct pod *pod);
+};
 
 /* Refuses the requests that wait for this pod. */
 void pod_requests_refuse_waiting(struct core *core, const struct pod *pod, const char *why);

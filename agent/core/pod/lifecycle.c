@@ -7,12 +7,11 @@
 #include "base/text.h"
 #include "base/vec.h"
 #include "base/xalloc.h"
+#include "core/ipam/capabilities.h"
 #include "core/node/node.h"
 #include "core/node/reply.h"
-#include "core/pod/capabilities.h"
 #include "core/pod/cni.h"
 #include "core/pod/hostport.h"
-#include "core/policy/enforce.h"
 #include "core/route/desired.h"
 #include "weft/host_end.h"
 
@@ -55,7 +54,7 @@ void pod_steps_wire(struct core *core, struct pod *pod)
 	pod->job = wire->job = core->pods.next_job++;
 	wire->client = pod->client;
 	wire->replace = pod->earlier;
-	enforce_pod(core, pod);
+	core->pod_hooks->added(core->top, pod);
 	forward_pod_wired(core, pod->ip);
 	out_add(&core->out, ACTION_WIRE)->wire = wire;
 }
@@ -85,7 +84,7 @@ static void unwire_stray(struct core *core, const char *host_if)
 static void begin_freeing(struct core *core, struct pod *pod)
 {
 	pod_become(&core->pods, pod, POD_FREEING, core->out.now);
-	enforce_pod_gone(core, pod);
+	core->pod_hooks->removed(core->top, pod);
 	pod->tag = pods_log(core, RECORD_FREE, pod);
 }
 
@@ -487,4 +486,20 @@ void pod_steps_run(struct core *core)
 struct instant pod_steps_deadline(const struct core *core)
 {
 	return core->pods.no_end_until;
+}
+
+void answer_pod(struct core *core, const struct pod *pod, uint32_t client)
+{
+	struct answer *ok = answer_new(core, client);
+
+	memcpy(ok->host_if, pod->host_if, sizeof(ok->host_if));
+	ok->ip = pod->ip;
+	ok->ip6 = ip6_of(pod->prefix6, core->settings.range, pod->ip);
+	ok->mtu = pod->mtu;
+	ok->host_mac = pod_host_mac();
+	ok->pod_mac = pod_mac(pod);
+	if (!pod->extras.no_default_route)
+		return;
+	ok->range = ip_prefix_from4(core->settings.range);
+	ok->range6 = ip6_of_blocks(pod->prefix6, core->settings.range, core->settings.range);
 }

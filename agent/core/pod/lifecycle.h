@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * Moves a pod through its states (table.h has the picture): begins each step, and handles the
+ * Moves a pod through its states (ipam/pods.h has the picture): begins each step, and handles the
  * result from the store or the kernel. cni.c calls it for requests, core.c for results.
  */
-#include "core/pod/table.h"
+#include "core/ipam/pods.h"
 
 struct core;
 
@@ -32,3 +32,4 @@ bool pod_steps_remove_left(struct core *core, const struct request *request);
 
 void pod_steps_run(struct core *core); /* pods whose DEL never came */
 struct instant pod_steps_deadline(const struct core *core);
+void answer_pod(struct core *core, const struct pod *pod, uint32_t client);

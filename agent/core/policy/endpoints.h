@@ -14,6 +14,7 @@
  *   endpoints_receive.c  what neighbours send, and what is due in a step
  */
 #include "core/acl/acl.h"
+#include "core/policy/endpoints_sync.h"
 
 struct core;
 struct link;

@@ -14,22 +14,6 @@
 #include "base/bitmap.h"
 #include "core/api/message.h"
 
-struct link_sheets {
-	bool compared; /* a PING has come */
-	bool digest_due;
-	struct instant differ_since; /* never: the digests agree */
-
-	bool differs, wants;      /* the next two may have a bit */
-	struct bucket_set differ; /* they become wanted blocks once we have its ledger */
-	struct bitmap wanted;     /* blocks */
-	size_t n_asked;           /* 0: no page is awaited */
-	uint16_t asked[FRAME_SHEETS_MAX];
-	struct instant asked_at, rests_until;
-
-	struct sheets_request *request; /* the neighbour's, unanswered; owned */
-	struct instant served_at;
-};
-
 struct core;
 struct link;
 

@@ -10,8 +10,6 @@
 
 #define DEFAULT_NAMESPACE "default"
 
-enum { LABELS_WAIT_MS = 1000 }; /* of an ADD, for its pod's announcement */
-
 struct labelling {
 	uint64_t whole, arriving; /* numbers of weft-kube's lists; 0: none */
 	size_t n_announced, cap_announced;

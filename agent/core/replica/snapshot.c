@@ -14,7 +14,7 @@ static int64_t wait_ms(const struct core *core)
 
 bool core_wants_backup(const struct core *core, struct instant now)
 {
-	bool no_object = core->shared.head_read && core->shared.head.term == 0;
+	bool no_object = core->platform.head_read && core->platform.head.term == 0;
 
 	return !core->backup.done && !core->stopping &&
 	       GUARD(backup_without_object, !core->settings.platform || no_object) &&
@@ -80,12 +80,20 @@ bool backup_read(struct core *core, const struct feed *feed)
 	return result == INTAKE_SHOWN;
 }
 
-void backup_run(struct core *core)
+void backup_run(struct core *core, bool has_session)
 {
 	struct backup *backup = &core->backup;
 
 	if (core->view.version == 0)
 		backup->starved_at = core->out.now;
 	backup->done = backup->done || !core_in_cluster(core) || !keeper_is_silent(core->keeper) ||
-		       session_is_shown(core);
+		       has_session;
+}
+
+bool core_backups_may_follow(const struct core *core)
+{
+	struct instant at = core->backup.starved_at;
+
+	return instant_diff_ms(at, core->started_at) >= BACKUP_BEHIND_MS &&
+	       instant_diff_ms(core->out.now, at) < BACKUP_SPREAD_MS;
 }

@@ -26,4 +26,6 @@ struct core;
 
 /* NULL: the end of the file. True: the view is a newer one now. */
 bool backup_read(struct core *core, const struct feed *feed);
-void backup_run(struct core *core);
+void backup_run(struct core *core, bool has_session);
+/* The view came late, so it may be a backup, and other nodes may be about to show newer ones. */
+bool core_backups_may_follow(const struct core *core);

@@ -28,13 +28,6 @@ void feeds_link_up(struct core *core, struct link *link)
 	restart_intake(core, link);
 }
 
-bool feeds_pending(const struct core *core, const struct link *link)
-{
-	if (link->feed.offer)
-		return core->view.version > 0;
-	return !link->feed.paused && link->feed.cursor < core->view.version;
-}
-
 void feeds_send(struct core *core, struct link *link)
 {
 	struct message *message;
@@ -198,7 +191,6 @@ void feeds_ping(struct core *core, struct link *link, const struct ping *ping)
 {
 	learn_version(core, link, ping->ledger_version);
 	trust_ping(core, link, ping);
-	witness_ping(core, link, ping);
 	if (core->view.version > 0 && ping->ledger_version == core->view.version &&
 	    ping->ledger_digest != core->view.digest && !trust_differs(core, link) &&
 	    GUARD(keeper_yields_at_fork, !ledger_is_keeper(&core->view, &link->uid)) &&
@@ -283,7 +275,7 @@ static void hold_against_own(struct core *core, struct link *link, const struct 
 		shun_forger(core, link);
 		return;
 	}
-	terms_went_back(core, link->name, feed->upto);
+	core->replica_hooks->store_went_back(core->top, link->name, feed->upto);
 	if (feed->upto == view->version)
 		(void)need_copy(core, link);
 	need_rows(core, link);

@@ -22,6 +22,11 @@ struct feeds {
 
 struct core;
 
+struct replica_hooks {
+	/* A peer has a later version of our own term than this leader's store. */
+	void (*store_went_back)(struct core *top, const char *peer, uint64_t version);
+};
+
 /* NULL, or why this config can never be ours. */
 const char *feeds_why_foreign(struct core *core, const struct ledger_config *config);
 void feeds_link_up(struct core *core, struct link *link);
@@ -31,5 +36,4 @@ bool feeds_receive(struct core *core, struct link *link, const struct feed *feed
 void feeds_view_changed(struct core *core);
 void feeds_run(struct core *core); /* asks for what is missing */
 struct instant feeds_deadline(const struct core *core);
-bool feeds_pending(const struct core *core, const struct link *link);
 void feeds_send(struct core *core, struct link *link); /* one frame, if one is pending */

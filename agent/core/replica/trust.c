@@ -70,8 +70,8 @@ bool trust_admits(struct core *core, const struct link *link)
 		return false;
 	if (sign_pk_eq(&trust->store_pk, &link->feed.shows))
 		return true;
-	if (core->shared.offered &&
-	    !GUARD(newcomer_obeys_store, core->shared.head_read && core->shared.head.term == 0))
+	if (core->platform.has_store &&
+	    !GUARD(newcomer_obeys_store, core->platform.head_read && core->platform.head.term == 0))
 		return false;
 	poll = poll_sources(core, &link->feed.shows);
 	/* A node without any source can only wait to be dialled. */

@@ -43,7 +43,7 @@ void trust_shown(struct core *core, struct link *link, const struct sign_pk *ter
 bool trust_admits(struct core *core, const struct link *link);
 
 /* trust_terms.c */
-void trust_start(struct core *core);
+void trust_start(struct core *core, const struct record_node *node);
 void trust_view_changed(struct core *core);
 void trust_ping(struct core *core, struct link *link, const struct ping *ping);
 void trust_run(struct core *core);

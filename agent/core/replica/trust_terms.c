@@ -1,10 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "core/node/node.h"
 
-void trust_start(struct core *core)
+void trust_start(struct core *core, const struct record_node *node)
 {
-	const struct record_node *node = &core->durable.node;
-
 	core->trust.term_pk = node->term_pk;
 	core->trust.term = node->term;
 	core->trust.agreed_at = core->out.now;
@@ -30,7 +28,7 @@ static bool key_fits_term(const struct core *core, const struct ledger_config *c
 	if (sign_pk_eq(&config->term_pk, &core->trust.term_pk))
 		return config->term == core->trust.term;
 	return !sign_pk_eq(&config->term_pk, &core->trust.store_pk) ||
-	       config->term == core->shared.head.term;
+	       config->term == core->platform.head.term;
 }
 
 static void check_voucher(const struct core *core, struct link_term *term)

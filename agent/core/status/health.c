@@ -11,10 +11,10 @@ static const uint8_t sentence_key[] = "weft health said";
 /* A banned agent gets no ledger, so this is only a peer's word. It changes nothing but status. */
 static bool seems_banned(const struct core *core)
 {
-	for (size_t i = 0; i < core->links.n && core->health.called_stolen; i++)
+	for (size_t i = 0; i < core->links.n && core->links.called_stolen; i++)
 		if (core->links.items[i]->state == LINK_UP && core->links.items[i]->placed)
 			return false;
-	return core->health.called_stolen;
+	return core->links.called_stolen;
 }
 
 const char *health_word(const struct core *core)

@@ -16,8 +16,7 @@ enum {
 struct health {
 	struct instant since; /* not well since then, for whatever reason; never: it is well */
 	struct instant look_at;
-	uint64_t said;      /* hash of the last line, as long as it is not well */
-	bool called_stolen; /* by a peer, and no PING has come since */
+	uint64_t said; /* hash of the last line, as long as it is not well */
 };
 
 struct core;

@@ -6,15 +6,49 @@
 #include "base/err.h"
 #include "base/text.h"
 #include "core/api/status.h"
+#include "core/ipam/capabilities.h"
 #include "core/node/node.h"
 #include "core/node/underlay.h"
-#include "core/pod/capabilities.h"
 #include "core/policy/labels.h"
 #include "core/policy/orphans.h"
 #include "core/policy/store.h"
 #include "core/status/dial.h"
 #include "core/status/health.h"
 #include "core/status/wg.h"
+
+static const char *underlay_warn_of_pods(struct core *core)
+{
+	unsigned n = 0;
+
+	for (size_t i = 0; core->last_mtu != 0 && i < core->pods.n; i++)
+		n += core->pods.items[i]->mtu > core->last_mtu;
+	if (n == 0)
+		return NULL;
+	return out_text(&core->out,
+			"%u pod%s here with an MTU above the tunnel's %u: ICMP tells a pod, at the "
+			"price of a large packet now and then; recreate pods that ignore ICMP",
+			n, n == 1 ? "" : "s", core->last_mtu);
+}
+
+static const char *underlay_warn_of_family(struct core *core)
+{
+	const struct member *first = NULL;
+	unsigned n = 0;
+
+	for (size_t i = 0; core->underlay.have && i < core->members.n; i++) {
+		const struct member *member = core->members.slots[core->members.ring[i]];
+
+		if (member->vtep_len > 0 && member->vtep_len != core->underlay_len && n++ == 0)
+			first = member;
+	}
+	if (!first)
+		return NULL;
+	return out_text(&core->out,
+			"%.64s%s an %s underlay and this node has %s, so their pods do not reach "
+			"each other: give all nodes a --node-ip of one family",
+			gossip_row(core, &first->uid)->name, n > 1 ? " and others have" : " has",
+			ip_family_name(first->vtep_len), ip_family_name(core->underlay_len));
+}
 
 enum { WARNINGS_MAX = 51 }; /* more than there are kinds */
 
@@ -258,7 +292,7 @@ static void fill_counters(struct core *core, struct status_report *report)
 		{ "pods_attached", core->pods.added },
 		{ "nft_table_reads", core->kernel.table_reads },
 		{ "pods_detached", core->pods.deleted },
-		{ "requests_refused", core->pods.refused },
+		{ "requests_refused", core->requests_refused },
 		{ "mtu_changes", core->mtu_changes },
 		{ "links_opened", core->links.opened },
 		{ "links_closed", core->links.closed },

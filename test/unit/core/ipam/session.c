@@ -4,7 +4,7 @@
 #include "core/ipam/session.h"
 
 #include "core/api/status.h"
-#include "core/pod/table.h"
+#include "core/ipam/pods.h"
 #include "sessions.h"
 #include "weft/host_end.h"
 

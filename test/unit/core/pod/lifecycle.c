@@ -2,7 +2,7 @@
 /* Many pods at once, seen through the door of a core that is number 5. */
 #include "core/pod/lifecycle.h"
 
-#include "core/pod/table.h"
+#include "core/ipam/pods.h"
 #include "doors.h"
 #include "weft/host_end.h"
 

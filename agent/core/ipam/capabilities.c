@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/pod/capabilities.h"
+#include "core/ipam/capabilities.h"
 
 #include <stdlib.h>
 

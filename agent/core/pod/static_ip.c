@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/ipam/static_ip.h"
+#include "core/pod/static_ip.h"
 
 #include "base/text.h"
 #include "core/node/node.h"

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/replica/adopt.h"
+#include "core/member/adopt.h"
 
 #include "base/text.h"
 #include "core/node/node.h"

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/pod/table.h"
+#include "core/ipam/pods.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -9,8 +9,8 @@
 #include "base/text.h"
 #include "base/vec.h"
 #include "base/xalloc.h"
+#include "core/ipam/capabilities.h"
 #include "core/node/node.h"
-#include "core/pod/capabilities.h"
 #include "core/policy/enforce.h"
 #include "core/policy/labels.h"
 #include "core/policy/store.h"
@@ -419,7 +419,7 @@ static void rewrite_log(struct core *core)
 	records[n].type = RECORD_VIEW;
 	records[n].view_prefix6 = core->ipv6.prefix;
 	records[n++].view_version = core->trust.least_version;
-	n += catalog_log_mark(&core->catalog->log, &records[n]);
+	n += core->ipam_hooks->policy_mark(core->top, &records[n]);
 	n += rewrite_resting(core, records + n);
 	for (size_t i = 0; i < pods->n; i++) {
 		/* A pod's FREE may be on its way to the file that this one replaces: it must not

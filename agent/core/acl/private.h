@@ -259,7 +259,7 @@ const struct held_kind *kind_share(const struct held_kind *kind);
 /* Frees kinds and namespaces, whoever holds them. */
 void kinds_done(struct policies *policies);
 
-/* ---- copy.c. Each result is one allocation that begins with `head` zeroed bytes. */
+/* ---- objects.c. Each result is one allocation that begins with `head` zeroed bytes. */
 
 void *object_copy(const struct object *object, size_t head, struct object *ret, size_t *ret_size);
 void *peers_copy(const struct policy_peer *peers, size_t n, size_t head,

@@ -127,7 +127,7 @@ void survey_pair_answers(struct core *core, struct link *link,
 void survey_pair_run(struct core *core);
 struct instant survey_pair_deadline(const struct surveys *surveys);
 
-/* ---- query_rows.c */
+/* ---- query.c */
 
 /* NULL: there is none. */
 struct survey_kept *survey_store_find(const struct survey_store *store, const struct uid *uid);

@@ -8,7 +8,7 @@
  *   query_relay.c  others' questions: rations, the way back, our own answer
  *   ping.c   `weftctl ping`: both ends measure one path
  *   query_local.c    what this node says; the signed strings
- *   query_rows.c   the report
+ *   query.c   the report
  *
  *   IDLE --> FLOOD --some are silent--> DIRECT --> IDLE
  *              +--all have answered, or only the page asks--^

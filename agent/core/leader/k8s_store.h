@@ -65,7 +65,7 @@ bool shared_reserve_room(struct core *core, const struct command *command);
 /* Why no block can be granted, now or soon, in the step's arena; or NULL. */
 const char *shared_warning(struct core *core);
 
-/* k8s_store_query.c */
+/* k8s_store.c */
 bool shared_may_keep(const struct core *core);
 /* This holder's reads, writes or disk fail, and another node's may work. */
 bool shared_is_failing(const struct core *core);

@@ -10,8 +10,12 @@
  * own observation.
  */
 #include <assert.h>
+#include <stdarg.h>
+#include <stdio.h>
 
+#include "base/text.h"
 #include "core/api/mutants.h"
+#include "core/api/sign.h"
 #include "core/ledger/allocate.h"
 #include "core/ledger/apply_common.h"
 #include "core/ledger/ledger.h"
@@ -455,4 +459,262 @@ bool ledger_apply(struct ledger *ledger, const struct command *command, struct r
 	ledger_rehash(ledger);
 	reply->ledger_version = ledger->version;
 	return changed;
+}
+
+void ledger_say(struct reply *reply, enum outcome outcome, const char *format, ...)
+{
+	va_list args;
+
+	reply->outcome = outcome;
+	va_start(args, format);
+	(void)vsnprintf(reply->text, sizeof(reply->text), format, args);
+	va_end(args);
+}
+
+void ledger_set_block(struct ledger *ledger, uint32_t block, enum block_state state,
+		      const struct uid *owner, enum evidence evidence)
+{
+	struct block_row row = { .state = state, .evidence = evidence, .changed = ledger->version };
+
+	if (owner)
+		row.owner = *owner;
+	else
+		row.weak = ledger->blocks[block].weak;
+	ledger_put_block(ledger, block, &row);
+}
+
+void ledger_reclaim_block(struct ledger *ledger, uint32_t block, enum evidence evidence)
+{
+	struct block_row row = { .owner = ledger->blocks[block].owner,
+				 .state = BLOCK_COOLING,
+				 .weak = true,
+				 .evidence = evidence,
+				 .changed = ledger->version };
+
+	ledger_put_block(ledger, block, &row);
+}
+
+/* The keeper's commands about the range, its limits and the IPv6 prefix (protocol.md 3.4, 3.9). */
+
+_Static_assert(1 << (BLOCK_LEN - RANGE_LEN_MIN) == BLOCKS_MAX, "the largest range");
+
+static bool change_config(struct ledger *ledger, struct ledger_config *config)
+{
+	config->changed = ++ledger->version;
+	ledger_put_config(ledger, config);
+	return true;
+}
+
+static void refuse_range(struct prefix old, struct reply *reply)
+{
+	uint8_t len = old.len;
+
+	while (len > RANGE_LEN_MIN && (old.ip & ~prefix_mask((uint8_t)(len - 1))) == 0)
+		len--;
+	ledger_say(reply, OUTCOME_DENIED,
+		   "the new range must be larger than %s and begin at the same address; "
+		   "the largest possible is %s",
+		   text_prefix(TEXT_BUF(PREFIX), old.ip, old.len),
+		   len < old.len ? text_prefix(TEXT_BUF(PREFIX), old.ip, len)
+				 : "the present one: this range cannot grow");
+}
+
+bool ledger_grow_range(struct ledger *ledger, const struct command *command, struct reply *reply)
+{
+	struct ledger_config config = ledger->config;
+	struct prefix old = config.range, range = command->range;
+
+	if (!GUARD(range_keeper, ledger_is_keeper(ledger, &command->uid)))
+		ledger_say(reply, OUTCOME_DENIED, "only the keeper may change the range");
+	else if (!GUARD(range_start, range.ip == old.ip) ||
+		 !GUARD(range_grows, range.len <= old.len) ||
+		 !GUARD(range_aligned, prefix_has(range, old.ip)))
+		refuse_range(old, reply);
+	else if (!GUARD(range_size, range.len >= RANGE_LEN_MIN))
+		ledger_say(reply, OUTCOME_DENIED, "the largest range is a /%d", RANGE_LEN_MIN);
+	else
+		reply->outcome = OUTCOME_OK;
+	config.range = range;
+	return reply->outcome == OUTCOME_OK && range.len != old.len &&
+	       change_config(ledger, &config);
+}
+
+uint32_t ledger_blocks_ceiling(const struct ledger *ledger)
+{
+	return GUARD(many_blocks_level, ledger->config.feature_level >= LEVEL_MANY_BLOCKS)
+		       ? OWN_BLOCKS_MAX
+		       : OWN_BLOCKS_USUAL;
+}
+
+uint32_t ledger_max_blocks(const struct ledger *ledger)
+{
+	uint32_t limit = ledger->config.max_blocks ? ledger->config.max_blocks : OWN_BLOCKS_USUAL;
+	uint32_t ceiling = ledger_blocks_ceiling(ledger);
+
+	return limit < ceiling ? limit : ceiling;
+}
+
+bool ledger_limit_waits(const struct ledger *ledger)
+{
+	return ledger->config.max_blocks > OWN_BLOCKS_USUAL &&
+	       ledger->config.feature_level < LEVEL_MANY_BLOCKS;
+}
+
+bool ledger_set_limit(struct ledger *ledger, const struct command *command, struct reply *reply)
+{
+	struct ledger_config config = ledger->config;
+
+	if (!GUARD(limit_keeper, ledger_is_keeper(ledger, &command->uid))) {
+		ledger_say(reply, OUTCOME_DENIED, "only the keeper may limit the blocks of a node");
+		return false;
+	}
+	reply->outcome = OUTCOME_OK;
+	config.max_blocks = command->max_blocks;
+	return config.max_blocks != ledger->config.max_blocks && change_config(ledger, &config);
+}
+
+struct prefix48 ledger_prefix6(const struct ledger *ledger)
+{
+	struct prefix48 prefix;
+
+	memcpy(prefix.b, ledger->config.ula48, sizeof(prefix.b));
+	if (!prefix48_is_none(prefix))
+		return prefix;
+	/* RFC 4193 section 3.1: fd and 40 random bits. */
+	prefix.b[0] = 0xfd;
+	memcpy(prefix.b + 1, ledger->config.cluster.b, sizeof(prefix.b) - 1);
+	return prefix;
+}
+
+bool ledger_set_prefix6(struct ledger *ledger, const struct command *command, struct reply *reply)
+{
+	struct ledger_config config = ledger->config;
+
+	if (!GUARD(prefix_keeper, ledger_is_keeper(ledger, &command->uid))) {
+		ledger_say(reply, OUTCOME_DENIED, "only the keeper may change the IPv6 prefix");
+		return false;
+	}
+	reply->outcome = OUTCOME_OK;
+	memcpy(config.ula48, command->prefix6.b, sizeof(config.ula48));
+	return !prefix48_eq(command->prefix6, ledger_prefix6(ledger)) &&
+	       change_config(ledger, &config);
+}
+
+/*
+ * KEEPER, for ledger_apply(): a term ends, or another begins (protocol.md 3.2). Any node can begin
+ * one on its own copy. Whether the members follow it is not the law's question, but
+ * replica/trust.c's.
+ */
+
+static void state_claim(const struct uuid *cluster, uint64_t term, const struct sign_pk *term_pk,
+			struct statement *ret)
+{
+	statement_begin(ret, "weft term 1", cluster);
+	statement_add_u64(ret, term);
+	statement_add_bytes(ret, term_pk->b, sizeof(term_pk->b));
+}
+
+struct signature ledger_sign_claim(const struct uuid *cluster, uint64_t term,
+				   const struct sign_pk *term_pk, const struct sign_key *node_key)
+{
+	struct statement statement;
+
+	state_claim(cluster, term, term_pk, &statement);
+	return sign_statement(node_key, &statement);
+}
+
+bool ledger_verify_claim(const struct ledger_config *config)
+{
+	struct statement statement;
+
+	state_claim(&config->cluster, config->term, &config->term_pk, &statement);
+	return sign_verify(&config->proof.node_pk, &statement, &config->proof.claim);
+}
+
+static void state_mandate(const struct uuid *cluster, const struct sign_pk *heir,
+			  struct statement *ret)
+{
+	statement_begin(ret, "weft heir 1", cluster);
+	statement_add_bytes(ret, heir->b, sizeof(heir->b));
+}
+
+struct signature ledger_sign_mandate(const struct uuid *cluster, const struct sign_pk *heir,
+				     const struct sign_key *term_key)
+{
+	struct statement statement;
+
+	state_mandate(cluster, heir, &statement);
+	return sign_statement(term_key, &statement);
+}
+
+bool ledger_verify_mandate(const struct uuid *cluster, const struct term_proof *proof,
+			   const struct sign_pk *term_pk)
+{
+	struct statement statement;
+
+	state_mandate(cluster, &proof->node_pk, &statement);
+	return sign_verify(term_pk, &statement, &proof->mandate);
+}
+
+bool ledger_term_admits(const struct ledger *ledger, const struct command *command,
+			struct reply *reply)
+{
+	if (command->op == COMMAND_KEEPER && command->term.term > 0)
+		return true;
+	if (GUARD(term_open, !ledger->config.ended))
+		return true;
+	ledger_say(reply, OUTCOME_BUSY, "the ledger must move to its next keeper first");
+	reply->retry_ms = 1000;
+	return false;
+}
+
+static bool end_term(struct ledger *ledger, const struct command *command, struct reply *reply)
+{
+	const struct peer_row *heir = ledger_peer_by_uid(ledger, &command->term.keeper);
+	struct ledger_config config = ledger->config;
+
+	if (!GUARD(end_by_keeper, ledger_is_keeper(ledger, &command->uid))) {
+		ledger_say(reply, OUTCOME_DENIED, "only the keeper may hand the ledger over");
+		return false;
+	}
+	if (!heir || !GUARD(heir_attached, heir->status == PEER_ATTACHED)) {
+		ledger_say(reply, OUTCOME_DENIED, "the next keeper is not in the cluster");
+		return false;
+	}
+	config.keeper = heir->uid;
+	config.proof.mandate = command->term.proof.mandate;
+	config.ended = true;
+	config.shared = command->term.shared;
+	config.changed = ++ledger->version;
+	ledger_put_config(ledger, &config);
+	return true;
+}
+
+static bool begin_term(struct ledger *ledger, const struct command *command, struct reply *reply)
+{
+	const struct term_change *change = &command->term;
+	struct ledger_config config = ledger->config;
+	uint64_t first = ((change->term - 1) << 32) + 1;
+
+	if (!GUARD(term_bounded, change->term <= LEDGER_TERM_MAX) ||
+	    !GUARD(term_later, first > ledger->version)) {
+		ledger_say(reply, OUTCOME_OLD, "term %llu cannot follow ledger version %llu",
+			   (unsigned long long)change->term, (unsigned long long)ledger->version);
+		return false;
+	}
+	config.keeper = command->uid;
+	config.term = change->term;
+	config.term_pk = change->term_pk;
+	config.proof.node_pk = change->proof.node_pk;
+	config.proof.claim = change->proof.claim;
+	config.ended = false;
+	config.changed = ledger->version = first;
+	ledger_put_config(ledger, &config);
+	return true;
+}
+
+bool ledger_change_term(struct ledger *ledger, const struct command *command, struct reply *reply)
+{
+	reply->outcome = OUTCOME_OK;
+	return (command->term.term ? begin_term : end_term)(ledger, command, reply);
 }

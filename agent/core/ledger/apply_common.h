@@ -15,13 +15,13 @@ void ledger_reclaim_block(struct ledger *ledger, uint32_t block, enum evidence e
 /* apply_attach.c */
 bool ledger_attach(struct ledger *ledger, const struct command *command, struct reply *reply);
 
-/* apply_term.c */
+/* apply.c */
 bool ledger_change_term(struct ledger *ledger, const struct command *command, struct reply *reply);
 /* False: the command must wait for the next keeper. It has used no seq. */
 bool ledger_term_admits(const struct ledger *ledger, const struct command *command,
 			struct reply *reply);
 
-/* apply_config.c */
+/* apply.c */
 bool ledger_grow_range(struct ledger *ledger, const struct command *command, struct reply *reply);
 bool ledger_set_limit(struct ledger *ledger, const struct command *command, struct reply *reply);
 bool ledger_set_prefix6(struct ledger *ledger, const struct command *command, struct reply *reply);

@@ -10,7 +10,7 @@
  *   merkle.c    its hash tree and its signature
  *   apply.c   the law: what each command does
  *   apply_attach.c  ... and ATTACH
- *   apply_term.c    ... and KEEPER, with the signatures that tie terms together
+ *   apply.c    ... and KEEPER, with the signatures that tie terms together
  *   allocate.c  which blocks an ACQUIRE gets
  *   delta_send.c    rows in order of change, out of one copy
  *   delta_receive.c  ... and into another

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * Shared by writer.c (the rounds of a term) and writer_term.c (how a term begins and ends).
+ * Shared by writer.c (the rounds of a term) and writer.c (how a term begins and ends).
  *
  *   SILENT --keeper.log is good--> IDLE <--durable, or refused-- STORING
  *     |                              ^ |                            ^

@@ -6,7 +6,7 @@
  * core/acl/acl, and with them the range, the nodes' addresses, and which blocks are known.
  *
  *   endpoint_slice.c          one sheet
- *   endpoints_table.c   stores them
+ *   endpoints.c   stores them
  *   endpoints.c         follows the ledger, and feeds core/acl/acl
  *   endpoints_send.c   passes changes on
  *   endpoints_local.c     this node's pods and sheets

@@ -83,7 +83,7 @@ static inline uint32_t sheets_base(const struct core *core, size_t block)
 	return core->settings.range.ip + (uint32_t)block * BLOCK_SIZE;
 }
 
-/* endpoints_table.c */
+/* endpoints.c */
 /* NULL: no member owns this block. */
 const struct peer_row *sheets_owner(const struct core *core, size_t block);
 /* NULL: there is none. An empty sheet may be a copy that lasts until the caller's closing brace. */

@@ -4,7 +4,7 @@
  * The catalog: all namespaces and policies, and how far they can be trusted (policy.md 4). They
  * come from weft-kube, from `weftctl policy load`, or from policy.log, and lie in core->policies.
  * A list is collected aside and acts only when it is whole: a policy that isolates must not act
- * before the one that allows. core.c calls this module; store_log.c is its half on disk.
+ * before the one that allows. core.c calls this module; store.c is its half on disk.
  */
 #include "core/acl/acl.h"
 #include "core/api/event.h"
@@ -65,7 +65,7 @@ bool catalog_is_usable(const struct core *core);
 /* For so long no news can come from the API server; 0: they can. */
 int64_t catalog_away_ms(const struct core *core);
 
-/* store_log.c */
+/* store.c */
 void catalog_log_saved(struct core *core, const struct record *record);
 /* These objects have changed; the log gets them as they are now. */
 void catalog_log_changes(struct core *core, size_t n, const struct object *objects);

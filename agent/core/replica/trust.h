@@ -5,7 +5,7 @@
  * newcomer asks its own sources, the addresses of --peer and of the platform's nodes: any insider
  * can greet it first with a ledger of its own, but cannot answer at these addresses.
  *
- * trust_terms.c judges a later term. The key changes only with a complete ledger of that term, so
+ * trust.c judges a later term. The key changes only with a complete ledger of that term, so
  * a term that nobody delivers stops nothing.
  */
 #include "core/member/conn.h"
@@ -42,7 +42,7 @@ void trust_shown(struct core *core, struct link *link, const struct sign_pk *ter
 /* A ledger may come over this link. */
 bool trust_admits(struct core *core, const struct link *link);
 
-/* trust_terms.c */
+/* trust.c */
 void trust_start(struct core *core, const struct record_node *node);
 void trust_view_changed(struct core *core);
 void trust_ping(struct core *core, struct link *link, const struct ping *ping);

@@ -8,7 +8,7 @@
  *   TUNNEL --three rounds answered over the link--> DIRECT
  *          <--three rounds answered through the tunnel alone--
  *
- * direct_table.c follows the records and calls no other module; direct.c runs the rounds.
+ * direct.c follows the records and calls no other module; direct.c runs the rounds.
  */
 #include "core/api/event.h"
 
@@ -48,7 +48,7 @@ void direct_underlay_changed(struct core *core);
 void direct_datagram(struct core *core, const struct datagram *datagram);
 void direct_run(struct core *core);
 
-/* direct_table.c */
+/* direct.c */
 /* The MAC for our record; zero: this node wants no direct routes, or can have none. */
 struct mac direct_own_card(const struct core *core);
 /* Before forward_member_changed(). */

@@ -9,7 +9,7 @@
  *   probe_direction.c  both sides of a trial
  *   probe_faults.c  which faults our record names
  *   probe_packet.c    where a peer is probed, and the datagrams
- *   probe_table.c   the table, and what other modules may ask of it
+ *   probe.c   the table, and what other modules may ask of it
  *
  * The state follows from the last rounds, so every move is legal:
  *
@@ -118,7 +118,7 @@ void paths_trial(struct core *core, struct link *link, const struct trial_messag
 bool paths_measure(struct core *core, const struct uid *uid);
 void paths_run(struct core *core);
 
-/* probe_table.c. forward_member_changed() is called when a path's state or MTU changes. */
+/* probe.c. forward_member_changed() is called when a path's state or MTU changes. */
 /* The largest packet that reaches this peer, PATH_MTU_MIN at least. 0: no limit was found. */
 uint16_t paths_mtu(const struct core *core, const struct uid *uid);
 /* NULL: this peer is not probed now. The pointer lasts until the table changes. */

@@ -7,7 +7,7 @@
  *
  *   on M --wants L--> opens L --an answer--> routes by L --an answer that names L--> closes M
  *
- *   wg_table.c  the table of pairs, and what other modules may ask; it calls none of these
+ *   wg.c  the table of pairs, and what other modules may ask; it calls none of these
  *   wg_peer.c  the rule, the peer's keys and the moves of one pair
  *   wg_keys.c   our own keys, their log, their rotation, and the devices
  *   wg.c       the start, the ledger's rows, the probes
@@ -155,7 +155,7 @@ bool lanes_datagram(struct core *core, const struct datagram *datagram);
 void lanes_run(struct core *core);
 struct instant lanes_deadline(const struct lanes *lanes);
 
-/* wg_table.c: questions. None decodes a record; only lanes_self() reads all pairs. */
+/* wg.c: questions. None decodes a record; only lanes_self() reads all pairs. */
 void lanes_facts(const struct core *core, const struct uid *uid, struct lane_facts *ret);
 void lanes_self(const struct core *core, struct lane_self *ret);
 enum lane lanes_lane_to(const struct core *core, const struct uid *uid);

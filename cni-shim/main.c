@@ -26,6 +26,7 @@
 #include "netns.h"
 #include "reply.h"
 #include "talk.h"
+#include "weft/codes.h"
 
 enum {
 	/* For ADD: an upgrade of the agent takes a second or two. A runtime would wait for minutes,
@@ -326,12 +327,12 @@ static int run_status(const struct env *env, struct problem *problem)
 	if (answer->output.len > 0) /* an error in the configuration */
 		return print_answer(answer, env->command, problem);
 	status = answer->status;
-	if (status && strcmp(status->state, "ready") == 0) {
+	if (status && status->state == AGENT_IS_READY) {
 		weft__local__answer__free_unpacked(answer, NULL);
 		return EXIT_SUCCESS;
 	}
 	problem_set(problem, CNI_NOT_READY, "the agent on this node is not ready%s%.50s",
-		    status ? ": " : "", status ? status->state : "");
+		    status ? ": " : "", status ? agent_state_name(status->state) : "");
 	problem_advise(problem, "%.300s", status ? status->detail : answer->error);
 	weft__local__answer__free_unpacked(answer, NULL);
 	return EXIT_FAILURE;

@@ -38,7 +38,7 @@ static void print_lost_pods(const struct call *call, const Weft__Local__Status *
 	for (size_t i = 0; i < status->n_pods; i++) {
 		const Weft__Local__Pod *pod = status->pods[i];
 
-		if (strcmp(pod->state, "foreign block") != 0)
+		if (pod->state != POD_IS_FOREIGN)
 			continue;
 		cJSON_AddItemToArray(lost, pods_json(pod));
 		if (!call->json)
@@ -65,7 +65,7 @@ static enum exit_status await_session(struct call call)
 		now = ask_pods(&call);
 		if (!now)
 			return EXIT_FAILED;
-		if (now->status->epoch > 0 && strcmp(now->status->state, "stopping") != 0) {
+		if (now->status->epoch > 0 && now->status->state != AGENT_IS_STOPPING) {
 			print_lost_pods(&call, now->status);
 			return EXIT_OK;
 		}

@@ -172,7 +172,7 @@ Weft__Local__Answer *client_try_status(const struct call *call, Weft__Local__Sta
 static int peer_order(const void *a, const void *b)
 {
 	const Weft__Local__Peer *const *left = a, *const *right = b;
-	int self = (strcmp((*right)->link, "self") == 0) - (strcmp((*left)->link, "self") == 0);
+	int self = ((*right)->link == PEER_CONN_SELF) - ((*left)->link == PEER_CONN_SELF);
 
 	return self ? self : strverscmp((*left)->name, (*right)->name);
 }

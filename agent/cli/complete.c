@@ -132,7 +132,7 @@ static void offer_names(const struct line *line, bool nodes, bool pods)
 	answer =
 		client_try_status(&(struct call){ .socket = line->socket }, &ask, ASK_MS, &refused);
 	for (size_t i = 0; answer && nodes && i < answer->status->n_peers; i++)
-		if (strcmp(answer->status->peers[i]->state, "left") != 0)
+		if (answer->status->peers[i]->state != LIVENESS_LEFT)
 			offer(line, answer->status->peers[i]->name, NULL);
 	for (size_t i = 0; answer && pods && i < answer->status->n_pods; i++)
 		offer(line, answer->status->pods[i]->pod, NULL);

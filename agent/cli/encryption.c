@@ -6,34 +6,36 @@
 
 #include "base/xalloc.h"
 #include "cli/print.h"
+#include "weft/codes.h"
 
-static uint64_t count_of(const Weft__Local__Encryption *encryption, const char *state)
+/* PAIR_STATES counts all pairs. */
+static uint64_t count_of(const Weft__Local__Encryption *encryption, enum pair_state state)
 {
 	uint64_t n = 0;
 
 	for (size_t i = 0; i < encryption->n_pairs; i++)
-		if (!state || strcmp(encryption->pairs[i]->name, state) == 0)
+		if (state == PAIR_STATES || encryption->pairs[i]->code == state)
 			n += encryption->pairs[i]->value;
 	return n;
 }
 
 static void print_others(const Weft__Local__Encryption *encryption)
 {
-	static const char *const words[][2] = {
-		{ "plain", "in clear, as both nodes allow" },
-		{ "changing", "changing" },
-		{ "fallback", "in CLEAR, because 'prefer' failed" },
-		{ "exposed", "in CLEAR against the rule" },
-		{ "cut", "CUT OFF" },
+	static const char *const words[PAIR_STATES] = {
+		[PAIR_IS_PLAIN] = "in clear, as both nodes allow",
+		[PAIR_IS_CHANGING] = "changing",
+		[PAIR_IS_FALLBACK] = "in CLEAR, because 'prefer' failed",
+		[PAIR_IS_EXPOSED] = "in CLEAR against the rule",
+		[PAIR_IS_CUT] = "CUT OFF",
 	};
 	bool troubled = false;
 
-	for (size_t i = 0; i < sizeof(words) / sizeof(words[0]); i++) {
-		uint64_t n = count_of(encryption, words[i][0]);
+	for (enum pair_state i = PAIR_IS_PLAIN; i < PAIR_STATES; i++) {
+		uint64_t n = words[i] ? count_of(encryption, i) : 0;
 
 		if (n)
-			show_paragraph("", "%ju %s", (uintmax_t)n, words[i][1]);
-		troubled = troubled || (n && i > 0);
+			show_paragraph("", "%ju %s", (uintmax_t)n, words[i]);
+		troubled = troubled || (n && i != PAIR_IS_PLAIN);
 	}
 	if (troubled)
 		show_paragraph("", "'weftctl peers' names these nodes");
@@ -41,14 +43,15 @@ static void print_others(const Weft__Local__Encryption *encryption)
 
 bool encryption_is_on(const Weft__Local__Encryption *encryption)
 {
-	return encryption && (strcmp(encryption->rule, "off") != 0 ||
-			      count_of(encryption, "plain") != count_of(encryption, NULL));
+	return encryption &&
+	       (encryption->rule != ENCRYPT_OFF ||
+		count_of(encryption, PAIR_IS_PLAIN) != count_of(encryption, PAIR_STATES));
 }
 
 void encryption_print(const Weft__Local__Encryption *encryption)
 {
 	_cleanup_(freep) char *rules = NULL;
-	uint64_t all = encryption ? count_of(encryption, NULL) : 0;
+	uint64_t all = encryption ? count_of(encryption, PAIR_STATES) : 0;
 
 	if (!encryption_is_on(encryption))
 		return;
@@ -58,11 +61,11 @@ void encryption_print(const Weft__Local__Encryption *encryption)
 					      (uintmax_t)encryption->encrypted_by[i]->value,
 					      encryption->encrypted_by[i]->name);
 	show_paragraph("encrypted", "%ju of %ju %s with this node%s%s",
-		       (uintmax_t)count_of(encryption, "encrypted"), (uintmax_t)all,
+		       (uintmax_t)count_of(encryption, PAIR_IS_ENCRYPTED), (uintmax_t)all,
 		       all == 1 ? "pair" : "pairs", rules ? ": " : "", rules ? rules : "");
 	print_others(encryption);
 	show_paragraph("", "--encrypt=%s here; packets to nodes' own addresses stay in clear",
-		       encryption->rule);
+		       encrypt_rule_name(encryption->rule));
 	if (*encryption->key)
 		show_paragraph("WireGuard", "UDP %u, key %s", encryption->port, encryption->key);
 	if (encryption->rotates)
@@ -85,11 +88,11 @@ void encryption_add_json(cJSON *json, const Weft__Local__Encryption *encryption)
 	if (!encryption)
 		return;
 	object = cJSON_AddObjectToObject(json, "encryption");
-	json_text(object, "rule", encryption->rule);
+	json_text(object, "rule", encrypt_rule_name(encryption->rule));
 	add_counters(object, "pairs", encryption->pairs, encryption->n_pairs);
 	add_counters(object, "encrypted_by", encryption->encrypted_by, encryption->n_encrypted_by);
 	json_u64(object, "port", encryption->port);
 	json_text(object, "key", encryption->key);
 	cJSON_AddBoolToObject(object, "rotates", encryption->rotates);
-	json_text(object, "trouble", encryption->trouble);
+	json_text(object, "trouble", wg_trouble_name(encryption->trouble));
 }

@@ -93,14 +93,14 @@ static void print_event(const struct lines *lines, const struct line *line, int 
 	strftime(clock, sizeof(clock), "%H:%M:%S", &local);
 	if (width && len > NODE_COLUMNS_MAX)
 		snprintf(head, sizeof(head), "%s %.11s..%.11s %-4.4s ", clock, line->node,
-			 line->node + len - 11, event->level);
+			 line->node + len - 11, event_level_name(event->level));
 	else
 		snprintf(head, sizeof(head), "%s %-*.*s%-4.4s ", clock, width, width, line->node,
-			 event->level);
+			 event_level_name(event->level));
 	if (event->count > 1)
 		snprintf(times, sizeof(times), " (%u times)", event->count);
-	if (strcmp(event->level, "info") != 0)
-		show_tone(strcmp(event->level, "err") == 0 ? SHOW_BAD : SHOW_WARN);
+	if (event->level != SEVERITY_INFO)
+		show_tone(event->level == SEVERITY_ERR ? SHOW_BAD : SHOW_WARN);
 	show_wrapped(head, "", "%s%s", event->text, times);
 	show_tone(SHOW_PLAIN);
 }
@@ -141,7 +141,7 @@ static void print_json(const struct lines *lines, const Weft__Local__Survey *sur
 
 		json_u64(item, "time_ms", time_ms > 0 ? (uint64_t)time_ms : 0);
 		json_text(item, "node", line->node);
-		json_text(item, "level", line->event->level);
+		json_text(item, "level", event_level_name(line->event->level));
 		json_text(item, "text", line->event->text);
 		json_u64(item, "count", line->event->count);
 		cJSON_AddItemToArray(events, item);

@@ -35,16 +35,16 @@ static const Weft__Local__Fault *verdict_of(const Weft__Local__Status *status)
 	return status->n_faults ? status->faults[0] : NULL;
 }
 
-enum health faults_health(const Weft__Local__Status *status)
+enum health_state faults_health(const Weft__Local__Status *status)
 {
-	if (strcmp(status->state, "ready") != 0 || status->n_faults)
+	if (status->state != AGENT_IS_READY || status->n_faults)
 		return HEALTH_BROKEN;
-	return strcmp(status->health, "unsure") == 0 ? HEALTH_UNSURE : HEALTH_WELL;
+	return status->health == HEALTH_UNSURE ? HEALTH_UNSURE : HEALTH_WELL;
 }
 
 static void print_verdict(const Weft__Local__Status *status, const Weft__Local__Fault *verdict)
 {
-	enum health health = faults_health(status);
+	enum health_state health = faults_health(status);
 	char text[SENTENCE_SIZE];
 
 	if (health == HEALTH_BROKEN)
@@ -56,7 +56,7 @@ static void print_verdict(const Weft__Local__Status *status, const Weft__Local__
 	show_line("%s", sentence_of(text, verdict));
 	show_tone(SHOW_PLAIN);
 	if (*verdict->next)
-		show_paragraph(strcmp(verdict->kind, "not ready") == 0 ? "why" : "next", "%s",
+		show_paragraph(verdict->kind == FAULT_NOT_READY ? "why" : "next", "%s",
 			       verdict->next);
 	if (*verdict->check)
 		show_paragraph("check", "%s", verdict->check);
@@ -65,8 +65,8 @@ static void print_verdict(const Weft__Local__Status *status, const Weft__Local__
 /* Faults of paths mostly share their cure with the first one. */
 static bool has_own_cure(const Weft__Local__Fault *fault)
 {
-	return strcmp(fault->kind, "kernel") == 0 || strcmp(fault->kind, "down") == 0 ||
-	       strcmp(fault->kind, "no encryption") == 0;
+	return fault_is_of_kernel(fault->kind) || fault->kind == FAULT_DOWN ||
+	       fault->kind == FAULT_NO_ENCRYPTION;
 }
 
 void faults_print(const Weft__Local__Status *status, const char *if_well)
@@ -82,7 +82,7 @@ void faults_print(const Weft__Local__Status *status, const char *if_well)
 	for (size_t i = 0; i < status->n_faults; i++) {
 		const Weft__Local__Fault *fault = status->faults[i];
 
-		if (i == 0 && strcmp(fault->kind, verdict->kind) == 0)
+		if (i == 0 && fault->kind == verdict->kind)
 			continue;
 		show_paragraph("also", "%s", sentence_of(text, fault));
 		if (*fault->next && (i == 0 || has_own_cure(fault)))
@@ -95,21 +95,18 @@ void faults_print(const Weft__Local__Status *status, const char *if_well)
 
 void faults_add_json(cJSON *json, const Weft__Local__Status *status)
 {
-	static const char *const words[] = {
-		[HEALTH_WELL] = "well", [HEALTH_UNSURE] = "unsure", [HEALTH_BROKEN] = "broken"
-	};
 	const Weft__Local__Fault *verdict = verdict_of(status);
 	char text[SENTENCE_SIZE];
 	cJSON *faults;
 
 	json_text(json, "verdict", verdict ? sentence_of(text, verdict) : "");
-	json_text(json, "health", words[faults_health(status)]);
+	json_text(json, "health", health_state_name(faults_health(status)));
 	faults = cJSON_AddArrayToObject(json, "faults");
 	for (size_t i = 0; i < status->n_faults; i++) {
 		const Weft__Local__Fault *fault = status->faults[i];
 		cJSON *item = cJSON_CreateObject();
 
-		json_text(item, "kind", fault->kind);
+		json_text(item, "kind", fault_code_name(fault->kind));
 		json_text(item, "node", fault->node);
 		json_text(item, "what", fault->what);
 		json_u64(item, "since_s", fault->since_s);

@@ -12,7 +12,7 @@ static const Weft__Local__Peer *find_peer(const char *name, bool stolen,
 					  const Weft__Local__Status *status)
 {
 	if (strcmp(name, status->keeper) == 0) {
-		bool shared = status->keeping && strcmp(status->keeping->store, "kubernetes") == 0;
+		bool shared = status->keeping && status->keeping->store == LEDGER_IN_KUBERNETES;
 
 		fprintf(stderr,
 			"weftctl: %s is the keeper, which cannot be forgotten\n  next: %s\n", name,
@@ -46,7 +46,7 @@ static bool operator_agrees(const Weft__Local__Peer *peer, bool stolen)
 		"Its name becomes free at once, its blocks after 10 minutes. If pods still run\n"
 		"there, they lose their network at once: drain the node, or recreate them.\n"
 		"Other pods may get their addresses after those 10 minutes.\n",
-		peer->name, peer->state, peer->blocks, peer->blocks == 1 ? "" : "s");
+		peer->name, liveness_name(peer->state), peer->blocks, peer->blocks == 1 ? "" : "s");
 	if (stolen)
 		fprintf(stderr, "Its present identity is banned for ever.\n");
 	return client_agrees("Forget this node?");

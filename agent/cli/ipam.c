@@ -26,14 +26,14 @@ static enum kind kind_of(const Weft__Local__Block *block)
 {
 	if (block->own)
 		return KIND_OWN;
-	if (strcmp(block->state, "free") == 0)
+	if (block->state == BLOCK_FREE)
 		return KIND_FREE;
-	return strcmp(block->state, "cooling") == 0 ? KIND_COOLING : KIND_OTHERS;
+	return block->state == BLOCK_COOLING ? KIND_COOLING : KIND_OTHERS;
 }
 
 static bool is_down(const Weft__Local__Peer *peer)
 {
-	return strcmp(peer->state, "down") == 0;
+	return peer->state == LIVENESS_DOWN;
 }
 
 /* The agent lists the range in order and without gaps. */
@@ -59,7 +59,7 @@ static struct survey survey_range(const Weft__Local__Status *status)
 		if (is_down(status->peers[i]))
 			survey.down += status->peers[i]->blocks;
 	for (size_t i = 0; i < status->n_pods; i++)
-		survey.lost += strcmp(status->pods[i]->state, "foreign block") == 0;
+		survey.lost += status->pods[i]->state == POD_IS_FOREIGN;
 	return survey;
 }
 
@@ -70,7 +70,7 @@ static const char *plural(size_t n)
 
 static int owner_rank(const Weft__Local__Peer *peer)
 {
-	return strcmp(peer->link, "self") == 0 ? 0 : is_down(peer) ? 1 : 2;
+	return peer->link == PEER_CONN_SELF ? 0 : is_down(peer) ? 1 : 2;
 }
 
 static int owner_cmp(const void *a, const void *b)
@@ -100,7 +100,7 @@ static void print_owners(const Weft__Local__Status *status)
 	table_column(&table, "SHARE", 0, TABLE_RIGHT);
 	for (size_t i = 0; i < n && i < OWNERS_SHOWN; i++) {
 		table_cell(&table, "%s", owners[i].name);
-		table_cell(&table, "%s", owners[i].state);
+		table_cell(&table, "%s", liveness_name(owners[i].state));
 		table_cell(&table, "%u", owners[i].blocks);
 		table_cell(&table, "%.2f%%", 100.0 * owners[i].blocks / status->blocks_total);
 	}
@@ -169,7 +169,7 @@ static void add_owners(cJSON *json, const Weft__Local__Status *status)
 			continue;
 		item = cJSON_CreateObject();
 		json_text(item, "name", peer->name);
-		json_text(item, "state", peer->state);
+		json_text(item, "state", liveness_name(peer->state));
 		json_u64(item, "blocks", peer->blocks);
 		cJSON_AddItemToArray(owners, item);
 	}
@@ -200,7 +200,7 @@ static void print_blocks_json(const Weft__Local__Status *status)
 
 		json_text(item, "prefix", block->prefix);
 		json_u64(item, "count", block->count);
-		json_text(item, "state", block->state);
+		json_text(item, "state", block_state_name(block->state));
 		json_text(item, "owner", block->owner);
 		cJSON_AddBoolToObject(item, "own", block->own);
 		cJSON_AddBoolToObject(item, "confirmed", block->confirmed);

@@ -22,12 +22,12 @@ static void print_text(const Weft__Local__Status *status)
 		show_paragraph("keeper", "not known: the ledger has not arrived here");
 	} else {
 		show_paragraph("keeper", "%s (%s)", status->keeper, status->keeper_path);
-		show_paragraph("state", "%s%s%s", keeping->state,
+		show_paragraph("state", "%s%s%s", leader_state_name(keeping->state),
 			       keeping->missing_ms ? " for " : "",
 			       keeping->missing_ms ? show_age(age, keeping->missing_ms) : "");
 		show_paragraph("ledger", "term %ju, version %ju, store: %s",
 			       (uintmax_t)keeping->term, (uintmax_t)status->ledger_version,
-			       keeping->store);
+			       ledger_store_name(keeping->store));
 	}
 	if (keeping->advice[0])
 		show_paragraph("warning", "%s", keeping->advice);
@@ -42,8 +42,8 @@ static void print_json(const Weft__Local__Status *status)
 	cJSON_AddBoolToObject(json, "is_keeper", status->is_keeper);
 	json_u64(json, "ledger_version", status->ledger_version);
 	json_u64(json, "term", keeping->term);
-	json_text(json, "store", keeping->store);
-	json_text(json, "state", keeping->state);
+	json_text(json, "store", ledger_store_name(keeping->store));
+	json_text(json, "state", leader_state_name(keeping->state));
 	json_u64(json, "missing_ms", keeping->missing_ms);
 	json_u64(json, "refused_term", keeping->refused_term);
 	json_text(json, "refused_keeper", keeping->refused_keeper);

@@ -74,7 +74,7 @@ static void add_cautions(const struct migrate_facts *facts, const struct census 
 {
 	const Weft__Local__Enforcing *enforcing = facts->status->enforcing;
 	uint32_t policies = enforcing ? enforcing->policies : 0;
-	const char *rule = facts->status->encryption ? facts->status->encryption->rule : "off";
+	uint32_t rule = facts->status->encryption ? facts->status->encryption->rule : ENCRYPT_OFF;
 	char names[SURVEY_NAMES_SIZE];
 
 	if (policies)
@@ -84,8 +84,7 @@ static void add_cautions(const struct migrate_facts *facts, const struct census 
 			"docs/migrate/weave.md shows how to keep them",
 			policies == 1 ? "is" : "are", policies,
 			policies == 1 ? "policy" : "policies");
-	if (facts->here.weave_encrypts && strcmp(rule, "all") != 0 &&
-	    strcmp(rule, "untrusted") != 0)
+	if (facts->here.weave_encrypts && rule < ENCRYPT_UNTRUSTED)
 		plan->cautions[plan->n_cautions++] =
 			"Weave Net encrypts pods' traffic between nodes. To keep that, first set "
 			"WEFT_ENCRYPT=all on all nodes: see docs/guides/encryption.md";
@@ -109,8 +108,8 @@ static const char *find_obstacle(const struct migrate_facts *facts, const struct
 	if (status->n_faults)
 		return status->faults[0]->what;
 	for (size_t i = 0; i < status->n_warnings; i++)
-		if (strstr(status->warnings[i], "no agent is known on"))
-			return status->warnings[i];
+		if (status->warnings[i]->code == WARNING_K8S_NO_AGENT)
+			return status->warnings[i]->text;
 	return NULL;
 }
 

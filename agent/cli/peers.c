@@ -10,7 +10,7 @@
 static const Weft__Local__Peer *find_self(const Weft__Local__Status *status)
 {
 	for (size_t i = 0; i < status->n_peers; i++)
-		if (strcmp(status->peers[i]->link, "self") == 0)
+		if (status->peers[i]->link == PEER_CONN_SELF)
 			return status->peers[i];
 	return NULL;
 }
@@ -33,49 +33,40 @@ static void note_facts(struct table *table, const Weft__Local__Peer *peer,
 	}
 }
 
-/* For a peer's state, or its path's. */
-static enum show_tone tone_of(const char *word)
+static enum show_tone tone_of(bool bad, bool doubtful)
 {
-	static const char *const bad[] = { "down",  "torn", "torn in", "torn out",
-					   "small", "cut",  "exposed" };
-	static const char *const doubtful[] = { "suspect", "not heard of", "silent", "slow",
-						"fallback" };
-
-	for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++)
-		if (strcmp(word, bad[i]) == 0)
-			return SHOW_BAD;
-	for (size_t i = 0; i < sizeof(doubtful) / sizeof(doubtful[0]); i++)
-		if (strcmp(word, doubtful[i]) == 0)
-			return SHOW_WARN;
-	return SHOW_PLAIN;
+	return bad ? SHOW_BAD : doubtful ? SHOW_WARN : SHOW_PLAIN;
 }
 
 static void put_path(struct table *table, const Weft__Local__Peer *peer)
 {
 	char age[SHOW_AGE_SIZE], rtt[SURVEY_RTT_SIZE];
 
-	if (!*peer->path || strcmp(peer->path, "not measured") == 0)
+	if (peer->path == SURVEY_PATH_UNKNOWN)
 		table_cell(table, "-");
 	else
-		table_cell(table, "%s %s%s", peer->path, show_age(age, peer->path_since_ms),
-			   peer->direct ? ", direct" : "");
-	table_tone(table, tone_of(peer->path));
+		table_cell(table, "%s %s%s", survey_path_state_name(peer->path),
+			   show_age(age, peer->path_since_ms), peer->direct ? ", direct" : "");
+	table_tone(table,
+		   tone_of(survey_path_is_torn(peer->path) || peer->path == SURVEY_PATH_SMALL,
+			   peer->path == SURVEY_PATH_SILENT || peer->path == SURVEY_PATH_SLOW));
 	table_cell(table, "%s", peer->rtt_us ? survey_rtt(rtt, peer->rtt_us) : "-");
 }
 
 static bool has_encryption(const Weft__Local__Status *status)
 {
 	for (size_t i = 0; i < status->n_peers; i++)
-		if (*status->peers[i]->encryption &&
-		    strcmp(status->peers[i]->encryption, "plain") != 0)
+		if (status->peers[i]->encryption > PAIR_IS_PLAIN)
 			return true;
 	return false;
 }
 
 static void put_encryption(struct table *table, const Weft__Local__Peer *peer)
 {
-	table_cell(table, "%s", *peer->encryption ? peer->encryption : "-");
-	table_tone(table, tone_of(peer->encryption));
+	table_cell(table, "%s", peer->encryption ? pair_state_name(peer->encryption) : "-");
+	table_tone(table,
+		   tone_of(peer->encryption == PAIR_IS_CUT || peer->encryption == PAIR_IS_EXPOSED,
+			   peer->encryption == PAIR_IS_FALLBACK));
 	if (*peer->encryption_why)
 		table_note(table, "%s", peer->encryption_why);
 }
@@ -102,9 +93,12 @@ static void print_peers(const Weft__Local__Status *status)
 		const Weft__Local__Peer *peer = status->peers[i];
 
 		table_cell(&table, "%s", peer->name);
-		table_cell(&table, "%s", peer->state);
-		table_tone(&table, tone_of(peer->state));
-		table_cell(&table, "%s", strcmp(peer->link, "self") == 0 ? "-" : peer->link);
+		table_cell(&table, "%s", liveness_name(peer->state));
+		table_tone(&table, tone_of(peer->state == LIVENESS_DOWN,
+					   peer->state == LIVENESS_SUSPECT ||
+						   peer->state == LIVENESS_UNHEARD));
+		table_cell(&table, "%s",
+			   peer->link == PEER_CONN_SELF ? "-" : peer_conn_name(peer->link));
 		table_cell(&table, "%s", show_age(age, peer->since_ms));
 		put_path(&table, peer);
 		table_cell(&table, "%s", *peer->endpoint ? peer->endpoint : "-");
@@ -114,7 +108,7 @@ static void print_peers(const Weft__Local__Status *status)
 			put_encryption(&table, peer);
 		if (*peer->why)
 			table_note(&table, "%s", peer->why);
-		if (strcmp(peer->path, "small") == 0)
+		if (peer->path == SURVEY_PATH_SMALL)
 			table_note(&table, "packets above %u bytes do not reach it",
 				   peer->path_mtu);
 		note_facts(&table, peer, self);
@@ -134,10 +128,10 @@ static void print_peers_json(const Weft__Local__Status *status)
 
 		json_text(item, "name", peer->name);
 		json_hex(item, "uid", peer->uid.data, peer->uid.len);
-		json_text(item, "state", peer->state);
-		json_text(item, "link", peer->link);
+		json_text(item, "state", liveness_name(peer->state));
+		json_text(item, "link", peer_conn_name(peer->link));
 		json_u64(item, "since_ms", peer->since_ms);
-		json_text(item, "path", peer->path);
+		json_text(item, "path", survey_path_state_name(peer->path));
 		json_u64(item, "path_since_ms", peer->path_since_ms);
 		json_u64(item, "path_mtu", peer->path_mtu);
 		json_u64(item, "rtt_us", peer->rtt_us);
@@ -151,7 +145,7 @@ static void print_peers_json(const Weft__Local__Status *status)
 		json_u64(item, "blocks", peer->blocks);
 		cJSON_AddBoolToObject(item, "direct", peer->direct);
 		cJSON_AddBoolToObject(item, "ipv6", peer->ipv6);
-		json_text(item, "encryption", peer->encryption);
+		json_text(item, "encryption", pair_state_name(peer->encryption));
 		json_text(item, "encryption_rule", peer->encryption_rule);
 		json_text(item, "encryption_why", peer->encryption_why);
 		json_text(item, "wireguard_key", peer->wireguard_key);

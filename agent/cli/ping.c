@@ -14,28 +14,25 @@ struct direction {
 	uint32_t size;
 };
 
-static Weft__Local__PathState state_at(const Weft__Local__SurveyNode *node)
+static uint32_t state_at(const Weft__Local__SurveyNode *node)
 {
-	return node->n_path_state ? node->path_state[0] : WEFT__LOCAL__PATH_STATE__NOT_MEASURED;
+	return node->n_path_state ? node->path_state[0] : SURVEY_PATH_UNKNOWN;
 }
 
 /* This node's own word goes first: the peer may lie. */
 static struct direction direction_of(const Weft__Local__Survey *survey, size_t sender)
 {
 	const Weft__Local__SurveyNode *from = survey->nodes[sender], *to = survey->nodes[!sender];
-	Weft__Local__PathState near = state_at(survey->nodes[0]), sent = state_at(from);
-	unsigned bit = sender ? WEFT__LOCAL__PATH_STATE__TORN_IN
-			      : WEFT__LOCAL__PATH_STATE__TORN_OUT;
+	uint32_t near = state_at(survey->nodes[0]), sent = state_at(from);
+	unsigned bit = sender ? SURVEY_PATH_TORN_IN : SURVEY_PATH_TORN_OUT;
 	struct direction ret = { from->name, to->name, PASSING_UNKNOWN, 0 };
 
 	if (survey_path_is_torn(near)) {
 		ret.passing = (unsigned)near & bit ? PASSING_TORN : PASSING_SOME;
-	} else if (near > WEFT__LOCAL__PATH_STATE__SILENT &&
-		   sent > WEFT__LOCAL__PATH_STATE__SILENT) {
-		ret.passing = sent == WEFT__LOCAL__PATH_STATE__SMALL ? PASSING_SMALL
-								     : PASSING_WHOLE;
+	} else if (near > SURVEY_PATH_SILENT && sent > SURVEY_PATH_SILENT) {
+		ret.passing = sent == SURVEY_PATH_SMALL ? PASSING_SMALL : PASSING_WHOLE;
 		ret.size = from->path_size[0];
-	} else if (near > WEFT__LOCAL__PATH_STATE__SILENT) {
+	} else if (near > SURVEY_PATH_SILENT) {
 		ret.passing = PASSING_SOME;
 	}
 	return ret;

@@ -91,7 +91,7 @@ static void print_pods(const Weft__Local__Status *status)
 				   pod->ip6_dead ? " (not routed)" : "");
 		table_cell(&table, "%s", pod->ifname);
 		table_cell(&table, "%s", pod->host_if);
-		table_cell(&table, "%s", pod->state);
+		table_cell(&table, "%s", pod_status_name(pod->state));
 		table_cell(&table, "%s", show_age(age, pod->since_ms));
 		table_cell(&table, "%s", *pod->pod ? pod->pod : pod->container_id);
 		note_ports(&table, pod);
@@ -127,7 +127,7 @@ cJSON *pods_json(const Weft__Local__Pod *pod)
 	json_text(json, "host_if", pod->host_if);
 	json_text(json, "netns", pod->netns);
 	json_text(json, "pod", pod->pod);
-	json_text(json, "state", pod->state);
+	json_text(json, "state", pod_status_name(pod->state));
 	json_u64(json, "since_ms", pod->since_ms);
 	ports = cJSON_AddArrayToObject(json, "host_ports");
 	for (size_t i = 0; i < pod->n_ports; i++)

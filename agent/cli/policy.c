@@ -63,7 +63,7 @@ void policy_end_output(const struct call *call, cJSON *json)
 	Weft__Local__StatusAsk ask = WEFT__LOCAL__STATUS_ASK__INIT;
 	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = client_ask_status(call, &ask);
 	const Weft__Local__Enforcing *enforcing = answer ? answer->status->enforcing : NULL;
-	const char *state = enforcing ? enforcing->state : "unknown";
+	const char *state = enforcing ? policy_state_name(enforcing->state) : "unknown";
 	char age[SHOW_AGE_SIZE];
 
 	if (json) {
@@ -73,9 +73,9 @@ void policy_end_output(const struct call *call, cJSON *json)
 	}
 	if (!enforcing)
 		return;
-	if (strcmp(state, "holding") == 0)
+	if (enforcing->state == POLICY_IS_HOLDING)
 		show_paragraph("note", "older pods keep their former rules; run 'weftctl status'");
-	else if (strcmp(state, "enforcing") != 0)
+	else if (enforcing->state != POLICY_IS_ENFORCING)
 		show_paragraph("note", "policies are not enforced here; run 'weftctl status'");
 	if (enforcing->stale_ms)
 		show_paragraph("note", "the API server has been away for %s",

@@ -15,26 +15,26 @@ const char *policy_end_name(const Weft__Local__FlowEnd *end)
 
 static void print_end(const char *label, const Weft__Local__FlowEnd *end)
 {
-	if (strcmp(end->type, "pod") == 0) {
+	if (end->type == END_POD) {
 		show_paragraph(label, "pod %s on %s", end->address, end->node);
 		if (end->labels_known)
 			show_paragraph("", "namespace %s, %s%s", end->ns,
 				       *end->labels ? "labels " : "no labels", end->labels);
 		else
 			show_paragraph("", "its labels are not known");
-	} else if (strcmp(end->type, "node") == 0) {
+	} else if (end->type == END_NODE) {
 		show_paragraph(label, "node %s, at %s", end->node, end->address);
 	} else {
 		show_paragraph(label, "%s, %s", end->address,
-			       strcmp(end->type, "outside") == 0  ? "outside Weft's range"
-			       : strcmp(end->type, "unused") == 0 ? "which no pod has"
-								  : "whose pod is not known here");
+			       end->type == END_OUTSIDE  ? "outside Weft's range"
+			       : end->type == END_UNUSED ? "which no pod has"
+							 : "whose pod is not known here");
 	}
 }
 
 static void print_ruling(const char *label, const Weft__Local__Ruling *ruling)
 {
-	show_paragraph(label, "%s: %s", ruling->verdict, ruling->text);
+	show_paragraph(label, "%s: %s", verdict_name(ruling->verdict), ruling->text);
 	for (size_t i = 0; i < ruling->n_details; i++)
 		show_paragraph("", "%s", ruling->details[i]);
 }
@@ -43,7 +43,7 @@ static void print_ruling(const char *label, const Weft__Local__Ruling *ruling)
 static void print_next(const Weft__Local__Explanation *all, const char *direction,
 		       const Weft__Local__Ruling *ruling, const Weft__Local__FlowEnd *end)
 {
-	if (strcmp(ruling->reason, "isolated") != 0)
+	if (ruling->reason != RULING_ISOLATED)
 		return;
 	if (all->kubernetes)
 		show_wrapped("  next       ", "",
@@ -61,7 +61,7 @@ static void print_next(const Weft__Local__Explanation *all, const char *directio
 static void print_explanation(const Weft__Local__Explanation *all)
 {
 	show_line("%s to %s, %s: %s", policy_end_name(all->from), policy_end_name(all->to),
-		  all->port, all->verdict);
+		  all->port, verdict_name(all->verdict));
 	print_end("from", all->from);
 	print_end("to", all->to);
 	print_ruling("egress", all->egress);
@@ -73,7 +73,7 @@ static void print_explanation(const Weft__Local__Explanation *all)
 void policy_add_end(cJSON *json, const char *key, const Weft__Local__FlowEnd *end)
 {
 	json = cJSON_AddObjectToObject(json, key);
-	json_text(json, "type", end->type);
+	json_text(json, "type", end_type_name(end->type));
 	json_text(json, "name", end->name);
 	json_text(json, "address", end->address);
 	json_text(json, "node", end->node);
@@ -85,8 +85,8 @@ void policy_add_end(cJSON *json, const char *key, const Weft__Local__FlowEnd *en
 static void add_ruling(cJSON *json, const char *key, const Weft__Local__Ruling *ruling)
 {
 	json = cJSON_AddObjectToObject(json, key);
-	json_text(json, "verdict", ruling->verdict);
-	json_text(json, "reason", ruling->reason);
+	json_text(json, "verdict", verdict_name(ruling->verdict));
+	json_text(json, "reason", ruling_reason_name(ruling->reason));
 	json_text(json, "text", ruling->text);
 	json_texts(json, "policies", ruling->policies, ruling->n_policies);
 	json_texts(json, "details", ruling->details, ruling->n_details);
@@ -96,7 +96,7 @@ static cJSON *explanation_json(const Weft__Local__Explanation *all)
 {
 	cJSON *json = cJSON_CreateObject();
 
-	json_text(json, "verdict", all->verdict);
+	json_text(json, "verdict", verdict_name(all->verdict));
 	policy_add_end(json, "from", all->from);
 	policy_add_end(json, "to", all->to);
 	json_text(json, "port", all->port);
@@ -146,9 +146,9 @@ static enum exit_status run_explain(const struct call *call)
 	if (!call->json)
 		print_explanation(all);
 	policy_end_output(call, call->json ? explanation_json(all) : NULL);
-	if (strcmp(all->verdict, "allowed") == 0)
+	if (all->verdict == VERDICT_ALLOWED)
 		return EXIT_OK;
-	return strcmp(all->verdict, "refused") == 0 ? EXIT_REFUSED : EXIT_FAILED;
+	return all->verdict == VERDICT_REFUSED ? EXIT_REFUSED : EXIT_FAILED;
 }
 
 const struct verb verb_policy_explain = {

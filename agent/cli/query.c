@@ -15,7 +15,7 @@ static bool has_whole_columns(const Weft__Local__Survey *survey)
 			return false;
 		while (n-- > 0)
 			if (node->path_peer[n] >= survey->n_nodes ||
-			    (unsigned)node->path_state[n] > WEFT__LOCAL__PATH_STATE__WHOLE)
+			    (unsigned)node->path_state[n] > SURVEY_PATH_WHOLE)
 				return false;
 	}
 	return survey->n_nodes > 0;
@@ -56,12 +56,12 @@ Weft__Local__Answer *survey_ask(const struct call *call, Weft__Local__SurveyAsk_
 
 bool survey_is_down(const Weft__Local__SurveyNode *node)
 {
-	return !node->answered && strcmp(node->liveness, "down") == 0;
+	return !node->answered && node->liveness == LIVENESS_DOWN;
 }
 
 bool survey_is_broken(const Weft__Local__SurveyNode *node)
 {
-	return node->answered && (*node->fault || strcmp(node->state, "ready") != 0);
+	return node->answered && (*node->fault || node->state != AGENT_IS_READY);
 }
 
 struct survey_names survey_silent(const Weft__Local__Survey *survey)
@@ -72,19 +72,6 @@ struct survey_names survey_silent(const Weft__Local__Survey *survey)
 		if (!survey->nodes[i]->answered && !survey_is_down(survey->nodes[i]))
 			survey_names_add(&names, survey->nodes[i]->name);
 	return names;
-}
-
-const char *survey_path_word(Weft__Local__PathState state)
-{
-	static const char *const words[] = { "not measured", "torn in", "torn out", "torn",
-					     "silent",       "small",   "slow",     "whole" };
-
-	return words[state];
-}
-
-bool survey_path_is_torn(Weft__Local__PathState state)
-{
-	return state >= WEFT__LOCAL__PATH_STATE__TORN_IN && state <= WEFT__LOCAL__PATH_STATE__TORN;
 }
 
 const char *survey_rtt(char text[static SURVEY_RTT_SIZE], uint32_t rtt_us)

@@ -24,9 +24,6 @@ bool survey_is_down(const Weft__Local__SurveyNode *node);
 bool survey_is_broken(const Weft__Local__SurveyNode *node);
 /* The nodes that have not answered, and are not known to be down. */
 struct survey_names survey_silent(const Weft__Local__Survey *survey);
-/* "whole", "torn in" ... as in `weftctl peers`. */
-const char *survey_path_word(Weft__Local__PathState state);
-bool survey_path_is_torn(Weft__Local__PathState state);
 /* "0.21 ms", "38 ms". Returns text. */
 const char *survey_rtt(char text[static SURVEY_RTT_SIZE], uint32_t rtt_us);
 

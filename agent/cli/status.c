@@ -62,9 +62,10 @@ static void print_head(const Weft__Local__Status *status)
 	if (status->auth_none)
 		show_line("weft %s: %s   auth=NONE (any host that reaches TCP %u can join: for "
 			  "labs only)",
-			  status->name, status->state, status->port);
+			  status->name, agent_state_name(status->state), status->port);
 	else
-		show_line("weft %s: %s   auth=secret", status->name, status->state);
+		show_line("weft %s: %s   auth=secret", status->name,
+			  agent_state_name(status->state));
 	if (*status->detail &&
 	    !(status->verdict && strcmp(status->verdict->next, status->detail) == 0))
 		show_paragraph("", "%s", status->detail);
@@ -104,7 +105,7 @@ static void print_keeper(const Weft__Local__Status *status)
 	else
 		show_paragraph("ledger", "version %ju, kept by this node alone",
 			       (uintmax_t)status->ledger_version);
-	if (status->keeping && strcmp(status->keeping->state, "asking") == 0)
+	if (status->keeping && status->keeping->state == LEADER_IS_ASKING)
 		show_paragraph("",
 			       "changes wait up to 30 s for the other nodes to show their ledger");
 }
@@ -161,7 +162,8 @@ static void print_policies(const Weft__Local__Enforcing *enforcing)
 
 	if (!enforcing || (enforcing->policies == 0 && enforcing->stale_ms == 0))
 		return;
-	show_paragraph("policies", "%u, %s", enforcing->policies, enforcing->state);
+	show_paragraph("policies", "%u, %s", enforcing->policies,
+		       policy_state_name(enforcing->state));
 	if (enforcing->stale_ms)
 		show_paragraph("", "as last heard: the API server has been away for %s",
 			       show_age(age, enforcing->stale_ms));
@@ -178,30 +180,28 @@ static void print_dropped(uint64_t packets, const char *whose)
 			       packets == 1 ? "packet" : "packets", whose);
 }
 
-static void print_fast_path(const char *state)
+static void print_fast_path(uint32_t state)
 {
-	static const char *const words[][2] = {
-		{ "flowtable", "yes: the kernel's flowtable" },
-		{ "off", "no: --fast-path=off" },
-		{ "no_flowtable", "no: the kernel has no flowtable (module nft_flow_offload)" },
-		{ "old_kernel", "no: it needs Linux 5.14" },
-		{ "ebpf", "yes: eBPF (weft-fast) and the kernel's flowtable" },
-		{ "ebpf_absent", "the flowtable only: weft-fast does not run; start it" },
-		{ "ebpf_not_permitted", "the flowtable only: weft-fast needs CAP_BPF, "
-					"CAP_PERFMON and CAP_NET_ADMIN; see its log" },
-		{ "ebpf_refused", "the flowtable only: the programs of weft-fast were "
-				  "rejected; see 'weftctl events'" },
-		{ "ebpf_underlay",
-		  "the flowtable only: eBPF needs an underlay with IPv4 on Ethernet" },
-		{ "ebpf_sysctl", "the flowtable only: eBPF needs the sysctl "
-				 "net.ipv4.ip_forward_update_priority=1" },
+	static const char *const words[] = {
+		[FAST_PATH_FLOWTABLE] = "yes: the kernel's flowtable",
+		[FAST_PATH_OFF] = "no: --fast-path=off",
+		[FAST_PATH_NO_FLOWTABLE] =
+			"no: the kernel has no flowtable (module nft_flow_offload)",
+		[FAST_PATH_OLD_KERNEL] = "no: it needs Linux 5.14",
+		[FAST_PATH_EBPF] = "yes: eBPF (weft-fast) and the kernel's flowtable",
+		[FAST_PATH_EBPF_ABSENT] = "the flowtable only: weft-fast does not run; start it",
+		[FAST_PATH_EBPF_NOT_PERMITTED] = "the flowtable only: weft-fast needs CAP_BPF, "
+						 "CAP_PERFMON and CAP_NET_ADMIN; see its log",
+		[FAST_PATH_EBPF_REFUSED] = "the flowtable only: the programs of weft-fast were "
+					   "rejected; see 'weftctl events'",
+		[FAST_PATH_EBPF_UNDERLAY] =
+			"the flowtable only: eBPF needs an underlay with IPv4 on Ethernet",
+		[FAST_PATH_EBPF_SYSCTL] = "the flowtable only: eBPF needs the sysctl "
+					  "net.ipv4.ip_forward_update_priority=1",
 	};
 
-	for (size_t i = 0; i < sizeof(words) / sizeof(words[0]); i++)
-		if (strcmp(state, words[i][0]) == 0)
-			state = words[i][1];
-	if (*state)
-		show_paragraph("fast path", "%s", state);
+	if (state != FAST_PATH_UNKNOWN && state < sizeof(words) / sizeof(words[0]))
+		show_paragraph("fast path", "%s", words[state]);
 }
 
 static void print_kernel(const Weft__Local__Status *status)
@@ -257,7 +257,7 @@ static void print_status(const Weft__Local__Status *status)
 	print_counters(status);
 	for (size_t i = 0; i < status->n_warnings; i++) {
 		show_tone(SHOW_WARN);
-		show_paragraph("WARNING", "%s", status->warnings[i]);
+		show_paragraph("WARNING", "%s", status->warnings[i]->text);
 		show_tone(SHOW_PLAIN);
 	}
 }
@@ -267,7 +267,7 @@ static void add_node(cJSON *json, const Weft__Local__Status *status)
 	char uuid[UUID_TEXT_SIZE];
 
 	json_text(json, "name", status->name);
-	json_text(json, "state", status->state);
+	json_text(json, "state", agent_state_name(status->state));
 	json_text(json, "detail", status->detail);
 	json_text(json, "auth", status->auth_none ? "none" : "secret");
 	json_text(json, "agent_version", status->agent_version);
@@ -305,7 +305,9 @@ static void add_cluster(cJSON *json, const Weft__Local__Status *status)
 	json_u64(json, "blocks_total", status->blocks_total);
 	json_u64(json, "addresses_free", status->addresses_free);
 	json_u64(json, "addresses_resting", status->addresses_resting);
-	json_texts(json, "warnings", status->warnings, status->n_warnings);
+	json = cJSON_AddArrayToObject(json, "warnings");
+	for (size_t i = 0; i < status->n_warnings; i++)
+		json_text(json, "", status->warnings[i]->text);
 }
 
 static void add_kernel(cJSON *json, const Weft__Local__Kernel *kernel)
@@ -322,7 +324,7 @@ static void add_kernel(cJSON *json, const Weft__Local__Kernel *kernel)
 	json_u64(object, "wanted", kernel->wanted);
 	json_u64(object, "failed", kernel->failed);
 	json_text(object, "last_error", kernel->last_error);
-	json_text(object, "fast_path", kernel->fast_path);
+	json_text(object, "fast_path", fast_path_name(kernel->fast_path));
 	json_u64(object, "spoofed_packets", kernel->spoofed_packets);
 	json_u64(object, "forged_packets", kernel->forged_packets);
 	json_u64(object, "not_node_packets", kernel->not_node_packets);
@@ -337,7 +339,7 @@ static void add_policies(cJSON *json, const Weft__Local__Enforcing *enforcing)
 	if (!enforcing)
 		return;
 	object = cJSON_AddObjectToObject(json, "policy");
-	json_text(object, "state", enforcing->state);
+	json_text(object, "state", policy_state_name(enforcing->state));
 	json_u64(object, "policies", enforcing->policies);
 	json_u64(object, "unknown_pods", enforcing->unknown_pods);
 	json_u64(object, "stale_ms", enforcing->stale_ms);
@@ -352,7 +354,7 @@ static void add_targets(cJSON *json, const Weft__Local__Status *status)
 		cJSON *item = cJSON_CreateObject();
 
 		json_text(item, "target", target->target);
-		json_text(item, "state", target->state);
+		json_text(item, "state", target_state_name(target->state));
 		json_text(item, "why", target->why);
 		json_u64(item, "since_ms", target->since_ms);
 		cJSON_AddItemToArray(targets, item);

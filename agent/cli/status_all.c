@@ -16,7 +16,7 @@ enum rank { RANK_BROKEN, RANK_DOWN, RANK_SILENT, RANK_BAD_PATHS, RANK_WARNS, RAN
 struct row {
 	const Weft__Local__SurveyNode *node;
 	enum rank rank;
-	size_t n_paths[WEFT__LOCAL__PATH_STATE__WHOLE + 1];
+	size_t n_paths[SURVEY_PATH_WHOLE + 1];
 	size_t n_good, n_torn, n_measured;
 };
 
@@ -31,18 +31,18 @@ static struct row row_of(const Weft__Local__SurveyNode *node)
 	struct row row = { .node = node, .rank = RANK_WELL };
 
 	for (size_t i = 0; i < node->n_path_state; i++) {
-		Weft__Local__PathState state = node->path_state[i];
+		uint32_t state = node->path_state[i];
 
 		row.n_paths[state]++;
-		row.n_good += state >= WEFT__LOCAL__PATH_STATE__SLOW;
+		row.n_good += state >= SURVEY_PATH_SLOW;
 		row.n_torn += survey_path_is_torn(state);
-		row.n_measured += state != WEFT__LOCAL__PATH_STATE__NOT_MEASURED;
+		row.n_measured += state != SURVEY_PATH_UNKNOWN;
 	}
 	if (!node->answered)
 		row.rank = survey_is_down(node) ? RANK_DOWN : RANK_SILENT;
 	else if (survey_is_broken(node))
 		row.rank = RANK_BROKEN;
-	else if (row.n_torn || row.n_paths[WEFT__LOCAL__PATH_STATE__SMALL])
+	else if (row.n_torn || row.n_paths[SURVEY_PATH_SMALL])
 		row.rank = RANK_BAD_PATHS;
 	else if (node->warnings)
 		row.rank = RANK_WARNS;
@@ -73,11 +73,11 @@ static struct all rank_nodes(const Weft__Local__Survey *survey)
 /* ---- the verdict */
 
 /* For a cluster in which this node knows of no fault. Silence is neither good nor bad news. */
-static enum health judge_rows(const struct all *all, char text[static SENTENCE_SIZE])
+static enum health_state judge_rows(const struct all *all, char text[static SENTENCE_SIZE])
 {
 	static const struct {
 		const char *one, *many;
-		enum health health;
+		enum health_state health;
 	} sentences[RANK_WELL] = {
 		[RANK_BROKEN] = { "is not well", "are not well", HEALTH_BROKEN },
 		[RANK_DOWN] = { "is down", "are down", HEALTH_BROKEN },
@@ -105,13 +105,14 @@ static void put_state(struct table *table, const struct row *row)
 	char age[SHOW_AGE_SIZE];
 
 	if (node->answered)
-		table_cell(table, "%s", *node->fault ? "broken" : node->state);
-	else if (strcmp(node->liveness, "alive") == 0)
+		table_cell(table, "%s", *node->fault ? "broken" : agent_state_name(node->state));
+	else if (node->liveness == LIVENESS_ALIVE)
 		table_cell(table, "no answer");
-	else if (strcmp(node->liveness, "not heard of") == 0)
-		table_cell(table, "%s", node->liveness);
+	else if (node->liveness == LIVENESS_UNHEARD)
+		table_cell(table, "%s", liveness_name(node->liveness));
 	else
-		table_cell(table, "%s %s", node->liveness, show_age(age, node->liveness_ms));
+		table_cell(table, "%s %s", liveness_name(node->liveness),
+			   show_age(age, node->liveness_ms));
 	if (row->rank <= RANK_SILENT)
 		table_tone(table, row->rank == RANK_SILENT ? SHOW_WARN : SHOW_BAD);
 }
@@ -119,8 +120,8 @@ static void put_state(struct table *table, const struct row *row)
 static void put_paths(struct table *table, const struct row *row)
 {
 	_cleanup_(freep) char *list = NULL;
-	size_t n_small = row->n_paths[WEFT__LOCAL__PATH_STATE__SMALL];
-	size_t n_silent = row->n_paths[WEFT__LOCAL__PATH_STATE__SILENT];
+	size_t n_small = row->n_paths[SURVEY_PATH_SMALL];
+	size_t n_silent = row->n_paths[SURVEY_PATH_SILENT];
 
 	if (row->n_torn)
 		list = show_list_add(list, "%zu torn", row->n_torn);
@@ -211,11 +212,11 @@ static cJSON *json_of_row(const struct all *all, const struct row *row)
 
 	json_text(json, "name", node->name);
 	cJSON_AddBoolToObject(json, "answered", node->answered);
-	json_text(json, "liveness", node->liveness);
+	json_text(json, "liveness", liveness_name(node->liveness));
 	json_u64(json, "liveness_ms", node->liveness_ms);
 	json_text(json, "agent_version", node->version);
 	json_text(json, "underlay", node->underlay);
-	json_text(json, "state", node->state);
+	json_text(json, "state", agent_state_name(node->state));
 	json_text(json, "fault", node->fault);
 	json_text(json, "detail", node->detail);
 	json_text(json, "warning", node->warning);
@@ -228,7 +229,7 @@ static cJSON *json_of_row(const struct all *all, const struct row *row)
 		cJSON *path = cJSON_CreateObject();
 
 		json_text(path, "peer", all->survey->nodes[node->path_peer[i]]->name);
-		json_text(path, "path", survey_path_word(node->path_state[i]));
+		json_text(path, "path", survey_path_state_name(node->path_state[i]));
 		json_u64(path, "path_mtu", node->path_size[i]);
 		json_u64(path, "rtt_us", node->path_rtt_us[i]);
 		cJSON_AddItemToArray(paths, path);
@@ -238,7 +239,7 @@ static cJSON *json_of_row(const struct all *all, const struct row *row)
 
 /* `verdict`: NULL if it is that of the status. */
 static void print_json(const struct all *all, const Weft__Local__Status *status,
-		       const char *verdict, enum health health)
+		       const char *verdict, enum health_state health)
 {
 	cJSON *json = cJSON_CreateObject(), *nodes;
 
@@ -261,7 +262,7 @@ enum exit_status status_all_run(const struct call *call, const Weft__Local__Stat
 {
 	_cleanup_(client_answer_freep) Weft__Local__Answer *answer =
 		survey_ask(call, WEFT__LOCAL__SURVEY_ASK__TOPIC__STATE, false, NULL);
-	enum health health = faults_health(status), of_rows;
+	enum health_state health = faults_health(status), of_rows;
 	char verdict[SENTENCE_SIZE];
 	bool rows_decide;
 	struct all all;

@@ -49,11 +49,9 @@ struct results {
 static void add_failure(struct results *results, size_t from, size_t i)
 {
 	static const enum trouble troubles[] = {
-		[WEFT__LOCAL__PATH_STATE__TORN_IN] = TROUBLE_DEAF,
-		[WEFT__LOCAL__PATH_STATE__TORN_OUT] = TROUBLE_UNHEARD,
-		[WEFT__LOCAL__PATH_STATE__TORN] = TROUBLE_BOTH,
-		[WEFT__LOCAL__PATH_STATE__SILENT] = TROUBLE_SILENT,
-		[WEFT__LOCAL__PATH_STATE__SMALL] = TROUBLE_SMALL_OUT,
+		[SURVEY_PATH_TORN_IN] = TROUBLE_DEAF,    [SURVEY_PATH_TORN_OUT] = TROUBLE_UNHEARD,
+		[SURVEY_PATH_TORN] = TROUBLE_BOTH,       [SURVEY_PATH_SILENT] = TROUBLE_SILENT,
+		[SURVEY_PATH_SMALL] = TROUBLE_SMALL_OUT,
 	};
 	const Weft__Local__SurveyNode *node = results->survey->nodes[from];
 
@@ -74,21 +72,21 @@ static void judge_paths(struct results *results, size_t from, size_t n_answered)
 	size_t n_known = 0; /* paths to nodes that have answered */
 
 	for (size_t i = 0; i < node->n_path_peer; i++) {
-		Weft__Local__PathState state = node->path_state[i];
+		uint32_t state = node->path_state[i];
 		bool runs = survey->nodes[node->path_peer[i]]->answered;
-		bool silent = state == WEFT__LOCAL__PATH_STATE__SILENT;
+		bool silent = state == SURVEY_PATH_SILENT;
 		bool in_doubt = !survey_path_is_torn(state) && (silent || node->path_unsettled[i]);
 
-		if (state == WEFT__LOCAL__PATH_STATE__NOT_MEASURED || (in_doubt && !runs))
+		if (state == SURVEY_PATH_UNKNOWN || (in_doubt && !runs))
 			continue;
 		results->measured++;
 		n_known += runs;
 		results->unsettled |= in_doubt && !survey->sampled;
-		if (state >= WEFT__LOCAL__PATH_STATE__SLOW)
+		if (state >= SURVEY_PATH_SLOW)
 			results->passed += SIZES;
 		else
 			add_failure(results, from, i);
-		results->passed += state == WEFT__LOCAL__PATH_STATE__SMALL;
+		results->passed += state == SURVEY_PATH_SMALL;
 	}
 	results->unsettled |= !survey->sampled && n_known + 1 < n_answered;
 }
@@ -104,7 +102,7 @@ static struct results judge_survey(const Weft__Local__Survey *survey)
 		if (!survey->nodes[i]->answered)
 			continue;
 		judge_paths(&results, i, n_answered);
-		results.unsettled |= strcmp(survey->nodes[i]->state, "ready") != 0;
+		results.unsettled |= survey->nodes[i]->state != AGENT_IS_READY;
 	}
 	results.unsettled |= n_answered > 1 && results.measured == 0;
 	return results;
@@ -218,7 +216,8 @@ static void show_group(struct results *results, size_t at, struct test_tally *ta
 			  node->fault);
 	else if (survey_is_broken(node))
 		test_fail(tally, 1, node->name, n_left ? NULL : next, "%s is not ready (%s)%s%s",
-			  node->name, node->state, *node->detail ? ": " : "", node->detail);
+			  node->name, agent_state_name(node->state), *node->detail ? ": " : "",
+			  node->detail);
 	for (enum trouble trouble = 0; trouble < TROUBLES; trouble++)
 		if (bundles[trouble].checks)
 			show_bundle(tally, node->name, trouble, &bundles[trouble],

@@ -89,9 +89,9 @@ static bool add_target(struct plan *plan, struct target target)
 	if (!said || inet_pton(family, said->to->address, echo.ip) != 1)
 		return false;
 	plan->kubernetes = said->kubernetes;
-	if (target.is_pod && strcmp(said->to->type, "pod") != 0) {
+	if (target.is_pod && said->to->type != END_POD) {
 		plan->n_empty++;
-	} else if (strcmp(said->verdict, "allowed") != 0) {
+	} else if (said->verdict != VERDICT_ALLOWED) {
 		plan->n_refused++;
 	} else {
 		snprintf(target.address, sizeof(target.address), "%s", said->to->address);
@@ -110,7 +110,7 @@ static bool add_node(struct plan *plan, const Weft__Local__Peer *peer)
 	const char *froms[] = { plan->pod->ip,
 				peer->ipv6 && !plan->pod->ip6_dead ? plan->pod->ip6 : "" };
 
-	if (strcmp(peer->link, "self") == 0 || strcmp(peer->state, "left") == 0)
+	if (peer->link == PEER_CONN_SELF || peer->state == LIVENESS_LEFT)
 		return true;
 	if (!*peer->node_ip) {
 		plan->n_unknown++;

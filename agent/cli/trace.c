@@ -28,7 +28,7 @@ static void print_hops(const Weft__Local__Trace *trace)
 		else
 			snprintf(head, sizeof(head), "  %-*s", (int)width, hop->node);
 		snprintf(head + 2 + width, sizeof(head) - 2 - width, "  %-7.7s  ",
-			 strcmp(hop->result, "dropped") == 0 ? "DROPPED" : hop->result);
+			 hop->result == HOP_DROPPED ? "DROPPED" : hop_result_name(hop->result));
 		show_wrapped(head, "", "%s", hop->text);
 		memset(head, ' ', strlen(head));
 		if (*hop->detail)
@@ -53,7 +53,8 @@ static void print_json(const Weft__Local__Trace *trace)
 {
 	cJSON *json = cJSON_CreateObject(), *hops;
 
-	json_text(json, "verdict", trace->verdict);
+	json_text(json, "verdict",
+		  trace->verdict == HOP_OK ? "arrives" : hop_result_name(trace->verdict));
 	json_text(json, "summary", trace->summary);
 	policy_add_end(json, "from", trace->from);
 	policy_add_end(json, "to", trace->to);
@@ -63,7 +64,7 @@ static void print_json(const Weft__Local__Trace *trace)
 		cJSON *hop = cJSON_CreateObject();
 
 		json_text(hop, "node", trace->hops[i]->node);
-		json_text(hop, "result", trace->hops[i]->result);
+		json_text(hop, "result", hop_result_name(trace->hops[i]->result));
 		json_text(hop, "text", trace->hops[i]->text);
 		json_text(hop, "detail", trace->hops[i]->detail);
 		cJSON_AddItemToArray(hops, hop);
@@ -99,9 +100,9 @@ static enum exit_status run_trace(const struct call *call)
 		print_json(trace);
 	else
 		print_trace(trace);
-	if (strcmp(trace->verdict, "arrives") == 0)
+	if (trace->verdict == HOP_OK)
 		return EXIT_OK;
-	return strcmp(trace->verdict, "dropped") == 0 ? EXIT_REFUSED : EXIT_FAILED;
+	return trace->verdict == HOP_DROPPED ? EXIT_REFUSED : EXIT_FAILED;
 }
 
 const struct verb verb_trace = {

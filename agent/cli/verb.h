@@ -5,6 +5,8 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+#include "weft/codes.h"
+
 enum exit_status {
 	EXIT_OK = 0,
 	EXIT_FAILED = 1,

@@ -11,38 +11,31 @@
 #include "cli/pods.h"
 #include "cli/print.h"
 
-static const struct {
-	const char *state, *words;
-} meanings[] = {
-	{ "used", "in use on this node" },
-	{ "resting", "resting: this node waits a moment before it gives the address again" },
-	{ "unused", "unused, in a block of this node" },
-	{ "reserved", "reserved: no pod gets it" },
-	{ "unconfirmed", "in a block that this node cannot use now; run 'weftctl status'" },
-	{ "node", "a node's own address" },
-	{ "elsewhere", "in a block of another node" },
-	{ "cooling", "cooling: its block will be free within ten minutes" },
-	{ "free", "free: no node owns its block" },
-	{ "unknown", "not known: this node has no ledger yet; run 'weftctl status'" },
-	{ "outside", "outside Weft's range" },
-	/* evidence */
-	{ "granted", "its owner asked the keeper for a block" },
-	{ "inherited", "the same node came back with a new identity" },
-	{ "held", "its owner came back with pods that live in this block" },
-	{ "released", "its last owner released it" },
-	{ "left", "its last owner left the cluster" },
-	{ "forgotten", "an operator ran 'weftctl forget' for its last owner" },
-	{ "displaced", "its last owner came back at another address" },
-	{ "node-deleted", "the Node of its last owner was deleted, and silent for 5 min" },
+static const char *const states[] = {
+	[ADDRESS_IS_USED] = "in use on this node",
+	[ADDRESS_IS_RESTING] =
+		"resting: this node waits a moment before it gives the address again",
+	[ADDRESS_IS_UNUSED] = "unused, in a block of this node",
+	[ADDRESS_IS_RESERVED] = "reserved: no pod gets it",
+	[ADDRESS_IS_UNCONFIRMED] = "in a block that this node cannot use now; run 'weftctl status'",
+	[ADDRESS_IS_NODE] = "a node's own address",
+	[ADDRESS_IS_ELSEWHERE] = "in a block of another node",
+	[ADDRESS_IS_COOLING] = "cooling: its block will be free within ten minutes",
+	[ADDRESS_IS_FREE] = "free: no node owns its block",
+	[ADDRESS_IS_UNKNOWN] = "not known: this node has no ledger yet; run 'weftctl status'",
+	[ADDRESS_IS_OUTSIDE] = "outside Weft's range",
 };
 
-static const char *meaning_of(const char *state)
-{
-	for (size_t i = 0; i < sizeof(meanings) / sizeof(meanings[0]); i++)
-		if (strcmp(meanings[i].state, state) == 0)
-			return meanings[i].words;
-	return state;
-}
+static const char *const reasons[EVIDENCE_COUNT] = {
+	[EVIDENCE_GRANTED] = "its owner asked the keeper for a block",
+	[EVIDENCE_INHERITED] = "the same node came back with a new identity",
+	[EVIDENCE_HELD] = "its owner came back with pods that live in this block",
+	[EVIDENCE_RELEASED] = "its last owner released it",
+	[EVIDENCE_LEFT] = "its last owner left the cluster",
+	[EVIDENCE_FORGOTTEN] = "an operator ran 'weftctl forget' for its last owner",
+	[EVIDENCE_DISPLACED] = "its last owner came back at another address",
+	[EVIDENCE_NODE_GONE] = "the Node of its last owner was deleted, and silent for 5 min",
+};
 
 static const Weft__Local__Pod *pod_with(const Weft__Local__Status *status, const char *ip)
 {
@@ -70,7 +63,10 @@ static void print_address(const Weft__Local__Status *status, const char *ip)
 	if (*address->pod && !pod)
 		show_line("%s is the pod %s on %s", ip, address->pod, address->owner);
 	else
-		show_line("%s is %s", ip, meaning_of(address->state));
+		show_line("%s is %s", ip,
+			  address->state < sizeof(states) / sizeof(states[0])
+				  ? states[address->state]
+				  : "not known");
 	if (*address->block)
 		show_paragraph("block", "%s", address->block);
 	else
@@ -82,13 +78,14 @@ static void print_address(const Weft__Local__Status *status, const char *ip)
 		show_paragraph("since", "%sledger version %ju (now %ju)", date,
 			       (uintmax_t)address->since_version,
 			       (uintmax_t)status->ledger_version);
-	if (*address->evidence)
-		show_paragraph("evidence", "%s", meaning_of(address->evidence));
+	if (address->evidence != EVIDENCE_NONE && address->evidence < EVIDENCE_COUNT)
+		show_paragraph("evidence", "%s", reasons[address->evidence]);
 	if (pod)
 		show_paragraph("pod here", "%s on %s, %s for %s (host end %s)",
-			       *pod->pod ? pod->pod : pod->container_id, pod->ifname, pod->state,
-			       show_age(age, pod->since_ms), pod->host_if);
-	if (strcmp(address->state, "elsewhere") == 0 && !*address->pod)
+			       *pod->pod ? pod->pod : pod->container_id, pod->ifname,
+			       pod_status_name(pod->state), show_age(age, pod->since_ms),
+			       pod->host_if);
+	if (address->state == ADDRESS_IS_ELSEWHERE && !*address->pod)
 		show_paragraph(
 			"next",
 			"no pod with it is known here; to be sure, run 'weftctl who %s' on %s", ip,
@@ -102,12 +99,12 @@ static void print_address_json(const Weft__Local__Status *status, const char *ip
 
 	json_text(json, "node", status->name);
 	json_text(json, "address", ip);
-	json_text(json, "state", status->address->state);
+	json_text(json, "state", address_state_name(status->address->state));
 	json_text(json, "block", status->address->block);
 	json_text(json, "owner", status->address->owner);
 	json_u64(json, "since_version", status->address->since_version);
 	json_u64(json, "since_s", status->address->since_s);
-	json_text(json, "evidence", status->address->evidence);
+	json_text(json, "evidence", evidence_name(status->address->evidence));
 	json_u64(json, "ledger_version", status->ledger_version);
 	json_text(json, "pod_name", status->address->pod);
 	cJSON_AddItemToObject(json, "pod", pod ? pods_json(pod) : cJSON_CreateNull());

@@ -134,7 +134,8 @@ void link_events_fold(struct core *core, const struct event *event)
 	if (!link)
 		return;
 	if (event->type == EVENT_LINK_CLOSED) {
-		core->links.faults[link->fault ? link->fault : event->link.fault]++;
+		link->fault = link->fault ? link->fault : event->link.fault;
+		core->links.faults[link->fault]++;
 		core->links.curve_operations_wasted += event->link.curve_operations;
 		link_closed(core, link, event->link.reason);
 	} else if (event->type == EVENT_LINK_WRITABLE) {

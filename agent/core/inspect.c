@@ -29,7 +29,7 @@ size_t core_inspect_pods(const struct core *core, struct inspect_pod *out, size_
 		out[n++] = (struct inspect_pod){ .ip = pod->ip,
 						 .container_id = pod->container_id,
 						 .ifname = pod->ifname,
-						 .state = pod_state_name(pod) };
+						 .state = pod_status_name(pod_status_of(pod)) };
 	}
 	return n;
 }

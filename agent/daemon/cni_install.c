@@ -65,6 +65,7 @@ static void look_at_others(struct agent *agent)
 		strcpy(warning, "new pods here still go to Weave Net: 'weftctl migrate' shows the "
 				"next step");
 		decision = "waiting";
+		agent->cni_warning_code = WARNING_WEAVE_FIRST;
 	} else if (cni_host_outsorted(dir, CNI_CONF_NAME, other) &&
 		   strcmp(other, MIGRATION_CONF_NAME) != 0) {
 		snprintf(warning, sizeof(warning),
@@ -72,6 +73,7 @@ static void look_at_others(struct agent *agent)
 			 ": container runtimes give new "
 			 "pods to that network",
 			 dir, other);
+		agent->cni_warning_code = WARNING_CNI_NOT_FIRST;
 	}
 	note_problem(agent, agent->cni_warning, warning, LOG_WARN, decision);
 }
@@ -141,6 +143,7 @@ static void tell_runtime(struct agent *agent)
 			"the CNI configuration cannot be written (%s): the container runtime gives "
 			"Weft no new pods",
 			log_words(words, &err));
+		agent->cni_warning_code = WARNING_CNI_CONFIG;
 		note_problem(agent, agent->cni_warning, warning, LOG_ERR, "retrying every minute");
 		return;
 	}
@@ -223,6 +226,7 @@ static void tell_core(struct agent *agent)
 	agent_event(agent, &(struct event){ .type = EVENT_RUNTIME,
 					    .runtime = { .trouble = agent->cni_trouble,
 							 .warning = agent->cni_warning,
+							 .warning_code = agent->cni_warning_code,
 							 .weave_stage = agent->weave_stage,
 							 .weave_pods = agent->weave_pods } });
 }

@@ -299,9 +299,10 @@ struct agent {
 	bool cni_told;                      /* the runtime has our network's configuration */
 	char cni_trouble[TEXT_LEN_MAX + 1]; /* the CNI program cannot be installed */
 	char cni_warning[TEXT_LEN_MAX + 1]; /* the runtime does not use our configuration */
-	bool cni_keeps_portmap;             /* pods may have its rules */
-	bool cni_news;                      /* the core has not heard of one of them yet */
-	uint32_t weave_stage, weave_pods;   /* as last read (io/weave/stage.h) */
+	enum warning_code cni_warning_code;
+	bool cni_keeps_portmap;           /* pods may have its rules */
+	bool cni_news;                    /* the core has not heard of one of them yet */
+	uint32_t weave_stage, weave_pods; /* as last read (io/weave/stage.h) */
 	struct instant weave_read_at;
 };
 

@@ -25,9 +25,9 @@ static void tell_manager(const struct agent *agent, const char *state, const cha
 void agent_notify_verdict(struct agent *agent, const struct status_report *report)
 {
 	const struct status_fault *verdict = &report->verdict;
-	bool explained = verdict->next && *verdict->next && strcmp(verdict->kind, "not ready") == 0;
+	bool explained = verdict->next && *verdict->next && verdict->kind == FAULT_NOT_READY;
 
-	agent->notify.well = strcmp(report->health, "well") == 0;
+	agent->notify.well = report->health == HEALTH_WELL;
 	snprintf(agent->notify.status, sizeof(agent->notify.status), "%s%s%s", verdict->what,
 		 explained ? ": " : "", explained ? verdict->next : "");
 }

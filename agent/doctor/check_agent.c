@@ -154,10 +154,10 @@ const char *check_identity(struct exam *exam)
 		rename = exam_set_command(exam, "name",
 					  SAY("%.50s-%02x%02x", status->name, status->uid.data[0],
 					      status->uid.data[1]));
-	if (exam_claim_words(exam, "another agent runs with this node's identity"))
+	if ((fact = exam_claim_warning(exam, WARNING_DUPLICATE_IDENTITY)))
 		exam_add(exam,
 			 (struct finding){
-				 .fact = "another agent runs with this node's identity",
+				 .fact = fact,
 				 .effect = "neither machine gives addresses to new pods",
 				 .advice =
 					 plain ? reset
@@ -169,8 +169,7 @@ const char *check_identity(struct exam *exam)
 						    : NULL,
 				 .where = "the copy, not the original",
 			 });
-	else if (is_word(status->state, "denied") &&
-		 (fact = exam_claim_words(exam, " is in use by ")))
+	else if ((fact = exam_claim_warning(exam, WARNING_NAME_IN_USE)))
 		exam_add(exam,
 			 (struct finding){
 				 .fact = SAY("another machine has this node's name %s",
@@ -226,14 +225,14 @@ static void check_keeper(struct exam *exam)
 	const char *keeper = exam->status->keeper;
 	struct finding finding = { .effect = "no node can join or get a new block of addresses" };
 
-	if (!keeping || (!is_word(keeping->state, "missing") && !is_word(keeping->state, "lost")))
+	if (!keeping || (keeping->state != LEADER_IS_MISSING && keeping->state != LEADER_IS_LOST))
 		return;
-	exam_claim_words(exam, "has been missing for");
-	finding.fact = SAY("the keeper %s is %s", keeper, keeping->state);
-	if (is_word(keeping->store, "kubernetes")) {
+	exam_claim_warning(exam, WARNING_LEADER_MISSING);
+	finding.fact = SAY("the keeper %s is %s", keeper, leader_state_name(keeping->state));
+	if (keeping->store == LEDGER_IN_KUBERNETES) {
 		finding.advice = "another node takes over as soon as it reaches the API server";
 		finding.command = "kubectl -n weft get lease,pods -o wide";
-	} else if (is_word(keeping->state, "lost")) {
+	} else if (keeping->state == LEADER_IS_LOST) {
 		finding.advice =
 			SAY("start %s if you can; the command is for a keeper that is gone "
 			    "for good",
@@ -256,7 +255,7 @@ static void check_absent(struct exam *exam)
 	for (size_t i = 0; i < status->n_peers && shown < NODES_SHOWN; i++) {
 		const Weft__Local__Peer *peer = status->peers[i];
 
-		if ((!is_word(peer->state, "down") && !is_word(peer->state, "not heard of")) ||
+		if ((peer->state != LIVENESS_DOWN && peer->state != LIVENESS_UNHEARD) ||
 		    peer->since_ms < DOWN_LONG_MS || peer->blocks == 0 ||
 		    is_word(peer->name, status->keeper))
 			continue;
@@ -319,9 +318,10 @@ const char *check_status(struct exam *exam)
 {
 	const Weft__Local__Status *status = exam->status;
 
-	if (!is_word(status->state, "ready") && !exam_is_claimed(exam, status->detail))
+	if (status->state != AGENT_IS_READY && !exam_is_claimed(exam, status->detail))
 		exam_add(exam, (struct finding){
-				       .fact = SAY("the agent is not ready, but %s", status->state),
+				       .fact = SAY("the agent is not ready, but %s",
+						   agent_state_name(status->state)),
 				       .effect = "new pods get no network on this node",
 				       .advice = *status->detail ? status->detail : NULL,
 			       });
@@ -333,7 +333,7 @@ const char *check_status(struct exam *exam)
 			exam_add(exam,
 				 (struct finding){
 					 .fact = fault->what,
-					 .effect = is_word(fault->kind, "no policy")
+					 .effect = fault->kind == FAULT_NO_POLICY
 							   ? "its policies protect no pod yet"
 							   : "pods there may lack their network",
 					 .advice = fault->next,
@@ -342,8 +342,8 @@ const char *check_status(struct exam *exam)
 				 });
 	}
 	for (size_t i = 0; i < status->n_warnings; i++)
-		if (!exam_is_claimed(exam, status->warnings[i]))
+		if (!exam_is_claimed(exam, status->warnings[i]->text))
 			exam_add(exam, (struct finding){ .level = FINDING_NOTE,
-							 .fact = status->warnings[i] });
+							 .fact = status->warnings[i]->text });
 	return "the agent complains of nothing else";
 }

@@ -4,7 +4,7 @@
 
 static bool is_of_pairs(const Weft__Local__Fault *fault)
 {
-	return is_word(fault->kind, "no encryption") || is_word(fault->kind, "in clear");
+	return fault->kind == FAULT_NO_ENCRYPTION || fault->kind == FAULT_IN_CLEAR;
 }
 
 static void report_fault(struct exam *exam, const Weft__Local__Fault *fault)
@@ -13,10 +13,10 @@ static void report_fault(struct exam *exam, const Weft__Local__Fault *fault)
 
 	exam_add(exam, (struct finding){
 			       .fact = fault->what,
-			       .effect = is_word(fault->kind, "in clear")
+			       .effect = fault->kind == FAULT_IN_CLEAR
 						 ? "the network between them can read pods' packets"
 						 : "pods of these nodes do not reach each other",
-			       .advice = strstr(fault->next, "weftctl doctor") ? NULL : fault->next,
+			       .advice = fault->no_hint ? NULL : fault->next,
 			       .command = far ? "weftctl doctor" : NULL,
 			       .where = far ? fault->node : NULL,
 		       });
@@ -28,10 +28,10 @@ static bool report_own_trouble(struct exam *exam, const Weft__Local__Encryption 
 	static const char effect[] = "pairs that must encrypt are cut off; with 'prefer' they talk "
 				     "in clear";
 
-	if (!*encryption->trouble)
+	if (encryption->trouble == WG_NO_TROUBLE)
 		return false;
-	exam_claim_words(exam, encryption->trouble_text);
-	if (is_word(encryption->trouble, "no module"))
+	exam_claim_warning(exam, WARNING_NO_WIREGUARD);
+	if (encryption->trouble == WG_NO_MODULE)
 		check_report_module(exam, "wireguard",
 				    (struct finding){ .fact = "the kernel has no WireGuard",
 						      .effect = effect });

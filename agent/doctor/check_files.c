@@ -44,8 +44,8 @@ static const char *find_managed_link(struct exam *exam, const struct manager *ma
 
 const char *check_managers(struct exam *exam)
 {
-	uintmax_t repairs = exam_repairs(exam, "tunnel") + exam_repairs(exam, "address") +
-			    exam_repairs(exam, "route") + exam_repairs(exam, "host_end");
+	uintmax_t repairs = exam_repairs(exam, DRIFT_TUNNEL) + exam_repairs(exam, DRIFT_ADDRESS) +
+			    exam_repairs(exam, DRIFT_ROUTE) + exam_repairs(exam, DRIFT_HOST_END);
 	bool found = false;
 
 	for (size_t i = 0; i < sizeof(managers) / sizeof(managers[0]); i++) {
@@ -155,7 +155,7 @@ static void check_program(struct exam *exam, const char *path)
 		exam_add(exam, (struct finding){
 				       .fact = fact,
 				       .effect = "new pods may fail to start",
-				       .advice = exam_claim_words(exam, "cannot be installed"),
+				       .advice = exam_claim_warning(exam, WARNING_CNI_PROGRAM),
 				       .command = exam_restart_command(exam),
 			       });
 	bytes_free(ours);
@@ -197,12 +197,12 @@ const char *check_cni(struct exam *exam)
 		check_program(exam, SAY("%s/weft", also));
 	if (*bin && lacking && exam->options.portmap)
 		report_portmap(exam, lacking);
-	if (*conf && exam->status && is_word(exam->status->state, "ready") &&
+	if (*conf && exam->status && exam->status->state == AGENT_IS_READY &&
 	    access(list, F_OK) < 0)
 		exam_add(exam, (struct finding){
 				       .fact = SAY("%s is missing", list),
 				       .effect = "the container runtime gives Weft no new pods",
-				       .advice = exam_claim_words(exam, "cannot be written"),
+				       .advice = exam_claim_warning(exam, WARNING_CNI_CONFIG),
 				       .command = exam_restart_command(exam),
 			       });
 	return "the container runtime has Weft's program";

@@ -28,7 +28,7 @@ const char *check_forward(struct exam *exam)
 	struct firewall_want want = { .open = options->open_forward,
 				      .tunnel = WEFT_TUNNEL_NAME,
 				      .ranges = { ip_prefix_from4(exam->range) } };
-	const char *said = exam_claim_fault(exam, "in its firewall");
+	const char *said = exam_claim_fault(exam, FAULT_FIREWALL);
 	char text[TEXT_LEN_MAX + 1] = "", words[LOG_WORDS_MAX];
 	struct err err = { 0 };
 
@@ -53,7 +53,7 @@ static void check_forwarding(struct exam *exam)
 	const char *keys[] = { "net.ipv4.ip_forward", "net.ipv4.conf.all.forwarding",
 			       SAY("net.ipv4.conf.%s.forwarding", exam->underlay.dev), NULL };
 	const struct rtnl_link *card = exam_link_named(exam, exam->underlay.dev);
-	uintmax_t repairs = exam_repairs(exam, "sysctl");
+	uintmax_t repairs = exam_repairs(exam, DRIFT_SYSCTL);
 	struct sysctl_line line = sysctls_find(exam, keys);
 
 	if (!exam->status && card && exam_link_named(exam, WEFT_TUNNEL_NAME) &&
@@ -134,7 +134,7 @@ static void check_rp_filter(struct exam *exam)
 
 const char *check_sysctl(struct exam *exam)
 {
-	const char *said = exam_claim_fault(exam, " no IPv6 ");
+	const char *said = exam_claim_fault(exam, FAULT_NO_IPV6);
 	char text[TEXT_LEN_MAX + 1] = "";
 
 	check_forwarding(exam);
@@ -277,12 +277,12 @@ void check_report_module(struct exam *exam, const char *module, struct finding f
 const char *check_modules(struct exam *exam)
 {
 	const Weft__Local__Kernel *kernel = exam->status ? exam->status->kernel : NULL;
-	const char *said = exam_claim_fault(exam, "lacks a kernel module");
+	const char *said = exam_claim_fault(exam, FAULT_NO_MODULE);
 
 	if (said)
 		exam_add_sentence(exam, said, "pods work without that function or protection");
-	if (kernel && exam_claim_words(exam, "the kernel has no VXLAN")) {
-		exam_claim_fault(exam, "has no tunnel");
+	if (kernel && exam_claim_warning(exam, WARNING_NO_VXLAN)) {
+		exam_claim_fault(exam, FAULT_NO_TUNNEL);
 		check_report_module(exam, "vxlan",
 				    (struct finding){ .fact = "the kernel has no VXLAN",
 						      .effect = "pods here reach no other node" });

@@ -113,7 +113,7 @@ static void check_conflists(struct exam *exam)
 		exam_unseen(exam, SAY("%s cannot be read (%s)", dir, strerror(errno)));
 		return;
 	}
-	exam_claim_words(exam, " sorts before "); /* it may be a minute old */
+	exam_claim_warning(exam, WARNING_CNI_NOT_FIRST); /* it may be a minute old */
 	if (!cni_host_outsorted(dir, CNI_CONF_NAME, other) || strstr(other, "multus"))
 		return;
 	if (is_word(other, MIGRATION_CONF_NAME) ||
@@ -210,17 +210,13 @@ static uint32_t find_service_in_range(struct exam *exam)
  * it there. */
 static bool report_route_in_the_way(struct exam *exam)
 {
-	for (size_t i = 0; exam->status && i < exam->status->n_faults; i++) {
-		const Weft__Local__Fault *fault = exam->status->faults[i];
+	const char *said = exam_claim_warning(exam, WARNING_ROUTE_CONFLICT);
 
-		if (is_word(fault->node, exam->status->name) && is_word(fault->kind, "kernel") &&
-		    strstr(fault->next, " is in the way: run '")) {
-			exam_claim(exam, fault);
-			exam_add_sentence(exam, fault->next, "packets for those pods go elsewhere");
-			return true;
-		}
+	if (said) {
+		exam_claim_fault(exam, FAULT_KERNEL);
+		exam_add_sentence(exam, said, "packets for those pods go elsewhere");
 	}
-	return false;
+	return said;
 }
 
 const char *check_overlap(struct exam *exam)
@@ -229,7 +225,10 @@ const char *check_overlap(struct exam *exam)
 	uint32_t service = find_service_in_range(exam);
 	char words[LOG_WORDS_MAX];
 	struct err err = { 0 };
-	int result = host_range_overlap(&exam->route, ip_prefix_from4(exam->range), &err);
+	const struct rtnl_link *bridge = exam_link_named(exam, "weave");
+	uint32_t ifindex = 0;
+	int result =
+		host_range_overlap_on(&exam->route, ip_prefix_from4(exam->range), &ifindex, &err);
 
 	if (service)
 		propose_range(
@@ -247,7 +246,7 @@ const char *check_overlap(struct exam *exam)
 	if (result < 0 && exam->options.allow_overlap)
 		return SAY("%s, which --allow-overlap accepts", err.text);
 	/* The check `networks` removes the bridge of a Weave Net that has ended. */
-	if (result < 0 && !exam->weave_runs && strstr(err.text, " on weave of "))
+	if (result < 0 && !exam->weave_runs && bridge && ifindex == bridge->ifindex)
 		return SAY("%s, which goes with that link", err.text);
 	if (result < 0)
 		propose_range(
@@ -303,7 +302,8 @@ const char *check_kube_proxy(struct exam *exam)
 	if (exam->weave_range.len)
 		ours = SAY("%s and, with Weave Net, in %s", ours,
 			   exam_prefix(exam, exam->weave_range));
-	if (!holds(cidr, exam->range) || !holds(cidr, exam->weave_range))
+	exam->wrong_cluster_cidr = !holds(cidr, exam->range) || !holds(cidr, exam->weave_range);
+	if (exam->wrong_cluster_cidr)
 		exam_add(exam,
 			 (struct finding){
 				 .fact = SAY("kube-proxy's clusterCIDR is %s, but pods are in %s",

@@ -20,12 +20,7 @@ enum {
 
 static bool is_torn(const Weft__Local__Fault *fault)
 {
-	static const char *const kinds[] = { "deaf", "mute", "cut off", "all torn", "torn" };
-
-	for (size_t i = 0; i < sizeof(kinds) / sizeof(kinds[0]); i++)
-		if (is_word(fault->kind, kinds[i]))
-			return true;
-	return false;
+	return fault->kind >= FAULT_DEAF && fault->kind <= FAULT_UNREACHABLE;
 }
 
 /* ---- the underlay */
@@ -67,26 +62,20 @@ static void propose_address(struct exam *exam, struct finding finding, struct ip
 /* The agent has compared the address that a peer names with the one that its link comes from. */
 static void check_translation(struct exam *exam, const Weft__Local__Fault *fault)
 {
-	static const char mark[] = ", but this node sees it at ";
-	const char *seen = strstr(fault->next, mark), *end = seen ? strstr(seen, ": ") : NULL;
-	const char *name = SAY("%.*s", (int)strcspn(fault->next, " "), fault->next);
 	struct ip ip;
 
-	if (!is_torn(fault) || !end)
-		return;
-	seen += strlen(mark);
-	if (!exam_parse_ip(SAY("%.*s", (int)(end - seen), seen), &ip))
+	if (!fault->nat || !exam_parse_ip(fault->nat->seen, &ip))
 		return;
 	exam_claim(exam, fault);
 	exam_add(exam, (struct finding){
-			       .fact = SAY("%.*s", (int)(end - fault->next), fault->next),
+			       .fact = fault->nat->text,
 			       .effect = "a NAT or a second card is in between: its tunnel packets "
 					 "are dropped as a stranger's",
 			       .command = exam->options.kube
 						  ? NULL
 						  : exam_set_command(exam, "advertise", SAY_IP(ip)),
 			       .advice = exam->options.kube ? fault->next : NULL,
-			       .where = name,
+			       .where = fault->nat->node,
 		       });
 }
 
@@ -94,17 +83,17 @@ const char *check_underlay(struct exam *exam)
 {
 	const struct underlay *underlay = &exam->underlay;
 	struct ip other = find_other_address(exam);
-	const char *twin = exam_claim_words(exam, "has this node's own address");
+	const char *twin = exam_claim_warning(exam, WARNING_SAME_ADDRESS);
 	struct finding finding = { .effect = "the other nodes cannot reach this node's pods" };
 
 	if (!underlay->have) {
 		struct underlay free_choice = sight_underlay(exam, (struct ip){ 0 }, NULL);
 
-		exam_claim_words(exam, underlay->text);
+		exam_claim_warning(exam, WARNING_NO_UNDERLAY);
 		finding.fact = SAY("%s", underlay->text);
 		propose_address(exam, finding, free_choice.ip);
 	} else if (twin) {
-		finding.fact = SAY("%.*s", (int)strcspn(twin, ","), twin);
+		finding.fact = twin;
 		propose_address(exam, finding, other);
 	} else if (ip_to4(&underlay->ip) == VAGRANT_ADDRESS && !underlay->advertised.len &&
 		   other.len) {
@@ -129,14 +118,14 @@ static bool is_inner(const struct firewall_packet *packet)
 static bool is_needed(const struct exam *exam, const struct firewall_packet *packet,
 		      const struct exam_node *node)
 {
-	const char *pair = node->peer ? node->peer->encryption : "";
+	uint32_t pair = node->peer ? node->peer->encryption : PAIR_IS_NONE;
 
 	if (packet->protocol != IPPROTO_UDP)
 		return true;
 	if (is_word(packet->dev, WEFT_WG_NAME) || packet->port == exam->options.wg_ports[0] ||
 	    packet->port == exam->options.wg_ports[1])
-		return !is_word(pair, "plain");
-	return !is_word(pair, "encrypted") && exam->options.encrypt != ENCRYPT_ALL;
+		return pair != PAIR_IS_PLAIN;
+	return pair != PAIR_IS_ENCRYPTED && exam->options.encrypt != ENCRYPT_ALL;
 }
 
 static const char *name_firewall(struct exam *exam, const struct firewall_packet *packet)
@@ -243,24 +232,26 @@ static const char *end_port_check(struct exam *exam, bool dropped, const char *w
 /* ---- TCP */
 
 /* NULL: the secret is not the reason, or comes from no file. */
-static const char *advise_on_secret(struct exam *exam, const char *why)
+static const char *advise_on_secret(struct exam *exam, uint32_t state)
 {
-	if (!strstr(why, "its secret differs") || !*exam->options.secret_file)
+	if (state != TARGET_WRONG_SECRET || !*exam->options.secret_file)
 		return NULL;
 	return SAY("this node's secret is in %s. Copy the right file to the nodes that lack it; "
 		   "weftd reads it again by itself",
 		   exam->options.secret_file);
 }
 
-static void report_link(struct exam *exam, const char *node, const char *why, bool there)
+static void report_link(struct exam *exam, const char *node, const char *why, uint32_t state)
 {
+	bool there = state == TARGET_NO_ANSWER;
+
 	exam_add(exam, (struct finding){
 			       .fact = SAY("no link to %s: %s", node, why),
 			       .effect = "the two agents exchange no news directly",
 			       .advice = there ? SAY("if the command finds nothing, allow TCP %u "
 						     "between the machines (security groups)",
 						     exam->options.port)
-					       : advise_on_secret(exam, why),
+					       : advise_on_secret(exam, state),
 			       .command = there ? "weftctl doctor" : NULL,
 			       .where = there ? node : NULL,
 		       });
@@ -273,7 +264,7 @@ static size_t count_refusals(const Weft__Local__Status *status, size_t first, si
 	size_t n = 0;
 
 	for (size_t i = first; i < end; i++)
-		n += is_word(status->targets[i]->state, "refuses") &&
+		n += status->targets[i]->state >= TARGET_REFUSES &&
 		     is_word(status->targets[i]->why, why);
 	return n;
 }
@@ -286,22 +277,23 @@ const char *check_tcp(struct exam *exam)
 				  "agents cannot open links in this direction");
 	size_t shown = 0;
 
-	exam_claim_fault(exam, " is refused by ");
+	exam_claim_fault(exam, FAULT_REFUSED);
 	for (size_t i = 0; status && i < status->n_targets && shown < TARGETS_SHOWN; i++) {
 		const Weft__Local__Target *target = status->targets[i];
-		bool silent = is_word(target->state, "no answer");
+		bool silent = target->state == TARGET_NO_ANSWER;
 		size_t alike = count_refusals(status, i + 1, status->n_targets, target->why);
 
 		if ((silent && dropped) || count_refusals(status, 0, i, target->why) > 0)
 			continue;
 		report_link(exam,
 			    alike ? SAY("%s and %zu more", target->target, alike) : target->target,
-			    target->why, silent);
+			    target->why, target->state);
 		shown++;
 	}
 	for (size_t i = 0; status && !dropped && i < status->n_peers && shown < TARGETS_SHOWN; i++)
-		if (begins_with(status->peers[i]->why, "path fault")) {
-			report_link(exam, status->peers[i]->name, status->peers[i]->why, true);
+		if (status->peers[i]->tcp_blocked) {
+			report_link(exam, status->peers[i]->name, status->peers[i]->why,
+				    TARGET_NO_ANSWER);
 			shown++;
 		}
 	return end_port_check(exam, dropped, SAY("port %u is open, and no link is missing", port));
@@ -375,14 +367,10 @@ static bool check_wireguard(struct exam *exam)
 static void propose_trace(struct exam *exam, const Weft__Local__Fault *fault,
 			  struct finding *finding)
 {
-	static const char mark[] = "'weftctl trace ";
-	const char *at = strstr(fault->check, mark), *from, *to;
-	char *rest = SAY("%s", at ? at + strlen(mark) : "");
+	const char *from = fault->from, *to = fault->to;
 
-	from = strsep(&rest, " ");
-	to = strsep(&rest, " ");
 	finding->command = finding->where = NULL;
-	if (!rest || !begins_with(rest, "--send'") || !cure_is_plain(from) || !cure_is_plain(to))
+	if (!cure_is_plain(from) || !cure_is_plain(to))
 		return;
 	finding->command = SAY("weftctl trace %s %s --send", from, to);
 	finding->where = is_word(from, exam->status->name) ? NULL : from;
@@ -397,7 +385,7 @@ static void report_torn(struct exam *exam, const Weft__Local__Fault *fault, bool
 	unsigned port = exam->options.vxlan_port;
 
 	/* Agents with different ports refuse each other: that would cost the paths that work. */
-	if (ours ? !is_word(fault->kind, "all torn") : is_word(fault->kind, "torn")) {
+	if (ours ? fault->kind != FAULT_ALL_UNREACHABLE : fault->kind == FAULT_UNREACHABLE) {
 		finding.advice = SAY(
 			"no firewall of this host is certain to drop them. The trace shows where "
 			"they stop. If that is between the machines: %s",
@@ -480,9 +468,9 @@ const char *check_mtu(struct exam *exam)
 
 	for (size_t i = 0; i < status->n_peers; i++) {
 		const Weft__Local__Peer *peer = status->peers[i];
-		bool small = is_word(peer->path, "small");
+		bool small = peer->path == SURVEY_PATH_SMALL;
 
-		if (is_word(peer->link, "self"))
+		if (peer->link == PEER_CONN_SELF)
 			own = peer->mtu;
 		else if (peer->mtu > largest)
 			largest = peer->mtu;
@@ -496,10 +484,10 @@ const char *check_mtu(struct exam *exam)
 
 		/* Pods have WireGuard's MTU, but this pair may use the tunnel. */
 		if (status->encryption && *status->encryption->key &&
-		    !is_word(worst->encryption, "encrypted"))
+		    worst->encryption != PAIR_IS_ENCRYPTED)
 			carried -= WEFT_WG_OVERHEAD - WEFT_TUNNEL_OVERHEAD;
 		for (size_t i = 0; i < status->n_faults; i++)
-			if (is_word(status->faults[i]->kind, "small packets only"))
+			if (status->faults[i]->kind == FAULT_SMALL_PACKETS)
 				exam_claim(exam, status->faults[i]);
 		propose_mtu(
 			exam,

@@ -168,7 +168,7 @@ const char *check_pods(struct exam *exam)
 	for (size_t i = 0; i < exam->status->n_pods; i++) {
 		const Weft__Local__Pod *pod = exam->status->pods[i];
 
-		if ((is_word(pod->state, "up") || is_word(pod->state, "orphan")) &&
+		if ((pod->state == POD_IS_UP || pod->state == POD_IS_ORPHAN) &&
 		    !visit_pod(exam, pod, &n_broken) && !n_unseen++)
 			first_unseen = pod->ip;
 	}

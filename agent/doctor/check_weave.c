@@ -35,7 +35,7 @@ struct doctor_migration check_weave_describe(struct exam *exam)
 const char *check_weave(struct exam *exam)
 {
 	check_weave_describe(exam);
-	exam_claim_words(exam, " still go to Weave Net"); /* else `networks` names the file */
+	exam_claim_warning(exam, WARNING_WEAVE_FIRST); /* else `networks` names the file */
 	if (exam->weave_runs)
 		exam_add(exam,
 			 (struct finding){

@@ -123,7 +123,7 @@ static void add_peers(struct exam *exam, bool torn)
 	for (size_t i = 0; exam->status && i < exam->status->n_peers; i++) {
 		const Weft__Local__Peer *peer = exam->status->peers[i];
 
-		if (begins_with(peer->path, "torn") == torn && !is_word(peer->link, "self"))
+		if (survey_path_is_torn(peer->path) == torn && peer->link != PEER_CONN_SELF)
 			add_node(exam, peer->underlay, peer);
 	}
 }

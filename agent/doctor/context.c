@@ -46,7 +46,7 @@ const char *exam_unseen(struct exam *exam, const char *why)
 
 void exam_add_sentence(struct exam *exam, const char *sentence, const char *effect)
 {
-	static const char mark[] = ": run '";
+	static const char mark[] = HINT_RUN;
 	struct finding finding = { .fact = SAY("%s", sentence), .effect = effect };
 	const char *at = strstr(sentence, mark), *end = strrchr(sentence, '\'');
 
@@ -80,28 +80,29 @@ bool exam_is_claimed(const struct exam *exam, const void *part)
 	return false;
 }
 
-const char *exam_claim_words(struct exam *exam, const char *words)
+const char *exam_claim_warning(struct exam *exam, enum warning_code code)
 {
 	const Weft__Local__Status *status = exam->status;
-	const char *first = NULL;
+	const char *text = NULL;
 
-	for (size_t i = 0; status && i <= status->n_warnings; i++) {
-		const char *text = i == 0 ? status->detail : status->warnings[i - 1];
-
-		if (!*text || !strstr(text, words))
-			continue;
+	if (status && status->detail_code == code) {
+		text = status->detail;
 		exam_claim(exam, text);
-		first = first ? first : text;
 	}
-	return first;
+	for (size_t i = 0; status && i < status->n_warnings; i++)
+		if (status->warnings[i]->code == code) {
+			text = status->warnings[i]->text;
+			exam_claim(exam, text);
+		}
+	return text;
 }
 
-const char *exam_claim_fault(struct exam *exam, const char *words)
+const char *exam_claim_fault(struct exam *exam, enum fault_code code)
 {
 	for (size_t i = 0; exam->status && i < exam->status->n_faults; i++) {
 		const Weft__Local__Fault *fault = exam->status->faults[i];
 
-		if (is_word(fault->node, exam->status->name) && strstr(fault->what, words)) {
+		if (is_word(fault->node, exam->status->name) && fault->kind == code) {
 			exam_claim(exam, fault);
 			return fault->next;
 		}
@@ -109,12 +110,12 @@ const char *exam_claim_fault(struct exam *exam, const char *words)
 	return NULL;
 }
 
-uint64_t exam_repairs(const struct exam *exam, const char *kind)
+uint64_t exam_repairs(const struct exam *exam, enum drift_kind kind)
 {
 	const Weft__Local__Kernel *kernel = exam->status ? exam->status->kernel : NULL;
 
 	for (size_t i = 0; kernel && i < kernel->n_repairs; i++)
-		if (is_word(kernel->repairs[i]->name, kind))
+		if (kernel->repairs[i]->code == kind)
 			return kernel->repairs[i]->value;
 	return 0;
 }
@@ -124,7 +125,7 @@ bool exam_encrypts(const struct exam *exam)
 	const Weft__Local__Encryption *encryption = exam->status ? exam->status->encryption : NULL;
 
 	for (size_t i = 0; encryption && i < encryption->n_pairs; i++)
-		if (encryption->pairs[i]->value && !is_word(encryption->pairs[i]->name, "plain"))
+		if (encryption->pairs[i]->value && encryption->pairs[i]->code != PAIR_IS_PLAIN)
 			return true;
 	return exam->options.encrypt != ENCRYPT_OFF;
 }

@@ -58,6 +58,7 @@ struct exam {
 	struct exam_node nodes[EXAM_NODES_MAX]; /* those in trouble first */
 
 	struct others *others;     /* NULL until a check has read them */
+	bool wrong_cluster_cidr;   /* then it is the last finding of the check `kube-proxy` */
 	bool weave_runs;           /* known after the check `weave` */
 	struct prefix weave_range; /* likewise, of a Weave in use; length 0: there is none */
 };
@@ -75,7 +76,7 @@ static inline bool begins_with(const char *text, const char *head)
 void exam_add(struct exam *exam, struct finding finding);
 /* Returns NULL, so that a check can end with it. */
 const char *exam_unseen(struct exam *exam, const char *why);
-/* For one of io/'s sentences, which may end in ": run 'COMMAND'". Never for a peer's text. */
+/* For one of io/'s sentences, which may end in HINT_RUN and a command. Never for a peer's text. */
 void exam_add_sentence(struct exam *exam, const char *sentence, const char *effect);
 
 /* The agent may well run, but only root can ask it. */
@@ -84,10 +85,10 @@ bool exam_agent_is_closed(const struct exam *exam);
 /* A check claims the parts of the status that it reports. The last check reports the others. */
 void exam_claim(struct exam *exam, const void *part);
 bool exam_is_claimed(const struct exam *exam, const void *part);
-/* Claims the detail and the warnings that have these words. Returns the first, or NULL. */
-const char *exam_claim_words(struct exam *exam, const char *words);
-/* Claims the fault of this node whose `what` has these words. Returns its `next`, or NULL. */
-const char *exam_claim_fault(struct exam *exam, const char *words);
+/* Claims the detail and the warnings with this code. Returns the last text, or NULL. */
+const char *exam_claim_warning(struct exam *exam, enum warning_code code);
+/* Claims the fault of this node with this code. Returns its `next`, or NULL. */
+const char *exam_claim_fault(struct exam *exam, enum fault_code code);
 
 /* By its own rule, or by that of a peer. */
 bool exam_encrypts(const struct exam *exam);
@@ -102,7 +103,7 @@ bool exam_link_is_ours(const struct rtnl_link *link);
 bool exam_is_plain_path(const char *path);
 bool exam_parse_ip(const char *text, struct ip *ret);
 const char *exam_prefix(struct exam *exam, struct prefix prefix);
-uint64_t exam_repairs(const struct exam *exam, const char *kind);
+uint64_t exam_repairs(const struct exam *exam, enum drift_kind kind);
 
 /* A text file, also of /proc, up to its first 4 MiB. NULL, and errno: it cannot be read. */
 char *exam_read(struct exam *exam, const char *path);

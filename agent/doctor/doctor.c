@@ -93,9 +93,8 @@ struct doctor_migration doctor_migration(const struct doctor_agent *agent,
 	sight_gather(&exam);
 	found = check_weave_describe(&exam);
 	check_kube_proxy(&exam);
-	for (size_t i = 0; i < report->n_findings; i++)
-		if (report->findings[i].command && strstr(report->findings[i].fact, "clusterCIDR"))
-			found.proxy = report->findings[i];
+	if (exam.wrong_cluster_cidr)
+		found.proxy = report->findings[report->n_findings - 1];
 	sight_done(&exam);
 	return found;
 }

@@ -42,7 +42,7 @@ function addPath(from, to, path, bySender) {
 function addMeasurement(node, peer, [, us, word = "whole", mtu]) {
   if (word === "not measured")
     return;
-  if (!word.startsWith("torn")) {
+  if (!["torn", "torn in", "torn out"].includes(word)) {
     const weight = word === "whole" ? node.wholeWeight : 1;
     addPath(node, peer, { state: word, us, mtu, witness: node, weight }, true);
     return;

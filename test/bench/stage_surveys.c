@@ -53,7 +53,7 @@ struct survey_answer stage_make_answer(struct stage *stage, uint32_t number, con
 	if (question->topic == SURVEY_OF_EVENTS) {
 		add_events(stage, number, &facts);
 	} else {
-		facts.state = "ready";
+		facts.state = AGENT_IS_READY;
 		facts.fault = number == DEAF ? "worker-00400.example does not hear the others" : "";
 		add_paths(stage, number, &facts);
 	}

@@ -122,7 +122,7 @@ PEER_KEYS = {"name": "", "state": "", "link": "", "since_ms": 0, "endpoint": "",
              "vtep_mac": "", "mtu": 0, "node_ip": "", "epoch": 0, "incarnation": 0, "blocks": 0,
              "agent_version": "", "why": "", "ipv6": False, "direct": False,
              "encryption": "", "encryption_rule": "", "encryption_why": "", "wireguard_key": "",
-             "path": "", "path_since_ms": 0, "rtt_us": 0, "path_mtu": 0}
+             "path": "not measured", "path_since_ms": 0, "rtt_us": 0, "path_mtu": 0}
 BLOCK_KEYS = {"prefix": "", "count": 0, "state": "", "owner": "", "own": False,
               "confirmed": False, "used": 0, "resting": 0, "free": 0}
 POD_KEYS = {"container_id": "", "ifname": "", "ip": "", "mac": "", "mtu": 0, "host_if": "",

@@ -4,6 +4,8 @@
 The numbers stand here a second time on purpose. Shim and agent may be one version apart during an
 upgrade, so a field that changes its number or type breaks a node, and then this disagrees."""
 
+import pathlib
+import re
 import struct
 
 MESSAGES = {
@@ -12,8 +14,9 @@ MESSAGES = {
                 40: ("wait", "bool"), 41: ("called", "Called"), 70: ("survey", "SurveyAsk")},
     "SurveyAsk": {1: ("topic", "uint")},
     "Survey": {1: ("nodes", "SurveyNode*"), 2: ("sampled", "bool")},
-    "SurveyNode": {1: ("name", "string"), 2: ("liveness", "string"), 6: ("answered", "bool"),
-                   7: ("state", "string"), 15: ("path_peer", "uint*"), 16: ("path_state", "uint*"),
+    "SurveyNode": {1: ("name", "string"), 2: ("liveness", "liveness"), 6: ("answered", "bool"),
+                   7: ("state", "agent_state"), 15: ("path_peer", "uint*"),
+                   16: ("path_state", "uint*"),
                    17: ("path_size", "uint*"), 18: ("path_rtt_us", "uint*"),
                    19: ("path_unsettled", "bool*")},
     "Cni": {1: ("command", "string"), 2: ("container_id", "string"), 3: ("netns", "string"),
@@ -50,7 +53,7 @@ MESSAGES = {
                    12: ("pods", "fixed64")},
     "Status": {1: ("agent_version", "string"), 2: ("name", "string"), 3: ("uid", "bytes"),
                4: ("auth_none", "bool"), 5: ("cluster_uuid", "bytes"),
-               6: ("cluster_name", "string"), 7: ("state", "string"), 8: ("detail", "string"),
+               6: ("cluster_name", "string"), 7: ("state", "agent_state"), 8: ("detail", "string"),
                9: ("uptime_ms", "uint"), 10: ("pid", "uint"), 11: ("range", "string"),
                12: ("block_len", "uint"), 13: ("epoch", "uint"), 14: ("node_ip", "string"),
                15: ("underlay", "string"), 16: ("underlay_dev", "string"),
@@ -60,35 +63,37 @@ MESSAGES = {
                25: ("links_up", "uint"), 26: ("pods_up", "uint"), 27: ("blocks_own", "uint"),
                28: ("addresses_free", "uint"), 29: ("addresses_resting", "uint"),
                30: ("blocks_free", "uint"), 31: ("blocks_total", "uint"),
-               32: ("warnings", "string*"), 33: ("counters", "Counter*"), 40: ("peers", "Peer*"),
+               32: ("warnings", "Warning*"), 34: ("detail_code", "warning_code"),
+               33: ("counters", "Counter*"), 40: ("peers", "Peer*"),
                41: ("blocks", "Block*"), 42: ("pods", "Pod*"), 43: ("kernel", "Kernel"),
                44: ("port", "uint"), 45: ("targets", "Target*"), 47: ("address", "Address"),
                83: ("faults", "Fault*"), 84: ("more_faults", "bool"),
-               85: ("verdict", "Fault"), 86: ("health", "string"),
+               85: ("verdict", "Fault"), 86: ("health", "health_state"),
                99: ("not_yet_invented", "string")},
-    "Address": {1: ("state", "string"), 2: ("block", "string"), 3: ("owner", "string"),
-                4: ("since_version", "uint"), 5: ("since_s", "uint"), 6: ("evidence", "string"),
+    "Address": {1: ("state", "address_state"), 2: ("block", "string"), 3: ("owner", "string"),
+                4: ("since_version", "uint"), 5: ("since_s", "uint"), 6: ("evidence", "evidence"),
                 7: ("pod", "string")},
-    "Fault": {1: ("kind", "string"), 2: ("node", "string"), 3: ("what", "string"),
+    "Fault": {1: ("kind", "fault_code"), 2: ("node", "string"), 3: ("what", "string"),
               4: ("next", "string"), 5: ("witness", "string"), 6: ("since_s", "uint"),
               7: ("check", "string")},
-    "Keeping": {1: ("state", "string")},
+    "Warning": {1: ("code", "warning_code"), 2: ("text", "string")},
+    "Keeping": {1: ("state", "leader_state")},
     "Counter": {1: ("name", "string"), 2: ("value", "uint")},
-    "Target": {1: ("target", "string"), 2: ("state", "string"), 3: ("why", "string"),
+    "Target": {1: ("target", "string"), 2: ("state", "target_state"), 3: ("why", "string"),
                4: ("since_ms", "uint")},
-    "Peer": {1: ("name", "string"), 2: ("uid", "bytes"), 3: ("state", "string"),
+    "Peer": {1: ("name", "string"), 2: ("uid", "bytes"), 3: ("state", "liveness"),
              4: ("endpoint", "string"), 5: ("underlay", "string"), 6: ("vtep_mac", "string"),
-             7: ("mtu", "uint"), 8: ("link", "string"), 9: ("since_ms", "uint"),
+             7: ("mtu", "uint"), 8: ("link", "peer_conn"), 9: ("since_ms", "uint"),
              10: ("epoch", "uint"), 11: ("blocks", "uint"), 12: ("incarnation", "uint"),
              14: ("node_ip", "string"), 15: ("why", "string"), 16: ("facts", "Fact*"),
-             30: ("path", "string"), 31: ("path_since_ms", "uint"), 32: ("rtt_us", "uint"),
-             33: ("path_mtu", "uint")},
+             30: ("path", "survey_path_state"), 31: ("path_since_ms", "uint"),
+             32: ("rtt_us", "uint"), 33: ("path_mtu", "uint")},
     "Fact": {1: ("name", "string"), 2: ("value", "string")},
-    "Block": {1: ("prefix", "string"), 2: ("state", "string"), 3: ("owner", "string"),
+    "Block": {1: ("prefix", "string"), 2: ("state", "block_state"), 3: ("owner", "string"),
               4: ("own", "bool"), 5: ("confirmed", "bool"), 6: ("used", "uint"),
               7: ("resting", "uint"), 8: ("free", "uint"), 9: ("count", "uint")},
     "Pod": {1: ("container_id", "string"), 2: ("ifname", "string"), 3: ("ip", "string"),
-            4: ("host_if", "string"), 5: ("pod", "string"), 6: ("state", "string"),
+            4: ("host_if", "string"), 5: ("pod", "string"), 6: ("state", "pod_status"),
             7: ("since_ms", "uint"), 8: ("mac", "string"), 9: ("mtu", "uint"),
             10: ("netns", "string")},
     "Kernel": {1: ("passes", "uint"), 2: ("repaired", "uint"), 3: ("wanted", "uint"),
@@ -96,11 +101,26 @@ MESSAGES = {
                6: ("spoofed_packets", "uint"), 7: ("forged_packets", "uint"),
                8: ("not_node_packets", "uint"), 9: ("stranger_packets", "uint"),
                10: ("loopback_packets", "uint"), 20: ("repairs", "Counter*"),
-               40: ("fast_path", "string")},
+               40: ("fast_path", "fast_path")},
 }
 
 VARINT, FIXED64, BYTES = 0, 1, 2
 DEFAULTS = {"string": "", "bytes": b"", "bool": False, "uint": 0, "int32": 0, "fixed64": 0}
+
+
+def read_codes():
+    """enum -> the number of each code, by its identifier and by its name."""
+    text = (pathlib.Path(__file__).parents[2] / "include/weft/codes.h").read_text()
+    codes = {"warning_code": {code: i for i, code in enumerate(re.findall(r"WARNING_\w+", text))}}
+    for enum, rows in re.findall(r"#define (\w+)_LIST\(X\)(.*?)\nenum", text, re.S):
+        numbers = codes[enum.lower()] = {}
+        for number, (code, name) in enumerate(re.findall(r'X\((\w+), "(.*)"', rows)):
+            numbers[code] = number
+            numbers.setdefault(name, number)
+    return codes
+
+
+CODES = read_codes()
 
 
 def varint(value):
@@ -114,6 +134,8 @@ def varint(value):
 
 
 def encode_field(number, kind, value):
+    if kind in CODES:
+        kind, value = "uint", CODES[kind][value]
     if kind in ("uint", "int32", "bool"):
         return varint(number << 3 | VARINT) + varint(int(value))
     if kind == "fixed64":
@@ -161,7 +183,7 @@ def decode_value(kind, raw):
         return raw.decode("utf-8", "surrogateescape")
     if kind == "bool":
         return bool(raw)
-    if kind in ("bytes", "uint", "int32", "fixed64"):
+    if kind in ("bytes", "uint", "int32", "fixed64", *CODES):
         return raw
     return decode(kind, raw)
 

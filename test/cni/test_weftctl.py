@@ -115,7 +115,7 @@ def status_of_a_beginner(program):
               "range": "10.32.0.0/12", "block_len": 26,
               "underlay_reason": "no route to any --peer", "not_yet_invented": "?",
               "kernel": {"failed": 2, "last_error": "route 10.32.4.0/24: file exists"},
-              "warnings": ["a\nwarning"]}
+              "warnings": [{"text": "a\nwarning"}]}
     with FakeAgent(new_path(), answers(status=status)) as agent:
         told(weftctl(program, agent.path, "status"), NOT_READY, """\
 weft n2: searching   auth=secret
@@ -153,7 +153,7 @@ def few_of_many_targets_are_shown(program):
 def paragraphs_fit_the_terminal(program):
     """In a pipe nothing is cut: see the other tests."""
     words = " ".join(f"word{i}" for i in range(60))
-    with FakeAgent(new_path(), answers(status={**NODE, "warnings": [words]})) as agent:
+    with FakeAgent(new_path(), answers(status={**NODE, "warnings": [{"text": words}]})) as agent:
         for columns in (40, 80, 200):
             text = cases.on_terminal(columns, program, "status", "--socket", agent.path)
             paragraph = text[text.index("  WARNING"):].splitlines()

@@ -52,7 +52,7 @@ def a_path_is_judged(program, path, peer, want):
     equal(judge(program, {"nodes": [node(0, path), peer], "sampled": True}), want, "the result")
 
 
-@table([("a node that starts", node(1, state="joining")),
+@table([("a node that starts", node(1, state="attaching")),
         ("a path in doubt", node(1, SMALL, unsettled=True))])
 @each_program
 def it_waits_for(program, early):

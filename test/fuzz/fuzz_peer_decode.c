@@ -46,7 +46,6 @@ static void read_survey_body(struct bytes body)
 
 	arena_init(&arena, 256 << 10);
 	if (survey_codec.decode(body, &arena, &facts, NULL)) {
-		must_be_plain(facts.state, SURVEY_WORD_MAX);
 		must_be_plain(facts.fault, SURVEY_TEXT_MAX);
 		must_be_plain(facts.detail, SURVEY_TEXT_MAX);
 		must_be_plain(facts.warning, SURVEY_TEXT_MAX);

@@ -95,6 +95,7 @@ def check_copied_disk(node):
     def finding(is_keeper):
         status = {"state": "denied", "name": "n1", "uid": bytes(range(16)), "is_keeper": is_keeper,
                   "agent_version": "9.9.9",
+                  "detail_code": "WARNING_DUPLICATE_IDENTITY",
                   "detail": "another agent runs with this node's identity"}
         node.run("rm", "-f", "/tmp/canned")
         with fakeagent.FakeAgent(node.root("/tmp/canned"), fakeagent.answers(status=status)):
@@ -110,8 +111,9 @@ def check_refused(node):
     """Faked: the agent's answer."""
     why = "refuses: its secret differs (key 1b58d5a9, here 966c5a1d)"
     status = {"state": "ready", "name": "n1", "agent_version": "9.9.9",
-              "faults": [{"kind": "alone", "node": "n1", "what": "n1 is refused by 192.0.2.1"}],
-              "targets": [{"target": f"192.0.2.{i}", "state": "refuses", "why": why}
+              "faults": [{"kind": "FAULT_REFUSED", "node": "n1",
+                          "what": "n1 is refused by 192.0.2.1"}],
+              "targets": [{"target": f"192.0.2.{i}", "state": "TARGET_WRONG_SECRET", "why": why}
                           for i in (1, 2, 3)]}
     node.run("rm", "-f", "/tmp/canned")
     with fakeagent.FakeAgent(node.root("/tmp/canned"), fakeagent.answers(status=status)):

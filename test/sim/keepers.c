@@ -443,7 +443,9 @@ static void tell_only_log_lost(struct world *world)
 	nth(world, 1)->disk.file[STORE_KEEPER].data[WIRE_RECORDS_HEADER_LEN + 20] ^= 1;
 	host_on(world, 1);
 	pass(world, 1000);
-	expect(world, strstr(health_detail(nth(world, 1)->core), "weftd --reset"),
+	expect(world,
+	       strstr(health_detail(nth(world, 1)->core, &(enum warning_code){ 0 }),
+		      "weftd --reset"),
 	       "the status names no way out");
 }
 

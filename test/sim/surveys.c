@@ -29,7 +29,7 @@ static void note_report(const struct answer *answer, void *context)
 	for (size_t i = 0; i < seen->n_rows; i++) {
 		const struct survey_facts *facts = report->rows[i].facts;
 
-		seen->n_down += strcmp(report->rows[i].liveness, "down") == 0;
+		seen->n_down += report->rows[i].liveness == LIVENESS_DOWN;
 		if (!facts)
 			continue;
 		seen->n_answered++;

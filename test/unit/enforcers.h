@@ -180,7 +180,7 @@ static inline bool warns(struct door *door, const char *words)
 	const struct status_report *status = status_of(door);
 
 	for (size_t i = 0; i < status->n_warnings; i++)
-		if (strstr(status->warnings[i], words))
+		if (strstr(status->warnings[i].text, words))
 			return true;
 	return false;
 }

@@ -75,7 +75,7 @@ static inline bool warns(struct door *door, const char *words)
 	const struct status_report *status = door_ask(door, REQUEST_STATUS, "").status;
 
 	for (size_t i = 0; i < status->n_warnings; i++)
-		if (strstr(status->warnings[i], words))
+		if (strstr(status->warnings[i].text, words))
 			return true;
 	return false;
 }

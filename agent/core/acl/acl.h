@@ -97,15 +97,6 @@ bool policies_refuse(const struct policies *policies, const struct flow *flow,
 size_t policies_of_chain(const struct policies *policies, uint64_t chain, struct arena *arena,
 			 const struct object *const **ret);
 
-enum ruling_reason {
-	RULING_NO_POD, /* this end is a node, an outside host, or a pod that we do not know */
-	RULING_ITSELF,
-	RULING_OWN_NODE, /* from this node to one of its pods */
-	RULING_NOT_ISOLATED,
-	RULING_RULE,
-	RULING_ISOLATED, /* and no rule matches */
-};
-
 struct ruling {
 	bool allowed;
 	enum ruling_reason reason;

@@ -133,6 +133,7 @@ struct platform_answer {
 struct answer {
 	uint32_t client;
 	enum answer_code code;
+	enum warning_code cause;        /* of a refusal, for the status */
 	char text[TEXT_LEN_MAX + 1];    /* what and where */
 	char details[TEXT_LEN_MAX + 1]; /* what to do */
 	/* ADD that went well */

@@ -325,42 +325,13 @@ enum drop_reason {
 	DROP_REASONS,
 };
 
-/* What another program changed, and a pass repaired. */
-enum drift_kind {
-	DRIFT_TUNNEL,   /* deleted, down, renamed; its MAC, MTU or modes */
-	DRIFT_UNDERLAY, /* the tunnel followed another device or address */
-	DRIFT_ADDRESS,
-	DRIFT_ROUTE,
-	DRIFT_NEIGHBOUR,
-	DRIFT_FDB,
-	DRIFT_HOST_END,
-	DRIFT_SYSCTL,
-	DRIFT_TABLE,
-	DRIFT_FIREWALL, /* our rules in another program's chain */
-	DRIFT_KINDS,
-};
-
-/* None of these is a fault. */
-enum fast_path {
-	FAST_PATH_UNKNOWN, /* there is no table yet */
-	FAST_PATH_FLOWTABLE,
-	FAST_PATH_OFF,
-	FAST_PATH_NO_FLOWTABLE,
-	FAST_PATH_OLD_KERNEL, /* its flows do not follow routes */
-	FAST_PATH_EBPF,       /* and the flowtable. With the rest, the flowtable serves alone. */
-	FAST_PATH_EBPF_ABSENT,
-	FAST_PATH_EBPF_NOT_PERMITTED,
-	FAST_PATH_EBPF_REFUSED,
-	FAST_PATH_EBPF_UNDERLAY,
-	FAST_PATH_EBPF_SYSCTL,
-};
-
 struct kernel_report {
 	uint32_t wanted, failed;
 	uint32_t repaired[DRIFT_KINDS];
 	enum fast_path fast_path;
 	uint64_t dropped[DROP_REASONS];  /* packets */
 	char text[TEXT_LEN_MAX + 1];     /* the first failure, or empty */
+	enum warning_code cause;         /* of that failure */
 	char no_table[TEXT_LEN_MAX + 1]; /* why the nftables table is not as wanted, or empty */
 	char no_ipv6[TEXT_LEN_MAX + 1];  /* it is wanted: why it cannot work, and the cure */
 	char firewall[TEXT_LEN_MAX + 1]; /* which chain drops pods' packets, and the cure */
@@ -420,6 +391,7 @@ struct event {
 		/* One sentence each, or "": why no ADD can arrive; another warning. */
 		struct {
 			const char *trouble, *warning;
+			enum warning_code warning_code;
 			uint32_t weave_stage, weave_pods; /* for surveys */
 		} runtime;
 		const struct underlay *underlay;

@@ -2,7 +2,7 @@
 #pragma once
 /*
  * What `weftctl policy`, `weftctl trace` and /metrics show (policy.md 6). The core puts it into the
- * step's arena, and wire/ turns it into local.proto, which lists the words for programs. No text is
+ * step's arena, and wire/ turns it into local.proto. No text is
  * NULL.
  */
 #include "core/api/k8s_objects.h"
@@ -30,8 +30,6 @@ struct policy_report {
 	uint64_t refused; /* packets, each once */
 };
 
-enum end_type { END_POD, END_NODE, END_OUTSIDE, END_UNUSED, END_UNKNOWN };
-
 struct flow_end {
 	enum end_type type;
 	struct ip ip;
@@ -39,12 +37,10 @@ struct flow_end {
 	bool labels_known;
 };
 
-/* The verdict on a flow is the highest of its two directions. */
-enum verdict { VERDICT_ALLOWED, VERDICT_UNKNOWN, VERDICT_REFUSED };
-
 struct explained_side {
 	enum verdict verdict;
-	const char *reason, *text;
+	enum ruling_reason reason;
+	const char *text;
 	size_t n_policies, n_details;
 	const char **policies, **details;
 };
@@ -56,8 +52,6 @@ struct explanation {
 	struct explained_side sides[DIRECTIONS];
 	bool kubernetes; /* the policies come from there */
 };
-
-enum hop_result { HOP_OK, HOP_UNKNOWN, HOP_DROPPED };
 
 struct hop {
 	enum hop_result result;

@@ -71,7 +71,8 @@ enum bye_reason {
 	BYE_PROTOCOL,
 	BYE_SLOW,
 	BYE_SUPERSEDED,
-	BYE_TWIN, /* another machine with the receiver's uid has the link */
+	BYE_TWIN,   /* another machine with the receiver's uid has the link */
+	BYE_BANNED, /* the receiver's identity was reported stolen */
 	BYE_REASON_COUNT,
 };
 
@@ -354,22 +355,6 @@ struct peer_row {
 	enum peer_status status;
 };
 
-enum __attribute__((packed)) block_state { BLOCK_FREE, BLOCK_OWNED, BLOCK_COOLING, BLOCK_HELD };
-
-/* Why a block has its owner, or has lost it (protocol.md 3.5). Numbers are the protocol. */
-enum evidence {
-	EVIDENCE_NONE,
-	EVIDENCE_GRANTED,
-	EVIDENCE_INHERITED,
-	EVIDENCE_HELD,
-	EVIDENCE_RELEASED,
-	EVIDENCE_LEFT,
-	EVIDENCE_FORGOTTEN,
-	EVIDENCE_DISPLACED,
-	EVIDENCE_NODE_GONE,
-	EVIDENCE_COUNT,
-};
-
 /* Packed: each agent holds one for every block of the range. */
 struct __attribute__((packed)) block_row {
 	struct uid owner; /* zero unless OWNED, or COOLING and weak */
@@ -519,6 +504,7 @@ struct reply {
 	struct uid redirect;
 	char text[TEXT_LEN_MAX + 1];
 	uint32_t retry_ms;
+	bool name_in_use; /* DENIED, because another machine has the name */
 };
 
 struct message {

@@ -9,23 +9,12 @@
 
 enum {
 	SURVEY_PATHS_MAX = 128,
-	SURVEY_WORD_MAX = 15,
 	SURVEY_TEXT_MAX = 180,
 	SURVEY_RTT_MAX_US = 100000000,
 };
 
-/* The protocol's numbers. IN: the node that measures does not hear its peer. */
-enum __attribute__((packed)) survey_path_state {
-	SURVEY_PATH_UNKNOWN,
-	SURVEY_PATH_TORN_IN = TORN_IN,
-	SURVEY_PATH_TORN_OUT = TORN_OUT,
-	SURVEY_PATH_TORN = TORN_BOTH,
-	SURVEY_PATH_SILENT,
-	SURVEY_PATH_SMALL,
-	SURVEY_PATH_SLOW,
-	SURVEY_PATH_WHOLE,
-	SURVEY_PATH_STATES,
-};
+_Static_assert((int)SURVEY_PATH_TORN_IN == TORN_IN && (int)SURVEY_PATH_TORN_OUT == TORN_OUT,
+	       "a direction converts to a state");
 
 struct survey_path {
 	uint32_t peer;   /* between agents its node address; in a report the index of its row */
@@ -37,7 +26,7 @@ struct survey_path {
 
 /* What one node says of itself. Texts are never NULL. */
 struct survey_facts {
-	const char *state;   /* as in its status: "ready" ... */
+	enum agent_state state;
 	const char *fault;   /* the first of its status that blames itself; or "" */
 	const char *detail;  /* why it is not ready; or "". May name a pod */
 	const char *warning; /* its first; or "". May name a pod */
@@ -59,7 +48,7 @@ struct survey_event {
 
 static inline struct survey_facts survey_no_facts(void)
 {
-	return (struct survey_facts){ .state = "", .fault = "", .detail = "", .warning = "" };
+	return (struct survey_facts){ .fault = "", .detail = "", .warning = "" };
 }
 
 /* Pure functions of wire/: the core signs and keeps an answer's body as bytes. */
@@ -86,11 +75,11 @@ struct survey_request {
 };
 
 struct survey_row {
-	const char *name;     /* from the ledger */
-	const char *liveness; /* from gossip: this node, alive, suspect, down, not heard of */
-	uint64_t liveness_ms; /* for so long this agent has known that */
-	const char *version;  /* from its record; or "" */
-	struct ip underlay;   /* the same; or none */
+	const char *name; /* from the ledger */
+	enum liveness liveness;
+	uint64_t liveness_ms;             /* for so long this agent has known that */
+	const char *version;              /* from its record; or "" */
+	struct ip underlay;               /* the same; or none */
 	const struct survey_facts *facts; /* NULL: it did not answer, which proves nothing */
 	uint64_t age_ms;                  /* of the facts */
 };
@@ -106,13 +95,3 @@ struct survey_report {
 	bool isolated;  /* this node is no member, or has no link with one */
 	const struct overview *overview; /* CACHED */
 };
-
-/* As `weftctl peers` calls it. */
-static inline const char *survey_path_word(enum survey_path_state state)
-{
-	static const char *const words[SURVEY_PATH_STATES] = {
-		"not measured", "torn in", "torn out", "torn", "silent", "small", "slow", "whole",
-	};
-
-	return words[state];
-}

@@ -11,16 +11,6 @@ struct status_counter {
 	uint64_t value;
 };
 
-enum pair_state {
-	PAIR_IS_PLAIN, /* as both rules allow */
-	PAIR_IS_ENCRYPTED,
-	PAIR_IS_CHANGING,
-	PAIR_IS_FALLBACK, /* in clear: a node prefers encryption, but it does not work */
-	PAIR_IS_EXPOSED,  /* it must be encrypted, but is still in clear */
-	PAIR_IS_CUT,
-	PAIR_STATES,
-};
-
 struct status_pairs {
 	uint32_t in_state[PAIR_STATES];
 	uint32_t encrypted_by[ENCRYPT_ALL + 1];
@@ -28,7 +18,10 @@ struct status_pairs {
 
 struct status_peer {
 	struct uid uid;
-	const char *name, *state, *link, *why;
+	const char *name, *why;
+	enum liveness state;
+	enum peer_conn link;
+	bool tcp_blocked; /* another node reaches its agent, and this one does not */
 	struct facts facts;
 	struct endpoint endpoint;
 	struct ip vtep_ip;
@@ -37,20 +30,32 @@ struct status_peer {
 	uint64_t epoch;
 	struct mac vtep_mac;
 	uint64_t since_ms, incarnation;
-	const char *path; /* a word that programs can compare (local.proto) */
+	enum survey_path_state path;
 	uint64_t path_since_ms;
 	uint32_t rtt_us, path_mtu;
 	bool clock_known;
 	int32_t clock_ahead_s;
-	bool is_pair; /* it is another node, and has not left */
 	enum pair_state pair;
 	enum encrypt_rule pair_by;
 	const char *pair_why; /* or NULL */
 	struct wg_pk wg_pk;
 };
 
+struct status_warning {
+	enum warning_code code;
+	const char *text;
+};
+
+/* A peer whose connection comes from another address than the one that it announces. */
+struct status_nat {
+	const char *node, *text; /* NULL: there is no such peer */
+	struct ip seen;
+};
+
 struct status_fault {
-	const char *kind; /* a word that programs can compare (local.proto) */
+	enum fault_code kind;
+	bool no_hint; /* `next` only refers to `weftctl doctor` */
+	struct status_nat nat;
 	const char *node, *what, *next;
 	const char *check;     /* the commands that show more; or NULL */
 	const char *from, *to; /* packets between them are lost; one NULL: any other node */
@@ -60,7 +65,8 @@ struct status_fault {
 
 /* A peer that this node should be linked to, and is not. */
 struct status_target {
-	const char *target, *state, *why; /* state: a word that programs can compare */
+	enum target_state state;
+	const char *target, *why;
 	uint64_t since_ms;
 };
 
@@ -73,21 +79,24 @@ struct status_key {
 
 struct status_block { /* a run of blocks alike */
 	struct prefix prefix;
-	const char *state, *owner;
+	enum block_state state;
+	const char *owner;
 	bool own, confirmed;
 	uint32_t used, resting, free, count;
 };
 
 struct status_address {
-	const char *state, *owner; /* state: a word that programs can compare (local.proto) */
+	enum address_state state;
+	const char *owner;
 	struct prefix block;
 	uint64_t since_version, since_s;
-	const char *evidence;
+	enum evidence evidence;
 	const char *pod; /* on any node; or NULL */
 };
 
 struct status_pod {
-	const char *container_id, *ifname, *pod, *netns, *state;
+	const char *container_id, *ifname, *pod, *netns;
+	enum pod_status state;
 	char host_if[IFNAME_LEN_MAX + 1];
 	struct ip ip6; /* or none */
 	bool no_default_route;
@@ -101,8 +110,8 @@ struct status_pod {
 };
 
 struct status_keeper {
-	const char *state; /* a word that programs can compare (local.proto) */
-	const char *store;
+	enum leader_state state;
+	enum ledger_store store;
 	uint64_t term, missing_ms;
 	uint64_t refused_term; /* 0: none */
 	const char *refused_keeper, *refused_shown_by;
@@ -110,7 +119,7 @@ struct status_keeper {
 };
 
 struct status_enforcing {
-	const char *state;    /* a word that programs can compare (local.proto) */
+	enum policy_state state;
 	const char *obstacle; /* why there are policies that are not enforced; or NULL */
 	uint32_t policies, unknown_pods;
 	uint64_t stale_ms;
@@ -129,8 +138,10 @@ struct status_encryption {
 };
 
 struct status_report {
-	const char *agent_version, *name, *cluster_name, *state, *detail, *underlay_dev,
-		*underlay_reason, *keeper_path;
+	const char *agent_version, *name, *cluster_name, *detail, *underlay_dev, *underlay_reason,
+		*keeper_path;
+	enum agent_state state;
+	enum warning_code detail_code;
 	struct uid uid;
 	bool auth_none, is_keeper;
 	uint32_t pid;
@@ -148,11 +159,11 @@ struct status_report {
 	uint64_t ledger_version;
 	size_t n_warnings, n_counters, n_keys, n_targets, n_peers, n_blocks, n_pods;
 	const char *keeper; /* its name; NULL: not known yet */
-	const char **warnings;
+	struct status_warning *warnings;
 	size_t n_faults;
 	const struct status_fault *faults;
 	bool more_faults;
-	const char *health;          /* well, unsure or broken */
+	enum health_state health;
 	struct status_fault verdict; /* the sentence that matters most, also if all is well */
 	const struct status_counter *counters;
 	const struct status_key *keys;

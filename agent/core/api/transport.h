@@ -19,19 +19,6 @@ enum { WG_DEVICES = 2 };
 enum { REFUSED_HOPS_MAX = 16 }; /* in a kernel_report */
 enum { TRUSTED_NETWORKS_MAX = 16 };
 
-/* --encrypt. The protocol's numbers. */
-enum encrypt_rule { ENCRYPT_OFF, ENCRYPT_PREFER, ENCRYPT_UNTRUSTED, ENCRYPT_ALL };
-
-static inline const char *encrypt_rule_name(enum encrypt_rule rule)
-{
-	static const char *const names[] = { "off", "prefer", "untrusted", "all" };
-
-	return names[rule];
-}
-
-/* Why a node has no WireGuard device. The protocol's numbers. */
-enum wg_trouble { WG_NO_TROUBLE, WG_NO_MODULE, WG_PORT_TAKEN, WG_REFUSED };
-
 /* X25519 */
 struct wg_pk {
 	uint8_t b[32];

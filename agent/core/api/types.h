@@ -12,6 +12,7 @@
 
 #include "base/bytes.h"
 #include "base/instant.h"
+#include "weft/codes.h"
 
 enum {
 	NAME_LEN_MAX = 253,     /* node names: a DNS subdomain, as Kubernetes allows */

@@ -50,20 +50,16 @@ static void word_isolation(struct core *core, const struct ruling *ruling, enum 
 static void word_ruling(struct core *core, const struct ruling *ruling, enum direction direction,
 			struct explained_side *side)
 {
-	static const struct {
-		const char *reason, *text;
-	} words[] = {
-		[RULING_NO_POD] = { "no pod", "policies isolate only pods" },
-		[RULING_ITSELF] = { "itself", "a pod always reaches itself" },
-		[RULING_OWN_NODE] = { "own node", "a node always reaches its own pods" },
-		[RULING_NOT_ISOLATED] = { "not isolated", "no policy isolates the pod" },
-		[RULING_RULE] = { "rule" },
-		[RULING_ISOLATED] = { "isolated" },
+	static const char *const texts[RULING_ISOLATED + 1] = {
+		[RULING_NO_POD] = "policies isolate only pods",
+		[RULING_ITSELF] = "a pod always reaches itself",
+		[RULING_OWN_NODE] = "a node always reaches its own pods",
+		[RULING_NOT_ISOLATED] = "no policy isolates the pod",
 	};
 
 	side->verdict = ruling->allowed ? VERDICT_ALLOWED : VERDICT_REFUSED;
-	side->reason = words[ruling->reason].reason;
-	side->text = words[ruling->reason].text;
+	side->reason = ruling->reason;
+	side->text = texts[ruling->reason];
 	if (ruling->reason == RULING_ISOLATED)
 		word_isolation(core, ruling, direction, side);
 	if (ruling->reason != RULING_RULE)
@@ -90,13 +86,13 @@ static void explain_side(struct core *core, const struct ruling *ruling, enum di
 	side->details = out_alloc(&core->out, DETAILS_MAX * sizeof(*side->details));
 	if (remote && ruling->reason == RULING_NO_POD && has_policies) {
 		side->verdict = VERDICT_UNKNOWN;
-		side->reason = "unknown";
+		side->reason = RULING_UNKNOWN;
 		side->text = "this node has not heard of the pod's labels; ask on its node";
 		return;
 	}
 	if (has_policies &&
 	    (own ? enforce_is_open(core, own) : remote && core->enforcing->mode == ENFORCE_WAITS)) {
-		side->reason = "not enforced";
+		side->reason = RULING_NOT_ENFORCED;
 		side->text = "policies do not act on this pod";
 		return;
 	}
@@ -115,7 +111,7 @@ static void word_spent_budget(struct core *core, struct explained_side *side)
 {
 	add_detail(side, "run 'weftctl status' to see what to shorten");
 	side->verdict = VERDICT_REFUSED;
-	side->reason = "budget";
+	side->reason = RULING_BUDGET;
 	side->text = out_text(&core->out,
 			      "the namespace exceeds a limit on this node; it would be allowed %s",
 			      side->text);

@@ -383,7 +383,7 @@ struct survey_row survey_row_of(struct core *core, const struct uid *uid)
 	const struct member *member = members_by_uid(&core->members, uid);
 	struct survey_row row = {
 		.name = core->settings.name,
-		.liveness = "this node",
+		.liveness = LIVENESS_SELF,
 		.liveness_ms = (uint64_t)instant_diff_ms(core->out.now, core->started_at),
 		.version = core->settings.facts.agent_version,
 		.underlay = core_address(core),
@@ -393,13 +393,13 @@ struct survey_row survey_row_of(struct core *core, const struct uid *uid)
 	if (uid_eq(uid, &core->settings.uid))
 		return row;
 	row.name = core_name_of(core, uid);
-	row.liveness = "not heard of";
+	row.liveness = LIVENESS_UNHEARD;
 	row.version = "";
 	row.underlay = (struct ip){ 0 };
 	if (!member)
 		return row;
 	gossip_body(core, member, &body);
-	row.liveness = accusations_word(accusations_liveness(core, member, core->out.now));
+	row.liveness = accusations_liveness(core, member, core->out.now);
 	row.liveness_ms = (uint64_t)instant_diff_ms(core->out.now, member->since);
 	row.version = out_text(&core->out, "%s", body.facts.agent_version);
 	row.underlay = body.vtep_ip;
@@ -436,7 +436,6 @@ static const struct survey_facts *copy_facts(struct core *core, struct rows_inde
 	struct survey_facts *to = out_alloc(&core->out, sizeof(*to));
 
 	*to = *from;
-	to->state = copy_text(core, from->state);
 	to->fault = copy_text(core, from->fault);
 	to->detail = copy_text(core, from->detail);
 	to->warning = copy_text(core, from->warning);

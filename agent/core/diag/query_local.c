@@ -35,8 +35,8 @@ int64_t survey_spread_ms(const struct core *core)
 
 void survey_trim(struct survey_facts *facts, size_t budget)
 {
-	size_t used = FACTS_BYTES + strlen(facts->state) + strlen(facts->fault) +
-		      strlen(facts->detail) + strlen(facts->warning);
+	size_t used =
+		FACTS_BYTES + strlen(facts->fault) + strlen(facts->detail) + strlen(facts->warning);
 	size_t room = (budget - used) / PATH_BYTES;
 
 	if (facts->n_paths > room)
@@ -55,11 +55,6 @@ void survey_trim(struct survey_facts *facts, size_t budget)
 
 struct survey_path survey_path_to(const struct core *core, const struct uid *peer)
 {
-	static const enum survey_path_state states[] = {
-		[PATH_UNKNOWN] = SURVEY_PATH_UNKNOWN, [PATH_WHOLE] = SURVEY_PATH_WHOLE,
-		[PATH_SLOW] = SURVEY_PATH_SLOW,       [PATH_SMALL] = SURVEY_PATH_SMALL,
-		[PATH_SILENT] = SURVEY_PATH_SILENT,   [PATH_TORN] = SURVEY_PATH_TORN,
-	};
 	const struct path *path = paths_find(&core->paths, peer);
 	struct survey_path ret = { 0 };
 	struct path_ends ends;
@@ -67,7 +62,7 @@ struct survey_path survey_path_to(const struct core *core, const struct uid *pee
 	if (!path || !path_ends_find(core, peer, &ends))
 		return ret;
 	ret.peer = ends.peer_ip;
-	ret.state = path->torn ? (enum survey_path_state)path->torn : states[path->state];
+	ret.state = path_code(path);
 	ret.unsettled = path->state == PATH_UNKNOWN || path->wanted || path_is_in_doubt(path);
 	if (ret.state > SURVEY_PATH_SILENT) {
 		ret.size = path->mtu ? path->mtu : path->full;
@@ -111,7 +106,7 @@ struct survey_facts survey_own_state(struct core *core, const struct status_repo
 	facts.weave_stage = core->weave_stage;
 	facts.weave_pods = core->weave_pods;
 	if (status->n_warnings)
-		facts.warning = cut_text(core, status->warnings[0]);
+		facts.warning = cut_text(core, status->warnings[0].text);
 	for (size_t i = status->n_faults; i-- > 0;) {
 		const struct status_fault *fault = &status->faults[i];
 

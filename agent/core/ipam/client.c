@@ -396,6 +396,7 @@ void orders_reply(struct core *core, const struct uid *from, const struct reply 
 		return;
 	/* An ADD that gets no address meanwhile shows this text. */
 	memcpy(core->session.why, reply->text, sizeof(core->session.why));
+	core->session.name_in_use = reply->name_in_use;
 	switch (reply->outcome) {
 	case OUTCOME_OK: /* a reply confirms nothing: the view will show it */
 	case OUTCOME_OLD:

@@ -82,16 +82,17 @@ struct mac pod_host_mac(void)
 	return (struct mac){ .b = { WEFT_HOST_MAC } };
 }
 
-const char *pod_state_name(const struct pod *pod)
+enum pod_status pod_status_of(const struct pod *pod)
 {
-	static const char *const names[POD_STATE_COUNT] = {
-		[POD_NONE] = "new", [POD_RECORDING] = "recording", [POD_WIRING] = "attaching",
-		[POD_UP] = "up",    [POD_UNWIRING] = "detaching",  [POD_FREEING] = "detaching",
+	static const enum pod_status shown[POD_STATE_COUNT] = {
+		[POD_NONE] = POD_IS_NEW,           [POD_RECORDING] = POD_IS_RECORDING,
+		[POD_WIRING] = POD_IS_ATTACHING,   [POD_UP] = POD_IS_UP,
+		[POD_UNWIRING] = POD_IS_DETACHING, [POD_FREEING] = POD_IS_DETACHING,
 	};
 
 	if (pod->state == POD_UP && !pod->has_end)
-		return "no interface";
-	return pod->state == POD_UP && pod->orphan ? "orphan" : names[pod->state];
+		return POD_IS_UNPLUGGED;
+	return pod->state == POD_UP && pod->orphan ? POD_IS_ORPHAN : shown[pod->state];
 }
 
 bool pod_is_wanted(const struct pod *pod)

@@ -134,7 +134,7 @@ void pod_alias(const struct pod *pod, char ret[static 256]);
 struct mac pod_mac_of(uint32_t ip); /* unless its runtime names another */
 struct mac pod_mac(const struct pod *pod);
 struct mac pod_host_mac(void);
-const char *pod_state_name(const struct pod *pod);
+enum pod_status pod_status_of(const struct pod *pod);
 bool pod_is_wanted(const struct pod *pod); /* of the kernel: being wired, or up */
 /* The only way into a state; whatever was under way is not any more. */
 void pod_become(struct pods *pods, struct pod *pod, enum pod_state next, struct instant now);

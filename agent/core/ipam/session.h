@@ -44,6 +44,7 @@ struct session {
 	uint32_t leave_client; /* waits until the view shows LEFT; 0: none */
 	struct instant leave_until;
 	char why[TEXT_LEN_MAX + 1]; /* what the keeper said last, or what we wait for */
+	bool name_in_use;           /* as the leader's last reply says */
 };
 
 struct core;

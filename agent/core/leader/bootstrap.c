@@ -48,7 +48,7 @@ static void peers_waiting_for(const struct core *core, char text[static TEXT_LEN
 		const struct dial_target *target = &core->dial.targets[i];
 
 		exists = exists || target->of_cluster;
-		fits = fits || (target->of_cluster && !target->refused);
+		fits = fits || (target->of_cluster && target->state == TARGET_NO_ANSWER);
 		asked += target->configured && !target->is_self;
 		none += target->configured && !target->is_self && target->says_none;
 	}

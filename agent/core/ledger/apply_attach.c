@@ -117,21 +117,25 @@ static void deny_attach(const struct peer_row *row, const struct command *comman
 			struct reply *reply)
 {
 	char at[TEXT_ENDPOINT_MAX], uid[2 * UID_SHOWN + 1];
+	bool same_uid = uid_eq(&row->uid, &command->uid);
+	bool same_machine = row->node_ref[0] &&
+			    strcmp(row->node_ref, command->attach.node_ref) == 0;
 
 	text_endpoint(at, row->endpoint.ip, row->endpoint.ip_len, row->endpoint.port);
 	text_hex(uid, row->uid.b, UID_SHOWN);
+	reply->name_in_use = command->observed.found == FOUND_ALIVE || !(same_uid || same_machine);
 	if (command->observed.found == FOUND_ALIVE)
 		ledger_say(reply, OUTCOME_DENIED,
 			   "the name %.*s is in use by a running agent that joined from %s -> "
 			   "on a copied "
 			   "machine run 'weftd --reset' and start with another --name",
 			   NAME_SHOWN, row->name, at);
-	else if (uid_eq(&row->uid, &command->uid))
+	else if (same_uid)
 		ledger_say(
 			reply, OUTCOME_DENIED,
 			"this identity is known at %s -> if no machine runs there, " ADVISE_FORGET,
 			at, NAME_SHOWN, row->name);
-	else if (row->node_ref[0] && strcmp(row->node_ref, command->attach.node_ref) == 0)
+	else if (same_machine)
 		ledger_say(reply, OUTCOME_DENIED,
 			   "the node at %s is this machine with an earlier "
 			   "identity (%s) -> " ADVISE_FORGET,

@@ -106,7 +106,7 @@ struct link {
 	struct instant since, heard, deadline, ping_at;
 	uint64_t key_id;          /* of the handshake */
 	struct instant retire_at; /* that key was removed: the link ends then */
-	enum link_fault fault;    /* why the core closed it */
+	enum link_fault fault;    /* why it was closed */
 
 	bool clock_known;      /* by its last PING */
 	int32_t clock_ahead_s; /* of our wall clock */

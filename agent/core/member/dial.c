@@ -724,13 +724,14 @@ void dial_failed(struct core *core, const struct endpoint *endpoint)
 }
 
 /* What keeps us from a link there. It goes on for as long as no link comes, whatever the reason. */
-static void note(struct core *core, struct dial_target *target, bool refused, const char *why)
+static void note(struct core *core, struct dial_target *target, enum target_state state,
+		 const char *why)
 {
 	if (!target->why)
 		target->since = core->out.now;
 	free(target->why);
 	target->why = xstrdup(why);
-	target->refused = refused;
+	target->state = state;
 	target->full = target->is_self = false;
 }
 
@@ -799,7 +800,12 @@ void dial_ended(struct core *core, const struct link *link, const char *reason)
 	/* An older dial may end late. The long pause must end with the belief that it is for. */
 	if (target->is_self)
 		dial_failed(core, &link->remote);
-	note(core, target, link->state == LINK_HANDSHAKE || link->state == LINK_HELLO, reason);
+	if (link->fault == LINK_FAULT_WRONG_KEY)
+		note(core, target, TARGET_WRONG_SECRET, reason);
+	else if (link->state == LINK_HANDSHAKE || link->state == LINK_HELLO)
+		note(core, target, TARGET_REFUSES, reason);
+	else
+		note(core, target, TARGET_NO_ANSWER, reason);
 }
 
 void dial_mismatched(struct core *core, const struct endpoint *endpoint, bool of_cluster,
@@ -810,7 +816,7 @@ void dial_mismatched(struct core *core, const struct endpoint *endpoint, bool of
 	target->next_at = instant_add_ms(core->out.now, DIAL_MISMATCH_MS);
 	target->says_none = false;
 	target->of_cluster = of_cluster;
-	note(core, target, true, why);
+	note(core, target, TARGET_REFUSES, why);
 }
 
 void dial_full(struct core *core, const struct endpoint *endpoint)

@@ -32,8 +32,8 @@ struct dial_target {
 	bool says_none;  /* ... and said: "no cluster here" */
 	bool of_cluster; /* who listens there is of one, it says; heard before this node was */
 	bool ended;      /* a dial of ours was answered or failed since this agent started */
-	bool refused;    /* somebody answered there all the same: `why` is not the network's */
-	bool known;      /* an agent answered at this address, or dialled from it: uid */
+	enum target_state state; /* the code of `why` */
+	bool known;              /* an agent answered at this address, or dialled from it: uid */
 	struct uid uid;
 	struct uid witness;   /* the agent that answered our dial there */
 	struct sign_pk shows; /* ... and the term key that it follows (replica/trust.h) */

@@ -60,7 +60,7 @@ void greet_view_changed(struct core *core)
 
 		if (link->state == LINK_UP &&
 		    !GUARD(link_not_banned, !ledger_bans(&core->view, &link->uid)))
-			link_bye(&core->links, link, BYE_CLUSTER_MISMATCH, banned, &core->out);
+			link_bye(&core->links, link, BYE_BANNED, banned, &core->out);
 	}
 }
 
@@ -315,7 +315,9 @@ static void refuse(struct core *core, struct link *link, const struct hello *hel
 	link->refused = true;
 	out_trace(&core->out, TRACE_ERR, "%s: %s -> not linked, retrying in 5 min", hello->name,
 		  why);
-	link_bye(&core->links, link, BYE_CLUSTER_MISMATCH, why, &core->out);
+	link_bye(&core->links, link,
+		 ledger_bans(&core->view, &hello->uid) ? BYE_BANNED : BYE_CLUSTER_MISMATCH, why,
+		 &core->out);
 }
 
 /* Of two that were both told to found a cluster the one with the smaller uid does; the other waits
@@ -390,11 +392,9 @@ bool greet_accept(struct core *core, struct link *link, const struct hello *hell
 void greet_bye(struct core *core, struct link *link, const struct bye *bye)
 {
 	static const enum trace_level level[BYE_REASON_COUNT] = {
-		[BYE_CLUSTER_MISMATCH] = TRACE_ERR,
-		[BYE_TOO_OLD] = TRACE_ERR,
-		[BYE_PROTOCOL] = TRACE_PEER,
-		[BYE_LEAVING] = TRACE_INFO,
-		[BYE_SLOW] = TRACE_WARN,
+		[BYE_CLUSTER_MISMATCH] = TRACE_ERR, [BYE_BANNED] = TRACE_ERR,
+		[BYE_TOO_OLD] = TRACE_ERR,          [BYE_PROTOCOL] = TRACE_PEER,
+		[BYE_LEAVING] = TRACE_INFO,         [BYE_SLOW] = TRACE_WARN,
 	};
 
 	/* Who does not fit is refused by both, and the other's "its" would be ours. */
@@ -403,10 +403,10 @@ void greet_bye(struct core *core, struct link *link, const struct bye *bye)
 	out_trace(&core->out, bye->reason < BYE_REASON_COUNT ? level[bye->reason] : TRACE_DEBUG,
 		  "%s closed the link: %s", link_label(link, &core->out),
 		  bye->text[0] ? bye->text : "no reason given");
-	core->links.called_stolen |= strcmp(bye->text, banned) == 0;
+	core->links.called_stolen |= bye->reason == BYE_BANNED;
 	if (bye->reason == BYE_TWIN)
 		core->member_hooks->refused_as_twin(core->top, link);
-	if (bye->reason == BYE_CLUSTER_MISMATCH && link->dialled)
+	if ((bye->reason == BYE_CLUSTER_MISMATCH || bye->reason == BYE_BANNED) && link->dialled)
 		dial_mismatched(core, &link->remote, true,
 				out_text(&core->out, "it says of this node: %s", bye->text));
 	if (link->dialled && link->want != LINK_WANT_COMMAND &&

@@ -13,15 +13,6 @@
 
 enum { ACCUSATIONS_BURST = 8, ACCUSATIONS_DIGIT_MS = 5000 };
 
-enum liveness { LIVENESS_ALIVE, LIVENESS_SUSPECT, LIVENESS_DOWN };
-
-static inline const char *accusations_word(enum liveness liveness)
-{
-	return liveness == LIVENESS_ALIVE  ? "alive"
-	       : liveness == LIVENESS_DOWN ? "down"
-					   : "suspect";
-}
-
 enum accusation_result { ACCUSATION_IGNORED, ACCUSATION_KEPT, ACCUSATION_OF_US };
 
 struct accuser {

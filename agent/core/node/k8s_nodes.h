@@ -20,8 +20,7 @@ enum {
 	/* A node is listed before its agent's image is there, and an agent that starts is told of
 	 * the others within seconds. */
 	PLATFORM_NEW_MS = 30000,
-	PLATFORM_NAMED = 5, /* nodes in one warning */
-	PLATFORM_WARNINGS_MAX = 6,
+	PLATFORM_NAMED = 5,           /* nodes in one warning */
 	PLATFORM_QUESTION_MS = 10000, /* a later finding is ignored */
 };
 
@@ -81,5 +80,3 @@ const struct uuid *platform_cluster(const struct core *core);
 /* The platform names another cluster than the one that this node is in: two clusters share the
  * range, and an address that is given in one may be in use in the other. */
 bool platform_is_another(const struct core *core);
-/* Warnings for people, one sentence each, in the step's arena. Returns how many. */
-size_t platform_warnings(struct core *core, const char *ret[static PLATFORM_WARNINGS_MAX]);

@@ -149,8 +149,9 @@ struct core {
 	char peers_trouble[TEXT_LEN_MAX + 1];   /* of a reload or --peers-file; or empty */
 	char runtime_trouble[TEXT_LEN_MAX + 1]; /* no ADD can come; or empty */
 	char runtime_warning[TEXT_LEN_MAX + 1]; /* the runtime may not ask us; or empty */
-	char trouble[TEXT_LEN_MAX + 1];         /* of the stores: said in status until it is over */
-	uint32_t weave_stage, weave_pods;       /* for surveys */
+	enum warning_code runtime_warning_code;
+	char trouble[TEXT_LEN_MAX + 1];   /* of the stores: said in status until it is over */
+	uint32_t weave_stage, weave_pods; /* for surveys */
 };
 
 /* duplicate_id.c */

@@ -231,12 +231,16 @@ static bool awaits_block(const struct core *core)
 
 bool pod_requests_ready(const struct core *core, struct answer *ret_why)
 {
-	if (!serves(core, ret_why))
+	ret_why->cause = WARNING_OTHER;
+	if (!serves(core, ret_why)) {
+		ret_why->cause = core->underlay.have ? WARNING_OTHER : WARNING_NO_UNDERLAY;
 		return false;
+	}
 	if (core->runtime_trouble[0]) {
 		answer_say(ret_why, ANSWER_TRY_LATER,
 			   "the runtime sends no ADD until this is fixed", "%s",
 			   core->runtime_trouble);
+		ret_why->cause = WARNING_CNI_PROGRAM;
 		return false;
 	}
 	if (core->kernel.no_table[0]) {
@@ -248,6 +252,7 @@ bool pod_requests_ready(const struct core *core, struct answer *ret_why)
 	if (core->kernel.no_tunnel) {
 		answer_say(ret_why, ANSWER_TRY_LATER, "fix this; the agent retries by itself",
 			   "there is no tunnel to other nodes: %s", core->kernel.text);
+		ret_why->cause = core->kernel.cause;
 		return false;
 	}
 	/* So a rollout of --encrypt=all stops at the first nodes that it cuts off. */
@@ -255,6 +260,7 @@ bool pod_requests_ready(const struct core *core, struct answer *ret_why)
 		answer_say(ret_why, ANSWER_TRY_LATER, "fix this; the agent retries by itself",
 			   "this node must encrypt, and cannot: %s",
 			   core->lanes.trouble ? lanes_no_wg(core) : "its device is not up yet");
+		ret_why->cause = WARNING_NO_WIREGUARD;
 		return false;
 	}
 	/* An ADD is tried nevertheless; this is over when a record could be written. */

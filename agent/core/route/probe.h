@@ -65,6 +65,18 @@ struct path {
 	struct path_trial trial;
 };
 
+/* The state as it is reported, which includes the direction of a fault. */
+static inline enum survey_path_state path_code(const struct path *path)
+{
+	static const enum survey_path_state states[] = {
+		[PATH_UNKNOWN] = SURVEY_PATH_UNKNOWN, [PATH_WHOLE] = SURVEY_PATH_WHOLE,
+		[PATH_SLOW] = SURVEY_PATH_SLOW,       [PATH_SMALL] = SURVEY_PATH_SMALL,
+		[PATH_SILENT] = SURVEY_PATH_SILENT,   [PATH_TORN] = SURVEY_PATH_TORN,
+	};
+
+	return path->torn ? (enum survey_path_state)path->torn : states[path->state];
+}
+
 /* The last rounds disagree with its state, or a trial runs: the next round follows at once. */
 static inline bool path_is_in_doubt(const struct path *path)
 {

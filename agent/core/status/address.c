@@ -6,38 +6,26 @@
 #include "core/node/node.h"
 #include "core/policy/endpoints.h"
 
-static const char *const evidence_words[EVIDENCE_COUNT] = {
-	[EVIDENCE_NONE] = "",
-	[EVIDENCE_GRANTED] = "granted",
-	[EVIDENCE_INHERITED] = "inherited",
-	[EVIDENCE_HELD] = "held",
-	[EVIDENCE_RELEASED] = "released",
-	[EVIDENCE_LEFT] = "left",
-	[EVIDENCE_FORGOTTEN] = "forgotten",
-	[EVIDENCE_DISPLACED] = "displaced",
-	[EVIDENCE_NODE_GONE] = "node-deleted",
-};
-
-static const char *state_in_own_block(const struct core *core, const struct own_block *own,
-				      uint32_t ip)
+static enum address_state state_in_own_block(const struct core *core, const struct own_block *own,
+					     uint32_t ip)
 {
 	uint64_t bit = UINT64_C(1) << ip % BLOCK_SIZE;
 
 	if (ip == blocks_node_ip(&core->blocks))
-		return "node";
+		return ADDRESS_IS_NODE;
 	if (own->used & bit)
-		return "used";
+		return ADDRESS_IS_USED;
 	if (own->resting & bit)
-		return "resting";
-	return own->reserved & bit ? "reserved" : "unused";
+		return ADDRESS_IS_RESTING;
+	return own->reserved & bit ? ADDRESS_IS_RESERVED : ADDRESS_IS_UNUSED;
 }
 
-static const char *state_elsewhere(const struct status_report *report, uint32_t ip)
+static enum address_state state_elsewhere(const struct status_report *report, uint32_t ip)
 {
 	for (size_t i = 0; i < report->n_peers; i++)
 		if (report->peers[i].node_ip == ip)
-			return "node";
-	return blocks_is_reserved(report->range, ip) ? "reserved" : "elsewhere";
+			return ADDRESS_IS_NODE;
+	return blocks_is_reserved(report->range, ip) ? ADDRESS_IS_RESERVED : ADDRESS_IS_ELSEWHERE;
 }
 
 static const struct status_block *piece_with(const struct status_report *report, uint32_t ip)
@@ -65,10 +53,11 @@ struct status_address report_address(struct core *core, const struct status_repo
 	const struct status_block *piece = piece_with(report, ip);
 	uint32_t block = (ip - report->range.ip) / BLOCK_SIZE;
 	const struct own_block *own = blocks_find(&core->blocks, block);
-	struct status_address address = { .owner = "", .evidence = "" };
+	struct status_address address = { .owner = "" };
 
 	if (!piece) {
-		address.state = prefix_has(report->range, ip) ? "unknown" : "outside";
+		address.state = prefix_has(report->range, ip) ? ADDRESS_IS_UNKNOWN
+							      : ADDRESS_IS_OUTSIDE;
 		return address;
 	}
 	address.block = (struct prefix){ ip & prefix_mask(BLOCK_LEN), BLOCK_LEN };
@@ -77,13 +66,15 @@ struct status_address report_address(struct core *core, const struct status_repo
 	if (block < core->view.n_blocks) {
 		address.since_version = core->view.blocks[block].changed;
 		address.since_s = UINT64_C(60) * core->view.blocks[block].minute;
-		address.evidence = evidence_words[core->view.blocks[block].evidence];
+		address.evidence = core->view.blocks[block].evidence;
 	}
 	if (own)
 		address.state = state_in_own_block(core, own, ip);
 	else if (strcmp(piece->owner, report->name) == 0)
-		address.state = "unconfirmed";
+		address.state = ADDRESS_IS_UNCONFIRMED;
+	else if (piece->owner[0])
+		address.state = state_elsewhere(report, ip);
 	else
-		address.state = piece->owner[0] ? state_elsewhere(report, ip) : piece->state;
+		address.state = piece->state == BLOCK_FREE ? ADDRESS_IS_FREE : ADDRESS_IS_COOLING;
 	return address;
 }

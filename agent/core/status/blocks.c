@@ -33,10 +33,6 @@ static void fill_own(const struct own_block *own, struct status_block *ret)
 static void add_block(struct core *core, struct status_report *report, struct status_block *blocks,
 		      uint32_t block, uint32_t piece)
 {
-	static const char *const words[] = { [BLOCK_FREE] = "free",
-					     [BLOCK_OWNED] = "owned",
-					     [BLOCK_COOLING] = "cooling",
-					     [BLOCK_HELD] = "held" };
 	const struct block_row *row = &core->view.blocks[block];
 	const struct own_block *own = blocks_find(&core->blocks, block);
 	struct status_block *ret = &blocks[report->n_blocks++];
@@ -44,7 +40,7 @@ static void add_block(struct core *core, struct status_report *report, struct st
 	*ret = (struct status_block){
 		.prefix = { .ip = core->view.config.range.ip + block * BLOCK_SIZE,
 			    .len = (uint8_t)(BLOCK_LEN - __builtin_ctz(piece)) },
-		.state = words[row->state],
+		.state = row->state,
 		.owner = row->state == BLOCK_OWNED || row->state == BLOCK_HELD
 				 ? core_name_of(core, &row->owner)
 				 : "",
@@ -86,7 +82,7 @@ void report_blocks(struct core *core, struct status_report *report)
 		struct status_block *ret = &blocks[report->n_blocks++];
 
 		*ret = (struct status_block){ .prefix = { core->blocks.own[i]->base, BLOCK_LEN },
-					      .state = "owned",
+					      .state = BLOCK_OWNED,
 					      .owner = core->settings.name,
 					      .count = 1 };
 		fill_own(core->blocks.own[i], ret);

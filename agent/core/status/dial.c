@@ -11,6 +11,11 @@ static bool is_alone(const struct core *core)
 	       0;
 }
 
+static bool refuses(const struct dial_target *target)
+{
+	return target->state != TARGET_NO_ANSWER;
+}
+
 static bool is_missed(const struct core *core, const struct dial_target *target)
 {
 	if (target->is_self || !target->why || dial_is_reached(core, target))
@@ -49,8 +54,8 @@ static struct status_target describe_target(struct core *core, const struct dial
 {
 	return (struct status_target){
 		.target = target_name(core, &target->endpoint),
-		.state = target->refused ? "refuses" : "no answer",
-		.why = target->refused
+		.state = target->state,
+		.why = refuses(target)
 			       ? out_text(&core->out, "refuses: %s", target->why)
 			       : out_text(&core->out,
 					  "%s on TCP %u: does weftd run there, and is the port "
@@ -65,7 +70,7 @@ static size_t add_targets(struct core *core, struct status_target *all, size_t n
 	for (size_t i = 0; i < core->dial.n; i++) {
 		const struct dial_target *target = &core->dial.targets[i];
 
-		if (target->refused == refused && is_missed(core, target))
+		if (refuses(target) == refused && is_missed(core, target))
 			all[n++] = describe_target(core, target);
 	}
 	return n;
@@ -81,7 +86,7 @@ size_t targets_missed(struct core *core, const struct status_target **ret)
 	for (size_t i = 0; i < dial->n_missing; i++)
 		all[n++] = (struct status_target){
 			.target = out_text(&core->out, "%s", dial->missing[i]),
-			.state = "no address",
+			.state = TARGET_NO_ADDRESS,
 			.why = "has no address now; looked up again every few seconds",
 		};
 	*ret = all;
@@ -97,7 +102,7 @@ size_t targets_refusing(struct core *core, struct status_target *ret_first)
 	for (size_t i = 0; i < core->dial.n; i++) {
 		const struct dial_target *target = &core->dial.targets[i];
 
-		if (target->configured && target->refused && is_missed(core, target) && n++ == 0)
+		if (target->configured && refuses(target) && is_missed(core, target) && n++ == 0)
 			*ret_first = describe_target(core, target);
 	}
 	return n;

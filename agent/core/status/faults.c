@@ -25,7 +25,7 @@ struct arrow {
 	bool ours;
 };
 
-struct verdict {
+struct fault_list {
 	struct core *core;
 	struct status_report *report;
 	struct status_fault *faults;
@@ -38,24 +38,24 @@ struct verdict {
 };
 
 /* On a full screen our own measurements displace hearsay, so that no liars can hide them. */
-static void add_fault(struct verdict *verdict, struct status_fault fault)
+static void add_fault(struct fault_list *found, struct status_fault fault)
 {
-	uint64_t now_s = (uint64_t)verdict->core->out.minute * 60;
-	size_t at = verdict->report->n_faults;
+	uint64_t now_s = (uint64_t)found->core->out.minute * 60;
+	size_t at = found->report->n_faults;
 
 	if (fault.since_s > now_s)
 		fault.since_s = now_s;
 	if (at < FAULTS_SHOWN) {
-		verdict->report->n_faults++;
+		found->report->n_faults++;
 	} else {
-		verdict->report->more_faults = true;
-		while (at > 0 && !verdict->is_hearsay[at - 1])
+		found->report->more_faults = true;
+		while (at > 0 && !found->is_hearsay[at - 1])
 			at--;
-		if (verdict->hearsay || at-- == 0)
+		if (found->hearsay || at-- == 0)
 			return;
 	}
-	verdict->faults[at] = fault;
-	verdict->is_hearsay[at] = verdict->hearsay;
+	found->faults[at] = fault;
+	found->is_hearsay[at] = found->hearsay;
 }
 
 /* Probes end in the host's INPUT chain, which pods' packets do not pass. */
@@ -70,7 +70,7 @@ static const char *advise_udp(struct core *core, const char *where)
 }
 
 /* A link to this node (NULL: any) that ends elsewhere than its tunnel is said to. */
-static const char *doubt_peers_address(struct core *core, const char *name)
+static struct status_nat find_nat(struct core *core, const char *name)
 {
 	for (size_t i = 0; i < core->links.n; i++) {
 		const struct link *link = core->links.items[i];
@@ -80,23 +80,31 @@ static const char *doubt_peers_address(struct core *core, const char *name)
 			continue;
 		told = members_underlay_ip(&core->members, &link->uid);
 		if (told.len == seen.len && !ip_eq(&told, &seen))
-			return out_text(&core->out,
-					"%s names the address %s, but this node sees it at %s: "
-					"correct --advertise (behind NAT) or --node-ip there. "
-					"If the address is right",
+			return (struct status_nat){
+				.node = link->name,
+				.seen = seen,
+				.text = out_text(
+					&core->out,
+					"%s names the address %s, but this node sees it at %s",
 					link->name, text_ip(TEXT_BUF(IP), told.b, told.len),
-					text_ip(TEXT_BUF(IP), seen.b, seen.len));
+					text_ip(TEXT_BUF(IP), seen.b, seen.len)),
+			};
 	}
-	return NULL;
+	return (struct status_nat){ 0 };
 }
 
-static const char *doubt_address(struct core *core, const char *name)
+static const char *doubt_address(struct core *core, const char *name, struct status_nat *ret_nat)
 {
 	const struct ip *outer = &core->underlay.advertised;
-	const char *doubt = doubt_peers_address(core, name);
 
-	if (doubt || outer->len == 0 || (name && strcmp(name, core->settings.name) != 0))
-		return doubt;
+	*ret_nat = find_nat(core, name);
+	if (ret_nat->node)
+		return out_text(&core->out,
+				"%s: correct --advertise (behind NAT) or --node-ip there. "
+				"If the address is right",
+				ret_nat->text);
+	if (outer->len == 0 || (name && strcmp(name, core->settings.name) != 0))
+		return NULL;
 	return out_text(&core->out,
 			"check --advertise %s: other nodes must reach this node there, and see its "
 			"packets come from there. If they do",
@@ -115,20 +123,26 @@ static const char *advise_both_ways(struct core *core, const char *doubt, const 
 
 /* ---- nodes that accuse themselves */
 
-static void add_kernel_fault(struct verdict *verdict, const char *name, enum kernel_trouble trouble,
-			     uint32_t minute, const char *next)
+static void add_kernel_fault(struct fault_list *found, const char *name,
+			     enum kernel_trouble trouble, uint32_t minute, const char *next)
 {
+	static const enum fault_code codes[] = {
+		[KERNEL_NO_TUNNEL] = FAULT_NO_TUNNEL,
+		[KERNEL_FIREWALL] = FAULT_FIREWALL,
+		[KERNEL_LACKS] = FAULT_NO_MODULE,
+		[KERNEL_REFUSES] = FAULT_KERNEL,
+	};
 	static const char *const facts[] = {
 		[KERNEL_NO_TUNNEL] = "has no tunnel",
 		[KERNEL_FIREWALL] = "drops pods' packets in its firewall",
 		[KERNEL_LACKS] = "lacks a kernel module",
 		[KERNEL_REFUSES] = "cannot set up all that pods need in its kernel",
 	};
-	struct out *out = &verdict->core->out;
+	struct out *out = &found->core->out;
 
-	add_fault(verdict,
+	add_fault(found,
 		  (struct status_fault){
-			  .kind = "kernel",
+			  .kind = codes[trouble],
 			  .node = name,
 			  .what = out_text(out, "%s %s", name, facts[trouble]),
 			  .next = next ? next : out_text(out, "run 'weftctl status' on %s", name),
@@ -136,31 +150,30 @@ static void add_kernel_fault(struct verdict *verdict, const char *name, enum ker
 }
 
 /* A node that waits for its ledger says so in its state. */
-static void add_ipv6_fault(struct verdict *verdict)
+static void add_ipv6_fault(struct fault_list *found)
 {
-	struct core *core = verdict->core;
+	struct core *core = found->core;
 	const char *fact = ipv6_exceeds_mtu(core)
 				   ? "has no IPv6 to other nodes, also for running pods"
 				   : "gives new pods no IPv6 address";
 
-	if (verdict->report->ipv6_trouble && core->view.version > 0)
-		add_fault(verdict,
-			  (struct status_fault){
-				  .kind = "no ipv6",
-				  .node = core->settings.name,
-				  .what = out_text(&core->out, "%s %s", core->settings.name, fact),
-				  .next = verdict->report->ipv6_trouble });
+	if (found->report->ipv6_trouble && core->view.version > 0)
+		add_fault(found, (struct status_fault){ .kind = FAULT_NO_IPV6,
+							.node = core->settings.name,
+							.what = out_text(&core->out, "%s %s",
+									 core->settings.name, fact),
+							.next = found->report->ipv6_trouble });
 }
 
-static void add_policy_fault(struct verdict *verdict)
+static void add_policy_fault(struct fault_list *found)
 {
-	struct core *core = verdict->core;
-	const char *obstacle = verdict->report->enforcing.obstacle;
+	struct core *core = found->core;
+	const char *obstacle = found->report->enforcing.obstacle;
 
 	if (obstacle)
-		add_fault(verdict,
+		add_fault(found,
 			  (struct status_fault){
-				  .kind = "no policy",
+				  .kind = FAULT_NO_POLICY,
 				  .node = core->settings.name,
 				  .what = out_text(&core->out,
 						   "%s does not enforce its network policies yet",
@@ -170,13 +183,13 @@ static void add_policy_fault(struct verdict *verdict)
 						   obstacle) });
 }
 
-static void add_pair_faults(struct verdict *verdict)
+static void add_pair_faults(struct fault_list *found)
 {
-	const struct status_encryption *encryption = &verdict->report->encryption;
+	const struct status_encryption *encryption = &found->report->encryption;
 
 	for (size_t i = 0; i < sizeof(encryption->faults) / sizeof(encryption->faults[0]); i++)
 		if (encryption->faults[i].what)
-			add_fault(verdict, encryption->faults[i]);
+			add_fault(found, encryption->faults[i]);
 }
 
 /* The record of an agent that is away may be old. */
@@ -194,50 +207,52 @@ static uint8_t torn_from_all(const struct core *core, const struct member *membe
 	return member->accusation ? 0 : member->torn_from_all;
 }
 
-static void add_node_fault(struct verdict *verdict, const char *name, uint8_t torn, uint32_t minute)
+static void add_node_fault(struct fault_list *found, const char *name, uint8_t torn,
+			   uint32_t minute)
 {
-	struct core *core = verdict->core;
+	struct core *core = found->core;
 	struct status_fault fault = { .node = name, .since_s = (uint64_t)minute * 60 };
 	size_t n = core->members.n;
 
 	/* The one healthy node among deaf ones is heard by nobody, too. */
-	if (!torn || (torn == TORN_IN && verdict->n_mute == n - 1) ||
-	    (torn == TORN_OUT && verdict->n_deaf == n - 1))
+	if (!torn || (torn == TORN_IN && found->n_mute == n - 1) ||
+	    (torn == TORN_OUT && found->n_deaf == n - 1))
 		return;
-	if (verdict->n_deaf == n) {
-		if (verdict->said_all_torn)
+	if (found->n_deaf == n) {
+		if (found->said_all_torn)
 			return;
-		verdict->said_all_torn = true;
-		fault.kind = "all torn";
+		found->said_all_torn = true;
+		fault.kind = FAULT_ALL_UNREACHABLE;
 		fault.node = NULL;
 		fault.what = "no node hears another";
-		fault.next = advise_both_ways(core, doubt_address(core, NULL), "between all nodes");
+		fault.next = advise_both_ways(core, doubt_address(core, NULL, &fault.nat),
+					      "between all nodes");
 	} else if (torn == TORN_IN) {
-		fault.kind = "deaf";
+		fault.kind = FAULT_DEAF;
 		fault.to = name;
 		fault.what = out_text(&core->out, "%s does not hear the others", name);
 		fault.next = advise_udp(core, out_text(&core->out, "into %s", name));
 	} else if (torn == TORN_OUT) {
-		fault.kind = "mute";
+		fault.kind = FAULT_MUTE;
 		fault.from = name;
 		fault.what = out_text(&core->out, "%s is not heard by the others", name);
 		fault.next = advise_udp(core, out_text(&core->out, "out of %s", name));
 	} else {
-		fault.kind = "cut off";
+		fault.kind = FAULT_CUT_OFF;
 		fault.to = name;
 		fault.what = out_text(&core->out, "%s and the others do not hear each other", name);
-		fault.next = advise_both_ways(core, doubt_address(core, name),
+		fault.next = advise_both_ways(core, doubt_address(core, name, &fault.nat),
 					      out_text(&core->out, "into and out of %s", name));
 	}
-	add_fault(verdict, fault);
+	add_fault(found, fault);
 }
 
 /* ---- single paths */
 
-static void add_arrow(struct verdict *verdict, struct arrow arrow)
+static void add_arrow(struct fault_list *found, struct arrow arrow)
 {
-	for (size_t i = 0; i < verdict->n_arrows; i++) {
-		struct arrow *known = &verdict->arrows[i];
+	for (size_t i = 0; i < found->n_arrows; i++) {
+		struct arrow *known = &found->arrows[i];
 
 		if (known->kind == ARROW_SMALL || arrow.kind == ARROW_SMALL)
 			continue;
@@ -248,16 +263,16 @@ static void add_arrow(struct verdict *verdict, struct arrow arrow)
 		if (known->from == arrow.to && known->to == arrow.from)
 			known->kind = arrow.kind = ARROW_TORN_BOTH;
 	}
-	if (verdict->n_arrows < ARROWS_MAX)
-		verdict->arrows[verdict->n_arrows++] = arrow;
+	if (found->n_arrows < ARROWS_MAX)
+		found->arrows[found->n_arrows++] = arrow;
 	else
-		verdict->report->more_faults = true;
+		found->report->more_faults = true;
 }
 
-static void add_path_fault(struct verdict *verdict, const struct member *origin,
+static void add_path_fault(struct fault_list *found, const struct member *origin,
 			   const struct path_fault *fault)
 {
-	const struct core *core = verdict->core;
+	const struct core *core = found->core;
 	const struct member *peer = witness_of(core, &fault->peer);
 	bool ours = uid_eq(&origin->uid, &core->settings.uid);
 	const char *name = core_name_of(core, &origin->uid);
@@ -273,13 +288,13 @@ static void add_path_fault(struct verdict *verdict, const struct member *origin,
 	in.from = out.to = core_name_of(core, &peer->uid);
 	in.to = name;
 	if (fault->torn & TORN_IN && !(near & TORN_IN) && !(far & TORN_OUT))
-		add_arrow(verdict, in);
+		add_arrow(found, in);
 	if (!fault->torn) {
 		out.kind = ARROW_SMALL;
 		out.mtu = fault->mtu;
 	}
 	if ((fault->torn & TORN_OUT || out.mtu) && !(near & TORN_OUT) && !(far & TORN_IN))
-		add_arrow(verdict, out);
+		add_arrow(found, out);
 }
 
 /* The arrows of one kind that end at one node, or begin there. */
@@ -295,19 +310,19 @@ static bool is_in_bundle(struct bundle bundle, const struct arrow *arrow)
 }
 
 /* Our own measurements come first. */
-static struct bundle largest_bundle(const struct verdict *verdict)
+static struct bundle largest_bundle(const struct fault_list *found)
 {
 	struct bundle largest = { 0 };
 	size_t most = 0;
 
-	for (size_t i = 0; i < 2 * verdict->n_arrows; i++) {
-		struct bundle bundle = { &verdict->arrows[i / 2], i % 2 == 0 };
+	for (size_t i = 0; i < 2 * found->n_arrows; i++) {
+		struct bundle bundle = { &found->arrows[i / 2], i % 2 == 0 };
 		size_t n = bundle.first->ours ? ARROWS_MAX : 0;
 
 		if (bundle.first->kind == ARROW_SHOWN)
 			continue;
-		for (size_t j = 0; j < verdict->n_arrows; j++)
-			n += is_in_bundle(bundle, &verdict->arrows[j]);
+		for (size_t j = 0; j < found->n_arrows; j++)
+			n += is_in_bundle(bundle, &found->arrows[j]);
 		if (n > most) {
 			most = n;
 			largest = bundle;
@@ -317,16 +332,16 @@ static struct bundle largest_bundle(const struct verdict *verdict)
 }
 
 /* Sums the bundle up as one arrow between its node and a list of names. */
-static struct arrow take_bundle(struct verdict *verdict, struct bundle bundle)
+static struct arrow take_bundle(struct fault_list *found, struct bundle bundle)
 {
-	struct out *out = &verdict->core->out;
+	struct out *out = &found->core->out;
 	struct arrow first = *bundle.first, sum = first;
 	const char *names[3] = { "", "", "" }, **list = bundle.inward ? &sum.from : &sum.to;
 	size_t n = 0;
 
 	bundle.first = &first;
-	for (size_t i = 0; i < verdict->n_arrows; i++) {
-		struct arrow *arrow = &verdict->arrows[i];
+	for (size_t i = 0; i < found->n_arrows; i++) {
+		struct arrow *arrow = &found->arrows[i];
 
 		if (is_in_bundle(bundle, arrow)) {
 			if (n++ < 3)
@@ -349,26 +364,26 @@ static struct arrow take_bundle(struct verdict *verdict, struct bundle bundle)
 	return sum;
 }
 
-static void add_bundle(struct verdict *verdict, struct bundle bundle)
+static void add_bundle(struct fault_list *found, struct bundle bundle)
 {
-	struct core *core = verdict->core;
+	struct core *core = found->core;
 	struct out *out = &core->out;
-	struct arrow sum = take_bundle(verdict, bundle);
+	struct arrow sum = take_bundle(found, bundle);
 	const char *node = bundle.inward ? sum.to : sum.from;
 	const char *others = bundle.inward ? sum.from : sum.to;
-	struct status_fault fault = { .kind = "torn",
+	struct status_fault fault = { .kind = FAULT_UNREACHABLE,
 				      .node = node,
 				      .witness = sum.witness,
 				      .since_s = (uint64_t)sum.minute * 60 };
 	uint32_t carried = sum.mtu + core->underlay.mtu - core_pod_mtu(&core->underlay);
 
-	verdict->hearsay = !sum.ours;
+	found->hearsay = !sum.ours;
 	if (sum.kind != ARROW_SMALL) { /* the packet of a trace is small */
 		fault.from = bundle.first->from;
 		fault.to = bundle.first->to;
 	}
 	if (sum.kind == ARROW_SMALL) {
-		fault.kind = "small packets only";
+		fault.kind = FAULT_SMALL_PACKETS;
 		fault.what = out_text(out, "packets above %u bytes from %s do not reach %s",
 				      sum.mtu, sum.from, sum.to);
 		fault.next = out_text(out,
@@ -377,36 +392,37 @@ static void add_bundle(struct verdict *verdict, struct bundle bundle)
 				      "interface on %s to %u",
 				      carried, node, carried);
 	} else if (sum.kind == ARROW_TORN_BOTH) {
-		const char *doubt = doubt_address(core, node);
+		const char *doubt = doubt_address(core, node, &fault.nat);
 
 		fault.what = out_text(out, "%s neither hears nor is heard by %s", node, others);
-		fault.next = advise_both_ways(core, doubt ? doubt : doubt_address(core, others),
-					      out_text(out, "between %s and %s", node, others));
+		fault.next = advise_both_ways(
+			core, doubt ? doubt : doubt_address(core, others, &fault.nat),
+			out_text(out, "between %s and %s", node, others));
 	} else {
 		fault.what = out_text(out, "%s %s %s", node,
 				      bundle.inward ? "does not hear" : "is not heard by", others);
 		fault.next = advise_udp(core, out_text(out, "from %s to %s", sum.from, sum.to));
 	}
-	add_fault(verdict, fault);
+	add_fault(found, fault);
 }
 
 /* ---- the sources */
 
-static void add_own_paths(struct verdict *verdict)
+static void add_own_paths(struct fault_list *found)
 {
-	const struct core *core = verdict->core;
+	const struct core *core = found->core;
 	const struct member *self = members_by_uid(&core->members, &core->settings.uid);
 	const struct paths *paths = &core->paths;
 
 	if (!self)
 		return;
-	add_node_fault(verdict, core_name_of(core, &self->uid), paths->torn_from_all,
+	add_node_fault(found, core_name_of(core, &self->uid), paths->torn_from_all,
 		       paths->torn_minute);
 	for (size_t i = 0; i < paths->n; i++) {
 		const struct path *path = &paths->items[i];
 
 		if (path->state == PATH_TORN || path->state == PATH_SMALL)
-			add_path_fault(verdict, self,
+			add_path_fault(found, self,
 				       &(struct path_fault){ .peer = path->uid,
 							     .minute = path->minute,
 							     .mtu = path->mtu,
@@ -414,71 +430,70 @@ static void add_own_paths(struct verdict *verdict)
 	}
 }
 
-static void add_record(struct verdict *verdict, const struct member *member)
+static void add_record(struct fault_list *found, const struct member *member)
 {
-	const char *name = core_name_of(verdict->core, &member->uid);
-	const struct path *path = paths_find(&verdict->core->paths, &member->uid);
+	const char *name = core_name_of(found->core, &member->uid);
+	const struct path *path = paths_find(&found->core->paths, &member->uid);
 	struct path_fault kernel = { 0 };
 	struct member_body body;
 	struct arena arena;
 	uint32_t minute = 0;
 
 	arena_init(&arena, ARENA_UNLIMITED);
-	gossip_whole_body(verdict->core, member, &arena, &body);
+	gossip_whole_body(found->core, member, &arena, &body);
 	for (size_t i = 0; i < body.n_faults; i++)
 		if (body.faults[i].kernel)
 			kernel = body.faults[i];
 		else if (uid_is_zero(&body.faults[i].peer))
 			minute = body.faults[i].minute;
 		else
-			add_path_fault(verdict, member, &body.faults[i]);
+			add_path_fault(found, member, &body.faults[i]);
 	arena_done(&arena);
 	/* A peer's word about itself stands for our torn path to it. */
-	verdict->hearsay = !path || path->state != PATH_TORN;
-	if (verdict->hearsay && verdict->report->more_faults &&
-	    verdict->report->n_faults == FAULTS_SHOWN)
+	found->hearsay = !path || path->state != PATH_TORN;
+	if (found->hearsay && found->report->more_faults && found->report->n_faults == FAULTS_SHOWN)
 		return;
 	if (kernel.kernel)
-		add_kernel_fault(verdict, name, kernel.kernel, kernel.minute, NULL);
-	add_node_fault(verdict, name, member->torn_from_all, minute);
+		add_kernel_fault(found, name, kernel.kernel, kernel.minute, NULL);
+	add_node_fault(found, name, member->torn_from_all, minute);
 }
 
 void report_faults(struct core *core, struct status_report *report)
 {
 	const struct members *members = &core->members;
-	struct verdict verdict = {
+	struct fault_list found = {
 		.core = core,
 		.report = report,
 		.faults = out_alloc(&core->out, FAULTS_SHOWN * sizeof(struct status_fault)),
 		.arrows = out_alloc(&core->out, ARROWS_MAX * sizeof(struct arrow)),
 	};
 
-	report->faults = verdict.faults;
+	report->faults = found.faults;
 	for (size_t i = 0; i < members->n; i++) {
-		verdict.n_deaf += (torn_from_all(core, members->slots[i]) & TORN_IN) != 0;
-		verdict.n_mute += (torn_from_all(core, members->slots[i]) & TORN_OUT) != 0;
+		found.n_deaf += (torn_from_all(core, members->slots[i]) & TORN_IN) != 0;
+		found.n_mute += (torn_from_all(core, members->slots[i]) & TORN_OUT) != 0;
 	}
 	for (enum kernel_trouble trouble = KERNEL_NO_TUNNEL; trouble <= KERNEL_REFUSES; trouble++)
 		if (*path_faults_kernel_text(core, trouble))
-			add_kernel_fault(&verdict, core->settings.name, trouble,
+			add_kernel_fault(&found, core->settings.name, trouble,
 					 core->paths.kernel_minute,
 					 path_faults_kernel_text(core, trouble));
-	add_pair_faults(&verdict);
-	add_ipv6_fault(&verdict);
-	add_policy_fault(&verdict);
-	add_own_paths(&verdict);
+	add_pair_faults(&found);
+	add_ipv6_fault(&found);
+	add_policy_fault(&found);
+	add_own_paths(&found);
 	for (size_t i = 0; i < members->n; i++) {
 		const struct member *member = members->slots[members->ring[i]];
 
 		if (member->has_faults && !member->accusation &&
 		    !uid_eq(&member->uid, &core->settings.uid))
-			add_record(&verdict, member);
+			add_record(&found, member);
 	}
 	for (size_t i = 0; i <= FAULTS_SHOWN; i++) {
-		struct bundle bundle = largest_bundle(&verdict);
+		struct bundle bundle = largest_bundle(&found);
 
 		if (!bundle.first)
 			break;
-		add_bundle(&verdict, bundle);
+		add_bundle(&found, bundle);
 	}
 }

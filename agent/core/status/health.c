@@ -17,28 +17,28 @@ static bool seems_banned(const struct core *core)
 	return core->links.called_stolen;
 }
 
-const char *health_word(const struct core *core)
+enum agent_state health_agent_state(const struct core *core)
 {
 	struct answer why;
-	static const char *const words[SESSION_STATE_COUNT] = {
-		[SESSION_NONE] = "waiting",        [SESSION_PREPARING] = "attaching",
-		[SESSION_ATTACHING] = "attaching", [SESSION_ATTACHED] = "attaching",
-		[SESSION_DENIED] = "denied",       [SESSION_LEFT] = "left",
+	static const enum agent_state states[SESSION_STATE_COUNT] = {
+		[SESSION_NONE] = AGENT_IS_WAITING,        [SESSION_PREPARING] = AGENT_IS_ATTACHING,
+		[SESSION_ATTACHING] = AGENT_IS_ATTACHING, [SESSION_ATTACHED] = AGENT_IS_ATTACHING,
+		[SESSION_DENIED] = AGENT_IS_DENIED,       [SESSION_LEFT] = AGENT_IS_LEFT,
 	};
 
 	if (core->stopping)
-		return "stopping";
+		return AGENT_IS_STOPPING;
 	if (seems_banned(core))
-		return "banned";
+		return AGENT_IS_BANNED;
 	if (core->session.leave_wanted && core->session.state == SESSION_ATTACHED)
-		return "leaving";
+		return AGENT_IS_LEAVING;
 	if (!core_in_cluster(core))
-		return "searching";
+		return AGENT_IS_SEARCHING;
 	if (pod_requests_ready(core, &why))
-		return "ready";
+		return AGENT_IS_READY;
 	if (core->session.state == SESSION_ATTACHED && blocks_count(&core->blocks).confirmed)
-		return core->settings.gossip_only ? "gossiping" : "waiting";
-	return words[core->session.state];
+		return core->settings.gossip_only ? AGENT_IS_GOSSIPING : AGENT_IS_WAITING;
+	return states[core->session.state];
 }
 
 /* A second machine may have the name of a keeper that is only away, so the advice has an "if". */
@@ -66,17 +66,20 @@ const char *health_lost_keeper(struct core *core)
 			same_name ? "name" : "address", row->name);
 }
 
-const char *health_detail(struct core *core)
+const char *health_detail(struct core *core, enum warning_code *ret_code)
 {
 	char waiting[TEXT_LEN_MAX + 1];
 	const char *moved = moved_advice(core);
 	struct answer why;
 
+	*ret_code = WARNING_OTHER;
 	if (moved)
 		return moved;
-	if (clone_alarm(core))
+	if (clone_alarm(core)) {
+		*ret_code = WARNING_DUPLICATE_IDENTITY;
 		return "another agent runs with this node's identity: give each node its own "
 		       "disk and machine-id; this ends 5 min after the copy, or with a restart";
+	}
 	if (seems_banned(core))
 		return "a peer says that this node was reported stolen, and no node links with it: "
 		       "if so, its pods reach no other node; stop weftd and run 'weftd --reset'";
@@ -93,17 +96,21 @@ const char *health_detail(struct core *core)
 	if (core->view.version == 0 && core->session.state != SESSION_ATTACHED)
 		return "the cluster's ledger has not arrived yet: no linked peer has it; "
 		       "is the keeper's agent running?";
-	if (core->session.state == SESSION_ATTACHED && !pod_requests_ready(core, &why))
+	if (core->session.state == SESSION_ATTACHED && !pod_requests_ready(core, &why)) {
+		*ret_code = why.cause;
 		return out_text(&core->out, "%s", why.text);
+	}
 	if (!core->session.why[0] && targets_all_missed(core))
 		return "no other node can be reached: pods here and their routes keep working";
+	if (core->session.state == SESSION_DENIED && core->session.name_in_use)
+		*ret_code = WARNING_NAME_IN_USE;
 	return core->session.why;
 }
 
 /* The sentence, with the first reason why others are not linked. */
 static const char *line_of(struct core *core)
 {
-	const char *detail = health_detail(core);
+	const char *detail = health_detail(core, &(enum warning_code){ 0 });
 	const struct status_target *targets;
 	size_t n = targets_missed(core, &targets);
 
@@ -122,7 +129,7 @@ void health_say(struct core *core)
 	uint64_t hash;
 
 	/* This runs after every step: build the sentence only when it may be logged. */
-	if (core_in_cluster(core) && !health_detail(core)[0]) {
+	if (core_in_cluster(core) && !health_detail(core, &(enum warning_code){ 0 })[0]) {
 		health->since = instant_never();
 		health->said = 0;
 		return;

@@ -7,6 +7,7 @@
 #include <stdint.h>
 
 #include "base/instant.h"
+#include "weft/codes.h"
 
 enum {
 	HEALTH_LASTS_MS = 5000,
@@ -21,9 +22,9 @@ struct health {
 
 struct core;
 
-const char *health_word(const struct core *core);
+enum agent_state health_agent_state(const struct core *core);
 /* Why it is not "ready", or what else to know; empty: nothing. Lives until the next step. */
-const char *health_detail(struct core *core);
+const char *health_detail(struct core *core, enum warning_code *ret_code);
 /* At the end of a step. */
 void health_say(struct core *core);
 struct instant health_deadline(const struct core *core);

@@ -7,6 +7,7 @@
 
 #include "core/node/k8s_nodes.h"
 #include "core/node/node.h"
+#include "core/status/report.h"
 
 static const char *warn_of_silence(struct core *core)
 {
@@ -89,27 +90,23 @@ static const char *warn_of_length(struct core *core)
 			PLATFORM_NODES_MAX);
 }
 
-size_t platform_warnings(struct core *core, const char *ret[static PLATFORM_WARNINGS_MAX])
+void report_k8s(struct core *core, struct status_report *report)
 {
-	size_t n = 0;
+	const char *silence;
 
 	if (!core->settings.platform)
-		return 0;
-	ret[n] = warn_of_silence(core);
-	if (!ret[n]) /* what it said last may be over since */
-		ret[n] = warn_of_trouble(core);
-	n += ret[n] != NULL;
-	ret[n] = shared_warning(core);
-	n += ret[n] != NULL;
+		return;
+	/* The last error of a silent weft-kube may be over by now. */
+	silence = warn_of_silence(core);
+	report_warn(report, WARNING_K8S_API, silence ? silence : warn_of_trouble(core));
+	report_warn(report, WARNING_K8S_STORE, shared_warning(core));
 	if (core->platform.unguarded)
-		ret[n++] = "the API server lets nodes without the Lease write the ledger, as it "
-			   "does after Weft was deleted and applied again (Kubernetes bug "
-			   "130887): restart the API server, or apply keepers.yaml; else check "
-			   "the policy weft-ledger and this node's clock";
-	ret[n] = warn_of_nodes(core);
-	n += ret[n] != NULL;
-	ret[n] = reclaims_warning(core);
-	n += ret[n] != NULL;
-	ret[n] = warn_of_length(core);
-	return n + (ret[n] != NULL);
+		report_warn(report, WARNING_K8S_STORE,
+			    "the API server lets nodes without the Lease write the ledger, as it "
+			    "does after Weft was deleted and applied again (Kubernetes bug "
+			    "130887): restart the API server, or apply keepers.yaml; else check "
+			    "the policy weft-ledger and this node's clock");
+	report_warn(report, WARNING_K8S_NO_AGENT, warn_of_nodes(core));
+	report_warn(report, WARNING_K8S_NODES, reclaims_warning(core));
+	report_warn(report, WARNING_K8S_NODES, warn_of_length(core));
 }

@@ -63,27 +63,30 @@ static const struct ledger *newest_value(const struct core *core)
 	return core->view.version ? &core->view : keeper_value(core->keeper);
 }
 
-const char *report_keeper_state(const struct core *core)
+enum leader_state report_keeper_state(const struct core *core)
 {
 	if (keeper_is_active(core->keeper))
-		return witness_heard(core) && !witness_lacks_followers(core) ? "alive" : "asking";
+		return witness_heard(core) && !witness_lacks_followers(core) ? LEADER_IS_ALIVE
+									     : LEADER_IS_ASKING;
 	if (ledger_is_keeper(newest_value(core), &core->settings.uid))
-		return "restoring";
+		return LEADER_IS_RESTORING;
 	if (core->view.version == 0)
-		return "unknown";
+		return LEADER_IS_UNKNOWN;
 	if (!instant_is_never(core->trust.missing_since))
-		return trust_keeper_is_lost(core) ? "lost" : "missing";
-	return core->view.config.ended ? "moving" : "alive";
+		return trust_keeper_is_lost(core) ? LEADER_IS_LOST : LEADER_IS_MISSING;
+	return core->view.config.ended ? LEADER_IS_MOVING : LEADER_IS_ALIVE;
 }
 
-void report_keeper(struct core *core, struct status_keeper *ret)
+void report_keeper(struct core *core, struct status_report *report)
 {
+	struct status_keeper *ret = &report->keeping;
+	enum warning_code code = WARNING_LEADER;
 	const struct ledger *value = newest_value(core);
 	const struct link *rival = trust_rival(core);
 	bool shared = value->version ? value->config.shared : core->settings.platform;
 
 	*ret = (struct status_keeper){ .state = report_keeper_state(core),
-				       .store = shared ? "kubernetes" : "file",
+				       .store = shared ? LEDGER_IN_KUBERNETES : LEDGER_IN_FILE,
 				       .term = core->trust.term };
 	if (keeper_is_active(core->keeper)) {
 		if (witness_lacks_followers(core))
@@ -97,6 +100,7 @@ void report_keeper(struct core *core, struct status_keeper *ret)
 			      "machine is a copy";
 	} else if (core->view.version && !instant_is_never(core->trust.missing_since)) {
 		report_missing(core, ret);
+		code = WARNING_LEADER_MISSING;
 	} else if (core->view.version && value->config.ended) {
 		report_moving(core, ret);
 	}
@@ -108,4 +112,5 @@ void report_keeper(struct core *core, struct status_keeper *ret)
 		ret->advice = NULL; /* the Lease finds the next keeper */
 	if (rival && !trust_follows_term(core, rival))
 		report_refused(core, rival, ret);
+	report_warn(report, ret->refused_term ? WARNING_LEADER : code, ret->advice);
 }

@@ -167,7 +167,7 @@ void gauges_read(const struct core *core, struct gauges *ret)
 		.kernel_refused = core->kernel.failed,
 		.addresses = count_addresses(core),
 		.ledger_version = core->view.version,
-		.keeper = report_keeper_state(core),
+		.keeper = leader_state_name(report_keeper_state(core)),
 	};
 	ret->blocks = count_blocks(core, &absent);
 	free(absent.uids);

@@ -25,20 +25,23 @@ static void show_self(struct core *core, struct status_peer *peer)
 	gossip_own_body(core, &body);
 	show_body(&body, peer);
 	peer->incarnation = core->gossip.incarnation;
-	peer->state = core->session.state == SESSION_LEFT ? "left" : "this node";
-	peer->link = "self";
+	peer->state = core->session.state == SESSION_LEFT ? LIVENESS_LEFT : LIVENESS_SELF;
+	peer->link = PEER_CONN_SELF;
 }
 
 static void show_liveness(struct core *core, const struct member *member, struct status_peer *peer)
 {
 	const struct peer_row *helper = detector_path_fault(core, &member->uid);
+	bool other_family = core->underlay.have && member->vtep_len &&
+			    member->vtep_len != core->underlay_len;
 
-	peer->state = accusations_word(accusations_liveness(core, member, core->out.now));
+	peer->state = accusations_liveness(core, member, core->out.now);
 	peer->since_ms = (uint64_t)instant_diff_ms(core->out.now, member->since);
+	peer->tcp_blocked = helper && !member->accusation && !other_family;
 	if (member->accusation)
 		peer->why = out_text(&core->out, "%s could not reach its agent; its routes stay",
 				     gossip_row(core, &member->accusation->accuser)->name);
-	else if (core->underlay.have && member->vtep_len && member->vtep_len != core->underlay_len)
+	else if (other_family)
 		peer->why = out_text(&core->out, "other family: its underlay is %s, this node's %s",
 				     ip_family_name(member->vtep_len),
 				     ip_family_name(core->underlay_len));
@@ -51,17 +54,9 @@ static void show_liveness(struct core *core, const struct member *member, struct
 
 static void show_path(const struct core *core, const struct path *path, struct status_peer *peer)
 {
-	static const char *const words[] = { [PATH_WHOLE] = "whole",
-					     [PATH_SLOW] = "slow",
-					     [PATH_SMALL] = "small",
-					     [PATH_SILENT] = "silent" };
-	static const char *const torn[] = {
-		[TORN_IN] = "torn in", [TORN_OUT] = "torn out", [TORN_BOTH] = "torn"
-	};
-
 	if (!path || path->state == PATH_UNKNOWN)
 		return;
-	peer->path = path->torn ? torn[path->torn] : words[path->state];
+	peer->path = path_code(path);
 	peer->path_since_ms = (uint64_t)instant_diff_ms(core->out.now, path->since);
 	if (path->state == PATH_TORN || path->state == PATH_SILENT)
 		return;
@@ -94,7 +89,7 @@ static void show_member(struct core *core, const struct member *member, struct s
 		body.node_ip = 0;
 	show_body(&body, peer);
 	peer->incarnation = member->incarnation;
-	peer->link = !up ? "none" : up->dialled ? "dialled" : "accepted";
+	peer->link = !up ? PEER_CONN_NONE : up->dialled ? PEER_CONN_DIALLED : PEER_CONN_ACCEPTED;
 	if (!up && links_count(&core->links, LINK_UP, true) < LINK_DIALLED_WANTED)
 		peer->why = "no link: retrying every few seconds; its routes stay";
 	peer->clock_known = up && up->clock_known;
@@ -110,8 +105,6 @@ static struct status_peer peer_of(struct core *core, const struct uid *uid, cons
 	struct status_peer peer = {
 		.uid = *uid,
 		.name = name,
-		.link = "none",
-		.path = "not measured",
 		.why = "",
 		.since_ms = (uint64_t)instant_diff_ms(core->out.now, core->started_at),
 	};
@@ -122,11 +115,11 @@ static struct status_peer peer_of(struct core *core, const struct uid *uid, cons
 		show_member(core, member, &peer);
 		report_pair(core, &peer);
 	} else if (gossip_row(core, uid)) {
-		peer.state = "not heard of";
+		peer.state = LIVENESS_UNHEARD;
 		peer.why = "in the ledger, but no peer has mentioned it since this agent started";
 		report_pair(core, &peer);
 	} else {
-		peer.state = "left";
+		peer.state = LIVENESS_LEFT;
 		peer.since_ms = (uint64_t)instant_diff_ms(
 			core->out.now,
 			detector_left_at(core, ledger_peer_by_uid(&core->view, uid)));

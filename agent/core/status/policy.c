@@ -47,14 +47,14 @@ static const char *warn_of_state(struct core *core, struct status_enforcing *ret
 	const struct enforcing *enforcing = core->enforcing;
 	bool begun = core->catalog->log.enforces;
 
-	ret->state = "enforcing";
+	ret->state = POLICY_IS_ENFORCING;
 	if (enforcing->mode == ENFORCE_OFF) {
-		ret->state = "off";
+		ret->state = POLICY_IS_OFF;
 		return ret->policies ? "network policies are ignored: weftd runs with --policy=off"
 				     : NULL;
 	}
 	if (enforcing->keeps && begun) {
-		ret->state = "holding";
+		ret->state = POLICY_IS_HOLDING;
 		return out_text(
 			&core->out,
 			"pods have kept their old rules since this agent started %s ago: %s",
@@ -62,7 +62,7 @@ static const char *warn_of_state(struct core *core, struct status_enforcing *ret
 			enforce_obstacle(core));
 	}
 	if (enforcing->mode == ENFORCE_WAITS || (enforcing->keeps && ret->policies)) {
-		ret->state = "waiting";
+		ret->state = POLICY_IS_WAITING;
 		ret->obstacle = ret->policies ? enforce_obstacle(core) : NULL;
 	}
 	return NULL;
@@ -78,24 +78,23 @@ static const char *warn_of_log(struct core *core)
 			: NULL;
 }
 
-void report_enforce(struct core *core, struct status_enforcing *ret,
-		    const char *ret_warnings[static REPORT_ENFORCE_WARNINGS])
+void report_enforce(struct core *core, struct status_report *report)
 {
-	const char **next = ret_warnings;
+	struct status_enforcing *ret = &report->enforcing;
 
 	ret->policies = (uint32_t)policies_count(core->policies, OBJECT_POLICY);
 	ret->stale_ms = (uint64_t)catalog_away_ms(core);
-	*next++ = warn_of_state(core, ret);
-	*next++ = warn_of_unknown(core, ret);
-	*next++ = warn_of_objects(core);
-	*next++ = policies_excess(core->policies, &core->out.arena);
-	*next++ = warn_of_log(core);
-	*next++ = ret->policies && key_ids_have(&core->keys.ids, KEY_ID_NONE)
-			  ? "with auth=none any host on the underlay can pose as any pod, whatever "
-			    "the network policies say: give the cluster a secret"
-			  : NULL;
-	*next = ret->policies && core->kernel.ipvs
-			? "kube-ipvs0 exists: with kube-proxy in IPVS mode, network policies "
-			  "misjudge connections to Services; use its mode nftables or iptables"
-			: NULL;
+	report_warn(report, WARNING_POLICY, warn_of_state(core, ret));
+	report_warn(report, WARNING_POLICY, warn_of_unknown(core, ret));
+	report_warn(report, WARNING_POLICY, warn_of_objects(core));
+	report_warn(report, WARNING_POLICY, policies_excess(core->policies, &core->out.arena));
+	report_warn(report, WARNING_POLICY, warn_of_log(core));
+	if (ret->policies && key_ids_have(&core->keys.ids, KEY_ID_NONE))
+		report_warn(report, WARNING_POLICY,
+			    "with auth=none any host on the underlay can pose as any pod, whatever "
+			    "the network policies say: give the cluster a secret");
+	if (ret->policies && core->kernel.ipvs)
+		report_warn(report, WARNING_POLICY,
+			    "kube-ipvs0 exists: with kube-proxy in IPVS mode, network policies "
+			    "misjudge connections to Services; use its mode nftables or iptables");
 }

@@ -50,8 +50,6 @@ static const char *underlay_warn_of_family(struct core *core)
 			ip_family_name(first->vtep_len), ip_family_name(core->underlay_len));
 }
 
-enum { WARNINGS_MAX = 51 }; /* more than there are kinds */
-
 /* A pod is older than this process; its record's wall clock is good enough for people. */
 static uint64_t pod_age_ms(const struct core *core, const struct pod *pod, uint64_t wall_s)
 {
@@ -60,12 +58,6 @@ static uint64_t pod_age_ms(const struct core *core, const struct pod *pod, uint6
 	if (made_at_s && wall_s >= made_at_s)
 		return (wall_s - made_at_s) * 1000;
 	return (uint64_t)instant_diff_ms(core->out.now, pod->since);
-}
-
-static void warn(struct core *core, struct status_report *report, const char *text)
-{
-	assert(report->n_warnings < WARNINGS_MAX);
-	report->warnings[report->n_warnings++] = out_text(&core->out, "%s", text);
 }
 
 /* Kept because it runs, but isolated: the owner of the block may give its address. */
@@ -83,11 +75,13 @@ static void warn_of_foreign(struct core *core, struct status_report *report)
 		n += is_foreign(core, core->pods.items[i]);
 	them = n == 1 ? "it" : "them";
 	if (n)
-		warn(core, report,
-		     out_text(&core->out,
-			      "%u pod%s here with an address outside this node's blocks: nothing "
-			      "can reach %s; recreate %s ('weftctl pods' says which)",
-			      n, n == 1 ? "" : "s", them, them));
+		report_warn(
+			report, WARNING_FOREIGN_PODS,
+			out_text(
+				&core->out,
+				"%u pod%s here with an address outside this node's blocks: nothing "
+				"can reach %s; recreate %s ('weftctl pods' says which)",
+				n, n == 1 ? "" : "s", them, them));
 }
 
 /* Two machines behind NATs of one kind, say: the kernel would send tunnel packets to itself. */
@@ -102,24 +96,16 @@ static void warn_of_same_address(struct core *core, struct status_report *report
 		if (!core->underlay.have || !ip_eq(&theirs, &own) ||
 		    !links_up_with(&core->links, &member->uid))
 			continue;
-		warn(core, report,
-		     out_text(&core->out,
-			      "%s has this node's own address %s, so no packet reaches its pods: "
-			      "start both nodes with --node-ip and an address of their own",
-			      gossip_row(core, &member->uid)->name,
-			      text_ip(TEXT_BUF(IP), own.b, own.len)));
+		report_warn(
+			report, WARNING_SAME_ADDRESS,
+			out_text(
+				&core->out,
+				"%s has this node's own address %s, so no packet reaches its pods: "
+				"start both nodes with --node-ip and an address of their own",
+				gossip_row(core, &member->uid)->name,
+				text_ip(TEXT_BUF(IP), own.b, own.len)));
 		return;
 	}
-}
-
-static void warn_of_underlay(struct core *core, struct status_report *report)
-{
-	const char *family = underlay_warn_of_family(core), *pods = underlay_warn_of_pods(core);
-
-	if (family)
-		warn(core, report, family);
-	if (pods)
-		warn(core, report, pods);
 }
 
 static void fill_pods(struct core *core, struct status_report *report, uint64_t wall_s)
@@ -135,7 +121,7 @@ static void fill_pods(struct core *core, struct status_report *report, uint64_t 
 			.ifname = pod->ifname,
 			.pod = pod->name,
 			.netns = pod->netns,
-			.state = is_foreign(core, pod) ? "foreign block" : pod_state_name(pod),
+			.state = is_foreign(core, pod) ? POD_IS_FOREIGN : pod_status_of(pod),
 			.ip = pod->ip,
 			.ip6 = ipv6_of_pod(core, pod),
 			.no_default_route = pod->extras.no_default_route,
@@ -155,117 +141,80 @@ static void fill_pods(struct core *core, struct status_report *report, uint64_t 
 	report->pods = pods;
 }
 
-static void warn_of_platform(struct core *core, struct status_report *report)
-{
-	const char *texts[PLATFORM_WARNINGS_MAX];
-	size_t n = platform_warnings(core, texts);
-
-	for (size_t i = 0; i < n; i++)
-		warn(core, report, texts[i]);
-}
-
 static void warn_of_ipv6(struct core *core, struct status_report *report)
 {
 	const char *texts[IPV6_WARNINGS_MAX];
 	size_t n = ipv6_warnings(core, texts);
 
 	for (size_t i = 0; i < n; i++)
-		warn(core, report, texts[i]);
-}
-
-static void warn_of_policies(struct core *core, struct status_report *report)
-{
-	const char *texts[REPORT_ENFORCE_WARNINGS];
-
-	report_enforce(core, &report->enforcing, texts);
-	for (size_t i = 0; i < REPORT_ENFORCE_WARNINGS; i++)
-		if (texts[i])
-			warn(core, report, texts[i]);
-}
-
-static void warn_of_pairs(struct core *core, struct status_report *report)
-{
-	const char *texts[PAIRS_WARNINGS];
-
-	report_pairs(core, &report->encryption, texts);
-	for (size_t i = 0; i < PAIRS_WARNINGS; i++)
-		if (texts[i])
-			warn(core, report, texts[i]);
+		report_warn(report, WARNING_IPV6, texts[i]);
 }
 
 static void warn_of_keys(struct core *core, struct status_report *report)
 {
 	if (core->keys.trouble[0])
-		warn(core, report, core->keys.trouble);
+		report_warn(report, WARNING_SECRET, core->keys.trouble);
 	else if (core->keys.ids.n == 0)
-		warn(core, report,
-		     "weft-kube has not read the Secret weft yet: this node links with no other");
+		report_warn(report, WARNING_SECRET,
+			    "weft-kube has not read the Secret weft yet: this node links with no "
+			    "other");
 	for (size_t i = 0; i < report->n_keys; i++)
 		if (report->keys[i].id == KEY_ID_NONE && !report->keys[i].here)
-			warn(core, report,
-			     out_text(&core->out,
-				      "%s accepts links without authentication, so any host can "
-				      "join there: remove the line 'none' from its secret",
-				      report->keys[i].differs_on));
+			report_warn(
+				report, WARNING_NO_AUTH,
+				out_text(&core->out,
+					 "%s accepts links without authentication, so any host can "
+					 "join there: remove the line 'none' from its secret",
+					 report->keys[i].differs_on));
 }
 
 static void fill_warnings(struct core *core, struct status_report *report)
 {
-	const char *level_waits = levels_warning(core);
-	const char *lost_keeper = health_lost_keeper(core);
-	const char *other_cluster = adopt_warning(core);
-	const char *orphans = orphans_warning(core);
-
 	report->warnings = out_alloc(&core->out, WARNINGS_MAX * sizeof(*report->warnings));
 	if (clone_alarm(core))
-		warn(core, report,
-		     "another agent runs with this node's identity: this node gives no new "
-		     "addresses");
-	if (core->trouble[0])
-		warn(core, report, core->trouble);
-	if (core->peers_trouble[0])
-		warn(core, report, core->peers_trouble);
-	if (core->runtime_trouble[0])
-		warn(core, report, core->runtime_trouble);
-	if (core->runtime_warning[0])
-		warn(core, report, core->runtime_warning);
+		report_warn(report, WARNING_DUPLICATE_IDENTITY,
+			    "another agent runs with this node's identity: this node gives no new "
+			    "addresses");
+	report_warn(report, WARNING_DISK, core->trouble);
+	report_warn(report, WARNING_RELOAD, core->peers_trouble);
+	report_warn(report, WARNING_CNI_PROGRAM, core->runtime_trouble);
+	report_warn(report, core->runtime_warning_code, core->runtime_warning);
 	if (platform_is_another(core))
-		warn(core, report,
-		     "the ConfigMap names another cluster than this node's: no new pods here "
-		     "until one of the two is removed");
+		report_warn(
+			report, WARNING_OTHER_CLUSTER,
+			"the ConfigMap names another cluster than this node's: no new pods here "
+			"until one of the two is removed");
 	warn_of_keys(core, report);
-	warn_of_pairs(core, report);
-	warn_of_platform(core, report);
-	if (other_cluster)
-		warn(core, report, other_cluster);
-	if (lost_keeper)
-		warn(core, report, lost_keeper);
-	report_keeper(core, &report->keeping);
-	if (report->keeping.advice)
-		warn(core, report, report->keeping.advice);
-	if (level_waits)
-		warn(core, report, level_waits);
-	warn_of_policies(core, report);
+	report_pairs(core, report);
+	report_k8s(core, report);
+	report_warn(report, WARNING_OTHER_CLUSTER, adopt_warning(core));
+	report_warn(report, WARNING_LEADER, health_lost_keeper(core));
+	report_keeper(core, report);
+	report_warn(report, WARNING_OTHER, levels_warning(core));
+	report_enforce(core, report);
 	warn_of_foreign(core, report);
-	if (orphans)
-		warn(core, report, orphans);
+	report_warn(report, WARNING_ORPHANS, orphans_warning(core));
 	warn_of_ipv6(core, report);
 	warn_of_same_address(core, report);
-	warn_of_underlay(core, report);
+	report_warn(report, WARNING_UNDERLAY, underlay_warn_of_family(core));
+	report_warn(report, WARNING_UNDERLAY, underlay_warn_of_pods(core));
 	if (core->settings.probe_port_refused)
-		warn(core, report,
-		     out_text(&core->out,
-			      "UDP port %u could not be opened, so this node's paths are not "
-			      "measured: free it ('ss -uap' names its user) and restart weftd",
-			      probe_port_beside(core->settings.vxlan_port)));
+		report_warn(
+			report, WARNING_PROBE_PORT,
+			out_text(&core->out,
+				 "UDP port %u could not be opened, so this node's paths are not "
+				 "measured: free it ('ss -uap' names its user) and restart weftd",
+				 probe_port_beside(core->settings.vxlan_port)));
 	if (core->kernel.failed)
-		warn(core, report, core->kernel.text);
+		report_warn(report, core->kernel.cause, core->kernel.text);
 	if (core->feeds_false)
-		warn(core, report, "a peer sent a false copy of the ledger; it was ignored");
+		report_warn(report, WARNING_FALSE_LEDGER,
+			    "a peer sent a false copy of the ledger; it was ignored");
 	if (core->kernel.dropped[DROP_SPOOFED])
-		warn(core, report,
-		     "pods sent packets from addresses that are not theirs; the packets were "
-		     "dropped");
+		report_warn(
+			report, WARNING_SPOOFING,
+			"pods sent packets from addresses that are not theirs; the packets were "
+			"dropped");
 }
 
 static void fill_ledger(struct core *core, struct status_report *report)
@@ -337,8 +286,8 @@ static void fill_node(struct core *core, struct status_report *report)
 	report->n_keys = keys_report(core, &report->keys);
 	report->port = core->settings.port;
 	report->pid = core->settings.pid;
-	report->state = health_word(core);
-	report->detail = health_detail(core);
+	report->state = health_agent_state(core);
+	report->detail = health_detail(core, &report->detail_code);
 	report->uptime_ms = (uint64_t)instant_diff_ms(core->out.now, core->started_at);
 	report->range = core->view.version ? core->view.config.range : core->settings.range;
 	report->block_len = core->settings.block_len;

@@ -3,12 +3,22 @@
 /* Answers for weftctl: facts from the whole state, gathered into one report (api/status.h). */
 #include <stdint.h>
 
+#include <assert.h>
+
+#include "core/api/status.h"
+
 struct core;
-struct status_enforcing;
-struct status_keeper;
-struct request;
-struct status_address;
-struct status_report;
+
+enum { WARNINGS_MAX = 51 }; /* more than can apply at once */
+
+/* Adds a warning, unless the text is NULL or empty. The text must live until the next step. */
+static inline void report_warn(struct status_report *report, enum warning_code code,
+			       const char *text)
+{
+	assert(report->n_warnings < WARNINGS_MAX);
+	if (text && *text)
+		report->warnings[report->n_warnings++] = (struct status_warning){ code, text };
+}
 
 /* In the step's arena. */
 const struct status_report *report_gather(struct core *core, const struct request *request);
@@ -21,12 +31,11 @@ void report_ready(struct core *core, uint32_t client);
 /* The answer to weft-kube. */
 void report_platform(struct core *core, uint32_t client);
 /* leader.c */
-void report_keeper(struct core *core, struct status_keeper *ret);
-const char *report_keeper_state(const struct core *core);
-/* policy.c; a warning that does not apply is NULL */
-enum { REPORT_ENFORCE_WARNINGS = 7 };
-void report_enforce(struct core *core, struct status_enforcing *ret,
-		    const char *ret_warnings[static REPORT_ENFORCE_WARNINGS]);
+void report_keeper(struct core *core, struct status_report *report);
+enum leader_state report_keeper_state(const struct core *core);
+/* policy.c, k8s.c */
+void report_enforce(struct core *core, struct status_report *report);
+void report_k8s(struct core *core, struct status_report *report);
 /* peers.c, blocks.c */
 void report_peers(struct core *core, struct status_report *report);
 void report_blocks(struct core *core, struct status_report *report);

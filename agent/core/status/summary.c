@@ -96,7 +96,7 @@ static size_t group_nodes(const struct core *core, struct group groups[static AB
 
 /* "n3 is down", "n3, n4 and 7 more are down" */
 static struct status_fault fault_of_group(struct core *core, const struct group *group,
-					  const char *kind, const char *one, const char *many)
+					  enum fault_code kind, const char *one, const char *many)
 {
 	const char *const *names = group->names;
 	struct status_fault fault = {
@@ -115,7 +115,7 @@ static struct status_fault fault_of_group(struct core *core, const struct group 
 
 static struct status_fault fault_of_down(struct core *core, const struct group *down)
 {
-	struct status_fault fault = fault_of_group(core, down, "down", "is down", "are down");
+	struct status_fault fault = fault_of_group(core, down, FAULT_DOWN, "is down", "are down");
 
 	fault.next = out_text(&core->out,
 			      "start the machine or its agent, or allow TCP %u to it. If only the "
@@ -128,7 +128,7 @@ static struct status_fault fault_of_down(struct core *core, const struct group *
 static struct status_fault fault_of_silent(struct core *core, const struct group *silent)
 {
 	struct status_fault fault =
-		fault_of_group(core, silent, "silent", "does not answer", "do not answer");
+		fault_of_group(core, silent, FAULT_SILENT, "does not answer", "do not answer");
 
 	fault.next = out_text(&core->out,
 			      "check that its agent runs, and allow TCP %u and UDP %s between %s "
@@ -168,7 +168,7 @@ static struct status_fault fault_of_alone(struct core *core, const struct group 
 			    groups[SILENT].n ? groups[SILENT].since : unlinked_since(core));
 
 	return (struct status_fault){
-		.kind = "alone",
+		.kind = FAULT_ALONE,
 		.node = core->settings.name,
 		.what = out_text(&core->out, "%s reaches none of the %zu other nodes",
 				 core->settings.name, n_others),
@@ -190,7 +190,7 @@ static struct status_fault fault_of_refusal(struct core *core)
 	if (n == 0)
 		return (struct status_fault){ 0 };
 	return (struct status_fault){
-		.kind = "alone",
+		.kind = FAULT_REFUSED,
 		.node = core->settings.name,
 		.what = out_text(&core->out, "%s is refused by %s%s", core->settings.name,
 				 first.target,
@@ -207,8 +207,9 @@ static const char *command_on(struct core *core, const char *node, const char *c
 	return out_text(&core->out, "'%s' on %s", command, node);
 }
 
-/* A fault between one node and all others is traced with any of them, best with this node. */
-static const char *check_of(struct core *core, const struct status_fault *fault,
+/* A fault between one node and all others is traced with any of them, best with this node. That end
+ * is filled in here. */
+static const char *check_of(struct core *core, struct status_fault *fault,
 			    const struct group *present)
 {
 	const char *self = core->settings.name, *from = fault->from, *to = fault->to;
@@ -217,8 +218,8 @@ static const char *check_of(struct core *core, const struct status_fault *fault,
 									  : self;
 
 	if (!from != !to) {
-		from = from ? from : other;
-		to = to ? to : other;
+		fault->from = from = from ? from : other;
+		fault->to = to = to ? to : other;
 	}
 	if (!from || !to)
 		return out_text(&core->out, "run %s", doctor);
@@ -237,7 +238,7 @@ static void add_absences(struct core *core, struct status_report *report,
 	struct status_fault refusal = fault_of_refusal(core);
 
 	memcpy(faults, report->faults, report->n_faults * sizeof(*faults));
-	if (refusal.what && groups[UNHEARD].n == n_others && strcmp(report->state, "ready") == 0) {
+	if (refusal.what && groups[UNHEARD].n == n_others && report->state == AGENT_IS_READY) {
 		faults[report->n_faults++] = refusal;
 	} else if (is_alone(core, groups, n_others)) {
 		faults[report->n_faults++] = fault_of_alone(core, groups, n_others);
@@ -255,7 +256,7 @@ static void add_absences(struct core *core, struct status_report *report,
 static struct status_fault verdict_of_unready(struct core *core, const struct status_report *report)
 {
 	return (struct status_fault){
-		.kind = "not ready",
+		.kind = FAULT_NOT_READY,
 		.node = report->name,
 		.what = out_text(&core->out, "%s cannot serve new pods", report->name),
 		.next = report->detail,
@@ -272,7 +273,7 @@ static struct status_fault verdict_of_doubt(struct core *core, const struct grou
 	size_t n = groups[UNMEASURED].n;
 
 	if (groups[LATE].n) {
-		doubt = fault_of_group(core, &groups[LATE], "late", "does not answer",
+		doubt = fault_of_group(core, &groups[LATE], FAULT_LATE, "does not answer",
 				       "do not answer");
 		doubt.next =
 			"its agent may be restarting: ask again in a minute. Or it is stopped, "
@@ -280,14 +281,14 @@ static struct status_fault verdict_of_doubt(struct core *core, const struct grou
 		doubt.check =
 			out_text(&core->out, "run 'weftctl doctor' here and on %s", doubt.node);
 	} else if (groups[UNHEARD].n) {
-		doubt = fault_of_group(core, &groups[UNHEARD], "unheard", "has not been heard of",
-				       "have not been heard of");
+		doubt = fault_of_group(core, &groups[UNHEARD], FAULT_UNHEARD,
+				       "has not been heard of", "have not been heard of");
 		doubt.next = out_text(&core->out,
 				      "start its agent. If the node is gone for good, run "
 				      "'weftctl forget %s'",
 				      typed(doubt.node));
 	} else if (n_others && !instant_is_never(unlinked_since(core))) {
-		doubt.kind = "late";
+		doubt.kind = FAULT_LATE;
 		doubt.what =
 			out_text(&core->out, "%s has no link to another node", core->settings.name);
 		doubt.next = out_text(&core->out,
@@ -296,13 +297,13 @@ static struct status_fault verdict_of_doubt(struct core *core, const struct grou
 				      core->settings.port);
 		doubt.check = "run 'weftctl doctor'";
 	} else if (n_changing) {
-		doubt.kind = "encrypting";
+		doubt.kind = FAULT_ENCRYPTING;
 		doubt.what = out_text(&core->out, "%s still changes the encryption of %u %s",
 				      core->settings.name, n_changing,
 				      n_changing == 1 ? "pair" : "pairs");
 		doubt.next = "run 'weftctl status --wait 60' for the result";
 	} else if (n) {
-		doubt.kind = "measuring";
+		doubt.kind = FAULT_MEASURING;
 		doubt.what = out_text(&core->out, "%s is ready, and still measures %zu %s",
 				      core->settings.name, n, n == 1 ? "path" : "paths");
 		doubt.next = "run 'weftctl status --wait 60' for the result";
@@ -315,7 +316,7 @@ static struct status_fault verdict_of_well(struct core *core, const struct statu
 {
 	const char *nodes = n_others ? out_text(&core->out, "%zu nodes", n_others + 1)
 				     : out_text(&core->out, "%s, the only node", report->name);
-	struct status_fault well = { .kind = "well", .next = "" };
+	struct status_fault well = { .kind = FAULT_NONE, .next = "" };
 
 	if (report->auth_none)
 		well.what = out_text(&core->out,
@@ -334,9 +335,9 @@ static struct status_fault verdict_of_well(struct core *core, const struct statu
 static bool explains_unready(const struct core *core, const struct status_report *report,
 			     const struct status_fault *fault)
 {
-	if (strcmp(fault->kind, "no encryption") == 0)
+	if (fault->kind == FAULT_NO_ENCRYPTION)
 		return lanes_cut_off(&core->lanes);
-	return strcmp(fault->kind, "kernel") == 0 && strcmp(fault->node, report->name) == 0;
+	return fault_is_of_kernel(fault->kind) && strcmp(fault->node, report->name) == 0;
 }
 
 void report_verdict(struct core *core, struct status_report *report)
@@ -346,8 +347,8 @@ void report_verdict(struct core *core, struct status_report *report)
 	bool explained = report->n_faults && explains_unready(core, report, &report->faults[0]);
 
 	add_absences(core, report, groups, n_others);
-	report->health = "broken";
-	if (strcmp(report->state, "ready") != 0 && !explained) {
+	report->health = HEALTH_BROKEN;
+	if (report->state != AGENT_IS_READY && !explained) {
 		report->verdict = verdict_of_unready(core, report);
 	} else if (report->n_faults) {
 		report->verdict = report->faults[0];
@@ -355,7 +356,7 @@ void report_verdict(struct core *core, struct status_report *report)
 		report->verdict =
 			verdict_of_doubt(core, groups, n_others,
 					 report->encryption.pairs.in_state[PAIR_IS_CHANGING]);
-		report->health = report->verdict.what ? "unsure" : "well";
+		report->health = report->verdict.what ? HEALTH_UNSURE : HEALTH_WELL;
 		if (!report->verdict.what)
 			report->verdict = verdict_of_well(core, report, n_others);
 	}

@@ -3,6 +3,7 @@
 
 #include "base/text.h"
 #include "core/node/node.h"
+#include "core/status/report.h"
 
 /* The pairs in one state. */
 struct group {
@@ -103,6 +104,7 @@ static bool is_own(enum lane_hitch hitch)
 	return hitch == HITCH_OWN_TROUBLE || hitch == HITCH_OWN_KERNEL;
 }
 
+/* Returns NULL if only `weftctl doctor` can say more. */
 static const char *cure_of(struct core *core, const struct lane_facts *facts, const char *name)
 {
 	struct out *out = &core->out;
@@ -117,15 +119,14 @@ static const char *cure_of(struct core *core, const struct lane_facts *facts, co
 		return out_text(out,
 				"check that its agent runs, and allow UDP %u between %s and %s",
 				port_of(core, facts->wanted), core->settings.name, name);
-	return out_text(out, "run 'weftctl doctor' on %s",
-			is_own(facts->hitch) ? core->settings.name : name);
+	return NULL;
 }
 
 /* `what` is NULL for an empty group. The reason is that of its first pair. */
-static struct status_fault fault_of(struct core *core, struct group group, const char *kind,
+static struct status_fault fault_of(struct core *core, struct group group, enum fault_code kind,
 				    const char *effect)
 {
-	const char *self = core->settings.name, *name, *more;
+	const char *self = core->settings.name, *name, *more, *node, *hint;
 	struct lane_facts facts;
 
 	if (group.n == 0)
@@ -133,20 +134,27 @@ static struct status_fault fault_of(struct core *core, struct group group, const
 	lanes_facts(core, group.first, &facts);
 	name = core_name_of(core, group.first);
 	more = group.n > 1 ? out_text(&core->out, " (and %u more)", group.n - 1) : "";
+	node = is_own(facts.hitch) ? self : name;
+	hint = cure_of(core, &facts, name);
 	return (struct status_fault){
 		.kind = kind,
-		.node = is_own(facts.hitch) ? self : name,
+		.node = node,
 		.what = out_text(&core->out, "%s and %s%s %s: %s", self, name, more, effect,
 				 reason_of(core, &facts, name)),
-		.next = cure_of(core, &facts, name),
+		.next = hint ? hint : out_text(&core->out, "run 'weftctl doctor' on %s", node),
+		.no_hint = !hint,
 	};
 }
 
-static const char *warning_of(struct core *core, struct group group, const char *effect)
+static void warn_of_pairs(struct core *core, struct status_report *report, struct group group,
+			  const char *effect)
 {
-	struct status_fault fault = fault_of(core, group, "", effect);
+	struct status_fault fault = fault_of(core, group, FAULT_NONE, effect);
+	bool own = fault.node == core->settings.name && !fault.no_hint;
 
-	return fault.what ? out_text(&core->out, "%s; %s", fault.what, fault.next) : NULL;
+	if (fault.what)
+		report_warn(report, own ? WARNING_NO_WIREGUARD : WARNING_ENCRYPTION,
+			    out_text(&core->out, "%s; %s", fault.what, fault.next));
 }
 
 /* The verdict speaks of peers that were not heard of. */
@@ -168,9 +176,9 @@ static void group_hitches(const struct core *core, struct group groups[static PA
 	}
 }
 
-void report_pairs(struct core *core, struct status_encryption *ret,
-		  const char *ret_warnings[static PAIRS_WARNINGS])
+void report_pairs(struct core *core, struct status_report *report)
 {
+	struct status_encryption *ret = &report->encryption;
 	struct group groups[PAIR_STATES] = { 0 };
 	struct lane_self self;
 
@@ -187,15 +195,15 @@ void report_pairs(struct core *core, struct status_encryption *ret,
 	if (!report_pairs_count(core, &ret->pairs))
 		ret->pairs.in_state[PAIR_IS_PLAIN] = count_others(core);
 	group_hitches(core, groups);
-	ret->faults[0] = fault_of(core, groups[PAIR_IS_EXPOSED], "in clear",
+	ret->faults[0] = fault_of(core, groups[PAIR_IS_EXPOSED], FAULT_IN_CLEAR,
 				  "must encrypt, but still talk in clear");
-	ret->faults[1] = fault_of(core, groups[PAIR_IS_CUT], "no encryption",
+	ret->faults[1] = fault_of(core, groups[PAIR_IS_CUT], FAULT_NO_ENCRYPTION,
 				  "must encrypt, and are cut off");
-	ret_warnings[0] = warning_of(core, groups[PAIR_IS_FALLBACK], "talk in clear");
-	ret_warnings[1] = warning_of(core, groups[PAIR_IS_CHANGING], "cannot finish a change");
+	warn_of_pairs(core, report, groups[PAIR_IS_FALLBACK], "talk in clear");
+	warn_of_pairs(core, report, groups[PAIR_IS_CHANGING], "cannot finish a change");
 	/* With peers, the sentences above have it. */
-	ret_warnings[2] =
-		ret->no_wg[0] && !(core->lanes.trouble && core->lanes.n_asking) ? ret->no_wg : NULL;
+	if (!(core->lanes.trouble && core->lanes.n_asking))
+		report_warn(report, WARNING_NO_WIREGUARD, ret->no_wg);
 }
 
 void report_pair(struct core *core, struct status_peer *peer)
@@ -203,7 +211,6 @@ void report_pair(struct core *core, struct status_peer *peer)
 	struct lane_facts facts;
 
 	lanes_facts(core, &peer->uid, &facts);
-	peer->is_pair = true;
 	peer->pair = state_of(&facts);
 	peer->pair_by = facts.by;
 	peer->wg_pk = facts.pk;

@@ -7,15 +7,11 @@
  */
 #include "core/api/status.h"
 
-enum { PAIRS_WARNINGS = 3 };
-
 struct core;
 
 /* Changes nothing. False: no node asks this one for encryption, and all counts are 0. */
 bool report_pairs_count(const struct core *core, struct status_pairs *ret);
-/* A warning that does not apply is NULL. */
-void report_pairs(struct core *core, struct status_encryption *ret,
-		  const char *ret_warnings[static PAIRS_WARNINGS]);
+void report_pairs(struct core *core, struct status_report *report);
 void report_pair(struct core *core, struct status_peer *peer);
 /* The UDP ports of pods' packets between this node and others, for advice. */
 const char *report_pairs_ports(struct core *core);

@@ -353,6 +353,11 @@ static void fill_report(const struct kernel_pass *pass, struct kernel_report *re
 	if (ret->failed > 0)
 		put_words(ret->text, pass->table.code == 0 || ret->no_tunnel ? &kernel->failure
 									     : &pass->table);
+	ret->cause = WARNING_KERNEL;
+	if (ret->no_tunnel && kernel->failure.code == EOPNOTSUPP)
+		ret->cause = WARNING_NO_VXLAN;
+	else if (pass->table.code == 0 && kernel->failure.code == KERNEL_ROUTE_CONFLICT)
+		ret->cause = WARNING_ROUTE_CONFLICT;
 	kernel_wg_report(kernel, ret);
 	ret->fast_path = kernel->fast.state;
 	memcpy(ret->repaired, pass->repaired, sizeof(ret->repaired));

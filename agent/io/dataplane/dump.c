@@ -239,8 +239,9 @@ static void note_foreign_route(struct kernel_have *have, const struct kernel_ite
 			   "%s: a link of this host is in %s: give it a network outside the range",
 			   name, theirs);
 	else
-		err_refuse(&have->shadowing, EEXIST,
-			   "%s: another program's route to %s is in the way: run 'ip route del "
+		err_refuse(&have->shadowing, KERNEL_ROUTE_CONFLICT,
+			   "%s: another program's route to %s is in the way" HINT_RUN
+			   "ip route del "
 			   "%s proto %u'",
 			   name, theirs, theirs, route->protocol);
 }

@@ -21,6 +21,9 @@
 #include "io/ruleset/ruleset.h"
 #include "log/log.h"
 
+/* The error for a foreign route that can be deleted. Netlink never returns this errno. */
+#define KERNEL_ROUTE_CONFLICT ENOTUNIQ
+
 /* In the order in which they are added: each may need those before it. */
 enum kernel_kind { KERNEL_ADDRESSES, KERNEL_FDB, KERNEL_NEIGHS, KERNEL_ROUTES, KERNEL_KINDS };
 

@@ -232,7 +232,7 @@ static void name_trouble(const struct repair *r)
 	if (r->err.code == EOPNOTSUPP && r->device->ifindex == 0) {
 		wg->trouble = WG_NO_MODULE;
 		snprintf(wg->no_wg, sizeof(wg->no_wg),
-			 "the kernel has no WireGuard: run 'modprobe wireguard'");
+			 "the kernel has no WireGuard" HINT_RUN "modprobe wireguard'");
 	} else if (r->err.code == EADDRINUSE) {
 		wg->trouble = WG_PORT_TAKEN;
 		snprintf(wg->no_wg, sizeof(wg->no_wg),
@@ -241,7 +241,7 @@ static void name_trouble(const struct repair *r)
 			 r->name, r->want->port, r->want->port);
 	} else {
 		wg->trouble = WG_REFUSED;
-		snprintf(wg->no_wg, sizeof(wg->no_wg), "%.150s: run 'ip link del %s'",
+		snprintf(wg->no_wg, sizeof(wg->no_wg), "%.150s" HINT_RUN "ip link del %s'",
 			 log_words(words, &r->err), r->name);
 	}
 }

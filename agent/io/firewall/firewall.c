@@ -151,9 +151,9 @@ static void describe_drop(char text[static TEXT_LEN_MAX + 1], const struct firew
 		snprintf(title, sizeof(title), "FORWARD of ip%stables-legacy",
 			 family == FIREWALL_V6 ? "6" : "");
 	if (cured &&
-	    (snprintf(text, ROOM, "chain %s drops pods' packets: run '%s'", title, command) <
+	    (snprintf(text, ROOM, "chain %s drops pods' packets" HINT_RUN "%s'", title, command) <
 		     ROOM ||
-	     snprintf(text, ROOM, "a chain drops pods' packets: run '%s'", command) < ROOM))
+	     snprintf(text, ROOM, "a chain drops pods' packets" HINT_RUN "%s'", command) < ROOM))
 		return;
 	snprintf(text, ROOM, "chain %s drops pods' packets: accept those from %s, and the answers",
 		 title, range);

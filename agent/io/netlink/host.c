@@ -379,7 +379,8 @@ static void forget_overlap(void *arg)
 	((struct overlap *)arg)->found = false;
 }
 
-int host_range_overlap(struct netlink *nl, struct ip_prefix range, struct err *err)
+int host_range_overlap_on(struct netlink *nl, struct ip_prefix range, uint32_t *ret_ifindex,
+			  struct err *err)
 {
 	struct host host = { 0 };
 	struct overlap overlap = { .range = range, .host = &host };
@@ -390,6 +391,7 @@ int host_range_overlap(struct netlink *nl, struct ip_prefix range, struct err *e
 		result = rtnl_dump_routes(nl, range.ip.len == 16 ? AF_INET6 : AF_INET, 0,
 					  look_for_overlap, forget_overlap, &overlap, err);
 	if (result == 0 && overlap.found) {
+		*ret_ifindex = overlap.route.oif;
 		link = link_indexed(&host, overlap.route.oif);
 		result = err_refuse(err, EEXIST,
 				    "the range %s/%u overlaps the route %s/%u%s%s of this host",
@@ -399,6 +401,11 @@ int host_range_overlap(struct netlink *nl, struct ip_prefix range, struct err *e
 	}
 	host_done(&host);
 	return result;
+}
+
+int host_range_overlap(struct netlink *nl, struct ip_prefix range, struct err *err)
+{
+	return host_range_overlap_on(nl, range, &(uint32_t){ 0 }, err);
 }
 
 /* ---- who it is */

@@ -31,6 +31,9 @@ void host_underlay(struct netlink *nl, const struct host_wish *wish, struct unde
 /* -EEXIST and a complete sentence with advice if a route of the host overlaps the range and is
  * neither a default route nor ours. */
 int host_range_overlap(struct netlink *nl, struct ip_prefix range, struct err *err);
+/* The same. With -EEXIST it also gives the device of that route. */
+int host_range_overlap_on(struct netlink *nl, struct ip_prefix range, uint32_t *ret_ifindex,
+			  struct err *err);
 
 struct host_facts {
 	bool have_mac;

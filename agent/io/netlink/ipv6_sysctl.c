@@ -43,12 +43,12 @@ static void say_no_forwarding(struct netlink *route, char ret[static TEXT_LEN_MA
 	if (find_learning_card(route, card))
 		snprintf(ret, TEXT_LEN_MAX + 1,
 			 "forwarding is off, and would cost %s the routes that it learnt from its "
-			 "router: run 'sysctl -w net/ipv6/conf/%s/accept_ra=2 "
+			 "router" HINT_RUN "sysctl -w net/ipv6/conf/%s/accept_ra=2 "
 			 "net.ipv6.conf.all.forwarding=1'",
 			 card, card);
 	else
 		snprintf(ret, TEXT_LEN_MAX + 1,
-			 "forwarding is off: run 'sysctl -w net.ipv6.conf.all.forwarding=1'");
+			 "forwarding is off" HINT_RUN "sysctl -w net.ipv6.conf.all.forwarding=1'");
 }
 
 void ipv6_find_trouble(struct netlink *route, const char *disabled_on,
@@ -60,7 +60,8 @@ void ipv6_find_trouble(struct netlink *route, const char *disabled_on,
 			 "the kernel has none: boot without ipv6.disable=1, or use --families v4");
 	else if (disabled_on[0] || read_setting("default", "disable_ipv6") == 1)
 		snprintf(ret, TEXT_LEN_MAX + 1,
-			 "it is disabled on %s: run 'sysctl -w net.ipv6.conf.all.disable_ipv6=0'",
+			 "it is disabled on %s" HINT_RUN
+			 "sysctl -w net.ipv6.conf.all.disable_ipv6=0'",
 			 disabled_on[0] ? disabled_on : "new links");
 	else if (read_setting("all", "forwarding") == 0)
 		say_no_forwarding(route, ret);

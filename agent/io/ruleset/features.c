@@ -103,7 +103,8 @@ void nft_parts_describe(const bool lacks[NFT_PARTS], char *text, size_t size)
 
 	text[0] = '\0';
 	if (nat || fib)
-		snprintf(text, size, "the kernel lacks %s%s%s, so %s%s%s: run 'modprobe -a%s%s%s'",
+		snprintf(text, size,
+			 "the kernel lacks %s%s%s, so %s%s%s" HINT_RUN "modprobe -a%s%s%s'",
 			 conntrack ? "nf_conntrack"
 			 : nat     ? "NAT"
 				   : "",
@@ -114,9 +115,10 @@ void nft_parts_describe(const bool lacks[NFT_PARTS], char *text, size_t size)
 			 nat ? " nft_chain_nat nft_masq" : "", fib ? " nft_fib_inet" : "");
 	else if (lacks[NFT_PART_ADDRESS_NAT])
 		snprintf(text, size,
-			 "the kernel lacks nft_nat, so hostPorts fail: run 'modprobe nft_nat'");
+			 "the kernel lacks nft_nat, so hostPorts fail" HINT_RUN
+			 "modprobe nft_nat'");
 	else if (lacks[NFT_PART_LOG])
 		snprintf(text, size,
 			 "the kernel lacks nft_log or nft_limit, so flows that a policy refuses "
-			 "are not logged: run 'modprobe -a nft_log nfnetlink_log nft_limit'");
+			 "are not logged" HINT_RUN "modprobe -a nft_log nfnetlink_log nft_limit'");
 }

@@ -3,6 +3,9 @@
  * script `weave`. */
 #include "io/weave/list.h"
 
+/* Weave Net's rule has no other mark than this comment. */
+#define CONTROL_PORT_COMMENT "Block non-local access to Weave Net control port"
+
 #include <fnmatch.h>
 #include <string.h>
 
@@ -112,7 +115,7 @@ bool weave_list_has_rule(const char *table, const char *chain, const struct xt_r
 	if (strcmp(table, "filter") != 0)
 		return false;
 	/* Its port is that of WEAVE_HTTP_ADDR. */
-	if (strcmp(rule->comment, "Block non-local access to Weave Net control port") == 0)
+	if (strcmp(rule->comment, CONTROL_PORT_COMMENT) == 0)
 		return strcmp(chain, "INPUT") == 0 && strcmp(rule->target, "DROP") == 0;
 	for (size_t i = 0; i < COUNT(rules) && !rule->comment[0]; i++)
 		if (strcmp(rules[i].chain, chain) == 0 &&

@@ -156,7 +156,7 @@ static struct bytes answer_pod(const struct local_request *request, const struct
 	pod.host_if = give_string(answer->host_if);
 	pod.mac = give_string(text_mac(TEXT_BUF(MAC), answer->pod_mac.b));
 	pod.mtu = answer->mtu;
-	pod.state = give_string("up");
+	pod.state = POD_IS_UP;
 	return frame_answer(&to, arena);
 }
 

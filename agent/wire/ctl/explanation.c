@@ -6,12 +6,6 @@
 #include "base/text.h"
 #include "wire/util/pb_fields.h"
 
-static const char *const verdicts[] = {
-	[VERDICT_ALLOWED] = "allowed",
-	[VERDICT_UNKNOWN] = "unknown",
-	[VERDICT_REFUSED] = "refused",
-};
-
 const struct explain_request *explanation_take_request(const Weft__Local__Explain *from,
 						       struct arena *arena, struct err *err)
 {
@@ -41,14 +35,10 @@ const struct explain_request *explanation_take_request(const Weft__Local__Explai
 
 static Weft__Local__FlowEnd *give_end(const struct flow_end *from, struct arena *arena)
 {
-	static const char *const types[] = {
-		[END_POD] = "pod",       [END_NODE] = "node",       [END_OUTSIDE] = "outside",
-		[END_UNUSED] = "unused", [END_UNKNOWN] = "unknown",
-	};
 	Weft__Local__FlowEnd *to = give_room(arena, 1, sizeof(*to));
 
 	weft__local__flow_end__init(to);
-	to->type = give_string(types[from->type]);
+	to->type = from->type;
 	to->name = give_string(from->name);
 	to->address =
 		give_string(text_ip(give_room(arena, TEXT_IP_MAX, 1), from->ip.b, from->ip.len));
@@ -64,8 +54,8 @@ static Weft__Local__Ruling *give_side(const struct explained_side *from, struct 
 	Weft__Local__Ruling *to = give_room(arena, 1, sizeof(*to));
 
 	weft__local__ruling__init(to);
-	to->verdict = give_string(verdicts[from->verdict]);
-	to->reason = give_string(from->reason);
+	to->verdict = from->verdict;
+	to->reason = from->reason;
 	to->text = give_string(from->text);
 	to->n_policies = from->n_policies;
 	to->policies = arena_memdup(arena, from->policies, from->n_policies * sizeof(char *));
@@ -80,7 +70,7 @@ Weft__Local__Explanation *explanation_give(const struct explanation *from, struc
 
 	weft__local__explanation__init(to);
 	to->kubernetes = from->kubernetes;
-	to->verdict = give_string(verdicts[from->verdict]);
+	to->verdict = from->verdict;
 	to->from = give_end(&from->from, arena);
 	to->to = give_end(&from->to, arena);
 	to->port = give_string(from->port);
@@ -91,13 +81,10 @@ Weft__Local__Explanation *explanation_give(const struct explanation *from, struc
 
 static Weft__Local__Hop *give_hop(const struct hop *from, struct arena *arena)
 {
-	static const char *const results[] = {
-		[HOP_OK] = "ok", [HOP_UNKNOWN] = "unknown", [HOP_DROPPED] = "dropped"
-	};
 	Weft__Local__Hop *to = give_room(arena, 1, sizeof(*to));
 
 	weft__local__hop__init(to);
-	to->result = give_string(results[from->result]);
+	to->result = from->result;
 	to->node = give_string(from->node);
 	to->text = give_text(from->text, arena);
 	to->detail = give_text(from->detail, arena);
@@ -106,13 +93,10 @@ static Weft__Local__Hop *give_hop(const struct hop *from, struct arena *arena)
 
 Weft__Local__Trace *explanation_give_trace(const struct trace_report *from, struct arena *arena)
 {
-	static const char *const ends[] = {
-		[HOP_OK] = "arrives", [HOP_UNKNOWN] = "unknown", [HOP_DROPPED] = "dropped"
-	};
 	Weft__Local__Trace *to = give_room(arena, 1, sizeof(*to));
 
 	weft__local__trace__init(to);
-	to->verdict = give_string(ends[from->verdict]);
+	to->verdict = from->verdict;
 	to->summary = give_string(from->summary);
 	to->from = give_end(&from->from, arena);
 	to->to = give_end(&from->to, arena);

@@ -234,7 +234,7 @@ static void add_kernel(struct body *body, const struct metrics_scrape *scrape)
 	add_family(body, "weft_repairs_total", "counter",
 		   "Kernel objects that another program changed, and the agent restored.");
 	for (enum drift_kind kind = 0; kind < DRIFT_KINDS; kind++)
-		add_labelled(body, "object", status_drift_name(kind), gauges->repaired[kind]);
+		add_labelled(body, "object", drift_kind_name(kind), gauges->repaired[kind]);
 	add_family(body, "weft_dropped_packets_total", "counter",
 		   "Packets that this node dropped.");
 	for (size_t i = 0; i < DROP_REASONS && gauges->kernel_wanted; i++)
@@ -258,8 +258,8 @@ static void add_encryption(struct body *body, const struct metrics_scrape *scrap
 	if (!scrape->gauges.encrypts)
 		return;
 	add_family(body, "weft_encryption_pairs", "gauge", "The pairs of this node and another.");
-	for (enum pair_state state = 0; state < PAIR_STATES; state++)
-		add_labelled(body, "state", status_pair_name(state),
+	for (enum pair_state state = PAIR_IS_PLAIN; state < PAIR_STATES; state++)
+		add_labelled(body, "state", pair_state_name(state),
 			     scrape->gauges.pairs.in_state[state]);
 	if (!scrape->has_wg)
 		return;

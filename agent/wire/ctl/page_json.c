@@ -69,9 +69,6 @@ static void add_fault(struct writer *json, const struct status_fault *fault)
 
 static void add_trace(struct writer *json, const struct overview *overview)
 {
-	static const char *const results[] = {
-		[HOP_OK] = "ok", [HOP_UNKNOWN] = "unknown", [HOP_DROPPED] = "dropped"
-	};
 	const struct trace_report *trace = overview->trace;
 
 	add_string(json, ",\"trace\":{\"from\":", trace->from.node);
@@ -80,7 +77,8 @@ static void add_trace(struct writer *json, const struct overview *overview)
 	add_string(json, ",\"next_node\":", trace->next_node);
 	add_raw(json, ",\"at_s\":%" PRId64 ",\"hops\":[", overview->traced_s);
 	for (size_t i = 0; i < trace->n_hops && item_fits(json); i++) {
-		add_raw(json, "%s{\"result\":\"%s\"", comma(i), results[trace->hops[i].result]);
+		add_raw(json, "%s{\"result\":\"%s\"", comma(i),
+			hop_result_name(trace->hops[i].result));
 		add_string(json, ",\"node\":", trace->hops[i].node);
 		add_string(json, ",\"text\":", trace->hops[i].text);
 		add_string(json, ",\"detail\":", trace->hops[i].detail);
@@ -97,7 +95,7 @@ void page_json_status(struct writer *json, const struct answer *answer)
 	add_string(json, "{\"node\":", status->name);
 	add_string(json, ",\"cluster\":", status->cluster_name);
 	add_string(json, ",\"version\":", status->agent_version);
-	add_string(json, ",\"health\":", status->health);
+	add_string(json, ",\"health\":", health_state_name(status->health));
 	add_string(json, ",\"survey\":",
 		   survey->too_large  ? "too large"
 		   : survey->isolated ? "isolated"
@@ -181,7 +179,8 @@ static size_t add_paths(struct writer *json, const struct survey_facts *facts, s
 		}
 		add_raw(json, "%s[%u,%u", comma(n_added++), path->peer, path->rtt_us);
 		if (!whole)
-			add_raw(json, ",\"%s\",%u", survey_path_word(path->state), path->size);
+			add_raw(json, ",\"%s\",%u", survey_path_state_name(path->state),
+				path->size);
 		add_raw(json, "]");
 	}
 	add_raw(json, "]");
@@ -197,7 +196,7 @@ static void add_node(struct writer *json, const struct survey_report *survey, si
 	const struct survey_row *row = &survey->rows[at];
 	const struct ip *ip = &row->underlay;
 
-	if (outline && !node->among_fullest && strcmp(row->liveness, "alive") == 0) {
+	if (outline && !node->among_fullest && row->liveness == LIVENESS_ALIVE) {
 		add_string(json, "[", row->name);
 		add_raw(json, ",%u%s", node->pods, row->facts ? "," : "");
 		if (row->facts)
@@ -206,7 +205,7 @@ static void add_node(struct writer *json, const struct survey_report *survey, si
 		return;
 	}
 	add_string(json, "{\"name\":", row->name);
-	add_string(json, ",\"state\":", row->liveness);
+	add_string(json, ",\"state\":", liveness_name(row->liveness));
 	add_string(json, ",\"address\":", ip->len ? text_ip(TEXT_BUF(IP), ip->b, ip->len) : "");
 	add_blocks(json, node);
 	add_raw(json, ",\"answered\":%s,\"paths\":", truth(row->facts));

@@ -9,13 +9,6 @@
 SAME_NUMBER(SURVEY_OF_STATE, WEFT__LOCAL__SURVEY_ASK__TOPIC__STATE);
 SAME_NUMBER(SURVEY_OF_EVENTS, WEFT__LOCAL__SURVEY_ASK__TOPIC__EVENTS);
 SAME_NUMBER(SURVEY_OF_PATH, WEFT__LOCAL__SURVEY_ASK__TOPIC__PATH);
-SAME_NUMBER(SURVEY_PATH_TORN_IN, WEFT__LOCAL__PATH_STATE__TORN_IN);
-SAME_NUMBER(SURVEY_PATH_TORN_OUT, WEFT__LOCAL__PATH_STATE__TORN_OUT);
-SAME_NUMBER(SURVEY_PATH_TORN, WEFT__LOCAL__PATH_STATE__TORN);
-SAME_NUMBER(SURVEY_PATH_SILENT, WEFT__LOCAL__PATH_STATE__SILENT);
-SAME_NUMBER(SURVEY_PATH_SMALL, WEFT__LOCAL__PATH_STATE__SMALL);
-SAME_NUMBER(SURVEY_PATH_SLOW, WEFT__LOCAL__PATH_STATE__SLOW);
-SAME_NUMBER(SURVEY_PATH_WHOLE, WEFT__LOCAL__PATH_STATE__WHOLE);
 
 const struct survey_request *local_survey_take(const Weft__Local__SurveyAsk *from,
 					       struct arena *arena, struct err *err)
@@ -49,7 +42,7 @@ static void give_paths(const struct survey_facts *facts, Weft__Local__SurveyNode
 	to->path_unsettled = give_room(arena, n, sizeof(*to->path_unsettled));
 	for (size_t i = 0; i < n; i++) {
 		to->path_peer[i] = facts->paths[i].peer;
-		to->path_state[i] = (Weft__Local__PathState)facts->paths[i].state;
+		to->path_state[i] = facts->paths[i].state;
 		to->path_size[i] = facts->paths[i].size;
 		to->path_rtt_us[i] = facts->paths[i].rtt_us;
 		to->path_unsettled[i] = facts->paths[i].unsettled;
@@ -59,7 +52,8 @@ static void give_paths(const struct survey_facts *facts, Weft__Local__SurveyNode
 static void give_events(const struct survey_row *row, Weft__Local__SurveyNode *to,
 			struct arena *arena)
 {
-	static const char *const levels[DIARY_LEVELS] = { "info", "warn", "err", "info" };
+	static const enum event_level levels[DIARY_LEVELS] = { SEVERITY_INFO, SEVERITY_WARN,
+							       SEVERITY_ERR, SEVERITY_INFO };
 	const struct survey_facts *facts = row->facts;
 
 	if (facts->more_events_age_ms)
@@ -72,7 +66,7 @@ static void give_events(const struct survey_row *row, Weft__Local__SurveyNode *t
 		weft__local__event__init(item);
 		item->age_ms = facts->events[i].age_ms + row->age_ms;
 		item->count = facts->events[i].count;
-		item->level = give_string(levels[facts->events[i].level]);
+		item->level = levels[facts->events[i].level];
 		item->text = give_string(facts->events[i].text);
 	}
 }
@@ -84,7 +78,7 @@ static Weft__Local__SurveyNode *give_node(const struct survey_row *row, struct a
 
 	weft__local__survey_node__init(to);
 	to->name = give_string(row->name);
-	to->liveness = give_string(row->liveness);
+	to->liveness = row->liveness;
 	to->liveness_ms = row->liveness_ms;
 	to->version = give_string(row->version);
 	if (row->underlay.len)
@@ -93,7 +87,7 @@ static Weft__Local__SurveyNode *give_node(const struct survey_row *row, struct a
 	if (!facts)
 		return to;
 	to->answered = true;
-	to->state = give_string(facts->state);
+	to->state = facts->state;
 	to->fault = give_string(facts->fault);
 	to->detail = give_string(facts->detail);
 	to->warning = give_string(facts->warning);

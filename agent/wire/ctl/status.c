@@ -71,17 +71,6 @@ static char *give_key(const struct wg_pk *pk, struct arena *arena)
 				 sodium_base64_VARIANT_ORIGINAL);
 }
 
-const char *status_pair_name(enum pair_state state)
-{
-	static const char *const names[PAIR_STATES] = {
-		[PAIR_IS_PLAIN] = "plain",       [PAIR_IS_ENCRYPTED] = "encrypted",
-		[PAIR_IS_CHANGING] = "changing", [PAIR_IS_FALLBACK] = "fallback",
-		[PAIR_IS_EXPOSED] = "exposed",   [PAIR_IS_CUT] = "cut",
-	};
-
-	return names[state];
-}
-
 static void give_facts(const struct facts *facts, Weft__Local__Peer *to, struct arena *arena)
 {
 	to->n_facts = n_fact_fields;
@@ -99,12 +88,12 @@ static void give_peer(const struct status_peer *peer, Weft__Local__Peer *to, str
 	weft__local__peer__init(to);
 	to->name = give(peer->name);
 	to->uid = give_uid(&peer->uid);
-	to->state = give(peer->state);
+	to->state = peer->state;
 	to->endpoint = give_endpoint_text(&peer->endpoint, arena);
 	to->underlay = give_any_ip(peer->vtep_ip, arena);
 	to->vtep_mac = give_mac(&peer->vtep_mac, arena);
 	to->mtu = peer->mtu;
-	to->link = give(peer->link);
+	to->link = peer->link;
 	to->since_ms = peer->since_ms;
 	to->epoch = peer->epoch;
 	to->blocks = peer->n_blocks;
@@ -113,16 +102,17 @@ static void give_peer(const struct status_peer *peer, Weft__Local__Peer *to, str
 	to->node_ip = give_ip(peer->node_ip, arena);
 	to->ipv6 = peer->ipv6;
 	to->direct = peer->direct;
+	to->tcp_blocked = peer->tcp_blocked;
 	to->why = give(peer->why);
-	to->path = give(peer->path);
+	to->path = peer->path;
 	to->path_since_ms = peer->path_since_ms;
 	to->rtt_us = peer->rtt_us;
 	to->path_mtu = peer->path_mtu;
 	to->clock_known = peer->clock_known;
 	to->clock_ahead_s = peer->clock_ahead_s;
-	if (!peer->is_pair)
+	if (peer->pair == PAIR_IS_NONE)
 		return;
-	to->encryption = give(status_pair_name(peer->pair));
+	to->encryption = peer->pair;
 	to->encryption_rule = give(encrypt_rule_name(peer->pair_by));
 	to->encryption_why = give(peer->pair_why);
 	to->wireguard_key = give_key(&peer->wg_pk, arena);
@@ -133,7 +123,7 @@ static void give_block(const struct status_block *block, Weft__Local__Block *to,
 {
 	weft__local__block__init(to);
 	to->prefix = give_prefix(block->prefix, arena);
-	to->state = give(block->state);
+	to->state = block->state;
 	to->owner = give(block->owner);
 	to->own = block->own;
 	to->confirmed = block->confirmed;
@@ -170,7 +160,7 @@ static void give_pod(const struct status_pod *pod, Weft__Local__Pod *to, struct 
 	to->no_default_route = pod->no_default_route;
 	to->host_if = give_string(pod->host_if);
 	to->pod = give(pod->pod);
-	to->state = give(pod->state);
+	to->state = pod->state;
 	to->since_ms = pod->since_ms;
 	to->mac = give_mac(&pod->mac, arena);
 	to->mtu = pod->mtu;
@@ -203,7 +193,7 @@ static void give_targets(const struct status_report *report, Weft__Local__Status
 	for (size_t i = 0; i < report->n_targets; i++) {
 		weft__local__target__init(&targets[i]);
 		targets[i].target = give(report->targets[i].target);
-		targets[i].state = give(report->targets[i].state);
+		targets[i].state = report->targets[i].state;
 		targets[i].why = give(report->targets[i].why);
 		targets[i].since_ms = report->targets[i].since_ms;
 		to->targets[i] = &targets[i];
@@ -259,20 +249,30 @@ static Weft__Local__Fault *give_fault(const struct status_fault *from, struct ar
 	Weft__Local__Fault *to = give_room(arena, 1, sizeof(*to));
 
 	weft__local__fault__init(to);
-	to->kind = give(from->kind);
+	to->kind = from->kind;
 	to->node = give(from->node);
 	to->what = give(from->what);
 	to->next = give(from->next);
 	to->check = give(from->check);
 	to->witness = give(from->witness);
 	to->since_s = from->since_s;
+	to->no_hint = from->no_hint;
+	to->from = give(from->from);
+	to->to = give(from->to);
+	if (from->nat.node) {
+		to->nat = give_room(arena, 1, sizeof(*to->nat));
+		weft__local__nat__init(to->nat);
+		to->nat->node = give(from->nat.node);
+		to->nat->seen = give_any_ip(from->nat.seen, arena);
+		to->nat->text = give(from->nat.text);
+	}
 	return to;
 }
 
 static void give_faults(const struct status_report *report, Weft__Local__Status *to,
 			struct arena *arena)
 {
-	to->health = give(report->health);
+	to->health = report->health;
 	to->verdict = give_fault(&report->verdict, arena);
 	to->more_faults = report->more_faults;
 	to->n_faults = report->n_faults;
@@ -296,19 +296,6 @@ static void give_counters(const struct status_report *report, Weft__Local__Statu
 	}
 }
 
-const char *status_drift_name(enum drift_kind kind)
-{
-	static const char *const names[DRIFT_KINDS] = {
-		[DRIFT_TUNNEL] = "tunnel",       [DRIFT_UNDERLAY] = "underlay",
-		[DRIFT_ADDRESS] = "address",     [DRIFT_ROUTE] = "route",
-		[DRIFT_NEIGHBOUR] = "neighbour", [DRIFT_FDB] = "fdb",
-		[DRIFT_HOST_END] = "host_end",   [DRIFT_SYSCTL] = "sysctl",
-		[DRIFT_TABLE] = "table",         [DRIFT_FIREWALL] = "firewall",
-	};
-
-	return names[kind];
-}
-
 static void give_repairs(const struct status_report *report, Weft__Local__Kernel *to,
 			 struct arena *arena)
 {
@@ -318,8 +305,9 @@ static void give_repairs(const struct status_report *report, Weft__Local__Kernel
 	to->repairs = give_room(arena, DRIFT_KINDS, sizeof(Weft__Local__Counter *));
 	for (enum drift_kind i = 0; i < DRIFT_KINDS; i++) {
 		weft__local__counter__init(&counters[i]);
-		counters[i].name = give(status_drift_name(i));
+		counters[i].name = give(drift_kind_name(i));
 		counters[i].value = report->kernel_repaired[i];
+		counters[i].code = i;
 		to->repairs[i] = &counters[i];
 		to->repaired += counters[i].value;
 	}
@@ -327,19 +315,6 @@ static void give_repairs(const struct status_report *report, Weft__Local__Kernel
 
 static Weft__Local__Kernel *give_kernel(const struct status_report *report, struct arena *arena)
 {
-	static const char *const fast_paths[] = {
-		[FAST_PATH_UNKNOWN] = "",
-		[FAST_PATH_FLOWTABLE] = "flowtable",
-		[FAST_PATH_OFF] = "off",
-		[FAST_PATH_NO_FLOWTABLE] = "no_flowtable",
-		[FAST_PATH_OLD_KERNEL] = "old_kernel",
-		[FAST_PATH_EBPF] = "ebpf",
-		[FAST_PATH_EBPF_ABSENT] = "ebpf_absent",
-		[FAST_PATH_EBPF_NOT_PERMITTED] = "ebpf_not_permitted",
-		[FAST_PATH_EBPF_REFUSED] = "ebpf_refused",
-		[FAST_PATH_EBPF_UNDERLAY] = "ebpf_underlay",
-		[FAST_PATH_EBPF_SYSCTL] = "ebpf_sysctl",
-	};
 	Weft__Local__Kernel *to = give_room(arena, 1, sizeof(*to));
 
 	weft__local__kernel__init(to);
@@ -348,7 +323,7 @@ static Weft__Local__Kernel *give_kernel(const struct status_report *report, stru
 	to->wanted = report->kernel_wanted;
 	to->failed = report->kernel_failed;
 	to->last_error = give(report->kernel_text);
-	to->fast_path = give(fast_paths[report->fast_path]);
+	to->fast_path = report->fast_path;
 	to->spoofed_packets = report->dropped[DROP_SPOOFED];
 	to->forged_packets = report->dropped[DROP_FORGED];
 	to->not_node_packets = report->dropped[DROP_NOT_NODE];
@@ -364,8 +339,9 @@ static void give_node(const struct status_report *report, Weft__Local__Status *t
 	to->name = give(report->name);
 	to->uid = give_uid(&report->uid);
 	to->auth_none = report->auth_none;
-	to->state = give(report->state);
+	to->state = report->state;
 	to->detail = give(report->detail);
+	to->detail_code = report->detail_code;
 	to->uptime_ms = report->uptime_ms;
 	to->pid = report->pid;
 	to->port = report->port;
@@ -395,8 +371,8 @@ static Weft__Local__Keeping *give_keeping(const struct status_keeper *from, stru
 	Weft__Local__Keeping *to = give_room(arena, 1, sizeof(*to));
 
 	weft__local__keeping__init(to);
-	to->state = give(from->state);
-	to->store = give(from->store);
+	to->state = from->state;
+	to->store = from->store;
 	to->refused_keeper = give(from->refused_keeper);
 	to->refused_shown_by = give(from->refused_shown_by);
 	to->advice = give(from->advice);
@@ -412,47 +388,45 @@ static Weft__Local__Enforcing *give_enforcing(const struct status_enforcing *fro
 	Weft__Local__Enforcing *to = give_room(arena, 1, sizeof(*to));
 
 	weft__local__enforcing__init(to);
-	to->state = give(from->state);
+	to->state = from->state;
 	to->policies = from->policies;
 	to->unknown_pods = from->unknown_pods;
 	to->stale_ms = from->stale_ms;
 	return to;
 }
 
-static Weft__Local__Counter *give_counter(const char *name, uint64_t value, struct arena *arena)
+static Weft__Local__Counter *give_counter(uint32_t code, const char *name, uint64_t value,
+					  struct arena *arena)
 {
 	Weft__Local__Counter *to = give_room(arena, 1, sizeof(*to));
 
 	weft__local__counter__init(to);
 	to->name = give(name);
 	to->value = value;
+	to->code = code;
 	return to;
 }
 
 static Weft__Local__Encryption *give_encryption(const struct status_encryption *from,
 						struct arena *arena)
 {
-	static const char *const troubles[] = { [WG_NO_TROUBLE] = "",
-						[WG_NO_MODULE] = "no module",
-						[WG_PORT_TAKEN] = "port taken",
-						[WG_REFUSED] = "refused" };
 	Weft__Local__Encryption *to = give_room(arena, 1, sizeof(*to));
 
 	weft__local__encryption__init(to);
-	to->rule = give(encrypt_rule_name(from->rule));
+	to->rule = from->rule;
 	to->pairs = give_room(arena, PAIR_STATES, sizeof(Weft__Local__Counter *));
-	for (enum pair_state i = 0; i < PAIR_STATES; i++)
+	for (enum pair_state i = PAIR_IS_PLAIN; i < PAIR_STATES; i++)
 		to->pairs[to->n_pairs++] =
-			give_counter(status_pair_name(i), from->pairs.in_state[i], arena);
+			give_counter(i, pair_state_name(i), from->pairs.in_state[i], arena);
 	to->encrypted_by = give_room(arena, ENCRYPT_ALL, sizeof(Weft__Local__Counter *));
 	for (enum encrypt_rule i = ENCRYPT_ALL; i > ENCRYPT_OFF; i--)
 		to->encrypted_by[to->n_encrypted_by++] =
-			give_counter(encrypt_rule_name(i), from->pairs.encrypted_by[i], arena);
+			give_counter(i, encrypt_rule_name(i), from->pairs.encrypted_by[i], arena);
 	to->port = from->port;
 	to->key = give_key(&from->pk, arena);
 	to->rotates = from->rotates;
 	to->awaited = from->n_awaited;
-	to->trouble = give(troubles[from->trouble]);
+	to->trouble = from->trouble;
 	to->trouble_text = give(from->no_wg);
 	return to;
 }
@@ -485,13 +459,13 @@ static Weft__Local__Address *give_address(const struct status_address *address, 
 	Weft__Local__Address *to = give_room(arena, 1, sizeof(*to));
 
 	weft__local__address__init(to);
-	to->state = give(address->state);
+	to->state = address->state;
 	if (address->block.len)
 		to->block = give_prefix(address->block, arena);
 	to->owner = give(address->owner);
 	to->since_version = address->since_version;
 	to->since_s = address->since_s;
-	to->evidence = give_string(address->evidence);
+	to->evidence = address->evidence;
 	to->pod = give(address->pod);
 	return to;
 }
@@ -508,7 +482,13 @@ Weft__Local__Status *status_give(const struct status_report *report,
 	to->enforcing = give_enforcing(&report->enforcing, arena);
 	to->encryption = give_encryption(&report->encryption, arena);
 	to->n_warnings = report->n_warnings;
-	to->warnings = give_strings(report->warnings, report->n_warnings, arena);
+	to->warnings = give_room(arena, report->n_warnings, sizeof(Weft__Local__Warning *));
+	for (size_t i = 0; i < report->n_warnings; i++) {
+		to->warnings[i] = give_room(arena, 1, sizeof(Weft__Local__Warning));
+		weft__local__warning__init(to->warnings[i]);
+		to->warnings[i]->code = report->warnings[i].code;
+		to->warnings[i]->text = give(report->warnings[i].text);
+	}
 	to->n_arguments = asked->start.n_arguments;
 	to->arguments = give_strings(asked->start.arguments, asked->start.n_arguments, arena);
 	to->n_variables = asked->start.n_variables;

@@ -16,9 +16,6 @@ struct status_asked {
 	struct status_start start;
 };
 
-/* A word that programs can compare. */
-const char *status_drift_name(enum drift_kind kind);
 /* Borrows from the report and the arena. */
 Weft__Local__Status *status_give(const struct status_report *report,
 				 const struct status_asked *asked, struct arena *arena);
-const char *status_pair_name(enum pair_state state);

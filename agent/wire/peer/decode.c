@@ -24,6 +24,7 @@ SAME_NUMBER(BYE_PROTOCOL, WEFT__PEER__BYE_REASON__BYE_PROTOCOL);
 SAME_NUMBER(BYE_SLOW, WEFT__PEER__BYE_REASON__BYE_SLOW);
 SAME_NUMBER(BYE_SUPERSEDED, WEFT__PEER__BYE_REASON__BYE_SUPERSEDED);
 SAME_NUMBER(BYE_TWIN, WEFT__PEER__BYE_REASON__BYE_TWIN);
+SAME_NUMBER(BYE_BANNED, WEFT__PEER__BYE_REASON__BYE_BANNED);
 
 /* ---- link */
 
@@ -360,6 +361,7 @@ static bool decode_reply(const void *message, struct arena *arena, struct messag
 	reply->ledger_version = from->ledger_version;
 	reply->n_blocks = from->n_block;
 	reply->retry_ms = from->retry_ms;
+	reply->name_in_use = from->name_in_use;
 	reply->has_redirect = from->redirect.len > 0;
 	return take_blocks(from->block, from->n_block, "Reply.block", reply->blocks, err) &&
 	       (!reply->has_redirect ||

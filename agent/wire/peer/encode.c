@@ -298,6 +298,7 @@ static struct bytes encode_reply(const struct reply *reply, struct arena *arena)
 		to.redirect = give_bytes(reply->redirect.b, sizeof(reply->redirect.b));
 	to.text = give_text(reply->text, arena);
 	to.retry_ms = reply->retry_ms;
+	to.name_in_use = reply->name_in_use;
 	return pack(&to, arena);
 }
 

@@ -180,9 +180,10 @@ static bool decode_facts(struct bytes body, struct arena *arena, struct survey_f
 				      .weave_stage = from->weave_stage,
 				      .weave_pods = from->weave_pods,
 				      .more_events_age_ms = clamp_age(from->more_events_age_ms) };
-	return TAKE_SENTENCE(state, SURVEY_WORD_MAX) && TAKE_SENTENCE(fault, SURVEY_TEXT_MAX) &&
-	       TAKE_SENTENCE(detail, SURVEY_TEXT_MAX) && TAKE_SENTENCE(warning, SURVEY_TEXT_MAX) &&
-	       take_paths(from, arena, ret, err) && take_events(from, arena, ret, err);
+	ret->state = (enum agent_state)from->state;
+	return TAKE_SENTENCE(fault, SURVEY_TEXT_MAX) && TAKE_SENTENCE(detail, SURVEY_TEXT_MAX) &&
+	       TAKE_SENTENCE(warning, SURVEY_TEXT_MAX) && take_paths(from, arena, ret, err) &&
+	       take_events(from, arena, ret, err);
 }
 
 static void give_paths(const struct survey_facts *facts, Weft__Peer__SurveyBody *to,
@@ -210,7 +211,7 @@ static struct bytes encode_facts(const struct survey_facts *facts, struct arena 
 	Weft__Peer__SurveyBody to = WEFT__PEER__SURVEY_BODY__INIT;
 	uint8_t *packed;
 
-	to.state = give_text(facts->state, arena);
+	to.state = facts->state;
 	to.fault = give_text(facts->fault, arena);
 	to.detail = give_text(facts->detail, arena);
 	to.warning = give_text(facts->warning, arena);

@@ -211,7 +211,7 @@ static void ready_is_what_an_add_meets(struct door *door, bool ready, const char
 	char id[16];
 
 	CHECK_UINT(door->n_answers, 1);
-	CHECK((strcmp(status.status->state, "ready") == 0) == ready);
+	CHECK((status.status->state == AGENT_IS_READY) == ready);
 	snprintf(id, sizeof(id), "pod-%u", (unsigned)++number);
 	add = door_ask_numbered(door, REQUEST_ADD, id, number);
 	CHECK_UINT(door->n_answers, 1);

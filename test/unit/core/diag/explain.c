@@ -19,7 +19,7 @@ static const char *reason(struct door *door, const char *from, const char *to)
 {
 	const struct explanation *all = explain(door, from, to);
 
-	return all ? all->sides[INGRESS].reason : door->answer.text;
+	return all ? ruling_reason_name(all->sides[INGRESS].reason) : door->answer.text;
 }
 
 static void finds_the_ends(void)

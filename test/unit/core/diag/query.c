@@ -142,7 +142,7 @@ static void a_silent_node_is_asked_directly_and_not_blamed(void)
 	hear_members(&id, 2, 2);
 	await_report();
 	CHECK(row_of(2)->facts && !row_of(3)->facts);
-	CHECK_STR(row_of(3)->liveness, "alive");
+	CHECK_STR(liveness_name(row_of(3)->liveness), "alive");
 	door_done(&door);
 }
 

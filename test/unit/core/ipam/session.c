@@ -426,12 +426,12 @@ static void who_is_down_is_listed(void)
 	show(&cluster);
 	peer = peer_named(door, "node-9");
 	REQUIRE(peer != NULL);
-	CHECK_STR(peer->state, "not heard of");
+	CHECK_STR(liveness_name(peer->state), "not heard of");
 	CHECK_UINT(peer->n_blocks, 1);
 	door_tell(door, cluster.keeper, door_member_of(9, 1, 1));
 	peer = peer_named(door, "node-9");
 	REQUIRE(peer != NULL);
-	CHECK_STR(peer->state, "alive");
+	CHECK_STR(liveness_name(peer->state), "alive");
 	CHECK_UINT(peer->n_blocks, 1);
 	door_done(door);
 }
@@ -467,7 +467,8 @@ static void pods_in_foreign_blocks_are_told_of(void)
 	door_step(door, (struct event){ .type = EVENT_SAVED, .saved = &record });
 	door_step(door, (struct event){ .type = EVENT_START, .start = &start });
 	status = door_ask(door, REQUEST_STATUS, "").status;
-	CHECK_STR(status->pods[0].state, "up"); /* it may be ours: the view will show */
+	/* it may be ours: the view will show */
+	CHECK_STR(pod_status_name(status->pods[0].state), "up");
 	CHECK_UINT(status->n_warnings, 0);
 	meet_keeper(&cluster);
 	carry_out(&cluster);
@@ -476,10 +477,10 @@ static void pods_in_foreign_blocks_are_told_of(void)
 	CHECK_INT(door_ask(door, REQUEST_ADD, "new").code, ANSWER_OK);
 	status = door_ask(door, REQUEST_STATUS, "").status;
 	REQUIRE(status->n_pods == 2);
-	CHECK_STR(status->pods[0].state, "up");
-	CHECK_STR(status->pods[1].state, "foreign block");
+	CHECK_STR(pod_status_name(status->pods[0].state), "up");
+	CHECK_STR(pod_status_name(status->pods[1].state), "foreign block");
 	REQUIRE(status->n_warnings == 1);
-	CHECK(strstr(status->warnings[0],
+	CHECK(strstr(status->warnings[0].text,
 		     "1 pod here with an address outside this node's blocks") != NULL);
 	door_step(door, (struct event){ .type = EVENT_REQUEST, .request = &news });
 	CHECK(strstr(door->platform.lost, "recreate 1 pod ") &&

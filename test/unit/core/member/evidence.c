@@ -122,25 +122,24 @@ static void no_link_with_a_banned_agent(void)
 
 static void a_ban_by_hearsay_changes_only_the_status(void)
 {
-	struct message bye = { .type = MESSAGE_BYE, .bye.reason = BYE_CLUSTER_MISMATCH };
+	struct message bye = { .type = MESSAGE_BYE, .bye.reason = BYE_BANNED };
 	struct message ping = { .type = MESSAGE_PING };
 	struct door door;
 	uint32_t link;
 
-	strcpy(bye.bye.text, "its identity was reported stolen: run 'weftd --reset' there");
 	door_init_alone(&door);
 	door_start(&door);
 	link = linked(&door, 2);
 	door_hear(&door, link, &ping);
 	door_hear(&door, linked(&door, 3), &bye);
-	CHECK(strcmp(health_word(door.core), "ready") == 0);
+	CHECK(health_agent_state(door.core) == AGENT_IS_READY);
 	door_hear(&door, link, &bye);
-	CHECK(strcmp(health_word(door.core), "banned") == 0);
+	CHECK(health_agent_state(door.core) == AGENT_IS_BANNED);
 	CHECK(core_ready(door.core));
 	link = linked(&door, 4);
 	door_hear(&door, link, &ping);
 	door_close(&door, link);
-	CHECK(strcmp(health_word(door.core), "ready") == 0);
+	CHECK(health_agent_state(door.core) == AGENT_IS_READY);
 	door_done(&door);
 }
 

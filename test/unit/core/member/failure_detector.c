@@ -111,7 +111,7 @@ static void a_member_whose_address_is_taken_goes_down(void)
 		door_hear(&door, link, &(struct message){ .type = MESSAGE_PING });
 		door_wait(&door, 1000);
 	}
-	CHECK_STR(shown(X).state, "down");
+	CHECK_STR(liveness_name(shown(X).state), "down");
 	door_done(&door);
 }
 
@@ -130,7 +130,7 @@ static void a_member_at_our_own_address_goes_down(void)
 			door_reach(&door, door.dials[0].link, door_hello_of(&door, DOOR_SELF));
 		door_forget(&door);
 	}
-	CHECK_STR(shown(X).state, "down");
+	CHECK_STR(liveness_name(shown(X).state), "down");
 	door_done(&door);
 }
 
@@ -148,9 +148,9 @@ static void silence_becomes_suspect_then_down(void)
 	for (unsigned number = A; number <= D; number++)
 		hear_helper(link_of(number), X, true, false);
 	wait_s(4);
-	CHECK_STR(shown(X).state, "suspect");
+	CHECK_STR(liveness_name(shown(X).state), "suspect");
 	wait_s(1);
-	CHECK_STR(shown(X).state, "down");
+	CHECK_STR(liveness_name(shown(X).state), "down");
 	CHECK_UINT(shown(X).since_ms, 5000);
 	CHECK_UINT(door.n_forwards, 0);
 	door_done(&door);
@@ -169,7 +169,7 @@ static void one_yes_is_a_path_fault(void)
 			door_close(&door, door.dials[i].link);
 	}
 	CHECK_UINT(n_helper_messages(), 3);
-	CHECK_STR(shown(X).state, "alive");
+	CHECK_STR(liveness_name(shown(X).state), "alive");
 	CHECK(strstr(shown(X).why, "but node-12 can"));
 	(void)door_accept(&door, door_hello_of(&door, X));
 	CHECK_STR(shown(X).why, "");
@@ -184,7 +184,7 @@ static void silent_helpers_prove_nothing(void)
 		if (says_no)
 			hear_helper(link_of(A), X, true, false);
 		wait_s(3);
-		CHECK_STR(shown(X).state, says_no ? "suspect" : "alive");
+		CHECK_STR(liveness_name(shown(X).state), says_no ? "suspect" : "alive");
 		door_done(&door);
 	}
 }
@@ -195,7 +195,7 @@ static void a_newer_record_ends_the_doubt(void)
 	lose_x();
 	door_tell(&door, link_of(A), door_member_of(X, 2, 1));
 	hear_helper(link_of(A), X, true, false);
-	CHECK_STR(shown(X).state, "alive");
+	CHECK_STR(liveness_name(shown(X).state), "alive");
 	door_done(&door);
 }
 
@@ -213,7 +213,7 @@ static void alone_only_in_a_small_cluster_and_after_a_minute(void)
 			  &(struct message){ .type = MESSAGE_BYE, .bye.reason = BYE_LEAVING });
 		lose_x();
 		wait_s(3);
-		CHECK_STR(shown(X).state, cases[i].state);
+		CHECK_STR(liveness_name(shown(X).state), cases[i].state);
 		door_done(&door);
 	}
 }
@@ -302,10 +302,10 @@ static void only_the_target_withdraws(void)
 	CHECK(strstr(shown(X).why, "node-11 could not reach"));
 	door_tell(&door, link_of(X), door_member_of(X, 1, 2));
 	hear_accusation(A, X, 1, A, A);
-	CHECK_STR(shown(X).state, "alive");
+	CHECK_STR(liveness_name(shown(X).state), "alive");
 	CHECK_UINT(shown(X).since_ms, 0);
 	hear_accusation(B, X, 2, A, B);
-	CHECK_STR(shown(X).state, "alive");
+	CHECK_STR(liveness_name(shown(X).state), "alive");
 	CHECK(strstr(door_bye_text(&door, link_of(B)), "forged accusation"));
 	door_done(&door);
 }
@@ -318,14 +318,14 @@ static void one_accusation_a_second(void)
 			hear_accusation(X, number, 1, A, A);
 		hear_accusation(X, 40, 1, A, X); /* not even verified */
 		CHECK(!door_sent(&door, link_of(X), MESSAGE_BYE));
-		CHECK_STR(shown(last).state, "suspect");
-		CHECK_STR(shown(last + 1).state, "alive");
+		CHECK_STR(liveness_name(shown(last).state), "suspect");
+		CHECK_STR(liveness_name(shown(last + 1).state), "alive");
 		wait_s(1);
 	}
 	wait_s(6);
-	CHECK_STR(shown(20).state, "suspect"); /* two digits: 10 s */
+	CHECK_STR(liveness_name(shown(20).state), "suspect"); /* two digits: 10 s */
 	wait_s(1);
-	CHECK_STR(shown(20).state, "down");
+	CHECK_STR(liveness_name(shown(20).state), "down");
 	door_done(&door);
 }
 
@@ -343,9 +343,9 @@ static void an_accusation_ends_with_its_accusers_row(void)
 	door_show(&door, link_of(X), before);
 	hear_accusation(X, B, 1, A, A);
 	wait_s(2);
-	CHECK_STR(shown(B).state, "alive");
+	CHECK_STR(liveness_name(shown(B).state), "alive");
 	CHECK(!door_sent(&door, link_of(X), MESSAGE_BYE));
-	CHECK_STR(shown(A).state, "left");
+	CHECK_STR(liveness_name(shown(A).state), "left");
 	CHECK_UINT(shown(A).since_ms, 2000);
 	door_done(&door);
 }
@@ -369,7 +369,7 @@ static void a_relay_that_knows_another_key_is_no_forger(void)
 	start_among(3, B, 1);
 	update.accusation = &accusation;
 	door_tell(&door, link_of(B), update);
-	CHECK_STR(shown(X).state, "alive");
+	CHECK_STR(liveness_name(shown(X).state), "alive");
 	CHECK(!door_sent(&door, link_of(B), MESSAGE_BYE));
 	door_done(&door);
 }

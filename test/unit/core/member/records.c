@@ -166,7 +166,7 @@ static void a_record_goes_with_its_row(void)
 	door_wait(&door, 100);
 	CHECK(said_of(&door, b, 8) == NULL);
 	CHECK(said_of(&door, b, 9) != NULL);
-	CHECK_STR(shown(&door, 8)->state, "left");
+	CHECK_STR(liveness_name(shown(&door, 8)->state), "left");
 	door_done(&door);
 }
 

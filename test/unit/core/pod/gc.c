@@ -205,7 +205,7 @@ static void a_pod_that_kubernetes_does_not_list_is_an_orphan(void)
 	audit_twice(&door, a, b);
 	CHECK(door_said(&door, "default/b is still attached, but Kubernetes does not list it"));
 	CHECK(warns(&door, "1 orphan: "));
-	CHECK_STR(pod_state_name(pod_of(&door, "b1")), "orphan");
+	CHECK_STR(pod_status_name(pod_status_of(pod_of(&door, "b1"))), "orphan");
 	tell_away(&door);
 	find_ends(&door, a, b);
 	CHECK(!warns(&door, "orphan") && door.core->pods.n == 2);

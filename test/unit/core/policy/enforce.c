@@ -30,7 +30,7 @@ static void old_pods_are_held_until_sheets_come(void)
 	new = add(&door, "new", "", NULL);
 	door_wait(&door, ENFORCE_SHEETS_MS - 1);
 	CHECK(filtered(&door, old).held && !filtered(&door, new).held && !is_open(&door, new));
-	CHECK_STR(status_of(&door)->enforcing.state, "holding");
+	CHECK_STR(policy_state_name(status_of(&door)->enforcing.state), "holding");
 	door_wait(&door, 1 + ENFORCE_LOOK_MS);
 	CHECK(!filtered(&door, old).held && refuses(&door, new, old));
 	CHECK(door_said(&door, "are not known after 60 s"));
@@ -70,7 +70,7 @@ static void without_policies_nothing_is_held(void)
 	load(&door, NO_OBJECTS);
 	door_again(&door);
 	CHECK(is_open(&door, pod) && !door.filter.needed);
-	CHECK_STR(status_of(&door)->enforcing.state, "enforcing");
+	CHECK_STR(policy_state_name(status_of(&door)->enforcing.state), "enforcing");
 	door_done(&door);
 }
 

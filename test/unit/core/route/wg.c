@@ -3,6 +3,7 @@
 #include "core/node/node.h"
 #include "core/route/probe_packet.h"
 #include "core/route/wg_peer.h"
+#include "core/status/report.h"
 #include "core/status/wg.h"
 #include "doors.h"
 
@@ -163,10 +164,9 @@ static void move_to(enum lane lane)
 
 static struct status_encryption status(void)
 {
-	const char *warnings[PAIRS_WARNINGS];
 	struct status_encryption encryption;
 
-	report_pairs(door.core, &encryption, warnings);
+	encryption = report_gather(door.core, &(struct request){ .brief = true })->encryption;
 	return encryption;
 }
 

@@ -24,17 +24,17 @@ static void an_address_of_this_node(void)
 	door_wait(&door, 10000);
 	door_ask(&door, REQUEST_ADD, "pod");
 	ip = door.wire.ip;
-	CHECK_STR(who(&door, ip).state, "used");
+	CHECK_STR(address_state_name(who(&door, ip).state), "used");
 	CHECK_STR(who(&door, ip).owner, "node-5");
-	CHECK_STR(who(&door, ip - ip % 64 + 1).state, "node");
-	CHECK_STR(who(&door, (ip - ip % 64 + 1) ^ 64).state, "reserved");
+	CHECK_STR(address_state_name(who(&door, ip - ip % 64 + 1).state), "node");
+	CHECK_STR(address_state_name(who(&door, (ip - ip % 64 + 1) ^ 64).state), "reserved");
 	door_ask(&door, REQUEST_DEL, "pod");
-	CHECK_STR(who(&door, ip).state, "resting");
+	CHECK_STR(address_state_name(who(&door, ip).state), "resting");
 	door_wait(&door, 120000);
-	CHECK_STR(who(&door, ip).state, "unused");
-	CHECK_STR(who(&door, RANGE - 1).state, "outside");
-	CHECK_STR(who(&door, ip ^ RANGE_SIZE / 2).state, "free");
-	CHECK_STR(who(&door, RANGE + RANGE_SIZE).state, "outside");
+	CHECK_STR(address_state_name(who(&door, ip).state), "unused");
+	CHECK_STR(address_state_name(who(&door, RANGE - 1).state), "outside");
+	CHECK_STR(address_state_name(who(&door, ip ^ RANGE_SIZE / 2).state), "free");
+	CHECK_STR(address_state_name(who(&door, RANGE + RANGE_SIZE).state), "outside");
 	door_done(&door);
 }
 
@@ -56,18 +56,18 @@ static void each_block_of_another_node_has_its_own_version(void)
 	first = acquire_block(&door, 1, 1);
 	second = acquire_block(&door, 1, 2);
 	door_start(&door);
-	CHECK_STR(who(&door, second + 6).state, "unknown");
+	CHECK_STR(address_state_name(who(&door, second + 6).state), "unknown");
 	link = door_accept(&door, door_hello_of(&door, 1));
 	door_show(&door, link, 0);
-	CHECK_STR(who(&door, second + 6).state, "elsewhere");
-	CHECK_STR(who(&door, second + 1).state, "reserved");
+	CHECK_STR(address_state_name(who(&door, second + 6).state), "elsewhere");
+	CHECK_STR(address_state_name(who(&door, second + 1).state), "reserved");
 	CHECK_STR(who(&door, second + 6).owner, "node-1");
 	CHECK_UINT(who(&door, second + 6).block.ip, second);
 	CHECK_UINT(who(&door, first + 63).since_version, 3);
 	CHECK_UINT(who(&door, second).since_version, 4);
 	must(&door.ledger, release_of(1, 2, 3, (second - RANGE) / BLOCK_SIZE));
 	door_show(&door, link, 4);
-	CHECK_STR(who(&door, second + 6).state, "cooling");
+	CHECK_STR(address_state_name(who(&door, second + 6).state), "cooling");
 	CHECK_STR(who(&door, second + 6).owner, "");
 	door_done(&door);
 }
@@ -83,7 +83,7 @@ static void a_block_of_an_earlier_session_is_not_elsewhere(void)
 	ip = acquire_block(&door, DOOR_SELF, 1);
 	door_start(&door);
 	door_show(&door, door_accept(&door, door_hello_of(&door, 1)), 0);
-	CHECK_STR(who(&door, ip + 9).state, "unconfirmed");
+	CHECK_STR(address_state_name(who(&door, ip + 9).state), "unconfirmed");
 	door_done(&door);
 }
 

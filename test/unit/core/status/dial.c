@@ -69,25 +69,25 @@ static void each_is_listed_with_its_reason(void)
 	stay_silent(&door);
 	door_wait(&door, 12);
 	report = ask(&door);
-	CHECK_STR(report->state, "searching");
+	CHECK_STR(agent_state_name(report->state), "searching");
 	CHECK_STR(report->detail, "no cluster found yet: still asking every --peer");
 	CHECK_STR(door_ask(&door, REQUEST_READY, "").text,
 		  "this node has no block of addresses yet: no cluster found yet");
 	report = ask(&door);
 	REQUIRE(report->n_targets == 4);
 	CHECK_STR(report->targets[0].target, "192.0.2.9");
-	CHECK_STR(report->targets[0].state, "refuses");
+	CHECK_STR(target_state_name(report->targets[0].state), "refuses");
 	CHECK_STR(report->targets[0].why,
 		  "refuses: its --range is 10.64.0.0/12 in /26 blocks, ours is 10.32.0.0/20 in "
 		  "/26: start both with the same --range");
 	CHECK_UINT(report->targets[0].since_ms, LINK_CONNECT_MS + 12);
 	CHECK_STR(report->targets[1].target, "n3.example");
-	CHECK_STR(report->targets[1].state, "no address");
+	CHECK_STR(target_state_name(report->targets[1].state), "no address");
 	CHECK_STR(report->targets[2].target, "192.0.2.7");
 	CHECK_STR(report->targets[2].why,
 		  "reset on TCP 6785: does weftd run there, and is the port open?");
 	CHECK_STR(report->targets[3].target, "192.0.2.8:7000");
-	CHECK_STR(report->targets[3].state, "no answer");
+	CHECK_STR(target_state_name(report->targets[3].state), "no answer");
 	door_done(&door);
 }
 
@@ -200,7 +200,7 @@ static void a_peer_with_our_own_address_is_named(void)
 	peer.body.vtep_ip = ip_from4(0xc0000200 + DOOR_SELF);
 	door_tell(&door, link, peer);
 	REQUIRE(ask(&door)->n_warnings == 1);
-	CHECK(strstr(ask(&door)->warnings[0], "has this node's own address 192.0.2.5"));
+	CHECK(strstr(ask(&door)->warnings[0].text, "has this node's own address 192.0.2.5"));
 	door_close(&door, link);
 	CHECK_UINT(ask(&door)->n_warnings, 0);
 	door_done(&door);

@@ -15,14 +15,14 @@ static const char *warning(struct door *door)
 	const struct status_report *report = status(door);
 
 	REQUIRE(report->n_warnings == 1);
-	return report->warnings[0];
+	return report->warnings[0].text;
 }
 
 static void start_ready(struct door *door)
 {
 	start_alone(door);
 	CHECK_UINT(status(door)->n_warnings, 0);
-	CHECK_STR(status(door)->state, "ready");
+	CHECK_STR(agent_state_name(status(door)->state), "ready");
 }
 
 static void trouble_is_shown_until_it_is_over(void)
@@ -37,7 +37,7 @@ static void trouble_is_shown_until_it_is_over(void)
 	CHECK_STR(door.said, "weft-kube: the API server is away -> does it run?\n");
 	CHECK_STR(warning(&door), "weft-kube: the API server is away -> does it run? (traffic "
 				  "continues; new nodes may not be noticed)");
-	CHECK_STR(status(&door)->state, "ready");
+	CHECK_STR(agent_state_name(status(&door)->state), "ready");
 	CHECK(door.platform.ready);
 	door.said[0] = '\0';
 	wait(&door, 0);
@@ -59,7 +59,7 @@ static void silence_is_shown_until_it_is_over(void)
 	CHECK_STR(warning(&door),
 		  "weft-kube, which runs beside this agent, has been silent for 15 s: traffic "
 		  "continues, new nodes are not noticed; check that it runs, and read its log");
-	CHECK_STR(status(&door)->state, "ready");
+	CHECK_STR(agent_state_name(status(&door)->state), "ready");
 	door_wait(&door, 105 * 1000);
 	CHECK(strstr(warning(&door), "silent for 2 min:") != NULL);
 	wait(&door, 0);
@@ -87,7 +87,7 @@ static void nodes_without_agent_are_shown(void)
 		  "Kubernetes lists 3 nodes; no agent is known on: node-11, node-12; pods there "
 		  "get no address: check that Weft's own pod runs there, and that its TCP port "
 		  "6785 can be reached");
-	CHECK_STR(status(&door)->state, "ready");
+	CHECK_STR(agent_state_name(status(&door)->state), "ready");
 	/* The agent of number 11 comes and tells of itself. */
 	join_proven(&door, 11);
 	door_tell(&door, linked(&door, 11), door_member_of(11, 1, 1));

@@ -40,7 +40,7 @@ static const struct status_report *status(void)
 
 static void check_verdict(const char *health, const char *sentence)
 {
-	CHECK_STR(status()->health, health);
+	CHECK_STR(health_state_name(status()->health), health);
 	CHECK_STR(status()->verdict.what, sentence);
 }
 
@@ -133,7 +133,7 @@ static void a_node_without_links_is_not_well_though_its_probes_pass(void)
 	door_close(&door, links[1]);
 	check_verdict("unsure", "node-5 has no link to another node");
 	door_wait(&door, 9000);
-	CHECK_STR(status()->health, "unsure");
+	CHECK_STR(health_state_name(status()->health), "unsure");
 	door_wait(&door, 1000);
 	check_verdict("broken", "node-5 reaches none of the 2 other nodes");
 	door_done(&door);
@@ -149,7 +149,7 @@ static void a_torn_path_comes_before_a_node_that_is_down(void)
 	CHECK_STR(status()->verdict.check, "run 'weftctl doctor'. To see where a packet stops, run "
 					   "'weftctl trace node-6 node-5 --send' on node-6");
 	REQUIRE(status()->n_faults == 2);
-	CHECK_STR(status()->faults[1].kind, "down");
+	CHECK_STR(fault_code_name(status()->faults[1].kind), "down");
 	door_done(&door);
 }
 
@@ -160,7 +160,7 @@ static void a_node_that_its_peers_refuse_is_not_well(void)
 	start_alone();
 	dial_configured(&door.core->dial, 2, peers);
 	dial_mismatched(door.core, &stranger, true, "its --range differs");
-	CHECK_STR(status()->health, "well");
+	CHECK_STR(health_state_name(status()->health), "well");
 	dial_mismatched(door.core, &peers[0], true, "its secret differs");
 	check_verdict("broken", "node-5 is refused by 192.0.2.6");
 	CHECK_STR(status()->verdict.next, "192.0.2.6 refuses: its secret differs");

@@ -29,9 +29,10 @@ static void check_pair(struct pair pair, enum pair_state state, const char *heal
 	door.core->lanes = (struct lanes){ .n = 1, .pairs = &pair, .shown = true };
 	report = report_gather(door.core, &(struct request){ .type = REQUEST_STATUS });
 	CHECK_UINT(report->encryption.pairs.in_state[state], 1);
-	CHECK_STR(report->health, health);
+	CHECK_STR(health_state_name(report->health), health);
 	if (!CHECK(strstr(report->verdict.what, words) ||
-		   (report->n_warnings && strstr(report->warnings[report->n_warnings - 1], words))))
+		   (report->n_warnings &&
+		    strstr(report->warnings[report->n_warnings - 1].text, words))))
 		printf("  '%s' is not in: %s\n", words, report->verdict.what);
 	door.core->lanes = before;
 	door_done(&door);

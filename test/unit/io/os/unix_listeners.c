@@ -31,7 +31,7 @@ static void ask_as(const char *directory, gid_t group, int tell)
 	_exit(write(tell, "y", 1) != 1);
 }
 
-struct verdict {
+struct result {
 	struct loop_watch watch;
 	struct world *w;
 	int fd;
@@ -40,7 +40,7 @@ struct verdict {
 
 static void on_verdict(void *arg)
 {
-	struct verdict *verdict = arg;
+	struct result *verdict = arg;
 
 	REQUIRE(read(verdict->fd, &verdict->said, 1) == 1);
 	fixture_satisfy(&verdict->w->fixture);
@@ -48,7 +48,7 @@ static void on_verdict(void *arg)
 
 static char may(struct world *w, gid_t group)
 {
-	struct verdict verdict = { .w = w };
+	struct result verdict = { .w = w };
 	struct err err = { 0 };
 	int tell[2], status;
 	pid_t child;

@@ -460,7 +460,7 @@ static void status_is_of_newer_configurations(void)
 
 static void status_is_answered(void)
 {
-	struct status_report report = { .name = "node-1", .state = "ready" };
+	struct status_report report = { .name = "node-1", .state = AGENT_IS_READY };
 	struct answer answer = { .status = &report };
 	const Weft__Local__Answer *read;
 	struct talk talk;
@@ -470,7 +470,7 @@ static void status_is_answered(void)
 	read = talk_reply(&talk, &answer);
 	REQUIRE(read->status);
 	CHECK_STR(read->status->name, "node-1");
-	CHECK_STR(read->status->state, "ready");
+	CHECK_STR(agent_state_name(read->status->state), "ready");
 	answer.code = ANSWER_NOT_READY;
 	strcpy(answer.text, "not yet");
 	read = talk_reply(&talk, &answer);

@@ -39,7 +39,9 @@ static struct worst *worst_new(void)
 						    SURVEY_PATH_UNKNOWN };
 	w->facts = (struct survey_facts){ .n_paths = SURVEY_PATHS_MAX, .paths = w->paths };
 	for (size_t i = 0; i < ROWS; i++)
-		w->rows[i] = (struct survey_row){ .name = t, .liveness = t, .facts = &w->facts };
+		w->rows[i] = (struct survey_row){ .name = t,
+						  .liveness = LIVENESS_UNHEARD,
+						  .facts = &w->facts };
 	for (size_t i = 0; i < FAULTS; i++)
 		w->faults[i] = (struct status_fault){
 			.node = t, .what = t, .next = t, .check = t, .witness = t
@@ -102,7 +104,8 @@ static void an_outline_keeps_faults_and_the_slowest_path(void)
 		w->paths[i] = (struct survey_path){ i, i == 9 ? 900 : 100, 0, SURVEY_PATH_WHOLE };
 	w->paths[0] = (struct survey_path){ .state = SURVEY_PATH_TORN };
 	for (size_t i = 0; i < ROWS; i++)
-		w->rows[i] = (struct survey_row){ "n", i ? "alive" : "down", .facts = &w->facts };
+		w->rows[i] = (struct survey_row){ "n", i ? LIVENESS_ALIVE : LIVENESS_DOWN,
+						  .facts = &w->facts };
 	w->overview.nodes[1].among_fullest = true;
 	page_json_nodes(&w->json, &w->answer, true);
 	tree = parse_written(&w->json);

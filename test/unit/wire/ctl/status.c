@@ -5,13 +5,13 @@
 
 #include "check.h"
 
-static const char *const warnings[] = { "a warning" };
+static struct status_warning warnings[] = { { WARNING_DISK, "a warning" } };
 static const struct status_counter counters[] = { { "frames", 7 } };
 static const struct status_peer peers[] = {
 	{ .uid = { { 1 } },
 	  .name = "node-2",
-	  .state = "linked",
-	  .link = "dialled",
+	  .state = LIVENESS_SUSPECT,
+	  .link = PEER_CONN_DIALLED,
 	  .facts.agent_version = "0.1.0",
 	  .why = "because",
 	  .endpoint = { .ip = { 192, 0, 2, 2 }, .ip_len = 4, .port = 6785 },
@@ -26,7 +26,7 @@ static const struct status_peer peers[] = {
 	{ .uid = { { 2 } } },
 };
 static const struct status_block blocks[] = { { .prefix = { 0x0a200000, 25 },
-						.state = "owned",
+						.state = BLOCK_OWNED,
 						.owner = "node-1",
 						.own = true,
 						.confirmed = true,
@@ -38,7 +38,7 @@ static const struct status_pod pods[] = { { .container_id = "abc",
 					    .ifname = "eth0",
 					    .pod = "default/web",
 					    .netns = "/run/netns/x",
-					    .state = "up",
+					    .state = POD_IS_UP,
 					    .host_if = "wf1",
 					    .ip = 0x0a200002,
 					    .mtu = 1450,
@@ -50,7 +50,7 @@ static struct status_report full_report(void)
 	return (struct status_report){
 		.agent_version = "0.1.0",
 		.name = "node-1",
-		.state = "ready",
+		.state = AGENT_IS_READY,
 		.detail = "fine",
 		.underlay_dev = "eth0",
 		.underlay_reason = "default route",
@@ -72,7 +72,7 @@ static struct status_report full_report(void)
 		.ledger_version = 12,
 		.keeper = "node-2",
 		.n_warnings = 1,
-		.warnings = (const char **)(uintptr_t)warnings,
+		.warnings = warnings,
 		.n_counters = 1,
 		.counters = counters,
 		.n_peers = 2,
@@ -134,7 +134,7 @@ static void the_node_is_told(void)
 	CHECK(status->auth_none);
 	CHECK_UINT(status->cluster_uuid.len, 16);
 	CHECK_STR(status->cluster_name, "weft");
-	CHECK_STR(status->state, "ready");
+	CHECK_STR(agent_state_name(status->state), "ready");
 	CHECK_STR(status->detail, "fine");
 	CHECK_UINT(status->uptime_ms, 100);
 	CHECK_UINT(status->pid, 4711);
@@ -152,7 +152,8 @@ static void the_node_is_told(void)
 	CHECK(status->is_keeper);
 	CHECK_STR(status->keeper_path, "linked");
 	CHECK_UINT(status->n_warnings, 1);
-	CHECK_STR(status->warnings[0], "a warning");
+	CHECK_STR(status->warnings[0]->text, "a warning");
+	CHECK_UINT(status->warnings[0]->code, WARNING_DISK);
 	CHECK_UINT(status->n_counters, 1);
 	CHECK_STR(status->counters[0]->name, "frames");
 	CHECK_UINT(status->counters[0]->value, 7);
@@ -201,12 +202,12 @@ static void lists_are_told_when_asked(void)
 	REQUIRE(status->n_peers == 2 && status->n_blocks == 1 && status->n_pods == 1);
 	peer = status->peers[0];
 	CHECK_STR(peer->name, "node-2");
-	CHECK_STR(peer->state, "linked");
+	CHECK_STR(liveness_name(peer->state), "suspect");
 	CHECK_STR(peer->endpoint, "192.0.2.2:6785");
 	CHECK_STR(peer->underlay, "192.0.2.2");
 	CHECK_STR(peer->vtep_mac, "02:00:00:00:00:09");
 	CHECK_UINT(peer->mtu, 1450);
-	CHECK_STR(peer->link, "dialled");
+	CHECK_STR(peer_conn_name(peer->link), "dialled");
 	CHECK_UINT(peer->since_ms, 5000);
 	CHECK_UINT(peer->epoch, 3);
 	CHECK_UINT(peer->blocks, 2);
@@ -217,7 +218,7 @@ static void lists_are_told_when_asked(void)
 	CHECK_STR(peer->why, "because");
 	block = status->blocks[0];
 	CHECK_STR(block->prefix, "10.32.0.0/25");
-	CHECK_STR(block->state, "owned");
+	CHECK_STR(block_state_name(block->state), "owned");
 	CHECK_STR(block->owner, "node-1");
 	CHECK(block->own && block->confirmed);
 	CHECK_UINT(block->used, 1);
@@ -230,7 +231,7 @@ static void lists_are_told_when_asked(void)
 	CHECK_STR(pod->ip, "10.32.0.2");
 	CHECK_STR(pod->host_if, "wf1");
 	CHECK_STR(pod->pod, "default/web");
-	CHECK_STR(pod->state, "up");
+	CHECK_STR(pod_status_name(pod->state), "up");
 	CHECK_UINT(pod->since_ms, 77);
 	CHECK_STR(pod->mac, "02:00:00:00:00:03");
 	CHECK_UINT(pod->mtu, 1450);

@@ -139,7 +139,7 @@ static void unknown_enums_are_unknown(void)
 	CHECK_INT(p.message.hello.want, LINK_WANT_UNKNOWN);
 	arena_done(&p.arena);
 
-	for (uint64_t reason = 12; reason != 0; reason = reason == 12 ? UINT64_MAX : 0) {
+	for (uint64_t reason = 13; reason != 0; reason = reason == 13 ? UINT64_MAX : 0) {
 		probe_begin(&p);
 		pb_number(&p.w, 1, reason);
 		accepted(&p, MESSAGE_BYE);

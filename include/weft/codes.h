@@ -1,0 +1,362 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * The codes of all states, faults and warnings that one program reports to another.
+ *
+ * Programs decide by these codes and never by a sentence, so every message can be reworded freely.
+ * The numbers travel in local.proto, and some also in peer.proto and on disk: add a new code at the
+ * end of its list.
+ *
+ * Each list gives an enum, and a function that returns the name of a code. The names appear in
+ * tables, in `-o json`, on the page and in /metrics. Several codes may share a name. A code from a
+ * newer program has the name "unknown".
+ */
+#include <stdbool.h>
+#include <stdint.h>
+
+/* A hint may end with this mark, a shell command and a closing quote. `weftctl doctor` shows such a
+ * command on a line of its own. */
+#define HINT_RUN ": run '"
+
+/* The subject of a warning, or the reason why the agent is not ready. */
+enum warning_code {
+	WARNING_OTHER,
+	WARNING_DUPLICATE_IDENTITY,
+	WARNING_NAME_IN_USE,
+	WARNING_DISK,
+	WARNING_RELOAD,
+	WARNING_CNI_PROGRAM,
+	WARNING_CNI_CONFIG,
+	WARNING_CNI_NOT_FIRST,
+	WARNING_WEAVE_FIRST,
+	WARNING_OTHER_CLUSTER,
+	WARNING_SECRET,
+	WARNING_NO_AUTH,
+	WARNING_NO_WIREGUARD,
+	WARNING_ENCRYPTION,
+	WARNING_K8S_API,
+	WARNING_K8S_STORE,
+	WARNING_K8S_NO_AGENT,
+	WARNING_K8S_NODES,
+	WARNING_LEADER,
+	WARNING_LEADER_MISSING,
+	WARNING_POLICY,
+	WARNING_FOREIGN_PODS,
+	WARNING_ORPHANS,
+	WARNING_IPV6,
+	WARNING_NO_UNDERLAY,
+	WARNING_UNDERLAY,
+	WARNING_SAME_ADDRESS,
+	WARNING_PROBE_PORT,
+	WARNING_KERNEL,
+	WARNING_NO_VXLAN,
+	WARNING_ROUTE_CONFLICT,
+	WARNING_FALSE_LEDGER,
+	WARNING_SPOOFING,
+};
+
+/* clang-format off */
+#define CODE_ENUM(code, name) code,
+#define CODE_NAME(code, name) name,
+#define CODE_NAMES(function, LIST) \
+	static inline const char *function(uint32_t code) \
+	{ \
+		static const char *const names[] = { LIST(CODE_NAME) }; \
+		return code < sizeof(names) / sizeof(names[0]) ? names[code] : "unknown"; \
+	}
+
+/* ---- this node */
+
+#define AGENT_STATE_LIST(X) \
+	X(AGENT_IS_UNKNOWN, "") \
+	X(AGENT_IS_SEARCHING, "searching") \
+	X(AGENT_IS_WAITING, "waiting") \
+	X(AGENT_IS_ATTACHING, "attaching") \
+	X(AGENT_IS_READY, "ready") \
+	X(AGENT_IS_GOSSIPING, "gossiping") \
+	X(AGENT_IS_LEAVING, "leaving") \
+	X(AGENT_IS_LEFT, "left") \
+	X(AGENT_IS_DENIED, "denied") \
+	X(AGENT_IS_BANNED, "banned") \
+	X(AGENT_IS_STOPPING, "stopping")
+enum agent_state { AGENT_STATE_LIST(CODE_ENUM) };
+CODE_NAMES(agent_state_name, AGENT_STATE_LIST)
+
+#define HEALTH_STATE_LIST(X) \
+	X(HEALTH_WELL, "well") \
+	X(HEALTH_UNSURE, "unsure") \
+	X(HEALTH_BROKEN, "broken")
+enum health_state { HEALTH_STATE_LIST(CODE_ENUM) };
+CODE_NAMES(health_state_name, HEALTH_STATE_LIST)
+
+/* The codes from FAULT_NOT_READY on appear only in the first line of the status. */
+#define FAULT_CODE_LIST(X) \
+	X(FAULT_NONE, "well") \
+	X(FAULT_NO_TUNNEL, "kernel") \
+	X(FAULT_FIREWALL, "kernel") \
+	X(FAULT_NO_MODULE, "kernel") \
+	X(FAULT_KERNEL, "kernel") \
+	X(FAULT_NO_IPV6, "no ipv6") \
+	X(FAULT_NO_POLICY, "no policy") \
+	X(FAULT_DEAF, "deaf") \
+	X(FAULT_MUTE, "mute") \
+	X(FAULT_CUT_OFF, "cut off") \
+	X(FAULT_ALL_UNREACHABLE, "all torn") \
+	X(FAULT_UNREACHABLE, "torn") \
+	X(FAULT_SMALL_PACKETS, "small packets only") \
+	X(FAULT_DOWN, "down") \
+	X(FAULT_SILENT, "silent") \
+	X(FAULT_ALONE, "alone") \
+	X(FAULT_REFUSED, "alone") \
+	X(FAULT_NO_ENCRYPTION, "no encryption") \
+	X(FAULT_IN_CLEAR, "in clear") \
+	X(FAULT_NOT_READY, "not ready") \
+	X(FAULT_LATE, "late") \
+	X(FAULT_UNHEARD, "unheard") \
+	X(FAULT_ENCRYPTING, "encrypting") \
+	X(FAULT_MEASURING, "measuring")
+enum fault_code { FAULT_CODE_LIST(CODE_ENUM) };
+CODE_NAMES(fault_code_name, FAULT_CODE_LIST)
+
+#define POD_STATUS_LIST(X) \
+	X(POD_IS_NEW, "new") \
+	X(POD_IS_RECORDING, "recording") \
+	X(POD_IS_ATTACHING, "attaching") \
+	X(POD_IS_UP, "up") \
+	X(POD_IS_DETACHING, "detaching") \
+	X(POD_IS_UNPLUGGED, "no interface") \
+	X(POD_IS_ORPHAN, "orphan") \
+	X(POD_IS_FOREIGN, "foreign block")
+enum pod_status { POD_STATUS_LIST(CODE_ENUM) };
+CODE_NAMES(pod_status_name, POD_STATUS_LIST)
+
+/* None of these is a fault. With the codes after FAST_PATH_EBPF, the flowtable serves alone. */
+#define FAST_PATH_LIST(X) \
+	X(FAST_PATH_UNKNOWN, "") \
+	X(FAST_PATH_FLOWTABLE, "flowtable") \
+	X(FAST_PATH_OFF, "off") \
+	X(FAST_PATH_NO_FLOWTABLE, "no_flowtable") \
+	X(FAST_PATH_OLD_KERNEL, "old_kernel") \
+	X(FAST_PATH_EBPF, "ebpf") \
+	X(FAST_PATH_EBPF_ABSENT, "ebpf_absent") \
+	X(FAST_PATH_EBPF_NOT_PERMITTED, "ebpf_not_permitted") \
+	X(FAST_PATH_EBPF_REFUSED, "ebpf_refused") \
+	X(FAST_PATH_EBPF_UNDERLAY, "ebpf_underlay") \
+	X(FAST_PATH_EBPF_SYSCTL, "ebpf_sysctl")
+enum fast_path { FAST_PATH_LIST(CODE_ENUM) };
+CODE_NAMES(fast_path_name, FAST_PATH_LIST)
+
+/* The kind of kernel object that another program changed, and the agent repaired. */
+#define DRIFT_KIND_LIST(X) \
+	X(DRIFT_TUNNEL, "tunnel") \
+	X(DRIFT_UNDERLAY, "underlay") \
+	X(DRIFT_ADDRESS, "address") \
+	X(DRIFT_ROUTE, "route") \
+	X(DRIFT_NEIGHBOUR, "neighbour") \
+	X(DRIFT_FDB, "fdb") \
+	X(DRIFT_HOST_END, "host_end") \
+	X(DRIFT_SYSCTL, "sysctl") \
+	X(DRIFT_TABLE, "table") \
+	X(DRIFT_FIREWALL, "firewall")
+enum drift_kind { DRIFT_KIND_LIST(CODE_ENUM) DRIFT_KINDS };
+CODE_NAMES(drift_kind_name, DRIFT_KIND_LIST)
+
+#define EVENT_LEVEL_LIST(X) \
+	X(SEVERITY_INFO, "info") \
+	X(SEVERITY_WARN, "warn") \
+	X(SEVERITY_ERR, "err")
+enum event_level { EVENT_LEVEL_LIST(CODE_ENUM) };
+CODE_NAMES(event_level_name, EVENT_LEVEL_LIST)
+
+/* ---- other nodes */
+
+#define LIVENESS_LIST(X) \
+	X(LIVENESS_ALIVE, "alive") \
+	X(LIVENESS_SUSPECT, "suspect") \
+	X(LIVENESS_DOWN, "down") \
+	X(LIVENESS_UNHEARD, "not heard of") \
+	X(LIVENESS_LEFT, "left") \
+	X(LIVENESS_SELF, "this node")
+enum liveness { LIVENESS_LIST(CODE_ENUM) };
+CODE_NAMES(liveness_name, LIVENESS_LIST)
+
+#define PEER_CONN_LIST(X) \
+	X(PEER_CONN_NONE, "none") \
+	X(PEER_CONN_DIALLED, "dialled") \
+	X(PEER_CONN_ACCEPTED, "accepted") \
+	X(PEER_CONN_SELF, "self")
+enum peer_conn { PEER_CONN_LIST(CODE_ENUM) };
+CODE_NAMES(peer_conn_name, PEER_CONN_LIST)
+
+/* Why there is no connection to an address that this node dials. */
+#define TARGET_STATE_LIST(X) \
+	X(TARGET_NO_ANSWER, "no answer") \
+	X(TARGET_NO_ADDRESS, "no address") \
+	X(TARGET_REFUSES, "refuses") \
+	X(TARGET_WRONG_SECRET, "refuses")
+enum target_state { TARGET_STATE_LIST(CODE_ENUM) };
+CODE_NAMES(target_state_name, TARGET_STATE_LIST)
+
+/* IN means that the node which measures does not hear its peer. */
+#define SURVEY_PATH_STATE_LIST(X) \
+	X(SURVEY_PATH_UNKNOWN, "not measured") \
+	X(SURVEY_PATH_TORN_IN, "torn in") \
+	X(SURVEY_PATH_TORN_OUT, "torn out") \
+	X(SURVEY_PATH_TORN, "torn") \
+	X(SURVEY_PATH_SILENT, "silent") \
+	X(SURVEY_PATH_SMALL, "small") \
+	X(SURVEY_PATH_SLOW, "slow") \
+	X(SURVEY_PATH_WHOLE, "whole")
+enum __attribute__((packed)) survey_path_state {
+	SURVEY_PATH_STATE_LIST(CODE_ENUM) SURVEY_PATH_STATES
+};
+CODE_NAMES(survey_path_state_name, SURVEY_PATH_STATE_LIST)
+
+/* ---- encryption */
+
+/* The values of --encrypt, the weakest first. */
+#define ENCRYPT_RULE_LIST(X) \
+	X(ENCRYPT_OFF, "off") \
+	X(ENCRYPT_PREFER, "prefer") \
+	X(ENCRYPT_UNTRUSTED, "untrusted") \
+	X(ENCRYPT_ALL, "all")
+enum encrypt_rule { ENCRYPT_RULE_LIST(CODE_ENUM) };
+CODE_NAMES(encrypt_rule_name, ENCRYPT_RULE_LIST)
+
+/* A FALLBACK pair prefers encryption and an EXPOSED pair requires it, but both talk in clear. */
+#define PAIR_STATE_LIST(X) \
+	X(PAIR_IS_NONE, "") \
+	X(PAIR_IS_PLAIN, "plain") \
+	X(PAIR_IS_ENCRYPTED, "encrypted") \
+	X(PAIR_IS_CHANGING, "changing") \
+	X(PAIR_IS_FALLBACK, "fallback") \
+	X(PAIR_IS_EXPOSED, "exposed") \
+	X(PAIR_IS_CUT, "cut")
+enum pair_state { PAIR_STATE_LIST(CODE_ENUM) PAIR_STATES };
+CODE_NAMES(pair_state_name, PAIR_STATE_LIST)
+
+/* Why a node has no WireGuard device. */
+#define WG_TROUBLE_LIST(X) \
+	X(WG_NO_TROUBLE, "") \
+	X(WG_NO_MODULE, "no module") \
+	X(WG_PORT_TAKEN, "port taken") \
+	X(WG_REFUSED, "refused")
+enum wg_trouble { WG_TROUBLE_LIST(CODE_ENUM) };
+CODE_NAMES(wg_trouble_name, WG_TROUBLE_LIST)
+
+/* ---- the ledger */
+
+/* Only the leader itself reports the last two. */
+#define LEADER_STATE_LIST(X) \
+	X(LEADER_IS_UNKNOWN, "unknown") \
+	X(LEADER_IS_ALIVE, "alive") \
+	X(LEADER_IS_MOVING, "moving") \
+	X(LEADER_IS_MISSING, "missing") \
+	X(LEADER_IS_LOST, "lost") \
+	X(LEADER_IS_ASKING, "asking") \
+	X(LEADER_IS_RESTORING, "restoring")
+enum leader_state { LEADER_STATE_LIST(CODE_ENUM) };
+CODE_NAMES(leader_state_name, LEADER_STATE_LIST)
+
+#define LEDGER_STORE_LIST(X) \
+	X(LEDGER_IN_FILE, "file") \
+	X(LEDGER_IN_KUBERNETES, "kubernetes")
+enum ledger_store { LEDGER_STORE_LIST(CODE_ENUM) };
+CODE_NAMES(ledger_store_name, LEDGER_STORE_LIST)
+
+#define BLOCK_STATE_LIST(X) \
+	X(BLOCK_FREE, "free") \
+	X(BLOCK_OWNED, "owned") \
+	X(BLOCK_COOLING, "cooling") \
+	X(BLOCK_HELD, "held")
+enum __attribute__((packed)) block_state { BLOCK_STATE_LIST(CODE_ENUM) };
+CODE_NAMES(block_state_name, BLOCK_STATE_LIST)
+
+/* Why a block has its owner, or has lost it (protocol.md 3.5). */
+#define EVIDENCE_LIST(X) \
+	X(EVIDENCE_NONE, "") \
+	X(EVIDENCE_GRANTED, "granted") \
+	X(EVIDENCE_INHERITED, "inherited") \
+	X(EVIDENCE_HELD, "held") \
+	X(EVIDENCE_RELEASED, "released") \
+	X(EVIDENCE_LEFT, "left") \
+	X(EVIDENCE_FORGOTTEN, "forgotten") \
+	X(EVIDENCE_DISPLACED, "displaced") \
+	X(EVIDENCE_NODE_GONE, "node-deleted")
+enum evidence { EVIDENCE_LIST(CODE_ENUM) EVIDENCE_COUNT };
+CODE_NAMES(evidence_name, EVIDENCE_LIST)
+
+#define ADDRESS_STATE_LIST(X) \
+	X(ADDRESS_IS_UNKNOWN, "unknown") \
+	X(ADDRESS_IS_USED, "used") \
+	X(ADDRESS_IS_RESTING, "resting") \
+	X(ADDRESS_IS_UNUSED, "unused") \
+	X(ADDRESS_IS_RESERVED, "reserved") \
+	X(ADDRESS_IS_UNCONFIRMED, "unconfirmed") \
+	X(ADDRESS_IS_NODE, "node") \
+	X(ADDRESS_IS_ELSEWHERE, "elsewhere") \
+	X(ADDRESS_IS_COOLING, "cooling") \
+	X(ADDRESS_IS_FREE, "free") \
+	X(ADDRESS_IS_OUTSIDE, "outside")
+enum address_state { ADDRESS_STATE_LIST(CODE_ENUM) };
+CODE_NAMES(address_state_name, ADDRESS_STATE_LIST)
+
+/* ---- policies and traces */
+
+/* While WAITING, pods are still open. While HOLDING, they keep the rules that they had. */
+#define POLICY_STATE_LIST(X) \
+	X(POLICY_IS_OFF, "off") \
+	X(POLICY_IS_ENFORCING, "enforcing") \
+	X(POLICY_IS_WAITING, "waiting") \
+	X(POLICY_IS_HOLDING, "holding")
+enum policy_state { POLICY_STATE_LIST(CODE_ENUM) };
+CODE_NAMES(policy_state_name, POLICY_STATE_LIST)
+
+/* The verdict on a flow is the higher one of its two directions. */
+#define VERDICT_LIST(X) \
+	X(VERDICT_ALLOWED, "allowed") \
+	X(VERDICT_UNKNOWN, "unknown") \
+	X(VERDICT_REFUSED, "refused")
+enum verdict { VERDICT_LIST(CODE_ENUM) };
+CODE_NAMES(verdict_name, VERDICT_LIST)
+
+/* Why one direction is allowed or refused. The policy engine gives only the first six. */
+#define RULING_REASON_LIST(X) \
+	X(RULING_NO_POD, "no pod") \
+	X(RULING_ITSELF, "itself") \
+	X(RULING_OWN_NODE, "own node") \
+	X(RULING_NOT_ISOLATED, "not isolated") \
+	X(RULING_RULE, "rule") \
+	X(RULING_ISOLATED, "isolated") \
+	X(RULING_NOT_ENFORCED, "not enforced") \
+	X(RULING_BUDGET, "budget") \
+	X(RULING_UNKNOWN, "unknown")
+enum ruling_reason { RULING_REASON_LIST(CODE_ENUM) };
+CODE_NAMES(ruling_reason_name, RULING_REASON_LIST)
+
+#define END_TYPE_LIST(X) \
+	X(END_POD, "pod") \
+	X(END_NODE, "node") \
+	X(END_OUTSIDE, "outside") \
+	X(END_UNUSED, "unused") \
+	X(END_UNKNOWN, "unknown")
+enum end_type { END_TYPE_LIST(CODE_ENUM) };
+CODE_NAMES(end_type_name, END_TYPE_LIST)
+
+#define HOP_RESULT_LIST(X) \
+	X(HOP_OK, "ok") \
+	X(HOP_UNKNOWN, "unknown") \
+	X(HOP_DROPPED, "dropped")
+enum hop_result { HOP_RESULT_LIST(CODE_ENUM) };
+CODE_NAMES(hop_result_name, HOP_RESULT_LIST)
+/* clang-format on */
+
+static inline bool fault_is_of_kernel(uint32_t code)
+{
+	return code >= FAULT_NO_TUNNEL && code <= FAULT_KERNEL;
+}
+
+static inline bool survey_path_is_torn(uint32_t state)
+{
+	return state >= SURVEY_PATH_TORN_IN && state <= SURVEY_PATH_TORN;
+}

@@ -10,6 +10,9 @@
 #include "core/node/node.h"
 #include "core/policy/endpoints.h"
 
+_Static_assert(METRIC_DISPLACED_CONNECTIONS - METRIC_FOREIGN_CONNECTIONS == LINK_FAULT_COUNT - 2,
+	       "each fault has a counter, in the same order");
+
 static void link_closed(struct core *core, struct link *link, const char *reason)
 {
 	if (link->state == LINK_UP)
@@ -24,6 +27,7 @@ static void link_closed(struct core *core, struct link *link, const char *reason
 	keeper_link_closed(core->keeper, link->id);
 	if (link->was_up)
 		core->links.closed_at = core->out.now;
+	core->out.counters[METRIC_CONNS_CLOSED] += link->was_up;
 	links_remove(&core->links, link);
 }
 
@@ -108,7 +112,7 @@ static void hello_received(struct core *core, struct link *link, const struct he
 static void message_received(struct core *core, struct link *link, const struct message *message)
 {
 	link->heard = core->out.now;
-	core->frames_in++;
+	core->out.counters[METRIC_MESSAGES_RECEIVED]++;
 	if (link->state == LINK_DRAIN)
 		return;
 	if (message->type == MESSAGE_HELLO)
@@ -116,8 +120,7 @@ static void message_received(struct core *core, struct link *link, const struct 
 	else if (message->type == MESSAGE_BYE)
 		greet_bye(core, link, &message->bye);
 	else if (link->state != LINK_UP)
-		link_bye(&core->links, link, BYE_PROTOCOL, "a message before the greeting",
-			 &core->out);
+		link_bye(link, BYE_PROTOCOL, "a message before the greeting", &core->out);
 	else
 		dispatch_message(core, link, message);
 }
@@ -135,8 +138,10 @@ void link_events_fold(struct core *core, const struct event *event)
 		return;
 	if (event->type == EVENT_LINK_CLOSED) {
 		link->fault = link->fault ? link->fault : event->link.fault;
-		core->links.faults[link->fault]++;
-		core->links.curve_operations_wasted += event->link.curve_operations;
+		if (link->fault)
+			core->out.counters[METRIC_FOREIGN_CONNECTIONS + link->fault -
+					   LINK_FAULT_FOREIGN]++;
+		core->out.counters[METRIC_CURVE_OPERATIONS_WASTED] += event->link.curve_operations;
 		link_closed(core, link, event->link.reason);
 	} else if (event->type == EVENT_LINK_WRITABLE) {
 		link->blocked_since = instant_never();

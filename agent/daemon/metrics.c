@@ -6,10 +6,10 @@
  */
 #include "daemon/daemon.h"
 
+#include "core/api/explanation.h"
+#include "core/status/report.h"
 #include "io/netlink/host.h"
 #include "io/netlink/rtnl.h"
-
-_Static_assert((int)LOG_LEVEL_COUNT <= (int)METRICS_LEVELS_MAX, "each level has a row");
 
 void agent_metrics_count(struct agent *agent, const struct agent_client *client, bool succeeded)
 {
@@ -18,34 +18,61 @@ void agent_metrics_count(struct agent *agent, const struct agent_client *client,
 				      (uv_hrtime() - client->asked_ns) / 1000);
 }
 
-const char *agent_metrics_text(struct agent *agent, const struct answer *policies,
-			       struct arena *arena)
+static void add_traffic(struct agent *agent, struct scrape *scrape)
 {
 	struct kernel *kernel = agent->kernel.kernel;
 	uint32_t tunnel = kernel_lane_index(kernel, LANE_TUNNEL);
 	uint32_t wg = kernel_lane_index(kernel, LANE_WG);
-	struct host_usage usage = host_usage();
 	struct shortcut_counts ebpf = agent_fast_counts(agent);
-	struct metrics_scrape scrape = {
-		.policies = policies->policies,
-		.each_path = agent->options->path_metrics,
-		.has_ebpf = agent->options->ebpf,
-		.ebpf_received = ebpf.packets[SHORTCUT_IN],
-		.ebpf_sent = ebpf.packets[SHORTCUT_OUT],
-		.cpu_us = usage.cpu_us,
-		.resident_bytes = usage.resident_bytes,
-		.n_levels = LOG_LEVEL_COUNT,
-	};
+	uint64_t in, out;
 
-	gauges_read(agent->core, &scrape.gauges);
-	scrape.has_tunnel = tunnel && rtnl_count_bytes(kernel_route_socket(kernel), tunnel,
-						       &scrape.received_bytes, &scrape.sent_bytes);
-	scrape.has_wg = wg && rtnl_count_bytes(kernel_route_socket(kernel), wg,
-					       &scrape.wg_received_bytes, &scrape.wg_sent_bytes);
-	scrape.received_bytes += ebpf.bytes[SHORTCUT_IN];
-	scrape.sent_bytes += ebpf.bytes[SHORTCUT_OUT];
-	for (enum log_level level = 0; level < LOG_LEVEL_COUNT; level++)
-		scrape.levels[level] =
-			(struct metrics_level){ log_level_name(level), agent->log->lines[level] };
-	return metrics_encode(&agent->metrics, &scrape, arena);
+	if (wg && rtnl_count_bytes(kernel_route_socket(kernel), wg, &in, &out)) {
+		metrics_add(scrape, METRIC_WIREGUARD_BYTES, "in", in);
+		metrics_add(scrape, METRIC_WIREGUARD_BYTES, "out", out);
+	}
+	if (!tunnel || !rtnl_count_bytes(kernel_route_socket(kernel), tunnel, &in, &out))
+		return;
+	metrics_add(scrape, METRIC_TUNNEL_BYTES, "in", in + ebpf.bytes[SHORTCUT_IN]);
+	metrics_add(scrape, METRIC_TUNNEL_BYTES, "out", out + ebpf.bytes[SHORTCUT_OUT]);
+	if (agent->options->ebpf) {
+		metrics_add(scrape, METRIC_EBPF_PACKETS, "in", ebpf.packets[SHORTCUT_IN]);
+		metrics_add(scrape, METRIC_EBPF_PACKETS, "out", ebpf.packets[SHORTCUT_OUT]);
+	}
+}
+
+static void add_policies(const struct policy_report *report, struct scrape *scrape)
+{
+	metrics_add(scrape, METRIC_POLICIES, NULL, report->n_policies);
+	metrics_add(scrape, METRIC_DROPPED_PACKETS, "policy", report->refused);
+	for (size_t i = 0; i < report->n_rows; i++) {
+		const struct policy_row *row = &report->rows[i];
+		struct metric_sample sample = { METRIC_POLICY_PACKETS,
+						{ row->object->ns, row->object->name, "allowed" },
+						row->allowed };
+
+		metrics_add_sample(scrape, sample);
+		sample.labels[2] = "refused";
+		sample.value = row->refused;
+		metrics_add_sample(scrape, sample);
+	}
+}
+
+const char *agent_metrics_text(struct agent *agent, const struct answer *policies,
+			       struct arena *arena)
+{
+	struct host_usage usage = host_usage();
+	struct scrape scrape = { 0 };
+	const char *text;
+
+	report_metrics(agent->core, &scrape);
+	add_traffic(agent, &scrape);
+	add_policies(policies->policies, &scrape);
+	metrics_add(&scrape, METRIC_CPU_SECONDS, NULL, usage.cpu_us);
+	if (usage.resident_bytes)
+		metrics_add(&scrape, METRIC_RESIDENT_MEMORY_BYTES, NULL, usage.resident_bytes);
+	for (enum log_level i = 0; i < LOG_LEVEL_COUNT; i++)
+		metrics_add(&scrape, METRIC_LOG_LINES, log_level_name(i), agent->log->lines[i]);
+	text = metrics_encode(&agent->metrics, &scrape, agent->options->path_metrics, arena);
+	free(scrape.items);
+	return text;
 }

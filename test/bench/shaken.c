@@ -45,7 +45,8 @@ static void expect_agreement(const char *after)
 		const struct core *core = stage.cores[i];
 
 		assert(core_inspect_sound(core, text) && forward_is_sound(core));
-		assert(!core->links.n_shunned && !core->feeds_false && !core->feeds_refused);
+		assert(!core->links.n_shunned && !core->out.counters[METRIC_FALSE_LEDGER_COPIES] &&
+		       !core->out.counters[METRIC_LEDGER_ROWS_REFUSED]);
 	}
 	ledger_copy(&agreed, view);
 	stage_pass(&stage, OUTAGE_MS);

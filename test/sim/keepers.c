@@ -26,7 +26,8 @@ static void expect_keeper(struct world *world, uint32_t n, uint64_t term)
 					(unsigned)term);
 		if (has_log != (i == n))
 			world_violation(world, "story", "n%u keeps the key of an ended term", i);
-		if (core->links.n_shunned || core->feeds_false || core->feeds_refused)
+		if (core->links.n_shunned || core->out.counters[METRIC_FALSE_LEDGER_COPIES] ||
+		    core->out.counters[METRIC_LEDGER_ROWS_REFUSED])
 			world_violation(world, "story", "n%u blames an honest relay", i);
 	}
 }

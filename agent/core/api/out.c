@@ -27,11 +27,13 @@ void out_done(struct out *out)
 static void count_action(struct out *out, const struct action *action)
 {
 	if (action->type == ACTION_SEND)
-		out->news_sent += action->send.message->type != MESSAGE_PING &&
-				  action->send.message->type != MESSAGE_DIGEST &&
-				  action->send.message->type != MESSAGE_SHEET_DIGEST;
+		/* A timer sends PINGs and digests, so they are no news. */
+		out->counters[METRIC_NEWS_SENT] += action->send.message->type != MESSAGE_PING &&
+						   action->send.message->type != MESSAGE_DIGEST &&
+						   action->send.message->type !=
+							   MESSAGE_SHEET_DIGEST;
 	else if (action->type == ACTION_STORE)
-		out->disk_syncs += !store_is_in_run(action->store.file);
+		out->counters[METRIC_DISK_SYNCS] += !store_is_in_run(action->store.file);
 }
 
 void out_begin(struct out *out, struct instant now)

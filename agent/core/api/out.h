@@ -7,15 +7,15 @@
 #include "base/arena.h"
 #include "base/instant.h"
 #include "core/api/action.h"
+#include "core/api/metrics.h"
 
 struct out {
 	struct arena arena; /* reset at the next step */
 	struct actions actions;
 	struct instant now;
-	/* Of all earlier steps. A timer sends PINGs and digests, so they are no news. */
-	uint64_t news_sent, disk_syncs;
-	uint32_t minute; /* of the wall clock, since 1970; for people only */
-	uint32_t wall_s; /* the same in seconds */
+	uint64_t counters[METRIC_COUNT]; /* since the start */
+	uint32_t minute;                 /* of the wall clock, since 1970; for people only */
+	uint32_t wall_s;                 /* the same in seconds */
 };
 
 void out_init(struct out *out);

@@ -18,8 +18,7 @@ static void clock_jumped(struct core *core, int64_t offset_ms)
 	clock->known_version = core->trust.least_version;
 	clock->awaited_version = 0;
 	for (size_t i = 0; i < core->links.n; i++)
-		link_bye(&core->links, core->links.items[i], BYE_SUPERSEDED, "the clock jumped",
-			 &core->out);
+		link_bye(core->links.items[i], BYE_SUPERSEDED, "the clock jumped", &core->out);
 	dial_at_once(core);
 	core->ipam_hooks->clock_jumped(core->top);
 }

@@ -105,8 +105,7 @@ struct pods {
 	struct instant rewrite_at; /* a record could not be written: the whole log then */
 	uint64_t log_records;      /* in pods.log since it was last rewritten */
 	uint64_t extras_records;   /* the same in extras.log */
-	uint64_t added, deleted;
-	bool has_idle_ports; /* a pod with hostPorts had no host end at the last look */
+	bool has_idle_ports;       /* a pod with hostPorts had no host end at the last look */
 	size_t n_freed, cap_freed;
 	struct freed_address *freed; /* owned; they rest, in blocks not known to be ours (yet) */
 	size_t n_left;

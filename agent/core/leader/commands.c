@@ -187,8 +187,7 @@ void commands_take(struct core *core, struct link *link, const struct command *c
 	if (!uid_eq(&command->uid, &link->uid) || command->op == COMMAND_THAW) {
 		out_trace(&core->out, TRACE_PEER,
 			  "%s sent a command in another node's name -> link closed", link->name);
-		link_bye(&core->links, link, BYE_PROTOCOL, "a command in another node's name",
-			 &core->out);
+		link_bye(link, BYE_PROTOCOL, "a command in another node's name", &core->out);
 		return;
 	}
 	if (command->op == COMMAND_KEEPER) {

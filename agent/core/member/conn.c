@@ -79,7 +79,6 @@ void links_remove(struct links *links, struct link *link)
 			continue;
 		vec_close_gap(links->items, links->n, i, sizeof(struct link *));
 		links->n--;
-		links->closed += link->was_up;
 		link_free(link);
 		return;
 	}
@@ -212,12 +211,11 @@ void link_send(struct link *link, const struct message *message, struct out *out
 		link->blocked_since = out->now;
 }
 
-void link_bye(struct links *links, struct link *link, enum bye_reason reason, const char *text,
-	      struct out *out)
+void link_bye(struct link *link, enum bye_reason reason, const char *text, struct out *out)
 {
 	if (link->state == LINK_DRAIN)
 		return;
-	links->refused += link->state != LINK_UP;
+	out->counters[METRIC_CONNS_REFUSED] += link->state != LINK_UP;
 	if (link->state == LINK_HELLO || link->state == LINK_UP) {
 		struct message *message = out_alloc(out, sizeof(*message));
 
@@ -271,8 +269,8 @@ void links_expire(struct links *links, struct out *out)
 		} else if (link->state != LINK_UP) {
 			continue;
 		} else if (instant_reached(out->now, link->retire_at)) {
-			link_bye(links, link, BYE_SUPERSEDED,
-				 "the link's key was removed from the secret", out);
+			link_bye(link, BYE_SUPERSEDED, "the link's key was removed from the secret",
+				 out);
 		} else if (instant_reached(out->now, instant_add_ms(link->heard, LINK_DEAD_MS))) {
 			drop(link, "12 s of silence", out);
 		} else if (instant_reached(out->now,
@@ -327,7 +325,7 @@ void link_shun(struct links *links, struct link *link, const char *what, struct 
 	links->shunned[at].uid = link->uid;
 	links->shunned[at].until = instant_add_ms(out->now, LINK_SHUN_MS);
 	out_trace(out, TRACE_PEER, "%s sent %s -> no link with it for 10 min", link->name, what);
-	link_bye(links, link, BYE_PROTOCOL, what, out);
+	link_bye(link, BYE_PROTOCOL, what, out);
 }
 
 bool links_shuns(const struct links *links, const struct uid *uid, struct instant now)

@@ -148,9 +148,7 @@ struct links {
 	struct link **items; /* owned; in order of creation */
 	uint32_t next_id;
 	bool called_stolen; /* a peer has said so of our identity, and no PING has come since */
-	uint64_t opened, closed, refused; /* closed: of those that were opened */
-	struct instant closed_at;         /* the last of them */
-	uint64_t faults[LINK_FAULT_COUNT], curve_operations_wasted;
+	struct instant closed_at; /* when the last established connection ended */
 	struct displacer displacers[LINK_DISPLACERS_MAX];
 	uint64_t n_shunned; /* ever */
 	struct {
@@ -186,8 +184,7 @@ const char *link_label(const struct link *link,
 
 /* Say BYE (when the other side can understand it) and close. The link drains; it is freed when
  * EVENT_LINK_CLOSED comes. */
-void link_bye(struct links *links, struct link *link, enum bye_reason reason, const char *text,
-	      struct out *out);
+void link_bye(struct link *link, enum bye_reason reason, const char *text, struct out *out);
 /* The peer sent what no honest relay sends (protocol.md 2.11): BYE, and no link with its uid for
  * ten minutes. `what` continues "NAME sent ...". */
 void link_shun(struct links *links, struct link *link, const char *what, struct out *out);

@@ -450,7 +450,7 @@ static void free_places(struct core *core)
 		if (done_commanding(core, link) &&
 		    instant_reached(core->out.now,
 				    instant_add_ms(link->commanded_at, LINK_COMMAND_IDLE_MS)))
-			link_bye(&core->links, link, BYE_REBALANCE, "no more commands", &core->out);
+			link_bye(link, BYE_REBALANCE, "no more commands", &core->out);
 	}
 }
 
@@ -493,7 +493,7 @@ static void close_surplus_link(struct core *core)
 	if (n <= LINK_DIALLED_WANTED || !least)
 		return;
 	dial_full(core, &least->remote);
-	link_bye(&core->links, least, BYE_REBALANCE, "it has enough links", &core->out);
+	link_bye(least, BYE_REBALANCE, "it has enough links", &core->out);
 }
 
 /* An evicted address is due again at once. If all dials fail at once, a large cluster would be

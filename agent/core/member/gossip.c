@@ -194,11 +194,11 @@ static bool verify_record(struct core *core, struct link *link, const struct pee
 {
 	struct statement statement;
 
-	core->gossip.verified++;
+	core->out.counters[METRIC_RECORDS_VERIFIED]++;
 	members_statement(update, &core->cluster, &statement);
 	if (sign_verify(&row->sign_pk, &statement, &update->signature))
 		return true;
-	core->gossip.forged++;
+	core->out.counters[METRIC_FALSE_RECORDS]++;
 	link_shun(&core->links, link, out_text(&core->out, "a forged record of %s", row->name),
 		  &core->out);
 	return false;

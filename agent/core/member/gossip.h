@@ -25,7 +25,6 @@ struct gossip {
 	struct bitmap held;                     /* slots whose origin speaks too often */
 	struct instant release_at;              /* of the first of them */
 	struct instant ping_at;                 /* of all links: one wake-up */
-	uint64_t verified, forged;              /* records */
 };
 
 /* The records of one frame. */

@@ -60,7 +60,7 @@ void greet_view_changed(struct core *core)
 
 		if (link->state == LINK_UP &&
 		    !GUARD(link_not_banned, !ledger_bans(&core->view, &link->uid)))
-			link_bye(&core->links, link, BYE_BANNED, banned, &core->out);
+			link_bye(link, BYE_BANNED, banned, &core->out);
 	}
 }
 
@@ -168,7 +168,7 @@ static void say_full(struct core *core, struct link *link)
 	memcpy(bye->text, "no room for another link", sizeof("no room for another link"));
 	draw_alternatives(core, link, bye);
 	link_send(link, message, &core->out);
-	core->links.refused++;
+	core->out.counters[METRIC_CONNS_REFUSED]++;
 	link_drain(link, "no room for another link", &core->out);
 }
 
@@ -192,8 +192,8 @@ static bool displace_link(struct core *core, const struct uid *newcomer, const s
 
 	if (!displaced || !links_add_displacer(&core->links, newcomer, core->out.now))
 		return false;
-	link_bye(&core->links, displaced, BYE_REBALANCE,
-		 "it needs the place for a peer with fewer links", &core->out);
+	link_bye(displaced, BYE_REBALANCE, "it needs the place for a peer with fewer links",
+		 &core->out);
 	return true;
 }
 
@@ -218,8 +218,8 @@ static bool reclaim_command_place(struct core *core)
 	}
 	if (!longest)
 		return false;
-	link_bye(&core->links, longest, BYE_REBALANCE,
-		 "it needs the place for another node's command", &core->out);
+	link_bye(longest, BYE_REBALANCE, "it needs the place for another node's command",
+		 &core->out);
 	return true;
 }
 
@@ -267,12 +267,12 @@ static bool keep_one(struct core *core, struct link *link)
 		reason = BYE_TWIN;
 	if (!newcomer_stays(core, old, link)) {
 		core->member_hooks->refused_twin(core->top, link);
-		link_bye(&core->links, link, reason, "there is another link already", &core->out);
+		link_bye(link, reason, "there is another link already", &core->out);
 		return false;
 	}
 	if (!seat(core, link, old))
 		return false;
-	link_bye(&core->links, old, reason, "a newer link replaces it", &core->out);
+	link_bye(old, reason, "a newer link replaces it", &core->out);
 	return true;
 }
 
@@ -315,9 +315,8 @@ static void refuse(struct core *core, struct link *link, const struct hello *hel
 	link->refused = true;
 	out_trace(&core->out, TRACE_ERR, "%s: %s -> not linked, retrying in 5 min", hello->name,
 		  why);
-	link_bye(&core->links, link,
-		 ledger_bans(&core->view, &hello->uid) ? BYE_BANNED : BYE_CLUSTER_MISMATCH, why,
-		 &core->out);
+	link_bye(link, ledger_bans(&core->view, &hello->uid) ? BYE_BANNED : BYE_CLUSTER_MISMATCH,
+		 why, &core->out);
 }
 
 /* Of two that were both told to found a cluster the one with the smaller uid does; the other waits
@@ -336,8 +335,7 @@ static bool keep_if_meant(struct core *core, struct link *link)
 	dial_taken_over(core, &link->remote);
 	out_trace(&core->out, TRACE_DEBUG,
 		  "%s answers at the address of another member -> link closed", link->name);
-	link_bye(&core->links, link, BYE_SUPERSEDED, "the dial was meant for another agent",
-		 &core->out);
+	link_bye(link, BYE_SUPERSEDED, "the dial was meant for another agent", &core->out);
 	return false;
 }
 
@@ -346,7 +344,7 @@ bool greet_check(struct core *core, struct link *link, const struct hello *hello
 	const char *why;
 
 	if (link->state != LINK_HELLO || link->greeted) {
-		link_bye(&core->links, link, BYE_PROTOCOL, "an unexpected greeting", &core->out);
+		link_bye(link, BYE_PROTOCOL, "an unexpected greeting", &core->out);
 		return false;
 	}
 	if (uid_eq(&hello->uid, &core->settings.uid)) {
@@ -356,14 +354,13 @@ bool greet_check(struct core *core, struct link *link, const struct hello *hello
 		else if (link->dialled)
 			dial_is_self(core, &link->remote);
 		link->refused = hello->nonce == core->settings.nonce;
-		link_bye(&core->links, link, BYE_SELF,
+		link_bye(link, BYE_SELF,
 			 link->refused ? "the agent dialled itself" : "a copy of this node answers",
 			 &core->out);
 		return false;
 	}
 	if (links_shuns(&core->links, &hello->uid, core->out.now)) {
-		link_bye(&core->links, link, BYE_PROTOCOL, "a forgery less than 10 min ago",
-			 &core->out);
+		link_bye(link, BYE_PROTOCOL, "a forgery less than 10 min ago", &core->out);
 		return false;
 	}
 	why = mismatch(core, link, hello);
@@ -382,7 +379,7 @@ bool greet_accept(struct core *core, struct link *link, const struct hello *hell
 	if (!keep_if_meant(core, link) || !keep_one(core, link))
 		return false;
 	link_move(link, LINK_UP, core->out.now);
-	core->links.opened++;
+	core->out.counters[METRIC_CONNS_OPENED]++;
 	(link->want == LINK_WANT_COMMAND ? out_trace : out_event)(
 		&core->out, TRACE_INFO, "link to %s up (%s)", link->name,
 		link->dialled ? "we dialled" : "it dialled");

@@ -65,7 +65,7 @@ bool accusations_make(struct core *core, uint32_t slot)
 	accusation.key = row->sign_pk;
 	accusation.signature = sign_statement(&core->settings.sign_key, &statement);
 	members_accuse(&core->members, slot, &accusation, core->out.now);
-	core->accusations.made++;
+	core->out.counters[METRIC_SUSPICIONS_MADE]++;
 	out_event(&core->out, TRACE_WARN,
 		  "%s cannot be reached -> reported as suspect; its routes stay",
 		  attached_row(core, &accused.uid)->name);
@@ -86,7 +86,8 @@ enum accusation_result accusations_receive(struct core *core, struct link *link,
 		return ACCUSATION_IGNORED;
 	paced = *accuser_pace(core, row);
 	if (!of_us && !pace_admit(&paced, ACCUSATIONS_BURST, core->out.now)) {
-		core->accusations.ignored++; /* the digests differ, so repair brings it again */
+		/* the digests differ, so repair brings it again */
+		core->out.counters[METRIC_SUSPICIONS_OVER_THE_RATE]++;
 		return ACCUSATION_IGNORED;
 	}
 	accusations_statement(update, &core->cluster, &statement);
@@ -95,7 +96,7 @@ enum accusation_result accusations_receive(struct core *core, struct link *link,
 		return ACCUSATION_IGNORED;
 	}
 	if (of_us) {
-		core->accusations.answered++;
+		core->out.counters[METRIC_SUSPICIONS_ANSWERED]++;
 		out_event(&core->out, TRACE_WARN,
 			  "%s reports this node as suspect -> answered with a newer record",
 			  row->name);

@@ -24,7 +24,6 @@ struct accuser {
 struct accusations {
 	size_t n, cap;
 	struct accuser *accusers; /* owned; in order of uid; each has a row */
-	uint64_t made, answered, ignored;
 };
 
 struct core;

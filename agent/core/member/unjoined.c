@@ -18,8 +18,8 @@ bool guests_claim_address(struct core *core, const struct link *link)
 			continue;
 		if (instant_diff_ms(core->out.now, other->since) < GUEST_STAY_MS)
 			return false;
-		link_bye(&core->links, other, BYE_REBALANCE,
-			 "another new agent dials from the same address", &core->out);
+		link_bye(other, BYE_REBALANCE, "another new agent dials from the same address",
+			 &core->out);
 	}
 	return true;
 }
@@ -39,7 +39,6 @@ bool guests_make_room(struct core *core, const struct link *link, size_t excess)
 	}
 	if (!oldest || n <= excess)
 		return false;
-	link_bye(&core->links, oldest, BYE_REBALANCE, "it needs the place for a member",
-		 &core->out);
+	link_bye(oldest, BYE_REBALANCE, "it needs the place for a member", &core->out);
 	return true;
 }

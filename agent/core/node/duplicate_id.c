@@ -20,9 +20,9 @@ void clone_met(struct core *core, uint64_t nonce)
 	struct instant now = core->out.now;
 	bool again = core->clone.nonce == nonce &&
 		     instant_diff_ms(now, core->clone.seen) <= CLONE_TWICE_MS &&
-		     core->clones_seen > 0;
+		     core->out.counters[METRIC_DUPLICATE_IDENTITIES] > 0;
 
-	core->clones_seen++;
+	core->out.counters[METRIC_DUPLICATE_IDENTITIES]++;
 	core->clone.nonce = nonce;
 	core->clone.seen = now;
 	if (!again)

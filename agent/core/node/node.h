@@ -69,7 +69,6 @@ struct core {
 	struct ip last_ip;    /* of the underlay; stays while there is none */
 	uint8_t underlay_len; /* of its address, or of its last one: the tunnel's family */
 	uint32_t last_mtu; /* the tunnel's, also while there is no underlay; 0: there never was */
-	uint64_t mtu_changes;
 
 	struct members members;
 	struct crowd crowd;
@@ -137,8 +136,6 @@ struct core {
 	struct forwarding forwarding;
 	struct kernel_report kernel;
 	uint64_t kernel_passes, kernel_repaired[DRIFT_KINDS];
-	uint64_t requests_refused;
-	uint64_t frames_in, feeds_false, feeds_refused, clones_seen;
 	struct {                /* another agent that runs with our identity (duplicate_id.c) */
 		uint64_t nonce; /* the one met last */
 		struct instant seen; /* when */

@@ -51,7 +51,7 @@ void answer_refuse_as(struct core *core, uint32_t client, const struct answer *w
 	no = answer_new(core, client);
 	*no = *why;
 	no->client = client;
-	core->requests_refused++;
+	core->out.counters[METRIC_REQUESTS_REFUSED]++;
 }
 
 void answer_refuse(struct core *core, uint32_t client, enum answer_code code, const char *details,

@@ -35,7 +35,7 @@ struct underlay_change underlay_update(struct core *core, const struct underlay 
 		return change;
 	change.address = core->last_ip.len > 0 && !ip_eq(&core->last_ip, &underlay->ip);
 	change.family = underlay->ip.len != core->underlay_len;
-	core->mtu_changes += core->last_mtu != 0 && mtu != core->last_mtu;
+	core->out.counters[METRIC_MTU_CHANGES] += core->last_mtu != 0 && mtu != core->last_mtu;
 	core->last_mtu = mtu;
 	core->last_ip = underlay->ip;
 	core->underlay_len = underlay->ip.len;

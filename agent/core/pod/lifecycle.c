@@ -127,7 +127,7 @@ static void address_freed(struct core *core, struct pod *pod, int error, const c
 		out_trace(&core->out, TRACE_WARN, "%s -> %s freed without a record", text, ip);
 	rest_address(core, pod->ip);
 	purge_connections(core, pod->ip);
-	core->pods.deleted++;
+	core->out.counters[METRIC_PODS_DETACHED]++;
 	out_trace(&core->out, TRACE_INFO, "ipalloc: %s of %s freed -> rests %d s", ip,
 		  pod->container_id, REST_MS / 1000);
 	if (pod->failure)
@@ -216,7 +216,7 @@ void pod_steps_wired(struct core *core, uint32_t job, int error, const char *tex
 	pod->has_end = true;
 	pod_become(&core->pods, pod, POD_UP, core->out.now);
 	pod->earlier = false;
-	core->pods.added++;
+	core->out.counters[METRIC_PODS_ATTACHED]++;
 	text_ip4(ip, pod->ip);
 	out_trace(&core->out, TRACE_INFO, "ipalloc: %s given to %s%s%s on %s", ip,
 		  pod->container_id, pod->name[0] ? " " : "", pod->name, pod->host_if);

@@ -7,7 +7,7 @@
 
 static void shun_forger(struct core *core, struct link *link, const struct peer_row *signer)
 {
-	core->gossip.forged++;
+	core->out.counters[METRIC_FALSE_RECORDS]++;
 	link_shun(&core->links, link, out_text(&core->out, "a forged sheet of %s", signer->name),
 		  &core->out);
 }

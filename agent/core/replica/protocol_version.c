@@ -19,7 +19,7 @@ bool levels_admit(struct core *core, struct link *link, uint32_t needed)
 		dial_mismatched(core, link->dialled ? &link->remote : &link->listens, true, why);
 	link->refused = true;
 	out_trace(&core->out, TRACE_PEER, "%s -> link closed", why);
-	link_bye(&core->links, link, BYE_TOO_OLD, why, &core->out);
+	link_bye(link, BYE_TOO_OLD, why, &core->out);
 	return false;
 }
 

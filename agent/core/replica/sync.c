@@ -210,7 +210,7 @@ void feeds_ping(struct core *core, struct link *link, const struct ping *ping)
 
 static void shun_forger(struct core *core, struct link *link)
 {
-	core->feeds_refused++;
+	core->out.counters[METRIC_LEDGER_ROWS_REFUSED]++;
 	link_shun(&core->links, link, "a forged ledger", &core->out);
 }
 
@@ -239,7 +239,7 @@ static bool take_feed(struct core *core, struct link *link, const struct feed *f
 		need_rows(core, link);
 		break;
 	case INTAKE_FALSE:
-		core->feeds_false++;
+		core->out.counters[METRIC_FALSE_LEDGER_COPIES]++;
 		out_trace(&core->out, TRACE_PEER,
 			  "%s sent ledger rows that do not match their root -> full copy requested",
 			  link->name);
@@ -249,10 +249,10 @@ static bool take_feed(struct core *core, struct link *link, const struct feed *f
 		(void)need_copy(core, link);
 		break;
 	case INTAKE_REFUSED:
-		core->feeds_refused++;
+		core->out.counters[METRIC_LEDGER_ROWS_REFUSED]++;
 		out_trace(&core->out, TRACE_PEER, "%s sent invalid ledger rows -> link closed",
 			  link->name);
-		link_bye(&core->links, link, BYE_PROTOCOL, "invalid ledger rows", &core->out);
+		link_bye(link, BYE_PROTOCOL, "invalid ledger rows", &core->out);
 		break;
 	case INTAKE_FORGED:
 		shun_forger(core, link);
@@ -314,7 +314,7 @@ static bool check_config(struct core *core, struct link *link, const struct ledg
 	bool same_key = sign_pk_eq(&link->feed.shows, &config->term_pk);
 
 	if (foreign)
-		link_bye(&core->links, link, BYE_CLUSTER_MISMATCH, foreign, &core->out);
+		link_bye(link, BYE_CLUSTER_MISMATCH, foreign, &core->out);
 	else if (!trust_offered(core, link, config))
 		shun_forger(core, link);
 	if (link->state != LINK_UP)

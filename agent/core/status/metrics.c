@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/status/metrics.h"
-
+/* The core's numbers for /metrics. Their count does not grow with the cluster. */
 #include <stdlib.h>
 
 #include "base/vec.h"
@@ -11,61 +10,47 @@
 #include "core/status/report.h"
 #include "core/status/wg.h"
 
-_Static_assert((int)GAUGES_PATHS_MAX == (int)PATHS_MAX, "each path has a row");
-_Static_assert((int)GAUGES_PATH_STATES == (int)PATH_TORN + 1, "each state has a row");
-
 /* Peers that are down or not heard of. */
 struct absentees {
 	size_t n, cap;
 	struct uid *uids; /* owned; in order */
 };
 
-/* False: it is an absentee. */
-static bool count_peer(const struct core *core, const struct member *member,
-		       struct gauges_peers *peers)
-{
-	enum liveness liveness;
-	uint64_t ms;
-
-	if (!member) {
-		peers->unheard++;
-		return false;
-	}
-	liveness = accusations_liveness(core, member, core->out.now);
-	peers->alive += liveness == LIVENESS_ALIVE;
-	peers->suspect += liveness == LIVENESS_SUSPECT;
-	if (liveness != LIVENESS_DOWN)
-		return true;
-	peers->down++;
-	ms = (uint64_t)instant_diff_ms(core->out.now, member->since);
-	peers->longest_down_ms = ms > peers->longest_down_ms ? ms : peers->longest_down_ms;
-	return false;
-}
-
 /* Walks rows and members side by side: at 10,000 nodes a search for each takes milliseconds. */
-static struct gauges_peers count_peers(const struct core *core, struct absentees *absent)
+static void add_peers(const struct core *core, struct scrape *scrape, struct absentees *absent)
 {
 	const struct members *members = &core->members;
-	struct gauges_peers peers = { 0 };
+	uint32_t n[LIVENESS_UNHEARD + 1] = { 0 };
+	struct instant now = core->out.now, down_since = now;
 	size_t at = 0;
 
 	for (size_t i = 0; i < core->view.n_peers; i++) {
 		const struct peer_row *row = &core->view.peers[core->view.by_uid[i]];
 		const struct member *member = NULL;
+		enum liveness liveness = LIVENESS_UNHEARD;
 
 		if (row->status != PEER_ATTACHED || uid_eq(&row->uid, &core->settings.uid))
 			continue;
 		while (at < members->n &&
 		       uid_cmp(&members->slots[members->ring[at]]->uid, &row->uid) <= 0)
 			member = members->slots[members->ring[at++]];
-		if (count_peer(core, member && uid_eq(&member->uid, &row->uid) ? member : NULL,
-			       &peers))
+		if (member && uid_eq(&member->uid, &row->uid))
+			liveness = accusations_liveness(core, member, now);
+		n[liveness]++;
+		if (liveness == LIVENESS_DOWN)
+			down_since = instant_min(down_since, member->since);
+		else if (liveness != LIVENESS_UNHEARD)
 			continue;
 		absent->uids =
 			vec_reserve(absent->uids, &absent->cap, absent->n + 1, sizeof(struct uid));
 		absent->uids[absent->n++] = row->uid;
 	}
-	return peers;
+	metrics_add(scrape, METRIC_PEERS, "alive", n[LIVENESS_ALIVE]);
+	metrics_add(scrape, METRIC_PEERS, "suspect", n[LIVENESS_SUSPECT]);
+	metrics_add(scrape, METRIC_PEERS, "down", n[LIVENESS_DOWN]);
+	metrics_add(scrape, METRIC_PEERS, "unheard", n[LIVENESS_UNHEARD]);
+	metrics_add(scrape, METRIC_PEERS_LONGEST_DOWN_SECONDS, NULL,
+		    (uint64_t)instant_diff_ms(now, down_since) / 1000);
 }
 
 static uint32_t count_links_in(const struct core *core, enum link_state state)
@@ -74,60 +59,78 @@ static uint32_t count_links_in(const struct core *core, enum link_state state)
 			  links_count(&core->links, state, false));
 }
 
-static struct gauges_links count_links(const struct core *core)
+static void add_connections(const struct core *core, struct scrape *scrape)
 {
-	return (struct gauges_links){
-		.connecting = count_links_in(core, LINK_CONNECT),
-		.greeting = count_links_in(core, LINK_HANDSHAKE) + count_links_in(core, LINK_HELLO),
-		.up = count_links_in(core, LINK_UP),
-		.missed = (uint32_t)targets_count_missed(core),
-		.closed = core->links.closed,
-	};
+	metrics_add(scrape, METRIC_WEAVE_CONNECTIONS, "established", count_links_in(core, LINK_UP));
+	metrics_add(scrape, METRIC_WEAVE_CONNECTIONS, "pending",
+		    count_links_in(core, LINK_HANDSHAKE) + count_links_in(core, LINK_HELLO));
+	metrics_add(scrape, METRIC_WEAVE_CONNECTIONS, "connecting",
+		    count_links_in(core, LINK_CONNECT));
+	metrics_add(scrape, METRIC_WEAVE_CONNECTIONS, "failed", targets_count_missed(core));
 }
 
-static void read_paths(const struct core *core, struct gauges *ret)
+/* A broken path is a fault of this node unless the peer takes the blame. So a closed port shows
+ * only on the node that has closed it. */
+static void add_paths(const struct core *core, struct scrape *scrape)
 {
-	static const char *const words[GAUGES_PATH_STATES] = {
+	static const char *const words[] = {
 		[PATH_UNKNOWN] = "unknown", [PATH_WHOLE] = "whole",   [PATH_SLOW] = "slow",
 		[PATH_SMALL] = "small",     [PATH_SILENT] = "silent", [PATH_TORN] = "torn",
 	};
+	uint32_t n[PATH_TORN + 1] = { 0 };
+	bool torn = core->paths.torn_from_all;
 
-	for (size_t i = 0; i < GAUGES_PATH_STATES; i++)
-		ret->path_states[i].name = words[i];
-	ret->torn = core->paths.torn_from_all;
-	for (size_t i = 0; i < core->paths.n && i < GAUGES_PATHS_MAX; i++) {
+	for (size_t i = 0; i < core->paths.n; i++) {
 		const struct path *path = &core->paths.items[i];
 		const struct peer_row *row = ledger_member(&core->view, &path->uid);
 
 		if (!row)
 			continue;
-		ret->path_states[path->state].n++;
-		ret->torn |= path_faults_unexplained(core, path) != 0;
-		ret->paths[ret->n_paths++] = (struct gauges_path){
-			.peer = row->name,
-			.state = words[path->state],
-			.answers = path->state == PATH_WHOLE || path->state == PATH_SLOW ||
-				   path->state == PATH_SMALL,
-			.rtt_us = path->rtt_us,
-		};
+		n[path->state]++;
+		torn |= path_faults_unexplained(core, path) != 0;
+		metrics_add_sample(
+			scrape, (struct metric_sample){
+					METRIC_PEER_PATH, { row->name, words[path->state] }, 1 });
+		if (path_code(path) > SURVEY_PATH_SILENT)
+			metrics_add(scrape, METRIC_PEER_RTT_SECONDS, row->name, path->rtt_us);
 	}
+	for (size_t i = 0; i <= PATH_TORN; i++)
+		metrics_add(scrape, METRIC_PATHS, words[i], n[i]);
+	metrics_add(scrape, METRIC_FAULT, "torn", torn);
+	metrics_add(scrape, METRIC_FAULT, "firewall", core->kernel.firewall[0] != '\0');
 }
 
-static struct gauges_addresses count_addresses(const struct core *core)
+static void add_kernel(const struct core *core, struct scrape *scrape)
+{
+	static const char *const reasons[DROP_REASONS] = {
+		[DROP_SPOOFED] = "spoofed",   [DROP_FORGED] = "forged",
+		[DROP_NOT_NODE] = "not_node", [DROP_STRANGER] = "stranger",
+		[DROP_LOOPBACK] = "loopback",
+	};
+
+	metrics_add(scrape, METRIC_KERNEL_WANTED, NULL, core->kernel.wanted);
+	metrics_add(scrape, METRIC_KERNEL_REFUSED, NULL, core->kernel.failed);
+	for (enum drift_kind i = 0; i < DRIFT_KINDS; i++)
+		metrics_add(scrape, METRIC_REPAIRS, drift_kind_name(i), core->kernel_repaired[i]);
+	/* The kernel's counters are not known before the first pass. */
+	for (size_t i = 0; i < DROP_REASONS && core->kernel.wanted; i++)
+		metrics_add(scrape, METRIC_DROPPED_PACKETS, reasons[i], core->kernel.dropped[i]);
+}
+
+static void add_addresses(const struct core *core, struct scrape *scrape)
 {
 	struct blocks_counts counts = blocks_count(&core->blocks);
-	struct gauges_addresses addresses = { .used = counts.used,
-					      .resting = counts.resting,
-					      .free = counts.free,
-					      .pods = (uint32_t)core->pods.n,
-					      .orphans = orphans_count(core) };
+	size_t waiting = core->pod_requests.n_hungry, exact = 0;
 
-	for (size_t i = 0; i < core->pod_requests.n_hungry; i++)
-		if (core->pod_requests.hungry[i].request.pod.ip)
-			addresses.awaited_exact++;
-		else
-			addresses.awaited++;
-	return addresses;
+	for (size_t i = 0; i < waiting; i++)
+		exact += core->pod_requests.hungry[i].request.pod.ip != 0;
+	metrics_add(scrape, METRIC_ADDRESSES, "used", counts.used);
+	metrics_add(scrape, METRIC_ADDRESSES, "resting", counts.resting);
+	metrics_add(scrape, METRIC_ADDRESSES, "free", counts.free);
+	metrics_add(scrape, METRIC_ORPHANS, NULL, orphans_count(core));
+	metrics_add(scrape, METRIC_WEAVE_IPS, "local-used", core->pods.n);
+	metrics_add(scrape, METRIC_WEAVE_PENDING_ALLOCATES, NULL, waiting - exact);
+	metrics_add(scrape, METRIC_WEAVE_PENDING_CLAIMS, NULL, exact);
 }
 
 static bool is_absent(const struct absentees *absent, const struct uid *uid)
@@ -137,42 +140,49 @@ static bool is_absent(const struct absentees *absent, const struct uid *uid)
 	return at < absent->n && uid_eq(&absent->uids[at], uid);
 }
 
-static struct gauges_blocks count_blocks(const struct core *core, const struct absentees *absent)
+static void add_blocks(const struct core *core, struct scrape *scrape,
+		       const struct absentees *absent)
 {
-	struct gauges_blocks blocks = { .all = core->view.n_blocks };
+	uint64_t n[BLOCK_HELD + 1] = { 0 }, all = core->view.n_blocks, unreachable = 0;
 
-	for (uint32_t i = 0; i < blocks.all; i++) {
+	if (all == 0)
+		return;
+	for (size_t i = 0; i < all; i++) {
 		const struct block_row *row = &core->view.blocks[i];
 
-		blocks.free += row->state == BLOCK_FREE;
-		blocks.owned += row->state == BLOCK_OWNED;
-		blocks.cooling += row->state == BLOCK_COOLING;
-		blocks.held += row->state == BLOCK_HELD;
-		blocks.unreachable += row->state == BLOCK_OWNED && is_absent(absent, &row->owner);
+		n[row->state]++;
+		unreachable += row->state == BLOCK_OWNED && is_absent(absent, &row->owner);
 	}
-	return blocks;
+	metrics_add(scrape, METRIC_BLOCKS, "free", n[BLOCK_FREE]);
+	metrics_add(scrape, METRIC_BLOCKS, "owned", n[BLOCK_OWNED]);
+	metrics_add(scrape, METRIC_BLOCKS, "cooling", n[BLOCK_COOLING]);
+	metrics_add(scrape, METRIC_BLOCKS, "held", n[BLOCK_HELD]);
+	metrics_add(scrape, METRIC_WEAVE_MAX_IPS, NULL, all * BLOCK_SIZE);
+	metrics_add(scrape, METRIC_WEAVE_UNREACHABLE_PERCENTAGE, NULL,
+		    unreachable * 100 * 1000000 / all);
 }
 
-void gauges_read(const struct core *core, struct gauges *ret)
+void report_metrics(const struct core *core, struct scrape *scrape)
 {
 	struct absentees absent = { 0 };
+	struct status_pairs pairs;
 
-	*ret = (struct gauges){
-		.agent_version = core->settings.facts.agent_version,
-		.ready = pod_requests_ready(core, &(struct answer){ 0 }),
-		.peers = count_peers(core, &absent),
-		.links = count_links(core),
-		.firewall = *path_faults_kernel_text(core, KERNEL_FIREWALL),
-		.kernel_wanted = core->kernel.wanted,
-		.kernel_refused = core->kernel.failed,
-		.addresses = count_addresses(core),
-		.ledger_version = core->view.version,
-		.keeper = leader_state_name(report_keeper_state(core)),
-	};
-	ret->blocks = count_blocks(core, &absent);
+	metrics_add(scrape, METRIC_BUILD_INFO, core->settings.facts.agent_version, 1);
+	metrics_add(scrape, METRIC_READY, NULL, pod_requests_ready(core, &(struct answer){ 0 }));
+	metrics_add(scrape, METRIC_LEDGER_VERSION, NULL, core->view.version);
+	metrics_add(scrape, METRIC_LEADER, leader_state_name(report_keeper_state(core)), 1);
+	add_peers(core, scrape, &absent);
+	add_blocks(core, scrape, &absent);
 	free(absent.uids);
-	memcpy(ret->repaired, core->kernel_repaired, sizeof(ret->repaired));
-	memcpy(ret->dropped, core->kernel.dropped, sizeof(ret->dropped));
-	ret->encrypts = report_pairs_count(core, &ret->pairs);
-	read_paths(core, ret);
+	add_connections(core, scrape);
+	add_paths(core, scrape);
+	add_kernel(core, scrape);
+	add_addresses(core, scrape);
+	if (report_pairs_count(core, &pairs))
+		for (enum pair_state i = PAIR_IS_PLAIN; i < PAIR_STATES; i++)
+			metrics_add(scrape, METRIC_ENCRYPTION_PAIRS, pair_state_name(i),
+				    pairs.in_state[i]);
+	for (enum metric_id id = 0; id < METRIC_COUNT; id++)
+		if (metric_table[id].key)
+			metrics_add(scrape, id, NULL, core->out.counters[id]);
 }

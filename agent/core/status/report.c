@@ -207,7 +207,7 @@ static void fill_warnings(struct core *core, struct status_report *report)
 				 probe_port_beside(core->settings.vxlan_port)));
 	if (core->kernel.failed)
 		report_warn(report, core->kernel.cause, core->kernel.text);
-	if (core->feeds_false)
+	if (core->out.counters[METRIC_FALSE_LEDGER_COPIES])
 		report_warn(report, WARNING_FALSE_LEDGER,
 			    "a peer sent a false copy of the ledger; it was ignored");
 	if (core->kernel.dropped[DROP_SPOOFED])
@@ -237,42 +237,14 @@ static void fill_ledger(struct core *core, struct status_report *report)
 
 static void fill_counters(struct core *core, struct status_report *report)
 {
-	const struct status_counter counters[] = {
-		{ "pods_attached", core->pods.added },
-		{ "nft_table_reads", core->kernel.table_reads },
-		{ "pods_detached", core->pods.deleted },
-		{ "requests_refused", core->requests_refused },
-		{ "mtu_changes", core->mtu_changes },
-		{ "links_opened", core->links.opened },
-		{ "links_closed", core->links.closed },
-		{ "links_refused", core->links.refused },
-		{ "foreign_connections", core->links.faults[LINK_FAULT_FOREIGN] },
-		{ "wrong_secrets", core->links.faults[LINK_FAULT_WRONG_KEY] },
-		{ "false_handshakes", core->links.faults[LINK_FAULT_HANDSHAKE] },
-		{ "false_frames", core->links.faults[LINK_FAULT_FORGED] },
-		{ "wrong_frame_lengths", core->links.faults[LINK_FAULT_LENGTH] },
-		{ "malformed_frames", core->links.faults[LINK_FAULT_MALFORMED] },
-		{ "truncated_connections", core->links.faults[LINK_FAULT_TRUNCATED] },
-		{ "slow_greetings", core->links.faults[LINK_FAULT_SLOW] },
-		{ "displaced_connections", core->links.faults[LINK_FAULT_DISPLACED] },
-		{ "curve_operations_wasted", core->links.curve_operations_wasted },
-		{ "accusations_made", core->accusations.made },
-		{ "accusations_answered", core->accusations.answered },
-		{ "accusations_over_the_rate", core->accusations.ignored },
-		{ "messages_received", core->frames_in },
-		{ "news_sent", core->out.news_sent },
-		{ "disk_syncs", core->out.disk_syncs },
-		{ "records_verified", core->gossip.verified },
-		{ "false_records", core->gossip.forged },
-		{ "false_ledger_copies", core->feeds_false },
-		{ "ledger_rows_refused", core->feeds_refused },
-		{ "agents_with_this_identity_met", core->clones_seen },
-	};
-	struct status_counter *copy = out_alloc(&core->out, sizeof(counters));
+	struct status_counter *counters = out_alloc(&core->out, METRIC_COUNT * sizeof(*counters));
 
-	memcpy(copy, counters, sizeof(counters));
-	report->counters = copy;
-	report->n_counters = sizeof(counters) / sizeof(counters[0]);
+	for (enum metric_id id = 0; id < METRIC_COUNT; id++)
+		if (metric_table[id].key)
+			counters[report->n_counters++] =
+				(struct status_counter){ metric_table[id].key,
+							 core->out.counters[id] };
+	report->counters = counters;
 }
 
 static void fill_node(struct core *core, struct status_report *report)

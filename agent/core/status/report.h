@@ -5,6 +5,7 @@
 
 #include <assert.h>
 
+#include "core/api/metrics.h"
 #include "core/api/status.h"
 
 struct core;
@@ -28,6 +29,8 @@ struct status_address report_address(struct core *core, const struct status_repo
 				     uint32_t ip);
 /* Success, or the refusal that an ADD would get. */
 void report_ready(struct core *core, uint32_t client);
+/* Adds the core's samples. It changes nothing, so the daemon calls it between two steps. */
+void report_metrics(const struct core *core, struct scrape *scrape);
 /* The answer to weft-kube. */
 void report_platform(struct core *core, uint32_t client);
 /* leader.c */

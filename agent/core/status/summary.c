@@ -147,7 +147,7 @@ static struct instant unlinked_since(const struct core *core)
 	for (size_t i = 0; i < links->n; i++)
 		if (links->items[i]->was_up)
 			return instant_never();
-	return links->closed ? links->closed_at : core->started_at;
+	return core->out.counters[METRIC_CONNS_CLOSED] ? links->closed_at : core->started_at;
 }
 
 static bool is_alone(const struct core *core, const struct group *groups, size_t n_others)

@@ -178,7 +178,8 @@ static void the_log_of_extras_does_not_grow(void)
 		door_ask(&door, REQUEST_DEL, "a");
 		door_wait(&door, 5000);
 	}
-	CHECK(door.core->pods.added == 1100 && door.n_records[STORE_EXTRAS] < 100);
+	CHECK(door.core->out.counters[METRIC_PODS_ATTACHED] == 1100 &&
+	      door.n_records[STORE_EXTRAS] < 100);
 	door_done(&door);
 }
 

@@ -1,17 +1,25 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Numbers that take too long with real agents; test/rig/test_metrics.py has the others. */
-#include "core/status/metrics.h"
+#include "core/status/report.h"
 
 #include "neighbours.h"
 
 static struct door door;
 
-static const struct gauges *gauges(void)
-{
-	static struct gauges read;
+#define NO_SAMPLE UINT64_MAX
 
-	gauges_read(door.core, &read);
-	return &read;
+static uint64_t sample(enum metric_id id, const char *label)
+{
+	struct scrape scrape = { 0 };
+	uint64_t value = NO_SAMPLE;
+
+	report_metrics(door.core, &scrape);
+	for (size_t i = 0; i < scrape.n; i++)
+		if (scrape.items[i].id == id &&
+		    (!label || strcmp(scrape.items[i].labels[0], label) == 0))
+			value = scrape.items[i].value;
+	free(scrape.items);
+	return value;
 }
 
 static void accuse(uint32_t link, unsigned target, unsigned accuser)
@@ -39,25 +47,27 @@ static void blocks_are_unreachable_while_their_owner_is_away(void)
 	must(&door.ledger, acquire_of(3, epoch_of(&door.ledger, 3), 1, 2));
 	door_attach(&door, link, 2, 3);
 	door_tell(&door, link, door_member_of(2, 1, 1));
-	CHECK_UINT(gauges()->peers.alive, 1);
-	CHECK_UINT(gauges()->peers.unheard, 1);
-	CHECK_UINT(gauges()->blocks.owned, 2);
-	CHECK_UINT(gauges()->blocks.unreachable, 2);
+	CHECK_UINT(sample(METRIC_PEERS, "alive"), 1);
+	CHECK_UINT(sample(METRIC_PEERS, "unheard"), 1);
+	CHECK_UINT(sample(METRIC_BLOCKS, "owned"), 2);
+	CHECK_UINT(sample(METRIC_WEAVE_UNREACHABLE_PERCENTAGE, NULL),
+		   200000000 / door.ledger.n_blocks);
 	door_tell(&door, link, door_member_of(3, 1, 1));
-	CHECK_UINT(gauges()->peers.unheard, 0);
-	CHECK_UINT(gauges()->blocks.unreachable, 0);
+	CHECK_UINT(sample(METRIC_PEERS, "unheard"), 0);
+	CHECK_UINT(sample(METRIC_WEAVE_UNREACHABLE_PERCENTAGE, NULL), 0);
 	accuse(link, 3, 2);
-	CHECK_UINT(gauges()->peers.suspect, 1);
-	CHECK_UINT(gauges()->peers.longest_down_ms, 0);
-	CHECK_UINT(gauges()->blocks.unreachable, 0);
+	CHECK_UINT(sample(METRIC_PEERS, "suspect"), 1);
+	CHECK_UINT(sample(METRIC_PEERS_LONGEST_DOWN_SECONDS, NULL), 0);
+	CHECK_UINT(sample(METRIC_WEAVE_UNREACHABLE_PERCENTAGE, NULL), 0);
 	door_wait(&door, 6000);
-	CHECK_UINT(gauges()->peers.alive, 1);
-	CHECK_UINT(gauges()->peers.down, 1);
-	CHECK_UINT(gauges()->peers.longest_down_ms, 6000);
-	CHECK_UINT(gauges()->blocks.unreachable, 2);
+	CHECK_UINT(sample(METRIC_PEERS, "alive"), 1);
+	CHECK_UINT(sample(METRIC_PEERS, "down"), 1);
+	CHECK_UINT(sample(METRIC_PEERS_LONGEST_DOWN_SECONDS, NULL), 6);
+	CHECK_UINT(sample(METRIC_WEAVE_UNREACHABLE_PERCENTAGE, NULL),
+		   200000000 / door.ledger.n_blocks);
 	door_tell(&door, link, door_member_of(3, 2, 1));
-	CHECK_UINT(gauges()->peers.alive, 2);
-	CHECK_UINT(gauges()->blocks.unreachable, 0);
+	CHECK_UINT(sample(METRIC_PEERS, "alive"), 2);
+	CHECK_UINT(sample(METRIC_WEAVE_UNREACHABLE_PERCENTAGE, NULL), 0);
 	door_done(&door);
 }
 
@@ -66,14 +76,16 @@ static void a_node_without_a_cluster(void)
 	door_init(&door);
 	door_start(&door);
 	door_ask(&door, REQUEST_ADD, "pod");
-	CHECK(!gauges()->ready);
-	CHECK_STR(gauges()->keeper, "unknown");
-	CHECK_UINT(gauges()->peers.alive + gauges()->peers.unheard, 0);
-	CHECK_UINT(gauges()->blocks.all, 0);
-	CHECK_UINT(gauges()->addresses.awaited, 1);
-	CHECK_UINT(gauges()->addresses.awaited_exact, 0);
+	CHECK(!sample(METRIC_READY, NULL));
+	CHECK_UINT(sample(METRIC_LEADER, "unknown"), 1);
+	CHECK_UINT(sample(METRIC_PEERS, "alive") + sample(METRIC_PEERS, "unheard"), 0);
+	CHECK_UINT(sample(METRIC_BLOCKS, NULL), NO_SAMPLE);
+	CHECK_UINT(sample(METRIC_WEAVE_UNREACHABLE_PERCENTAGE, NULL), NO_SAMPLE);
+	CHECK_UINT(sample(METRIC_DROPPED_PACKETS, "spoofed"), NO_SAMPLE);
+	CHECK_UINT(sample(METRIC_WEAVE_PENDING_ALLOCATES, NULL), 1);
+	CHECK_UINT(sample(METRIC_WEAVE_PENDING_CLAIMS, NULL), 0);
 	door_wait(&door, 6000);
-	CHECK_UINT(gauges()->addresses.awaited, 0);
+	CHECK_UINT(sample(METRIC_WEAVE_PENDING_ALLOCATES, NULL), 0);
 	door_done(&door);
 }
 

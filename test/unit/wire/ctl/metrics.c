@@ -3,21 +3,16 @@
 #include "wire/ctl/metrics.h"
 
 #include "check.h"
-#include "core/api/explanation.h"
 
 static struct arena arena;
 static struct metrics metrics;
-static struct metrics_scrape scrape;
+static struct scrape scrape;
+static bool per_peer;
 
 static void begin(void)
 {
-	static const struct policy_report no_policies;
-
 	metrics = (struct metrics){ 0 };
-	scrape = (struct metrics_scrape){ .gauges = { .agent_version = "1.2", .keeper = "alive" },
-					  .policies = &no_policies };
-	for (size_t i = 0; i < GAUGES_PATH_STATES; i++)
-		scrape.gauges.path_states[i].name = "any";
+	scrape.n = 0;
 }
 
 static bool has_line(const char *text, const char *line)
@@ -27,13 +22,13 @@ static bool has_line(const char *text, const char *line)
 
 static const char *encoded(void)
 {
-	return metrics_encode(&metrics, &scrape, &arena);
+	return metrics_encode(&metrics, &scrape, per_peer, &arena);
 }
 
 static void no_label_value_leaves_its_quotes(void)
 {
 	begin();
-	scrape.gauges.agent_version = "a\"b\\c\nd\r\xff";
+	metrics_add(&scrape, METRIC_BUILD_INFO, "a\"b\\c\nd\r\xff", 1);
 	CHECK(has_line(encoded(), "weft_build_info{version=\"a\\\"b\\\\c\\nd??\"} 1"));
 }
 
@@ -65,11 +60,11 @@ static void peers_are_named_only_on_request(void)
 	const char *text;
 
 	begin();
-	scrape.gauges.n_paths = 2;
-	scrape.gauges.paths[0] = (struct gauges_path){ "n2", "whole", true, 250 };
-	scrape.gauges.paths[1] = (struct gauges_path){ "n3", "torn", false, 900 };
+	metrics_add(&scrape, METRIC_PEER_RTT_SECONDS, "n2", 250);
+	metrics_add_sample(&scrape,
+			   (struct metric_sample){ METRIC_PEER_PATH, { "n3", "torn" }, 1 });
 	CHECK(!strstr(encoded(), "peer=\""));
-	scrape.each_path = true;
+	per_peer = true;
 	text = encoded();
 	CHECK(has_line(text, "weft_peer_path{peer=\"n3\",state=\"torn\"} 1"));
 	CHECK(has_line(text, "weft_peer_rtt_seconds{peer=\"n2\"} 0.00025"));
@@ -86,9 +81,11 @@ static void unknown_numbers_are_left_out(void)
 	begin();
 	for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++)
 		CHECK(!strstr(encoded(), names[i]));
-	scrape.has_tunnel = true;
-	scrape.resident_bytes = scrape.gauges.kernel_wanted = 1;
-	scrape.gauges.blocks = (struct gauges_blocks){ .all = 16384, .unreachable = 4160 };
+	metrics_add(&scrape, METRIC_DROPPED_PACKETS, "spoofed", 0);
+	metrics_add(&scrape, METRIC_TUNNEL_BYTES, "in", 0);
+	metrics_add(&scrape, METRIC_BLOCKS, "free", 0);
+	metrics_add(&scrape, METRIC_RESIDENT_MEMORY_BYTES, NULL, 1);
+	metrics_add(&scrape, METRIC_WEAVE_UNREACHABLE_PERCENTAGE, NULL, 25390625);
 	for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++)
 		CHECK(strstr(encoded(), names[i]) != NULL);
 	CHECK(has_line(encoded(), "weave_ipam_unreachable_percentage 25.390625"));
@@ -102,5 +99,6 @@ int main(void)
 	RUN(peers_are_named_only_on_request);
 	RUN(unknown_numbers_are_left_out);
 	arena_done(&arena);
+	free(scrape.items);
 	return check_report();
 }

@@ -1,0 +1,18 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "core/api/metrics.h"
+
+#include "base/vec.h"
+
+#define METRIC_ROW(id, ...) [id] = { __VA_ARGS__ },
+const struct metric metric_table[METRIC_COUNT] = { METRIC_LIST(METRIC_ROW) };
+
+void metrics_add_sample(struct scrape *scrape, struct metric_sample sample)
+{
+	scrape->items = vec_reserve(scrape->items, &scrape->cap, scrape->n + 1, sizeof(sample));
+	scrape->items[scrape->n++] = sample;
+}
+
+void metrics_add(struct scrape *scrape, enum metric_id id, const char *label, uint64_t value)
+{
+	metrics_add_sample(scrape, (struct metric_sample){ id, { label }, value });
+}

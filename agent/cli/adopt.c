@@ -5,7 +5,6 @@
 
 #include "cli/client.h"
 #include "cli/json.h"
-#include "cli/pods.h"
 #include "cli/print.h"
 
 enum { POLL_MS = 200 };
@@ -40,7 +39,7 @@ static void print_lost_pods(const struct call *call, const Weft__Local__Status *
 
 		if (pod->state != POD_IS_FOREIGN)
 			continue;
-		cJSON_AddItemToArray(lost, pods_json(pod));
+		cJSON_AddItemToArray(lost, json_of(&pod->base));
 		if (!call->json)
 			show_line("restart %s (%s)", *pod->pod ? pod->pod : pod->container_id,
 				  pod->ip);

@@ -7,7 +7,6 @@
 #include "cli/client.h"
 #include "cli/json.h"
 #include "cli/pod_netns.h"
-#include "cli/pods.h"
 #include "cli/policy.h"
 #include "cli/print.h"
 #include "cni-shim/netns.h"
@@ -156,7 +155,7 @@ static enum exit_status run_attach(const struct call *call)
 		return EXIT_FAILED;
 	}
 	if (call->json)
-		json_end(pods_json(answer->pod));
+		json_end(json_of(&answer->pod->base));
 	else
 		show_line("%s has %s%s%s on %s (host end %s)", path, answer->pod->ip,
 			  *answer->pod->ip6 ? " and " : "", answer->pod->ip6, answer->pod->ifname,

@@ -12,66 +12,6 @@
 #include "base/xalloc.h"
 #include "weft/version.h"
 
-/* ---- the status, by its descriptor: a new field needs no line here */
-
-static cJSON *json_of_message(const ProtobufCMessage *message);
-
-/* Returns the size of the value at `at`, which it adds to `object` under the field's name. */
-static size_t add_value(cJSON *object, const ProtobufCFieldDescriptor *field, const void *at)
-{
-	const ProtobufCBinaryData *data = at;
-	const ProtobufCMessage *const *message = at;
-
-	if (field->type == PROTOBUF_C_TYPE_STRING) {
-		json_text(object, field->name, *(char *const *)at);
-		return sizeof(char *);
-	}
-	if (field->type == PROTOBUF_C_TYPE_BYTES) {
-		json_hex(object, field->name, data->data, data->len);
-		return sizeof(*data);
-	}
-	if (field->type == PROTOBUF_C_TYPE_MESSAGE) {
-		cJSON_AddItemToObject(object, field->name,
-				      *message ? json_of_message(*message) : cJSON_CreateNull());
-		return sizeof(void *);
-	}
-	if (field->type == PROTOBUF_C_TYPE_UINT64 || field->type == PROTOBUF_C_TYPE_FIXED64) {
-		json_u64(object, field->name, *(const uint64_t *)at);
-		return sizeof(uint64_t);
-	}
-	if (field->type == PROTOBUF_C_TYPE_BOOL)
-		cJSON_AddBoolToObject(object, field->name, *(const protobuf_c_boolean *)at);
-	else if (field->type == PROTOBUF_C_TYPE_UINT32)
-		json_u64(object, field->name, *(const uint32_t *)at);
-	else
-		cJSON_AddNumberToObject(object, field->name, *(const int32_t *)at);
-	return sizeof(uint32_t);
-}
-
-static cJSON *json_of_message(const ProtobufCMessage *message)
-{
-	const char *base = (const char *)message;
-	cJSON *json = cJSON_CreateObject();
-
-	for (unsigned i = 0; i < message->descriptor->n_fields; i++) {
-		const ProtobufCFieldDescriptor *field = &message->descriptor->fields[i];
-		const char *item;
-		cJSON *array;
-		size_t n;
-
-		if (field->label != PROTOBUF_C_LABEL_REPEATED) {
-			add_value(json, field, base + field->offset);
-			continue;
-		}
-		array = cJSON_AddArrayToObject(json, field->name); /* it ignores its items' keys */
-		memcpy(&n, base + field->quantifier_offset, sizeof(n));
-		memcpy(&item, base + field->offset, sizeof(item));
-		while (n-- > 0)
-			item += add_value(array, field, item);
-	}
-	return json;
-}
-
 /* ---- pods' names */
 
 /* As a whole word: a pod may be called "a". */
@@ -150,7 +90,7 @@ bool bundle_write(const struct call *call, cJSON *json, const struct doctor_repo
 	json_u64(json, "made_at_s", (uint64_t)time(NULL));
 	add_host(json, report);
 	cJSON_AddItemToObject(json, "status",
-			      status ? json_of_message(&status->base) : cJSON_CreateNull());
+			      status ? json_of_all_fields(&status->base) : cJSON_CreateNull());
 	if (status && !call->pod_names)
 		hide_pods(json, status);
 	if (strcmp(call->bundle, "-") == 0) {

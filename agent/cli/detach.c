@@ -5,7 +5,6 @@
 #include "cli/client.h"
 #include "cli/json.h"
 #include "cli/pod_netns.h"
-#include "cli/pods.h"
 #include "cli/print.h"
 #include "cni-shim/talk.h"
 
@@ -85,7 +84,7 @@ static enum exit_status run_detach(const struct call *call)
 	if (!answer)
 		return EXIT_FAILED;
 	if (call->json)
-		json_end(pods_json(pod));
+		json_end(json_of(&pod->base));
 	else
 		show_line("%s no longer has %s on %s", *pod->netns ? pod->netns : pod->container_id,
 			  pod->ip, pod->ifname);

@@ -72,27 +72,3 @@ void encryption_print(const Weft__Local__Encryption *encryption)
 		show_paragraph("", "the key is being replaced; %u of the peers must still follow",
 			       encryption->awaited);
 }
-
-static void add_counters(cJSON *json, const char *key, Weft__Local__Counter *const *items, size_t n)
-{
-	cJSON *object = cJSON_AddObjectToObject(json, key);
-
-	for (size_t i = 0; i < n; i++)
-		json_u64(object, items[i]->name, items[i]->value);
-}
-
-void encryption_add_json(cJSON *json, const Weft__Local__Encryption *encryption)
-{
-	cJSON *object;
-
-	if (!encryption)
-		return;
-	object = cJSON_AddObjectToObject(json, "encryption");
-	json_text(object, "rule", encrypt_rule_name(encryption->rule));
-	add_counters(object, "pairs", encryption->pairs, encryption->n_pairs);
-	add_counters(object, "encrypted_by", encryption->encrypted_by, encryption->n_encrypted_by);
-	json_u64(object, "port", encryption->port);
-	json_text(object, "key", encryption->key);
-	cJSON_AddBoolToObject(object, "rotates", encryption->rotates);
-	json_text(object, "trouble", wg_trouble_name(encryption->trouble));
-}

@@ -10,4 +10,3 @@
 /* Some node asks this one for encryption. Else nothing is printed. */
 bool encryption_is_on(const Weft__Local__Encryption *encryption);
 void encryption_print(const Weft__Local__Encryption *encryption);
-void encryption_add_json(cJSON *json, const Weft__Local__Encryption *encryption);

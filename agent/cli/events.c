@@ -137,13 +137,10 @@ static void print_json(const struct lines *lines, const Weft__Local__Survey *sur
 	for (size_t i = 0; i < lines->n; i++) {
 		const struct line *line = &lines->items[i];
 		int64_t time_ms = time_ms_of(lines, line);
-		cJSON *item = cJSON_CreateObject();
+		cJSON *item = json_of(&line->event->base);
 
 		json_u64(item, "time_ms", time_ms > 0 ? (uint64_t)time_ms : 0);
 		json_text(item, "node", line->node);
-		json_text(item, "level", event_level_name(line->event->level));
-		json_text(item, "text", line->event->text);
-		json_u64(item, "count", line->event->count);
 		cJSON_AddItemToArray(events, item);
 	}
 	for (size_t i = 0; i < survey->n_nodes; i++) {

@@ -97,23 +97,9 @@ void faults_add_json(cJSON *json, const Weft__Local__Status *status)
 {
 	const Weft__Local__Fault *verdict = verdict_of(status);
 	char text[SENTENCE_SIZE];
-	cJSON *faults;
 
 	json_text(json, "verdict", verdict ? sentence_of(text, verdict) : "");
 	json_text(json, "health", health_state_name(faults_health(status)));
-	faults = cJSON_AddArrayToObject(json, "faults");
-	for (size_t i = 0; i < status->n_faults; i++) {
-		const Weft__Local__Fault *fault = status->faults[i];
-		cJSON *item = cJSON_CreateObject();
-
-		json_text(item, "kind", fault_code_name(fault->kind));
-		json_text(item, "node", fault->node);
-		json_text(item, "what", fault->what);
-		json_u64(item, "since_s", fault->since_s);
-		json_text(item, "witness", fault->witness);
-		json_text(item, "next", fault->next);
-		json_text(item, "check", fault->check);
-		cJSON_AddItemToArray(faults, item);
-	}
+	json_field(json, &status->base, &status->faults);
 	cJSON_AddBoolToObject(json, "more_faults", status->more_faults);
 }

@@ -177,7 +177,7 @@ static void add_owners(cJSON *json, const Weft__Local__Status *status)
 
 static void print_blocks_json(const Weft__Local__Status *status)
 {
-	cJSON *json = cJSON_CreateObject(), *blocks;
+	cJSON *json = cJSON_CreateObject();
 	struct survey survey = survey_range(status);
 
 	json_text(json, "node", status->name);
@@ -193,22 +193,7 @@ static void print_blocks_json(const Weft__Local__Status *status)
 	json_u64(json, "addresses_resting", status->addresses_resting);
 	json_u64(json, "addresses_lost", survey.lost);
 	add_owners(json, status);
-	blocks = cJSON_AddArrayToObject(json, "blocks");
-	for (size_t i = 0; i < status->n_blocks; i++) {
-		const Weft__Local__Block *block = status->blocks[i];
-		cJSON *item = cJSON_CreateObject();
-
-		json_text(item, "prefix", block->prefix);
-		json_u64(item, "count", block->count);
-		json_text(item, "state", block_state_name(block->state));
-		json_text(item, "owner", block->owner);
-		cJSON_AddBoolToObject(item, "own", block->own);
-		cJSON_AddBoolToObject(item, "confirmed", block->confirmed);
-		json_u64(item, "used", block->used);
-		json_u64(item, "resting", block->resting);
-		json_u64(item, "free", block->free);
-		cJSON_AddItemToArray(blocks, item);
-	}
+	json_field(json, &status->base, &status->blocks);
 	json_end(json);
 }
 

@@ -4,8 +4,11 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/xalloc.h"
+#include "proto/local.pb-c.h"
+#include "weft/codes.h"
 
 void json_u64(cJSON *object, const char *key, uint64_t value)
 {
@@ -28,7 +31,7 @@ void json_texts(cJSON *object, const char *key, char *const *texts, size_t n)
 		cJSON_AddItemToArray(array, cJSON_CreateString(texts[i]));
 }
 
-void json_hex(cJSON *object, const char *key, const uint8_t *data, size_t len)
+static void json_hex(cJSON *object, const char *key, const uint8_t *data, size_t len)
 {
 	_cleanup_(freep) char *digits = xcalloc(len + 1, 2);
 
@@ -61,4 +64,196 @@ void json_end(cJSON *json)
 	print_escaped(text);
 	free(text);
 	cJSON_Delete(json);
+}
+
+/* ---- the agent's messages */
+
+static const char *trace_verdict_name(uint32_t code)
+{
+	return code == HOP_OK ? "arrives" : hop_result_name(code);
+}
+
+#define FIELD(message, field) #message, offsetof(Weft__Local__##message, field)
+
+/* A field without a row here is printed as it is, under its name in local.proto. */
+static const struct field_rule {
+	const char *message;
+	size_t offset;
+	const char *(*code_name)(uint32_t code);
+	const char *key;
+	bool omitted; /* from its message; a verb may still print it */
+} rules[] = {
+	{ FIELD(Address, state), .code_name = address_state_name },
+	{ FIELD(Address, evidence), .code_name = evidence_name },
+	{ FIELD(Address, pod), .key = "pod_name" },
+	{ FIELD(Block, state), .code_name = block_state_name },
+	{ FIELD(Encryption, rule), .code_name = encrypt_rule_name },
+	{ FIELD(Encryption, trouble), .code_name = wg_trouble_name },
+	{ FIELD(Encryption, awaited), .omitted = true },
+	{ FIELD(Encryption, trouble_text), .omitted = true },
+	{ FIELD(Enforcing, state), .code_name = policy_state_name },
+	{ FIELD(Event, level), .code_name = event_level_name },
+	{ FIELD(Event, age_ms), .omitted = true },
+	{ FIELD(Explanation, verdict), .code_name = verdict_name },
+	{ FIELD(Explanation, kubernetes), .omitted = true },
+	{ FIELD(Fault, kind), .code_name = fault_code_name },
+	{ FIELD(Fault, no_hint), .omitted = true },
+	{ FIELD(Fault, from), .omitted = true },
+	{ FIELD(Fault, to), .omitted = true },
+	{ FIELD(Fault, nat), .omitted = true },
+	{ FIELD(FlowEnd, type), .code_name = end_type_name },
+	{ FIELD(FlowEnd, ns), .key = "namespace" },
+	{ FIELD(Hop, result), .code_name = hop_result_name },
+	{ FIELD(Keeping, state), .code_name = leader_state_name },
+	{ FIELD(Keeping, store), .code_name = ledger_store_name },
+	{ FIELD(Kernel, fast_path), .code_name = fast_path_name },
+	{ FIELD(Peer, state), .code_name = liveness_name },
+	{ FIELD(Peer, link), .code_name = peer_conn_name },
+	{ FIELD(Peer, path), .code_name = survey_path_state_name },
+	{ FIELD(Peer, encryption), .code_name = pair_state_name },
+	{ FIELD(Peer, tcp_blocked), .omitted = true },
+	{ FIELD(Peer, clock_known), .omitted = true },
+	{ FIELD(Peer, clock_ahead_s), .omitted = true },
+	{ FIELD(Pod, state), .code_name = pod_status_name },
+	{ FIELD(Pod, ports), .key = "host_ports" },
+	{ FIELD(Pod, no_default_route), .omitted = true },
+	{ FIELD(Policy, ns), .key = "namespace" },
+	{ FIELD(Ruling, verdict), .code_name = verdict_name },
+	{ FIELD(Ruling, reason), .code_name = ruling_reason_name },
+	{ FIELD(Status, state), .code_name = agent_state_name },
+	{ FIELD(Status, health), .code_name = health_state_name, .omitted = true },
+	{ FIELD(Status, enforcing), .key = "policy" },
+	{ FIELD(Status, auth_none), .omitted = true },
+	{ FIELD(Status, cluster_uuid), .omitted = true },
+	{ FIELD(Status, keeping), .omitted = true },
+	{ FIELD(Status, detail_code), .omitted = true },
+	{ FIELD(Status, peers), .omitted = true },
+	{ FIELD(Status, blocks), .omitted = true },
+	{ FIELD(Status, pods), .omitted = true },
+	{ FIELD(Status, address), .omitted = true },
+	{ FIELD(Status, faults), .omitted = true },
+	{ FIELD(Status, more_faults), .omitted = true },
+	{ FIELD(Status, verdict), .omitted = true },
+	{ FIELD(Status, arguments), .omitted = true },
+	{ FIELD(Status, variables), .omitted = true },
+	{ FIELD(SurveyNode, liveness), .code_name = liveness_name },
+	{ FIELD(SurveyNode, state), .code_name = agent_state_name },
+	{ FIELD(SurveyNode, version), .key = "agent_version" },
+	{ FIELD(SurveyNode, path_peer), .omitted = true },
+	{ FIELD(SurveyNode, path_state), .omitted = true },
+	{ FIELD(SurveyNode, path_size), .omitted = true },
+	{ FIELD(SurveyNode, path_rtt_us), .omitted = true },
+	{ FIELD(SurveyNode, path_unsettled), .omitted = true },
+	{ FIELD(SurveyNode, events), .omitted = true },
+	{ FIELD(SurveyNode, more_events_age_ms), .omitted = true },
+	{ FIELD(SurveyNode, weave_stage), .omitted = true },
+	{ FIELD(SurveyNode, weave_pods), .omitted = true },
+	{ FIELD(Target, state), .code_name = target_state_name },
+	{ FIELD(Trace, verdict), .code_name = trace_verdict_name },
+};
+
+static struct field_rule find_rule(const ProtobufCMessage *message, size_t offset)
+{
+	for (size_t i = 0; i < sizeof(rules) / sizeof(rules[0]); i++)
+		if (rules[i].offset == offset &&
+		    strcmp(rules[i].message, message->descriptor->short_name) == 0)
+			return rules[i];
+	return (struct field_rule){ 0 };
+}
+
+static cJSON *add_fields(cJSON *json, const ProtobufCMessage *message, bool all);
+
+static void add_message(cJSON *json, const char *key, const ProtobufCMessageDescriptor *type,
+			const void *message, bool all)
+{
+	_cleanup_(freep) void *empty = NULL;
+	const Weft__Local__Counter *counter = message;
+	const Weft__Local__Warning *warning = message;
+	const Weft__Local__Fact *fact = message;
+
+	if (!message) {
+		/* Scripts rely on the keys, so an absent message is printed with its defaults. */
+		empty = xmalloc(type->sizeof_message);
+		protobuf_c_message_init(type, empty);
+		add_message(json, key, type, empty, all);
+	} else if (type == &weft__local__counter__descriptor) {
+		json_u64(json, counter->name, counter->value);
+	} else if (type == &weft__local__fact__descriptor) {
+		json_text(json, fact->name, fact->value);
+	} else if (type == &weft__local__warning__descriptor) {
+		json_text(json, key, warning->text);
+	} else {
+		add_fields(cJSON_AddObjectToObject(json, key), message, all);
+	}
+}
+
+/* Adds values[i]. */
+static void add_value(cJSON *json, const ProtobufCFieldDescriptor *field, struct field_rule rule,
+		      const void *values, size_t i, bool all)
+{
+	const ProtobufCBinaryData *bytes = values;
+	const uint32_t *numbers = values;
+
+	if (rule.code_name)
+		json_text(json, rule.key, rule.code_name(numbers[i]));
+	else if (field->type == PROTOBUF_C_TYPE_STRING)
+		json_text(json, rule.key, ((char *const *)values)[i]);
+	else if (field->type == PROTOBUF_C_TYPE_BYTES)
+		json_hex(json, rule.key, bytes[i].data, bytes[i].len);
+	else if (field->type == PROTOBUF_C_TYPE_MESSAGE)
+		add_message(json, rule.key, field->descriptor, ((void *const *)values)[i], all);
+	else if (field->type == PROTOBUF_C_TYPE_UINT64 || field->type == PROTOBUF_C_TYPE_FIXED64)
+		json_u64(json, rule.key, ((const uint64_t *)values)[i]);
+	else if (field->type == PROTOBUF_C_TYPE_BOOL)
+		cJSON_AddBoolToObject(json, rule.key, numbers[i] != 0);
+	else if (field->type == PROTOBUF_C_TYPE_UINT32)
+		json_u64(json, rule.key, numbers[i]);
+	else
+		cJSON_AddNumberToObject(json, rule.key, (int32_t)numbers[i]);
+}
+
+/* A list of counters becomes an object, and a peer's facts become keys of the peer itself. */
+static void add_field(cJSON *json, const ProtobufCMessage *message,
+		      const ProtobufCFieldDescriptor *field, bool all)
+{
+	struct field_rule rule = find_rule(message, field->offset);
+	const char *base = (const char *)message, *values = base + field->offset;
+	size_t n = 1;
+
+	rule.key = rule.key ? rule.key : field->name;
+	if (field->label == PROTOBUF_C_LABEL_REPEATED) {
+		memcpy(&n, base + field->quantifier_offset, sizeof(n));
+		memcpy(&values, base + field->offset, sizeof(values));
+		if (field->descriptor == &weft__local__counter__descriptor)
+			json = cJSON_AddObjectToObject(json, rule.key);
+		else if (field->descriptor != &weft__local__fact__descriptor)
+			json = cJSON_AddArrayToObject(json, rule.key);
+	}
+	for (size_t i = 0; i < n; i++)
+		add_value(json, field, rule, values, i, all);
+}
+
+static cJSON *add_fields(cJSON *json, const ProtobufCMessage *message, bool all)
+{
+	for (unsigned i = 0; i < message->descriptor->n_fields; i++)
+		if (all || !find_rule(message, message->descriptor->fields[i].offset).omitted)
+			add_field(json, message, &message->descriptor->fields[i], all);
+	return json;
+}
+
+cJSON *json_of(const ProtobufCMessage *message)
+{
+	return add_fields(cJSON_CreateObject(), message, false);
+}
+
+cJSON *json_of_all_fields(const ProtobufCMessage *message)
+{
+	return add_fields(cJSON_CreateObject(), message, true);
+}
+
+void json_field(cJSON *json, const ProtobufCMessage *message, const void *member)
+{
+	for (unsigned i = 0; i < message->descriptor->n_fields; i++)
+		if ((const char *)message + message->descriptor->fields[i].offset == member)
+			add_field(json, message, &message->descriptor->fields[i], false);
 }

@@ -6,6 +6,7 @@
 #include <stdint.h>
 
 #include <cJSON.h>
+#include <protobuf-c/protobuf-c.h>
 
 /* Exact; cJSON's own numbers are doubles. */
 void json_u64(cJSON *object, const char *key, uint64_t value);
@@ -14,8 +15,11 @@ void json_u64(cJSON *object, const char *key, uint64_t value);
 void json_text(cJSON *object, const char *key, const char *text);
 void json_texts(cJSON *object, const char *key, char *const *texts, size_t n);
 
-/* Bytes as hexadecimal digits. */
-void json_hex(cJSON *object, const char *key, const uint8_t *data, size_t len);
+/* A message of local.proto as an object. The table in json.c omits or renames some fields. */
+cJSON *json_of(const ProtobufCMessage *message);
+cJSON *json_of_all_fields(const ProtobufCMessage *message);
+/* Adds one field. `member` points to it, inside the message. */
+void json_field(cJSON *json, const ProtobufCMessage *message, const void *member);
 
 /* Print and free. */
 void json_end(cJSON *json);

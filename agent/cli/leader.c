@@ -36,19 +36,11 @@ static void print_text(const Weft__Local__Status *status)
 static void print_json(const Weft__Local__Status *status)
 {
 	const Weft__Local__Keeping *keeping = keeping_of(status);
-	cJSON *json = cJSON_CreateObject();
+	cJSON *json = json_of(&keeping->base);
 
 	json_text(json, "keeper", status->keeper);
 	cJSON_AddBoolToObject(json, "is_keeper", status->is_keeper);
 	json_u64(json, "ledger_version", status->ledger_version);
-	json_u64(json, "term", keeping->term);
-	json_text(json, "store", ledger_store_name(keeping->store));
-	json_text(json, "state", leader_state_name(keeping->state));
-	json_u64(json, "missing_ms", keeping->missing_ms);
-	json_u64(json, "refused_term", keeping->refused_term);
-	json_text(json, "refused_keeper", keeping->refused_keeper);
-	json_text(json, "refused_shown_by", keeping->refused_shown_by);
-	json_text(json, "advice", keeping->advice);
 	json_end(json);
 }
 

@@ -118,42 +118,10 @@ static void print_peers(const Weft__Local__Status *status)
 
 static void print_peers_json(const Weft__Local__Status *status)
 {
-	cJSON *json = cJSON_CreateObject(), *peers;
+	cJSON *json = cJSON_CreateObject();
 
 	json_text(json, "node", status->name);
-	peers = cJSON_AddArrayToObject(json, "peers");
-	for (size_t i = 0; i < status->n_peers; i++) {
-		const Weft__Local__Peer *peer = status->peers[i];
-		cJSON *item = cJSON_CreateObject();
-
-		json_text(item, "name", peer->name);
-		json_hex(item, "uid", peer->uid.data, peer->uid.len);
-		json_text(item, "state", liveness_name(peer->state));
-		json_text(item, "link", peer_conn_name(peer->link));
-		json_u64(item, "since_ms", peer->since_ms);
-		json_text(item, "path", survey_path_state_name(peer->path));
-		json_u64(item, "path_since_ms", peer->path_since_ms);
-		json_u64(item, "path_mtu", peer->path_mtu);
-		json_u64(item, "rtt_us", peer->rtt_us);
-		json_text(item, "endpoint", peer->endpoint);
-		json_text(item, "underlay", peer->underlay);
-		json_text(item, "vtep_mac", peer->vtep_mac);
-		json_u64(item, "mtu", peer->mtu);
-		json_text(item, "node_ip", peer->node_ip);
-		json_u64(item, "epoch", peer->epoch);
-		json_u64(item, "incarnation", peer->incarnation);
-		json_u64(item, "blocks", peer->blocks);
-		cJSON_AddBoolToObject(item, "direct", peer->direct);
-		cJSON_AddBoolToObject(item, "ipv6", peer->ipv6);
-		json_text(item, "encryption", pair_state_name(peer->encryption));
-		json_text(item, "encryption_rule", peer->encryption_rule);
-		json_text(item, "encryption_why", peer->encryption_why);
-		json_text(item, "wireguard_key", peer->wireguard_key);
-		for (size_t f = 0; f < peer->n_facts; f++)
-			json_text(item, peer->facts[f]->name, peer->facts[f]->value);
-		json_text(item, "why", peer->why);
-		cJSON_AddItemToArray(peers, item);
-	}
+	json_field(json, &status->base, &status->peers);
 	json_end(json);
 }
 

@@ -1,6 +1,4 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "cli/pods.h"
-
 #include <stdio.h>
 #include <string.h>
 
@@ -88,7 +86,7 @@ static void print_pods(const Weft__Local__Status *status)
 		table_cell(&table, "%s", pod->ip);
 		if (ipv6)
 			table_cell(&table, "%s%s", *pod->ip6 ? pod->ip6 : "none",
-				   pod->ip6_dead ? " (not routed)" : "");
+				   *pod->ip6 && !pod->ip6_routed ? " (not routed)" : "");
 		table_cell(&table, "%s", pod->ifname);
 		table_cell(&table, "%s", pod->host_if);
 		table_cell(&table, "%s", pod_status_name(pod->state));
@@ -100,49 +98,12 @@ static void print_pods(const Weft__Local__Status *status)
 	table_end(&table);
 }
 
-static cJSON *port_json(const Weft__Local__HostPort *port)
+static void print_pods_json(const Weft__Local__Status *status)
 {
 	cJSON *json = cJSON_CreateObject();
 
-	json_text(json, "host_ip", port->host_ip);
-	json_text(json, "protocol", port->protocol);
-	json_u64(json, "port", port->port);
-	json_u64(json, "pod_port", port->pod_port);
-	return json;
-}
-
-cJSON *pods_json(const Weft__Local__Pod *pod)
-{
-	cJSON *json = cJSON_CreateObject(), *ports;
-
-	json_text(json, "container_id", pod->container_id);
-	json_text(json, "ifname", pod->ifname);
-	json_text(json, "ip", pod->ip);
-	json_text(json, "ip6", pod->ip6);
-	cJSON_AddBoolToObject(json, "ip6_routed", *pod->ip6 && !pod->ip6_dead);
-	json_text(json, "mac", pod->mac);
-	json_u64(json, "mtu", pod->mtu);
-	json_u64(json, "ingress_bits_per_s", pod->ingress_bits_per_s);
-	json_u64(json, "egress_bits_per_s", pod->egress_bits_per_s);
-	json_text(json, "host_if", pod->host_if);
-	json_text(json, "netns", pod->netns);
-	json_text(json, "pod", pod->pod);
-	json_text(json, "state", pod_status_name(pod->state));
-	json_u64(json, "since_ms", pod->since_ms);
-	ports = cJSON_AddArrayToObject(json, "host_ports");
-	for (size_t i = 0; i < pod->n_ports; i++)
-		cJSON_AddItemToArray(ports, port_json(pod->ports[i]));
-	return json;
-}
-
-static void print_pods_json(const Weft__Local__Status *status)
-{
-	cJSON *json = cJSON_CreateObject(), *pods;
-
 	json_text(json, "node", status->name);
-	pods = cJSON_AddArrayToObject(json, "pods");
-	for (size_t i = 0; i < status->n_pods; i++)
-		cJSON_AddItemToArray(pods, pods_json(status->pods[i]));
+	json_field(json, &status->base, &status->pods);
 	json_end(json);
 }
 

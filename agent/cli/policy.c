@@ -135,30 +135,6 @@ static void print_policies(const Weft__Local__Policies *all)
 				       all->policies[i]->trouble);
 }
 
-static cJSON *policies_json(const Weft__Local__Policies *all)
-{
-	cJSON *json = cJSON_CreateObject(), *list = cJSON_AddArrayToObject(json, "policies");
-
-	for (size_t i = 0; i < all->n_policies; i++) {
-		const Weft__Local__Policy *policy = all->policies[i];
-		cJSON *item = cJSON_CreateObject();
-
-		json_text(item, "namespace", policy->ns);
-		json_text(item, "name", policy->name);
-		json_text(item, "selects", policy->selects);
-		cJSON_AddBoolToObject(item, "ingress", policy->ingress);
-		cJSON_AddBoolToObject(item, "egress", policy->egress);
-		json_u64(item, "ingress_rules", policy->ingress_rules);
-		json_u64(item, "egress_rules", policy->egress_rules);
-		json_u64(item, "allowed_packets", policy->allowed_packets);
-		json_u64(item, "refused_packets", policy->refused_packets);
-		json_text(item, "trouble", policy->trouble);
-		cJSON_AddItemToArray(list, item);
-	}
-	json_u64(json, "refused_packets", all->refused_packets);
-	return json;
-}
-
 static enum exit_status run_list(const struct call *call)
 {
 	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = NULL;
@@ -175,7 +151,7 @@ static enum exit_status run_list(const struct call *call)
 	}
 	if (!call->json)
 		print_policies(answer->policies);
-	policy_end_output(call, call->json ? policies_json(answer->policies) : NULL);
+	policy_end_output(call, call->json ? json_of(&answer->policies->base) : NULL);
 	return EXIT_OK;
 }
 

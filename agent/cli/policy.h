@@ -22,7 +22,6 @@ bool policy_parse_port(const char *text, struct port *ret);
 /* FROM TO [PORT]; *ret borrows from the call and *port. False: the mistake has been printed. */
 bool policy_read_flow(const struct call *call, struct port *port, Weft__Local__Explain *ret);
 const char *policy_end_name(const Weft__Local__FlowEnd *end);
-void policy_add_end(cJSON *json, const char *key, const Weft__Local__FlowEnd *end);
 
 /* Asks the agent whether its kernel follows the policies. Adds "enforcement" to the object and
  * prints it; without an object, prints a note unless all is well. */

@@ -70,41 +70,6 @@ static void print_explanation(const Weft__Local__Explanation *all)
 	print_next(all, "ingress", all->ingress, all->to);
 }
 
-void policy_add_end(cJSON *json, const char *key, const Weft__Local__FlowEnd *end)
-{
-	json = cJSON_AddObjectToObject(json, key);
-	json_text(json, "type", end_type_name(end->type));
-	json_text(json, "name", end->name);
-	json_text(json, "address", end->address);
-	json_text(json, "node", end->node);
-	json_text(json, "namespace", end->ns);
-	json_text(json, "labels", end->labels);
-	cJSON_AddBoolToObject(json, "labels_known", end->labels_known);
-}
-
-static void add_ruling(cJSON *json, const char *key, const Weft__Local__Ruling *ruling)
-{
-	json = cJSON_AddObjectToObject(json, key);
-	json_text(json, "verdict", verdict_name(ruling->verdict));
-	json_text(json, "reason", ruling_reason_name(ruling->reason));
-	json_text(json, "text", ruling->text);
-	json_texts(json, "policies", ruling->policies, ruling->n_policies);
-	json_texts(json, "details", ruling->details, ruling->n_details);
-}
-
-static cJSON *explanation_json(const Weft__Local__Explanation *all)
-{
-	cJSON *json = cJSON_CreateObject();
-
-	json_text(json, "verdict", verdict_name(all->verdict));
-	policy_add_end(json, "from", all->from);
-	policy_add_end(json, "to", all->to);
-	json_text(json, "port", all->port);
-	add_ruling(json, "egress", all->egress);
-	add_ruling(json, "ingress", all->ingress);
-	return json;
-}
-
 bool policy_read_flow(const struct call *call, struct port *port, Weft__Local__Explain *ret)
 {
 	*port = (struct port){ 0 };
@@ -145,7 +110,7 @@ static enum exit_status run_explain(const struct call *call)
 	}
 	if (!call->json)
 		print_explanation(all);
-	policy_end_output(call, call->json ? explanation_json(all) : NULL);
+	policy_end_output(call, call->json ? json_of(&all->base) : NULL);
 	if (all->verdict == VERDICT_ALLOWED)
 		return EXIT_OK;
 	return all->verdict == VERDICT_REFUSED ? EXIT_REFUSED : EXIT_FAILED;

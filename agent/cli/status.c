@@ -262,137 +262,14 @@ static void print_status(const Weft__Local__Status *status)
 	}
 }
 
-static void add_node(cJSON *json, const Weft__Local__Status *status)
-{
-	char uuid[UUID_TEXT_SIZE];
-
-	json_text(json, "name", status->name);
-	json_text(json, "state", agent_state_name(status->state));
-	json_text(json, "detail", status->detail);
-	json_text(json, "auth", status->auth_none ? "none" : "secret");
-	json_text(json, "agent_version", status->agent_version);
-	json_u64(json, "pid", status->pid);
-	json_u64(json, "uptime_ms", status->uptime_ms);
-	json_hex(json, "uid", status->uid.data, status->uid.len);
-	json_text(json, "cluster_uuid", uuid_text(uuid, &status->cluster_uuid));
-	json_text(json, "cluster_name", status->cluster_name);
-	json_u64(json, "epoch", status->epoch);
-	json_text(json, "range", status->range);
-	json_u64(json, "block_len", status->block_len);
-	json_text(json, "node_ip", status->node_ip);
-	json_text(json, "families", status->families);
-	json_text(json, "range6", status->range6);
-	json_text(json, "node_ip6", status->node_ip6);
-	json_text(json, "ipv6_trouble", status->ipv6_trouble);
-	json_text(json, "underlay", status->underlay);
-	cJSON_AddNumberToObject(json, "port", status->port);
-	json_text(json, "underlay_dev", status->underlay_dev);
-	json_text(json, "underlay_reason", status->underlay_reason);
-	json_u64(json, "mtu", status->mtu);
-}
-
-static void add_cluster(cJSON *json, const Weft__Local__Status *status)
-{
-	json_u64(json, "ledger_version", status->ledger_version);
-	json_text(json, "keeper", status->keeper);
-	cJSON_AddBoolToObject(json, "is_keeper", status->is_keeper);
-	json_text(json, "keeper_path", status->keeper_path);
-	json_u64(json, "members", status->members);
-	json_u64(json, "links_up", status->links_up);
-	json_u64(json, "pods_up", status->pods_up);
-	json_u64(json, "blocks_own", status->blocks_own);
-	json_u64(json, "blocks_free", status->blocks_free);
-	json_u64(json, "blocks_total", status->blocks_total);
-	json_u64(json, "addresses_free", status->addresses_free);
-	json_u64(json, "addresses_resting", status->addresses_resting);
-	json = cJSON_AddArrayToObject(json, "warnings");
-	for (size_t i = 0; i < status->n_warnings; i++)
-		json_text(json, "", status->warnings[i]->text);
-}
-
-static void add_kernel(cJSON *json, const Weft__Local__Kernel *kernel)
-{
-	static const Weft__Local__Kernel none = WEFT__LOCAL__KERNEL__INIT;
-	cJSON *object = cJSON_AddObjectToObject(json, "kernel"), *repairs;
-
-	kernel = kernel ? kernel : &none;
-	json_u64(object, "passes", kernel->passes);
-	json_u64(object, "repaired", kernel->repaired);
-	repairs = cJSON_AddObjectToObject(object, "repairs");
-	for (size_t i = 0; i < kernel->n_repairs; i++)
-		json_u64(repairs, kernel->repairs[i]->name, kernel->repairs[i]->value);
-	json_u64(object, "wanted", kernel->wanted);
-	json_u64(object, "failed", kernel->failed);
-	json_text(object, "last_error", kernel->last_error);
-	json_text(object, "fast_path", fast_path_name(kernel->fast_path));
-	json_u64(object, "spoofed_packets", kernel->spoofed_packets);
-	json_u64(object, "forged_packets", kernel->forged_packets);
-	json_u64(object, "not_node_packets", kernel->not_node_packets);
-	json_u64(object, "stranger_packets", kernel->stranger_packets);
-	json_u64(object, "loopback_packets", kernel->loopback_packets);
-}
-
-static void add_policies(cJSON *json, const Weft__Local__Enforcing *enforcing)
-{
-	cJSON *object;
-
-	if (!enforcing)
-		return;
-	object = cJSON_AddObjectToObject(json, "policy");
-	json_text(object, "state", policy_state_name(enforcing->state));
-	json_u64(object, "policies", enforcing->policies);
-	json_u64(object, "unknown_pods", enforcing->unknown_pods);
-	json_u64(object, "stale_ms", enforcing->stale_ms);
-}
-
-static void add_targets(cJSON *json, const Weft__Local__Status *status)
-{
-	cJSON *targets = cJSON_AddArrayToObject(json, "targets");
-
-	for (size_t i = 0; i < status->n_targets; i++) {
-		const Weft__Local__Target *target = status->targets[i];
-		cJSON *item = cJSON_CreateObject();
-
-		json_text(item, "target", target->target);
-		json_text(item, "state", target_state_name(target->state));
-		json_text(item, "why", target->why);
-		json_u64(item, "since_ms", target->since_ms);
-		cJSON_AddItemToArray(targets, item);
-	}
-}
-
-static void add_keys(cJSON *json, const Weft__Local__Status *status)
-{
-	cJSON *keys = cJSON_AddArrayToObject(json, "keys");
-
-	for (size_t i = 0; i < status->n_keys; i++) {
-		const Weft__Local__Key *key = status->keys[i];
-		cJSON *item = cJSON_CreateObject();
-
-		json_text(item, "id", key->id);
-		cJSON_AddBoolToObject(item, "here", key->here);
-		json_u64(item, "nodes_with", key->nodes_with);
-		json_u64(item, "nodes_without", key->nodes_without);
-		json_text(item, "differs_on", key->differs_on);
-		cJSON_AddItemToArray(keys, item);
-	}
-}
-
 static void print_status_json(const Weft__Local__Status *status)
 {
-	cJSON *json = cJSON_CreateObject(), *counters;
+	cJSON *json = json_of(&status->base);
+	char uuid[UUID_TEXT_SIZE];
 
 	faults_add_json(json, status);
-	add_node(json, status);
-	add_cluster(json, status);
-	add_keys(json, status);
-	add_targets(json, status);
-	encryption_add_json(json, status->encryption);
-	add_policies(json, status->enforcing);
-	add_kernel(json, status->kernel);
-	counters = cJSON_AddObjectToObject(json, "counters");
-	for (size_t i = 0; i < status->n_counters; i++)
-		json_u64(counters, status->counters[i]->name, status->counters[i]->value);
+	json_text(json, "auth", status->auth_none ? "none" : "secret");
+	json_text(json, "cluster_uuid", uuid_text(uuid, &status->cluster_uuid));
 	json_end(json);
 }
 

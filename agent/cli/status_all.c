@@ -208,23 +208,8 @@ static void print_rows(const struct all *all)
 static cJSON *json_of_row(const struct all *all, const struct row *row)
 {
 	const Weft__Local__SurveyNode *node = row->node;
-	cJSON *json = cJSON_CreateObject(), *paths;
+	cJSON *json = json_of(&node->base), *paths = cJSON_AddArrayToObject(json, "paths");
 
-	json_text(json, "name", node->name);
-	cJSON_AddBoolToObject(json, "answered", node->answered);
-	json_text(json, "liveness", liveness_name(node->liveness));
-	json_u64(json, "liveness_ms", node->liveness_ms);
-	json_text(json, "agent_version", node->version);
-	json_text(json, "underlay", node->underlay);
-	json_text(json, "state", agent_state_name(node->state));
-	json_text(json, "fault", node->fault);
-	json_text(json, "detail", node->detail);
-	json_text(json, "warning", node->warning);
-	json_u64(json, "warnings", node->warnings);
-	json_u64(json, "pods", node->pods);
-	json_u64(json, "blocks", node->blocks);
-	json_u64(json, "addresses_free", node->addresses_free);
-	paths = cJSON_AddArrayToObject(json, "paths");
 	for (size_t i = 0; i < node->n_path_peer; i++) {
 		cJSON *path = cJSON_CreateObject();
 

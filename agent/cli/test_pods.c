@@ -108,7 +108,7 @@ static bool add_target(struct plan *plan, struct target target)
 static bool add_node(struct plan *plan, const Weft__Local__Peer *peer)
 {
 	const char *froms[] = { plan->pod->ip,
-				peer->ipv6 && !plan->pod->ip6_dead ? plan->pod->ip6 : "" };
+				peer->ipv6 && plan->pod->ip6_routed ? plan->pod->ip6 : "" };
 
 	if (peer->link == PEER_CONN_SELF || peer->state == LIVENESS_LEFT)
 		return true;

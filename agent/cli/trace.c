@@ -49,32 +49,6 @@ static void print_trace(const Weft__Local__Trace *trace)
 	show_wrapped("  ", " \\", "%s", trace->next);
 }
 
-static void print_json(const Weft__Local__Trace *trace)
-{
-	cJSON *json = cJSON_CreateObject(), *hops;
-
-	json_text(json, "verdict",
-		  trace->verdict == HOP_OK ? "arrives" : hop_result_name(trace->verdict));
-	json_text(json, "summary", trace->summary);
-	policy_add_end(json, "from", trace->from);
-	policy_add_end(json, "to", trace->to);
-	json_text(json, "port", trace->port);
-	hops = cJSON_AddArrayToObject(json, "hops");
-	for (size_t i = 0; i < trace->n_hops; i++) {
-		cJSON *hop = cJSON_CreateObject();
-
-		json_text(hop, "node", trace->hops[i]->node);
-		json_text(hop, "result", hop_result_name(trace->hops[i]->result));
-		json_text(hop, "text", trace->hops[i]->text);
-		json_text(hop, "detail", trace->hops[i]->detail);
-		cJSON_AddItemToArray(hops, hop);
-	}
-	json_texts(json, "notes", trace->notes, trace->n_notes);
-	json_text(json, "next", trace->next);
-	json_text(json, "next_node", trace->next_node);
-	json_end(json);
-}
-
 static enum exit_status run_trace(const struct call *call)
 {
 	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = NULL;
@@ -97,7 +71,7 @@ static enum exit_status run_trace(const struct call *call)
 		return EXIT_FAILED;
 	}
 	if (call->json)
-		print_json(trace);
+		json_end(json_of(&trace->base));
 	else
 		print_trace(trace);
 	if (trace->verdict == HOP_OK)

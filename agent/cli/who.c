@@ -8,7 +8,6 @@
 #include "base/text.h"
 #include "cli/client.h"
 #include "cli/json.h"
-#include "cli/pods.h"
 #include "cli/print.h"
 
 static const char *const states[] = {
@@ -95,19 +94,12 @@ static void print_address(const Weft__Local__Status *status, const char *ip)
 static void print_address_json(const Weft__Local__Status *status, const char *ip)
 {
 	const Weft__Local__Pod *pod = pod_with(status, ip);
-	cJSON *json = cJSON_CreateObject();
+	cJSON *json = json_of(&status->address->base);
 
 	json_text(json, "node", status->name);
 	json_text(json, "address", ip);
-	json_text(json, "state", address_state_name(status->address->state));
-	json_text(json, "block", status->address->block);
-	json_text(json, "owner", status->address->owner);
-	json_u64(json, "since_version", status->address->since_version);
-	json_u64(json, "since_s", status->address->since_s);
-	json_text(json, "evidence", evidence_name(status->address->evidence));
 	json_u64(json, "ledger_version", status->ledger_version);
-	json_text(json, "pod_name", status->address->pod);
-	cJSON_AddItemToObject(json, "pod", pod ? pods_json(pod) : cJSON_CreateNull());
+	cJSON_AddItemToObject(json, "pod", pod ? json_of(&pod->base) : cJSON_CreateNull());
 	json_end(json);
 }
 

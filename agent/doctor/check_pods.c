@@ -68,7 +68,7 @@ static int enter(struct exam *exam, struct visit *visit)
 static bool read_inside(struct visit *visit)
 {
 	exam_parse_ip(visit->pod->ip, &visit->view.ips[0]);
-	if (!visit->pod->ip6_dead)
+	if (visit->pod->ip6_routed)
 		exam_parse_ip(visit->pod->ip6, &visit->view.ips[1]);
 	return pod_check_read(&visit->view);
 }

@@ -210,7 +210,7 @@ const char *check_routing(struct exam *exam)
 		struct ip ip6;
 
 		/* The cluster may have chosen the prefix itself. */
-		if (!exam->status->pods[i]->ip6_dead &&
+		if (exam->status->pods[i]->ip6_routed &&
 		    exam_parse_ip(exam->status->pods[i]->ip6, &ip6))
 			memcpy(prefix.b, ip6.b, sizeof(prefix.b));
 	}

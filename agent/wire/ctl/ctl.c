@@ -155,6 +155,7 @@ static struct bytes answer_pod(const struct local_request *request, const struct
 		pod.ip6 = give_string(text_ip(ip6, answer->ip6.b, answer->ip6.len));
 	pod.host_if = give_string(answer->host_if);
 	pod.mac = give_string(text_mac(TEXT_BUF(MAC), answer->pod_mac.b));
+	pod.ip6_routed = answer->ip6.len > 0;
 	pod.mtu = answer->mtu;
 	pod.state = POD_IS_UP;
 	return frame_answer(&to, arena);

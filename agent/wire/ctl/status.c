@@ -156,7 +156,7 @@ static void give_pod(const struct status_pod *pod, Weft__Local__Pod *to, struct 
 	to->ifname = give(pod->ifname);
 	to->ip = give_ip(pod->ip, arena);
 	to->ip6 = give_any_ip(pod->ip6, arena);
-	to->ip6_dead = pod->ip6_dead;
+	to->ip6_routed = pod->ip6.len && !pod->ip6_dead;
 	to->no_default_route = pod->no_default_route;
 	to->host_if = give_string(pod->host_if);
 	to->pod = give(pod->pod);

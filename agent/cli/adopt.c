@@ -9,14 +9,6 @@
 
 enum { POLL_MS = 200 };
 
-static Weft__Local__Answer *ask_pods(const struct call *call)
-{
-	Weft__Local__StatusAsk what = WEFT__LOCAL__STATUS_ASK__INIT;
-
-	what.pods = true;
-	return client_ask_status(call, &what);
-}
-
 static bool operator_agrees(const Weft__Local__Status *status)
 {
 	fprintf(stderr,
@@ -61,7 +53,7 @@ static enum exit_status await_session(struct call call)
 		_cleanup_(client_answer_freep) Weft__Local__Answer *now = NULL;
 
 		usleep(POLL_MS * 1000); /* weft-tidy: the restarting agent sends no event */
-		now = ask_pods(&call);
+		now = client_ask_status(&call, WITH_PODS);
 		if (!now)
 			return EXIT_FAILED;
 		if (now->status->epoch > 0 && now->status->state != AGENT_IS_STOPPING) {
@@ -80,16 +72,14 @@ static enum exit_status await_session(struct call call)
 
 static enum exit_status run_adopt(const struct call *call)
 {
-	Weft__Local__Request request = WEFT__LOCAL__REQUEST__INIT;
-	_cleanup_(client_answer_freep) Weft__Local__Answer *before = ask_pods(call);
-	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = NULL;
+	_cleanup_(client_answer_freep)
+		Weft__Local__Answer *before = client_ask_status(call, WITH_PODS);
 
 	if (!before || !(call->yes || operator_agrees(before->status)))
 		return EXIT_FAILED;
-	request.what_case = WEFT__LOCAL__REQUEST__WHAT_ADOPT;
-	request.adopt = (char *)(uintptr_t)call->arg;
-	answer = client_ask(call, &request, NULL, 0, CLIENT_CHANGE_MS);
-	return answer ? await_session(*call) : EXIT_FAILED;
+	return client_change(call, REQUEST(ADOPT, .adopt = (char *)(uintptr_t)call->arg))
+		       ? await_session(*call)
+		       : EXIT_FAILED;
 }
 
 const struct verb verb_cluster_adopt = {

@@ -50,8 +50,7 @@ static cJSON *add_pair(cJSON *list, const char *key, const char *pair, const cha
 		return NULL;
 	*equals = '\0';
 	*ret_value = pair + strlen(name) + 1;
-	item = cJSON_CreateObject();
-	json_text(item, key, name);
+	item = json_with(key, name);
 	cJSON_AddItemToArray(list, item);
 	return item;
 }
@@ -108,7 +107,6 @@ static char *config_with_labels(const struct call *call)
 static Weft__Local__Answer *request_attach(const struct call *call, const char *path,
 					   const char *id, char *config, const int *fds)
 {
-	Weft__Local__Request request = WEFT__LOCAL__REQUEST__INIT;
 	Weft__Local__Cni cni = WEFT__LOCAL__CNI__INIT;
 	char args[64] = "";
 
@@ -118,15 +116,10 @@ static Weft__Local__Answer *request_attach(const struct call *call, const char *
 	if (call->ns || call->labels.n > 0 || call->ports.n > 0)
 		cni.config = (ProtobufCBinaryData){ strlen(config), (uint8_t *)config };
 	/* protobuf-c's generated structs are not const, but packing does not write. */
-	cni.command = (char *)(uintptr_t) "ADD";
 	cni.container_id = (char *)(uintptr_t)id;
 	cni.netns = (char *)(uintptr_t)path;
 	cni.ifname = (char *)(uintptr_t)(call->ifname ? call->ifname : "eth0");
-	cni.number = talk_number();
-	cni.plain = true;
-	request.what_case = WEFT__LOCAL__REQUEST__WHAT_CNI;
-	request.cni = &cni;
-	return client_ask(call, &request, fds, TALK_FDS_MAX, CLIENT_CHANGE_MS);
+	return client_ask_cni(call, &cni, fds);
 }
 
 static enum exit_status run_attach(const struct call *call)

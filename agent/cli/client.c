@@ -96,8 +96,47 @@ void client_answer_freep(Weft__Local__Answer **answer)
 	weft__local__answer__free_unpacked(*answer, NULL);
 }
 
-Weft__Local__Answer *client_ask(const struct call *call, Weft__Local__Request *request,
-				const int *fds, size_t n_fds, int total_ms)
+static bool has_whole_columns(const Weft__Local__Survey *survey)
+{
+	for (size_t i = 0; i < survey->n_nodes; i++) {
+		const Weft__Local__SurveyNode *node = survey->nodes[i];
+		size_t n = node->n_path_peer;
+
+		if (node->n_path_state != n || node->n_path_size != n || node->n_path_rtt_us != n ||
+		    node->n_path_unsettled != n)
+			return false;
+		while (n-- > 0)
+			if (node->path_peer[n] >= survey->n_nodes ||
+			    (unsigned)node->path_state[n] > SURVEY_PATH_WHOLE)
+				return false;
+	}
+	return survey->n_nodes > 0;
+}
+
+/* Protobuf lets any part of a message be absent. The verbs rely on this check. */
+static bool is_complete(const Weft__Local__Request *request, const Weft__Local__Answer *answer)
+{
+	const Weft__Local__Explanation *flow = answer->explanation;
+
+	switch (request->what_case) {
+	case WEFT__LOCAL__REQUEST__WHAT_STATUS:
+		return answer->status && (answer->status->address || !request->status->address);
+	case WEFT__LOCAL__REQUEST__WHAT_POLICIES:
+		return answer->policies;
+	case WEFT__LOCAL__REQUEST__WHAT_EXPLAIN:
+		return flow && flow->from && flow->to && flow->egress && flow->ingress;
+	case WEFT__LOCAL__REQUEST__WHAT_TRACE:
+		return answer->trace && answer->trace->from && answer->trace->to;
+	case WEFT__LOCAL__REQUEST__WHAT_SURVEY:
+		return answer->survey && has_whole_columns(answer->survey);
+	default:
+		return true;
+	}
+}
+
+static Weft__Local__Answer *send_request(const struct call *call,
+					 const Weft__Local__Request *request, const int *fds,
+					 size_t n_fds, int total_ms)
 {
 	bool is_long = total_ms == CLIENT_TRACE_MS || total_ms >= CLIENT_SURVEY_MS;
 	bool reached = false;
@@ -114,7 +153,6 @@ Weft__Local__Answer *client_ask(const struct call *call, Weft__Local__Request *r
 	enum talk_end end;
 	int error = 0;
 
-	request->version = WEFT_LOCAL_VERSION;
 	end = talk_ask(&talk, request, fds, n_fds, &answer, &error);
 	if (end != TALK_ANSWERED) {
 		explain_no_answer(end, &talk, error);
@@ -122,48 +160,72 @@ Weft__Local__Answer *client_ask(const struct call *call, Weft__Local__Request *r
 			say_outcome_unknown(request);
 		return NULL;
 	}
-	if (answer->exit_code == 0)
+	if (answer->exit_code == 0 && is_complete(request, answer))
 		return answer;
-	fprintf(stderr, "weftctl: %s\n",
-		*answer->error ? answer->error : "the agent refused and gave no reason");
+	if (answer->exit_code == 0)
+		explain_no_answer(TALK_GARBLED, &talk, 0);
+	else
+		fprintf(stderr, "weftctl: %s\n",
+			*answer->error ? answer->error : "the agent refused and gave no reason");
 	weft__local__answer__free_unpacked(answer, NULL);
 	return NULL;
 }
 
-Weft__Local__Answer *client_ask_status(const struct call *call, Weft__Local__StatusAsk *ask)
+Weft__Local__Answer *client_ask(const struct call *call, const Weft__Local__Request *request,
+				int total_ms)
 {
-	Weft__Local__Request request = WEFT__LOCAL__REQUEST__INIT;
-	Weft__Local__Answer *answer;
-
-	request.what_case = WEFT__LOCAL__REQUEST__WHAT_STATUS;
-	request.status = ask;
-	answer = client_ask(call, &request, NULL, 0, CLIENT_SHOW_MS);
-	if (answer && !answer->status) {
-		explain_no_answer(TALK_GARBLED, &(struct talk){ .socket = call->socket }, 0);
-		weft__local__answer__free_unpacked(answer, NULL);
-		return NULL;
-	}
-	return answer;
+	return send_request(call, request, NULL, 0, total_ms);
 }
 
-Weft__Local__Answer *client_try_status(const struct call *call, Weft__Local__StatusAsk *ask,
-				       int total_ms, bool *ret_refused)
+bool client_change(const struct call *call, const Weft__Local__Request *request)
 {
-	Weft__Local__Request request = WEFT__LOCAL__REQUEST__INIT;
-	struct talk talk = { .socket = call->socket, .total_ms = total_ms };
-	Weft__Local__Answer *answer = NULL;
-	enum talk_end end;
-	int error = 0;
+	_cleanup_(client_answer_freep)
+		Weft__Local__Answer *answer = client_ask(call, request, CLIENT_CHANGE_MS);
 
-	request.version = WEFT_LOCAL_VERSION;
-	request.what_case = WEFT__LOCAL__REQUEST__WHAT_STATUS;
-	request.status = ask;
-	end = talk_ask(&talk, &request, NULL, 0, &answer, &error);
-	*ret_refused = end == TALK_UNREACHABLE && (error == EACCES || error == EPERM);
-	if (end != TALK_ANSWERED)
+	return answer != NULL;
+}
+
+Weft__Local__Answer *client_ask_cni(const struct call *call, Weft__Local__Cni *cni, const int *fds)
+{
+	cni->command = (char *)(uintptr_t)(fds ? "ADD" : "DEL"); /* packing does not write */
+	cni->number = talk_number();
+	cni->plain = true;
+	return send_request(call, REQUEST(CNI, .cni = cni), fds, fds ? TALK_FDS_MAX : 0,
+			    CLIENT_CHANGE_MS);
+}
+
+static Weft__Local__StatusAsk status_ask_for(unsigned lists)
+{
+	Weft__Local__StatusAsk ask = WEFT__LOCAL__STATUS_ASK__INIT;
+
+	ask.peers = (lists & WITH_PEERS) != 0;
+	ask.blocks = (lists & WITH_BLOCKS) != 0;
+	ask.pods = (lists & WITH_PODS) != 0;
+	return ask;
+}
+
+Weft__Local__Answer *client_ask_status(const struct call *call, unsigned lists)
+{
+	Weft__Local__StatusAsk ask = status_ask_for(lists);
+
+	return client_ask(call, REQUEST(STATUS, .status = &ask), CLIENT_SHOW_MS);
+}
+
+Weft__Local__Answer *client_try_status(const struct call *call, unsigned lists, int total_ms,
+				       struct doctor_agent *ret)
+{
+	struct talk talk = { .socket = call->socket, .total_ms = total_ms };
+	Weft__Local__StatusAsk ask = status_ask_for(lists);
+	Weft__Local__Answer *answer = NULL;
+
+	*ret = (struct doctor_agent){ 0 };
+	ret->end = talk_ask(&talk, REQUEST(STATUS, .status = &ask), NULL, 0, &answer, &ret->error);
+	if (ret->end != TALK_ANSWERED)
 		return NULL;
+	ret->status = answer->status;
 	if (answer->status)
 		return answer;
+	ret->end = TALK_GARBLED;
 	client_answer_freep(&answer);
 	return NULL;
 }
@@ -193,11 +255,11 @@ static void sort_status(Weft__Local__Status *status)
 		qsort(status->pods, status->n_pods, sizeof(status->pods[0]), pod_order);
 }
 
-enum exit_status client_show_status(const struct call *call, Weft__Local__StatusAsk *ask,
+enum exit_status client_show_status(const struct call *call, unsigned lists,
 				    void (*print_text)(const Weft__Local__Status *status),
 				    void (*print_json)(const Weft__Local__Status *status))
 {
-	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = client_ask_status(call, ask);
+	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = client_ask_status(call, lists);
 
 	if (!answer)
 		return EXIT_FAILED;

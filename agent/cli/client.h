@@ -6,8 +6,10 @@
 #include <stddef.h>
 
 #include "base/xalloc.h"
-#include "proto/local.pb-c.h"
 #include "cli/verb.h"
+#include "doctor/doctor.h"
+#include "proto/local.pb-c.h"
+#include "weft/limits.h"
 
 enum {
 	CLIENT_SLOW_MS = 1000,     /* without an answer, before we say why we wait */
@@ -18,20 +20,31 @@ enum {
 	CLIENT_ROTATE_MS = 300000, /* the agent gives up sooner, also with 10,000 peers */
 };
 
-/* The agent's answer, for client_answer_freep. NULL: there was none, or the agent refused, and that
- * has been printed. */
-Weft__Local__Answer *client_ask(const struct call *call, Weft__Local__Request *request,
-				const int *fds, size_t n_fds, int total_ms);
+/* The long lists that a status has only on request. */
+enum { WITH_PEERS = 1 << 0, WITH_BLOCKS = 1 << 1, WITH_PODS = 1 << 2 };
 
-/* The same for what `ask` wants to see; a non-NULL answer has its status. */
-Weft__Local__Answer *client_ask_status(const struct call *call, Weft__Local__StatusAsk *ask);
+/* A request that lives as long as the block around it: REQUEST(LEAVE, .leave = &leave). */
+#define REQUEST(what, member)                                                                 \
+	(&(Weft__Local__Request){ PROTOBUF_C_MESSAGE_INIT(&weft__local__request__descriptor), \
+				  .version = WEFT_LOCAL_VERSION,                              \
+				  .what_case = WEFT__LOCAL__REQUEST__WHAT_##what, member })
 
-/* The same, but it prints nothing. *ret_refused: this user may not ask, now or later. */
-Weft__Local__Answer *client_try_status(const struct call *call, Weft__Local__StatusAsk *ask,
-				       int total_ms, bool *ret_refused);
+/* These return the agent's answer, for client_answer_freep. It has the part that was asked for.
+ * They return NULL if there was no answer or the agent refused, and have then printed why. */
+Weft__Local__Answer *client_ask(const struct call *call, const Weft__Local__Request *request,
+				int total_ms);
+Weft__Local__Answer *client_ask_status(const struct call *call, unsigned lists);
+/* An ADD with the two descriptors of a namespace, or a DEL with NULL. */
+Weft__Local__Answer *client_ask_cni(const struct call *call, Weft__Local__Cni *cni, const int *fds);
+/* For a change whose answer has no content. Returns true if it was made. */
+bool client_change(const struct call *call, const Weft__Local__Request *request);
+
+/* Like client_ask_status(), but it prints nothing. *ret says how the attempt ended. */
+Weft__Local__Answer *client_try_status(const struct call *call, unsigned lists, int total_ms,
+				       struct doctor_agent *ret);
 
 /* For a verb that only shows: asks the agent and prints the answer as text or JSON. */
-enum exit_status client_show_status(const struct call *call, Weft__Local__StatusAsk *ask,
+enum exit_status client_show_status(const struct call *call, unsigned lists,
 				    void (*print_text)(const Weft__Local__Status *status),
 				    void (*print_json)(const Weft__Local__Status *status));
 

@@ -123,14 +123,11 @@ static void offer_options(const struct line *line, const struct verb *verb)
 /* The agent lists the nodes of the cluster, and the pods of its own node. */
 static void offer_names(const struct line *line, bool nodes, bool pods)
 {
-	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = NULL;
-	Weft__Local__StatusAsk ask = WEFT__LOCAL__STATUS_ASK__INIT;
-	bool refused;
+	unsigned lists = (nodes ? WITH_PEERS : 0) | (pods ? WITH_PODS : 0);
+	struct doctor_agent agent;
+	_cleanup_(client_answer_freep) Weft__Local__Answer *answer =
+		client_try_status(&(struct call){ .socket = line->socket }, lists, ASK_MS, &agent);
 
-	ask.peers = nodes;
-	ask.pods = pods;
-	answer =
-		client_try_status(&(struct call){ .socket = line->socket }, &ask, ASK_MS, &refused);
 	for (size_t i = 0; answer && nodes && i < answer->status->n_peers; i++)
 		if (answer->status->peers[i]->state != LIVENESS_LEFT)
 			offer(line, answer->status->peers[i]->name, NULL);

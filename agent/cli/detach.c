@@ -51,30 +51,22 @@ static const Weft__Local__Pod *find_pod(const struct call *call, const Weft__Loc
 
 static Weft__Local__Answer *request_detach(const struct call *call, const Weft__Local__Pod *pod)
 {
-	Weft__Local__Request request = WEFT__LOCAL__REQUEST__INIT;
 	Weft__Local__Cni cni = WEFT__LOCAL__CNI__INIT;
 
-	cni.command = (char *)(uintptr_t) "DEL"; /* packing does not write */
 	cni.container_id = pod->container_id;
 	cni.netns = pod->netns;
 	cni.ifname = pod->ifname;
-	cni.number = talk_number();
-	cni.plain = true;
-	request.what_case = WEFT__LOCAL__REQUEST__WHAT_CNI;
-	request.cni = &cni;
-	return client_ask(call, &request, NULL, 0, CLIENT_CHANGE_MS);
+	return client_ask_cni(call, &cni, NULL);
 }
 
 static enum exit_status run_detach(const struct call *call)
 {
-	Weft__Local__StatusAsk what = WEFT__LOCAL__STATUS_ASK__INIT;
 	_cleanup_(client_answer_freep) Weft__Local__Answer *pods = NULL;
 	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = NULL;
 	enum exit_status status = EXIT_FAILED;
 	const Weft__Local__Pod *pod;
 
-	what.pods = true;
-	pods = client_ask_status(call, &what);
+	pods = client_ask_status(call, WITH_PODS);
 	if (!pods)
 		return EXIT_FAILED;
 	pod = find_pod(call, pods->status, &status);

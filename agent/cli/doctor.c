@@ -126,8 +126,7 @@ static cJSON *json_of_report(struct doctor_report *report, bool with_well, bool 
 
 		if (finding->level == FINDING_WELL && !with_well)
 			continue;
-		item = cJSON_CreateObject();
-		json_text(item, "check", finding->check);
+		item = json_with("check", finding->check);
 		json_text(item, "level", levels[finding->level].word);
 		json_text(item, "fact", finding->fact);
 		json_text(item, "quote", with_quotes ? finding->quote : NULL);
@@ -140,35 +139,15 @@ static cJSON *json_of_report(struct doctor_report *report, bool with_well, bool 
 	return json;
 }
 
-/* Not client_ask(): an absent agent is a finding here, not an error. */
-static Weft__Local__Answer *ask_agent(const struct call *call, struct doctor_agent *ret)
-{
-	struct talk talk = { .socket = call->socket, .total_ms = CLIENT_SHOW_MS };
-	Weft__Local__StatusAsk ask = WEFT__LOCAL__STATUS_ASK__INIT;
-	Weft__Local__Request request = WEFT__LOCAL__REQUEST__INIT;
-	Weft__Local__Answer *answer = NULL;
-
-	ask.peers = ask.pods = true;
-	ask.blocks = call->bundle != NULL;
-	request.version = WEFT_LOCAL_VERSION;
-	request.what_case = WEFT__LOCAL__REQUEST__WHAT_STATUS;
-	request.status = &ask;
-	*ret = (struct doctor_agent){ 0 };
-	ret->end = talk_ask(&talk, &request, NULL, 0, &answer, &ret->error);
-	if (ret->end != TALK_ANSWERED)
-		return NULL;
-	ret->end = answer->status ? TALK_ANSWERED : TALK_GARBLED;
-	return answer;
-}
-
 static enum exit_status run_doctor(const struct call *call)
 {
 	struct doctor_agent agent;
-	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = ask_agent(call, &agent);
+	_cleanup_(client_answer_freep) Weft__Local__Answer *answer =
+		client_try_status(call, WITH_PEERS | WITH_PODS | (call->bundle ? WITH_BLOCKS : 0),
+				  CLIENT_SHOW_MS, &agent);
 	_cleanup_(doctor_report_done) struct doctor_report report = { 0 };
 	bool to_output = call->bundle && strcmp(call->bundle, "-") == 0;
 
-	agent.status = answer ? answer->status : NULL;
 	doctor_examine(&agent, call->bundle != NULL, &report);
 	if (call->json && !to_output)
 		json_end(json_of_report(&report, call->verbose, true));

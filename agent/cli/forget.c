@@ -54,35 +54,24 @@ static bool operator_agrees(const Weft__Local__Peer *peer, bool stolen)
 
 static enum exit_status run_forget(const struct call *call)
 {
-	Weft__Local__StatusAsk what = WEFT__LOCAL__STATUS_ASK__INIT;
-	Weft__Local__Request request = WEFT__LOCAL__REQUEST__INIT;
 	Weft__Local__Forget forget = WEFT__LOCAL__FORGET__INIT;
 	_cleanup_(client_answer_freep) Weft__Local__Answer *peers = NULL;
-	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = NULL;
 	const Weft__Local__Peer *peer;
 
-	what.peers = true;
-	peers = client_ask_status(call, &what);
+	peers = client_ask_status(call, WITH_PEERS);
 	peer = peers ? find_peer(call->arg, call->stolen, peers->status) : NULL;
 	if (!peer || !(call->yes || operator_agrees(peer, call->stolen)))
 		return EXIT_FAILED;
 	forget.name = peer->name;
 	forget.epoch = peer->epoch;
 	forget.stolen = call->stolen;
-	request.what_case = WEFT__LOCAL__REQUEST__WHAT_FORGET;
-	request.forget = &forget;
-	answer = client_ask(call, &request, NULL, 0, CLIENT_CHANGE_MS);
-	if (!answer)
+	if (!client_change(call, REQUEST(FORGET, .forget = &forget)))
 		return EXIT_FAILED;
-	if (call->json) {
-		cJSON *object = cJSON_CreateObject();
-
-		json_text(object, "forgotten", peer->name);
-		json_end(object);
-	} else {
+	if (call->json)
+		json_end(json_with("forgotten", peer->name));
+	else
 		show_line("the name %s is free; other nodes can get its blocks in 10 minutes",
 			  peer->name);
-	}
 	if (call->stolen)
 		fprintf(stderr,
 			"Its identity is banned, but the thief still has the cluster's secret.\n"

@@ -167,8 +167,7 @@ static void add_owners(cJSON *json, const Weft__Local__Status *status)
 
 		if (peer->blocks == 0)
 			continue;
-		item = cJSON_CreateObject();
-		json_text(item, "name", peer->name);
+		item = json_with("name", peer->name);
 		json_text(item, "state", liveness_name(peer->state));
 		json_u64(item, "blocks", peer->blocks);
 		cJSON_AddItemToArray(owners, item);
@@ -199,10 +198,8 @@ static void print_blocks_json(const Weft__Local__Status *status)
 
 static enum exit_status run_ipam(const struct call *call)
 {
-	Weft__Local__StatusAsk ask = WEFT__LOCAL__STATUS_ASK__INIT;
-
-	ask.blocks = ask.peers = ask.pods = true;
-	return client_show_status(call, &ask, print_blocks, print_blocks_json);
+	return client_show_status(call, WITH_BLOCKS | WITH_PEERS | WITH_PODS, print_blocks,
+				  print_blocks_json);
 }
 
 const struct verb verb_ipam = {

@@ -23,6 +23,14 @@ void json_text(cJSON *object, const char *key, const char *text)
 	cJSON_AddStringToObject(object, key, text ? text : "");
 }
 
+cJSON *json_with(const char *key, const char *text)
+{
+	cJSON *object = cJSON_CreateObject();
+
+	json_text(object, key, text);
+	return object;
+}
+
 void json_texts(cJSON *object, const char *key, char *const *texts, size_t n)
 {
 	cJSON *array = cJSON_AddArrayToObject(object, key);

@@ -15,6 +15,9 @@ void json_u64(cJSON *object, const char *key, uint64_t value);
 void json_text(cJSON *object, const char *key, const char *text);
 void json_texts(cJSON *object, const char *key, char *const *texts, size_t n);
 
+/* A new object with this one member. */
+cJSON *json_with(const char *key, const char *text);
+
 /* A message of local.proto as an object. The table in json.c omits or renames some fields. */
 cJSON *json_of(const ProtobufCMessage *message);
 cJSON *json_of_all_fields(const ProtobufCMessage *message);

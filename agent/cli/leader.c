@@ -5,7 +5,7 @@
 #include "cli/json.h"
 #include "cli/print.h"
 
-/* An older agent sends none. */
+/* Protobuf lets this part be absent. */
 static const Weft__Local__Keeping *keeping_of(const Weft__Local__Status *status)
 {
 	static const Weft__Local__Keeping none = WEFT__LOCAL__KEEPING__INIT;
@@ -46,20 +46,12 @@ static void print_json(const Weft__Local__Status *status)
 
 static enum exit_status run_keeper(const struct call *call)
 {
-	Weft__Local__StatusAsk what = WEFT__LOCAL__STATUS_ASK__INIT;
-
-	return client_show_status(call, &what, print_text, print_json);
+	return client_show_status(call, 0, print_text, print_json);
 }
 
 static bool ask_change(const struct call *call, Weft__Local__KeeperChange *change)
 {
-	Weft__Local__Request request = WEFT__LOCAL__REQUEST__INIT;
-	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = NULL;
-
-	request.what_case = WEFT__LOCAL__REQUEST__WHAT_KEEPER;
-	request.keeper = change;
-	answer = client_ask(call, &request, NULL, 0, CLIENT_CHANGE_MS);
-	return answer != NULL;
+	return client_change(call, REQUEST(KEEPER, .keeper = change));
 }
 
 static enum exit_status run_move(const struct call *call)
@@ -72,8 +64,7 @@ static enum exit_status run_move(const struct call *call)
 
 static bool operator_agrees(const struct call *call)
 {
-	Weft__Local__StatusAsk what = WEFT__LOCAL__STATUS_ASK__INIT;
-	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = client_ask_status(call, &what);
+	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = client_ask_status(call, 0);
 
 	if (!answer)
 		return false;

@@ -7,8 +7,7 @@
 
 static bool operator_agrees(const struct call *call)
 {
-	Weft__Local__StatusAsk what = WEFT__LOCAL__STATUS_ASK__INIT;
-	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = client_ask_status(call, &what);
+	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = client_ask_status(call, 0);
 	const Weft__Local__Status *status = answer ? answer->status : NULL;
 
 	if (!status)
@@ -30,17 +29,12 @@ static bool operator_agrees(const struct call *call)
 
 static enum exit_status run_leave(const struct call *call)
 {
-	Weft__Local__Request request = WEFT__LOCAL__REQUEST__INIT;
 	Weft__Local__Leave leave = WEFT__LOCAL__LEAVE__INIT;
-	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = NULL;
 
 	if (!call->yes && !operator_agrees(call))
 		return EXIT_FAILED;
 	leave.confirmed = true;
-	request.what_case = WEFT__LOCAL__REQUEST__WHAT_LEAVE;
-	request.leave = &leave;
-	answer = client_ask(call, &request, NULL, 0, CLIENT_CHANGE_MS);
-	if (!answer)
+	if (!client_change(call, REQUEST(LEAVE, .leave = &leave)))
 		return EXIT_FAILED;
 	if (call->json) {
 		cJSON *object = cJSON_CreateObject();

@@ -33,12 +33,10 @@ static void move_done(struct move *move)
 /* False: the reason has been printed. */
 static bool read_move(const struct call *call, bool here, struct move *ret)
 {
-	Weft__Local__StatusAsk ask = WEFT__LOCAL__STATUS_ASK__INIT;
 	struct doctor_agent agent = { .end = TALK_ANSWERED };
 
-	ask.peers = true; /* then the status has the agent's settings */
 	ret->survey = survey_ask(call, WEFT__LOCAL__SURVEY_ASK__TOPIC__STATE, here, NULL);
-	ret->status = ret->survey ? client_ask_status(call, &ask) : NULL;
+	ret->status = ret->survey ? client_ask_status(call, WITH_PEERS) : NULL;
 	if (!ret->status)
 		return false;
 	agent.status = ret->status->status;
@@ -135,9 +133,8 @@ static void print_json(const struct move *move)
 	nodes = cJSON_AddArrayToObject(json, "nodes");
 	for (size_t i = 0; i < move->facts.survey->n_nodes; i++) {
 		const Weft__Local__SurveyNode *node = move->facts.survey->nodes[i];
-		cJSON *item = cJSON_CreateObject();
+		cJSON *item = json_with("name", node->name);
 
-		json_text(item, "name", node->name);
 		json_text(item, "stage", stage_word(node));
 		json_u64(item, "weave_pods", node->weave_pods);
 		json_u64(item, "weft_pods", node->pods);
@@ -208,9 +205,8 @@ static enum exit_status conclude(const struct call *call, const char *network)
 	if (!read_move(call, true, &move))
 		return EXIT_FAILED;
 	if (call->json) {
-		cJSON *json = cJSON_CreateObject();
+		cJSON *json = json_with("node", move.facts.status->name);
 
-		json_text(json, "node", move.facts.status->name);
 		json_text(json, "stage", stage_word(move.facts.survey->nodes[0]));
 		json_end(json);
 	} else {

@@ -118,19 +118,15 @@ static void print_peers(const Weft__Local__Status *status)
 
 static void print_peers_json(const Weft__Local__Status *status)
 {
-	cJSON *json = cJSON_CreateObject();
+	cJSON *json = json_with("node", status->name);
 
-	json_text(json, "node", status->name);
 	json_field(json, &status->base, &status->peers);
 	json_end(json);
 }
 
 static enum exit_status run_peers(const struct call *call)
 {
-	Weft__Local__StatusAsk ask = WEFT__LOCAL__STATUS_ASK__INIT;
-
-	ask.peers = true;
-	return client_show_status(call, &ask, print_peers, print_peers_json);
+	return client_show_status(call, WITH_PEERS, print_peers, print_peers_json);
 }
 
 const struct verb verb_peers = {

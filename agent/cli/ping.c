@@ -117,9 +117,8 @@ static void print_json(const Weft__Local__Survey *survey, const struct direction
 					     [PASSING_SMALL] = "small",
 					     [PASSING_WHOLE] = "whole",
 					     [PASSING_SOME] = "passes" };
-	cJSON *json = cJSON_CreateObject();
+	cJSON *json = json_with("node", ways[0].from);
 
-	json_text(json, "node", ways[0].from);
 	json_text(json, "peer", ways[0].to);
 	json_text(json, "verdict", verdict_of(ways));
 	json_u64(json, "rtt_us", survey->nodes[0]->path_rtt_us[0]);

@@ -100,19 +100,15 @@ static void print_pods(const Weft__Local__Status *status)
 
 static void print_pods_json(const Weft__Local__Status *status)
 {
-	cJSON *json = cJSON_CreateObject();
+	cJSON *json = json_with("node", status->name);
 
-	json_text(json, "node", status->name);
 	json_field(json, &status->base, &status->pods);
 	json_end(json);
 }
 
 static enum exit_status run_pods(const struct call *call)
 {
-	Weft__Local__StatusAsk ask = WEFT__LOCAL__STATUS_ASK__INIT;
-
-	ask.pods = true;
-	return client_show_status(call, &ask, print_pods, print_pods_json);
+	return client_show_status(call, WITH_PODS, print_pods, print_pods_json);
 }
 
 const struct verb verb_pods = {

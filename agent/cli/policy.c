@@ -60,8 +60,7 @@ bool policy_parse_port(const char *text, struct port *ret)
 
 void policy_end_output(const struct call *call, cJSON *json)
 {
-	Weft__Local__StatusAsk ask = WEFT__LOCAL__STATUS_ASK__INIT;
-	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = client_ask_status(call, &ask);
+	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = client_ask_status(call, 0);
 	const Weft__Local__Enforcing *enforcing = answer ? answer->status->enforcing : NULL;
 	const char *state = enforcing ? policy_state_name(enforcing->state) : "unknown";
 	char age[SHOW_AGE_SIZE];
@@ -138,17 +137,10 @@ static void print_policies(const Weft__Local__Policies *all)
 static enum exit_status run_list(const struct call *call)
 {
 	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = NULL;
-	Weft__Local__Request request = WEFT__LOCAL__REQUEST__INIT;
 
-	request.what_case = WEFT__LOCAL__REQUEST__WHAT_POLICIES;
-	request.policies = true;
-	answer = client_ask(call, &request, NULL, 0, CLIENT_SHOW_MS);
+	answer = client_ask(call, REQUEST(POLICIES, .policies = true), CLIENT_SHOW_MS);
 	if (!answer)
 		return EXIT_FAILED;
-	if (!answer->policies) {
-		fprintf(stderr, "weftctl: the agent's answer lacks the policies\n");
-		return EXIT_FAILED;
-	}
 	if (!call->json)
 		print_policies(answer->policies);
 	policy_end_output(call, call->json ? json_of(&answer->policies->base) : NULL);

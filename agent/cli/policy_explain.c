@@ -91,23 +91,16 @@ bool policy_read_flow(const struct call *call, struct port *port, Weft__Local__E
 static enum exit_status run_explain(const struct call *call)
 {
 	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = NULL;
-	Weft__Local__Request request = WEFT__LOCAL__REQUEST__INIT;
 	Weft__Local__Explain explain;
 	const Weft__Local__Explanation *all;
 	struct port port;
 
 	if (!policy_read_flow(call, &port, &explain))
 		return EXIT_USAGE;
-	request.what_case = WEFT__LOCAL__REQUEST__WHAT_EXPLAIN;
-	request.explain = &explain;
-	answer = client_ask(call, &request, NULL, 0, CLIENT_SHOW_MS);
+	answer = client_ask(call, REQUEST(EXPLAIN, .explain = &explain), CLIENT_SHOW_MS);
 	if (!answer)
 		return EXIT_FAILED;
 	all = answer->explanation;
-	if (!all || !all->from || !all->to || !all->egress || !all->ingress) {
-		fprintf(stderr, "weftctl: the agent's answer lacks the explanation\n");
-		return EXIT_FAILED;
-	}
 	if (!call->json)
 		print_explanation(all);
 	policy_end_output(call, call->json ? json_of(&all->base) : NULL);

@@ -135,18 +135,13 @@ static enum exit_status run_load(const struct call *call)
 		.file = strcmp(call->arg, "-") == 0 ? "stdin" : call->arg,
 		.load = WEFT__LOCAL__LOAD__INIT,
 	};
-	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = NULL;
-	Weft__Local__Request request = WEFT__LOCAL__REQUEST__INIT;
 	size_t n_namespaces;
 	cJSON *json = NULL;
 
 	arena_init(&loading.arena, ARENA_UNLIMITED);
 	if (!read_objects(call->arg, &loading) || !may_be_sent(call, &loading))
 		return EXIT_FAILED;
-	request.what_case = WEFT__LOCAL__REQUEST__WHAT_LOAD;
-	request.load = &loading.load;
-	answer = client_ask(call, &request, NULL, 0, CLIENT_CHANGE_MS);
-	if (!answer)
+	if (!client_change(call, REQUEST(LOAD, .load = &loading.load)))
 		return EXIT_FAILED;
 	n_namespaces = loading.load.n_objects - loading.n_policies;
 	if (call->json) {

@@ -4,54 +4,20 @@
 #include <stdio.h>
 #include <string.h>
 
-static bool has_whole_columns(const Weft__Local__Survey *survey)
-{
-	for (size_t i = 0; i < survey->n_nodes; i++) {
-		const Weft__Local__SurveyNode *node = survey->nodes[i];
-		size_t n = node->n_path_peer;
-
-		if (node->n_path_state != n || node->n_path_size != n || node->n_path_rtt_us != n ||
-		    node->n_path_unsettled != n)
-			return false;
-		while (n-- > 0)
-			if (node->path_peer[n] >= survey->n_nodes ||
-			    (unsigned)node->path_state[n] > SURVEY_PATH_WHOLE)
-				return false;
-	}
-	return survey->n_nodes > 0;
-}
-
-/* A survey is slow by nature, so a quick question shows first whether the agent hangs. */
-static bool agent_answers(const struct call *call)
-{
-	Weft__Local__StatusAsk ask = WEFT__LOCAL__STATUS_ASK__INIT;
-	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = client_ask_status(call, &ask);
-
-	return answer != NULL;
-}
-
 Weft__Local__Answer *survey_ask(const struct call *call, Weft__Local__SurveyAsk__Topic topic,
 				bool here, const char *node)
 {
-	Weft__Local__Request request = WEFT__LOCAL__REQUEST__INIT;
 	Weft__Local__SurveyAsk ask = WEFT__LOCAL__SURVEY_ASK__INIT;
-	Weft__Local__Answer *answer;
+	/* A survey is slow by nature, so a quick question shows first whether the agent hangs. */
+	_cleanup_(client_answer_freep) Weft__Local__Answer *alive = client_ask_status(call, 0);
 
-	if (!agent_answers(call))
+	if (!alive)
 		return NULL;
 	ask.topic = topic;
 	ask.here = here;
 	if (node)
 		ask.node = (char *)(uintptr_t)node;
-	request.what_case = WEFT__LOCAL__REQUEST__WHAT_SURVEY;
-	request.survey = &ask;
-	answer = client_ask(call, &request, NULL, 0, CLIENT_SURVEY_MS);
-	if (!answer || (answer->survey && has_whole_columns(answer->survey)))
-		return answer;
-	fprintf(stderr, "weftctl: the agent's answer lacks the survey\n"
-			"  next: compare weftctl --version with weftd --version\n");
-	client_answer_freep(&answer);
-	return NULL;
+	return client_ask(call, REQUEST(SURVEY, .survey = &ask), CLIENT_SURVEY_MS);
 }
 
 bool survey_is_down(const Weft__Local__SurveyNode *node)

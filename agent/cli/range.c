@@ -36,26 +36,16 @@ static bool may_grow(const struct call *call, const Weft__Local__Status *status)
 
 static enum exit_status run_range(const struct call *call)
 {
-	Weft__Local__StatusAsk what = WEFT__LOCAL__STATUS_ASK__INIT;
-	Weft__Local__Request request = WEFT__LOCAL__REQUEST__INIT;
-	_cleanup_(client_answer_freep) Weft__Local__Answer *before = client_ask_status(call, &what);
-	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = NULL;
+	_cleanup_(client_answer_freep) Weft__Local__Answer *before = client_ask_status(call, 0);
 
 	if (!before || !may_grow(call, before->status))
 		return EXIT_FAILED;
-	request.what_case = WEFT__LOCAL__REQUEST__WHAT_RANGE;
-	request.range = (char *)(uintptr_t)call->arg;
-	answer = client_ask(call, &request, NULL, 0, CLIENT_CHANGE_MS);
-	if (!answer)
+	if (!client_change(call, REQUEST(RANGE, .range = (char *)(uintptr_t)call->arg)))
 		return EXIT_FAILED;
-	if (call->json) {
-		cJSON *object = cJSON_CreateObject();
-
-		json_text(object, "range", call->arg);
-		json_end(object);
-	} else {
+	if (call->json)
+		json_end(json_with("range", call->arg));
+	else
 		show_line("the range is %s; all agents follow without a restart", call->arg);
-	}
 	return EXIT_OK;
 }
 

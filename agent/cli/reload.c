@@ -5,12 +5,9 @@
 
 static enum exit_status run_reload(const struct call *call)
 {
-	Weft__Local__Request request = WEFT__LOCAL__REQUEST__INIT;
 	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = NULL;
 
-	request.what_case = WEFT__LOCAL__REQUEST__WHAT_RELOAD;
-	request.reload = true;
-	answer = client_ask(call, &request, NULL, 0, CLIENT_CHANGE_MS);
+	answer = client_ask(call, REQUEST(RELOAD, .reload = true), CLIENT_CHANGE_MS);
 	if (!answer)
 		return EXIT_FAILED;
 	if (call->json) {

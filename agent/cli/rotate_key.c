@@ -5,14 +5,11 @@
 
 static enum exit_status run_rotate_key(const struct call *call)
 {
-	Weft__Local__Request request = WEFT__LOCAL__REQUEST__INIT;
 	Weft__Local__RotateKey rotate = WEFT__LOCAL__ROTATE_KEY__INIT;
 	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = NULL;
 
 	rotate.force = call->force;
-	request.what_case = WEFT__LOCAL__REQUEST__WHAT_ROTATE_KEY;
-	request.rotate_key = &rotate;
-	answer = client_ask(call, &request, NULL, 0, CLIENT_ROTATE_MS);
+	answer = client_ask(call, REQUEST(ROTATE_KEY, .rotate_key = &rotate), CLIENT_ROTATE_MS);
 	if (!answer)
 		return EXIT_FAILED;
 	if (call->json) {

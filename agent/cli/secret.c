@@ -16,14 +16,10 @@ static enum exit_status run_secret(const struct call *call)
 		return EXIT_FAILED;
 	}
 	text_hex(key, random, sizeof(random));
-	if (call->json) {
-		cJSON *object = cJSON_CreateObject();
-
-		json_text(object, "key", key);
-		json_end(object);
-	} else {
+	if (call->json)
+		json_end(json_with("key", key));
+	else
 		puts(key);
-	}
 	return EXIT_OK;
 }
 

@@ -4,6 +4,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "base/text.h"
 #include "cli/client.h"
 #include "cli/encryption.h"
 #include "cli/faults.h"
@@ -12,23 +13,12 @@
 #include "cli/query.h"
 #include "cni-shim/talk.h"
 
-enum { UUID_LEN = 16, UUID_TEXT_SIZE = 37, TARGETS_SHOWN = 5, WAIT_POLL_MS = 250 };
+enum { UUID_LEN = 16, TARGETS_SHOWN = 5, WAIT_POLL_MS = 250 };
 
-/* With its dashes; "" when there is none, which is also what all zeros mean. */
+/* With its dashes; "" when there is none. */
 static const char *uuid_text(char *text, const ProtobufCBinaryData *uuid)
 {
-	static const uint8_t zero[UUID_LEN];
-	char *at = text;
-
-	*text = '\0';
-	if (uuid->len != UUID_LEN || memcmp(uuid->data, zero, UUID_LEN) == 0)
-		return text;
-	for (size_t i = 0; i < UUID_LEN; i++) {
-		if (i == 4 || i == 6 || i == 8 || i == 10)
-			*at++ = '-';
-		at += snprintf(at, 3, "%02x", uuid->data[i]);
-	}
-	return text;
+	return uuid->len == UUID_LEN ? text_uuid(text, uuid->data) : "";
 }
 
 /* The agent has sorted them, the most useful first. */
@@ -132,7 +122,7 @@ static void print_keys(const Weft__Local__Status *status)
 
 static void print_cluster(const Weft__Local__Status *status)
 {
-	char uuid[UUID_TEXT_SIZE], blocks[64];
+	char uuid[TEXT_UUID_MAX], blocks[64];
 
 	show_paragraph("range", "%s in blocks of /%u", status->range, status->block_len);
 	if (*status->range6)
@@ -265,7 +255,7 @@ static void print_status(const Weft__Local__Status *status)
 static void print_status_json(const Weft__Local__Status *status)
 {
 	cJSON *json = json_of(&status->base);
-	char uuid[UUID_TEXT_SIZE];
+	char uuid[TEXT_UUID_MAX];
 
 	faults_add_json(json, status);
 	json_text(json, "auth", status->auth_none ? "none" : "secret");
@@ -274,17 +264,18 @@ static void print_status_json(const Weft__Local__Status *status)
 }
 
 /* Returns the first answer that is well. NULL: the time is over, or waiting is of no use. */
-static Weft__Local__Answer *wait_until_well(const struct call *call, Weft__Local__StatusAsk *ask)
+static Weft__Local__Answer *wait_until_well(const struct call *call)
 {
 	int64_t end_ms = talk_now_ms() + (int64_t)call->wait_s * 1000, left_ms;
 
 	while ((left_ms = end_ms - talk_now_ms()) > 0) {
-		bool refused;
+		struct doctor_agent agent;
 		Weft__Local__Answer *answer = client_try_status(
-			call, ask, (int)(left_ms < CLIENT_SHOW_MS ? left_ms : CLIENT_SHOW_MS),
-			&refused);
+			call, 0, (int)(left_ms < CLIENT_SHOW_MS ? left_ms : CLIENT_SHOW_MS),
+			&agent);
 
-		if (refused || (answer && faults_health(answer->status) == HEALTH_WELL))
+		if (doctor_agent_is_closed(&agent) ||
+		    (answer && faults_health(answer->status) == HEALTH_WELL))
 			return answer;
 		client_answer_freep(&answer);
 		poll(NULL, 0, WAIT_POLL_MS);
@@ -294,11 +285,10 @@ static Weft__Local__Answer *wait_until_well(const struct call *call, Weft__Local
 
 static enum exit_status run_status(const struct call *call)
 {
-	Weft__Local__StatusAsk ask = WEFT__LOCAL__STATUS_ASK__INIT;
-	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = wait_until_well(call, &ask);
+	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = wait_until_well(call);
 
 	if (!answer)
-		answer = client_ask_status(call, &ask);
+		answer = client_ask_status(call, 0);
 	if (!answer)
 		return EXIT_FAILED;
 	if (call->all)

@@ -211,9 +211,8 @@ static cJSON *json_of_row(const struct all *all, const struct row *row)
 	cJSON *json = json_of(&node->base), *paths = cJSON_AddArrayToObject(json, "paths");
 
 	for (size_t i = 0; i < node->n_path_peer; i++) {
-		cJSON *path = cJSON_CreateObject();
+		cJSON *path = json_with("peer", all->survey->nodes[node->path_peer[i]]->name);
 
-		json_text(path, "peer", all->survey->nodes[node->path_peer[i]]->name);
 		json_text(path, "path", survey_path_state_name(node->path_state[i]));
 		json_u64(path, "path_mtu", node->path_size[i]);
 		json_u64(path, "rtt_us", node->path_rtt_us[i]);

@@ -28,8 +28,7 @@ void test_fail(struct test_tally *tally, size_t n, const char *node, const char 
 			show_wrapped("            ", " \\", "next, on %s: %s", node, next);
 		return;
 	}
-	item = cJSON_CreateObject();
-	json_text(item, "node", node);
+	item = json_with("node", node);
 	json_text(item, "what", text);
 	json_u64(item, "checks", n);
 	json_text(item, "next", next);

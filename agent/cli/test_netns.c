@@ -15,23 +15,17 @@
 #include "weft/test.h"
 
 static Weft__Local__Answer *ask_cni(struct test_place *place, const struct call *call,
-				    const char *command, const int *fds, size_t n_fds)
+				    const int *fds)
 {
-	Weft__Local__Request request = WEFT__LOCAL__REQUEST__INIT;
 	Weft__Local__Cni cni = WEFT__LOCAL__CNI__INIT;
 	char netns[32];
 
 	snprintf(netns, sizeof(netns), "/proc/%d/ns/net", (int)getpid());
-	cni.command = (char *)(uintptr_t)command; /* packing does not write */
 	cni.container_id = place->id;
 	cni.ifname = (char *)(uintptr_t) "eth0";
-	cni.number = talk_number();
-	cni.plain = true;
-	if (n_fds > 0)
+	if (fds)
 		cni.netns = netns;
-	request.what_case = WEFT__LOCAL__REQUEST__WHAT_CNI;
-	request.cni = &cni;
-	return client_ask(call, &request, fds, n_fds, CLIENT_CHANGE_MS);
+	return client_ask_cni(call, &cni, fds);
 }
 
 static int start_child(struct test_place *place, const struct call *call)
@@ -51,7 +45,7 @@ static int start_child(struct test_place *place, const struct call *call)
 		close(ends[1]);
 		while (read(ends[0], &byte, 1) < 0 && errno == EINTR)
 			continue;
-		_exit(ask_cni(place, call, "DEL", NULL, 0) ? EXIT_OK : EXIT_FAILED);
+		_exit(ask_cni(place, call, NULL) ? EXIT_OK : EXIT_FAILED);
 	}
 	close(ends[0]);
 	if (child < 0) {
@@ -81,7 +75,7 @@ int test_place_enter(struct test_place *place, const struct call *call)
 		return result;
 	result = netns_route_socket(fds[0], &fds[1], why);
 	if (result == 0) {
-		place->answer = ask_cni(place, call, "ADD", fds, TALK_FDS_MAX);
+		place->answer = ask_cni(place, call, fds);
 		result = place->answer && place->answer->pod ? 0 : -EIO;
 		close(fds[1]);
 	}

@@ -254,7 +254,7 @@ static void show_gaps(const struct results *results, struct test_tally *tally)
 	const Weft__Local__Survey *survey = results->survey;
 	size_t all = survey->n_nodes * (survey->n_nodes - 1), gaps = all - results->measured;
 	struct survey_names silent = survey_silent(survey);
-	const char *why = "their nodes are away, not ready or too old for probes";
+	const char *why = "their nodes are away or not ready";
 	char names[SURVEY_NAMES_SIZE];
 
 	tally->silent_nodes = silent.n;
@@ -266,14 +266,6 @@ static void show_gaps(const struct results *results, struct test_tally *tally)
 		test_skip(tally, gaps * SIZES, "%zu of %zu paths: %s", gaps, all, why);
 	if (survey->n_nodes == 1)
 		test_skip(tally, 0, "paths: this node knows no other");
-}
-
-static time_t now_s(void)
-{
-	struct timespec now;
-
-	clock_gettime(CLOCK_MONOTONIC, &now);
-	return now.tv_sec;
 }
 
 /* Afterwards each path has a new result, or is in doubt. False: the agent gives no survey. */
@@ -293,11 +285,11 @@ static bool await_new_probes(const struct call *call, const struct test_tally *t
 
 bool test_paths(const struct call *call, struct test_tally *tally)
 {
-	time_t until_s;
+	int64_t until_ms;
 
 	if (!await_new_probes(call, tally))
 		return false;
-	until_s = now_s() + PATIENCE_S;
+	until_ms = talk_now_ms() + PATIENCE_S * 1000;
 	for (unsigned round = 0;; round++) {
 		_cleanup_(client_answer_freep) Weft__Local__Answer *answer =
 			survey_ask(call, WEFT__LOCAL__SURVEY_ASK__TOPIC__STATE, false, NULL);
@@ -307,7 +299,7 @@ bool test_paths(const struct call *call, struct test_tally *tally)
 		if (!answer)
 			return false;
 		results = judge_survey(answer->survey);
-		is_last = !results.unsettled || now_s() >= until_s;
+		is_last = !results.unsettled || talk_now_ms() >= until_ms;
 		if (is_last) {
 			tally->passed += results.passed;
 			show_failures(&results, tally);

@@ -62,21 +62,13 @@ struct plan {
 /* NULL: the agent has not answered, and that has been printed. */
 static Weft__Local__Answer *ask_target(const struct plan *plan, const struct target *target)
 {
-	Weft__Local__Request request = WEFT__LOCAL__REQUEST__INIT;
 	Weft__Local__Explain flow = WEFT__LOCAL__EXPLAIN__INIT;
-	Weft__Local__Answer *answer;
 
 	flow.from = (char *)(uintptr_t)target->from; /* packing does not write */
 	flow.to = target->peer->node_ip;
 	flow.protocol = strchr(target->from, ':') ? (int)IPPROTO_ICMPV6 : IPPROTO_ICMP;
 	flow.any_pod = target->is_pod;
-	request.what_case = WEFT__LOCAL__REQUEST__WHAT_EXPLAIN;
-	request.explain = &flow;
-	answer = client_ask(plan->call, &request, NULL, 0, CLIENT_SHOW_MS);
-	if (answer && answer->explanation && answer->explanation->to)
-		return answer;
-	client_answer_freep(&answer);
-	return NULL;
+	return client_ask(plan->call, REQUEST(EXPLAIN, .explain = &flow), CLIENT_SHOW_MS);
 }
 
 static bool add_target(struct plan *plan, struct target target)
@@ -322,15 +314,13 @@ void test_pods_await_kubectl(void)
 
 void test_pods(const struct call *call, struct test_tally *tally)
 {
-	Weft__Local__StatusAsk ask = WEFT__LOCAL__STATUS_ASK__INIT;
 	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = NULL;
 	_cleanup_(test_place_leave) struct test_place place = { 0 };
 	const char *host = getenv(SERVICE_HOST), *port = getenv(SERVICE_PORT);
 	struct plan plan = { call, tally };
 	int result = 0;
 
-	ask.peers = ask.pods = true;
-	answer = client_ask_status(call, &ask);
+	answer = client_ask_status(call, WITH_PEERS | WITH_PODS);
 	if (!answer) {
 		test_fail(tally, 1, "", NULL, "pods were not tested: the agent does not answer");
 		return;

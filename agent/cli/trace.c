@@ -52,7 +52,6 @@ static void print_trace(const Weft__Local__Trace *trace)
 static enum exit_status run_trace(const struct call *call)
 {
 	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = NULL;
-	Weft__Local__Request request = WEFT__LOCAL__REQUEST__INIT;
 	const Weft__Local__Trace *trace;
 	Weft__Local__Explain flow;
 	struct port port;
@@ -60,16 +59,10 @@ static enum exit_status run_trace(const struct call *call)
 	if (!policy_read_flow(call, &port, &flow))
 		return EXIT_USAGE;
 	flow.send = call->send;
-	request.what_case = WEFT__LOCAL__REQUEST__WHAT_TRACE;
-	request.trace = &flow;
-	answer = client_ask(call, &request, NULL, 0, CLIENT_TRACE_MS);
+	answer = client_ask(call, REQUEST(TRACE, .trace = &flow), CLIENT_TRACE_MS);
 	if (!answer)
 		return EXIT_FAILED;
 	trace = answer->trace;
-	if (!trace || !trace->from || !trace->to) {
-		fprintf(stderr, "weftctl: the agent's answer lacks the trace\n");
-		return EXIT_FAILED;
-	}
 	if (call->json)
 		json_end(json_of(&trace->base));
 	else

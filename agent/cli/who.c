@@ -129,20 +129,13 @@ static bool is_meant_as_address(const char *word)
 static bool find_address(const struct call *call, char *name, char ret[static TEXT_IP_MAX])
 {
 	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = NULL;
-	Weft__Local__Request request = WEFT__LOCAL__REQUEST__INIT;
 	Weft__Local__Explain flow = WEFT__LOCAL__EXPLAIN__INIT;
 
 	flow.from = flow.to = name;
 	flow.protocol = IPPROTO_ICMP;
-	request.what_case = WEFT__LOCAL__REQUEST__WHAT_EXPLAIN;
-	request.explain = &flow;
-	answer = client_ask(call, &request, NULL, 0, CLIENT_SHOW_MS);
+	answer = client_ask(call, REQUEST(EXPLAIN, .explain = &flow), CLIENT_SHOW_MS);
 	if (!answer)
 		return false;
-	if (!answer->explanation || !answer->explanation->from) {
-		fprintf(stderr, "weftctl: the agent's answer lacks the address\n");
-		return false;
-	}
 	snprintf(ret, TEXT_IP_MAX, "%s", answer->explanation->from->address);
 	return true;
 }
@@ -166,14 +159,9 @@ static enum exit_status run_who(const struct call *call)
 		return EXIT_USAGE;
 	}
 	ask.pods = true;
-	answer = client_ask_status(call, &ask);
-	if (!answer)
+	answer = client_ask(call, REQUEST(STATUS, .status = &ask), CLIENT_SHOW_MS);
+	if (!answer || !answer->status->address)
 		return EXIT_FAILED;
-	if (!answer->status->address) {
-		fprintf(stderr,
-			"weftctl: the agent is too old for 'who'; run 'weftctl ipam -o json'\n");
-		return EXIT_FAILED;
-	}
 	if (call->json)
 		print_address_json(answer->status, ip);
 	else

@@ -51,7 +51,7 @@ const char *check_agent(struct exam *exam)
 
 	if (exam->status)
 		return SAY("weftd %s answers", exam->status->agent_version);
-	if (exam_agent_is_closed(exam))
+	if (doctor_agent_is_closed(exam->agent))
 		return exam_unseen(exam, "only root may ask the agent: use sudo");
 	if (agent->end == TALK_UNREACHABLE && agent->error != EAGAIN)
 		fact = "the agent is not running";

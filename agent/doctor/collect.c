@@ -40,7 +40,7 @@ static bool take_options(struct exam *exam, char *const *arguments, char *const 
 /* Without a file and without a container, an agent that has run here was started with flags. */
 static bool had_flags(const struct exam *exam)
 {
-	return exam_agent_is_closed(exam) ||
+	return doctor_agent_is_closed(exam->agent) ||
 	       (!exam->in_container &&
 		(exam->status || access("/var/lib/weft/node.log", F_OK) == 0 || errno == EACCES));
 }

@@ -60,10 +60,9 @@ void exam_add_sentence(struct exam *exam, const char *sentence, const char *effe
 
 /* ---- the agent's status */
 
-bool exam_agent_is_closed(const struct exam *exam)
+bool doctor_agent_is_closed(const struct doctor_agent *agent)
 {
-	return exam->agent->end == TALK_UNREACHABLE &&
-	       (exam->agent->error == EACCES || exam->agent->error == EPERM);
+	return agent->end == TALK_UNREACHABLE && (agent->error == EACCES || agent->error == EPERM);
 }
 
 void exam_claim(struct exam *exam, const void *part)

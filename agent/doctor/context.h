@@ -79,9 +79,6 @@ const char *exam_unseen(struct exam *exam, const char *why);
 /* For one of io/'s sentences, which may end in HINT_RUN and a command. Never for a peer's text. */
 void exam_add_sentence(struct exam *exam, const char *sentence, const char *effect);
 
-/* The agent may well run, but only root can ask it. */
-bool exam_agent_is_closed(const struct exam *exam);
-
 /* A check claims the parts of the status that it reports. The last check reports the others. */
 void exam_claim(struct exam *exam, const void *part);
 bool exam_is_claimed(const struct exam *exam, const void *part);

@@ -34,6 +34,9 @@ struct doctor_agent {
 	const Weft__Local__Status *status; /* with peers; NULL: there is none */
 };
 
+/* The agent may well run, but only root can ask it. */
+bool doctor_agent_is_closed(const struct doctor_agent *agent);
+
 /* One line about this host, for a bug report: no secret, no rule's comment, no link's alias. */
 struct doctor_line {
 	const char *topic, *text; /* lines of one topic follow each other */

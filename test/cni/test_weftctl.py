@@ -273,10 +273,11 @@ def who(program, ip, facts, pod, text):
 
 @case
 @each_program
-def who_at_an_older_agent(program):
+def who_with_an_incomplete_answer(program):
     with FakeAgent(new_path(), answers(status=NODE)) as agent:
         told(weftctl(program, agent.path, "who", "10.32.0.3"), FAILED, "",
-             "weftctl: the agent is too old for 'who'; run 'weftctl ipam -o json'\n")
+             f"weftctl: the answer of the agent at {agent.path} cannot be read\n"
+             "  next: compare weftctl --version with weftd --version\n")
 
 
 @case

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Sends ICMP echoes to many addresses at once, for test_pods.c. It needs CAP_NET_RAW, or a group in
+/* Sends ICMP echoes to many addresses at once, for test.c. It needs CAP_NET_RAW, or a group in
  * net.ipv4.ping_group_range; container runtimes grant one of them. */
 #pragma once
 

@@ -5,9 +5,8 @@
 #include <time.h>
 
 #include "base/vec.h"
-#include "cli/json.h"
+#include "cli/cli.h"
 #include "cli/print.h"
-#include "cli/query.h"
 
 enum { NODE_COLUMNS_MAX = 24, TIME_SIZE = 40 };
 

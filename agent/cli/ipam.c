@@ -1,10 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The verbs about addresses: ipam, who and range. */
+#include <netinet/in.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 
-#include "cli/client.h"
-#include "cli/json.h"
+#include "base/err.h"
+#include "base/text.h"
+#include "cli/cli.h"
 #include "cli/print.h"
 
 enum { BAR_CELLS = 64, OWNERS_SHOWN = 10 };
@@ -14,7 +18,7 @@ enum kind { KIND_FREE, KIND_OTHERS, KIND_COOLING, KIND_OWN, KIND_COUNT };
 
 static const char marks[KIND_COUNT] = { '.', '=', '~', '#' };
 
-struct survey {
+struct usage {
 	uint32_t blocks[KIND_COUNT];
 	enum kind cells[BAR_CELLS];
 	uint32_t used, unconfirmed; /* addresses and blocks of this node */
@@ -37,10 +41,10 @@ static bool is_down(const Weft__Local__Peer *peer)
 }
 
 /* The agent lists the range in order and without gaps. */
-static struct survey survey_range(const Weft__Local__Status *status)
+static struct usage count_usage(const Weft__Local__Status *status)
 {
 	uint64_t at = 0, total = status->blocks_total;
-	struct survey survey = { 0 };
+	struct usage usage = { 0 };
 
 	for (size_t i = 0; i < status->n_blocks; i++) {
 		const Weft__Local__Block *block = status->blocks[i];
@@ -49,18 +53,18 @@ static struct survey survey_range(const Weft__Local__Status *status)
 
 		at += block->count;
 		for (; cell < BAR_CELLS && cell * total < at * BAR_CELLS; cell++)
-			if (kind > survey.cells[cell])
-				survey.cells[cell] = kind;
-		survey.blocks[kind] += block->count;
-		survey.used += block->used;
-		survey.unconfirmed += block->own && !block->confirmed;
+			if (kind > usage.cells[cell])
+				usage.cells[cell] = kind;
+		usage.blocks[kind] += block->count;
+		usage.used += block->used;
+		usage.unconfirmed += block->own && !block->confirmed;
 	}
 	for (size_t i = 0; i < status->n_peers; i++)
 		if (is_down(status->peers[i]))
-			survey.down += status->peers[i]->blocks;
+			usage.down += status->peers[i]->blocks;
 	for (size_t i = 0; i < status->n_pods; i++)
-		survey.lost += status->pods[i]->state == POD_IS_FOREIGN;
-	return survey;
+		usage.lost += status->pods[i]->state == POD_IS_FOREIGN;
+	return usage;
 }
 
 static const char *plural(size_t n)
@@ -113,40 +117,40 @@ static void print_owners(const Weft__Local__Status *status)
 	free(owners);
 }
 
-static void print_own(const Weft__Local__Status *status, const struct survey *survey)
+static void print_own(const Weft__Local__Status *status, const struct usage *usage)
 {
-	uint32_t n = survey->blocks[KIND_OWN];
+	uint32_t n = usage->blocks[KIND_OWN];
 
 	show_paragraph("# here", "%u block%s; addresses: %u in use, %u resting, %u free", n,
-		       plural(n), survey->used, status->addresses_resting, status->addresses_free);
-	if (survey->unconfirmed)
+		       plural(n), usage->used, status->addresses_resting, status->addresses_free);
+	if (usage->unconfirmed)
 		show_paragraph("", "%u block%s unconfirmed: no new addresses from there",
-			       survey->unconfirmed, plural(survey->unconfirmed));
-	if (survey->lost)
+			       usage->unconfirmed, plural(usage->unconfirmed));
+	if (usage->lost)
 		show_paragraph("  lost",
 			       "%u pod%s in blocks that this node no longer owns: weftctl pods",
-			       survey->lost, plural(survey->lost));
+			       usage->lost, plural(usage->lost));
 }
 
 static void print_blocks(const Weft__Local__Status *status)
 {
-	struct survey survey = survey_range(status);
-	const uint32_t *n = survey.blocks;
+	struct usage usage = count_usage(status);
+	const uint32_t *n = usage.blocks;
 	char bar[BAR_CELLS + 1] = "";
 
 	if (status->blocks_total == 0) {
 		show_line("%s: this node has no ledger yet; run 'weftctl status'", status->range);
-		print_own(status, &survey);
+		print_own(status, &usage);
 		return;
 	}
 	for (size_t i = 0; i < BAR_CELLS; i++)
-		bar[i] = marks[survey.cells[i]];
+		bar[i] = marks[usage.cells[i]];
 	show_line("%s in %u blocks of /%u, at ledger version %ju", status->range,
 		  status->blocks_total, status->block_len, (uintmax_t)status->ledger_version);
 	printf("\n  [%s]\n", bar);
-	print_own(status, &survey);
+	print_own(status, &usage);
 	show_paragraph("= others", "%u block%s, %u at nodes that are down", n[KIND_OTHERS],
-		       plural(n[KIND_OTHERS]), survey.down);
+		       plural(n[KIND_OTHERS]), usage.down);
 	show_paragraph("~ cooling", "%u block%s", n[KIND_COOLING], plural(n[KIND_COOLING]));
 	show_paragraph(". free", "%u block%s, %.2f%% of the range", n[KIND_FREE],
 		       plural(n[KIND_FREE]), 100.0 * n[KIND_FREE] / status->blocks_total);
@@ -177,7 +181,7 @@ static void add_owners(cJSON *json, const Weft__Local__Status *status)
 static void print_blocks_json(const Weft__Local__Status *status)
 {
 	cJSON *json = cJSON_CreateObject();
-	struct survey survey = survey_range(status);
+	struct usage usage = count_usage(status);
 
 	json_text(json, "node", status->name);
 	json_text(json, "range", status->range);
@@ -185,12 +189,12 @@ static void print_blocks_json(const Weft__Local__Status *status)
 	json_u64(json, "blocks_own", status->blocks_own);
 	json_u64(json, "blocks_free", status->blocks_free);
 	json_u64(json, "blocks_total", status->blocks_total);
-	json_u64(json, "blocks_cooling", survey.blocks[KIND_COOLING]);
-	json_u64(json, "blocks_down", survey.down);
-	json_u64(json, "addresses_used", survey.used);
+	json_u64(json, "blocks_cooling", usage.blocks[KIND_COOLING]);
+	json_u64(json, "blocks_down", usage.down);
+	json_u64(json, "addresses_used", usage.used);
 	json_u64(json, "addresses_free", status->addresses_free);
 	json_u64(json, "addresses_resting", status->addresses_resting);
-	json_u64(json, "addresses_lost", survey.lost);
+	json_u64(json, "addresses_lost", usage.lost);
 	add_owners(json, status);
 	json_field(json, &status->base, &status->blocks);
 	json_end(json);
@@ -213,4 +217,237 @@ const struct verb verb_ipam = {
 		"\"unconfirmed\": the agent has started and the ledger has not yet shown that\n"
 		"the block is still this node's; until then it gives out no new address.\n",
 	.run = run_ipam,
+};
+
+/* ---- who */
+
+static const char *const states[] = {
+	[ADDRESS_IS_USED] = "in use on this node",
+	[ADDRESS_IS_RESTING] =
+		"resting: this node waits a moment before it gives the address again",
+	[ADDRESS_IS_UNUSED] = "unused, in a block of this node",
+	[ADDRESS_IS_RESERVED] = "reserved: no pod gets it",
+	[ADDRESS_IS_UNCONFIRMED] = "in a block that this node cannot use now; run 'weftctl status'",
+	[ADDRESS_IS_NODE] = "a node's own address",
+	[ADDRESS_IS_ELSEWHERE] = "in a block of another node",
+	[ADDRESS_IS_COOLING] = "cooling: its block will be free within ten minutes",
+	[ADDRESS_IS_FREE] = "free: no node owns its block",
+	[ADDRESS_IS_UNKNOWN] = "not known: this node has no ledger yet; run 'weftctl status'",
+	[ADDRESS_IS_OUTSIDE] = "outside Weft's range",
+};
+
+static const char *const reasons[EVIDENCE_COUNT] = {
+	[EVIDENCE_GRANTED] = "its owner asked the keeper for a block",
+	[EVIDENCE_INHERITED] = "the same node came back with a new identity",
+	[EVIDENCE_HELD] = "its owner came back with pods that live in this block",
+	[EVIDENCE_RELEASED] = "its last owner released it",
+	[EVIDENCE_LEFT] = "its last owner left the cluster",
+	[EVIDENCE_FORGOTTEN] = "an operator ran 'weftctl forget' for its last owner",
+	[EVIDENCE_DISPLACED] = "its last owner came back at another address",
+	[EVIDENCE_NODE_GONE] = "the Node of its last owner was deleted, and silent for 5 min",
+};
+
+static const Weft__Local__Pod *pod_with(const Weft__Local__Status *status, const char *ip)
+{
+	uint8_t ip6[16];
+	char usual[TEXT_IP_MAX];
+
+	if (text_parse_ip6(ip, ip6, NULL) == 0)
+		ip = text_ip(usual, ip6, sizeof(ip6));
+	for (size_t i = 0; i < status->n_pods; i++)
+		if (strcmp(status->pods[i]->ip, ip) == 0 || strcmp(status->pods[i]->ip6, ip) == 0)
+			return status->pods[i];
+	return NULL;
+}
+
+static void print_address(const Weft__Local__Status *status, const char *ip)
+{
+	const Weft__Local__Address *address = status->address;
+	const Weft__Local__Pod *pod = pod_with(status, ip);
+	time_t since = (time_t)address->since_s;
+	char age[SHOW_AGE_SIZE], date[64] = "";
+	struct tm parts;
+
+	if (since && gmtime_r(&since, &parts))
+		(void)strftime(date, sizeof(date), "%Y-%m-%d %H:%M UTC, ", &parts);
+	if (*address->pod && !pod)
+		show_line("%s is the pod %s on %s", ip, address->pod, address->owner);
+	else
+		show_line("%s is %s", ip,
+			  address->state < sizeof(states) / sizeof(states[0])
+				  ? states[address->state]
+				  : "not known");
+	if (*address->block)
+		show_paragraph("block", "%s", address->block);
+	else
+		show_paragraph("range", "%s%s%s", status->range, *status->range6 ? " and " : "",
+			       status->range6);
+	if (*address->owner)
+		show_paragraph("owner", "%s", address->owner);
+	if (address->since_version)
+		show_paragraph("since", "%sledger version %ju (now %ju)", date,
+			       (uintmax_t)address->since_version,
+			       (uintmax_t)status->ledger_version);
+	if (address->evidence != EVIDENCE_NONE && address->evidence < EVIDENCE_COUNT)
+		show_paragraph("evidence", "%s", reasons[address->evidence]);
+	if (pod)
+		show_paragraph("pod here", "%s on %s, %s for %s (host end %s)",
+			       *pod->pod ? pod->pod : pod->container_id, pod->ifname,
+			       pod_status_name(pod->state), show_age(age, pod->since_ms),
+			       pod->host_if);
+	if (address->state == ADDRESS_IS_ELSEWHERE && !*address->pod)
+		show_paragraph(
+			"next",
+			"no pod with it is known here; to be sure, run 'weftctl who %s' on %s", ip,
+			address->owner);
+}
+
+static void print_address_json(const Weft__Local__Status *status, const char *ip)
+{
+	const Weft__Local__Pod *pod = pod_with(status, ip);
+	cJSON *json = json_of(&status->address->base);
+
+	json_text(json, "node", status->name);
+	json_text(json, "address", ip);
+	json_u64(json, "ledger_version", status->ledger_version);
+	cJSON_AddItemToObject(json, "pod", pod ? json_of(&pod->base) : cJSON_CreateNull());
+	json_end(json);
+}
+
+/* A pod's IPv6 address ends in its IPv4 address. The agent checks the rest. */
+static int parse_address(const char *text, uint8_t ip6[static 16], Weft__Local__StatusAsk *ask,
+			 struct err *err)
+{
+	int result;
+
+	if (!strchr(text, ':'))
+		return text_parse_ip4(text, &ask->address, err);
+	result = text_parse_ip6(text, ip6, err);
+	ask->address6 = (ProtobufCBinaryData){ 16, ip6 };
+	for (size_t i = 12; i < 16; i++)
+		ask->address = ask->address << 8 | ip6[i];
+	return result;
+}
+
+/* No pod's name has a colon, and hardly any has only digits and dots. */
+static bool is_meant_as_address(const char *word)
+{
+	return strchr(word, ':') || word[strspn(word, "0123456789./")] == '\0';
+}
+
+/* The agent finds the ends of a flow by their names, so we ask about a flow from `name` to itself.
+ * False: the reason has been printed. */
+static bool find_address(const struct call *call, char *name, char ret[static TEXT_IP_MAX])
+{
+	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = NULL;
+	Weft__Local__Explain flow = WEFT__LOCAL__EXPLAIN__INIT;
+
+	flow.from = flow.to = name;
+	flow.protocol = IPPROTO_ICMP;
+	answer = client_ask(call, REQUEST(EXPLAIN, .explain = &flow), CLIENT_SHOW_MS);
+	if (!answer)
+		return false;
+	snprintf(ret, TEXT_IP_MAX, "%s", answer->explanation->from->address);
+	return true;
+}
+
+static enum exit_status run_who(const struct call *call)
+{
+	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = NULL;
+	Weft__Local__StatusAsk ask = WEFT__LOCAL__STATUS_ASK__INIT;
+	const char *ip = call->arg;
+	char found[TEXT_IP_MAX];
+	struct err err = { 0 };
+	uint8_t ip6[16] = { 0 };
+
+	if (!is_meant_as_address(ip)) {
+		if (!find_address(call, call->args[0], found))
+			return EXIT_FAILED;
+		ip = found;
+	}
+	if (parse_address(ip, ip6, &ask, &err) < 0) {
+		fprintf(stderr, "weftctl: %s\n", err.text);
+		return EXIT_USAGE;
+	}
+	ask.pods = true;
+	answer = client_ask(call, REQUEST(STATUS, .status = &ask), CLIENT_SHOW_MS);
+	if (!answer || !answer->status->address)
+		return EXIT_FAILED;
+	if (call->json)
+		print_address_json(answer->status, ip);
+	else
+		print_address(answer->status, ip);
+	return EXIT_OK;
+}
+
+const struct verb verb_who = {
+	.name = "who",
+	.arg = "ADDRESS|POD",
+	.summary = "which pod has an address, and on which node it runs",
+	.help = "Run it on any node. POD is namespace/name, a name that only one pod has, what\n"
+		"was given to 'weftctl attach', or a node's name. The answer names the pod, the\n"
+		"node that owns the address's block, since when, and by which evidence.\n\n"
+		"In -o json, \"state\" is used, resting, unused, reserved or unconfirmed in a\n"
+		"block of this node; node for a node's own address; otherwise elsewhere, cooling,\n"
+		"free, outside or unknown. \"pod\" has details only on the pod's own node.\n",
+	.run = run_who,
+};
+
+/* ---- range */
+
+static bool is_larger(const char *range, const char *old)
+{
+	uint32_t ip, old_ip;
+	uint8_t len, old_len;
+
+	return text_parse_prefix(range, &ip, &len, NULL) == 0 &&
+	       text_parse_prefix(old, &old_ip, &old_len, NULL) == 0 && ip == old_ip &&
+	       len < old_len;
+}
+
+static bool may_grow(const struct call *call, const Weft__Local__Status *status)
+{
+	if (!status->is_keeper) {
+		fprintf(stderr,
+			"weftctl: only the keeper can change the range\n  next: run 'weftctl "
+			"range %s' on %s\n",
+			call->arg, *status->keeper ? status->keeper : "the keeper");
+		return false;
+	}
+	if (call->yes || !is_larger(call->arg, status->range))
+		return true; /* the agent explains what is wrong with it */
+	fprintf(stderr,
+		"The range grows from %s to %s. It can never shrink.\n"
+		"No Service, and no host that nodes or pods talk to, may be in it.\n",
+		status->range, call->arg);
+	return client_agrees("Enlarge the range?");
+}
+
+static enum exit_status run_range(const struct call *call)
+{
+	_cleanup_(client_answer_freep) Weft__Local__Answer *before = client_ask_status(call, 0);
+
+	if (!before || !may_grow(call, before->status))
+		return EXIT_FAILED;
+	if (!client_change(call, REQUEST(RANGE, .range = (char *)(uintptr_t)call->arg)))
+		return EXIT_FAILED;
+	if (call->json)
+		json_end(json_with("range", call->arg));
+	else
+		show_line("the range is %s; all agents follow without a restart", call->arg);
+	return EXIT_OK;
+}
+
+const struct verb verb_range = {
+	.name = "range",
+	.arg = "PREFIX",
+	.options = VERB_YES,
+	.summary = "enlarge the range of the pods' addresses",
+	.help = "Run it on the keeper; pods keep their addresses and their traffic. PREFIX begins\n"
+		"at the same address as the old range, and is a /12 at most. Weft checks it\n"
+		"against all nodes' addresses and the keeper's routes. Widen firewall rules and\n"
+		"kube-proxy's clusterCIDR first. A pod whose default route belongs to another\n"
+		"network keeps its route to the old range: recreate it.\n\n"
+		"  --yes  do not ask\n",
+	.run = run_range,
 };

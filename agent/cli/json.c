@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "cli/json.h"
+#include "cli/print.h"
 
 #include <inttypes.h>
 #include <stdio.h>

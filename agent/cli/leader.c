@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include <stdio.h>
 
-#include "cli/client.h"
-#include "cli/json.h"
+#include "cli/cli.h"
 #include "cli/print.h"
 
 /* Protobuf lets this part be absent. */

@@ -2,10 +2,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "cli/client.h"
-#include "cli/json.h"
+#include "cli/cli.h"
 #include "cli/print.h"
-#include "cli/query.h"
 
 static const Weft__Local__Peer *find_self(const Weft__Local__Status *status)
 {

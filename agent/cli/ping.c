@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include <stdio.h>
 
-#include "cli/json.h"
+#include "cli/cli.h"
 #include "cli/print.h"
-#include "cli/query.h"
 
 enum passing { PASSING_UNKNOWN, PASSING_TORN, PASSING_SMALL, PASSING_WHOLE, PASSING_SOME };
 

@@ -1,15 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "cli/policy.h"
-
+/* The verbs about policies and flows: policy, policy load, policy explain and trace. */
+#include <errno.h>
 #include <netinet/in.h>
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>
 
+#include "base/arena.h"
+#include "base/firewall_hint.h"
 #include "base/text.h"
-#include "cli/client.h"
-#include "cli/json.h"
+#include "base/vec.h"
+#include "cli/cli.h"
 #include "cli/print.h"
+#include "cli/yaml.h"
+#include "weft/limits.h"
 
 static bool parse_protocol(const char *text, struct port *ret)
 {
@@ -58,7 +62,9 @@ bool policy_parse_port(const char *text, struct port *ret)
 	return ret->protocol || parse_protocol("TCP", ret);
 }
 
-void policy_end_output(const struct call *call, cJSON *json)
+/* Asks the agent whether its kernel follows the policies. Adds "enforcement" to the object and
+ * prints it. Without an object, prints a note unless all is well. */
+static void policy_end_output(const struct call *call, cJSON *json)
 {
 	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = client_ask_status(call, 0);
 	const Weft__Local__Enforcing *enforcing = answer ? answer->status->enforcing : NULL;
@@ -163,3 +169,373 @@ const struct verb verb_policy = {
 };
 
 const struct verb verb_policy_list = { .name = "policy list", .help = list_help, .run = run_list };
+
+/* ---- policy load */
+
+/* `weftctl policy load`: cuts a file into objects. The agent decodes them, and finds the mistakes
+ * inside them. */
+
+enum { FILE_BYTES_MAX = 16 << 20 };
+
+struct loading {
+	const char *file; /* for people */
+	struct arena arena;
+	Weft__Local__Load load; /* `objects` is owned */
+	size_t cap, n_policies;
+};
+
+static void loading_done(struct loading *loading)
+{
+	free(loading->load.objects);
+	arena_done(&loading->arena);
+}
+
+static bool read_file(const char *path, struct loading *loading, struct bytes *ret)
+{
+	FILE *file = strcmp(path, "-") == 0 ? stdin : fopen(path, "re");
+	uint8_t *data = xmalloc(FILE_BYTES_MAX + 1);
+	size_t len = file ? fread(data, 1, FILE_BYTES_MAX + 1, file) : 0;
+	int error = !file || ferror(file) ? errno : len > FILE_BYTES_MAX ? EFBIG : 0;
+
+	*ret = (struct bytes){ arena_memdup(&loading->arena, data, len), len };
+	free(data);
+	if (file && file != stdin)
+		fclose(file);
+	if (error)
+		fprintf(stderr, "weftctl: cannot read %s: %s\n", loading->file, strerror(error));
+	return !error;
+}
+
+static bool has_kind(const cJSON *object, const char *kind)
+{
+	const char *text = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(object, "kind"));
+
+	return text && strcmp(text, kind) == 0;
+}
+
+/* kubectl's notes are most of an object that it printed, and mean nothing here. */
+static void add_object(struct loading *loading, cJSON *json)
+{
+	cJSON *metadata = cJSON_GetObjectItemCaseSensitive(json, "metadata");
+	Weft__Local__Object *object = arena_alloc(&loading->arena, sizeof(*object));
+	Weft__Local__Load *load = &loading->load;
+	_cleanup_(freep) char *text = NULL;
+
+	cJSON_DeleteItemFromObjectCaseSensitive(metadata, "annotations");
+	cJSON_DeleteItemFromObjectCaseSensitive(metadata, "managedFields");
+	text = cJSON_PrintUnformatted(json);
+	weft__local__object__init(object);
+	object->json.len = strlen(text);
+	object->json.data = arena_memdup(&loading->arena, text, object->json.len);
+	object->place = arena_printf(&loading->arena, "%s:%d", loading->file, yaml_line(json));
+	load->objects = vec_reserve(load->objects, &loading->cap, load->n_objects + 1,
+				    sizeof(Weft__Local__Object *));
+	load->objects[load->n_objects++] = object;
+	loading->n_policies += has_kind(json, "NetworkPolicy");
+}
+
+static bool add_document(struct loading *loading, cJSON *document)
+{
+	const cJSON *items = cJSON_GetObjectItemCaseSensitive(document, "items");
+	bool good = cJSON_IsArray(items);
+
+	if (!has_kind(document, "List")) {
+		add_object(loading, document);
+		return true;
+	}
+	for (cJSON *item = good ? items->child : NULL; item && good; item = item->next) {
+		good = cJSON_IsObject(item);
+		add_object(loading, item);
+	}
+	if (!good)
+		fprintf(stderr, "weftctl: %s:%d: expected a list of objects in 'items'\n",
+			loading->file, yaml_line(document));
+	return good;
+}
+
+static bool read_objects(const char *path, struct loading *loading)
+{
+	struct err err = { 0 };
+	struct bytes text;
+	cJSON *documents;
+	bool good = true;
+
+	if (!read_file(path, loading, &text))
+		return false;
+	documents = yaml_read(text, &err);
+	if (!documents) {
+		fprintf(stderr, "weftctl: %s:%s\n", loading->file, err.text);
+		return false;
+	}
+	for (cJSON *document = documents->child; document && good; document = document->next)
+		good = add_document(loading, document);
+	cJSON_Delete(documents);
+	return good;
+}
+
+/* A file that a failed command left empty must not open every pod. */
+static bool may_be_sent(const struct call *call, const struct loading *loading)
+{
+	size_t len = weft__local__load__get_packed_size(&loading->load);
+
+	if (loading->load.n_objects == 0 && !call->yes)
+		fprintf(stderr,
+			"weftctl: %s holds no objects, so it would remove all policies\n"
+			"  next: if you mean that, run it again with --yes\n",
+			loading->file);
+	else if (len > WEFT_CONFIG_MAX)
+		fprintf(stderr, "weftctl: %s has %zu KiB of objects, and the limit is %d KiB\n",
+			loading->file, (len + 1023) >> 10, WEFT_CONFIG_MAX >> 10);
+	else
+		return true;
+	return false;
+}
+
+static enum exit_status run_load(const struct call *call)
+{
+	_cleanup_(loading_done) struct loading loading = {
+		.file = strcmp(call->arg, "-") == 0 ? "stdin" : call->arg,
+		.load = WEFT__LOCAL__LOAD__INIT,
+	};
+	size_t n_namespaces;
+	cJSON *json = NULL;
+
+	arena_init(&loading.arena, ARENA_UNLIMITED);
+	if (!read_objects(call->arg, &loading) || !may_be_sent(call, &loading))
+		return EXIT_FAILED;
+	if (!client_change(call, REQUEST(LOAD, .load = &loading.load)))
+		return EXIT_FAILED;
+	n_namespaces = loading.load.n_objects - loading.n_policies;
+	if (call->json) {
+		json = cJSON_CreateObject();
+		json_u64(json, "policies", loading.n_policies);
+		json_u64(json, "namespaces", n_namespaces);
+	} else {
+		show_line("this node now has %zu polic%s and %zu namespace%s", loading.n_policies,
+			  loading.n_policies == 1 ? "y" : "ies", n_namespaces,
+			  n_namespaces == 1 ? "" : "s");
+	}
+	policy_end_output(call, json);
+	return EXIT_OK;
+}
+
+const struct verb verb_policy_load = {
+	.name = "policy load",
+	.arg = "FILE",
+	.options = VERB_YES,
+	.summary = "replace this node's policies, without Kubernetes",
+	.help = "FILE holds NetworkPolicy and Namespace objects as kubectl reads and prints them:\n"
+		"YAML or JSON, several documents or a List. \"-\" is the standard input. They\n"
+		"replace all that this node has, and act on running connections too. If one has\n"
+		"a mistake, nothing changes.\n\n"
+		"Each node guards its own pods, so load the same file on every node. Pods get\n"
+		"their labels from 'weftctl attach --label'. A Namespace object is needed only to\n"
+		"give a namespace labels.\n\n"
+		"  --yes  accept a file without objects, which removes all policies\n",
+	.run = run_load,
+};
+
+/* ---- policy explain */
+
+static const char *policy_end_name(const Weft__Local__FlowEnd *end)
+{
+	return *end->name ? end->name : end->address;
+}
+
+static void print_end(const char *label, const Weft__Local__FlowEnd *end)
+{
+	if (end->type == END_POD) {
+		show_paragraph(label, "pod %s on %s", end->address, end->node);
+		if (end->labels_known)
+			show_paragraph("", "namespace %s, %s%s", end->ns,
+				       *end->labels ? "labels " : "no labels", end->labels);
+		else
+			show_paragraph("", "its labels are not known");
+	} else if (end->type == END_NODE) {
+		show_paragraph(label, "node %s, at %s", end->node, end->address);
+	} else {
+		show_paragraph(label, "%s, %s", end->address,
+			       end->type == END_OUTSIDE  ? "outside Weft's range"
+			       : end->type == END_UNUSED ? "which no pod has"
+							 : "whose pod is not known here");
+	}
+}
+
+static void print_ruling(const char *label, const Weft__Local__Ruling *ruling)
+{
+	show_paragraph(label, "%s: %s", verdict_name(ruling->verdict), ruling->text);
+	for (size_t i = 0; i < ruling->n_details; i++)
+		show_paragraph("", "%s", ruling->details[i]);
+}
+
+/* `end`: the pod that this ruling is about. Its node has chosen the name of its namespace. */
+static void print_next(const Weft__Local__Explanation *all, const char *direction,
+		       const Weft__Local__Ruling *ruling, const Weft__Local__FlowEnd *end)
+{
+	if (ruling->reason != RULING_ISOLATED)
+		return;
+	if (all->kubernetes)
+		show_wrapped("  next       ", "",
+			     "to allow it, add an %s rule to a policy that selects the pod: "
+			     "'kubectl -n %s edit networkpolicy'",
+			     direction, cure_is_plain(end->ns) ? end->ns : "NAMESPACE");
+	else
+		show_wrapped("  next       ", "",
+			     "to allow it, add an %s rule to your file of policies, and run "
+			     "'weftctl policy load FILE' on %s and the other nodes. "
+			     "The file replaces all policies",
+			     direction, end->node);
+}
+
+static void print_explanation(const Weft__Local__Explanation *all)
+{
+	show_line("%s to %s, %s: %s", policy_end_name(all->from), policy_end_name(all->to),
+		  all->port, verdict_name(all->verdict));
+	print_end("from", all->from);
+	print_end("to", all->to);
+	print_ruling("egress", all->egress);
+	print_ruling("ingress", all->ingress);
+	print_next(all, "egress", all->egress, all->from);
+	print_next(all, "ingress", all->ingress, all->to);
+}
+
+/* Reads FROM TO [PORT]. *ret borrows from the call and *port. A mistake is printed. */
+static bool policy_read_flow(const struct call *call, struct port *port, Weft__Local__Explain *ret)
+{
+	*port = (struct port){ 0 };
+	if (call->args[2] && !policy_parse_port(call->args[2], port)) {
+		fprintf(stderr,
+			"weftctl: expected a port like 80, udp/53, icmp or http, got '%s'\n",
+			call->args[2]);
+		return false;
+	}
+	weft__local__explain__init(ret);
+	ret->from = call->args[0];
+	ret->to = call->args[1];
+	ret->protocol = port->protocol;
+	ret->port = port->number;
+	ret->port_name = port->name;
+	return true;
+}
+
+static enum exit_status run_explain(const struct call *call)
+{
+	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = NULL;
+	Weft__Local__Explain explain;
+	const Weft__Local__Explanation *all;
+	struct port port;
+
+	if (!policy_read_flow(call, &port, &explain))
+		return EXIT_USAGE;
+	answer = client_ask(call, REQUEST(EXPLAIN, .explain = &explain), CLIENT_SHOW_MS);
+	if (!answer)
+		return EXIT_FAILED;
+	all = answer->explanation;
+	if (!call->json)
+		print_explanation(all);
+	policy_end_output(call, call->json ? json_of(&all->base) : NULL);
+	if (all->verdict == VERDICT_ALLOWED)
+		return EXIT_OK;
+	return all->verdict == VERDICT_REFUSED ? EXIT_REFUSED : EXIT_FAILED;
+}
+
+const struct verb verb_policy_explain = {
+	.name = "policy explain",
+	.arg = "FROM TO PORT",
+	.summary = "may FROM connect to TO, and which policy says so",
+	.help = "Judges a new connection by the policies and labels that this node knows. It\n"
+		"sends no packet, and both ends may be on other nodes.\n\n"
+		"  FROM, TO  a pod as namespace/name, a container id, what was given to 'weftctl\n"
+		"            attach', a node's name, or an address. For a Service, name its pod\n"
+		"  PORT      80, udp/53, sctp/9, icmp, or the name of a port of TO\n\n"
+		"The exit status is 0 for allowed and 3 for refused. It is 1 for unknown: this\n"
+		"node has not heard of the pod at one end.\n",
+	.run = run_explain,
+};
+
+/* ---- trace */
+
+enum { NODE_COLUMNS_MAX = 24 };
+
+static void print_hops(const Weft__Local__Trace *trace)
+{
+	char head[NODE_COLUMNS_MAX + 16];
+	size_t width = 0;
+
+	for (size_t i = 0; i < trace->n_hops; i++)
+		if (strlen(trace->hops[i]->node) > width)
+			width = strnlen(trace->hops[i]->node, NODE_COLUMNS_MAX);
+	for (size_t i = 0; i < trace->n_hops; i++) {
+		const Weft__Local__Hop *hop = trace->hops[i];
+		size_t len = strlen(hop->node);
+
+		/* Long names of nodes differ at their beginning or their end. */
+		if (len > width)
+			snprintf(head, sizeof(head), "  %.11s..%.11s", hop->node,
+				 hop->node + len - 11);
+		else
+			snprintf(head, sizeof(head), "  %-*s", (int)width, hop->node);
+		snprintf(head + 2 + width, sizeof(head) - 2 - width, "  %-7.7s  ",
+			 hop->result == HOP_DROPPED ? "DROPPED" : hop_result_name(hop->result));
+		show_wrapped(head, "", "%s", hop->text);
+		memset(head, ' ', strlen(head));
+		if (*hop->detail)
+			show_wrapped(head, "", "%s", hop->detail);
+	}
+}
+
+static void print_trace(const Weft__Local__Trace *trace)
+{
+	show_wrapped("", "", "%s to %s, %s: %s", policy_end_name(trace->from),
+		     policy_end_name(trace->to), trace->port, trace->summary);
+	print_hops(trace);
+	for (size_t i = 0; i < trace->n_notes; i++)
+		show_wrapped("note: ", "", "%s", trace->notes[i]);
+	if (!*trace->next)
+		return;
+	show_wrapped("", "", "next, on %s:", trace->next_node);
+	show_wrapped("  ", " \\", "%s", trace->next);
+}
+
+static enum exit_status run_trace(const struct call *call)
+{
+	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = NULL;
+	const Weft__Local__Trace *trace;
+	Weft__Local__Explain flow;
+	struct port port;
+
+	if (!policy_read_flow(call, &port, &flow))
+		return EXIT_USAGE;
+	flow.send = call->send;
+	answer = client_ask(call, REQUEST(TRACE, .trace = &flow), CLIENT_TRACE_MS);
+	if (!answer)
+		return EXIT_FAILED;
+	trace = answer->trace;
+	if (call->json)
+		json_end(json_of(&trace->base));
+	else
+		print_trace(trace);
+	if (trace->verdict == HOP_OK)
+		return EXIT_OK;
+	return trace->verdict == HOP_DROPPED ? EXIT_REFUSED : EXIT_FAILED;
+}
+
+const struct verb verb_trace = {
+	.name = "trace",
+	.arg = "FROM TO [PORT]",
+	.summary = "follow a real packet, and name the rule that drops it",
+	.help = "Waits up to 5 s for a packet from FROM to TO, and shows what the kernels of\n"
+		"both nodes do with it: links, routes, neighbours and rules, also other\n"
+		"programs'. If a firewall drops what Weft needs, it prints the cure. Run it on\n"
+		"any node, while FROM tries to connect. It does not follow the answer.\n\n"
+		"  FROM, TO  a pod as namespace/name, a container id, what was given to 'weftctl\n"
+		"            attach', a node's name, or an address\n"
+		"  PORT      80, udp/53, sctp/9, icmp, or the name of a port of TO (any)\n"
+		"  --send    for a silent pair, on FROM's node: the node sends one TCP or UDP\n"
+		"            packet (udp/9) from its own address. So policies judge the node\n"
+		"            and not FROM, and this node's forward rules see nothing\n\n"
+		"The exit status is 0 if the packet arrives, 3 if it is dropped, 1 if that is\n"
+		"not known. It cannot see iptables-legacy, or connections on the fast path.\n",
+	.options = VERB_SEND,
+	.run = run_trace,
+};

@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+#include <cJSON.h>
+#include <protobuf-c/protobuf-c.h>
+#include <stddef.h>
+#include <stdint.h>
+
 /* Output for people: ages, paragraphs, tables.
  *
  * Names and sentences may come from other nodes. Everything is printed through this module, which
  * replaces control characters, so that no peer can send commands to a terminal. */
-#pragma once
-
-#include <stddef.h>
-#include <stdint.h>
 
 enum { SHOW_AGE_SIZE = 32 };
 
@@ -74,3 +76,26 @@ void table_tone(struct table *table, enum show_tone tone);
 void table_note(struct table *table, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* Prints the table and frees it. Every row must be complete. */
 void table_end(struct table *table);
+
+/* ---- json.c */
+
+/* Output for programs (-o json): keys are stable, in snake_case, and never missing. */
+
+/* Exact; cJSON's own numbers are doubles. */
+void json_u64(cJSON *object, const char *key, uint64_t value);
+
+/* Strings that are NULL become "". */
+void json_text(cJSON *object, const char *key, const char *text);
+void json_texts(cJSON *object, const char *key, char *const *texts, size_t n);
+
+/* A new object with this one member. */
+cJSON *json_with(const char *key, const char *text);
+
+/* A message of local.proto as an object. The table in json.c omits or renames some fields. */
+cJSON *json_of(const ProtobufCMessage *message);
+cJSON *json_of_all_fields(const ProtobufCMessage *message);
+/* Adds one field. `member` points to it, inside the message. */
+void json_field(cJSON *json, const ProtobufCMessage *message, const void *member);
+
+/* Print and free. */
+void json_end(cJSON *json);

@@ -1,16 +1,52 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "cli/test.h"
-
+/* `weftctl test` checks all nodes and paths, and with --pods also sends from a pod. */
+#include <arpa/inet.h>
+#include <cJSON.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <netdb.h>
+#include <poll.h>
+#include <sched.h>
+#include <signal.h>
 #include <stdarg.h>
+#include <stddef.h>
 #include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/time.h>
+#include <sys/types.h>
+#include <sys/wait.h>
+#include <time.h>
+#include <unistd.h>
 
-#include "cli/json.h"
+#include "base/text.h"
+#include "base/vec.h"
+#include "cli/cli.h"
+#include "cli/echo.h"
 #include "cli/print.h"
+#include "cni-shim/netns.h"
+#include "cni-shim/talk.h"
+#include "weft/test.h"
+
+/* ---- the score */
+
+/* The score of `weftctl test`, which its parts add to. Each line is printed at once. */
+
+enum { SMALL, FULL, SIZES }; /* of packets */
+
+struct test_tally {
+	size_t passed, failed, untested;
+	size_t silent_nodes;     /* they have not answered, and are not known to be down */
+	cJSON *failures, *notes; /* NULL: the output is text */
+};
 
 enum { SENTENCE_SIZE = 2048 };
 
-void test_fail(struct test_tally *tally, size_t n, const char *node, const char *next,
-	       const char *format, ...)
+/* One sentence for n failed checks. `next` is a command for that node, or NULL. */
+__attribute__((format(printf, 5, 6))) static void test_fail(struct test_tally *tally, size_t n,
+							    const char *node, const char *next,
+							    const char *format, ...)
 {
 	char text[SENTENCE_SIZE];
 	va_list args;
@@ -35,7 +71,9 @@ void test_fail(struct test_tally *tally, size_t n, const char *node, const char 
 	cJSON_AddItemToArray(tally->failures, item);
 }
 
-void test_skip(struct test_tally *tally, size_t n, const char *format, ...)
+/* Why n checks were not made. */
+__attribute__((format(printf, 3, 4))) static void test_skip(struct test_tally *tally, size_t n,
+							    const char *format, ...)
 {
 	char text[SENTENCE_SIZE];
 	va_list args;
@@ -50,13 +88,755 @@ void test_skip(struct test_tally *tally, size_t n, const char *format, ...)
 		show_wrapped("not tested  ", "", "%s", text);
 }
 
-void test_note(const struct test_tally *tally, const char *text)
+/* Advice for people; JSON leaves it out. */
+static void test_note(const struct test_tally *tally, const char *text)
 {
 	if (tally->notes)
 		return;
 	show_wrapped("note        ", "", "%s", text);
 	(void)fflush(stdout);
 }
+
+/* ---- nodes and paths */
+
+/* The part of `weftctl test` that a survey answers: all nodes, and the paths between them. */
+
+enum {
+	FRESH_S = 12, /* protocol.md 2.13: a period and a round, and a second to spare */
+	PATIENCE_S = 20,
+	GROUPS_MAX = 12,
+};
+
+/* As the node of a group sees it. Each pair stands for the same fault at its two ends. */
+enum trouble {
+	TROUBLE_DEAF,
+	TROUBLE_UNHEARD,
+	TROUBLE_SMALL_IN,
+	TROUBLE_SMALL_OUT,
+	TROUBLE_BOTH,
+	TROUBLE_SILENT,
+	TROUBLES,
+};
+
+struct failure {
+	size_t ends[2];       /* the node that has measured it, and its peer */
+	enum trouble trouble; /* at the first end */
+	uint32_t size;
+	bool shown;
+};
+
+struct results {
+	const Weft__Local__Survey *survey;
+	size_t passed, measured; /* checks of paths; paths */
+	bool unsettled;          /* waiting may change them */
+	size_t n, cap;
+	struct failure *failures; /* owned */
+};
+
+/* ---- judging */
+
+static void add_failure(struct results *results, size_t from, size_t i)
+{
+	static const enum trouble troubles[] = {
+		[SURVEY_PATH_TORN_IN] = TROUBLE_DEAF,    [SURVEY_PATH_TORN_OUT] = TROUBLE_UNHEARD,
+		[SURVEY_PATH_TORN] = TROUBLE_BOTH,       [SURVEY_PATH_SILENT] = TROUBLE_SILENT,
+		[SURVEY_PATH_SMALL] = TROUBLE_SMALL_OUT,
+	};
+	const Weft__Local__SurveyNode *node = results->survey->nodes[from];
+
+	results->failures = vec_reserve(results->failures, &results->cap, results->n + 1,
+					sizeof(*results->failures));
+	results->failures[results->n++] = (struct failure){
+		.ends = { from, node->path_peer[i] },
+		.trouble = troubles[node->path_state[i]],
+		.size = node->path_size[i],
+	};
+}
+
+/* Silence is a failure only if the peer's agent is known to run. */
+static void judge_paths(struct results *results, size_t from, size_t n_answered)
+{
+	const Weft__Local__Survey *survey = results->survey;
+	const Weft__Local__SurveyNode *node = survey->nodes[from];
+	size_t n_known = 0; /* paths to nodes that have answered */
+
+	for (size_t i = 0; i < node->n_path_peer; i++) {
+		uint32_t state = node->path_state[i];
+		bool runs = survey->nodes[node->path_peer[i]]->answered;
+		bool silent = state == SURVEY_PATH_SILENT;
+		bool in_doubt = !survey_path_is_torn(state) && (silent || node->path_unsettled[i]);
+
+		if (state == SURVEY_PATH_UNKNOWN || (in_doubt && !runs))
+			continue;
+		results->measured++;
+		n_known += runs;
+		results->unsettled |= in_doubt && !survey->sampled;
+		if (state >= SURVEY_PATH_SLOW)
+			results->passed += SIZES;
+		else
+			add_failure(results, from, i);
+		results->passed += state == SURVEY_PATH_SMALL;
+	}
+	results->unsettled |= !survey->sampled && n_known + 1 < n_answered;
+}
+
+static struct results judge_survey(const Weft__Local__Survey *survey)
+{
+	struct results results = { .survey = survey };
+	size_t n_answered = 0;
+
+	for (size_t i = 0; i < survey->n_nodes; i++)
+		n_answered += survey->nodes[i]->answered != 0;
+	for (size_t i = 0; i < survey->n_nodes; i++) {
+		if (!survey->nodes[i]->answered)
+			continue;
+		judge_paths(&results, i, n_answered);
+		results.unsettled |= survey->nodes[i]->state != AGENT_IS_READY;
+	}
+	results.unsettled |= n_answered > 1 && results.measured == 0;
+	return results;
+}
+
+/* ---- failures, by node */
+
+static size_t checks_of(const struct failure *failure)
+{
+	return failure->trouble == TROUBLE_SMALL_OUT ? 1 : SIZES;
+}
+
+static bool fails_itself(const Weft__Local__SurveyNode *node)
+{
+	return survey_is_broken(node) || survey_is_down(node);
+}
+
+/* The node with the most failures that are not shown yet; n_nodes: there is none. Of the two ends
+ * of one torn path, the one that does not hear is the likelier. */
+static size_t worst_node(const struct results *results, const bool *shown)
+{
+	const Weft__Local__Survey *survey = results->survey;
+	_cleanup_(freep) size_t *weights = xcalloc(survey->n_nodes + 1, sizeof(*weights));
+	size_t worst = survey->n_nodes;
+
+	for (size_t i = 0; i < results->n; i++) {
+		const struct failure *failure = &results->failures[i];
+
+		if (failure->shown)
+			continue;
+		weights[failure->ends[0]] += failure->trouble == TROUBLE_DEAF ? 3 : 2;
+		weights[failure->ends[1]] += failure->trouble == TROUBLE_UNHEARD ? 3 : 2;
+	}
+	for (size_t i = 0; i < survey->n_nodes; i++) {
+		weights[i] += !shown[i] && fails_itself(survey->nodes[i]);
+		if (weights[i] > weights[worst])
+			worst = i;
+	}
+	return worst;
+}
+
+/* The failures of one kind at one node. */
+struct bundle {
+	struct survey_names peers;
+	size_t checks;
+	uint32_t size; /* the smallest that passes */
+};
+
+static struct bundle take_bundle(struct results *results, size_t node, enum trouble trouble)
+{
+	_cleanup_(freep) bool *named = xcalloc(results->survey->n_nodes, sizeof(*named));
+	struct bundle bundle = { .size = UINT32_MAX };
+
+	for (size_t i = 0; i < results->n; i++) {
+		struct failure *failure = &results->failures[i];
+		bool far = failure->ends[1] == node;
+		size_t peer = failure->ends[!far];
+
+		if (failure->shown || failure->ends[far] != node ||
+		    (failure->trouble ^ (far && failure->trouble < TROUBLE_BOTH)) != trouble)
+			continue;
+		failure->shown = true;
+		bundle.checks += checks_of(failure);
+		bundle.size = failure->size < bundle.size ? failure->size : bundle.size;
+		if (!named[peer])
+			survey_names_add(&bundle.peers, results->survey->nodes[peer]->name);
+		named[peer] = true;
+	}
+	return bundle;
+}
+
+static void show_bundle(struct test_tally *tally, const char *node, enum trouble trouble,
+			const struct bundle *bundle, const char *next)
+{
+	static const char *const verbs[TROUBLES] = {
+		[TROUBLE_DEAF] = "does not hear",
+		[TROUBLE_UNHEARD] = "is not heard by",
+		[TROUBLE_BOTH] = "neither hears nor is heard by",
+		[TROUBLE_SILENT] = "has no working path, of unknown direction, with",
+	};
+	bool in = trouble == TROUBLE_SMALL_IN;
+	char peers[SURVEY_NAMES_SIZE];
+
+	(void)survey_names_text(peers, &bundle->peers);
+	if (verbs[trouble])
+		test_fail(tally, bundle->checks, node, next, "%s %s %s", node, verbs[trouble],
+			  peers);
+	else
+		test_fail(tally, bundle->checks, node, next,
+			  "packets above %u bytes from %s do not reach %s", bundle->size,
+			  in ? peers : node, in ? node : peers);
+}
+
+static void show_group(struct results *results, size_t at, struct test_tally *tally)
+{
+	const Weft__Local__SurveyNode *node = results->survey->nodes[at];
+	const char *next = survey_is_down(node) ? "systemctl status weftd" : "weftctl doctor";
+	struct bundle bundles[TROUBLES];
+	char age[SHOW_AGE_SIZE];
+	size_t n_left = 0;
+
+	for (enum trouble trouble = 0; trouble < TROUBLES; trouble++) {
+		bundles[trouble] = take_bundle(results, at, trouble);
+		n_left += bundles[trouble].checks > 0;
+	}
+	if (survey_is_down(node))
+		test_fail(tally, 1, node->name, n_left ? NULL : next, "%s has been down for %s",
+			  node->name, show_age(age, node->liveness_ms));
+	else if (*node->fault)
+		test_fail(tally, 1, node->name, n_left ? NULL : next, "%s says: %s", node->name,
+			  node->fault);
+	else if (survey_is_broken(node))
+		test_fail(tally, 1, node->name, n_left ? NULL : next, "%s is not ready (%s)%s%s",
+			  node->name, agent_state_name(node->state), *node->detail ? ": " : "",
+			  node->detail);
+	for (enum trouble trouble = 0; trouble < TROUBLES; trouble++)
+		if (bundles[trouble].checks)
+			show_bundle(tally, node->name, trouble, &bundles[trouble],
+				    --n_left ? NULL : next);
+}
+
+static void show_failures(struct results *results, struct test_tally *tally)
+{
+	const Weft__Local__Survey *survey = results->survey;
+	_cleanup_(freep) bool *shown = xcalloc(survey->n_nodes, sizeof(*shown));
+	size_t rest = 0;
+
+	for (size_t n = 0; n < GROUPS_MAX; n++) {
+		size_t worst = worst_node(results, shown);
+
+		if (worst == survey->n_nodes)
+			break;
+		show_group(results, worst, tally);
+		shown[worst] = true;
+	}
+	for (size_t i = 0; i < results->n; i++)
+		rest += results->failures[i].shown ? 0 : checks_of(&results->failures[i]);
+	for (size_t i = 0; i < survey->n_nodes; i++) {
+		rest += !shown[i] && fails_itself(survey->nodes[i]);
+		tally->passed += survey->nodes[i]->answered && !fails_itself(survey->nodes[i]);
+	}
+	if (rest)
+		test_fail(tally, rest, survey->nodes[0]->name, "weftctl status --all",
+			  "%zu more checks, on other nodes", rest);
+}
+
+static void show_gaps(const struct results *results, struct test_tally *tally)
+{
+	const Weft__Local__Survey *survey = results->survey;
+	size_t all = survey->n_nodes * (survey->n_nodes - 1), gaps = all - results->measured;
+	struct survey_names silent = survey_silent(survey);
+	const char *why = "their nodes are away or not ready";
+	char names[SURVEY_NAMES_SIZE];
+
+	tally->silent_nodes = silent.n;
+	if (silent.n)
+		test_skip(tally, silent.n, "%s did not answer", survey_names_text(names, &silent));
+	if (survey->sampled)
+		why = "with so many nodes, each probes a sample; 'weftctl ping' measures any path";
+	if (gaps)
+		test_skip(tally, gaps * SIZES, "%zu of %zu paths: %s", gaps, all, why);
+	if (survey->n_nodes == 1)
+		test_skip(tally, 0, "paths: this node knows no other");
+}
+
+/* Afterwards each path has a new result, or is in doubt. False: the agent gives no survey. */
+static bool await_new_probes(const struct call *call, const struct test_tally *tally)
+{
+	_cleanup_(client_answer_freep) Weft__Local__Answer *answer =
+		survey_ask(call, WEFT__LOCAL__SURVEY_ASK__TOPIC__STATE, false, NULL);
+	char text[64];
+
+	if (!answer || answer->survey->n_nodes == 1)
+		return answer != NULL;
+	snprintf(text, sizeof(text), "waiting %d s, until each path has been probed anew", FRESH_S);
+	test_note(tally, text);
+	sleep(FRESH_S); /* weft-tidy: other nodes send no word when they have measured */
+	return true;
+}
+
+/* False: the agent gave no survey, and that has been printed. */
+static bool test_paths(const struct call *call, struct test_tally *tally)
+{
+	int64_t until_ms;
+
+	if (!await_new_probes(call, tally))
+		return false;
+	until_ms = talk_now_ms() + PATIENCE_S * 1000;
+	for (unsigned round = 0;; round++) {
+		_cleanup_(client_answer_freep) Weft__Local__Answer *answer =
+			survey_ask(call, WEFT__LOCAL__SURVEY_ASK__TOPIC__STATE, false, NULL);
+		struct results results;
+		bool is_last;
+
+		if (!answer)
+			return false;
+		results = judge_survey(answer->survey);
+		is_last = !results.unsettled || talk_now_ms() >= until_ms;
+		if (is_last) {
+			tally->passed += results.passed;
+			show_failures(&results, tally);
+			show_gaps(&results, tally);
+		}
+		free(results.failures);
+		if (is_last)
+			return true;
+		if (round == 1 && isatty(STDERR_FILENO))
+			fprintf(stderr, "weftctl: not all is measured yet -> waiting up to %d s\n",
+				PATIENCE_S);
+		sleep(1); /* weft-tidy: other nodes send no word when they have measured */
+	}
+}
+
+/* ---- a temporary pod */
+
+/* Makes this process a pod for a moment.
+ *
+ * Its network namespace has no name, so the kernel removes it with the process. The agent would
+ * keep the address for five more minutes. So a child in another process group waits for the end
+ * of this process, by Ctrl-C and kill -9 too, and then sends the DEL. */
+
+struct test_place {
+	pid_t child; /* 0: none */
+	int pipe;    /* the child waits until this is closed */
+	char id[48];
+	Weft__Local__Answer *answer; /* to the ADD */
+};
+
+static Weft__Local__Answer *ask_cni(struct test_place *place, const struct call *call,
+				    const int *fds)
+{
+	Weft__Local__Cni cni = WEFT__LOCAL__CNI__INIT;
+	char netns[32];
+
+	snprintf(netns, sizeof(netns), "/proc/%d/ns/net", (int)getpid());
+	cni.container_id = place->id;
+	cni.ifname = (char *)(uintptr_t) "eth0";
+	if (fds)
+		cni.netns = netns;
+	return client_ask_cni(call, &cni, fds);
+}
+
+static int start_child(struct test_place *place, const struct call *call)
+{
+	int ends[2], error;
+	pid_t child;
+	char byte;
+
+	if (pipe2(ends, O_CLOEXEC) < 0)
+		return -errno;
+	fflush(stdout);
+	child = fork();
+	error = errno;
+	if (child == 0) {
+		signal(SIGTERM, SIG_IGN);
+		signal(SIGHUP, SIG_IGN);
+		close(ends[1]);
+		while (read(ends[0], &byte, 1) < 0 && errno == EINTR)
+			continue;
+		_exit(ask_cni(place, call, NULL) ? EXIT_OK : EXIT_FAILED);
+	}
+	close(ends[0]);
+	if (child < 0) {
+		close(ends[1]);
+		return -error;
+	}
+	(void)setpgid(child, child); /* here, so that it holds before the ADD */
+	place->child = child;
+	place->pipe = ends[1];
+	return 0;
+}
+
+/* Returns 0 and sets place->answer->pod; -EIO if the agent has not attached the namespace, which
+ * has been printed; or the negative errno for which there is no namespace. */
+static int test_place_enter(struct test_place *place, const struct call *call)
+{
+	char why[NETNS_WHY_SIZE];
+	int fds[TALK_FDS_MAX], result;
+
+	*place = (struct test_place){ 0 };
+	snprintf(place->id, sizeof(place->id), "plain-" WEFT_TEST_NAME "-%016" PRIx64,
+		 talk_number());
+	if (unshare(CLONE_NEWNET) < 0)
+		return -errno;
+	result = start_child(place, call);
+	if (result == 0)
+		result = netns_open("/proc/self/ns/net", &fds[0], why);
+	if (result < 0)
+		return result;
+	result = netns_route_socket(fds[0], &fds[1], why);
+	if (result == 0) {
+		place->answer = ask_cni(place, call, fds);
+		result = place->answer && place->answer->pod ? 0 : -EIO;
+		close(fds[1]);
+	}
+	close(fds[0]);
+	return result;
+}
+
+/* Returns when the address is free. Also after a failure, and for a zeroed place. */
+static void test_place_leave(struct test_place *place)
+{
+	client_answer_freep(&place->answer);
+	if (place->child == 0)
+		return;
+	close(place->pipe);
+	while (waitpid(place->child, NULL, 0) < 0 && errno == EINTR)
+		continue;
+}
+
+/* ---- from pod to pod */
+
+/* `weftctl test --pods`: sends from a pod, so its packets pass the forward hooks that the agents'
+ * probes do not. The pod is the one that weftctl runs in, or else a temporary namespace. The agent
+ * chooses the targets, because it knows other nodes' pods and the policies. */
+
+/* Kubernetes sets these in every container. */
+#define SERVICE_HOST  "KUBERNETES_SERVICE_HOST"
+#define SERVICE_PORT  "KUBERNETES_SERVICE_PORT"
+#define SERVICE_NAME  "kubernetes.default.svc"
+
+#define AWAIT_KUBECTL "WEFT_AWAIT_KUBECTL"
+
+/* No blank stands inside quotes, so a line may end at any. The agent's container may make no
+ * namespace, and this pod needs no privilege but the agent's socket. */
+#define POD_COMMAND                                                                              \
+	"kubectl -n weft run " WEFT_TEST_NAME " --rm -i --restart=Never --image=$(kubectl -n "   \
+	"weft get ds weft -o 'jsonpath={.spec.template.spec.containers[0].image}') "             \
+	"--override-type=strategic --overrides='{\"spec\":{\"nodeName\":\"%s\",\"containers\":"  \
+	"[{\"name\":\"" WEFT_TEST_NAME "\",\"volumeMounts\":[{\"name\":\"run\",\"mountPath\":"   \
+	"\"/run/weft\"}]}],\"volumes\":[{\"name\":\"run\",\"hostPath\":{\"path\":\"/run/weft\"}" \
+	"}]}}' --env=" AWAIT_KUBECTL "=1 --command -- weftctl test --pods </dev/null"
+
+enum { KUBECTL_MS = 30000, TRACE_SIZE = 256, PING_HEADERS = 28, PING6_HEADERS = 48 };
+
+struct target {
+	const Weft__Local__Peer *peer;
+	const char *from; /* our pod's address in its family */
+	bool is_pod;
+	char address[TEXT_IP_MAX];
+};
+
+struct plan {
+	const struct call *call;
+	struct test_tally *tally;
+	const Weft__Local__Status *status;
+	const Weft__Local__Pod *pod;
+	bool kubernetes;
+	size_t n_unknown, n_empty, n_refused; /* targets that are left out */
+	size_t n;
+	struct target *targets;
+	struct echo *echoes; /* SIZES for each target */
+};
+
+/* ---- the targets */
+
+/* NULL: the agent has not answered, and that has been printed. */
+static Weft__Local__Answer *ask_target(const struct plan *plan, const struct target *target)
+{
+	Weft__Local__Explain flow = WEFT__LOCAL__EXPLAIN__INIT;
+
+	flow.from = (char *)(uintptr_t)target->from; /* packing does not write */
+	flow.to = target->peer->node_ip;
+	flow.protocol = strchr(target->from, ':') ? (int)IPPROTO_ICMPV6 : IPPROTO_ICMP;
+	flow.any_pod = target->is_pod;
+	return client_ask(plan->call, REQUEST(EXPLAIN, .explain = &flow), CLIENT_SHOW_MS);
+}
+
+static bool add_target(struct plan *plan, struct target target)
+{
+	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = ask_target(plan, &target);
+	const Weft__Local__Explanation *said = answer ? answer->explanation : NULL;
+	struct echo echo = { .six = strchr(target.from, ':'), .size = ECHO_SMALL };
+	int family = echo.six ? AF_INET6 : AF_INET;
+
+	if (!said || inet_pton(family, said->to->address, echo.ip) != 1)
+		return false;
+	plan->kubernetes = said->kubernetes;
+	if (target.is_pod && said->to->type != END_POD) {
+		plan->n_empty++;
+	} else if (said->verdict != VERDICT_ALLOWED) {
+		plan->n_refused++;
+	} else {
+		snprintf(target.address, sizeof(target.address), "%s", said->to->address);
+		plan->echoes[plan->n * SIZES + SMALL] = echo;
+		if (plan->pod->mtu > ECHO_SMALL)
+			echo.size = plan->pod->mtu < UINT16_MAX ? (uint16_t)plan->pod->mtu
+								: UINT16_MAX;
+		plan->echoes[plan->n * SIZES + FULL] = echo;
+		plan->targets[plan->n++] = target;
+	}
+	return true;
+}
+
+static bool add_node(struct plan *plan, const Weft__Local__Peer *peer)
+{
+	const char *froms[] = { plan->pod->ip,
+				peer->ipv6 && plan->pod->ip6_routed ? plan->pod->ip6 : "" };
+
+	if (peer->link == PEER_CONN_SELF || peer->state == LIVENESS_LEFT)
+		return true;
+	if (!*peer->node_ip) {
+		plan->n_unknown++;
+		return true;
+	}
+	for (size_t i = 0; i < 2 && *froms[i]; i++)
+		if (!add_target(plan, (struct target){ peer, froms[i], false }) ||
+		    !add_target(plan, (struct target){ peer, froms[i], true }))
+			return false;
+	return true;
+}
+
+/* ---- the results */
+
+static bool has_vanished(const struct plan *plan, const struct target *target)
+{
+	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = ask_target(plan, target);
+
+	return answer && strcmp(answer->explanation->to->address, target->address) != 0;
+}
+
+/* The test's pod is gone by then, so the node sends. --send has no large packet. */
+static void word_trace(char ret[static TRACE_SIZE], const struct plan *plan, size_t index)
+{
+	const struct echo *echoes = &plan->echoes[index * SIZES];
+	const char *from = echoes->six ? plan->status->node_ip6 : plan->status->node_ip;
+	const char *to = plan->targets[index].address;
+
+	if (echoes[SMALL].answered)
+		snprintf(ret, TRACE_SIZE,
+			 "ping -w 5 -s %d -I %s %s >/dev/null & weftctl trace %s %s icmp",
+			 echoes[FULL].size - (echoes->six ? PING6_HEADERS : PING_HEADERS), from, to,
+			 from, to);
+	else
+		snprintf(ret, TRACE_SIZE, "weftctl trace %s %s --send", from, to);
+}
+
+/* If nothing answers, the cause is most likely on this node. */
+static void judge_target(struct plan *plan, size_t index, bool all_silent)
+{
+	const struct target *target = &plan->targets[index];
+	const struct echo *echoes = &plan->echoes[index * SIZES];
+	const char *what = target->is_pod ? "a pod on " : "";
+	char trace[TRACE_SIZE];
+
+	if (!(echoes[SMALL].answered && echoes[FULL].answered) && target->is_pod &&
+	    has_vanished(plan, target)) {
+		test_skip(plan->tally, SIZES, "pod %s was removed during the test",
+			  target->address);
+		return;
+	}
+	word_trace(trace, plan, index);
+	for (size_t size = 0; size < SIZES; size++)
+		if (echoes[size].answered)
+			plan->tally->passed++;
+		else
+			test_fail(plan->tally, 1, plan->status->name,
+				  all_silent ? "weftctl doctor" : trace,
+				  "%s%s (%s) does not answer %u bytes from a pod on %s", what,
+				  target->peer->name, target->address, echoes[size].size,
+				  plan->status->name);
+}
+
+static void judge_targets(struct plan *plan)
+{
+	struct test_tally *tally = plan->tally;
+	size_t failed_before = tally->failed;
+	bool all_silent = true;
+
+	for (size_t i = 0; i < plan->n * SIZES; i++)
+		all_silent = all_silent && !plan->echoes[i].answered;
+	for (size_t i = 0; i < plan->n; i++)
+		judge_target(plan, i, all_silent);
+	if (tally->failed > failed_before && !all_silent)
+		test_note(tally,
+			  "in these traces the node sends, past its own forward rules. If the "
+			  "packet arrives, send and trace it from one of the node's pods");
+	if (plan->n_unknown)
+		test_skip(tally, plan->n_unknown * SIZES, "nodes whose address is not known");
+	if (plan->n_empty)
+		test_skip(tally, plan->n_empty * SIZES, "pods, on nodes that have none");
+	if (plan->n_refused)
+		test_skip(tally, plan->n_refused * SIZES,
+			  "pods and nodes that network policies keep this test from");
+}
+
+static void reach_nodes(struct plan *plan)
+{
+	const Weft__Local__Status *status = plan->status;
+	size_t room = 4 * status->n_peers + 1; /* a node and a pod, in two families */
+	_cleanup_(freep) void *targets = xcalloc(room, sizeof(*plan->targets));
+	_cleanup_(freep) void *echoes = xcalloc(room * SIZES, sizeof(*plan->echoes));
+	int result;
+
+	plan->targets = targets;
+	plan->echoes = echoes;
+	for (size_t i = 0; i < status->n_peers; i++)
+		if (!add_node(plan, status->peers[i])) {
+			test_fail(plan->tally, 1, status->name, "weftctl status",
+				  "pods were not tested: the agent names no target on %s",
+				  status->peers[i]->name);
+			return;
+		}
+	result = echo_all(plan->echoes, plan->n * SIZES);
+	if (result < 0)
+		test_fail(plan->tally, 1, status->name, NULL,
+			  "pods were not tested: no ICMP socket (%s). It needs CAP_NET_RAW, or the "
+			  "sysctl net.ipv4.ping_group_range",
+			  strerror(-result));
+	else
+		judge_targets(plan);
+}
+
+/* ---- Kubernetes */
+
+/* 0, or an errno. */
+static int connect_to(const struct addrinfo *to)
+{
+	int fd = socket(to->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0), error = 0;
+	struct timeval patience = { ECHO_SECONDS };
+
+	if (fd < 0)
+		return errno;
+	if (setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &patience, sizeof(patience)) < 0 ||
+	    connect(fd, to->ai_addr, to->ai_addrlen) < 0)
+		error = errno == EINPROGRESS ? ETIMEDOUT : errno;
+	close(fd);
+	return error;
+}
+
+/* The API server's is the one Service that every cluster has. */
+static void reach_service(struct plan *plan, const char *host, const char *port)
+{
+	struct addrinfo hints = { .ai_flags = AI_NUMERICHOST, .ai_socktype = SOCK_STREAM }, *found;
+	const char *node = plan->status->name;
+	int error = EINVAL;
+
+	if (getaddrinfo(host, port, &hints, &found) == 0) {
+		error = connect_to(found);
+		freeaddrinfo(found);
+	}
+	if (error)
+		test_fail(plan->tally, 1, node, "weftctl doctor",
+			  "a pod on %s does not reach the Service kubernetes (%s): %s", node, host,
+			  strerror(error));
+	else
+		plan->tally->passed++;
+	hints.ai_flags = 0;
+	setenv("RES_OPTIONS", "timeout:2 attempts:2", 0);
+	error = getaddrinfo(SERVICE_NAME, port, &hints, &found);
+	if (error) {
+		test_fail(plan->tally, 1, node,
+			  "kubectl -n kube-system get pods -l k8s-app=kube-dns -o wide",
+			  "a pod on %s cannot resolve " SERVICE_NAME ": %s", node,
+			  gai_strerror(error));
+		return;
+	}
+	freeaddrinfo(found);
+	plan->tally->passed++;
+}
+
+/* ---- the pod */
+
+/* NULL: this process is in none of the agent's pods. */
+static const Weft__Local__Pod *find_own_pod(const Weft__Local__Status *status)
+{
+	struct sockaddr_in address = { .sin_family = AF_INET, .sin_port = htons(9) };
+	int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+	char own[INET_ADDRSTRLEN] = "";
+
+	if (fd < 0)
+		return NULL;
+	if (inet_pton(AF_INET, status->node_ip, &address.sin_addr) == 1 &&
+	    connect(fd, (struct sockaddr *)&address, sizeof(address)) == 0 &&
+	    getsockname(fd, (struct sockaddr *)&address, &(socklen_t){ sizeof(address) }) == 0)
+		inet_ntop(AF_INET, &address.sin_addr, own, sizeof(own));
+	close(fd);
+	for (size_t i = 0; *own && i < status->n_pods; i++)
+		if (strcmp(status->pods[i]->ip, own) == 0)
+			return status->pods[i];
+	return NULL;
+}
+
+static void fail_without_place(struct plan *plan, int error)
+{
+	const char *node = plan->status->name;
+	char command[sizeof(POD_COMMAND) + 256];
+
+	snprintf(command, sizeof(command), POD_COMMAND,
+		 node[strspn(node, TEXT_SMALL "-.")] ? "NODE" : node);
+	if (error == EIO)
+		test_fail(plan->tally, 1, node, "weftctl status", "no pod can be attached on %s",
+			  node);
+	else
+		test_fail(plan->tally, 1, node,
+			  getenv(SERVICE_HOST) ? command
+			  : error == EPERM     ? "sudo weftctl test --pods"
+					       : NULL,
+			  "pods were not tested: weftctl may make no network namespace here (%s)",
+			  strerror(error));
+}
+
+/* Before any output. It waits only in the pod whose command test_pods() prints.
+ * kubectl misses what a pod prints before it has attached. Then it closes our input. */
+static void test_pods_await_kubectl(void)
+{
+	if (getenv(AWAIT_KUBECTL))
+		(void)poll(&(struct pollfd){ STDIN_FILENO, POLLIN }, 1, KUBECTL_MS);
+}
+
+/* It may leave this process in another network namespace. */
+static void test_pods(const struct call *call, struct test_tally *tally)
+{
+	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = NULL;
+	_cleanup_(test_place_leave) struct test_place place = { 0 };
+	const char *host = getenv(SERVICE_HOST), *port = getenv(SERVICE_PORT);
+	struct plan plan = { call, tally };
+	int result = 0;
+
+	answer = client_ask_status(call, WITH_PEERS | WITH_PODS);
+	if (!answer) {
+		test_fail(tally, 1, "", NULL, "pods were not tested: the agent does not answer");
+		return;
+	}
+	plan.status = answer->status;
+	plan.pod = find_own_pod(plan.status);
+	if (!plan.pod)
+		result = test_place_enter(&place, call);
+	if (result < 0) {
+		fail_without_place(&plan, -result);
+		return;
+	}
+	if (place.answer)
+		plan.pod = place.answer->pod;
+	reach_nodes(&plan);
+	if (host && port && !place.answer)
+		reach_service(&plan, host, port);
+	else if (plan.kubernetes)
+		test_skip(
+			tally, 2,
+			"a Service and DNS need a pod of Kubernetes. 'kubectl -n weft exec ds/weft "
+			"-- weftctl test --pods' prints the command that starts one");
+}
+
+/* ---- the verb */
 
 static void print_score(const struct test_tally *tally, cJSON *json)
 {

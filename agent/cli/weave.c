@@ -1,12 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "cli/weave.h"
-
 #include <stdio.h>
 #include <string.h>
 
-#include "cli/json.h"
+#include "cli/cli.h"
 #include "cli/print.h"
-#include "cli/verb.h"
 
 #define NO_DNS    "nothing; Weft has no DNS. 'weftctl who POD' finds a pod's address"
 #define NO_DOCKER "nothing; Weft has no Docker proxy. Use CNI, or 'weftctl attach NETNS'"

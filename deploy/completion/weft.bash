@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# Completion of weftctl and weftd in bash. The programs supply the words: agent/cli/complete.h.
+# Completion of weftctl and weftd in bash. The programs supply the words: agent/cli/main.c.
 
 _weftctl() {
 	local line=${COMP_LINE:0:COMP_POINT} words word

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# Completion of weftctl and weftd in fish. The programs supply the words: agent/cli/complete.h.
+# Completion of weftctl and weftd in fish. The programs supply the words: agent/cli/main.c.
 
 function __weftctl_offers
     set -l words (commandline -opc)

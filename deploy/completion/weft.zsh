@@ -1,6 +1,6 @@
 #compdef weftctl weftd
 # SPDX-License-Identifier: Apache-2.0
-# Completion of weftctl and weftd in zsh. The programs supply the words: agent/cli/complete.h.
+# Completion of weftctl and weftd in zsh. The programs supply the words: agent/cli/main.c.
 
 local -a offers
 

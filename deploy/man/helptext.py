@@ -22,7 +22,7 @@ def parts(text):
 
 
 def offers(weftctl, *words):
-    """Word and description of what may follow: agent/cli/complete.h."""
+    """Word and description of what may follow: agent/cli/main.c."""
     lines = output(*weftctl, "--complete", *words).splitlines()
     return [line.split("\t") for line in lines if "\t" in line]
 

@@ -1,0 +1,244 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The verbs that take a node out of its cluster: leave, forget and cluster adopt. */
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/text.h"
+#include "cli/cli.h"
+#include "cli/print.h"
+
+static bool confirm_leave(const struct call *call)
+{
+	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = client_ask_status(call, 0);
+	const Weft__Local__Status *status = answer ? answer->status : NULL;
+
+	if (!status)
+		return false;
+	if (status->pods_up) {
+		fprintf(stderr, "weftctl: a node with pods cannot leave\n"
+				"  next: detach them first ('weftctl pods' lists them)\n");
+		return false;
+	}
+	fprintf(stderr,
+		"%s owns %u block%s of addresses.\n"
+		"Its name becomes free at once, its blocks after half a minute.\n"
+		"No pod can start here until weftd is restarted and joins again.\n",
+		status->name, status->blocks_own, status->blocks_own == 1 ? "" : "s");
+	if (status->is_keeper)
+		fprintf(stderr, "It is the keeper: another node must take over the ledger.\n");
+	return client_agrees("Leave the cluster?");
+}
+
+static enum exit_status run_leave(const struct call *call)
+{
+	Weft__Local__Leave leave = WEFT__LOCAL__LEAVE__INIT;
+
+	if (!call->yes && !confirm_leave(call))
+		return EXIT_FAILED;
+	leave.confirmed = true;
+	if (!client_change(call, REQUEST(LEAVE, .leave = &leave)))
+		return EXIT_FAILED;
+	if (call->json) {
+		cJSON *object = cJSON_CreateObject();
+
+		cJSON_AddBoolToObject(object, "left", true);
+		json_end(object);
+	} else {
+		show_line("this node has left the cluster; "
+			  "other nodes can get its blocks in half a minute");
+	}
+	return EXIT_OK;
+}
+
+const struct verb verb_leave = {
+	.name = "leave",
+	.options = VERB_YES,
+	.summary = "leave the cluster and free this node's blocks",
+	.help = "For a node that you remove for good. Its blocks become free for other\n"
+		"nodes. The agent refuses while pods are attached here: they would lose\n"
+		"their addresses. The command succeeds once the ledger shows that the node\n"
+		"has left; then you can switch it off. weftd joins again when it is restarted.\n\n"
+		"  --yes  do not ask\n",
+	.run = run_leave,
+};
+
+/* ---- forget */
+
+/* NULL: this node cannot be forgotten here, and the reason has been printed. */
+static const Weft__Local__Peer *find_peer(const char *name, bool stolen,
+					  const Weft__Local__Status *status)
+{
+	if (strcmp(name, status->keeper) == 0) {
+		bool shared = status->keeping && status->keeping->store == LEDGER_IN_KUBERNETES;
+
+		fprintf(stderr,
+			"weftctl: %s is the keeper, which cannot be forgotten\n  next: %s\n", name,
+			shared ? "stop its agent, and wait until 'weftctl keeper' names another"
+			       : "run 'weftctl keeper move' there; if it is gone for good, run\n"
+				 "        'weftctl keeper take' on another node");
+		return NULL;
+	}
+	if (!status->is_keeper) {
+		fprintf(stderr,
+			"weftctl: only the keeper can forget a node\n  next: run 'weftctl "
+			"forget %s%s' on %s\n",
+			name, stolen ? " --stolen" : "",
+			*status->keeper ? status->keeper : "the keeper");
+		return NULL;
+	}
+	for (size_t i = 0; i < status->n_peers; i++)
+		if (strcmp(status->peers[i]->name, name) == 0)
+			return status->peers[i];
+	fprintf(stderr, "weftctl: there is no node '%s'\n  next: weftctl peers\n", name);
+	if (text_parse_ip4(name, &(uint32_t){ 0 }, NULL) == 0)
+		fprintf(stderr,
+			"  note: this is not Weave's 'forget'; run 'weftctl weave' for that\n");
+	return NULL;
+}
+
+static bool confirm_forget(const Weft__Local__Peer *peer, bool stolen)
+{
+	fprintf(stderr,
+		"%s (%s) owns %u block%s of addresses.\n"
+		"Its name becomes free at once, its blocks after 10 minutes. If pods still run\n"
+		"there, they lose their network at once: drain the node, or recreate them.\n"
+		"Other pods may get their addresses after those 10 minutes.\n",
+		peer->name, liveness_name(peer->state), peer->blocks, peer->blocks == 1 ? "" : "s");
+	if (stolen)
+		fprintf(stderr, "Its present identity is banned for ever.\n");
+	return client_agrees("Forget this node?");
+}
+
+static enum exit_status run_forget(const struct call *call)
+{
+	Weft__Local__Forget forget = WEFT__LOCAL__FORGET__INIT;
+	_cleanup_(client_answer_freep) Weft__Local__Answer *peers = NULL;
+	const Weft__Local__Peer *peer;
+
+	peers = client_ask_status(call, WITH_PEERS);
+	peer = peers ? find_peer(call->arg, call->stolen, peers->status) : NULL;
+	if (!peer || !(call->yes || confirm_forget(peer, call->stolen)))
+		return EXIT_FAILED;
+	forget.name = peer->name;
+	forget.epoch = peer->epoch;
+	forget.stolen = call->stolen;
+	if (!client_change(call, REQUEST(FORGET, .forget = &forget)))
+		return EXIT_FAILED;
+	if (call->json)
+		json_end(json_with("forgotten", peer->name));
+	else
+		show_line("the name %s is free; other nodes can get its blocks in 10 minutes",
+			  peer->name);
+	if (call->stolen)
+		fprintf(stderr,
+			"Its identity is banned, but the thief still has the cluster's secret.\n"
+			"  next: change it ('weftctl secret --help'); 'weftctl status' counts the\n"
+			"        nodes that still accept the old key\n");
+	return EXIT_OK;
+}
+
+const struct verb verb_forget = {
+	.name = "forget",
+	.arg = "NODE",
+	.options = VERB_YES | VERB_STOLEN,
+	.summary = "free the name and the blocks of a node that is gone",
+	.help = "For a machine that is off for good, or was reinstalled. Run it on the keeper.\n"
+		"The name becomes free at once, the blocks after 10 minutes; 'weftctl peers'\n"
+		"shows the node as \"left\". Make sure that no pod runs there: a node that is\n"
+		"only cut off goes on using its addresses. If its agent comes back, it joins\n"
+		"again, and isolates the pods whose blocks another node has got.\n\n"
+		"  --stolen  also ban its identity: no node links with it again\n"
+		"  --yes     do not ask\n",
+	.run = run_forget,
+};
+
+/* ---- cluster adopt */
+
+enum { POLL_MS = 200 };
+
+static bool confirm_adopt(const Weft__Local__Status *status)
+{
+	fprintf(stderr,
+		"%s forgets its cluster and joins the other one. It has %zu pod%s.\n"
+		"A pod keeps its address if that block is free there. Other pods lose their\n"
+		"network and must restart; they will be named. No pod here reaches the old\n"
+		"cluster's nodes until those have moved too.\n",
+		status->name, status->n_pods, status->n_pods == 1 ? "" : "s");
+	if (status->is_keeper)
+		fprintf(stderr, "This node is the keeper: the old cluster's ledger is deleted.\n");
+	return client_agrees("Move this node?");
+}
+
+static void print_lost_pods(const struct call *call, const Weft__Local__Status *status)
+{
+	cJSON *json = cJSON_CreateObject(), *lost = cJSON_AddArrayToObject(json, "must_restart");
+
+	for (size_t i = 0; i < status->n_pods; i++) {
+		const Weft__Local__Pod *pod = status->pods[i];
+
+		if (pod->state != POD_IS_FOREIGN)
+			continue;
+		cJSON_AddItemToArray(lost, json_of(&pod->base));
+		if (!call->json)
+			show_line("restart %s (%s)", *pod->pod ? pod->pod : pod->container_id,
+				  pod->ip);
+	}
+	json_text(json, "cluster_uuid", call->arg);
+	if (call->json) {
+		json_end(json);
+		return;
+	}
+	show_line("%s has joined; %d of its %zu pods must restart", status->name,
+		  cJSON_GetArraySize(lost), status->n_pods);
+	cJSON_Delete(json);
+}
+
+static enum exit_status await_session(struct call call)
+{
+	call.reach_ms = CLIENT_SHOW_MS;
+	for (int waited_ms = 0;; waited_ms += POLL_MS) {
+		_cleanup_(client_answer_freep) Weft__Local__Answer *now = NULL;
+
+		usleep(POLL_MS * 1000); /* weft-tidy: the restarting agent sends no event */
+		now = client_ask_status(&call, WITH_PODS);
+		if (!now)
+			return EXIT_FAILED;
+		if (now->status->epoch > 0 && now->status->state != AGENT_IS_STOPPING) {
+			print_lost_pods(&call, now->status);
+			return EXIT_OK;
+		}
+		if (waited_ms < CLIENT_CHANGE_MS)
+			continue;
+		fprintf(stderr,
+			"weftctl: this node has left its cluster, but has not joined yet: %s\n"
+			"  next: weftd keeps trying; run this command again for the list of pods\n",
+			now->status->detail);
+		return EXIT_NOT_READY;
+	}
+}
+
+static enum exit_status run_adopt(const struct call *call)
+{
+	_cleanup_(client_answer_freep)
+		Weft__Local__Answer *before = client_ask_status(call, WITH_PODS);
+
+	if (!before || !(call->yes || confirm_adopt(before->status)))
+		return EXIT_FAILED;
+	return client_change(call, REQUEST(ADOPT, .adopt = (char *)(uintptr_t)call->arg))
+		       ? await_session(*call)
+		       : EXIT_FAILED;
+}
+
+const struct verb verb_cluster_adopt = {
+	.name = "cluster adopt",
+	.arg = "UUID",
+	.options = VERB_YES,
+	.summary = "move this node into another cluster",
+	.help = "For two clusters that were meant to be one. Run it on each node of the younger\n"
+		"one, its keeper last; 'weftctl status' shows the other's UUID. Both need the\n"
+		"same secret, range and ports, and a --peer of this node must be in the other.\n"
+		"It names the pods that must restart, and may be repeated.\n\n"
+		"  --yes  do not ask\n",
+	.run = run_adopt,
+};

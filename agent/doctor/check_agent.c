@@ -5,7 +5,7 @@
 #include <unistd.h>
 
 #include "base/firewall_hint.h"
-#include "doctor/checks.h"
+#include "doctor/private.h"
 #include "io/netlink/host.h"
 #include "weft/version.h"
 

@@ -5,7 +5,7 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#include "doctor/checks.h"
+#include "doctor/private.h"
 #include "io/os/cni_install.h"
 #include "io/os/files.h"
 

@@ -1,21 +1,90 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Checks of the kernel's settings, modules and tables. */
-#include <netinet/in.h> /* before the kernel's own */
-
+/* Checks of the kernel's settings, modules and tables, and of WireGuard. */
+#include <fnmatch.h>
 #include <glob.h>
 #include <linux/if.h>
 #include <linux/neighbour.h>
+#include <netinet/in.h>
 #include <poll.h>
 #include <stdlib.h>
 #include <sys/utsname.h>
 #include <unistd.h>
 
 #include "base/firewall_hint.h"
-#include "doctor/checks.h"
-#include "doctor/sysctls.h"
+#include "doctor/private.h"
 #include "io/firewall/firewall.h"
 #include "io/netlink/ipv6_sysctl.h"
 #include "weft/net.h"
+
+/* Finds the line of a file that gives a kernel setting its value at boot (sysctl.d(5)). */
+
+struct sysctl_line {
+	const char *path; /* NULL: no file sets it */
+	unsigned number;
+	const char *key; /* with dots */
+	long value;
+};
+
+#define OWN_FILE "/etc/sysctl.d/99-weft.conf"
+
+static void search_file(struct exam *exam, const char *path, const char *const *keys,
+			struct sysctl_line *found)
+{
+	char *rest = exam_read(exam, path), *line;
+
+	for (unsigned number = 1; (line = exam_next_line(&rest)); number++) {
+		const char *value = strchr(line, '=');
+
+		if (!value)
+			continue;
+		line += *line == '-'; /* "ignore errors" */
+		line[strcspn(line, " \t=")] = '\0';
+		for (char *c = line; *c; c++)
+			*c = *c == '/' ? '.' : *c;
+		for (const char *const *key = keys; *key; key++)
+			if (fnmatch(line, *key, 0) == 0)
+				*found = (struct sysctl_line){ SAY("%s", path), number, *key,
+							       strtol(value + 1, NULL, 10) };
+	}
+}
+
+static int compare_names(const void *a, const void *b)
+{
+	const char *left = *(char *const *)a, *right = *(char *const *)b;
+	int order = strcmp(strrchr(left, '/'), strrchr(right, '/'));
+
+	/* Of equal names the one in /etc counts, then the one in /run. */
+	return order ? order : strcmp(left, right);
+}
+
+/* Of the lines that set one of these keys, the one that is applied last. They end with NULL. */
+static struct sysctl_line sysctls_find(struct exam *exam, const char *const *keys)
+{
+	struct sysctl_line found = { 0 };
+	const char *previous = "";
+	glob_t files = { 0 };
+
+	if (exam->in_container)
+		return found;
+	if (glob("/{etc,run,usr/local/lib,usr/lib}/sysctl.d/*.conf", GLOB_BRACE, NULL, &files) == 0)
+		qsort(files.gl_pathv, files.gl_pathc, sizeof(char *), compare_names);
+	for (size_t i = 0; i < files.gl_pathc; i++) {
+		const char *name = strrchr(files.gl_pathv[i], '/');
+
+		if (name && !is_word(name, previous))
+			search_file(exam, files.gl_pathv[i], keys, &found);
+		previous = name ? name : "";
+	}
+	globfree(&files);
+	search_file(exam, "/etc/sysctl.conf", keys, &found);
+	return found;
+}
+
+/* Sets a value now and at each boot. */
+static const char *sysctls_set_command(struct exam *exam, const char *setting)
+{
+	return SAY("sysctl -w %s && echo %s >>" OWN_FILE, setting, setting);
+}
 
 enum { FULL_PERCENT = 80, GROWTH_MS = 500, REPAIRS_MANY = 10 };
 
@@ -29,7 +98,7 @@ const char *check_forward(struct exam *exam)
 				      .tunnel = WEFT_TUNNEL_NAME,
 				      .ranges = { ip_prefix_from4(exam->range) } };
 	const char *said = exam_claim_fault(exam, FAULT_FIREWALL);
-	char text[TEXT_LEN_MAX + 1] = "", words[LOG_WORDS_MAX];
+	char text[TEXT_LEN_MAX + 1] = "";
 	struct err err = { 0 };
 
 	if (!prefix48_is_none(options->v6_prefix))
@@ -38,7 +107,7 @@ const char *check_forward(struct exam *exam)
 	if (!exam->status && exam->rules_blind)
 		return exam_unseen(exam, exam->rules_blind);
 	if (!exam->status && firewall_inspect(&exam->netfilter, &want, text, &err) < 0)
-		return exam_unseen(exam, SAY("%s", log_words(words, &err)));
+		return exam_unseen(exam, SAY_ERR(&err));
 	if (said || *text)
 		exam_add_sentence(exam, said ? said : text, effect);
 	return "no chain of nftables or iptables-legacy drops all packets of pods; rules with "
@@ -239,7 +308,8 @@ static const char *find_files_against(struct exam *exam, const char *module)
 	return found;
 }
 
-bool check_lacks_module(struct exam *exam, const char *module)
+/* False also if the kernel's lists cannot be read. */
+static bool check_lacks_module(struct exam *exam, const char *module)
 {
 	struct utsname host;
 	const char *missing = exam->in_container || uname(&host) < 0
@@ -251,7 +321,7 @@ bool check_lacks_module(struct exam *exam, const char *module)
 
 /* The kernel has already run modprobe in vain. So a bare `modprobe` fails too, or, against a
  * blacklist, helps only until the next boot. */
-void check_report_module(struct exam *exam, const char *module, struct finding finding)
+static void check_report_module(struct exam *exam, const char *module, struct finding finding)
 {
 	const char *missing = NULL, *files = "";
 	struct utsname host;
@@ -400,4 +470,74 @@ const char *check_neighbours(struct exam *exam)
 		return exam_unseen(exam, "only the machine's first network namespace shows it");
 	check_table(exam, AF_INET6, "ndisc_cache", "ipv6");
 	return "their tables have room";
+}
+
+/* ---- encryption */
+
+/* Checks that pairs which should be encrypted are. The check `tunnel` judges WireGuard's ports. */
+
+static bool is_of_pairs(const Weft__Local__Fault *fault)
+{
+	return fault->kind == FAULT_NO_ENCRYPTION || fault->kind == FAULT_IN_CLEAR;
+}
+
+static void report_fault(struct exam *exam, const Weft__Local__Fault *fault)
+{
+	bool far = !is_word(fault->node, exam->status->name);
+
+	exam_add(exam, (struct finding){
+			       .fact = fault->what,
+			       .effect = fault->kind == FAULT_IN_CLEAR
+						 ? "the network between them can read pods' packets"
+						 : "pods of these nodes do not reach each other",
+			       .advice = fault->no_hint ? NULL : fault->next,
+			       .command = far ? "weftctl doctor" : NULL,
+			       .where = far ? fault->node : NULL,
+		       });
+}
+
+/* False: the agent has its devices, or needs none. */
+static bool report_own_trouble(struct exam *exam, const Weft__Local__Encryption *encryption)
+{
+	static const char effect[] = "pairs that must encrypt are cut off; with 'prefer' they talk "
+				     "in clear";
+
+	if (encryption->trouble == WG_NO_TROUBLE)
+		return false;
+	exam_claim_warning(exam, WARNING_NO_WIREGUARD);
+	if (encryption->trouble == WG_NO_MODULE)
+		check_report_module(exam, "wireguard",
+				    (struct finding){ .fact = "the kernel has no WireGuard",
+						      .effect = effect });
+	else
+		exam_add_sentence(exam, encryption->trouble_text, effect);
+	return true;
+}
+
+const char *check_encryption(struct exam *exam)
+{
+	const Weft__Local__Status *status = exam->status;
+	bool own;
+
+	if (!exam_encrypts(exam))
+		return "no node asks this one for it";
+	if (!status) {
+		if (check_lacks_module(exam, "wireguard"))
+			check_report_module(exam, "wireguard",
+					    (struct finding){ .fact = "the kernel has no WireGuard",
+							      .effect =
+								      "this node cannot encrypt" });
+		return exam_unseen(exam, EXAM_NO_AGENT);
+	}
+	own = status->encryption && report_own_trouble(exam, status->encryption);
+	for (size_t i = 0; i < status->n_faults; i++) {
+		const Weft__Local__Fault *fault = status->faults[i];
+
+		if (!is_of_pairs(fault))
+			continue;
+		exam_claim(exam, fault);
+		if (!own || !is_word(fault->node, status->name))
+			report_fault(exam, fault);
+	}
+	return "no pair that must encrypt is cut off or in clear";
 }

@@ -1,14 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Checks of other networks and of kube-proxy. */
-#include <netinet/in.h> /* before the kernel's own */
-
+/* Checks of other pod networks, Weave Net among them, and of kube-proxy. */
 #include <errno.h>
+#include <netinet/in.h>
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "base/firewall_hint.h"
-#include "doctor/checks.h"
-#include "doctor/kube_proxy.h"
+#include "doctor/private.h"
 #include "io/netlink/host.h"
 #include "io/os/cni_install.h"
 #include "io/weave/stage.h"
@@ -17,7 +16,6 @@
 /* Several checks ask, and a table may have 100,000 rules. NULL: the check is reported as unseen. */
 static const struct others *find_others(struct exam *exam)
 {
-	char words[LOG_WORDS_MAX];
 	struct err err = { 0 };
 
 	if (!exam->others) {
@@ -25,7 +23,7 @@ static const struct others *find_others(struct exam *exam)
 		exam->others->range = exam->range;
 		exam->others->blind = exam->rules_blind;
 		if (!exam->rules_blind && others_read(&exam->netfilter, exam->others, &err) < 0)
-			exam->others->blind = SAY("%s", log_words(words, &err));
+			exam->others->blind = SAY_ERR(&err);
 	}
 	if (!exam->others->blind)
 		return exam->others;
@@ -73,13 +71,11 @@ static void report_weave(struct exam *exam)
 		[WEAVE_FILES] = "files",
 	};
 	struct finding finding = { .effect = "they may take, drop or masquerade pods' packets" };
-	char words[LOG_WORDS_MAX];
 	struct weave_census census;
 
 	weave_count(&EXAM_WEAVE_PLACES, &census);
 	if (census.unseen.code != 0)
-		exam_unseen(exam, exam->rules_blind ? exam->rules_blind
-						    : SAY("%s", log_words(words, &census.unseen)));
+		exam_unseen(exam, exam->rules_blind ? exam->rules_blind : SAY_ERR(&census.unseen));
 	for (size_t i = 0; i < WEAVE_PARTS; i++)
 		if (census.n[i] > 0)
 			finding.fact = finding.fact ? SAY("%s, %s", finding.fact, parts[i])
@@ -223,7 +219,6 @@ const char *check_overlap(struct exam *exam)
 {
 	const char *range = exam_prefix(exam, exam->range);
 	uint32_t service = find_service_in_range(exam);
-	char words[LOG_WORDS_MAX];
 	struct err err = { 0 };
 	const struct rtnl_link *bridge = exam_link_named(exam, "weave");
 	uint32_t ifindex = 0;
@@ -242,7 +237,7 @@ const char *check_overlap(struct exam *exam)
 	if (!exam->options.allow_overlap && report_route_in_the_way(exam))
 		return NULL;
 	if (result < 0 && result != -EEXIST)
-		return exam_unseen(exam, SAY("%s", log_words(words, &err)));
+		return exam_unseen(exam, SAY_ERR(&err));
 	if (result < 0 && exam->options.allow_overlap)
 		return SAY("%s, which --allow-overlap accepts", err.text);
 	/* The check `networks` removes the bridge of a Weave Net that has ended. */
@@ -318,4 +313,52 @@ const char *check_kube_proxy(struct exam *exam)
 					 theirs, wanted_cidr(exam)),
 			 });
 	return "it has rules here, and leaves pods their addresses";
+}
+
+/* ---- Weave Net */
+
+/* A Weave Net that is in use. That is no fault: `weftctl migrate` leads away from it. */
+
+struct doctor_migration check_weave_describe(struct exam *exam)
+{
+	const char *dir = exam->options.cni_conf_dir;
+	struct doctor_migration found = { .conf_dir = SAY("%s", dir), .kube = exam->options.kube };
+	char first[CNI_NAME_MAX + 1];
+	struct migration weave = { 0 };
+
+	if (!exam->links_blind)
+		(void)migration_read(&exam->route, dir, &weave, &(struct err){ 0 });
+	found.weave_runs = exam->weave_runs = weave_runs(&EXAM_WEAVE_PLACES);
+	found.weave_encrypts = found.weave_runs && weave_may_encrypt();
+	found.weave_peers = found.weave_runs ? weave_peers() : 0;
+	found.weave_has_address = weave.range.len > 0;
+	found.weave_has_conflist = cni_host_has_like(dir, "weave");
+	if (exam->weave_runs || weave.pods)
+		exam->weave_range = weave.range;
+	found.to_weft = cni_host_first(dir, first) && migration_is_wefts(first);
+	if (first[0] && !found.to_weft &&
+	    (!strstr(first, "weave") || strcmp(first, MIGRATION_CONF_NAME) < 0))
+		found.first = SAY("%s/%s", dir, first);
+	if (*dir)
+		found.conflist = exam_read(exam, SAY("%s/" CNI_CONF_NAME, dir));
+	return found;
+}
+
+const char *check_weave(struct exam *exam)
+{
+	check_weave_describe(exam);
+	exam_claim_warning(exam, WARNING_WEAVE_FIRST); /* else `networks` names the file */
+	if (exam->weave_runs)
+		exam_add(exam,
+			 (struct finding){
+				 .level = FINDING_NOTE,
+				 .fact = "Weave Net runs here",
+				 .effect = "pods are in two networks until all nodes have moved",
+				 .advice =
+					 "leave it on all nodes until then; the command shows the "
+					 "next step",
+				 .command = "weftctl migrate",
+				 .where = exam->in_container ? "this container" : NULL,
+			 });
+	return "Weave Net does not run here";
 }

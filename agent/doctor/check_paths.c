@@ -5,8 +5,7 @@
 #include <linux/if.h>
 #include <linux/netfilter.h>
 
-#include "doctor/checks.h"
-#include "doctor/collect.h"
+#include "doctor/private.h"
 #include "io/firewall/eval.h"
 #include "io/firewall/ports.h"
 #include "weft/net.h"
@@ -183,7 +182,6 @@ static bool check_port(struct exam *exam, struct firewall_packet model, const ch
 	struct firewall_packet *packets =
 		arena_array(&exam->report->arena, 2 * exam->n_nodes, sizeof(*packets));
 	bool inner = is_inner(&model), dropped = false;
-	char words[LOG_WORDS_MAX];
 	struct err err = { 0 };
 	size_t n = 0;
 
@@ -200,7 +198,7 @@ static bool check_port(struct exam *exam, struct firewall_packet model, const ch
 	if (exam->rules_blind)
 		exam_unseen(exam, exam->rules_blind);
 	else if (firewall_ports_judge(&exam->netfilter, packets, n, &err) < 0)
-		exam_unseen(exam, SAY("%s", log_words(words, &err)));
+		exam_unseen(exam, SAY_ERR(&err));
 	for (size_t i = 0; i < n; i++)
 		if (packets[i].tool != CURE_UNKNOWN) {
 			report_drop(exam, packets + i, n - i, effect);

@@ -11,7 +11,7 @@
 
 #include "base/firewall_hint.h"
 #include "cni-shim/netns.h"
-#include "doctor/checks.h"
+#include "doctor/private.h"
 #include "io/dataplane/veth_check.h"
 #include "io/dataplane/veth_routes.h"
 #include "weft/net.h"

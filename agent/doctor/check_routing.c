@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "base/vec.h"
-#include "doctor/checks.h"
+#include "doctor/private.h"
 #include "io/netlink/attr.h"
 
 enum { RULES_SHOWN = 5, ATTRIBUTES = 64 /* also those of later kernels */ };
@@ -181,14 +181,12 @@ static void check_family(struct exam *exam, struct ip_prefix range)
 		netlink_request(buffer, RTM_GETRULE, sizeof(struct fib_rule_hdr));
 	struct fib_rule_hdr *header = mnl_nlmsg_get_payload(request);
 	struct rules rules = { .range = range };
-	char words[LOG_WORDS_MAX];
 	struct err err = { 0 };
 	size_t shown = 0;
 
 	header->family = range.ip.len == 4 ? AF_INET : AF_INET6;
 	if (netlink_dump(&exam->route, request, take_rule, forget_rules, &rules, &err) < 0)
-		exam_unseen(exam,
-			    SAY("the routing rules cannot be read: %s", log_words(words, &err)));
+		exam_unseen(exam, SAY("the routing rules cannot be read: %s", SAY_ERR(&err)));
 	for (size_t i = 0; i < rules.n && shown < RULES_SHOWN; i++) {
 		const struct rule *rule = &rules.items[i];
 

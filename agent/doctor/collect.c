@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include <netinet/in.h> /* before the kernel's own */
 
-#include "doctor/collect.h"
-
 #include <errno.h>
 #include <linux/if.h>
 #include <linux/netfilter.h>
@@ -11,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/vec.h"
+#include "doctor/private.h"
 #include "io/firewall/chain.h"
 #include "io/netlink/host.h"
 #include "io/nft/dump.h"
@@ -161,14 +160,13 @@ struct underlay sight_underlay(struct exam *exam, struct ip node_ip, const char 
 static void gather_links(struct exam *exam)
 {
 	const char *iface = exam->options.iface;
-	char words[LOG_WORDS_MAX];
 	struct err err = { 0 };
 
 	if (netlink_open(&exam->route, NETLINK_ROUTE, &err) < 0 ||
 	    rtnl_dump_links(&exam->route, take_link, forget_links, exam, &err) < 0 ||
 	    rtnl_dump_addresses(&exam->route, AF_UNSPEC, take_address, forget_addresses, exam,
 				&err) < 0) {
-		exam->links_blind = SAY("the links cannot be read: %s", log_words(words, &err));
+		exam->links_blind = SAY("the links cannot be read: %s", SAY_ERR(&err));
 		return;
 	}
 	gather_nodes(exam);
@@ -179,16 +177,15 @@ static void gather_links(struct exam *exam)
 
 static void open_rules(struct exam *exam)
 {
-	char words[LOG_WORDS_MAX];
 	struct err err = { 0 };
 	uint32_t generation;
 
 	if (netlink_open(&exam->netfilter, NETLINK_NETFILTER, &err) == 0 &&
 	    nft_read_generation(&exam->netfilter, &generation, &err) == 0)
 		return;
-	exam->rules_blind =
-		err.code == EPERM ? "only root may read the firewall: use sudo"
-				  : SAY("the firewall cannot be read: %s", log_words(words, &err));
+	exam->rules_blind = err.code == EPERM
+				    ? "only root may read the firewall: use sudo"
+				    : SAY("the firewall cannot be read: %s", SAY_ERR(&err));
 }
 
 void sight_gather(struct exam *exam)

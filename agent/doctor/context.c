@@ -1,6 +1,4 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "doctor/context.h"
-
 #include <ctype.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -11,6 +9,7 @@
 #include "base/firewall_hint.h"
 #include "base/vec.h"
 #include "base/xalloc.h"
+#include "doctor/private.h"
 #include "io/dataplane/bandwidth.h"
 #include "weft/net.h"
 

@@ -3,8 +3,7 @@
 
 #include <stdlib.h>
 
-#include "doctor/checks.h"
-#include "doctor/collect.h"
+#include "doctor/private.h"
 
 /* A check that lacks one of these is reported as unseen. */
 enum need {

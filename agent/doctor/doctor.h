@@ -3,6 +3,14 @@
 /*
  * Examines this machine for `weftctl doctor`. It takes from the agent's status what the agent
  * knows, and reads the rest with the agent's own code in io/. It only reads, and prints nothing.
+ *
+ * collect.c first gathers what many checks need: the settings, the links and the other nodes.
+ * doctor.c then runs its table of checks, each of which is a function in a file check_*.c. A check
+ * adds findings: a fact, its effect, and if possible the command that repairs it.
+ *
+ * A check claims those faults and warnings of the agent that it explains, by their codes
+ * (weft/codes.h). The last check reports all others in the agent's own words. So the doctor never
+ * finds less than `weftctl status` does.
  */
 #include <stdbool.h>
 

@@ -1,13 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include <netinet/in.h> /* before the kernel's own */
 
-#include "doctor/kube_proxy.h"
-
 #include <errno.h>
 #include <net/if.h> /* before the kernel's own */
 #include <linux/netfilter_ipv4/ip_tables.h>
 #include <stdlib.h>
 
+#include "doctor/private.h"
 #include "io/firewall/eval.h"
 #include "io/netlink/attr.h"
 #include "io/nft/batch.h"

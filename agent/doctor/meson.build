@@ -2,19 +2,16 @@
 # Examines this machine, for weftctl. It reads through io/, with the agent's settings.
 doctor_sources = files(
 	'check_agent.c',
-	'check_encryption.c',
 	'check_files.c',
 	'check_kernel.c',
 	'check_other_cni.c',
 	'check_paths.c',
 	'check_pods.c',
 	'check_routing.c',
-	'check_weave.c',
 	'collect.c',
 	'context.c',
 	'doctor.c',
 	'kube_proxy.c',
-	'sysctls.c',
 )
 # The cure for a network manager writes the lines that the package installs, as words of a shell.
 manager_lines = []

@@ -1,9 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
-/*
- * What all checks share: the agent's status, its settings, the host's links, and ways to report. A
- * check that needs more reads it itself.
- */
 #include <stdio.h>
 #include <string.h>
 
@@ -12,6 +8,12 @@
 #include "core/api/event.h"
 #include "doctor/doctor.h"
 #include "io/netlink/rtnl.h"
+#include "log/log.h"
+
+/*
+ * What all checks share: the agent's status, its settings, the host's links, and ways to report. A
+ * check that needs more reads it itself.
+ */
 
 #define EXAM_CONF OPTIONS_CONF
 
@@ -22,9 +24,10 @@
 /* Where a plain `weftd --clean=weave` looks (io/weave/weave.h). */
 #define EXAM_WEAVE_PLACES ((struct weave_places){ "", "", "" })
 
-/* Both need a variable `exam`. The text lives as long as the report. */
-#define SAY(...)   arena_printf(&exam->report->arena, __VA_ARGS__)
-#define SAY_IP(ip) SAY("%s", text_ip(TEXT_BUF(IP), (ip).b, (ip).len))
+/* These need a variable `exam`. The text lives as long as the report. */
+#define SAY(...)     arena_printf(&exam->report->arena, __VA_ARGS__)
+#define SAY_ERR(err) SAY("%s", log_words((char[LOG_WORDS_MAX]){ 0 }, err))
+#define SAY_IP(ip)   SAY("%s", text_ip(TEXT_BUF(IP), (ip).b, (ip).len))
 
 enum { EXAM_NODES_MAX = 32, EXAM_CLAIMS_MAX = 128 };
 
@@ -108,3 +111,79 @@ char *exam_read(struct exam *exam, const char *path);
 long long exam_read_number(struct exam *exam, const char *path);
 /* Cuts the next line off *rest, without blanks at its ends. NULL after the last. */
 char *exam_next_line(char **rest);
+
+/* ---- collect.c */
+
+/* Gathers what all checks share. A part that cannot be read is marked as blind. */
+
+/* The caller has set `report`, `agent` and `status`. */
+void sight_gather(struct exam *exam);
+void sight_done(struct exam *exam);
+
+/* The underlay that an agent with these flags would choose. */
+struct underlay sight_underlay(struct exam *exam, struct ip node_ip, const char *iface);
+
+/* Adds the report's lines. */
+void sight_describe(struct exam *exam);
+
+/* ---- kube_proxy.c */
+
+/* Reads what kube-proxy has put into nftables and iptables-legacy, for IPv4. */
+
+struct others {
+	struct prefix range; /* of pods; the caller sets it */
+	const char *blind;   /* the caller's: why they could not be read */
+	bool has_services;
+	uint32_t service_in_range;  /* a Service's address; 0: none is there */
+	struct prefix cluster_cidr; /* kube-proxy masquerades all other clients; length 0: none */
+};
+
+int others_read(struct netlink *nl, struct others *others, struct err *err);
+
+/* ---- the checks */
+
+/*
+ * The checks, which doctor.c runs. Each adds its findings, and returns what is so if it added none.
+ * The test of each is a function of the same name in test/rig/test_doctor_*.py.
+ */
+
+/* check_agent.c */
+const char *check_agent(struct exam *exam);
+const char *check_versions(struct exam *exam);
+const char *check_identity(struct exam *exam);
+const char *check_clock(struct exam *exam);
+const char *check_ledger(struct exam *exam);
+const char *check_status(struct exam *exam);
+
+/* check_paths.c */
+const char *check_underlay(struct exam *exam);
+const char *check_tcp(struct exam *exam);
+const char *check_tunnel(struct exam *exam);
+const char *check_mtu(struct exam *exam);
+
+/* check_kernel.c */
+const char *check_forward(struct exam *exam);
+const char *check_sysctl(struct exam *exam);
+const char *check_modules(struct exam *exam);
+const char *check_conntrack(struct exam *exam);
+const char *check_neighbours(struct exam *exam);
+const char *check_encryption(struct exam *exam);
+
+/* check_routing.c */
+const char *check_routing(struct exam *exam);
+
+/* check_pods.c */
+const char *check_pods(struct exam *exam);
+
+/* check_other_cni.c */
+const char *check_overlap(struct exam *exam);
+const char *check_kube_proxy(struct exam *exam);
+const char *check_networks(struct exam *exam);
+const char *check_weave(struct exam *exam);
+/* All but `proxy`. Like the check, it notes in `exam` whether Weave runs, and its range. */
+struct doctor_migration check_weave_describe(struct exam *exam);
+
+/* check_files.c */
+const char *check_managers(struct exam *exam);
+const char *check_disk(struct exam *exam);
+const char *check_cni(struct exam *exam);

@@ -9,6 +9,7 @@
 struct status_counter {
 	const char *name; /* a key for programs */
 	uint64_t value;
+	uint32_t code; /* that the name stands for, in a list of counts by state or kind */
 };
 
 struct status_pairs {

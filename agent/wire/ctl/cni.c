@@ -1,7 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "wire/ctl/cni.h"
-
-#include "wire/ctl/objects.h"
+#include "wire/ctl/private.h"
 
 _Static_assert((int)CNI_ADD == (int)REQUEST_ADD && (int)CNI_DEL == (int)REQUEST_DEL &&
 		       (int)CNI_CHECK == (int)REQUEST_CHECK && (int)CNI_GC == (int)REQUEST_GC,

@@ -8,11 +8,7 @@
 #include "base/text.h"
 #include "proto/local.pb-c.h"
 #include "weft/net.h"
-#include "wire/ctl/cni.h"
-#include "wire/ctl/explanation.h"
-#include "wire/ctl/k8s.h"
-#include "wire/ctl/objects.h"
-#include "wire/ctl/query.h"
+#include "wire/ctl/private.h"
 #include "wire/util/pb_check.h"
 #include "wire/util/pb_fields.h"
 
@@ -42,11 +38,16 @@ static const struct unpack_limits limits = {
 
 /* ---- answers */
 
-static struct bytes frame_answer(const Weft__Local__Answer *answer, struct arena *arena)
+static struct bytes frame_answer(Weft__Local__Answer *answer, struct arena *arena)
 {
-	size_t len = weft__local__answer__get_packed_size(answer);
-	uint8_t *framed = give_room(arena, LENGTH_LEN + len, 1);
-	struct writer w = writer_to(framed, LENGTH_LEN);
+	struct writer w;
+	uint8_t *framed;
+	size_t len;
+
+	answer->version = LOCAL_VERSION;
+	len = weft__local__answer__get_packed_size(answer);
+	framed = give_room(arena, LENGTH_LEN + len, 1);
+	w = writer_to(framed, LENGTH_LEN);
 
 	assert(len <= WEFT_ANSWER_MAX);
 	writer_be32(&w, (uint32_t)len);
@@ -58,7 +59,6 @@ static struct bytes refuse_plainly(const char *text, const char *details, struct
 {
 	Weft__Local__Answer to = WEFT__LOCAL__ANSWER__INIT;
 
-	to.version = LOCAL_VERSION;
 	to.exit_code = 1;
 	to.error = arena_printf(arena, "%s%s%s", text, *details ? "; " : "", details);
 	assert(to.error);
@@ -71,7 +71,6 @@ static struct bytes answer_output(const char *json, int exit_code, struct arena 
 	char *line = arena_printf(arena, "%s\n", json);
 
 	assert(line);
-	to.version = LOCAL_VERSION;
 	to.exit_code = exit_code;
 	to.output = give_bytes(line, strlen(line));
 	return frame_answer(&to, arena);
@@ -109,7 +108,6 @@ static struct bytes answer_done(const char *warning, struct arena *arena)
 {
 	Weft__Local__Answer to = WEFT__LOCAL__ANSWER__INIT;
 
-	to.version = LOCAL_VERSION;
 	to.error = arena_strdup(arena, warning);
 	return frame_answer(&to, arena);
 }
@@ -144,7 +142,6 @@ static struct bytes answer_pod(const struct local_request *request, const struct
 	char ip6[TEXT_IP_MAX];
 	const struct pod_request *asked = &request->request.pod;
 
-	to.version = LOCAL_VERSION;
 	to.pod = &pod;
 	pod.container_id = give_string(asked->container_id);
 	pod.ifname = give_string(asked->ifname);
@@ -161,22 +158,15 @@ static struct bytes answer_pod(const struct local_request *request, const struct
 	return frame_answer(&to, arena);
 }
 
-static struct bytes answer_status(const struct local_request *request, const struct answer *answer,
+static struct bytes answer_report(const struct local_request *request, const struct answer *from,
 				  struct arena *arena)
 {
 	Weft__Local__Answer to = WEFT__LOCAL__ANSWER__INIT;
 
-	assert(answer->status);
-	to.version = LOCAL_VERSION;
-	to.status = status_give(answer->status, &request->asked, arena);
-	return frame_answer(&to, arena);
-}
-
-static struct bytes answer_report(const struct answer *from, struct arena *arena)
-{
-	Weft__Local__Answer to = WEFT__LOCAL__ANSWER__INIT;
-
-	to.version = LOCAL_VERSION;
+	if (request->request.type == REQUEST_STATUS)
+		to.status = status_give(from->status, &request->asked, arena);
+	if (from->platform)
+		to.kube = local_kube_give_answer(from->platform, arena);
 	if (from->policies)
 		to.policies = explanation_give_policies(from->policies, arena);
 	if (from->explanation)
@@ -188,21 +178,10 @@ static struct bytes answer_report(const struct answer *from, struct arena *arena
 	return frame_answer(&to, arena);
 }
 
-static struct bytes answer_kube(const struct platform_answer *from, struct arena *arena)
-{
-	Weft__Local__Answer to = WEFT__LOCAL__ANSWER__INIT;
-
-	assert(from);
-	to.version = LOCAL_VERSION;
-	to.kube = local_kube_give_answer(from, arena);
-	return frame_answer(&to, arena);
-}
-
 struct bytes local_call_encode(const struct store_call *call, struct arena *arena)
 {
 	Weft__Local__Answer to = WEFT__LOCAL__ANSWER__INIT;
 
-	to.version = LOCAL_VERSION;
 	to.call = local_kube_give_call(call, arena);
 	return frame_answer(&to, arena);
 }
@@ -234,14 +213,12 @@ struct bytes local_answer_encode(const struct local_request *request, const stru
 		return request->plain ? answer_pod(request, answer, arena)
 				      : answer_result(request, answer, arena);
 	case REQUEST_STATUS:
-		return answer_status(request, answer, arena);
 	case REQUEST_PLATFORM:
-		return answer_kube(answer->platform, arena);
 	case REQUEST_POLICIES:
 	case REQUEST_EXPLAIN:
 	case REQUEST_TRACE:
 	case REQUEST_SURVEY:
-		return answer_report(answer, arena);
+		return answer_report(request, answer, arena);
 	case REQUEST_ROTATE:
 		return answer_done(answer->text, arena);
 	case REQUEST_DEL:
@@ -437,6 +414,33 @@ static int decode_keeper(struct decoding *d, const Weft__Local__KeeperChange *fr
 	return 0;
 }
 
+static const struct explain_request *explanation_take_request(const Weft__Local__Explain *from,
+							      struct arena *arena, struct err *err)
+{
+	struct explain_request *ret = give_room(arena, 1, sizeof(*ret));
+
+	if (!text_is_name(from->from, POD_NAME_MAX) || !text_is_name(from->to, POD_NAME_MAX)) {
+		err_refuse(err, EINVAL, "each end must be one word: a pod, a node or an address");
+		return NULL;
+	}
+	if (from->protocol > UINT8_MAX || from->port > UINT16_MAX ||
+	    (*from->port_name && !text_is_name(from->port_name, PORT_NAME_MAX))) {
+		err_refuse(err, EINVAL, "the port is not valid");
+		return NULL;
+	}
+	*ret = (struct explain_request){
+		.from = arena_strdup(arena, from->from),
+		.to = arena_strdup(arena, from->to),
+		.protocol = (uint8_t)from->protocol,
+		.port = (uint16_t)from->port,
+		.port_name = arena_strdup(arena, from->port_name),
+		.send = from->send,
+		.any_pod = from->any_pod,
+	};
+	assert(ret->from && ret->to && ret->port_name);
+	return ret;
+}
+
 static int decode_explain(struct decoding *d, enum request_type type,
 			  const Weft__Local__Explain *from)
 {
@@ -449,6 +453,28 @@ static int decode_explain(struct decoding *d, enum request_type type,
 	return reject_unknown_client(d, why.text,
 				     type == REQUEST_TRACE ? "run 'weftctl help trace'"
 							   : "run 'weftctl help policy explain'");
+}
+
+SAME_NUMBER(SURVEY_OF_STATE, WEFT__LOCAL__SURVEY_ASK__TOPIC__STATE);
+SAME_NUMBER(SURVEY_OF_EVENTS, WEFT__LOCAL__SURVEY_ASK__TOPIC__EVENTS);
+SAME_NUMBER(SURVEY_OF_PATH, WEFT__LOCAL__SURVEY_ASK__TOPIC__PATH);
+
+static const struct survey_request *local_survey_take(const Weft__Local__SurveyAsk *from,
+						      struct arena *arena, struct err *err)
+{
+	struct survey_request *request = give_room(arena, 1, sizeof(*request));
+	char *node = give_room(arena, NAME_LEN_MAX + 1, 1);
+	unsigned topic = (unsigned)from->topic;
+
+	if (topic < SURVEY_OF_STATE || topic > SURVEY_OF_PATH) {
+		err_refuse(err, EINVAL, "this agent does not know the topic");
+		return NULL;
+	}
+	if (topic == SURVEY_OF_PATH && !take_name(from->node, "the node's name", node, err))
+		return NULL;
+	*request = (struct survey_request){ (enum survey_topic)topic,
+					    from->here ? SURVEY_HERE : SURVEY_ALL, node };
+	return request;
 }
 
 static int decode_survey(struct decoding *d, const Weft__Local__SurveyAsk *from)

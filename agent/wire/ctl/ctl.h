@@ -4,14 +4,24 @@
  * The local protocol (proto/local.proto): bytes from the shim, weftctl or weft-kube -> struct
  * request, and struct answer -> bytes. Parses the CNI configuration too (wire/cni/cni.h); the core
  * never sees JSON.
+ *
+ * This folder has the codecs for all clients on the agent's own machine. None of them does I/O.
+ *
+ *   ctl.c      decodes each request, and frames its answer; cni.c decodes a CNI call for it
+ *   status.c   encodes the core's reports. The core may not use protobuf, so this is the one copy
+ *              between its structs and the output of weftctl
+ *   k8s.c      the messages of weft-kube, and the Kubernetes objects in any request
+ *   metrics.c  the text of /metrics
+ *   page_*.c   the HTTP requests and the JSON documents of the status page
+ *   nflog.c    the kernel's reports of packets that a policy has refused
  */
 #include "base/arena.h"
 #include "base/err.h"
 #include "core/api/action.h"
 #include "core/api/event.h"
+#include "core/api/status.h"
 #include "weft/limits.h"
 #include "wire/cni/cni.h"
-#include "wire/ctl/status.h"
 
 enum {
 	LOCAL_REQUEST_MAX = WEFT_CONFIG_MAX + 65536, /* stdin and the rest */
@@ -19,6 +29,17 @@ enum {
 	LOCAL_DECODED_FACTOR = 8, /* of the longest request: the limit of the caller's arena */
 	LOCAL_STRING_MAX = 16384, /* of the rest: CNI_ARGS may be long */
 	LOCAL_VERSION = WEFT_LOCAL_VERSION,
+};
+
+/* How the agent was started, which the core does not know. Borrowed. */
+struct status_start {
+	size_t n_arguments, n_variables;
+	const char *const *arguments, *const *variables;
+};
+
+struct status_asked {
+	bool peers, blocks, pods; /* long lists, encoded only on request */
+	struct status_start start;
 };
 
 /* A client's request. The agent keeps it until it is answered, because the form of the answer

@@ -1,14 +1,163 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "wire/ctl/k8s.h"
-
+/* Decodes Kubernetes objects, and translates the messages of weft-kube. */
 #include <errno.h>
 #include <stdio.h>
 
 #include "base/text.h"
 #include "weft/limits.h"
-#include "wire/ctl/objects.h"
+#include "wire/ctl/private.h"
 #include "wire/disk/configmap.h"
+#include "wire/k8s/fields.h"
+#include "wire/k8s/objects.h"
 #include "wire/util/pb_fields.h"
+
+SAME_NUMBER(OBJECT_NAMESPACE + 1, WEFT__LOCAL__OBJECT_LIST__TYPE__NAMESPACES);
+SAME_NUMBER(OBJECT_POLICY + 1, WEFT__LOCAL__OBJECT_LIST__TYPE__POLICIES);
+SAME_NUMBER(OBJECT_POD + 1, WEFT__LOCAL__OBJECT_LIST__TYPE__PODS);
+
+/* The object outlives the unpacked message. */
+static bool take_object(const Weft__Local__Object *from, bool strict, struct arena *arena,
+			struct object *ret, struct err *err)
+{
+	size_t len = from->json.len;
+	struct bytes json = { len ? arena_memdup(arena, from->json.data, len) : "", len };
+
+	return objects_decode(json, strict, arena, ret, err);
+}
+
+static struct object_list take_list(const Weft__Local__ObjectList *from, struct arena *arena)
+{
+	struct object *objects = give_room(arena, from->n_objects, sizeof(*objects));
+	struct object_list list = { .type = (enum object_type)(from->type - 1),
+				    .list = from->list,
+				    .first = from->first,
+				    .last = from->last,
+				    .objects = objects };
+
+	for (size_t i = 0; i < from->n_objects; i++)
+		if (take_object(from->objects[i], false, arena, &objects[list.n], NULL) &&
+		    objects[list.n].type == list.type)
+			objects[list.n++].gone = from->objects[i]->gone;
+	return list;
+}
+
+void local_take_lists(const Weft__Local__Kube *from, struct arena *arena, struct platform_news *ret)
+{
+	struct object_list *lists = give_room(arena, from->n_objects, sizeof(*lists));
+
+	arena->limit = ARENA_UNLIMITED;
+	ret->lists = lists;
+	ret->stale_ms = from->stale_ms < UINT64_C(1) << 40 ? from->stale_ms : UINT64_C(1) << 40;
+	for (size_t i = 0; i < from->n_objects; i++)
+		if ((unsigned)from->objects[i]->type - 1 < OBJECT_TYPES)
+			lists[ret->n_lists++] = take_list(from->objects[i], arena);
+}
+
+bool local_take_load(const Weft__Local__Load *from, struct arena *arena, struct load_request *ret,
+		     struct err *err)
+{
+	struct object *objects;
+
+	arena->limit = ARENA_UNLIMITED;
+	objects = give_room(arena, from->n_objects, sizeof(*objects));
+	*ret = (struct load_request){ from->n_objects, objects };
+	for (size_t i = 0; i < from->n_objects; i++) {
+		struct err why = { 0 };
+
+		if (take_object(from->objects[i], true, arena, &objects[i], &why))
+			continue;
+		err_refuse(err, EINVAL, "%.100s: %s", from->objects[i]->place, why.text);
+		return false;
+	}
+	return true;
+}
+
+/* ---- an ADD's labels */
+
+/* CNI's convention is a list of {"key": ..., "value": ...}. */
+static bool read_labels(const struct field *list, struct labels *ret)
+{
+	struct field map = *list;
+	cJSON *pairs;
+	bool good = true;
+	size_t n;
+
+	if (!field_is_list(list, &n))
+		return false;
+	map.json = pairs = cJSON_CreateObject();
+	for (struct field item = field_first(list); good && item.json; field_next(&item)) {
+		struct field key = field_member(&item, "key"), value = field_member(&item, "value");
+		struct label label = { .value = "" };
+
+		good = field_text(&key, SYNTAX_LABEL_KEY, &label.key) &&
+		       (!value.json || field_text(&value, SYNTAX_LABEL_VALUE, &label.value));
+		if (good)
+			cJSON_AddStringToObject(pairs, label.key, label.value);
+	}
+	good = good && field_labels(&map, ret);
+	cJSON_Delete(pairs);
+	return good;
+}
+
+static bool read_ports(const struct field *list, struct kind *ret)
+{
+	struct named_port *port;
+
+	if (!field_is_list(list, &ret->n_ports))
+		return false;
+	ret->ports = port = give_room(list->reading->arena, ret->n_ports, sizeof(*port));
+	for (struct field item = field_first(list); item.json; field_next(&item), port++) {
+		struct field name = field_member(&item, "name");
+		struct field protocol = field_member(&item, "protocol");
+		struct field number = field_member(&item, "containerPort");
+
+		if (!field_text(&name, SYNTAX_PORT_NAME, &port->name) ||
+		    !field_protocol(&protocol, &port->protocol) ||
+		    !field_port(&number, &port->number))
+			return false;
+	}
+	return true;
+}
+
+static bool read_kind(const struct field *root, const char *pod, const struct kind **ret)
+{
+	struct field args = field_member(root, "args"), cni = field_member(&args, "cni");
+	struct field ns = field_member(&cni, "namespace"), labels = field_member(&cni, "labels");
+	struct field ports = field_member(&cni, "ports");
+	struct arena *arena = root->reading->arena;
+	const char *slash = strchr(pod, '/');
+	struct kind *kind;
+
+	if (!ns.json && !labels.json && !ports.json)
+		return true;
+	*ret = kind = give_room(arena, 1, sizeof(*kind));
+	kind->ns = slash ? arena_printf(arena, "%.*s", (int)(slash - pod), pod) : "default";
+	return (!ns.json || field_text(&ns, SYNTAX_NAMESPACE, &kind->ns)) &&
+	       read_labels(&labels, &kind->labels) && read_ports(&ports, kind);
+}
+
+bool local_take_kind(struct bytes config, const char *pod, struct arena *arena,
+		     const struct kind **ret, struct err *err)
+{
+	struct reading reading = { .arena = arena, .strict = true };
+	cJSON *tree;
+	bool good;
+
+	*ret = NULL;
+	if (config.len == 0)
+		return true;
+	tree = json_parse(config, err);
+	if (!tree)
+		return false;
+	arena->limit = ARENA_UNLIMITED;
+	good = read_kind(&(struct field){ .reading = &reading, .json = tree }, pod, ret);
+	cJSON_Delete(tree);
+	if (!good)
+		err_refuse(err, EINVAL, "%s", reading.complaint);
+	return good;
+}
+
+/* ---- updates from weft-kube */
 
 SAME_NUMBER(QUESTIONS_MAX, WEFT_QUESTIONS_MAX);
 SAME_NUMBER(POD_TOKEN_MAX, WEFT_TOKEN_MAX);
@@ -73,9 +222,8 @@ bool local_kube_take_news(const Weft__Local__Kube *from, struct arena *arena,
 static Weft__Local__Question *give_question(const struct platform_question *from,
 					    struct arena *arena)
 {
-	Weft__Local__Question *to = give_room(arena, 1, sizeof(*to));
+	Weft__Local__Question *to = NEW(question, arena);
 
-	weft__local__question__init(to);
 	to->id = from->id;
 	to->token = give_bytes(from->token.data, from->token.len);
 	if (from->token.len == 0)
@@ -86,9 +234,8 @@ static Weft__Local__Question *give_question(const struct platform_question *from
 Weft__Local__KubeAnswer *local_kube_give_answer(const struct platform_answer *from,
 						struct arena *arena)
 {
-	Weft__Local__KubeAnswer *to = give_room(arena, 1, sizeof(*to));
+	Weft__Local__KubeAnswer *to = NEW(kube_answer, arena);
 
-	weft__local__kube_answer__init(to);
 	to->uid = give_bytes(&from->uid, sizeof(from->uid));
 	to->name = give_string(from->name);
 	to->cluster = give_bytes_or_none(&from->cluster, sizeof(from->cluster));
@@ -99,10 +246,7 @@ Weft__Local__KubeAnswer *local_kube_give_answer(const struct platform_answer *fr
 	to->ready = from->ready;
 	to->detail = give_text(from->detail, arena);
 	to->lost = give_text(from->lost, arena);
-	to->n_questions = from->n_questions;
-	to->questions = give_room(arena, from->n_questions, sizeof(Weft__Local__Question *));
-	for (size_t i = 0; i < from->n_questions; i++)
-		to->questions[i] = give_question(&from->questions[i], arena);
+	GIVE_LIST(to, questions, from->questions, from->n_questions, give_question, arena);
 	return to;
 }
 
@@ -117,9 +261,8 @@ Weft__Local__Call *local_kube_give_call(const struct store_call *from, struct ar
 		[CALL_READ_LEASE] = WEFT__LOCAL__CALL__TYPE__READ_LEASE,
 		[CALL_WRITE_LEASE] = WEFT__LOCAL__CALL__TYPE__WRITE_LEASE,
 	};
-	Weft__Local__Call *to = give_room(arena, 1, sizeof(*to));
+	Weft__Local__Call *to = NEW(call, arena);
 
-	weft__local__call__init(to);
 	to->id = from->id;
 	to->type = types[from->type];
 	to->replaces = give_string(from->replaces.text);

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "wire/ctl/status.h"
-
+/* Encodes the core's reports as messages of local.proto. */
+#include <errno.h>
 #include <sodium.h>
 
 #include "base/text.h"
+#include "wire/ctl/private.h"
 #include "wire/peer/member.h"
 #include "wire/util/pb_fields.h"
 
@@ -61,7 +62,7 @@ static char **give_strings(const char *const *texts, size_t n, struct arena *are
 	return given;
 }
 
-static char *give_key(const struct wg_pk *pk, struct arena *arena)
+static char *give_wg_key(const struct wg_pk *pk, struct arena *arena)
 {
 	enum { SIZE = sodium_base64_ENCODED_LEN(sizeof(pk->b), sodium_base64_VARIANT_ORIGINAL) };
 
@@ -76,16 +77,16 @@ static void give_facts(const struct facts *facts, Weft__Local__Peer *to, struct 
 	to->n_facts = n_fact_fields;
 	to->facts = give_room(arena, n_fact_fields, sizeof(Weft__Local__Fact *));
 	for (size_t i = 0; i < n_fact_fields; i++) {
-		to->facts[i] = give_room(arena, 1, sizeof(Weft__Local__Fact));
-		weft__local__fact__init(to->facts[i]);
+		to->facts[i] = NEW(fact, arena);
 		to->facts[i]->name = give(fact_fields[i].name);
 		to->facts[i]->value = give((const char *)facts + fact_fields[i].offset);
 	}
 }
 
-static void give_peer(const struct status_peer *peer, Weft__Local__Peer *to, struct arena *arena)
+static Weft__Local__Peer *give_peer(const struct status_peer *peer, struct arena *arena)
 {
-	weft__local__peer__init(to);
+	Weft__Local__Peer *to = NEW(peer, arena);
+
 	to->name = give(peer->name);
 	to->uid = give_uid(&peer->uid);
 	to->state = peer->state;
@@ -111,17 +112,18 @@ static void give_peer(const struct status_peer *peer, Weft__Local__Peer *to, str
 	to->clock_known = peer->clock_known;
 	to->clock_ahead_s = peer->clock_ahead_s;
 	if (peer->pair == PAIR_IS_NONE)
-		return;
+		return to;
 	to->encryption = peer->pair;
 	to->encryption_rule = give(encrypt_rule_name(peer->pair_by));
 	to->encryption_why = give(peer->pair_why);
-	to->wireguard_key = give_key(&peer->wg_pk, arena);
+	to->wireguard_key = give_wg_key(&peer->wg_pk, arena);
+	return to;
 }
 
-static void give_block(const struct status_block *block, Weft__Local__Block *to,
-		       struct arena *arena)
+static Weft__Local__Block *give_block(const struct status_block *block, struct arena *arena)
 {
-	weft__local__block__init(to);
+	Weft__Local__Block *to = NEW(block, arena);
+
 	to->prefix = give_prefix(block->prefix, arena);
 	to->state = block->state;
 	to->owner = give(block->owner);
@@ -131,27 +133,24 @@ static void give_block(const struct status_block *block, Weft__Local__Block *to,
 	to->resting = block->resting;
 	to->free = block->free;
 	to->count = block->count;
+	return to;
 }
 
-static void give_ports(const struct status_pod *pod, Weft__Local__Pod *to, struct arena *arena)
+static Weft__Local__HostPort *give_host_port(const struct host_port *from, struct arena *arena)
 {
-	Weft__Local__HostPort *ports = give_room(arena, pod->n_ports, sizeof(*ports));
+	Weft__Local__HostPort *to = NEW(host_port, arena);
 
-	to->n_ports = pod->n_ports;
-	to->ports = give_room(arena, pod->n_ports, sizeof(Weft__Local__HostPort *));
-	for (size_t i = 0; i < pod->n_ports; i++) {
-		weft__local__host_port__init(&ports[i]);
-		ports[i].host_ip = give_any_ip(pod->ports[i].host_ip, arena);
-		ports[i].protocol = give(protocol_name(pod->ports[i].protocol));
-		ports[i].port = pod->ports[i].port;
-		ports[i].pod_port = pod->ports[i].pod_port;
-		to->ports[i] = &ports[i];
-	}
+	to->host_ip = give_any_ip(from->host_ip, arena);
+	to->protocol = give(protocol_name(from->protocol));
+	to->port = from->port;
+	to->pod_port = from->pod_port;
+	return to;
 }
 
-static void give_pod(const struct status_pod *pod, Weft__Local__Pod *to, struct arena *arena)
+static Weft__Local__Pod *give_pod(const struct status_pod *pod, struct arena *arena)
 {
-	weft__local__pod__init(to);
+	Weft__Local__Pod *to = NEW(pod, arena);
+
 	to->container_id = give(pod->container_id);
 	to->ifname = give(pod->ifname);
 	to->ip = give_ip(pod->ip, arena);
@@ -167,88 +166,56 @@ static void give_pod(const struct status_pod *pod, Weft__Local__Pod *to, struct 
 	to->ingress_bits_per_s = pod->ingress_bits_per_s;
 	to->egress_bits_per_s = pod->egress_bits_per_s;
 	to->netns = give(pod->netns);
-	give_ports(pod, to, arena);
+	GIVE_LIST(to, ports, pod->ports, pod->n_ports, give_host_port, arena);
+	return to;
 }
 
-static void give_peers(const struct status_report *report, Weft__Local__Status *to,
-		       struct arena *arena)
+static Weft__Local__Target *give_target(const struct status_target *from, struct arena *arena)
 {
-	Weft__Local__Peer *peers = give_room(arena, report->n_peers, sizeof(*peers));
+	Weft__Local__Target *to = NEW(target, arena);
 
-	to->n_peers = report->n_peers;
-	to->peers = give_room(arena, report->n_peers, sizeof(Weft__Local__Peer *));
-	for (size_t i = 0; i < report->n_peers; i++) {
-		give_peer(&report->peers[i], &peers[i], arena);
-		to->peers[i] = &peers[i];
-	}
+	to->target = give(from->target);
+	to->state = from->state;
+	to->why = give(from->why);
+	to->since_ms = from->since_ms;
+	return to;
 }
 
-static void give_targets(const struct status_report *report, Weft__Local__Status *to,
-			 struct arena *arena)
+static Weft__Local__Key *give_key(const struct status_key *from, struct arena *arena)
 {
-	Weft__Local__Target *targets = give_room(arena, report->n_targets, sizeof(*targets));
+	Weft__Local__Key *to = NEW(key, arena);
 
-	to->n_targets = report->n_targets;
-	to->targets = give_room(arena, report->n_targets, sizeof(Weft__Local__Target *));
-	for (size_t i = 0; i < report->n_targets; i++) {
-		weft__local__target__init(&targets[i]);
-		targets[i].target = give(report->targets[i].target);
-		targets[i].state = report->targets[i].state;
-		targets[i].why = give(report->targets[i].why);
-		targets[i].since_ms = report->targets[i].since_ms;
-		to->targets[i] = &targets[i];
-	}
+	to->id = give(text_key_id(room_for(arena, TEXT_KEY_ID_MAX), from->id));
+	to->here = from->here;
+	to->nodes_with = from->nodes_with;
+	to->nodes_without = from->nodes_without;
+	to->differs_on = give(from->differs_on);
+	return to;
 }
 
-static void give_blocks(const struct status_report *report, Weft__Local__Status *to,
-			struct arena *arena)
+static Weft__Local__Counter *give_counter(const struct status_counter *from, struct arena *arena)
 {
-	Weft__Local__Block *blocks = give_room(arena, report->n_blocks, sizeof(*blocks));
+	Weft__Local__Counter *to = NEW(counter, arena);
 
-	to->n_blocks = report->n_blocks;
-	to->blocks = give_room(arena, report->n_blocks, sizeof(Weft__Local__Block *));
-	for (size_t i = 0; i < report->n_blocks; i++) {
-		give_block(&report->blocks[i], &blocks[i], arena);
-		to->blocks[i] = &blocks[i];
-	}
+	to->name = give(from->name);
+	to->value = from->value;
+	to->code = from->code;
+	return to;
 }
 
-static void give_pods(const struct status_report *report, Weft__Local__Status *to,
-		      struct arena *arena)
+static Weft__Local__Warning *give_warning(const struct status_warning *from, struct arena *arena)
 {
-	Weft__Local__Pod *pods = give_room(arena, report->n_pods, sizeof(*pods));
+	Weft__Local__Warning *to = NEW(warning, arena);
 
-	to->n_pods = report->n_pods;
-	to->pods = give_room(arena, report->n_pods, sizeof(Weft__Local__Pod *));
-	for (size_t i = 0; i < report->n_pods; i++) {
-		give_pod(&report->pods[i], &pods[i], arena);
-		to->pods[i] = &pods[i];
-	}
-}
-
-static void give_keys(const struct status_report *report, Weft__Local__Status *to,
-		      struct arena *arena)
-{
-	to->n_keys = report->n_keys;
-	to->keys = give_room(arena, report->n_keys, sizeof(Weft__Local__Key *));
-	for (size_t i = 0; i < report->n_keys; i++) {
-		const struct status_key *from = &report->keys[i];
-		Weft__Local__Key *key = to->keys[i] = give_room(arena, 1, sizeof(*key));
-
-		weft__local__key__init(key);
-		key->id = give(text_key_id(room_for(arena, TEXT_KEY_ID_MAX), from->id));
-		key->here = from->here;
-		key->nodes_with = from->nodes_with;
-		key->nodes_without = from->nodes_without;
-		key->differs_on = give(from->differs_on);
-	}
+	to->code = from->code;
+	to->text = give(from->text);
+	return to;
 }
 
 static Weft__Local__Fault *give_fault(const struct status_fault *from, struct arena *arena)
 {
-	Weft__Local__Fault *to = give_room(arena, 1, sizeof(*to));
+	Weft__Local__Fault *to = NEW(fault, arena);
 
-	weft__local__fault__init(to);
 	to->kind = from->kind;
 	to->node = give(from->node);
 	to->what = give(from->what);
@@ -260,8 +227,7 @@ static Weft__Local__Fault *give_fault(const struct status_fault *from, struct ar
 	to->from = give(from->from);
 	to->to = give(from->to);
 	if (from->nat.node) {
-		to->nat = give_room(arena, 1, sizeof(*to->nat));
-		weft__local__nat__init(to->nat);
+		to->nat = NEW(nat, arena);
 		to->nat->node = give(from->nat.node);
 		to->nat->seen = give_any_ip(from->nat.seen, arena);
 		to->nat->text = give(from->nat.text);
@@ -269,57 +235,19 @@ static Weft__Local__Fault *give_fault(const struct status_fault *from, struct ar
 	return to;
 }
 
-static void give_faults(const struct status_report *report, Weft__Local__Status *to,
-			struct arena *arena)
-{
-	to->health = report->health;
-	to->verdict = give_fault(&report->verdict, arena);
-	to->more_faults = report->more_faults;
-	to->n_faults = report->n_faults;
-	to->faults = give_room(arena, report->n_faults, sizeof(Weft__Local__Fault *));
-	for (size_t i = 0; i < report->n_faults; i++)
-		to->faults[i] = give_fault(&report->faults[i], arena);
-}
-
-static void give_counters(const struct status_report *report, Weft__Local__Status *to,
-			  struct arena *arena)
-{
-	Weft__Local__Counter *counters = give_room(arena, report->n_counters, sizeof(*counters));
-
-	to->n_counters = report->n_counters;
-	to->counters = give_room(arena, report->n_counters, sizeof(Weft__Local__Counter *));
-	for (size_t i = 0; i < report->n_counters; i++) {
-		weft__local__counter__init(&counters[i]);
-		counters[i].name = give(report->counters[i].name);
-		counters[i].value = report->counters[i].value;
-		to->counters[i] = &counters[i];
-	}
-}
-
-static void give_repairs(const struct status_report *report, Weft__Local__Kernel *to,
-			 struct arena *arena)
-{
-	Weft__Local__Counter *counters = give_room(arena, DRIFT_KINDS, sizeof(*counters));
-
-	to->n_repairs = DRIFT_KINDS;
-	to->repairs = give_room(arena, DRIFT_KINDS, sizeof(Weft__Local__Counter *));
-	for (enum drift_kind i = 0; i < DRIFT_KINDS; i++) {
-		weft__local__counter__init(&counters[i]);
-		counters[i].name = give(drift_kind_name(i));
-		counters[i].value = report->kernel_repaired[i];
-		counters[i].code = i;
-		to->repairs[i] = &counters[i];
-		to->repaired += counters[i].value;
-	}
-}
-
 static Weft__Local__Kernel *give_kernel(const struct status_report *report, struct arena *arena)
 {
-	Weft__Local__Kernel *to = give_room(arena, 1, sizeof(*to));
+	Weft__Local__Kernel *to = NEW(kernel, arena);
 
-	weft__local__kernel__init(to);
 	to->passes = report->kernel_passes;
-	give_repairs(report, to, arena);
+	to->repairs = give_room(arena, DRIFT_KINDS, sizeof(Weft__Local__Counter *));
+	for (enum drift_kind i = 0; i < DRIFT_KINDS; i++) {
+		struct status_counter repairs = { drift_kind_name(i), report->kernel_repaired[i],
+						  i };
+
+		to->repairs[to->n_repairs++] = give_counter(&repairs, arena);
+		to->repaired += repairs.value;
+	}
 	to->wanted = report->kernel_wanted;
 	to->failed = report->kernel_failed;
 	to->last_error = give(report->kernel_text);
@@ -368,9 +296,8 @@ static void give_ipv6(const struct status_report *report, Weft__Local__Status *t
 
 static Weft__Local__Keeping *give_keeping(const struct status_keeper *from, struct arena *arena)
 {
-	Weft__Local__Keeping *to = give_room(arena, 1, sizeof(*to));
+	Weft__Local__Keeping *to = NEW(keeping, arena);
 
-	weft__local__keeping__init(to);
 	to->state = from->state;
 	to->store = from->store;
 	to->refused_keeper = give(from->refused_keeper);
@@ -385,9 +312,8 @@ static Weft__Local__Keeping *give_keeping(const struct status_keeper *from, stru
 static Weft__Local__Enforcing *give_enforcing(const struct status_enforcing *from,
 					      struct arena *arena)
 {
-	Weft__Local__Enforcing *to = give_room(arena, 1, sizeof(*to));
+	Weft__Local__Enforcing *to = NEW(enforcing, arena);
 
-	weft__local__enforcing__init(to);
 	to->state = from->state;
 	to->policies = from->policies;
 	to->unknown_pods = from->unknown_pods;
@@ -395,35 +321,25 @@ static Weft__Local__Enforcing *give_enforcing(const struct status_enforcing *fro
 	return to;
 }
 
-static Weft__Local__Counter *give_counter(uint32_t code, const char *name, uint64_t value,
-					  struct arena *arena)
-{
-	Weft__Local__Counter *to = give_room(arena, 1, sizeof(*to));
-
-	weft__local__counter__init(to);
-	to->name = give(name);
-	to->value = value;
-	to->code = code;
-	return to;
-}
-
 static Weft__Local__Encryption *give_encryption(const struct status_encryption *from,
 						struct arena *arena)
 {
-	Weft__Local__Encryption *to = give_room(arena, 1, sizeof(*to));
+	Weft__Local__Encryption *to = NEW(encryption, arena);
 
-	weft__local__encryption__init(to);
 	to->rule = from->rule;
 	to->pairs = give_room(arena, PAIR_STATES, sizeof(Weft__Local__Counter *));
 	for (enum pair_state i = PAIR_IS_PLAIN; i < PAIR_STATES; i++)
-		to->pairs[to->n_pairs++] =
-			give_counter(i, pair_state_name(i), from->pairs.in_state[i], arena);
+		to->pairs[to->n_pairs++] = give_counter(
+			&(struct status_counter){ pair_state_name(i), from->pairs.in_state[i], i },
+			arena);
 	to->encrypted_by = give_room(arena, ENCRYPT_ALL, sizeof(Weft__Local__Counter *));
 	for (enum encrypt_rule i = ENCRYPT_ALL; i > ENCRYPT_OFF; i--)
 		to->encrypted_by[to->n_encrypted_by++] =
-			give_counter(i, encrypt_rule_name(i), from->pairs.encrypted_by[i], arena);
+			give_counter(&(struct status_counter){ encrypt_rule_name(i),
+							       from->pairs.encrypted_by[i], i },
+				     arena);
 	to->port = from->port;
-	to->key = give_key(&from->pk, arena);
+	to->key = give_wg_key(&from->pk, arena);
 	to->rotates = from->rotates;
 	to->awaited = from->n_awaited;
 	to->trouble = from->trouble;
@@ -456,9 +372,8 @@ static void give_cluster(const struct status_report *report, Weft__Local__Status
 
 static Weft__Local__Address *give_address(const struct status_address *address, struct arena *arena)
 {
-	Weft__Local__Address *to = give_room(arena, 1, sizeof(*to));
+	Weft__Local__Address *to = NEW(address, arena);
 
-	weft__local__address__init(to);
 	to->state = address->state;
 	if (address->block.len)
 		to->block = give_prefix(address->block, arena);
@@ -473,36 +388,215 @@ static Weft__Local__Address *give_address(const struct status_address *address, 
 Weft__Local__Status *status_give(const struct status_report *report,
 				 const struct status_asked *asked, struct arena *arena)
 {
-	Weft__Local__Status *to = give_room(arena, 1, sizeof(*to));
+	Weft__Local__Status *to = NEW(status, arena);
 
-	weft__local__status__init(to);
 	give_node(report, to, arena);
 	give_cluster(report, to, arena);
 	give_ipv6(report, to, arena);
 	to->enforcing = give_enforcing(&report->enforcing, arena);
 	to->encryption = give_encryption(&report->encryption, arena);
-	to->n_warnings = report->n_warnings;
-	to->warnings = give_room(arena, report->n_warnings, sizeof(Weft__Local__Warning *));
-	for (size_t i = 0; i < report->n_warnings; i++) {
-		to->warnings[i] = give_room(arena, 1, sizeof(Weft__Local__Warning));
-		weft__local__warning__init(to->warnings[i]);
-		to->warnings[i]->code = report->warnings[i].code;
-		to->warnings[i]->text = give(report->warnings[i].text);
-	}
+	to->health = report->health;
+	to->verdict = give_fault(&report->verdict, arena);
+	to->more_faults = report->more_faults;
+	GIVE_LIST(to, warnings, report->warnings, report->n_warnings, give_warning, arena);
 	to->n_arguments = asked->start.n_arguments;
 	to->arguments = give_strings(asked->start.arguments, asked->start.n_arguments, arena);
 	to->n_variables = asked->start.n_variables;
 	to->variables = give_strings(asked->start.variables, asked->start.n_variables, arena);
-	give_counters(report, to, arena);
-	give_faults(report, to, arena);
-	give_keys(report, to, arena);
-	give_targets(report, to, arena);
+	GIVE_LIST(to, counters, report->counters, report->n_counters, give_counter, arena);
+	GIVE_LIST(to, faults, report->faults, report->n_faults, give_fault, arena);
+	GIVE_LIST(to, keys, report->keys, report->n_keys, give_key, arena);
+	GIVE_LIST(to, targets, report->targets, report->n_targets, give_target, arena);
 	to->address = give_address(&report->address, arena);
 	if (asked->peers)
-		give_peers(report, to, arena);
+		GIVE_LIST(to, peers, report->peers, report->n_peers, give_peer, arena);
 	if (asked->blocks)
-		give_blocks(report, to, arena);
+		GIVE_LIST(to, blocks, report->blocks, report->n_blocks, give_block, arena);
 	if (asked->pods)
-		give_pods(report, to, arena);
+		GIVE_LIST(to, pods, report->pods, report->n_pods, give_pod, arena);
+	return to;
+}
+
+/* ---- the answers of all nodes */
+
+static void give_paths(const struct survey_facts *facts, Weft__Local__SurveyNode *to,
+		       struct arena *arena)
+{
+	size_t n = facts->n_paths;
+
+	to->n_path_peer = to->n_path_state = to->n_path_size = to->n_path_rtt_us = n;
+	to->n_path_unsettled = n;
+	to->path_peer = give_room(arena, n, sizeof(*to->path_peer));
+	to->path_state = give_room(arena, n, sizeof(*to->path_state));
+	to->path_size = give_room(arena, n, sizeof(*to->path_size));
+	to->path_rtt_us = give_room(arena, n, sizeof(*to->path_rtt_us));
+	to->path_unsettled = give_room(arena, n, sizeof(*to->path_unsettled));
+	for (size_t i = 0; i < n; i++) {
+		to->path_peer[i] = facts->paths[i].peer;
+		to->path_state[i] = facts->paths[i].state;
+		to->path_size[i] = facts->paths[i].size;
+		to->path_rtt_us[i] = facts->paths[i].rtt_us;
+		to->path_unsettled[i] = facts->paths[i].unsettled;
+	}
+}
+
+static void give_events(const struct survey_row *row, Weft__Local__SurveyNode *to,
+			struct arena *arena)
+{
+	static const enum event_level levels[DIARY_LEVELS] = { SEVERITY_INFO, SEVERITY_WARN,
+							       SEVERITY_ERR, SEVERITY_INFO };
+	const struct survey_facts *facts = row->facts;
+
+	if (facts->more_events_age_ms)
+		to->more_events_age_ms = facts->more_events_age_ms + row->age_ms;
+	to->n_events = facts->n_events;
+	to->events = give_room(arena, facts->n_events, sizeof(Weft__Local__Event *));
+	for (size_t i = 0; i < facts->n_events; i++) {
+		Weft__Local__Event *item = to->events[i] = NEW(event, arena);
+
+		item->age_ms = facts->events[i].age_ms + row->age_ms;
+		item->count = facts->events[i].count;
+		item->level = levels[facts->events[i].level];
+		item->text = give_string(facts->events[i].text);
+	}
+}
+
+static Weft__Local__SurveyNode *give_queried_node(const struct survey_row *row, struct arena *arena)
+{
+	Weft__Local__SurveyNode *to = NEW(survey_node, arena);
+	const struct survey_facts *facts = row->facts;
+
+	to->name = give_string(row->name);
+	to->liveness = row->liveness;
+	to->liveness_ms = row->liveness_ms;
+	to->version = give_string(row->version);
+	to->underlay = give_any_ip(row->underlay, arena);
+	if (!facts)
+		return to;
+	to->answered = true;
+	to->state = facts->state;
+	to->fault = give_string(facts->fault);
+	to->detail = give_string(facts->detail);
+	to->warning = give_string(facts->warning);
+	to->warnings = facts->n_warnings;
+	to->pods = facts->pods;
+	to->blocks = facts->blocks;
+	to->addresses_free = facts->addresses_free;
+	to->weave_stage = facts->weave_stage;
+	to->weave_pods = facts->weave_pods;
+	give_paths(facts, to, arena);
+	give_events(row, to, arena);
+	return to;
+}
+
+Weft__Local__Survey *local_survey_give(const struct survey_report *report, struct arena *arena)
+{
+	Weft__Local__Survey *to = NEW(survey, arena);
+
+	to->sampled = report->sampled;
+	to->isolated = report->isolated;
+	GIVE_LIST(to, nodes, report->rows, report->n_rows, give_queried_node, arena);
+	return to;
+}
+
+/* ---- policies and traces */
+
+static Weft__Local__FlowEnd *give_end(const struct flow_end *from, struct arena *arena)
+{
+	Weft__Local__FlowEnd *to = NEW(flow_end, arena);
+
+	to->type = from->type;
+	to->name = give_string(from->name);
+	to->address =
+		give_string(text_ip(give_room(arena, TEXT_IP_MAX, 1), from->ip.b, from->ip.len));
+	to->node = give_string(from->node);
+	to->ns = give_string(from->ns);
+	to->labels = give_string(from->labels);
+	to->labels_known = from->labels_known;
+	return to;
+}
+
+static Weft__Local__Ruling *give_side(const struct explained_side *from, struct arena *arena)
+{
+	Weft__Local__Ruling *to = NEW(ruling, arena);
+
+	to->verdict = from->verdict;
+	to->reason = from->reason;
+	to->text = give_string(from->text);
+	to->n_policies = from->n_policies;
+	to->policies = arena_memdup(arena, from->policies, from->n_policies * sizeof(char *));
+	to->n_details = from->n_details;
+	to->details = arena_memdup(arena, from->details, from->n_details * sizeof(char *));
+	return to;
+}
+
+Weft__Local__Explanation *explanation_give(const struct explanation *from, struct arena *arena)
+{
+	Weft__Local__Explanation *to = NEW(explanation, arena);
+
+	to->kubernetes = from->kubernetes;
+	to->verdict = from->verdict;
+	to->from = give_end(&from->from, arena);
+	to->to = give_end(&from->to, arena);
+	to->port = give_string(from->port);
+	to->egress = give_side(&from->sides[EGRESS], arena);
+	to->ingress = give_side(&from->sides[INGRESS], arena);
+	return to;
+}
+
+static Weft__Local__Hop *give_hop(const struct hop *from, struct arena *arena)
+{
+	Weft__Local__Hop *to = NEW(hop, arena);
+
+	to->result = from->result;
+	to->node = give_string(from->node);
+	to->text = give_text(from->text, arena);
+	to->detail = give_text(from->detail, arena);
+	return to;
+}
+
+Weft__Local__Trace *explanation_give_trace(const struct trace_report *from, struct arena *arena)
+{
+	Weft__Local__Trace *to = NEW(trace, arena);
+
+	to->verdict = from->verdict;
+	to->summary = give_string(from->summary);
+	to->from = give_end(&from->from, arena);
+	to->to = give_end(&from->to, arena);
+	to->port = give_string(from->port);
+	GIVE_LIST(to, hops, from->hops, from->n_hops, give_hop, arena);
+	to->n_notes = from->n_notes;
+	to->notes = arena_memdup(arena, from->notes, sizeof(from->notes));
+	to->next = give_string(from->next);
+	to->next_node = give_string(from->next_node);
+	return to;
+}
+
+/* POLICIES_MAX of these must fit into one answer: give_text() cuts the longest part. */
+static Weft__Local__Policy *give_row(const struct policy_row *from, struct arena *arena)
+{
+	const struct policy_side *sides = from->object->policy.sides;
+	Weft__Local__Policy *to = NEW(policy, arena);
+
+	to->ns = give_string(from->object->ns);
+	to->name = give_string(from->object->name);
+	to->selects = give_string(from->selects);
+	to->ingress = sides[INGRESS].applies;
+	to->egress = sides[EGRESS].applies;
+	to->ingress_rules = (uint32_t)sides[INGRESS].n_rules;
+	to->egress_rules = (uint32_t)sides[EGRESS].n_rules;
+	to->allowed_packets = from->allowed;
+	to->refused_packets = from->refused;
+	to->trouble = give_text(from->object->trouble, arena);
+	return to;
+}
+
+Weft__Local__Policies *explanation_give_policies(const struct policy_report *from,
+						 struct arena *arena)
+{
+	Weft__Local__Policies *to = NEW(policies, arena);
+
+	to->refused_packets = from->refused;
+	GIVE_LIST(to, policies, from->rows, from->n_rows, give_row, arena);
 	return to;
 }

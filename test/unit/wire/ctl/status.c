@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Every fact of the report arrives where weftctl looks for it, the long lists only when asked for.
  * */
-#include "wire/ctl/status.h"
+#include "wire/ctl/private.h"
 
 #include "check.h"
 

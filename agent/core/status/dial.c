@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/status/dial.h"
-
 #include "base/text.h"
 #include "core/node/node.h"
+#include "core/status/report.h"
 
 static bool is_alone(const struct core *core)
 {

@@ -11,7 +11,6 @@
 #include "core/node/node.h"
 #include "core/route/probe_faults.h"
 #include "core/status/report.h"
-#include "core/status/wg.h"
 
 enum { FAULTS_SHOWN = 8, ARROWS_MAX = 256 };
 

@@ -4,7 +4,7 @@
 #include "base/siphash.h"
 #include "core/leader/bootstrap.h"
 #include "core/node/node.h"
-#include "core/status/dial.h"
+#include "core/status/report.h"
 
 static const uint8_t sentence_key[] = "weft health said";
 

@@ -6,9 +6,7 @@
 #include "core/node/node.h"
 #include "core/policy/orphans.h"
 #include "core/route/probe_faults.h"
-#include "core/status/dial.h"
 #include "core/status/report.h"
-#include "core/status/wg.h"
 
 /* Peers that are down or not heard of. */
 struct absentees {

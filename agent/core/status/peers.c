@@ -5,7 +5,6 @@
 #include "core/api/status.h"
 #include "core/node/node.h"
 #include "core/status/report.h"
-#include "core/status/wg.h"
 
 static void show_body(const struct member_body *body, struct status_peer *peer)
 {

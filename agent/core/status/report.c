@@ -12,9 +12,7 @@
 #include "core/policy/labels.h"
 #include "core/policy/orphans.h"
 #include "core/policy/store.h"
-#include "core/status/dial.h"
 #include "core/status/health.h"
-#include "core/status/wg.h"
 
 static const char *underlay_warn_of_pods(struct core *core)
 {

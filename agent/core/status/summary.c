@@ -9,9 +9,7 @@
 #include "base/text.h"
 #include "core/api/status.h"
 #include "core/node/node.h"
-#include "core/status/dial.h"
 #include "core/status/report.h"
-#include "core/status/wg.h"
 
 enum {
 	SILENT_LASTS_MS = 30000, /* longer than a trial, or an agent's restart */

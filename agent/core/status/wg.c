@@ -1,6 +1,4 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/status/wg.h"
-
 #include "base/text.h"
 #include "core/node/node.h"
 #include "core/status/report.h"

@@ -4,7 +4,6 @@
 #include "core/route/probe_packet.h"
 #include "core/route/wg_peer.h"
 #include "core/status/report.h"
-#include "core/status/wg.h"
 #include "doors.h"
 
 enum { PEER = 2, OTHER = 3, FIRST_PROBE = 2000, PATIENCE = 31000 };

@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The status of a core without links: which peers it misses, why, and what to do. */
-#include "core/status/dial.h"
-
 #include "core/member/dial.h"
 #include "core/status/health.h"
+#include "core/status/report.h"
 #include "doors.h"
 
 static const struct status_report *ask(struct door *door)

@@ -1,7 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What status says of each state of a pair. The pair is planted, and the core takes no step. */
-#include "core/status/wg.h"
-
 #include "core/node/node.h"
 #include "core/status/report.h"
 #include "neighbours.h"

@@ -290,6 +290,7 @@ static inline void random_reply(struct prng *prng, struct reply *reply)
 		random_uid(prng, &reply->redirect);
 	random_string(prng, reply->text, 0, 253, ' ');
 	reply->retry_ms = random_u32(prng);
+	reply->name_in_use = reply->retry_ms & 1;
 }
 
 static const enum message_type all_types[] = {
@@ -540,7 +541,8 @@ static inline bool same_reply(const struct reply *a, const struct reply *b)
 {
 	return SAME(seq) && SAME(outcome) && SAME(epoch) && SAME(ledger_version) &&
 	       same_blocks(a->blocks, a->n_blocks, b->blocks, b->n_blocks) && SAME(has_redirect) &&
-	       (!a->has_redirect || SAME_BYTES(redirect)) && SAME_STRING(text) && SAME(retry_ms);
+	       (!a->has_redirect || SAME_BYTES(redirect)) && SAME_STRING(text) && SAME(retry_ms) &&
+	       SAME(name_in_use);
 }
 
 static inline bool same_message(const struct message *a, const struct message *b)

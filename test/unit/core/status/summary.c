@@ -153,6 +153,24 @@ static void a_torn_path_comes_before_a_node_that_is_down(void)
 	door_done(&door);
 }
 
+static void a_wrong_secret_has_its_own_code(void)
+{
+	struct endpoint peer = endpoint_of(6);
+
+	start_alone();
+	dial_configured(&door.core->dial, 1, &peer);
+	door_wait(&door, 1000);
+	REQUIRE(door.n_dials > 0);
+	door_step(&door, (struct event){ .type = EVENT_LINK_CLOSED,
+					 .link = { .link = door.dials[door.n_dials - 1].link,
+						   .reason = "any words",
+						   .fault = LINK_FAULT_WRONG_KEY } });
+	REQUIRE(status()->n_targets == 1);
+	CHECK_INT(status()->targets[0].state, TARGET_WRONG_SECRET);
+	CHECK_INT(status()->verdict.kind, FAULT_REFUSED);
+	door_done(&door);
+}
+
 static void a_node_that_its_peers_refuse_is_not_well(void)
 {
 	struct endpoint peers[] = { endpoint_of(6), endpoint_of(7) }, stranger = endpoint_of(8);
@@ -196,6 +214,7 @@ int main(void)
 	RUN(silence_that_lasts_is_a_fault);
 	RUN(a_node_without_links_is_not_well_though_its_probes_pass);
 	RUN(a_torn_path_comes_before_a_node_that_is_down);
+	RUN(a_wrong_secret_has_its_own_code);
 	RUN(a_node_that_its_peers_refuse_is_not_well);
 	RUN(no_command_has_a_name_that_a_shell_would_obey);
 	return check_report();

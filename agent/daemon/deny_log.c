@@ -10,7 +10,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#include "io/nft/nflog.h"
+#include "io/ruleset/nflog.h"
 #include "io/ruleset/ruleset.h"
 #include "wire/ctl/nflog.h"
 

@@ -12,7 +12,7 @@
 #include "doctor/private.h"
 #include "io/firewall/chain.h"
 #include "io/netlink/host.h"
-#include "io/nft/dump.h"
+#include "io/nft/nft.h"
 
 /* ---- settings */
 

@@ -17,8 +17,8 @@
 #include "io/firewall/eval.h"
 #include "io/netlink/attr.h"
 #include "io/netlink/host.h"
-#include "io/nft/batch.h"
-#include "io/nft/nflog.h"
+#include "io/nft/nft.h"
+#include "io/ruleset/nflog.h"
 #include "io/trace/nftrace.h"
 
 enum { BUFFER_SIZE = 64 * 1024, REQUESTS_MAX = 300, MONITOR_FD = -2 };

@@ -8,8 +8,8 @@
 #include <sys/socket.h>
 
 #include "base/vec.h"
-#include "io/nft/dump.h"
-#include "io/ruleset/element_hash.h"
+#include "io/nft/nft.h"
+#include "io/ruleset/elements.h"
 
 enum { MARK_SEALED = 1 << WG_DEVICES }; /* the bits below: allowed on that device */
 

@@ -22,9 +22,7 @@
 #include "base/xalloc.h"
 #include "io/firewall/eval.h"
 #include "io/netlink/attr.h"
-#include "io/nft/batch.h"
-#include "io/nft/dump.h"
-#include "io/nft/expr.h"
+#include "io/nft/nft.h"
 
 #define MARK "weftd --open-forward: "
 

@@ -10,8 +10,7 @@
 #include "base/firewall_hint.h"
 #include "base/vec.h"
 #include "io/netlink/attr.h"
-#include "io/nft/batch.h"
-#include "io/nft/dump.h"
+#include "io/nft/nft.h"
 
 enum {
 	RULES_BYTES_MAX = 512 * 1024, /* of one chain: some 1,500 rules */

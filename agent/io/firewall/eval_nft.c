@@ -12,7 +12,7 @@
 #include <string.h>
 
 #include "io/netlink/attr.h"
-#include "io/nft/batch.h"
+#include "io/nft/nft.h"
 
 enum { REGISTER_BYTES = 80, QUESTION_COST = 20 }; /* a request to the kernel, counted in rules */
 

@@ -14,8 +14,7 @@
 #include "base/xalloc.h"
 #include "io/firewall/eval.h"
 #include "io/netlink/attr.h"
-#include "io/nft/batch.h"
-#include "io/nft/dump.h"
+#include "io/nft/nft.h"
 #include "log/log.h"
 #include "weft/net.h"
 

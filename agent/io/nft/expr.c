@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "io/nft/expr.h"
+#include "io/nft/nft.h"
 
 #include <netinet/in.h> /* before the kernel's own */
 #include <libmnl/libmnl.h>

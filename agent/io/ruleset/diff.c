@@ -8,10 +8,14 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <libnftnl/udata.h>
+#include <linux/netfilter/nfnetlink.h>
+#include <errno.h>
 
 #include "base/vec.h"
 #include "io/netlink/attr.h"
-#include "io/nft/batch.h"
+#include "io/nft/nft.h"
+#include "io/ruleset/ruleset.h"
 
 static const struct {
 	const char *word;
@@ -45,7 +49,7 @@ static struct nft_item *add_item(struct nft_items *items, enum nft_item_kind kin
 	return item;
 }
 
-void nft_items_add_table(struct nft_items *items, uint32_t flags)
+static void nft_items_add_table(struct nft_items *items, uint32_t flags)
 {
 	add_item(items, NFT_ITEM_TABLE, NFT_TABLE, "flags %u", flags);
 }
@@ -72,15 +76,15 @@ void nft_items_add_chain(struct nft_items *items, const struct nft_chain_kind *c
 		add_item(items, NFT_ITEM_CHAIN, chain->name, "no hook");
 }
 
-void nft_items_add_rule(struct nft_items *items, const char *chain, const char *comment)
+static void nft_items_add_rule(struct nft_items *items, const char *chain, const char *comment)
 {
 	struct nft_item *rule = add_item(items, NFT_ITEM_CHAIN, chain, "%s", comment);
 
 	rule->place = (uint32_t)items->n;
 }
 
-void nft_items_add_flowtable(struct nft_items *items, const char *name, uint32_t priority,
-			     uint32_t flags)
+static void nft_items_add_flowtable(struct nft_items *items, const char *name, uint32_t priority,
+				    uint32_t flags)
 {
 	add_item(items, NFT_ITEM_FLOWTABLE, name, "priority %d, flags %u", (int32_t)priority,
 		 flags);
@@ -99,7 +103,7 @@ static int compare_items(const void *a, const void *b)
 	return order != 0 ? order : (x->place > y->place) - (x->place < y->place);
 }
 
-void nft_items_sort(struct nft_items *items)
+static void nft_items_sort(struct nft_items *items)
 {
 	if (items->n > 0)
 		qsort(items->items, items->n, sizeof(*items->items), compare_items);
@@ -128,6 +132,222 @@ struct nft_item *nft_items_find(const struct nft_items *items, enum nft_item_kin
 	    items->items[at].place != 0)
 		return NULL;
 	return &items->items[at];
+}
+
+/* ---- reading the kernel's list */
+
+static void take_table(struct nft_items *items, const struct nlmsghdr *message)
+{
+	const struct nlattr *at[NFTA_TABLE_FLAGS + 1];
+
+	attr_table(message, sizeof(struct nfgenmsg), at, NFTA_TABLE_FLAGS + 1);
+	nft_items_add_table(items, attr_be32(at[NFTA_TABLE_FLAGS], 0));
+}
+
+static void take_object(struct nft_items *items, const struct nlmsghdr *message)
+{
+	const struct nlattr *at[NFTA_OBJ_TYPE + 1];
+	char name[64];
+
+	attr_table(message, sizeof(struct nfgenmsg), at, NFTA_OBJ_TYPE + 1);
+	attr_text(at[NFTA_OBJ_NAME], name, sizeof(name));
+	nft_items_add_object(items, name, attr_be32(at[NFTA_OBJ_TYPE], 0));
+}
+
+static void take_set(struct nft_items *items, const struct nlmsghdr *message)
+{
+	const struct nlattr *at[NFTA_SET_DESC + 1], *limits[NFTA_SET_DESC_SIZE + 1];
+	char name[64];
+	struct nft_set_kind set = { .name = name };
+
+	attr_table(message, sizeof(struct nfgenmsg), at, NFTA_SET_DESC + 1);
+	attr_nested(at[NFTA_SET_DESC], limits, NFTA_SET_DESC_SIZE + 1);
+	attr_text(at[NFTA_SET_NAME], name, sizeof(name));
+	set.flags = attr_be32(at[NFTA_SET_FLAGS], 0);
+	set.key_type = attr_be32(at[NFTA_SET_KEY_TYPE], 0);
+	set.key_len = attr_be32(at[NFTA_SET_KEY_LEN], 0);
+	if (attr_be32(at[NFTA_SET_DATA_TYPE], 0) != NFT_DATA_VERDICT)
+		set.data_len = attr_be32(at[NFTA_SET_DATA_LEN], 0);
+	set.size = attr_be32(limits[NFTA_SET_DESC_SIZE], 0);
+	if (!(set.flags & NFT_SET_ANONYMOUS)) /* which is part of a rule */
+		nft_items_add_set(items, &set);
+}
+
+static void take_chain(struct nft_items *items, const struct nlmsghdr *message)
+{
+	const struct nlattr *at[NFTA_CHAIN_TYPE + 1], *hook[NFTA_HOOK_PRIORITY + 1];
+	char name[64], type[16];
+	struct nft_chain_kind chain = { .name = name };
+
+	attr_table(message, sizeof(struct nfgenmsg), at, NFTA_CHAIN_TYPE + 1);
+	attr_nested(at[NFTA_CHAIN_HOOK], hook, NFTA_HOOK_PRIORITY + 1);
+	attr_text(at[NFTA_CHAIN_NAME], name, sizeof(name));
+	attr_text(at[NFTA_CHAIN_TYPE], type, sizeof(type));
+	chain.type = at[NFTA_CHAIN_HOOK] ? type : NULL;
+	chain.hook = attr_be32(hook[NFTA_HOOK_HOOKNUM], 0);
+	chain.priority = (int32_t)attr_be32(hook[NFTA_HOOK_PRIORITY], 0);
+	nft_items_add_chain(items, &chain, attr_be32(at[NFTA_CHAIN_POLICY], 0));
+}
+
+static void take_flowtable(struct nft_items *items, const struct nlmsghdr *message)
+{
+	const struct nlattr *at[NFTA_FLOWTABLE_FLAGS + 1], *hook[NFTA_FLOWTABLE_HOOK_PRIORITY + 1];
+	char name[64];
+
+	attr_table(message, sizeof(struct nfgenmsg), at, NFTA_FLOWTABLE_FLAGS + 1);
+	attr_nested(at[NFTA_FLOWTABLE_HOOK], hook, NFTA_FLOWTABLE_HOOK_PRIORITY + 1);
+	attr_text(at[NFTA_FLOWTABLE_NAME], name, sizeof(name));
+	nft_items_add_flowtable(items, name, attr_be32(hook[NFTA_FLOWTABLE_HOOK_PRIORITY], 0),
+				attr_be32(at[NFTA_FLOWTABLE_FLAGS], 0));
+}
+
+static void take_rule(struct nft_items *items, const struct nlmsghdr *message)
+{
+	const struct nlattr *at[NFTA_RULE_USERDATA + 1];
+	char chain[64], comment[NFT_COMMENT_MAX + 1];
+
+	attr_table(message, sizeof(struct nfgenmsg), at, NFTA_RULE_USERDATA + 1);
+	attr_text(at[NFTA_RULE_CHAIN], chain, sizeof(chain));
+	nft_read_comment(at[NFTA_RULE_USERDATA], comment, sizeof(comment));
+	nft_items_add_rule(items, chain, comment);
+}
+
+struct reading_items {
+	struct nft_items *items;
+	size_t before;
+	void (*take)(struct nft_items *items, const struct nlmsghdr *message);
+};
+
+static void visit_item(void *arg, const struct nlmsghdr *message)
+{
+	struct reading_items *reading = arg;
+
+	if (nft_is_ours(message))
+		reading->take(reading->items, message);
+}
+
+static void forget_items(void *arg)
+{
+	struct reading_items *reading = arg;
+
+	reading->items->n = reading->before;
+}
+
+int nft_read_items(struct netlink *nl, struct nft_items *items, struct err *err)
+{
+	static const struct {
+		uint16_t what;
+		void (*take)(struct nft_items *items, const struct nlmsghdr *message);
+	} dumps[] = {
+		{ NFT_MSG_GETTABLE, take_table }, { NFT_MSG_GETOBJ, take_object },
+		{ NFT_MSG_GETSET, take_set },     { NFT_MSG_GETFLOWTABLE, take_flowtable },
+		{ NFT_MSG_GETCHAIN, take_chain }, { NFT_MSG_GETRULE, take_rule },
+	};
+	int result = 0;
+
+	for (size_t i = 0; i < sizeof(dumps) / sizeof(dumps[0]); i++) {
+		struct reading_items reading = { items, items->n, dumps[i].take };
+		char buffer[128];
+
+		result = nft_dump(nl, nft_request_ours(buffer, dumps[i].what), visit_item,
+				  forget_items, &reading, err);
+		if (result < 0 || items->n == 0)
+			break;
+	}
+	nft_items_sort(items);
+	return result;
+}
+
+/* ---- reading counters */
+
+struct counter {
+	char name[64];
+	uint64_t packets, bytes;
+};
+
+static bool read_counter(const struct nlmsghdr *message, struct counter *ret)
+{
+	const struct nlattr *at[NFTA_OBJ_DATA + 1], *data[NFTA_COUNTER_PACKETS + 1];
+
+	attr_table(message, sizeof(struct nfgenmsg), at, NFTA_OBJ_DATA + 1);
+	attr_nested(at[NFTA_OBJ_DATA], data, NFTA_COUNTER_PACKETS + 1);
+	attr_text(at[NFTA_OBJ_NAME], ret->name, sizeof(ret->name));
+	ret->packets = attr_be64(data[NFTA_COUNTER_PACKETS], 0);
+	ret->bytes = attr_be64(data[NFTA_COUNTER_BYTES], 0);
+	return nft_is_ours(message) && attr_be32(at[NFTA_OBJ_TYPE], 0) == NFT_OBJECT_COUNTER;
+}
+
+static void take_counter(void *arg, const struct nlmsghdr *message)
+{
+	struct nft_counts *counts = arg;
+	struct counter counter;
+
+	if (!read_counter(message, &counter))
+		return;
+	for (size_t i = 0; i < DROP_REASONS; i++)
+		if (strcmp(nft_counters[i], counter.name) == 0) {
+			counts->packets[i] = counter.packets;
+			counts->bytes[i] = counter.bytes;
+		}
+}
+
+int nft_read_counters(struct netlink *nl, bool among_many, struct nft_counts *counts,
+		      struct err *err)
+{
+	char buffer[128];
+
+	if (!among_many)
+		return nft_dump(nl, nft_request_ours(buffer, NFT_MSG_GETOBJ), take_counter, NULL,
+				counts, err);
+	for (size_t i = 0; i < DROP_REASONS; i++) {
+		struct nlmsghdr *request = nft_request_ours(buffer, NFT_MSG_GETOBJ);
+		struct err refused = { 0 };
+		int result;
+
+		mnl_attr_put_strz(request, NFTA_OBJ_NAME, nft_counters[i]);
+		attr_put_be32(request, NFTA_OBJ_TYPE, NFT_OBJECT_COUNTER);
+		result = netlink_ask(nl, request, take_counter, counts, &refused);
+		if (result < 0 && result != -ENOENT)
+			return err_set(err, -result, "read nftables: %s", refused.text);
+	}
+	return 0;
+}
+
+struct tallies {
+	size_t n, cap;
+	struct nft_tally *items;
+};
+
+static void take_tally(void *arg, const struct nlmsghdr *message)
+{
+	struct tallies *tallies = arg;
+	struct counter counter;
+	struct nft_name name;
+
+	if (!read_counter(message, &counter) || !nft_name_parse(counter.name, &name) ||
+	    name.role < NFT_ROLE_ALLOWED)
+		return;
+	tallies->items =
+		vec_reserve(tallies->items, &tallies->cap, tallies->n + 1, sizeof(*tallies->items));
+	tallies->items[tallies->n++] = (struct nft_tally){ name.role == NFT_ROLE_REFUSED, name.id,
+							   counter.packets, counter.bytes };
+}
+
+static void forget_tallies(void *arg)
+{
+	((struct tallies *)arg)->n = 0;
+}
+
+int nft_read_tallies(struct netlink *nl, struct nft_tally **ret, size_t *ret_n, struct err *err)
+{
+	struct tallies tallies = { 0 };
+	char buffer[128];
+	int result = nft_dump(nl, nft_request_ours(buffer, NFT_MSG_GETOBJ), take_tally,
+			      forget_tallies, &tallies, err);
+
+	*ret = tallies.items;
+	*ret_n = tallies.n;
+	return result;
 }
 
 /* ---- the want */
@@ -271,6 +491,100 @@ void nft_items_compare(const struct nft_items *was, const struct nft_items *is,
 		snprintf(fact, sizeof(fact), "%s %s added", kinds[item->kind].word, item->name);
 		report(arg, fact, "removed");
 	}
+}
+
+/* ---- messages that add or remove one object */
+
+/* Fails if another program has made the object since we looked. */
+static struct nlmsghdr *put_new(struct netlink_batch *batch, uint16_t what, const char *name)
+{
+	return nft_put_message(batch, what, NLM_F_CREATE | NLM_F_EXCL, NFPROTO_INET, name);
+}
+
+struct nlmsghdr *nft_put_removal(struct netlink_batch *batch, uint16_t what, uint16_t name_attr,
+				 const char *name)
+{
+	struct nlmsghdr *message = nft_put_message(batch, what, 0, NFPROTO_INET, name);
+
+	mnl_attr_put_strz(message, NFTA_TABLE_NAME, NFT_TABLE);
+	mnl_attr_put_strz(message, name_attr, name);
+	return message;
+}
+
+void nft_put_counter(struct netlink_batch *batch, const char *name, uint64_t packets,
+		     uint64_t bytes)
+{
+	struct nlmsghdr *message = put_new(batch, NFT_MSG_NEWOBJ, name);
+	struct nlattr *data;
+
+	mnl_attr_put_strz(message, NFTA_OBJ_TABLE, NFT_TABLE);
+	mnl_attr_put_strz(message, NFTA_OBJ_NAME, name);
+	attr_put_be32(message, NFTA_OBJ_TYPE, NFT_OBJECT_COUNTER);
+	data = mnl_attr_nest_start(message, NFTA_OBJ_DATA);
+	attr_put_be64(message, NFTA_COUNTER_BYTES, bytes);
+	attr_put_be64(message, NFTA_COUNTER_PACKETS, packets);
+	mnl_attr_nest_end(message, data);
+}
+
+void nft_put_set(struct netlink_batch *batch, const struct nft_set_kind *set)
+{
+	struct nlmsghdr *message = put_new(batch, NFT_MSG_NEWSET, set->name);
+	struct nftnl_udata_buf *order = nftnl_udata_buf_alloc(NFT_USERDATA_MAXLEN);
+
+	mnl_attr_put_strz(message, NFTA_SET_TABLE, NFT_TABLE);
+	mnl_attr_put_strz(message, NFTA_SET_NAME, set->name);
+	attr_put_be32(message, NFTA_SET_FLAGS, set->flags);
+	attr_put_be32(message, NFTA_SET_KEY_TYPE, set->key_type);
+	attr_put_be32(message, NFTA_SET_KEY_LEN, set->key_len);
+	attr_put_be32(message, NFTA_SET_ID, (uint32_t)batch->n);
+	if (set->flags & NFT_SET_MAP)
+		attr_put_be32(message, NFTA_SET_DATA_TYPE,
+			      set->data_len > 0 ? set->data_type : NFT_DATA_VERDICT);
+	if (set->data_len > 0)
+		attr_put_be32(message, NFTA_SET_DATA_LEN, set->data_len);
+	if (set->size > 0) {
+		struct nlattr *limits = mnl_attr_nest_start(message, NFTA_SET_DESC);
+
+		attr_put_be32(message, NFTA_SET_DESC_SIZE, set->size);
+		mnl_attr_nest_end(message, limits);
+	}
+	if (!order || !nftnl_udata_put_u32(order, NFTNL_UDATA_SET_KEYBYTEORDER, set->key_order))
+		abort();
+	mnl_attr_put(message, NFTA_SET_USERDATA, nftnl_udata_buf_len(order),
+		     nftnl_udata_buf_data(order));
+	nftnl_udata_buf_free(order);
+}
+
+void nft_put_chain(struct netlink_batch *batch, const struct nft_chain_kind *chain)
+{
+	struct nlmsghdr *message = put_new(batch, NFT_MSG_NEWCHAIN, chain->name);
+	struct nlattr *hook;
+
+	mnl_attr_put_strz(message, NFTA_CHAIN_TABLE, NFT_TABLE);
+	mnl_attr_put_strz(message, NFTA_CHAIN_NAME, chain->name);
+	if (!chain->type)
+		return;
+	mnl_attr_put_strz(message, NFTA_CHAIN_TYPE, chain->type);
+	attr_put_be32(message, NFTA_CHAIN_POLICY, NF_ACCEPT);
+	hook = mnl_attr_nest_start(message, NFTA_CHAIN_HOOK);
+	attr_put_be32(message, NFTA_HOOK_HOOKNUM, chain->hook);
+	attr_put_be32(message, NFTA_HOOK_PRIORITY, (uint32_t)chain->priority);
+	mnl_attr_nest_end(message, hook);
+}
+
+void nft_put_flowtable(struct netlink_batch *batch)
+{
+	struct nlmsghdr *message = put_new(batch, NFT_MSG_NEWFLOWTABLE, "flowtable " NFT_FLOWTABLE);
+	struct nlattr *hook;
+
+	mnl_attr_put_strz(message, NFTA_FLOWTABLE_TABLE, NFT_TABLE);
+	mnl_attr_put_strz(message, NFTA_FLOWTABLE_NAME, NFT_FLOWTABLE);
+	/* Offloaded packets count in conntrack's accounting, where a host has switched it on. */
+	attr_put_be32(message, NFTA_FLOWTABLE_FLAGS, NFT_FLOWTABLE_COUNTER);
+	hook = mnl_attr_nest_start(message, NFTA_FLOWTABLE_HOOK);
+	attr_put_be32(message, NFTA_FLOWTABLE_HOOK_NUM, NF_NETDEV_INGRESS);
+	attr_put_be32(message, NFTA_FLOWTABLE_HOOK_PRIORITY, 0);
+	mnl_attr_nest_end(message, hook);
 }
 
 /* ---- changing */

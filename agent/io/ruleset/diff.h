@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * The table without its elements, as a sorted list that can be compared. nft/dump.c makes one from
- * the kernel, nft_items_want() makes one from rules.h, and nft_items_put() turns their
+ * The table without its elements, as a sorted list that can be compared. nft_read_items() makes one
+ * from the kernel, nft_items_want() makes one from rules.h, and nft_items_put() turns their
  * difference into messages.
  *
  * Each rule's comment ends with a hash of its expressions, so rules are compared by their comments.
@@ -39,16 +39,10 @@ struct nft_counts {
 	uint64_t packets[DROP_REASONS], bytes[DROP_REASONS];
 };
 
-/* Sort the list after the last of these. */
-void nft_items_add_table(struct nft_items *items, uint32_t flags);
 void nft_items_add_object(struct nft_items *items, const char *name, uint32_t type);
 void nft_items_add_set(struct nft_items *items, const struct nft_set_kind *set);
 void nft_items_add_chain(struct nft_items *items, const struct nft_chain_kind *chain,
 			 uint32_t policy);
-void nft_items_add_rule(struct nft_items *items, const char *chain, const char *comment);
-void nft_items_add_flowtable(struct nft_items *items, const char *name, uint32_t priority,
-			     uint32_t flags);
-void nft_items_sort(struct nft_items *items);
 
 void nft_items_want(struct nft_items *items, const struct nft_settings *settings);
 void nft_items_copy(struct nft_items *to, const struct nft_items *from);
@@ -71,3 +65,25 @@ void nft_items_compare(const struct nft_items *was, const struct nft_items *is,
 void nft_items_put(struct netlink_batch *batch, const struct nft_items *have,
 		   const struct nft_items *want, const struct nft_settings *settings,
 		   const struct nft_counts *counts);
+
+/* ---- netlink messages */
+
+/* Adds table inet weft to an empty list, and sorts it. The caller frees it after a failure, too. */
+int nft_read_items(struct netlink *nl, struct nft_items *items, struct err *err);
+
+/* Leaves the values of missing counters as they are. `among_many`: asks for each by its name. */
+int nft_read_counters(struct netlink *nl, bool among_many, struct nft_counts *counts,
+		      struct err *err);
+/* The counters of policies and their chains. The caller frees the array. */
+struct nft_tally;
+int nft_read_tallies(struct netlink *nl, struct nft_tally **ret, size_t *ret_n, struct err *err);
+
+/* `name_attr` holds the object's name. */
+struct nlmsghdr *nft_put_removal(struct netlink_batch *batch, uint16_t what, uint16_t name_attr,
+				 const char *name);
+void nft_put_counter(struct netlink_batch *batch, const char *name, uint64_t packets,
+		     uint64_t bytes);
+void nft_put_set(struct netlink_batch *batch, const struct nft_set_kind *set);
+void nft_put_chain(struct netlink_batch *batch, const struct nft_chain_kind *chain);
+/* Without devices. */
+void nft_put_flowtable(struct netlink_batch *batch);

@@ -1,15 +1,132 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+#include <netinet/in.h> /* before the kernel's own */
+
 #include "io/ruleset/elements.h"
 
 #include <arpa/inet.h>
+#include <linux/netfilter.h>
+#include <linux/netfilter/nfnetlink.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/random.h>
 
+#include "base/siphash.h"
 #include "base/vec.h"
-#include "io/nft/batch.h"
-#include "io/nft/dump.h"
-#include "io/nft/names.h"
+#include "base/xalloc.h"
+#include "io/netlink/attr.h"
+#include "io/nft/nft.h"
+#include "io/ruleset/schema.h"
+
+/* ---- the hash table */
+
+enum { SLOTS_MIN = 8 };
+
+static uint8_t *key_in(const struct nft_keys *keys, size_t slot)
+{
+	return keys->keys + slot * keys->key_len;
+}
+
+static size_t home_of(const struct nft_keys *keys, const void *key)
+{
+	return (size_t)(siphash24(keys->seed, key, keys->key_len) % keys->cap);
+}
+
+/* The key's slot, or the empty one where it belongs. */
+static size_t slot_of(const struct nft_keys *keys, const void *key)
+{
+	size_t slot = home_of(keys, key);
+
+	while (keys->states[slot] != 0 && memcmp(key_in(keys, slot), key, keys->key_len) != 0)
+		slot = (slot + 1) % keys->cap;
+	return slot;
+}
+
+static void fill_slot(struct nft_keys *keys, size_t slot, const void *key, uint8_t state)
+{
+	memcpy(key_in(keys, slot), key, keys->key_len);
+	keys->states[slot] = state;
+}
+
+/* Leaves a third of the slots empty. */
+static void resize_table(struct nft_keys *keys)
+{
+	struct nft_keys old = *keys;
+
+	keys->cap = keys->n + keys->n / 2 + SLOTS_MIN;
+	keys->keys = xcalloc(keys->cap, keys->key_len);
+	keys->states = xcalloc(keys->cap, sizeof(*keys->states));
+	for (size_t i = 0; i < old.cap; i++)
+		if (old.states[i] != 0)
+			fill_slot(keys, slot_of(keys, key_in(&old, i)), key_in(&old, i),
+				  old.states[i]);
+	nft_keys_done(&old);
+}
+
+/* Closes the gap, so that no search ends there too early (Knuth, volume 3, 6.4, algorithm R). */
+static void empty_slot(struct nft_keys *keys, size_t gap)
+{
+	size_t cap = keys->cap;
+
+	for (size_t i = (gap + 1) % cap; keys->states[i] != 0; i = (i + 1) % cap)
+		if ((i + cap - home_of(keys, key_in(keys, i))) % cap >= (i + cap - gap) % cap) {
+			fill_slot(keys, gap, key_in(keys, i), keys->states[i]);
+			gap = i;
+		}
+	keys->states[gap] = 0;
+	keys->n--;
+}
+
+void nft_keys_init(struct nft_keys *keys, size_t key_len)
+{
+	*keys = (struct nft_keys){ .key_len = key_len };
+	if (getrandom(keys->seed, sizeof(keys->seed), GRND_NONBLOCK) < 0)
+		memset(keys->seed, 0, sizeof(keys->seed)); /* early in the boot; any seed works */
+	resize_table(keys);
+}
+
+void nft_keys_done(struct nft_keys *keys)
+{
+	free(keys->keys);
+	free(keys->states);
+	*keys = (struct nft_keys){ 0 };
+}
+
+uint8_t nft_keys_get(const struct nft_keys *keys, const void *key)
+{
+	return keys->states[slot_of(keys, key)];
+}
+
+void nft_keys_set(struct nft_keys *keys, const void *key, uint8_t state)
+{
+	size_t slot = slot_of(keys, key);
+
+	if (state == 0) {
+		if (keys->states[slot] != 0)
+			empty_slot(keys, slot);
+		return;
+	}
+	keys->n += keys->states[slot] == 0;
+	fill_slot(keys, slot, key, state);
+	if (keys->n * 8 >= keys->cap * 7)
+		resize_table(keys);
+}
+
+void nft_keys_map(struct nft_keys *keys,
+		  uint8_t (*change)(void *arg, const uint8_t *key, uint8_t state), void *arg)
+{
+	size_t before = keys->n;
+
+	for (size_t i = 0; i < keys->cap; i++)
+		if (keys->states[i] != 0) {
+			keys->states[i] = change(arg, key_in(keys, i), keys->states[i]);
+			keys->n -= keys->states[i] == 0;
+		}
+	if (keys->n != before)
+		resize_table(keys);
+}
+
+/* ---- wanted elements */
 
 enum { CHANGES_LISTED = 64 }; /* and an eighth of the set: then a look at all is as cheap */
 
@@ -110,6 +227,126 @@ void nft_elements_note_empty(struct nft_elements *elements, bool keep)
 	if (keep)
 		nft_keys_map(&elements->keys, want_present, NULL);
 	clear_in_all(elements, NFT_KEY_PRESENT | NFT_KEY_MARKED);
+}
+
+/* ---- netlink messages */
+
+struct reading_set {
+	const struct nft_set_kind *set;
+	nft_key_visit visit;
+	void *arg;
+};
+
+static uint64_t chain_of_verdict(const struct nft_set_kind *map, const struct nlattr *attr)
+{
+	const struct nlattr *data[NFTA_DATA_VERDICT + 1], *verdict[NFTA_VERDICT_CHAIN + 1];
+	struct nft_name name;
+	char text[64];
+	int32_t code;
+
+	attr_nested(attr, data, NFTA_DATA_VERDICT + 1);
+	attr_nested(data[NFTA_DATA_VERDICT], verdict, NFTA_VERDICT_CHAIN + 1);
+	attr_text(verdict[NFTA_VERDICT_CHAIN], text, sizeof(text));
+	code = (int32_t)attr_be32(verdict[NFTA_VERDICT_CODE], 0);
+	if (code == NFT_GOTO && nft_name_parse(text, &name) && name.role == nft_role_of_map(map))
+		return name.id;
+	return code == NFT_RETURN ? NFT_CHAIN_OPEN : NFT_CHAIN_NONE;
+}
+
+static void take_element(const struct reading_set *reading, const struct nlattr *item)
+{
+	const struct nlattr *element[NFTA_SET_ELEM_FLAGS + 1], *key[NFTA_DATA_VALUE + 1];
+	const struct nft_set_kind *set = reading->set;
+	const struct nlattr *data[NFTA_DATA_VALUE + 1];
+	uint8_t value[NFT_KEY_MAX] = { 0 };
+	uint64_t chain;
+
+	attr_nested(item, element, NFTA_SET_ELEM_FLAGS + 1);
+	attr_nested(element[NFTA_SET_ELEM_KEY], key, NFTA_DATA_VALUE + 1);
+	if (set->flags & NFT_SET_INTERVAL)
+		value[set->key_len] = attr_be32(element[NFTA_SET_ELEM_FLAGS], 0) &
+				      NFT_SET_ELEM_INTERVAL_END;
+	if (set->data_len > 0) {
+		attr_nested(element[NFTA_SET_ELEM_DATA], data, NFTA_DATA_VALUE + 1);
+		(void)attr_copy(data[NFTA_DATA_VALUE], value + set->key_len, set->data_len);
+	} else if (set->flags & NFT_SET_MAP) {
+		chain = chain_of_verdict(set, element[NFTA_SET_ELEM_DATA]);
+		memcpy(value + set->key_len, &chain, sizeof(chain));
+	}
+	reading->visit(reading->arg,
+		       attr_copy(key[NFTA_DATA_VALUE], value, set->key_len) ? value : NULL);
+}
+
+static void take_elements(void *arg, const struct nlmsghdr *message)
+{
+	const struct nlattr *at[NFTA_SET_ELEM_LIST_ELEMENTS + 1], *item = NULL;
+
+	attr_table(message, sizeof(struct nfgenmsg), at, NFTA_SET_ELEM_LIST_ELEMENTS + 1);
+	if (!at[NFTA_SET_ELEM_LIST_ELEMENTS])
+		return;
+	while ((item = attr_next(at[NFTA_SET_ELEM_LIST_ELEMENTS], item)) != NULL)
+		take_element(arg, item);
+}
+
+int nft_read_elements(struct netlink *nl, const struct nft_set_kind *set, nft_key_visit visit,
+		      void *arg, struct err *err)
+{
+	struct reading_set reading = { set, visit, arg };
+	char buffer[128];
+	struct nlmsghdr *request = nft_request_ours(buffer, NFT_MSG_GETSETELEM);
+
+	mnl_attr_put_strz(request, NFTA_SET_ELEM_LIST_SET, set->name);
+	return nft_dump(nl, request, take_elements, NULL, &reading, err);
+}
+
+enum { LIST_BYTES = 60000 }; /* in one message: a list is an attribute, at most 64 KiB long */
+
+static void put_verdict(struct nlmsghdr *message, const struct nft_set_kind *map, uint64_t chain)
+{
+	struct nlattr *data = mnl_attr_nest_start(message, NFTA_SET_ELEM_DATA);
+	struct nlattr *verdict = mnl_attr_nest_start(message, NFTA_DATA_VERDICT);
+	char name[NFT_NAME_SIZE];
+
+	attr_put_be32(message, NFTA_VERDICT_CODE,
+		      (uint32_t)(chain == NFT_CHAIN_OPEN ? NFT_RETURN : NFT_GOTO));
+	if (chain != NFT_CHAIN_OPEN)
+		mnl_attr_put_strz(message, NFTA_VERDICT_CHAIN,
+				  nft_name_text(name,
+						(struct nft_name){ nft_role_of_map(map), chain }));
+	mnl_attr_nest_end(message, verdict);
+	mnl_attr_nest_end(message, data);
+}
+
+void nft_put_element(struct nft_list *list, const uint8_t *key)
+{
+	const struct nft_set_kind *set = list->set;
+	struct nlattr *element, *data;
+	uint64_t chain;
+
+	if (!list->message || list->message->nlmsg_len > LIST_BYTES) {
+		list->message = nft_put_message(list->batch, list->what,
+						list->what == NFT_MSG_NEWSETELEM ? NLM_F_CREATE : 0,
+						NFPROTO_INET, set->name);
+		mnl_attr_put_strz(list->message, NFTA_SET_ELEM_LIST_TABLE, NFT_TABLE);
+		mnl_attr_put_strz(list->message, NFTA_SET_ELEM_LIST_SET, set->name);
+		list->nest = mnl_attr_nest_start(list->message, NFTA_SET_ELEM_LIST_ELEMENTS);
+	}
+	element = mnl_attr_nest_start(list->message, NFTA_LIST_ELEM);
+	data = mnl_attr_nest_start(list->message, NFTA_SET_ELEM_KEY);
+	mnl_attr_put(list->message, NFTA_DATA_VALUE, set->key_len, key);
+	mnl_attr_nest_end(list->message, data);
+	if ((set->flags & NFT_SET_INTERVAL) && key[set->key_len])
+		attr_put_be32(list->message, NFTA_SET_ELEM_FLAGS, NFT_SET_ELEM_INTERVAL_END);
+	if (set->data_len > 0 && list->what == NFT_MSG_NEWSETELEM) {
+		data = mnl_attr_nest_start(list->message, NFTA_SET_ELEM_DATA);
+		mnl_attr_put(list->message, NFTA_DATA_VALUE, set->data_len, key + set->key_len);
+		mnl_attr_nest_end(list->message, data);
+	} else if ((set->flags & NFT_SET_MAP) && list->what == NFT_MSG_NEWSETELEM) {
+		memcpy(&chain, key + set->key_len, sizeof(chain));
+		put_verdict(list->message, set, chain);
+	}
+	mnl_attr_nest_end(list->message, element);
+	mnl_attr_nest_end(list->message, list->nest);
 }
 
 /* ---- reading */
@@ -281,4 +518,82 @@ void nft_elements_settle(struct nft_elements *elements, bool committed)
 	}
 	map_changed(elements, settle_key, NULL);
 	forget_changes(elements, false);
+}
+
+/* ---- interval sets */
+
+/* The kernel has a range as its first address and the one behind its last, if there is one. */
+static void each_bound(const struct filter_set *set, nft_key_visit visit, void *arg)
+{
+	for (size_t i = 0; i < set->n_ranges; i++) {
+		size_t len = set->ranges[i].first.len, at = len;
+		uint8_t key[NFT_KEY_MAX] = { 0 };
+
+		memcpy(key, set->ranges[i].first.b, len);
+		visit(arg, key);
+		memcpy(key, set->ranges[i].last.b, len);
+		key[len] = 1;
+		while (at > 0 && ++key[at - 1] == 0)
+			at--;
+		if (at > 0)
+			visit(arg, key);
+	}
+}
+
+static void put_bound(void *arg, const uint8_t *key)
+{
+	nft_put_element(arg, key);
+}
+
+/* nft adds an end at address 0, which means nothing. */
+static void collect_bound(void *arg, const uint8_t *key)
+{
+	static const uint8_t zero[NFT_KEY_MAX];
+	struct nft_keys *bounds = arg;
+	size_t len = bounds->key_len - 1;
+
+	if (key && (!key[len] || memcmp(key, zero, len) != 0))
+		nft_keys_set(bounds, key, NFT_KEY_PRESENT);
+}
+
+/* In any order. Frees the bounds. */
+static uint64_t digest_bounds(struct nft_keys *bounds)
+{
+	static const uint8_t seed[16];
+	uint64_t digest = 0;
+
+	for (size_t i = 0; i < bounds->cap; i++)
+		if (bounds->states[i] != 0)
+			digest += siphash24(seed, bounds->keys + i * bounds->key_len,
+					    bounds->key_len);
+	nft_keys_done(bounds);
+	return digest;
+}
+
+uint64_t nft_ranges_digest(const struct nft_set_kind *kind, const struct filter_set *set)
+{
+	struct nft_keys bounds;
+
+	nft_keys_init(&bounds, nft_key_len(kind));
+	each_bound(set, collect_bound, &bounds);
+	return digest_bounds(&bounds);
+}
+
+int nft_ranges_read(struct netlink *nl, const struct nft_set_kind *kind, uint64_t *ret_digest,
+		    struct err *err)
+{
+	struct nft_keys bounds;
+	int result;
+
+	nft_keys_init(&bounds, nft_key_len(kind));
+	result = nft_read_elements(nl, kind, collect_bound, &bounds, err);
+	*ret_digest = digest_bounds(&bounds);
+	return result;
+}
+
+void nft_ranges_put(struct netlink_batch *batch, const struct nft_set_kind *kind,
+		    const struct filter_set *set)
+{
+	each_bound(set, put_bound,
+		   &(struct nft_list){ .batch = batch, .what = NFT_MSG_NEWSETELEM, .set = kind });
 }

@@ -7,8 +7,8 @@
 #include <linux/netfilter.h>
 #include <linux/netfilter_ipv4.h>
 
-#include "io/nft/batch.h"
-#include "io/nft/expr.h"
+#include "io/nft/nft.h"
+#include "io/ruleset/diff.h"
 
 static void put_sample(struct netlink_batch *batch, enum nft_part part)
 {

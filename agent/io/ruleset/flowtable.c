@@ -9,8 +9,8 @@
 
 #include "base/vec.h"
 #include "io/netlink/attr.h"
-#include "io/nft/batch.h"
-#include "io/nft/dump.h"
+#include "io/nft/nft.h"
+#include "io/ruleset/schema.h"
 
 /* The kernel takes 255 in a message. But its notification must fit into a page, or each listener
  * is told that it has lost notifications. */

@@ -5,7 +5,7 @@
 
 #include <errno.h>
 
-#include "io/nft/dump.h"
+#include "io/nft/nft.h"
 
 /* ---- elements: address . protocol . port : address . port, each padded to 4 bytes */
 

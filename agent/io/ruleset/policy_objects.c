@@ -10,8 +10,8 @@
 #include "base/vec.h"
 #include "base/xalloc.h"
 #include "io/netlink/attr.h"
-#include "io/nft/batch.h"
-#include "io/ruleset/intervals.h"
+#include "io/nft/nft.h"
+#include "io/ruleset/elements.h"
 #include "io/ruleset/rules_policy.h"
 
 /* The content of a chain or of ranges is fixed, and is compared by a digest. */

@@ -9,9 +9,9 @@
  * kernel at the start, and stays as it is while it has a user.
  */
 #include "core/api/ruleset.h"
-#include "io/nft/names.h"
 #include "io/ruleset/diff.h"
 #include "io/ruleset/elements.h"
+#include "io/ruleset/schema.h"
 
 struct nft_object;
 

@@ -14,7 +14,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "io/nft/expr.h"
+#include "io/nft/nft.h"
 #include "io/ruleset/hostport.h"
 #include "io/ruleset/rules_direct.h"
 #include "io/ruleset/rules_dispatch.h"

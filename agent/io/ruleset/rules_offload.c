@@ -3,7 +3,7 @@
 
 #include <linux/netfilter/nf_tables.h>
 
-#include "io/nft/expr.h"
+#include "io/nft/nft.h"
 #include "io/ruleset/rules_wg.h"
 
 /*

@@ -8,7 +8,7 @@
  * chain needs, also if the chain is a former agent's.
  */
 #include "core/api/ruleset.h"
-#include "io/nft/names.h"
+#include "io/ruleset/schema.h"
 
 /* False, without a visit: the filter has no such chain. */
 bool nft_policy_each(const struct filter *filter, struct nft_name chain,

@@ -10,7 +10,7 @@
  * an audit. Other programs' commits to their own tables cost no reading.
  *
  * rules.c defines the table. diff.c compares its chains, sets and counters, elements.c
- * the elements. nft/dump.c and nft/batch.c speak netlink, and features.c finds missing modules.
+ * the elements. nft/nft.c and nft/nft.c speak netlink, and features.c finds missing modules.
  * policy.c adds the chains and sets of network policy, which come and go.
  * hostport.c has the maps and rules for hostPorts.
  * A pass also attends to other programs' forward chains (firewall/firewall.h).

@@ -3,6 +3,7 @@
 
 #include "io/ruleset/schema.h"
 
+#include <inttypes.h>
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_tables.h>
 #include <linux/netfilter_ipv4.h>
@@ -207,3 +208,96 @@ const struct nft_chain_kind nft_chains[] = {
 	{ "leaving", "filter", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC + 20, NULL },
 	{ 0 },
 };
+
+/* ---- names and keys */
+
+static const char *const words[NFT_ROLES] = {
+	[NFT_ROLE_INGRESS] = "ingress",
+	[NFT_ROLE_EGRESS] = "egress",
+	[NFT_ROLE_INGRESS_BACK] = "ingress_back",
+	[NFT_ROLE_EGRESS_BACK] = "egress_back",
+	[NFT_ROLE_PASSED + NFT_ROLE_INGRESS] = "pass_in",
+	[NFT_ROLE_PASSED + NFT_ROLE_EGRESS] = "pass_out",
+	[NFT_ROLE_PASSED + NFT_ROLE_INGRESS_BACK] = "pass_in_back",
+	[NFT_ROLE_PASSED + NFT_ROLE_EGRESS_BACK] = "pass_out_back",
+	[NFT_ROLE_PEERS] = "peers",
+	[NFT_ROLE_PEERS6] = "peers6",
+	[NFT_ROLE_NAMED] = "named",
+	[NFT_ROLE_NAMED6] = "named6",
+	[NFT_ROLE_RANGES] = "ranges",
+	[NFT_ROLE_RANGES6] = "ranges6",
+	[NFT_ROLE_ALLOWED] = "allowed",
+	[NFT_ROLE_REFUSED] = "refused",
+};
+
+const char *nft_name_text(char text[static NFT_NAME_SIZE], struct nft_name name)
+{
+	snprintf(text, NFT_NAME_SIZE, "%.13s_%016" PRIx64, words[name.role], name.id);
+	return text;
+}
+
+bool nft_name_parse(const char *text, struct nft_name *ret)
+{
+	const char *mark = strrchr(text, '_');
+	size_t len = mark ? (size_t)(mark - text) : 0;
+
+	if (!mark || strspn(mark + 1, "0123456789abcdef") != 16 || mark[17] != '\0')
+		return false;
+	for (enum nft_role role = 0; role < NFT_ROLES; role++)
+		if (strlen(words[role]) == len && memcmp(words[role], text, len) == 0) {
+			*ret = (struct nft_name){ role, strtoull(mark + 1, NULL, 16) };
+			return true;
+		}
+	return false;
+}
+
+bool nft_name_less(struct nft_name a, struct nft_name b)
+{
+	return a.role != b.role ? a.role < b.role : a.id < b.id;
+}
+
+unsigned nft_role_rank(enum nft_role role)
+{
+	return role < NFT_ROLE_PASSED ? 0 : role < NFT_ROLE_PEERS ? 1 : 2;
+}
+
+enum nft_role nft_role_of_map(const struct nft_set_kind *map)
+{
+	return (enum nft_role)(map - &nft_sets[NFT_INGRESS]);
+}
+
+struct nft_set_kind nft_set_of_role(enum nft_role role)
+{
+	bool six = (role - NFT_ROLE_PEERS) % 2;
+	struct nft_set_kind set = { .key_type = six ? TYPE_IP6ADDR : TYPE_IPADDR,
+				    .key_len = six ? 16 : 4,
+				    .key_order = ORDER_NETWORK };
+
+	if (role == NFT_ROLE_NAMED || role == NFT_ROLE_NAMED6) {
+		set.key_type = set.key_type << TYPE_BITS | TYPE_PORT;
+		set.key_len += 4;
+	}
+	if (role == NFT_ROLE_RANGES || role == NFT_ROLE_RANGES6)
+		set.flags = NFT_SET_INTERVAL;
+	return set;
+}
+
+size_t nft_key_len(const struct nft_set_kind *set)
+{
+	if (set->data_len > 0)
+		return set->key_len + set->data_len;
+	return set->key_len + (set->flags & NFT_SET_MAP ? sizeof(uint64_t) : 0) +
+	       (set->flags & NFT_SET_INTERVAL ? 1 : 0);
+}
+
+void nft_key_of_link(uint8_t key[static NFT_KEY_MAX], const char *name)
+{
+	memset(key, 0, NFT_KEY_MAX);
+	memcpy(key, name, strnlen(name, IFNAME_LEN_MAX));
+}
+
+void nft_key_of_pod(uint8_t key[static NFT_KEY_MAX], const char *host_if, struct ip ip)
+{
+	nft_key_of_link(key, host_if);
+	memcpy(key + IFNAME_LEN_MAX + 1, ip.b, ip.len);
+}

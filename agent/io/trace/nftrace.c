@@ -10,9 +10,8 @@
 
 #include "io/firewall/eval.h"
 #include "io/netlink/attr.h"
-#include "io/nft/batch.h"
-#include "io/nft/dump.h"
-#include "io/nft/names.h"
+#include "io/nft/nft.h"
+#include "io/ruleset/schema.h"
 #include "io/trace/nftrace_rules.h"
 #include "io/trace/print.h"
 

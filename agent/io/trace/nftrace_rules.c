@@ -8,7 +8,7 @@
 #include <linux/netfilter/nf_conntrack_tuple_common.h>
 
 #include "io/netlink/attr.h"
-#include "io/nft/batch.h"
+#include "io/nft/nft.h"
 
 #define GATE "armed"
 

@@ -13,8 +13,7 @@
 
 #include "base/vec.h"
 #include "io/netlink/attr.h"
-#include "io/nft/batch.h"
-#include "io/nft/dump.h"
+#include "io/nft/nft.h"
 #include "io/weave/pass.h"
 
 struct rule {

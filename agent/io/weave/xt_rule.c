@@ -17,7 +17,7 @@
 
 #include "io/firewall/chain.h"
 #include "io/netlink/attr.h"
-#include "io/nft/dump.h"
+#include "io/nft/nft.h"
 
 enum { PROTOCOL_AT = 9, DESTINATION_AT = 16, PORT_AT = 2 }; /* in their headers */
 

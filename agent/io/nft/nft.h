@@ -1,14 +1,79 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
+ * This folder speaks the netlink protocol of nftables. It knows how to send a transaction, how to
+ * read a dump, and how to build a rule from expressions. It does not know which rules Weft wants:
+ * ruleset/ has our own table, firewall/ deals with the tables of other programs, and trace/ has the
+ * temporary table of `weftctl trace`.
+ *
+ * We use libnftnl for the expressions of a rule, and libmnl for everything else. libnftables would
+ * be larger than the agent, and would run a parser during each ADD.
+ */
+#include <stdio.h> /* before libnftnl, which uses FILE */
+
+#include <libnftnl/expr.h>
+#include <libnftnl/rule.h>
+#include <linux/netfilter/nf_tables.h>
+#include <linux/netfilter/nfnetlink.h>
+
+#include "core/api/types.h"
+#include "io/netlink/netlink.h"
+
+/* ---- requests and transactions */
+
+#define NFT_TABLE      "weft"
+#define NFT_TYPE(what) ((uint16_t)(NFNL_SUBSYS_NFTABLES << 8 | (what)))
+
+/* A request in the caller's buffer, outside a transaction. */
+struct nlmsghdr *nft_request(void *buffer, uint16_t what, uint8_t family);
+/* The same for the objects of table inet weft. */
+struct nlmsghdr *nft_request_ours(void *buffer, uint16_t what);
+
+void nft_begin(struct netlink_batch *batch, struct netlink *nl);
+/* The transaction fails with -ERESTART if the ruleset is no longer of this generation. */
+void nft_begin_at(struct netlink_batch *batch, struct netlink *nl, uint32_t generation);
+/* Sends the messages, if any, and frees the batch. The kernel takes all of them or none. */
+int nft_commit(struct netlink_batch *batch, struct err *err);
+/* Likewise, but the kernel only checks them. This takes it an RCU grace period, some 10 ms. */
+int nft_rehearse(struct netlink_batch *batch, struct err *err);
+
+/* `name` is borrowed, and names the message if the kernel rejects it. */
+struct nlmsghdr *nft_put_message(struct netlink_batch *batch, uint16_t what, uint16_t flags,
+				 uint8_t family, const char *name);
+
+void nft_put_table(struct netlink_batch *batch, uint16_t what, uint16_t flags);
+/* At the end of the chain that the rule names, in any table. */
+void nft_put_rule(struct netlink_batch *batch, const struct nftnl_rule *rule, const char *name);
+
+/* ---- reading */
+
+/*
+ * Reads nftables. A reading is not bound to one generation of the ruleset: beside a busy kube-proxy
+ * it would never end. If another program changes our table meanwhile, a notification says so, and
+ * ruleset/ruleset.c reads again.
+ */
+
+/* netlink_dump() that accepts the last try, even if another program committed during it. */
+int nft_dump(struct netlink *nl, struct nlmsghdr *request, netlink_visit visit,
+	     void (*restart)(void *arg), void *arg, struct err *err);
+
+/* The number changes with every transaction of any program. */
+int nft_read_generation(struct netlink *nl, uint32_t *ret, struct err *err);
+
+/* A rule's comment as nft stores it, or "". */
+void nft_read_comment(const struct nlattr *userdata, char *out, size_t size);
+
+/* Is the message about table inet weft or an object in it? */
+bool nft_is_ours(const struct nlmsghdr *message);
+/* NFPROTO_UNSPEC if the message is too short. */
+uint8_t nft_family(const struct nlmsghdr *message);
+
+/* ---- rules (expr.c) */
+
+/*
  * The words that nftables rules are made of. Each function appends to a rule, which then owns the
  * expressions; running out of memory aborts. Comparisons and lookups read register 1.
  */
-#include <stdio.h> /* libnftnl needs it */
-#include <libnftnl/expr.h>
-#include <libnftnl/rule.h>
-
-#include "core/api/types.h"
 
 enum { IP6_SADDR = 8, IP6_DADDR = 24 };
 enum { IP_SADDR = 12, IP_DADDR = 16, DPORT = 2, TCP_FLAGS = 13 }; /* DPORT: TCP's and UDP's */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include <netinet/in.h> /* before the kernel's own */
 
-#include "io/nft/nflog.h"
+#include "io/ruleset/nflog.h"
 
 #include <errno.h>
 #include <linux/netfilter/nfnetlink.h>
@@ -9,7 +9,7 @@
 #include <sys/socket.h>
 
 #include "io/netlink/attr.h"
-#include "io/nft/names.h"
+#include "io/ruleset/schema.h"
 
 enum { NFLOG = NFNL_SUBSYS_ULOG << 8, DATAGRAMS_MAX = 64 /* in one call */ };
 

@@ -11,12 +11,21 @@
 #include <stdlib.h>
 
 #include "base/xalloc.h"
+#include "io/trace/nftrace.h"
 #include "io/trace/nftrace_rules.h"
 #include "io/trace/route_get.h"
 #include "io/trace/send_probe.h"
 #include "wire/ctl/nflog.h"
 
 enum { READ_MS = 20 };
+
+struct agent_watch {
+	struct want_watch want;
+	struct watch_message news; /* of the watch that was begun last */
+	struct flow flow;          /* ... and its flow */
+	struct nft_watch *kernel;  /* owned; NULL: no rules are in place */
+	struct loop_timer timer;
+};
 
 static struct sighting sighting_of(const struct nft_followed *followed)
 {
@@ -39,7 +48,7 @@ static void remove_watch(struct agent_watch *w)
 
 static void begin_watch(struct agent *agent)
 {
-	struct agent_watch *w = &agent->watch;
+	struct agent_watch *w = agent->watch;
 	char words[LOG_WORDS_MAX];
 	struct nft_watch kernel;
 	struct err err = { 0 };
@@ -62,7 +71,7 @@ static void begin_watch(struct agent *agent)
 
 static void read_watch(struct agent *agent, bool ends)
 {
-	struct agent_watch *w = &agent->watch;
+	struct agent_watch *w = agent->watch;
 	struct nft_watch *kernel = w->kernel;
 	bool emptied = nft_watch_read(kernel);
 	struct event event = { .type = EVENT_WATCHED,
@@ -87,7 +96,7 @@ static void read_watch(struct agent *agent, bool ends)
 static void on_watch_timer(void *arg)
 {
 	struct agent *agent = arg;
-	struct agent_watch *w = &agent->watch;
+	struct agent_watch *w = agent->watch;
 
 	if (w->kernel)
 		read_watch(agent, w->want.number != w->news.number);
@@ -99,9 +108,9 @@ static void on_watch_timer(void *arg)
 
 void agent_watch(struct agent *agent, const struct want_watch *want)
 {
-	agent->watch.want = *want;
-	agent_fast_resume(agent);
-	loop_timer_start(&agent->watch.timer, 0);
+	agent->watch->want = *want;
+	agent_fast_suspend(agent, want->number != 0);
+	loop_timer_start(&agent->watch->timer, 0);
 }
 
 /* Before Linux 5.12, an agent that was killed during a watch has left its table. */
@@ -109,7 +118,8 @@ void agent_watch_open(struct agent *agent)
 {
 	struct netlink nl;
 
-	loop_timer_init(&agent->loop, &agent->watch.timer, on_watch_timer, agent);
+	agent->watch = arena_alloc(&agent->parts, sizeof(*agent->watch));
+	loop_timer_init(&agent->loop, &agent->watch->timer, on_watch_timer, agent);
 	if (agent->options->gossip_only ||
 	    netlink_open(&nl, NETLINK_NETFILTER, &(struct err){ 0 }) < 0)
 		return;
@@ -119,6 +129,6 @@ void agent_watch_open(struct agent *agent)
 
 void agent_watch_close(struct agent *agent)
 {
-	loop_timer_close(&agent->watch.timer);
-	remove_watch(&agent->watch);
+	if (agent->watch)
+		remove_watch(agent->watch);
 }

@@ -12,6 +12,18 @@
 
 enum { LOOK_AGAIN_MS = 60000 };
 
+struct agent_cni {
+	struct loop_timer timer;
+	bool told;                      /* the runtime has our network's configuration */
+	char trouble[TEXT_LEN_MAX + 1]; /* the CNI program cannot be installed */
+	char warning[TEXT_LEN_MAX + 1]; /* the runtime does not use our configuration */
+	enum warning_code warning_code;
+	bool keeps_portmap;               /* pods may have its rules */
+	bool news;                        /* the core has not heard of one of them yet */
+	uint32_t weave_stage, weave_pods; /* as last read (io/weave/stage.h) */
+	struct instant weave_read_at;
+};
+
 /* Logs a problem when it changes, and notes it for the core. */
 static void note_problem(struct agent *agent, char text[static TEXT_LEN_MAX + 1], const char *now,
 			 enum log_level level, const char *decision)
@@ -19,7 +31,7 @@ static void note_problem(struct agent *agent, char text[static TEXT_LEN_MAX + 1]
 	if (strcmp(text, now) == 0)
 		return;
 	snprintf(text, TEXT_LEN_MAX + 1, "%s", now);
-	agent->cni_news = true;
+	agent->cni->news = true;
 	if (now[0])
 		log_line(agent->log, level, "%s -> %s", now, decision);
 }
@@ -43,14 +55,14 @@ static void install_program(struct agent *agent)
 	int result = copy_program(agent, options->cni_bin_dir, &err);
 
 	if (access(options->cni_bin_also, F_OK) == 0 &&
-	    copy_program(agent, options->cni_bin_also, &second) < 0 && !agent->cni_told)
+	    copy_program(agent, options->cni_bin_also, &second) < 0 && !agent->cni->told)
 		log_line(agent->log, LOG_WARN,
 			 "%s -> a container runtime that looks there cannot use Weft",
 			 log_words(words, &second));
 	if (result < 0)
 		snprintf(trouble, sizeof(trouble), "the CNI program cannot be installed (%s)",
 			 log_words(words, &err));
-	note_problem(agent, agent->cni_trouble, trouble, LOG_ERR,
+	note_problem(agent, agent->cni->trouble, trouble, LOG_ERR,
 		     "not ready, retrying every minute");
 }
 
@@ -61,11 +73,11 @@ static void look_at_others(struct agent *agent)
 	char other[CNI_NAME_MAX + 1], warning[TEXT_LEN_MAX + 1] = "";
 	const char *decision = "remove it if it is no longer needed";
 
-	if (agent->weave_stage == MIGRATION_WEAVE) {
+	if (agent->cni->weave_stage == MIGRATION_WEAVE) {
 		strcpy(warning, "new pods here still go to Weave Net: 'weftctl migrate' shows the "
 				"next step");
 		decision = "waiting";
-		agent->cni_warning_code = WARNING_WEAVE_FIRST;
+		agent->cni->warning_code = WARNING_WEAVE_FIRST;
 	} else if (cni_host_outsorted(dir, CNI_CONF_NAME, other) &&
 		   strcmp(other, MIGRATION_CONF_NAME) != 0) {
 		snprintf(warning, sizeof(warning),
@@ -73,9 +85,9 @@ static void look_at_others(struct agent *agent)
 			 ": container runtimes give new "
 			 "pods to that network",
 			 dir, other);
-		agent->cni_warning_code = WARNING_CNI_NOT_FIRST;
+		agent->cni->warning_code = WARNING_CNI_NOT_FIRST;
 	}
-	note_problem(agent, agent->cni_warning, warning, LOG_WARN, decision);
+	note_problem(agent, agent->cni->warning, warning, LOG_WARN, decision);
 }
 
 static int write_conflist(struct agent *agent, const char *name, const char *network, bool portmap,
@@ -121,9 +133,9 @@ static int write_conflists(struct agent *agent, bool portmap, struct err *err)
  * rules would stay, and win against Weft's. That also goes for the pods of Weave Net. */
 static bool wants_portmap(struct agent *agent)
 {
-	agent->cni_keeps_portmap |= agent->options->portmap || agent->weave_pods > 0 ||
-				    agent->weave_stage == MIGRATION_WEAVE;
-	return agent->cni_keeps_portmap;
+	agent->cni->keeps_portmap |= agent->options->portmap || agent->cni->weave_pods > 0 ||
+				     agent->cni->weave_stage == MIGRATION_WEAVE;
+	return agent->cni->keeps_portmap;
 }
 
 /* Write the configuration, also when another program removed it. An agent that cannot serve pods
@@ -143,8 +155,8 @@ static void tell_runtime(struct agent *agent)
 			"the CNI configuration cannot be written (%s): the container runtime gives "
 			"Weft no new pods",
 			log_words(words, &err));
-		agent->cni_warning_code = WARNING_CNI_CONFIG;
-		note_problem(agent, agent->cni_warning, warning, LOG_ERR, "retrying every minute");
+		agent->cni->warning_code = WARNING_CNI_CONFIG;
+		note_problem(agent, agent->cni->warning, warning, LOG_ERR, "retrying every minute");
 		return;
 	}
 	if (result > 0)
@@ -152,27 +164,27 @@ static void tell_runtime(struct agent *agent)
 			 "pods can be attached -> %s/" CNI_CONF_NAME " written",
 			 options->cni_conf_dir);
 	look_at_others(agent);
-	if (lacking && agent->cni_keeps_portmap && (result > 0 || !agent->cni_told))
+	if (lacking && agent->cni->keeps_portmap && (result > 0 || !agent->cni->told))
 		log_line(agent->log, LOG_WARN,
 			 "the CNI plugin 'portmap' is missing in %s -> Weft maps hostPorts itself",
 			 lacking);
-	agent->cni_told = true;
+	agent->cni->told = true;
 }
 
 /* Returns true if the stage has changed. A node that cannot count its pods must not look done. */
 static bool read_migration(struct agent *agent)
 {
-	uint32_t stage = agent->weave_stage, pods = agent->weave_pods;
+	uint32_t stage = agent->cni->weave_stage, pods = agent->cni->weave_pods;
 	struct migration now = { MIGRATION_NONE };
 
 	if (!agent->options->gossip_only &&
-	    migration_read(kernel_route_socket(agent->kernel.kernel), agent->options->cni_conf_dir,
-			   &now, &(struct err){ 0 }) < 0)
+	    migration_read(kernel_route_socket(agent->kernel), agent->options->cni_conf_dir, &now,
+			   &(struct err){ 0 }) < 0)
 		now = (struct migration){ MIGRATION_UNKNOWN };
-	agent->weave_stage = now.stage;
-	agent->weave_pods = now.pods;
-	agent->weave_read_at = loop_now();
-	agent->cni_news = agent->cni_news || stage != now.stage || pods != now.pods;
+	agent->cni->weave_stage = now.stage;
+	agent->cni->weave_pods = now.pods;
+	agent->cni->weave_read_at = loop_now();
+	agent->cni->news = agent->cni->news || stage != now.stage || pods != now.pods;
 	return stage != now.stage;
 }
 
@@ -185,16 +197,17 @@ static void on_look(void *arg)
 		install_program(agent);
 	if (agent->options->cni_conf_dir[0] && core_ready(agent->core))
 		tell_runtime(agent);
-	loop_timer_start(&agent->cni_timer, LOOK_AGAIN_MS);
+	loop_timer_start(&agent->cni->timer, LOOK_AGAIN_MS);
 }
 
 void agent_cni_open(struct agent *agent)
 {
-	loop_timer_init(&agent->loop, &agent->cni_timer, on_look, agent);
+	agent->cni = arena_alloc(&agent->parts, sizeof(*agent->cni));
+	loop_timer_init(&agent->loop, &agent->cni->timer, on_look, agent);
 	if (agent->options->cni_bin_dir[0])
 		install_program(agent);
 	if (agent->options->cni_bin_dir[0] || agent->options->cni_conf_dir[0])
-		loop_timer_start(&agent->cni_timer, LOOK_AGAIN_MS);
+		loop_timer_start(&agent->cni->timer, LOOK_AGAIN_MS);
 }
 
 /* The file is replaced before the agent is ready, because by then pods may wait already. */
@@ -206,9 +219,9 @@ void agent_cni_start(struct agent *agent, size_t n_pods)
 	    !cni_host_mentions(dir, CNI_CONF_NAME, "\"portmap\""))
 		return;
 	read_migration(agent);
-	agent->cni_keeps_portmap = n_pods > 0 || agent->weave_stage == MIGRATION_UNKNOWN;
+	agent->cni->keeps_portmap = n_pods > 0 || agent->cni->weave_stage == MIGRATION_UNKNOWN;
 	if (wants_portmap(agent) || write_conflists(agent, false, &(struct err){ 0 }) < 0) {
-		agent->cni_keeps_portmap = true;
+		agent->cni->keeps_portmap = true;
 		log_line(agent->log, LOG_INFO,
 			 "pods here may have rules of portmap -> portmap maps hostPorts until the "
 			 "agent starts without pods, as at a boot");
@@ -220,20 +233,20 @@ void agent_cni_start(struct agent *agent, size_t n_pods)
 
 static void tell_core(struct agent *agent)
 {
-	if (!agent->cni_news)
+	if (!agent->cni->news)
 		return;
-	agent->cni_news = false;
+	agent->cni->news = false;
 	agent_event(agent, &(struct event){ .type = EVENT_RUNTIME,
-					    .runtime = { .trouble = agent->cni_trouble,
-							 .warning = agent->cni_warning,
-							 .warning_code = agent->cni_warning_code,
-							 .weave_stage = agent->weave_stage,
-							 .weave_pods = agent->weave_pods } });
+					    .runtime = { .trouble = agent->cni->trouble,
+							 .warning = agent->cni->warning,
+							 .warning_code = agent->cni->warning_code,
+							 .weave_stage = agent->cni->weave_stage,
+							 .weave_pods = agent->cni->weave_pods } });
 }
 
 void agent_cni_turn(struct agent *agent)
 {
-	if (agent->options->cni_conf_dir[0] && !agent->cni_told && !agent->cni_warning[0] &&
+	if (agent->options->cni_conf_dir[0] && !agent->cni->told && !agent->cni->warning[0] &&
 	    core_ready(agent->core)) {
 		read_migration(agent);
 		tell_runtime(agent);
@@ -243,9 +256,9 @@ void agent_cni_turn(struct agent *agent)
 
 void agent_cni_refresh(struct agent *agent, int64_t fresh_ms)
 {
-	if (instant_diff_ms(loop_now(), agent->weave_read_at) < fresh_ms)
+	if (instant_diff_ms(loop_now(), agent->cni->weave_read_at) < fresh_ms)
 		return;
-	if (read_migration(agent) && agent->cni_told)
+	if (read_migration(agent) && agent->cni->told)
 		tell_runtime(agent);
 	tell_core(agent);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "daemon/daemon.h"
+#include "daemon/conns.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -13,9 +13,9 @@
 
 static struct agent_link *find_link(const struct agent *agent, uint32_t id)
 {
-	for (size_t i = 0; i < agent->n_links; i++)
-		if (agent->links[i]->id == id)
-			return agent->links[i];
+	for (size_t i = 0; i < agent->conns->n_links; i++)
+		if (agent->conns->links[i]->id == id)
+			return agent->conns->links[i];
 	return NULL;
 }
 
@@ -25,7 +25,7 @@ static uint32_t unused_accepted_id(struct agent *agent)
 	uint32_t id;
 
 	do
-		id = LINK_ACCEPTED_BIT | ++agent->next_link;
+		id = LINK_ACCEPTED_BIT | ++agent->conns->next_link;
 	while (find_link(agent, id));
 	return id;
 }
@@ -35,19 +35,19 @@ static struct agent_link *add_link(struct agent *agent, uint32_t id, const struc
 	struct agent_link *link = xcalloc(1, sizeof(*link));
 	struct handshake_settings settings = {
 		.dialled = !(id & LINK_ACCEPTED_BIT),
-		.keyring = &agent->secret.keyring,
+		.keyring = &agent->keyring,
 		.identity = &agent->identity,
 	};
 
 	assert(!find_link(agent, id));
 	link->id = id;
 	link->remote = *remote;
-	agent_random(&settings.random, sizeof(settings.random));
+	randombytes_buf(&settings.random, sizeof(settings.random));
 	wire_conn_init(&link->wire, &settings);
 	sodium_memzero(&settings, sizeof(settings));
-	agent->links = vec_reserve(agent->links, &agent->cap_links, agent->n_links + 1,
-				   sizeof(struct agent_link *));
-	agent->links[agent->n_links++] = link;
+	agent->conns->links = vec_reserve(agent->conns->links, &agent->conns->cap_links,
+					  agent->conns->n_links + 1, sizeof(struct agent_link *));
+	agent->conns->links[agent->conns->n_links++] = link;
 	return link;
 }
 
@@ -61,18 +61,31 @@ static void drop_link(struct agent *agent, struct agent_link *link)
 {
 	size_t i = 0;
 
-	while (agent->links[i] != link)
+	while (agent->conns->links[i] != link)
 		i++;
-	vec_close_gap(agent->links, agent->n_links--, i, sizeof(struct agent_link *));
+	vec_close_gap(agent->conns->links, agent->conns->n_links--, i, sizeof(struct agent_link *));
 	link_free(link);
+}
+
+void agent_links_open(struct agent *agent)
+{
+	agent->conns = arena_alloc(&agent->parts, sizeof(*agent->conns));
+	agent->conns->frame = xmalloc(WIRE_ENCODED_MAX);
+}
+
+size_t agent_links_count(const struct agent *agent)
+{
+	return agent->conns->n_links;
 }
 
 void agent_links_free(struct agent *agent)
 {
-	for (size_t i = 0; i < agent->n_links; i++)
-		link_free(agent->links[i]);
-	free(agent->links);
-	agent->n_links = 0;
+	if (!agent->conns)
+		return;
+	for (size_t i = 0; i < agent->conns->n_links; i++)
+		link_free(agent->conns->links[i]);
+	free(agent->conns->links);
+	free(agent->conns->frame);
 }
 
 /* ---- what happens to connections */
@@ -92,7 +105,7 @@ static void on_accepted(void *arg, struct tcp_conn *conn, const struct endpoint 
 	struct agent *agent = arg;
 	struct agent_link *link;
 
-	if (agent->secret.keyring.ids.n == 0) {
+	if (agent->keyring.ids.n == 0) {
 		tcp_hangup(conn, 0, "this node has no secret yet");
 		return;
 	}
@@ -234,8 +247,8 @@ void agent_send(struct agent *agent, uint32_t id, const struct message *message)
 
 	if (!link || !tcp_is_open(link->conn))
 		return; /* it is closed; the core gets that event next */
-	len = wire_conn_encode(&link->wire, message, agent->frame, WIRE_ENCODED_MAX);
-	tcp_send(link->conn, (struct bytes){ .data = agent->frame, .len = len });
+	len = wire_conn_encode(&link->wire, message, agent->conns->frame, WIRE_ENCODED_MAX);
+	tcp_send(link->conn, (struct bytes){ .data = agent->conns->frame, .len = len });
 }
 
 void agent_hangup(struct agent *agent, uint32_t id, uint32_t drain_ms, const char *reason)

@@ -4,10 +4,27 @@
 #include <stdlib.h>
 
 #include "base/vec.h"
+#include "io/netlink/conntrack.h"
 
 /* One reading of conntrack's table serves all addresses of this time. Each rests much longer. Pods
  * of other nodes end all the time, so for them a large table is read less often. */
 enum { GATHER_MS = 1000, GATHER_MAX_MS = 4000, GATHER_PER_READING = 30 };
+
+struct agent_purge {
+	struct agent_freed {
+		size_t n, cap;
+		struct conntrack_address *items; /* owned */
+		struct prefix48 prefix6;         /* of the last one that had any */
+		bool has_own, has_moves;
+	} waiting, running;
+	struct port_ways ports;       /* of the running reading */
+	struct conntrack_moves moves; /* likewise */
+	struct loop_timer timer;
+	struct instant began_at; /* the last reading */
+	int64_t took_ms;
+	struct err err; /* the worker's */
+	bool failing;   /* and this was logged */
+};
 
 static void start_gathering(struct agent_purge *purge)
 {
@@ -34,7 +51,7 @@ static bool set_reused(struct agent_freed *freed, uint32_t ip, bool reused)
 
 static void purge_run(void *arg)
 {
-	struct agent_purge *purge = &((struct agent *)arg)->purge;
+	struct agent_purge *purge = ((struct agent *)arg)->purge;
 
 	(void)conntrack_purge(purge->running.n, purge->running.items, purge->running.prefix6,
 			      &purge->ports, &purge->moves, &purge->err);
@@ -43,7 +60,7 @@ static void purge_run(void *arg)
 static void purge_done(void *arg)
 {
 	struct agent *agent = arg;
-	struct agent_purge *purge = &agent->purge;
+	struct agent_purge *purge = agent->purge;
 	char words[LOG_WORDS_MAX];
 
 	if (purge->err.code && !purge->failing)
@@ -68,7 +85,7 @@ static bool has_work(const struct agent_purge *purge)
 static void on_purge_timer(void *arg)
 {
 	struct agent *agent = arg;
-	struct agent_purge *purge = &agent->purge;
+	struct agent_purge *purge = agent->purge;
 
 	if (has_work(purge)) {
 		loop_timer_start(&purge->timer, GATHER_MS);
@@ -76,8 +93,8 @@ static void on_purge_timer(void *arg)
 	}
 	purge->running = purge->waiting;
 	purge->waiting = (struct agent_freed){ 0 };
-	kernel_take_new_ports(agent->kernel.kernel, &purge->ports);
-	kernel_take_moves(agent->kernel.kernel, &purge->moves);
+	kernel_take_new_ports(agent->kernel, &purge->ports);
+	kernel_take_moves(agent->kernel, &purge->moves);
 	if (!has_work(purge))
 		return;
 	purge->began_at = loop_now();
@@ -86,12 +103,13 @@ static void on_purge_timer(void *arg)
 
 void agent_purge_open(struct agent *agent)
 {
-	loop_timer_init(&agent->loop, &agent->purge.timer, on_purge_timer, agent);
+	agent->purge = arena_alloc(&agent->parts, sizeof(*agent->purge));
+	loop_timer_init(&agent->loop, &agent->purge->timer, on_purge_timer, agent);
 }
 
 void agent_purge(struct agent *agent, uint32_t ip, struct prefix48 prefix6, bool remote)
 {
-	struct agent_freed *waiting = &agent->purge.waiting;
+	struct agent_freed *waiting = &agent->purge->waiting;
 	size_t at = place_of_address(waiting, ip);
 	bool first = remote ? waiting->n == 0 : !waiting->has_own;
 
@@ -99,7 +117,7 @@ void agent_purge(struct agent *agent, uint32_t ip, struct prefix48 prefix6, bool
 		waiting->prefix6 = prefix6;
 	waiting->has_own |= !remote;
 	if (first)
-		start_gathering(&agent->purge);
+		start_gathering(agent->purge);
 	if (!set_reused(waiting, ip, false)) {
 		waiting->items = vec_open_gap(waiting->items, &waiting->cap, waiting->n++, at,
 					      sizeof(*waiting->items));
@@ -111,21 +129,27 @@ void agent_purge(struct agent *agent, uint32_t ip, struct prefix48 prefix6, bool
 
 void agent_purge_after_pass(struct agent *agent)
 {
-	struct agent_freed *waiting = &agent->purge.waiting;
+	struct agent_freed *waiting = &agent->purge->waiting;
 
 	if (waiting->has_own)
 		return;
-	if (kernel_has_new_ports(agent->kernel.kernel))
+	if (kernel_has_new_ports(agent->kernel))
 		waiting->has_own = true;
-	else if (waiting->n == 0 && !waiting->has_moves && kernel_has_moves(agent->kernel.kernel))
+	else if (waiting->n == 0 && !waiting->has_moves && kernel_has_moves(agent->kernel))
 		waiting->has_moves = true;
 	else
 		return;
-	start_gathering(&agent->purge);
+	start_gathering(agent->purge);
 }
 
 void agent_purge_cancel(struct agent *agent, uint32_t ip)
 {
-	(void)set_reused(&agent->purge.waiting, ip, true);
-	(void)set_reused(&agent->purge.running, ip, true);
+	(void)set_reused(&agent->purge->waiting, ip, true);
+	(void)set_reused(&agent->purge->running, ip, true);
+}
+
+void agent_purge_close(struct agent *agent)
+{
+	if (agent->purge)
+		free(agent->purge->waiting.items);
 }

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
+#include <sodium.h>
 
 #include "base/arena.h"
 #include "base/vec.h"
@@ -16,9 +17,33 @@
 #include "io/netlink/host.h"
 #include "io/netlink/netlink.h"
 #include "io/ruleset/ruleset.h"
+#include "wire/ctl/page_json.h"
 
 /* Anybody who reaches the port may ask for /metrics, and the kernel's counters are many. */
 enum { METRICS_FRESH_MS = 500 };
+
+/* The sockets for local clients. */
+enum agent_door_type { DOOR_ROOT, DOOR_KUBE, DOOR_HTTP, DOOR_COUNT };
+
+struct agent_door {
+	struct agent *agent;
+	enum agent_door_type type;
+	bool open; /* the server is there */
+	struct local_server server;
+	struct instant count_at;   /* over HTTP the kernel's counters are not read again before */
+	struct instant page_paced; /* limits the rate of the page's documents */
+};
+
+struct agent_ctl {
+	struct agent_door doors[DOOR_COUNT];
+	size_t n_clients, cap_clients;
+	struct agent_client **clients; /* owned */
+	uint32_t kube_waiter;          /* the client that waits for a call; 0: none */
+	struct agent_call {
+		struct bytes framed; /* owned; empty: none */
+		struct instant until;
+	} calls[2]; /* not fetched yet: of the Lease, of the ledger */
+};
 
 /* ---- the table */
 
@@ -26,7 +51,7 @@ static size_t client_index(const struct agent *agent, uint32_t id)
 {
 	size_t i = 0;
 
-	while (i < agent->n_clients && agent->clients[i]->id != id)
+	while (i < agent->ctl->n_clients && agent->ctl->clients[i]->id != id)
 		i++;
 	return i;
 }
@@ -35,25 +60,27 @@ static void add_client(struct agent *agent, const struct agent_client *asked)
 {
 	struct agent_client *client = xmemdup(asked, sizeof(*asked));
 
-	agent->clients = vec_reserve(agent->clients, &agent->cap_clients, agent->n_clients + 1,
-				     sizeof(struct agent_client *));
-	agent->clients[agent->n_clients++] = client;
+	agent->ctl->clients = vec_reserve(agent->ctl->clients, &agent->ctl->cap_clients,
+					  agent->ctl->n_clients + 1, sizeof(struct agent_client *));
+	agent->ctl->clients[agent->ctl->n_clients++] = client;
 }
 
 static void drop_client(struct agent *agent, size_t i)
 {
-	free(agent->clients[i]);
-	vec_close_gap(agent->clients, agent->n_clients--, i, sizeof(struct agent_client *));
+	free(agent->ctl->clients[i]);
+	vec_close_gap(agent->ctl->clients, agent->ctl->n_clients--, i,
+		      sizeof(struct agent_client *));
 }
 
 void agent_clients_free(struct agent *agent)
 {
-	for (size_t i = 0; i < agent->n_clients; i++)
-		free(agent->clients[i]);
-	free(agent->clients);
-	agent->n_clients = 0;
-	bytes_free(agent->calls[0].framed);
-	bytes_free(agent->calls[1].framed);
+	if (!agent->ctl)
+		return;
+	for (size_t i = 0; i < agent->ctl->n_clients; i++)
+		free(agent->ctl->clients[i]);
+	free(agent->ctl->clients);
+	bytes_free(agent->ctl->calls[0].framed);
+	bytes_free(agent->ctl->calls[1].framed);
 }
 
 /* ---- doors */
@@ -66,7 +93,12 @@ static uint32_t number_of(const struct agent_door *door, uint32_t id)
 
 static struct agent_door *door_of(struct agent *agent, uint32_t number)
 {
-	return &agent->doors[number % DOOR_COUNT];
+	return &agent->ctl->doors[number % DOOR_COUNT];
+}
+
+struct agent_caller agent_caller(struct agent *agent, uint32_t client)
+{
+	return (struct agent_caller){ &door_of(agent, client)->server, client / DOOR_COUNT };
 }
 
 static void send_reply(struct agent *agent, uint32_t number, struct bytes answer)
@@ -80,12 +112,12 @@ static void send_reply(struct agent *agent, uint32_t number, struct bytes answer
  * no longer wants it. */
 static void hand_out_call(struct agent *agent)
 {
-	for (size_t i = 0; i < 2 && agent->kube_waiter; i++) {
-		struct agent_call *call = &agent->calls[i];
+	for (size_t i = 0; i < 2 && agent->ctl->kube_waiter; i++) {
+		struct agent_call *call = &agent->ctl->calls[i];
 
 		if (call->framed.len > 0 && !instant_reached(loop_now(), call->until)) {
-			send_reply(agent, agent->kube_waiter, call->framed);
-			agent->kube_waiter = 0;
+			send_reply(agent, agent->ctl->kube_waiter, call->framed);
+			agent->ctl->kube_waiter = 0;
 		}
 		bytes_free(call->framed);
 		*call = (struct agent_call){ 0 };
@@ -95,7 +127,7 @@ static void hand_out_call(struct agent *agent)
 void agent_call(struct agent *agent, const struct store_call *call)
 {
 	bool of_lease = call->type == CALL_READ_LEASE || call->type == CALL_WRITE_LEASE;
-	struct agent_call *kept = &agent->calls[!of_lease];
+	struct agent_call *kept = &agent->ctl->calls[!of_lease];
 	struct arena arena;
 
 	bytes_free(kept->framed);
@@ -109,10 +141,68 @@ void agent_call(struct agent *agent, const struct store_call *call)
 
 static void keep_waiter(struct agent *agent, uint32_t number)
 {
-	if (agent->kube_waiter)
-		send_reply(agent, agent->kube_waiter, (struct bytes){ 0 });
-	agent->kube_waiter = number;
+	if (agent->ctl->kube_waiter)
+		send_reply(agent, agent->ctl->kube_waiter, (struct bytes){ 0 });
+	agent->ctl->kube_waiter = number;
 	hand_out_call(agent);
+}
+
+/* ---- the page */
+
+/*
+ * Serves the page at the HTTP door. Each answer is made at once and nothing is
+ * kept. Any local user may ask, so the page is refused before it could hold much memory, much of
+ * the loop's time, or the places that the kubelet's probes need.
+ */
+
+enum {
+	SLOW_READERS_MAX = 4,
+	DOCUMENT_MS = 25, /* 40 a second; an open page needs one or two */
+	DOCUMENTS_BURST = 40,
+};
+
+static bool admit_document(struct agent_door *door)
+{
+	struct instant now = loop_now();
+
+	if (instant_diff_ms(door->page_paced, now) >= (int64_t)DOCUMENTS_BURST * DOCUMENT_MS)
+		return false;
+	door->page_paced = instant_add_ms(
+		instant_after(door->page_paced, now) ? door->page_paced : now, DOCUMENT_MS);
+	return true;
+}
+
+/* `id` is the server's number of the client. The result may be a refusal. */
+static struct page_request agent_page_admit(struct agent_door *door, uint32_t id, struct bytes head)
+{
+	struct page_request request =
+		page_http_decode(head, local_server_is_loopback(&door->server, id), page_files);
+
+	if (request.asked == PAGE_NOTHING || request.asked >= PAGE_FOREIGN)
+		return request;
+	if (local_server_answering(&door->server) >= SLOW_READERS_MAX ||
+	    (request.asked != PAGE_FILE && !admit_document(door)))
+		request.asked = PAGE_BUSY;
+	return request;
+}
+
+/* For PAGE_STATUS and PAGE_NODES `what` answers SURVEY_CACHED. */
+static struct bytes agent_page_answer(struct agent *agent, const struct agent_client *client,
+				      const struct answer *what, struct arena *arena)
+{
+	_cleanup_(freep) void *room = xmalloc(PAGE_JSON_MAX);
+	struct writer json = writer_to(room, PAGE_JSON_MAX);
+	struct page_request request = client->page;
+
+	if (what->code != ANSWER_OK)
+		request.asked = PAGE_BUSY;
+	else if (request.asked == PAGE_STATUS)
+		page_json_status(&json, what);
+	else if (request.asked == PAGE_NODES)
+		page_json_nodes(&json, what, request.outline);
+	else if (request.asked == PAGE_EVENTS)
+		page_json_events(&json, agent->log->diary, loop_wall_offset_ms());
+	return page_http_encode(&request, writer_bytes(&json), client->http_body, arena);
 }
 
 /* ---- questions */
@@ -152,7 +242,7 @@ static bool range_fits_host(struct agent *agent, const struct agent_client *clie
 	struct err overlap = { 0 };
 
 	if (agent->options->allow_overlap ||
-	    host_range_overlap(kernel_route_socket(agent->kernel.kernel),
+	    host_range_overlap(kernel_route_socket(agent->kernel),
 			       ip_prefix_from4(client->request.request.range), &overlap) == 0)
 		return true;
 	snprintf(no.text, sizeof(no.text), "%.*s", TEXT_LEN_MAX, overlap.text);
@@ -166,13 +256,14 @@ static bool range_fits_host(struct agent *agent, const struct agent_client *clie
 static bool may_be_served(struct agent *agent, const struct agent_client *client)
 {
 	struct answer no = { .code = ANSWER_BAD_ENV };
+	struct agent_caller caller = agent_caller(agent, client->id);
 	int fds[LOCAL_FDS_MAX];
 	size_t n;
 
 	/* A DEL counts even if the runtime is gone, because it may not repeat it. */
 	if (client->request.request.type == REQUEST_DEL)
 		return true;
-	if (!agent_client_fds(agent, client->id, fds, &n)) {
+	if (!local_server_fds(caller.server, caller.id, fds, &n)) {
 		/* The client has hung up: free its place. */
 		send_reply(agent, client->id, (struct bytes){ 0 });
 		return false;
@@ -202,7 +293,7 @@ static const struct filter_counts *read_counts(struct agent *agent, struct agent
 	    (door->type == DOOR_HTTP && !instant_reached(loop_now(), door->count_at)))
 		return NULL;
 	door->count_at = instant_add_ms(loop_now(), METRICS_FRESH_MS);
-	if (nft_tallies(kernel_nft(agent->kernel.kernel), &tallies, &counts.n, NULL) < 0)
+	if (nft_tallies(kernel_nft(agent->kernel), &tallies, &counts.n, NULL) < 0)
 		return NULL;
 	counts.items = items = arena_array(arena, counts.n, sizeof(*items));
 	for (size_t i = 0; i < counts.n; i++)
@@ -229,7 +320,7 @@ static void ask_core(struct agent *agent, struct agent_client *client)
 	    client->request.request.survey->scope != SURVEY_CACHED)
 		agent_cni_refresh(agent, 0);
 	if (client->request.request.type == REQUEST_ROTATE)
-		agent_random(client->request.request.random, sizeof(event.request->random));
+		randombytes_buf(client->request.request.random, sizeof(event.request->random));
 	if (client->request.request.type == REQUEST_POLICIES)
 		client->request.request.counts =
 			read_counts(agent, door_of(agent, client->id), &arena);
@@ -323,11 +414,11 @@ static void on_gone(void *arg, uint32_t id)
 	uint32_t number = number_of(door, id);
 	size_t i = client_index(door->agent, number);
 
-	if (number == door->agent->kube_waiter)
-		door->agent->kube_waiter = 0;
-	if (i == door->agent->n_clients)
+	if (number == door->agent->ctl->kube_waiter)
+		door->agent->ctl->kube_waiter = 0;
+	if (i == door->agent->ctl->n_clients)
 		return;
-	agent_metrics_count(door->agent, door->agent->clients[i], false);
+	agent_metrics_count(door->agent, door->agent->ctl->clients[i], false);
 	drop_client(door->agent, i);
 	agent_event(door->agent, &(struct event){ .type = EVENT_REQUEST_GONE, .client = number });
 }
@@ -359,7 +450,8 @@ static void answer_check(struct agent *agent, const struct agent_client *client,
 	struct answer answer = { .code = ANSWER_OK };
 	struct err err = { 0 };
 
-	if (agent_check_pod(agent, client, pod, &err) < 0) {
+	if (agent_check_pod(agent, agent_caller(agent, client->id), &client->request, pod, &err) <
+	    0) {
 		answer = (struct answer){ .code = ANSWER_FAILED,
 					  .details = "run 'weftctl doctor', or recreate the pod" };
 		snprintf(answer.text, sizeof(answer.text), "%.*s", TEXT_LEN_MAX, err.text);
@@ -373,18 +465,13 @@ void agent_answer(struct agent *agent, const struct answer *what)
 
 	if (what->client == AGENT_OWN_CLIENT && what->status)
 		agent_notify_verdict(agent, what->status);
-	if (i == agent->n_clients)
+	if (i == agent->ctl->n_clients)
 		return; /* the client is gone */
 	if (what->check)
-		answer_check(agent, agent->clients[i], what->check);
+		answer_check(agent, agent->ctl->clients[i], what->check);
 	else
-		answer_client(agent, agent->clients[i], what);
+		answer_client(agent, agent->ctl->clients[i], what);
 	drop_client(agent, i);
-}
-
-bool agent_client_fds(struct agent *agent, uint32_t client, int fds[LOCAL_FDS_MAX], size_t *ret_n)
-{
-	return local_server_fds(&door_of(agent, client)->server, client / DOOR_COUNT, fds, ret_n);
 }
 
 /* ---- all doors together */
@@ -397,7 +484,7 @@ static int open_door(struct agent *agent, enum agent_door_type type,
 		[DOOR_KUBE] = LOCAL_KUBE_MAX,
 		[DOOR_HTTP] = HTTP_HEAD_MAX,
 	};
-	struct agent_door *door = &agent->doors[type];
+	struct agent_door *door = &agent->ctl->doors[type];
 	bool http = type == DOOR_HTTP;
 	int result;
 
@@ -446,8 +533,10 @@ static int open_http(struct agent *agent, struct err *err)
 int agent_local_open(struct agent *agent, struct err *err)
 {
 	const struct options *options = agent->options;
-	int result = open_socket(agent, DOOR_ROOT, "weft.sock", 0, err);
+	int result;
 
+	agent->ctl = arena_alloc(&agent->parts, sizeof(*agent->ctl));
+	result = open_socket(agent, DOOR_ROOT, "weft.sock", 0, err);
 	if (result == 0 && options->kube && options->kube_group)
 		result = directory_let_pass(&agent->claim.run, err);
 	if (result == 0 && options->kube)
@@ -460,13 +549,13 @@ int agent_local_open(struct agent *agent, struct err *err)
 void agent_local_close_listeners(struct agent *agent)
 {
 	for (int i = 0; i < DOOR_COUNT; i++)
-		if (agent->doors[i].open)
-			local_server_close_listener(&agent->doors[i].server);
+		if (agent->ctl->doors[i].open)
+			local_server_close_listener(&agent->ctl->doors[i].server);
 }
 
 void agent_local_done(struct agent *agent)
 {
-	for (int i = 0; i < DOOR_COUNT; i++)
-		if (agent->doors[i].open)
-			local_server_done(&agent->doors[i].server);
+	for (int i = 0; agent->ctl && i < DOOR_COUNT; i++)
+		if (agent->ctl->doors[i].open)
+			local_server_done(&agent->ctl->doors[i].server);
 }

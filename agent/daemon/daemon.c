@@ -7,8 +7,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/vec.h"
-#include "base/xalloc.h"
 #include "io/os/instance_lock.h"
 
 /* Long enough for peers to read our last message, short enough for the agent that replaces this
@@ -16,24 +14,6 @@
 enum { STOP_MS = 900 };
 
 /* ---- what comes out of a step */
-
-static void log_decision(struct agent *agent, enum trace_level level, bool of_nodes,
-			 const char *text)
-{
-	static const enum log_level as[] = {
-		[TRACE_DEBUG] = LOG_DEBUG, [TRACE_INFO] = LOG_INFO, [TRACE_WARN] = LOG_WARN,
-		[TRACE_ERR] = LOG_ERR,     [TRACE_PEER] = LOG_PEER,
-	};
-	enum log_source source = level == TRACE_PEER ? LOG_OUTSIDER : agent->source;
-
-	if (source == LOG_OUTSIDER && level == TRACE_ERR)
-		source = LOG_ALARM;
-
-	if (of_nodes)
-		log_of_nodes(agent->log, source, as[level], text);
-	else
-		log_limited(agent->log, source, as[level], "%s", text);
-}
 
 static void end_run(struct agent *agent, enum agent_end how)
 {
@@ -73,7 +53,7 @@ static void carry_out(struct agent *agent, const struct action *action)
 		break;
 	case ACTION_WIRE:
 		agent_purge_cancel(agent, action->wire->ip);
-		agent_wire(agent, action->wire);
+		agent_wire(agent, agent_caller(agent, action->wire->client), action->wire);
 		break;
 	case ACTION_UNWIRE:
 		agent_unwire(agent, action->unwire.job, action->unwire.host_if);
@@ -94,8 +74,8 @@ static void carry_out(struct agent *agent, const struct action *action)
 		agent_watch(agent, &action->watch);
 		break;
 	case ACTION_TRACE:
-		log_decision(agent, action->trace.level, action->trace.of_nodes,
-			     action->trace.text);
+		agent_log_decision(agent, action->trace.level, action->trace.of_nodes,
+				   action->trace.text);
 		break;
 	case ACTION_NEW_IDENTITY:
 		agent_renew_identity(agent);
@@ -111,101 +91,11 @@ static void carry_out(struct agent *agent, const struct action *action)
 	}
 }
 
-/* ---- what goes into a step */
-
-/* Peers and local clients can cause events in any number; events of this host are rare. */
-static enum log_source source_of(enum event_type type)
-{
-	switch (type) {
-	case EVENT_LINK_ACCEPTED:
-	case EVENT_LINK_CONNECTED:
-	case EVENT_LINK_SECURED:
-	case EVENT_LINK_MESSAGE:
-	case EVENT_LINK_WRITABLE:
-	case EVENT_LINK_CLOSED:
-		return LOG_OUTSIDER;
-	case EVENT_TIME:
-	case EVENT_DATAGRAM: /* only members know the key */
-	case EVENT_STORED:
-	case EVENT_CALLED:
-	case EVENT_REQUEST:
-	case EVENT_REQUEST_GONE:
-	case EVENT_POD_WIRED:
-	case EVENT_POD_UNWIRED:
-	case EVENT_HOST_ENDS:
-	case EVENT_WATCHED:
-		return LOG_PODS;
-	case EVENT_SAVED:
-	case EVENT_BACKUP:
-	case EVENT_START:
-	case EVENT_PEERS:
-	case EVENT_KEYS:
-	case EVENT_RUNTIME:
-	case EVENT_UNDERLAY:
-	case EVENT_KERNEL:
-	case EVENT_REFUSED: /* core/policy/deny_log limits its lines */
-	case EVENT_STOP:
-	case EVENT_TYPE_COUNT:
-		break;
-	}
-	return LOG_OURS;
-}
-
-static void step_core(struct agent *agent, const struct event *event)
-{
-	struct event timed = *event;
-	const struct actions *actions;
-
-	timed.now = loop_now();
-	timed.wall_offset_ms = loop_wall_offset_ms();
-	agent->source = source_of(event->type);
-	agent->stepping = true;
-	actions = core_step(agent->core, &timed);
-	for (size_t i = 0; i < actions->n && agent->end < AGENT_STOPPED; i++)
-		carry_out(agent, &actions->items[i]);
-	agent->stepping = false;
-}
-
-/* Only events that actions cause are queued, and of these only two types have a text. */
-static void wait_in_line(struct agent *agent, const struct event *event)
-{
-	struct agent_waiting waiting = { .event = *event };
-
-	if (event->type == EVENT_STORED && event->stored.text)
-		waiting.event.stored.text = waiting.text = xstrdup(event->stored.text);
-	else if (event->type == EVENT_POD_WIRED && event->pod.text)
-		waiting.event.pod.text = waiting.text = xstrdup(event->pod.text);
-	else
-		assert(event->type == EVENT_STORED || event->type == EVENT_POD_WIRED);
-	agent->waiting = vec_reserve(agent->waiting, &agent->cap_waiting, agent->n_waiting + 1,
-				     sizeof(*agent->waiting));
-	agent->waiting[agent->n_waiting++] = waiting;
-}
-
-void agent_event(struct agent *agent, const struct event *event)
-{
-	if (agent->end >= AGENT_STOPPED)
-		return;
-	if (agent->stepping) {
-		wait_in_line(agent, event);
-		return;
-	}
-	step_core(agent, event);
-	for (size_t i = 0; i < agent->n_waiting; i++) {
-		struct agent_waiting next = agent->waiting[i]; /* the array may move */
-
-		if (agent->end < AGENT_STOPPED)
-			step_core(agent, &next.event);
-		free(next.text);
-	}
-	agent->n_waiting = 0;
-}
-
 /* ---- the loop */
 
 static bool all_said(const struct agent *agent)
 {
-	return agent->n_links == 0 && loop_working(&agent->loop) == 0;
+	return agent_links_count(agent) == 0 && loop_working(&agent->loop) == 0;
 }
 
 static void begin_stop(struct agent *agent)
@@ -275,7 +165,6 @@ static int start_core(struct agent *agent, struct start *start, struct err *err)
 
 	start->settings = &agent->settings;
 	start->underlay = agent->underlay;
-	agent_cache_start(agent);
 	/* Listen before our first dial, because the peer may dial back. Connections are accepted
 	 * only when the loop runs. */
 	result = tcp_listen(&agent->tcp, err);
@@ -286,11 +175,11 @@ static int start_core(struct agent *agent, struct start *start, struct err *err)
 	if (result < 0)
 		return result;
 	if (!agent->options->gossip_only)
-		result = kernel_pods(agent->kernel.kernel, &start->host_ends, err);
+		result = kernel_pods(agent->kernel, &start->host_ends, err);
 	if (result < 0)
 		return err_wrap(err, "find the pods that run here");
 	if (!agent->options->gossip_only)
-		result = kernel_found_routes(agent->kernel.kernel, &routes, &start->n_routes, err);
+		result = kernel_found_routes(agent->kernel, &routes, &start->n_routes, err);
 	if (result < 0)
 		return result;
 	start->routes = routes;
@@ -309,18 +198,6 @@ static void on_another(void *arg)
 	alone_answer(((const struct agent *)arg)->claim.network);
 }
 
-static int watch_claim(struct agent *agent, struct err *err)
-{
-	int result;
-
-	if (agent->claim.network < 0)
-		return 0;
-	result = loop_watch_init(&agent->loop, &agent->claim_watch, agent->claim.network,
-				 on_another, agent, err);
-	agent->has_claim_watch = result == 0;
-	return result;
-}
-
 static int open_parts(struct agent *agent, struct err *err)
 {
 	struct ip only_ip = agent->options->gossip_only ? agent->options->node_ip
@@ -331,7 +208,9 @@ static int open_parts(struct agent *agent, struct err *err)
 		return result;
 	agent->has_loop = true;
 	loop_timer_init(&agent->loop, &agent->stop_timer, on_stop_timer, agent);
-	result = watch_claim(agent, err);
+	if (agent->claim.network >= 0)
+		result = loop_watch_init(&agent->loop, &agent->claim_watch, agent->claim.network,
+					 on_another, agent, err);
 	if (result < 0)
 		return result;
 	agent_cni_open(agent);
@@ -340,21 +219,20 @@ static int open_parts(struct agent *agent, struct err *err)
 	agent_watch_open(agent);
 	agent_secret_watch(agent);
 	agent_peers_open(agent);
-	agent_cache_open(agent);
+	agent_metrics_open(agent);
 	agent_backup_open(agent);
 	agent_notify_open(agent);
 	result = tcp_init(&agent->tcp, &agent->loop, only_ip, agent->options->port,
 			  &agent_tcp_owner, agent, err);
 	if (result < 0)
 		return result;
-	agent->has_tcp = true;
+	agent_links_open(agent);
 	result = agent_kernel_watch(agent, err);
 	if (result == 0)
 		result = agent_fast_open(agent, err);
 	if (result == 0)
 		result = agent_reload_open(agent, err);
 	agent->core = core_new();
-	agent->frame = xmalloc(WIRE_ENCODED_MAX);
 	return result;
 }
 
@@ -366,6 +244,8 @@ int agent_start(struct agent *agent, struct setup *setup, struct log *log, struc
 	*agent = (struct agent){
 		.setup = setup, .options = &setup->options, .log = log, .claim = CLAIM_NONE
 	};
+	arena_init(&agent->parts, ARENA_UNLIMITED);
+	agent_events_open(agent, carry_out);
 	result = agent_secret_read(agent, err);
 	if (result == 0)
 		result = agent_claim(agent, err);
@@ -406,44 +286,26 @@ void agent_done(struct agent *agent)
 {
 	agent->end = agent->end == AGENT_DIED ? AGENT_DIED : AGENT_STOPPED;
 	agent_local_done(agent);
-	if (agent->has_tcp)
+	if (agent->conns)
 		tcp_done(&agent->tcp);
 	if (agent->settings.probe_port)
 		udp_close(&agent->udp);
 	agent_fast_close(agent);
-	agent_kernel_close(agent);
-	if (agent->has_claim_watch)
-		loop_watch_close(&agent->claim_watch);
-	if (agent->has_loop) {
-		loop_timer_close(&agent->stop_timer);
-		loop_timer_close(&agent->notify.timer);
-		agent_reload_close(agent);
-		loop_timer_close(&agent->cni_timer);
-		loop_timer_close(&agent->purge.timer);
-		agent_filter_close(agent);
-		agent_watch_close(agent);
-		loop_timer_close(&agent->secret.timer);
-		loop_timer_close(&agent->names_timer);
-		loop_timer_close(&agent->cache_timer);
-		loop_timer_close(&agent->backup.timer);
-		loop_timer_close(&agent->peers_file.timer);
+	agent_watch_close(agent);
+	if (agent->has_loop)
 		loop_done(&agent->loop); /* nothing is called back from here on */
-	}
-	if (agent->has_tcp)
+	if (agent->conns)
 		tcp_free(&agent->tcp);
-	if (agent->has_store)
-		store_done(&agent->store);
+	agent_reload_close(agent);
+	agent_filter_close(agent);
+	agent_store_close(agent);
+	agent_purge_close(agent);
 	agent_links_free(agent);
 	agent_clients_free(agent);
-	for (size_t i = 0; i < agent->n_waiting; i++)
-		free(agent->waiting[i].text);
-	free(agent->waiting);
-	core_free(agent->core);
-	kernel_free(agent->kernel.kernel);
-	free(agent->frame);
-	free(agent->record);
-	free(agent->purge.waiting.items);
-	free(agent->filter.flows.items);
 	agent_peers_free(agent);
+	agent_events_close(agent);
+	core_free(agent->core);
+	kernel_free(agent->kernel);
 	claim_release(&agent->claim);
+	arena_done(&agent->parts);
 }

@@ -24,18 +24,32 @@ enum {
 	REST_MAX_MS = 300,
 };
 
+struct agent_passes {
+	struct loop_watch watch;
+	struct loop_timer news_timer, rest_timer, audit_timer, tick_timer;
+	struct kernel_news news; /* since the last look */
+	bool pass_due;           /* in this turn */
+	struct instant passed_at;
+	struct instant timed_at;        /* the last audit that the timer began */
+	struct instant rests_until;     /* drift causes no audit before */
+	struct unwiring *unwirings;     /* owned until their worker is done */
+	uint64_t retry_ms;              /* after a pass that failed; else 0 */
+	char failure[TEXT_LEN_MAX + 1]; /* the last one that was logged */
+};
+
 int agent_kernel_open(struct agent *agent, struct err *err)
 {
-	agent->kernel.timed_at = loop_now();
-	return kernel_new(agent->log, &agent->kernel.kernel, err);
+	agent->passes = arena_alloc(&agent->parts, sizeof(*agent->passes));
+	agent->passes->timed_at = loop_now();
+	return kernel_new(agent->log, &agent->kernel, err);
 }
 
 /* ---- passes */
 
 static void plan_pass(struct agent *agent)
 {
-	struct agent_kernel *k = &agent->kernel;
-	enum kernel_due due = kernel_due(k->kernel);
+	struct agent_passes *k = agent->passes;
+	enum kernel_due due = kernel_due(agent->kernel);
 	int64_t wait_ms = instant_diff_ms(k->rests_until, loop_now());
 
 	if (due == KERNEL_DUE_AUDIT && wait_ms > 0) {
@@ -46,7 +60,7 @@ static void plan_pass(struct agent *agent)
 	}
 }
 
-static void plan_audit(struct agent_kernel *k, const struct kernel_report *report)
+static void plan_audit(struct agent_passes *k, const struct kernel_report *report)
 {
 	uint64_t most_ms = report->no_tunnel || report->wg_trouble == WG_PORT_TAKEN
 				   ? RETRY_TUNNEL_MS
@@ -64,7 +78,7 @@ static void plan_audit(struct agent_kernel *k, const struct kernel_report *repor
 
 static void run_pass(struct agent *agent)
 {
-	struct agent_kernel *k = &agent->kernel;
+	struct agent_passes *k = agent->passes;
 	struct kernel_report report = { 0 };
 	struct instant begin = loop_now();
 	bool audited;
@@ -76,12 +90,12 @@ static void run_pass(struct agent *agent)
 		return; /* the last want was not delivered: the ways may be ahead of it */
 	k->pass_due = false;
 	agent_fast_hold(agent);
-	audited = kernel_pass(k->kernel, &report);
+	audited = kernel_pass(agent->kernel, &report);
 	agent_fast_resume(agent);
-	if (report.fast_path == FAST_PATH_FLOWTABLE && agent->fast.state != FAST_PATH_UNKNOWN)
-		report.fast_path = agent->fast.state;
+	if (report.fast_path == FAST_PATH_FLOWTABLE)
+		report.fast_path = agent_fast_path(agent);
 	report.ipvs = agent->options->kube &&
-		      pods_link_number(kernel_route_socket(k->kernel), "kube-ipvs0") != 0;
+		      pods_link_number(kernel_route_socket(agent->kernel), "kube-ipvs0") != 0;
 	k->passed_at = loop_now();
 	agent_filter_written(agent);
 	if (audited) {
@@ -110,18 +124,18 @@ static void on_audit_timer(void *arg)
 
 	if (!agent->options->gossip_only && agent->end == AGENT_GOES_ON)
 		look_at_pods(agent);
-	agent->kernel.timed_at = loop_now();
-	kernel_audit(agent->kernel.kernel);
+	agent->passes->timed_at = loop_now();
+	kernel_audit(agent->kernel);
 	run_pass(agent);
 }
 
 /* One pass a turn, however often the core changed its mind. An ADD may have made it needless. */
 void agent_kernel_turn(struct agent *agent)
 {
-	struct agent_kernel *k = &agent->kernel;
+	struct agent_passes *k = agent->passes;
 
-	if ((k->pass_due || nft_filter_is_due(kernel_nft(k->kernel))) &&
-	    kernel_due(k->kernel) != KERNEL_DUE_NOTHING && agent->end == AGENT_GOES_ON)
+	if ((k->pass_due || nft_filter_is_due(kernel_nft(agent->kernel))) &&
+	    kernel_due(agent->kernel) != KERNEL_DUE_NOTHING && agent->end == AGENT_GOES_ON)
 		run_pass(agent);
 	if (agent->end == AGENT_GOES_ON)
 		agent_purge_after_pass(agent);
@@ -130,7 +144,7 @@ void agent_kernel_turn(struct agent *agent)
 void agent_kernel_refresh(struct agent *agent)
 {
 	if (!agent->options->gossip_only &&
-	    instant_diff_ms(loop_now(), agent->kernel.passed_at) >= FRESH_MS)
+	    instant_diff_ms(loop_now(), agent->passes->passed_at) >= FRESH_MS)
 		run_pass(agent);
 }
 
@@ -140,13 +154,13 @@ static void follow_range(struct agent *agent, struct prefix range)
 	struct err overlap = { 0 };
 
 	agent->range = range;
-	if (host_range_overlap(kernel_route_socket(agent->kernel.kernel), ip_prefix_from4(range),
+	if (host_range_overlap(kernel_route_socket(agent->kernel), ip_prefix_from4(range),
 			       &overlap) == -EEXIST)
 		log_line(agent->log, LOG_WARN,
 			 "%s -> pods and hosts with such addresses may be unreachable from here",
 			 overlap.text);
-	agent->kernel.news.underlay = true;
-	loop_timer_start(&agent->kernel.news_timer, NEWS_MS);
+	agent->passes->news.underlay = true;
+	loop_timer_start(&agent->passes->news_timer, NEWS_MS);
 }
 
 void agent_forward(struct agent *agent, const struct forward *forward)
@@ -155,7 +169,7 @@ void agent_forward(struct agent *agent, const struct forward *forward)
 		return; /* without a want, a pass does nothing */
 	if (forward->range.len != agent->range.len)
 		follow_range(agent, forward->range);
-	kernel_want(agent->kernel.kernel, forward);
+	kernel_want(agent->kernel, forward);
 	plan_pass(agent);
 }
 
@@ -163,13 +177,27 @@ static bool tell_gone(struct agent *agent, uint32_t ifindex);
 
 /* ---- what others did */
 
+struct host_wish agent_wish(const struct agent *agent)
+{
+	return (struct host_wish){
+		.node_ip = agent->options->node_ip,
+		.advertise = agent->options->advertise,
+		.iface = agent->options->iface,
+		.n_peers = agent->n_peers,
+		.peers = agent->peers,
+		.last_ip_len = agent->cache_ip_len,
+		.present = agent->underlay.ip,
+		.range = agent->range,
+	};
+}
+
 void agent_kernel_look_at_underlay(struct agent *agent)
 {
 	struct underlay *was = &agent->underlay, is;
 	struct host_wish wish = agent_wish(agent);
 
-	agent->kernel.news.underlay = false;
-	host_underlay(kernel_route_socket(agent->kernel.kernel), &wish, &is);
+	agent->passes->news.underlay = false;
+	host_underlay(kernel_route_socket(agent->kernel), &wish, &is);
 	if (is.have == was->have && ip_eq(&is.ip, &was->ip) && is.ifindex == was->ifindex &&
 	    is.mtu == was->mtu && mac_eq(&is.card, &was->card) && is.link_len == was->link_len &&
 	    strcmp(is.dev, was->dev) == 0)
@@ -184,7 +212,7 @@ static void look_at_pods(struct agent *agent)
 	char words[LOG_WORDS_MAX];
 	struct err err = { 0 };
 
-	if (kernel_pods(agent->kernel.kernel, &event.host_ends, &err) < 0)
+	if (kernel_pods(agent->kernel, &event.host_ends, &err) < 0)
 		log_line(agent->log, LOG_WARN,
 			 "the pods' interfaces cannot be read: %s -> retrying at the next change",
 			 log_words(words, &err));
@@ -200,50 +228,50 @@ static void on_news_timer(void *arg)
 	struct kernel_news news;
 
 	on_kernel_events(agent); /* the number of a host end that was made in this turn */
-	news = agent->kernel.news;
-	agent->kernel.news = (struct kernel_news){ 0 };
+	news = agent->passes->news;
+	agent->passes->news = (struct kernel_news){ 0 };
 	if (agent->end != AGENT_GOES_ON)
 		return;
 	if (news.underlay)
 		agent_kernel_look_at_underlay(agent);
 	if (news.pods && !agent->options->gossip_only)
 		look_at_pods(agent);
-	kernel_list_new_ends(agent->kernel.kernel);
+	kernel_list_new_ends(agent->kernel);
 	plan_pass(agent);
 }
 
 static void on_kernel_events(void *arg)
 {
 	struct agent *agent = arg;
-	struct kernel_news *all = &agent->kernel.news, news;
+	struct kernel_news *all = &agent->passes->news, news;
 
 	if (agent->end >= AGENT_STOPPED)
 		return;
-	kernel_events(agent->kernel.kernel, &news);
+	kernel_events(agent->kernel, &news);
 	for (size_t i = 0; i < news.n_gone; i++)
 		news.pods |= !tell_gone(agent, news.gone[i]);
 	all->drift = all->drift || news.drift;
 	all->underlay = all->underlay || news.underlay;
 	all->pods = all->pods || news.pods;
 	if ((all->drift || all->underlay || all->pods) &&
-	    !loop_timer_runs(&agent->kernel.news_timer))
-		loop_timer_start(&agent->kernel.news_timer, NEWS_MS);
+	    !loop_timer_runs(&agent->passes->news_timer))
+		loop_timer_start(&agent->passes->news_timer, NEWS_MS);
 }
 
 static void on_tick_timer(void *arg)
 {
 	struct agent *agent = arg;
 
-	loop_timer_start(&agent->kernel.tick_timer, NFT_TICK_MS);
+	loop_timer_start(&agent->passes->tick_timer, NFT_TICK_MS);
 	agent_filter_tick(agent);
-	if (agent->end == AGENT_GOES_ON && nft_tick(kernel_nft(agent->kernel.kernel)))
+	if (agent->end == AGENT_GOES_ON && nft_tick(kernel_nft(agent->kernel)))
 		run_pass(agent);
 }
 
 int agent_kernel_watch(struct agent *agent, struct err *err)
 {
-	struct agent_kernel *k = &agent->kernel;
-	int result = loop_watch_init(&agent->loop, &k->watch, kernel_events_fd(k->kernel),
+	struct agent_passes *k = agent->passes;
+	int result = loop_watch_init(&agent->loop, &k->watch, kernel_events_fd(agent->kernel),
 				     on_kernel_events, agent, err);
 
 	if (result < 0)
@@ -253,20 +281,7 @@ int agent_kernel_watch(struct agent *agent, struct err *err)
 	loop_timer_init(&agent->loop, &k->audit_timer, on_audit_timer, agent);
 	loop_timer_init(&agent->loop, &k->tick_timer, on_tick_timer, agent);
 	loop_timer_start(&k->tick_timer, NFT_TICK_MS);
-	agent->has_kernel_watch = true;
 	return 0;
-}
-
-void agent_kernel_close(struct agent *agent)
-{
-	if (!agent->has_kernel_watch)
-		return;
-	loop_timer_close(&agent->kernel.tick_timer);
-	loop_watch_close(&agent->kernel.watch);
-	loop_timer_close(&agent->kernel.news_timer);
-	loop_timer_close(&agent->kernel.rest_timer);
-	loop_timer_close(&agent->kernel.audit_timer);
-	agent->has_kernel_watch = false;
 }
 
 /* ---- pods */
@@ -286,8 +301,8 @@ static void wired(struct agent *agent, uint32_t job, bool ipv4_only, const struc
 static struct pods_sockets sockets_of(struct agent *agent)
 {
 	return (struct pods_sockets){
-		.route = kernel_route_socket(agent->kernel.kernel),
-		.nft = kernel_nft(agent->kernel.kernel),
+		.route = kernel_route_socket(agent->kernel),
+		.nft = kernel_nft(agent->kernel),
 		.range = agent->range,
 	};
 }
@@ -300,10 +315,9 @@ static bool previous_lacks(const struct cni_previous *previous, uint32_t ip)
 	return previous->n_ips > 0;
 }
 
-int agent_check_pod(struct agent *agent, const struct agent_client *client,
-		    const struct wire_pod *pod, struct err *err)
+int agent_check_pod(struct agent *agent, struct agent_caller caller,
+		    const struct local_request *asked, const struct wire_pod *pod, struct err *err)
 {
-	const struct local_request *asked = &client->request;
 	struct pods_sockets sockets = sockets_of(agent);
 	struct pod_check check = { pod, -1, -1, asked->previous.mac, asked->has_packet_socket };
 	int fds[LOCAL_FDS_MAX];
@@ -313,18 +327,18 @@ int agent_check_pod(struct agent *agent, const struct agent_client *client,
 		return err_refuse(err, EINVAL,
 				  "%s of the pod has %s, which prevResult does not list",
 				  pod->pod_if, text_ip4(TEXT_BUF(IP4), pod->ip));
-	if (agent_client_fds(agent, client->id, fds, &n) && n == LOCAL_FDS_MAX &&
+	if (local_server_fds(caller.server, caller.id, fds, &n) && n == LOCAL_FDS_MAX &&
 	    netlink_is_route(fds[1])) {
 		check.netns_fd = fds[0];
 		check.route_fd = fds[1];
 	}
-	if (kernel_check_ports(agent->kernel.kernel, pod->host_if, err) < 0)
+	if (kernel_check_ports(agent->kernel, pod->host_if, err) < 0)
 		return -err->code;
 	return pod_check(&sockets, &check, err);
 }
 
 /* Not on a worker: handing it over would take longer than the work. */
-void agent_wire(struct agent *agent, const struct wire_pod *pod)
+void agent_wire(struct agent *agent, struct agent_caller caller, const struct wire_pod *pod)
 {
 	struct pods_sockets sockets = sockets_of(agent);
 	struct err err = { 0 };
@@ -332,17 +346,17 @@ void agent_wire(struct agent *agent, const struct wire_pod *pod)
 	int result = 0;
 	size_t n;
 
-	kernel_want_pod(agent->kernel.kernel, pod);
-	if (!agent_client_fds(agent, pod->client, fds, &n) || n != LOCAL_FDS_MAX)
+	kernel_want_pod(agent->kernel, pod);
+	if (!local_server_fds(caller.server, caller.id, fds, &n) || n != LOCAL_FDS_MAX)
 		err_set(&err, ECANCELED, "the runtime closed the connection");
 	else if ((result = pods_wire(&sockets, pod, fds[0], fds[1], &err)) >= 0 &&
-		 !agent_client_fds(agent, pod->client, fds, &n))
+		 !local_server_fds(caller.server, caller.id, fds, &n))
 		err_set(&err, ECANCELED,
 			"the runtime closed the connection too early"); /* nobody would use it */
 	if (err.code == 0 && pod->extras.n_ports > 0)
-		(void)kernel_open_ports(agent->kernel.kernel, pod, &err);
-	if (!loop_timer_runs(&agent->kernel.news_timer))
-		loop_timer_start(&agent->kernel.news_timer, NEWS_MS); /* for the fast path */
+		(void)kernel_open_ports(agent->kernel, pod, &err);
+	if (!loop_timer_runs(&agent->passes->news_timer))
+		loop_timer_start(&agent->passes->news_timer, NEWS_MS); /* for the fast path */
 	agent_filter_written(agent);
 	wired(agent, pod->job, result == PODS_IPV4_ONLY, &err);
 }
@@ -392,7 +406,7 @@ static bool tell_gone(struct agent *agent, uint32_t ifindex)
 {
 	bool ours = false;
 
-	for (struct unwiring *u = agent->kernel.unwirings; u; u = u->next)
+	for (struct unwiring *u = agent->passes->unwirings; u; u = u->next)
 		if (u->ifindex == ifindex) {
 			if (u->ifb == 0)
 				unwired(u);
@@ -403,7 +417,7 @@ static bool tell_gone(struct agent *agent, uint32_t ifindex)
 
 static void unwire_done(void *arg)
 {
-	struct unwiring *unwiring = arg, **at = &unwiring->agent->kernel.unwirings;
+	struct unwiring *unwiring = arg, **at = &unwiring->agent->passes->unwirings;
 
 	on_kernel_events(unwiring->agent); /* while its notification is still known as ours */
 	while (*at != unwiring)
@@ -417,14 +431,14 @@ void agent_unwire(struct agent *agent, uint32_t job, const char *host_if)
 {
 	struct unwiring *unwiring = xcalloc(1, sizeof(*unwiring));
 
-	unwiring->ifindex = kernel_end_of(agent->kernel.kernel, host_if);
-	unwiring->ifb = kernel_ifb_of(agent->kernel.kernel, host_if);
-	kernel_forget_pod(agent->kernel.kernel, host_if);
-	if (!loop_timer_runs(&agent->kernel.news_timer))
-		loop_timer_start(&agent->kernel.news_timer, NEWS_MS); /* one pass for many DELs */
+	unwiring->ifindex = kernel_end_of(agent->kernel, host_if);
+	unwiring->ifb = kernel_ifb_of(agent->kernel, host_if);
+	kernel_forget_pod(agent->kernel, host_if);
+	if (!loop_timer_runs(&agent->passes->news_timer))
+		loop_timer_start(&agent->passes->news_timer, NEWS_MS); /* one pass for many DELs */
 	unwiring->agent = agent;
-	unwiring->next = agent->kernel.unwirings;
-	agent->kernel.unwirings = unwiring;
+	unwiring->next = agent->passes->unwirings;
+	agent->passes->unwirings = unwiring;
 	unwiring->job = job;
 	memcpy(unwiring->host_if, host_if, sizeof(unwiring->host_if));
 	loop_work(&agent->loop, unwire_run, unwire_done, unwiring);

@@ -10,6 +10,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "io/netlink/conntrack.h"
 #include "io/ruleset/nflog.h"
 #include "io/ruleset/ruleset.h"
 #include "wire/ctl/nflog.h"
@@ -19,12 +20,26 @@ enum {
 	GATHER_MS = 300, /* one reading of conntrack's table serves the changes of this time */
 };
 
+struct agent_filter {
+	struct filter lent; /* only its functions are valid */
+	struct netlink log; /* of refused packets */
+	struct loop_watch watch;
+	bool listens, failed;  /* to the log */
+	struct instant second; /* the end of the one that `refusals` counts */
+	uint32_t refusals;
+	struct loop_timer timer;
+	bool reading;                 /* a worker reads conntrack's table */
+	bool unsure;                  /* a flow was spared, because one end's block was not known */
+	struct conntrack_flows flows; /* the worker's */
+	struct err err;               /* likewise */
+};
+
 /* ---- refused packets */
 
 static void tell_refusal(void *arg, const struct nflog_refusal *refusal)
 {
 	struct agent *agent = arg;
-	struct agent_filter *f = &agent->filter;
+	struct agent_filter *f = agent->filter;
 	struct event event = { .type = EVENT_REFUSED };
 
 	if (instant_diff_ms(loop_now(), f->second) >= 0) {
@@ -40,13 +55,13 @@ static void tell_refusal(void *arg, const struct nflog_refusal *refusal)
 
 static void on_refusals(void *arg)
 {
-	nflog_receive(&((struct agent *)arg)->filter.log, tell_refusal, arg);
+	nflog_receive(&((struct agent *)arg)->filter->log, tell_refusal, arg);
 }
 
 /* A missing module is reported with the table's (io/ruleset/features.h). */
 static void listen_to_refusals(struct agent *agent)
 {
-	struct agent_filter *f = &agent->filter;
+	struct agent_filter *f = agent->filter;
 	char words[LOG_WORDS_MAX];
 	struct err err = { 0 };
 
@@ -64,7 +79,7 @@ static void listen_to_refusals(struct agent *agent)
 
 void agent_filter_tick(struct agent *agent)
 {
-	if (agent->filter.failed && agent->filter.lent.needed)
+	if (agent->filter->failed && agent->filter->lent.needed)
 		listen_to_refusals(agent);
 }
 
@@ -72,7 +87,7 @@ void agent_filter_tick(struct agent *agent)
 
 static void read_flows(void *arg)
 {
-	struct agent_filter *f = &((struct agent *)arg)->filter;
+	struct agent_filter *f = ((struct agent *)arg)->filter;
 
 	f->err = (struct err){ 0 };
 	(void)conntrack_offloaded(&f->flows, &f->err);
@@ -80,7 +95,7 @@ static void read_flows(void *arg)
 
 static bool is_unknown(const struct agent *agent, const struct ip *end)
 {
-	const struct filter *lent = &agent->filter.lent;
+	const struct filter *lent = &agent->filter->lent;
 
 	return prefix_has(agent->range, ip_last4(end)) && !lent->knows(lent->state, ip_last4(end));
 }
@@ -89,7 +104,7 @@ static bool is_unknown(const struct agent *agent, const struct ip *end)
 static void judge_flows(void *arg)
 {
 	struct agent *agent = arg;
-	struct agent_filter *f = &agent->filter;
+	struct agent_filter *f = agent->filter;
 	bool refused = f->err.code != 0;
 
 	f->unsure = false;
@@ -104,7 +119,7 @@ static void judge_flows(void *arg)
 	f->reading = false;
 	if (!refused)
 		return;
-	nft_renew_flowtable(kernel_nft(agent->kernel.kernel));
+	nft_renew_flowtable(kernel_nft(agent->kernel));
 	loop_soon(&agent->loop);
 }
 
@@ -112,26 +127,26 @@ static void on_gather_timer(void *arg)
 {
 	struct agent *agent = arg;
 
-	if (agent->filter.reading) {
-		loop_timer_start(&agent->filter.timer, GATHER_MS);
+	if (agent->filter->reading) {
+		loop_timer_start(&agent->filter->timer, GATHER_MS);
 		return;
 	}
-	agent->filter.reading = true;
+	agent->filter->reading = true;
 	loop_work(&agent->loop, read_flows, judge_flows, agent);
 }
 
 void agent_filter_written(struct agent *agent)
 {
-	if (agent->filter.lent.state && nft_has_narrowed(kernel_nft(agent->kernel.kernel)) &&
-	    !loop_timer_runs(&agent->filter.timer))
-		loop_timer_start(&agent->filter.timer, GATHER_MS);
+	if (agent->filter->lent.state && nft_has_narrowed(kernel_nft(agent->kernel)) &&
+	    !loop_timer_runs(&agent->filter->timer))
+		loop_timer_start(&agent->filter->timer, GATHER_MS);
 }
 
 /* ---- the filter */
 
 void agent_filter(struct agent *agent, const struct filter *filter)
 {
-	struct agent_filter *f = &agent->filter;
+	struct agent_filter *f = agent->filter;
 
 	if (agent->options->gossip_only)
 		return;
@@ -140,21 +155,19 @@ void agent_filter(struct agent *agent, const struct filter *filter)
 		listen_to_refusals(agent);
 	if (f->unsure && !loop_timer_runs(&f->timer))
 		loop_timer_start(&f->timer, GATHER_MS);
-	nft_want_filter(kernel_nft(agent->kernel.kernel), filter);
-	if (nft_filter_is_due(kernel_nft(agent->kernel.kernel)))
+	nft_want_filter(kernel_nft(agent->kernel), filter);
+	if (nft_filter_is_due(kernel_nft(agent->kernel)))
 		loop_soon(&agent->loop);
 }
 
 void agent_filter_open(struct agent *agent)
 {
-	loop_timer_init(&agent->loop, &agent->filter.timer, on_gather_timer, agent);
+	agent->filter = arena_alloc(&agent->parts, sizeof(*agent->filter));
+	loop_timer_init(&agent->loop, &agent->filter->timer, on_gather_timer, agent);
 }
 
 void agent_filter_close(struct agent *agent)
 {
-	loop_timer_close(&agent->filter.timer);
-	if (!agent->filter.listens)
-		return;
-	loop_watch_close(&agent->filter.watch);
-	netlink_close(&agent->filter.log);
+	if (agent->filter && agent->filter->listens)
+		netlink_close(&agent->filter->log);
 }

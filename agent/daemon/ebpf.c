@@ -23,10 +23,21 @@
 
 enum { TICK_MS = 1000 };
 
+struct agent_fast {
+	struct shortcut_counts earlier; /* by programs that are gone */
+	enum fast_path state;           /* UNKNOWN: eBPF is not asked for */
+	int listener, connection;
+	bool has_offer;
+	bool suspended;              /* during a packet capture */
+	struct shortcuts *shortcuts; /* owned; or NULL */
+	struct loop_timer timer;
+	struct err said;
+};
+
 /* Logs a trouble when it begins or changes. */
 static void say_trouble(struct agent *agent, const struct err *err, const char *decision)
 {
-	struct agent_fast *fast = &agent->fast;
+	struct agent_fast *fast = agent->fast;
 	char words[LOG_WORDS_MAX];
 
 	if (strcmp(fast->said.text, err->text) != 0)
@@ -36,7 +47,7 @@ static void say_trouble(struct agent *agent, const struct err *err, const char *
 
 static void refuse_programs(struct agent *agent, enum fast_path state, const struct err *err)
 {
-	agent->fast.state = state;
+	agent->fast->state = state;
 	say_trouble(agent, err, "pods work without eBPF");
 }
 
@@ -71,8 +82,8 @@ static bool take_offer(struct agent *agent, struct shortcut_offer offer, size_t 
 		err_refuse(&err, offer.error == EPERM ? EPERM : EINVAL,
 			   "weft-fast %s load its programs: see its log",
 			   offer.error == EPERM ? "is not permitted to" : "cannot");
-	else if (shortcuts_new(kernel_route_socket(agent->kernel.kernel), fds,
-			       &agent->fast.shortcuts, &err) == 0)
+	else if (shortcuts_new(kernel_route_socket(agent->kernel), fds, &agent->fast->shortcuts,
+			       &err) == 0)
 		return true;
 	refuse_programs(agent,
 			err.code == EPERM ? FAST_PATH_EBPF_NOT_PERMITTED : FAST_PATH_EBPF_REFUSED,
@@ -83,7 +94,7 @@ static bool take_offer(struct agent *agent, struct shortcut_offer offer, size_t 
 /* False: the connection has ended, carries more than one offer, or should be made again. */
 static bool read_connection(struct agent *agent)
 {
-	struct agent_fast *fast = &agent->fast;
+	struct agent_fast *fast = agent->fast;
 	_Alignas(struct cmsghdr) char control[CMSG_SPACE(SHORTCUT_FDS * sizeof(int))];
 	struct shortcut_offer offer = { 0 };
 	struct msghdr message = { .msg_iov = &(struct iovec){ &offer, sizeof(offer) },
@@ -129,7 +140,7 @@ static bool is_trusted(int connection)
 /* A second weft-fast waits in the socket's queue until the first has gone. */
 static void follow_connection(struct agent *agent)
 {
-	struct agent_fast *fast = &agent->fast;
+	struct agent_fast *fast = agent->fast;
 
 	if (fast->connection >= 0 && read_connection(agent))
 		return;
@@ -147,9 +158,9 @@ static void follow_ends(struct agent *agent)
 {
 	struct err err = { 0 };
 	size_t n;
-	uint32_t *ends = kernel_end_numbers(agent->kernel.kernel, &n);
+	uint32_t *ends = kernel_end_numbers(agent->kernel, &n);
 
-	if (shortcuts_follow_ends(agent->fast.shortcuts, n, ends, &err) < 0) {
+	if (shortcuts_follow_ends(agent->fast->shortcuts, n, ends, &err) < 0) {
 		err_wrap(&err, "add weft-fast to a pod's host end");
 		say_trouble(agent, &err, "that pod works without eBPF");
 	}
@@ -159,14 +170,14 @@ static void follow_ends(struct agent *agent)
 /* Without a flowtable the filters would only cost. A test that fakes one says so with a file. */
 static bool has_flowtable(const struct agent *agent)
 {
-	return kernel_has_flowtable(agent->kernel.kernel) ||
+	return kernel_has_flowtable(agent->kernel) ||
 	       faccessat(agent->claim.run.fd, "fake-flowtable", F_OK, 0) == 0;
 }
 
 static void follow_links(struct agent *agent)
 {
-	struct agent_fast *fast = &agent->fast;
-	const struct want_tunnel *tunnel = kernel_wanted_tunnel(agent->kernel.kernel);
+	struct agent_fast *fast = agent->fast;
+	const struct want_tunnel *tunnel = kernel_wanted_tunnel(agent->kernel);
 	bool of_use = has_flowtable(agent);
 	struct err err = { 0 };
 
@@ -195,36 +206,47 @@ static void follow_links(struct agent *agent)
 
 void agent_fast_hold(struct agent *agent)
 {
-	if (agent->fast.shortcuts)
-		shortcuts_hold(agent->fast.shortcuts);
+	if (agent->fast->shortcuts)
+		shortcuts_hold(agent->fast->shortcuts);
 }
 
 /* A watch sees only packets that take the kernel's path. */
 void agent_fast_resume(struct agent *agent)
 {
-	if (agent->fast.state == FAST_PATH_EBPF && agent->watch.want.number == 0)
-		shortcuts_allow(agent->fast.shortcuts);
+	if (agent->fast->state == FAST_PATH_EBPF && !agent->fast->suspended)
+		shortcuts_allow(agent->fast->shortcuts);
 	else
 		agent_fast_hold(agent);
+}
+
+void agent_fast_suspend(struct agent *agent, bool suspended)
+{
+	agent->fast->suspended = suspended;
+	agent_fast_resume(agent);
+}
+
+enum fast_path agent_fast_path(const struct agent *agent)
+{
+	return agent->fast->state == FAST_PATH_UNKNOWN ? FAST_PATH_FLOWTABLE : agent->fast->state;
 }
 
 static void on_fast_timer(void *arg)
 {
 	struct agent *agent = arg;
 
-	loop_timer_start(&agent->fast.timer, TICK_MS);
+	loop_timer_start(&agent->fast->timer, TICK_MS);
 	follow_connection(agent);
-	if (agent->fast.shortcuts)
+	if (agent->fast->shortcuts)
 		follow_links(agent);
 	agent_fast_resume(agent);
 }
 
 struct shortcut_counts agent_fast_counts(const struct agent *agent)
 {
-	struct shortcut_counts counts = agent->fast.earlier;
+	struct shortcut_counts counts = agent->fast->earlier;
 
-	if (agent->fast.shortcuts)
-		shortcuts_add_counts(agent->fast.shortcuts, &counts);
+	if (agent->fast->shortcuts)
+		shortcuts_add_counts(agent->fast->shortcuts, &counts);
 	return counts;
 }
 
@@ -232,12 +254,13 @@ struct shortcut_counts agent_fast_counts(const struct agent *agent)
 
 int agent_fast_open(struct agent *agent, struct err *err)
 {
-	struct agent_fast *fast = &agent->fast;
+	struct agent_fast *fast = arena_alloc(&agent->parts, sizeof(*fast));
 	const struct directory *run = &agent->claim.run;
 	char path[sizeof(((struct sockaddr_un *)0)->sun_path)];
 
+	agent->fast = fast;
 	if (faccessat(run->fd, WEFT_FAST_SOCKET_NAME, F_OK, 0) == 0) {
-		if (shortcuts_sweep(kernel_route_socket(agent->kernel.kernel), err) < 0)
+		if (shortcuts_sweep(kernel_route_socket(agent->kernel), err) < 0)
 			return -err->code;
 		(void)unlinkat(run->fd, WEFT_FAST_SOCKET_NAME, 0);
 	}
@@ -259,9 +282,8 @@ int agent_fast_open(struct agent *agent, struct err *err)
 /* The socket's file stays, so the next agent also removes what we could not. */
 void agent_fast_close(struct agent *agent)
 {
-	if (agent->fast.state == FAST_PATH_UNKNOWN)
+	if (!agent->fast || agent->fast->state == FAST_PATH_UNKNOWN)
 		return;
-	loop_timer_close(&agent->fast.timer);
-	drop_connection(&agent->fast);
-	close(agent->fast.listener);
+	drop_connection(agent->fast);
+	close(agent->fast->listener);
 }

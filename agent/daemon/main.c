@@ -11,7 +11,6 @@
 #include "config/config.h"
 #include "daemon/clean_weave.h"
 #include "daemon/daemon.h"
-#include "daemon/reset.h"
 #include "io/os/sd_notify.h"
 #include "log/log.h"
 #include "weft/version.h"

@@ -10,17 +10,23 @@
 #include "core/status/report.h"
 #include "io/netlink/host.h"
 #include "io/netlink/rtnl.h"
+#include "wire/ctl/metrics.h"
+
+void agent_metrics_open(struct agent *agent)
+{
+	agent->metrics = arena_alloc(&agent->parts, sizeof(*agent->metrics));
+}
 
 void agent_metrics_count(struct agent *agent, const struct agent_client *client, bool succeeded)
 {
 	if (client->asked_ns)
-		metrics_count_request(&agent->metrics, client->request.request.type, succeeded,
+		metrics_count_request(agent->metrics, client->request.request.type, succeeded,
 				      (uv_hrtime() - client->asked_ns) / 1000);
 }
 
 static void add_traffic(struct agent *agent, struct scrape *scrape)
 {
-	struct kernel *kernel = agent->kernel.kernel;
+	struct kernel *kernel = agent->kernel;
 	uint32_t tunnel = kernel_lane_index(kernel, LANE_TUNNEL);
 	uint32_t wg = kernel_lane_index(kernel, LANE_WG);
 	struct shortcut_counts ebpf = agent_fast_counts(agent);
@@ -72,7 +78,7 @@ const char *agent_metrics_text(struct agent *agent, const struct answer *policie
 		metrics_add(&scrape, METRIC_RESIDENT_MEMORY_BYTES, NULL, usage.resident_bytes);
 	for (enum log_level i = 0; i < LOG_LEVEL_COUNT; i++)
 		metrics_add(&scrape, METRIC_LOG_LINES, log_level_name(i), agent->log->lines[i]);
-	text = metrics_encode(&agent->metrics, &scrape, agent->options->path_metrics, arena);
+	text = metrics_encode(agent->metrics, &scrape, agent->options->path_metrics, arena);
 	free(scrape.items);
 	return text;
 }

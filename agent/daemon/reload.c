@@ -15,6 +15,11 @@
 
 #include "base/envfile.h"
 
+struct agent_reload {
+	int signal_fd;
+	struct loop_watch watch;
+};
+
 /* Only the usual file may be missing, and not as a link whose target is out of our sight. */
 static int read_conf(const char *path, struct bytes *ret, struct err *err)
 {
@@ -96,12 +101,11 @@ static const char *first_warning(const struct options *options)
 
 static void reload_setup(struct agent *agent, struct answer *ret)
 {
-	char words[LOG_WORDS_MAX];
+	char words[LOG_WORDS_MAX], refusal[TEXT_LEN_MAX + 1] = "";
 	struct err err = { 0 };
 	struct setup fresh;
 
 	agent_notify_reloading(agent);
-	agent->reload.refusal[0] = '\0';
 	if (setup_read(&fresh, &agent->setup->sources, &err) < 0 ||
 	    apply_setup(agent, &fresh, &err) < 0) {
 		ret->code = ANSWER_FAILED;
@@ -109,13 +113,13 @@ static void reload_setup(struct agent *agent, struct answer *ret)
 			 log_words(words, &err));
 		strcpy(ret->details, "nothing was changed");
 		log_line(agent->log, LOG_ERR, "%s -> reload refused, the old settings stay", words);
-		snprintf(agent->reload.refusal, sizeof(agent->reload.refusal),
+		snprintf(refusal, sizeof(refusal),
 			 "the last reload was refused, and the old settings stay: %.190s", words);
 	} else {
 		snprintf(ret->text, sizeof(ret->text), "%s", first_warning(agent->options));
 	}
 	setup_done(&fresh);
-	agent_peers_report(agent);
+	agent_peers_report(agent, refusal);
 	agent_notify_reloaded(agent);
 }
 
@@ -157,29 +161,24 @@ static void on_hangup(void *arg)
 	struct agent *agent = arg;
 	struct signalfd_siginfo info;
 
-	if (read(agent->reload.signal_fd, &info, sizeof(info)) > 0)
+	if (read(agent->reload->signal_fd, &info, sizeof(info)) > 0)
 		agent_reload(agent, &(struct answer){ 0 });
 }
 
 int agent_reload_open(struct agent *agent, struct err *err)
 {
 	sigset_t set = hangup_set();
-	int fd = signalfd(-1, &set, SFD_NONBLOCK | SFD_CLOEXEC), result;
+	int fd = signalfd(-1, &set, SFD_NONBLOCK | SFD_CLOEXEC);
 
 	if (fd < 0)
 		return err_set(err, errno, "listen to SIGHUP");
-	result = loop_watch_init(&agent->loop, &agent->reload.watch, fd, on_hangup, agent, err);
-	if (result < 0)
-		close(fd);
-	agent->reload.signal_fd = fd;
-	agent->reload.listens = result == 0;
-	return result;
+	agent->reload = arena_alloc(&agent->parts, sizeof(*agent->reload));
+	agent->reload->signal_fd = fd;
+	return loop_watch_init(&agent->loop, &agent->reload->watch, fd, on_hangup, agent, err);
 }
 
 void agent_reload_close(struct agent *agent)
 {
-	if (!agent->reload.listens)
-		return;
-	loop_watch_close(&agent->reload.watch);
-	close(agent->reload.signal_fd);
+	if (agent->reload)
+		close(agent->reload->signal_fd);
 }

@@ -1,5 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "daemon/reset.h"
+/*
+ * `weftd --reset` restores this node to its state before Weft. Nothing else removes what Weft made:
+ * an agent that stops leaves everything in place.
+ *
+ * It removes the network's configuration first, so that the runtime starts no new pods there, then
+ * the kernel objects, then files, and the locks last. Each step looks for what is left to do: after
+ * a kill the same command completes the reset, and another run finds nothing.
+ */
+#include "daemon/daemon.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -11,7 +19,6 @@
 #include <unistd.h>
 
 #include "core/ledger/writer.h"
-#include "daemon/lock.h"
 #include "io/dataplane/ebpf.h"
 #include "io/dataplane/reset.h"
 #include "io/os/cni_install.h"

@@ -17,6 +17,13 @@ enum { LOOK_MS = 1000 };
 #define PASSWORD   "WEAVE_PASSWORD"
 #define REPLACE_IT "give all nodes a secret file instead, see 'weftctl help secret'"
 
+struct agent_secret {
+	/* Hashes of the secret, or of the error: seen last, and acted on last. */
+	uint8_t seen[32], handled[32];
+	bool unsaved; /* weft-kube's is in use, but not on our disk */
+	struct loop_timer timer;
+};
+
 static void wipe_file(struct bytes file)
 {
 	if (file.data)
@@ -46,7 +53,7 @@ static bool is_news(struct agent_secret *secret)
 /* name NULL: the file is Weave's password. Any other secret retires the password for good. */
 static int use_secret(struct agent *agent, struct bytes file, const char *name, struct err *err)
 {
-	if (keyring_decode(file, agent->options->cluster, &agent->secret.keyring, err) == 0) {
+	if (keyring_decode(file, agent->options->cluster, &agent->keyring, err) == 0) {
 		if (name)
 			agent->setup->options.weave_password = NULL;
 		return 0;
@@ -64,7 +71,7 @@ static void report_keys(struct agent *agent, const struct err *err, const char *
 	if (err->code)
 		snprintf(trouble, sizeof(trouble), "%s -> %s", log_words(words, err), decision);
 	agent_event(agent, &(struct event){ .type = EVENT_KEYS,
-					    .keys = { &agent->secret.keyring.ids, trouble } });
+					    .keys = { &agent->keyring.ids, trouble } });
 }
 
 /* As the one line of a secret file. The file of settings is then as private as that one. */
@@ -110,8 +117,8 @@ static int load_secret(struct agent *agent, const struct options *options, const
 	if (result == 0)
 		result = use_secret(agent, file, path, err);
 	if (result == 0) {
-		(void)see_secret(&agent->secret, file);
-		(void)is_news(&agent->secret);
+		(void)see_secret(agent->secret, file);
+		(void)is_news(agent->secret);
 	}
 	wipe_file(file);
 	return result;
@@ -133,6 +140,7 @@ int agent_secret_read(struct agent *agent, struct err *err)
 	const struct options *options = agent->options;
 	int result;
 
+	agent->secret = arena_alloc(&agent->parts, sizeof(*agent->secret));
 	if (options->auth_none)
 		return use_secret(agent, bytes_of(KEYRING_NONE), "--auth", err);
 	if (!options->secret_file[0]) {
@@ -163,7 +171,7 @@ int agent_secret_reload(struct agent *agent, const struct options *options, stru
 
 void agent_secret_told(struct agent *agent, struct bytes file)
 {
-	struct agent_secret *secret = &agent->secret;
+	struct agent_secret *secret = agent->secret;
 	struct err err = { 0 };
 	bool news;
 
@@ -191,20 +199,20 @@ static void look_at_file(void *arg)
 	int result = read_secret(agent, agent->options, &path, &file, &err);
 
 	/* Two equal looks: a file that is half written would lose a key. */
-	if (see_secret(&agent->secret, result < 0 ? bytes_of(err.text) : file) &&
-	    is_news(&agent->secret)) {
+	if (see_secret(agent->secret, result < 0 ? bytes_of(err.text) : file) &&
+	    is_news(agent->secret)) {
 		if (result == 0)
 			(void)use_secret(agent, file, path, &err);
 		report_keys(agent, &err,
 			    "the old keys stay in use, but weftd would not start again with them");
 	}
 	wipe_file(file);
-	loop_timer_start(&agent->secret.timer, LOOK_MS);
+	loop_timer_start(&agent->secret->timer, LOOK_MS);
 }
 
 void agent_secret_watch(struct agent *agent)
 {
-	loop_timer_init(&agent->loop, &agent->secret.timer, look_at_file, agent);
+	loop_timer_init(&agent->loop, &agent->secret->timer, look_at_file, agent);
 	if (agent->options->secret_file[0])
-		loop_timer_start(&agent->secret.timer, LOOK_MS);
+		loop_timer_start(&agent->secret->timer, LOOK_MS);
 }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "daemon/daemon.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,6 +14,38 @@
 #include "wire/peer/peers_file.h"
 
 enum { MISSING_AGAIN_MS = 5000, NAMES_AGAIN_MS = 30000, FILE_AGAIN_MS = 1000 };
+
+enum { AGENT_PEERS_MAX = 1024 };
+
+/* A --peer that is a name. */
+struct agent_name {
+	struct names_asked asked;
+	struct peer_name given; /* a copy: a worker may outlive the settings */
+	bool missing;           /* and this was logged */
+};
+
+struct agent_seeds {
+	size_t n_given; /* so many of agent->peers are from --peer */
+	struct agent_peers_file {
+		size_t n;
+		struct endpoint peers[OPTIONS_PEERS_MAX];
+		uint32_t seen, handled; /* checksums of the content or the error */
+		char trouble[2 * LOG_WORDS_MAX];
+		struct loop_timer timer;
+	} file;
+	size_t n_names;
+	struct agent_name *names;   /* owned; those of --peer that are names */
+	struct names_asked **asked; /* owned; the same, for a worker */
+	const char **missing;       /* owned; room for all of them */
+	size_t n_missing;
+	struct loop_timer names_timer;
+	bool resolving;
+	struct agent_name *old_names; /* owned; replaced while the worker has them; or NULL */
+	struct names_asked **old_asked;
+	char refusal[TEXT_LEN_MAX + 1]; /* of the last reload; or empty */
+	struct loop_timer cache_timer;
+	uint32_t cache_sum; /* of the content written last */
+};
 
 static struct endpoint endpoint_of(const struct agent *agent, struct ip ip, uint16_t port)
 {
@@ -69,27 +102,27 @@ static size_t list_missing_names(struct agent *agent)
 {
 	size_t n = 0;
 
-	for (size_t i = 0; i < agent->n_names; i++)
-		if (agent->names[i].asked.n == 0)
-			agent->missing[n++] = agent->names[i].asked.host;
-	agent->n_missing = n;
+	for (size_t i = 0; i < agent->seeds->n_names; i++)
+		if (agent->seeds->names[i].asked.n == 0)
+			agent->seeds->missing[n++] = agent->seeds->names[i].asked.host;
+	agent->seeds->n_missing = n;
 	return n;
 }
 
 /* An empty file counts like a name without address: --init must not think that it is alone. */
-size_t agent_peers_missing(struct agent *agent)
+static size_t count_missing(struct agent *agent)
 {
 	const char *file = agent->options->peers_file;
 
-	agent->missing[agent->n_missing] = file;
-	return agent->n_missing + (file[0] && agent->peers_file.n == 0);
+	agent->seeds->missing[agent->seeds->n_missing] = file;
+	return agent->seeds->n_missing + (file[0] && agent->seeds->file.n == 0);
 }
 
 static void append_file_peers(struct agent *agent)
 {
-	agent->n_peers = agent->n_given;
-	for (size_t i = 0; i < agent->peers_file.n; i++)
-		(void)add_address(agent, &agent->peers_file.peers[i]);
+	agent->n_peers = agent->seeds->n_given;
+	for (size_t i = 0; i < agent->seeds->file.n; i++)
+		(void)add_address(agent, &agent->seeds->file.peers[i]);
 }
 
 static void report_peers(struct agent *agent, bool news)
@@ -98,17 +131,18 @@ static void report_peers(struct agent *agent, bool news)
 
 	event.peers.n = agent->n_peers;
 	event.peers.peers = agent->peers;
-	event.peers.n_missing = agent_peers_missing(agent);
-	event.peers.missing = agent->missing;
-	event.peers.trouble = agent->reload.refusal[0] ? agent->reload.refusal
-						       : agent->peers_file.trouble;
+	event.peers.n_missing = count_missing(agent);
+	event.peers.missing = agent->seeds->missing;
+	event.peers.trouble = agent->seeds->refusal[0] ? agent->seeds->refusal
+						       : agent->seeds->file.trouble;
 	agent_event(agent, &event);
 	if (news)
 		agent_kernel_look_at_underlay(agent);
 }
 
-void agent_peers_report(struct agent *agent)
+void agent_peers_report(struct agent *agent, const char *refusal)
 {
+	strcpy(agent->seeds->refusal, refusal);
 	report_peers(agent, true);
 }
 
@@ -125,8 +159,8 @@ static int use_file(struct agent *agent, struct bytes content, struct err *err)
 			 "%s has more than %d addresses -> the rest is ignored",
 			 agent->options->peers_file, n);
 	}
-	agent->peers_file.n = (size_t)n;
-	memcpy(agent->peers_file.peers, peers, (size_t)n * sizeof(*peers));
+	agent->seeds->file.n = (size_t)n;
+	memcpy(agent->seeds->file.peers, peers, (size_t)n * sizeof(*peers));
 	append_file_peers(agent);
 	return 0;
 }
@@ -135,7 +169,7 @@ static int use_file(struct agent *agent, struct bytes content, struct err *err)
  * is half written, --init would ask too few agents. */
 static int read_file(struct agent *agent, bool at_start, struct err *err)
 {
-	struct agent_peers_file *file = &agent->peers_file;
+	struct agent_peers_file *file = &agent->seeds->file;
 	struct bytes content = { 0 };
 	int result =
 		file_read_public(agent->options->peers_file, ENDPOINTS_FILE_MAX, &content, err);
@@ -163,24 +197,24 @@ static void look_at_file(void *arg)
 		return; /* since a reload */
 	result = read_file(agent, false, &err);
 	if (result < 0) {
-		snprintf(agent->peers_file.trouble, sizeof(agent->peers_file.trouble),
+		snprintf(agent->seeds->file.trouble, sizeof(agent->seeds->file.trouble),
 			 "%s -> the old list stays in use, but weftd would not start again",
 			 log_words(words, &err));
-		log_line(agent->log, LOG_WARN, "%s", agent->peers_file.trouble);
+		log_line(agent->log, LOG_WARN, "%s", agent->seeds->file.trouble);
 	} else if (result > 0) {
-		agent->peers_file.trouble[0] = '\0';
+		agent->seeds->file.trouble[0] = '\0';
 	}
 	if (result != 0)
 		report_peers(agent, result > 0);
-	loop_timer_start(&agent->peers_file.timer, FILE_AGAIN_MS);
+	loop_timer_start(&agent->seeds->file.timer, FILE_AGAIN_MS);
 }
 
 static void free_old_names(struct agent *agent)
 {
-	free(agent->old_names);
-	free(agent->old_asked);
-	agent->old_names = NULL;
-	agent->old_asked = NULL;
+	free(agent->seeds->old_names);
+	free(agent->seeds->old_asked);
+	agent->seeds->old_names = NULL;
+	agent->seeds->old_asked = NULL;
 }
 
 static void on_told(void *arg)
@@ -188,20 +222,20 @@ static void on_told(void *arg)
 	struct agent *agent = arg;
 	bool news = false;
 
-	agent->resolving = false;
+	agent->seeds->resolving = false;
 	if (agent->end != AGENT_GOES_ON)
 		return;
-	if (agent->old_names) {
+	if (agent->seeds->old_names) {
 		free_old_names(agent);
-		loop_timer_start(&agent->names_timer, 0);
+		loop_timer_start(&agent->seeds->names_timer, 0);
 		return;
 	}
-	agent->n_peers = agent->n_given;
-	for (size_t i = 0; i < agent->n_names; i++)
-		news = take_addresses(agent, &agent->names[i]) || news;
-	agent->n_given = agent->n_peers;
+	agent->n_peers = agent->seeds->n_given;
+	for (size_t i = 0; i < agent->seeds->n_names; i++)
+		news = take_addresses(agent, &agent->seeds->names[i]) || news;
+	agent->seeds->n_given = agent->n_peers;
 	append_file_peers(agent);
-	loop_timer_start(&agent->names_timer,
+	loop_timer_start(&agent->seeds->names_timer,
 			 list_missing_names(agent) ? MISSING_AGAIN_MS : NAMES_AGAIN_MS);
 	report_peers(agent, news);
 }
@@ -210,15 +244,15 @@ static void resolve_names(struct agent *agent)
 {
 	struct host_wish wish = agent_wish(agent);
 
-	if (agent->resolving || agent->n_names == 0)
+	if (agent->seeds->resolving || agent->seeds->n_names == 0)
 		return;
-	agent->resolving = true;
+	agent->seeds->resolving = true;
 	wish.n_peers = 0; /* the names' own addresses are among them */
-	for (size_t i = 0; i < agent->n_names; i++) {
-		agent->asked[i] = &agent->names[i].asked;
-		agent->asked[i]->prefer_ipv6 = host_family(&wish) == 16;
+	for (size_t i = 0; i < agent->seeds->n_names; i++) {
+		agent->seeds->asked[i] = &agent->seeds->names[i].asked;
+		agent->seeds->asked[i]->prefer_ipv6 = host_family(&wish) == 16;
 	}
-	names_resolve(&agent->loop, agent->asked, agent->n_names, on_told, agent);
+	names_resolve(&agent->loop, agent->seeds->asked, agent->seeds->n_names, on_told, agent);
 }
 
 static void on_timer(void *arg)
@@ -230,13 +264,13 @@ static void take_given_peers(struct agent *agent)
 {
 	const struct options *options = agent->options;
 
-	agent->n_peers = agent->n_names = 0;
-	agent->names = xcalloc(options->n_peers + 1, sizeof(*agent->names));
-	agent->asked = xcalloc(options->n_peers + 1, sizeof(struct names_asked *));
-	agent->missing = xcalloc(options->n_peers + 1, sizeof(const char *));
+	agent->n_peers = agent->seeds->n_names = 0;
+	agent->seeds->names = xcalloc(options->n_peers + 1, sizeof(*agent->seeds->names));
+	agent->seeds->asked = xcalloc(options->n_peers + 1, sizeof(struct names_asked *));
+	agent->seeds->missing = xcalloc(options->n_peers + 1, sizeof(const char *));
 	for (size_t i = 0; i < options->n_peers; i++) {
 		const struct peer_name *given = &options->peers[i];
-		struct agent_name *name = &agent->names[agent->n_names];
+		struct agent_name *name = &agent->seeds->names[agent->seeds->n_names];
 		struct endpoint peer;
 		struct ip ip;
 
@@ -247,17 +281,24 @@ static void take_given_peers(struct agent *agent)
 		}
 		name->given = *given;
 		name->asked.host = name->given.host;
-		agent->n_names++;
+		agent->seeds->n_names++;
 	}
-	agent->n_given = agent->n_peers;
+	agent->seeds->n_given = agent->n_peers;
 	(void)list_missing_names(agent);
 }
 
 int agent_peers_read(struct agent *agent, struct err *err)
 {
+	agent->seeds = arena_alloc(&agent->parts, sizeof(*agent->seeds));
 	agent->peers = xcalloc(AGENT_PEERS_MAX, sizeof(*agent->peers));
 	take_given_peers(agent);
-	return agent->options->peers_file[0] && read_file(agent, true, err) < 0 ? -err->code : 0;
+	if (agent->options->peers_file[0] && read_file(agent, true, err) < 0)
+		return -err->code;
+	agent->settings.n_peers = agent->n_peers;
+	agent->settings.peers = agent->peers;
+	agent->settings.n_missing = count_missing(agent);
+	agent->settings.missing = agent->seeds->missing;
+	return 0;
 }
 
 int agent_peers_check(const struct options *options, struct err *err)
@@ -287,19 +328,19 @@ static bool have_same_peers(const struct options *a, const struct options *b)
 
 void agent_peers_reload(struct agent *agent, const struct options *old)
 {
-	struct agent_peers_file *file = &agent->peers_file;
+	struct agent_peers_file *file = &agent->seeds->file;
 	struct err err = { 0 };
 
 	/* Otherwise names keep their addresses, also while DNS is away. */
 	if (!have_same_peers(agent->options, old)) {
-		if (agent->resolving && !agent->old_names) {
-			agent->old_names = agent->names;
-			agent->old_asked = agent->asked;
+		if (agent->seeds->resolving && !agent->seeds->old_names) {
+			agent->seeds->old_names = agent->seeds->names;
+			agent->seeds->old_asked = agent->seeds->asked;
 		} else {
-			free(agent->names);
-			free(agent->asked);
+			free(agent->seeds->names);
+			free(agent->seeds->asked);
 		}
-		free(agent->missing);
+		free(agent->seeds->missing);
 		take_given_peers(agent);
 	}
 	file->n = 0;
@@ -310,24 +351,70 @@ void agent_peers_reload(struct agent *agent, const struct options *old)
 	agent_peers_start(agent);
 }
 
+/* ---- the addresses of the last connections, for the next start */
+
+#define CACHE "cache"
+
+enum { LOOK_MS = 1000, REST_MS = 10000, CACHE_BYTES = PEER_CACHE_MAX * TEXT_ENDPOINT_MAX };
+
+/* Never synced, and a failure is only retried: the agent works without the file. */
+static void save_cache(void *arg)
+{
+	struct agent *agent = arg;
+	const struct peer_cache *cache = core_peer_cache(agent->core);
+	char text[CACHE_BYTES];
+	struct bytes content = endpoints_encode(cache->at, cache->n, text);
+	uint32_t sum = crc32c(0, content.data, content.len);
+	bool changed = sum != agent->seeds->cache_sum;
+	struct err err = { 0 };
+
+	if (changed && file_swap(&agent->claim.state, CACHE, content, false, &err) == 0)
+		agent->seeds->cache_sum = sum;
+	agent->cache_ip_len = cache->n > 0 ? cache->at[0].ip_len : 0;
+	loop_timer_start(&agent->seeds->cache_timer, cache->n > 0 ? REST_MS : LOOK_MS);
+}
+
+void agent_cache_read(struct agent *agent, struct peer_cache *ret)
+{
+	char words[LOG_WORDS_MAX];
+	struct bytes content = { 0 };
+	struct err err = { 0 };
+	int n = file_read(&agent->claim.state, CACHE, CACHE_BYTES, &content, &err);
+
+	if (n == 0)
+		n = endpoints_decode(content, agent->options->port, ret->at, PEER_CACHE_MAX, &err);
+	if (n < 0 && n != -ENOENT)
+		log_line(agent->log, LOG_INFO, "the cache of peers: %s -> ignored",
+			 log_words(words, &err));
+	ret->n = n < 0 ? 0 : (size_t)n;
+	agent->cache_ip_len = ret->n > 0 ? ret->at[0].ip_len : 0;
+	bytes_free(content);
+}
+
+/* ---- the timers */
+
 void agent_peers_open(struct agent *agent)
 {
-	loop_timer_init(&agent->loop, &agent->names_timer, on_timer, agent);
-	loop_timer_init(&agent->loop, &agent->peers_file.timer, look_at_file, agent);
+	loop_timer_init(&agent->loop, &agent->seeds->cache_timer, save_cache, agent);
+	loop_timer_start(&agent->seeds->cache_timer, LOOK_MS);
+	loop_timer_init(&agent->loop, &agent->seeds->names_timer, on_timer, agent);
+	loop_timer_init(&agent->loop, &agent->seeds->file.timer, look_at_file, agent);
 }
 
 void agent_peers_start(struct agent *agent)
 {
 	if (agent->options->peers_file[0])
-		loop_timer_start(&agent->peers_file.timer, FILE_AGAIN_MS);
+		loop_timer_start(&agent->seeds->file.timer, FILE_AGAIN_MS);
 	resolve_names(agent);
 }
 
 void agent_peers_free(struct agent *agent)
 {
+	if (!agent->seeds)
+		return;
 	free_old_names(agent);
 	free(agent->peers);
-	free(agent->names);
-	free(agent->asked);
-	free(agent->missing);
+	free(agent->seeds->names);
+	free(agent->seeds->asked);
+	free(agent->seeds->missing);
 }

@@ -18,6 +18,17 @@
 
 enum { FRAME_BYTES = 32 << 10, DECODED_MAX = 1 << 20 };
 
+struct agent_backup {
+	struct loop_timer timer;
+	uint64_t version, generation; /* of the view when the file was begun */
+	uint64_t cursor;
+	struct arena arena; /* holds the frame while a worker writes it */
+	struct bytes frame;
+	bool first, last;
+	struct err err; /* the worker's */
+	bool failing;   /* and this was logged */
+};
+
 /* ---- reading */
 
 static bool read_frame(int fd, struct arena *arena, struct message *ret)
@@ -82,7 +93,7 @@ static int append_frame(int dir_fd, const struct agent_backup *backup)
 static void write_frame(void *arg)
 {
 	struct agent *agent = arg;
-	struct agent_backup *backup = &agent->backup;
+	struct agent_backup *backup = agent->backup;
 	const struct directory *dir = &agent->claim.state;
 	int result = append_frame(dir->fd, backup);
 
@@ -96,14 +107,14 @@ static void write_frame(void *arg)
 
 static void rest_backup(struct agent *agent)
 {
-	loop_timer_start(&agent->backup.timer, (uint64_t)core_backup_rest_ms(agent->core));
+	loop_timer_start(&agent->backup->timer, (uint64_t)core_backup_rest_ms(agent->core));
 }
 
 static void frame_written(void *arg);
 
 static void begin_frame(struct agent *agent, const struct ledger *view, uint64_t after)
 {
-	struct agent_backup *backup = &agent->backup;
+	struct agent_backup *backup = agent->backup;
 	struct message message = { .type = MESSAGE_FEED };
 
 	arena_init(&backup->arena, ARENA_UNLIMITED);
@@ -119,7 +130,7 @@ static void begin_frame(struct agent *agent, const struct ledger *view, uint64_t
 static void frame_written(void *arg)
 {
 	struct agent *agent = arg;
-	struct agent_backup *backup = &agent->backup;
+	struct agent_backup *backup = agent->backup;
 	const struct ledger *view = core_backup(agent->core);
 	char words[LOG_WORDS_MAX];
 
@@ -143,7 +154,7 @@ static void frame_written(void *arg)
 static void on_rested(void *arg)
 {
 	struct agent *agent = arg;
-	struct agent_backup *backup = &agent->backup;
+	struct agent_backup *backup = agent->backup;
 	const struct ledger *view = core_backup(agent->core);
 
 	if (view && (view->version != backup->version || view->generation != backup->generation)) {
@@ -159,6 +170,7 @@ static void on_rested(void *arg)
 
 void agent_backup_open(struct agent *agent)
 {
-	loop_timer_init(&agent->loop, &agent->backup.timer, on_rested, agent);
-	loop_timer_start(&agent->backup.timer, 0);
+	agent->backup = arena_alloc(&agent->parts, sizeof(*agent->backup));
+	loop_timer_init(&agent->loop, &agent->backup->timer, on_rested, agent);
+	loop_timer_start(&agent->backup->timer, 0);
 }

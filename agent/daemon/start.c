@@ -1,13 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "daemon/daemon.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <net/if.h>
+#include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/random.h>
 #include <sys/socket.h>
 #include <sys/utsname.h>
 #include <unistd.h>
@@ -15,18 +14,66 @@
 #include "base/text.h"
 #include "base/xalloc.h"
 #include "io/netlink/host.h"
+#include "io/os/instance_lock.h"
 #include "io/os/sockaddr.h"
 #include "io/weave/stage.h"
 #include "weft/version.h"
 #include "wire/peer/member.h"
 #include "wire/peer/query.h"
 
-void agent_random(void *ret, size_t len)
+/* ---- what only one weftd may have */
+
+/* Another user may hold the name. This must not keep the agent from starting. */
+static int claim_network(struct claim *claim, struct log *log, struct err *err)
 {
-	/* Short reads and EINTR do not happen below 256 bytes (getrandom(2)). */
-	assert(len <= 256);
-	if (getrandom(ret, len, 0) != (ssize_t)len)
-		abort();
+	struct ucred holder;
+	char who[64] = "in another container";
+	int result = alone_take(&claim->network, &holder, err);
+
+	if (result <= 0)
+		return result;
+	if (holder.pid != 0)
+		snprintf(who, sizeof(who), "pid %d", holder.pid);
+	if (holder.uid == 0 || holder.uid == geteuid())
+		return err_refuse(err, EWOULDBLOCK, "another weftd (%s) runs in this network", who);
+	if (holder.uid == ALONE_NOBODY)
+		log_line(log, LOG_WARN,
+			 "another program holds weftd's name in this network ('ss -xlp' shows "
+			 "which) -> started anyway; do not start a second weftd here");
+	else
+		log_line(log, LOG_WARN,
+			 "a program of user %u (%s) holds weftd's name in this network -> started "
+			 "anyway; do not start a second weftd here",
+			 holder.uid, who);
+	return 0;
+}
+
+static int claim_directory(struct directory *dir, const char *path, struct err *err)
+{
+	int result = directory_open(dir, path, err);
+
+	return result < 0 ? result : directory_lock(dir, err);
+}
+
+/* Claim the network first: a refused start must leave no directories. */
+int claim_take(struct claim *claim, const struct options *options, struct log *log, struct err *err)
+{
+	int result = options->gossip_only && !options->reset ? 0 : claim_network(claim, log, err);
+
+	if (result == 0)
+		result = claim_directory(&claim->state, options->state, err);
+	if (result == 0)
+		result = claim_directory(&claim->run, options->run, err);
+	return result;
+}
+
+void claim_release(struct claim *claim)
+{
+	directory_close(&claim->run);
+	directory_close(&claim->state);
+	if (claim->network >= 0)
+		close(claim->network);
+	claim->network = -1;
 }
 
 /* ---- directories */
@@ -56,20 +103,6 @@ int agent_claim(struct agent *agent, struct err *err)
 
 /* ---- the underlay, the range */
 
-struct host_wish agent_wish(const struct agent *agent)
-{
-	return (struct host_wish){
-		.node_ip = agent->options->node_ip,
-		.advertise = agent->options->advertise,
-		.iface = agent->options->iface,
-		.n_peers = agent->n_peers,
-		.peers = agent->peers,
-		.last_ip_len = agent->cache_ip_len,
-		.present = agent->underlay.ip,
-		.range = agent->range,
-	};
-}
-
 static bool has_joined(const struct options *options)
 {
 	char path[OPTIONS_PATH_MAX + sizeof("/node.log")];
@@ -82,7 +115,7 @@ static bool has_joined(const struct options *options)
  * count. After a boot Weave's bridge may come later than we do; its configuration is there. */
 static int check_weave(struct agent *agent, struct err *err)
 {
-	struct netlink *nl = kernel_route_socket(agent->kernel.kernel);
+	struct netlink *nl = kernel_route_socket(agent->kernel);
 	const struct options *o = agent->options;
 	struct prefix theirs, beside;
 	struct migration weave;
@@ -109,7 +142,7 @@ static int check_weave(struct agent *agent, struct err *err)
 static int check_overlap(struct agent *agent, struct err *err)
 {
 	struct err overlap = { 0 };
-	int result = host_range_overlap(kernel_route_socket(agent->kernel.kernel),
+	int result = host_range_overlap(kernel_route_socket(agent->kernel),
 					ip_prefix_from4(agent->options->range), &overlap);
 
 	if (result == 0)
@@ -134,7 +167,7 @@ static int check_overlap6(struct agent *agent, struct err *err)
 	struct err overlap = { 0 };
 
 	if (prefix48_is_none(o->v6_prefix) ||
-	    host_range_overlap(kernel_route_socket(agent->kernel.kernel),
+	    host_range_overlap(kernel_route_socket(agent->kernel),
 			       ip6_of_blocks(o->v6_prefix, o->range, o->range),
 			       &overlap) != -EEXIST)
 		return 0;
@@ -164,7 +197,7 @@ int agent_look(struct agent *agent, struct err *err)
 		return err_refuse(err, EINVAL, "--iface: there is no network interface '%s'",
 				  agent->options->iface);
 	wish = agent_wish(agent);
-	host_underlay(kernel_route_socket(agent->kernel.kernel), &wish, &agent->underlay);
+	host_underlay(kernel_route_socket(agent->kernel), &wish, &agent->underlay);
 	return 0;
 }
 
@@ -194,7 +227,7 @@ static void new_identity(struct agent *agent, const struct binding *binding)
 {
 	uint8_t random[32];
 
-	agent_random(random, sizeof(random));
+	randombytes_buf(random, sizeof(random));
 	identity_make(&agent->identity, random, binding);
 }
 
@@ -257,18 +290,18 @@ static int read_boot(struct agent *agent, uint8_t ret[BOOT_RANDOM], struct err *
 		if (whole)
 			return 0;
 	}
-	agent_random(ret, BOOT_RANDOM);
+	randombytes_buf(ret, BOOT_RANDOM);
 	return file_swap(&agent->claim.run, "boot",
 			 (struct bytes){ .data = ret, .len = BOOT_RANDOM }, false, err);
 }
 
 static void draw_secrets(struct settings *settings)
 {
-	agent_random(&settings->nonce, sizeof(settings->nonce));
-	agent_random(&settings->seed, sizeof(settings->seed));
-	agent_random(settings->new_cluster.b, sizeof(settings->new_cluster.b));
-	agent_random(settings->term_seed, sizeof(settings->term_seed));
-	agent_random(settings->wg_seed, sizeof(settings->wg_seed));
+	randombytes_buf(&settings->nonce, sizeof(settings->nonce));
+	randombytes_buf(&settings->seed, sizeof(settings->seed));
+	randombytes_buf(settings->new_cluster.b, sizeof(settings->new_cluster.b));
+	randombytes_buf(settings->term_seed, sizeof(settings->term_seed));
+	randombytes_buf(settings->wg_seed, sizeof(settings->wg_seed));
 	/* 0 means none in both; a random uuid says so itself (RFC 9562 section 5.4). */
 	settings->nonce |= settings->nonce == 0;
 	settings->new_cluster.b[6] = (settings->new_cluster.b[6] & 0x0f) | 0x40;
@@ -307,7 +340,7 @@ static void fill_settings(struct agent *agent)
 	settings->vni = options->vni;
 	settings->first_blocks = options->blocks;
 	settings->max_blocks = options->max_blocks;
-	settings->keys = agent->secret.keyring.ids;
+	settings->keys = agent->keyring.ids;
 	settings->init = options->init;
 	settings->init_alone = options->init_alone;
 	settings->platform = options->kube;
@@ -325,10 +358,6 @@ static void fill_settings(struct agent *agent)
 	settings->plain_nodes = options->plain_nodes;
 	settings->reclaim_manual = options->reclaim_manual;
 	settings->gossip_only = options->gossip_only;
-	settings->n_peers = agent->n_peers;
-	settings->peers = agent->peers;
-	settings->n_missing = agent_peers_missing(agent);
-	settings->missing = agent->missing;
 	draw_secrets(settings);
 }
 
@@ -339,7 +368,7 @@ int agent_identify(struct agent *agent, struct err *err)
 	struct binding binding;
 	int result;
 
-	host_facts(kernel_route_socket(agent->kernel.kernel), agent->underlay.ifindex, &facts);
+	host_facts(kernel_route_socket(agent->kernel), agent->underlay.ifindex, &facts);
 	binding =
 		identity_binding(bytes_of(facts.machine_id), bytes_of(facts.product_uuid),
 				 (struct bytes){ .data = facts.mac.b,

@@ -17,9 +17,17 @@
 /* The verdict changes most while something is wrong. */
 enum { TICK_WELL_MS = 5000, TICK_UNWELL_MS = 1000, FEEDS_PER_PERIOD = 4 };
 
+struct agent_notify {
+	const char *socket;   /* NULL: no service manager listens */
+	uint64_t watchdog_ms; /* 0: none */
+	struct loop_timer timer;
+	bool well;
+	char status[NOTIFY_STATUS_MAX + 1];
+};
+
 static void tell_manager(const struct agent *agent, const char *state, const char *status)
 {
-	(void)notify_send(agent->notify.socket, state, status, NULL);
+	(void)notify_send(agent->notify->socket, state, status, NULL);
 }
 
 void agent_notify_verdict(struct agent *agent, const struct status_report *report)
@@ -27,15 +35,15 @@ void agent_notify_verdict(struct agent *agent, const struct status_report *repor
 	const struct status_fault *verdict = &report->verdict;
 	bool explained = verdict->next && *verdict->next && verdict->kind == FAULT_NOT_READY;
 
-	agent->notify.well = report->health == HEALTH_WELL;
-	snprintf(agent->notify.status, sizeof(agent->notify.status), "%s%s%s", verdict->what,
+	agent->notify->well = report->health == HEALTH_WELL;
+	snprintf(agent->notify->status, sizeof(agent->notify->status), "%s%s%s", verdict->what,
 		 explained ? ": " : "", explained ? verdict->next : "");
 }
 
 static void on_tick(void *arg)
 {
 	struct agent *agent = arg;
-	struct agent_notify *notify = &agent->notify;
+	struct agent_notify *notify = agent->notify;
 	struct request request = { .type = REQUEST_STATUS, .client = AGENT_OWN_CLIENT };
 	uint64_t tick_ms, feed_ms = notify->watchdog_ms / FEEDS_PER_PERIOD;
 
@@ -51,8 +59,9 @@ static void on_tick(void *arg)
 
 void agent_notify_open(struct agent *agent)
 {
-	struct agent_notify *notify = &agent->notify;
+	struct agent_notify *notify = arena_alloc(&agent->parts, sizeof(*notify));
 
+	agent->notify = notify;
 	loop_timer_init(&agent->loop, &notify->timer, on_tick, agent);
 	notify->socket = getenv("NOTIFY_SOCKET");
 	notify->watchdog_ms =
@@ -74,8 +83,8 @@ void agent_notify_reloading(struct agent *agent)
 void agent_notify_reloaded(struct agent *agent)
 {
 	tell_manager(agent, "READY=1", NULL);
-	if (agent->notify.socket)
-		loop_timer_start(&agent->notify.timer, 0);
+	if (agent->notify->socket)
+		loop_timer_start(&agent->notify->timer, 0);
 }
 
 void agent_notify_stopping(struct agent *agent, const char *why)

@@ -7,7 +7,13 @@
 
 #include "base/vec.h"
 #include "base/xalloc.h"
+#include "io/os/wal.h"
 #include "wire/disk/records.h"
+
+struct agent_wal {
+	struct store store;
+	uint8_t *record; /* owned; what is being stored */
+};
 
 /* ---- the files */
 
@@ -28,14 +34,14 @@ static void open_store(struct agent *agent)
 	struct store_settings settings = { .disk = &agent->claim.state, .run = &agent->claim.run };
 	uint8_t headers[STORE_FILE_COUNT][STORE_HEADER_MAX];
 
+	agent->wal = arena_alloc(&agent->parts, sizeof(*agent->wal));
 	for (int file = 0; file < STORE_FILE_COUNT; file++) {
 		settings.headers[file].data = headers[file];
 		settings.headers[file].len =
 			wire_records_header((enum store_file)file, headers[file], STORE_HEADER_MAX);
 	}
-	agent->record = xmalloc(WIRE_RECORD_MAX);
-	store_init(&agent->store, &agent->loop, &settings, &store_owner, agent);
-	agent->has_store = true;
+	agent->wal->record = xmalloc(WIRE_RECORD_MAX);
+	store_init(&agent->wal->store, &agent->loop, &settings, &store_owner, agent);
 }
 
 /* ---- start */
@@ -68,7 +74,7 @@ static int lose_file(struct agent *agent, enum store_file file, const struct err
 
 	log_line(agent->log, LOG_ERR, "%s -> renamed to %s.lost-%llu, started without it",
 		 log_words(words, why), store_name(file), (unsigned long long)number);
-	return store_lose(&agent->store, file, number, err);
+	return store_lose(&agent->wal->store, file, number, err);
 }
 
 static int recall_file(struct agent *agent, enum store_file file, bool *ret_lost, struct err *err)
@@ -76,7 +82,7 @@ static int recall_file(struct agent *agent, enum store_file file, bool *ret_lost
 	struct bytes content = { 0 };
 	struct err why = { 0 };
 	uint64_t good_len = 0;
-	int result = store_read(&agent->store, file, &content, &why);
+	int result = store_read(&agent->wal->store, file, &content, &why);
 
 	/* Read it twice: if the end is damaged, the core must not have seen the beginning. */
 	*ret_lost = result < 0 || !read_through(NULL, file, content, &good_len, &why);
@@ -95,9 +101,9 @@ static int recall_file(struct agent *agent, enum store_file file, bool *ret_lost
 	result = *ret_lost ? lose_file(agent, file, &why, err) : 0;
 	/* Else the next start would take this disk for a new one, and found a second cluster. */
 	if (!store_is_in_run(file) && good_len <= WIRE_RECORDS_HEADER_LEN)
-		*ret_lost |= store_was_lost(&agent->store, file);
+		*ret_lost |= store_was_lost(&agent->wal->store, file);
 	return result < 0 ? result
-			  : store_begin(&agent->store, file, *ret_lost ? 0 : good_len, err);
+			  : store_begin(&agent->wal->store, file, *ret_lost ? 0 : good_len, err);
 }
 
 int agent_recall(struct agent *agent, struct start *ret, struct err *err)
@@ -116,16 +122,16 @@ int agent_recall(struct agent *agent, struct start *ret, struct err *err)
 
 static struct bytes encode_all(struct agent *agent, const struct record *records, size_t n)
 {
-	struct bytes all = { .data = agent->record };
+	struct bytes all = { .data = agent->wal->record };
 	size_t cap = 0;
 	uint8_t *many = NULL;
 
 	for (size_t i = 0; i < n; i++) {
-		size_t len = wire_record_encode(&records[i], agent->record, WIRE_RECORD_MAX);
+		size_t len = wire_record_encode(&records[i], agent->wal->record, WIRE_RECORD_MAX);
 
 		if (n > 1) {
 			many = vec_reserve(many, &cap, all.len + len, 1);
-			memcpy(many + all.len, agent->record, len);
+			memcpy(many + all.len, agent->wal->record, len);
 			all.data = many;
 		}
 		all.len += len;
@@ -139,7 +145,7 @@ static void replace_file(struct agent *agent, const struct action *action, struc
 	size_t len = wire_records_header_for(action->store.file, action->store.records,
 					     action->store.n, header, sizeof(header));
 
-	store_replace(&agent->store, action->store.file, action->store.tag,
+	store_replace(&agent->wal->store, action->store.file, action->store.tag,
 		      (struct bytes){ .data = header, .len = len }, records);
 }
 
@@ -150,7 +156,15 @@ void agent_store(struct agent *agent, const struct action *action)
 	if (action->store.replace)
 		replace_file(agent, action, all);
 	else
-		store_append(&agent->store, action->store.file, action->store.tag, all);
-	if (all.data != agent->record)
+		store_append(&agent->wal->store, action->store.file, action->store.tag, all);
+	if (all.data != agent->wal->record)
 		bytes_free(all);
+}
+
+void agent_store_close(struct agent *agent)
+{
+	if (!agent->wal)
+		return;
+	store_done(&agent->wal->store);
+	free(agent->wal->record);
 }

@@ -28,10 +28,10 @@ static void do_nothing(void *arg)
 
 static void on_turn(void *arg)
 {
-	if (agent.purge.running.n > 0) {
+	if (loop_working(&agent.loop) == 2) { /* the purge waits behind block_worker() */
 		agent_purge_cancel(arg, ips[1]);
 		sem_post(&gate);
-	} else if (agent.purge.waiting.n == 0 && loop_working(&agent.loop) == 0) {
+	} else if (loop_working(&agent.loop) == 0) {
 		loop_stop(&agent.loop);
 	}
 }
@@ -45,9 +45,10 @@ int main(int argc, char **argv)
 	agent.log = &log;
 	setenv("UV_THREADPOOL_SIZE", "1", 1);
 	sem_init(&gate, 0, 0);
-	if (argc != 4 || kernel_new(&log, &agent.kernel.kernel, NULL) < 0 ||
+	if (argc != 4 || kernel_new(&log, &agent.kernel, NULL) < 0 ||
 	    loop_init(&agent.loop, &owner, &agent, NULL) < 0)
 		return EXIT_FAILURE;
+	arena_init(&agent.parts, ARENA_UNLIMITED);
 	agent_purge_open(&agent);
 	for (int i = 0; i < 3; i++) {
 		if (text_parse_ip4(argv[i + 1], &ips[i], NULL) < 0)
@@ -59,8 +60,9 @@ int main(int argc, char **argv)
 	agent_purge(&agent, ips[2], (struct prefix48){ 0 }, false);
 	loop_work(&agent.loop, block_worker, do_nothing, &gate);
 	loop_run(&agent.loop);
-	loop_timer_close(&agent.purge.timer);
 	loop_done(&agent.loop);
-	kernel_free(agent.kernel.kernel);
-	return agent.purge.failing;
+	kernel_free(agent.kernel);
+	agent_purge_close(&agent);
+	arena_done(&agent.parts);
+	return log.lines[LOG_WARN] > 0;
 }

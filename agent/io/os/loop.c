@@ -115,13 +115,20 @@ void loop_stop(struct loop *loop)
 	uv_stop(&loop->uv);
 }
 
+static void close_embedded(uv_handle_t *handle, void *arg)
+{
+	(void)arg;
+	if ((handle->type == UV_TIMER || handle->type == UV_POLL) && !uv_is_closing(handle))
+		uv_close(handle, NULL);
+}
+
 void loop_done(struct loop *loop)
 {
 	int result;
 
 	uv_close((uv_handle_t *)&loop->turn, NULL);
 	uv_close((uv_handle_t *)&loop->soon, NULL);
-	uv_close((uv_handle_t *)&loop->wake, NULL);
+	uv_walk(&loop->uv, close_embedded, NULL);
 	uv_close((uv_handle_t *)&loop->signals[0], NULL);
 	uv_close((uv_handle_t *)&loop->signals[1], NULL);
 	/* A loop that was stopped before it ran ends its first run at once. */

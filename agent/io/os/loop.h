@@ -45,7 +45,8 @@ int64_t loop_wall_offset_ms(void);
 int loop_init(struct loop *loop, const struct loop_owner *owner, void *arg, struct err *err);
 void loop_run(struct loop *loop); /* until loop_stop() */
 void loop_stop(struct loop *loop);
-/* Waits for closing handles and for workers. Each module must have begun to close its handles. */
+/* Closes the timers and watches that are left, and waits for closing handles and for workers. Each
+ * module must have begun to close its other handles. */
 void loop_done(struct loop *loop);
 
 /* Sets the one deadline; instant_never() clears it. */

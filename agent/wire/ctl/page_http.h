@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * The HTTP of the page, for daemon/page.c: which file or document a browser asks for, whether it
+ * The HTTP of the page, for daemon/ctl.c: which file or document a browser asks for, whether it
  * may have it, and the answer with its headers.
  *
  * A website in the operator's browser reaches 127.0.0.1, too. If it points a name of its own there,

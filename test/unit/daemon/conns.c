@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Sockets and handshake together: an agent without a core dials itself. */
-#include "daemon/daemon.h"
+#include "daemon/conns.h"
 
 #include "conns.h"
 #include "io_fixture.h"
@@ -12,11 +12,6 @@ static struct world {
 	uint8_t frame[WIRE_ENCODED_MAX];
 	enum event_type awaited; /* on an accepted link */
 } world;
-
-void agent_random(void *ret, size_t len)
-{
-	randombytes_buf(ret, len);
-}
 
 void agent_cni_refresh(struct agent *agent, int64_t fresh_ms)
 {
@@ -42,13 +37,15 @@ static struct agent *world_init(void)
 {
 	struct agent *agent = &world.agent;
 
-	world = (struct world){ .agent = { .log = &world.log, .frame = world.frame } };
+	world = (struct world){ .agent = { .log = &world.log } };
+	arena_init(&agent->parts, ARENA_UNLIMITED);
+	agent_links_open(agent);
 	log_init(&world.log, STDOUT_FILENO, LOG_INFO, LOG_PLAIN);
 	fixture_init(&world.fixture);
 	world.fixture.turn = on_turn;
 	world.fixture.arg = &agent->tcp;
 	identity_make(&agent->identity, (uint8_t[32]){ 0, 1 }, &(struct binding){ 0 });
-	REQUIRE(keyring_decode(bytes_of(KEY_A), "weft", &agent->secret.keyring, NULL) == 0);
+	REQUIRE(keyring_decode(bytes_of(KEY_A), "weft", &agent->keyring, NULL) == 0);
 	REQUIRE(tcp_init(&agent->tcp, &world.fixture.loop, (struct ip){ 0 }, 0, &agent_tcp_owner,
 			 agent, NULL) == 0);
 	REQUIRE(tcp_listen(&agent->tcp, NULL) == 0);
@@ -61,6 +58,7 @@ static void world_done(void)
 	fixture_done(&world.fixture);
 	tcp_free(&world.agent.tcp);
 	agent_links_free(&world.agent);
+	arena_done(&world.agent.parts);
 }
 
 static void await_event(enum event_type type)
@@ -76,7 +74,7 @@ static struct agent_link *dial_self(struct agent *agent, uint32_t id)
 
 	agent_dial(agent, id, &to);
 	await_event(EVENT_LINK_SECURED);
-	return agent->links[agent->n_links - 1];
+	return agent->conns->links[agent->conns->n_links - 1];
 }
 
 static void the_number_of_a_living_link_is_not_used_again(void)
@@ -84,7 +82,7 @@ static void the_number_of_a_living_link_is_not_used_again(void)
 	struct agent *agent = world_init();
 	uint32_t first = dial_self(agent, 1)->id;
 
-	agent->next_link += LINK_ACCEPTED_BIT - 1;
+	agent->conns->next_link += LINK_ACCEPTED_BIT - 1;
 	CHECK(dial_self(agent, 2)->id != first);
 	world_done();
 }
@@ -118,7 +116,7 @@ static void a_link_that_we_close_holds_no_input(void)
 {
 	struct agent *agent = world_init();
 	struct agent_link *link = dial_self(agent, 1);
-	size_t len = wire_conn_encode(&agent->links[0]->wire,
+	size_t len = wire_conn_encode(&agent->conns->links[0]->wire,
 				      &(struct message){ .type = MESSAGE_BYE }, world.frame,
 				      sizeof(world.frame));
 

@@ -1,0 +1,21 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/* The state of conns.c. It has a header only so that the unit test can look at it. */
+#include "daemon/daemon.h"
+#include "wire/peer/framing.h"
+
+/* One connection with another agent, by the number that the core knows it by. */
+struct agent_link {
+	uint32_t id;
+	struct tcp_conn *conn; /* io/os/tcp's */
+	struct wire_conn wire;
+	struct endpoint remote;
+	bool displaced;
+};
+
+struct agent_conns {
+	size_t n_links, cap_links;
+	struct agent_link **links; /* owned */
+	uint32_t next_link;
+	uint8_t *frame; /* owned; what is being sent */
+};

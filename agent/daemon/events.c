@@ -1,0 +1,144 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Passes events to the core, one at a time. An action may cause another event while the actions of
+ * a step are still carried out. That event waits in a queue, so the core is never entered twice.
+ */
+#include "daemon/daemon.h"
+
+#include <assert.h>
+#include <stdlib.h>
+
+#include "base/vec.h"
+#include "base/xalloc.h"
+
+/* A queued event, with the text that it points to. */
+struct agent_waiting {
+	struct event event;
+	char *text; /* owned; may be NULL */
+};
+
+struct agent_events {
+	agent_carry_out carry_out;
+	bool stepping; /* the core's actions are being carried out */
+	size_t n_waiting, cap_waiting;
+	struct agent_waiting *waiting; /* owned; in order */
+	enum log_source source;        /* who caused the step, for the limits of the log */
+};
+
+void agent_log_decision(struct agent *agent, enum trace_level level, bool of_nodes,
+			const char *text)
+{
+	static const enum log_level as[] = {
+		[TRACE_DEBUG] = LOG_DEBUG, [TRACE_INFO] = LOG_INFO, [TRACE_WARN] = LOG_WARN,
+		[TRACE_ERR] = LOG_ERR,     [TRACE_PEER] = LOG_PEER,
+	};
+	enum log_source source = level == TRACE_PEER ? LOG_OUTSIDER : agent->events->source;
+
+	if (source == LOG_OUTSIDER && level == TRACE_ERR)
+		source = LOG_ALARM;
+
+	if (of_nodes)
+		log_of_nodes(agent->log, source, as[level], text);
+	else
+		log_limited(agent->log, source, as[level], "%s", text);
+}
+
+/* Peers and local clients can cause events in any number; events of this host are rare. */
+static enum log_source source_of(enum event_type type)
+{
+	switch (type) {
+	case EVENT_LINK_ACCEPTED:
+	case EVENT_LINK_CONNECTED:
+	case EVENT_LINK_SECURED:
+	case EVENT_LINK_MESSAGE:
+	case EVENT_LINK_WRITABLE:
+	case EVENT_LINK_CLOSED:
+		return LOG_OUTSIDER;
+	case EVENT_TIME:
+	case EVENT_DATAGRAM: /* only members know the key */
+	case EVENT_STORED:
+	case EVENT_CALLED:
+	case EVENT_REQUEST:
+	case EVENT_REQUEST_GONE:
+	case EVENT_POD_WIRED:
+	case EVENT_POD_UNWIRED:
+	case EVENT_HOST_ENDS:
+	case EVENT_WATCHED:
+		return LOG_PODS;
+	case EVENT_SAVED:
+	case EVENT_BACKUP:
+	case EVENT_START:
+	case EVENT_PEERS:
+	case EVENT_KEYS:
+	case EVENT_RUNTIME:
+	case EVENT_UNDERLAY:
+	case EVENT_KERNEL:
+	case EVENT_REFUSED: /* core/policy/deny_log limits its lines */
+	case EVENT_STOP:
+	case EVENT_TYPE_COUNT:
+		break;
+	}
+	return LOG_OURS;
+}
+
+static void step_core(struct agent *agent, const struct event *event)
+{
+	struct event timed = *event;
+	const struct actions *actions;
+
+	timed.now = loop_now();
+	timed.wall_offset_ms = loop_wall_offset_ms();
+	agent->events->source = source_of(event->type);
+	agent->events->stepping = true;
+	actions = core_step(agent->core, &timed);
+	for (size_t i = 0; i < actions->n && agent->end < AGENT_STOPPED; i++)
+		agent->events->carry_out(agent, &actions->items[i]);
+	agent->events->stepping = false;
+}
+
+/* Only events that actions cause are queued, and of these only two types have a text. */
+static void wait_in_line(struct agent *agent, const struct event *event)
+{
+	struct agent_waiting waiting = { .event = *event };
+
+	if (event->type == EVENT_STORED && event->stored.text)
+		waiting.event.stored.text = waiting.text = xstrdup(event->stored.text);
+	else if (event->type == EVENT_POD_WIRED && event->pod.text)
+		waiting.event.pod.text = waiting.text = xstrdup(event->pod.text);
+	else
+		assert(event->type == EVENT_STORED || event->type == EVENT_POD_WIRED);
+	agent->events->waiting = vec_reserve(agent->events->waiting, &agent->events->cap_waiting,
+					     agent->events->n_waiting + 1,
+					     sizeof(*agent->events->waiting));
+	agent->events->waiting[agent->events->n_waiting++] = waiting;
+}
+
+void agent_event(struct agent *agent, const struct event *event)
+{
+	if (agent->end >= AGENT_STOPPED)
+		return;
+	if (agent->events->stepping) {
+		wait_in_line(agent, event);
+		return;
+	}
+	step_core(agent, event);
+	for (size_t i = 0; i < agent->events->n_waiting; i++) {
+		struct agent_waiting next = agent->events->waiting[i]; /* the array may move */
+
+		if (agent->end < AGENT_STOPPED)
+			step_core(agent, &next.event);
+		free(next.text);
+	}
+	agent->events->n_waiting = 0;
+}
+
+void agent_events_open(struct agent *agent, agent_carry_out carry_out)
+{
+	agent->events = arena_alloc(&agent->parts, sizeof(*agent->events));
+	agent->events->carry_out = carry_out;
+}
+
+void agent_events_close(struct agent *agent)
+{
+	free(agent->events->waiting);
+}

@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "base/suggest.h"
+#include "base/text.h"
 
 enum { USAGE_SIZE = 64, SHOWN_MAX = 80 };
 
@@ -101,6 +102,43 @@ static int split_argument(const struct flags *flags, char *const **at, size_t *r
 	return 0;
 }
 
+static int parse_bool(const struct flag_field *field, const char *text, bool *ret, struct err *err)
+{
+	if (field->type == FIELD_EITHER) {
+		*ret = strcmp(text, field->words[true]) == 0;
+		if (*ret || strcmp(text, field->words[false]) == 0)
+			return 0;
+		return err_refuse(err, EINVAL, "expected '%s' or '%s', got '%.80s'",
+				  field->words[false], field->words[true], text);
+	}
+	if (text_parse_switch(text, ret, err) < 0)
+		return -EINVAL;
+	if (field->type == FIELD_INVERTED)
+		*ret = !*ret;
+	return field->type == FIELD_FINAL && *ret;
+}
+
+int flags_set(const struct flag *flag, struct options *options, const char *text, struct err *err)
+{
+	const struct flag_field *field = &flag->field;
+	void *member = (char *)options + field->offset;
+	uint64_t number;
+	int result;
+
+	if (flag->set)
+		return flag->set(options, text, err);
+	if (field->type == FIELD_PATH)
+		return text_parse_path(text, member, field->max, err);
+	if (field->type != FIELD_PORT && field->type != FIELD_NUMBER)
+		return parse_bool(field, text, member, err);
+	result = text_parse_number(text, field->min, field->max, &number, err);
+	if (result == 0 && field->type == FIELD_PORT)
+		*(uint16_t *)member = (uint16_t)number;
+	else if (result == 0)
+		*(uint32_t *)member = (uint32_t)number;
+	return result;
+}
+
 static int take_argument(const struct flags *flags, struct options *options, char *const **at,
 			 bool given[FLAGS_MAX], struct err *err)
 {
@@ -111,7 +149,7 @@ static int take_argument(const struct flags *flags, struct options *options, cha
 	if (result < 0)
 		return result;
 	given[i] = true;
-	result = flags->all[i].set(options, value, err);
+	result = flags_set(&flags->all[i], options, value, err);
 	return result < 0 ? err_wrap(err, "--%s", flags->all[i].name) : result;
 }
 
@@ -121,7 +159,7 @@ static int take_variable(const struct flag *flag, struct options *options, char 
 	char buf[FLAGS_VARIABLE_SIZE];
 	const char *name = flags_variable(flag, buf), *value = flags_look_up(environment, name);
 
-	int result = *value ? flag->set(options, value, err) : 0;
+	int result = *value ? flags_set(flag, options, value, err) : 0;
 
 	return result < 0 ? err_wrap(err, "%s", name) : result;
 }

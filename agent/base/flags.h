@@ -1,16 +1,56 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The command line of a background program: flags, and for each an environment variable; the flag
- * wins. A program has a table of flags with a setter each. This module finds the flag and passes
- * its text to the setter; an unknown flag or a rejected text gives an error that names it. Pure: no
- * output, no input but its arguments. */
+/*
+ * The command line of a background program: flags, and for each an environment variable; the flag
+ * wins. A program has a table of flags. A row names a typed member of its options, or a setter for
+ * an unusual value. An unknown flag or a rejected text gives an error that names the flag. Pure: no
+ * output, no input but its arguments.
+ */
 #pragma once
 
+#include <stdbool.h>
 #include <stddef.h>
+#include <stdint.h>
 
 #include "base/err.h"
 
 /* Each program's own; handed to its setters. */
 struct options;
+
+/* Where the value of a flag goes in struct options, and how its text is read. */
+struct flag_field {
+	enum {
+		FIELD_SWITCH,
+		FIELD_INVERTED,
+		FIELD_FINAL,
+		FIELD_EITHER,
+		FIELD_PATH,
+		FIELD_PORT,
+		FIELD_NUMBER
+	} type;
+	size_t offset;
+	uint32_t min, max;    /* of a number, or of a path's length */
+	const char *words[2]; /* for false and for true */
+};
+
+/* A member of another type does not compile. The row of the table goes on behind `set`. */
+#define FLAG_MEMBER(member) (((struct options *)0)->member)
+#define FLAG_FIELD(kind, type, member, ...)                      \
+	.field = { kind,                                         \
+		   _Generic(FLAG_MEMBER(member), type            \
+			    : offsetof(struct options, member)), \
+		   __VA_ARGS__ },                                \
+	.set = NULL
+
+/* In a row, one of these may stand in place of a setter. FLAG_INVERTED sets its member for "off".
+ * After a FLAG_FINAL, such as --version, nothing else is looked at. */
+#define FLAG_SWITCH(member)           FLAG_FIELD(FIELD_SWITCH, bool, member)
+#define FLAG_INVERTED(member)         FLAG_FIELD(FIELD_INVERTED, bool, member)
+#define FLAG_FINAL(member)            FLAG_FIELD(FIELD_FINAL, bool, member)
+#define FLAG_EITHER(member, no, yes)  FLAG_FIELD(FIELD_EITHER, bool, member, .words = { no, yes })
+#define FLAG_PORT(member)             FLAG_FIELD(FIELD_PORT, uint16_t, member, 1, UINT16_MAX)
+#define FLAG_NUMBER(member, min, max) FLAG_FIELD(FIELD_NUMBER, uint32_t, member, min, max)
+/* The size of the member limits the length. */
+#define FLAG_PATH(member) FLAG_FIELD(FIELD_PATH, char *, member, 1, sizeof(FLAG_MEMBER(member)) - 1)
 
 struct flag {
 	const char *name;
@@ -19,6 +59,7 @@ struct flag {
 	int (*set)(struct options *options, const char *text, struct err *err);
 	const char *help;     /* further lines begin with the blanks that their column asks for */
 	const char *variable; /* NULL: --node-ip's is WEFT_NODE_IP; "": it has none */
+	struct flag_field field; /* used if there is no setter */
 };
 
 enum { FLAGS_MAX = 64, FLAGS_VARIABLE_SIZE = 40 };
@@ -34,6 +75,9 @@ struct flags {
 /* argv and environment end with NULL; argv[0] is the program. Returns 1 when a setter did. */
 int flags_parse(const struct flags *flags, struct options *options, char *const *argv,
 		char *const *environment, struct err *err);
+
+/* Gives one flag a value, and returns as a setter does. */
+int flags_set(const struct flag *flag, struct options *options, const char *text, struct err *err);
 
 /* The flag must exist. */
 const struct flag *flags_find(const struct flags *flags, const char *name);

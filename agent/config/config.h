@@ -1,9 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * The operator's settings: flags, and for each an environment variable of the same name (--node-ip,
- * WEFT_NODE_IP). The flag wins, then the file of --conf, the environment, and Weave Net's name of
- * the setting. Pure: it turns these into a struct, or into an error that names the wrong setting.
+ * This folder turns the operator's settings into a struct, or into an error that names the wrong
+ * setting. It reads no file and prints nothing, so weftd and `weftctl doctor` can both use it.
+ *
+ * Each setting is a flag and an environment variable of the same name (--node-ip, WEFT_NODE_IP).
+ * The flag wins. Then come the file of --conf, the environment, and Weave Net's name of the
+ * setting.
+ *
+ *   table.c    one row for each setting, the defaults, and the checks
+ *   sources.c  joins the sources, and finds what a reload would change
+ *   weave.c    what each variable of Weave Net means here
  */
 #include <stdbool.h>
 #include <stddef.h>
@@ -13,7 +20,7 @@
 #include "base/bytes.h"
 #include "base/err.h"
 #include "base/flags.h"
-#include "core/api/transport.h"
+#include "core/api/config.h"
 #include "core/api/types.h"
 #include "log/log.h"
 
@@ -43,40 +50,19 @@ struct options_note {
 };
 
 struct options {
+	struct config config;
+
+	/* The core and the data plane never see the rest. */
 	char conf[OPTIONS_PATH_MAX + 1]; /* empty: none */
-	char name[NAME_LEN_MAX + 1];
-	char cluster[OPTIONS_CLUSTER_MAX + 1];
-	bool init, init_alone;
 	bool auth_none;
 	char secret_file[OPTIONS_PATH_MAX + 1]; /* empty: --auth=none, or weft-kube brings it */
 	size_t n_peers, cap_peers;
 	struct peer_name *peers;               /* owned */
 	char peers_file[OPTIONS_PATH_MAX + 1]; /* empty: none */
-	struct prefix range;
-	bool direct;
-	bool ipv6;                 /* --families has it */
-	struct prefix48 v6_prefix; /* none: not given */
-	uint32_t blocks;           /* of the first grant */
-	uint32_t max_blocks;       /* 0: not given */
-	uint16_t port, vxlan_port;
-	uint32_t vni;
-	struct ip node_ip, advertise; /* none: not given */
+	struct ip node_ip, advertise;          /* none: not given */
 	char iface[IFNAME_LEN_MAX + 1];
-	bool masquerade, masquerade_nodes;
-	bool open_forward; /* add rules for pods to other programs' chains with policy drop */
-	bool allow_overlap;
-	bool keep_lost;
-	bool policy_off;
-	bool fast_path, ebpf;
-	enum encrypt_rule encrypt;
-	uint16_t wg_ports[WG_DEVICES];
-	size_t n_trusted;
-	struct ip_prefix trusted[TRUSTED_NETWORKS_MAX];
+	bool ebpf;
 	bool bandwidth;
-	bool plain_nodes, reclaim_manual;
-	bool gossip_only; /* --data-plane=off */
-	char node_ref[NODE_REF_MAX + 1];
-	bool kube;               /* weft-kube reports nodes and stores the ledger */
 	uint32_t kube_group;     /* weft-kube's group; 0: root's */
 	struct endpoint metrics; /* ip_len 0: no HTTP */
 	bool path_metrics;

@@ -1,9 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 # The settings of weftd. `weftctl doctor` reads them with the same code.
 config_sources = files(
-	'config.c',
-	'encrypt.c',
-	'peers.c',
 	'sources.c',
 	'table.c',
 	'weave.c',

@@ -8,7 +8,7 @@
 
 #include "base/envfile.h"
 #include "base/suggest.h"
-#include "config/table.h"
+#include "config/private.h"
 
 #define HEAD "WEFT_"
 
@@ -242,7 +242,7 @@ static bool changes_nothing(const struct options *options, const struct flag *fl
 	before.peers = NULL; /* a setter may add to them */
 	before.n_peers = before.cap_peers = 0;
 	memcpy(&after, &before, sizeof(after));
-	same = flag->set(&after, value, &ignored) == 0 &&
+	same = flags_set(flag, &after, value, &ignored) == 0 &&
 	       bytes_equal((struct bytes){ (const uint8_t *)&before, sizeof(before) },
 			   (struct bytes){ (const uint8_t *)&after, sizeof(after) });
 	options_done(&after);

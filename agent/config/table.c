@@ -1,70 +1,46 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The table of weftd's flags, and a setter for each. A setter sees one value: config.c checks
- * several flags together. */
-#include "config/table.h"
+/*
+ * The table of weftd's settings. A row has the flag, the type and place of its value, and its help.
+ * Each value is checked alone first, and check_whole() then looks at combinations.
+ */
+#include "config/private.h"
 
 #include <errno.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/text.h"
+#include "base/vec.h"
+#include "config/config.h"
+#include "core/api/message.h"
 
 enum { RANGE_LEN_MAX = 24 };
 
 /* Continues a help text in the second column of --help. */
 #define NEXT_LINE "\n                           "
 
-/* ---- values */
+/* ---- setters of unusual values */
 
-static int parse_u32(const char *text, uint64_t min, uint64_t max, uint32_t *ret, struct err *err)
+static int set_name(struct options *o, const char *text, struct err *err)
 {
-	uint64_t value;
-	int result = text_parse_number(text, min, max, &value, err);
-
-	if (result == 0)
-		*ret = (uint32_t)value;
-	return result;
-}
-
-static int parse_port(const char *text, uint16_t *ret, struct err *err)
-{
-	uint32_t port;
-	int result = parse_u32(text, 1, 65535, &port, err);
-
-	if (result == 0)
-		*ret = (uint16_t)port;
-	return result;
-}
-
-/* ---- one function per flag */
-
-int options_set_name(struct options *o, const char *text, struct err *err)
-{
-	return text_parse_word(text, o->name, NAME_LEN_MAX, NAME_LETTERS,
+	return text_parse_word(text, o->config.name, NAME_LEN_MAX, NAME_LETTERS,
 			       "a node name of letters, digits, '-', '_' and '.'", err);
 }
 
 static int set_cluster(struct options *o, const char *text, struct err *err)
 {
-	return text_parse_word(text, o->cluster, OPTIONS_CLUSTER_MAX, NAME_LETTERS,
+	return text_parse_word(text, o->config.cluster_name, OPTIONS_CLUSTER_MAX, NAME_LETTERS,
 			       "at most 63 letters, digits, '-', '_' and '.'", err);
 }
 
 static int set_init(struct options *o, const char *text, struct err *err)
 {
-	o->init_alone = strcmp(text, "alone") == 0;
-	o->init = true;
-	if (o->init_alone || text_parse_switch(text, &o->init, NULL) == 0)
+	o->config.init_alone = strcmp(text, "alone") == 0;
+	o->config.init = true;
+	if (o->config.init_alone || text_parse_switch(text, &o->config.init, NULL) == 0)
 		return 0;
 	return text_refuse(err, "nothing, or 'alone'", text);
-}
-
-static int set_auth(struct options *o, const char *text, struct err *err)
-{
-	o->auth_none = strcmp(text, "none") == 0;
-	if (o->auth_none || strcmp(text, "secret") == 0)
-		return 0;
-	return text_refuse(err, "'secret' or 'none'", text);
 }
 
 /* The error does not quote the value: it may be the secret itself. */
@@ -73,11 +49,6 @@ static int set_secret_file(struct options *o, const char *text, struct err *err)
 	if (text_parse_path(text, o->secret_file, OPTIONS_PATH_MAX, NULL) == 0)
 		return 0;
 	return err_refuse(err, EINVAL, "expected an absolute path, like " SECRET_FILE);
-}
-
-static int set_peers_file(struct options *o, const char *text, struct err *err)
-{
-	return text_parse_path(text, o->peers_file, OPTIONS_PATH_MAX, err);
 }
 
 static int set_range(struct options *o, const char *text, struct err *err)
@@ -91,25 +62,17 @@ static int set_range(struct options *o, const char *text, struct err *err)
 		return text_refuse(err, "a range between a /12 and a /24", text);
 	if (range.ip >> 24 == 0 || range.ip >> 24 == 127 || range.ip >> 28 >= 14)
 		return text_refuse(err, "addresses that pods can have", text);
-	o->range.ip = range.ip; /* without padding, which options_compare() would see */
-	o->range.len = range.len;
+	o->config.range.ip = range.ip; /* without padding, which options_compare() would see */
+	o->config.range.len = range.len;
 	return 0;
 }
 
 static int set_families(struct options *o, const char *text, struct err *err)
 {
-	o->ipv6 = strcmp(text, "v4,v6") == 0;
-	if (o->ipv6 || strcmp(text, "v4") == 0)
+	o->config.ipv6 = strcmp(text, "v4,v6") == 0;
+	if (o->config.ipv6 || strcmp(text, "v4") == 0)
 		return 0;
 	return text_refuse(err, "'v4' or 'v4,v6' (pods always have IPv4, and have it first)", text);
-}
-
-static int set_direct(struct options *o, const char *text, struct err *err)
-{
-	o->direct = strcmp(text, "auto") == 0;
-	if (o->direct || strcmp(text, "never") == 0)
-		return 0;
-	return text_refuse(err, "'auto' or 'never'", text);
 }
 
 static int set_v6_prefix(struct options *o, const char *text, struct err *err)
@@ -122,38 +85,13 @@ static int set_v6_prefix(struct options *o, const char *text, struct err *err)
 	snprintf(address, sizeof(address), "%.*s", (int)len, text);
 	if (strcmp(text + len, "/48") != 0 || text_parse_ip6(address, ip.b, NULL) < 0)
 		return text_refuse(err, "an IPv6 /48 like fd12:3456:789a::/48", text);
-	memcpy(o->v6_prefix.b, ip.b, sizeof(o->v6_prefix.b));
-	whole = prefix48_whole(o->v6_prefix);
+	memcpy(o->config.v6_prefix.b, ip.b, sizeof(o->config.v6_prefix.b));
+	whole = prefix48_whole(o->config.v6_prefix);
 	if (!ip_eq(&whole.ip, &ip))
 		return text_refuse(err, "a prefix with no bits set behind the first 48", text);
 	if (ip.b[0] >> 5 != 1 && ip.b[0] >> 1 != 0xfc >> 1)
 		return text_refuse(err, "addresses that pods can have: 2000::/3 or fc00::/7", text);
 	return 0;
-}
-
-static int set_blocks(struct options *o, const char *text, struct err *err)
-{
-	return parse_u32(text, 1, GRANT_BLOCKS_MAX, &o->blocks, err);
-}
-
-static int set_max_blocks(struct options *o, const char *text, struct err *err)
-{
-	return parse_u32(text, 1, OWN_BLOCKS_MAX, &o->max_blocks, err);
-}
-
-static int set_port(struct options *o, const char *text, struct err *err)
-{
-	return parse_port(text, &o->port, err);
-}
-
-static int set_vxlan_port(struct options *o, const char *text, struct err *err)
-{
-	return parse_port(text, &o->vxlan_port, err);
-}
-
-static int set_vni(struct options *o, const char *text, struct err *err)
-{
-	return parse_u32(text, 1, (1U << 24) - 1, &o->vni, err);
 }
 
 static int parse_host_ip(const char *text, struct ip *ret, struct err *err)
@@ -191,95 +129,19 @@ static int set_iface(struct options *o, const char *text, struct err *err)
 	return 0;
 }
 
-static int set_masquerade(struct options *o, const char *text, struct err *err)
-{
-	return text_parse_switch(text, &o->masquerade, err);
-}
-
-static int set_no_masquerade_nodes(struct options *o, const char *text, struct err *err)
-{
-	bool no = false;
-	int result = text_parse_switch(text, &no, err);
-
-	if (result == 0)
-		o->masquerade_nodes = !no;
-	return result;
-}
-
-static int set_open_forward(struct options *o, const char *text, struct err *err)
-{
-	o->open_forward = strcmp(text, "auto") == 0;
-	if (o->open_forward || strcmp(text, "never") == 0)
-		return 0;
-	return err_refuse(err, EINVAL, "'%.40s' is neither 'auto' nor 'never'", text);
-}
-
 static int set_fast_path(struct options *o, const char *text, struct err *err)
 {
 	o->ebpf = strcmp(text, "ebpf") == 0;
-	o->fast_path = o->ebpf || strcmp(text, "auto") == 0;
-	if (o->fast_path || strcmp(text, "off") == 0)
+	o->config.fast_path = o->ebpf || strcmp(text, "auto") == 0;
+	if (o->config.fast_path || strcmp(text, "off") == 0)
 		return 0;
 	return err_refuse(err, EINVAL, "'%.40s' is not 'auto', 'ebpf' or 'off'", text);
 }
 
-static int set_policy(struct options *o, const char *text, struct err *err)
-{
-	o->policy_off = strcmp(text, "off") == 0;
-	if (o->policy_off || strcmp(text, "on") == 0)
-		return 0;
-	return err_refuse(err, EINVAL, "'%.40s' is neither 'on' nor 'off'", text);
-}
-
-static int set_allow_overlap(struct options *o, const char *text, struct err *err)
-{
-	return text_parse_switch(text, &o->allow_overlap, err);
-}
-
-static int set_on_lost(struct options *o, const char *text, struct err *err)
-{
-	o->keep_lost = strcmp(text, "keep") == 0;
-	if (o->keep_lost || strcmp(text, "isolate") == 0)
-		return 0;
-	return err_refuse(err, EINVAL, "'%.40s' is neither 'isolate' nor 'keep'", text);
-}
-
-static int set_data_plane(struct options *o, const char *text, struct err *err)
-{
-	bool on = true;
-	int result = text_parse_switch(text, &on, err);
-
-	o->gossip_only = !on;
-	return result;
-}
-
 static int set_node_ref(struct options *o, const char *text, struct err *err)
 {
-	return text_parse_word(text, o->node_ref, NODE_REF_MAX, NAME_LETTERS ":/",
+	return text_parse_word(text, o->config.node_ref, NODE_REF_MAX, NAME_LETTERS ":/",
 			       "at most 64 letters, digits and '-', '_', '.', ':', '/'", err);
-}
-
-static int set_kube(struct options *o, const char *text, struct err *err)
-{
-	return text_parse_switch(text, &o->kube, err);
-}
-
-static int set_plain_nodes(struct options *o, const char *text, struct err *err)
-{
-	return text_parse_switch(text, &o->plain_nodes, err);
-}
-
-static int set_reclaim(struct options *o, const char *text, struct err *err)
-{
-	o->reclaim_manual = strcmp(text, "manual") == 0;
-	if (o->reclaim_manual || strcmp(text, "orchestrator") == 0)
-		return 0;
-	return err_refuse(err, EINVAL, "expected 'orchestrator' or 'manual'");
-}
-
-static int set_kube_group(struct options *o, const char *text, struct err *err)
-{
-	return parse_u32(text, 0, INT32_MAX, &o->kube_group, err);
 }
 
 static int set_metrics_address(struct options *o, const char *text, struct err *err)
@@ -294,54 +156,6 @@ static int set_metrics_address(struct options *o, const char *text, struct err *
 		return 0;
 	return text_refuse(err, "off, or an address with or without a port, like 127.0.0.1:6786",
 			   text);
-}
-
-static int set_path_metrics(struct options *o, const char *text, struct err *err)
-{
-	return text_parse_switch(text, &o->path_metrics, err);
-}
-
-static int set_cni_bin_dir(struct options *o, const char *text, struct err *err)
-{
-	return text_parse_path(text, o->cni_bin_dir, OPTIONS_PATH_MAX, err);
-}
-
-static int set_cni_bin_also(struct options *o, const char *text, struct err *err)
-{
-	return text_parse_path(text, o->cni_bin_also, OPTIONS_PATH_MAX, err);
-}
-
-static int set_cni_conf_dir(struct options *o, const char *text, struct err *err)
-{
-	return text_parse_path(text, o->cni_conf_dir, OPTIONS_PATH_MAX, err);
-}
-
-static int set_cni_status(struct options *o, const char *text, struct err *err)
-{
-	return text_parse_switch(text, &o->cni_status, err);
-}
-
-static int set_pod_annotations(struct options *o, const char *text, struct err *err)
-{
-	return text_parse_switch(text, &o->pod_annotations, err);
-}
-
-static int set_cni_shim(struct options *o, const char *text, struct err *err)
-{
-	return text_parse_path(text, o->cni_shim, OPTIONS_PATH_MAX, err);
-}
-
-static int set_bandwidth(struct options *o, const char *text, struct err *err)
-{
-	return text_parse_switch(text, &o->bandwidth, err);
-}
-
-static int set_host_ports(struct options *o, const char *text, struct err *err)
-{
-	o->portmap = strcmp(text, "portmap") == 0;
-	if (o->portmap || strcmp(text, "weft") == 0)
-		return 0;
-	return text_refuse(err, "'weft' or 'portmap'", text);
 }
 
 static int set_reset(struct options *o, const char *text, struct err *err)
@@ -372,26 +186,6 @@ static int set_clean(struct options *o, const char *text, struct err *err)
 	return 0;
 }
 
-static int set_host_root(struct options *o, const char *text, struct err *err)
-{
-	return text_parse_path(text, o->host_root, OPTIONS_PATH_MAX, err);
-}
-
-static int set_conf(struct options *o, const char *text, struct err *err)
-{
-	return text_parse_path(text, o->conf, OPTIONS_PATH_MAX, err);
-}
-
-static int set_state(struct options *o, const char *text, struct err *err)
-{
-	return text_parse_path(text, o->state, OPTIONS_PATH_MAX, err);
-}
-
-static int set_run(struct options *o, const char *text, struct err *err)
-{
-	return text_parse_path(text, o->run, OPTIONS_PATH_MAX, err);
-}
-
 static int set_log_level(struct options *o, const char *text, struct err *err)
 {
 	return log_parse_level(text, &o->log_level, err);
@@ -415,89 +209,275 @@ static int set_help(struct options *o, const char *text, struct err *err)
 	return text_parse_switch(text, &o->help, err) < 0 ? -EINVAL : o->help;
 }
 
-static int set_version(struct options *o, const char *text, struct err *err)
+/* ---- the list of --peer; the agent resolves its names later */
+
+/* NAME or NAME:PORT; the caller has ruled out an address. */
+static bool split_name(char *text, struct peer_name *ret)
 {
-	return text_parse_switch(text, &o->version, err) < 0 ? -EINVAL : o->version;
+	char *colon = strchr(text, ':');
+	uint64_t port;
+
+	if (colon) {
+		*colon = '\0';
+		if (text_parse_number(colon + 1, 1, UINT16_MAX, &port, NULL) < 0)
+			return false;
+		ret->port = (uint16_t)port;
+	}
+	return text_parse_word(text, ret->host, NAME_LEN_MAX, NAME_LETTERS, "", NULL) == 0;
+}
+
+/* Returns false if the text is no address. ret->host stays empty for one of no use. */
+static bool split_address(const char *text, struct peer_name *ret)
+{
+	struct ip ip;
+
+	if (text_parse_endpoint(text, 0, ip.b, &ip.len, &ret->port, NULL) < 0)
+		return false;
+	if (ip.len == 4 || ip_is_host(&ip))
+		text_ip(ret->host, ip.b, ip.len);
+	return true;
+}
+
+static int add_peer(struct options *o, const char *text, size_t len, struct err *err)
+{
+	struct peer_name peer = { 0 };
+	char one[NAME_LEN_MAX + sizeof(":65535")], shown[sizeof(one)];
+
+	if (o->n_peers == OPTIONS_PEERS_MAX)
+		return err_refuse(err, EINVAL,
+				  "at most %d peers: some are enough to find the others",
+				  OPTIONS_PEERS_MAX);
+	snprintf(one, sizeof(one), "%.*s", (int)len, text);
+	memcpy(shown, one, sizeof(shown));
+	if (len >= sizeof(one) || (!split_address(one, &peer) && !split_name(one, &peer)))
+		return text_refuse(
+			err,
+			"an address or a name, with or without a port, like 192.0.2.7 or "
+			"node1:6785",
+			shown);
+	if (!peer.host[0])
+		return text_refuse(err, "an IPv6 address that is global or unique local", shown);
+	o->peers = vec_reserve(o->peers, &o->cap_peers, o->n_peers + 1, sizeof(*o->peers));
+	o->peers[o->n_peers++] = peer;
+	return 0;
+}
+
+/* text: addresses or names, each with or without a port, and commas between them. */
+static int add_peers(struct options *o, const char *text, struct err *err)
+{
+	int result = 0;
+
+	while (result == 0 && *text) {
+		size_t len = strcspn(text, ",");
+
+		if (len > 0)
+			result = add_peer(o, text, len, err);
+		text += len + strspn(text + len, ",");
+	}
+	return result;
+}
+
+/* ---- encryption */
+
+static int set_encrypt(struct options *o, const char *text, struct err *err)
+{
+	for (enum encrypt_rule rule = ENCRYPT_OFF; rule <= ENCRYPT_ALL; rule++)
+		if (strcmp(text, encrypt_rule_name(rule)) == 0) {
+			o->config.encrypt = rule;
+			return 0;
+		}
+	return text_refuse(err, "'off', 'prefer', 'untrusted' or 'all'", text);
+}
+
+static bool has_host_bits(struct ip_prefix prefix)
+{
+	for (size_t bit = prefix.len; bit < prefix.ip.len * 8U; bit++)
+		if (prefix.ip.b[bit / 8] & 0x80 >> bit % 8)
+			return true;
+	return false;
+}
+
+static int add_network(struct options *o, const char *text, struct err *err)
+{
+	struct ip_prefix network;
+
+	if (!text_parse_network(text, network.ip.b, &network.ip.len, &network.len))
+		return text_refuse(err, "a network like 192.0.2.0/24 or 2001:db8::/64", text);
+	if (has_host_bits(network))
+		return text_refuse(err, "a network with no bits set behind its length", text);
+	if (o->config.n_trusted == TRUSTED_NETWORKS_MAX)
+		return err_refuse(err, EINVAL,
+				  "at most %d networks: a node needs only those that it is in",
+				  TRUSTED_NETWORKS_MAX);
+	o->config.trusted[o->config.n_trusted++] = network;
+	return 0;
+}
+
+/* text: prefixes, and commas between them. */
+static int add_trusted(struct options *o, const char *text, struct err *err)
+{
+	int result = 0;
+
+	while (result == 0 && *(text += strspn(text, ","))) {
+		size_t len = strcspn(text, ",");
+		char one[64];
+
+		snprintf(one, sizeof(one), "%.*s", (int)len, text);
+		result = add_network(o, one, err);
+		text += len;
+	}
+	return result;
+}
+
+static int set_wireguard_port(struct options *o, const char *text, struct err *err)
+{
+	uint64_t port;
+	int result = text_parse_number(text, 1, UINT16_MAX - 2, &port, err);
+
+	if (result == 0) {
+		o->config.wg_ports[0] = (uint16_t)port;
+		o->config.wg_ports[1] = (uint16_t)(port + 2);
+	}
+	return result;
+}
+
+/* The default follows the tunnel's port, so a cluster that has moved that one has no clash. */
+static int check_ports(struct options *o, struct err *err)
+{
+	uint16_t tunnel = o->config.vxlan_port, probes = probe_port_beside(tunnel);
+
+	if (!o->config.wg_ports[0]) {
+		o->config.wg_ports[0] =
+			(uint16_t)(tunnel <= UINT16_MAX - 3 ? tunnel + 1 : tunnel - 3);
+		o->config.wg_ports[1] = (uint16_t)(o->config.wg_ports[0] + 2);
+	}
+	for (size_t i = 0; i < WG_DEVICES; i++)
+		if (o->config.wg_ports[i] == tunnel || o->config.wg_ports[i] == probes)
+			return err_refuse(
+				err, EINVAL,
+				"--wireguard-port needs UDP %u and %u, but the tunnel and "
+				"its probes have %u and %u: choose another",
+				o->config.wg_ports[0], o->config.wg_ports[1], tunnel, probes);
+	return 0;
+}
+
+/* Also sets the ports, if they were not given. */
+static int check_encrypt(struct options *o, bool has_rule, struct err *err)
+{
+	if (o->config.encrypt && o->auth_none)
+		return err_refuse(err, EINVAL,
+				  "--encrypt and --auth=none: any host could join and bring its "
+				  "own key; give the cluster a secret, see 'weftctl help secret'");
+	if (o->config.encrypt && o->config.gossip_only)
+		return err_refuse(err, EINVAL,
+				  "--encrypt and --data-plane=off: there are no packets to "
+				  "encrypt; remove one of the two");
+	if (o->config.encrypt == ENCRYPT_UNTRUSTED && o->config.n_trusted == 0)
+		return err_refuse(err, EINVAL,
+				  "--encrypt=untrusted without a trusted network: add "
+				  "--trusted-network PREFIX, or use --encrypt=all");
+	/* With a rule, the networks may stay while people change it. */
+	if (!has_rule && o->config.n_trusted > 0)
+		return err_refuse(err, EINVAL,
+				  "--trusted-network has no effect with --encrypt=%s: use "
+				  "--encrypt=untrusted, or remove the network",
+				  encrypt_rule_name(o->config.encrypt));
+	return check_ports(o, err);
 }
 
 /* ---- the flags */
 
 static const struct flag all_flags[] = {
-	{ "name", "NAME", options_set_name, "this node's name in the cluster (the host name)" },
+	{ "name", "NAME", set_name, "this node's name in the cluster (the host name)" },
 	{ "cluster", "NAME", set_cluster, "agents of other clusters are rejected (weft)" },
-	{ "peer", "ADDR[:PORT]", options_add_peers,
-	  "another agent; repeat it or use commas for more" },
-	{ "peers-file", "FILE", set_peers_file, "more of them, one address a line; may change" },
+	{ "peer", "ADDR[:PORT]", add_peers, "another agent; repeat it or use commas for more" },
+	{ "peers-file", "FILE", FLAG_PATH(peers_file),
+	  "more of them, one address a line; may change" },
 	{ "init", "[alone]", set_init,
 	  "found a new cluster, on one node only, as soon as" NEXT_LINE
 	  "every --peer says there is none; 'alone': ask nobody" },
 	{ "secret-file", "FILE", set_secret_file,
 	  "the cluster's secret, see 'weftctl help secret'" NEXT_LINE "(" SECRET_FILE
 	  "; with --kube the Secret weft)" },
-	{ "auth", "secret|none", set_auth, "'none', for labs: any host can join (secret)" },
-	{ "encrypt", "RULE", options_set_encrypt,
+	{ "auth", "secret|none", FLAG_EITHER(auth_none, "secret", "none"),
+	  "'none', for labs: any host can join (secret)" },
+	{ "encrypt", "RULE", set_encrypt,
 	  "pods' traffic to other nodes, by WireGuard: 'all';" NEXT_LINE
 	  "'untrusted': outside --trusted-network; 'prefer':" NEXT_LINE
 	  "where it works, and in clear elsewhere; 'off':" NEXT_LINE
 	  "only if the other node asks for it (off)" },
-	{ "trusted-network", "PREFIX", options_add_trusted,
+	{ "trusted-network", "PREFIX", add_trusted,
 	  "two nodes inside it need no encryption; repeat it" NEXT_LINE "or use commas for more" },
 	{ "range", "PREFIX", set_range, "addresses of all pods (10.32.0.0/12)" },
-	{ "direct", "auto|never", set_direct, "skip the tunnel to nodes on the same link (never)" },
+	{ "direct", "auto|never", FLAG_EITHER(config.direct, "never", "auto"),
+	  "skip the tunnel to nodes on the same link (never)" },
 	{ "families", "v4|v4,v6", set_families, "the addresses that each pod gets (v4)" },
 	{ "v6-prefix", "PREFIX", set_v6_prefix,
 	  "the /48 of pods' IPv6 (the cluster's, a random ULA)" },
-	{ "blocks", "N", set_blocks, "blocks of 64 addresses that this node starts with (1)" },
-	{ "max-blocks", "N", set_max_blocks, "as the keeper, allow a node 1 to 64 blocks (16)" },
-	{ "port", "PORT", set_port, "TCP port of peers (6785)" },
-	{ "vxlan-port", "PORT", set_vxlan_port, "UDP port of the tunnel (6785); probes: + 2" },
-	{ "wireguard-port", "PORT", options_set_wireguard_port,
+	{ "blocks", "N", FLAG_NUMBER(config.first_blocks, 1, GRANT_BLOCKS_MAX),
+	  "blocks of 64 addresses that this node starts with (1)" },
+	{ "max-blocks", "N", FLAG_NUMBER(config.max_blocks, 1, OWN_BLOCKS_MAX),
+	  "as the keeper, allow a node 1 to 64 blocks (16)" },
+	{ "port", "PORT", FLAG_PORT(config.port), "TCP port of peers (6785)" },
+	{ "vxlan-port", "PORT", FLAG_PORT(config.vxlan_port),
+	  "UDP port of the tunnel (6785); probes: + 2" },
+	{ "wireguard-port", "PORT", set_wireguard_port,
 	  "UDP port of WireGuard; while keys change: + 2" NEXT_LINE
 	  "(the tunnel's + 1, which is 6786)" },
-	{ "vni", "N", set_vni, "the tunnel's network identifier (6785)" },
+	{ "vni", "N", FLAG_NUMBER(config.vni, 1, (1U << 24) - 1),
+	  "the tunnel's network identifier (6785)" },
 	{ "node-ip", "ADDR", set_node_ip, "this node's address, as other nodes reach it" },
 	{ "iface", "NAME", set_iface, "use the address of this interface instead" },
 	{ "advertise", "ADDR", set_advertise, "behind one-to-one NAT: this node's outer address" },
-	{ "masquerade", "on|off", set_masquerade,
+	{ "masquerade", "on|off", FLAG_SWITCH(config.masquerade),
 	  "pods reach the outside with the node's address (on)" },
-	{ "no-masquerade-nodes", "[]", set_no_masquerade_nodes,
+	{ "no-masquerade-nodes", "[]", FLAG_INVERTED(config.masquerade_nodes),
 	  "but reach other nodes with their own address" },
-	{ "open-forward", "WHEN", set_open_forward,
+	{ "open-forward", "WHEN", FLAG_EITHER(config.open_forward, "never", "auto"),
 	  "'auto' or 'never' open FORWARD for pods (auto)" },
 	{ "fast-path", "MODE", set_fast_path,
 	  "auto: pods' established connections bypass all" NEXT_LINE
 	  "firewall rules of the host, if the kernel can do it;" NEXT_LINE
 	  "ebpf: with weft-fast too; or off (auto)" },
-	{ "policy", "on|off", set_policy, "enforce network policies for this node's pods (on)" },
-	{ "allow-overlap", "[]", set_allow_overlap,
+	{ "policy", "on|off", FLAG_EITHER(config.policy_off, "on", "off"),
+	  "enforce network policies for this node's pods (on)" },
+	{ "allow-overlap", "[]", FLAG_SWITCH(config.allow_overlap),
 	  "start even if the host has routes in the range" },
-	{ "on-lost", "WHAT", set_on_lost, "'isolate' or 'keep' pods of a lost block (isolate)" },
-	{ "data-plane", "on|off", set_data_plane,
+	{ "on-lost", "WHAT", FLAG_EITHER(config.keep_lost, "isolate", "keep"),
+	  "'isolate' or 'keep' pods of a lost block (isolate)" },
+	{ "data-plane", "on|off", FLAG_INVERTED(config.gossip_only),
 	  "'off', for tests: gossip and ledger only, no pods;" NEXT_LINE
 	  "one host can run an agent for each --node-ip (on)" },
 	{ "node-ref", "TEXT", set_node_ref, "the platform's name for this node" },
-	{ "kube", "[]", set_kube, "in Kubernetes: weft-kube brings nodes and ledger" },
-	{ "kube-group", "GID", set_kube_group,
+	{ "kube", "[]", FLAG_SWITCH(config.platform),
+	  "in Kubernetes: weft-kube brings nodes and ledger" },
+	{ "kube-group", "GID", FLAG_NUMBER(kube_group, 0, INT32_MAX),
 	  "weft-kube's group, which may report them (root's)" },
-	{ "plain-nodes", "[]", set_plain_nodes, "with --kube: hosts that are no Nodes may join" },
-	{ "reclaim", "MODE", set_reclaim,
+	{ "plain-nodes", "[]", FLAG_SWITCH(config.plain_nodes),
+	  "with --kube: hosts that are no Nodes may join" },
+	{ "reclaim", "MODE", FLAG_EITHER(config.reclaim_manual, "orchestrator", "manual"),
 	  "with --kube: 'manual' leaves a deleted Node its" NEXT_LINE
 	  "blocks until 'weftctl forget' (orchestrator)" },
 	{ "metrics-address", "ADDR", set_metrics_address,
 	  "HTTP probes and /metrics, or 'off' (127.0.0.1:6786)" },
-	{ "path-metrics", "[]", set_path_metrics, "/metrics also has series for each probed peer" },
-	{ "cni-bin-dir", "DIR", set_cni_bin_dir, "install the CNI program there, as 'weft'" },
-	{ "cni-bin-also", "DIR", set_cni_bin_also, "and there too, if that directory exists" },
-	{ "cni-shim", "FILE", set_cni_shim, "the CNI program (" SHIM_PATH ")" },
-	{ "cni-conf-dir", "DIR", set_cni_conf_dir,
+	{ "path-metrics", "[]", FLAG_SWITCH(path_metrics),
+	  "/metrics also has series for each probed peer" },
+	{ "cni-bin-dir", "DIR", FLAG_PATH(cni_bin_dir),
+	  "install the CNI program there, as 'weft'" },
+	{ "cni-bin-also", "DIR", FLAG_PATH(cni_bin_also),
+	  "and there too, if that directory exists" },
+	{ "cni-shim", "FILE", FLAG_PATH(cni_shim), "the CNI program (" SHIM_PATH ")" },
+	{ "cni-conf-dir", "DIR", FLAG_PATH(cni_conf_dir),
 	  "write 10-weft.conflist there when pods can attach" },
-	{ "cni-status", "[]", set_cni_status,
+	{ "cni-status", "[]", FLAG_SWITCH(cni_status),
 	  "offer CNI 1.1.0 there: runtimes send STATUS and GC," NEXT_LINE
 	  "and a node without its agent becomes NotReady" },
-	{ "pod-annotations", "[]", set_pod_annotations,
+	{ "pod-annotations", "[]", FLAG_SWITCH(pod_annotations),
 	  "any pod may choose by weft/ip and weft/mac" },
-	{ "bandwidth", "on|off", set_bandwidth, "runtimes pass on pods' bandwidth limits (on)" },
-	{ "host-ports", "PLUGIN", set_host_ports, "who maps hostPorts: weft (default) or portmap" },
+	{ "bandwidth", "on|off", FLAG_SWITCH(bandwidth),
+	  "runtimes pass on pods' bandwidth limits (on)" },
+	{ "host-ports", "PLUGIN", FLAG_EITHER(portmap, "weft", "portmap"),
+	  "who maps hostPorts: weft (default) or portmap" },
 	{ "reset", "[force|watch]", set_reset,
 	  "remove everything that Weft made on this node;" NEXT_LINE
 	  "'force': even the ledger that other nodes need;" NEXT_LINE
@@ -507,18 +487,18 @@ static const struct flag all_flags[] = {
 	  "'weave,force': even if pods still use it;" NEXT_LINE
 	  "'weave,watch': remove nothing, fail when it is back",
 	  "" },
-	{ "host-root", "DIR", set_host_root, "for --clean in a container: the host's / is there",
-	  "" },
-	{ "conf", "FILE", set_conf,
+	{ "host-root", "DIR", FLAG_PATH(host_root),
+	  "for --clean in a container: the host's / is there", "" },
+	{ "conf", "FILE", FLAG_PATH(conf),
 	  "variables in a file, for 'weftctl reload'; they" NEXT_LINE
 	  "win over the environment (none; for the systemd" NEXT_LINE
 	  "unit and --reset: " OPTIONS_CONF ")" },
-	{ "state", "DIR", set_state, "on disk: identity and logs (/var/lib/weft)" },
-	{ "run", "DIR", set_run, "in memory: socket and pods' records (/run/weft)" },
+	{ "state", "DIR", FLAG_PATH(state), "on disk: identity and logs (/var/lib/weft)" },
+	{ "run", "DIR", FLAG_PATH(run), "in memory: socket and pods' records (/run/weft)" },
 	{ "log-level", "LEVEL", set_log_level, "err, warn, info or debug (info)" },
 	{ "log-time", "on|off", set_log_time, "time in each line (on, unless journald reads it)" },
 	{ "help", "[weave]", set_help, "print this help, or Weave Net's variables", "" },
-	{ "version", "[]", set_version, "print the version", "" },
+	{ "version", "[]", FLAG_FINAL(version), "print the version", "" },
 };
 
 const struct flags options_flags = {
@@ -527,3 +507,108 @@ const struct flags options_flags = {
 	.n = sizeof(all_flags) / sizeof(all_flags[0]),
 	.usage_width = 24,
 };
+
+/* ---- the defaults, and the checks of several flags together */
+
+static int check_advertise(const struct options *o, struct err *err)
+{
+	if (o->advertise.len && o->node_ip.len && o->advertise.len != o->node_ip.len)
+		return err_refuse(
+			err, EINVAL,
+			"--advertise is an %s address and --node-ip is %s: give both of one family",
+			ip_family_name(o->advertise.len), ip_family_name(o->node_ip.len));
+	if (prefix_has(o->config.range, ip_to4(&o->advertise)))
+		return err_refuse(err, EINVAL,
+				  "--advertise is inside the pods' range %s: give the NAT's outer "
+				  "address, or choose another --range",
+				  text_prefix(TEXT_BUF(PREFIX), o->config.range.ip,
+					      o->config.range.len));
+	return 0;
+}
+
+/* Checks that involve several flags. */
+static int check_whole(struct options *o, const char *hostname, bool has_rule, struct err *err)
+{
+	int result;
+
+	if (o->reset && o->clean)
+		return err_refuse(
+			err, EINVAL,
+			"--reset removes Weft and --clean removes Weave Net: give one of them");
+	if (o->reset || o->clean)
+		return 0;
+	if (!o->config.ipv6 && !prefix48_is_none(o->config.v6_prefix))
+		return err_refuse(
+			err, EINVAL,
+			"--v6-prefix without IPv6: add --families v4,v6, or remove the prefix");
+	if (o->config.direct && o->config.allow_overlap)
+		return err_refuse(
+			err, EINVAL,
+			"--direct=auto and --allow-overlap: other hosts' packets would look "
+			"like forged ones; remove one of the two");
+	if (o->config.platform && o->config.init)
+		return err_refuse(
+			err, EINVAL,
+			"--init and --kube: with --kube a Lease chooses the founder; remove "
+			"--init");
+	if (o->auth_none && o->secret_file[0])
+		return err_refuse(
+			err, EINVAL,
+			"--auth=none and --secret-file: remove one; to accept both kinds of "
+			"links, add the line 'none' to the file");
+	if (!o->auth_none && !o->config.platform && !o->secret_file[0])
+		strcpy(o->secret_file, SECRET_FILE);
+	if (!o->config.name[0] && set_name(o, hostname, NULL) < 0)
+		return err_refuse(
+			err, EINVAL,
+			"--name: the host name '%.80s' is not a valid node name: choose one",
+			hostname);
+	result = check_encrypt(o, has_rule, err);
+	return result < 0 ? result : check_advertise(o, err);
+}
+
+static bool has_encrypt_rule(char *const *argv, char *const *environment)
+{
+	return flags_argument(&options_flags, argv, "encrypt") ||
+	       *flags_look_up(environment, "WEFT_ENCRYPT");
+}
+
+int options_parse(struct options *ret, char *const *argv, char *const *environment,
+		  const char *hostname, struct err *err)
+{
+	struct options o = {
+		.config.cluster_name = "weft",
+		.config.range = { .ip = 0x0a200000, .len = 12 },
+		.config.first_blocks = OPTIONS_BLOCKS_DEFAULT,
+		.config.port = 6785,
+		.config.vxlan_port = 6785,
+		.config.vni = 6785,
+		.config.masquerade = true,
+		.config.masquerade_nodes = true,
+		.config.open_forward = true,
+		.config.fast_path = true,
+		.bandwidth = true,
+		.state = "/var/lib/weft",
+		.run = "/run/weft",
+		.log_level = LOG_INFO,
+		.metrics = { .ip = { 127, 0, 0, 1 }, .ip_len = 4, .port = OPTIONS_METRICS_PORT },
+		.cni_shim = SHIM_PATH,
+	};
+	int result = flags_parse(&options_flags, &o, argv, environment, err);
+
+	if (result == 0)
+		result = check_whole(&o, hostname, has_encrypt_rule(argv, environment), err);
+	if (result < 0) {
+		free(o.peers);
+		return result;
+	}
+	*ret = o;
+	return 0;
+}
+
+void options_done(struct options *options)
+{
+	free(options->peers);
+	options->peers = NULL;
+	options->n_peers = options->cap_peers = 0;
+}

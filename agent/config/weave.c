@@ -8,7 +8,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "config/table.h"
+#include "config/private.h"
 
 #define SEPARATORS " \t\n,"
 
@@ -53,7 +53,7 @@ static int stand_for(struct gathering *g, const struct alias *alias, const char 
 		     alias->name, own, own);
 		return 0;
 	}
-	result = flags_find(&options_flags, flag)->set(&trial, value, err);
+	result = flags_set(flags_find(&options_flags, flag), &trial, value, err);
 	options_done(&trial);
 	if (result < 0)
 		return err_refuse(err, EINVAL, "%s: %s; set %s instead", alias->name,

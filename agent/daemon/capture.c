@@ -55,7 +55,7 @@ static void begin_watch(struct agent *agent)
 
 	w->news = (struct watch_message){ w->want.number, WATCH_RUNS };
 	w->flow = w->want.flow;
-	if (agent->options->gossip_only)
+	if (agent->settings.gossip_only)
 		err_refuse(&err, EOPNOTSUPP, "it runs with --data-plane=off");
 	else if (nft_watch_open(&kernel, &w->want, &err) == 0)
 		w->kernel = xmemdup(&kernel, sizeof(kernel));
@@ -120,7 +120,7 @@ void agent_watch_open(struct agent *agent)
 
 	agent->watch = arena_alloc(&agent->parts, sizeof(*agent->watch));
 	loop_timer_init(&agent->loop, &agent->watch->timer, on_watch_timer, agent);
-	if (agent->options->gossip_only ||
+	if (agent->settings.gossip_only ||
 	    netlink_open(&nl, NETLINK_NETFILTER, &(struct err){ 0 }) < 0)
 		return;
 	nft_watch_sweep(&nl);

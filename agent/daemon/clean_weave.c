@@ -73,7 +73,7 @@ static void conclude(const struct options *options, const struct weave_census *c
 {
 	if (census->unseen.code != 0)
 		log_line(log, LOG_ERR, "some parts of Weave Net are still here -> see above");
-	else if (options->kube && !options->host_root[0])
+	else if (options->config.platform && !options->host_root[0])
 		log_line(log, LOG_WARN,
 			 "%u objects of Weave Net removed, but this container cannot see the "
 			 "host's " WEAVE_STATE_DIR " -> remove it there, or apply clean-weave.yaml",

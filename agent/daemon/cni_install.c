@@ -144,7 +144,7 @@ static void tell_runtime(struct agent *agent)
 {
 	const struct options *options = agent->options;
 	const char *lacking = cni_host_lacking(options->cni_bin_dir, options->cni_bin_also,
-					       "portmap", options->kube);
+					       "portmap", options->config.platform);
 	char words[LOG_WORDS_MAX], warning[TEXT_LEN_MAX + 1];
 	struct err err = { 0 };
 	int result = write_conflists(agent, wants_portmap(agent) && !lacking, &err);
@@ -177,7 +177,7 @@ static bool read_migration(struct agent *agent)
 	uint32_t stage = agent->cni->weave_stage, pods = agent->cni->weave_pods;
 	struct migration now = { MIGRATION_NONE };
 
-	if (!agent->options->gossip_only &&
+	if (!agent->settings.gossip_only &&
 	    migration_read(kernel_route_socket(agent->kernel), agent->options->cni_conf_dir, &now,
 			   &(struct err){ 0 }) < 0)
 		now = (struct migration){ MIGRATION_UNKNOWN };

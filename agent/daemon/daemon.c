@@ -174,11 +174,11 @@ static int start_core(struct agent *agent, struct start *start, struct err *err)
 		result = agent_local_open(agent, err);
 	if (result < 0)
 		return result;
-	if (!agent->options->gossip_only)
+	if (!agent->settings.gossip_only)
 		result = kernel_pods(agent->kernel, &start->host_ends, err);
 	if (result < 0)
 		return err_wrap(err, "find the pods that run here");
-	if (!agent->options->gossip_only)
+	if (!agent->settings.gossip_only)
 		result = kernel_found_routes(agent->kernel, &routes, &start->n_routes, err);
 	if (result < 0)
 		return result;
@@ -200,7 +200,7 @@ static void on_another(void *arg)
 
 static int open_parts(struct agent *agent, struct err *err)
 {
-	struct ip only_ip = agent->options->gossip_only ? agent->options->node_ip
+	struct ip only_ip = agent->settings.gossip_only ? agent->options->node_ip
 							: (struct ip){ 0 };
 	int result = loop_init(&agent->loop, &loop_owner, agent, err);
 
@@ -222,7 +222,7 @@ static int open_parts(struct agent *agent, struct err *err)
 	agent_metrics_open(agent);
 	agent_backup_open(agent);
 	agent_notify_open(agent);
-	result = tcp_init(&agent->tcp, &agent->loop, only_ip, agent->options->port,
+	result = tcp_init(&agent->tcp, &agent->loop, only_ip, agent->settings.port,
 			  &agent_tcp_owner, agent, err);
 	if (result < 0)
 		return result;
@@ -244,6 +244,7 @@ int agent_start(struct agent *agent, struct setup *setup, struct log *log, struc
 	*agent = (struct agent){
 		.setup = setup, .options = &setup->options, .log = log, .claim = CLAIM_NONE
 	};
+	agent->settings = setup->options.config;
 	arena_init(&agent->parts, ARENA_UNLIMITED);
 	agent_events_open(agent, carry_out);
 	result = agent_secret_read(agent, err);

@@ -99,7 +99,7 @@ struct agent {
 	struct claim claim;
 	struct identity identity;
 	struct keyring keyring; /* empty until weft-kube brings one */
-	struct settings settings;
+	struct config settings;
 	struct underlay underlay;
 	struct prefix range; /* --range, then the core's */
 	size_t n_peers;

@@ -148,7 +148,7 @@ void agent_filter(struct agent *agent, const struct filter *filter)
 {
 	struct agent_filter *f = agent->filter;
 
-	if (agent->options->gossip_only)
+	if (agent->settings.gossip_only)
 		return;
 	f->lent = *filter;
 	if (filter->needed && !f->listens && !f->failed)

@@ -72,7 +72,7 @@ static void prepare_process(const struct options *options)
 	/* Removing a pod's interface waits 15 to 30 ms for the kernel. These waits overlap, so
 	 * libuv's four workers would slow down a node that drains. Without pods, one for the
 	 * disk and one for DNS are enough: 1,000 agents must fit into pid_max. */
-	setenv("UV_THREADPOOL_SIZE", options->gossip_only ? "2" : "32", 0);
+	setenv("UV_THREADPOOL_SIZE", options->config.gossip_only ? "2" : "32", 0);
 }
 
 static enum log_style style_of(const struct options *options)
@@ -117,7 +117,7 @@ static bool is_unset(const struct options *options)
 	char node_log[OPTIONS_PATH_MAX + sizeof("/node.log")];
 
 	snprintf(node_log, sizeof(node_log), "%s/node.log", options->state);
-	return options->n_peers == 0 && !options->peers_file[0] && !options->init &&
+	return options->n_peers == 0 && !options->peers_file[0] && !options->config.init &&
 	       strcmp(options->secret_file, SECRET_FILE) == 0 && is_missing(SECRET_FILE) &&
 	       !options->weave_password && is_missing(node_log);
 }
@@ -154,7 +154,7 @@ static int run_agent(struct setup *setup)
 	if (is_unset(options))
 		return stay_unset(setup, &log);
 	log.diary = &diary;
-	log_notice(&log, "weftd " WEFT_VERSION " on %s", options->name);
+	log_notice(&log, "weftd " WEFT_VERSION " on %s", options->config.name);
 	setup_log_notes(setup, &log);
 	do {
 		code = EXIT_FAILURE;

@@ -26,7 +26,7 @@ static void on_datagram(void *arg, const struct udp_datagram *received)
 
 void agent_probes_open(struct agent *agent)
 {
-	struct settings *settings = &agent->settings;
+	struct config *settings = &agent->settings;
 	char words[LOG_WORDS_MAX];
 	struct err err = { 0 };
 

@@ -49,7 +49,7 @@ struct agent_seeds {
 
 static struct endpoint endpoint_of(const struct agent *agent, struct ip ip, uint16_t port)
 {
-	return endpoint_at(ip, port ? port : agent->options->port);
+	return endpoint_at(ip, port ? port : agent->settings.port);
 }
 
 /* Returns true if the address is new. */
@@ -149,7 +149,7 @@ void agent_peers_report(struct agent *agent, const char *refusal)
 static int use_file(struct agent *agent, struct bytes content, struct err *err)
 {
 	struct endpoint peers[OPTIONS_PEERS_MAX + 1];
-	int n = endpoints_decode(content, agent->options->port, peers, OPTIONS_PEERS_MAX + 1, err);
+	int n = endpoints_decode(content, agent->settings.port, peers, OPTIONS_PEERS_MAX + 1, err);
 
 	if (n < 0)
 		return err_wrap(err, "%s", agent->options->peers_file);
@@ -311,7 +311,7 @@ int agent_peers_check(const struct options *options, struct err *err)
 		return 0;
 	result = file_read_public(options->peers_file, ENDPOINTS_FILE_MAX, &content, err);
 	if (result == 0 &&
-	    endpoints_decode(content, options->port, peers, OPTIONS_PEERS_MAX + 1, err) < 0)
+	    endpoints_decode(content, options->config.port, peers, OPTIONS_PEERS_MAX + 1, err) < 0)
 		result = err_wrap(err, "%s", options->peers_file);
 	bytes_free(content);
 	return result < 0 ? err_wrap(err, "--peers-file") : 0;
@@ -382,7 +382,7 @@ void agent_cache_read(struct agent *agent, struct peer_cache *ret)
 	int n = file_read(&agent->claim.state, CACHE, CACHE_BYTES, &content, &err);
 
 	if (n == 0)
-		n = endpoints_decode(content, agent->options->port, ret->at, PEER_CACHE_MAX, &err);
+		n = endpoints_decode(content, agent->settings.port, ret->at, PEER_CACHE_MAX, &err);
 	if (n < 0 && n != -ENOENT)
 		log_line(agent->log, LOG_INFO, "the cache of peers: %s -> ignored",
 			 log_words(words, &err));

@@ -58,7 +58,8 @@ static int claim_directory(struct directory *dir, const char *path, struct err *
 /* Claim the network first: a refused start must leave no directories. */
 int claim_take(struct claim *claim, const struct options *options, struct log *log, struct err *err)
 {
-	int result = options->gossip_only && !options->reset ? 0 : claim_network(claim, log, err);
+	int result =
+		options->config.gossip_only && !options->reset ? 0 : claim_network(claim, log, err);
 
 	if (result == 0)
 		result = claim_directory(&claim->state, options->state, err);
@@ -124,7 +125,7 @@ static int check_weave(struct agent *agent, struct err *err)
 	if (result < 0 || has_joined(o) || (!weave.range.len && weave.stage != MIGRATION_WEAVE))
 		return result;
 	theirs = weave.range.len ? weave.range : MIGRATION_WEAVE_RANGE;
-	if (!prefix_has(theirs, o->range.ip) && !prefix_has(o->range, theirs.ip))
+	if (!prefix_has(theirs, o->config.range.ip) && !prefix_has(o->config.range, theirs.ip))
 		return 0;
 	beside = migration_range_beside(nl, theirs);
 	return err_refuse(
@@ -133,21 +134,22 @@ static int check_weave(struct agent *agent, struct err *err)
 		"deleted, %s",
 		weave.range.len ? "has" : "may have",
 		text_prefix(TEXT_BUF(PREFIX), theirs.ip, theirs.len),
-		o->kube ? "run 'kubectl -n weft set env daemonset/weft -c weftd " : "set ",
+		o->config.platform ? "run 'kubectl -n weft set env daemonset/weft -c weftd "
+				   : "set ",
 		beside.len ? text_prefix(TEXT_BUF(PREFIX), beside.ip, beside.len) : "A_FREE_RANGE",
-		o->kube ? "'" : " on all nodes",
-		o->kube ? "apply clean-weave.yaml" : "run 'weftd --clean=weave'");
+		o->config.platform ? "'" : " on all nodes",
+		o->config.platform ? "apply clean-weave.yaml" : "run 'weftd --clean=weave'");
 }
 
 static int check_overlap(struct agent *agent, struct err *err)
 {
 	struct err overlap = { 0 };
 	int result = host_range_overlap(kernel_route_socket(agent->kernel),
-					ip_prefix_from4(agent->options->range), &overlap);
+					ip_prefix_from4(agent->settings.range), &overlap);
 
 	if (result == 0)
 		return 0;
-	if (result == -EEXIST && !agent->options->allow_overlap)
+	if (result == -EEXIST && !agent->settings.allow_overlap)
 		return err_refuse(err, EEXIST,
 				  "%s: choose another --range, the same on all nodes, or share it "
 				  "with --allow-overlap",
@@ -166,9 +168,9 @@ static int check_overlap6(struct agent *agent, struct err *err)
 	const struct options *o = agent->options;
 	struct err overlap = { 0 };
 
-	if (prefix48_is_none(o->v6_prefix) ||
+	if (prefix48_is_none(o->config.v6_prefix) ||
 	    host_range_overlap(kernel_route_socket(agent->kernel),
-			       ip6_of_blocks(o->v6_prefix, o->range, o->range),
+			       ip6_of_blocks(o->config.v6_prefix, o->config.range, o->config.range),
 			       &overlap) != -EEXIST)
 		return 0;
 	return err_refuse(err, EEXIST,
@@ -181,7 +183,7 @@ int agent_look(struct agent *agent, struct err *err)
 	struct host_wish wish;
 	int result;
 
-	agent->range = agent->options->range;
+	agent->range = agent->settings.range;
 	result = agent_peers_read(agent, err);
 	if (result == 0)
 		result = check_weave(agent, err);
@@ -295,7 +297,7 @@ static int read_boot(struct agent *agent, uint8_t ret[BOOT_RANDOM], struct err *
 			 (struct bytes){ .data = ret, .len = BOOT_RANDOM }, false, err);
 }
 
-static void draw_secrets(struct settings *settings)
+static void draw_secrets(struct config *settings)
 {
 	randombytes_buf(&settings->nonce, sizeof(settings->nonce));
 	randombytes_buf(&settings->seed, sizeof(settings->seed));
@@ -311,7 +313,7 @@ static void draw_secrets(struct settings *settings)
 static void fill_settings(struct agent *agent)
 {
 	const struct options *options = agent->options;
-	struct settings *settings = &agent->settings;
+	struct config *settings = &agent->settings;
 	struct utsname host;
 
 	settings->uid = identity_uid(agent->identity.public_key);
@@ -321,43 +323,15 @@ static void fill_settings(struct agent *agent)
 	settings->sign_key = identity_sign_key(&agent->identity);
 	settings->incarnation = agent->identity.incarnation;
 	settings->vtep_mac = uid_mac(&settings->uid);
-	strcpy(settings->name, options->name);
-	strcpy(settings->cluster_name, options->cluster);
-	strcpy(settings->node_ref, options->node_ref);
 	strcpy(settings->facts.agent_version, WEFT_VERSION);
 	if (uname(&host) == 0)
 		strcpy(settings->facts.kernel_version, host.release);
 	settings->feature_level = FEATURE_LEVEL;
-	settings->range = options->range;
 	settings->block_len = BLOCK_LEN;
-	settings->ipv6 = options->ipv6;
-	settings->direct = options->direct && !options->gossip_only;
-	settings->v6_prefix = options->v6_prefix;
+	settings->direct &= !settings->gossip_only;
 	settings->pid = (uint32_t)getpid();
-	settings->port = options->port;
-	settings->vxlan_port = options->vxlan_port;
 	settings->metrics_port = options->metrics.ip_len ? options->metrics.port : 0;
-	settings->vni = options->vni;
-	settings->first_blocks = options->blocks;
-	settings->max_blocks = options->max_blocks;
 	settings->keys = agent->keyring.ids;
-	settings->init = options->init;
-	settings->init_alone = options->init_alone;
-	settings->platform = options->kube;
-	settings->masquerade = options->masquerade;
-	settings->open_forward = options->open_forward;
-	settings->masquerade_nodes = options->masquerade_nodes;
-	settings->allow_overlap = options->allow_overlap;
-	settings->keep_lost = options->keep_lost;
-	settings->fast_path = options->fast_path;
-	settings->encrypt = options->encrypt;
-	memcpy(settings->wg_ports, options->wg_ports, sizeof(settings->wg_ports));
-	settings->n_trusted = options->n_trusted;
-	memcpy(settings->trusted, options->trusted, sizeof(settings->trusted));
-	settings->policy_off = options->policy_off;
-	settings->plain_nodes = options->plain_nodes;
-	settings->reclaim_manual = options->reclaim_manual;
-	settings->gossip_only = options->gossip_only;
 	draw_secrets(settings);
 }
 
@@ -380,7 +354,7 @@ int agent_identify(struct agent *agent, struct err *err)
 		return result;
 	fill_settings(agent);
 	/* A container's machine id is not its node's. */
-	if (!agent->options->kube)
+	if (!agent->settings.platform)
 		agent->settings.machine_proof =
 			identity_machine_proof(facts.machine_id, facts.product_uuid);
 	agent->settings.boot =

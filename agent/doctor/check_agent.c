@@ -125,7 +125,7 @@ const char *check_versions(struct exam *exam)
 				 .advice = SAY("install the newer Weft on %s first",
 					       behind ? "this node" : name),
 				 .command =
-					 exam->options.kube
+					 exam->options.config.platform
 						 ? "kubectl -n weft rollout restart daemonset/weft"
 						 : "systemctl restart weftd",
 				 .where = behind ? NULL : name,
@@ -148,7 +148,7 @@ const char *check_identity(struct exam *exam)
 				    "the network";
 	const Weft__Local__Status *status = exam->status;
 	const char *rename = NULL, *fact;
-	bool plain = !exam->options.kube;
+	bool plain = !exam->options.config.platform;
 
 	if (plain && status->uid.len >= 2 && cure_is_plain(status->name))
 		rename = exam_set_command(exam, "name",

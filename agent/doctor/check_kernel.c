@@ -94,16 +94,16 @@ const char *check_forward(struct exam *exam)
 {
 	static const char effect[] = "pods here reach no other pod";
 	const struct options *options = &exam->options;
-	struct firewall_want want = { .open = options->open_forward,
+	struct firewall_want want = { .open = options->config.open_forward,
 				      .tunnel = WEFT_TUNNEL_NAME,
 				      .ranges = { ip_prefix_from4(exam->range) } };
 	const char *said = exam_claim_fault(exam, FAULT_FIREWALL);
 	char text[TEXT_LEN_MAX + 1] = "";
 	struct err err = { 0 };
 
-	if (!prefix48_is_none(options->v6_prefix))
+	if (!prefix48_is_none(options->config.v6_prefix))
 		want.ranges[FIREWALL_V6] =
-			ip6_of_blocks(options->v6_prefix, exam->range, exam->range);
+			ip6_of_blocks(options->config.v6_prefix, exam->range, exam->range);
 	if (!exam->status && exam->rules_blind)
 		return exam_unseen(exam, exam->rules_blind);
 	if (!exam->status && firewall_inspect(&exam->netfilter, &want, text, &err) < 0)
@@ -208,7 +208,7 @@ const char *check_sysctl(struct exam *exam)
 
 	check_forwarding(exam);
 	check_rp_filter(exam);
-	if (!exam->status && exam->options.ipv6)
+	if (!exam->status && exam->options.config.ipv6)
 		ipv6_find_trouble(&exam->route, "", text);
 	if (said || *text)
 		exam_add_sentence(exam, said ? said : SAY("IPv6: %s", text), "pods get no IPv6");
@@ -404,7 +404,7 @@ const char *check_conntrack(struct exam *exam)
 			 (struct finding){
 				 .fact = SAY("conntrack holds %lld of %lld connections", used, max),
 				 .effect = "when it is full, the kernel drops new connections",
-				 .advice = exam->options.kube
+				 .advice = exam->options.config.platform
 						   ? "raise kube-proxy's conntrack.min too: "
 						     "it sets this value when it starts"
 						   : NULL,

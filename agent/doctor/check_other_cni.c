@@ -86,8 +86,9 @@ static void report_weave(struct exam *exam)
 			SAY("%u pods are still in its network: recreate them and ask again",
 			    census.pods);
 	} else {
-		finding.command = exam->options.kube ? "kubectl apply -f clean-weave.yaml"
-						     : "weftd --clean=weave";
+		finding.command = exam->options.config.platform
+					  ? "kubectl apply -f clean-weave.yaml"
+					  : "weftd --clean=weave";
 	}
 	if (census.total == census.n[WEAVE_FILES]) {
 		finding.level = FINDING_NOTE;
@@ -171,7 +172,7 @@ static void propose_range(struct exam *exam, struct finding finding, bool may_sh
 
 	if (!range) {
 		finding.advice = "choose a --range that no host and no Service uses";
-	} else if (member && may_share && !exam->options.direct) {
+	} else if (member && may_share && !exam->options.config.direct) {
 		finding.advice = SAY(
 			"remove that route if it is not needed, or accept it with the "
 			"command: then hosts can forge pods' addresses. A new cluster could use %s",
@@ -198,7 +199,7 @@ static uint32_t find_service_in_range(struct exam *exam)
 
 	if (told && text_parse_ip4(told, &ip, NULL) == 0 && prefix_has(exam->range, ip))
 		return ip;
-	others = exam->options.kube ? find_others(exam) : NULL;
+	others = exam->options.config.platform ? find_others(exam) : NULL;
 	return others ? others->service_in_range : 0;
 }
 
@@ -234,11 +235,11 @@ const char *check_overlap(struct exam *exam)
 				.effect = "a pod that gets a Service's address cannot be reached",
 			},
 			false);
-	if (!exam->options.allow_overlap && report_route_in_the_way(exam))
+	if (!exam->options.config.allow_overlap && report_route_in_the_way(exam))
 		return NULL;
 	if (result < 0 && result != -EEXIST)
 		return exam_unseen(exam, SAY_ERR(&err));
-	if (result < 0 && exam->options.allow_overlap)
+	if (result < 0 && exam->options.config.allow_overlap)
 		return SAY("%s, which --allow-overlap accepts", err.text);
 	/* The check `networks` removes the bridge of a Weave Net that has ended. */
 	if (result < 0 && !exam->weave_runs && bridge && ifindex == bridge->ifindex)
@@ -282,7 +283,7 @@ const char *check_kube_proxy(struct exam *exam)
 
 	if (!others)
 		return NULL;
-	if (!others->has_services && !exam->options.kube)
+	if (!others->has_services && !exam->options.config.platform)
 		return "this is no node of Kubernetes";
 	if (!others->has_services)
 		exam_add(exam, (struct finding){
@@ -322,7 +323,8 @@ const char *check_kube_proxy(struct exam *exam)
 struct doctor_migration check_weave_describe(struct exam *exam)
 {
 	const char *dir = exam->options.cni_conf_dir;
-	struct doctor_migration found = { .conf_dir = SAY("%s", dir), .kube = exam->options.kube };
+	struct doctor_migration found = { .conf_dir = SAY("%s", dir),
+					  .kube = exam->options.config.platform };
 	char first[CNI_NAME_MAX + 1];
 	struct migration weave = { 0 };
 

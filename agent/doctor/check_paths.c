@@ -51,7 +51,7 @@ static void propose_address(struct exam *exam, struct finding finding, struct ip
 {
 	if (ip.len == 0)
 		finding.advice = "give this host an address at which the other nodes reach it";
-	else if (exam->options.kube)
+	else if (exam->options.config.platform)
 		finding.advice = SAY("start this node's kubelet with --node-ip=%s", SAY_IP(ip));
 	else
 		finding.command = exam_set_command(exam, "node-ip", SAY_IP(ip));
@@ -70,10 +70,10 @@ static void check_translation(struct exam *exam, const Weft__Local__Fault *fault
 			       .fact = fault->nat->text,
 			       .effect = "a NAT or a second card is in between: its tunnel packets "
 					 "are dropped as a stranger's",
-			       .command = exam->options.kube
+			       .command = exam->options.config.platform
 						  ? NULL
 						  : exam_set_command(exam, "advertise", SAY_IP(ip)),
-			       .advice = exam->options.kube ? fault->next : NULL,
+			       .advice = exam->options.config.platform ? fault->next : NULL,
 			       .where = fault->nat->node,
 		       });
 }
@@ -121,10 +121,11 @@ static bool is_needed(const struct exam *exam, const struct firewall_packet *pac
 
 	if (packet->protocol != IPPROTO_UDP)
 		return true;
-	if (is_word(packet->dev, WEFT_WG_NAME) || packet->port == exam->options.wg_ports[0] ||
-	    packet->port == exam->options.wg_ports[1])
+	if (is_word(packet->dev, WEFT_WG_NAME) ||
+	    packet->port == exam->options.config.wg_ports[0] ||
+	    packet->port == exam->options.config.wg_ports[1])
 		return pair != PAIR_IS_PLAIN;
-	return pair != PAIR_IS_ENCRYPTED && exam->options.encrypt != ENCRYPT_ALL;
+	return pair != PAIR_IS_ENCRYPTED && exam->options.config.encrypt != ENCRYPT_ALL;
 }
 
 static const char *name_firewall(struct exam *exam, const struct firewall_packet *packet)
@@ -248,7 +249,7 @@ static void report_link(struct exam *exam, const char *node, const char *why, ui
 			       .effect = "the two agents exchange no news directly",
 			       .advice = there ? SAY("if the command finds nothing, allow TCP %u "
 						     "between the machines (security groups)",
-						     exam->options.port)
+						     exam->options.config.port)
 					       : advise_on_secret(exam, state),
 			       .command = there ? "weftctl doctor" : NULL,
 			       .where = there ? node : NULL,
@@ -270,7 +271,7 @@ static size_t count_refusals(const Weft__Local__Status *status, size_t first, si
 const char *check_tcp(struct exam *exam)
 {
 	const Weft__Local__Status *status = exam->status;
-	uint16_t port = exam->options.port;
+	uint16_t port = exam->options.config.port;
 	bool dropped = check_port(exam, packet_to(exam, IPPROTO_TCP, port),
 				  "agents cannot open links in this direction");
 	size_t shown = 0;
@@ -341,7 +342,8 @@ static bool check_probes(struct exam *exam, const char *device)
 {
 	const struct rtnl_link *tunnel = exam_link_named(exam, device);
 	struct firewall_packet packet = { .protocol = IPPROTO_UDP,
-					  .port = probe_port_beside(exam->options.vxlan_port),
+					  .port = probe_port_beside(
+						  exam->options.config.vxlan_port),
 					  .ifindex = tunnel ? tunnel->ifindex : 0 };
 
 	strcpy(packet.dev, device);
@@ -352,7 +354,7 @@ static bool check_probes(struct exam *exam, const char *device)
 
 static bool check_wireguard(struct exam *exam)
 {
-	const uint16_t *ports = exam->options.wg_ports;
+	const uint16_t *ports = exam->options.config.wg_ports;
 	bool dropped = check_port(exam, packet_to(exam, IPPROTO_UDP, ports[0]),
 				  "WireGuard cannot carry pods' packets between these nodes");
 
@@ -380,7 +382,7 @@ static void report_torn(struct exam *exam, const Weft__Local__Fault *fault, bool
 				   .effect = "pods of these nodes do not reach each other",
 				   .command = "weftctl doctor",
 				   .where = fault->node };
-	unsigned port = exam->options.vxlan_port;
+	unsigned port = exam->options.config.vxlan_port;
 
 	/* Agents with different ports refuse each other: that would cost the paths that work. */
 	if (ours ? fault->kind != FAULT_ALL_UNREACHABLE : fault->kind == FAULT_UNREACHABLE) {
@@ -406,7 +408,7 @@ static void report_torn(struct exam *exam, const Weft__Local__Fault *fault, bool
 const char *check_tunnel(struct exam *exam)
 {
 	const Weft__Local__Status *status = exam->status;
-	uint16_t port = exam->options.vxlan_port;
+	uint16_t port = exam->options.config.vxlan_port;
 	bool dropped = check_port(exam, packet_to(exam, IPPROTO_UDP, port),
 				  "pods here and pods of these nodes do not reach each other");
 	bool probed = false, measured = false, encrypts = exam_encrypts(exam);

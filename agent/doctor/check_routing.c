@@ -201,7 +201,7 @@ static void check_family(struct exam *exam, struct ip_prefix range)
 
 const char *check_routing(struct exam *exam)
 {
-	struct prefix48 prefix = exam->options.v6_prefix;
+	struct prefix48 prefix = exam->options.config.v6_prefix;
 
 	check_family(exam, ip_prefix_from4(exam->range));
 	for (size_t i = 0; exam->status && i < exam->status->n_pods; i++) {

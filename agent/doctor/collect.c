@@ -149,7 +149,7 @@ struct underlay sight_underlay(struct exam *exam, struct ip node_ip, const char 
 	struct underlay underlay;
 
 	for (size_t i = 0; i < exam->n_nodes; i++)
-		peers[i] = endpoint_at(exam->nodes[i].ip, exam->options.port);
+		peers[i] = endpoint_at(exam->nodes[i].ip, exam->options.config.port);
 	if (exam->status)
 		exam_parse_ip(exam->status->underlay, &wish.present);
 	wish.last_ip_len = wish.present.len;
@@ -196,7 +196,7 @@ void sight_gather(struct exam *exam)
 		getenv("KUBERNETES_SERVICE_HOST") ||
 		(access("/etc/os-release", F_OK) < 0 && access("/usr/lib/os-release", F_OK) < 0);
 	gather_options(exam);
-	exam->range = exam->options.range;
+	exam->range = exam->options.config.range;
 	if (exam->status)
 		text_parse_prefix(exam->status->range, &exam->range.ip, &exam->range.len, NULL);
 	gather_links(exam);

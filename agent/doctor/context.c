@@ -125,19 +125,19 @@ bool exam_encrypts(const struct exam *exam)
 	for (size_t i = 0; encryption && i < encryption->n_pairs; i++)
 		if (encryption->pairs[i]->value && encryption->pairs[i]->code != PAIR_IS_PLAIN)
 			return true;
-	return exam->options.encrypt != ENCRYPT_OFF;
+	return exam->options.config.encrypt != ENCRYPT_OFF;
 }
 
 /* ---- commands */
 
 const char *exam_restart_command(struct exam *exam)
 {
-	if (!exam->options.kube)
+	if (!exam->options.config.platform)
 		return "systemctl restart weftd";
-	if (!cure_is_plain(exam->options.name))
+	if (!cure_is_plain(exam->options.config.name))
 		return "kubectl -n weft rollout restart daemonset/weft";
 	return SAY("kubectl -n weft delete pod --field-selector spec.nodeName=%s",
-		   exam->options.name);
+		   exam->options.config.name);
 }
 
 /* Of two lines for one variable the later counts. */
@@ -147,7 +147,7 @@ const char *exam_set_command(struct exam *exam, const char *flag, const char *va
 
 	for (char *c = variable; *c; c++)
 		*c = *c == '-' ? '_' : (char)toupper((unsigned char)*c);
-	if (exam->options.kube)
+	if (exam->options.config.platform)
 		return SAY("kubectl -n weft set env daemonset/weft -c weftd %s=%s", variable,
 			   value);
 	return SAY("echo %s=%s >>" EXAM_CONF " && systemctl restart weftd", variable, value);

@@ -29,11 +29,6 @@ struct options {
 	bool help, version;
 };
 
-static int set_socket(struct options *o, const char *text, struct err *err)
-{
-	return text_parse_path(text, o->agent.sun_path, sizeof(o->agent.sun_path) - 1, err);
-}
-
 static int set_log_level(struct options *o, const char *text, struct err *err)
 {
 	return log_parse_level(text, &o->log_level, err);
@@ -52,8 +47,8 @@ static int set_version(struct options *o, const char *text, struct err *err)
 }
 
 static const struct flag all_flags[] = {
-	{ "socket", "FILE", set_socket, "where the agent listens (" WEFT_FAST_SOCKET_PATH ")",
-	  "WEFT_FAST_SOCKET" },
+	{ "socket", "FILE", FLAG_PATH(agent.sun_path),
+	  "where the agent listens (" WEFT_FAST_SOCKET_PATH ")", "WEFT_FAST_SOCKET" },
 	{ "log-level", "LEVEL", set_log_level, "err, warn, info or debug (info)" },
 	{ "help", "[]", set_help, "print this", "" },
 	{ "version", "[]", set_version, "print the version", "" },

@@ -8,7 +8,7 @@
 #include "base/text.h"
 #include "weft/paths.h"
 
-/* ---- one function per flag */
+/* ---- setters of unusual values */
 
 /* Accepts https://HOST[:PORT] only: a path, a user or a query would end up in every request. The
  * resolver will find out whether the host is valid. */
@@ -27,21 +27,6 @@ static int set_url(struct options *o, const char *text, struct err *err)
 	return 0;
 }
 
-static int set_token_file(struct options *o, const char *text, struct err *err)
-{
-	return text_parse_path(text, o->token_file, OPTIONS_PATH_MAX, err);
-}
-
-static int set_proof_file(struct options *o, const char *text, struct err *err)
-{
-	return text_parse_path(text, o->proof_file, OPTIONS_PATH_MAX, err);
-}
-
-static int set_ca_file(struct options *o, const char *text, struct err *err)
-{
-	return text_parse_path(text, o->ca_file, OPTIONS_PATH_MAX, err);
-}
-
 int options_set_namespace(struct options *o, const char *text, struct err *err)
 {
 	return text_parse_word(text, o->namespace, OPTIONS_NAMESPACE_MAX, TEXT_SMALL "-",
@@ -54,29 +39,9 @@ static int set_node(struct options *o, const char *text, struct err *err)
 			       "the node's name as kubectl get nodes shows it", err);
 }
 
-static int set_socket(struct options *o, const char *text, struct err *err)
-{
-	return text_parse_path(text, o->socket, OPTIONS_SOCKET_MAX, err);
-}
-
 static int set_log_level(struct options *o, const char *text, struct err *err)
 {
 	return log_parse_level(text, &o->log_level, err);
-}
-
-static int set_reset(struct options *o, const char *text, struct err *err)
-{
-	return text_parse_switch(text, &o->reset, err);
-}
-
-static int set_help(struct options *o, const char *text, struct err *err)
-{
-	return text_parse_switch(text, &o->help, err) < 0 ? -EINVAL : o->help;
-}
-
-static int set_version(struct options *o, const char *text, struct err *err)
-{
-	return text_parse_switch(text, &o->version, err) < 0 ? -EINVAL : o->version;
 }
 
 /* ---- the flags */
@@ -88,21 +53,23 @@ static const struct flag all_flags[] = {
 	{ "node", "NAME", set_node, "this node's name; required", "WEFT_NAME" },
 	{ "api-server", "URL", set_url,
 	  "(https://$KUBERNETES_SERVICE_HOST:$KUBERNETES_SERVICE_PORT)" },
-	{ "token-file", "FILE", set_token_file, "read for each request (the service account's)" },
-	{ "proof-file", "FILE", set_proof_file,
+	{ "token-file", "FILE", FLAG_PATH(token_file),
+	  "read for each request (the service account's)" },
+	{ "proof-file", "FILE", FLAG_PATH(proof_file),
 	  "the agent's token, for the audience weft (the account's)" },
-	{ "ca-file", "FILE", set_ca_file, "the CA of the API server (the service account's)" },
+	{ "ca-file", "FILE", FLAG_PATH(ca_file),
+	  "the CA of the API server (the service account's)" },
 	{ "namespace", "NAME", options_set_namespace,
 	  "where Weft's objects are (the service account's)" },
 	/* Not WEFT_SOCKET: weft and weftctl use that for the agent's other socket. */
-	{ "socket", "FILE", set_socket, "where the agent listens (" WEFT_KUBE_SOCKET_PATH ")",
-	  "WEFT_KUBE_SOCKET" },
+	{ "socket", "FILE", FLAG_PATH(socket),
+	  "where the agent listens (" WEFT_KUBE_SOCKET_PATH ")", "WEFT_KUBE_SOCKET" },
 	{ "log-level", "LEVEL", set_log_level, "err, warn, info or debug (info)" },
-	{ "reset", "[]", set_reset,
+	{ "reset", "[]", FLAG_SWITCH(reset),
 	  "when --namespace is gone, and Weft with it: remove" NEXT_LINE
 	  "Weft's condition from this node's Node, and exit" },
-	{ "help", "[]", set_help, "print this", "" },
-	{ "version", "[]", set_version, "print the version", "" },
+	{ "help", "[]", FLAG_FINAL(help), "print this", "" },
+	{ "version", "[]", FLAG_FINAL(version), "print the version", "" },
 };
 
 const struct flags options_flags = {

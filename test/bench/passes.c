@@ -95,10 +95,12 @@ static unsigned want_ways(struct stage *stage)
 /* As an agent starts: the tunnel and the table come before the ledger. */
 static void start_stage(struct stage *stage, uint32_t n)
 {
+	static const struct config config;
 	struct err err = { 0 };
 	struct prng prng;
 
 	stage->forward = (struct forward){
+		.config = &config,
 		.peers_known = true,
 		.have_tunnel = true,
 		.tunnel = { .name = "weft-vx",

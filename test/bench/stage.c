@@ -394,7 +394,7 @@ void stage_start(struct stage *stage, uint32_t number)
 {
 	uint32_t starts = stage->hosts[number].starts++;
 	struct endpoint keeper = stage_endpoint(0);
-	struct settings settings = {
+	struct config settings = {
 		.uid = uid_of(stage, number),
 		.sign_key = key_of(number),
 		.member_codec = &member_codec,

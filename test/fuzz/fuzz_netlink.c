@@ -138,11 +138,11 @@ static void read_trace(const struct netlink *nl)
 static void read_nftables(struct netlink *nl, bool open)
 {
 	struct netlink monitor = { .fd = MONITOR_FD, .buffer = nl->buffer };
-	struct forward forward = { .tunnel = { .name = "weft-vx", .port = 6785 },
+	struct config config = { .masquerade = true, .open_forward = open };
+	struct forward forward = { .config = &config,
+				   .tunnel = { .name = "weft-vx", .port = 6785 },
 				   .range = range,
-				   .masquerade = true,
-				   .peers_known = true,
-				   .open_forward = open };
+				   .peers_known = true };
 	struct nft_report report;
 	struct nft *nft;
 	struct log log;

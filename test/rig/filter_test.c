@@ -197,7 +197,9 @@ static void obey(const char *verb)
 int main(void)
 {
 	static const int groups[] = { NFNLGRP_NFTABLES };
-	struct forward forward = { .tunnel.name = "weft-vx",
+	static const struct config config;
+	struct forward forward = { .config = &config,
+				   .tunnel.name = "weft-vx",
 				   .range = { 0x0a200000, 12 },
 				   .prefix6 = { { 0xfd, 0x77 } } };
 	struct netlink nl, monitor;

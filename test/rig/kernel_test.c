@@ -41,6 +41,13 @@ struct order {
 	char answer[MESSAGE_MAX];
 };
 
+/* A configuration never changes, so another setting needs another one. */
+static const struct config configs[2][2] = {
+	[0][1] = { .masquerade_nodes = true },
+	[1][0] = { .masquerade = true },
+	[1][1] = { .masquerade = true, .masquerade_nodes = true },
+};
+
 struct want {
 	struct forward forward;
 	struct ways ways;
@@ -131,7 +138,7 @@ static void run_clear(struct test *test, struct order *order)
 	(void)order;
 	ways_done(&want->ways);
 	free(want->pods);
-	*want = (struct want){ .forward.peers_known = true };
+	*want = (struct want){ .forward = { .config = configs[0], .peers_known = true } };
 	ways_init(&want->ways, &(struct uid){ 0 }, (struct prefix){ RANGE, 12 });
 }
 
@@ -155,8 +162,7 @@ static void run_range(struct test *test, struct order *order)
 
 	forward->range = prefix(order, 1);
 	forward->node_ip = ip(order, 2);
-	forward->masquerade = number(order, 3);
-	forward->masquerade_nodes = number(order, 4);
+	forward->config = &configs[number(order, 3)][number(order, 4)];
 	forward->peers_known = number(order, 5);
 	forward->prefix6.b[0] = number(order, 6) ? 0xfd : 0;
 }

@@ -41,7 +41,7 @@ struct wg_way *wireguard_way(const struct world *world, const struct node *from,
 	return &world->wireguard->ways[from->index * world->n_nodes + to->index];
 }
 
-void wireguard_agent_starts(struct world *world, const struct node *node, struct settings *settings,
+void wireguard_agent_starts(struct world *world, const struct node *node, struct config *settings,
 			    struct start *start)
 {
 	struct found_route *routes;

@@ -49,7 +49,7 @@ struct wg_way *wireguard_way(const struct world *world, const struct node *from,
 
 /* These do nothing in a world without the model. */
 /* Fills in the flags, and the routes, which the caller frees. */
-void wireguard_agent_starts(struct world *world, const struct node *node, struct settings *settings,
+void wireguard_agent_starts(struct world *world, const struct node *node, struct config *settings,
 			    struct start *start);
 void wireguard_pass(struct world *world, const struct node *node, struct kernel_report *report);
 void wireguard_host_died(struct world *world, const struct node *node);

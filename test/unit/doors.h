@@ -32,7 +32,7 @@ struct door {
 	struct core *core;
 	struct instant now;
 	int64_t wall_offset_ms;
-	struct settings settings;
+	struct config settings;
 	struct ledger ledger;    /* what the peers show */
 	uint32_t accepted;       /* the last link that a peer dialled */
 	uint64_t key_id;         /* of the peers' handshakes */
@@ -280,7 +280,7 @@ static inline void door_init(struct door *door)
 	door->sent = xcalloc(256, sizeof(*door->sent));
 	door->core = core_new();
 	arena_init(&door->saved_arena, ARENA_UNLIMITED);
-	door->settings = (struct settings){
+	door->settings = (struct config){
 		.uid = uid_of(DOOR_SELF),
 		.sign_key = sign_key_of(DOOR_SELF),
 		.member_codec = &member_codec,

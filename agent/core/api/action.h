@@ -4,6 +4,7 @@
  * Everything the core can ask for. Actions are carried out in order, after the step, never while
  * the core is on the stack; whatever they point to lives in the step's arena until the next step.
  */
+#include "core/api/config.h"
 #include "core/api/message.h"
 #include "core/api/record.h"
 #include "core/api/ruleset.h"
@@ -251,10 +252,8 @@ struct forward {
 	uint32_t node_ip;  /* /32 on the tunnel; 0: not known yet, leave what is there */
 	bool node_ip_lost; /* there is none: remove what is there */
 	struct prefix range;
-	struct prefix48 prefix6; /* every address and route has an IPv6 twin; or none */
-	bool masquerade, masquerade_nodes;
-	bool open_forward;
-	bool fast_path;                    /* if the kernel has one */
+	struct prefix48 prefix6;     /* every address and route has an IPv6 twin; or none */
+	const struct config *config; /* lent for good; of its members only `range` ever changes */
 	bool accepts_direct, sends_direct; /* over the underlay's device */
 	uint16_t port;                     /* TCP of peers; the tunnel's is its own */
 	size_t n_unreachable;

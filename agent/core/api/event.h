@@ -41,66 +41,6 @@ enum event_type {
 	EVENT_TYPE_COUNT,
 };
 
-/* Fixed at start, from flags, environment and identity file. Strings are borrowed for the step. */
-struct settings {
-	struct uid uid;
-	const struct member_codec *member_codec; /* static */
-	const struct survey_codec *survey_codec; /* the same */
-	const struct diary
-		*diary; /* lent for good, or NULL; quoted in answers, and decides nothing */
-	struct sign_key sign_key;
-	uint64_t incarnation;
-	uint64_t nonce;          /* random per start */
-	uint64_t seed;           /* for choices that may be predicted */
-	struct uuid new_cluster; /* random; used if this agent founds a cluster */
-	struct uuid adopted;     /* the only cluster that this node may join; zero: any */
-	uint8_t term_seed[32];   /* random, secret: the source of term keys */
-	uint8_t wg_seed[32];     /* the same of WireGuard's keys; unlike that, never on a disk */
-	struct machine_proof machine_proof;
-	struct boot_id boot;
-	struct mac vtep_mac;
-	char name[NAME_LEN_MAX + 1];
-	char cluster_name[64]; /* for people; links are greeted by it (wire/peer/framing.h) */
-	char node_ref[NODE_REF_MAX + 1];
-	struct facts facts;
-	uint32_t feature_level; /* the highest that this agent can follow */
-	struct prefix range;
-	bool direct;               /* --direct=auto */
-	bool ipv6;                 /* --families v4,v6 */
-	struct prefix48 v6_prefix; /* none: whichever the cluster has */
-	uint8_t block_len;
-	uint32_t pid;  /* for people */
-	uint16_t port; /* TCP of peers */
-	uint16_t vxlan_port;
-	uint16_t probe_port;   /* UDP; 0: this agent has no such socket, and measures no path */
-	uint16_t metrics_port; /* TCP; 0: none */
-	uint32_t vni;
-	uint32_t first_blocks; /* blocks of the first grant */
-	uint32_t max_blocks;   /* for the ledger's config, if this agent is the keeper */
-	struct key_ids keys;   /* at start; none: weft-kube has not brought the secret yet */
-	bool init, init_alone;
-	bool platform;       /* Kubernetes says who founds and where nodes are, through weft-kube */
-	bool gossip_only;    /* --data-plane=off: no pods; the agent ignores ACTION_FORWARD */
-	bool keep_lost;      /* --on-lost=keep: pods in a lost block keep their routes */
-	bool plain_nodes;    /* hosts that Kubernetes does not list may join */
-	bool reclaim_manual; /* a deleted Node keeps its blocks */
-	bool probe_port_refused;
-	bool left_portmap; /* this start has removed it from the runtime's configuration */
-	bool masquerade, masquerade_nodes;
-	bool open_forward; /* add rules for pods to other programs' chains with policy drop */
-	bool fast_path;
-	enum encrypt_rule encrypt;
-	uint16_t wg_ports[WG_DEVICES]; /* UDP */
-	size_t n_trusted;
-	struct ip_prefix trusted[TRUSTED_NETWORKS_MAX];
-	bool policy_off;    /* --policy=off */
-	bool allow_overlap; /* the host has routes inside the range: unreachable routes per own
-			       block only */
-	size_t n_peers, n_missing;
-	const struct endpoint *peers; /* --peer, as far as known at start */
-	const char *const *missing;   /* names among them without address yet */
-};
-
 /* A host end found in the kernel. */
 struct host_end {
 	char host_if[IFNAME_LEN_MAX + 1];
@@ -143,7 +83,7 @@ struct found_route {
 };
 
 struct start {
-	const struct settings *settings;
+	const struct config *settings;
 	struct peer_cache cache;
 	struct host_ends host_ends;
 	struct underlay underlay;

@@ -19,7 +19,7 @@ static struct cure_chain chain_of(const struct sighting *seen, struct trace_cure
 
 uint16_t trace_cure_port(const struct core *core, const struct sighting *seen)
 {
-	const struct settings *settings = &core->settings;
+	const struct config *settings = &core->settings;
 
 	if (!seen->first.port || seen->first.port == settings->vxlan_port)
 		return settings->vxlan_port;

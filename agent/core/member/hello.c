@@ -40,7 +40,7 @@ void greet_secured(struct core *core, struct link *link, const struct sign_pk *t
  * and a tunnel sends to the port that it listens at. */
 static const char *other_port(struct core *core, const struct hello *hello)
 {
-	const struct settings *own = &core->settings;
+	const struct config *own = &core->settings;
 	bool tunnel = hello->listen.port == 0 || hello->listen.port == own->port;
 	uint16_t theirs = tunnel ? hello->tunnel_port : hello->listen.port;
 	uint16_t ours = tunnel ? own->vxlan_port : own->port;

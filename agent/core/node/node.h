@@ -63,7 +63,7 @@ struct core {
 	struct out out;
 	bool started, stopping;
 	struct instant started_at;
-	struct settings settings; /* as START told them; range: see ipam/range.h; peers: not kept */
+	struct config settings; /* as START told them; range: see ipam/range.h; peers: not kept */
 	struct prng prng;
 	struct underlay underlay;
 	struct ip last_ip;    /* of the underlay; stays while there is none */

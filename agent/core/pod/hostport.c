@@ -18,7 +18,7 @@ static const char *word_port(struct core *core, const struct host_port *port)
 /* The flag that has made this port Weft's own; or NULL. */
 static const char *flag_of(const struct core *core, const struct host_port *port)
 {
-	const struct settings *settings = &core->settings;
+	const struct config *settings = &core->settings;
 
 	if (port->protocol == PROTOCOL_TCP && port->port == settings->port)
 		return "--port";

@@ -323,10 +323,7 @@ void forward_emit(struct core *core)
 	forward->node_ip_lost = lost;
 	forward->range = core->settings.range;
 	forward->prefix6 = core->ipv6.prefix;
-	forward->masquerade = core->settings.masquerade;
-	forward->masquerade_nodes = core->settings.masquerade_nodes;
-	forward->open_forward = core->settings.open_forward;
-	forward->fast_path = core->settings.fast_path;
+	forward->config = &core->settings;
 	forward->accepts_direct = core->direct.accepts;
 	forward->sends_direct = core->settings.direct;
 	forward->port = core->settings.port;

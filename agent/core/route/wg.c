@@ -27,7 +27,7 @@ void lanes_done(struct lanes *lanes)
 /* ---- this node */
 
 /* Prefixes around one address nest, so the widest says all. */
-static struct ip_prefix trusted_around(const struct settings *settings, struct ip address)
+static struct ip_prefix trusted_around(const struct config *settings, struct ip address)
 {
 	struct ip_prefix widest = ip_prefix_of_host(address);
 

@@ -217,7 +217,7 @@ void report_pair(struct core *core, struct status_peer *peer)
 
 const char *report_pairs_ports(struct core *core)
 {
-	const struct settings *settings = &core->settings;
+	const struct config *settings = &core->settings;
 	struct status_pairs pairs;
 	uint32_t *in_state = pairs.in_state;
 

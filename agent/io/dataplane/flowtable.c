@@ -162,7 +162,7 @@ static enum fast_path find_state(const struct kernel_pass *pass)
 {
 	if (pass->nft.flowtable)
 		return FAST_PATH_FLOWTABLE;
-	if (!pass->kernel->want.fast_path)
+	if (!pass->kernel->want.config->fast_path)
 		return FAST_PATH_OFF;
 	return nft_offload_is_safe() ? FAST_PATH_NO_FLOWTABLE : FAST_PATH_OLD_KERNEL;
 }

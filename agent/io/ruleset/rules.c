@@ -277,7 +277,7 @@ static bool drop_not_member6(struct nftnl_rule *rule, const struct nft_settings 
 
 static bool drop_as_forged(struct nftnl_rule *rule, const struct nft_settings *settings)
 {
-	if (!settings->masquerade || !settings->masquerade_nodes)
+	if (!settings->config->masquerade || !settings->config->masquerade_nodes)
 		nft_match_translated(rule, NFT_CMP_EQ, IPS_DST_NAT);
 	drop_counted(rule, DROP_FORGED);
 	return true;
@@ -336,28 +336,28 @@ static bool leave_inside(struct nftnl_rule *rule, const struct nft_settings *set
 {
 	nft_match_prefix(rule, IP_DADDR, NFT_CMP_EQ, settings->range);
 	nft_verdict(rule, NF_ACCEPT, NULL);
-	return settings->masquerade;
+	return settings->config->masquerade;
 }
 
 static bool leave_tunnel(struct nftnl_rule *rule, const struct nft_settings *settings)
 {
 	nft_match_lane(rule, NFT_META_OIFNAME, NFT_CMP_EQ, settings);
 	nft_verdict(rule, NF_ACCEPT, NULL);
-	return settings->masquerade;
+	return settings->config->masquerade;
 }
 
 static bool leave_pods(struct nftnl_rule *rule, const struct nft_settings *settings)
 {
 	nft_match_host_end(rule, NFT_META_OIFNAME, NFT_CMP_EQ);
 	nft_verdict(rule, NF_ACCEPT, NULL);
-	return settings->masquerade;
+	return settings->config->masquerade;
 }
 
 static bool leave_marked(struct nftnl_rule *rule, const struct nft_settings *settings)
 {
 	nft_match_marked(rule);
 	nft_verdict(rule, NF_ACCEPT, NULL);
-	return settings->masquerade;
+	return settings->config->masquerade;
 }
 
 static bool leave_nodes(struct nftnl_rule *rule, const struct nft_settings *settings)
@@ -365,7 +365,7 @@ static bool leave_nodes(struct nftnl_rule *rule, const struct nft_settings *sett
 	match_member(rule, settings->range.ip.len == 4 ? NFT_MEMBERS : NFT_MEMBERS6, IP_DADDR,
 		     false);
 	nft_verdict(rule, NF_ACCEPT, NULL);
-	return settings->masquerade && !settings->masquerade_nodes;
+	return settings->config->masquerade && !settings->config->masquerade_nodes;
 }
 
 static bool masquerade(struct nftnl_rule *rule, const struct nft_settings *settings)
@@ -374,7 +374,7 @@ static bool masquerade(struct nftnl_rule *rule, const struct nft_settings *setti
 	nft_match_prefix(rule, IP_SADDR, NFT_CMP_EQ, settings->range);
 	nftnl_expr_set_u32(nft_add_expr(rule, "masq"), NFTNL_EXPR_MASQ_FLAGS,
 			   NF_NAT_RANGE_PROTO_RANDOM_FULLY);
-	return settings->masquerade;
+	return settings->config->masquerade;
 }
 
 /* A rule with this mark exists only if pods have IPv6, and sees their IPv6 range as the range. */

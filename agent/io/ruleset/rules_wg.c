@@ -167,5 +167,6 @@ bool nft_lanes_masquerade(struct nftnl_rule *rule, const struct nft_settings *se
 	nft_look_up(rule, nft_sets[is_six(settings) ? NFT_MEMBERS6 : NFT_MEMBERS].name, false);
 	nftnl_expr_set_u32(nft_add_expr(rule, "masq"), NFTNL_EXPR_MASQ_FLAGS,
 			   NF_NAT_RANGE_PROTO_RANDOM_FULLY);
-	return settings->lanes && !(settings->masquerade && settings->masquerade_nodes);
+	return settings->lanes &&
+	       !(settings->config->masquerade && settings->config->masquerade_nodes);
 }

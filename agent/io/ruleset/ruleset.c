@@ -135,7 +135,7 @@ void nft_free(struct nft *nft)
 static void follow_settings(struct nft *nft)
 {
 	struct firewall_want firewall = {
-		.open = nft->settings.open_forward,
+		.open = nft->settings.config->open_forward,
 		.lanes = nft->settings.lanes,
 		.conntrack = !nft->settings.lacks[NFT_PART_CONNTRACK],
 		.ranges = { nft->settings.range, nft->settings.range6 },

@@ -39,11 +39,9 @@ void nft_settings_fill(struct nft_settings *settings, const struct forward *forw
 			: ip6_of_blocks(forward->prefix6, forward->range, forward->range);
 	settings->prefix6 = forward->prefix6;
 	settings->node_ip6 = nft_twin(settings, forward->node_ip);
-	settings->masquerade = forward->masquerade;
-	settings->masquerade_nodes = forward->masquerade_nodes;
-	settings->open_forward = forward->open_forward;
+	settings->config = forward->config;
 	settings->peers_known = forward->peers_known;
-	settings->flowtable = forward->fast_path && nft_offload_is_safe();
+	settings->flowtable = forward->config->fast_path && nft_offload_is_safe();
 	settings->card = forward->accepts_direct ? forward->tunnel.dev_ifindex : 0;
 	settings->lanes = forward->wg[0].wanted;
 	for (size_t which = 0; which < WG_DEVICES; which++)

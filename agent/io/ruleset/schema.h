@@ -64,8 +64,8 @@ struct nft_settings {
 	struct ip node_ip6;             /* or none */
 	struct ip_prefix range, range6; /* the second has length 0 without IPv6 */
 	struct prefix48 prefix6;
-	bool masquerade, masquerade_nodes;
-	bool peers_known, open_forward;
+	const struct config *config;
+	bool peers_known;
 	uint32_t card; /* index of the device with direct routes; 0: none */
 	bool lanes;    /* there are WireGuard devices beside the tunnel, or should be */
 	uint16_t wg_ports[WG_DEVICES]; /* 0 without them */

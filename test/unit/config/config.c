@@ -54,17 +54,18 @@ static void defaults(void)
 {
 	struct options o = accepted("--auth=none", "");
 
-	CHECK_STR(o.name, "host.example");
-	CHECK_STR(o.cluster, "weft");
-	CHECK(o.range.ip == 0x0a200000 && o.range.len == 12);
-	CHECK_UINT(o.port, 6785);
-	CHECK_UINT(o.vxlan_port, 6785);
-	CHECK_UINT(o.vni, 6785);
+	CHECK_STR(o.config.name, "host.example");
+	CHECK_STR(o.config.cluster_name, "weft");
+	CHECK(o.config.range.ip == 0x0a200000 && o.config.range.len == 12);
+	CHECK_UINT(o.config.port, 6785);
+	CHECK_UINT(o.config.vxlan_port, 6785);
+	CHECK_UINT(o.config.vni, 6785);
 	CHECK_STR(o.state, "/var/lib/weft");
 	CHECK_STR(o.run, "/run/weft");
-	CHECK(o.masquerade && o.masquerade_nodes && !o.allow_overlap && !o.init && o.auth_none);
-	CHECK(o.open_forward);
-	CHECK(o.fast_path);
+	CHECK(o.config.masquerade && o.config.masquerade_nodes && !o.config.allow_overlap &&
+	      !o.config.init && o.auth_none);
+	CHECK(o.config.open_forward);
+	CHECK(o.config.fast_path);
 	CHECK_UINT(o.n_peers, 0);
 	CHECK_INT(o.log_level, LOG_INFO);
 	options_done(&o);
@@ -77,14 +78,14 @@ static void every_flag(void)
 		"--port=7000 --vxlan-port 7001 --vni 7002",
 		"");
 
-	CHECK_STR(o.name, "n1");
-	CHECK_STR(o.cluster, "c");
-	CHECK(o.init && o.init_alone);
-	CHECK(o.range.ip == 0x0a400000 && o.range.len == 16);
-	CHECK_UINT(o.blocks, 3);
-	CHECK_UINT(o.port, 7000);
-	CHECK_UINT(o.vxlan_port, 7001);
-	CHECK_UINT(o.vni, 7002);
+	CHECK_STR(o.config.name, "n1");
+	CHECK_STR(o.config.cluster_name, "c");
+	CHECK(o.config.init && o.config.init_alone);
+	CHECK(o.config.range.ip == 0x0a400000 && o.config.range.len == 16);
+	CHECK_UINT(o.config.first_blocks, 3);
+	CHECK_UINT(o.config.port, 7000);
+	CHECK_UINT(o.config.vxlan_port, 7001);
+	CHECK_UINT(o.config.vni, 7002);
 	options_done(&o);
 	o = accepted(
 		"--auth=none --node-ip 192.0.2.9 --iface eth1 --masquerade=off "
@@ -93,9 +94,9 @@ static void every_flag(void)
 		"");
 	CHECK_UINT(ip_to4(&o.node_ip), 0xc0000209);
 	CHECK_STR(o.iface, "eth1");
-	CHECK(!o.masquerade && !o.masquerade_nodes && o.allow_overlap);
-	CHECK(!o.open_forward && o.policy_off);
-	CHECK_STR(o.node_ref, "uid:1");
+	CHECK(!o.config.masquerade && !o.config.masquerade_nodes && o.config.allow_overlap);
+	CHECK(!o.config.open_forward && o.config.policy_off);
+	CHECK_STR(o.config.node_ref, "uid:1");
 	CHECK_STR(o.state, "/a/b");
 	CHECK_STR(o.run, "/c");
 	CHECK_INT(o.log_level, LOG_DEBUG);
@@ -107,18 +108,21 @@ static void encryption(void)
 {
 	struct options o = accepted("", "");
 
-	CHECK(o.encrypt == ENCRYPT_OFF && o.wg_ports[0] == 6786 && o.wg_ports[1] == 6788);
-	CHECK_UINT(accepted("--vxlan-port=6786", "").wg_ports[0], 6787);
+	CHECK(o.config.encrypt == ENCRYPT_OFF && o.config.wg_ports[0] == 6786 &&
+	      o.config.wg_ports[1] == 6788);
+	CHECK_UINT(accepted("--vxlan-port=6786", "").config.wg_ports[0], 6787);
 	for (int port = 65532; port <= 65535; port++) {
 		char flag[32];
 
 		snprintf(flag, sizeof(flag), "--vxlan-port=%d", port);
-		CHECK(accepted(flag, "").wg_ports[1] > 65000);
+		CHECK(accepted(flag, "").config.wg_ports[1] > 65000);
 	}
 	o = accepted("--trusted-network 10.0.0.0/8,fd00::/9 --trusted-network 192.0.2.7/32",
 		     "WEFT_ENCRYPT=untrusted WEFT_WIREGUARD_PORT=51820");
-	CHECK(o.encrypt == ENCRYPT_UNTRUSTED && o.n_trusted == 3 && o.wg_ports[1] == 51822);
-	CHECK(o.trusted[1].ip.len == 16 && o.trusted[1].len == 9 && o.trusted[2].len == 32);
+	CHECK(o.config.encrypt == ENCRYPT_UNTRUSTED && o.config.n_trusted == 3 &&
+	      o.config.wg_ports[1] == 51822);
+	CHECK(o.config.trusted[1].ip.len == 16 && o.config.trusted[1].len == 9 &&
+	      o.config.trusted[2].len == 32);
 	refused("--encrypt=on", "",
 		"--encrypt: expected 'off', 'prefer', 'untrusted' or 'all', got 'on'");
 	refused("--encrypt=prefer --auth=none", "",
@@ -127,7 +131,8 @@ static void encryption(void)
 	refused("--encrypt=untrusted", "",
 		"--encrypt=untrusted without a trusted network: add --trusted-network PREFIX, or "
 		"use --encrypt=all");
-	CHECK(accepted("--trusted-network=10.0.0.0/8", "WEFT_ENCRYPT=off").encrypt == ENCRYPT_OFF);
+	CHECK(accepted("--trusted-network=10.0.0.0/8", "WEFT_ENCRYPT=off").config.encrypt ==
+	      ENCRYPT_OFF);
 	refused("--trusted-network=10.0.0.0/8", "",
 		"--trusted-network has no effect with --encrypt=off: use --encrypt=untrusted, or "
 		"remove the network");
@@ -148,7 +153,7 @@ static void in_a_platform(void)
 						   "WEFT_CNI_BIN_DIR=/opt/cni/bin "
 						   "WEFT_CNI_CONF_DIR=/etc/cni/net.d/");
 
-	CHECK(o.kube && o.kube_group == 6786);
+	CHECK(o.config.platform && o.kube_group == 6786);
 	CHECK_STR(o.cni_bin_dir, "/opt/cni/bin");
 	CHECK_STR(o.cni_conf_dir, "/etc/cni/net.d");
 	CHECK_STR(o.cni_shim, "/usr/local/libexec/cni/weft");
@@ -156,7 +161,7 @@ static void in_a_platform(void)
 	CHECK_INT(o.reset, RESET_NO);
 	options_done(&o);
 	o = accepted("--auth=none --metrics-address off --cni-shim /x", "");
-	CHECK(!o.kube && o.metrics.ip_len == 0 && !o.cni_bin_dir[0]);
+	CHECK(!o.config.platform && o.metrics.ip_len == 0 && !o.cni_bin_dir[0]);
 	CHECK_STR(o.cni_shim, "/x");
 	options_done(&o);
 	o = accepted("--auth=none --metrics-address [::1]:99", "");
@@ -175,14 +180,14 @@ static void environment_counts_less(void)
 				    "WEFT_PORT=2 WEFT_AUTH=none WEFT_PEER=192.0.2.2,n3:99 "
 				    "WEFT_INIT=1 WEFT_NO_MASQUERADE_NODES=true WEFT_NAME=");
 
-	CHECK_UINT(o.port, 1);
+	CHECK_UINT(o.config.port, 1);
 	CHECK_UINT(o.n_peers, 1);
 	CHECK_STR(o.peers[0].host, "192.0.2.1");
-	CHECK(o.init && !o.init_alone && !o.masquerade_nodes);
-	CHECK_STR(o.name, "host.example"); /* empty is not given */
+	CHECK(o.config.init && !o.config.init_alone && !o.config.masquerade_nodes);
+	CHECK_STR(o.config.name, "host.example"); /* empty is not given */
 	options_done(&o);
 	o = accepted("", "WEFT_AUTH=none WEFT_INIT=no WEFT_SOCKET=/x WEFT_SERVICE_HOST=10.0.0.1");
-	CHECK(!o.init);
+	CHECK(!o.config.init);
 	options_done(&o);
 }
 

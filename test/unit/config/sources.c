@@ -59,10 +59,10 @@ static void has_one_note(struct options o, enum log_level level, const char *wor
 
 static void flag_then_file_then_environment(void)
 {
-	CHECK_UINT(good("--port|1", "WEFT_PORT=3", "WEFT_PORT=2").port, 1);
-	CHECK_UINT(good("", "WEFT_PORT=3", "WEFT_PORT=4\nWEFT_PORT=2").port, 2);
-	CHECK_UINT(good("", "WEFT_PORT=3", "").port, 3);
-	CHECK_UINT(good("", "WEFT_PORT=3", "WEFT_PORT=2\nWEFT_PORT=").port, 6785);
+	CHECK_UINT(good("--port|1", "WEFT_PORT=3", "WEFT_PORT=2").config.port, 1);
+	CHECK_UINT(good("", "WEFT_PORT=3", "WEFT_PORT=4\nWEFT_PORT=2").config.port, 2);
+	CHECK_UINT(good("", "WEFT_PORT=3", "").config.port, 3);
+	CHECK_UINT(good("", "WEFT_PORT=3", "WEFT_PORT=2\nWEFT_PORT=").config.port, 6785);
 	CHECK_STR(variables_of(good("", "", "WEFT_CONF=/other")), "");
 	CHECK(good("--help", "IPALLOC_RANGE=wrong", "").help);
 }
@@ -163,7 +163,8 @@ static void own_name_wins(void)
 		   "WEFT_RANGE wins");
 	has_one_note(good("--range|10.3.0.0/16", "", "IPALLOC_RANGE=10.2.0.0/16"), LOG_WARN,
 		     "--range wins");
-	CHECK_UINT(good("", "WEFT_RANGE=10.3.0.0/16", "IPALLOC_RANGE=10.2.0.0/15").range.len, 16);
+	CHECK_UINT(good("", "WEFT_RANGE=10.3.0.0/16", "IPALLOC_RANGE=10.2.0.0/15").config.range.len,
+		   16);
 }
 
 static void wrong_values_are_refused_under_their_name(void)
@@ -184,9 +185,9 @@ static void password(void)
 	CHECK_STR(o.weave_password, "p");
 	CHECK(o.weave_password_in_conf && !good("", "WEAVE_PASSWORD=p", "").weave_password_in_conf);
 	has_one_note(o, LOG_WARN, "stands for WEFT_ENCRYPT=all");
-	CHECK_INT(good("--kube", "WEAVE_PASSWORD=p", "").encrypt, ENCRYPT_ALL);
+	CHECK_INT(good("--kube", "WEAVE_PASSWORD=p", "").config.encrypt, ENCRYPT_ALL);
 	has_one_note(good("--kube", "WEAVE_PASSWORD=p", ""), LOG_WARN, "Secret weft wins");
-	CHECK_INT(good("--trusted-network=10.0.0.0/8", "WEAVE_PASSWORD=p", "").encrypt,
+	CHECK_INT(good("--trusted-network=10.0.0.0/8", "WEAVE_PASSWORD=p", "").config.encrypt,
 		  ENCRYPT_UNTRUSTED);
 	translates("WEAVE_PASSWORD=p|WEFT_ENCRYPT=prefer", "WEFT_ENCRYPT=prefer", LOG_WARN,
 		   "CLEAR");
@@ -194,7 +195,7 @@ static void password(void)
 	translates("EXTRA_ARGS=--password=p", "WEFT_ENCRYPT=all", LOG_WARN,
 		   "not the agents' secret");
 	translates("EXTRA_ARGS=--trusted-subnets=10.0.0.0/8", "", LOG_WARN, "WEFT_TRUSTED_NETWORK");
-	CHECK_INT(good("--data-plane=off", "WEAVE_PASSWORD=p", "").encrypt, ENCRYPT_OFF);
+	CHECK_INT(good("--data-plane=off", "WEAVE_PASSWORD=p", "").config.encrypt, ENCRYPT_OFF);
 	CHECK(!good("--kube", "WEAVE_PASSWORD=p", "").weave_password);
 	CHECK(!good("--auth=none", "WEAVE_PASSWORD=p", "").weave_password);
 	CHECK(!good("", "WEAVE_PASSWORD=p|WEFT_SECRET_FILE=/s", "").weave_password);

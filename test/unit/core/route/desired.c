@@ -336,8 +336,8 @@ static void masquerades_as_it_is_told(void)
 		door.settings.masquerade_nodes = !on;
 		door_start(&door);
 		CHECK(door.n_forwards > 0);
-		CHECK_INT(door.forward.masquerade, on);
-		CHECK_INT(door.forward.masquerade_nodes, !on);
+		CHECK_INT(door.forward.config->masquerade, on);
+		CHECK_INT(door.forward.config->masquerade_nodes, !on);
 		door_done(&door);
 	}
 }

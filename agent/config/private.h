@@ -1,22 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
-/* What the files options*.c share. Other modules use config.h. */
+/* What the files of this folder share. Other modules use config.h. */
 #include "base/text.h"
 #include "config/config.h"
 
 #define WEAVE_PASSWORD "WEAVE_PASSWORD"
 #define NAME_LETTERS   TEXT_ALNUM "-_."
-
-int options_set_name(struct options *o, const char *text, struct err *err);
-/* text: addresses or names, each with or without a port, and commas between them. */
-int options_add_peers(struct options *o, const char *text, struct err *err);
-
-int options_set_encrypt(struct options *o, const char *text, struct err *err);
-/* text: prefixes, and commas between them. */
-int options_add_trusted(struct options *o, const char *text, struct err *err);
-int options_set_wireguard_port(struct options *o, const char *text, struct err *err);
-/* Also sets the ports, if they were not given. */
-int options_check_encrypt(struct options *o, bool has_rule, struct err *err);
 
 /* During options_gather(). */
 struct gathering {

@@ -1,0 +1,73 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * The configuration of one agent. The table in config/table.c writes the operator's settings
+ * straight into this struct, daemon/start.c adds what it finds on the machine, and EVENT_START
+ * hands it to the core. The core lends it to the data plane with each ACTION_FORWARD.
+ *
+ * So a new setting needs a member here, a row in that table, and the code that reads it.
+ */
+#include "core/api/message.h"
+#include "core/api/record.h"
+
+struct config {
+	/* The operator chooses these. */
+	char name[NAME_LEN_MAX + 1];
+	char cluster_name[64]; /* for people; links are greeted by it (wire/peer/framing.h) */
+	char node_ref[NODE_REF_MAX + 1];
+	struct prefix range;
+	bool direct;               /* --direct=auto */
+	bool ipv6;                 /* --families v4,v6 */
+	struct prefix48 v6_prefix; /* none: whichever the cluster has */
+	uint16_t port;             /* TCP of peers */
+	uint16_t vxlan_port;
+	uint32_t vni;
+	uint32_t first_blocks; /* blocks of the first grant */
+	uint32_t max_blocks;   /* for the ledger's config, if this agent is the keeper */
+	bool init, init_alone;
+	bool platform;       /* Kubernetes says who founds and where nodes are, through weft-kube */
+	bool gossip_only;    /* --data-plane=off: no pods; the agent ignores ACTION_FORWARD */
+	bool keep_lost;      /* --on-lost=keep: pods in a lost block keep their routes */
+	bool plain_nodes;    /* hosts that Kubernetes does not list may join */
+	bool reclaim_manual; /* a deleted Node keeps its blocks */
+	bool masquerade, masquerade_nodes;
+	bool open_forward; /* add rules for pods to other programs' chains with policy drop */
+	bool fast_path;
+	enum encrypt_rule encrypt;
+	uint16_t wg_ports[WG_DEVICES]; /* UDP */
+	size_t n_trusted;
+	struct ip_prefix trusted[TRUSTED_NETWORKS_MAX];
+	bool policy_off;    /* --policy=off */
+	bool allow_overlap; /* the host has routes inside the range: unreachable routes per own
+			       block only */
+
+	/* The agent finds or draws these when it starts. Lists are borrowed for one step. */
+	struct uid uid;
+	const struct member_codec *member_codec; /* static */
+	const struct survey_codec *survey_codec; /* the same */
+	const struct diary
+		*diary; /* lent for good, or NULL; quoted in answers, and decides nothing */
+	struct sign_key sign_key;
+	uint64_t incarnation;
+	uint64_t nonce;          /* random per start */
+	uint64_t seed;           /* for choices that may be predicted */
+	struct uuid new_cluster; /* random; used if this agent founds a cluster */
+	struct uuid adopted;     /* the only cluster that this node may join; zero: any */
+	uint8_t term_seed[32];   /* random, secret: the source of term keys */
+	uint8_t wg_seed[32];     /* the same of WireGuard's keys; unlike that, never on a disk */
+	struct machine_proof machine_proof;
+	struct boot_id boot;
+	struct mac vtep_mac;
+	struct facts facts;
+	uint32_t feature_level; /* the highest that this agent can follow */
+	uint8_t block_len;
+	uint32_t pid;          /* for people */
+	uint16_t probe_port;   /* UDP; 0: this agent has no such socket, and measures no path */
+	uint16_t metrics_port; /* TCP; 0: none */
+	struct key_ids keys;   /* at start; none: weft-kube has not brought the secret yet */
+	bool probe_port_refused;
+	bool left_portmap; /* this start has removed it from the runtime's configuration */
+	size_t n_peers, n_missing;
+	const struct endpoint *peers; /* --peer, as far as known at start */
+	const char *const *missing;   /* names among them without address yet */
+};

@@ -117,7 +117,7 @@ static void match_as_nft(struct nftnl_rule *rule, enum row row, const struct fir
 	struct nftnl_expr *expr;
 
 	if (row == SERVICES)
-		nft_match_translated(rule, NFT_CMP_NEQ, IPS_DST_NAT);
+		nft_match_ct_bits(rule, NFT_CT_STATUS, IPS_DST_NAT, true);
 	expr = nft_add_expr(rule, "ct");
 	nftnl_expr_set_u32(expr, NFTNL_EXPR_CT_DREG, NFT_REG_1);
 	if (row == SERVICES) {
@@ -140,7 +140,7 @@ static void put_line(struct netlink_batch *batch, const struct opening *opening,
 	struct nftnl_rule *rule = nft_new_rule(chain->family, chain->table, chain->name);
 
 	if (line->row == FROM_PODS)
-		nft_match_host_end(rule, NFT_META_IIFNAME, NFT_CMP_EQ);
+		nft_match_links(rule, NFT_META_IIFNAME, NFT_CMP_EQ, "wf");
 	else if (chain->family == NFPROTO_INET)
 		nft_match_meta_u8(rule, NFT_META_NFPROTO, NFT_CMP_EQ, range.nfproto);
 	if (line->row == BETWEEN_PODS)

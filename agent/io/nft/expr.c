@@ -133,6 +133,22 @@ void nft_load_payload(struct nftnl_rule *rule, uint32_t base, uint32_t offset, u
 	nftnl_expr_set_u32(expr, NFTNL_EXPR_PAYLOAD_DREG, reg);
 }
 
+struct nftnl_expr *nft_load_ct(struct nftnl_rule *rule, uint32_t key, uint32_t reg)
+{
+	struct nftnl_expr *expr = nft_add_expr(rule, "ct");
+
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_CT_KEY, key);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_CT_DREG, reg);
+	return expr;
+}
+
+void nft_load_address(struct nftnl_rule *rule, uint32_t field, uint8_t len, uint32_t reg)
+{
+	if (len == 16)
+		field = field == IP_SADDR ? IP6_SADDR : IP6_DADDR;
+	nft_load_payload(rule, NFT_PAYLOAD_NETWORK_HEADER, field, len, reg);
+}
+
 void nft_compare(struct nftnl_rule *rule, uint32_t op, const void *data, uint32_t len)
 {
 	struct nftnl_expr *expr = nft_add_expr(rule, "cmp");
@@ -162,6 +178,25 @@ void nft_look_up(struct nftnl_rule *rule, const char *set, bool inverted)
 	nftnl_expr_set_str(expr, NFTNL_EXPR_LOOKUP_SET, set);
 	if (inverted)
 		nftnl_expr_set_u32(expr, NFTNL_EXPR_LOOKUP_FLAGS, NFT_LOOKUP_F_INV);
+}
+
+void nft_map(struct nftnl_rule *rule, const char *map, uint32_t to_reg)
+{
+	struct nftnl_expr *expr = nft_add_expr(rule, "lookup");
+
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_LOOKUP_SREG, NFT_REG_1);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_LOOKUP_DREG, to_reg);
+	nftnl_expr_set_str(expr, NFTNL_EXPR_LOOKUP_SET, map);
+}
+
+struct nftnl_expr *nft_nat(struct nftnl_rule *rule, uint32_t type, bool six)
+{
+	struct nftnl_expr *expr = nft_add_expr(rule, "nat");
+
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_NAT_TYPE, type);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_NAT_FAMILY, six ? NFPROTO_IPV6 : NFPROTO_IPV4);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_NAT_REG_ADDR_MIN, NFT_REG_1);
+	return expr;
 }
 
 void nft_verdict(struct nftnl_rule *rule, int code, const char *chain)
@@ -212,9 +247,10 @@ void nft_match_meta_u8(struct nftnl_rule *rule, uint32_t key, uint32_t op, uint8
 	nft_compare(rule, op, &value, sizeof(value));
 }
 
-void nft_match_ipv4(struct nftnl_rule *rule)
+void nft_match_links(struct nftnl_rule *rule, uint32_t key, uint32_t op, const char *beginning)
 {
-	nft_match_meta_u8(rule, NFT_META_NFPROTO, NFT_CMP_EQ, NFPROTO_IPV4);
+	nft_load_meta(rule, key, NFT_REG_1);
+	nft_compare(rule, op, beginning, (uint32_t)strlen(beginning));
 }
 
 void nft_match_link(struct nftnl_rule *rule, uint32_t key, uint32_t op, const char *name)
@@ -226,13 +262,7 @@ void nft_match_link(struct nftnl_rule *rule, uint32_t key, uint32_t op, const ch
 	nft_compare(rule, op, whole, sizeof(whole));
 }
 
-void nft_match_host_end(struct nftnl_rule *rule, uint32_t key, uint32_t op)
-{
-	nft_load_meta(rule, key, NFT_REG_1);
-	nft_compare(rule, op, "wf", 2);
-}
-
-static void match_way_back(struct nftnl_rule *rule, uint32_t op)
+void nft_match_reverse_path(struct nftnl_rule *rule, bool exists)
 {
 	struct nftnl_expr *expr = nft_add_expr(rule, "fib");
 	uint32_t none = 0;
@@ -240,17 +270,7 @@ static void match_way_back(struct nftnl_rule *rule, uint32_t op)
 	nftnl_expr_set_u32(expr, NFTNL_EXPR_FIB_DREG, NFT_REG_1);
 	nftnl_expr_set_u32(expr, NFTNL_EXPR_FIB_RESULT, NFT_FIB_RESULT_OIF);
 	nftnl_expr_set_u32(expr, NFTNL_EXPR_FIB_FLAGS, NFTA_FIB_F_SADDR | NFTA_FIB_F_IIF);
-	nft_compare(rule, op, &none, sizeof(none));
-}
-
-void nft_match_off_way(struct nftnl_rule *rule)
-{
-	match_way_back(rule, NFT_CMP_EQ);
-}
-
-void nft_match_on_way(struct nftnl_rule *rule)
-{
-	match_way_back(rule, NFT_CMP_NEQ);
+	nft_compare(rule, exists ? NFT_CMP_NEQ : NFT_CMP_EQ, &none, sizeof(none));
 }
 
 void nft_match_icmp6(struct nftnl_rule *rule, uint8_t first, uint8_t last)
@@ -261,47 +281,25 @@ void nft_match_icmp6(struct nftnl_rule *rule, uint8_t first, uint8_t last)
 	nft_compare(rule, NFT_CMP_LTE, &last, 1);
 }
 
-static void match_ct_bits(struct nftnl_rule *rule, uint32_t key, uint32_t op, uint32_t bits)
+void nft_match_ct_bits(struct nftnl_rule *rule, uint32_t key, uint32_t bits, bool any)
 {
-	struct nftnl_expr *expr = nft_add_expr(rule, "ct");
-	uint32_t none = 0;
-
-	nftnl_expr_set_u32(expr, NFTNL_EXPR_CT_KEY, key);
-	nftnl_expr_set_u32(expr, NFTNL_EXPR_CT_DREG, NFT_REG_1);
+	nft_load_ct(rule, key, NFT_REG_1);
 	nft_mask(rule, &bits, sizeof(bits));
-	nft_compare(rule, op, &none, sizeof(none));
-}
-
-void nft_match_translated(struct nftnl_rule *rule, uint32_t op, uint32_t bits)
-{
-	match_ct_bits(rule, NFT_CT_STATUS, op, bits);
-}
-
-void nft_match_established(struct nftnl_rule *rule)
-{
-	match_ct_bits(rule, NFT_CT_STATE, NFT_CMP_NEQ, NF_CT_STATE_BIT(IP_CT_ESTABLISHED));
-}
-
-void nft_match_related(struct nftnl_rule *rule)
-{
-	match_ct_bits(rule, NFT_CT_STATE, NFT_CMP_NEQ, NF_CT_STATE_BIT(IP_CT_RELATED));
+	nft_compare(rule, any ? NFT_CMP_NEQ : NFT_CMP_EQ, &(uint32_t){ 0 }, sizeof(bits));
 }
 
 void nft_match_direction(struct nftnl_rule *rule, uint8_t direction)
 {
-	struct nftnl_expr *expr = nft_add_expr(rule, "ct");
-
-	nftnl_expr_set_u32(expr, NFTNL_EXPR_CT_KEY, NFT_CT_DIRECTION);
-	nftnl_expr_set_u32(expr, NFTNL_EXPR_CT_DREG, NFT_REG_1);
+	nft_load_ct(rule, NFT_CT_DIRECTION, NFT_REG_1);
 	nft_compare(rule, NFT_CMP_EQ, &direction, sizeof(direction));
 }
 
-void nft_match_udp_dport(struct nftnl_rule *rule, uint16_t port)
+void nft_match_udp_port(struct nftnl_rule *rule, uint32_t field, uint16_t port)
 {
 	uint16_t be = htons(port);
 
 	nft_match_meta_u8(rule, NFT_META_L4PROTO, NFT_CMP_EQ, IPPROTO_UDP);
-	nft_load_payload(rule, NFT_PAYLOAD_TRANSPORT_HEADER, DPORT, sizeof(be), NFT_REG_1);
+	nft_load_payload(rule, NFT_PAYLOAD_TRANSPORT_HEADER, field, sizeof(be), NFT_REG_1);
 	nft_compare(rule, NFT_CMP_EQ, &be, sizeof(be));
 }
 
@@ -319,11 +317,9 @@ void nft_match_prefix(struct nftnl_rule *rule, uint32_t field, uint32_t op, stru
 
 void nft_load_ip(struct nftnl_rule *rule, uint32_t field, uint8_t len)
 {
-	if (len == 16)
-		field = field == IP_SADDR ? IP6_SADDR : IP6_DADDR;
 	nft_match_meta_u8(rule, NFT_META_NFPROTO, NFT_CMP_EQ,
 			  len == 16 ? NFPROTO_IPV6 : NFPROTO_IPV4);
-	nft_load_payload(rule, NFT_PAYLOAD_NETWORK_HEADER, field, len, NFT_REG_1);
+	nft_load_address(rule, field, len, NFT_REG_1);
 }
 
 void nft_match_ip(struct nftnl_rule *rule, uint32_t field, const struct ip *ip)
@@ -353,10 +349,10 @@ void nft_match_whole(struct nftnl_rule *rule, uint8_t len)
 	nft_compare(rule, NFT_CMP_EQ, &none, 1);
 }
 
-void nft_match_meta_u32(struct nftnl_rule *rule, uint32_t key, uint32_t value)
+void nft_match_meta_u32(struct nftnl_rule *rule, uint32_t key, uint32_t op, uint32_t value)
 {
 	nft_load_meta(rule, key, NFT_REG_1);
-	nft_compare(rule, NFT_CMP_EQ, &value, sizeof(value));
+	nft_compare(rule, op, &value, sizeof(value));
 }
 
 void nft_match_marked(struct nftnl_rule *rule)
@@ -405,9 +401,6 @@ void nft_translate_source(struct nftnl_rule *rule, struct ip ip)
 
 	nftnl_expr_set_u32(expr, NFTNL_EXPR_IMM_DREG, NFT_REG_1);
 	nftnl_expr_set(expr, NFTNL_EXPR_IMM_DATA, ip.b, ip.len);
-	expr = nft_add_expr(rule, "nat");
-	nftnl_expr_set_u32(expr, NFTNL_EXPR_NAT_TYPE, NFT_NAT_SNAT);
-	nftnl_expr_set_u32(expr, NFTNL_EXPR_NAT_FAMILY, ip.len == 4 ? NFPROTO_IPV4 : NFPROTO_IPV6);
-	nftnl_expr_set_u32(expr, NFTNL_EXPR_NAT_REG_ADDR_MIN, NFT_REG_1);
+	expr = nft_nat(rule, NFT_NAT_SNAT, ip.len != 4);
 	nftnl_expr_set_u32(expr, NFTNL_EXPR_NAT_FLAGS, NF_NAT_RANGE_PROTO_RANDOM_FULLY);
 }

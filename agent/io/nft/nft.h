@@ -112,9 +112,15 @@ struct nftnl_expr *nft_add_expr(struct nftnl_rule *rule, const char *name);
 void nft_load_meta(struct nftnl_rule *rule, uint32_t key, uint32_t reg);
 void nft_load_payload(struct nftnl_rule *rule, uint32_t base, uint32_t offset, uint32_t len,
 		      uint32_t reg);
+struct nftnl_expr *nft_load_ct(struct nftnl_rule *rule, uint32_t key, uint32_t reg);
+/* `field` is IP_SADDR or IP_DADDR, also for IPv6. */
+void nft_load_address(struct nftnl_rule *rule, uint32_t field, uint8_t len, uint32_t reg);
 void nft_compare(struct nftnl_rule *rule, uint32_t op, const void *data, uint32_t len);
 void nft_mask(struct nftnl_rule *rule, const void *bits, uint32_t len);
 void nft_look_up(struct nftnl_rule *rule, const char *set, bool inverted);
+void nft_map(struct nftnl_rule *rule, const char *map, uint32_t to_reg);
+/* Translates to the address in register 1. */
+struct nftnl_expr *nft_nat(struct nftnl_rule *rule, uint32_t type, bool six);
 void nft_verdict(struct nftnl_rule *rule, int code, const char *chain);
 void nft_count(struct nftnl_rule *rule, const char *counter);
 /* Beyond this rate of packets the rule ends here. */
@@ -125,23 +131,19 @@ void nft_log(struct nftnl_rule *rule, const char *prefix);
 /* ---- matches */
 
 void nft_match_meta_u8(struct nftnl_rule *rule, uint32_t key, uint32_t op, uint8_t value);
-void nft_match_ipv4(struct nftnl_rule *rule);
+/* Matches all devices whose name begins like this. */
+void nft_match_links(struct nftnl_rule *rule, uint32_t key, uint32_t op, const char *beginning);
 void nft_match_link(struct nftnl_rule *rule, uint32_t key, uint32_t op, const char *name);
-/* wf* */
-void nft_match_host_end(struct nftnl_rule *rule, uint32_t key, uint32_t op);
-/* The route back to the packet's source does not use the device where it arrived. Only for
+/* Does the route back to the packet's source use the device where it arrived? Only for
  * prerouting: kernels before 5.19 reject it in other hooks, and with it the whole table (their
  * commit be8be04e5ddb). */
-void nft_match_off_way(struct nftnl_rule *rule);
-void nft_match_on_way(struct nftnl_rule *rule);
+void nft_match_reverse_path(struct nftnl_rule *rule, bool exists);
 /* Of one of these types. */
 void nft_match_icmp6(struct nftnl_rule *rule, uint8_t first, uint8_t last);
-/* Were addresses of the connection translated? NEQ: one of these; EQ: none of them. */
-void nft_match_translated(struct nftnl_rule *rule, uint32_t op, uint32_t bits);
-void nft_match_established(struct nftnl_rule *rule);
-void nft_match_related(struct nftnl_rule *rule);
+/* Is any of these bits of the connection set? With `any` false: is none of them set? */
+void nft_match_ct_bits(struct nftnl_rule *rule, uint32_t key, uint32_t bits, bool any);
 void nft_match_direction(struct nftnl_rule *rule, uint8_t direction);
-void nft_match_udp_dport(struct nftnl_rule *rule, uint16_t port);
+void nft_match_udp_port(struct nftnl_rule *rule, uint32_t field, uint16_t port);
 void nft_match_prefix(struct nftnl_rule *rule, uint32_t field, uint32_t op,
 		      struct ip_prefix prefix);
 /* Matches the family of this length, and loads the address. field: IP_SADDR or IP_DADDR. */
@@ -149,7 +151,7 @@ void nft_load_ip(struct nftnl_rule *rule, uint32_t field, uint8_t len);
 void nft_match_ip(struct nftnl_rule *rule, uint32_t field, const struct ip *ip);
 /* No fragment. An earlier match must have found the family, whose addresses have `len` bytes. */
 void nft_match_whole(struct nftnl_rule *rule, uint8_t len);
-void nft_match_meta_u32(struct nftnl_rule *rule, uint32_t key, uint32_t value);
+void nft_match_meta_u32(struct nftnl_rule *rule, uint32_t key, uint32_t op, uint32_t value);
 /* kube-proxy will masquerade the packet. */
 void nft_match_marked(struct nftnl_rule *rule);
 void nft_match_syn(struct nftnl_rule *rule);

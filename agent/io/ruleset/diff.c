@@ -352,37 +352,25 @@ int nft_read_tallies(struct netlink *nl, struct nft_tally **ret, size_t *ret_n, 
 
 /* ---- the want */
 
-struct wanting {
-	struct nft_items *items;
-	struct nft_items chains; /* sorted */
-};
-
 static void want_rule(void *arg, const char *chain, const char *comment,
 		      const struct nftnl_rule *rule)
 {
-	struct wanting *wanting = arg;
-
 	(void)rule;
-	if (nft_items_find(&wanting->chains, NFT_ITEM_CHAIN, chain))
-		nft_items_add_rule(wanting->items, chain, comment);
+	nft_items_add_rule(arg, chain, comment);
 }
 
 void nft_items_want(struct nft_items *items, const struct nft_settings *settings)
 {
-	struct wanting wanting = { .items = items };
-
+	items->n = 0;
 	for (const struct nft_chain_kind *chain = nft_chains; chain->name; chain++)
-		if (!chain->wanted || chain->wanted(settings))
-			nft_items_add_chain(&wanting.chains, chain, NF_ACCEPT);
-	nft_items_sort(&wanting.chains);
-	nft_items_copy(items, &wanting.chains);
-	nft_rules_each(settings, want_rule, &wanting);
-	nft_items_done(&wanting.chains);
+		if (nft_holds(settings, chain->when))
+			nft_items_add_chain(items, chain, NF_ACCEPT);
+	nft_rules_each(settings, want_rule, items);
 	nft_items_add_table(items, 0);
 	for (size_t i = 0; i < DROP_REASONS; i++)
 		nft_items_add_object(items, nft_counters[i], NFT_OBJECT_COUNTER);
 	for (const struct nft_set_kind *set = nft_sets; set < nft_sets + NFT_SETS; set++)
-		if (!set->wanted || set->wanted(settings))
+		if (nft_holds(settings, set->when))
 			nft_items_add_set(items, set);
 	if (nft_has_flowtable(settings))
 		nft_items_add_flowtable(items, NFT_FLOWTABLE, 0, NFT_FLOWTABLE_COUNTER);
@@ -646,7 +634,7 @@ static void put_rule_if_due(void *arg, const char *chain, const char *comment,
 	const struct change *change = arg;
 
 	(void)comment;
-	if (nft_items_find(change->want, NFT_ITEM_CHAIN, chain) && !rules_stay(change, chain))
+	if (!rules_stay(change, chain))
 		nft_put_rule(change->batch, rule, "a rule");
 }
 

@@ -2,14 +2,14 @@
 #pragma once
 /*
  * The table without its elements, as a sorted list that can be compared. nft_read_items() makes one
- * from the kernel, nft_items_want() makes one from rules.h, and nft_items_put() turns their
+ * from the kernel, nft_items_want() makes one from rules.c, and nft_items_put() turns their
  * difference into messages.
  *
  * Each rule's comment ends with a hash of its expressions, so rules are compared by their comments.
  * If one rule differs, all rules of its chain are replaced, and other chains stay as they are.
  */
 #include "io/netlink/netlink.h"
-#include "io/ruleset/rules.h"
+#include "io/ruleset/schema.h"
 
 /* In the order of their removal. */
 enum nft_item_kind {

@@ -13,13 +13,13 @@
 static void put_sample(struct netlink_batch *batch, enum nft_part part)
 {
 	static const struct nft_chain_kind chains[NFT_PARTS] = {
-		[NFT_PART_FLOWTABLE] = { "sample", "filter", NF_INET_FORWARD, 0, NULL },
-		[NFT_PART_CONNTRACK] = { "sample", "filter", NF_INET_FORWARD, 0, NULL },
-		[NFT_PART_NAT] = { "sample", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC, NULL },
-		[NFT_PART_ADDRESS_NAT] = { "sample", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC,
-					   NULL },
-		[NFT_PART_FIB] = { "sample", "filter", NF_INET_PRE_ROUTING, 0, NULL },
-		[NFT_PART_LOG] = { "sample", "filter", NF_INET_FORWARD, 0, NULL },
+		[NFT_PART_FLOWTABLE] = { "sample", "filter", NF_INET_FORWARD, 0 },
+		[NFT_PART_CONNTRACK] = { "sample", "filter", NF_INET_FORWARD, 0 },
+		[NFT_PART_NAT] = { "sample", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC },
+		[NFT_PART_ADDRESS_NAT] = { "sample", "nat", NF_INET_POST_ROUTING,
+					   NF_IP_PRI_NAT_SRC },
+		[NFT_PART_FIB] = { "sample", "filter", NF_INET_PRE_ROUTING, 0 },
+		[NFT_PART_LOG] = { "sample", "filter", NF_INET_FORWARD, 0 },
 	};
 	struct nftnl_rule *rule = nft_new_rule(NFPROTO_INET, NFT_TABLE, chains[part].name);
 
@@ -37,7 +37,7 @@ static void put_sample(struct netlink_batch *batch, enum nft_part part)
 	} else if (part == NFT_PART_LOG) {
 		nft_log(rule, "sample");
 	} else {
-		nft_match_off_way(rule);
+		nft_match_reverse_path(rule, false);
 	}
 	nft_put_chain(batch, &chains[part]);
 	nft_put_rule(batch, rule, "a sample");

@@ -5,7 +5,7 @@
  * for one expression that it does not know, so ruleset.c asks here after a rejection.
  */
 #include "io/netlink/netlink.h"
-#include "io/ruleset/rules.h"
+#include "io/ruleset/schema.h"
 
 /* Both return true if they have changed settings->lacks. */
 bool nft_parts_find_missing(struct netlink *nl, struct nft_settings *settings);

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * The part of table inet weft that maps hostPorts: one map for each family, and the rules that use
- * it. All of it exists only while a pod has a port. A connection's first packet pays one lookup.
+ * The part of table inet weft that maps hostPorts: one map for each family, which the rules
+ * in rules.c use. All of it exists only while a pod has a port. A connection's first packet pays
+ * one lookup.
  *
  * A key names an address, so a port without hostIP has an element for each address of the node.
  * `fib daddr type local` would be shorter, but with IPVS every Service is local.
@@ -19,8 +20,3 @@ void nft_ports_want_own(struct nft_elements *set, const struct nft_settings *set
 int nft_ports_read(struct netlink *nl, struct port_ways *ret, struct err *err);
 /* Fails if the kernel lacks a module that the rules need. */
 int nft_ports_check_parts(const struct nft_settings *settings, struct err *err);
-
-/* Rules for rules.c, each for the family of settings->range. */
-bool nft_ports_translate(struct nftnl_rule *rule, const struct nft_settings *settings);
-bool nft_ports_from_itself(struct nftnl_rule *rule, const struct nft_settings *settings);
-bool nft_ports_from_loopback(struct nftnl_rule *rule, const struct nft_settings *settings);

@@ -34,7 +34,7 @@ bool nft_filter_want(struct nft_filter *filter, const struct filter *want);
 void nft_filter_note_read(struct nft_filter *filter, struct nft_elements *pods);
 /* Call it before the transaction of an ADD. */
 void nft_filter_note_add(struct nft_filter *filter, const char *host_if);
-/* Call it before each transaction. Returns true if the fixed part (rules_dispatch.h) is needed. */
+/* Call it before each transaction. Returns true if the fixed part (rules.c) is needed. */
 bool nft_filter_plan(struct nft_filter *filter);
 
 bool nft_filter_isolates(const struct nft_filter *filter, const char *host_if);

@@ -1,475 +1,770 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "io/ruleset/rules.h"
-
+/*
+ * Defines table inet weft as data: its sets, chains and rules, and the conditions under which each
+ * exists. A rule reads like nft's own syntax: matches from left to right, then a statement. Only
+ * the chains of single network policies are built elsewhere, in rules_policy.c.
+ */
 #include <netinet/in.h> /* before the kernel's own */
-#include <netinet/icmp6.h>
-#include <net/if_arp.h>
-#include <libnftnl/expr.h>
+
+#include <assert.h>
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_conntrack_common.h>
 #include <linux/netfilter/nf_conntrack_tuple_common.h>
 #include <linux/netfilter/nf_nat.h>
 #include <linux/netfilter/nf_tables.h>
-#include <stdio.h>
-#include <stdlib.h>
+#include <linux/netfilter_ipv4.h>
+#include <net/if_arp.h>
+#include <netinet/icmp6.h>
 #include <string.h>
 
-#include "io/nft/nft.h"
-#include "io/ruleset/hostport.h"
-#include "io/ruleset/rules_direct.h"
-#include "io/ruleset/rules_dispatch.h"
-#include "io/ruleset/rules_offload.h"
-#include "io/ruleset/rules_wg.h"
+#include "io/ruleset/schema.h"
 #include "weft/net.h"
 
-/* ---- parts of rules that name our own objects */
+/* ---- conditions. A row exists while all of its conditions hold. */
 
-static void drop_counted(struct nftnl_rule *rule, enum drop_reason reason)
+enum {
+	ALWAYS = 0,
+	IPV6 = 1 << 0, /* pods have IPv6. Such a rule is about that family */
+	DUAL = 1 << 1, /* of a rule: it exists for IPv4, and again with IPV6 */
+	HAS_UNDERLAY = 1 << 2,
+	IPV4_UNDERLAY = 1 << 3,
+	DIRECT = 1 << 4,
+	ENCRYPTION = 1 << 5,
+	FLOWTABLE = 1 << 6,
+	NO_FLOWTABLE = 1 << 7,
+	POLICY = 1 << 8,
+	HOST_PORTS = 1 << 9,
+	POLICY_OR_HOST_PORTS = 1 << 10,
+	NAT = 1 << 11, /* the kernel has it */
+	MASQUERADING = 1 << 12,
+	NODES_SEE_PODS = 1 << 13, /* pods reach other nodes without masquerading */
+};
+
+bool nft_has_flowtable(const struct nft_settings *settings)
 {
-	nft_count(rule, nft_counters[reason]);
-	nft_verdict(rule, NF_DROP, NULL);
+	return settings->flowtable && !settings->lacks[NFT_PART_FLOWTABLE];
 }
 
-static void match_member(struct nftnl_rule *rule, enum nft_set set, uint32_t field, bool inverted)
+bool nft_holds(const struct nft_settings *settings, unsigned when)
 {
-	nft_load_ip(rule, field, (uint8_t)nft_sets[set].key_len);
-	nft_look_up(rule, nft_sets[set].name, inverted);
+	const struct config *config = settings->config;
+	unsigned now = DUAL;
+
+	now |= settings->range6.len > 0 ? IPV6 : 0;
+	now |= settings->local_ip.len > 0 ? HAS_UNDERLAY : 0;
+	now |= settings->local_ip.len == 4 ? IPV4_UNDERLAY : 0;
+	now |= settings->card != 0 ? DIRECT : 0;
+	now |= settings->lanes ? ENCRYPTION : 0;
+	now |= nft_has_flowtable(settings) ? FLOWTABLE : NO_FLOWTABLE;
+	now |= settings->filtering ? POLICY | POLICY_OR_HOST_PORTS : 0;
+	now |= settings->host_ports ? HOST_PORTS | POLICY_OR_HOST_PORTS : 0;
+	now |= !settings->lacks[NFT_PART_NAT] ? NAT : 0;
+	now |= config->masquerade ? MASQUERADING : 0;
+	now |= !config->masquerade || !config->masquerade_nodes ? NODES_SEE_PODS : 0;
+	return (now & when) == when;
 }
 
-/* ---- rules. Each returns false if it has no place with these settings. */
+/* ---- sets, counters and chains */
 
-static bool accept_own(struct nftnl_rule *rule, const struct nft_settings *settings)
-{
-	(void)settings;
-	nft_match_ipv4(rule);
-	nft_load_meta(rule, NFT_META_IIFNAME,
-		      NFT_REG_1); /* 16 bytes: the address comes behind them */
-	nft_load_payload(rule, NFT_PAYLOAD_NETWORK_HEADER, IP_SADDR, 4, NFT_REG_2);
-	nft_look_up(rule, nft_sets[NFT_PODS].name, false);
-	nft_verdict(rule, NF_ACCEPT, NULL);
-	return true;
-}
+#define PORT_MAP(name, type, len, when)                                                       \
+	{                                                                                     \
+		name, ((type) << TYPE_BITS | TYPE_PROTO) << TYPE_BITS | TYPE_PORT, (len) + 8, \
+			ORDER_NETWORK, NFT_EXTRA_REMOVED, when, 0, NFT_SET_MAP,               \
+			(type) << TYPE_BITS | TYPE_PORT, (len) + 4                            \
+	}
 
-static bool drop_spoofed(struct nftnl_rule *rule, const struct nft_settings *settings)
-{
-	(void)settings;
-	nft_match_ipv4(rule);
-	drop_counted(rule, DROP_SPOOFED);
-	return true;
-}
+#define CHAIN_OF_END(name)                                                                   \
+	{                                                                                    \
+		name, TYPE_IFNAME, 16, ORDER_HOST, NFT_EXTRA_REMOVED, POLICY, 0, NFT_SET_MAP \
+	}
 
-/* Only a pod's own address has a route into its link, and none has while it is isolated. */
-static bool accept_own6(struct nftnl_rule *rule, const struct nft_settings *settings)
-{
-	nft_match_prefix(rule, IP_SADDR, NFT_CMP_EQ, settings->range);
-	nft_match_on_way(rule);
-	nft_verdict(rule, NF_ACCEPT, NULL);
-	return true;
-}
+/* The kernel fills a set of fixed size without rehashing it again and again. It takes 256 KiB.
+ * Each member may have an old address and a new one. */
+enum { MEMBERS_ROOM = 2 * MEMBERS_MAX };
 
-/* Nothing else passes from a link-local address, and the kernel takes router advertisements and
- * redirects from no other (RFC 4861 sections 6.1.2, 8.1). One address makes one neighbour. */
-static bool accept_discovery(struct nftnl_rule *rule, const struct nft_settings *settings)
-{
-	struct ip own = ip6_link_local(WEFT_POD_LINK_LOCAL);
+const struct nft_set_kind nft_sets[NFT_SETS] = {
+	[NFT_MEMBERS] = { "members", TYPE_IPADDR, 4, ORDER_NETWORK, NFT_EXTRA_WAITS, ALWAYS,
+			  MEMBERS_ROOM },
+	[NFT_MEMBERS6] = { "members6", TYPE_IP6ADDR, 16, ORDER_NETWORK, NFT_EXTRA_WAITS, ALWAYS },
+	[NFT_MUTED] = { "muted", TYPE_IPADDR, 4, ORDER_NETWORK, NFT_EXTRA_WAITS, ENCRYPTION },
+	[NFT_MUTED6] = { "muted6", TYPE_IP6ADDR, 16, ORDER_NETWORK, NFT_EXTRA_WAITS, ENCRYPTION },
+	[NFT_CARDS] = { "cards", TYPE_ETHER, 6, ORDER_NETWORK, NFT_EXTRA_WAITS, DIRECT },
+	[NFT_SEALED] = { "sealed", TYPE_IPADDR, 4, ORDER_NETWORK, NFT_EXTRA_WAITS, ENCRYPTION },
+	[NFT_SEALED6] = { "sealed6", TYPE_IP6ADDR, 16, ORDER_NETWORK, NFT_EXTRA_WAITS,
+			  ENCRYPTION | IPV6 },
+	[NFT_PODS] = { "pods", TYPE_IFNAME << TYPE_BITS | TYPE_IPADDR, 20, ORDER_MIXED,
+		       NFT_EXTRA_REMOVED, ALWAYS },
+	[NFT_OPENED] = { "opened", TYPE_IFNAME, 16, ORDER_HOST, NFT_EXTRA_ADOPTED, ALWAYS },
+	[NFT_PORTS] = { "ports", TYPE_PROTO << TYPE_BITS | TYPE_PORT, 8, ORDER_NETWORK,
+			NFT_EXTRA_REMOVED, ALWAYS },
+	[NFT_HOST_PORTS] = PORT_MAP("host_ports", TYPE_IPADDR, 4, HOST_PORTS),
+	[NFT_HOST_PORTS6] = PORT_MAP("host_ports6", TYPE_IP6ADDR, 16, HOST_PORTS | IPV6),
+	[NFT_PODS6] = { "pods6", TYPE_IFNAME << TYPE_BITS | TYPE_IP6ADDR, 32, ORDER_MIXED,
+			NFT_EXTRA_REMOVED, POLICY_OR_HOST_PORTS | IPV6 },
+	[NFT_INGRESS] = CHAIN_OF_END("ingress_of"),
+	[NFT_EGRESS] = CHAIN_OF_END("egress_of"),
+	[NFT_INGRESS_BACK] = CHAIN_OF_END("ingress_back_of"),
+	[NFT_EGRESS_BACK] = CHAIN_OF_END("egress_back_of"),
+};
 
-	(void)settings;
-	nft_match_ip(rule, IP_SADDR, &own);
-	nft_match_icmp6(rule, ND_NEIGHBOR_SOLICIT, ND_NEIGHBOR_ADVERT);
-	nft_verdict(rule, NF_ACCEPT, NULL);
-	return true;
-}
-
-static bool drop_spoofed6(struct nftnl_rule *rule, const struct nft_settings *settings)
-{
-	(void)settings;
-	nft_match_prefix(rule, IP_SADDR, NFT_CMP_NEQ, (struct ip_prefix){ ip6_link_local(0), 10 });
-	nft_match_prefix(rule, IP_DADDR, NFT_CMP_NEQ, (struct ip_prefix){ { { 0xff }, 16 }, 8 });
-	drop_counted(rule, DROP_SPOOFED);
-	return true;
-}
-
-/* Not counted, because every pod asks for IPv6 routers when it starts. */
-static bool drop_rest(struct nftnl_rule *rule, const struct nft_settings *settings)
-{
-	(void)settings;
-	nft_verdict(rule, NF_DROP, NULL);
-	return true;
-}
-
-static bool drop_loopback(struct nftnl_rule *rule, const struct nft_settings *settings)
-{
-	struct ip_prefix loopback = { ip_from4(0x7f000000), 8 };
-
-	(void)settings;
-	nft_match_prefix(rule, IP_DADDR, NFT_CMP_EQ, loopback);
-	nft_match_link(rule, NFT_META_IIFNAME, NFT_CMP_NEQ, "lo");
-	drop_counted(rule, DROP_LOOPBACK);
-	return true;
-}
-
-static bool jump_from_pods(struct nftnl_rule *rule, const struct nft_settings *settings)
-{
-	(void)settings;
-	nft_match_host_end(rule, NFT_META_IIFNAME, NFT_CMP_EQ);
-	nft_verdict(rule, NFT_GOTO, "from_pods");
-	return true;
-}
-
-static bool untrack(struct nftnl_rule *rule, const struct nft_settings *settings, uint32_t field)
-{
-	nft_match_udp_dport(rule, settings->port);
-	nft_match_ip(rule, field, &settings->local_ip);
-	if (field == IP_DADDR) /* an untracked first fragment would never meet the others */
-		nft_match_whole(rule, settings->local_ip.len);
-	nft_add_expr(rule, "notrack");
-	nft_verdict(rule, NF_ACCEPT, NULL);
-	return settings->port != 0 && settings->local_ip.len > 0;
-}
-
-/* Such a packet may also come out of the tunnel. Untracked, it can only go to chain input, which
- * drops it. */
-static bool untrack_in(struct nftnl_rule *rule, const struct nft_settings *settings)
-{
-	return untrack(rule, settings, IP_DADDR);
-}
-
-/* A shortcut: the underlay's device is no host end, and a number is cheaper than a name. */
-static bool untrack_underlay(struct nftnl_rule *rule, const struct nft_settings *settings)
-{
-	nft_match_meta_u32(rule, NFT_META_IIF, settings->underlay);
-	return untrack_in(rule, settings) && settings->underlay != 0;
-}
-
-static bool untrack_out(struct nftnl_rule *rule, const struct nft_settings *settings)
-{
-	return untrack(rule, settings, IP_SADDR);
-}
-
-/* Drops packets to Weft's own ports, TCP or UDP. This match comes last, because it is slow. */
-static bool drop_at_ports(struct nftnl_rule *rule)
-{
-	nft_load_meta(rule, NFT_META_L4PROTO,
-		      NFT_REG32_00); /* 4 bytes: the port comes behind them */
-	nft_load_payload(rule, NFT_PAYLOAD_TRANSPORT_HEADER, DPORT, 2, NFT_REG32_01);
-	nft_look_up(rule, nft_sets[NFT_PORTS].name, false);
-	drop_counted(rule, DROP_NOT_NODE);
-	return true;
-}
-
-/* Agents and tunnels use underlay addresses only. A packet from the range, or from the tunnel, is
- * not from an agent. */
-static bool drop_from_range(struct nftnl_rule *rule, const struct nft_settings *settings)
-{
-	nft_match_prefix(rule, IP_SADDR, NFT_CMP_EQ, settings->range);
-	return drop_at_ports(rule);
-}
-
-static bool drop_from_tunnel(struct nftnl_rule *rule, const struct nft_settings *settings)
-{
-	nft_match_lane(rule, NFT_META_IIFNAME, NFT_CMP_EQ, settings);
-	return drop_at_ports(rule);
-}
-
-/* Redirected by a NodePort, for example: the sender may be a pod that another node masquerades. */
-static bool drop_led_here(struct nftnl_rule *rule, const struct nft_settings *settings)
-{
-	(void)settings;
-	nft_match_translated(rule, NFT_CMP_NEQ, IPS_DST_NAT);
-	return drop_at_ports(rule);
-}
-
-static bool jump_translated(struct nftnl_rule *rule, const struct nft_settings *settings)
-{
-	(void)settings;
-	nft_match_translated(rule, NFT_CMP_NEQ, IPS_NAT_MASK);
-	nft_verdict(rule, NFT_GOTO, "translated");
-	return true;
-}
-
-/* Answers go to the port that the client chose, which may be ours. TCP only: with UDP, a pod that
- * asks from our port could have a tunnel packet sent back to its node. */
-static bool accept_answers(struct nftnl_rule *rule, const struct nft_settings *settings)
-{
-	(void)settings;
-	nft_match_meta_u8(rule, NFT_META_L4PROTO, NFT_CMP_EQ, IPPROTO_TCP);
-	nft_match_direction(rule, IP_CT_DIR_REPLY);
-	nft_verdict(rule, NF_ACCEPT, NULL);
-	return true;
-}
+const char *const nft_counters[DROP_REASONS] = {
+	[DROP_SPOOFED] = "spoofed",
+	[DROP_FORGED] = "pod_from_outside",
+	[DROP_NOT_NODE] = "port_not_node",
+	[DROP_STRANGER] = "vxlan_not_member",
+	[DROP_LOOPBACK] = "loopback_from_outside",
+};
 
 /*
- * Peers would take a masqueraded pod, or a masqueraded container of another engine, for this node.
- * The node's own packets have no input device, and may be translated: many hosts masquerade
- * everything that leaves. Packets that a router forwards unchanged have the sender's own address.
- * Any machine may be or become a node, so the port is closed towards all addresses, not only
- * towards members.
+ * Priorities:
+ *   -450           before reassembly, which would join a forged fragment to another pod's, or quote
+ *                  it in an error to the forged source
+ *   raw (-300)     before conntrack and everybody's DNAT: what is dropped or untracked up to here
+ *                  costs no entry, and a pod's source is looked at as the pod wrote it
+ *   dstnat + 10    after kube-proxy: a Service at an address of the node wins against a hostPort
+ *   filter (0)     behind everybody's DNAT
+ *   filter + 1000  behind everybody's verdict (firewalld has filter + 10)
+ *   srcnat - 10    before kube-proxy
+ *   srcnat + 10    after kube-proxy and whoever else has a reason of his own: the first to
+ *                  decide about a connection's source wins
+ *   srcnat + 20    when the source is decided
+ *
+ * A packet pays for each chain with a hook that it passes, and for each rule up to the first test
+ * that fails. In instructions of Linux 6.12: a chain 220, a number 80, an address or conntrack's
+ * status 160, a device's name 210, a set 300 to 600, the way back 630. So a rule begins with the
+ * test that most packets fail, and rare packets go to a chain of their own.
  */
-static bool drop_in_our_name(struct nftnl_rule *rule, const struct nft_settings *settings,
-			     uint8_t direction, uint32_t translated)
-{
-	uint32_t none = 0;
-
-	nft_match_direction(rule, direction);
-	nft_match_translated(rule, NFT_CMP_NEQ, translated);
-	nft_load_meta(rule, NFT_META_IIF, NFT_REG_1);
-	nft_compare(rule, NFT_CMP_NEQ, &none, sizeof(none));
-	nft_match_beside(rule, NFT_META_OIFNAME, settings);
-	return drop_at_ports(rule);
-}
-
-static bool drop_asked_in_our_name(struct nftnl_rule *rule, const struct nft_settings *settings)
-{
-	return drop_in_our_name(rule, settings, IP_CT_DIR_ORIGINAL, IPS_SRC_NAT);
-}
-
-/* Answers to a connection whose destination was translated come from that destination. */
-static bool drop_answered_in_our_name(struct nftnl_rule *rule, const struct nft_settings *settings)
-{
-	return drop_in_our_name(rule, settings, IP_CT_DIR_REPLY, IPS_DST_NAT);
-}
-
-static bool drop_not_member(struct nftnl_rule *rule, const struct nft_settings *settings)
-{
-	nft_match_udp_dport(rule, settings->port);
-	match_member(rule, NFT_MEMBERS, IP_SADDR, true);
-	drop_counted(rule, DROP_STRANGER);
-	return settings->port != 0;
-}
-
-/* A shortcut past rules that cannot match: that device is not the tunnel, and no member has an
- * address in the range (core/route/nexthop.c). */
-static bool accept_member(struct nftnl_rule *rule, const struct nft_settings *settings)
-{
-	nft_match_meta_u32(rule, NFT_META_IIF, settings->underlay);
-	nft_match_udp_dport(rule, settings->port);
-	match_member(rule, NFT_MEMBERS, IP_SADDR, false);
-	nft_verdict(rule, NF_ACCEPT, NULL);
-	return settings->underlay != 0 && settings->local_ip.len == 4;
-}
-
-/* IPv4 pays one comparison for all rules of that chain. */
-static bool jump_input6(struct nftnl_rule *rule, const struct nft_settings *settings)
-{
-	(void)settings;
-	nft_match_meta_u8(rule, NFT_META_NFPROTO, NFT_CMP_EQ, NFPROTO_IPV6);
-	nft_verdict(rule, NFT_JUMP, "input6");
-	return true;
-}
-
-/* Also without pods' IPv6: the tunnel has the host's accept_ra, which netlink cannot change. */
-static bool drop_discovery(struct nftnl_rule *rule, const struct nft_settings *settings)
-{
-	nft_match_lane(rule, NFT_META_IIFNAME, NFT_CMP_EQ, settings);
-	nft_match_icmp6(rule, ND_ROUTER_SOLICIT, ND_REDIRECT);
-	nft_verdict(rule, NF_DROP, NULL);
-	return true;
-}
-
-/* Also on an IPv4 underlay, where the set is empty: the tunnel may outlive our knowledge of it. */
-static bool drop_not_member6(struct nftnl_rule *rule, const struct nft_settings *settings)
-{
-	nft_match_udp_dport(rule, settings->port);
-	match_member(rule, NFT_MEMBERS6, IP_SADDR, true);
-	drop_counted(rule, DROP_STRANGER);
-	return settings->port != 0;
-}
-
-static bool drop_as_forged(struct nftnl_rule *rule, const struct nft_settings *settings)
-{
-	if (!settings->config->masquerade || !settings->config->masquerade_nodes)
-		nft_match_translated(rule, NFT_CMP_EQ, IPS_DST_NAT);
-	drop_counted(rule, DROP_FORGED);
-	return true;
-}
-
-/* From pod to pod over the underlay's device. False: there are no direct routes. */
-static bool match_direct(struct nftnl_rule *rule, const struct nft_settings *settings)
-{
-	nft_match_prefix(rule, IP_SADDR, NFT_CMP_EQ, settings->range);
-	nft_match_meta_u32(rule, NFT_META_IIF, settings->card);
-	nft_match_prefix(rule, IP_DADDR, NFT_CMP_EQ, settings->range);
-	return nft_has_card(settings);
-}
-
-static bool accept_direct(struct nftnl_rule *rule, const struct nft_settings *settings)
-{
-	uint16_t ether = ARPHRD_ETHER;
-	bool wanted = match_direct(rule, settings);
-
-	nft_load_meta(rule, NFT_META_IIFTYPE, NFT_REG_1);
-	nft_compare(rule, NFT_CMP_EQ, &ether, sizeof(ether));
-	nft_load_payload(rule, NFT_PAYLOAD_LL_HEADER, ETHER_SADDR, sizeof(struct mac), NFT_REG_1);
-	nft_look_up(rule, nft_sets[NFT_CARDS].name, false);
-	nft_verdict(rule, NF_ACCEPT, NULL);
-	return wanted;
-}
-
-/* With a direct route the way back uses that device, so drop_forged() lets any host there pass. */
-static bool drop_not_direct(struct nftnl_rule *rule, const struct nft_settings *settings)
-{
-	return match_direct(rule, settings) && drop_as_forged(rule, settings);
-}
-
-/* A packet that claims to go from pod to pod. A foreign network inside the range (--allow-overlap)
- * uses the device of its own route. Without masquerading, pods also reach other nodes' Services
- * this way, and there nothing tells the two apart. */
-static bool drop_forged(struct nftnl_rule *rule, const struct nft_settings *settings)
-{
-	nft_match_prefix(rule, IP_SADDR, NFT_CMP_EQ, settings->range);
-	nft_match_beside(rule, NFT_META_IIFNAME, settings);
-	nft_match_prefix(rule, IP_DADDR, NFT_CMP_EQ, settings->range);
-	nft_match_off_way(rule);
-	return drop_as_forged(rule, settings);
-}
-
-/* Only towards a peer: the sending node has clamped packets that come from one. */
-static bool clamp(struct nftnl_rule *rule, const struct nft_settings *settings)
-{
-	nft_match_syn(rule);
-	nft_match_lane(rule, NFT_META_OIFNAME, NFT_CMP_EQ, settings);
-	nft_clamp_mss(rule);
-	return true;
-}
-
-static bool leave_inside(struct nftnl_rule *rule, const struct nft_settings *settings)
-{
-	nft_match_prefix(rule, IP_DADDR, NFT_CMP_EQ, settings->range);
-	nft_verdict(rule, NF_ACCEPT, NULL);
-	return settings->config->masquerade;
-}
-
-static bool leave_tunnel(struct nftnl_rule *rule, const struct nft_settings *settings)
-{
-	nft_match_lane(rule, NFT_META_OIFNAME, NFT_CMP_EQ, settings);
-	nft_verdict(rule, NF_ACCEPT, NULL);
-	return settings->config->masquerade;
-}
-
-static bool leave_pods(struct nftnl_rule *rule, const struct nft_settings *settings)
-{
-	nft_match_host_end(rule, NFT_META_OIFNAME, NFT_CMP_EQ);
-	nft_verdict(rule, NF_ACCEPT, NULL);
-	return settings->config->masquerade;
-}
-
-static bool leave_marked(struct nftnl_rule *rule, const struct nft_settings *settings)
-{
-	nft_match_marked(rule);
-	nft_verdict(rule, NF_ACCEPT, NULL);
-	return settings->config->masquerade;
-}
-
-static bool leave_nodes(struct nftnl_rule *rule, const struct nft_settings *settings)
-{
-	match_member(rule, settings->range.ip.len == 4 ? NFT_MEMBERS : NFT_MEMBERS6, IP_DADDR,
-		     false);
-	nft_verdict(rule, NF_ACCEPT, NULL);
-	return settings->config->masquerade && !settings->config->masquerade_nodes;
-}
-
-static bool masquerade(struct nftnl_rule *rule, const struct nft_settings *settings)
-{
-	/* Match the range explicitly: the chain also sees the host's own traffic. */
-	nft_match_prefix(rule, IP_SADDR, NFT_CMP_EQ, settings->range);
-	nftnl_expr_set_u32(nft_add_expr(rule, "masq"), NFTNL_EXPR_MASQ_FLAGS,
-			   NF_NAT_RANGE_PROTO_RANDOM_FULLY);
-	return settings->config->masquerade;
-}
-
-/* A rule with this mark exists only if pods have IPv6, and sees their IPv6 range as the range. */
-#define PODS6 true
-
-static const struct {
-	const char *chain;
-	const char *comment;
-	bool (*build)(struct nftnl_rule *rule, const struct nft_settings *settings);
-	bool pods6;
-} rules[] = {
-	{ "from_pods", "pods do not reach the node's loopback", drop_loopback },
-	{ "from_pods", "a pod's own address", accept_own },
-	{ "from_pods", "not the pod's own address", drop_spoofed },
-	{ "from_pods", "a pod's own address", accept_own6, PODS6 },
-	{ "from_pods", "a pod and its gateway find each other", accept_discovery, PODS6 },
-	{ "from_pods", "not the pod's own address", drop_spoofed6, PODS6 },
-	{ "from_pods", "no other IPv6", drop_rest },
-	{ "prerouting", "tunnel packets need no conntrack", untrack_underlay },
-	{ "prerouting", "packets from pods", jump_from_pods },
-	{ "prerouting", "tunnel packets need no conntrack", untrack_in },
-	{ "prerouting", "WireGuard's packets need no conntrack", nft_lanes_untrack_in },
-	{ "prerouting", "WireGuard's packets need no conntrack", nft_lanes_untrack_in1 },
-	{ "prerouting", "this source must come encrypted", nft_lanes_drop_arriving },
-	{ "prerouting", "this source must come encrypted", nft_lanes_drop_arriving, PODS6 },
-	{ "prerouting", "127.0.0.0/8 never comes from outside", drop_loopback },
-	{ "arriving", "members send directly", accept_direct },
-	{ "arriving", "only members send directly", drop_not_direct },
-	{ "arriving", "only pods use pods' addresses", drop_forged },
-	{ "arriving", "only pods use pods' addresses", drop_forged, PODS6 },
-	{ "output", "tunnel packets need no conntrack", untrack_out },
-	{ "output", "WireGuard's packets need no conntrack", nft_lanes_untrack_out },
-	{ "output", "WireGuard's packets need no conntrack", nft_lanes_untrack_out1 },
-	{ "input", "Weft's ports are closed to DNAT", drop_led_here },
-	{ "input", "this node must send encrypted", nft_lanes_drop_muted },
-	{ "input", "a member's tunnel packet", accept_member },
-	{ "input", "Weft's ports are closed to pods", drop_from_range },
-	{ "input", "Weft's ports are closed to the tunnel", drop_from_tunnel },
-	{ "input", "only members send through the tunnel", drop_not_member },
-	{ "input", "IPv6", jump_input6 },
-	{ "input6", "this node must send encrypted", nft_lanes_drop_muted6 },
-	{ "input6", "only members send through the tunnel", drop_not_member6 },
-	{ "input6", "members are no routers of this host", drop_discovery },
-	{ "input6", "Weft's ports are closed to pods", drop_from_range, PODS6 },
-	{ "forward", "fast path to other nodes", nft_offload_to_tunnel },
-	{ "forward", "fast path on this node", nft_offload_to_pods },
-	{ "direct", "Services come from the node's address", nft_direct_translate_marked },
-	{ "direct", "containers come from the node's address", nft_direct_translate_bridged },
-	{ "lanes", "Services come from the node's address", nft_lanes_translate_marked },
-	{ "lanes", "Services come from the node's address", nft_lanes_translate_marked, PODS6 },
-	{ "lanes", "WireGuard carries the range only", nft_lanes_translate_own },
-	{ "lanes", "WireGuard carries the range only", nft_lanes_translate_own, PODS6 },
-	{ "lanes", "nodes must not answer through WireGuard", nft_lanes_masquerade },
-	{ "lanes", "nodes must not answer through WireGuard", nft_lanes_masquerade, PODS6 },
-	{ "to_ports", "hostPorts", nft_ports_translate },
-	{ "to_ports", "hostPorts", nft_ports_translate, PODS6 },
-	{ "node_to_ports", "hostPorts", nft_ports_translate },
-	{ "node_to_ports", "hostPorts", nft_ports_translate, PODS6 },
-	{ "postrouting", "a pod reaches its own hostPort", nft_ports_from_itself },
-	{ "postrouting", "a pod reaches its own hostPort", nft_ports_from_itself, PODS6 },
-	{ "postrouting", "the node's loopback reaches hostPorts", nft_ports_from_loopback },
-	{ "postrouting", "stays in the range", leave_inside },
-	{ "postrouting", "stays in the range", leave_tunnel },
-	{ "postrouting", "stays in the range", leave_pods },
-	{ "postrouting", "kube-proxy decides about these", leave_marked },
-	{ "postrouting", "nodes see pods' own addresses", leave_nodes },
-	{ "postrouting", "leaves the range", masquerade },
-	{ "postrouting", "stays in the range", leave_inside, PODS6 },
-	{ "postrouting", "nodes see pods' own addresses", leave_nodes, PODS6 },
-	{ "postrouting", "leaves the range", masquerade, PODS6 },
-	{ "leaving", "this destination must go encrypted", nft_lanes_drop_leaving },
-	{ "leaving", "this destination must go encrypted", nft_lanes_drop_leaving, PODS6 },
-	{ "leaving", "TCP segments fit the tunnel", clamp },
-	{ "leaving", "TCP segments fit the direct route", nft_direct_clamp },
-	{ "leaving", "translated connections", jump_translated },
-	{ "translated", "TCP answers", accept_answers },
-	{ "translated", "other nodes' Weft ports are closed to SNAT", drop_asked_in_our_name },
-	{ "translated", "other nodes' Weft ports are closed to SNAT", drop_answered_in_our_name },
+const struct nft_chain_kind nft_chains[] = {
+	{ "from_pods", NULL, 0, 0, ALWAYS },
+	{ "translated", NULL, 0, 0, ALWAYS },
+	{ "input6", NULL, 0, 0, ALWAYS },
+	{ "asking", NULL, 0, 0, POLICY },
+	{ "asking_pod", NULL, 0, 0, POLICY },
+	{ "answering", NULL, 0, 0, POLICY },
+	{ "answering_pod", NULL, 0, 0, POLICY },
+	{ "exempt", NULL, 0, 0, POLICY },
+	{ "judge_forward", "filter", NF_INET_FORWARD, NF_IP_PRI_FILTER, POLICY },
+	{ "judge_input", "filter", NF_INET_LOCAL_IN, NF_IP_PRI_FILTER + 1, POLICY },
+	{ "prerouting", "filter", NF_INET_PRE_ROUTING, NF_IP_PRI_RAW_BEFORE_DEFRAG, ALWAYS },
+	{ "to_ports", "nat", NF_INET_PRE_ROUTING, NF_IP_PRI_NAT_DST + 10, HOST_PORTS | NAT },
+	{ "node_to_ports", "nat", NF_INET_LOCAL_OUT, NF_IP_PRI_NAT_DST + 10, HOST_PORTS | NAT },
+	{ "arriving", "filter", NF_INET_PRE_ROUTING, NF_IP_PRI_FILTER, ALWAYS },
+	{ "output", "filter", NF_INET_LOCAL_OUT, NF_IP_PRI_RAW, ALWAYS },
+	{ "input", "filter", NF_INET_LOCAL_IN, NF_IP_PRI_FILTER, ALWAYS },
+	{ "forward", "filter", NF_INET_FORWARD, NF_IP_PRI_FILTER + 1000, FLOWTABLE },
+	{ "direct", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC - 10, DIRECT | NAT },
+	{ "lanes", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC - 10, ENCRYPTION | NAT },
+	{ "postrouting", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC + 10, NAT },
+	{ "leaving", "filter", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC + 20, ALWAYS },
+	{ 0 },
 };
+
+/* ---- rules */
+
+/* A rule is left out while it names an address, a device or a port that is not known yet. */
+enum network { RANGE, UNDERLAY_IP, LOOPBACK, POD_LINK_LOCAL, LINK_LOCAL, MULTICAST };
+/* OVERLAY is the tunnel or a WireGuard device. The node's own packets come from NO_DEVICE. */
+enum device { VETH, OVERLAY, WIREGUARD, UNDERLAY, NO_DEVICE, LO, BRIDGE };
+enum port { WG0, WG1, VXLAN };
+
+enum keyword {
+	END,
+	/* Matches of addresses and devices. The first six may be negated, and so may CT_STATUS. */
+	SADDR, /* enum network */
+	DADDR,
+	SADDR_IN, /* enum nft_set; an IPV6 rule uses the set behind that one */
+	DADDR_IN,
+	IIF, /* enum device */
+	OIF,
+	MAC_IN,
+	SENDER_OWNS, /* the sending pod has the packet's IP_SADDR or IP_DADDR */
+	RECEIVER_OWNS,
+	SENDER_OWNS_FLOW, /* it has the source address of this direction of the connection */
+	REVERSE_PATH,     /* the route to the source uses the input device */
+	NO_REVERSE_PATH,
+	/* Matches of protocols and state. */
+	FAMILY,
+	L4PROTO,
+	ICMP,
+	UDP_SPORT, /* enum port */
+	UDP_DPORT,
+	TO_WEFT_PORT, /* this match is slow, so it comes last */
+	TCP_SYN,
+	NEIGHBOUR_DISCOVERY,
+	ANY_DISCOVERY, /* of routers too, and redirects */
+	UNFRAGMENTED,  /* behind a match of UNDERLAY_IP */
+	KUBE_MARK,     /* kube-proxy will masquerade the packet */
+	CT_STATUS,
+	CT_STATE,
+	CT_DIRECTION,
+	/* Statements. */
+	ACCEPT,
+	DROP,
+	COUNT_DROP, /* enum drop_reason */
+	GOTO,
+	JUMP,
+	IIF_VMAP, /* the verdict that this map has for the device */
+	OIF_VMAP,
+	NOTRACK,
+	OFFLOAD,
+	CLAMP_MSS,
+	MASQUERADE,
+	SNAT_TO_NODE, /* to its address in the range */
+	DNAT_HOST_PORT,
+};
+
+enum { IS = NFT_CMP_EQ, NOT = NFT_CMP_NEQ, STEPS_MAX = 7 };
+
+struct step {
+	uint8_t keyword, operand, op; /* op: IS, which is 0, or NOT */
+	unsigned when;
+	const char *chain;
+};
+
+/* clang-format off */
+static const struct row {
+	const char *chain, *comment;
+	unsigned when;
+	struct step steps[STEPS_MAX];
+} rules[] = {
+	{ "from_pods", "pods do not reach the node's loopback", ALWAYS,
+	  { { DADDR, LOOPBACK }, { IIF, LO, NOT }, { COUNT_DROP, DROP_LOOPBACK } } },
+	{ "from_pods", "a pod's own address", ALWAYS,
+	  { { SENDER_OWNS, IP_SADDR }, { ACCEPT } } },
+	{ "from_pods", "not the pod's own address", ALWAYS,
+	  { { FAMILY, NFPROTO_IPV4 }, { COUNT_DROP, DROP_SPOOFED } } },
+	/* Only a pod's own address has a route into its link, and none has while it is isolated. */
+	{ "from_pods", "a pod's own address", IPV6,
+	  { { SADDR, RANGE }, { REVERSE_PATH }, { ACCEPT } } },
+	/* Nothing else passes from a link-local address, and the kernel takes router advertisements
+	 * and redirects from no other (RFC 4861 sections 6.1.2, 8.1). One address makes one
+	 * neighbour. */
+	{ "from_pods", "a pod and its gateway find each other", IPV6,
+	  { { SADDR, POD_LINK_LOCAL }, { NEIGHBOUR_DISCOVERY }, { ACCEPT } } },
+	{ "from_pods", "not the pod's own address", IPV6,
+	  { { SADDR, LINK_LOCAL, NOT }, { DADDR, MULTICAST, NOT }, { COUNT_DROP, DROP_SPOOFED } } },
+	/* Not counted, because every pod asks for IPv6 routers when it starts. */
+	{ "from_pods", "no other IPv6", ALWAYS,
+	  { { DROP } } },
+
+	/* This repeats the rule after the next, because a device's number is cheaper than its name.
+	 * Fragments stay tracked: an untracked first fragment would never meet the others. */
+	{ "prerouting", "tunnel packets need no conntrack", ALWAYS,
+	  { { IIF, UNDERLAY }, { UDP_DPORT, VXLAN }, { DADDR, UNDERLAY_IP }, { UNFRAGMENTED },
+	    { NOTRACK }, { ACCEPT } } },
+	{ "prerouting", "packets from pods", ALWAYS,
+	  { { IIF, VETH }, { GOTO, .chain = "from_pods" } } },
+	/* Such a packet may also come out of the tunnel. Untracked, it can only go to chain input,
+	 * which drops it. */
+	{ "prerouting", "tunnel packets need no conntrack", ALWAYS,
+	  { { UDP_DPORT, VXLAN }, { DADDR, UNDERLAY_IP }, { UNFRAGMENTED }, { NOTRACK },
+	    { ACCEPT } } },
+	/* WireGuard knows its peers by their keys, and chooses its source address by the route, so
+	 * no rule asks who sends. */
+	{ "prerouting", "WireGuard's packets need no conntrack", ALWAYS,
+	  { { UDP_DPORT, WG0 }, { DADDR, UNDERLAY_IP }, { UNFRAGMENTED }, { NOTRACK },
+	    { ACCEPT } } },
+	{ "prerouting", "WireGuard's packets need no conntrack", ALWAYS,
+	  { { UDP_DPORT, WG1 }, { DADDR, UNDERLAY_IP }, { UNFRAGMENTED }, { NOTRACK },
+	    { ACCEPT } } },
+	/* By the inner source: anybody can forge a member's outer one, and a member any inner
+	 * one. */
+	{ "prerouting", "this source must come encrypted", ENCRYPTION | DUAL,
+	  { { IIF, WIREGUARD, NOT }, { SADDR_IN, NFT_SEALED }, { COUNT_DROP, DROP_STRANGER } } },
+	{ "prerouting", "127.0.0.0/8 never comes from outside", ALWAYS,
+	  { { DADDR, LOOPBACK }, { IIF, LO, NOT }, { COUNT_DROP, DROP_LOOPBACK } } },
+
+	{ "arriving", "members send directly", DIRECT,
+	  { { SADDR, RANGE }, { IIF, UNDERLAY }, { DADDR, RANGE }, { MAC_IN, NFT_CARDS },
+	    { ACCEPT } } },
+	/* With a direct route the way back uses that device, so the next rule would let any host
+	 * there pass. */
+	{ "arriving", "only members send directly", DIRECT,
+	  { { SADDR, RANGE }, { IIF, UNDERLAY }, { DADDR, RANGE },
+	    { CT_STATUS, IPS_DST_NAT, NOT, .when = NODES_SEE_PODS },
+	    { COUNT_DROP, DROP_FORGED } } },
+	/* A packet that claims to go from pod to pod. A foreign network inside the range
+	 * (--allow-overlap) uses the device of its own route. Without masquerading, pods also reach
+	 * other nodes' Services this way, and there nothing tells the two apart. */
+	{ "arriving", "only pods use pods' addresses", DUAL,
+	  { { SADDR, RANGE }, { IIF, VETH, NOT }, { IIF, OVERLAY, NOT }, { DADDR, RANGE },
+	    { NO_REVERSE_PATH }, { CT_STATUS, IPS_DST_NAT, NOT, .when = NODES_SEE_PODS },
+	    { COUNT_DROP, DROP_FORGED } } },
+
+	{ "output", "tunnel packets need no conntrack", ALWAYS,
+	  { { UDP_DPORT, VXLAN }, { SADDR, UNDERLAY_IP }, { NOTRACK }, { ACCEPT } } },
+	{ "output", "WireGuard's packets need no conntrack", HAS_UNDERLAY,
+	  { { UDP_SPORT, WG0 }, { NOTRACK }, { ACCEPT } } },
+	{ "output", "WireGuard's packets need no conntrack", HAS_UNDERLAY,
+	  { { UDP_SPORT, WG1 }, { NOTRACK }, { ACCEPT } } },
+
+	/* Redirected by a NodePort, for example: the sender may be a pod that another node
+	 * masquerades. */
+	{ "input", "Weft's ports are closed to DNAT", ALWAYS,
+	  { { CT_STATUS, IPS_DST_NAT }, { TO_WEFT_PORT }, { COUNT_DROP, DROP_NOT_NODE } } },
+	/* By the outer source too: the inner one may be outside the range, and so in no sealed
+	 * block. */
+	{ "input", "this node must send encrypted", ENCRYPTION,
+	  { { UDP_DPORT, VXLAN }, { SADDR_IN, NFT_MUTED }, { COUNT_DROP, DROP_STRANGER } } },
+	/* A shortcut past rules that cannot match: that device is not the tunnel, and no member has
+	 * an address in the range (core/route/nexthop.c). */
+	{ "input", "a member's tunnel packet", IPV4_UNDERLAY,
+	  { { IIF, UNDERLAY }, { UDP_DPORT, VXLAN }, { SADDR_IN, NFT_MEMBERS }, { ACCEPT } } },
+	/* Agents and tunnels use underlay addresses only. A packet from the range, or from the
+	 * tunnel, is not from an agent. */
+	{ "input", "Weft's ports are closed to pods", ALWAYS,
+	  { { SADDR, RANGE }, { TO_WEFT_PORT }, { COUNT_DROP, DROP_NOT_NODE } } },
+	{ "input", "Weft's ports are closed to the tunnel", ALWAYS,
+	  { { IIF, OVERLAY }, { TO_WEFT_PORT }, { COUNT_DROP, DROP_NOT_NODE } } },
+	{ "input", "only members send through the tunnel", ALWAYS,
+	  { { UDP_DPORT, VXLAN }, { SADDR_IN, NFT_MEMBERS, NOT }, { COUNT_DROP, DROP_STRANGER } } },
+	/* IPv4 pays one comparison for all rules of that chain. */
+	{ "input", "IPv6", ALWAYS,
+	  { { FAMILY, NFPROTO_IPV6 }, { JUMP, .chain = "input6" } } },
+
+	{ "input6", "this node must send encrypted", ENCRYPTION,
+	  { { UDP_DPORT, VXLAN }, { SADDR_IN, NFT_MUTED6 }, { COUNT_DROP, DROP_STRANGER } } },
+	/* Also on an IPv4 underlay, where the set is empty: the tunnel may outlive our knowledge of
+	 * it. */
+	{ "input6", "only members send through the tunnel", ALWAYS,
+	  { { UDP_DPORT, VXLAN }, { SADDR_IN, NFT_MEMBERS6, NOT },
+	    { COUNT_DROP, DROP_STRANGER } } },
+	/* Also without pods' IPv6: the tunnel has the host's accept_ra, which netlink cannot
+	 * change. */
+	{ "input6", "members are no routers of this host", ALWAYS,
+	  { { IIF, OVERLAY }, { ANY_DISCOVERY }, { DROP } } },
+	{ "input6", "Weft's ports are closed to pods", IPV6,
+	  { { SADDR, RANGE }, { TO_WEFT_PORT }, { COUNT_DROP, DROP_NOT_NODE } } },
+
+	/* Only a packet from a pod may add a flow, which then serves both directions. The kernel
+	 * looks for the way back through the device that the packet came from. For a packet from
+	 * the tunnel that way does not exist while this node sends to the peer directly, and the
+	 * flow would lose every answer. The kernel itself leaves out what it cannot offload, such
+	 * as ICMP and connections with a helper. */
+	{ "forward", "fast path to other nodes", ALWAYS,
+	  { { OIF, OVERLAY }, { CT_STATE, IP_CT_ESTABLISHED }, { IIF, VETH }, { OFFLOAD } } },
+	{ "forward", "fast path on this node", ALWAYS,
+	  { { OIF, VETH }, { CT_STATE, IP_CT_ESTABLISHED }, { IIF, VETH }, { OFFLOAD } } },
+
+	/* A packet on a direct route gets the source that it would get in the tunnel (protocol.md
+	 * 3.12). Masquerading would take the NIC's address. That one is outside the range, so the
+	 * peer's forward chain may drop it; and a NIC on an IPv6 LAN has none. */
+	{ "direct", "Services come from the node's address", ALWAYS,
+	  { { KUBE_MARK }, { OIF, UNDERLAY }, { DADDR, RANGE }, { SNAT_TO_NODE } } },
+	/* Docker, podman and libvirt masquerade what comes from their bridges, and set no mark. The
+	 * card itself may be a bridge. */
+	{ "direct", "containers come from the node's address", ALWAYS,
+	  { { SADDR, RANGE, NOT }, { IIF, BRIDGE }, { IIF, UNDERLAY, NOT }, { OIF, UNDERLAY },
+	    { DADDR, RANGE }, { SNAT_TO_NODE } } },
+
+	/* The kernel ends a masqueraded connection when its output device changes, and keeps this
+	 * one. */
+	{ "lanes", "Services come from the node's address", DUAL,
+	  { { KUBE_MARK }, { OIF, OVERLAY }, { DADDR, RANGE }, { SNAT_TO_NODE } } },
+	/* The peer's WireGuard drops sources outside our blocks. Packets that the node merely
+	 * forwards are not translated: with the node's address they would pass a policy that admits
+	 * the node. */
+	{ "lanes", "WireGuard carries the range only", DUAL,
+	  { { IIF, NO_DEVICE }, { SADDR, RANGE, NOT }, { OIF, WIREGUARD }, { SNAT_TO_NODE } } },
+	/* Without this rule the other node would answer through WireGuard, from an address outside
+	 * its blocks. */
+	{ "lanes", "nodes must not answer through WireGuard", NODES_SEE_PODS | DUAL,
+	  { { SADDR, RANGE }, { DADDR_IN, NFT_MEMBERS }, { MASQUERADE } } },
+
+	{ "to_ports", "hostPorts", DUAL,
+	  { { DNAT_HOST_PORT } } },
+	{ "node_to_ports", "hostPorts", DUAL,
+	  { { DNAT_HOST_PORT } } },
+
+	/* A pod drops packets from its own address. Masquerading does not help: a host veth has no
+	 * address, so the kernel would take that of any device. */
+	{ "postrouting", "a pod reaches its own hostPort", HOST_PORTS | DUAL,
+	  { { CT_STATUS, IPS_DST_NAT }, { RECEIVER_OWNS, IP_SADDR }, { SNAT_TO_NODE } } },
+	{ "postrouting", "the node's loopback reaches hostPorts", HOST_PORTS,
+	  { { SADDR, LOOPBACK }, { OIF, VETH }, { SNAT_TO_NODE } } },
+	{ "postrouting", "stays in the range", MASQUERADING,
+	  { { DADDR, RANGE }, { ACCEPT } } },
+	{ "postrouting", "stays in the range", MASQUERADING,
+	  { { OIF, OVERLAY }, { ACCEPT } } },
+	{ "postrouting", "stays in the range", MASQUERADING,
+	  { { OIF, VETH }, { ACCEPT } } },
+	{ "postrouting", "kube-proxy decides about these", MASQUERADING,
+	  { { KUBE_MARK }, { ACCEPT } } },
+	{ "postrouting", "nodes see pods' own addresses", MASQUERADING | NODES_SEE_PODS,
+	  { { DADDR_IN, NFT_MEMBERS }, { ACCEPT } } },
+	/* The source matters, because the chain also sees the host's own traffic. */
+	{ "postrouting", "leaves the range", MASQUERADING,
+	  { { SADDR, RANGE }, { MASQUERADE } } },
+	{ "postrouting", "stays in the range", MASQUERADING | IPV6,
+	  { { DADDR, RANGE }, { ACCEPT } } },
+	{ "postrouting", "nodes see pods' own addresses", MASQUERADING | NODES_SEE_PODS | IPV6,
+	  { { DADDR_IN, NFT_MEMBERS }, { ACCEPT } } },
+	{ "postrouting", "leaves the range", MASQUERADING | IPV6,
+	  { { SADDR, RANGE }, { MASQUERADE } } },
+
+	/* Another program's route may win against ours. And with --allow-overlap the default route
+	 * takes the place of one that is gone. */
+	{ "leaving", "this destination must go encrypted", ENCRYPTION | DUAL,
+	  { { OIF, WIREGUARD, NOT }, { DADDR_IN, NFT_SEALED }, { DROP } } },
+	/* Only towards a peer: the sending node has clamped packets that come from one. */
+	{ "leaving", "TCP segments fit the tunnel", ALWAYS,
+	  { { TCP_SYN }, { OIF, OVERLAY }, { CLAMP_MSS } } },
+	{ "leaving", "TCP segments fit the direct route", DIRECT,
+	  { { TCP_SYN }, { OIF, UNDERLAY }, { DADDR, RANGE }, { CLAMP_MSS } } },
+	{ "leaving", "translated connections", ALWAYS,
+	  { { CT_STATUS, IPS_NAT_MASK }, { GOTO, .chain = "translated" } } },
+
+	/* Answers go to the port that the client chose, which may be ours. TCP only: with UDP, a
+	 * pod that asks from our port could have a tunnel packet sent back to its node. */
+	{ "translated", "TCP answers", ALWAYS,
+	  { { L4PROTO, IPPROTO_TCP }, { CT_DIRECTION, IP_CT_DIR_REPLY }, { ACCEPT } } },
+	/* Peers would take a masqueraded pod, or a masqueraded container of another engine, for
+	 * this node. The node's own packets have no input device, and may be translated: many hosts
+	 * masquerade everything that leaves. Packets that a router forwards unchanged have the
+	 * sender's own address. Any machine may be or become a node, so the port is closed towards
+	 * all addresses, not only towards members. */
+	{ "translated", "other nodes' Weft ports are closed to SNAT", ALWAYS,
+	  { { CT_DIRECTION, IP_CT_DIR_ORIGINAL }, { CT_STATUS, IPS_SRC_NAT },
+	    { IIF, NO_DEVICE, NOT }, { OIF, VETH, NOT }, { OIF, OVERLAY, NOT }, { TO_WEFT_PORT },
+	    { COUNT_DROP, DROP_NOT_NODE } } },
+	/* Answers to a connection whose destination was translated come from that destination. */
+	{ "translated", "other nodes' Weft ports are closed to SNAT", ALWAYS,
+	  { { CT_DIRECTION, IP_CT_DIR_REPLY }, { CT_STATUS, IPS_DST_NAT }, { IIF, NO_DEVICE, NOT },
+	    { OIF, VETH, NOT }, { OIF, OVERLAY, NOT }, { TO_WEFT_PORT },
+	    { COUNT_DROP, DROP_NOT_NODE } } },
+
+	/*
+	 * These rules lead each packet to the policy chains of its pods (policy.md 3).
+	 *
+	 *   judge_forward -+- asking ---- asking_pod: sender's egress, then receiver's ingress
+	 *                  +- answering - answering_pod: the same two chains, mirrored
+	 *   judge_input ----------------- asking_pod
+	 *
+	 * A pod's chain returns if it allows. Before it refuses, it asks chain `exempt`.
+	 */
+	{ "judge_forward", "answers", ALWAYS,
+	  { { CT_DIRECTION, IP_CT_DIR_REPLY }, { GOTO, .chain = "answering" } } },
+	{ "judge_forward", "all other packets", ALWAYS,
+	  { { GOTO, .chain = "asking" } } },
+
+	{ "judge_input", "only pods are judged", ALWAYS,
+	  { { IIF, VETH, NOT }, { ACCEPT } } },
+	{ "judge_input", "the node reaches its pods", ALWAYS,
+	  { { CT_STATE, IP_CT_ESTABLISHED }, { CT_DIRECTION, IP_CT_DIR_REPLY }, { ACCEPT } } },
+	{ "judge_input", "a pod and its gateway find each other", IPV6,
+	  { { NEIGHBOUR_DISCOVERY }, { ACCEPT } } },
+	{ "judge_input", "the node is a destination like others", ALWAYS,
+	  { { GOTO, .chain = "asking_pod" } } },
+
+	{ "asking", "the sender's egress", ALWAYS,
+	  { { IIF, VETH }, { JUMP, .chain = "asking_pod" } } },
+	{ "asking", "the receiver's ingress", ALWAYS,
+	  { { OIF_VMAP, NFT_INGRESS } } },
+	{ "asking", "an unknown pod is closed", ALWAYS,
+	  { { OIF, VETH }, { DROP } } },
+	{ "asking_pod", "the sender's egress", ALWAYS,
+	  { { IIF_VMAP, NFT_EGRESS } } },
+	{ "asking_pod", "an unknown pod is closed", ALWAYS,
+	  { { DROP } } },
+
+	/* With a flowtable, an answer that passes unchecked would offload its flow, refused or
+	 * not. */
+	{ "answering", "TCP stalls without the client's packets", NO_FLOWTABLE,
+	  { { L4PROTO, IPPROTO_TCP }, { ACCEPT } } },
+	{ "answering", "any pod can write an ICMP error", ALWAYS,
+	  { { CT_STATE, IP_CT_RELATED }, { GOTO, .chain = "asking" } } },
+	{ "answering", "the server's ingress", ALWAYS,
+	  { { IIF, VETH }, { JUMP, .chain = "answering_pod" } } },
+	{ "answering", "the client's egress", ALWAYS,
+	  { { OIF_VMAP, NFT_EGRESS_BACK } } },
+	{ "answering", "an unknown pod is closed", ALWAYS,
+	  { { OIF, VETH }, { DROP } } },
+	{ "answering_pod", "the server's ingress", ALWAYS,
+	  { { IIF_VMAP, NFT_INGRESS_BACK } } },
+	{ "answering_pod", "an unknown pod is closed", ALWAYS,
+	  { { DROP } } },
+
+	{ "exempt", "a pod reaches itself through a Service", DUAL,
+	  { { SENDER_OWNS, IP_DADDR }, { ACCEPT } } },
+	{ "exempt", "ICMP errors from elsewhere", DUAL,
+	  { { CT_STATE, IP_CT_RELATED }, { ICMP }, { IIF, VETH, NOT }, { ACCEPT } } },
+	{ "exempt", "a client's ICMP errors about its own flow", DUAL,
+	  { { CT_STATE, IP_CT_RELATED }, { ICMP }, { SENDER_OWNS_FLOW, IP_CT_DIR_ORIGINAL },
+	    { ACCEPT } } },
+	{ "exempt", "a server's ICMP errors about its own flow", DUAL,
+	  { { CT_STATE, IP_CT_RELATED }, { ICMP }, { SENDER_OWNS_FLOW, IP_CT_DIR_REPLY },
+	    { ACCEPT } } },
+};
+/* clang-format on */
+
+/* ---- from a row to the kernel's expressions */
+
+struct builder {
+	struct nftnl_rule *rule;
+	const struct nft_settings *settings;
+	bool six;
+	bool incomplete; /* an operand is not known yet */
+};
+
+static void match_network(struct builder *b, uint32_t field, const struct step *step)
+{
+	const struct ip_prefix networks[] = {
+		[RANGE] = b->six ? b->settings->range6 : b->settings->range,
+		[UNDERLAY_IP] = ip_prefix_of_host(b->settings->local_ip),
+		[LOOPBACK] = { ip_from4(0x7f000000), 8 },
+		[POD_LINK_LOCAL] = { ip6_link_local(WEFT_POD_LINK_LOCAL), 128 },
+		[LINK_LOCAL] = { ip6_link_local(0), 10 },
+		[MULTICAST] = { { { 0xff }, 16 }, 8 },
+	};
+
+	b->incomplete |= networks[step->operand].ip.len == 0;
+	nft_match_prefix(b->rule, field, step->op, networks[step->operand]);
+}
+
+/* NFT_SEALED has one element for each block, because a hash is faster than intervals. */
+static void match_set(struct builder *b, uint32_t field, const struct step *step)
+{
+	static const uint8_t block4[4] = { 255, 255, 255, 256 - BLOCK_SIZE };
+	static const uint8_t block6[16] = { 255, 255, 255, 255, 255, 255, 255, 255 };
+	const struct nft_set_kind *set = &nft_sets[step->operand + b->six];
+
+	nft_load_ip(b->rule, field, (uint8_t)set->key_len);
+	if (step->operand == NFT_SEALED)
+		nft_mask(b->rule, b->six ? block6 : block4, set->key_len);
+	nft_look_up(b->rule, set->name, step->op == NOT);
+}
+
+static void match_device(struct builder *b, bool in, enum device device, uint32_t op)
+{
+	uint32_t name = in ? NFT_META_IIFNAME : NFT_META_OIFNAME;
+	uint32_t ifindex = device == UNDERLAY ? b->settings->underlay : 0;
+
+	b->incomplete |= device == UNDERLAY && ifindex == 0;
+	if (device == UNDERLAY || device == NO_DEVICE)
+		nft_match_meta_u32(b->rule, in ? NFT_META_IIF : NFT_META_OIF, op, ifindex);
+	else if (device == BRIDGE)
+		nft_match_link(b->rule, in ? NFT_META_IIFKIND : NFT_META_OIFKIND, op, "bridge");
+	else if (device == LO)
+		nft_match_link(b->rule, name, op, "lo");
+	else if (device == VETH)
+		nft_match_links(b->rule, name, op, "wf");
+	else if (device == WIREGUARD)
+		nft_match_links(b->rule, name, op, WEFT_WG_NAME);
+	else if (b->settings->lanes)
+		nft_match_links(b->rule, name, op, "weft-");
+	else
+		nft_match_link(b->rule, name, op, b->settings->tunnel);
+}
+
+/* The key is a device's name, which fills register 1, and an address in register 2. */
+static void match_pod(struct builder *b, const struct step *step)
+{
+	if (step->keyword != SENDER_OWNS_FLOW)
+		nft_match_meta_u8(b->rule, NFT_META_NFPROTO, IS,
+				  b->six ? NFPROTO_IPV6 : NFPROTO_IPV4);
+	nft_load_meta(b->rule, step->keyword == RECEIVER_OWNS ? NFT_META_OIFNAME : NFT_META_IIFNAME,
+		      NFT_REG_1);
+	if (step->keyword == SENDER_OWNS_FLOW)
+		nftnl_expr_set_u8(nft_load_ct(b->rule, b->six ? NFT_CT_SRC_IP6 : NFT_CT_SRC_IP,
+					      NFT_REG_2),
+				  NFTNL_EXPR_CT_DIR, step->operand);
+	else
+		nft_load_address(b->rule, step->operand, b->six ? 16 : 4, NFT_REG_2);
+	nft_look_up(b->rule, nft_sets[b->six ? NFT_PODS6 : NFT_PODS].name, false);
+}
+
+static void add_address_match(struct builder *b, const struct step *step)
+{
+	switch (step->keyword) {
+	case SADDR:
+	case DADDR:
+		match_network(b, step->keyword == SADDR ? IP_SADDR : IP_DADDR, step);
+		break;
+	case SADDR_IN:
+	case DADDR_IN:
+		match_set(b, step->keyword == SADDR_IN ? IP_SADDR : IP_DADDR, step);
+		break;
+	case IIF:
+	case OIF:
+		match_device(b, step->keyword == IIF, step->operand, step->op);
+		break;
+	case MAC_IN:
+		nft_load_meta(b->rule, NFT_META_IIFTYPE, NFT_REG_1);
+		nft_compare(b->rule, IS, &(uint16_t){ ARPHRD_ETHER }, sizeof(uint16_t));
+		nft_load_payload(b->rule, NFT_PAYLOAD_LL_HEADER, ETHER_SADDR, sizeof(struct mac),
+				 NFT_REG_1);
+		nft_look_up(b->rule, nft_sets[step->operand].name, false);
+		break;
+	case SENDER_OWNS:
+	case RECEIVER_OWNS:
+	case SENDER_OWNS_FLOW:
+		match_pod(b, step);
+		break;
+	case REVERSE_PATH:
+	case NO_REVERSE_PATH:
+		nft_match_reverse_path(b->rule, step->keyword == REVERSE_PATH);
+		break;
+	default:
+		assert(false && "not a match of an address");
+	}
+}
+
+/* Each of the two takes a register of 4 bytes. */
+static void load_protocol_and_port(struct nftnl_rule *rule, uint32_t reg)
+{
+	nft_load_meta(rule, NFT_META_L4PROTO, reg);
+	nft_load_payload(rule, NFT_PAYLOAD_TRANSPORT_HEADER, DPORT, 2, reg + 1);
+}
+
+static void add_protocol_match(struct builder *b, const struct step *step)
+{
+	const struct nft_settings *settings = b->settings;
+	struct nftnl_rule *rule = b->rule;
+	uint16_t port;
+
+	switch (step->keyword) {
+	case FAMILY:
+		nft_match_meta_u8(rule, NFT_META_NFPROTO, IS, step->operand);
+		break;
+	case L4PROTO:
+		nft_match_meta_u8(rule, NFT_META_L4PROTO, IS, step->operand);
+		break;
+	case ICMP:
+		nft_match_meta_u8(rule, NFT_META_L4PROTO, IS,
+				  b->six ? IPPROTO_ICMPV6 : IPPROTO_ICMP);
+		break;
+	case UDP_SPORT:
+	case UDP_DPORT:
+		port = step->operand == VXLAN ? settings->port : settings->wg_ports[step->operand];
+		b->incomplete |= port == 0;
+		nft_match_udp_port(rule, step->keyword == UDP_SPORT ? SPORT : DPORT, port);
+		break;
+	case TO_WEFT_PORT:
+		load_protocol_and_port(rule, NFT_REG32_00);
+		nft_look_up(rule, nft_sets[NFT_PORTS].name, false);
+		break;
+	case TCP_SYN:
+		nft_match_syn(rule);
+		break;
+	case NEIGHBOUR_DISCOVERY:
+		nft_match_icmp6(rule, ND_NEIGHBOR_SOLICIT, ND_NEIGHBOR_ADVERT);
+		break;
+	case ANY_DISCOVERY:
+		nft_match_icmp6(rule, ND_ROUTER_SOLICIT, ND_REDIRECT);
+		break;
+	case UNFRAGMENTED:
+		nft_match_whole(rule, settings->local_ip.len);
+		break;
+	case KUBE_MARK:
+		nft_match_marked(rule);
+		break;
+	case CT_STATUS:
+		nft_match_ct_bits(rule, NFT_CT_STATUS, step->operand, step->op == IS);
+		break;
+	case CT_STATE:
+		nft_match_ct_bits(rule, NFT_CT_STATE, (uint32_t)NF_CT_STATE_BIT(step->operand),
+				  true);
+		break;
+	case CT_DIRECTION:
+		nft_match_direction(rule, step->operand);
+		break;
+	default:
+		assert(false && "not a match of a protocol");
+	}
+}
+
+static void translate_host_port(struct nftnl_rule *rule, bool six)
+{
+	uint32_t behind = six ? NFT_REG32_04 : NFT_REG32_01; /* the address in register 1 */
+
+	nft_load_ip(rule, IP_DADDR, six ? 16 : 4);
+	load_protocol_and_port(rule, behind);
+	nft_map(rule, nft_sets[NFT_HOST_PORTS + six].name, NFT_REG_1);
+	nftnl_expr_set_u32(nft_nat(rule, NFT_NAT_DNAT, six), NFTNL_EXPR_NAT_REG_PROTO_MIN, behind);
+}
+
+static void add_statement(struct builder *b, const struct step *step)
+{
+	const struct nft_settings *settings = b->settings;
+	struct nftnl_rule *rule = b->rule;
+
+	switch (step->keyword) {
+	case ACCEPT:
+	case DROP:
+		nft_verdict(rule, step->keyword == ACCEPT ? NF_ACCEPT : NF_DROP, NULL);
+		break;
+	case COUNT_DROP:
+		nft_count(rule, nft_counters[step->operand]);
+		nft_verdict(rule, NF_DROP, NULL);
+		break;
+	case GOTO:
+	case JUMP:
+		nft_verdict(rule, step->keyword == GOTO ? NFT_GOTO : NFT_JUMP, step->chain);
+		break;
+	case IIF_VMAP:
+	case OIF_VMAP:
+		nft_load_meta(rule, step->keyword == IIF_VMAP ? NFT_META_IIFNAME : NFT_META_OIFNAME,
+			      NFT_REG_1);
+		nft_map(rule, nft_sets[step->operand].name, NFT_REG_VERDICT);
+		break;
+	case NOTRACK:
+		nft_add_expr(rule, "notrack");
+		break;
+	case OFFLOAD:
+		nftnl_expr_set_str(nft_add_expr(rule, "flow_offload"), NFTNL_EXPR_FLOW_TABLE_NAME,
+				   NFT_FLOWTABLE);
+		break;
+	case CLAMP_MSS:
+		nft_clamp_mss(rule);
+		break;
+	case MASQUERADE:
+		nftnl_expr_set_u32(nft_add_expr(rule, "masq"), NFTNL_EXPR_MASQ_FLAGS,
+				   NF_NAT_RANGE_PROTO_RANDOM_FULLY);
+		break;
+	case SNAT_TO_NODE:
+		b->incomplete |= settings->node_ip == 0;
+		nft_translate_source(rule,
+				     b->six ? settings->node_ip6 : ip_from4(settings->node_ip));
+		break;
+	case DNAT_HOST_PORT:
+		translate_host_port(rule, b->six);
+		break;
+	default:
+		assert(false && "not a statement");
+	}
+}
+
+static void visit_row(const struct row *row, const struct nft_settings *settings, bool six,
+		      nft_rule_visit visit, void *arg)
+{
+	struct builder b = { nft_new_rule(NFPROTO_INET, NFT_TABLE, row->chain), settings, six };
+
+	for (const struct step *step = row->steps; step < row->steps + STEPS_MAX; step++) {
+		if (step->keyword == END || !nft_holds(settings, step->when))
+			continue;
+		if (step->keyword < FAMILY)
+			add_address_match(&b, step);
+		else if (step->keyword < ACCEPT)
+			add_protocol_match(&b, step);
+		else
+			add_statement(&b, step);
+	}
+	if (!b.incomplete)
+		nft_offer_rule(b.rule, row->comment, settings->lacks, visit, arg);
+	nftnl_rule_free(b.rule);
+}
 
 void nft_rules_each(const struct nft_settings *settings, nft_rule_visit visit, void *arg)
 {
-	struct nft_settings six = *settings;
+	for (const struct row *row = rules; row < rules + sizeof(rules) / sizeof(*row); row++) {
+		const struct nft_chain_kind *chain = nft_chains;
 
-	six.range = settings->range6;
-	for (size_t i = 0; i < sizeof(rules) / sizeof(rules[0]); i++) {
-		struct nftnl_rule *rule;
-
-		if (rules[i].pods6 && six.range.len == 0)
+		while (strcmp(chain->name, row->chain) != 0)
+			chain++;
+		if (!nft_holds(settings, chain->when | row->when))
 			continue;
-		rule = nft_new_rule(NFPROTO_INET, NFT_TABLE, rules[i].chain);
-		if (rules[i].build(rule, rules[i].pods6 ? &six : settings))
-			nft_offer_rule(rule, rules[i].comment, settings->lacks, visit, arg);
-		nftnl_rule_free(rule);
+		visit_row(row, settings, row->when & IPV6, visit, arg);
+		if ((row->when & DUAL) && nft_holds(settings, IPV6))
+			visit_row(row, settings, true, visit, arg);
 	}
-	if (settings->filtering)
-		nft_judge_each(settings, visit, arg);
 }

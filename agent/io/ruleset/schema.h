@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * Defines the fixed chains, sets and counters of the table. Each is a row of a table, and may
- * depend on the settings. rules.h has their rules, policy.h the objects that come and go.
+ * Describes the objects of table inet weft, and the settings that they depend on. rules.c lists the
+ * fixed ones. policy.h has the objects that come and go.
  */
 #include "core/api/action.h"
 #include "core/api/event.h"
@@ -87,7 +87,7 @@ struct nft_set_kind {
 	/* nft's own numbers, so that `nft list` can print it */
 	uint32_t key_type, key_len, key_order;
 	enum nft_extra extra;
-	bool (*wanted)(const struct nft_settings *settings); /* NULL: always */
+	unsigned when;  /* see nft_holds() */
 	uint32_t size;  /* at most so many elements; 0: the kernel lets the set grow */
 	uint32_t flags; /* NFT_SET_MAP: to verdicts, unless it has data */
 	uint32_t data_type, data_len;
@@ -98,20 +98,23 @@ struct nft_chain_kind {
 	const char *type; /* NULL: only jumped to */
 	uint32_t hook;
 	int32_t priority;
-	/* NULL: always. The rules of an unwanted chain are left out. */
-	bool (*wanted)(const struct nft_settings *settings);
+	unsigned when; /* likewise; the rules of an unwanted chain are left out */
 };
 
 extern const struct nft_set_kind nft_sets[NFT_SETS];
 extern const struct nft_chain_kind nft_chains[]; /* ends with a row without a name */
 extern const char *const nft_counters[DROP_REASONS];
 
+/* Do the conditions of a row hold? */
+bool nft_holds(const struct nft_settings *settings, unsigned when);
+/* Visits each wanted rule, in the order of its chain. */
+void nft_rules_each(const struct nft_settings *settings, nft_rule_visit visit, void *arg);
+
 /* Sets all but `filtering`, `host_ports` and `lacks`. */
 void nft_settings_fill(struct nft_settings *settings, const struct forward *forward);
 
 /* The IPv6 address of a pod or node in the range; none without IPv6. */
 struct ip nft_twin(const struct nft_settings *settings, uint32_t ip);
-bool nft_has_card(const struct nft_settings *settings);
 bool nft_has_flowtable(const struct nft_settings *settings);
 /* Does this kernel end an offloaded flow when its route changes? */
 bool nft_offload_is_safe(void);

@@ -76,7 +76,7 @@ static void match_tunnel(struct nftnl_rule *rule, const struct want_watch *want)
 	bool six = flow->to.len == 16;
 	uint16_t port = htons(flow->port);
 
-	nft_match_udp_dport(rule, want->tunnel_port);
+	nft_match_udp_port(rule, DPORT, want->tunnel_port);
 	match_bytes(rule, INNER_AT + (six ? IP6_SADDR : IP_SADDR), flow->from.b, flow->from.len);
 	match_bytes(rule, INNER_AT + (six ? IP6_DADDR : IP_DADDR), flow->to.b, flow->to.len);
 	if (flow->protocol)

@@ -20,17 +20,19 @@
 
 static int open_monitors(struct kernel *kernel, struct err *err)
 {
-	static const int route[] = {
-		RTNLGRP_LINK,       RTNLGRP_IPV4_IFADDR,  RTNLGRP_IPV4_ROUTE,
-		RTNLGRP_NEIGH,      RTNLGRP_IPV4_NETCONF, RTNLGRP_IPV6_IFADDR,
-		RTNLGRP_IPV6_ROUTE, RTNLGRP_IPV6_NETCONF, RTNLGRP_IPV6_IFINFO
-	};
+	static const int route[] = { RTNLGRP_LINK, RTNLGRP_IPV4_NETCONF, RTNLGRP_IPV6_NETCONF,
+				     RTNLGRP_IPV6_IFINFO };
 	static const int filter[] = { NFNLGRP_NFTABLES };
 	int result = netlink_open(&kernel->route_monitor, NETLINK_ROUTE, err);
 
 	if (result == 0)
 		result = netlink_subscribe(&kernel->route_monitor, sizeof(route) / sizeof(*route),
 					   route, err);
+	for (size_t kind = 0; kind < KERNEL_KINDS && result == 0; kind++) {
+		const int *groups = kernel_kinds[kind].groups;
+
+		result = netlink_subscribe(&kernel->route_monitor, groups[1] ? 2 : 1, groups, err);
+	}
 	if (result == 0)
 		kernel_filter_install(kernel);
 	if (result == 0)

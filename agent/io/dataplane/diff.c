@@ -11,18 +11,6 @@
 #include "base/vec.h"
 #include "io/dataplane/veth.h"
 
-enum put { PUT_REMOVE, PUT_ADD, PUT_REPLACE };
-
-static const struct {
-	enum drift_kind drift;
-	int gone; /* the errno when the item to remove is missing */
-} kinds[KERNEL_KINDS] = {
-	[KERNEL_ADDRESSES] = { DRIFT_ADDRESS, EADDRNOTAVAIL },
-	[KERNEL_FDB] = { DRIFT_FDB, ENOENT },
-	[KERNEL_NEIGHS] = { DRIFT_NEIGHBOUR, ENOENT },
-	[KERNEL_ROUTES] = { DRIFT_ROUTE, ESRCH },
-};
-
 /* ---- changes of the want */
 
 void kernel_note_change(struct kernel *kernel, struct kernel_change change)
@@ -124,18 +112,6 @@ static const struct kernel_change *find_change(const struct kernel *kernel,
 
 /* ---- one item */
 
-static void put_route(struct netlink_batch *batch, enum put how, const struct kernel_item *item)
-{
-	static const uint16_t flags[] = {
-		[PUT_ADD] = NLM_F_CREATE | NLM_F_EXCL,
-		[PUT_REPLACE] = NLM_F_CREATE | NLM_F_REPLACE,
-	};
-
-	rtnl_put_route(batch, how ? RTM_NEWROUTE : RTM_DELROUTE, flags[how], &item->route,
-		       kernel_item_name, item);
-	netlink_batch_explain(batch, EEXIST, RTNL_ROUTE_IN_THE_WAY);
-}
-
 static void put_item(struct kernel_pass *pass, enum put how, const struct kernel_item *original)
 {
 	struct netlink_batch *batch = &pass->batch;
@@ -147,18 +123,9 @@ static void put_item(struct kernel_pass *pass, enum put how, const struct kernel
 	bitmap_set(&pass->has_item, batch->n);
 	if (item->kind == KERNEL_ROUTES && how != PUT_REMOVE)
 		kernel_wg_note_route(pass->kernel, &item->route);
-	if (item->kind == KERNEL_ROUTES)
-		put_route(batch, how, item);
-	else if (item->kind == KERNEL_ADDRESSES)
-		rtnl_put_address(batch, how ? RTM_NEWADDR : RTM_DELADDR, &item->address,
-				 kernel_item_name, item);
-	else if (how && kernel_item_returns(item))
-		pods_put_neigh(batch, &item->neigh, kernel_item_name, item);
-	else
-		rtnl_put_neigh(batch, how ? RTM_NEWNEIGH : RTM_DELNEIGH, &item->neigh,
-			       kernel_item_name, item);
+	kernel_kinds[item->kind].put(batch, how, item);
 	if (how == PUT_REMOVE)
-		netlink_batch_forgive(batch, kinds[item->kind].gone);
+		netlink_batch_forgive(batch, kernel_kinds[item->kind].gone);
 	else if (kernel_pod_on(&pass->kernel->pods, kernel_item_link(item)))
 		netlink_batch_forgive(batch, ENODEV); /* the pod may have ended meanwhile */
 }
@@ -176,7 +143,7 @@ static bool note_drift(struct kernel_pass *pass, const struct kernel_item *item,
 		return false;
 	if (pass->told < KERNEL_REPAIRS_LOGGED)
 		kernel_item_name(item, name, sizeof(name));
-	kernel_note_repair(pass, kinds[item->kind].drift, "%s %s", name, story);
+	kernel_note_repair(pass, kernel_kinds[item->kind].drift, "%s %s", name, story);
 	return true;
 }
 

@@ -158,6 +158,8 @@ static bool spare_item(struct kernel_have *have, const struct kernel_item *item)
 		bitmap_set(hops, way.hop & UINT16_MAX);
 		return true;
 	}
+	if (item->kind != KERNEL_NEIGHS && item->kind != KERNEL_FDB)
+		return bitmap_test(hops, way.hop & UINT16_MAX);
 	if (item->neigh.protocol == RTNL_PROTOCOL_WEFT) {
 		have->cards = vec_reserve(have->cards, &have->cap_cards, have->n_cards + 1,
 					  sizeof(*have->cards));
@@ -251,7 +253,7 @@ static void take_item(void *arg, const struct nlmsghdr *message)
 	struct kernel_have *have = arg;
 	struct kernel_item item;
 
-	if (!kernel_item_read(message, &item) || !kernel_item_is_managed(&item))
+	if (!kernel_item_read(message, &item))
 		return;
 	if (item.kind == KERNEL_ROUTES && item.route.protocol != RTNL_PROTOCOL_WEFT) {
 		note_foreign_route(have, &item);
@@ -285,22 +287,15 @@ static int dump_kind(struct netlink *nl, struct kernel_have *have, enum kernel_k
 	struct kernel *kernel = have->expected;
 	/* The host may have a million routes, so the kernel filters them if that is enough. */
 	uint8_t protocol = kernel && kernel->has_foreign_routes ? 0 : RTNL_PROTOCOL_WEFT;
+	struct kernel_dump dump = { take_item, forget_kind, have, have->tunnel, protocol };
 	int result;
 
 	have->reading = kind;
 	forget_kind(have);
-	if (kind == KERNEL_ADDRESSES)
-		return rtnl_dump_addresses(nl, AF_UNSPEC, take_item, forget_kind, have, err);
-	if (kind == KERNEL_NEIGHS)
-		return rtnl_dump_neighs(nl, AF_UNSPEC, 0, take_item, forget_kind, have, err);
-	if (kind == KERNEL_FDB)
-		return have->tunnel ? rtnl_dump_neighs(nl, AF_BRIDGE, have->tunnel, take_item,
-						       forget_kind, have, err)
-				    : 0;
-	if (kernel)
+	if (kernel && kind == KERNEL_ROUTES)
 		kernel->has_foreign_routes = false;
-	result = rtnl_dump_routes(nl, AF_UNSPEC, protocol, take_item, forget_kind, have, err);
-	if (kernel && result < 0)
+	result = kernel_kinds[kind].dump(nl, &dump, err);
+	if (kernel && kind == KERNEL_ROUTES && result < 0)
 		kernel->has_foreign_routes = true;
 	return result;
 }

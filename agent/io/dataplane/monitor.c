@@ -148,13 +148,14 @@ static void heard_item(struct kernel *kernel, const struct nlmsghdr *message,
 		       struct kernel_news *news)
 {
 	uint16_t type = message->nlmsg_type;
-	bool gone = type == RTM_DELADDR || type == RTM_DELROUTE || type == RTM_DELNEIGH, drift;
+	bool gone, drift;
 	struct kernel_wanted wanted;
 	struct kernel_pod *pod;
 	struct kernel_item item;
 
 	if (!kernel_item_read(message, &item))
 		return;
+	gone = type == kernel_kinds[item.kind].removal;
 	if (item.kind == KERNEL_NEIGHS && message->nlmsg_pid == 0 &&
 	    kernel_filter_drops(kernel, &item.neigh))
 		return;
@@ -170,8 +171,6 @@ static void heard_item(struct kernel *kernel, const struct nlmsghdr *message,
 		kernel->is_known = false; /* with its last one, the card loses our direct routes */
 		note_drift(kernel, news);
 	}
-	if (!kernel_item_is_managed(&item))
-		return;
 	if (item.kind == KERNEL_ROUTES && item.route.dst.len == 0) {
 		drift = item.route.dst.ip.len == 4; /* its card needs forwarding */
 	} else if (!kernel_wanted_find(kernel, &item, &wanted)) {

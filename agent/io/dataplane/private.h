@@ -4,7 +4,7 @@
  * Shared by the parts of dataplane.c; no other file includes this. All objects except links are
  * items: wanted and present ones have the same form, so that they can be compared.
  *
- * private.c defines that form and keeps the counts of a pass. desired.c says which items
+ * items.c defines that form and keeps the counts of a pass. desired.c says which items
  * the node, a way and a pod should have; pod_table.c holds the wanted pods. dump.c reads
  * the kernel. links.c repairs links, which gives them numbers, and diff.c sends the
  * difference of items. monitor.c reads the notifications that monitor_bpf.c lets pass, and
@@ -24,7 +24,7 @@
 /* The error for a foreign route that can be deleted. Netlink never returns this errno. */
 #define KERNEL_ROUTE_CONFLICT ENOTUNIQ
 
-/* In the order in which they are added: each may need those before it. */
+/* In the order in which they are added: each may need those before it. Routes must stay last. */
 enum kernel_kind { KERNEL_ADDRESSES, KERNEL_FDB, KERNEL_NEIGHS, KERNEL_ROUTES, KERNEL_KINDS };
 
 struct kernel_item {
@@ -36,10 +36,35 @@ struct kernel_item {
 	};
 };
 
+enum put { PUT_REMOVE, PUT_ADD, PUT_REPLACE };
+
+struct kernel_dump {
+	netlink_visit visit;
+	void (*restart)(void *arg);
+	void *arg;
+	uint32_t tunnel;
+	uint8_t protocol; /* of routes; 0: all */
+};
+
+struct kernel_kind_ops {
+	bool (*read)(const struct nlmsghdr *message, struct kernel_item *ret);
+	/* The first compares the kernel's key. The second compares the rest, and may be NULL. */
+	int (*compare)(const struct kernel_item *a, const struct kernel_item *b);
+	bool (*same)(const struct kernel_item *a, const struct kernel_item *b);
+	void (*name)(const struct kernel_item *item, char *text, size_t size);
+	void (*put)(struct netlink_batch *batch, enum put how, const struct kernel_item *item);
+	int (*dump)(struct netlink *nl, const struct kernel_dump *dump, struct err *err);
+	size_t link_at; /* the offset of its ifindex. All objects on our links are ours */
+	enum drift_kind drift;
+	uint16_t removal; /* the type of that message */
+	int gone;         /* the errno when the item to remove is missing */
+	int groups[2];    /* that announce its changes; the second may be 0 */
+};
+
+extern const struct kernel_kind_ops kernel_kinds[KERNEL_KINDS];
+
 /* False: the message is about no item. */
 bool kernel_item_read(const struct nlmsghdr *message, struct kernel_item *ret);
-/* False for what Weft neither makes nor removes, wherever it is. */
-bool kernel_item_is_managed(const struct kernel_item *item);
 /* By kind, then by the key under which the kernel has it. */
 int kernel_item_cmp(const void *a, const void *b);
 bool kernel_item_same(const struct kernel_item *a, const struct kernel_item *b);

@@ -1,0 +1,365 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The kinds of kernel objects that a pass manages, as one table, and the batch that sends them.
+ * Dumps, the monitor and the comparison all go through that table.
+ *
+ * A new kind of object on our links needs its netlink messages (netlink/rtnl.h and rtnl.c), a name
+ * in private.h, a row here, and the lines in desired.c that want it.
+ */
+#include "io/dataplane/private.h"
+
+#include <errno.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+
+#include "base/text.h"
+#include "base/vec.h"
+#include "base/xalloc.h"
+#include "io/dataplane/veth.h"
+#include "weft/net.h"
+
+#define IP_TEXT(ip) text_ip(TEXT_BUF(IP), (ip).b, (ip).len)
+
+static int order(uint32_t a, uint32_t b)
+{
+	return a < b ? -1 : a > b;
+}
+
+/* ---- addresses */
+
+static bool read_address(const struct nlmsghdr *message, struct kernel_item *ret)
+{
+	return rtnl_read_address(message, &ret->address);
+}
+
+static int compare_addresses(const struct kernel_item *a, const struct kernel_item *b)
+{
+	int result = order(a->address.ifindex, b->address.ifindex);
+
+	if (result == 0)
+		result = order(a->address.len, b->address.len);
+	return result ? result : ip_cmp(&a->address.ip, &b->address.ip);
+}
+
+static void name_address(const struct kernel_item *item, char *text, size_t size)
+{
+	snprintf(text, size, "address %s/%u", IP_TEXT(item->address.ip), item->address.len);
+}
+
+static void put_address(struct netlink_batch *batch, enum put how, const struct kernel_item *item)
+{
+	rtnl_put_address(batch, how ? RTM_NEWADDR : RTM_DELADDR, &item->address, kernel_item_name,
+			 item);
+}
+
+static int dump_addresses(struct netlink *nl, const struct kernel_dump *dump, struct err *err)
+{
+	return rtnl_dump_addresses(nl, AF_UNSPEC, dump->visit, dump->restart, dump->arg, err);
+}
+
+/* ---- neighbours, and the tunnel's forwarding entries, which use the same messages */
+
+static bool read_neigh(const struct nlmsghdr *message, struct kernel_item *ret)
+{
+	return rtnl_read_neigh(message, &ret->neigh) && ret->neigh.family != AF_BRIDGE;
+}
+
+/* An entry without NTF_SELF belongs to a bridge. */
+static bool read_fdb(const struct nlmsghdr *message, struct kernel_item *ret)
+{
+	return rtnl_read_neigh(message, &ret->neigh) && ret->neigh.family == AF_BRIDGE &&
+	       (ret->neigh.flags & NTF_SELF);
+}
+
+static int compare_neighs(const struct kernel_item *a, const struct kernel_item *b)
+{
+	if (a->neigh.ifindex != b->neigh.ifindex)
+		return order(a->neigh.ifindex, b->neigh.ifindex);
+	return a->kind == KERNEL_FDB ? memcmp(&a->neigh.mac, &b->neigh.mac, sizeof(a->neigh.mac))
+				     : ip_cmp(&a->neigh.ip, &b->neigh.ip);
+}
+
+/* Entries on the tunnel are permanent and must match exactly. ARP may correct a pod's neighbour, so
+ * that one must only not be permanent. */
+static bool same_neigh(const struct kernel_item *a, const struct kernel_item *b)
+{
+	const struct rtnl_neigh *x = &a->neigh, *y = &b->neigh;
+
+	return (x->state & NUD_PERMANENT) == (y->state & NUD_PERMANENT) &&
+	       (!(x->state & NUD_PERMANENT) || memcmp(&x->mac, &y->mac, sizeof(x->mac)) == 0) &&
+	       ip_eq(&x->dst, &y->dst) && x->more == y->more;
+}
+
+static void name_neigh(const struct kernel_item *item, char *text, size_t size)
+{
+	const char *mac = text_mac(TEXT_BUF(MAC), item->neigh.mac.b);
+
+	if (item->kind == KERNEL_FDB)
+		snprintf(text, size, "forwarding entry %s to node %s", mac,
+			 IP_TEXT(item->neigh.dst));
+	else
+		snprintf(text, size, "neighbour %s at %s", IP_TEXT(item->neigh.ip), mac);
+}
+
+bool kernel_item_returns(const struct kernel_item *item)
+{
+	return item->kind == KERNEL_NEIGHS && !(item->neigh.state & NUD_PERMANENT);
+}
+
+static void put_neigh(struct netlink_batch *batch, enum put how, const struct kernel_item *item)
+{
+	if (how && kernel_item_returns(item))
+		pods_put_neigh(batch, &item->neigh, kernel_item_name, item);
+	else
+		rtnl_put_neigh(batch, how ? RTM_NEWNEIGH : RTM_DELNEIGH, &item->neigh,
+			       kernel_item_name, item);
+}
+
+static int dump_neighs(struct netlink *nl, const struct kernel_dump *dump, struct err *err)
+{
+	return rtnl_dump_neighs(nl, AF_UNSPEC, 0, dump->visit, dump->restart, dump->arg, err);
+}
+
+static int dump_fdb(struct netlink *nl, const struct kernel_dump *dump, struct err *err)
+{
+	if (dump->tunnel == 0)
+		return 0;
+	return rtnl_dump_neighs(nl, AF_BRIDGE, dump->tunnel, dump->visit, dump->restart, dump->arg,
+				err);
+}
+
+/* ---- routes */
+
+static bool read_route(const struct nlmsghdr *message, struct kernel_item *ret)
+{
+	return rtnl_read_route(message, &ret->route) && ret->route.table == RT_TABLE_MAIN;
+}
+
+static int compare_routes(const struct kernel_item *a, const struct kernel_item *b)
+{
+	const struct rtnl_route *x = &a->route, *y = &b->route;
+	int result = ip_cmp(&x->dst.ip, &y->dst.ip);
+
+	if (result == 0)
+		result = order(x->dst.len, y->dst.len);
+	if (result == 0)
+		result = order(x->tos, y->tos);
+	return result ? result : order(x->metric, y->metric);
+}
+
+static bool same_route(const struct kernel_item *a, const struct kernel_item *b)
+{
+	const struct rtnl_route *x = &a->route, *y = &b->route;
+
+	return x->type == y->type && x->protocol == y->protocol && x->oif == y->oif &&
+	       ip_eq(&x->via, &y->via) && ip_eq(&x->src, &y->src) && x->onlink == y->onlink &&
+	       x->mtu == y->mtu && x->more == y->more;
+}
+
+static void name_route(const struct kernel_item *item, char *text, size_t size)
+{
+	snprintf(text, size, "%s %s/%u",
+		 item->route.type == RTN_UNREACHABLE ? "unreachable route" : "route to",
+		 IP_TEXT(item->route.dst.ip), item->route.dst.len);
+}
+
+static void put_route(struct netlink_batch *batch, enum put how, const struct kernel_item *item)
+{
+	static const uint16_t flags[] = {
+		[PUT_ADD] = NLM_F_CREATE | NLM_F_EXCL,
+		[PUT_REPLACE] = NLM_F_CREATE | NLM_F_REPLACE,
+	};
+
+	rtnl_put_route(batch, how ? RTM_NEWROUTE : RTM_DELROUTE, flags[how], &item->route,
+		       kernel_item_name, item);
+	netlink_batch_explain(batch, EEXIST, RTNL_ROUTE_IN_THE_WAY);
+}
+
+static int dump_routes(struct netlink *nl, const struct kernel_dump *dump, struct err *err)
+{
+	return rtnl_dump_routes(nl, AF_UNSPEC, dump->protocol, dump->visit, dump->restart,
+				dump->arg, err);
+}
+
+/* ---- all kinds */
+
+#define AT(member) offsetof(struct kernel_item, member)
+
+/* clang-format off */
+const struct kernel_kind_ops kernel_kinds[KERNEL_KINDS] = {
+	[KERNEL_ADDRESSES] = {
+		read_address, compare_addresses, NULL, name_address, put_address, dump_addresses,
+		.link_at = AT(address.ifindex), .drift = DRIFT_ADDRESS,
+		.removal = RTM_DELADDR, .gone = EADDRNOTAVAIL,
+		.groups = { RTNLGRP_IPV4_IFADDR, RTNLGRP_IPV6_IFADDR } },
+	[KERNEL_FDB] = {
+		read_fdb, compare_neighs, same_neigh, name_neigh, put_neigh, dump_fdb,
+		.link_at = AT(neigh.ifindex), .drift = DRIFT_FDB,
+		.removal = RTM_DELNEIGH, .gone = ENOENT, .groups = { RTNLGRP_NEIGH } },
+	[KERNEL_NEIGHS] = {
+		read_neigh, compare_neighs, same_neigh, name_neigh, put_neigh, dump_neighs,
+		.link_at = AT(neigh.ifindex), .drift = DRIFT_NEIGHBOUR,
+		.removal = RTM_DELNEIGH, .gone = ENOENT, .groups = { RTNLGRP_NEIGH } },
+	[KERNEL_ROUTES] = {
+		read_route, compare_routes, same_route, name_route, put_route, dump_routes,
+		.link_at = AT(route.oif), .drift = DRIFT_ROUTE,
+		.removal = RTM_DELROUTE, .gone = ESRCH,
+		.groups = { RTNLGRP_IPV4_ROUTE, RTNLGRP_IPV6_ROUTE } },
+};
+/* clang-format on */
+
+bool kernel_item_read(const struct nlmsghdr *message, struct kernel_item *ret)
+{
+	for (ret->kind = 0; ret->kind < KERNEL_KINDS; ret->kind++)
+		if (kernel_kinds[ret->kind].read(message, ret))
+			return true;
+	return false;
+}
+
+int kernel_item_cmp(const void *a, const void *b)
+{
+	const struct kernel_item *x = a, *y = b;
+
+	return x->kind != y->kind ? order(x->kind, y->kind) : kernel_kinds[x->kind].compare(x, y);
+}
+
+bool kernel_item_same(const struct kernel_item *a, const struct kernel_item *b)
+{
+	const struct kernel_kind_ops *kind = &kernel_kinds[a->kind];
+
+	return kernel_item_cmp(a, b) == 0 && (!kind->same || kind->same(a, b));
+}
+
+uint32_t kernel_item_link(const struct kernel_item *item)
+{
+	const void *link = (const char *)item + kernel_kinds[item->kind].link_at;
+
+	return *(const uint32_t *)link;
+}
+
+void kernel_item_name(const void *item, char *text, size_t size)
+{
+	kernel_kinds[((const struct kernel_item *)item)->kind].name(item, text, size);
+}
+
+/* ---- arrays */
+
+void kernel_state_add(struct kernel_state *state, const struct kernel_item *item)
+{
+	state->items = vec_reserve(state->items, &state->cap, state->n + 1, sizeof(*item));
+	state->items[state->n++] = *item;
+}
+
+void kernel_state_sort(struct kernel_state *state)
+{
+	if (state->n > 0)
+		qsort(state->items, state->n, sizeof(*state->items), kernel_item_cmp);
+}
+
+const struct kernel_item *kernel_state_find(const struct kernel_state *state,
+					    const struct kernel_item *key)
+{
+	return state->n ? bsearch(key, state->items, state->n, sizeof(*key), kernel_item_cmp)
+			: NULL;
+}
+
+void kernel_state_done(struct kernel_state *state)
+{
+	free(state->items);
+	*state = (struct kernel_state){ 0 };
+}
+
+/* ---- lanes */
+
+const char *kernel_wg_name(size_t which)
+{
+	return which == 0 ? WEFT_WG_NAME : WEFT_DETOUR_NAME;
+}
+
+const struct kernel_wg_device *kernel_wg_of_lane(const struct kernel *kernel, enum lane lane)
+{
+	return lane == LANE_WG || lane == LANE_DETOUR ? &kernel->wg.devices[lane - LANE_WG] : NULL;
+}
+
+enum lane kernel_lane_of(const struct kernel *kernel, uint32_t ifindex)
+{
+	for (size_t which = 0; ifindex != 0 && which < WG_DEVICES; which++)
+		if (kernel->wg.devices[which].ifindex == ifindex)
+			return (enum lane)(LANE_WG + which);
+	return LANE_TUNNEL;
+}
+
+uint32_t kernel_lane_index(const struct kernel *kernel, enum lane lane)
+{
+	const struct kernel_wg_device *device = kernel_wg_of_lane(kernel, lane);
+
+	return !device ? kernel->tunnel : device->up ? device->ifindex : 0;
+}
+
+/* ---- a pass */
+
+void kernel_note_repair(struct kernel_pass *pass, enum drift_kind kind, const char *format, ...)
+{
+	struct kernel_note note = { .message = pass->batch.n - 1, .kind = kind };
+	char text[256];
+	va_list args;
+
+	if (pass->told < KERNEL_REPAIRS_LOGGED) {
+		va_start(args, format);
+		vsnprintf(text, sizeof(text), format, args);
+		va_end(args);
+		note.text = xstrdup(text);
+	}
+	pass->notes = vec_reserve(pass->notes, &pass->cap_notes, pass->n_notes + 1, sizeof(note));
+	pass->notes[pass->n_notes++] = note;
+}
+
+static void count_repair(struct kernel_pass *pass, const struct kernel_note *note)
+{
+	pass->repaired[note->kind]++;
+	if (pass->told == KERNEL_REPAIRS_LOGGED) {
+		pass->untold++;
+		return;
+	}
+	pass->told++;
+	log_line(pass->kernel->log, LOG_WARN, "%s", note->text);
+}
+
+void kernel_fail(struct kernel_pass *pass, const struct err *err)
+{
+	if (pass->failed++ == 0)
+		pass->first = *err;
+}
+
+void kernel_send(struct kernel_pass *pass)
+{
+	size_t n = pass->batch.n;
+	struct err err = { 0 };
+
+	if (n == 0)
+		return;
+	pass->kernel->sent += (uint32_t)n;
+	if (netlink_batch_run(&pass->batch, &err) < 0) {
+		kernel_fail(pass, &err);
+		pass->failed += pass->batch.failed - 1;
+		for (size_t i = 0; i < n && pass->refused.n <= KERNEL_REFUSED_MAX; i++)
+			if (bitmap_test(&pass->has_item, i) && netlink_batch_error(&pass->batch, i))
+				kernel_state_add(&pass->refused, &pass->items[i]);
+	}
+	for (size_t i = 0; i < pass->n_notes; i++) {
+		if (netlink_batch_error(&pass->batch, pass->notes[i].message) == 0)
+			count_repair(pass, &pass->notes[i]);
+		free(pass->notes[i].text);
+	}
+	pass->n_notes = 0;
+	bitmap_done(&pass->has_item);
+}
+
+void kernel_send_if_full(struct kernel_pass *pass)
+{
+	if (pass->batch.n + 4 > KERNEL_BATCH_MAX)
+		kernel_send(pass);
+}

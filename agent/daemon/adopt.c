@@ -10,7 +10,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "io/os/unlink.h"
+#include "io/os/files.h"
 
 #define DECIDED "adopting"
 #define DONE    "adopted"

@@ -11,10 +11,7 @@
 #include <stdlib.h>
 
 #include "base/xalloc.h"
-#include "io/trace/nftrace.h"
-#include "io/trace/nftrace_rules.h"
-#include "io/trace/route_get.h"
-#include "io/trace/send_probe.h"
+#include "io/trace/trace.h"
 #include "wire/ctl/nflog.h"
 
 enum { READ_MS = 20 };

@@ -6,7 +6,7 @@
 #include <unistd.h>
 
 #include "io/os/cni_install.h"
-#include "io/weave/stage.h"
+#include "io/weave/weave.h"
 #include "wire/cni/cni.h"
 #include "wire/cni/conflist.h"
 
@@ -20,7 +20,7 @@ struct agent_cni {
 	enum warning_code warning_code;
 	bool keeps_portmap;               /* pods may have its rules */
 	bool news;                        /* the core has not heard of one of them yet */
-	uint32_t weave_stage, weave_pods; /* as last read (io/weave/stage.h) */
+	uint32_t weave_stage, weave_pods; /* as last read (io/weave/weave.h) */
 	struct instant weave_read_at;
 };
 

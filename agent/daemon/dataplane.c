@@ -9,7 +9,6 @@
 #include "base/text.h"
 #include "base/xalloc.h"
 #include "io/dataplane/veth.h"
-#include "io/dataplane/veth_check.h"
 #include "io/netlink/host.h"
 #include "io/ruleset/ruleset.h"
 

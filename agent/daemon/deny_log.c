@@ -11,7 +11,6 @@
 #include <stdlib.h>
 
 #include "io/netlink/conntrack.h"
-#include "io/ruleset/nflog.h"
 #include "io/ruleset/ruleset.h"
 #include "wire/ctl/nflog.h"
 
@@ -58,7 +57,7 @@ static void on_refusals(void *arg)
 	nflog_receive(&((struct agent *)arg)->filter->log, tell_refusal, arg);
 }
 
-/* A missing module is reported with the table's (io/ruleset/features.h). */
+/* A missing module is reported with the table's (io/ruleset/schema.h). */
 static void listen_to_refusals(struct agent *agent)
 {
 	struct agent_filter *f = agent->filter;

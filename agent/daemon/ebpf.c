@@ -18,7 +18,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include "io/os/unix_socket.h"
+#include "io/os/unix_server.h"
 #include "weft/paths.h"
 
 enum { TICK_MS = 1000 };

@@ -19,10 +19,10 @@
 #include <unistd.h>
 
 #include "core/ledger/writer.h"
+#include "io/dataplane/dataplane.h"
 #include "io/dataplane/ebpf.h"
-#include "io/dataplane/reset.h"
 #include "io/os/cni_install.h"
-#include "io/os/unlink.h"
+#include "io/os/files.h"
 #include "io/os/wal.h"
 #include "weft/migration.h"
 #include "weft/paths.h"

@@ -16,7 +16,7 @@
 #include "io/netlink/host.h"
 #include "io/os/instance_lock.h"
 #include "io/os/sockaddr.h"
-#include "io/weave/stage.h"
+#include "io/weave/weave.h"
 #include "weft/version.h"
 #include "wire/peer/member.h"
 #include "wire/peer/query.h"

@@ -13,7 +13,7 @@
 #include "base/firewall_hint.h"
 #include "doctor/private.h"
 #include "io/firewall/firewall.h"
-#include "io/netlink/ipv6_sysctl.h"
+#include "io/netlink/host.h"
 #include "weft/net.h"
 
 /* Finds the line of a file that gives a kernel setting its value at boot (sysctl.d(5)). */

@@ -10,7 +10,6 @@
 #include "doctor/private.h"
 #include "io/netlink/host.h"
 #include "io/os/cni_install.h"
-#include "io/weave/stage.h"
 #include "io/weave/weave.h"
 
 /* Several checks ask, and a table may have 100,000 rules. NULL: the check is reported as unseen. */

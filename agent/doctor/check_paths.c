@@ -7,7 +7,6 @@
 
 #include "doctor/private.h"
 #include "io/firewall/eval.h"
-#include "io/firewall/ports.h"
 #include "weft/net.h"
 
 enum {

@@ -12,8 +12,7 @@
 #include "base/firewall_hint.h"
 #include "cni-shim/netns.h"
 #include "doctor/private.h"
-#include "io/dataplane/veth_check.h"
-#include "io/dataplane/veth_routes.h"
+#include "io/dataplane/veth.h"
 #include "weft/net.h"
 
 enum { PODS_SHOWN = 5 };

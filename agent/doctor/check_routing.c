@@ -7,7 +7,7 @@
 
 #include "base/vec.h"
 #include "doctor/private.h"
-#include "io/netlink/attr.h"
+#include "io/netlink/netlink.h"
 
 enum { RULES_SHOWN = 5, ATTRIBUTES = 64 /* also those of later kernels */ };
 

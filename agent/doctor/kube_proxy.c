@@ -8,7 +8,7 @@
 
 #include "doctor/private.h"
 #include "io/firewall/eval.h"
-#include "io/netlink/attr.h"
+#include "io/netlink/netlink.h"
 #include "io/nft/nft.h"
 
 enum { SOURCE_AT = 12, DESTINATION_AT = 16 }; /* in the IPv4 header */

@@ -15,11 +15,11 @@
 #include "base/xalloc.h"
 #include "io/dataplane/private.h"
 #include "io/firewall/eval.h"
-#include "io/netlink/attr.h"
 #include "io/netlink/host.h"
+#include "io/netlink/netlink.h"
 #include "io/nft/nft.h"
-#include "io/ruleset/nflog.h"
-#include "io/trace/nftrace.h"
+#include "io/ruleset/ruleset.h"
+#include "io/trace/trace.h"
 
 enum { BUFFER_SIZE = 64 * 1024, REQUESTS_MAX = 300, MONITOR_FD = -2 };
 

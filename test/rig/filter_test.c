@@ -24,8 +24,8 @@
 #include <unistd.h>
 
 #include "core/acl/acl.h"
-#include "io/ruleset/features.h"
 #include "io/ruleset/ruleset.h"
+#include "io/ruleset/schema.h"
 #include "log/log.h"
 #include "wire/k8s/objects.h"
 

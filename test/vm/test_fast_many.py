@@ -18,7 +18,7 @@ from check import Cluster, must, must_equal, step
 from node import CONFIG, TOOLS
 from space import NotYet, wait_until
 
-DEVICES_MAX = 1500  # agent/io/ruleset/flowtable.h
+DEVICES_MAX = 1500  # agent/io/ruleset/ruleset.h
 
 
 def add_pods(node, number):

@@ -9,8 +9,8 @@
 #include <linux/tc_act/tc_mirred.h>
 #include <string.h>
 
-#include "io/netlink/attr.h"
-#include "io/netlink/tc.h"
+#include "io/netlink/netlink.h"
+#include "io/netlink/rtnl.h"
 #include "weft/host_end.h"
 #include "weft/net.h"
 

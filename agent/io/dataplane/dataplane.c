@@ -14,7 +14,6 @@
 #include "base/xalloc.h"
 #include "io/dataplane/private.h"
 #include "io/netlink/host.h"
-#include "io/netlink/ipv6_sysctl.h"
 
 /* ---- making and ending */
 

@@ -12,9 +12,21 @@
  * protocol 87, everything on weft-vx, weft-wg and weft-wg1 and on wf* and wb* links, and table inet
  * weft. A pass without differences sends nothing.
  *
+ *   desired.c    says which routes, neighbours and addresses the node, a peer and a pod need
+ *   items.c      reads, compares and writes each kind of these objects
+ *   dump.c       reads what the kernel has; monitor.c notices when another program changes it
+ *   diff.c       sends the difference
+ *   links.c      does the same for devices, and wireguard.c for WireGuard's devices and peers
+ *   ruleset.c    fills the nftables sets, with hostport.c and flowtable.c
+ *   veth.c       attaches a pod; bandwidth.c limits its rate
+ *   dataplane.c  runs a pass
+ *
  * Runs on the loop's thread and needs CAP_NET_ADMIN only. A failed pass is reported, not returned
  * as an error: the caller informs the core and tries again.
  */
+#include <stdbool.h>
+#include <stdint.h>
+
 #include "base/err.h"
 #include "core/api/action.h"
 #include "core/api/event.h"
@@ -118,3 +130,28 @@ uint32_t *kernel_end_numbers(const struct kernel *kernel, size_t *ret_n);
 /* The socket for requests by netlink/host.h and veth.h on the loop's thread. */
 struct netlink *kernel_route_socket(struct kernel *kernel);
 struct nft *kernel_nft(struct kernel *kernel);
+
+/* ---- removing everything (reset.c) */
+
+/*
+ * Removes everything of Weft from the kernel, for `weftd --reset`, while no agent runs. It
+ * recognises Weft's objects by the kernel's state alone (names and kinds of links, aliases of host
+ * ends, protocol 87, table inet weft). So an interrupted reset can be repeated, and a node without
+ * its files can be reset.
+ *
+ * Host ends go first, because no pod may send without the table's checks. The table goes last,
+ * after its work is done: only the table lists the devices whose forwarding Weft switched on.
+ *
+ * Works in the current network namespace and needs CAP_NET_ADMIN there.
+ */
+
+struct log;
+
+struct kernel_reset {
+	bool found;    /* at least one object of Weft existed */
+	bool failed;   /* at least one of them could not be removed */
+	uint32_t pods; /* that lost their interface */
+};
+
+/* Logs what it removed, and what it could not remove. */
+void kernel_reset(struct log *log, struct kernel_reset *ret);

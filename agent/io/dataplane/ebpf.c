@@ -17,7 +17,6 @@
 #include "base/vec.h"
 #include "base/xalloc.h"
 #include "io/netlink/rtnl.h"
-#include "io/netlink/tc.h"
 
 enum {
 	FILTER_PRIORITY = 65087, /* tc gives a filter without one the place before the first */

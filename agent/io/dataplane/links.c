@@ -9,8 +9,8 @@
 #include "base/text.h"
 #include "base/vec.h"
 #include "io/dataplane/veth.h"
-#include "io/netlink/attr.h"
 #include "io/netlink/host.h"
+#include "io/netlink/netlink.h"
 #include "weft/net.h"
 
 /* The source check of the tunnel is loose (2): packets need some route back, which excludes unowned

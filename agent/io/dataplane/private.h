@@ -1,15 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * Shared by the parts of dataplane.c; no other file includes this. All objects except links are
- * items: wanted and present ones have the same form, so that they can be compared.
- *
- * items.c defines that form and keeps the counts of a pass. desired.c says which items
- * the node, a way and a pod should have; pod_table.c holds the wanted pods. dump.c reads
- * the kernel. links.c repairs links, which gives them numbers, and diff.c sends the
- * difference of items. monitor.c reads the notifications that monitor_bpf.c lets pass, and
- * dataplane.c runs a pass. veth_list.c, route_list.c and reset.c use dumps alone.
- * WireGuard's peers are no items: wg_device.c and wg_peers.c compare them.
+ * The files of this folder share this header; dataplane.h lists them. Addresses, routes, neighbours
+ * and forwarding entries are called items. Wanted and present items have the same form, so that
+ * they can be compared. Links and WireGuard's peers are no items, and have code of their own.
  */
 #include "base/bitmap.h"
 #include "core/api/action.h"
@@ -17,7 +11,6 @@
 #include "io/netlink/hostport.h"
 #include "io/netlink/rtnl.h"
 #include "io/netlink/wireguard.h"
-#include "io/ruleset/flowtable.h"
 #include "io/ruleset/ruleset.h"
 #include "log/log.h"
 
@@ -151,7 +144,7 @@ struct prefix kernel_dst4(const struct kernel *kernel, const struct rtnl_route *
 bool kernel_wants_ipv6(const struct kernel *kernel);
 bool kernel_in_range(const struct kernel *kernel, const struct rtnl_route *route);
 
-/* ---- direct routes (direct.c) */
+/* ---- direct routes (desired.c) */
 
 /* The underlay's device, if peers may send to it without the tunnel; else 0. */
 uint32_t kernel_direct_card(const struct kernel *kernel);
@@ -390,7 +383,7 @@ void kernel_repair_all(struct kernel_pass *pass);
 /* Sends the difference for kernel->changes. */
 void kernel_repair_changes(struct kernel_pass *pass);
 
-/* ---- WireGuard's devices (wg_device.c) */
+/* ---- WireGuard's devices (wireguard.c) */
 
 /* Call it before kernel->want changes. */
 void kernel_wg_note_want(struct kernel *kernel, const struct forward *forward);
@@ -408,7 +401,7 @@ void kernel_wg_remove_unwanted(struct kernel_pass *pass);
 void kernel_wg_confirm(const struct kernel_pass *pass);
 void kernel_wg_report(const struct kernel *kernel, struct kernel_report *ret);
 
-/* ---- their peers (wg_peers.c) */
+/* ---- their peers (wireguard.c) */
 
 void kernel_wg_note_ways(struct kernel *kernel, size_t n, const struct way_change *changes);
 int kernel_wg_read(struct kernel *kernel, size_t which, struct wg_device *ret, struct err *err);
@@ -442,7 +435,7 @@ void kernel_ports_repair_ends(struct kernel_pass *pass);
 void kernel_ports_find(struct kernel *kernel, size_t n, struct host_end *ends);
 void kernel_ports_done(struct kernel_ports *ports);
 
-/* ---- the monitor's filter (monitor_bpf.c) */
+/* ---- the monitor's filter (monitor.c) */
 
 void kernel_filter_install(struct kernel *kernel);
 /* Counts a notification that no program caused. True: it is part of a pod's flood. */

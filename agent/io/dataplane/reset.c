@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include <netinet/in.h> /* before the kernel's own */
 
-#include "io/dataplane/reset.h"
+#include "io/dataplane/dataplane.h"
 
 #include <errno.h>
 #include <linux/netconf.h>
@@ -14,11 +14,11 @@
 #include "io/dataplane/bandwidth.h"
 #include "io/dataplane/private.h"
 #include "io/firewall/firewall.h"
-#include "io/netlink/attr.h"
+#include "io/netlink/netlink.h"
 #include "io/nft/nft.h"
 #include "io/ruleset/diff.h"
 #include "io/ruleset/elements.h"
-#include "io/trace/nftrace_rules.h"
+#include "io/trace/trace.h"
 #include "log/log.h"
 #include "weft/net.h"
 

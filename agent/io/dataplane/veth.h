@@ -9,6 +9,7 @@
  */
 #include "base/err.h"
 #include "core/api/action.h"
+#include "io/netlink/netlink.h"
 #include "io/netlink/rtnl.h"
 
 /* Settings of each host end, from the start, and restored when another program changes them. */
@@ -58,3 +59,80 @@ int pods_unwire(const char *host_if, struct err *err);
 /* The same, but only for the link with this number: a newer link with the same name stays. host_if
  * is for messages only. */
 int pods_unwire_link(uint32_t ifindex, const char *host_if, struct err *err);
+
+/* ---- routes inside the pod */
+
+/*
+ * Sets the routes for one interface inside a pod's network namespace. veth.c uses this while it
+ * wires the interface.
+ *
+ * The first interface brings a default route. If the namespace already has one, of Weft or of
+ * another network, that one stays in use: people who add a second network expect it (multus: "eth0
+ * has the default route"). The later interface gets
+ *
+ *   - the same routes behind all that are there (metric), so that they count when the others go;
+ *   - the way to all pods, unless the default route that counts is Weft's and leads there already;
+ *   - a rule that what is sent from its address leaves by it: the node accepts each address from
+ *     one interface only, so an answer that left by the default route would be dropped as spoofed.
+ *
+ * An interface that asks for no default route gets the way to all pods and the rule. Its metric
+ * is high, so an interface of Weft with a default route still carries what goes to pods.
+ *
+ * With the interface the kernel removes its routes, not its rule, whose table is then empty and
+ * lets pass. DEL has no way into the namespace, so the rule stays until another interface takes its
+ * place.
+ */
+
+/* The default routes of one family that exist already. */
+struct pod_routes {
+	bool any;
+	bool ours;            /* the one that counts is Weft's */
+	uint32_t best, worst; /* metrics */
+	uint32_t best_oif;
+	bool to_pods; /* there is also a route of Weft's to all pods */
+};
+
+int pod_routes_read(struct netlink *inside, uint8_t family, struct pod_routes *ret,
+		    struct err *err);
+/* range: of all pods; length 0: not known. The interface must be up and have its address when the
+ * batch reaches these messages. */
+void pod_routes_put(struct netlink_batch *batch, const struct pod_routes *there, uint32_t ifindex,
+		    struct ip ip, struct ip_prefix range, const struct wire_pod *pod);
+
+/* ---- checking a pod (veth_check.c) */
+
+/*
+ * Looks at an attached pod, and changes nothing. The agent calls this for CNI's CHECK, with the
+ * descriptors that the CNI program sent; doctor enters the pods by itself. Only what would cut the
+ * pod off counts: later plugins and the pod itself may add addresses and choose other routes.
+ */
+
+/* One interface, seen from inside the pod. */
+struct pod_view {
+	struct netlink inside; /* the caller's */
+	uint32_t ifindex;
+	struct rtnl_link link;
+	struct ip ips[2]; /* that it should have: IPv4, and IPv6 or none */
+	bool has[2];
+};
+
+/* The number of the host end's peer, if that is in this namespace; else 0. Paths and process ids
+ * are used again, but the kernel knows where a host end leads. */
+uint32_t pod_check_peer(struct netlink *host, uint32_t host_ifindex, int netns_fd);
+/* Fills in `link` and `has`, and forgets an IPv6 address that the pod has disabled. */
+bool pod_check_read(struct pod_view *view);
+/* A clause that follows "the pod", or NULL. */
+const char *pod_check_trouble(struct pod_view *view);
+/* KubeVirt gives the address to a guest behind a bridge, and gVisor to one behind a packet
+ * socket. Nothing can be said of such a pod's inside. */
+bool pod_check_serves_guest(const struct pod_view *view, bool has_packet_socket);
+
+struct pod_check {
+	const struct wire_pod *pod;
+	int netns_fd, route_fd; /* -1: an older CNI program sent none; only the host end counts */
+	struct mac mac;         /* that the runtime has recorded; zero: any */
+	bool has_packet_socket;
+};
+
+/* Negative: err says what is wrong. */
+int pod_check(const struct pods_sockets *host, const struct pod_check *check, struct err *err);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "io/dataplane/veth_check.h"
+#include "io/dataplane/veth.h"
 
 #include <errno.h>
 #include <linux/if.h>
@@ -8,7 +8,7 @@
 
 #include "base/text.h"
 #include "io/dataplane/bandwidth.h"
-#include "io/netlink/attr.h"
+#include "io/netlink/netlink.h"
 
 #define NO_NSID UINT32_MAX
 

@@ -21,7 +21,7 @@
 #include "base/vec.h"
 #include "base/xalloc.h"
 #include "io/firewall/eval.h"
-#include "io/netlink/attr.h"
+#include "io/netlink/netlink.h"
 #include "io/nft/nft.h"
 
 #define MARK "weftd --open-forward: "

@@ -9,7 +9,7 @@
 
 #include "base/firewall_hint.h"
 #include "base/vec.h"
-#include "io/netlink/attr.h"
+#include "io/netlink/netlink.h"
 #include "io/nft/nft.h"
 
 enum {

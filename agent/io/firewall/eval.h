@@ -2,7 +2,7 @@
 #pragma once
 /*
  * Follows an imagined packet through another program's rules: the first of a TCP connection between
- * pods of two nodes, or one to a port of Weft (ports.h). Counters would need traffic to
+ * pods of two nodes, or one to a port of Weft (eval.h). Counters would need traffic to
  * show a fault and its cure, and would cost every packet some time.
  *
  * We understand what Docker, ufw, firewalld and kube-proxy write, and not everything. A condition
@@ -10,6 +10,7 @@
  */
 #include <netinet/in.h>
 
+#include "base/firewall_hint.h"
 #include "io/firewall/chain.h"
 
 /* A range of pods, in network order. */
@@ -81,3 +82,29 @@ bool firewall_legacy_has(size_t family, const char *prefix);
 void firewall_legacy_read(size_t family, const char *name, unsigned hook,
 			  struct firewall_legacy *ret);
 bool firewall_legacy_drops(const struct firewall_legacy *table, struct firewall_walk *walk);
+
+/* ---- packets between agents (ports.c) */
+
+/*
+ * Finds the chain of another program that drops packets between agents, for `weftctl doctor`. It
+ * reads the rules (eval.h), so it needs neither traffic nor an agent.
+ */
+
+/* The first packet of a connection between this host and another. */
+struct firewall_packet {
+	bool outbound;
+	bool forwarded;   /* inbound, and `here` is a pod: only chains before routing judge it */
+	bool untracked;   /* our table hides the tunnel's packets from conntrack */
+	uint8_t protocol; /* IPPROTO_TCP or IPPROTO_UDP */
+	uint16_t port;    /* at the receiver */
+	struct ip here, there;
+	uint32_t ifindex;
+	char dev[IFNAME_LEN_MAX + 1];
+
+	/* The answer: a chain that is certain to drop it. */
+	enum cure_tool tool; /* CURE_UNKNOWN: there is none */
+	struct firewall_chain chain;
+};
+
+int firewall_ports_judge(struct netlink *nl, struct firewall_packet *packets, size_t n,
+			 struct err *err);

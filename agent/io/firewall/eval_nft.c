@@ -11,7 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "io/netlink/attr.h"
+#include "io/netlink/netlink.h"
 #include "io/nft/nft.h"
 
 enum { REGISTER_BYTES = 80, QUESTION_COST = 20 }; /* a request to the kernel, counted in rules */

@@ -13,7 +13,7 @@
 #include "base/vec.h"
 #include "base/xalloc.h"
 #include "io/firewall/eval.h"
-#include "io/netlink/attr.h"
+#include "io/netlink/netlink.h"
 #include "io/nft/nft.h"
 #include "log/log.h"
 #include "weft/net.h"

@@ -1,15 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include <netinet/in.h> /* before the kernel's own */
 
-#include "io/firewall/ports.h"
+#include "io/firewall/eval.h"
 
 #include <linux/netfilter.h>
 #include <linux/netfilter/xt_addrtype.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include "io/firewall/eval.h"
 
 static size_t family_of(const struct firewall_packet *packet)
 {

@@ -8,7 +8,6 @@
 #include <sys/socket.h>
 
 #include "base/vec.h"
-#include "io/netlink/attr.h"
 #include "io/netlink/netlink.h"
 
 enum { CTNETLINK = NFNL_SUBSYS_CTNETLINK << 8, DELETIONS_MAX = 64 /* in one batch */ };

@@ -18,7 +18,6 @@
 
 #include "base/vec.h"
 #include "base/xalloc.h"
-#include "io/netlink/attr.h"
 
 /* The size of one sendmsg(). Larger ones gain nothing, and the answers must fit the receive queue
  * even if the kernel rejects every message. */

@@ -144,3 +144,13 @@ int rtnl_dump_routes(struct netlink *nl, uint8_t family, uint8_t protocol, netli
  * ifindex. */
 int rtnl_dump_neighs(struct netlink *nl, uint8_t family, uint32_t ifindex, netlink_visit visit,
 		     void (*restart)(void *), void *arg, struct err *err);
+
+/* ---- traffic control */
+
+/* Fills the message's struct tcmsg, and returns the message. */
+struct nlmsghdr *tc_address(struct nlmsghdr *message, uint32_t ifindex, uint32_t parent,
+			    uint32_t handle, uint32_t info);
+
+/* Unlike the qdisc `ingress`, clsact has room for other programs' filters in both directions. One
+ * of the two that exists stays. */
+void tc_put_clsact(struct netlink_batch *batch, uint32_t ifindex);

@@ -6,7 +6,7 @@
 #include <linux/genetlink.h>
 #include <linux/wireguard.h>
 
-#include "io/netlink/attr.h"
+#include "io/netlink/netlink.h"
 
 enum {
 	/* Each new peer costs an X25519, 0.1 ms, under the lock that a pod's ADD needs too. */

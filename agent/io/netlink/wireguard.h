@@ -2,7 +2,7 @@
 #pragma once
 /*
  * Reads and changes WireGuard devices by generic netlink (linux/wireguard.h), for
- * dataplane/wg_device.c and dataplane/wg_peers.c. The link itself is rtnetlink's. No error text
+ * dataplane/wireguard.c and dataplane/wireguard.c. The link itself is rtnetlink's. No error text
  * holds a key.
  */
 #include "core/api/transport.h"

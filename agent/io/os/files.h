@@ -68,3 +68,17 @@ int file_publish(const struct directory *dir, const char *name, struct bytes con
 int file_rename(const struct directory *dir, const char *from, const char *to, struct err *err);
 /* Writes all bytes. Returns 0 or -errno. */
 int fd_write_all(int fd, struct bytes bytes);
+
+/* ---- removing our files */
+
+/*
+ * Removes our files from a directory, and no others: the caller knows their names. Only a reset
+ * and a move to another cluster use this.
+ */
+
+/* Removes each file or socket with one of these names, in order, together with remains of a killed
+ * writer (NAME.new) and files that were set aside (NAME.lost-NUMBER). A symbolic link, directory or
+ * device of such a name is not ours. Goes on after a failure. Returns 0 or the first failure;
+ * *ret_n: the number of files removed. */
+int sweep_directory(const struct directory *dir, size_t n, const char *const names[],
+		    uint32_t *ret_n, struct err *err);

@@ -1,6 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
+ * This folder wraps the ordinary services of the operating system: sockets (tcp, udp, unix_server),
+ * files and logs on disk (files, wal, cni_install), DNS (resolver) and systemd (sd_notify). These
+ * modules move bytes and do not know what the bytes mean. They report to their owner through
+ * callbacks, always on the thread of the loop.
+ *
  * The event loop (libuv) and the agent's clock. All handles of io/ belong to this loop. It calls
  * its owner at the end of each turn, at the owner's deadline, and when the process is asked to
  * stop.

@@ -3,6 +3,7 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <linux/in6.h> /* after the C library's */
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <stdlib.h>
@@ -13,8 +14,133 @@
 #include "base/fsm.h"
 #include "base/vec.h"
 #include "base/xalloc.h"
+#include "core/api/types.h"
 #include "io/os/sockaddr.h"
-#include "io/os/tcp_socket.h"
+
+/* ---- sockets */
+
+/*
+ * Makes the sockets for listening and dialling, in the right family and at the right
+ * address. Each function returns a socket that does not block, or a negative errno. `only_ip` may
+ * be none.
+ */
+
+/* Fits into 1280 bytes, also with IPv6. Links must pass a network that silently drops large
+ * packets, or the agents behind it could not name that fault. */
+static const int segment_max = 1220;
+
+/* Binds to `at`, unless `do_bind` is false. */
+static int open_socket(struct endpoint at, bool do_bind)
+{
+	bool six = at.ip_len == 16;
+	int fd = socket(six ? AF_INET6 : AF_INET, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+	int yes = 1, no = 0, stable = IPV6_PREFER_SRC_PUBLIC, result;
+	struct sockaddr_storage address;
+
+	if (fd < 0)
+		return -errno;
+	/* Connections of the previous agent may linger on the port. */
+	(void)setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &yes, sizeof(yes));
+	(void)setsockopt(fd, IPPROTO_TCP, TCP_MAXSEG, &segment_max, sizeof(segment_max));
+	if (six) {
+		(void)setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &no, sizeof(no));
+		/* Peers remember where we dial from: no temporary address (RFC 5014). */
+		(void)setsockopt(fd, IPPROTO_IPV6, IPV6_ADDR_PREFERENCES, &stable, sizeof(stable));
+	}
+	sockaddr_of_endpoint(&at, &address);
+	if (!do_bind || bind(fd, (const struct sockaddr *)&address, sizeof(address)) == 0)
+		return fd;
+	result = -errno;
+	close(fd);
+	return result;
+}
+
+/* Without `only_ip`: at all addresses, of both families where there is IPv6. */
+static int tcp_socket_listener(struct ip only_ip, uint16_t port)
+{
+	int fd;
+
+	if (only_ip.len > 0)
+		return open_socket(endpoint_at(only_ip, port), true);
+	fd = open_socket((struct endpoint){ .ip_len = 16, .port = port }, true);
+	if (fd == -EAFNOSUPPORT || fd == -EADDRNOTAVAIL)
+		fd = open_socket((struct endpoint){ .ip_len = 4, .port = port }, true);
+	return fd;
+}
+
+static int tcp_socket_dialler(struct ip only_ip, const struct endpoint *to)
+{
+	return only_ip.len > 0 ? open_socket(endpoint_at(only_ip, 0), true)
+			       : open_socket(*to, false);
+}
+
+/* ---- connections that have not greeted yet */
+
+static size_t place_of(const struct lobby *lobby, const struct tcp_conn *conn)
+{
+	size_t i = 0;
+
+	while (i < lobby->n && lobby->places[i].conn != conn)
+		i++;
+	return i;
+}
+
+static bool goes_before(const struct lobby_place *younger, const struct lobby_place *older)
+{
+	if (younger->n_alike != older->n_alike)
+		return younger->n_alike > older->n_alike;
+	return older->trusted && !younger->trusted;
+}
+
+static struct tcp_conn *displace_one(struct lobby *lobby)
+{
+	const struct lobby_place *first = lobby->places;
+	struct tcp_conn *conn;
+
+	for (size_t i = 1; i < lobby->n; i++)
+		if (goes_before(&lobby->places[i], first))
+			first = &lobby->places[i];
+	conn = first->conn;
+	lobby_leave(lobby, conn);
+	return conn;
+}
+
+struct tcp_conn *lobby_enter(struct lobby *lobby, struct tcp_conn *conn,
+			     const struct endpoint *from)
+{
+	struct reader r = reader_of((struct bytes){ from->ip, from->ip_len });
+	struct lobby_place place = { conn, reader_be(&r, from->ip_len == 4 ? 4 : 8) };
+
+	for (size_t i = 0; i < lobby->n; i++)
+		if (lobby->places[i].source == place.source)
+			place.n_alike = ++lobby->places[i].n_alike;
+	lobby->places[lobby->n++] = place;
+	return lobby->n > LOBBY_PLACES ? displace_one(lobby) : NULL;
+}
+
+void lobby_trust(struct lobby *lobby, const struct tcp_conn *conn)
+{
+	size_t at = place_of(lobby, conn);
+
+	if (at < lobby->n)
+		lobby->places[at].trusted = true;
+}
+
+void lobby_leave(struct lobby *lobby, const struct tcp_conn *conn)
+{
+	size_t at = place_of(lobby, conn);
+	uint64_t source;
+
+	if (at == lobby->n)
+		return;
+	source = lobby->places[at].source;
+	vec_close_gap(lobby->places, lobby->n--, at, sizeof(lobby->places[0]));
+	for (size_t i = 0; i < lobby->n; i++)
+		if (lobby->places[i].source == source)
+			lobby->places[i].n_alike--;
+}
+
+/* ---- connections */
 
 enum { BACKLOG = 1024, REASON_MAX = 160 };
 

@@ -92,3 +92,8 @@ size_t local_server_answering(const struct local_server *server);
 /* Sends a complete answer, which starts with its length; copied. Then closes the client. Does
  * nothing if the client is gone. An empty answer closes it at once. */
 void local_server_answer(struct local_server *server, uint32_t client, struct bytes answer);
+
+/* ---- the listening socket alone, with the rights of its file */
+
+/* Returns a non-blocking descriptor. The place's path must fit a sockaddr_un. */
+int local_socket_listen(const struct local_place *place, struct err *err);

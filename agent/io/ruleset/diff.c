@@ -13,7 +13,7 @@
 #include <errno.h>
 
 #include "base/vec.h"
-#include "io/netlink/attr.h"
+#include "io/netlink/netlink.h"
 #include "io/nft/nft.h"
 #include "io/ruleset/ruleset.h"
 

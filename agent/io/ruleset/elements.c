@@ -14,7 +14,7 @@
 #include "base/siphash.h"
 #include "base/vec.h"
 #include "base/xalloc.h"
-#include "io/netlink/attr.h"
+#include "io/netlink/netlink.h"
 #include "io/nft/nft.h"
 #include "io/ruleset/schema.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include <netinet/in.h> /* before the kernel's own */
 
-#include "io/ruleset/features.h"
+#include "io/ruleset/schema.h"
 
 #include <errno.h>
 #include <linux/netfilter.h>

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include <netinet/in.h> /* before the kernel's own */
 
-#include "io/ruleset/flowtable.h"
+#include "io/ruleset/ruleset.h"
 
 #include <linux/netfilter.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/vec.h"
-#include "io/netlink/attr.h"
+#include "io/netlink/netlink.h"
 #include "io/nft/nft.h"
 #include "io/ruleset/schema.h"
 

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include <netinet/in.h> /* before the kernel's own */
 
-#include "io/ruleset/nflog.h"
+#include "io/ruleset/ruleset.h"
 
 #include <errno.h>
 #include <linux/netfilter/nfnetlink.h>
 #include <linux/netfilter/nfnetlink_log.h>
 #include <sys/socket.h>
 
-#include "io/netlink/attr.h"
+#include "io/netlink/netlink.h"
 #include "io/ruleset/schema.h"
 
 enum { NFLOG = NFNL_SUBSYS_ULOG << 8, DATAGRAMS_MAX = 64 /* in one call */ };

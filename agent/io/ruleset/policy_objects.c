@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include <netinet/in.h> /* before the kernel's own */
 
-#include "io/ruleset/policy_objects.h"
+#include "io/ruleset/policy.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -9,10 +9,9 @@
 #include "base/siphash.h"
 #include "base/vec.h"
 #include "base/xalloc.h"
-#include "io/netlink/attr.h"
+#include "io/netlink/netlink.h"
 #include "io/nft/nft.h"
 #include "io/ruleset/elements.h"
-#include "io/ruleset/rules_policy.h"
 
 /* The content of a chain or of ranges is fixed, and is compared by a digest. */
 enum form { CHAIN, ELEMENTS, RANGES, COUNTER };
@@ -120,7 +119,7 @@ static void drop_uses(struct nft_objects *objects, struct nft_object_list *uses)
 	*uses = (struct nft_object_list){ 0 };
 }
 
-/* A rule's comment names them (rules_policy.h). */
+/* A rule's comment names them (policy.h). */
 static void add_uses(struct nft_objects *objects, struct nft_object *chain, const char *comment)
 {
 	char words[NFT_COMMENT_MAX + 1], *rest = words;

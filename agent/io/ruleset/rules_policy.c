@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include <netinet/in.h> /* before the kernel's own */
 
-#include "io/ruleset/rules_policy.h"
+#include "io/ruleset/policy.h"
 
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_tables.h>

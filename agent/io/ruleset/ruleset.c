@@ -11,12 +11,10 @@
 
 #include "base/xalloc.h"
 #include "io/firewall/firewall.h"
-#include "io/netlink/attr.h"
 #include "io/netlink/netlink.h"
 #include "io/nft/nft.h"
 #include "io/ruleset/diff.h"
 #include "io/ruleset/elements.h"
-#include "io/ruleset/features.h"
 #include "io/ruleset/hostport.h"
 #include "io/ruleset/policy.h"
 #include "io/ruleset/schema.h"

@@ -9,15 +9,24 @@
  * start, after a notification about it, after lost notifications or a rejected transaction, and for
  * an audit. Other programs' commits to their own tables cost no reading.
  *
- * rules.c defines the table. diff.c compares its chains, sets and counters, elements.c
- * the elements. nft/nft.c and nft/nft.c speak netlink, and features.c finds missing modules.
- * policy.c adds the chains and sets of network policy, which come and go.
- * hostport.c has the maps and rules for hostPorts.
+ *   rules.c           the fixed sets, chains and rules, as data; begin here
+ *   schema.c          the settings that they depend on; names and keys
+ *   diff.c            reads, compares and writes chains, sets and counters
+ *   elements.c        the same for the elements of a set; hostport.c fills the maps of hostPorts
+ *   rules_policy.c    turns a compiled network policy into rules
+ *   policy_objects.c  keeps the chains and sets of policies for as long as a pod uses them
+ *   policy.c          says which chains each pod has
+ *   features.c        finds the kernel modules that are missing
+ *   ruleset.c         runs a pass
+ *
  * A pass also attends to other programs' forward chains (firewall/firewall.h).
  */
+#include "base/bytes.h"
 #include "base/err.h"
 #include "core/api/action.h"
 #include "core/api/event.h"
+#include "core/api/k8s_objects.h"
+#include "core/api/types.h"
 #include "io/netlink/netlink.h"
 #include "io/ruleset/schema.h"
 
@@ -109,3 +118,52 @@ void nft_troubles(const struct nft *nft, struct kernel_report *report);
 int nft_allow_pod(struct nft *nft, const char *host_if, uint32_t ip, struct err *err);
 /* Brings all pending changes into the kernel, for the ADD of a pod with hostPorts. */
 int nft_open_ports(struct nft *nft, const char *host_if, struct err *err);
+
+/* ---- the flowtable's devices (flowtable.c) */
+
+/*
+ * Reads and changes the list of devices of flowtable `fast`, for dataplane/flowtable.c. ruleset.c
+ * makes the flowtable, without devices: one device that has just gone would make the kernel reject
+ * the whole table.
+ */
+
+/* The kernel dumps a flowtable as one message of at most 32 KiB. It silently omits a longer one,
+ * also from `nft list ruleset`. */
+enum { NFT_FLOW_DEVICES_MAX = 1500 };
+
+struct nft_devices {
+	size_t n, cap;
+	char (*names)[IFNAME_LEN_MAX + 1]; /* owned */
+};
+
+void nft_devices_add(struct nft_devices *devices, const char *name);
+void nft_devices_done(struct nft_devices *devices);
+
+/* Fills an empty list, sorted by name. The caller frees it after a failure, too. */
+int nft_flow_read(struct netlink *nl, struct nft_devices *ret, struct err *err);
+
+/* One transaction, or none for two empty lists. Adding a listed device is no error. -ENOENT: the
+ * flowtable or one of the devices is gone. */
+int nft_flow_change(struct netlink *nl, const struct nft_devices *added,
+		    const struct nft_devices *removed, struct err *err);
+
+/* ---- refused packets (nflog.c) */
+
+/*
+ * Receives the packets that a policy's chain refuses, for daemon/deny_log.c. The rules
+ * (ruleset/policy.h) send a few each second. Without a listener they refuse just the same.
+ */
+
+/* -EPERM: another program listens to our group. */
+int nflog_open(struct netlink *nl, struct err *err);
+
+struct nflog_refusal {
+	uint64_t chain;
+	enum direction direction;
+	bool answer;         /* the packet goes to the side that began the flow */
+	struct bytes packet; /* untrusted; its first bytes, from the IP header on */
+};
+
+/* Reads without waiting. If more is left, the descriptor stays readable. */
+void nflog_receive(struct netlink *nl,
+		   void (*visit)(void *arg, const struct nflog_refusal *refusal), void *arg);

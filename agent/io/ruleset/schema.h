@@ -6,6 +6,7 @@
  */
 #include "core/api/action.h"
 #include "core/api/event.h"
+#include "io/netlink/netlink.h"
 #include "io/nft/nft.h"
 
 #define NFT_FLOWTABLE "fast"
@@ -25,7 +26,7 @@ enum nft_set {
 	NFT_HOST_PORTS,
 	NFT_HOST_PORTS6,
 	NFT_PODS6, /* host end . its pod's IPv6 address */
-	/* Maps from a host end to its chain (rules_policy.h), for packets of the side that began a
+	/* Maps from a host end to its chain (policy.h), for packets of the side that began a
 	 * flow and for answers. */
 	NFT_INGRESS,
 	NFT_EGRESS,
@@ -176,3 +177,17 @@ size_t nft_key_len(const struct nft_set_kind *set);
 void nft_key_of_link(uint8_t key[static NFT_KEY_MAX], const char *name);
 /* For NFT_PODS and NFT_PODS6. */
 void nft_key_of_pod(uint8_t key[static NFT_KEY_MAX], const char *host_if, struct ip ip);
+
+/* ---- what the kernel supports (features.c) */
+
+/*
+ * Finds out which optional parts of nftables a kernel has. The kernel rejects a whole transaction
+ * for one expression that it does not know, so ruleset.c asks here after a rejection.
+ */
+
+/* Both return true if they have changed settings->lacks. */
+bool nft_parts_find_missing(struct netlink *nl, struct nft_settings *settings);
+bool nft_parts_find_new(struct netlink *nl, struct nft_settings *settings);
+
+/* One sentence about what does not work and what to do, or "". A flowtable is not missed. */
+void nft_parts_describe(const bool lacks[NFT_PARTS], char *text, size_t size);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include <netinet/in.h> /* before the kernel's own */
 
-#include "io/trace/nftrace.h"
+#include "io/trace/trace.h"
 
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_tables_compat.h>
@@ -9,11 +9,9 @@
 #include <stdio.h>
 
 #include "io/firewall/eval.h"
-#include "io/netlink/attr.h"
+#include "io/netlink/netlink.h"
 #include "io/nft/nft.h"
 #include "io/ruleset/schema.h"
-#include "io/trace/nftrace_rules.h"
-#include "io/trace/print.h"
 
 enum { DATAGRAMS_MAX = 2048 }; /* in one call */
 

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include <netinet/in.h> /* before the kernel's own */
 
-#include "io/trace/nftrace_rules.h"
+#include "io/trace/trace.h"
 
 #include <errno.h>
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_conntrack_tuple_common.h>
 
-#include "io/netlink/attr.h"
+#include "io/netlink/netlink.h"
 #include "io/nft/nft.h"
 
 #define GATE "armed"

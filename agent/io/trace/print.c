@@ -3,7 +3,7 @@
  * loaded value is remembered, whatever its register. */
 #include <netinet/in.h> /* before the kernel's own */
 
-#include "io/trace/print.h"
+#include "io/trace/trace.h"
 
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_tables.h>
@@ -14,7 +14,7 @@
 
 #include "base/text.h"
 #include "io/firewall/chain.h"
-#include "io/netlink/attr.h"
+#include "io/netlink/netlink.h"
 
 #define UNKNOWN "..."
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "io/trace/route_get.h"
+#include "io/trace/trace.h"
 
 #include <linux/if.h>
 #include <linux/neighbour.h>

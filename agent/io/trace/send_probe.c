@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "io/trace/send_probe.h"
+#include "io/trace/trace.h"
 
 #include <errno.h>
 #include <unistd.h>

@@ -9,7 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "io/weave/pass.h"
+#include "io/weave/private.h"
 #include "log/log.h"
 
 static void report_failure(struct weave_sweep *sweep, const char *verb, const char *path,

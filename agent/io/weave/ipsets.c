@@ -9,8 +9,8 @@
 #include <stdlib.h>
 
 #include "base/vec.h"
-#include "io/netlink/attr.h"
-#include "io/weave/pass.h"
+#include "io/netlink/netlink.h"
+#include "io/weave/private.h"
 
 struct sets {
 	size_t n, cap;

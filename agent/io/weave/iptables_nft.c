@@ -12,9 +12,9 @@
 #include <stdlib.h>
 
 #include "base/vec.h"
-#include "io/netlink/attr.h"
+#include "io/netlink/netlink.h"
 #include "io/nft/nft.h"
-#include "io/weave/pass.h"
+#include "io/weave/private.h"
 
 struct rule {
 	const char *chain;

@@ -8,8 +8,8 @@
 #include <stdlib.h>
 
 #include "base/vec.h"
-#include "io/netlink/attr.h"
-#include "io/weave/pass.h"
+#include "io/netlink/netlink.h"
+#include "io/weave/private.h"
 
 struct links {
 	size_t n, cap;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The facts are those of Weave Net 2.8.1: net/bridge.go, net/ipsec, npc/, prog/weave-npc and the
  * script `weave`. */
-#include "io/weave/list.h"
+#include "io/weave/private.h"
 
 /* Weave Net's rule has no other mark than this comment. */
 #define CONTROL_PORT_COMMENT "Block non-local access to Weave Net control port"
@@ -81,7 +81,7 @@ const char *const weave_chains[] = {
 /* Not CNI-HOSTPORT-DNAT: after a move, its rules for the network "weave" serve Weft's pods. */
 const char *const weave_homes[] = { "INPUT", "FORWARD", "OUTPUT", "POSTROUTING", NULL };
 
-/* In table filter, and as xt_rule.h words them. `weave launch` also accepts port 53 from docker0;
+/* In table filter, and as private.h words them. `weave launch` also accepts port 53 from docker0;
  * many operators have the same two rules, so they stay. */
 static const struct {
 	const char *chain, *conditions, *target;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "io/weave/pass.h"
+#include "io/weave/private.h"
 
 #include <stdarg.h>
 #include <stdio.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "io/weave/stage.h"
+#include "io/weave/weave.h"
 
 #include <string.h>
 #include <sys/socket.h>
@@ -7,8 +7,7 @@
 #include "io/netlink/host.h"
 #include "io/netlink/rtnl.h"
 #include "io/os/cni_install.h"
-#include "io/weave/list.h"
-#include "io/weave/weave.h"
+#include "io/weave/private.h"
 
 struct bridge {
 	uint32_t ifindex;

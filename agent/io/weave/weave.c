@@ -10,7 +10,7 @@
 #include <sys/time.h>
 #include <unistd.h>
 
-#include "io/weave/pass.h"
+#include "io/weave/private.h"
 
 enum { CONTROL_PORT = 6784, STATUS_SIZE = 1024 };
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include <netinet/in.h> /* before the kernel's own */
 
-#include "io/weave/xt_rule.h"
+#include "io/weave/private.h"
 
 #include <net/if.h> /* before the kernel's own */
 #include <linux/netfilter/nf_tables.h>
@@ -16,7 +16,7 @@
 #include <stdio.h>
 
 #include "io/firewall/chain.h"
-#include "io/netlink/attr.h"
+#include "io/netlink/netlink.h"
 #include "io/nft/nft.h"
 
 enum { PROTOCOL_AT = 9, DESTINATION_AT = 16, PORT_AT = 2 }; /* in their headers */

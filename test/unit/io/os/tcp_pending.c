@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "io/os/tcp_pending.h"
+#include "io/os/tcp.h"
 
 #include "check.h"
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "io/os/unlink.h"
+#include "io/os/files.h"
 
 #include <errno.h>
 #include <fcntl.h>

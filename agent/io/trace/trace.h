@@ -1,0 +1,104 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * This folder is the kernel's side of `weftctl trace`. It finds out what happens to a real packet
+ * on this node. A temporary nftables table marks a few packets of one flow, and the kernel then
+ * reports each rule that they match, in the tables of all programs. A route lookup shows where they
+ * go next. daemon/capture.c passes the results to the core, which compares those of both nodes.
+ */
+#include "base/bytes.h"
+#include "base/err.h"
+#include "core/api/action.h"
+#include "core/api/k8s_objects.h"
+#include "core/api/message.h"
+#include "io/netlink/netlink.h"
+
+/* ---- following a packet (nftrace.c) */
+
+/*
+ * Follows one packet of a flow, and one tunnel packet that carries such a packet, through all
+ * nftables chains of this node, for daemon/capture.c. The kernel reports each rule that a marked
+ * packet matches (trace.h). Packets that other programs have marked are ignored.
+ */
+
+struct nft_watch_header {
+	size_t len;
+	uint8_t data[64]; /* untrusted; from the IP header on */
+};
+
+struct nft_followed {
+	uint32_t id;              /* the kernel's, for this packet; 0: none */
+	struct sighting sighting; /* without its flows, which are in these: */
+	struct nft_watch_header first, last;
+	char out[IFNAME_LEN_MAX + 1]; /* at the last hook so far */
+	uint64_t chain;               /* of the filter, if one has dropped it; else 0 */
+	enum direction direction;
+};
+
+struct nft_watch {
+	struct netlink nl, reports;
+	struct nft_followed packet, tunnel;
+	bool legacy, lossy; /* as in struct watch_message */
+};
+
+/* After a failure there is nothing to close. */
+int nft_watch_open(struct nft_watch *watch, const struct want_watch *want, struct err *err);
+/* Reads without waiting. False: more reports are left. */
+bool nft_watch_read(struct nft_watch *watch);
+void nft_watch_close(struct nft_watch *watch);
+
+/* ---- marking packets (nftrace_rules.c) */
+
+/*
+ * Writes table inet weft_trace, which sets nftrace on a few packets of one flow. nftrace.c
+ * installs it. It has no chain at the forward hook, so firewall/firewall.c has nothing to look at.
+ *
+ * The kernel removes it with the socket that made it, also after kill -9. Before Linux 5.12 a table
+ * has no owner: there it stays until the next start, and its rules end by a timeout.
+ */
+
+#define NFT_WATCH_TABLE "weft_trace"
+
+/* A rule of the first two kinds of chains marks a packet. The others are empty, and come last. */
+enum nft_watch_role {
+	NFT_WATCH_PACKET,
+	NFT_WATCH_TUNNEL,
+	NFT_WATCH_LEFT,
+	NFT_WATCH_LOCAL,
+	NFT_WATCH_NONE,
+};
+
+enum nft_watch_role nft_watch_role_of(const char *chain);
+
+int nft_watch_install(struct netlink *nl, const struct want_watch *want, struct err *err);
+/* Removes the table, if there is one that this socket may remove. */
+void nft_watch_sweep(struct netlink *nl);
+
+/* ---- a rule as text (print.c) */
+
+/*
+ * Words another program's rule much as nft would, for nftrace.c. libnftables is too large for the
+ * agent, so this knows what firewalls commonly test: devices, addresses, protocols, ports and
+ * states. "..." stands for all else. The text is for people; no command may contain it.
+ */
+
+/* `expressions` is a rule's NFTA_RULE_EXPRESSIONS, or NULL. `six`: it has matched IPv6. */
+void nft_words_of_rule(char ret[static WATCH_RULE_MAX + 1], const struct nlattr *expressions,
+		       bool six);
+
+/* ---- the route of a flow (route_get.c) */
+
+/*
+ * Asks the kernel how it would pass a flow on, for daemon/capture.c: route, link, neighbour and, on
+ * the tunnel, the forwarding entry and the route of the tunnel packet. It sends nothing.
+ */
+
+/* Towards flow->to and towards flow->from. Whatever cannot be read stays PASSAGE_NONE. */
+void passage_check(const struct flow *flow, struct passage *ret_onward, struct passage *ret_back);
+
+/* ---- a test packet (send_probe.c) */
+
+/* Sends one packet from an address of this node, for `weftctl trace --send`. */
+
+/* A SYN or an empty datagram; no answer is awaited. A rule that drops it is no error. */
+int knock_send(const struct flow *flow, struct err *err);

@@ -135,7 +135,7 @@ static void take_tunnel_down(void)
 
 	must_succeed(netlink_open(&nl, NETLINK_ROUTE, &err), err.text);
 	netlink_batch_init(&batch, &nl);
-	rtnl_put_link(&batch, RTM_SETLINK, 0, "weft-vx", 0, IFF_UP, netlink_name_text, "weft-vx");
+	rtnl_put_link(&batch, RTM_SETLINK, 0, "weft-vx", 0, IFF_UP, "weft-vx");
 	must_succeed(netlink_batch_run(&batch, &err), err.text);
 	netlink_batch_done(&batch);
 	netlink_close(&nl);

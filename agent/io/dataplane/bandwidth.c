@@ -69,25 +69,15 @@ bool shaping_is_ifb(const struct rtnl_link *link, char ret_host_if[static IFNAME
 	return rtnl_is_host_end(ret_host_if);
 }
 
-static void take_ifb(void *arg, const struct nlmsghdr *message)
-{
-	struct rtnl_link link;
-
-	if (rtnl_read_link(message, &link) && strcmp(link.kind, "ifb") == 0)
-		*(struct rtnl_link *)arg = link;
-}
-
 /* Its number is 0 if there is none. */
 static struct rtnl_link read_ifb(struct netlink *route, const char *host_if)
 {
-	char buffer[128], name[HOST_END_SIZE];
-	struct nlmsghdr *request = netlink_request(buffer, RTM_GETLINK, sizeof(struct ifinfomsg));
-	struct rtnl_link ifb = { 0 };
+	char name[HOST_END_SIZE];
+	struct rtnl_link link;
 
 	host_end_ifb_name(host_if, name);
-	mnl_attr_put_strz(request, IFLA_IFNAME, name);
-	(void)netlink_ask(route, request, take_ifb, &ifb, NULL);
-	return ifb;
+	(void)rtnl_get_link(route, name, &link, NULL);
+	return strcmp(link.kind, "ifb") == 0 ? link : (struct rtnl_link){ 0 };
 }
 
 uint32_t shaping_find_ifb(struct netlink *route, const char *host_if)
@@ -121,8 +111,7 @@ static int make_ifb(struct netlink *route, const char *host_if, uint32_t *ret_if
 	host_end_ifb_name(host_if, name);
 	*ret_ifindex = shaping_find_ifb(route, host_if);
 	netlink_batch_init(&batch, route);
-	message = rtnl_put_link(&batch, RTM_NEWLINK, *ret_ifindex, name, IFF_UP, IFF_UP,
-				netlink_name_text, "ifb");
+	message = rtnl_put_link(&batch, RTM_NEWLINK, *ret_ifindex, name, IFF_UP, IFF_UP, "ifb");
 	if (*ret_ifindex == 0) {
 		message->nlmsg_flags |= NLM_F_CREATE | NLM_F_EXCL;
 		mnl_attr_put(message, IFLA_ADDRESS, sizeof(mac), mac);

@@ -91,8 +91,7 @@ void kernel_remove_stray_ifbs(struct kernel_pass *pass)
 		log_line(pass->kernel->log, LOG_INFO, "ifb %s has no pod -> removing it",
 			 link->name);
 		kernel_send_if_full(pass);
-		rtnl_put_link(&pass->batch, RTM_DELLINK, link->ifindex, NULL, 0, 0,
-			      netlink_name_text, link->name);
+		rtnl_put_link(&pass->batch, RTM_DELLINK, link->ifindex, NULL, 0, 0, link->name);
 		netlink_batch_forgive(&pass->batch, ENODEV);
 		pass->removed++;
 	}

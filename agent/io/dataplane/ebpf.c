@@ -73,8 +73,7 @@ static int install_filters(struct shortcuts *shortcuts, struct filtered_link *li
 		netlink_batch_explain(&batch, ENOENT,
 				      "the kernel lacks it: run 'modprobe cls_bpf' on this node");
 	}
-	result = netlink_batch_run(&batch, err);
-	netlink_batch_done(&batch);
+	result = netlink_batch_finish(&batch, err);
 	link->due_in_s = REPAIR_S;
 	return result;
 }
@@ -151,8 +150,7 @@ static int require_clsact(struct netlink *route, uint32_t ifindex, struct err *e
 	tc_address(change, ifindex, TC_H_CLSACT, TC_H_MAKE(TC_H_CLSACT, 0), 0);
 	mnl_attr_put_strz(change, TCA_KIND, "clsact");
 	netlink_batch_explain(&batch, EINVAL, "the qdisc ingress is in its place: replace that");
-	result = netlink_batch_run(&batch, err);
-	netlink_batch_done(&batch);
+	result = netlink_batch_finish(&batch, err);
 	return result;
 }
 

@@ -177,9 +177,8 @@ static void put_localnet(struct netlink_batch *batch, const char *host_if)
 {
 	static const struct rtnl_setting on = { IPV4_DEVCONF_ROUTE_LOCALNET, 1 };
 
-	rtnl_put_settings(rtnl_put_link(batch, RTM_SETLINK, 0, host_if, 0, 0, netlink_name_text,
-					host_if),
-			  1, &on, false);
+	rtnl_put_settings(rtnl_put_link(batch, RTM_SETLINK, 0, host_if, 0, 0, host_if), 1, &on,
+			  false);
 	netlink_batch_forgive(batch, ENODEV); /* its pod may have ended */
 }
 
@@ -239,8 +238,7 @@ int kernel_open_ports(struct kernel *kernel, const struct wire_pod *pod, struct 
 		return 0;
 	netlink_batch_init(&batch, &kernel->route);
 	put_localnet(&batch, want.host_if);
-	result = netlink_batch_run(&batch, err);
-	netlink_batch_done(&batch);
+	result = netlink_batch_finish(&batch, err);
 	return result < 0 ? err_wrap(err, "open the pod's hostPorts on 127.0.0.1") : 0;
 }
 

@@ -43,11 +43,6 @@ void kernel_put_tunnel_settings(struct nlmsghdr *message, uint32_t mtu)
 			  mtu >= IP6_MTU_MIN && host_has_ipv6());
 }
 
-static void name_tunnel(const void *object, char *text, size_t size)
-{
-	netlink_name_text(((const struct want_tunnel *)object)->name, text, size);
-}
-
 static void put_vxlan(struct nlmsghdr *message, const struct want_tunnel *want, bool create)
 {
 	struct nlattr *info = mnl_attr_nest_start(message, IFLA_LINKINFO), *data;
@@ -70,9 +65,9 @@ static void put_vxlan(struct nlmsghdr *message, const struct want_tunnel *want, 
 static void create_tunnel(struct kernel_pass *pass)
 {
 	const struct want_tunnel *want = &pass->kernel->want.tunnel;
-	struct nlmsghdr *message = netlink_batch_add(&pass->batch, RTM_NEWLINK,
-						     NLM_F_CREATE | NLM_F_EXCL,
-						     sizeof(struct ifinfomsg), name_tunnel, want);
+	struct nlmsghdr *message =
+		netlink_batch_add(&pass->batch, RTM_NEWLINK, NLM_F_CREATE | NLM_F_EXCL,
+				  sizeof(struct ifinfomsg), netlink_name_text, want->name);
 
 	netlink_batch_explain(&pass->batch, EOPNOTSUPP,
 			      "the kernel has no VXLAN; try 'modprobe vxlan'");
@@ -80,15 +75,15 @@ static void create_tunnel(struct kernel_pass *pass)
 	mnl_attr_put(message, IFLA_ADDRESS, sizeof(want->mac.b), want->mac.b);
 	mnl_attr_put_u32(message, IFLA_MTU, want->mtu);
 	put_vxlan(message, want, true);
-	message = rtnl_put_link(&pass->batch, RTM_SETLINK, 0, want->name, 0, 0, name_tunnel, want);
+	message = rtnl_put_link(&pass->batch, RTM_SETLINK, 0, want->name, 0, 0, want->name);
 	kernel_put_tunnel_settings(message, want->mtu);
-	rtnl_put_link(&pass->batch, RTM_SETLINK, 0, want->name, IFF_UP, IFF_UP, name_tunnel, want);
+	rtnl_put_link(&pass->batch, RTM_SETLINK, 0, want->name, IFF_UP, IFF_UP, want->name);
 }
 
 static void delete_tunnel(struct kernel_pass *pass, const struct rtnl_link *have)
 {
-	rtnl_put_link(&pass->batch, RTM_DELLINK, have->ifindex, NULL, 0, 0, name_tunnel,
-		      &pass->kernel->want.tunnel);
+	rtnl_put_link(&pass->batch, RTM_DELLINK, have->ifindex, NULL, 0, 0,
+		      pass->kernel->want.tunnel.name);
 }
 
 /* An earlier pass left the tunnel exactly so: another program caused any difference. */
@@ -117,8 +112,7 @@ static struct nlmsghdr *put_change(struct kernel_pass *pass, const struct rtnl_l
 				   uint32_t flags, enum drift_kind kind, const char *what)
 {
 	struct nlmsghdr *message = rtnl_put_link(&pass->batch, RTM_NEWLINK, have->ifindex, NULL,
-						 flags, flags, name_tunnel,
-						 &pass->kernel->want.tunnel);
+						 flags, flags, pass->kernel->want.tunnel.name);
 
 	if (is_tunnel_settled(pass->kernel))
 		kernel_note_repair(pass, kind, "%s of %s changed by another program -> restored",
@@ -156,7 +150,7 @@ static void change_mtu(struct kernel_pass *pass, const struct rtnl_link *have)
 	mnl_attr_put_u32(put_change(pass, have, 0, DRIFT_TUNNEL, "MTU"), IFLA_MTU, want->mtu);
 	if (have->mtu < IP6_MTU_MIN && want->mtu >= IP6_MTU_MIN && host_has_ipv6())
 		rtnl_put_settings(rtnl_put_link(&pass->batch, RTM_SETLINK, have->ifindex, NULL, 0,
-						0, name_tunnel, want),
+						0, want->name),
 				  TUNNEL_SETTINGS, tunnel_settings, true);
 }
 
@@ -170,7 +164,7 @@ static void change_tunnel(struct kernel_pass *pass, const struct rtnl_link *have
 	if (have->renamed) {
 		/* Kernels before 6.2 give no name to a link that is up. */
 		rtnl_put_link(&pass->batch, RTM_SETLINK, have->ifindex, NULL, 0, IFF_UP,
-			      name_tunnel, want);
+			      want->name);
 		message = put_change(pass, have, 0, DRIFT_TUNNEL, "name");
 		mnl_attr_put_strz(message, IFLA_IFNAME, want->name);
 		pass->judging = false;
@@ -192,7 +186,7 @@ static void change_tunnel(struct kernel_pass *pass, const struct rtnl_link *have
 				  TUNNEL_SETTINGS, tunnel_settings, have->has_inet6);
 	if (have->renamed)
 		rtnl_put_link(&pass->batch, RTM_SETLINK, have->ifindex, NULL, IFF_UP, IFF_UP,
-			      name_tunnel, want);
+			      want->name);
 	else if (!(have->flags & IFF_UP))
 		put_change(pass, have, IFF_UP, DRIFT_TUNNEL, "state 'up'");
 }
@@ -316,11 +310,6 @@ void kernel_check_port(struct kernel_pass *pass)
 
 /* ---- host ends */
 
-static void name_end(const void *object, char *text, size_t size)
-{
-	netlink_name_text(((const struct want_pod *)object)->host_if, text, size);
-}
-
 static const struct mac host_mac = { { WEFT_HOST_MAC } };
 
 /* A pod sends to this MAC alone. An interface without an alias may be no pod's. */
@@ -364,13 +353,13 @@ static void repair_end(struct kernel_pass *pass, const struct want_pod *pod,
 	kernel_send_if_full(pass);
 	if (end->renamed) {
 		/* Kernels before 6.2 give no name to a link that is up. Its routes go with that. */
-		rtnl_put_link(&pass->batch, RTM_SETLINK, end->ifindex, NULL, 0, IFF_UP, name_end,
-			      pod);
+		rtnl_put_link(&pass->batch, RTM_SETLINK, end->ifindex, NULL, 0, IFF_UP,
+			      pod->host_if);
 		netlink_batch_forgive(&pass->batch, ENODEV);
 		pass->judging = false;
 	}
 	message = rtnl_put_link(&pass->batch, RTM_SETLINK, end->ifindex, NULL, down ? IFF_UP : 0,
-				down ? IFF_UP : 0, name_end, pod);
+				down ? IFF_UP : 0, pod->host_if);
 	netlink_batch_forgive(&pass->batch, ENODEV); /* its pod may have ended */
 	if (pass->kernel->audited)
 		kernel_note_repair(
@@ -408,11 +397,6 @@ void kernel_repair_ends(struct kernel_pass *pass)
 
 /* ---- devices of the host */
 
-static void name_link(const void *object, char *text, size_t size)
-{
-	netlink_name_text(((const struct rtnl_link *)object)->name, text, size);
-}
-
 static bool was_opened(struct kernel *kernel, uint32_t ifindex)
 {
 	for (size_t i = 0; i < kernel->n_opened; i++)
@@ -445,8 +429,7 @@ static void repair_device(struct kernel_pass *pass, uint32_t ifindex)
 	pass->wanted++;
 	if (!link->inet[IPV4_DEVCONF_FORWARDING]) {
 		nft_remember_opened(kernel->nft, link->name);
-		message = rtnl_put_link(&pass->batch, RTM_SETLINK, ifindex, NULL, 0, 0, name_link,
-					link);
+		message = rtnl_put_link(&pass->batch, RTM_SETLINK, ifindex, NULL, 0, 0, link->name);
 		rtnl_put_settings(message, 1, &on, false);
 		if (was_opened(kernel, ifindex)) {
 			kernel_note_repair(

@@ -75,7 +75,8 @@ void kernel_filter_install(struct kernel *kernel)
 			 sizeof(filter));
 }
 
-bool kernel_filter_drops(struct kernel *kernel, const struct rtnl_neigh *neigh)
+/* Counts a notification that no program caused. True: it is part of a pod's flood. */
+static bool kernel_filter_drops(struct kernel *kernel, const struct rtnl_neigh *neigh)
 {
 	struct kernel_pod *pod = kernel_pod_on(&kernel->pods, neigh->ifindex);
 

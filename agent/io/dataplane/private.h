@@ -404,12 +404,8 @@ void kernel_wg_report(const struct kernel *kernel, struct kernel_report *ret);
 /* ---- their peers (wireguard.c) */
 
 void kernel_wg_note_ways(struct kernel *kernel, size_t n, const struct way_change *changes);
-int kernel_wg_read(struct kernel *kernel, size_t which, struct wg_device *ret, struct err *err);
 /* Compares what was read with all ways. The routes must have been read. */
 void kernel_wg_audit_peers(struct kernel_pass *pass);
-/* Queues the removal of all peers of a device that must go (see wg_remove_peers()). False: it has
- * none. An audit follows the last of them. */
-bool kernel_wg_drain(struct kernel_pass *pass, size_t which);
 /* Sends one message for each device, at most. */
 void kernel_wg_send_peers(struct kernel_pass *pass);
 /* More messages wait for the next pass. */
@@ -438,8 +434,6 @@ void kernel_ports_done(struct kernel_ports *ports);
 /* ---- the monitor's filter (monitor.c) */
 
 void kernel_filter_install(struct kernel *kernel);
-/* Counts a notification that no program caused. True: it is part of a pod's flood. */
-bool kernel_filter_drops(struct kernel *kernel, const struct rtnl_neigh *neigh);
 /* Listens to all pods again. An audit must follow. */
 void kernel_filter_relent(struct kernel *kernel);
 

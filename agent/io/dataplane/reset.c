@@ -88,11 +88,6 @@ static void log_failure(struct reset *reset, const char *what, const struct err 
 			     : "run the reset again");
 }
 
-static void name_link(const void *object, char *text, size_t size)
-{
-	netlink_name_text(((const struct rtnl_link *)object)->name, text, size);
-}
-
 static void name_route(const void *object, char *text, size_t size)
 {
 	const struct rtnl_route *route = object;
@@ -138,7 +133,7 @@ static bool *tunnel_of(struct census *census, const struct rtnl_link *link)
 
 static void put_link(struct netlink_batch *batch, const struct rtnl_link *link)
 {
-	rtnl_put_link(batch, RTM_DELLINK, link->ifindex, NULL, 0, 0, name_link, link);
+	rtnl_put_link(batch, RTM_DELLINK, link->ifindex, NULL, 0, 0, link->name);
 	/* The pod may end at this moment, and the link with it. */
 	netlink_batch_forgive(batch, ENODEV);
 }
@@ -189,14 +184,6 @@ static int read_kernel(struct reset *reset, struct err *err)
 	return result < 0 ? result : kernel_dump_state(&reset->route, &reset->have, err);
 }
 
-static int run_changes(struct netlink_batch *batch, struct err *err)
-{
-	int result = batch->n > 0 ? netlink_batch_run(batch, err) : 0;
-
-	netlink_batch_done(batch);
-	return result;
-}
-
 /* This only saves time, so a failure does not matter. */
 static void empty_wireguard(const struct kernel_have *have)
 {
@@ -225,7 +212,7 @@ static void remove_links_and_routes(struct reset *reset, struct census *removed)
 	netlink_batch_init(&batch, &reset->route);
 	*removed = take_census(&reset->have, &batch);
 	reset->ret->found = describe_census(list, removed)[0] != '\0';
-	(void)run_changes(&batch, &refused);
+	(void)netlink_batch_finish(&batch, &refused);
 	if (read_kernel(reset, &err) < 0) {
 		log_failure(reset, "the host's links and routes after the removal", &err);
 		return;
@@ -312,7 +299,7 @@ static int take_opened(struct reset *reset, struct netlink_batch *batch,
 		if (!nft_keys_get(&names, link->name) || !link->inet[IPV4_DEVCONF_FORWARDING])
 			continue;
 		rtnl_put_settings(rtnl_put_link(batch, RTM_SETLINK, link->ifindex, NULL, 0, 0,
-						name_link, link),
+						link->name),
 				  1, &off, false);
 		netlink_batch_forgive(batch, ENODEV);
 		add_part(list, "%s", link->name);
@@ -335,7 +322,7 @@ static bool switch_forwarding_off(struct reset *reset)
 	if (result == 0 && list[0])
 		result = host_forwards(reset, &wanted, &err);
 	if (result == 0 && !wanted)
-		result = run_changes(&batch, &err);
+		result = netlink_batch_finish(&batch, &err);
 	else
 		netlink_batch_done(&batch);
 	if (result < 0) {

@@ -41,31 +41,21 @@ static void keep_marks(void *arg)
 	(void)arg;
 }
 
-static void take_link(void *arg, const struct nlmsghdr *message)
-{
-	struct rtnl_link link;
-
-	/* A link of another kind may have the name. The first pass reports that. */
-	if (rtnl_read_link(message, &link) && rtnl_lane_of(&link) != LANE_TUNNEL)
-		*(uint32_t *)arg = link.ifindex;
-}
-
 static int read_device(struct kernel *kernel, struct listing *listing, size_t which,
 		       struct err *err)
 {
-	uint32_t buffer[16] = { 0 };
-	struct nlmsghdr *request = netlink_request(buffer, RTM_GETLINK, sizeof(struct ifinfomsg));
 	struct err refused = { 0 };
-	int result;
+	struct rtnl_link link;
+	int result = rtnl_get_link(&kernel->route, kernel_wg_name(which), &link, &refused);
 
-	mnl_attr_put_strz(request, IFLA_IFNAME, kernel_wg_name(which));
-	result = netlink_ask(&kernel->route, request, take_link, &listing->wg[which], &refused);
 	if (result < 0 && result != -ENODEV) {
 		*err = refused;
 		return result;
 	}
-	if (listing->wg[which] == 0)
+	/* A link of another kind may have the name. The first pass reports that. */
+	if (rtnl_lane_of(&link) == LANE_TUNNEL)
 		return 0;
+	listing->wg[which] = link.ifindex;
 	listing->marking = (uint8_t)(1 << which);
 	result = wg_connect(&kernel->wg.socket, err);
 	return result < 0

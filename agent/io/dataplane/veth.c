@@ -120,8 +120,11 @@ static void keep_first_way(struct netlink_batch *batch, const struct pod_routes 
 	netlink_batch_forgive(batch, EEXIST);
 }
 
-void pod_routes_put(struct netlink_batch *batch, const struct pod_routes *there, uint32_t ifindex,
-		    struct ip ip, struct ip_prefix range, const struct wire_pod *pod)
+/* range: of all pods; length 0: not known. The interface must be up and have its address when the
+ * batch reaches these messages. */
+static void pod_routes_put(struct netlink_batch *batch, const struct pod_routes *there,
+			   uint32_t ifindex, struct ip ip, struct ip_prefix range,
+			   const struct wire_pod *pod)
 {
 	bool is_4 = ip.len == 4, default_route = !pod->extras.no_default_route;
 	struct rtnl_route gateway = {
@@ -268,14 +271,13 @@ static void put_host_settings(struct netlink_batch *batch, const struct wiring *
 {
 	const struct wire_pod *pod = wiring->pod;
 	struct nlmsghdr *message = rtnl_put_link(batch, RTM_SETLINK, 0, pod->host_if, 0, 0,
-						 netlink_name_text, "settings of the host end");
+						 "settings of the host end");
 
 	if (pod->alias[0])
 		mnl_attr_put_strz(message, IFLA_IFALIAS, pod->alias);
 	rtnl_put_settings(message, PODS_SETTINGS, pods_settings,
 			  pod->mtu >= IP6_MTU_MIN && host_has_ipv6());
-	rtnl_put_link(batch, RTM_SETLINK, 0, pod->host_if, IFF_UP, IFF_UP, netlink_name_text,
-		      "the host end");
+	rtnl_put_link(batch, RTM_SETLINK, 0, pod->host_if, IFF_UP, IFF_UP, "the host end");
 }
 
 static int make_pair(struct wiring *wiring, struct err *err)
@@ -297,8 +299,7 @@ static int make_pair(struct wiring *wiring, struct err *err)
 	netlink_batch_init(&batch, wiring->host->route);
 	put_pair(&batch, wiring);
 	put_host_settings(&batch, wiring);
-	result = netlink_batch_run(&batch, &refused);
-	netlink_batch_done(&batch);
+	result = netlink_batch_finish(&batch, &refused);
 	if (result == -EEXIST)
 		return err_refuse(err, EEXIST, "%s already exists in the pod's network namespace",
 				  pod->pod_if);
@@ -362,18 +363,17 @@ static int set_up_inside(struct wiring *wiring, struct err *err)
 	netlink_batch_init(&batch, &wiring->inside);
 	if (pod->ip6.len > 0) /* before it is up: the kernel's own address would wait for DAD */
 		rtnl_put_settings(rtnl_put_link(&batch, RTM_SETLINK, wiring->pod_ifindex, NULL, 0,
-						0, netlink_name_text, "the link"),
+						0, "the link"),
 				  1, &tells, true);
 	rtnl_put_settings(rtnl_put_link(&batch, RTM_SETLINK, wiring->pod_ifindex, pod->pod_if,
-					IFF_UP, IFF_UP, netlink_name_text, "the link"),
+					IFF_UP, IFF_UP, "the link"),
 			  1, &tells, false);
 	rtnl_put_address(&batch, RTM_NEWADDR, &address, netlink_name_text, wiring->ip);
 	rtnl_put_neigh(&batch, RTM_NEWNEIGH, &gateway, netlink_name_text,
 		       "the gateway's neighbour");
 	pod_routes_put(&batch, &there, wiring->pod_ifindex, address.ip,
 		       ip_prefix_from4(wiring->host->range), pod);
-	result = netlink_batch_run(&batch, err);
-	netlink_batch_done(&batch);
+	result = netlink_batch_finish(&batch, err);
 	if (result < 0)
 		err_wrap(err, "set up %s in the pod's network namespace", pod->pod_if);
 	return result;
@@ -416,7 +416,7 @@ struct rtnl_address pods_gateway6(uint32_t host_ifindex)
 static void put_host_start(struct netlink_batch *batch, const struct wiring *wiring)
 {
 	struct nlmsghdr *message = rtnl_put_link(batch, RTM_SETLINK, wiring->host_ifindex, NULL, 0,
-						 0, netlink_name_text, "the start of the host end");
+						 0, "the start of the host end");
 
 	mnl_attr_put_u32(message, IFLA_TXQLEN, OTHER_QUEUE_LENGTH);
 }
@@ -427,7 +427,6 @@ static int put_host(const struct wiring *wiring, const struct rtnl_route *route,
 	struct rtnl_neigh neigh = pods_neigh(wiring->host_ifindex, route->dst.ip, &pod->pod_mac);
 	struct rtnl_address gateway = pods_gateway6(wiring->host_ifindex);
 	struct netlink_batch batch;
-	int result;
 
 	netlink_batch_init(&batch, wiring->host->route);
 	if (neigh.family == AF_INET)
@@ -438,9 +437,7 @@ static int put_host(const struct wiring *wiring, const struct rtnl_route *route,
 	rtnl_put_route(&batch, RTM_NEWROUTE, NLM_F_CREATE | NLM_F_EXCL, route, netlink_name_text,
 		       "the pod's route");
 	netlink_batch_explain(&batch, EEXIST, RTNL_ROUTE_IN_THE_WAY);
-	result = netlink_batch_run(&batch, err);
-	netlink_batch_done(&batch);
-	return result;
+	return netlink_batch_finish(&batch, err);
 }
 
 /* The host end must never have an IPv4 address. Without one, both strict and loose source checks
@@ -510,8 +507,7 @@ static int set_up_inside6(struct wiring *wiring, struct err *err)
 	pod_routes_put(&batch, &there, ifindex, pod->ip6, pod->range6, pod);
 	rtnl_put_neigh(&batch, RTM_NEWNEIGH, &gateway, netlink_name_text,
 		       "the gateway's neighbour");
-	result = netlink_batch_run(&batch, err);
-	netlink_batch_done(&batch);
+	result = netlink_batch_finish(&batch, err);
 	if (result < 0)
 		err_wrap(err, "set up IPv6 on %s in the pod's network namespace", pod->pod_if);
 	return result;
@@ -602,10 +598,9 @@ static int unwire_link(uint32_t ifindex, const char *host_if, struct err *err)
 	if (result < 0)
 		return result;
 	netlink_batch_init(&batch, &nl);
-	rtnl_put_link(&batch, RTM_DELLINK, ifindex, host_if, 0, 0, netlink_name_text, host_if);
+	rtnl_put_link(&batch, RTM_DELLINK, ifindex, host_if, 0, 0, host_if);
 	netlink_batch_forgive(&batch, ENODEV);
-	result = netlink_batch_run(&batch, err);
-	netlink_batch_done(&batch);
+	result = netlink_batch_finish(&batch, err);
 	netlink_close(&nl);
 	if (result < 0)
 		err_wrap(err, "remove the host end");

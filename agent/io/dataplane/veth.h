@@ -94,10 +94,6 @@ struct pod_routes {
 
 int pod_routes_read(struct netlink *inside, uint8_t family, struct pod_routes *ret,
 		    struct err *err);
-/* range: of all pods; length 0: not known. The interface must be up and have its address when the
- * batch reaches these messages. */
-void pod_routes_put(struct netlink_batch *batch, const struct pod_routes *there, uint32_t ifindex,
-		    struct ip ip, struct ip_prefix range, const struct wire_pod *pod);
 
 /* ---- checking a pod (veth_check.c) */
 

@@ -280,7 +280,8 @@ static void take_entry(void *device, const struct wg_entry *entry)
 	add_mention(device, (struct kernel_mention){ *entry, .had = true });
 }
 
-int kernel_wg_read(struct kernel *kernel, size_t which, struct wg_device *ret, struct err *err)
+static int kernel_wg_read(struct kernel *kernel, size_t which, struct wg_device *ret,
+			  struct err *err)
 {
 	struct kernel_wg_device *device = &kernel->wg.devices[which];
 
@@ -317,7 +318,9 @@ void kernel_wg_audit_peers(struct kernel_pass *pass)
 	}
 }
 
-bool kernel_wg_drain(struct kernel_pass *pass, size_t which)
+/* Queues the removal of all peers of a device that must go (see wg_remove_peers()). False: it has
+ * none. An audit follows the last of them. */
+static bool kernel_wg_drain(struct kernel_pass *pass, size_t which)
 {
 	struct kernel *kernel = pass->kernel;
 	struct kernel_wg_device *device = &kernel->wg.devices[which];
@@ -505,7 +508,7 @@ struct repair {
 
 static struct nlmsghdr *put_link(struct repair *r, uint16_t type, uint32_t ifindex, uint32_t up)
 {
-	return rtnl_put_link(&r->batch, type, ifindex, r->name, up, up, netlink_name_text, r->name);
+	return rtnl_put_link(&r->batch, type, ifindex, r->name, up, up, r->name);
 }
 
 static int send_change(struct repair *r, const char *what)
@@ -681,8 +684,7 @@ void kernel_wg_remove_unwanted(struct kernel_pass *pass)
 		log_line(kernel->log, LOG_INFO, "WireGuard device %s is not needed -> removed",
 			 name);
 		kernel_send_if_full(pass);
-		rtnl_put_link(&pass->batch, RTM_DELLINK, device->ifindex, NULL, 0, 0,
-			      netlink_name_text, name);
+		rtnl_put_link(&pass->batch, RTM_DELLINK, device->ifindex, NULL, 0, 0, name);
 		netlink_batch_forgive(&pass->batch, ENODEV);
 		device->ifindex = 0;
 		pass->removed++;

@@ -112,24 +112,17 @@ static void match_as_iptables(struct nftnl_rule *rule, enum row row,
 
 static void match_as_nft(struct nftnl_rule *rule, enum row row, const struct firewall_range *range)
 {
-	uint32_t known = NF_CT_STATE_BIT(IP_CT_ESTABLISHED) | NF_CT_STATE_BIT(IP_CT_RELATED),
-		 none = 0;
-	struct nftnl_expr *expr;
+	uint32_t known = NF_CT_STATE_BIT(IP_CT_ESTABLISHED) | NF_CT_STATE_BIT(IP_CT_RELATED);
+	uint32_t source = range->len == 4 ? NFT_CT_SRC_IP : NFT_CT_SRC_IP6;
 
-	if (row == SERVICES)
-		nft_match_ct_bits(rule, NFT_CT_STATUS, IPS_DST_NAT, true);
-	expr = nft_add_expr(rule, "ct");
-	nftnl_expr_set_u32(expr, NFTNL_EXPR_CT_DREG, NFT_REG_1);
-	if (row == SERVICES) {
-		nftnl_expr_set_u32(expr, NFTNL_EXPR_CT_KEY,
-				   range->len == 4 ? NFT_CT_SRC_IP : NFT_CT_SRC_IP6);
-		nftnl_expr_set_u8(expr, NFTNL_EXPR_CT_DIR, 1); /* of answers */
-		compare_range(rule, range);
-	} else {
-		nftnl_expr_set_u32(expr, NFTNL_EXPR_CT_KEY, NFT_CT_STATE);
-		nft_mask(rule, &known, sizeof(known));
-		nft_compare(rule, NFT_CMP_NEQ, &none, sizeof(none));
+	if (row != SERVICES) {
+		nft_match_ct_bits(rule, NFT_CT_STATE, known, true);
+		return;
 	}
+	nft_match_ct_bits(rule, NFT_CT_STATUS, IPS_DST_NAT, true);
+	nftnl_expr_set_u8(nft_load_ct(rule, source, NFT_REG_1), NFTNL_EXPR_CT_DIR,
+			  1); /* of answers */
+	compare_range(rule, range);
 }
 
 static void put_line(struct netlink_batch *batch, const struct opening *opening,

@@ -526,17 +526,11 @@ bool host_has_ipv6(void)
 /* Its first digit; -1: there is no such setting. */
 static int read_setting(const char *link, const char *name)
 {
-	char path[96], digit;
-	ssize_t got;
-	int fd;
+	char path[96], digit[2];
 
 	snprintf(path, sizeof(path), "/proc/sys/net/ipv6/conf/%s/%s", link, name);
-	fd = open(path, O_RDONLY | O_CLOEXEC);
-	if (fd < 0)
-		return -1;
-	got = read(fd, &digit, 1);
-	close(fd);
-	return got == 1 ? digit - '0' : -1;
+	read_line(path, digit, sizeof(digit));
+	return digit[0] ? digit[0] - '0' : -1;
 }
 
 /* Forwarding would remove such a default route (the kernel's rt6_purge_dflt_routers). */

@@ -436,6 +436,14 @@ int netlink_batch_run(struct netlink_batch *batch, struct err *err)
 	return err_set(err, first.code, "%s", first.text);
 }
 
+int netlink_batch_finish(struct netlink_batch *batch, struct err *err)
+{
+	int result = batch->n > 0 ? netlink_batch_run(batch, err) : 0;
+
+	netlink_batch_done(batch);
+	return result;
+}
+
 int netlink_batch_error(const struct netlink_batch *batch, size_t index)
 {
 	return batch->items[index].error;
@@ -475,7 +483,7 @@ static enum reading read_message(struct asking *asking, const struct nlmsghdr *m
 			asking->code = errno_of(*(const int *)mnl_nlmsg_get_payload(message));
 		return asking->changed ? READ_AGAIN : READ_END;
 	}
-	if (asking->dump || !asking->answered)
+	if (asking->visit && (asking->dump || !asking->answered))
 		asking->visit(asking->arg, message);
 	asking->answered = true;
 	return READ_MORE;

@@ -101,6 +101,8 @@ void netlink_batch_explain(struct netlink_batch *batch, int error, const char *w
  * batch->failed counts the failures. */
 int netlink_batch_run(struct netlink_batch *batch, struct err *err);
 
+/* Runs the batch and frees it. */
+int netlink_batch_finish(struct netlink_batch *batch, struct err *err);
 /* After a run and before the next message: the errno of the message at this place, forgiven or not;
  * 0 if the kernel accepted it. */
 int netlink_batch_error(const struct netlink_batch *batch, size_t index);
@@ -116,7 +118,8 @@ typedef void (*netlink_visit)(void *arg, const struct nlmsghdr *message);
 int netlink_dump(struct netlink *nl, struct nlmsghdr *request, netlink_visit visit,
 		 void (*restart)(void *arg), void *arg, struct err *err);
 
-/* Sends one request and visits the first answer, if any. Of its flags only NLM_F_ECHO counts. */
+/* Sends one request and visits the first answer, if any. Of its flags only NLM_F_ECHO counts.
+ * `visit` may be NULL. */
 int netlink_ask(struct netlink *nl, struct nlmsghdr *request, netlink_visit visit, void *arg,
 		struct err *err);
 

@@ -136,11 +136,10 @@ bool rtnl_read_link(const struct nlmsghdr *message, struct rtnl_link *ret)
 }
 
 struct nlmsghdr *rtnl_put_link(struct netlink_batch *batch, uint16_t type, uint32_t ifindex,
-			       const char *name, uint32_t flags, uint32_t change, netlink_name say,
-			       const void *object)
+			       const char *name, uint32_t flags, uint32_t change, const char *label)
 {
-	struct nlmsghdr *message =
-		netlink_batch_add(batch, type, 0, sizeof(struct ifinfomsg), say, object);
+	struct nlmsghdr *message = netlink_batch_add(batch, type, 0, sizeof(struct ifinfomsg),
+						     netlink_name_text, label);
 	struct ifinfomsg *header = mnl_nlmsg_get_payload(message);
 
 	header->ifi_index = (int)ifindex;
@@ -203,23 +202,29 @@ bool rtnl_count_bytes(struct netlink *nl, uint32_t ifindex, uint64_t *ret_receiv
 	return true;
 }
 
-static void take_ifindex(void *arg, const struct nlmsghdr *message)
+static void decode_link(void *arg, const struct nlmsghdr *message)
 {
-	struct rtnl_link link;
+	(void)rtnl_read_link(message, arg);
+}
 
-	if (rtnl_read_link(message, &link))
-		*(uint32_t *)arg = link.ifindex;
+int rtnl_get_link(struct netlink *nl, const char *name, struct rtnl_link *ret, struct err *err)
+{
+	_Alignas(struct nlmsghdr) char buffer[128];
+	struct nlmsghdr *request = netlink_request(buffer, RTM_GETLINK, sizeof(struct ifinfomsg));
+
+	*ret = (struct rtnl_link){ 0 };
+	mnl_attr_put_strz(request, IFLA_IFNAME, name);
+	return netlink_ask(nl, request, decode_link, ret, err);
 }
 
 int rtnl_find_link(struct netlink *nl, const char *name, uint32_t *ret, struct err *err)
 {
-	_Alignas(struct nlmsghdr) char buffer[128];
-	struct nlmsghdr *request = netlink_request(buffer, RTM_GETLINK, sizeof(struct ifinfomsg));
 	struct err refused = { 0 };
+	struct rtnl_link link;
+	int result = rtnl_get_link(nl, name, &link, &refused);
 
-	*ret = 0;
-	mnl_attr_put_strz(request, IFLA_IFNAME, name);
-	if (netlink_ask(nl, request, take_ifindex, ret, &refused) >= 0 || refused.code == ENODEV)
+	*ret = link.ifindex;
+	if (result == 0 || result == -ENODEV)
 		return 0;
 	return err_set(err, refused.code, "look for the link %s", name);
 }

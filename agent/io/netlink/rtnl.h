@@ -101,10 +101,10 @@ void rtnl_put_ndisc(struct netlink_batch *batch, uint32_t ifindex, netlink_name 
 		    const void *object);
 
 /* Changes an existing link; the caller adds attributes. By name if ifindex is 0. change: the flags
- * (IFF_UP) to set as in `flags`. */
+ * (IFF_UP) to set as in `flags`. The label is borrowed, and names the message if it fails. */
 struct nlmsghdr *rtnl_put_link(struct netlink_batch *batch, uint16_t type, uint32_t ifindex,
-			       const char *name, uint32_t flags, uint32_t change, netlink_name say,
-			       const void *object);
+			       const char *name, uint32_t flags, uint32_t change,
+			       const char *label);
 
 /* IPv4's of one device. */
 struct rtnl_setting {
@@ -125,6 +125,8 @@ int rtnl_match_route(struct netlink *nl, struct ip ip, struct rtnl_route *ret, s
 int rtnl_route_flow(struct netlink *nl, const struct flow *flow, uint32_t iif,
 		    struct rtnl_route *ret, struct err *err);
 
+/* -ENODEV: no link has this name. After any failure *ret is zero. */
+int rtnl_get_link(struct netlink *nl, const char *name, struct rtnl_link *ret, struct err *err);
 /* *ret is 0 if no link has this name. SIOCGIFINDEX and if_nametoindex() would then make the kernel
  * run modprobe, and wait for it (dev_load). */
 int rtnl_find_link(struct netlink *nl, const char *name, uint32_t *ret, struct err *err);

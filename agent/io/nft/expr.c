@@ -65,7 +65,8 @@ static int check_expression(struct nftnl_expr *expr, void *arg)
 	return 0;
 }
 
-bool nft_parts_suffice(struct nftnl_rule *rule, const bool lacks[NFT_PARTS])
+/* Does the rule do without the missing parts? */
+static bool nft_parts_suffice(struct nftnl_rule *rule, const bool lacks[NFT_PARTS])
 {
 	return nftnl_expr_foreach(rule, check_expression, &lacks) == 0;
 }

@@ -103,8 +103,6 @@ typedef void (*nft_rule_visit)(void *arg, const char *chain, const char *comment
  * expressions. */
 void nft_offer_rule(struct nftnl_rule *rule, const char *words, const bool lacks[NFT_PARTS],
 		    nft_rule_visit visit, void *arg);
-/* Does the rule do without the missing parts? */
-bool nft_parts_suffice(struct nftnl_rule *rule, const bool lacks[NFT_PARTS]);
 
 /* ---- expressions */
 

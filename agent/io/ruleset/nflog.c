@@ -13,12 +13,6 @@
 
 enum { NFLOG = NFNL_SUBSYS_ULOG << 8, DATAGRAMS_MAX = 64 /* in one call */ };
 
-static void ignore_message(void *arg, const struct nlmsghdr *message)
-{
-	(void)arg;
-	(void)message;
-}
-
 int nflog_open(struct netlink *nl, struct err *err)
 {
 	struct nfulnl_msg_config_cmd bind = { NFULNL_CFG_CMD_BIND };
@@ -31,7 +25,7 @@ int nflog_open(struct netlink *nl, struct err *err)
 	((struct nfgenmsg *)mnl_nlmsg_get_payload(request))->res_id = htons(NFT_LOG_GROUP);
 	mnl_attr_put(request, NFULA_CFG_CMD, sizeof(bind), &bind);
 	if (result == 0)
-		result = netlink_ask(nl, request, ignore_message, NULL, err);
+		result = netlink_ask(nl, request, NULL, NULL, err);
 	/* An overflow would be an error of the socket, which ends libuv's watch. */
 	if (result == 0 && setsockopt(nl->fd, SOL_NETLINK, NETLINK_NO_ENOBUFS, &on, sizeof(on)) < 0)
 		result = err_set(err, errno, "set NETLINK_NO_ENOBUFS");

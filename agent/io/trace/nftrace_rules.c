@@ -204,12 +204,6 @@ int nft_watch_install(struct netlink *nl, const struct want_watch *want, struct 
 	return err_wrap(err, "make table inet " NFT_WATCH_TABLE);
 }
 
-static void ignore_table(void *arg, const struct nlmsghdr *message)
-{
-	(void)arg;
-	(void)message;
-}
-
 /* Ask first: the kernel takes a grace period to undo a rejected transaction. */
 void nft_watch_sweep(struct netlink *nl)
 {
@@ -218,7 +212,7 @@ void nft_watch_sweep(struct netlink *nl)
 	struct netlink_batch batch;
 
 	mnl_attr_put_strz(request, NFTA_TABLE_NAME, NFT_WATCH_TABLE);
-	if (netlink_ask(nl, request, ignore_table, NULL, &(struct err){ 0 }) < 0)
+	if (netlink_ask(nl, request, NULL, NULL, &(struct err){ 0 }) < 0)
 		return;
 	nft_begin(&batch, nl);
 	put_object(&batch, NFT_MSG_DELTABLE, "the table");

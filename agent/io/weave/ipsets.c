@@ -65,8 +65,7 @@ static int destroy_set(struct netlink *nl, const char *name)
 							  NLM_F_EXCL, sizeof(struct nfgenmsg),
 							  netlink_name_text, name)),
 			  IPSET_ATTR_SETNAME, name);
-	result = netlink_batch_run(&batch, NULL);
-	netlink_batch_done(&batch);
+	result = netlink_batch_finish(&batch, NULL);
 	return result;
 }
 

@@ -39,12 +39,6 @@ static void take_family(void *arg, const struct nlmsghdr *message)
 	*(uint16_t *)arg = attr_u16(at[CTRL_ATTR_FAMILY_ID], 0);
 }
 
-static void ignore_answer(void *arg, const struct nlmsghdr *message)
-{
-	(void)arg;
-	(void)message;
-}
-
 static struct nlmsghdr *generic_request(void *buffer, uint16_t family, uint8_t command,
 					size_t extra)
 {
@@ -71,7 +65,7 @@ static int ask_datapath(uint8_t command, const char *name, struct err *err)
 	if (result == 0) {
 		request = generic_request(buffer, family, command, sizeof(struct ovs_header));
 		mnl_attr_put_strz(request, OVS_DP_ATTR_NAME, name);
-		result = netlink_ask(&nl, request, ignore_answer, NULL, err);
+		result = netlink_ask(&nl, request, NULL, NULL, err);
 	}
 	netlink_close(&nl);
 	return result;
@@ -85,9 +79,8 @@ static int remove_link(struct netlink *nl, const struct rtnl_link *link, struct 
 	int result;
 
 	netlink_batch_init(&batch, nl);
-	rtnl_put_link(&batch, RTM_DELLINK, link->ifindex, NULL, 0, 0, netlink_name_text, "remove");
-	result = netlink_batch_run(&batch, err);
-	netlink_batch_done(&batch);
+	rtnl_put_link(&batch, RTM_DELLINK, link->ifindex, NULL, 0, 0, "remove");
+	result = netlink_batch_finish(&batch, err);
 	return result;
 }
 

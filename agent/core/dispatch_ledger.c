@@ -22,16 +22,13 @@ void view_changed(struct core *core)
 		forward_node_changed(core);
 	}
 	pods_log_view(core);
-	if (terms_view_changed(core)) {
+	if (terms_view_changed(core))
 		orders_keeper_changed(core);
-		levels_start(core);
-	}
 	if (range_view_changed(core)) {
 		forward_range_changed(core);
 		if (!MUTANT(range_adopts_none))
 			pod_steps_adopt_left(core);
 	}
-	levels_view_changed(core);
 	greet_view_changed(core);
 	gossip_view_changed(core);
 	detector_view_changed(core);

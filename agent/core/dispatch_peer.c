@@ -98,10 +98,6 @@ static void hello_received(struct core *core, struct link *link, const struct he
 	take_greeted(core, hello);
 	/* After a power cut most members get BYE(FULL) here, and send no PING. */
 	witness_ping(core, link, &(struct ping){ .ledger_version = hello->ledger_version });
-	/* Both sides judge: a reset may overtake the BYE with the reason. */
-	if (!levels_admit(core, link, core->view.config.feature_level) ||
-	    !levels_admit(core, link, hello->ledger_level))
-		return;
 	if (!greet_accept(core, link, hello))
 		return;
 	feeds_link_up(core, link);

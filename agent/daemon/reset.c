@@ -37,9 +37,8 @@ enum { WATCH_S = 2 };
 static const char *const state_files[] = { "identity",      "node.log", "keeper.log",
 					   "policy.log",    "cache",    "kube-secret",
 					   "ledger-backup", "adopting", "adopted" };
-static const char *const run_files[] = { "weft.sock",          "kube.sock", "pods.log",
-					 "extras.log",         "wg.log",    "boot",
-					 WEFT_FAST_SOCKET_NAME };
+static const char *const run_files[] = { "weft.sock", "kube.sock", "pods.log",
+					 "wg.log",    "boot",      WEFT_FAST_SOCKET_NAME };
 static const char *const conf_files[] = { CNI_CONF_NAME };
 static const char *const switch_files[] = { MIGRATION_CONF_NAME };
 static const char *const bin_files[] = { "weft" };

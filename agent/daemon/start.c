@@ -326,7 +326,6 @@ static void fill_settings(struct agent *agent)
 	strcpy(settings->facts.agent_version, WEFT_VERSION);
 	if (uname(&host) == 0)
 		strcpy(settings->facts.kernel_version, host.release);
-	settings->feature_level = FEATURE_LEVEL;
 	settings->block_len = BLOCK_LEN;
 	settings->direct &= !settings->gossip_only;
 	settings->pid = (uint32_t)getpid();

@@ -142,8 +142,7 @@ static struct bytes encode_all(struct agent *agent, const struct record *records
 static void replace_file(struct agent *agent, const struct action *action, struct bytes records)
 {
 	uint8_t header[STORE_HEADER_MAX];
-	size_t len = wire_records_header_for(action->store.file, action->store.records,
-					     action->store.n, header, sizeof(header));
+	size_t len = wire_records_header(action->store.file, header, sizeof(header));
 
 	store_replace(&agent->wal->store, action->store.file, action->store.tag,
 		      (struct bytes){ .data = header, .len = len }, records);

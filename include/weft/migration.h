@@ -4,7 +4,7 @@
 
 /* The protocol's numbers. */
 enum migration_stage {
-	MIGRATION_UNKNOWN,  /* an older agent, or one that cannot read its links or files */
+	MIGRATION_UNKNOWN,  /* the agent cannot read its links or files */
 	MIGRATION_NONE,     /* the node has neither Weave's bridge nor its configuration in use */
 	MIGRATION_WEAVE,    /* new pods go to Weave */
 	MIGRATION_SWITCHED, /* new pods go to Weft, and Weave's bridge is still there */

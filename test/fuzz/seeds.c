@@ -172,13 +172,9 @@ static void records(struct prng *prng)
 		enum store_file file;
 		enum record_type type;
 	} kinds[] = {
-		{ "node", STORE_NODE, RECORD_NODE },
-		{ "keeper", STORE_KEEPER, RECORD_KEEPER },
-		{ "alloc", STORE_PODS, RECORD_ALLOC },
-		{ "free", STORE_PODS, RECORD_FREE },
-		{ "token", STORE_PODS, RECORD_TOKEN },
-		{ "object", STORE_POLICY, RECORD_OBJECT },
-		{ "extras", STORE_EXTRAS, RECORD_EXTRAS },
+		{ "node", STORE_NODE, RECORD_NODE },   { "keeper", STORE_KEEPER, RECORD_KEEPER },
+		{ "alloc", STORE_PODS, RECORD_ALLOC }, { "free", STORE_PODS, RECORD_FREE },
+		{ "token", STORE_PODS, RECORD_TOKEN }, { "object", STORE_POLICY, RECORD_OBJECT },
 		{ "wg", STORE_WG, RECORD_WG },
 	};
 
@@ -188,7 +184,7 @@ static void records(struct prng *prng)
 		struct rows *rows = &record.keeper.rows;
 		struct object object = { OBJECT_NAMESPACE, "", "a" };
 		struct host_port port = { ip_from4(1), 6, 80, 8080 };
-		uint8_t file = (uint8_t)(kinds[i].file + (kinds[i].file >= STORE_EXTRAS ? 4 : 0));
+		uint8_t file = (uint8_t)(kinds[i].file + (kinds[i].file == STORE_WG ? 4 : 0));
 		struct arena arena;
 		char name[64];
 		size_t len = 1;

@@ -17,11 +17,11 @@ IP = "link show\naddr show\nroute show table all\nneigh show\nrule show\nnetconf
 LINK = ("ifname", "ifalias", "address", "mtu", "txqlen", "flags")
 
 
-def read_log(node, name):
+def read_log(node):
     """(type, container id, interface, address, the rest) of each record about a pod. This is a
     second reader of wire/disk/records.h, so that the agent is not its own witness."""
     try:
-        with open(node.root(f"/run/weft/{name}"), "rb") as f:
+        with open(node.root("/run/weft/pods.log"), "rb") as f:
             data = f.read()
     except FileNotFoundError:
         return
@@ -29,7 +29,7 @@ def read_log(node, name):
     while at + 5 <= len(data):
         length, kind = struct.unpack_from("!IB", data, at)
         body, at = data[at + 5:at + 5 + length], at + 9 + length
-        if at > len(data) or (name == "pods.log" and kind not in (ALLOC, FREE)):
+        if at > len(data) or kind not in (ALLOC, FREE):
             continue
         key = []
         for _ in range(2):
@@ -41,21 +41,25 @@ def read_log(node, name):
 def recorded(node):
     """{(container id, interface): (address, number of the request)} of the pods in pods.log."""
     pods = {}
-    for kind, container, interface, address, rest in read_log(node, "pods.log"):
+    for kind, container, interface, address, rest in read_log(node):
         pods.pop((container, interface), None)
         if kind == ALLOC:
             pods[container, interface] = (address, rest[:8])
     return pods
 
 
+def lasting_part(rest):
+    """Skips the number, name, netns, MTU and time of an ALLOC, which may differ between tries."""
+    at = 8
+    for _ in range(2):
+        at += 2 + int.from_bytes(rest[at:at + 2], "big")
+    return rest[at + 12:].hex()
+
+
 def records(node):
-    """An entry of extras.log counts only with its pod's record."""
-    pods = recorded(node)
-    extras = {(container, interface): rest[8:].hex()
-              for _, container, interface, address, rest in read_log(node, "extras.log")
-              if pods.get((container, interface)) == (address, rest[:8])}
-    return ([f"pods.log {key} {address}" for key, (address, _) in pods.items()] +
-            [f"extras.log {key} {rest}" for key, rest in extras.items()] +
+    last = {(container, interface): rest for _, container, interface, _, rest in read_log(node)}
+    return ([f"pods.log {key} {address} {lasting_part(last[key])}"
+             for key, (address, _) in recorded(node).items()] +
             [f"file {name}" for name in os.listdir(node.root("/run/weft")) if ".lost" in name])
 
 

@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Builds the previous version of Weft: the last commit that changed test/rig/previous-version."""
+"""Builds the previous version of Weft: the last release tag before this commit.
+
+Until there is one, HEAD stands in, so that the tests which need it keep running."""
 
 import os
 import shutil
@@ -7,8 +9,6 @@ import subprocess
 
 import check
 from check import must, step
-
-MARKER = "test/rig/previous-version"
 
 
 def git(*argv):
@@ -18,11 +18,10 @@ def git(*argv):
 
 def build(target):
     """Returns the directory of its sources; the programs are in build/ there."""
-    # The first commit of a shallow clone seems to change every file, and has no parent.
-    found = shutil.which("git") and git("log", "-1", "--format=%H %P", "--", MARKER).split()
-    if not found or len(found) < 2:
-        raise check.Skip(f"no git history back to the last change of {MARKER}")
-    commit, source = found[0].decode(), os.path.join(os.environ["WEFT_TMP"], "previous")
+    if not shutil.which("git") or git("rev-parse", "--is-shallow-repository") != b"false\n":
+        raise check.Skip("no git history in which to find the last release")
+    commit = git("describe", "--abbrev=0", "--match=v[0-9]*", "HEAD^").decode().strip() or "HEAD"
+    source = os.path.join(os.environ["WEFT_TMP"], "previous")
     os.mkdir(source)
     subprocess.run(["tar", "-x"], input=git("archive", commit), cwd=source, check=True)
     for argv in ("meson setup build -Doptimization=0 -Ddebug=false", f"ninja -C build {target}"):

@@ -170,7 +170,7 @@ def check_lost_records(node, kept, deleted):
     wanted = buckets(kept)
     node.agent.kill()
     must_take_its_ifb(deleted, "a DEL without the agent")
-    node.run("rm", "/run/weft/pods.log", "/run/weft/extras.log")
+    node.run("rm", "/run/weft/pods.log")
     strays = {f"wb{number:012x}" for number in range(41)}  # an audit removes 8
     node.ip("\n".join(f"link add {name} type ifb" for name in (*strays, "wbeef")))
     restart(node)

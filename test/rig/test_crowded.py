@@ -35,10 +35,6 @@ def add_pods(node, addresses, total):
     return None
 
 
-def format_of_log(node):
-    return int(node.run("od", "-An", "-tu1", "-j7", "-N1", NODE_LOG))
-
-
 def own_blocks(node):
     return [block for block in node.agent.status("ipam")["blocks"] if block["owner"] == node.name]
 
@@ -57,15 +53,12 @@ def test(total=1100):
         refusal = add_pods(node, addresses, total)
         must(refusal and refusal["code"] == 11 and "may own 16; restart the keeper with a higher "
              "--max-blocks" in refusal["msg"], f"after {len(addresses)} pods: {refusal}")
-        must_equal(format_of_log(node), 4, "the format of node.log, for a downgrade")
         step(f"pod {len(addresses) + 1} is refused: {refusal['msg']}")
 
         keeper.agent.stop()
         keeper.agent.start(*keeper.agent.options, "--max-blocks", 64)
-        keeper.agent.wait_log("the members can follow feature level 3", 150)
         wait_until(lambda: len(own_blocks(node)) > 16 or NotYet("it has 16"), 60, "a 17th block")
         must_equal(add_pods(node, addresses, total), None, "a refusal")
-        must_equal(format_of_log(node), 5, "the format of node.log, against a downgrade")
         check_pods(node, addresses, witness)
         step(f"{total} pods in {len(own_blocks(node))} blocks; {node.agent.rss_kib()} KiB")
 

@@ -169,7 +169,7 @@ class Scene:
         agent, before, ports = self.node.agent, handles(self.node), shown(self.node, self.web)
         table = self.node.run("weftctl", "pods")
         must("hostPorts: 3868->38/sctp, 5353->53/udp, 8080->80/tcp and 4 more" in table, table)
-        for lost in ((), ("extras.log",)):
+        for lost in ((), ("pods.log",)):
             agent.kill()
             for name in lost:
                 os.unlink(self.node.root(f"/run/weft/{name}"))

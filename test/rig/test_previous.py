@@ -2,9 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # weft-test: name=previous time=900 needs=root tier=long agents=release
 """Versions N and N-1 work together (protocol.md 2.9). Each keeps a ledger that the other follows,
-and hands it over. Then the old agents are upgraded under a stream, and read their files.
-
-An old agent founds both clusters: the ledger of a new founder has a feature level that it lacks."""
+and hands it over. Then the old agents are upgraded under a stream, and read their files."""
 
 import json
 import os
@@ -68,28 +66,21 @@ def upgrade(node):
     node.pod("upgraded").attach()
 
 
-def check_surveys(cluster, old, new):
-    """An agent from before surveys skips their messages. It keeps its links, and is not blamed."""
-    sources = os.path.join(os.path.dirname(cluster.previous), "../../agent")
-    answers = os.path.exists(f"{sources}/core/survey.c")
+def check_surveys(cluster, new):
     logged = [len(node.agent.log_text()) for node in cluster.nodes]
     said = new.agent.status("status", "--all")
     must_equal({row["name"]: (row["answered"], row["liveness"] in ("alive", "this node"))
                 for row in said["nodes"]},
-               {node.name: (answers or node is not old, True) for node in cluster.nodes}, "rows")
-    if not answers:
-        must_equal((said["verdict"], said["health"]), (f"{old.name} did not answer", "unsure"),
-                   "the verdict")
-    must_equal(new.agent.status("events", "--all")["no_answer"], [old.name] * (not answers),
-               "nodes without events")
+               {node.name: (True, True) for node in cluster.nodes}, "rows")
+    must_equal(new.agent.status("events", "--all")["no_answer"], [], "nodes without events")
     done = new.run("weftctl", "test", "-o", "json", check=False, timeout_s=120)
     said = json.loads(done.stdout)
     must_equal((done.returncode, said["failed"], said["nodes_not_tested"]),
-               (0, 0, 0) if answers else (1, 0, 1), f"the result of {done.stdout}")
+               (0, 0, 0), f"the result of {done.stdout}")
     for node, begin in zip(cluster.nodes, logged):
         must_equal(re.findall(r"link to .*(?:lost|closed).*", node.agent.log_text()[begin:]), [],
                    f"links that {node.name} has lost")
-    step(f"the old agent {'answers' if answers else 'skips'} surveys, and keeps its links")
+    step("the old agent answers surveys, and keeps its links")
 
 
 def check_paths(cluster):
@@ -101,7 +92,7 @@ def check_paths(cluster):
     must(path_of(a, old)["path"] in ("not measured", "whole"), "the old agent is judged")
     firewall(b)
     wait_verdict([a, b], "", "cured")
-    check_surveys(cluster, old, a)
+    check_surveys(cluster, a)
     must_equal(old.agent.count("counters", "malformed_frames"), 0, "frames that it refused")
 
 

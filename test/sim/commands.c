@@ -76,14 +76,6 @@ static void restart_n3(struct world *world)
 	restart_agent(world, nth(world, 3));
 }
 
-static void upgrade_all(struct world *world)
-{
-	for (uint32_t n = 1; n <= 3; n++) {
-		nth(world, n)->feature_level++;
-		restart_agent(world, nth(world, n));
-	}
-}
-
 static void power_off_n3(struct world *world)
 {
 	node_crash(world, nth(world, 3), false);
@@ -245,7 +237,6 @@ static const struct row command_rows[] = {
 	{ "LIMIT", limit_blocks, "limit+3 " },
 	{ "RELEASE, THAW", del_pods, "owned-1 ", .prepare = add_pods, .extra_ms = 720000 },
 	{ "LEAVE, THAW", ask_leave, "attached-1 owned-1 " },
-	{ "RAISE", upgrade_all, "level+2 ", .extra_ms = 90000 }, /* over LEVEL_MANY_BLOCKS */
 	{ "RECLAIM", forget_n3, "attached-1 owned-1 cooling+1 ", true, .prepare = power_off_n3 },
 	{ "BAN", ban_n3, "attached-1 owned-1 cooling+1 banned+1 ", true, .prepare = power_off_n3 },
 	{ "KEEPER", move_ledger, "keeper+1 ", true },
@@ -350,7 +341,7 @@ static void watch_keeper(struct world *world, const struct row *row, struct tap 
 
 /* ---- judging */
 
-static const char *const figure_names[] = { "sessions", "attached", "owned",  "cooling", "level",
+static const char *const figure_names[] = { "sessions", "attached", "owned",  "cooling",
 					    "banned",   "keeper",   "blocks", "limit" };
 
 struct figures {
@@ -364,12 +355,12 @@ static struct figures take_figures(struct world *world, const struct tap *tap)
 
 	for (size_t i = 0; i < value->n_peers; i++)
 		n_attached += value->peers[i].status == PEER_ATTACHED;
-	return (struct figures){ { tap->n_sessions, n_attached,
-				   chosen_count(stored(world), BLOCK_OWNED),
-				   chosen_count(stored(world), BLOCK_COOLING),
-				   value->config.feature_level, (int64_t)value->config.n_banned,
-				   world->climate.shared ? 0 : keeper_of(world)->index,
-				   value->n_blocks, value->config.max_blocks } };
+	return (struct figures){
+		{ tap->n_sessions, n_attached, chosen_count(stored(world), BLOCK_OWNED),
+		  chosen_count(stored(world), BLOCK_COOLING), (int64_t)value->config.n_banned,
+		  world->climate.shared ? 0 : keeper_of(world)->index, value->n_blocks,
+		  value->config.max_blocks }
+	};
 }
 
 static void expect_effect(struct world *world, struct figures before, struct figures after,

@@ -50,11 +50,8 @@ void disk_done(struct disk *disk)
 static const char *file_name(enum store_file file)
 {
 	static const char *const names[STORE_FILE_COUNT] = {
-		[STORE_NODE] = "node.log",
-		[STORE_KEEPER] = "keeper.log",
-		[STORE_PODS] = "/run's pods.log",
-		[STORE_POLICY] = "policy.log",
-		[STORE_EXTRAS] = "/run's extras.log",
+		[STORE_NODE] = "node.log",        [STORE_KEEPER] = "keeper.log",
+		[STORE_PODS] = "/run's pods.log", [STORE_POLICY] = "policy.log",
 		[STORE_WG] = "/run's wg.log",
 	};
 

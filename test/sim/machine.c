@@ -52,7 +52,6 @@ void nodes_init(struct world *world)
 		memcpy(node->proof.b, node->identity.public_key, sizeof(node->proof.b));
 		node->ip = net_first_ip(i);
 		node->mtu = 1500;
-		node->feature_level = FEATURE_LEVEL;
 		node->armed = instant_never();
 	}
 }

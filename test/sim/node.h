@@ -46,8 +46,8 @@ struct node {
 	struct uid uid;
 	struct identity identity; /* its keys */
 	struct keyring keyring;
-	uint32_t feature_level; /* of the installed agent */
-	uint32_t key_stage;     /* of rotations (faults.c) */
+	uint32_t n_upgrades; /* that have reached this node */
+	uint32_t key_stage;  /* of rotations (faults.c) */
 	uint64_t incarnation;
 	struct disk disk;
 

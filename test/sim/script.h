@@ -27,7 +27,6 @@ extern const struct story troubles[];
 extern const struct story lives[];
 extern const struct story snapshots[];
 extern const struct story failures[];
-extern const struct story upgrades[];
 extern const struct story commands[];
 extern const struct story path_stories[];
 extern const struct story lane_stories[];

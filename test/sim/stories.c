@@ -105,10 +105,9 @@ static const struct story stories[] = {
 };
 
 static const struct story *const tables[] = {
-	stories,      keepers,        addresses,      promises,      stores,
-	deletions,    ledger_liars,   member_lies,    sheet_stories, troubles,
-	lives,        snapshots,      failures,       upgrades,      commands,
-	path_stories, policy_stories, survey_stories, lane_stories,
+	stories,      keepers,     addresses,     promises,       stores,         deletions,
+	ledger_liars, member_lies, sheet_stories, troubles,       lives,          snapshots,
+	failures,     commands,    path_stories,  policy_stories, survey_stories, lane_stories,
 };
 
 enum { N_TABLES = sizeof(tables) / sizeof(tables[0]), SMALL = 4, LARGE = 100 };

@@ -298,6 +298,7 @@ static inline void door_init(struct door *door)
 		.vxlan_port = 6785,
 		.vni = 6785,
 		.first_blocks = 1,
+		.policy_off = true, /* enforcers.h and sheeted.h switch it on */
 		.keys = { 1, { KEY_ID_NONE } },
 	};
 }
@@ -378,9 +379,6 @@ static inline void door_again(struct door *door)
 		door->saved[door->n_saved++] = dead->saved[i];
 		door_step(door, (struct event){ .type = EVENT_SAVED, .saved = &dead->saved[i] });
 	}
-	for (size_t i = 0; i < dead->n_saved; i++) /* the agent reads their file last */
-		if (dead->saved[i].type == RECORD_EXTRAS)
-			door_step(door, (struct event){ EVENT_SAVED, .saved = &dead->saved[i] });
 	free(dead);
 	door_start(door);
 }

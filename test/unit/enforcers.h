@@ -92,10 +92,10 @@ static inline void tell_away(struct door *door)
 	tell(door, &(struct platform_news){ .stale_ms = 5000 });
 }
 
-static inline void start_plain(struct door *door, uint32_t level)
+static inline void start_plain(struct door *door)
 {
 	door_init_alone(door);
-	door->settings.feature_level = level;
+	door->settings.policy_off = false;
 	door_start(door);
 	door_wait(door, 10000);
 }
@@ -108,16 +108,16 @@ static inline void restart_kube(struct door *door)
 	offer_store(door);
 }
 
-static inline void start_kube(struct door *door, uint32_t level)
+static inline void start_kube(struct door *door)
 {
 	start(door, 0);
-	door->settings.feature_level = level;
+	door->settings.policy_off = false;
 	restart_kube(door);
 }
 
 static inline void start_kube_with(struct door *door, const char *const *policies)
 {
-	start_kube(door, ENFORCE_LEVEL);
+	start_kube(door);
 	tell_policies(door, policies);
 	tell_list(door, OBJECT_POD, 1, WHOLE, NO_OBJECTS);
 }

@@ -3,7 +3,7 @@
 #pragma once
 
 #include "core/api/record.h"
-#include "core/ipam/capabilities.h"
+#include "core/ipam/pods.h"
 #include "wire/k8s/objects.h"
 
 #include "check.h"
@@ -15,7 +15,7 @@ static inline struct record record_copy(struct arena *arena, struct record recor
 	if (record.type == RECORD_ALLOC && record.pod.kind.len > 0)
 		record.pod.kind.data =
 			arena_memdup(arena, record.pod.kind.data, record.pod.kind.len);
-	if (record.type == RECORD_EXTRAS)
+	if (record.type == RECORD_ALLOC)
 		record.pod.extras = extras_copy_into(arena, &record.pod.extras);
 	if (record.type != RECORD_OBJECT)
 		return record;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A core between two neighbours of level 2, which write sheets. The numbers 2 to 9 have rows and
+/* A core between two neighbours, which write sheets. The numbers 2 to 9 have rows and
  * records; 2 has 16 blocks, and 3, 4 and the core have one each. */
 #pragma once
 
@@ -68,14 +68,6 @@ static inline void step(void)
 
 /* ---- the cluster */
 
-static inline uint32_t link_of_level(unsigned number, uint32_t level)
-{
-	struct hello hello = door_hello_of(&door, number);
-
-	hello.feature_level = level;
-	return door_accept(&door, hello);
-}
-
 static inline void show_news(void)
 {
 	door_show(&door, link_a, core_inspect_view(door.core)->version);
@@ -110,15 +102,15 @@ static inline void begin_alone(void)
 	arena_init(&scratch, ARENA_UNLIMITED);
 	heard.n = 0;
 	door_init(&door);
-	door.settings.feature_level = LEVEL_SHEETS;
+	door.settings.policy_off = false;
 	door.overhear = overhear;
 	door_start(&door);
 }
 
 static inline void meet_neighbours(unsigned without_record)
 {
-	link_a = link_of_level(2, LEVEL_SHEETS);
-	link_b = link_of_level(3, LEVEL_SHEETS);
+	link_a = door_accept(&door, door_hello_of(&door, 2));
+	link_b = door_accept(&door, door_hello_of(&door, 3));
 	for (unsigned number = 2; number <= 9; number++)
 		must(&door.ledger,
 		     attach_of(number, door_hello_of(&door, number).name, 0, 1, number));

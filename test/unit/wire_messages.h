@@ -47,8 +47,6 @@ static inline void random_hello(struct prng *prng, struct hello *hello)
 	hello->incarnation = random_u64(prng);
 	hello->nonce = random_u64(prng);
 	hello->epoch = random_u64(prng);
-	hello->feature_level = random_u32(prng);
-	hello->ledger_level = random_u32(prng);
 	hello->will_found = prng_below(prng, 2);
 	random_endpoint(prng, &hello->listen);
 	hello->tunnel_port = (uint16_t)random_u32(prng);
@@ -90,7 +88,6 @@ static inline void random_ping(struct prng *prng, struct ping *ping)
 
 static inline void random_member_body(struct prng *prng, struct member_body *body)
 {
-	body->feature_level = random_u32(prng);
 	body->epoch = random_u64(prng);
 	body->nonce = random_u64(prng);
 	random_endpoint(prng, &body->control);
@@ -152,7 +149,6 @@ static inline void random_config(struct prng *prng, struct ledger_config *config
 	random_bytes(prng, config->term_pk.b, sizeof(config->term_pk.b));
 	random_bytes(prng, &config->proof, sizeof(config->proof));
 	config->ended = prng_below(prng, 2);
-	config->feature_level = random_u32(prng);
 	config->range = random_prefix(prng);
 	config->block_len = (uint8_t)prng_below(prng, 33);
 	random_bytes(prng, config->ula48, sizeof(config->ula48));
@@ -391,11 +387,10 @@ static inline bool same_blocks(const uint32_t *a, size_t n_a, const uint32_t *b,
 static inline bool same_hello(const struct hello *a, const struct hello *b)
 {
 	return SAME_BYTES(cluster) && SAME_BYTES(uid) && SAME_STRING(name) && SAME(incarnation) &&
-	       SAME(nonce) && SAME(epoch) && SAME(feature_level) && SAME(ledger_level) &&
-	       SAME(will_found) && same_endpoint(&a->listen, &b->listen) &&
-	       same_prefix(a->range, b->range) && SAME(block_len) && SAME(want) &&
-	       SAME_STRING(agent_version) && SAME(ledger_version) && SAME(tunnel_port) &&
-	       SAME_BYTES(boot) && SAME_BYTES(term_pk);
+	       SAME(nonce) && SAME(epoch) && SAME(will_found) &&
+	       same_endpoint(&a->listen, &b->listen) && same_prefix(a->range, b->range) &&
+	       SAME(block_len) && SAME(want) && SAME_STRING(agent_version) &&
+	       SAME(ledger_version) && SAME(tunnel_port) && SAME_BYTES(boot) && SAME_BYTES(term_pk);
 }
 
 static inline bool same_bye(const struct bye *a, const struct bye *b)
@@ -416,9 +411,9 @@ static inline bool same_ping(const struct ping *a, const struct ping *b)
 
 static inline bool same_member_body(const struct member_body *a, const struct member_body *b)
 {
-	return SAME(epoch) && SAME(feature_level) && SAME(nonce) &&
-	       same_endpoint(&a->control, &b->control) && ip_eq(&a->vtep_ip, &b->vtep_ip) &&
-	       SAME(node_ip) && SAME(mtu) && SAME_BYTES(keys) && SAME_BYTES(facts);
+	return SAME(epoch) && SAME(nonce) && same_endpoint(&a->control, &b->control) &&
+	       ip_eq(&a->vtep_ip, &b->vtep_ip) && SAME(node_ip) && SAME(mtu) && SAME_BYTES(keys) &&
+	       SAME_BYTES(facts);
 }
 
 static inline bool same_update(const struct member_update *a, const struct member_update *b)
@@ -453,7 +448,7 @@ static inline bool same_delta(const struct delta *a, const struct delta *b)
 static inline bool same_config(const struct ledger_config *a, const struct ledger_config *b)
 {
 	return SAME(number) && SAME_BYTES(cluster) && SAME_BYTES(keeper) && SAME(term) &&
-	       SAME_BYTES(proof) && SAME(ended) && SAME_BYTES(term_pk) && SAME(feature_level) &&
+	       SAME_BYTES(proof) && SAME(ended) && SAME_BYTES(term_pk) &&
 	       same_prefix(a->range, b->range) && SAME(block_len) && SAME_BYTES(ula48) &&
 	       SAME(max_blocks) && SAME(n_banned) && (!a->n_banned || SAME_BYTES(banned[0])) &&
 	       SAME(changed);
@@ -522,7 +517,6 @@ static inline bool same_op(const struct command *a, const struct command *b)
 	case COMMAND_RANGE:
 	case COMMAND_LIMIT:
 	case COMMAND_PREFIX:
-	case COMMAND_RAISE:
 	case COMMAND_RECLAIM:
 	case COMMAND_LEAVE:
 		break;

@@ -59,7 +59,6 @@ struct config {
 	struct boot_id boot;
 	struct mac vtep_mac;
 	struct facts facts;
-	uint32_t feature_level; /* the highest that this agent can follow */
 	uint8_t block_len;
 	uint32_t pid;          /* for people */
 	uint16_t probe_port;   /* UDP; 0: this agent has no such socket, and measures no path */

@@ -47,10 +47,9 @@ struct hello {
 	uint64_t nonce;
 	struct boot_id boot;
 	uint64_t epoch;
-	uint32_t feature_level, ledger_level; /* of the agent, and of the ledger that it shows */
-	bool will_found;                      /* it has --init, and no cluster yet */
-	struct endpoint listen;               /* where others can dial the sender */
-	uint16_t tunnel_port;                 /* 0: it does not say */
+	bool will_found;        /* it has --init, and no cluster yet */
+	struct endpoint listen; /* where others can dial the sender */
+	uint16_t tunnel_port;   /* 0: it does not say */
 	struct prefix range;
 	uint8_t block_len;
 	enum link_want want;
@@ -66,7 +65,6 @@ enum bye_reason {
 	BYE_DUPLICATE,
 	BYE_REBALANCE,
 	BYE_CLUSTER_MISMATCH,
-	BYE_TOO_OLD,
 	BYE_SELF,
 	BYE_PROTOCOL,
 	BYE_SLOW,
@@ -188,11 +186,10 @@ struct member_body {
 	struct ip vtep_ip;       /* where its tunnel is reached; or none yet */
 	uint32_t node_ip;        /* its node address in the range; 0: none yet */
 	uint32_t mtu;            /* of its underlay; 0: none yet */
-	uint32_t feature_level;
-	struct key_ids keys; /* of its secret */
-	bool takes;          /* the ledger of a lost keeper (protocol.md 3.8) */
-	struct mac card;     /* it wants direct routes to this MAC; zero: none */
-	bool ipv6;           /* it serves the ledger's IPv6 prefix */
+	struct key_ids keys;     /* of its secret */
+	bool takes;              /* the ledger of a lost keeper (protocol.md 3.8) */
+	struct mac card;         /* it wants direct routes to this MAC; zero: none */
+	bool ipv6;               /* it serves the ledger's IPv6 prefix */
 	bool answers_probes;
 	struct member_wg wg;
 	struct facts facts;
@@ -306,7 +303,6 @@ struct ledger_config {
 	struct term_proof proof;
 	bool shared; /* the store is the API server, not a file */
 	bool ended;  /* the last version of its term: `keeper` begins the next */
-	uint32_t feature_level;
 	struct prefix range;
 	uint8_t block_len;
 	uint8_t ula48[6];    /* see ledger_prefix6() */
@@ -402,7 +398,6 @@ enum command_op {
 	COMMAND_KEEPER,  /* on the wire only a question: would you keep the ledger? */
 	COMMAND_RANGE,   /* never on the wire */
 	COMMAND_LIMIT,   /* the same */
-	COMMAND_RAISE,   /* never on the wire */
 	COMMAND_RECLAIM, /* the same */
 	COMMAND_PREFIX,  /* the same */
 };
@@ -425,11 +420,6 @@ struct acquire {
 	uint32_t count;
 	bool exact; /* this block or none */
 	uint32_t block;
-};
-
-struct raise {
-	uint32_t feature_level;
-	uint64_t seen; /* the keeper has judged the members of this version */
 };
 
 struct reclaim {
@@ -469,8 +459,7 @@ struct observed {
 	bool name_proven; /* the platform says that the sender runs on the node of this name */
 	struct endpoint endpoint; /* the sender's address as seen, the port of its HELLO */
 	uint32_t members;
-	uint32_t feature_level; /* of the sender's link */
-	uint64_t cooled;        /* THAW: the version in which the keeper saw these blocks cooled */
+	uint64_t cooled; /* THAW: the version in which the keeper saw these blocks cooled */
 	uint32_t minute;
 };
 
@@ -485,7 +474,6 @@ struct command {
 		struct prefix range;
 		struct prefix48 prefix6;
 		uint32_t max_blocks;
-		struct raise raise;
 		struct term_change term;
 		struct reclaim reclaim;
 		struct block_list blocks; /* RELEASE, THAW */

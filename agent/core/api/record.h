@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * State that survives a restart, as records of six append-only logs. wire/disk/records.c turns them
- * into bytes with a length, a type and a CRC, and back; io/os/wal.c appends, syncs and replaces
- * whole files. At start every record read back becomes one EVENT_SAVED, oldest first, before
- * EVENT_START.
+ * State that survives a restart, as records of five append-only logs. wire/disk/records.c turns
+ * them into bytes with a length, a type and a CRC, and back; io/os/wal.c appends, syncs and
+ * replaces whole files. At start every record read back becomes one EVENT_SAVED, oldest first,
+ * before EVENT_START.
  */
 #include "base/instant.h"
 #include "core/api/k8s_objects.h"
@@ -16,18 +16,16 @@ enum store_file {
 	STORE_KEEPER, /* disk, synced before the answer: the ledger */
 	STORE_PODS,   /* /run, never synced: pod records and the continuity token */
 	STORE_POLICY, /* disk; only `policy load` waits for it: namespaces and policies */
-	/* /run, never synced: what runtimes have asked for their pods (pod/capabilities.h) */
-	STORE_EXTRAS,
-	STORE_WG, /* /run, never synced: the WireGuard keys (route/wg_keys.h) */
+	STORE_WG,     /* /run, never synced: the WireGuard keys (route/wg_keys.h) */
 	STORE_FILE_COUNT,
 };
 
 static inline const char *store_name(enum store_file file)
 {
 	static const char *const names[STORE_FILE_COUNT] = {
-		[STORE_NODE] = "node.log",     [STORE_KEEPER] = "keeper.log",
-		[STORE_PODS] = "pods.log",     [STORE_POLICY] = "policy.log",
-		[STORE_EXTRAS] = "extras.log", [STORE_WG] = "wg.log",
+		[STORE_NODE] = "node.log", [STORE_KEEPER] = "keeper.log",
+		[STORE_PODS] = "pods.log", [STORE_POLICY] = "policy.log",
+		[STORE_WG] = "wg.log",
 	};
 
 	return names[file];
@@ -36,7 +34,7 @@ static inline const char *store_name(enum store_file file)
 /* Pods and devices vanish with the kernel, and so must their records. */
 static inline bool store_is_in_run(enum store_file file)
 {
-	return file == STORE_PODS || file == STORE_EXTRAS || file == STORE_WG;
+	return file == STORE_PODS || file == STORE_WG;
 }
 
 enum record_type {
@@ -49,8 +47,7 @@ enum record_type {
 	RECORD_OBJECT = 7,      /* a namespace or a policy, or its end */
 	RECORD_POLICY = 8,      /* the last one counts */
 	RECORD_POLICY_MARK = 9, /* the same in /run, where a full disk does not stop it */
-	RECORD_EXTRAS = 10,
-	RECORD_WG = 11, /* the last one counts */
+	RECORD_WG = 10,         /* the last one counts */
 };
 
 struct record_node {
@@ -87,10 +84,10 @@ struct record_pod {
 	char netns[NETNS_PATH_MAX + 1];
 	uint32_t mtu;
 	uint64_t made_at_s;        /* wall clock, for people only */
-	struct instant freed_at;   /* of a FREE; 0: an older agent wrote it, which did not say */
+	struct instant freed_at;   /* of a FREE */
 	char uid[POD_UID_MAX + 1]; /* or empty */
 	struct bytes kind;         /* packed, borrowed; empty: not known */
-	struct pod_extras extras;  /* borrowed; stored by EXTRAS only */
+	struct pod_extras extras;  /* borrowed */
 };
 
 struct record_token {
@@ -122,8 +119,7 @@ struct record {
 	union {
 		struct record_node node;
 		struct record_keeper keeper;
-		struct record_pod pod; /* ALLOC; FREE uses container_id, ifname, ip and
-					  freed_at; EXTRAS the first three, number and uid */
+		struct record_pod pod; /* ALLOC; FREE uses container_id, ifname, ip and freed_at */
 		struct record_token token;
 		struct record_wg wg;
 		const struct object *object; /* borrowed */

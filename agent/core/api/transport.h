@@ -31,7 +31,7 @@ struct wg_claim {
 	uint16_t port;          /* 0: there is no key */
 };
 
-/* The part of a record. All zero: the node takes no part, or its agent is older. */
+/* The part of a record. All zero: the node takes no part. */
 struct member_wg {
 	enum encrypt_rule rule;
 	uint8_t trusted_len; /* UNTRUSTED: of the widest trusted network around its address */

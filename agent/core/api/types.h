@@ -37,7 +37,7 @@ enum {
 	RANGE_LEN_MIN = 12,
 	IP6_MTU_MIN = 1280,    /* RFC 8200 section 5; below it a link has no IPv6 at all */
 	OWN_BLOCKS_MAX = 64,   /* of one name: 4,032 pods. The keeper enforces it */
-	OWN_BLOCKS_USUAL = 16, /* the default, and the most below LEVEL_MANY_BLOCKS */
+	OWN_BLOCKS_USUAL = 16, /* the default of --max-blocks */
 	GRANT_BLOCKS_MAX = 16, /* in one reply, which each peer's row may keep */
 	PODS_MAX = 16384,
 	PEER_CACHE_MAX = 64,
@@ -45,10 +45,7 @@ enum {
 	KEY_IDS_MAX = 4,
 	BANNED_MAX = 256,
 	POD_TOKEN_MAX = 4096,
-	QUESTIONS_MAX = 32,    /* that weft-kube works on at once */
-	FEATURE_LEVEL = 3,     /* of this version (protocol.md 2.9) */
-	LEVEL_SHEETS = 2,      /* sheets, and with them network policy */
-	LEVEL_MANY_BLOCKS = 3, /* more than OWN_BLOCKS_USUAL; only if --max-blocks asks for it */
+	QUESTIONS_MAX = 32, /* that weft-kube works on at once */
 };
 
 struct uid {
@@ -155,7 +152,7 @@ struct rate_limit {
 	uint64_t burst_bits; /* 0: Weft chooses */
 };
 
-/* What a runtime asks for a pod besides an address (pod/capabilities.h). All zero: nothing, or not
+/* What a runtime asks for a pod besides an address. All zero: nothing, or not
  * known. */
 struct pod_extras {
 	const char *network; /* its name in the configuration. NULL: the rest is zero, too */

@@ -90,8 +90,7 @@ static void explain_side(struct core *core, const struct ruling *ruling, enum di
 		side->text = "this node has not heard of the pod's labels; ask on its node";
 		return;
 	}
-	if (has_policies &&
-	    (own ? enforce_is_open(core, own) : remote && core->enforcing->mode == ENFORCE_WAITS)) {
+	if (has_policies && own && enforce_is_open(core, own)) {
 		side->reason = RULING_NOT_ENFORCED;
 		side->text = "policies do not act on this pod";
 		return;

@@ -342,7 +342,7 @@ static void tell_absence(struct telling *t, const struct trace_side *side)
 {
 	const char *why = out_text(t->out,
 				   "its agent %s, or behind a firewall. Run 'weftctl doctor' there",
-				   side->asked ? "does not answer: it may be stopped, older"
+				   side->asked ? "does not answer: it may be stopped"
 					       : "cannot be reached: it may be stopped");
 
 	if (side->news.step == WATCH_REFUSED)

@@ -299,7 +299,6 @@ static void send_command(struct core *core)
 		struct command command = orders->command;
 
 		command.observed = (struct observed){ .endpoint = core_listen(core),
-						      .feature_level = core->settings.feature_level,
 						      .members = (uint32_t)core->members.n };
 		if (!core->ipam_hooks->submit(core->top, &command))
 			text_line(core->session.why, "%s", "the keeper on this node is busy");

@@ -162,9 +162,7 @@ static void write_node(struct core *core)
 	record->node = durable->node;
 	action->store.file = STORE_NODE;
 	action->store.tag = durable->tag;
-	/* Only a new file can get the header that keeps older agents off (protocol.md 2.9). */
-	action->store.replace = durable->rewrite || durable->n_records >= NODE_LOG_REWRITE ||
-				durable->node.n_blocks > OWN_BLOCKS_USUAL;
+	action->store.replace = durable->rewrite || durable->n_records >= NODE_LOG_REWRITE;
 	durable->n_records = action->store.replace ? 1 : durable->n_records + 1;
 	action->store.n = 1;
 	action->store.records = record;

@@ -9,7 +9,6 @@
 #include "base/text.h"
 #include "base/vec.h"
 #include "base/xalloc.h"
-#include "core/ipam/capabilities.h"
 #include "core/node/node.h"
 #include "core/policy/enforce.h"
 #include "core/policy/labels.h"
@@ -33,6 +32,35 @@ void pods_init(struct pods *pods)
 	*pods = (struct pods){ .next_job = 1,
 			       .rewrite_at = instant_never(),
 			       .no_end_until = instant_never() };
+}
+
+struct pod_extras extras_copy(const struct pod_extras *extras)
+{
+	struct pod_extras copy = *extras;
+
+	copy.network = extras->network ? xstrdup(extras->network) : NULL;
+	copy.ports = extras->n_ports
+			     ? xmemdup(extras->ports, extras->n_ports * sizeof(*extras->ports))
+			     : NULL;
+	return copy;
+}
+
+struct pod_extras extras_copy_into(struct arena *arena, const struct pod_extras *extras)
+{
+	struct pod_extras copy = *extras;
+
+	copy.network = extras->network ? arena_strdup(arena, extras->network) : NULL;
+	copy.ports = extras->n_ports ? arena_memdup(arena, extras->ports,
+						    extras->n_ports * sizeof(*extras->ports))
+				     : NULL;
+	return copy;
+}
+
+void extras_free(struct pod_extras *extras)
+{
+	free((void *)(uintptr_t)extras->network);
+	free((void *)(uintptr_t)extras->ports);
+	*extras = (struct pod_extras){ 0 };
 }
 
 static void pod_free(struct pods *pods, struct pod *pod)
@@ -292,26 +320,6 @@ static struct record *log_append(struct core *core, enum record_type type, uint6
 	return record;
 }
 
-/* Its name alone gives the same kind. */
-static bool has_plain_kind(const struct pod *pod)
-{
-	const struct held_kind *kind = pod->kind;
-	const char *slash = strchr(pod->name, '/');
-	struct bytes ns = { (const uint8_t *)pod->name, slash ? (size_t)(slash - pod->name) : 0 };
-
-	return kind->n_labels == 0 && kind->n_ports == 0 &&
-	       bytes_are(slash ? ns : bytes_of(DEFAULT_NAMESPACE), kind->ns);
-}
-
-/* The previous version refuses a record with them. So they are left out while that version may
- * come back, unless they cannot be had again. */
-static bool must_record_labels(const struct core *core, const struct pod *pod)
-{
-	if (core->settings.platform)
-		return core->enforcing->agreed;
-	return pod->kind && !has_plain_kind(pod);
-}
-
 /* A record of the step's arena is zeroed. */
 static void fill_record(struct core *core, const struct pod *pod, struct record *record)
 {
@@ -328,9 +336,11 @@ static void fill_record(struct core *core, const struct pod *pod, struct record 
 	ret->number = pod->number;
 	ret->mtu = pod->mtu;
 	ret->made_at_s = pod->made_at_s;
-	if (record->type != RECORD_ALLOC || !must_record_labels(core, pod))
+	if (record->type != RECORD_ALLOC)
 		return;
 	memcpy(ret->uid, pod->uid, sizeof(ret->uid));
+	if (pod->extras.network) /* An adopted pod has none: its ports are read from the kernel. */
+		ret->extras = extras_copy_into(&core->out.arena, &pod->extras);
 	if (pod->kind) /* which the same step may replace */
 		ret->kind = kind_bytes(pod->kind, &core->out.arena);
 }
@@ -340,14 +350,6 @@ uint64_t pods_log(struct core *core, enum record_type type, const struct pod *po
 	uint64_t tag = PODS_TAG | ++core->pods.next_tag;
 
 	fill_record(core, pod, log_append(core, type, tag));
-	return tag;
-}
-
-uint64_t pods_log_extras(struct core *core, const struct pod *pod)
-{
-	uint64_t tag = EXTRAS_TAG | ++core->pods.next_tag;
-
-	extras_log(core, pod, tag);
 	return tag;
 }
 
@@ -444,8 +446,6 @@ void pods_run(struct core *core)
 	struct pods *pods = &core->pods;
 	bool repair = instant_reached(core->out.now, pods->rewrite_at);
 
-	if (repair || pods->extras_records > 2 * pods->n + LOG_SLACK)
-		extras_rewrite(core, EXTRAS_TAG | ++pods->next_tag);
 	if (repair || pods->log_records > 4 * pods->n + LOG_SLACK)
 		rewrite_log(core);
 }
@@ -457,20 +457,13 @@ struct instant pods_deadline(const struct core *core)
 
 /* ---- start */
 
-static void read_free(struct pods *pods, const struct record_pod *record, struct instant now)
-{
-	bool known = record->freed_at.ms != 0 && !instant_after(record->freed_at, now);
-
-	note_freed(pods, record->ip, known ? record->freed_at : now);
-}
-
 void pods_saved(struct pods *pods, const struct record *record, struct instant now)
 {
 	struct pod *old = pods_find(pods, record->pod.container_id, record->pod.ifname);
 
 	pods->log_records++;
 	if (record->type == RECORD_FREE) {
-		read_free(pods, &record->pod, now);
+		note_freed(pods, record->pod.ip, instant_min(record->pod.freed_at, now));
 		if (old)
 			pods_remove(pods, old);
 		return;

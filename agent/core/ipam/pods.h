@@ -14,6 +14,7 @@
  *
  *   (recorded by an earlier life, or its host end found) -> UP
  */
+#include "base/arena.h"
 #include "base/instant.h"
 #include "core/api/event.h"
 #include "core/api/out.h"
@@ -104,7 +105,6 @@ struct pods {
 	uint64_t next_tag;
 	struct instant rewrite_at; /* a record could not be written: the whole log then */
 	uint64_t log_records;      /* in pods.log since it was last rewritten */
-	uint64_t extras_records;   /* the same in extras.log */
 	bool has_idle_ports;       /* a pod with hostPorts had no host end at the last look */
 	size_t n_freed, cap_freed;
 	struct freed_address *freed; /* owned; they rest, in blocks not known to be ours (yet) */
@@ -148,9 +148,13 @@ void pods_take_addresses(struct pods *pods, struct blocks *blocks, const struct 
 /* A freed address begins to rest, whether or not its block is known to be ours. */
 void pods_rest_address(struct pods *pods, struct blocks *blocks, uint32_t ip, struct instant at);
 
+/* A request borrows its extras, and a pod owns a copy on the heap. extras_free empties them. */
+struct pod_extras extras_copy(const struct pod_extras *extras);
+struct pod_extras extras_copy_into(struct arena *arena, const struct pod_extras *extras);
+void extras_free(struct pod_extras *extras);
+
 /* The log. Each returns or takes the tag under which EVENT_STORED will come. */
 uint64_t pods_log(struct core *core, enum record_type type, const struct pod *pod);
-uint64_t pods_log_extras(struct core *core, const struct pod *pod);
 void pods_log_token(struct core *core, const struct record_token *token, uint64_t tag);
 void pods_log_view(struct core *core); /* nothing waits for this one */
 void pods_log_mark(struct core *core); /* nor for this: the token as it is now */
@@ -159,7 +163,6 @@ void pods_run(struct core *core); /* write the log anew when it is time */
 struct instant pods_deadline(const struct core *core);
 
 #define PODS_TAG       (UINT64_C(3) << 56)
-#define EXTRAS_TAG     (PODS_TAG | UINT64_C(1) << 55)
 #define TAG_OWNER(tag) ((tag) & (UINT64_C(0xff) << 56))
 
 /* The pod at this address is gone, here or on another node: delete its conntrack entries. */

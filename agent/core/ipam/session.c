@@ -144,7 +144,7 @@ static void add_hold(const struct core *core, struct attach *attach, uint32_t ip
 	for (size_t i = 0; i < attach->n_holds; i++)
 		if (attach->holds[i] == index)
 			return;
-	if (attach->n_holds < ledger_blocks_ceiling(&core->view)) /* the keeper may be older */
+	if (attach->n_holds < OWN_BLOCKS_MAX)
 		attach->holds[attach->n_holds++] = index;
 }
 

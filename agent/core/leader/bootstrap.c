@@ -120,7 +120,6 @@ static void found_cluster(struct core *core, const char *why)
 	config.shared = core->settings.platform;
 	config.keeper = core->settings.uid;
 	config.proof.node_pk = core->settings.sign_key.pk;
-	config.feature_level = levels_useful(core, core->settings.feature_level);
 	config.range = core->settings.range;
 	config.block_len = core->settings.block_len;
 	memcpy(config.ula48, core->settings.v6_prefix.b, sizeof(config.ula48));

@@ -43,7 +43,6 @@ static void refuse_command(struct core *core, struct link *link, const struct co
 static void stamp(struct core *core, const struct link *link, struct command *command)
 {
 	command->observed = (struct observed){ .endpoint = link->listens,
-					       .feature_level = link->feature_level,
 					       .members = (uint32_t)core->members.n };
 	if (command->op == COMMAND_ATTACH &&
 	    !GUARD(proof_signed, machine_verify(&core->cluster, command)))

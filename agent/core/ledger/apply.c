@@ -6,7 +6,7 @@
  *
  * A command acts once, however often it comes and whatever its outcome: its seq and its reply stay
  * in the row, and a smaller seq or another epoch is OLD. The exceptions carry their own guard:
- * ATTACH and RAISE name the version that they read, RECLAIM an epoch, THAW asks for the keeper's
+ * ATTACH names the version that it read, RECLAIM an epoch, THAW asks for the keeper's
  * own observation.
  */
 #include <assert.h>
@@ -164,7 +164,6 @@ static void act(struct ledger *ledger, const struct command *command, struct pee
 	case COMMAND_ATTACH:
 	case COMMAND_KEEPER:
 	case COMMAND_THAW:
-	case COMMAND_RAISE:
 	case COMMAND_RECLAIM:
 		assert(false && "not a command of a session");
 	}
@@ -243,7 +242,7 @@ static bool apply_in_session(struct ledger *ledger, const struct command *comman
 	return true;
 }
 
-/* ---- THAW, RAISE and RECLAIM: a keeper's own, outside every session */
+/* ---- THAW and RECLAIM: a keeper's own, outside every session */
 
 static bool may_thaw(const struct ledger *ledger, uint32_t block, uint64_t cooled)
 {
@@ -273,37 +272,6 @@ static bool apply_thaw(struct ledger *ledger, const struct command *command, str
 		if (may_thaw(ledger, list->block[i], command->observed.cooled))
 			ledger_set_block(ledger, list->block[i], BLOCK_FREE, NULL,
 					 ledger->blocks[list->block[i]].evidence);
-	return true;
-}
-
-static bool has_session_after(const struct ledger *ledger, uint64_t version)
-{
-	struct ledger_walk walk = ledger_walk_after(ledger, version);
-
-	while (ledger_walk_next(ledger, &walk))
-		if (walk.peer && walk.peer->epoch > version)
-			return true;
-	return false;
-}
-
-static bool apply_raise(struct ledger *ledger, const struct command *command, struct reply *reply)
-{
-	struct ledger_config config = ledger->config;
-
-	if (!GUARD(raise_by_keeper, ledger_is_keeper(ledger, &command->uid))) {
-		ledger_say(reply, OUTCOME_DENIED, "only the keeper may raise the feature level");
-		return false;
-	}
-	if (!GUARD(raise_higher, command->raise.feature_level > config.feature_level) ||
-	    !GUARD(raise_seen, !has_session_after(ledger, command->raise.seen))) {
-		ledger_say(reply, OUTCOME_OLD,
-			   "the level or the members have changed -> nothing done");
-		return false;
-	}
-	config.feature_level = command->raise.feature_level;
-	config.changed = ++ledger->version;
-	ledger_put_config(ledger, &config);
-	reply->outcome = OUTCOME_OK;
 	return true;
 }
 
@@ -443,9 +411,6 @@ bool ledger_apply(struct ledger *ledger, const struct command *command, struct r
 	case COMMAND_THAW:
 		changed = apply_thaw(ledger, command, reply);
 		break;
-	case COMMAND_RAISE:
-		changed = apply_raise(ledger, command, reply);
-		break;
 	case COMMAND_RECLAIM:
 		changed = apply_reclaim(ledger, command, reply);
 		break;
@@ -539,25 +504,11 @@ bool ledger_grow_range(struct ledger *ledger, const struct command *command, str
 	       change_config(ledger, &config);
 }
 
-uint32_t ledger_blocks_ceiling(const struct ledger *ledger)
-{
-	return GUARD(many_blocks_level, ledger->config.feature_level >= LEVEL_MANY_BLOCKS)
-		       ? OWN_BLOCKS_MAX
-		       : OWN_BLOCKS_USUAL;
-}
-
 uint32_t ledger_max_blocks(const struct ledger *ledger)
 {
 	uint32_t limit = ledger->config.max_blocks ? ledger->config.max_blocks : OWN_BLOCKS_USUAL;
-	uint32_t ceiling = ledger_blocks_ceiling(ledger);
 
-	return limit < ceiling ? limit : ceiling;
-}
-
-bool ledger_limit_waits(const struct ledger *ledger)
-{
-	return ledger->config.max_blocks > OWN_BLOCKS_USUAL &&
-	       ledger->config.feature_level < LEVEL_MANY_BLOCKS;
+	return limit < OWN_BLOCKS_MAX ? limit : OWN_BLOCKS_MAX;
 }
 
 bool ledger_set_limit(struct ledger *ledger, const struct command *command, struct reply *reply)

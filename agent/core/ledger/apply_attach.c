@@ -195,8 +195,7 @@ static void return_holds(struct ledger *ledger, const struct command *command, u
 {
 	const struct attach *attach = &command->attach;
 
-	for (size_t i = 0;
-	     i < attach->n_holds && GUARD(hold_room, n_own < ledger_blocks_ceiling(ledger)); i++) {
+	for (size_t i = 0; i < attach->n_holds && GUARD(hold_room, n_own < OWN_BLOCKS_MAX); i++) {
 		uint32_t block = attach->holds[i];
 
 		if (!may_hold(&ledger->blocks[block], command) || MUTANT(no_holds))
@@ -292,11 +291,6 @@ static bool may_not_attach(const struct ledger *ledger, const struct peer_row *r
 	    !GUARD(attach_uid, !uid_is_zero(&command->uid)))
 		ledger_say(reply, OUTCOME_DENIED,
 			   "a node without a name or an identity -> not attached");
-	else if (!GUARD(attach_level,
-			command->observed.feature_level >= ledger->config.feature_level))
-		ledger_say(reply, OUTCOME_DENIED,
-			   "the cluster needs feature level %u, not %u -> upgrade weftd",
-			   ledger->config.feature_level, command->observed.feature_level);
 	else if (other && !GUARD(attach_one_name, other == row))
 		refuse_second_name(ledger, other, reply);
 	else if (other &&

@@ -109,11 +109,8 @@ const struct uid *ledger_keeper(const struct ledger *ledger); /* zero in an empt
 bool ledger_is_keeper(const struct ledger *ledger, const struct uid *uid);
 struct prefix ledger_block_prefix(const struct ledger *ledger, uint32_t block);
 bool ledger_is_full(const struct ledger *ledger); /* no block is FREE: pressure */
-/* The most blocks of one name that every agent at the ledger's feature level can handle. */
-uint32_t ledger_blocks_ceiling(const struct ledger *ledger);
-/* The most that ACQUIRE gives one name: the keeper's --max-blocks, up to that ceiling. */
+/* The most that ACQUIRE gives one name: the keeper's --max-blocks, up to OWN_BLOCKS_MAX. */
 uint32_t ledger_max_blocks(const struct ledger *ledger);
-bool ledger_limit_waits(const struct ledger *ledger); /* --max-blocks needs a higher level */
 /* The IPv6 prefix of pods: the one that was set, else a ULA made of the cluster's uuid. */
 struct prefix48 ledger_prefix6(const struct ledger *ledger);
 uint32_t ledger_block_count(const struct ledger_config *config);

@@ -146,7 +146,6 @@ static void hash_config(struct hasher *hash, const struct ledger_config *config)
 	hash_bytes(hash, config->proof.claim.b, sizeof(config->proof.claim.b));
 	hash_bytes(hash, config->proof.mandate.b, sizeof(config->proof.mandate.b));
 	hash_u64(hash, (uint64_t)config->shared << 1 | config->ended);
-	hash_u64(hash, config->feature_level);
 	hash_u64(hash, config->range.ip);
 	hash_u64(hash, config->range.len);
 	hash_u64(hash, (uint64_t)config->max_blocks << 32 | config->block_len);

@@ -77,10 +77,8 @@ void keeper_tell(struct out *out, const struct ledger *ledger, const struct comm
 		break;
 	case COMMAND_LIMIT:
 		out_trace(out, TRACE_INFO,
-			  "the keeper has another --max-blocks -> a node gets at most %u%s",
-			  ledger_max_blocks(ledger),
-			  ledger_limit_waits(ledger) ? ", and more once the feature level has risen"
-						     : "");
+			  "the keeper has another --max-blocks -> a node gets at most %u",
+			  ledger_max_blocks(ledger));
 		break;
 	case COMMAND_RELEASE:
 		out_trace(out, TRACE_INFO, "%s releases %zu block%s -> cooling", name,
@@ -103,11 +101,6 @@ void keeper_tell(struct out *out, const struct ledger *ledger, const struct comm
 				  ? "has no Node in Kubernetes, and was silent for 5 min"
 				  : "is gone, says the operator",
 			  command->reclaim.stolen ? ", its identity is banned" : "");
-		break;
-	case COMMAND_RAISE:
-		out_trace(out, TRACE_INFO,
-			  "the members can follow feature level %u -> older agents are refused",
-			  command->raise.feature_level);
 		break;
 	case COMMAND_RANGE: /* each agent logs it */
 	case COMMAND_THAW:

@@ -102,7 +102,6 @@ struct link {
 	char name[NAME_LEN_MAX + 1];
 	uint64_t incarnation, epoch; /* as its HELLO said */
 	struct boot_id boot;
-	uint32_t feature_level; /* the lower of both HELLOs */
 	struct instant since, heard, deadline, ping_at;
 	uint64_t key_id;          /* of the handshake */
 	struct instant retire_at; /* that key was removed: the link ends then */

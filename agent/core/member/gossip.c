@@ -104,7 +104,6 @@ void gossip_own_body(const struct core *core, struct member_body *ret)
 		.control = core_listen(core),
 		.vtep_ip = core_address(core),
 		.mtu = core->underlay.mtu,
-		.feature_level = core->settings.feature_level,
 		.keys = core->keys.ids,
 		.facts = core->settings.facts,
 		.answers_probes = core->settings.probe_port != 0,

@@ -21,7 +21,6 @@ void greet_secured(struct core *core, struct link *link, const struct sign_pk *t
 	hello->incarnation = core->gossip.incarnation;
 	hello->nonce = core->settings.nonce;
 	hello->epoch = epoch;
-	hello->feature_level = core->settings.feature_level;
 	hello->will_found = core->settings.init && !core_in_cluster(core);
 	hello->listen = core_listen(core);
 	hello->tunnel_port = core->settings.vxlan_port;
@@ -30,7 +29,6 @@ void greet_secured(struct core *core, struct link *link, const struct sign_pk *t
 	hello->want = link->dialled ? link->want : LINK_WANT_UNKNOWN;
 	memcpy(hello->agent_version, core->settings.facts.agent_version,
 	       sizeof(hello->agent_version));
-	hello->ledger_level = core->view.config.feature_level;
 	hello->ledger_version = core->view.version;
 	link_move(link, LINK_HELLO, core->out.now);
 	link_send(link, message, &core->out);
@@ -294,9 +292,6 @@ static void learn(struct core *core, struct link *link, const struct hello *hell
 	memcpy(link->name, hello->name, sizeof(link->name));
 	link->boot = hello->boot;
 	link->epoch = hello->epoch;
-	link->feature_level = hello->feature_level < core->settings.feature_level
-				      ? hello->feature_level
-				      : core->settings.feature_level;
 	link->incarnation = hello->incarnation;
 	link->listens = where_it_listens(core, link, hello);
 	link->from_listener = endpoint_eq(&link->listens, &hello->listen);
@@ -389,9 +384,11 @@ bool greet_accept(struct core *core, struct link *link, const struct hello *hell
 void greet_bye(struct core *core, struct link *link, const struct bye *bye)
 {
 	static const enum trace_level level[BYE_REASON_COUNT] = {
-		[BYE_CLUSTER_MISMATCH] = TRACE_ERR, [BYE_BANNED] = TRACE_ERR,
-		[BYE_TOO_OLD] = TRACE_ERR,          [BYE_PROTOCOL] = TRACE_PEER,
-		[BYE_LEAVING] = TRACE_INFO,         [BYE_SLOW] = TRACE_WARN,
+		[BYE_CLUSTER_MISMATCH] = TRACE_ERR,
+		[BYE_BANNED] = TRACE_ERR,
+		[BYE_PROTOCOL] = TRACE_PEER,
+		[BYE_LEAVING] = TRACE_INFO,
+		[BYE_SLOW] = TRACE_WARN,
 	};
 
 	/* Who does not fit is refused by both, and the other's "its" would be ours. */

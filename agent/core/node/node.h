@@ -44,7 +44,6 @@
 #include "core/node/k8s_nodes.h"
 #include "core/pod/cni.h"
 #include "core/pod/gc.h"
-#include "core/replica/protocol_version.h"
 #include "core/replica/snapshot.h"
 #include "core/replica/sync.h"
 #include "core/replica/trust.h"
@@ -77,7 +76,6 @@ struct core {
 	struct sheets *sheets;
 	struct links links;
 	struct keys keys;
-	struct levels levels;
 	struct dial dial;
 	struct detector detector;
 	struct probes probes;

@@ -70,12 +70,7 @@ const char *answer_limit_words(const struct core *core, char text[static TEXT_LE
 {
 	uint32_t limit = ledger_max_blocks(&core->view);
 
-	if (ledger_limit_waits(&core->view))
-		text_line(text,
-			  "a node may own %u until the cluster has feature level %d; 'weftctl "
-			  "status' on the keeper names a node that must be upgraded",
-			  limit, LEVEL_MANY_BLOCKS);
-	else if (limit < OWN_BLOCKS_MAX)
+	if (limit < OWN_BLOCKS_MAX)
 		text_line(text,
 			  "a node may own %u; restart the keeper with a higher --max-blocks (up to "
 			  "%d)",

@@ -5,7 +5,6 @@
 
 #include "base/text.h"
 #include "base/vec.h"
-#include "core/ipam/capabilities.h"
 #include "core/node/node.h"
 #include "core/node/reply.h"
 #include "core/pod/hostport.h"

@@ -3,7 +3,7 @@
 /*
  * CNI's GC: removes the pods of one network that the runtime no longer has. They are chosen once,
  * go the way of a DEL, and the answer follows the last one. Only pods whose network is recorded can
- * be chosen, so those of `weftctl attach` and of older agents stay. core.c calls this module.
+ * be chosen, so those of `weftctl attach` and adopted ones stay. core.c calls this module.
  */
 #include "core/api/event.h"
 

@@ -134,8 +134,9 @@ static void yield_ports(struct core *core, struct pod *holder, const struct host
 	replace_ports(holder, 0, NULL);
 	if (core_may_own(core, holder->ip))
 		pods_purge_address(core, holder->ip, false);
-	if (holder->extras.network)
-		(void)pods_log_extras(core, holder);
+	/* A record after its FREE would bring the pod back at the next start. */
+	if (holder->extras.network && holder->state != POD_FREEING)
+		(void)pods_log(core, RECORD_ALLOC, holder);
 	forward_node_changed(core);
 }
 

@@ -7,7 +7,6 @@
 #include "base/text.h"
 #include "base/vec.h"
 #include "base/xalloc.h"
-#include "core/ipam/capabilities.h"
 #include "core/node/node.h"
 #include "core/node/reply.h"
 #include "core/pod/cni.h"
@@ -20,8 +19,7 @@ void pod_steps_record(struct core *core, const struct record_pod *record, uint32
 	struct pod *pod = pods_insert(&core->pods, record, POD_RECORDING, core->out.now);
 
 	pod->client = client;
-	pod->tag = pod->extras.network ? pods_log_extras(core, pod)
-				       : pods_log(core, RECORD_ALLOC, pod);
+	pod->tag = pods_log(core, RECORD_ALLOC, pod);
 	if (MUTANT(answer_first))
 		answer_pod(core, pod, client);
 }
@@ -154,7 +152,7 @@ void pod_steps_stored(struct core *core, uint64_t tag, int error, const char *te
 	 * must be written again. */
 	if (error)
 		core->pods.rewrite_at = instant_add_ms(core->out.now, POD_REWRITE_MS);
-	else if (tag < EXTRAS_TAG) /* a small file may fit where pods.log does not */
+	else
 		core_trouble_over(core, STORE_PODS);
 	for (struct pod *pod = core->pods.busy; pod; pod = pod->next_busy) {
 		if (pod->tag != tag)
@@ -164,8 +162,6 @@ void pod_steps_stored(struct core *core, uint64_t tag, int error, const char *te
 			address_freed(core, pod, error, text);
 		else if (error)
 			unrecorded(core, pod, text);
-		else if (tag >= EXTRAS_TAG)
-			pod->tag = pods_log(core, RECORD_ALLOC, pod);
 		else
 			pod_steps_wire(core, pod);
 		return;

@@ -54,8 +54,7 @@ const struct peer_row *sheets_signer(const struct core *core, const struct sheet
 bool sheets_speaks_for(const struct core *core, const struct peer_row *owner)
 {
 	return owner && uid_eq(&owner->uid, &core->settings.uid) &&
-	       boot_eq(&owner->boot, &core->settings.boot) &&
-	       core->settings.feature_level >= LEVEL_SHEETS;
+	       boot_eq(&owner->boot, &core->settings.boot);
 }
 
 void sheets_own_changed(struct core *core, size_t block)

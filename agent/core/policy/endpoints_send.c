@@ -131,9 +131,7 @@ void sheets_spread(struct core *core, size_t block, const struct link *except)
 	for (size_t i = 0; i < core->links.n; i++) {
 		struct link *link = core->links.items[i];
 
-		if (link->state == LINK_UP && link != except &&
-		    GUARD(sheets_level, link->feature_level >= LEVEL_SHEETS) &&
-		    !crowd_is_quiet(core, link))
+		if (link->state == LINK_UP && link != except && !crowd_is_quiet(core, link))
 			sheets_mark(core, link, sheet);
 	}
 }

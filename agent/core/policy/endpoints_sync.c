@@ -25,8 +25,6 @@ void sheets_repair_ping(struct core *core, struct link *link, const struct ping 
 	struct link_sheets *state = &link->sheets;
 	bool differ = ping->sheets_digest != core->sheets->digest;
 
-	if (!GUARD(sheets_repair_level, link->feature_level >= LEVEL_SHEETS))
-		return;
 	if (!state->compared) {
 		state->compared = true;
 		state->digest_due = differ;

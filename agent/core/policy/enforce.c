@@ -23,31 +23,15 @@ static bool labels_are_known(const struct core *core)
 	return !core->settings.platform || core->labelling->whole;
 }
 
-static bool is_agreed(const struct core *core)
-{
-	return has_begun(core) || core->view.config.feature_level >= ENFORCE_LEVEL;
-}
-
-/* Without a view the level is not known, and in doubt a new pod is closed. */
-static enum enforce_mode mode_now(const struct core *core)
-{
-	if (core->settings.policy_off || core->settings.feature_level < ENFORCE_LEVEL)
-		return ENFORCE_OFF;
-	return GUARD(level_before_policy, is_agreed(core)) || core->view.version == 0
-		       ? ENFORCE_ON
-		       : ENFORCE_WAITS;
-}
-
 /* ---- new pods */
 
 bool enforce_admits(const struct core *core, struct answer *ret_why)
 {
-	if (mode_now(core) != ENFORCE_ON || GUARD(policies_before_pods, catalog_is_usable(core)))
+	if (core->settings.policy_off || GUARD(policies_before_pods, catalog_is_usable(core)))
 		return true;
 	if (core->settings.platform)
 		answer_say(ret_why, ANSWER_TRY_LATER,
-			   "read the log of weft-kube, which runs beside this agent; after an "
-			   "upgrade it needs the new manifest's ClusterRole",
+			   "read the log of weft-kube, which runs beside this agent",
 			   "the network policies have not come from the API server yet");
 	else
 		answer_say(ret_why, ANSWER_TRY_LATER, "run 'weftctl policy load FILE' again",
@@ -57,7 +41,7 @@ bool enforce_admits(const struct core *core, struct answer *ret_why)
 
 bool enforce_has_work(const struct core *core)
 {
-	return mode_now(core) == ENFORCE_ON && has_policies(core);
+	return !core->settings.policy_off && has_policies(core);
 }
 
 /* ---- the facts about own pods */
@@ -83,7 +67,7 @@ static void put_on_sheet(struct core *core, const struct pod *pod, const char *n
 
 bool enforce_is_open(const struct core *core, const struct pod *pod)
 {
-	return core->enforcing->mode == ENFORCE_OFF || (pod->kept && !has_begun(core));
+	return core->settings.policy_off || (pod->kept && !has_begun(core));
 }
 
 void enforce_pod(struct core *core, struct pod *pod)
@@ -99,7 +83,6 @@ void enforce_pod(struct core *core, struct pod *pod)
 		enforce_pod_gone(core, pod);
 		return;
 	}
-	pod->kept |= enforcing->mode == ENFORCE_WAITS;
 	enforcing->keeps |= pod->kept;
 	local.open = enforce_is_open(core, pod);
 	/* Also an open one: the last process may have given it a chain before it noted that. */
@@ -124,10 +107,9 @@ void enforce_start(struct core *core)
 {
 	struct enforcing *enforcing = core->enforcing;
 
-	enforcing->mode = mode_now(core);
 	enforcing->sheets_until = instant_never();
 	for (size_t i = 0; i < core->pods.n; i++)
-		core->pods.items[i]->kept = enforcing->mode != ENFORCE_OFF && !MUTANT(no_hold);
+		core->pods.items[i]->kept = !core->settings.policy_off && !MUTANT(no_hold);
 }
 
 /* ---- kept pods */
@@ -151,10 +133,8 @@ const char *enforce_obstacle(struct core *core)
 {
 	const char *node;
 
-	if (core->enforcing->mode == ENFORCE_OFF)
+	if (core->settings.policy_off)
 		return "weftd runs with --policy=off";
-	if (core->enforcing->mode == ENFORCE_WAITS)
-		return "the cluster's upgrade is not finished ('weftctl peers' lists all versions)";
 	if (!core->enforcing->keeps)
 		return NULL;
 	if (missing_fact(core))
@@ -213,30 +193,15 @@ static void look_at_kept(struct core *core)
 
 /* ---- each step */
 
-static void follow_level(struct core *core)
-{
-	struct enforcing *enforcing = core->enforcing;
-	enum enforce_mode mode = mode_now(core);
-
-	if (is_agreed(core) && !enforcing->agreed && core->settings.platform && core->pods.n > 0)
-		core->pods.rewrite_at = core->out.now; /* now with their kinds */
-	enforcing->agreed = is_agreed(core);
-	if (mode == enforcing->mode)
-		return;
-	enforcing->mode = mode;
-	enforcing->sheets_until = instant_never();
-	enforcing->sheets_over = false;
-	enforce_all_pods(core);
-}
-
 /* It says whether the next process should hold the pods that it finds. */
 static void note_begun(struct core *core)
 {
 	const struct enforcing *enforcing = core->enforcing;
 
-	if (enforcing->mode == ENFORCE_OFF)
+	if (core->settings.policy_off)
 		catalog_log_enforces(core, false);
-	else if (enforcing->agreed && !enforcing->keeps && catalog_is_usable(core))
+	else if ((has_begun(core) || core->view.version > 0) && !enforcing->keeps &&
+		 catalog_is_usable(core))
 		catalog_log_enforces(core, has_policies(core));
 }
 
@@ -244,10 +209,9 @@ void enforce_run(struct core *core)
 {
 	struct enforcing *enforcing = core->enforcing;
 
-	follow_level(core);
 	if (core->forwarding.node_changed || core->forwarding.blocks_changed)
 		enforce_all_pods(core); /* one may have been adopted, or have lost its block */
-	if (enforcing->mode == ENFORCE_ON && instant_is_never(enforcing->sheets_until) &&
+	if (!core->settings.policy_off && instant_is_never(enforcing->sheets_until) &&
 	    !missing_fact(core))
 		enforcing->sheets_until = instant_add_ms(core->out.now, ENFORCE_SHEETS_MS);
 	look_at_kept(core);

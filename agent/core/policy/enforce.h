@@ -5,7 +5,7 @@
  * judged from its first packet on. A pod that ran before is kept as it is until all facts are
  * known, because half of them would cut connections that all of them allow:
  *
- *   (ran at the start, or came while the cluster was below level 2)
+ *   (ran at the start)
  *        |
  *        v
  *      kept: held if this node has enforced, else open --all facts are known--> judged
@@ -15,21 +15,12 @@
 #include "core/api/event.h"
 
 enum {
-	ENFORCE_LEVEL = 2,         /* all members send sheets */
 	ENFORCE_SHEETS_MS = 60000, /* then pods are judged without the missing ones */
 	ENFORCE_LOOK_MS = 100,
 	ENFORCE_LOAD_MS = 4000, /* `policy load` waits this long for kept pods */
 };
 
-enum enforce_mode {
-	ENFORCE_ON,
-	ENFORCE_WAITS, /* for the cluster's feature level */
-	ENFORCE_OFF,
-};
-
 struct enforcing {
-	enum enforce_mode mode;
-	bool agreed;                 /* the previous version cannot be in the cluster any more */
 	bool keeps;                  /* some pod may be kept */
 	struct instant sheets_until; /* never: other facts are missing too */
 	bool sheets_over;            /* they have come, or their time is over */

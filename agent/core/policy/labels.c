@@ -233,8 +233,6 @@ void labels_start(struct core *core)
 	for (size_t i = 0; i < core->pods.n; i++) {
 		struct pod *pod = core->pods.items[i];
 
-		if (!pod->kind && !core->settings.platform && !was_adopted(pod))
-			pod->kind = kind_hold(core->policies, pack_plain(core, pod->name));
 		all_known &= pod->kind != NULL;
 		enforce_pod(core, pod);
 	}

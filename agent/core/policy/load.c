@@ -63,7 +63,7 @@ static bool waits_for_kept_pods(const struct core *core)
 {
 	const struct enforcing *enforcing = core->enforcing;
 
-	return enforcing->load.pass == 0 && enforcing->mode == ENFORCE_ON && enforcing->keeps &&
+	return enforcing->load.pass == 0 && !core->settings.policy_off && enforcing->keeps &&
 	       policies_count(core->policies, OBJECT_POLICY) > 0 &&
 	       !instant_reached(core->out.now, enforcing->load.until);
 }

@@ -234,8 +234,7 @@ void catalog_log_saved(struct core *core, const struct record *record)
 	}
 }
 
-/* ---- the mark in /run. The previous version cannot read one, and finds none: no node enforces
- * while that version may run (policy.md 5). */
+/* ---- the mark in /run */
 
 static void write_mark(struct core *core)
 {

@@ -291,9 +291,6 @@ const char *feeds_why_foreign(struct core *core, const struct ledger_config *con
 		cluster = &core->settings.adopted;
 	if (cluster && !uuid_eq(&config->cluster, cluster))
 		return "its ledger belongs to another cluster";
-	if (config->feature_level > core->settings.feature_level)
-		return out_text(&core->out, "its ledger has feature level %u, this agent only %u",
-				config->feature_level, core->settings.feature_level);
 	if (config->block_len != BLOCK_LEN)
 		return out_text(&core->out,
 				"its ledger has /%u blocks, this agent supports only /%u",

@@ -22,7 +22,7 @@ static const char *warn_of_unknown(struct core *core, struct status_enforcing *r
 			first = core->pods.items[i];
 			ret->unknown_pods++;
 		}
-	if (!first || ret->policies == 0 || core->enforcing->mode != ENFORCE_ON)
+	if (!first || ret->policies == 0 || core->settings.policy_off)
 		return NULL;
 	return out_text(&core->out,
 			"the labels of %.200s%s are not known, or exceed %d bytes: no policy that "
@@ -48,7 +48,7 @@ static const char *warn_of_state(struct core *core, struct status_enforcing *ret
 	bool begun = core->catalog->log.enforces;
 
 	ret->state = POLICY_IS_ENFORCING;
-	if (enforcing->mode == ENFORCE_OFF) {
+	if (core->settings.policy_off) {
 		ret->state = POLICY_IS_OFF;
 		return ret->policies ? "network policies are ignored: weftd runs with --policy=off"
 				     : NULL;
@@ -61,9 +61,9 @@ static const char *warn_of_state(struct core *core, struct status_enforcing *ret
 			text_of_age(core, instant_diff_ms(core->out.now, core->started_at)),
 			enforce_obstacle(core));
 	}
-	if (enforcing->mode == ENFORCE_WAITS || (enforcing->keeps && ret->policies)) {
+	if (enforcing->keeps && ret->policies) {
 		ret->state = POLICY_IS_WAITING;
-		ret->obstacle = ret->policies ? enforce_obstacle(core) : NULL;
+		ret->obstacle = enforce_obstacle(core);
 	}
 	return NULL;
 }

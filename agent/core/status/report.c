@@ -6,7 +6,6 @@
 #include "base/err.h"
 #include "base/text.h"
 #include "core/api/status.h"
-#include "core/ipam/capabilities.h"
 #include "core/node/node.h"
 #include "core/node/underlay.h"
 #include "core/policy/labels.h"
@@ -188,7 +187,6 @@ static void fill_warnings(struct core *core, struct status_report *report)
 	report_warn(report, WARNING_OTHER_CLUSTER, adopt_warning(core));
 	report_warn(report, WARNING_LEADER, health_lost_keeper(core));
 	report_keeper(core, report);
-	report_warn(report, WARNING_OTHER, levels_warning(core));
 	report_enforce(core, report);
 	warn_of_foreign(core, report);
 	report_warn(report, WARNING_ORPHANS, orphans_warning(core));

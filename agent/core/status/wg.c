@@ -110,7 +110,7 @@ static const char *cure_of(struct core *core, const struct lane_facts *facts, co
 	if (facts->hitch == HITCH_OWN_TROUBLE && lanes_no_wg(core)[0])
 		return out_text(out, "%s", lanes_no_wg(core));
 	if (facts->hitch == HITCH_NO_KEY)
-		return out_text(out, "start the agent on %s, or upgrade it if it runs", name);
+		return out_text(out, "start the agent on %s", name);
 	if (facts->hitch == HITCH_FALSE_KEY)
 		return out_text(out, "treat %s as stolen: see 'weftctl help forget'", name);
 	if (facts->hitch == HITCH_NO_ANSWER)

@@ -125,7 +125,7 @@ bool pod_check_serves_guest(const struct pod_view *view, bool has_packet_socket)
 
 struct pod_check {
 	const struct wire_pod *pod;
-	int netns_fd, route_fd; /* -1: an older CNI program sent none; only the host end counts */
+	int netns_fd, route_fd; /* -1: the client sent none; only the host end counts */
 	struct mac mac;         /* that the runtime has recorded; zero: any */
 	bool has_packet_socket;
 };

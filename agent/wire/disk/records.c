@@ -5,16 +5,14 @@
 #include <errno.h>
 
 #include "base/crc32c.h"
-#include "wire/disk/capabilities.h"
 #include "wire/k8s/objects.h"
 #include "wire/peer/codec.h"
 #include "wire/peer/ledger.h"
 #include "wire/peer/wg.h"
 
 enum {
-	FORMAT = 4,             /* the next one must still read this one (protocol.md 2.9) */
-	FORMAT_MANY_BLOCKS = 5, /* the same, for a node.log with more than OWN_BLOCKS_USUAL */
-	HEAD_LEN = 5,           /* length and type */
+	FORMAT = 1,   /* the next one must still read this one (protocol.md 2.9) */
+	HEAD_LEN = 5, /* length and type */
 	CRC_LEN = 4,
 	FRAME_LEN = HEAD_LEN + CRC_LEN,
 	KEEPER_WHOLE = 1,
@@ -27,7 +25,7 @@ enum {
 
 static const char file_letters[STORE_FILE_COUNT] = {
 	[STORE_NODE] = 'n',   [STORE_KEEPER] = 'k', [STORE_PODS] = 'p',
-	[STORE_POLICY] = 'o', [STORE_EXTRAS] = 'x', [STORE_WG] = 'w',
+	[STORE_POLICY] = 'o', [STORE_WG] = 'w',
 };
 
 static bool belongs(enum store_file file, uint8_t type)
@@ -46,8 +44,6 @@ static bool belongs(enum store_file file, uint8_t type)
 	case RECORD_OBJECT:
 	case RECORD_POLICY:
 		return file == STORE_POLICY;
-	case RECORD_EXTRAS:
-		return file == STORE_EXTRAS;
 	case RECORD_WG:
 		return file == STORE_WG;
 	default: /* a byte of a file, not yet our enum */
@@ -78,21 +74,6 @@ static void get_string(struct reader *r, char *ret, size_t room)
 	if (text.len > 0)
 		memcpy(ret, text.data, text.len);
 	ret[text.len] = '\0';
-}
-
-/* It ends a record, and only on a node with IPv6: an older agent refuses a longer record. */
-static void put_prefix6(struct writer *w, struct prefix48 prefix)
-{
-	if (!prefix48_is_none(prefix))
-		writer_put(w, prefix.b, sizeof(prefix.b));
-}
-
-static void get_prefix6(struct reader *r, struct prefix48 *ret)
-{
-	if (r->left == 0)
-		return;
-	reader_copy(r, ret->b, sizeof(ret->b));
-	r->broken |= prefix48_is_none(*ret);
 }
 
 static void put_node(struct writer *w, const struct record_node *node)
@@ -177,24 +158,70 @@ static bool get_keeper(struct reader *r, struct arena *arena, struct record_keep
 	return rows && rows_take(rows, arena, &ret->rows, err);
 }
 
-/* They follow a zero, with which no prefix begins. */
-static void put_labels(struct writer *w, const struct record_pod *pod)
+static void put_rate(struct writer *w, const struct rate_limit *rate)
 {
-	if (!pod->uid[0] && pod->kind.len == 0)
-		return;
-	writer_u8(w, 0);
-	put_string(w, pod->uid);
-	writer_be16(w, (uint16_t)pod->kind.len);
-	writer_put(w, pod->kind.data, pod->kind.len);
+	writer_be64(w, rate->bits_per_s);
+	writer_be64(w, rate->burst_bits);
 }
 
-static void get_labels(struct reader *r, struct record_pod *ret)
+static void get_rate(struct reader *r, struct rate_limit *ret)
 {
-	if (r->left == 0 || *r->at != 0)
-		return;
-	reader_u8(r);
-	get_string(r, ret->uid, sizeof(ret->uid));
-	ret->kind = reader_bytes(r, reader_be16(r));
+	ret->bits_per_s = reader_be64(r);
+	ret->burst_bits = reader_be64(r);
+}
+
+static void put_port(struct writer *w, const struct host_port *port)
+{
+	writer_u8(w, port->protocol);
+	writer_be16(w, port->port);
+	writer_be16(w, port->pod_port);
+	writer_u8(w, port->host_ip.len);
+	writer_put(w, port->host_ip.b, port->host_ip.len);
+}
+
+static bool get_port(struct reader *r, struct host_port *ret)
+{
+	ret->protocol = reader_u8(r);
+	ret->port = reader_be16(r);
+	ret->pod_port = reader_be16(r);
+	ret->host_ip.len = reader_u8(r);
+	if (ret->host_ip.len != 0 && ret->host_ip.len != 4 && ret->host_ip.len != 16)
+		return false;
+	reader_copy(r, ret->host_ip.b, ret->host_ip.len);
+	return ret->port != 0 && ret->pod_port != 0 && protocol_name(ret->protocol);
+}
+
+static void put_extras(struct writer *w, const struct pod_extras *extras)
+{
+	put_string(w, extras->network ? extras->network : "");
+	writer_put(w, extras->mac.b, sizeof(extras->mac.b));
+	writer_u8(w, extras->no_default_route);
+	put_rate(w, &extras->ingress);
+	put_rate(w, &extras->egress);
+	writer_be16(w, (uint16_t)extras->n_ports);
+	for (size_t i = 0; i < extras->n_ports; i++)
+		put_port(w, &extras->ports[i]);
+}
+
+static bool get_extras(struct reader *r, struct arena *arena, struct pod_extras *ret)
+{
+	struct host_port *ports;
+	char *network = give_room(arena, NAME_LEN_MAX + 1, 1);
+
+	get_string(r, network, NAME_LEN_MAX + 1);
+	ret->network = network[0] ? network : NULL;
+	reader_copy(r, ret->mac.b, sizeof(ret->mac.b));
+	ret->no_default_route = reader_u8(r) != 0;
+	get_rate(r, &ret->ingress);
+	get_rate(r, &ret->egress);
+	ret->n_ports = reader_be16(r);
+	if (ret->n_ports > POD_PORTS_MAX)
+		return false;
+	ret->ports = ports = give_room(arena, ret->n_ports, sizeof(*ports));
+	for (size_t i = 0; i < ret->n_ports; i++)
+		if (!get_port(r, &ports[i]))
+			return false;
+	return true;
 }
 
 static void put_pod(struct writer *w, const struct record_pod *pod, bool whole)
@@ -211,8 +238,11 @@ static void put_pod(struct writer *w, const struct record_pod *pod, bool whole)
 	put_string(w, pod->netns);
 	writer_be32(w, pod->mtu);
 	writer_be64(w, pod->made_at_s);
-	put_labels(w, pod);
-	put_prefix6(w, pod->prefix6);
+	put_string(w, pod->uid);
+	writer_be16(w, (uint16_t)pod->kind.len);
+	writer_put(w, pod->kind.data, pod->kind.len);
+	writer_put(w, pod->prefix6.b, sizeof(pod->prefix6.b));
+	put_extras(w, &pod->extras);
 }
 
 static void get_pod(struct reader *r, struct record_pod *ret, bool whole)
@@ -221,8 +251,7 @@ static void get_pod(struct reader *r, struct record_pod *ret, bool whole)
 	get_string(r, ret->ifname, sizeof(ret->ifname));
 	ret->ip = reader_be32(r);
 	if (!whole) {
-		if (r->left > 0) /* an older agent wrote none */
-			ret->freed_at.ms = (int64_t)reader_be64(r);
+		ret->freed_at.ms = (int64_t)reader_be64(r);
 		return;
 	}
 	ret->number = reader_be64(r);
@@ -230,33 +259,9 @@ static void get_pod(struct reader *r, struct record_pod *ret, bool whole)
 	get_string(r, ret->netns, sizeof(ret->netns));
 	ret->mtu = reader_be32(r);
 	ret->made_at_s = reader_be64(r);
-	get_labels(r, ret);
-	get_prefix6(r, &ret->prefix6);
-}
-
-static void put_extras(struct writer *w, const struct record_pod *pod)
-{
-	put_string(w, pod->container_id);
-	put_string(w, pod->ifname);
-	writer_be32(w, pod->ip);
-	writer_be64(w, pod->number);
-	put_string(w, pod->uid);
-	put_string(w, pod->extras.network);
-	extras_encode(w, &pod->extras);
-}
-
-static bool get_extras(struct reader *r, struct arena *arena, struct record_pod *ret)
-{
-	char *network = give_room(arena, NAME_LEN_MAX + 1, 1);
-
-	get_string(r, ret->container_id, sizeof(ret->container_id));
-	get_string(r, ret->ifname, sizeof(ret->ifname));
-	ret->ip = reader_be32(r);
-	ret->number = reader_be64(r);
 	get_string(r, ret->uid, sizeof(ret->uid));
-	get_string(r, network, NAME_LEN_MAX + 1);
-	ret->extras.network = network;
-	return extras_decode(r, arena, &ret->extras);
+	ret->kind = reader_bytes(r, reader_be16(r));
+	reader_copy(r, ret->prefix6.b, sizeof(ret->prefix6.b));
 }
 
 static void put_token(struct writer *w, const struct record_token *token)
@@ -329,12 +334,9 @@ static void put_body(struct writer *w, const struct record *record)
 	case RECORD_FREE:
 		put_pod(w, &record->pod, false);
 		break;
-	case RECORD_EXTRAS:
-		put_extras(w, &record->pod);
-		break;
 	case RECORD_VIEW:
 		writer_be64(w, record->view_version);
-		put_prefix6(w, record->view_prefix6);
+		writer_put(w, record->view_prefix6.b, sizeof(record->view_prefix6.b));
 		break;
 	case RECORD_TOKEN:
 		put_token(w, &record->token);
@@ -363,15 +365,13 @@ static bool get_body(struct reader *r, struct arena *arena, struct record *ret, 
 		return get_keeper(r, arena, &ret->keeper, err);
 	case RECORD_ALLOC:
 		get_pod(r, &ret->pod, true);
-		return true;
+		return get_extras(r, arena, &ret->pod.extras);
 	case RECORD_FREE:
 		get_pod(r, &ret->pod, false);
 		return true;
-	case RECORD_EXTRAS:
-		return get_extras(r, arena, &ret->pod);
 	case RECORD_VIEW:
 		ret->view_version = reader_be64(r);
-		get_prefix6(r, &ret->view_prefix6);
+		reader_copy(r, ret->view_prefix6.b, sizeof(ret->view_prefix6.b));
 		return true;
 	case RECORD_TOKEN:
 		get_token(r, &ret->token);
@@ -401,17 +401,6 @@ size_t wire_records_header(enum store_file file, uint8_t *buf, size_t cap)
 	writer_u8(&w, FORMAT);
 	assert(!w.broken && w.len == WIRE_RECORDS_HEADER_LEN);
 	return w.len;
-}
-
-size_t wire_records_header_for(enum store_file file, const struct record *records, size_t n,
-			       uint8_t *buf, size_t cap)
-{
-	size_t len = wire_records_header(file, buf, cap);
-
-	for (size_t i = 0; i < n; i++)
-		if (records[i].type == RECORD_NODE && records[i].node.n_blocks > OWN_BLOCKS_USUAL)
-			buf[len - 1] = FORMAT_MANY_BLOCKS;
-	return len;
 }
 
 size_t wire_record_encode(const struct record *record, uint8_t *buf, size_t cap)
@@ -463,9 +452,6 @@ static bool read_header(struct wire_records *reader)
 	size_t same = reader->rest.len < len ? reader->rest.len : len;
 	bool is_ours;
 
-	if (reader->file == STORE_NODE && same == len &&
-	    reader->rest.data[len - 1] == FORMAT_MANY_BLOCKS)
-		header[len - 1] = FORMAT_MANY_BLOCKS;
 	is_ours = same == 0 || memcmp(reader->rest.data, header, same) == 0;
 	if (is_ours && same < len) {
 		reader->rest.len = 0;

@@ -16,10 +16,6 @@ enum { WIRE_RECORDS_HEADER_LEN = 8, WIRE_RECORD_MAX = 1 << 19 };
 
 /* The header of a new file. Returns its length. */
 size_t wire_records_header(enum store_file file, uint8_t *buf, size_t cap);
-/* Of a file that begins with these records. An older agent would take a node.log with more than
- * OWN_BLOCKS_USUAL blocks for damaged, and drop it; with this header it refuses to start. */
-size_t wire_records_header_for(enum store_file file, const struct record *records, size_t n,
-			       uint8_t *buf, size_t cap);
 
 /* One record as bytes, to be appended; returns length, at most WIRE_RECORD_MAX. */
 size_t wire_record_encode(const struct record *record, uint8_t *buf, size_t cap);

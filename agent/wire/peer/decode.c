@@ -18,7 +18,6 @@ SAME_NUMBER(BYE_FULL, WEFT__PEER__BYE_REASON__BYE_FULL);
 SAME_NUMBER(BYE_DUPLICATE, WEFT__PEER__BYE_REASON__BYE_DUPLICATE);
 SAME_NUMBER(BYE_REBALANCE, WEFT__PEER__BYE_REASON__BYE_REBALANCE);
 SAME_NUMBER(BYE_CLUSTER_MISMATCH, WEFT__PEER__BYE_REASON__BYE_CLUSTER_MISMATCH);
-SAME_NUMBER(BYE_TOO_OLD, WEFT__PEER__BYE_REASON__BYE_TOO_OLD);
 SAME_NUMBER(BYE_SELF, WEFT__PEER__BYE_REASON__BYE_SELF);
 SAME_NUMBER(BYE_PROTOCOL, WEFT__PEER__BYE_REASON__BYE_PROTOCOL);
 SAME_NUMBER(BYE_SLOW, WEFT__PEER__BYE_REASON__BYE_SLOW);
@@ -38,8 +37,6 @@ static bool decode_hello(const void *message, struct arena *arena, struct messag
 	hello->incarnation = from->incarnation;
 	hello->nonce = from->nonce;
 	hello->epoch = from->epoch;
-	hello->feature_level = from->feature_level;
-	hello->ledger_level = from->ledger_level;
 	hello->will_found = from->will_found;
 	hello->ledger_version = from->ledger_version;
 	hello->want = (unsigned)from->want <= LINK_WANT_COMMAND ? (enum link_want)from->want

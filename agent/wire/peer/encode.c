@@ -33,8 +33,6 @@ static struct bytes encode_hello(const struct hello *hello, struct arena *arena)
 	to.incarnation = hello->incarnation;
 	to.nonce = hello->nonce;
 	to.epoch = hello->epoch;
-	to.feature_level = hello->feature_level;
-	to.ledger_level = hello->ledger_level;
 	to.will_found = hello->will_found;
 	to.listen = give_endpoint(&hello->listen, &listen);
 	to.range_v4 = hello->range.ip;
@@ -233,7 +231,6 @@ static void give_op(const struct command *command, Weft__Peer__Command *to, stru
 	case COMMAND_RANGE:
 	case COMMAND_LIMIT:
 	case COMMAND_PREFIX:
-	case COMMAND_RAISE:
 	case COMMAND_RECLAIM:
 		return;
 	case COMMAND_ATTACH:

@@ -27,7 +27,6 @@ static bool take_config(const Weft__Peer__Config *from, struct ledger_config *re
 	ret->shared = from->shared;
 	ret->number = from->number;
 	ret->max_blocks = from->max_blocks;
-	ret->feature_level = from->feature_level;
 	if (from->banned.len % sizeof(struct uid) ||
 	    from->banned.len > BANNED_MAX * sizeof(struct uid))
 		return refuse_rows(err, "Config.banned is too long, or no list of uids");
@@ -66,7 +65,6 @@ static Weft__Peer__Config *give_config(const struct ledger_config *config, struc
 	to->number = config->number;
 	to->cluster_uuid = give_bytes(config->cluster.b, sizeof(config->cluster.b));
 	to->keeper = give_bytes(config->keeper.b, sizeof(config->keeper.b));
-	to->feature_level = config->feature_level;
 	to->range_v4 = config->range.ip;
 	to->range_len = config->range.len;
 	to->block_len = config->block_len;

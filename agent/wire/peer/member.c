@@ -132,13 +132,9 @@ static void give_faults(const struct member_body *body, Weft__Peer__MemberBody *
 static bool decode_body(struct bytes raw, struct arena *arena, struct member_body *ret,
 			struct err *err)
 {
-	/* Version 0.2 closes the link above 64 unknown fields, and 21 of ours are unknown to it. */
-	enum { UNKNOWN_MAX = 43 };
-	struct unpack_limits limits = peer_limits;
 	const Weft__Peer__MemberBody *from;
 
-	limits.unknown = UNKNOWN_MAX;
-	from = unpack(&weft__peer__member_body__descriptor, &limits, raw, arena, err);
+	from = unpack(&weft__peer__member_body__descriptor, &peer_limits, raw, arena, err);
 	if (!from)
 		return false;
 	memset(ret, 0, sizeof(*ret));
@@ -148,7 +144,6 @@ static bool decode_body(struct bytes raw, struct arena *arena, struct member_bod
 	ret->takes = from->takes;
 	ret->answers_probes = from->answers_probes;
 	ret->ipv6 = from->ipv6;
-	ret->feature_level = from->feature_level;
 	ret->keys.n = from->n_key_ids;
 	for (size_t i = 0; i < from->n_key_ids; i++)
 		ret->keys.id[i] = from->key_ids[i];
@@ -181,7 +176,6 @@ static struct bytes encode_body(const struct member_body *body, struct arena *ar
 	to.takes = body->takes;
 	to.answers_probes = body->answers_probes;
 	to.ipv6 = body->ipv6;
-	to.feature_level = body->feature_level;
 	to.n_key_ids = keys.n;
 	to.key_ids = keys.id;
 	give_facts(&body->facts, &to, arena);

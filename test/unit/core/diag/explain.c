@@ -27,7 +27,7 @@ static void finds_the_ends(void)
 	struct door door;
 	struct wire_pod web;
 
-	start_plain(&door, ENFORCE_LEVEL);
+	start_plain(&door);
 	load(&door, OBJECTS(ALLOW_WEB));
 	web = add(&door, "web", "-1", "web");
 	add(&door, "db", "-1", "db");
@@ -60,7 +60,7 @@ static void finds_a_bare_name_in_any_namespace(void)
 {
 	struct door door;
 
-	start_plain(&door, ENFORCE_LEVEL);
+	start_plain(&door);
 	add_named(&door, "c1", "shop/db");
 	REQUIRE(explain(&door, "db", "db"));
 	CHECK_STR(door.answer.explanation->from.name, "shop/db");
@@ -81,7 +81,7 @@ static void does_not_guess_of_an_unknown_block(void)
 	uint32_t link, block;
 
 	door_init(&door);
-	door.settings.feature_level = ENFORCE_LEVEL;
+	door.settings.policy_off = false;
 	must(&door.ledger, attach_of(1, "node-1", 0, 1, 1));
 	block = must(&door.ledger, acquire_of(1, epoch_of(&door.ledger, 1), 1, 1)).blocks[0];
 	door_start(&door);
@@ -99,7 +99,10 @@ static void says_when_nothing_is_enforced(void)
 {
 	struct door door;
 
-	start_plain(&door, ENFORCE_LEVEL - 1);
+	door_init_alone(&door);
+	door.settings.policy_off = true;
+	door_start(&door);
+	door_wait(&door, 10000);
 	load(&door, OBJECTS(DENY_ALL));
 	add(&door, "db", "", "db");
 	CHECK_STR(reason(&door, "203.0.113.9", "db"), "not enforced");
@@ -122,7 +125,7 @@ static void knows_of_a_spent_budget(void)
 					"[{'key':'k%d','operator':'DoesNotExist'}]}}]}",
 					i);
 	snprintf(policy, sizeof(policy), POLICY("wide", "'ingress':[%s]"), rules + 1);
-	start_plain(&door, ENFORCE_LEVEL);
+	start_plain(&door);
 	load(&door, OBJECTS(policy));
 	first = add(&door, "web", "", "web").ip;
 	add(&door, "db", "", "db");
@@ -157,7 +160,7 @@ static void a_flood_hides_no_other_pod(void)
 	unsigned lines = 0;
 	uint64_t chain;
 
-	start_plain(&door, ENFORCE_LEVEL);
+	start_plain(&door);
 	load(&door, OBJECTS(ALLOW_WEB));
 	db = add(&door, "db", "", "db");
 	job = add(&door, "job", "", "job");
@@ -195,7 +198,7 @@ static void counters_never_fall(void)
 	const struct policy_report *report;
 	struct door door;
 
-	start_plain(&door, ENFORCE_LEVEL);
+	start_plain(&door);
 	load(&door, OBJECTS(DENY_ALL, ALLOW_WEB));
 	kernel[0].id = filtered(&door, add(&door, "db", "", "db")).chains[INGRESS];
 	kernel[1].id = policy_id(count(&door, 0, NULL)->rows[1].object);

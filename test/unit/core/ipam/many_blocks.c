@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* More than 16 blocks on a node (protocol.md 2.9, 3.4): the law, and a node that uses them. */
-#include "core/replica/protocol_version.h"
+/* More than 16 blocks on a node (protocol.md 3.4): the law, and a node that uses them. */
 
 #include "neighbours.h"
 
@@ -8,12 +7,11 @@ enum { RANGE_LEN = 19 };
 
 /* ---- the law */
 
-static struct ledger ledger_with(uint32_t level, uint32_t max_blocks)
+static struct ledger ledger_with(uint32_t max_blocks)
 {
 	struct command limit = command_of(1, 0, 0, COMMAND_LIMIT);
 	struct ledger ledger = ledger_of(RANGE_LEN);
 
-	must(&ledger, raise_of(1, level, ledger.version));
 	limit.max_blocks = max_blocks;
 	apply(&ledger, limit, max_blocks > 0);
 	return ledger;
@@ -24,15 +22,14 @@ static struct reply attach_holding(struct ledger *ledger, uint32_t first, size_t
 {
 	struct command command = attach_of(2, "node-2", ledger->version, ledger->version, 2);
 
-	command.observed.feature_level = FEATURE_LEVEL;
 	while (command.attach.n_holds < n_holds)
 		command.attach.holds[command.attach.n_holds++] = first++;
 	return must(ledger, command);
 }
 
-static uint32_t acquire_all(uint32_t level, uint32_t max_blocks)
+static uint32_t acquire_all(uint32_t max_blocks)
 {
-	struct ledger ledger = ledger_with(level, max_blocks);
+	struct ledger ledger = ledger_with(max_blocks);
 	uint64_t epoch = attach_holding(&ledger, 0, 0).epoch;
 	uint32_t n;
 
@@ -44,26 +41,23 @@ static uint32_t acquire_all(uint32_t level, uint32_t max_blocks)
 	return n;
 }
 
-static void the_17th_block_needs_the_flag_and_the_level(void)
+static void the_17th_block_needs_the_flag(void)
 {
-	CHECK_UINT(acquire_all(LEVEL_MANY_BLOCKS - 1, 64), 16);
-	CHECK_UINT(acquire_all(LEVEL_MANY_BLOCKS, 0), 16);
-	CHECK_UINT(acquire_all(LEVEL_MANY_BLOCKS, 17), 17);
-	CHECK_UINT(acquire_all(LEVEL_MANY_BLOCKS, 64), 64);
-	CHECK_UINT(acquire_all(LEVEL_MANY_BLOCKS, UINT32_MAX), 64);
+	CHECK_UINT(acquire_all(0), 16);
+	CHECK_UINT(acquire_all(17), 17);
+	CHECK_UINT(acquire_all(64), 64);
+	CHECK_UINT(acquire_all(UINT32_MAX), 64);
 }
 
-static void holds_pass_the_flag_but_not_the_level(void)
+static void holds_pass_the_flag_but_not_the_ceiling(void)
 {
-	for (uint32_t level = LEVEL_MANY_BLOCKS - 1; level <= LEVEL_MANY_BLOCKS; level++) {
-		struct ledger ledger = ledger_with(level, 0);
+	struct ledger ledger = ledger_with(0);
 
-		CHECK_UINT(attach_holding(&ledger, 0, 40).n_blocks, 16);
-		CHECK_UINT(owned_by(&ledger, 2), level < LEVEL_MANY_BLOCKS ? 16 : 40);
-		CHECK_UINT(attach_holding(&ledger, 40, 64).n_blocks, 16);
-		CHECK_UINT(owned_by(&ledger, 2), level < LEVEL_MANY_BLOCKS ? 16 : 64);
-		ledger_done(&ledger);
-	}
+	CHECK_UINT(attach_holding(&ledger, 0, 40).n_blocks, 16);
+	CHECK_UINT(owned_by(&ledger, 2), 40);
+	CHECK_UINT(attach_holding(&ledger, 40, 64).n_blocks, 16);
+	CHECK_UINT(owned_by(&ledger, 2), 64);
+	ledger_done(&ledger);
 }
 
 /* ---- a node */
@@ -72,7 +66,6 @@ static void found_alone(struct door *door, uint32_t max_blocks)
 {
 	door_init_alone(door);
 	door->settings.range.len = RANGE_LEN;
-	door->settings.feature_level = FEATURE_LEVEL;
 	door->settings.max_blocks = max_blocks;
 	door->settings.policy_off = true;
 	door_start(door);
@@ -112,61 +105,37 @@ static void expect_limit(struct door *door, uint32_t limit, const char *words)
 		CHECK_STR(door->answer.text, words);
 }
 
-static void a_founder_stays_at_the_previous_level(void)
+static void a_founder_gets_16_blocks(void)
 {
 	struct door door;
 
 	found_alone(&door, 16);
-	door_wait(&door, 2 * LEVELS_LOOK_MS);
-	CHECK_UINT(core_inspect_view(door.core)->config.feature_level, LEVEL_MANY_BLOCKS - 1);
 	expect_limit(&door, 16, "may own 16; restart the keeper with a higher --max-blocks");
 	CHECK(door.n_records[STORE_NODE] > 1);
 	door_done(&door);
 }
 
-static void a_founder_with_the_flag_need_not_wait(void)
+static void a_founder_with_the_flag_gets_64(void)
 {
 	struct door door;
 
 	found_alone(&door, 64);
 	expect_limit(&door, 64, "may own 64, the highest --max-blocks");
 	CHECK_UINT(door.forward.n_unreachable, 64 + 1);
-	CHECK_UINT(door.n_records[STORE_NODE], 1); /* a new file, for its header */
-	door_done(&door);
-}
-
-static void an_old_member_holds_the_limit_down(void)
-{
-	struct ledger_config config = config_of(RANGE_LEN);
-	struct door door;
-
-	door_init(&door);
-	door.settings.range.len = RANGE_LEN;
-	door.settings.feature_level = FEATURE_LEVEL;
-	door.settings.max_blocks = 64;
-	door.settings.policy_off = true;
-	start_as_keeper(&door, config, 6);
-	door_wait(&door, 2 * LEVELS_LOOK_MS);
-	CHECK(warns(&door, "feature level 3 waits for node-6"));
-	expect_limit(&door, 16, "may own 16 until the cluster has feature level 3");
 	door_done(&door);
 }
 
 /* ---- ATTACH */
 
 /* The node has pods in 20 blocks, and no session. */
-static size_t holds_at(uint32_t level)
+static void an_attach_holds_all_blocks(void)
 {
 	const struct door_sent *sent;
-	struct hello hello;
 	struct door door;
 	uint32_t link;
-	size_t n;
 
 	door_init(&door);
-	door.settings.feature_level = FEATURE_LEVEL;
 	door.settings.policy_off = true;
-	must(&door.ledger, raise_of(1, level, door.ledger.version));
 	door_was_member(&door);
 	for (uint32_t block = 0; block < 20; block++) {
 		struct record record = { .type = RECORD_ALLOC, .pod.ifname = "eth0" };
@@ -176,32 +145,21 @@ static size_t holds_at(uint32_t level)
 		door_step(&door, (struct event){ .type = EVENT_SAVED, .saved = &record });
 	}
 	door_start(&door);
-	hello = door_hello_of(&door, 1);
-	hello.feature_level = level;
-	link = door_accept(&door, hello);
+	link = door_accept(&door, door_hello_of(&door, 1));
 	door_show(&door, link, 0);
 	door_wait(&door, 100);
 	sent = door_sent(&door, link, MESSAGE_COMMAND);
 	REQUIRE(sent && sent->message.command.op == COMMAND_ATTACH);
-	n = sent->message.command.attach.n_holds;
+	CHECK_UINT(sent->message.command.attach.n_holds, 20);
 	door_done(&door);
-	return n;
-}
-
-/* An older keeper would close the link for a 17th. */
-static void holds_fit_the_level(void)
-{
-	CHECK_UINT(holds_at(LEVEL_MANY_BLOCKS - 1), 16);
-	CHECK_UINT(holds_at(LEVEL_MANY_BLOCKS), 20);
 }
 
 int main(void)
 {
-	RUN(the_17th_block_needs_the_flag_and_the_level);
-	RUN(holds_pass_the_flag_but_not_the_level);
-	RUN(a_founder_stays_at_the_previous_level);
-	RUN(a_founder_with_the_flag_need_not_wait);
-	RUN(an_old_member_holds_the_limit_down);
-	RUN(holds_fit_the_level);
+	RUN(the_17th_block_needs_the_flag);
+	RUN(holds_pass_the_flag_but_not_the_ceiling);
+	RUN(a_founder_gets_16_blocks);
+	RUN(a_founder_with_the_flag_gets_64);
+	RUN(an_attach_holds_all_blocks);
 	return check_report();
 }

@@ -114,14 +114,16 @@ static void attach_reboot_elsewhere_or_a_clone(void)
 
 static void attach_holds_up_to_the_limit(void)
 {
-	struct ledger ledger = with_a();
+	struct ledger ledger = ledger_of(19);
 	struct command command = attach_of(1, "node-a", 2, 12, 1);
 
-	for (uint32_t block = 0; command.attach.n_holds < OWN_BLOCKS_USUAL; block++)
+	must(&ledger, attach_of(1, "node-a", 0, 11, 1));
+	must(&ledger, acquire_of(1, 2, 1, 2));
+	for (uint32_t block = 0; command.attach.n_holds < OWN_BLOCKS_MAX; block++)
 		if (ledger.blocks[block].state == BLOCK_FREE)
 			command.attach.holds[command.attach.n_holds++] = block;
 	must(&ledger, command);
-	CHECK_UINT(owned_by(&ledger, 1), OWN_BLOCKS_USUAL);
+	CHECK_UINT(owned_by(&ledger, 1), OWN_BLOCKS_MAX);
 	ledger_done(&ledger);
 }
 

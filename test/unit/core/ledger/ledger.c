@@ -203,7 +203,6 @@ static void every_field_is_in_the_digest(void)
 	CONFIG_WITH(number++);
 	CONFIG_WITH(cluster.b[0] ^= 1);
 	CONFIG_WITH(keeper.b[0] ^= 1);
-	CONFIG_WITH(feature_level++);
 	CONFIG_WITH(range.ip++);
 	CONFIG_WITH(range.len++);
 	CONFIG_WITH(block_len--);
@@ -271,7 +270,7 @@ static void a_mac_is_in_one_row(void)
 	ledger_done(&ledger);
 }
 
-/* The number is from a second implementation, in Python. It changes only with a feature level. */
+/* The number is from a second implementation, in Python. It changes only with the protocol. */
 static void the_layout_of_the_root_is_fixed(void)
 {
 	struct ledger_config config = { .term = 7, .range = { 0x0a200000, 12 }, .block_len = 26 };
@@ -284,7 +283,7 @@ static void the_layout_of_the_root_is_fixed(void)
 	ledger_put_block(&ledger, 4101,
 			 &(struct block_row){ .state = BLOCK_COOLING, .changed = 2 });
 	ledger_put_peer(&ledger, &row);
-	CHECK_UINT(digest_and_done(&ledger), UINT64_C(0x9bc476b60f80d95e));
+	CHECK_UINT(digest_and_done(&ledger), UINT64_C(0xcec5536e0f46d885));
 }
 
 int main(void)

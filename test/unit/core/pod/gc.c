@@ -39,7 +39,7 @@ static void gc_removes_only_what_its_list_can_know(void)
 	struct instant began;
 	struct door door;
 
-	start_plain(&door, FEATURE_LEVEL);
+	start_plain(&door);
 	add_to(&door, "weft", "listed");
 	add_to(&door, "weft", "stale");
 	add_to(&door, "other", "foreign");
@@ -58,7 +58,7 @@ static void null_frees_only_records_without_a_host_end(void)
 	struct wire_pod a, b;
 	struct door door;
 
-	start_plain(&door, FEATURE_LEVEL);
+	start_plain(&door);
 	a = add_to(&door, "weft", "a");
 	b = add_to(&door, "weft", "b");
 	add_to(&door, "weft", "c");
@@ -80,7 +80,7 @@ static void gc_removes_a_pod_of_an_earlier_agent(void)
 	struct instant began;
 	struct door door;
 
-	start_plain(&door, FEATURE_LEVEL);
+	start_plain(&door);
 	add_to(&door, "weft", "a");
 	began = door.now;
 	door_wait(&door, 1);
@@ -102,7 +102,7 @@ static uint32_t begin_slow_gc(struct door *door)
 {
 	struct gc_request gc;
 
-	start_plain(door, FEATURE_LEVEL);
+	start_plain(door);
 	add_to(door, "weft", "stale");
 	door->slow_kernel = true;
 	add_to(door, "weft", "coming");
@@ -146,21 +146,18 @@ static void extras_are_stored_first_and_outlive_the_agent(void)
 {
 	struct door door;
 
-	start_plain(&door, FEATURE_LEVEL);
-	door.refused_stores = 1u << STORE_EXTRAS;
+	start_plain(&door);
+	door.refused_stores = 1u << STORE_PODS;
 	door.n_wires = 0;
 	add_to(&door, "weft", "a");
 	CHECK(door.answer.code == ANSWER_IO && door.n_wires == 0);
-	door.refused_stores = 1u << STORE_PODS;
 	door_wait(&door, POD_REWRITE_MS);
 	CHECK_INT(door_ask(&door, REQUEST_READY, "").code, ANSWER_IO);
 	door.refused_stores = 0;
-	door.n_stores = 0;
 	CHECK_UINT(add_to(&door, "weft", "b").pod_mac.b[0], 2);
-	CHECK(door.stores[0] == STORE_EXTRAS && door.stores[1] == STORE_PODS);
 	add_to(&door, "weft", "c");
 	door_ask(&door, REQUEST_DEL, "c");
-	add_to(&door, NULL, "c"); /* as an older agent would */
+	add_to(&door, NULL, "c"); /* as `weftctl attach` would */
 	door_again(&door);
 	REQUIRE(!pod_of(&door, "a") && pod_of(&door, "b") && pod_of(&door, "c"));
 	CHECK_UINT(pod_mac(pod_of(&door, "b")).b[0], 2);
@@ -168,18 +165,18 @@ static void extras_are_stored_first_and_outlive_the_agent(void)
 	door_done(&door);
 }
 
-static void the_log_of_extras_does_not_grow(void)
+static void the_log_does_not_grow(void)
 {
 	struct door door;
 
-	start_plain(&door, FEATURE_LEVEL);
+	start_plain(&door);
 	for (int i = 0; i < 1100; i++) {
 		add_to(&door, "weft", "a");
 		door_ask(&door, REQUEST_DEL, "a");
 		door_wait(&door, 5000);
 	}
 	CHECK(door.core->out.counters[METRIC_PODS_ATTACHED] == 1100 &&
-	      door.n_records[STORE_EXTRAS] < 100);
+	      door.n_records[STORE_PODS] < 1100);
 	door_done(&door);
 }
 
@@ -300,7 +297,7 @@ int main(void)
 	RUN(gc_waits_for_its_own_pods_and_runs_alone);
 	RUN(only_the_end_of_its_own_caller_leaves_gc_unanswered);
 	RUN(extras_are_stored_first_and_outlive_the_agent);
-	RUN(the_log_of_extras_does_not_grow);
+	RUN(the_log_does_not_grow);
 	RUN(a_pod_that_kubernetes_does_not_list_is_an_orphan);
 	RUN(so_is_the_older_sandbox_of_a_pod);
 	RUN(suspicion_must_last_and_is_logged_once);

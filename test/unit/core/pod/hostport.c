@@ -153,7 +153,7 @@ static void a_sandbox_yields_to_the_next_of_its_pod(void)
 	start_alone(&door);
 	add(&door, "a", web);
 	for (size_t i = 0; i < door.n_saved; i++)
-		if (door.saved[i].type == RECORD_EXTRAS)
+		if (door.saved[i].type == RECORD_ALLOC)
 			door.saved[i].pod.uid[0] = 'a';
 	door_again(&door);
 	find_ends(&door, (const char *[]){ "a", NULL });

@@ -69,7 +69,7 @@ static void a_guest_is_not_heard(void)
 
 	begin();
 	paper = paper_of(4, block_of(4, 0));
-	tell(link_of_level(20, LEVEL_SHEETS), signed_by(4, &paper, WHOLE), NO_KIND);
+	tell(door_accept(&door, door_hello_of(&door, 20)), signed_by(4, &paper, WHOLE), NO_KIND);
 	CHECK(!knows(paper.head.block));
 	end();
 }

@@ -173,20 +173,6 @@ static void a_slow_link_gets_all_news_in_one(void)
 	end();
 }
 
-static void an_older_agent_gets_nothing(void)
-{
-	uint32_t old;
-
-	begin();
-	old = link_of_level(6, LEVEL_SHEETS - 1);
-	door_hear(&door, old, &(struct message){ .type = MESSAGE_PING });
-	set_own(2, "shop/web", kind_of("web"));
-	door_wait(&door, 100);
-	CHECK_UINT(count_heard(link_a, MESSAGE_SHEETS), 1);
-	CHECK_UINT(count_heard(old, MESSAGE_SHEETS) + count_heard(old, MESSAGE_SHEET_DIGEST), 0);
-	end();
-}
-
 /* With all its blocks together. */
 static void an_origin_is_paced(void)
 {
@@ -356,7 +342,6 @@ int main(void)
 	RUN(a_sheet_from_a_later_disk_is_outbid);
 	RUN(only_the_news_is_passed_on);
 	RUN(a_slow_link_gets_all_news_in_one);
-	RUN(an_older_agent_gets_nothing);
 	RUN(an_origin_is_paced);
 	RUN(a_change_that_does_not_fit_is_fetched_whole);
 	RUN(a_withheld_kind_comes_from_another_neighbour);

@@ -1,28 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* When policies act on pods that ran before: restarts and upgrades (policy.md 5). */
+/* When policies act on pods that ran before a restart (policy.md 5). */
 #include "core/policy/enforce.h"
 
-#include "core/replica/protocol_version.h"
 #include "enforcers.h"
-
-static bool previous_version_reads_pods_log(const struct door *door)
-{
-	for (size_t i = 0; i < door->n_saved; i++) {
-		const struct record *record = &door->saved[i];
-
-		if (record->type == RECORD_POLICY_MARK ||
-		    (record->type == RECORD_ALLOC && (record->pod.kind.len || record->pod.uid[0])))
-			return false;
-	}
-	return true;
-}
 
 static void old_pods_are_held_until_sheets_come(void)
 {
 	struct wire_pod old, new;
 	struct door door;
 
-	start_plain(&door, ENFORCE_LEVEL);
+	start_plain(&door);
 	load(&door, OBJECTS(DENY_ALL));
 	old = add(&door, "old", "", NULL);
 	door_again(&door); /* without a ledger */
@@ -64,7 +51,7 @@ static void without_policies_nothing_is_held(void)
 	struct wire_pod pod;
 	struct door door;
 
-	start_plain(&door, ENFORCE_LEVEL);
+	start_plain(&door);
 	pod = add(&door, "a", "", NULL);
 	load(&door, OBJECTS(DENY_ALL));
 	load(&door, NO_OBJECTS);
@@ -74,25 +61,24 @@ static void without_policies_nothing_is_held(void)
 	door_done(&door);
 }
 
-static void an_upgrade_waits_for_the_level_and_all_facts(void)
+static void the_first_enforcement_waits_for_all_facts(void)
 {
 	struct wire_pod web, db;
 	struct door door;
 
-	start_kube(&door, 1);
-	web = add(&door, "web", "1", NULL);
-	door.settings.feature_level = ENFORCE_LEVEL;
+	start(&door, 0);
+	door.settings.policy_off = true;
 	restart_kube(&door);
-	db = add(&door, "db", "2", NULL); /* weft-kube may lack the right to read policies */
-	CHECK_UINT(door.n_wires, 1);
+	web = add(&door, "web", "1", NULL);
+	db = add(&door, "db", "2", NULL);
+	door.settings.policy_off = false;
+	restart_kube(&door);
 	find_ends(&door, web, db);
 	tell_policies(&door, OBJECTS(ALLOW_WEB));
 	tell_list(&door, OBJECT_POD, 1, FIRST, OBJECTS(POD("db", "2", "db")));
-	CHECK(is_open(&door, web) && is_open(&door, db) && previous_version_reads_pods_log(&door));
 	REQUIRE(status_of(&door)->n_faults == 1);
-	CHECK(strstr(status_of(&door)->faults[0].next, "upgrade is not finished"));
-	door_wait(&door, 3 * LEVELS_LOOK_MS);
-	REQUIRE(core_inspect_view(door.core)->config.feature_level == ENFORCE_LEVEL);
+	CHECK(strstr(status_of(&door)->faults[0].next, "pods have not come"));
+	door_wait(&door, 3 * ENFORCE_SHEETS_MS);
 	CHECK(!filtered(&door, web).chains[INGRESS] && !filtered(&door, db).chains[INGRESS]);
 	tell_list(&door, OBJECT_POD, 1, LAST, OBJECTS(POD("web", "1", "web")));
 	CHECK(!refuses(&door, web, db) && refuses(&door, db, web));
@@ -126,7 +112,7 @@ static void a_repeated_add_is_not_held(void)
 	struct event event = { .type = EVENT_REQUEST, .request = &request };
 	struct door door;
 
-	start_plain(&door, ENFORCE_LEVEL);
+	start_plain(&door);
 	load(&door, OBJECTS(DENY_ALL));
 	door_step(&door, event);
 	door_again(&door); /* without its host end */
@@ -176,7 +162,7 @@ int main(void)
 	RUN(old_pods_are_held_until_sheets_come);
 	RUN(the_disk_ends_no_hold);
 	RUN(without_policies_nothing_is_held);
-	RUN(an_upgrade_waits_for_the_level_and_all_facts);
+	RUN(the_first_enforcement_waits_for_all_facts);
 	RUN(a_restart_opens_no_new_pod);
 	RUN(a_repeated_add_is_not_held);
 	RUN(it_can_be_switched_off);

@@ -137,7 +137,7 @@ static void without_kubernetes_the_add_has_them(void)
 	struct wire_pod db, web;
 	struct door door;
 
-	start_plain(&door, ENFORCE_LEVEL);
+	start_plain(&door);
 	load(&door, OBJECTS(ALLOW_WEB));
 	db = add(&door, "db", "", NULL);
 	web = add(&door, "web", "", "web");

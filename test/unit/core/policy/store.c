@@ -44,7 +44,7 @@ static void no_pod_starts_before_the_policies(void)
 {
 	struct door door;
 
-	start_kube(&door, ENFORCE_LEVEL);
+	start_kube(&door);
 	tell_away(&door);
 	CHECK(!door.platform.ready && strstr(door.platform.detail, "policies have not come"));
 	add(&door, "a", "1", NULL);
@@ -103,7 +103,7 @@ static void a_load_is_all_or_nothing(void)
 {
 	struct door door;
 
-	start_plain(&door, ENFORCE_LEVEL);
+	start_plain(&door);
 	CHECK_UINT(door.n_records[STORE_POLICY], 0);
 	begin_load(&door, OBJECTS(DENY_ALL, ALLOW_WEB));
 	CHECK_UINT(door.n_answers, 0);
@@ -122,7 +122,7 @@ static void a_load_says_what_it_could_not_do(void)
 {
 	struct door door;
 
-	start_plain(&door, ENFORCE_LEVEL);
+	start_plain(&door);
 	begin_load(&door, OBJECTS(DENY_ALL));
 	kernel_passes(&door, (struct kernel_report){ .no_table = "no memory" });
 	CHECK_STR(door.answer.text, "the policies are stored, but not enforced: no memory");
@@ -141,7 +141,7 @@ static void a_lost_log_is_not_an_empty_one(void)
 	struct wire_pod pod;
 	struct door door;
 
-	start_plain(&door, ENFORCE_LEVEL);
+	start_plain(&door);
 	load(&door, OBJECTS(DENY_ALL));
 	pod = add(&door, "a", "", NULL);
 	door_lose_policy_log(&door);

@@ -60,24 +60,6 @@ static void two_sources_confirm_even_if_they_are_full(void)
 	door_done(&door);
 }
 
-static void sources_that_find_us_too_old_still_contradict(void)
-{
-	struct door door;
-
-	start_with_sources(&door);
-	for (unsigned source = 11; source <= 12; source++) {
-		struct hello hello = door_hello_of(&door, source);
-
-		hello.term_pk = sign_key_of(OTHER_KEY).pk;
-		hello.feature_level = hello.ledger_level = 2;
-		door_reach(&door, dial_to(&door, source), hello);
-		door_close(&door, dial_to(&door, source));
-	}
-	answer(&door, 13, 13, TERM_KEY);
-	CHECK(!accepts_from(&door, 20));
-	door_done(&door);
-}
-
 static void one_source_is_enough_when_the_others_know_nothing(void)
 {
 	struct door door;
@@ -171,7 +153,6 @@ static void no_cluster_is_founded_beside_an_unconfirmed_one(void)
 int main(void)
 {
 	RUN(two_sources_confirm_even_if_they_are_full);
-	RUN(sources_that_find_us_too_old_still_contradict);
 	RUN(one_source_is_enough_when_the_others_know_nothing);
 	RUN(one_agent_at_two_addresses_waits_for_a_silent_source);
 	RUN(sources_that_disagree_decide_nothing);

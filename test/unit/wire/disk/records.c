@@ -68,11 +68,6 @@ static void random_extras(struct prng *prng, struct arena *arena, struct record_
 	struct pod_extras *extras = &pod->extras;
 	struct host_port *ports = arena_array(arena, 3, sizeof(*ports));
 
-	random_string(prng, pod->container_id, 1, CONTAINER_ID_MAX, '!');
-	random_string(prng, pod->ifname, 1, IFNAME_LEN_MAX, '!');
-	random_string(prng, pod->uid, 0, POD_UID_MAX, '!');
-	pod->ip = random_u32(prng);
-	pod->number = random_u64(prng);
 	extras->network = arena_printf(arena, "n%u", random_u32(prng));
 	random_bytes(prng, extras->mac.b, sizeof(extras->mac.b));
 	extras->no_default_route = random_bool(prng);
@@ -112,8 +107,6 @@ static enum record_type random_type(struct prng *prng, enum store_file file)
 		return random_bool(prng) ? RECORD_POLICY : RECORD_OBJECT;
 	case STORE_PODS:
 		return (enum record_type)(RECORD_ALLOC + prng_below(prng, 4));
-	case STORE_EXTRAS:
-		return RECORD_EXTRAS;
 	case STORE_WG:
 		return RECORD_WG;
 	case STORE_FILE_COUNT:
@@ -137,9 +130,8 @@ static void random_record(struct prng *prng, struct arena *arena, enum store_fil
 	case RECORD_ALLOC:
 	case RECORD_FREE:
 		random_pod(prng, &record->pod, record->type == RECORD_ALLOC);
-		break;
-	case RECORD_EXTRAS:
-		random_extras(prng, arena, &record->pod);
+		if (record->type == RECORD_ALLOC)
+			random_extras(prng, arena, &record->pod);
 		break;
 	case RECORD_WG:
 		random_bytes(prng, &record->wg, offsetof(struct record_wg, leaving));
@@ -210,10 +202,9 @@ static bool same_record(const struct record *a, const struct record *b)
 		return same_node(&a->node, &b->node);
 	case RECORD_KEEPER:
 		return same_keeper(&a->keeper, &b->keeper);
-	case RECORD_ALLOC:
 	case RECORD_FREE:
 		return same_pod(&a->pod, &b->pod);
-	case RECORD_EXTRAS:
+	case RECORD_ALLOC:
 		return same_pod(&a->pod, &b->pod) && same_extras(&a->pod.extras, &b->pod.extras);
 	case RECORD_WG:
 		return SAME_BYTES(wg);
@@ -326,8 +317,6 @@ static void check_flip(const struct log *log, size_t bit)
 	int n = records_before(log, at), got;
 	int expected = at >= log->ends[0] && (size_t)n == log->n - 1 ? n : -1;
 
-	if (log->file == STORE_NODE && bit == 7 * 8)
-		expected = (int)log->n; /* formats 4 and 5 have the same records */
 	log->bytes[at] ^= (uint8_t)(1 << bit % 8);
 	got = read_back(log, (struct bytes){ log->bytes, log->len }, &good_len);
 	log->bytes[at] ^= (uint8_t)(1 << bit % 8);
@@ -417,35 +406,13 @@ static void other_files_are_lost(void)
 	expect_lost(STORE_NODE, buf, len, "node.log does not begin with its header");
 	expect_lost(STORE_NODE, "#!/bin/sh\n", 10, "node.log does not begin with its header");
 	expect_lost(STORE_NODE, "x", 1, "node.log does not begin with its header");
-	buf[7] = 1;
-	expect_lost(STORE_PODS, buf, len, "pods.log has format 1, this agent reads 4");
 	buf[7] = 5;
-	expect_lost(STORE_PODS, buf, len, "pods.log has format 5, this agent reads 4");
+	expect_lost(STORE_PODS, buf, len, "pods.log has format 5, this agent reads 1");
 
 	/* a good record of another file, alone: too odd to be cut off */
 	len = wire_records_header(STORE_NODE, buf, sizeof(buf));
 	len += wire_record_encode(&record, buf + len, sizeof(buf) - len);
 	expect_lost(STORE_NODE, buf, len, "node.log has a record of type 5 at byte 8");
-}
-
-/* Format 4 is all that an older agent reads, and it cannot read a 17th block. */
-static void many_blocks_have_a_format_of_their_own(void)
-{
-	for (size_t n = OWN_BLOCKS_USUAL; n <= OWN_BLOCKS_MAX; n++) {
-		struct record record = { .type = RECORD_NODE, .node.n_blocks = n }, read;
-		struct wire_records reader;
-		uint8_t buf[512];
-		size_t len = wire_records_header_for(STORE_NODE, &record, 1, buf, sizeof(buf));
-
-		CHECK_UINT(buf[7], n > 16 ? 5 : 4);
-		len += wire_record_encode(&record, buf + len, sizeof(buf) - len);
-		wire_records_init(&reader, STORE_NODE, (struct bytes){ .data = buf, .len = len });
-		REQUIRE(wire_records_next(&reader, &read) == WIRE_RECORDS_ONE);
-		CHECK_UINT(read.node.n_blocks, n);
-		wire_records_done(&reader);
-		buf[7] = 6;
-		expect_lost(STORE_NODE, buf, len, "node.log has format 6, this agent reads 4");
-	}
 }
 
 /* A body that this agent does not write, under a good CRC, alone in its file. */
@@ -471,20 +438,6 @@ static void refuse_body(enum store_file file, uint8_t type, const void *body, si
 	expect_lost(file, buf, log_of_body(file, type, body, body_len, buf), why);
 }
 
-static void an_upgraded_agent_reads_what_was_freed(void)
-{
-	uint8_t buf[1024];
-	size_t len = log_of_body(STORE_PODS, RECORD_FREE, "\0\1a\0\4eth0\12\40\0\5", 13, buf);
-	struct wire_records reader;
-	struct record record;
-
-	wire_records_init(&reader, STORE_PODS, (struct bytes){ buf, len });
-	REQUIRE(wire_records_next(&reader, &record) == WIRE_RECORDS_ONE);
-	CHECK_UINT(record.pod.ip, 0x0a200005);
-	CHECK_INT(record.pod.freed_at.ms, 0);
-	wire_records_done(&reader);
-}
-
 static void nonsense_is_lost(void)
 {
 	static const char node[] = "node.log has an invalid record at byte 8";
@@ -492,10 +445,10 @@ static void nonsense_is_lost(void)
 	uint8_t zeroes[600] = { 0 };
 
 	/* a string with a 0 in it, one that is too long, one beyond the end */
-	refuse_body(STORE_PODS, RECORD_FREE, "\0\2a\0\0\1e\1\2\3\4", 11, pods);
+	refuse_body(STORE_PODS, RECORD_FREE, "\0\2a\0\0\1e\1\2\3\4\0\0\0\0\0\0\0\0", 19, pods);
 	zeroes[1] = CONTAINER_ID_MAX + 1;
 	memset(zeroes + 2, 'a', CONTAINER_ID_MAX + 1);
-	refuse_body(STORE_PODS, RECORD_FREE, zeroes, CONTAINER_ID_MAX + 9, pods);
+	refuse_body(STORE_PODS, RECORD_FREE, zeroes, CONTAINER_ID_MAX + 17, pods);
 	refuse_body(STORE_PODS, RECORD_FREE,
 		    "\xff\xff"
 		    "a",
@@ -524,8 +477,6 @@ int main(void)
 	RUN(cuts_and_flips);
 	RUN(garbage_at_the_end_is_cut);
 	RUN(other_files_are_lost);
-	RUN(many_blocks_have_a_format_of_their_own);
-	RUN(an_upgraded_agent_reads_what_was_freed);
 	RUN(nonsense_is_lost);
 	return check_report();
 }

@@ -248,18 +248,14 @@ static void refuse_body(uint32_t field, const void *data, size_t len, const char
 }
 
 /* Version 0.2 accepts 64 fields that it does not know, and closes the link above that. */
-static void no_body_is_relayed_that_the_previous_version_refuses(void)
+static void a_body_has_at_most_64_unknown_fields(void)
 {
 	uint8_t room[1024];
 	struct writer body = writer_to(room, sizeof(room));
 
 	pb_number(&body, 3, 1);
-	pb_bytes(&body, 7, "klmnopqrstuvwxyz", 16);
-	pb_number(&body, 30, 1);
-	pb_number(&body, 40, 1);
-	pb_bytes(&body, 50, "\x02zzzzz", 6);
-	for (int i = 4; i < 65; i++)
-		pb_string(&body, i < 4 + PATH_FAULTS_MAX ? 31 : 200, "");
+	for (int i = 0; i < 65; i++)
+		pb_string(&body, 200, "");
 	body_is_unread(&body, "MemberBody has too many unknown fields");
 }
 
@@ -426,7 +422,7 @@ int main(void)
 	RUN(unknown_commands_are_unknown);
 	RUN(unknown_fields_survive_a_relay);
 	RUN(member_bodies_are_bounded);
-	RUN(no_body_is_relayed_that_the_previous_version_refuses);
+	RUN(a_body_has_at_most_64_unknown_fields);
 	RUN(delta_counts_are_bounded);
 	RUN(blocks_are_bounded);
 	RUN(knows_its_types);

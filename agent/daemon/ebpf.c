@@ -167,18 +167,12 @@ static void follow_ends(struct agent *agent)
 	free(ends);
 }
 
-/* Without a flowtable the filters would only cost. A test that fakes one says so with a file. */
-static bool has_flowtable(const struct agent *agent)
-{
-	return kernel_has_flowtable(agent->kernel) ||
-	       faccessat(agent->claim.run.fd, "fake-flowtable", F_OK, 0) == 0;
-}
-
 static void follow_links(struct agent *agent)
 {
 	struct agent_fast *fast = agent->fast;
 	const struct want_tunnel *tunnel = kernel_wanted_tunnel(agent->kernel);
-	bool of_use = has_flowtable(agent);
+	/* Without a flowtable the filters would only cost time. */
+	bool of_use = kernel_has_flowtable(agent->kernel);
 	struct err err = { 0 };
 
 	if (tunnel && (!of_use || tunnel->local_ip.len != 4 || !agent->underlay.ethernet))

@@ -17,8 +17,8 @@
 #include <unistd.h>
 
 #include "core/diag/private.h"
-#include "core/inspect.h"
 #include "heap.h"
+#include "inspect.h"
 #include "io/os/loop.h"
 #include "io/os/sockaddr.h"
 #include "stage.h"

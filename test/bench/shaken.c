@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "core/inspect.h"
+#include "inspect.h"
 #include "stage.h"
 
 enum { CHANGES = 50, ROUNDS = 5, OUTAGE_MS = 10000 };

@@ -85,6 +85,8 @@ class Pairs(Rig):
         return pod_paths(*pods)
 
     def add_ebpf(self, build, fake):
+        if fake:
+            ebpf.install_fake_weftd(self)
         paths = self.add_weft("--fast-path=ebpf")
         for loader in [ebpf.Loader(node, build).start() for node in self.nodes[-2:]]:
             if fake:

@@ -5,6 +5,8 @@
 that their manifests give. On a kernel without WireGuard the rollout must stop; without a
 flowtable, ebpf.py's fake stands in. test/vm has the kernels with both, but no Kubernetes."""
 
+import os
+
 import rigpath  # noqa: F401 - test/rig's modules
 import ebpf
 import kubetest
@@ -95,9 +97,18 @@ def check_removal(cluster, web, db):
     step("weft.yaml takes both away, and the pods talk again")
 
 
+def fake_programs(directory):
+    """Links to the programs of the build, with the weftd that obeys ebpf.claim_flowtable."""
+    os.makedirs(os.path.join(directory, "agent"))
+    for name in ("agent/weftd", "agent/cli", "agent/fast", "agent/kube", "cni-shim"):
+        built = ebpf.FAKE_WEFTD if name == "agent/weftd" else name
+        os.symlink(os.path.join(build_directory(), built), os.path.join(directory, name))
+    return directory
+
+
 def test():
     with kubetest.told(Cluster(2, "iptables", build_directory())) as cluster:
-        weft.load_image(cluster)
+        weft.load_image(cluster, "--programs", fake_programs(cluster.path("programs")))
         weft.install(cluster)
         shop.apply(cluster, *shop.namespace(shop.SHOP), *shop.database("n2"),
                    shop.pod("web", "n1", {}))

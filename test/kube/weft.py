@@ -22,9 +22,9 @@ READY_S = 120
 IMAGE = re.compile(r"^( *image: )(\S+)$", re.M)
 
 
-def build_image(out):
+def build_image(out, *options):
     done = subprocess.run([os.path.join(source_directory(), "deploy", "image", "build"), "--out",
-                           out], capture_output=True, text=True, check=False,
+                           out, *options], capture_output=True, text=True, check=False,
                           env={**os.environ, "WEFT_BUILD": build_directory()})
     if done.returncode:
         raise RigError(f"deploy/image/build: {done.stderr.strip()}")
@@ -35,10 +35,10 @@ def build_image(out):
         must_equal(named, {name}, f"images that {os.path.basename(path)} names")
 
 
-def load_image(cluster):
+def load_image(cluster, *options):
     """Into every node, as a user without a registry does."""
     archive = cluster.path("weft.tar")
-    build_image(archive)
+    build_image(archive, *options)
     networks.load(cluster, archive)
     step("Weft's image is on every node")
 

@@ -2,7 +2,7 @@
 if get_option('mutants')
 	mutants_dep = declare_dependency(
 		include_directories: include_directories('.'),
-		dependencies: [wire_dep, core_dep])
+		dependencies: [inspect_dep, wire_dep, core_dep])
 	subdir_done()
 endif
 
@@ -17,4 +17,4 @@ core_mutants = static_library('core_mutants', core_sources, mutant_source,
 mutants_dep = declare_dependency(
 	link_whole: core_mutants,
 	include_directories: include_directories('.'),
-	dependencies: [wire_dep, core_dep])
+	dependencies: [inspect_dep, wire_dep, core_dep])

@@ -355,10 +355,17 @@ def check_packets(cluster, client, near, far, loaders):
 
 UPDATES_PRIORITY = "net/ipv4/ip_forward_update_priority"
 FAKE_MARK = "/run/weft/fake-flowtable"
+FAKE_WEFTD = "test/rig/weftd_fake_flowtable"  # the released weftd ignores the mark
+
+
+def install_fake_weftd(rig):
+    """For the agents that start from now on."""
+    os.unlink(os.path.join(rig.tools, "weftd"))
+    shutil.copy(os.path.join(rig.build, FAKE_WEFTD), os.path.join(rig.tools, "weftd"))
 
 
 def claim_flowtable(node):
-    """The agent adds its filters although the kernel may have none."""
+    """FAKE_WEFTD adds its filters although the kernel may have none."""
     node.run("touch", FAKE_MARK)
 
 

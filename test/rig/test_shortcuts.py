@@ -255,9 +255,15 @@ def check_ends(loader, client, far):
     step("the filters go with weft-fast, with the next agent and with a reset; others stay")
 
 
+class FakeCluster(Cluster):
+    def start_agents(self, extra=()):
+        ebpf.install_fake_weftd(self)
+        super().start_agents(extra)
+
+
 def test():
     ebpf.must_be_built()
-    with Cluster(2, ["--fast-path=ebpf"]) as cluster:
+    with FakeCluster(2, ["--fast-path=ebpf"]) as cluster:
         n1, n2 = nodes = cluster.nodes
         if n2.run("tc", "-batch", "-", stdin=f"qdisc add dev eth0 clsact\n{FOREIGN}\n",
                   check=False).returncode:

@@ -3,8 +3,8 @@
 #include <stdio.h>
 
 #include "checker.h"
-#include "core/inspect.h"
 #include "faults.h"
+#include "inspect.h"
 #include "network.h"
 #include "script.h"
 

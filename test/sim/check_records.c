@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* V13 for members. The keys are those of the node's view, which V6 holds against the store. */
-#include "core/inspect.h"
 #include "core/member/gossip.h"
+#include "inspect.h"
 #include "watch.h"
 
 static void check_record(struct world *world, const struct node *node, const struct member *member)

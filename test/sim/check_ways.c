@@ -4,7 +4,7 @@
 
 #include "base/vec.h"
 #include "base/xalloc.h"
-#include "core/inspect.h"
+#include "inspect.h"
 #include "watch.h"
 
 /* The rule "ways" is held against the node's own view: it must act on what it knows. A want

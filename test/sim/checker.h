@@ -2,7 +2,7 @@
 #pragma once
 /*
  * The judge with global knowledge. It sees what an outsider could: answers, stored records, host
- * ends, messages on the wire, and the read-only look inside of core/inspect.h. It stops the run at
+ * ends, messages on the wire, and the read-only look inside of inspect.h. It stops the run at
  * the first broken rule, with the rule's name (protocol.md 4.1):
  *
  *   V1   a version of the ledger has one value, built on the version before

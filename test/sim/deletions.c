@@ -2,7 +2,7 @@
 /* Nodes of Kubernetes that are reinstalled or deleted (protocol.md 3.3, 3.5). n1 is the keeper. */
 #include "api.h"
 #include "checker.h"
-#include "core/inspect.h"
+#include "inspect.h"
 #include "network.h"
 #include "random.h"
 #include "script.h"

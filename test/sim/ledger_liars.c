@@ -5,8 +5,8 @@
  */
 #include <stdio.h>
 
-#include "core/inspect.h"
 #include "core/ledger/rows.h"
+#include "inspect.h"
 #include "network.h"
 #include "script.h"
 

@@ -4,7 +4,7 @@
  * Then an agent asks for the name of n3: on the same machine, or on its copy n4.
  */
 #include "checker.h"
-#include "core/inspect.h"
+#include "inspect.h"
 #include "network.h"
 #include "script.h"
 

@@ -2,8 +2,8 @@
 /* An insider lies about members (protocol.md 2.11). Its victim must keep its pod's traffic. */
 #include <inttypes.h>
 
-#include "core/inspect.h"
 #include "core/member/gossip.h"
+#include "inspect.h"
 #include "network.h"
 #include "script.h"
 

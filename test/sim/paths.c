@@ -6,11 +6,11 @@
 #include <string.h>
 
 #include "core/api/status.h"
-#include "core/inspect.h"
 #include "core/node/node.h"
 #include "core/route/probe_packet.h"
 #include "core/status/report.h"
 #include "datagrams.h"
+#include "inspect.h"
 #include "network.h"
 #include "random.h"
 #include "script.h"

@@ -3,7 +3,7 @@
 #include <stdio.h>
 
 #include "checker.h"
-#include "core/inspect.h"
+#include "inspect.h"
 #include "random.h"
 #include "script.h"
 

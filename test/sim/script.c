@@ -3,7 +3,7 @@
 
 #include <stdio.h>
 
-#include "core/inspect.h"
+#include "inspect.h"
 #include "keeper_faults.h"
 
 struct node *nth(struct world *world, uint32_t n)

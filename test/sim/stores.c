@@ -4,8 +4,8 @@
 
 #include "api.h"
 #include "checker.h"
-#include "core/inspect.h"
 #include "core/node/node.h"
+#include "inspect.h"
 #include "network.h"
 #include "random.h"
 #include "script.h"

@@ -5,8 +5,8 @@
 #include <inttypes.h>
 
 #include "checker.h"
-#include "core/inspect.h"
 #include "core/node/node.h"
+#include "inspect.h"
 #include "network.h"
 #include "script.h"
 

@@ -6,8 +6,8 @@
 
 #include "base/xalloc.h"
 #include "core/core.h"
-#include "core/inspect.h"
 #include "core/member/table.h"
+#include "inspect.h"
 #include "ledgers.h"
 #include "record_copy.h"
 #include "want_lists.h"

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/inspect.h"
+#include "inspect.h"
 
 #include "core/node/node.h"
 #include "core/policy/endpoints.h"

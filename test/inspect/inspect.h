@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
-/* A read-only look inside for the simulator's checker, after a step. The agent has no use for it.
- */
+/* A read-only look inside the core after a step, for the simulator, unit tests and benches. */
 #include "core/core.h"
 #include "core/ledger/ledger.h"
 #include "core/member/suspicion.h"

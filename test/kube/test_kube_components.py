@@ -108,7 +108,7 @@ def fake_programs(directory):
 
 def test():
     with kubetest.told(Cluster(2, "iptables", build_directory())) as cluster:
-        weft.load_image(cluster, "--programs", fake_programs(cluster.path("programs")))
+        weft.load_image(cluster, fake_programs(cluster.path("programs")))
         weft.install(cluster)
         shop.apply(cluster, *shop.namespace(shop.SHOP), *shop.database("n2"),
                    shop.pod("web", "n1", {}))

@@ -22,10 +22,10 @@ READY_S = 120
 IMAGE = re.compile(r"^( *image: )(\S+)$", re.M)
 
 
-def build_image(out, *options):
+def build_image(out, build=None):
     done = subprocess.run([os.path.join(source_directory(), "deploy", "image", "build"), "--out",
-                           out, *options], capture_output=True, text=True, check=False,
-                          env={**os.environ, "WEFT_BUILD": build_directory()})
+                           out], capture_output=True, text=True, check=False,
+                          env={**os.environ, "WEFT_BUILD": build or build_directory()})
     if done.returncode:
         raise RigError(f"deploy/image/build: {done.stderr.strip()}")
     name = done.stdout.strip().splitlines()[-2].split()[0]
@@ -35,10 +35,10 @@ def build_image(out, *options):
         must_equal(named, {name}, f"images that {os.path.basename(path)} names")
 
 
-def load_image(cluster, *options):
+def load_image(cluster, build=None):
     """Into every node, as a user without a registry does."""
     archive = cluster.path("weft.tar")
-    build_image(archive, *options)
+    build_image(archive, build)
     networks.load(cluster, archive)
     step("Weft's image is on every node")
 

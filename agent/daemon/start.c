@@ -18,8 +18,7 @@
 #include "io/os/sockaddr.h"
 #include "io/weave/weave.h"
 #include "weft/version.h"
-#include "wire/peer/member.h"
-#include "wire/peer/query.h"
+#include "wire/peer/codec.h"
 
 /* ---- what only one weftd may have */
 

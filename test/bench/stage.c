@@ -10,8 +10,6 @@
 #include "core/policy/endpoints.h"
 #include "wire/disk/records.h"
 #include "wire/peer/codec.h"
-#include "wire/peer/member.h"
-#include "wire/peer/query.h"
 
 #define SECRET   "1111111111111111111111111111111111111111111111111111111111111111"
 #define FIRST_IP UINT32_C(0xc6120001) /* 198.18.0.1: for benchmarks (RFC 2544) */

@@ -6,7 +6,6 @@
 
 #include <stdlib.h>
 
-#include "wire/peer/query.h"
 #include "wire_messages.h"
 
 static void must(bool held)

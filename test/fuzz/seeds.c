@@ -13,7 +13,6 @@
 #include "wire/peer/framing.h"
 #include "wire/peer/identity.h"
 #include "wire/peer/probe.h"
-#include "wire/peer/query.h"
 
 #include "cni_configs.h"
 #include "conns.h"

@@ -7,7 +7,7 @@
 #include "base/arena.h"
 #include "base/prng.h"
 #include "core/api/message.h"
-#include "wire/peer/member.h"
+#include "wire/peer/codec.h"
 #include "wire_random.h"
 #include "wire_sheets.h"
 #include "wire_surveys.h"

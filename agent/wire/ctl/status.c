@@ -5,7 +5,7 @@
 
 #include "base/text.h"
 #include "wire/ctl/private.h"
-#include "wire/peer/member.h"
+#include "wire/peer/codec.h"
 #include "wire/util/pb_fields.h"
 
 /* Addresses as people write them; "" for what is not known. Every text is in the arena. */

@@ -6,7 +6,8 @@
 
 #include "base/text.h"
 #include "base/vec.h"
-#include "wire/peer/ledger.h"
+#include "wire/peer/codec.h"
+#include "wire/peer/fields.h"
 
 enum {
 	FORMAT = 1,
@@ -120,13 +121,12 @@ struct bytes shared_value_encode(const struct rows *rows, struct arena *arena)
 	arena_init(&scratch, ARENA_UNLIMITED);
 	while (rest.config || rest.n_peers + rest.n_blocks > 0) {
 		struct rows piece = cut_piece(&rest);
-		const Weft__Peer__Rows *given = rows_give(&piece, &scratch);
-		size_t size = weft__peer__rows__get_packed_size(given);
+		struct bytes packed = pb_encode(&rows_table, &piece, &scratch);
 
-		data = vec_reserve(data, &cap, len + sizeof(uint32_t) + size, 1);
+		data = vec_reserve(data, &cap, len + sizeof(uint32_t) + packed.len, 1);
 		w = writer_to(data + len, cap - len);
-		writer_be32(&w, (uint32_t)size);
-		weft__peer__rows__pack(given, writer_reserve(&w, size));
+		writer_be32(&w, (uint32_t)packed.len);
+		writer_put(&w, packed.data, packed.len);
 		len += w.len;
 		arena_reset(&scratch);
 	}
@@ -136,31 +136,24 @@ struct bytes shared_value_encode(const struct rows *rows, struct arena *arena)
 	return value;
 }
 
-static bool take_piece(struct reader *r, struct arena *arena, struct rows *ret, struct err *err)
-{
-	struct bytes packed = reader_bytes(r, reader_be32(r));
-	const Weft__Peer__Rows *rows =
-		unpack(&weft__peer__rows__descriptor, &peer_limits, packed, arena, err);
-
-	return rows && rows_take(rows, arena, ret, err);
-}
-
 int shared_value_decode(struct bytes value, struct arena *arena, struct rows *ret, struct err *err)
 {
 	struct reader r = reader_of(value);
 	uint32_t n_peers = reader_be32(&r), n_blocks = reader_be32(&r);
 	struct block_change *blocks;
 	struct peer_row *peers;
-	struct rows piece;
 
 	if (n_peers > MEMBERS_MAX || n_blocks > BLOCKS_MAX)
 		return err_refuse(err, EBADMSG, "the stored ledger has too many rows");
-	if (!take_room(arena, n_peers, sizeof(*peers), &peers, err) ||
-	    !take_room(arena, n_blocks, sizeof(*blocks), &blocks, err))
-		return -EBADMSG;
+	peers = arena_array(arena, n_peers, sizeof(*peers));
+	blocks = arena_array(arena, n_blocks, sizeof(*blocks));
+	if (!peers || !blocks)
+		return err_refuse(err, EBADMSG, "the stored ledger does not fit into memory");
 	*ret = (struct rows){ .peers = peers, .blocks = blocks };
 	while (r.left > 0 && !r.broken) {
-		if (!take_piece(&r, arena, &piece, err))
+		struct rows piece = { 0 };
+
+		if (!pb_decode(&rows_table, reader_bytes(&r, reader_be32(&r)), arena, &piece, err))
 			return -EBADMSG;
 		if (piece.n_peers > n_peers - ret->n_peers ||
 		    piece.n_blocks > n_blocks - ret->n_blocks || (piece.config && ret->config))

@@ -7,8 +7,7 @@
 #include "base/crc32c.h"
 #include "wire/k8s/objects.h"
 #include "wire/peer/codec.h"
-#include "wire/peer/ledger.h"
-#include "wire/peer/wg.h"
+#include "wire/peer/fields.h"
 
 enum {
 	FORMAT = 1,   /* the next one must still read this one (protocol.md 2.9) */
@@ -121,8 +120,7 @@ static bool get_node(struct reader *r, struct record_node *ret)
 static void put_keeper(struct writer *w, const struct record_keeper *keeper)
 {
 	struct arena arena;
-	const Weft__Peer__Rows *rows;
-	uint8_t *at;
+	struct bytes rows;
 
 	writer_be64(w, keeper->write);
 	writer_u8(w,
@@ -131,17 +129,14 @@ static void put_keeper(struct writer *w, const struct record_keeper *keeper)
 	writer_be64(w, keeper->version);
 	writer_put(w, keeper->term_seed, sizeof(keeper->term_seed));
 	arena_init(&arena, ARENA_UNLIMITED);
-	rows = rows_give(&keeper->rows, &arena);
-	at = writer_reserve(w, weft__peer__rows__get_packed_size(rows));
-	if (at)
-		weft__peer__rows__pack(rows, at);
+	rows = pb_encode(&rows_table, &keeper->rows, &arena);
+	writer_put(w, rows.data, rows.len);
 	arena_done(&arena);
 }
 
 static bool get_keeper(struct reader *r, struct arena *arena, struct record_keeper *ret,
 		       struct err *err)
 {
-	const Weft__Peer__Rows *rows;
 	uint8_t flags;
 
 	ret->write = reader_be64(r);
@@ -153,9 +148,7 @@ static bool get_keeper(struct reader *r, struct arena *arena, struct record_keep
 	reader_copy(r, ret->term_seed, sizeof(ret->term_seed));
 	if (r->broken || flags > (KEEPER_WHOLE | KEEPER_LAST))
 		return false;
-	rows = unpack(&weft__peer__rows__descriptor, &peer_limits, reader_bytes(r, r->left), arena,
-		      err);
-	return rows && rows_take(rows, arena, &ret->rows, err);
+	return pb_decode(&rows_table, reader_bytes(r, r->left), arena, &ret->rows, err);
 }
 
 static void put_rate(struct writer *w, const struct rate_limit *rate)
@@ -288,6 +281,32 @@ static void get_token(struct reader *r, struct record_token *ret)
 	ret->displaced = reader_u8(r) != 0;
 }
 
+enum { LOG_LEAVING = 1, LOG_FORCE = 2, LOG_RETURNING = 4, LOG_FLAGS = 7 };
+
+static void put_wg(struct writer *w, const struct record_wg *record)
+{
+	writer_put(w, record->boot.b, sizeof(record->boot.b));
+	writer_put(w, record->uid.b, sizeof(record->uid.b));
+	writer_put(w, record->seeds, sizeof(record->seeds));
+	writer_u8(w,
+		  (uint8_t)((record->leaving ? LOG_LEAVING : 0) | (record->force ? LOG_FORCE : 0) |
+			    (record->returning ? LOG_RETURNING : 0)));
+}
+
+static bool get_wg(struct reader *r, struct record_wg *ret)
+{
+	uint8_t flags;
+
+	reader_copy(r, ret->boot.b, sizeof(ret->boot.b));
+	reader_copy(r, ret->uid.b, sizeof(ret->uid.b));
+	reader_copy(r, ret->seeds, sizeof(ret->seeds));
+	flags = reader_u8(r);
+	ret->leaving = flags & LOG_LEAVING;
+	ret->force = flags & LOG_FORCE;
+	ret->returning = flags & LOG_RETURNING;
+	return flags <= LOG_FLAGS;
+}
+
 _Static_assert(OBJECT_BYTES_MAX + 4096 <= WIRE_RECORD_MAX, "each object fits into a record");
 
 /* The names, then the JSON, of which an object that is gone has none. */
@@ -342,7 +361,7 @@ static void put_body(struct writer *w, const struct record *record)
 		put_token(w, &record->token);
 		break;
 	case RECORD_WG:
-		wg_record_encode(w, &record->wg);
+		put_wg(w, &record->wg);
 		break;
 	case RECORD_OBJECT:
 		put_object(w, record->object);
@@ -377,7 +396,7 @@ static bool get_body(struct reader *r, struct arena *arena, struct record *ret, 
 		get_token(r, &ret->token);
 		return true;
 	case RECORD_WG:
-		return wg_record_decode(r, &ret->wg);
+		return get_wg(r, &ret->wg);
 	case RECORD_OBJECT:
 		return get_object(r, arena, &ret->object, err);
 	case RECORD_POLICY:

@@ -1,8 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "wire/peer/ledger.h"
-
+/*
+ * The tables for the ledger: its rows, and the commands that change it. Only bounds are checked
+ * here; core/ledger decides whether rows fit together. A row with an unknown status or state is
+ * refused, because an agent that does not understand a part of the ledger cannot hold it.
+ */
 #include <assert.h>
-#include <errno.h>
+
+#include "wire/peer/codec.h"
+#include "wire/peer/fields.h"
 
 SAME_NUMBER(PEER_ATTACHED, WEFT__PEER__PEER_STATUS__PS_ATTACHED);
 SAME_NUMBER(PEER_LEFT, WEFT__PEER__PEER_STATUS__PS_LEFT);
@@ -11,166 +16,289 @@ SAME_NUMBER(BLOCK_FREE, WEFT__PEER__BLOCK_STATE__BS_FREE);
 SAME_NUMBER(BLOCK_OWNED, WEFT__PEER__BLOCK_STATE__BS_OWNED);
 SAME_NUMBER(BLOCK_COOLING, WEFT__PEER__BLOCK_STATE__BS_COOLING);
 SAME_NUMBER(BLOCK_HELD, WEFT__PEER__BLOCK_STATE__BS_HELD);
+SAME_NUMBER(OUTCOME_OK, WEFT__PEER__OUTCOME__OC_OK);
+SAME_NUMBER(OUTCOME_DENIED, WEFT__PEER__OUTCOME__OC_DENIED);
+SAME_NUMBER(OUTCOME_NO_SPACE, WEFT__PEER__OUTCOME__OC_NO_SPACE);
+SAME_NUMBER(OUTCOME_FENCED, WEFT__PEER__OUTCOME__OC_FENCED);
+SAME_NUMBER(OUTCOME_OLD, WEFT__PEER__OUTCOME__OC_OLD);
+SAME_NUMBER(OUTCOME_REDIRECT, WEFT__PEER__OUTCOME__OC_REDIRECT);
+SAME_NUMBER(OUTCOME_NO_KEEPER, WEFT__PEER__OUTCOME__OC_NO_KEEPER);
+SAME_NUMBER(OUTCOME_BUSY, WEFT__PEER__OUTCOME__OC_BUSY);
 
-static bool refuse_rows(struct err *err, const char *why)
-{
-	err_refuse(err, EBADMSG, "%s", why);
-	return false;
-}
+/* ---- commands */
 
-/* ---- config */
+#define ATTACH Weft__Peer__Attach, struct attach
+static const struct pb_field attach_fields[] = {
+	{ FIELD(ATTACH, name, name), PB_NAME },
+	{ FIELD(ATTACH, seen, seen), PB_NUMBER },
+	{ FIELD(ATTACH, nonce, nonce), PB_NUMBER },
+	{ FIELD(ATTACH, boot, boot), PB_BYTES_OR_NONE },
+	{ FIELD(ATTACH, node_ref, node_ref), PB_TEXT_BYTES },
+	{ FIELD(ATTACH, sign_pk, sign_pk), PB_BYTES_OR_NONE },
+	{ FIELD(ATTACH, proof, proof), PB_BYTES_OR_NONE },
+	{ FIELD(ATTACH, proof_signature, proof_signature), PB_BYTES_OR_NONE },
+	{ ARRAY(ATTACH, holds, holds, n_holds), PB_NUMBER, .max = BLOCKS_MAX - 1 },
+	{ FIELD(ATTACH, token, token), PB_BLOB, .max = POD_TOKEN_MAX },
+};
+static const struct pb_table attach_table = { &weft__peer__attach__descriptor,
+					      FIELDS(attach_fields) };
 
-static bool take_config(const Weft__Peer__Config *from, struct ledger_config *ret, struct err *err)
-{
-	ret->term = from->term;
-	ret->ended = from->ended;
-	ret->shared = from->shared;
-	ret->number = from->number;
-	ret->max_blocks = from->max_blocks;
-	if (from->banned.len % sizeof(struct uid) ||
-	    from->banned.len > BANNED_MAX * sizeof(struct uid))
-		return refuse_rows(err, "Config.banned is too long, or no list of uids");
-	ret->n_banned = (uint32_t)(from->banned.len / sizeof(struct uid));
-	ret->banned = (const struct uid *)from->banned.data;
-	ret->changed = from->changed;
-	return take_bytes(&from->cluster_uuid, "Config.cluster_uuid", ret->cluster.b,
-			  sizeof(ret->cluster.b), err) &&
-	       take_uid(&from->keeper, "Config.keeper", &ret->keeper, err) &&
-	       take_bytes_or_none(&from->term_pk, "Config.term_pk", ret->term_pk.b,
-				  sizeof(ret->term_pk.b), err) &&
-	       take_bytes_or_none(&from->node_pk, "Config.node_pk", ret->proof.node_pk.b,
-				  sizeof(ret->proof.node_pk.b), err) &&
-	       take_bytes_or_none(&from->claim, "Config.claim", ret->proof.claim.b,
-				  sizeof(ret->proof.claim.b), err) &&
-	       take_bytes_or_none(&from->mandate, "Config.mandate", ret->proof.mandate.b,
-				  sizeof(ret->proof.mandate.b), err) &&
-	       take_prefix(from->range_v4, from->range_len, "Config.range", &ret->range, err) &&
-	       take_block_len(from->block_len, "Config.block_len", &ret->block_len, err) &&
-	       take_bytes_or_none(&from->ula48, "Config.ula48", ret->ula48, sizeof(ret->ula48),
-				  err);
-}
+#define ACQUIRE Weft__Peer__Acquire, struct acquire
+static const struct pb_field acquire_fields[] = {
+	{ FIELD(ACQUIRE, count, count), PB_NUMBER },
+	{ FIELD(ACQUIRE, use_exact, exact), PB_BOOL },
+	{ FIELD(ACQUIRE, exact, block), PB_NUMBER },
+};
+static const struct pb_table acquire_table = { &weft__peer__acquire__descriptor,
+					       FIELDS(acquire_fields) };
 
-static Weft__Peer__Config *give_config(const struct ledger_config *config, struct arena *arena)
-{
-	Weft__Peer__Config *to = give_room(arena, 1, sizeof(*to));
+#define BLOCKS Weft__Peer__Blocks, struct block_list
+static const struct pb_field blocks_fields[] = {
+	{ ARRAY(BLOCKS, block, block, n), PB_NUMBER, .max = BLOCKS_MAX - 1 },
+};
+static const struct pb_table blocks_table = { &weft__peer__blocks__descriptor,
+					      FIELDS(blocks_fields) };
 
-	weft__peer__config__init(to);
-	to->term = config->term;
-	to->term_pk = give_bytes_or_none(config->term_pk.b, sizeof(config->term_pk.b));
-	to->node_pk = give_bytes_or_none(config->proof.node_pk.b, sizeof(config->proof.node_pk.b));
-	to->claim = give_bytes_or_none(config->proof.claim.b, sizeof(config->proof.claim.b));
-	to->mandate = give_bytes_or_none(config->proof.mandate.b, sizeof(config->proof.mandate.b));
-	to->ended = config->ended;
-	to->shared = config->shared;
-	to->number = config->number;
-	to->cluster_uuid = give_bytes(config->cluster.b, sizeof(config->cluster.b));
-	to->keeper = give_bytes(config->keeper.b, sizeof(config->keeper.b));
-	to->range_v4 = config->range.ip;
-	to->range_len = config->range.len;
-	to->block_len = config->block_len;
-	to->max_blocks = config->max_blocks;
-	to->ula48 = give_bytes_or_none(config->ula48, sizeof(config->ula48));
-	to->banned = give_bytes(config->banned, config->n_banned * sizeof(struct uid));
-	to->changed = config->changed;
-	return to;
-}
-
-/* ---- peers */
-
-/* A row keeps the last reply as a Reply with two fields; a newer keeper may keep more. */
-static bool take_last_reply(const ProtobufCBinaryData *from, struct arena *arena,
-			    struct stored_reply *ret, struct err *err)
-{
-	const Weft__Peer__Reply *reply = unpack(&weft__peer__reply__descriptor, &peer_limits,
-						(struct bytes){ from->data, from->len }, arena,
-						err);
-	uint32_t blocks[GRANT_BLOCKS_MAX];
-	uint16_t *kept;
-
-	if (!reply ||
-	    !take_blocks(reply->block, reply->n_block, "PeerRow.last_reply", blocks, err) ||
-	    !take_room(arena, GRANT_BLOCKS_MAX, sizeof(*kept), &kept, err))
-		return false;
-	ret->outcome = peer_outcome(reply->outcome);
-	ret->n_blocks = (uint8_t)reply->n_block;
-	for (size_t i = 0; i < reply->n_block; i++)
-		kept[i] = (uint16_t)blocks[i];
-	ret->blocks = kept;
-	return true;
-}
-
-static ProtobufCBinaryData give_last_reply(const struct stored_reply *stored, struct arena *arena)
-{
-	Weft__Peer__Reply reply = WEFT__PEER__REPLY__INIT;
-	uint32_t blocks[GRANT_BLOCKS_MAX];
-	uint8_t *packed;
-
-	reply.outcome = (Weft__Peer__Outcome)stored->outcome;
-	reply.n_block = stored->n_blocks;
-	reply.block = blocks;
-	for (size_t i = 0; i < stored->n_blocks; i++)
-		blocks[i] = stored->blocks[i];
-	packed = give_room(arena, 1, weft__peer__reply__get_packed_size(&reply));
-	return give_bytes(packed, weft__peer__reply__pack(&reply, packed));
-}
-
-static bool take_peer(const Weft__Peer__PeerRow *from, struct arena *arena, struct peer_row *ret,
-		      struct err *err)
-{
-	char *name, *node_ref;
-
-	if (!take_room(arena, NAME_LEN_MAX + 1, 1, &name, err) ||
-	    !take_room(arena, NODE_REF_MAX + 1, 1, &node_ref, err))
-		return false;
-	ret->name = name;
-	ret->node_ref = node_ref;
-	ret->epoch = from->epoch;
-	ret->last_seq = from->last_seq;
-	ret->nonce = from->nonce;
-	ret->changed = from->changed;
-	if (from->status <= WEFT__PEER__PEER_STATUS__PS_UNKNOWN ||
-	    from->status > WEFT__PEER__PEER_STATUS__PS_FENCED)
-		return refuse_rows(err, "PeerRow.status is one that this agent does not know");
-	ret->status = (enum peer_status)from->status;
-	return take_uid(&from->uid, "PeerRow.uid", &ret->uid, err) &&
-	       take_name(from->name, "PeerRow.name", name, err) &&
-	       take_bytes_or_none(&from->boot, "PeerRow.boot", ret->boot.b, sizeof(ret->boot.b),
-				  err) &&
-	       take_bytes_or_none(&from->sign_pk, "PeerRow.sign_pk", ret->sign_pk.b,
-				  sizeof(ret->sign_pk.b), err) &&
-	       take_bytes_or_none(&from->machine, "PeerRow.machine", ret->machine.b,
-				  sizeof(ret->machine.b), err) &&
-	       take_reference(&from->node_ref, "PeerRow.node_ref", node_ref, err) &&
-	       take_last_reply(&from->last_reply, arena, &ret->last_reply, err) &&
-	       take_endpoint(from->endpoint, "PeerRow.endpoint", &ret->endpoint, err);
-}
-
-struct given_peer {
-	Weft__Peer__PeerRow row;
-	Weft__Peer__Endpoint endpoint;
+#define OBSERVED Weft__Peer__Observed, struct observed
+static const struct pb_field observed_fields[] = {
+	{ FIELD(OBSERVED, endpoint, endpoint), PB_ENDPOINT },
+	{ FIELD(OBSERVED, members, members), PB_NUMBER },
+	{ FIELD(OBSERVED, cooled, cooled), PB_NUMBER },
 };
 
-static Weft__Peer__PeerRow *give_peer(const struct peer_row *row, struct given_peer *room,
-				      struct arena *arena)
+static bool is_empty_observed(const void *ours)
 {
-	Weft__Peer__PeerRow *to = &room->row;
+	const struct observed *observed = ours;
 
-	weft__peer__peer_row__init(to);
-	to->uid = give_bytes(row->uid.b, sizeof(row->uid.b));
-	to->name = give_string(row->name);
-	to->epoch = row->epoch;
-	to->status = (Weft__Peer__PeerStatus)row->status;
-	to->boot = give_bytes_or_none(row->boot.b, sizeof(row->boot.b));
-	to->sign_pk = give_bytes_or_none(row->sign_pk.b, sizeof(row->sign_pk.b));
-	to->machine = give_bytes_or_none(row->machine.b, sizeof(row->machine.b));
-	to->node_ref = give_bytes(row->node_ref, strlen(row->node_ref));
-	to->last_seq = row->last_seq;
-	to->last_reply = give_last_reply(&row->last_reply, arena);
-	to->nonce = row->nonce;
-	to->changed = row->changed;
-	to->endpoint = give_endpoint(&row->endpoint, &room->endpoint);
-	return to;
+	return !observed->endpoint.ip_len && !observed->members && !observed->cooled;
 }
+
+static const struct pb_table observed_table = { &weft__peer__observed__descriptor,
+						FIELDS(observed_fields),
+						.is_empty = is_empty_observed };
+
+#define COMMAND Weft__Peer__Command, struct command
+static const struct pb_field command_fields[] = {
+	{ FIELD(COMMAND, uid, uid), PB_UID },
+	{ FIELD(COMMAND, epoch, epoch), PB_NUMBER },
+	{ FIELD(COMMAND, seq, seq), PB_NUMBER },
+	{ FIELD(COMMAND, observed, observed), PB_MESSAGE, .table = &observed_table },
+};
+
+/* A later version's operation stays COMMAND_UNKNOWN, and the answer says so. */
+static bool decode_command(struct pb_decoder *d, const void *pb, void *ours)
+{
+	const Weft__Peer__Command *from = pb;
+	struct command *ret = ours;
+
+	switch (from->op_case) {
+	case WEFT__PEER__COMMAND__OP_ATTACH:
+		ret->op = COMMAND_ATTACH;
+		return pb_read(d, &attach_table, from->attach, &ret->attach);
+	case WEFT__PEER__COMMAND__OP_ACQUIRE:
+		ret->op = COMMAND_ACQUIRE;
+		return pb_read(d, &acquire_table, from->acquire, &ret->acquire);
+	case WEFT__PEER__COMMAND__OP_RELEASE:
+		ret->op = COMMAND_RELEASE;
+		return pb_read(d, &blocks_table, from->release, &ret->blocks);
+	case WEFT__PEER__COMMAND__OP_THAW:
+		ret->op = COMMAND_THAW;
+		return pb_read(d, &blocks_table, from->thaw, &ret->blocks);
+	case WEFT__PEER__COMMAND__OP_KEEPER:
+		ret->op = from->keeper ? COMMAND_KEEPER : COMMAND_UNKNOWN;
+		return true;
+	case WEFT__PEER__COMMAND__OP_LEAVE:
+		ret->op = from->leave ? COMMAND_LEAVE : COMMAND_UNKNOWN;
+		return true;
+	default: /* generated enum: operations that are not ours yet, and none */
+		ret->op = COMMAND_UNKNOWN;
+		return true;
+	}
+}
+
+static void encode_command(const void *ours, void *pb, struct arena *arena)
+{
+	const struct command *from = ours;
+	Weft__Peer__Command *to = pb;
+
+	switch (from->op) {
+	case COMMAND_UNKNOWN:
+	case COMMAND_RANGE:
+	case COMMAND_LIMIT:
+	case COMMAND_PREFIX:
+	case COMMAND_RECLAIM:
+		return;
+	case COMMAND_ATTACH:
+		to->op_case = WEFT__PEER__COMMAND__OP_ATTACH;
+		to->attach = pb_build(&attach_table, &from->attach, arena);
+		return;
+	case COMMAND_KEEPER:
+		to->op_case = WEFT__PEER__COMMAND__OP_KEEPER;
+		to->keeper = true;
+		return;
+	case COMMAND_ACQUIRE:
+		to->op_case = WEFT__PEER__COMMAND__OP_ACQUIRE;
+		to->acquire = pb_build(&acquire_table, &from->acquire, arena);
+		return;
+	case COMMAND_RELEASE:
+		to->op_case = WEFT__PEER__COMMAND__OP_RELEASE;
+		to->release = pb_build(&blocks_table, &from->blocks, arena);
+		return;
+	case COMMAND_LEAVE:
+		to->op_case = WEFT__PEER__COMMAND__OP_LEAVE;
+		to->leave = true;
+		return;
+	case COMMAND_THAW:
+		to->op_case = WEFT__PEER__COMMAND__OP_THAW;
+		to->thaw = pb_build(&blocks_table, &from->blocks, arena);
+		return;
+	}
+}
+
+const struct pb_table command_table = { &weft__peer__command__descriptor, FIELDS(command_fields),
+					decode_command, encode_command };
+
+#define REPLY Weft__Peer__Reply, struct reply
+static const struct pb_field reply_fields[] = {
+	{ FIELD(REPLY, seq, seq), PB_NUMBER },
+	{ FIELD(REPLY, outcome, outcome), PB_LENIENT, .max = OUTCOME_COUNT - 1 },
+	{ ARRAY(REPLY, block, blocks, n_blocks), PB_NUMBER, .max = BLOCKS_MAX - 1 },
+	{ FIELD(REPLY, epoch, epoch), PB_NUMBER },
+	{ FIELD(REPLY, ledger_version, ledger_version), PB_NUMBER },
+	{ FIELD(REPLY, redirect, redirect), PB_BYTES_OR_NONE },
+	{ FIELD(REPLY, text, text), PB_TEXT },
+	{ FIELD(REPLY, retry_ms, retry_ms), PB_NUMBER },
+	{ FIELD(REPLY, name_in_use, name_in_use), PB_BOOL },
+};
+
+static bool decode_reply(struct pb_decoder *d, const void *pb, void *ours)
+{
+	const Weft__Peer__Reply *from = pb;
+	struct reply *ret = ours;
+
+	ret->has_redirect = from->redirect.len > 0;
+	return !ret->has_redirect || !uid_is_zero(&ret->redirect) ||
+	       pb_refuse(d, "Reply.redirect is all zeroes");
+}
+
+static void encode_reply(const void *ours, void *pb, struct arena *arena)
+{
+	const struct reply *from = ours;
+	Weft__Peer__Reply *to = pb;
+
+	(void)arena;
+	to->redirect.len = from->has_redirect ? sizeof(from->redirect) : 0;
+}
+
+const struct pb_table reply_table = { &weft__peer__reply__descriptor, FIELDS(reply_fields),
+				      decode_reply, encode_reply };
+
+/* ---- the config and the rows of peers */
+
+#define CONFIG Weft__Peer__Config, struct ledger_config
+static const struct pb_field config_fields[] = {
+	{ FIELD(CONFIG, number, number), PB_NUMBER },
+	{ FIELD(CONFIG, cluster_uuid, cluster), PB_BYTES },
+	{ FIELD(CONFIG, keeper, keeper), PB_UID },
+	{ FIELD(CONFIG, term, term), PB_NUMBER },
+	{ FIELD(CONFIG, term_pk, term_pk), PB_BYTES_OR_NONE },
+	{ FIELD(CONFIG, node_pk, proof.node_pk), PB_BYTES_OR_NONE },
+	{ FIELD(CONFIG, claim, proof.claim), PB_BYTES_OR_NONE },
+	{ FIELD(CONFIG, mandate, proof.mandate), PB_BYTES_OR_NONE },
+	{ FIELD(CONFIG, shared, shared), PB_BOOL },
+	{ FIELD(CONFIG, ended, ended), PB_BOOL },
+	{ FIELD(CONFIG, range_v4, range.ip), PB_NUMBER },
+	{ FIELD(CONFIG, range_len, range.len), PB_NUMBER },
+	{ FIELD(CONFIG, block_len, block_len), PB_NUMBER, .max = 32 },
+	{ FIELD(CONFIG, ula48, ula48), PB_BYTES_OR_NONE },
+	{ FIELD(CONFIG, max_blocks, max_blocks), PB_NUMBER },
+	{ FIELD(CONFIG, changed, changed), PB_NUMBER },
+};
+
+static bool decode_config(struct pb_decoder *d, const void *pb, void *ours)
+{
+	const Weft__Peer__Config *from = pb;
+	struct ledger_config *ret = ours;
+
+	if (from->banned.len % sizeof(struct uid) ||
+	    from->banned.len > BANNED_MAX * sizeof(struct uid))
+		return pb_refuse(d, "Config.banned is too long, or no list of uids");
+	ret->n_banned = (uint32_t)(from->banned.len / sizeof(struct uid));
+	ret->banned = (const struct uid *)from->banned.data;
+	return pb_check_range(d, "Config.range", ret->range);
+}
+
+static void encode_config(const void *ours, void *pb, struct arena *arena)
+{
+	const struct ledger_config *from = ours;
+	Weft__Peer__Config *to = pb;
+
+	(void)arena;
+	to->banned = give_bytes(from->banned, from->n_banned * sizeof(struct uid));
+}
+
+static const struct pb_table config_table = { &weft__peer__config__descriptor,
+					      FIELDS(config_fields), decode_config, encode_config };
+
+/* A row keeps only this part of its last reply. */
+#define LAST_REPLY Weft__Peer__Reply, struct reply
+static const struct pb_field last_reply_fields[] = {
+	{ FIELD(LAST_REPLY, outcome, outcome), PB_LENIENT, .max = OUTCOME_COUNT - 1 },
+	{ ARRAY(LAST_REPLY, block, blocks, n_blocks), PB_NUMBER, .max = BLOCKS_MAX - 1 },
+};
+static const struct pb_table last_reply_table = { &weft__peer__reply__descriptor,
+						  FIELDS(last_reply_fields) };
+
+#define PEER_ROW Weft__Peer__PeerRow, struct peer_row
+static const struct pb_field peer_row_fields[] = {
+	{ FIELD(PEER_ROW, uid, uid), PB_UID },
+	{ POINTER(PEER_ROW, name, name), PB_NAME, .max = NAME_LEN_MAX },
+	{ FIELD(PEER_ROW, epoch, epoch), PB_NUMBER },
+	{ FIELD(PEER_ROW, status, status), PB_LENIENT, .max = PEER_FENCED },
+	{ FIELD(PEER_ROW, boot, boot), PB_BYTES_OR_NONE },
+	{ FIELD(PEER_ROW, machine, machine), PB_BYTES_OR_NONE },
+	{ FIELD(PEER_ROW, sign_pk, sign_pk), PB_BYTES_OR_NONE },
+	{ POINTER(PEER_ROW, node_ref, node_ref), PB_TEXT_BYTES, .max = NODE_REF_MAX },
+	{ FIELD(PEER_ROW, last_seq, last_seq), PB_NUMBER },
+	{ FIELD(PEER_ROW, nonce, nonce), PB_NUMBER },
+	{ FIELD(PEER_ROW, changed, changed), PB_NUMBER },
+	{ FIELD(PEER_ROW, endpoint, endpoint), PB_ENDPOINT },
+};
+
+static bool decode_peer_row(struct pb_decoder *d, const void *pb, void *ours)
+{
+	const Weft__Peer__PeerRow *from = pb;
+	struct peer_row *ret = ours;
+	uint16_t *blocks = pb_alloc(d, GRANT_BLOCKS_MAX, sizeof(*blocks));
+	struct reply reply = { 0 };
+
+	if (!blocks ||
+	    !pb_decode(&last_reply_table, pb_bytes_of(&from->last_reply), d->arena, &reply, d->err))
+		return false;
+	for (size_t i = 0; i < reply.n_blocks; i++)
+		blocks[i] = (uint16_t)reply.blocks[i];
+	ret->last_reply = (struct stored_reply){ reply.outcome, (uint8_t)reply.n_blocks, blocks };
+	return ret->status != PEER_STATUS_UNKNOWN ||
+	       pb_refuse(d, "PeerRow.status is one that this agent does not know");
+}
+
+static void encode_peer_row(const void *ours, void *pb, struct arena *arena)
+{
+	const struct peer_row *from = ours;
+	Weft__Peer__PeerRow *to = pb;
+	struct reply reply = { .outcome = from->last_reply.outcome,
+			       .n_blocks = from->last_reply.n_blocks };
+	struct bytes packed;
+
+	for (size_t i = 0; i < reply.n_blocks; i++)
+		reply.blocks[i] = from->last_reply.blocks[i];
+	packed = pb_encode(&last_reply_table, &reply, arena);
+	to->last_reply = give_bytes(packed.data, packed.len);
+}
+
+static const struct pb_table peer_row_table = { &weft__peer__peer_row__descriptor,
+						FIELDS(peer_row_fields), decode_peer_row,
+						encode_peer_row };
 
 /* ---- blocks: columns, so that a number costs a byte or two and an owner is named once */
 
@@ -181,51 +309,44 @@ static bool columns_agree(const Weft__Peer__BlockRows *from)
 	       from->n_evidence == from->n_block && from->n_minute == from->n_block;
 }
 
-static bool take_owners(const Weft__Peer__BlockRows *from, struct arena *arena,
-			struct uid **ret_owners, struct err *err)
-{
-	if (!take_room(arena, from->n_owner, sizeof(**ret_owners), ret_owners, err))
-		return false;
-	for (size_t i = 0; i < from->n_owner; i++)
-		if (!take_uid(&from->owner[i], "BlockRows.owner", &(*ret_owners)[i], err))
-			return false;
-	return true;
-}
-
-static bool take_block(const Weft__Peer__BlockRows *from, size_t i, const struct uid *owners,
-		       struct block_change *ret, struct err *err)
+static bool decode_block(struct pb_decoder *d, const Weft__Peer__BlockRows *from, size_t i,
+			 struct block_change *ret)
 {
 	uint32_t ref = from->owner_ref[i];
 
 	if (ref > from->n_owner)
-		return refuse_rows(err, "BlockRows.owner_ref leads beyond the owners");
+		return pb_refuse(d, "BlockRows.owner_ref leads beyond the owners");
 	if (from->state[i] > BLOCK_HELD)
-		return refuse_rows(err, "BlockRows.state is one that this agent does not know");
+		return pb_refuse(d, "BlockRows.state is one that this agent does not know");
 	if (from->evidence[i] >= EVIDENCE_COUNT)
-		return refuse_rows(err, "BlockRows.evidence is one that this agent does not know");
+		return pb_refuse(d, "BlockRows.evidence is one that this agent does not know");
 	if (ref > 0)
-		ret->row.owner = owners[ref - 1];
+		memcpy(&ret->row.owner, from->owner[ref - 1].data, sizeof(struct uid));
 	ret->row.state = (enum block_state)from->state[i];
 	ret->row.weak = from->weak[i];
 	ret->row.evidence = (enum evidence)from->evidence[i];
 	ret->row.minute = from->minute[i];
 	ret->row.changed = from->changed[i];
-	return take_blocks(&from->block[i], 1, "BlockRows.block", &ret->block, err);
+	ret->block = from->block[i];
+	return ret->block < BLOCKS_MAX ||
+	       pb_refuse(d, "BlockRows.block is %u, expected below %d", ret->block, BLOCKS_MAX);
 }
 
-static bool take_block_rows(const Weft__Peer__BlockRows *from, struct arena *arena,
-			    struct rows *ret, struct err *err)
+static bool decode_block_rows(struct pb_decoder *d, const Weft__Peer__BlockRows *from,
+			      struct rows *ret)
 {
-	struct block_change *blocks;
-	struct uid *owners;
+	struct block_change *blocks = pb_alloc(d, from->n_block, sizeof(*blocks));
 
-	if (!columns_agree(from))
-		return refuse_rows(err, "BlockRows has columns of different length");
-	if (!take_owners(from, arena, &owners, err) ||
-	    !take_room(arena, from->n_block, sizeof(*blocks), &blocks, err))
+	if (!blocks)
 		return false;
+	if (!columns_agree(from))
+		return pb_refuse(d, "BlockRows has columns of different length");
+	for (size_t i = 0; i < from->n_owner; i++)
+		if (from->owner[i].len != sizeof(struct uid) ||
+		    uid_is_zero((const struct uid *)from->owner[i].data))
+			return pb_refuse(d, "BlockRows.owner is not a uid");
 	for (size_t i = 0; i < from->n_block; i++)
-		if (!take_block(from, i, owners, &blocks[i], err))
+		if (!decode_block(d, from, i, &blocks[i]))
 			return false;
 	ret->n_blocks = from->n_block;
 	ret->blocks = blocks;
@@ -254,7 +375,7 @@ static uint32_t owner_ref(struct owners *owners, const struct uid *uid)
 	return owners->slots[at] = (uint32_t)owners->n;
 }
 
-static Weft__Peer__BlockRows *give_block_rows(const struct rows *rows, struct arena *arena)
+static Weft__Peer__BlockRows *encode_block_rows(const struct rows *rows, struct arena *arena)
 {
 	Weft__Peer__BlockRows *to = give_room(arena, 1, sizeof(*to));
 	struct owners *owners = give_room(arena, 1, sizeof(*owners));
@@ -289,53 +410,49 @@ static Weft__Peer__BlockRows *give_block_rows(const struct rows *rows, struct ar
 
 /* ---- together */
 
-static bool take_peers(const Weft__Peer__Rows *from, struct arena *arena, struct rows *ret,
-		       struct err *err)
-{
-	struct peer_row *peers;
+#define ROWS Weft__Peer__Rows, struct rows
+static const struct pb_field rows_fields[] = {
+	{ POINTER(ROWS, config, config), PB_MESSAGE, .table = &config_table },
+	{ LIST(ROWS, peers, peers, n_peers), PB_MESSAGE, .table = &peer_row_table },
+};
 
-	if (!take_room(arena, from->n_peers, sizeof(*peers), &peers, err))
-		return false;
-	for (size_t i = 0; i < from->n_peers; i++)
-		if (!take_peer(from->peers[i], arena, &peers[i], err))
-			return false;
-	ret->n_peers = from->n_peers;
-	ret->peers = peers;
-	return true;
+static bool decode_rows(struct pb_decoder *d, const void *pb, void *ours)
+{
+	const Weft__Peer__Rows *from = pb;
+	struct rows *ret = ours;
+
+	return !from->blocks || decode_block_rows(d, from->blocks, ret);
 }
 
-bool rows_take(const Weft__Peer__Rows *from, struct arena *arena, struct rows *ret, struct err *err)
+static void encode_rows(const void *ours, void *pb, struct arena *arena)
 {
-	struct ledger_config *config;
+	const struct rows *from = ours;
+	Weft__Peer__Rows *to = pb;
 
-	*ret = (struct rows){ 0 };
-	if (!from)
-		return true;
-	if (from->config) {
-		if (!take_room(arena, 1, sizeof(*config), &config, err) ||
-		    !take_config(from->config, config, err))
-			return false;
-		ret->config = config;
-	}
-	return take_peers(from, arena, ret, err) &&
-	       (!from->blocks || take_block_rows(from->blocks, arena, ret, err));
+	assert(from->n_peers <= FEED_PEERS_MAX && from->n_blocks <= FEED_BLOCKS_MAX);
+	if (from->n_blocks > 0)
+		to->blocks = encode_block_rows(from, arena);
 }
 
-Weft__Peer__Rows *rows_give(const struct rows *rows, struct arena *arena)
+static bool is_empty_rows(const void *ours)
 {
-	Weft__Peer__Rows *to = give_room(arena, 1, sizeof(*to));
-	struct given_peer *peers;
+	const struct rows *rows = ours;
 
-	assert(rows->n_peers <= FEED_PEERS_MAX && rows->n_blocks <= FEED_BLOCKS_MAX);
-	weft__peer__rows__init(to);
-	if (rows->config)
-		to->config = give_config(rows->config, arena);
-	peers = give_room(arena, rows->n_peers, sizeof(*peers));
-	to->n_peers = rows->n_peers;
-	to->peers = give_room(arena, rows->n_peers, sizeof(Weft__Peer__PeerRow *));
-	for (size_t i = 0; i < rows->n_peers; i++)
-		to->peers[i] = give_peer(&rows->peers[i], &peers[i], arena);
-	if (rows->n_blocks > 0)
-		to->blocks = give_block_rows(rows, arena);
-	return to;
+	return !rows->config && rows->n_peers == 0 && rows->n_blocks == 0;
 }
+
+const struct pb_table rows_table = { &weft__peer__rows__descriptor, FIELDS(rows_fields),
+				     decode_rows, encode_rows, .is_empty = is_empty_rows };
+
+#define FEED Weft__Peer__Feed, struct feed
+static const struct pb_field feed_fields[] = {
+	{ FIELD(FEED, after, after), PB_NUMBER },
+	{ FIELD(FEED, upto, upto), PB_NUMBER },
+	{ FIELD(FEED, cursor, cursor), PB_NUMBER },
+	{ FIELD(FEED, complete, complete), PB_BOOL },
+	{ FIELD(FEED, want, want), PB_BOOL },
+	{ FIELD(FEED, root, root), PB_BYTES_OR_NONE },
+	{ FIELD(FEED, signature, signature), PB_BYTES_OR_NONE },
+	{ FIELD(FEED, rows, rows), PB_MESSAGE, .table = &rows_table },
+};
+const struct pb_table feed_table = { &weft__peer__feed__descriptor, FIELDS(feed_fields) };

@@ -5,7 +5,6 @@
 
 #include "check.h"
 #include "protobuf.h"
-#include "wire/peer/member.h"
 
 static const uint8_t some_uid[16] = { 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16 };
 
@@ -125,7 +124,7 @@ static void hello_is_bounded(void)
 	refused(&p, MESSAGE_HELLO, "Hello.tunnel_port is 65536, at most 65535 is allowed");
 	hello_begin(&p);
 	pb_string(&p.w, 13, "12345678901234567890123456789012");
-	refused(&p, MESSAGE_HELLO, "Hello.agent_version has 32 characters, at most 31 are allowed");
+	refused(&p, MESSAGE_HELLO, "Hello.agent_version has 32 bytes, at most 31 are allowed");
 }
 
 /* Wants and reasons from the future are unknown ones, not errors. */
@@ -326,7 +325,7 @@ static void blocks_are_bounded(void)
 
 	probe_begin(&p);
 	pb_number(&p.w, 5, BLOCKS_MAX);
-	refused(&p, MESSAGE_REPLY, "Reply.block is 16384, expected below 16384");
+	refused(&p, MESSAGE_REPLY, "Reply.block is 16384, at most 16383 is allowed");
 	probe_begin(&p);
 	for (int i = 0; i <= GRANT_BLOCKS_MAX; i++)
 		pb_number(&p.w, 5, 1);
@@ -404,7 +403,7 @@ static void sheets_are_bounded(void)
 	put_sheet(&p, 0, 8, "a", 1);
 	refused(&p, MESSAGE_SHEETS, "Sheet.used lacks an address of pending or given");
 	put_sheet(&p, BLOCKS_MAX, 4, "a", 1);
-	refused(&p, MESSAGE_SHEETS, "Sheet.block is 16384, expected below 16384");
+	refused(&p, MESSAGE_SHEETS, "Sheet.block is 16384, at most 16383 is allowed");
 	probe_begin(&p);
 	pb_number(&p.w, 1, 7);
 	refused(&p, MESSAGE_WANT_SHEETS, "WantSheets has columns of different lengths");

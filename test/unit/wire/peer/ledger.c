@@ -1,12 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The ledger's rows: columns agree, references stay inside, the future is refused. */
-#include "wire/peer/ledger.h"
-
 #include "wire/peer/codec.h"
+#include "wire/peer/fields.h"
 
 #include "check.h"
 #include "protobuf.h"
 #include "wire_messages.h"
+
+static bool read_rows(const Weft__Peer__Rows *from, struct arena *arena, struct rows *ret,
+		      struct err *err)
+{
+	*ret = (struct rows){ 0 };
+	return pb_read(&(struct pb_decoder){ arena, err }, &rows_table, from, ret);
+}
 
 /* Rows as a peer might send them: columns, each of its own length. */
 struct columns {
@@ -45,7 +51,7 @@ static bool take(const struct columns *columns, struct rows *ret, struct arena *
 	pb_message(&rows, 3, &blocks);
 	unpacked = unpack(&weft__peer__rows__descriptor, &peer_limits, writer_bytes(&rows), arena,
 			  err);
-	return unpacked && rows_take(unpacked, arena, ret, err);
+	return unpacked && read_rows(unpacked, arena, ret, err);
 }
 
 static void refused(const struct columns *columns, const char *why)
@@ -116,9 +122,9 @@ static void each_owner_is_named_once(void)
 		blocks[i].row.owner.b[15] = (uint8_t)(i % 4);
 	}
 	arena_init(&arena, ARENA_UNLIMITED);
-	given = rows_give(&rows, &arena);
+	given = pb_build(&rows_table, &rows, &arena);
 	CHECK_UINT(given->blocks->n_owner, 3);
-	REQUIRE(rows_take(given, &arena, &back, &err));
+	REQUIRE(read_rows(given, &arena, &back, &err));
 	CHECK(same_rows(&rows, &back));
 	arena_done(&arena);
 }
@@ -137,23 +143,23 @@ static void peers_are_bounded(void)
 	struct writer reply = writer_to(room, sizeof(room));
 
 	arena_init(&arena, ARENA_UNLIMITED);
-	given = rows_give(&rows, &arena);
-	CHECK(rows_take(given, &arena, &back, &err));
+	given = pb_build(&rows_table, &rows, &arena);
+	CHECK(read_rows(given, &arena, &back, &err));
 	given->peers[0]->status = (Weft__Peer__PeerStatus)4;
-	CHECK(!rows_take(given, &arena, &back, &err));
+	CHECK(!read_rows(given, &arena, &back, &err));
 	CHECK_STR(err.text, "PeerRow.status is one that this agent does not know");
 	given->peers[0]->status = WEFT__PEER__PEER_STATUS__PS_UNKNOWN;
-	CHECK(!rows_take(given, &arena, &back, &err));
+	CHECK(!read_rows(given, &arena, &back, &err));
 
-	given = rows_give(&rows, &arena);
+	given = pb_build(&rows_table, &rows, &arena);
 	for (int i = 0; i < 17; i++)
 		pb_number(&reply, 5, 1);
 	given->peers[0]->last_reply = give_bytes(room, reply.len);
-	CHECK(!rows_take(given, &arena, &back, &err));
+	CHECK(!read_rows(given, &arena, &back, &err));
 	CHECK_STR(err.text, "Reply.block occurs more often than 16");
 	given->peers[0]->last_reply = give_bytes(NULL, 0);
 	given->peers[0]->node_ref = give_bytes(room, 65);
-	CHECK(!rows_take(given, &arena, &back, &err));
+	CHECK(!read_rows(given, &arena, &back, &err));
 	CHECK_STR(err.text, "PeerRow.node_ref has 65 bytes, at most 64 are allowed");
 	arena_done(&arena);
 }
@@ -167,19 +173,20 @@ static void config_is_bounded(void)
 	struct err err = { 0 };
 
 	arena_init(&arena, ARENA_UNLIMITED);
-	given = rows_give(&rows, &arena);
-	CHECK(rows_take(given, &arena, &back, &err));
+	given = pb_build(&rows_table, &rows, &arena);
+	CHECK(read_rows(given, &arena, &back, &err));
 	given->config->keeper.len = 0;
-	CHECK(!rows_take(given, &arena, &back, &err));
+	CHECK(!read_rows(given, &arena, &back, &err));
 	CHECK_STR(err.text, "Config.keeper has 0 bytes, expected 16");
-	given = rows_give(&rows, &arena);
+	given = pb_build(&rows_table, &rows, &arena);
 	given->config->cluster_uuid.len = 0;
-	CHECK(!rows_take(given, &arena, &back, &err));
+	CHECK(!read_rows(given, &arena, &back, &err));
 	CHECK_STR(err.text, "Config.cluster_uuid has 0 bytes, expected 16");
+	given->config->cluster_uuid.len = sizeof(struct uuid);
 	given->config->banned.len = (BANNED_MAX + 1) * sizeof(struct uid);
-	CHECK(!rows_take(given, &arena, &back, &err));
+	CHECK(!read_rows(given, &arena, &back, &err));
 	CHECK_STR(err.text, "Config.banned is too long, or no list of uids");
-	CHECK(rows_take(NULL, &arena, &back, &err));
+	CHECK(read_rows(&(Weft__Peer__Rows)WEFT__PEER__ROWS__INIT, &arena, &back, &err));
 	CHECK(!back.config && back.n_peers == 0 && back.n_blocks == 0);
 	arena_done(&arena);
 }

@@ -8,6 +8,7 @@
 
 #include "check.h"
 #include "protobuf.h"
+#include "wire/peer/fields.h"
 
 struct probe {
 	uint8_t room[70000];

@@ -1,0 +1,741 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The tables of all messages but the ledger's, which are in ledger.c. fields.h explains a row. */
+#include "wire/peer/codec.h"
+
+#include <assert.h>
+
+#include "base/text.h"
+#include "wire/peer/fields.h"
+
+SAME_NUMBER(LINK_WANT_LOW, WEFT__PEER__WANT__WANT_LOW);
+SAME_NUMBER(LINK_WANT_HIGH, WEFT__PEER__WANT__WANT_HIGH);
+SAME_NUMBER(LINK_WANT_COMMAND, WEFT__PEER__WANT__WANT_COMMAND);
+SAME_NUMBER(BYE_LEAVING, WEFT__PEER__BYE_REASON__BYE_LEAVING);
+SAME_NUMBER(BYE_FULL, WEFT__PEER__BYE_REASON__BYE_FULL);
+SAME_NUMBER(BYE_DUPLICATE, WEFT__PEER__BYE_REASON__BYE_DUPLICATE);
+SAME_NUMBER(BYE_REBALANCE, WEFT__PEER__BYE_REASON__BYE_REBALANCE);
+SAME_NUMBER(BYE_CLUSTER_MISMATCH, WEFT__PEER__BYE_REASON__BYE_CLUSTER_MISMATCH);
+SAME_NUMBER(BYE_SELF, WEFT__PEER__BYE_REASON__BYE_SELF);
+SAME_NUMBER(BYE_PROTOCOL, WEFT__PEER__BYE_REASON__BYE_PROTOCOL);
+SAME_NUMBER(BYE_SLOW, WEFT__PEER__BYE_REASON__BYE_SLOW);
+SAME_NUMBER(BYE_SUPERSEDED, WEFT__PEER__BYE_REASON__BYE_SUPERSEDED);
+SAME_NUMBER(BYE_TWIN, WEFT__PEER__BYE_REASON__BYE_TWIN);
+SAME_NUMBER(BYE_BANNED, WEFT__PEER__BYE_REASON__BYE_BANNED);
+
+/* ---- the connection */
+
+#define HELLO Weft__Peer__Hello, struct hello
+static const struct pb_field hello_fields[] = {
+	{ FIELD(HELLO, cluster_uuid, cluster), PB_BYTES_OR_NONE },
+	{ FIELD(HELLO, term_pk, term_pk), PB_BYTES_OR_NONE },
+	{ FIELD(HELLO, uid, uid), PB_UID },
+	{ FIELD(HELLO, boot, boot), PB_BYTES_OR_NONE },
+	{ FIELD(HELLO, name, name), PB_NAME },
+	{ FIELD(HELLO, incarnation, incarnation), PB_NUMBER },
+	{ FIELD(HELLO, nonce, nonce), PB_NUMBER },
+	{ FIELD(HELLO, epoch, epoch), PB_NUMBER },
+	{ FIELD(HELLO, will_found, will_found), PB_BOOL },
+	{ FIELD(HELLO, listen, listen), PB_ENDPOINT },
+	{ FIELD(HELLO, tunnel_port, tunnel_port), PB_NUMBER },
+	{ FIELD(HELLO, range_v4, range.ip), PB_NUMBER },
+	{ FIELD(HELLO, range_len, range.len), PB_NUMBER },
+	{ FIELD(HELLO, block_len, block_len), PB_NUMBER, .max = 32 },
+	{ FIELD(HELLO, want, want), PB_LENIENT, .max = LINK_WANT_COMMAND },
+	{ FIELD(HELLO, agent_version, agent_version), PB_TEXT },
+	{ FIELD(HELLO, ledger_version, ledger_version), PB_NUMBER },
+};
+
+static bool decode_hello(struct pb_decoder *d, const void *pb, void *ours)
+{
+	struct hello *ret = ours;
+
+	(void)pb;
+	return pb_check_range(d, "Hello.range", ret->range);
+}
+
+static const struct pb_table hello_table = { &weft__peer__hello__descriptor, FIELDS(hello_fields),
+					     decode_hello };
+
+#define BYE Weft__Peer__Bye, struct bye
+static const struct pb_field bye_fields[] = {
+	{ FIELD(BYE, reason, reason), PB_LENIENT, .max = BYE_REASON_COUNT - 1 },
+	{ FIELD(BYE, text, text), PB_TEXT },
+	{ ARRAY(BYE, try_instead, try_instead, n_try_instead), PB_ENDPOINT },
+};
+static const struct pb_table bye_table = { &weft__peer__bye__descriptor, FIELDS(bye_fields) };
+
+#define PING Weft__Peer__Ping, struct ping
+static const struct pb_field ping_fields[] = {
+	{ FIELD(PING, seq, seq), PB_NUMBER },
+	{ FIELD(PING, members, members_digest), PB_NUMBER },
+	{ FIELD(PING, sheets, sheets_digest), PB_NUMBER },
+	{ FIELD(PING, ledger_version, ledger_version), PB_NUMBER },
+	{ FIELD(PING, ledger_digest, ledger_digest), PB_NUMBER },
+	{ FIELD(PING, want_low, want_low), PB_BOOL },
+	{ FIELD(PING, wall_s, wall_s), PB_NUMBER },
+};
+static const struct pb_table ping_table = { &weft__peer__ping__descriptor, FIELDS(ping_fields) };
+
+#define HELPER Weft__Peer__Helper, struct helper
+static const struct pb_field helper_fields[] = {
+	{ FIELD(HELPER, target, target), PB_UID },
+	{ FIELD(HELPER, answer, answer), PB_BOOL },
+	{ FIELD(HELPER, reachable, reachable), PB_BOOL },
+};
+static const struct pb_table helper_table = { &weft__peer__helper__descriptor,
+					      FIELDS(helper_fields) };
+
+#define TRIAL Weft__Peer__Trial, struct trial_message
+static const struct pb_field trial_fields[] = {
+	{ FIELD(TRIAL, number, number), PB_NUMBER },
+	{ FIELD(TRIAL, answer, answer), PB_BOOL },
+	{ FIELD(TRIAL, result, result), PB_LENIENT, .max = TRIAL_NOT_HEARD },
+	{ FIELD(TRIAL, token, token), PB_NUMBER },
+	{ FIELD(TRIAL, ends, ends), PB_NUMBER },
+};
+static const struct pb_table trial_table = { &weft__peer__trial__descriptor, FIELDS(trial_fields) };
+
+/* ---- members */
+
+#define FACT(name)                                                        \
+#name, offsetof(struct facts, name), PB_SIZE(struct facts, name), \
+		offsetof(Weft__Peer__MemberBody, name)
+
+const struct fact_field fact_fields[] = {
+	{ FACT(agent_version) },
+	{ FACT(kernel_version) },
+};
+const size_t n_fact_fields = sizeof(fact_fields) / sizeof(fact_fields[0]);
+
+/* A fact that is too long stays empty. A later version may allow more. */
+static void decode_facts(const Weft__Peer__MemberBody *from, struct facts *ret)
+{
+	for (size_t i = 0; i < n_fact_fields; i++) {
+		const struct fact_field *field = &fact_fields[i];
+		const char *text;
+
+		memcpy(&text, (const char *)from + field->wire_offset, sizeof(text));
+		(void)take_text(text, field->name, (char *)ret + field->offset, field->size - 1,
+				NULL);
+	}
+}
+
+static void encode_facts(const struct facts *facts, Weft__Peer__MemberBody *to, struct arena *arena)
+{
+	for (size_t i = 0; i < n_fact_fields; i++) {
+		char *text = give_text((const char *)facts + fact_fields[i].offset, arena);
+
+		memcpy((char *)to + fact_fields[i].wire_offset, &text, sizeof(text));
+	}
+}
+
+/* The tunnel sends to this address. A multicast address would make it flood, a loopback address
+ * would return its own packets. */
+static bool decode_host_ip(struct pb_decoder *d, const ProtobufCBinaryData *from, const char *field,
+			   uint8_t len, struct ip *ret)
+{
+	if (from->len == 0)
+		return true;
+	if (from->len != len)
+		return pb_refuse(d, "%s has %zu bytes, expected %u", field, from->len, len);
+	*ret = (struct ip){ .len = len };
+	memcpy(ret->b, from->data, len);
+	return ip_is_host(ret) || pb_refuse(d, "%s is not a host's address", field);
+}
+
+enum { PART_DETOUR = 1 };
+
+size_t wg_part_encode(const struct member_wg *part, uint8_t ret[static WG_PART_MAX])
+{
+	struct writer w = writer_to(ret, WG_PART_MAX);
+
+	if (!part->rule && !part->trouble && !part->keys[0].port)
+		return 0;
+	writer_u8(&w, (uint8_t)part->rule);
+	writer_u8(&w, part->trusted_len);
+	writer_u8(&w, (uint8_t)part->trouble);
+	writer_u8(&w, part->detour ? PART_DETOUR : 0);
+	for (size_t i = 0; part->keys[0].port && i < WG_DEVICES; i++) {
+		writer_put(&w, part->keys[i].pk.b, sizeof(part->keys[i].pk.b));
+		writer_put(&w, part->keys[i].proof.b, sizeof(part->keys[i].proof.b));
+		writer_be16(&w, part->keys[i].port);
+	}
+	return w.len;
+}
+
+/* A rule of a later version counts as the strictest. */
+struct member_wg wg_part_decode(struct bytes bytes)
+{
+	struct reader r = reader_of(bytes);
+	uint8_t rule = reader_u8(&r), trusted_len = reader_u8(&r), trouble = reader_u8(&r);
+	struct member_wg part = {
+		.rule = rule < ENCRYPT_ALL ? (enum encrypt_rule)rule : ENCRYPT_ALL,
+		.trusted_len = trusted_len < 128 ? trusted_len : 128,
+		.trouble = trouble < WG_REFUSED ? (enum wg_trouble)trouble : WG_REFUSED,
+		.detour = reader_u8(&r) & PART_DETOUR,
+	};
+
+	for (size_t i = 0; i < WG_DEVICES; i++) {
+		reader_copy(&r, part.keys[i].pk.b, sizeof(part.keys[i].pk.b));
+		reader_copy(&r, part.keys[i].proof.b, sizeof(part.keys[i].proof.b));
+		part.keys[i].port = reader_be16(&r);
+	}
+	if (r.broken || !part.keys[0].port || !part.keys[1].port)
+		memset(part.keys, 0, sizeof(part.keys));
+	return part.rule || part.trouble || part.keys[0].port ? part : (struct member_wg){ 0 };
+}
+
+#define PATH_FAULT Weft__Peer__PathFault, struct path_fault
+static const struct pb_field path_fault_fields[] = {
+	{ FIELD(PATH_FAULT, peer, peer), PB_BYTES_OR_NONE },
+	{ FIELD(PATH_FAULT, minute, minute), PB_NUMBER },
+	{ FIELD(PATH_FAULT, torn, torn), PB_LENIENT, .max = UINT8_MAX },
+	{ FIELD(PATH_FAULT, mtu, mtu), PB_LENIENT, .max = UINT16_MAX },
+	{ FIELD(PATH_FAULT, kernel, kernel), PB_LENIENT, .max = KERNEL_TROUBLE_COUNT - 1 },
+};
+static const struct pb_table path_fault_table = { &weft__peer__path_fault__descriptor,
+						  FIELDS(path_fault_fields) };
+
+/* A fault of a kind that a later version adds is left out. */
+static void drop_unknown_faults(const Weft__Peer__MemberBody *from, struct member_body *body)
+{
+	struct path_fault *faults = (struct path_fault *)(uintptr_t)body->faults;
+
+	body->n_faults = 0;
+	for (size_t i = 0; i < from->n_faults; i++) {
+		faults[i].torn = from->faults[i]->torn & TORN_BOTH;
+		if (faults[i].torn || faults[i].mtu || faults[i].kernel)
+			faults[body->n_faults++] = faults[i];
+	}
+}
+
+#define MEMBER_BODY Weft__Peer__MemberBody, struct member_body
+static const struct pb_field member_body_fields[] = {
+	{ FIELD(MEMBER_BODY, epoch, epoch), PB_NUMBER },
+	{ FIELD(MEMBER_BODY, nonce, nonce), PB_NUMBER },
+	{ FIELD(MEMBER_BODY, control, control), PB_ENDPOINT },
+	{ FIELD(MEMBER_BODY, mtu, mtu), PB_NUMBER, .max = UINT16_MAX },
+	{ ARRAY(MEMBER_BODY, key_ids, keys.id, keys.n), PB_NUMBER },
+	{ FIELD(MEMBER_BODY, takes, takes), PB_BOOL },
+	{ FIELD(MEMBER_BODY, card, card), PB_BYTES_OR_NONE },
+	{ FIELD(MEMBER_BODY, ipv6, ipv6), PB_BOOL },
+	{ FIELD(MEMBER_BODY, answers_probes, answers_probes), PB_BOOL },
+	{ LIST(MEMBER_BODY, faults, faults, n_faults), PB_MESSAGE, .table = &path_fault_table },
+};
+
+static bool decode_member_body(struct pb_decoder *d, const void *pb, void *ours)
+{
+	const Weft__Peer__MemberBody *from = pb;
+	struct member_body *ret = ours;
+	struct ip node_ip = { 0 };
+
+	/* IPv4 comes second, because it wins if the record has both. */
+	if (!decode_host_ip(d, &from->vtep_ip6, "MemberBody.vtep_ip6", 16, &ret->vtep_ip) ||
+	    !decode_host_ip(d, &from->vtep_ip4, "MemberBody.vtep_ip4", 4, &ret->vtep_ip) ||
+	    !decode_host_ip(d, &from->node_ip4, "MemberBody.node_ip4", 4, &node_ip))
+		return false;
+	ret->node_ip = ip_to4(&node_ip);
+	/* A group address would make a switch flood the packets of the member's pods. */
+	if (ret->card.b[0] & 1)
+		ret->card = (struct mac){ 0 };
+	ret->wg = wg_part_decode(pb_bytes_of(&from->wg));
+	decode_facts(from, &ret->facts);
+	drop_unknown_faults(from, ret);
+	return true;
+}
+
+static void encode_member_body(const void *ours, void *pb, struct arena *arena)
+{
+	const struct member_body *from = ours;
+	Weft__Peer__MemberBody *to = pb;
+	struct ip node_ip = ip_from4(from->node_ip);
+	uint8_t *wg = give_room(arena, WG_PART_MAX, 1);
+
+	if (from->vtep_ip.len == 16)
+		to->vtep_ip6 = give_bytes(from->vtep_ip.b, 16);
+	else
+		to->vtep_ip4 = give_bytes_or_none(from->vtep_ip.b, 4);
+	to->node_ip4 = give_bytes_or_none(arena_memdup(arena, node_ip.b, 4), 4);
+	to->wg = give_bytes(wg, wg_part_encode(&from->wg, wg));
+	encode_facts(&from->facts, to, arena);
+}
+
+static const struct pb_table member_body_table = { &weft__peer__member_body__descriptor,
+						   FIELDS(member_body_fields), decode_member_body,
+						   encode_member_body };
+
+static struct bytes pack_member_body(const struct member_body *body, struct arena *arena)
+{
+	return pb_encode(&member_body_table, body, arena);
+}
+
+static bool unpack_member_body(struct bytes raw, struct arena *arena, struct member_body *ret,
+			       struct err *err)
+{
+	memset(ret, 0, sizeof(*ret));
+	return pb_decode(&member_body_table, raw, arena, ret, err);
+}
+
+const struct member_codec member_codec = { pack_member_body, unpack_member_body };
+
+#define ACCUSATION Weft__Peer__Accusation, struct accusation
+static const struct pb_field accusation_fields[] = {
+	{ FIELD(ACCUSATION, accuser, accuser), PB_UID },
+	{ FIELD(ACCUSATION, key, key), PB_BYTES },
+	{ FIELD(ACCUSATION, signature, signature), PB_BYTES },
+};
+static const struct pb_table accusation_table = { &weft__peer__accusation__descriptor,
+						  FIELDS(accusation_fields) };
+
+#define MEMBER Weft__Peer__Member, struct member_update
+static const struct pb_field member_fields[] = {
+	{ FIELD(MEMBER, uid, uid), PB_UID },
+	{ FIELD(MEMBER, incarnation, incarnation), PB_NUMBER },
+	{ FIELD(MEMBER, version, version), PB_NUMBER },
+	{ FIELD(MEMBER, body, raw), PB_BLOB, .max = MEMBER_BODY_MAX },
+	{ FIELD(MEMBER, signature, signature), PB_BYTES_OR_NONE },
+	{ POINTER(MEMBER, accusation, accusation), PB_MESSAGE, .table = &accusation_table },
+};
+
+/* A relay of another version may have found a bad body good, so its connection stays. The core
+ * ignores the record, because no session has epoch 0. */
+static bool decode_member(struct pb_decoder *d, const void *pb, void *ours)
+{
+	struct member_update *ret = ours;
+
+	(void)pb;
+	if (!unpack_member_body(ret->raw, d->arena, &ret->body, NULL))
+		ret->body = (struct member_body){ 0 };
+	return true;
+}
+
+static const struct pb_table member_table = { &weft__peer__member__descriptor,
+					      FIELDS(member_fields), decode_member };
+
+#define DELTA Weft__Peer__Delta, struct delta
+static const struct pb_field delta_fields[] = {
+	{ LIST(DELTA, members, members, n_members), PB_MESSAGE, .table = &member_table },
+	{ FIELD(DELTA, page, page), PB_BOOL },
+	{ FIELD(DELTA, cursor, cursor), PB_BYTES_OR_NONE },
+};
+static const struct pb_table delta_table = { &weft__peer__delta__descriptor, FIELDS(delta_fields) };
+
+#define DIGEST Weft__Peer__Digest, struct digest
+static const struct pb_field digest_fields[] = {
+	{ LIST(DIGEST, sums, sums, n), PB_NUMBER },
+};
+static const struct pb_table digest_table = { &weft__peer__digest__descriptor,
+					      FIELDS(digest_fields) };
+
+#define WANT_MEMBERS Weft__Peer__WantMembers, struct want_members
+static const struct pb_field want_members_fields[] = {
+	{ LIST(WANT_MEMBERS, leaves, leaves, n_leaves), PB_NUMBER },
+	{ FIELD(WANT_MEMBERS, buckets, buckets), PB_BYTES_OR_NONE },
+	{ FIELD(WANT_MEMBERS, after, after), PB_BYTES_OR_NONE },
+	{ FIELD(WANT_MEMBERS, upto, upto), PB_BYTES_OR_NONE },
+};
+static const struct pb_table want_members_table = { &weft__peer__want_members__descriptor,
+						    FIELDS(want_members_fields) };
+
+/* ---- the endpoints of pods */
+
+/* A signature covers the names, so a bad one is refused and never repaired. */
+static bool decode_pod_name(struct pb_decoder *d, const ProtobufCBinaryData *from, const char **ret)
+{
+	char *name = pb_alloc(d, from->len + 1, 1);
+
+	if (!name)
+		return false;
+	if (from->len > 0)
+		memcpy(name, from->data, from->len);
+	*ret = name;
+	return (strlen(name) == from->len && text_is_name(name, POD_NAME_MAX)) ||
+	       pb_refuse(d, "Sheet.names has one that is empty, too long or not printable");
+}
+
+#define SHEET Weft__Peer__Sheet, struct sheet_update
+static const struct pb_field sheet_fields[] = {
+	{ FIELD(SHEET, block, head.block), PB_NUMBER, .max = BLOCKS_MAX - 1 },
+	{ FIELD(SHEET, owner, head.owner), PB_UID },
+	{ FIELD(SHEET, boot, head.boot), PB_BYTES },
+	{ FIELD(SHEET, granted, head.granted), PB_NUMBER },
+	{ FIELD(SHEET, incarnation, head.incarnation), PB_NUMBER },
+	{ FIELD(SHEET, version, head.version), PB_NUMBER },
+	{ FIELD(SHEET, used, head.used), PB_NUMBER },
+	{ FIELD(SHEET, pending, head.pending), PB_NUMBER },
+	{ FIELD(SHEET, hash, head.hash), PB_BYTES },
+	{ FIELD(SHEET, signature, head.signature), PB_BYTES },
+	{ FIELD(SHEET, given, given), PB_NUMBER },
+};
+
+static bool decode_sheet(struct pb_decoder *d, const void *pb, void *ours)
+{
+	const Weft__Peer__Sheet *from = pb;
+	struct sheet_update *ret = ours;
+	size_t n = (size_t)__builtin_popcountll(from->given);
+	struct sheet_entry *entries;
+
+	if (from->n_names != n || from->kinds.len != n * sizeof(struct kind_id))
+		return pb_refuse(d, "Sheet has columns of different lengths");
+	if ((from->pending | from->given) & ~from->used)
+		return pb_refuse(d, "Sheet.used lacks an address of pending or given");
+	ret->entries = entries = pb_alloc(d, n, sizeof(*entries));
+	for (size_t i = 0; entries && i < n; i++) {
+		if (!decode_pod_name(d, &from->names[i], &entries[i].name))
+			return false;
+		entries[i].kind = ((const struct kind_id *)from->kinds.data)[i];
+	}
+	return entries != NULL;
+}
+
+static void encode_sheet(const void *ours, void *pb, struct arena *arena)
+{
+	const struct sheet_update *from = ours;
+	Weft__Peer__Sheet *to = pb;
+	size_t n = (size_t)__builtin_popcountll(from->given);
+	struct kind_id *kinds = give_room(arena, n, sizeof(*kinds));
+
+	to->n_names = n;
+	to->names = give_room(arena, n, sizeof(*to->names));
+	for (size_t i = 0; i < n; i++) {
+		to->names[i] = give_bytes(from->entries[i].name, strlen(from->entries[i].name));
+		kinds[i] = from->entries[i].kind;
+	}
+	to->kinds = give_bytes(kinds, n * sizeof(*kinds));
+}
+
+static const struct pb_table sheet_table = { &weft__peer__sheet__descriptor, FIELDS(sheet_fields),
+					     decode_sheet, encode_sheet };
+
+#define SHEETS Weft__Peer__Sheets, struct sheet_batch
+static const struct pb_field sheets_fields[] = {
+	{ LIST(SHEETS, sheets, sheets, n_sheets), PB_MESSAGE, .table = &sheet_table },
+	{ LIST(SHEETS, kinds, kinds, n_kinds), PB_BLOB, .max = SIZE_MAX }, /* The core checks. */
+	{ FIELD(SHEETS, page, page), PB_BOOL },
+	{ FIELD(SHEETS, done, n_done), PB_NUMBER },
+};
+static const struct pb_table sheets_table = { &weft__peer__sheets__descriptor,
+					      FIELDS(sheets_fields) };
+
+#define WANT_SHEETS Weft__Peer__WantSheets, struct want_sheets
+static const struct pb_field want_sheets_fields[] = {
+	{ LIST(WANT_SHEETS, blocks, blocks, n_blocks), PB_NUMBER, .max = BLOCKS_MAX - 1 },
+	{ LIST(WANT_SHEETS, leaves, leaves, n_blocks), PB_NUMBER },
+};
+
+static bool decode_want_sheets(struct pb_decoder *d, const void *pb, void *ours)
+{
+	const Weft__Peer__WantSheets *from = pb;
+	struct want_sheets *ret = ours;
+
+	if (from->n_leaves != from->n_blocks)
+		return pb_refuse(d, "WantSheets has columns of different lengths");
+	ret->n_kinds = from->kinds.len / sizeof(struct kind_id);
+	ret->kinds = (const struct kind_id *)from->kinds.data;
+	return (from->kinds.len % sizeof(struct kind_id) == 0 && ret->n_kinds <= FRAME_KINDS_MAX) ||
+	       pb_refuse(d, "WantSheets.kinds has too many ids, or a part of one");
+}
+
+static void encode_want_sheets(const void *ours, void *pb, struct arena *arena)
+{
+	const struct want_sheets *from = ours;
+	Weft__Peer__WantSheets *to = pb;
+
+	(void)arena;
+	to->kinds = give_bytes(from->kinds, from->n_kinds * sizeof(*from->kinds));
+}
+
+static const struct pb_table want_sheets_table = { &weft__peer__want_sheets__descriptor,
+						   FIELDS(want_sheets_fields), decode_want_sheets,
+						   encode_want_sheets };
+
+/* ---- captures, for `weftctl trace` */
+
+#define FLOW Weft__Peer__Flow, struct flow
+static const struct pb_field flow_fields[] = {
+	{ FIELD(FLOW, from, from), PB_IP },
+	{ FIELD(FLOW, to, to), PB_IP },
+	{ FIELD(FLOW, protocol, protocol), PB_NUMBER },
+	{ FIELD(FLOW, port, port), PB_NUMBER },
+};
+
+static bool decode_flow(struct pb_decoder *d, const void *pb, void *ours)
+{
+	struct flow *ret = ours;
+
+	(void)pb;
+	return (ret->from.len > 0 && ret->from.len == ret->to.len) ||
+	       pb_refuse(d, "Flow needs two addresses of one family");
+}
+
+static bool is_empty_flow(const void *ours)
+{
+	const struct flow *flow = ours;
+
+	return flow->from.len == 0;
+}
+
+static const struct pb_table flow_table = { &weft__peer__flow__descriptor, FIELDS(flow_fields),
+					    decode_flow, .is_empty = is_empty_flow };
+
+#define SIGHTING Weft__Peer__Sighting, struct sighting
+static const struct pb_field sighting_fields[] = {
+	{ FIELD(SIGHTING, fate, fate), PB_LENIENT, .max = FATE_COUNT - 1, .fallback = FATE_SEEN },
+	{ FIELD(SIGHTING, first, first), PB_MESSAGE, .table = &flow_table },
+	{ FIELD(SIGHTING, last, last), PB_MESSAGE, .table = &flow_table },
+	{ FIELD(SIGHTING, in, in), PB_TEXT },
+	{ FIELD(SIGHTING, out, out), PB_TEXT },
+	{ FIELD(SIGHTING, family, family), PB_TEXT },
+	{ FIELD(SIGHTING, table, table), PB_TEXT },
+	{ FIELD(SIGHTING, chain, chain), PB_TEXT },
+	{ FIELD(SIGHTING, handle, handle), PB_NUMBER },
+	{ FIELD(SIGHTING, comment, comment), PB_TEXT },
+	{ FIELD(SIGHTING, by_policy, by_policy), PB_BOOL },
+	{ FIELD(SIGHTING, rule, rule), PB_TEXT },
+	{ FIELD(SIGHTING, base_chain, base_chain), PB_TEXT },
+	{ FIELD(SIGHTING, met_ufw, met_ufw), PB_BOOL },
+};
+static const struct pb_table sighting_table = { &weft__peer__sighting__descriptor,
+						FIELDS(sighting_fields) };
+
+#define PASSAGE Weft__Peer__Passage, struct passage
+static const struct pb_field passage_fields[] = {
+	{ FIELD(PASSAGE, state, state), PB_NUMBER },
+	{ FIELD(PASSAGE, device, device), PB_TEXT },
+	{ FIELD(PASSAGE, neighbour, neighbour), PB_IP },
+	{ FIELD(PASSAGE, remote, remote), PB_IP },
+	{ FIELD(PASSAGE, mtu, mtu), PB_NUMBER },
+};
+
+static bool is_empty_passage(const void *ours)
+{
+	const struct passage *passage = ours;
+
+	return passage->state == PASSAGE_NONE;
+}
+
+static bool is_unknown_passage(const void *pb)
+{
+	return ((const Weft__Peer__Passage *)pb)->state >= PASSAGE_STATE_COUNT;
+}
+
+static const struct pb_table passage_table = { &weft__peer__passage__descriptor,
+					       FIELDS(passage_fields), .is_empty = is_empty_passage,
+					       .is_unknown = is_unknown_passage };
+
+#define WATCH Weft__Peer__Watch, struct watch_message
+static const struct pb_field watch_fields[] = {
+	{ FIELD(WATCH, number, number), PB_NUMBER },
+	{ FIELD(WATCH, step, step), PB_LENIENT, .max = WATCH_STEP_COUNT - 1 },
+	{ FIELD(WATCH, flow, flow), PB_MESSAGE, .table = &flow_table },
+	{ FIELD(WATCH, packet, packet), PB_MESSAGE, .table = &sighting_table },
+	{ FIELD(WATCH, tunnel, tunnel), PB_MESSAGE, .table = &sighting_table },
+	{ FIELD(WATCH, legacy, legacy), PB_BOOL },
+	{ FIELD(WATCH, lossy, lossy), PB_BOOL },
+	{ FIELD(WATCH, text, text), PB_TEXT },
+	{ FIELD(WATCH, onward, onward), PB_MESSAGE, .table = &passage_table },
+	{ FIELD(WATCH, back, back), PB_MESSAGE, .table = &passage_table },
+	{ FIELD(WATCH, yields, yields), PB_BOOL },
+};
+
+static bool decode_watch(struct pb_decoder *d, const void *pb, void *ours)
+{
+	const Weft__Peer__Watch *from = pb;
+	struct watch_message *ret = ours;
+
+	return ret->step != WATCH_ASK || from->flow || pb_refuse(d, "Watch asks without a flow");
+}
+
+static const struct pb_table watch_table = { &weft__peer__watch__descriptor, FIELDS(watch_fields),
+					     decode_watch };
+
+/* ---- queries (protocol.md 2.16) */
+
+enum { UNSETTLED = 64 }; /* added to a path's state */
+
+#define AGE_MAX_MS (UINT64_C(3650) * 86400 * 1000)
+
+#define SURVEY     Weft__Peer__Survey, struct survey_question
+static const struct pb_field survey_fields[] = {
+	{ FIELD(SURVEY, asker, id.asker), PB_UID },
+	{ FIELD(SURVEY, nonce, id.nonce), PB_NUMBER },
+	{ FIELD(SURVEY, number, id.number), PB_NUMBER },
+	{ FIELD(SURVEY, epoch, epoch), PB_NUMBER },
+	{ FIELD(SURVEY, topic, topic), PB_NUMBER },
+	{ FIELD(SURVEY, routine, routine), PB_BOOL },
+	{ FIELD(SURVEY, direct, direct), PB_BOOL },
+	{ FIELD(SURVEY, begin, begin), PB_BOOL },
+	{ FIELD(SURVEY, signature, signature), PB_BYTES_OR_NONE },
+};
+static const struct pb_table survey_table = { &weft__peer__survey__descriptor,
+					      FIELDS(survey_fields) };
+
+#define SURVEY_ANSWER Weft__Peer__SurveyAnswer, struct survey_answer
+static const struct pb_field survey_answer_fields[] = {
+	{ FIELD(SURVEY_ANSWER, uid, uid), PB_UID },
+	{ FIELD(SURVEY_ANSWER, epoch, epoch), PB_NUMBER },
+	{ FIELD(SURVEY_ANSWER, body, body), PB_BLOB, .max = SURVEY_BODY_MAX },
+	{ FIELD(SURVEY_ANSWER, signature, signature), PB_BYTES },
+};
+static const struct pb_table survey_answer_table = { &weft__peer__survey_answer__descriptor,
+						     FIELDS(survey_answer_fields) };
+
+#define SURVEY_ANSWERS Weft__Peer__SurveyAnswers, struct survey_answers
+static const struct pb_field survey_answers_fields[] = {
+	{ FIELD(SURVEY_ANSWERS, asker, id.asker), PB_UID },
+	{ FIELD(SURVEY_ANSWERS, nonce, id.nonce), PB_NUMBER },
+	{ FIELD(SURVEY_ANSWERS, number, id.number), PB_NUMBER },
+	{ LIST(SURVEY_ANSWERS, answers, items, n), PB_MESSAGE, .table = &survey_answer_table },
+};
+static const struct pb_table survey_answers_table = { &weft__peer__survey_answers__descriptor,
+						      FIELDS(survey_answers_fields) };
+
+#define SURVEY_EVENT Weft__Peer__SurveyEvent, struct survey_event
+static const struct pb_field survey_event_fields[] = {
+	{ FIELD(SURVEY_EVENT, age_ms, age_ms), PB_LENIENT, .max = AGE_MAX_MS,
+	  .fallback = AGE_MAX_MS },
+	{ FIELD(SURVEY_EVENT, count, count), PB_NUMBER },
+	{ FIELD(SURVEY_EVENT, level, level), PB_LENIENT, .max = DIARY_ERR, .fallback = DIARY_INFO },
+	{ POINTER(SURVEY_EVENT, text, text), PB_TEXT, .max = DIARY_TEXT_MAX },
+};
+static const struct pb_table survey_event_table = { &weft__peer__survey_event__descriptor,
+						    FIELDS(survey_event_fields) };
+
+#define SURVEY_BODY Weft__Peer__SurveyBody, struct survey_facts
+static const struct pb_field survey_body_fields[] = {
+	{ FIELD(SURVEY_BODY, state, state), PB_NUMBER },
+	{ POINTER(SURVEY_BODY, fault, fault), PB_TEXT, .max = SURVEY_TEXT_MAX },
+	{ POINTER(SURVEY_BODY, detail, detail), PB_TEXT, .max = SURVEY_TEXT_MAX },
+	{ POINTER(SURVEY_BODY, warning, warning), PB_TEXT, .max = SURVEY_TEXT_MAX },
+	{ FIELD(SURVEY_BODY, warnings, n_warnings), PB_NUMBER },
+	{ FIELD(SURVEY_BODY, pods, pods), PB_NUMBER },
+	{ FIELD(SURVEY_BODY, blocks, blocks), PB_NUMBER },
+	{ FIELD(SURVEY_BODY, addresses_free, addresses_free), PB_NUMBER },
+	{ FIELD(SURVEY_BODY, weave_stage, weave_stage), PB_NUMBER },
+	{ FIELD(SURVEY_BODY, weave_pods, weave_pods), PB_NUMBER },
+	{ LIST(SURVEY_BODY, events, events, n_events), PB_MESSAGE, .table = &survey_event_table },
+	{ FIELD(SURVEY_BODY, more_events_age_ms, more_events_age_ms), PB_LENIENT, .max = AGE_MAX_MS,
+	  .fallback = AGE_MAX_MS },
+};
+
+/* The paths travel as columns, which are much shorter than a message for each. */
+static bool decode_survey_body(struct pb_decoder *d, const void *pb, void *ours)
+{
+	const Weft__Peer__SurveyBody *from = pb;
+	struct survey_facts *ret = ours;
+	size_t n = from->n_path_peer;
+
+	if (from->n_path_state != n || from->n_path_size != n || from->n_path_rtt_us != n)
+		return pb_refuse(d, "SurveyBody has columns of different lengths");
+	ret->paths = pb_alloc(d, n, sizeof(*ret->paths));
+	if (!ret->paths)
+		return false;
+	for (size_t i = 0; i < n; i++) {
+		uint32_t state = from->path_state[i] & ~(uint32_t)UNSETTLED;
+		uint32_t size = from->path_size[i], rtt_us = from->path_rtt_us[i];
+		struct survey_path *path = &ret->paths[ret->n_paths++];
+
+		path->peer = from->path_peer[i];
+		path->unsettled = from->path_state[i] & UNSETTLED;
+		path->state = state < SURVEY_PATH_STATES ? (enum survey_path_state)state
+							 : SURVEY_PATH_UNKNOWN;
+		if (path->state <= SURVEY_PATH_SILENT)
+			continue;
+		path->size = size < UINT16_MAX ? (uint16_t)size : UINT16_MAX;
+		path->rtt_us = rtt_us < SURVEY_RTT_MAX_US ? rtt_us : SURVEY_RTT_MAX_US;
+	}
+	return true;
+}
+
+static void encode_survey_body(const void *ours, void *pb, struct arena *arena)
+{
+	const struct survey_facts *from = ours;
+	Weft__Peer__SurveyBody *to = pb;
+	size_t n = from->n_paths;
+
+	to->n_path_peer = to->n_path_state = to->n_path_size = to->n_path_rtt_us = n;
+	to->path_peer = give_room(arena, n, sizeof(uint32_t));
+	to->path_state = give_room(arena, n, sizeof(uint32_t));
+	to->path_size = give_room(arena, n, sizeof(uint32_t));
+	to->path_rtt_us = give_room(arena, n, sizeof(uint32_t));
+	for (size_t i = 0; i < n; i++) {
+		const struct survey_path *path = &from->paths[i];
+
+		to->path_peer[i] = path->peer;
+		to->path_state[i] = (uint32_t)path->state + (path->unsettled ? UNSETTLED : 0U);
+		to->path_size[i] = path->size;
+		to->path_rtt_us[i] = path->rtt_us;
+	}
+}
+
+static const struct pb_table survey_body_table = { &weft__peer__survey_body__descriptor,
+						   FIELDS(survey_body_fields), decode_survey_body,
+						   encode_survey_body };
+
+static struct bytes pack_survey_body(const struct survey_facts *body, struct arena *arena)
+{
+	return pb_encode(&survey_body_table, body, arena);
+}
+
+static bool unpack_survey_body(struct bytes raw, struct arena *arena, struct survey_facts *ret,
+			       struct err *err)
+{
+	memset(ret, 0, sizeof(*ret));
+	return pb_decode(&survey_body_table, raw, arena, ret, err);
+}
+
+const struct survey_codec survey_codec = { pack_survey_body, unpack_survey_body };
+
+/* ---- all types */
+
+static const struct {
+	const struct pb_table *table; /* NULL: this agent does not know the type */
+	bool critical;
+} types[] = {
+	[MESSAGE_HELLO] = { &hello_table, .critical = true },
+	[MESSAGE_BYE] = { &bye_table },
+	[MESSAGE_PING] = { &ping_table },
+	[MESSAGE_HELPER] = { &helper_table },
+	[MESSAGE_DELTA] = { &delta_table },
+	[MESSAGE_DIGEST] = { &digest_table },
+	[MESSAGE_WANT_MEMBERS] = { &want_members_table },
+	[MESSAGE_FEED] = { &feed_table, .critical = true },
+	[MESSAGE_COMMAND] = { &command_table, .critical = true },
+	[MESSAGE_REPLY] = { &reply_table, .critical = true },
+	[MESSAGE_TRIAL] = { &trial_table },
+	[MESSAGE_SHEETS] = { &sheets_table },
+	[MESSAGE_SHEET_DIGEST] = { &digest_table },
+	[MESSAGE_WANT_SHEETS] = { &want_sheets_table },
+	[MESSAGE_WATCH] = { &watch_table },
+	[MESSAGE_SURVEY] = { &survey_table },
+	[MESSAGE_SURVEY_ANSWERS] = { &survey_answers_table },
+};
+
+bool peer_knows(uint8_t type)
+{
+	return type < sizeof(types) / sizeof(types[0]) && types[type].table;
+}
+
+bool peer_is_critical(enum message_type type)
+{
+	return types[type].critical;
+}
+
+/* The bodies of all types share one union, so each begins where `hello` does. */
+enum { BODY_OFFSET = offsetof(struct message, hello) };
+
+bool peer_decode(enum message_type type, struct bytes body, struct arena *arena,
+		 struct message *ret, struct err *err)
+{
+	assert(peer_knows((uint8_t)type));
+	memset(ret, 0, sizeof(*ret));
+	ret->type = type;
+	return pb_decode(types[type].table, body, arena, (char *)ret + BODY_OFFSET, err);
+}
+
+struct bytes peer_encode(const struct message *message, struct arena *arena)
+{
+	assert(peer_knows((uint8_t)message->type));
+	assert(message->type != MESSAGE_DELTA || message->delta.n_members <= DELTA_MEMBERS_MAX);
+	return pb_encode(types[message->type].table, (const char *)message + BODY_OFFSET, arena);
+}

@@ -8,7 +8,6 @@
 #include "io/os/cni_install.h"
 #include "io/weave/weave.h"
 #include "wire/cni/cni.h"
-#include "wire/cni/conflist.h"
 
 enum { LOOK_AGAIN_MS = 60000 };
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "daemon/daemon.h"
 
-#include "wire/peer/probe.h"
+#include "wire/peer/codec.h"
 
 /* The core counts milliseconds, and a round trip is shorter. Only differences matter. */
 static uint32_t stamp_now_us(void)

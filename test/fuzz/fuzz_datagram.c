@@ -3,7 +3,7 @@
  * larger.
  *
  * Input: the whole payload. */
-#include "wire/peer/probe.h"
+#include "wire/peer/codec.h"
 
 #include <stdlib.h>
 

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "base/text.h"
-#include "wire/util/json_split.h"
+#include "wire/util/json.h"
 
 static void must(bool held)
 {

@@ -12,7 +12,6 @@
 #include "wire/peer/codec.h"
 #include "wire/peer/framing.h"
 #include "wire/peer/identity.h"
-#include "wire/peer/probe.h"
 
 #include "cni_configs.h"
 #include "conns.h"

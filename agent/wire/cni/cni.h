@@ -1,10 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * The texts of the CNI specification: reads environment and configuration, writes results and
- * errors as JSON, each in the version that the configuration names. ctl/ctl.c calls this module;
- * the core never sees JSON.
+ * wire/cni translates the texts of the CNI specification. The CNI program passes on its environment
+ * and its configuration unread, ctl/ctl.c hands them to this folder, and the core never sees JSON.
+ *
+ * cni.c reads the request, and writes the result or the error in the version that the configuration
+ * names. netconf.c reads the larger parts of a configuration: routes, DNS, capabilities, and the
+ * lists of CHECK and GC. The owner of a pod can write some of this text, so none of it is trusted.
  */
+#include <stdbool.h>
+
 #include "base/arena.h"
 #include "core/api/event.h"
 #include "weft/cni.h"
@@ -91,3 +96,22 @@ const char *cni_error_encode(const char *version, unsigned code, const char *tex
 /* containerd treats a failed DEL as done if the error contains "not found" or "no such file or
  * directory", and the address would leak. This replaces those words, in place. */
 void cni_avoid_swallowed_words(char *text);
+
+/*
+ * Writes the network configuration that daemon/cni_install.c installs for the container runtime. A
+ * runtime sends a plugin only those parts of runtimeConfig that the plugin's entry declares.
+ */
+
+enum { CNI_CAPABILITIES_MAX = 8 };
+
+struct cni_conflist {
+	const char *network;
+	bool newest;  /* runtimes that know 1.1.0 use it, and send STATUS and GC */
+	bool portmap; /* that plugin follows Weft, and provides hostPort */
+	size_t n_capabilities;
+	const char *capabilities[CNI_CAPABILITIES_MAX]; /* of Weft's entry; borrowed */
+};
+
+void cni_conflist_declare(struct cni_conflist *list, const char *capability);
+/* JSON in the arena. */
+const char *cni_conflist(const struct cni_conflist *list, struct arena *arena);

@@ -9,8 +9,7 @@
 #include "proto/local.pb-c.h"
 #include "weft/net.h"
 #include "wire/ctl/private.h"
-#include "wire/util/pb_check.h"
-#include "wire/util/pb_fields.h"
+#include "wire/util/protobuf.h"
 
 enum {
 	LENGTH_LEN = 4,

@@ -9,7 +9,7 @@
 #include "wire/disk/configmap.h"
 #include "wire/k8s/fields.h"
 #include "wire/k8s/objects.h"
-#include "wire/util/pb_fields.h"
+#include "wire/util/protobuf.h"
 
 SAME_NUMBER(OBJECT_NAMESPACE + 1, WEFT__LOCAL__OBJECT_LIST__TYPE__NAMESPACES);
 SAME_NUMBER(OBJECT_POLICY + 1, WEFT__LOCAL__OBJECT_LIST__TYPE__POLICIES);

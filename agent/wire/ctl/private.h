@@ -9,7 +9,7 @@
 #include "core/api/status.h"
 #include "proto/local.pb-c.h"
 #include "wire/ctl/ctl.h"
-#include "wire/util/pb_fields.h"
+#include "wire/util/protobuf.h"
 
 static inline void *new_message(const ProtobufCMessageDescriptor *type, struct arena *arena)
 {

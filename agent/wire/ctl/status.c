@@ -6,7 +6,7 @@
 #include "base/text.h"
 #include "wire/ctl/private.h"
 #include "wire/peer/codec.h"
-#include "wire/util/pb_fields.h"
+#include "wire/util/protobuf.h"
 
 /* Addresses as people write them; "" for what is not known. Every text is in the arena. */
 

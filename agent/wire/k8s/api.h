@@ -1,6 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
+ * wire/k8s translates the JSON of Kubernetes, in two steps. weft-kube uses this header to cut the
+ * API server's answers down to what Weft needs. The agent then decodes namespaces, pods and
+ * policies with objects.h, whose errors name their place with the help of fields.h.
+ *
  * Decodes the API server's answers into plain structs, and encodes the objects that weft-kube
  * writes. Bounded in bytes and number.
  *
@@ -43,7 +47,7 @@ struct kube_item {
 	char uid[KUBE_UID_MAX + 1];
 	char version[KUBE_VERSION_MAX + 1];
 	bool ignored; /* a Node that does not run Linux; a pod on the host's network */
-	/* Of all but a Node, in the arena (wire/k8s/trim.h). `brief` has at most KUBE_BRIEF_MAX
+	/* Of all but a Node, in the arena (wire/k8s/api.h). `brief` has at most KUBE_BRIEF_MAX
 	 * bytes: it lacks rules, labels and ports if it must. */
 	struct bytes json, brief;
 	/* Of a Node. */
@@ -147,3 +151,18 @@ const char *kube_notice_encode(const char *name, const char *node, const char *u
 #define KUBE_PATCH_TYPE "application/strategic-merge-patch+json"
 const char *kube_network_up_encode(const char *now, struct arena *arena);
 const char *kube_network_gone_encode(const char *version, struct arena *arena);
+
+/*
+ * Cuts a namespace, a policy or a pod down to what network policy needs (policy.md 4), for
+ * wire/k8s/api. The parts are copied unread: only the agent judges them (wire/k8s/objects.h). An
+ * object that does not fit is marked as shortened, and the agent closes it.
+ */
+
+/* These fields of an object, each empty if it is missing. */
+struct kube_parts {
+	struct bytes metadata, spec, status;
+};
+
+/* Sets `json`, `brief` and `ignored`. The texts are in the arena, which has no limit. */
+void kube_cut(enum kube_resource resource, const struct kube_parts *parts, struct arena *arena,
+	      struct kube_item *ret);

@@ -4,8 +4,244 @@
 #include <errno.h>
 
 #include "base/text.h"
-#include "wire/k8s/networkpolicy.h"
-#include "wire/util/json_split.h"
+#include "wire/k8s/fields.h"
+#include "wire/util/json.h"
+
+/* ---- the spec of a NetworkPolicy */
+
+static bool read_requirement(const struct field *field, struct requirement *ret)
+{
+	/* In the order of enum selector_op. */
+	static const char *const operators[] = { "In", "NotIn", "Exists", "DoesNotExist", NULL };
+	struct field key = field_member(field, "key"), op = field_member(field, "operator");
+	struct field list = field_member(field, "values");
+	const char **values;
+	size_t i;
+
+	if (!field_is_object(field, FIELD_NAMES("key", "operator", "values")) ||
+	    !field_text(&key, SYNTAX_LABEL_KEY, &ret->key) ||
+	    !field_word(&op, operators, "In, NotIn, Exists or DoesNotExist", &i) ||
+	    !field_is_list(&list, &ret->n_values))
+		return false;
+	ret->op = (enum selector_op)i;
+	if ((ret->op == SELECT_IN || ret->op == SELECT_NOT_IN) != (ret->n_values > 0))
+		return field_refuse(&list, "%s takes %s", operators[i],
+				    ret->n_values ? "no values" : "at least one value");
+	ret->values = values = arena_array(field->reading->arena, ret->n_values, sizeof(*values));
+	for (struct field value = field_first(&list); value.json; field_next(&value))
+		if (!field_text(&value, SYNTAX_LABEL_VALUE, &values[value.index]))
+			return false;
+	return true;
+}
+
+static bool read_selector(const struct field *field, struct selector *ret)
+{
+	struct field match = field_member(field, "matchLabels");
+	struct field expressions = field_member(field, "matchExpressions");
+	struct requirement *items;
+	struct labels labels;
+	size_t n;
+
+	if (!field_is_object(field, FIELD_NAMES("matchLabels", "matchExpressions")) ||
+	    !field_labels(&match, &labels) || !field_is_list(&expressions, &n))
+		return false;
+	items = arena_array(field->reading->arena, labels.n + n, sizeof(*items));
+	for (size_t i = 0; i < labels.n; i++)
+		items[i] = (struct requirement){ labels.items[i].key, SELECT_IN, 1,
+						 &labels.items[i].value };
+	for (struct field expression = field_first(&expressions); expression.json;
+	     field_next(&expression))
+		if (!read_requirement(&expression, &items[labels.n + expression.index]))
+			return false;
+	*ret = (struct selector){ labels.n + n, items };
+	return true;
+}
+
+/* Kubernetes has always read 010 as ten. */
+static void drop_leading_zeros(char *text)
+{
+	bool begins = true;
+	char *to = text;
+
+	for (const char *from = text; *from; from++) {
+		if (begins && *from == '0' && from[1] >= '0' && from[1] <= '9')
+			continue;
+		begins = *from == '.' || *from == '/';
+		*to++ = *from;
+	}
+	*to = '\0';
+}
+
+static struct ip without_host_bits(struct ip ip, unsigned len)
+{
+	for (unsigned bit = len; bit < 8u * ip.len; bit++)
+		ip.b[bit / 8] &= (uint8_t) ~(0x80 >> bit % 8);
+	return ip;
+}
+
+/* Old objects may hold host bits and leading zeros. In a file they are more likely a mistake. */
+static bool read_cidr(const struct field *field, struct ip_prefix *ret)
+{
+	const char *given = cJSON_GetStringValue(field->json);
+	char *text = arena_strdup(field->reading->arena, given ? given : "");
+	struct ip first;
+
+	if (!field->reading->strict)
+		drop_leading_zeros(text);
+	if (!text_parse_network(text, ret->ip.b, &ret->ip.len, &ret->len))
+		return field_expected(field, "a network like 192.0.2.0/24");
+	first = without_host_bits(ret->ip, ret->len);
+	if (field->reading->strict && !ip_eq(&first, &ret->ip))
+		return field_refuse(field, "%s has host bits; write %s/%u or %.*s/%u", given,
+				    text_ip(TEXT_BUF(IP), first.b, first.len), ret->len,
+				    (int)strcspn(text, "/"), text, 8u * first.len);
+	ret->ip = first;
+	return true;
+}
+
+static bool read_block(const struct field *field, struct policy_peer *ret)
+{
+	struct field cidr = field_member(field, "cidr"), list = field_member(field, "except");
+	struct ip_prefix *except;
+
+	if (!field_is_object(field, FIELD_NAMES("cidr", "except")) ||
+	    !read_cidr(&cidr, &ret->block) || !field_is_list(&list, &ret->n_except))
+		return false;
+	ret->except = except = arena_array(field->reading->arena, ret->n_except, sizeof(*except));
+	for (struct field item = field_first(&list); item.json; field_next(&item)) {
+		struct ip_prefix *part = &except[item.index];
+
+		if (!read_cidr(&item, part))
+			return false;
+		if (part->len <= ret->block.len || !ip_prefix_has(ret->block, &part->ip))
+			return field_expected(&item, "a smaller network inside cidr");
+	}
+	return true;
+}
+
+static bool read_peer(const struct field *field, struct policy_peer *ret)
+{
+	struct field pods = field_member(field, "podSelector");
+	struct field namespaces = field_member(field, "namespaceSelector");
+	struct field block = field_member(field, "ipBlock");
+
+	if (!field_is_object(field, FIELD_NAMES("podSelector", "namespaceSelector", "ipBlock")))
+		return false;
+	if (!block.json && !pods.json && !namespaces.json)
+		return field_refuse(field, "names no peer; for all pods of the namespace write "
+					   "'podSelector: {}'");
+	if (block.json && (pods.json || namespaces.json))
+		return field_refuse(field, "has an ipBlock and a selector; make two items of it");
+	ret->type = block.json ? PEER_BLOCK : PEER_PODS;
+	if (block.json)
+		return read_block(&block, ret);
+	ret->own_namespace = !namespaces.json;
+	return read_selector(&pods, &ret->pods) && read_selector(&namespaces, &ret->namespaces);
+}
+
+static bool read_port(const struct field *field, struct policy_port *ret)
+{
+	struct field protocol = field_member(field, "protocol");
+	struct field port = field_member(field, "port"), end = field_member(field, "endPort");
+
+	*ret = (struct policy_port){ .name = "", .last = UINT16_MAX };
+	if (!field_is_object(field, FIELD_NAMES("protocol", "port", "endPort")) ||
+	    !field_protocol(&protocol, &ret->protocol))
+		return false;
+	if (!port.json || cJSON_IsString(port.json)) {
+		if (port.json && !field_text(&port, SYNTAX_PORT_NAME, &ret->name))
+			return false;
+		return !end.json || field_refuse(&end, "needs a number in 'port'");
+	}
+	if (!field_port(&port, &ret->first) || !field_port(end.json ? &end : &port, &ret->last))
+		return false;
+	return ret->first <= ret->last || field_refuse(&end, "is lower than 'port'");
+}
+
+/* An empty list of peers or ports means all. So a bad peer stays as nobody, and a rule that has
+ * lost all its ports fails. */
+static bool read_rule(const struct field *field, const char *peers_name, struct policy_rule *ret)
+{
+	struct field peer_list = field_member(field, peers_name);
+	struct field port_list = field_member(field, "ports");
+	struct policy_peer *peers;
+	struct policy_port *ports;
+	size_t n_ports;
+
+	if (!field_is_object(field, FIELD_NAMES(peers_name, "ports")) ||
+	    !field_is_list(&peer_list, &ret->n_peers) || !field_is_list(&port_list, &n_ports))
+		return false;
+	ret->peers = peers = arena_array(field->reading->arena, ret->n_peers, sizeof(*peers));
+	ret->ports = ports = arena_array(field->reading->arena, n_ports, sizeof(*ports));
+	for (struct field peer = field_first(&peer_list); peer.json; field_next(&peer))
+		if (!read_peer(&peer, &peers[peer.index]))
+			peers[peer.index] = (struct policy_peer){ .type = PEER_NOBODY };
+	for (struct field port = field_first(&port_list); port.json; field_next(&port))
+		ret->n_ports += read_port(&port, &ports[ret->n_ports]);
+	return ret->n_ports > 0 || n_ports == 0;
+}
+
+/* A bad rule keeps its place, because people are told the numbers of rules. */
+static void read_side(const struct field *list, const char *peers_name, struct policy_side *ret)
+{
+	static const struct policy_peer nobody = { .type = PEER_NOBODY };
+	struct policy_rule *rules;
+	size_t n;
+
+	if (!field_is_list(list, &n))
+		return;
+	rules = arena_array(list->reading->arena, n, sizeof(*rules));
+	for (struct field rule = field_first(list); rule.json; field_next(&rule))
+		if (!read_rule(&rule, peers_name, &rules[rule.index]))
+			rules[rule.index] = (struct policy_rule){ .n_peers = 1, .peers = &nobody };
+	if (ret->applies)
+		*ret = (struct policy_side){ true, n, rules };
+}
+
+static bool read_types(const struct field *spec, struct policy_side sides[static DIRECTIONS])
+{
+	struct field list = field_member(spec, "policyTypes");
+	const cJSON *egress = json_member(spec->json, "egress");
+	size_t n, direction;
+
+	if (!field_is_list(&list, &n))
+		return false;
+	sides[INGRESS].applies = n == 0;
+	sides[EGRESS].applies = n == 0 && egress && (egress->child || !cJSON_IsArray(egress));
+	for (struct field type = field_first(&list); type.json; field_next(&type)) {
+		if (!field_word(&type, FIELD_NAMES("Ingress", "Egress"), "Ingress or Egress",
+				&direction))
+			return false;
+		sides[direction].applies = true;
+	}
+	return true;
+}
+
+/* This always gives a policy: the smallest part with a complaint allows nothing (policy.md 1). */
+static void object_policy_read(const struct field *spec, struct policy *ret)
+{
+	struct field subject = field_member(spec, "podSelector");
+	struct field ingress = field_member(spec, "ingress"), egress = field_member(spec, "egress");
+	bool understood = field_is_object(spec, FIELD_NAMES("podSelector", "policyTypes", "ingress",
+							    "egress"));
+
+	*ret = (struct policy){
+		.tier = TIER_NAMESPACE,
+		.subject = { .type = PEER_PODS, .own_namespace = true },
+	};
+	if (!read_selector(&subject, &ret->subject.pods))
+		understood = false;
+	if (!read_types(spec, ret->sides) || (spec->json && !cJSON_IsObject(spec->json))) {
+		ret->sides[INGRESS].applies = ret->sides[EGRESS].applies = true;
+		understood = false;
+	}
+	if (!understood)
+		return;
+	read_side(&ingress, "from", &ret->sides[INGRESS]);
+	read_side(&egress, "to", &ret->sides[EGRESS]);
+}
+
+/* ---- whole objects */
 
 #define NAME_LABEL "kubernetes.io/metadata.name"
 #define MIRROR     "kubernetes.io/config.mirror"

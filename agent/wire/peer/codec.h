@@ -1,9 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * The peers' protocol: the body of a frame (peer.proto) <-> struct message. framing.c makes the
- * frames. Refuses everything out of bounds, with one clause that names field and limit, so the core
- * gets only valid messages.
+ * wire/peer translates all that agents send to each other. Any peer may lie, so each length, count
+ * and number is bounded here, and the core gets only valid messages. Nothing here has a socket or a
+ * clock: the daemon, the simulator and the fuzzers all pass in bytes.
+ *
+ * A connection passes these modules, in this order:
+ *
+ *   handshake, noise   agree on the protocol version and a key, and prove both identities
+ *   framing            cuts the stream into frames, and decrypts them
+ *   codec, ledger      turn the body of a frame (proto/peer.proto) into a struct message
+ *   fields             reads the tables of those two; a new field is one more row there
+ *
+ * identity, keyring and peers_file read the files that an agent needs before it can connect.
  */
 #include "base/arena.h"
 #include "base/err.h"
@@ -44,3 +53,18 @@ enum { WG_PART_MAX = 4 + WG_DEVICES * (32 + 64 + 2) };
  * if all is zero. A part is never refused, because the member's rule would be lost with it. */
 size_t wg_part_encode(const struct member_wg *part, uint8_t ret[static WG_PART_MAX]);
 struct member_wg wg_part_decode(struct bytes bytes);
+
+/*
+ * The datagrams that measure paths (protocol.md 2.13), big-endian:
+ *
+ *   key u64 | type u8 | via u8 | size u16 | stamp u32 | token u64 | sender 16 bytes | 0 u32 | zeros
+ *
+ * The key comes first, so that the socket's filter finds it. Only a probe has the zeros.
+ */
+
+enum { DATAGRAM_HEAD_LEN = 44 };
+
+/* Returns the length of the whole UDP payload. */
+size_t datagram_encode(const struct datagram *datagram, uint8_t ret[static DATAGRAM_HEAD_LEN]);
+/* `head` is the beginning of a payload of `len` bytes. Leaves the addresses and rtt_us at 0. */
+bool datagram_decode(struct bytes head, size_t len, struct datagram *ret);

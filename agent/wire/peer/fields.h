@@ -12,7 +12,7 @@
  */
 #include "core/api/message.h"
 #include "proto/peer.pb-c.h"
-#include "wire/util/pb_fields.h"
+#include "wire/util/protobuf.h"
 
 enum pb_type {
 	PB_BOOL,

@@ -24,3 +24,35 @@ const cJSON *json_member(const cJSON *object, const char *name);
 const cJSON *json_member_in_any_case(const cJSON *object, const char *name);
 /* The text of a tree that we built, in the arena. Deletes the tree. */
 const char *json_print(cJSON *json, struct arena *arena);
+
+/*
+ * Cuts a large JSON text into the parts of its outermost object or array. The caller parses each
+ * part on its own (wire/util/json.h) or skips it, so a list of 16 MiB never becomes one tree, which
+ * would take ten times as much memory. This module only counts brackets; the parser checks what is
+ * inside. It uses no recursion and allocates nothing.
+ */
+
+struct json_cut {
+	struct bytes rest;
+	char end;   /* the bracket that ends it */
+	bool first; /* nothing was cut off yet */
+	bool whole; /* the end was reached, and only blanks follow it */
+};
+
+/* False: the text does not begin with `open`, '{' or '['. */
+bool json_cut_begin(struct json_cut *cut, struct bytes text, char open);
+/* The next part, borrowed from the text, without blanks around it. False at the end, or where the
+ * text stops being JSON; `whole` says which. A key is the text between its quotes, with escapes. */
+bool json_cut_member(struct json_cut *cut, struct bytes *ret_key, struct bytes *ret_value);
+bool json_cut_element(struct json_cut *cut, struct bytes *ret_value);
+
+struct json_field {
+	const char *name;
+	struct bytes value; /* still as text; empty: it is not there */
+};
+
+/* Fills the values of an object's fields; of several of a name the last counts, as everywhere in
+ * Go. False, with all of them empty: it is no whole object. */
+bool json_cut_fields(struct bytes object, struct json_field *fields, size_t n);
+/* The value of one field; empty if there is none, or no whole object. */
+struct bytes json_cut_field(struct bytes object, const char *name);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "wire/cni/bandwidth.h"
+#include "wire/cni/netconf.h"
 
 #include "base/xalloc.h"
 

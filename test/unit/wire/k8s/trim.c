@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A cut object means to the agent's decoder what the whole one meant; a brief one is closed. */
-#include "wire/k8s/trim.h"
+#include "wire/k8s/api.h"
 
 #include "wire/k8s/objects.h"
 

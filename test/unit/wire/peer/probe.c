@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "wire/peer/probe.h"
+#include "wire/peer/codec.h"
 
 #include "check.h"
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A list is cut where a parser would see its parts, and nowhere when it is none. */
-#include "wire/util/json_split.h"
+#include "wire/util/json.h"
 
 #include "check.h"
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The walk before protobuf-c: each limit is met exactly, and refused one beyond. */
-#include "wire/util/pb_check.h"
+#include "wire/util/protobuf.h"
 
 #include "core/api/types.h"
 #include "proto/peer.pb-c.h"

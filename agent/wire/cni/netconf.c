@@ -1,0 +1,479 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "wire/cni/netconf.h"
+
+#include <stdlib.h>
+#include <strings.h>
+#include <stdio.h>
+#include <stdarg.h>
+
+#include "base/text.h"
+#include "core/api/k8s_objects.h"
+#include "wire/cni/cni.h"
+#include "wire/util/protobuf.h"
+
+#define ONE_RANGE "a cluster has one range (weftd --range), and several are not supported yet"
+#define NO_ROUTES "remove it; \"defaultRoute\": false leaves out the default route"
+
+/* Aliases are a list, or with podman a map of lists. */
+static bool is_empty(const cJSON *value)
+{
+	const cJSON *child;
+
+	if (!value || cJSON_IsNull(value))
+		return true;
+	if (cJSON_IsString(value))
+		return !*value->valuestring;
+	if (!cJSON_IsArray(value) && !cJSON_IsObject(value))
+		return false;
+	cJSON_ArrayForEach(child, value)
+	{
+		if (!is_empty(child))
+			return false;
+	}
+	return true;
+}
+
+static bool refuse_unsupported(const cJSON *config, struct cni_problem *problem)
+{
+	static const struct {
+		const char *parent, *key, *why;
+	} keys[] = {
+		{ NULL, "mtu", "remove it: the MTU follows that of the node's network" },
+		{ NULL, "ipMasq", "remove it: weftd --masquerade decides for all pods" },
+		{ NULL, "routes", NO_ROUTES },
+		{ "ipam", "addresses", "name the address in runtimeConfig.ips or args.cni.ips" },
+		{ "ipam", "gateway", "remove it: every pod has the gateway 169.254.1.1" },
+		{ "ipam", "dns", "move it to the top level" },
+		{ "ipam", "resolvConf", "name the servers in \"dns\" at the top level" },
+		{ "ipam", "rangeStart", ONE_RANGE },
+		{ "ipam", "rangeEnd", ONE_RANGE },
+		{ "ipam", "subnet", ONE_RANGE },
+		{ "ipam", "ranges", ONE_RANGE },
+		{ "ipam", "routes", NO_ROUTES },
+		{ "runtimeConfig", "ipRanges", ONE_RANGE },
+		{ "runtimeConfig", "aliases",
+		  "weft has no DNS server: give this capability to a plugin that has one" },
+		{ "runtimeConfig", "deviceID", "a pod of weft gets a veth, and no device" },
+		{ "runtimeConfig", "infinibandGUID", "a pod of weft gets a veth, and no device" },
+	};
+
+	for (size_t i = 0; i < sizeof(keys) / sizeof(keys[0]); i++) {
+		const char *parent = keys[i].parent;
+
+		if (!is_empty(json_member_in_any_case(parent ? json_member(config, parent) : config,
+						      keys[i].key)))
+			return cni_fail(problem, CNI_UNSUPPORTED_FIELD, keys[i].why,
+					"%s%s%s cannot be honoured", parent ? parent : "",
+					parent ? "." : "", keys[i].key);
+	}
+	return true;
+}
+
+/* ---- DNS */
+
+static bool is_address(const char *text)
+{
+	char bare[TEXT_IP_MAX + 1] = "";
+	size_t len = strcspn(text, "%"); /* a zone may follow */
+	uint8_t ip6[16];
+	uint32_t ip;
+
+	memcpy(bare, text, len < sizeof(bare) ? len : 0);
+	return text_parse_ip4(bare, &ip, NULL) == 0 || text_parse_ip6(bare, ip6, NULL) == 0;
+}
+
+static bool copy_list(const cJSON *list, const char *name, cJSON *to, struct cni_problem *problem)
+{
+	const cJSON *entry;
+
+	if (list && !cJSON_IsArray(list))
+		return cni_fail(problem, CNI_BAD_CONFIG, "", "dns: %s is not a list", name);
+	cJSON_ArrayForEach(entry, list)
+	{
+		if (!cJSON_IsString(entry))
+			return cni_fail(problem, CNI_BAD_CONFIG, "",
+					"dns: %s has an entry that is not a string", name);
+		if (strcmp(name, "nameservers") == 0 && !is_address(entry->valuestring))
+			return cni_fail(problem, CNI_BAD_CONFIG, "name each server by its address",
+					"dns: '%.60s' is not an address", entry->valuestring);
+	}
+	if (list && list->child)
+		cJSON_AddItemToObject(to, name, cJSON_Duplicate(list, true));
+	return true;
+}
+
+/* The configuration's wins, as with the reference plugins. A runtime has other names for two of
+ * the lists. */
+static bool take_dns(const cJSON *config, char ret[static CNI_DNS_MAX], struct cni_problem *problem)
+{
+	bool own = !is_empty(json_member(config, "dns"));
+	const cJSON *dns =
+		json_member_in_any_case(own ? config : json_member(config, "runtimeConfig"), "dns");
+	const cJSON *domain = json_member_in_any_case(dns, "domain");
+	cJSON *result;
+	bool good;
+
+	if (is_empty(dns))
+		return true;
+	if (!cJSON_IsObject(dns) || (domain && !cJSON_IsString(domain)))
+		return cni_fail(problem, CNI_BAD_CONFIG, "",
+				"dns is not an object, or its domain is not a string");
+	result = cJSON_CreateObject();
+	good = copy_list(json_member_in_any_case(dns, own ? "nameservers" : "servers"),
+			 "nameservers", result, problem) &&
+	       copy_list(json_member_in_any_case(dns, own ? "search" : "searches"), "search",
+			 result, problem) &&
+	       copy_list(json_member_in_any_case(dns, "options"), "options", result, problem);
+	if (!is_empty(domain))
+		cJSON_AddStringToObject(result, "domain", domain->valuestring);
+	if (good && !cJSON_PrintPreallocated(result, ret, CNI_DNS_MAX, false))
+		good = cni_fail(problem, CNI_BAD_CONFIG, "use fewer or shorter names",
+				"dns takes more than %d bytes", CNI_DNS_MAX);
+	cJSON_Delete(result);
+	return good;
+}
+
+/* Only the top level counts: under Multus, tenants write args.cni. */
+bool cni_take_network(const cJSON *config, struct cni_config *ret, struct cni_problem *ret_problem)
+{
+	const cJSON *default_route = json_member(config, "defaultRoute");
+
+	if (default_route && !cJSON_IsBool(default_route))
+		return cni_fail(ret_problem, CNI_BAD_CONFIG, "",
+				"defaultRoute is neither true nor false");
+	ret->extras.no_default_route = cJSON_IsFalse(default_route);
+	return refuse_unsupported(config, ret_problem) && take_dns(config, ret->dns, ret_problem);
+}
+
+/* ---- the capability bandwidth */
+
+/* cJSON reads numbers as doubles. From here on, several integers give the same one. */
+#define INEXACT 0x1p53
+
+/* Kubernetes has no bursts, so runtimes send a large number: kubelet 2^31-1, containerd 2^32-1,
+ * CRI-O eight times that. Taken literally, it would let 512 MiB pass at any rate. */
+#define BURST_UNLIMITED INT32_MAX
+
+enum { RATE_MIN = 8 }; /* the kernel counts bytes */
+
+/* An absent number is 0. */
+static bool take_bits(const cJSON *bandwidth, const char *key, bool is_burst, uint64_t *ret,
+		      struct cni_problem *problem)
+{
+	const cJSON *number = json_member_in_any_case(bandwidth, key);
+	double value = number ? number->valuedouble : 0;
+
+	if (number && !cJSON_IsNumber(number))
+		return cni_fail(problem, CNI_BAD_JSON, "write it without quotes and unit",
+				"bandwidth.%s is not a number", key);
+	if (is_burst && value >= BURST_UNLIMITED)
+		value = 0;
+	if (value < 0 || value >= INEXACT || (double)(uint64_t)value != value)
+		return cni_fail(problem, CNI_BAD_CONFIG,
+				"give a whole number from 0 to 9007199254740991",
+				"bandwidth.%s is out of range: %g", key, value);
+	*ret = (uint64_t)value;
+	return true;
+}
+
+static bool take_limit(const cJSON *bandwidth, const char *rate, const char *burst,
+		       struct rate_limit *ret, struct cni_problem *problem)
+{
+	if (!take_bits(bandwidth, rate, false, &ret->bits_per_s, problem) ||
+	    !take_bits(bandwidth, burst, true, &ret->burst_bits, problem))
+		return false;
+	if (ret->bits_per_s == 0 && ret->burst_bits > 0)
+		return cni_fail(problem, CNI_BAD_CONFIG, "give a rate, or remove the burst",
+				"bandwidth has %s without %s", burst, rate);
+	if (ret->bits_per_s > 0 && ret->bits_per_s < RATE_MIN)
+		return cni_fail(problem, CNI_BAD_CONFIG,
+				"give at least 8 bits per second, or 0 for no limit",
+				"bandwidth.%s is less than a byte per second", rate);
+	return true;
+}
+
+/* Some versions of the reference plugin have these lists. */
+static bool check_subnets(const cJSON *bandwidth, const char *key, struct cni_problem *problem)
+{
+	return cJSON_GetArraySize(json_member_in_any_case(bandwidth, key)) == 0 ||
+	       cni_fail(problem, CNI_UNSUPPORTED_FIELD,
+			"remove it: weft limits all traffic of a pod",
+			"bandwidth.%s cannot be served", key);
+}
+
+bool cni_rates_decode(const cJSON *config, struct pod_extras *ret, struct cni_problem *ret_problem)
+{
+	const cJSON *bandwidth =
+		json_member_in_any_case(json_member(config, "runtimeConfig"), "bandwidth");
+
+	if (bandwidth && !cJSON_IsObject(bandwidth))
+		return cni_fail(ret_problem, CNI_BAD_JSON,
+				"give an object with ingressRate or egressRate",
+				"runtimeConfig.bandwidth is not an object");
+	return check_subnets(bandwidth, "shapedSubnets", ret_problem) &&
+	       check_subnets(bandwidth, "unshapedSubnets", ret_problem) &&
+	       take_limit(bandwidth, "ingressRate", "ingressBurst", &ret->ingress, ret_problem) &&
+	       take_limit(bandwidth, "egressRate", "egressBurst", &ret->egress, ret_problem);
+}
+
+/* ---- the capability portMappings */
+
+#define ADVICE "correct the pod's ports (podman: --publish)"
+
+/* An absent number is 0, as in Go. */
+static bool take_number(const cJSON *mapping, const char *key, uint16_t least, uint16_t *ret,
+			struct cni_problem *problem)
+{
+	const cJSON *member = json_member_in_any_case(mapping, key);
+	int value = member ? member->valueint : 0;
+
+	if ((member && (!cJSON_IsNumber(member) || member->valuedouble < value ||
+			member->valuedouble > value)) ||
+	    value < least || value > UINT16_MAX)
+		return cni_fail(problem, CNI_BAD_CONFIG, ADVICE,
+				"portMappings: %s is not a number from 1 to 65535", key);
+	*ret = (uint16_t)value;
+	return true;
+}
+
+static const char *text_of(const cJSON *mapping, const char *key)
+{
+	const cJSON *member = json_member_in_any_case(mapping, key);
+
+	return !member ? "" : cJSON_IsString(member) ? member->valuestring : "(not a string)";
+}
+
+static bool take_protocol(const char *text, uint8_t *ret, struct cni_problem *problem)
+{
+	static const uint8_t protocols[] = { PROTOCOL_TCP, PROTOCOL_UDP, PROTOCOL_SCTP };
+
+	for (size_t i = 0; i < sizeof(protocols); i++) {
+		*ret = protocols[i];
+		if (!*text || strcasecmp(text, protocol_name(*ret)) == 0)
+			return true;
+	}
+	return cni_fail(problem, CNI_BAD_CONFIG, ADVICE,
+			"portMappings: the protocol '%.40s' is not tcp, udp or sctp", text);
+}
+
+/* Linux routes no IPv6 packet from the loopback address or from another link to a pod. */
+static bool take_host_ip(const char *text, struct ip *ret, struct cni_problem *problem)
+{
+	uint32_t four;
+
+	*ret = (struct ip){ .len = *text ? 16 : 0 };
+	if (text_parse_ip4(text, &four, NULL) == 0)
+		*ret = ip_from4(four);
+	else if (*text && text_parse_ip6(text, ret->b, NULL) < 0)
+		return cni_fail(problem, CNI_BAD_CONFIG, ADVICE,
+				"portMappings: hostIP '%.60s' is not an address", text);
+	return ip_is_any(ret) || ip_is_host(ret) || ip_is_loopback4(ret) ||
+	       cni_fail(problem, CNI_BAD_CONFIG, "name another address of the node, or none",
+			"portMappings: hostIP %s cannot lead to a pod", text);
+}
+
+static bool take_mapping(const cJSON *mapping, struct host_port *ret, struct cni_problem *problem)
+{
+	if (!cJSON_IsObject(mapping))
+		return cni_fail(problem, CNI_BAD_CONFIG, ADVICE,
+				"portMappings: an entry is not an object");
+	if (!take_number(mapping, "hostPort", 0, &ret->port, problem))
+		return false;
+	return ret->port == 0 ||
+	       (take_number(mapping, "containerPort", 1, &ret->pod_port, problem) &&
+		take_protocol(text_of(mapping, "protocol"), &ret->protocol, problem) &&
+		take_host_ip(text_of(mapping, "hostIP"), &ret->host_ip, problem));
+}
+
+static int compare_ports(const void *a, const void *b)
+{
+	const struct host_port *x = a, *y = b;
+	int order = host_port_cmp(x, y);
+
+	return order != 0 ? order : ip_cmp(&x->host_ip, &y->host_ip);
+}
+
+static bool remove_duplicates(struct host_port *ports, size_t *n, struct cni_problem *problem)
+{
+	size_t kept = 0;
+
+	for (size_t i = 0; i < *n; i++) {
+		if (kept == 0 || compare_ports(&ports[kept - 1], &ports[i]) != 0)
+			ports[kept++] = ports[i];
+		else if (ports[kept - 1].pod_port != ports[i].pod_port)
+			return cni_fail(
+				problem, CNI_BAD_CONFIG, ADVICE,
+				"portMappings: hostPort %u/%s leads to two ports of the pod",
+				ports[i].port, protocol_name(ports[i].protocol));
+	}
+	*n = kept;
+	return true;
+}
+
+bool cni_ports_decode(const cJSON *config, struct arena *arena, struct pod_extras *ret,
+		      struct cni_problem *ret_problem)
+{
+	const cJSON *list =
+		json_member_in_any_case(json_member(config, "runtimeConfig"), "portMappings");
+	struct host_port *ports;
+	size_t n = 0;
+
+	if (!list)
+		return true;
+	if (!cJSON_IsArray(list))
+		return cni_fail(ret_problem, CNI_BAD_CONFIG, ADVICE, "portMappings is not a list");
+	ports = give_room(arena, (size_t)cJSON_GetArraySize(list) + 1, sizeof(*ports));
+	for (const cJSON *mapping = list->child; mapping; mapping = mapping->next) {
+		if (!take_mapping(mapping, &ports[n], ret_problem))
+			return false;
+		n += ports[n].port != 0;
+	}
+	qsort(ports, n, sizeof(*ports), compare_ports);
+	if (!remove_duplicates(ports, &n, ret_problem))
+		return false;
+	if (n > POD_PORTS_MAX)
+		return cni_fail(
+			ret_problem, CNI_BAD_CONFIG,
+			"use the node's network for this pod, or weftd --host-ports=portmap",
+			"portMappings has %zu ports, at most %d are allowed", n, POD_PORTS_MAX);
+	ret->n_ports = n;
+	ret->ports = ports;
+	return true;
+}
+
+/* ---- CHECK and GC */
+
+#define ATTACHMENTS "cni.dev/valid-attachments"
+
+/* Our versions have one digit in each place, so they sort as texts. */
+bool cni_version_allows(const char *version, enum cni_verb verb, struct cni_problem *ret_problem)
+{
+	const char *first = verb == CNI_CHECK ? "0.4.0" : "1.1.0";
+	const char *name = verb == CNI_CHECK ? "CHECK" : verb == CNI_GC ? "GC" : "STATUS";
+
+	return verb == CNI_ADD || verb == CNI_DEL || strcmp(version, first) >= 0 ||
+	       cni_fail(ret_problem, CNI_INCOMPATIBLE, "", "config version %s does not allow %s",
+			version, name);
+}
+
+static const char *string_member(const cJSON *object, const char *name)
+{
+	const cJSON *member = json_member_in_any_case(object, name);
+
+	return cJSON_IsString(member) ? member->valuestring : "";
+}
+
+/* ---- CHECK */
+
+static void take_previous_ips(const cJSON *ips, int interface, struct cni_previous *ret)
+{
+	const cJSON *entry;
+
+	cJSON_ArrayForEach(entry, ips)
+	{
+		const cJSON *index = json_member(entry, "interface");
+		const char *address = string_member(entry, "address");
+		char text[TEXT_IP4_MAX + 1];
+
+		snprintf(text, sizeof(text), "%.*s", (int)strcspn(address, "/"), address);
+		if (cJSON_IsNumber(index) && index->valueint == interface &&
+		    ret->n_ips < CNI_PREVIOUS_IPS_MAX &&
+		    text_parse_ip4(text, &ret->ips[ret->n_ips], NULL) == 0)
+			ret->n_ips++;
+	}
+}
+
+/* It is the result of the whole chain, so it may list other plugins' interfaces. */
+bool cni_take_previous(const cJSON *config, const char *ifname, struct cni_previous *ret,
+		       struct cni_problem *ret_problem)
+{
+	const cJSON *previous = json_member(config, "prevResult"), *interface;
+	int index = 0;
+
+	if (!previous)
+		return cni_fail(ret_problem, CNI_BAD_CONFIG, "CHECK needs the result of the ADD",
+				"required prevResult missing");
+	if (!cJSON_IsObject(previous))
+		return cni_fail(ret_problem, CNI_BAD_JSON, "", "prevResult is not a JSON object");
+	cJSON_ArrayForEach(interface, json_member(previous, "interfaces"))
+	{
+		if (strcmp(string_member(interface, "name"), ifname) == 0 &&
+		    *string_member(interface, "sandbox")) {
+			(void)cni_parse_mac(string_member(interface, "mac"), &ret->mac);
+			take_previous_ips(json_member(previous, "ips"), index, ret);
+			break;
+		}
+		index++;
+	}
+	return true;
+}
+
+/* ---- GC */
+
+bool cni_take_attachments(const cJSON *config, struct arena *arena, struct gc_request *ret,
+			  struct cni_problem *ret_problem)
+{
+	/* libcni 1.2.0 to 1.2.2 knew only the second name. */
+	const char *key = cJSON_GetObjectItemCaseSensitive(config, ATTACHMENTS)
+				  ? ATTACHMENTS
+				  : "cni.dev/attachments";
+	const cJSON *list = json_member(config, key), *entry;
+	struct attachment *valid;
+
+	if (!cJSON_GetObjectItemCaseSensitive(config, key))
+		return cni_fail(
+			ret_problem, CNI_BAD_CONFIG,
+			"nothing was removed; an empty list removes all pods of the network",
+			"required " ATTACHMENTS " missing");
+	if (list && !cJSON_IsArray(list))
+		return cni_fail(ret_problem, CNI_BAD_CONFIG, "nothing was removed",
+				"%s is not a list", key);
+	ret->has_list = list != NULL;
+	ret->valid = valid = give_room(arena, (size_t)cJSON_GetArraySize(list), sizeof(*valid));
+	cJSON_ArrayForEach(entry, list)
+	{
+		const char *id = string_member(entry, "containerID");
+		const char *ifname = string_member(entry, "ifname");
+
+		if (!*id || !*ifname)
+			return cni_fail(ret_problem, CNI_BAD_CONFIG, "nothing was removed",
+					"entry %zu of %s lacks containerID or ifname", ret->n + 1,
+					key);
+		valid[ret->n++] =
+			(struct attachment){ arena_strdup(arena, id), arena_strdup(arena, ifname) };
+	}
+	return true;
+}
+
+/* ---- the functions of cni.h that both files need */
+
+bool cni_fail(struct cni_problem *problem, enum cni_code code, const char *details,
+	      const char *format, ...)
+{
+	va_list args;
+
+	problem->code = code;
+	(void)snprintf(problem->details, sizeof(problem->details), "%s", details);
+	va_start(args, format);
+	(void)vsnprintf(problem->text, sizeof(problem->text), format, args);
+	va_end(args);
+	return false;
+}
+
+bool cni_parse_mac(const char *text, struct mac *ret)
+{
+	char digits[2 * sizeof(ret->b) + 1] = "";
+	struct mac mac;
+
+	if (strlen(text) != 3 * sizeof(ret->b) - 1 || (text[2] != ':' && text[2] != '-'))
+		return false;
+	for (size_t i = 0; i < sizeof(ret->b); i++) {
+		if (i > 0 && text[3 * i - 1] != text[2])
+			return false;
+		memcpy(&digits[2 * i], &text[3 * i], 2);
+	}
+	if (text_parse_hex(digits, mac.b, sizeof(mac.b), NULL) < 0)
+		return false;
+	*ret = mac;
+	return true;
+}

@@ -8,7 +8,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/suggest.h"
 #include "base/text.h"
 
 enum { USAGE_SIZE = 64, SHOWN_MAX = 80 };

@@ -76,3 +76,12 @@ int text_parse_word(const char *text, char *ret, size_t max, const char *letters
 		    const char *expected, struct err *err);
 /* From the root, at most max bytes; slashes at its end are left away. */
 int text_parse_path(const char *text, char *ret, size_t max, struct err *err);
+
+/* Guesses the name behind a typing error, for "did you mean" after an unknown flag or verb. Makes
+ * no guess rather than a far one, which would mislead. */
+
+/* Finds the name among a table's 0..n-1 that is near to the `len` bytes at `typed`: the only one
+ * that begins with them, or one that differs in at most a third of the longer one's letters (added,
+ * missing, replaced, or swapped with a neighbour). Returns n if there is none. */
+size_t guess_name(const char *typed, size_t len, const void *table, size_t n,
+		  const char *(*name)(const void *table, size_t i));

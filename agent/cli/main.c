@@ -8,7 +8,6 @@
 #include <string.h>
 #include <time.h>
 
-#include "base/suggest.h"
 #include "base/text.h"
 #include "base/xalloc.h"
 #include "cli/cli.h"

@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "base/envfile.h"
-#include "base/suggest.h"
+#include "base/text.h"
 #include "config/private.h"
 
 #define HEAD "WEFT_"

@@ -8,7 +8,7 @@
 #include <curl/curl.h>
 
 #include "base/instant.h"
-#include "kube/reply.h"
+#include "kube/request.h"
 
 struct api {
 	CURLM *multi;

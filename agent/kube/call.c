@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+#include "base/text.h"
 #include "kube/call.h"
 
 #define ZLIB_CONST
 #include <zlib.h>
+#include <stdio.h>
 
 #define TYPE(name) WEFT__LOCAL__CALL__TYPE__##name
 
@@ -164,4 +166,129 @@ Weft__Local__Called *call_ended(const struct kube_call *call, const struct reply
 	if (advice)
 		*advice = '\0';
 	return to;
+}
+
+/* ---- reviews of tokens and Nodes */
+
+enum { REVIEW_MS = 8000 }; /* the agent asks anew after 10 s */
+
+static void answer_question(struct question *question, bool yes)
+{
+	question->state = QUESTION_ANSWERED;
+	question->finding.result = yes ? WEFT__LOCAL__FINDING__RESULT__YES
+				       : WEFT__LOCAL__FINDING__RESULT__NO;
+}
+
+static bool request_review(ProtobufCBinaryData token, struct arena *arena, struct request *ret)
+{
+	char *text = memcpy(arena_alloc(arena, token.len + 1), token.data, token.len);
+
+	if (strlen(text) != token.len || !text_is_name(text, WEFT_TOKEN_MAX))
+		return false;
+	ret->method = "POST";
+	ret->path = "/apis/authentication.k8s.io/v1/tokenreviews";
+	ret->type = "application/json";
+	ret->body = kube_review_encode(text, arena);
+	return true;
+}
+
+/* The name becomes a part of the URL. */
+static bool request_node(struct question *question, const char *name, struct arena *arena,
+			 struct request *ret)
+{
+	if (*name == '.' ||
+	    text_parse_word(name, question->node, KUBE_NAME_MAX, TEXT_SMALL "-.", "", NULL) < 0)
+		return false;
+	ret->method = "GET";
+	ret->path = arena_printf(arena, "/api/v1/nodes/%s", name);
+	ret->metadata_only = true;
+	return true;
+}
+
+bool question_request(struct question *question, const Weft__Local__Question *from,
+		      struct arena *arena, struct request *ret)
+{
+	*question =
+		(struct question){ .state = QUESTION_OPEN, .finding = WEFT__LOCAL__FINDING__INIT };
+	question->finding.id = from->id;
+	*ret = (struct request){ .answer_max = KUBE_ANSWER_MAX, .limit_ms = REVIEW_MS };
+	if (from->token.len > 0 ? request_review(from->token, arena, ret)
+				: request_node(question, from->node, arena, ret))
+		return true;
+	answer_question(question, false); /* no token and no Node looks like this */
+	return false;
+}
+
+/* Any pod can get a token for our audience, so the account must be Weft's own. */
+static void judge_review(struct question *question, const struct place *place)
+{
+	struct kube_review *review = &question->review;
+	char account[KUBE_TEXT_MAX + 1];
+	bool ours;
+
+	snprintf(account, sizeof(account), "system:serviceaccount:%s:weft", place->namespace);
+	ours = strcmp(review->user, account) == 0 && *review->node;
+	answer_question(question, ours);
+	if (!ours)
+		return;
+	question->finding.node = review->node;
+	question->finding.node_uid = review->node_uid;
+}
+
+void question_ended(struct question *question, const struct reply *reply, const struct place *place,
+		    struct trouble *ret_trouble)
+{
+	bool succeeded = reply_succeeded(reply);
+	struct err err = { 0 };
+
+	*ret_trouble = (struct trouble){ 0 };
+	question->state = QUESTION_ANSWERED;
+	if (*question->node && (succeeded || reply_refuses(reply, "NotFound", question->node)))
+		answer_question(question, succeeded);
+	else if (*question->node)
+		reply_explain(reply, place, "read a Node", ret_trouble);
+	else if (!succeeded)
+		reply_explain_unquoted(reply, place, "review a token", ret_trouble);
+	else if (kube_review_decode(reply->body, &question->review, &err) < 0)
+		reply_explain_content(&err, place, "review a token", ret_trouble);
+	else
+		judge_review(question, place);
+}
+
+/* ---- the check of the admission policy */
+
+bool audit_request(struct audit *audit, struct instant now, const struct place *place,
+		   struct arena *arena, struct request *ret)
+{
+	int64_t age_ms = instant_diff_ms(now, audit->renewed_at);
+
+	if (audit->renewed_at.ms == 0 || age_ms < AUDIT_EARLIEST_MS || age_ms > AUDIT_LATEST_MS ||
+	    !instant_reached(now, audit->due))
+		return false;
+	audit->due = instant_add_ms(now, AUDIT_PAUSE_MS);
+	*ret = (struct request){
+		.method = "POST",
+		.path = arena_printf(arena, "/api/v1/namespaces/%s/configmaps?dryRun=All",
+				     place->namespace),
+		.body = kube_ledger_encode(place->namespace, "", "", bytes_of("audit"), arena),
+		.type = "application/json",
+		.answer_max = KUBE_ANSWER_MAX,
+		.limit_ms = REQUEST_MS,
+	};
+	return true;
+}
+
+/* The policies speak before the API server looks for an object of that name. */
+void audit_ended(struct audit *audit, const struct reply *reply)
+{
+	if (reply_succeeded(reply) || reply_refuses(reply, "AlreadyExists", KUBE_LEDGER))
+		audit->admitted = true;
+	else if (reply_refuses(reply, "Forbidden", KUBE_LEDGER))
+		audit->admitted = false;
+}
+
+/* A former holder would not learn of the repair. */
+bool audit_warns(const struct audit *audit, struct instant now)
+{
+	return audit->admitted && instant_diff_ms(now, audit->renewed_at) < AUDIT_PAUSE_MS;
 }

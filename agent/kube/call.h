@@ -7,7 +7,8 @@
  */
 #include <time.h>
 
-#include "kube/reply.h"
+#include "base/instant.h"
+#include "kube/request.h"
 #include "proto/local.pb-c.h"
 
 struct kube_call {
@@ -23,3 +24,47 @@ bool call_request(struct kube_call *call, const Weft__Local__Call *from, const s
 /* The answer for the agent, in the arena. */
 Weft__Local__Called *call_ended(const struct kube_call *call, const struct reply *reply,
 				const struct place *place, struct arena *arena);
+
+/*
+ * One question of the keeper is one request: the review of a pod's token (protocol.md 2.1), or a
+ * consistent read of one Node (3.5). This module translates both ways for kube.h, and never
+ * retries. Token and name come from another node, which may lie. A token is never logged.
+ */
+
+struct question {
+	enum { QUESTION_NONE, QUESTION_OPEN, QUESTION_ANSWERED } state;
+	char node[KUBE_NAME_MAX + 1]; /* the one to read; empty: a review */
+	struct kube_review review;
+	Weft__Local__Finding finding; /* points into `review`, so the struct must not move */
+};
+
+/* True: send *ret now; it is in the arena. False: it is answered already. */
+bool question_request(struct question *question, const Weft__Local__Question *from,
+		      struct arena *arena, struct request *ret);
+/* *ret_trouble says why the finding is FAILED. */
+void question_ended(struct question *question, const struct reply *reply, const struct place *place,
+		    struct trouble *ret_trouble);
+
+/*
+ * Finds out whether the API server holds writers of the ledger to the Lease (decisions.md 6). The
+ * policy takes a dry run for a stranger's write. So the holder of the Lease tries one, shortly
+ * after a renewal, and must be refused. kube.h passes the result to the agent, for its status.
+ */
+
+enum {
+	AUDIT_EARLIEST_MS = 1000, /* after a renewal: the policy has seen it ... */
+	AUDIT_LATEST_MS = 5000,   /* ... and it still counts */
+	AUDIT_PAUSE_MS = 60000,
+};
+
+struct audit {
+	struct instant renewed_at; /* this node wrote the Lease; 0: never */
+	struct instant due;
+	bool admitted; /* the last dry run that got a verdict */
+};
+
+/* True: send *ret now; it is in the arena. */
+bool audit_request(struct audit *audit, struct instant now, const struct place *place,
+		   struct arena *arena, struct request *ret);
+void audit_ended(struct audit *audit, const struct reply *reply);
+bool audit_warns(const struct audit *audit, struct instant now);

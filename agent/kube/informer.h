@@ -17,12 +17,31 @@
  * 5 MB. Each kubelet writes its Node every five minutes even when nothing happens, so the watch
  * brings 17 of them a second: 0.1 to 0.8 MB/s for each node that runs weft-kube.
  */
+#include "base/bytes.h"
 #include "base/prng.h"
-#include "kube/backoff.h"
 #include "kube/cache.h"
-#include "kube/lines.h"
-#include "kube/reply.h"
+#include "kube/request.h"
 #include "log/log.h"
+
+/* Splits a stream, which comes in pieces, into lines. Keeps the beginning of an incomplete line, up
+ * to the allowed length of one. */
+
+struct lines {
+	uint8_t *part; /* owned: the beginning of a line */
+	size_t len, cap;
+	size_t max;     /* bytes of a line */
+	bool given_out; /* `part` is the line that lines_next returned last */
+};
+
+enum lines_found { LINES_LINE, LINES_NO_MORE, LINES_TOO_LONG };
+
+void lines_init(struct lines *lines, size_t max);
+/* The struct can then be used for a new stream. */
+void lines_done(struct lines *lines);
+
+/* Takes from *piece. The line, without its end, is valid until the next call; NO_MORE when the
+ * piece is used up. */
+enum lines_found lines_next(struct lines *lines, struct bytes *piece, struct bytes *ret);
 
 enum {
 	FOLLOW_PAGE = 100, /* items: 5 MB of the largest Nodes that are common; fewer when larger */

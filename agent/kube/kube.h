@@ -1,23 +1,26 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * The main loop of weft-kube: one thread that connects the modules' decisions with sockets. Sends
- * its own requests to the API server (informer.h, secret.h, condition.h, lease_check.h) and those
- * of the agent (call.h, review.h, event.h). Each has its own place, so none waits for another.
- * Updates the agent (push.h) after each change and once a second, and more often until the agent is
- * ready, because a starting node waits for this. Nothing that the API server or the agent does can
- * end the loop. With --reset only reset.h runs, without the agent, until it is done.
+ * weft-kube runs beside the agent and speaks with the API server for it, so that the agent needs no
+ * HTTPS and no token. One thread runs the loop in kube.c. These modules decide what to request, and
+ * have no socket and no clock:
+ *
+ *   informer, cache   list and watch Nodes, namespaces, policies and this node's pods
+ *   secret            reads or creates the cluster's key file
+ *   own_node          writes the condition and the Event of this Node
+ *   call              carries the agent's own requests: ledger, Lease, token reviews
+ *
+ * api sends their requests (request.h) with libcurl; none waits for another. push and message
+ * update the agent after each change and once a second, and more often until it is ready, because a
+ * starting node waits for this. Nothing that the API server or the agent does can end the loop.
+ * With --reset it only removes the Node's condition, without the agent, and then ends.
  */
 #include "kube/api.h"
 #include "kube/call.h"
-#include "kube/condition.h"
-#include "kube/event.h"
 #include "kube/informer.h"
-#include "kube/lease_check.h"
 #include "kube/options.h"
+#include "kube/own_node.h"
 #include "kube/push.h"
-#include "kube/reset.h"
-#include "kube/review.h"
 #include "kube/secret.h"
 
 enum { KUBE_TICK_MS = 1000, KUBE_TICK_SOON_MS = 200 };

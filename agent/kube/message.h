@@ -18,7 +18,7 @@ struct message {
 	struct bytes secret; /* the key file; empty: not known */
 	const char *trouble, *token;
 	uint64_t stale_ms; /* for so long the objects of network policy were not followed */
-	bool unguarded;    /* lease_check.h */
+	bool unguarded;    /* call.h */
 	size_t n_findings;
 	Weft__Local__Finding **findings;
 };

@@ -12,8 +12,7 @@
  * is absent or cannot be read.
  */
 #include "base/prng.h"
-#include "kube/backoff.h"
-#include "kube/reply.h"
+#include "kube/request.h"
 #include "log/log.h"
 
 enum { SECRET_RANDOM_BYTES = 32, SECRET_AGAIN_MS = 60 * 1000 };

@@ -82,7 +82,7 @@ def check_thief(cluster, holder):
                        [{**late, "operation": "Apply"}]):
             put("n2", NOT_HOLDER, change, managedFields=fields)
     put("n2", NOT_HOLDER, {**other, "unknown": 1}, managedFields=[late])
-    refused("n1", NOT_HOLDER, "POST", "namespaces/weft/configmaps",  # as kube/lease_check.c does
+    refused("n1", NOT_HOLDER, "POST", "namespaces/weft/configmaps",  # as kube/call.c does
             {"metadata": {"name": "weft-ledger"}, **other})
     put("n1", "may not set", {"immutable": True})
     put("n1", "may not set", {}, finalizers=["weft.test/stay"])

@@ -4,7 +4,7 @@
 
 #include "base/instant.h"
 #include "base/prng.h"
-#include "kube/reply.h"
+#include "kube/request.h"
 #include "log/log.h"
 
 #include "check.h"

@@ -4,7 +4,6 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-#include "base/suggest.h"
 #include "base/text.h"
 
 enum { QUOTED_MAX = 40, LABEL_PART_MAX = 63 };

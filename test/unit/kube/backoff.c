@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Waiting: longer each time, never all at the same moment, as long as one is asked to. */
-#include "kube/backoff.h"
+#include "kube/request.h"
 
 #include "check.h"
 

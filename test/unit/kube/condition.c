@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* NetworkUnavailable=False: when it is set, and how often. */
-#include "kube/condition.h"
+#include "kube/own_node.h"
 
 #include "kube_world.h"
 

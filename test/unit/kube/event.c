@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* How often the Event about lost pods is written. test/kube/test_kube_store.py reads a real one. */
-#include "kube/event.h"
+#include "kube/own_node.h"
 
 #include "kube_world.h"
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* When the holder of the Lease tries the admission policy, and what each answer means. */
-#include "kube/lease_check.h"
+#include "kube/call.h"
 
 #include "kube_world.h"
 

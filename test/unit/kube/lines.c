@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* However a stream is cut into pieces, its lines are the same. */
-#include "kube/lines.h"
+#include "kube/informer.h"
 
 #include "base/prng.h"
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Taking back the Node's condition: only if it is ours, and only from what was read. */
-#include "kube/reset.h"
+#include "kube/own_node.h"
 
 #include "kube_world.h"
 

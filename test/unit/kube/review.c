@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Which answers of the API server prove a node, and which prove that a Node is gone. */
-#include "kube/review.h"
+#include "kube/call.h"
 
 #include "kube_world.h"
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Each way to fail is a sentence: where, what happened, what to do. */
-#include "kube/reply.h"
+#include "kube/request.h"
 
 #include "check.h"
 

@@ -6,6 +6,8 @@
  * trouble always reads the same.
  */
 #include "base/bytes.h"
+#include "base/instant.h"
+#include "base/prng.h"
 #include "wire/k8s/api.h"
 
 struct request {
@@ -81,3 +83,24 @@ void reply_explain_status(const struct kube_status *status, const struct place *
 void reply_explain_size(const struct place *place, const char *plural, struct trouble *ret);
 /* True: it will pass by itself. False: the operator must act. */
 bool trouble_passes(enum trouble_kind kind);
+
+/* Decides when to retry: after half a second, doubled at each failure, at most half a minute. A
+ * random part is subtracted, because all nodes of a cluster fail together. */
+
+enum {
+	BACKOFF_MIN_MS = 500,
+	BACKOFF_MAX_MS = 30 * 1000,
+	BACKOFF_ASKED_MAX_MS = 5 * 60 * 1000, /* what a Retry-After may ask for */
+};
+
+struct backoff {
+	unsigned failures;  /* in a row */
+	struct instant due; /* no retry before this */
+};
+
+/* asked_ms: the API server's Retry-After, or 0. We wait at least that long, at most a quarter
+ * more. */
+void backoff_fail(struct backoff *backoff, struct prng *prng, struct instant now, int64_t asked_ms);
+/* The next try may come at once. */
+void backoff_reset(struct backoff *backoff);
+bool backoff_over(const struct backoff *backoff, struct instant now);

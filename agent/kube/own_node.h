@@ -1,0 +1,102 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * Tells the scheduler that pods of this node have a network. Sets the Node's condition
+ * NetworkUnavailable to False when the agent is ready, and again whenever the condition is missing,
+ * for example after the Node was deleted and registered again. This module decides when; the list
+ * and the watch of nodes (informer.h) show whether it worked.
+ */
+#include "base/instant.h"
+#include "base/prng.h"
+#include "kube/cache.h"
+#include "kube/request.h"
+#include "log/log.h"
+
+struct condition {
+	const char *node; /* this node's name */
+	bool asking;
+	bool set;                   /* the Node had it when we last looked */
+	char uid[KUBE_UID_MAX + 1]; /* of that Node */
+	struct backoff backoff;
+	struct trouble trouble;
+	const struct place *place;
+	struct prng *prng;
+	struct log *log;
+};
+
+/* All are borrowed for good. */
+void condition_init(struct condition *condition, const char *node, const struct place *place,
+		    struct prng *prng, struct log *log);
+
+/* `wall_s`: seconds since 1970. True: send *ret now; it is in the arena. */
+bool condition_request(struct condition *condition, struct instant now, int64_t wall_s,
+		       bool agent_ready, const struct items *nodes, struct arena *arena,
+		       struct request *ret);
+void condition_ended(struct condition *condition, struct instant now, const struct reply *reply);
+
+/*
+ * Shows the agent's pods in lost blocks (protocol.md 3.5) as an Event of this Node. Each node
+ * replaces one Event of a fixed name, so the admission policy can bound their number. kube.h calls
+ * this module. A failure is only logged: the agent's log and status name such pods, too.
+ */
+
+enum {
+	NOTICE_PAUSE_MS = 60000,        /* between any two writes */
+	NOTICE_REFRESH_MS = 30 * 60000, /* the API server deletes an Event after an hour */
+};
+
+struct notice {
+	const struct place *place; /* both are borrowed for good */
+	struct log *log;
+	char text[KUBE_TEXT_MAX + 1]; /* of the last write */
+	struct instant written_at;    /* 0: never */
+	bool failed;
+};
+
+/* `text` is empty if all is well; `node` is NULL if this one is not listed. `wall_s`: seconds since
+ * 1970. True: send *ret now; it is in the arena. */
+bool notice_request(struct notice *notice, struct instant now, int64_t wall_s, const char *text,
+		    const struct item *node, struct arena *arena, struct request *ret);
+void notice_ended(struct notice *notice, const struct reply *reply);
+
+/*
+ * Removes what Weft wrote to the API server about this node: the Node's condition
+ * NetworkUnavailable, if it is ours.
+ *
+ *   WAITING --404--> READING --ours--> REMOVING --200--> OVER
+ *    ^  |200            ^                |409              ^
+ *    +--+               +----------------+                 |
+ *                       +-----not ours, or no Node---------+
+ *
+ * Waits while Weft's namespace exists: the next step of the reset removes everything from the node,
+ * and must not do that to a node that still serves pods, or serves them again. The condition is
+ * removed only if the Node still has the version that we read. If it has changed, perhaps because
+ * another network has set the condition, we read it again.
+ */
+
+enum { RESET_LOOK_MS = 2000 }; /* while waiting */
+
+enum reset_state { RESET_WAITING, RESET_READING, RESET_REMOVING, RESET_OVER };
+
+struct reset {
+	enum reset_state state;
+	const char *namespace;              /* Weft's */
+	const char *node;                   /* this node's name */
+	bool told;                          /* that we wait is logged */
+	struct instant again;               /* while waiting: the next look */
+	char version[KUBE_VERSION_MAX + 1]; /* of the Node as it was read */
+	bool asking;
+	struct backoff backoff;
+	struct trouble trouble;
+	const struct place *place;
+	struct prng *prng;
+	struct log *log;
+};
+
+/* All are borrowed for good. */
+void reset_init(struct reset *reset, const char *namespace, const char *node,
+		const struct place *place, struct prng *prng, struct log *log);
+/* True: send *ret now; it is in the arena. */
+bool reset_request(struct reset *reset, struct instant now, struct arena *arena,
+		   struct request *ret);
+void reset_ended(struct reset *reset, struct instant now, const struct reply *reply);

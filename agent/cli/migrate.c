@@ -140,7 +140,7 @@ static const char *find_obstacle(const struct migrate_facts *facts, const struct
 	char names[SURVEY_NAMES_SIZE];
 
 	if (census->unfit.n)
-		return SAY("Weft is silent, too old, not ready or broken on %s",
+		return SAY("Weft is silent, not ready or broken on %s",
 			   survey_names_text(names, &census->unfit));
 	if (status->n_faults)
 		return status->faults[0]->what;

@@ -299,7 +299,7 @@ static void print_rows(const struct all *all)
 		show_wrapped("note: ", "", "this node is no member, or has no link to one");
 	else if (all->ranked[RANK_SILENT].n)
 		show_wrapped("note: ", "",
-			     "a node that does not answer may be well: its agent may be older, "
+			     "a node that does not answer may be well: its agent may be "
 			     "busy or restarting. Run 'weftctl status' there");
 	if (all->survey->sampled)
 		show_wrapped("note: ", "",

@@ -51,6 +51,8 @@ enum verb_option {
 	VERB_BUNDLE = 1 << 14,
 	VERB_VERBOSE = 1 << 15,
 	VERB_FORCE = 1 << 16,
+	VERB_WATCH = 1 << 17,
+	VERB_HOST_ROOT = 1 << 18,
 	VERB_POD_NAMES = 1 << 20,
 };
 
@@ -63,16 +65,17 @@ struct values {
 /* The command line, read. Borrowed from argv and the environment. */
 struct call {
 	const char *socket;
-	const char *arg;    /* NULL: the verb takes none */
-	char *const *args;  /* all of them, if it takes several; then NULL */
-	const char *ns;     /* NULL: not given */
-	const char *ip;     /* NULL: not given */
-	const char *id;     /* NULL: not given */
-	const char *ifname; /* NULL: not given */
-	const char *bundle; /* NULL: not given */
-	unsigned given;     /* enum verb_option, or-ed */
+	const char *arg;       /* NULL: the verb takes none */
+	char *const *args;     /* all of them, if it takes several; then NULL */
+	const char *ns;        /* NULL: not given */
+	const char *ip;        /* NULL: not given */
+	const char *id;        /* NULL: not given */
+	const char *ifname;    /* NULL: not given */
+	const char *bundle;    /* NULL: not given */
+	const char *host_root; /* NULL: not given */
+	unsigned given;        /* enum verb_option, or-ed */
 	unsigned wait_s, since_s;
-	bool help, version, json, yes, stolen, send, all, pods, verbose, pod_names, force;
+	bool help, version, json, yes, stolen, send, all, pods, verbose, pod_names, force, watch;
 	int reach_ms; /* how long to wait for an agent that restarts */
 	struct values without, labels, ports;
 };
@@ -104,7 +107,7 @@ extern const struct verb verb_keeper, verb_keeper_move, verb_keeper_take;
 extern const struct verb verb_policy, verb_policy_list, verb_policy_load, verb_policy_explain;
 extern const struct verb verb_secret, verb_rotate_key, verb_weave;
 extern const struct verb verb_cluster_adopt;
-extern const struct verb verb_migrate, verb_migrate_switch, verb_migrate_back;
+extern const struct verb verb_migrate, verb_migrate_switch, verb_migrate_back, verb_migrate_clean;
 
 /* ---- client.c */
 

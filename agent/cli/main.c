@@ -72,6 +72,10 @@ static const struct cli_option options[] = {
 	{ "send", 0, NULL, VERB_SEND, STORED(FLAG, send),
 	  "send a packet instead of waiting for one" },
 	{ "force", 0, NULL, VERB_FORCE, STORED(FLAG, force), "do not wait for all peers" },
+	{ "watch", 0, NULL, VERB_WATCH, STORED(FLAG, watch),
+	  "remove nothing; wait, and fail when Weave Net is back" },
+	{ "host-root", 0, "DIR", VERB_HOST_ROOT, STORED(TEXT, host_root),
+	  "in a container: the host's / is mounted there" },
 	{ "yes", 0, NULL, VERB_YES, STORED(FLAG, yes), "do not ask for confirmation" },
 	{ "output", 'o', "json", 0, STORED(FORM, json),
 	  "print JSON, for programs; its keys are stable" },
@@ -525,6 +529,7 @@ static const struct verb *const verbs[] = {
 	&verb_migrate,
 	&verb_migrate_switch,
 	&verb_migrate_back,
+	&verb_migrate_clean,
 	&verb_weave,
 };
 /* clang-format on */

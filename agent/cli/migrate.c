@@ -9,9 +9,11 @@
 #include <unistd.h>
 
 #include "base/firewall_hint.h"
+#include "base/text.h"
 #include "cli/cli.h"
 #include "cli/print.h"
 #include "doctor/doctor.h"
+#include "io/weave/clean.h"
 #include "weft/migration.h"
 
 /* ---- the plan */
@@ -248,7 +250,7 @@ static void plan_remove(const struct migrate_facts *facts, struct plan *plan)
 				"look for them with 'weave status peers' first";
 		if (facts->here.weave_runs)
 			add_command(plan, "weave stop");
-		add_command(plan, "weftd --clean=weave");
+		add_command(plan, "weftctl migrate clean");
 		return;
 	}
 	plan->where = KUBECTL ", in the directory of weft.yaml";
@@ -590,4 +592,33 @@ const struct verb verb_migrate_back = {
 	.help = "Undoes 'weftctl migrate switch', as long as Weave Net runs here. Running pods\n"
 		"stay where they are.\n",
 	.run = run_back,
+};
+
+static enum exit_status run_clean(const struct call *call)
+{
+	char root[256] = "";
+	struct err err = { 0 };
+
+	if (call->host_root && text_parse_path(call->host_root, root, sizeof(root) - 1, &err) < 0) {
+		fprintf(stderr, "weftctl: --host-root: %s\n", err.text);
+		return EXIT_USAGE;
+	}
+	if (call->watch)
+		return weave_stays_away() ? EXIT_OK : EXIT_FAILED;
+	return weave_clean(root, call->force) ? EXIT_OK : EXIT_FAILED;
+}
+
+const struct verb verb_migrate_clean = {
+	.name = "migrate clean",
+	.summary = "remove what Weave Net has left on this node",
+	.help = "Removes Weave's links, iptables rules, ipsets, IPsec policies, CNI files and\n"
+		"database, and names each on stderr. Objects of other programs stay. It needs\n"
+		"no agent, and may run again after an interruption. $WEFT_CNI_CONF_DIR and\n"
+		"$WEFT_CNI_BIN_DIR name further directories with CNI files.\n"
+		"\n"
+		"Run it when no node has a pod in Weave's network: this node reaches those\n"
+		"through Weave's bridge. It removes nothing while Weave runs here, or has a pod\n"
+		"here; --force cuts such pods off.\n",
+	.options = VERB_FORCE | VERB_WATCH | VERB_HOST_ROOT,
+	.run = run_clean,
 };

@@ -73,8 +73,6 @@ struct options {
 	char cni_shim[OPTIONS_PATH_MAX + 1];     /* the program that goes to cni_bin_dir */
 	bool portmap;                            /* --host-ports=portmap */
 	enum { RESET_NO, RESET_ALL, RESET_FORCE, RESET_WATCH } reset;
-	enum { CLEAN_NO, CLEAN_WEAVE, CLEAN_FORCE, CLEAN_WATCH } clean;
-	char host_root[OPTIONS_PATH_MAX + 1]; /* empty: this is the host */
 	char state[OPTIONS_PATH_MAX + 1], run[OPTIONS_PATH_MAX + 1];
 	enum log_level log_level;
 	enum { LOG_TIME_AUTO, LOG_TIME_ON, LOG_TIME_OFF } log_time;

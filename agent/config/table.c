@@ -173,19 +173,6 @@ static int set_reset(struct options *o, const char *text, struct err *err)
 	return 0;
 }
 
-static int set_clean(struct options *o, const char *text, struct err *err)
-{
-	if (strcmp(text, "weave") == 0)
-		o->clean = CLEAN_WEAVE;
-	else if (strcmp(text, "weave,force") == 0)
-		o->clean = CLEAN_FORCE;
-	else if (strcmp(text, "weave,watch") == 0)
-		o->clean = CLEAN_WATCH;
-	else
-		return text_refuse(err, "'weave', 'weave,force' or 'weave,watch'", text);
-	return 0;
-}
-
 static int set_log_level(struct options *o, const char *text, struct err *err)
 {
 	return log_parse_level(text, &o->log_level, err);
@@ -482,13 +469,6 @@ static const struct flag all_flags[] = {
 	  "remove everything that Weft made on this node;" NEXT_LINE
 	  "'force': even the ledger that other nodes need;" NEXT_LINE
 	  "'watch': remove nothing, fail when Weft is back" },
-	{ "clean", "weave", set_clean,
-	  "remove what Weave Net has left on this node;" NEXT_LINE
-	  "'weave,force': even if pods still use it;" NEXT_LINE
-	  "'weave,watch': remove nothing, fail when it is back",
-	  "" },
-	{ "host-root", "DIR", FLAG_PATH(host_root),
-	  "for --clean in a container: the host's / is there", "" },
 	{ "conf", "FILE", FLAG_PATH(conf),
 	  "variables in a file, for 'weftctl reload'; they" NEXT_LINE
 	  "win over the environment (none; for the systemd" NEXT_LINE
@@ -531,11 +511,7 @@ static int check_whole(struct options *o, const char *hostname, bool has_rule, s
 {
 	int result;
 
-	if (o->reset && o->clean)
-		return err_refuse(
-			err, EINVAL,
-			"--reset removes Weft and --clean removes Weave Net: give one of them");
-	if (o->reset || o->clean)
+	if (o->reset)
 		return 0;
 	if (!o->config.ipv6 && !prefix48_is_none(o->config.v6_prefix))
 		return err_refuse(

@@ -9,7 +9,6 @@
 #include <unistd.h>
 
 #include "config/config.h"
-#include "daemon/clean_weave.h"
 #include "daemon/daemon.h"
 #include "io/os/sd_notify.h"
 #include "log/log.h"
@@ -28,7 +27,6 @@ static void print_help(void)
 	     "  weftd --peer ADDR [--peer ADDR ...]          on every node\n"
 	     "  weftd --peer ADDR [--peer ADDR ...] --init   on one of them\n"
 	     "  weftd --reset                                removes Weft\n"
-	     "  weftd --clean=weave                          removes what Weave Net has left\n"
 	     "\n"
 	     "Each flag is an environment variable too (--node-ip, WEFT_NODE_IP); the flag\n"
 	     "wins. Defaults are in parentheses.\n");
@@ -149,8 +147,6 @@ static int run_agent(struct setup *setup)
 	log_init(&log, STDERR_FILENO, options->log_level, style_of(options));
 	if (options->reset)
 		return agent_reset(options, &log);
-	if (options->clean)
-		return agent_clean(options, &log);
 	if (is_unset(options))
 		return stay_unset(setup, &log);
 	log.diary = &diary;

@@ -3,7 +3,6 @@
 daemon_sources = files(
 	'adopt.c',
 	'capture.c',
-	'clean_weave.c',
 	'cni_install.c',
 	'conns.c',
 	'conntrack.c',

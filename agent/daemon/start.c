@@ -137,7 +137,7 @@ static int check_weave(struct agent *agent, struct err *err)
 				   : "set ",
 		beside.len ? text_prefix(TEXT_BUF(PREFIX), beside.ip, beside.len) : "A_FREE_RANGE",
 		o->config.platform ? "'" : " on all nodes",
-		o->config.platform ? "apply clean-weave.yaml" : "run 'weftd --clean=weave'");
+		o->config.platform ? "apply clean-weave.yaml" : "run 'weftctl migrate clean'");
 }
 
 static int check_overlap(struct agent *agent, struct err *err)

@@ -87,7 +87,7 @@ static void report_weave(struct exam *exam)
 	} else {
 		finding.command = exam->options.config.platform
 					  ? "kubectl apply -f clean-weave.yaml"
-					  : "weftd --clean=weave";
+					  : "weftctl migrate clean";
 	}
 	if (census.total == census.n[WEAVE_FILES]) {
 		finding.level = FINDING_NOTE;

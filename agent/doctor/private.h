@@ -21,7 +21,7 @@
 #define EXAM_NO_AGENT "only the agent knows it"
 #define EXAM_NO_FILES "the host's files cannot be seen from a container"
 
-/* Where a plain `weftd --clean=weave` looks (io/weave/weave.h). */
+/* Where a plain `weftctl migrate clean` looks (io/weave/weave.h). */
 #define EXAM_WEAVE_PLACES ((struct weave_places){ "", "", "" })
 
 /* These need a variable `exam`. The text lives as long as the report. */

@@ -57,7 +57,7 @@ spec:
       - name: node
         image: localhost/weft:0.2.0
         imagePullPolicy: IfNotPresent
-        args: [--clean=weave, --host-root=/host]
+        command: [/usr/bin/weftctl, migrate, clean, --host-root=/host]
         securityContext:
           runAsUser: 0
           runAsGroup: 0
@@ -75,7 +75,7 @@ spec:
       - name: done
         image: localhost/weft:0.2.0
         imagePullPolicy: IfNotPresent
-        args: ["--clean=weave,watch"]
+        command: [/usr/bin/weftctl, migrate, clean, --watch]
         securityContext:
           runAsUser: 6786
           runAsGroup: 6786

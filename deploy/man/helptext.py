@@ -8,7 +8,7 @@ import re
 import subprocess
 
 # They have no variable, or none that belongs into a file.
-NOT_SETTINGS = ("help", "version", "reset", "conf", "clean", "host-root")
+NOT_SETTINGS = ("help", "version", "reset", "conf")
 
 
 def output(*command):

@@ -12,8 +12,6 @@ weftd - the agent of Weft, the network of a cluster's pods
 
 *weftd* *--reset*
 
-*weftd* *--clean=weave*
-
 # DESCRIPTION
 
 One agent runs on every node. It finds the other nodes, owns blocks of the
@@ -38,21 +36,9 @@ Defaults are in parentheses.
 SIGTERM and SIGINT stop the agent, and leave the pods' network as it is. SIGHUP
 does the same as *weftctl reload*, and never stops it.
 
-# REMOVING WEAVE NET
-
-*weftd --clean=weave* removes what Weave Net has left on this node, and prints
-each object: its links, its chains and rules in iptables-nft and
-iptables-legacy, its ipsets, its IPsec policies and states, its CNI programs and
-configuration, and _/var/lib/weave_. Objects of other programs stay, with their
-counters.
-
-It removes nothing while Weave runs, or while a pod is in Weave's network. It
-may run beside the agent, and again after an interruption. Run it when no node
-has a pod in Weave's network: this node reaches those through Weave's bridge.
-
 # EXIT STATUS
 
-*0* after SIGTERM or SIGINT, or when *--reset* or *--clean* is done. *1* when the
+*0* after SIGTERM or SIGINT, or when *--reset* is done. *1* when the
 agent cannot start or go on, or when something could not be removed; its last
 lines say why. *2* when a flag or a variable is wrong.
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""For the tests of `weftd --clean=weave`: a node with other programs' objects that look like
+"""For the tests of `weftctl migrate clean`: a node with other programs' objects that look like
 Weave's, and the state that a cleaning must restore."""
 
 import re
@@ -9,8 +9,8 @@ from node import CONFINE
 from weave_standin import BIN_DIR, CONF_DIR
 
 BACKENDS = ("iptables-nft", "iptables-legacy")
-DIRS = ("--cni-conf-dir", CONF_DIR, "--cni-bin-dir", BIN_DIR)
-COMMAND = (*CONFINE, "weftd", "--log-time=off", *DIRS)
+DIRS = (f"WEFT_CNI_CONF_DIR={CONF_DIR}", f"WEFT_CNI_BIN_DIR={BIN_DIR}")
+COMMAND = (*CONFINE, "env", *DIRS, "weftctl", "migrate", "clean")
 
 # No packet meets these, so that their counters stand still. Their chains sort before, between and
 # after Weave's: in iptables-legacy every jump is an offset.
@@ -107,11 +107,11 @@ def must_be(node, before, what):
     must_equal(now, before, f"{what}, the order")
 
 
-def clean(place, code, *words, how="weave", flags=()):
+def clean(place, code, *words, flags=()):
     """Runs with CAP_NET_ADMIN alone. Returns what it has said, in which `words` must be."""
-    done = place.run(*COMMAND, f"--clean={how}", *flags, check=False)
-    must_equal(done.returncode, code, f"the exit status of --clean after\n{done.stderr}")
+    done = place.run(*COMMAND, *flags, check=False)
+    must_equal(done.returncode, code, f"the exit status of cleaning after\n{done.stderr}")
     for word in words:
-        must(word in done.stderr, f"--clean does not say '{word}':\n{done.stderr}")
-    must(code == 0 or "is clean" not in done.stderr, f"a failed --clean says:\n{done.stderr}")
+        must(word in done.stderr, f"cleaning does not say '{word}':\n{done.stderr}")
+    must(code == 0 or "is clean" not in done.stderr, f"a failed cleaning says:\n{done.stderr}")
     return done.stderr

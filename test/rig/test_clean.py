@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 # weft-test: name=clean time=180 needs=root
-"""weftd --clean=weave, against the stand-in for Weave: refused while Weave runs or has pods; else
+"""weftctl migrate clean, against the stand-in for Weave: refused while Weave runs or has pods; else
 kernel and files are as before Weave, with all that only looks like Weave's and with the counters of
 others' rules. Both kinds of iptables."""
 
@@ -17,9 +17,9 @@ def check_refusals(weave, node):
     pod = weave.attach(node.pod("a"))
     weave.stop()
     installed = [line for line in world(node) if "-A " not in line]
-    clean(node, 1, "1 pod is still", weave.host_end(pod), "--clean=weave,force")
+    clean(node, 1, "1 pod is still", weave.host_end(pod), "clean --force")
     weave.start(node)
-    clean(node, 1, "Weave Net runs", "delete ds weave-net", how="weave,force")
+    clean(node, 1, "Weave Net runs", "delete ds weave-net", flags=["--force"])
     weave.stop()
     must(installed == [line for line in world(node) if "-A " not in line], "a refusal has removed")
 
@@ -34,14 +34,14 @@ def test():
             node.run(f"{backend}-restore", "--noflush", stdin=cleaning.LAUNCH_RULES)
             if backend == "iptables-nft" and npc:
                 check_refusals(weave, node)
-                said = clean(node, 0, "1 pod loses", "xfrm policy", how="weave,force")
+                said = clean(node, 0, "1 pod loses", "xfrm policy", flags=["--force"])
             else:
                 weave.stop()
                 said = clean(node, 0)
             for words in (f"{backend} -t nat -A POSTROUTING -j WEAVE", "link weave",
                           f"{backend} -t mangle, chain WEAVE-CANARY", "ipset weaver-no-masq-local",
                           "/10-weave.conflist", "/weave-ipam", "/var/lib/weave"):
-                must(f"{words} -> removed" in said, f"--clean does not name '{words}':\n{said}")
+                must(f"{words} -> removed" in said, f"cleaning does not name '{words}':\n{said}")
             must_be(node, before, f"after {backend}")
             step(f"{backend}, {'with' if npc else 'without'} weave-npc: {said.splitlines()[-1]}")
         clean(node, 0, "nothing of Weave Net was found")

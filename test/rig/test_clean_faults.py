@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 # weft-test: name=clean-faults time=900 needs=root tier=long agents=release
-"""weftd --clean=weave, against the stand-in for Weave, when things go wrong: it is killed, runs
+"""weftctl migrate clean, against the stand-in for Weave, when things go wrong: it is killed, runs
 twice at once beside a busy firewall and a stream between Weft's pods, meets what others have tied
 to Weave's objects, and lacks rights or sight. Arguments name single cases."""
 
@@ -27,7 +27,7 @@ SERVICES = 4000
 # Adds numbered rules, as kube-proxy would, until it is told to end.
 BUSY = """i=0; until [ -e /tmp/end ]; do i=$((i + 1))
 $0 -w -I FORWARD -i busy$i -j ACCEPT; $0 -w -t nat -A OUTPUT -o busy$i; done; echo $i"""
-CONTAINER = "mount -t tmpfs run /run; mount -t tmpfs lib /var/lib"
+CONTAINER = "mount -t tmpfs run /run; mount -t tmpfs lib /var/lib; export KUBERNETES_SERVICE_HOST=k"
 
 
 def leave_weave(node, backend="iptables-nft"):
@@ -39,7 +39,7 @@ def check_killed(node, before):
     for i, size in enumerate(LOG_BYTES):
         leave_weave(node, BACKENDS[i % 2])
         with open(node.root("/tmp/log"), "wb") as log:
-            code = node.popen("prlimit", "--core=0", f"--fsize={size}", *COMMAND, "--clean=weave",
+            code = node.popen("prlimit", "--core=0", f"--fsize={size}", *COMMAND,
                               stderr=log).wait()
         must_equal(code, -signal.SIGXFSZ, f"the end of a cleaning with a log of {size} bytes")
         clean(node, 0, "this node is clean")
@@ -68,11 +68,11 @@ def check_links(node, before):
     leave_weave(node)
     node.ip("link set weave2 master weave")
     clean(node, 1, "(link weave2)")
-    clean(node, 0, how="weave,force")
+    clean(node, 0, flags=["--force"])
     must_be(node, before, "after another's link was on the bridge")
     node.ip("link add vethwl0123abcde type veth peer name vethwg0123abcde")
     clean(node, 1, "0123abcde)")
-    clean(node, 0, how="weave,force")
+    clean(node, 0, flags=["--force"])
     must_be(node, before, "after a pair of the plugin for Docker")
     node.ip("link add weave type veth peer name vxlan-6784")
     clean(node, 0, "nothing of Weave Net")
@@ -96,7 +96,7 @@ def check_late_pod(node, _):
     """It comes after the count, while the first file is removed."""
     weave = weave_standin.Weave([node]).install()
     weave.stop()
-    process = node.popen(*tampered("unlinkat:signal=STOP:when=1"), *COMMAND, "--clean=weave",
+    process = node.popen(*tampered("unlinkat:signal=STOP:when=1"), *COMMAND,
                          stderr=subprocess.PIPE, text=True)
     wait_until(lambda: not os.path.exists(node.root(f"{CONF_DIR}/10-weave.conflist")), 30,
                "the first removal", [process])
@@ -140,13 +140,13 @@ def check_blind(node, before):
           "only root")
     clean(node, 1, "/hots/var/lib does not exist", flags=["--host-root=/hots"])
     must_be(node, left, "after refusals")
-    clean(Behind(node, CONTAINER), 1, "/run/xtables.lock", "clean-weave.yaml", flags=["--kube"])
+    clean(Behind(node, CONTAINER), 1, "/run/xtables.lock", "clean-weave.yaml")
     must("-j WEAVE" in node.run("iptables-legacy-save"), "rules were changed without the lock")
     clean(Behind(node, f"mount --bind -o ro {BIN_DIR} {BIN_DIR}"), 1, "Read-only file system")
     clean(node, 0)
     must_be(node, before, "after all")
     leave_weave(node)
-    said = clean(Behind(node, CONTAINER), 0, f"cannot see the host's {STATE_DIR}", flags=["--kube"])
+    said = clean(Behind(node, CONTAINER), 0, f"cannot see the host's {STATE_DIR}")
     must("is clean" not in said, f"a container says:\n{said}")
 
 
@@ -155,7 +155,7 @@ def check_lock(node, before):
     leave_weave(node, "iptables-legacy")
     with open(node.root("/run/xtables.lock"), "rb") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        process = node.popen(*COMMAND, "--clean=weave", stderr=subprocess.DEVNULL)
+        process = node.popen(*COMMAND, stderr=subprocess.DEVNULL)
 
         def waits():
             with open(f"/proc/{process.pid}/wchan", encoding="ascii") as f:
@@ -178,7 +178,7 @@ def check_crowd(node, backend):
     node.run("rm", "-f", "/tmp/end")
     busy = node.popen("sh", "-ec", BUSY, backend, stdout=subprocess.PIPE)
     wait_until(lambda: "busy" in node.run(f"{backend}-save"), 30, "a busy firewall", [busy])
-    twins = [node.popen(*COMMAND, "--clean=weave", stderr=subprocess.PIPE, text=True)
+    twins = [node.popen(*COMMAND, stderr=subprocess.PIPE, text=True)
              for _ in range(3)]
     said = "".join(twin.communicate()[1] for twin in twins)
     node.run("touch", "/tmp/end")

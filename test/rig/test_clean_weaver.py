@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # weft-test: name=clean-weaver time=600 needs=root tier=long
 """With the real weaver of Weave Net 2.8.1 (WEAVER=PATH): the stand-in leaves what it leaves, and
-weftd --clean=weave refuses beside it, and afterwards restores the node. It runs in its sleeve, so
+weftctl migrate clean refuses beside it, and afterwards restores the node. It runs in its sleeve, so
 the links of its fast datapath and its encryption are not compared here."""
 
 import re

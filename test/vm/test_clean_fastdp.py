@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 # weft-test: name=clean-fastdp time=900 needs=root tier=long
-"""weftd --clean=weave on a kernel that has Open vSwitch and ESP. No Weave runs here: the
+"""weftctl migrate clean on a kernel that has Open vSwitch and ESP. No Weave runs here: the
 test makes a datapath and IPsec states as Weave's source does. Those of others stay."""
 
 import rigpath  # noqa: F401 - test/rig's modules
@@ -26,9 +26,9 @@ def world(node):
 
 
 def must_restore(node, before, *removed):
-    done = node.run(*CONFINE, "weftd", "--clean=weave", check=False)
+    done = node.run(*CONFINE, "weftctl", "migrate", "clean", check=False)
     must(done.returncode == 0 and all(f"{words} -> removed" in done.stderr for words in removed),
-         f"--clean ends with {done.returncode} after\n{done.stderr}")
+         f"cleaning ends with {done.returncode} after\n{done.stderr}")
     must_equal(world(node), before, "links and IPsec")
     step(f"removed: {', '.join(removed)}")
 

@@ -2,7 +2,7 @@
 #pragma once
 /*
  * What Weave Net leaves on a node. list.c is the one list of it: `weftctl doctor` and
- * `weftctl migrate` count by that list, and `weftd --clean=weave` removes by it.
+ * `weftctl migrate` count by that list, and `weftctl migrate clean` removes by it.
  *
  * Each step looks for what is left to do, and takes an object that another process has just removed
  * as done. So a cleaning may be killed and repeated, or run twice at once. Nothing here touches an

@@ -168,8 +168,6 @@ static void in_a_platform(void)
 	CHECK(o.metrics.ip_len == 16 && o.metrics.port == 99);
 	options_done(&o);
 	CHECK_INT(accepted("--reset", "").reset, RESET_ALL);
-	CHECK_INT(accepted("--clean=weave", "").clean, CLEAN_WEAVE);
-	CHECK_INT(accepted("", "WEFT_CLEAN=weave").clean, CLEAN_NO); /* a service would loop */
 	CHECK_INT(accepted("--reset=watch", "").reset, RESET_WATCH);
 	CHECK_INT(accepted("", "WEFT_RESET=force").reset, RESET_FORCE);
 }
@@ -247,10 +245,6 @@ static void wrong_values(void)
 		"127.0.0.1:6786, got 'x'");
 	refused("--kube-group none", "",
 		"--kube-group: expected a number from 0 to 2147483647, got 'none'");
-	refused("--clean=flannel", "",
-		"--clean: expected 'weave', 'weave,force' or 'weave,watch', got 'flannel'");
-	refused("--clean=weave --reset", "",
-		"--reset removes Weft and --clean removes Weave Net: give one of them");
 	refused("--reset=now", "", "--reset: expected nothing, 'force' or 'watch', got 'now'");
 	refused("--auth=none --kube --init", "",
 		"--init and --kube: with --kube a Lease chooses the founder; remove --init");
@@ -345,7 +339,7 @@ static void help_names_every_flag(void)
 		CHECK(line[HELP_COLUMN - 1] == ' ' && line[HELP_COLUMN] != ' ');
 		fits_a_terminal(line);
 	}
-	CHECK_UINT(n, 55);
+	CHECK_UINT(n, 53);
 	CHECK(accepted("--version", "").version);
 }
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "daemon/clean_weave.h"
+#include "io/weave/clean.h"
 
 #include <errno.h>
 #include <net/if.h>
@@ -8,16 +8,17 @@
 #include <stdlib.h>
 #include <time.h>
 #include <unistd.h>
+#include <limits.h>
 
 #include "io/weave/weave.h"
+#include "log/log.h"
 
 enum { WATCH_S = 2 };
 
-static bool refuses(const struct options *options, const struct weave_places *places,
-		    struct log *log)
+static bool refuses(const struct weave_places *places, bool force, struct log *log)
 {
 	struct weave_census census;
-	char path[OPTIONS_PATH_MAX + sizeof("/var/lib")], words[LOG_WORDS_MAX];
+	char path[PATH_MAX], words[LOG_WORDS_MAX];
 
 	snprintf(path, sizeof(path), "%s/var/lib", places->root);
 	if (*places->root && access(path, F_OK) < 0) {
@@ -53,7 +54,7 @@ static bool refuses(const struct options *options, const struct weave_places *pl
 	}
 	if (census.pods == 0)
 		return false;
-	if (options->clean == CLEAN_FORCE) {
+	if (force) {
 		log_line(log, LOG_WARN, "%u pod%s the network of Weave -> delete or restart %s",
 			 census.pods, census.pods == 1 ? " loses" : "s lose",
 			 census.pods == 1 ? "it" : "them");
@@ -61,19 +62,18 @@ static bool refuses(const struct options *options, const struct weave_places *pl
 	}
 	log_line(log, LOG_ERR,
 		 "%u pod%s still in Weave's network (link %s) -> nothing was removed; recreate %s "
-		 "in Weft ('weftctl migrate' shows how), or cut %s off with 'weftd "
-		 "--clean=weave,force'",
+		 "in Weft ('weftctl migrate' shows how), or cut %s off with 'weftctl "
+		 "migrate clean --force'",
 		 census.pods, census.pods == 1 ? " is" : "s are", census.pod,
 		 census.pods == 1 ? "it" : "them", census.pods == 1 ? "it" : "them");
 	return true;
 }
 
-static void conclude(const struct options *options, const struct weave_census *census,
-		     struct log *log)
+static void conclude(const char *host_root, const struct weave_census *census, struct log *log)
 {
 	if (census->unseen.code != 0)
 		log_line(log, LOG_ERR, "some parts of Weave Net are still here -> see above");
-	else if (options->config.platform && !options->host_root[0])
+	else if (getenv("KUBERNETES_SERVICE_HOST") && !host_root[0])
 		log_line(log, LOG_WARN,
 			 "%u objects of Weave Net removed, but this container cannot see the "
 			 "host's " WEAVE_STATE_DIR " -> remove it there, or apply clean-weave.yaml",
@@ -85,42 +85,45 @@ static void conclude(const struct options *options, const struct weave_census *c
 			 census->total, census->total == 1 ? "" : "s");
 }
 
+bool weave_clean(const char *host_root, bool force)
+{
+	const char *conf_dir = getenv("WEFT_CNI_CONF_DIR"), *bin_dir = getenv("WEFT_CNI_BIN_DIR");
+	struct weave_places places = { .root = host_root,
+				       .cni_conf_dir = conf_dir ? conf_dir : "",
+				       .cni_bin_dir = bin_dir ? bin_dir : "" };
+	struct weave_census census;
+	struct log log;
+
+	log_init(&log, STDERR_FILENO, LOG_INFO, LOG_PLAIN);
+	if (refuses(&places, force, &log))
+		return false;
+	weave_remove(&places, force, &log, &census);
+	conclude(host_root, &census, &log);
+	return census.unseen.code == 0;
+}
+
 /* A DaemonSet's pod must not end, and its being Ready says that the node is clean. */
-static int watch_bridge(struct log *log)
+bool weave_stays_away(void)
 {
 	struct timespec pause = { .tv_sec = WATCH_S };
 	sigset_t ends;
+	struct log log;
 
+	log_init(&log, STDERR_FILENO, LOG_INFO, LOG_PLAIN);
 	sigemptyset(&ends);
 	sigaddset(&ends, SIGTERM);
 	sigaddset(&ends, SIGINT);
 	sigprocmask(SIG_BLOCK, &ends, NULL);
 	for (bool told = false; if_nametoindex(WEAVE_BRIDGE) == 0; told = true) {
 		if (!told)
-			log_line(log, LOG_INFO,
+			log_line(&log, LOG_INFO,
 				 "the link " WEAVE_BRIDGE " does not exist -> watching for it to "
 				 "appear");
 		if (sigtimedwait(&ends, NULL, &pause) > 0)
-			return EXIT_SUCCESS;
+			return true;
 	}
-	log_line(log, LOG_ERR,
+	log_line(&log, LOG_ERR,
 		 "the link " WEAVE_BRIDGE " exists: Weave Net was started here after the cleaning "
 		 "-> nothing is removed; stop it, and clean again");
-	return EXIT_FAILURE;
-}
-
-int agent_clean(const struct options *options, struct log *log)
-{
-	struct weave_places places = { .root = options->host_root,
-				       .cni_conf_dir = options->cni_conf_dir,
-				       .cni_bin_dir = options->cni_bin_dir };
-	struct weave_census census;
-
-	if (options->clean == CLEAN_WATCH)
-		return watch_bridge(log);
-	if (refuses(options, &places, log))
-		return EXIT_FAILURE;
-	weave_remove(&places, options->clean == CLEAN_FORCE, log, &census);
-	conclude(options, &census, log);
-	return census.unseen.code == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+	return false;
 }

@@ -30,8 +30,7 @@ void bitmap_set(struct bitmap *bitmap, size_t bit)
 	size_t before = bitmap->cap;
 
 	assert(bit != BITMAP_NONE);
-	bitmap->words = vec_reserve(bitmap->words, &bitmap->cap, bit / WORD_BITS + 1,
-				    sizeof(*bitmap->words));
+	VEC_RESERVE(bitmap->words, bitmap->cap, bit / WORD_BITS + 1);
 	if (bitmap->cap > before)
 		memset(bitmap->words + before, 0, (bitmap->cap - before) * sizeof(*bitmap->words));
 	bitmap->words[bit / WORD_BITS] |= bit_mask(bit);

@@ -43,7 +43,7 @@ static void make_room(struct diary *diary, uint32_t decision)
 	if (n_alike < DIARY_ALIKE_MAX && diary->n < DIARY_LINES)
 		return;
 	free(diary->lines[oldest]);
-	vec_close_gap(diary->lines, diary->n--, oldest, sizeof(struct diary_line *));
+	VEC_REMOVE(diary->lines, diary->n, oldest);
 }
 
 void diary_add(struct diary *diary, struct instant at, enum diary_level level, bool of_nodes,

@@ -1,11 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Growable arrays without a container type: the owner keeps items, count and capacity side by
- * side, and asks for room before it appends:
+/*
+ * Growable arrays of any type. The owner keeps a pointer, a count and a capacity, all zero at
+ * first. The macros take the size of an item from the pointer, so the compiler checks each item's
+ * type:
  *
- *	list->items = vec_reserve(list->items, &list->cap, list->count + 1, sizeof(*list->items));
- *	list->items[list->count++] = item;
+ *   *VEC_PUSH(list->items, list->n, list->cap) = item;
  *
- * free(items) ends it. Pointers into the array die when it grows. */
+ * free(items) ends an array. Pointers into it are invalid after it has grown. C does not say which
+ * side of an assignment comes first, so `item` above must not read the array or its count.
+ */
 #pragma once
 
 #include <stddef.h>
@@ -21,6 +24,26 @@ void *vec_open_gap(void *items, size_t *cap, size_t count, size_t index, size_t 
 
 /* Close the gap that taking out item `index` of `count` leaves. The caller counts down. */
 void vec_close_gap(void *items, size_t count, size_t index, size_t item_size);
+
+/* These evaluate `items`, `n` and `cap` more than once. A new item is not initialised: PUSH and
+ * INSERT return a pointer to it. INSERT and REMOVE keep the order of the others. */
+#define VEC_ITEM_SIZE(items) sizeof(__typeof__(*(items)))
+#define VEC_RESERVE(items, cap, need) \
+	((items) = vec_reserve(items, &(cap), need, VEC_ITEM_SIZE(items)))
+#define VEC_PUSH(items, n, cap) (VEC_RESERVE(items, cap, (n) + 1), &(items)[(n)++])
+#define VEC_INSERT(items, n, cap, index)                                                    \
+	({                                                                                  \
+		size_t vec_at = (index);                                                    \
+		(items) = vec_open_gap(items, &(cap), (n)++, vec_at, VEC_ITEM_SIZE(items)); \
+		&(items)[vec_at];                                                           \
+	})
+#define VEC_REMOVE(items, n, index)                                        \
+	({                                                                 \
+		size_t vec_at = (index);                                   \
+		vec_close_gap(items, (n)--, vec_at, VEC_ITEM_SIZE(items)); \
+	})
+
+/* ---- sorted arrays. To keep one sorted, INSERT at the LOWER_BOUND. */
 
 /* Binary search: the first index of 0..n for which `is_before` is false, n if there is none. The
  * condition names the index itself, and is true for the array's beginning alone:
@@ -39,4 +62,15 @@ void vec_close_gap(void *items, size_t count, size_t index, size_t item_size);
 				vec_high = index;                          \
 		}                                                          \
 		vec_low;                                                   \
+	})
+
+/* The first item for which `order` is 0, or NULL. `order` compares the item at `index` with the
+ * key, as strcmp does:
+ *
+ *	item = VEC_FIND(list->items, list->n, i, strcmp(list->items[i].name, name)); */
+#define VEC_FIND(items, n, index, order)                                   \
+	({                                                                 \
+		size_t vec_found = VEC_LOWER_BOUND(n, index, (order) < 0); \
+		size_t index = vec_found;                                  \
+		index < (n) && (order) == 0 ? &(items)[index] : NULL;      \
 	})

@@ -49,8 +49,7 @@ static struct lines merge_events(const Weft__Local__Survey *survey, uint64_t max
 		for (size_t e = 0; e < node->n_events; e++) {
 			if (node->events[e]->age_ms > max_age_ms)
 				continue;
-			lines.items = vec_reserve(lines.items, &lines.cap, lines.n + 1,
-						  sizeof(*lines.items));
+			VEC_RESERVE(lines.items, lines.cap, lines.n + 1);
 			lines.items[lines.n] =
 				(struct line){ node->name, node->events[e], lines.n };
 			lines.n++;

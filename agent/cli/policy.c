@@ -228,9 +228,7 @@ static void add_object(struct loading *loading, cJSON *json)
 	object->json.len = strlen(text);
 	object->json.data = arena_memdup(&loading->arena, text, object->json.len);
 	object->place = arena_printf(&loading->arena, "%s:%d", loading->file, yaml_line(json));
-	load->objects = vec_reserve(load->objects, &loading->cap, load->n_objects + 1,
-				    sizeof(Weft__Local__Object *));
-	load->objects[load->n_objects++] = object;
+	*VEC_PUSH(load->objects, load->n_objects, loading->cap) = object;
 	loading->n_policies += has_kind(json, "NetworkPolicy");
 }
 

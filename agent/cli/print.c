@@ -198,13 +198,10 @@ void table_cell(struct table *table, const char *format, ...)
 	text = clean_text(format, args);
 	va_end(args);
 	if (table->n_cells % table->n_columns == 0) {
-		table->notes = vec_reserve(table->notes, &table->cap_notes, table->n_notes + 1,
-					   sizeof(*table->notes));
-		table->notes[table->n_notes++] = NULL;
+		*VEC_PUSH(table->notes, table->n_notes, table->cap_notes) = NULL;
 	}
-	table->cells = vec_reserve(table->cells, &table->cap_cells, table->n_cells + 1,
-				   sizeof(*table->cells));
-	table->cells[table->n_cells++] = (struct cell){ text, SHOW_PLAIN };
+	*VEC_PUSH(table->cells, table->n_cells, table->cap_cells) =
+		(struct cell){ text, SHOW_PLAIN };
 }
 
 void table_tone(struct table *table, enum show_tone tone)

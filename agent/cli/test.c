@@ -144,9 +144,7 @@ static void add_failure(struct results *results, size_t from, size_t i)
 	};
 	const Weft__Local__SurveyNode *node = results->survey->nodes[from];
 
-	results->failures = vec_reserve(results->failures, &results->cap, results->n + 1,
-					sizeof(*results->failures));
-	results->failures[results->n++] = (struct failure){
+	*VEC_PUSH(results->failures, results->n, results->cap) = (struct failure){
 		.ends = { from, node->path_peer[i] },
 		.trouble = troubles[node->path_state[i]],
 		.size = node->path_size[i],

@@ -244,8 +244,7 @@ static int add_peer(struct options *o, const char *text, size_t len, struct err 
 			shown);
 	if (!peer.host[0])
 		return text_refuse(err, "an IPv6 address that is global or unique local", shown);
-	o->peers = vec_reserve(o->peers, &o->cap_peers, o->n_peers + 1, sizeof(*o->peers));
-	o->peers[o->n_peers++] = peer;
+	*VEC_PUSH(o->peers, o->n_peers, o->cap_peers) = peer;
 	return 0;
 }
 

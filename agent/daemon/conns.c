@@ -45,9 +45,7 @@ static struct agent_link *add_link(struct agent *agent, uint32_t id, const struc
 	randombytes_buf(&settings.random, sizeof(settings.random));
 	wire_conn_init(&link->wire, &settings);
 	sodium_memzero(&settings, sizeof(settings));
-	agent->conns->links = vec_reserve(agent->conns->links, &agent->conns->cap_links,
-					  agent->conns->n_links + 1, sizeof(struct agent_link *));
-	agent->conns->links[agent->conns->n_links++] = link;
+	*VEC_PUSH(agent->conns->links, agent->conns->n_links, agent->conns->cap_links) = link;
 	return link;
 }
 
@@ -63,7 +61,7 @@ static void drop_link(struct agent *agent, struct agent_link *link)
 
 	while (agent->conns->links[i] != link)
 		i++;
-	vec_close_gap(agent->conns->links, agent->conns->n_links--, i, sizeof(struct agent_link *));
+	VEC_REMOVE(agent->conns->links, agent->conns->n_links, i);
 	link_free(link);
 }
 

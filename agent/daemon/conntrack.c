@@ -119,8 +119,7 @@ void agent_purge(struct agent *agent, uint32_t ip, struct prefix48 prefix6, bool
 	if (first)
 		start_gathering(agent->purge);
 	if (!set_reused(waiting, ip, false)) {
-		waiting->items = vec_open_gap(waiting->items, &waiting->cap, waiting->n++, at,
-					      sizeof(*waiting->items));
+		(void)VEC_INSERT(waiting->items, waiting->n, waiting->cap, at);
 		waiting->items[at].ip = ip;
 		waiting->items[at].reused = false;
 	}

@@ -60,16 +60,13 @@ static void add_client(struct agent *agent, const struct agent_client *asked)
 {
 	struct agent_client *client = xmemdup(asked, sizeof(*asked));
 
-	agent->ctl->clients = vec_reserve(agent->ctl->clients, &agent->ctl->cap_clients,
-					  agent->ctl->n_clients + 1, sizeof(struct agent_client *));
-	agent->ctl->clients[agent->ctl->n_clients++] = client;
+	*VEC_PUSH(agent->ctl->clients, agent->ctl->n_clients, agent->ctl->cap_clients) = client;
 }
 
 static void drop_client(struct agent *agent, size_t i)
 {
 	free(agent->ctl->clients[i]);
-	vec_close_gap(agent->ctl->clients, agent->ctl->n_clients--, i,
-		      sizeof(struct agent_client *));
+	VEC_REMOVE(agent->ctl->clients, agent->ctl->n_clients, i);
 }
 
 void agent_clients_free(struct agent *agent)

@@ -107,10 +107,8 @@ static void wait_in_line(struct agent *agent, const struct event *event)
 		waiting.event.pod.text = waiting.text = xstrdup(event->pod.text);
 	else
 		assert(event->type == EVENT_STORED || event->type == EVENT_POD_WIRED);
-	agent->events->waiting = vec_reserve(agent->events->waiting, &agent->events->cap_waiting,
-					     agent->events->n_waiting + 1,
-					     sizeof(*agent->events->waiting));
-	agent->events->waiting[agent->events->n_waiting++] = waiting;
+	*VEC_PUSH(agent->events->waiting, agent->events->n_waiting, agent->events->cap_waiting) =
+		waiting;
 }
 
 void agent_event(struct agent *agent, const struct event *event)

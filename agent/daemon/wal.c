@@ -130,7 +130,7 @@ static struct bytes encode_all(struct agent *agent, const struct record *records
 		size_t len = wire_record_encode(&records[i], agent->wal->record, WIRE_RECORD_MAX);
 
 		if (n > 1) {
-			many = vec_reserve(many, &cap, all.len + len, 1);
+			VEC_RESERVE(many, cap, all.len + len);
 			memcpy(many + all.len, agent->wal->record, len);
 			all.data = many;
 		}

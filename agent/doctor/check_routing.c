@@ -87,8 +87,7 @@ static void take_rule(void *arg, const struct nlmsghdr *message)
 	    !overlaps(rule.to, rules->range) || rule.table == RT_TABLE_LOCAL ||
 	    header->action == FR_ACT_NOP)
 		return;
-	rules->items = vec_reserve(rules->items, &rules->cap, rules->n + 1, sizeof(rule));
-	rules->items[rules->n++] = rule;
+	*VEC_PUSH(rules->items, rules->n, rules->cap) = rule;
 }
 
 static void forget_rules(void *arg)

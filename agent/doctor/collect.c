@@ -77,8 +77,7 @@ static void take_link(void *arg, const struct nlmsghdr *message)
 {
 	struct exam *exam = arg;
 
-	exam->links =
-		vec_reserve(exam->links, &exam->cap_links, exam->n_links + 1, sizeof(*exam->links));
+	VEC_RESERVE(exam->links, exam->cap_links, exam->n_links + 1);
 	exam->n_links += rtnl_read_link(message, &exam->links[exam->n_links]);
 }
 
@@ -91,8 +90,7 @@ static void take_address(void *arg, const struct nlmsghdr *message)
 {
 	struct exam *exam = arg;
 
-	exam->addresses = vec_reserve(exam->addresses, &exam->cap_addresses, exam->n_addresses + 1,
-				      sizeof(*exam->addresses));
+	VEC_RESERVE(exam->addresses, exam->cap_addresses, exam->n_addresses + 1);
 	exam->n_addresses += rtnl_read_address(message, &exam->addresses[exam->n_addresses]);
 }
 
@@ -218,9 +216,8 @@ static void add_line(struct exam *exam, const char *topic, const char *text)
 {
 	struct doctor_report *report = exam->report;
 
-	report->lines = vec_reserve(report->lines, &report->cap_lines, report->n_lines + 1,
-				    sizeof(*report->lines));
-	report->lines[report->n_lines++] = (struct doctor_line){ topic, text };
+	*VEC_PUSH(report->lines, report->n_lines, report->cap_lines) =
+		(struct doctor_line){ topic, text };
 }
 
 static const char *name_of_link(const struct exam *exam, uint32_t ifindex)

@@ -32,9 +32,7 @@ void exam_add(struct exam *exam, struct finding finding)
 				     "the one for this setting",
 				     finding.advice ? finding.advice : "",
 				     finding.advice ? "; " : "");
-	report->findings = vec_reserve(report->findings, &report->cap_findings,
-				       report->n_findings + 1, sizeof(finding));
-	report->findings[report->n_findings++] = finding;
+	*VEC_PUSH(report->findings, report->n_findings, report->cap_findings) = finding;
 }
 
 const char *exam_unseen(struct exam *exam, const char *why)
@@ -198,7 +196,7 @@ char *exam_read(struct exam *exam, const char *path)
 	if (fd < 0)
 		return NULL;
 	do {
-		data = vec_reserve(data, &cap, len + READ_STEP, 1);
+		VEC_RESERVE(data, cap, len + READ_STEP);
 		got = read(fd, data + len, READ_STEP);
 		len += got > 0 ? (size_t)got : 0;
 	} while (got > 0 && len < FILE_MAX);

@@ -65,7 +65,7 @@ static size_t take_more(struct api_call *call, struct bytes more)
 	}
 	if (more.len == 0)
 		return 0;
-	call->body = vec_reserve(call->body, &call->cap, call->len + more.len, 1);
+	VEC_RESERVE(call->body, call->cap, call->len + more.len);
 	memcpy(call->body + call->len, more.data, more.len);
 	call->len += more.len;
 	return more.len;

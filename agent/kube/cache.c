@@ -47,9 +47,8 @@ static void mark_untold(struct items *items, struct item *item)
 /* The item counts as deleted until it is filled. */
 static void insert_item(struct items *items, size_t at, const char *name)
 {
-	items->all = vec_open_gap(items->all, &items->cap, items->n, at, sizeof(*items->all));
-	items->all[at] = (struct item){ .name = xstrdup(name), .gone = true };
-	items->n++;
+	*VEC_INSERT(items->all, items->n, items->cap, at) =
+		(struct item){ .name = xstrdup(name), .gone = true };
 	items->n_gone++;
 }
 

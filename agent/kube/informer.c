@@ -462,7 +462,7 @@ static void drop_given_out(struct lines *lines)
 
 static void keep_part(struct lines *lines, struct bytes more)
 {
-	lines->part = vec_reserve(lines->part, &lines->cap, lines->len + more.len, 1);
+	VEC_RESERVE(lines->part, lines->cap, lines->len + more.len);
 	if (more.len > 0)
 		memcpy(lines->part + lines->len, more.data, more.len);
 	lines->len += more.len;

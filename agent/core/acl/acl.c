@@ -57,16 +57,15 @@ static void hand_over_address(struct policies *policies, uint32_t ip, struct hol
 		struct space *space = kind_space(before.kind);
 		size_t i = resident_index(space, before.kind, ip);
 
-		vec_close_gap(space->residents, space->n_residents--, i, sizeof(struct resident));
+		VEC_REMOVE(space->residents, space->n_residents, i);
 		policies->n_inhabited -= space->n_residents == 0;
 	}
 	if (after.kind) {
 		struct space *space = kind_space(after.kind);
 		size_t i = resident_index(space, after.kind, ip);
 
-		space->residents = vec_open_gap(space->residents, &space->cap_residents,
-						space->n_residents++, i, sizeof(struct resident));
-		space->residents[i] = (struct resident){ after.kind, kind_sketch(after.kind), ip };
+		*VEC_INSERT(space->residents, space->n_residents, space->cap_residents, i) =
+			(struct resident){ after.kind, kind_sketch(after.kind), ip };
 		policies->n_inhabited += space->n_residents == 1;
 	}
 	sets_update(policies, ip, before, after);

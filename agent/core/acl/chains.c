@@ -124,8 +124,8 @@ static void add_rule(struct draft *draft, struct filter_rule rule, struct set *s
 	struct chain *chain = &draft->chain;
 	size_t n = chain->n_rules++;
 
-	chain->rules = vec_reserve(chain->rules, &draft->cap_rules, n + 1, sizeof(rule));
-	chain->sets = vec_reserve(chain->sets, &draft->cap_sets, n + 1, sizeof(void *));
+	VEC_RESERVE(chain->rules, draft->cap_rules, n + 1);
+	VEC_RESERVE(chain->sets, draft->cap_sets, n + 1);
 	rule.set = set ? set->id : 0;
 	chain->rules[n] = rule;
 	chain->sets[n] = set;

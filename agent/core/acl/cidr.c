@@ -13,8 +13,7 @@ struct range_list {
 
 static void add_range(struct range_list *list, struct filter_range range)
 {
-	list->items = vec_reserve(list->items, &list->cap, list->n + 1, sizeof(range));
-	list->items[list->n++] = range;
+	*VEC_PUSH(list->items, list->n, list->cap) = range;
 }
 
 static struct filter_range range_of(struct ip_prefix prefix)

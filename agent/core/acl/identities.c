@@ -30,13 +30,12 @@ struct stored_kind {
 
 void sorted_insert(struct sorted *sorted, size_t i, void *item)
 {
-	sorted->at = vec_open_gap(sorted->at, &sorted->cap, sorted->n++, i, sizeof(void *));
-	sorted->at[i] = item;
+	*VEC_INSERT(sorted->at, sorted->n, sorted->cap, i) = item;
 }
 
 void sorted_remove(struct sorted *sorted, size_t i)
 {
-	vec_close_gap(sorted->at, sorted->n--, i, sizeof(void *));
+	VEC_REMOVE(sorted->at, sorted->n, i);
 }
 
 void sorted_free(struct sorted *sorted)
@@ -191,17 +190,10 @@ static const char *piece_at(const struct stored_kind *stored, size_t i)
 /* The piece that is this key; SIZE_MAX: none. */
 static size_t find_key(const struct stored_kind *stored, const char *key)
 {
-	size_t low = 0, high = stored->held.n_labels;
+	size_t n = stored->held.n_labels;
+	size_t at = VEC_LOWER_BOUND(n, i, strcmp(piece_at(stored, 2 * i), key) < 0);
 
-	while (low < high) {
-		size_t i = low + (high - low) / 2;
-		int order = strcmp(piece_at(stored, 2 * i), key);
-
-		if (order == 0)
-			return 2 * i;
-		*(order < 0 ? &low : &high) = i + (order < 0);
-	}
-	return SIZE_MAX;
+	return at < n && strcmp(piece_at(stored, 2 * at), key) == 0 ? 2 * at : SIZE_MAX;
 }
 
 const char *kind_label(const struct held_kind *kind, const char *key)

@@ -321,14 +321,12 @@ static void replace_element(struct policies *policies, struct set *set, struct f
 	if (set->starved)
 		return;
 	if (old.ip) {
-		vec_close_gap(set->elements, set->n_elements--, i, sizeof(old));
+		VEC_REMOVE(set->elements, set->n_elements, i);
 		if (!MUTANT(policy_removal_unlisted))
 			note_element(policies, set, old);
 	}
 	if (new.ip) {
-		set->elements = vec_open_gap(set->elements, &set->cap_elements, set->n_elements++,
-					     i, sizeof(new));
-		set->elements[i] = new;
+		*VEC_INSERT(set->elements, set->n_elements, set->cap_elements, i) = new;
 		note_element(policies, set, new);
 	}
 }
@@ -397,7 +395,7 @@ static void add_element(struct element_list *list, struct filter_element element
 	if (element.ip == 0)
 		return;
 	if (list->n == list->cap)
-		list->items = vec_reserve(list->items, &list->cap, list->n + 1, sizeof(element));
+		VEC_RESERVE(list->items, list->cap, list->n + 1);
 	list->items[list->n++] = element;
 }
 

@@ -11,17 +11,10 @@
 
 static const char *label_value(const struct labels *labels, const char *key)
 {
-	size_t low = 0, high = labels->n;
+	const struct label *label =
+		VEC_FIND(labels->items, labels->n, i, strcmp(labels->items[i].key, key));
 
-	while (low < high) {
-		size_t i = low + (high - low) / 2;
-		int order = strcmp(labels->items[i].key, key);
-
-		if (order == 0)
-			return labels->items[i].value;
-		*(order < 0 ? &low : &high) = i + (order < 0);
-	}
-	return NULL;
+	return label ? label->value : NULL;
 }
 
 /* value: NULL without the key. */
@@ -158,10 +151,9 @@ static void choose_among(const struct policies *policies, size_t first, size_t e
 				     rules + cost->rules[direction] <= CHAIN_RULES_MAX);
 			rules += fits ? cost->rules[direction] : 0;
 		}
-		ret->items = vec_reserve(ret->items, &ret->cap, ret->n + 1, sizeof(*ret->items));
-		ret->items[ret->n++] = (struct choice){ stored,
-							.excess = selected == SELECTED && !fits,
-							.mute = selected != SELECTED || !fits };
+		*VEC_PUSH(ret->items, ret->n, ret->cap) =
+			(struct choice){ stored, .excess = selected == SELECTED && !fits,
+					 .mute = selected != SELECTED || !fits };
 		ret->isolated |= policy->tier == TIER_NAMESPACE;
 	}
 }

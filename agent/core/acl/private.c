@@ -122,9 +122,7 @@ void filter_note(struct policies *policies, struct filter_change change)
 	policies->too_many |= policies->n_changes == CHANGES_MAX;
 	if (policies->too_many)
 		return;
-	policies->changes = vec_reserve(policies->changes, &policies->cap_changes,
-					policies->n_changes + 1, sizeof(change));
-	policies->changes[policies->n_changes++] = change;
+	*VEC_PUSH(policies->changes, policies->n_changes, policies->cap_changes) = change;
 }
 
 void filter_note_pod(struct policies *policies, const struct local *local)

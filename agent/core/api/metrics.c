@@ -8,8 +8,7 @@ const struct metric metric_table[METRIC_COUNT] = { METRIC_LIST(METRIC_ROW) };
 
 void metrics_add_sample(struct scrape *scrape, struct metric_sample sample)
 {
-	scrape->items = vec_reserve(scrape->items, &scrape->cap, scrape->n + 1, sizeof(sample));
-	scrape->items[scrape->n++] = sample;
+	*VEC_PUSH(scrape->items, scrape->n, scrape->cap) = sample;
 }
 
 void metrics_add(struct scrape *scrape, enum metric_id id, const char *label, uint64_t value)

@@ -92,8 +92,7 @@ struct action *out_add(struct out *out, enum action_type type)
 	struct actions *list = &out->actions;
 	struct action *action;
 
-	list->items = vec_reserve(list->items, &list->cap, list->n + 1, sizeof(*list->items));
-	action = &list->items[list->n++];
+	action = VEC_PUSH(list->items, list->n, list->cap);
 	*action = (struct action){ .type = type };
 	return action;
 }

@@ -39,18 +39,14 @@ static struct quota_entry *entry_of(struct quota *quota, const struct uid *sende
 	if (quota->n == QUOTA_SENDERS_MAX)
 		return NULL;
 	at = find_sender(quota, sender);
-	quota->entries =
-		vec_open_gap(quota->entries, &quota->cap, quota->n++, at, sizeof(*quota->entries));
-	quota->entries[at] = (struct quota_entry){ .sender = *sender, .paid_at = now };
+	*VEC_INSERT(quota->entries, quota->n, quota->cap, at) =
+		(struct quota_entry){ .sender = *sender, .paid_at = now };
 	return &quota->entries[at];
 }
 
 static const struct quota_entry *find_entry(const struct quota *quota, const struct uid *sender)
 {
-	size_t at = find_sender(quota, sender);
-
-	return at < quota->n && uid_eq(&quota->entries[at].sender, sender) ? &quota->entries[at]
-									   : NULL;
+	return VEC_FIND(quota->entries, quota->n, i, uid_cmp(&quota->entries[i].sender, sender));
 }
 
 bool quota_is_repeat(const struct quota *quota, const struct uid *sender, uint64_t deed)

@@ -56,9 +56,7 @@ static void note_down(struct core *core, const struct member *member)
 	if (accusations_liveness(core, member, core->out.now) != LIVENESS_DOWN ||
 	    (at < roster->n_down && uid_eq(&roster->down[at], &member->uid)))
 		return;
-	roster->down = vec_open_gap(roster->down, &roster->cap_down, roster->n_down++, at,
-				    sizeof(*roster->down));
-	roster->down[at] = member->uid;
+	*VEC_INSERT(roster->down, roster->n_down, roster->cap_down, at) = member->uid;
 	out_event(&core->out, TRACE_DEBUG, "%s is down, says %s -> its routes stay",
 		  core_name_of(core, &member->uid),
 		  core_name_of(core, &member->accusation->accuser));

@@ -104,9 +104,7 @@ void survey_requested(struct core *core, const struct request *request)
 	} else if (asked->scope == SURVEY_HERE) {
 		(void)answer_client(core, request, NULL, 0, core->out.now);
 	} else {
-		surveys->waiters = vec_reserve(surveys->waiters, &surveys->cap_waiters,
-					       surveys->n_waiters + 1, sizeof(*surveys->waiters));
-		surveys->waiters[surveys->n_waiters++] =
+		*VEC_PUSH(surveys->waiters, surveys->n_waiters, surveys->cap_waiters) =
 			(struct survey_waiter){ request->client, asked->topic };
 	}
 }
@@ -118,8 +116,7 @@ void survey_client_gone(struct core *core, uint32_t client)
 	survey_pair_client_gone(surveys, client);
 	for (size_t i = surveys->n_waiters; i-- > 0;)
 		if (surveys->waiters[i].client == client)
-			vec_close_gap(surveys->waiters, surveys->n_waiters--, i,
-				      sizeof(*surveys->waiters));
+			VEC_REMOVE(surveys->waiters, surveys->n_waiters, i);
 }
 
 /* One report serves all. Clients do not share the page's flood, which relays may have refused. */
@@ -349,9 +346,7 @@ static size_t place_in_store(const struct survey_store *store, const struct uid 
 
 struct survey_kept *survey_store_find(const struct survey_store *store, const struct uid *uid)
 {
-	size_t at = place_in_store(store, uid);
-
-	return at < store->n && uid_eq(&store->items[at].uid, uid) ? &store->items[at] : NULL;
+	return VEC_FIND(store->items, store->n, i, uid_cmp(&store->items[i].uid, uid));
 }
 
 void survey_store_put(struct survey_store *store, struct survey_kept kept)
@@ -362,8 +357,7 @@ void survey_store_put(struct survey_store *store, struct survey_kept kept)
 	if (old)
 		bytes_free(old->body);
 	else
-		store->items =
-			vec_open_gap(store->items, &store->cap, store->n++, at, sizeof(kept));
+		(void)VEC_INSERT(store->items, store->n, store->cap, at);
 	kept.body.data = kept.body.len ? xmemdup(kept.body.data, kept.body.len) : NULL;
 	store->items[at] = kept;
 }

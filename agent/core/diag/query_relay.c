@@ -32,11 +32,8 @@ static size_t place_of_asker(const struct surveys *surveys, const struct uid *ui
 
 static struct survey_asker *find_asker(const struct surveys *surveys, const struct uid *uid)
 {
-	size_t at = place_of_asker(surveys, uid);
-
-	if (at == surveys->n_askers || !uid_eq(&surveys->askers[at].uid, uid))
-		return NULL;
-	return &surveys->askers[at];
+	return VEC_FIND(surveys->askers, surveys->n_askers, i,
+			uid_cmp(&surveys->askers[i].uid, uid));
 }
 
 static struct survey_asker *keep_asker(struct core *core, const struct uid *uid)
@@ -52,9 +49,8 @@ static struct survey_asker *keep_asker(struct core *core, const struct uid *uid)
 			surveys->askers[n++] = surveys->askers[i];
 	surveys->n_askers = n;
 	at = place_of_asker(surveys, uid);
-	surveys->askers = vec_open_gap(surveys->askers, &surveys->cap_askers, surveys->n_askers++,
-				       at, sizeof(*surveys->askers));
-	surveys->askers[at] = (struct survey_asker){ .uid = *uid };
+	*VEC_INSERT(surveys->askers, surveys->n_askers, surveys->cap_askers, at) =
+		(struct survey_asker){ .uid = *uid };
 	return &surveys->askers[at];
 }
 
@@ -185,8 +181,7 @@ static bool has_room(const struct survey_route *route, const struct survey_answe
 static void queue_answer(struct survey_route *route, struct survey_answer answer)
 {
 	answer.body.data = answer.body.len ? xmemdup(answer.body.data, answer.body.len) : NULL;
-	route->queue = vec_reserve(route->queue, &route->cap, route->n + 1, sizeof(answer));
-	route->queue[route->n++] = answer;
+	*VEC_PUSH(route->queue, route->n, route->cap) = answer;
 	route->bytes += AROUND_BODY + answer.body.len;
 }
 

@@ -260,9 +260,7 @@ struct pod *pods_insert(struct pods *pods, const struct record_pod *record, enum
 	if (record->kind.len > 0)
 		pod->kind = kind_hold(pods->policies, record->kind);
 	pod_become(pods, pod, first, now);
-	pods->items = vec_open_gap(pods->items, &pods->cap, pods->n, at, sizeof(struct pod *));
-	pods->items[at] = pod;
-	pods->n++;
+	*VEC_INSERT(pods->items, pods->n, pods->cap, at) = pod;
 	return pod;
 }
 
@@ -271,8 +269,7 @@ void pods_remove(struct pods *pods, struct pod *pod)
 	size_t at = pod_position(pods, pod->container_id, pod->ifname);
 
 	assert(at < pods->n && pods->items[at] == pod);
-	vec_close_gap(pods->items, pods->n, at, sizeof(struct pod *));
-	pods->n--;
+	VEC_REMOVE(pods->items, pods->n, at);
 	mark_busy(pods, pod, false);
 	pod_free(pods, pod);
 }
@@ -291,9 +288,8 @@ static void forget_freed(struct pods *pods, uint32_t ip, struct instant now)
 static void note_freed(struct pods *pods, uint32_t ip, struct instant at)
 {
 	forget_freed(pods, ip, at);
-	pods->freed =
-		vec_reserve(pods->freed, &pods->cap_freed, pods->n_freed + 1, sizeof(*pods->freed));
-	pods->freed[pods->n_freed++] = (struct freed_address){ .ip = ip, .at = at };
+	*VEC_PUSH(pods->freed, pods->n_freed, pods->cap_freed) =
+		(struct freed_address){ .ip = ip, .at = at };
 }
 
 void pods_rest_address(struct pods *pods, struct blocks *blocks, uint32_t ip, struct instant at)

@@ -44,8 +44,7 @@ static void find_unlisted(struct core *core)
 		    strcmp(row->name, core->settings.name) == 0 ||
 		    !GUARD(unlisted_was_node, row->node_ref[0]))
 			continue;
-		found = vec_reserve(found, &cap, n + 1, sizeof(*found));
-		found[n++] = continue_unlisted(core, row);
+		*VEC_PUSH(found, n, cap) = continue_unlisted(core, row);
 	}
 	free(core->reclaims.items);
 	core->reclaims.items = found;

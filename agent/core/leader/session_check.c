@@ -37,9 +37,7 @@ static void note_alive(struct core *core, struct inquiry *inquiry)
 		if (!row || row->epoch != all->rivalries[i].epoch)
 			all->rivalries[i] = all->rivalries[--all->n_rivalries];
 	}
-	all->rivalries = vec_reserve(all->rivalries, &all->cap_rivalries, all->n_rivalries + 1,
-				     sizeof(*all->rivalries));
-	all->rivalries[all->n_rivalries++] =
+	*VEC_PUSH(all->rivalries, all->n_rivalries, all->cap_rivalries) =
 		(struct rivalry){ inquiry->sought.uid, inquiry->epoch };
 }
 
@@ -67,7 +65,7 @@ static struct inquiry *inquiry_of(struct core *core, const struct peer_row *row)
 			return &all->items[i];
 	if (all->n == INQUIRIES_MAX)
 		return NULL;
-	all->items = vec_reserve(all->items, &all->cap, all->n + 1, sizeof(*all->items));
+	VEC_RESERVE(all->items, all->cap, all->n + 1);
 	all->items[all->n] = (struct inquiry){
 		.epoch = row->epoch,
 		.sought = { row->uid, row->boot },

@@ -151,7 +151,7 @@ static bool make_room(struct reviews *all)
 		return true;
 	while (all->items[at].state <= REVIEW_ASKED)
 		at++;
-	vec_close_gap(all->items, all->n--, at, sizeof(*all->items));
+	VEC_REMOVE(all->items, all->n, at);
 	return true;
 }
 
@@ -170,7 +170,7 @@ static const struct review *review_of(struct core *core, const struct uid *sourc
 	    !GUARD(reviews_are_paced,
 		   quota_spend(&all->quota, source, 0, REVIEW_INTERVAL_MS, core->out.now) == 0))
 		return NULL;
-	all->items = vec_reserve(all->items, &all->cap, all->n + 1, sizeof(*all->items));
+	VEC_RESERVE(all->items, all->cap, all->n + 1);
 	all->items[all->n] = (struct review){
 		.key = key,
 		.name = hash_name(command->attach.name),

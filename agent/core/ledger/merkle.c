@@ -87,9 +87,8 @@ void ledger_tree_mark_peer(struct ledger *ledger, uint16_t position)
 	if (tree->n < ledger->n_peers) {
 		size_t at = find_entry(ledger, leaf, name);
 
-		tree->peers =
-			vec_open_gap(tree->peers, &tree->cap, tree->n++, at, sizeof(*tree->peers));
-		tree->peers[at] = (struct leaf_entry){ leaf, position };
+		*VEC_INSERT(tree->peers, tree->n, tree->cap, at) =
+			(struct leaf_entry){ leaf, position };
 	}
 }
 
@@ -100,7 +99,7 @@ void ledger_tree_drop_peer(struct ledger *ledger, uint16_t position)
 	size_t at = find_entry(ledger, leaf_of(name), name);
 
 	mark_leaf(tree, tree->peers[at].leaf);
-	vec_close_gap(tree->peers, tree->n--, at, sizeof(*tree->peers));
+	VEC_REMOVE(tree->peers, tree->n, at);
 }
 
 /* ---- rows */

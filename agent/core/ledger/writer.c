@@ -97,9 +97,7 @@ static void add_answer(struct keeper *keeper, const struct job *job)
 {
 	if (job->gone)
 		return;
-	keeper->answers = vec_reserve(keeper->answers, &keeper->cap_answers, keeper->n_answers + 1,
-				      sizeof(*keeper->answers));
-	keeper->answers[keeper->n_answers++] = (struct keeper_reply){
+	*VEC_PUSH(keeper->answers, keeper->n_answers, keeper->cap_answers) = (struct keeper_reply){
 		.link = job->link,
 		.uid = job->command.uid,
 		.op = job->command.op,
@@ -178,9 +176,7 @@ static void add_cooling(struct keeper *keeper, struct cooling cooling)
 	size_t at = VEC_LOWER_BOUND(keeper->n_cooling, i,
 				    !instant_after(keeper->cooling[i].until, cooling.until));
 
-	keeper->cooling = vec_open_gap(keeper->cooling, &keeper->cap_cooling, keeper->n_cooling++,
-				       at, sizeof(cooling));
-	keeper->cooling[at] = cooling;
+	*VEC_INSERT(keeper->cooling, keeper->n_cooling, keeper->cap_cooling, at) = cooling;
 }
 
 /* Blocks that began to cool after this version cool from now on. */
@@ -362,8 +358,7 @@ bool keeper_submit(struct keeper *keeper, uint32_t link, const struct command *c
 
 	if (jobs->n >= KEEPER_WAITING_MAX)
 		return false;
-	jobs->items = vec_reserve(jobs->items, &jobs->cap, jobs->n + 1, sizeof(*jobs->items));
-	job = &jobs->items[jobs->n++];
+	job = VEC_PUSH(jobs->items, jobs->n, jobs->cap);
 	*job = (struct job){ .link = link, .since = out->now, .command = *command };
 	job->command.observed.cooled = 0;
 	job->command.observed.minute = out->minute;
@@ -409,7 +404,7 @@ void keeper_withdraw(struct keeper *keeper, enum command_op op, uint64_t seq)
 		const struct job *job = &jobs->items[i];
 
 		if (job->link == 0 && job->command.op == op && job->command.seq == seq)
-			vec_close_gap(jobs->items, jobs->n--, i, sizeof(*job));
+			VEC_REMOVE(jobs->items, jobs->n, i);
 	}
 }
 

@@ -184,7 +184,7 @@ static struct record *value_records(struct keeper_log *log, struct record_keeper
 		last = cursor == next->version;
 		shape->last = last;
 		log->written_bytes += ledger_rows_bytes(&shape->rows);
-		records = vec_reserve(records, &cap, n + 1, sizeof(*records));
+		VEC_RESERVE(records, cap, n + 1);
 		memset(&records[n], 0, sizeof(records[n]));
 		records[n].type = RECORD_KEEPER;
 		records[n++].keeper = *shape;

@@ -59,8 +59,7 @@ struct link *links_add(struct links *links, uint32_t id, bool dialled,
 	link->ledger_behind_since = instant_never();
 	bitmap_init(&link->dirty);
 	intake_init(&link->feed.intake);
-	links->items = vec_reserve(links->items, &links->cap, links->n + 1, sizeof(struct link *));
-	links->items[links->n++] = link;
+	*VEC_PUSH(links->items, links->n, links->cap) = link;
 	return link;
 }
 
@@ -77,8 +76,7 @@ void links_remove(struct links *links, struct link *link)
 	for (size_t i = 0; i < links->n; i++) {
 		if (links->items[i] != link)
 			continue;
-		vec_close_gap(links->items, links->n, i, sizeof(struct link *));
-		links->n--;
+		VEC_REMOVE(links->items, links->n, i);
 		link_free(link);
 		return;
 	}

@@ -640,7 +640,7 @@ static struct dial_target *insert(struct dial *dial, const struct dial_target *t
 	dial->by_endpoint = vec_open_gap(dial->by_endpoint, &dial->cap_by_endpoint, dial->n, at,
 					 sizeof(*dial->by_endpoint));
 	dial->by_endpoint[at] = (uint32_t)dial->n;
-	dial->targets = vec_reserve(dial->targets, &dial->cap, dial->n + 1, sizeof(*dial->targets));
+	VEC_RESERVE(dial->targets, dial->cap, dial->n + 1);
 	dial->targets[dial->n] = *target;
 	return &dial->targets[dial->n++];
 }

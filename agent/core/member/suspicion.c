@@ -43,9 +43,8 @@ static struct instant *accuser_pace(struct core *core, const struct peer_row *ro
 	size_t at = accuser_position(all, &row->uid);
 
 	if (at == all->n || !uid_eq(&all->accusers[at].uid, &row->uid)) {
-		all->accusers = vec_open_gap(all->accusers, &all->cap, all->n++, at,
-					     sizeof(*all->accusers));
-		all->accusers[at] = (struct accuser){ row->uid, row->epoch, core->out.now };
+		*VEC_INSERT(all->accusers, all->n, all->cap, at) =
+			(struct accuser){ row->uid, row->epoch, core->out.now };
 	}
 	return &all->accusers[at].paced;
 }
@@ -118,7 +117,7 @@ static bool review_accuser(struct core *core, size_t at)
 	if (row)
 		all->accusers[at].epoch = row->epoch;
 	else
-		vec_close_gap(all->accusers, all->n--, at, sizeof(*all->accusers));
+		VEC_REMOVE(all->accusers, all->n, at);
 	return true;
 }
 

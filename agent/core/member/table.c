@@ -99,8 +99,7 @@ static uint32_t add_slot(struct members *members, const struct uid *uid)
 {
 	size_t at = members_count_upto(members, uid);
 
-	members->slots =
-		vec_reserve(members->slots, &members->cap, members->n + 1, sizeof(struct member *));
+	VEC_RESERVE(members->slots, members->cap, members->n + 1);
 	members->ring = vec_open_gap(members->ring, &members->ring_cap, members->n, at,
 				     sizeof(*members->ring));
 	members->ring[at] = (uint32_t)members->n++;
@@ -239,7 +238,7 @@ void members_remove(struct members *members, uint32_t slot)
 	members->slots[slot] = last;
 	index_accused(members, slot);
 	bitmap_clear(&members->accused, members->n - 1);
-	vec_close_gap(members->ring, members->n--, at, sizeof(*members->ring));
+	VEC_REMOVE(members->ring, members->n, at);
 	free_record(members, gone);
 }
 

@@ -81,7 +81,7 @@ static void add_place(struct core *core, struct platform_list *list,
 {
 	uint64_t key = key_of(node->name);
 
-	list->nodes = vec_reserve(list->nodes, &list->cap, list->n + 1, sizeof(*list->nodes));
+	VEC_RESERVE(list->nodes, list->cap, list->n + 1);
 	list->nodes[list->n] = (struct platform_place){
 		.key = key,
 		.name = xstrdup(node->name),

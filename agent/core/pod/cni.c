@@ -46,7 +46,7 @@ static struct request remove_hungry(struct core *core, size_t at)
 	struct pod_requests *all = &core->pod_requests;
 	struct request request = release_request(core, &all->hungry[at].request);
 
-	vec_close_gap(all->hungry, all->n_hungry--, at, sizeof(*all->hungry));
+	VEC_REMOVE(all->hungry, all->n_hungry, at);
 	return request;
 }
 
@@ -70,9 +70,7 @@ static void wait_on(struct core *core, const struct pod *pod, const struct reque
 			      "%d requests for this pod are waiting already", POD_WAITERS_MAX);
 		return;
 	}
-	all->waiting = vec_reserve(all->waiting, &all->cap_waiting, all->n_waiting + 1,
-				   sizeof(*all->waiting));
-	all->waiting[all->n_waiting++] = hold_request(request);
+	*VEC_PUSH(all->waiting, all->n_waiting, all->cap_waiting) = hold_request(request);
 }
 
 static size_t take_waiting(struct core *core, const struct pod *pod,
@@ -332,9 +330,7 @@ static void wait_for_address(struct core *core, const struct request *request)
 		refuse_no_address(core, request);
 		return;
 	}
-	all->hungry =
-		vec_reserve(all->hungry, &all->cap_hungry, all->n_hungry + 1, sizeof(*all->hungry));
-	all->hungry[all->n_hungry++] =
+	*VEC_PUSH(all->hungry, all->n_hungry, all->cap_hungry) =
 		(struct hungry){ .request = hold_request(request),
 				 .until = instant_add_ms(core->out.now, POD_WAIT_MS) };
 }
@@ -487,7 +483,7 @@ static void forget_waiting(struct pod_requests *all, uint32_t client)
 		if (all->waiting[i].type == REQUEST_DEL)
 			continue;
 		extras_free(&all->waiting[i].pod.extras);
-		vec_close_gap(all->waiting, all->n_waiting--, i--, sizeof(*all->waiting));
+		VEC_REMOVE(all->waiting, all->n_waiting, i--);
 	}
 }
 

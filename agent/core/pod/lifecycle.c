@@ -233,7 +233,7 @@ static void left_unwired(struct core *core, uint32_t job, int error, const char 
 			continue;
 		pods->left[i].job = pods->left[i].client = 0;
 		if (!error)
-			vec_close_gap(pods->left, pods->n_left--, i, sizeof(left));
+			VEC_REMOVE(pods->left, pods->n_left, i);
 		forward_node_changed(core);
 		if (error)
 			answer_refuse(core, left.client, ANSWER_FAILED, "the runtime will retry",
@@ -325,7 +325,7 @@ void pod_steps_adopt_left(struct core *core)
 		if (pods->left[i].job || !adoptable(core, &pods->left[i].end))
 			continue;
 		adopt(core, &pods->left[i].end);
-		vec_close_gap(pods->left, pods->n_left--, i, sizeof(*pods->left));
+		VEC_REMOVE(pods->left, pods->n_left, i);
 	}
 	watch_no_end(core);
 }

@@ -44,9 +44,8 @@ static struct tally *find_tally(struct tallies *tallies, uint64_t policy, bool c
 		return &tallies->items[at];
 	if (!create)
 		return NULL;
-	tallies->items = vec_open_gap(tallies->items, &tallies->cap, tallies->n++, at,
-				      sizeof(*tallies->items));
-	tallies->items[at] = (struct tally){ .policy = policy };
+	*VEC_INSERT(tallies->items, tallies->n, tallies->cap, at) =
+		(struct tally){ .policy = policy };
 	return &tallies->items[at];
 }
 

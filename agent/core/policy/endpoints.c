@@ -506,22 +506,18 @@ struct sheet *sheets_store(struct core *core, uint32_t block, struct sheet *shee
 
 	if (find_whole(table, block, &at)) {
 		old = table->whole[at];
-		vec_close_gap(table->whole, table->n_whole--, at, sizeof(struct sheet *));
+		VEC_REMOVE(table->whole, table->n_whole, at);
 	}
 	if (find_blank(table, block, &blank_at))
-		vec_close_gap(table->blanks, table->n_blanks--, blank_at, sizeof(struct blank));
+		VEC_REMOVE(table->blanks, table->n_blanks, blank_at);
 	if (!sheet)
 		return old;
 	if (!fits_blank(&sheet->head)) {
-		table->whole = vec_open_gap(table->whole, &table->cap_whole, table->n_whole++, at,
-					    sizeof(struct sheet *));
-		table->whole[at] = sheet;
+		*VEC_INSERT(table->whole, table->n_whole, table->cap_whole, at) = sheet;
 		return old;
 	}
 	table->empty_hash = sheet->head.hash;
-	table->blanks = vec_open_gap(table->blanks, &table->cap_blanks, table->n_blanks++, blank_at,
-				     sizeof(struct blank));
-	table->blanks[blank_at] = (struct blank){
+	*VEC_INSERT(table->blanks, table->n_blanks, table->cap_blanks, blank_at) = (struct blank){
 		.signature = sheet->head.signature,
 		.incarnation = (uint32_t)sheet->head.incarnation,
 		.version = (uint32_t)sheet->head.version,

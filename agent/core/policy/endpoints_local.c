@@ -46,12 +46,10 @@ void sheets_set_own(struct core *core, uint32_t ip, const char *name, const stru
 		pod.early = sheets->pods[at].early;
 		kind_release(core->policies, sheets->pods[at].kind);
 		free(sheets->pods[at].name);
-		vec_close_gap(sheets->pods, sheets->n_pods--, at, sizeof(pod));
+		VEC_REMOVE(sheets->pods, sheets->n_pods, at);
 	}
 	if (name) {
-		sheets->pods = vec_open_gap(sheets->pods, &sheets->cap_pods, sheets->n_pods++, at,
-					    sizeof(pod));
-		sheets->pods[at] = pod;
+		*VEC_INSERT(sheets->pods, sheets->n_pods, sheets->cap_pods, at) = pod;
 	}
 	pod_changed(core, ip);
 }

@@ -84,8 +84,7 @@ static struct instant *pace_of(struct core *core, const struct uid *uid)
 		else if (uid_eq(&sheets->origins[i++].uid, uid))
 			return &sheets->origins[i - 1].paced;
 	}
-	sheets->origins =
-		vec_reserve(sheets->origins, &sheets->cap_origins, i + 1, sizeof(*sheets->origins));
+	VEC_RESERVE(sheets->origins, sheets->cap_origins, i + 1);
 	sheets->origins[sheets->n_origins++] = (struct sheets_origin){ *uid, core->out.now };
 	return &sheets->origins[i].paced;
 }

@@ -240,7 +240,6 @@ void enforce_emit(struct core *core)
 	policies_lend(core->policies, &core->out.arena, filter);
 	while (at < actions->n && GUARD(filter_before_wire, actions->items[at].type != ACTION_WIRE))
 		at++;
-	actions->items = vec_open_gap(actions->items, &actions->cap, actions->n++, at,
-				      sizeof(*actions->items));
-	actions->items[at] = (struct action){ .type = ACTION_FILTER, .filter = filter };
+	*VEC_INSERT(actions->items, actions->n, actions->cap, at) =
+		(struct action){ .type = ACTION_FILTER, .filter = filter };
 }

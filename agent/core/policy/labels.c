@@ -15,7 +15,7 @@ static void remove_announced(struct labelling *all, struct policies *policies, s
 {
 	free(all->announced[at].name);
 	kind_release(policies, all->announced[at].kind);
-	vec_close_gap(all->announced, all->n_announced--, at, sizeof(*all->announced));
+	VEC_REMOVE(all->announced, all->n_announced, at);
 }
 
 static void remove_wish(struct labelling *all, struct policies *policies, size_t at)
@@ -81,9 +81,8 @@ bool labels_asked(struct core *core, const struct request *request)
 			      KIND_BYTES_MAX);
 		return false;
 	}
-	all->wishes =
-		vec_reserve(all->wishes, &all->cap_wishes, all->n_wishes + 1, sizeof(*all->wishes));
-	all->wishes[all->n_wishes++] = (struct label_wish){ request->client, kind };
+	*VEC_PUSH(all->wishes, all->n_wishes, all->cap_wishes) =
+		(struct label_wish){ request->client, kind };
 	return true;
 }
 
@@ -174,9 +173,7 @@ static void announce_pod(struct core *core, const struct object *object)
 	announced.name = xstrdup(name);
 	memcpy(announced.uid, object->pod.uid, strnlen(object->pod.uid, POD_UID_MAX));
 	announced.kind = object->pod.kind ? hold_kind(core, object->pod.kind) : NULL;
-	all->announced = vec_open_gap(all->announced, &all->cap_announced, all->n_announced++, at,
-				      sizeof(*all->announced));
-	all->announced[at] = announced;
+	*VEC_INSERT(all->announced, all->n_announced, all->cap_announced, at) = announced;
 	relabel_pods(core, &announced);
 }
 

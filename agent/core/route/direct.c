@@ -25,9 +25,7 @@ void direct_start(struct core *core, const struct start *start)
 	for (size_t i = 0, cap = 0; i < start->n_routes; i++) {
 		if (!start->routes[i].direct)
 			continue;
-		direct->found = vec_reserve(direct->found, &cap, direct->n_found + 1,
-					    sizeof(*direct->found));
-		direct->found[direct->n_found++] = start->routes[i].dst.ip;
+		*VEC_PUSH(direct->found, direct->n_found, cap) = start->routes[i].dst.ip;
 	}
 	direct->accepts = core->settings.direct || direct->n_found > 0;
 	direct->closes = direct->accepts && !core->settings.direct
@@ -53,7 +51,7 @@ static void remove_peer(struct core *core, size_t at)
 	struct direct *direct = &core->direct;
 	struct uid uid = direct->peers[at].uid;
 
-	vec_close_gap(direct->peers, direct->n--, at, sizeof(*direct->peers));
+	VEC_REMOVE(direct->peers, direct->n, at);
 	forward_member_changed(core, &uid);
 }
 
@@ -191,9 +189,7 @@ static size_t place_of_peer(const struct direct *direct, const struct uid *uid)
 
 struct direct_peer *direct_find(const struct direct *direct, const struct uid *uid)
 {
-	size_t at = place_of_peer(direct, uid);
-
-	return at < direct->n && uid_eq(&direct->peers[at].uid, uid) ? &direct->peers[at] : NULL;
+	return VEC_FIND(direct->peers, direct->n, i, uid_cmp(&direct->peers[i].uid, uid));
 }
 
 struct mac direct_own_card(const struct core *core)
@@ -246,13 +242,11 @@ void direct_follow_record(struct core *core, const struct uid *uid, const struct
 		return;
 	if (!shares || is_card_taken(core, &body->card)) {
 		if (peer)
-			vec_close_gap(direct->peers, direct->n--, at, sizeof(*peer));
+			VEC_REMOVE(direct->peers, direct->n, at);
 	} else if (peer) {
 		peer->card = body->card;
 	} else if (direct->n < DIRECT_PEERS_MAX) {
-		direct->peers =
-			vec_open_gap(direct->peers, &direct->cap, direct->n++, at, sizeof(*peer));
-		direct->peers[at] = (struct direct_peer){
+		*VEC_INSERT(direct->peers, direct->n, direct->cap, at) = (struct direct_peer){
 			.uid = *uid,
 			.card = body->card,
 			.on = was_direct(core, uid),

@@ -227,9 +227,7 @@ static bool add_change(struct ways *ways, const struct way_change *change)
 	if (ways->changed && ways->n_changes == 0)
 		return false;
 	ways->changed = true;
-	ways->changes = vec_reserve(ways->changes, &ways->cap_changes, ways->n_changes + 1,
-				    sizeof(*change));
-	ways->changes[ways->n_changes++] = *change;
+	*VEC_PUSH(ways->changes, ways->n_changes, ways->cap_changes) = *change;
 	return true;
 }
 
@@ -304,7 +302,7 @@ static struct way extract_way(struct ways *ways, const struct way *way)
 	label_blocks(ways, way, 0);
 	vec_close_gap(ways->macs, ways->n, place_of_mac(ways, mac_key(&mac, way->hop)),
 		      sizeof(*ways->macs));
-	vec_close_gap(ways->peers, ways->n--, (size_t)(way - ways->peers), sizeof(*way));
+	VEC_REMOVE(ways->peers, ways->n, (size_t)(way - ways->peers));
 	return copy;
 }
 
@@ -330,8 +328,7 @@ static void insert_way(struct ways *ways, struct way way)
 
 		displaced = holder ? extract_way(ways, holder) : (struct way){ 0 };
 		insert_mac(ways, &way);
-		ways->peers = vec_open_gap(ways->peers, &ways->cap, ways->n++, at, sizeof(way));
-		ways->peers[at] = way;
+		*VEC_INSERT(ways->peers, ways->n, ways->cap, at) = way;
 		label_blocks(ways, &way, hop);
 		note_way(ways, &ways->peers[at], false);
 		way = displaced;
@@ -410,12 +407,11 @@ void ways_set_lane(struct ways *ways, const struct uid *uid, const struct way_la
 		return;
 	note_way(ways, way, true);
 	if (!way->has_lane)
-		ways->lanes = vec_open_gap(ways->lanes, &ways->cap_lanes, ways->n_lanes++, at,
-					   sizeof(*ways->lanes));
+		(void)VEC_INSERT(ways->lanes, ways->n_lanes, ways->cap_lanes, at);
 	ways->lanes[at] = (struct ways_lane){ *uid, *lane };
 	way->has_lane = !way_lane_eq(lane, &(struct way_lane){ 0 });
 	if (!way->has_lane)
-		vec_close_gap(ways->lanes, ways->n_lanes--, at, sizeof(*ways->lanes));
+		VEC_REMOVE(ways->lanes, ways->n_lanes, at);
 	note_way(ways, way, false);
 }
 
@@ -448,7 +444,7 @@ void ways_remove_peer(struct ways *ways, const struct uid *uid)
 
 	assert(way);
 	if (extract_way(ways, way).has_lane)
-		vec_close_gap(ways->lanes, ways->n_lanes--, at, sizeof(*ways->lanes));
+		VEC_REMOVE(ways->lanes, ways->n_lanes, at);
 	while ((way = find_misplaced(ways)))
 		insert_way(ways, extract_way(ways, way));
 }

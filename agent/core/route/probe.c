@@ -106,7 +106,7 @@ static void remove_path(struct core *core, size_t at)
 	struct paths *paths = &core->paths;
 	struct uid uid = paths->items[at].uid;
 
-	vec_close_gap(paths->items, paths->n--, at, sizeof(*paths->items));
+	VEC_REMOVE(paths->items, paths->n, at);
 	forward_member_changed(core, &uid);
 	path_faults_measured(core, NULL);
 }
@@ -444,20 +444,16 @@ static size_t place_of_path(const struct paths *paths, const struct uid *uid)
 
 struct path *paths_find(const struct paths *paths, const struct uid *uid)
 {
-	size_t at = place_of_path(paths, uid);
-
-	return at < paths->n && uid_eq(&paths->items[at].uid, uid) ? &paths->items[at] : NULL;
+	return VEC_FIND(paths->items, paths->n, i, uid_cmp(&paths->items[i].uid, uid));
 }
 
 struct path *paths_add(struct paths *paths, const struct uid *uid)
 {
 	size_t at = place_of_path(paths, uid);
 
-	paths->items = vec_open_gap(paths->items, &paths->cap, paths->n++, at, sizeof(struct path));
-	paths->items[at] = (struct path){
-		.uid = *uid,
-		.second = (uint8_t)((paths->n - 1) / PATHS_PER_SECOND % (PATH_PERIOD_MS / 1000)),
-	};
+	*VEC_INSERT(paths->items, paths->n, paths->cap, at) = (struct path){ .uid = *uid };
+	paths->items[at].second =
+		(uint8_t)((paths->n - 1) / PATHS_PER_SECOND % (PATH_PERIOD_MS / 1000));
 	return &paths->items[at];
 }
 

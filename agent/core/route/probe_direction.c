@@ -115,13 +115,12 @@ void path_trials_asked(struct core *core, struct link *link, const struct trial_
 							   .answer = true });
 		return;
 	}
-	paths->watches = vec_reserve(paths->watches, &paths->cap_watches, paths->n_watches + 1,
-				     sizeof(*paths->watches));
-	paths->watches[paths->n_watches++] = (struct path_watch){ .uid = link->uid,
-								  .link = link->id,
-								  .number = question->number,
-								  .token = question->token,
-								  .due = core->out.now };
+	*VEC_PUSH(paths->watches, paths->n_watches, paths->cap_watches) =
+		(struct path_watch){ .uid = link->uid,
+				     .link = link->id,
+				     .number = question->number,
+				     .token = question->token,
+				     .due = core->out.now };
 	paths->due = core->out.now;
 }
 

@@ -285,9 +285,7 @@ size_t lanes_place_of(const struct lanes *lanes, const struct uid *uid)
 
 struct pair *lanes_find(const struct lanes *lanes, const struct uid *uid)
 {
-	size_t at = lanes_place_of(lanes, uid);
-
-	return at < lanes->n && uid_eq(&lanes->pairs[at].uid, uid) ? &lanes->pairs[at] : NULL;
+	return VEC_FIND(lanes->pairs, lanes->n, i, uid_cmp(&lanes->pairs[i].uid, uid));
 }
 
 enum lane lanes_lane_to(const struct core *core, const struct uid *uid)

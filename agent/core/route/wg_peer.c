@@ -83,9 +83,7 @@ static bool reserve_key(struct core *core, size_t device, const struct wg_pk *pk
 
 	if (!GUARD(wg_key_unique, at == lanes->n_keys || lanes->key_sums[at] != sum))
 		return false;
-	lanes->key_sums =
-		vec_open_gap(lanes->key_sums, &lanes->cap_keys, lanes->n_keys++, at, sizeof(sum));
-	lanes->key_sums[at] = sum;
+	*VEC_INSERT(lanes->key_sums, lanes->n_keys, lanes->cap_keys, at) = sum;
 	return true;
 }
 
@@ -97,7 +95,7 @@ static void forget_key(struct core *core, struct pair *pair, size_t device)
 	if (key->peer.port) {
 		size_t at = place_of_key(lanes, sum_of_key(core, device, &key->peer.pk));
 
-		vec_close_gap(lanes->key_sums, lanes->n_keys--, at, sizeof(*lanes->key_sums));
+		VEC_REMOVE(lanes->key_sums, lanes->n_keys, at);
 	}
 	*key = (struct pair_key){ 0 };
 }
@@ -367,8 +365,7 @@ static struct pair *find_or_add_pair(struct core *core, const struct uid *uid, s
 	if (pair)
 		return pair;
 	ret_was->is_new = true;
-	lanes->pairs = vec_open_gap(lanes->pairs, &lanes->cap, lanes->n++, at, sizeof(*pair));
-	pair = &lanes->pairs[at];
+	pair = VEC_INSERT(lanes->pairs, lanes->n, lanes->cap, at);
 	*pair = *ret_was;
 	if (!ways_was_routed(&core->forwarding.ways, uid)) {
 		pair->lane = pair->wanted = LANE_NONE;
@@ -385,7 +382,7 @@ static void remove_pair(struct core *core, const struct uid *uid)
 	count_pair(lanes, &lanes->pairs[at], (uint32_t)-1);
 	for (size_t i = 0; i < WG_DEVICES; i++)
 		forget_key(core, &lanes->pairs[at], i);
-	vec_close_gap(lanes->pairs, lanes->n--, at, sizeof(*lanes->pairs));
+	VEC_REMOVE(lanes->pairs, lanes->n, at);
 	if (lanes->n == 0) {
 		free(lanes->pairs);
 		lanes->pairs = NULL;

@@ -39,9 +39,7 @@ static void add_peers(const struct core *core, struct scrape *scrape, struct abs
 			down_since = instant_min(down_since, member->since);
 		else if (liveness != LIVENESS_UNHEARD)
 			continue;
-		absent->uids =
-			vec_reserve(absent->uids, &absent->cap, absent->n + 1, sizeof(struct uid));
-		absent->uids[absent->n++] = row->uid;
+		*VEC_PUSH(absent->uids, absent->n, absent->cap) = row->uid;
 	}
 	metrics_add(scrape, METRIC_PEERS, "alive", n[LIVENESS_ALIVE]);
 	metrics_add(scrape, METRIC_PEERS, "suspect", n[LIVENESS_SUSPECT]);

@@ -21,9 +21,7 @@ void kernel_note_change(struct kernel *kernel, struct kernel_change change)
 		return;
 	}
 	change.order = (uint32_t)kernel->n_changes;
-	kernel->changes = vec_reserve(kernel->changes, &kernel->cap_changes, kernel->n_changes + 1,
-				      sizeof(change));
-	kernel->changes[kernel->n_changes++] = change;
+	*VEC_PUSH(kernel->changes, kernel->n_changes, kernel->cap_changes) = change;
 	kernel_owe(kernel, KERNEL_DUE_CHANGES);
 }
 

@@ -51,7 +51,7 @@ static void take_link(void *arg, const struct nlmsghdr *message)
 {
 	struct kernel_have *have = arg;
 
-	have->links = vec_reserve(have->links, &have->cap, have->n + 1, sizeof(*have->links));
+	VEC_RESERVE(have->links, have->cap, have->n + 1);
 	if (rtnl_read_link(message, &have->links[have->n]))
 		have->n++;
 }
@@ -115,7 +115,7 @@ int kernel_dump_links(struct netlink *nl, const char *tunnel, struct kernel_have
 	}
 	if (have->n > 0)
 		qsort(have->links, have->n, sizeof(*have->links), compare_names);
-	have->ours = vec_reserve(have->ours, &have->cap_ours, have->n + 1, sizeof(*have->ours));
+	VEC_RESERVE(have->ours, have->cap_ours, have->n + 1);
 	link = kernel_link_named(have, tunnel);
 	have->tunnel = link && strcmp(link->kind, "vxlan") == 0 ? link->ifindex : 0;
 	for (size_t i = 0; i < have->n; i++)
@@ -161,9 +161,7 @@ static bool spare_item(struct kernel_have *have, const struct kernel_item *item)
 	if (item->kind != KERNEL_NEIGHS && item->kind != KERNEL_FDB)
 		return bitmap_test(hops, way.hop & UINT16_MAX);
 	if (item->neigh.protocol == RTNL_PROTOCOL_WEFT) {
-		have->cards = vec_reserve(have->cards, &have->cap_cards, have->n_cards + 1,
-					  sizeof(*have->cards));
-		have->cards[have->n_cards++] = item->neigh.mac;
+		*VEC_PUSH(have->cards, have->n_cards, have->cap_cards) = item->neigh.mac;
 		bitmap_set(hops, way.hop & UINT16_MAX);
 		return true;
 	}
@@ -171,9 +169,7 @@ static bool spare_item(struct kernel_have *have, const struct kernel_item *item)
 	    memcmp(&item->neigh.mac, &way.mac, sizeof(way.mac)) != 0)
 		return false;
 	if (item->kind == KERNEL_FDB && item->neigh.dst.len) {
-		have->spared = vec_reserve(have->spared, &have->cap_spared, have->n_spared + 1,
-					   sizeof(*have->spared));
-		have->spared[have->n_spared++] =
+		*VEC_PUSH(have->spared, have->n_spared, have->cap_spared) =
 			(struct kernel_spared){ item->neigh.dst, way.sealed };
 	}
 	return true;

@@ -111,8 +111,7 @@ static void take_link_number(void *arg, const struct nlmsghdr *message)
 
 	if (!rtnl_read_link(message, &link))
 		return;
-	links->items = vec_reserve(links->items, &links->cap, links->n + 1, sizeof(*links->items));
-	links->items[links->n++] = link.ifindex;
+	*VEC_PUSH(links->items, links->n, links->cap) = link.ifindex;
 }
 
 int shortcuts_sweep(struct netlink *route, struct err *err)

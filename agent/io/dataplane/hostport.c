@@ -33,8 +33,7 @@ static void take_address(void *arg, const struct nlmsghdr *message)
 	if (!rtnl_read_address(message, &address) || address.ifindex == listing->services ||
 	    !ip_is_host(&address.ip))
 		return;
-	ports->ips = vec_reserve(ports->ips, &ports->cap_ips, ports->n_ips + 1, sizeof(address.ip));
-	ports->ips[ports->n_ips++] = address.ip;
+	*VEC_PUSH(ports->ips, ports->n_ips, ports->cap_ips) = address.ip;
 }
 
 static void forget_addresses(void *arg)

@@ -249,8 +249,7 @@ void kernel_item_name(const void *item, char *text, size_t size)
 
 void kernel_state_add(struct kernel_state *state, const struct kernel_item *item)
 {
-	state->items = vec_reserve(state->items, &state->cap, state->n + 1, sizeof(*item));
-	state->items[state->n++] = *item;
+	*VEC_PUSH(state->items, state->n, state->cap) = *item;
 }
 
 void kernel_state_sort(struct kernel_state *state)
@@ -313,8 +312,7 @@ void kernel_note_repair(struct kernel_pass *pass, enum drift_kind kind, const ch
 		va_end(args);
 		note.text = xstrdup(text);
 	}
-	pass->notes = vec_reserve(pass->notes, &pass->cap_notes, pass->n_notes + 1, sizeof(note));
-	pass->notes[pass->n_notes++] = note;
+	*VEC_PUSH(pass->notes, pass->n_notes, pass->cap_notes) = note;
 }
 
 static void count_repair(struct kernel_pass *pass, const struct kernel_note *note)

@@ -409,9 +409,7 @@ static void note_opened(struct kernel *kernel, uint32_t ifindex)
 {
 	if (was_opened(kernel, ifindex))
 		return;
-	kernel->opened = vec_reserve(kernel->opened, &kernel->cap_opened, kernel->n_opened + 1,
-				     sizeof(*kernel->opened));
-	kernel->opened[kernel->n_opened++] = ifindex;
+	*VEC_PUSH(kernel->opened, kernel->n_opened, kernel->cap_opened) = ifindex;
 }
 
 /* Answers to pods from outside arrive on these devices. Linux checks forwarding on the device where

@@ -145,9 +145,7 @@ static void heard_host_end(struct kernel *kernel, const struct rtnl_link *link, 
 	struct kernel_pod *pod = kernel_pod_named(&kernel->pods, link->name);
 
 	if (gone) {
-		kernel->gone = vec_reserve(kernel->gone, &kernel->cap_gone, kernel->n_gone + 1,
-					   sizeof(*kernel->gone));
-		kernel->gone[kernel->n_gone++] = link->ifindex;
+		*VEC_PUSH(kernel->gone, kernel->n_gone, kernel->cap_gone) = link->ifindex;
 	}
 	if (!pod)
 		return;

@@ -119,9 +119,7 @@ static void take_route(void *arg, const struct nlmsghdr *message)
 				      .sealed = marks & MARK_SEALED };
 	for (size_t which = 0; which < WG_DEVICES; which++)
 		found.wg[which] = marks >> which & 1;
-	listing->routes =
-		vec_reserve(listing->routes, &listing->cap, listing->n + 1, sizeof(found));
-	listing->routes[listing->n++] = found;
+	*VEC_PUSH(listing->routes, listing->n, listing->cap) = found;
 }
 
 int kernel_found_routes(struct kernel *kernel, struct found_route **ret, size_t *ret_n,

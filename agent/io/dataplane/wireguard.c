@@ -40,9 +40,7 @@ struct kernel_mention {
 static void add_mention(struct kernel_wg_device *device, struct kernel_mention mention)
 {
 	mention.order = (uint32_t)device->n_mentions;
-	device->mentions = vec_reserve(device->mentions, &device->cap_mentions,
-				       device->n_mentions + 1, sizeof(mention));
-	device->mentions[device->n_mentions++] = mention;
+	*VEC_PUSH(device->mentions, device->n_mentions, device->cap_mentions) = mention;
 }
 
 static void forget_mentions(void *arg)
@@ -152,15 +150,12 @@ static void queue_entry(struct comparison *c, struct wg_entry entry)
 {
 	struct kernel_wg_device *device = &c->pass->kernel->wg.devices[c->which];
 
-	device->queue = vec_reserve(device->queue, &device->cap_queued, device->n_queued + 1,
-				    sizeof(entry));
-	device->queue[device->n_queued++] = entry;
+	*VEC_PUSH(device->queue, device->n_queued, device->cap_queued) = entry;
 }
 
 static void add_removal(struct comparison *c, struct wg_entry entry)
 {
-	c->removals = vec_reserve(c->removals, &c->cap_removals, c->n_removals + 1, sizeof(entry));
-	c->removals[c->n_removals++] = entry;
+	*VEC_PUSH(c->removals, c->n_removals, c->cap_removals) = entry;
 }
 
 enum claim { UNCLAIMED, CLAIMED, CLAIMED_BY_OTHER, SPARED };
@@ -428,8 +423,7 @@ void kernel_wg_note_move(struct kernel *kernel, struct prefix run)
 {
 	struct conntrack_moves *moves = &kernel->wg.moves;
 
-	moves->runs = vec_reserve(moves->runs, &moves->cap, moves->n + 1, sizeof(*moves->runs));
-	moves->runs[moves->n++] = run;
+	*VEC_PUSH(moves->runs, moves->n, moves->cap) = run;
 }
 
 void kernel_wg_note_route(struct kernel *kernel, const struct rtnl_route *route)

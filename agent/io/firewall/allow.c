@@ -183,8 +183,7 @@ static void take_rule(void *arg, const struct nlmsghdr *message)
 	}
 	if (n >= opening->n_lines || strcmp(comment, opening->lines[n].comment) != 0)
 		opening->differs = true;
-	opening->handles =
-		vec_reserve(opening->handles, &opening->cap_handles, n + 1, sizeof(uint64_t));
+	VEC_RESERVE(opening->handles, opening->cap_handles, n + 1);
 	opening->handles[opening->n_handles++] = attr_be64(at[NFTA_RULE_HANDLE], 0);
 }
 

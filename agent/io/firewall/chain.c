@@ -48,8 +48,7 @@ static void take_chain(void *arg, const struct nlmsghdr *message)
 	if (chains->n == FIREWALL_CHAINS_MAX ||
 	    !firewall_chain_parse(message, chains->hook, &chain))
 		return;
-	chains->items = vec_reserve(chains->items, &chains->cap, chains->n + 1, sizeof(chain));
-	chains->items[chains->n++] = chain;
+	*VEC_PUSH(chains->items, chains->n, chains->cap) = chain;
 }
 
 static void forget_chains(void *arg)
@@ -132,7 +131,7 @@ static void take_rule(void *arg, const struct nlmsghdr *message)
 	rules->cut = rules->cut || end > RULES_BYTES_MAX;
 	if (rules->cut)
 		return;
-	rules->data = vec_reserve(rules->data, &rules->cap, end, 1);
+	VEC_RESERVE(rules->data, rules->cap, end);
 	memcpy(rules->data + rules->len, message, message->nlmsg_len);
 	rules->len = end;
 }

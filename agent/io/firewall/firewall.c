@@ -250,9 +250,7 @@ static void note_opening(struct firewall *firewall, const struct firewall_chain 
 	if (known && opening->wanted == 0) {
 		*known = opened->items[--opened->n];
 	} else if (!known && opening->wanted > 0 && opened->n < FIREWALL_CHAINS_MAX) {
-		opened->items =
-			vec_reserve(opened->items, &opened->cap, opened->n + 1, sizeof(*chain));
-		opened->items[opened->n++] = *chain;
+		*VEC_PUSH(opened->items, opened->n, opened->cap) = *chain;
 	}
 	if (opening->sent == 0)
 		return;

@@ -195,8 +195,7 @@ static void take_offloaded(void *arg, const struct nlmsghdr *entry)
 		return;
 	client = sender_of(attrs[CTA_TUPLE_ORIG]);
 	server = sender_of(attrs[CTA_TUPLE_REPLY]);
-	flows->items = vec_reserve(flows->items, &flows->cap, flows->n + 1, sizeof(*flows->items));
-	flows->items[flows->n++] =
+	*VEC_PUSH(flows->items, flows->n, flows->cap) =
 		(struct flow){ client.ip, server.ip, server.protocol, server.port };
 }
 

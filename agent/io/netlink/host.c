@@ -37,8 +37,7 @@ static void take_link(void *arg, const struct nlmsghdr *message)
 {
 	struct host *host = arg;
 
-	host->links =
-		vec_reserve(host->links, &host->cap_links, host->n_links + 1, sizeof(*host->links));
+	VEC_RESERVE(host->links, host->cap_links, host->n_links + 1);
 	if (rtnl_read_link(message, &host->links[host->n_links]))
 		host->n_links++;
 }
@@ -52,8 +51,7 @@ static void take_address(void *arg, const struct nlmsghdr *message)
 {
 	struct host *host = arg;
 
-	host->addresses = vec_reserve(host->addresses, &host->cap_addresses, host->n_addresses + 1,
-				      sizeof(*host->addresses));
+	VEC_RESERVE(host->addresses, host->cap_addresses, host->n_addresses + 1);
 	if (rtnl_read_address(message, &host->addresses[host->n_addresses]))
 		host->n_addresses++;
 }

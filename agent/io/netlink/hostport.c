@@ -7,8 +7,7 @@
 
 void port_ways_add(struct port_ways *ways, const struct port_way *way)
 {
-	ways->items = vec_reserve(ways->items, &ways->cap, ways->n + 1, sizeof(*way));
-	ways->items[ways->n++] = *way;
+	*VEC_PUSH(ways->items, ways->n, ways->cap) = *way;
 }
 
 static int compare_keys(const struct port_way *a, const struct port_way *b)
@@ -41,9 +40,7 @@ void port_ways_sort(struct port_ways *ways)
 
 const struct port_way *port_ways_find(const struct port_ways *ways, const struct port_way *key)
 {
-	size_t at = VEC_LOWER_BOUND(ways->n, i, compare_keys(&ways->items[i], key) < 0);
-
-	return at < ways->n && compare_keys(&ways->items[at], key) == 0 ? &ways->items[at] : NULL;
+	return VEC_FIND(ways->items, ways->n, i, compare_keys(&ways->items[i], key));
 }
 
 const struct port_way *port_ways_find_same(const struct port_ways *ways, const struct port_way *way)

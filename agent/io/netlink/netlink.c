@@ -295,10 +295,8 @@ struct nlmsghdr *netlink_batch_add(struct netlink_batch *batch, uint16_t type, u
 	struct nlmsghdr *message;
 
 	close_message(batch);
-	batch->data = vec_reserve(batch->data, &batch->cap, batch->len + NETLINK_MESSAGE_MAX, 1);
-	batch->items =
-		vec_reserve(batch->items, &batch->cap_items, batch->n + 1, sizeof(*batch->items));
-	batch->items[batch->n++] =
+	VEC_RESERVE(batch->data, batch->cap, batch->len + NETLINK_MESSAGE_MAX);
+	*VEC_PUSH(batch->items, batch->n, batch->cap_items) =
 		(struct netlink_item){ .at = batch->len, .name = name, .object = object };
 	message = netlink_request(batch->data + batch->len, type, extra);
 	message->nlmsg_flags = flags | NLM_F_REQUEST;

@@ -134,7 +134,7 @@ void lobby_leave(struct lobby *lobby, const struct tcp_conn *conn)
 	if (at == lobby->n)
 		return;
 	source = lobby->places[at].source;
-	vec_close_gap(lobby->places, lobby->n--, at, sizeof(lobby->places[0]));
+	VEC_REMOVE(lobby->places, lobby->n, at);
 	for (size_t i = 0; i < lobby->n; i++)
 		if (lobby->places[i].source == source)
 			lobby->places[i].n_alike--;
@@ -406,7 +406,7 @@ static void queue_bytes(struct tcp_conn *conn, struct bytes rest)
 {
 	struct queue *waiting = &conn->waiting;
 
-	waiting->data = vec_reserve(waiting->data, &waiting->cap, waiting->len + rest.len, 1);
+	VEC_RESERVE(waiting->data, waiting->cap, waiting->len + rest.len);
 	memcpy(waiting->data + waiting->len, rest.data, rest.len);
 	waiting->len += rest.len;
 	conn->queued += rest.len;

@@ -39,8 +39,7 @@ static struct nft_item *add_item(struct nft_items *items, enum nft_item_kind kin
 	struct nft_item *item;
 	va_list args;
 
-	items->items = vec_reserve(items->items, &items->cap, items->n + 1, sizeof(*item));
-	item = &items->items[items->n++];
+	item = VEC_PUSH(items->items, items->n, items->cap);
 	*item = (struct nft_item){ .kind = kind };
 	memcpy(item->name, name, strnlen(name, sizeof(item->name) - 1));
 	va_start(args, format);
@@ -111,7 +110,7 @@ static void nft_items_sort(struct nft_items *items)
 
 void nft_items_copy(struct nft_items *to, const struct nft_items *from)
 {
-	to->items = vec_reserve(to->items, &to->cap, from->n + 1, sizeof(*to->items));
+	VEC_RESERVE(to->items, to->cap, from->n + 1);
 	to->n = from->n;
 	if (from->n > 0)
 		memcpy(to->items, from->items, from->n * sizeof(*to->items));
@@ -327,10 +326,9 @@ static void take_tally(void *arg, const struct nlmsghdr *message)
 	if (!read_counter(message, &counter) || !nft_name_parse(counter.name, &name) ||
 	    name.role < NFT_ROLE_ALLOWED)
 		return;
-	tallies->items =
-		vec_reserve(tallies->items, &tallies->cap, tallies->n + 1, sizeof(*tallies->items));
-	tallies->items[tallies->n++] = (struct nft_tally){ name.role == NFT_ROLE_REFUSED, name.id,
-							   counter.packets, counter.bytes };
+	*VEC_PUSH(tallies->items, tallies->n, tallies->cap) =
+		(struct nft_tally){ name.role == NFT_ROLE_REFUSED, name.id, counter.packets,
+				    counter.bytes };
 }
 
 static void forget_tallies(void *arg)

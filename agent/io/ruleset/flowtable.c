@@ -18,8 +18,7 @@ enum { DEVICES_PER_MESSAGE = 128 };
 
 void nft_devices_add(struct nft_devices *devices, const char *name)
 {
-	devices->names =
-		vec_reserve(devices->names, &devices->cap, devices->n + 1, sizeof(*devices->names));
+	VEC_RESERVE(devices->names, devices->cap, devices->n + 1);
 	snprintf(devices->names[devices->n++], sizeof(*devices->names), "%.*s", IFNAME_LEN_MAX,
 		 name);
 }

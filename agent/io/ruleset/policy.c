@@ -40,11 +40,8 @@ static size_t place_of(const struct nft_filter *filter, const char *host_if)
 
 static struct nft_end *find_end(const struct nft_filter *filter, const char *host_if)
 {
-	size_t at = place_of(filter, host_if);
-
-	return at < filter->n_ends && strcmp(filter->ends[at].name.text, host_if) == 0
-		       ? &filter->ends[at]
-		       : NULL;
+	return VEC_FIND(filter->ends, filter->n_ends, i,
+			strcmp(filter->ends[i].name.text, host_if));
 }
 
 /* A new one is in no map. */
@@ -55,9 +52,7 @@ static struct nft_end *get_end(struct nft_filter *filter, const char *host_if)
 
 	if (end)
 		return end;
-	filter->ends =
-		vec_open_gap(filter->ends, &filter->cap_ends, filter->n_ends++, at, sizeof(*end));
-	end = &filter->ends[at];
+	end = VEC_INSERT(filter->ends, filter->n_ends, filter->cap_ends, at);
 	*end = (struct nft_end){ 0 };
 	memcpy(end->name.text, host_if, strnlen(host_if, IFNAME_LEN_MAX));
 	for (size_t map = 0; map < NFT_MAPS; map++)
@@ -130,7 +125,7 @@ static void follow_pod(struct nft_filter *filter, const char *host_if)
 	}
 	if (exists)
 		return;
-	vec_close_gap(filter->ends, filter->n_ends--, (size_t)(end - filter->ends), sizeof(*end));
+	VEC_REMOVE(filter->ends, filter->n_ends, (size_t)(end - filter->ends));
 	filter->n_closed -= NFT_MAPS;
 }
 

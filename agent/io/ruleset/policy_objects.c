@@ -53,8 +53,7 @@ static const struct {
 
 static void append_object(struct nft_object_list *list, struct nft_object *object)
 {
-	list->items = vec_reserve(list->items, &list->cap, list->n + 1, sizeof(object));
-	list->items[list->n++] = object;
+	*VEC_PUSH(list->items, list->n, list->cap) = object;
 }
 
 static size_t place_of(const struct nft_objects *objects, struct nft_name name)
@@ -93,8 +92,7 @@ static struct nft_object *get_object(struct nft_objects *objects, struct nft_nam
 	object->set.name = nft_name_text(object->text, name);
 	if (form_of(name.role) == ELEMENTS)
 		nft_elements_init(&object->elements, &object->set);
-	all->items = vec_open_gap(all->items, &all->cap, all->n++, at, sizeof(object));
-	all->items[at] = object;
+	*VEC_INSERT(all->items, all->n, all->cap, at) = object;
 	return object;
 }
 
@@ -586,9 +584,7 @@ void nft_objects_settle(struct nft_objects *objects, bool committed)
 		object->due = object->review = object->damaged = false;
 		if (object->users > 0)
 			continue;
-		vec_close_gap(objects->all.items, objects->all.n, place_of(objects, object->name),
-			      sizeof(object));
-		objects->all.n--;
+		VEC_REMOVE(objects->all.items, objects->all.n, place_of(objects, object->name));
 		free_object(object);
 	}
 	if (committed)

@@ -31,7 +31,7 @@ static void take_set(void *arg, const struct nlmsghdr *message)
 	const struct nlattr *at[IPSET_ATTR_SETNAME + 1];
 	struct sets *sets = arg;
 
-	sets->names = vec_reserve(sets->names, &sets->cap, sets->n + 1, sizeof(*sets->names));
+	VEC_RESERVE(sets->names, sets->cap, sets->n + 1);
 	attr_table(message, sizeof(struct nfgenmsg), at, IPSET_ATTR_SETNAME + 1);
 	attr_text(at[IPSET_ATTR_SETNAME], sets->names[sets->n], sizeof(*sets->names));
 	sets->n += weave_list_has_set(sets->names[sets->n]);

@@ -94,9 +94,7 @@ static void index_entries(struct table *table)
 				chain = hooks[hook];
 		if (is_head)
 			chain = (const char *)target->data;
-		table->entries =
-			vec_reserve(table->entries, &cap, table->n + 1, sizeof(*table->entries));
-		table->entries[table->n++] = (struct entry){
+		*VEC_PUSH(table->entries, table->n, cap) = (struct entry){
 			.data = data, .at = at, .chain = chain, .is_head = is_head
 		};
 		at += data->next_offset;

@@ -39,8 +39,7 @@ static void take_chain(void *arg, const struct nlmsghdr *message)
 	const struct nlattr *at[NFTA_CHAIN_NAME + 1];
 	struct plan *plan = arg;
 
-	plan->chains = vec_reserve(plan->chains, &plan->cap_chains, plan->n_chains + 1,
-				   sizeof(*plan->chains));
+	VEC_RESERVE(plan->chains, plan->cap_chains, plan->n_chains + 1);
 	attr_table(message, sizeof(struct nfgenmsg), at, NFTA_CHAIN_NAME + 1);
 	attr_text(at[NFTA_CHAIN_NAME], plan->chains[plan->n_chains++], sizeof(*plan->chains));
 }
@@ -56,9 +55,7 @@ static void take_rule(void *arg, const struct nlmsghdr *message)
 	xt_rule_read_nft(message, &rule.words);
 	if (!weave_list_has_rule(plan->table, plan->home, &rule.words))
 		return;
-	plan->rules =
-		vec_reserve(plan->rules, &plan->cap_rules, plan->n_rules + 1, sizeof(*plan->rules));
-	plan->rules[plan->n_rules++] = rule;
+	*VEC_PUSH(plan->rules, plan->n_rules, plan->cap_rules) = rule;
 }
 
 static void forget_home(void *arg)

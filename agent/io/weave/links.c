@@ -20,7 +20,7 @@ static void take_link(void *arg, const struct nlmsghdr *message)
 {
 	struct links *links = arg;
 
-	links->items = vec_reserve(links->items, &links->cap, links->n + 1, sizeof(*links->items));
+	VEC_RESERVE(links->items, links->cap, links->n + 1);
 	links->n += rtnl_read_link(message, &links->items[links->n]);
 }
 

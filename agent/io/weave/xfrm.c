@@ -50,11 +50,10 @@ static void take_policy(void *arg, const struct nlmsghdr *message)
 	    template.id.proto != IPPROTO_ESP || template.mode != XFRM_MODE_TRANSPORT ||
 	    template.reqid != 0)
 		return;
-	ipsec->policies = vec_reserve(ipsec->policies, &ipsec->cap_policies, ipsec->n_policies + 1,
-				      sizeof(*ipsec->policies));
-	ipsec->policies[ipsec->n_policies++] = (struct xfrm_userpolicy_id){ .sel = policy.sel,
-									    .index = policy.index,
-									    .dir = policy.dir };
+	*VEC_PUSH(ipsec->policies, ipsec->n_policies, ipsec->cap_policies) =
+		(struct xfrm_userpolicy_id){ .sel = policy.sel,
+					     .index = policy.index,
+					     .dir = policy.dir };
 }
 
 static bool has_policy(const struct ipsec *ipsec, uint32_t from, uint32_t to)
@@ -81,9 +80,7 @@ static void take_state(void *arg, const struct nlmsghdr *message)
 	    !(has_policy(ipsec, state.saddr.a4, state.id.daddr.a4) ||
 	      has_policy(ipsec, state.id.daddr.a4, state.saddr.a4)))
 		return;
-	ipsec->states = vec_reserve(ipsec->states, &ipsec->cap_states, ipsec->n_states + 1,
-				    sizeof(*ipsec->states));
-	ipsec->states[ipsec->n_states++] = state;
+	*VEC_PUSH(ipsec->states, ipsec->n_states, ipsec->cap_states) = state;
 }
 
 static int remove_state(struct weave_sweep *sweep, struct netlink *nl,

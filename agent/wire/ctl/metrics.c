@@ -51,7 +51,7 @@ struct series {
 
 static void add_bytes(struct body *body, const char *bytes, size_t len)
 {
-	body->text = vec_reserve(body->text, &body->cap, body->len + len + 1, 1);
+	VEC_RESERVE(body->text, body->cap, body->len + len + 1);
 	memcpy(body->text + body->len, bytes, len);
 	body->len += len;
 }

@@ -123,7 +123,7 @@ struct bytes shared_value_encode(const struct rows *rows, struct arena *arena)
 		struct rows piece = cut_piece(&rest);
 		struct bytes packed = pb_encode(&rows_table, &piece, &scratch);
 
-		data = vec_reserve(data, &cap, len + sizeof(uint32_t) + packed.len, 1);
+		VEC_RESERVE(data, cap, len + sizeof(uint32_t) + packed.len);
 		w = writer_to(data + len, cap - len);
 		writer_be32(&w, (uint32_t)packed.len);
 		writer_put(&w, packed.data, packed.len);

@@ -98,7 +98,7 @@ size_t wire_conn_feed(struct wire_conn *conn, struct bytes bytes)
 		if (n == 0)
 			break;
 		/* Memory follows what has arrived, never what a length promises. */
-		conn->in = vec_reserve(conn->in, &conn->in_cap, conn->in_len + n, 1);
+		VEC_RESERVE(conn->in, conn->in_cap, conn->in_len + n);
 		memcpy(conn->in + conn->in_len, bytes.data + taken, n);
 		conn->in_len += n;
 		taken += n;

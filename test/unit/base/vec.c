@@ -89,8 +89,30 @@ static void overflow_aborts(void)
 	CHECK(aborts(overflow));
 }
 
+static void typed_macros_keep_an_array_sorted(void)
+{
+	int *items = NULL;
+	size_t n = 0, cap = 0;
+
+	for (int k = 0; k < 100; k++) {
+		int key = k * 37 % 100;
+
+		*VEC_INSERT(items, n, cap, VEC_LOWER_BOUND(n, i, items[i] < key)) = key;
+	}
+	*VEC_PUSH(items, n, cap) = 100;
+	VEC_REMOVE(items, n, 50);
+	CHECK_UINT(n, 100);
+	for (int key = -1; key <= 101; key++) {
+		int *found = VEC_FIND(items, n, i, items[i] - key);
+
+		CHECK(key < 0 || key == 50 || key > 100 ? !found : found && *found == key);
+	}
+	free(items);
+}
+
 int main(void)
 {
+	RUN(typed_macros_keep_an_array_sorted);
 	RUN(appends_keep_their_items);
 	RUN(room_is_kept);
 	RUN(gaps_open_and_close);

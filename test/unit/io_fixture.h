@@ -78,7 +78,6 @@ static inline bool fixture_wait(struct fixture *fixture)
 
 static inline void fixture_done(struct fixture *fixture)
 {
-	loop_timer_close(&fixture->patience);
 	loop_done(&fixture->loop);
 }
 

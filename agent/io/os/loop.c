@@ -192,11 +192,6 @@ bool loop_timer_runs(const struct loop_timer *timer)
 	return uv_is_active((const uv_handle_t *)&timer->uv) != 0;
 }
 
-void loop_timer_close(struct loop_timer *timer)
-{
-	uv_close((uv_handle_t *)&timer->uv, NULL);
-}
-
 static void on_readable(uv_poll_t *handle, int status, int events)
 {
 	struct loop_watch *watch = handle->data;

@@ -67,11 +67,11 @@ struct loop_timer {
 	void *arg;
 };
 
+/* The timer must live until loop_done(), which closes it. */
 void loop_timer_init(struct loop *loop, struct loop_timer *timer, void (*fired)(void *arg),
 		     void *arg);
 void loop_timer_start(struct loop_timer *timer, uint64_t ms); /* once, from now */
 bool loop_timer_runs(const struct loop_timer *timer);
-void loop_timer_close(struct loop_timer *timer);
 
 struct loop_watch {
 	uv_poll_t uv;

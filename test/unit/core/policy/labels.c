@@ -3,6 +3,7 @@
 #include "core/policy/labels.h"
 
 #include "base/text.h"
+#include "core/pod/cni.h"
 #include "enforcers.h"
 #include "weft/host_end.h"
 

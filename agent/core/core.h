@@ -6,6 +6,7 @@
  * core; the simulator drives many in one process.
  */
 #include "core/api/event.h"
+#include "core/api/metrics.h"
 
 struct core;
 struct ledger;
@@ -22,6 +23,9 @@ struct instant core_deadline(const struct core *core);
 
 /* Would an ADD of a new pod succeed now? */
 bool core_ready(const struct core *core);
+
+/* Adds the samples for /metrics. It needs no step, and changes nothing. */
+void core_metrics(const struct core *core, struct scrape *scrape);
 
 /* For the next EVENT_START. The caller saves it when convenient, or never. */
 const struct peer_cache *core_peer_cache(const struct core *core);

@@ -1,40 +1,35 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/dispatch_ledger.h"
-
-#include "core/ipam/range.h"
-#include "core/member/hello.h"
-#include "core/node/node.h"
-#include "core/pod/lifecycle.h"
-#include "core/policy/endpoints.h"
+/* The ledger that this agent shows has changed: every module that follows it is told, in order. */
+#include "core/private.h"
 
 void view_changed(struct core *core)
 {
-	if (!core_in_cluster(core)) {
-		core->cluster = core->view.config.cluster;
-		if (!keeper_is_active(core->keeper))
-			out_trace(&core->out, TRACE_INFO,
+	if (!core_in_cluster(&core->node)) {
+		core->node.cluster = core->node.view.config.cluster;
+		if (!keeper_is_active(core->node.keeper))
+			out_trace(&core->node.out, TRACE_INFO,
 				  "found a cluster (ledger version %llu) -> joining it",
-				  (unsigned long long)core->view.version);
+				  (unsigned long long)core->node.view.version);
 	}
-	trust_view_changed(core);
-	if (ipv6_view_changed(core)) {
-		gossip_self_changed(core);
-		forward_node_changed(core);
+	trust_view_changed(&core->replica);
+	if (ipv6_view_changed(&core->ipam)) {
+		gossip_self_changed(&core->member);
+		forward_node_changed(&core->route);
 	}
-	pods_log_view(core);
-	if (terms_view_changed(core))
-		orders_keeper_changed(core);
-	if (range_view_changed(core)) {
-		forward_range_changed(core);
+	pods_log_view(&core->ipam);
+	if (terms_view_changed(&core->leader))
+		orders_keeper_changed(&core->ipam);
+	if (range_view_changed(&core->ipam)) {
+		forward_range_changed(&core->route);
 		if (!MUTANT(range_adopts_none))
-			pod_steps_adopt_left(core);
+			pod_steps_adopt_left(&core->pod);
 	}
-	greet_view_changed(core);
-	gossip_view_changed(core);
-	detector_view_changed(core);
-	forward_view_changed(core);
-	lanes_view_changed(core);
-	sheets_view_changed(core);
-	session_view_changed(core);
-	feeds_view_changed(core);
+	greet_view_changed(&core->member);
+	gossip_view_changed(&core->member);
+	detector_view_changed(&core->member);
+	forward_view_changed(&core->route);
+	lanes_view_changed(&core->route);
+	sheets_view_changed(&core->policy);
+	session_view_changed(&core->ipam);
+	feeds_view_changed(&core->replica);
 }

@@ -1,100 +1,88 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/dispatch_local.h"
-
-#include "core/diag/explain.h"
-#include "core/diag/query.h"
-#include "core/diag/trace.h"
-#include "core/ipam/range.h"
-#include "core/leader/commands.h"
-#include "core/node/node.h"
-#include "core/policy/counters.h"
-#include "core/policy/enforce.h"
-#include "core/policy/labels.h"
-#include "core/policy/store.h"
-#include "core/route/wg_keys.h"
-#include "core/status/report.h"
+/* Hands each request of a local client to the module that answers it. core.c calls it. */
+#include "core/private.h"
 
 void requests_dispatch(struct core *core, const struct request *request)
 {
 	switch (request->type) {
 	case REQUEST_ADD:
-		if (labels_asked(core, request))
-			pod_requests_add(core, request);
+		if (labels_asked(&core->policy, request))
+			pod_requests_add(&core->pod, request);
 		break;
 	case REQUEST_DEL:
-		pod_requests_del(core, request);
+		pod_requests_del(&core->pod, request);
 		break;
 	case REQUEST_CHECK:
-		pod_requests_check(core, request);
+		pod_requests_check(&core->pod, request);
 		break;
 	case REQUEST_GC:
-		pod_gc_requested(core, request);
+		pod_gc_requested(&core->pod, request);
 		break;
 	case REQUEST_STATUS:
-		report_status(core, request);
+		report_status(&core->status, request);
 		break;
 	case REQUEST_KEEPER:
 		if (request->keeper->take)
-			take_requested(core, request->client, request->keeper);
+			take_requested(&core->leader, request->client, request->keeper);
 		else
-			handover_requested(core, request->client, request->keeper->heir);
+			handover_requested(&core->leader, request->client, request->keeper->heir);
 		break;
 	case REQUEST_RANGE:
-		range_request(core, request->client, request->range);
+		range_request(&core->ipam, request->client, request->range);
 		break;
 	case REQUEST_LEAVE:
-		session_leave(core, request->client);
+		session_leave(&core->ipam, request->client);
 		break;
 	case REQUEST_FORGET:
-		commands_forget(core, request->client, request->forget);
+		commands_forget(&core->leader, request->client, request->forget);
 		break;
 	case REQUEST_ADOPT:
-		adopt_requested(core, request->client, &request->cluster);
+		adopt_requested(&core->member, request->client, &request->cluster);
 		break;
 	case REQUEST_READY:
-		report_ready(core, request->client);
+		report_ready(&core->status, request->client);
 		break;
 	case REQUEST_PLATFORM:
-		platform_told(core, request);
-		catalog_told(core, request->platform);
-		labels_told(core, request->platform);
-		reviews_told(core, request->platform);
-		reclaims_told(core, request->platform);
-		core->dial.changed = true;
-		report_platform(core, request->client);
+		platform_told(&core->node, request);
+		catalog_told(&core->policy, request->platform);
+		labels_told(&core->policy, request->platform);
+		reviews_told(&core->leader, request->platform);
+		reclaims_told(&core->leader, request->platform);
+		core->member.dial.changed = true;
+		report_platform(&core->status, request->client);
 		break;
 	case REQUEST_LOAD:
-		enforce_load(core, request);
+		enforce_load(&core->policy, request);
 		break;
 	case REQUEST_POLICIES:
-		tallies_requested(core, request);
+		tallies_requested(&core->policy, request);
 		break;
 	case REQUEST_EXPLAIN:
-		explain_requested(core, request);
+		explain_requested(&core->diag, request);
 		break;
 	case REQUEST_SURVEY:
-		survey_requested(core, request);
+		survey_requested(&core->diag, request);
 		break;
 	case REQUEST_TRACE:
-		trace_requested(core, request);
+		trace_requested(&core->diag, request);
 		break;
 	case REQUEST_ROTATE:
-		lane_keys_rotate(core, request);
+		lane_keys_rotate(&core->route, request);
 		break;
 	}
 }
 
 void requests_client_gone(struct core *core, uint32_t client)
 {
-	range_client_gone(core, client);
-	pod_requests_client_gone(core, client);
-	pod_gc_client_gone(core, client);
-	enforce_load_client_gone(core, client);
-	commands_client_gone(core, client);
-	handover_client_gone(&core->handover, client);
-	take_client_gone(core, client);
-	trace_client_gone(core, client);
-	survey_client_gone(core, client);
-	lane_keys_client_gone(core, client);
-	session_client_gone(&core->session, client);
+	range_client_gone(&core->ipam, client);
+	pod_requests_client_gone(&core->pod, client);
+	pod_gc_client_gone(&core->pod, client);
+	enforce_load_client_gone(&core->policy, client);
+	commands_client_gone(&core->leader, client);
+	handover_client_gone(&core->leader.handover, client);
+	take_client_gone(&core->leader, client);
+	trace_client_gone(&core->diag, client);
+	survey_client_gone(&core->diag, client);
+	lane_keys_client_gone(&core->route, client);
+	session_client_gone(&core->ipam.session, client);
 }

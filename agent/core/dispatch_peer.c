@@ -1,14 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/dispatch_peer.h"
-
-#include "core/diag/query.h"
-#include "core/diag/trace.h"
-#include "core/dispatch_ledger.h"
-#include "core/leader/commands.h"
-#include "core/member/hello.h"
-#include "core/member/unjoined.h"
-#include "core/node/node.h"
-#include "core/policy/endpoints.h"
+/* Gives each event of a link, and each message on it, to the module that it concerns. */
+#include "core/private.h"
 
 _Static_assert(METRIC_DISPLACED_CONNECTIONS - METRIC_FOREIGN_CONNECTIONS == LINK_FAULT_COUNT - 2,
 	       "each fault has a counter, in the same order");
@@ -16,19 +8,19 @@ _Static_assert(METRIC_DISPLACED_CONNECTIONS - METRIC_FOREIGN_CONNECTIONS == LINK
 static void link_closed(struct core *core, struct link *link, const char *reason)
 {
 	if (link->state == LINK_UP)
-		out_event(&core->out, TRACE_WARN, "link to %s lost (%s) -> dialling again",
+		out_event(&core->node.out, TRACE_WARN, "link to %s lost (%s) -> dialling again",
 			  link->name, reason);
 	else if (link->state != LINK_DRAIN && link->dialled)
-		out_trace(&core->out, TRACE_DEBUG, "%s: %s -> retrying later",
-			  link_label(link, &core->out), reason);
+		out_trace(&core->node.out, TRACE_DEBUG, "%s: %s -> retrying later",
+			  link_label(link, &core->node.out), reason);
 	if (link->dialled)
-		dial_ended(core, link, reason);
-	detector_link_closed(core, link);
-	keeper_link_closed(core->keeper, link->id);
+		dial_ended(&core->member, link, reason);
+	detector_link_closed(&core->member, link);
+	keeper_link_closed(core->node.keeper, link->id);
 	if (link->was_up)
-		core->links.closed_at = core->out.now;
-	core->out.counters[METRIC_CONNS_CLOSED] += link->was_up;
-	links_remove(&core->links, link);
+		core->member.links.closed_at = core->node.out.now;
+	core->node.out.counters[METRIC_CONNS_CLOSED] += link->was_up;
+	links_remove(&core->member.links, link);
 }
 
 static void dispatch_message(struct core *core, struct link *link, const struct message *message)
@@ -39,95 +31,97 @@ static void dispatch_message(struct core *core, struct link *link, const struct 
 	case MESSAGE_HELPER:
 		break;
 	case MESSAGE_PING:
-		gossip_ping(core, link, &message->ping);
-		feeds_ping(core, link, &message->ping);
-		witness_ping(core, link, &message->ping);
-		clock_ping(core, link, &message->ping);
-		repair_ping(core, link, &message->ping);
-		sheets_repair_ping(core, link, &message->ping);
+		gossip_ping(&core->member, link, &message->ping);
+		feeds_ping(&core->replica, link, &message->ping);
+		witness_ping(&core->leader, link, &message->ping);
+		clock_ping(&core->ipam, link, &message->ping);
+		repair_ping(&core->member, link, &message->ping);
+		sheets_repair_ping(&core->policy, link, &message->ping);
 		break;
 	case MESSAGE_DELTA:
-		if (!guests_include(core, link))
-			gossip_delta(core, link, &message->delta, repair_is_bulk(&message->delta));
-		repair_page(core, link, &message->delta);
+		if (!guests_include(&core->member, link))
+			gossip_delta(&core->member, link, &message->delta,
+				     repair_is_bulk(&message->delta));
+		repair_page(&core->member, link, &message->delta);
 		break;
 	case MESSAGE_TRIAL:
-		paths_trial(core, link, &message->trial);
+		paths_trial(&core->route, link, &message->trial);
 		break;
 	case MESSAGE_WATCH:
-		trace_message(core, link, &message->watch);
+		trace_message(&core->diag, link, &message->watch);
 		break;
 	case MESSAGE_SURVEY:
 	case MESSAGE_SURVEY_ANSWERS:
-		survey_message(core, link, message);
+		survey_message(&core->diag, link, message);
 		break;
 	case MESSAGE_DIGEST:
-		repair_digest(core, link, &message->digest);
+		repair_digest(&core->member, link, &message->digest);
 		break;
 	case MESSAGE_WANT_MEMBERS:
 		repair_request(link, &message->want_members);
 		break;
 	case MESSAGE_SHEETS:
-		sheets_receive(core, link, &message->sheets);
+		sheets_receive(&core->policy, link, &message->sheets);
 		break;
 	case MESSAGE_SHEET_DIGEST:
-		sheets_repair_digest(core, link, &message->digest);
+		sheets_repair_digest(&core->policy, link, &message->digest);
 		break;
 	case MESSAGE_WANT_SHEETS:
-		sheets_repair_request(core, link, &message->want_sheets);
+		sheets_repair_request(&core->policy, link, &message->want_sheets);
 		break;
 	case MESSAGE_FEED:
-		if (feeds_receive(core, link, &message->feed))
+		if (feeds_receive(&core->replica, link, &message->feed))
 			view_changed(core);
 		break;
 	case MESSAGE_COMMAND:
-		commands_take(core, link, &message->command);
+		commands_take(&core->leader, link, &message->command);
 		break;
 	case MESSAGE_REPLY:
-		orders_reply(core, &link->uid, &message->reply);
-		handover_reply(core, link, &message->reply);
+		orders_reply(&core->ipam, &link->uid, &message->reply);
+		handover_reply(&core->leader, link, &message->reply);
 		break;
 	}
 }
 
 static void hello_received(struct core *core, struct link *link, const struct hello *hello)
 {
-	if (!greet_check(core, link, hello))
+	if (!greet_check(&core->member, link, hello))
 		return;
-	trust_greeted(core, link, hello);
-	take_greeted(core, hello);
+	trust_greeted(&core->replica, link, hello);
+	take_greeted(&core->leader, hello);
 	/* After a power cut most members get BYE(FULL) here, and send no PING. */
-	witness_ping(core, link, &(struct ping){ .ledger_version = hello->ledger_version });
-	if (!greet_accept(core, link, hello))
+	witness_ping(&core->leader, link,
+		     &(struct ping){ .ledger_version = hello->ledger_version });
+	if (!greet_accept(&core->member, link, hello))
 		return;
-	feeds_link_up(core, link);
-	gossip_link_up(core, link);
-	orders_link_up(core, link);
+	feeds_link_up(&core->replica, link);
+	gossip_link_up(&core->member, link);
+	orders_link_up(&core->ipam, link);
 }
 
 static void message_received(struct core *core, struct link *link, const struct message *message)
 {
-	link->heard = core->out.now;
-	core->out.counters[METRIC_MESSAGES_RECEIVED]++;
+	link->heard = core->node.out.now;
+	core->node.out.counters[METRIC_MESSAGES_RECEIVED]++;
 	if (link->state == LINK_DRAIN)
 		return;
 	if (message->type == MESSAGE_HELLO)
 		hello_received(core, link, &message->hello);
 	else if (message->type == MESSAGE_BYE)
-		greet_bye(core, link, &message->bye);
+		greet_bye(&core->member, link, &message->bye);
 	else if (link->state != LINK_UP)
-		link_bye(link, BYE_PROTOCOL, "a message before the greeting", &core->out);
+		link_bye(link, BYE_PROTOCOL, "a message before the greeting", &core->node.out);
 	else
 		dispatch_message(core, link, message);
 }
 
 void link_events_fold(struct core *core, const struct event *event)
 {
-	struct link *link = links_find(&core->links, event->link.link);
+	struct link *link = links_find(&core->member.links, event->link.link);
 
 	if (event->type == EVENT_LINK_ACCEPTED) {
-		(void)links_add(&core->links, event->link.link, false, &event->link.from,
-				core->out.now);
+		(void)links_add(&core->member.links, event->link.link, false, &event->link.from,
+				core->node.out.now);
 		return;
 	}
 	if (!link)
@@ -135,23 +129,25 @@ void link_events_fold(struct core *core, const struct event *event)
 	if (event->type == EVENT_LINK_CLOSED) {
 		link->fault = link->fault ? link->fault : event->link.fault;
 		if (link->fault)
-			core->out.counters[METRIC_FOREIGN_CONNECTIONS + link->fault -
-					   LINK_FAULT_FOREIGN]++;
-		core->out.counters[METRIC_CURVE_OPERATIONS_WASTED] += event->link.curve_operations;
+			core->node.out.counters[METRIC_FOREIGN_CONNECTIONS + link->fault -
+						LINK_FAULT_FOREIGN]++;
+		core->node.out.counters[METRIC_CURVE_OPERATIONS_WASTED] +=
+			event->link.curve_operations;
 		link_closed(core, link, event->link.reason);
 	} else if (event->type == EVENT_LINK_WRITABLE) {
 		link->blocked_since = instant_never();
 	} else if (event->type == EVENT_LINK_MESSAGE) {
 		message_received(core, link, event->link.message);
 		if (link->greeted) {
-			detector_message(core, link, event->link.message);
-			inquiries_heard(core, link);
+			detector_message(&core->member, link, event->link.message);
+			inquiries_heard(&core->leader, link);
 		}
 	} else if (event->type == EVENT_LINK_CONNECTED && link->state == LINK_CONNECT) {
-		link_move(link, LINK_HANDSHAKE, core->out.now);
+		link_move(link, LINK_HANDSHAKE, core->node.out.now);
 	} else if (event->type == EVENT_LINK_SECURED && link->state == LINK_HANDSHAKE) {
-		link->heard = core->out.now;
-		if (keys_admit(core, link, event->link.key_id))
-			greet_secured(core, link, &core->trust.term_pk, core->session.epoch);
+		link->heard = core->node.out.now;
+		if (keys_admit(&core->member, link, event->link.key_id))
+			greet_secured(&core->member, link, &core->replica.trust.term_pk,
+				      core->ipam.session.epoch);
 	}
 }

@@ -3,71 +3,64 @@
  * A subsystem calls only those below it. This file lists all that it tells or asks those above.
  * Hooks run at once, within the caller's step.
  */
-#include "core/dispatch_ledger.h"
-#include "core/node/node.h"
-#include "core/pod/static_ip.h"
-#include "core/policy/endpoints.h"
-#include "core/policy/enforce.h"
-#include "core/policy/labels.h"
-#include "core/policy/store.h"
-#include "core/route/wg_peer.h"
+#include "core/private.h"
 
 /* ---- member/ */
 
 static void on_record_changed(struct core *core, const struct uid *uid,
 			      const struct member_body *body)
 {
-	direct_follow_record(core, uid, body);
-	pairs_follow(core, uid, body);
-	paths_resume(core, uid, body);
-	forward_member_changed(core, uid);
-	sheets_member_changed(core, uid);
+	direct_follow_record(&core->route, uid, body);
+	pairs_follow(&core->route, uid, body);
+	paths_resume(&core->route, uid, body);
+	forward_member_changed(&core->route, uid);
+	sheets_member_changed(&core->policy, uid);
 }
 
 static void on_record_removed(struct core *core, const struct uid *uid)
 {
-	forward_member_changed(core, uid);
+	forward_member_changed(&core->route, uid);
 }
 
 static void on_complete_record(const struct core *core, struct member_body *body)
 {
-	body->node_ip = blocks_node_ip(&core->blocks);
-	body->ipv6 = !prefix48_is_none(core->ipv6.prefix);
-	body->takes = core->take.state != TAKE_NONE;
-	body->card = direct_own_card(core);
-	body->wg = lanes_own_part(&core->lanes);
-	body->n_faults = core->paths.n_told;
-	body->faults = core->paths.told;
+	body->node_ip = blocks_node_ip(&core->ipam.blocks);
+	body->ipv6 = !prefix48_is_none(core->ipam.ipv6.prefix);
+	body->takes = core->leader.take.state != TAKE_NONE;
+	body->card = direct_own_card(&core->route);
+	body->wg = lanes_own_part(&core->route.lanes);
+	body->n_faults = core->route.paths.n_told;
+	body->faults = core->route.paths.told;
 }
 
 static void on_send_ledger(struct core *core, struct link *link)
 {
-	feeds_send(core, link);
+	feeds_send(&core->replica, link);
 }
 
 static void on_send_endpoints(struct core *core, struct link *link)
 {
-	sheets_send(core, link);
+	sheets_send(&core->policy, link);
 }
 
 static uint64_t on_endpoints_digest(const struct core *core)
 {
-	return sheets_digest(core);
+	return sheets_digest(&core->policy);
 }
 
 static void on_met_own_uid(struct core *core, const struct link *link, const struct hello *hello)
 {
-	moved_met(core, link, hello);
+	moved_met(&core->leader, link, hello);
 }
 
 static void on_refused_twin(struct core *core, const struct link *link)
 {
-	inquiries_twin_refused(core, link);
+	inquiries_twin_refused(&core->leader, link);
 }
 
 static void on_refused_as_twin(struct core *core, const struct link *link)
 {
-	moved_refused(core, link);
+	moved_refused(&core->leader, link);
 }
 
 static const struct member_hooks member_hooks = {
@@ -86,7 +79,7 @@ static const struct member_hooks member_hooks = {
 
 static void on_store_went_back(struct core *core, const char *peer, uint64_t version)
 {
-	terms_went_back(core, peer, version);
+	terms_went_back(&core->leader, peer, version);
 }
 
 static const struct replica_hooks replica_hooks = {
@@ -97,17 +90,17 @@ static const struct replica_hooks replica_hooks = {
 
 static void on_blocks_changed(struct core *core)
 {
-	forward_blocks_changed(core);
+	forward_blocks_changed(&core->route);
 }
 
 static void on_ownership_changed(struct core *core)
 {
-	forward_node_changed(core);
+	forward_node_changed(&core->route);
 }
 
 static bool on_next_own_block(const struct core *core, uint32_t *block)
 {
-	const struct ways *ways = &core->forwarding.ways;
+	const struct ways *ways = &core->route.forwarding.ways;
 
 	*block = *block == UINT32_MAX ? ways_first_of(ways, &ways->self)
 				      : ways->blocks[*block].next;
@@ -116,47 +109,48 @@ static bool on_next_own_block(const struct core *core, uint32_t *block)
 
 static size_t on_waiting_adds(const struct core *core)
 {
-	return core->pod_requests.n_hungry;
+	return core->pod.pod_requests.n_hungry;
 }
 
 static bool on_wanted_block(const struct core *core, uint32_t *ret)
 {
-	return exact_wanted_block(core, ret);
+	return exact_wanted_block(&core->pod, ret);
 }
 
 static size_t on_policy_mark(const struct core *core, struct record *ret)
 {
-	return catalog_log_mark(&core->catalog->log, ret);
+	return catalog_log_mark(&core->policy.catalog->log, ret);
 }
 
 static bool on_submit(struct core *core, struct command *command)
 {
 	if (command->op == COMMAND_ATTACH) {
-		reviews_stamp_own(core, command);
-		inquiries_stamp_own(core, command);
+		reviews_stamp_own(&core->leader, command);
+		inquiries_stamp_own(&core->leader, command);
 	}
-	return !shared_defers(core, command) && keeper_submit(core->keeper, 0, command, &core->out);
+	return !shared_defers(&core->leader, command) &&
+	       keeper_submit(core->node.keeper, 0, command, &core->node.out);
 }
 
 static bool on_leader_may_be_copy(const struct core *core)
 {
-	return moved_holds(core);
+	return moved_holds(&core->leader);
 }
 
 static bool on_leader_catches_up(const struct core *core)
 {
-	return keeper_is_active(core->keeper) && !witness_heard(core);
+	return keeper_is_active(core->node.keeper) && !witness_heard(&core->leader);
 }
 
 static void on_clock_jumped(struct core *core)
 {
-	if (keeper_is_active(core->keeper) || !witness_heard(core))
-		witness_ask(core);
+	if (keeper_is_active(core->node.keeper) || !witness_heard(&core->leader))
+		witness_ask(&core->leader);
 }
 
 static bool on_own_token(struct core *core, const struct uid *to, struct bytes *ret)
 {
-	return reviews_own_token(core, to, ret);
+	return reviews_own_token(&core->leader, to, ret);
 }
 
 static const struct ipam_hooks ipam_hooks = {
@@ -177,28 +171,28 @@ static const struct ipam_hooks ipam_hooks = {
 
 static bool on_admits(const struct core *core, struct answer *ret_why)
 {
-	return enforce_admits(core, ret_why);
+	return enforce_admits(&core->policy, ret_why);
 }
 
 static bool on_labels_may_come(const struct core *core, const struct pod_request *asked)
 {
-	return labels_may_come(core, asked);
+	return labels_may_come(&core->policy, asked);
 }
 
 static void on_add_labels(struct core *core, const struct request *request,
 			  struct record_pod *record)
 {
-	labels_of_new_pod(core, request, record);
+	labels_of_new_pod(&core->policy, request, record);
 }
 
 static void on_added(struct core *core, struct pod *pod)
 {
-	enforce_pod(core, pod);
+	enforce_pod(&core->policy, pod);
 }
 
 static void on_removed(struct core *core, struct pod *pod)
 {
-	enforce_pod_gone(core, pod);
+	enforce_pod_gone(&core->policy, pod);
 }
 
 static const struct pod_hooks pod_hooks = {
@@ -209,11 +203,185 @@ static const struct pod_hooks pod_hooks = {
 	.removed = on_removed,
 };
 
-void hooks_install(struct core *core)
+/* ---- what each subsystem sees of those below it */
+
+static void connect_member(struct core *core, struct member_ctx *ctx)
 {
-	core->top = core;
-	core->member_hooks = &member_hooks;
-	core->replica_hooks = &replica_hooks;
-	core->ipam_hooks = &ipam_hooks;
-	core->pod_hooks = &pod_hooks;
+	ctx->node = &core->node;
+	ctx->out = &core->node.out;
+	ctx->settings = &core->node.settings;
+	ctx->view = &core->node.view;
+	ctx->hooks = &member_hooks;
+	ctx->top = core;
+}
+
+static void connect_replica(struct core *core, struct replica_ctx *ctx)
+{
+	ctx->node = &core->node;
+	ctx->member = &core->member;
+	ctx->out = &core->node.out;
+	ctx->settings = &core->node.settings;
+	ctx->view = &core->node.view;
+	ctx->members = &core->member.members;
+	ctx->crowd = &core->member.crowd;
+	ctx->links = &core->member.links;
+	ctx->dial = &core->member.dial;
+	ctx->hooks = &replica_hooks;
+	ctx->top = core;
+}
+
+static void connect_ipam(struct core *core, struct ipam_ctx *ctx)
+{
+	ctx->node = &core->node;
+	ctx->member = &core->member;
+	ctx->out = &core->node.out;
+	ctx->settings = &core->node.settings;
+	ctx->view = &core->node.view;
+	ctx->members = &core->member.members;
+	ctx->links = &core->member.links;
+	ctx->trust = &core->replica.trust;
+	ctx->hooks = &ipam_hooks;
+	ctx->top = core;
+}
+
+static void connect_leader(struct core *core, struct leader_ctx *ctx)
+{
+	ctx->node = &core->node;
+	ctx->member = &core->member;
+	ctx->replica = &core->replica;
+	ctx->ipam = &core->ipam;
+	ctx->out = &core->node.out;
+	ctx->settings = &core->node.settings;
+	ctx->view = &core->node.view;
+	ctx->members = &core->member.members;
+	ctx->links = &core->member.links;
+	ctx->keys = &core->member.keys;
+	ctx->dial = &core->member.dial;
+	ctx->trust = &core->replica.trust;
+	ctx->session = &core->ipam.session;
+	ctx->durable = &core->ipam.durable;
+}
+
+static void connect_route(struct core *core, struct route_ctx *ctx)
+{
+	ctx->node = &core->node;
+	ctx->member = &core->member;
+	ctx->ipam = &core->ipam;
+	ctx->out = &core->node.out;
+	ctx->settings = &core->node.settings;
+	ctx->view = &core->node.view;
+	ctx->members = &core->member.members;
+	ctx->links = &core->member.links;
+	ctx->keys = &core->member.keys;
+	ctx->session = &core->ipam.session;
+	ctx->durable = &core->ipam.durable;
+	ctx->blocks = &core->ipam.blocks;
+	ctx->ipv6 = &core->ipam.ipv6;
+	ctx->pods = &core->ipam.pods;
+}
+
+static void connect_pod(struct core *core, struct pod_ctx *ctx)
+{
+	ctx->node = &core->node;
+	ctx->ipam = &core->ipam;
+	ctx->route = &core->route;
+	ctx->out = &core->node.out;
+	ctx->settings = &core->node.settings;
+	ctx->view = &core->node.view;
+	ctx->session = &core->ipam.session;
+	ctx->clock = &core->ipam.clock;
+	ctx->blocks = &core->ipam.blocks;
+	ctx->ipv6 = &core->ipam.ipv6;
+	ctx->pods = &core->ipam.pods;
+	ctx->lanes = &core->route.lanes;
+	ctx->hooks = &pod_hooks;
+	ctx->top = core;
+}
+
+static void connect_policy(struct core *core, struct policy_ctx *ctx)
+{
+	ctx->node = &core->node;
+	ctx->member = &core->member;
+	ctx->ipam = &core->ipam;
+	ctx->route = &core->route;
+	ctx->out = &core->node.out;
+	ctx->settings = &core->node.settings;
+	ctx->view = &core->node.view;
+	ctx->members = &core->member.members;
+	ctx->crowd = &core->member.crowd;
+	ctx->links = &core->member.links;
+	ctx->blocks = &core->ipam.blocks;
+	ctx->ipv6 = &core->ipam.ipv6;
+	ctx->pods = &core->ipam.pods;
+	ctx->forwarding = &core->route.forwarding;
+	ctx->pod_requests = &core->pod.pod_requests;
+}
+
+static void connect_status(struct core *core, struct status_ctx *ctx)
+{
+	ctx->node = &core->node;
+	ctx->member = &core->member;
+	ctx->replica = &core->replica;
+	ctx->ipam = &core->ipam;
+	ctx->leader = &core->leader;
+	ctx->route = &core->route;
+	ctx->pod = &core->pod;
+	ctx->policy = &core->policy;
+	ctx->out = &core->node.out;
+	ctx->settings = &core->node.settings;
+	ctx->view = &core->node.view;
+	ctx->members = &core->member.members;
+	ctx->gossip = &core->member.gossip;
+	ctx->links = &core->member.links;
+	ctx->keys = &core->member.keys;
+	ctx->dial = &core->member.dial;
+	ctx->trust = &core->replica.trust;
+	ctx->session = &core->ipam.session;
+	ctx->clock = &core->ipam.clock;
+	ctx->blocks = &core->ipam.blocks;
+	ctx->ipv6 = &core->ipam.ipv6;
+	ctx->pods = &core->ipam.pods;
+	ctx->terms = &core->leader.terms;
+	ctx->paths = &core->route.paths;
+	ctx->direct = &core->route.direct;
+	ctx->lanes = &core->route.lanes;
+	ctx->pod_requests = &core->pod.pod_requests;
+	ctx->policies = core->policy.policies;
+	ctx->catalog = core->policy.catalog;
+	ctx->labelling = core->policy.labelling;
+	ctx->enforcing = core->policy.enforcing;
+}
+
+static void connect_diag(struct core *core, struct diag_ctx *ctx)
+{
+	ctx->node = &core->node;
+	ctx->member = &core->member;
+	ctx->route = &core->route;
+	ctx->policy = &core->policy;
+	ctx->status = &core->status;
+	ctx->out = &core->node.out;
+	ctx->settings = &core->node.settings;
+	ctx->view = &core->node.view;
+	ctx->members = &core->member.members;
+	ctx->links = &core->member.links;
+	ctx->clock = &core->ipam.clock;
+	ctx->blocks = &core->ipam.blocks;
+	ctx->ipv6 = &core->ipam.ipv6;
+	ctx->pods = &core->ipam.pods;
+	ctx->paths = &core->route.paths;
+	ctx->lanes = &core->route.lanes;
+	ctx->policies = core->policy.policies;
+}
+
+void core_connect(struct core *core)
+{
+	connect_member(core, &core->member);
+	connect_replica(core, &core->replica);
+	connect_ipam(core, &core->ipam);
+	connect_leader(core, &core->leader);
+	connect_route(core, &core->route);
+	connect_pod(core, &core->pod);
+	connect_policy(core, &core->policy);
+	connect_status(core, &core->status);
+	connect_diag(core, &core->diag);
 }

@@ -7,7 +7,6 @@
 #include "daemon/daemon.h"
 
 #include "core/api/explanation.h"
-#include "core/status/report.h"
 #include "io/netlink/host.h"
 #include "io/netlink/rtnl.h"
 #include "wire/ctl/metrics.h"
@@ -70,7 +69,7 @@ const char *agent_metrics_text(struct agent *agent, const struct answer *policie
 	struct scrape scrape = { 0 };
 	const char *text;
 
-	report_metrics(agent->core, &scrape);
+	core_metrics(agent->core, &scrape);
 	add_traffic(agent, &scrape);
 	add_policies(policies->policies, &scrape);
 	metrics_add(&scrape, METRIC_CPU_SECONDS, NULL, usage.cpu_us);

@@ -18,7 +18,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "core/ledger/writer.h"
+#include "core/ledger/ledger.h"
 #include "io/dataplane/dataplane.h"
 #include "io/dataplane/ebpf.h"
 #include "io/os/cni_install.h"

@@ -18,7 +18,7 @@
 #include <unistd.h>
 
 #include "base/prng.h"
-#include "core/route/nexthop.h"
+#include "core/route/private.h"
 #include "io/dataplane/dataplane.h"
 #include "io/netlink/rtnl.h"
 #include "log/log.h"

@@ -11,7 +11,7 @@
 #include "base/prng.h"
 #include "base/xalloc.h"
 #include "core/ledger/ledger.h"
-#include "core/route/nexthop.h"
+#include "core/route/private.h"
 
 enum { FIRST_GRANT = 2, ROUNDS = 4, THAW_STEPS = 32 };
 

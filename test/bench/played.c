@@ -61,7 +61,8 @@ static void measure_event(struct stage *stage, const char *name, unsigned what, 
 		sum.all_ms += stage->costs[i].all_ms;
 		sum.signatures_ms += stage->costs[i].signatures_ms;
 		sum.forwards += stage->costs[i].forwards;
-		sum.bytes_out += stage->costs[i].bytes_out / (double)stage->cores[i]->links.n;
+		sum.bytes_out +=
+			stage->costs[i].bytes_out / (double)stage->cores[i]->member.links.n;
 	}
 	print_figure(name, "cpu_ms", sum.news_ms / n / (double)OBSERVERS);
 	print_figure(name, "all_steps_cpu_ms", sum.all_ms / n / (double)OBSERVERS);
@@ -78,7 +79,7 @@ static void measure_idle(struct stage *stage)
 	stage_pass(stage, 300000);
 	stage_agree(stage);
 	print_figure("idle", "bytes_per_link_s",
-		     stage->costs[1].bytes_out / 300 / (double)stage->cores[1]->links.n);
+		     stage->costs[1].bytes_out / 300 / (double)stage->cores[1]->member.links.n);
 	print_figure("idle", "cpu_ms_per_s", stage->costs[1].all_ms / 300);
 }
 
@@ -149,7 +150,7 @@ static void send_to_guest(void *arg, const struct message *message)
 /* Evenly over the spread, and all by way of the keeper's link. */
 static void answer_survey(struct stage *stage, struct guest *guest)
 {
-	int64_t spread_ms = survey_spread_ms(stage->cores[0]);
+	int64_t spread_ms = survey_spread_ms(&stage->cores[0]->diag);
 	int64_t left_ms = spread_ms - instant_diff_ms(loop_now(), guest->asked_at);
 
 	while (guest->n_to_answer && guest->n_to_answer * spread_ms > guest->n_speakers * left_ms) {
@@ -167,9 +168,10 @@ static void refute_accusations(struct stage *stage, const struct guest *guest)
 {
 	const struct core *keeper = stage->cores[0];
 
-	for (size_t i = 0; guest->n_speakers && i < keeper->members.n; i++) {
-		const struct member *member = keeper->members.slots[i];
-		const char *name = member->accusation ? core_name_of(keeper, &member->uid) : "";
+	for (size_t i = 0; guest->n_speakers && i < keeper->member.members.n; i++) {
+		const struct member *member = keeper->member.members.slots[i];
+		const char *name = member->accusation ? core_name_of(&keeper->node, &member->uid)
+						      : "";
 		uint32_t number = *name == 'w' ? (uint32_t)strtoul(strchr(name, '-') + 1, NULL, 10)
 					       : 0;
 
@@ -289,7 +291,8 @@ int main(int argc, char **argv)
 	print_figure("keeper", "heap_mib", heap_mib_of(stage.cores[0]));
 	print_figure("core", "heap_mib", heap_mib_of(stage.cores[1]));
 	for (int i = 0; i < STAGE_CORES; i++)
-		if (stage.cores[i]->members.n != n || !core_inspect_sound(stage.cores[i], text))
+		if (stage.cores[i]->member.members.n != n ||
+		    !core_inspect_sound(stage.cores[i], text))
 			abort();
 	if (argc > 2)
 		serve_guests(&stage, 0);

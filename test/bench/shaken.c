@@ -28,7 +28,7 @@ static void change_cluster(void)
 
 static void expect_agreement(const char *after)
 {
-	const struct ledger *view = &stage.cores[0]->view;
+	const struct ledger *view = &stage.cores[0]->node.view;
 	struct instant healed = stage.now;
 	char text[256];
 
@@ -44,9 +44,10 @@ static void expect_agreement(const char *after)
 	for (int i = 0; i < STAGE_CORES; i++) {
 		const struct core *core = stage.cores[i];
 
-		assert(core_inspect_sound(core, text) && forward_is_sound(core));
-		assert(!core->links.n_shunned && !core->out.counters[METRIC_FALSE_LEDGER_COPIES] &&
-		       !core->out.counters[METRIC_LEDGER_ROWS_REFUSED]);
+		assert(core_inspect_sound(core, text) && forward_is_sound(&core->route));
+		assert(!core->member.links.n_shunned &&
+		       !core->node.out.counters[METRIC_FALSE_LEDGER_COPIES] &&
+		       !core->node.out.counters[METRIC_LEDGER_ROWS_REFUSED]);
 	}
 	ledger_copy(&agreed, view);
 	stage_pass(&stage, OUTAGE_MS);
@@ -65,7 +66,7 @@ static void shake_members(void)
 	stage_cut_off(&stage, 3, true);
 	change_cluster();
 	stage_pass(&stage, OUTAGE_MS);
-	assert(stage.cores[2]->view.version < stage.cores[3]->view.version);
+	assert(stage.cores[2]->node.view.version < stage.cores[3]->node.view.version);
 	stage_cut_off(&stage, 2, false);
 	stage_cut_off(&stage, 3, false);
 	expect_agreement("two members were cut off");

@@ -7,7 +7,7 @@
 #include <time.h>
 
 #include "base/vec.h"
-#include "core/policy/endpoints.h"
+#include "core/private.h"
 #include "wire/disk/records.h"
 #include "wire/peer/codec.h"
 
@@ -85,7 +85,7 @@ static void write_name(char name[static NAME_LEN_MAX + 1], uint32_t number)
 static struct message hello_of(const struct stage *stage, uint32_t number, uint32_t to,
 			       enum link_want want)
 {
-	const struct ledger *view = &stage->cores[stage->cores[0] ? 0 : to]->view;
+	const struct ledger *view = &stage->cores[stage->cores[0] ? 0 : to]->node.view;
 	struct message message = { .type = MESSAGE_HELLO };
 
 	message.hello = (struct hello){ .cluster = view->config.cluster,
@@ -176,13 +176,13 @@ static void cut_rope(struct stage *stage, struct end near)
 static void keep_keepers_link(struct stage *stage, uint32_t number)
 {
 	struct uid keeper = uid_of(stage, 0);
-	struct link *link = links_up_with(&stage->cores[number]->links, &keeper);
+	struct link *link = links_up_with(&stage->cores[number]->member.links, &keeper);
 	struct endpoint peer = stage_endpoint(0);
 
 	if (link)
 		link->since = stage->now;
 	else if (number > 0)
-		dial_target(&stage->cores[number]->dial, &peer)->known = false;
+		dial_target(&stage->cores[number]->member.dial, &peer)->known = false;
 }
 
 static void send_message(struct stage *stage, struct end near, const struct message *message)
@@ -299,11 +299,11 @@ void stage_pass(struct stage *stage, int64_t ms)
 
 static bool agrees(const struct core *core, const struct core *keeper)
 {
-	return core_ready(core) && !keeper->witness.asking &&
-	       hash_eq(&core->view.root, &keeper->view.root) &&
-	       core->members.digest == keeper->members.digest &&
-	       sheets_digest(core) == sheets_digest(keeper) &&
-	       core->members.n == core->view.n_peers;
+	return core_ready(core) && !keeper->leader.witness.asking &&
+	       hash_eq(&core->node.view.root, &keeper->node.view.root) &&
+	       core->member.members.digest == keeper->member.members.digest &&
+	       sheets_digest(&core->policy) == sheets_digest(&keeper->policy) &&
+	       core->member.members.n == core->node.view.n_peers;
 }
 
 void stage_agree(struct stage *stage)
@@ -318,9 +318,9 @@ void stage_agree(struct stage *stage)
 		if (instant_reached(stage->now, limit)) {
 			fprintf(stderr,
 				"%s disagrees: ready %d, version %llu, %zu rows, %zu records\n",
-				core->settings.name, core_ready(core),
-				(unsigned long long)core->view.version, core->view.n_peers,
-				core->members.n);
+				core->node.settings.name, core_ready(core),
+				(unsigned long long)core->node.view.version,
+				core->node.view.n_peers, core->member.members.n);
 			abort();
 		}
 		stage_pass(stage, 10);
@@ -356,7 +356,7 @@ void stage_cut_off(struct stage *stage, uint32_t number, bool cut_off)
 void stage_link(struct stage *stage, uint32_t number, uint32_t to)
 {
 	struct endpoint at = stage_endpoint(to);
-	struct links *links = &stage->cores[number]->links;
+	struct links *links = &stage->cores[number]->member.links;
 	struct end near = { number, links->next_id++ };
 
 	links_add(links, near.link, true, &at, stage->now)->want = LINK_WANT_HIGH;
@@ -472,7 +472,7 @@ void stage_close(struct stage *stage, uint32_t link)
 /* With a row, ATTACH is that of a reboot. */
 static void send_command(struct stage *stage, uint32_t link, uint32_t number, enum command_op op)
 {
-	const struct ledger *view = &stage->cores[0]->view;
+	const struct ledger *view = &stage->cores[0]->node.view;
 	struct message message = { .type = MESSAGE_COMMAND,
 				   .command = { .uid = uid_of(stage, number), .op = op } };
 	struct command *command = &message.command;
@@ -503,30 +503,30 @@ static void send_record(struct stage *stage, uint32_t link, uint32_t number, boo
 	struct member_update update = { .uid = uid_of(stage, number),
 					.incarnation = 1,
 					.version = ++stage->serial };
-	const struct peer_row *row = ledger_peer_by_uid(&keeper->view, &update.uid);
-	uint64_t digest = keeper->members.digest;
+	const struct peer_row *row = ledger_peer_by_uid(&keeper->node.view, &update.uid);
+	uint64_t digest = keeper->member.members.digest;
 	struct sign_key key = key_of(number);
 	struct statement statement;
 
 	assert(row);
-	gossip_own_body(keeper, &update.body);
+	gossip_own_body(&keeper->member, &update.body);
 	update.body.epoch = row->epoch;
 	update.body.nonce = row->nonce;
 	update.body.control = stage_endpoint(number);
 	update.body.vtep_ip = ip_from4(FIRST_IP + number + (moved ? 1 << 16 : 0));
 	update.raw = member_codec.encode(&update.body, &stage->arena);
-	members_statement(&update, &keeper->cluster, &statement);
+	members_statement(&update, &keeper->node.cluster, &statement);
 	update.signature = sign_statement(&key, &statement);
 	stage_send(stage, link,
 		   &(struct message){ .type = MESSAGE_DELTA,
 				      .delta = { .n_members = 1, .members = &update } });
-	assert(keeper->members.digest != digest);
+	assert(keeper->member.members.digest != digest);
 }
 
 void stage_play(struct stage *stage, uint32_t number, unsigned what)
 {
 	struct message hello = hello_of(stage, number, 0, LINK_WANT_COMMAND);
-	const struct link *held = links_up_with(&stage->cores[0]->links, &hello.hello.uid);
+	const struct link *held = links_up_with(&stage->cores[0]->member.links, &hello.hello.uid);
 	bool dials = !held;
 	uint32_t link = dials ? stage_connect(stage, number, hello.hello.listen) : held->id;
 

@@ -7,7 +7,7 @@
  * others are played: they attach at the keeper and sign records and sheets, answer when they are
  * dialled, and agree with every PING. Messages take no time, and stores never fail.
  */
-#include "core/node/node.h"
+#include "core/private.h"
 #include "wire/peer/framing.h"
 #include "wire/peer/identity.h"
 #include "wire/peer/keyring.h"

@@ -2,7 +2,7 @@
 /* The sheets of played members. Names and labels are those of a Deployment from a Helm chart. */
 #include <sodium.h>
 
-#include "core/policy/endpoint_slice.h"
+#include "core/policy/private.h"
 #include "stage.h"
 
 static struct bytes pack_kind(struct arena *arena, uint32_t kind)
@@ -45,7 +45,7 @@ static void send_sheet(struct stage *stage, uint32_t link, uint32_t number, stru
 		head.used |= offset_bit(2 + i);
 	}
 	head.hash = sheet_hash(head.used, &draft);
-	sheet_statement(&head, &stage->cores[0]->cluster, &statement);
+	sheet_statement(&head, &stage->cores[0]->node.cluster, &statement);
 	head.signature = sign_statement(key, &statement);
 	update = (struct sheet_update){ head, head.used, &draft.at[2] };
 	stage_send(stage, link,
@@ -57,15 +57,15 @@ void stage_send_sheets(struct stage *stage, uint32_t link, uint32_t number, cons
 		       struct sign_key key)
 {
 	const struct core *keeper = stage->cores[0];
-	const struct ways *ways = &keeper->forwarding.ways;
-	const struct peer_row *row = ledger_member(&keeper->view, uid);
+	const struct ways *ways = &keeper->route.forwarding.ways;
+	const struct peer_row *row = ledger_member(&keeper->node.view, uid);
 	struct sheet_head head = { .owner = *uid, .version = ++stage->serial };
 
 	assert(row);
 	head.boot = row->boot;
 	for (uint32_t i = ways_first_of(ways, uid); i != WAYS_NO_BLOCK; i = ways->blocks[i].next) {
 		head.block = i;
-		head.granted = keeper->view.blocks[i].changed;
+		head.granted = keeper->node.view.blocks[i].changed;
 		send_sheet(stage, link, number, head, &key);
 	}
 }

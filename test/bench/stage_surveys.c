@@ -14,15 +14,17 @@ static void add_paths(struct stage *stage, uint32_t number, struct survey_facts 
 	facts->paths = arena_array(&stage->arena, PATHS_SAMPLE, sizeof(*facts->paths));
 	for (size_t at = number * STRIDE; facts->n_paths < PATHS_SAMPLE; at++) {
 		const struct member *peer =
-			keeper->members.slots[keeper->members.ring[at % keeper->members.n]];
-		uint32_t block = ways_first_of(&keeper->forwarding.ways, &peer->uid);
-		struct survey_path path = { keeper->view.config.range.ip + block * BLOCK_SIZE + 1,
+			keeper->member.members
+				.slots[keeper->member.members.ring[at % keeper->member.members.n]];
+		uint32_t block = ways_first_of(&keeper->route.forwarding.ways, &peer->uid);
+		struct survey_path path = { keeper->node.view.config.range.ip + block * BLOCK_SIZE +
+						    1,
 					    200 + randombytes_uniform(1200), 1450,
 					    SURVEY_PATH_WHOLE };
 		struct endpoint deaf = stage_endpoint(DEAF);
 		struct member_body body;
 
-		gossip_body(keeper, peer, &body);
+		gossip_body(&keeper->member, peer, &body);
 		if (block == WAYS_NO_BLOCK ||
 		    memcmp(body.control.ip, stage_endpoint(number).ip, 4) == 0)
 			continue;
@@ -46,7 +48,7 @@ struct survey_answer stage_make_answer(struct stage *stage, uint32_t number, con
 				       struct sign_key key, const struct survey_question *question)
 {
 	const struct core *keeper = stage->cores[0];
-	struct survey_answer answer = { *uid, gossip_row(keeper, uid)->epoch };
+	struct survey_answer answer = { *uid, gossip_row(&keeper->member, uid)->epoch };
 	struct survey_facts facts = survey_no_facts();
 	struct statement statement;
 
@@ -57,9 +59,9 @@ struct survey_answer stage_make_answer(struct stage *stage, uint32_t number, con
 		facts.fault = number == DEAF ? "worker-00400.example does not hear the others" : "";
 		add_paths(stage, number, &facts);
 	}
-	survey_trim(&facts, survey_budget(keeper));
+	survey_trim(&facts, survey_budget(&keeper->diag));
 	answer.body = survey_codec.encode(&facts, &stage->arena);
-	survey_answer_statement(&question->id, &answer, &keeper->cluster, &statement);
+	survey_answer_statement(&question->id, &answer, &keeper->node.cluster, &statement);
 	answer.signature = sign_statement(&key, &statement);
 	return answer;
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A pod's kind, as a peer sends it: what is accepted has no other form. */
-#include "core/acl/acl.h"
+#include "core/acl/private.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {

@@ -12,7 +12,7 @@
 #include <stdlib.h>
 
 #include "core/api/query_result.h"
-#include "core/node/node.h"
+#include "core/private.h"
 #include "network.h"
 #include "script.h"
 #include "wire/peer/codec.h"
@@ -71,19 +71,19 @@ static bool overhear(struct world *world, struct node *from, const struct node *
 static struct command invent_command(struct world *world, const struct lie *lie)
 {
 	const struct core *core = nth(world, LIAR)->core;
-	const struct peer_row *row = session_my_row(core);
+	const struct peer_row *row = session_my_row(&core->ipam);
 	uint32_t block = lie->number % 32U; /* the range has 16 */
-	struct command command = { .uid = core->settings.uid,
+	struct command command = { .uid = core->node.settings.uid,
 				   .epoch = row ? row->epoch : 1,
 				   .seq = row ? row->last_seq + 1 : 1,
 				   .op = COMMAND_ATTACH + lie->which % COMMAND_KEEPER };
 
 	if (command.op == COMMAND_ATTACH)
 		command.attach = (struct attach){ .name = "n3",
-						  .seen = core->view.version,
+						  .seen = core->node.view.version,
 						  .nonce = lie->number,
-						  .sign_pk = core->settings.sign_key.pk,
-						  .boot = core->settings.boot,
+						  .sign_pk = core->node.settings.sign_key.pk,
+						  .boot = core->node.settings.boot,
 						  .n_holds = 1,
 						  .holds = { block } };
 	else if (command.op == COMMAND_ACQUIRE)
@@ -155,11 +155,12 @@ static void begin_surveys(struct world *world)
 static void keep_questions(struct world *world, struct stage *stage)
 {
 	const struct core *liar = nth(world, LIAR)->core;
-	struct flow flow = { core_address(nth(world, 1)->core), core_address(nth(world, 2)->core) };
+	struct flow flow = { core_address(&nth(world, 1)->core->node),
+			     core_address(&nth(world, 2)->core->node) };
 
 	for (uint32_t topic = SURVEY_OF_STATE; topic <= SURVEY_OF_PATH; topic++)
 		keep_message(stage, &(struct message){ .type = MESSAGE_SURVEY,
-						       .survey = { { liar->settings.uid },
+						       .survey = { { liar->node.settings.uid },
 								   .topic = topic,
 								   .direct = true } });
 	for (enum watch_step step = WATCH_ASK; step < WATCH_STEP_COUNT; step++)
@@ -190,7 +191,7 @@ static void begin_world(struct world *world, struct stage *stage)
 	add(world, 2, "honest");
 	pass(world, 100);
 	expect_up(world, 2, "honest", true);
-	expect(world, session_is_shown(nth(world, LIAR)->core), "the liar is no member");
+	expect(world, session_is_shown(&nth(world, LIAR)->core->ipam), "the liar is no member");
 	begin_surveys(world);
 	keep_questions(world, stage);
 }

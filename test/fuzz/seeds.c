@@ -100,8 +100,8 @@ static void survey_body(struct arena *arena)
 {
 	struct survey_path path = { 0x0a200001, 200, 1450, SURVEY_PATH_WHOLE, true };
 	struct survey_event event = { 5000, 2, DIARY_WARN, "torn -> shown" };
-	struct survey_facts facts = { "ready", "deaf",       "waits", "full", 1,      2,   3,
-				      4,       .n_paths = 1, &path,   1,      &event, 6000 };
+	struct survey_facts facts = { AGENT_IS_READY, "deaf", "waits", "full", 1,   2, 3, 4,
+				      .n_paths = 1,   &path,  1,       &event, 6000 };
 	struct bytes packed = survey_codec.encode(&facts, arena);
 	uint8_t body[SEED_MAX] = { 0 };
 

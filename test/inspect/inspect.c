@@ -1,30 +1,29 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "inspect.h"
 
-#include "core/node/node.h"
-#include "core/policy/endpoints.h"
+#include "core/private.h"
 
 const struct ledger *core_inspect_view(const struct core *core)
 {
-	return &core->view;
+	return &core->node.view;
 }
 
 const struct members *core_inspect_members(const struct core *core)
 {
-	return &core->members;
+	return &core->member.members;
 }
 
 uint64_t core_inspect_epoch(const struct core *core)
 {
-	return core->session.state == SESSION_ATTACHED ? core->session.epoch : 0;
+	return core->ipam.session.state == SESSION_ATTACHED ? core->ipam.session.epoch : 0;
 }
 
 size_t core_inspect_pods(const struct core *core, struct inspect_pod *out, size_t cap)
 {
 	size_t n = 0;
 
-	for (size_t i = 0; i < core->pods.n && n < cap; i++) {
-		const struct pod *pod = core->pods.items[i];
+	for (size_t i = 0; i < core->ipam.pods.n && n < cap; i++) {
+		const struct pod *pod = core->ipam.pods.items[i];
 
 		out[n++] = (struct inspect_pod){ .ip = pod->ip,
 						 .container_id = pod->container_id,
@@ -36,14 +35,14 @@ size_t core_inspect_pods(const struct core *core, struct inspect_pod *out, size_
 
 size_t core_inspect_blocks(const struct core *core, uint32_t out[OWN_BLOCKS_MAX])
 {
-	for (size_t i = 0; i < core->blocks.n; i++)
-		out[i] = core->blocks.own[i]->index;
-	return core->blocks.n;
+	for (size_t i = 0; i < core->ipam.blocks.n; i++)
+		out[i] = core->ipam.blocks.own[i]->index;
+	return core->ipam.blocks.n;
 }
 
 bool core_inspect_block(const struct core *core, uint32_t block, struct inspect_block *out)
 {
-	const struct own_block *own = blocks_find(&core->blocks, block);
+	const struct own_block *own = blocks_find(&core->ipam.blocks, block);
 
 	*out = (struct inspect_block){ 0 };
 	if (!own)
@@ -59,15 +58,15 @@ bool core_inspect_block(const struct core *core, uint32_t block, struct inspect_
 
 bool core_inspect_agree(const struct core *core, const struct core *other, const struct uid *uid)
 {
-	const struct member *a = members_by_uid(&core->members, uid);
-	const struct member *b = members_by_uid(&other->members, uid);
+	const struct member *a = members_by_uid(&core->member.members, uid);
+	const struct member *b = members_by_uid(&other->member.members, uid);
 
 	return a && b && a->incarnation == b->incarnation && a->version == b->version;
 }
 
 const struct member *core_inspect_record(const struct core *core, const struct uid *uid)
 {
-	return members_by_uid(&core->members, uid);
+	return members_by_uid(&core->member.members, uid);
 }
 
 enum liveness core_inspect_liveness(const struct core *core, const struct uid *uid,
@@ -75,7 +74,7 @@ enum liveness core_inspect_liveness(const struct core *core, const struct uid *u
 {
 	const struct member *member = core_inspect_record(core, uid);
 
-	return member ? accusations_liveness(core, member, now) : LIVENESS_ALIVE;
+	return member ? accusations_liveness(&core->member, member, now) : LIVENESS_ALIVE;
 }
 
 static bool unsound(char text[256], const char *what)
@@ -88,27 +87,30 @@ bool core_inspect_sound(const struct core *core, char text[256])
 {
 	uint64_t used[OWN_BLOCKS_MAX] = { 0 }, buckets[MEMBER_BUCKETS];
 
-	if (members_recompute(&core->members, buckets) != core->members.digest ||
-	    memcmp(buckets, core->members.buckets, sizeof(buckets)) != 0)
+	if (members_recompute(&core->member.members, buckets) != core->member.members.digest ||
+	    memcmp(buckets, core->member.members.buckets, sizeof(buckets)) != 0)
 		return unsound(text, "the digest of the members is not the sum of their hashes");
-	if (!sheets_are_sound(core))
+	if (!sheets_are_sound(&core->policy))
 		return unsound(text,
 			       "the sheets missed a change of the view, or their digest is off");
-	if (!forward_is_sound(core))
+	if (!forward_is_sound(&core->route))
 		return unsound(text, "the ways to peers missed a change of the view or a member");
-	for (size_t i = 0; i < core->pods.n; i++) {
-		const struct own_block *own = blocks_of_ip(&core->blocks, core->pods.items[i]->ip);
+	for (size_t i = 0; i < core->ipam.pods.n; i++) {
+		const struct own_block *own =
+			blocks_of_ip(&core->ipam.blocks, core->ipam.pods.items[i]->ip);
 
-		if (pods_by_ip(&core->pods, core->pods.items[i]->ip) != core->pods.items[i])
+		if (pods_by_ip(&core->ipam.pods, core->ipam.pods.items[i]->ip) !=
+		    core->ipam.pods.items[i])
 			return unsound(text, "V10: two pods have one address");
-		for (size_t b = 0; own && b < core->blocks.n; b++)
-			if (core->blocks.own[b] == own)
-				used[b] |= UINT64_C(1) << (core->pods.items[i]->ip - own->base);
+		for (size_t b = 0; own && b < core->ipam.blocks.n; b++)
+			if (core->ipam.blocks.own[b] == own)
+				used[b] |= UINT64_C(1)
+					   << (core->ipam.pods.items[i]->ip - own->base);
 	}
-	for (size_t b = 0; b < core->blocks.n; b++) {
-		if (used[b] != core->blocks.own[b]->used)
+	for (size_t b = 0; b < core->ipam.blocks.n; b++) {
+		if (used[b] != core->ipam.blocks.own[b]->used)
 			return unsound(text, "V10: the map of a block is not what the records say");
-		if (core->blocks.own[b]->used & core->blocks.own[b]->resting)
+		if (core->ipam.blocks.own[b]->used & core->ipam.blocks.own[b]->resting)
 			return unsound(text, "V10: an address rests and is in use");
 	}
 	return true;

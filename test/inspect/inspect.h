@@ -3,8 +3,7 @@
 /* A read-only look inside the core after a step, for the simulator, unit tests and benches. */
 #include "core/core.h"
 #include "core/ledger/ledger.h"
-#include "core/member/suspicion.h"
-#include "core/member/table.h"
+#include "core/member/member.h"
 
 struct inspect_pod {
 	uint32_t ip;

@@ -14,7 +14,7 @@
 
 #include "base/text.h"
 #include "base/vec.h"
-#include "core/acl/acl.h"
+#include "core/acl/private.h"
 #include "wire/k8s/objects.h"
 #include "wire/util/json.h"
 

@@ -23,7 +23,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "core/acl/acl.h"
+#include "core/acl/private.h"
 #include "io/ruleset/ruleset.h"
 #include "io/ruleset/schema.h"
 #include "log/log.h"

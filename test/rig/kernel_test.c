@@ -23,7 +23,7 @@
 #include "base/text.h"
 #include "base/vec.h"
 #include "base/xalloc.h"
-#include "core/route/nexthop.h"
+#include "core/route/private.h"
 #include "io/dataplane/dataplane.h"
 #include "io/dataplane/veth.h"
 #include "io/netlink/host.h"

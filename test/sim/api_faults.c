@@ -4,7 +4,7 @@
 #include <stdio.h>
 
 #include "api.h"
-#include "core/node/node.h"
+#include "core/private.h"
 #include "node.h"
 
 enum { POLL_MS = 250, SERVES_MS = 30000 };
@@ -51,11 +51,11 @@ static bool a_keeper_serves(const struct world *world)
 	for (uint32_t i = 0; i < world->n_nodes; i++) {
 		const struct core *core = world->nodes[i].core;
 
-		if (!core || !core->lease.held)
+		if (!core || !core->leader.lease.held)
 			continue;
-		if (core->shared.state != SHARED_KEEPING || !witness_heard(core) ||
-		    !keeper_is_active(core->keeper) ||
-		    core->view.version != api->ledger.value.version ||
+		if (core->leader.shared.state != SHARED_KEEPING || !witness_heard(&core->leader) ||
+		    !keeper_is_active(core->node.keeper) ||
+		    core->node.view.version != api->ledger.value.version ||
 		    strcmp(api->lease.holder, world->nodes[i].name) != 0)
 			return false;
 		n++;
@@ -69,7 +69,8 @@ static bool a_call_may_be_lost(const struct world *world, int64_t healed_ms)
 	for (uint32_t i = 0; i < world->n_nodes && healed_ms <= CALL_PATIENCE_MS; i++) {
 		const struct core *core = world->nodes[i].core;
 
-		if (core && core->lease.held && (core->lease.call.id || core->shared.call.id))
+		if (core && core->leader.lease.held &&
+		    (core->leader.lease.call.id || core->leader.shared.call.id))
 			return true;
 	}
 	return false;
@@ -96,7 +97,7 @@ static void go_back(struct world *world, void (*lose)(struct world *world))
 		const struct node *other = &world->nodes[i];
 
 		if (!other->core || way->cut || way->flaky || way->fooled || other->kill_after ||
-		    other->core->view.version != world->api->ledger.value.version)
+		    other->core->node.view.version != world->api->ledger.value.version)
 			return;
 	}
 	if (!a_keeper_serves(world))

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The rules of tenants.h. P1 and P2 read the policies by themselves, without core/acl/acl. */
-#include "core/node/node.h"
-#include "core/policy/endpoints.h"
+#include "core/private.h"
 #include "node.h"
 #include "tenants.h"
 
@@ -175,7 +174,7 @@ void flows_check(struct world *world)
 static bool follow_own_pod(const struct tenants *tenants, const struct node *node,
 			   struct tenant_pod *pod)
 {
-	const struct pod *recorded = pods_by_ip(&node->core->pods, pod->ip);
+	const struct pod *recorded = pods_by_ip(&node->core->ipam.pods, pod->ip);
 	uint64_t latest = tenants->nodes[node->index].latest;
 	struct tenant_pod before = *pod;
 
@@ -192,15 +191,15 @@ static bool follow_own_pod(const struct tenants *tenants, const struct node *nod
 static bool follow_remote_pod(const struct node *node, struct tenant_pod *pod)
 {
 	uint32_t bit = 1U << node->index, seen = pod->seen_at, current = pod->current_at;
-	const char *name = current & bit ? NULL : sheets_name_of(node->core, pod->ip);
+	const char *name = current & bit ? NULL : sheets_name_of(&node->core->policy, pod->ip);
 	const struct held_kind *kind;
 	const char *app;
 
-	if (!name || !policies_know(node->core->policies, pod->ip) ||
+	if (!name || !policies_know(node->core->policy.policies, pod->ip) ||
 	    strcmp(strchr(name, '/') ? strchr(name, '/') + 1 : name, pod->name) != 0)
 		return false;
 	pod->seen_at |= bit;
-	kind = policies_kind_at(node->core->policies, pod->ip);
+	kind = policies_kind_at(node->core->policy.policies, pod->ip);
 	app = kind && kind->n_labels == 1 ? kind_label(kind, "app") : NULL;
 	if (app && !(pod->former >> pod->told & 1) && (uint32_t)(app[0] - '0') == pod->told)
 		pod->current_at |= bit;
@@ -212,7 +211,7 @@ void flows_check_step(struct world *world, const struct node *node)
 	struct tenants *tenants = world->tenants;
 	bool narrowed = false;
 
-	if (!tenants || !node->core || !node->core->started)
+	if (!tenants || !node->core || !node->core->node.started)
 		return;
 	for (size_t i = 0; i < tenants->n_pods; i++) {
 		struct tenant_pod *pod = &tenants->pods[i];

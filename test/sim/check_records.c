@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* V13 for members. The keys are those of the node's view, which V6 holds against the store. */
-#include "core/member/gossip.h"
+#include "core/private.h"
 #include "inspect.h"
 #include "watch.h"
 
@@ -15,7 +15,8 @@ static void check_record(struct world *world, const struct node *node, const str
 	members_update_of(member, &update);
 	update.raw = members_raw(core_inspect_members(node->core), member, room);
 	members_statement(&update, &view->config.cluster, &statement);
-	if (!row || row->status != PEER_ATTACHED || row->epoch != gossip_epoch(node->core, member))
+	if (!row || row->status != PEER_ATTACHED ||
+	    row->epoch != gossip_epoch(&node->core->member, member))
 		world_violation(world, "V13", "%s keeps a record without a session", node->name);
 	else if (!sign_verify(&row->sign_pk, &statement, &update.signature))
 		world_violation(world, "V13", "%s keeps a record that %s has not signed",

@@ -10,7 +10,7 @@
 
 #include "base/vec.h"
 #include "checker.h"
-#include "core/node/node.h"
+#include "core/private.h"
 #include "keeper_faults.h"
 #include "script.h"
 
@@ -326,7 +326,7 @@ static void watch_keeper(struct world *world, const struct row *row, struct tap 
 			row->cause(world);
 		if (kills && (tap->manner == KILLED_STORED
 				      ? value->version != version
-				      : keeper_is_writing(keeper_of(world)->core->keeper))) {
+				      : keeper_is_writing(keeper_of(world)->core->node.keeper))) {
 			restart_agent(world, row->shared ? keeper_of(world) : nth(world, 1));
 			kills = false;
 		}

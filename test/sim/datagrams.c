@@ -6,8 +6,7 @@
 #include "base/vec.h"
 #include "base/xalloc.h"
 #include "core/api/status.h"
-#include "core/node/node.h"
-#include "core/status/report.h"
+#include "core/private.h"
 #include "net_conn.h"
 #include "node.h"
 #include "plan.h"
@@ -141,14 +140,14 @@ const char *datagrams_verdict(struct node *node)
 	struct status_report report = { 0 };
 
 	if (node->core)
-		report_faults(node->core, &report);
+		report_faults(&node->core->status, &report);
 	return report.n_faults ? report.faults[0].what : "";
 }
 
 /* A machine was replaced, and this node has no accusation of its old agent yet. */
 static bool trusts_a_dead_member(const struct world *world, const struct node *node)
 {
-	const struct members *members = &node->core->members;
+	const struct members *members = &node->core->member.members;
 
 	for (size_t i = 0; i < members->n; i++) {
 		bool known = members->slots[i]->accusation;

@@ -2,6 +2,7 @@
 /* Stories of failure detection (protocol.md 2.6): nodes that die, and liars that say so. */
 #include <inttypes.h>
 
+#include "core/member/private.h"
 #include "inspect.h"
 #include "network.h"
 #include "random.h"

@@ -2,7 +2,7 @@
 #include "fates.h"
 
 #include "checker.h"
-#include "core/node/node.h"
+#include "core/private.h"
 #include "keeper_faults.h"
 #include "network.h"
 #include "script.h"
@@ -163,15 +163,15 @@ static bool tend_node(struct world *world, struct node *node, int waited_s)
 
 	if (!core)
 		return false;
-	if (node->fate.copied && clone_alarm(core)) {
+	if (node->fate.copied && clone_alarm(&core->node)) {
 		node_stop(world, node);
 		return false;
 	}
 	if ((node->fate.needs_forget || node->fate.had_rival) &&
-	    core->session.state != SESSION_ATTACHED && waited_s >= PATIENCE_S)
+	    core->ipam.session.state != SESSION_ATTACHED && waited_s >= PATIENCE_S)
 		forget_node(world, node);
-	return core->session.state == SESSION_ATTACHED && node->kernel.n_isolated == 0 &&
-	       core->view.version == checker_chosen(world->checker)->value.version;
+	return core->ipam.session.state == SESSION_ATTACHED && node->kernel.n_isolated == 0 &&
+	       core->node.view.version == checker_chosen(world->checker)->value.version;
 }
 
 static const struct node *tend_nodes(struct world *world, int waited_s)

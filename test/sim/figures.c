@@ -3,27 +3,27 @@
 
 #include <stdio.h>
 
-#include "core/node/node.h"
-#include "core/policy/endpoints.h"
+#include "core/private.h"
 #include "script.h"
 
 static bool agrees(const struct world *world, const struct node *node)
 {
 	const struct core *core = node->core, *keeper = world->nodes[0].core;
 
-	return core_ready(core) && core->view.version == keeper->view.version &&
-	       core->members.digest == keeper->members.digest &&
-	       sheets_digest(core) == sheets_digest(keeper) &&
-	       core->members.n == core->view.n_attached;
+	return core_ready(core) && core->node.view.version == keeper->node.view.version &&
+	       core->member.members.digest == keeper->member.members.digest &&
+	       sheets_digest(&core->policy) == sheets_digest(&keeper->policy) &&
+	       core->member.members.n == core->node.view.n_attached;
 }
 
 static bool shows_last_down(const struct world *world, const struct node *node)
 {
 	const struct core *core = node->core;
 	const struct member *member =
-		members_by_uid(&core->members, &world->nodes[world->n_nodes - 1].uid);
+		members_by_uid(&core->member.members, &world->nodes[world->n_nodes - 1].uid);
 
-	return member && accusations_liveness(core, member, node_now(world, node)) == LIVENESS_DOWN;
+	return member &&
+	       accusations_liveness(&core->member, member, node_now(world, node)) == LIVENESS_DOWN;
 }
 
 static double seconds_until_all(struct world *world,
@@ -48,7 +48,7 @@ static void print_links(const struct world *world)
 	size_t sum = 0, most = 0;
 
 	for (uint32_t i = 0; i < world->n_nodes; i++) {
-		size_t n = world->nodes[i].core->links.n;
+		size_t n = world->nodes[i].core->member.links.n;
 
 		sum += n;
 		most = n > most ? n : most;

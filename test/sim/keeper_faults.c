@@ -2,7 +2,7 @@
 #include "keeper_faults.h"
 
 #include "checker.h"
-#include "core/node/node.h"
+#include "core/private.h"
 #include "faults.h"
 #include "script.h"
 #include "wire/disk/records.h"
@@ -108,12 +108,12 @@ void fault_lose_keeper(struct world *world, struct node *node, const struct step
 static void confirm_original(struct world *world, struct node *keeper)
 {
 	const struct core *core = keeper->core;
-	const struct peer_row *row = core ? ledger_member(&core->view, &keeper->uid) : NULL;
+	const struct peer_row *row = core ? ledger_member(&core->node.view, &keeper->uid) : NULL;
 	struct endpoint here;
 
-	if (!row || keeper != keeper_of(world) || keeper_is_active(core->keeper))
+	if (!row || keeper != keeper_of(world) || keeper_is_active(core->node.keeper))
 		return;
-	here = core_listen(core);
+	here = core_listen(&core->node);
 	if (endpoint_eq(&row->endpoint, &here))
 		return;
 	keeper_take(world, keeper, NULL);
@@ -143,13 +143,14 @@ bool a_node_lacks_a_second_voice(const struct world *world)
 {
 	for (uint32_t i = 0; i < world->n_nodes && !world->climate.shared; i++) {
 		const struct core *core = world->nodes[i].core;
-		const struct link *rival = core ? trust_rival(core) : NULL;
+		const struct link *rival = core ? trust_rival(&core->replica) : NULL;
 		size_t n = 0;
 
-		if (!rival || rival->term.vouched || core->view.version > 0)
+		if (!rival || rival->term.vouched || core->node.view.version > 0)
 			continue;
-		for (size_t at = 0; at < core->links.n; at++)
-			n += sign_pk_eq(&core->links.items[at]->feed.shows, &rival->feed.shows);
+		for (size_t at = 0; at < core->member.links.n; at++)
+			n += sign_pk_eq(&core->member.links.items[at]->feed.shows,
+					&rival->feed.shows);
 		if (n == 1)
 			return true;
 	}

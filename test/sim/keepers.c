@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A keeper with a file changes (protocol.md 2.11, 3.2, 3.8). n1 is the first keeper. */
 #include "api.h"
-#include "core/node/node.h"
+#include "core/private.h"
 #include "keeper_faults.h"
 #include "network.h"
 #include "random.h"
@@ -20,14 +20,16 @@ static void expect_keeper(struct world *world, uint32_t n, uint64_t term)
 
 		if (!core)
 			continue;
-		if (!ledger_is_keeper(&core->view, &nth(world, n)->uid) ||
-		    core->view.config.term != term || keeper_is_active(core->keeper) != (i == n))
+		if (!ledger_is_keeper(&core->node.view, &nth(world, n)->uid) ||
+		    core->node.view.config.term != term ||
+		    keeper_is_active(core->node.keeper) != (i == n))
 			world_violation(world, "story", "n%u does not follow n%u in term %u", i, n,
 					(unsigned)term);
 		if (has_log != (i == n))
 			world_violation(world, "story", "n%u keeps the key of an ended term", i);
-		if (core->links.n_shunned || core->out.counters[METRIC_FALSE_LEDGER_COPIES] ||
-		    core->out.counters[METRIC_LEDGER_ROWS_REFUSED])
+		if (core->member.links.n_shunned ||
+		    core->node.out.counters[METRIC_FALSE_LEDGER_COPIES] ||
+		    core->node.out.counters[METRIC_LEDGER_ROWS_REFUSED])
 			world_violation(world, "story", "n%u blames an honest relay", i);
 	}
 }
@@ -66,7 +68,7 @@ static void move_to(struct world *world, uint32_t n)
 static void move_to_filling_disk(struct world *world, uint32_t n, int64_t full_ms)
 {
 	keeper_move(world, nth(world, n));
-	for (int i = 0; i < 2000 && !nth(world, n)->core->terms.asked_on; i++)
+	for (int i = 0; i < 2000 && !nth(world, n)->core->leader.terms.asked_on; i++)
 		pass(world, 1);
 	nth(world, n)->disk.full_until_ms = world->now_ms + full_ms;
 	pass(world, 2000);
@@ -117,8 +119,8 @@ static void tell_all_leave(struct world *world)
 	host_off(world, 1);
 	expect_keeper(world, 2, 2);
 	expect_joined(world, 2);
-	expect(world, !nth(world, 2)->core->session.leave_wanted, "n2 is still leaving");
-	expect(world, nth(world, 2)->core->durable.node.n_blocks == 1,
+	expect(world, !nth(world, 2)->core->ipam.session.leave_wanted, "n2 is still leaving");
+	expect(world, nth(world, 2)->core->ipam.durable.node.n_blocks == 1,
 	       "n2 has not stored its block");
 }
 
@@ -340,7 +342,7 @@ static void tell_unfollowed_take(struct world *world)
 	pass(world, TAKE_ANNOUNCE_MS + 500);
 	forget(world, 1);
 	pass(world, 500);
-	expect(world, ledger_member(&nth(world, 2)->core->view, &nth(world, 1)->uid),
+	expect(world, ledger_member(&nth(world, 2)->core->node.view, &nth(world, 1)->uid),
 	       "n2 writes before any node follows it");
 	cut_after(world, 2);
 	net_cut(world, 0, 1, true);
@@ -445,7 +447,7 @@ static void tell_only_log_lost(struct world *world)
 	host_on(world, 1);
 	pass(world, 1000);
 	expect(world,
-	       strstr(health_detail(nth(world, 1)->core, &(enum warning_code){ 0 }),
+	       strstr(health_detail(&nth(world, 1)->core->status, &(enum warning_code){ 0 }),
 		      "weftd --reset"),
 	       "the status names no way out");
 }
@@ -522,7 +524,7 @@ static void tell_backup_restores_object(struct world *world)
 	cut_power_and_lose_log(world);
 	world->api->away = true;
 	pass(world, BACKUP_SHARED_MS + 20000);
-	expect(world, nth(world, 2)->core->view.version == 0, "the object may still exist");
+	expect(world, nth(world, 2)->core->node.view.version == 0, "the object may still exist");
 	host_off(world, 2);
 	world->api->away = false;
 	api_delete_ledger(world);
@@ -552,7 +554,8 @@ static void tell_unfit_backups(struct world *world)
 	for (uint32_t n = 2; n <= 4; n++) {
 		host_on(world, n);
 		pass(world, 2 * BACKUP_ALONE_MS);
-		expect(world, nth(world, n)->core->view.version == 0, "an unfit backup is shown");
+		expect(world, nth(world, n)->core->node.view.version == 0,
+		       "an unfit backup is shown");
 	}
 }
 

@@ -2,7 +2,7 @@
 /* Stories of encryption (protocol.md 3.13). wireguard.h has the rules that hold in all of them. */
 #include <string.h>
 
-#include "core/node/node.h"
+#include "core/private.h"
 #include "datagrams.h"
 #include "script.h"
 #include "wireguard.h"
@@ -24,7 +24,7 @@ static struct lane_facts facts_of(struct world *world, uint32_t from, uint32_t t
 	struct lane_facts facts = { 0 };
 
 	if (nth(world, from)->core)
-		lanes_facts(nth(world, from)->core, &nth(world, to)->uid, &facts);
+		lanes_facts(&nth(world, from)->core->route, &nth(world, to)->uid, &facts);
 	return facts;
 }
 
@@ -98,10 +98,12 @@ static void expect_no_trace(struct world *world, uint32_t n)
 	const struct core *core = nth(world, n)->core;
 	struct member_body body;
 
-	gossip_body(core, members_by_uid(&core->members, &core->settings.uid), &body);
+	gossip_body(&core->member, members_by_uid(&core->member.members, &core->node.settings.uid),
+		    &body);
 	expect(world, !host_of(world, n)->up[0] && !host_of(world, n)->up[1], "a device stays");
 	expect(world, !body.wg.rule && !body.wg.keys[0].port, "keys stay in the record");
-	expect(world, !core->lanes.pairs && !core->forwarding.ways.n_lanes, "pairs stay in memory");
+	expect(world, !core->route.lanes.pairs && !core->route.forwarding.ways.n_lanes,
+	       "pairs stay in memory");
 }
 
 static void tell_on_off(struct world *world)
@@ -272,7 +274,8 @@ static void tell_replaced(struct world *world)
 	forget(world, 3);
 	pass(world, MOVE_MS);
 	expect(world,
-	       !way_of(world, 2, 3)->wg[0].port && !lanes_find(&nth(world, 2)->core->lanes, &old),
+	       !way_of(world, 2, 3)->wg[0].port &&
+		       !lanes_find(&nth(world, 2)->core->route.lanes, &old),
 	       "a forgotten node keeps its session");
 	node_install_anew(world, nth(world, 3));
 	node_boot(world, nth(world, 3));
@@ -287,7 +290,7 @@ static void tell_replaced(struct world *world)
 	start(world, 3);
 	expect_joined(world, 3);
 	expect_all(world, LANE_WG, MOVE_MS);
-	expect(world, nth(world, 2)->core->lanes.n == 2, "a replaced node keeps its entry");
+	expect(world, nth(world, 2)->core->route.lanes.n == 2, "a replaced node keeps its entry");
 }
 
 /* ---- rotation */
@@ -325,7 +328,7 @@ static void expect_answer(struct world *world, enum answer_code code, const char
 
 static bool has_key(struct world *world, uint32_t n, const struct wg_host *old, size_t device)
 {
-	return memcmp(&nth(world, n)->core->lanes.devices[device].pk, &old->pk[device],
+	return memcmp(&nth(world, n)->core->route.lanes.devices[device].pk, &old->pk[device],
 		      sizeof(struct wg_pk)) == 0;
 }
 
@@ -335,7 +338,7 @@ static void tell_rotation(struct world *world)
 
 	start_lossless(world, ENCRYPT_ALL);
 	old = *host_of(world, 1);
-	old.pk[1] = nth(world, 1)->core->lanes.devices[1].pk;
+	old.pk[1] = nth(world, 1)->core->route.lanes.devices[1].pk;
 	rotate(world, 1, false);
 	expect_answer(world, ANSWER_OK, "no pair uses the old one", MOVE_MS);
 	expect(world, !has_key(world, 1, &old, 0) && !has_key(world, 1, &old, 1),
@@ -392,8 +395,8 @@ static void tell_stolen_key(struct world *world)
 	world->wireguard->lossless = false;
 	update.uid = liar->uid;
 	update.incarnation = liar->incarnation;
-	gossip_own_body(liar->core, &update.body);
-	update.body.wg = lanes_own_part(&nth(world, 2)->core->lanes);
+	gossip_own_body(&liar->core->member, &update.body);
+	update.body.wg = lanes_own_part(&nth(world, 2)->core->route.lanes);
 	(void)liar_send_record(world, liar, NULL, update);
 	liar_rewrite(liar, liar_withhold_records, NULL);
 	for (int i = 0; i < 2 && !world->failed; i++) {

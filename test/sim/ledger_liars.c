@@ -5,7 +5,7 @@
  */
 #include <stdio.h>
 
-#include "core/ledger/rows.h"
+#include "core/ledger/private.h"
 #include "inspect.h"
 #include "network.h"
 #include "script.h"

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "liar.h"
 
+#include "core/member/private.h"
 #include "inspect.h"
 #include "net_conn.h"
 #include "node.h"

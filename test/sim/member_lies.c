@@ -2,7 +2,7 @@
 /* An insider lies about members (protocol.md 2.11). Its victim must keep its pod's traffic. */
 #include <inttypes.h>
 
-#include "core/member/gossip.h"
+#include "core/private.h"
 #include "inspect.h"
 #include "network.h"
 #include "script.h"
@@ -65,7 +65,7 @@ static struct member_update next_record(struct world *world, uint32_t origin, ui
 		.uid = member->uid,
 		.incarnation = member->incarnation,
 		.version = member->version + 1,
-		.body = { .epoch = gossip_epoch(nth(world, RELAY)->core, member),
+		.body = { .epoch = gossip_epoch(&nth(world, RELAY)->core->member, member),
 			  .control = net_endpoint(ip),
 			  .vtep_ip = ip_from4(ip) },
 	};

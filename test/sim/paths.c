@@ -6,9 +6,7 @@
 #include <string.h>
 
 #include "core/api/status.h"
-#include "core/node/node.h"
-#include "core/route/probe_packet.h"
-#include "core/status/report.h"
+#include "core/private.h"
 #include "datagrams.h"
 #include "inspect.h"
 #include "network.h"
@@ -27,7 +25,7 @@ static void start_probing(struct world *world)
 
 static const struct path *path_of(struct world *world, uint32_t from, uint32_t to)
 {
-	return paths_find(&nth(world, from)->core->paths, &nth(world, to)->uid);
+	return paths_find(&nth(world, from)->core->route.paths, &nth(world, to)->uid);
 }
 
 static enum path_state state_of(struct world *world, uint32_t from, uint32_t to)
@@ -95,7 +93,7 @@ static uint64_t count_records(struct world *world)
 	uint64_t sum = 0;
 
 	for (uint32_t n = 1; n <= world->n_nodes; n++)
-		sum += nth(world, n)->core->gossip.version;
+		sum += nth(world, n)->core->member.gossip.version;
 	return sum;
 }
 
@@ -143,7 +141,7 @@ static uint32_t unlinked_peer(struct world *world, uint32_t n)
 {
 	uint32_t peer = n - 1;
 
-	while (peer > 1 && links_with(&nth(world, n)->core->links, &nth(world, peer)->uid))
+	while (peer > 1 && links_with(&nth(world, n)->core->member.links, &nth(world, peer)->uid))
 		peer--;
 	return peer;
 }
@@ -172,7 +170,7 @@ static void tell_torn_pair(struct world *world)
 
 static void expect_mtu(struct world *world, uint32_t from, uint32_t to, uint16_t mtu)
 {
-	expect(world, paths_mtu(nth(world, from)->core, &nth(world, to)->uid) == mtu,
+	expect(world, paths_mtu(&nth(world, from)->core->route, &nth(world, to)->uid) == mtu,
 	       "another MTU was learnt");
 }
 
@@ -255,10 +253,11 @@ static void tell_sample(struct world *world)
 	for (int i = 0; i < 60 && !world->failed; i++) {
 		for (uint32_t n = 1; n <= OTHER; n++)
 			if (!path_of(world, VICTIM, n))
-				paths_add(&nth(world, VICTIM)->core->paths, &nth(world, n)->uid)
+				paths_add(&nth(world, VICTIM)->core->route.paths,
+					  &nth(world, n)->uid)
 					->due = node_now(world, nth(world, VICTIM));
 		pass(world, 500);
-		expect(world, !nth(world, VICTIM)->core->paths.torn_from_all,
+		expect(world, !nth(world, VICTIM)->core->route.paths.torn_from_all,
 		       "two torn paths make a node accuse itself");
 	}
 	expect(world, state_of(world, VICTIM, 1) == PATH_TORN, "a fault has left the sample");
@@ -433,7 +432,7 @@ static void tell_forgeries(struct world *world)
 	}
 	limit_pair(world, OTHER, 1, 0);
 	forged = honest;
-	forged.token = path_ends_token(nth(world, 1)->core, &nth(world, LIAR)->uid);
+	forged.token = path_ends_token(&nth(world, 1)->core->route, &nth(world, LIAR)->uid);
 	for (int i = 0; i < DATAGRAMS_NOTICED_MS / POLL_MS; i++) {
 		forged.type = i % 2 ? DATAGRAM_ANSWER : DATAGRAM_BEACON;
 		forge_datagram(world, forged);
@@ -456,7 +455,7 @@ static void tell_lying_record(struct world *world)
 	faults[0].peer.b[0]++;
 	update.uid = liar->uid;
 	update.incarnation = liar->incarnation;
-	gossip_own_body(liar->core, &update.body);
+	gossip_own_body(&liar->core->member, &update.body);
 	update.body.n_faults = PATH_FAULTS_MAX;
 	update.body.faults = faults;
 	(void)liar_send_record(world, liar, NULL, update);
@@ -483,7 +482,7 @@ static bool lists(struct node *node, const char *sentence)
 	struct status_report report = { 0 };
 	bool found = false;
 
-	report_faults(node->core, &report);
+	report_faults(&node->core->status, &report);
 	for (size_t i = 0; i < report.n_faults; i++)
 		found |= strcmp(report.faults[i].what, sentence) == 0;
 	return found;

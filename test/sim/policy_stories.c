@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Network policy in a whole cluster. The rules of tenants.h judge these stories. */
 #include "api.h"
-#include "core/node/node.h"
-#include "core/policy/endpoints.h"
-#include "core/policy/enforce.h"
+#include "core/private.h"
 #include "network.h"
 #include "script.h"
 #include "tenants.h"
@@ -22,11 +20,12 @@ static const char *unrest(const struct world *world)
 			return "a node is not ready, or a pod is not up";
 		if (world->tenants->nodes[node->index].n_changes != world->tenants->n_changes)
 			return "weft-kube has not told all changes";
-		if (sheets_missing(node->core) ||
-		    sheets_digest(node->core) != sheets_digest(world->nodes[0].core))
+		if (sheets_missing(&node->core->policy) ||
+		    sheets_digest(&node->core->policy) !=
+			    sheets_digest(&world->nodes[0].core->policy))
 			return "a sheet is missing";
-		if (node->core->enforcing->keeps &&
-		    policies_count(node->core->policies, OBJECT_POLICY))
+		if (node->core->policy.enforcing->keeps &&
+		    policies_count(node->core->policy.policies, OBJECT_POLICY))
 			return "a pod is held";
 	}
 	return NULL;

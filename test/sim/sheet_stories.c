@@ -5,7 +5,7 @@
  */
 #include <stdio.h>
 
-#include "core/policy/endpoints_private.h"
+#include "core/private.h"
 #include "network.h"
 #include "script.h"
 
@@ -15,7 +15,7 @@ static uint32_t block_of(struct world *world, uint32_t n)
 {
 	const struct core *core = nth(world, n)->core;
 
-	return ways_first_of(&core->forwarding.ways, &core->settings.uid);
+	return ways_first_of(&core->route.forwarding.ways, &core->node.settings.uid);
 }
 
 /* app NULL: the pod goes. */
@@ -28,11 +28,12 @@ static void set_pod(struct world *world, uint32_t n, uint32_t offset, const char
 	arena_init(&arena, ARENA_UNLIMITED);
 	if (app)
 		kind = kind_hold(
-			core->policies,
+			core->policy.policies,
 			kind_pack(&(struct kind){ "shop", { 1, &(struct label){ "app", app } } },
 				  &arena));
-	sheets_set_own(core, sheets_base(core, block_of(world, n)) + offset, app, kind);
-	kind_release(core->policies, kind);
+	sheets_set_own(&core->policy, sheets_base(&core->policy, block_of(world, n)) + offset, app,
+		       kind);
+	kind_release(core->policy.policies, kind);
 	arena_done(&arena);
 	node_feed(world, nth(world, n), &(struct event){ .type = EVENT_TIME });
 }
@@ -40,7 +41,7 @@ static void set_pod(struct world *world, uint32_t n, uint32_t offset, const char
 /* "-": no pod, or no labels. */
 static const char *app_seen_by(struct world *world, uint32_t n, uint32_t owner, uint32_t offset)
 {
-	const struct sheet *sheet = sheets_at(nth(world, n)->core, block_of(world, owner));
+	const struct sheet *sheet = sheets_at(&nth(world, n)->core->policy, block_of(world, owner));
 	const struct sheet_pod *pod = sheet_pod_at(sheet, offset);
 
 	return pod && pod->kind ? kind_label(pod->kind, "app") : "-";
@@ -142,9 +143,11 @@ static void tell_restart(struct world *world)
 		liar_rewrite(nth(world, n), count_entries, counts);
 	node_kill(world, nth(world, RELAY), "the story");
 	start(world, RELAY);
-	expect(world, sheets_missing(nth(world, RELAY)->core), "nothing is missing at the start");
+	expect(world, sheets_missing(&nth(world, RELAY)->core->policy),
+	       "nothing is missing at the start");
 	pass(world, 1000);
-	expect(world, !sheets_missing(nth(world, RELAY)->core), "a sheet is missing after 1 s");
+	expect(world, !sheets_missing(&nth(world, RELAY)->core->policy),
+	       "a sheet is missing after 1 s");
 	pass(world, 20000);
 	expect_app(world, VICTIM, FIRST, "app-0");
 	if (counts[0] != PODS * (world->n_nodes - 1) || counts[1] != PODS)
@@ -185,7 +188,7 @@ static uint32_t send_sheet(struct world *world, uint32_t to, struct sheet_head h
 	head.version++;
 	head.used = offset_bit(FIRST);
 	head.hash = sheet_hash(head.used, &draft);
-	sheet_statement(&head, &nth(world, LIAR)->core->cluster, &statement);
+	sheet_statement(&head, &nth(world, LIAR)->core->node.cluster, &statement);
 	head.signature = sign_statement(&key, &statement);
 	update = (struct sheet_update){ head, head.used, &draft.at[FIRST] };
 	return liar_send(world, nth(world, LIAR), nth(world, to),
@@ -194,7 +197,7 @@ static uint32_t send_sheet(struct world *world, uint32_t to, struct sheet_head h
 
 static struct sheet_head head_at(struct world *world, uint32_t n, uint32_t owner)
 {
-	const struct sheet *sheet = sheets_at(nth(world, n)->core, block_of(world, owner));
+	const struct sheet *sheet = sheets_at(&nth(world, n)->core->policy, block_of(world, owner));
 
 	expect(world, sheet != NULL, "a sheet is missing");
 	return sheet ? sheet->head : (struct sheet_head){ .owner = nth(world, owner)->uid };
@@ -231,7 +234,8 @@ static void tell_replay(struct world *world)
 	const struct sheet_pod *pod;
 
 	begin_story(world);
-	pod = sheet_pod_at(sheets_at(nth(world, LIAR)->core, block_of(world, VICTIM)), FIRST);
+	pod = sheet_pod_at(sheets_at(&nth(world, LIAR)->core->policy, block_of(world, VICTIM)),
+			   FIRST);
 	if (!pod)
 		return;
 	old.head = head_at(world, LIAR, VICTIM);

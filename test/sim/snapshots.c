@@ -4,7 +4,7 @@
  * the snapshot of a machine is that machine, frozen, while the spare n4 lives on in its place.
  */
 #include "checker.h"
-#include "core/node/node.h"
+#include "core/private.h"
 #include "keeper_faults.h"
 #include "network.h"
 #include "script.h"
@@ -41,8 +41,8 @@ static void copy_with_memory(struct world *world, const struct node *from)
 	copy->booted_ms = from->booted_ms;
 	copy->incarnation--;
 	node_start(world, copy);
-	copy->nonce = copy->core->settings.nonce = from->nonce;
-	copy->core->gossip.version = from->core->gossip.version;
+	copy->nonce = copy->core->node.settings.nonce = from->nonce;
+	copy->core->member.gossip.version = from->core->member.gossip.version;
 }
 
 static void swap_addresses(struct world *world, uint32_t n)
@@ -101,7 +101,8 @@ static void expect_attached_without_block(struct world *world)
 	net_mend_all(world);
 	pass(world, 25000);
 	expect_up(world, 3, "new", false);
-	expect(world, session_is_shown(nth(world, 3)->core) && !nth(world, 3)->kernel.node_ip,
+	expect(world,
+	       session_is_shown(&nth(world, 3)->core->ipam) && !nth(world, 3)->kernel.node_ip,
 	       "n3 has no session, or keeps its node address");
 }
 
@@ -137,7 +138,7 @@ static void tell_clock_not_set(struct world *world)
 	restore_snapshot(world, 3, false);
 	net_mend_all(world);
 	pass(world, 25000);
-	expect(world, session_is_shown(nth(world, 3)->core),
+	expect(world, session_is_shown(&nth(world, 3)->core->ipam),
 	       "n3 goes on with a session that the ledger has overtaken");
 	expect_joined(world, 3);
 }
@@ -150,8 +151,8 @@ static void tell_keeper_restored(struct world *world)
 	restore_snapshot(world, 1, true);
 	expect_held_until_linked(world, 1);
 	add_many(world, 3, BLOCK_SIZE + 10);
-	expect(world, keeper_is_active(nth(world, 1)->core->keeper), "n1 keeps no ledger");
-	expect(world, nth(world, 3)->core->blocks.n == 1, "n3 has got a block of n2");
+	expect(world, keeper_is_active(nth(world, 1)->core->node.keeper), "n1 keeps no ledger");
+	expect(world, nth(world, 3)->core->ipam.blocks.n == 1, "n3 has got a block of n2");
 }
 
 /* The last record of keeper.log was synced and shown, and reads as a torn tail. */
@@ -168,7 +169,7 @@ static void tell_last_grant_damaged(struct world *world)
 	start(world, 1);
 	expect_joined(world, 1);
 	pass(world, 10000);
-	expect(world, nth(world, 3)->core->blocks.n == 1, "n3 has got a block of n2");
+	expect(world, nth(world, 3)->core->ipam.blocks.n == 1, "n3 has got a block of n2");
 }
 
 /* The copy asks for a block, which ends the session of the original. */
@@ -187,7 +188,8 @@ static void tell_memory_cloned(struct world *world)
 	pass(world, 30000);
 	for (int s = 0; s < 400; s++) {
 		expect(world,
-		       clone_alarm(nth(world, 3)->core) && clone_alarm(nth(world, SPARE)->core),
+		       clone_alarm(&nth(world, 3)->core->node) &&
+			       clone_alarm(&nth(world, SPARE)->core->node),
 		       "one of the two gives addresses");
 		pass(world, 1000);
 	}
@@ -252,7 +254,7 @@ static void fork_keeper(struct world *world, uint32_t n_hidden)
 	pass(world, n_hidden ? 120000 : 5000);
 	node_stop(world, nth(world, 1));
 	pass(world, 90000);
-	expect(world, nth(world, 4)->core->session.epoch == 0, "the copy has attached itself");
+	expect(world, nth(world, 4)->core->ipam.session.epoch == 0, "the copy has attached itself");
 	start(world, 1);
 	pass(world, 10000);
 	node_crash(world, nth(world, 4), false);
@@ -318,7 +320,7 @@ static void tell_backup_taken_among_many(struct world *world)
 	pass(world, 2 * BACKUP_ALONE_MS + TRUST_LOST_MS);
 	keeper_take(world, taker, NULL);
 	pass(world, 15000);
-	expect(world, keeper_is_silent(taker->core->keeper), "a few neighbours were enough");
+	expect(world, keeper_is_silent(taker->core->node.keeper), "a few neighbours were enough");
 	keeper_take(world, taker, NULL);
 	for (uint32_t n = 2; n <= world->n_nodes; n++)
 		expect_joined(world, n);

@@ -4,7 +4,7 @@
 
 #include "api.h"
 #include "checker.h"
-#include "core/node/node.h"
+#include "core/private.h"
 #include "inspect.h"
 #include "network.h"
 #include "random.h"
@@ -464,7 +464,7 @@ static void restore_under_stranger(struct world *world)
 	api_restore(world);
 	create_nodes(world, 4, 4);
 	pass(world, 15000);
-	expect_that(world, nth(world, 4)->core->lease.held, "n4 does not have the Lease");
+	expect_that(world, nth(world, 4)->core->leader.lease.held, "n4 does not have the Lease");
 }
 
 static void tell_stranger_waits(struct world *world)

@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "core/diag/private.h"
+#include "core/private.h"
 #include "datagrams.h"
 #include "script.h"
 
@@ -70,7 +70,7 @@ static struct seen ping(struct world *world, uint32_t from, uint32_t to)
 {
 	return ask(world, from,
 		   (struct survey_request){ .topic = SURVEY_OF_PATH,
-					    .node = nth(world, to)->core->settings.name });
+					    .node = nth(world, to)->core->node.settings.name });
 }
 
 static void start_probing(struct world *world, int64_t ms)
@@ -144,11 +144,12 @@ static void tell_crowd(struct world *world)
 	       world->n_nodes, seen.n_answered, seen.n_whole, seen.took_ms,
 	       seen.bytes / world->n_nodes);
 	expect(world, seen.n_answered == world->n_nodes, "answers are missing");
-	expect(world, seen.took_ms < survey_spread_ms(nth(world, asker)->core) + SURVEY_GRACE_MS,
+	expect(world,
+	       seen.took_ms < survey_spread_ms(&nth(world, asker)->core->diag) + SURVEY_GRACE_MS,
 	       "the flood has missed a node");
 	expect(world, seen.bytes / world->n_nodes < 8192, "a survey costs too much");
-	while (paths_find(&nth(world, asker)->core->paths, &nth(world, peer)->uid) ||
-	       paths_find(&nth(world, peer)->core->paths, &nth(world, asker)->uid))
+	while (paths_find(&nth(world, asker)->core->route.paths, &nth(world, peer)->uid) ||
+	       paths_find(&nth(world, peer)->core->route.paths, &nth(world, asker)->uid))
 		peer++;
 	datagrams_limit(world, peer - 1, asker - 1, 1300);
 	seen = ping(world, asker, peer);

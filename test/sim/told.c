@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "told.h"
 
-#include "core/policy/endpoints.h"
+#include "core/policy/policy.h"
 
-void tell_really(struct core *core, uint32_t ip, const char *name,
+void tell_really(struct policy_ctx *ctx, uint32_t ip, const char *name,
 		 const struct held_kind *kind) __asm__("__real_sheets_set_own");
-void tell_maybe(struct core *core, uint32_t ip, const char *name,
+void tell_maybe(struct policy_ctx *ctx, uint32_t ip, const char *name,
 		const struct held_kind *kind) __asm__("__wrap_sheets_set_own");
 
 static bool pods_are_told;
@@ -15,8 +15,8 @@ void told_pods(bool told)
 	pods_are_told = told;
 }
 
-void tell_maybe(struct core *core, uint32_t ip, const char *name, const struct held_kind *kind)
+void tell_maybe(struct policy_ctx *ctx, uint32_t ip, const char *name, const struct held_kind *kind)
 {
 	if (pods_are_told)
-		tell_really(core, ip, name, kind);
+		tell_really(ctx, ip, name, kind);
 }

@@ -6,7 +6,7 @@
 
 #include "base/xalloc.h"
 #include "core/core.h"
-#include "core/member/table.h"
+#include "core/member/private.h"
 #include "inspect.h"
 #include "ledgers.h"
 #include "record_copy.h"

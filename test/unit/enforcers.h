@@ -3,7 +3,7 @@
  * Objects are written as JSON with ' for ". */
 #pragma once
 
-#include "core/policy/enforce.h"
+#include "core/policy/policy.h"
 #include "platforms.h"
 
 #define POLICY(name, spec) \

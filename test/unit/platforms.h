@@ -4,7 +4,7 @@
 #pragma once
 
 #include "core/api/status.h"
-#include "core/node/k8s_nodes.h"
+#include "core/private.h"
 #include "doors.h"
 
 static const struct uuid cluster = { { 7 } };

@@ -4,7 +4,7 @@
 
 #include "base/text.h"
 #include "check.h"
-#include "core/acl/acl.h"
+#include "core/acl/private.h"
 #include "wire/k8s/objects.h"
 
 #define RANGE     ((struct prefix){ 0x0a200000, 12 })

@@ -3,7 +3,7 @@
 #pragma once
 
 #include "core/api/record.h"
-#include "core/ipam/pods.h"
+#include "core/ipam/ipam.h"
 #include "wire/k8s/objects.h"
 
 #include "check.h"

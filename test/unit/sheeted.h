@@ -3,7 +3,7 @@
  * records; 2 has 16 blocks, and 3, 4 and the core have one each. */
 #pragma once
 
-#include "core/policy/endpoints_private.h"
+#include "core/private.h"
 #include "neighbours.h"
 #include "wire/peer/codec.h"
 
@@ -174,16 +174,17 @@ static inline struct kind_id id_of(struct bytes kind)
 static inline bool holds_kind(struct bytes bytes)
 {
 	struct kind_id id = id_of(bytes);
-	const struct held_kind *kind = kind_hold_id(door.core->policies, &id);
+	const struct held_kind *kind = kind_hold_id(door.core->policy.policies, &id);
 
-	kind_release(door.core->policies, kind);
+	kind_release(door.core->policy.policies, kind);
 	return kind != NULL;
 }
 
 /* What core/acl/acl knows of this address; "-": nothing. */
 static inline const char *app_at(uint32_t block, uint32_t offset)
 {
-	const struct held_kind *kind = policies_kind_at(door.core->policies, ip_in(block, offset));
+	const struct held_kind *kind =
+		policies_kind_at(door.core->policy.policies, ip_in(block, offset));
 
 	return kind ? kind_label(kind, "app") : "-";
 }
@@ -192,7 +193,7 @@ static inline bool knows(uint32_t block)
 {
 	struct filter filter;
 
-	policies_lend(door.core->policies, &scratch, &filter);
+	policies_lend(door.core->policy.policies, &scratch, &filter);
 	return filter.knows(filter.state, ip_in(block, 2));
 }
 
@@ -271,10 +272,11 @@ static inline struct paper with_web(void)
 
 static inline void set_own(uint32_t offset, const char *name, struct bytes bytes)
 {
-	const struct held_kind *kind = bytes.len ? kind_hold(door.core->policies, bytes) : NULL;
+	const struct held_kind *kind = bytes.len ? kind_hold(door.core->policy.policies, bytes)
+						 : NULL;
 
-	sheets_set_own(door.core, ip_in(block_of(DOOR_SELF, 0), offset), name, kind);
-	kind_release(door.core->policies, kind);
+	sheets_set_own(&door.core->policy, ip_in(block_of(DOOR_SELF, 0), offset), name, kind);
+	kind_release(door.core->policy.policies, kind);
 }
 
 static inline bool is_shunned(uint32_t link)

@@ -2,7 +2,7 @@
 /* A core between two neighbours, in a cluster whose members 2 to 9 ask and answer surveys. */
 #pragma once
 
-#include "core/diag/private.h"
+#include "core/private.h"
 #include "neighbours.h"
 
 enum { SPREAD_MS = 224 }; /* of eight rows */
@@ -29,9 +29,9 @@ static inline void hear_ping(uint32_t link)
 {
 	door_hear(&door, link,
 		  &(struct message){ .type = MESSAGE_PING,
-				     .ping = { .members_digest = door.core->members.digest,
-					       .ledger_version = door.core->view.version,
-					       .ledger_digest = door.core->view.digest } });
+				     .ping = { .members_digest = door.core->member.members.digest,
+					       .ledger_version = door.core->node.view.version,
+					       .ledger_digest = door.core->node.view.digest } });
 }
 
 /* Both links stay up. */
@@ -51,7 +51,7 @@ static inline void begin_cluster(void)
 		if (i != DOOR_SELF)
 			door_tell(&door, link_a, door_member_of(i, 1, 1));
 	pass_ms(100);
-	REQUIRE(survey_spread_ms(door.core) == SPREAD_MS);
+	REQUIRE(survey_spread_ms(&door.core->diag) == SPREAD_MS);
 	door.overhear = count_answers;
 	n_relayed = largest_batch = 0;
 	door_forget(&door);
@@ -62,7 +62,7 @@ static inline struct survey_question sign_question(struct survey_question questi
 	struct sign_key key = sign_key_of(signer);
 	struct statement statement;
 
-	survey_question_statement(&question, &door.core->cluster, &statement);
+	survey_question_statement(&question, &door.core->node.cluster, &statement);
 	question.signature = sign_statement(&key, &statement);
 	return question;
 }
@@ -91,7 +91,7 @@ static inline struct survey_answer answer_of(const struct survey_id *id, unsigne
 	struct sign_key key = sign_key_of(signer);
 	struct statement statement;
 
-	survey_answer_statement(id, &answer, &door.core->cluster, &statement);
+	survey_answer_statement(id, &answer, &door.core->node.cluster, &statement);
 	answer.signature = sign_statement(&key, &statement);
 	return answer;
 }
@@ -106,5 +106,5 @@ static inline void hear_answer(uint32_t link, const struct survey_id *id,
 
 static inline bool is_up(uint32_t link)
 {
-	return links_find(&door.core->links, link)->state == LINK_UP;
+	return links_find(&door.core->member.links, link)->state == LINK_UP;
 }

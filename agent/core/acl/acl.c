@@ -3,8 +3,9 @@
  * Holds who has which address: pods of this node, pods of others, and nodes. If several claim one
  * address, they count in this order. Each change of a holder goes to the sets at once.
  */
-#include "base/xalloc.h"
 #include "core/acl/private.h"
+
+#include "base/xalloc.h"
 
 struct policies *policies_new(void)
 {

@@ -5,10 +5,16 @@
  * the cost of what changed. The result depends on the facts, never on their order. This module
  * knows nothing of the core around it: not where a fact came from, nor whether more will come.
  */
+#include <sodium/crypto_generichash.h>
+
 #include "base/arena.h"
+#include "base/bitmap.h"
+#include "base/vec.h"
+#include "core/api/k8s_objects.h"
+#include "core/api/out.h"
 #include "core/api/ruleset.h"
 
-struct policies;
+/* ---- acl.c */
 
 struct policies *policies_new(void);
 void policies_free(struct policies *policies);
@@ -116,3 +122,16 @@ struct judgement {
  * `same_node`: the sender is the node on which the receiver runs. */
 void policies_judge(const struct policies *policies, const struct flow *flow, bool same_node,
 		    struct arena *arena, struct judgement *ret);
+
+/* ---- format.c */
+
+const char *wording_labels(struct out *out, const struct labels *labels);
+/* As kubectl takes it after -l; empty if it selects all. */
+const char *wording_selector(struct out *out, const struct selector *selector);
+/* "app=web or 192.0.2.0/24 on tcp/80" */
+const char *wording_rule(struct out *out, const struct policy_rule *rule);
+/* All its rules, or "nothing". */
+const char *wording_side(struct out *out, const struct policy_side *side);
+/* "tcp/80", "icmp" */
+const char *wording_port(struct out *out, const struct flow *flow);
+const char *wording_direction(enum direction direction);

@@ -6,6 +6,7 @@
  * sets are never looked at, so the budget also bounds the work of noticing that it is spent.
  */
 #include "core/acl/private.h"
+
 #include "core/api/mutants.h"
 
 struct spending {

@@ -3,8 +3,9 @@
  * Compiles the policies of each local pod into one chain for each direction, and knows beforehand
  * what that will cost. Pods with the same policies and port numbers share their chains.
  */
-#include "base/xalloc.h"
 #include "core/acl/private.h"
+
+#include "base/xalloc.h"
 #include "core/api/mutants.h"
 
 /* The sets of a rule, or of one of its ports. Naming a set hashes all its peers, so

@@ -3,8 +3,9 @@
  * Turns ipBlocks and their exceptions into ranges that neither overlap nor touch: the kernel's
  * interval sets accept no others. n networks give at most n ranges, in n log n steps.
  */
-#include "base/xalloc.h"
 #include "core/acl/private.h"
+
+#include "base/xalloc.h"
 
 struct range_list {
 	struct filter_range *items;

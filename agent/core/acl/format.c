@@ -1,5 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/acl/format.h"
+/*
+ * Parts of policies in words, for explanations and the log. Tenants write policies of any size, so
+ * a text that would exceed WORDING_MAX ends in "...". Results lie in the step's arena.
+ */
+#include "core/acl/private.h"
 
 #include <stdarg.h>
 #include <stdio.h>

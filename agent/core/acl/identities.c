@@ -8,10 +8,11 @@
  * The pods of a StatefulSet each have a kind, and differ in a label or two. So a kind borrows the
  * texts that it has in common with a *pattern*: an earlier kind of its namespace.
  */
+#include "core/acl/private.h"
+
 #include "base/crc32c.h"
 #include "base/text.h"
 #include "base/xalloc.h"
-#include "core/acl/private.h"
 
 enum { UNLABELLED = 0xffff }; /* as n; nothing follows */
 

@@ -4,8 +4,9 @@
  * costs its peers plus its ports, not their product. A changed address asks each set once; a new
  * set asks each kind of the namespaces that it selects once.
  */
-#include "base/xalloc.h"
 #include "core/acl/private.h"
+
+#include "base/xalloc.h"
 #include "core/api/mutants.h"
 
 /* ---- ids */

@@ -5,6 +5,7 @@
  * fact is missing, only what holds for every value of it allows.
  */
 #include "core/acl/private.h"
+
 #include "core/api/mutants.h"
 
 #define NAME_LABEL "kubernetes.io/metadata.name"

@@ -4,8 +4,9 @@
  * namespace. A policy that is dropped would leave pods open: a stub takes its place, which isolates
  * the whole namespace and allows nothing (policy.md 2.1).
  */
-#include "base/xalloc.h"
 #include "core/acl/private.h"
+
+#include "base/xalloc.h"
 #include "core/api/mutants.h"
 
 #define TOO_MANY "too-many-policies.weft"

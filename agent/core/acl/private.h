@@ -1,5 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
+/* The state of acl/, and what its files share. No other subsystem includes this. */
+#include "core/acl/acl.h"
+
+/* ---- format.c */
+
+enum { WORDING_MAX = 200 };
+
 /*
  * The inside of core/acl/acl, for its own files. Each calls only those below it:
  *
@@ -20,11 +27,6 @@
  * and policies_lend() makes these anew: a list of 1,000 policies is compiled once. Tables are
  * sorted arrays, because strangers choose the keys.
  */
-#include <sodium/crypto_generichash.h>
-
-#include "base/bitmap.h"
-#include "base/vec.h"
-#include "core/acl/acl.h"
 
 enum { /* policy.md 2.1 */
        CHAIN_RULES_MAX = 1024,
@@ -214,8 +216,6 @@ static inline void *sorted_at(const struct sorted *sorted, size_t i)
 	return i < sorted->n ? sorted->at[i] : NULL;
 }
 
-/* ---- private.c */
-
 /* Where it is in its table, or would be. */
 size_t local_index(const struct policies *policies, const char *host_if);
 size_t local_index_by_ip(const struct policies *policies, uint32_t ip, const char *host_if);
@@ -232,16 +232,12 @@ void locals_group(struct policies *policies);
 void filter_note(struct policies *policies, struct filter_change change);
 void filter_note_pod(struct policies *policies, const struct local *local);
 
-/* ---- nodes.c */
-
 /* None: this is no node address. */
 struct ip node_outside(const struct policies *policies, uint32_t ip);
 /* Node addresses, in no order; 0 behind the last. */
 uint32_t node_at(const struct policies *policies, size_t i, struct ip *ret_outside);
 /* Adds or replaces it; removes it if `outside` is none. */
 void node_put(struct policies *policies, uint32_t ip, struct ip outside);
-
-/* ---- identities.c */
 
 void sorted_insert(struct sorted *sorted, size_t i, void *item);
 void sorted_remove(struct sorted *sorted, size_t i);
@@ -264,8 +260,6 @@ void kinds_done(struct policies *policies);
 void *object_copy(const struct object *object, size_t head, struct object *ret, size_t *ret_size);
 void *peers_copy(const struct policy_peer *peers, size_t n, size_t head,
 		 const struct policy_peer **ret);
-
-/* ---- match.c */
 
 /* The policies that have a say about one pod and direction, in the order in which they have it. */
 struct choices {
@@ -296,13 +290,9 @@ bool peer_has_kind(const struct policies *policies, const struct policy_peer *pe
 /* The number that this pod gives to the port's name; 0: none. */
 uint16_t kind_port(const struct held_kind *kind, const struct policy_port *port);
 
-/* ---- cidr.c */
-
 /* Of the peers' ipBlocks; the caller frees them. */
 struct filter_range *ranges_make(const struct policy_peer *peers, size_t n, size_t *ret_n);
 bool ranges_have(const struct filter_range *ranges, size_t n, const struct ip *ip);
-
-/* ---- ipsets.c */
 
 void id_begin(crypto_generichash_state *state);
 void id_add_number(crypto_generichash_state *state, uint64_t number);
@@ -328,11 +318,7 @@ void set_feed(struct policies *policies, struct set *set, bool fed);
 void sets_remove_unused(struct policies *policies);
 void sets_done(struct policies *policies);
 
-/* ---- budget.c */
-
 void sets_settle(struct policies *policies);
-
-/* ---- chains.c */
 
 struct policy_cost policy_cost_of(const struct policy *policy);
 struct chain *chain_find(const struct policies *policies, uint64_t id);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Shows the sets and chains as a struct filter, and lists what changed since it was last lent. */
 #include "core/acl/private.h"
+
 #include "core/api/mutants.h"
 
 static bool show_set(const struct set *set, struct filter_set *ret)

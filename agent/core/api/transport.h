@@ -52,3 +52,8 @@ struct want_wg_peer {
 	uint16_t port; /* at the way's address; 0: it is no peer of this device */
 	struct wg_pk pk;
 };
+
+static inline bool lane_is_wg(enum lane lane)
+{
+	return lane == LANE_WG || lane == LANE_DETOUR;
+}

@@ -1,12 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/diag/explain.h"
+/*
+ * Answers `weftctl policy explain` (policy.md 6). core/acl/acl judges the flow; this module finds
+ * its ends, puts the rulings into words, and says where this node cannot know.
+ */
+#include "core/diag/private.h"
 
-#include "core/acl/format.h"
-#include "core/node/node.h"
-#include "core/node/reply.h"
-#include "core/policy/endpoints.h"
-#include "core/policy/enforce.h"
-#include "core/policy/flow.h"
 #include "weft/test.h"
 
 enum { POLICIES_SHOWN = 20, DETAILS_MAX = 2 * POLICIES_SHOWN + 4, PODS_TRIED_MAX = 256 };
@@ -17,22 +15,22 @@ static void add_detail(struct explained_side *side, const char *line)
 	side->details[side->n_details++] = line;
 }
 
-static const char *add_policy(struct core *core, struct explained_side *side,
+static const char *add_policy(struct diag_ctx *ctx, struct explained_side *side,
 			      const struct object *policy)
 {
 	return side->policies[side->n_policies++] =
-		       out_text(&core->out, "%s/%s", policy->ns, policy->name);
+		       out_text(ctx->out, "%s/%s", policy->ns, policy->name);
 }
 
-static void word_isolation(struct core *core, const struct ruling *ruling, enum direction direction,
-			   struct explained_side *side)
+static void word_isolation(struct diag_ctx *ctx, const struct ruling *ruling,
+			   enum direction direction, struct explained_side *side)
 {
-	struct out *out = &core->out;
+	struct out *out = ctx->out;
 
 	side->text = "the pod is isolated, and no rule matches";
 	for (size_t i = 0; i < ruling->n_isolating && i < POLICIES_SHOWN; i++) {
 		const struct object *policy = ruling->isolating[i];
-		const char *name = add_policy(core, side, policy);
+		const char *name = add_policy(ctx, side, policy);
 
 		add_detail(side, out_text(out, "%s allows %s", name,
 					  wording_side(out, &policy->policy.sides[direction])));
@@ -47,7 +45,7 @@ static void word_isolation(struct core *core, const struct ruling *ruling, enum 
 					  ruling->excess->ns, ruling->excess->name));
 }
 
-static void word_ruling(struct core *core, const struct ruling *ruling, enum direction direction,
+static void word_ruling(struct diag_ctx *ctx, const struct ruling *ruling, enum direction direction,
 			struct explained_side *side)
 {
 	static const char *const texts[RULING_ISOLATED + 1] = {
@@ -61,57 +59,58 @@ static void word_ruling(struct core *core, const struct ruling *ruling, enum dir
 	side->reason = ruling->reason;
 	side->text = texts[ruling->reason];
 	if (ruling->reason == RULING_ISOLATED)
-		word_isolation(core, ruling, direction, side);
+		word_isolation(ctx, ruling, direction, side);
 	if (ruling->reason != RULING_RULE)
 		return;
-	side->text = out_text(&core->out, "by %s, spec.%s[%zu]", add_policy(core, side, ruling->by),
+	side->text = out_text(ctx->out, "by %s, spec.%s[%zu]", add_policy(ctx, side, ruling->by),
 			      wording_direction(direction), ruling->rule);
 	add_detail(
 		side,
-		out_text(&core->out, "which allows %s",
-			 wording_rule(&core->out,
+		out_text(ctx->out, "which allows %s",
+			 wording_rule(ctx->out,
 				      &ruling->by->policy.sides[direction].rules[ruling->rule])));
 }
 
 /* The node of `end` enforces this side. This node knows all only of its own pods. */
-static void explain_side(struct core *core, const struct ruling *ruling, enum direction direction,
-			 const struct flow_end *end, struct explained_side *side)
+static void explain_side(struct diag_ctx *ctx, const struct ruling *ruling,
+			 enum direction direction, const struct flow_end *end,
+			 struct explained_side *side)
 {
-	const struct pod *own = end->type == END_POD ? pods_by_ip(&core->pods, ip_last4(&end->ip))
+	const struct pod *own = end->type == END_POD ? pods_by_ip(ctx->pods, ip_last4(&end->ip))
 						     : NULL;
 	bool remote = (end->type == END_POD && !own) || end->type == END_UNKNOWN;
-	bool has_policies = policies_count(core->policies, OBJECT_POLICY) > 0;
+	bool has_policies = policies_count(ctx->policies, OBJECT_POLICY) > 0;
 
-	side->policies = out_alloc(&core->out, POLICIES_SHOWN * sizeof(*side->policies));
-	side->details = out_alloc(&core->out, DETAILS_MAX * sizeof(*side->details));
+	side->policies = out_alloc(ctx->out, POLICIES_SHOWN * sizeof(*side->policies));
+	side->details = out_alloc(ctx->out, DETAILS_MAX * sizeof(*side->details));
 	if (remote && ruling->reason == RULING_NO_POD && has_policies) {
 		side->verdict = VERDICT_UNKNOWN;
 		side->reason = RULING_UNKNOWN;
 		side->text = "this node has not heard of the pod's labels; ask on its node";
 		return;
 	}
-	if (has_policies && own && enforce_is_open(core, own)) {
+	if (has_policies && own && enforce_is_open(ctx->policy, own)) {
 		side->reason = RULING_NOT_ENFORCED;
 		side->text = "policies do not act on this pod";
 		return;
 	}
-	word_ruling(core, ruling, direction, side);
+	word_ruling(ctx, ruling, direction, side);
 	if (remote && ruling->reason == RULING_NO_POD)
-		word_ruling(core, &(struct ruling){ true, RULING_NOT_ISOLATED }, direction, side);
+		word_ruling(ctx, &(struct ruling){ true, RULING_NOT_ISOLATED }, direction, side);
 	if (own && own->kept && has_policies)
 		add_detail(side, "(the kernel still has the pod's earlier rules)");
-	if (remote && !core->settings.platform && *end->node)
+	if (remote && !ctx->settings->platform && *end->node)
 		add_detail(side,
-			   out_text(&core->out, "(if %s has loaded the same policies)", end->node));
+			   out_text(ctx->out, "(if %s has loaded the same policies)", end->node));
 }
 
 /* The rule allows it, and the filter has no room for that rule's pods or ports. */
-static void word_spent_budget(struct core *core, struct explained_side *side)
+static void word_spent_budget(struct diag_ctx *ctx, struct explained_side *side)
 {
 	add_detail(side, "run 'weftctl status' to see what to shorten");
 	side->verdict = VERDICT_REFUSED;
 	side->reason = RULING_BUDGET;
-	side->text = out_text(&core->out,
+	side->text = out_text(ctx->out,
 			      "the namespace exceeds a limit on this node; it would be allowed %s",
 			      side->text);
 }
@@ -133,63 +132,63 @@ static bool find_port(const struct kind *kind, const char *name, struct flow *fl
 }
 
 /* A name stands for an IPv4 address, unless the other end is an IPv6 address. */
-static bool find_addresses(struct core *core, const struct request *request, struct flow *flow)
+static bool find_addresses(struct diag_ctx *ctx, const struct request *request, struct flow *flow)
 {
-	const char *why_not = flow_end_find(core, request->explain->from, &flow->from);
+	const char *why_not = flow_end_find(ctx->policy, request->explain->from, &flow->from);
 	uint8_t len;
 
 	if (!why_not)
-		why_not = flow_end_find(core, request->explain->to, &flow->to);
+		why_not = flow_end_find(ctx->policy, request->explain->to, &flow->to);
 	if (why_not) {
-		answer_refuse(core, request->client, ANSWER_FAILED,
+		answer_refuse(ctx->node, request->client, ANSWER_FAILED,
 			      "give namespace/name or an address ('weftctl pods' lists them)", "%s",
 			      why_not);
 		return false;
 	}
 	len = flow->from.len > flow->to.len ? flow->from.len : flow->to.len;
-	flow->from = flow_end_twin(core, &flow->from, len);
-	flow->to = flow_end_twin(core, &flow->to, len);
+	flow->from = flow_end_twin(ctx->policy, &flow->from, len);
+	flow->to = flow_end_twin(ctx->policy, &flow->to, len);
 	if (flow->from.len && flow->to.len)
 		return true;
-	answer_refuse(core, request->client, ANSWER_FAILED, "give two addresses of one family",
+	answer_refuse(ctx->node, request->client, ANSWER_FAILED, "give two addresses of one family",
 		      "only one of the ends has an IPv6 address");
 	return false;
 }
 
-bool explain_find_flow(struct core *core, const struct request *request, struct flow *ret)
+bool explain_find_flow(struct diag_ctx *ctx, const struct request *request, struct flow *ret)
 {
 	const struct explain_request *asked = request->explain;
 	struct flow_end to;
 
 	*ret = (struct flow){ .protocol = asked->protocol, .port = asked->port };
-	if (!find_addresses(core, request, ret))
+	if (!find_addresses(ctx, request, ret))
 		return false;
-	to = flow_end_at(core, &ret->to);
-	if (!*asked->port_name || find_port(flow_end_kind(core, &to), asked->port_name, ret))
+	to = flow_end_at(ctx->policy, &ret->to);
+	if (!*asked->port_name || find_port(flow_end_kind(ctx->policy, &to), asked->port_name, ret))
 		return true;
-	answer_refuse(core, request->client, ANSWER_FAILED, "give the port's number",
+	answer_refuse(ctx->node, request->client, ANSWER_FAILED, "give the port's number",
 		      "%.100s has no port called '%s'", asked->to, asked->port_name);
 	return false;
 }
 
-static struct explanation *explain_flow(struct core *core, const struct flow *flow)
+static struct explanation *explain_flow(struct diag_ctx *ctx, const struct flow *flow)
 {
-	struct explanation *ret = out_alloc(&core->out, sizeof(*ret));
+	struct explanation *ret = out_alloc(ctx->out, sizeof(*ret));
 	struct judgement judgement;
 
-	ret->kubernetes = core->settings.platform;
-	ret->from = flow_end_at(core, &flow->from);
-	ret->to = flow_end_at(core, &flow->to);
-	ret->port = wording_port(&core->out, flow);
-	policies_judge(core->policies, flow,
+	ret->kubernetes = ctx->settings->platform;
+	ret->from = flow_end_at(ctx->policy, &flow->from);
+	ret->to = flow_end_at(ctx->policy, &flow->to);
+	ret->port = wording_port(ctx->out, flow);
+	policies_judge(ctx->policies, flow,
 		       ret->from.type == END_NODE && strcmp(ret->from.node, ret->to.node) == 0,
-		       &core->out.arena, &judgement);
+		       &ctx->out->arena, &judgement);
 	for (enum direction d = INGRESS; d < DIRECTIONS; d++) {
-		explain_side(core, &judgement.sides[d], d, d == INGRESS ? &ret->to : &ret->from,
+		explain_side(ctx, &judgement.sides[d], d, d == INGRESS ? &ret->to : &ret->from,
 			     &ret->sides[d]);
 		if (judgement.sides[d].allowed && judgement.sides[d].reason == RULING_RULE &&
-		    policies_refuse(core->policies, flow, d))
-			word_spent_budget(core, &ret->sides[d]);
+		    policies_refuse(ctx->policies, flow, d))
+			word_spent_budget(ctx, &ret->sides[d]);
 		if (ret->sides[d].verdict > ret->verdict)
 			ret->verdict = ret->sides[d].verdict;
 	}
@@ -197,25 +196,25 @@ static struct explanation *explain_flow(struct core *core, const struct flow *fl
 }
 
 /* For `weftctl test --pods`. The namespace of another such test is about to vanish. */
-static struct explanation *explain_any_pod(struct core *core, struct flow flow)
+static struct explanation *explain_any_pod(struct diag_ctx *ctx, struct flow flow)
 {
-	struct explanation *ret = explain_flow(core, &flow);
-	const struct peer_row *node = ledger_peer(&core->view, ret->to.node);
+	struct explanation *ret = explain_flow(ctx, &flow);
+	const struct peer_row *node = ledger_peer(ctx->view, ret->to.node);
 	size_t tries = PODS_TRIED_MAX;
 
-	for (uint32_t block = 0; node && block < core->view.n_blocks; block++) {
-		if (core->view.blocks[block].state != BLOCK_OWNED ||
-		    !uid_eq(&core->view.blocks[block].owner, &node->uid))
+	for (uint32_t block = 0; node && block < ctx->view->n_blocks; block++) {
+		if (ctx->view->blocks[block].state != BLOCK_OWNED ||
+		    !uid_eq(&ctx->view->blocks[block].owner, &node->uid))
 			continue;
 		for (uint32_t i = 0; i < BLOCK_SIZE; i++) {
-			uint32_t ip4 = core->settings.range.ip + block * BLOCK_SIZE + i;
-			const char *name = sheets_name_of(core, ip4);
+			uint32_t ip4 = ctx->settings->range.ip + block * BLOCK_SIZE + i;
+			const char *name = sheets_name_of(ctx->policy, ip4);
 			struct ip ip = ip_from4(ip4);
 
 			if (!name || strstr(name, WEFT_TEST_NAME))
 				continue;
-			flow.to = flow_end_twin(core, &ip, flow.from.len);
-			ret = explain_flow(core, &flow);
+			flow.to = flow_end_twin(ctx->policy, &ip, flow.from.len);
+			ret = explain_flow(ctx, &flow);
 			if (ret->verdict == VERDICT_ALLOWED || --tries == 0)
 				return ret;
 		}
@@ -223,12 +222,12 @@ static struct explanation *explain_any_pod(struct core *core, struct flow flow)
 	return ret;
 }
 
-void explain_requested(struct core *core, const struct request *request)
+void explain_requested(struct diag_ctx *ctx, const struct request *request)
 {
 	struct flow flow;
 
-	if (explain_find_flow(core, request, &flow))
-		answer_new(core, request->client)->explanation =
-			request->explain->any_pod ? explain_any_pod(core, flow)
-						  : explain_flow(core, &flow);
+	if (explain_find_flow(ctx, request, &flow))
+		answer_new(ctx->node, request->client)->explanation =
+			request->explain->any_pod ? explain_any_pod(ctx, flow)
+						  : explain_flow(ctx, &flow);
 }

@@ -1,19 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/diag/page.h"
+#include "core/diag/private.h"
+
+#include "core/api/page.h"
 
 #include <assert.h>
 
-#include "core/api/query_result.h"
-#include "core/diag/trace.h"
-#include "core/policy/endpoints_private.h"
-
-static struct overview_block read_block(const struct core *core, uint32_t index)
+static struct overview_block read_block(const struct diag_ctx *ctx, uint32_t index)
 {
-	const struct own_block *own = blocks_find(&core->blocks, index);
-	const struct sheet *sheet = sheets_at(core, index);
+	const struct own_block *own = blocks_find(ctx->blocks, index);
+	const struct sheet *sheet = sheets_at(ctx->policy, index);
 
 	return (struct overview_block){
-		.ip = core->view.config.range.ip + index * BLOCK_SIZE,
+		.ip = ctx->view->config.range.ip + index * BLOCK_SIZE,
 		.known = own || sheet,
 		.used = own     ? own->used
 			: sheet ? sheet->head.used
@@ -45,12 +43,13 @@ static bool is_among_fullest(const uint32_t *pods, size_t n, size_t at)
 	return n_fuller < OVERVIEW_FULLEST;
 }
 
-static void add_blocks(struct core *core, const struct survey_row *rows, struct overview *overview)
+static void add_blocks(struct diag_ctx *ctx, const struct survey_row *rows,
+		       struct overview *overview)
 {
-	const struct ledger *view = &core->view;
+	const struct ledger *view = ctx->view;
 	/* By position in the ledger: 1 + the place in the overview, or 0. */
-	uint8_t *places = out_alloc(&core->out, view->n_peers + 1);
-	uint32_t *pods = out_alloc(&core->out, (view->n_peers + 1) * sizeof(*pods));
+	uint8_t *places = out_alloc(ctx->out, view->n_peers + 1);
+	uint32_t *pods = out_alloc(ctx->out, (view->n_peers + 1) * sizeof(*pods));
 
 	for (size_t i = 0; i < overview->n_rows; i++) {
 		const struct peer_row *row = ledger_peer(view, rows[i].name);
@@ -67,7 +66,7 @@ static void add_blocks(struct core *core, const struct survey_row *rows, struct 
 
 		if (!owner)
 			continue;
-		read = read_block(core, index);
+		read = read_block(ctx, index);
 		pods[owner - view->peers] += (uint32_t)__builtin_popcountll(read.used);
 		if (places[owner - view->peers])
 			add_block(&overview->nodes[places[owner - view->peers] - 1], read);
@@ -78,20 +77,20 @@ static void add_blocks(struct core *core, const struct survey_row *rows, struct 
 				is_among_fullest(pods, view->n_peers, i);
 }
 
-const struct overview *overview_gather(struct core *core, const struct survey_request *asked,
+const struct overview *overview_gather(struct diag_ctx *ctx, const struct survey_request *asked,
 				       const struct survey_report *survey)
 {
-	struct overview *overview = out_alloc(&core->out, sizeof(*overview));
+	struct overview *overview = out_alloc(ctx->out, sizeof(*overview));
 	size_t first_row = asked->first_row, n_rows = asked->n_rows;
 	size_t left = first_row < survey->n_rows ? survey->n_rows - first_row : 0;
 	int64_t age_ms = 0;
 
 	assert(n_rows <= OVERVIEW_ROWS);
-	overview->trace = trace_kept(core, &age_ms);
-	overview->traced_s = (core->out.now.ms - age_ms + core->clock.offset_ms) / 1000;
+	overview->trace = trace_kept(ctx, &age_ms);
+	overview->traced_s = (ctx->out->now.ms - age_ms + ctx->clock->offset_ms) / 1000;
 	overview->first_row = first_row;
 	overview->n_rows = n_rows < left ? n_rows : left;
 	if (overview->n_rows > 0)
-		add_blocks(core, &survey->rows[first_row], overview);
+		add_blocks(ctx, &survey->rows[first_row], overview);
 	return overview;
 }

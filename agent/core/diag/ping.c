@@ -3,61 +3,62 @@
  * `weftctl ping`: this node and one peer measure their path anew. Each knows the size of its own
  * direction only, so the peer is asked again and again until its result is settled.
  */
+#include "core/diag/private.h"
+
 #include <stdlib.h>
 
 #include "base/xalloc.h"
-#include "core/diag/private.h"
-#include "core/node/reply.h"
 
 enum { PAUSE_FIRST_MS = 50, PAUSE_MAX_MS = 800, DECODED_MAX = 256 << 10 };
 
-static void refuse_pair(struct core *core, uint32_t client, const struct peer_row *row)
+static void refuse_pair(struct diag_ctx *ctx, uint32_t client, const struct peer_row *row)
 {
-	if (uid_eq(&row->uid, &core->settings.uid))
-		answer_refuse(core, client, ANSWER_FAILED, "name another node",
+	if (uid_eq(&row->uid, &ctx->settings->uid))
+		answer_refuse(ctx->node, client, ANSWER_FAILED, "name another node",
 			      "%.100s is this node", row->name);
-	else if (!members_by_uid(&core->members, &row->uid))
-		answer_refuse(core, client, ANSWER_FAILED, "is its agent running?",
+	else if (!members_by_uid(ctx->members, &row->uid))
+		answer_refuse(ctx->node, client, ANSWER_FAILED, "is its agent running?",
 			      "no node has mentioned %.100s since this agent started", row->name);
 	else
-		answer_refuse(core, client, ANSWER_FAILED, "run 'weftctl status' on both nodes",
+		answer_refuse(ctx->node, client, ANSWER_FAILED,
+			      "run 'weftctl status' on both nodes",
 			      "the path to %.100s cannot be probed: a node lacks its address, its "
 			      "tunnel or the probes' port, or %d paths are faulty",
 			      row->name, PATHS_MAX);
 }
 
-void survey_pair_requested(struct core *core, uint32_t client, const char *name)
+void survey_pair_requested(struct diag_ctx *ctx, uint32_t client, const char *name)
 {
-	const struct peer_row *row = ledger_peer(&core->view, name);
-	struct surveys *surveys = core->surveys;
+	const struct peer_row *row = ledger_peer(ctx->view, name);
+	struct surveys *surveys = ctx->surveys;
 	const struct member *member;
 
 	if (!row || row->status != PEER_ATTACHED) {
-		answer_refuse(core, client, ANSWER_FAILED, "'weftctl peers' lists the nodes",
+		answer_refuse(ctx->node, client, ANSWER_FAILED, "'weftctl peers' lists the nodes",
 			      "this cluster has no node %.100s", name);
 		return;
 	}
 	if (surveys->n_pairs == SURVEY_PAIRS_MAX) {
-		answer_refuse(core, client, ANSWER_TRY_LATER, "try again in a few seconds",
+		answer_refuse(ctx->node, client, ANSWER_TRY_LATER, "try again in a few seconds",
 			      "%d pings run on this node", SURVEY_PAIRS_MAX);
 		return;
 	}
-	if (!paths_measure(core, &row->uid)) {
-		refuse_pair(core, client, row);
+	if (!paths_measure(ctx->route, &row->uid)) {
+		refuse_pair(ctx, client, row);
 		return;
 	}
-	member = members_by_uid(&core->members, &row->uid);
-	if (dial_is_candidate(core, member) && !links_with(&core->links, &row->uid))
-		(void)dial_probe(core, member);
+	member = members_by_uid(ctx->members, &row->uid);
+	if (dial_is_candidate(ctx->member, member) && !links_with(ctx->links, &row->uid))
+		(void)dial_probe(ctx->member, member);
 	if (!surveys->pairs)
 		surveys->pairs = xcalloc(SURVEY_PAIRS_MAX, sizeof(*surveys->pairs));
 	surveys->pairs[surveys->n_pairs++] = (struct survey_pair){
 		.client = client,
 		.peer = row->uid,
 		.number = ++surveys->n_asked,
-		.until = instant_add_ms(core->out.now, SURVEY_PAIR_MS),
-		.ask_at = core->out.now,
-		.heard_at = core->out.now,
+		.until = instant_add_ms(ctx->out->now, SURVEY_PAIR_MS),
+		.ask_at = ctx->out->now,
+		.heard_at = ctx->out->now,
 		.pause_ms = PAUSE_FIRST_MS,
 	};
 }
@@ -78,10 +79,11 @@ void survey_pair_client_gone(struct surveys *surveys, uint32_t client)
 			end_pair(surveys, i);
 }
 
-void survey_pair_answers(struct core *core, struct link *link, const struct survey_answers *answers)
+void survey_pair_answers(struct diag_ctx *ctx, struct link *link,
+			 const struct survey_answers *answers)
 {
-	for (size_t i = 0; i < core->surveys->n_pairs && answers->n == 1; i++) {
-		struct survey_pair *pair = &core->surveys->pairs[i];
+	for (size_t i = 0; i < ctx->surveys->n_pairs && answers->n == 1; i++) {
+		struct survey_pair *pair = &ctx->surveys->pairs[i];
 		struct survey_facts facts;
 		struct arena arena;
 
@@ -89,55 +91,55 @@ void survey_pair_answers(struct core *core, struct link *link, const struct surv
 		    pair->far_done)
 			continue;
 		arena_init(&arena, DECODED_MAX);
-		if (core->settings.survey_codec->decode(answers->items->body, &arena, &facts,
+		if (ctx->settings->survey_codec->decode(answers->items->body, &arena, &facts,
 							NULL)) {
 			pair->far = facts.n_paths ? facts.paths[0] : (struct survey_path){ 0 };
 			pair->far_done = !pair->far.unsettled;
 			pair->heard = true;
-			pair->heard_at = core->out.now;
+			pair->heard_at = ctx->out->now;
 		}
 		arena_done(&arena);
 	}
 }
 
-static const struct survey_facts *facts_of_end(struct core *core, struct survey_path path,
+static const struct survey_facts *facts_of_end(struct diag_ctx *ctx, struct survey_path path,
 					       uint32_t other_row)
 {
-	struct survey_facts *facts = out_alloc(&core->out, sizeof(*facts));
+	struct survey_facts *facts = out_alloc(ctx->out, sizeof(*facts));
 
 	*facts = survey_no_facts();
 	facts->n_paths = 1;
-	facts->paths = out_alloc(&core->out, sizeof(path));
+	facts->paths = out_alloc(ctx->out, sizeof(path));
 	*facts->paths = path;
 	facts->paths->peer = other_row;
 	return facts;
 }
 
-static void answer_pair(struct core *core, const struct survey_pair *pair)
+static void answer_pair(struct diag_ctx *ctx, const struct survey_pair *pair)
 {
-	struct survey_report *report = out_alloc(&core->out, sizeof(*report));
+	struct survey_report *report = out_alloc(ctx->out, sizeof(*report));
 
 	report->n_rows = 2;
-	report->rows = out_alloc(&core->out, 2 * sizeof(*report->rows));
-	report->rows[0] = survey_row_of(core, &core->settings.uid);
-	report->rows[0].facts = facts_of_end(core, pair->near, 1);
-	report->rows[1] = survey_row_of(core, &pair->peer);
+	report->rows = out_alloc(ctx->out, 2 * sizeof(*report->rows));
+	report->rows[0] = survey_row_of(ctx, &ctx->settings->uid);
+	report->rows[0].facts = facts_of_end(ctx, pair->near, 1);
+	report->rows[1] = survey_row_of(ctx, &pair->peer);
 	if (pair->heard)
-		report->rows[1].facts = facts_of_end(core, pair->far, 0);
-	answer_new(core, pair->client)->survey = report;
+		report->rows[1].facts = facts_of_end(ctx, pair->far, 0);
+	answer_new(ctx->node, pair->client)->survey = report;
 }
 
-static void ask_far_end(struct core *core, struct survey_pair *pair)
+static void ask_far_end(struct diag_ctx *ctx, struct survey_pair *pair)
 {
-	struct link *link = links_up_with(&core->links, &pair->peer);
+	struct link *link = links_up_with(ctx->links, &pair->peer);
 
-	pair->ask_at = instant_add_ms(core->out.now, pair->pause_ms);
+	pair->ask_at = instant_add_ms(ctx->out->now, pair->pause_ms);
 	if (pair->pause_ms < PAUSE_MAX_MS)
 		pair->pause_ms *= 2;
 	if (link && !pair->far_done)
-		survey_send_question(core, link,
+		survey_send_question(ctx, link,
 				     &(struct survey_question){
-					     .id = survey_own_id(core, pair->number),
+					     .id = survey_own_id(ctx, pair->number),
 					     .topic = SURVEY_OF_PATH,
 					     .direct = true,
 					     .begin = !pair->heard,
@@ -145,14 +147,14 @@ static void ask_far_end(struct core *core, struct survey_pair *pair)
 }
 
 /* True: it is over. A path outside the sample may be removed in the step in which it settles. */
-static bool advance_pair(struct core *core, struct survey_pair *pair)
+static bool advance_pair(struct diag_ctx *ctx, struct survey_pair *pair)
 {
-	struct instant now = core->out.now;
+	struct instant now = ctx->out->now;
 
 	if (!pair->near_done) {
-		if (!paths_find(&core->paths, &pair->peer))
-			(void)paths_measure(core, &pair->peer);
-		pair->near = survey_path_to(core, &pair->peer);
+		if (!paths_find(ctx->paths, &pair->peer))
+			(void)paths_measure(ctx->route, &pair->peer);
+		pair->near = survey_path_to(ctx, &pair->peer);
 		pair->near_done = !pair->near.unsettled;
 	}
 	if (instant_reached(now, pair->until) ||
@@ -160,17 +162,17 @@ static bool advance_pair(struct core *core, struct survey_pair *pair)
 	     (pair->far_done || instant_diff_ms(now, pair->heard_at) >= SURVEY_DIRECT_MS)))
 		return true;
 	if (instant_reached(now, pair->ask_at))
-		ask_far_end(core, pair);
+		ask_far_end(ctx, pair);
 	return false;
 }
 
-void survey_pair_run(struct core *core)
+void survey_pair_run(struct diag_ctx *ctx)
 {
-	struct surveys *surveys = core->surveys;
+	struct surveys *surveys = ctx->surveys;
 
 	for (size_t i = surveys->n_pairs; i-- > 0;)
-		if (advance_pair(core, &surveys->pairs[i])) {
-			answer_pair(core, &surveys->pairs[i]);
+		if (advance_pair(ctx, &surveys->pairs[i])) {
+			answer_pair(ctx, &surveys->pairs[i]);
 			end_pair(surveys, i);
 		}
 }

@@ -1,9 +1,78 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
-/* The state of the survey*.c modules, and what they ask of each other. */
-#include "core/api/query_result.h"
-#include "core/diag/query.h"
+/* The state of diag/, and what its files share. No other subsystem includes this. */
+#include "core/diag/diag.h"
+#include "core/ipam/ipam.h"
+#include "core/member/member.h"
 #include "core/node/node.h"
+#include "core/policy/policy.h"
+#include "core/route/route.h"
+#include "core/status/status.h"
+
+/* ---- capture.c */
+
+enum {
+	WATCH_MS = 15000, /* then it ends without a word; longer than any trace */
+	WATCH_BURST = 32, /* for all members together */
+	WATCH_PACE_S = 5, /* then one in this time */
+};
+
+struct capture {
+	uint32_t serial; /* the number of the last ACTION_WATCH */
+	bool wanted, begun, yields;
+	struct uid asker;
+	uint32_t number; /* the asker's */
+	struct instant until;
+	struct instant paced;
+};
+
+void watch_send(struct diag_ctx *ctx, struct link *link, const struct watch_message *message);
+
+/* A member's watch runs here. */
+bool watch_is_lent(const struct diag_ctx *ctx);
+void watch_begin_own(struct diag_ctx *ctx, const struct watch_message *ask, bool send);
+void watch_asked(struct diag_ctx *ctx, struct link *link, const struct watch_message *ask);
+void watch_stop(struct diag_ctx *ctx, const struct uid *asker, uint32_t number);
+/* Passes the kernel's news on to a member. Returns them if they are for this agent; else NULL. */
+const struct watch_message *watch_report(struct diag_ctx *ctx, const struct event *event);
+
+/* ---- explain.c */
+
+/* The flow that the request names. False: there is none, and the client has its answer. */
+bool explain_find_flow(struct diag_ctx *ctx, const struct request *request, struct flow *ret);
+
+/* ---- member_events.c */
+
+struct roster {
+	uint64_t version; /* of the view that was read last */
+	struct instant look_at;
+	size_t n_down, cap_down;
+	struct uid *down; /* owned; in order */
+};
+
+/* ---- query.c */
+
+enum {
+	SURVEY_GRACE_MS = 1000,  /* after the spread, for the last answers */
+	SURVEY_DIRECT_MS = 3000, /* for a direct answer, with the dial */
+	SURVEY_DIRECT_MAX = 16,
+	SURVEY_ROUTES = 4,
+	SURVEY_ROUTINE_ROUTES = 2,
+	SURVEY_ROUTE_MS = 5000, /* after the spread */
+	SURVEY_ASKER_BURST = 3,
+	SURVEY_DIRECT_BURST = 16,
+	SURVEY_DIRECT_PER_SECOND = 4,
+	SURVEY_QUEUE_BYTES = 64 << 10, /* of one route */
+	SURVEY_BATCH_BYTES = 8 << 10,
+	SURVEY_PAGE_PAUSE_MS = 10000,
+	SURVEY_PAGE_KEEP_MS = 60000,
+	SURVEY_PAGE_ROWS_MAX = 1024,
+	SURVEY_PAIRS_MAX = 8,
+	SURVEY_PAIR_MS = 18000, /* a search for the size takes 8 s, a trial with its dial 12 s */
+};
+
+const struct overview *overview_gather(struct diag_ctx *ctx, const struct survey_request *asked,
+				       const struct survey_report *survey);
 
 /* Stays while the asker has a row: without it, a recorded question could be flooded again. */
 struct survey_asker {
@@ -79,64 +148,136 @@ struct surveys {
 	struct survey_pair *pairs; /* owned; SURVEY_PAIRS_MAX, or NULL while there is none */
 };
 
-/* ---- query_local.c */
-
 /* Of one answer, and the time over which all are spread. Each node works them out by itself. */
-size_t survey_budget(const struct core *core);
-int64_t survey_spread_ms(const struct core *core);
+size_t survey_budget(const struct diag_ctx *ctx);
+int64_t survey_spread_ms(const struct diag_ctx *ctx);
 /* Leaves out the paths and events that exceed the budget. */
 void survey_trim(struct survey_facts *facts, size_t budget);
-struct survey_path survey_path_to(const struct core *core, const struct uid *peer);
+struct survey_path survey_path_to(const struct diag_ctx *ctx, const struct uid *peer);
 /* Whole, in the step's arena. */
-struct survey_facts survey_own_state(struct core *core, const struct status_report *status);
-struct survey_facts survey_own_events(struct core *core, bool with_news);
+struct survey_facts survey_own_state(struct diag_ctx *ctx, const struct status_report *status);
+struct survey_facts survey_own_events(struct diag_ctx *ctx, bool with_news);
 /* Signed; the body is in the step's arena. False: no row, or the topic is from the future. */
-bool survey_own_answer(struct core *core, const struct survey_question *question,
+bool survey_own_answer(struct diag_ctx *ctx, const struct survey_question *question,
 		       struct survey_answer *ret);
 void survey_question_statement(const struct survey_question *question, const struct uuid *cluster,
 			       struct statement *ret);
 void survey_answer_statement(const struct survey_id *id, const struct survey_answer *answer,
 			     const struct uuid *cluster, struct statement *ret);
-struct survey_id survey_own_id(const struct core *core, uint64_t number);
+struct survey_id survey_own_id(const struct diag_ctx *ctx, uint64_t number);
 bool survey_id_eq(const struct survey_id *a, const struct survey_id *b);
-void survey_send_question(struct core *core, struct link *link,
+void survey_send_question(struct diag_ctx *ctx, struct link *link,
 			  const struct survey_question *question);
 /* Over all lasting links with members but one, which may be NULL. Returns their number. */
-size_t survey_flood(struct core *core, const struct survey_question *question,
+size_t survey_flood(struct diag_ctx *ctx, const struct survey_question *question,
 		    const struct link *except);
 /* False: ignore it. The link is shunned only for what no honest relay sends. */
-bool survey_verify_answer(struct core *core, struct link *link, const struct survey_id *id,
+bool survey_verify_answer(struct diag_ctx *ctx, struct link *link, const struct survey_id *id,
 			  const struct survey_answer *answer);
 
-/* ---- query_relay.c */
-
-void survey_relay_question(struct core *core, struct link *link,
+void survey_relay_question(struct diag_ctx *ctx, struct link *link,
 			   const struct survey_question *question);
-void survey_relay_answers(struct core *core, struct link *link,
+void survey_relay_answers(struct diag_ctx *ctx, struct link *link,
 			  const struct survey_answers *answers);
-void survey_relay_run(struct core *core);
-struct instant survey_relay_deadline(const struct core *core);
+void survey_relay_run(struct diag_ctx *ctx);
+struct instant survey_relay_deadline(const struct diag_ctx *ctx);
 void survey_relay_done(struct surveys *surveys);
 
-/* ---- ping.c */
-
-void survey_pair_requested(struct core *core, uint32_t client, const char *name);
+void survey_pair_requested(struct diag_ctx *ctx, uint32_t client, const char *name);
 void survey_pair_client_gone(struct surveys *surveys, uint32_t client);
-void survey_pair_answers(struct core *core, struct link *link,
+void survey_pair_answers(struct diag_ctx *ctx, struct link *link,
 			 const struct survey_answers *answers);
-void survey_pair_run(struct core *core);
+void survey_pair_run(struct diag_ctx *ctx);
 struct instant survey_pair_deadline(const struct surveys *surveys);
-
-/* ---- query.c */
 
 /* NULL: there is none. */
 struct survey_kept *survey_store_find(const struct survey_store *store, const struct uid *uid);
 void survey_store_put(struct survey_store *store, struct survey_kept kept); /* copies the body */
 void survey_store_done(struct survey_store *store);
 /* Without facts. */
-struct survey_row survey_row_of(struct core *core, const struct uid *uid);
+struct survey_row survey_row_of(struct diag_ctx *ctx, const struct uid *uid);
 /* This node's row, and with a store one for each other member. It shows the answers to question
  * `number`; if that is 0, those of unaccused members since `since`. */
-struct survey_report *survey_rows(struct core *core, const struct survey_request *asked,
+struct survey_report *survey_rows(struct diag_ctx *ctx, const struct survey_request *asked,
 				  const struct survey_facts *own, const struct survey_store *store,
 				  uint64_t number, struct instant since);
+
+/* ---- trace.c */
+
+enum {
+	TRACE_ASK_MS = 3000,        /* for a node to begin, with the dial; and to end */
+	TRACE_WAIT_MS = 5000,       /* for a packet */
+	TRACE_PROBE_WAIT_MS = 7000, /* for a probe of a torn path */
+	TRACE_PAUSE_MS = 300000,    /* between two attempts for the page */
+	TRACE_FLIGHT_MS = 1000      /* for a packet that has left one node to reach the other */
+};
+
+/* ---- trace_hint.c */
+
+struct trace_cure {
+	enum cure_tool tool;
+	bool partial; /* some nodes lie too far from the others to share the rule */
+	bool whole;   /* it accepts the whole range, and not one port */
+	char command[CURE_MAX];
+};
+
+/* Our port for what this outer packet is: the tunnel's, or one of WireGuard's. */
+uint16_t trace_cure_port(const struct diag_ctx *ctx, const struct sighting *seen);
+/* The name, if it is that of the tunnel or of a WireGuard device; else NULL. */
+const char *trace_cure_device(const char *name);
+
+/* `node` has dropped it, on its way to or from `other`, which may be zero. False: there is none. */
+bool trace_cure_tunnel(const struct diag_ctx *ctx, const struct sighting *seen,
+		       const struct uid *node, const struct uid *other, struct trace_cure *ret);
+bool trace_cure_packet(struct diag_ctx *ctx, const struct sighting *seen, struct trace_cure *ret);
+
+/* ---- trace_hops.c */
+
+enum { SENDER, RECEIVER, TRACE_SIDES };
+
+/* The node of one end. */
+struct trace_side {
+	struct uid uid; /* zero: the end is on no node, or both are on the other side's */
+	char name[TEXT_LEN_MAX + 1];
+	bool asked;
+	struct watch_message news; /* its last; WATCH_UNKNOWN: none came */
+};
+
+struct trace_facts {
+	struct flow flow;
+	bool sent;     /* by this node, for --send */
+	bool had_time; /* the receiver's node watched before and long after the tunnel packet */
+	struct trace_side sides[TRACE_SIDES];
+};
+
+/* The node has no more to say about its packet. */
+bool trace_hops_are_whole(const struct watch_message *news);
+/* In the step's arena; it borrows nothing from the facts. */
+const struct trace_report *trace_hops_report(struct diag_ctx *ctx, const struct trace_facts *facts);
+
+struct diag_ctx {
+	/* These belong to the folders below. core_connect() sets them. */
+	struct node_ctx *node;
+	struct member_ctx *member;
+	struct route_ctx *route;
+	struct policy_ctx *policy;
+	struct status_ctx *status;
+	struct out *out;
+	const struct config *settings;
+	const struct ledger *view;
+	const struct members *members;
+	struct links *links;
+	const struct clock *clock;
+	const struct blocks *blocks;
+	const struct ipv6 *ipv6;
+	const struct pods *pods;
+	const struct paths *paths;
+	const struct lanes *lanes;
+	struct policies *policies;
+
+	struct roster roster;
+	struct surveys *surveys;
+	struct capture *watch;
+	struct trace *trace;           /* NULL: none runs */
+	struct trace_kept *trace_kept; /* NULL: the page has caused none of late */
+};

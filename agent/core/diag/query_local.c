@@ -1,11 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What this node says in a survey, and the rules that askers and relays share. */
-#include <sodium/crypto_generichash.h>
-
-#include "core/api/status.h"
 #include "core/diag/private.h"
-#include "core/route/probe_packet.h"
-#include "core/status/report.h"
+
+#include <sodium/crypto_generichash.h>
 
 enum {
 	ALL_BYTES = 192 << 10, /* of all answers, as long as each gets BUDGET_MIN */
@@ -19,16 +16,16 @@ enum {
 	EVENT_BYTES = 24,
 };
 
-size_t survey_budget(const struct core *core)
+size_t survey_budget(const struct diag_ctx *ctx)
 {
-	size_t share = ALL_BYTES / (core->view.n_attached + 1);
+	size_t share = ALL_BYTES / (ctx->view->n_attached + 1);
 
 	return share < BUDGET_MIN ? BUDGET_MIN : share > BUDGET_MAX ? BUDGET_MAX : share;
 }
 
-int64_t survey_spread_ms(const struct core *core)
+int64_t survey_spread_ms(const struct diag_ctx *ctx)
 {
-	int64_t ms = (int64_t)(core->view.n_attached * survey_budget(core) / BYTES_PER_MS);
+	int64_t ms = (int64_t)(ctx->view->n_attached * survey_budget(ctx) / BYTES_PER_MS);
 
 	return ms > SPREAD_MIN_MS ? ms : SPREAD_MIN_MS;
 }
@@ -53,13 +50,13 @@ void survey_trim(struct survey_facts *facts, size_t budget)
 
 /* ---- facts */
 
-struct survey_path survey_path_to(const struct core *core, const struct uid *peer)
+struct survey_path survey_path_to(const struct diag_ctx *ctx, const struct uid *peer)
 {
-	const struct path *path = paths_find(&core->paths, peer);
+	const struct path *path = paths_find(ctx->paths, peer);
 	struct survey_path ret = { 0 };
 	struct path_ends ends;
 
-	if (!path || !path_ends_find(core, peer, &ends))
+	if (!path || !path_ends_find(ctx->route, peer, &ends))
 		return ret;
 	ret.peer = ends.peer_ip;
 	ret.state = path_code(path);
@@ -71,62 +68,62 @@ struct survey_path survey_path_to(const struct core *core, const struct uid *pee
 	return ret;
 }
 
-static void add_paths(struct core *core, struct survey_facts *facts)
+static void add_paths(struct diag_ctx *ctx, struct survey_facts *facts)
 {
 	struct survey_path all[PATHS_MAX];
-	size_t n = core->paths.n;
+	size_t n = ctx->paths->n;
 
 	_Static_assert((int)PATHS_MAX == (int)SURVEY_PATHS_MAX, "the decoder's bound");
-	facts->paths = out_alloc(&core->out, n * sizeof(*facts->paths));
+	facts->paths = out_alloc(ctx->out, n * sizeof(*facts->paths));
 	for (size_t i = 0; i < n; i++)
-		all[i] = survey_path_to(core, &core->paths.items[i].uid);
+		all[i] = survey_path_to(ctx, &ctx->paths->items[i].uid);
 	for (unsigned state = 1; state <= SURVEY_PATH_STATES; state++)
 		for (size_t i = 0; i < n; i++)
 			if (all[i].peer && all[i].state == state % SURVEY_PATH_STATES)
 				facts->paths[facts->n_paths++] = all[i];
 }
 
-static const char *cut_text(struct core *core, const char *text)
+static const char *cut_text(struct diag_ctx *ctx, const char *text)
 {
 	if (strlen(text) <= SURVEY_TEXT_MAX)
 		return text;
-	return out_text(&core->out, "%.*s..", SURVEY_TEXT_MAX - 2, text);
+	return out_text(ctx->out, "%.*s..", SURVEY_TEXT_MAX - 2, text);
 }
 
-struct survey_facts survey_own_state(struct core *core, const struct status_report *status)
+struct survey_facts survey_own_state(struct diag_ctx *ctx, const struct status_report *status)
 {
 	struct survey_facts facts = survey_no_facts();
 
 	facts.state = status->state;
-	facts.detail = cut_text(core, status->detail);
+	facts.detail = cut_text(ctx, status->detail);
 	facts.n_warnings = (uint32_t)status->n_warnings;
 	facts.pods = status->pods_up;
 	facts.blocks = status->blocks_own;
 	facts.addresses_free = status->addresses_free;
-	facts.weave_stage = core->weave_stage;
-	facts.weave_pods = core->weave_pods;
+	facts.weave_stage = ctx->node->weave_stage;
+	facts.weave_pods = ctx->node->weave_pods;
 	if (status->n_warnings)
-		facts.warning = cut_text(core, status->warnings[0].text);
+		facts.warning = cut_text(ctx, status->warnings[0].text);
 	for (size_t i = status->n_faults; i-- > 0;) {
 		const struct status_fault *fault = &status->faults[i];
 
 		if (fault->node && !fault->witness && strcmp(fault->node, status->name) == 0)
-			facts.fault = cut_text(core, fault->what);
+			facts.fault = cut_text(ctx, fault->what);
 	}
-	add_paths(core, &facts);
+	add_paths(ctx, &facts);
 	return facts;
 }
 
-struct survey_facts survey_own_events(struct core *core, bool with_news)
+struct survey_facts survey_own_events(struct diag_ctx *ctx, bool with_news)
 {
-	const struct diary *diary = core->settings.diary;
+	const struct diary *diary = ctx->settings->diary;
 	struct survey_facts facts = survey_no_facts();
 	size_t n = diary ? diary->n : 0;
 
-	facts.events = out_alloc(&core->out, n * sizeof(*facts.events));
+	facts.events = out_alloc(ctx->out, n * sizeof(*facts.events));
 	while (n-- > 0) {
 		const struct diary_line *line = diary->lines[n];
-		int64_t age_ms = instant_diff_ms(core->out.now, line->at);
+		int64_t age_ms = instant_diff_ms(ctx->out->now, line->at);
 
 		/* Copied: the lines of this step may displace it before the answer is sent. */
 		if (with_news || line->level != DIARY_NEWS)
@@ -134,7 +131,7 @@ struct survey_facts survey_own_events(struct core *core, bool with_news)
 				.age_ms = age_ms > 0 ? (uint64_t)age_ms : 0,
 				.count = line->count,
 				.level = line->level,
-				.text = out_text(&core->out, "%s", line->text),
+				.text = out_text(ctx->out, "%s", line->text),
 			};
 	}
 	return facts;
@@ -173,61 +170,61 @@ void survey_answer_statement(const struct survey_id *id, const struct survey_ans
 	statement_add_bytes(ret, hash.b, sizeof(hash.b));
 }
 
-bool survey_own_answer(struct core *core, const struct survey_question *question,
+bool survey_own_answer(struct diag_ctx *ctx, const struct survey_question *question,
 		       struct survey_answer *ret)
 {
-	const struct peer_row *row = gossip_row(core, &core->settings.uid);
+	const struct peer_row *row = gossip_row(ctx->member, &ctx->settings->uid);
 	struct survey_facts facts = survey_no_facts();
 	struct statement statement;
 	struct survey_path path;
 
-	if (!row || !core_own_row(core))
+	if (!row || !core_own_row(ctx->node))
 		return false;
 	if (question->topic == SURVEY_OF_STATE) {
-		facts = survey_own_state(core,
-					 report_gather(core, &(struct request){ .brief = true }));
+		facts = survey_own_state(ctx, report_gather(ctx->status,
+							    &(struct request){ .brief = true }));
 	} else if (question->topic == SURVEY_OF_EVENTS) {
-		facts = survey_own_events(core, false);
+		facts = survey_own_events(ctx, false);
 	} else if (question->topic == SURVEY_OF_PATH) {
-		path = survey_path_to(core, &question->id.asker);
+		path = survey_path_to(ctx, &question->id.asker);
 		facts.paths = &path;
 		facts.n_paths = path.peer != 0;
 	} else {
 		return false;
 	}
-	survey_trim(&facts, survey_budget(core));
+	survey_trim(&facts, survey_budget(ctx));
 	*ret = (struct survey_answer){
-		.uid = core->settings.uid,
+		.uid = ctx->settings->uid,
 		.epoch = row->epoch,
-		.body = core->settings.survey_codec->encode(&facts, &core->out.arena),
+		.body = ctx->settings->survey_codec->encode(&facts, &ctx->out->arena),
 	};
-	survey_answer_statement(&question->id, ret, &core->cluster, &statement);
-	ret->signature = sign_statement(&core->settings.sign_key, &statement);
+	survey_answer_statement(&question->id, ret, &ctx->node->cluster, &statement);
+	ret->signature = sign_statement(&ctx->settings->sign_key, &statement);
 	return true;
 }
 
 /* A relay with another ledger may know another row, or have a somewhat larger budget. */
-bool survey_verify_answer(struct core *core, struct link *link, const struct survey_id *id,
+bool survey_verify_answer(struct diag_ctx *ctx, struct link *link, const struct survey_id *id,
 			  const struct survey_answer *answer)
 {
-	const struct peer_row *row = gossip_row(core, &answer->uid);
+	const struct peer_row *row = gossip_row(ctx->member, &answer->uid);
 	struct statement statement;
 
 	if (link->state != LINK_UP || !row || row->epoch != answer->epoch ||
-	    answer->body.len > survey_budget(core) / 8 * 9)
+	    answer->body.len > survey_budget(ctx) / 8 * 9)
 		return false;
-	survey_answer_statement(id, answer, &core->cluster, &statement);
+	survey_answer_statement(id, answer, &ctx->node->cluster, &statement);
 	if (sign_verify(&row->sign_pk, &statement, &answer->signature))
 		return true;
-	link_shun(&core->links, link, "a forged answer to a survey", &core->out);
+	link_shun(ctx->links, link, "a forged answer to a survey", ctx->out);
 	return false;
 }
 
 /* ---- questions */
 
-struct survey_id survey_own_id(const struct core *core, uint64_t number)
+struct survey_id survey_own_id(const struct diag_ctx *ctx, uint64_t number)
 {
-	return (struct survey_id){ core->settings.uid, core->settings.nonce, number };
+	return (struct survey_id){ ctx->settings->uid, ctx->settings->nonce, number };
 }
 
 bool survey_id_eq(const struct survey_id *a, const struct survey_id *b)
@@ -235,30 +232,30 @@ bool survey_id_eq(const struct survey_id *a, const struct survey_id *b)
 	return uid_eq(&a->asker, &b->asker) && a->nonce == b->nonce && a->number == b->number;
 }
 
-void survey_send_question(struct core *core, struct link *link,
+void survey_send_question(struct diag_ctx *ctx, struct link *link,
 			  const struct survey_question *question)
 {
-	struct message *message = out_alloc(&core->out, sizeof(*message));
+	struct message *message = out_alloc(ctx->out, sizeof(*message));
 
 	message->type = MESSAGE_SURVEY;
 	message->survey = *question;
 	if (question->direct)
-		link->commanded_at = core->out.now; /* a link that was dialled for this must last */
-	link_send(link, message, &core->out);
+		link->commanded_at = ctx->out->now; /* a link that was dialled for this must last */
+	link_send(link, message, ctx->out);
 }
 
-size_t survey_flood(struct core *core, const struct survey_question *question,
+size_t survey_flood(struct diag_ctx *ctx, const struct survey_question *question,
 		    const struct link *except)
 {
 	size_t n = 0;
 
-	for (size_t i = 0; i < core->links.n; i++) {
-		struct link *link = core->links.items[i];
+	for (size_t i = 0; i < ctx->links->n; i++) {
+		struct link *link = ctx->links->items[i];
 
-		if (link == except || !link_is_lasting(link) || !gossip_row(core, &link->uid) ||
-		    uid_eq(&link->uid, &question->id.asker))
+		if (link == except || !link_is_lasting(link) ||
+		    !gossip_row(ctx->member, &link->uid) || uid_eq(&link->uid, &question->id.asker))
 			continue;
-		survey_send_question(core, link, question);
+		survey_send_question(ctx, link, question);
 		n++;
 	}
 	return n;

@@ -4,23 +4,24 @@
  * verified answers for that link. Each route has its own queue, so an asker that does not read
  * loses only its own answers.
  */
+#include "core/diag/private.h"
+
 #include <stdlib.h>
 
 #include "base/vec.h"
 #include "base/xalloc.h"
 #include "core/api/ratelimit.h"
-#include "core/diag/private.h"
 
 enum { AROUND_BODY = 104 }; /* uid, epoch, signature and their tags */
 
-static void send_answers(struct core *core, struct link *link, const struct survey_id *id,
+static void send_answers(struct diag_ctx *ctx, struct link *link, const struct survey_id *id,
 			 const struct survey_answer *answers, size_t n)
 {
-	struct message *message = out_alloc(&core->out, sizeof(*message));
+	struct message *message = out_alloc(ctx->out, sizeof(*message));
 
 	message->type = MESSAGE_SURVEY_ANSWERS;
 	message->survey_answers = (struct survey_answers){ *id, n, answers };
-	link_send(link, message, &core->out);
+	link_send(link, message, ctx->out);
 }
 
 /* ---- askers */
@@ -36,16 +37,16 @@ static struct survey_asker *find_asker(const struct surveys *surveys, const stru
 			uid_cmp(&surveys->askers[i].uid, uid));
 }
 
-static struct survey_asker *keep_asker(struct core *core, const struct uid *uid)
+static struct survey_asker *keep_asker(struct diag_ctx *ctx, const struct uid *uid)
 {
-	struct surveys *surveys = core->surveys;
+	struct surveys *surveys = ctx->surveys;
 	struct survey_asker *known = find_asker(surveys, uid);
 	size_t n = 0, at;
 
 	if (known)
 		return known;
 	for (size_t i = 0; i < surveys->n_askers; i++)
-		if (gossip_row(core, &surveys->askers[i].uid))
+		if (gossip_row(ctx->member, &surveys->askers[i].uid))
 			surveys->askers[n++] = surveys->askers[i];
 	surveys->n_askers = n;
 	at = place_of_asker(surveys, uid);
@@ -55,21 +56,21 @@ static struct survey_asker *keep_asker(struct core *core, const struct uid *uid)
 }
 
 /* The link proves who asks, and nothing is passed on: such a question has no signature. */
-static void answer_directly(struct core *core, struct link *link,
+static void answer_directly(struct diag_ctx *ctx, struct link *link,
 			    const struct survey_question *question)
 {
-	struct instant fast = { core->out.now.ms * SURVEY_DIRECT_PER_SECOND };
+	struct instant fast = { ctx->out->now.ms * SURVEY_DIRECT_PER_SECOND };
 	struct survey_answer *answer;
 
 	if (!uid_eq(&question->id.asker, &link->uid) ||
-	    !pace_admit(&keep_asker(core, &link->uid)->directs_paced, SURVEY_DIRECT_BURST, fast))
+	    !pace_admit(&keep_asker(ctx, &link->uid)->directs_paced, SURVEY_DIRECT_BURST, fast))
 		return;
 	if (question->topic == SURVEY_OF_PATH &&
-	    (question->begin || !paths_find(&core->paths, &link->uid)))
-		(void)paths_measure(core, &link->uid);
-	answer = out_alloc(&core->out, sizeof(*answer));
-	if (survey_own_answer(core, question, answer))
-		send_answers(core, link, &question->id, answer, 1);
+	    (question->begin || !paths_find(ctx->paths, &link->uid)))
+		(void)paths_measure(ctx->route, &link->uid);
+	answer = out_alloc(ctx->out, sizeof(*answer));
+	if (survey_own_answer(ctx, question, answer))
+		send_answers(ctx, link, &question->id, answer, 1);
 }
 
 /* ---- routes */
@@ -84,17 +85,18 @@ static void end_route(struct survey_route *route)
 }
 
 /* An asker has one route. NULL: all places are taken that such a question may have. */
-static struct survey_route *choose_route(struct core *core, const struct survey_question *question)
+static struct survey_route *choose_route(struct diag_ctx *ctx,
+					 const struct survey_question *question)
 {
 	struct survey_route *own = NULL, *spare = NULL;
 	size_t n_routine = 0;
 
 	for (size_t i = 0; i < SURVEY_ROUTES; i++) {
-		struct survey_route *route = &core->surveys->routes[i];
+		struct survey_route *route = &ctx->surveys->routes[i];
 
 		if (route->live && uid_eq(&route->question.id.asker, &question->id.asker))
 			own = route;
-		else if (route->live && !instant_reached(core->out.now, route->spent_at))
+		else if (route->live && !instant_reached(ctx->out->now, route->spent_at))
 			n_routine += route->question.routine;
 		else if (!spare || !route->live)
 			spare = route;
@@ -104,10 +106,10 @@ static struct survey_route *choose_route(struct core *core, const struct survey_
 	return own ? own : spare;
 }
 
-static bool admit_flood(struct core *core, struct survey_asker *asker)
+static bool admit_flood(struct diag_ctx *ctx, struct survey_asker *asker)
 {
-	int64_t spread_ms = survey_spread_ms(core);
-	struct instant now = core->out.now;
+	int64_t spread_ms = survey_spread_ms(ctx);
+	struct instant now = ctx->out->now;
 
 	if (instant_diff_ms(asker->floods_paced, now) > (SURVEY_ASKER_BURST - 1) * spread_ms)
 		return false;
@@ -116,59 +118,60 @@ static bool admit_flood(struct core *core, struct survey_asker *asker)
 }
 
 /* Of the asker's present process, newer than its last, and signed. */
-static bool verify_flood(struct core *core, struct link *link,
+static bool verify_flood(struct diag_ctx *ctx, struct link *link,
 			 const struct survey_question *question)
 {
 	const struct survey_id *id = &question->id;
-	const struct member *member = members_by_uid(&core->members, &id->asker);
-	const struct survey_asker *asker = find_asker(core->surveys, &id->asker);
+	const struct member *member = members_by_uid(ctx->members, &id->asker);
+	const struct survey_asker *asker = find_asker(ctx->surveys, &id->asker);
 	struct statement statement;
 	struct member_body body;
 
-	if (!member || uid_eq(&id->asker, &core->settings.uid) ||
+	if (!member || uid_eq(&id->asker, &ctx->settings->uid) ||
 	    (asker && asker->nonce == id->nonce && asker->number >= id->number))
 		return false;
-	gossip_body(core, member, &body);
+	gossip_body(ctx->member, member, &body);
 	if (body.nonce != id->nonce || body.epoch != question->epoch)
 		return false;
-	survey_question_statement(question, &core->cluster, &statement);
-	if (sign_verify(&gossip_row(core, &id->asker)->sign_pk, &statement, &question->signature))
+	survey_question_statement(question, &ctx->node->cluster, &statement);
+	if (sign_verify(&gossip_row(ctx->member, &id->asker)->sign_pk, &statement,
+			&question->signature))
 		return true;
-	link_shun(&core->links, link, "a forged survey", &core->out);
+	link_shun(ctx->links, link, "a forged survey", ctx->out);
 	return false;
 }
 
-void survey_relay_question(struct core *core, struct link *link,
+void survey_relay_question(struct diag_ctx *ctx, struct link *link,
 			   const struct survey_question *question)
 {
-	int64_t spread_ms = survey_spread_ms(core);
-	struct instant spread = instant_add_ms(core->out.now, spread_ms);
+	int64_t spread_ms = survey_spread_ms(ctx);
+	struct instant spread = instant_add_ms(ctx->out->now, spread_ms);
 	struct survey_route *route;
 	struct survey_asker *asker;
 
 	if (question->direct) {
-		answer_directly(core, link, question);
+		answer_directly(ctx, link, question);
 		return;
 	}
-	if (!verify_flood(core, link, question))
+	if (!verify_flood(ctx, link, question))
 		return;
-	asker = keep_asker(core, &question->id.asker);
+	asker = keep_asker(ctx, &question->id.asker);
 	asker->nonce = question->id.nonce;
 	asker->number = question->id.number;
-	route = choose_route(core, question);
-	if (!route || !admit_flood(core, asker))
+	route = choose_route(ctx, question);
+	if (!route || !admit_flood(ctx, asker))
 		return;
 	end_route(route);
 	*route = (struct survey_route){
 		.live = true,
 		.question = *question,
 		.link = link->id,
-		.answer_at = instant_add_ms(core->out.now,
-					    (int64_t)prng_below(&core->prng, (uint64_t)spread_ms)),
+		.answer_at = instant_add_ms(
+			ctx->out->now, (int64_t)prng_below(&ctx->node->prng, (uint64_t)spread_ms)),
 		.spent_at = instant_add_ms(spread, SURVEY_GRACE_MS),
 		.until = instant_add_ms(spread, SURVEY_ROUTE_MS),
 	};
-	(void)survey_flood(core, question, link);
+	(void)survey_flood(ctx, question, link);
 }
 
 /* ---- answers */
@@ -185,31 +188,31 @@ static void queue_answer(struct survey_route *route, struct survey_answer answer
 	route->bytes += AROUND_BODY + answer.body.len;
 }
 
-void survey_relay_answers(struct core *core, struct link *link,
+void survey_relay_answers(struct diag_ctx *ctx, struct link *link,
 			  const struct survey_answers *answers)
 {
 	struct survey_route *route = NULL;
 
 	for (size_t i = 0; i < SURVEY_ROUTES; i++)
-		if (core->surveys->routes[i].live &&
-		    survey_id_eq(&core->surveys->routes[i].question.id, &answers->id))
-			route = &core->surveys->routes[i];
+		if (ctx->surveys->routes[i].live &&
+		    survey_id_eq(&ctx->surveys->routes[i].question.id, &answers->id))
+			route = &ctx->surveys->routes[i];
 	for (size_t i = 0; route && route->link != link->id && i < answers->n; i++) {
 		const struct survey_answer *answer = &answers->items[i];
-		uint32_t slot = members_find(&core->members, &answer->uid);
+		uint32_t slot = members_find(ctx->members, &answer->uid);
 
 		if (slot == MEMBER_NONE || bitmap_test(&route->answered, slot) ||
 		    !has_room(route, answer) ||
-		    !survey_verify_answer(core, link, &answers->id, answer))
+		    !survey_verify_answer(ctx, link, &answers->id, answer))
 			continue;
 		bitmap_set(&route->answered, slot);
 		queue_answer(route, *answer);
 	}
 }
 
-static void send_batch(struct core *core, struct survey_route *route, struct link *link)
+static void send_batch(struct diag_ctx *ctx, struct survey_route *route, struct link *link)
 {
-	struct survey_answer *batch = out_alloc(&core->out, SURVEY_ANSWERS_MAX * sizeof(*batch));
+	struct survey_answer *batch = out_alloc(ctx->out, SURVEY_ANSWERS_MAX * sizeof(*batch));
 	size_t n = 0, bytes = 0;
 
 	for (; n < route->n && n < SURVEY_ANSWERS_MAX && bytes < SURVEY_BATCH_BYTES; n++) {
@@ -218,50 +221,49 @@ static void send_batch(struct core *core, struct survey_route *route, struct lin
 		batch[n] = route->queue[n];
 		if (body.len)
 			batch[n].body.data =
-				memcpy(out_alloc(&core->out, body.len), body.data, body.len);
+				memcpy(out_alloc(ctx->out, body.len), body.data, body.len);
 		bytes += AROUND_BODY + body.len;
 		bytes_free(body);
 	}
 	route->n -= n;
 	route->bytes -= bytes;
 	memmove(route->queue, route->queue + n, route->n * sizeof(*route->queue));
-	route->send_at = instant_add_ms(core->out.now, LINK_FLUSH_MS);
-	send_answers(core, link, &route->question.id, batch, n);
+	route->send_at = instant_add_ms(ctx->out->now, LINK_FLUSH_MS);
+	send_answers(ctx, link, &route->question.id, batch, n);
 }
 
-void survey_relay_run(struct core *core)
+void survey_relay_run(struct diag_ctx *ctx)
 {
 	for (size_t i = 0; i < SURVEY_ROUTES; i++) {
-		struct survey_route *route = &core->surveys->routes[i];
-		struct link *link = route->live ? links_find(&core->links, route->link) : NULL;
+		struct survey_route *route = &ctx->surveys->routes[i];
+		struct link *link = route->live ? links_find(ctx->links, route->link) : NULL;
 		struct survey_answer own;
 
 		if (!route->live)
 			continue;
 		if (!link || link->state != LINK_UP ||
-		    instant_reached(core->out.now, route->until)) {
+		    instant_reached(ctx->out->now, route->until)) {
 			end_route(route);
 			continue;
 		}
-		if (instant_reached(core->out.now, route->answer_at)) {
+		if (instant_reached(ctx->out->now, route->answer_at)) {
 			route->answer_at = instant_never();
-			if (survey_own_answer(core, &route->question, &own))
+			if (survey_own_answer(ctx, &route->question, &own))
 				queue_answer(route, own);
 		}
 		if (route->n && instant_is_never(link->blocked_since) &&
-		    instant_reached(core->out.now, route->send_at))
-			send_batch(core, route, link);
+		    instant_reached(ctx->out->now, route->send_at))
+			send_batch(ctx, route, link);
 	}
 }
 
-struct instant survey_relay_deadline(const struct core *core)
+struct instant survey_relay_deadline(const struct diag_ctx *ctx)
 {
 	struct instant at = instant_never();
 
 	for (size_t i = 0; i < SURVEY_ROUTES; i++) {
-		const struct survey_route *route = &core->surveys->routes[i];
-		const struct link *link = route->live ? links_find(&core->links, route->link)
-						      : NULL;
+		const struct survey_route *route = &ctx->surveys->routes[i];
+		const struct link *link = route->live ? links_find(ctx->links, route->link) : NULL;
 
 		if (route->live)
 			at = instant_min(at, instant_min(route->until, route->answer_at));

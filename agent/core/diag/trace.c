@@ -1,17 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/diag/trace.h"
+/*
+ * `weftctl trace` (protocol.md 2.15): has the nodes of both ends watch a flow, and answers with
+ * what their kernels saw. This node may be one of them, both or neither. One trace runs at a time.
+ *
+ *   RECEIVER --> SENDER --> WAITING --> CLOSING --> (answered: freed)
+ *
+ * The receiver's node is asked first and stopped last, so it cannot miss a packet that the sender's
+ * node has seen. A node that refuses or is silent is left out, and the answer says so.
+ *
+ * For the page the agent traces its own probes on a torn path. That trace sends nothing, and gives
+ * way to an operator's on both nodes.
+ */
+#include "core/diag/private.h"
 
 #include <stdlib.h>
 
 #include "base/fsm.h"
 #include "base/xalloc.h"
-#include "core/diag/capture.h"
-#include "core/diag/explain.h"
-#include "core/diag/trace_hops.h"
-#include "core/node/node.h"
-#include "core/node/reply.h"
-#include "core/policy/flow.h"
-#include "core/route/probe_packet.h"
 
 enum phase { PHASE_RECEIVER, PHASE_SENDER, PHASE_WAITING, PHASE_CLOSING, PHASE_COUNT };
 
@@ -38,7 +43,7 @@ struct trace_kept {
 	struct trace_facts facts;
 };
 
-static void move_trace(struct core *core, enum phase next, int64_t ms)
+static void move_trace(struct diag_ctx *ctx, enum phase next, int64_t ms)
 {
 	static const unsigned may_become[PHASE_COUNT] = {
 		[PHASE_RECEIVER] = MAY(PHASE_SENDER),
@@ -46,60 +51,61 @@ static void move_trace(struct core *core, enum phase next, int64_t ms)
 		[PHASE_WAITING] = MAY(PHASE_CLOSING),
 	};
 
-	STATE_MOVE(may_become, core->trace->phase, next);
-	core->trace->until = instant_add_ms(core->out.now, ms);
+	STATE_MOVE(may_become, ctx->trace->phase, next);
+	ctx->trace->until = instant_add_ms(ctx->out->now, ms);
 }
 
 /* ---- the two nodes */
 
-static void tell_side(struct core *core, struct trace_side *side, enum watch_step step)
+static void tell_side(struct diag_ctx *ctx, struct trace_side *side, enum watch_step step)
 {
-	const struct trace *trace = core->trace;
-	struct link *link = links_up_with(&core->links, &side->uid);
+	const struct trace *trace = ctx->trace;
+	struct link *link = links_up_with(ctx->links, &side->uid);
 	struct watch_message message = { trace->number, step, trace->facts.flow,
 					 .yields = trace->for_page };
 
-	if (uid_eq(&side->uid, &core->settings.uid)) {
+	if (uid_eq(&side->uid, &ctx->settings->uid)) {
 		side->asked = true;
 		if (step == WATCH_ASK)
-			watch_begin_own(core, &message, trace->facts.sent);
+			watch_begin_own(ctx, &message, trace->facts.sent);
 		else
-			watch_stop(core, &side->uid, trace->number);
+			watch_stop(ctx, &side->uid, trace->number);
 	} else if (link) {
 		side->asked = true;
-		link->commanded_at = core->out.now; /* a link that was dialled for this must last */
-		watch_send(core, link, &message);
+		link->commanded_at = ctx->out->now; /* a link that was dialled for this must last */
+		watch_send(ctx, link, &message);
 	}
 }
 
-static void stop_sides(struct core *core)
+static void stop_sides(struct diag_ctx *ctx)
 {
 	for (size_t i = 0; i < TRACE_SIDES; i++)
-		if (core->trace->facts.sides[i].asked)
-			tell_side(core, &core->trace->facts.sides[i], WATCH_STOP);
+		if (ctx->trace->facts.sides[i].asked)
+			tell_side(ctx, &ctx->trace->facts.sides[i], WATCH_STOP);
 }
 
-static void end_trace(struct core *core)
+static void end_trace(struct diag_ctx *ctx)
 {
-	free(core->trace);
-	core->trace = NULL;
+	free(ctx->trace);
+	ctx->trace = NULL;
 }
 
-static void cancel_trace(struct core *core)
+static void cancel_trace(struct diag_ctx *ctx)
 {
-	stop_sides(core);
-	end_trace(core);
+	stop_sides(ctx);
+	end_trace(ctx);
 }
 
-void trace_client_gone(struct core *core, uint32_t client)
+void trace_client_gone(struct diag_ctx *ctx, uint32_t client)
 {
-	if (core->trace && !core->trace->for_page && core->trace->client == client)
-		cancel_trace(core);
+	if (ctx->trace && !ctx->trace->for_page && ctx->trace->client == client)
+		cancel_trace(ctx);
 }
 
-static void note_news(struct core *core, const struct uid *from, const struct watch_message *news)
+static void note_news(struct diag_ctx *ctx, const struct uid *from,
+		      const struct watch_message *news)
 {
-	struct trace *trace = core->trace;
+	struct trace *trace = ctx->trace;
 
 	for (size_t i = 0; trace && news->number == trace->number && i < TRACE_SIDES; i++) {
 		struct trace_side *side = &trace->facts.sides[i];
@@ -110,120 +116,120 @@ static void note_news(struct core *core, const struct uid *from, const struct wa
 			trace->receiver_first = true;
 		side->news = *news;
 		if (i == SENDER && news->tunnel.fate == FATE_LEFT)
-			trace->left_at = instant_min(trace->left_at, core->out.now);
+			trace->left_at = instant_min(trace->left_at, ctx->out->now);
 	}
 }
 
-void trace_message(struct core *core, struct link *link, const struct watch_message *message)
+void trace_message(struct diag_ctx *ctx, struct link *link, const struct watch_message *message)
 {
 	if (message->step == WATCH_ASK)
-		watch_asked(core, link, message);
+		watch_asked(ctx, link, message);
 	else if (message->step == WATCH_STOP)
-		watch_stop(core, &link->uid, message->number);
+		watch_stop(ctx, &link->uid, message->number);
 	else if (message->step != WATCH_UNKNOWN)
-		note_news(core, &link->uid, message);
+		note_news(ctx, &link->uid, message);
 }
 
-void trace_watched(struct core *core, const struct event *event)
+void trace_watched(struct diag_ctx *ctx, const struct event *event)
 {
-	const struct watch_message *news = watch_report(core, event);
+	const struct watch_message *news = watch_report(ctx, event);
 
 	if (news)
-		note_news(core, &core->settings.uid, news);
+		note_news(ctx, &ctx->settings->uid, news);
 }
 
 /* ---- the request */
 
-static void find_side(struct core *core, const struct ip *ip, struct trace_side *side)
+static void find_side(struct diag_ctx *ctx, const struct ip *ip, struct trace_side *side)
 {
-	const char *name = flow_end_at(core, ip).node;
-	const struct peer_row *row = ledger_peer(&core->view, name);
+	const char *name = flow_end_at(ctx->policy, ip).node;
+	const struct peer_row *row = ledger_peer(ctx->view, name);
 
 	text_line(side->name, "%s", name);
-	if (strcmp(name, core->settings.name) == 0)
-		side->uid = core->settings.uid;
+	if (strcmp(name, ctx->settings->name) == 0)
+		side->uid = ctx->settings->uid;
 	else if (row)
 		side->uid = row->uid;
 }
 
 /* Without CAP_NET_RAW an agent has only its node's addresses, and TCP and UDP. */
-static bool replace_sender(struct core *core, const struct request *request, struct flow *flow)
+static bool replace_sender(struct diag_ctx *ctx, const struct request *request, struct flow *flow)
 {
-	struct flow_end from = flow_end_at(core, &flow->from);
-	struct ip own = ip_from4(blocks_node_ip(&core->blocks));
+	struct flow_end from = flow_end_at(ctx->policy, &flow->from);
+	struct ip own = ip_from4(blocks_node_ip(ctx->blocks));
 
-	if (*from.node && strcmp(from.node, core->settings.name) != 0) {
-		answer_refuse(core, request->client, ANSWER_FAILED, "run the command there",
+	if (*from.node && strcmp(from.node, ctx->settings->name) != 0) {
+		answer_refuse(ctx->node, request->client, ANSWER_FAILED, "run the command there",
 			      "--send works only on the sender's node, which is %.100s", from.node);
 		return false;
 	}
 	if (from.type != END_NODE)
-		flow->from = flow_end_twin(core, &own, flow->to.len);
+		flow->from = flow_end_twin(ctx->policy, &own, flow->to.len);
 	if (flow->protocol == 0)
 		*flow = (struct flow){ flow->from, flow->to, PROTOCOL_UDP, DISCARD_PORT };
 	if (ip_last4(&flow->from) != 0 &&
 	    (flow->protocol == PROTOCOL_TCP || flow->protocol == PROTOCOL_UDP))
 		return true;
-	answer_refuse(core, request->client, ANSWER_FAILED, "trace without --send",
+	answer_refuse(ctx->node, request->client, ANSWER_FAILED, "trace without --send",
 		      "--send needs TCP or UDP, and an address of this node in that family");
 	return false;
 }
 
-static void dial_side(struct core *core, const struct trace_side *side)
+static void dial_side(struct diag_ctx *ctx, const struct trace_side *side)
 {
-	const struct member *member = members_by_uid(&core->members, &side->uid);
+	const struct member *member = members_by_uid(ctx->members, &side->uid);
 
-	if (member && dial_is_candidate(core, member) && !links_with(&core->links, &side->uid))
-		(void)dial_probe(core, member);
+	if (member && dial_is_candidate(ctx->member, member) && !links_with(ctx->links, &side->uid))
+		(void)dial_probe(ctx->member, member);
 }
 
 /* False: neither end is on a node. */
-static bool begin_trace(struct core *core, struct trace *trace)
+static bool begin_trace(struct diag_ctx *ctx, struct trace *trace)
 {
 	struct trace_side *sides = trace->facts.sides;
 
-	find_side(core, &trace->facts.flow.from, &sides[SENDER]);
-	find_side(core, &trace->facts.flow.to, &sides[RECEIVER]);
+	find_side(ctx, &trace->facts.flow.from, &sides[SENDER]);
+	find_side(ctx, &trace->facts.flow.to, &sides[RECEIVER]);
 	if (uid_is_zero(&sides[SENDER].uid) && uid_is_zero(&sides[RECEIVER].uid))
 		return false;
 	if (uid_eq(&sides[SENDER].uid, &sides[RECEIVER].uid))
 		sides[RECEIVER].uid = (struct uid){ 0 };
-	if (core->trace)
-		cancel_trace(core);
-	trace->number = (uint32_t)prng_u64(&core->prng);
-	trace->until = instant_add_ms(core->out.now, TRACE_ASK_MS);
+	if (ctx->trace)
+		cancel_trace(ctx);
+	trace->number = (uint32_t)prng_u64(&ctx->node->prng);
+	trace->until = instant_add_ms(ctx->out->now, TRACE_ASK_MS);
 	trace->left_at = instant_never();
-	core->trace = xmemdup(trace, sizeof(*trace));
+	ctx->trace = xmemdup(trace, sizeof(*trace));
 	for (size_t i = 0; i < TRACE_SIDES; i++)
-		dial_side(core, &sides[i]);
+		dial_side(ctx, &sides[i]);
 	return true;
 }
 
-void trace_requested(struct core *core, const struct request *request)
+void trace_requested(struct diag_ctx *ctx, const struct request *request)
 {
 	struct trace trace = { .client = request->client, .facts.sent = request->explain->send };
 	struct flow *flow = &trace.facts.flow;
 
-	if (core->trace && !core->trace->for_page) {
-		answer_refuse(core, request->client, ANSWER_TRY_LATER, "try again in a few seconds",
-			      "another trace runs on this node");
+	if (ctx->trace && !ctx->trace->for_page) {
+		answer_refuse(ctx->node, request->client, ANSWER_TRY_LATER,
+			      "try again in a few seconds", "another trace runs on this node");
 		return;
 	}
-	if (!explain_find_flow(core, request, flow) ||
-	    (trace.facts.sent && !replace_sender(core, request, flow)))
+	if (!explain_find_flow(ctx, request, flow) ||
+	    (trace.facts.sent && !replace_sender(ctx, request, flow)))
 		return;
 	if (flow->protocol == PROTOCOL_ICMP && flow->to.len == 16)
 		flow->protocol = PROTOCOL_ICMP6;
-	if (!begin_trace(core, &trace))
-		answer_refuse(core, request->client, ANSWER_FAILED, "name a pod or a node",
+	if (!begin_trace(ctx, &trace))
+		answer_refuse(ctx->node, request->client, ANSWER_FAILED, "name a pod or a node",
 			      "neither address is on a node of this cluster");
 }
 
 /* ---- for the page */
 
-static bool is_still_torn(const struct core *core, const struct trace_kept *kept)
+static bool is_still_torn(const struct diag_ctx *ctx, const struct trace_kept *kept)
 {
-	const struct path *path = paths_find(&core->paths, &kept->peer);
+	const struct path *path = paths_find(ctx->paths, &kept->peer);
 
 	return path && path->torn == kept->torn && path->since.ms == kept->torn_since.ms;
 }
@@ -244,27 +250,27 @@ static const struct path *worst_path(const struct paths *paths)
 	return worst;
 }
 
-static void trace_worst_path(struct core *core)
+static void trace_worst_path(struct diag_ctx *ctx)
 {
-	const struct path *path = worst_path(&core->paths);
+	const struct path *path = worst_path(ctx->paths);
 	struct trace trace = { .for_page = true };
 	struct path_ends ends;
 	bool out;
 
-	if (!path || !path_ends_find(core, &path->uid, &ends))
+	if (!path || !path_ends_find(ctx->route, &path->uid, &ends))
 		return;
 	out = path->torn & TORN_OUT;
 	trace.facts.flow = (struct flow){ ip_from4(out ? ends.own_ip : ends.peer_ip),
 					  ip_from4(out ? ends.peer_ip : ends.own_ip), PROTOCOL_UDP,
-					  core->settings.probe_port };
-	free(core->trace_kept);
-	core->trace_kept =
-		xmemdup(&(struct trace_kept){ core->out.now, path->uid, path->since, path->torn },
+					  ctx->settings->probe_port };
+	free(ctx->trace_kept);
+	ctx->trace_kept =
+		xmemdup(&(struct trace_kept){ ctx->out->now, path->uid, path->since, path->torn },
 			sizeof(struct trace_kept));
-	if (begin_trace(core, &trace))
-		out_trace(&core->out, TRACE_INFO,
+	if (begin_trace(ctx, &trace))
+		out_trace(ctx->out, TRACE_INFO,
 			  "the page is open, and the path to %s is torn -> tracing its probes",
-			  core_name_of(core, &path->uid));
+			  core_name_of(ctx->node, &path->uid));
 }
 
 /* Anybody on the node may read the page, and only root may read rules. */
@@ -280,58 +286,58 @@ static void keep_facts(struct trace_kept *kept, const struct trace_facts *facts)
 	}
 }
 
-static bool has_paused(const struct core *core, const struct trace_kept *kept)
+static bool has_paused(const struct diag_ctx *ctx, const struct trace_kept *kept)
 {
-	return instant_reached(core->out.now, instant_add_ms(kept->begun, TRACE_PAUSE_MS));
+	return instant_reached(ctx->out->now, instant_add_ms(kept->begun, TRACE_PAUSE_MS));
 }
 
-static void forget_healed(struct core *core)
+static void forget_healed(struct diag_ctx *ctx)
 {
-	struct trace_kept *kept = core->trace_kept;
+	struct trace_kept *kept = ctx->trace_kept;
 
 	if (!kept)
 		return;
-	kept->has_facts = kept->has_facts && is_still_torn(core, kept);
-	if (!kept->has_facts && has_paused(core, kept) && !core->trace) {
+	kept->has_facts = kept->has_facts && is_still_torn(ctx, kept);
+	if (!kept->has_facts && has_paused(ctx, kept) && !ctx->trace) {
 		free(kept);
-		core->trace_kept = NULL;
+		ctx->trace_kept = NULL;
 	}
 }
 
 /* A trace may have seen nothing, or a rule that has been removed and had another behind it. */
-static bool may_attempt(const struct core *core)
+static bool may_attempt(const struct diag_ctx *ctx)
 {
-	return !core->trace && !core->watch->wanted &&
-	       (!core->trace_kept || has_paused(core, core->trace_kept));
+	return !ctx->trace && !ctx->watch->wanted &&
+	       (!ctx->trace_kept || has_paused(ctx, ctx->trace_kept));
 }
 
-const struct trace_report *trace_kept(struct core *core, int64_t *ret_age_ms)
+const struct trace_report *trace_kept(struct diag_ctx *ctx, int64_t *ret_age_ms)
 {
-	forget_healed(core);
-	if (may_attempt(core))
-		trace_worst_path(core);
-	if (!core->trace_kept || !core->trace_kept->has_facts)
+	forget_healed(ctx);
+	if (may_attempt(ctx))
+		trace_worst_path(ctx);
+	if (!ctx->trace_kept || !ctx->trace_kept->has_facts)
 		return NULL;
-	*ret_age_ms = core->out.now.ms - core->trace_kept->begun.ms;
-	return trace_hops_report(core, &core->trace_kept->facts);
+	*ret_age_ms = ctx->out->now.ms - ctx->trace_kept->begun.ms;
+	return trace_hops_report(ctx, &ctx->trace_kept->facts);
 }
 
 /* ---- the phases */
 
 /* Asks the node as soon as there is a link. True: the trace need not wait for it any longer. */
-static bool begin_side(struct core *core, struct trace_side *side)
+static bool begin_side(struct diag_ctx *ctx, struct trace_side *side)
 {
 	if (uid_is_zero(&side->uid) || side->news.step != WATCH_UNKNOWN ||
-	    instant_reached(core->out.now, core->trace->until))
+	    instant_reached(ctx->out->now, ctx->trace->until))
 		return true;
 	if (!side->asked)
-		tell_side(core, side, WATCH_ASK);
+		tell_side(ctx, side, WATCH_ASK);
 	return false;
 }
 
-static bool has_seen_enough(struct core *core)
+static bool has_seen_enough(struct diag_ctx *ctx)
 {
-	struct trace *trace = core->trace;
+	struct trace *trace = ctx->trace;
 	const struct watch_message *sender = &trace->facts.sides[SENDER].news;
 	const struct watch_message *receiver = &trace->facts.sides[RECEIVER].news;
 
@@ -339,50 +345,50 @@ static bool has_seen_enough(struct core *core)
 		return false;
 	if (sender->step == WATCH_RUNS && !trace->in_flight) {
 		trace->in_flight = true;
-		trace->until = instant_add_ms(core->out.now, TRACE_FLIGHT_MS);
+		trace->until = instant_add_ms(ctx->out->now, TRACE_FLIGHT_MS);
 	}
 	return receiver->step != WATCH_RUNS || trace_hops_are_whole(receiver) ||
 	       sender->packet.fate == FATE_DROPPED || sender->tunnel.fate == FATE_DROPPED;
 }
 
-void trace_run(struct core *core)
+void trace_run(struct diag_ctx *ctx)
 {
-	struct trace *trace = core->trace;
+	struct trace *trace = ctx->trace;
 	struct trace_side *sides = trace ? trace->facts.sides : NULL;
-	struct instant now = core->out.now;
+	struct instant now = ctx->out->now;
 
-	forget_healed(core);
+	forget_healed(ctx);
 	if (!trace)
 		return;
-	if (trace->for_page && watch_is_lent(core) && !core->watch->yields) {
-		cancel_trace(core);
+	if (trace->for_page && watch_is_lent(ctx) && !ctx->watch->yields) {
+		cancel_trace(ctx);
 		return;
 	}
-	if (trace->phase == PHASE_RECEIVER && begin_side(core, &sides[RECEIVER]))
-		move_trace(core, PHASE_SENDER, TRACE_ASK_MS);
-	if (trace->phase == PHASE_SENDER && begin_side(core, &sides[SENDER]))
-		move_trace(core, PHASE_WAITING,
+	if (trace->phase == PHASE_RECEIVER && begin_side(ctx, &sides[RECEIVER]))
+		move_trace(ctx, PHASE_SENDER, TRACE_ASK_MS);
+	if (trace->phase == PHASE_SENDER && begin_side(ctx, &sides[SENDER]))
+		move_trace(ctx, PHASE_WAITING,
 			   trace->for_page ? TRACE_PROBE_WAIT_MS : TRACE_WAIT_MS);
 	if (trace->phase == PHASE_WAITING &&
-	    (has_seen_enough(core) || instant_reached(now, trace->until))) {
+	    (has_seen_enough(ctx) || instant_reached(now, trace->until))) {
 		trace->facts.had_time =
 			trace->receiver_first &&
 			!instant_after(trace->left_at, instant_add_ms(now, -TRACE_FLIGHT_MS));
-		stop_sides(core);
-		move_trace(core, PHASE_CLOSING, TRACE_ASK_MS);
+		stop_sides(ctx);
+		move_trace(ctx, PHASE_CLOSING, TRACE_ASK_MS);
 	}
 	if (trace->phase != PHASE_CLOSING ||
 	    ((sides[SENDER].news.step == WATCH_RUNS || sides[RECEIVER].news.step == WATCH_RUNS) &&
 	     !instant_reached(now, trace->until)))
 		return;
 	if (trace->for_page)
-		keep_facts(core->trace_kept, &trace->facts);
+		keep_facts(ctx->trace_kept, &trace->facts);
 	else
-		answer_new(core, trace->client)->trace = trace_hops_report(core, &trace->facts);
-	end_trace(core);
+		answer_new(ctx->node, trace->client)->trace = trace_hops_report(ctx, &trace->facts);
+	end_trace(ctx);
 }
 
-struct instant trace_deadline(const struct core *core)
+struct instant trace_deadline(const struct diag_ctx *ctx)
 {
-	return core->trace ? core->trace->until : instant_never();
+	return ctx->trace ? ctx->trace->until : instant_never();
 }

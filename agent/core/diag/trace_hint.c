@@ -1,8 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/diag/trace_hint.h"
+/*
+ * Chooses what to open after another program's chain has dropped a packet, for trace_hops.c. Only
+ * traffic that Weft needs has a cure: the tunnel, probes, and forwarding for pods. Addresses and
+ * ports come from this node's own tables; the reporting node contributes only plain names.
+ */
+#include "core/diag/private.h"
 
-#include "core/node/node.h"
-#include "core/policy/flow.h"
 #include "weft/net.h"
 
 /* kube-proxy drops for a reason, such as a Service without pods, and rewrites its chains. */
@@ -17,9 +20,9 @@ static struct cure_chain chain_of(const struct sighting *seen, struct trace_cure
 	return (struct cure_chain){ cure->tool, seen->family, seen->table, seen->base_chain };
 }
 
-uint16_t trace_cure_port(const struct core *core, const struct sighting *seen)
+uint16_t trace_cure_port(const struct diag_ctx *ctx, const struct sighting *seen)
 {
-	const struct config *settings = &core->settings;
+	const struct config *settings = ctx->settings;
 
 	if (!seen->first.port || seen->first.port == settings->vxlan_port)
 		return settings->vxlan_port;
@@ -36,16 +39,16 @@ const char *trace_cure_device(const char *name)
 	return NULL;
 }
 
-bool trace_cure_tunnel(const struct core *core, const struct sighting *seen, const struct uid *node,
-		       const struct uid *other, struct trace_cure *ret)
+bool trace_cure_tunnel(const struct diag_ctx *ctx, const struct sighting *seen,
+		       const struct uid *node, const struct uid *other, struct trace_cure *ret)
 {
 	struct cure_chain chain = chain_of(seen, ret);
-	struct cure_port port = { !*seen->in, .udp = true, .number = trace_cure_port(core, seen) };
-	struct ip first = members_underlay_ip(&core->members, other);
+	struct cure_port port = { !*seen->in, .udp = true, .number = trace_cure_port(ctx, seen) };
+	struct ip first = members_underlay_ip(ctx->members, other);
 
 	(void)cure_net_widen(&port.peers, first.b, first.len);
-	for (size_t i = 0; i < core->members.n; i++) {
-		const struct member *member = core->members.slots[i];
+	for (size_t i = 0; i < ctx->members->n; i++) {
+		const struct member *member = ctx->members->slots[i];
 		struct ip ip = members_vtep(member);
 
 		if (ip.len > 0 && !uid_eq(&member->uid, node) &&
@@ -57,22 +60,22 @@ bool trace_cure_tunnel(const struct core *core, const struct sighting *seen, con
 
 /* A sighting names no hook. But a packet for a pod meets no input chain, and iptables' chains are
  * named after their hooks. */
-static bool is_dropped_before_routing(struct core *core, const struct sighting *seen)
+static bool is_dropped_before_routing(struct diag_ctx *ctx, const struct sighting *seen)
 {
-	return flow_end_at(core, &seen->last.to).type != END_NODE ||
+	return flow_end_at(ctx->policy, &seen->last.to).type != END_NODE ||
 	       (strcmp(seen->base_chain, "PREROUTING") == 0 && !strstr(seen->rule, "dport"));
 }
 
-bool trace_cure_packet(struct core *core, const struct sighting *seen, struct trace_cure *ret)
+bool trace_cure_packet(struct diag_ctx *ctx, const struct sighting *seen, struct trace_cure *ret)
 {
 	const struct flow *flow = &seen->last;
-	struct ip_prefix range = ip_prefix_from4(core->settings.range);
+	struct ip_prefix range = ip_prefix_from4(ctx->settings->range);
 	struct cure_chain chain = chain_of(seen, ret);
-	struct cure_port port = { !*seen->in, .udp = true, .number = core->settings.probe_port };
+	struct cure_port port = { !*seen->in, .udp = true, .number = ctx->settings->probe_port };
 
-	if (flow->from.len == 16 && !prefix48_is_none(core->ipv6.prefix))
-		range = ip6_of_blocks(core->ipv6.prefix, core->settings.range,
-				      core->settings.range);
+	if (flow->from.len == 16 && !prefix48_is_none(ctx->ipv6->prefix))
+		range = ip6_of_blocks(ctx->ipv6->prefix, ctx->settings->range,
+				      ctx->settings->range);
 	if (!ip_prefix_has(range, &flow->from))
 		return false;
 	port.peers = (struct cure_net){ .ip_len = range.ip.len, .bits = range.len };
@@ -84,7 +87,7 @@ bool trace_cure_packet(struct core *core, const struct sighting *seen, struct tr
 		       cure_open_range(ret->command, &chain, &port.peers);
 	}
 	if (trace_cure_device(seen->in) && ip_prefix_has(range, &flow->to) &&
-	    is_dropped_before_routing(core, seen)) {
+	    is_dropped_before_routing(ctx, seen)) {
 		ret->whole = true;
 		return cure_open_device(ret->command, &chain, &port.peers,
 					trace_cure_device(seen->in));

@@ -1,14 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/diag/trace_hops.h"
+/*
+ * Turns what two kernels saw into hops, a verdict and the next command, for trace.c. Another node
+ * may lie, so each hop stands under the name of the node that reported it, and only plain names get
+ * into a command.
+ */
+#include "core/diag/private.h"
 
 #include "base/text.h"
-#include "core/acl/format.h"
-#include "core/diag/trace_hint.h"
-#include "core/node/node.h"
-#include "core/policy/flow.h"
 
 struct telling {
-	struct core *core;
+	struct diag_ctx *ctx;
 	struct out *out;
 	const struct trace_facts *facts;
 	struct trace_report *report;
@@ -59,7 +60,7 @@ bool trace_hops_are_whole(const struct watch_message *news)
 
 static bool is_wireguard(const struct telling *t, const struct sighting *outer)
 {
-	return trace_cure_port(t->core, outer) != t->core->settings.vxlan_port;
+	return trace_cure_port(t->ctx, outer) != t->ctx->settings->vxlan_port;
 }
 
 static const char *address_text(struct telling *t, const struct ip *ip)
@@ -130,8 +131,8 @@ static const char *find_cure(struct telling *t, const struct sighting *seen)
 	struct trace_cure *cure = out_alloc(t->out, sizeof(*cure));
 	bool tunnel = seen == &side->news.tunnel;
 
-	if (tunnel ? !trace_cure_tunnel(t->core, seen, &side->uid, &other->uid, cure)
-		   : !trace_cure_packet(t->core, seen, cure))
+	if (tunnel ? !trace_cure_tunnel(t->ctx, seen, &side->uid, &other->uid, cure)
+		   : !trace_cure_packet(t->ctx, seen, cure))
 		return NULL;
 	if (tunnel)
 		add_note(t, out_text(t->out,
@@ -366,7 +367,7 @@ static void tell_loss(struct telling *t)
 	const struct trace_side *sender = &t->facts->sides[SENDER];
 	const struct flow *outer = &sender->news.tunnel.last;
 	bool wg = is_wireguard(t, &sender->news.tunnel);
-	unsigned port = wg ? outer->port : t->core->settings.vxlan_port;
+	unsigned port = wg ? outer->port : t->ctx->settings->vxlan_port;
 
 	add_hop(t, HOP_DROPPED, "the tunnel packet does not reach this node's rules",
 		out_text(t->out,
@@ -411,7 +412,7 @@ static void tell_end(struct telling *t, const struct sighting *seen, size_t whic
 
 	if (last && is_delivered(seen) && !diverted)
 		conclude(t, HOP_OK, "arrives", "");
-	else if (is_translated(seen) && *flow_end_at(t->core, &seen->last.to).node)
+	else if (is_translated(seen) && *flow_end_at(t->ctx->policy, &seen->last.to).node)
 		conclude(t, HOP_UNKNOWN, out_text(t->out, "%s changes its addresses", t->node),
 			 trace_command(t, &seen->last, ""));
 	else if (last && seen->fate == FATE_LEFT)
@@ -469,7 +470,7 @@ static void tell_silence(struct telling *t)
 					 flow->protocol == PROTOCOL_UDP);
 	const char *next = can_send ? trace_command(t, flow, " --send") : "";
 
-	t->node = *t->report->from.node ? t->report->from.node : t->core->settings.name;
+	t->node = *t->report->from.node ? t->report->from.node : t->ctx->settings->name;
 	add_note(t, "a trace needs a new packet to a pod's or node's address: established "
 		    "connections may take the fast path, which passes no rule");
 	if (t->report->from.type == END_POD) {
@@ -487,9 +488,9 @@ static void tell_stray(struct telling *t)
 	const struct trace_side *from = &t->facts->sides[SENDER];
 	const struct sighting *seen = &from->news.packet;
 	const struct ip *to = &t->facts->flow.to;
-	bool due = !t->core->settings.direct &&
+	bool due = !t->ctx->settings->direct &&
 		   (t->report->to.type == END_POD ||
-		    (to->len == 4 && prefix_has(t->core->settings.range, ip_last4(to))));
+		    (to->len == 4 && prefix_has(t->ctx->settings->range, ip_last4(to))));
 
 	if (!due || seen->fate != FATE_LEFT || enters_tunnel(seen) || is_delivered(seen))
 		return;
@@ -528,13 +529,13 @@ static void tell_size(struct telling *t)
 			     t->mtu, t->narrowest, test));
 }
 
-const struct trace_report *trace_hops_report(struct core *core, const struct trace_facts *facts)
+const struct trace_report *trace_hops_report(struct diag_ctx *ctx, const struct trace_facts *facts)
 {
-	struct trace_report *report = out_alloc(&core->out, sizeof(*report));
-	struct telling t = { core, &core->out, facts, report, "", true };
+	struct trace_report *report = out_alloc(ctx->out, sizeof(*report));
+	struct telling t = { ctx, ctx->out, facts, report, "", true };
 
-	report->from = flow_end_at(core, &facts->flow.from);
-	report->to = flow_end_at(core, &facts->flow.to);
+	report->from = flow_end_at(ctx->policy, &facts->flow.from);
+	report->to = flow_end_at(ctx->policy, &facts->flow.to);
 	report->port = facts->flow.protocol ? wording_port(t.out, &facts->flow) : "any port";
 	for (size_t i = 0; i < TRACE_SIDES; i++)
 		if (!uid_is_zero(&facts->sides[i].uid) && !tell_side(&t, i))

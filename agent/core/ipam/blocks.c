@@ -1,11 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/ipam/blocks.h"
+/*
+ * Our own blocks, and which addresses in them are free. A block serves new addresses only while it
+ * is confirmed (session.c says when). Inside a block: one 64-bit map, next-fit, a freed address
+ * rests. Pure arithmetic: no messages.
+ */
+#include "core/ipam/private.h"
 
 #include <assert.h>
 #include <stdlib.h>
 
 #include "base/xalloc.h"
-#include "core/api/mutants.h"
 
 _Static_assert(BLOCK_SIZE == 1 << (32 - BLOCK_LEN) && BLOCK_SIZE == 64, "maps are uint64_t");
 

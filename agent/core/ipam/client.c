@@ -1,10 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/ipam/client.h"
+/*
+ * Our commands to the ledger, one at a time: ATTACH, ACQUIRE at low water, RELEASE of surplus,
+ * LEAVE. session.c says whether we may send one. This module chooses it and sends it to the acting
+ * keeper until the view shows its effect: a reply alone confirms nothing.
+ *
+ *   NONE ---begin---> SAVING ---its seq is durable---> OUT ---+
+ *    ^                  |  not stored                   |     | sent again: no reply, redirected,
+ *    |                  |                               | <---+ busy ...
+ *    +------------------+---- refused, or session lost -+
+ *    +------------------------ the view shows it -------+
+ */
+#include "core/ipam/private.h"
 
 #include "base/fsm.h"
-#include "core/ledger/allocate.h"
-#include "core/node/machine_id.h"
-#include "core/node/node.h"
 
 enum {
 	SEND_AGAIN_MS = 1000,
@@ -30,335 +38,334 @@ void orders_init(struct orders *orders)
 	*orders = (struct orders){ .not_before = { .ms = INT64_MIN } };
 }
 
-void orders_end(struct core *core)
+void orders_end(struct ipam_ctx *ctx)
 {
-	if (core->orders.state != ORDERS_NONE)
-		orders_become(&core->orders, ORDERS_NONE);
-	core->orders.has_redirect = false;
+	if (ctx->orders.state != ORDERS_NONE)
+		orders_become(&ctx->orders, ORDERS_NONE);
+	ctx->orders.has_redirect = false;
 }
 
-void orders_session_ended(struct core *core)
+void orders_session_ended(struct ipam_ctx *ctx)
 {
-	orders_end(core);
+	orders_end(ctx);
 	if (!MUTANT(refusal_outlives_session))
-		core->orders.not_before = core->out.now;
+		ctx->orders.not_before = ctx->out->now;
 }
 
-void orders_saved(struct core *core)
+void orders_saved(struct ipam_ctx *ctx)
 {
-	orders_become(&core->orders, ORDERS_OUT);
-	core->orders.send_at = core->out.now;
+	orders_become(&ctx->orders, ORDERS_OUT);
+	ctx->orders.send_at = ctx->out->now;
 }
 
 /* Take the number back: if no command carried it, our row would never show it, and the view would
  * never confirm this session. An ATTACH has a nonce instead. */
-void orders_not_saved(struct core *core)
+void orders_not_saved(struct ipam_ctx *ctx)
 {
-	struct orders *orders = &core->orders;
+	struct orders *orders = &ctx->orders;
 
 	if (orders->state == ORDERS_SAVING && orders->command.op != COMMAND_ATTACH)
-		core->session.seq--;
-	orders_end(core);
+		ctx->session.seq--;
+	orders_end(ctx);
 }
 
 /* The command has taken effect when the row's last seq is its own. */
-void orders_settle(struct core *core)
+void orders_settle(struct ipam_ctx *ctx)
 {
-	struct orders *orders = &core->orders;
+	struct orders *orders = &ctx->orders;
 
-	if (orders->state != ORDERS_OUT || !session_is_shown(core))
+	if (orders->state != ORDERS_OUT || !session_is_shown(ctx))
 		return;
-	orders_end(core);
-	if (session_my_row(core)->last_reply.outcome == OUTCOME_NO_SPACE)
-		orders->not_before = instant_add_ms(core->out.now, NO_SPACE_MS);
+	orders_end(ctx);
+	if (session_my_row(ctx)->last_reply.outcome == OUTCOME_NO_SPACE)
+		orders->not_before = instant_add_ms(ctx->out->now, NO_SPACE_MS);
 	else
-		core->session.why[0] = '\0';
+		ctx->session.why[0] = '\0';
 }
 
 /* NULL, or why a command cannot go to this keeper now. No link: the keeper is this agent. */
-static const char *reach_keeper(struct core *core, const struct uid *keeper, enum command_op op,
+static const char *reach_keeper(struct ipam_ctx *ctx, const struct uid *keeper, enum command_op op,
 				struct link **ret_link)
 {
-	const struct peer_row *row = gossip_row(core, keeper);
+	const struct peer_row *row = gossip_row(ctx->member, keeper);
 
 	*ret_link = NULL;
-	if (keeper_is_active(core->keeper) && !core->view.config.shared &&
+	if (keeper_is_active(ctx->node->keeper) && !ctx->view->config.shared &&
 	    !GUARD(keeper_stays, op != COMMAND_LEAVE))
 		return "no other node has taken over the ledger yet";
-	if (uid_eq(keeper, &core->settings.uid))
-		return keeper_is_active(core->keeper)
+	if (uid_eq(keeper, &ctx->settings->uid))
+		return keeper_is_active(ctx->node->keeper)
 			       ? NULL
 			       : "this node is named as keeper, and has not stored the ledger yet";
-	*ret_link = links_up_with(&core->links, keeper);
+	*ret_link = links_up_with(ctx->links, keeper);
 	if (*ret_link)
 		return NULL;
-	return out_text(&core->out,
+	return out_text(ctx->out,
 			"no link to the keeper %s: new blocks must wait, owned blocks keep "
 			"serving",
 			row ? row->name : "(not known yet)");
 }
 
-const char *orders_leave_obstacle(struct core *core)
+const char *orders_leave_obstacle(struct ipam_ctx *ctx)
 {
 	struct link *link;
 
-	return reach_keeper(core, ledger_keeper(&core->view), COMMAND_LEAVE, &link);
+	return reach_keeper(ctx, ledger_keeper(ctx->view), COMMAND_LEAVE, &link);
 }
 
 /* ---- to begin one */
 
-static void begin_command(struct core *core, const struct command *command)
+static void begin_command(struct ipam_ctx *ctx, const struct command *command)
 {
-	struct orders *orders = &core->orders;
+	struct orders *orders = &ctx->orders;
 
 	orders->command = *command;
-	orders->command.uid = core->settings.uid;
-	orders->command.epoch = core->session.epoch;
-	orders->command.seq = ++core->session.seq;
+	orders->command.uid = ctx->settings->uid;
+	orders->command.epoch = ctx->session.epoch;
+	orders->command.seq = ++ctx->session.seq;
 	orders_become(orders, ORDERS_SAVING);
-	durable_begin(core, DURABLE_SEQ);
+	durable_begin(ctx, DURABLE_SEQ);
 }
 
 /* The signed view says so, not a reply. Our uid has no row, so it loses nothing. */
-static void renew_identity(struct core *core, const struct peer_row *rival)
+static void renew_identity(struct ipam_ctx *ctx, const struct peer_row *rival)
 {
-	(void)out_add(&core->out, ACTION_NEW_IDENTITY);
-	out_add(&core->out, ACTION_DIE)->die =
-		out_text(&core->out,
+	(void)out_add(ctx->out, ACTION_NEW_IDENTITY);
+	out_add(ctx->out, ACTION_DIE)->die =
+		out_text(ctx->out,
 			 "%s has the same tunnel MAC as this node: start weftd again, "
 			 "it will have a new identity",
 			 rival->name);
-	core->stopping = true;
+	ctx->node->stopping = true;
 }
 
-static void begin_attach(struct core *core)
+static void begin_attach(struct ipam_ctx *ctx)
 {
-	struct orders *orders = &core->orders;
+	struct orders *orders = &ctx->orders;
 	struct attach *attach = &orders->command.attach;
-	const struct peer_row *rival = ledger_mac_rival(&core->view, &core->settings.uid);
+	const struct peer_row *rival = ledger_mac_rival(ctx->view, &ctx->settings->uid);
 
 	if (rival) {
-		renew_identity(core, rival);
+		renew_identity(ctx, rival);
 		return;
 	}
-	session_become(&core->session, SESSION_PREPARING);
-	orders->command = (struct command){ .uid = core->settings.uid, .op = COMMAND_ATTACH };
+	session_become(&ctx->session, SESSION_PREPARING);
+	orders->command = (struct command){ .uid = ctx->settings->uid, .op = COMMAND_ATTACH };
 	*attach = (struct attach){
-		.seen = core->view.version,
-		.nonce = core->session.nonce,
-		.sign_pk = core->settings.sign_key.pk,
-		.boot = core->settings.boot,
+		.seen = ctx->view->version,
+		.nonce = ctx->session.nonce,
+		.sign_pk = ctx->settings->sign_key.pk,
+		.boot = ctx->settings->boot,
 	};
-	memcpy(attach->name, core->settings.name, sizeof(attach->name));
-	memcpy(attach->node_ref, platform_node_ref(core), sizeof(attach->node_ref));
-	machine_prove(&core->settings.machine_proof, &core->cluster, &orders->command);
-	session_prepare_attach(core, attach);
+	memcpy(attach->name, ctx->settings->name, sizeof(attach->name));
+	memcpy(attach->node_ref, platform_node_ref(ctx->node), sizeof(attach->node_ref));
+	machine_prove(&ctx->settings->machine_proof, &ctx->node->cluster, &orders->command);
+	session_prepare_attach(ctx, attach);
 	orders_become(orders, ORDERS_SAVING);
-	durable_begin(core, DURABLE_END);
+	durable_begin(ctx, DURABLE_END);
 }
 
-static uint32_t first_grant(const struct core *core)
+static uint32_t first_grant(const struct ipam_ctx *ctx)
 {
-	uint32_t share = ledger_fair_share(&core->view, (uint32_t)core->view.n_attached);
+	uint32_t share = ledger_fair_share(ctx->view, (uint32_t)ctx->view->n_attached);
 
-	return GUARD(first_grant_is_fair, core->settings.first_blocks <= share)
-		       ? core->settings.first_blocks
+	return GUARD(first_grant_is_fair, ctx->settings->first_blocks <= share)
+		       ? ctx->settings->first_blocks
 		       : share;
 }
 
 /* How many blocks to ask for now: the first grant, or one more at low water. */
-static uint32_t hunger(const struct core *core, bool exact)
+static uint32_t hunger(const struct ipam_ctx *ctx, bool exact)
 {
-	struct blocks_counts counts = blocks_count(&core->blocks);
+	struct blocks_counts counts = blocks_count(&ctx->blocks);
 
-	if (clone_alarm(core) || core->clock.holds)
+	if (clone_alarm(ctx->node) || ctx->clock.holds)
 		return 0;
-	if (!GUARD(hunger_limit, core->blocks.n < ledger_max_blocks(&core->view)))
+	if (!GUARD(hunger_limit, ctx->blocks.n < ledger_max_blocks(ctx->view)))
 		return 0;
 	if (exact)
 		return 1;
-	if (core->blocks.n < first_grant(core))
-		return first_grant(core) - (uint32_t)core->blocks.n;
+	if (ctx->blocks.n < first_grant(ctx))
+		return first_grant(ctx) - (uint32_t)ctx->blocks.n;
 	return counts.free < blocks_low_water(counts.size) ? 1 : 0;
 }
 
-static struct surplus next_surplus(const struct core *core)
+static struct surplus next_surplus(const struct ipam_ctx *ctx)
 {
-	return blocks_surplus(&core->blocks, first_grant(core),
-			      ledger_is_full(&core->view) && !MUTANT(no_pressure));
+	return blocks_surplus(&ctx->blocks, first_grant(ctx),
+			      ledger_is_full(ctx->view) && !MUTANT(no_pressure));
 }
 
-struct instant orders_surplus_at(const struct core *core)
+struct instant orders_surplus_at(const struct ipam_ctx *ctx)
 {
-	return next_surplus(core).at;
+	return next_surplus(ctx).at;
 }
 
-static struct own_block *surplus(const struct core *core)
+static struct own_block *surplus(const struct ipam_ctx *ctx)
 {
-	struct surplus next = next_surplus(core);
+	struct surplus next = next_surplus(ctx);
 
 	if (MUTANT(reuse))
-		return core->blocks.n > 1 ? core->blocks.own[core->blocks.n - 1] : NULL;
-	return instant_reached(core->out.now, next.at) ? next.block : NULL;
+		return ctx->blocks.n > 1 ? ctx->blocks.own[ctx->blocks.n - 1] : NULL;
+	return instant_reached(ctx->out->now, next.at) ? next.block : NULL;
 }
 
 /* The last process may have ended before its RELEASE left. That block serves no node until the
  * view shows this session again. */
-static bool has_open_command(const struct core *core)
+static bool has_open_command(const struct ipam_ctx *ctx)
 {
-	const struct peer_row *row = session_my_row(core);
+	const struct peer_row *row = session_my_row(ctx);
 
-	return row && row->epoch == core->session.epoch && row->last_seq < core->session.seq;
+	return row && row->epoch == ctx->session.epoch && row->last_seq < ctx->session.seq;
 }
 
 /* The keeper has said so, and the view still shows it. Another request would only make a new
  * version of the ledger, for the keeper to sync and for everybody to receive, with the same answer.
  * But only a new command overtakes one that the last process left open. */
-static bool nothing_is_free(const struct core *core)
+static bool nothing_is_free(const struct ipam_ctx *ctx)
 {
-	const struct peer_row *row = session_my_row(core);
+	const struct peer_row *row = session_my_row(ctx);
 
-	return session_is_shown(core) && row->last_reply.outcome == OUTCOME_NO_SPACE &&
-	       ledger_is_full(&core->view);
+	return session_is_shown(ctx) && row->last_reply.outcome == OUTCOME_NO_SPACE &&
+	       ledger_is_full(ctx->view);
 }
 
-static void begin_due(struct core *core)
+static void begin_due(struct ipam_ctx *ctx)
 {
 	struct command command = { 0 };
 	struct own_block *back;
 	uint32_t block = 0;
-	bool exact = core->ipam_hooks->wanted_block(core->top, &block);
-	uint32_t count = hunger(core, exact);
+	bool exact = ctx->hooks->wanted_block(ctx->top, &block);
+	uint32_t count = hunger(ctx, exact);
 
-	if (core->session.leave_wanted && core->pods.n)
-		session_stay(core, "a pod was attached in the meantime");
+	if (ctx->session.leave_wanted && ctx->pods.n)
+		session_stay(ctx, "a pod was attached in the meantime");
 	/* Only the keeper can return the blocks that a LEAVE takes off our disk. */
-	if (core->session.leave_wanted && GUARD(leave_in_reach, !orders_leave_obstacle(core))) {
-		core->session.leave_begun = true;
+	if (ctx->session.leave_wanted && GUARD(leave_in_reach, !orders_leave_obstacle(ctx))) {
+		ctx->session.leave_begun = true;
 		command.op = COMMAND_LEAVE;
-		for (size_t i = 0; i < core->blocks.n; i++)
-			core->blocks.own[i]->leaving = true;
-		begin_command(core, &command);
+		for (size_t i = 0; i < ctx->blocks.n; i++)
+			ctx->blocks.own[i]->leaving = true;
+		begin_command(ctx, &command);
 		return;
 	}
-	back = surplus(core);
-	if (count && nothing_is_free(core)) {
-		core->orders.not_before = instant_add_ms(core->out.now, NO_SPACE_MS);
+	back = surplus(ctx);
+	if (count && nothing_is_free(ctx)) {
+		ctx->orders.not_before = instant_add_ms(ctx->out->now, NO_SPACE_MS);
 	} else if (count) {
 		command.op = COMMAND_ACQUIRE;
 		command.acquire = (struct acquire){ count, exact, block };
-		begin_command(core, &command);
+		begin_command(ctx, &command);
 	} else if (back) {
 		back->leaving = !MUTANT(reuse);
 		command.op = COMMAND_RELEASE;
 		command.blocks = (struct block_list){ .n = 1, .block = { back->index } };
-		out_trace(&core->out, TRACE_INFO, "block %u %s -> released", back->index,
-			  ledger_is_full(&core->view) ? "is unused, and the range is full"
-						      : "has been unused for a long time");
-		begin_command(core, &command);
-	} else if (ledger_is_full(&core->view) &&
-		   !GUARD(open_command_overtaken, !has_open_command(core))) {
+		out_trace(ctx->out, TRACE_INFO, "block %u %s -> released", back->index,
+			  ledger_is_full(ctx->view) ? "is unused, and the range is full"
+						    : "has been unused for a long time");
+		begin_command(ctx, &command);
+	} else if (ledger_is_full(ctx->view) &&
+		   !GUARD(open_command_overtaken, !has_open_command(ctx))) {
 		command.op = COMMAND_RELEASE; /* of nothing */
-		begin_command(core, &command);
+		begin_command(ctx, &command);
 	}
 }
 
-void orders_overtake_leave(struct core *core)
+void orders_overtake_leave(struct ipam_ctx *ctx)
 {
-	if (core->orders.state != ORDERS_OUT || core->orders.command.op != COMMAND_LEAVE)
+	if (ctx->orders.state != ORDERS_OUT || ctx->orders.command.op != COMMAND_LEAVE)
 		return;
-	orders_end(core);
-	for (size_t i = 0; i < core->blocks.n; i++)
-		core->blocks.own[i]->confirmed = false; /* node.log must name them again */
-	begin_command(core, &(struct command){ .op = COMMAND_RELEASE }); /* of nothing */
+	orders_end(ctx);
+	for (size_t i = 0; i < ctx->blocks.n; i++)
+		ctx->blocks.own[i]->confirmed = false; /* node.log must name them again */
+	begin_command(ctx, &(struct command){ .op = COMMAND_RELEASE }); /* of nothing */
 }
 
 /* ---- to send it */
 
-static void send_command(struct core *core)
+static void send_command(struct ipam_ctx *ctx)
 {
-	struct orders *orders = &core->orders;
+	struct orders *orders = &ctx->orders;
 	struct link *link;
 	const char *why;
 	struct message *message;
 
-	orders->asked = orders->has_redirect ? orders->redirect : *ledger_keeper(&core->view);
-	why = reach_keeper(core, &orders->asked, orders->command.op, &link);
-	if (core->ipam_hooks->leader_may_be_copy(core->top))
+	orders->asked = orders->has_redirect ? orders->redirect : *ledger_keeper(ctx->view);
+	why = reach_keeper(ctx, &orders->asked, orders->command.op, &link);
+	if (ctx->hooks->leader_may_be_copy(ctx->top))
 		why = "the keeper on this node checks that it is no copy";
-	if (core->ipam_hooks->leader_catches_up(core->top))
-		text_line(core->session.why,
+	if (ctx->hooks->leader_catches_up(ctx->top))
+		text_line(ctx->session.why,
 			  "the keeper waits up to 30 s for the other nodes to show their ledger");
 	orders->send_at =
-		instant_add_ms(core->out.now, prng_jitter_ms(&core->prng, SEND_AGAIN_MS, 10));
+		instant_add_ms(ctx->out->now, prng_jitter_ms(&ctx->node->prng, SEND_AGAIN_MS, 10));
 	if (why) {
-		text_line(core->session.why, "%s", why);
+		text_line(ctx->session.why, "%s", why);
 		return;
 	}
 	if (!link) {
 		struct command command = orders->command;
 
-		command.observed = (struct observed){ .endpoint = core_listen(core),
-						      .members = (uint32_t)core->members.n };
-		if (!core->ipam_hooks->submit(core->top, &command))
-			text_line(core->session.why, "%s", "the keeper on this node is busy");
+		command.observed = (struct observed){ .endpoint = core_listen(ctx->node),
+						      .members = (uint32_t)ctx->members->n };
+		if (!ctx->hooks->submit(ctx->top, &command))
+			text_line(ctx->session.why, "%s", "the keeper on this node is busy");
 		return;
 	}
-	message = out_alloc(&core->out, sizeof(*message));
+	message = out_alloc(ctx->out, sizeof(*message));
 	message->type = MESSAGE_COMMAND;
 	message->command = orders->command;
 	/* Any host could repeat the proof there, under our uid. */
 	if (orders->command.op == COMMAND_ATTACH && link->key_id == KEY_ID_NONE)
 		message->command.attach.proof = (struct machine_proof){ 0 };
 	if (orders->command.op == COMMAND_ATTACH &&
-	    !core->ipam_hooks->own_token(core->top, &link->uid, &message->command.attach.token)) {
-		text_line(core->session.why, "waiting for weft-kube to read this pod's token");
+	    !ctx->hooks->own_token(ctx->top, &link->uid, &message->command.attach.token)) {
+		text_line(ctx->session.why, "waiting for weft-kube to read this pod's token");
 		return;
 	}
-	link->commanded_at = core->out.now;
-	link_send(link, message, &core->out);
+	link->commanded_at = ctx->out->now;
+	link_send(link, message, ctx->out);
 }
 
-void orders_link_up(struct core *core, const struct link *link)
+void orders_link_up(struct ipam_ctx *ctx, const struct link *link)
 {
 	if (link->dialled && link->want == LINK_WANT_COMMAND)
-		core->orders.send_at = core->out.now;
+		ctx->orders.send_at = ctx->out->now;
 }
 
-void orders_keeper_changed(struct core *core)
+void orders_keeper_changed(struct ipam_ctx *ctx)
 {
-	core->orders.has_redirect = false;
-	core->orders.send_at = core->out.now;
+	ctx->orders.has_redirect = false;
+	ctx->orders.send_at = ctx->out->now;
 }
 
-static bool may_begin(const struct core *core)
+static bool may_begin(const struct ipam_ctx *ctx)
 {
-	return core->view.version > 0 && durable_may_begin(core) &&
-	       core->orders.state == ORDERS_NONE &&
-	       instant_reached(core->out.now, core->orders.not_before);
+	return ctx->view->version > 0 && durable_may_begin(ctx) &&
+	       ctx->orders.state == ORDERS_NONE &&
+	       instant_reached(ctx->out->now, ctx->orders.not_before);
 }
 
-static bool may_attach(const struct core *core)
+static bool may_attach(const struct ipam_ctx *ctx)
 {
 	/* `holds` needs a view that shows our blocks. */
-	if (core->pods.n && core->view.version < core->durable.node.confirmed_in)
+	if (ctx->pods.n && ctx->view->version < ctx->durable.node.confirmed_in)
 		return false;
 	/* A copy with our memory has our boot: the keeper would accept both in turn, for ever. */
-	if (!GUARD(attach_without_twin, !clone_alarm(core) || !core_own_row(core)))
+	if (!GUARD(attach_without_twin, !clone_alarm(ctx->node) || !core_own_row(ctx->node)))
 		return false;
 	/* Our row must say where we listen, and a machine that boots may not know that yet. */
-	return core->underlay.have && may_begin(core);
+	return ctx->node->underlay.have && may_begin(ctx);
 }
 
-void orders_run(struct core *core)
+void orders_run(struct ipam_ctx *ctx)
 {
-	if (core->session.state == SESSION_NONE && may_attach(core))
-		begin_attach(core);
-	else if (core->session.state == SESSION_ATTACHED && may_begin(core))
-		begin_due(core);
-	if (core->orders.state == ORDERS_OUT &&
-	    instant_reached(core->out.now, core->orders.send_at))
-		send_command(core);
+	if (ctx->session.state == SESSION_NONE && may_attach(ctx))
+		begin_attach(ctx);
+	else if (ctx->session.state == SESSION_ATTACHED && may_begin(ctx))
+		begin_due(ctx);
+	if (ctx->orders.state == ORDERS_OUT && instant_reached(ctx->out->now, ctx->orders.send_at))
+		send_command(ctx);
 }
 
 /* ---- replies */
@@ -372,21 +379,21 @@ static uint32_t wait_of(const struct reply *reply, uint32_t otherwise_ms)
 	return wait_ms < WAIT_MAX_MS ? wait_ms : WAIT_MAX_MS;
 }
 
-static void command_refused(struct core *core, const struct reply *reply)
+static void command_refused(struct ipam_ctx *ctx, const struct reply *reply)
 {
 	uint32_t wait_ms = wait_of(reply, DENIED_RETRY_MS);
 
-	out_trace(&core->out, TRACE_ERR, "rejected by the keeper: %s -> retrying in %u s",
+	out_trace(ctx->out, TRACE_ERR, "rejected by the keeper: %s -> retrying in %u s",
 		  reply->text, wait_ms / 1000);
-	core->orders.not_before = instant_add_ms(core->out.now, wait_ms);
-	orders_end(core);
-	if (core->session.state == SESSION_ATTACHING)
-		session_become(&core->session, SESSION_DENIED);
+	ctx->orders.not_before = instant_add_ms(ctx->out->now, wait_ms);
+	orders_end(ctx);
+	if (ctx->session.state == SESSION_ATTACHING)
+		session_become(&ctx->session, SESSION_DENIED);
 }
 
-void orders_reply(struct core *core, const struct uid *from, const struct reply *reply)
+void orders_reply(struct ipam_ctx *ctx, const struct uid *from, const struct reply *reply)
 {
-	struct orders *orders = &core->orders;
+	struct orders *orders = &ctx->orders;
 	uint64_t awaited = orders->command.op == COMMAND_ATTACH ? orders->command.attach.nonce
 								: orders->command.seq;
 
@@ -394,44 +401,44 @@ void orders_reply(struct core *core, const struct uid *from, const struct reply 
 	if (orders->state != ORDERS_OUT || reply->seq != awaited || !uid_eq(from, &orders->asked))
 		return;
 	/* An ADD that gets no address meanwhile shows this text. */
-	memcpy(core->session.why, reply->text, sizeof(core->session.why));
-	core->session.name_in_use = reply->name_in_use;
+	memcpy(ctx->session.why, reply->text, sizeof(ctx->session.why));
+	ctx->session.name_in_use = reply->name_in_use;
 	switch (reply->outcome) {
 	case OUTCOME_OK: /* a reply confirms nothing: the view will show it */
 	case OUTCOME_OLD:
-		text_line(core->session.why, "%s",
+		text_line(ctx->session.why, "%s",
 			  "the keeper has answered; its ledger has not arrived here yet");
-		orders->send_at = instant_add_ms(core->out.now, REPLY_WAIT_MS);
+		orders->send_at = instant_add_ms(ctx->out->now, REPLY_WAIT_MS);
 		break;
 	case OUTCOME_NO_SPACE:
 	case OUTCOME_FENCED:
-		orders->send_at = instant_add_ms(core->out.now, REPLY_WAIT_MS);
+		orders->send_at = instant_add_ms(ctx->out->now, REPLY_WAIT_MS);
 		break;
 	case OUTCOME_DENIED:
-		command_refused(core, reply);
+		command_refused(ctx, reply);
 		break;
 	case OUTCOME_REDIRECT:
 		orders->has_redirect = reply->has_redirect;
 		orders->redirect = reply->redirect;
-		orders->send_at = instant_add_ms(core->out.now, 200);
+		orders->send_at = instant_add_ms(ctx->out->now, 200);
 		break;
 	case OUTCOME_NO_KEEPER:
 	case OUTCOME_BUSY:
 	case OUTCOME_UNKNOWN:
 		orders->send_at = instant_add_ms(
-			core->out.now, prng_jitter_ms(&core->prng, wait_of(reply, 200), 50));
+			ctx->out->now, prng_jitter_ms(&ctx->node->prng, wait_of(reply, 200), 50));
 		break;
 	case OUTCOME_COUNT:
 		break;
 	}
 }
 
-const struct uid *orders_leader_to_reach(const struct core *core)
+const struct uid *orders_leader_to_reach(const struct ipam_ctx *ctx)
 {
-	const struct orders *orders = &core->orders;
+	const struct orders *orders = &ctx->orders;
 
 	if (orders->state != ORDERS_OUT &&
-	    !(core->session.leave_wanted && core->session.state == SESSION_ATTACHED))
+	    !(ctx->session.leave_wanted && ctx->session.state == SESSION_ATTACHED))
 		return NULL;
-	return orders->has_redirect ? &orders->redirect : ledger_keeper(&core->view);
+	return orders->has_redirect ? &orders->redirect : ledger_keeper(ctx->view);
 }

@@ -1,68 +1,73 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/ipam/ipv6.h"
+/*
+ * Decides whether this node serves IPv6, and under which prefix (protocol.md 3.9). Addresses and
+ * routes need no state of their own: io/ derives them from IPv4 and this prefix (api/types.h).
+ *
+ * Nothing here stops IPv4. While IPv6 cannot work, new pods get IPv4 alone, and status says why.
+ */
+#include "core/ipam/private.h"
 
 #include "base/text.h"
-#include "core/node/node.h"
 
-static const char *prefix_text(struct core *core, struct prefix48 prefix)
+static const char *prefix_text(struct ipam_ctx *ctx, struct prefix48 prefix)
 {
 	struct ip_prefix whole = prefix48_whole(prefix);
 
-	return out_text(&core->out, "%s/%u", text_ip(TEXT_BUF(IP), whole.ip.b, whole.ip.len),
+	return out_text(ctx->out, "%s/%u", text_ip(TEXT_BUF(IP), whole.ip.b, whole.ip.len),
 			whole.len);
 }
 
 /* ---- the prefix */
 
-static bool flags_allow(const struct core *core, struct prefix48 prefix)
+static bool flags_allow(const struct ipam_ctx *ctx, struct prefix48 prefix)
 {
-	struct prefix48 flag = core->settings.v6_prefix;
+	struct prefix48 flag = ctx->settings->v6_prefix;
 
-	return core->settings.ipv6 && (prefix48_is_none(flag) || prefix48_eq(flag, prefix));
+	return ctx->settings->ipv6 && (prefix48_is_none(flag) || prefix48_eq(flag, prefix));
 }
 
-static bool serve_prefix(struct core *core, struct prefix48 prefix)
+static bool serve_prefix(struct ipam_ctx *ctx, struct prefix48 prefix)
 {
-	if (!flags_allow(core, prefix))
+	if (!flags_allow(ctx, prefix))
 		prefix = (struct prefix48){ 0 };
-	if (prefix48_eq(prefix, core->ipv6.prefix))
+	if (prefix48_eq(prefix, ctx->ipv6.prefix))
 		return false;
-	core->ipv6.prefix = prefix;
+	ctx->ipv6.prefix = prefix;
 	if (!prefix48_is_none(prefix))
-		out_trace(&core->out, TRACE_INFO, "ipalloc: pods also get IPv6 addresses from %s",
-			  prefix_text(core, prefix));
+		out_trace(ctx->out, TRACE_INFO, "ipalloc: pods also get IPv6 addresses from %s",
+			  prefix_text(ctx, prefix));
 	return true;
 }
 
-void ipv6_start(struct core *core)
+void ipv6_start(struct ipam_ctx *ctx)
 {
-	struct prefix48 saved = core->ipv6.prefix;
+	struct prefix48 saved = ctx->ipv6.prefix;
 
-	for (size_t i = 0; i < core->pods.n && prefix48_is_none(saved); i++)
-		saved = core->pods.items[i]->prefix6;
-	core->ipv6 = (struct ipv6){ .look_at = core->out.now };
-	(void)serve_prefix(core, saved);
+	for (size_t i = 0; i < ctx->pods.n && prefix48_is_none(saved); i++)
+		saved = ctx->pods.items[i]->prefix6;
+	ctx->ipv6 = (struct ipv6){ .look_at = ctx->out->now };
+	(void)serve_prefix(ctx, saved);
 }
 
-bool ipv6_view_changed(struct core *core)
+bool ipv6_view_changed(struct ipam_ctx *ctx)
 {
-	return serve_prefix(core, ledger_prefix6(&core->view));
+	return serve_prefix(ctx, ledger_prefix6(ctx->view));
 }
 
-static bool flag_differs(const struct core *core)
+static bool flag_differs(const struct ipam_ctx *ctx)
 {
-	return core->settings.ipv6 && core->view.version > 0 &&
-	       !flags_allow(core, ledger_prefix6(&core->view));
+	return ctx->settings->ipv6 && ctx->view->version > 0 &&
+	       !flags_allow(ctx, ledger_prefix6(ctx->view));
 }
 
-static bool mtu_fits(const struct core *core)
+static bool mtu_fits(const struct ipam_ctx *ctx)
 {
-	return core_pod_mtu(&core->underlay) >= IP6_MTU_MIN;
+	return core_pod_mtu(&ctx->node->underlay) >= IP6_MTU_MIN;
 }
 
-bool ipv6_exceeds_mtu(const struct core *core)
+bool ipv6_exceeds_mtu(const struct ipam_ctx *ctx)
 {
-	return core->underlay.have && !mtu_fits(core);
+	return ctx->node->underlay.have && !mtu_fits(ctx);
 }
 
 /* ---- the other nodes */
@@ -82,15 +87,15 @@ struct census {
 	struct others with, without, unheard;
 };
 
-static struct census take_census(const struct core *core)
+static struct census take_census(const struct ipam_ctx *ctx)
 {
 	struct census census = { 0 };
 
-	for (size_t i = 0; i < core->view.n_peers; i++) {
-		const struct peer_row *row = &core->view.peers[i];
-		const struct member *member = members_by_uid(&core->members, &row->uid);
+	for (size_t i = 0; i < ctx->view->n_peers; i++) {
+		const struct peer_row *row = &ctx->view->peers[i];
+		const struct member *member = members_by_uid(ctx->members, &row->uid);
 
-		if (row->status != PEER_ATTACHED || uid_eq(&row->uid, &core->settings.uid))
+		if (row->status != PEER_ATTACHED || uid_eq(&row->uid, &ctx->settings->uid))
 			continue;
 		if (!member)
 			count_other(&census.unheard, row->name);
@@ -102,142 +107,141 @@ static struct census take_census(const struct core *core)
 
 /* A node whose pods may use the ledger's prefix, or NULL. One keeper with a wrong flag must not
  * take their addresses away. */
-static const char *find_prefix_user(const struct core *core)
+static const char *find_prefix_user(const struct ipam_ctx *ctx)
 {
-	struct census census = take_census(core);
+	struct census census = take_census(ctx);
 
 	return census.with.n > 0 ? census.with.name : census.unheard.name;
 }
 
 /* ---- each step */
 
-static void log_trouble(struct core *core)
+static void log_trouble(struct ipam_ctx *ctx)
 {
-	unsigned troubles = (flag_differs(core) ? 1U : 0) | (core->kernel.no_ipv6[0] ? 2U : 0) |
-			    (ipv6_exceeds_mtu(core) ? 4U : 0);
+	unsigned troubles = (flag_differs(ctx) ? 1U : 0) | (ctx->node->kernel.no_ipv6[0] ? 2U : 0) |
+			    (ipv6_exceeds_mtu(ctx) ? 4U : 0);
 
-	if (!core->settings.ipv6 || troubles == core->ipv6.logged)
+	if (!ctx->settings->ipv6 || troubles == ctx->ipv6.logged)
 		return;
-	core->ipv6.logged = troubles;
+	ctx->ipv6.logged = troubles;
 	if (troubles)
-		out_trace(&core->out, TRACE_WARN,
-			  "no IPv6 on this node: %s -> new pods get IPv4 alone%s",
-			  ipv6_trouble(core),
-			  ipv6_exceeds_mtu(core) ? ", and running pods lose IPv6 to other nodes"
-						 : "");
+		out_trace(
+			ctx->out, TRACE_WARN,
+			"no IPv6 on this node: %s -> new pods get IPv4 alone%s", ipv6_trouble(ctx),
+			ipv6_exceeds_mtu(ctx) ? ", and running pods lose IPv6 to other nodes" : "");
 	else
-		out_event(&core->out, TRACE_INFO, "IPv6 can work on this node -> new pods get it");
+		out_event(ctx->out, TRACE_INFO, "IPv6 can work on this node -> new pods get it");
 }
 
-struct instant ipv6_deadline(const struct core *core)
+struct instant ipv6_deadline(const struct ipam_ctx *ctx)
 {
-	return flag_differs(core) && keeper_is_active(core->keeper) ? core->ipv6.look_at
-								    : instant_never();
+	return flag_differs(ctx) && keeper_is_active(ctx->node->keeper) ? ctx->ipv6.look_at
+									: instant_never();
 }
 
-void ipv6_run(struct core *core)
+void ipv6_run(struct ipam_ctx *ctx)
 {
 	struct command command;
 
-	log_trouble(core);
-	if (!instant_reached(core->out.now, ipv6_deadline(core)))
+	log_trouble(ctx);
+	if (!instant_reached(ctx->out->now, ipv6_deadline(ctx)))
 		return;
-	core->ipv6.look_at = instant_add_ms(core->out.now, IPV6_LOOK_MS);
-	if (!GUARD(prefix_unused, !find_prefix_user(core)))
+	ctx->ipv6.look_at = instant_add_ms(ctx->out->now, IPV6_LOOK_MS);
+	if (!GUARD(prefix_unused, !find_prefix_user(ctx)))
 		return;
-	command = (struct command){ .uid = core->settings.uid,
+	command = (struct command){ .uid = ctx->settings->uid,
 				    .op = COMMAND_PREFIX,
-				    .prefix6 = core->settings.v6_prefix };
-	(void)keeper_submit(core->keeper, 0, &command, &core->out); /* the next look retries */
+				    .prefix6 = ctx->settings->v6_prefix };
+	(void)keeper_submit(ctx->node->keeper, 0, &command, ctx->out); /* the next look retries */
 }
 
 /* ---- pods */
 
-struct prefix48 ipv6_for_new_pod(const struct core *core)
+struct prefix48 ipv6_for_new_pod(const struct ipam_ctx *ctx)
 {
-	return mtu_fits(core) && !core->kernel.no_ipv6[0] ? core->ipv6.prefix
-							  : (struct prefix48){ 0 };
+	return mtu_fits(ctx) && !ctx->node->kernel.no_ipv6[0] ? ctx->ipv6.prefix
+							      : (struct prefix48){ 0 };
 }
 
-struct ip ipv6_of_pod(const struct core *core, const struct pod *pod)
+struct ip ipv6_of_pod(const struct ipam_ctx *ctx, const struct pod *pod)
 {
-	return ip6_of(pod->prefix6, core->settings.range, pod->ip);
+	return ip6_of(pod->prefix6, ctx->settings->range, pod->ip);
 }
 
 /* ---- status */
 
-static const char *say_flag_differs(struct core *core)
+static const char *say_flag_differs(struct ipam_ctx *ctx)
 {
-	const char *user = find_prefix_user(core);
+	const char *user = find_prefix_user(ctx);
 
 	return out_text(
-		&core->out,
+		ctx->out,
 		"--v6-prefix is %s, but the cluster has %s: remove the flag here; to change "
 		"the cluster's prefix, set the flag on %s",
-		prefix_text(core, core->settings.v6_prefix),
-		prefix_text(core, ledger_prefix6(&core->view)),
-		user ? out_text(&core->out, "all nodes (%.64s may still use the old one)", user)
+		prefix_text(ctx, ctx->settings->v6_prefix),
+		prefix_text(ctx, ledger_prefix6(ctx->view)),
+		user ? out_text(ctx->out, "all nodes (%.64s may still use the old one)", user)
 		     : "the keeper");
 }
 
-const char *ipv6_trouble(struct core *core)
+const char *ipv6_trouble(struct ipam_ctx *ctx)
 {
-	if (!core->settings.ipv6)
+	if (!ctx->settings->ipv6)
 		return NULL;
-	if (flag_differs(core))
-		return say_flag_differs(core);
-	if (ipv6_exceeds_mtu(core))
-		return out_text(&core->out,
+	if (flag_differs(ctx))
+		return say_flag_differs(ctx);
+	if (ipv6_exceeds_mtu(ctx))
+		return out_text(ctx->out,
 				"pods have MTU %u, and IPv6 needs %u: raise the MTU of %s by %u",
-				core_pod_mtu(&core->underlay), IP6_MTU_MIN, core->underlay.dev,
-				IP6_MTU_MIN - core_pod_mtu(&core->underlay));
-	if (core->kernel.no_ipv6[0])
-		return core->kernel.no_ipv6;
-	return prefix48_is_none(core->ipv6.prefix) ? "the cluster's prefix is not known yet" : NULL;
+				core_pod_mtu(&ctx->node->underlay), IP6_MTU_MIN,
+				ctx->node->underlay.dev,
+				IP6_MTU_MIN - core_pod_mtu(&ctx->node->underlay));
+	if (ctx->node->kernel.no_ipv6[0])
+		return ctx->node->kernel.no_ipv6;
+	return prefix48_is_none(ctx->ipv6.prefix) ? "the cluster's prefix is not known yet" : NULL;
 }
 
-static const char *warn_of_others(struct core *core)
+static const char *warn_of_others(struct ipam_ctx *ctx)
 {
-	struct census census = take_census(core);
-	bool serves = !prefix48_is_none(core->ipv6.prefix);
+	struct census census = take_census(ctx);
+	bool serves = !prefix48_is_none(ctx->ipv6.prefix);
 	struct others differ = serves ? census.without : census.with;
 
-	if (differ.n == 0 || serves != core->settings.ipv6)
+	if (differ.n == 0 || serves != ctx->settings->ipv6)
 		return NULL;
 	return out_text(
-		&core->out,
+		ctx->out,
 		"%s%s %s IPv6, unlike this node, so only IPv4 works between them: give all "
 		"nodes the same --families and --v6-prefix",
-		differ.name, differ.n > 1 ? out_text(&core->out, " and %u more", differ.n - 1) : "",
+		differ.name, differ.n > 1 ? out_text(ctx->out, " and %u more", differ.n - 1) : "",
 		serves ? (differ.n > 1 ? "have no" : "has no") : (differ.n > 1 ? "have" : "has"));
 }
 
-static const char *warn_of_pods(struct core *core, unsigned n, const char *what)
+static const char *warn_of_pods(struct ipam_ctx *ctx, unsigned n, const char *what)
 {
-	return out_text(&core->out,
-			"%u pod%s here with %s: recreate %s ('weftctl pods' says which)", n,
-			n == 1 ? "" : "s", what, n == 1 ? "it" : "them");
+	return out_text(ctx->out, "%u pod%s here with %s: recreate %s ('weftctl pods' says which)",
+			n, n == 1 ? "" : "s", what, n == 1 ? "it" : "them");
 }
 
-size_t ipv6_warnings(struct core *core, const char *ret[static IPV6_WARNINGS_MAX])
+size_t ipv6_warnings(struct ipam_ctx *ctx, const char *ret[static IPV6_WARNINGS_MAX])
 {
-	const char *others = warn_of_others(core);
+	const char *others = warn_of_others(ctx);
 	unsigned without = 0, dead = 0;
 	size_t n = 0;
 
-	for (size_t i = 0; i < core->pods.n; i++) {
-		const struct pod *pod = core->pods.items[i];
+	for (size_t i = 0; i < ctx->pods.n; i++) {
+		const struct pod *pod = ctx->pods.items[i];
 
 		if (prefix48_is_none(pod->prefix6))
 			without++;
-		else if (!pod_is_under(pod, core->ipv6.prefix))
+		else if (!pod_is_under(pod, ctx->ipv6.prefix))
 			dead++;
 	}
 	if (others)
 		ret[n++] = others;
 	if (dead > 0)
-		ret[n++] = warn_of_pods(core, dead, "an IPv6 address that is no longer routed");
-	if (without > 0 && core->settings.ipv6 && !ipv6_trouble(core))
-		ret[n++] = warn_of_pods(core, without, "no IPv6 address");
+		ret[n++] = warn_of_pods(ctx, dead, "an IPv6 address that is no longer routed");
+	if (without > 0 && ctx->settings->ipv6 && !ipv6_trouble(ctx))
+		ret[n++] = warn_of_pods(ctx, without, "no IPv6 address");
 	return n;
 }

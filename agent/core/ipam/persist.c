@@ -1,10 +1,26 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/ipam/persist.h"
+/*
+ * State that must be on disk, or in /run, before this process acts on it (protocol.md 3.6):
+ * node.log (own session and blocks, synced) and the continuity token (in /run). One store at a
+ * time, in one of three chains:
+ *
+ *              +-> END ---------> ATTACH -------> (ATTACH may leave) ----------+
+ *              |   token gone     node.log without a session                   |
+ *   IDLE ------+-> SEQ ---------> SEQ_TOKEN ----> (the command may leave) -----+--> IDLE
+ *              |   node.log       token with its seq                            |
+ *              +-> BLOCKS ------> BLOCKS_TOKEN -> (the next life may go on) ---+
+ *                  node.log; stored: what it names is confirmed
+ *
+ *   from everywhere: IDLE when a store fails; session.c and client.c then begin again, not before
+ *   DURABLE_RETRY_MS.
+ *
+ * A process that dies within a chain leaves no token, or one that does not match node.log: the next
+ * process attaches again. session.c and client.c begin the chains and are called back after each
+ * step.
+ */
+#include "core/ipam/private.h"
 
 #include <assert.h>
-
-#include "core/ipam/client.h"
-#include "core/node/node.h"
 
 enum { NODE_LOG_REWRITE = 256, DURABLE_RETRY_MS = 5000 };
 
@@ -26,63 +42,63 @@ void durable_init(struct durable *durable)
 	*durable = (struct durable){ .after = { .ms = INT64_MIN } };
 }
 
-bool durable_may_begin(const struct core *core)
+bool durable_may_begin(const struct ipam_ctx *ctx)
 {
-	return core->durable.step == DURABLE_IDLE &&
-	       instant_reached(core->out.now, core->durable.after);
+	return ctx->durable.step == DURABLE_IDLE &&
+	       instant_reached(ctx->out->now, ctx->durable.after);
 }
 
-static struct record_token token_without_session(const struct core *core)
+static struct record_token token_without_session(const struct ipam_ctx *ctx)
 {
 	return (struct record_token){
-		.boot = core->settings.boot,
-		.uid = core->settings.uid,
-		.marked_at = core->out.now,
-		.wall_offset_ms = core->clock.confirmed_offset_ms,
-		.displaced = core->session.displaced,
+		.boot = ctx->settings->boot,
+		.uid = ctx->settings->uid,
+		.marked_at = ctx->out->now,
+		.wall_offset_ms = ctx->clock.confirmed_offset_ms,
+		.displaced = ctx->session.displaced,
 	};
 }
 
-void durable_note_ended(struct core *core)
+void durable_note_ended(struct ipam_ctx *ctx)
 {
-	core->durable.token = token_without_session(core);
-	pods_log_mark(core);
+	ctx->durable.token = token_without_session(ctx);
+	pods_log_mark(ctx);
 }
 
-void durable_note_clock(struct core *core)
+void durable_note_clock(struct ipam_ctx *ctx)
 {
-	core->durable.token.wall_offset_ms = core->clock.confirmed_offset_ms;
-	pods_log_mark(core);
+	ctx->durable.token.wall_offset_ms = ctx->clock.confirmed_offset_ms;
+	pods_log_mark(ctx);
 }
 
-struct instant durable_deadline(const struct core *core)
+struct instant durable_deadline(const struct ipam_ctx *ctx)
 {
-	const struct durable *durable = &core->durable;
+	const struct durable *durable = &ctx->durable;
 
-	if (core->session.state != SESSION_ATTACHED || durable->token.epoch != core->session.epoch)
+	if (ctx->session.state != SESSION_ATTACHED || durable->token.epoch != ctx->session.epoch)
 		return instant_never();
 	return instant_add_ms(durable->token.marked_at, DURABLE_MARK_MS);
 }
 
-static void note_term(struct core *core)
+static void note_term(struct ipam_ctx *ctx)
 {
-	core->durable.node.term_pk = core->trust.term_pk;
-	core->durable.node.term = core->trust.term;
-	core->durable.node.keeper_pk = core->trust.keeper_pk;
+	ctx->durable.node.term_pk = ctx->trust->term_pk;
+	ctx->durable.node.term = ctx->trust->term;
+	ctx->durable.node.keeper_pk = ctx->trust->keeper_pk;
 }
 
-bool durable_rewrite(struct core *core, uint64_t tag)
+bool durable_rewrite(struct ipam_ctx *ctx, uint64_t tag)
 {
-	struct durable *durable = &core->durable;
+	struct durable *durable = &ctx->durable;
 	struct record *record;
 	struct action *action;
 
 	if (durable->node.term == 0 || durable->step != DURABLE_IDLE || durable->rewrite)
 		return false;
-	note_term(core);
-	record = out_alloc(&core->out, sizeof(*record));
+	note_term(ctx);
+	record = out_alloc(ctx->out, sizeof(*record));
 	*record = (struct record){ .type = RECORD_NODE, .node = durable->node };
-	action = out_add(&core->out, ACTION_STORE);
+	action = out_add(ctx->out, ACTION_STORE);
 	action->store.file = STORE_NODE;
 	action->store.tag = tag;
 	action->store.replace = true;
@@ -92,72 +108,72 @@ bool durable_rewrite(struct core *core, uint64_t tag)
 }
 
 /* Also without a session. If it fails, the next chain writes the term. */
-static void write_later_term(struct core *core)
+static void write_later_term(struct ipam_ctx *ctx)
 {
-	const struct record_node *node = &core->durable.node;
+	const struct record_node *node = &ctx->durable.node;
 
-	if (node->term != core->trust.term || !sign_pk_eq(&node->keeper_pk, &core->trust.keeper_pk))
-		(void)durable_rewrite(core, DURABLE_TAG);
+	if (node->term != ctx->trust->term || !sign_pk_eq(&node->keeper_pk, &ctx->trust->keeper_pk))
+		(void)durable_rewrite(ctx, DURABLE_TAG);
 }
 
-void durable_run(struct core *core)
+void durable_run(struct ipam_ctx *ctx)
 {
-	write_later_term(core);
-	if (!instant_reached(core->out.now, durable_deadline(core)))
+	write_later_term(ctx);
+	if (!instant_reached(ctx->out->now, durable_deadline(ctx)))
 		return;
-	core->durable.token.marked_at = core->out.now;
-	pods_log_mark(core);
+	ctx->durable.token.marked_at = ctx->out->now;
+	pods_log_mark(ctx);
 }
 
-static void write_token(struct core *core)
+static void write_token(struct ipam_ctx *ctx)
 {
-	struct durable *durable = &core->durable;
+	struct durable *durable = &ctx->durable;
 
-	durable->token = token_without_session(core);
+	durable->token = token_without_session(ctx);
 	if (durable->step != DURABLE_END) {
-		durable->token.epoch = core->session.epoch;
-		durable->token.seq = core->session.seq;
+		durable->token.epoch = ctx->session.epoch;
+		durable->token.seq = ctx->session.seq;
 		durable->token.confirmed_in = durable->node.confirmed_in;
 	}
-	pods_log_token(core, &durable->token, durable->tag);
+	pods_log_token(ctx, &durable->token, durable->tag);
 }
 
-static void note_session(struct core *core)
+static void note_session(struct ipam_ctx *ctx)
 {
-	struct record_node *node = &core->durable.node;
+	struct record_node *node = &ctx->durable.node;
 
-	node->cluster = core->cluster;
-	note_term(core);
-	node->range = core->settings.range;
-	node->block_len = core->settings.block_len;
-	node->epoch = core->session.epoch;
-	node->seq = core->session.seq;
+	node->cluster = ctx->node->cluster;
+	note_term(ctx);
+	node->range = ctx->settings->range;
+	node->block_len = ctx->settings->block_len;
+	node->epoch = ctx->session.epoch;
+	node->seq = ctx->session.seq;
 }
 
 /* The blocks that are ours and stay ours. */
-static void note_blocks(struct core *core)
+static void note_blocks(struct ipam_ctx *ctx)
 {
-	struct record_node *node = &core->durable.node;
+	struct record_node *node = &ctx->durable.node;
 
 	node->n_blocks = 0;
-	for (size_t i = 0; i < core->blocks.n; i++)
-		if (!core->blocks.own[i]->leaving)
-			node->blocks[node->n_blocks++] = core->blocks.own[i]->index;
+	for (size_t i = 0; i < ctx->blocks.n; i++)
+		if (!ctx->blocks.own[i]->leaving)
+			node->blocks[node->n_blocks++] = ctx->blocks.own[i]->index;
 }
 
-static void write_node(struct core *core)
+static void write_node(struct ipam_ctx *ctx)
 {
-	struct durable *durable = &core->durable;
-	struct action *action = out_add(&core->out, ACTION_STORE);
-	struct record *record = out_alloc(&core->out, sizeof(*record));
+	struct durable *durable = &ctx->durable;
+	struct action *action = out_add(ctx->out, ACTION_STORE);
+	struct record *record = out_alloc(ctx->out, sizeof(*record));
 
-	note_session(core);
+	note_session(ctx);
 	/* Before an ATTACH they stay as they were: the order in which they were granted outlives
 	 * the session, the node address hangs on it. */
 	if (durable->step != DURABLE_ATTACH)
-		note_blocks(core);
+		note_blocks(ctx);
 	if (durable->step == DURABLE_BLOCKS)
-		durable->node.confirmed_in = core->view.version;
+		durable->node.confirmed_in = ctx->view->version;
 	record->type = RECORD_NODE;
 	record->node = durable->node;
 	action->store.file = STORE_NODE;
@@ -168,57 +184,57 @@ static void write_node(struct core *core)
 	action->store.records = record;
 }
 
-static void write_step(struct core *core, enum durable_step step)
+static void write_step(struct ipam_ctx *ctx, enum durable_step step)
 {
-	struct durable *durable = &core->durable;
+	struct durable *durable = &ctx->durable;
 
 	durable->step = step;
 	durable->tag = DURABLE_TAG | ++durable->n_stores;
 	if (chain[step].to_token)
-		write_token(core);
+		write_token(ctx);
 	else
-		write_node(core);
+		write_node(ctx);
 }
 
-void durable_begin(struct core *core, enum durable_step first)
+void durable_begin(struct ipam_ctx *ctx, enum durable_step first)
 {
-	assert(core->durable.step == DURABLE_IDLE);
+	assert(ctx->durable.step == DURABLE_IDLE);
 	assert(first == DURABLE_END || first == DURABLE_SEQ || first == DURABLE_BLOCKS);
-	write_step(core, first);
+	write_step(ctx, first);
 }
 
-static void store_failed(struct core *core, const char *text)
+static void store_failed(struct ipam_ctx *ctx, const char *text)
 {
-	struct durable *durable = &core->durable;
+	struct durable *durable = &ctx->durable;
 
-	core->trouble_of = STORE_NODE;
-	text_line(core->trouble, "%s", text);
-	out_trace(&core->out, TRACE_ERR,
+	ctx->node->trouble_of = STORE_NODE;
+	text_line(ctx->node->trouble, "%s", text);
+	out_trace(ctx->out, TRACE_ERR,
 		  "%s -> no new blocks until it can be written; retrying in %d s", text,
 		  DURABLE_RETRY_MS / 1000);
 	durable->step = DURABLE_IDLE;
-	durable->after = instant_add_ms(core->out.now, DURABLE_RETRY_MS);
+	durable->after = instant_add_ms(ctx->out->now, DURABLE_RETRY_MS);
 	durable->rewrite = true;
 	durable->token.epoch = 0; /* whatever it says in /run, this life has not proven it */
-	orders_not_saved(core);
-	session_not_durable(core);
+	orders_not_saved(ctx);
+	session_not_durable(ctx);
 }
 
-void durable_stored(struct core *core, uint64_t tag, int error, const char *text)
+void durable_stored(struct ipam_ctx *ctx, uint64_t tag, int error, const char *text)
 {
-	struct durable *durable = &core->durable;
+	struct durable *durable = &ctx->durable;
 	enum durable_step done = durable->step;
 
 	if (tag != durable->tag || done == DURABLE_IDLE)
 		return;
 	if (error) {
-		store_failed(core, text);
+		store_failed(ctx, text);
 		return;
 	}
-	core_trouble_over(core, STORE_NODE);
+	core_trouble_over(ctx->node, STORE_NODE);
 	durable->rewrite = false;
 	durable->step = DURABLE_IDLE;
-	session_durable(core, done);
+	session_durable(ctx, done);
 	if (chain[done].next != DURABLE_IDLE)
-		write_step(core, chain[done].next);
+		write_step(ctx, chain[done].next);
 }

@@ -1,5 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/ipam/pods.h"
+/*
+ * Pods: which pod has which address, and how far attaching or detaching has come. This is the table
+ * and its log in /run; pod/lifecycle.c moves a pod from state to state, pod/cni.c handles the
+ * requests for it. The record in /run is written before a pod is wired, the pod is wired before ADD
+ * is answered. One job at a time per pod.
+ *
+ *   (ADD) -> RECORDING -> WIRING -> UP -(DEL)-> UNWIRING -> FREEING -> (gone)
+ *               |           |        ^             ^  |
+ *               |           +--------|-- refused --+  |
+ *               +-> (gone:           +-- not removed -+
+ *                   not stored)      UP -> WIRING: the same ADD after a crash
+ *
+ *   (recorded by an earlier life, or its host end found) -> UP
+ */
+#include "core/ipam/private.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -9,10 +23,6 @@
 #include "base/text.h"
 #include "base/vec.h"
 #include "base/xalloc.h"
-#include "core/node/node.h"
-#include "core/policy/enforce.h"
-#include "core/policy/labels.h"
-#include "core/policy/store.h"
 #include "weft/host_end.h"
 #include "weft/net.h"
 
@@ -302,27 +312,27 @@ void pods_rest_address(struct pods *pods, struct blocks *blocks, uint32_t ip, st
 
 /* ---- the log in /run */
 
-static struct record *log_append(struct core *core, enum record_type type, uint64_t tag)
+static struct record *log_append(struct ipam_ctx *ctx, enum record_type type, uint64_t tag)
 {
-	struct action *action = out_add(&core->out, ACTION_STORE);
-	struct record *record = out_alloc(&core->out, sizeof(*record));
+	struct action *action = out_add(ctx->out, ACTION_STORE);
+	struct record *record = out_alloc(ctx->out, sizeof(*record));
 
 	record->type = type;
 	action->store.file = STORE_PODS;
 	action->store.tag = tag;
 	action->store.n = 1;
 	action->store.records = record;
-	core->pods.log_records++;
+	ctx->pods.log_records++;
 	return record;
 }
 
 /* A record of the step's arena is zeroed. */
-static void fill_record(struct core *core, const struct pod *pod, struct record *record)
+static void fill_record(struct ipam_ctx *ctx, const struct pod *pod, struct record *record)
 {
 	struct record_pod *ret = &record->pod;
 
 	if (record->type == RECORD_FREE)
-		ret->freed_at = core->out.now;
+		ret->freed_at = ctx->out->now;
 	memcpy(ret->container_id, pod->container_id, strlen(pod->container_id));
 	memcpy(ret->ifname, pod->ifname, strlen(pod->ifname));
 	memcpy(ret->pod, pod->name, strlen(pod->name));
@@ -336,48 +346,48 @@ static void fill_record(struct core *core, const struct pod *pod, struct record 
 		return;
 	memcpy(ret->uid, pod->uid, sizeof(ret->uid));
 	if (pod->extras.network) /* An adopted pod has none: its ports are read from the kernel. */
-		ret->extras = extras_copy_into(&core->out.arena, &pod->extras);
+		ret->extras = extras_copy_into(&ctx->out->arena, &pod->extras);
 	if (pod->kind) /* which the same step may replace */
-		ret->kind = kind_bytes(pod->kind, &core->out.arena);
+		ret->kind = kind_bytes(pod->kind, &ctx->out->arena);
 }
 
-uint64_t pods_log(struct core *core, enum record_type type, const struct pod *pod)
+uint64_t pods_log(struct ipam_ctx *ctx, enum record_type type, const struct pod *pod)
 {
-	uint64_t tag = PODS_TAG | ++core->pods.next_tag;
+	uint64_t tag = PODS_TAG | ++ctx->pods.next_tag;
 
-	fill_record(core, pod, log_append(core, type, tag));
+	fill_record(ctx, pod, log_append(ctx, type, tag));
 	return tag;
 }
 
-void pods_log_token(struct core *core, const struct record_token *token, uint64_t tag)
+void pods_log_token(struct ipam_ctx *ctx, const struct record_token *token, uint64_t tag)
 {
-	log_append(core, RECORD_TOKEN, tag)->token = *token;
+	log_append(ctx, RECORD_TOKEN, tag)->token = *token;
 }
 
-void pods_log_mark(struct core *core)
+void pods_log_mark(struct ipam_ctx *ctx)
 {
-	pods_log_token(core, &core->durable.token, PODS_TAG | ++core->pods.next_tag);
+	pods_log_token(ctx, &ctx->durable.token, PODS_TAG | ++ctx->pods.next_tag);
 }
 
-void pods_log_other(struct core *core, const struct record *record)
+void pods_log_other(struct ipam_ctx *ctx, const struct record *record)
 {
-	*log_append(core, record->type, PODS_TAG | ++core->pods.next_tag) = *record;
+	*log_append(ctx, record->type, PODS_TAG | ++ctx->pods.next_tag) = *record;
 }
 
-void pods_log_view(struct core *core)
+void pods_log_view(struct ipam_ctx *ctx)
 {
-	struct record *record = log_append(core, RECORD_VIEW, PODS_TAG | ++core->pods.next_tag);
+	struct record *record = log_append(ctx, RECORD_VIEW, PODS_TAG | ++ctx->pods.next_tag);
 
-	record->view_version = core->trust.least_version;
-	record->view_prefix6 = core->ipv6.prefix;
+	record->view_version = ctx->trust->least_version;
+	record->view_prefix6 = ctx->ipv6.prefix;
 }
 
-static size_t count_resting(const struct core *core)
+static size_t count_resting(const struct ipam_ctx *ctx)
 {
-	size_t n = core->pods.n_freed;
+	size_t n = ctx->pods.n_freed;
 
-	for (size_t i = 0; i < core->blocks.n; i++)
-		n += (size_t)__builtin_popcountll(core->blocks.own[i]->resting);
+	for (size_t i = 0; i < ctx->blocks.n; i++)
+		n += (size_t)__builtin_popcountll(ctx->blocks.own[i]->resting);
 	return n;
 }
 
@@ -387,15 +397,15 @@ static struct record freed_record(uint32_t ip, struct instant at)
 }
 
 /* Resting addresses are written as freed, so that they still rest after a restart. */
-static size_t rewrite_resting(const struct core *core, struct record *records)
+static size_t rewrite_resting(const struct ipam_ctx *ctx, struct record *records)
 {
-	const struct pods *pods = &core->pods;
+	const struct pods *pods = &ctx->pods;
 	size_t n = 0;
 
 	for (size_t i = 0; i < pods->n_freed; i++)
 		records[n++] = freed_record(pods->freed[i].ip, pods->freed[i].at);
-	for (size_t i = 0; i < core->blocks.n; i++) {
-		const struct own_block *block = core->blocks.own[i];
+	for (size_t i = 0; i < ctx->blocks.n; i++) {
+		const struct own_block *block = ctx->blocks.own[i];
 
 		for (uint64_t map = block->resting; map; map &= map - 1) {
 			uint32_t offset = (uint32_t)__builtin_ctzll(map);
@@ -406,27 +416,27 @@ static size_t rewrite_resting(const struct core *core, struct record *records)
 	return n;
 }
 
-static void rewrite_log(struct core *core)
+static void rewrite_log(struct ipam_ctx *ctx)
 {
-	struct pods *pods = &core->pods;
-	size_t room = 3 + pods->n + count_resting(core), n = 0;
-	struct record *records = out_alloc(&core->out, room * sizeof(*records));
-	struct action *action = out_add(&core->out, ACTION_STORE);
+	struct pods *pods = &ctx->pods;
+	size_t room = 3 + pods->n + count_resting(ctx), n = 0;
+	struct record *records = out_alloc(ctx->out, room * sizeof(*records));
+	struct action *action = out_add(ctx->out, ACTION_STORE);
 
 	records[n].type = RECORD_TOKEN;
-	records[n++].token = core->durable.token;
+	records[n++].token = ctx->durable.token;
 	records[n].type = RECORD_VIEW;
-	records[n].view_prefix6 = core->ipv6.prefix;
-	records[n++].view_version = core->trust.least_version;
-	n += core->ipam_hooks->policy_mark(core->top, &records[n]);
-	n += rewrite_resting(core, records + n);
+	records[n].view_prefix6 = ctx->ipv6.prefix;
+	records[n++].view_version = ctx->trust->least_version;
+	n += ctx->hooks->policy_mark(ctx->top, &records[n]);
+	n += rewrite_resting(ctx, records + n);
 	for (size_t i = 0; i < pods->n; i++) {
 		/* A pod's FREE may be on its way to the file that this one replaces: it must not
 		 * come back. */
 		bool going = pods->items[i]->state == POD_FREEING;
 
 		records[n].type = going ? RECORD_FREE : RECORD_ALLOC;
-		fill_record(core, pods->items[i], &records[n++]);
+		fill_record(ctx, pods->items[i], &records[n++]);
 	}
 	action->store.file = STORE_PODS;
 	pods->rewrite_at = instant_never();
@@ -437,18 +447,18 @@ static void rewrite_log(struct core *core)
 	pods->log_records = n;
 }
 
-void pods_run(struct core *core)
+void pods_run(struct ipam_ctx *ctx)
 {
-	struct pods *pods = &core->pods;
-	bool repair = instant_reached(core->out.now, pods->rewrite_at);
+	struct pods *pods = &ctx->pods;
+	bool repair = instant_reached(ctx->out->now, pods->rewrite_at);
 
 	if (repair || pods->log_records > 4 * pods->n + LOG_SLACK)
-		rewrite_log(core);
+		rewrite_log(ctx);
 }
 
-struct instant pods_deadline(const struct core *core)
+struct instant pods_deadline(const struct ipam_ctx *ctx)
 {
-	return core->pods.rewrite_at;
+	return ctx->pods.rewrite_at;
 }
 
 /* ---- start */
@@ -490,11 +500,11 @@ void pods_take_addresses(struct pods *pods, struct blocks *blocks, const struct 
 			blocks_use(blocks, pods->items[i]->ip);
 }
 
-void pods_purge_address(struct core *core, uint32_t ip, bool remote)
+void pods_purge_address(struct ipam_ctx *ctx, uint32_t ip, bool remote)
 {
-	struct action *action = out_add(&core->out, ACTION_PURGE);
+	struct action *action = out_add(ctx->out, ACTION_PURGE);
 
 	action->purge_ip = ip;
-	action->purge_prefix6 = core->ipv6.prefix;
+	action->purge_prefix6 = ctx->ipv6.prefix;
 	action->purge_remote = remote;
 }

@@ -1,68 +1,71 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/ipam/range.h"
+/*
+ * The range can grow while pods run (protocol.md 3.4). So --range fixes only its first address. Its
+ * length comes from node.log at the start, and then from the view. core.c calls this module, which
+ * alone changes `settings.range`.
+ */
+#include "core/ipam/private.h"
 
 #include "base/text.h"
-#include "core/node/node.h"
-#include "core/node/reply.h"
 
-static const char *range_text(struct core *core, struct prefix range)
+static const char *range_text(struct ipam_ctx *ctx, struct prefix range)
 {
-	return out_text(&core->out, "%s", text_prefix(TEXT_BUF(PREFIX), range.ip, range.len));
+	return out_text(ctx->out, "%s", text_prefix(TEXT_BUF(PREFIX), range.ip, range.len));
 }
 
-const char *range_start(struct core *core)
+const char *range_start(struct ipam_ctx *ctx)
 {
-	const struct record_node *node = &core->durable.node;
+	const struct record_node *node = &ctx->durable.node;
 	bool was_member = !uuid_is_zero(&node->cluster);
-	struct prefix flag = core->settings.range, range = was_member ? node->range : flag;
-	const char *text = range_text(core, range);
+	struct prefix flag = ctx->settings->range, range = was_member ? node->range : flag;
+	const char *text = range_text(ctx, range);
 
 	if (was_member && node->block_len != BLOCK_LEN)
-		return out_text(&core->out,
+		return out_text(ctx->out,
 				"this node's disk belongs to a cluster with /%u blocks, this "
 				"agent supports only /%u: run the version that wrote it, or "
 				"remove Weft from this node first (weftd --reset; its pods "
 				"lose their network)",
 				node->block_len, BLOCK_LEN);
 	if (range.ip != flag.ip || range.len < RANGE_LEN_MIN || range.len > BLOCK_LEN)
-		return out_text(&core->out,
+		return out_text(ctx->out,
 				"this node's disk belongs to a cluster with --range %s, but weftd "
 				"was started with %s: use %s, or remove Weft from this node first "
 				"(weftd --reset; its pods lose their network)",
-				text, range_text(core, flag), text);
+				text, range_text(ctx, flag), text);
 	if (range.len != flag.len)
-		out_trace(&core->out, TRACE_WARN,
+		out_trace(ctx->out, TRACE_WARN,
 			  "--range is %s, but the cluster has %s -> flag ignored; only "
 			  "'weftctl range' changes the range",
-			  range_text(core, flag), text);
-	core->settings.range = range;
-	out_trace(&core->out, TRACE_INFO, "ipalloc: pods on all nodes get addresses from %s", text);
+			  range_text(ctx, flag), text);
+	ctx->settings->range = range;
+	out_trace(ctx->out, TRACE_INFO, "ipalloc: pods on all nodes get addresses from %s", text);
 	return NULL;
 }
 
-bool range_view_changed(struct core *core)
+bool range_view_changed(struct ipam_ctx *ctx)
 {
-	struct prefix range = core->view.config.range;
+	struct prefix range = ctx->view->config.range;
 
-	if (range.len == core->settings.range.len)
+	if (range.len == ctx->settings->range.len)
 		return false;
 	/* The view is old, or its store went back. Pods beyond its end must count as lost. */
-	if (range.len > core->settings.range.len &&
-	    !GUARD(range_stays, core->durable.node.confirmed_in == 0))
+	if (range.len > ctx->settings->range.len &&
+	    !GUARD(range_stays, ctx->durable.node.confirmed_in == 0))
 		return false;
-	out_trace(&core->out, TRACE_INFO, "ipalloc: the ledger has the range %s -> it replaces %s",
-		  range_text(core, range), range_text(core, core->settings.range));
-	core->settings.range = range;
-	blocks_set_range(&core->blocks, range);
+	out_trace(ctx->out, TRACE_INFO, "ipalloc: the ledger has the range %s -> it replaces %s",
+		  range_text(ctx, range), range_text(ctx, ctx->settings->range));
+	ctx->settings->range = range;
+	blocks_set_range(&ctx->blocks, range);
 	return true;
 }
 
 /* Each node drops the links and tunnel packets of an address in the range. */
-static const char *find_covered_node(const struct core *core, struct prefix range)
+static const char *find_covered_node(const struct ipam_ctx *ctx, struct prefix range)
 {
-	for (size_t i = 0; i < core->view.n_peers; i++) {
-		const struct peer_row *row = &core->view.peers[i];
-		struct ip ip = members_underlay_ip(&core->members, &row->uid);
+	for (size_t i = 0; i < ctx->view->n_peers; i++) {
+		const struct peer_row *row = &ctx->view->peers[i];
+		struct ip ip = members_underlay_ip(ctx->members, &row->uid);
 
 		if (ip.len == 0)
 			ip = endpoint_ip(&row->endpoint);
@@ -72,42 +75,44 @@ static const char *find_covered_node(const struct core *core, struct prefix rang
 	return NULL;
 }
 
-void range_request(struct core *core, uint32_t client, struct prefix range)
+void range_request(struct ipam_ctx *ctx, uint32_t client, struct prefix range)
 {
 	struct command command = {
-		.uid = core->settings.uid, .seq = client, .op = COMMAND_RANGE, .range = range
+		.uid = ctx->settings->uid, .seq = client, .op = COMMAND_RANGE, .range = range
 	};
-	const char *covered = find_covered_node(core, range);
+	const char *covered = find_covered_node(ctx, range);
 
 	if (!GUARD(range_covers_no_node, !covered))
-		answer_refuse(core, client, ANSWER_FAILED, "choose a smaller range",
-			      "%s contains the underlay address of %s", range_text(core, range),
+		answer_refuse(ctx->node, client, ANSWER_FAILED, "choose a smaller range",
+			      "%s contains the underlay address of %s", range_text(ctx, range),
 			      covered);
-	else if (core->range_client || !keeper_submit(core->keeper, 0, &command, &core->out))
-		answer_refuse(core, client, ANSWER_TRY_LATER, "try again", "the keeper is busy");
+	else if (ctx->node->range_client ||
+		 !keeper_submit(ctx->node->keeper, 0, &command, ctx->out))
+		answer_refuse(ctx->node, client, ANSWER_TRY_LATER, "try again",
+			      "the keeper is busy");
 	else
-		core->range_client = client;
+		ctx->node->range_client = client;
 }
 
-void range_client_gone(struct core *core, uint32_t client)
+void range_client_gone(struct ipam_ctx *ctx, uint32_t client)
 {
-	if (core->range_client != client)
+	if (ctx->node->range_client != client)
 		return;
-	keeper_withdraw(core->keeper, COMMAND_RANGE, client);
-	core->range_client = 0;
+	keeper_withdraw(ctx->node->keeper, COMMAND_RANGE, client);
+	ctx->node->range_client = 0;
 }
 
-void range_publish_limit(struct core *core)
+void range_publish_limit(struct ipam_ctx *ctx)
 {
 	struct command command;
 
-	if (core->view.config.max_blocks == core->settings.max_blocks ||
-	    !keeper_is_active(core->keeper) ||
-	    !instant_reached(core->out.now, core->limit_not_before))
+	if (ctx->view->config.max_blocks == ctx->settings->max_blocks ||
+	    !keeper_is_active(ctx->node->keeper) ||
+	    !instant_reached(ctx->out->now, ctx->limit_not_before))
 		return;
-	core->limit_not_before = instant_add_ms(core->out.now, KEEPER_RETRY_MS);
-	command = (struct command){ .uid = core->settings.uid,
+	ctx->limit_not_before = instant_add_ms(ctx->out->now, KEEPER_RETRY_MS);
+	command = (struct command){ .uid = ctx->settings->uid,
 				    .op = COMMAND_LIMIT,
-				    .max_blocks = core->settings.max_blocks };
-	(void)keeper_submit(core->keeper, 0, &command, &core->out);
+				    .max_blocks = ctx->settings->max_blocks };
+	(void)keeper_submit(ctx->node->keeper, 0, &command, ctx->out);
 }

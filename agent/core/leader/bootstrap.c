@@ -1,37 +1,39 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/leader/bootstrap.h"
+/*
+ * Founding the cluster: with --init, once every --peer says that there is none; in Kubernetes on
+ * the holder of the Lease, once the listed nodes say so. It is tried at the end of every step.
+ */
+#include "core/leader/private.h"
 
 #include "base/text.h"
-#include "core/node/node.h"
 
 /* ---- as the platform says */
 
-static void platform_waiting_for(const struct core *core, char text[static TEXT_LEN_MAX + 1])
+static void platform_waiting_for(const struct leader_ctx *ctx, char text[static TEXT_LEN_MAX + 1])
 {
-	const struct platform *platform = &core->platform;
+	const struct platform *platform = &ctx->node->platform;
 
 	if (platform->trouble[0])
 		text_line(text, "%s", platform->trouble);
 	else if (!platform->told)
 		text_line(text, "waiting for weft-kube, which runs beside this agent, to list "
 				"the cluster's nodes");
-	else if (core->keys.ids.n == 0)
+	else if (ctx->keys->ids.n == 0)
 		text_line(text, "%s",
-			  core->keys.trouble[0] ? core->keys.trouble
+			  ctx->keys->trouble[0] ? ctx->keys->trouble
 						: "waiting for weft-kube to read the Secret weft");
 	else if (!platform->whole.number)
 		text_line(text, "waiting for the API server's list of nodes");
-	else if (core->platform.head.term)
+	else if (ctx->node->platform.head.term)
 		text_line(text,
 			  "%s keeps the ledger: waiting to reach it or another node of the "
 			  "cluster, or for the next keeper",
-			  core->platform.head.node);
-	else if (core->lease.held)
+			  ctx->node->platform.head.node);
+	else if (ctx->lease.held)
 		text_line(text, "asking the other nodes whether a Weft cluster exists; waiting "
 				"up to 30 s for those that do not answer");
-	else if (core->lease.holder[0])
-		text_line(text, "%s founds the cluster: waiting for its ledger",
-			  core->lease.holder);
+	else if (ctx->lease.holder[0])
+		text_line(text, "%s founds the cluster: waiting for its ledger", ctx->lease.holder);
 	else
 		text_line(text,
 			  "waiting for a node that Kubernetes lists to take the Lease weft-keeper");
@@ -39,13 +41,13 @@ static void platform_waiting_for(const struct core *core, char text[static TEXT_
 
 /* ---- as every --peer says */
 
-static void peers_waiting_for(const struct core *core, char text[static TEXT_LEN_MAX + 1])
+static void peers_waiting_for(const struct leader_ctx *ctx, char text[static TEXT_LEN_MAX + 1])
 {
-	size_t asked = core->dial.n_missing, none = 0;
-	bool init = core->settings.init, exists = false, fits = false;
+	size_t asked = ctx->dial->n_missing, none = 0;
+	bool init = ctx->settings->init, exists = false, fits = false;
 
-	for (size_t i = 0; i < core->dial.n; i++) {
-		const struct dial_target *target = &core->dial.targets[i];
+	for (size_t i = 0; i < ctx->dial->n; i++) {
+		const struct dial_target *target = &ctx->dial->targets[i];
 
 		exists = exists || target->of_cluster;
 		fits = fits || (target->of_cluster && target->state == TARGET_NO_ANSWER);
@@ -73,85 +75,86 @@ static void peers_waiting_for(const struct core *core, char text[static TEXT_LEN
 
 /* ---- why not yet */
 
-void founding_waiting_for(const struct core *core, char text[static TEXT_LEN_MAX + 1])
+void founding_waiting_for(const struct leader_ctx *ctx, char text[static TEXT_LEN_MAX + 1])
 {
 	text[0] = '\0';
-	if (core_in_cluster(core))
+	if (core_in_cluster(ctx->node))
 		return;
-	if (core_is_offered_cluster(core) && core->platform.head.term) {
+	if (core_is_offered_cluster(ctx->member) && ctx->node->platform.head.term) {
 		text_line(text, "a cluster exists already: waiting for the ledger that the "
 				"ConfigMap weft-ledger names");
 		return;
 	}
-	if (core_is_offered_cluster(core)) {
+	if (core_is_offered_cluster(ctx->member)) {
 		text_line(text,
 			  "a cluster exists already: waiting for its ledger, which %s must "
 			  "confirm; this node must be able to dial them, and they must agree",
-			  core->settings.platform ? "the nodes that Kubernetes lists"
+			  ctx->settings->platform ? "the nodes that Kubernetes lists"
 						  : "the nodes named by --peer");
 		return;
 	}
-	if (adopt_is_pending(core)) {
+	if (adopt_is_pending(ctx->member)) {
 		text_line(text,
 			  "this node has adopted the cluster %s: waiting for a "
 			  "--peer that is in it",
-			  text_uuid(TEXT_BUF(UUID), core->settings.adopted.b));
+			  text_uuid(TEXT_BUF(UUID), ctx->settings->adopted.b));
 		return;
 	}
-	if (core->logs_lost) {
+	if (ctx->node->logs_lost) {
 		text_line(text, "the logs of this node's earlier cluster cannot be read, so it "
 				"founds no new one: waiting to reach the other nodes; "
 				"'weftd --reset' gives that cluster up");
 		return;
 	}
-	if (core->settings.platform)
-		platform_waiting_for(core, text);
+	if (ctx->settings->platform)
+		platform_waiting_for(ctx, text);
 	else
-		peers_waiting_for(core, text);
+		peers_waiting_for(ctx, text);
 }
 
 /* ---- founding */
 
-static void found_cluster(struct core *core, const char *why)
+static void found_cluster(struct leader_ctx *ctx, const char *why)
 {
 	struct ledger_config config = { .number = 1 };
 
-	config.cluster = core->settings.new_cluster;
-	config.shared = core->settings.platform;
-	config.keeper = core->settings.uid;
-	config.proof.node_pk = core->settings.sign_key.pk;
-	config.range = core->settings.range;
-	config.block_len = core->settings.block_len;
-	memcpy(config.ula48, core->settings.v6_prefix.b, sizeof(config.ula48));
-	core->founding = true;
-	out_trace(&core->out, TRACE_INFO, "%s -> founding a cluster here", why);
-	keeper_found(core->keeper, &config, &core->settings.uid, core->settings.term_seed,
-		     &core->out);
+	config.cluster = ctx->settings->new_cluster;
+	config.shared = ctx->settings->platform;
+	config.keeper = ctx->settings->uid;
+	config.proof.node_pk = ctx->settings->sign_key.pk;
+	config.range = ctx->settings->range;
+	config.block_len = ctx->settings->block_len;
+	memcpy(config.ula48, ctx->settings->v6_prefix.b, sizeof(config.ula48));
+	ctx->node->founding = true;
+	out_trace(ctx->out, TRACE_INFO, "%s -> founding a cluster here", why);
+	keeper_found(ctx->node->keeper, &config, &ctx->settings->uid, ctx->settings->term_seed,
+		     ctx->out);
 }
 
-static bool may_found(const struct core *core)
+static bool may_found(const struct leader_ctx *ctx)
 {
-	return !core_in_cluster(core) && !core->founding && !core->stopping && !core->logs_lost &&
-	       !adopt_is_pending(core) && core->keys.ids.n > 0 && !core_is_offered_cluster(core);
+	return !core_in_cluster(ctx->node) && !ctx->node->founding && !ctx->node->stopping &&
+	       !ctx->node->logs_lost && !adopt_is_pending(ctx->member) && ctx->keys->ids.n > 0 &&
+	       !core_is_offered_cluster(ctx->member);
 }
 
-bool founding_try_shared(struct core *core)
+bool founding_try_shared(struct leader_ctx *ctx)
 {
-	if (!may_found(core) || !GUARD(found_after_asking, dial_platform_asked(core)))
+	if (!may_found(ctx) || !GUARD(found_after_asking, dial_platform_asked(ctx->member)))
 		return false;
-	found_cluster(core, "neither the API server nor another node has a ledger");
+	found_cluster(ctx, "neither the API server nor another node has a ledger");
 	return true;
 }
 
-void founding_try(struct core *core)
+void founding_try(struct leader_ctx *ctx)
 {
 	char waiting[TEXT_LEN_MAX + 1];
 
-	if (core->settings.platform || !core->settings.init || !may_found(core))
+	if (ctx->settings->platform || !ctx->settings->init || !may_found(ctx))
 		return;
-	founding_waiting_for(core, waiting);
-	if (waiting[0] && !core->settings.init_alone)
+	founding_waiting_for(ctx, waiting);
+	if (waiting[0] && !ctx->settings->init_alone)
 		return;
-	found_cluster(core,
-		      core->settings.init_alone ? "--init=alone" : "no --peer knows a cluster");
+	found_cluster(ctx,
+		      ctx->settings->init_alone ? "--init=alone" : "no --peer knows a cluster");
 }

@@ -1,22 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/leader/commands.h"
+/* Commands that peers send to this agent: a keeper stamps and submits them, any other agent
+ * redirects them. */
+#include "core/leader/private.h"
 
 #include "base/err.h"
 #include "base/siphash.h"
-#include "core/node/machine_id.h"
-#include "core/node/node.h"
-#include "core/node/reply.h"
 
-static void reply_to(struct core *core, struct link *link, const struct reply *reply)
+static void reply_to(struct leader_ctx *ctx, struct link *link, const struct reply *reply)
 {
-	struct message *message = out_alloc(&core->out, sizeof(*message));
+	struct message *message = out_alloc(ctx->out, sizeof(*message));
 
 	message->type = MESSAGE_REPLY;
 	message->reply = *reply;
 	link->n_unanswered--;
-	link->commanded_at = core->out.now;
-	link->flush_at = core->out.now; /* only the ledger confirms a command */
-	link_send(link, message, &core->out);
+	link->commanded_at = ctx->out->now;
+	link->flush_at = ctx->out->now; /* only the ledger confirms a command */
+	link_send(link, message, ctx->out);
 }
 
 static uint64_t number_of(const struct command *command)
@@ -24,7 +23,7 @@ static uint64_t number_of(const struct command *command)
 	return command->op == COMMAND_ATTACH ? command->attach.nonce : command->seq;
 }
 
-static void refuse_command(struct core *core, struct link *link, const struct command *command,
+static void refuse_command(struct leader_ctx *ctx, struct link *link, const struct command *command,
 			   enum outcome outcome, const char *text)
 {
 	struct reply reply = { .seq = number_of(command), .outcome = outcome, .retry_ms = 1000 };
@@ -34,38 +33,38 @@ static void refuse_command(struct core *core, struct link *link, const struct co
 		reply.retry_ms = LEDGER_DENIED_RETRY_MS;
 	if (outcome == OUTCOME_REDIRECT) {
 		reply.has_redirect = true;
-		reply.redirect = *ledger_keeper(&core->view);
+		reply.redirect = *ledger_keeper(ctx->view);
 	}
-	reply_to(core, link, &reply);
+	reply_to(ctx, link, &reply);
 }
 
 /* Replace whatever the sender put there with what this keeper observes. */
-static void stamp(struct core *core, const struct link *link, struct command *command)
+static void stamp(struct leader_ctx *ctx, const struct link *link, struct command *command)
 {
 	command->observed = (struct observed){ .endpoint = link->listens,
-					       .members = (uint32_t)core->members.n };
+					       .members = (uint32_t)ctx->members->n };
 	if (command->op == COMMAND_ATTACH &&
-	    !GUARD(proof_signed, machine_verify(&core->cluster, command)))
+	    !GUARD(proof_signed, machine_verify(&ctx->node->cluster, command)))
 		command->attach.proof = (struct machine_proof){ 0 };
 }
 
 /* An insider invents uids at will, but not addresses; except within a /64 of IPv6. That is one
  * source, unless nodes live there: then it is 256. */
-static struct uid source_of(const struct core *core, const struct link *link)
+static struct uid source_of(const struct leader_ctx *ctx, const struct link *link)
 {
 	struct uid source = { { link->remote.ip_len } };
 
 	memcpy(source.b + 1, link->remote.ip, link->remote.ip_len == 4 ? 4 : 8);
-	for (size_t i = 8; core->underlay_len == 16 && i < link->remote.ip_len; i++)
+	for (size_t i = 8; ctx->node->underlay_len == 16 && i < link->remote.ip_len; i++)
 		source.b[9] = (uint8_t)(source.b[9] + link->remote.ip[i]);
 	return source;
 }
 
 /* The sources of one /64 also share a limit. */
-static int64_t spend_name(struct core *core, struct uid source, uint64_t deed)
+static int64_t spend_name(struct leader_ctx *ctx, struct uid source, uint64_t deed)
 {
-	struct quota *quota = &core->name_quota;
-	struct instant now = core->out.now;
+	struct quota *quota = &ctx->name_quota;
+	struct instant now = ctx->out->now;
 	struct uid lan = source;
 	int64_t wait_ms;
 
@@ -82,11 +81,11 @@ static int64_t spend_name(struct core *core, struct uid source, uint64_t deed)
 }
 
 /* How long a uid without a row must wait for one (protocol.md 3.3). */
-static int64_t name_wait_ms(struct core *core, const struct link *link,
+static int64_t name_wait_ms(struct leader_ctx *ctx, const struct link *link,
 			    const struct command *command)
 {
 	const char *name = command->attach.name;
-	const struct peer_row *row = ledger_peer(&core->view, name);
+	const struct peer_row *row = ledger_peer(ctx->view, name);
 	struct siphash deed;
 
 	if (command->observed.name_proven || (row && uid_eq(&row->uid, &link->uid)))
@@ -94,20 +93,20 @@ static int64_t name_wait_ms(struct core *core, const struct link *link,
 	if (row && row->status == PEER_ATTACHED && command->observed.found != FOUND_ITSELF)
 		return 0; /* the ledger will refuse it */
 	/* With a secret key: two names with one hash would count once. */
-	siphash_init(&deed, core->settings.term_seed);
+	siphash_init(&deed, ctx->settings->term_seed);
 	siphash_update(&deed, link->uid.b, sizeof(link->uid.b));
 	siphash_update(&deed, name, strlen(name));
-	return spend_name(core, source_of(core, link), siphash_final(&deed));
+	return spend_name(ctx, source_of(ctx, link), siphash_final(&deed));
 }
 
 /* False: the command was refused. */
-static bool admit_command(struct core *core, struct link *link, const struct command *command)
+static bool admit_command(struct leader_ctx *ctx, struct link *link, const struct command *command)
 {
-	bool has_row = ledger_peer_by_uid(&core->view, &link->uid) != NULL;
-	struct uid sender = has_row ? link->uid : source_of(core, link);
+	bool has_row = ledger_peer_by_uid(ctx->view, &link->uid) != NULL;
+	struct uid sender = has_row ? link->uid : source_of(ctx, link);
 
-	if (quota_spend(&core->command_quota, &sender, 0, COMMANDS_INTERVAL_MS, core->out.now)) {
-		refuse_command(core, link, command, OUTCOME_BUSY,
+	if (quota_spend(&ctx->command_quota, &sender, 0, COMMANDS_INTERVAL_MS, ctx->out->now)) {
+		refuse_command(ctx, link, command, OUTCOME_BUSY,
 			       "the keeper accepts one command a second from each node");
 		return false;
 	}
@@ -115,28 +114,28 @@ static bool admit_command(struct core *core, struct link *link, const struct com
 }
 
 /* Completes the stamp. False: the ATTACH was refused. */
-static bool admit_attach(struct core *core, struct link *link, struct command *command)
+static bool admit_attach(struct leader_ctx *ctx, struct link *link, struct command *command)
 {
-	struct uid source = source_of(core, link);
+	struct uid source = source_of(ctx, link);
 	const char *why = NULL;
-	enum outcome outcome = reviews_stamp(core, &source, command, &why);
+	enum outcome outcome = reviews_stamp(ctx, &source, command, &why);
 	int64_t wait_ms;
 
 	if (outcome != OUTCOME_OK) {
-		refuse_command(core, link, command, outcome, why);
+		refuse_command(ctx, link, command, outcome, why);
 		return false;
 	}
-	if (!inquiries_stamp(core, link, command)) {
-		refuse_command(core, link, command, OUTCOME_BUSY,
+	if (!inquiries_stamp(ctx, link, command)) {
+		refuse_command(ctx, link, command, OUTCOME_BUSY,
 			       "the keeper checks that no other agent runs under this name, which "
 			       "takes about 20 s; if all other nodes are down, start one, or see "
 			       "'weftctl forget --help'");
 		return false;
 	}
-	wait_ms = name_wait_ms(core, link, command);
+	wait_ms = name_wait_ms(ctx, link, command);
 	if (wait_ms > 0)
-		refuse_command(core, link, command, OUTCOME_DENIED,
-			       out_text(&core->out,
+		refuse_command(ctx, link, command, OUTCOME_DENIED,
+			       out_text(ctx->out,
 					"too many new nodes have joined from this %s: "
 					"wait %lld min, or restart the keeper's agent",
 					link->remote.ip_len == 16 ? "/64" : "address",
@@ -145,137 +144,138 @@ static bool admit_attach(struct core *core, struct link *link, struct command *c
 }
 
 /* The keeper cannot take its last entry back, so the heir writes a new file before it agrees. */
-static void answer_as_heir(struct core *core, struct link *link, const struct command *command)
+static void answer_as_heir(struct leader_ctx *ctx, struct link *link, const struct command *command)
 {
-	const char *objection = handover_objection(core);
+	const char *objection = handover_objection(ctx);
 
 	if (objection) {
-		refuse_command(core, link, command, OUTCOME_DENIED, objection);
-	} else if (!GUARD(heir_asked_by_keeper, ledger_is_keeper(&core->view, &link->uid))) {
-		refuse_command(core, link, command, OUTCOME_DENIED, "it follows another keeper");
-	} else if (core->terms.asked_on || !durable_rewrite(core, HEIR_TAG)) {
-		refuse_command(core, link, command, OUTCOME_BUSY, "it waits for its disk");
+		refuse_command(ctx, link, command, OUTCOME_DENIED, objection);
+	} else if (!GUARD(heir_asked_by_keeper, ledger_is_keeper(ctx->view, &link->uid))) {
+		refuse_command(ctx, link, command, OUTCOME_DENIED, "it follows another keeper");
+	} else if (ctx->terms.asked_on || !durable_rewrite(ctx->ipam, HEIR_TAG)) {
+		refuse_command(ctx, link, command, OUTCOME_BUSY, "it waits for its disk");
 	} else {
-		core->terms.asked_on = link->id;
-		core->terms.asked_seq = command->seq;
+		ctx->terms.asked_on = link->id;
+		ctx->terms.asked_seq = command->seq;
 	}
 }
 
-void commands_heir_stored(struct core *core, int error, const char *text)
+void commands_heir_stored(struct leader_ctx *ctx, int error, const char *text)
 {
-	struct link *link = links_find(&core->links, core->terms.asked_on);
-	struct command question = { .op = COMMAND_KEEPER, .seq = core->terms.asked_seq };
-	const char *objection = GUARD(heir_can_write, !error) ? handover_objection(core) : text;
+	struct link *link = links_find(ctx->links, ctx->terms.asked_on);
+	struct command question = { .op = COMMAND_KEEPER, .seq = ctx->terms.asked_seq };
+	const char *objection = GUARD(heir_can_write, !error) ? handover_objection(ctx) : text;
 
-	core->terms.asked_on = 0;
+	ctx->terms.asked_on = 0;
 	if (!link || link->state != LINK_UP)
 		return;
 	if (objection) {
-		refuse_command(core, link, &question, OUTCOME_DENIED, objection);
+		refuse_command(ctx, link, &question, OUTCOME_DENIED, objection);
 		return;
 	}
-	core->terms.heir_until = instant_add_ms(core->out.now, TERMS_HEIR_MS);
-	reply_to(core, link, &(struct reply){ .seq = question.seq, .outcome = OUTCOME_OK });
+	ctx->terms.heir_until = instant_add_ms(ctx->out->now, TERMS_HEIR_MS);
+	reply_to(ctx, link, &(struct reply){ .seq = question.seq, .outcome = OUTCOME_OK });
 }
 
-void commands_take(struct core *core, struct link *link, const struct command *command)
+void commands_take(struct leader_ctx *ctx, struct link *link, const struct command *command)
 {
 	struct command stamped = *command;
 
 	link->n_unanswered++;
 	if (!uid_eq(&command->uid, &link->uid) || command->op == COMMAND_THAW) {
-		out_trace(&core->out, TRACE_PEER,
+		out_trace(ctx->out, TRACE_PEER,
 			  "%s sent a command in another node's name -> link closed", link->name);
-		link_bye(link, BYE_PROTOCOL, "a command in another node's name", &core->out);
+		link_bye(link, BYE_PROTOCOL, "a command in another node's name", ctx->out);
 		return;
 	}
 	if (command->op == COMMAND_KEEPER) {
-		answer_as_heir(core, link, command);
+		answer_as_heir(ctx, link, command);
 		return;
 	}
-	if (!keeper_is_active(core->keeper)) {
-		if (uid_eq(ledger_keeper(&core->view), &core->settings.uid) ||
-		    core->view.version == 0)
-			refuse_command(core, link, command, OUTCOME_NO_KEEPER,
-				       out_text(&core->out, "%.64s does not act as the keeper now",
-						core->settings.name));
+	if (!keeper_is_active(ctx->node->keeper)) {
+		if (uid_eq(ledger_keeper(ctx->view), &ctx->settings->uid) ||
+		    ctx->view->version == 0)
+			refuse_command(ctx, link, command, OUTCOME_NO_KEEPER,
+				       out_text(ctx->out, "%.64s does not act as the keeper now",
+						ctx->settings->name));
 		else
-			refuse_command(core, link, command, OUTCOME_REDIRECT,
+			refuse_command(ctx, link, command, OUTCOME_REDIRECT,
 				       "another node is the keeper");
 		return;
 	}
-	if (!admit_command(core, link, command))
+	if (!admit_command(ctx, link, command))
 		return;
-	stamp(core, link, &stamped);
-	if (command->op == COMMAND_ATTACH && !admit_attach(core, link, &stamped))
+	stamp(ctx, link, &stamped);
+	if (command->op == COMMAND_ATTACH && !admit_attach(ctx, link, &stamped))
 		return;
-	if (!shared_reserve_room(core, command))
+	if (!shared_reserve_room(ctx, command))
 		refuse_command(
-			core, link, command, OUTCOME_BUSY,
+			ctx, link, command, OUTCOME_BUSY,
 			"the ConfigMap weft-ledger is full: see 'weftctl status' on the keeper");
-	else if (shared_defers(core, command))
-		refuse_command(core, link, command, OUTCOME_BUSY,
+	else if (shared_defers(ctx, command))
+		refuse_command(ctx, link, command, OUTCOME_BUSY,
 			       "the keeper waits for nodes with blocks of a lost term");
-	else if (!keeper_submit(core->keeper, link->id, &stamped, &core->out))
-		refuse_command(core, link, command, OUTCOME_BUSY,
+	else if (!keeper_submit(ctx->node->keeper, link->id, &stamped, ctx->out))
+		refuse_command(ctx, link, command, OUTCOME_BUSY,
 			       "the keeper has too many commands waiting");
 }
 
-void commands_forget(struct core *core, uint32_t client, const struct reclaim *reclaim)
+void commands_forget(struct leader_ctx *ctx, uint32_t client, const struct reclaim *reclaim)
 {
 	struct command command = {
-		.uid = core->settings.uid, .seq = client, .op = COMMAND_RECLAIM, .reclaim = *reclaim
+		.uid = ctx->settings->uid, .seq = client, .op = COMMAND_RECLAIM, .reclaim = *reclaim
 	};
 
-	if (core->forget_client || !keeper_submit(core->keeper, 0, &command, &core->out))
-		answer_refuse(core, client, ANSWER_TRY_LATER, "try again", "the keeper is busy");
+	if (ctx->forget_client || !keeper_submit(ctx->node->keeper, 0, &command, ctx->out))
+		answer_refuse(ctx->node, client, ANSWER_TRY_LATER, "try again",
+			      "the keeper is busy");
 	else
-		core->forget_client = client;
+		ctx->forget_client = client;
 }
 
-void commands_client_gone(struct core *core, uint32_t client)
+void commands_client_gone(struct leader_ctx *ctx, uint32_t client)
 {
-	if (core->forget_client != client)
+	if (ctx->forget_client != client)
 		return;
-	keeper_withdraw(core->keeper, COMMAND_RECLAIM, client);
-	core->forget_client = 0;
+	keeper_withdraw(ctx->node->keeper, COMMAND_RECLAIM, client);
+	ctx->forget_client = 0;
 }
 
-static void answer_operator(struct core *core, uint32_t *client, const struct reply *reply)
+static void answer_operator(struct leader_ctx *ctx, uint32_t *client, const struct reply *reply)
 {
 	if (!*client || reply->seq != *client)
 		return;
 	if (reply->outcome == OUTCOME_OK)
-		answer_done(core, *client);
+		answer_done(ctx->node, *client);
 	else
-		answer_refuse(core, *client, ANSWER_FAILED, "", "%s", reply->text);
+		answer_refuse(ctx->node, *client, ANSWER_FAILED, "", "%s", reply->text);
 	*client = 0;
 }
 
-void commands_reply(struct core *core, const struct keeper_chosen *chosen)
+void commands_reply(struct leader_ctx *ctx, const struct keeper_chosen *chosen)
 {
 	for (size_t i = 0; i < chosen->n_replies; i++) {
 		const struct keeper_reply *reply = &chosen->replies[i];
 		struct link *link;
 
 		if (reply->op == COMMAND_RECLAIM) {
-			answer_operator(core, &core->forget_client, &reply->reply);
+			answer_operator(ctx, &ctx->forget_client, &reply->reply);
 			continue;
 		}
 		if (reply->op == COMMAND_KEEPER) {
-			handover_stored(core, &reply->reply);
+			handover_stored(ctx, &reply->reply);
 			continue;
 		}
 		if (reply->op == COMMAND_RANGE) {
-			answer_operator(core, &core->range_client, &reply->reply);
+			answer_operator(ctx, &ctx->node->range_client, &reply->reply);
 			continue;
 		}
 		if (reply->link == 0) {
-			orders_reply(core, &core->settings.uid, &reply->reply);
+			orders_reply(ctx->ipam, &ctx->settings->uid, &reply->reply);
 			continue;
 		}
-		link = links_find(&core->links, reply->link);
+		link = links_find(ctx->links, reply->link);
 		if (link && link->state == LINK_UP && uid_eq(&link->uid, &reply->uid))
-			reply_to(core, link, &reply->reply);
+			reply_to(ctx, link, &reply->reply);
 	}
 }

@@ -1,9 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/leader/force.h"
+/*
+ * `weftctl keeper take` (protocol.md 3.8): this node begins a term without the keeper's word.
+ *
+ *   NONE --typed--> ANNOUNCED --10 s, and still allowed--> BEGUN --the others know--> NONE
+ *
+ * Our record says so in both states: of two nodes that take at once, the smaller uid goes on.
+ * The new keeper writes nothing until others follow it: till then the old one would win.
+ */
+#include "core/leader/private.h"
 
 #include "base/fsm.h"
-#include "core/node/node.h"
-#include "core/node/reply.h"
 
 static const unsigned may_become[TAKE_STATE_COUNT] = {
 	[TAKE_NONE] = MAY(TAKE_ANNOUNCED),
@@ -11,19 +17,19 @@ static const unsigned may_become[TAKE_STATE_COUNT] = {
 	[TAKE_BEGUN] = MAY(TAKE_NONE),
 };
 
-static void take_become(struct core *core, enum take_state next)
+static void take_become(struct leader_ctx *ctx, enum take_state next)
 {
-	STATE_MOVE(may_become, core->take.state, next);
-	core->take.since = core->out.now;
-	gossip_self_changed(core);
+	STATE_MOVE(may_become, ctx->take.state, next);
+	ctx->take.since = ctx->out->now;
+	gossip_self_changed(ctx->member);
 }
 
 /* A keeper.log that went back is not shown, but may be all that is left. */
-static const struct ledger *newest_value(const struct core *core)
+static const struct ledger *newest_value(const struct leader_ctx *ctx)
 {
-	const struct ledger *logged = keeper_value(core->keeper);
+	const struct ledger *logged = keeper_value(ctx->node->keeper);
 
-	return logged->version > core->view.version ? logged : &core->view;
+	return logged->version > ctx->view->version ? logged : ctx->view;
 }
 
 static bool is_left_out(const struct take *take, const struct uid *uid)
@@ -34,24 +40,24 @@ static bool is_left_out(const struct take *take, const struct uid *uid)
 	return false;
 }
 
-static bool roll_call_counts(const struct core *core)
+static bool roll_call_counts(const struct leader_ctx *ctx)
 {
-	const struct roll_call *call = &core->take.call;
+	const struct roll_call *call = &ctx->take.call;
 
-	return call->version > 0 && call->version == newest_value(core)->version &&
-	       instant_diff_ms(core->out.now, call->at) < TAKE_ANSWER_VALID_MS;
+	return call->version > 0 && call->version == newest_value(ctx)->version &&
+	       instant_diff_ms(ctx->out->now, call->at) < TAKE_ANSWER_VALID_MS;
 }
 
-static void begin_roll_call(struct core *core)
+static void begin_roll_call(struct leader_ctx *ctx)
 {
-	struct roll_call *call = &core->take.call;
+	struct roll_call *call = &ctx->take.call;
 
 	if (call->n_left > 0)
 		return;
 	bitmap_done(&call->answered);
-	*call = (struct roll_call){ .n_left = core->view.n_peers,
-				    .at = core->out.now,
-				    .version = core->view.version };
+	*call = (struct roll_call){ .n_left = ctx->view->n_peers,
+				    .at = ctx->out->now,
+				    .version = ctx->view->version };
 }
 
 static struct instant next_call_at(const struct roll_call *call)
@@ -59,32 +65,33 @@ static struct instant next_call_at(const struct roll_call *call)
 	return call->n_left > 0 ? instant_add_ms(call->at, TAKE_CALL_MS) : instant_never();
 }
 
-static void run_roll_call(struct core *core)
+static void run_roll_call(struct leader_ctx *ctx)
 {
-	struct roll_call *call = &core->take.call;
+	struct roll_call *call = &ctx->take.call;
 
-	if (!roll_call_counts(core) || call->n_left > core->view.n_peers)
+	if (!roll_call_counts(ctx) || call->n_left > ctx->view->n_peers)
 		call->n_left = 0;
-	while (instant_reached(core->out.now, next_call_at(call))) {
-		const struct peer_row *row = &core->view.peers[--call->n_left];
+	while (instant_reached(ctx->out->now, next_call_at(call))) {
+		const struct peer_row *row = &ctx->view->peers[--call->n_left];
 
-		if (row->status == PEER_ATTACHED && !members_by_uid(&core->members, &row->uid) &&
-		    !trust_is_alive(core, &row->uid) && dial_probe_at(core, &row->endpoint))
-			call->at = core->out.now;
+		if (row->status == PEER_ATTACHED && !members_by_uid(ctx->members, &row->uid) &&
+		    !trust_is_alive(ctx->replica, &row->uid) &&
+		    dial_probe_at(ctx->member, &row->endpoint))
+			call->at = ctx->out->now;
 	}
 }
 
-void take_greeted(struct core *core, const struct hello *hello)
+void take_greeted(struct leader_ctx *ctx, const struct hello *hello)
 {
-	const struct peer_row *row = ledger_member(&core->view, &hello->uid);
+	const struct peer_row *row = ledger_member(ctx->view, &hello->uid);
 
-	if (row && roll_call_counts(core) && sign_pk_eq(&hello->term_pk, &core->trust.term_pk))
-		bitmap_set(&core->take.call.answered, (size_t)(row - core->view.peers));
+	if (row && roll_call_counts(ctx) && sign_pk_eq(&hello->term_pk, &ctx->trust->term_pk))
+		bitmap_set(&ctx->take.call.answered, (size_t)(row - ctx->view->peers));
 }
 
-static bool answered_roll_call(const struct core *core, size_t position)
+static bool answered_roll_call(const struct leader_ctx *ctx, size_t position)
 {
-	return roll_call_counts(core) && bitmap_test(&core->take.call.answered, position);
+	return roll_call_counts(ctx) && bitmap_test(&ctx->take.call.answered, position);
 }
 
 struct census { /* of this node and all others but the lost keeper */
@@ -92,142 +99,144 @@ struct census { /* of this node and all others but the lost keeper */
 	const char *absent, *first; /* one that is not alive; one that takes, and goes before us */
 };
 
-static struct census count_nodes(const struct core *core, const struct ledger *value)
+static struct census count_nodes(const struct leader_ctx *ctx, const struct ledger *value)
 {
 	struct census census = { .n = 1, .n_alive = 1 };
 
 	for (size_t i = 0; i < value->n_peers; i++) {
 		const struct peer_row *row = &value->peers[i];
-		const struct member *member = members_by_uid(&core->members, &row->uid);
-		int order = uid_cmp(&row->uid, &core->settings.uid);
+		const struct member *member = members_by_uid(ctx->members, &row->uid);
+		int order = uid_cmp(&row->uid, &ctx->settings->uid);
 		struct member_body body = { 0 };
 
 		if (row->status != PEER_ATTACHED || order == 0 ||
-		    ledger_is_keeper(value, &row->uid) || is_left_out(&core->take, &row->uid))
+		    ledger_is_keeper(value, &row->uid) || is_left_out(&ctx->take, &row->uid))
 			continue;
 		census.n++;
-		if (!trust_is_alive(core, &row->uid) && (member || !answered_roll_call(core, i))) {
+		if (!trust_is_alive(ctx->replica, &row->uid) &&
+		    (member || !answered_roll_call(ctx, i))) {
 			census.absent = row->name;
 			continue;
 		}
 		census.n_alive++;
 		if (member && order < 0)
-			gossip_body(core, member, &body);
+			gossip_body(ctx->member, member, &body);
 		if (body.takes)
 			census.first = row->name;
 	}
 	return census;
 }
 
-bool take_lacks_log(const struct core *core)
+bool take_lacks_log(const struct leader_ctx *ctx)
 {
-	return newest_value(core)->version == 0 &&
-	       sign_pk_eq(&core->trust.keeper_pk, &core->settings.sign_key.pk);
+	return newest_value(ctx)->version == 0 &&
+	       sign_pk_eq(&ctx->trust->keeper_pk, &ctx->settings->sign_key.pk);
 }
 
-static void refuse_minority(struct core *core, uint32_t client, const struct census *census)
+static void refuse_minority(struct leader_ctx *ctx, uint32_t client, const struct census *census)
 {
-	const char *next = out_text(&core->out,
+	const char *next = out_text(ctx->out,
 				    "start the others and repeat this in %zu s, or name those "
 				    "that are really off: --without %s",
 				    5 + census->n * TAKE_CALL_MS / 1000, census->absent);
 
-	answer_refuse(core, client, ANSWER_FAILED, next,
+	answer_refuse(ctx->node, client, ANSWER_FAILED, next,
 		      "only %zu of %zu nodes are alive, so this node may be the one that "
 		      "is cut off",
 		      census->n_alive, census->n);
-	begin_roll_call(core);
+	begin_roll_call(ctx);
 }
 
 /* False: the client is told why not. */
-static bool may_take(struct core *core, uint32_t client)
+static bool may_take(struct leader_ctx *ctx, uint32_t client)
 {
-	const struct ledger *value = newest_value(core);
-	bool named = ledger_is_keeper(value, &core->settings.uid);
-	struct census census = count_nodes(core, value);
+	const struct ledger *value = newest_value(ctx);
+	bool named = ledger_is_keeper(value, &ctx->settings->uid);
+	struct census census = count_nodes(ctx, value);
 
 	if (!GUARD(take_a_file, !value->config.shared))
-		answer_refuse(core, client, ANSWER_FAILED, "its keeper changes by itself",
+		answer_refuse(ctx->node, client, ANSWER_FAILED, "its keeper changes by itself",
 			      "the ledger is in Kubernetes");
-	else if (take_lacks_log(core))
-		answer_refuse(core, client, ANSWER_FAILED, TAKE_ADVISE_LOG,
+	else if (take_lacks_log(ctx))
+		answer_refuse(ctx->node, client, ANSWER_FAILED, TAKE_ADVISE_LOG,
 			      "this node has no ledger to continue from");
-	else if (!named && !ledger_member(value, &core->settings.uid))
-		answer_refuse(core, client, ANSWER_FAILED,
+	else if (!named && !ledger_member(value, &ctx->settings->uid))
+		answer_refuse(ctx->node, client, ANSWER_FAILED,
 			      "run it on a node that has joined and still runs",
 			      "this node has no ledger in which it is a member");
-	else if (!named && !GUARD(take_if_lost, trust_keeper_is_lost(core)))
-		answer_refuse(core, client, ANSWER_FAILED,
+	else if (!named && !GUARD(take_if_lost, trust_keeper_is_lost(ctx->replica)))
+		answer_refuse(ctx->node, client, ANSWER_FAILED,
 			      "run 'weftctl keeper'; a keeper that runs hands over with 'weftctl "
 			      "keeper move'",
 			      "the keeper has not been missing for 10 min");
 	else if (!GUARD(take_by_majority, 2 * census.n_alive > census.n))
-		refuse_minority(core, client, &census);
+		refuse_minority(ctx, client, &census);
 	else if (!GUARD(take_by_smaller_uid, !census.first))
-		answer_refuse(core, client, ANSWER_FAILED, "run 'weftctl keeper' in half a minute",
+		answer_refuse(ctx->node, client, ANSWER_FAILED,
+			      "run 'weftctl keeper' in half a minute",
 			      "%s takes the ledger, too, and goes first", census.first);
 	else
 		return true;
 	return false;
 }
 
-void take_requested(struct core *core, uint32_t client, const struct keeper_request *request)
+void take_requested(struct leader_ctx *ctx, uint32_t client, const struct keeper_request *request)
 {
-	struct take *take = &core->take;
+	struct take *take = &ctx->take;
 
 	if (take->state != TAKE_NONE) {
-		answer_refuse(core, client, ANSWER_TRY_LATER, "run 'weftctl keeper'",
+		answer_refuse(ctx->node, client, ANSWER_TRY_LATER, "run 'weftctl keeper'",
 			      "this node takes the ledger already, or has just done so");
 		return;
 	}
 	for (take->n_without = 0; take->n_without < request->n_without; take->n_without++) {
 		const char *name = request->without[take->n_without];
-		const struct peer_row *row = ledger_peer(newest_value(core), name);
+		const struct peer_row *row = ledger_peer(newest_value(ctx), name);
 
 		if (!row) {
-			answer_refuse(core, client, ANSWER_FAILED, "run 'weftctl peers'",
+			answer_refuse(ctx->node, client, ANSWER_FAILED, "run 'weftctl peers'",
 				      "the cluster has no node '%s'", name);
 			return;
 		}
 		take->without[take->n_without] = row->uid;
 	}
-	if (!may_take(core, client))
+	if (!may_take(ctx, client))
 		return;
 	if (request->dry_run) {
-		answer_done(core, client);
+		answer_done(ctx->node, client);
 		return;
 	}
 	take->client = client;
-	take_become(core, TAKE_ANNOUNCED);
+	take_become(ctx, TAKE_ANNOUNCED);
 }
 
-void take_client_gone(struct core *core, uint32_t client)
+void take_client_gone(struct leader_ctx *ctx, uint32_t client)
 {
-	if (core->take.client != client)
+	if (ctx->take.client != client)
 		return;
-	core->take.client = 0;
-	if (core->take.state != TAKE_ANNOUNCED || MUTANT(take_outlives_client))
+	ctx->take.client = 0;
+	if (ctx->take.state != TAKE_ANNOUNCED || MUTANT(take_outlives_client))
 		return;
-	out_trace(&core->out, TRACE_INFO, "'weftctl keeper take' was interrupted -> cancelled");
-	take_become(core, TAKE_NONE);
+	out_trace(ctx->out, TRACE_INFO, "'weftctl keeper take' was interrupted -> cancelled");
+	take_become(ctx, TAKE_NONE);
 }
 
-static void begin_taken_term(struct core *core)
+static void begin_taken_term(struct leader_ctx *ctx)
 {
-	const struct ledger *value = newest_value(core);
+	const struct ledger *value = newest_value(ctx);
 
-	if (!GUARD(take_still_allowed, may_take(core, core->take.client))) {
-		take_become(core, TAKE_NONE);
+	if (!GUARD(take_still_allowed, may_take(ctx, ctx->take.client))) {
+		take_become(ctx, TAKE_NONE);
 		return;
 	}
 	out_trace(
-		&core->out, TRACE_WARN,
+		ctx->out, TRACE_WARN,
 		"the operator says that this node takes the ledger -> continuing from version %llu",
 		(unsigned long long)value->version);
-	witness_await_followers(core, count_nodes(core, value).n / 2);
-	core->moved.cleared = true;
-	terms_begin(core, value, ledger_term_of(core->terms.proven));
-	take_become(core, TAKE_BEGUN);
+	witness_await_followers(ctx, count_nodes(ctx, value).n / 2);
+	ctx->moved.cleared = true;
+	terms_begin(ctx, value, ledger_term_of(ctx->terms.proven));
+	take_become(ctx, TAKE_BEGUN);
 }
 
 static struct instant take_state_ends(const struct take *take)
@@ -239,39 +248,39 @@ static struct instant take_state_ends(const struct take *take)
 	return instant_add_ms(take->since, take->client ? TAKE_STORE_MS : TAKE_SPREAD_MS);
 }
 
-void take_run(struct core *core)
+void take_run(struct leader_ctx *ctx)
 {
-	struct take *take = &core->take;
-	bool lost = core->view.version > 0 && trust_keeper_is_lost(core);
+	struct take *take = &ctx->take;
+	bool lost = ctx->view->version > 0 && trust_keeper_is_lost(ctx->replica);
 
 	if (lost && !take->advised)
-		out_trace(&core->out, TRACE_ERR,
+		out_trace(ctx->out, TRACE_ERR,
 			  "the keeper has been missing for 10 min -> if it is gone for good, "
 			  "run 'weftctl keeper take' on one node");
 	take->advised = lost;
-	run_roll_call(core);
-	if (take->state == TAKE_BEGUN && keeper_is_active(core->keeper) &&
-	    !witness_lacks_followers(core)) {
-		answer_done(core, take->client);
+	run_roll_call(ctx);
+	if (take->state == TAKE_BEGUN && keeper_is_active(ctx->node->keeper) &&
+	    !witness_lacks_followers(ctx)) {
+		answer_done(ctx->node, take->client);
 		take->client = 0;
 	}
-	if (!instant_reached(core->out.now, take_state_ends(take)))
+	if (!instant_reached(ctx->out->now, take_state_ends(take)))
 		return;
 	if (take->state == TAKE_ANNOUNCED) {
-		begin_taken_term(core);
+		begin_taken_term(ctx);
 		return;
 	}
 	/* A disk that has room again tomorrow must not begin a term by itself. */
-	if (!keeper_is_active(core->keeper) && !MUTANT(take_waits_for_ever))
-		keeper_stop(core->keeper, &core->out);
-	if (keeper_is_active(core->keeper))
-		answer_refuse(core, take->client, ANSWER_FAILED,
+	if (!keeper_is_active(ctx->node->keeper) && !MUTANT(take_waits_for_ever))
+		keeper_stop(ctx->node->keeper, ctx->out);
+	if (keeper_is_active(ctx->node->keeper))
+		answer_refuse(ctx->node, take->client, ANSWER_FAILED,
 			      "it writes nothing until they do: watch 'weftctl keeper'",
 			      "this node has begun a term, but too few nodes follow it yet");
 	else
-		answer_refuse(core, take->client, ANSWER_FAILED, "weftd's log says why",
+		answer_refuse(ctx->node, take->client, ANSWER_FAILED, "weftd's log says why",
 			      "this node could not store the ledger");
-	take_become(core, TAKE_NONE);
+	take_become(ctx, TAKE_NONE);
 }
 
 struct instant take_deadline(const struct take *take)

@@ -1,20 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/leader/k8s_call.h"
+/*
+ * One call at a time to an object of the API server, for k8s_lease.c and k8s_store.c. Each call
+ * ends exactly once: with its first answer, or as FAILED when its time is over.
+ */
+#include "core/leader/private.h"
 
-#include "core/node/node.h"
-
-struct store_call *calls_open(struct core *core, struct open_call *open, enum call_type type)
+struct store_call *calls_open(struct leader_ctx *ctx, struct open_call *open, enum call_type type)
 {
-	struct store_call *call = out_alloc(&core->out, sizeof(*call));
+	struct store_call *call = out_alloc(ctx->out, sizeof(*call));
 
-	call->id = open->id = 1 + prng_below(&core->prng, UINT64_MAX);
+	call->id = open->id = 1 + prng_below(&ctx->node->prng, UINT64_MAX);
 	call->type = open->type = type;
-	open->until = instant_add_ms(core->out.now, CALL_PATIENCE_MS);
-	out_add(&core->out, ACTION_CALL)->call = call;
+	open->until = instant_add_ms(ctx->out->now, CALL_PATIENCE_MS);
+	out_add(ctx->out, ACTION_CALL)->call = call;
 	return call;
 }
 
-const struct call_answer *calls_close(const struct core *core, struct open_call *open,
+const struct call_answer *calls_close(const struct leader_ctx *ctx, struct open_call *open,
 				      const struct call_answer *answer)
 {
 	static const struct call_answer silence = { .text = "the API server does not answer" };
@@ -22,7 +24,7 @@ const struct call_answer *calls_close(const struct core *core, struct open_call 
 	if (!open->id)
 		return NULL;
 	/* A process that was frozen may get an answer from before the store went back. */
-	if (!GUARD(call_in_time, !instant_reached(core->out.now, open->until)))
+	if (!GUARD(call_in_time, !instant_reached(ctx->out->now, open->until)))
 		answer = &silence;
 	else if (!answer || !GUARD(call_is_open, answer->id == open->id))
 		return NULL;

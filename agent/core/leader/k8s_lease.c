@@ -1,152 +1,158 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/leader/k8s_lease.h"
-
-#include "core/node/node.h"
+/*
+ * Which node keeps a shared ledger (protocol.md 3.2). The Lease only avoids a contest: two holders
+ * at once are safe, because each write of the ledger names what it replaces. No clock is compared
+ * with another: a Lease has run out when this node has read one revision for long enough.
+ * k8s_store.c runs this module, and acts on `held`.
+ */
+#include "core/leader/private.h"
 
 /* Every member is dialled by its predecessor. With few nodes our own dials may reach them all. */
-static bool is_reachable(const struct core *core)
+static bool is_reachable(const struct leader_ctx *ctx)
 {
-	size_t dialled = links_count(&core->links, LINK_UP, true);
+	size_t dialled = links_count(ctx->links, LINK_UP, true);
 
-	return links_count(&core->links, LINK_UP, false) > 0 || dialled >= platform_nodes(core) ||
+	return links_count(ctx->links, LINK_UP, false) > 0 ||
+	       dialled >= platform_nodes(ctx->node) ||
 	       (dialled > 0 && dialled < LINK_DIALLED_WANTED);
 }
 
 /* Such a keeper is still better than none: it may be the last node. */
-static bool is_poor_keeper(const struct core *core)
+static bool is_poor_keeper(const struct leader_ctx *ctx)
 {
 	return !GUARD(lease_reachable,
-		      instant_diff_ms(core->out.now, core->lease.dialled_at) < LEASE_HIDDEN_MS) ||
-	       !GUARD(lease_writes_work, !shared_is_failing(core));
+		      instant_diff_ms(ctx->out->now, ctx->lease.dialled_at) < LEASE_HIDDEN_MS) ||
+	       !GUARD(lease_writes_work, !shared_is_failing(ctx));
 }
 
-static bool names_us(const struct core *core)
+static bool names_us(const struct leader_ctx *ctx)
 {
-	return strcmp(core->lease.holder, core->settings.name) == 0;
+	return strcmp(ctx->lease.holder, ctx->settings->name) == 0;
 }
 
-static int64_t patience_ms(const struct core *core)
+static int64_t patience_ms(const struct leader_ctx *ctx)
 {
-	if (names_us(core) || !GUARD(lease_holder_gone, platform_lists(core, core->lease.holder)) ||
-	    !GUARD(lease_for_stranded, !shared_is_stranded(core)))
+	if (names_us(ctx) ||
+	    !GUARD(lease_holder_gone, platform_lists(ctx->node, ctx->lease.holder)) ||
+	    !GUARD(lease_for_stranded, !shared_is_stranded(ctx)))
 		return 0;
-	return is_poor_keeper(core) ? LEASE_POOR_TAKE_MS : LEASE_DURATION_MS;
+	return is_poor_keeper(ctx) ? LEASE_POOR_TAKE_MS : LEASE_DURATION_MS;
 }
 
-static void write_lease(struct core *core)
+static void write_lease(struct leader_ctx *ctx)
 {
-	calls_open(core, &core->lease.call, CALL_WRITE_LEASE)->replaces = core->lease.revision;
+	calls_open(ctx, &ctx->lease.call, CALL_WRITE_LEASE)->replaces = ctx->lease.revision;
 }
 
-void lease_give_up(struct core *core, int64_t ms)
+void lease_give_up(struct leader_ctx *ctx, int64_t ms)
 {
-	core->lease.held = false;
-	core->lease.not_before = instant_add_ms(core->out.now, ms);
+	ctx->lease.held = false;
+	ctx->lease.not_before = instant_add_ms(ctx->out->now, ms);
 }
 
 /* A watch lasts until one renewal is seen. The rest after it grows with the cluster, so the load
  * on the API server does not. */
-static int64_t draw_rest_ms(struct core *core)
+static int64_t draw_rest_ms(struct leader_ctx *ctx)
 {
 	return LEASE_READ_MS +
-	       (int64_t)prng_below(&core->prng, 1 + (uint64_t)shared_rest_span_ms(core));
+	       (int64_t)prng_below(&ctx->node->prng, 1 + (uint64_t)shared_rest_span_ms(ctx));
 }
 
-static void lease_read(struct core *core, const struct call_answer *answer, bool watched)
+static void lease_read(struct leader_ctx *ctx, const struct call_answer *answer, bool watched)
 {
-	struct lease *lease = &core->lease;
+	struct lease *lease = &ctx->lease;
 	bool same = revision_eq(&lease->revision, &answer->revision);
 
 	/* Its holder could not renew it either while the API server was away. */
 	if (!same || !GUARD(lease_outage_is_no_silence, lease->current))
-		lease->since = core->out.now;
+		lease->since = ctx->out->now;
 	if (!same && watched && lease->current && !MUTANT(lease_no_rest))
-		lease->rest_ms = draw_rest_ms(core);
+		lease->rest_ms = draw_rest_ms(ctx);
 	lease->revision = answer->revision;
 	if (strcmp(lease->holder, answer->holder) != 0)
-		lease->holder_since = core->out.now;
+		lease->holder_since = ctx->out->now;
 	memcpy(lease->holder, answer->holder, sizeof(lease->holder));
-	if (lease->held && lease->holder[0] && !names_us(core)) {
-		out_trace(&core->out, TRACE_WARN, "%s has taken the Lease -> giving way",
+	if (lease->held && lease->holder[0] && !names_us(ctx)) {
+		out_trace(ctx->out, TRACE_WARN, "%s has taken the Lease -> giving way",
 			  lease->holder);
-		lease_give_up(core, LEASE_DURATION_MS);
+		lease_give_up(ctx, LEASE_DURATION_MS);
 	}
-	if (shared_may_keep(core) && instant_reached(core->out.now, lease->not_before) &&
-	    GUARD(lease_ran_out, instant_diff_ms(core->out.now, lease->since) >= patience_ms(core)))
-		write_lease(core);
+	if (shared_may_keep(ctx) && instant_reached(ctx->out->now, lease->not_before) &&
+	    GUARD(lease_ran_out, instant_diff_ms(ctx->out->now, lease->since) >= patience_ms(ctx)))
+		write_lease(ctx);
 }
 
-static void lease_written(struct core *core, const struct call_answer *answer)
+static void lease_written(struct leader_ctx *ctx, const struct call_answer *answer)
 {
-	struct lease *lease = &core->lease;
+	struct lease *lease = &ctx->lease;
 
-	lease->taken = !lease->held && lease->holder[0] && !names_us(core);
+	lease->taken = !lease->held && lease->holder[0] && !names_us(ctx);
 	lease->quiet_since = lease->since;
 	if (lease->taken)
-		out_trace(&core->out, TRACE_INFO, "the keeper %s %s -> Lease taken", lease->holder,
-			  shared_is_stranded(core)              ? "lacks the term of this node"
-			  : platform_lists(core, lease->holder) ? "does not renew its Lease"
-								: "has no Node any more");
-	lease->held = instant_reached(core->out.now, lease->not_before);
+		out_trace(ctx->out, TRACE_INFO, "the keeper %s %s -> Lease taken", lease->holder,
+			  shared_is_stranded(ctx)                    ? "lacks the term of this node"
+			  : platform_lists(ctx->node, lease->holder) ? "does not renew its Lease"
+								     : "has no Node any more");
+	lease->held = instant_reached(ctx->out->now, lease->not_before);
 	lease->revision = answer->revision;
-	lease->since = core->out.now;
-	memcpy(lease->holder, core->settings.name, sizeof(lease->holder));
+	lease->since = ctx->out->now;
+	memcpy(lease->holder, ctx->settings->name, sizeof(lease->holder));
 }
 
-void lease_answered(struct core *core, const struct call_answer *answer)
+void lease_answered(struct leader_ctx *ctx, const struct call_answer *answer)
 {
-	struct lease *lease = &core->lease;
+	struct lease *lease = &ctx->lease;
 	bool watched = lease->rest_ms == LEASE_READ_MS;
 
 	/* A frozen process has heard no member either. */
 	lease->current &= GUARD(lease_sleep_is_no_silence,
-				instant_diff_ms(core->out.now, lease->answered_at) <=
+				instant_diff_ms(ctx->out->now, lease->answered_at) <=
 					lease->rest_ms + CALL_PATIENCE_MS);
-	lease->answered_at = core->out.now;
+	lease->answered_at = ctx->out->now;
 	lease->rest_ms = LEASE_READ_MS;
 	if (answer->result == CALL_DONE && lease->call.type == CALL_READ_LEASE)
-		lease_read(core, answer, watched);
+		lease_read(ctx, answer, watched);
 	else if (answer->result == CALL_DONE)
-		lease_written(core, answer);
+		lease_written(ctx, answer);
 	else if (!lease->held)
-		lease->rest_ms = draw_rest_ms(core);
+		lease->rest_ms = draw_rest_ms(ctx);
 	lease->current = answer->result == CALL_DONE;
 }
 
 /* Most listed nodes may be dead, or not allowed to take the Lease. */
-static bool misses_keeper(const struct core *core)
+static bool misses_keeper(const struct leader_ctx *ctx)
 {
-	const struct member *keeper = members_by_uid(&core->members, ledger_keeper(&core->view));
+	const struct member *keeper = members_by_uid(ctx->members, ledger_keeper(ctx->view));
 
-	return !keeper || keeper->accusation || shared_is_behind(core);
+	return !keeper || keeper->accusation || shared_is_behind(ctx);
 }
 
-struct instant lease_deadline(const struct core *core)
+struct instant lease_deadline(const struct leader_ctx *ctx)
 {
-	const struct lease *lease = &core->lease;
+	const struct lease *lease = &ctx->lease;
 	int64_t wait_ms = lease->rest_ms;
 
 	if (lease->call.id)
 		return lease->call.until;
 	if (lease->held && lease->current)
-		wait_ms = is_poor_keeper(core) ? LEASE_POOR_RENEW_MS : LEASE_RENEW_MS;
-	else if (wait_ms > LEASE_MISSED_MS && misses_keeper(core))
+		wait_ms = is_poor_keeper(ctx) ? LEASE_POOR_RENEW_MS : LEASE_RENEW_MS;
+	else if (wait_ms > LEASE_MISSED_MS && misses_keeper(ctx))
 		wait_ms %= LEASE_MISSED_MS;
 	return instant_add_ms(lease->answered_at, wait_ms);
 }
 
-void lease_run(struct core *core)
+void lease_run(struct leader_ctx *ctx)
 {
-	struct lease *lease = &core->lease;
+	struct lease *lease = &ctx->lease;
 
-	if (lease->rest_ms == 0 || is_reachable(core))
-		lease->dialled_at = core->out.now;
-	if (lease->held && !shared_may_keep(core))
-		lease_give_up(core, 0);
-	if (lease->call.id || !instant_reached(core->out.now, lease_deadline(core)))
+	if (lease->rest_ms == 0 || is_reachable(ctx))
+		lease->dialled_at = ctx->out->now;
+	if (lease->held && !shared_may_keep(ctx))
+		lease_give_up(ctx, 0);
+	if (lease->call.id || !instant_reached(ctx->out->now, lease_deadline(ctx)))
 		return;
 	if (lease->held && lease->current)
-		write_lease(core);
+		write_lease(ctx);
 	else
-		(void)calls_open(core, &lease->call, CALL_READ_LEASE);
+		(void)calls_open(ctx, &lease->call, CALL_READ_LEASE);
 }

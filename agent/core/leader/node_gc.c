@@ -1,32 +1,36 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/leader/node_gc.h"
+/*
+ * The keeper frees the blocks of Nodes that Kubernetes has deleted (protocol.md 3.5). The list of
+ * nodes may be late, so it only names candidates; a consistent read decides. weft-kube's messages
+ * drive this instead of a timer, and a keeper that was frozen or replaced counts silence anew.
+ */
+#include "core/leader/private.h"
 
 #include "base/vec.h"
 #include "base/xalloc.h"
-#include "core/node/node.h"
 
 /* NULL: the session has ended. */
-static const struct peer_row *row_of(const struct core *core, const struct unlisted *unlisted)
+static const struct peer_row *row_of(const struct leader_ctx *ctx, const struct unlisted *unlisted)
 {
-	const struct peer_row *row = gossip_row(core, &unlisted->uid);
+	const struct peer_row *row = gossip_row(ctx->member, &unlisted->uid);
 
 	return row && GUARD(unlisted_same_session, row->epoch == unlisted->epoch) ? row : NULL;
 }
 
-static struct unlisted continue_unlisted(const struct core *core, const struct peer_row *row)
+static struct unlisted continue_unlisted(const struct leader_ctx *ctx, const struct peer_row *row)
 {
-	const struct reclaims *all = &core->reclaims;
+	const struct reclaims *all = &ctx->reclaims;
 	size_t at = VEC_LOWER_BOUND(all->n, i, uid_cmp(&all->items[i].uid, &row->uid) < 0);
 
-	if (at < all->n && row_of(core, &all->items[at]) == row)
+	if (at < all->n && row_of(ctx, &all->items[at]) == row)
 		return all->items[at];
-	return (struct unlisted){ .uid = row->uid, .epoch = row->epoch, .since = core->out.now };
+	return (struct unlisted){ .uid = row->uid, .epoch = row->epoch, .since = ctx->out->now };
 }
 
-static void find_unlisted(struct core *core)
+static void find_unlisted(struct leader_ctx *ctx)
 {
-	const struct platform_list *list = &core->platform.whole;
-	const struct ledger *view = &core->view;
+	const struct platform_list *list = &ctx->node->platform.whole;
+	const struct ledger *view = ctx->view;
 	_cleanup_(freep) bool *listed = xcalloc(view->n_peers + 1, sizeof(*listed));
 	struct unlisted *found = NULL;
 	size_t n = 0, cap = 0;
@@ -41,135 +45,137 @@ static void find_unlisted(struct core *core)
 		const struct peer_row *row = &view->peers[view->by_uid[i]];
 
 		if (listed[view->by_uid[i]] || row->status != PEER_ATTACHED ||
-		    strcmp(row->name, core->settings.name) == 0 ||
+		    strcmp(row->name, ctx->settings->name) == 0 ||
 		    !GUARD(unlisted_was_node, row->node_ref[0]))
 			continue;
-		*VEC_PUSH(found, n, cap) = continue_unlisted(core, row);
+		*VEC_PUSH(found, n, cap) = continue_unlisted(ctx, row);
 	}
-	free(core->reclaims.items);
-	core->reclaims.items = found;
-	core->reclaims.n = n;
+	free(ctx->reclaims.items);
+	ctx->reclaims.items = found;
+	ctx->reclaims.n = n;
 }
 
-static bool is_due(const struct core *core, const struct unlisted *unlisted)
+static bool is_due(const struct leader_ctx *ctx, const struct unlisted *unlisted)
 {
 	return GUARD(silence_is_long,
-		     instant_diff_ms(core->out.now, unlisted->since) >= RECLAIM_SILENCE_MS);
+		     instant_diff_ms(ctx->out->now, unlisted->since) >= RECLAIM_SILENCE_MS);
 }
 
 /* True: it is DOWN, was so 5 min ago, and has given no sign of life in between. */
-static bool watch_silence(struct core *core, struct unlisted *unlisted)
+static bool watch_silence(struct leader_ctx *ctx, struct unlisted *unlisted)
 {
-	uint32_t slot = members_find(&core->members, &unlisted->uid);
-	const struct member *member = slot == MEMBER_NONE ? NULL : core->members.slots[slot];
-	bool down = !member || accusations_liveness(core, member, core->out.now) == LIVENESS_DOWN;
+	uint32_t slot = members_find(ctx->members, &unlisted->uid);
+	const struct member *member = slot == MEMBER_NONE ? NULL : ctx->members->slots[slot];
+	bool down = !member ||
+		    accusations_liveness(ctx->member, member, ctx->out->now) == LIVENESS_DOWN;
 	uint64_t incarnation = member ? member->incarnation : 0;
 	uint64_t version = member ? member->version : 0;
 
-	if (!GUARD(silent_has_no_link, !links_up_with(&core->links, &unlisted->uid)) ||
+	if (!GUARD(silent_has_no_link, !links_up_with(ctx->links, &unlisted->uid)) ||
 	    !GUARD(silent_has_no_news,
 		   incarnation == unlisted->incarnation && version == unlisted->version)) {
 		unlisted->incarnation = incarnation;
 		unlisted->version = version;
 		unlisted->was_down = false;
-		unlisted->since = core->out.now;
+		unlisted->since = ctx->out->now;
 	}
 	if (down && !unlisted->was_down) {
 		unlisted->was_down = true;
-		unlisted->since = core->out.now;
+		unlisted->since = ctx->out->now;
 	}
-	if (!is_due(core, unlisted))
+	if (!is_due(ctx, unlisted))
 		return false;
 	/* The detector of a large cluster's last node has no helper, and accuses nobody. */
-	if (member && !member->accusation && accusations_make(core, slot))
-		gossip_spread(core, slot, NULL);
+	if (member && !member->accusation && accusations_make(ctx->member, slot))
+		gossip_spread(ctx->member, slot, NULL);
 	return GUARD(silent_is_down, down);
 }
 
-static bool may_look(const struct core *core)
+static bool may_look(const struct leader_ctx *ctx)
 {
-	return keeper_is_active(core->keeper) && core->platform.whole.number &&
-	       GUARD(reclaim_mode, !core->settings.reclaim_manual);
+	return keeper_is_active(ctx->node->keeper) && ctx->node->platform.whole.number &&
+	       GUARD(reclaim_mode, !ctx->settings->reclaim_manual);
 }
 
-size_t reclaims_ask(struct core *core, struct platform_question ret[static RECLAIM_QUESTIONS])
+size_t reclaims_ask(struct leader_ctx *ctx, struct platform_question ret[static RECLAIM_QUESTIONS])
 {
-	struct reclaims *all = &core->reclaims;
-	int64_t passed_ms = instant_diff_ms(core->out.now, all->looked_at);
+	struct reclaims *all = &ctx->reclaims;
+	int64_t passed_ms = instant_diff_ms(ctx->out->now, all->looked_at);
 	size_t n = 0, room;
 
 	if (!GUARD(silence_was_watched, passed_ms <= RECLAIM_GAP_MS))
 		all->n = 0;
-	if (passed_ms < RECLAIM_LOOK_MS || !may_look(core))
+	if (passed_ms < RECLAIM_LOOK_MS || !may_look(ctx))
 		return 0;
-	all->looked_at = core->out.now;
-	find_unlisted(core);
-	room = all->n ? ledger_reclaim_room(&core->view) : 0;
+	all->looked_at = ctx->out->now;
+	find_unlisted(ctx);
+	room = all->n ? ledger_reclaim_room(ctx->view) : 0;
 	for (size_t i = 0; i < all->n; i++) {
 		struct unlisted *unlisted = &all->items[i];
 
 		unlisted->question = 0;
-		if (!watch_silence(core, unlisted) || n == room || n == RECLAIM_QUESTIONS)
+		if (!watch_silence(ctx, unlisted) || n == room || n == RECLAIM_QUESTIONS)
 			continue;
-		unlisted->question = platform_question_id(core);
+		unlisted->question = platform_question_id(ctx->node);
 		ret[n++] = (struct platform_question){
 			.id = unlisted->question,
-			.node = out_text(&core->out, "%s", row_of(core, unlisted)->name),
+			.node = out_text(ctx->out, "%s", row_of(ctx, unlisted)->name),
 		};
 	}
 	return n;
 }
 
 /* A finding is about a name, which may have a new Node or a new session by now. */
-static void judge_finding(struct core *core, struct unlisted *unlisted, enum finding_result result)
+static void judge_finding(struct leader_ctx *ctx, struct unlisted *unlisted,
+			  enum finding_result result)
 {
-	const struct peer_row *row = row_of(core, unlisted);
+	const struct peer_row *row = row_of(ctx, unlisted);
 	struct command command = {
-		.uid = core->settings.uid,
+		.uid = ctx->settings->uid,
 		.op = COMMAND_RECLAIM,
 		.reclaim = { .epoch = unlisted->epoch, .node_gone = true },
 	};
 
 	unlisted->question = 0;
 	if (result == FINDING_YES)
-		unlisted->since = core->out.now;
+		unlisted->since = ctx->out->now;
 	if (!row || !GUARD(node_is_gone, result == FINDING_NO) ||
-	    !GUARD(node_stays_unlisted, !platform_lists(core, row->name)) ||
-	    !GUARD(node_stays_silent, watch_silence(core, unlisted)))
+	    !GUARD(node_stays_unlisted, !platform_lists(ctx->node, row->name)) ||
+	    !GUARD(node_stays_silent, watch_silence(ctx, unlisted)))
 		return;
 	memcpy(command.reclaim.name, row->name, strlen(row->name) + 1);
-	(void)keeper_submit(core->keeper, 0, &command, &core->out); /* the next look retries */
+	(void)keeper_submit(ctx->node->keeper, 0, &command, ctx->out); /* the next look retries */
 }
 
-void reclaims_told(struct core *core, const struct platform_news *news)
+void reclaims_told(struct leader_ctx *ctx, const struct platform_news *news)
 {
-	struct reclaims *all = &core->reclaims;
+	struct reclaims *all = &ctx->reclaims;
 
 	if (!GUARD(finding_is_fresh,
-		   instant_diff_ms(core->out.now, all->looked_at) <= PLATFORM_QUESTION_MS))
+		   instant_diff_ms(ctx->out->now, all->looked_at) <= PLATFORM_QUESTION_MS))
 		return;
 	for (size_t f = 0; f < news->n_findings; f++)
 		for (size_t i = 0; i < all->n; i++)
 			if (all->items[i].question &&
 			    all->items[i].question == news->findings[f].id)
-				judge_finding(core, &all->items[i], news->findings[f].result);
+				judge_finding(ctx, &all->items[i], news->findings[f].result);
 }
 
-const char *reclaims_warning(struct core *core)
+const char *reclaims_warning(struct leader_ctx *ctx)
 {
-	const struct reclaims *all = &core->reclaims;
+	const struct reclaims *all = &ctx->reclaims;
 	const char *name = NULL;
 	size_t n = 0;
 
 	for (size_t i = 0; i < all->n; i++) {
-		const struct peer_row *row = row_of(core, &all->items[i]);
+		const struct peer_row *row = row_of(ctx, &all->items[i]);
 
-		if (row && all->items[i].was_down && is_due(core, &all->items[i]) && n++ == 0)
+		if (row && all->items[i].was_down && is_due(ctx, &all->items[i]) && n++ == 0)
 			name = row->name;
 	}
-	if (!name || ledger_reclaim_room(&core->view) > 0)
+	if (!name || ledger_reclaim_room(ctx->view) > 0)
 		return NULL;
-	return out_text(&core->out,
+	return out_text(ctx->out,
 			"the blocks of %zu deleted Node%s wait: at most a fifth of the nodes is "
 			"reclaimed in 10 min; if addresses run short, run 'weftctl forget %s'",
 			n, n == 1 ? "" : "s", name);

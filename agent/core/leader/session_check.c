@@ -1,8 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/leader/session_check.h"
+/*
+ * The keeper looks for a session before an ATTACH may end it (protocol.md 3.3): it dials where the
+ * session was last heard of, and accuses it. commands.c answers BUSY meanwhile. The repeated ATTACH
+ * drives the search instead of a timer, so a frozen or cut-off keeper counts no silence.
+ */
+#include "core/leader/private.h"
 
 #include "base/vec.h"
-#include "core/node/node.h"
 
 static bool is_behind(const struct inquiry_agent *agent, const struct link *link)
 {
@@ -24,15 +28,15 @@ static bool had_rival(const struct inquiries *all, uint64_t epoch)
 	return false;
 }
 
-static void note_alive(struct core *core, struct inquiry *inquiry)
+static void note_alive(struct leader_ctx *ctx, struct inquiry *inquiry)
 {
-	struct inquiries *all = &core->inquiries;
+	struct inquiries *all = &ctx->inquiries;
 
 	inquiry->alive = true;
 	if (had_rival(all, inquiry->epoch))
 		return;
 	for (size_t i = all->n_rivalries; i-- > 0;) {
-		const struct peer_row *row = gossip_row(core, &all->rivalries[i].uid);
+		const struct peer_row *row = gossip_row(ctx->member, &all->rivalries[i].uid);
 
 		if (!row || row->epoch != all->rivalries[i].epoch)
 			all->rivalries[i] = all->rivalries[--all->n_rivalries];
@@ -41,25 +45,25 @@ static void note_alive(struct core *core, struct inquiry *inquiry)
 		(struct rivalry){ inquiry->sought.uid, inquiry->epoch };
 }
 
-void inquiries_heard(struct core *core, const struct link *link)
+void inquiries_heard(struct leader_ctx *ctx, const struct link *link)
 {
-	end_idle_inquiries(&core->inquiries, core->out.now);
-	for (size_t i = 0; i < core->inquiries.n; i++) {
-		struct inquiry *inquiry = &core->inquiries.items[i];
+	end_idle_inquiries(&ctx->inquiries, ctx->out->now);
+	for (size_t i = 0; i < ctx->inquiries.n; i++) {
+		struct inquiry *inquiry = &ctx->inquiries.items[i];
 
 		if (is_behind(&inquiry->sought, link))
-			note_alive(core, inquiry);
+			note_alive(ctx, inquiry);
 		if (link->dialled && endpoint_eq(&link->remote, &inquiry->place))
 			inquiry->answers = (struct inquiry_agent){ link->uid, link->boot };
 	}
 }
 
 /* NULL: there are too many. */
-static struct inquiry *inquiry_of(struct core *core, const struct peer_row *row)
+static struct inquiry *inquiry_of(struct leader_ctx *ctx, const struct peer_row *row)
 {
-	struct inquiries *all = &core->inquiries;
+	struct inquiries *all = &ctx->inquiries;
 
-	end_idle_inquiries(all, core->out.now);
+	end_idle_inquiries(all, ctx->out->now);
 	for (size_t i = 0; i < all->n; i++)
 		if (all->items[i].epoch == row->epoch)
 			return &all->items[i];
@@ -69,28 +73,29 @@ static struct inquiry *inquiry_of(struct core *core, const struct peer_row *row)
 	all->items[all->n] = (struct inquiry){
 		.epoch = row->epoch,
 		.sought = { row->uid, row->boot },
-		.asked_at = core->out.now,
-		.dial_at = core->out.now,
+		.asked_at = ctx->out->now,
+		.dial_at = ctx->out->now,
 	};
 	return &all->items[all->n++];
 }
 
-void inquiries_twin_refused(struct core *core, const struct link *link)
+void inquiries_twin_refused(struct leader_ctx *ctx, const struct link *link)
 {
-	const struct peer_row *row = gossip_row(core, &link->uid);
+	const struct peer_row *row = gossip_row(ctx->member, &link->uid);
 
-	if (keeper_is_active(core->keeper) && row && !boot_eq(&row->boot, &link->boot))
-		(void)inquiry_of(core, row);
+	if (keeper_is_active(ctx->node->keeper) && row && !boot_eq(&row->boot, &link->boot))
+		(void)inquiry_of(ctx, row);
 }
 
 /* A record may be late, and may name another place: the search begins again. */
-static void read_record(struct core *core, struct inquiry *inquiry, const struct member *member)
+static void read_record(struct leader_ctx *ctx, struct inquiry *inquiry,
+			const struct member *member)
 {
 	if (inquiry->n_records > 0 && member->incarnation == inquiry->incarnation &&
 	    member->version == inquiry->version)
 		return;
 	if (++inquiry->n_records == INQUIRY_RECORDS_ALIVE)
-		note_alive(core, inquiry);
+		note_alive(ctx, inquiry);
 	inquiry->incarnation = member->incarnation;
 	inquiry->version = member->version;
 	inquiry->answers = (struct inquiry_agent){ 0 };
@@ -98,28 +103,28 @@ static void read_record(struct core *core, struct inquiry *inquiry, const struct
 }
 
 /* Silence counts only while the accusation stands. The dial has one turn before that. */
-static void search_session(struct core *core, struct inquiry *inquiry, bool proven,
+static void search_session(struct leader_ctx *ctx, struct inquiry *inquiry, bool proven,
 			   int64_t passed_ms)
 {
-	uint32_t slot = members_find(&core->members, &inquiry->sought.uid);
+	uint32_t slot = members_find(ctx->members, &inquiry->sought.uid);
 
-	if (instant_reached(core->out.now, inquiry->dial_at)) {
-		inquiry->dial_at = instant_add_ms(core->out.now, INQUIRY_DIAL_MS);
-		(void)dial_probe_at(core, &inquiry->place);
+	if (instant_reached(ctx->out->now, inquiry->dial_at)) {
+		inquiry->dial_at = instant_add_ms(ctx->out->now, INQUIRY_DIAL_MS);
+		(void)dial_probe_at(ctx->member, &inquiry->place);
 	}
 	/* When all nodes are replaced there is no third member; the API server stands for one. */
-	if (!proven && core_may_be_cut_off(core, &inquiry->sought.uid))
+	if (!proven && core_may_be_cut_off(ctx, &inquiry->sought.uid))
 		inquiry->silent_ms = 0;
-	else if (slot == MEMBER_NONE || core->members.slots[slot]->accusation ||
+	else if (slot == MEMBER_NONE || ctx->members->slots[slot]->accusation ||
 		 MUTANT(no_accusation))
 		inquiry->silent_ms += passed_ms < INQUIRY_STEP_MS ? passed_ms : INQUIRY_STEP_MS;
-	else if (passed_ms > 0 && accusations_make(core, slot))
-		gossip_spread(core, slot, NULL);
+	else if (passed_ms > 0 && accusations_make(ctx->member, slot))
+		gossip_spread(ctx->member, slot, NULL);
 }
 
-static struct endpoint place_of(const struct core *core, const struct peer_row *row)
+static struct endpoint place_of(const struct leader_ctx *ctx, const struct peer_row *row)
 {
-	const struct member *member = members_by_uid(&core->members, &row->uid);
+	const struct member *member = members_by_uid(ctx->members, &row->uid);
 
 	return member && member->control_ip_len ? members_control(member) : row->endpoint;
 }
@@ -131,58 +136,58 @@ static bool has_new_node(const struct peer_row *row, const struct command *comma
 	       GUARD(rival_has_new_node, strcmp(row->node_ref, command->attach.node_ref) != 0);
 }
 
-static enum found find_session(struct core *core, const struct link *link,
+static enum found find_session(struct leader_ctx *ctx, const struct link *link,
 			       const struct peer_row *row, const struct command *command)
 {
-	const struct member *member = members_by_uid(&core->members, &row->uid);
-	struct endpoint place = place_of(core, row);
+	const struct member *member = members_by_uid(ctx->members, &row->uid);
+	struct endpoint place = place_of(ctx, row);
 	bool proven = command->observed.name_proven;
 	bool same_node = proven || uid_eq(&row->uid, &link->uid);
 	struct inquiry *inquiry;
 	int64_t passed_ms;
 
-	if (uid_eq(&row->uid, &core->settings.uid))
+	if (uid_eq(&row->uid, &ctx->settings->uid))
 		return FOUND_ALIVE;
 	/* The link is as good as a dial, so a power cut costs the keeper none. */
 	if (same_node && endpoint_eq(&link->listens, &place) &&
 	    (link->dialled || link->from_listener))
 		return FOUND_ITSELF;
-	inquiry = inquiry_of(core, row);
+	inquiry = inquiry_of(ctx, row);
 	if (!inquiry)
 		return FOUND_NOTHING;
-	passed_ms = instant_diff_ms(core->out.now, inquiry->asked_at);
-	inquiry->asked_at = core->out.now;
+	passed_ms = instant_diff_ms(ctx->out->now, inquiry->asked_at);
+	inquiry->asked_at = ctx->out->now;
 	inquiry->place = place;
 	if (member)
-		read_record(core, inquiry, member);
+		read_record(ctx, inquiry, member);
 	if (inquiry->alive)
 		return FOUND_ALIVE;
 	/* Another uid also waits for silence: two machines of one image may share an address. */
 	if (same_node && is_behind(&inquiry->answers, link))
 		return FOUND_ITSELF;
-	search_session(core, inquiry, proven, passed_ms);
+	search_session(ctx, inquiry, proven, passed_ms);
 	if (inquiry->silent_ms < INQUIRY_SILENCE_MS)
 		return FOUND_NOTHING;
-	if (had_rival(&core->inquiries, row->epoch) && !has_new_node(row, command))
+	if (had_rival(&ctx->inquiries, row->epoch) && !has_new_node(row, command))
 		return FOUND_RIVALLED;
 	return is_behind(&inquiry->answers, link) ? FOUND_ITSELF : FOUND_AWAY;
 }
 
-bool inquiries_stamp(struct core *core, const struct link *link, struct command *command)
+bool inquiries_stamp(struct leader_ctx *ctx, const struct link *link, struct command *command)
 {
-	const struct peer_row *row = ledger_contested_row(&core->view, command);
+	const struct peer_row *row = ledger_contested_row(ctx->view, command);
 
 	if (!row)
 		return true;
-	command->observed.found = find_session(core, link, row, command);
+	command->observed.found = find_session(ctx, link, row, command);
 	return command->observed.found != FOUND_NOTHING;
 }
 
 /* readdress.c has searched for a file's keeper. */
-void inquiries_stamp_own(const struct core *core, struct command *command)
+void inquiries_stamp_own(const struct leader_ctx *ctx, struct command *command)
 {
-	const struct peer_row *row = ledger_contested_row(&core->view, command);
-	struct endpoint place = row ? place_of(core, row) : command->observed.endpoint;
+	const struct peer_row *row = ledger_contested_row(ctx->view, command);
+	struct endpoint place = row ? place_of(ctx, row) : command->observed.endpoint;
 
 	if (GUARD(keeper_in_place, endpoint_eq(&place, &command->observed.endpoint)))
 		command->observed.found = FOUND_ITSELF;
@@ -190,34 +195,35 @@ void inquiries_stamp_own(const struct core *core, struct command *command)
 		command->observed.found = FOUND_AWAY;
 }
 
-static bool is_third(const struct core *core, const struct peer_row *row, const struct uid *sought)
+static bool is_third(const struct leader_ctx *ctx, const struct peer_row *row,
+		     const struct uid *sought)
 {
 	return row && row->status == PEER_ATTACHED && !uid_eq(&row->uid, sought) &&
-	       !uid_eq(&row->uid, &core->settings.uid);
+	       !uid_eq(&row->uid, &ctx->settings->uid);
 }
 
 /* All nodes may have lost their disks: a new uid with a member's name and address counts for it. */
-static const struct peer_row *row_behind(const struct core *core, const struct link *link)
+static const struct peer_row *row_behind(const struct leader_ctx *ctx, const struct link *link)
 {
-	const struct peer_row *row = ledger_peer(&core->view, link->name);
+	const struct peer_row *row = ledger_peer(ctx->view, link->name);
 
 	return row && endpoint_eq(&row->endpoint, &link->listens)
 		       ? row
-		       : ledger_member(&core->view, &link->uid);
+		       : ledger_member(ctx->view, &link->uid);
 }
 
 /* A member counts with any boot: all nodes may have come back with new addresses. */
-bool core_may_be_cut_off(const struct core *core, const struct uid *sought)
+bool core_may_be_cut_off(const struct leader_ctx *ctx, const struct uid *sought)
 {
-	for (size_t i = 0; i < core->links.n; i++) {
-		const struct link *link = core->links.items[i];
+	for (size_t i = 0; i < ctx->links->n; i++) {
+		const struct link *link = ctx->links->items[i];
 
-		if (link->state == LINK_UP && is_third(core, row_behind(core, link), sought) &&
-		    instant_diff_ms(core->out.now, link->heard) <= INQUIRY_WITNESS_MS)
+		if (link->state == LINK_UP && is_third(ctx, row_behind(ctx, link), sought) &&
+		    instant_diff_ms(ctx->out->now, link->heard) <= INQUIRY_WITNESS_MS)
 			return false;
 	}
-	for (size_t i = 0; i < core->view.n_peers; i++)
-		if (is_third(core, &core->view.peers[i], sought))
+	for (size_t i = 0; i < ctx->view->n_peers; i++)
+		if (is_third(ctx, &ctx->view->peers[i], sought))
 			return true;
 	return false;
 }

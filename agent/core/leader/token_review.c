@@ -1,11 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/leader/token_review.h"
+/*
+ * In Kubernetes the token of an agent's pod proves its node's name (protocol.md 2.1). The keeper's
+ * weft-kube has the API server review it; commands.c answers BUSY meanwhile, and the next ATTACH
+ * finds the result here. A token is kept only until weft-kube has it, and is never printed.
+ *
+ *   WAITING --given to weft-kube--> ASKED --its finding--> PROVEN, REJECTED or FAILED
+ */
+#include "core/leader/private.h"
 
 #include <sodium/crypto_generichash.h>
 
 #include "base/vec.h"
 #include "base/xalloc.h"
-#include "core/node/node.h"
 
 void reviews_done(struct reviews *reviews)
 {
@@ -39,9 +45,9 @@ static struct hash review_key(const struct command *command, struct bytes token)
 	return key;
 }
 
-static struct bytes copy_token(struct core *core, const uint8_t *token, size_t len)
+static struct bytes copy_token(struct leader_ctx *ctx, const uint8_t *token, size_t len)
 {
-	return (struct bytes){ memcpy(out_alloc(&core->out, len), token, len), len };
+	return (struct bytes){ memcpy(out_alloc(ctx->out, len), token, len), len };
 }
 
 static void end_old_reviews(struct reviews *all, struct instant now)
@@ -84,26 +90,26 @@ static void settle_review(struct review *review, const struct platform_finding *
 	memcpy(review->ref, finding->ref, sizeof(review->ref));
 }
 
-void reviews_told(struct core *core, const struct platform_news *news)
+void reviews_told(struct leader_ctx *ctx, const struct platform_news *news)
 {
-	struct reviews *all = &core->reviews;
+	struct reviews *all = &ctx->reviews;
 
 	if (news->token.len) {
 		free(all->own_token);
 		all->own_token = xmemdup(news->token.data, news->token.len);
 		all->own_len = news->token.len;
 	}
-	end_old_reviews(all, core->out.now);
+	end_old_reviews(all, ctx->out->now);
 	for (size_t f = 0; f < news->n_findings; f++)
 		for (size_t i = 0; i < all->n; i++)
 			if (all->items[i].state == REVIEW_ASKED &&
 			    all->items[i].question == news->findings[f].id)
-				settle_review(&all->items[i], &news->findings[f], core->out.now);
+				settle_review(&all->items[i], &news->findings[f], ctx->out->now);
 }
 
-size_t reviews_ask(struct core *core, size_t room, struct platform_question *ret)
+size_t reviews_ask(struct leader_ctx *ctx, size_t room, struct platform_question *ret)
 {
-	struct reviews *all = &core->reviews;
+	struct reviews *all = &ctx->reviews;
 	size_t n = 0, n_asked = count_reviews(all, REVIEW_ASKED);
 
 	for (size_t i = 0; i < all->n && n_asked + n < room; i++) {
@@ -112,10 +118,10 @@ size_t reviews_ask(struct core *core, size_t room, struct platform_question *ret
 		if (review->state != REVIEW_WAITING)
 			continue;
 		review->state = REVIEW_ASKED;
-		review->until = instant_add_ms(core->out.now, PLATFORM_QUESTION_MS);
-		review->question = platform_question_id(core);
+		review->until = instant_add_ms(ctx->out->now, PLATFORM_QUESTION_MS);
+		review->question = platform_question_id(ctx->node);
 		ret[n++] = (struct platform_question){
-			review->question, copy_token(core, review->token, review->token_len), ""
+			review->question, copy_token(ctx, review->token, review->token_len), ""
 		};
 		free(review->token);
 		review->token = NULL;
@@ -125,17 +131,17 @@ size_t reviews_ask(struct core *core, size_t room, struct platform_question *ret
 
 /* ---- ATTACH */
 
-bool reviews_own_token(struct core *core, const struct uid *to, struct bytes *ret)
+bool reviews_own_token(struct leader_ctx *ctx, const struct uid *to, struct bytes *ret)
 {
-	const struct reviews *all = &core->reviews;
+	const struct reviews *all = &ctx->reviews;
 
 	*ret = (struct bytes){ 0 };
-	if (!core->settings.platform ||
-	    !GUARD(token_if_needed, !gossip_row(core, &core->settings.uid)) ||
-	    !GUARD(token_for_keeper, ledger_is_keeper(&core->view, to)))
+	if (!ctx->settings->platform ||
+	    !GUARD(token_if_needed, !gossip_row(ctx->member, &ctx->settings->uid)) ||
+	    !GUARD(token_for_keeper, ledger_is_keeper(ctx->view, to)))
 		return true;
 	if (all->own_len)
-		*ret = copy_token(core, all->own_token, all->own_len);
+		*ret = copy_token(ctx, all->own_token, all->own_len);
 	return ret->len > 0;
 }
 
@@ -156,25 +162,25 @@ static bool make_room(struct reviews *all)
 }
 
 /* NULL: too many. */
-static const struct review *review_of(struct core *core, const struct uid *source,
+static const struct review *review_of(struct leader_ctx *ctx, const struct uid *source,
 				      const struct command *command, struct bytes token)
 {
-	struct reviews *all = &core->reviews;
+	struct reviews *all = &ctx->reviews;
 	struct hash key = review_key(command, token);
 
-	end_old_reviews(all, core->out.now);
+	end_old_reviews(all, ctx->out->now);
 	for (size_t i = 0; i < all->n; i++)
 		if (hash_eq(&all->items[i].key, &key))
 			return &all->items[i];
 	if (!make_room(all) ||
 	    !GUARD(reviews_are_paced,
-		   quota_spend(&all->quota, source, 0, REVIEW_INTERVAL_MS, core->out.now) == 0))
+		   quota_spend(&all->quota, source, 0, REVIEW_INTERVAL_MS, ctx->out->now) == 0))
 		return NULL;
 	VEC_RESERVE(all->items, all->cap, all->n + 1);
 	all->items[all->n] = (struct review){
 		.key = key,
 		.name = hash_name(command->attach.name),
-		.until = instant_add_ms(core->out.now, REVIEW_VALID_MS),
+		.until = instant_add_ms(ctx->out->now, REVIEW_VALID_MS),
 		.token = xmemdup(token.data, token.len),
 		.token_len = token.len,
 	};
@@ -193,38 +199,38 @@ static void stamp_proven(struct command *command, const char *ref)
 	stamp_ref(command, ref[0] ? ref : "?");
 }
 
-void reviews_stamp_own(const struct core *core, struct command *command)
+void reviews_stamp_own(const struct leader_ctx *ctx, struct command *command)
 {
-	if (core->settings.platform)
-		stamp_proven(command, platform_node_ref(core));
+	if (ctx->settings->platform)
+		stamp_proven(command, platform_node_ref(ctx->node));
 }
 
-static bool may_be_plain(const struct core *core, const char *name)
+static bool may_be_plain(const struct leader_ctx *ctx, const char *name)
 {
-	const struct peer_row *row = ledger_peer(&core->view, name);
+	const struct peer_row *row = ledger_peer(ctx->view, name);
 
-	return GUARD(plain_nodes_allowed, core->settings.plain_nodes) &&
+	return GUARD(plain_nodes_allowed, ctx->settings->plain_nodes) &&
 	       GUARD(plain_is_unlisted,
-		     core->platform.whole.number && !platform_lists(core, name)) &&
+		     ctx->node->platform.whole.number && !platform_lists(ctx->node, name)) &&
 	       GUARD(plain_has_no_node, !row || row->status != PEER_ATTACHED || !row->node_ref[0]);
 }
 
-enum outcome reviews_stamp(struct core *core, const struct uid *source, struct command *command,
-			   const char **ret_why)
+enum outcome reviews_stamp(struct leader_ctx *ctx, const struct uid *source,
+			   struct command *command, const char **ret_why)
 {
-	const struct peer_row *own = gossip_row(core, &command->uid);
+	const struct peer_row *own = gossip_row(ctx->member, &command->uid);
 	struct bytes token = command->attach.token;
 	const struct review *review;
 
 	command->attach.token = (struct bytes){ 0 };
-	if (!core->settings.platform)
+	if (!ctx->settings->platform)
 		return OUTCOME_OK;
 	stamp_ref(command, own ? own->node_ref : "");
 	if (own && GUARD(row_proves_its_name, strcmp(own->name, command->attach.name) == 0))
 		return OUTCOME_OK;
 	/* The ledger may not refuse this: a command that waits can take the row away first. */
 	if (own) {
-		*ret_why = out_text(&core->out,
+		*ret_why = out_text(ctx->out,
 				    "this node's identity belongs to the name %.64s -> remove its "
 				    "identity file to join as a new node",
 				    own->name);
@@ -235,8 +241,8 @@ enum outcome reviews_stamp(struct core *core, const struct uid *source, struct c
 		"in Kubernetes a node joins with the token of Weft's pod; a host that is no Node "
 		"needs a name of its own, and --plain-nodes in Weft's DaemonSet";
 	if (token.len == 0)
-		return may_be_plain(core, command->attach.name) ? OUTCOME_OK : OUTCOME_BUSY;
-	review = review_of(core, source, command, token);
+		return may_be_plain(ctx, command->attach.name) ? OUTCOME_OK : OUTCOME_BUSY;
+	review = review_of(ctx, source, command, token);
 	if (review && review->state == REVIEW_PROVEN) {
 		stamp_proven(command, review->ref);
 		return OUTCOME_OK;

@@ -1,9 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/leader/transfer.h"
+/*
+ * A keeper with a file hands the ledger over, because it leaves or is told to (protocol.md 3.2).
+ *
+ *   NONE --move, leave--> ASKING --the heir agrees--> ENDING --a later term shows--> NONE
+ *                         ASKING <--the last entry is refused-- ENDING      timed out: NONE
+ *
+ * Nothing here is durable. Once the last entry is stored, gossip carries it, and the heir begins
+ * its term when it sees the entry (election.c), whichever of the two is killed meanwhile.
+ */
+#include "core/leader/private.h"
 
 #include "base/fsm.h"
-#include "core/node/node.h"
-#include "core/node/reply.h"
 
 static const unsigned may_become[HANDOVER_STATE_COUNT] = {
 	[HANDOVER_NONE] = MAY(HANDOVER_ASKING),
@@ -16,147 +23,151 @@ static void handover_become(struct handover *handover, enum handover_state next)
 	STATE_MOVE(may_become, handover->state, next);
 }
 
-static void begin_handover(struct core *core, uint32_t client, const struct peer_row *heir)
+static void begin_handover(struct leader_ctx *ctx, uint32_t client, const struct peer_row *heir)
 {
-	core->handover = (struct handover){
+	ctx->handover = (struct handover){
 		.client = client,
-		.term = core->view.config.term,
+		.term = ctx->view->config.term,
 		.wanted = heir ? heir->uid : (struct uid){ { 0 } },
-		.seq = prng_u64(&core->prng),
-		.ask_at = core->out.now,
-		.until = instant_add_ms(core->out.now, HANDOVER_WAIT_MS),
+		.seq = prng_u64(&ctx->node->prng),
+		.ask_at = ctx->out->now,
+		.until = instant_add_ms(ctx->out->now, HANDOVER_WAIT_MS),
 	};
-	text_line(core->handover.why, "no answer from %s", heir ? heir->name : "any other node");
-	handover_become(&core->handover, HANDOVER_ASKING);
+	text_line(ctx->handover.why, "no answer from %s", heir ? heir->name : "any other node");
+	handover_become(&ctx->handover, HANDOVER_ASKING);
 }
 
 /* Whichever node gets the Lease finds no object, and begins its term on our last entry. */
-static void move_to_shared_store(struct core *core, uint32_t client)
+static void move_to_shared_store(struct leader_ctx *ctx, uint32_t client)
 {
-	const struct peer_row *own = ledger_member(&core->view, &core->settings.uid);
+	const struct peer_row *own = ledger_member(ctx->view, &ctx->settings->uid);
 
-	if (!GUARD(share_with_api, core->platform.has_store && core->platform.whole.has_self) ||
-	    core->platform.trouble[0] || platform_is_another(core)) {
-		answer_refuse(core, client, ANSWER_FAILED,
+	if (!GUARD(share_with_api,
+		   ctx->node->platform.has_store && ctx->node->platform.whole.has_self) ||
+	    ctx->node->platform.trouble[0] || platform_is_another(ctx->node)) {
+		answer_refuse(ctx->node, client, ANSWER_FAILED,
 			      "move the ledger to a Kubernetes node without warnings first",
 			      "this node cannot write the ConfigMap weft-ledger");
-	} else if (!own || !keeper_hand_over(core->keeper, own, &core->out)) {
-		answer_refuse(core, client, ANSWER_TRY_LATER, "try again", "the keeper is busy");
+	} else if (!own || !keeper_hand_over(ctx->node->keeper, own, ctx->out)) {
+		answer_refuse(ctx->node, client, ANSWER_TRY_LATER, "try again",
+			      "the keeper is busy");
 	} else {
-		begin_handover(core, client, ledger_member(&core->view, &core->settings.uid));
-		text_line(core->handover.why, "no node has written the ConfigMap weft-ledger yet");
-		handover_become(&core->handover, HANDOVER_ENDING);
+		begin_handover(ctx, client, ledger_member(ctx->view, &ctx->settings->uid));
+		text_line(ctx->handover.why, "no node has written the ConfigMap weft-ledger yet");
+		handover_become(&ctx->handover, HANDOVER_ENDING);
 	}
 }
 
-void handover_requested(struct core *core, uint32_t client, const char *heir)
+void handover_requested(struct leader_ctx *ctx, uint32_t client, const char *heir)
 {
-	const struct peer_row *row = ledger_peer(&core->view, heir);
+	const struct peer_row *row = ledger_peer(ctx->view, heir);
 	bool to_store = strcmp(heir, "store:kubernetes") == 0;
 
-	if (!GUARD(move_a_file, !core->view.config.shared))
-		answer_refuse(core, client, ANSWER_FAILED, "its keeper changes by itself",
+	if (!GUARD(move_a_file, !ctx->view->config.shared))
+		answer_refuse(ctx->node, client, ANSWER_FAILED, "its keeper changes by itself",
 			      "the ledger is in Kubernetes");
-	else if (core->view.config.ended)
-		answer_refuse(core, client, ANSWER_TRY_LATER, "'weftctl keeper' says what to do",
+	else if (ctx->view->config.ended)
+		answer_refuse(ctx->node, client, ANSWER_TRY_LATER,
+			      "'weftctl keeper' says what to do",
 			      "the ledger is handed over, but not yet stored");
-	else if (!keeper_is_active(core->keeper))
-		answer_refuse(core, client, ANSWER_FAILED,
+	else if (!keeper_is_active(ctx->node->keeper))
+		answer_refuse(ctx->node, client, ANSWER_FAILED,
 			      "run it on the node that 'weftctl keeper' names",
 			      "only the keeper can move the ledger");
 	else if (!to_store && (!row || row->status != PEER_ATTACHED))
-		answer_refuse(core, client, ANSWER_FAILED, "run 'weftctl peers'",
+		answer_refuse(ctx->node, client, ANSWER_FAILED, "run 'weftctl peers'",
 			      "the cluster has no node '%s'", heir);
-	else if (core->handover.state != HANDOVER_NONE)
-		answer_refuse(core, client, ANSWER_TRY_LATER, "run 'weftctl keeper'",
+	else if (ctx->handover.state != HANDOVER_NONE)
+		answer_refuse(ctx->node, client, ANSWER_TRY_LATER, "run 'weftctl keeper'",
 			      "the ledger is being moved already");
 	else if (to_store)
-		move_to_shared_store(core, client);
-	else if (ledger_is_keeper(&core->view, &row->uid))
-		answer_done(core, client);
+		move_to_shared_store(ctx, client);
+	else if (ledger_is_keeper(ctx->view, &row->uid))
+		answer_done(ctx->node, client);
 	else
-		begin_handover(core, client, row);
+		begin_handover(ctx, client, row);
 }
 
-const char *handover_objection(const struct core *core)
+const char *handover_objection(const struct leader_ctx *ctx)
 {
-	if (!GUARD(heir_stays, !core->session.leave_wanted))
+	if (!GUARD(heir_stays, !ctx->session->leave_wanted))
 		return "it leaves the cluster";
-	if (core->session.state != SESSION_ATTACHED || clone_alarm(core) || core->trouble[0])
+	if (ctx->session->state != SESSION_ATTACHED || clone_alarm(ctx->node) ||
+	    ctx->node->trouble[0])
 		return "it is not ready; run 'weftctl status' there";
 	return NULL;
 }
 
-static bool may_inherit(const struct core *core, const struct link *link)
+static bool may_inherit(const struct leader_ctx *ctx, const struct link *link)
 {
-	const struct uid *wanted = &core->handover.wanted;
+	const struct uid *wanted = &ctx->handover.wanted;
 
-	return ledger_member(&core->view, &link->uid) && !trust_differs(core, link) &&
+	return ledger_member(ctx->view, &link->uid) && !trust_differs(ctx->replica, link) &&
 	       (uid_is_zero(wanted) || uid_eq(wanted, &link->uid));
 }
 
-static struct link *link_to_heir(struct core *core)
+static struct link *link_to_heir(struct leader_ctx *ctx)
 {
-	const struct uid *wanted = &core->handover.wanted;
-	const struct member *member = members_by_uid(&core->members, wanted);
-	size_t n = core->links.n, start = n ? (size_t)prng_below(&core->prng, n) : 0;
+	const struct uid *wanted = &ctx->handover.wanted;
+	const struct member *member = members_by_uid(ctx->members, wanted);
+	size_t n = ctx->links->n, start = n ? (size_t)prng_below(&ctx->node->prng, n) : 0;
 
 	for (size_t i = 0; i < n; i++) {
-		struct link *link = core->links.items[(start + i) % n];
+		struct link *link = ctx->links->items[(start + i) % n];
 
-		if (link->state == LINK_UP && may_inherit(core, link))
+		if (link->state == LINK_UP && may_inherit(ctx, link))
 			return link;
 	}
-	if (member && !links_with(&core->links, wanted))
-		(void)dial_probe(core, member);
+	if (member && !links_with(ctx->links, wanted))
+		(void)dial_probe(ctx->member, member);
 	return NULL;
 }
 
-static void ask_heir(struct core *core)
+static void ask_heir(struct leader_ctx *ctx)
 {
-	struct handover *handover = &core->handover;
-	struct link *link = link_to_heir(core);
+	struct handover *handover = &ctx->handover;
+	struct link *link = link_to_heir(ctx);
 	struct message *message;
 
-	handover->ask_at = instant_add_ms(core->out.now, HANDOVER_ASK_MS);
-	if (!link || !witness_heard(core))
+	handover->ask_at = instant_add_ms(ctx->out->now, HANDOVER_ASK_MS);
+	if (!link || !witness_heard(ctx))
 		return;
-	message = out_alloc(&core->out, sizeof(*message));
+	message = out_alloc(ctx->out, sizeof(*message));
 	message->type = MESSAGE_COMMAND;
-	message->command = (struct command){ .uid = core->settings.uid,
+	message->command = (struct command){ .uid = ctx->settings->uid,
 					     .seq = handover->seq,
 					     .op = COMMAND_KEEPER };
-	link_send(link, message, &core->out);
+	link_send(link, message, ctx->out);
 }
 
-void handover_reply(struct core *core, const struct link *link, const struct reply *reply)
+void handover_reply(struct leader_ctx *ctx, const struct link *link, const struct reply *reply)
 {
-	struct handover *handover = &core->handover;
-	const struct peer_row *heir = ledger_member(&core->view, &link->uid);
+	struct handover *handover = &ctx->handover;
+	const struct peer_row *heir = ledger_member(ctx->view, &link->uid);
 
 	if (handover->state != HANDOVER_ASKING || reply->seq != handover->seq || !heir ||
-	    !GUARD(heir_was_asked, may_inherit(core, link)))
+	    !GUARD(heir_was_asked, may_inherit(ctx, link)))
 		return;
 	if (!GUARD(heir_agrees, reply->outcome == OUTCOME_OK)) {
 		text_line(handover->why, "%s refuses: %s", heir->name, reply->text);
-	} else if (keeper_hand_over(core->keeper, heir, &core->out)) {
+	} else if (keeper_hand_over(ctx->node->keeper, heir, ctx->out)) {
 		text_line(handover->why, "%s has agreed, but has not begun its term yet",
-			  ledger_member(&core->view, &link->uid)->name);
+			  ledger_member(ctx->view, &link->uid)->name);
 		handover_become(handover, HANDOVER_ENDING);
 	}
 }
 
-void handover_stored(struct core *core, const struct reply *reply)
+void handover_stored(struct leader_ctx *ctx, const struct reply *reply)
 {
-	struct handover *handover = &core->handover;
+	struct handover *handover = &ctx->handover;
 
 	if (handover->state != HANDOVER_ENDING || reply->outcome == OUTCOME_OK)
 		return;
 	text_line(handover->why, "%s", reply->text);
-	handover->ask_at = instant_add_ms(core->out.now, KEEPER_RETRY_MS);
-	if (uid_eq(&handover->wanted, &core->settings.uid))
+	handover->ask_at = instant_add_ms(ctx->out->now, KEEPER_RETRY_MS);
+	if (uid_eq(&handover->wanted, &ctx->settings->uid))
 		handover->until =
-			core->out.now; /* the shared store: there is no heir to ask again */
+			ctx->out->now; /* the shared store: there is no heir to ask again */
 	handover_become(handover, HANDOVER_ASKING);
 }
 
@@ -166,30 +177,30 @@ void handover_client_gone(struct handover *handover, uint32_t client)
 		handover->client = 0;
 }
 
-void handover_run(struct core *core)
+void handover_run(struct leader_ctx *ctx)
 {
-	struct handover *handover = &core->handover;
+	struct handover *handover = &ctx->handover;
 	bool moved =
-		core->view.config.term > handover->term &&
-		(core->view.config.shared || !ledger_is_keeper(&core->view, &core->settings.uid));
+		ctx->view->config.term > handover->term &&
+		(ctx->view->config.shared || !ledger_is_keeper(ctx->view, &ctx->settings->uid));
 
 	if (handover->state == HANDOVER_NONE) {
-		if (core->session.leave_wanted && keeper_is_active(core->keeper) &&
-		    !core->view.config.shared)
-			begin_handover(core, 0, NULL);
+		if (ctx->session->leave_wanted && keeper_is_active(ctx->node->keeper) &&
+		    !ctx->view->config.shared)
+			begin_handover(ctx, 0, NULL);
 	} else if (moved) {
-		answer_done(core, handover->client);
+		answer_done(ctx->node, handover->client);
 		handover_become(handover, HANDOVER_NONE);
-	} else if (instant_reached(core->out.now, handover->until)) {
-		answer_refuse(core, handover->client, ANSWER_TRY_LATER, "run 'weftctl keeper'",
+	} else if (instant_reached(ctx->out->now, handover->until)) {
+		answer_refuse(ctx->node, handover->client, ANSWER_TRY_LATER, "run 'weftctl keeper'",
 			      "the ledger %s: %s",
 			      handover->state == HANDOVER_ENDING
 				      ? "is handed over, but not yet stored"
 				      : "has not moved",
 			      handover->why);
 		handover_become(handover, HANDOVER_NONE);
-	} else if (instant_reached(core->out.now, handover_deadline(handover))) {
-		ask_heir(core);
+	} else if (instant_reached(ctx->out->now, handover_deadline(handover))) {
+		ask_heir(ctx);
 	}
 }
 

@@ -1,5 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
+ * Which FREE blocks a peer gets, from the ledger and one stamped number alone (protocol.md 3.4), so
+ * that its blocks stay one or two runs, and a run is one kernel route on every other node.
+ */
+/*
  * In this order, with blocks that were reclaimed on weak evidence only when no other is left:
  *   near   beside an own block: the smallest aligned run around it that holds nobody else's
  *   home   the first aligned super-block, from a slot given by the hash of the uid on, that nobody
@@ -7,13 +11,12 @@
  *   fit    the smallest aligned free run that is large enough, else the largest
  * Every keeper computes the same, so nothing here may depend on anything but the arguments.
  */
-#include "core/ledger/allocate.h"
+#include "core/ledger/private.h"
 
 #include <assert.h>
 
 #include "base/siphash.h"
 #include "base/vec.h"
-#include "core/ledger/rows.h"
 
 enum {
 	HOME_BLOCKS_MAX = GRANT_BLOCKS_MAX,

@@ -9,6 +9,8 @@
  * ATTACH names the version that it read, RECLAIM an epoch, THAW asks for the keeper's
  * own observation.
  */
+#include "core/ledger/private.h"
+
 #include <assert.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -16,10 +18,6 @@
 #include "base/text.h"
 #include "core/api/mutants.h"
 #include "core/api/sign.h"
-#include "core/ledger/allocate.h"
-#include "core/ledger/apply_common.h"
-#include "core/ledger/ledger.h"
-#include "core/ledger/rows.h"
 
 /* ---- commands of a session: the ledger's version is raised, `row` is the session's next row */
 

@@ -3,12 +3,12 @@
  * ATTACH, for ledger_apply(): the second table of protocol.md 3.3. A new session gets the blocks of
  * the old one only on the same machine. Silence moves a name, but never a block.
  */
+#include "core/ledger/private.h"
+
 #include <sodium/crypto_generichash.h>
 
 #include "base/text.h"
 #include "core/api/mutants.h"
-#include "core/ledger/apply_common.h"
-#include "core/ledger/rows.h"
 
 enum { UID_SHOWN = 4 };
 

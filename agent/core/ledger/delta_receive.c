@@ -10,11 +10,11 @@
  * later in the order. Only the last frame must come from a version that none of those held here is
  * above: an older one would leave out rows that had already moved on when they were sent.
  */
+#include "core/ledger/private.h"
+
 #include <assert.h>
 
 #include "core/api/mutants.h"
-#include "core/ledger/ledger.h"
-#include "core/ledger/rows.h"
 
 /* ---- the law of rows that come from outside */
 

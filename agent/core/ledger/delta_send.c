@@ -4,10 +4,9 @@
  * order of the version that last changed them. replica/sync.c sends them, writer.c writes them to
  * its log.
  */
-#include <assert.h>
+#include "core/ledger/private.h"
 
-#include "core/ledger/ledger.h"
-#include "core/ledger/rows.h"
+#include <assert.h>
 
 /* Upper bounds of peer.proto's encoding and the log's. */
 static size_t peer_bytes(const struct peer_row *row)

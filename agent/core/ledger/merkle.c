@@ -3,13 +3,14 @@
  * The ledger's root and its signature (protocol.md 2.11). ledger.c marks the leaf of each row that
  * it puts in; a rehash visits only the marked paths. The layout of the rows below is protocol.
  */
+#include "core/ledger/private.h"
+
 #include <sodium/crypto_generichash.h>
 #include <stdlib.h>
 
 #include "base/vec.h"
 #include "base/xalloc.h"
 #include "core/api/sign.h"
-#include "core/ledger/rows.h"
 
 enum { FAN = 16, INNER = 1 + FAN + FAN * FAN, LEAVES = FAN * FAN * FAN };
 enum row_kind { ROW_CONFIG = 1, ROW_PEER, ROW_BLOCK };

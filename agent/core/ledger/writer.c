@@ -1,10 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
+ * The one agent that writes the ledger: it applies commands and makes the result durable in its
+ * store before it answers (protocol.md 3.2). writer_log.c is the store's half, keeper.log.
+ *
+ *   IDLE -commands wait-> STORING -durable-> (chosen) IDLE
+ *                         STORING -ENOSPC...-> IDLE, commands answered BUSY with the reason
+ *                         STORING -any other error-> DIE: what a failed sync left on disk is
+ *                                                    unknown, and a keeper may not guess
+ *
+ * A store that fails with ENOSPC or EDQUOT must leave the file readable; the keeper writes the
+ * whole file anew after one. `replace` stores are atomic.
+ */
+/*
  * One round at a time: everything that waits is applied to the value, the changes are copied, and
  * the value is rolled back at once. Only durable changes are put in again, signed, shown and
  * answered. core.c submits commands and carries the answers; writer_log.c knows the log.
  */
-#include "core/ledger/writer.h"
+#include "core/ledger/private.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -16,9 +28,6 @@
 #include "base/xalloc.h"
 #include "core/api/mutants.h"
 #include "core/api/sign.h"
-#include "core/ledger/rows.h"
-#include "core/ledger/writer_format.h"
-#include "core/ledger/writer_private.h"
 
 enum { TAG_NUMBER_BITS = 56 };
 

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/ledger/writer_format.h"
+/* What a keeper's decisions are called where people read them. Private to writer.c. */
+#include "core/ledger/private.h"
 
 #include "base/text.h"
 

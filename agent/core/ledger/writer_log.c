@@ -1,11 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
+ * The ledger in keeper.log: values as changes to the one before, and now and then a whole one.
+ * Private to writer.c.
+ */
+/*
  * Reading is strict: this agent alone writes keeper.log, so anything that it would not have written
  * means that somebody else did, or that the disk went back; then it must not write. What a crash
  * leaves is lawful: a value without its last record never counted, and the one after it builds on
  * the value before.
  */
-#include "core/ledger/writer_log.h"
+#include "core/ledger/private.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -13,8 +17,6 @@
 #include "base/vec.h"
 #include "base/xalloc.h"
 #include "core/api/mutants.h"
-#include "core/ledger/rows.h"
-#include "core/ledger/writer.h"
 
 enum { RECORD_BYTES = 64 << 10, ERASE_RETRY_MS = 60000 };
 

@@ -1,11 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/member/anti_entropy.h"
+/*
+ * Records that the flood did not bring (protocol.md 2.5). Each side of a link fetches for itself:
+ *
+ *   PING          -->  the digests differ
+ *                 <--  DIGEST: 256 sums
+ *   WANT_MEMBERS  -->  the buckets that differ, a range of uids, and the leaves that we have there
+ *                 <--  DELTA: one page of other records, and a cursor for the next request
+ *
+ * A neighbour that lies or stalls gets no more than it asks for, and stops no other link's repair.
+ */
+#include "core/member/private.h"
 
 #include <stdlib.h>
 
 #include "base/xalloc.h"
-#include "core/member/unjoined.h"
-#include "core/node/node.h"
 
 static struct instant later_of(struct instant a, struct instant b)
 {
@@ -27,57 +35,58 @@ static size_t next_in_buckets(const struct members *members, const struct bucket
 	return at;
 }
 
-bool repair_is_idle(const struct core *core, const struct link *link)
+bool repair_is_idle(const struct member_ctx *ctx, const struct link *link)
 {
 	return link->state == LINK_UP && instant_is_never(link->blocked_since) &&
-	       !feeds_pending(core, link) && !link->feed.paused;
+	       !feeds_pending(ctx, link) && !link->feed.paused;
 }
 
 /* ---- digests */
 
-void repair_ping(struct core *core, struct link *link, const struct ping *ping)
+void repair_ping(struct member_ctx *ctx, struct link *link, const struct ping *ping)
 {
 	struct link_repair *repair = &link->repair;
-	bool differ = ping->members_digest != core->members.digest;
+	bool differ = ping->members_digest != ctx->members.digest;
 
 	if (!repair->compared) {
 		repair->compared = true;
-		repair->digest_due = differ && core->members.n > 0;
-	} else if (ping->ledger_version == core->view.version &&
-		   link_differed(&repair->differ_since, differ, core->out.now,
-				 core->crowd.slack_ms)) {
-		repair->differ_since = core->out.now;
+		repair->digest_due = differ && ctx->members.n > 0;
+	} else if (ping->ledger_version == ctx->view->version &&
+		   link_differed(&repair->differ_since, differ, ctx->out->now,
+				 ctx->crowd.slack_ms)) {
+		repair->differ_since = ctx->out->now;
 		repair->digest_due = true;
 	}
 }
 
-static void send_digest(struct core *core, struct link *link)
+static void send_digest(struct member_ctx *ctx, struct link *link)
 {
-	struct message *message = out_alloc(&core->out, sizeof(*message));
+	struct message *message = out_alloc(ctx->out, sizeof(*message));
 
 	link->repair.digest_due = false;
 	message->type = MESSAGE_DIGEST;
-	message->digest = (struct digest){ MEMBER_BUCKETS, core->members.buckets };
-	link_send(link, message, &core->out);
+	message->digest = (struct digest){ MEMBER_BUCKETS, ctx->members.buckets };
+	link_send(link, message, ctx->out);
 }
 
 /* Needs no deadline: the PINGs of our links wake us. */
-static void force_digest(struct core *core)
+static void force_digest(struct member_ctx *ctx)
 {
-	struct repair *repair = &core->repair;
+	struct repair *repair = &ctx->repair;
 	bool first = repair->forced_at.ms == 0;
 	struct link *chosen = NULL;
 
-	if (!instant_reached(core->out.now, repair->forced_at))
+	if (!instant_reached(ctx->out->now, repair->forced_at))
 		return;
-	repair->forced_at =
-		instant_add_ms(core->out.now, prng_jitter_ms(&core->prng, REPAIR_FORCED_MS, 50));
+	repair->forced_at = instant_add_ms(ctx->out->now,
+					   prng_jitter_ms(&ctx->node->prng, REPAIR_FORCED_MS, 50));
 	if (first)
 		return;
-	core->members.digest = members_recompute(&core->members, core->members.buckets);
-	for (size_t i = 0, n_up = 0; i < core->links.n; i++)
-		if (core->links.items[i]->state == LINK_UP && prng_below(&core->prng, ++n_up) == 0)
-			chosen = core->links.items[i];
+	ctx->members.digest = members_recompute(&ctx->members, ctx->members.buckets);
+	for (size_t i = 0, n_up = 0; i < ctx->links.n; i++)
+		if (ctx->links.items[i]->state == LINK_UP &&
+		    prng_below(&ctx->node->prng, ++n_up) == 0)
+			chosen = ctx->links.items[i];
 	if (chosen)
 		chosen->repair.digest_due = true;
 }
@@ -94,13 +103,13 @@ static void begin_fetch(struct link_repair *repair)
 	repair->cursor = (struct uid){ 0 };
 }
 
-void repair_digest(struct core *core, struct link *link, const struct digest *digest)
+void repair_digest(struct member_ctx *ctx, struct link *link, const struct digest *digest)
 {
 	struct link_repair *repair = &link->repair;
 
 	repair->later = (struct bucket_set){ 0 };
 	for (size_t i = 0; i < digest->n; i++)
-		if (digest->sums[i] != 0 && digest->sums[i] != core->members.buckets[i])
+		if (digest->sums[i] != 0 && digest->sums[i] != ctx->members.buckets[i])
 			repair->later.b[i / 8] |= (uint8_t)(1 << i % 8);
 	if (!repair->awaits_page && uid_is_zero(&repair->cursor))
 		begin_fetch(repair);
@@ -111,12 +120,12 @@ bool repair_is_bulk(const struct delta *delta)
 	return delta->page && delta->n_members > REPAIR_FLOOD_MAX;
 }
 
-void repair_page(struct core *core, struct link *link, const struct delta *delta)
+void repair_page(struct member_ctx *ctx, struct link *link, const struct delta *delta)
 {
 	struct link_repair *repair = &link->repair;
 
 	/* A newcomer ignores records until it trusts a ledger, and must fetch them then. */
-	if (core->view.version == 0) {
+	if (ctx->view->version == 0) {
 		memset(&repair->later, 0xff, sizeof(repair->later));
 		begin_fetch(repair);
 	}
@@ -127,27 +136,27 @@ void repair_page(struct core *core, struct link *link, const struct delta *delta
 		repair->cursor = delta->cursor;
 		return;
 	}
-	for (size_t i = 0; repair->got_bulk && i < core->links.n; i++)
-		core->links.items[i]->repair.digest_due |= core->links.items[i] != link;
+	for (size_t i = 0; repair->got_bulk && i < ctx->links.n; i++)
+		ctx->links.items[i]->repair.digest_due |= ctx->links.items[i] != link;
 	repair->got_bulk = false;
 	begin_fetch(repair);
 }
 
 /* Neighbours take turns, and each request lists what the others have brought. NULL: none. */
-static struct link *next_to_ask(const struct core *core, struct instant *ret_at)
+static struct link *next_to_ask(const struct member_ctx *ctx, struct instant *ret_at)
 {
 	struct instant patience = { 0 };
 	struct link *next = NULL;
 
-	for (size_t i = 0; i < core->links.n && core->view.version > 0; i++) {
-		struct link *link = core->links.items[i];
+	for (size_t i = 0; i < ctx->links.n && ctx->view->version > 0; i++) {
+		struct link *link = ctx->links.items[i];
 		const struct link_repair *repair = &link->repair;
 
 		if (repair->awaits_page)
 			patience = later_of(patience,
 					    instant_add_ms(repair->asked_at, REPAIR_PATIENCE_MS));
-		else if (repair->fetching && repair_is_idle(core, link) &&
-			 !guests_include(core, link) && !crowd_is_quiet(core, link) &&
+		else if (repair->fetching && repair_is_idle(ctx, link) &&
+			 !guests_include(ctx, link) && !crowd_is_quiet(ctx, link) &&
 			 (!next || instant_after(next->repair.asked_at, repair->asked_at)))
 			next = link;
 	}
@@ -156,12 +165,12 @@ static struct link *next_to_ask(const struct core *core, struct instant *ret_at)
 	return next;
 }
 
-static void ask_for_page(struct core *core, struct link *link)
+static void ask_for_page(struct member_ctx *ctx, struct link *link)
 {
-	const struct members *members = &core->members;
+	const struct members *members = &ctx->members;
 	struct link_repair *repair = &link->repair;
-	struct message *message = out_alloc(&core->out, sizeof(*message));
-	uint64_t *leaves = out_alloc(&core->out, WANT_LEAVES_MAX * sizeof(*leaves));
+	struct message *message = out_alloc(ctx->out, sizeof(*message));
+	uint64_t *leaves = out_alloc(ctx->out, WANT_LEAVES_MAX * sizeof(*leaves));
 	struct want_members *want = &message->want_members;
 	size_t at = members_count_upto(members, &repair->cursor);
 
@@ -179,8 +188,8 @@ static void ask_for_page(struct core *core, struct link *link)
 		}
 	}
 	repair->awaits_page = true;
-	repair->asked_at = core->out.now;
-	link_send(link, message, &core->out);
+	repair->asked_at = ctx->out->now;
+	link_send(link, message, ctx->out);
 }
 
 /* ---- serving */
@@ -199,20 +208,20 @@ void repair_request(struct link *link, const struct want_members *request)
 	link->repair.request = copy;
 }
 
-static struct link *next_to_serve(const struct core *core, struct instant *ret_at)
+static struct link *next_to_serve(const struct member_ctx *ctx, struct instant *ret_at)
 {
 	struct link *next = NULL;
 
-	for (size_t i = 0; i < core->links.n; i++) {
-		struct link *link = core->links.items[i];
+	for (size_t i = 0; i < ctx->links.n; i++) {
+		struct link *link = ctx->links.items[i];
 
-		if (link->repair.request && repair_is_idle(core, link) &&
+		if (link->repair.request && repair_is_idle(ctx, link) &&
 		    (!next || instant_after(next->repair.served_at, link->repair.served_at)))
 			next = link;
 	}
 	*ret_at = next ? instant_add_ms(next->repair.served_at, LINK_FLUSH_MS) : instant_never();
-	if (core->repair.n_pages == REPAIR_PAGES_PER_TICK)
-		*ret_at = later_of(*ret_at, instant_add_ms(core->repair.tick_at, LINK_FLUSH_MS));
+	if (ctx->repair.n_pages == REPAIR_PAGES_PER_TICK)
+		*ret_at = later_of(*ret_at, instant_add_ms(ctx->repair.tick_at, LINK_FLUSH_MS));
 	return next;
 }
 
@@ -224,9 +233,9 @@ static bool lists_leaf(const struct want_members *want, uint64_t leaf)
 	return false;
 }
 
-static void serve_page(struct core *core, struct link *link)
+static void serve_page(struct member_ctx *ctx, struct link *link)
 {
-	const struct members *members = &core->members;
+	const struct members *members = &ctx->members;
 	const struct want_members *want = link->repair.request;
 	size_t at = members_count_upto(members, &want->after);
 	size_t end = uid_is_zero(&want->upto) ? members->n
@@ -239,46 +248,46 @@ static void serve_page(struct core *core, struct link *link)
 		uint32_t slot = members->ring[at++];
 
 		if (!lists_leaf(want, members_leaf(members->slots[slot])) &&
-		    !gossip_batch_add(core, &batch, slot)) {
+		    !gossip_batch_add(ctx, &batch, slot)) {
 			cursor = members->slots[slot]->uid;
 			break;
 		}
 	}
-	message = gossip_batch_message(core, link, &batch);
+	message = gossip_batch_message(ctx, link, &batch);
 	message->delta.page = true;
 	message->delta.cursor = cursor;
-	link_send(link, message, &core->out);
+	link_send(link, message, ctx->out);
 	free(link->repair.request);
 	link->repair.request = NULL;
-	link->repair.served_at = core->out.now;
-	if (instant_diff_ms(core->out.now, core->repair.tick_at) >= LINK_FLUSH_MS) {
-		core->repair.tick_at = core->out.now;
-		core->repair.n_pages = 0;
+	link->repair.served_at = ctx->out->now;
+	if (instant_diff_ms(ctx->out->now, ctx->repair.tick_at) >= LINK_FLUSH_MS) {
+		ctx->repair.tick_at = ctx->out->now;
+		ctx->repair.n_pages = 0;
 	}
-	core->repair.n_pages++;
+	ctx->repair.n_pages++;
 }
 
-void repair_run(struct core *core)
+void repair_run(struct member_ctx *ctx)
 {
 	struct instant at;
 	struct link *link;
 
-	force_digest(core);
-	for (size_t i = 0; i < core->links.n; i++)
-		if (core->links.items[i]->repair.digest_due &&
-		    repair_is_idle(core, core->links.items[i]))
-			send_digest(core, core->links.items[i]);
-	if ((link = next_to_ask(core, &at)) && instant_reached(core->out.now, at))
-		ask_for_page(core, link);
-	while ((link = next_to_serve(core, &at)) && instant_reached(core->out.now, at))
-		serve_page(core, link);
+	force_digest(ctx);
+	for (size_t i = 0; i < ctx->links.n; i++)
+		if (ctx->links.items[i]->repair.digest_due &&
+		    repair_is_idle(ctx, ctx->links.items[i]))
+			send_digest(ctx, ctx->links.items[i]);
+	if ((link = next_to_ask(ctx, &at)) && instant_reached(ctx->out->now, at))
+		ask_for_page(ctx, link);
+	while ((link = next_to_serve(ctx, &at)) && instant_reached(ctx->out->now, at))
+		serve_page(ctx, link);
 }
 
-struct instant repair_deadline(const struct core *core)
+struct instant repair_deadline(const struct member_ctx *ctx)
 {
 	struct instant ask_at, serve_at;
 
-	(void)next_to_ask(core, &ask_at);
-	(void)next_to_serve(core, &serve_at);
+	(void)next_to_ask(ctx, &ask_at);
+	(void)next_to_serve(ctx, &serve_at);
 	return instant_min(ask_at, serve_at);
 }

@@ -1,5 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/member/conn.h"
+/*
+ * Connections between agents, from dial to close. conn.c holds the table and the state machine,
+ * dial.c decides whom to dial, hello.c what a HELLO is worth, gossip.c what to say over a link that
+ * is UP. io/os/tcp does the rest.
+ *
+ *   CONNECT --connected--> HANDSHAKE --secured--> HELLO --both said--> UP
+ *      |                      |                     |                  |
+ *      +----------------------+--- any error -------+------------------+--> (closed: freed)
+ *                                                   +---- our BYE -----+--> DRAIN --> (closed:
+ * freed)
+ *
+ * An accepted link begins in HANDSHAKE. Limits: 2 s for CONNECT, 5 s in all until UP, 2 s of DRAIN,
+ * 12 s of silence.
+ */
+#include "core/member/private.h"
 
 #include <assert.h>
 #include <stdlib.h>

@@ -1,10 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/member/dial.h"
+/*
+ * Whom to dial, and when: the next alive peer in ring order and two at random, the acting keeper
+ * while a command waits, every --peer address that no known member answers at; while links are
+ * wanted also, once, whom a full peer names, and who has next to no link, some of the platform's
+ * nodes. Back-off is per address. An agent with enough links spares members that are full.
+ */
+#include "core/member/private.h"
 
 #include "base/text.h"
 #include "base/vec.h"
 #include "base/xalloc.h"
-#include "core/node/node.h"
 #include <stdlib.h>
 
 enum { PLATFORM_DRAWS = 16 }; /* per step */
@@ -22,21 +27,21 @@ static size_t in_flight(const struct links *links)
 	return n;
 }
 
-static bool due(const struct core *core, const struct endpoint *endpoint)
+static bool due(const struct member_ctx *ctx, const struct endpoint *endpoint)
 {
-	const struct dial_target *target = dial_find(&core->dial, endpoint);
+	const struct dial_target *target = dial_find(&ctx->dial, endpoint);
 
-	if (target && !instant_reached(core->out.now, target->next_at))
+	if (target && !instant_reached(ctx->out->now, target->next_at))
 		return false;
-	return endpoint->ip_len > 0 && !links_to(&core->links, endpoint);
+	return endpoint->ip_len > 0 && !links_to(&ctx->links, endpoint);
 }
 
-static struct link *open_link(struct core *core, const struct endpoint *endpoint,
+static struct link *open_link(struct member_ctx *ctx, const struct endpoint *endpoint,
 			      enum link_want want)
 {
 	struct link *link =
-		links_add(&core->links, core->links.next_id++, true, endpoint, core->out.now);
-	struct action *action = out_add(&core->out, ACTION_DIAL);
+		links_add(&ctx->links, ctx->links.next_id++, true, endpoint, ctx->out->now);
+	struct action *action = out_add(ctx->out, ACTION_DIAL);
 
 	link->want = want;
 	action->dial.link = link->id;
@@ -44,57 +49,58 @@ static struct link *open_link(struct core *core, const struct endpoint *endpoint
 	return link;
 }
 
-static struct link *dial(struct core *core, const struct endpoint *endpoint, enum link_want want)
+static struct link *dial(struct member_ctx *ctx, const struct endpoint *endpoint,
+			 enum link_want want)
 {
-	struct dial_target *target = dial_target(&core->dial, endpoint);
+	struct dial_target *target = dial_target(&ctx->dial, endpoint);
 
 	target->dialled_since = true;
 	if (want != LINK_WANT_COMMAND)
 		target->full = false;
 	/* Until it is greeted this dial counts as failed: one rule for every way in which it can
 	 * end. */
-	dial_failed(core, endpoint);
-	return open_link(core, endpoint, want);
+	dial_failed(ctx, endpoint);
+	return open_link(ctx, endpoint, want);
 }
 
-static void dial_member(struct core *core, const struct member *member, enum link_want want)
+static void dial_member(struct member_ctx *ctx, const struct member *member, enum link_want want)
 {
 	struct endpoint control = members_control(member);
 
-	dial(core, &control, want)->meant = member->uid;
+	dial(ctx, &control, want)->meant = member->uid;
 }
 
-bool dial_is_candidate(const struct core *core, const struct member *member)
+bool dial_is_candidate(const struct member_ctx *ctx, const struct member *member)
 {
-	return !uid_eq(&member->uid, &core->settings.uid) &&
-	       !links_shuns(&core->links, &member->uid, core->out.now);
+	return !uid_eq(&member->uid, &ctx->settings->uid) &&
+	       !links_shuns(&ctx->links, &member->uid, ctx->out->now);
 }
 
 /* As a command link: every agent has places for these, and it ends by itself. */
-struct link *dial_probe_at(struct core *core, const struct endpoint *endpoint)
+struct link *dial_probe_at(struct member_ctx *ctx, const struct endpoint *endpoint)
 {
 	struct link *link;
 
-	if (endpoint->ip_len == 0 || links_to(&core->links, endpoint))
+	if (endpoint->ip_len == 0 || links_to(&ctx->links, endpoint))
 		return NULL;
-	link = open_link(core, endpoint, LINK_WANT_COMMAND);
+	link = open_link(ctx, endpoint, LINK_WANT_COMMAND);
 	link->probe = true;
 	return link;
 }
 
-bool dial_probe(struct core *core, const struct member *member)
+bool dial_probe(struct member_ctx *ctx, const struct member *member)
 {
 	struct endpoint control = members_control(member);
-	struct link *link = dial_probe_at(core, &control);
+	struct link *link = dial_probe_at(ctx, &control);
 
 	if (link)
 		link->meant = member->uid;
 	return link != NULL;
 }
 
-const struct uid *dial_missed(const struct core *core, const struct link *link)
+const struct uid *dial_missed(const struct member_ctx *ctx, const struct link *link)
 {
-	const struct dial_target *target = dial_find(&core->dial, &link->remote);
+	const struct dial_target *target = dial_find(&ctx->dial, &link->remote);
 	const struct uid *uid = &link->meant;
 
 	if (!link->dialled || link->probe)
@@ -102,112 +108,112 @@ const struct uid *dial_missed(const struct core *core, const struct link *link)
 	/* Dials of a --peer may use every turn of a member's address. */
 	if (uid_is_zero(uid) && target)
 		uid = &target->uid;
-	return uid_eq(uid, &link->uid) || links_with(&core->links, uid) ? NULL : uid;
+	return uid_eq(uid, &link->uid) || links_with(&ctx->links, uid) ? NULL : uid;
 }
 
 /* Dials for an old record would use every turn of the address, and lock out the agent there. */
-static bool has_lost_address(const struct core *core, const struct member *member,
+static bool has_lost_address(const struct member_ctx *ctx, const struct member *member,
 			     const struct endpoint *control)
 {
-	const struct dial_target *target = dial_find(&core->dial, control);
+	const struct dial_target *target = dial_find(&ctx->dial, control);
 
 	return target && target->taken_over && !uid_eq(&target->uid, &member->uid) &&
-	       (instant_after(target->taken_over_until, core->out.now) ||
-		links_with(&core->links, &target->uid));
+	       (instant_after(target->taken_over_until, ctx->out->now) ||
+		links_with(&ctx->links, &target->uid));
 }
 
-static bool worth_dialling(const struct core *core, const struct member *member,
+static bool worth_dialling(const struct member_ctx *ctx, const struct member *member,
 			   const struct endpoint *control)
 {
-	return dial_is_candidate(core, member) && !links_with(&core->links, &member->uid) &&
-	       !has_lost_address(core, member, control);
+	return dial_is_candidate(ctx, member) && !links_with(&ctx->links, &member->uid) &&
+	       !has_lost_address(ctx, member, control);
 }
 
 /* The ring leads to a member. Any other agent may be our only way to the rest of the cluster. */
-static bool is_in_ring(const struct core *core, const struct dial_target *target)
+static bool is_in_ring(const struct member_ctx *ctx, const struct dial_target *target)
 {
-	const struct member *member = target->known ? members_by_uid(&core->members, &target->uid)
+	const struct member *member = target->known ? members_by_uid(&ctx->members, &target->uid)
 						    : NULL;
 
-	return member && dial_is_candidate(core, member);
+	return member && dial_is_candidate(ctx, member);
 }
 
-static bool is_spared(const struct core *core, const struct dial_target *target)
+static bool is_spared(const struct member_ctx *ctx, const struct dial_target *target)
 {
-	return target->full && links_count_lasting(&core->links) >= LINK_ENOUGH &&
-	       is_in_ring(core, target);
+	return target->full && links_count_lasting(&ctx->links) >= LINK_ENOUGH &&
+	       is_in_ring(ctx, target);
 }
 
 /* For a lasting link. The end of a skip needs no deadline: the PINGs of our links wake us. */
-static bool member_is_due(const struct core *core, const struct member *member)
+static bool member_is_due(const struct member_ctx *ctx, const struct member *member)
 {
 	struct endpoint control = members_control(member);
-	const struct dial_target *target = dial_find(&core->dial, &control);
+	const struct dial_target *target = dial_find(&ctx->dial, &control);
 
-	if (target && is_spared(core, target) &&
-	    instant_diff_ms(core->out.now, target->full_at) < DIAL_SKIP_MS)
+	if (target && is_spared(ctx, target) &&
+	    instant_diff_ms(ctx->out->now, target->full_at) < DIAL_SKIP_MS)
 		return false;
-	return due(core, &control) && worth_dialling(core, member, &control);
+	return due(ctx, &control) && worth_dialling(ctx, member, &control);
 }
 
 /* The former agent of a reinstalled machine. */
-static bool has_our_address(const struct core *core, const struct member *member,
+static bool has_our_address(const struct member_ctx *ctx, const struct member *member,
 			    const struct endpoint *control)
 {
-	const struct member *self = members_by_uid(&core->members, &core->settings.uid);
+	const struct member *self = members_by_uid(&ctx->members, &ctx->settings->uid);
 	struct endpoint own = self ? members_control(self) : (struct endpoint){ 0 };
 
 	return member != self && own.ip_len > 0 && endpoint_eq(&own, control);
 }
 
 /* We do not dial such a member, so no dial of it can fail. */
-static bool another_answers_for(const struct core *core, const struct member *member)
+static bool another_answers_for(const struct member_ctx *ctx, const struct member *member)
 {
 	struct endpoint control = members_control(member);
-	const struct link *link = links_to(&core->links, &control);
+	const struct link *link = links_to(&ctx->links, &control);
 
-	return (link && link->state == LINK_UP) || has_lost_address(core, member, &control) ||
-	       has_our_address(core, member, &control);
+	return (link && link->state == LINK_UP) || has_lost_address(ctx, member, &control) ||
+	       has_our_address(ctx, member, &control);
 }
 
 /* The nearest successor we hold no link to, walking over those whose time has not come: a dead one
  * hides nobody. */
-static void dial_successor(struct core *core)
+static void dial_successor(struct member_ctx *ctx)
 {
-	const struct members *members = &core->members;
-	size_t at = members_ring_after(members, &core->settings.uid);
+	const struct members *members = &ctx->members;
+	size_t at = members_ring_after(members, &ctx->settings->uid);
 
 	for (size_t i = 0; at != MEMBER_NONE && i < members->n; i++) {
 		const struct member *member = members->slots[members->ring[(at + i) % members->n]];
-		struct link *link = links_with(&core->links, &member->uid);
+		struct link *link = links_with(&ctx->links, &member->uid);
 
 		if (link && link->state == LINK_UP)
 			return;
-		if (!member->accusation && another_answers_for(core, member))
-			core->dial.supplanted = member->uid;
-		if (!member->accusation && member_is_due(core, member)) {
-			dial_member(core, member, LINK_WANT_HIGH);
+		if (!member->accusation && another_answers_for(ctx, member))
+			ctx->dial.supplanted = member->uid;
+		if (!member->accusation && member_is_due(ctx, member)) {
+			dial_member(ctx, member, LINK_WANT_HIGH);
 			return;
 		}
 	}
 }
 
 /* Of the accused members between us and our linked successor, the one that is due for longest. */
-static const struct member *next_accused(const struct core *core)
+static const struct member *next_accused(const struct member_ctx *ctx)
 {
-	const struct members *members = &core->members;
-	size_t at = members_ring_after(members, &core->settings.uid);
+	const struct members *members = &ctx->members;
+	size_t at = members_ring_after(members, &ctx->settings->uid);
 	struct instant first_at = instant_never();
 	const struct member *first = NULL;
 
 	for (size_t i = 0; i < members->n; i++) {
 		const struct member *member = members->slots[members->ring[(at + i) % members->n]];
 		struct endpoint control = members_control(member);
-		const struct dial_target *target = dial_find(&core->dial, &control);
+		const struct dial_target *target = dial_find(&ctx->dial, &control);
 
-		if (links_up_with(&core->links, &member->uid))
+		if (links_up_with(&ctx->links, &member->uid))
 			break;
-		if (!member->accusation || !member_is_due(core, member))
+		if (!member->accusation || !member_is_due(ctx, member))
 			continue;
 		if (!target)
 			return member;
@@ -220,45 +226,45 @@ static const struct member *next_accused(const struct core *core)
 }
 
 /* One dial stays free: a dead rack must not keep us from the living. */
-static void dial_accused(struct core *core)
+static void dial_accused(struct member_ctx *ctx)
 {
 	const struct member *member;
 
-	if (!bitmap_any(&core->members.accused))
+	if (!bitmap_any(&ctx->members.accused))
 		return;
-	while (in_flight(&core->links) < DIAL_IN_FLIGHT_MAX - 1 && (member = next_accused(core)))
-		dial_member(core, member, LINK_WANT_HIGH);
+	while (in_flight(&ctx->links) < DIAL_IN_FLIGHT_MAX - 1 && (member = next_accused(ctx)))
+		dial_member(ctx, member, LINK_WANT_HIGH);
 }
 
 /* Our link with the nearest successor that has one; or NULL. */
-static const struct link *successor_link(const struct core *core)
+static const struct link *successor_link(const struct member_ctx *ctx)
 {
-	const struct members *members = &core->members;
-	size_t at = members_ring_after(members, &core->settings.uid);
+	const struct members *members = &ctx->members;
+	size_t at = members_ring_after(members, &ctx->settings->uid);
 	const struct link *link = NULL;
 
 	for (size_t i = 0; at != MEMBER_NONE && i < members->n && !link; i++)
-		link = links_up_with(&core->links,
+		link = links_up_with(&ctx->links,
 				     &members->slots[members->ring[(at + i) % members->n]]->uid);
 	return link;
 }
 
-bool dial_wants_low(const struct core *core, const struct link *link)
+bool dial_wants_low(const struct member_ctx *ctx, const struct link *link)
 {
 	return link->dialled && link->want == LINK_WANT_HIGH &&
-	       links_count_lasting(&core->links) >= LINK_ENOUGH && link != successor_link(core);
+	       links_count_lasting(&ctx->links) >= LINK_ENOUGH && link != successor_link(ctx);
 }
 
-static void dial_random(struct core *core, enum link_want want)
+static void dial_random(struct member_ctx *ctx, enum link_want want)
 {
-	const struct members *members = &core->members;
-	size_t start = members->n ? (size_t)prng_below(&core->prng, members->n) : 0;
+	const struct members *members = &ctx->members;
+	size_t start = members->n ? (size_t)prng_below(&ctx->node->prng, members->n) : 0;
 
 	for (size_t i = 0; i < members->n; i++) {
 		const struct member *member = members->slots[(start + i) % members->n];
 
-		if (!member->accusation && member_is_due(core, member)) {
-			dial_member(core, member, want);
+		if (!member->accusation && member_is_due(ctx, member)) {
+			dial_member(ctx, member, want);
 			return;
 		}
 	}
@@ -266,291 +272,293 @@ static void dial_random(struct core *core, enum link_want want)
 
 /* Before we are of a cluster its own claim is not enough: the word of each --peer counts, so each
  * is asked. */
-bool dial_is_reached(const struct core *core, const struct dial_target *target)
+bool dial_is_reached(const struct member_ctx *ctx, const struct dial_target *target)
 {
-	return target->known && links_with(&core->links, &target->uid) &&
-	       (target->answered || core_in_cluster(core));
+	return target->known && links_with(&ctx->links, &target->uid) &&
+	       (target->answered || core_in_cluster(ctx->node));
 }
 
 /* All agents may have the same --peer, so a full one is spared without a time limit. */
-static void dial_peers(struct core *core, enum link_want want)
+static void dial_peers(struct member_ctx *ctx, enum link_want want)
 {
-	bool all_full = crowd_is_here(core) && links_count_lasting(&core->links) > 0;
+	bool all_full = crowd_is_here(ctx) && links_count_lasting(&ctx->links) > 0;
 
-	for (size_t i = 0; i < core->dial.n && in_flight(&core->links) < DIAL_IN_FLIGHT_MAX; i++) {
-		struct dial_target target = core->dial.targets[i];
+	for (size_t i = 0; i < ctx->dial.n && in_flight(&ctx->links) < DIAL_IN_FLIGHT_MAX; i++) {
+		struct dial_target target = ctx->dial.targets[i];
 
 		/* Status lists a failed --peer until it has answered. */
-		if (!target.configured || (all_full && !target.why && is_in_ring(core, &target)))
+		if (!target.configured || (all_full && !target.why && is_in_ring(ctx, &target)))
 			continue;
-		if (!dial_is_reached(core, &target) && !is_spared(core, &target) &&
-		    due(core, &target.endpoint))
-			dial(core, &target.endpoint,
-			     is_in_ring(core, &target) ? want : LINK_WANT_HIGH);
+		if (!dial_is_reached(ctx, &target) && !is_spared(ctx, &target) &&
+		    due(ctx, &target.endpoint))
+			dial(ctx, &target.endpoint,
+			     is_in_ring(ctx, &target) ? want : LINK_WANT_HIGH);
 	}
 }
 
 /* Until the members are known again. Half of the dials stay for other sources, so that a stale
  * cache delays none of them. */
-static void dial_cached(struct core *core)
+static void dial_cached(struct member_ctx *ctx)
 {
-	struct dial *state = &core->dial;
+	struct dial *state = &ctx->dial;
 
-	if (!core_in_cluster(core) ||
-	    (core->view.version > 0 && (core->members.n > 1 || core->view.n_attached <= 1)))
+	if (!core_in_cluster(ctx->node) ||
+	    (ctx->view->version > 0 && (ctx->members.n > 1 || ctx->view->n_attached <= 1)))
 		return;
 	/* A new link brings the members within a moment. */
-	for (size_t i = 0; i < core->links.n; i++)
-		if (core->links.items[i]->state == LINK_UP &&
-		    instant_diff_ms(core->out.now, core->links.items[i]->since) < DIAL_REVIEW_MS)
+	for (size_t i = 0; i < ctx->links.n; i++)
+		if (ctx->links.items[i]->state == LINK_UP &&
+		    instant_diff_ms(ctx->out->now, ctx->links.items[i]->since) < DIAL_REVIEW_MS)
 			return;
-	for (size_t i = 0; i < state->cache.n && in_flight(&core->links) < DIAL_IN_FLIGHT_MAX / 2;
+	for (size_t i = 0; i < state->cache.n && in_flight(&ctx->links) < DIAL_IN_FLIGHT_MAX / 2;
 	     i++) {
 		const struct endpoint *endpoint =
 			&state->cache.at[state->cache_next++ % state->cache.n];
 		const struct dial_target *target = dial_find(state, endpoint);
 
-		if (due(core, endpoint) && !(target && dial_is_reached(core, target)))
-			dial(core, endpoint, LINK_WANT_HIGH);
+		if (due(ctx, endpoint) && !(target && dial_is_reached(ctx, target)))
+			dial(ctx, endpoint, LINK_WANT_HIGH);
 	}
 }
 
-const struct dial_target *dial_platform_target(const struct core *core, size_t i)
+const struct dial_target *dial_platform_target(const struct member_ctx *ctx, size_t i)
 {
-	struct ip ip = platform_node_ip(core, i);
-	struct endpoint endpoint = endpoint_at(ip, core->settings.port);
+	struct ip ip = platform_node_ip(ctx->node, i);
+	struct endpoint endpoint = endpoint_at(ip, ctx->settings->port);
 
-	return ip.len ? dial_find(&core->dial, &endpoint) : NULL;
+	return ip.len ? dial_find(&ctx->dial, &endpoint) : NULL;
 }
 
 /* All say that there is no cluster; or those that do not answer had time to. What was heard from
  * nodes that are listed no more says nothing of those that are. */
-bool dial_platform_asked(const struct core *core)
+bool dial_platform_asked(const struct member_ctx *ctx)
 {
-	size_t n = 0, none = 0, ended = 0, nodes = platform_nodes(core);
+	size_t n = 0, none = 0, ended = 0, nodes = platform_nodes(ctx->node);
 
 	for (size_t i = 0; i < nodes; i++) {
-		const struct dial_target *target = dial_platform_target(core, i);
+		const struct dial_target *target = dial_platform_target(ctx, i);
 
-		n += platform_node_ip(core, i).len && n < PLATFORM_ASK;
+		n += platform_node_ip(ctx->node, i).len && n < PLATFORM_ASK;
 		none += target && target->says_none;
 		ended += target && target->ended;
 	}
-	return none >= n || (ended >= n && instant_reached(core->out.now, platform_patience(core)));
+	return none >= n ||
+	       (ended >= n && instant_reached(ctx->out->now, platform_patience(ctx->node)));
 }
 
 /* A neighbour has a ledger of the term that the API server names. */
-static bool stored_term_is_shown(const struct core *core)
+static bool stored_term_is_shown(const struct member_ctx *ctx)
 {
-	for (size_t i = 0; i < core->links.n; i++)
-		if (core->links.items[i]->has_version > 0 &&
-		    sign_pk_eq(&core->links.items[i]->feed.shows, core->dial.needs.store_pk))
+	for (size_t i = 0; i < ctx->links.n; i++)
+		if (ctx->links.items[i]->has_version > 0 &&
+		    sign_pk_eq(&ctx->links.items[i]->feed.shows, ctx->dial.needs.store_pk))
 			return true;
 	return false;
 }
 
 /* A few of the platform's nodes, drawn by lot: who has some links, or found the cluster, has better
  * knowledge of where others are. */
-static void dial_platform(struct core *core)
+static void dial_platform(struct member_ctx *ctx)
 {
-	size_t nodes = platform_nodes(core);
+	size_t nodes = platform_nodes(ctx->node);
 
 	for (int i = 0; nodes && i < PLATFORM_DRAWS; i++) {
-		size_t up = links_count(&core->links, LINK_UP, true) +
-			    links_count(&core->links, LINK_UP, false);
-		struct ip ip = platform_node_ip(core, (size_t)prng_below(&core->prng, nodes));
-		struct endpoint endpoint = endpoint_at(ip, core->settings.port);
+		size_t up = links_count(&ctx->links, LINK_UP, true) +
+			    links_count(&ctx->links, LINK_UP, false);
+		struct ip ip =
+			platform_node_ip(ctx->node, (size_t)prng_below(&ctx->node->prng, nodes));
+		struct endpoint endpoint = endpoint_at(ip, ctx->settings->port);
 		const struct dial_target *target;
 
-		if (in_flight(&core->links) >= DIAL_IN_FLIGHT_MAX ||
-		    (up >= 2 && (!core_is_offered_cluster(core) || stored_term_is_shown(core)) &&
-		     (!core->dial.needs.searches || up >= PLATFORM_ASK)))
+		if (in_flight(&ctx->links) >= DIAL_IN_FLIGHT_MAX ||
+		    (up >= 2 && (!core_is_offered_cluster(ctx) || stored_term_is_shown(ctx)) &&
+		     (!ctx->dial.needs.searches || up >= PLATFORM_ASK)))
 			return;
-		target = dial_find(&core->dial, &endpoint);
-		if (ip.len && !(target && dial_is_reached(core, target)) && due(core, &endpoint))
-			dial(core, &endpoint, LINK_WANT_HIGH);
+		target = dial_find(&ctx->dial, &endpoint);
+		if (ip.len && !(target && dial_is_reached(ctx, target)) && due(ctx, &endpoint))
+			dial(ctx, &endpoint, LINK_WANT_HIGH);
 	}
 }
 
 /* New nodes may know only each other, and a new keeper none of the old ones. */
-static void dial_named_keeper(struct core *core)
+static void dial_named_keeper(struct member_ctx *ctx)
 {
-	const char *node = core->dial.needs.leader_node;
-	struct ip ip = node && !stored_term_is_shown(core) ? platform_ip_of(core, node)
-							   : (struct ip){ 0 };
-	struct endpoint endpoint = endpoint_at(ip, core->settings.port);
+	const char *node = ctx->dial.needs.leader_node;
+	struct ip ip = node && !stored_term_is_shown(ctx) ? platform_ip_of(ctx->node, node)
+							  : (struct ip){ 0 };
+	struct endpoint endpoint = endpoint_at(ip, ctx->settings->port);
 
-	if (ip.len && in_flight(&core->links) < DIAL_IN_FLIGHT_MAX &&
-	    !links_with(&core->links, &core->platform.head.keeper) && due(core, &endpoint))
-		dial(core, &endpoint, LINK_WANT_HIGH);
+	if (ip.len && in_flight(&ctx->links) < DIAL_IN_FLIGHT_MAX &&
+	    !links_with(&ctx->links, &ctx->node->platform.head.keeper) && due(ctx, &endpoint))
+		dial(ctx, &endpoint, LINK_WANT_HIGH);
 }
 
 /* Each once: what a peer names need not be an agent at all. */
-static void dial_offers(struct core *core, enum link_want want)
+static void dial_offers(struct member_ctx *ctx, enum link_want want)
 {
-	for (size_t i = 0; i < core->dial.n; i++) {
-		struct dial_target *target = &core->dial.targets[i];
+	for (size_t i = 0; i < ctx->dial.n; i++) {
+		struct dial_target *target = &ctx->dial.targets[i];
 		struct endpoint endpoint = target->endpoint;
 
-		if (!target->offered || !due(core, &endpoint))
+		if (!target->offered || !due(ctx, &endpoint))
 			continue;
 		target->offered = false;
-		dial(core, &endpoint, want);
+		dial(ctx, &endpoint, want);
 		return;
 	}
 }
 
 /* Commands have their own places, so the refusal of a lasting link is no reason to wait. */
-static bool due_for_command(const struct core *core, const struct endpoint *endpoint)
+static bool due_for_command(const struct member_ctx *ctx, const struct endpoint *endpoint)
 {
-	const struct dial_target *target = dial_find(&core->dial, endpoint);
+	const struct dial_target *target = dial_find(&ctx->dial, endpoint);
 
 	if (target && target->full && !target->dialled_since)
-		return !links_to(&core->links, endpoint);
-	return due(core, endpoint);
+		return !links_to(&ctx->links, endpoint);
+	return due(ctx, endpoint);
 }
 
 /* The row has the address of the keeper's last ATTACH; its record has a newer one. */
-static void dial_keeper(struct core *core)
+static void dial_keeper(struct member_ctx *ctx)
 {
-	const struct uid *uid = core->dial.needs.leader;
-	const struct peer_row *row = uid ? ledger_peer_by_uid(&core->view, uid) : NULL;
+	const struct uid *uid = ctx->dial.needs.leader;
+	const struct peer_row *row = uid ? ledger_peer_by_uid(ctx->view, uid) : NULL;
 	const struct member *member;
 	struct endpoint control;
 
 	if (!row)
 		return;
-	member = members_by_uid(&core->members, uid);
+	member = members_by_uid(&ctx->members, uid);
 	control = member ? members_control(member) : row->endpoint;
-	crowd_queue_at_keeper(core, links_to(&core->links, &control));
-	if (in_flight(&core->links) >= DIAL_IN_FLIGHT_MAX)
+	crowd_queue_at_keeper(ctx, links_to(&ctx->links, &control));
+	if (in_flight(&ctx->links) >= DIAL_IN_FLIGHT_MAX)
 		return;
-	if (worth_dialling(core, &(struct member){ .uid = *uid }, &control) &&
-	    due_for_command(core, &control))
-		dial(core, &control, LINK_WANT_COMMAND)->meant = *uid;
+	if (worth_dialling(ctx, &(struct member){ .uid = *uid }, &control) &&
+	    due_for_command(ctx, &control))
+		dial(ctx, &control, LINK_WANT_COMMAND)->meant = *uid;
 }
 
-static size_t wanted(const struct core *core)
+static size_t wanted(const struct member_ctx *ctx)
 {
-	return links_count(&core->links, LINK_UP, true) + in_flight(&core->links);
+	return links_count(&ctx->links, LINK_UP, true) + in_flight(&ctx->links);
 }
 
-static bool done_commanding(const struct core *core, const struct link *link)
+static bool done_commanding(const struct member_ctx *ctx, const struct link *link)
 {
 	return link->dialled && link->state == LINK_UP && link->want == LINK_WANT_COMMAND &&
-	       !core->dial.needs.has_command;
+	       !ctx->dial.needs.has_command;
 }
 
 /* A keeper has places for many short links, none for links that are kept. */
-static void free_places(struct core *core)
+static void free_places(struct member_ctx *ctx)
 {
-	for (size_t i = 0; i < core->links.n; i++) {
-		struct link *link = core->links.items[i];
+	for (size_t i = 0; i < ctx->links.n; i++) {
+		struct link *link = ctx->links.items[i];
 
-		if (done_commanding(core, link) &&
-		    instant_reached(core->out.now,
+		if (done_commanding(ctx, link) &&
+		    instant_reached(ctx->out->now,
 				    instant_add_ms(link->commanded_at, LINK_COMMAND_IDLE_MS)))
-			link_bye(link, BYE_REBALANCE, "no more commands", &core->out);
+			link_bye(link, BYE_REBALANCE, "no more commands", ctx->out);
 	}
 }
 
 /* A link that reaches far around the ring spreads news fastest. A --peer needs its places for
  * newcomers. */
-static size_t worth_of_link(const struct core *core, const struct link *link)
+static size_t worth_of_link(const struct member_ctx *ctx, const struct link *link)
 {
-	const struct dial_target *target = dial_find(&core->dial, &link->remote);
-	const struct members *members = &core->members;
+	const struct dial_target *target = dial_find(&ctx->dial, &link->remote);
+	const struct members *members = &ctx->members;
 
 	if (target && target->configured)
 		return 0;
 	return (members_count_upto(members, &link->uid) + members->n -
-		members_count_upto(members, &core->settings.uid)) %
+		members_count_upto(members, &ctx->settings->uid)) %
 	       members->n;
 }
 
 /* Each --peer and each former successor leaves a link behind (protocol.md 2.2). */
-static void close_surplus_link(struct core *core)
+static void close_surplus_link(struct member_ctx *ctx)
 {
 	const struct link *successor;
 	struct link *least = NULL;
 	size_t n = 0;
 
-	if (core->members.n < DIAL_MESH_BELOW || wanted(core) <= LINK_DIALLED_WANTED)
+	if (ctx->members.n < DIAL_MESH_BELOW || wanted(ctx) <= LINK_DIALLED_WANTED)
 		return;
-	successor = successor_link(core);
-	for (size_t i = 0; i < core->links.n; i++) {
-		struct link *link = core->links.items[i];
+	successor = successor_link(ctx);
+	for (size_t i = 0; i < ctx->links.n; i++) {
+		struct link *link = ctx->links.items[i];
 
 		if (!link->dialled || link->state != LINK_UP || link->want == LINK_WANT_COMMAND ||
-		    instant_diff_ms(core->out.now, link->since) < DIAL_SETTLED_MS ||
-		    !members_by_uid(&core->members, &link->uid))
+		    instant_diff_ms(ctx->out->now, link->since) < DIAL_SETTLED_MS ||
+		    !members_by_uid(&ctx->members, &link->uid))
 			continue;
 		n++;
 		if (link != successor &&
-		    (!least || worth_of_link(core, link) < worth_of_link(core, least)))
+		    (!least || worth_of_link(ctx, link) < worth_of_link(ctx, least)))
 			least = link;
 	}
 	if (n <= LINK_DIALLED_WANTED || !least)
 		return;
-	dial_full(core, &least->remote);
-	link_bye(least, BYE_REBALANCE, "it has enough links", &core->out);
+	dial_full(ctx, &least->remote);
+	link_bye(least, BYE_REBALANCE, "it has enough links", ctx->out);
 }
 
 /* An evicted address is due again at once. If all dials fail at once, a large cluster would be
  * dialled in an endless loop: so the evicted back-off holds for all members. */
-static bool may_dial_members(const struct core *core)
+static bool may_dial_members(const struct member_ctx *ctx)
 {
-	struct instant until = core->dial.evicted_until;
+	struct instant until = ctx->dial.evicted_until;
 
-	return instant_reached(core->out.now, until) ||
-	       instant_diff_ms(until, core->out.now) > 2 * DIAL_BACKOFF_MAX_MS;
+	return instant_reached(ctx->out->now, until) ||
+	       instant_diff_ms(until, ctx->out->now) > 2 * DIAL_BACKOFF_MAX_MS;
 }
 
-static void choose_dials(struct core *core, size_t up)
+static void choose_dials(struct member_ctx *ctx, size_t up)
 {
 	enum link_want want = up < 2 ? LINK_WANT_HIGH : LINK_WANT_LOW;
-	bool members = may_dial_members(core);
+	bool members = may_dial_members(ctx);
 
-	close_surplus_link(core);
-	dial_forget(core);
-	if (crowd_awaits_admission(core))
+	close_surplus_link(ctx);
+	dial_forget(ctx);
+	if (crowd_awaits_admission(ctx))
 		return;
-	dial_cached(core);
-	if (members && in_flight(&core->links) < DIAL_IN_FLIGHT_MAX)
-		dial_successor(core);
+	dial_cached(ctx);
+	if (members && in_flight(&ctx->links) < DIAL_IN_FLIGHT_MAX)
+		dial_successor(ctx);
 	for (int i = 0; members && i < LINK_DIALLED_WANTED; i++)
-		if (wanted(core) < LINK_DIALLED_WANTED &&
-		    in_flight(&core->links) < DIAL_IN_FLIGHT_MAX)
-			dial_random(core, want);
+		if (wanted(ctx) < LINK_DIALLED_WANTED &&
+		    in_flight(&ctx->links) < DIAL_IN_FLIGHT_MAX)
+			dial_random(ctx, want);
 	for (int i = 0; i < LINK_DIALLED_WANTED; i++)
-		if (wanted(core) < LINK_DIALLED_WANTED &&
-		    in_flight(&core->links) < DIAL_IN_FLIGHT_MAX)
-			dial_offers(core, want);
-	dial_peers(core, want);
-	dial_named_keeper(core);
-	dial_platform(core);
+		if (wanted(ctx) < LINK_DIALLED_WANTED &&
+		    in_flight(&ctx->links) < DIAL_IN_FLIGHT_MAX)
+			dial_offers(ctx, want);
+	dial_peers(ctx, want);
+	dial_named_keeper(ctx);
+	dial_platform(ctx);
 	if (members)
-		dial_accused(core);
+		dial_accused(ctx);
 }
 
 /* The earliest time at which somebody becomes due; links that open or close wake us anyway. */
-static struct instant next_due(const struct core *core)
+static struct instant next_due(const struct member_ctx *ctx)
 {
 	struct instant at = instant_never();
 
-	if (in_flight(&core->links) >= DIAL_IN_FLIGHT_MAX)
+	if (in_flight(&ctx->links) >= DIAL_IN_FLIGHT_MAX)
 		return at;
-	if (!may_dial_members(core))
-		at = core->dial.evicted_until;
-	for (size_t i = 0; i < core->dial.n; i++) {
-		const struct dial_target *target = &core->dial.targets[i];
+	if (!may_dial_members(ctx))
+		at = ctx->dial.evicted_until;
+	for (size_t i = 0; i < ctx->dial.n; i++) {
+		const struct dial_target *target = &ctx->dial.targets[i];
 
-		if (target->taken_over && instant_after(target->taken_over_until, core->out.now))
+		if (target->taken_over && instant_after(target->taken_over_until, ctx->out->now))
 			at = instant_min(at, target->taken_over_until);
-		if (!instant_after(target->next_at, core->out.now) ||
+		if (!instant_after(target->next_at, ctx->out->now) ||
 		    !instant_after(at, target->next_at))
 			continue;
-		if (links_to(&core->links, &target->endpoint) || dial_is_reached(core, target))
+		if (links_to(&ctx->links, &target->endpoint) || dial_is_reached(ctx, target))
 			continue;
 		at = target->next_at;
 	}
@@ -558,40 +566,40 @@ static struct instant next_due(const struct core *core)
 }
 
 /* Most steps handle a message that changes no input: they read no target and no member. */
-void dial_run(struct core *core, const struct dial_needs *needs)
+void dial_run(struct member_ctx *ctx, const struct dial_needs *needs)
 {
-	struct dial *state = &core->dial;
+	struct dial *state = &ctx->dial;
 	struct dial_inputs inputs;
 
 	state->needs = *needs;
-	free_places(core);
-	dial_keeper(core);
+	free_places(ctx);
+	dial_keeper(ctx);
 	inputs = (struct dial_inputs){
-		.up = links_count(&core->links, LINK_UP, true) +
-		      links_count(&core->links, LINK_UP, false),
-		.lasting = links_count_lasting(&core->links),
-		.in_flight = in_flight(&core->links),
-		.members = core->members.n,
-		.rows = core->view.n_attached,
+		.up = links_count(&ctx->links, LINK_UP, true) +
+		      links_count(&ctx->links, LINK_UP, false),
+		.lasting = links_count_lasting(&ctx->links),
+		.in_flight = in_flight(&ctx->links),
+		.members = ctx->members.n,
+		.rows = ctx->view->n_attached,
 	};
 	if (!state->changed && memcmp(&inputs, &state->inputs, sizeof(inputs)) == 0 &&
-	    !instant_reached(core->out.now, state->due_at) &&
-	    instant_diff_ms(core->out.now, state->chosen_at) < DIAL_REVIEW_MS)
+	    !instant_reached(ctx->out->now, state->due_at) &&
+	    instant_diff_ms(ctx->out->now, state->chosen_at) < DIAL_REVIEW_MS)
 		return;
 	state->changed = false;
 	state->inputs = inputs;
-	state->chosen_at = core->out.now;
-	choose_dials(core, inputs.up);
-	state->due_at = next_due(core);
+	state->chosen_at = ctx->out->now;
+	choose_dials(ctx, inputs.up);
+	state->due_at = next_due(ctx);
 }
 
-struct instant dial_deadline(const struct core *core)
+struct instant dial_deadline(const struct member_ctx *ctx)
 {
-	struct instant at = core->dial.due_at;
+	struct instant at = ctx->dial.due_at;
 
-	for (size_t i = 0; i < core->links.n; i++)
-		if (done_commanding(core, core->links.items[i]))
-			at = instant_min(at, instant_add_ms(core->links.items[i]->commanded_at,
+	for (size_t i = 0; i < ctx->links.n; i++)
+		if (done_commanding(ctx, ctx->links.items[i]))
+			at = instant_min(at, instant_add_ms(ctx->links.items[i]->commanded_at,
 							    LINK_COMMAND_IDLE_MS));
 	return at;
 }
@@ -710,25 +718,25 @@ void dial_missing(struct dial *dial, size_t n, const char *const *names)
 		dial->missing[i] = xstrdup(names[i]);
 }
 
-void dial_failed(struct core *core, const struct endpoint *endpoint)
+void dial_failed(struct member_ctx *ctx, const struct endpoint *endpoint)
 {
-	struct dial_target *target = dial_target(&core->dial, endpoint);
-	int64_t pause_ms = prng_jitter_ms(&core->prng, target->backoff_ms, 50);
+	struct dial_target *target = dial_target(&ctx->dial, endpoint);
+	int64_t pause_ms = prng_jitter_ms(&ctx->node->prng, target->backoff_ms, 50);
 
 	if (pause_ms > DIAL_BACKOFF_MAX_MS)
 		pause_ms = DIAL_BACKOFF_MAX_MS;
-	target->next_at = instant_add_ms(core->out.now, pause_ms);
+	target->next_at = instant_add_ms(ctx->out->now, pause_ms);
 	target->backoff_ms += target->backoff_ms / 2;
 	if (target->backoff_ms > DIAL_BACKOFF_MAX_MS)
 		target->backoff_ms = DIAL_BACKOFF_MAX_MS;
 }
 
 /* What keeps us from a link there. It goes on for as long as no link comes, whatever the reason. */
-static void note(struct core *core, struct dial_target *target, enum target_state state,
+static void note(struct member_ctx *ctx, struct dial_target *target, enum target_state state,
 		 const char *why)
 {
 	if (!target->why)
-		target->since = core->out.now;
+		target->since = ctx->out->now;
 	free(target->why);
 	target->why = xstrdup(why);
 	target->state = state;
@@ -746,19 +754,19 @@ static void cache_endpoint(struct peer_cache *cache, const struct endpoint *endp
 	cache->at[0] = *endpoint;
 }
 
-void dial_greeted(struct core *core, const struct link *link, const struct hello *hello,
+void dial_greeted(struct member_ctx *ctx, const struct link *link, const struct hello *hello,
 		  bool says_none)
 {
 	bool of_cluster = !uuid_is_zero(&hello->cluster);
 
-	core->dial.changed = true;
-	if (link->listens.ip_len == core->underlay_len)
-		cache_endpoint(&core->dial.cache, &link->listens);
+	ctx->dial.changed = true;
+	if (link->listens.ip_len == ctx->node->underlay_len)
+		cache_endpoint(&ctx->dial.cache, &link->listens);
 	/* Nobody founds a second cluster because the one who knows of the first was not asked. */
-	if (of_cluster && !core_in_cluster(core))
-		(void)dial_target(&core->dial, &link->listens);
-	for (size_t i = 0; i < core->dial.n; i++) {
-		struct dial_target *target = &core->dial.targets[i];
+	if (of_cluster && !core_in_cluster(ctx->node))
+		(void)dial_target(&ctx->dial, &link->listens);
+	for (size_t i = 0; i < ctx->dial.n; i++) {
+		struct dial_target *target = &ctx->dial.targets[i];
 		bool answers = link->dialled && endpoint_eq(&target->endpoint, &link->remote);
 		bool is_there = answers || endpoint_eq(&target->endpoint, &link->listens);
 
@@ -780,15 +788,15 @@ void dial_greeted(struct core *core, const struct link *link, const struct hello
 		if (!answers)
 			target->backoff_ms = DIAL_BACKOFF_FIRST_MS;
 		/* It has just come up: whoever waits for its word asks now. */
-		if (!target->answered && !core_in_cluster(core) &&
+		if (!target->answered && !core_in_cluster(ctx->node) &&
 		    endpoint_eq(&target->endpoint, &link->listens))
-			target->next_at = core->out.now;
+			target->next_at = ctx->out->now;
 	}
 }
 
-void dial_ended(struct core *core, const struct link *link, const char *reason)
+void dial_ended(struct member_ctx *ctx, const struct link *link, const char *reason)
 {
-	struct dial_target *target = dial_target(&core->dial, &link->remote);
+	struct dial_target *target = dial_target(&ctx->dial, &link->remote);
 
 	target->ended = true;
 	/* A greeting is not enough: BYE(FULL) comes after it. */
@@ -799,90 +807,89 @@ void dial_ended(struct core *core, const struct link *link, const char *reason)
 		return;
 	/* An older dial may end late. The long pause must end with the belief that it is for. */
 	if (target->is_self)
-		dial_failed(core, &link->remote);
+		dial_failed(ctx, &link->remote);
 	if (link->fault == LINK_FAULT_WRONG_KEY)
-		note(core, target, TARGET_WRONG_SECRET, reason);
+		note(ctx, target, TARGET_WRONG_SECRET, reason);
 	else if (link->state == LINK_HANDSHAKE || link->state == LINK_HELLO)
-		note(core, target, TARGET_REFUSES, reason);
+		note(ctx, target, TARGET_REFUSES, reason);
 	else
-		note(core, target, TARGET_NO_ANSWER, reason);
+		note(ctx, target, TARGET_NO_ANSWER, reason);
 }
 
-void dial_mismatched(struct core *core, const struct endpoint *endpoint, bool of_cluster,
+void dial_mismatched(struct member_ctx *ctx, const struct endpoint *endpoint, bool of_cluster,
 		     const char *why)
 {
-	struct dial_target *target = dial_target(&core->dial, endpoint);
+	struct dial_target *target = dial_target(&ctx->dial, endpoint);
 
-	target->next_at = instant_add_ms(core->out.now, DIAL_MISMATCH_MS);
+	target->next_at = instant_add_ms(ctx->out->now, DIAL_MISMATCH_MS);
 	target->says_none = false;
 	target->of_cluster = of_cluster;
-	note(core, target, TARGET_REFUSES, why);
+	note(ctx, target, TARGET_REFUSES, why);
 }
 
-void dial_full(struct core *core, const struct endpoint *endpoint)
+void dial_full(struct member_ctx *ctx, const struct endpoint *endpoint)
 {
-	struct dial_target *target = dial_target(&core->dial, endpoint);
+	struct dial_target *target = dial_target(&ctx->dial, endpoint);
 
 	target->full = true;
 	target->dialled_since = false;
-	target->full_at = core->out.now;
+	target->full_at = ctx->out->now;
 }
 
-void dial_taken_over(struct core *core, const struct endpoint *endpoint)
+void dial_taken_over(struct member_ctx *ctx, const struct endpoint *endpoint)
 {
-	struct dial_target *target = dial_target(&core->dial, endpoint);
+	struct dial_target *target = dial_target(&ctx->dial, endpoint);
 
 	target->taken_over = true;
-	target->taken_over_until = instant_add_ms(core->out.now, DIAL_SKIP_MS);
+	target->taken_over_until = instant_add_ms(ctx->out->now, DIAL_SKIP_MS);
 }
 
-void dial_offered(struct core *core, const struct endpoint *endpoint)
+void dial_offered(struct member_ctx *ctx, const struct endpoint *endpoint)
 {
-	struct endpoint own = core_listen(core);
+	struct endpoint own = core_listen(ctx->node);
 	struct dial_target *target;
 
-	if (endpoint->ip_len == 0 || endpoint_eq(endpoint, &own) ||
-	    dial_find(&core->dial, endpoint))
+	if (endpoint->ip_len == 0 || endpoint_eq(endpoint, &own) || dial_find(&ctx->dial, endpoint))
 		return;
-	target = dial_target(&core->dial, endpoint);
+	target = dial_target(&ctx->dial, endpoint);
 	target->offered = true;
-	target->next_at = core->out.now;
+	target->next_at = ctx->out->now;
 }
 
-void dial_at_once(struct core *core)
+void dial_at_once(struct member_ctx *ctx)
 {
-	core->dial.changed = true;
-	for (size_t i = 0; i < core->dial.n; i++) {
-		struct dial_target *target = &core->dial.targets[i];
+	ctx->dial.changed = true;
+	for (size_t i = 0; i < ctx->dial.n; i++) {
+		struct dial_target *target = &ctx->dial.targets[i];
 
 		target->backoff_ms = DIAL_BACKOFF_FIRST_MS;
 		if (!target->is_self)
-			target->next_at = core->out.now;
+			target->next_at = ctx->out->now;
 	}
 }
 
-void dial_is_self(struct core *core, const struct endpoint *endpoint)
+void dial_is_self(struct member_ctx *ctx, const struct endpoint *endpoint)
 {
-	struct dial_target *target = dial_target(&core->dial, endpoint);
+	struct dial_target *target = dial_target(&ctx->dial, endpoint);
 
 	target->is_self = true;
 	/* Not for ever: a relay can lead any dial back to our own listener. */
-	target->next_at = instant_add_ms(core->out.now, DIAL_MISMATCH_MS);
+	target->next_at = instant_add_ms(ctx->out->now, DIAL_MISMATCH_MS);
 }
 
-static bool is_forgotten(const struct core *core, const struct dial_target *target)
+static bool is_forgotten(const struct member_ctx *ctx, const struct dial_target *target)
 {
-	return !target->configured && !links_to(&core->links, &target->endpoint) &&
-	       !(target->known && links_with(&core->links, &target->uid)) &&
-	       instant_reached(core->out.now, instant_add_ms(target->next_at, DIAL_FORGET_MS));
+	return !target->configured && !links_to(&ctx->links, &target->endpoint) &&
+	       !(target->known && links_with(&ctx->links, &target->uid)) &&
+	       instant_reached(ctx->out->now, instant_add_ms(target->next_at, DIAL_FORGET_MS));
 }
 
-void dial_forget(struct core *core)
+void dial_forget(struct member_ctx *ctx)
 {
-	struct dial *dial = &core->dial;
+	struct dial *dial = &ctx->dial;
 	size_t n = dial->n, first = 0;
 
-	while (first < n && !is_forgotten(core, &dial->targets[first]))
+	while (first < n && !is_forgotten(ctx, &dial->targets[first]))
 		first++;
 	if (first == n)
 		return;
@@ -890,17 +897,17 @@ void dial_forget(struct core *core)
 	for (size_t i = 0; i < n; i++) {
 		struct dial_target target = dial->targets[i];
 
-		if (!is_forgotten(core, &target))
+		if (!is_forgotten(ctx, &target))
 			(void)insert(dial, &target);
 		else
 			free(target.why);
 	}
 }
 
-bool core_is_offered_cluster(const struct core *core)
+bool core_is_offered_cluster(const struct member_ctx *ctx)
 {
-	for (size_t i = 0; i < core->links.n && !core_in_cluster(core); i++)
-		if (!sign_pk_is_zero(&core->links.items[i]->feed.shows))
+	for (size_t i = 0; i < ctx->links.n && !core_in_cluster(ctx->node); i++)
+		if (!sign_pk_is_zero(&ctx->links.items[i]->feed.shows))
 			return true;
 	return false;
 }

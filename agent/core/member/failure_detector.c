@@ -1,9 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/member/failure_detector.h"
+/*
+ * Which peers seem gone (protocol.md 2.6). A silent link, a lost link or a failed dial opens a
+ * doubt, and neighbours are asked (indirect_ping.c is their side). A message or a newer record of
+ * the peer ends the doubt. A doubt without a result is dropped: the next failed dial opens it
+ * again.
+ *
+ *   WAITING --due--> ASKING --no--> (an accusation: suspicion.c)
+ *      ^               | yes
+ *      +-- 30 s -- PATH_FAULT
+ */
+#include "core/member/private.h"
 
 #include "base/fsm.h"
 #include "core/api/ratelimit.h"
-#include "core/node/node.h"
 
 static const unsigned may_become[DOUBT_STATE_COUNT] = {
 	[DOUBT_WAITING] = MAY(DOUBT_ASKING),
@@ -11,91 +20,92 @@ static const unsigned may_become[DOUBT_STATE_COUNT] = {
 	[DOUBT_PATH_FAULT] = MAY(DOUBT_WAITING),
 };
 
-static void move_doubt(struct core *core, struct doubt *doubt, enum doubt_state next, int64_t ms)
+static void move_doubt(struct member_ctx *ctx, struct doubt *doubt, enum doubt_state next,
+		       int64_t ms)
 {
 	STATE_MOVE(may_become, doubt->state, next);
-	doubt->until = instant_add_ms(core->out.now, ms);
+	doubt->until = instant_add_ms(ctx->out->now, ms);
 }
 
 /* ---- local health */
 
-void detector_start(struct core *core)
+void detector_start(struct member_ctx *ctx)
 {
-	core->detector.mute_until = instant_add_ms(core->out.now, DETECTOR_MUTE_MS);
+	ctx->detector.mute_until = instant_add_ms(ctx->out->now, DETECTOR_MUTE_MS);
 }
 
-static int64_t stretch_ms(const struct core *core, int64_t ms)
+static int64_t stretch_ms(const struct member_ctx *ctx, int64_t ms)
 {
-	return ms * (1 + core->detector.health);
+	return ms * (1 + ctx->detector.health);
 }
 
-static void worsen_health(struct core *core)
+static void worsen_health(struct member_ctx *ctx)
 {
-	core->detector.health += core->detector.health < DETECTOR_HEALTH_MAX;
-	core->detector.health_at = core->out.now;
+	ctx->detector.health += ctx->detector.health < DETECTOR_HEALTH_MAX;
+	ctx->detector.health_at = ctx->out->now;
 }
 
-static void review_health(struct core *core)
+static void review_health(struct member_ctx *ctx)
 {
-	struct detector *detector = &core->detector;
+	struct detector *detector = &ctx->detector;
 	bool lags = false;
 
 	while (detector->health > 0 &&
-	       instant_diff_ms(core->out.now, detector->health_at) >= DETECTOR_HEALTH_MS) {
+	       instant_diff_ms(ctx->out->now, detector->health_at) >= DETECTOR_HEALTH_MS) {
 		detector->health--;
 		detector->health_at = instant_add_ms(detector->health_at, DETECTOR_HEALTH_MS);
 	}
-	for (size_t i = 0; i < core->links.n; i++)
-		lags |= instant_diff_ms(core->out.now, core->links.items[i]->ping_at) >
+	for (size_t i = 0; i < ctx->links.n; i++)
+		lags |= instant_diff_ms(ctx->out->now, ctx->links.items[i]->ping_at) >
 			DETECTOR_LAG_MS;
 	if (lags)
-		worsen_health(core);
+		worsen_health(ctx);
 }
 
 /* Guests do not count: anybody with the secret can open and drop their links in any number. */
-static bool is_member_link(const struct core *core, const struct link *link)
+static bool is_member_link(const struct member_ctx *ctx, const struct link *link)
 {
 	return (link->state == LINK_UP || link->lost) && !link->doubted &&
-	       gossip_row(core, &link->uid);
+	       gossip_row(ctx, &link->uid);
 }
 
-static bool is_lasting_member_link(const struct core *core, const struct link *link)
+static bool is_lasting_member_link(const struct member_ctx *ctx, const struct link *link)
 {
-	return is_member_link(core, link) && link->want != LINK_WANT_COMMAND;
+	return is_member_link(ctx, link) && link->want != LINK_WANT_COMMAND;
 }
 
 /* An address counts once: a liar with many names would mute us by dropping their links. */
-static size_t count_neighbours(const struct core *core)
+static size_t count_neighbours(const struct member_ctx *ctx)
 {
-	struct link *const *links = core->links.items;
+	struct link *const *links = ctx->links.items;
 	size_t n = 0;
 
-	for (size_t i = 0; i < core->links.n; i++) {
-		bool counts = is_lasting_member_link(core, links[i]);
+	for (size_t i = 0; i < ctx->links.n; i++) {
+		bool counts = is_lasting_member_link(ctx, links[i]);
 
 		for (size_t j = 0; counts && j < i; j++)
 			counts = !endpoint_eq(&links[j]->listens, &links[i]->listens) ||
-				 !is_lasting_member_link(core, links[j]);
+				 !is_lasting_member_link(ctx, links[j]);
 		n += counts;
 	}
 	return n;
 }
 
 /* The loss of an only link says nothing about us: in a cluster of two it is the normal sign. */
-static void count_loss(struct core *core)
+static void count_loss(struct member_ctx *ctx)
 {
-	struct detector *detector = &core->detector;
-	size_t left = count_neighbours(core);
+	struct detector *detector = &ctx->detector;
+	size_t left = count_neighbours(ctx);
 
-	if (instant_reached(core->out.now, detector->losses_until)) {
-		detector->losses_until = instant_add_ms(core->out.now, DETECTOR_HEALTH_MS);
+	if (instant_reached(ctx->out->now, detector->losses_until)) {
+		detector->losses_until = instant_add_ms(ctx->out->now, DETECTOR_HEALTH_MS);
 		detector->links_before = left + 1;
 	}
 	if (detector->links_before < 2 || 2 * left >= detector->links_before)
 		return;
 	detector->links_before = 0;
-	detector->mute_until = instant_add_ms(core->out.now, DETECTOR_MUTE_MS);
-	worsen_health(core);
+	detector->mute_until = instant_add_ms(ctx->out->now, DETECTOR_MUTE_MS);
+	worsen_health(ctx);
 }
 
 /* ---- doubts */
@@ -115,27 +125,27 @@ static void end_doubt(struct detector *detector, size_t at)
 	detector->doubts[at] = detector->doubts[--detector->n];
 }
 
-static bool may_accuse(const struct core *core, const struct member *member)
+static bool may_accuse(const struct member_ctx *ctx, const struct member *member)
 {
-	return member && !member->accusation && dial_is_candidate(core, member) &&
-	       gossip_row(core, &core->settings.uid) &&
-	       instant_reached(core->out.now, core->detector.mute_until);
+	return member && !member->accusation && dial_is_candidate(ctx, member) &&
+	       gossip_row(ctx, &ctx->settings->uid) &&
+	       instant_reached(ctx->out->now, ctx->detector.mute_until);
 }
 
-static void open_doubt(struct core *core, const struct uid *uid, int64_t wait_ms)
+static void open_doubt(struct member_ctx *ctx, const struct uid *uid, int64_t wait_ms)
 {
-	const struct member *member = members_by_uid(&core->members, uid);
-	struct detector *detector = &core->detector;
+	const struct member *member = members_by_uid(&ctx->members, uid);
+	struct detector *detector = &ctx->detector;
 	size_t at = find_doubt(detector, uid);
 
-	if (!may_accuse(core, member))
+	if (!may_accuse(ctx, member))
 		return;
 	if (at < detector->n) {
 		struct doubt *doubt = &detector->doubts[at];
 
 		if (doubt->state == DOUBT_PATH_FAULT &&
-		    instant_diff_ms(doubt->until, core->out.now) <= DETECTOR_PATH_FAULT_MS)
-			move_doubt(core, doubt, DOUBT_WAITING, wait_ms);
+		    instant_diff_ms(doubt->until, ctx->out->now) <= DETECTOR_PATH_FAULT_MS)
+			move_doubt(ctx, doubt, DOUBT_WAITING, wait_ms);
 		return;
 	}
 	for (size_t i = 0; detector->n == DETECTOR_DOUBTS_MAX && i < detector->n; i++)
@@ -146,49 +156,50 @@ static void open_doubt(struct core *core, const struct uid *uid, int64_t wait_ms
 			.uid = *uid,
 			.incarnation = member->incarnation,
 			.version = member->version,
-			.until = instant_add_ms(core->out.now, wait_ms),
+			.until = instant_add_ms(ctx->out->now, wait_ms),
 		};
 }
 
-static void doubt_link(struct core *core, struct link *link, int64_t wait_ms)
+static void doubt_link(struct member_ctx *ctx, struct link *link, int64_t wait_ms)
 {
-	bool counts = is_lasting_member_link(core, link);
+	bool counts = is_lasting_member_link(ctx, link);
 
 	link->doubted = true;
 	if (counts)
-		count_loss(core);
-	open_doubt(core, &link->uid, wait_ms);
+		count_loss(ctx);
+	open_doubt(ctx, &link->uid, wait_ms);
 }
 
 /* A link that has missed a PING may have died together with the doubted one. */
-static bool can_help(const struct core *core, const struct link *link)
+static bool can_help(const struct member_ctx *ctx, const struct link *link)
 {
-	return link->state == LINK_UP && is_member_link(core, link) &&
-	       instant_diff_ms(core->out.now, link->heard) < 2 * LINK_PING_MS;
+	return link->state == LINK_UP && is_member_link(ctx, link) &&
+	       instant_diff_ms(ctx->out->now, link->heard) < 2 * LINK_PING_MS;
 }
 
-static void ask_helpers(struct core *core, struct doubt *doubt)
+static void ask_helpers(struct member_ctx *ctx, struct doubt *doubt)
 {
-	size_t n = core->links.n, start = n ? (size_t)prng_below(&core->prng, n) : 0;
+	size_t n = ctx->links.n, start = n ? (size_t)prng_below(&ctx->node->prng, n) : 0;
 
 	doubt->n_asked = doubt->n_no = 0;
 	for (size_t i = 0; i < n && doubt->n_asked < DETECTOR_HELPERS; i++) {
-		struct link *link = core->links.items[(start + i) % n];
+		struct link *link = ctx->links.items[(start + i) % n];
 
-		if (!can_help(core, link))
+		if (!can_help(ctx, link))
 			continue;
 		doubt->helpers[doubt->n_asked++] = link->id;
-		probes_send(core, link, (struct helper){ .target = doubt->uid });
+		probes_send(ctx, link, (struct helper){ .target = doubt->uid });
 	}
-	move_doubt(core, doubt, DOUBT_ASKING, stretch_ms(core, DETECTOR_ASK_MS));
+	move_doubt(ctx, doubt, DOUBT_ASKING, stretch_ms(ctx, DETECTOR_ASK_MS));
 }
 
-static void count_answer(struct core *core, const struct link *link, const struct helper *answer)
+static void count_answer(struct member_ctx *ctx, const struct link *link,
+			 const struct helper *answer)
 {
-	size_t at = find_doubt(&core->detector, &answer->target);
-	struct doubt *doubt = core->detector.doubts + at;
+	size_t at = find_doubt(&ctx->detector, &answer->target);
+	struct doubt *doubt = ctx->detector.doubts + at;
 
-	if (at == core->detector.n || doubt->state != DOUBT_ASKING)
+	if (at == ctx->detector.n || doubt->state != DOUBT_ASKING)
 		return;
 	for (size_t i = 0; i < doubt->n_asked; i++) {
 		if (doubt->helpers[i] != link->id)
@@ -197,154 +208,153 @@ static void count_answer(struct core *core, const struct link *link, const struc
 		if (answer->reachable) {
 			doubt->reached_by = link->uid;
 			/* Shown for twice as long, so that the next failed dial finds it. */
-			move_doubt(core, doubt, DOUBT_PATH_FAULT, 2 * DETECTOR_PATH_FAULT_MS);
+			move_doubt(ctx, doubt, DOUBT_PATH_FAULT, 2 * DETECTOR_PATH_FAULT_MS);
 		} else if (++doubt->n_no == doubt->n_asked) {
-			doubt->until = core->out.now;
+			doubt->until = ctx->out->now;
 		}
 	}
 }
 
-static void accuse_member(struct core *core, const struct uid *uid)
+static void accuse_member(struct member_ctx *ctx, const struct uid *uid)
 {
-	uint32_t slot = members_find(&core->members, uid);
+	uint32_t slot = members_find(&ctx->members, uid);
 
-	if (accusations_make(core, slot))
-		gossip_spread(core, slot, NULL);
+	if (accusations_make(ctx, slot))
+		gossip_spread(ctx, slot, NULL);
 }
 
 /* Its time has come. False: the doubt is over. */
-static bool advance_doubt(struct core *core, struct doubt *doubt)
+static bool advance_doubt(struct member_ctx *ctx, struct doubt *doubt)
 {
-	const struct member *member = members_by_uid(&core->members, &doubt->uid);
+	const struct member *member = members_by_uid(&ctx->members, &doubt->uid);
 
-	if (doubt->state == DOUBT_PATH_FAULT || !may_accuse(core, member) ||
+	if (doubt->state == DOUBT_PATH_FAULT || !may_accuse(ctx, member) ||
 	    member->incarnation != doubt->incarnation || member->version != doubt->version)
 		return false;
 	if (doubt->state == DOUBT_WAITING) {
-		if (pace_admit(&core->detector.paced, DETECTOR_BURST, core->out.now))
-			ask_helpers(core, doubt);
+		if (pace_admit(&ctx->detector.paced, DETECTOR_BURST, ctx->out->now))
+			ask_helpers(ctx, doubt);
 		else
-			doubt->until = pace_due(core->detector.paced, DETECTOR_BURST);
+			doubt->until = pace_due(ctx->detector.paced, DETECTOR_BURST);
 		return true;
 	}
 	if (doubt->n_asked > 0 && doubt->n_no == 0)
-		worsen_health(core);
-	else if (doubt->n_asked > 0 || core->view.n_attached <= DETECTOR_ALONE_MAX)
-		accuse_member(core, &doubt->uid);
+		worsen_health(ctx);
+	else if (doubt->n_asked > 0 || ctx->view->n_attached <= DETECTOR_ALONE_MAX)
+		accuse_member(ctx, &doubt->uid);
 	return false;
 }
 
-const struct peer_row *detector_path_fault(const struct core *core, const struct uid *uid)
+const struct peer_row *detector_path_fault(const struct member_ctx *ctx, const struct uid *uid)
 {
-	size_t at = find_doubt(&core->detector, uid);
+	size_t at = find_doubt(&ctx->detector, uid);
 
-	return at < core->detector.n ? gossip_row(core, &core->detector.doubts[at].reached_by)
-				     : NULL;
+	return at < ctx->detector.n ? gossip_row(ctx, &ctx->detector.doubts[at].reached_by) : NULL;
 }
 
 /* ---- events */
 
-void detector_message(struct core *core, struct link *link, const struct message *message)
+void detector_message(struct member_ctx *ctx, struct link *link, const struct message *message)
 {
-	size_t at = find_doubt(&core->detector, &link->uid);
+	size_t at = find_doubt(&ctx->detector, &link->uid);
 
-	if (at < core->detector.n)
-		end_doubt(&core->detector, at);
+	if (at < ctx->detector.n)
+		end_doubt(&ctx->detector, at);
 	if (message->type == MESSAGE_BYE && message->bye.reason == BYE_LEAVING) {
-		open_doubt(core, &link->uid, stretch_ms(core, DETECTOR_RESTART_MS));
+		open_doubt(ctx, &link->uid, stretch_ms(ctx, DETECTOR_RESTART_MS));
 		return;
 	}
 	link->doubted = false;
-	probes_heard(core, &link->uid);
+	probes_heard(ctx, &link->uid);
 	if (message->type != MESSAGE_HELPER || link->state != LINK_UP)
 		return;
 	if (message->helper.answer)
-		count_answer(core, link, &message->helper);
+		count_answer(ctx, link, &message->helper);
 	else
-		probes_asked(core, link, &message->helper.target);
+		probes_asked(ctx, link, &message->helper.target);
 }
 
-void detector_link_closed(struct core *core, struct link *link)
+void detector_link_closed(struct member_ctx *ctx, struct link *link)
 {
-	const struct uid *missed = dial_missed(core, link);
+	const struct uid *missed = dial_missed(ctx, link);
 
 	if (link->state == LINK_UP || link->lost)
-		doubt_link(core, link, stretch_ms(core, DETECTOR_RESTART_MS));
+		doubt_link(ctx, link, stretch_ms(ctx, DETECTOR_RESTART_MS));
 	else if (missed)
-		open_doubt(core, missed, 0);
+		open_doubt(ctx, missed, 0);
 }
 
-static struct instant silent_at(const struct core *core, const struct link *link)
+static struct instant silent_at(const struct member_ctx *ctx, const struct link *link)
 {
 	if (link->state != LINK_UP || link->doubted)
 		return instant_never();
-	return instant_add_ms(link->heard, stretch_ms(core, DETECTOR_SILENT_MS));
+	return instant_add_ms(link->heard, stretch_ms(ctx, DETECTOR_SILENT_MS));
 }
 
-void detector_run(struct core *core)
+void detector_run(struct member_ctx *ctx)
 {
-	struct detector *detector = &core->detector;
+	struct detector *detector = &ctx->detector;
 
-	review_health(core);
-	if (!uid_is_zero(&core->dial.supplanted))
-		open_doubt(core, &core->dial.supplanted, 0);
-	core->dial.supplanted = (struct uid){ 0 };
-	for (size_t i = 0; i < core->links.n; i++)
-		if (instant_reached(core->out.now, silent_at(core, core->links.items[i])))
-			doubt_link(core, core->links.items[i], 0);
+	review_health(ctx);
+	if (!uid_is_zero(&ctx->dial.supplanted))
+		open_doubt(ctx, &ctx->dial.supplanted, 0);
+	ctx->dial.supplanted = (struct uid){ 0 };
+	for (size_t i = 0; i < ctx->links.n; i++)
+		if (instant_reached(ctx->out->now, silent_at(ctx, ctx->links.items[i])))
+			doubt_link(ctx, ctx->links.items[i], 0);
 	for (size_t i = detector->n; i-- > 0;)
-		if (instant_reached(core->out.now, detector->doubts[i].until) &&
-		    !advance_doubt(core, &detector->doubts[i]))
+		if (instant_reached(ctx->out->now, detector->doubts[i].until) &&
+		    !advance_doubt(ctx, &detector->doubts[i]))
 			end_doubt(detector, i);
-	probes_run(core);
+	probes_run(ctx);
 }
 
-struct instant detector_deadline(const struct core *core)
+struct instant detector_deadline(const struct member_ctx *ctx)
 {
-	struct instant at = probes_deadline(&core->probes);
+	struct instant at = probes_deadline(&ctx->probes);
 
-	for (size_t i = 0; i < core->links.n; i++)
-		at = instant_min(at, silent_at(core, core->links.items[i]));
-	for (size_t i = 0; i < core->detector.n; i++)
-		at = instant_min(at, core->detector.doubts[i].until);
+	for (size_t i = 0; i < ctx->links.n; i++)
+		at = instant_min(at, silent_at(ctx, ctx->links.items[i]));
+	for (size_t i = 0; i < ctx->detector.n; i++)
+		at = instant_min(at, ctx->detector.doubts[i].until);
 	return at;
 }
 
 /* ---- rows that end */
 
-void detector_view_changed(struct core *core)
+void detector_view_changed(struct member_ctx *ctx)
 {
-	struct detector *detector = &core->detector;
-	bool any_left = detector->view_generation != core->view.generation;
+	struct detector *detector = &ctx->detector;
+	bool any_left = detector->view_generation != ctx->view->generation;
 
 	if (any_left) {
-		accusations_row_changed(core, NULL);
+		accusations_row_changed(ctx, NULL);
 	} else {
-		struct ledger_walk walk = ledger_walk_after(&core->view, detector->view_version);
+		struct ledger_walk walk = ledger_walk_after(ctx->view, detector->view_version);
 
-		while (ledger_walk_next(&core->view, &walk)) {
+		while (ledger_walk_next(ctx->view, &walk)) {
 			if (!walk.peer)
 				continue;
-			accusations_row_changed(core, &walk.peer->uid);
+			accusations_row_changed(ctx, &walk.peer->uid);
 			any_left |= walk.peer->status != PEER_ATTACHED;
 		}
 	}
 	if (any_left) {
 		size_t at = detector->n_leaves++ % DETECTOR_LEAVES_MAX;
 
-		detector->leaves[at].version = core->view.version;
-		detector->leaves[at].at = core->out.now;
+		detector->leaves[at].version = ctx->view->version;
+		detector->leaves[at].at = ctx->out->now;
 	}
-	detector->view_version = core->view.version;
-	detector->view_generation = core->view.generation;
+	detector->view_version = ctx->view->version;
+	detector->view_generation = ctx->view->generation;
 }
 
-struct instant detector_left_at(const struct core *core, const struct peer_row *row)
+struct instant detector_left_at(const struct member_ctx *ctx, const struct peer_row *row)
 {
-	struct instant at = core->out.now;
+	struct instant at = ctx->out->now;
 
 	for (size_t i = 0; i < DETECTOR_LEAVES_MAX; i++)
-		if (core->detector.leaves[i].version >= row->changed)
-			at = instant_min(at, core->detector.leaves[i].at);
+		if (ctx->detector.leaves[i].version >= row->changed)
+			at = instant_min(at, ctx->detector.leaves[i].at);
 	return at;
 }

@@ -1,213 +1,220 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/member/gossip.h"
+/*
+ * Which records to keep, and what to send to which neighbour (protocol.md 2.5, 2.11). A record is
+ * kept while its session stands in an ATTACHED row, and is checked once with that row's key.
+ * There are no queues: each link has a set of dirty marks, and the current value is sent. The
+ * flood: changed here -> dirty on all links; newer received -> keep, dirty on all but the sender's;
+ * equal -> clear the mark of that link; older -> set it.
+ */
+#include "core/member/private.h"
 
 #include "core/api/ratelimit.h"
-#include "core/node/node.h"
 
-const struct peer_row *gossip_row(const struct core *core, const struct uid *uid)
+const struct peer_row *gossip_row(const struct member_ctx *ctx, const struct uid *uid)
 {
-	return ledger_member(&core->view, uid);
+	return ledger_member(ctx->view, uid);
 }
 
-void gossip_whole_body(const struct core *core, const struct member *member, struct arena *arena,
-		       struct member_body *ret)
+void gossip_whole_body(const struct member_ctx *ctx, const struct member *member,
+		       struct arena *arena, struct member_body *ret)
 {
 	uint8_t room[MEMBER_BODY_MAX];
-	struct bytes raw = members_raw(&core->members, member, room);
+	struct bytes raw = members_raw(&ctx->members, member, room);
 
-	if (!core->settings.member_codec->decode(raw, arena, ret, NULL))
+	if (!ctx->settings->member_codec->decode(raw, arena, ret, NULL))
 		*ret = (struct member_body){ 0 };
 }
 
 /* Not in the step's arena: status decodes all members. */
-void gossip_body(const struct core *core, const struct member *member, struct member_body *ret)
+void gossip_body(const struct member_ctx *ctx, const struct member *member, struct member_body *ret)
 {
 	struct arena arena;
 
 	arena_init(&arena, ARENA_UNLIMITED);
-	gossip_whole_body(core, member, &arena, ret);
+	gossip_whole_body(ctx, member, &arena, ret);
 	arena_done(&arena);
 	ret->n_faults = 0;
 	ret->faults = NULL;
 }
 
-uint64_t gossip_epoch(const struct core *core, const struct member *member)
+uint64_t gossip_epoch(const struct member_ctx *ctx, const struct member *member)
 {
 	struct member_body body;
 
-	gossip_body(core, member, &body);
+	gossip_body(ctx, member, &body);
 	return body.epoch;
 }
 
 /* ---- marks */
 
-static void mark(struct core *core, struct link *link, uint32_t slot)
+static void mark(struct member_ctx *ctx, struct link *link, uint32_t slot)
 {
 	bitmap_set(&link->dirty, slot);
-	link_touch(link, core->out.now);
+	link_touch(link, ctx->out->now);
 }
 
-void gossip_spread(struct core *core, uint32_t slot, const struct link *except)
+void gossip_spread(struct member_ctx *ctx, uint32_t slot, const struct link *except)
 {
-	for (size_t i = 0; i < core->links.n; i++) {
-		struct link *link = core->links.items[i];
+	for (size_t i = 0; i < ctx->links.n; i++) {
+		struct link *link = ctx->links.items[i];
 
-		if (link->state == LINK_UP && link != except && !crowd_is_quiet(core, link))
-			mark(core, link, slot);
+		if (link->state == LINK_UP && link != except && !crowd_is_quiet(ctx, link))
+			mark(ctx, link, slot);
 	}
 }
 
 /* One statement a second of each origin (protocol.md 2.4). A held record is sent as it is then. */
-static void spread_paced(struct core *core, uint32_t slot, const struct link *except)
+static void spread_paced(struct member_ctx *ctx, uint32_t slot, const struct link *except)
 {
-	struct member *member = core->members.slots[slot];
-	struct instant now = core->out.now;
+	struct member *member = ctx->members.slots[slot];
+	struct instant now = ctx->out->now;
 	struct instant due = pace_due(member->paced, GOSSIP_BURST);
 
 	if (!pace_admit(&member->paced, GOSSIP_BURST, now)) {
-		bitmap_set(&core->gossip.held, slot);
-		core->gossip.release_at = instant_min(core->gossip.release_at, due);
+		bitmap_set(&ctx->gossip.held, slot);
+		ctx->gossip.release_at = instant_min(ctx->gossip.release_at, due);
 		return;
 	}
-	bitmap_clear(&core->gossip.held, slot);
-	gossip_spread(core, slot, except);
+	bitmap_clear(&ctx->gossip.held, slot);
+	gossip_spread(ctx, slot, except);
 }
 
-static void release_held(struct core *core)
+static void release_held(struct member_ctx *ctx)
 {
-	struct gossip *gossip = &core->gossip;
+	struct gossip *gossip = &ctx->gossip;
 
-	if (!instant_reached(core->out.now, gossip->release_at))
+	if (!instant_reached(ctx->out->now, gossip->release_at))
 		return;
 	gossip->release_at = instant_never();
 	for (size_t slot = 0; (slot = bitmap_next(&gossip->held, slot)) != BITMAP_NONE; slot++)
-		spread_paced(core, (uint32_t)slot, NULL);
+		spread_paced(ctx, (uint32_t)slot, NULL);
 }
 
-static uint32_t keep_record(struct core *core, const struct member_update *update)
+static uint32_t keep_record(struct member_ctx *ctx, const struct member_update *update)
 {
-	uint32_t slot = members_put(&core->members, update, core->out.now);
+	uint32_t slot = members_put(&ctx->members, update, ctx->out->now);
 
-	core->member_hooks->record_changed(core->top, &update->uid, &update->body);
+	ctx->hooks->record_changed(ctx->top, &update->uid, &update->body);
 	return slot;
 }
 
 /* ---- our own record */
 
-void gossip_own_body(const struct core *core, struct member_body *ret)
+void gossip_own_body(const struct member_ctx *ctx, struct member_body *ret)
 {
-	const struct peer_row *row = core_own_row(core);
+	const struct peer_row *row = core_own_row(ctx->node);
 
 	*ret = (struct member_body){
 		.epoch = row ? row->epoch : 0,
-		.nonce = core->settings.nonce,
-		.control = core_listen(core),
-		.vtep_ip = core_address(core),
-		.mtu = core->underlay.mtu,
-		.keys = core->keys.ids,
-		.facts = core->settings.facts,
-		.answers_probes = core->settings.probe_port != 0,
+		.nonce = ctx->settings->nonce,
+		.control = core_listen(ctx->node),
+		.vtep_ip = core_address(ctx->node),
+		.mtu = ctx->node->underlay.mtu,
+		.keys = ctx->keys.ids,
+		.facts = ctx->settings->facts,
+		.answers_probes = ctx->settings->probe_port != 0,
 	};
-	core->member_hooks->complete_record(core->top, ret);
+	ctx->hooks->complete_record(ctx->top, ret);
 }
 
-void gossip_self_changed(struct core *core)
+void gossip_self_changed(struct member_ctx *ctx)
 {
-	core->gossip.say_again = true;
+	ctx->gossip.say_again = true;
 }
 
-void gossip_say(struct core *core, bool has_block)
+void gossip_say(struct member_ctx *ctx, bool has_block)
 {
-	struct gossip *gossip = &core->gossip;
+	struct gossip *gossip = &ctx->gossip;
 	struct member_update update;
 	struct statement statement;
 
-	if (gossip->outdone && instant_reached(core->out.now, gossip->outdo_at)) {
+	if (gossip->outdone && instant_reached(ctx->out->now, gossip->outdo_at)) {
 		gossip->outdone = false;
-		gossip->outdo_at = instant_add_ms(core->out.now, GOSSIP_OUTDO_MS);
+		gossip->outdo_at = instant_add_ms(ctx->out->now, GOSSIP_OUTDO_MS);
 		gossip->say_again = true;
 	}
-	if (!gossip->say_again || !core_own_row(core) ||
-	    (!has_block && crowd_awaits_block(core, core_own_row(core))))
+	if (!gossip->say_again || !core_own_row(ctx->node) ||
+	    (!has_block && crowd_awaits_block(ctx, core_own_row(ctx->node))))
 		return;
 	gossip->say_again = false;
-	update = (struct member_update){ .uid = core->settings.uid,
+	update = (struct member_update){ .uid = ctx->settings->uid,
 					 .incarnation = gossip->incarnation,
 					 .version = ++gossip->version };
-	gossip_own_body(core, &update.body);
-	update.raw = core->settings.member_codec->encode(&update.body, &core->out.arena);
-	members_statement(&update, &core->cluster, &statement);
-	update.signature = sign_statement(&core->settings.sign_key, &statement);
-	spread_paced(core, keep_record(core, &update), NULL);
+	gossip_own_body(ctx, &update.body);
+	update.raw = ctx->settings->member_codec->encode(&update.body, &ctx->out->arena);
+	members_statement(&update, &ctx->node->cluster, &statement);
+	update.signature = sign_statement(&ctx->settings->sign_key, &statement);
+	spread_paced(ctx, keep_record(ctx, &update), NULL);
 }
 
 /* ---- links */
 
-static void send_ping(struct core *core, struct link *link)
+static void send_ping(struct member_ctx *ctx, struct link *link)
 {
-	struct message *message = out_alloc(&core->out, sizeof(*message));
+	struct message *message = out_alloc(ctx->out, sizeof(*message));
 
 	message->type = MESSAGE_PING;
 	message->ping = (struct ping){
 		.seq = ++link->ping_seq,
-		.members_digest = core->members.digest,
-		.sheets_digest = core->member_hooks->endpoints_digest(core->top),
-		.ledger_version = core->view.version,
-		.ledger_digest = core->view.digest,
-		.want_low = dial_wants_low(core, link),
-		.wall_s = core->out.wall_s,
+		.members_digest = ctx->members.digest,
+		.sheets_digest = ctx->hooks->endpoints_digest(ctx->top),
+		.ledger_version = ctx->view->version,
+		.ledger_digest = ctx->view->digest,
+		.want_low = dial_wants_low(ctx, link),
+		.wall_s = ctx->out->wall_s,
 	};
-	link_send(link, message, &core->out);
-	if (instant_reached(core->out.now, core->gossip.ping_at))
-		core->gossip.ping_at = instant_add_ms(
-			core->out.now, prng_jitter_ms(&core->prng, LINK_PING_MS, 10));
-	link->ping_at = core->gossip.ping_at;
+	link_send(link, message, ctx->out);
+	if (instant_reached(ctx->out->now, ctx->gossip.ping_at))
+		ctx->gossip.ping_at = instant_add_ms(
+			ctx->out->now, prng_jitter_ms(&ctx->node->prng, LINK_PING_MS, 10));
+	link->ping_at = ctx->gossip.ping_at;
 }
 
-void gossip_link_up(struct core *core, struct link *link)
+void gossip_link_up(struct member_ctx *ctx, struct link *link)
 {
-	link->heard = core->out.now;
-	link_touch(link, core->out.now);
-	send_ping(core, link);
+	link->heard = ctx->out->now;
+	link_touch(link, ctx->out->now);
+	send_ping(ctx, link);
 }
 
 /* ---- records of others */
 
 /* Our key has signed a newer record than we made: an earlier process whose disk was rolled back, or
  * a clone. A still newer one ends it. A living clone answers in kind, and that is an alarm. */
-static void outdo(struct core *core, const struct link *link, const struct member_update *update)
+static void outdo(struct member_ctx *ctx, const struct link *link,
+		  const struct member_update *update)
 {
-	core->gossip.incarnation = update->incarnation;
-	core->gossip.version = update->version;
-	core->gossip.outdone = true;
-	clone_met(core, update->body.nonce);
-	out_trace(&core->out, TRACE_WARN,
+	ctx->gossip.incarnation = update->incarnation;
+	ctx->gossip.version = update->version;
+	ctx->gossip.outdone = true;
+	clone_met(ctx->node, update->body.nonce);
+	out_trace(ctx->out, TRACE_WARN,
 		  "%s has a newer record of this node than the node itself -> sent again with a "
 		  "higher version (a restored or cloned disk?)",
 		  link->name);
 }
 
 /* A session has one key. So an honest relay has checked with this key, whichever ledger it has. */
-static bool verify_record(struct core *core, struct link *link, const struct peer_row *row,
+static bool verify_record(struct member_ctx *ctx, struct link *link, const struct peer_row *row,
 			  const struct member_update *update)
 {
 	struct statement statement;
 
-	core->out.counters[METRIC_RECORDS_VERIFIED]++;
-	members_statement(update, &core->cluster, &statement);
+	ctx->out->counters[METRIC_RECORDS_VERIFIED]++;
+	members_statement(update, &ctx->node->cluster, &statement);
 	if (sign_verify(&row->sign_pk, &statement, &update->signature))
 		return true;
-	core->out.counters[METRIC_FALSE_RECORDS]++;
-	link_shun(&core->links, link, out_text(&core->out, "a forged record of %s", row->name),
-		  &core->out);
+	ctx->out->counters[METRIC_FALSE_RECORDS]++;
+	link_shun(&ctx->links, link, out_text(ctx->out, "a forged record of %s", row->name),
+		  ctx->out);
 	return false;
 }
 
-static void receive_record(struct core *core, struct link *link, const struct member_update *update,
-			   bool bulk)
+static void receive_record(struct member_ctx *ctx, struct link *link,
+			   const struct member_update *update, bool bulk)
 {
-	const struct peer_row *row = gossip_row(core, &update->uid);
-	uint32_t slot = members_find(&core->members, &update->uid);
+	const struct peer_row *row = gossip_row(ctx, &update->uid);
+	uint32_t slot = members_find(&ctx->members, &update->uid);
 	enum accusation_result accused;
 	int order;
 
@@ -215,42 +222,42 @@ static void receive_record(struct core *core, struct link *link, const struct me
 		return;
 	order = slot == MEMBER_NONE
 			? 1
-			: members_compare(&core->members, update, core->members.slots[slot]);
+			: members_compare(&ctx->members, update, ctx->members.slots[slot]);
 	if (order < 0 ||
-	    (order == 0 && core->members.slots[slot]->accusation && !update->accusation)) {
-		if (!bitmap_test(&core->gossip.held, slot))
-			mark(core, link, slot);
+	    (order == 0 && ctx->members.slots[slot]->accusation && !update->accusation)) {
+		if (!bitmap_test(&ctx->gossip.held, slot))
+			mark(ctx, link, slot);
 		return;
 	}
 	if (order > 0) {
-		if (!verify_record(core, link, row, update))
+		if (!verify_record(ctx, link, row, update))
 			return;
 		bulk = bulk && slot == MEMBER_NONE;
-		slot = keep_record(core, update);
-		if (uid_eq(&update->uid, &core->settings.uid) && core_own_row(core))
-			outdo(core, link, update);
+		slot = keep_record(ctx, update);
+		if (uid_eq(&update->uid, &ctx->settings->uid) && core_own_row(ctx->node))
+			outdo(ctx, link, update);
 		else if (bulk)
 			link->repair.got_bulk = true;
 		else
-			spread_paced(core, slot, link);
+			spread_paced(ctx, slot, link);
 	}
 	bitmap_clear(&link->dirty, slot);
-	accused = accusations_receive(core, link, slot, update);
+	accused = accusations_receive(ctx, link, slot, update);
 	if (accused == ACCUSATION_KEPT)
-		gossip_spread(core, slot, link);
+		gossip_spread(ctx, slot, link);
 	else if (accused == ACCUSATION_OF_US)
-		gossip_self_changed(core);
+		gossip_self_changed(ctx);
 }
 
-void gossip_delta(struct core *core, struct link *link, const struct delta *delta, bool bulk)
+void gossip_delta(struct member_ctx *ctx, struct link *link, const struct delta *delta, bool bulk)
 {
 	for (size_t i = 0; i < delta->n_members && link->state == LINK_UP; i++)
-		receive_record(core, link, &delta->members[i], bulk);
+		receive_record(ctx, link, &delta->members[i], bulk);
 }
 
-void gossip_ping(struct core *core, struct link *link, const struct ping *ping)
+void gossip_ping(struct member_ctx *ctx, struct link *link, const struct ping *ping)
 {
-	core->links.called_stolen = false;
+	ctx->links.called_stolen = false;
 	link->placed = true;
 	if (ping->want_low && !link->dialled && link->want == LINK_WANT_HIGH)
 		link->want = LINK_WANT_LOW;
@@ -267,66 +274,66 @@ static void move_mark(struct bitmap *marks, size_t from, size_t to)
 	bitmap_clear(marks, from);
 }
 
-static void remove_if_ended(struct core *core, struct uid uid)
+static void remove_if_ended(struct member_ctx *ctx, struct uid uid)
 {
-	const struct peer_row *row = gossip_row(core, &uid);
-	uint32_t slot = members_find(&core->members, &uid);
+	const struct peer_row *row = gossip_row(ctx, &uid);
+	uint32_t slot = members_find(&ctx->members, &uid);
 
 	if (slot == MEMBER_NONE ||
-	    (row && row->epoch == gossip_epoch(core, core->members.slots[slot])))
+	    (row && row->epoch == gossip_epoch(ctx, ctx->members.slots[slot])))
 		return;
-	members_remove(&core->members, slot);
-	move_mark(&core->gossip.held, core->members.n, slot);
-	for (size_t i = 0; i < core->links.n; i++)
-		move_mark(&core->links.items[i]->dirty, core->members.n, slot);
-	core->member_hooks->record_removed(core->top, &uid);
+	members_remove(&ctx->members, slot);
+	move_mark(&ctx->gossip.held, ctx->members.n, slot);
+	for (size_t i = 0; i < ctx->links.n; i++)
+		move_mark(&ctx->links.items[i]->dirty, ctx->members.n, slot);
+	ctx->hooks->record_removed(ctx->top, &uid);
 }
 
-void gossip_view_changed(struct core *core)
+void gossip_view_changed(struct member_ctx *ctx)
 {
-	struct gossip *gossip = &core->gossip;
+	struct gossip *gossip = &ctx->gossip;
 
-	if (gossip->view_generation != core->view.generation) {
-		for (size_t slot = core->members.n; slot-- > 0;)
-			remove_if_ended(core, core->members.slots[slot]->uid);
+	if (gossip->view_generation != ctx->view->generation) {
+		for (size_t slot = ctx->members.n; slot-- > 0;)
+			remove_if_ended(ctx, ctx->members.slots[slot]->uid);
 	} else {
-		struct ledger_walk walk = ledger_walk_after(&core->view, gossip->view_version);
+		struct ledger_walk walk = ledger_walk_after(ctx->view, gossip->view_version);
 
-		while (ledger_walk_next(&core->view, &walk))
+		while (ledger_walk_next(ctx->view, &walk))
 			if (walk.peer)
-				remove_if_ended(core, walk.peer->uid);
+				remove_if_ended(ctx, walk.peer->uid);
 	}
-	gossip->view_version = core->view.version;
-	gossip->view_generation = core->view.generation;
-	if (!members_by_uid(&core->members, &core->settings.uid))
-		gossip_self_changed(core);
+	gossip->view_version = ctx->view->version;
+	gossip->view_generation = ctx->view->generation;
+	if (!members_by_uid(&ctx->members, &ctx->settings->uid))
+		gossip_self_changed(ctx);
 }
 
 /* ---- sending */
 
-bool gossip_batch_add(const struct core *core, struct gossip_batch *batch, uint32_t slot)
+bool gossip_batch_add(const struct member_ctx *ctx, struct gossip_batch *batch, uint32_t slot)
 {
 	enum { AROUND_BODY = 112 }; /* uid, numbers, signature and their tags */
 
 	batch->slots[batch->n++] = slot;
-	batch->bytes += (size_t)AROUND_BODY + core->members.slots[slot]->raw_len;
-	if (core->members.slots[slot]->accusation)
+	batch->bytes += (size_t)AROUND_BODY + ctx->members.slots[slot]->raw_len;
+	if (ctx->members.slots[slot]->accusation)
 		batch->bytes += sizeof(struct accusation);
 	return batch->n < DELTA_MEMBERS_MAX && batch->bytes < GOSSIP_TURN_BYTES;
 }
 
-struct message *gossip_batch_message(struct core *core, struct link *link,
+struct message *gossip_batch_message(struct member_ctx *ctx, struct link *link,
 				     const struct gossip_batch *batch)
 {
-	struct member_update *updates = out_alloc(&core->out, batch->n * sizeof(*updates));
-	struct message *message = out_alloc(&core->out, sizeof(*message));
+	struct member_update *updates = out_alloc(ctx->out, batch->n * sizeof(*updates));
+	struct message *message = out_alloc(ctx->out, sizeof(*message));
 
 	for (size_t i = 0; i < batch->n; i++) {
-		const struct member *member = core->members.slots[batch->slots[i]];
+		const struct member *member = ctx->members.slots[batch->slots[i]];
 
 		members_update_of(member, &updates[i]);
 		updates[i].raw =
-			members_raw(&core->members, member, out_alloc(&core->out, member->raw_len));
+			members_raw(&ctx->members, member, out_alloc(ctx->out, member->raw_len));
 		bitmap_clear(&link->dirty, batch->slots[i]);
 	}
 	message->type = MESSAGE_DELTA;
@@ -335,68 +342,68 @@ struct message *gossip_batch_message(struct core *core, struct link *link,
 }
 
 /* Continues after the slot sent last, so that busy low slots starve no others. */
-static void send_dirty(struct core *core, struct link *link)
+static void send_dirty(struct member_ctx *ctx, struct link *link)
 {
 	struct gossip_batch batch = { 0 };
 	size_t slot = bitmap_next(&link->dirty, link->dirty_from);
 
 	if (slot == BITMAP_NONE)
 		slot = bitmap_next(&link->dirty, 0);
-	while (slot != BITMAP_NONE && gossip_batch_add(core, &batch, (uint32_t)slot))
+	while (slot != BITMAP_NONE && gossip_batch_add(ctx, &batch, (uint32_t)slot))
 		slot = bitmap_next(&link->dirty, slot + 1);
 	link->dirty_from = slot == BITMAP_NONE ? 0 : slot + 1;
 	if (batch.n)
-		link_send(link, gossip_batch_message(core, link, &batch), &core->out);
+		link_send(link, gossip_batch_message(ctx, link, &batch), ctx->out);
 }
 
-static bool has_more(const struct core *core, const struct link *link)
+static bool has_more(const struct member_ctx *ctx, const struct link *link)
 {
-	return feeds_pending(core, link) ||
+	return feeds_pending(ctx, link) ||
 	       (!link->feed.paused &&
 		(bitmap_any(&link->dirty) || bitmap_any(&link->dirty_sheets)));
 }
 
-static void flush(struct core *core, struct link *link)
+static void flush(struct member_ctx *ctx, struct link *link)
 {
 	link->flush_at = instant_never();
-	link->rests_until = instant_add_ms(core->out.now, LINK_FLUSH_MS + core->crowd.slack_ms);
-	core->member_hooks->send_ledger(core->top, link);
+	link->rests_until = instant_add_ms(ctx->out->now, LINK_FLUSH_MS + ctx->crowd.slack_ms);
+	ctx->hooks->send_ledger(ctx->top, link);
 	/* The neighbour ignores a record or a sheet whose row it lacks. */
-	if (!feeds_pending(core, link) && !link->feed.paused) {
-		send_dirty(core, link);
-		core->member_hooks->send_endpoints(core->top, link);
+	if (!feeds_pending(ctx, link) && !link->feed.paused) {
+		send_dirty(ctx, link);
+		ctx->hooks->send_endpoints(ctx->top, link);
 	}
-	if (has_more(core, link))
-		link->flush_at = core->out.now;
+	if (has_more(ctx, link))
+		link->flush_at = ctx->out->now;
 }
 
-void gossip_flush(struct core *core)
+void gossip_flush(struct member_ctx *ctx)
 {
-	release_held(core);
-	for (size_t i = 0; i < core->links.n; i++) {
-		struct link *link = core->links.items[i];
+	release_held(ctx);
+	for (size_t i = 0; i < ctx->links.n; i++) {
+		struct link *link = ctx->links.items[i];
 
 		if (link->state != LINK_UP)
 			continue;
-		if (instant_reached(core->out.now, link->ping_at))
-			send_ping(core, link);
+		if (instant_reached(ctx->out->now, link->ping_at))
+			send_ping(ctx, link);
 		if (instant_is_never(link->blocked_since) &&
-		    instant_reached(core->out.now, link->flush_at))
-			flush(core, link);
+		    instant_reached(ctx->out->now, link->flush_at))
+			flush(ctx, link);
 	}
 }
 
-struct instant gossip_deadline(const struct core *core)
+struct instant gossip_deadline(const struct member_ctx *ctx)
 {
-	const struct gossip *gossip = &core->gossip;
+	const struct gossip *gossip = &ctx->gossip;
 
 	return instant_min(gossip->release_at,
 			   gossip->outdone ? gossip->outdo_at : instant_never());
 }
 
-bool feeds_pending(const struct core *core, const struct link *link)
+bool feeds_pending(const struct member_ctx *ctx, const struct link *link)
 {
 	if (link->feed.offer)
-		return core->view.version > 0;
-	return !link->feed.paused && link->feed.cursor < core->view.version;
+		return ctx->view->version > 0;
+	return !link->feed.paused && link->feed.cursor < ctx->view->version;
 }

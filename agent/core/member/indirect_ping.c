@@ -1,79 +1,84 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/member/indirect_ping.h"
+/*
+ * The helper's side of protocol.md 2.6: a neighbour asks "can you reach X?". Over a link with X the
+ * helper asks X the same question; else it dials X. Only a message that comes after the question
+ * means yes, because our own link may have died a moment ago. Questions beyond the limits get no
+ * answer.
+ */
+#include "core/member/private.h"
 
 #include "core/api/ratelimit.h"
-#include "core/node/node.h"
 
-void probes_send(struct core *core, struct link *link, struct helper helper)
+void probes_send(struct member_ctx *ctx, struct link *link, struct helper helper)
 {
-	struct message *message = out_alloc(&core->out, sizeof(*message));
+	struct message *message = out_alloc(ctx->out, sizeof(*message));
 
 	message->type = MESSAGE_HELPER;
 	message->helper = helper;
-	link_send(link, message, &core->out);
+	link_send(link, message, ctx->out);
 }
 
-static const struct probe *recent_dial(const struct core *core, const struct uid *target)
+static const struct probe *recent_dial(const struct member_ctx *ctx, const struct uid *target)
 {
-	for (size_t i = 0; i < core->probes.n; i++) {
-		const struct probe *probe = &core->probes.items[i];
+	for (size_t i = 0; i < ctx->probes.n; i++) {
+		const struct probe *probe = &ctx->probes.items[i];
 
 		if (probe->dialled && uid_eq(&probe->target, target) &&
-		    instant_diff_ms(core->out.now, probe->asked_at) < PROBE_REDIAL_MS)
+		    instant_diff_ms(ctx->out->now, probe->asked_at) < PROBE_REDIAL_MS)
 			return probe;
 	}
 	return NULL;
 }
 
-void probes_asked(struct core *core, struct link *link, const struct uid *target)
+void probes_asked(struct member_ctx *ctx, struct link *link, const struct uid *target)
 {
-	const struct member *member = members_by_uid(&core->members, target);
-	struct probe probe = { .target = *target, .asker = link->id, .asked_at = core->out.now };
-	struct link *direct = links_up_with(&core->links, target);
-	const struct probe *recent = recent_dial(core, target);
+	const struct member *member = members_by_uid(&ctx->members, target);
+	struct probe probe = { .target = *target, .asker = link->id, .asked_at = ctx->out->now };
+	struct link *direct = links_up_with(&ctx->links, target);
+	const struct probe *recent = recent_dial(ctx, target);
 
 	/* A helper asks for many, so this has no rate. Queued bytes are an answer too. */
-	if (uid_eq(target, &core->settings.uid)) {
+	if (uid_eq(target, &ctx->settings->uid)) {
 		if (instant_is_never(link->blocked_since))
-			probes_send(core, link,
+			probes_send(ctx, link,
 				    (struct helper){
 					    .target = *target, .answer = true, .reachable = true });
 		return;
 	}
-	if (!member || !gossip_row(core, &link->uid) || core->probes.n == PROBES_MAX ||
-	    !pace_admit(&link->questions_paced, PROBE_BURST, core->out.now))
+	if (!member || !gossip_row(ctx, &link->uid) || ctx->probes.n == PROBES_MAX ||
+	    !pace_admit(&link->questions_paced, PROBE_BURST, ctx->out->now))
 		return;
 	if (direct)
-		probes_send(core, direct, (struct helper){ .target = *target });
+		probes_send(ctx, direct, (struct helper){ .target = *target });
 	else if (recent)
 		probe.reached = recent->reached;
-	else if (dial_is_candidate(core, member))
-		probe.dialled = dial_probe(core, member);
+	else if (dial_is_candidate(ctx, member))
+		probe.dialled = dial_probe(ctx, member);
 	else
 		return;
-	core->probes.items[core->probes.n++] = probe;
+	ctx->probes.items[ctx->probes.n++] = probe;
 }
 
-void probes_heard(struct core *core, const struct uid *uid)
+void probes_heard(struct member_ctx *ctx, const struct uid *uid)
 {
-	for (size_t i = 0; i < core->probes.n; i++)
-		core->probes.items[i].reached |= uid_eq(&core->probes.items[i].target, uid);
+	for (size_t i = 0; i < ctx->probes.n; i++)
+		ctx->probes.items[i].reached |= uid_eq(&ctx->probes.items[i].target, uid);
 }
 
-void probes_run(struct core *core)
+void probes_run(struct member_ctx *ctx)
 {
-	struct probes *probes = &core->probes;
+	struct probes *probes = &ctx->probes;
 
 	for (size_t i = probes->n; i-- > 0;) {
 		struct probe *probe = &probes->items[i];
-		int64_t age_ms = instant_diff_ms(core->out.now, probe->asked_at);
+		int64_t age_ms = instant_diff_ms(ctx->out->now, probe->asked_at);
 		struct link *asker;
 
 		if (!probe->reached && age_ms < PROBE_ANSWER_MS)
 			continue;
-		asker = probe->asker ? links_find(&core->links, probe->asker) : NULL;
+		asker = probe->asker ? links_find(&ctx->links, probe->asker) : NULL;
 		if (asker && asker->state == LINK_UP)
-			probes_send(core, asker,
+			probes_send(ctx, asker,
 				    (struct helper){ .target = probe->target,
 						     .answer = true,
 						     .reachable = probe->reached });

@@ -1,5 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/member/table.h"
+/*
+ * The table of members: one signed record for each ATTACHED row that was heard of, this node's
+ * included. A body is kept as received, so that relays pass on what they do not understand. Ring
+ * order is the order of uids. gossip.c decides what enters and leaves the table.
+ *
+ * Bodies of one length are mostly alike: versions, keys, the start of addresses. So the first one
+ * stays as a pattern, and a member holds only the bytes that differ from it.
+ */
+#include "core/member/private.h"
 
 #include <assert.h>
 #include <stdlib.h>

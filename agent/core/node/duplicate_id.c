@@ -9,27 +9,26 @@
  */
 enum { CLONE_TWICE_MS = 60000, CLONE_ALARM_MS = 300000 };
 
-bool clone_alarm(const struct core *core)
+bool clone_alarm(const struct node_ctx *ctx)
 {
-	return !instant_is_never(core->clone.until) &&
-	       instant_after(core->clone.until, core->out.now);
+	return !instant_is_never(ctx->clone.until) && instant_after(ctx->clone.until, ctx->out.now);
 }
 
-void clone_met(struct core *core, uint64_t nonce)
+void clone_met(struct node_ctx *ctx, uint64_t nonce)
 {
-	struct instant now = core->out.now;
-	bool again = core->clone.nonce == nonce &&
-		     instant_diff_ms(now, core->clone.seen) <= CLONE_TWICE_MS &&
-		     core->out.counters[METRIC_DUPLICATE_IDENTITIES] > 0;
+	struct instant now = ctx->out.now;
+	bool again = ctx->clone.nonce == nonce &&
+		     instant_diff_ms(now, ctx->clone.seen) <= CLONE_TWICE_MS &&
+		     ctx->out.counters[METRIC_DUPLICATE_IDENTITIES] > 0;
 
-	core->out.counters[METRIC_DUPLICATE_IDENTITIES]++;
-	core->clone.nonce = nonce;
-	core->clone.seen = now;
+	ctx->out.counters[METRIC_DUPLICATE_IDENTITIES]++;
+	ctx->clone.nonce = nonce;
+	ctx->clone.seen = now;
 	if (!again)
 		return;
-	if (!clone_alarm(core))
-		out_trace(&core->out, TRACE_ERR,
+	if (!clone_alarm(ctx))
+		out_trace(&ctx->out, TRACE_ERR,
 			  "another agent runs with this node's identity -> no new addresses "
 			  "given; give each node its own disk and machine-id");
-	core->clone.until = instant_add_ms(now, CLONE_ALARM_MS);
+	ctx->clone.until = instant_add_ms(now, CLONE_ALARM_MS);
 }

@@ -1,5 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/node/k8s_nodes.h"
+/*
+ * News from the platform (Kubernetes, through weft-kube): where other agents may be, and what it
+ * calls this node. These are hints: a node's address is one more address to dial. A node that has
+ * its blocks needs none of them, so a problem here is only a warning.
+ */
+#include "core/node/node.h"
 
 #include <stdlib.h>
 
@@ -7,7 +12,6 @@
 #include "base/text.h"
 #include "base/vec.h"
 #include "base/xalloc.h"
-#include "core/node/node.h"
 
 void platform_init(struct platform *platform)
 {
@@ -54,17 +58,17 @@ static void take_out(struct platform_list *list, struct platform_place *place)
 }
 
 /* A list that replaces another one makes no node new. */
-static struct instant listed_since(const struct core *core, uint64_t key)
+static struct instant listed_since(const struct node_ctx *ctx, uint64_t key)
 {
-	const struct platform_place *place = find_place(&core->platform.whole, key);
+	const struct platform_place *place = find_place(&ctx->platform.whole, key);
 
-	return place ? place->since : core->out.now;
+	return place ? place->since : ctx->out.now;
 }
 
-static void leave_out(struct core *core, struct platform_list *list)
+static void leave_out(struct node_ctx *ctx, struct platform_list *list)
 {
-	if (!list->overfull && !core->platform.whole.overfull)
-		out_trace(&core->out, TRACE_WARN,
+	if (!list->overfull && !ctx->platform.whole.overfull)
+		out_trace(&ctx->out, TRACE_WARN,
 			  "the API server lists more than %d other nodes -> the rest is ignored",
 			  PLATFORM_NODES_MAX);
 	list->overfull = true;
@@ -76,7 +80,7 @@ static void set_addresses(struct platform_place *place, const struct platform_no
 	memcpy(place->ip6, node->ip6, sizeof(place->ip6));
 }
 
-static void add_place(struct core *core, struct platform_list *list,
+static void add_place(struct node_ctx *ctx, struct platform_list *list,
 		      const struct platform_node *node)
 {
 	uint64_t key = key_of(node->name);
@@ -85,12 +89,12 @@ static void add_place(struct core *core, struct platform_list *list,
 	list->nodes[list->n] = (struct platform_place){
 		.key = key,
 		.name = xstrdup(node->name),
-		.since = listed_since(core, key),
+		.since = listed_since(ctx, key),
 	};
 	set_addresses(&list->nodes[list->n++], node);
 }
 
-static void put_node(struct core *core, struct platform_list *list,
+static void put_node(struct node_ctx *ctx, struct platform_list *list,
 		     const struct platform_node *node)
 {
 	struct platform_place *place = find_place(list, key_of(node->name));
@@ -100,39 +104,39 @@ static void put_node(struct core *core, struct platform_list *list,
 	else if (place)
 		set_addresses(place, node);
 	else if (!node->gone && list->n == PLATFORM_NODES_MAX)
-		leave_out(core, list);
+		leave_out(ctx, list);
 	else if (!node->gone)
-		add_place(core, list, node);
+		add_place(ctx, list, node);
 }
 
-static bool is_this_node(const struct core *core, const struct platform_node *node)
+static bool is_this_node(const struct node_ctx *ctx, const struct platform_node *node)
 {
-	return strcmp(node->name, core->settings.name) == 0;
+	return strcmp(node->name, ctx->settings.name) == 0;
 }
 
 /* This node is not one of the others. */
-static void learn_self(struct core *core, struct platform_list *list,
+static void learn_self(struct node_ctx *ctx, struct platform_list *list,
 		       const struct platform_node *node)
 {
 	list->has_self = !node->gone;
 	if (!node->gone)
-		memcpy(core->platform.own_ref, node->ref, sizeof(node->ref));
+		memcpy(ctx->platform.own_ref, node->ref, sizeof(node->ref));
 }
 
-static void complete_list(struct core *core)
+static void complete_list(struct node_ctx *ctx)
 {
-	struct platform *platform = &core->platform;
+	struct platform *platform = &ctx->platform;
 	bool first = platform->whole.number == 0;
 
 	list_done(&platform->whole);
 	platform->whole = platform->arriving;
 	platform->arriving = (struct platform_list){ 0 };
 	if (first)
-		platform->asking_since = core->out.now;
+		platform->asking_since = ctx->out.now;
 	if (first)
-		out_trace(&core->out, TRACE_INFO, "the API server lists %zu other node%s%s",
+		out_trace(&ctx->out, TRACE_INFO, "the API server lists %zu other node%s%s",
 			  platform->whole.n, platform->whole.n == 1 ? "" : "s",
-			  core_in_cluster(core) ? "" : " -> asking them for a cluster");
+			  core_in_cluster(ctx) ? "" : " -> asking them for a cluster");
 }
 
 /* NULL: an earlier process of ours got the beginning of this list. */
@@ -148,124 +152,123 @@ static struct platform_list *list_of(struct platform *platform, const struct pla
 							 : NULL;
 }
 
-static void take_nodes(struct core *core, const struct platform_news *news)
+static void take_nodes(struct node_ctx *ctx, const struct platform_news *news)
 {
-	struct platform_list *list = list_of(&core->platform, news);
+	struct platform_list *list = list_of(&ctx->platform, news);
 
 	for (size_t i = 0; list && i < news->n; i++) {
-		if (is_this_node(core, &news->nodes[i]))
-			learn_self(core, list, &news->nodes[i]);
+		if (is_this_node(ctx, &news->nodes[i]))
+			learn_self(ctx, list, &news->nodes[i]);
 		else
-			put_node(core, list, &news->nodes[i]);
+			put_node(ctx, list, &news->nodes[i]);
 	}
-	if (list == &core->platform.arriving && news->last)
-		complete_list(core);
+	if (list == &ctx->platform.arriving && news->last)
+		complete_list(ctx);
 }
 
 /* ---- what is told, and what is answered */
 
-static void take_trouble(struct core *core, const char trouble[static TEXT_LEN_MAX + 1])
+static void take_trouble(struct node_ctx *ctx, const char trouble[static TEXT_LEN_MAX + 1])
 {
-	char *before = core->platform.trouble;
+	char *before = ctx->platform.trouble;
 
 	if (strcmp(before, trouble) == 0)
 		return;
 	if (trouble[0])
-		out_trace(&core->out, TRACE_WARN, "weft-kube: %s", trouble);
+		out_trace(&ctx->out, TRACE_WARN, "weft-kube: %s", trouble);
 	else
-		out_event(&core->out, TRACE_INFO,
+		out_event(&ctx->out, TRACE_INFO,
 			  "weft-kube: the problem is over -> node updates continue");
 	memcpy(before, trouble, TEXT_LEN_MAX + 1);
 }
 
-void platform_told(struct core *core, const struct request *request)
+void platform_told(struct node_ctx *ctx, const struct request *request)
 {
 	const struct platform_news *news = request->platform;
-	struct platform *platform = &core->platform;
+	struct platform *platform = &ctx->platform;
 
 	platform->told = true;
-	platform->told_at = core->out.now;
+	platform->told_at = ctx->out.now;
 	platform->unguarded = news->unguarded;
-	take_trouble(core, news->trouble);
-	take_nodes(core, news);
-	core->platform.has_store |= news->takes_calls;
+	take_trouble(ctx, news->trouble);
+	take_nodes(ctx, news);
+	ctx->platform.has_store |= news->takes_calls;
 }
 
-int64_t platform_silent_ms(const struct core *core)
+int64_t platform_silent_ms(const struct node_ctx *ctx)
 {
-	const struct platform *platform = &core->platform;
+	const struct platform *platform = &ctx->platform;
 
-	return instant_diff_ms(core->out.now,
-			       platform->told ? platform->told_at : core->started_at);
+	return instant_diff_ms(ctx->out.now, platform->told ? platform->told_at : ctx->started_at);
 }
 
 /* weft-kube may bring a finding for our last process. */
-uint64_t platform_question_id(struct core *core)
+uint64_t platform_question_id(struct node_ctx *ctx)
 {
-	return (core->settings.nonce >> 1) + ++core->platform.n_questions;
+	return (ctx->settings.nonce >> 1) + ++ctx->platform.n_questions;
 }
 
-const char *platform_node_ref(const struct core *core)
+const char *platform_node_ref(const struct node_ctx *ctx)
 {
-	return core->settings.node_ref[0] ? core->settings.node_ref : core->platform.own_ref;
+	return ctx->settings.node_ref[0] ? ctx->settings.node_ref : ctx->platform.own_ref;
 }
 
-const struct uuid *platform_cluster(const struct core *core)
+const struct uuid *platform_cluster(const struct node_ctx *ctx)
 {
-	return core->platform.head.term ? &core->platform.head.cluster : NULL;
+	return ctx->platform.head.term ? &ctx->platform.head.cluster : NULL;
 }
 
-bool platform_is_another(const struct core *core)
+bool platform_is_another(const struct node_ctx *ctx)
 {
-	const struct uuid *named = platform_cluster(core);
+	const struct uuid *named = platform_cluster(ctx);
 
-	return core_in_cluster(core) && named && !uuid_eq(named, &core->cluster);
+	return core_in_cluster(ctx) && named && !uuid_eq(named, &ctx->cluster);
 }
 
-struct instant platform_patience(const struct core *core)
+struct instant platform_patience(const struct node_ctx *ctx)
 {
-	return instant_add_ms(core->platform.asking_since, PLATFORM_WAIT_MS);
+	return instant_add_ms(ctx->platform.asking_since, PLATFORM_WAIT_MS);
 }
 
-size_t platform_nodes(const struct core *core)
+size_t platform_nodes(const struct node_ctx *ctx)
 {
-	return core->platform.whole.n;
+	return ctx->platform.whole.n;
 }
 
 /* Of our underlay's family, if the node has one. */
-static struct ip address_of(const struct core *core, const struct platform_place *place)
+static struct ip address_of(const struct node_ctx *ctx, const struct platform_place *place)
 {
 	struct ip six = { .len = 16 };
 
 	memcpy(six.b, place->ip6, sizeof(six.b));
-	if (ip_is_host(&six) && (core->underlay_len == 16 || place->ip == 0))
+	if (ip_is_host(&six) && (ctx->underlay_len == 16 || place->ip == 0))
 		return six;
 	return ip_from4_or_none(place->ip);
 }
 
-struct ip platform_node_ip(const struct core *core, size_t i)
+struct ip platform_node_ip(const struct node_ctx *ctx, size_t i)
 {
-	struct ip ip = address_of(core, &core->platform.whole.nodes[i]);
+	struct ip ip = address_of(ctx, &ctx->platform.whole.nodes[i]);
 
-	return core->underlay.have && ip_eq(&ip, &core->underlay.ip) ? (struct ip){ 0 } : ip;
+	return ctx->underlay.have && ip_eq(&ip, &ctx->underlay.ip) ? (struct ip){ 0 } : ip;
 }
 
-bool platform_lists(const struct core *core, const char *node)
+bool platform_lists(const struct node_ctx *ctx, const char *node)
 {
-	return find_place(&core->platform.whole, key_of(node)) != NULL;
+	return find_place(&ctx->platform.whole, key_of(node)) != NULL;
 }
 
-struct ip platform_ip_of(const struct core *core, const char *node)
+struct ip platform_ip_of(const struct node_ctx *ctx, const char *node)
 {
-	const struct platform_place *place = find_place(&core->platform.whole, key_of(node));
+	const struct platform_place *place = find_place(&ctx->platform.whole, key_of(node));
 
-	return place ? address_of(core, place) : (struct ip){ 0 };
+	return place ? address_of(ctx, place) : (struct ip){ 0 };
 }
 
 /* 0 makes weft-kube send the list again: there is room now for nodes that were left out. */
-uint64_t platform_list_held(const struct core *core)
+uint64_t platform_list_held(const struct node_ctx *ctx)
 {
-	const struct platform_list *whole = &core->platform.whole;
+	const struct platform_list *whole = &ctx->platform.whole;
 
 	return whole->overfull && whole->n < PLATFORM_NODES_MAX ? 0 : whole->number;
 }

@@ -3,31 +3,31 @@
 
 #include "weft/net.h"
 
-bool core_in_cluster(const struct core *core)
+bool core_in_cluster(const struct node_ctx *ctx)
 {
-	return !uuid_is_zero(&core->cluster);
+	return !uuid_is_zero(&ctx->cluster);
 }
 
-void core_trouble_over(struct core *core, enum store_file file)
+void core_trouble_over(struct node_ctx *ctx, enum store_file file)
 {
-	if (core->trouble_of == file)
-		core->trouble[0] = '\0';
+	if (ctx->trouble_of == file)
+		ctx->trouble[0] = '\0';
 }
 
-struct ip core_address(const struct core *core)
+struct ip core_address(const struct node_ctx *ctx)
 {
-	const struct underlay *underlay = &core->underlay;
+	const struct underlay *underlay = &ctx->underlay;
 
 	if (!underlay->have)
 		return (struct ip){ 0 };
 	return underlay->advertised.len > 0 ? underlay->advertised : underlay->ip;
 }
 
-struct endpoint core_listen(const struct core *core)
+struct endpoint core_listen(const struct node_ctx *ctx)
 {
-	if (!core->underlay.have) /* no codec carries a port alone */
+	if (!ctx->underlay.have) /* no codec carries a port alone */
 		return (struct endpoint){ 0 };
-	return endpoint_at(core_address(core), core->settings.port);
+	return endpoint_at(core_address(ctx), ctx->settings.port);
 }
 
 uint32_t core_tunnel_mtu(uint32_t underlay_mtu, uint8_t ip_len)
@@ -51,23 +51,23 @@ uint32_t core_pod_mtu(const struct underlay *underlay)
 	return core_tunnel_mtu(underlay->mtu, underlay->ip.len);
 }
 
-const struct peer_row *core_own_row(const struct core *core)
+const struct peer_row *core_own_row(const struct node_ctx *ctx)
 {
-	const struct peer_row *row = ledger_member(&core->view, &core->settings.uid);
+	const struct peer_row *row = ledger_member(&ctx->view, &ctx->settings.uid);
 
-	return row && boot_eq(&row->boot, &core->settings.boot) ? row : NULL;
+	return row && boot_eq(&row->boot, &ctx->settings.boot) ? row : NULL;
 }
 
-const char *core_name_of(const struct core *core, const struct uid *uid)
+const char *core_name_of(const struct node_ctx *ctx, const struct uid *uid)
 {
-	const struct peer_row *row = ledger_peer_by_uid(&core->view, uid);
+	const struct peer_row *row = ledger_peer_by_uid(&ctx->view, uid);
 
 	return row ? row->name : "(unknown)";
 }
 
-bool core_owns_address(const struct core *core, const struct uid *uid, uint32_t ip)
+bool core_owns_address(const struct node_ctx *ctx, const struct uid *uid, uint32_t ip)
 {
-	const struct ledger *view = &core->view;
+	const struct ledger *view = &ctx->view;
 	uint32_t block = (ip - view->config.range.ip) / BLOCK_SIZE;
 
 	return block < view->n_blocks && view->blocks[block].state == BLOCK_OWNED &&

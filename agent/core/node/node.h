@@ -1,64 +1,105 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * The whole state of one agent, for the modules of the core alone. Each part belongs to the module
- * of its name; a module that needs another's part goes through that module's functions where they
- * exist.
+ * What this node knows of itself: its settings, its underlay address, its copy of the ledger, and
+ * the actions of the current step. Every other subsystem reads struct node_ctx, and this one calls
+ * none of them.
+ *
+ * underlay.c follows the address and the MTU of the interface that carries the tunnel. k8s_nodes.c
+ * keeps the list of Nodes that weft-kube reports. reply.c builds the answers to weftctl and to the
+ * CNI program. duplicate_id.c and machine_id.c notice that two machines use one identity, as after
+ * a disk was copied.
  */
 #include "base/prng.h"
 #include "core/acl/acl.h"
+#include "core/api/action.h"
+#include "core/api/event.h"
+#include "core/api/message.h"
 #include "core/api/mutants.h"
 #include "core/api/out.h"
 #include "core/api/token_bucket.h"
-#include "core/core.h"
-#include "core/diag/member_events.h"
-#include "core/ipam/blocks.h"
-#include "core/ipam/client.h"
-#include "core/ipam/clock_jump.h"
-#include "core/ipam/ipv6.h"
-#include "core/ipam/persist.h"
-#include "core/ipam/pods.h"
-#include "core/ipam/session.h"
-#include "core/leader/catch_up.h"
-#include "core/leader/election.h"
-#include "core/leader/force.h"
-#include "core/leader/k8s_lease.h"
-#include "core/leader/k8s_store.h"
-#include "core/leader/node_gc.h"
-#include "core/leader/readdress.h"
-#include "core/leader/session_check.h"
-#include "core/leader/token_review.h"
-#include "core/leader/transfer.h"
 #include "core/ledger/ledger.h"
-#include "core/ledger/writer.h"
-#include "core/member/adopt.h"
-#include "core/member/backpressure.h"
-#include "core/member/conn.h"
-#include "core/member/dial.h"
-#include "core/member/failure_detector.h"
-#include "core/member/gossip.h"
-#include "core/member/indirect_ping.h"
-#include "core/member/keyring.h"
-#include "core/member/suspicion.h"
-#include "core/member/table.h"
-#include "core/node/k8s_nodes.h"
-#include "core/pod/cni.h"
-#include "core/pod/gc.h"
-#include "core/replica/snapshot.h"
-#include "core/replica/sync.h"
-#include "core/replica/trust.h"
-#include "core/route/desired.h"
-#include "core/route/direct.h"
-#include "core/route/probe.h"
-#include "core/route/wg.h"
-#include "core/status/health.h"
 
-struct core {
-	struct core *top; /* the first argument of each hook */
-	const struct member_hooks *member_hooks;
-	const struct replica_hooks *replica_hooks;
-	const struct ipam_hooks *ipam_hooks;
-	const struct pod_hooks *pod_hooks;
+struct node_ctx;
+
+/* ---- k8s_nodes.c */
+
+enum {
+	PLATFORM_NODES_MAX = 16384,
+	PLATFORM_ASK = 64, /* so many of the nodes are asked for a cluster before one is founded */
+	/* ... and so long it is waited for those that do not answer: their agents may be starting,
+	 * with a cluster on their disks. */
+	PLATFORM_WAIT_MS = 30000,
+	/* weft-kube speaks once a second (its KUBE_TICK_MS) and waits a second for an answer
+	 * (TELL_PATIENCE_MS), whatever the API server does. It may also have ended: a kubelet
+	 * starts it again at once, and ten seconds later when it ends again. */
+	PLATFORM_SILENCE_MS = 15000,
+	/* A node is listed before its agent's image is there, and an agent that starts is told of
+	 * the others within seconds. */
+	PLATFORM_NEW_MS = 30000,
+	PLATFORM_NAMED = 5,           /* nodes in one warning */
+	PLATFORM_QUESTION_MS = 10000, /* a later finding is ignored */
+};
+
+/* The other nodes, as one list of the API server's told them. */
+struct platform_list {
+	uint64_t number; /* 0: none */
+	bool has_self;   /* this node is in it, too */
+	bool overfull;   /* it was longer than can be kept */
+	size_t n, cap;
+	struct platform_place {
+		uint64_t key;         /* of the node's name */
+		char *name;           /* owned */
+		uint32_t ip;          /* 0: none yet */
+		uint8_t ip6[16];      /* all zero: none */
+		struct instant since; /* listed, by this list and those before it */
+	} * nodes;                    /* owned */
+};
+
+struct platform {
+	struct platform_list whole, arriving;
+	uint64_t n_questions;
+	bool told;
+	struct instant told_at;         /* last */
+	struct instant asking_since;    /* the first whole list */
+	char own_ref[NODE_REF_MAX + 1]; /* this node's; empty: not known */
+	char trouble[TEXT_LEN_MAX + 1]; /* between weft-kube and the API server */
+	bool unguarded;                 /* as in the last news */
+
+	bool has_store; /* weft-kube can reach a ledger in the API server */
+	bool head_read;
+	struct ledger_head head; /* of that ledger; term 0: there is none */
+};
+
+void platform_init(struct platform *platform);
+void platform_done(struct platform *platform);
+
+void platform_told(struct node_ctx *ctx, const struct request *request);
+uint64_t platform_question_id(struct node_ctx *ctx);
+/* For our ledger row: tells machines of one name apart. */
+const char *platform_node_ref(const struct node_ctx *ctx);
+/* The platform lists this other node. */
+bool platform_lists(const struct node_ctx *ctx, const char *node);
+/* Since weft-kube last spoke, or since the start. */
+int64_t platform_silent_ms(const struct node_ctx *ctx);
+/* The list that we hold whole. */
+uint64_t platform_list_held(const struct node_ctx *ctx);
+/* Until then we wait for nodes that do not answer. */
+struct instant platform_patience(const struct node_ctx *ctx);
+/* How many other nodes there are, and where an agent of one may be; none: not known, or here. */
+size_t platform_nodes(const struct node_ctx *ctx);
+struct ip platform_node_ip(const struct node_ctx *ctx, size_t i);
+struct ip platform_ip_of(const struct node_ctx *ctx, const char *node);
+/* The cluster whose ledger the API server has; or NULL. */
+const struct uuid *platform_cluster(const struct node_ctx *ctx);
+/* The platform names another cluster than the one that this node is in: two clusters share the
+ * range, and an address that is given in one may be in use in the other. */
+bool platform_is_another(const struct node_ctx *ctx);
+
+/* ---- node.c */
+
+/* What every subsystem may read of this node. */
+struct node_ctx {
 	struct out out;
 	bool started, stopping;
 	struct instant started_at;
@@ -69,76 +110,21 @@ struct core {
 	uint8_t underlay_len; /* of its address, or of its last one: the tunnel's family */
 	uint32_t last_mtu; /* the tunnel's, also while there is no underlay; 0: there never was */
 
-	struct members members;
-	struct crowd crowd;
-	struct gossip gossip;
-	struct repair repair;
-	struct sheets *sheets;
-	struct links links;
-	struct keys keys;
-	struct dial dial;
-	struct detector detector;
-	struct probes probes;
-	struct accusations accusations;
-	struct paths paths;
 	struct platform platform;
-	struct lease lease;
-	struct shared shared;
-	struct health health;
-	struct roster roster;
-	struct surveys *surveys;
 
 	struct ledger view;  /* what we show and act on */
 	struct uuid cluster; /* from disk or the view; zero: none yet */
-	struct trust trust;
-	struct feeds feeds;
-	struct backup backup;
-	struct adopt adopt;
 	bool founding;
 	bool logs_lost; /* of a cluster that was here: none is founded on such a disk */
 	struct keeper *keeper;
-	struct terms terms;
-	struct handover handover;
-	struct take take;
-	struct moved moved;
-	struct witness witness;
-	struct quota command_quota, name_quota; /* the keeper's (leader/commands.c) */
-	struct inquiries inquiries;
-	struct reviews reviews;
-	struct reclaims reclaims;
-	uint32_t forget_client; /* waits for its RECLAIM; 0: none */
-	struct session session;
-	struct orders orders;
-	struct durable durable;
-	struct clock clock;
-	struct blocks blocks;
-	struct instant limit_not_before; /* the next LIMIT */
-	uint32_t range_client;           /* waits for its RANGE; 0: none */
-	struct ipv6 ipv6;
-	struct direct direct;
-	struct lanes lanes;
-	struct pods pods;
-	struct pod_requests pod_requests;
-	struct pod_gc pod_gc;
+	uint32_t range_client; /* waits for its RANGE; 0: none */
 
-	struct policies *policies;
-	struct catalog *catalog;
-	struct labelling *labelling;
-	struct enforcing *enforcing;
-	struct refusals *refusals; /* NULL before the first */
-	struct tallies *tallies;   /* the same */
-	struct watch *watch;
-	struct trace *trace;           /* NULL: none runs */
-	struct trace_kept *trace_kept; /* NULL: the page has caused none of late */
-
-	struct forwarding forwarding;
 	struct kernel_report kernel;
 	uint64_t kernel_passes, kernel_repaired[DRIFT_KINDS];
 	struct {                /* another agent that runs with our identity (duplicate_id.c) */
 		uint64_t nonce; /* the one met last */
-		struct instant seen; /* when */
-		struct instant
-			until; /* the alarm ends then unless it is met again; never: no alarm */
+		struct instant seen;  /* when */
+		struct instant until; /* the end of the alarm; never: there is none */
 	} clone;
 	enum store_file trouble_of;
 	char peers_trouble[TEXT_LEN_MAX + 1];   /* of a reload or --peers-file; or empty */
@@ -149,24 +135,55 @@ struct core {
 	uint32_t weave_stage, weave_pods; /* for surveys */
 };
 
-/* duplicate_id.c */
-void clone_met(struct core *core, uint64_t nonce);
-bool clone_alarm(const struct core *core); /* no new address or block until it ends */
+void clone_met(struct node_ctx *ctx, uint64_t nonce);
+bool clone_alarm(const struct node_ctx *ctx); /* no new address or block until it ends */
 
 /* node.c: questions about the whole state that several modules ask */
-void core_trouble_over(struct core *core, enum store_file file);
-bool core_in_cluster(const struct core *core);
-struct endpoint core_listen(const struct core *core);
+void core_trouble_over(struct node_ctx *ctx, enum store_file file);
+bool core_in_cluster(const struct node_ctx *ctx);
+struct endpoint core_listen(const struct node_ctx *ctx);
 /* This node's address as other nodes see it; or none. */
-struct ip core_address(const struct core *core);
+struct ip core_address(const struct node_ctx *ctx);
 /* What fits through the tunnel over an underlay with this MTU and family; 0: nothing. */
 uint32_t core_tunnel_mtu(uint32_t underlay_mtu, uint8_t ip_len);
 uint32_t core_lane_mtu(uint32_t underlay_mtu, uint8_t ip_len, enum lane lane);
 /* Of the tunnel and of pods; 0 if nothing fits into the underlay's packets. */
 uint32_t core_pod_mtu(const struct underlay *underlay);
 /* NULL unless it has our boot: only one of two agents with a uid speaks (protocol.md 2.7). */
-const struct peer_row *core_own_row(const struct core *core);
+const struct peer_row *core_own_row(const struct node_ctx *ctx);
 /* Of any row, ATTACHED or not. */
-const char *core_name_of(const struct core *core, const struct uid *uid);
+const char *core_name_of(const struct node_ctx *ctx, const struct uid *uid);
 /* A node address counts only in a block of that node (protocol.md 2.7). */
-bool core_owns_address(const struct core *core, const struct uid *uid, uint32_t ip);
+bool core_owns_address(const struct node_ctx *ctx, const struct uid *uid, uint32_t ip);
+
+/* ---- machine_id.c */
+
+/* Fills in the proof of this ATTACH, unless the secret is zero. */
+void machine_prove(const struct machine_proof *secret, const struct uuid *cluster,
+		   struct command *command);
+bool machine_verify(const struct uuid *cluster, const struct command *command);
+
+/* ---- reply.c */
+
+/* Success; the caller adds what was asked for. */
+struct answer *answer_new(struct node_ctx *ctx, uint32_t client);
+/* Client 0 means that nobody waits: these then do nothing. */
+void answer_done(struct node_ctx *ctx, uint32_t client);
+void answer_refuse_as(struct node_ctx *ctx, uint32_t client, const struct answer *why);
+void answer_refuse(struct node_ctx *ctx, uint32_t client, enum answer_code code,
+		   const char *details, const char *fmt, ...) __attribute__((format(printf, 5, 6)));
+/* Fill *ret: the code, the text and what to do. */
+void answer_say(struct answer *ret, enum answer_code code, const char *details, const char *fmt,
+		...) __attribute__((format(printf, 4, 5)));
+
+/* For a node that owns as many blocks as it may: the limit and its cure. Returns `text`. */
+const char *answer_limit_words(const struct node_ctx *ctx, char text[static TEXT_LEN_MAX + 1]);
+
+/* ---- underlay.c */
+
+struct underlay_change {
+	bool address, family;
+};
+
+void underlay_start(struct node_ctx *ctx, const struct underlay *underlay);
+struct underlay_change underlay_update(struct node_ctx *ctx, const struct underlay *underlay);

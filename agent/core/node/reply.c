@@ -1,25 +1,25 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/node/reply.h"
+/* Answers to local clients. The module that decides a request calls one of these, once. */
+#include "core/node/node.h"
 
 #include <stdarg.h>
 #include <stdio.h>
 
 #include "base/text.h"
-#include "core/node/node.h"
 
-struct answer *answer_new(struct core *core, uint32_t client)
+struct answer *answer_new(struct node_ctx *ctx, uint32_t client)
 {
-	struct answer *answer = out_alloc(&core->out, sizeof(*answer));
+	struct answer *answer = out_alloc(&ctx->out, sizeof(*answer));
 
 	answer->client = client;
-	out_add(&core->out, ACTION_ANSWER)->answer = answer;
+	out_add(&ctx->out, ACTION_ANSWER)->answer = answer;
 	return answer;
 }
 
-void answer_done(struct core *core, uint32_t client)
+void answer_done(struct node_ctx *ctx, uint32_t client)
 {
 	if (client)
-		(void)answer_new(core, client);
+		(void)answer_new(ctx, client);
 }
 
 __attribute__((format(printf, 4, 0))) static void fill_answer(struct answer *ret,
@@ -42,20 +42,20 @@ void answer_say(struct answer *ret, enum answer_code code, const char *details, 
 	va_end(args);
 }
 
-void answer_refuse_as(struct core *core, uint32_t client, const struct answer *why)
+void answer_refuse_as(struct node_ctx *ctx, uint32_t client, const struct answer *why)
 {
 	struct answer *no;
 
 	if (!client)
 		return;
-	no = answer_new(core, client);
+	no = answer_new(ctx, client);
 	*no = *why;
 	no->client = client;
-	core->out.counters[METRIC_REQUESTS_REFUSED]++;
+	ctx->out.counters[METRIC_REQUESTS_REFUSED]++;
 }
 
-void answer_refuse(struct core *core, uint32_t client, enum answer_code code, const char *details,
-		   const char *fmt, ...)
+void answer_refuse(struct node_ctx *ctx, uint32_t client, enum answer_code code,
+		   const char *details, const char *fmt, ...)
 {
 	struct answer why;
 	va_list args;
@@ -63,12 +63,12 @@ void answer_refuse(struct core *core, uint32_t client, enum answer_code code, co
 	va_start(args, fmt);
 	fill_answer(&why, code, details, fmt, args);
 	va_end(args);
-	answer_refuse_as(core, client, &why);
+	answer_refuse_as(ctx, client, &why);
 }
 
-const char *answer_limit_words(const struct core *core, char text[static TEXT_LEN_MAX + 1])
+const char *answer_limit_words(const struct node_ctx *ctx, char text[static TEXT_LEN_MAX + 1])
 {
-	uint32_t limit = ledger_max_blocks(&core->view);
+	uint32_t limit = ledger_max_blocks(&ctx->view);
 
 	if (limit < OWN_BLOCKS_MAX)
 		text_line(text,

@@ -1,43 +1,48 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/node/underlay.h"
-
+/*
+ * Follows the underlay that io/netlink/host chose.
+ *
+ * A running pod keeps the MTU of its interface. CAP_NET_ADMIN reaches into its namespace only to
+ * read and to delete (decisions.md 2), and a veth whose ends differ drops packets silently. So the
+ * tunnel and the routes get the MTU, and the kernel tells the pod by ICMP and by the MSS clamp.
+ */
 #include "core/node/node.h"
 
-static void say_underlay(struct core *core)
+static void say_underlay(struct node_ctx *ctx)
 {
-	const struct underlay *underlay = &core->underlay;
+	const struct underlay *underlay = &ctx->underlay;
 
 	if (underlay->have)
-		out_trace(&core->out, TRACE_INFO, "underlay: %s -> pods get MTU %u", underlay->text,
+		out_trace(&ctx->out, TRACE_INFO, "underlay: %s -> pods get MTU %u", underlay->text,
 			  core_pod_mtu(underlay));
 	else
-		out_trace(&core->out, TRACE_WARN,
+		out_trace(&ctx->out, TRACE_WARN,
 			  "no underlay address: %s -> the tunnel stays as it is", underlay->text);
 }
 
-void underlay_start(struct core *core, const struct underlay *underlay)
+void underlay_start(struct node_ctx *ctx, const struct underlay *underlay)
 {
-	core->underlay = *underlay;
-	core->underlay_len = underlay->have ? underlay->ip.len : 4;
-	core->last_mtu = core_pod_mtu(underlay);
-	core->last_ip = underlay->have ? underlay->ip : (struct ip){ 0 };
-	say_underlay(core);
+	ctx->underlay = *underlay;
+	ctx->underlay_len = underlay->have ? underlay->ip.len : 4;
+	ctx->last_mtu = core_pod_mtu(underlay);
+	ctx->last_ip = underlay->have ? underlay->ip : (struct ip){ 0 };
+	say_underlay(ctx);
 }
 
-struct underlay_change underlay_update(struct core *core, const struct underlay *underlay)
+struct underlay_change underlay_update(struct node_ctx *ctx, const struct underlay *underlay)
 {
 	struct underlay_change change = { 0 };
 	uint32_t mtu = core_pod_mtu(underlay);
 
-	core->underlay = *underlay;
-	say_underlay(core);
+	ctx->underlay = *underlay;
+	say_underlay(ctx);
 	if (!underlay->have)
 		return change;
-	change.address = core->last_ip.len > 0 && !ip_eq(&core->last_ip, &underlay->ip);
-	change.family = underlay->ip.len != core->underlay_len;
-	core->out.counters[METRIC_MTU_CHANGES] += core->last_mtu != 0 && mtu != core->last_mtu;
-	core->last_mtu = mtu;
-	core->last_ip = underlay->ip;
-	core->underlay_len = underlay->ip.len;
+	change.address = ctx->last_ip.len > 0 && !ip_eq(&ctx->last_ip, &underlay->ip);
+	change.family = underlay->ip.len != ctx->underlay_len;
+	ctx->out.counters[METRIC_MTU_CHANGES] += ctx->last_mtu != 0 && mtu != ctx->last_mtu;
+	ctx->last_mtu = mtu;
+	ctx->last_ip = underlay->ip;
+	ctx->underlay_len = underlay->ip.len;
 	return change;
 }

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/pod/gc.h"
-
-#include "core/node/node.h"
-#include "core/node/reply.h"
-#include "core/pod/lifecycle.h"
+/*
+ * CNI's GC: removes the pods of one network that the runtime no longer has. They are chosen once,
+ * go the way of a DEL, and the answer follows the last one. Only pods whose network is recorded can
+ * be chosen, so those of `weftctl attach` and adopted ones stay. core.c calls this module.
+ */
+#include "core/pod/private.h"
 
 /* The runtime cannot have listed a pod that came after it had started the CNI program. */
 static bool is_candidate(const struct pod *pod, const struct gc_request *gc)
@@ -13,14 +14,15 @@ static bool is_candidate(const struct pod *pod, const struct gc_request *gc)
 	       (pod->earlier || !instant_after(pod->since, gc->began));
 }
 
-void pod_gc_requested(struct core *core, const struct request *request)
+void pod_gc_requested(struct pod_ctx *ctx, const struct request *request)
 {
 	const struct gc_request *gc = request->gc;
-	struct pods *pods = &core->pods;
+	struct pods *pods = ctx->pods;
 
-	if (core->pod_gc.runs || core->stopping) {
-		answer_refuse(core, request->client, ANSWER_TRY_LATER, "retry later", "%s",
-			      core->stopping ? "the agent is stopping" : "another GC is running");
+	if (ctx->pod_gc.runs || ctx->node->stopping) {
+		answer_refuse(ctx->node, request->client, ANSWER_TRY_LATER, "retry later", "%s",
+			      ctx->node->stopping ? "the agent is stopping"
+						  : "another GC is running");
 		return;
 	}
 	for (size_t i = 0; i < pods->n; i++)
@@ -36,40 +38,39 @@ void pod_gc_requested(struct core *core, const struct request *request)
 
 		if (!pod->collected)
 			continue;
-		out_trace(&core->out, TRACE_INFO,
-			  "GC: the runtime no longer has %s of %s -> removed", pod->ifname,
-			  pod_title(pod));
-		pod_steps_unwire(core, pod);
+		out_trace(ctx->out, TRACE_INFO, "GC: the runtime no longer has %s of %s -> removed",
+			  pod->ifname, pod_title(pod));
+		pod_steps_unwire(ctx, pod);
 	}
-	core->pod_gc = (struct pod_gc){ .runs = true, .client = request->client };
+	ctx->pod_gc = (struct pod_gc){ .runs = true, .client = request->client };
 }
 
-void pod_gc_client_gone(struct core *core, uint32_t client)
+void pod_gc_client_gone(struct pod_ctx *ctx, uint32_t client)
 {
-	if (core->pod_gc.client == client)
-		core->pod_gc.client = 0;
+	if (ctx->pod_gc.client == client)
+		ctx->pod_gc.client = 0;
 }
 
 /* A chosen pod that is up again could not be removed. */
-void pod_gc_run(struct core *core)
+void pod_gc_run(struct pod_ctx *ctx)
 {
 	const struct pod *failed = NULL;
 	size_t n_failed = 0;
 
-	if (!core->pod_gc.runs)
+	if (!ctx->pod_gc.runs)
 		return;
-	for (const struct pod *pod = core->pods.busy; pod; pod = pod->next_busy)
+	for (const struct pod *pod = ctx->pods->busy; pod; pod = pod->next_busy)
 		if (pod->collected)
 			return;
-	for (size_t i = 0; i < core->pods.n; i++)
-		if (core->pods.items[i]->collected && n_failed++ == 0)
-			failed = core->pods.items[i];
+	for (size_t i = 0; i < ctx->pods->n; i++)
+		if (ctx->pods->items[i]->collected && n_failed++ == 0)
+			failed = ctx->pods->items[i];
 	if (failed)
-		answer_refuse(core, core->pod_gc.client, ANSWER_FAILED,
+		answer_refuse(ctx->node, ctx->pod_gc.client, ANSWER_FAILED,
 			      "the agent's log has the reasons",
 			      "%zu stale pod%s could not be removed, the first on %s", n_failed,
 			      n_failed == 1 ? "" : "s", failed->host_if);
 	else
-		answer_done(core, core->pod_gc.client);
-	core->pod_gc = (struct pod_gc){ 0 };
+		answer_done(ctx->node, ctx->pod_gc.client);
+	ctx->pod_gc = (struct pod_gc){ 0 };
 }

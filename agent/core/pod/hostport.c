@@ -1,24 +1,27 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/pod/hostport.h"
+/*
+ * Decides which pod has which hostPort. The ports are part of a pod's extras, and no two pods'
+ * ports overlap. A pod that has lost its host end keeps its ports on record, but they lead nowhere,
+ * and the next pod that asks gets them: a DEL may never come. io/dataplane/hostport.c installs
+ * them.
+ */
+#include "core/pod/private.h"
 
 #include <stdlib.h>
 
 #include "base/text.h"
 #include "base/vec.h"
 #include "base/xalloc.h"
-#include "core/node/node.h"
-#include "core/node/reply.h"
-#include "core/route/desired.h"
 
-static const char *word_port(struct core *core, const struct host_port *port)
+static const char *word_port(struct pod_ctx *ctx, const struct host_port *port)
 {
-	return out_text(&core->out, "hostPort %u/%s", port->port, protocol_name(port->protocol));
+	return out_text(ctx->out, "hostPort %u/%s", port->port, protocol_name(port->protocol));
 }
 
 /* The flag that has made this port Weft's own; or NULL. */
-static const char *flag_of(const struct core *core, const struct host_port *port)
+static const char *flag_of(const struct pod_ctx *ctx, const struct host_port *port)
 {
-	const struct config *settings = &core->settings;
+	const struct config *settings = ctx->settings;
 
 	if (port->protocol == PROTOCOL_TCP && port->port == settings->port)
 		return "--port";
@@ -27,7 +30,7 @@ static const char *flag_of(const struct core *core, const struct host_port *port
 	if (port->protocol == PROTOCOL_UDP &&
 	    (port->port == settings->vxlan_port || port->port == settings->probe_port))
 		return "--vxlan-port";
-	if (port->protocol == PROTOCOL_UDP && core->lanes.devices[0].wanted &&
+	if (port->protocol == PROTOCOL_UDP && ctx->lanes->devices[0].wanted &&
 	    (port->port == settings->wg_ports[0] || port->port == settings->wg_ports[1]))
 		return "--wireguard-port";
 	return NULL;
@@ -49,11 +52,11 @@ static void replace_ports(struct pod *pod, size_t n, const struct host_port *por
 
 /* ---- ADD */
 
-bool ports_are_settled(const struct core *core, const struct pod_request *asked,
+bool ports_are_settled(const struct pod_ctx *ctx, const struct pod_request *asked,
 		       struct answer *ret_why)
 {
-	if (!core->settings.left_portmap || !asked->extras.network || asked->declares_ports ||
-	    instant_diff_ms(core->out.now, core->started_at) >= PORTS_SWITCH_MS)
+	if (!ctx->settings->left_portmap || !asked->extras.network || asked->declares_ports ||
+	    instant_diff_ms(ctx->out->now, ctx->node->started_at) >= PORTS_SWITCH_MS)
 		return true;
 	answer_say(ret_why, ANSWER_TRY_LATER, "the runtime will retry",
 		   "the network's configuration has just changed: Weft now maps hostPorts itself");
@@ -68,28 +71,28 @@ const struct host_port *ports_find_ipv6(const struct pod_extras *extras)
 	return NULL;
 }
 
-static bool can_serve(struct core *core, const struct pod_extras *extras, struct answer *ret_why)
+static bool can_serve(struct pod_ctx *ctx, const struct pod_extras *extras, struct answer *ret_why)
 {
 	const struct host_port *six = ports_find_ipv6(extras);
 
 	for (size_t i = 0; i < extras->n_ports; i++) {
-		const char *flag = flag_of(core, &extras->ports[i]);
+		const char *flag = flag_of(ctx, &extras->ports[i]);
 
 		if (!flag)
 			continue;
 		answer_say(ret_why, ANSWER_BAD_CONFIG, "choose another hostPort",
-			   "%s is Weft's own (weftd %s)", word_port(core, &extras->ports[i]), flag);
+			   "%s is Weft's own (weftd %s)", word_port(ctx, &extras->ports[i]), flag);
 		return false;
 	}
-	if (six && prefix48_is_none(ipv6_for_new_pod(core)))
+	if (six && prefix48_is_none(ipv6_for_new_pod(ctx->ipam)))
 		answer_say(ret_why, ANSWER_BAD_CONFIG,
 			   "remove that hostIP, or start weftd with --families v4,v6",
 			   "%s has the hostIP %s, and pods on this node get no IPv6",
-			   word_port(core, six), text_ip(TEXT_BUF(IP), six->host_ip.b, 16));
+			   word_port(ctx, six), text_ip(TEXT_BUF(IP), six->host_ip.b, 16));
 	else if (extras->no_default_route)
 		answer_say(ret_why, ANSWER_BAD_CONFIG, "map the port on the pod's first network",
 			   "%s needs the default route for its answers, and defaultRoute is false",
-			   word_port(core, extras->ports));
+			   word_port(ctx, extras->ports));
 	else
 		return true;
 	return false;
@@ -126,38 +129,38 @@ static bool must_yield(const struct pod *holder, const struct pod_request *asked
 		strcmp(holder->container_id, asked->container_id) != 0);
 }
 
-static void yield_ports(struct core *core, struct pod *holder, const struct host_port *port)
+static void yield_ports(struct pod_ctx *ctx, struct pod *holder, const struct host_port *port)
 {
-	out_trace(&core->out, TRACE_INFO,
+	out_trace(ctx->out, TRACE_INFO,
 		  "a new pod asks for %s of %s, which has ended -> that pod loses its hostPorts",
-		  word_port(core, port), pod_title(holder));
+		  word_port(ctx, port), pod_title(holder));
 	replace_ports(holder, 0, NULL);
-	if (core_may_own(core, holder->ip))
-		pods_purge_address(core, holder->ip, false);
+	if (core_may_own(ctx->ipam, holder->ip))
+		pods_purge_address(ctx->ipam, holder->ip, false);
 	/* A record after its FREE would bring the pod back at the next start. */
 	if (holder->extras.network && holder->state != POD_FREEING)
-		(void)pods_log(core, RECORD_ALLOC, holder);
-	forward_node_changed(core);
+		(void)pods_log(ctx->ipam, RECORD_ALLOC, holder);
+	forward_node_changed(ctx->route);
 }
 
-bool ports_claim(struct core *core, const struct pod_request *asked, struct answer *ret_why)
+bool ports_claim(struct pod_ctx *ctx, const struct pod_request *asked, struct answer *ret_why)
 {
 	size_t n_ports = asked->extras.n_ports;
 	const struct host_port *port;
 
 	if (n_ports == 0)
 		return true;
-	if (!can_serve(core, &asked->extras, ret_why))
+	if (!can_serve(ctx, &asked->extras, ret_why))
 		return false;
-	for (size_t i = 0; i < core->pods.n; i++) {
-		const struct pod *holder = core->pods.items[i];
+	for (size_t i = 0; i < ctx->pods->n; i++) {
+		const struct pod *holder = ctx->pods->items[i];
 
 		n_ports += holder->extras.n_ports;
 		port = find_overlap(&holder->extras, &asked->extras);
 		if (!port || must_yield(holder, asked))
 			continue;
 		answer_say(ret_why, ANSWER_TRY_LATER, "delete that pod, or choose another hostPort",
-			   "%s is in use by %s", word_port(core, port), pod_title(holder));
+			   "%s is in use by %s", word_port(ctx, port), pod_title(holder));
 		return false;
 	}
 	if (n_ports > PORTS_MAX) {
@@ -165,63 +168,63 @@ bool ports_claim(struct core *core, const struct pod_request *asked, struct answ
 			   "this node would have more than %d hostPorts", PORTS_MAX);
 		return false;
 	}
-	for (size_t i = 0; i < core->pods.n; i++)
-		if ((port = find_overlap(&core->pods.items[i]->extras, &asked->extras)))
-			yield_ports(core, core->pods.items[i], port);
+	for (size_t i = 0; i < ctx->pods->n; i++)
+		if ((port = find_overlap(&ctx->pods->items[i]->extras, &asked->extras)))
+			yield_ports(ctx, ctx->pods->items[i], port);
 	return true;
 }
 
 /* ---- pods that exist */
 
 /* They are not recorded again, because the network's name stays unknown. */
-static void recover_ports(struct core *core, const struct host_end *end)
+static void recover_ports(struct pod_ctx *ctx, const struct host_end *end)
 {
-	struct pod *pod = pods_by_host_if(&core->pods, end->host_if);
+	struct pod *pod = pods_by_host_if(ctx->pods, end->host_if);
 
 	if (!pod || pod->extras.network)
 		return;
 	replace_ports(pod, end->n_ports, end->ports);
-	out_trace(&core->out, TRACE_WARN,
+	out_trace(ctx->out, TRACE_WARN,
 		  "%s has hostPorts but no record of them -> kept at the node's present addresses",
 		  pod_title(pod));
 }
 
 /* An earlier agent may have run with other flags. */
-static void drop_own_ports(struct core *core, struct pod *pod)
+static void drop_own_ports(struct pod_ctx *ctx, struct pod *pod)
 {
-	struct host_port *kept = out_alloc(&core->out, pod->extras.n_ports * sizeof(*kept));
+	struct host_port *kept = out_alloc(ctx->out, pod->extras.n_ports * sizeof(*kept));
 	size_t n = 0;
 
 	for (size_t i = 0; i < pod->extras.n_ports; i++) {
 		const struct host_port *port = &pod->extras.ports[i];
-		const char *flag = flag_of(core, port);
+		const char *flag = flag_of(ctx, port);
 
 		if (flag)
-			out_trace(&core->out, TRACE_WARN,
+			out_trace(ctx->out, TRACE_WARN,
 				  "%s of %s is now Weft's own (%s) -> no longer mapped",
-				  word_port(core, port), pod_title(pod), flag);
+				  word_port(ctx, port), pod_title(pod), flag);
 		else
 			kept[n++] = *port;
 	}
 	replace_ports(pod, n, kept);
 }
 
-void ports_review(struct core *core, const struct host_ends *found)
+void ports_review(struct pod_ctx *ctx, const struct host_ends *found)
 {
 	bool idle = false;
 
 	for (size_t i = 0; i < found->n; i++)
 		if (found->ends[i].n_ports > 0)
-			recover_ports(core, &found->ends[i]);
-	for (size_t i = 0; i < core->pods.n; i++) {
-		struct pod *pod = core->pods.items[i];
+			recover_ports(ctx, &found->ends[i]);
+	for (size_t i = 0; i < ctx->pods->n; i++) {
+		struct pod *pod = ctx->pods->items[i];
 
 		if (pod->extras.n_ports == 0)
 			continue;
-		drop_own_ports(core, pod);
+		drop_own_ports(ctx, pod);
 		idle |= has_lost_end(pod);
 	}
-	if (idle || core->pods.has_idle_ports)
-		forward_node_changed(core);
-	core->pods.has_idle_ports = idle;
+	if (idle || ctx->pods->has_idle_ports)
+		forward_node_changed(ctx->route);
+	ctx->pods->has_idle_ports = idle;
 }

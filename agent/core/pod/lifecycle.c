@@ -1,5 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/pod/lifecycle.h"
+/*
+ * Moves a pod through its states (ipam/pods.h has the picture): begins each step, and handles the
+ * result from the store or the kernel. cni.c calls it for requests, core.c for results.
+ */
+#include "core/pod/private.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -7,224 +11,219 @@
 #include "base/text.h"
 #include "base/vec.h"
 #include "base/xalloc.h"
-#include "core/node/node.h"
-#include "core/node/reply.h"
-#include "core/pod/cni.h"
-#include "core/pod/hostport.h"
-#include "core/route/desired.h"
 #include "weft/host_end.h"
 
-void pod_steps_record(struct core *core, const struct record_pod *record, uint32_t client)
+void pod_steps_record(struct pod_ctx *ctx, const struct record_pod *record, uint32_t client)
 {
-	struct pod *pod = pods_insert(&core->pods, record, POD_RECORDING, core->out.now);
+	struct pod *pod = pods_insert(ctx->pods, record, POD_RECORDING, ctx->out->now);
 
 	pod->client = client;
-	pod->tag = pods_log(core, RECORD_ALLOC, pod);
+	pod->tag = pods_log(ctx->ipam, RECORD_ALLOC, pod);
 	if (MUTANT(answer_first))
-		answer_pod(core, pod, client);
+		answer_pod(ctx, pod, client);
 }
 
-struct wire_pod *pod_steps_describe(struct core *core, const struct pod *pod)
+struct wire_pod *pod_steps_describe(struct pod_ctx *ctx, const struct pod *pod)
 {
-	struct wire_pod *wire = out_alloc(&core->out, sizeof(*wire));
-	struct prefix range = core->settings.range;
+	struct wire_pod *wire = out_alloc(ctx->out, sizeof(*wire));
+	struct prefix range = ctx->settings->range;
 
 	memcpy(wire->host_if, pod->host_if, sizeof(wire->host_if));
 	memcpy(wire->pod_if, pod->ifname, strlen(pod->ifname)); /* the rest is zero */
 	pod_alias(pod, wire->alias);
 	wire->ip = pod->ip;
-	wire->node_ip = blocks_node_ip(&core->blocks);
-	wire->ip6 = ipv6_of_pod(core, pod);
+	wire->node_ip = blocks_node_ip(ctx->blocks);
+	wire->ip6 = ipv6_of_pod(ctx->ipam, pod);
 	wire->node_ip6 = ip6_of(pod->prefix6, range, wire->node_ip);
 	wire->range6 = ip6_of_blocks(pod->prefix6, range, range);
 	wire->mtu = pod->mtu;
 	wire->host_mac = pod_host_mac();
 	wire->pod_mac = pod_mac(pod);
-	wire->extras = extras_copy_into(&core->out.arena, &pod->extras);
+	wire->extras = extras_copy_into(&ctx->out->arena, &pod->extras);
 	return wire;
 }
 
-void pod_steps_wire(struct core *core, struct pod *pod)
+void pod_steps_wire(struct pod_ctx *ctx, struct pod *pod)
 {
-	struct wire_pod *wire = pod_steps_describe(core, pod);
+	struct wire_pod *wire = pod_steps_describe(ctx, pod);
 
-	pod_become(&core->pods, pod, POD_WIRING, core->out.now);
-	pod->job = wire->job = core->pods.next_job++;
+	pod_become(ctx->pods, pod, POD_WIRING, ctx->out->now);
+	pod->job = wire->job = ctx->pods->next_job++;
 	wire->client = pod->client;
 	wire->replace = pod->earlier;
-	core->pod_hooks->added(core->top, pod);
-	forward_pod_wired(core, pod->ip);
-	out_add(&core->out, ACTION_WIRE)->wire = wire;
+	ctx->hooks->added(ctx->top, pod);
+	forward_pod_wired(ctx->route, pod->ip);
+	out_add(ctx->out, ACTION_WIRE)->wire = wire;
 }
 
-static void unwire_host_end(struct core *core, uint32_t job, const char *host_if)
+static void unwire_host_end(struct pod_ctx *ctx, uint32_t job, const char *host_if)
 {
-	struct action *action = out_add(&core->out, ACTION_UNWIRE);
+	struct action *action = out_add(ctx->out, ACTION_UNWIRE);
 
 	action->unwire.job = job;
 	memcpy(action->unwire.host_if, host_if, sizeof(action->unwire.host_if));
 }
 
-void pod_steps_unwire(struct core *core, struct pod *pod)
+void pod_steps_unwire(struct pod_ctx *ctx, struct pod *pod)
 {
-	pod_become(&core->pods, pod, POD_UNWIRING, core->out.now);
-	pod->job = core->pods.next_job++;
-	unwire_host_end(core, pod->job, pod->host_if);
+	pod_become(ctx->pods, pod, POD_UNWIRING, ctx->out->now);
+	pod->job = ctx->pods->next_job++;
+	unwire_host_end(ctx, pod->job, pod->host_if);
 }
 
-static void unwire_stray(struct core *core, const char *host_if)
+static void unwire_stray(struct pod_ctx *ctx, const char *host_if)
 {
-	out_trace(&core->out, TRACE_WARN,
+	out_trace(ctx->out, TRACE_WARN,
 		  "%s has no record and no alias that names its pod -> removed", host_if);
-	unwire_host_end(core, core->pods.next_job++, host_if);
+	unwire_host_end(ctx, ctx->pods->next_job++, host_if);
 }
 
-static void begin_freeing(struct core *core, struct pod *pod)
+static void begin_freeing(struct pod_ctx *ctx, struct pod *pod)
 {
-	pod_become(&core->pods, pod, POD_FREEING, core->out.now);
-	core->pod_hooks->removed(core->top, pod);
-	pod->tag = pods_log(core, RECORD_FREE, pod);
+	pod_become(ctx->pods, pod, POD_FREEING, ctx->out->now);
+	ctx->hooks->removed(ctx->top, pod);
+	pod->tag = pods_log(ctx->ipam, RECORD_FREE, pod);
 }
 
-static void rest_address(struct core *core, uint32_t ip)
+static void rest_address(struct pod_ctx *ctx, uint32_t ip)
 {
-	struct instant from = core->out.now;
+	struct instant from = ctx->out->now;
 
 	if (MUTANT(no_rest))
 		from = instant_add_ms(from, -REST_MS);
 	if (MUTANT(rest_pressed))
 		from = instant_add_ms(from, -REST_PRESSED_MS);
-	pods_rest_address(&core->pods, &core->blocks, ip, from);
+	pods_rest_address(ctx->pods, ctx->blocks, ip, from);
 }
 
 /* In a lost block the address may be another node's by now, and so may its connections. */
-static void purge_connections(struct core *core, uint32_t ip)
+static void purge_connections(struct pod_ctx *ctx, uint32_t ip)
 {
-	if (core_may_own(core, ip))
-		pods_purge_address(core, ip, false);
+	if (core_may_own(ctx->ipam, ip))
+		pods_purge_address(ctx->ipam, ip, false);
 }
 
 /* The last process may have ended before it did this. */
-static void purge_resting(struct core *core)
+static void purge_resting(struct pod_ctx *ctx)
 {
-	for (size_t i = 0; i < core->blocks.n; i++) {
-		const struct own_block *block = core->blocks.own[i];
+	for (size_t i = 0; i < ctx->blocks->n; i++) {
+		const struct own_block *block = ctx->blocks->own[i];
 
 		for (uint64_t map = block->resting; map; map &= map - 1)
-			purge_connections(core, block->base + (uint32_t)__builtin_ctzll(map));
+			purge_connections(ctx, block->base + (uint32_t)__builtin_ctzll(map));
 	}
 }
 
-static void address_freed(struct core *core, struct pod *pod, int error, const char *text)
+static void address_freed(struct pod_ctx *ctx, struct pod *pod, int error, const char *text)
 {
 	char ip[TEXT_IP4_MAX];
 
 	text_ip4(ip, pod->ip);
 	/* No reason to keep the address: its next record implies this one. */
 	if (error)
-		out_trace(&core->out, TRACE_WARN, "%s -> %s freed without a record", text, ip);
-	rest_address(core, pod->ip);
-	purge_connections(core, pod->ip);
-	core->out.counters[METRIC_PODS_DETACHED]++;
-	out_trace(&core->out, TRACE_INFO, "ipalloc: %s of %s freed -> rests %d s", ip,
+		out_trace(ctx->out, TRACE_WARN, "%s -> %s freed without a record", text, ip);
+	rest_address(ctx, pod->ip);
+	purge_connections(ctx, pod->ip);
+	ctx->out->counters[METRIC_PODS_DETACHED]++;
+	out_trace(ctx->out, TRACE_INFO, "ipalloc: %s of %s freed -> rests %d s", ip,
 		  pod->container_id, REST_MS / 1000);
 	if (pod->failure)
-		answer_refuse(core, pod->client, ANSWER_FAILED, "", "%s", pod->failure);
+		answer_refuse(ctx->node, pod->client, ANSWER_FAILED, "", "%s", pod->failure);
 	else
-		answer_done(core, pod->client);
-	pod_requests_wake(core, pod, true);
+		answer_done(ctx->node, pod->client);
+	pod_requests_wake(ctx, pod, true);
 }
 
-static void unrecorded(struct core *core, struct pod *pod, const char *text)
+static void unrecorded(struct pod_ctx *ctx, struct pod *pod, const char *text)
 {
-	core->trouble_of = STORE_PODS;
-	text_line(core->trouble, "%s", text);
-	blocks_untake(&core->blocks, pod->ip);
-	answer_refuse(core, pod->client, ANSWER_IO,
+	ctx->node->trouble_of = STORE_PODS;
+	text_line(ctx->node->trouble, "%s", text);
+	blocks_untake(ctx->blocks, pod->ip);
+	answer_refuse(ctx->node, pod->client, ANSWER_IO,
 		      "free some space on the file system that holds the agent's --run directory",
 		      "the pod's address cannot be recorded: %s", text);
-	pod_requests_wake(core, pod, true);
+	pod_requests_wake(ctx, pod, true);
 }
 
-void pod_steps_stored(struct core *core, uint64_t tag, int error, const char *text)
+void pod_steps_stored(struct pod_ctx *ctx, uint64_t tag, int error, const char *text)
 {
 	/* A record, a FREE, an adoption, the whole log: whatever failed, the log is wrong now and
 	 * must be written again. */
 	if (error)
-		core->pods.rewrite_at = instant_add_ms(core->out.now, POD_REWRITE_MS);
+		ctx->pods->rewrite_at = instant_add_ms(ctx->out->now, POD_REWRITE_MS);
 	else
-		core_trouble_over(core, STORE_PODS);
-	for (struct pod *pod = core->pods.busy; pod; pod = pod->next_busy) {
+		core_trouble_over(ctx->node, STORE_PODS);
+	for (struct pod *pod = ctx->pods->busy; pod; pod = pod->next_busy) {
 		if (pod->tag != tag)
 			continue;
 		pod->tag = 0;
 		if (pod->state == POD_FREEING)
-			address_freed(core, pod, error, text);
+			address_freed(ctx, pod, error, text);
 		else if (error)
-			unrecorded(core, pod, text);
+			unrecorded(ctx, pod, text);
 		else
-			pod_steps_wire(core, pod);
+			pod_steps_wire(ctx, pod);
 		return;
 	}
 }
 
-static void attach_failed(struct core *core, struct pod *pod, const char *text)
+static void attach_failed(struct pod_ctx *ctx, struct pod *pod, const char *text)
 {
-	pod->failure = xstrdup(out_text(&core->out, "cannot attach %s: %s", pod->ifname, text));
+	pod->failure = xstrdup(out_text(ctx->out, "cannot attach %s: %s", pod->ifname, text));
 	/* Remove it in any case: io/ may have failed to clean up, or an earlier process may have
 	 * made it. */
-	pod_steps_unwire(core, pod);
+	pod_steps_unwire(ctx, pod);
 }
 
-static void give_up_ipv6(struct core *core, struct pod *pod)
+static void give_up_ipv6(struct pod_ctx *ctx, struct pod *pod)
 {
-	out_trace(&core->out, TRACE_WARN,
+	out_trace(ctx->out, TRACE_WARN,
 		  "the sysctl disable_ipv6 is set in %s or at its host end -> it gets IPv4 alone",
 		  pod->container_id);
 	pod->prefix6 = (struct prefix48){ 0 };
-	(void)pods_log(core, RECORD_ALLOC, pod);
-	forward_node_changed(core);
+	(void)pods_log(ctx->ipam, RECORD_ALLOC, pod);
+	forward_node_changed(ctx->route);
 }
 
-void pod_steps_wired(struct core *core, uint32_t job, int error, const char *text, bool ipv4_only)
+void pod_steps_wired(struct pod_ctx *ctx, uint32_t job, int error, const char *text, bool ipv4_only)
 {
-	struct pod *pod = pods_by_job(&core->pods, job);
+	struct pod *pod = pods_by_job(ctx->pods, job);
 	char ip[TEXT_IP4_MAX];
 
 	if (!pod || pod->state != POD_WIRING)
 		return;
 	if (error) {
-		out_trace(&core->out, TRACE_WARN, "attaching %s failed: %s -> undone, ADD refused",
+		out_trace(ctx->out, TRACE_WARN, "attaching %s failed: %s -> undone, ADD refused",
 			  pod->container_id, text);
-		attach_failed(core, pod, text);
+		attach_failed(ctx, pod, text);
 		return;
 	}
 	if (ipv4_only && ports_find_ipv6(&pod->extras)) {
-		attach_failed(core, pod, "a hostIP is IPv6, and the sysctl disable_ipv6 is set");
+		attach_failed(ctx, pod, "a hostIP is IPv6, and the sysctl disable_ipv6 is set");
 		return;
 	}
 	if (!pod->client) { /* the asker left: nobody would ever use it */
-		pod_steps_unwire(core, pod);
+		pod_steps_unwire(ctx, pod);
 		return;
 	}
 	if (ipv4_only)
-		give_up_ipv6(core, pod);
+		give_up_ipv6(ctx, pod);
 	pod->has_end = true;
-	pod_become(&core->pods, pod, POD_UP, core->out.now);
+	pod_become(ctx->pods, pod, POD_UP, ctx->out->now);
 	pod->earlier = false;
-	core->out.counters[METRIC_PODS_ATTACHED]++;
+	ctx->out->counters[METRIC_PODS_ATTACHED]++;
 	text_ip4(ip, pod->ip);
-	out_trace(&core->out, TRACE_INFO, "ipalloc: %s given to %s%s%s on %s", ip,
-		  pod->container_id, pod->name[0] ? " " : "", pod->name, pod->host_if);
+	out_trace(ctx->out, TRACE_INFO, "ipalloc: %s given to %s%s%s on %s", ip, pod->container_id,
+		  pod->name[0] ? " " : "", pod->name, pod->host_if);
 	if (!MUTANT(answer_first))
-		answer_pod(core, pod, pod->client);
+		answer_pod(ctx, pod, pod->client);
 	pod->client = 0;
-	pod_requests_wake(core, pod, false);
+	pod_requests_wake(ctx, pod, false);
 }
 
-static void left_unwired(struct core *core, uint32_t job, int error, const char *text)
+static void left_unwired(struct pod_ctx *ctx, uint32_t job, int error, const char *text)
 {
-	struct pods *pods = &core->pods;
+	struct pods *pods = ctx->pods;
 
 	for (size_t i = 0; i < pods->n_left; i++) {
 		struct left_end left = pods->left[i];
@@ -234,72 +233,73 @@ static void left_unwired(struct core *core, uint32_t job, int error, const char 
 		pods->left[i].job = pods->left[i].client = 0;
 		if (!error)
 			VEC_REMOVE(pods->left, pods->n_left, i);
-		forward_node_changed(core);
+		forward_node_changed(ctx->route);
 		if (error)
-			answer_refuse(core, left.client, ANSWER_FAILED, "the runtime will retry",
-				      "cannot remove %s: %s", left.end.host_if, text);
+			answer_refuse(ctx->node, left.client, ANSWER_FAILED,
+				      "the runtime will retry", "cannot remove %s: %s",
+				      left.end.host_if, text);
 		else
-			answer_done(core, left.client);
+			answer_done(ctx->node, left.client);
 		return;
 	}
 }
 
-void pod_steps_unwired(struct core *core, uint32_t job, int error, const char *text)
+void pod_steps_unwired(struct pod_ctx *ctx, uint32_t job, int error, const char *text)
 {
-	struct pod *pod = pods_by_job(&core->pods, job);
+	struct pod *pod = pods_by_job(ctx->pods, job);
 	const char *why;
 
 	if (!pod)
-		left_unwired(core, job, error, text);
+		left_unwired(ctx, job, error, text);
 	if (!pod || pod->state != POD_UNWIRING)
 		return;
 	if (!error) {
-		begin_freeing(core, pod);
+		begin_freeing(ctx, pod);
 		return;
 	}
-	out_trace(&core->out, TRACE_ERR, "%s cannot be removed: %s -> its address stays in use",
+	out_trace(ctx->out, TRACE_ERR, "%s cannot be removed: %s -> its address stays in use",
 		  pod->host_if, text);
-	why = out_text(&core->out, "cannot remove %s: %s", pod->host_if, text);
-	answer_refuse(core, pod->client, ANSWER_FAILED, "the runtime will retry", "%s", why);
+	why = out_text(ctx->out, "cannot remove %s: %s", pod->host_if, text);
+	answer_refuse(ctx->node, pod->client, ANSWER_FAILED, "the runtime will retry", "%s", why);
 	pod->client = 0;
 	free(pod->failure);
 	pod->failure = NULL;
-	forward_node_changed(core);
-	pod_become(&core->pods, pod, POD_UP, core->out.now);
+	forward_node_changed(ctx->route);
+	pod_become(ctx->pods, pod, POD_UP, ctx->out->now);
 	/* They are not woken: an ADD would begin the same removal again, and again. */
-	pod_requests_refuse_waiting(core, pod, why);
+	pod_requests_refuse_waiting(ctx, pod, why);
 }
 
-static void watch_no_end(struct core *core)
+static void watch_no_end(struct pod_ctx *ctx)
 {
-	for (size_t i = 0; i < core->pods.n; i++) {
-		struct pod *pod = core->pods.items[i];
+	for (size_t i = 0; i < ctx->pods->n; i++) {
+		struct pod *pod = ctx->pods->items[i];
 
 		if (pod->state != POD_UP || pod->has_end) {
 			pod->no_end_until = instant_never();
 		} else if (instant_is_never(pod->no_end_until)) {
 			out_trace(
-				&core->out, TRACE_INFO,
+				ctx->out, TRACE_INFO,
 				"host end %s of %s is gone without a DEL -> if the pod still runs, "
 				"recreate it",
 				pod->host_if, pod_title(pod));
-			pod_give_up_at(&core->pods, pod,
-				       instant_add_ms(core->out.now, POD_NO_END_MS));
+			pod_give_up_at(ctx->pods, pod,
+				       instant_add_ms(ctx->out->now, POD_NO_END_MS));
 		}
 	}
 }
 
-static bool adoptable(const struct core *core, const struct host_end *end)
+static bool adoptable(const struct pod_ctx *ctx, const struct host_end *end)
 {
 	char expected[IFNAME_LEN_MAX + 1];
 
-	if (!end->container_id[0] || !end->ip || !prefix_has(core->settings.range, end->ip))
+	if (!end->container_id[0] || !end->ip || !prefix_has(ctx->settings->range, end->ip))
 		return false;
 	host_end_name(end->container_id, end->ifname, expected);
-	return strcmp(expected, end->host_if) == 0 && !pods_by_ip(&core->pods, end->ip);
+	return strcmp(expected, end->host_if) == 0 && !pods_by_ip(ctx->pods, end->ip);
 }
 
-static void adopt(struct core *core, const struct host_end *end)
+static void adopt(struct pod_ctx *ctx, const struct host_end *end)
 {
 	struct record_pod record = { .ip = end->ip, .prefix6 = end->prefix6, .mtu = end->mtu };
 	struct pod *pod;
@@ -307,34 +307,34 @@ static void adopt(struct core *core, const struct host_end *end)
 
 	memcpy(record.container_id, end->container_id, sizeof(record.container_id));
 	memcpy(record.ifname, end->ifname, sizeof(record.ifname));
-	pod = pods_insert(&core->pods, &record, POD_UP, core->out.now);
+	pod = pods_insert(ctx->pods, &record, POD_UP, ctx->out->now);
 	pod->earlier = pod->has_end = true;
-	forward_node_changed(core);
-	blocks_use(&core->blocks, end->ip);
-	(void)pods_log(core, RECORD_ALLOC, pod);
+	forward_node_changed(ctx->route);
+	blocks_use(ctx->blocks, end->ip);
+	(void)pods_log(ctx->ipam, RECORD_ALLOC, pod);
 	text_ip4(ip, end->ip);
-	out_trace(&core->out, TRACE_WARN, "pod %s on %s has %s but no record -> adopted",
+	out_trace(ctx->out, TRACE_WARN, "pod %s on %s has %s but no record -> adopted",
 		  end->container_id, end->host_if, ip);
 }
 
-void pod_steps_adopt_left(struct core *core)
+void pod_steps_adopt_left(struct pod_ctx *ctx)
 {
-	struct pods *pods = &core->pods;
+	struct pods *pods = ctx->pods;
 
 	for (size_t i = pods->n_left; i-- > 0;) {
-		if (pods->left[i].job || !adoptable(core, &pods->left[i].end))
+		if (pods->left[i].job || !adoptable(ctx, &pods->left[i].end))
 			continue;
-		adopt(core, &pods->left[i].end);
+		adopt(ctx, &pods->left[i].end);
 		VEC_REMOVE(pods->left, pods->n_left, i);
 	}
-	watch_no_end(core);
+	watch_no_end(ctx);
 }
 
-static void say_left(struct core *core, const struct host_end *end)
+static void say_left(struct pod_ctx *ctx, const struct host_end *end)
 {
 	char ip[TEXT_IP4_MAX];
 
-	out_trace(&core->out, TRACE_WARN,
+	out_trace(ctx->out, TRACE_WARN,
 		  "%s of container %s (%s) belongs to another range or another agent -> left alone "
 		  "until its pod is deleted",
 		  end->host_if, end->container_id, end->ip ? text_ip4(ip, end->ip) : "no address");
@@ -342,9 +342,9 @@ static void say_left(struct core *core, const struct host_end *end)
 
 /* Takes ownership of `found`, which has room for those that are being removed. Each is logged once,
  * and keeps an address that it had before. */
-static void keep_left(struct core *core, struct left_end *found, size_t n)
+static void keep_left(struct pod_ctx *ctx, struct left_end *found, size_t n)
 {
-	struct pods *pods = &core->pods;
+	struct pods *pods = ctx->pods;
 	size_t n_found = n;
 	bool same = true;
 
@@ -354,7 +354,7 @@ static void keep_left(struct core *core, struct left_end *found, size_t n)
 
 		same = same && known && (ip == 0 || ip == known->end.ip);
 		if (!known) {
-			say_left(core, &found[i].end);
+			say_left(ctx, &found[i].end);
 			continue;
 		}
 		found[i] = *known;
@@ -374,26 +374,26 @@ static void keep_left(struct core *core, struct left_end *found, size_t n)
 	pods->left = found;
 	pods->n_left = n;
 	if (!same)
-		forward_node_changed(core);
+		forward_node_changed(ctx->route);
 }
 
-bool pod_steps_remove_left(struct core *core, const struct request *request)
+bool pod_steps_remove_left(struct pod_ctx *ctx, const struct request *request)
 {
 	char host_if[IFNAME_LEN_MAX + 1];
 	struct left_end *left;
 
 	host_end_name(request->pod.container_id, request->pod.ifname, host_if);
-	left = pods_find_left(&core->pods, host_if);
+	left = pods_find_left(ctx->pods, host_if);
 	if (!left)
 		return false;
 	if (left->job) {
-		answer_refuse(core, request->client, ANSWER_TRY_LATER, "the runtime will retry",
-			      "%s is being removed", host_if);
+		answer_refuse(ctx->node, request->client, ANSWER_TRY_LATER,
+			      "the runtime will retry", "%s is being removed", host_if);
 		return true;
 	}
-	left->job = core->pods.next_job++;
+	left->job = ctx->pods->next_job++;
 	left->client = request->client;
-	unwire_host_end(core, left->job, host_if);
+	unwire_host_end(ctx, left->job, host_if);
 	return true;
 }
 
@@ -410,92 +410,92 @@ static struct pod *pod_of_end(const struct pods *pods, const struct host_end *en
 /* Records and host ends are both right. A record without a host end waits for its DEL. A host end
  * without a record is adopted if its alias names a pod that can be ours, left alone if it names
  * another, and removed if it has no alias. */
-void pod_steps_host_ends(struct core *core, const struct host_ends *found)
+void pod_steps_host_ends(struct pod_ctx *ctx, const struct host_ends *found)
 {
-	struct left_end *left = xcalloc(found->n + core->pods.n_left + 1, sizeof(*left));
+	struct left_end *left = xcalloc(found->n + ctx->pods->n_left + 1, sizeof(*left));
 	size_t n_left = 0;
 
-	for (size_t i = 0; i < core->pods.n; i++)
-		if (core->pods.items[i]->state == POD_UP)
-			core->pods.items[i]->has_end = false;
+	for (size_t i = 0; i < ctx->pods->n; i++)
+		if (ctx->pods->items[i]->state == POD_UP)
+			ctx->pods->items[i]->has_end = false;
 	for (size_t i = 0; i < found->n; i++) {
 		const struct host_end *end = &found->ends[i];
-		struct pod *pod = pod_of_end(&core->pods, end);
+		struct pod *pod = pod_of_end(ctx->pods, end);
 
 		if (pod) {
 			if (pod->state == POD_UP)
 				pod->has_end = true;
-		} else if (adoptable(core, end)) {
-			adopt(core, end);
+		} else if (adoptable(ctx, end)) {
+			adopt(ctx, end);
 		} else if (end->container_id[0]) {
 			left[n_left++] = (struct left_end){ .end = *end };
 		} else {
-			unwire_stray(core, end->host_if);
+			unwire_stray(ctx, end->host_if);
 		}
 	}
-	keep_left(core, left, n_left);
-	ports_review(core, found);
-	watch_no_end(core);
+	keep_left(ctx, left, n_left);
+	ports_review(ctx, found);
+	watch_no_end(ctx);
 }
 
-void pod_steps_start(struct core *core, const struct host_ends *found)
+void pod_steps_start(struct pod_ctx *ctx, const struct host_ends *found)
 {
-	pod_steps_host_ends(core, found);
-	ipv6_start(core);
-	purge_resting(core);
-	for (size_t i = 0; i < core->pods.n; i++)
-		if (!core->pods.items[i]->has_end)
-			pod_give_up_at(&core->pods, core->pods.items[i],
-				       instant_add_ms(core->out.now, POD_NO_END_EARLIER_MS));
-	if (core->pods.n || core->pods.log_records)
-		out_trace(&core->out, TRACE_INFO,
-			  "%zu pod%s recorded before this agent started -> kept", core->pods.n,
-			  core->pods.n == 1 ? "" : "s");
+	pod_steps_host_ends(ctx, found);
+	ipv6_start(ctx->ipam);
+	purge_resting(ctx);
+	for (size_t i = 0; i < ctx->pods->n; i++)
+		if (!ctx->pods->items[i]->has_end)
+			pod_give_up_at(ctx->pods, ctx->pods->items[i],
+				       instant_add_ms(ctx->out->now, POD_NO_END_EARLIER_MS));
+	if (ctx->pods->n || ctx->pods->log_records)
+		out_trace(ctx->out, TRACE_INFO,
+			  "%zu pod%s recorded before this agent started -> kept", ctx->pods->n,
+			  ctx->pods->n == 1 ? "" : "s");
 }
 
 /* ---- what time brings */
 
-static void drop_no_end(struct core *core)
+static void drop_no_end(struct pod_ctx *ctx)
 {
-	core->pods.no_end_until = instant_never();
-	for (size_t i = 0; i < core->pods.n; i++) {
-		struct pod *pod = core->pods.items[i];
+	ctx->pods->no_end_until = instant_never();
+	for (size_t i = 0; i < ctx->pods->n; i++) {
+		struct pod *pod = ctx->pods->items[i];
 
-		if (!instant_reached(core->out.now, pod->no_end_until)) {
-			pod_give_up_at(&core->pods, pod, pod->no_end_until);
+		if (!instant_reached(ctx->out->now, pod->no_end_until)) {
+			pod_give_up_at(ctx->pods, pod, pod->no_end_until);
 			continue;
 		}
-		out_trace(&core->out, TRACE_INFO,
+		out_trace(ctx->out, TRACE_INFO,
 			  "%s no longer has an interface -> its address is freed",
 			  pod->container_id);
 		pod->client = 0;
-		pod_steps_unwire(core, pod);
+		pod_steps_unwire(ctx, pod);
 	}
 }
 
-void pod_steps_run(struct core *core)
+void pod_steps_run(struct pod_ctx *ctx)
 {
-	if (instant_reached(core->out.now, core->pods.no_end_until))
-		drop_no_end(core);
+	if (instant_reached(ctx->out->now, ctx->pods->no_end_until))
+		drop_no_end(ctx);
 }
 
-struct instant pod_steps_deadline(const struct core *core)
+struct instant pod_steps_deadline(const struct pod_ctx *ctx)
 {
-	return core->pods.no_end_until;
+	return ctx->pods->no_end_until;
 }
 
-void answer_pod(struct core *core, const struct pod *pod, uint32_t client)
+void answer_pod(struct pod_ctx *ctx, const struct pod *pod, uint32_t client)
 {
-	struct answer *ok = answer_new(core, client);
+	struct answer *ok = answer_new(ctx->node, client);
 
 	memcpy(ok->host_if, pod->host_if, sizeof(ok->host_if));
 	ok->ip = pod->ip;
-	ok->ip6 = ip6_of(pod->prefix6, core->settings.range, pod->ip);
+	ok->ip6 = ip6_of(pod->prefix6, ctx->settings->range, pod->ip);
 	ok->mtu = pod->mtu;
 	ok->host_mac = pod_host_mac();
 	ok->pod_mac = pod_mac(pod);
 	if (!pod->extras.no_default_route)
 		return;
-	ok->range = ip_prefix_from4(core->settings.range);
-	ok->range6 = ip6_of_blocks(pod->prefix6, core->settings.range, core->settings.range);
+	ok->range = ip_prefix_from4(ctx->settings->range);
+	ok->range6 = ip6_of_blocks(pod->prefix6, ctx->settings->range, ctx->settings->range);
 }

@@ -1,49 +1,51 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/pod/static_ip.h"
+/*
+ * An ADD may name its address (protocol.md 3.4). Routes lead to whole blocks, so this node must own
+ * the block, or get it. pod/cni.c asks whether waiting can help, client.c for the block.
+ */
+#include "core/pod/private.h"
 
 #include "base/text.h"
-#include "core/node/node.h"
-#include "core/node/reply.h"
 
 static const char advice[] = "request another address; 'weftctl who ADDRESS' explains each";
 
-static uint32_t block_of(const struct core *core, uint32_t ip)
+static uint32_t block_of(const struct pod_ctx *ctx, uint32_t ip)
 {
-	return (ip - core->settings.range.ip) / BLOCK_SIZE;
+	return (ip - ctx->settings->range.ip) / BLOCK_SIZE;
 }
 
-static bool block_may_be_ours(const struct core *core, uint32_t block, const char *ip,
+static bool block_may_be_ours(const struct pod_ctx *ctx, uint32_t block, const char *ip,
 			      struct answer *ret_why)
 {
-	const struct block_row *row = &core->view.blocks[block];
-	const struct peer_row *owner = ledger_peer_by_uid(&core->view, &row->owner);
+	const struct block_row *row = &ctx->view->blocks[block];
+	const struct peer_row *owner = ledger_peer_by_uid(ctx->view, &row->owner);
 	char limit[TEXT_LEN_MAX + 1];
 
 	if (row->state == BLOCK_COOLING)
 		answer_say(ret_why, ANSWER_TRY_LATER, "retry later; it takes 10 minutes at most",
 			   "%s is in a block that cools", ip);
-	else if (owner && strcmp(owner->name, core->settings.name) != 0)
+	else if (owner && strcmp(owner->name, ctx->settings->name) != 0)
 		answer_say(ret_why, ANSWER_TRY_LATER, advice, "%s is in a block of the node %s", ip,
 			   owner->name);
-	else if (!owner && core->blocks.n >= ledger_max_blocks(&core->view))
+	else if (!owner && ctx->blocks->n >= ledger_max_blocks(ctx->view))
 		answer_say(ret_why, ANSWER_TRY_LATER, advice, "%s needs another block, but %s", ip,
-			   answer_limit_words(core, limit));
+			   answer_limit_words(ctx->node, limit));
 	else
 		return true;
 	return false;
 }
 
-bool exact_may_come(const struct core *core, uint32_t ip, struct answer *ret_why)
+bool exact_may_come(const struct pod_ctx *ctx, uint32_t ip, struct answer *ret_why)
 {
-	const struct pod *pod = pods_by_ip(&core->pods, ip);
-	struct prefix range = core->view.config.range;
+	const struct pod *pod = pods_by_ip(ctx->pods, ip);
+	struct prefix range = ctx->view->config.range;
 	char text[TEXT_IP4_MAX];
 
 	text_ip4(text, ip);
 	if (pod) /* in Kubernetes a tenant reads this, who may not know other tenants' pods */
 		answer_say(ret_why, ANSWER_TRY_LATER, advice, "%s is in use by %s", text,
-			   core->settings.platform ? "another pod" : pod_title(pod));
-	else if (core->view.version == 0)
+			   ctx->settings->platform ? "another pod" : pod_title(pod));
+	else if (ctx->view->version == 0)
 		return true;
 	else if (!prefix_has(range, ip))
 		answer_say(ret_why, ANSWER_BAD_CONFIG, advice, "%s is outside the range %s", text,
@@ -51,22 +53,22 @@ bool exact_may_come(const struct core *core, uint32_t ip, struct answer *ret_why
 	else if (blocks_is_reserved(range, ip))
 		answer_say(ret_why, ANSWER_BAD_CONFIG, advice, "%s is reserved", text);
 	else
-		return block_may_be_ours(core, block_of(core, ip), text, ret_why);
+		return block_may_be_ours(ctx, block_of(ctx, ip), text, ret_why);
 	return false;
 }
 
-bool exact_ip6_fits(const struct core *core, const struct pod_request *asked,
+bool exact_ip6_fits(const struct pod_ctx *ctx, const struct pod_request *asked,
 		    struct answer *ret_why)
 {
-	struct prefix48 prefix = ipv6_for_new_pod(core);
-	struct ip given = ip6_of(prefix, core->settings.range, asked->ip);
+	struct prefix48 prefix = ipv6_for_new_pod(ctx->ipam);
+	struct ip given = ip6_of(prefix, ctx->settings->range, asked->ip);
 	char text[TEXT_IP_MAX];
 
 	if (asked->ip6.len == 0 || ip_eq(&asked->ip6, &given))
 		return true;
 	text_ip(text, asked->ip6.b, asked->ip6.len);
 	if (prefix48_is_none(prefix))
-		answer_say(ret_why, core->settings.ipv6 ? ANSWER_TRY_LATER : ANSWER_BAD_CONFIG,
+		answer_say(ret_why, ctx->settings->ipv6 ? ANSWER_TRY_LATER : ANSWER_BAD_CONFIG,
 			   "request an IPv4 address, or run 'weftctl status' on this node",
 			   "%s cannot be served: this node gives no IPv6 addresses", text);
 	else
@@ -76,14 +78,14 @@ bool exact_ip6_fits(const struct core *core, const struct pod_request *asked,
 	return false;
 }
 
-bool exact_wanted_block(const struct core *core, uint32_t *ret)
+bool exact_wanted_block(const struct pod_ctx *ctx, uint32_t *ret)
 {
-	for (size_t i = 0; i < core->pod_requests.n_hungry; i++) {
-		uint32_t ip = core->pod_requests.hungry[i].request.pod.ip;
-		uint32_t block = block_of(core, ip);
+	for (size_t i = 0; i < ctx->pod_requests.n_hungry; i++) {
+		uint32_t ip = ctx->pod_requests.hungry[i].request.pod.ip;
+		uint32_t block = block_of(ctx, ip);
 
-		if (ip && block < core->view.n_blocks &&
-		    core->view.blocks[block].state == BLOCK_FREE) {
+		if (ip && block < ctx->view->n_blocks &&
+		    ctx->view->blocks[block].state == BLOCK_FREE) {
 			*ret = block;
 			return true;
 		}

@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/policy/counters.h"
+/*
+ * Counts packets for each policy, and answers `weftctl policy` and /metrics (policy.md 6). The
+ * kernel's counters come and go with its chains, and Prometheus takes a sum that falls for a
+ * restart. So each request adds what the counters have gained since the last one.
+ */
+#include "core/policy/private.h"
 
 #include "base/vec.h"
 #include "base/xalloc.h"
-#include "core/acl/format.h"
-#include "core/api/explanation.h"
-#include "core/node/node.h"
-#include "core/node/reply.h"
 
 struct tally {
 	uint64_t policy, allowed, refused;
@@ -59,23 +60,23 @@ static uint64_t gain_of(const struct tallies *tallies, const struct filter_count
 	return now->packets - (goes_on ? tallies->seen[at].packets : 0);
 }
 
-static void add_refused(struct core *core, uint64_t chain, uint64_t packets)
+static void add_refused(struct policy_ctx *ctx, uint64_t chain, uint64_t packets)
 {
 	const struct object *const *isolating;
 	struct arena arena;
 	size_t n;
 
 	arena_init(&arena, ARENA_UNLIMITED);
-	n = policies_of_chain(core->policies, chain, &arena, &isolating);
+	n = policies_of_chain(ctx->policies, chain, &arena, &isolating);
 	for (size_t i = 0; i < n; i++)
-		find_tally(core->tallies, policy_id(isolating[i]), true)->refused += packets;
-	core->tallies->refused += packets;
+		find_tally(ctx->tallies, policy_id(isolating[i]), true)->refused += packets;
+	ctx->tallies->refused += packets;
 	arena_done(&arena);
 }
 
-static void add_counts(struct core *core, const struct filter_counts *counts)
+static void add_counts(struct policy_ctx *ctx, const struct filter_counts *counts)
 {
-	struct tallies *tallies = core->tallies;
+	struct tallies *tallies = ctx->tallies;
 	struct filter_count *seen = xcalloc(counts->n + 1, sizeof(*seen));
 
 	for (size_t i = 0; i < counts->n; i++) {
@@ -83,7 +84,7 @@ static void add_counts(struct core *core, const struct filter_counts *counts)
 
 		seen[i] = counts->items[i];
 		if (seen[i].refused)
-			add_refused(core, seen[i].id, gain);
+			add_refused(ctx, seen[i].id, gain);
 		else
 			find_tally(tallies, seen[i].id, true)->allowed += gain;
 	}
@@ -105,20 +106,20 @@ static void forget_unlisted(struct tallies *tallies)
 	tallies->n = n;
 }
 
-void tallies_requested(struct core *core, const struct request *request)
+void tallies_requested(struct policy_ctx *ctx, const struct request *request)
 {
-	struct policy_report *report = out_alloc(&core->out, sizeof(*report));
-	size_t n = policies_count(core->policies, OBJECT_POLICY);
-	struct policy_row *rows = out_alloc(&core->out, n * sizeof(*rows));
+	struct policy_report *report = out_alloc(ctx->out, sizeof(*report));
+	size_t n = policies_count(ctx->policies, OBJECT_POLICY);
+	struct policy_row *rows = out_alloc(ctx->out, n * sizeof(*rows));
 
-	if (!core->tallies)
-		core->tallies = xcalloc(1, sizeof(*core->tallies));
+	if (!ctx->tallies)
+		ctx->tallies = xcalloc(1, sizeof(*ctx->tallies));
 	if (request->counts)
-		add_counts(core, request->counts);
-	*report = (struct policy_report){ n, 0, rows, core->tallies->refused };
+		add_counts(ctx, request->counts);
+	*report = (struct policy_report){ n, 0, rows, ctx->tallies->refused };
 	for (size_t i = 0; i < n; i++) {
-		const struct object *object = policies_at(core->policies, OBJECT_POLICY, i);
-		struct tally *tally = find_tally(core->tallies, policy_id(object), false);
+		const struct object *object = policies_at(ctx->policies, OBJECT_POLICY, i);
+		struct tally *tally = find_tally(ctx->tallies, policy_id(object), false);
 		struct policy_row row = { .object = object, .selects = "" };
 
 		if (tally) {
@@ -127,10 +128,10 @@ void tallies_requested(struct core *core, const struct request *request)
 			row.refused = tally->refused;
 		}
 		if (!request->brief)
-			row.selects = wording_selector(&core->out, &object->policy.subject.pods);
+			row.selects = wording_selector(ctx->out, &object->policy.subject.pods);
 		if (tally || !request->brief)
 			rows[report->n_rows++] = row;
 	}
-	forget_unlisted(core->tallies);
-	answer_new(core, request->client)->policies = report;
+	forget_unlisted(ctx->tallies);
+	answer_new(ctx->node, request->client)->policies = report;
 }

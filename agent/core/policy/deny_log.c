@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/policy/deny_log.h"
+/*
+ * Writes refused packets into the log (policy.md 6). Each sender has a small budget of lines, so a
+ * pod that floods can neither fill the log nor hide the refusals of other pods.
+ */
+#include "core/policy/private.h"
 
 #include "base/text.h"
 #include "base/xalloc.h"
-#include "core/acl/format.h"
 #include "core/api/ratelimit.h"
-#include "core/node/node.h"
-#include "core/policy/flow.h"
 
 struct sender {
 	struct flow flow;     /* of its last line */
@@ -44,18 +45,18 @@ static bool is_repeated(const struct sender *sender, const struct flow *flow, ui
 	       instant_diff_ms(now, sender->said) < REFUSALS_SENDER_MS;
 }
 
-static bool may_be_logged(struct core *core, const struct flow *flow, uint64_t chain,
+static bool may_be_logged(struct policy_ctx *ctx, const struct flow *flow, uint64_t chain,
 			  bool *ret_left_out)
 {
-	struct sender *entry = find_sender(core->refusals, &flow->from);
+	struct sender *entry = find_sender(ctx->refusals, &flow->from);
 	bool known = ip_eq(&entry->flow.from, &flow->from);
-	struct instant now = core->out.now;
+	struct instant now = ctx->out->now;
 	struct instant paced = known && instant_after(entry->paced, now) ? entry->paced : now;
 
 	if (known && is_repeated(entry, flow, chain, now))
 		return false;
 	if (instant_diff_ms(paced, now) > (REFUSALS_SENDER_BURST - 1) * REFUSALS_SENDER_MS ||
-	    !pace_admit(&core->refusals->paced, REFUSALS_BURST, now)) {
+	    !pace_admit(&ctx->refusals->paced, REFUSALS_BURST, now)) {
 		entry->left_out |= known;
 		return false;
 	}
@@ -64,22 +65,22 @@ static bool may_be_logged(struct core *core, const struct flow *flow, uint64_t c
 	return true;
 }
 
-static const char *end_text(struct core *core, const struct ip *ip)
+static const char *end_text(struct policy_ctx *ctx, const struct ip *ip)
 {
-	struct flow_end end = flow_end_at(core, ip);
-	const char *address = out_text(&core->out, "%s", text_ip(TEXT_BUF(IP), ip->b, ip->len));
+	struct flow_end end = flow_end_at(ctx, ip);
+	const char *address = out_text(ctx->out, "%s", text_ip(TEXT_BUF(IP), ip->b, ip->len));
 
 	if (!*end.name)
 		return address;
-	return out_text(&core->out, "%s%.200s (%s)", end.type == END_NODE ? "node " : "", end.name,
+	return out_text(ctx->out, "%s%.200s (%s)", end.type == END_NODE ? "node " : "", end.name,
 			address);
 }
 
-const char *refusals_cause(struct core *core, enum direction direction, uint64_t chain)
+const char *refusals_cause(struct policy_ctx *ctx, enum direction direction, uint64_t chain)
 {
-	struct out *out = &core->out;
+	struct out *out = ctx->out;
 	const struct object *const *by;
-	size_t n = policies_of_chain(core->policies, chain, &out->arena, &by);
+	size_t n = policies_of_chain(ctx->policies, chain, &out->arena, &by);
 	const char *side = wording_direction(direction), *first;
 
 	if (chain == 0)
@@ -94,21 +95,21 @@ const char *refusals_cause(struct core *core, enum direction direction, uint64_t
 			by[1]->name, n == 2 ? "" : out_text(out, " and %zu more", n - 2));
 }
 
-void refusals_log(struct core *core, const struct event *event)
+void refusals_log(struct policy_ctx *ctx, const struct event *event)
 {
 	const struct flow *flow = &event->refused.flow;
 	uint64_t chain = event->refused.chain;
-	struct out *out = &core->out;
+	struct out *out = ctx->out;
 	bool left_out;
 
-	if (!core->refusals)
-		core->refusals = xcalloc(1, sizeof(*core->refusals));
-	if (!may_be_logged(core, flow, chain, &left_out))
+	if (!ctx->refusals)
+		ctx->refusals = xcalloc(1, sizeof(*ctx->refusals));
+	if (!may_be_logged(ctx, flow, chain, &left_out))
 		return;
 	/* A line has 511 bytes, and the decision must fit. */
 	out_trace(out, TRACE_INFO, "%.450s -> refused%s",
-		  out_text(out, "%s to %s, %s: %s", end_text(core, &flow->from),
-			   end_text(core, &flow->to), wording_port(out, flow),
-			   refusals_cause(core, event->refused.direction, chain)),
+		  out_text(out, "%s to %s, %s: %s", end_text(ctx, &flow->from),
+			   end_text(ctx, &flow->to), wording_port(out, flow),
+			   refusals_cause(ctx, event->refused.direction, chain)),
 		  left_out ? ", like more of its flows that are not logged" : "");
 }

@@ -1,12 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/policy/endpoint_slice.h"
+/*
+ * One sheet as an agent holds it (protocol.md 2.14): what its owner signed, and the kind that
+ * counts for each pod. The two differ while a kind is on its way. The kind from the sheet before
+ * may then stand in, so that no running connection is cut.
+ */
+#include "core/policy/private.h"
 
 #include <sodium/crypto_generichash.h>
 #include <stdlib.h>
 
 #include "base/siphash.h"
 #include "base/xalloc.h"
-#include "core/api/mutants.h"
 
 static size_t place_of(uint64_t mask, uint64_t offset)
 {

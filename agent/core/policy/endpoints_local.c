@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/policy/endpoints_private.h"
+#include "core/policy/private.h"
 
 #include <stdlib.h>
 
@@ -9,12 +9,12 @@
 
 /* ---- pods */
 
-static void pod_changed(struct core *core, uint32_t ip)
+static void pod_changed(struct policy_ctx *ctx, uint32_t ip)
 {
-	size_t block = (ip - core->settings.range.ip) / BLOCK_SIZE;
+	size_t block = (ip - ctx->settings->range.ip) / BLOCK_SIZE;
 
 	if (block < BLOCKS_MAX)
-		sheets_own_changed(core, block);
+		sheets_own_changed(ctx, block);
 }
 
 /* Neighbours hang up at any other name. */
@@ -32,26 +32,27 @@ static char *copy_name(const char *name)
 	return copy;
 }
 
-void sheets_set_own(struct core *core, uint32_t ip, const char *name, const struct held_kind *kind)
+void sheets_set_own(struct policy_ctx *ctx, uint32_t ip, const char *name,
+		    const struct held_kind *kind)
 {
-	struct sheets *sheets = core->sheets;
+	struct sheets *sheets = ctx->sheets;
 	struct own_pod pod = { .ip = ip, .early = !sheets->begun };
 	size_t at = sheets_own_place(sheets, ip);
 
 	if (name) {
 		pod.name = copy_name(name);
-		pod.kind = kind ? kind_hold_id(core->policies, &kind->id) : NULL;
+		pod.kind = kind ? kind_hold_id(ctx->policies, &kind->id) : NULL;
 	}
-	if (sheets_own_pod(core, ip)) {
+	if (sheets_own_pod(ctx, ip)) {
 		pod.early = sheets->pods[at].early;
-		kind_release(core->policies, sheets->pods[at].kind);
+		kind_release(ctx->policies, sheets->pods[at].kind);
 		free(sheets->pods[at].name);
 		VEC_REMOVE(sheets->pods, sheets->n_pods, at);
 	}
 	if (name) {
 		*VEC_INSERT(sheets->pods, sheets->n_pods, sheets->cap_pods, at) = pod;
 	}
-	pod_changed(core, ip);
+	pod_changed(ctx, ip);
 }
 
 static bool is_pending(const struct sheets *sheets, const struct own_pod *pod)
@@ -60,13 +61,13 @@ static bool is_pending(const struct sheets *sheets, const struct own_pod *pod)
 	       (!pod->kind || pod->kind->unlabelled);
 }
 
-void sheets_own_complete(struct core *core)
+void sheets_own_complete(struct policy_ctx *ctx)
 {
-	struct sheets *sheets = core->sheets;
+	struct sheets *sheets = ctx->sheets;
 
 	for (size_t i = 0; !sheets->complete && i < sheets->n_pods; i++)
 		if (is_pending(sheets, &sheets->pods[i]))
-			pod_changed(core, sheets->pods[i].ip);
+			pod_changed(ctx, sheets->pods[i].ip);
 	sheets->complete = true;
 }
 
@@ -78,10 +79,10 @@ struct own_span {
 	uint64_t used, pending;
 };
 
-static struct own_span span_of(const struct core *core, size_t block)
+static struct own_span span_of(const struct policy_ctx *ctx, size_t block)
 {
-	const struct sheets *sheets = core->sheets;
-	uint32_t base = sheets_base(core, block);
+	const struct sheets *sheets = ctx->sheets;
+	uint32_t base = sheets_base(ctx, block);
 	struct own_span span = { 0 };
 
 	for (size_t i = sheets_own_place(sheets, base);
@@ -153,37 +154,38 @@ static const struct held_kind *kind_to_leave_out(const struct told_kinds *told)
 	return worst;
 }
 
-static void warn_too_heavy(struct core *core, size_t block, const char *ns)
+static void warn_too_heavy(struct policy_ctx *ctx, size_t block, const char *ns)
 {
-	if (bitmap_test(&core->sheets->too_heavy, block))
+	if (bitmap_test(&ctx->sheets->too_heavy, block))
 		return;
-	bitmap_set(&core->sheets->too_heavy, block);
-	out_trace(&core->out, TRACE_WARN,
+	bitmap_set(&ctx->sheets->too_heavy, block);
+	out_trace(ctx->out, TRACE_WARN,
 		  "the labels of the pods in %s take more than %d KiB -> other nodes know only the "
 		  "namespace of the largest pods in %s; give these pods fewer labels",
-		  text_prefix(TEXT_BUF(PREFIX), sheets_base(core, block), BLOCK_LEN),
+		  text_prefix(TEXT_BUF(PREFIX), sheets_base(ctx, block), BLOCK_LEN),
 		  SHEET_WEIGHT_MAX >> 10, ns);
 }
 
 /* A pod whose labels are left out keeps its namespace. */
-static struct told_kinds choose_kinds(struct core *core, size_t block, const struct own_span *span)
+static struct told_kinds choose_kinds(struct policy_ctx *ctx, size_t block,
+				      const struct own_span *span)
 {
 	struct told_kinds told = { 0 };
 	const struct held_kind *heavy;
 
 	FOR_EACH_OFFSET (offset, span->used & ~span->pending)
 		if (span->at[offset]->kind)
-			told.at[offset] = kind_hold_id(core->policies, &span->at[offset]->kind->id);
+			told.at[offset] = kind_hold_id(ctx->policies, &span->at[offset]->kind->id);
 	heavy = kind_to_leave_out(&told);
 	if (heavy)
-		warn_too_heavy(core, block, heavy->ns);
+		warn_too_heavy(ctx, block, heavy->ns);
 	else
-		bitmap_clear(&core->sheets->too_heavy, block);
+		bitmap_clear(&ctx->sheets->too_heavy, block);
 	for (; heavy; heavy = kind_to_leave_out(&told))
 		FOR_EACH_OFFSET (offset, span->used)
 			if (told.at[offset] == heavy) {
-				told.at[offset] = kind_hold_unlabelled(core->policies, heavy->ns);
-				kind_release(core->policies, heavy); /* the pod still holds it */
+				told.at[offset] = kind_hold_unlabelled(ctx->policies, heavy->ns);
+				kind_release(ctx->policies, heavy); /* the pod still holds it */
 			}
 	return told;
 }
@@ -196,24 +198,24 @@ static bool names_kind(const struct sheet *sheet, const struct held_kind *kind)
 	return false;
 }
 
-static void sign_head(struct core *core, uint32_t block, struct sheet_head *head)
+static void sign_head(struct policy_ctx *ctx, uint32_t block, struct sheet_head *head)
 {
 	struct statement statement;
 
 	head->block = block;
-	head->owner = core->settings.uid;
-	head->boot = core->settings.boot;
-	head->granted = core->view.blocks[block].changed;
-	head->incarnation = core->sheets->incarnation;
-	head->version = ++core->sheets->own_version;
-	sheet_statement(head, &core->cluster, &statement);
-	head->signature = sign_statement(&core->settings.sign_key, &statement);
+	head->owner = ctx->settings->uid;
+	head->boot = ctx->settings->boot;
+	head->granted = ctx->view->blocks[block].changed;
+	head->incarnation = ctx->sheets->incarnation;
+	head->version = ++ctx->sheets->own_version;
+	sheet_statement(head, &ctx->node->cluster, &statement);
+	head->signature = sign_statement(&ctx->settings->sign_key, &statement);
 }
 
-static void say_kinds(struct core *core, uint32_t block, const struct own_span *span,
+static void say_kinds(struct policy_ctx *ctx, uint32_t block, const struct own_span *span,
 		      const struct told_kinds *told)
 {
-	const struct sheet *old = sheets_at(core, block);
+	const struct sheet *old = sheets_at(ctx, block);
 	struct sheet_head head = { .used = span->used, .pending = span->pending };
 	struct sheet_draft draft = { 0 };
 	struct sheet *sheet;
@@ -231,31 +233,31 @@ static void say_kinds(struct core *core, uint32_t block, const struct own_span *
 	}
 	head.hash = sheet_hash(head.used, &draft);
 	if (old && old->head.used == head.used && old->head.pending == head.pending &&
-	    hash_eq(&old->head.hash, &head.hash) && !bitmap_test(&core->sheets->outbid, block))
+	    hash_eq(&old->head.hash, &head.hash) && !bitmap_test(&ctx->sheets->outbid, block))
 		return;
-	bitmap_clear(&core->sheets->outbid, block);
-	sign_head(core, block, &head);
-	sheet = sheet_new(core->policies, &head, &draft, old);
+	bitmap_clear(&ctx->sheets->outbid, block);
+	sign_head(ctx, block, &head);
+	sheet = sheet_new(ctx->policies, &head, &draft, old);
 	sheet->novel = novel;
-	sheets_replace(core, sheet);
-	sheets_spread(core, block, NULL);
+	sheets_replace(ctx, sheet);
+	sheets_spread(ctx, block, NULL);
 }
 
-static void say_block(struct core *core, uint32_t block)
+static void say_block(struct policy_ctx *ctx, uint32_t block)
 {
-	struct own_span span = span_of(core, block);
-	struct told_kinds told = choose_kinds(core, block, &span);
+	struct own_span span = span_of(ctx, block);
+	struct told_kinds told = choose_kinds(ctx, block, &span);
 
-	say_kinds(core, block, &span, &told);
+	say_kinds(ctx, block, &span, &told);
 	FOR_EACH_OFFSET (offset, span.used)
-		kind_release(core->policies, told.at[offset]);
+		kind_release(ctx->policies, told.at[offset]);
 }
 
 /* A restored disk has an old incarnation. A living clone answers in kind, so this is paced like
  * the same case of a record, which raises the alarm (protocol.md 2.7). */
-void sheets_outbid(struct core *core, const struct link *link, const struct sheet_head *head)
+void sheets_outbid(struct policy_ctx *ctx, const struct link *link, const struct sheet_head *head)
 {
-	struct sheets *sheets = core->sheets;
+	struct sheets *sheets = ctx->sheets;
 
 	if (head->incarnation > sheets->incarnation ||
 	    (head->incarnation == sheets->incarnation && head->version > sheets->own_version)) {
@@ -264,41 +266,41 @@ void sheets_outbid(struct core *core, const struct link *link, const struct shee
 	}
 	if (bitmap_test(&sheets->outbid, head->block))
 		return;
-	out_trace(&core->out, TRACE_DEBUG,
+	out_trace(ctx->out, TRACE_DEBUG,
 		  "%s has a newer sheet of this node than the node itself -> sent again with a "
 		  "higher version",
 		  link->name);
 	bitmap_set(&sheets->outbid, head->block);
 	bitmap_set(&sheets->unsaid, head->block);
-	sheets->say_at = instant_min(sheets->say_at, instant_max(sheets->outbid_at, core->out.now));
+	sheets->say_at = instant_min(sheets->say_at, instant_max(sheets->outbid_at, ctx->out->now));
 }
 
 /* This needs no ledger: a restarted agent gives addresses without one. */
-static void know_own_blocks(struct core *core)
+static void know_own_blocks(struct policy_ctx *ctx)
 {
-	for (size_t i = 0; i < core->blocks.n; i++) {
-		uint32_t block = core->blocks.own[i]->index;
+	for (size_t i = 0; i < ctx->blocks->n; i++) {
+		uint32_t block = ctx->blocks->own[i]->index;
 
-		if (!bitmap_test(&core->sheets->known, block) && !span_of(core, block).pending)
-			sheets_set_known(core, block, true);
+		if (!bitmap_test(&ctx->sheets->known, block) && !span_of(ctx, block).pending)
+			sheets_set_known(ctx, block, true);
 	}
 }
 
-void sheets_say(struct core *core)
+void sheets_say(struct policy_ctx *ctx)
 {
-	struct sheets *sheets = core->sheets;
+	struct sheets *sheets = ctx->sheets;
 
 	sheets->begun = true;
-	know_own_blocks(core);
-	if (!instant_reached(core->out.now, sheets->say_at))
+	know_own_blocks(ctx);
+	if (!instant_reached(ctx->out->now, sheets->say_at))
 		return;
 	sheets->say_at = instant_never();
 	for (size_t block = 0; (block = bitmap_next(&sheets->unsaid, block)) != BITMAP_NONE;
 	     block++) {
 		if (bitmap_test(&sheets->outbid, block))
-			sheets->outbid_at = instant_add_ms(core->out.now, GOSSIP_OUTDO_MS);
-		if (sheets_speaks_for(core, sheets_owner(core, block)))
-			say_block(core, (uint32_t)block);
+			sheets->outbid_at = instant_add_ms(ctx->out->now, GOSSIP_OUTDO_MS);
+		if (sheets_speaks_for(ctx, sheets_owner(ctx, block)))
+			say_block(ctx, (uint32_t)block);
 		bitmap_clear(&sheets->unsaid, block);
 	}
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/policy/endpoints_private.h"
+#include "core/policy/private.h"
 
 #include "base/vec.h"
 
@@ -17,11 +17,11 @@ static size_t entry_bytes(const struct sheet_entry *entry)
 	return AROUND_ITEM + strlen(entry->name) + sizeof(entry->kind);
 }
 
-void sheet_frame_add(struct core *core, struct sheet_frame *frame, const struct sheet *sheet,
+void sheet_frame_add(struct policy_ctx *ctx, struct sheet_frame *frame, const struct sheet *sheet,
 		     uint64_t given)
 {
 	struct sheet_entry *entry =
-		out_alloc(&core->out, (size_t)__builtin_popcountll(given) * sizeof(*entry));
+		out_alloc(ctx->out, (size_t)__builtin_popcountll(given) * sizeof(*entry));
 	const struct sheet_pod *pod = sheet->pods;
 
 	frame->sheets[frame->n_sheets++] = (struct sheet_update){ sheet->head, given, entry };
@@ -44,16 +44,16 @@ void sheet_frame_add_kind(struct sheet_frame *frame, const struct held_kind *kin
 	frame->bytes += AROUND_ITEM + kind->len;
 }
 
-struct message *sheet_frame_message(struct core *core, const struct sheet_frame *frame)
+struct message *sheet_frame_message(struct policy_ctx *ctx, const struct sheet_frame *frame)
 {
-	struct message *message = out_alloc(&core->out, sizeof(*message));
-	struct sheet_update *sheets = out_alloc(&core->out, frame->n_sheets * sizeof(*sheets));
-	struct bytes *kinds = out_alloc(&core->out, frame->n_kinds * sizeof(*kinds));
+	struct message *message = out_alloc(ctx->out, sizeof(*message));
+	struct sheet_update *sheets = out_alloc(ctx->out, frame->n_sheets * sizeof(*sheets));
+	struct bytes *kinds = out_alloc(ctx->out, frame->n_kinds * sizeof(*kinds));
 
 	for (size_t i = 0; i < frame->n_sheets; i++)
 		sheets[i] = frame->sheets[i];
 	for (size_t i = 0; i < frame->n_kinds; i++)
-		kinds[i] = kind_bytes(frame->kinds[i], &core->out.arena);
+		kinds[i] = kind_bytes(frame->kinds[i], &ctx->out->arena);
 	message->type = MESSAGE_SHEETS;
 	message->sheets = (struct sheet_batch){ .n_sheets = frame->n_sheets,
 						.sheets = sheets,
@@ -64,28 +64,28 @@ struct message *sheet_frame_message(struct core *core, const struct sheet_frame 
 
 /* ---- sending */
 
-void sheets_mark(struct core *core, struct link *link, const struct sheet *sheet)
+void sheets_mark(struct policy_ctx *ctx, struct link *link, const struct sheet *sheet)
 {
 	bitmap_set(&link->dirty_sheets, sheet->head.block);
-	link_touch(link, core->out.now);
+	link_touch(link, ctx->out->now);
 	if (sheet->urgent && !MUTANT(sheet_waits_for_tick))
-		link->flush_at = instant_min(link->flush_at, core->out.now);
+		link->flush_at = instant_min(link->flush_at, ctx->out->now);
 }
 
 /* An origin whose pace lies in the past is like one that never spoke. */
-static struct instant *pace_of(struct core *core, const struct uid *uid)
+static struct instant *pace_of(struct policy_ctx *ctx, const struct uid *uid)
 {
-	struct sheets *sheets = core->sheets;
+	struct sheets *sheets = ctx->sheets;
 	size_t i = 0;
 
 	while (i < sheets->n_origins) {
-		if (instant_reached(core->out.now, sheets->origins[i].paced))
+		if (instant_reached(ctx->out->now, sheets->origins[i].paced))
 			sheets->origins[i] = sheets->origins[--sheets->n_origins];
 		else if (uid_eq(&sheets->origins[i++].uid, uid))
 			return &sheets->origins[i - 1].paced;
 	}
 	VEC_RESERVE(sheets->origins, sheets->cap_origins, i + 1);
-	sheets->origins[sheets->n_origins++] = (struct sheets_origin){ *uid, core->out.now };
+	sheets->origins[sheets->n_origins++] = (struct sheets_origin){ *uid, ctx->out->now };
 	return &sheets->origins[i].paced;
 }
 
@@ -105,10 +105,10 @@ static size_t news_bytes(const struct sheet *sheet)
 }
 
 /* A held sheet is sent as it is then. */
-void sheets_spread(struct core *core, size_t block, const struct link *except)
+void sheets_spread(struct policy_ctx *ctx, size_t block, const struct link *except)
 {
-	struct sheets *sheets = core->sheets;
-	const struct sheet *sheet = sheets_at(core, block);
+	struct sheets *sheets = ctx->sheets;
+	const struct sheet *sheet = sheets_at(ctx, block);
 	struct instant *paced, due;
 
 	bitmap_clear(&sheets->held, block);
@@ -118,60 +118,60 @@ void sheets_spread(struct core *core, size_t block, const struct link *except)
 		sheets->got_bulk = true;
 		return;
 	}
-	paced = pace_of(core, &sheet->head.owner);
+	paced = pace_of(ctx, &sheet->head.owner);
 	due = instant_add_ms(*paced, (int64_t)(1 - SHEETS_BURST) * SHEETS_PACE_MS);
-	if (!GUARD(sheets_paced, instant_reached(core->out.now, due))) {
+	if (!GUARD(sheets_paced, instant_reached(ctx->out->now, due))) {
 		bitmap_set(&sheets->held, block);
 		sheets->release_at = instant_min(sheets->release_at, due);
 		return;
 	}
 	*paced = instant_add_ms(*paced, SHEETS_PACE_MS + (int64_t)news_bytes(sheet) /
 								 SHEETS_PACE_BYTES_PER_MS);
-	for (size_t i = 0; i < core->links.n; i++) {
-		struct link *link = core->links.items[i];
+	for (size_t i = 0; i < ctx->links->n; i++) {
+		struct link *link = ctx->links->items[i];
 
-		if (link->state == LINK_UP && link != except && !crowd_is_quiet(core, link))
-			sheets_mark(core, link, sheet);
+		if (link->state == LINK_UP && link != except && !crowd_is_quiet(ctx->member, link))
+			sheets_mark(ctx, link, sheet);
 	}
 }
 
-void sheets_release(struct core *core)
+void sheets_release(struct policy_ctx *ctx)
 {
-	struct sheets *sheets = core->sheets;
+	struct sheets *sheets = ctx->sheets;
 
-	if (!instant_reached(core->out.now, sheets->release_at))
+	if (!instant_reached(ctx->out->now, sheets->release_at))
 		return;
 	sheets->release_at = instant_never();
 	for (size_t block = 0; (block = bitmap_next(&sheets->held, block)) != BITMAP_NONE; block++)
-		sheets_spread(core, block, NULL);
+		sheets_spread(ctx, block, NULL);
 }
 
-static bool has_left(const struct core *core, const struct sheet *sheet)
+static bool has_left(const struct policy_ctx *ctx, const struct sheet *sheet)
 {
-	for (size_t i = 0; i < core->links.n; i++)
-		if (core->links.items[i]->state == LINK_UP &&
-		    bitmap_test(&core->links.items[i]->dirty_sheets, sheet->head.block))
+	for (size_t i = 0; i < ctx->links->n; i++)
+		if (ctx->links->items[i]->state == LINK_UP &&
+		    bitmap_test(&ctx->links->items[i]->dirty_sheets, sheet->head.block))
 			return false;
-	return !sheet->lacking && !bitmap_test(&core->sheets->held, sheet->head.block);
+	return !sheet->lacking && !bitmap_test(&ctx->sheets->held, sheet->head.block);
 }
 
-void sheets_replace(struct core *core, struct sheet *sheet)
+void sheets_replace(struct policy_ctx *ctx, struct sheet *sheet)
 {
-	const struct sheet *old = sheets_at(core, sheet->head.block);
+	const struct sheet *old = sheets_at(ctx, sheet->head.block);
 
 	sheet->urgent = sheet->fresh || (old && old->head.used != sheet->head.used);
-	if (old && !has_left(core, old) && !MUTANT(sheet_forgets_news)) {
+	if (old && !has_left(ctx, old) && !MUTANT(sheet_forgets_news)) {
 		sheet->fresh |= old->fresh & sheet->head.used;
 		sheet->novel |= old->novel & sheet->head.used;
 		sheet->urgent |= old->urgent;
 	}
-	sheets_keep(core, sheet);
+	sheets_keep(ctx, sheet);
 }
 
 /* The neighbour asks for kinds that find no room. */
-static void add_news(struct core *core, struct sheet_frame *frame, const struct sheet *sheet)
+static void add_news(struct policy_ctx *ctx, struct sheet_frame *frame, const struct sheet *sheet)
 {
-	sheet_frame_add(core, frame, sheet, sheet->fresh);
+	sheet_frame_add(ctx, frame, sheet, sheet->fresh);
 	FOR_EACH_OFFSET (offset, sheet->novel) {
 		const struct sheet_pod *pod = sheet_pod_at(sheet, offset);
 
@@ -182,22 +182,22 @@ static void add_news(struct core *core, struct sheet_frame *frame, const struct 
 }
 
 /* Continues after the block sent last, so that busy low blocks starve no others. */
-void sheets_send(struct core *core, struct link *link)
+void sheets_send(struct policy_ctx *ctx, struct link *link)
 {
 	struct sheet_frame frame;
 
 	sheet_frame_init(&frame);
 	while (frame.n_sheets < FRAME_SHEETS_MAX && frame.bytes < GOSSIP_TURN_BYTES) {
 		size_t block = bitmap_next(&link->dirty_sheets, link->dirty_sheets_from);
-		const struct sheet *sheet = sheets_at(core, block);
+		const struct sheet *sheet = sheets_at(ctx, block);
 
 		if (block == BITMAP_NONE && link->dirty_sheets_from == 0)
 			break;
 		link->dirty_sheets_from = block == BITMAP_NONE ? 0 : block + 1;
 		bitmap_clear(&link->dirty_sheets, block);
 		if (sheet && !sheet->lacking)
-			add_news(core, &frame, sheet);
+			add_news(ctx, &frame, sheet);
 	}
 	if (frame.n_sheets > 0)
-		link_send(link, sheet_frame_message(core, &frame), &core->out);
+		link_send(link, sheet_frame_message(ctx, &frame), ctx->out);
 }

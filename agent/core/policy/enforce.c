@@ -1,35 +1,42 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/policy/enforce.h"
+/*
+ * Decides when policies act on this node's pods, and emits the filter (policy.md 5). A new pod is
+ * judged from its first packet on. A pod that ran before is kept as it is until all facts are
+ * known, because half of them would cut connections that all of them allow:
+ *
+ *   (ran at the start)
+ *        |
+ *        v
+ *      kept: held if this node has enforced, else open --all facts are known--> judged
+ *
+ * core.c, pod/lifecycle.c and labels.c call this module; status/policy.c says what it waits for.
+ */
+#include "core/policy/private.h"
 
 #include "base/vec.h"
-#include "core/node/node.h"
-#include "core/node/reply.h"
-#include "core/policy/endpoints.h"
-#include "core/policy/labels.h"
-#include "core/policy/store.h"
 
-static bool has_begun(const struct core *core)
+static bool has_begun(const struct policy_ctx *ctx)
 {
-	return core->catalog->log.enforces;
+	return ctx->catalog->log.enforces;
 }
 
-static bool has_policies(const struct core *core)
+static bool has_policies(const struct policy_ctx *ctx)
 {
-	return policies_count(core->policies, OBJECT_POLICY) > 0;
+	return policies_count(ctx->policies, OBJECT_POLICY) > 0;
 }
 
-static bool labels_are_known(const struct core *core)
+static bool labels_are_known(const struct policy_ctx *ctx)
 {
-	return !core->settings.platform || core->labelling->whole;
+	return !ctx->settings->platform || ctx->labelling->whole;
 }
 
 /* ---- new pods */
 
-bool enforce_admits(const struct core *core, struct answer *ret_why)
+bool enforce_admits(const struct policy_ctx *ctx, struct answer *ret_why)
 {
-	if (core->settings.policy_off || GUARD(policies_before_pods, catalog_is_usable(core)))
+	if (ctx->settings->policy_off || GUARD(policies_before_pods, catalog_is_usable(ctx)))
 		return true;
-	if (core->settings.platform)
+	if (ctx->settings->platform)
 		answer_say(ret_why, ANSWER_TRY_LATER,
 			   "read the log of weft-kube, which runs beside this agent",
 			   "the network policies have not come from the API server yet");
@@ -39,205 +46,204 @@ bool enforce_admits(const struct core *core, struct answer *ret_why)
 	return false;
 }
 
-bool enforce_has_work(const struct core *core)
+bool enforce_has_work(const struct policy_ctx *ctx)
 {
-	return !core->settings.policy_off && has_policies(core);
+	return !ctx->settings->policy_off && has_policies(ctx);
 }
 
 /* ---- the facts about own pods */
 
-const char *enforce_namespace_in(struct core *core, const char *name)
+const char *enforce_namespace_in(struct policy_ctx *ctx, const char *name)
 {
 	const char *slash = strchr(name, '/');
 
-	return slash ? out_text(&core->out, "%.*s", (int)(slash - name), name) : "";
+	return slash ? out_text(ctx->out, "%.*s", (int)(slash - name), name) : "";
 }
 
 /* Of a pod from before the start, other nodes may know more than its namespace. */
-static void put_on_sheet(struct core *core, const struct pod *pod, const char *ns)
+static void put_on_sheet(struct policy_ctx *ctx, const struct pod *pod, const char *ns)
 {
 	const struct held_kind *unlabelled = NULL;
 
-	if (!pod->kind && (!pod->earlier || labels_are_known(core)))
-		unlabelled = kind_hold_unlabelled(core->policies, ns);
-	sheets_set_own(core, pod->ip, pod->name[0] ? pod->name : pod->container_id,
+	if (!pod->kind && (!pod->earlier || labels_are_known(ctx)))
+		unlabelled = kind_hold_unlabelled(ctx->policies, ns);
+	sheets_set_own(ctx, pod->ip, pod->name[0] ? pod->name : pod->container_id,
 		       pod->kind ? pod->kind : unlabelled);
-	kind_release(core->policies, unlabelled);
+	kind_release(ctx->policies, unlabelled);
 }
 
-bool enforce_is_open(const struct core *core, const struct pod *pod)
+bool enforce_is_open(const struct policy_ctx *ctx, const struct pod *pod)
 {
-	return core->settings.policy_off || (pod->kept && !has_begun(core));
+	return ctx->settings->policy_off || (pod->kept && !has_begun(ctx));
 }
 
-void enforce_pod(struct core *core, struct pod *pod)
+void enforce_pod(struct policy_ctx *ctx, struct pod *pod)
 {
-	struct enforcing *enforcing = core->enforcing;
-	const char *ns = pod->kind ? pod->kind->ns : enforce_namespace_in(core, pod->name);
+	struct enforcing *enforcing = ctx->enforcing;
+	const char *ns = pod->kind ? pod->kind->ns : enforce_namespace_in(ctx, pod->name);
 	struct local_pod local = { pod->host_if, pod->ip, ns, pod->kind };
 
 	if (pod->state == POD_RECORDING || pod->state == POD_FREEING)
 		return;
 	/* The address may be another node's by now, and its pod must not get this one's rights. */
-	if (!core_may_own(core, pod->ip) && !core->settings.keep_lost) {
-		enforce_pod_gone(core, pod);
+	if (!core_may_own(ctx->ipam, pod->ip) && !ctx->settings->keep_lost) {
+		enforce_pod_gone(ctx, pod);
 		return;
 	}
 	enforcing->keeps |= pod->kept;
-	local.open = enforce_is_open(core, pod);
+	local.open = enforce_is_open(ctx, pod);
 	/* Also an open one: the last process may have given it a chain before it noted that. */
-	local.held = pod->kept && (!local.open || enforce_has_work(core));
-	policies_set_local(core->policies, &local);
-	put_on_sheet(core, pod, local.ns);
+	local.held = pod->kept && (!local.open || enforce_has_work(ctx));
+	policies_set_local(ctx->policies, &local);
+	put_on_sheet(ctx, pod, local.ns);
 }
 
-void enforce_pod_gone(struct core *core, const struct pod *pod)
+void enforce_pod_gone(struct policy_ctx *ctx, const struct pod *pod)
 {
-	policies_remove_local(core->policies, pod->host_if);
-	sheets_set_own(core, pod->ip, NULL, NULL);
+	policies_remove_local(ctx->policies, pod->host_if);
+	sheets_set_own(ctx, pod->ip, NULL, NULL);
 }
 
-void enforce_all_pods(struct core *core)
+void enforce_all_pods(struct policy_ctx *ctx)
 {
-	for (size_t i = 0; i < core->pods.n; i++)
-		enforce_pod(core, core->pods.items[i]);
+	for (size_t i = 0; i < ctx->pods->n; i++)
+		enforce_pod(ctx, ctx->pods->items[i]);
 }
 
-void enforce_start(struct core *core)
+void enforce_start(struct policy_ctx *ctx)
 {
-	struct enforcing *enforcing = core->enforcing;
+	struct enforcing *enforcing = ctx->enforcing;
 
 	enforcing->sheets_until = instant_never();
-	for (size_t i = 0; i < core->pods.n; i++)
-		core->pods.items[i]->kept = !core->settings.policy_off && !MUTANT(no_hold);
+	for (size_t i = 0; i < ctx->pods->n; i++)
+		ctx->pods->items[i]->kept = !ctx->settings->policy_off && !MUTANT(no_hold);
 }
 
 /* ---- kept pods */
 
 /* NULL: only sheets may be missing. A node that has begun has its pods' kinds in /run, so a list
  * of pods that never comes does not keep it from following the policies. */
-static const char *missing_fact(const struct core *core)
+static const char *missing_fact(const struct policy_ctx *ctx)
 {
-	if (!has_begun(core) && core->view.version == 0)
+	if (!has_begun(ctx) && ctx->view->version == 0)
 		return "the cluster's ledger has not arrived";
-	if (!catalog_is_fresh(core))
-		return core->settings.platform
+	if (!catalog_is_fresh(ctx))
+		return ctx->settings->platform
 			       ? "policies and namespaces have not come from the API server"
 			       : "this node has lost its policies";
-	return has_begun(core) || labels_are_known(core)
+	return has_begun(ctx) || labels_are_known(ctx)
 		       ? NULL
 		       : "this node's pods have not come from the API server";
 }
 
-const char *enforce_obstacle(struct core *core)
+const char *enforce_obstacle(struct policy_ctx *ctx)
 {
 	const char *node;
 
-	if (core->settings.policy_off)
+	if (ctx->settings->policy_off)
 		return "weftd runs with --policy=off";
-	if (!core->enforcing->keeps)
+	if (!ctx->enforcing->keeps)
 		return NULL;
-	if (missing_fact(core))
-		return missing_fact(core);
-	node = sheets_missing(core);
-	return node ? out_text(&core->out, "the pods of %s are not known", node)
+	if (missing_fact(ctx))
+		return missing_fact(ctx);
+	node = sheets_missing(ctx);
+	return node ? out_text(ctx->out, "the pods of %s are not known", node)
 		    : "the labels of some of this node's pods are not known";
 }
 
-static void release_pods(struct core *core)
+static void release_pods(struct policy_ctx *ctx)
 {
-	bool all = labels_are_known(core) || !has_policies(core);
+	bool all = labels_are_known(ctx) || !has_policies(ctx);
 
-	core->enforcing->keeps = false;
-	for (size_t i = 0; i < core->pods.n; i++) {
-		struct pod *pod = core->pods.items[i];
+	ctx->enforcing->keeps = false;
+	for (size_t i = 0; i < ctx->pods->n; i++) {
+		struct pod *pod = ctx->pods->items[i];
 
 		if (pod->kept && (all || pod->kind)) {
 			pod->kept = false;
-			enforce_pod(core, pod);
+			enforce_pod(ctx, pod);
 		}
-		core->enforcing->keeps |= pod->kept;
+		ctx->enforcing->keeps |= pod->kept;
 	}
 }
 
 /* Without policies a kept pod is as open as a judged one, so nothing is worth a look. */
-static bool may_release(const struct core *core)
+static bool may_release(const struct policy_ctx *ctx)
 {
-	return core->enforcing->keeps && !instant_is_never(core->enforcing->sheets_until) &&
-	       (has_begun(core) || has_policies(core));
+	return ctx->enforcing->keeps && !instant_is_never(ctx->enforcing->sheets_until) &&
+	       (has_begun(ctx) || has_policies(ctx));
 }
 
 /* Each look reads all blocks, so not each step has one. */
-static void look_at_kept(struct core *core)
+static void look_at_kept(struct policy_ctx *ctx)
 {
-	struct enforcing *enforcing = core->enforcing;
-	bool late = instant_reached(core->out.now, enforcing->sheets_until);
+	struct enforcing *enforcing = ctx->enforcing;
+	bool late = instant_reached(ctx->out->now, enforcing->sheets_until);
 	const char *node;
 
-	if (!may_release(core) || !instant_reached(core->out.now, enforcing->look_at))
+	if (!may_release(ctx) || !instant_reached(ctx->out->now, enforcing->look_at))
 		return;
-	enforcing->look_at = instant_add_ms(core->out.now, ENFORCE_LOOK_MS);
-	node = has_policies(core) && !enforcing->sheets_over ? sheets_missing(core) : NULL;
+	enforcing->look_at = instant_add_ms(ctx->out->now, ENFORCE_LOOK_MS);
+	node = has_policies(ctx) && !enforcing->sheets_over ? sheets_missing(ctx) : NULL;
 	if (node && !late && !MUTANT(no_wait_for_sheets))
 		return;
 	if (node)
-		out_trace(&core->out, TRACE_WARN,
+		out_trace(ctx->out, TRACE_WARN,
 			  "the pods of %s are not known after %d s -> policies act without them",
 			  node, ENFORCE_SHEETS_MS / 1000);
-	else if (!enforcing->sheets_over && has_policies(core))
-		out_trace(&core->out, TRACE_INFO,
+	else if (!enforcing->sheets_over && has_policies(ctx))
+		out_trace(ctx->out, TRACE_INFO,
 			  "policies and all pods are known -> enforced for running pods");
 	enforcing->sheets_over = true;
-	release_pods(core);
+	release_pods(ctx);
 }
 
 /* ---- each step */
 
 /* It says whether the next process should hold the pods that it finds. */
-static void note_begun(struct core *core)
+static void note_begun(struct policy_ctx *ctx)
 {
-	const struct enforcing *enforcing = core->enforcing;
+	const struct enforcing *enforcing = ctx->enforcing;
 
-	if (core->settings.policy_off)
-		catalog_log_enforces(core, false);
-	else if ((has_begun(core) || core->view.version > 0) && !enforcing->keeps &&
-		 catalog_is_usable(core))
-		catalog_log_enforces(core, has_policies(core));
+	if (ctx->settings->policy_off)
+		catalog_log_enforces(ctx, false);
+	else if ((has_begun(ctx) || ctx->view->version > 0) && !enforcing->keeps &&
+		 catalog_is_usable(ctx))
+		catalog_log_enforces(ctx, has_policies(ctx));
 }
 
-void enforce_run(struct core *core)
+void enforce_run(struct policy_ctx *ctx)
 {
-	struct enforcing *enforcing = core->enforcing;
+	struct enforcing *enforcing = ctx->enforcing;
 
-	if (core->forwarding.node_changed || core->forwarding.blocks_changed)
-		enforce_all_pods(core); /* one may have been adopted, or have lost its block */
-	if (!core->settings.policy_off && instant_is_never(enforcing->sheets_until) &&
-	    !missing_fact(core))
-		enforcing->sheets_until = instant_add_ms(core->out.now, ENFORCE_SHEETS_MS);
-	look_at_kept(core);
-	note_begun(core);
-	catalog_log_run(core);
+	if (ctx->forwarding->node_changed || ctx->forwarding->blocks_changed)
+		enforce_all_pods(ctx); /* one may have been adopted, or have lost its block */
+	if (!ctx->settings->policy_off && instant_is_never(enforcing->sheets_until) &&
+	    !missing_fact(ctx))
+		enforcing->sheets_until = instant_add_ms(ctx->out->now, ENFORCE_SHEETS_MS);
+	look_at_kept(ctx);
+	note_begun(ctx);
+	catalog_log_run(ctx);
 }
 
-struct instant enforce_deadline(const struct core *core)
+struct instant enforce_deadline(const struct policy_ctx *ctx)
 {
-	const struct enforcing *enforcing = core->enforcing;
-	bool looks = may_release(core) && (!enforcing->sheets_over || labels_are_known(core));
+	const struct enforcing *enforcing = ctx->enforcing;
+	bool looks = may_release(ctx) && (!enforcing->sheets_over || labels_are_known(ctx));
 
-	return instant_min(catalog_log_deadline(core),
-			   looks ? enforcing->look_at : instant_never());
+	return instant_min(catalog_log_deadline(ctx), looks ? enforcing->look_at : instant_never());
 }
 
-void enforce_emit(struct core *core)
+void enforce_emit(struct policy_ctx *ctx)
 {
-	struct actions *actions = &core->out.actions;
+	struct actions *actions = &ctx->out->actions;
 	struct filter *filter;
 	size_t at = 0;
 
-	if (!core->started || !policies_changed(core->policies))
+	if (!ctx->node->started || !policies_changed(ctx->policies))
 		return;
-	filter = out_alloc(&core->out, sizeof(*filter));
-	policies_lend(core->policies, &core->out.arena, filter);
+	filter = out_alloc(ctx->out, sizeof(*filter));
+	policies_lend(ctx->policies, &ctx->out->arena, filter);
 	while (at < actions->n && GUARD(filter_before_wire, actions->items[at].type != ACTION_WIRE))
 		at++;
 	*VEC_INSERT(actions->items, actions->n, actions->cap, at) =

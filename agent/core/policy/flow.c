@@ -1,140 +1,138 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/policy/flow.h"
+/* Names and addresses of a flow's ends, in both directions; for explanations and traces. */
+#include "core/policy/private.h"
 
 #include "base/text.h"
-#include "core/acl/format.h"
-#include "core/node/node.h"
-#include "core/policy/endpoints.h"
 
 enum { NAMESAKES_SHOWN = 3 };
 
-static struct ip ip6_in_range(const struct core *core, uint32_t ip)
+static struct ip ip6_in_range(const struct policy_ctx *ctx, uint32_t ip)
 {
-	return ip6_of(core->ipv6.prefix, core->settings.range, ip);
+	return ip6_of(ctx->ipv6->prefix, ctx->settings->range, ip);
 }
 
 /* The IPv4 address of the range that this one is, or is the twin of; or 0. */
-static uint32_t in_range(const struct core *core, const struct ip *ip)
+static uint32_t in_range(const struct policy_ctx *ctx, const struct ip *ip)
 {
 	uint32_t ip4 = ip_last4(ip);
-	struct ip twin = ip6_in_range(core, ip4);
+	struct ip twin = ip6_in_range(ctx, ip4);
 
-	return prefix_has(core->settings.range, ip4) && (ip->len == 4 || ip_eq(ip, &twin)) ? ip4
+	return prefix_has(ctx->settings->range, ip4) && (ip->len == 4 || ip_eq(ip, &twin)) ? ip4
 											   : 0;
 }
 
-struct ip flow_end_twin(const struct core *core, const struct ip *ip, uint8_t len)
+struct ip flow_end_twin(const struct policy_ctx *ctx, const struct ip *ip, uint8_t len)
 {
-	uint32_t ip4 = in_range(core, ip);
+	uint32_t ip4 = in_range(ctx, ip);
 
 	if (ip->len == len)
 		return *ip;
-	return !ip4 ? (struct ip){ 0 } : len == 4 ? ip_from4(ip4) : ip6_in_range(core, ip4);
+	return !ip4 ? (struct ip){ 0 } : len == 4 ? ip_from4(ip4) : ip6_in_range(ctx, ip4);
 }
 
 /* 0: it has none yet. */
-static uint32_t node_address(struct core *core, const struct uid *uid)
+static uint32_t node_address(struct policy_ctx *ctx, const struct uid *uid)
 {
-	const struct member *member = members_by_uid(&core->members, uid);
+	const struct member *member = members_by_uid(ctx->members, uid);
 	struct member_body body;
 
-	if (uid_eq(uid, &core->settings.uid))
-		return blocks_node_ip(&core->blocks);
+	if (uid_eq(uid, &ctx->settings->uid))
+		return blocks_node_ip(ctx->blocks);
 	if (!member)
 		return 0;
-	gossip_body(core, member, &body);
-	return core_owns_address(core, uid, body.node_ip) ? body.node_ip : 0;
+	gossip_body(ctx->member, member, &body);
+	return core_owns_address(ctx->node, uid, body.node_ip) ? body.node_ip : 0;
 }
 
-static const struct uid *owner_of(const struct core *core, uint32_t ip)
+static const struct uid *owner_of(const struct policy_ctx *ctx, uint32_t ip)
 {
-	uint32_t block = (ip - core->settings.range.ip) / BLOCK_SIZE;
+	uint32_t block = (ip - ctx->settings->range.ip) / BLOCK_SIZE;
 
-	if (blocks_of_ip(&core->blocks, ip))
-		return &core->settings.uid;
-	if (block < core->view.n_blocks && core->view.blocks[block].state == BLOCK_OWNED)
-		return &core->view.blocks[block].owner;
+	if (blocks_of_ip(ctx->blocks, ip))
+		return &ctx->settings->uid;
+	if (block < ctx->view->n_blocks && ctx->view->blocks[block].state == BLOCK_OWNED)
+		return &ctx->view->blocks[block].owner;
 	return NULL;
 }
 
-static const struct uid *node_at_underlay(const struct core *core, const struct ip *ip)
+static const struct uid *node_at_underlay(const struct policy_ctx *ctx, const struct ip *ip)
 {
-	struct ip own = core_address(core);
+	struct ip own = core_address(ctx->node);
 
 	if (ip_eq(ip, &own))
-		return &core->settings.uid;
-	for (size_t i = 0; i < core->members.n; i++) {
-		struct ip vtep = members_vtep(core->members.slots[i]);
+		return &ctx->settings->uid;
+	for (size_t i = 0; i < ctx->members->n; i++) {
+		struct ip vtep = members_vtep(ctx->members->slots[i]);
 
 		if (ip_eq(ip, &vtep))
-			return &core->members.slots[i]->uid;
+			return &ctx->members->slots[i]->uid;
 	}
 	return NULL;
 }
 
-const struct kind *flow_end_kind(struct core *core, const struct flow_end *end)
+const struct kind *flow_end_kind(struct policy_ctx *ctx, const struct flow_end *end)
 {
 	const struct held_kind *kind =
-		end->type == END_POD ? policies_kind_at(core->policies, ip_last4(&end->ip)) : NULL;
+		end->type == END_POD ? policies_kind_at(ctx->policies, ip_last4(&end->ip)) : NULL;
 
-	return kind ? kind_unpack(kind, &core->out.arena) : NULL;
+	return kind ? kind_unpack(kind, &ctx->out->arena) : NULL;
 }
 
-struct flow_end flow_end_at(struct core *core, const struct ip *ip)
+struct flow_end flow_end_at(struct policy_ctx *ctx, const struct ip *ip)
 {
 	struct flow_end end = { END_OUTSIDE, *ip, "", "", "", "", false };
-	uint32_t ip4 = in_range(core, ip);
-	const struct uid *node = ip4 ? owner_of(core, ip4) : node_at_underlay(core, ip);
-	const char *pod = ip4 ? sheets_name_of(core, ip4) : NULL;
+	uint32_t ip4 = in_range(ctx, ip);
+	const struct uid *node = ip4 ? owner_of(ctx, ip4) : node_at_underlay(ctx, ip);
+	const char *pod = ip4 ? sheets_name_of(ctx, ip4) : NULL;
 	const struct kind *kind;
 
 	if (node)
-		end.node = uid_eq(node, &core->settings.uid) ? core->settings.name
-							     : core_name_of(core, node);
+		end.node = uid_eq(node, &ctx->settings->uid) ? ctx->settings->name
+							     : core_name_of(ctx->node, node);
 	if (pod) {
 		end.type = END_POD;
 		end.name = pod;
-	} else if (node && (!ip4 || node_address(core, node) == ip4)) {
+	} else if (node && (!ip4 || node_address(ctx, node) == ip4)) {
 		end.type = END_NODE;
 		end.name = end.node;
 	} else if (ip4) {
-		end.type = policies_know(core->policies, ip4) ? END_UNUSED : END_UNKNOWN;
+		end.type = policies_know(ctx->policies, ip4) ? END_UNUSED : END_UNKNOWN;
 	}
-	kind = flow_end_kind(core, &end);
+	kind = flow_end_kind(ctx, &end);
 	if (kind) {
 		end.ns = kind->ns;
-		end.labels = wording_labels(&core->out, &kind->labels);
+		end.labels = wording_labels(ctx->out, &kind->labels);
 		end.labels_known = true;
 	}
 	return end;
 }
 
 /* Any node may give its pod any name, so the first one that has it proves nothing. */
-static const char *refuse_namesakes(struct core *core, const char *name, uint32_t ip)
+static const char *refuse_namesakes(struct policy_ctx *ctx, const char *name, uint32_t ip)
 {
 	bool bare = name[0] == '/';
 	const char *text =
-		out_text(&core->out, "several addresses have the name %.60s:", name + bare);
+		out_text(ctx->out, "several addresses have the name %.60s:", name + bare);
 
-	for (int i = 0; ip && i < NAMESAKES_SHOWN; i++, ip = sheets_find(core, name, ip)) {
+	for (int i = 0; ip && i < NAMESAKES_SHOWN; i++, ip = sheets_find(ctx, name, ip)) {
 		struct ip address = ip_from4(ip);
-		struct flow_end end = flow_end_at(core, &address);
+		struct flow_end end = flow_end_at(ctx, &address);
 
-		text = out_text(&core->out, "%s%s %.60s on %.30s", text, i ? "," : "",
+		text = out_text(ctx->out, "%s%s %.60s on %.30s", text, i ? "," : "",
 				bare ? end.name : text_ip4(TEXT_BUF(IP4), ip), end.node);
 	}
-	return out_text(&core->out, "%s%s", text, ip ? " and more" : "");
+	return out_text(ctx->out, "%s%s", text, ip ? " and more" : "");
 }
 
 /* 0: there is none. Such a pod has its namespace in its kind, and not in its name. */
-static uint32_t find_attached(struct core *core, const char *word)
+static uint32_t find_attached(struct policy_ctx *ctx, const char *word)
 {
 	size_t len = strcspn(word, "/");
-	const char *name = out_text(&core->out, "plain-%s", word + len + (word[len] == '/'));
+	const char *name = out_text(ctx->out, "plain-%s", word + len + (word[len] == '/'));
 	uint32_t found = 0;
 
-	for (uint32_t ip = 0; word[len] && (ip = sheets_find(core, name, ip));) {
-		const struct held_kind *kind = policies_kind_at(core->policies, ip);
+	for (uint32_t ip = 0; word[len] && (ip = sheets_find(ctx, name, ip));) {
+		const struct held_kind *kind = policies_kind_at(ctx->policies, ip);
 
 		if (!kind || strlen(kind->ns) != len || memcmp(kind->ns, word, len) != 0)
 			continue;
@@ -145,34 +143,34 @@ static uint32_t find_attached(struct core *core, const char *word)
 	return found;
 }
 
-static const char *find_pod(struct core *core, const char *word, uint32_t *ret)
+static const char *find_pod(struct policy_ctx *ctx, const char *word, uint32_t *ret)
 {
 	/* The word itself; a pod of kubectl's default namespace; what `weftctl attach` got; a pod
 	 * of any namespace. */
 	static const char *const prefixes[] = { "", "default/", "plain-", "/" };
 
-	for (size_t i = 0; i < core->pods.n; i++) {
-		const struct pod *pod = core->pods.items[i];
+	for (size_t i = 0; i < ctx->pods->n; i++) {
+		const struct pod *pod = ctx->pods->items[i];
 
 		*ret = pod->ip;
 		if (pod->name[0] && strcmp(pod->container_id, word) == 0)
 			return NULL;
 	}
 	for (size_t i = 0; i < sizeof(prefixes) / sizeof(prefixes[0]); i++) {
-		const char *name = out_text(&core->out, "%s%s", prefixes[i], word);
+		const char *name = out_text(ctx->out, "%s%s", prefixes[i], word);
 
-		*ret = sheets_find(core, name, 0);
+		*ret = sheets_find(ctx, name, 0);
 		if (*ret)
-			return sheets_find(core, name, *ret) ? refuse_namesakes(core, name, *ret)
-							     : NULL;
+			return sheets_find(ctx, name, *ret) ? refuse_namesakes(ctx, name, *ret)
+							    : NULL;
 	}
-	*ret = find_attached(core, word);
-	return *ret ? NULL : out_text(&core->out, "no pod or node is called '%.100s'", word);
+	*ret = find_attached(ctx, word);
+	return *ret ? NULL : out_text(ctx->out, "no pod or node is called '%.100s'", word);
 }
 
-const char *flow_end_find(struct core *core, const char *word, struct ip *ret)
+const char *flow_end_find(struct policy_ctx *ctx, const char *word, struct ip *ret)
 {
-	const struct peer_row *node = ledger_peer(&core->view, word);
+	const struct peer_row *node = ledger_peer(ctx->view, word);
 	const char *why_not = NULL;
 	uint32_t ip = 0;
 
@@ -184,9 +182,9 @@ const char *flow_end_find(struct core *core, const char *word, struct ip *ret)
 		return NULL;
 	}
 	if (!node)
-		why_not = find_pod(core, word, &ip);
-	else if ((ip = node_address(core, &node->uid)) == 0)
-		why_not = out_text(&core->out, "the address of node %.100s is not known", word);
+		why_not = find_pod(ctx, word, &ip);
+	else if ((ip = node_address(ctx, &node->uid)) == 0)
+		why_not = out_text(ctx->out, "the address of node %.100s is not known", word);
 	*ret = ip_from4(ip);
 	return why_not;
 }

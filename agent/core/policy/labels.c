@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/policy/labels.h"
+/*
+ * The kinds of this node's pods (policy.md 4). In Kubernetes weft-kube announces each pod, mostly
+ * before its ADD; elsewhere the ADD brings the labels. A pod keeps its kind until its DEL, whatever
+ * the API server says of its end. pod/cni.c and core.c call this module.
+ */
+#include "core/policy/private.h"
 
 #include <stdlib.h>
 
 #include "base/vec.h"
 #include "base/xalloc.h"
-#include "core/node/node.h"
-#include "core/node/reply.h"
-#include "core/policy/endpoints.h"
-#include "core/policy/enforce.h"
-#include "core/policy/store.h"
 
 static void remove_announced(struct labelling *all, struct policies *policies, size_t at)
 {
@@ -36,11 +36,11 @@ void labels_free(struct labelling *labelling, struct policies *policies)
 }
 
 /* NULL: it is too large. */
-static const struct held_kind *hold_kind(struct core *core, const struct kind *kind)
+static const struct held_kind *hold_kind(struct policy_ctx *ctx, const struct kind *kind)
 {
-	struct bytes bytes = kind_pack(kind, &core->out.arena);
+	struct bytes bytes = kind_pack(kind, &ctx->out->arena);
 
-	return bytes.len ? kind_hold(core->policies, bytes) : NULL;
+	return bytes.len ? kind_hold(ctx->policies, bytes) : NULL;
 }
 
 /* Its host end is all that was left of it, so it has no name. */
@@ -51,11 +51,11 @@ static bool was_adopted(const struct pod *pod)
 
 /* ---- without Kubernetes */
 
-static struct bytes pack_plain(struct core *core, const char *name)
+static struct bytes pack_plain(struct policy_ctx *ctx, const char *name)
 {
-	const char *ns = enforce_namespace_in(core, name);
+	const char *ns = enforce_namespace_in(ctx, name);
 
-	return kind_pack(&(struct kind){ .ns = *ns ? ns : DEFAULT_NAMESPACE }, &core->out.arena);
+	return kind_pack(&(struct kind){ .ns = *ns ? ns : DEFAULT_NAMESPACE }, &ctx->out->arena);
 }
 
 static size_t find_wish(const struct labelling *all, uint32_t client)
@@ -67,16 +67,17 @@ static size_t find_wish(const struct labelling *all, uint32_t client)
 	return at;
 }
 
-bool labels_asked(struct core *core, const struct request *request)
+bool labels_asked(struct policy_ctx *ctx, const struct request *request)
 {
-	struct labelling *all = core->labelling;
+	struct labelling *all = ctx->labelling;
 	const struct held_kind *kind;
 
-	if (!request->pod.kind || core->settings.platform)
+	if (!request->pod.kind || ctx->settings->platform)
 		return true;
-	kind = hold_kind(core, request->pod.kind);
+	kind = hold_kind(ctx, request->pod.kind);
 	if (!kind) {
-		answer_refuse(core, request->client, ANSWER_BAD_CONFIG, "use fewer or shorter ones",
+		answer_refuse(ctx->node, request->client, ANSWER_BAD_CONFIG,
+			      "use fewer or shorter ones",
 			      "the pod's labels and named ports take more than %d bytes",
 			      KIND_BYTES_MAX);
 		return false;
@@ -97,19 +98,19 @@ static bool is_waiting(const struct pod_requests *requests, uint32_t client)
 	return false;
 }
 
-static void relabel_pods(struct core *core, const struct announced_pod *announced);
+static void relabel_pods(struct policy_ctx *ctx, const struct announced_pod *announced);
 
-void labels_run(struct core *core)
+void labels_run(struct policy_ctx *ctx)
 {
-	struct labelling *all = core->labelling;
+	struct labelling *all = ctx->labelling;
 
-	for (size_t i = 0; core->forwarding.node_changed && i < all->n_announced; i++)
-		relabel_pods(core, &all->announced[i]); /* a pod may have been adopted */
-	if (all->n_wishes <= core->pod_requests.n_waiting + core->pod_requests.n_hungry)
+	for (size_t i = 0; ctx->forwarding->node_changed && i < all->n_announced; i++)
+		relabel_pods(ctx, &all->announced[i]); /* a pod may have been adopted */
+	if (all->n_wishes <= ctx->pod_requests->n_waiting + ctx->pod_requests->n_hungry)
 		return;
 	for (size_t i = all->n_wishes; i-- > 0;)
-		if (!is_waiting(&core->pod_requests, all->wishes[i].client))
-			remove_wish(all, core->policies, i);
+		if (!is_waiting(ctx->pod_requests, all->wishes[i].client))
+			remove_wish(all, ctx->policies, i);
 }
 
 /* ---- in Kubernetes */
@@ -142,45 +143,45 @@ static bool describes(const struct announced_pod *announced, const struct pod *p
 	return pod->uid[0] ? has_uid(announced, pod->uid) : announced->ip == pod->ip;
 }
 
-static void relabel_pods(struct core *core, const struct announced_pod *announced)
+static void relabel_pods(struct policy_ctx *ctx, const struct announced_pod *announced)
 {
-	for (size_t i = 0; i < core->pods.n; i++) {
-		struct pod *pod = core->pods.items[i];
+	for (size_t i = 0; i < ctx->pods->n; i++) {
+		struct pod *pod = ctx->pods->items[i];
 
 		if (pod->state == POD_FREEING || !describes(announced, pod) ||
 		    (pod->kind == announced->kind && strcmp(pod->uid, announced->uid) == 0))
 			continue;
 		memcpy(pod->uid, announced->uid, sizeof(pod->uid));
-		kind_release(core->policies, pod->kind);
-		pod->kind = announced->kind ? kind_hold_id(core->policies, &announced->kind->id)
+		kind_release(ctx->policies, pod->kind);
+		pod->kind = announced->kind ? kind_hold_id(ctx->policies, &announced->kind->id)
 					    : NULL;
-		(void)pods_log(core, RECORD_ALLOC, pod);
-		enforce_pod(core, pod);
+		(void)pods_log(ctx->ipam, RECORD_ALLOC, pod);
+		enforce_pod(ctx, pod);
 	}
 }
 
-static void announce_pod(struct core *core, const struct object *object)
+static void announce_pod(struct policy_ctx *ctx, const struct object *object)
 {
-	struct labelling *all = core->labelling;
-	const char *name = out_text(&core->out, "%s/%s", object->ns, object->name);
+	struct labelling *all = ctx->labelling;
+	const char *name = out_text(ctx->out, "%s/%s", object->ns, object->name);
 	struct announced_pod announced = { .ip = object->pod.ip, .listed = true };
 	size_t at = announced_position(all, name);
 
 	if (find_announced(all, name, object->gone ? object->pod.uid : ""))
-		remove_announced(all, core->policies, at);
+		remove_announced(all, ctx->policies, at);
 	if (object->gone || all->n_announced == PODS_MAX)
 		return;
 	announced.name = xstrdup(name);
 	memcpy(announced.uid, object->pod.uid, strnlen(object->pod.uid, POD_UID_MAX));
-	announced.kind = object->pod.kind ? hold_kind(core, object->pod.kind) : NULL;
+	announced.kind = object->pod.kind ? hold_kind(ctx, object->pod.kind) : NULL;
 	*VEC_INSERT(all->announced, all->n_announced, all->cap_announced, at) = announced;
-	relabel_pods(core, &announced);
+	relabel_pods(ctx, &announced);
 }
 
 /* Each pod is a fact of its own, so it acts before its list is whole. */
-static void follow_list(struct core *core, const struct object_list *news)
+static void follow_list(struct policy_ctx *ctx, const struct object_list *news)
 {
-	struct labelling *all = core->labelling;
+	struct labelling *all = ctx->labelling;
 
 	if (news->first)
 		all->arriving = news->list;
@@ -189,82 +190,82 @@ static void follow_list(struct core *core, const struct object_list *news)
 	if (news->list != all->arriving && news->list != all->whole)
 		return;
 	for (size_t i = 0; i < news->n; i++)
-		announce_pod(core, &news->objects[i]);
+		announce_pod(ctx, &news->objects[i]);
 	if (!news->last || news->list != all->arriving)
 		return;
 	for (size_t i = all->n_announced; i-- > 0;)
 		if (!all->announced[i].listed)
-			remove_announced(all, core->policies, i);
+			remove_announced(all, ctx->policies, i);
 	all->whole = all->arriving;
 	all->arriving = 0;
-	enforce_all_pods(core);
-	sheets_own_complete(core);
+	enforce_all_pods(ctx);
+	sheets_own_complete(ctx);
 }
 
-void labels_told(struct core *core, const struct platform_news *news)
+void labels_told(struct policy_ctx *ctx, const struct platform_news *news)
 {
 	for (size_t i = 0; i < news->n_lists; i++)
 		if (news->lists[i].type == OBJECT_POD && news->lists[i].list != 0)
-			follow_list(core, &news->lists[i]);
+			follow_list(ctx, &news->lists[i]);
 }
 
-bool labels_may_come(const struct core *core, const struct pod_request *asked)
+bool labels_may_come(const struct policy_ctx *ctx, const struct pod_request *asked)
 {
-	return core->settings.platform && enforce_has_work(core) && asked->pod[0] &&
-	       catalog_away_ms(core) == 0 &&
-	       !find_announced(core->labelling, asked->pod, asked->uid);
+	return ctx->settings->platform && enforce_has_work(ctx) && asked->pod[0] &&
+	       catalog_away_ms(ctx) == 0 && !find_announced(ctx->labelling, asked->pod, asked->uid);
 }
 
-bool labels_is_unlisted(const struct core *core, const char *name)
+bool labels_is_unlisted(const struct policy_ctx *ctx, const char *name)
 {
-	return core->labelling->whole != 0 && catalog_away_ms(core) == 0 &&
-	       !find_announced(core->labelling, name, "");
+	return ctx->labelling->whole != 0 && catalog_away_ms(ctx) == 0 &&
+	       !find_announced(ctx->labelling, name, "");
 }
 
 /* ---- both */
 
-void labels_start(struct core *core)
+void labels_start(struct policy_ctx *ctx)
 {
 	bool all_known = true;
 
-	for (size_t i = 0; i < core->pods.n; i++) {
-		struct pod *pod = core->pods.items[i];
+	for (size_t i = 0; i < ctx->pods->n; i++) {
+		struct pod *pod = ctx->pods->items[i];
 
 		all_known &= pod->kind != NULL;
-		enforce_pod(core, pod);
+		enforce_pod(ctx, pod);
 	}
-	if (all_known || !core->settings.platform)
-		sheets_own_complete(core);
+	if (all_known || !ctx->settings->platform)
+		sheets_own_complete(ctx);
 }
 
 /* A further interface must not open a pod that its labels isolate. */
-static struct bytes kind_without_wish(struct core *core, const struct pod_request *asked)
+static struct bytes kind_without_wish(struct policy_ctx *ctx, const struct pod_request *asked)
 {
-	for (size_t i = pods_first_of(&core->pods, asked->container_id); i < core->pods.n; i++) {
-		const struct pod *pod = core->pods.items[i];
+	for (size_t i = pods_first_of(ctx->pods, asked->container_id); i < ctx->pods->n; i++) {
+		const struct pod *pod = ctx->pods->items[i];
 
 		if (strcmp(pod->container_id, asked->container_id) != 0)
 			break;
 		if (pod->kind && pod->state != POD_FREEING)
-			return kind_bytes(pod->kind, &core->out.arena);
+			return kind_bytes(pod->kind, &ctx->out->arena);
 	}
-	return pack_plain(core, asked->pod);
+	return pack_plain(ctx, asked->pod);
 }
 
-void labels_of_new_pod(struct core *core, const struct request *request, struct record_pod *ret)
+void labels_of_new_pod(struct policy_ctx *ctx, const struct request *request,
+		       struct record_pod *ret)
 {
-	const struct labelling *all = core->labelling;
+	const struct labelling *all = ctx->labelling;
 	const struct pod_request *asked = &request->pod;
 	const struct announced_pod *announced = find_announced(all, asked->pod, asked->uid);
 	size_t wish = find_wish(all, request->client);
 
-	if (!core->settings.platform) {
+	if (!ctx->settings->platform) {
 		ret->kind = wish < all->n_wishes
-				    ? kind_bytes(all->wishes[wish].kind, &core->out.arena)
-				    : kind_without_wish(core, asked);
+				    ? kind_bytes(all->wishes[wish].kind, &ctx->out->arena)
+				    : kind_without_wish(ctx, asked);
 		return;
 	}
 	memcpy(ret->uid, announced ? announced->uid : asked->uid, sizeof(ret->uid));
 	if (announced && announced->kind)
-		ret->kind = kind_bytes(announced->kind, &core->out.arena);
+		ret->kind = kind_bytes(announced->kind, &ctx->out->arena);
 }

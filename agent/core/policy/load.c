@@ -1,94 +1,93 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* `weftctl policy load` succeeds only when its policies are on disk, and act on all pods. */
-#include "core/node/node.h"
-#include "core/node/reply.h"
-#include "core/policy/enforce.h"
-#include "core/policy/store.h"
+#include "core/policy/private.h"
 
-void enforce_load(struct core *core, const struct request *request)
+void enforce_load(struct policy_ctx *ctx, const struct request *request)
 {
-	struct enforcing *enforcing = core->enforcing;
+	struct enforcing *enforcing = ctx->enforcing;
 	const char *why_not;
 
-	if (core->settings.platform) {
-		answer_refuse(core, request->client, ANSWER_FAILED, "use 'kubectl apply'",
+	if (ctx->settings->platform) {
+		answer_refuse(ctx->node, request->client, ANSWER_FAILED, "use 'kubectl apply'",
 			      "this node gets its policies from Kubernetes");
-	} else if (enforcing->load.client || core->stopping) {
-		answer_refuse(
-			core, request->client, ANSWER_TRY_LATER, "run the command again", "%s",
-			core->stopping ? "the agent is stopping" : "another load is under way");
-	} else if ((why_not = catalog_replace(core, request->load))) {
-		answer_refuse(core, request->client, ANSWER_BAD_CONFIG, "nothing was changed", "%s",
-			      why_not);
+	} else if (enforcing->load.client || ctx->node->stopping) {
+		answer_refuse(ctx->node, request->client, ANSWER_TRY_LATER, "run the command again",
+			      "%s",
+			      ctx->node->stopping ? "the agent is stopping"
+						  : "another load is under way");
+	} else if ((why_not = catalog_replace(ctx, request->load))) {
+		answer_refuse(ctx->node, request->client, ANSWER_BAD_CONFIG, "nothing was changed",
+			      "%s", why_not);
 	} else {
-		out_trace(&core->out, TRACE_INFO,
+		out_trace(ctx->out, TRACE_INFO,
 			  "weftctl policy load -> network policies replaced, now %zu",
-			  policies_count(core->policies, OBJECT_POLICY));
+			  policies_count(ctx->policies, OBJECT_POLICY));
 		enforcing->load.client = request->client;
-		enforcing->load.until = instant_add_ms(core->out.now, ENFORCE_LOAD_MS);
+		enforcing->load.until = instant_add_ms(ctx->out->now, ENFORCE_LOAD_MS);
 		enforcing->load.pass = 0;
 	}
 }
 
-void enforce_load_client_gone(struct core *core, uint32_t client)
+void enforce_load_client_gone(struct policy_ctx *ctx, uint32_t client)
 {
-	if (core->enforcing->load.client == client)
-		core->enforcing->load.client = 0;
+	if (ctx->enforcing->load.client == client)
+		ctx->enforcing->load.client = 0;
 }
 
-static void answer_load(struct core *core, uint32_t client)
+static void answer_load(struct policy_ctx *ctx, uint32_t client)
 {
-	const char *obstacle = enforce_obstacle(core);
-	const char *excess = policies_excess(core->policies, &core->out.arena);
+	const char *obstacle = enforce_obstacle(ctx);
+	const char *excess = policies_excess(ctx->policies, &ctx->out->arena);
 
-	if (core->catalog->log.stale)
-		answer_refuse(core, client, ANSWER_IO, "fix this; the agent retries by itself",
+	if (ctx->catalog->log.stale)
+		answer_refuse(ctx->node, client, ANSWER_IO, "fix this; the agent retries by itself",
 			      "the policies are loaded, but a restart would lose them: %s",
-			      core->catalog->log.trouble);
-	else if (core->kernel.no_table[0])
-		answer_refuse(core, client, ANSWER_FAILED, "the agent retries by itself",
+			      ctx->catalog->log.trouble);
+	else if (ctx->node->kernel.no_table[0])
+		answer_refuse(ctx->node, client, ANSWER_FAILED, "the agent retries by itself",
 			      "the policies are stored, but not enforced: %s",
-			      core->kernel.no_table);
-	else if (obstacle && policies_count(core->policies, OBJECT_POLICY) > 0)
-		answer_refuse(core, client, ANSWER_TRY_LATER, "they act as soon as that changes",
+			      ctx->node->kernel.no_table);
+	else if (obstacle && policies_count(ctx->policies, OBJECT_POLICY) > 0)
+		answer_refuse(ctx->node, client, ANSWER_TRY_LATER,
+			      "they act as soon as that changes",
 			      "the policies are stored, but not enforced: %s", obstacle);
 	else if (excess)
-		answer_refuse(core, client, ANSWER_FAILED, "all other policies act",
+		answer_refuse(ctx->node, client, ANSWER_FAILED, "all other policies act",
 			      "the policies are loaded, but %s", excess);
 	else
-		answer_done(core, client);
+		answer_done(ctx->node, client);
 }
 
-static bool waits_for_kept_pods(const struct core *core)
+static bool waits_for_kept_pods(const struct policy_ctx *ctx)
 {
-	const struct enforcing *enforcing = core->enforcing;
+	const struct enforcing *enforcing = ctx->enforcing;
 
-	return enforcing->load.pass == 0 && !core->settings.policy_off && enforcing->keeps &&
-	       policies_count(core->policies, OBJECT_POLICY) > 0 &&
-	       !instant_reached(core->out.now, enforcing->load.until);
+	return enforcing->load.pass == 0 && !ctx->settings->policy_off && enforcing->keeps &&
+	       policies_count(ctx->policies, OBJECT_POLICY) > 0 &&
+	       !instant_reached(ctx->out->now, enforcing->load.until);
 }
 
-void enforce_load_run(struct core *core)
+void enforce_load_run(struct policy_ctx *ctx)
 {
-	struct enforcing *enforcing = core->enforcing;
-	const struct catalog_log *log = &core->catalog->log;
+	struct enforcing *enforcing = ctx->enforcing;
+	const struct catalog_log *log = &ctx->catalog->log;
 
-	if (!enforcing->load.client || waits_for_kept_pods(core))
+	if (!enforcing->load.client || waits_for_kept_pods(ctx))
 		return;
 	if (enforcing->load.pass == 0) {
-		enforcing->load.pass = core->kernel_passes + 1;
-		forward_node_changed(core); /* its report follows the filter */
+		enforcing->load.pass = ctx->node->kernel_passes + 1;
+		forward_node_changed(ctx->route); /* its report follows the filter */
 	}
 	if (log->replace_tag ||
-	    (core->kernel_passes < enforcing->load.pass && !core->settings.gossip_only))
+	    (ctx->node->kernel_passes < enforcing->load.pass && !ctx->settings->gossip_only))
 		return;
-	answer_load(core, enforcing->load.client);
+	answer_load(ctx, enforcing->load.client);
 	enforcing->load.client = 0;
 }
 
-struct instant enforce_load_deadline(const struct core *core)
+struct instant enforce_load_deadline(const struct policy_ctx *ctx)
 {
-	const struct enforcing *enforcing = core->enforcing;
+	const struct enforcing *enforcing = ctx->enforcing;
 
 	return enforcing->load.client && enforcing->load.pass == 0 ? enforcing->load.until
 								   : instant_never();

@@ -1,10 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/policy/orphans.h"
+/*
+ * Pods whose DEL was lost while something still holds their network namespace. Their host end
+ * lives, so the kernel shows nothing wrong. But Kubernetes no longer lists such a pod, or the
+ * runtime has attached a younger sandbox under its name. They are counted and named, and not freed:
+ * a static pod runs without being listed. core.c calls this module after each list of the host
+ * ends, which comes at least once a minute.
+ */
+#include "core/policy/private.h"
 
 #include <stdlib.h>
-
-#include "core/node/node.h"
-#include "core/policy/labels.h"
 
 static int compare_names(const struct pod *a, const struct pod *b)
 {
@@ -22,67 +26,67 @@ static int compare_pods(const void *left, const void *right)
 	return order ? order : (a->made_at_s < b->made_at_s) - (a->made_at_s > b->made_at_s);
 }
 
-static void judge_pod(struct core *core, struct pod *pod, const char *suspicion)
+static void judge_pod(struct policy_ctx *ctx, struct pod *pod, const char *suspicion)
 {
 	if (!suspicion) {
 		pod->suspect = pod->orphan = false;
 	} else if (!pod->suspect) {
 		pod->suspect = true;
-		pod->suspect_since = core->out.now;
+		pod->suspect_since = ctx->out->now;
 	} else if (!pod->orphan &&
-		   instant_diff_ms(core->out.now, pod->suspect_since) >= ORPHAN_AFTER_MS) {
+		   instant_diff_ms(ctx->out->now, pod->suspect_since) >= ORPHAN_AFTER_MS) {
 		pod->orphan = true;
-		out_trace(&core->out, TRACE_WARN,
+		out_trace(ctx->out, TRACE_WARN,
 			  "%s is still attached, but %s -> kept; if 'crictl pods' does not show "
 			  "it, run 'weftctl detach %s --ifname %s'",
 			  pod->name, suspicion, pod->container_id, pod->ifname);
 	}
 }
 
-void orphans_look(struct core *core)
+void orphans_look(struct policy_ctx *ctx)
 {
-	struct pod **pods = out_alloc(&core->out, (core->pods.n + 1) * sizeof(struct pod *));
+	struct pod **pods = out_alloc(ctx->out, (ctx->pods->n + 1) * sizeof(struct pod *));
 	const struct pod *youngest = NULL;
 	size_t n = 0;
 
 	/* Only a runtime of Kubernetes names a uid. */
-	for (size_t i = 0; i < core->pods.n; i++) {
-		struct pod *pod = core->pods.items[i];
+	for (size_t i = 0; i < ctx->pods->n; i++) {
+		struct pod *pod = ctx->pods->items[i];
 
 		if (pod->state == POD_UP && pod->has_end && pod->uid[0] && pod->name[0])
 			pods[n++] = pod;
 		else
-			judge_pod(core, pod, NULL);
+			judge_pod(ctx, pod, NULL);
 	}
 	qsort(pods, n, sizeof(struct pod *), compare_pods);
 	for (size_t i = 0; i < n; i++) {
 		if (!youngest || compare_names(youngest, pods[i]) != 0)
 			youngest = pods[i];
 		if (pods[i]->made_at_s < youngest->made_at_s)
-			judge_pod(core, pods[i], "the pod has a younger sandbox");
-		else if (labels_is_unlisted(core, pods[i]->name))
-			judge_pod(core, pods[i], "Kubernetes does not list it");
+			judge_pod(ctx, pods[i], "the pod has a younger sandbox");
+		else if (labels_is_unlisted(ctx, pods[i]->name))
+			judge_pod(ctx, pods[i], "Kubernetes does not list it");
 		else
-			judge_pod(core, pods[i], NULL);
+			judge_pod(ctx, pods[i], NULL);
 	}
 }
 
-uint32_t orphans_count(const struct core *core)
+uint32_t orphans_count(const struct policy_ctx *ctx)
 {
 	uint32_t n = 0;
 
-	for (size_t i = 0; i < core->pods.n; i++)
-		n += core->pods.items[i]->orphan;
+	for (size_t i = 0; i < ctx->pods->n; i++)
+		n += ctx->pods->items[i]->orphan;
 	return n;
 }
 
-const char *orphans_warning(struct core *core)
+const char *orphans_warning(struct policy_ctx *ctx)
 {
-	uint32_t n = orphans_count(core);
+	uint32_t n = orphans_count(ctx);
 
 	if (n == 0)
 		return NULL;
-	return out_text(&core->out,
+	return out_text(ctx->out,
 			"%u orphan%s: Kubernetes does not list the pod, and no DEL came. 'weftctl "
 			"pods' says which; if 'crictl pods' does not show it, 'weftctl detach ID'",
 			n, n == 1 ? "" : "s");

@@ -1,9 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/policy/store.h"
+/*
+ * The catalog: all namespaces and policies, and how far they can be trusted (policy.md 4). They
+ * come from weft-kube, from `weftctl policy load`, or from policy.log, and lie in core->policies.
+ * A list is collected aside and acts only when it is whole: a policy that isolates must not act
+ * before the one that allows. core.c calls this module; store.c is its half on disk.
+ */
+#include "core/policy/private.h"
 
 #include <stdlib.h>
-
-#include "core/node/node.h"
 
 static void drop_arriving(struct catalog_list *list)
 {
@@ -20,31 +24,31 @@ void catalog_free(struct catalog *catalog)
 }
 
 /* Without Kubernetes an empty log is complete, unless there is a sign that it had more. */
-void catalog_start(struct core *core, bool log_lost)
+void catalog_start(struct policy_ctx *ctx, bool log_lost)
 {
-	struct catalog *catalog = core->catalog;
+	struct catalog *catalog = ctx->catalog;
 
-	policies_expect_namespaces(core->policies, core->settings.platform);
-	if (!core->settings.platform && !log_lost && !catalog->log.enforces)
+	policies_expect_namespaces(ctx->policies, ctx->settings->platform);
+	if (!ctx->settings->platform && !log_lost && !catalog->log.enforces)
 		catalog->complete = true;
 	if (catalog->log.stale && !MUTANT(stale_log_counts))
 		catalog->complete = false;
 }
 
-static const char *name_of(struct core *core, const struct object *object)
+static const char *name_of(struct policy_ctx *ctx, const struct object *object)
 {
-	return out_text(&core->out, "%s%s%s", object->ns, *object->ns ? "/" : "namespace ",
+	return out_text(ctx->out, "%s%s%s", object->ns, *object->ns ? "/" : "namespace ",
 			object->name);
 }
 
-const char *catalog_trouble(struct core *core, const struct policies *policies)
+const char *catalog_trouble(struct policy_ctx *ctx, const struct policies *policies)
 {
 	for (enum object_type type = OBJECT_NAMESPACE; type <= OBJECT_POLICY; type++)
 		for (size_t i = 0; i < policies_count(policies, type); i++) {
 			const struct object *object = policies_at(policies, type, i);
 
 			if (object->trouble[0])
-				return out_text(&core->out, "%s: %s", name_of(core, object),
+				return out_text(ctx->out, "%s: %s", name_of(ctx, object),
 						object->trouble);
 		}
 	return NULL;
@@ -53,71 +57,70 @@ const char *catalog_trouble(struct core *core, const struct policies *policies)
 /* ---- changes */
 
 /* False: it was so before. */
-static bool put_object(struct core *core, const struct object *object)
+static bool put_object(struct policy_ctx *ctx, const struct object *object)
 {
 	const struct object *old =
-		policies_find(core->policies, object->type, object->ns, object->name);
+		policies_find(ctx->policies, object->type, object->ns, object->name);
 
 	if (object->gone ? !old : old && bytes_equal(old->source, object->source))
 		return false;
 	if (!object->gone && object->trouble[0])
-		out_trace(&core->out, TRACE_WARN, "%s: %s -> that part allows nothing",
-			  name_of(core, object), object->trouble);
-	if (!policies_put(core->policies, object))
-		core->catalog->log.due = true; /* for the stub, which has another name */
+		out_trace(ctx->out, TRACE_WARN, "%s: %s -> that part allows nothing",
+			  name_of(ctx, object), object->trouble);
+	if (!policies_put(ctx->policies, object))
+		ctx->catalog->log.due = true; /* for the stub, which has another name */
 	return true;
 }
 
 /* Removals come first: they make room. */
-static void copy_list(struct core *core, const struct policies *from, enum object_type type)
+static void copy_list(struct policy_ctx *ctx, const struct policies *from, enum object_type type)
 {
-	bool *due = &core->catalog->log.due;
+	bool *due = &ctx->catalog->log.due;
 
-	for (size_t i = policies_count(core->policies, type); i-- > 0;) {
-		const struct object *old = policies_at(core->policies, type, i);
+	for (size_t i = policies_count(ctx->policies, type); i-- > 0;) {
+		const struct object *old = policies_at(ctx->policies, type, i);
 
 		if (!policies_find(from, type, old->ns, old->name))
-			*due |= put_object(core,
-					   &(struct object){
-						   .type = type,
-						   .ns = out_text(&core->out, "%s", old->ns),
-						   .name = out_text(&core->out, "%s", old->name),
-						   .gone = true,
-					   });
+			*due |= put_object(ctx, &(struct object){
+							.type = type,
+							.ns = out_text(ctx->out, "%s", old->ns),
+							.name = out_text(ctx->out, "%s", old->name),
+							.gone = true,
+						});
 	}
 	for (size_t i = 0; i < policies_count(from, type); i++)
-		*due |= put_object(core, policies_at(from, type, i));
+		*due |= put_object(ctx, policies_at(from, type, i));
 }
 
 /* ---- from weft-kube */
 
-static void complete_list(struct core *core, enum object_type type)
+static void complete_list(struct policy_ctx *ctx, enum object_type type)
 {
-	struct catalog *catalog = core->catalog;
+	struct catalog *catalog = ctx->catalog;
 	struct catalog_list *list = &catalog->lists[type];
 
-	copy_list(core, list->aside, type);
+	copy_list(ctx, list->aside, type);
 	list->whole = list->arriving;
 	drop_arriving(list);
-	if (catalog_is_fresh(core) && !catalog->complete)
+	if (catalog_is_fresh(ctx) && !catalog->complete)
 		catalog->complete = catalog->log.due = true;
 }
 
-static void change_list(struct core *core, const struct object_list *news)
+static void change_list(struct policy_ctx *ctx, const struct object_list *news)
 {
-	struct object *changed = out_alloc(&core->out, news->n * sizeof(*changed));
+	struct object *changed = out_alloc(ctx->out, news->n * sizeof(*changed));
 	size_t n = 0;
 
 	for (size_t i = 0; i < news->n; i++)
-		if (put_object(core, &news->objects[i]))
+		if (put_object(ctx, &news->objects[i]))
 			changed[n++] = news->objects[i];
-	catalog_log_changes(core, n, changed);
+	catalog_log_changes(ctx, n, changed);
 }
 
 /* A list whose beginning went to an earlier process is ignored; weft-kube then sends it anew. */
-static void follow_list(struct core *core, const struct object_list *news)
+static void follow_list(struct policy_ctx *ctx, const struct object_list *news)
 {
-	struct catalog_list *list = &core->catalog->lists[news->type];
+	struct catalog_list *list = &ctx->catalog->lists[news->type];
 
 	if (news->first) {
 		drop_arriving(list);
@@ -128,51 +131,51 @@ static void follow_list(struct core *core, const struct object_list *news)
 		for (size_t i = 0; i < news->n; i++)
 			(void)policies_put(list->aside, &news->objects[i]);
 		if (news->last || MUTANT(half_a_list_acts))
-			complete_list(core, news->type);
+			complete_list(ctx, news->type);
 	} else if (news->list == list->whole) {
-		change_list(core, news);
+		change_list(ctx, news);
 	}
 }
 
-void catalog_told(struct core *core, const struct platform_news *news)
+void catalog_told(struct policy_ctx *ctx, const struct platform_news *news)
 {
-	core->catalog->stale = news->stale_ms > 0;
-	core->catalog->stale_since = instant_add_ms(core->out.now, -(int64_t)news->stale_ms);
+	ctx->catalog->stale = news->stale_ms > 0;
+	ctx->catalog->stale_since = instant_add_ms(ctx->out->now, -(int64_t)news->stale_ms);
 	for (size_t i = 0; i < news->n_lists; i++)
 		if (news->lists[i].type != OBJECT_POD && news->lists[i].list != 0)
-			follow_list(core, &news->lists[i]);
+			follow_list(ctx, &news->lists[i]);
 }
 
 /* ---- from a file */
 
-static const char *collect_load(struct core *core, const struct load_request *load,
+static const char *collect_load(struct policy_ctx *ctx, const struct load_request *load,
 				struct policies *aside)
 {
 	for (size_t i = 0; i < load->n; i++) {
 		const struct object *object = &load->objects[i];
 
 		if (policies_find(aside, object->type, object->ns, object->name))
-			return out_text(&core->out, "%s is defined twice", name_of(core, object));
+			return out_text(ctx->out, "%s is defined twice", name_of(ctx, object));
 		if (!policies_put(aside, object))
 			return "there are too many namespaces or policies";
 		if (object->type == OBJECT_POLICY && !policy_can_fit(object))
-			return out_text(&core->out, "%s has too many peers or ports",
-					name_of(core, object));
+			return out_text(ctx->out, "%s has too many peers or ports",
+					name_of(ctx, object));
 	}
-	return catalog_trouble(core, aside);
+	return catalog_trouble(ctx, aside);
 }
 
-const char *catalog_replace(struct core *core, const struct load_request *load)
+const char *catalog_replace(struct policy_ctx *ctx, const struct load_request *load)
 {
-	struct catalog *catalog = core->catalog;
+	struct catalog *catalog = ctx->catalog;
 	struct policies *aside = policies_new();
-	const char *why_not = collect_load(core, load, aside);
+	const char *why_not = collect_load(ctx, load, aside);
 
 	if (!why_not) {
-		copy_list(core, aside, OBJECT_NAMESPACE);
-		copy_list(core, aside, OBJECT_POLICY);
+		copy_list(ctx, aside, OBJECT_NAMESPACE);
+		copy_list(ctx, aside, OBJECT_POLICY);
 		catalog->complete = catalog->log.due = true;
-		catalog->log.retry_at = core->out.now;
+		catalog->log.retry_at = ctx->out->now;
 	}
 	policies_free(aside);
 	return why_not;
@@ -180,31 +183,31 @@ const char *catalog_replace(struct core *core, const struct load_request *load)
 
 /* ---- how far it can be trusted */
 
-bool catalog_is_fresh(const struct core *core)
+bool catalog_is_fresh(const struct policy_ctx *ctx)
 {
-	const struct catalog *catalog = core->catalog;
+	const struct catalog *catalog = ctx->catalog;
 
-	if (!core->settings.platform)
+	if (!ctx->settings->platform)
 		return catalog->complete;
 	return catalog->lists[OBJECT_NAMESPACE].whole && catalog->lists[OBJECT_POLICY].whole;
 }
 
-bool catalog_is_usable(const struct core *core)
+bool catalog_is_usable(const struct policy_ctx *ctx)
 {
-	return catalog_is_fresh(core) ||
-	       (core->catalog->complete && GUARD(disk_is_last_resort, catalog_away_ms(core) > 0));
+	return catalog_is_fresh(ctx) ||
+	       (ctx->catalog->complete && GUARD(disk_is_last_resort, catalog_away_ms(ctx) > 0));
 }
 
-int64_t catalog_away_ms(const struct core *core)
+int64_t catalog_away_ms(const struct policy_ctx *ctx)
 {
-	const struct catalog *catalog = core->catalog;
-	int64_t stale_ms = catalog->stale ? instant_diff_ms(core->out.now, catalog->stale_since)
+	const struct catalog *catalog = ctx->catalog;
+	int64_t stale_ms = catalog->stale ? instant_diff_ms(ctx->out->now, catalog->stale_since)
 					  : 0;
-	int64_t silent_ms = platform_silent_ms(core);
+	int64_t silent_ms = platform_silent_ms(ctx->node);
 
 	if (stale_ms >= CATALOG_AWAY_MS)
 		return stale_ms;
-	return core->settings.platform && silent_ms >= PLATFORM_SILENCE_MS ? silent_ms : 0;
+	return ctx->settings->platform && silent_ms >= PLATFORM_SILENCE_MS ? silent_ms : 0;
 }
 
 /*
@@ -214,21 +217,21 @@ int64_t catalog_away_ms(const struct core *core)
 
 enum { APPENDED_MAX = 4 << 20, RECORD_BYTES = 512 /* at most, without its source */ };
 
-void catalog_log_saved(struct core *core, const struct record *record)
+void catalog_log_saved(struct policy_ctx *ctx, const struct record *record)
 {
-	struct catalog_log *log = &core->catalog->log;
+	struct catalog_log *log = &ctx->catalog->log;
 
 	if (record->type == RECORD_OBJECT) {
-		(void)policies_put(core->policies, record->object);
-		if (core->catalog->complete)
+		(void)policies_put(ctx->policies, record->object);
+		if (ctx->catalog->complete)
 			log->appended += record->object->source.len + RECORD_BYTES;
 	} else if (record->type == RECORD_POLICY_MARK) {
-		core->pods.log_records++;
+		ctx->pods->log_records++;
 		log->marked = true;
 		log->enforces = record->policy.enforces;
 		log->stale = !record->policy.complete;
 	} else {
-		core->catalog->complete = record->policy.complete;
+		ctx->catalog->complete = record->policy.complete;
 		if (!log->marked)
 			log->enforces = record->policy.enforces;
 	}
@@ -236,23 +239,23 @@ void catalog_log_saved(struct core *core, const struct record *record)
 
 /* ---- the mark in /run */
 
-static void write_mark(struct core *core)
+static void write_mark(struct policy_ctx *ctx)
 {
 	struct record mark = { 0 };
 
-	if (!catalog_log_mark(&core->catalog->log, &mark))
+	if (!catalog_log_mark(&ctx->catalog->log, &mark))
 		return;
-	core->catalog->log.marked = true;
-	pods_log_other(core, &mark);
+	ctx->catalog->log.marked = true;
+	pods_log_other(ctx->ipam, &mark);
 }
 
 /* ---- the file */
 
-static struct record *begin_store(struct core *core, size_t n, bool replace)
+static struct record *begin_store(struct policy_ctx *ctx, size_t n, bool replace)
 {
-	struct catalog_log *log = &core->catalog->log;
-	struct record *records = out_alloc(&core->out, n * sizeof(*records));
-	struct action *action = out_add(&core->out, ACTION_STORE);
+	struct catalog_log *log = &ctx->catalog->log;
+	struct record *records = out_alloc(ctx->out, n * sizeof(*records));
+	struct action *action = out_add(ctx->out, ACTION_STORE);
 
 	action->store.file = STORE_POLICY;
 	action->store.tag = CATALOG_TAG | ++log->n_stores;
@@ -265,11 +268,11 @@ static struct record *begin_store(struct core *core, size_t n, bool replace)
 }
 
 /* As the catalog has it, which may be shortened. A later part of the request may replace that. */
-static const struct object *copy_for_log(struct core *core, const struct object *named)
+static const struct object *copy_for_log(struct policy_ctx *ctx, const struct object *named)
 {
 	const struct object *kept =
-		policies_find(core->policies, named->type, named->ns, named->name);
-	struct arena *arena = &core->out.arena;
+		policies_find(ctx->policies, named->type, named->ns, named->name);
+	struct arena *arena = &ctx->out->arena;
 	struct object copy = {
 		.type = named->type,
 		.ns = arena_strdup(arena, named->ns),
@@ -284,48 +287,48 @@ static const struct object *copy_for_log(struct core *core, const struct object 
 	return arena_memdup(arena, &copy, sizeof(copy));
 }
 
-void catalog_log_changes(struct core *core, size_t n, const struct object *objects)
+void catalog_log_changes(struct policy_ctx *ctx, size_t n, const struct object *objects)
 {
-	struct catalog_log *log = &core->catalog->log;
+	struct catalog_log *log = &ctx->catalog->log;
 	struct record *records;
 
 	if (n == 0)
 		return;
 	for (size_t i = 0; i < n; i++)
 		log->appended += objects[i].source.len + RECORD_BYTES;
-	log->due |= !core->catalog->complete || log->appended > APPENDED_MAX;
+	log->due |= !ctx->catalog->complete || log->appended > APPENDED_MAX;
 	if (log->due)
 		return;
-	records = begin_store(core, n, false);
+	records = begin_store(ctx, n, false);
 	for (size_t i = 0; i < n; i++) {
 		records[i].type = RECORD_OBJECT;
-		records[i].object = copy_for_log(core, &objects[i]);
+		records[i].object = copy_for_log(ctx, &objects[i]);
 	}
 }
 
-void catalog_log_enforces(struct core *core, bool enforces)
+void catalog_log_enforces(struct policy_ctx *ctx, bool enforces)
 {
-	struct catalog_log *log = &core->catalog->log;
+	struct catalog_log *log = &ctx->catalog->log;
 
 	if (log->enforces == enforces)
 		return;
 	log->enforces = enforces;
 	log->marked = log->due = true;
-	write_mark(core);
+	write_mark(ctx);
 }
 
 /* No object changes in the rest of the step, so the records borrow them. */
-static void replace_log(struct core *core)
+static void replace_log(struct policy_ctx *ctx)
 {
-	struct catalog_log *log = &core->catalog->log;
-	size_t n = policies_count(core->policies, OBJECT_NAMESPACE) +
-		   policies_count(core->policies, OBJECT_POLICY);
-	struct record *record = begin_store(core, n + 1, true);
+	struct catalog_log *log = &ctx->catalog->log;
+	size_t n = policies_count(ctx->policies, OBJECT_NAMESPACE) +
+		   policies_count(ctx->policies, OBJECT_POLICY);
+	struct record *record = begin_store(ctx, n + 1, true);
 
 	for (enum object_type type = OBJECT_NAMESPACE; type <= OBJECT_POLICY; type++)
-		for (size_t i = 0; i < policies_count(core->policies, type); i++, record++) {
+		for (size_t i = 0; i < policies_count(ctx->policies, type); i++, record++) {
 			record->type = RECORD_OBJECT;
-			record->object = policies_at(core->policies, type, i);
+			record->object = policies_at(ctx->policies, type, i);
 		}
 	record->type = RECORD_POLICY;
 	record->policy = (struct record_policy){ log->enforces, true };
@@ -333,9 +336,9 @@ static void replace_log(struct core *core)
 	log->appended = 0;
 }
 
-void catalog_log_stored(struct core *core, uint64_t tag, int error, const char *text)
+void catalog_log_stored(struct policy_ctx *ctx, uint64_t tag, int error, const char *text)
 {
-	struct catalog_log *log = &core->catalog->log;
+	struct catalog_log *log = &ctx->catalog->log;
 	bool replaced = tag == log->replace_tag, was_stale = log->stale;
 
 	if (replaced)
@@ -343,7 +346,7 @@ void catalog_log_stored(struct core *core, uint64_t tag, int error, const char *
 	if (error) {
 		text_line(log->trouble, "%s", text);
 		log->stale = log->due = true;
-		log->retry_at = instant_add_ms(core->out.now, CATALOG_RETRY_MS);
+		log->retry_at = instant_add_ms(ctx->out->now, CATALOG_RETRY_MS);
 	} else if (replaced) {
 		log->trouble[0] = '\0';
 		log->stale = false;
@@ -351,23 +354,22 @@ void catalog_log_stored(struct core *core, uint64_t tag, int error, const char *
 	if (log->stale == was_stale)
 		return;
 	if (error)
-		out_trace(&core->out, TRACE_ERR,
-			  "%s -> policies act without it; retrying every %d s", text,
-			  CATALOG_RETRY_MS / 1000);
-	write_mark(core);
+		out_trace(ctx->out, TRACE_ERR, "%s -> policies act without it; retrying every %d s",
+			  text, CATALOG_RETRY_MS / 1000);
+	write_mark(ctx);
 }
 
 /* One replacement at a time: a slow disk must not collect copies of the catalog. */
-struct instant catalog_log_deadline(const struct core *core)
+struct instant catalog_log_deadline(const struct policy_ctx *ctx)
 {
-	const struct catalog_log *log = &core->catalog->log;
+	const struct catalog_log *log = &ctx->catalog->log;
 
-	return log->due && core->catalog->complete && !log->replace_tag ? log->retry_at
-									: instant_never();
+	return log->due && ctx->catalog->complete && !log->replace_tag ? log->retry_at
+								       : instant_never();
 }
 
-void catalog_log_run(struct core *core)
+void catalog_log_run(struct policy_ctx *ctx)
 {
-	if (instant_reached(core->out.now, catalog_log_deadline(core)))
-		replace_log(core);
+	if (instant_reached(ctx->out->now, catalog_log_deadline(ctx)))
+		replace_log(ctx);
 }

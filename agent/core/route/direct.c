@@ -1,11 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/route/direct.h"
+/*
+ * Decides which peers get pods' packets over the shared link, without the tunnel (protocol.md
+ * 3.12). Many networks drop such packets, so only answers count. A round asks over the link, and
+ * while the route is direct also through the tunnel: a peer whose agent is away answers neither.
+ *
+ *   TUNNEL --three rounds answered over the link--> DIRECT
+ *          <--three rounds answered through the tunnel alone--
+ *
+ * direct.c follows the records and calls no other module; direct.c runs the rounds.
+ */
+#include "core/route/private.h"
 
 #include <stdlib.h>
 
 #include "base/vec.h"
-#include "core/node/node.h"
-#include "core/route/probe_packet.h"
 
 enum {
 	ROUNDS_AT_ONCE = 32, /* their answers must fit into the socket */
@@ -18,51 +26,51 @@ void direct_done(struct direct *direct)
 	free(direct->found);
 }
 
-void direct_start(struct core *core, const struct start *start)
+void direct_start(struct route_ctx *ctx, const struct start *start)
 {
-	struct direct *direct = &core->direct;
+	struct direct *direct = &ctx->direct;
 
 	for (size_t i = 0, cap = 0; i < start->n_routes; i++) {
 		if (!start->routes[i].direct)
 			continue;
 		*VEC_PUSH(direct->found, direct->n_found, cap) = start->routes[i].dst.ip;
 	}
-	direct->accepts = core->settings.direct || direct->n_found > 0;
-	direct->closes = direct->accepts && !core->settings.direct
-				 ? instant_add_ms(core->out.now, DIRECT_CLOSING_MS)
+	direct->accepts = ctx->settings->direct || direct->n_found > 0;
+	direct->closes = direct->accepts && !ctx->settings->direct
+				 ? instant_add_ms(ctx->out->now, DIRECT_CLOSING_MS)
 				 : instant_never();
 	direct->due = direct->closes;
 }
 
-void direct_underlay_changed(struct core *core)
+void direct_underlay_changed(struct route_ctx *ctx)
 {
-	for (size_t i = 0; core->direct.accepts && i < core->members.n; i++) {
-		const struct member *member = core->members.slots[i];
+	for (size_t i = 0; ctx->direct.accepts && i < ctx->members->n; i++) {
+		const struct member *member = ctx->members->slots[i];
 		struct member_body body;
 
-		gossip_body(core, member, &body);
-		direct_follow_record(core, &member->uid, &body);
-		forward_member_changed(core, &member->uid);
+		gossip_body(ctx->member, member, &body);
+		direct_follow_record(ctx, &member->uid, &body);
+		forward_member_changed(ctx, &member->uid);
 	}
 }
 
-static void remove_peer(struct core *core, size_t at)
+static void remove_peer(struct route_ctx *ctx, size_t at)
 {
-	struct direct *direct = &core->direct;
+	struct direct *direct = &ctx->direct;
 	struct uid uid = direct->peers[at].uid;
 
 	VEC_REMOVE(direct->peers, direct->n, at);
-	forward_member_changed(core, &uid);
+	forward_member_changed(ctx, &uid);
 }
 
 /* By now the peers have our record, and send through the tunnel. */
-static void close_link(struct core *core)
+static void close_link(struct route_ctx *ctx)
 {
-	while (core->direct.n > 0)
-		remove_peer(core, core->direct.n - 1);
-	core->direct.accepts = false;
-	core->direct.closes = instant_never();
-	forward_node_changed(core);
+	while (ctx->direct.n > 0)
+		remove_peer(ctx, ctx->direct.n - 1);
+	ctx->direct.accepts = false;
+	ctx->direct.closes = instant_never();
+	forward_node_changed(ctx);
 }
 
 /* ---- rounds */
@@ -72,55 +80,55 @@ static int64_t period_ms(const struct direct *direct)
 	return direct->n > DIRECT_PERIOD_MS / 100 ? (int64_t)direct->n * 100 : DIRECT_PERIOD_MS;
 }
 
-static void send_probe(struct core *core, const struct path_ends *ends, enum datagram_via via)
+static void send_probe(struct route_ctx *ctx, const struct path_ends *ends, enum datagram_via via)
 {
-	path_ends_send(core, ends,
+	path_ends_send(ctx, ends,
 		       (struct datagram){ .type = DATAGRAM_PROBE,
 					  .via = via,
-					  .token = path_ends_token(core, &ends->member->uid),
+					  .token = path_ends_token(ctx, &ends->member->uid),
 					  .size = via == VIA_LINK ? ends->full
 								  : DATAGRAM_SIZE_MIN });
 }
 
-static void begin_round(struct core *core, struct direct_peer *peer)
+static void begin_round(struct route_ctx *ctx, struct direct_peer *peer)
 {
 	struct path_ends ends;
 
 	peer->answered[VIA_LINK] = peer->answered[VIA_TUNNEL] = false;
-	peer->in_round = core->settings.direct && lanes_lane_to(core, &peer->uid) == LANE_TUNNEL &&
-			 path_ends_find(core, &peer->uid, &ends);
-	peer->due = instant_add_ms(core->out.now,
-				   peer->in_round ? DIRECT_ROUND_MS : period_ms(&core->direct));
+	peer->in_round = ctx->settings->direct && lanes_lane_to(ctx, &peer->uid) == LANE_TUNNEL &&
+			 path_ends_find(ctx, &peer->uid, &ends);
+	peer->due = instant_add_ms(ctx->out->now,
+				   peer->in_round ? DIRECT_ROUND_MS : period_ms(&ctx->direct));
 	if (!peer->in_round)
 		return;
-	send_probe(core, &ends, VIA_LINK);
+	send_probe(ctx, &ends, VIA_LINK);
 	if (peer->on)
-		send_probe(core, &ends, VIA_TUNNEL);
+		send_probe(ctx, &ends, VIA_TUNNEL);
 }
 
-static void move_peer(struct core *core, struct direct_peer *peer)
+static void move_peer(struct route_ctx *ctx, struct direct_peer *peer)
 {
-	const char *name = gossip_row(core, &peer->uid)->name;
+	const char *name = gossip_row(ctx->member, &peer->uid)->name;
 
 	peer->on = !peer->on;
 	peer->n_against = 0;
-	forward_member_changed(core, &peer->uid);
+	forward_member_changed(ctx, &peer->uid);
 	if (peer->on) {
-		out_trace(&core->out, TRACE_INFO,
+		out_trace(ctx->out, TRACE_INFO,
 			  "%s answers on %s without the tunnel -> direct route", name,
-			  core->underlay.dev);
+			  ctx->node->underlay.dev);
 		return;
 	}
 	if (peer->n_falls < FALLS_MAX)
 		peer->n_falls++;
-	peer->due = instant_add_ms(core->out.now, DIRECT_PERIOD_MS << peer->n_falls);
+	peer->due = instant_add_ms(ctx->out->now, DIRECT_PERIOD_MS << peer->n_falls);
 	out_trace(
-		&core->out, TRACE_WARN,
+		ctx->out, TRACE_WARN,
 		"%s answers through the tunnel, but no longer directly on %s -> back to the tunnel",
-		name, core->underlay.dev);
+		name, ctx->node->underlay.dev);
 }
 
-static void end_round(struct core *core, struct direct_peer *peer)
+static void end_round(struct route_ctx *ctx, struct direct_peer *peer)
 {
 	bool link = peer->answered[VIA_LINK], tunnel = peer->answered[VIA_TUNNEL];
 
@@ -128,55 +136,56 @@ static void end_round(struct core *core, struct direct_peer *peer)
 	peer->n_against = (peer->on ? tunnel && !link : link) ? peer->n_against + 1 : 0;
 	if (peer->n_against == 0)
 		peer->due =
-			instant_add_ms(core->out.now, period_ms(&core->direct) - DIRECT_ROUND_MS);
+			instant_add_ms(ctx->out->now, period_ms(&ctx->direct) - DIRECT_ROUND_MS);
 	else if (peer->n_against == DIRECT_ROUNDS)
-		move_peer(core, peer);
+		move_peer(ctx, peer);
 }
 
-void direct_run(struct core *core)
+void direct_run(struct route_ctx *ctx)
 {
-	struct direct *direct = &core->direct;
+	struct direct *direct = &ctx->direct;
 	unsigned n_begun = 0;
 
-	if (!instant_reached(core->out.now, direct->due))
+	if (!instant_reached(ctx->out->now, direct->due))
 		return;
-	if (instant_reached(core->out.now, direct->closes))
-		close_link(core);
+	if (instant_reached(ctx->out->now, direct->closes))
+		close_link(ctx);
 	direct->due = direct->closes;
 	for (size_t i = direct->n; i-- > 0;) {
 		struct direct_peer *peer = &direct->peers[i];
 
-		if (instant_reached(core->out.now, peer->due) && !gossip_row(core, &peer->uid)) {
-			remove_peer(core, i);
+		if (instant_reached(ctx->out->now, peer->due) &&
+		    !gossip_row(ctx->member, &peer->uid)) {
+			remove_peer(ctx, i);
 			continue;
 		}
-		if (instant_reached(core->out.now, peer->due) && peer->in_round)
-			end_round(core, peer);
-		if (instant_reached(core->out.now, peer->due)) {
+		if (instant_reached(ctx->out->now, peer->due) && peer->in_round)
+			end_round(ctx, peer);
+		if (instant_reached(ctx->out->now, peer->due)) {
 			if (n_begun++ < ROUNDS_AT_ONCE)
-				begin_round(core, peer);
+				begin_round(ctx, peer);
 			else
-				peer->due = instant_add_ms(core->out.now, DIRECT_ROUND_MS);
+				peer->due = instant_add_ms(ctx->out->now, DIRECT_ROUND_MS);
 		}
 		direct->due = instant_min(direct->due, peer->due);
 	}
 }
 
 /* An answer takes the way of its probe, so a round tries both directions. */
-void direct_datagram(struct core *core, const struct datagram *datagram)
+void direct_datagram(struct route_ctx *ctx, const struct datagram *datagram)
 {
-	struct direct_peer *peer = direct_find(&core->direct, &datagram->sender);
+	struct direct_peer *peer = direct_find(&ctx->direct, &datagram->sender);
 	struct datagram answer = *datagram;
 	struct path_ends ends;
 
-	if (!path_ends_of_datagram(core, datagram, &ends))
+	if (!path_ends_of_datagram(ctx, datagram, &ends))
 		return;
 	answer.type = DATAGRAM_ANSWER;
 	answer.lane = LANE_TUNNEL;
 	if (datagram->type == DATAGRAM_PROBE && (peer || datagram->via == VIA_TUNNEL))
-		path_ends_send(core, &ends, answer);
+		path_ends_send(ctx, &ends, answer);
 	else if (datagram->type == DATAGRAM_ANSWER && peer &&
-		 datagram->token == path_ends_token(core, &peer->uid))
+		 datagram->token == path_ends_token(ctx, &peer->uid))
 		peer->answered[datagram->via] = true;
 }
 
@@ -192,9 +201,9 @@ struct direct_peer *direct_find(const struct direct *direct, const struct uid *u
 	return VEC_FIND(direct->peers, direct->n, i, uid_cmp(&direct->peers[i].uid, uid));
 }
 
-struct mac direct_own_card(const struct core *core)
+struct mac direct_own_card(const struct route_ctx *ctx)
 {
-	return core->settings.direct ? core->underlay.card : (struct mac){ 0 };
+	return ctx->settings->direct ? ctx->node->underlay.card : (struct mac){ 0 };
 }
 
 static bool shares_link(const struct underlay *underlay, const struct member_body *body)
@@ -205,42 +214,43 @@ static bool shares_link(const struct underlay *underlay, const struct member_bod
 }
 
 /* Else a member could name another's MAC, withdraw it, and so close the link to that one. */
-static bool is_card_taken(const struct core *core, const struct mac *card)
+static bool is_card_taken(const struct route_ctx *ctx, const struct mac *card)
 {
-	for (size_t i = 0; i < core->direct.n; i++) {
-		const struct direct_peer *peer = &core->direct.peers[i];
+	for (size_t i = 0; i < ctx->direct.n; i++) {
+		const struct direct_peer *peer = &ctx->direct.peers[i];
 
-		if (mac_eq(&peer->card, card) && members_by_uid(&core->members, &peer->uid))
+		if (mac_eq(&peer->card, card) && members_by_uid(ctx->members, &peer->uid))
 			return true;
 	}
 	return false;
 }
 
 /* A restart must not move traffic: each move resets masqueraded connections. */
-static bool was_direct(struct core *core, const struct uid *uid)
+static bool was_direct(struct route_ctx *ctx, const struct uid *uid)
 {
-	struct direct *direct = &core->direct;
+	struct direct *direct = &ctx->direct;
 	bool was = false;
 
 	for (size_t i = direct->n_found; i-- > 0;)
-		if (core_owns_address(core, uid, direct->found[i])) {
+		if (core_owns_address(ctx->node, uid, direct->found[i])) {
 			direct->found[i] = direct->found[--direct->n_found];
 			was = true;
 		}
-	return was && core->settings.direct;
+	return was && ctx->settings->direct;
 }
 
-void direct_follow_record(struct core *core, const struct uid *uid, const struct member_body *body)
+void direct_follow_record(struct route_ctx *ctx, const struct uid *uid,
+			  const struct member_body *body)
 {
-	struct direct *direct = &core->direct;
+	struct direct *direct = &ctx->direct;
 	struct direct_peer *peer = direct_find(direct, uid);
 	size_t at = place_of_peer(direct, uid);
-	bool shares = shares_link(&core->underlay, body);
+	bool shares = shares_link(&ctx->node->underlay, body);
 
-	if (!direct->accepts || !core->underlay.have || uid_eq(uid, &core->settings.uid) ||
+	if (!direct->accepts || !ctx->node->underlay.have || uid_eq(uid, &ctx->settings->uid) ||
 	    (peer && shares && mac_eq(&peer->card, &body->card)))
 		return;
-	if (!shares || is_card_taken(core, &body->card)) {
+	if (!shares || is_card_taken(ctx, &body->card)) {
 		if (peer)
 			VEC_REMOVE(direct->peers, direct->n, at);
 	} else if (peer) {
@@ -249,8 +259,8 @@ void direct_follow_record(struct core *core, const struct uid *uid, const struct
 		*VEC_INSERT(direct->peers, direct->n, direct->cap, at) = (struct direct_peer){
 			.uid = *uid,
 			.card = body->card,
-			.on = was_direct(core, uid),
-			.due = instant_add_ms(core->out.now, DIRECT_ROUND_MS),
+			.on = was_direct(ctx, uid),
+			.due = instant_add_ms(ctx->out->now, DIRECT_ROUND_MS),
 		};
 		direct->due = instant_min(direct->due, direct->peers[at].due);
 	}

@@ -1,5 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/route/nexthop.h"
+/*
+ * The ways to all peers (protocol.md 3.10): next hop, address and blocks of each. desired.c sets
+ * one peer or one block at a time, and io/ looks them up one at a time. The result depends on what
+ * was set, never on the order: a restarted agent wants what the kernel has.
+ */
+#include "core/route/private.h"
 
 #include <assert.h>
 #include <stdlib.h>

@@ -1,13 +1,26 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/route/probe.h"
+/*
+ * What the paths to the peers carry (protocol.md 2.13). A path is probed in rounds: datagrams of
+ * one size or several, and a second for the answers. Silence proves nothing, because the peer's
+ * agent may be away while its kernel forwards. Only a trial finds a path torn.
+ *
+ *   probe.c        the rounds, the search for the size that passes, the choice of peers
+ *   probe_direction.c  both sides of a trial
+ *   probe_faults.c  which faults our record names
+ *   probe_packet.c    where a peer is probed, and the datagrams
+ *   probe.c   the table, and what other modules may ask of it
+ *
+ * The state follows from the last rounds, so every move is legal:
+ *
+ *   UNKNOWN --answers--> WHOLE, SLOW or SMALL --three rounds lost--> SILENT --trial--> TORN
+ *                          ^---------------------- an answer -----------+----------------+
+ */
+#include "core/route/private.h"
 
 #include <stdlib.h>
 
 #include "base/vec.h"
 #include "base/xalloc.h"
-#include "core/node/node.h"
-#include "core/route/probe_direction.h"
-#include "core/route/probe_faults.h"
 
 enum { SEARCH_PARTS = 8 }; /* four rounds find one size among 4,096 */
 
@@ -23,16 +36,16 @@ void paths_done(struct paths *paths)
 	free(paths->found);
 }
 
-void paths_start(struct core *core, const struct start *start)
+void paths_start(struct route_ctx *ctx, const struct start *start)
 {
-	struct prefix range = core->settings.range;
-	struct paths *paths = &core->paths;
+	struct prefix range = ctx->settings->range;
+	struct paths *paths = &ctx->paths;
 
 	for (size_t i = 0; i < start->n_routes; i++) {
 		struct prefix dst = start->routes[i].dst;
 		uint16_t mtu = start->routes[i].mtu;
 
-		if (mtu == 0 || mtu == core_pod_mtu(&core->underlay) || dst.len < range.len ||
+		if (mtu == 0 || mtu == core_pod_mtu(&ctx->node->underlay) || dst.len < range.len ||
 		    dst.len > BLOCK_LEN || !prefix_has(range, dst.ip))
 			continue;
 		if (!paths->found) {
@@ -59,13 +72,13 @@ static enum path_state state_of(const struct path *path)
 	return path->n_slow == PATH_ROUNDS ? PATH_SLOW : PATH_WHOLE;
 }
 
-static void log_path(struct core *core, const struct path *path, const struct path *was)
+static void log_path(struct route_ctx *ctx, const struct path *path, const struct path *was)
 {
 	static const char *const lost[] = { [TORN_IN] = "its packets do not reach this node",
 					    [TORN_OUT] = "this node's packets do not reach it",
 					    [TORN_BOTH] = "packets pass in neither direction" };
-	const char *name = gossip_row(core, &path->uid)->name;
-	struct out *out = &core->out;
+	const char *name = gossip_row(ctx->member, &path->uid)->name;
+	struct out *out = ctx->out;
 
 	if (path->state == PATH_TORN)
 		out_event(out, TRACE_WARN, "path to %s is torn: %s -> run 'weftctl status'", name,
@@ -87,28 +100,28 @@ static void log_path(struct core *core, const struct path *path, const struct pa
 			  name);
 }
 
-static void judge_path(struct core *core, struct path *path, const struct path *was)
+static void judge_path(struct route_ctx *ctx, struct path *path, const struct path *was)
 {
 	path->state = state_of(path);
 	if (path->state != was->state) {
-		path->since = core->out.now;
-		path->minute = core->out.minute;
+		path->since = ctx->out->now;
+		path->minute = ctx->out->minute;
 	}
 	if (path->state != was->state || path->torn != was->torn || path->mtu != was->mtu) {
-		log_path(core, path, was);
-		forward_member_changed(core, &path->uid);
+		log_path(ctx, path, was);
+		forward_member_changed(ctx, &path->uid);
 	}
-	path_faults_measured(core, path);
+	path_faults_measured(ctx, path);
 }
 
-static void remove_path(struct core *core, size_t at)
+static void remove_path(struct route_ctx *ctx, size_t at)
 {
-	struct paths *paths = &core->paths;
+	struct paths *paths = &ctx->paths;
 	struct uid uid = paths->items[at].uid;
 
 	VEC_REMOVE(paths->items, paths->n, at);
-	forward_member_changed(core, &uid);
-	path_faults_measured(core, NULL);
+	forward_member_changed(ctx, &uid);
+	path_faults_measured(ctx, NULL);
 }
 
 /* ---- rounds */
@@ -119,36 +132,36 @@ static uint16_t search_step(const struct path *path, unsigned part)
 			  (unsigned)(path->fails - path->passes) * part / SEARCH_PARTS);
 }
 
-static void send_probe(struct core *core, const struct path_ends *ends, uint16_t size)
+static void send_probe(struct route_ctx *ctx, const struct path_ends *ends, uint16_t size)
 {
-	path_ends_send(core, ends,
+	path_ends_send(ctx, ends,
 		       (struct datagram){ .type = DATAGRAM_PROBE,
-					  .token = path_ends_token(core, &ends->member->uid),
+					  .token = path_ends_token(ctx, &ends->member->uid),
 					  .size = size });
 }
 
 /* The largest goes first: when the peer answers a small one, it has had the larger ones. */
-static void begin_round(struct core *core, struct path *path, const struct path_ends *ends)
+static void begin_round(struct route_ctx *ctx, struct path *path, const struct path_ends *ends)
 {
 	path->full = ends->full;
 	path->in_round = true;
-	path->due = instant_add_ms(core->out.now, PATH_ROUND_MS);
+	path->due = instant_add_ms(ctx->out->now, PATH_ROUND_MS);
 	if (path->fails > path->full)
 		path->fails = 0;
 	if (path->n_lost < PATH_ROUNDS) {
-		send_probe(core, ends, path->full);
+		send_probe(ctx, ends, path->full);
 		for (unsigned part = SEARCH_PARTS - 1; path->fails && part > 0; part--)
 			if (search_step(path, part) > search_step(path, part - 1))
-				send_probe(core, ends, search_step(path, part));
+				send_probe(ctx, ends, search_step(path, part));
 		if (!path->fails && path->mtu && path->mtu < path->full) {
-			send_probe(core, ends, path->mtu + 1);
-			send_probe(core, ends, path->mtu);
+			send_probe(ctx, ends, path->mtu + 1);
+			send_probe(ctx, ends, path->mtu);
 		}
 	}
 	if (path->n_lost || path->n_odd || path->mtu)
-		send_probe(core, ends, DATAGRAM_SIZE_MIN);
+		send_probe(ctx, ends, DATAGRAM_SIZE_MIN);
 	if (path->n_lost)
-		send_probe(core, ends, DATAGRAM_SIZE_MIN);
+		send_probe(ctx, ends, DATAGRAM_SIZE_MIN);
 }
 
 static void narrow_search(struct path *path)
@@ -196,7 +209,7 @@ static void count_answered(struct path *path)
 	}
 }
 
-static void count_lost(struct core *core, struct path *path, const struct path_ends *ends)
+static void count_lost(struct route_ctx *ctx, struct path *path, const struct path_ends *ends)
 {
 	path->n_lost = count_round(path->n_lost);
 	if (path->n_lost < PATH_ROUNDS)
@@ -205,169 +218,169 @@ static void count_lost(struct core *core, struct path *path, const struct path_e
 	path->n_odd = path->n_slow = 0;
 	if (ends->member->accusation)
 		path->torn = 0;
-	path_trials_advance(core, path, ends);
+	path_trials_advance(ctx, path, ends);
 }
 
 /* A fault stays until its cure is seen, unless its node says the same of itself. */
-static bool stays_in_sample(const struct core *core, const struct path *path)
+static bool stays_in_sample(const struct route_ctx *ctx, const struct path *path)
 {
 	if (path->wanted)
 		return true;
 	if (path->torn)
-		return core->paths.torn_from_all || path_faults_unexplained(core, path);
+		return ctx->paths.torn_from_all || path_faults_unexplained(ctx, path);
 	return path->mtu || path_is_in_doubt(path);
 }
 
 /* Paths share their seconds, so that one wake-up serves ten. */
-static struct instant next_round(const struct core *core, const struct path *path)
+static struct instant next_round(const struct route_ctx *ctx, const struct path *path)
 {
 	int64_t period_ms = path->torn || path->mtu ? PATH_TROUBLED_PERIOD_MS : PATH_PERIOD_MS;
-	int64_t at_ms = instant_diff_ms(core->out.now, core->started_at) + PATH_PERIOD_MS -
+	int64_t at_ms = instant_diff_ms(ctx->out->now, ctx->node->started_at) + PATH_PERIOD_MS -
 			path->second * 1000;
 
 	if (path_is_in_doubt(path))
-		return core->out.now;
+		return ctx->out->now;
 	if (path->n_slow % PATH_ROUNDS)
-		return instant_add_ms(core->out.now, PATH_ROUND_MS);
-	if (paths_are_sampled(core) && !stays_in_sample(core, path))
-		return instant_add_ms(core->out.now, PATH_PERIOD_MS);
-	return instant_add_ms(core->out.now, period_ms - at_ms % period_ms);
+		return instant_add_ms(ctx->out->now, PATH_ROUND_MS);
+	if (paths_are_sampled(ctx) && !stays_in_sample(ctx, path))
+		return instant_add_ms(ctx->out->now, PATH_PERIOD_MS);
+	return instant_add_ms(ctx->out->now, period_ms - at_ms % period_ms);
 }
 
-static void end_round(struct core *core, struct path *path, const struct path_ends *ends)
+static void end_round(struct route_ctx *ctx, struct path *path, const struct path_ends *ends)
 {
 	struct path was = *path;
 
 	if (path->best)
 		count_answered(path);
 	else
-		count_lost(core, path, ends);
+		count_lost(ctx, path, ends);
 	path->in_round = false;
 	path->best = 0;
 	path->wanted = path->wanted && path_is_in_doubt(path);
-	path->due = next_round(core, path);
-	judge_path(core, path, &was);
+	path->due = next_round(ctx, path);
+	judge_path(ctx, path, &was);
 }
 
 /* Its time has come. False: it cannot be probed any more. */
-static bool advance_path(struct core *core, struct path *path)
+static bool advance_path(struct route_ctx *ctx, struct path *path)
 {
 	struct path_ends ends;
 
-	if (!path_ends_find(core, &path->uid, &ends))
+	if (!path_ends_find(ctx, &path->uid, &ends))
 		return false;
 	/* After our own stall the answers may still wait in the socket: the round is repeated. */
-	if (instant_diff_ms(core->out.now, path->due) > PATH_LATE_MS)
-		path_trials_void(core, path);
+	if (instant_diff_ms(ctx->out->now, path->due) > PATH_LATE_MS)
+		path_trials_void(ctx, path);
 	else if (path->in_round)
-		end_round(core, path, &ends);
-	if (instant_reached(core->out.now, path->due))
-		begin_round(core, path, &ends);
+		end_round(ctx, path, &ends);
+	if (instant_reached(ctx->out->now, path->due))
+		begin_round(ctx, path, &ends);
 	return true;
 }
 
 /* ---- which peers */
 
-static void add_path(struct core *core, size_t ring_at, size_t *n_added)
+static void add_path(struct route_ctx *ctx, size_t ring_at, size_t *n_added)
 {
-	const struct members *members = &core->members;
+	const struct members *members = ctx->members;
 	const struct uid *uid = &members->slots[members->ring[ring_at]]->uid;
-	struct paths *paths = &core->paths;
+	struct paths *paths = &ctx->paths;
 	int64_t wait_ms = PATH_FIRST_MS + (int64_t)(*n_added / PATHS_PER_SECOND) * 1000;
 	struct path_ends ends;
 	struct path *path;
 
-	if (paths->n == PATHS_MAX || paths_find(paths, uid) || !path_ends_find(core, uid, &ends))
+	if (paths->n == PATHS_MAX || paths_find(paths, uid) || !path_ends_find(ctx, uid, &ends))
 		return;
 	path = paths_add(paths, uid);
-	path->since = core->out.now;
-	path->due = instant_add_ms(core->out.now, wait_ms);
+	path->since = ctx->out->now;
+	path->due = instant_add_ms(ctx->out->now, wait_ms);
 	++*n_added;
 }
 
 /* Our successor is always in it, so every node is probed. Uids are hashes: the neighbours of a
  * random place in the ring have nothing else in common. */
-static void draw_sample(struct core *core)
+static void draw_sample(struct route_ctx *ctx)
 {
-	const struct members *members = &core->members;
-	size_t start = (size_t)prng_below(&core->prng, members->n), n_added = 0;
+	const struct members *members = ctx->members;
+	size_t start = (size_t)prng_below(&ctx->node->prng, members->n), n_added = 0;
 
-	for (size_t i = core->paths.n; i-- > 0;)
-		if (!stays_in_sample(core, &core->paths.items[i]))
-			remove_path(core, i);
-	add_path(core, members_ring_after(members, &core->settings.uid), &n_added);
+	for (size_t i = ctx->paths.n; i-- > 0;)
+		if (!stays_in_sample(ctx, &ctx->paths.items[i]))
+			remove_path(ctx, i);
+	add_path(ctx, members_ring_after(members, &ctx->settings->uid), &n_added);
 	for (size_t i = 1; i < PATHS_SAMPLE; i++)
-		add_path(core, (start + i) % members->n, &n_added);
+		add_path(ctx, (start + i) % members->n, &n_added);
 }
 
 /* A new peer keeps its first pause: its kernel may lack the route back. */
-bool paths_measure(struct core *core, const struct uid *uid)
+bool paths_measure(struct route_ctx *ctx, const struct uid *uid)
 {
-	struct paths *paths = &core->paths;
+	struct paths *paths = &ctx->paths;
 	struct path *path = paths_find(paths, uid);
 	struct path_ends ends;
 
-	if (!path_ends_find(core, uid, &ends) || (!path && paths->n == PATHS_MAX))
+	if (!path_ends_find(ctx, uid, &ends) || (!path && paths->n == PATHS_MAX))
 		return false;
 	if (!path) {
 		path = paths_add(paths, uid);
-		path->since = path->due = core->out.now;
+		path->since = path->due = ctx->out->now;
 	} else if (!path->in_round && path->state != PATH_UNKNOWN) {
-		path->due = core->out.now;
+		path->due = ctx->out->now;
 	}
 	if (path->trial.state == TRIAL_NONE)
-		path->trial.at = core->out.now;
+		path->trial.at = ctx->out->now;
 	path->wanted = true;
 	paths->due = instant_min(paths->due, path->due);
 	return true;
 }
 
-static void review_paths(struct core *core)
+static void review_paths(struct route_ctx *ctx)
 {
-	struct paths *paths = &core->paths;
+	struct paths *paths = &ctx->paths;
 	size_t n_added = 0;
 
-	paths->reviewed_at = core->out.now;
+	paths->reviewed_at = ctx->out->now;
 	paths->review_at = instant_never();
-	if (paths_are_sampled(core)) {
-		draw_sample(core);
-		paths->review_at = instant_add_ms(core->out.now, PATH_PERIOD_MS);
+	if (paths_are_sampled(ctx)) {
+		draw_sample(ctx);
+		paths->review_at = instant_add_ms(ctx->out->now, PATH_PERIOD_MS);
 		return;
 	}
-	for (size_t i = 0; i < core->members.n; i++)
-		add_path(core, i, &n_added);
+	for (size_t i = 0; i < ctx->members->n; i++)
+		add_path(ctx, i, &n_added);
 }
 
-static void plan_review(struct core *core)
+static void plan_review(struct route_ctx *ctx)
 {
-	struct paths *paths = &core->paths;
+	struct paths *paths = &ctx->paths;
 
-	if (paths->members_digest == core->members.digest &&
-	    paths->view_version == core->view.version)
+	if (paths->members_digest == ctx->members->digest &&
+	    paths->view_version == ctx->view->version)
 		return;
-	paths->members_digest = core->members.digest;
-	paths->view_version = core->view.version;
+	paths->members_digest = ctx->members->digest;
+	paths->view_version = ctx->view->version;
 	if (instant_is_never(paths->review_at))
 		paths->review_at = instant_add_ms(paths->reviewed_at, PATH_ROUND_MS);
 	paths->due = instant_min(paths->due, paths->review_at);
 }
 
-void paths_run(struct core *core)
+void paths_run(struct route_ctx *ctx)
 {
-	struct paths *paths = &core->paths;
+	struct paths *paths = &ctx->paths;
 
-	if (core->settings.probe_port)
-		plan_review(core);
-	if (!instant_reached(core->out.now, paths->due))
+	if (ctx->settings->probe_port)
+		plan_review(ctx);
+	if (!instant_reached(ctx->out->now, paths->due))
 		return;
-	if (instant_reached(core->out.now, paths->review_at))
-		review_paths(core);
+	if (instant_reached(ctx->out->now, paths->review_at))
+		review_paths(ctx);
 	for (size_t i = paths->n; i-- > 0;)
-		if (instant_reached(core->out.now, paths->items[i].due) &&
-		    !advance_path(core, &paths->items[i]))
-			remove_path(core, i);
-	path_trials_watch(core);
-	path_faults_run(core);
+		if (instant_reached(ctx->out->now, paths->items[i].due) &&
+		    !advance_path(ctx, &paths->items[i]))
+			remove_path(ctx, i);
+	path_trials_watch(ctx);
+	path_faults_run(ctx);
 	paths->due = instant_min(paths->review_at, paths->tell_at);
 	for (size_t i = 0; i < paths->n; i++)
 		paths->due = instant_min(paths->due, paths->items[i].due);
@@ -377,18 +390,18 @@ void paths_run(struct core *core)
 
 /* ---- what arrives */
 
-static void answer_probe(struct core *core, const struct path_ends *ends,
+static void answer_probe(struct route_ctx *ctx, const struct path_ends *ends,
 			 const struct datagram *probe)
 {
 	struct datagram answer = *probe;
 
 	answer.type = DATAGRAM_ANSWER;
-	path_ends_send(core, ends, answer);
-	path_trials_probed(core, probe);
+	path_ends_send(ctx, ends, answer);
+	path_trials_probed(ctx, probe);
 }
 
 /* A late answer counts too, because a round trip may take longer than a round. */
-static void count_answer(struct core *core, struct path *path, const struct path_ends *ends,
+static void count_answer(struct route_ctx *ctx, struct path *path, const struct path_ends *ends,
 			 const struct datagram *answer)
 {
 	if (!path->in_round && !path->n_lost)
@@ -398,40 +411,40 @@ static void count_answer(struct core *core, struct path *path, const struct path
 	if (answer->size > path->best)
 		path->best = answer->size;
 	if (!path->in_round)
-		path->due = core->out.now;
+		path->due = ctx->out->now;
 	else if (path->best >= path->full)
-		end_round(core, path, ends);
-	core->paths.due = core->out.now;
+		end_round(ctx, path, ends);
+	ctx->paths.due = ctx->out->now;
 }
 
-void paths_datagram(struct core *core, const struct datagram *datagram)
+void paths_datagram(struct route_ctx *ctx, const struct datagram *datagram)
 {
-	struct path *path = paths_find(&core->paths, &datagram->sender);
+	struct path *path = paths_find(&ctx->paths, &datagram->sender);
 	struct path_ends ends;
 
-	if (!path_ends_of_datagram(core, datagram, &ends))
+	if (!path_ends_of_datagram(ctx, datagram, &ends))
 		return;
 	if (datagram->type == DATAGRAM_PROBE)
-		answer_probe(core, &ends, datagram);
-	else if (!path || datagram->token != path_ends_token(core, &path->uid))
+		answer_probe(ctx, &ends, datagram);
+	else if (!path || datagram->token != path_ends_token(ctx, &path->uid))
 		return;
 	else if (datagram->type == DATAGRAM_ANSWER)
-		count_answer(core, path, &ends, datagram);
+		count_answer(ctx, path, &ends, datagram);
 	else
 		path->trial.heard = true;
 }
 
-void paths_trial(struct core *core, struct link *link, const struct trial_message *trial)
+void paths_trial(struct route_ctx *ctx, struct link *link, const struct trial_message *trial)
 {
-	struct path *path = paths_find(&core->paths, &link->uid);
+	struct path *path = paths_find(&ctx->paths, &link->uid);
 
 	if (!trial->answer) {
-		path_trials_asked(core, link, trial);
+		path_trials_asked(ctx, link, trial);
 		/* Its agent is back, so our own trial need not wait. */
 		if (path && path->state == PATH_SILENT && path->trial.state == TRIAL_NONE)
-			path->trial.at = core->out.now;
+			path->trial.at = ctx->out->now;
 	} else if (path) {
-		path_trials_answered(core, path, trial);
+		path_trials_answered(ctx, path, trial);
 	}
 }
 
@@ -458,38 +471,38 @@ struct path *paths_add(struct paths *paths, const struct uid *uid)
 }
 
 /* A route may also have had its MTU from the peer's record. That takes no place in the table. */
-void paths_resume(struct core *core, const struct uid *uid, const struct member_body *body)
+void paths_resume(struct route_ctx *ctx, const struct uid *uid, const struct member_body *body)
 {
-	struct paths *paths = &core->paths;
-	uint32_t block = (body->node_ip - core->settings.range.ip) / BLOCK_SIZE;
+	struct paths *paths = &ctx->paths;
+	uint32_t block = (body->node_ip - ctx->settings->range.ip) / BLOCK_SIZE;
 	struct path *path;
 	uint16_t mtu;
 
-	if (block >= paths->n_found || !core_owns_address(core, uid, body->node_ip))
+	if (block >= paths->n_found || !core_owns_address(ctx->node, uid, body->node_ip))
 		return;
 	mtu = paths->found[block];
 	paths->found[block] = 0;
 	if (mtu == 0 ||
-	    mtu >= core_lane_mtu(body->mtu, body->vtep_ip.len, lanes_lane_to(core, uid)) ||
+	    mtu >= core_lane_mtu(body->mtu, body->vtep_ip.len, lanes_lane_to(ctx, uid)) ||
 	    paths->n == PATHS_MAX || paths_find(paths, uid))
 		return;
 	path = paths_add(paths, uid);
 	path->mtu = mtu;
-	path->since = core->out.now;
-	path->due = instant_add_ms(core->out.now, PATH_FIRST_MS);
+	path->since = ctx->out->now;
+	path->due = instant_add_ms(ctx->out->now, PATH_FIRST_MS);
 	paths->due = instant_min(paths->due, path->due);
 }
 
-uint16_t paths_mtu(const struct core *core, const struct uid *uid)
+uint16_t paths_mtu(const struct route_ctx *ctx, const struct uid *uid)
 {
-	const struct path *path = paths_find(&core->paths, uid);
+	const struct path *path = paths_find(&ctx->paths, uid);
 
 	if (!path || !path->mtu)
 		return 0;
 	return path->mtu > PATH_MTU_MIN ? path->mtu : PATH_MTU_MIN;
 }
 
-bool paths_are_sampled(const struct core *core)
+bool paths_are_sampled(const struct route_ctx *ctx)
 {
-	return core->members.n > PATHS_ALL_MAX + 1;
+	return ctx->members->n > PATHS_ALL_MAX + 1;
 }

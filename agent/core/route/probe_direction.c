@@ -1,94 +1,103 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/route/probe_direction.h"
+/*
+ * A trial tells a torn path from a silent agent, and finds the direction (protocol.md 2.13). The
+ * asker goes on probing. Its peer sends a beacon each second, and after three it answers over the
+ * link whether a probe came. A trial is void if either process stalls, or if the two do not know
+ * each other's newest record.
+ *
+ *   NONE --a link exists------------> ASKED --answer, stall or time-out--> NONE
+ *     +--none--> DIALLING --link up----^
+ */
+#include "core/route/private.h"
 
 #include "base/vec.h"
-#include "core/node/node.h"
 
-static void send_trial(struct core *core, struct link *link, struct trial_message trial)
+static void send_trial(struct route_ctx *ctx, struct link *link, struct trial_message trial)
 {
-	struct message *message = out_alloc(&core->out, sizeof(*message));
+	struct message *message = out_alloc(ctx->out, sizeof(*message));
 
 	message->type = MESSAGE_TRIAL;
 	message->trial = trial;
-	link_send(link, message, &core->out);
+	link_send(link, message, ctx->out);
 }
 
 /* ---- the asker */
 
-static void end_trial(struct core *core, struct path *path, int64_t pause_ms)
+static void end_trial(struct route_ctx *ctx, struct path *path, int64_t pause_ms)
 {
-	path->trial = (struct path_trial){ .at = instant_add_ms(core->out.now, pause_ms) };
+	path->trial = (struct path_trial){ .at = instant_add_ms(ctx->out->now, pause_ms) };
 }
 
-void path_trials_void(struct core *core, struct path *path)
+void path_trials_void(struct route_ctx *ctx, struct path *path)
 {
 	if (path->trial.state != TRIAL_NONE)
-		end_trial(core, path, TRIAL_AGAIN_MS);
+		end_trial(ctx, path, TRIAL_AGAIN_MS);
 }
 
-static void ask_peer(struct core *core, struct path *path, const struct path_ends *ends,
+static void ask_peer(struct route_ctx *ctx, struct path *path, const struct path_ends *ends,
 		     struct link *link)
 {
 	path->trial = (struct path_trial){ .state = TRIAL_ASKED,
-					   .number = ++core->paths.n_trials,
-					   .at = instant_add_ms(core->out.now, TRIAL_PATIENCE_MS) };
-	send_trial(core, link,
+					   .number = ++ctx->paths.n_trials,
+					   .at = instant_add_ms(ctx->out->now, TRIAL_PATIENCE_MS) };
+	send_trial(ctx, link,
 		   (struct trial_message){ .number = path->trial.number,
-					   .token = path_ends_token(core, &path->uid),
-					   .ends = path_ends_hash(core, ends) });
+					   .token = path_ends_token(ctx, &path->uid),
+					   .ends = path_ends_hash(ctx, ends) });
 }
 
 /* In a large cluster, thousands would dial a node whose fault is known already. */
-static bool may_dial(const struct core *core, const struct member *member)
+static bool may_dial(const struct route_ctx *ctx, const struct member *member)
 {
-	const struct paths *paths = &core->paths;
+	const struct paths *paths = &ctx->paths;
 	size_t n_dials = 0;
 
 	for (size_t i = 0; i < paths->n; i++)
 		n_dials += paths->items[i].trial.state == TRIAL_DIALLING;
-	if (paths_are_sampled(core) && (member->torn_from_all || paths->torn_from_all))
+	if (paths_are_sampled(ctx) && (member->torn_from_all || paths->torn_from_all))
 		return false;
-	return n_dials < TRIAL_DIALS_MAX && dial_is_candidate(core, member);
+	return n_dials < TRIAL_DIALS_MAX && dial_is_candidate(ctx->member, member);
 }
 
-void path_trials_advance(struct core *core, struct path *path, const struct path_ends *ends)
+void path_trials_advance(struct route_ctx *ctx, struct path *path, const struct path_ends *ends)
 {
-	struct link *link = links_up_with(&core->links, &path->uid);
+	struct link *link = links_up_with(ctx->links, &path->uid);
 	struct endpoint control = members_control(ends->member);
 	struct path_trial *trial = &path->trial;
-	bool is_time = instant_reached(core->out.now, trial->at);
+	bool is_time = instant_reached(ctx->out->now, trial->at);
 
 	if (trial->result != TRIAL_VOID) {
 		path->torn = (trial->heard ? 0 : TORN_IN) |
 			     (trial->result == TRIAL_HEARD ? 0 : TORN_OUT);
-		end_trial(core, path,
+		end_trial(ctx, path,
 			  link && link_is_lasting(link) ? TRIAL_AGAIN_MS : TRIAL_AGAIN_DIALLED_MS);
 	} else if (trial->state == TRIAL_ASKED) {
 		if (is_time || !link)
-			path_trials_void(core, path);
+			path_trials_void(ctx, path);
 	} else if (trial->state == TRIAL_DIALLING) {
 		if (link)
-			ask_peer(core, path, ends, link);
-		else if (is_time || !links_to(&core->links, &control))
-			end_trial(core, path, TRIAL_AGAIN_DIALLED_MS);
+			ask_peer(ctx, path, ends, link);
+		else if (is_time || !links_to(ctx->links, &control))
+			end_trial(ctx, path, TRIAL_AGAIN_DIALLED_MS);
 	} else if (is_time && !ends->member->accusation) {
 		if (link) {
-			ask_peer(core, path, ends, link);
-		} else if (may_dial(core, ends->member)) {
-			(void)dial_probe(core, ends->member);
+			ask_peer(ctx, path, ends, link);
+		} else if (may_dial(ctx, ends->member)) {
+			(void)dial_probe(ctx->member, ends->member);
 			trial->state = TRIAL_DIALLING;
-			trial->at = instant_add_ms(core->out.now, TRIAL_PATIENCE_MS);
+			trial->at = instant_add_ms(ctx->out->now, TRIAL_PATIENCE_MS);
 		}
 	}
 }
 
-void path_trials_answered(struct core *core, struct path *path, const struct trial_message *answer)
+void path_trials_answered(struct route_ctx *ctx, struct path *path,
+			  const struct trial_message *answer)
 {
 	if (path->trial.state != TRIAL_ASKED || answer->number != path->trial.number)
 		return;
 	path->trial.result = answer->result;
 	if (answer->result == TRIAL_VOID)
-		path_trials_void(core, path);
+		path_trials_void(ctx, path);
 }
 
 /* ---- the other side */
@@ -101,16 +110,17 @@ static struct path_watch *find_watch(const struct paths *paths, const struct uid
 	return NULL;
 }
 
-void path_trials_asked(struct core *core, struct link *link, const struct trial_message *question)
+void path_trials_asked(struct route_ctx *ctx, struct link *link,
+		       const struct trial_message *question)
 {
-	struct paths *paths = &core->paths;
+	struct paths *paths = &ctx->paths;
 	struct path_ends ends;
 
 	if (find_watch(paths, &link->uid) || paths->n_watches == PATHS_MAX ||
-	    !path_ends_find(core, &link->uid, &ends) ||
-	    path_ends_hash(core, &ends) != question->ends) {
+	    !path_ends_find(ctx, &link->uid, &ends) ||
+	    path_ends_hash(ctx, &ends) != question->ends) {
 		if (instant_is_never(link->blocked_since))
-			send_trial(core, link,
+			send_trial(ctx, link,
 				   (struct trial_message){ .number = question->number,
 							   .answer = true });
 		return;
@@ -120,49 +130,49 @@ void path_trials_asked(struct core *core, struct link *link, const struct trial_
 				     .link = link->id,
 				     .number = question->number,
 				     .token = question->token,
-				     .due = core->out.now };
-	paths->due = core->out.now;
+				     .due = ctx->out->now };
+	paths->due = ctx->out->now;
 }
 
-void path_trials_probed(struct core *core, const struct datagram *probe)
+void path_trials_probed(struct route_ctx *ctx, const struct datagram *probe)
 {
-	struct path_watch *watch = find_watch(&core->paths, &probe->sender);
+	struct path_watch *watch = find_watch(&ctx->paths, &probe->sender);
 
 	if (watch && watch->token == probe->token)
 		watch->heard = true;
 }
 
 /* Its time has come. False: it is over. A beacon also opens our own stateful firewall. */
-static bool advance_watch(struct core *core, struct path_watch *watch)
+static bool advance_watch(struct route_ctx *ctx, struct path_watch *watch)
 {
 	struct trial_message answer = { .number = watch->number, .answer = true };
-	struct link *link = links_find(&core->links, watch->link);
+	struct link *link = links_find(ctx->links, watch->link);
 	struct path_ends ends;
 
 	if (!link || link->state != LINK_UP)
 		return false;
-	if (instant_diff_ms(core->out.now, watch->due) <= PATH_LATE_MS &&
-	    path_ends_find(core, &watch->uid, &ends)) {
+	if (instant_diff_ms(ctx->out->now, watch->due) <= PATH_LATE_MS &&
+	    path_ends_find(ctx, &watch->uid, &ends)) {
 		struct datagram beacon = { .type = DATAGRAM_BEACON, .token = watch->token };
 
 		if (watch->n_beacons++ < TRIAL_BEACONS) {
-			path_ends_send(core, &ends, beacon);
-			path_ends_send(core, &ends, beacon);
-			watch->due = instant_add_ms(core->out.now, PATH_ROUND_MS);
+			path_ends_send(ctx, &ends, beacon);
+			path_ends_send(ctx, &ends, beacon);
+			watch->due = instant_add_ms(ctx->out->now, PATH_ROUND_MS);
 			return true;
 		}
 		answer.result = watch->heard ? TRIAL_HEARD : TRIAL_NOT_HEARD;
 	}
-	send_trial(core, link, answer);
+	send_trial(ctx, link, answer);
 	return false;
 }
 
-void path_trials_watch(struct core *core)
+void path_trials_watch(struct route_ctx *ctx)
 {
-	struct paths *paths = &core->paths;
+	struct paths *paths = &ctx->paths;
 
 	for (size_t i = paths->n_watches; i-- > 0;)
-		if (instant_reached(core->out.now, paths->watches[i].due) &&
-		    !advance_watch(core, &paths->watches[i]))
+		if (instant_reached(ctx->out->now, paths->watches[i].due) &&
+		    !advance_watch(ctx, &paths->watches[i]))
 			paths->watches[i] = paths->watches[--paths->n_watches];
 }

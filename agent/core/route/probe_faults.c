@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/route/probe_faults.h"
+/*
+ * The faults in our record (protocol.md 2.13). Each new record is flooded, so a fault is left out
+ * when one of its two nodes accuses itself, or when many records have faults already.
+ */
+#include "core/route/private.h"
 
-#include "core/node/node.h"
-
-uint8_t path_faults_unexplained(const struct core *core, const struct path *path)
+uint8_t path_faults_unexplained(const struct route_ctx *ctx, const struct path *path)
 {
-	const struct member *member = members_by_uid(&core->members, &path->uid);
-	unsigned known = core->paths.torn_from_all;
+	const struct member *member = members_by_uid(ctx->members, &path->uid);
+	unsigned known = ctx->paths.torn_from_all;
 
 	if (member && member->torn_from_all & TORN_IN)
 		known |= TORN_OUT;
@@ -33,43 +35,43 @@ static bool is_torn_from_all(const struct paths *paths, enum torn direction)
 	return n >= 2;
 }
 
-static void judge_self(struct core *core)
+static void judge_self(struct route_ctx *ctx)
 {
 	static const char *const facts[] = {
 		[TORN_IN] = "this node hears no other node",
 		[TORN_OUT] = "no other node hears this node",
 		[TORN_BOTH] = "this node and the others do not hear each other",
 	};
-	struct paths *paths = &core->paths;
+	struct paths *paths = &ctx->paths;
 	uint8_t torn = (is_torn_from_all(paths, TORN_IN) ? TORN_IN : 0) |
 		       (is_torn_from_all(paths, TORN_OUT) ? TORN_OUT : 0);
 
 	if (torn == paths->torn_from_all)
 		return;
 	if (!paths->torn_from_all)
-		paths->torn_minute = core->out.minute;
+		paths->torn_minute = ctx->out->minute;
 	paths->torn_from_all = torn;
 	if (torn)
-		out_event(&core->out, TRACE_WARN,
+		out_event(ctx->out, TRACE_WARN,
 			  "%s -> reported as this node's fault; check that UDP %u may pass here",
-			  facts[torn], core->settings.vxlan_port);
+			  facts[torn], ctx->settings->vxlan_port);
 	else
-		out_event(&core->out, TRACE_INFO,
+		out_event(ctx->out, TRACE_INFO,
 			  "not all paths of this node are torn any more -> its fault is withdrawn");
 }
 
-static void plan_record(struct core *core, struct instant at)
+static void plan_record(struct route_ctx *ctx, struct instant at)
 {
-	struct paths *paths = &core->paths;
+	struct paths *paths = &ctx->paths;
 
 	at = instant_max(at, instant_add_ms(paths->told_at, PATH_FAULTS_PAUSE_MS));
 	paths->tell_at = instant_min(paths->tell_at, at);
 	paths->due = instant_min(paths->due, at);
 }
 
-const char *path_faults_kernel_text(const struct core *core, enum kernel_trouble trouble)
+const char *path_faults_kernel_text(const struct route_ctx *ctx, enum kernel_trouble trouble)
 {
-	const struct kernel_report *kernel = &core->kernel;
+	const struct kernel_report *kernel = &ctx->node->kernel;
 
 	if (trouble == KERNEL_NO_TUNNEL)
 		return kernel->no_tunnel ? kernel->text : "";
@@ -82,52 +84,52 @@ const char *path_faults_kernel_text(const struct core *core, enum kernel_trouble
 	return kernel->failed && !kernel->no_tunnel ? kernel->text : "";
 }
 
-void path_faults_kernel_reported(struct core *core)
+void path_faults_kernel_reported(struct route_ctx *ctx)
 {
-	struct paths *paths = &core->paths;
+	struct paths *paths = &ctx->paths;
 	enum kernel_trouble worst = KERNEL_FINE;
 
 	for (enum kernel_trouble trouble = KERNEL_REFUSES; trouble != KERNEL_FINE; trouble--)
-		if (*path_faults_kernel_text(core, trouble))
+		if (*path_faults_kernel_text(ctx, trouble))
 			worst = trouble;
 	if (worst == paths->kernel)
 		return;
 	if (paths->kernel == KERNEL_FINE) {
-		paths->kernel_since = core->out.now;
-		paths->kernel_minute = core->out.minute;
+		paths->kernel_since = ctx->out->now;
+		paths->kernel_minute = ctx->out->minute;
 		paths->kernel_told = false;
 	}
 	paths->kernel = worst;
-	plan_record(core, core->out.now);
+	plan_record(ctx, ctx->out->now);
 }
 
 /* Only a trouble that lasts is worth a flood. */
-static bool tells_kernel(struct core *core)
+static bool tells_kernel(struct route_ctx *ctx)
 {
-	struct paths *paths = &core->paths;
+	struct paths *paths = &ctx->paths;
 	struct instant lasted = instant_add_ms(paths->kernel_since, PATH_FAULTS_KERNEL_MS);
 
 	if (paths->kernel == KERNEL_FINE)
 		return false;
-	if (instant_reached(core->out.now, lasted))
-		paths->kernel_told |= core->members.n_with_faults < PATH_FAULTS_RECORDS_MAX;
+	if (instant_reached(ctx->out->now, lasted))
+		paths->kernel_told |= ctx->members->n_with_faults < PATH_FAULTS_RECORDS_MAX;
 	else
-		plan_record(core, lasted);
+		plan_record(ctx, lasted);
 	return paths->kernel_told;
 }
 
-void path_faults_measured(struct core *core, struct path *path)
+void path_faults_measured(struct route_ctx *ctx, struct path *path)
 {
-	struct paths *paths = &core->paths;
+	struct paths *paths = &ctx->paths;
 
 	if (path || paths->torn_from_all)
-		judge_self(core);
+		judge_self(ctx);
 	if (path && path->state != PATH_TORN && path->state != PATH_SMALL)
 		path->told = false;
-	else if (path && core->members.n_with_faults < PATH_FAULTS_RECORDS_MAX)
-		path->told |= path->state == PATH_SMALL || path_faults_unexplained(core, path);
+	else if (path && ctx->members->n_with_faults < PATH_FAULTS_RECORDS_MAX)
+		path->told |= path->state == PATH_SMALL || path_faults_unexplained(ctx, path);
 	if (paths->n_told || paths->torn_from_all || (path && path->told))
-		plan_record(core, core->out.now);
+		plan_record(ctx, ctx->out->now);
 }
 
 static bool faults_equal(const struct path_fault *a, const struct path_fault *b)
@@ -145,16 +147,16 @@ static bool put_fault(struct paths *paths, size_t at, struct path_fault fault)
 	return differs;
 }
 
-void path_faults_run(struct core *core)
+void path_faults_run(struct route_ctx *ctx)
 {
-	struct paths *paths = &core->paths;
+	struct paths *paths = &ctx->paths;
 	bool changed = false;
 	size_t n = 0;
 
-	if (!instant_reached(core->out.now, paths->tell_at))
+	if (!instant_reached(ctx->out->now, paths->tell_at))
 		return;
 	paths->tell_at = instant_never();
-	if (tells_kernel(core))
+	if (tells_kernel(ctx))
 		changed = put_fault(paths, n++,
 				    (struct path_fault){ .kernel = (uint8_t)paths->kernel,
 							 .minute = paths->kernel_minute });
@@ -175,6 +177,6 @@ void path_faults_run(struct core *core)
 	if (!changed && n == paths->n_told)
 		return;
 	paths->n_told = n;
-	paths->told_at = core->out.now;
-	gossip_self_changed(core);
+	paths->told_at = ctx->out->now;
+	gossip_self_changed(ctx->member);
 }

@@ -1,73 +1,73 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/route/probe_packet.h"
+/* The two ends of a path, as the records name them, and the datagrams between them. */
+#include "core/route/private.h"
 
 #include "base/siphash.h"
-#include "core/node/node.h"
 
-static uint16_t full_size(const struct core *core, const struct member *peer)
+static uint16_t full_size(const struct route_ctx *ctx, const struct member *peer)
 {
-	uint32_t mtu = peer->mtu < core->underlay.mtu ? peer->mtu : core->underlay.mtu;
-	enum lane lane = lanes_lane_to(core, &peer->uid);
+	uint32_t mtu = peer->mtu < ctx->node->underlay.mtu ? peer->mtu : ctx->node->underlay.mtu;
+	enum lane lane = lanes_lane_to(ctx, &peer->uid);
 	uint32_t size = core_lane_mtu(mtu, peer->vtep_len, lane);
 
 	/* WireGuard pads to a multiple of 16, up to the MTU of the sender's device. */
-	if (lane_is_wg(lane) && peer->mtu != core->underlay.mtu)
+	if (lane_is_wg(lane) && peer->mtu != ctx->node->underlay.mtu)
 		size -= size % 16;
 	return size > DATAGRAM_SIZE_MIN ? (uint16_t)size : DATAGRAM_SIZE_MIN;
 }
 
-bool path_ends_find(const struct core *core, const struct uid *uid, struct path_ends *ret)
+bool path_ends_find(const struct route_ctx *ctx, const struct uid *uid, struct path_ends *ret)
 {
-	const struct member *member = members_by_uid(&core->members, uid);
-	uint32_t own_ip = blocks_node_ip(&core->blocks);
+	const struct member *member = members_by_uid(ctx->members, uid);
+	uint32_t own_ip = blocks_node_ip(ctx->blocks);
 	struct member_body body;
 
-	if (!core->settings.probe_port || !member || uid_eq(uid, &core->settings.uid) ||
-	    !core->underlay.have || member->vtep_len != core->underlay.ip.len ||
-	    lanes_lane_to(core, uid) == LANE_NONE || !core_own_row(core) ||
-	    !core_owns_address(core, &core->settings.uid, own_ip))
+	if (!ctx->settings->probe_port || !member || uid_eq(uid, &ctx->settings->uid) ||
+	    !ctx->node->underlay.have || member->vtep_len != ctx->node->underlay.ip.len ||
+	    lanes_lane_to(ctx, uid) == LANE_NONE || !core_own_row(ctx->node) ||
+	    !core_owns_address(ctx->node, &ctx->settings->uid, own_ip))
 		return false;
-	gossip_body(core, member, &body);
+	gossip_body(ctx->member, member, &body);
 	*ret = (struct path_ends){ .member = member,
 				   .own_ip = own_ip,
 				   .peer_ip = body.node_ip,
 				   .peer_key = body.nonce,
-				   .full = full_size(core, member) };
-	return body.answers_probes && core_owns_address(core, uid, body.node_ip);
+				   .full = full_size(ctx, member) };
+	return body.answers_probes && core_owns_address(ctx->node, uid, body.node_ip);
 }
 
-bool path_ends_of_datagram(const struct core *core, const struct datagram *datagram,
+bool path_ends_of_datagram(const struct route_ctx *ctx, const struct datagram *datagram,
 			   struct path_ends *ret)
 {
-	return datagram->key == core->settings.nonce &&
-	       path_ends_find(core, &datagram->sender, ret) && datagram->from_ip == ret->peer_ip &&
+	return datagram->key == ctx->settings->nonce &&
+	       path_ends_find(ctx, &datagram->sender, ret) && datagram->from_ip == ret->peer_ip &&
 	       datagram->to_ip == ret->own_ip;
 }
 
-uint64_t path_ends_hash(const struct core *core, const struct path_ends *ends)
+uint64_t path_ends_hash(const struct route_ctx *ctx, const struct path_ends *ends)
 {
-	return (core->settings.nonce ^ ends->own_ip) + (ends->peer_key ^ ends->peer_ip);
+	return (ctx->settings->nonce ^ ends->own_ip) + (ends->peer_key ^ ends->peer_ip);
 }
 
-uint64_t path_ends_token(const struct core *core, const struct uid *uid)
+uint64_t path_ends_token(const struct route_ctx *ctx, const struct uid *uid)
 {
-	return siphash24(core->settings.term_seed, uid->b, sizeof(uid->b));
+	return siphash24(ctx->settings->term_seed, uid->b, sizeof(uid->b));
 }
 
-void path_ends_send(struct core *core, const struct path_ends *ends, struct datagram datagram)
+void path_ends_send(struct route_ctx *ctx, const struct path_ends *ends, struct datagram datagram)
 {
-	struct datagram *sent = out_alloc(&core->out, sizeof(*sent));
+	struct datagram *sent = out_alloc(ctx->out, sizeof(*sent));
 
 	*sent = datagram;
 	sent->from_ip = ends->own_ip;
 	sent->to_ip = ends->peer_ip;
-	sent->sender = core->settings.uid;
+	sent->sender = ctx->settings->uid;
 	sent->key = ends->peer_key;
 	/* A direct route has its own probes. Pods' IPv6 and the way back still need the tunnel. */
 	sent->leaves_by = datagram.via == VIA_ROUTE &&
-					  direct_find(&core->direct, &ends->member->uid) &&
-					  lanes_lane_to(core, &ends->member->uid) == LANE_TUNNEL
+					  direct_find(&ctx->direct, &ends->member->uid) &&
+					  lanes_lane_to(ctx, &ends->member->uid) == LANE_TUNNEL
 				  ? VIA_TUNNEL
 				  : datagram.via;
-	out_add(&core->out, ACTION_DATAGRAM)->datagram = sent;
+	out_add(ctx->out, ACTION_DATAGRAM)->datagram = sent;
 }

@@ -1,13 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/route/wg_keys.h"
+/*
+ * This node's two WireGuard keys and devices (wg.c). A key is in wg.log before it is used, so a
+ * restart finds the keys that the kernel has. The log is in /run: a key lasts one boot at most.
+ * `weftctl rotate-key` replaces each key while no pair uses it:
+ *
+ *   NONE --asked--> LEAVING --no pair on weft-wg, or --force: new first key--> RETURNING
+ *     ^----patience is over--+                                                     |
+ *     ^-----------------------------------no pair on the detour: new second key----+
+ */
+#include "core/route/private.h"
 
 #include <sodium/crypto_generichash.h>
 #include <sodium/crypto_sign_ed25519.h>
 #include <stdlib.h>
 
-#include "core/node/node.h"
-#include "core/node/reply.h"
-#include "core/route/wg_peer.h"
 #include "weft/net.h"
 
 enum {
@@ -24,55 +30,55 @@ static bool has_keys(const struct record_wg *record)
 }
 
 /* Our record and all pairs depend on it. */
-static void self_changed(struct core *core)
+static void self_changed(struct route_ctx *ctx)
 {
-	gossip_self_changed(core);
-	pairs_review(core);
+	gossip_self_changed(ctx->member);
+	pairs_review(ctx);
 }
 
-static void device_changed(struct core *core, struct lane_device *device)
+static void device_changed(struct route_ctx *ctx, struct lane_device *device)
 {
-	device->serial = forward_next_serial(core);
-	forward_node_changed(core);
+	device->serial = forward_next_serial(ctx);
+	forward_node_changed(ctx);
 }
 
 /* ---- keys */
 
 /* Who has read this process once must not know the keys of a later rotation. */
-static void draw_seed(struct core *core, uint8_t ret[static 32])
+static void draw_seed(struct route_ctx *ctx, uint8_t ret[static 32])
 {
 	struct statement input;
 
 	statement_begin(&input, "weft wireguard seed", &(struct uuid){ 0 });
-	statement_add_u64(&input, ++core->lanes.n_seeds);
-	statement_add_bytes(&input, core->lanes.stirred, sizeof(core->lanes.stirred));
-	(void)crypto_generichash(ret, 32, input.b, input.len, core->settings.wg_seed,
-				 sizeof(core->settings.wg_seed));
+	statement_add_u64(&input, ++ctx->lanes.n_seeds);
+	statement_add_bytes(&input, ctx->lanes.stirred, sizeof(ctx->lanes.stirred));
+	(void)crypto_generichash(ret, 32, input.b, input.len, ctx->settings->wg_seed,
+				 sizeof(ctx->settings->wg_seed));
 }
 
-static void use_key(struct core *core, size_t index)
+static void use_key(struct route_ctx *ctx, size_t index)
 {
-	struct sign_key key = sign_key_from_seed(core->lanes.keys.seeds[index]);
-	struct lane_device *device = &core->lanes.devices[index];
+	struct sign_key key = sign_key_from_seed(ctx->lanes.keys.seeds[index]);
+	struct lane_device *device = &ctx->lanes.devices[index];
 	struct statement statement;
 
-	lanes_key_statement(&core->settings.uid, &statement);
+	lanes_key_statement(&ctx->settings->uid, &statement);
 	device->claim = (struct wg_claim){ key.pk, sign_statement(&key, &statement),
-					   core->settings.wg_ports[index] };
+					   ctx->settings->wg_ports[index] };
 	/* They refuse only points that no seed gives. */
 	if (crypto_sign_ed25519_sk_to_curve25519(device->secret_key, (const uint8_t *)&key) != 0 ||
 	    crypto_sign_ed25519_pk_to_curve25519(device->pk.b, key.pk.b) != 0)
 		abort();
 	if (device->wanted)
-		device_changed(core, device);
+		device_changed(ctx, device);
 }
 
-static void store_keys(struct core *core, const struct record_wg *keys)
+static void store_keys(struct route_ctx *ctx, const struct record_wg *keys)
 {
-	struct record *record = out_alloc(&core->out, sizeof(*record));
-	struct action *action = out_add(&core->out, ACTION_STORE);
+	struct record *record = out_alloc(ctx->out, sizeof(*record));
+	struct action *action = out_add(ctx->out, ACTION_STORE);
 
-	core->lanes.storing = *keys;
+	ctx->lanes.storing = *keys;
 	*record = (struct record){ .type = RECORD_WG, .wg = *keys };
 	action->store.file = STORE_WG;
 	action->store.tag = LANE_KEYS_TAG;
@@ -86,29 +92,29 @@ static bool seeds_differ(const struct record_wg *a, const struct record_wg *b, s
 	return memcmp(a->seeds[index], b->seeds[index], sizeof(a->seeds[index])) != 0;
 }
 
-bool lane_keys_unsettled(const struct core *core, enum lane lane)
+bool lane_keys_unsettled(const struct route_ctx *ctx, enum lane lane)
 {
-	const struct lanes *lanes = &core->lanes;
+	const struct lanes *lanes = &ctx->lanes;
 	size_t index = lane - LANE_WG;
 
 	return lane_is_wg(lane) &&
-	       (core->kernel.serial < lanes->devices[index].serial ||
+	       (ctx->node->kernel.serial < lanes->devices[index].serial ||
 		(has_keys(&lanes->storing) && seeds_differ(&lanes->storing, &lanes->keys, index)));
 }
 
-void lane_keys_start(struct core *core, bool in_use)
+void lane_keys_start(struct route_ctx *ctx, bool in_use)
 {
-	struct lanes *lanes = &core->lanes;
+	struct lanes *lanes = &ctx->lanes;
 
 	lanes->troubled_until = lanes->keys_due = instant_never();
-	lanes->store_at = core->out.now;
-	if (!uid_eq(&lanes->keys.uid, &core->settings.uid) ||
-	    !boot_eq(&lanes->keys.boot, &core->settings.boot)) {
+	lanes->store_at = ctx->out->now;
+	if (!uid_eq(&lanes->keys.uid, &ctx->settings->uid) ||
+	    !boot_eq(&lanes->keys.boot, &ctx->settings->boot)) {
 		lanes->keys = (struct record_wg){ 0 };
 		return;
 	}
 	for (size_t i = 0; i < WG_DEVICES; i++)
-		use_key(core, i);
+		use_key(ctx, i);
 	if (!in_use)
 		return;
 	/* A first record without the keys would make the peers remove us. */
@@ -120,9 +126,9 @@ void lane_keys_start(struct core *core, bool in_use)
 
 /* ---- rotation */
 
-static void name_awaited(const struct core *core, char ret[static TEXT_LEN_MAX + 1])
+static void name_awaited(const struct route_ctx *ctx, char ret[static TEXT_LEN_MAX + 1])
 {
-	const struct lanes *lanes = &core->lanes;
+	const struct lanes *lanes = &ctx->lanes;
 	char names[TEXT_LEN_MAX + 1] = "";
 	unsigned n = 0;
 
@@ -130,7 +136,7 @@ static void name_awaited(const struct core *core, char ret[static TEXT_LEN_MAX +
 		if (!lanes_rotation_awaits(lanes, &lanes->pairs[i]) || ++n > NAMES_MAX)
 			continue;
 		text_line(ret, "%s%s%.40s", names, n > 1 ? ", " : "",
-			  core_name_of(core, &lanes->pairs[i].uid));
+			  core_name_of(ctx->node, &lanes->pairs[i].uid));
 		text_line(names, "%s", ret);
 	}
 	if (n > NAMES_MAX)
@@ -139,19 +145,19 @@ static void name_awaited(const struct core *core, char ret[static TEXT_LEN_MAX +
 		text_line(ret, "%s", names);
 }
 
-void lane_keys_rotate(struct core *core, const struct request *request)
+void lane_keys_rotate(struct route_ctx *ctx, const struct request *request)
 {
-	struct lanes *lanes = &core->lanes;
+	struct lanes *lanes = &ctx->lanes;
 
 	if (lanes->trouble)
-		answer_refuse(core, request->client, ANSWER_FAILED, lanes_no_wg(core),
+		answer_refuse(ctx->node, request->client, ANSWER_FAILED, lanes_no_wg(ctx),
 			      "this node has no WireGuard device, so it has no key to replace");
 	else if (!lanes->shown)
-		answer_refuse(core, request->client, ANSWER_FAILED,
+		answer_refuse(ctx->node, request->client, ANSWER_FAILED,
 			      "start weftd with --encrypt=all to encrypt",
 			      "this node encrypts nothing, so it has no key to replace");
 	else if (lanes->client || lanes->asked || lanes->keys.leaving || has_keys(&lanes->storing))
-		answer_refuse(core, request->client, ANSWER_TRY_LATER,
+		answer_refuse(ctx->node, request->client, ANSWER_TRY_LATER,
 			      "run 'weftctl status' to see how far it is",
 			      "the key is being replaced already");
 	else {
@@ -162,22 +168,22 @@ void lane_keys_rotate(struct core *core, const struct request *request)
 	}
 }
 
-void lane_keys_client_gone(struct core *core, uint32_t client)
+void lane_keys_client_gone(struct route_ctx *ctx, uint32_t client)
 {
-	if (core->lanes.client == client)
-		core->lanes.client = 0;
+	if (ctx->lanes.client == client)
+		ctx->lanes.client = 0;
 }
 
-static void answer_rotated(struct core *core)
+static void answer_rotated(struct route_ctx *ctx)
 {
-	struct lanes *lanes = &core->lanes;
+	struct lanes *lanes = &ctx->lanes;
 	char names[TEXT_LEN_MAX + 1];
 	struct answer *answer;
 
 	if (!lanes->client)
 		return;
-	name_awaited(core, names);
-	answer = answer_new(core, lanes->client);
+	name_awaited(ctx, names);
+	answer = answer_new(ctx->node, lanes->client);
 	if (lanes->left_behind[0])
 		text_line(answer->text,
 			  "the key is replaced, but these nodes still accept the old key, and are "
@@ -193,24 +199,24 @@ static void answer_rotated(struct core *core)
 	lanes->client = 0;
 }
 
-static void refuse_rotation(struct core *core)
+static void refuse_rotation(struct route_ctx *ctx)
 {
-	struct lanes *lanes = &core->lanes;
+	struct lanes *lanes = &ctx->lanes;
 
-	if (core->kernel.wg_trouble && !core->kernel.wg_up[1]) {
-		out_event(&core->out, TRACE_WARN, "%s -> the old key stays", lanes_no_wg(core));
-		answer_refuse(core, lanes->client, ANSWER_FAILED, lanes_no_wg(core),
+	if (ctx->node->kernel.wg_trouble && !ctx->node->kernel.wg_up[1]) {
+		out_event(ctx->out, TRACE_WARN, "%s -> the old key stays", lanes_no_wg(ctx));
+		answer_refuse(ctx->node, lanes->client, ANSWER_FAILED, lanes_no_wg(ctx),
 			      "the key stays, because this node cannot make " WEFT_DETOUR_NAME);
 	} else {
-		out_event(&core->out, TRACE_WARN,
+		out_event(ctx->out, TRACE_WARN,
 			  "%s did not follow the change of key -> the old key stays",
 			  lanes->left_behind);
 		answer_refuse(
-			core, lanes->client, ANSWER_FAILED,
-			out_text(&core->out,
+			ctx->node, lanes->client, ANSWER_FAILED,
+			out_text(ctx->out,
 				 "check that their agents run and that UDP %u may pass, or cut "
 				 "them off until then with 'weftctl rotate-key --force'",
-				 core->settings.wg_ports[1]),
+				 ctx->settings->wg_ports[1]),
 			"the key stays, because these nodes did not follow: %s",
 			lanes->left_behind);
 	}
@@ -218,62 +224,62 @@ static void refuse_rotation(struct core *core)
 	lanes->left_behind[0] = '\0';
 }
 
-static void advance_rotation(struct core *core)
+static void advance_rotation(struct route_ctx *ctx)
 {
-	struct lanes *lanes = &core->lanes;
+	struct lanes *lanes = &ctx->lanes;
 	struct record_wg next = lanes->keys;
 	bool is_over, all_left = GUARD(wg_all_have_left, lanes->devices[0].n_open == 0);
 
 	if (!lanes->has_patience)
-		lanes->patience = instant_add_ms(core->out.now, lanes_patience_ms(core));
+		lanes->patience = instant_add_ms(ctx->out->now, lanes_patience_ms(ctx));
 	lanes->has_patience = true;
-	is_over = instant_reached(core->out.now, lanes->patience);
+	is_over = instant_reached(ctx->out->now, lanes->patience);
 	if (lanes->asked) {
 		next.leaving = true;
 		next.force = lanes->force;
 	} else if (next.leaving && (all_left || is_over)) {
-		name_awaited(core, lanes->left_behind);
+		name_awaited(ctx, lanes->left_behind);
 		if (all_left || next.force) {
-			draw_seed(core, next.seeds[0]);
+			draw_seed(ctx, next.seeds[0]);
 			next.returning = true;
 		}
 		next.leaving = next.force = false;
 	} else if (!next.leaving && lanes->devices[1].n_open == 0) {
-		draw_seed(core, next.seeds[1]);
+		draw_seed(ctx, next.seeds[1]);
 		next.returning = false;
 	} else {
 		if (is_over)
-			answer_rotated(core);
+			answer_rotated(ctx);
 		else
 			lanes->keys_due = instant_min(lanes->keys_due, lanes->patience);
 		return;
 	}
-	store_keys(core, &next);
+	store_keys(ctx, &next);
 }
 
-static void store_failed(struct core *core, const char *text)
+static void store_failed(struct route_ctx *ctx, const char *text)
 {
-	struct lanes *lanes = &core->lanes;
+	struct lanes *lanes = &ctx->lanes;
 
 	if (!lanes->store_failed)
-		out_trace(&core->out, TRACE_ERR, "%s -> no new WireGuard key is used; retrying",
+		out_trace(ctx->out, TRACE_ERR, "%s -> no new WireGuard key is used; retrying",
 			  text);
-	answer_refuse(core, lanes->client, ANSWER_IO,
+	answer_refuse(ctx->node, lanes->client, ANSWER_IO,
 		      "make room in /run, and run the command again", "cannot store the key: %s",
 		      text);
 	lanes->client = 0;
-	lanes->store_at = instant_add_ms(core->out.now, STORE_AGAIN_MS);
+	lanes->store_at = instant_add_ms(ctx->out->now, STORE_AGAIN_MS);
 }
 
-void lane_keys_stored(struct core *core, int error, const char *text)
+void lane_keys_stored(struct route_ctx *ctx, int error, const char *text)
 {
-	struct lanes *lanes = &core->lanes;
+	struct lanes *lanes = &ctx->lanes;
 	struct record_wg was = lanes->keys, is = lanes->storing;
 
 	lanes->storing = (struct record_wg){ 0 };
 	lanes->asked = false;
 	if (error)
-		store_failed(core, text);
+		store_failed(ctx, text);
 	lanes->store_failed = error != 0;
 	if (error)
 		return;
@@ -281,26 +287,26 @@ void lane_keys_stored(struct core *core, int error, const char *text)
 	lanes->has_patience = false;
 	for (size_t i = 0; i < WG_DEVICES; i++)
 		if (seeds_differ(&was, &is, i))
-			use_key(core, i);
+			use_key(ctx, i);
 	if (!has_keys(&was))
 		return;
 	if (seeds_differ(&was, &is, 0))
 		pairs_forsake(lanes);
-	self_changed(core);
+	self_changed(ctx);
 	if (is.leaving)
 		out_event(
-			&core->out, TRACE_INFO,
+			ctx->out, TRACE_INFO,
 			"a new WireGuard key was asked for -> all pairs move to " WEFT_DETOUR_NAME);
 	else if (!was.leaving)
-		answer_rotated(core);
+		answer_rotated(ctx);
 	else if (!seeds_differ(&was, &is, 0))
-		refuse_rotation(core);
+		refuse_rotation(ctx);
 	else if (lanes->left_behind[0])
-		out_event(&core->out, TRACE_WARN,
+		out_event(ctx->out, TRACE_WARN,
 			  "%s did not follow the change of key -> replaced by force",
 			  lanes->left_behind);
 	else
-		out_event(&core->out, TRACE_INFO,
+		out_event(ctx->out, TRACE_INFO,
 			  "no pair uses the old WireGuard key -> replaced; all pairs move back");
 }
 
@@ -308,9 +314,9 @@ void lane_keys_stored(struct core *core, int error, const char *text)
 
 /* A member can change its rule every second. A device that is needed again soon therefore stays
  * twice as long the next time, and with it the keys in our record. */
-static void keep_device(struct core *core, struct lane_device *device, bool needed)
+static void keep_device(struct route_ctx *ctx, struct lane_device *device, bool needed)
 {
-	struct instant now = core->out.now;
+	struct instant now = ctx->out->now;
 
 	if (needed && !device->wanted) {
 		bool soon = device->linger_ms &&
@@ -320,7 +326,7 @@ static void keep_device(struct core *core, struct lane_device *device, bool need
 		if (device->linger_ms > LINGER_MAX_MS)
 			device->linger_ms = LINGER_MAX_MS;
 		device->wanted = true;
-		device_changed(core, device);
+		device_changed(ctx, device);
 	}
 	if (needed)
 		device->until = instant_never();
@@ -330,15 +336,15 @@ static void keep_device(struct core *core, struct lane_device *device, bool need
 		device->until = instant_add_ms(now, device->linger_ms);
 	if (instant_reached(now, device->until)) {
 		device->wanted = false;
-		device_changed(core, device);
+		device_changed(ctx, device);
 	} else {
-		core->lanes.keys_due = instant_min(core->lanes.keys_due, device->until);
+		ctx->lanes.keys_due = instant_min(ctx->lanes.keys_due, device->until);
 	}
 }
 
-static void show_keys(struct core *core, bool shown, enum wg_trouble trouble)
+static void show_keys(struct route_ctx *ctx, bool shown, enum wg_trouble trouble)
 {
-	struct lanes *lanes = &core->lanes;
+	struct lanes *lanes = &ctx->lanes;
 
 	lanes->troubled_until = instant_never();
 	if (shown == lanes->shown && trouble == lanes->trouble)
@@ -346,32 +352,31 @@ static void show_keys(struct core *core, bool shown, enum wg_trouble trouble)
 	lanes->shown = shown;
 	lanes->trouble = trouble;
 	if (trouble)
-		out_event(&core->out, TRACE_WARN, "%s -> this node cannot encrypt",
-			  lanes_no_wg(core));
-	self_changed(core);
+		out_event(ctx->out, TRACE_WARN, "%s -> this node cannot encrypt", lanes_no_wg(ctx));
+	self_changed(ctx);
 }
 
-static void follow_kernel(struct core *core)
+static void follow_kernel(struct route_ctx *ctx)
 {
-	const struct kernel_report *kernel = &core->kernel;
-	struct lanes *lanes = &core->lanes;
+	const struct kernel_report *kernel = &ctx->node->kernel;
+	struct lanes *lanes = &ctx->lanes;
 
 	if (!lanes->devices[0].wanted) {
-		show_keys(core, false, WG_NO_TROUBLE);
+		show_keys(ctx, false, WG_NO_TROUBLE);
 	} else if (kernel->wg_up[0]) {
-		show_keys(core, true, WG_NO_TROUBLE);
+		show_keys(ctx, true, WG_NO_TROUBLE);
 	} else if (kernel->wg_trouble) {
 		if (instant_is_never(lanes->troubled_until))
-			lanes->troubled_until = instant_add_ms(core->out.now, TROUBLE_MS);
-		if (!lanes->shown || instant_reached(core->out.now, lanes->troubled_until))
-			show_keys(core, false, kernel->wg_trouble);
+			lanes->troubled_until = instant_add_ms(ctx->out->now, TROUBLE_MS);
+		if (!lanes->shown || instant_reached(ctx->out->now, lanes->troubled_until))
+			show_keys(ctx, false, kernel->wg_trouble);
 		lanes->keys_due = instant_min(lanes->keys_due, lanes->troubled_until);
 	}
 }
 
-void lane_keys_run(struct core *core)
+void lane_keys_run(struct route_ctx *ctx)
 {
-	struct lanes *lanes = &core->lanes;
+	struct lanes *lanes = &ctx->lanes;
 	struct lane_device *devices = lanes->devices;
 	/* Before the first view nobody knows which pairs use which key. */
 	bool knows_pairs = lanes->view_version > 0;
@@ -383,23 +388,23 @@ void lane_keys_run(struct core *core)
 
 	lanes->keys_due = instant_never();
 	if (has_keys(&lanes->keys)) {
-		keep_device(core, &devices[0], needed);
-		keep_device(core, &devices[1], devices[1].n_open > 0);
-		follow_kernel(core);
+		keep_device(ctx, &devices[0], needed);
+		keep_device(ctx, &devices[1], devices[1].n_open > 0);
+		follow_kernel(ctx);
 	} else {
-		show_keys(core, false, needed && lanes->store_failed ? WG_REFUSED : WG_NO_TROUBLE);
+		show_keys(ctx, false, needed && lanes->store_failed ? WG_REFUSED : WG_NO_TROUBLE);
 	}
 	if (has_keys(&lanes->storing) || !(has_keys(&lanes->keys) ? rotates : needed))
 		return;
-	if (!instant_reached(core->out.now, lanes->store_at)) {
+	if (!instant_reached(ctx->out->now, lanes->store_at)) {
 		lanes->keys_due = instant_min(lanes->keys_due, lanes->store_at);
 	} else if (has_keys(&lanes->keys)) {
-		advance_rotation(core);
+		advance_rotation(ctx);
 	} else {
-		struct record_wg first = { .boot = core->settings.boot, .uid = core->settings.uid };
+		struct record_wg first = { .boot = ctx->settings->boot, .uid = ctx->settings->uid };
 
 		for (size_t i = 0; i < WG_DEVICES; i++)
-			draw_seed(core, first.seeds[i]);
-		store_keys(core, &first);
+			draw_seed(ctx, first.seeds[i]);
+		store_keys(ctx, &first);
 	}
 }

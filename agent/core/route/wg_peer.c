@@ -1,12 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/route/wg_peer.h"
+/*
+ * One pair (wg.c): its rule, the peer's keys, and its moves. Every change of an entry is made
+ * here, and reaches the ways at once. member/gossip.c calls it for each record, wg.c for the rest.
+ */
+#include "core/route/private.h"
 
 #include <sodium/crypto_sign_ed25519.h>
 #include <stdlib.h>
 
 #include "base/siphash.h"
 #include "base/vec.h"
-#include "core/node/node.h"
 
 enum {
 	/* Both kernels should know the other's key by the first handshake, and should not begin
@@ -35,10 +38,11 @@ enum pair_rule pair_rule_of(const struct stance *a, const struct stance *b)
 	return by_a > by_b ? by_a : by_b;
 }
 
-static void judge_rule(const struct core *core, struct pair *pair, const struct member_body *body)
+static void judge_rule(const struct route_ctx *ctx, struct pair *pair,
+		       const struct member_body *body)
 {
-	const struct stance *own = &core->lanes.stance;
-	struct stance peer = { core->lanes.deaf ? ENCRYPT_OFF : body->wg.rule,
+	const struct stance *own = &ctx->lanes.stance;
+	struct stance peer = { ctx->lanes.deaf ? ENCRYPT_OFF : body->wg.rule,
 			       { body->vtep_ip, body->wg.trusted_len } };
 
 	pair->rule = pair_rule_of(own, &peer);
@@ -49,9 +53,10 @@ static void judge_rule(const struct core *core, struct pair *pair, const struct 
 }
 
 /* Without a record the rule only gets stricter. The row has the address of the peer's agent. */
-static void judge_unheard(const struct core *core, struct pair *pair, const struct peer_row *row)
+static void judge_unheard(const struct route_ctx *ctx, struct pair *pair,
+			  const struct peer_row *row)
 {
-	const struct stance *own = &core->lanes.stance;
+	const struct stance *own = &ctx->lanes.stance;
 	struct stance peer = { .trusted.ip = endpoint_ip(&row->endpoint) };
 
 	if (rule_asked(own, &peer) <= pair->rule)
@@ -63,9 +68,9 @@ static void judge_unheard(const struct core *core, struct pair *pair, const stru
 
 /* ---- the peer's keys */
 
-static uint64_t sum_of_key(const struct core *core, size_t device, const struct wg_pk *pk)
+static uint64_t sum_of_key(const struct route_ctx *ctx, size_t device, const struct wg_pk *pk)
 {
-	return siphash24(core->settings.term_seed, pk, sizeof(*pk)) + device;
+	return siphash24(ctx->settings->term_seed, pk, sizeof(*pk)) + device;
 }
 
 static size_t place_of_key(const struct lanes *lanes, uint64_t sum)
@@ -75,10 +80,10 @@ static size_t place_of_key(const struct lanes *lanes, uint64_t sum)
 
 /* The kernel knows a peer by its key. Two members that share a secret key would displace each
  * other without end, so the first one keeps it. */
-static bool reserve_key(struct core *core, size_t device, const struct wg_pk *pk)
+static bool reserve_key(struct route_ctx *ctx, size_t device, const struct wg_pk *pk)
 {
-	struct lanes *lanes = &core->lanes;
-	uint64_t sum = sum_of_key(core, device, pk);
+	struct lanes *lanes = &ctx->lanes;
+	uint64_t sum = sum_of_key(ctx, device, pk);
 	size_t at = place_of_key(lanes, sum);
 
 	if (!GUARD(wg_key_unique, at == lanes->n_keys || lanes->key_sums[at] != sum))
@@ -87,13 +92,13 @@ static bool reserve_key(struct core *core, size_t device, const struct wg_pk *pk
 	return true;
 }
 
-static void forget_key(struct core *core, struct pair *pair, size_t device)
+static void forget_key(struct route_ctx *ctx, struct pair *pair, size_t device)
 {
 	struct pair_key *key = &pair->keys[device];
-	struct lanes *lanes = &core->lanes;
+	struct lanes *lanes = &ctx->lanes;
 
 	if (key->peer.port) {
-		size_t at = place_of_key(lanes, sum_of_key(core, device, &key->peer.pk));
+		size_t at = place_of_key(lanes, sum_of_key(ctx, device, &key->peer.pk));
 
 		VEC_REMOVE(lanes->key_sums, lanes->n_keys, at);
 	}
@@ -109,7 +114,7 @@ static bool is_key_proven(const struct uid *uid, const struct wg_claim *claim)
 }
 
 /* A key is checked when it is first needed, and once. False: the peer has no valid one. */
-static bool check_key(struct core *core, struct pair *pair, size_t device,
+static bool check_key(struct route_ctx *ctx, struct pair *pair, size_t device,
 		      const struct wg_claim *claim)
 {
 	struct pair_key *key = &pair->keys[device];
@@ -117,24 +122,24 @@ static bool check_key(struct core *core, struct pair *pair, size_t device,
 	struct wg_pk pk;
 	uint64_t sum;
 
-	siphash_init(&hash, core->settings.term_seed);
+	siphash_init(&hash, ctx->settings->term_seed);
 	siphash_update(&hash, &claim->pk, sizeof(claim->pk));
 	siphash_update(&hash, &claim->proof, sizeof(claim->proof));
 	siphash_u64(&hash, claim->port);
 	sum = siphash_final(&hash);
 	if (key->claim == sum)
 		return key->peer.port != 0;
-	forget_key(core, pair, device);
+	forget_key(ctx, pair, device);
 	key->claim = sum;
 	if (claim->port && GUARD(wg_key_proven, is_key_proven(&pair->uid, claim)) &&
 	    crypto_sign_ed25519_pk_to_curve25519(pk.b, claim->pk.b) == 0 &&
-	    reserve_key(core, device, &pk))
+	    reserve_key(ctx, device, &pk))
 		key->peer = (struct want_wg_peer){ claim->port, pk };
 	return key->peer.port != 0;
 }
 
 /* Returns the lanes for which both nodes have a key, of those that the pair wants or has. */
-static unsigned check_keys(struct core *core, struct pair *pair, const struct member_body *body,
+static unsigned check_keys(struct route_ctx *ctx, struct pair *pair, const struct member_body *body,
 			   unsigned asked)
 {
 	unsigned keyed = 0;
@@ -142,27 +147,27 @@ static unsigned check_keys(struct core *core, struct pair *pair, const struct me
 
 	for (size_t i = 0; i < WG_DEVICES; i++) {
 		if (!(asked & lane_bit(lane_of_device(i))))
-			forget_key(core, pair, i);
-		else if (check_key(core, pair, i, &body->wg.keys[i]))
+			forget_key(ctx, pair, i);
+		else if (check_key(ctx, pair, i, &body->wg.keys[i]))
 			keyed |= lane_bit(lane_of_device(i));
 		else
 			false_key |= body->wg.keys[i].port != 0;
 	}
 	if (false_key && !pair->warned)
-		out_event(&core->out, TRACE_WARN,
+		out_event(ctx->out, TRACE_WARN,
 			  "%s publishes a WireGuard key that is not its own -> key ignored; if you "
 			  "do not trust that node, run 'weftctl forget'",
-			  core_name_of(core, &pair->uid));
+			  core_name_of(ctx->node, &pair->uid));
 	pair->warned |= false_key;
 	pair->false_key = false_key;
-	return core->lanes.shown ? keyed : 0;
+	return ctx->lanes.shown ? keyed : 0;
 }
 
-static void choose_lane(struct core *core, struct pair *pair, const struct member_body *body)
+static void choose_lane(struct route_ctx *ctx, struct pair *pair, const struct member_body *body)
 {
-	enum lane lane = core->lanes.keys.leaving || body->wg.detour ? LANE_DETOUR : LANE_WG;
+	enum lane lane = ctx->lanes.keys.leaving || body->wg.detour ? LANE_DETOUR : LANE_WG;
 	unsigned asked = pair->rule == PAIR_PLAIN ? 0 : lane_bit(LANE_WG) | lane_bit(lane);
-	unsigned keyed = check_keys(core, pair, body, asked | pair->used);
+	unsigned keyed = check_keys(ctx, pair, body, asked | pair->used);
 
 	pair->used &= keyed | lane_bit(LANE_TUNNEL);
 	if (asked & keyed & lane_bit(lane))
@@ -175,23 +180,24 @@ static void choose_lane(struct core *core, struct pair *pair, const struct membe
 
 /* No probe can pass between the two. The record that says so may be an old one, so the way back to
  * the tunnel waits for a newer one, or for an answer. Without its device a lane has no standby. */
-static bool is_blind(const struct core *core, const struct pair *pair,
+static bool is_blind(const struct route_ctx *ctx, const struct pair *pair,
 		     const struct member_body *body)
 {
-	const struct ways *ways = &core->forwarding.ways;
+	const struct ways *ways = &ctx->forwarding.ways;
 	bool returns = pair->was_on_wg && pair->wanted == LANE_TUNNEL;
-	bool is_down = lane_is_wg(pair->lane) && !core->kernel.wg_up[pair->lane - LANE_WG];
+	bool is_down = lane_is_wg(pair->lane) && !ctx->node->kernel.wg_up[pair->lane - LANE_WG];
 
-	return !core->settings.probe_port ||
+	return !ctx->settings->probe_port ||
 	       (returns && is_down && pair->n_probes >= PROBES_IN_VAIN) ||
 	       (!body->answers_probes && (!returns || pair->n_probes >= PROBES_IN_VAIN)) ||
 	       ways_first_of(ways, &pair->uid) == WAYS_NO_BLOCK ||
-	       ways_first_of(ways, &core->settings.uid) == WAYS_NO_BLOCK;
+	       ways_first_of(ways, &ctx->settings->uid) == WAYS_NO_BLOCK;
 }
 
 /* A MAY pair leaves the tunnel only after an answer: a firewall must not cut it. A pair returns to
  * the tunnel only after one, too: a liar can show us an old record without a rule. */
-static void move_unasked(const struct core *core, struct pair *pair, const struct member_body *body)
+static void move_unasked(const struct route_ctx *ctx, struct pair *pair,
+			 const struct member_body *body)
 {
 	bool readable = pair->lane == LANE_TUNNEL;
 
@@ -204,7 +210,7 @@ static void move_unasked(const struct core *core, struct pair *pair, const struc
 	} else if (!readable && pair->wanted == LANE_NONE) {
 		pair->lane = LANE_NONE;
 	} else if (!(readable && pair->rule == PAIR_MAY) &&
-		   (is_blind(core, pair, body) || MUTANT(wg_move_without_answer))) {
+		   (is_blind(ctx, pair, body) || MUTANT(wg_move_without_answer))) {
 		pair->lane = pair->wanted;
 		pair->used = 0;
 		pair->forsaken = false;
@@ -213,14 +219,14 @@ static void move_unasked(const struct core *core, struct pair *pair, const struc
 
 /* A key changes under a pair only if the peer has lost its own, or gave up waiting. After a reboot
  * it begins in the tunnel, and a firewall may keep it there. Only silence shows that. */
-static void follow_new_keys(const struct core *core, struct pair *pair)
+static void follow_new_keys(const struct route_ctx *ctx, struct pair *pair)
 {
 	for (size_t i = 0; i < WG_DEVICES; i++) {
 		uint64_t sum;
 
 		if (!pair->keys[i].peer.port)
 			continue;
-		sum = sum_of_key(core, i, &pair->keys[i].peer.pk);
+		sum = sum_of_key(ctx, i, &pair->keys[i].peer.pk);
 		if (pair->rule == PAIR_MAY && pair->lane == lane_of_device(i) &&
 		    pair->last_keys[i] && pair->last_keys[i] != sum) {
 			pair->rekeyed = true;
@@ -235,16 +241,16 @@ static void follow_new_keys(const struct core *core, struct pair *pair)
 	}
 }
 
-static void seal_when_due(struct core *core, struct pair *pair)
+static void seal_when_due(struct route_ctx *ctx, struct pair *pair)
 {
 	if (pair->rule != PAIR_MUST || !(pair_open_lanes(pair) & lane_bit(LANE_TUNNEL))) {
 		pair->seals = instant_never();
 		return;
 	}
 	if (instant_is_never(pair->seals))
-		pair->seals = instant_add_ms(core->out.now, lanes_patience_ms(core));
-	if (MUTANT(wg_no_deadline) || (!instant_reached(core->out.now, pair->seals) &&
-				       !pair->trouble && !core->lanes.trouble))
+		pair->seals = instant_add_ms(ctx->out->now, lanes_patience_ms(ctx));
+	if (MUTANT(wg_no_deadline) ||
+	    (!instant_reached(ctx->out->now, pair->seals) && !pair->trouble && !ctx->lanes.trouble))
 		return;
 	if (pair->wanted == LANE_TUNNEL)
 		pair->wanted = LANE_NONE;
@@ -271,35 +277,35 @@ static void count_pair(struct lanes *lanes, const struct pair *pair, uint32_t st
 			lanes->devices[i].n_open += step;
 }
 
-static void log_pair(struct core *core, const struct pair *pair, const struct pair *was)
+static void log_pair(struct route_ctx *ctx, const struct pair *pair, const struct pair *was)
 {
-	enum trace_level level = core->view.n_peers > PATHS_ALL_MAX ? TRACE_DEBUG : TRACE_INFO;
-	const char *name = core_name_of(core, &pair->uid);
+	enum trace_level level = ctx->view->n_peers > PATHS_ALL_MAX ? TRACE_DEBUG : TRACE_INFO;
+	const char *name = core_name_of(ctx->node, &pair->uid);
 
 	if (pair_is_encrypted(pair) && !pair_is_encrypted(was) && pair->heard)
-		out_trace(&core->out, level,
-			  "%s is reached by WireGuard -> readable packets refused", name);
+		out_trace(ctx->out, level, "%s is reached by WireGuard -> readable packets refused",
+			  name);
 	else if (pair->lane == LANE_TUNNEL && lane_is_wg(was->lane) && lane_is_wg(pair->wanted))
-		out_trace(&core->out, level,
+		out_trace(ctx->out, level,
 			  "%s does not answer with its new keys -> unencrypted until it does",
 			  name);
 	else if (pair->lane == LANE_TUNNEL && lane_is_wg(was->lane))
-		out_trace(&core->out, pair->rule == PAIR_PLAIN ? level : TRACE_WARN,
+		out_trace(ctx->out, pair->rule == PAIR_PLAIN ? level : TRACE_WARN,
 			  "%s %s -> back to the tunnel, unencrypted", name,
 			  pair->rule == PAIR_PLAIN ? "needs no encryption any more"
 						   : "and this node cannot both encrypt");
 	else if (pair->lane == LANE_NONE && was->lane != LANE_NONE && !was->is_new)
-		out_event(&core->out, level == TRACE_INFO ? TRACE_WARN : level,
+		out_event(ctx->out, level == TRACE_INFO ? TRACE_WARN : level,
 			  "packets to %s must be encrypted, and cannot be -> route removed; run "
 			  "'weftctl status'",
 			  name);
 }
 
-static void commit_pair(struct core *core, struct pair *pair, const struct pair *was)
+static void commit_pair(struct route_ctx *ctx, struct pair *pair, const struct pair *was)
 {
 	struct way_lane before = pair_way(was), after;
-	struct direct_peer *direct = direct_find(&core->direct, &pair->uid);
-	struct lanes *lanes = &core->lanes;
+	struct direct_peer *direct = direct_find(&ctx->direct, &pair->uid);
+	struct lanes *lanes = &ctx->lanes;
 
 	pair->used |= lane_bit(pair->lane);
 	pair->forsaken &= pair->lane == LANE_WG;
@@ -314,33 +320,33 @@ static void commit_pair(struct core *core, struct pair *pair, const struct pair 
 		return;
 	if (direct && pair->lane != LANE_TUNNEL)
 		direct->on = direct->in_round = false;
-	log_pair(core, pair, was);
-	pair->serial = forward_next_serial(core);
+	log_pair(ctx, pair, was);
+	pair->serial = forward_next_serial(ctx);
 	if (after.sealed && !before.sealed)
 		pair->seal_serial = pair->serial;
-	forward_member_changed(core, &pair->uid);
+	forward_member_changed(ctx, &pair->uid);
 }
 
-static void probe_within(const struct core *core, struct pair *pair, int64_t wait_ms)
+static void probe_within(const struct route_ctx *ctx, struct pair *pair, int64_t wait_ms)
 {
 	if (pair_needs_answer(pair))
-		pair->due = instant_min(pair->due, instant_add_ms(core->out.now, wait_ms));
+		pair->due = instant_min(pair->due, instant_add_ms(ctx->out->now, wait_ms));
 }
 
 /* Earlier answers count no more. One record can make all nodes probe its origin, so they spread. */
-static void begin_attempt(struct core *core, struct pair *pair)
+static void begin_attempt(struct route_ctx *ctx, struct pair *pair)
 {
-	struct lanes *lanes = &core->lanes;
-	int64_t wait_ms = FIRST_PROBE_MS + (int64_t)prng_below(&core->prng, 2 * lanes->n);
+	struct lanes *lanes = &ctx->lanes;
+	int64_t wait_ms = FIRST_PROBE_MS + (int64_t)prng_below(&ctx->node->prng, 2 * lanes->n);
 
 	lanes->n_tokens += !MUTANT(wg_same_token);
 	pair->token =
-		siphash24(core->settings.term_seed, &lanes->n_tokens, sizeof(lanes->n_tokens));
+		siphash24(ctx->settings->term_seed, &lanes->n_tokens, sizeof(lanes->n_tokens));
 	pair->n_probes = 0;
 	pair->closes = instant_never();
-	if (lane_is_wg(pair->wanted) && uid_cmp(&core->settings.uid, &pair->uid) > 0)
+	if (lane_is_wg(pair->wanted) && uid_cmp(&ctx->settings->uid, &pair->uid) > 0)
 		wait_ms += SECOND_PROBER_MS;
-	pair->due = instant_add_ms(core->out.now, wait_ms);
+	pair->due = instant_add_ms(ctx->out->now, wait_ms);
 }
 
 /* ---- the table */
@@ -355,9 +361,10 @@ static struct pair plain_pair(const struct uid *uid)
 }
 
 /* *ret_was is the pair as the ways have it. */
-static struct pair *find_or_add_pair(struct core *core, const struct uid *uid, struct pair *ret_was)
+static struct pair *find_or_add_pair(struct route_ctx *ctx, const struct uid *uid,
+				     struct pair *ret_was)
 {
-	struct lanes *lanes = &core->lanes;
+	struct lanes *lanes = &ctx->lanes;
 	struct pair *pair = lanes_find(lanes, uid);
 	size_t at = lanes_place_of(lanes, uid);
 
@@ -367,108 +374,108 @@ static struct pair *find_or_add_pair(struct core *core, const struct uid *uid, s
 	ret_was->is_new = true;
 	pair = VEC_INSERT(lanes->pairs, lanes->n, lanes->cap, at);
 	*pair = *ret_was;
-	if (!ways_was_routed(&core->forwarding.ways, uid)) {
+	if (!ways_was_routed(&ctx->forwarding.ways, uid)) {
 		pair->lane = pair->wanted = LANE_NONE;
 		pair->used = 0;
 	}
 	return pair;
 }
 
-static void remove_pair(struct core *core, const struct uid *uid)
+static void remove_pair(struct route_ctx *ctx, const struct uid *uid)
 {
-	struct lanes *lanes = &core->lanes;
+	struct lanes *lanes = &ctx->lanes;
 	size_t at = lanes_place_of(lanes, uid);
 
 	count_pair(lanes, &lanes->pairs[at], (uint32_t)-1);
 	for (size_t i = 0; i < WG_DEVICES; i++)
-		forget_key(core, &lanes->pairs[at], i);
+		forget_key(ctx, &lanes->pairs[at], i);
 	VEC_REMOVE(lanes->pairs, lanes->n, at);
 	if (lanes->n == 0) {
 		free(lanes->pairs);
 		lanes->pairs = NULL;
 		lanes->cap = 0;
 	}
-	forward_member_changed(core, uid);
+	forward_member_changed(ctx, uid);
 }
 
 /* Without an entry, direct.c tells the peer that our routes use the tunnel. */
-static void remove_if_plain(struct core *core, struct pair *pair)
+static void remove_if_plain(struct route_ctx *ctx, struct pair *pair)
 {
 	struct uid uid = pair->uid;
 
-	if (core->lanes.stance.rule != ENCRYPT_OFF || pair->has_rule ||
+	if (ctx->lanes.stance.rule != ENCRYPT_OFF || pair->has_rule ||
 	    pair_open_lanes(pair) != lane_bit(LANE_TUNNEL))
 		return;
-	if (pair_is_installed(core, pair)) {
-		remove_pair(core, &uid);
+	if (pair_is_installed(ctx, pair)) {
+		remove_pair(ctx, &uid);
 		return;
 	}
-	pair->due = instant_add_ms(core->out.now, CLOSE_MS);
-	core->lanes.due = instant_min(core->lanes.due, pair->due);
+	pair->due = instant_add_ms(ctx->out->now, CLOSE_MS);
+	ctx->lanes.due = instant_min(ctx->lanes.due, pair->due);
 }
 
-static void follow_pair(struct core *core, struct pair *pair, const struct pair *was,
+static void follow_pair(struct route_ctx *ctx, struct pair *pair, const struct pair *was,
 			const struct peer_row *row, const struct member_body *body)
 {
 	pair->stale = false;
 	pair->heard = body && body->vtep_ip.len > 0;
 	if (pair->heard) {
-		judge_rule(core, pair, body);
-		choose_lane(core, pair, body);
-		follow_new_keys(core, pair);
+		judge_rule(ctx, pair, body);
+		choose_lane(ctx, pair, body);
+		follow_new_keys(ctx, pair);
 	} else {
-		judge_unheard(core, pair, row);
+		judge_unheard(ctx, pair, row);
 		pair->wanted = pair->lane;
 	}
 	if (pair->wanted != was->wanted || pair->heard != was->heard ||
 	    (lane_is_wg(pair->wanted) &&
 	     pair->keys[pair->wanted - LANE_WG].claim != was->keys[pair->wanted - LANE_WG].claim))
-		begin_attempt(core, pair);
-	if (instant_reached(core->out.now, pair->closes)) {
+		begin_attempt(ctx, pair);
+	if (instant_reached(ctx->out->now, pair->closes)) {
 		pair->closes = instant_never();
 		pair->used = 0;
 	}
 	if (pair->heard)
-		move_unasked(core, pair, body);
-	seal_when_due(core, pair);
+		move_unasked(ctx, pair, body);
+	seal_when_due(ctx, pair);
 	if (!pair_needs_answer(pair))
 		pair->due = instant_never();
-	probe_within(core, pair, lanes_patience_ms(core));
+	probe_within(ctx, pair, lanes_patience_ms(ctx));
 	/* No row changes when the last block of a node that has gone is freed. */
 	if (row->status != PEER_ATTACHED)
-		pair->due = instant_add_ms(core->out.now, lanes_patience_ms(core));
+		pair->due = instant_add_ms(ctx->out->now, lanes_patience_ms(ctx));
 }
 
-void pairs_follow(struct core *core, const struct uid *uid, const struct member_body *body)
+void pairs_follow(struct route_ctx *ctx, const struct uid *uid, const struct member_body *body)
 {
-	struct pair *pair = lanes_find(&core->lanes, uid), was;
+	struct pair *pair = lanes_find(&ctx->lanes, uid), was;
 	const struct peer_row *row;
 
-	if ((!pair && core->lanes.stance.rule == ENCRYPT_OFF &&
+	if ((!pair && ctx->lanes.stance.rule == ENCRYPT_OFF &&
 	     (!body || body->wg.rule == ENCRYPT_OFF)) ||
-	    uid_eq(uid, &core->settings.uid))
+	    uid_eq(uid, &ctx->settings->uid))
 		return;
-	row = ledger_peer_by_uid(&core->view, uid);
+	row = ledger_peer_by_uid(ctx->view, uid);
 	if (!row || (row->status != PEER_ATTACHED &&
-		     ways_first_of(&core->forwarding.ways, uid) == WAYS_NO_BLOCK)) {
+		     ways_first_of(&ctx->forwarding.ways, uid) == WAYS_NO_BLOCK)) {
 		if (pair)
-			remove_pair(core, uid);
+			remove_pair(ctx, uid);
 		return;
 	}
-	pair = find_or_add_pair(core, uid, &was);
-	follow_pair(core, pair, &was, row, body);
+	pair = find_or_add_pair(ctx, uid, &was);
+	follow_pair(ctx, pair, &was, row, body);
 	/* Its agent is back: the pause between probes may have grown long. */
 	if (pair->heard && pair->nonce != body->nonce) {
 		pair->nonce = body->nonce;
-		probe_within(core, pair,
-			     FIRST_PROBE_MS + SECOND_PROBER_MS + 2 * (int64_t)core->lanes.n);
+		probe_within(ctx, pair,
+			     FIRST_PROBE_MS + SECOND_PROBER_MS + 2 * (int64_t)ctx->lanes.n);
 	}
-	commit_pair(core, pair, &was);
-	remove_if_plain(core, pair);
+	commit_pair(ctx, pair, &was);
+	remove_if_plain(ctx, pair);
 }
 
 /* A kill within a pass can leave routes on two lanes. Both are open, so the safer one counts. */
-void pairs_resume(struct core *core, const struct uid *uid, const struct found_route *route)
+void pairs_resume(struct route_ctx *ctx, const struct uid *uid, const struct found_route *route)
 {
 	unsigned open = route->sealed ? 0 : lane_bit(LANE_TUNNEL);
 	struct pair *pair, was;
@@ -476,26 +483,26 @@ void pairs_resume(struct core *core, const struct uid *uid, const struct found_r
 	for (size_t i = 0; i < WG_DEVICES; i++)
 		open |= route->wg[i] ? lane_bit(lane_of_device(i)) : 0;
 	if (route->lane == LANE_TUNNEL && open == lane_bit(LANE_TUNNEL)) {
-		ways_note_routed(&core->forwarding.ways, uid);
+		ways_note_routed(&ctx->forwarding.ways, uid);
 		return;
 	}
-	pair = find_or_add_pair(core, uid, &was);
+	pair = find_or_add_pair(ctx, uid, &was);
 	if (was.is_new)
 		pair->used = 0;
 	if (was.is_new || lane_is_wg(route->lane))
 		pair->lane = route->sealed && route->lane == LANE_TUNNEL ? LANE_NONE : route->lane;
 	pair->wanted = pair->lane;
 	pair->used |= open;
-	commit_pair(core, pair, &was);
+	commit_pair(ctx, pair, &was);
 	pair->seal_serial = 0;
 }
 
-void pairs_review(struct core *core)
+void pairs_review(struct route_ctx *ctx)
 {
-	for (size_t i = 0; i < core->lanes.n; i++)
-		core->lanes.pairs[i].stale = true;
-	if (core->lanes.n > 0)
-		core->lanes.due = core->out.now;
+	for (size_t i = 0; i < ctx->lanes.n; i++)
+		ctx->lanes.pairs[i].stale = true;
+	if (ctx->lanes.n > 0)
+		ctx->lanes.due = ctx->out->now;
 }
 
 void pairs_forsake(struct lanes *lanes)
@@ -506,18 +513,18 @@ void pairs_forsake(struct lanes *lanes)
 
 /* ---- probes */
 
-void pair_probed(struct core *core, struct pair *pair)
+void pair_probed(struct route_ctx *ctx, struct pair *pair)
 {
 	struct pair was = *pair;
 
 	if (!MUTANT(wg_answer_binds_not))
 		pair->used |= lane_bit(pair->wanted);
-	probe_within(core, pair, NEXT_STEP_MS);
-	commit_pair(core, pair, &was);
+	probe_within(ctx, pair, NEXT_STEP_MS);
+	commit_pair(ctx, pair, &was);
 }
 
 /* The other lanes close only when both kernels have left them. */
-void pair_answered(struct core *core, struct pair *pair, enum lane theirs)
+void pair_answered(struct route_ctx *ctx, struct pair *pair, enum lane theirs)
 {
 	struct pair was = *pair;
 
@@ -527,12 +534,12 @@ void pair_answered(struct core *core, struct pair *pair, enum lane theirs)
 	if (pair->lane != pair->wanted) {
 		pair->lane = pair->wanted;
 		pair->n_probes = 0;
-		probe_within(core, pair, NEXT_STEP_MS);
+		probe_within(ctx, pair, NEXT_STEP_MS);
 	} else if (GUARD(wg_peer_has_left, theirs == pair->wanted) &&
-		   GUARD(wg_we_have_left, pair_is_installed(core, pair))) {
-		pair->closes = instant_add_ms(core->out.now, CLOSE_MS);
+		   GUARD(wg_we_have_left, pair_is_installed(ctx, pair))) {
+		pair->closes = instant_add_ms(ctx->out->now, CLOSE_MS);
 		pair->due = instant_never();
 		pair->n_probes = 0;
 	}
-	commit_pair(core, pair, &was);
+	commit_pair(ctx, pair, &was);
 }

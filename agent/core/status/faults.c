@@ -4,13 +4,11 @@
  * from our own kernel and paths, and from the faults in the members' records. A record speaks of
  * its own paths alone, so a sentence about "the others" comes from the node that it blames.
  */
+#include "core/status/private.h"
+
 #include <string.h>
 
 #include "base/text.h"
-#include "core/api/status.h"
-#include "core/node/node.h"
-#include "core/route/probe_faults.h"
-#include "core/status/report.h"
 
 enum { FAULTS_SHOWN = 8, ARROWS_MAX = 256 };
 
@@ -25,7 +23,7 @@ struct arrow {
 };
 
 struct fault_list {
-	struct core *core;
+	struct status_ctx *ctx;
 	struct status_report *report;
 	struct status_fault *faults;
 	size_t n_arrows;
@@ -39,7 +37,7 @@ struct fault_list {
 /* On a full screen our own measurements displace hearsay, so that no liars can hide them. */
 static void add_fault(struct fault_list *found, struct status_fault fault)
 {
-	uint64_t now_s = (uint64_t)found->core->out.minute * 60;
+	uint64_t now_s = (uint64_t)found->ctx->out->minute * 60;
 	size_t at = found->report->n_faults;
 
 	if (fault.since_s > now_s)
@@ -58,32 +56,32 @@ static void add_fault(struct fault_list *found, struct status_fault fault)
 }
 
 /* Probes end in the host's INPUT chain, which pods' packets do not pass. */
-static const char *advise_udp(struct core *core, const char *where)
+static const char *advise_udp(struct status_ctx *ctx, const char *where)
 {
-	return out_text(&core->out,
+	return out_text(ctx->out,
 			"allow UDP %s %s (host firewalls, security groups). If pods do reach each "
 			"other, only Weft's probes are dropped: allow UDP %u between the nodes' "
 			"addresses in the range",
-			report_pairs_ports(core), where,
-			probe_port_beside(core->settings.vxlan_port));
+			report_pairs_ports(ctx), where,
+			probe_port_beside(ctx->settings->vxlan_port));
 }
 
 /* A link to this node (NULL: any) that ends elsewhere than its tunnel is said to. */
-static struct status_nat find_nat(struct core *core, const char *name)
+static struct status_nat find_nat(struct status_ctx *ctx, const char *name)
 {
-	for (size_t i = 0; i < core->links.n; i++) {
-		const struct link *link = core->links.items[i];
+	for (size_t i = 0; i < ctx->links->n; i++) {
+		const struct link *link = ctx->links->items[i];
 		struct ip seen = endpoint_ip(&link->remote), told;
 
 		if (link->state != LINK_UP || (name && strcmp(link->name, name) != 0))
 			continue;
-		told = members_underlay_ip(&core->members, &link->uid);
+		told = members_underlay_ip(ctx->members, &link->uid);
 		if (told.len == seen.len && !ip_eq(&told, &seen))
 			return (struct status_nat){
 				.node = link->name,
 				.seen = seen,
 				.text = out_text(
-					&core->out,
+					ctx->out,
 					"%s names the address %s, but this node sees it at %s",
 					link->name, text_ip(TEXT_BUF(IP), told.b, told.len),
 					text_ip(TEXT_BUF(IP), seen.b, seen.len)),
@@ -92,19 +90,20 @@ static struct status_nat find_nat(struct core *core, const char *name)
 	return (struct status_nat){ 0 };
 }
 
-static const char *doubt_address(struct core *core, const char *name, struct status_nat *ret_nat)
+static const char *doubt_address(struct status_ctx *ctx, const char *name,
+				 struct status_nat *ret_nat)
 {
-	const struct ip *outer = &core->underlay.advertised;
+	const struct ip *outer = &ctx->node->underlay.advertised;
 
-	*ret_nat = find_nat(core, name);
+	*ret_nat = find_nat(ctx, name);
 	if (ret_nat->node)
-		return out_text(&core->out,
+		return out_text(ctx->out,
 				"%s: correct --advertise (behind NAT) or --node-ip there. "
 				"If the address is right",
 				ret_nat->text);
-	if (outer->len == 0 || (name && strcmp(name, core->settings.name) != 0))
+	if (outer->len == 0 || (name && strcmp(name, ctx->settings->name) != 0))
 		return NULL;
-	return out_text(&core->out,
+	return out_text(ctx->out,
 			"check --advertise %s: other nodes must reach this node there, and see its "
 			"packets come from there. If they do",
 			text_ip(TEXT_BUF(IP), outer->b, outer->len));
@@ -112,12 +111,12 @@ static const char *doubt_address(struct core *core, const char *name, struct sta
 
 /* A node that names a wrong address gets no packets, and peers drop its own as a stranger's. Its
  * links still work. `doubt` may be NULL. */
-static const char *advise_both_ways(struct core *core, const char *doubt, const char *where)
+static const char *advise_both_ways(struct status_ctx *ctx, const char *doubt, const char *where)
 {
-	const char *udp = advise_udp(core, where);
+	const char *udp = advise_udp(ctx, where);
 
-	return doubt ? out_text(&core->out, "%s, %s", doubt, udp)
-		     : out_text(&core->out, "%s. Behind NAT, check --advertise, too", udp);
+	return doubt ? out_text(ctx->out, "%s, %s", doubt, udp)
+		     : out_text(ctx->out, "%s. Behind NAT, check --advertise, too", udp);
 }
 
 /* ---- nodes that accuse themselves */
@@ -137,7 +136,7 @@ static void add_kernel_fault(struct fault_list *found, const char *name,
 		[KERNEL_LACKS] = "lacks a kernel module",
 		[KERNEL_REFUSES] = "cannot set up all that pods need in its kernel",
 	};
-	struct out *out = &found->core->out;
+	struct out *out = found->ctx->out;
 
 	add_fault(found,
 		  (struct status_fault){
@@ -151,33 +150,33 @@ static void add_kernel_fault(struct fault_list *found, const char *name,
 /* A node that waits for its ledger says so in its state. */
 static void add_ipv6_fault(struct fault_list *found)
 {
-	struct core *core = found->core;
-	const char *fact = ipv6_exceeds_mtu(core)
+	struct status_ctx *ctx = found->ctx;
+	const char *fact = ipv6_exceeds_mtu(ctx->ipam)
 				   ? "has no IPv6 to other nodes, also for running pods"
 				   : "gives new pods no IPv6 address";
 
-	if (found->report->ipv6_trouble && core->view.version > 0)
+	if (found->report->ipv6_trouble && ctx->view->version > 0)
 		add_fault(found, (struct status_fault){ .kind = FAULT_NO_IPV6,
-							.node = core->settings.name,
-							.what = out_text(&core->out, "%s %s",
-									 core->settings.name, fact),
+							.node = ctx->settings->name,
+							.what = out_text(ctx->out, "%s %s",
+									 ctx->settings->name, fact),
 							.next = found->report->ipv6_trouble });
 }
 
 static void add_policy_fault(struct fault_list *found)
 {
-	struct core *core = found->core;
+	struct status_ctx *ctx = found->ctx;
 	const char *obstacle = found->report->enforcing.obstacle;
 
 	if (obstacle)
 		add_fault(found,
 			  (struct status_fault){
 				  .kind = FAULT_NO_POLICY,
-				  .node = core->settings.name,
-				  .what = out_text(&core->out,
+				  .node = ctx->settings->name,
+				  .what = out_text(ctx->out,
 						   "%s does not enforce its network policies yet",
-						   core->settings.name),
-				  .next = out_text(&core->out,
+						   ctx->settings->name),
+				  .next = out_text(ctx->out,
 						   "it begins by itself when this is over: %s",
 						   obstacle) });
 }
@@ -192,26 +191,26 @@ static void add_pair_faults(struct fault_list *found)
 }
 
 /* The record of an agent that is away may be old. */
-static const struct member *witness_of(const struct core *core, const struct uid *uid)
+static const struct member *witness_of(const struct status_ctx *ctx, const struct uid *uid)
 {
-	const struct member *member = members_by_uid(&core->members, uid);
+	const struct member *member = members_by_uid(ctx->members, uid);
 
 	return member && !member->accusation ? member : NULL;
 }
 
-static uint8_t torn_from_all(const struct core *core, const struct member *member)
+static uint8_t torn_from_all(const struct status_ctx *ctx, const struct member *member)
 {
-	if (uid_eq(&member->uid, &core->settings.uid))
-		return core->paths.torn_from_all;
+	if (uid_eq(&member->uid, &ctx->settings->uid))
+		return ctx->paths->torn_from_all;
 	return member->accusation ? 0 : member->torn_from_all;
 }
 
 static void add_node_fault(struct fault_list *found, const char *name, uint8_t torn,
 			   uint32_t minute)
 {
-	struct core *core = found->core;
+	struct status_ctx *ctx = found->ctx;
 	struct status_fault fault = { .node = name, .since_s = (uint64_t)minute * 60 };
-	size_t n = core->members.n;
+	size_t n = ctx->members->n;
 
 	/* The one healthy node among deaf ones is heard by nobody, too. */
 	if (!torn || (torn == TORN_IN && found->n_mute == n - 1) ||
@@ -224,24 +223,24 @@ static void add_node_fault(struct fault_list *found, const char *name, uint8_t t
 		fault.kind = FAULT_ALL_UNREACHABLE;
 		fault.node = NULL;
 		fault.what = "no node hears another";
-		fault.next = advise_both_ways(core, doubt_address(core, NULL, &fault.nat),
+		fault.next = advise_both_ways(ctx, doubt_address(ctx, NULL, &fault.nat),
 					      "between all nodes");
 	} else if (torn == TORN_IN) {
 		fault.kind = FAULT_DEAF;
 		fault.to = name;
-		fault.what = out_text(&core->out, "%s does not hear the others", name);
-		fault.next = advise_udp(core, out_text(&core->out, "into %s", name));
+		fault.what = out_text(ctx->out, "%s does not hear the others", name);
+		fault.next = advise_udp(ctx, out_text(ctx->out, "into %s", name));
 	} else if (torn == TORN_OUT) {
 		fault.kind = FAULT_MUTE;
 		fault.from = name;
-		fault.what = out_text(&core->out, "%s is not heard by the others", name);
-		fault.next = advise_udp(core, out_text(&core->out, "out of %s", name));
+		fault.what = out_text(ctx->out, "%s is not heard by the others", name);
+		fault.next = advise_udp(ctx, out_text(ctx->out, "out of %s", name));
 	} else {
 		fault.kind = FAULT_CUT_OFF;
 		fault.to = name;
-		fault.what = out_text(&core->out, "%s and the others do not hear each other", name);
-		fault.next = advise_both_ways(core, doubt_address(core, name, &fault.nat),
-					      out_text(&core->out, "into and out of %s", name));
+		fault.what = out_text(ctx->out, "%s and the others do not hear each other", name);
+		fault.next = advise_both_ways(ctx, doubt_address(ctx, name, &fault.nat),
+					      out_text(ctx->out, "into and out of %s", name));
 	}
 	add_fault(found, fault);
 }
@@ -271,20 +270,20 @@ static void add_arrow(struct fault_list *found, struct arrow arrow)
 static void add_path_fault(struct fault_list *found, const struct member *origin,
 			   const struct path_fault *fault)
 {
-	const struct core *core = found->core;
-	const struct member *peer = witness_of(core, &fault->peer);
-	bool ours = uid_eq(&origin->uid, &core->settings.uid);
-	const char *name = core_name_of(core, &origin->uid);
+	const struct status_ctx *ctx = found->ctx;
+	const struct member *peer = witness_of(ctx, &fault->peer);
+	bool ours = uid_eq(&origin->uid, &ctx->settings->uid);
+	const char *name = core_name_of(ctx->node, &origin->uid);
 	struct arrow out = {
 		.from = name, .witness = ours ? NULL : name, .minute = fault->minute, .ours = ours
 	};
 	struct arrow in = out;
-	uint8_t near = torn_from_all(core, origin), far;
+	uint8_t near = torn_from_all(ctx, origin), far;
 
 	if (!peer || peer == origin)
 		return;
-	far = torn_from_all(core, peer);
-	in.from = out.to = core_name_of(core, &peer->uid);
+	far = torn_from_all(ctx, peer);
+	in.from = out.to = core_name_of(ctx->node, &peer->uid);
 	in.to = name;
 	if (fault->torn & TORN_IN && !(near & TORN_IN) && !(far & TORN_OUT))
 		add_arrow(found, in);
@@ -333,7 +332,7 @@ static struct bundle largest_bundle(const struct fault_list *found)
 /* Sums the bundle up as one arrow between its node and a list of names. */
 static struct arrow take_bundle(struct fault_list *found, struct bundle bundle)
 {
-	struct out *out = &found->core->out;
+	struct out *out = found->ctx->out;
 	struct arrow first = *bundle.first, sum = first;
 	const char *names[3] = { "", "", "" }, **list = bundle.inward ? &sum.from : &sum.to;
 	size_t n = 0;
@@ -365,8 +364,8 @@ static struct arrow take_bundle(struct fault_list *found, struct bundle bundle)
 
 static void add_bundle(struct fault_list *found, struct bundle bundle)
 {
-	struct core *core = found->core;
-	struct out *out = &core->out;
+	struct status_ctx *ctx = found->ctx;
+	struct out *out = ctx->out;
 	struct arrow sum = take_bundle(found, bundle);
 	const char *node = bundle.inward ? sum.to : sum.from;
 	const char *others = bundle.inward ? sum.from : sum.to;
@@ -374,7 +373,7 @@ static void add_bundle(struct fault_list *found, struct bundle bundle)
 				      .node = node,
 				      .witness = sum.witness,
 				      .since_s = (uint64_t)sum.minute * 60 };
-	uint32_t carried = sum.mtu + core->underlay.mtu - core_pod_mtu(&core->underlay);
+	uint32_t carried = sum.mtu + ctx->node->underlay.mtu - core_pod_mtu(&ctx->node->underlay);
 
 	found->hearsay = !sum.ours;
 	if (sum.kind != ARROW_SMALL) { /* the packet of a trace is small */
@@ -391,16 +390,16 @@ static void add_bundle(struct fault_list *found, struct bundle bundle)
 				      "interface on %s to %u",
 				      carried, node, carried);
 	} else if (sum.kind == ARROW_TORN_BOTH) {
-		const char *doubt = doubt_address(core, node, &fault.nat);
+		const char *doubt = doubt_address(ctx, node, &fault.nat);
 
 		fault.what = out_text(out, "%s neither hears nor is heard by %s", node, others);
 		fault.next = advise_both_ways(
-			core, doubt ? doubt : doubt_address(core, others, &fault.nat),
+			ctx, doubt ? doubt : doubt_address(ctx, others, &fault.nat),
 			out_text(out, "between %s and %s", node, others));
 	} else {
 		fault.what = out_text(out, "%s %s %s", node,
 				      bundle.inward ? "does not hear" : "is not heard by", others);
-		fault.next = advise_udp(core, out_text(out, "from %s to %s", sum.from, sum.to));
+		fault.next = advise_udp(ctx, out_text(out, "from %s to %s", sum.from, sum.to));
 	}
 	add_fault(found, fault);
 }
@@ -409,13 +408,13 @@ static void add_bundle(struct fault_list *found, struct bundle bundle)
 
 static void add_own_paths(struct fault_list *found)
 {
-	const struct core *core = found->core;
-	const struct member *self = members_by_uid(&core->members, &core->settings.uid);
-	const struct paths *paths = &core->paths;
+	const struct status_ctx *ctx = found->ctx;
+	const struct member *self = members_by_uid(ctx->members, &ctx->settings->uid);
+	const struct paths *paths = ctx->paths;
 
 	if (!self)
 		return;
-	add_node_fault(found, core_name_of(core, &self->uid), paths->torn_from_all,
+	add_node_fault(found, core_name_of(ctx->node, &self->uid), paths->torn_from_all,
 		       paths->torn_minute);
 	for (size_t i = 0; i < paths->n; i++) {
 		const struct path *path = &paths->items[i];
@@ -431,15 +430,15 @@ static void add_own_paths(struct fault_list *found)
 
 static void add_record(struct fault_list *found, const struct member *member)
 {
-	const char *name = core_name_of(found->core, &member->uid);
-	const struct path *path = paths_find(&found->core->paths, &member->uid);
+	const char *name = core_name_of(found->ctx->node, &member->uid);
+	const struct path *path = paths_find(found->ctx->paths, &member->uid);
 	struct path_fault kernel = { 0 };
 	struct member_body body;
 	struct arena arena;
 	uint32_t minute = 0;
 
 	arena_init(&arena, ARENA_UNLIMITED);
-	gossip_whole_body(found->core, member, &arena, &body);
+	gossip_whole_body(found->ctx->member, member, &arena, &body);
 	for (size_t i = 0; i < body.n_faults; i++)
 		if (body.faults[i].kernel)
 			kernel = body.faults[i];
@@ -457,26 +456,26 @@ static void add_record(struct fault_list *found, const struct member *member)
 	add_node_fault(found, name, member->torn_from_all, minute);
 }
 
-void report_faults(struct core *core, struct status_report *report)
+void report_faults(struct status_ctx *ctx, struct status_report *report)
 {
-	const struct members *members = &core->members;
+	const struct members *members = ctx->members;
 	struct fault_list found = {
-		.core = core,
+		.ctx = ctx,
 		.report = report,
-		.faults = out_alloc(&core->out, FAULTS_SHOWN * sizeof(struct status_fault)),
-		.arrows = out_alloc(&core->out, ARROWS_MAX * sizeof(struct arrow)),
+		.faults = out_alloc(ctx->out, FAULTS_SHOWN * sizeof(struct status_fault)),
+		.arrows = out_alloc(ctx->out, ARROWS_MAX * sizeof(struct arrow)),
 	};
 
 	report->faults = found.faults;
 	for (size_t i = 0; i < members->n; i++) {
-		found.n_deaf += (torn_from_all(core, members->slots[i]) & TORN_IN) != 0;
-		found.n_mute += (torn_from_all(core, members->slots[i]) & TORN_OUT) != 0;
+		found.n_deaf += (torn_from_all(ctx, members->slots[i]) & TORN_IN) != 0;
+		found.n_mute += (torn_from_all(ctx, members->slots[i]) & TORN_OUT) != 0;
 	}
 	for (enum kernel_trouble trouble = KERNEL_NO_TUNNEL; trouble <= KERNEL_REFUSES; trouble++)
-		if (*path_faults_kernel_text(core, trouble))
-			add_kernel_fault(&found, core->settings.name, trouble,
-					 core->paths.kernel_minute,
-					 path_faults_kernel_text(core, trouble));
+		if (*path_faults_kernel_text(ctx->route, trouble))
+			add_kernel_fault(&found, ctx->settings->name, trouble,
+					 ctx->paths->kernel_minute,
+					 path_faults_kernel_text(ctx->route, trouble));
 	add_pair_faults(&found);
 	add_ipv6_fault(&found);
 	add_policy_fault(&found);
@@ -485,7 +484,7 @@ void report_faults(struct core *core, struct status_report *report)
 		const struct member *member = members->slots[members->ring[i]];
 
 		if (member->has_faults && !member->accusation &&
-		    !uid_eq(&member->uid, &core->settings.uid))
+		    !uid_eq(&member->uid, &ctx->settings->uid))
 			add_record(&found, member);
 	}
 	for (size_t i = 0; i <= FAULTS_SHOWN; i++) {

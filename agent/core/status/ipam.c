@@ -1,14 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/api/status.h"
-#include "core/node/node.h"
-#include "core/policy/endpoints.h"
-#include "core/status/report.h"
+#include "core/status/private.h"
 
 /* The rows of `weftctl ipam`. */
 
-static bool same_run(const struct core *core, uint32_t a, uint32_t b)
+static bool same_run(const struct status_ctx *ctx, uint32_t a, uint32_t b)
 {
-	const struct block_row *left = &core->view.blocks[a], *right = &core->view.blocks[b];
+	const struct block_row *left = &ctx->view->blocks[a], *right = &ctx->view->blocks[b];
 
 	return left->state == right->state && uid_eq(&left->owner, &right->owner);
 }
@@ -32,19 +29,19 @@ static void fill_own(const struct own_block *own, struct status_block *ret)
 	ret->free = (uint32_t)__builtin_popcountll(~(own->used | own->resting | own->reserved));
 }
 
-static void add_block(struct core *core, struct status_report *report, struct status_block *blocks,
-		      uint32_t block, uint32_t piece)
+static void add_block(struct status_ctx *ctx, struct status_report *report,
+		      struct status_block *blocks, uint32_t block, uint32_t piece)
 {
-	const struct block_row *row = &core->view.blocks[block];
-	const struct own_block *own = blocks_find(&core->blocks, block);
+	const struct block_row *row = &ctx->view->blocks[block];
+	const struct own_block *own = blocks_find(ctx->blocks, block);
 	struct status_block *ret = &blocks[report->n_blocks++];
 
 	*ret = (struct status_block){
-		.prefix = { .ip = core->view.config.range.ip + block * BLOCK_SIZE,
+		.prefix = { .ip = ctx->view->config.range.ip + block * BLOCK_SIZE,
 			    .len = (uint8_t)(BLOCK_LEN - __builtin_ctz(piece)) },
 		.state = row->state,
 		.owner = row->state == BLOCK_OWNED || row->state == BLOCK_HELD
-				 ? core_name_of(core, &row->owner)
+				 ? core_name_of(ctx->node, &row->owner)
 				 : "",
 		.count = piece,
 	};
@@ -54,52 +51,52 @@ static void add_block(struct core *core, struct status_report *report, struct st
 
 /* The piece that starts here: a block of ours, or the largest aligned part of a run of blocks
  * alike. */
-static uint32_t piece_at(const struct core *core, uint32_t block)
+static uint32_t piece_at(const struct status_ctx *ctx, uint32_t block)
 {
 	uint32_t end = block + 1;
 
-	if (blocks_find(&core->blocks, block))
+	if (blocks_find(ctx->blocks, block))
 		return 1;
-	while (end < core->view.n_blocks && same_run(core, block, end))
+	while (end < ctx->view->n_blocks && same_run(ctx, block, end))
 		end++;
 	return aligned_piece(block, end);
 }
 
-void report_blocks(struct core *core, struct status_report *report)
+void report_blocks(struct status_ctx *ctx, struct status_report *report)
 {
 	struct status_block *blocks;
-	size_t n = core->blocks.n;
+	size_t n = ctx->blocks->n;
 
-	for (uint32_t block = 0; block < core->view.n_blocks; block += piece_at(core, block))
+	for (uint32_t block = 0; block < ctx->view->n_blocks; block += piece_at(ctx, block))
 		n++;
-	blocks = out_alloc(&core->out, n * sizeof(*blocks));
-	for (uint32_t block = 0; block < core->view.n_blocks;) {
-		uint32_t piece = piece_at(core, block);
+	blocks = out_alloc(ctx->out, n * sizeof(*blocks));
+	for (uint32_t block = 0; block < ctx->view->n_blocks;) {
+		uint32_t piece = piece_at(ctx, block);
 
-		add_block(core, report, blocks, block, piece);
+		add_block(ctx, report, blocks, block, piece);
 		block += piece;
 	}
-	for (size_t i = 0; core->view.n_blocks == 0 && i < core->blocks.n;
+	for (size_t i = 0; ctx->view->n_blocks == 0 && i < ctx->blocks->n;
 	     i++) { /* continuity: the ledger comes later */
 		struct status_block *ret = &blocks[report->n_blocks++];
 
-		*ret = (struct status_block){ .prefix = { core->blocks.own[i]->base, BLOCK_LEN },
+		*ret = (struct status_block){ .prefix = { ctx->blocks->own[i]->base, BLOCK_LEN },
 					      .state = BLOCK_OWNED,
-					      .owner = core->settings.name,
+					      .owner = ctx->settings->name,
 					      .count = 1 };
-		fill_own(core->blocks.own[i], ret);
+		fill_own(ctx->blocks->own[i], ret);
 	}
 	report->blocks = blocks;
 }
 
 /* The answer to `weftctl who`. The ledger names a block's owner; its sheet names the pod. */
 
-static enum address_state state_in_own_block(const struct core *core, const struct own_block *own,
-					     uint32_t ip)
+static enum address_state state_in_own_block(const struct status_ctx *ctx,
+					     const struct own_block *own, uint32_t ip)
 {
 	uint64_t bit = UINT64_C(1) << ip % BLOCK_SIZE;
 
-	if (ip == blocks_node_ip(&core->blocks))
+	if (ip == blocks_node_ip(ctx->blocks))
 		return ADDRESS_IS_NODE;
 	if (own->used & bit)
 		return ADDRESS_IS_USED;
@@ -124,23 +121,22 @@ static const struct status_block *piece_with(const struct status_report *report,
 	return NULL;
 }
 
-uint32_t report_address_asked(const struct core *core, const struct request *request)
+uint32_t report_address_asked(const struct status_ctx *ctx, const struct request *request)
 {
-	struct ip twin =
-		ip6_of(ledger_prefix6(&core->view), core->settings.range, request->address);
+	struct ip twin = ip6_of(ledger_prefix6(ctx->view), ctx->settings->range, request->address);
 
-	return request->address6.len == 0 || core->view.version == 0 ||
+	return request->address6.len == 0 || ctx->view->version == 0 ||
 			       ip_eq(&request->address6, &twin)
 		       ? request->address
 		       : 0;
 }
 
-struct status_address report_address(struct core *core, const struct status_report *report,
+struct status_address report_address(struct status_ctx *ctx, const struct status_report *report,
 				     uint32_t ip)
 {
 	const struct status_block *piece = piece_with(report, ip);
 	uint32_t block = (ip - report->range.ip) / BLOCK_SIZE;
-	const struct own_block *own = blocks_find(&core->blocks, block);
+	const struct own_block *own = blocks_find(ctx->blocks, block);
 	struct status_address address = { .owner = "" };
 
 	if (!piece) {
@@ -150,14 +146,14 @@ struct status_address report_address(struct core *core, const struct status_repo
 	}
 	address.block = (struct prefix){ ip & prefix_mask(BLOCK_LEN), BLOCK_LEN };
 	address.owner = piece->owner;
-	address.pod = sheets_name_of(core, ip);
-	if (block < core->view.n_blocks) {
-		address.since_version = core->view.blocks[block].changed;
-		address.since_s = UINT64_C(60) * core->view.blocks[block].minute;
-		address.evidence = core->view.blocks[block].evidence;
+	address.pod = sheets_name_of(ctx->policy, ip);
+	if (block < ctx->view->n_blocks) {
+		address.since_version = ctx->view->blocks[block].changed;
+		address.since_s = UINT64_C(60) * ctx->view->blocks[block].minute;
+		address.evidence = ctx->view->blocks[block].evidence;
 	}
 	if (own)
-		address.state = state_in_own_block(core, own, ip);
+		address.state = state_in_own_block(ctx, own, ip);
 	else if (strcmp(piece->owner, report->name) == 0)
 		address.state = ADDRESS_IS_UNCONFIRMED;
 	else if (piece->owner[0])

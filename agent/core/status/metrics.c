@@ -1,12 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The core's numbers for /metrics. Their count does not grow with the cluster. */
+#include "core/status/private.h"
+
 #include <stdlib.h>
 
 #include "base/vec.h"
-#include "core/node/node.h"
-#include "core/policy/orphans.h"
-#include "core/route/probe_faults.h"
-#include "core/status/report.h"
 
 /* Peers that are down or not heard of. */
 struct absentees {
@@ -15,25 +13,25 @@ struct absentees {
 };
 
 /* Walks rows and members side by side: at 10,000 nodes a search for each takes milliseconds. */
-static void add_peers(const struct core *core, struct scrape *scrape, struct absentees *absent)
+static void add_peers(const struct status_ctx *ctx, struct scrape *scrape, struct absentees *absent)
 {
-	const struct members *members = &core->members;
+	const struct members *members = ctx->members;
 	uint32_t n[LIVENESS_UNHEARD + 1] = { 0 };
-	struct instant now = core->out.now, down_since = now;
+	struct instant now = ctx->out->now, down_since = now;
 	size_t at = 0;
 
-	for (size_t i = 0; i < core->view.n_peers; i++) {
-		const struct peer_row *row = &core->view.peers[core->view.by_uid[i]];
+	for (size_t i = 0; i < ctx->view->n_peers; i++) {
+		const struct peer_row *row = &ctx->view->peers[ctx->view->by_uid[i]];
 		const struct member *member = NULL;
 		enum liveness liveness = LIVENESS_UNHEARD;
 
-		if (row->status != PEER_ATTACHED || uid_eq(&row->uid, &core->settings.uid))
+		if (row->status != PEER_ATTACHED || uid_eq(&row->uid, &ctx->settings->uid))
 			continue;
 		while (at < members->n &&
 		       uid_cmp(&members->slots[members->ring[at]]->uid, &row->uid) <= 0)
 			member = members->slots[members->ring[at++]];
 		if (member && uid_eq(&member->uid, &row->uid))
-			liveness = accusations_liveness(core, member, now);
+			liveness = accusations_liveness(ctx->member, member, now);
 		n[liveness]++;
 		if (liveness == LIVENESS_DOWN)
 			down_since = instant_min(down_since, member->since);
@@ -49,41 +47,41 @@ static void add_peers(const struct core *core, struct scrape *scrape, struct abs
 		    (uint64_t)instant_diff_ms(now, down_since) / 1000);
 }
 
-static uint32_t count_links_in(const struct core *core, enum link_state state)
+static uint32_t count_links_in(const struct status_ctx *ctx, enum link_state state)
 {
-	return (uint32_t)(links_count(&core->links, state, true) +
-			  links_count(&core->links, state, false));
+	return (uint32_t)(links_count(ctx->links, state, true) +
+			  links_count(ctx->links, state, false));
 }
 
-static void add_connections(const struct core *core, struct scrape *scrape)
+static void add_connections(const struct status_ctx *ctx, struct scrape *scrape)
 {
-	metrics_add(scrape, METRIC_WEAVE_CONNECTIONS, "established", count_links_in(core, LINK_UP));
+	metrics_add(scrape, METRIC_WEAVE_CONNECTIONS, "established", count_links_in(ctx, LINK_UP));
 	metrics_add(scrape, METRIC_WEAVE_CONNECTIONS, "pending",
-		    count_links_in(core, LINK_HANDSHAKE) + count_links_in(core, LINK_HELLO));
+		    count_links_in(ctx, LINK_HANDSHAKE) + count_links_in(ctx, LINK_HELLO));
 	metrics_add(scrape, METRIC_WEAVE_CONNECTIONS, "connecting",
-		    count_links_in(core, LINK_CONNECT));
-	metrics_add(scrape, METRIC_WEAVE_CONNECTIONS, "failed", targets_count_missed(core));
+		    count_links_in(ctx, LINK_CONNECT));
+	metrics_add(scrape, METRIC_WEAVE_CONNECTIONS, "failed", targets_count_missed(ctx));
 }
 
 /* A broken path is a fault of this node unless the peer takes the blame. So a closed port shows
  * only on the node that has closed it. */
-static void add_paths(const struct core *core, struct scrape *scrape)
+static void add_paths(const struct status_ctx *ctx, struct scrape *scrape)
 {
 	static const char *const words[] = {
 		[PATH_UNKNOWN] = "unknown", [PATH_WHOLE] = "whole",   [PATH_SLOW] = "slow",
 		[PATH_SMALL] = "small",     [PATH_SILENT] = "silent", [PATH_TORN] = "torn",
 	};
 	uint32_t n[PATH_TORN + 1] = { 0 };
-	bool torn = core->paths.torn_from_all;
+	bool torn = ctx->paths->torn_from_all;
 
-	for (size_t i = 0; i < core->paths.n; i++) {
-		const struct path *path = &core->paths.items[i];
-		const struct peer_row *row = ledger_member(&core->view, &path->uid);
+	for (size_t i = 0; i < ctx->paths->n; i++) {
+		const struct path *path = &ctx->paths->items[i];
+		const struct peer_row *row = ledger_member(ctx->view, &path->uid);
 
 		if (!row)
 			continue;
 		n[path->state]++;
-		torn |= path_faults_unexplained(core, path) != 0;
+		torn |= path_faults_unexplained(ctx->route, path) != 0;
 		metrics_add_sample(
 			scrape, (struct metric_sample){
 					METRIC_PEER_PATH, { row->name, words[path->state] }, 1 });
@@ -93,10 +91,10 @@ static void add_paths(const struct core *core, struct scrape *scrape)
 	for (size_t i = 0; i <= PATH_TORN; i++)
 		metrics_add(scrape, METRIC_PATHS, words[i], n[i]);
 	metrics_add(scrape, METRIC_FAULT, "torn", torn);
-	metrics_add(scrape, METRIC_FAULT, "firewall", core->kernel.firewall[0] != '\0');
+	metrics_add(scrape, METRIC_FAULT, "firewall", ctx->node->kernel.firewall[0] != '\0');
 }
 
-static void add_kernel(const struct core *core, struct scrape *scrape)
+static void add_kernel(const struct status_ctx *ctx, struct scrape *scrape)
 {
 	static const char *const reasons[DROP_REASONS] = {
 		[DROP_SPOOFED] = "spoofed",   [DROP_FORGED] = "forged",
@@ -104,27 +102,29 @@ static void add_kernel(const struct core *core, struct scrape *scrape)
 		[DROP_LOOPBACK] = "loopback",
 	};
 
-	metrics_add(scrape, METRIC_KERNEL_WANTED, NULL, core->kernel.wanted);
-	metrics_add(scrape, METRIC_KERNEL_REFUSED, NULL, core->kernel.failed);
+	metrics_add(scrape, METRIC_KERNEL_WANTED, NULL, ctx->node->kernel.wanted);
+	metrics_add(scrape, METRIC_KERNEL_REFUSED, NULL, ctx->node->kernel.failed);
 	for (enum drift_kind i = 0; i < DRIFT_KINDS; i++)
-		metrics_add(scrape, METRIC_REPAIRS, drift_kind_name(i), core->kernel_repaired[i]);
+		metrics_add(scrape, METRIC_REPAIRS, drift_kind_name(i),
+			    ctx->node->kernel_repaired[i]);
 	/* The kernel's counters are not known before the first pass. */
-	for (size_t i = 0; i < DROP_REASONS && core->kernel.wanted; i++)
-		metrics_add(scrape, METRIC_DROPPED_PACKETS, reasons[i], core->kernel.dropped[i]);
+	for (size_t i = 0; i < DROP_REASONS && ctx->node->kernel.wanted; i++)
+		metrics_add(scrape, METRIC_DROPPED_PACKETS, reasons[i],
+			    ctx->node->kernel.dropped[i]);
 }
 
-static void add_addresses(const struct core *core, struct scrape *scrape)
+static void add_addresses(const struct status_ctx *ctx, struct scrape *scrape)
 {
-	struct blocks_counts counts = blocks_count(&core->blocks);
-	size_t waiting = core->pod_requests.n_hungry, exact = 0;
+	struct blocks_counts counts = blocks_count(ctx->blocks);
+	size_t waiting = ctx->pod_requests->n_hungry, exact = 0;
 
 	for (size_t i = 0; i < waiting; i++)
-		exact += core->pod_requests.hungry[i].request.pod.ip != 0;
+		exact += ctx->pod_requests->hungry[i].request.pod.ip != 0;
 	metrics_add(scrape, METRIC_ADDRESSES, "used", counts.used);
 	metrics_add(scrape, METRIC_ADDRESSES, "resting", counts.resting);
 	metrics_add(scrape, METRIC_ADDRESSES, "free", counts.free);
-	metrics_add(scrape, METRIC_ORPHANS, NULL, orphans_count(core));
-	metrics_add(scrape, METRIC_WEAVE_IPS, "local-used", core->pods.n);
+	metrics_add(scrape, METRIC_ORPHANS, NULL, orphans_count(ctx->policy));
+	metrics_add(scrape, METRIC_WEAVE_IPS, "local-used", ctx->pods->n);
 	metrics_add(scrape, METRIC_WEAVE_PENDING_ALLOCATES, NULL, waiting - exact);
 	metrics_add(scrape, METRIC_WEAVE_PENDING_CLAIMS, NULL, exact);
 }
@@ -136,15 +136,15 @@ static bool is_absent(const struct absentees *absent, const struct uid *uid)
 	return at < absent->n && uid_eq(&absent->uids[at], uid);
 }
 
-static void add_blocks(const struct core *core, struct scrape *scrape,
+static void add_blocks(const struct status_ctx *ctx, struct scrape *scrape,
 		       const struct absentees *absent)
 {
-	uint64_t n[BLOCK_HELD + 1] = { 0 }, all = core->view.n_blocks, unreachable = 0;
+	uint64_t n[BLOCK_HELD + 1] = { 0 }, all = ctx->view->n_blocks, unreachable = 0;
 
 	if (all == 0)
 		return;
 	for (size_t i = 0; i < all; i++) {
-		const struct block_row *row = &core->view.blocks[i];
+		const struct block_row *row = &ctx->view->blocks[i];
 
 		n[row->state]++;
 		unreachable += row->state == BLOCK_OWNED && is_absent(absent, &row->owner);
@@ -158,27 +158,28 @@ static void add_blocks(const struct core *core, struct scrape *scrape,
 		    unreachable * 100 * 1000000 / all);
 }
 
-void report_metrics(const struct core *core, struct scrape *scrape)
+void report_metrics(const struct status_ctx *ctx, struct scrape *scrape)
 {
 	struct absentees absent = { 0 };
 	struct status_pairs pairs;
 
-	metrics_add(scrape, METRIC_BUILD_INFO, core->settings.facts.agent_version, 1);
-	metrics_add(scrape, METRIC_READY, NULL, pod_requests_ready(core, &(struct answer){ 0 }));
-	metrics_add(scrape, METRIC_LEDGER_VERSION, NULL, core->view.version);
-	metrics_add(scrape, METRIC_LEADER, leader_state_name(report_keeper_state(core)), 1);
-	add_peers(core, scrape, &absent);
-	add_blocks(core, scrape, &absent);
+	metrics_add(scrape, METRIC_BUILD_INFO, ctx->settings->facts.agent_version, 1);
+	metrics_add(scrape, METRIC_READY, NULL,
+		    pod_requests_ready(ctx->pod, &(struct answer){ 0 }));
+	metrics_add(scrape, METRIC_LEDGER_VERSION, NULL, ctx->view->version);
+	metrics_add(scrape, METRIC_LEADER, leader_state_name(report_keeper_state(ctx)), 1);
+	add_peers(ctx, scrape, &absent);
+	add_blocks(ctx, scrape, &absent);
 	free(absent.uids);
-	add_connections(core, scrape);
-	add_paths(core, scrape);
-	add_kernel(core, scrape);
-	add_addresses(core, scrape);
-	if (report_pairs_count(core, &pairs))
+	add_connections(ctx, scrape);
+	add_paths(ctx, scrape);
+	add_kernel(ctx, scrape);
+	add_addresses(ctx, scrape);
+	if (report_pairs_count(ctx, &pairs))
 		for (enum pair_state i = PAIR_IS_PLAIN; i < PAIR_STATES; i++)
 			metrics_add(scrape, METRIC_ENCRYPTION_PAIRS, pair_state_name(i),
 				    pairs.in_state[i]);
 	for (enum metric_id id = 0; id < METRIC_COUNT; id++)
 		if (metric_table[id].key)
-			metrics_add(scrape, id, NULL, core->out.counters[id]);
+			metrics_add(scrape, id, NULL, ctx->out->counters[id]);
 }

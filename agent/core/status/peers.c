@@ -1,10 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The rows of `weftctl peers`. */
-#include <stdlib.h>
+#include "core/status/private.h"
 
-#include "core/api/status.h"
-#include "core/node/node.h"
-#include "core/status/report.h"
+#include <stdlib.h>
 
 static void show_body(const struct member_body *body, struct status_peer *peer)
 {
@@ -17,59 +15,62 @@ static void show_body(const struct member_body *body, struct status_peer *peer)
 	peer->facts = body->facts;
 }
 
-static void show_self(struct core *core, struct status_peer *peer)
+static void show_self(struct status_ctx *ctx, struct status_peer *peer)
 {
 	struct member_body body;
 
-	gossip_own_body(core, &body);
+	gossip_own_body(ctx->member, &body);
 	show_body(&body, peer);
-	peer->incarnation = core->gossip.incarnation;
-	peer->state = core->session.state == SESSION_LEFT ? LIVENESS_LEFT : LIVENESS_SELF;
+	peer->incarnation = ctx->gossip->incarnation;
+	peer->state = ctx->session->state == SESSION_LEFT ? LIVENESS_LEFT : LIVENESS_SELF;
 	peer->link = PEER_CONN_SELF;
 }
 
-static void show_liveness(struct core *core, const struct member *member, struct status_peer *peer)
+static void show_liveness(struct status_ctx *ctx, const struct member *member,
+			  struct status_peer *peer)
 {
-	const struct peer_row *helper = detector_path_fault(core, &member->uid);
-	bool other_family = core->underlay.have && member->vtep_len &&
-			    member->vtep_len != core->underlay_len;
+	const struct peer_row *helper = detector_path_fault(ctx->member, &member->uid);
+	bool other_family = ctx->node->underlay.have && member->vtep_len &&
+			    member->vtep_len != ctx->node->underlay_len;
 
-	peer->state = accusations_liveness(core, member, core->out.now);
-	peer->since_ms = (uint64_t)instant_diff_ms(core->out.now, member->since);
+	peer->state = accusations_liveness(ctx->member, member, ctx->out->now);
+	peer->since_ms = (uint64_t)instant_diff_ms(ctx->out->now, member->since);
 	peer->tcp_blocked = helper && !member->accusation && !other_family;
 	if (member->accusation)
-		peer->why = out_text(&core->out, "%s could not reach its agent; its routes stay",
-				     gossip_row(core, &member->accusation->accuser)->name);
+		peer->why = out_text(ctx->out, "%s could not reach its agent; its routes stay",
+				     gossip_row(ctx->member, &member->accusation->accuser)->name);
 	else if (other_family)
-		peer->why = out_text(&core->out, "other family: its underlay is %s, this node's %s",
+		peer->why = out_text(ctx->out, "other family: its underlay is %s, this node's %s",
 				     ip_family_name(member->vtep_len),
-				     ip_family_name(core->underlay_len));
+				     ip_family_name(ctx->node->underlay_len));
 	else if (helper)
-		peer->why = out_text(&core->out,
+		peer->why = out_text(ctx->out,
 				     "path fault: this node cannot reach its agent, but %s can; "
 				     "check TCP %u between the two nodes",
-				     helper->name, core->settings.port);
+				     helper->name, ctx->settings->port);
 }
 
-static void show_path(const struct core *core, const struct path *path, struct status_peer *peer)
+static void show_path(const struct status_ctx *ctx, const struct path *path,
+		      struct status_peer *peer)
 {
 	if (!path || path->state == PATH_UNKNOWN)
 		return;
 	peer->path = path_code(path);
-	peer->path_since_ms = (uint64_t)instant_diff_ms(core->out.now, path->since);
+	peer->path_since_ms = (uint64_t)instant_diff_ms(ctx->out->now, path->since);
 	if (path->state == PATH_TORN || path->state == PATH_SILENT)
 		return;
 	peer->rtt_us = path->rtt_us;
 	peer->path_mtu = path->mtu ? path->mtu : path->full;
 }
 
-static void show_direct(struct core *core, const struct member_body *body, struct status_peer *peer)
+static void show_direct(struct status_ctx *ctx, const struct member_body *body,
+			struct status_peer *peer)
 {
-	const struct direct_peer *direct = direct_find(&core->direct, &peer->uid);
+	const struct direct_peer *direct = direct_find(ctx->direct, &peer->uid);
 
 	peer->direct = direct && direct->on;
-	if (!core->settings.direct || peer->direct || *peer->why ||
-	    lanes_lane_to(core, &peer->uid) != LANE_TUNNEL)
+	if (!ctx->settings->direct || peer->direct || *peer->why ||
+	    lanes_lane_to(ctx->route, &peer->uid) != LANE_TUNNEL)
 		return;
 	if (direct)
 		peer->why = "no direct route yet: it needs answers without the tunnel; rp_filter=1 "
@@ -78,69 +79,70 @@ static void show_direct(struct core *core, const struct member_body *body, struc
 		peer->why = "no direct route: it has --direct=never, NAT or no Ethernet";
 }
 
-static void show_member(struct core *core, const struct member *member, struct status_peer *peer)
+static void show_member(struct status_ctx *ctx, const struct member *member,
+			struct status_peer *peer)
 {
-	const struct link *up = links_up_with(&core->links, &member->uid);
+	const struct link *up = links_up_with(ctx->links, &member->uid);
 	struct member_body body;
 
-	gossip_body(core, member, &body);
-	if (!core_owns_address(core, &member->uid, body.node_ip))
+	gossip_body(ctx->member, member, &body);
+	if (!core_owns_address(ctx->node, &member->uid, body.node_ip))
 		body.node_ip = 0;
 	show_body(&body, peer);
 	peer->incarnation = member->incarnation;
 	peer->link = !up ? PEER_CONN_NONE : up->dialled ? PEER_CONN_DIALLED : PEER_CONN_ACCEPTED;
-	if (!up && links_count(&core->links, LINK_UP, true) < LINK_DIALLED_WANTED)
+	if (!up && links_count(ctx->links, LINK_UP, true) < LINK_DIALLED_WANTED)
 		peer->why = "no link: retrying every few seconds; its routes stay";
 	peer->clock_known = up && up->clock_known;
 	peer->clock_ahead_s = peer->clock_known ? up->clock_ahead_s : 0;
-	show_liveness(core, member, peer);
-	show_direct(core, &body, peer);
-	show_path(core, paths_find(&core->paths, &member->uid), peer);
+	show_liveness(ctx, member, peer);
+	show_direct(ctx, &body, peer);
+	show_path(ctx, paths_find(ctx->paths, &member->uid), peer);
 }
 
-static struct status_peer peer_of(struct core *core, const struct uid *uid, const char *name)
+static struct status_peer peer_of(struct status_ctx *ctx, const struct uid *uid, const char *name)
 {
-	const struct member *member = members_by_uid(&core->members, uid);
+	const struct member *member = members_by_uid(ctx->members, uid);
 	struct status_peer peer = {
 		.uid = *uid,
 		.name = name,
 		.why = "",
-		.since_ms = (uint64_t)instant_diff_ms(core->out.now, core->started_at),
+		.since_ms = (uint64_t)instant_diff_ms(ctx->out->now, ctx->node->started_at),
 	};
 
-	if (uid_eq(uid, &core->settings.uid)) {
-		show_self(core, &peer);
+	if (uid_eq(uid, &ctx->settings->uid)) {
+		show_self(ctx, &peer);
 	} else if (member) {
-		show_member(core, member, &peer);
-		report_pair(core, &peer);
-	} else if (gossip_row(core, uid)) {
+		show_member(ctx, member, &peer);
+		report_pair(ctx, &peer);
+	} else if (gossip_row(ctx->member, uid)) {
 		peer.state = LIVENESS_UNHEARD;
 		peer.why = "in the ledger, but no peer has mentioned it since this agent started";
-		report_pair(core, &peer);
+		report_pair(ctx, &peer);
 	} else {
 		peer.state = LIVENESS_LEFT;
 		peer.since_ms = (uint64_t)instant_diff_ms(
-			core->out.now,
-			detector_left_at(core, ledger_peer_by_uid(&core->view, uid)));
+			ctx->out->now,
+			detector_left_at(ctx->member, ledger_peer_by_uid(ctx->view, uid)));
 	}
 	return peer;
 }
 
 /* Owned blocks by row of the ledger; one walk, and neighbours mostly have one owner. */
-static uint32_t *count_blocks_of_rows(struct core *core)
+static uint32_t *count_blocks_of_rows(struct status_ctx *ctx)
 {
-	uint32_t *counts = out_alloc(&core->out, (core->view.n_peers + 1) * sizeof(*counts));
+	uint32_t *counts = out_alloc(ctx->out, (ctx->view->n_peers + 1) * sizeof(*counts));
 	const struct peer_row *row = NULL;
 
-	for (uint32_t block = 0; block < core->view.n_blocks; block++) {
-		const struct block_row *of = &core->view.blocks[block];
+	for (uint32_t block = 0; block < ctx->view->n_blocks; block++) {
+		const struct block_row *of = &ctx->view->blocks[block];
 
 		if (of->state != BLOCK_OWNED)
 			continue;
 		if (!row || !uid_eq(&row->uid, &of->owner))
-			row = ledger_peer_by_uid(&core->view, &of->owner);
+			row = ledger_peer_by_uid(ctx->view, &of->owner);
 		if (row)
-			counts[row - core->view.peers]++;
+			counts[row - ctx->view->peers]++;
 	}
 	return counts;
 }
@@ -155,9 +157,9 @@ static int underlay_cmp(const void *a, const void *b)
 }
 
 /* No node can tell which of them is right, so all keep their entries (protocol.md 2.7). */
-static void flag_shared_addresses(struct core *core, struct status_peer *peers, size_t n)
+static void flag_shared_addresses(struct status_ctx *ctx, struct status_peer *peers, size_t n)
 {
-	struct status_peer **sorted = out_alloc(&core->out, n * sizeof(struct status_peer *));
+	struct status_peer **sorted = out_alloc(ctx->out, n * sizeof(struct status_peer *));
 
 	for (size_t i = 0; i < n; i++)
 		sorted[i] = &peers[i];
@@ -169,26 +171,26 @@ static void flag_shared_addresses(struct core *core, struct status_peer *peers, 
 
 		if (peer->vtep_ip.len && other < n &&
 		    ip_eq(&sorted[other]->vtep_ip, &peer->vtep_ip))
-			peer->why = out_text(&core->out, "%s names the same address%s%s",
+			peer->why = out_text(ctx->out, "%s names the same address%s%s",
 					     sorted[other]->name, *peer->why ? "; " : "",
 					     peer->why);
 	}
 }
 
-void report_peers(struct core *core, struct status_report *report)
+void report_peers(struct status_ctx *ctx, struct status_report *report)
 {
-	const struct ledger *view = &core->view;
-	struct status_peer *peers = out_alloc(&core->out, (view->n_peers + 1) * sizeof(*peers));
-	const uint32_t *counts = count_blocks_of_rows(core);
+	const struct ledger *view = ctx->view;
+	struct status_peer *peers = out_alloc(ctx->out, (view->n_peers + 1) * sizeof(*peers));
+	const uint32_t *counts = count_blocks_of_rows(ctx);
 
 	for (size_t i = 0; i < view->n_peers; i++) {
-		peers[i] = peer_of(core, &view->peers[i].uid, view->peers[i].name);
+		peers[i] = peer_of(ctx, &view->peers[i].uid, view->peers[i].name);
 		peers[i].epoch = view->peers[i].epoch;
 		peers[i].n_blocks = counts[i];
 	}
 	report->n_peers = view->n_peers;
-	if (!ledger_peer_by_uid(view, &core->settings.uid))
-		peers[report->n_peers++] = peer_of(core, &core->settings.uid, core->settings.name);
-	flag_shared_addresses(core, peers, report->n_peers);
+	if (!ledger_peer_by_uid(view, &ctx->settings->uid))
+		peers[report->n_peers++] = peer_of(ctx, &ctx->settings->uid, ctx->settings->name);
+	flag_shared_addresses(ctx, peers, report->n_peers);
 	report->peers = peers;
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+#include "core/status/private.h"
+
 #include "base/text.h"
-#include "core/node/node.h"
-#include "core/status/report.h"
 
 /* The pairs in one state. */
 struct group {
@@ -24,32 +24,32 @@ static enum pair_state state_of(const struct lane_facts *facts)
 	return facts->rule == PAIR_MAY ? PAIR_IS_FALLBACK : PAIR_IS_EXPOSED;
 }
 
-static uint32_t count_others(const struct core *core)
+static uint32_t count_others(const struct status_ctx *ctx)
 {
 	uint32_t n = 0;
 
-	for (size_t i = 0; i < core->view.n_peers; i++)
-		n += core->view.peers[i].status == PEER_ATTACHED &&
-		     !uid_eq(&core->view.peers[i].uid, &core->settings.uid);
+	for (size_t i = 0; i < ctx->view->n_peers; i++)
+		n += ctx->view->peers[i].status == PEER_ATTACHED &&
+		     !uid_eq(&ctx->view->peers[i].uid, &ctx->settings->uid);
 	return n;
 }
 
-bool report_pairs_count(const struct core *core, struct status_pairs *ret)
+bool report_pairs_count(const struct status_ctx *ctx, struct status_pairs *ret)
 {
-	const struct lanes *lanes = &core->lanes;
+	const struct lanes *lanes = ctx->lanes;
 	uint32_t others;
 
 	*ret = (struct status_pairs){ 0 };
-	if (lanes->n == 0 && core->settings.encrypt == ENCRYPT_OFF)
+	if (lanes->n == 0 && ctx->settings->encrypt == ENCRYPT_OFF)
 		return false;
 	for (size_t i = 0; i < lanes->n; i++) {
 		struct lane_facts facts;
 
-		lanes_facts(core, &lanes->pairs[i].uid, &facts);
+		lanes_facts(ctx->route, &lanes->pairs[i].uid, &facts);
 		ret->in_state[state_of(&facts)]++;
 		ret->encrypted_by[facts.by] += state_of(&facts) == PAIR_IS_ENCRYPTED;
 	}
-	others = count_others(core);
+	others = count_others(ctx);
 	if (others > lanes->n)
 		ret->in_state[PAIR_IS_PLAIN] += others - (uint32_t)lanes->n;
 	return true;
@@ -57,14 +57,15 @@ bool report_pairs_count(const struct core *core, struct status_pairs *ret)
 
 /* ---- reasons and cures */
 
-static unsigned port_of(const struct core *core, enum lane lane)
+static unsigned port_of(const struct status_ctx *ctx, enum lane lane)
 {
-	return lane_is_wg(lane) ? core->settings.wg_ports[lane - LANE_WG]
-				: core->settings.vxlan_port;
+	return lane_is_wg(lane) ? ctx->settings->wg_ports[lane - LANE_WG]
+				: ctx->settings->vxlan_port;
 }
 
 /* NULL: nothing is wrong. */
-static const char *reason_of(struct core *core, const struct lane_facts *facts, const char *name)
+static const char *reason_of(struct status_ctx *ctx, const struct lane_facts *facts,
+			     const char *name)
 {
 	static const char *const troubles[] = {
 		[WG_NO_TROUBLE] = "cannot set up WireGuard",
@@ -72,7 +73,7 @@ static const char *reason_of(struct core *core, const struct lane_facts *facts, 
 		[WG_PORT_TAKEN] = "cannot open WireGuard's port",
 		[WG_REFUSED] = "cannot set up WireGuard",
 	};
-	struct out *out = &core->out;
+	struct out *out = ctx->out;
 
 	switch (facts->hitch) {
 	case HITCH_NONE:
@@ -80,13 +81,13 @@ static const char *reason_of(struct core *core, const struct lane_facts *facts, 
 		break;
 	case HITCH_NO_ANSWER:
 		return out_text(out, "%s does not answer on UDP %u", name,
-				port_of(core, facts->wanted));
+				port_of(ctx, facts->wanted));
 	case HITCH_UNHEARD:
 		return out_text(out, "%s has not been heard of", name);
 	case HITCH_OWN_TROUBLE:
-		return out_text(out, "%s %s", core->settings.name, troubles[core->lanes.trouble]);
+		return out_text(out, "%s %s", ctx->settings->name, troubles[ctx->lanes->trouble]);
 	case HITCH_OWN_KERNEL:
-		return out_text(out, "the kernel of %s refuses the change", core->settings.name);
+		return out_text(out, "the kernel of %s refuses the change", ctx->settings->name);
 	case HITCH_PEER_TROUBLE:
 		return out_text(out, "%s %s", name, troubles[facts->trouble]);
 	case HITCH_NO_KEY:
@@ -103,12 +104,12 @@ static bool is_own(enum lane_hitch hitch)
 }
 
 /* Returns NULL if only `weftctl doctor` can say more. */
-static const char *cure_of(struct core *core, const struct lane_facts *facts, const char *name)
+static const char *cure_of(struct status_ctx *ctx, const struct lane_facts *facts, const char *name)
 {
-	struct out *out = &core->out;
+	struct out *out = ctx->out;
 
-	if (facts->hitch == HITCH_OWN_TROUBLE && lanes_no_wg(core)[0])
-		return out_text(out, "%s", lanes_no_wg(core));
+	if (facts->hitch == HITCH_OWN_TROUBLE && lanes_no_wg(ctx->route)[0])
+		return out_text(out, "%s", lanes_no_wg(ctx->route));
 	if (facts->hitch == HITCH_NO_KEY)
 		return out_text(out, "start the agent on %s", name);
 	if (facts->hitch == HITCH_FALSE_KEY)
@@ -116,54 +117,54 @@ static const char *cure_of(struct core *core, const struct lane_facts *facts, co
 	if (facts->hitch == HITCH_NO_ANSWER)
 		return out_text(out,
 				"check that its agent runs, and allow UDP %u between %s and %s",
-				port_of(core, facts->wanted), core->settings.name, name);
+				port_of(ctx, facts->wanted), ctx->settings->name, name);
 	return NULL;
 }
 
 /* `what` is NULL for an empty group. The reason is that of its first pair. */
-static struct status_fault fault_of(struct core *core, struct group group, enum fault_code kind,
-				    const char *effect)
+static struct status_fault fault_of(struct status_ctx *ctx, struct group group,
+				    enum fault_code kind, const char *effect)
 {
-	const char *self = core->settings.name, *name, *more, *node, *hint;
+	const char *self = ctx->settings->name, *name, *more, *node, *hint;
 	struct lane_facts facts;
 
 	if (group.n == 0)
 		return (struct status_fault){ 0 };
-	lanes_facts(core, group.first, &facts);
-	name = core_name_of(core, group.first);
-	more = group.n > 1 ? out_text(&core->out, " (and %u more)", group.n - 1) : "";
+	lanes_facts(ctx->route, group.first, &facts);
+	name = core_name_of(ctx->node, group.first);
+	more = group.n > 1 ? out_text(ctx->out, " (and %u more)", group.n - 1) : "";
 	node = is_own(facts.hitch) ? self : name;
-	hint = cure_of(core, &facts, name);
+	hint = cure_of(ctx, &facts, name);
 	return (struct status_fault){
 		.kind = kind,
 		.node = node,
-		.what = out_text(&core->out, "%s and %s%s %s: %s", self, name, more, effect,
-				 reason_of(core, &facts, name)),
-		.next = hint ? hint : out_text(&core->out, "run 'weftctl doctor' on %s", node),
+		.what = out_text(ctx->out, "%s and %s%s %s: %s", self, name, more, effect,
+				 reason_of(ctx, &facts, name)),
+		.next = hint ? hint : out_text(ctx->out, "run 'weftctl doctor' on %s", node),
 		.no_hint = !hint,
 	};
 }
 
-static void warn_of_pairs(struct core *core, struct status_report *report, struct group group,
+static void warn_of_pairs(struct status_ctx *ctx, struct status_report *report, struct group group,
 			  const char *effect)
 {
-	struct status_fault fault = fault_of(core, group, FAULT_NONE, effect);
-	bool own = fault.node == core->settings.name && !fault.no_hint;
+	struct status_fault fault = fault_of(ctx, group, FAULT_NONE, effect);
+	bool own = fault.node == ctx->settings->name && !fault.no_hint;
 
 	if (fault.what)
 		report_warn(report, own ? WARNING_NO_WIREGUARD : WARNING_ENCRYPTION,
-			    out_text(&core->out, "%s; %s", fault.what, fault.next));
+			    out_text(ctx->out, "%s; %s", fault.what, fault.next));
 }
 
 /* The verdict speaks of peers that were not heard of. */
-static void group_hitches(const struct core *core, struct group groups[static PAIR_STATES])
+static void group_hitches(const struct status_ctx *ctx, struct group groups[static PAIR_STATES])
 {
-	for (size_t i = 0; i < core->lanes.n; i++) {
-		const struct uid *uid = &core->lanes.pairs[i].uid;
+	for (size_t i = 0; i < ctx->lanes->n; i++) {
+		const struct uid *uid = &ctx->lanes->pairs[i].uid;
 		struct lane_facts facts;
 		struct group *group;
 
-		lanes_facts(core, uid, &facts);
+		lanes_facts(ctx->route, uid, &facts);
 		if (facts.hitch == HITCH_NONE || facts.hitch == HITCH_MOVING ||
 		    facts.hitch == HITCH_UNHEARD)
 			continue;
@@ -174,58 +175,59 @@ static void group_hitches(const struct core *core, struct group groups[static PA
 	}
 }
 
-void report_pairs(struct core *core, struct status_report *report)
+void report_pairs(struct status_ctx *ctx, struct status_report *report)
 {
 	struct status_encryption *ret = &report->encryption;
 	struct group groups[PAIR_STATES] = { 0 };
 	struct lane_self self;
 
-	lanes_self(core, &self);
+	lanes_self(ctx->route, &self);
 	*ret = (struct status_encryption){
-		.rule = core->settings.encrypt,
-		.port = core->settings.wg_ports[0],
+		.rule = ctx->settings->encrypt,
+		.port = ctx->settings->wg_ports[0],
 		.pk = self.pk,
 		.rotates = self.rotation != ROTATION_NONE,
 		.n_awaited = self.n_awaited,
-		.trouble = core->kernel.wg_trouble ? core->kernel.wg_trouble : core->lanes.trouble,
-		.no_wg = lanes_no_wg(core),
+		.trouble = ctx->node->kernel.wg_trouble ? ctx->node->kernel.wg_trouble
+							: ctx->lanes->trouble,
+		.no_wg = lanes_no_wg(ctx->route),
 	};
-	if (!report_pairs_count(core, &ret->pairs))
-		ret->pairs.in_state[PAIR_IS_PLAIN] = count_others(core);
-	group_hitches(core, groups);
-	ret->faults[0] = fault_of(core, groups[PAIR_IS_EXPOSED], FAULT_IN_CLEAR,
+	if (!report_pairs_count(ctx, &ret->pairs))
+		ret->pairs.in_state[PAIR_IS_PLAIN] = count_others(ctx);
+	group_hitches(ctx, groups);
+	ret->faults[0] = fault_of(ctx, groups[PAIR_IS_EXPOSED], FAULT_IN_CLEAR,
 				  "must encrypt, but still talk in clear");
-	ret->faults[1] = fault_of(core, groups[PAIR_IS_CUT], FAULT_NO_ENCRYPTION,
+	ret->faults[1] = fault_of(ctx, groups[PAIR_IS_CUT], FAULT_NO_ENCRYPTION,
 				  "must encrypt, and are cut off");
-	warn_of_pairs(core, report, groups[PAIR_IS_FALLBACK], "talk in clear");
-	warn_of_pairs(core, report, groups[PAIR_IS_CHANGING], "cannot finish a change");
+	warn_of_pairs(ctx, report, groups[PAIR_IS_FALLBACK], "talk in clear");
+	warn_of_pairs(ctx, report, groups[PAIR_IS_CHANGING], "cannot finish a change");
 	/* With peers, the sentences above have it. */
-	if (!(core->lanes.trouble && core->lanes.n_asking))
+	if (!(ctx->lanes->trouble && ctx->lanes->n_asking))
 		report_warn(report, WARNING_NO_WIREGUARD, ret->no_wg);
 }
 
-void report_pair(struct core *core, struct status_peer *peer)
+void report_pair(struct status_ctx *ctx, struct status_peer *peer)
 {
 	struct lane_facts facts;
 
-	lanes_facts(core, &peer->uid, &facts);
+	lanes_facts(ctx->route, &peer->uid, &facts);
 	peer->pair = state_of(&facts);
 	peer->pair_by = facts.by;
 	peer->wg_pk = facts.pk;
-	peer->pair_why = reason_of(core, &facts, peer->name);
+	peer->pair_why = reason_of(ctx, &facts, peer->name);
 }
 
-const char *report_pairs_ports(struct core *core)
+const char *report_pairs_ports(struct status_ctx *ctx)
 {
-	const struct config *settings = &core->settings;
+	const struct config *settings = ctx->settings;
 	struct status_pairs pairs;
 	uint32_t *in_state = pairs.in_state;
 
-	if (!report_pairs_count(core, &pairs) || !in_state[PAIR_IS_ENCRYPTED])
-		return out_text(&core->out, "%u", settings->vxlan_port);
+	if (!report_pairs_count(ctx, &pairs) || !in_state[PAIR_IS_ENCRYPTED])
+		return out_text(ctx->out, "%u", settings->vxlan_port);
 	if (in_state[PAIR_IS_PLAIN] + in_state[PAIR_IS_FALLBACK] + in_state[PAIR_IS_CHANGING] == 0)
-		return out_text(&core->out, "%u and %u", settings->wg_ports[0],
+		return out_text(ctx->out, "%u and %u", settings->wg_ports[0],
 				settings->wg_ports[1]);
-	return out_text(&core->out, "%u, %u and %u", settings->vxlan_port, settings->wg_ports[0],
+	return out_text(ctx->out, "%u, %u and %u", settings->vxlan_port, settings->wg_ports[0],
 			settings->wg_ports[1]);
 }

@@ -8,9 +8,9 @@
 #include "base/crc32c.h"
 #include "base/text.h"
 #include "core/api/explanation.h"
+#include "core/api/page.h"
 #include "core/api/query_result.h"
 #include "core/api/status.h"
-#include "core/diag/page.h"
 
 /* No list's item, and no status, comes near these sizes. */
 enum { PIECE_MAX = 128, STRING_MAX = 600, ITEM_MAX = 12 << 10 };

@@ -3,8 +3,7 @@
 #include "base/text.h"
 #include "core/acl/acl.h"
 #include "core/api/explanation.h"
-#include "core/node/node.h"
-#include "core/policy/deny_log.h"
+#include "core/private.h"
 #include "enforcers.h"
 
 static const struct explanation *explain(struct door *door, const char *from, const char *to)
@@ -130,10 +129,10 @@ static void knows_of_a_spent_budget(void)
 	first = add(&door, "web", "", "web").ip;
 	add(&door, "db", "", "db");
 	CHECK_STR(reason(&door, "web", "db"), "rule");
-	kind = pods_by_ip(&door.core->pods, first)->kind;
-	first = door.core->settings.range.ip;
+	kind = pods_by_ip(&door.core->ipam.pods, first)->kind;
+	first = door.core->node.settings.range.ip;
 	for (uint32_t i = 0; i < PODS; i++)
-		policies_set_remote(door.core->policies, first + i, kind);
+		policies_set_remote(door.core->policy.policies, first + i, kind);
 	door_wait(&door, 1);
 	CHECK_STR(reason(&door, "web", "db"), "budget");
 	CHECK_INT(explain(&door, "web", "db")->verdict, VERDICT_REFUSED);

@@ -75,7 +75,8 @@ static void clients_share_a_survey_that_ends_with_its_last_answer(void)
 	hear_members(&id, 9, 9);
 	REQUIRE(door.n_answers == 2 && door.answer.survey->n_rows == 8);
 	CHECK(row_of(DOOR_SELF) == door.answer.survey->rows && row_of(9)->facts->pods == 9);
-	CHECK(door.core->surveys->states.n == 0 && instant_is_never(survey_deadline(door.core)));
+	CHECK(door.core->diag.surveys->states.n == 0 &&
+	      instant_is_never(survey_deadline(&door.core->diag)));
 	door_done(&door);
 }
 
@@ -88,8 +89,9 @@ static void a_member_whose_slot_moves_is_still_awaited(void)
 	request_survey(CLIENT, SURVEY_OF_STATE, SURVEY_ALL);
 	id = flooded_id();
 	hear_members(&id, 2, 3);
-	members_remove(&door.core->members, members_find(&door.core->members, &leaver));
-	forward_member_changed(door.core, &leaver);
+	members_remove(&door.core->member.members,
+		       members_find(&door.core->member.members, &leaver));
+	forward_member_changed(&door.core->route, &leaver);
 	hear_members(&id, 4, 8);
 	CHECK_UINT(door.n_answers, 0);
 	hear_members(&id, 9, 9);
@@ -173,7 +175,7 @@ static uint32_t give_block(unsigned number)
 				   .acquire = { 1, true, number } };
 
 	must(&door.ledger, command);
-	door_show(&door, link_a, door.core->view.version);
+	door_show(&door, link_a, door.core->node.view.version);
 	return door.settings.range.ip + number * BLOCK_SIZE + 1;
 }
 
@@ -222,7 +224,8 @@ static void the_page_causes_few_floods_and_is_forgotten(void)
 	}
 	CHECK_UINT(n_floods, 3);
 	pass_ms(SURVEY_PAGE_KEEP_MS);
-	CHECK(door.core->surveys->states.n == 0 && instant_is_never(survey_deadline(door.core)));
+	CHECK(door.core->diag.surveys->states.n == 0 &&
+	      instant_is_never(survey_deadline(&door.core->diag)));
 	door_done(&door);
 }
 
@@ -251,15 +254,15 @@ static void an_answer_keeps_its_budget(void)
 	char text[DIARY_TEXT_MAX] = "";
 
 	begin_cluster();
-	door.core->settings.diary = &diary;
+	door.core->node.settings.diary = &diary;
 	for (int i = 0; i < DIARY_LINES; i++) {
 		memset(text, 'a' + i % 26, sizeof(text) - 1);
 		diary_add(&diary, (struct instant){ i }, i == 255 ? DIARY_NEWS : DIARY_WARN, false,
 			  text);
 	}
-	REQUIRE(survey_own_answer(door.core, &question, &answer));
-	CHECK(answer.body.len <= survey_budget(door.core));
-	REQUIRE(survey_codec.decode(answer.body, &door.core->out.arena, &facts, NULL));
+	REQUIRE(survey_own_answer(&door.core->diag, &question, &answer));
+	CHECK(answer.body.len <= survey_budget(&door.core->diag));
+	REQUIRE(survey_codec.decode(answer.body, &door.core->node.out.arena, &facts, NULL));
 	CHECK_INT((int64_t)facts.events[0].age_ms, door.now.ms - 254);
 	CHECK(facts.more_events_age_ms > facts.events[facts.n_events - 1].age_ms);
 	request_survey(CLIENT, SURVEY_OF_EVENTS, SURVEY_HERE);

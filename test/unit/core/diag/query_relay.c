@@ -29,7 +29,7 @@ static void a_recorded_question_is_never_flooded_again(void)
 	begin_cluster();
 	CHECK(hear_question(link_a, question_of(7, 5, false)));
 	pass_ms(20000);
-	CHECK(instant_is_never(survey_deadline(door.core)));
+	CHECK(instant_is_never(survey_deadline(&door.core->diag)));
 	CHECK(!hear_question(link_a, question_of(7, 5, false)));
 	CHECK(!hear_question(link_a, question_of(7, 4, false)));
 	other = question_of(7, 6, false);

@@ -3,10 +3,7 @@
 #include "base/firewall_hint.h"
 #include "base/text.h"
 #include "core/api/explanation.h"
-#include "core/diag/capture.h"
-#include "core/diag/trace.h"
-#include "core/diag/trace_hops.h"
-#include "core/node/node.h"
+#include "core/private.h"
 #include "neighbours.h"
 
 enum { CLIENT = 77 };
@@ -83,7 +80,7 @@ static void a_silent_node_is_not_blamed(void)
 	CHECK(report->verdict == HOP_UNKNOWN && strstr(report->summary, "was not watched"));
 	CHECK(strstr(report->next, "weftctl trace"));
 	CHECK(strstr(report->hops[report->n_hops - 1].detail, "firewall. Run 'weftctl doctor'"));
-	CHECK_UINT(links_find(&door.core->links, link_b)->state, LINK_UP);
+	CHECK_UINT(links_find(&door.core->member.links, link_b)->state, LINK_UP);
 	door_done(&door);
 }
 
@@ -165,7 +162,7 @@ static void a_node_without_a_link_is_dialled(void)
 	request_trace(CLIENT, ip_from4(0xcb007109), underlay_of(9));
 	CHECK_UINT(door.answer.code, ANSWER_FAILED);
 	request_trace(CLIENT, ip_from4(0xcb007109), underlay_of(4));
-	CHECK(links_to(&door.core->links, &control));
+	CHECK(links_to(&door.core->member.links, &control));
 	CHECK(strstr(await_report()->hops[0].detail, "cannot be reached"));
 	door_done(&door);
 }
@@ -177,7 +174,7 @@ static void one_trace_runs_until_its_client_leaves(void)
 	request_trace(CLIENT + 1, underlay_of(2), underlay_of(3));
 	CHECK_UINT(door.answer.code, ANSWER_TRY_LATER);
 	door_step(&door, (struct event){ .type = EVENT_REQUEST_GONE, .client = CLIENT });
-	CHECK(sent(link_b).step == WATCH_STOP && !door.core->trace);
+	CHECK(sent(link_b).step == WATCH_STOP && !door.core->diag.trace);
 	door_done(&door);
 }
 
@@ -189,28 +186,28 @@ static void members_get_few_watches(void)
 	ask.flow = (struct flow){ underlay_of(2), underlay_of(3) };
 	hear(link_a, ask);
 	CHECK(strstr(sent(link_a).text, "neither"));
-	ask.flow.to = core_address(door.core);
+	ask.flow.to = core_address(&door.core->node);
 	for (int i = 0; i < 2 * WATCH_BURST; i++)
 		hear(link_a, ask);
-	CHECK_UINT(door.core->watch->serial, WATCH_BURST - 1);
+	CHECK_UINT(door.core->diag.watch->serial, WATCH_BURST - 1);
 	hear(link_b, ask);
 	CHECK(strstr(sent(link_b).text, "another trace"));
 	hear(link_b, (struct watch_message){ 1, WATCH_STOP });
-	CHECK(door.core->watch->wanted);
+	CHECK(door.core->diag.watch->wanted);
 	request_trace(CLIENT, ask.flow.from, ask.flow.to);
 	CHECK(strstr(sent(link_a).text, "of its own"));
-	CHECK_UINT(door.core->watch->serial, WATCH_BURST);
+	CHECK_UINT(door.core->diag.watch->serial, WATCH_BURST);
 	door_done(&door);
 }
 
 static void a_watch_ends_with_its_link(void)
 {
 	begin();
-	hear(link_a,
-	     (struct watch_message){ 1, WATCH_ASK, { underlay_of(2), core_address(door.core) } });
-	CHECK(door.core->watch->wanted);
+	hear(link_a, (struct watch_message){
+			     1, WATCH_ASK, { underlay_of(2), core_address(&door.core->node) } });
+	CHECK(door.core->diag.watch->wanted);
 	door_close(&door, link_a);
-	CHECK(!door.core->watch->wanted);
+	CHECK(!door.core->diag.watch->wanted);
 	door_done(&door);
 }
 
@@ -277,7 +274,7 @@ static void only_what_weft_needs_has_a_cure(void)
 	struct ip pod, outside = ip_from4(0xcb007109);
 
 	begin();
-	pod = ip_from4(door.core->settings.range.ip + 2);
+	pod = ip_from4(door.core->node.settings.range.ip + 2);
 	door_done(&door);
 	drop.last = (struct flow){ outside, outside, PROTOCOL_UDP, 22 };
 	CHECK(strstr(next_after(none, drop), "insert") && !strstr(next_after(none, drop), "203.") &&
@@ -336,7 +333,7 @@ static struct sighting drop_in(const char *table, const char *chain, const char 
 	struct ip pod;
 
 	begin();
-	pod = ip_from4(door.core->settings.range.ip + 2);
+	pod = ip_from4(door.core->node.settings.range.ip + 2);
 	door_done(&door);
 	drop.last = (struct flow){ pod, pod, PROTOCOL_TCP, 5432 };
 	strcpy(drop.table, table);
@@ -386,7 +383,7 @@ static const struct trace_report *report_between(struct ip from, struct watch_me
 			   { uid_of(3), "node-3", true, { .step = WATCH_ENDED } } }
 	};
 
-	return trace_hops_report(door.core, &facts);
+	return trace_hops_report(&door.core->diag, &facts);
 }
 
 static void the_size_is_called_untested(void)
@@ -414,7 +411,7 @@ static void a_cure_for_the_whole_range_says_so(void)
 static uint32_t join_with_probes(unsigned number)
 {
 	struct member_update update = door_member_of(number, 1, 1);
-	const struct ledger *view = &door.core->view;
+	const struct ledger *view = &door.core->node.view;
 	uint32_t link = door_join(&door, number), block = 0;
 	struct arena arena;
 
@@ -436,7 +433,7 @@ static uint32_t join_with_probes(unsigned number)
 static void set_path(unsigned number, uint8_t torn)
 {
 	struct uid uid = uid_of(number);
-	struct path *path = paths_find(&door.core->paths, &uid);
+	struct path *path = paths_find(&door.core->route.paths, &uid);
 
 	REQUIRE(path);
 	*path = (struct path){ uid, torn ? PATH_TORN : PATH_WHOLE, door.now, .torn = torn,
@@ -460,16 +457,16 @@ static void begin_torn(void)
 static bool look(void)
 {
 	door_forget(&door);
-	(void)trace_kept(door.core, &(int64_t){ 0 });
+	(void)trace_kept(&door.core->diag, &(int64_t){ 0 });
 	door_step(&door, (struct event){ .type = EVENT_TIME });
-	return door.core->trace;
+	return door.core->diag.trace;
 }
 
 /* Without the links' timers. */
 static void pass_pause(void)
 {
-	door.core->out.now = instant_add_ms(door.now, TRACE_PAUSE_MS);
-	(void)trace_kept(door.core, &(int64_t){ 0 });
+	door.core->node.out.now = instant_add_ms(door.now, TRACE_PAUSE_MS);
+	(void)trace_kept(&door.core->diag, &(int64_t){ 0 });
 }
 
 static const struct trace_report *kept_after(enum watch_step step)
@@ -479,7 +476,7 @@ static const struct trace_report *kept_after(enum watch_step step)
 				     .tunnel = { FATE_DROPPED, .handle = 1, .rule = "private",
 						 .comment = "private" } });
 	door_wait(&door, TRACE_ASK_MS + TRACE_PROBE_WAIT_MS);
-	return trace_kept(door.core, &(int64_t){ 0 });
+	return trace_kept(&door.core->diag, &(int64_t){ 0 });
 }
 
 static void the_page_traces_the_worst_path_after_each_pause(void)
@@ -487,14 +484,14 @@ static void the_page_traces_the_worst_path_after_each_pause(void)
 	const struct trace_report *report;
 
 	begin_torn();
-	CHECK(!door.core->trace && look());
+	CHECK(!door.core->diag.trace && look());
 	CHECK(sent(link_b).yields && sent(link_b).flow.port == 6787);
 	report = kept_after(WATCH_ENDED);
 	REQUIRE(report && report->verdict == HOP_DROPPED);
 	CHECK_STR(report->hops[report->n_hops - 1].detail, "");
-	CHECK(!look() && trace_kept(door.core, &(int64_t){ 0 }));
+	CHECK(!look() && trace_kept(&door.core->diag, &(int64_t){ 0 }));
 	pass_pause();
-	CHECK(door.core->trace);
+	CHECK(door.core->diag.trace);
 	door_done(&door);
 }
 
@@ -504,8 +501,8 @@ static void a_cure_is_not_shown_after_it_has_worked(void)
 
 	begin_torn();
 	CHECK(look() && kept_after(WATCH_ENDED));
-	paths_find(&door.core->paths, &uid)->torn = TORN_IN;
-	CHECK(!trace_kept(door.core, &(int64_t){ 0 }));
+	paths_find(&door.core->route.paths, &uid)->torn = TORN_IN;
+	CHECK(!trace_kept(&door.core->diag, &(int64_t){ 0 }));
 	door_done(&door);
 }
 
@@ -514,9 +511,9 @@ static void another_fault_waits_for_the_pause(void)
 	begin_torn();
 	CHECK(look() && kept_after(WATCH_ENDED));
 	set_path(3, TORN_OUT);
-	CHECK(!look() && !trace_kept(door.core, &(int64_t){ 0 }));
+	CHECK(!look() && !trace_kept(&door.core->diag, &(int64_t){ 0 }));
 	pass_pause();
-	CHECK(door.core->trace);
+	CHECK(door.core->diag.trace);
 	door_done(&door);
 }
 
@@ -526,7 +523,7 @@ static void a_refused_attempt_is_repeated_after_the_pause(void)
 	CHECK(look() && kept_after(WATCH_REFUSED));
 	CHECK(!look());
 	pass_pause();
-	CHECK(door.core->trace);
+	CHECK(door.core->diag.trace);
 	door_done(&door);
 }
 
@@ -535,13 +532,14 @@ static void the_page_yields_to_operators(void)
 	struct watch_message ask = { 1, WATCH_ASK };
 
 	begin_torn();
-	ask.flow = (struct flow){ underlay_of(2), core_address(door.core) };
+	ask.flow = (struct flow){ underlay_of(2), core_address(&door.core->node) };
 	hear(link_a, ask);
 	CHECK(!look());
 	hear(link_a, (struct watch_message){ 1, WATCH_STOP });
 	CHECK(look());
 	hear(link_a, ask);
-	CHECK(!door.core->trace && sent(link_b).step == WATCH_STOP && watch_is_lent(door.core));
+	CHECK(!door.core->diag.trace && sent(link_b).step == WATCH_STOP &&
+	      watch_is_lent(&door.core->diag));
 	hear(link_a, (struct watch_message){ 1, WATCH_STOP });
 	CHECK(!look());
 	door_done(&door);
@@ -559,13 +557,13 @@ static void the_pages_of_members_yield_too(void)
 	struct watch_message page = { 1, WATCH_ASK, .yields = true }, ask;
 
 	begin();
-	page.flow = (struct flow){ underlay_of(2), core_address(door.core) };
+	page.flow = (struct flow){ underlay_of(2), core_address(&door.core->node) };
 	ask = (struct watch_message){ 2, WATCH_ASK, page.flow };
 	for (int i = 0; i < WATCH_BURST; i++)
 		hear(link_a, page);
-	CHECK_UINT(door.core->watch->serial, WATCH_BURST / 2);
+	CHECK_UINT(door.core->diag.watch->serial, WATCH_BURST / 2);
 	hear(link_b, ask);
-	CHECK(strstr(sent(link_a).text, "an operator") && door.core->watch->number == 2);
+	CHECK(strstr(sent(link_a).text, "an operator") && door.core->diag.watch->number == 2);
 	hear(link_a, page);
 	CHECK(strstr(sent(link_a).text, "another trace"));
 	door_done(&door);

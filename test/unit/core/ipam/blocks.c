@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/ipam/blocks.h"
+#include "core/ipam/private.h"
 
 #include "base/prng.h"
 #include "check.h"

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Pods' IPv6 (protocol.md 3.9): the derivation, the cluster's prefix, and pods that are older. */
-#include "core/ipam/ipv6.h"
+#include "core/private.h"
 
 #include "base/text.h"
 #include "core/api/status.h"
@@ -210,7 +210,7 @@ static void the_warnings_decode_no_record(void)
 	door_wait(&door, 1000);
 	hear_of(&door, door_join(&door, 6), 6, false);
 	n_decoded = 0;
-	CHECK_UINT(ipv6_warnings(door.core, texts), 0);
+	CHECK_UINT(ipv6_warnings(&door.core->ipam, texts), 0);
 	CHECK_UINT(n_decoded, 0);
 	door_done(&door);
 }

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* When an agent stops trusting its blocks, and what becomes of their pods (protocol.md 3.5). */
-#include "core/ipam/session.h"
-#include "core/ledger/apply_common.h"
-#include "core/ledger/rows.h"
+#include "core/ipam/private.h"
+#include "core/ledger/private.h"
 #include "sessions.h"
 
 static uint32_t ready_with_pod(struct cluster *cluster)

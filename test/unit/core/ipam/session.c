@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Our right to command, from ATTACH to LEAVE, seen through the door of a core that is number 5. The
  * keeper is number 1, played here: it applies what it is sent and shows the ledger. */
-#include "core/ipam/session.h"
+#include "core/ipam/ipam.h"
 
 #include "core/api/status.h"
-#include "core/ipam/pods.h"
 #include "sessions.h"
 #include "weft/host_end.h"
 

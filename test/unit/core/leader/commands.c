@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Which commands a keeper accepts, and how many. */
-#include "core/leader/commands.h"
-#include "core/node/node.h"
+#include "core/private.h"
 
-#include "core/node/machine_id.h"
 #include "doors.h"
 
 static uint64_t session_of(const struct door *door, unsigned number)
@@ -307,7 +305,7 @@ static void an_interrupted_command_is_dropped(void)
 		door_init_alone(&door);
 		door_start(&door);
 		(void)door_join(&door, 2);
-		witness_ask(door.core); /* the keeper waits for node-2 */
+		witness_ask(&door.core->leader); /* the keeper waits for node-2 */
 		for (size_t i = 0; i < 2; i++)
 			door_step(&door,
 				  (struct event){ .type = EVENT_REQUEST, .request = &requests[i] });

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Which later term a core follows, and when it begins one. test/sim/keepers.c has whole
  * clusters. */
-#include "core/ledger/rows.h"
-#include "core/node/node.h"
+#include "core/ledger/private.h"
+#include "core/private.h"
 #include "neighbours.h"
 
 enum { LAST = 9, NEW_KEY = 77 };
@@ -207,7 +207,7 @@ static void no_restart_leads_back_or_sideways(void)
 	meet(2, &door.ledger);
 	meet(3, &door.ledger);
 	CHECK_UINT(term_after(10), 0);
-	CHECK_UINT(door.core->links.n_shunned, 0);
+	CHECK_UINT(door.core->member.links.n_shunned, 0);
 	end();
 }
 
@@ -230,8 +230,8 @@ static void a_dialled_guest_counts_only_for_a_node_that_is_left_alone(void)
 	part(1);
 	meet(20, &later);
 	meet(21, &later);
-	for (size_t i = 0; i < door.core->links.n; i++)
-		door.core->links.items[i]->dialled = true;
+	for (size_t i = 0; i < door.core->member.links.n; i++)
+		door.core->member.links.items[i]->dialled = true;
 	CHECK_UINT(term_after(590), 1);
 	CHECK_UINT(term_after(12), 2);
 	end();
@@ -307,7 +307,7 @@ static void a_liar_costs_one_term_in_ten_minutes(void)
 	CHECK_UINT(term_after(40), 6);
 	make_term(2, 7);
 	CHECK_UINT(term_after(560), 6);
-	CHECK(keeper_is_active(door.core->keeper));
+	CHECK(keeper_is_active(door.core->node.keeper));
 	end();
 }
 
@@ -336,7 +336,7 @@ static void a_higher_claim_does_not_free_an_outvoted_keeper(void)
 	meet_boasting_guest();
 	meet(2, &later);
 	CHECK_UINT(term_after(40), 1);
-	CHECK(!witness_heard(door.core));
+	CHECK(!witness_heard(&door.core->leader));
 	end();
 }
 
@@ -347,7 +347,7 @@ static void a_keeper_alone_does_not_outbid(void)
 	meet(2, &later);
 	CHECK_UINT(term_after(590), 1);
 	CHECK_UINT(term_after(12), 2);
-	CHECK(!keeper_is_active(door.core->keeper));
+	CHECK(!keeper_is_active(door.core->node.keeper));
 	CHECK_UINT(door.n_records[STORE_KEEPER], 0);
 	end();
 }
@@ -372,9 +372,9 @@ static void a_witness_of_another_value_is_waited_for(void)
 	part(2);
 	door.ledger.digest++;
 	meet(2, &door.ledger);
-	CHECK(!witness_heard(door.core));
+	CHECK(!witness_heard(&door.core->leader));
 	meet(2, view());
-	CHECK(witness_heard(door.core));
+	CHECK(witness_heard(&door.core->leader));
 	end();
 }
 
@@ -383,9 +383,11 @@ static void a_returning_keeper_waits_among_rivals(void)
 	struct hello hello;
 
 	start_keeper(2);
-	terms_begin(door.core, view(), 0);
-	door_step(&door,
-		  door_answer(&door, &door.core->out.actions.items[door.core->out.actions.n - 1]));
+	terms_begin(&door.core->leader, view(), 0);
+	door_step(
+		&door,
+		door_answer(&door,
+			    &door.core->node.out.actions.items[door.core->node.out.actions.n - 1]));
 	door_close(&door, door_join(&door, 7));
 	CHECK(view()->version > later.version);
 	part(2);
@@ -395,10 +397,10 @@ static void a_returning_keeper_waits_among_rivals(void)
 	hello.ledger_version = later.version;
 	links[2] = door_accept(&door, hello);
 	meet(2, &later);
-	CHECK(!witness_heard(door.core));
+	CHECK(!witness_heard(&door.core->leader));
 	part(7);
 	CHECK_UINT(term_after(60), 2);
-	CHECK(!witness_heard(door.core));
+	CHECK(!witness_heard(&door.core->leader));
 	end();
 }
 
@@ -475,7 +477,7 @@ static void only_the_node_that_was_asked_can_agree(void)
 	CHECK_UINT(term_after(26), 1);
 	CHECK_STR(door.answer.text, "the ledger has not moved: no answer from node-2");
 	door_hear(&door, links[2], &yes);
-	CHECK(keeper_is_active(door.core->keeper));
+	CHECK(keeper_is_active(door.core->node.keeper));
 	end();
 }
 
@@ -495,7 +497,7 @@ static void a_keeper_leaves_only_to_a_willing_heir(void)
 	CHECK_STR(door_sent(&door, links[2], MESSAGE_REPLY)->message.reply.text,
 		  "it leaves the cluster");
 	CHECK_UINT(term_after(12), 1);
-	CHECK(keeper_is_active(door.core->keeper));
+	CHECK(keeper_is_active(door.core->node.keeper));
 	CHECK_STR(door.answer.text,
 		  "this node stays in the cluster: no other node has taken over the ledger yet");
 	end();
@@ -523,9 +525,9 @@ static void an_interrupted_take_is_cancelled(void)
 {
 	start_keeper(3);
 	type((struct keeper_request){ .take = true });
-	CHECK_INT(door.core->take.state, TAKE_ANNOUNCED);
-	door_step(&door,
-		  (struct event){ .type = EVENT_REQUEST_GONE, .client = door.core->take.client });
+	CHECK_INT(door.core->leader.take.state, TAKE_ANNOUNCED);
+	door_step(&door, (struct event){ .type = EVENT_REQUEST_GONE,
+					 .client = door.core->leader.take.client });
 	CHECK_UINT(term_after(20), 1);
 	end();
 }

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* One keeper over a shared store that fails at a chosen moment. test/sim/stores.c has clusters. */
-#include "core/leader/k8s_store.h"
+#include "core/private.h"
 
-#include "core/node/node.h"
 #include "platforms.h"
 
 static bool status_warns(struct door *door, const char *words)
@@ -17,7 +16,7 @@ static bool status_warns(struct door *door, const char *words)
 
 static struct command attach_command(const struct door *door, unsigned number)
 {
-	return attach_of(number, door_hello_of(door, number).name, door->core->view.version, 1,
+	return attach_of(number, door_hello_of(door, number).name, door->core->node.view.version, 1,
 			 number);
 }
 
@@ -25,13 +24,13 @@ static void submit_attach(struct door *door, unsigned number)
 {
 	struct command command = attach_command(door, number);
 
-	CHECK(keeper_submit(door->core->keeper, 99, &command, &door->core->out));
+	CHECK(keeper_submit(door->core->node.keeper, 99, &command, &door->core->node.out));
 	door_wait(door, 0);
 }
 
 static bool shows_row(const struct door *door, unsigned number)
 {
-	return ledger_peer(&door->core->view, door_hello_of(door, number).name) != NULL;
+	return ledger_peer(&door->core->node.view, door_hello_of(door, number).name) != NULL;
 }
 
 static void deliver(struct door *door, struct call_answer answer)
@@ -107,10 +106,11 @@ static void a_full_object_warns_and_takes_no_new_name(void)
 		api.ledger.bytes = SHARED_BYTES_MAX / 100 * percent;
 		submit_attach(&door, percent);
 		CHECK(status_warns(&door, "the ledger fills") == (percent >= 90));
-		CHECK(shared_reserve_room(door.core, &fresh) == (percent < 95));
-		CHECK(shared_reserve_room(door.core, &(struct command){ .op = COMMAND_ACQUIRE }) ==
+		CHECK(shared_reserve_room(&door.core->leader, &fresh) == (percent < 95));
+		CHECK(shared_reserve_room(&door.core->leader,
+					  &(struct command){ .op = COMMAND_ACQUIRE }) ==
 		      (percent < 99));
-		CHECK(shared_reserve_room(door.core, &known));
+		CHECK(shared_reserve_room(&door.core->leader, &known));
 	}
 	door_done(&door);
 }
@@ -126,8 +126,9 @@ static void commands_that_wait_share_one_write(void)
 	api.silent = api.n_calls[CALL_WRITE_LEDGER] = 0;
 	deliver(&door, api.answers[0]);
 	CHECK_UINT(api.n_calls[CALL_WRITE_LEDGER], 1);
-	CHECK_UINT(door.core->view.n_attached, KEEPER_WAITING_MAX + 2);
-	CHECK(hash_eq(&api.value.root, &door.core->view.root)); /* more rows than a frame has */
+	CHECK_UINT(door.core->node.view.n_attached, KEEPER_WAITING_MAX + 2);
+	/* more rows than a frame has */
+	CHECK(hash_eq(&api.value.root, &door.core->node.view.root));
 	door_done(&door);
 }
 
@@ -210,26 +211,26 @@ static void a_fork_shows_under_a_later_change_of_the_block(void)
 
 	start_alone(&door);
 	(void)door_accept(&door, door_hello_of(&door, 20));
-	stored = &door.core->shared.value;
-	view = &door.core->view;
+	stored = &door.core->leader.shared.value;
+	view = &door.core->node.view;
 	ledger_copy(stored, view);
 	stored->version = second + 9;
 	view->version = third + 9;
 	stored->blocks[0] = (struct block_row){ .owner = uid_of(DOOR_SELF), .changed = second + 2 };
 	view->blocks[0] = (struct block_row){ .changed = third + 2, .minute = 50 };
-	CHECK(!shared_has_forked(door.core));
+	CHECK(!shared_has_forked(&door.core->leader));
 	stored->peers[0].changed = second + 2;
-	CHECK(shared_has_forked(door.core));
+	CHECK(shared_has_forked(&door.core->leader));
 	must(stored, attach_of(20, "node-20", stored->version, 1, 20));
 	for (uint32_t i = 1; i < stored->n_blocks; i++)
 		stored->blocks[i] = view->blocks[i];
 	stored->blocks[0].owner = uid_of(20);
 	stored->blocks[0].minute = 50;
-	CHECK(!shared_has_forked(door.core));
+	CHECK(!shared_has_forked(&door.core->leader));
 	stored->blocks[0].minute = 51;
-	CHECK(shared_has_forked(door.core));
-	door.core->links.items[0]->uid = uid_of(21);
-	CHECK(!shared_has_forked(door.core));
+	CHECK(shared_has_forked(&door.core->leader));
+	door.core->member.links.items[0]->uid = uid_of(21);
+	CHECK(!shared_has_forked(&door.core->leader));
 	door_done(&door);
 }
 
@@ -240,7 +241,7 @@ static void a_rival_interrupts_no_write(void)
 	struct door door;
 
 	start_alone(&door);
-	rival = links_find(&door.core->links, door_accept(&door, door_hello_of(&door, 20)));
+	rival = links_find(&door.core->member.links, door_accept(&door, door_hello_of(&door, 20)));
 	api.silent = 1 << CALL_WRITE_LEDGER;
 	submit_attach(&door, 21);
 	rival->feed.shows = (struct sign_pk){ { 1 } };
@@ -251,7 +252,7 @@ static void a_rival_interrupts_no_write(void)
 	api.silent = 0;
 	deliver(&door, api.answers[0]);
 	door_wait(&door, 1000);
-	CHECK(door.core->shared.state == SHARED_KEEPING);
+	CHECK(door.core->leader.shared.state == SHARED_KEEPING);
 	CHECK_UINT(api.value.config.term, 3);
 	door_done(&door);
 }

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* When the keeper frees the blocks of a deleted Node, and when it must not (protocol.md 3.5). */
-#include "core/leader/node_gc.h"
+#include "core/private.h"
 
-#include "core/node/node.h"
 #include "tokens.h"
 
 /* Waits for a question, at most so many seconds. The peer behind `link` stays alive. */
@@ -96,7 +95,7 @@ static void a_node_with_a_record_must_be_down(void)
 	link = linked(&door, 12);
 	door_tell(&door, link, door_member_of(11, 1, 1));
 	CHECK(question_within(&door, 700, link));
-	CHECK_INT(core_inspect_liveness(door.core, &uid, door.core->out.now), LIVENESS_DOWN);
+	CHECK_INT(core_inspect_liveness(door.core, &uid, door.core->node.out.now), LIVENESS_DOWN);
 	door_done(&door);
 }
 
@@ -107,9 +106,9 @@ static void a_keeper_at_another_address_does_not_inherit(void)
 
 	start_keeper(&door, false, false);
 	command.uid = door.settings.uid;
-	command.attach.seen = door.core->view.version;
+	command.attach.seen = door.core->node.view.version;
 	memcpy(command.attach.name, door.settings.name, sizeof(command.attach.name));
-	inquiries_stamp_own(door.core, &command);
+	inquiries_stamp_own(&door.core->leader, &command);
 	CHECK_INT(command.observed.found, FOUND_AWAY);
 	door_done(&door);
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The pod's token as proof (protocol.md 2.1). Honest lives are in test/sim/deletions.c. */
-#include "core/leader/token_review.h"
+#include "core/leader/private.h"
 
 #include "tokens.h"
 

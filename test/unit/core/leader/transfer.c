@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What keeper, heir and members say when a disk is full (protocol.md 3.2). */
-#include "core/node/node.h"
+#include "core/private.h"
 #include "neighbours.h"
 
 static struct door door;
@@ -10,8 +10,8 @@ static void pass_seconds(int seconds)
 {
 	for (; seconds > 0; seconds--) {
 		struct message ping = { .type = MESSAGE_PING,
-					.ping = { .ledger_version = door.core->view.version,
-						  .ledger_digest = door.core->view.digest } };
+					.ping = { .ledger_version = door.core->node.view.version,
+						  .ledger_digest = door.core->node.view.digest } };
 
 		door_forget(&door);
 		door_hear(&door, other, &ping);
@@ -66,7 +66,7 @@ static void an_heir_writes_before_it_agrees(void)
 	CHECK(warns(&door, "its disk is full"));
 	door.refused_stores = 0;
 	pass_seconds(6);
-	CHECK(keeper_is_active(door.core->keeper) && !warns(&door, "its disk is full"));
+	CHECK(keeper_is_active(door.core->node.keeper) && !warns(&door, "its disk is full"));
 	door_done(&door);
 }
 
@@ -104,7 +104,7 @@ static void a_keeper_says_how_far_the_move_is(void)
 	yes.reply.seq = door_sent(&door, other, MESSAGE_COMMAND)->message.command.seq;
 	door.refused_stores = 1u << STORE_KEEPER;
 	door_hear(&door, other, &yes);
-	CHECK(keeper_is_active(door.core->keeper) && warns(&door, "its disk is full"));
+	CHECK(keeper_is_active(door.core->node.keeper) && warns(&door, "its disk is full"));
 	door.refused_stores = 0;
 	door_hear(&door, other, &yes);
 	pass_seconds(26);

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/ledger/allocate.h"
+#include "core/ledger/private.h"
 
-#include "core/ledger/rows.h"
 #include "ledgers.h"
 
 static void own(struct ledger *ledger, uint32_t block, unsigned number)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The law, row by row. Random histories of it are in core/ledger/history.c. */
-#include "core/ledger/rows.h"
+#include "core/ledger/private.h"
 #include "ledgers.h"
 
 static bool says(const struct reply *reply, const char *words)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What a peer that lies, or is broken, cannot do to a view. Honest feeds are in
  * core/ledger/delta_send.c. */
-#include "core/ledger/rows.h"
+#include "core/ledger/private.h"
 #include "ledgers.h"
 
 struct scene {

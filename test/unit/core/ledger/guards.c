@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Guards that another guard usually hides: in each case here, one of them decides alone. */
-#include "core/ledger/writer_log.h"
-#include "core/node/node.h"
+#include "core/ledger/private.h"
+#include "core/private.h"
 #include "keepers.h"
 
 /* Number 2 is node-b, epoch 2, nonce 12. Returns its block; the version is 3. */
@@ -128,11 +128,11 @@ static void an_unfit_log_is_named(void)
 
 static void a_late_answer_of_the_store_is_none(void)
 {
-	static const struct core core = { .out.now.ms = 5000 };
+	struct leader_ctx leader = { .out = &(struct out){ .now.ms = 5000 } };
 	struct open_call open = { .id = 7, .until.ms = 5000 };
 	struct call_answer answer = { .id = 7, .result = CALL_DONE };
 
-	CHECK_INT(calls_close(&core, &open, &answer)->result, CALL_FAILED);
+	CHECK_INT(calls_close(&leader, &open, &answer)->result, CALL_FAILED);
 }
 
 static void the_first_term_has_one_key(void)
@@ -141,9 +141,10 @@ static void the_first_term_has_one_key(void)
 	struct link link = { .feed.shows = sign_key_of(7).pk };
 	struct ledger_config config = config_of(20);
 
-	CHECK(!trust_offered(&core, &link, &config));
+	core_connect(&core);
+	CHECK(!trust_offered(&core.replica, &link, &config));
 	config.term_pk = link.feed.shows;
-	CHECK(trust_offered(&core, &link, &config));
+	CHECK(trust_offered(&core.replica, &link, &config));
 }
 
 int main(void)

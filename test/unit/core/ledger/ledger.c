@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/ledger/ledger.h"
+#include "core/ledger/private.h"
 
-#include "core/ledger/rows.h"
 #include "ledgers.h"
 
 /* Its name lasts until the next call. */

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* keeper.log: what is read back is what was chosen, wherever the log ends, and a log that this
  * agent cannot have written is not believed. */
-#include "core/ledger/rows.h"
-#include "core/ledger/writer_log.h"
+#include "core/ledger/private.h"
 #include "keepers.h"
 #include "wire/disk/records.h"
 

@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Digests, lists and pages: first with played neighbours, then between two real cores. */
-#include "core/member/anti_entropy.h"
+#include "core/member/private.h"
 
-#include "core/member/backpressure.h"
-#include "core/member/conn.h"
 #include "neighbours.h"
 #include "wire/peer/codec.h"
 

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What a core does differently among many (protocol.md 2.12). */
-#include "core/member/backpressure.h"
+#include "core/member/private.h"
 
-#include "core/member/dial.h"
 #include "neighbours.h"
 
 enum { KEEPER = 1, FIRST = 10, LAST = 49 };

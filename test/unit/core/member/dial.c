@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Whom a core dials and when, seen through its door. */
-#include "core/member/dial.h"
+#include "core/member/private.h"
 
 #include "core/api/status.h"
 #include "doors.h"

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A core with more dialled links than it needs (protocol.md 2.2). */
-#include "core/member/dial.h"
+#include "core/member/member.h"
 
 #include "neighbours.h"
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The ledger's part of protocol.md 3.5: evidence, the rate of reclaims, and bans. */
-#include "core/status/health.h"
+#include "core/private.h"
 #include "neighbours.h"
 
 static struct command reclaim_of(const struct ledger *ledger, unsigned number, struct reclaim how)
@@ -132,14 +132,14 @@ static void a_ban_by_hearsay_changes_only_the_status(void)
 	link = linked(&door, 2);
 	door_hear(&door, link, &ping);
 	door_hear(&door, linked(&door, 3), &bye);
-	CHECK(health_agent_state(door.core) == AGENT_IS_READY);
+	CHECK(health_agent_state(&door.core->status) == AGENT_IS_READY);
 	door_hear(&door, link, &bye);
-	CHECK(health_agent_state(door.core) == AGENT_IS_BANNED);
+	CHECK(health_agent_state(&door.core->status) == AGENT_IS_BANNED);
 	CHECK(core_ready(door.core));
 	link = linked(&door, 4);
 	door_hear(&door, link, &ping);
 	door_close(&door, link);
-	CHECK(health_agent_state(door.core) == AGENT_IS_READY);
+	CHECK(health_agent_state(&door.core->status) == AGENT_IS_READY);
 	door_done(&door);
 }
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Doubts, help and accusations of one core, seen through its door (protocol.md 2.6). */
-#include "core/member/failure_detector.h"
+#include "core/member/private.h"
 
 #include "core/api/status.h"
 #include "doors.h"

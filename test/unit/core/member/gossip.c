@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What is told to whom, seen through the door of a core that is number 5. */
-#include "core/member/gossip.h"
+#include "core/member/member.h"
 
 #include "doors.h"
 

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What a greeting is worth, seen through the door of a core that is number 5. */
-#include "core/member/hello.h"
+#include "core/member/private.h"
 
-#include "core/member/dial.h"
 #include "doors.h"
 
 static void start(struct door *door)

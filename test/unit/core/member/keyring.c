@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The door's links and its first secret are those of --auth=none. */
-#include "core/member/keyring.h"
+#include "core/member/private.h"
 
 #include "doors.h"
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/member/table.h"
+#include "core/member/private.h"
 
 #include "base/prng.h"
 #include "check.h"

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Agents without a row, seen through the door of a core that is number 5. */
-#include "core/member/unjoined.h"
+#include "core/member/private.h"
 
 #include <malloc.h>
 

@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* News from the platform, through a core's door: which node may found, and which are asked first.
  */
-#include "core/node/k8s_nodes.h"
+#include "core/private.h"
 
-#include "core/member/dial.h"
 #include "platforms.h"
 
 static const char *detail(struct door *door)
@@ -59,7 +58,7 @@ static void others_are_asked_first(void)
 
 	start_among(&door, 2);
 	CHECK_UINT(door.n_dials, 2);
-	CHECK(!dial_platform_asked(door.core));
+	CHECK(!dial_platform_asked(&door.core->member));
 	offer_store(&door);
 	CHECK(!founded(&door));
 	/* Nobody is there yet: agents that start may have a cluster on their disks. */
@@ -180,7 +179,7 @@ static void lists_are_kept_apart(void)
 	CHECK_UINT(door.platform.list, 5);
 	tell_gone(&door, 5, "node-11");
 	CHECK_UINT(door.platform.list, 5);
-	CHECK(dial_platform_asked(door.core)); /* nobody is left to be asked */
+	CHECK(dial_platform_asked(&door.core->member)); /* nobody is left to be asked */
 	dials_fail(&door, SIZE_MAX);
 	tell(&door, &part);
 	CHECK_UINT(door.platform.list, 5);
@@ -203,7 +202,7 @@ static void a_list_that_was_cut_off_is_forgotten(void)
 	tell(&door, &part);
 	tell_nodes(&door, 7, 11, 0);
 	CHECK_UINT(door.platform.list, 7);
-	CHECK(dial_platform_asked(door.core)); /* nobody is there to be asked */
+	CHECK(dial_platform_asked(&door.core->member)); /* nobody is there to be asked */
 	CHECK_UINT(door.n_dials, 0);
 	door_done(&door);
 }
@@ -264,7 +263,7 @@ static void who_is_listed_no_more_does_not_count(void)
 	start_among(&door, 2);
 	says_none(&door, 11);
 	tell_nodes(&door, 6, 12, 1);
-	CHECK(!dial_platform_asked(door.core));
+	CHECK(!dial_platform_asked(&door.core->member));
 	offer_store(&door);
 	CHECK(!founded(&door));
 	says_none(&door, 12);
@@ -284,10 +283,10 @@ static void who_failed_and_is_listed_no_more_does_not_count(void)
 	door_forget(&door);
 	tell_nodes(&door, 6, 12, 1);
 	wait(&door, 1);
-	CHECK(!dial_platform_asked(door.core));
+	CHECK(!dial_platform_asked(&door.core->member));
 	dials_fail(&door, SIZE_MAX);
 	wait(&door, 0);
-	CHECK(dial_platform_asked(door.core));
+	CHECK(dial_platform_asked(&door.core->member));
 	door_done(&door);
 }
 
@@ -303,10 +302,10 @@ static void who_comes_back_late_is_asked_anew(void)
 		wait(&door, DIAL_FORGET_MS);
 	door_forget(&door);
 	tell_nodes(&door, 6, 11, 1);
-	CHECK(!dial_platform_asked(door.core));
+	CHECK(!dial_platform_asked(&door.core->member));
 	says_none(&door, 11);
 	wait(&door, 0);
-	CHECK(dial_platform_asked(door.core));
+	CHECK(dial_platform_asked(&door.core->member));
 	door_done(&door);
 }
 
@@ -321,10 +320,10 @@ static void a_node_is_dialled_in_our_family(void)
 	start(&door, 0);
 	tell(&door, &(struct platform_news){
 			    .list = 1, .first = true, .last = true, .n = 3, .nodes = nodes });
-	CHECK_UINT(platform_ip_of(door.core, "node-11").len, 4);
-	CHECK_UINT(platform_ip_of(door.core, "node-12").len, 16);
+	CHECK_UINT(platform_ip_of(&door.core->node, "node-11").len, 4);
+	CHECK_UINT(platform_ip_of(&door.core->node, "node-12").len, 16);
 	door_step(&door, (struct event){ .type = EVENT_UNDERLAY, .underlay = &six });
-	CHECK_UINT(platform_ip_of(door.core, "node-11").len, 16);
+	CHECK_UINT(platform_ip_of(&door.core->node, "node-11").len, 16);
 	door_done(&door);
 }
 

@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Answers to runtimes while a node's addresses run out, through the door of a core that is alone
  * and so gets every block that it asks for, up to as many as one node asks for. */
-#include "core/pod/cni.h"
+#include "core/private.h"
 
-#include "core/node/node.h"
 #include "doors.h"
 
 static bool is_ready(struct door *door)
@@ -142,7 +141,7 @@ static void the_last_block_is_waited_for(void)
 	door_start(&door);
 	door_wait(&door, 10000);
 	fill(&door);
-	door.core->blocks.own[1]->confirmed = false;
+	door.core->ipam.blocks.own[1]->confirmed = false;
 	(void)door_ask(&door, REQUEST_ADD, "next");
 	CHECK_UINT(door.n_answers, 0);
 	door_done(&door);
@@ -158,7 +157,7 @@ static void a_node_is_ready_while_a_block_may_come_in_time(void)
 	door_start(&door);
 	door_wait(&door, 60000);
 	door.refused_stores = 1u << STORE_NODE;
-	for (unsigned n = 0; blocks_count(&door.core->blocks).free > 0; n++) {
+	for (unsigned n = 0; blocks_count(&door.core->ipam.blocks).free > 0; n++) {
 		snprintf(id, sizeof(id), "pod-%u", n);
 		REQUIRE(n < BLOCK_SIZE && door_ask(&door, REQUEST_ADD, id).code == ANSWER_OK);
 	}

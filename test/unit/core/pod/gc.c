@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* GC, orphans, and the extras that both depend on. test/rig/test_verbs.py has the real kernel. */
-#include "core/node/node.h"
-#include "core/policy/orphans.h"
+#include "core/private.h"
 #include "enforcers.h"
 
 /* `id` begins with the pod's name, and is also its uid. */
@@ -20,7 +19,7 @@ static struct wire_pod add_to(struct door *door, const char *network, const char
 
 static const struct pod *pod_of(const struct door *door, const char *id)
 {
-	return pods_find(&door->core->pods, id, "eth0");
+	return pods_find(&door->core->ipam.pods, id, "eth0");
 }
 
 static enum answer_code collect(struct door *door, struct gc_request gc)
@@ -49,7 +48,7 @@ static void gc_removes_only_what_its_list_can_know(void)
 	add_to(&door, "weft", "young");
 	CHECK_INT(collect(&door, (struct gc_request){ NULL, began, true, 2, valid }), ANSWER_OK);
 	CHECK(!pod_of(&door, "stale"));
-	CHECK_UINT(door.core->pods.n, 4);
+	CHECK_UINT(door.core->ipam.pods.n, 4);
 	door_done(&door);
 }
 
@@ -70,7 +69,7 @@ static void null_frees_only_records_without_a_host_end(void)
 	CHECK(strstr(door.answer.text, "2 stale pods could not be removed"));
 	door.refuse_unwires = false;
 	CHECK_INT(collect(&door, (struct gc_request){ .has_list = true }), ANSWER_OK);
-	CHECK_UINT(door.core->pods.n, 0);
+	CHECK_UINT(door.core->ipam.pods.n, 0);
 	door_done(&door);
 }
 
@@ -109,7 +108,7 @@ static uint32_t begin_slow_gc(struct door *door)
 	gc = (struct gc_request){ "weft", door->now, true };
 	ask(door, (struct request){ REQUEST_GC, .gc = &gc });
 	CHECK_UINT(door->n_answers, 0);
-	return door->core->pod_gc.client;
+	return door->core->pod.pod_gc.client;
 }
 
 static void gc_waits_for_its_own_pods_and_runs_alone(void)
@@ -175,7 +174,7 @@ static void the_log_does_not_grow(void)
 		door_ask(&door, REQUEST_DEL, "a");
 		door_wait(&door, 5000);
 	}
-	CHECK(door.core->out.counters[METRIC_PODS_ATTACHED] == 1100 &&
+	CHECK(door.core->node.out.counters[METRIC_PODS_ATTACHED] == 1100 &&
 	      door.n_records[STORE_PODS] < 1100);
 	door_done(&door);
 }
@@ -206,7 +205,7 @@ static void a_pod_that_kubernetes_does_not_list_is_an_orphan(void)
 	CHECK_STR(pod_status_name(pod_status_of(pod_of(&door, "b1"))), "orphan");
 	tell_away(&door);
 	find_ends(&door, a, b);
-	CHECK(!warns(&door, "orphan") && door.core->pods.n == 2);
+	CHECK(!warns(&door, "orphan") && door.core->ipam.pods.n == 2);
 	door_done(&door);
 }
 
@@ -222,7 +221,7 @@ static void so_is_the_older_sandbox_of_a_pod(void)
 	young = add_to(&door, "weft", "a2");
 	audit_twice(&door, old, young);
 	CHECK(door_said(&door, "younger sandbox -> kept") && door_said(&door, "detach a1 "));
-	CHECK_UINT(orphans_count(door.core), 1);
+	CHECK_UINT(orphans_count(&door.core->policy), 1);
 	door_done(&door);
 }
 
@@ -241,7 +240,7 @@ static void suspicion_must_last_and_is_logged_once(void)
 	find_ends(&door, a, b);
 	wait(&door, ORPHAN_AFTER_MS - 1);
 	find_ends(&door, a, b);
-	CHECK_UINT(orphans_count(door.core), 0);
+	CHECK_UINT(orphans_count(&door.core->policy), 0);
 	wait(&door, 1);
 	find_ends(&door, a, b);
 	CHECK(warns(&door, "2 orphans: "));
@@ -252,7 +251,7 @@ static void suspicion_must_last_and_is_logged_once(void)
 	door.slow_kernel = true;
 	door_ask(&door, REQUEST_DEL, "a1");
 	find_ends(&door, a, a); /* a is leaving, and b has lost its link */
-	CHECK_UINT(orphans_count(door.core), 0);
+	CHECK_UINT(orphans_count(&door.core->policy), 0);
 	door_done(&door);
 }
 
@@ -274,9 +273,9 @@ static void must_be_no_orphans(const char *ifname, const char *name, const char 
 	ask(&door, request);
 	wait(&door, 5000);
 	audit_twice(&door, a, door.wire);
-	REQUIRE(pods_find(&door.core->pods, "other", ifname));
-	CHECK_INT(pods_find(&door.core->pods, "other", ifname)->state, POD_UP);
-	CHECK_UINT(orphans_count(door.core), 0);
+	REQUIRE(pods_find(&door.core->ipam.pods, "other", ifname));
+	CHECK_INT(pods_find(&door.core->ipam.pods, "other", ifname)->state, POD_UP);
+	CHECK_UINT(orphans_count(&door.core->policy), 0);
 	door_done(&door);
 }
 

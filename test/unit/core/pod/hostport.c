@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Who has which hostPort, through the door of a core that is alone. */
-#include "core/pod/hostport.h"
+#include "core/pod/private.h"
 
 #include "doors.h"
 #include "weft/host_end.h"

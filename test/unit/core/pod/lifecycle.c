@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Many pods at once, seen through the door of a core that is number 5. */
-#include "core/pod/lifecycle.h"
+#include "core/pod/pod.h"
 
-#include "core/ipam/pods.h"
+#include "core/ipam/ipam.h"
 #include "doors.h"
 #include "weft/host_end.h"
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* An ADD that names its address (protocol.md 3.4). */
-#include "core/ipam/blocks.h"
+#include "core/ipam/private.h"
 #include "sessions.h"
 
 static void ask_for(struct door *door, uint32_t ip)

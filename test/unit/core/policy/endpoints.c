@@ -15,11 +15,12 @@ static void a_sheet_names_pods(void)
 	write_pod(&paper, 9, "shop/web", NO_KIND);
 	tell(link_a, signed_by(4, &paper, WHOLE), NO_KIND);
 	CHECK_STR(app_at(block, 9), "-");
-	CHECK_STR(sheets_name_of(door.core, ip_in(block, 9)), "shop/web");
-	CHECK(!sheets_name_of(door.core, ip_in(block, 3)) && !sheets_name_of(door.core, 1));
-	CHECK_UINT(sheets_find(door.core, "shop/web", 0), ip_in(block, 2));
-	CHECK_UINT(sheets_find(door.core, "shop/web", ip_in(block, 2)), ip_in(block, 9));
-	CHECK_UINT(sheets_find(door.core, "shop/web", ip_in(block, 9)), 0);
+	CHECK_STR(sheets_name_of(&door.core->policy, ip_in(block, 9)), "shop/web");
+	CHECK(!sheets_name_of(&door.core->policy, ip_in(block, 3)) &&
+	      !sheets_name_of(&door.core->policy, 1));
+	CHECK_UINT(sheets_find(&door.core->policy, "shop/web", 0), ip_in(block, 2));
+	CHECK_UINT(sheets_find(&door.core->policy, "shop/web", ip_in(block, 2)), ip_in(block, 9));
+	CHECK_UINT(sheets_find(&door.core->policy, "shop/web", ip_in(block, 9)), 0);
 	paper.head.used = 0;
 	tell(link_a, signed_by(4, &paper, 0), NO_KIND);
 	CHECK_STR(app_at(block, 2), "-");
@@ -153,19 +154,19 @@ static void an_empty_sheet_is_passed_on_as_signed_until_its_boot_ends(void)
 		uint64_t digest;
 
 		begin();
-		digest = sheets_digest(door.core);
+		digest = sheets_digest(&door.core->policy);
 		paper = paper_of(4, block_of(4, 0));
 		paper.head.version = versions[i];
 		tell(link_a, signed_by(4, &paper, WHOLE), NO_KIND);
-		CHECK_UINT(door.core->sheets->table.n_whole, versions[i] == UINT32_MAX);
+		CHECK_UINT(door.core->policy.sheets->table.n_whole, versions[i] == UINT32_MAX);
 		door_wait(&door, LINK_FLUSH_MS);
 		sheet_statement(&last_sheet(link_b)->head, &door.ledger.config.cluster, &got);
 		CHECK(sign_verify(&row_by_number(&door.ledger, 4)->sign_pk, &got,
 				  &last_sheet(link_b)->head.signature));
 		attach_again(4, 4);
-		CHECK_UINT(sheets_digest(door.core), digest + sheet_leaf(&paper.head));
+		CHECK_UINT(sheets_digest(&door.core->policy), digest + sheet_leaf(&paper.head));
 		attach_again(4, 44);
-		CHECK_UINT(sheets_digest(door.core), digest);
+		CHECK_UINT(sheets_digest(&door.core->policy), digest);
 		CHECK(knows(paper.head.block));
 		end();
 	}
@@ -252,7 +253,7 @@ static void knowledge_needs_ledger_record_labels_and_kinds(void)
 	uint32_t block, free_block = 0;
 
 	begin_alone();
-	CHECK(sheets_missing(door.core) && !knows(0));
+	CHECK(sheets_missing(&door.core->policy) && !knows(0));
 	meet_neighbours(3);
 	while (door.ledger.blocks[free_block].state != BLOCK_FREE)
 		free_block++;
@@ -272,9 +273,9 @@ static void knowledge_needs_ledger_record_labels_and_kinds(void)
 	paper.head.pending = 0;
 	tell(link_a, signed_by(4, &paper, WHOLE), NO_KIND);
 	CHECK(!knows(block));
-	CHECK_STR(sheets_missing(door.core), "node-4");
+	CHECK_STR(sheets_missing(&door.core->policy), "node-4");
 	tell_page_of_kind(link_a, kind_of("web"));
-	CHECK(knows(block) && !sheets_missing(door.core));
+	CHECK(knows(block) && !sheets_missing(&door.core->policy));
 	end();
 }
 
@@ -285,11 +286,11 @@ static void only_a_member_that_is_down_is_excused(void)
 	begin();
 	tell_empty_sheets(2, OWN_BLOCKS_USUAL);
 	tell_empty_sheets(3, 1);
-	members_accuse(&door.core->members, members_find(&door.core->members, &uid),
+	members_accuse(&door.core->member.members, members_find(&door.core->member.members, &uid),
 		       &(struct accusation){ uid_of(2), sign_key_of(2).pk, { { 0 } } }, door.now);
-	CHECK_STR(sheets_missing(door.core), "node-4");
+	CHECK_STR(sheets_missing(&door.core->policy), "node-4");
 	door_wait(&door, ACCUSATIONS_DIGIT_MS);
-	CHECK(!sheets_missing(door.core) && !knows(block_of(4, 0)));
+	CHECK(!sheets_missing(&door.core->policy) && !knows(block_of(4, 0)));
 	end();
 }
 

@@ -16,7 +16,8 @@ static void a_pod_leaves_in_its_step(void)
 	CHECK_UINT(last_heard(link_b, MESSAGE_SHEETS)->sheets.n_kinds, 0);
 	CHECK_UINT(last_sheet(link_b)->given, offset_bit(3));
 	CHECK_STR(last_sheet(link_b)->entries[0].name, "shop/web?2");
-	CHECK_UINT(sheets_find(door.core, "shop/web-1", 0), ip_in(block_of(DOOR_SELF, 0), 2));
+	CHECK_UINT(sheets_find(&door.core->policy, "shop/web-1", 0),
+		   ip_in(block_of(DOOR_SELF, 0), 2));
 	set_own(2, "shop/web-1", kind_of("web"));
 	step();
 	CHECK_UINT(count_heard(link_a, MESSAGE_SHEETS), 2);
@@ -38,14 +39,14 @@ static void an_empty_block_has_a_sheet(void)
 static void only_pods_from_before_are_pending(void)
 {
 	begin();
-	door.core->sheets->begun = door.core->sheets->complete = false;
+	door.core->policy.sheets->begun = door.core->policy.sheets->complete = false;
 	set_own(2, "0123abcd", NO_KIND);
 	set_own(3, "shop/web", kind_of("web"));
 	step();
 	set_own(4, "shop/late", NO_KIND);
 	step();
 	CHECK_UINT(last_sheet(link_a)->head.pending, offset_bit(2));
-	sheets_own_complete(door.core);
+	sheets_own_complete(&door.core->policy);
 	door_wait(&door, LINK_FLUSH_MS);
 	CHECK_UINT(last_sheet(link_a)->head.pending, 0);
 	end();
@@ -262,7 +263,7 @@ static void a_joiner_asks_one_neighbour_at_a_time(void)
 	size_t n_listed = 0;
 
 	begin();
-	ping.ping.sheets_digest = sheets_digest(door.core);
+	ping.ping.sheets_digest = sheets_digest(&door.core->policy);
 	door_hear(&door, link_b, &ping);
 	tell_digest(link_a);
 	tell_digest(link_b);
@@ -320,7 +321,7 @@ static void digests_that_stay_apart_are_compared(void)
 	begin();
 	ping.ping.ledger_version = door.ledger.version;
 	ping.ping.ledger_digest = door.ledger.digest;
-	ping.ping.sheets_digest = sheets_digest(door.core);
+	ping.ping.sheets_digest = sheets_digest(&door.core->policy);
 	door_hear(&door, link_a, &ping);
 	(void)with_web();
 	door_hear(&door, link_a, &ping);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* When policies act on pods that ran before a restart (policy.md 5). */
-#include "core/policy/enforce.h"
+#include "core/policy/private.h"
 
 #include "enforcers.h"
 

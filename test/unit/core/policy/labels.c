@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Which labels a pod of this node has (policy.md 4). Under ALLOW_WEB only app=web is admitted. */
-#include "core/policy/labels.h"
+#include "core/policy/private.h"
 
 #include "base/text.h"
-#include "core/pod/cni.h"
+#include "core/pod/private.h"
 #include "enforcers.h"
 #include "weft/host_end.h"
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Where namespaces and policies come from, and when they are believed (policy.md 4). */
-#include "core/policy/store.h"
+#include "core/policy/private.h"
 
 #include "enforcers.h"
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Rows that go by themselves (protocol.md 3.1), in each way in which a ledger is copied. */
-#include "core/ledger/rows.h"
+#include "core/ledger/private.h"
 #include "neighbours.h"
 
 enum { FIRST_GONE = LEDGER_ROW_AGE + LEDGER_ROW_BATCH };

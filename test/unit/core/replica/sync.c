@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Neighbours that forge, spoil or delay the ledger. */
-#include "core/replica/sync.h"
+#include "core/replica/private.h"
 
 #include "doors.h"
 

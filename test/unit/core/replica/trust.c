@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A newcomer's first ledger. Its sources are the numbers 11 to 13. */
-#include "core/replica/trust.h"
+#include "core/replica/replica.h"
 
 #include "platforms.h"
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The kernel state that is wanted, seen through the door of a core that is number 5. */
-#include "core/route/desired.h"
+#include "core/route/route.h"
 
 #include "doors.h"
 

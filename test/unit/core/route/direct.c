@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* When a route becomes direct, and when it goes back to the tunnel (protocol.md 3.12). */
-#include "core/node/node.h"
-#include "core/route/probe_packet.h"
+#include "core/private.h"
 #include "doors.h"
 
 enum { PEER = 2, OTHER = 3, ROUND = DIRECT_ROUND_MS };
@@ -63,7 +62,7 @@ static void tell_card(struct scene *scene, unsigned number, struct mac card, uin
 
 static void set_link(struct scene *scene, uint8_t len)
 {
-	struct underlay underlay = scene->door.core->underlay;
+	struct underlay underlay = scene->door.core->node.underlay;
 
 	underlay.card = card_of(DOOR_SELF);
 	underlay.link_len = len;
@@ -114,10 +113,10 @@ static int64_t play(struct scene *scene, const char *rounds)
 {
 	struct uid uid = uid_of(PEER);
 	struct instant begun = scene->door.now;
-	uint64_t token = path_ends_token(scene->door.core, &uid);
+	uint64_t token = path_ends_token(&scene->door.core->route, &uid);
 
 	for (; *rounds; rounds++) {
-		const struct direct_peer *peer = direct_find(&scene->door.core->direct, &uid);
+		const struct direct_peer *peer = direct_find(&scene->door.core->route.direct, &uid);
 
 		if (!peer->in_round)
 			door_wait(&scene->door, instant_diff_ms(peer->due, scene->door.now));

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Random changes, held against a plain model and against ways that are built from scratch. */
-#include "core/route/nexthop.h"
+#include "core/route/private.h"
 
 #include "base/vec.h"
 #include "ledgers.h"

@@ -1,9 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Each step of a move between lanes (protocol.md 3.13). The test plays the peers and the kernel. */
-#include "core/node/node.h"
-#include "core/route/probe_packet.h"
-#include "core/route/wg_peer.h"
-#include "core/status/report.h"
+#include "core/private.h"
 #include "doors.h"
 
 enum { PEER = 2, OTHER = 3, FIRST_PROBE = 2000, PATIENCE = 31000 };
@@ -16,7 +13,7 @@ static bool peers_are_deaf;
 static struct pair *pair_of(unsigned number)
 {
 	struct uid uid = uid_of(number);
-	struct pair *pair = lanes_find(&door.core->lanes, &uid);
+	struct pair *pair = lanes_find(&door.core->route.lanes, &uid);
 
 	REQUIRE(pair);
 	return pair;
@@ -37,7 +34,7 @@ static uint32_t node_ip_of(unsigned number)
 	struct uid uid = uid_of(number);
 
 	return door.settings.range.ip + 1 +
-	       ways_first_of(&door.core->forwarding.ways, &uid) * BLOCK_SIZE;
+	       ways_first_of(&door.core->route.forwarding.ways, &uid) * BLOCK_SIZE;
 }
 
 static void report(enum wg_trouble trouble)
@@ -95,8 +92,9 @@ static void join(unsigned number)
 	last_link = door_join(&door, number);
 	door_hear(&door, last_link,
 		  &(struct message){ .type = MESSAGE_COMMAND,
-				     .command = acquire_of(
-					     number, epoch_of(&door.core->view, number), 1, 1) });
+				     .command = acquire_of(number,
+							   epoch_of(&door.core->node.view, number),
+							   1, 1) });
 }
 
 static void begin(enum encrypt_rule rule, uint64_t key_id)
@@ -165,7 +163,8 @@ static struct status_encryption status(void)
 {
 	struct status_encryption encryption;
 
-	encryption = report_gather(door.core, &(struct request){ .brief = true })->encryption;
+	encryption =
+		report_gather(&door.core->status, &(struct request){ .brief = true })->encryption;
 	return encryption;
 }
 
@@ -201,9 +200,9 @@ static void without_a_rule_nothing_is_made(void)
 {
 	begin(ENCRYPT_OFF, 1);
 	pass_with_kernel(1000);
-	CHECK(!door.core->lanes.pairs && !door.core->forwarding.ways.lanes);
+	CHECK(!door.core->route.lanes.pairs && !door.core->route.forwarding.ways.lanes);
 	CHECK(!door.forward.wg[0].wanted && !door.n_records[STORE_WG]);
-	CHECK(instant_is_never(lanes_deadline(&door.core->lanes)));
+	CHECK(instant_is_never(lanes_deadline(&door.core->route.lanes)));
 	door_done(&door);
 	begin(ENCRYPT_OFF, KEY_ID_NONE);
 	tell(PEER, part_of(PEER, ENCRYPT_ALL, 100));
@@ -230,7 +229,7 @@ static void a_lane_closes_when_both_kernels_have_left(void)
 	CHECK(!way_of(PEER).sealed);
 	pass_with_kernel(300);
 	CHECK(way_of(PEER).sealed);
-	CHECK(instant_is_never(lanes_deadline(&door.core->lanes)));
+	CHECK(instant_is_never(lanes_deadline(&door.core->route.lanes)));
 	CHECK_UINT(door_ask(&door, REQUEST_ADD, "pod").mtu, 1440);
 	door_done(&door);
 }
@@ -263,7 +262,7 @@ static void an_answer_keeps_its_lane_open(void)
 	CHECK(way_of(PEER).wg[0].port && door.forward.wg[0].wanted);
 	move_to(LANE_TUNNEL);
 	pass_with_kernel(2500);
-	CHECK(!door.forward.wg[0].wanted && !door.core->lanes.n);
+	CHECK(!door.forward.wg[0].wanted && !door.core->route.lanes.n);
 	door_done(&door);
 }
 
@@ -287,14 +286,14 @@ static void a_direct_route_ends_but_its_mac_is_accepted_until_sealed(void)
 	struct uid uid = uid_of(PEER);
 
 	begin_move();
-	underlay = door.core->underlay;
+	underlay = door.core->node.underlay;
 	underlay.card = (struct mac){ { 2 } };
 	underlay.link_len = 24;
 	door_step(&door, (struct event){ .type = EVENT_UNDERLAY, .underlay = &underlay });
 	for (int i = 0; i <= DIRECT_ROUNDS; i++) {
 		pass_with_kernel(DIRECT_ROUND_MS);
 		receive((struct datagram){ DATAGRAM_ANSWER, VIA_LINK,
-					   .token = path_ends_token(door.core, &uid) });
+					   .token = path_ends_token(&door.core->route, &uid) });
 	}
 	CHECK(way_of(PEER).direct);
 	answer(LANE_WG, LANE_TUNNEL);
@@ -340,10 +339,10 @@ static void a_lost_device_gets_time_to_return(void)
 	move_to(LANE_WG);
 	report(WG_PORT_TAKEN);
 	door_wait(&door, 29000);
-	CHECK(way_of(PEER).sealed && lanes_own_part(&door.core->lanes).keys[0].port);
+	CHECK(way_of(PEER).sealed && lanes_own_part(&door.core->route.lanes).keys[0].port);
 	door_wait(&door, 2000);
 	CHECK(way_of(PEER).standby && door.forward.wg[0].wanted);
-	CHECK_INT(lanes_own_part(&door.core->lanes).trouble, WG_PORT_TAKEN);
+	CHECK_INT(lanes_own_part(&door.core->route.lanes).trouble, WG_PORT_TAKEN);
 	door_done(&door);
 }
 
@@ -352,12 +351,12 @@ static void a_flapping_rule_costs_few_records(void)
 	uint64_t before;
 
 	begin(ENCRYPT_OFF, 1);
-	before = door.core->gossip.version;
+	before = door.core->member.gossip.version;
 	for (int i = 0; i < 20; i++) {
 		tell(PEER, part_of(PEER, i % 2 ? ENCRYPT_OFF : ENCRYPT_PREFER, 0));
 		pass_with_kernel(3000);
 	}
-	CHECK_UINT(door.core->gossip.version - before, 5);
+	CHECK_UINT(door.core->member.gossip.version - before, 5);
 	door_done(&door);
 }
 
@@ -372,7 +371,7 @@ static void a_key_is_stored_before_it_is_used(void)
 	pass_with_kernel(6000);
 	CHECK(!door.forward.wg[0].wanted && way_of(OTHER).lane == LANE_NONE && door.n_errors == 1);
 	CHECK(cure_has(status().faults[1], "make room in /run"));
-	CHECK_INT(lanes_own_part(&door.core->lanes).trouble, WG_REFUSED);
+	CHECK_INT(lanes_own_part(&door.core->route.lanes).trouble, WG_REFUSED);
 	door.refused_stores = 0;
 	pass_with_kernel(5000);
 	CHECK(!status().trouble && !status().no_wg[0]);
@@ -392,10 +391,10 @@ static void restart_with_route(struct found_route *route, unsigned number)
 	struct uid uid = uid_of(number);
 	struct ledger view;
 
-	route->hop = ways_hop_of(&door.core->forwarding.ways, &uid);
+	route->hop = ways_hop_of(&door.core->route.forwarding.ways, &uid);
 	route->dst = (struct prefix){ node_ip_of(PEER) - 1, BLOCK_LEN };
 	ledger_init(&view);
-	ledger_copy(&view, &door.core->view);
+	ledger_copy(&view, &door.core->node.view);
 	ledger_done(&door.ledger);
 	door.ledger = view;
 	door.routes = route;
@@ -415,7 +414,7 @@ static void a_restart_wants_what_the_kernel_has(void)
 	move_to(LANE_WG);
 	before = door.forward.wg[0];
 	restart_with_route(&route, PEER);
-	part = lanes_own_part(&door.core->lanes);
+	part = lanes_own_part(&door.core->route.lanes);
 	CHECK(part.keys[0].port && door.forward.wg[0].wanted);
 	CHECK(memcmp(before.secret_key, door.forward.wg[0].secret_key, 32) == 0);
 	door_show(&door, door_accept(&door, door_hello_of(&door, OTHER)), 0);
@@ -423,7 +422,7 @@ static void a_restart_wants_what_the_kernel_has(void)
 	CHECK(way_of(PEER).sealed && !way_of(PEER).dst.len && door.forward.wg[1].wanted);
 	door.settings.boot.b[0]++;
 	door_again(&door);
-	CHECK(!lanes_own_part(&door.core->lanes).keys[0].port);
+	CHECK(!lanes_own_part(&door.core->route.lanes).keys[0].port);
 	door_done(&door);
 }
 
@@ -442,7 +441,7 @@ static struct wg_pk key_from(uint8_t term_seed, uint8_t wg_seed, uint8_t random)
 	if (random)
 		door_step(&door, (struct event){ .type = EVENT_REQUEST, .request = &request });
 	pass_with_kernel(500);
-	pk = door.core->lanes.devices[0].pk;
+	pk = door.core->route.lanes.devices[0].pk;
 	door_done(&door);
 	return pk;
 }
@@ -500,7 +499,7 @@ static void what_the_kernel_refused_is_not_claimed(void)
 
 	begin_move();
 	kernel.serial = door.forward.serial;
-	kernel.refused_hops[0] = ways_hop_of(&door.core->forwarding.ways, &other);
+	kernel.refused_hops[0] = ways_hop_of(&door.core->route.forwarding.ways, &other);
 	door_step(&door, event);
 	CHECK_INT(probe(LANE_WG).type, DATAGRAM_ANSWER);
 	kernel.refused_hops[1] = way_of(PEER).hop;
@@ -509,7 +508,7 @@ static void what_the_kernel_refused_is_not_claimed(void)
 	door_wait(&door, PATIENCE);
 	strcpy(kernel.no_table, "refused");
 	door_step(&door, event);
-	lanes_facts(door.core, &peer, &facts);
+	lanes_facts(&door.core->route, &peer, &facts);
 	CHECK(way_of(PEER).sealed && !facts.sealed && facts.hitch == HITCH_OWN_KERNEL);
 	door_done(&door);
 }

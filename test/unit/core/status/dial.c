@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The status of a core without links: which peers it misses, why, and what to do. */
-#include "core/member/dial.h"
-#include "core/status/health.h"
-#include "core/status/report.h"
+#include "core/member/private.h"
+#include "core/status/private.h"
 #include "doors.h"
 
 static const struct status_report *ask(struct door *door)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "core/status/health.h"
+#include "core/status/status.h"
 
 #include "neighbours.h"
 

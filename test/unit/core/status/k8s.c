@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Warnings as status shows them: each comes when it should, and goes. */
-#include "core/node/k8s_nodes.h"
+#include "core/private.h"
 
 #include "tokens.h"
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Numbers that take too long with real agents; test/rig/test_metrics.py has the others. */
-#include "core/status/report.h"
+#include "core/private.h"
 
 #include "neighbours.h"
 
@@ -13,7 +13,7 @@ static uint64_t sample(enum metric_id id, const char *label)
 	struct scrape scrape = { 0 };
 	uint64_t value = NO_SAMPLE;
 
-	report_metrics(door.core, &scrape);
+	report_metrics(&door.core->status, &scrape);
 	for (size_t i = 0; i < scrape.n; i++)
 		if (scrape.items[i].id == id &&
 		    (!label || strcmp(scrape.items[i].labels[0], label) == 0))

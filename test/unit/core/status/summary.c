@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The first sentence of `weftctl status`. The core is the keeper, and 6 and 7 join it. */
-#include "core/status/report.h"
+#include "core/private.h"
 
-#include "core/node/node.h"
 #include "neighbours.h"
 
 static struct door door;
@@ -48,16 +47,17 @@ static void accuse(unsigned number)
 {
 	struct uid uid = uid_of(number);
 
-	REQUIRE(accusations_make(door.core, members_find(&door.core->members, &uid)));
+	REQUIRE(accusations_make(&door.core->member,
+				 members_find(&door.core->member.members, &uid)));
 }
 
 /* As if probes had found this. */
 static struct path *set_path(unsigned number, enum path_state state, int64_t age_ms)
 {
 	struct uid uid = uid_of(number);
-	struct path *path = paths_find(&door.core->paths, &uid);
+	struct path *path = paths_find(&door.core->route.paths, &uid);
 
-	path = path ? path : paths_add(&door.core->paths, &uid);
+	path = path ? path : paths_add(&door.core->route.paths, &uid);
 	path->state = state;
 	path->since = (struct instant){ door.now.ms - age_ms };
 	path->due = instant_never();
@@ -94,7 +94,7 @@ static void a_node_that_is_down_is_named_with_its_time(void)
 
 	start_three();
 	wait_s(120);
-	since_s = (uint64_t)door.core->out.minute * 60;
+	since_s = (uint64_t)door.core->node.out.minute * 60;
 	accuse(7);
 	check_verdict("unsure", "node-7 does not answer");
 	CHECK(strstr(status()->verdict.next, "firewall"));
@@ -158,7 +158,7 @@ static void a_wrong_secret_has_its_own_code(void)
 	struct endpoint peer = endpoint_of(6);
 
 	start_alone();
-	dial_configured(&door.core->dial, 1, &peer);
+	dial_configured(&door.core->member.dial, 1, &peer);
 	door_wait(&door, 1000);
 	REQUIRE(door.n_dials > 0);
 	door_step(&door, (struct event){ .type = EVENT_LINK_CLOSED,
@@ -176,14 +176,14 @@ static void a_node_that_its_peers_refuse_is_not_well(void)
 	struct endpoint peers[] = { endpoint_of(6), endpoint_of(7) }, stranger = endpoint_of(8);
 
 	start_alone();
-	dial_configured(&door.core->dial, 2, peers);
-	dial_mismatched(door.core, &stranger, true, "its --range differs");
+	dial_configured(&door.core->member.dial, 2, peers);
+	dial_mismatched(&door.core->member, &stranger, true, "its --range differs");
 	CHECK_STR(health_state_name(status()->health), "well");
-	dial_mismatched(door.core, &peers[0], true, "its secret differs");
+	dial_mismatched(&door.core->member, &peers[0], true, "its secret differs");
 	check_verdict("broken", "node-5 is refused by 192.0.2.6");
 	CHECK_STR(status()->verdict.next, "192.0.2.6 refuses: its secret differs");
 	CHECK_STR(status()->verdict.check, "run 'weftctl doctor'");
-	dial_mismatched(door.core, &peers[1], true, "its secret differs");
+	dial_mismatched(&door.core->member, &peers[1], true, "its secret differs");
 	check_verdict("broken", "node-5 is refused by 192.0.2.6 and 1 more");
 	(void)door_join(&door, 9);
 	CHECK_UINT(status()->n_faults, 0);
@@ -199,7 +199,7 @@ static void no_command_has_a_name_that_a_shell_would_obey(void)
 	start_alone();
 	hello = door_hello_of(&door, 6);
 	strcpy(hello.name, "a;reboot");
-	message.command.attach.seen = door.core->view.version;
+	message.command.attach.seen = door.core->node.view.version;
 	door_hear(&door, door_accept(&door, hello), &message);
 	check_verdict("unsure", "a;reboot has not been heard of");
 	CHECK(strstr(status()->verdict.next, "'weftctl forget NODE'"));

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What status says of each state of a pair. The pair is planted, and the core takes no step. */
-#include "core/node/node.h"
-#include "core/status/report.h"
+#include "core/private.h"
 #include "neighbours.h"
 
 enum { LONG_UNANSWERED = 100 };
@@ -18,21 +17,21 @@ static void check_pair(struct pair pair, enum pair_state state, const char *heal
 	door_start(&door);
 	door_wait(&door, 10000);
 	door_tell(&door, door_join(&door, 6), door_member_of(6, 1, 1));
-	before = door.core->lanes;
+	before = door.core->route.lanes;
 	pair.uid = uid_of(6);
 	pair.heard = true;
-	paths_add(&door.core->paths, &pair.uid)->state = PATH_WHOLE;
-	door.core->settings.wg_ports[0] = 6786;
-	door.core->settings.wg_ports[1] = 6788;
-	door.core->lanes = (struct lanes){ .n = 1, .pairs = &pair, .shown = true };
-	report = report_gather(door.core, &(struct request){ .type = REQUEST_STATUS });
+	paths_add(&door.core->route.paths, &pair.uid)->state = PATH_WHOLE;
+	door.core->node.settings.wg_ports[0] = 6786;
+	door.core->node.settings.wg_ports[1] = 6788;
+	door.core->route.lanes = (struct lanes){ .n = 1, .pairs = &pair, .shown = true };
+	report = report_gather(&door.core->status, &(struct request){ .type = REQUEST_STATUS });
 	CHECK_UINT(report->encryption.pairs.in_state[state], 1);
 	CHECK_STR(health_state_name(report->health), health);
 	if (!CHECK(strstr(report->verdict.what, words) ||
 		   (report->n_warnings &&
 		    strstr(report->warnings[report->n_warnings - 1].text, words))))
 		printf("  '%s' is not in: %s\n", words, report->verdict.what);
-	door.core->lanes = before;
+	door.core->route.lanes = before;
 	door_done(&door);
 }
 

@@ -6,9 +6,9 @@
 #include "base/xalloc.h"
 #include "check.h"
 #include "core/api/explanation.h"
+#include "core/api/page.h"
 #include "core/api/query_result.h"
 #include "core/api/status.h"
-#include "core/diag/page.h"
 #include "wire/util/json.h"
 
 enum { ROWS = 1000, FAULTS = 10 };

@@ -1,0 +1,34 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * What the page shows beside the status and the survey: the addresses of each node's pods, from the
+ * ledger and the sheets, and the trace of this node's worst path. The survey's answer calls this
+ * module; wire/ctl/page_json.c translates the result. All of it is in the step's arena.
+ */
+#include "core/api/types.h"
+
+enum {
+	OVERVIEW_ROWS = 64, /* at once, so that no answer grows with the cluster */
+	OVERVIEW_BLOCKS = 4,
+	OVERVIEW_FULLEST = 42, /* the page draws the blocks of so many nodes */
+};
+
+/* Bit i of a mask is address i of the block. */
+struct overview_block {
+	uint32_t ip;
+	bool known;             /* its sheet is here */
+	uint64_t used, resting; /* resting: of this node's blocks only */
+};
+
+struct overview_node {
+	uint32_t pods, n_blocks;
+	bool among_fullest;
+	struct overview_block blocks[OVERVIEW_BLOCKS]; /* the fullest first */
+};
+
+struct overview {
+	const struct trace_report *trace; /* or NULL */
+	int64_t traced_s;                 /* Unix time */
+	size_t first_row, n_rows;         /* of the survey */
+	struct overview_node nodes[OVERVIEW_ROWS];
+};

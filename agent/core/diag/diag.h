@@ -1,0 +1,65 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * Diagnosis on request, often with the help of other nodes (protocol.md 2.15 and 2.16).
+ *
+ * query.c asks all members one question, as Serf does. Neighbours relay it (query_relay.c), and
+ * each node signs its answer (query_local.c). `weftctl status --all`, `events` and the web page use
+ * this.
+ *
+ * trace.c follows a real packet. It has the kernels at both ends report on one flow (capture.c),
+ * turns the reports into hops (trace_hops.c), and suggests the command that would let the packet
+ * pass (trace_hint.c). explain.c needs no packet: it says which policy allows or denies a flow.
+ */
+#include "base/firewall_hint.h"
+#include "base/instant.h"
+#include "core/api/event.h"
+#include "core/api/explanation.h"
+#include "core/api/message.h"
+#include "core/api/query_result.h"
+#include "core/api/types.h"
+#include "core/member/member.h"
+#include "core/node/node.h"
+
+struct diag_ctx;
+
+/* ---- capture.c */
+
+void watch_run(struct diag_ctx *ctx);
+struct instant watch_deadline(const struct diag_ctx *ctx);
+
+/* ---- explain.c */
+
+void explain_requested(struct diag_ctx *ctx, const struct request *request);
+
+/* ---- member_events.c */
+
+void roster_run(struct diag_ctx *ctx);
+
+/* ---- query.c */
+
+struct surveys *surveys_new(void);
+void surveys_free(struct surveys *surveys);
+
+void survey_requested(struct diag_ctx *ctx, const struct request *request);
+void survey_client_gone(struct diag_ctx *ctx, uint32_t client);
+/* MESSAGE_SURVEY or MESSAGE_SURVEY_ANSWERS. */
+void survey_message(struct diag_ctx *ctx, struct link *link, const struct message *message);
+/* After gossip_flush(): answers use a link only when gossip has left it free. */
+void survey_run(struct diag_ctx *ctx);
+struct instant survey_deadline(const struct diag_ctx *ctx);
+
+/* ---- trace.c */
+
+void trace_requested(struct diag_ctx *ctx, const struct request *request);
+void trace_client_gone(struct diag_ctx *ctx, uint32_t client);
+/* These two also serve other nodes' traces (capture.c). */
+void trace_message(struct diag_ctx *ctx, struct link *link, const struct watch_message *message);
+void trace_watched(struct diag_ctx *ctx, const struct event *event);
+
+/* Somebody looks at the page, which may begin a trace. Returns the trace of a path that is still
+ * torn, without the text of any rule, in the step's arena; or NULL. */
+const struct trace_report *trace_kept(struct diag_ctx *ctx, int64_t *ret_age_ms);
+
+void trace_run(struct diag_ctx *ctx);
+struct instant trace_deadline(const struct diag_ctx *ctx);

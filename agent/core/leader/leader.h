@@ -1,0 +1,193 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * Everything that an agent does to become the leader, and while it is the leader (protocol.md 3.2).
+ *
+ * The leader is the one agent that writes the ledger. It receives the commands of other nodes
+ * (commands.c), checks their sender (session_check.c, token_review.c), and passes them to the
+ * writer in core/ledger. Running pods do not need the leader.
+ *
+ * On plain Linux the ledger is a file on the leader's disk. bootstrap.c creates it. transfer.c
+ * hands the role to another node, force.c takes it from a dead one, and election.c begins the new
+ * term.
+ *
+ * In Kubernetes the ledger is a ConfigMap (k8s_store.c), and the holder of a Lease is the leader
+ * (k8s_lease.c). node_gc.c frees the blocks of deleted Nodes.
+ *
+ * Either store can be restored from an old backup. So a leader first asks the members for their
+ * newest version (catch_up.c), and writes only after that.
+ */
+#include "base/bitmap.h"
+#include "core/api/event.h"
+#include "core/api/token_bucket.h"
+#include "core/api/types.h"
+#include "core/ledger/ledger.h"
+#include "core/member/member.h"
+
+struct leader_ctx;
+struct reviews;
+
+/* ---- bootstrap.c */
+
+void founding_try(struct leader_ctx *ctx);
+/* A sentence on why no cluster is founded or joined yet; empty: it is. */
+void founding_waiting_for(const struct leader_ctx *ctx, char text[static TEXT_LEN_MAX + 1]);
+
+/* ---- catch_up.c */
+
+/* Earlier answers no longer count. An active keeper is held until witness_heard(). */
+void witness_ask(struct leader_ctx *ctx);
+bool witness_heard(const struct leader_ctx *ctx);
+bool witness_lacks_followers(const struct leader_ctx *ctx);
+void witness_ping(struct leader_ctx *ctx, const struct link *link, const struct ping *ping);
+struct instant witness_deadline(const struct leader_ctx *ctx);
+
+/* ---- commands.c */
+
+void commands_take(struct leader_ctx *ctx, struct link *link, const struct command *command);
+/* `weftctl forget`: answered when the RECLAIM is stored. */
+void commands_forget(struct leader_ctx *ctx, uint32_t client, const struct reclaim *reclaim);
+void commands_client_gone(struct leader_ctx *ctx, uint32_t client);
+void commands_reply(struct leader_ctx *ctx, const struct keeper_chosen *chosen);
+/* The write by which an heir tests its disk has finished. */
+void commands_heir_stored(struct leader_ctx *ctx, int error, const char *text);
+
+#define HEIR_TAG (UINT64_C(4) << 56)
+
+/* ---- election.c */
+
+struct terms {
+	uint64_t begun;  /* the last term that this process tried */
+	uint64_t proven; /* this version was signed: no term begins by itself on less */
+	uint64_t shown;  /* the view's term */
+	bool named;      /* the view names this node, and the witnesses were asked */
+	struct instant again_at;
+	struct instant heir_until; /* this process has just agreed to a hand-over */
+	uint32_t asked_on;         /* the link that waits for this consent; 0: none */
+	uint64_t asked_seq;
+	struct instant changed_at; /* the view */
+};
+
+/* True: keeper.log has a value to show. */
+bool terms_start(struct leader_ctx *ctx, bool log_lost);
+/* `who` shows this keeper's signature under a version that its store lacks. */
+void terms_went_back(struct leader_ctx *ctx, const char *who, uint64_t version);
+bool terms_view_changed(struct leader_ctx *ctx); /* true: to another term */
+void terms_run(struct leader_ctx *ctx);
+
+/* ---- force.c */
+
+#define TAKE_ADVISE_LOG                                                                       \
+	"start another node, which may have the ledger, or restore the file, or give up the " \
+	"cluster with 'weftd --reset'"
+
+enum take_state { TAKE_NONE, TAKE_ANNOUNCED, TAKE_BEGUN, TAKE_STATE_COUNT };
+
+/* After a power cut no node has a session, and so no record. A refused take dials such nodes. */
+struct roll_call {
+	size_t n_left;          /* rows to dial */
+	struct instant at;      /* of the last dial */
+	uint64_t version;       /* of the view whose rows are meant; 0: no call */
+	struct bitmap answered; /* by position */
+};
+
+struct take {
+	enum take_state state;
+	uint32_t client;
+	bool advised;         /* the log has said that the keeper is lost */
+	struct instant since; /* of the state */
+	size_t n_without;
+	struct uid without[KEEPER_WITHOUT_MAX];
+	struct roll_call call;
+};
+
+void take_requested(struct leader_ctx *ctx, uint32_t client, const struct keeper_request *request);
+void take_client_gone(struct leader_ctx *ctx, uint32_t client);
+/* This node began its term, and has no ledger now. */
+bool take_lacks_log(const struct leader_ctx *ctx);
+void take_greeted(struct leader_ctx *ctx, const struct hello *hello);
+void take_run(struct leader_ctx *ctx);
+struct instant take_deadline(const struct take *take);
+
+/* ---- k8s_store.c */
+
+/* NULL: only time has passed. */
+void shared_answered(struct leader_ctx *ctx, const struct call_answer *answer);
+/* After all that submits commands. */
+void shared_run(struct leader_ctx *ctx);
+struct instant shared_deadline(const struct leader_ctx *ctx);
+
+/* Why no block can be granted, now or soon, in the step's arena; or NULL. */
+const char *shared_warning(struct leader_ctx *ctx);
+
+/* This node holds the Lease, and asks the listed nodes whether they have a ledger. */
+bool shared_searches(const struct leader_ctx *ctx);
+/* The keeper's node, if gossip does not bring its term; or NULL. */
+const char *shared_node_to_dial(const struct leader_ctx *ctx);
+/* This keeper has gone on without such a term, so blocks that seem FREE may have pods. */
+bool shared_defers(const struct leader_ctx *ctx, const struct command *command);
+
+/* ---- node_gc.c */
+
+enum {
+	RECLAIM_LOOK_MS = 15000,
+	RECLAIM_GAP_MS = 60000, /* between two looks: the count begins anew */
+	RECLAIM_SILENCE_MS = 300000,
+	RECLAIM_QUESTIONS = 8, /* in one look */
+};
+
+void reclaims_told(struct leader_ctx *ctx, const struct platform_news *news);
+/* Returns how many questions there are. */
+size_t reclaims_ask(struct leader_ctx *ctx, struct platform_question ret[static RECLAIM_QUESTIONS]);
+/* For the keeper's status; or NULL. */
+const char *reclaims_warning(struct leader_ctx *ctx);
+
+/* ---- readdress.c */
+
+bool moved_holds(const struct leader_ctx *ctx);
+const char *moved_advice(struct leader_ctx *ctx); /* NULL unless it holds */
+/* An agent with our uid has greeted. */
+void moved_met(struct leader_ctx *ctx, const struct link *link, const struct hello *hello);
+void moved_refused(struct leader_ctx *ctx, const struct link *link); /* by BYE(TWIN) */
+struct instant moved_deadline(const struct leader_ctx *ctx);
+
+/* ---- session_check.c */
+
+void inquiries_stamp_own(const struct leader_ctx *ctx, struct command *command);
+/* This link gives way to an older one with the same uid, so no ATTACH can come over it. */
+void inquiries_twin_refused(struct leader_ctx *ctx, const struct link *link);
+/* A message came over this greeted link. */
+void inquiries_heard(struct leader_ctx *ctx, const struct link *link);
+
+/* ---- token_review.c */
+
+void reviews_done(struct reviews *reviews);
+void reviews_told(struct leader_ctx *ctx, const struct platform_news *news);
+/* Returns how many new questions there are; at most `room` are open at once. */
+size_t reviews_ask(struct leader_ctx *ctx, size_t room, struct platform_question *ret);
+
+/* The token for our ATTACH, in the step's arena; empty if it needs none. False: we lack it. */
+bool reviews_own_token(struct leader_ctx *ctx, const struct uid *to, struct bytes *ret);
+/* The keeper's own ATTACH needs no review: the store has let this node write. */
+void reviews_stamp_own(const struct leader_ctx *ctx, struct command *command);
+
+/* ---- transfer.c */
+
+enum handover_state { HANDOVER_NONE, HANDOVER_ASKING, HANDOVER_ENDING, HANDOVER_STATE_COUNT };
+
+struct handover {
+	enum handover_state state;
+	uint32_t client;
+	uint64_t term;     /* that shall end */
+	struct uid wanted; /* zero: any member */
+	uint64_t seq;      /* of the question; random, so only those that were asked know it */
+	struct instant ask_at, until;
+	char why[TEXT_LEN_MAX + 1]; /* it has not happened yet */
+};
+
+void handover_requested(struct leader_ctx *ctx, uint32_t client, const char *heir);
+/* The heir's answer, or any other reply. */
+void handover_reply(struct leader_ctx *ctx, const struct link *link, const struct reply *reply);
+void handover_client_gone(struct handover *handover, uint32_t client);
+void handover_run(struct leader_ctx *ctx);
+struct instant handover_deadline(const struct handover *handover);

@@ -1,0 +1,336 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/* The state of leader/, and what its files share. No other subsystem includes this. */
+#include "core/ipam/ipam.h"
+#include "core/leader/leader.h"
+#include "core/member/member.h"
+#include "core/node/node.h"
+#include "core/replica/replica.h"
+
+/* ---- bootstrap.c */
+
+/* The ledger object does not exist. False: not yet, or never. */
+bool founding_try_shared(struct leader_ctx *ctx);
+
+/* ---- catch_up.c */
+
+enum { WITNESS_LINKED_MS = 10000, WITNESS_ALONE_MS = 30000, WITNESS_TAKER_MS = 25000 };
+enum { WITNESS_FOLLOWERS_MIN = 3 }; /* where the neighbours stand for a large cluster */
+
+struct witness {
+	bool asking;
+	bool linked; /* with an agent of the cluster: since the question, or else now */
+	struct instant until;
+	uint64_t generation;  /* of the view, whose positions of rows follow */
+	struct bitmap shown;  /* these know no more than we do */
+	size_t n_done;        /* no row before this is waited for */
+	struct instant early; /* see witness_backdate() */
+	uint64_t stored;      /* 0: not backdated */
+	size_t n_followers_awaited;
+};
+
+/* After witness_ask(), for a node that takes another's Lease: the store has this version, and was
+ * not restored since then. That time counts, too, unless this node or a neighbour knows more. */
+void witness_backdate(struct leader_ctx *ctx, struct instant since, uint64_t stored);
+/* The asker knows by other means that no node has more. */
+void witness_end(struct leader_ctx *ctx);
+/* A keeper that has taken the ledger is held until so many members show its term (3.8). */
+void witness_await_followers(struct leader_ctx *ctx, size_t n);
+void witness_run(struct leader_ctx *ctx);
+
+/* ---- commands.c */
+
+enum {
+	COMMANDS_INTERVAL_MS = 1000,
+	COMMANDS_NAME_INTERVAL_MS = 3600000,
+	COMMANDS_LAN_NAMES = 256, /* at once from one /64: as many nodes as a /24 holds */
+};
+
+/* ---- election.c */
+
+enum {
+	TERMS_AGAIN_MS = 600000, /* a liar or a clone can cause one new term in this time */
+	TERMS_HEIR_MS = 10000,
+	TERMS_RIVAL_MS = 30000, /* a rival that is not ahead has given way by then */
+	TERMS_RIVAL_AHEAD = 64, /* terms; a liar must not use up the numbers */
+};
+
+/* With a fresh key, above `above` and all terms that this node has had. */
+void terms_begin(struct leader_ctx *ctx, const struct ledger *base, uint64_t above);
+
+/* ---- force.c */
+
+enum { TAKE_ANNOUNCE_MS = 10000, TAKE_STORE_MS = 15000, TAKE_SPREAD_MS = 60000 };
+enum { TAKE_CALL_MS = 100, TAKE_ANSWER_VALID_MS = 120000 };
+
+/* ---- k8s_call.c */
+
+struct open_call {
+	uint64_t id; /* 0: none is open */
+	enum call_type type;
+	struct instant until;
+	char trouble[TEXT_LEN_MAX + 1]; /* why the last one failed; or empty */
+};
+
+/* The caller completes the result, which lives in the step's arena. */
+struct store_call *calls_open(struct leader_ctx *ctx, struct open_call *open, enum call_type type);
+/* What ends the call now; or NULL. `answer` may be another call's, or NULL. */
+const struct call_answer *calls_close(const struct leader_ctx *ctx, struct open_call *open,
+				      const struct call_answer *answer);
+
+static inline bool revision_eq(const struct revision *a, const struct revision *b)
+{
+	return strcmp(a->text, b->text) == 0;
+}
+
+/* ---- k8s_lease.c */
+
+enum {
+	LEASE_READ_MS = 2000,
+	LEASE_WATCHERS = 8,      /* about so many nodes read the Lease at a time */
+	LEASE_MISSED_MS = 60000, /* the longest rest of a node that misses the keeper */
+	LEASE_HIDDEN_MS = 30000, /* no other node has dialled this one for so long */
+	LEASE_POOR_RENEW_MS = 2 * LEASE_DURATION_MS, /* a better node takes it meanwhile ... */
+	LEASE_POOR_TAKE_MS = 3 * LEASE_DURATION_MS,  /* ... and another poor one does not */
+};
+
+struct lease {
+	struct open_call call;
+	bool held;    /* until another holder is read, however long the API server is away */
+	bool current; /* the last call gave `revision` and `holder` */
+	struct revision revision;
+	char holder[NAME_LEN_MAX + 1];
+	struct instant since;       /* that revision was first seen */
+	bool taken;                 /* from another node, by the last write */
+	struct instant quiet_since; /* ... whose last revision was first seen then */
+	struct instant holder_since;
+	struct instant answered_at;
+	int64_t rest_ms;           /* from then until the next read */
+	struct instant not_before; /* no attempt to take it */
+	struct instant dialled_at; /* others could last reach this node */
+};
+
+void lease_run(struct leader_ctx *ctx);
+void lease_answered(struct leader_ctx *ctx, const struct call_answer *answer);
+/* Let it run out, and leave it to others for so long. */
+void lease_give_up(struct leader_ctx *ctx, int64_t ms);
+struct instant lease_deadline(const struct leader_ctx *ctx);
+
+/* ---- k8s_store.c */
+
+enum {
+	SHARED_RETRY_MS = 250, /* doubles with each call that leads nowhere, up to ... */
+	SHARED_RETRY_MAX_MS = 2000,
+	SHARED_HEAD_MS = 60000,     /* between two reads of a head that agrees with the view */
+	SHARED_HEAD_NODES = 100,    /* each so many nodes add one such pause */
+	SHARED_GOSSIP_MS = 5000,    /* a term has arrived by then, unless we are on an island */
+	SHARED_MISSING_MS = 60000,  /* the search for a version that this node has once shown */
+	SHARED_STRANDED_MS = 20000, /* a holder that knows our term has restored it by then */
+	SHARED_HOLDS_MS = 30000,    /* nodes with blocks of a lost term have attached by then */
+	SHARED_UNFIT_MS = 60000,
+	SHARED_FAILURES_MAX = 8,
+	SHARED_WARN_PERCENT = 90,
+	SHARED_NAMES_PERCENT = 95, /* the rest is for blocks, and for rows that end */
+	SHARED_BLOCKS_PERCENT = 99,
+};
+
+enum shared_state {
+	SHARED_FOLLOWING,
+	SHARED_READING,
+	SHARED_ASKING,
+	SHARED_KEEPING,
+	SHARED_STATE_COUNT,
+};
+
+struct shared {
+	enum shared_state state;
+	struct instant since; /* of the state */
+	struct open_call call;
+	struct instant answered_at;
+	uint32_t n_tries;             /* calls since the last progress */
+	uint32_t n_failures;          /* of this holder, while its Lease works */
+	struct instant head_since;    /* the head has named its key; 0: there never was one */
+	struct instant behind_since;  /* shared_is_behind() */
+	struct instant grants_at;     /* no new block before */
+	uint64_t claimed;             /* the neighbours' highest term, at the last read */
+	struct revision revision;     /* that the next write replaces */
+	struct ledger value;          /* as read; only while ASKING */
+	struct ledger_head written;   /* by the open call */
+	uint32_t bytes;               /* of the value, with a guess for commands under way */
+	char unfit[TEXT_LEN_MAX + 1]; /* why this node cannot use the object; or empty */
+};
+
+/* False: the object is too full for this command. */
+bool shared_reserve_room(struct leader_ctx *ctx, const struct command *command);
+
+bool shared_may_keep(const struct leader_ctx *ctx);
+/* This holder's reads, writes or disk fail, and another node's may work. */
+bool shared_is_failing(const struct leader_ctx *ctx);
+/* The store named this node's term once, and now names none that the node can follow. */
+bool shared_is_behind(const struct leader_ctx *ctx);
+/* ... and the holder of the Lease does not repair that, so this node must. */
+bool shared_is_stranded(const struct leader_ctx *ctx);
+bool shared_hears_of_term_after(const struct leader_ctx *ctx, uint64_t term);
+/* This holder has waited long enough for a version that it has once shown. */
+bool shared_search_is_over(const struct leader_ctx *ctx);
+/* A neighbour claims a later term than this one. If that is true, it soon takes the Lease. */
+bool shared_awaits_stranded(const struct leader_ctx *ctx, uint64_t term);
+/* The value that was read has a change which this node's later ledger cannot descend from. */
+bool shared_has_forked(const struct leader_ctx *ctx);
+/* A node rests up to so long between two watches of the Lease. */
+int64_t shared_rest_span_ms(const struct leader_ctx *ctx);
+
+/* ---- node_gc.c */
+
+/* A session whose Node is not listed. */
+struct unlisted {
+	struct uid uid;
+	uint64_t epoch;
+	uint64_t incarnation, version; /* of its record; 0: none */
+	bool was_down;                 /* with that record */
+	struct instant since;          /* these three are so */
+	uint64_t question;             /* of the last look; 0: none */
+};
+
+struct reclaims {
+	size_t n;
+	struct unlisted *items; /* owned; in order of uid */
+	struct instant looked_at;
+};
+
+/* ---- readdress.c */
+
+enum { MOVED_TWIN_MS = 60000 }; /* no link to a dead machine lasts so long */
+
+struct moved {
+	bool cleared; /* by silence, or by the operator */
+	bool copy;    /* the original was found: its silence never counts again */
+	int64_t silent_ms;
+	struct instant look_at, dial_at;
+	struct endpoint told_by; /* the last agent that knew of the original; or empty */
+	struct instant first_told_at;
+};
+
+void moved_run(struct leader_ctx *ctx);
+
+/* ---- session_check.c */
+
+enum {
+	INQUIRY_SILENCE_MS = 15000,
+	INQUIRY_STEP_MS = 2000, /* of silence at most, from one ATTACH to the next */
+	INQUIRY_DIAL_MS = 4000,
+	INQUIRY_IDLE_MS = 10000, /* without an ATTACH: the inquiry ends */
+	INQUIRY_WITNESS_MS = 2 * LINK_PING_MS,
+	INQUIRY_RECORDS_ALIVE = 3, /* the one that we had, one that may be late, and an answer */
+	INQUIRIES_MAX = 256,
+};
+
+struct inquiry_agent {
+	struct uid uid;
+	struct boot_id boot;
+};
+
+struct inquiry {
+	uint64_t epoch; /* the key */
+	struct inquiry_agent sought,
+		answers; /* the session's; the one that we dialled at `place` */
+	struct endpoint place;
+	bool alive;
+	uint32_t n_records;
+	uint64_t incarnation, version; /* of the last record */
+	struct instant asked_at, dial_at;
+	int64_t silent_ms;
+};
+
+/* A session that ran while another agent claimed its row. Its silence never counts again. */
+struct rivalry {
+	struct uid uid;
+	uint64_t epoch;
+};
+
+struct inquiries {
+	size_t n, cap;
+	struct inquiry *items; /* owned */
+	size_t n_rivalries, cap_rivalries;
+	struct rivalry *rivalries; /* owned; at most one for each row */
+};
+
+/* Stamps observed.found of an ATTACH that came over this link. False: not known yet. */
+bool inquiries_stamp(struct leader_ctx *ctx, const struct link *link, struct command *command);
+/* The ledger has a third member, and this node hears none. */
+bool core_may_be_cut_off(const struct leader_ctx *ctx, const struct uid *sought);
+
+/* ---- token_review.c */
+
+enum {
+	REVIEWS_MAX = 1024,
+	REVIEWS_OPEN_MAX = 256,     /* without a result */
+	REVIEW_INTERVAL_MS = 10000, /* for each source address, after a burst */
+	REVIEW_VALID_MS = 30000,    /* a result; longer than the search for a session */
+	REVIEW_RETRY_MS = 2000,
+};
+
+enum review_state { REVIEW_WAITING, REVIEW_ASKED, REVIEW_PROVEN, REVIEW_REJECTED, REVIEW_FAILED };
+
+struct review {
+	struct hash key; /* of uid, name and token */
+	struct hash name;
+	enum review_state state;
+	struct instant until;
+	uint64_t question;
+	uint8_t *token; /* owned; while WAITING */
+	size_t token_len;
+	char ref[NODE_REF_MAX + 1];
+};
+
+struct reviews {
+	size_t n, cap;
+	struct review *items; /* owned; the oldest first */
+	struct quota quota;
+	uint8_t *own_token; /* owned */
+	size_t own_len;
+};
+
+/* Stamps an ATTACH from this source address, and removes its token. Unless OK, *ret_why is set. */
+enum outcome reviews_stamp(struct leader_ctx *ctx, const struct uid *source,
+			   struct command *command, const char **ret_why);
+
+/* ---- transfer.c */
+
+enum { HANDOVER_ASK_MS = 500, HANDOVER_WAIT_MS = 25000 /* less than weftctl waits */ };
+
+/* NULL, or why this node will not be the heir. */
+const char *handover_objection(const struct leader_ctx *ctx);
+/* Our keeper's answer to the last entry. */
+void handover_stored(struct leader_ctx *ctx, const struct reply *reply);
+
+struct leader_ctx {
+	/* These belong to the folders below. core_connect() sets them. */
+	struct node_ctx *node;
+	struct member_ctx *member;
+	struct replica_ctx *replica;
+	struct ipam_ctx *ipam;
+	struct out *out;
+	const struct config *settings;
+	struct ledger *view;
+	const struct members *members;
+	struct links *links;
+	const struct keys *keys;
+	struct dial *dial;
+	struct trust *trust;
+	const struct session *session;
+	const struct durable *durable;
+
+	struct lease lease;
+	struct shared shared;
+	struct terms terms;
+	struct handover handover;
+	struct take take;
+	struct moved moved;
+	struct witness witness;
+	struct quota command_quota, name_quota; /* the keeper's (leader/commands.c) */
+	struct inquiries inquiries;
+	struct reviews reviews;
+	struct reclaims reclaims;
+	uint32_t forget_client; /* waits for its RECLAIM; 0: none */
+};

@@ -1,0 +1,218 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/* The state of ledger/, and what its files share. No other subsystem includes this. */
+#include "core/ledger/ledger.h"
+
+struct block_row;
+
+/* ---- allocate.c */
+
+struct ledger_chooser {
+	const struct ledger *ledger;
+	const struct uid *uid;
+	uint32_t members; /* as the keeper counted them */
+	size_t n_own;
+	uint32_t own[OWN_BLOCKS_MAX]; /* ascending; grows with what was chosen */
+};
+
+/* Looks up what the peer owns; ledger and uid are borrowed. */
+void ledger_chooser_init(struct ledger_chooser *chooser, const struct ledger *ledger,
+			 const struct uid *uid, uint32_t members);
+/* The next block for somebody who still wants `wanted`. The caller must make it OWNED before it
+ * asks again. False: none is FREE, or the peer has OWN_BLOCKS_MAX. */
+bool ledger_choose(struct ledger_chooser *chooser, size_t wanted, uint32_t *ret_block);
+
+enum { NAME_SHOWN = 64 };
+
+void ledger_say(struct reply *reply, enum outcome outcome, const char *format, ...)
+	__attribute__((format(printf, 3, 4)));
+void ledger_set_block(struct ledger *ledger, uint32_t block, enum block_state state,
+		      const struct uid *owner, enum evidence evidence);
+/* Without its owner's word, so pods may live there: the block cools long, and names that owner. */
+void ledger_reclaim_block(struct ledger *ledger, uint32_t block, enum evidence evidence);
+
+bool ledger_attach(struct ledger *ledger, const struct command *command, struct reply *reply);
+
+bool ledger_change_term(struct ledger *ledger, const struct command *command, struct reply *reply);
+/* False: the command must wait for the next keeper. It has used no seq. */
+bool ledger_term_admits(const struct ledger *ledger, const struct command *command,
+			struct reply *reply);
+
+bool ledger_grow_range(struct ledger *ledger, const struct command *command, struct reply *reply);
+bool ledger_set_limit(struct ledger *ledger, const struct command *command, struct reply *reply);
+bool ledger_set_prefix6(struct ledger *ledger, const struct command *command, struct reply *reply);
+
+/*
+ * How the ledger's own files put rows in: no law is asked here, but the indexes are kept.
+ * The root is valid again after ledger_rehash(). For ledger*.c and writer.c alone.
+ */
+
+/* Block numbers stay. The range may shrink only by blocks that were never touched. */
+void ledger_put_config(struct ledger *ledger, const struct ledger_config *config);
+void ledger_put_block(struct ledger *ledger, uint32_t block, const struct block_row *row);
+void ledger_put_peer(struct ledger *ledger, const struct peer_row *row);
+/* Drops the rows that go between these versions. */
+void ledger_expire_rows(struct ledger *ledger, uint64_t from, uint64_t to);
+/* Another row has this row's uid. */
+bool ledger_has_twin(const struct ledger *ledger, const struct peer_row *row);
+
+/* As ledger_copy(), but `from` is left empty. */
+void ledger_move(struct ledger *to, struct ledger *from);
+/* The config, version and root of `from`, with only the rows changed after a version within the
+ * horizon. That is enough for ledger_catch_up() and ledger_rows_after() from that version. */
+void ledger_copy_changes(struct ledger *to, const struct ledger *from, uint64_t after);
+
+/* A transaction, at the cost of what it changes. After a rollback the texts of all rows are where
+ * they were, but the rows themselves may have moved. */
+void ledger_begin(struct ledger *ledger);
+void ledger_commit(struct ledger *ledger);
+void ledger_roll_back(struct ledger *ledger);
+
+struct ledger_tree *ledger_tree_new(void);
+void ledger_tree_free(struct ledger_tree *tree);
+void ledger_tree_mark_block(struct ledger *ledger, uint32_t block);   /* block 0: the config too */
+void ledger_tree_mark_peer(struct ledger *ledger, uint16_t position); /* changed, or new */
+void ledger_tree_drop_peer(struct ledger *ledger, uint16_t position);
+void ledger_rehash(struct ledger *ledger);
+
+static inline bool ledger_block_is_of(const struct block_row *row, const struct uid *uid)
+{
+	return row->state == BLOCK_OWNED && uid_eq(&row->owner, uid);
+}
+
+/* Rows changed after `after`, whole versions only, about max_bytes of them but at least one
+ * version's. Returns the version up to which nothing is missing. Rows live in the arena. */
+uint64_t ledger_rows_after(const struct ledger *ledger, uint64_t after, size_t max_bytes,
+			   struct arena *arena, struct rows *ret);
+/* What they take on the wire or in a log, estimated from above. */
+size_t ledger_rows_bytes(const struct rows *rows);
+
+/* ---- writer_format.c */
+
+/* A command that took effect in this ledger, or an ATTACH that was denied: fact -> decision. */
+void keeper_tell(struct out *out, const struct ledger *ledger, const struct command *command,
+		 const struct reply *reply);
+/* n blocks, `first` among them, have become FREE. */
+void keeper_tell_thawed(struct out *out, const struct ledger *ledger, uint32_t first, size_t n);
+
+/* ---- writer_log.c */
+
+struct keeper_log {
+	uint8_t term_seed[32];
+	struct sign_pk term_pk;  /* whose seed may be on the disk; zero: none */
+	struct instant erase_at; /* not before; never: it is under way, or done */
+	uint64_t last_write;  /* complete or not: its number is never used again; 0: an empty log */
+	struct ledger *value; /* the newest durable one; version 0: none */
+	struct ledger own;    /* holds it until keeper_log_move_value() */
+	bool contradictory;   /* the log cannot be what this agent wrote */
+
+	struct keeper_log_parts { /* of a value that spans records, until its last one */
+		bool open, whole;
+		uint64_t base_version, version;
+		uint64_t after; /* where the next part's rows begin */
+		size_t bytes;
+		struct ledger value;
+	} parts;
+
+	size_t whole_bytes, change_bytes; /* what the log holds, estimated */
+	size_t written_bytes;             /* by the store under way */
+	bool written_whole;
+	bool rewrite; /* a store failed half-way, perhaps: the next one replaces the file */
+};
+
+void keeper_log_init(struct keeper_log *log);
+void keeper_log_done(struct keeper_log *log);
+void keeper_log_move_value(struct keeper_log *log, struct ledger *to);
+
+/* One record, oldest first. False: it contradicts what came before. */
+bool keeper_log_read(struct keeper_log *log, const struct record_keeper *record);
+
+/* `next` is the first value of a term, or the changes to the log's value. A preview has all its
+ * rows. It may use the log's value for that, so it must end before anything else reads that. */
+const struct ledger *keeper_log_preview(struct keeper_log *log, const struct ledger *next);
+void keeper_log_end_preview(struct keeper_log *log);
+
+/* Ask io/ to make `next` durable. */
+void keeper_log_write(struct keeper_log *log, const struct ledger *next, uint64_t tag,
+		      struct out *out);
+/* It is durable: the value catches up with `next`, which is left empty. */
+void keeper_log_written(struct keeper_log *log, struct ledger *next);
+/* It is not, and the file may have a torn tail. */
+void keeper_log_not_written(struct keeper_log *log);
+/* Ask io/ to empty the file, if it may hold a term key. */
+void keeper_log_erase(struct keeper_log *log, uint64_t tag, struct out *out);
+void keeper_log_erased(struct keeper_log *log, int error, const char *text, struct out *out);
+
+/*
+ * Shared by writer.c (the rounds of a term) and writer.c (how a term begins and ends).
+ *
+ *   SILENT --keeper.log is good--> IDLE <--durable, or refused-- STORING
+ *     |                              ^ |                            ^
+ *     found, begin                   | +------commands wait---------+
+ *     v                              |
+ *   FOUNDING --durable---------------+      from everywhere: SILENT, when the term is over
+ *     v ^                                   after a failed sync: DEAD, and the process ends
+ *   FOUND_LATER: the disk was full
+ */
+
+enum keeper_state {
+	KEEPER_SILENT,
+	KEEPER_FOUNDING,
+	KEEPER_FOUND_LATER,
+	KEEPER_IDLE,
+	KEEPER_STORING,
+	KEEPER_DEAD,
+	KEEPER_STATE_COUNT,
+};
+
+struct job { /* a command from submit to answer */
+	uint32_t link;
+	bool gone;  /* nobody waits for the answer */
+	bool acted; /* it made a new version */
+	struct instant since;
+	struct command command;
+	struct reply reply;
+};
+
+struct jobs {
+	size_t n, cap;
+	struct job *items; /* owned */
+};
+
+struct cooling { /* a block that cools, as this keeper saw it begin */
+	uint32_t block;
+	uint64_t changed; /* if the row has another, it is another cooling, or over */
+	struct instant until;
+};
+
+struct keeper {
+	enum keeper_state state;
+	struct uid uid;
+	struct keeper_log log;
+	struct sign_key term_key;
+	uint64_t n_stores;
+	bool held;
+	bool unshared;  /* the shared store must have `next` before keeper.log */
+	bool suspended; /* that store is in doubt */
+
+	struct jobs waiting;
+	size_t n_expected; /* the next round waits for so many, until `gather_until` */
+	struct instant gather_until;
+	struct jobs round;
+	struct ledger next; /* STORING: only what the round changes; FOUNDING: the whole value */
+	size_t n_thawed;    /* blocks that this round makes FREE */
+	uint32_t first_thawed;
+
+	size_t n_answers, cap_answers;
+	struct keeper_reply *answers; /* owned; since the core last took them */
+
+	size_t n_cooling, cap_cooling;
+	struct cooling *cooling;   /* owned; in order of `until`; the first is never outdated */
+	struct instant not_before; /* no store of our own accord before this: the disk was full */
+};
+
+void keeper_become(struct keeper *keeper, enum keeper_state next);
+void keeper_refuse_suspended(struct keeper *keeper, struct jobs *jobs);
+void keeper_store_next(struct keeper *keeper, struct out *out);
+/* The value has been replaced: a cooling that this keeper has not seen before begins now. */
+void keeper_review_cooling(struct keeper *keeper, struct instant now);

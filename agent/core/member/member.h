@@ -1,0 +1,534 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * Membership: which agents exist, how to reach them, and which of them seem to be down (protocol.md
+ * 2).
+ *
+ * An agent keeps a few TCP connections, however large the cluster is. dial.c chooses the peers,
+ * conn.c holds the state machine of a connection, and hello.c accepts or refuses the peer's first
+ * message.
+ *
+ * Each agent signs one record about itself, with its addresses, MTU and keys. table.c stores the
+ * newest record of each member. gossip.c floods a new record over all connections, and
+ * anti_entropy.c compares digests to fetch what the flood has missed. A record counts only while
+ * the ledger lists its node.
+ *
+ * A dead peer is noticed in failure_detector.c, much as in SWIM. If a peer is silent, we ask
+ * neighbours to reach it (indirect_ping.c). If they fail too, we gossip a suspicion (suspicion.c),
+ * which the peer can refute with a newer record. A suspicion changes no route: the peer's kernel
+ * may still forward packets while its agent restarts.
+ */
+#include "base/bitmap.h"
+#include "base/instant.h"
+#include "core/api/event.h"
+#include "core/api/message.h"
+#include "core/api/out.h"
+#include "core/api/sign.h"
+#include "core/api/status.h"
+#include "core/ledger/ledger.h"
+
+struct core;
+struct link;
+struct member_ctx;
+
+/* ---- adopt.c */
+
+const char *adopt_warning(struct member_ctx *ctx); /* or NULL */
+void adopt_requested(struct member_ctx *ctx, uint32_t client, const struct uuid *cluster);
+/* This node has left its cluster, and has not found the adopted one yet. */
+bool adopt_is_pending(const struct member_ctx *ctx);
+
+/* ---- anti_entropy.c */
+
+enum {
+	REPAIR_FORCED_MS = 60000,
+	REPAIR_PATIENCE_MS = 200, /* for a page; then another neighbour is asked, too */
+	REPAIR_PAGES_PER_TICK = 8,
+	REPAIR_FLOOD_MAX = 16, /* new members in a larger page are announced by a DIGEST */
+};
+
+struct link_repair {
+	bool compared; /* a PING has come */
+	bool digest_due;
+	struct instant differ_since; /* never: the digests agree */
+
+	bool fetching, awaits_page, got_bulk;
+	struct bucket_set buckets, later; /* being fetched; found different in the meantime */
+	struct uid cursor;
+	struct instant asked_at;
+
+	struct want_members *request; /* the neighbour's, unanswered; owned with its leaves */
+	struct instant served_at;
+};
+
+/* Repair is the last class of sending: all else has left, the ledger above all. */
+bool repair_is_idle(const struct member_ctx *ctx, const struct link *link);
+void repair_ping(struct member_ctx *ctx, struct link *link, const struct ping *ping);
+void repair_digest(struct member_ctx *ctx, struct link *link, const struct digest *digest);
+void repair_request(struct link *link, const struct want_members *request);
+/* After gossip_delta(). */
+void repair_page(struct member_ctx *ctx, struct link *link, const struct delta *delta);
+/* The other neighbours probably have these records: they are not flooded. */
+bool repair_is_bulk(const struct delta *delta);
+void repair_run(struct member_ctx *ctx);
+struct instant repair_deadline(const struct member_ctx *ctx);
+
+/* ---- conn.c */
+
+enum link_state { LINK_CONNECT, LINK_HANDSHAKE, LINK_HELLO, LINK_UP, LINK_DRAIN, LINK_STATE_COUNT };
+
+enum {
+	LINK_CONNECT_MS = 2000,
+	LINK_GREET_MS = 5000,
+	LINK_DRAIN_MS = 2000,
+	LINK_PING_MS = 3000,
+	LINK_DEAD_MS = 12000,
+	LINK_SLOW_MS = 15000,
+	LINK_FLUSH_MS = 20,
+	LINK_DIFFER_MS = 2000,
+	LINK_DIALLED_WANTED = 3, /* one successor, two at random */
+	LINK_ENOUGH = 3,         /* an agent with so many leaves scarce places to others */
+	LINK_ACCEPTED_SOFT = 12,
+	LINK_ACCEPTED_HARD = 16,
+	LINK_DISPLACE_MS = 600000, /* between two displacements for one uid */
+	LINK_DISPLACERS_MAX = 64,  /* uids that may displace a link in that time */
+	LINK_SHUN_MS = 600000,
+	LINK_SHUNNED_MAX = 64,        /* then the oldest is forgiven */
+	LINK_COMMAND_PLACES = 256,    /* a keeper's, for short command links */
+	LINK_COMMAND_IDLE_MS = 10000, /* then the dialler closes one */
+	LINK_COMMAND_GRACE_MS = 500,  /* the next command may be on its way for so long */
+};
+
+/* The ledger's transfers over one link (replica/sync.c). */
+struct link_feed {
+	uint64_t cursor; /* the neighbour has every row up to here, or was sent it */
+	bool asked;      /* it wants all frames up to our version */
+	bool paused;     /* it was offered the first of several frames, and has not asked */
+	bool offer;      /* it may not know our term: the next frame has the config */
+	struct instant rewinds_paced;
+
+	struct ledger_intake intake;
+	struct sign_pk shows;   /* the term key that the neighbour follows; zero: none */
+	struct instant ask_at;  /* we need its rows from then on; never: we do not */
+	struct instant copy_at; /* no full copy is requested before */
+	uint8_t n_copies, n_turns_lost;
+};
+
+/* The term of a neighbour that shows another key than ours (replica/trust.c). */
+struct link_term {
+	uint64_t number; /* 0: its config has not come */
+	struct uid keeper;
+	struct term_proof proof;
+	struct instant since;
+	bool vouched; /* by the keeper of our term */
+};
+
+/* Anti-entropy for the pods of other nodes (policy/endpoints_sync.c). */
+struct link_sheets {
+	bool compared; /* a PING has come */
+	bool digest_due;
+	struct instant differ_since; /* never: the digests agree */
+
+	bool differs, wants;      /* the next two may have a bit */
+	struct bucket_set differ; /* they become wanted blocks once we have its ledger */
+	struct bitmap wanted;     /* blocks */
+	size_t n_asked;           /* 0: no page is awaited */
+	uint16_t asked[FRAME_SHEETS_MAX];
+	struct instant asked_at, rests_until;
+
+	struct sheets_request *request; /* the neighbour's, unanswered; owned */
+	struct instant served_at;
+};
+
+struct link {
+	uint32_t id;
+	enum link_state state;
+	bool dialled;
+	bool greeted; /* the other side's HELLO was good: uid and the like are known */
+	bool refused; /* ... or it was not */
+	bool was_up;
+	bool placed;         /* a PING came: the other side has a place for this link */
+	enum link_want want; /* the dialler's */
+	struct endpoint remote;
+	struct endpoint listens; /* where the other side can be dialled, once greeted */
+	bool from_listener;      /* its HELLO names that endpoint: no NAT is in between */
+	struct uid meant;        /* the member that we dialled; zero: any agent at that address */
+	struct uid uid;
+	char name[NAME_LEN_MAX + 1];
+	uint64_t incarnation, epoch; /* as its HELLO said */
+	struct boot_id boot;
+	struct instant since, heard, deadline, ping_at;
+	uint64_t key_id;          /* of the handshake */
+	struct instant retire_at; /* that key was removed: the link ends then */
+	enum link_fault fault;    /* why it was closed */
+
+	bool clock_known;      /* by its last PING */
+	int32_t clock_ahead_s; /* of our wall clock */
+
+	/* failure detection */
+	bool probe;   /* dialled for a neighbour's question */
+	bool lost;    /* we closed it because the peer was silent or did not read */
+	bool doubted; /* its silence is being looked into */
+	struct instant questions_paced;
+
+	/* spreading */
+	struct bitmap dirty;          /* member slots whose newest record the neighbour may lack */
+	size_t dirty_from;            /* the next frame begins at this slot */
+	struct instant flush_at;      /* when dirty things go out; never: nothing to say */
+	struct instant rests_until;   /* a tick after the last flush */
+	struct instant blocked_since; /* a SEND is not written out yet; never: writable */
+	uint64_t has_version;         /* of the ledger, as far as we know */
+	struct link_feed feed;
+	struct link_term term;
+	bool has_ledger;                    /* by its last PING */
+	struct instant ledger_behind_since; /* never: they agree */
+	struct instant commanded_at;        /* COMMAND links: last use */
+	uint32_t n_unanswered;              /* commands received here */
+	uint32_t ping_seq;
+	struct link_repair repair;
+	struct bitmap dirty_sheets; /* blocks whose newest sheet the neighbour may lack */
+	size_t dirty_sheets_from;
+	struct link_sheets sheets;
+};
+
+/* A peer for which another's link was closed. */
+struct displacer {
+	struct uid uid;
+	struct instant until; /* then the entry is free */
+};
+
+struct links {
+	size_t n, cap;
+	struct link **items; /* owned; in order of creation */
+	uint32_t next_id;
+	bool called_stolen; /* a peer has said so of our identity, and no PING has come since */
+	struct instant closed_at; /* when the last established connection ended */
+	struct displacer displacers[LINK_DISPLACERS_MAX];
+	uint64_t n_shunned; /* ever */
+	struct {
+		struct uid uid;
+		struct instant until;
+	} shunned[LINK_SHUNNED_MAX];
+};
+
+void links_init(struct links *links);
+void links_done(struct links *links);
+
+struct link *links_add(struct links *links, uint32_t id, bool dialled,
+		       const struct endpoint *remote, struct instant now);
+struct link *links_find(const struct links *links, uint32_t id);
+void links_remove(struct links *links, struct link *link); /* frees it */
+
+/* The UP link with this peer, or NULL. */
+struct link *links_up_with(const struct links *links, const struct uid *uid);
+/* Any link with it that is greeted and not draining. */
+struct link *links_with(const struct links *links, const struct uid *uid);
+struct link *links_to(const struct links *links,
+		      const struct endpoint *remote); /* dialled, not draining */
+size_t links_count(const struct links *links, enum link_state state, bool dialled);
+bool link_is_lasting(const struct link *link);
+
+void link_move(struct link *link, enum link_state next, struct instant now);
+const char *link_label(const struct link *link,
+		       struct out *out); /* the peer's name, or its address */
+
+/* Say BYE (when the other side can understand it) and close. The link drains; it is freed when
+ * EVENT_LINK_CLOSED comes. */
+void link_bye(struct link *link, enum bye_reason reason, const char *text, struct out *out);
+/* The peer sent what no honest relay sends (protocol.md 2.11): BYE, and no link with its uid for
+ * ten minutes. `what` continues "NAME sent ...". */
+void link_shun(struct links *links, struct link *link, const char *what, struct out *out);
+/* Close without a word: nothing the other side could read is left to say. */
+void link_close(struct link *link, const char *reason, struct out *out);
+/* Send one message; the pointer must live in the step's arena. */
+void link_send(struct link *link, const struct message *message, struct out *out);
+/* Something waits to be sent: schedules the next flush. */
+void link_touch(struct link *link, struct instant now);
+/* True once `differ` has lasted long enough; the flood is usually on its way, so repair waits. */
+bool link_differed(struct instant *since, bool differ, struct instant now, int64_t slack_ms);
+
+/* Close what took too long; the earliest time at which something will have. */
+void links_expire(struct links *links, struct out *out);
+struct instant links_deadline(const struct links *links);
+
+/* ---- backpressure.c */
+
+struct crowd {
+	int64_t slack_ms; /* is added to the flush tick */
+	struct instant calm_at;
+	uint64_t version;           /* the last that calm_at counts */
+	struct instant block_until; /* our first record waits until then; 0: it has not waited */
+};
+
+/* This link carries no flood. */
+bool crowd_is_quiet(const struct member_ctx *ctx, const struct link *link);
+/* First in each step. */
+void crowd_adapt_tick(struct member_ctx *ctx);
+
+/* ---- table.c */
+
+enum { MEMBER_PATTERNS = 64 };
+
+/* Its address and its slot last until the table changes: remember the uid. */
+struct member {
+	struct uid uid;
+	uint64_t incarnation, version;
+	struct signature signature;
+	struct accusation *accusation; /* owned; NULL: none */
+	struct instant since;          /* we know this incarnation as accused, or as not */
+	struct instant paced;          /* each statement that we pass on moves this by a second */
+	uint16_t mtu; /* of the body, like the addresses; gossip_body() has the rest */
+	uint16_t raw_len, control_port;
+	uint8_t control_ip_len, vtep_at, vtep_len;
+	bool ipv6 : 1, has_faults : 1;
+	uint8_t torn_from_all : 2; /* enum torn: the fault whose peer is zero */
+	/* The control address, and the tunnel's at `vtep_at`: 0 if they are the same. Then, for
+	 * each 8 bytes of the body, a mask and those that differ. */
+	uint8_t packed[];
+};
+
+struct members {
+	size_t n, cap, ring_cap;
+	size_t n_with_faults;
+	struct member **slots;            /* owned, like each; dirty marks name a slot */
+	uint32_t *ring;                   /* owned; slots in order of uid */
+	struct bitmap accused;            /* slots */
+	uint64_t digest;                  /* the sum of all leaves */
+	uint64_t buckets[MEMBER_BUCKETS]; /* the same by the first byte of the uid */
+
+	uint8_t *patterns[MEMBER_PATTERNS]; /* owned; by the remainder of the length */
+};
+
+#define MEMBER_NONE UINT32_MAX
+
+void members_init(struct members *members);
+void members_done(struct members *members);
+
+uint32_t members_find(const struct members *members, const struct uid *uid);
+const struct member *members_by_uid(const struct members *members, const struct uid *uid);
+/* Where its agent listens. */
+struct endpoint members_control(const struct member *member);
+/* Where its tunnel is; or none. */
+struct ip members_vtep(const struct member *member);
+/* The same by uid. None: not known, and the kernel's entries should stay. */
+struct ip members_underlay_ip(const struct members *members, const struct uid *uid);
+/* The same position, but it wraps. MEMBER_NONE: the table is empty. */
+size_t members_ring_after(const struct members *members, const struct uid *uid);
+
+/* ---- dial.c */
+
+struct dial_target {
+	struct endpoint endpoint;
+	bool configured; /* from --peer */
+	bool offered;    /* by a peer that was full; to be dialled once */
+	bool is_self;    /* our last dial there came back to us */
+	bool answered;   /* it greeted over a dial of ours */
+	bool says_none;  /* ... and said: "no cluster here" */
+	bool of_cluster; /* who listens there is of one, it says; heard before this node was */
+	bool ended;      /* a dial of ours was answered or failed since this agent started */
+	enum target_state state; /* the code of `why` */
+	bool known;              /* an agent answered at this address, or dialled from it: uid */
+	struct uid uid;
+	struct uid witness;   /* the agent that answered our dial there */
+	struct sign_pk shows; /* ... and the term key that it follows (replica/trust.h) */
+	struct instant next_at;
+	bool full;          /* it had no place for our last link */
+	bool dialled_since; /* ... and we have dialled it again */
+	struct instant full_at;
+	bool taken_over; /* another agent answered than the member that we dialled */
+	struct instant taken_over_until;
+	int64_t backoff_ms;
+	char *why;            /* owned; why no link came of it the last time; NULL: one did */
+	struct instant since; /* none came since */
+};
+
+/* Numbers of other modules that the choice depends on. */
+struct dial_inputs {
+	size_t up, lasting, in_flight, members, rows;
+};
+
+/* Whom the other subsystems need to reach. The pointers are valid for one step. */
+struct dial_needs {
+	const struct uid *leader;       /* a command must go to it now; or NULL */
+	bool has_command;               /* connections for commands must stay open */
+	const char *leader_node;        /* gossip does not bring the term of this Node; or NULL */
+	const struct sign_pk *store_pk; /* the term key that the API server names */
+	bool searches; /* this node asks the listed nodes whether they have a ledger */
+};
+
+struct dial {
+	struct dial_needs needs;
+	bool changed;              /* a target or the platform's list, since the last choice */
+	struct dial_inputs inputs; /* of the last choice */
+	struct instant chosen_at;
+	struct instant due_at;        /* the next back-off ends */
+	struct instant evicted_until; /* ... and that of the last address that made room */
+	size_t n, cap, cap_by_endpoint;
+	struct dial_target *targets; /* owned; in order of coming */
+	uint32_t *by_endpoint;       /* owned; their positions, in order of endpoint */
+	struct uid supplanted;       /* a successor for the detector to doubt; or zero */
+	struct peer_cache cache;
+	size_t cache_next; /* they are dialled in turn */
+	size_t n_missing;
+	char **missing; /* owned, like each: names among --peer that have no address now */
+};
+
+void dial_init(struct dial *dial);
+void dial_done(struct dial *dial);
+struct dial_target *dial_target(struct dial *dial,
+				const struct endpoint *endpoint); /* found or added */
+/* Replaces the list of configured addresses. */
+void dial_configured(struct dial *dial, size_t n, const struct endpoint *peers);
+void dial_missing(struct dial *dial, size_t n, const char *const *names);
+/* This link, which we dialled, is over. */
+void dial_ended(struct member_ctx *ctx, const struct link *link, const char *reason);
+/* An agent that we are linked to is known to answer there. */
+bool dial_is_reached(const struct member_ctx *ctx, const struct dial_target *target);
+/* Another agent that may be dialled at the address in its record. */
+bool dial_is_candidate(const struct member_ctx *ctx, const struct member *member);
+/* For a neighbour's question, whatever the back-off. False: no new dial is needed or possible. */
+bool dial_probe(struct member_ctx *ctx, const struct member *member);
+/* The same for any agent at this endpoint. NULL: no new dial. */
+struct link *dial_probe_at(struct member_ctx *ctx, const struct endpoint *endpoint);
+/* Of the platform's node i; NULL: it was not dialled. */
+const struct dial_target *dial_platform_target(const struct member_ctx *ctx, size_t i);
+/* Enough of the platform's nodes were asked, and the dials that began are over. */
+bool dial_platform_asked(const struct member_ctx *ctx);
+/* The world changed: every back-off begins anew. */
+void dial_at_once(struct member_ctx *ctx);
+/* Start what is due. */
+void dial_run(struct member_ctx *ctx, const struct dial_needs *needs);
+struct instant dial_deadline(const struct member_ctx *ctx);
+/* This node is a newcomer, and a neighbour is in a cluster. */
+bool core_is_offered_cluster(const struct member_ctx *ctx);
+
+/* ---- failure_detector.c */
+
+enum {
+	DETECTOR_SILENT_MS = 9000,
+	DETECTOR_RESTART_MS = 2000, /* an agent that restarts is back by then */
+	DETECTOR_ASK_MS = 3000,     /* a helper's 2 s, and the way there and back */
+	DETECTOR_PATH_FAULT_MS = 30000,
+	DETECTOR_MUTE_MS = 60000,
+	DETECTOR_LAG_MS = 500,
+	DETECTOR_HEALTH_MS = 10000, /* losses count together for so long; health falls by one */
+	DETECTOR_HEALTH_MAX = 8,
+	DETECTOR_HELPERS = 3,
+	DETECTOR_BURST = 4,     /* questions; below the limits of helpers and relays */
+	DETECTOR_ALONE_MAX = 8, /* rows, up to which an agent accuses without a helper */
+	DETECTOR_DOUBTS_MAX = 32,
+	DETECTOR_LEAVES_MAX = 64,
+};
+
+void detector_start(struct member_ctx *ctx);
+/* Any message on a greeted link, after its own handler. */
+void detector_message(struct member_ctx *ctx, struct link *link, const struct message *message);
+void detector_link_closed(struct member_ctx *ctx, struct link *link);
+void detector_view_changed(struct member_ctx *ctx);
+/* Before links expire and PINGs leave: an overdue PING shows that the loop lags. */
+void detector_run(struct member_ctx *ctx);
+struct instant detector_deadline(const struct member_ctx *ctx);
+
+/* We cannot reach this member, but the returned one can. NULL: no such fault is known. */
+const struct peer_row *detector_path_fault(const struct member_ctx *ctx, const struct uid *uid);
+/* This row has not been ATTACHED since then, or longer. */
+struct instant detector_left_at(const struct member_ctx *ctx, const struct peer_row *row);
+
+/* ---- gossip.c */
+
+enum {
+	GOSSIP_TURN_BYTES = 16384,
+	GOSSIP_BURST = 8, /* statements of one origin (api/ratelimit.h) */
+	GOSSIP_OUTDO_MS = 5000,
+};
+
+struct gossip {
+	uint64_t incarnation, version;          /* of our own record, as said last */
+	bool say_again;                         /* our record has changed */
+	bool outdone;                           /* another process has signed a newer one */
+	struct instant outdo_at;                /* our answer waits until then */
+	uint64_t view_version, view_generation; /* the members fit this view */
+	struct bitmap held;                     /* slots whose origin speaks too often */
+	struct instant release_at;              /* of the first of them */
+	struct instant ping_at;                 /* of all links: one wake-up */
+};
+
+/* What this folder tells the subsystems above it, or asks of them. See core/hooks.c. */
+struct member_hooks {
+	void (*record_changed)(struct core *top, const struct uid *uid,
+			       const struct member_body *body);
+	void (*record_removed)(struct core *top, const struct uid *uid);
+	/* Adds what the other subsystems announce in this node's record. */
+	void (*complete_record)(const struct core *top, struct member_body *body);
+
+	/* A connection sends the ledger first, then member records, then endpoints. */
+	void (*send_ledger)(struct core *top, struct link *link);
+	void (*send_endpoints)(struct core *top, struct link *link);
+	uint64_t (*endpoints_digest)(const struct core *top);
+
+	/* These are the signs that two machines have one uid. */
+	void (*met_own_uid)(struct core *top, const struct link *link, const struct hello *hello);
+	void (*refused_twin)(struct core *top, const struct link *link);
+	void (*refused_as_twin)(struct core *top, const struct link *link);
+};
+
+/* Marks the record on all links but one, which may be NULL. */
+void gossip_spread(struct member_ctx *ctx, uint32_t slot, const struct link *except);
+
+/* NULL: this uid has no ATTACHED row. Every member has one. */
+const struct peer_row *gossip_row(const struct member_ctx *ctx, const struct uid *uid);
+void gossip_whole_body(const struct member_ctx *ctx, const struct member *member,
+		       struct arena *arena, struct member_body *ret);
+/* Without its faults. */
+void gossip_body(const struct member_ctx *ctx, const struct member *member,
+		 struct member_body *ret);
+void gossip_own_body(const struct member_ctx *ctx, struct member_body *ret);
+
+/* what our own record says: said at the step's end */
+void gossip_self_changed(struct member_ctx *ctx);
+void gossip_say(struct member_ctx *ctx, bool has_block); /* our own record, if it changed */
+void gossip_link_up(struct member_ctx *ctx, struct link *link);
+/* bulk: new members are not flooded; repair announces them. */
+void gossip_delta(struct member_ctx *ctx, struct link *link, const struct delta *delta, bool bulk);
+void gossip_ping(struct member_ctx *ctx, struct link *link, const struct ping *ping);
+void gossip_view_changed(struct member_ctx *ctx); /* removes the records of ended sessions */
+void gossip_flush(struct member_ctx *ctx);        /* what is due on writable links */
+struct instant gossip_deadline(const struct member_ctx *ctx);
+bool feeds_pending(const struct member_ctx *ctx, const struct link *link);
+
+/* ---- hello.c */
+
+void greet_secured(struct member_ctx *ctx, struct link *link, const struct sign_pk *term_pk,
+		   uint64_t epoch);
+void greet_bye(struct member_ctx *ctx, struct link *link, const struct bye *bye);
+/* Closes the links with banned agents. */
+void greet_view_changed(struct member_ctx *ctx);
+/* Does the peer belong in this cluster? If not, it gets a BYE. */
+bool greet_check(struct member_ctx *ctx, struct link *link, const struct hello *hello);
+/* Brings a checked link up, unless it is a duplicate or there is no place for it. */
+bool greet_accept(struct member_ctx *ctx, struct link *link, const struct hello *hello);
+
+/* ---- keyring.c */
+
+struct keys {
+	struct key_ids ids;             /* none: this node neither dials nor founds a cluster */
+	char trouble[TEXT_LEN_MAX + 1]; /* the secret cannot be read; or empty */
+};
+
+void keys_changed(struct member_ctx *ctx, const struct key_ids *ids, const char *trouble);
+/* A handshake is done. False: its key was removed meanwhile, and the link is closed. */
+bool keys_admit(struct member_ctx *ctx, struct link *link, uint64_t key_id);
+/* This node's keys, then some that only others have; in the step's arena. */
+size_t keys_report(struct member_ctx *ctx, const struct status_key **ret);
+
+/* ---- suspicion.c */
+
+/* True: the caller spreads the record. */
+bool accusations_make(struct member_ctx *ctx, uint32_t slot);
+enum liveness accusations_liveness(const struct member_ctx *ctx, const struct member *member,
+				   struct instant now);
+
+/* ---- unjoined.c */
+
+/* False while we have no ledger: we cannot tell then. */
+bool guests_include(const struct member_ctx *ctx, const struct link *link);

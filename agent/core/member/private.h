@@ -1,0 +1,264 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/* The state of member/, and what its files share. No other subsystem includes this. */
+#include "core/member/member.h"
+#include "core/node/node.h"
+
+/* ---- adopt.c */
+
+enum { ADOPT_MET_MAX = 4, ADOPT_WARN_MS = 900000 }; /* a refused peer dials every 5 min */
+
+struct adopt {
+	struct uuid met[ADOPT_MET_MAX]; /* the last one first */
+	struct instant met_at;
+};
+
+/* NULL, or why a peer in this cluster is refused. */
+const char *adopt_mismatch(struct member_ctx *ctx, const struct uuid *cluster, bool dialled);
+
+/* ---- anti_entropy.c */
+
+struct repair {
+	struct instant forced_at, tick_at;
+	uint32_t n_pages; /* sent since tick_at */
+};
+
+/* ---- conn.c */
+
+/* Links that both sides mean to keep: no command links, and none that may still get BYE(FULL). */
+size_t links_count_lasting(const struct links *links);
+/* Records that this peer displaces a link now. False: it may not. */
+bool links_add_displacer(struct links *links, const struct uid *uid, struct instant now);
+
+bool links_shuns(const struct links *links, const struct uid *uid, struct instant now);
+/* Close when what was sent is written out: the goodbye was said already. */
+void link_drain(struct link *link, const char *reason, struct out *out);
+
+/* ---- backpressure.c */
+
+enum {
+	CROWD_ROWS = 32,
+	CROWD_ADMISSION_MS = 60000,  /* a newcomer relies on its first link for so long */
+	CROWD_QUEUE_MS = 30000,      /* for the keeper's greeting */
+	CROWD_BLOCK_WAIT_MS = 10000, /* of a first record, for the node address */
+	CROWD_LATE_MS = 10,          /* a frame that leaves later shows a lack of CPU */
+	CROWD_VERSION_MS = 500,      /* each ledger version puts calm_at off by so much */
+	CROWD_RUSH_MS = 8000,        /* a rush: calm_at is further away */
+	CROWD_RUSH_MAX_MS = 30000,
+	CROWD_SLACK_PER_ROW_MS = 20,
+	CROWD_SLACK_MAX_MS = 5000,
+};
+
+bool crowd_is_here(const struct member_ctx *ctx);
+/* This newcomer has the one link that it needs, and dials only the keeper. */
+bool crowd_awaits_admission(const struct member_ctx *ctx);
+/* Our first record waits. `row` is ours. */
+bool crowd_awaits_block(struct member_ctx *ctx, const struct peer_row *row);
+/* `link` (may be NULL) is our dial of the keeper's address, and we have a command for it. */
+void crowd_queue_at_keeper(const struct member_ctx *ctx, struct link *link);
+
+/* ---- table.c */
+
+/* Adds the record, or replaces the one of its uid. Returns the slot. */
+uint32_t members_put(struct members *members, const struct member_update *update,
+		     struct instant now);
+/* Copies the accusation; NULL removes it. */
+void members_accuse(struct members *members, uint32_t slot, const struct accusation *accusation,
+		    struct instant now);
+/* The member of the last slot moves into this one. */
+void members_remove(struct members *members, uint32_t slot);
+
+/* How many uids are not above this one: the ring position of the next. */
+size_t members_count_upto(const struct members *members, const struct uid *uid);
+
+/* The body as it was received, in `room` of at least raw_len bytes. */
+struct bytes members_raw(const struct members *members, const struct member *member, uint8_t *room);
+/* Borrows the accusation, and leaves ret->raw and ret->body empty. */
+void members_update_of(const struct member *member, struct member_update *ret);
+/* The string that the origin signs (protocol.md 2.11). */
+void members_statement(const struct member_update *update, const struct uuid *cluster,
+		       struct statement *ret);
+/* Above 0: the update beats the record that we hold; 0: it is that record. */
+int members_compare(const struct members *members, const struct member_update *update,
+		    const struct member *member);
+uint64_t members_leaf(const struct member *member);
+/* Fills the sums of the buckets from scratch, and returns the digest. */
+uint64_t members_recompute(const struct members *members, uint64_t ret[static MEMBER_BUCKETS]);
+
+/* ---- dial.c */
+
+enum {
+	DIAL_IN_FLIGHT_MAX = 4,
+	DIAL_BACKOFF_FIRST_MS = 1000,
+	/* Halves of a cluster find each other within seconds of healing. */
+	DIAL_BACKOFF_MAX_MS = 10000,
+	DIAL_REVIEW_MS = 1000,   /* a step after so long chooses anew, whatever has changed */
+	DIAL_MESH_BELOW = 8,     /* members: they keep all their links */
+	DIAL_SETTLED_MS = 20000, /* a link of this age may replace another */
+	DIAL_SKIP_MS = 60000,
+	DIAL_MISMATCH_MS = 300000,
+	DIAL_FORGET_MS = 300000, /* an address that nobody configured, after it became due */
+	DIAL_LEARNT_MAX = 512,   /* such addresses; the one longest due makes room */
+};
+
+struct dial_target *dial_find(const struct dial *dial, const struct endpoint *endpoint);
+/* Removes learnt addresses that were not used for DIAL_FORGET_MS. */
+void dial_forget(struct member_ctx *ctx);
+/* Bookkeeping: the dial to this address failed, succeeded, or met somebody who cannot be of one
+ * cluster with us. */
+void dial_failed(struct member_ctx *ctx, const struct endpoint *endpoint);
+/* Somebody answers at the address dialled, and says that it listens at another. Anybody can say
+ * that of any address, so only who answers there is taken to say that there is no cluster. */
+void dial_greeted(struct member_ctx *ctx, const struct link *link, const struct hello *hello,
+		  bool says_none);
+void dial_mismatched(struct member_ctx *ctx, const struct endpoint *endpoint, bool of_cluster,
+		     const char *why);
+/* The agent that we expected behind this closed link and have no link with; or NULL. */
+const struct uid *dial_missed(const struct member_ctx *ctx, const struct link *link);
+/* We dialled this link as HIGH, and no longer depend on it. */
+bool dial_wants_low(const struct member_ctx *ctx, const struct link *link);
+void dial_is_self(struct member_ctx *ctx, const struct endpoint *endpoint);
+/* The agent there has refused or displaced our link for lack of room, or we gave its place back. */
+void dial_full(struct member_ctx *ctx, const struct endpoint *endpoint);
+/* After dial_greeted(): the agent there is not the member that we dialled. */
+void dial_taken_over(struct member_ctx *ctx, const struct endpoint *endpoint);
+/* A peer without room for us names another that may have some. */
+void dial_offered(struct member_ctx *ctx, const struct endpoint *endpoint);
+
+/* ---- failure_detector.c */
+
+enum doubt_state { DOUBT_WAITING, DOUBT_ASKING, DOUBT_PATH_FAULT, DOUBT_STATE_COUNT };
+
+struct doubt {
+	struct uid uid;
+	uint64_t incarnation, version; /* of its record when the doubt began */
+	enum doubt_state state;
+	struct instant until;
+	uint32_t helpers[DETECTOR_HELPERS]; /* links that owe an answer; else 0 */
+	uint32_t n_asked, n_no;
+	struct uid reached_by; /* the helper that said yes last; zero: none did */
+};
+
+struct detector {
+	size_t n;
+	struct doubt doubts[DETECTOR_DOUBTS_MAX];
+	struct instant paced, mute_until;
+	int64_t health; /* 0 is best */
+	struct instant health_at;
+	size_t links_before; /* the losses that count together until ... */
+	struct instant losses_until;
+	uint64_t view_version, view_generation;
+	size_t n_leaves; /* ever */
+	struct {         /* the last versions that ended a row, and when we showed them */
+		uint64_t version;
+		struct instant at;
+	} leaves[DETECTOR_LEAVES_MAX];
+};
+
+/* ---- gossip.c */
+
+/* The records of one frame. */
+struct gossip_batch {
+	size_t n, bytes;
+	uint32_t slots[DELTA_MEMBERS_MAX];
+};
+
+/* False: the batch is full now. */
+bool gossip_batch_add(const struct member_ctx *ctx, struct gossip_batch *batch, uint32_t slot);
+/* Clears the link's marks of these records. The table must not change in the rest of the step. */
+struct message *gossip_batch_message(struct member_ctx *ctx, struct link *link,
+				     const struct gossip_batch *batch);
+
+uint64_t gossip_epoch(const struct member_ctx *ctx, const struct member *member);
+
+/* ---- indirect_ping.c */
+
+enum {
+	PROBE_ANSWER_MS = 2000,
+	PROBE_REDIAL_MS = 10000,
+	PROBE_BURST = 8, /* questions of one link */
+	PROBES_MAX = 64,
+};
+
+struct probe {
+	struct uid target;
+	uint32_t asker; /* its link; 0: answered */
+	struct instant asked_at;
+	bool dialled; /* then it stays for PROBE_REDIAL_MS */
+	bool reached;
+};
+
+struct probes {
+	size_t n;
+	struct probe items[PROBES_MAX];
+};
+
+void probes_send(struct member_ctx *ctx, struct link *link, struct helper helper);
+void probes_asked(struct member_ctx *ctx, struct link *link, const struct uid *target);
+void probes_heard(struct member_ctx *ctx, const struct uid *uid);
+void probes_run(struct member_ctx *ctx);
+struct instant probes_deadline(const struct probes *probes);
+
+/* ---- keyring.c */
+
+/* Links of a removed key end at random within this time, so that a node never loses all at once. */
+enum { KEYS_RETIRE_MS = 10000 };
+
+/* ---- suspicion.c */
+
+enum { ACCUSATIONS_BURST = 8, ACCUSATIONS_DIGIT_MS = 5000 };
+
+enum accusation_result { ACCUSATION_IGNORED, ACCUSATION_KEPT, ACCUSATION_OF_US };
+
+struct accuser {
+	struct uid uid;
+	uint64_t epoch; /* of its row, when its accusations were last checked */
+	struct instant paced;
+};
+
+struct accusations {
+	size_t n, cap;
+	struct accuser *accusers; /* owned; in order of uid; each has a row */
+};
+
+/* `accused` names the target's record and has the accusation, which need not be signed yet. */
+void accusations_statement(const struct member_update *accused, const struct uuid *cluster,
+			   struct statement *ret);
+/* The update is the record that we hold in this slot. */
+enum accusation_result accusations_receive(struct member_ctx *ctx, struct link *link, uint32_t slot,
+					   const struct member_update *update);
+/* uid NULL: any row may have changed. */
+void accusations_row_changed(struct member_ctx *ctx, const struct uid *uid);
+
+/* ---- unjoined.c */
+
+enum { GUEST_STAY_MS = 5000 }; /* enough to attach; then the next from its address replaces it */
+
+/* For a guest's new link. False: another guest from its address stays. */
+bool guests_claim_address(struct member_ctx *ctx, const struct link *link);
+/* For a member's new link: closes the oldest guest's in that kind of place, if guests hold more
+ * than `excess` of these places. */
+bool guests_make_room(struct member_ctx *ctx, const struct link *link, size_t excess);
+
+struct member_ctx {
+	/* These belong to the folders below. core_connect() sets them. */
+	struct node_ctx *node;
+	struct out *out;
+	const struct config *settings;
+	const struct ledger *view;
+
+	const struct member_hooks *hooks;
+	struct core *top; /* the first argument of each hook */
+
+	struct members members;
+	struct crowd crowd;
+	struct gossip gossip;
+	struct repair repair;
+	struct links links;
+	struct keys keys;
+	struct dial dial;
+	struct detector detector;
+	struct probes probes;
+	struct accusations accusations;
+	struct adopt adopt;
+};

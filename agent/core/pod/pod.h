@@ -1,0 +1,85 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * The life of a pod on this node, from CNI's ADD to its DEL.
+ *
+ * cni.c receives the request. For an ADD it takes an address from core/ipam, or lets the request
+ * wait a few seconds for one. lifecycle.c then has the pod's record written to /run, asks
+ * io/dataplane for the veth, and answers. The record comes first, so an agent that is killed in
+ * between finds the address again, and does not give it to another pod. A DEL takes the same steps
+ * backwards.
+ *
+ * static_ip.c serves an ADD that names its address, hostport.c keeps two pods from having the same
+ * hostPort, and gc.c removes the pods that the runtime no longer has.
+ */
+#include "core/api/action.h"
+#include "core/api/event.h"
+#include "core/ipam/ipam.h"
+
+struct pod_ctx;
+
+/* ---- cni.c */
+
+struct pod_requests {
+	size_t n_waiting, cap_waiting;
+	struct request *waiting;     /* owned; came while their pod was busy, in order */
+	size_t n_hungry, cap_hungry; /* ADDs that wait for an address or facts, in order */
+	struct hungry {
+		struct request request;
+		struct instant until;
+	} * hungry; /* owned */
+
+	uint32_t short_with; /* so many blocks have no address for one more pod; else 0 */
+	struct instant short_since;
+};
+
+/* Network policy takes part in a pod's life through these. See core/hooks.c. */
+struct pod_hooks {
+	bool (*admits)(const struct core *top, struct answer *ret_why);
+	bool (*labels_may_come)(const struct core *top, const struct pod_request *asked);
+	void (*add_labels)(struct core *top, const struct request *request,
+			   struct record_pod *record);
+	void (*added)(struct core *top, struct pod *pod); /* before it gets its veth */
+	void (*removed)(struct core *top, struct pod *pod);
+};
+
+/* Would an ADD of a new pod succeed now? This is the one rule for ADD, readiness and status. False:
+ * *ret_why has the code and the text that would refuse the ADD. */
+bool pod_requests_ready(const struct pod_ctx *ctx, struct answer *ret_why);
+
+void pod_requests_done(struct pod_requests *requests);
+void pod_requests_add(struct pod_ctx *ctx, const struct request *request);
+void pod_requests_check(struct pod_ctx *ctx, const struct request *request);
+void pod_requests_del(struct pod_ctx *ctx, const struct request *request);
+void pod_requests_client_gone(struct pod_ctx *ctx, uint32_t client);
+void pod_requests_run(struct pod_ctx *ctx); /* blocks may have come; waits may be over */
+struct instant pod_requests_deadline(const struct pod_ctx *ctx);
+
+/* ---- gc.c */
+
+void pod_gc_requested(struct pod_ctx *ctx, const struct request *request);
+void pod_gc_client_gone(struct pod_ctx *ctx, uint32_t client);
+void pod_gc_run(struct pod_ctx *ctx);
+
+/* ---- lifecycle.c */
+
+/* At start: compare the host ends that exist with the records. */
+void pod_steps_start(struct pod_ctx *ctx, const struct host_ends *found);
+
+/* Results from io/. */
+void pod_steps_stored(struct pod_ctx *ctx, uint64_t tag, int error, const char *text);
+void pod_steps_wired(struct pod_ctx *ctx, uint32_t job, int error, const char *text,
+		     bool ipv4_only);
+void pod_steps_unwired(struct pod_ctx *ctx, uint32_t job, int error, const char *text);
+/* The host ends that exist now: adopt, complain, leave or remove. */
+void pod_steps_host_ends(struct pod_ctx *ctx, const struct host_ends *found);
+/* The range has grown: it may contain pods that were left alone. */
+void pod_steps_adopt_left(struct pod_ctx *ctx);
+
+void pod_steps_run(struct pod_ctx *ctx); /* pods whose DEL never came */
+struct instant pod_steps_deadline(const struct pod_ctx *ctx);
+
+/* ---- static_ip.c */
+
+/* A FREE block for which an ADD waits. */
+bool exact_wanted_block(const struct pod_ctx *ctx, uint32_t *ret);

@@ -1,0 +1,90 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/* The state of pod/, and what its files share. No other subsystem includes this. */
+#include "core/ipam/ipam.h"
+#include "core/node/node.h"
+#include "core/pod/pod.h"
+#include "core/route/route.h"
+
+/* ---- cni.c */
+
+enum {
+	POD_WAIT_MS = 5000,
+	LABELS_WAIT_MS = 1000, /* of an ADD, for its pod's announcement */
+	POD_WAITERS_MAX = 8,   /* for one pod */
+};
+
+/* Refuses the requests that wait for this pod. */
+void pod_requests_refuse_waiting(struct pod_ctx *ctx, const struct pod *pod, const char *why);
+
+/* Nothing is under way for this pod any more; `gone`: it is removed here. Requests that waited for
+ * it are handled again. */
+void pod_requests_wake(struct pod_ctx *ctx, struct pod *pod, bool gone);
+
+/* ---- gc.c */
+
+struct pod_gc {
+	bool runs;
+	uint32_t client; /* 0: it has left */
+};
+
+/* ---- hostport.c */
+
+/* After this node has left portmap. A runtime has read the new configuration by then. */
+enum { PORTS_SWITCH_MS = 30000 };
+enum { PORTS_MAX = 16384 }; /* of all pods here: each change sorts them all */
+
+/* False: this ADD may come from a configuration with portmap, and its DEL would not. */
+bool ports_are_settled(const struct pod_ctx *ctx, const struct pod_request *asked,
+		       struct answer *ret_why);
+/* Call it right before the pod is recorded. It takes the ports from pods that must yield. */
+bool ports_claim(struct pod_ctx *ctx, const struct pod_request *asked, struct answer *ret_why);
+/* The first port that names an IPv6 address; or NULL. */
+const struct host_port *ports_find_ipv6(const struct pod_extras *extras);
+/* Call it after the pods were compared with these host ends. */
+void ports_review(struct pod_ctx *ctx, const struct host_ends *found);
+
+/* ---- lifecycle.c */
+
+/* What the kernel should have of this pod; in the step's arena. */
+struct wire_pod *pod_steps_describe(struct pod_ctx *ctx, const struct pod *pod);
+
+/* Begin: RECORDING, WIRING, UNWIRING. */
+void pod_steps_record(struct pod_ctx *ctx, const struct record_pod *record, uint32_t client);
+void pod_steps_wire(struct pod_ctx *ctx, struct pod *pod);
+void pod_steps_unwire(struct pod_ctx *ctx, struct pod *pod);
+
+/* DEL of a pod that was left alone: remove its host end, then answer. False: there is none. */
+bool pod_steps_remove_left(struct pod_ctx *ctx, const struct request *request);
+
+void answer_pod(struct pod_ctx *ctx, const struct pod *pod, uint32_t client);
+
+/* ---- static_ip.c */
+
+/* False: *ret_why has the refusal. */
+bool exact_may_come(const struct pod_ctx *ctx, uint32_t ip, struct answer *ret_why);
+/* False: the ADD names an IPv6 address that does not follow from its IPv4 address. */
+bool exact_ip6_fits(const struct pod_ctx *ctx, const struct pod_request *asked,
+		    struct answer *ret_why);
+
+struct pod_ctx {
+	/* These belong to the folders below. core_connect() sets them. */
+	struct node_ctx *node;
+	struct ipam_ctx *ipam;
+	struct route_ctx *route;
+	struct out *out;
+	const struct config *settings;
+	const struct ledger *view;
+	const struct session *session;
+	const struct clock *clock;
+	struct blocks *blocks;
+	const struct ipv6 *ipv6;
+	struct pods *pods;
+	const struct lanes *lanes;
+
+	const struct pod_hooks *hooks;
+	struct core *top; /* the first argument of each hook */
+
+	struct pod_requests pod_requests;
+	struct pod_gc pod_gc;
+};

@@ -1,0 +1,235 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * Network policy on this node: collects the facts, and decides when they take effect (policy.md).
+ *
+ * Three kinds of fact are needed. store.c keeps the namespaces and the NetworkPolicy objects.
+ * labels.c keeps the labels of this node's pods. endpoints.c learns the addresses and labels of all
+ * other pods by gossip: the owner of a block signs one endpoint slice for it. So no agent has to
+ * watch all pods in the API server, and policy also works without Kubernetes.
+ *
+ * core/acl compiles these facts into chains and sets. enforce.c emits the result, and io/ruleset
+ * writes it to nftables. A new pod has its rules before its first packet. After a restart of the
+ * agent, running pods keep their old rules until all facts are known again.
+ *
+ * deny_log.c and counters.c report what the rules have dropped.
+ */
+#include <stdint.h>
+
+#include "base/bitmap.h"
+#include "core/acl/acl.h"
+#include "core/api/event.h"
+#include "core/api/explanation.h"
+#include "core/api/message.h"
+#include "core/api/sign.h"
+#include "core/node/node.h"
+
+struct link;
+struct pod;
+struct policies;
+struct policy_ctx;
+struct tallies;
+
+/* ---- counters.c */
+
+void tallies_requested(struct policy_ctx *ctx, const struct request *request);
+void tallies_free(struct tallies *tallies); /* or NULL */
+
+/* ---- deny_log.c */
+
+/* core->refusals is one allocation, for free(). */
+void refusals_log(struct policy_ctx *ctx, const struct event *event);
+/* Names the policies of a chain that has refused a packet. The facts may have changed since. */
+const char *refusals_cause(struct policy_ctx *ctx, enum direction direction, uint64_t chain);
+
+/* ---- endpoint_slice.c */
+
+/* Bit i of a mask is address i of the block. */
+struct sheet {
+	struct sheet_head head;
+	uint64_t lacking;     /* the signed kind is not here. Such a sheet is not passed on */
+	struct instant since; /* it came */
+
+	/* How it is passed on (endpoints_send.c) */
+	uint64_t fresh; /* entries that neighbours may lack */
+	uint64_t novel; /* the same of their kinds */
+	bool urgent;    /* a pod came, went or changed */
+	bool bulk;      /* one of many in a page: the other neighbours get a digest instead */
+
+	struct sheet_pod {
+		struct sheet_entry entry;     /* its name lies behind this array */
+		const struct held_kind *kind; /* a reference; or NULL */
+	} pods[];                             /* one for each bit of head.used */
+};
+
+/* ---- endpoints_sync.c */
+
+void sheets_repair_ping(struct policy_ctx *ctx, struct link *link, const struct ping *ping);
+void sheets_repair_digest(struct policy_ctx *ctx, struct link *link, const struct digest *digest);
+void sheets_repair_request(struct policy_ctx *ctx, struct link *link,
+			   const struct want_sheets *request);
+void sheets_repair_run(struct policy_ctx *ctx);
+
+/* ---- endpoints.c */
+
+struct sheets *sheets_new(void);
+void sheets_free(struct policy_ctx *ctx); /* before core->policies */
+
+/* Of the pod at this address, on any node; in the step's arena, or NULL. */
+const char *sheets_name_of(struct policy_ctx *ctx, uint32_t ip);
+
+void sheets_start(struct policy_ctx *ctx);
+void sheets_view_changed(struct policy_ctx *ctx); /* after forward_view_changed() */
+void sheets_member_changed(struct policy_ctx *ctx, const struct uid *uid);
+void sheets_receive(struct policy_ctx *ctx, struct link *link, const struct sheet_batch *batch);
+/* Before gossip_flush(). Messages borrow from the table, which stays as it is from then on. */
+void sheets_run(struct policy_ctx *ctx);
+void sheets_send(struct policy_ctx *ctx, struct link *link); /* one frame, if a sheet is dirty */
+uint64_t sheets_digest(const struct policy_ctx *ctx);
+struct instant sheets_deadline(const struct policy_ctx *ctx);
+
+/* NULL: there is none. An empty sheet may be a copy that lasts until the caller's closing brace. */
+#define sheets_at(ctx, block) sheets_look_up(ctx, block, &(struct sheet){ 0 })
+struct sheet *sheets_look_up(const struct policy_ctx *ctx, size_t block, struct sheet *room);
+
+/* ---- enforce.c */
+
+struct enforcing {
+	bool keeps;                  /* some pod may be kept */
+	struct instant sheets_until; /* never: other facts are missing too */
+	bool sheets_over;            /* they have come, or their time is over */
+	struct instant look_at;
+	struct {
+		uint32_t client; /* 0: nobody waits */
+		struct instant until;
+		uint64_t pass; /* of the kernel, which has the filter; 0: not asked for yet */
+	} load;
+};
+
+/* Before labels_start(). */
+void enforce_start(struct policy_ctx *ctx);
+/* False: a new pod cannot be judged yet. */
+bool enforce_admits(const struct policy_ctx *ctx, struct answer *ret_why);
+/* It has no chains, whatever the policies say. */
+bool enforce_is_open(const struct policy_ctx *ctx, const struct pod *pod);
+/* A pod is about to be wired, was found, or has other labels. */
+void enforce_pod(struct policy_ctx *ctx, struct pod *pod);
+void enforce_pod_gone(struct policy_ctx *ctx, const struct pod *pod);
+/* Why some pods are not judged by the newest facts: one clause in the step's arena, or NULL. */
+const char *enforce_obstacle(struct policy_ctx *ctx);
+
+void enforce_run(struct policy_ctx *ctx);
+void enforce_emit(struct policy_ctx *ctx); /* last in a step, before forward_emit() */
+struct instant enforce_deadline(const struct policy_ctx *ctx);
+
+/* load.c: `weftctl policy load` */
+void enforce_load(struct policy_ctx *ctx, const struct request *request);
+void enforce_load_client_gone(struct policy_ctx *ctx, uint32_t client);
+void enforce_load_run(struct policy_ctx *ctx);
+struct instant enforce_load_deadline(const struct policy_ctx *ctx);
+
+/* ---- flow.c */
+
+/* Reads all members. The texts are in the step's arena. */
+struct flow_end flow_end_at(struct policy_ctx *ctx, const struct ip *ip);
+/* NULL: it is no pod, or nothing is known of it. */
+const struct kind *flow_end_kind(struct policy_ctx *ctx, const struct flow_end *end);
+/* `word` is an address, a pod or a node. NULL: found; else a sentence that says why not. */
+const char *flow_end_find(struct policy_ctx *ctx, const char *word, struct ip *ret);
+/* The same pod's or node's address in this family; or none. */
+struct ip flow_end_twin(const struct policy_ctx *ctx, const struct ip *ip, uint8_t len);
+
+/* ---- labels.c */
+
+struct labelling {
+	uint64_t whole, arriving; /* numbers of weft-kube's lists; 0: none */
+	size_t n_announced, cap_announced;
+	struct announced_pod {
+		char *name; /* owned; "namespace/name", in this order */
+		char uid[POD_UID_MAX + 1];
+		uint32_t ip;
+		const struct held_kind *kind; /* held; or NULL */
+		bool listed;                  /* by the newest list */
+	} * announced;                        /* owned */
+	/* A request that waits cannot keep what it has borrowed. */
+	size_t n_wishes, cap_wishes;
+	struct label_wish {
+		uint32_t client;
+		const struct held_kind *kind; /* held */
+	} * wishes;                           /* owned */
+};
+
+void labels_free(struct labelling *labelling, struct policies *policies);
+void labels_start(struct policy_ctx *ctx);
+void labels_told(struct policy_ctx *ctx, const struct platform_news *news);
+
+/* An ADD has come. False: its labels are too many, and it was refused. */
+bool labels_asked(struct policy_ctx *ctx, const struct request *request);
+/* The announcement of this pod is missing, matters, and may come. */
+bool labels_may_come(const struct policy_ctx *ctx, const struct pod_request *asked);
+/* Fills in uid and kind of a new pod; the kind is borrowed for the step. */
+void labels_of_new_pod(struct policy_ctx *ctx, const struct request *request,
+		       struct record_pod *ret);
+void labels_run(struct policy_ctx *ctx);
+
+/* ---- orphans.c */
+
+void orphans_look(struct policy_ctx *ctx);
+uint32_t orphans_count(const struct policy_ctx *ctx);
+/* For the status; or NULL. */
+const char *orphans_warning(struct policy_ctx *ctx);
+
+/* ---- store.c */
+
+struct catalog_log {
+	bool enforces; /* the kernel may have chains of ours */
+	bool marked;   /* /run has said so, or the opposite; its word beats the disk's */
+	bool stale;    /* a write has failed, so policy.log lacks something */
+	bool due;      /* it must be replaced, but not before `retry_at` */
+	struct instant retry_at;
+	size_t appended;                /* bytes since it was replaced */
+	uint64_t n_stores, replace_tag; /* the tag is 0 once that store has finished */
+	char trouble[TEXT_LEN_MAX + 1];
+};
+
+/* Its record in pods.log. False: it needs none. */
+static inline bool catalog_log_mark(const struct catalog_log *log, struct record *ret)
+{
+	if (!log->marked && !log->enforces)
+		return false;
+	ret->type = RECORD_POLICY_MARK;
+	ret->policy = (struct record_policy){ log->enforces, !log->stale };
+	return true;
+}
+
+struct catalog {
+	struct catalog_list {
+		uint64_t whole, arriving; /* their numbers; 0: none */
+		struct policies *aside;   /* owned; what has come of the arriving one */
+	} lists[OBJECT_POD];
+	bool complete; /* it was whole at some time, perhaps in an earlier process */
+	bool stale;    /* weft-kube cannot follow the API server */
+	struct instant stale_since;
+	struct catalog_log log;
+};
+
+void catalog_free(struct catalog *catalog);
+void catalog_start(struct policy_ctx *ctx, bool log_lost);
+/* Namespaces and policies; the lists of pods are for core/policy/labels. */
+void catalog_told(struct policy_ctx *ctx, const struct platform_news *news);
+
+/* Names the first object with a part that allows nothing, in the step's arena; or NULL. */
+const char *catalog_trouble(struct policy_ctx *ctx, const struct policies *policies);
+
+/* For so long no news can come from the API server; 0: they can. */
+int64_t catalog_away_ms(const struct policy_ctx *ctx);
+
+void catalog_log_saved(struct policy_ctx *ctx, const struct record *record);
+/* These objects have changed; the log gets them as they are now. */
+void catalog_log_changes(struct policy_ctx *ctx, size_t n, const struct object *objects);
+void catalog_log_enforces(struct policy_ctx *ctx, bool enforces);
+void catalog_log_stored(struct policy_ctx *ctx, uint64_t tag, int error, const char *text);
+void catalog_log_run(struct policy_ctx *ctx);
+struct instant catalog_log_deadline(const struct policy_ctx *ctx);
+
+#define CATALOG_TAG (UINT64_C(5) << 56)

@@ -1,0 +1,43 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/* The whole state of one agent. Only the files beside this one, and tests, know it. */
+#include "core/core.h"
+#include "core/diag/private.h"
+#include "core/ipam/private.h"
+#include "core/leader/private.h"
+#include "core/member/private.h"
+#include "core/pod/private.h"
+#include "core/policy/private.h"
+#include "core/replica/private.h"
+#include "core/route/private.h"
+#include "core/status/private.h"
+
+struct core {
+	struct node_ctx node;
+	struct member_ctx member;
+	struct replica_ctx replica;
+	struct ipam_ctx ipam;
+	struct leader_ctx leader;
+	struct route_ctx route;
+	struct pod_ctx pod;
+	struct policy_ctx policy;
+	struct status_ctx status;
+	struct diag_ctx diag;
+};
+
+/* Gives each subsystem its hooks, and its pointers to those below it (hooks.c). */
+void core_connect(struct core *core);
+
+/* ---- dispatch_ledger.c */
+
+void view_changed(struct core *core);
+
+/* ---- dispatch_local.c */
+
+void requests_dispatch(struct core *core, const struct request *request);
+/* Every module that may still owe this client an answer forgets it. */
+void requests_client_gone(struct core *core, uint32_t client);
+
+/* ---- dispatch_peer.c */
+
+void link_events_fold(struct core *core, const struct event *event);

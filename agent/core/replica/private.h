@@ -1,0 +1,67 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/* The state of replica/, and what its files share. No other subsystem includes this. */
+#include "core/member/member.h"
+#include "core/node/node.h"
+#include "core/replica/replica.h"
+
+/* ---- snapshot.c */
+
+enum {
+	/* From the start until the file is read: */
+	BACKUP_BEHIND_MS = 10000, /* with a view, which may be another node's older backup */
+	BACKUP_ALONE_MS = 30000,
+	BACKUP_SHARED_MS = 120000, /* no operator is asked, so the last keeper gets more time */
+
+	BACKUP_SPREAD_MS = BACKUP_BEHIND_MS + 5000,
+};
+
+struct backup {
+	bool done;                 /* read, or not needed */
+	struct instant starved_at; /* the last step without a view */
+	struct ledger_intake intake;
+};
+
+/* ---- sync.c */
+
+enum {
+	FEEDS_TURN_MS = 5000, /* while others wait; doubles with each turn that a link has lost */
+	FEEDS_COPY_FIRST_MS = 1000,
+	FEEDS_COPY_MAX_MS = 300000,
+};
+
+struct feeds {
+	uint32_t source; /* the link that has the turn; 0: none */
+	struct instant turn_until;
+};
+
+/* ---- trust.c */
+
+/* The neighbour follows this key, by its own word. */
+void trust_shown(struct replica_ctx *ctx, struct link *link, const struct sign_pk *term_pk);
+/* A ledger may come over this link. */
+bool trust_admits(struct replica_ctx *ctx, const struct link *link);
+
+void trust_ping(struct replica_ctx *ctx, struct link *link, const struct ping *ping);
+/* The neighbour has sent this config. False: no honest relay sends it. */
+bool trust_offered(struct replica_ctx *ctx, struct link *link, const struct ledger_config *config);
+
+struct replica_ctx {
+	/* These belong to the folders below. core_connect() sets them. */
+	struct node_ctx *node;
+	struct member_ctx *member;
+	struct out *out;
+	const struct config *settings;
+	struct ledger *view;
+	const struct members *members;
+	const struct crowd *crowd;
+	struct links *links;
+	struct dial *dial;
+
+	const struct replica_hooks *hooks;
+	struct core *top; /* the first argument of each hook */
+
+	struct trust trust;
+	struct feeds feeds;
+	struct backup backup;
+};

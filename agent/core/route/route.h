@@ -1,0 +1,444 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * Decides how packets reach the pods of each peer, and measures whether they do (protocol.md 3.10).
+ *
+ * The ledger says which peer owns a block, and the peer's record says where that peer is. desired.c
+ * joins the two in a table of nexthops (nexthop.c), and emits the table at the end of a step.
+ * Nothing here changes the kernel: io/dataplane compares the table with the kernel's routes, and
+ * writes the difference.
+ *
+ * A nexthop normally leads into the VXLAN tunnel. direct.c bypasses the tunnel for a peer on the
+ * same Ethernet, and wg.c moves a pair of nodes to WireGuard. Both probe the new path before they
+ * use it.
+ *
+ * probe.c sends UDP probes along the routes that pods use. They give the round-trip time and the
+ * MTU of a path. If they are lost, probe_direction.c finds out in which direction, and
+ * probe_faults.c puts the fault into this node's record, so that every node can show it.
+ */
+#include "core/api/action.h"
+#include "core/api/event.h"
+#include "core/api/sign.h"
+#include "core/member/member.h"
+
+struct route_ctx;
+
+/* ---- nexthop.c */
+
+enum { WAYS_NO_BLOCK = UINT16_MAX, WAYS_CHANGES_MAX = 2048 };
+
+/* As in struct want_way. All zero for a peer in the tunnel. */
+struct way_lane {
+	enum lane lane;
+	bool sealed, standby;
+	struct want_wg_peer wg[WG_DEVICES];
+};
+
+struct way {
+	struct uid uid;
+	struct ip dst;     /* its underlay address; none: not known, the kernel may know more */
+	bool direct : 1;   /* as in struct want_way, like `card` */
+	bool has_lane : 1; /* in ways.lanes */
+	bool routed : 1;   /* the kernel has, or had, routes to it */
+	struct mac card;
+	uint16_t hop;   /* the last 16 bits of its next hop, never 0 */
+	uint16_t first; /* of its blocks, the lowest */
+	uint16_t mtu;   /* as in want_way */
+};
+
+struct ways {
+	struct uid self;
+	struct prefix range;
+	uint8_t dst_len; /* of the tunnel's family, 4 at first. Its change is not listed. */
+	bool keepalive;  /* for all WireGuard peers. Its change is not listed either. */
+	size_t n, cap, cap_macs;
+	struct way *peers; /* owned; in order of hop */
+	uint64_t *macs;    /* owned; ascending: of each peer its MAC, then 16 bits of hop */
+	size_t n_lanes, cap_lanes;
+	struct ways_lane {
+		struct uid uid;
+		struct way_lane lane;
+	} * lanes; /* owned; in order of uid */
+	uint32_t n_blocks;
+	struct ways_block {
+		uint16_t hop;          /* of its owner; 0: none */
+		uint16_t next;         /* block of that owner */
+	} * blocks;                    /* owned */
+	bool changed;                  /* since ways_lend() */
+	size_t n_changes, cap_changes; /* 0 though changed: there were too many */
+	struct way_change *changes;    /* owned */
+};
+
+void ways_init(struct ways *ways, const struct uid *self, struct prefix range);
+void ways_done(struct ways *ways);
+
+/* Its lowest block, or WAYS_NO_BLOCK; blocks[].next leads to the others. */
+uint32_t ways_first_of(const struct ways *ways, const struct uid *uid);
+
+/* ---- desired.c */
+
+struct forwarding {
+	struct ways ways;
+	uint64_t version, generation;      /* of the view that the ways follow */
+	uint64_t serial;                   /* of the last ACTION_FORWARD */
+	uint64_t n_rowless;                /* ways that were removed with their rows */
+	bool node_changed, blocks_changed; /* since the last ACTION_FORWARD */
+	bool serial_awaited;               /* the next one is due even if io/ sees no change */
+	bool begun;                        /* there was one: it had everything */
+	uint32_t node_ip;                  /* as it said */
+	bool node_ip_lost;
+	bool isolates; /* the last list of pods had an isolated one */
+};
+
+/* After a change of our underlay, or of pods other than by WIRE and UNWIRE. It costs a list of all
+ * pods, and an audit of the kernel. */
+void forward_node_changed(struct route_ctx *ctx);
+void forward_blocks_changed(struct route_ctx *ctx);
+/* With each ACTION_WIRE. */
+void forward_pod_wired(struct route_ctx *ctx, uint32_t ip);
+/* After the record of this member came, changed or went. */
+void forward_member_changed(struct route_ctx *ctx, const struct uid *uid);
+/* After the view got a new version or was replaced. */
+void forward_view_changed(struct route_ctx *ctx);
+void forward_range_changed(struct route_ctx *ctx);
+/* After the underlay went from IPv4 to IPv6, or back. */
+void forward_family_changed(struct route_ctx *ctx);
+/* At the end of a step and never earlier: the action lends the ways as they are then. */
+void forward_emit(struct route_ctx *ctx);
+
+/* ---- direct.c */
+
+struct direct_peer {
+	struct uid uid;
+	struct mac card;
+	bool on;
+	bool in_round, answered[DATAGRAM_VIAS];
+	uint8_t n_against; /* rounds in a row that speak for the other state */
+	uint8_t n_falls;   /* back to the tunnel; each doubles the wait for the next try */
+	struct instant due;
+};
+
+struct direct {
+	size_t n, cap;
+	struct direct_peer *peers; /* owned; in order of uid */
+	struct instant due;        /* the earliest of all */
+	bool accepts;              /* peers may send over the link */
+	struct instant closes;     /* --direct=never found direct routes: it accepts until then */
+	size_t n_found;
+	uint32_t *found; /* owned; addresses that had a direct route at the start */
+};
+
+void direct_done(struct direct *direct);
+void direct_start(struct route_ctx *ctx, const struct start *start);
+void direct_underlay_changed(struct route_ctx *ctx);
+void direct_datagram(struct route_ctx *ctx, const struct datagram *datagram);
+void direct_run(struct route_ctx *ctx);
+
+/* The MAC for our record; zero: this node wants no direct routes, or can have none. */
+struct mac direct_own_card(const struct route_ctx *ctx);
+/* Before forward_member_changed(). */
+void direct_follow_record(struct route_ctx *ctx, const struct uid *uid,
+			  const struct member_body *body);
+/* The pointer lasts until the table changes. */
+struct direct_peer *direct_find(const struct direct *direct, const struct uid *uid);
+
+/* ---- probe.c */
+
+enum {
+	PATH_PERIOD_MS = 10000,
+	PATH_TROUBLED_PERIOD_MS = 5000,
+	PATH_ROUND_MS = 1000,
+	PATH_FIRST_MS = 2000, /* by then both kernels have their routes */
+	PATH_LATE_MS = 500,   /* a timer that is later shows that this process has stalled */
+	PATH_ROUNDS = 3,      /* in a row, before a result is believed */
+	PATH_SLOW_US = 200000,
+	PATH_MTU_MIN = 576, /* RFC 791 section 3.1 */
+	PATHS_PER_SECOND = 10,
+	PATHS_ALL_MAX = 100, /* peers; of more, a sample is probed */
+	PATHS_SAMPLE = 30,
+	PATHS_MAX = 128,
+};
+
+enum path_state { PATH_UNKNOWN, PATH_WHOLE, PATH_SLOW, PATH_SMALL, PATH_SILENT, PATH_TORN };
+
+struct path_trial {
+	enum { TRIAL_NONE, TRIAL_DIALLING, TRIAL_ASKED } state;
+	uint32_t number;
+	enum trial_result result; /* VOID until the answer */
+	bool heard;               /* a beacon, since the question */
+	struct instant at;        /* NONE: no trial begins before; else it is given up then */
+};
+
+struct path {
+	struct uid uid;
+	enum path_state state;
+	struct instant since;
+	uint32_t minute; /* the same by the wall clock */
+	uint32_t rtt_us;
+	uint16_t mtu;  /* no larger packet reaches the peer; 0: the full size does */
+	uint8_t torn;  /* enum torn */
+	bool measured; /* the full size has passed, or `mtu` was found */
+	bool wanted;   /* somebody waits for the result of a new round */
+	bool told;     /* its fault belongs into our record */
+
+	struct instant due; /* the round ends, or the next one begins */
+	uint8_t second;     /* of the period, in which it is probed */
+	bool in_round;
+	uint16_t full, best; /* of this round: the size that should pass, the largest that did */
+	uint32_t best_rtt_us;
+	uint8_t n_lost, n_odd, n_slow; /* rounds in a row; odd: `best` is not the known size */
+	uint16_t passes, fails;        /* the search is between them; fails 0: there is none */
+	struct path_trial trial;
+};
+
+/* The state as it is reported, which includes the direction of a fault. */
+static inline enum survey_path_state path_code(const struct path *path)
+{
+	static const enum survey_path_state states[] = {
+		[PATH_UNKNOWN] = SURVEY_PATH_UNKNOWN, [PATH_WHOLE] = SURVEY_PATH_WHOLE,
+		[PATH_SLOW] = SURVEY_PATH_SLOW,       [PATH_SMALL] = SURVEY_PATH_SMALL,
+		[PATH_SILENT] = SURVEY_PATH_SILENT,   [PATH_TORN] = SURVEY_PATH_TORN,
+	};
+
+	return path->torn ? (enum survey_path_state)path->torn : states[path->state];
+}
+
+/* The last rounds disagree with its state, or a trial runs: the next round follows at once. */
+static inline bool path_is_in_doubt(const struct path *path)
+{
+	return path->n_odd || path->n_lost % PATH_ROUNDS || path->trial.state != TRIAL_NONE;
+}
+
+/* A peer's trial. */
+struct path_watch {
+	struct uid uid;
+	uint32_t link, number;
+	uint64_t token;
+	uint8_t n_beacons;
+	bool heard;
+	struct instant due;
+};
+
+struct paths {
+	size_t n, cap;
+	struct path *items; /* owned; in order of uid */
+	size_t n_watches, cap_watches;
+	struct path_watch *watches; /* owned */
+	struct instant due;         /* the earliest of all */
+	uint32_t n_trials;
+	uint32_t n_found;
+	uint16_t *found; /* owned; by block: the MTU of its route at the start, or 0 */
+
+	uint64_t members_digest, view_version; /* when a review was last planned */
+	struct instant review_at, reviewed_at;
+
+	uint8_t torn_from_all; /* enum torn: this node accuses itself */
+	uint32_t torn_minute;
+	enum kernel_trouble kernel; /* the worst in the last pass */
+	struct instant kernel_since;
+	uint32_t kernel_minute;
+	bool kernel_told;
+	size_t n_told;
+	struct path_fault told[PATH_FAULTS_MAX]; /* in our record */
+	struct instant tell_at, told_at;
+};
+
+void paths_init(struct paths *paths);
+void paths_done(struct paths *paths);
+void paths_start(struct route_ctx *ctx, const struct start *start);
+void paths_datagram(struct route_ctx *ctx, const struct datagram *datagram);
+void paths_trial(struct route_ctx *ctx, struct link *link, const struct trial_message *trial);
+/* Probes this peer at once, also outside the sample; `wanted` ends with the result. False: it
+ * cannot be probed, or the table is full. */
+bool paths_measure(struct route_ctx *ctx, const struct uid *uid);
+void paths_run(struct route_ctx *ctx);
+
+/* NULL: this peer is not probed now. The pointer lasts until the table changes. */
+struct path *paths_find(const struct paths *paths, const struct uid *uid);
+/* A record has come: the size that the last process found holds until it is measured again. */
+void paths_resume(struct route_ctx *ctx, const struct uid *uid, const struct member_body *body);
+bool paths_are_sampled(const struct route_ctx *ctx);
+
+/* ---- probe_packet.c */
+
+struct path_ends {
+	const struct member *member; /* the peer */
+	uint32_t own_ip, peer_ip;
+	uint64_t peer_key;
+	uint16_t full; /* the size that both nodes' interfaces promise to pods */
+};
+
+/* False: one of the two has no node address or answers no probes, or no lane joins them. */
+bool path_ends_find(const struct route_ctx *ctx, const struct uid *uid, struct path_ends *ret);
+
+/* ---- probe_faults.c */
+
+/* The directions of this path that no node's accusation of itself explains. */
+uint8_t path_faults_unexplained(const struct route_ctx *ctx, const struct path *path);
+/* The agent's sentence about this trouble, or "" if its kernel has none of the kind. */
+const char *path_faults_kernel_text(const struct route_ctx *ctx, enum kernel_trouble trouble);
+void path_faults_kernel_reported(struct route_ctx *ctx);
+
+/* ---- wg.c */
+
+enum pair_rule {
+	PAIR_PLAIN,
+	PAIR_MAY,  /* encrypted if both nodes can */
+	PAIR_MUST, /* encrypted, or without a route */
+};
+
+/* Why a pair is not where its rule wants it. */
+enum lane_hitch {
+	HITCH_NONE,
+	HITCH_MOVING,       /* for a few seconds */
+	HITCH_NO_ANSWER,    /* on `wanted`: its agent is away, or that UDP port is blocked */
+	HITCH_UNHEARD,      /* no record of the peer; its routes stay as they are */
+	HITCH_OWN_TROUBLE,  /* lanes_no_wg() has the words */
+	HITCH_OWN_KERNEL,   /* it refuses what was decided for the pair */
+	HITCH_PEER_TROUBLE, /* see `trouble` */
+	HITCH_NO_KEY,       /* its agent is away, or too old for encryption */
+	HITCH_FALSE_KEY,    /* it has not proved that the key is its own */
+};
+
+/* One pair, for people. */
+struct lane_facts {
+	enum lane lane, wanted;
+	bool sealed; /* only then is the pair encrypted in both directions, or cut */
+	enum pair_rule rule;
+	enum encrypt_rule by; /* the --encrypt that decides; OFF for a plain pair */
+	bool by_peer;         /* it is the peer's, and ours asks for less */
+	bool forsaken;        /* it has not shown that it knows our key */
+	enum lane_hitch hitch;
+	enum wg_trouble trouble; /* the peer's */
+	struct wg_pk pk;         /* the peer's, on weft-wg; zero: none */
+};
+
+enum rotation {
+	ROTATION_NONE,
+	ROTATION_LEAVING,   /* the pairs move to the detour */
+	ROTATION_RETURNING, /* weft-wg has its new key */
+};
+
+/* This node, for people. */
+struct lane_self {
+	bool takes_part; /* it wants weft-wg */
+	struct wg_pk pk; /* of weft-wg; zero: its record has none */
+	enum rotation rotation;
+	uint32_t n_awaited; /* peers that the rotation waits for */
+};
+
+/* What a node's record says to the pair rule. */
+struct stance {
+	enum encrypt_rule rule;
+	struct ip_prefix trusted; /* around its whole address; that alone if it trusts nobody */
+};
+
+struct pair_key {
+	uint64_t claim;           /* a hash of the key and proof that were checked last; 0: none */
+	struct want_wg_peer peer; /* port 0: no valid key */
+};
+
+struct pair {
+	struct uid uid;
+	enum pair_rule rule;
+	enum encrypt_rule by;
+	enum wg_trouble trouble;
+	enum lane lane, wanted;
+	unsigned used; /* a bit for each lane on which the peer may send */
+	bool by_peer, heard, false_key, warned;
+	bool was_on_wg;   /* since its routes last used the tunnel */
+	bool rekeyed;     /* a MAY pair: the key of its lane is new, and has not answered */
+	bool forsaken;    /* our key was replaced by force, and it has not answered since */
+	bool has_rule;    /* the peer's --encrypt is not off */
+	bool stale;       /* this node has changed since the pair was last followed */
+	bool is_new;      /* only within one call */
+	uint8_t n_probes; /* since the last progress */
+	struct pair_key keys[WG_DEVICES];
+	uint64_t last_keys[WG_DEVICES]; /* a hash of its last valid key there; 0: none yet */
+	uint64_t nonce;                 /* of the peer's process */
+	uint64_t token;                 /* of our probes; a new one with each wanted lane and key */
+	uint64_t serial;                /* of the `struct forward` with its last change */
+	uint64_t seal_serial;           /* of the one that sealed it; 0: it was found so */
+	struct instant due;             /* of the next probe */
+	struct instant closes;          /* the peer has left the other lanes: they close then */
+	struct instant seals;           /* of a MUST pair that is still readable */
+};
+
+struct lane_device {
+	bool wanted;
+	uint32_t n_open;      /* pairs */
+	struct instant until; /* unneeded, it stays until then; or it went then */
+	uint32_t linger_ms;
+	uint64_t serial; /* of the `struct forward` with its last change */
+	uint8_t secret_key[32];
+	struct wg_pk pk;
+	struct wg_claim claim;
+};
+
+struct lanes {
+	size_t n, cap;
+	struct pair *pairs; /* owned; in order of uid */
+	size_t cursor;      /* the next tick begins here */
+	struct instant due; /* the earliest of all pairs */
+	struct instant rests_until;
+	uint32_t n_asking; /* pairs that are not PLAIN */
+	size_t n_keys, cap_keys;
+	uint64_t *key_sums; /* owned; ascending: a secret hash of each valid key of a peer */
+	uint64_t n_tokens;
+	uint64_t view_version, view_generation, n_rowless;
+	size_t n_found;
+	struct found_route *found; /* owned; until the first view */
+	struct stance stance;      /* ours; its address stays while there is no underlay */
+	bool deaf;                 /* to the rules of peers */
+
+	struct record_wg keys;    /* as in wg.log; uid zero: none yet */
+	struct record_wg storing; /* uid zero: no write is under way */
+	bool store_failed;
+	uint64_t n_seeds;
+	uint8_t stirred[32]; /* the randomness of the last request for a rotation */
+	struct lane_device devices[WG_DEVICES];
+	bool shown;              /* our record has the keys */
+	enum wg_trouble trouble; /* in our record */
+	struct instant troubled_until, store_at, keys_due;
+
+	uint32_t client; /* waits for the rotation; 0: none */
+	bool asked, force, has_patience;
+	struct instant patience;
+	char left_behind[TEXT_LEN_MAX + 1]; /* by --force: names */
+};
+
+void lanes_done(struct lanes *lanes);
+void lanes_start(struct route_ctx *ctx, const struct start *start);
+/* After forward_view_changed(). */
+void lanes_view_changed(struct route_ctx *ctx);
+/* False: the datagram is for probe.c or direct.c. */
+bool lanes_datagram(struct route_ctx *ctx, const struct datagram *datagram);
+void lanes_run(struct route_ctx *ctx);
+struct instant lanes_deadline(const struct lanes *lanes);
+
+/* wg.c: questions. None decodes a record; only lanes_self() reads all pairs. */
+void lanes_facts(const struct route_ctx *ctx, const struct uid *uid, struct lane_facts *ret);
+void lanes_self(const struct route_ctx *ctx, struct lane_self *ret);
+enum lane lanes_lane_to(const struct route_ctx *ctx, const struct uid *uid);
+/* Of a new pod: WireGuard's while this node takes part. */
+uint32_t lanes_pod_mtu(const struct route_ctx *ctx);
+/* Why this node has no device, with the cure; or empty. */
+const char *lanes_no_wg(const struct route_ctx *ctx);
+/* This node must encrypt with every peer, and has no device, or none yet. */
+bool lanes_cut_off(const struct lanes *lanes);
+/* For our record. */
+struct member_wg lanes_own_part(const struct lanes *lanes);
+
+/* ---- wg_keys.c */
+
+#define LANE_KEYS_TAG (UINT64_C(6) << 56)
+
+void lane_keys_stored(struct route_ctx *ctx, int error, const char *text);
+void lane_keys_rotate(struct route_ctx *ctx, const struct request *request);
+void lane_keys_client_gone(struct route_ctx *ctx, uint32_t client);
+
+/* ---- wg_peer.c */
+
+/* Before forward_member_changed(). `body` is NULL if the peer has no record. The peer gets an
+ * entry if it needs one, and loses it if not. */
+void pairs_follow(struct route_ctx *ctx, const struct uid *uid, const struct member_body *body);

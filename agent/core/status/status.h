@@ -1,0 +1,42 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * The status: what this node knows about itself and the cluster, for people and for monitoring.
+ *
+ * This folder reads the state of all other folders, and decides nothing for them. Each report is
+ * worked out when a client asks, so a fault or warning ends together with its cause. The report
+ * (api/status.h) lives in the step's arena. weftctl, the page, systemd and other nodes' queries all
+ * get their facts from it.
+ *
+ * report.c fills the report in this order: the node's state (health.c), warnings, faults
+ * (faults.c), and the one sentence that matters most (summary.c). A fault means that pods lose
+ * packets or protection. A warning needs attention, but may do no harm yet. Each has a sentence for
+ * people and a code for programs (weft/codes.h). The other files report on one subject each.
+ */
+#include <assert.h>
+#include <stdint.h>
+
+#include "base/instant.h"
+#include "core/api/metrics.h"
+#include "core/api/status.h"
+#include "weft/codes.h"
+
+struct status_ctx;
+
+/* ---- health.c */
+
+/* At the end of a step. */
+void health_say(struct status_ctx *ctx);
+struct instant health_deadline(const struct status_ctx *ctx);
+
+/* ---- report.c */
+
+/* In the step's arena. */
+const struct status_report *report_gather(struct status_ctx *ctx, const struct request *request);
+void report_status(struct status_ctx *ctx, const struct request *request);
+/* Success, or the refusal that an ADD would get. */
+void report_ready(struct status_ctx *ctx, uint32_t client);
+/* Adds the core's samples. It changes nothing, so the daemon calls it between two steps. */
+void report_metrics(const struct status_ctx *ctx, struct scrape *scrape);
+/* The answer to weft-kube. */
+void report_platform(struct status_ctx *ctx, uint32_t client);
